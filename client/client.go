@@ -17,8 +17,8 @@ import (
 type Client struct {
 	o Options
 
-	finding chan struct{} // capacity 1: one search at a time
-	settle  time.Duration // discoveryGrace is how long find waits for a higher epoch after it has found an active. Healthy nodes reply within that time.
+	finding        chan struct{} // capacity 1: one search at a time
+	discoveryGrace time.Duration // discoveryGrace is how long find waits for a higher epoch after it has found an active. Healthy nodes reply within that time.
 
 	mu struct {
 		sync.Mutex
@@ -48,7 +48,7 @@ type pool struct {
 }
 
 // acquire registers a command in flight. It returns false if the pool has been dropped.
-func (p *pool) use() bool {
+func (p *pool) acquire() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.dropped {
@@ -58,7 +58,7 @@ func (p *pool) use() bool {
 	return true
 }
 
-func (p *pool) done() {
+func (p *pool) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.users--
@@ -87,7 +87,7 @@ func New(o Options) (*Client, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	return &Client{o: o, finding: make(chan struct{}, 1), settle: 20 * time.Millisecond}, nil
+	return &Client{o: o, finding: make(chan struct{}, 1), discoveryGrace: 20 * time.Millisecond}, nil
 }
 
 // Close closes all connections. Calls in progress return an error.
@@ -143,25 +143,25 @@ func (c *Client) Read(ctx context.Context, args ...any) (any, error) {
 
 // call retries a command until it gets a final reply, shouldRetry returns false, or the deadline
 // expires.
-func (c *Client) call(ctx context.Context, args []any, again func(outcome) bool) (any, error) {
+func (c *Client) call(ctx context.Context, args []any, shouldRetry func(outcome) bool) (any, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.o.Timeout, fmt.Errorf("client timeout %s", c.o.Timeout))
 	defer cancel()
 	pause := c.o.MinRetry
 	sent := refused // combined outcome of all attempts so far
 	for {
 		value, err := c.try(ctx, args)
-		o := judge(err)
+		o := classify(err)
 		if o == unknown {
 			sent = unknown
 		}
 		if o == answered && sent == unknown && rejectedEarly(err) {
-			return nil, fmt.Errorf("%w: %w", ErrUnknown, final(err, o, nil))
+			return nil, fmt.Errorf("%w: %w", ErrUnknown, callerError(err, o, nil))
 		}
 		if o == answered {
-			return value, final(err, o, nil)
+			return value, callerError(err, o, nil)
 		}
-		if errors.Is(err, ErrClosed) || !again(o) {
-			return nil, final(err, sent, nil)
+		if errors.Is(err, ErrClosed) || !shouldRetry(o) {
+			return nil, callerError(err, sent, nil)
 		}
 		wait := time.NewTimer(pause)
 		select {
@@ -169,7 +169,7 @@ func (c *Client) call(ctx context.Context, args []any, again func(outcome) bool)
 			pause = min(2*pause, c.o.MaxRetry)
 		case <-ctx.Done():
 			wait.Stop()
-			return nil, final(err, sent, context.Cause(ctx))
+			return nil, callerError(err, sent, context.Cause(ctx))
 		}
 	}
 }
@@ -180,22 +180,22 @@ func (c *Client) try(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotSent, err)
 	}
-	if !at.use() {
+	if !at.acquire() {
 		return nil, fmt.Errorf("%w: another command was refused by %s just now", errNotSent, at.addr)
 	}
-	defer at.done()
+	defer at.release()
 	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt)
 	defer cancel()
 	value, err := at.client.Do(ctx, args...).Result()
-	if judge(err) != answered {
-		c.forget(at)
+	if classify(err) != answered {
+		c.invalidate(at)
 	}
 	return value, err
 }
 
 // active returns the node to send commands to, discovering it if necessary.
 func (c *Client) active(ctx context.Context) (target, error) {
-	if at, err := c.known(); err != nil || at.pool != nil {
+	if at, err := c.cachedTarget(); err != nil || at.pool != nil {
 		return at, err
 	}
 	select {
@@ -204,13 +204,13 @@ func (c *Client) active(ctx context.Context) (target, error) {
 	case <-ctx.Done():
 		return target{}, context.Cause(ctx)
 	}
-	if at, err := c.known(); err != nil || at.pool != nil {
+	if at, err := c.cachedTarget(); err != nil || at.pool != nil {
 		return at, err // another call has found it meanwhile
 	}
 	return c.find(ctx)
 }
 
-func (c *Client) known() (target, error) {
+func (c *Client) cachedTarget() (target, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.closed {
@@ -220,7 +220,7 @@ func (c *Client) known() (target, error) {
 }
 
 // invalidate makes the next call rediscover the active, unless at has already been replaced.
-func (c *Client) forget(at target) {
+func (c *Client) invalidate(at target) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.at.pool == at.pool {

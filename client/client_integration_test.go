@@ -138,16 +138,16 @@ func (f *fakeNode) commands() []string {
 	return append([]string(nil), f.got...)
 }
 
-func fine(string) string { return "+OK" }
+func replyOK(string) string { return "+OK" }
 
 // TestStaleActiveIsRefused checks that if two nodes claim to be the active, writes go only to the
 // one with the higher epoch. The other is never used again, even if it is the only node left.
 //
 // Faults: P3, W1 (as its clients see it)
 func TestStaleActiveIsRefused(t *testing.T) {
-	stale, fresh := startFake(t, "active", 1, fine), startFake(t, "active", 2, fine)
+	stale, fresh := startFake(t, "active", 1, replyOK), startFake(t, "active", 2, replyOK)
 	c := newClient(t, Options{Addrs: []string{stale.addr, fresh.addr}, Timeout: 20 * time.Second, Probe: 20 * time.Second})
-	c.settle = time.Minute // wait for both replies, even on a busy machine
+	c.discoveryGrace = time.Minute // wait for both replies, even on a busy machine
 	if _, err := c.Write(context.Background(), "SET", "a", "1"); err != nil {
 		t.Fatal(err)
 	}

@@ -24,12 +24,12 @@ func newClient(t *testing.T, o Options) *Client {
 	return c
 }
 
-func TestJudge(t *testing.T) {
+func TestClassify(t *testing.T) {
 	for text, want := range map[string]outcome{
 		"READONLY x": refused, "LOADING x": refused, "MASTERDOWN x": refused, "TRYAGAIN x": refused, "NOREPLICAS x": refused, "STALE x": refused,
 		"UNKNOWN x": unknown, "WRONGTYPE x": answered, "ERR x": answered, "ERR max number of clients reached": refused, "EXECABORT x": answered,
 	} {
-		if got := judge(fakeReply(text)); got != want {
+		if got := classify(fakeReply(text)); got != want {
 			t.Errorf("%s: %d, want %d", text, got, want)
 		}
 	}
@@ -40,7 +40,7 @@ func TestJudge(t *testing.T) {
 		{nil, answered}, {redis.Nil, answered}, {&net.OpError{Op: "dial"}, refused}, {&net.OpError{Op: "read"}, unknown},
 		{errNotSent, refused}, {context.DeadlineExceeded, unknown}, {errors.New("EOF"), unknown},
 	} {
-		if got := judge(x.err); got != x.want {
+		if got := classify(x.err); got != x.want {
 			t.Errorf("%v: %d, want %d", x.err, got, x.want)
 		}
 	}

@@ -64,7 +64,7 @@ func FromConfig(path string) (Options, error) {
 	if c.Client.TLSCert != "" {
 		o.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	if at := reachable(c.Sentinel.Announce, c.Sentinel.Listen); at != "" {
+	if at := firstDialable(c.Sentinel.Announce, c.Sentinel.Listen); at != "" {
 		o.Sentinels, o.Name = []string{at}, c.Sentinel.Name
 		if o.Name == "" {
 			o.Name = c.Cluster
@@ -100,7 +100,7 @@ func (c *nodeConfig) addrs(in func(string) string) (out []string) {
 			socket = filepath.Join(in(c.Data), "client.sock")
 		}
 		add(socket)
-		add(reachable(c.Client.TCP))
+		add(firstDialable(c.Client.TCP))
 	}
 	host, port, err := net.SplitHostPort(c.Client.TCP)
 	everywhere := err == nil && (host == "" || !loopback(host))
@@ -124,7 +124,7 @@ func loopback(host string) bool {
 }
 
 // firstDialable returns the first valid address, with a wildcard host replaced by 127.0.0.1.
-func reachable(addrs ...string) string {
+func firstDialable(addrs ...string) string {
 	for _, a := range addrs {
 		host, port, err := net.SplitHostPort(a)
 		if err != nil {

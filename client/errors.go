@@ -41,7 +41,7 @@ const (
 )
 
 // classify returns the outcome of an attempt that ended with err.
-func judge(err error) outcome {
+func classify(err error) outcome {
 	var reply redis.Error
 	var op *net.OpError
 	switch {
@@ -80,7 +80,7 @@ func rejectedEarly(err error) bool {
 var errNotSent = errors.New("not sent")
 
 // callerError converts the last attempt's error into the one returned to the caller.
-func final(err error, o outcome, why error) error {
+func callerError(err error, o outcome, why error) error {
 	var reply redis.Error
 	switch {
 	case o == unknown:

@@ -20,7 +20,7 @@ import (
 func (c *Client) find(ctx context.Context) (target, error) {
 	addrs := slices.Clone(c.o.Addrs)
 	errs := []error{ErrNoActive}
-	for _, a := range c.named(ctx) {
+	for _, a := range c.querySentinels(ctx) {
 		if !slices.Contains(addrs, a) {
 			addrs = append(addrs, a)
 		}
@@ -55,7 +55,7 @@ func (c *Client) find(ctx context.Context) (target, error) {
 			}
 			best = a.t
 			if late == nil {
-				late = time.After(c.settle)
+				late = time.After(c.discoveryGrace)
 			}
 			continue
 		case <-late:
@@ -151,7 +151,7 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	if network == "unix" {
 		return conn, nil
 	}
-	secured, err := secure(ctx, conn, addr, c.o.TLS)
+	secured, err := wrapTLS(ctx, conn, addr, c.o.TLS)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotSent, err)
 	}
@@ -160,7 +160,7 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 
 // wrapTLS performs a TLS handshake on a connection to addr, unless config is nil. It closes the
 // connection on failure.
-func secure(ctx context.Context, conn net.Conn, addr string, config *tls.Config) (net.Conn, error) {
+func wrapTLS(ctx context.Context, conn net.Conn, addr string, config *tls.Config) (net.Conn, error) {
 	if config == nil {
 		return conn, nil
 	}
@@ -177,7 +177,7 @@ func secure(ctx context.Context, conn net.Conn, addr string, config *tls.Config)
 
 // querySentinels queries all Sentinels concurrently and returns the addresses that they report for
 // the active.
-func (c *Client) named(ctx context.Context) []string {
+func (c *Client) querySentinels(ctx context.Context) []string {
 	var (
 		all   sync.WaitGroup
 		mu    sync.Mutex
@@ -189,7 +189,7 @@ func (c *Client) named(ctx context.Context) []string {
 		all.Go(func() {
 			conn, err := c.o.Dial(ctx, "tcp", s) // dial here, as go-redis would log failures
 			if err == nil {
-				conn, err = secure(ctx, conn, s, c.o.SentinelTLS)
+				conn, err = wrapTLS(ctx, conn, s, c.o.SentinelTLS)
 			}
 			if err != nil {
 				return

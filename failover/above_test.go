@@ -5,7 +5,7 @@ import "testing"
 // R2: the next epoch exceeds the token's too. A candidate that won an epoch and died before fencing
 // any node has still used it up.
 func TestDecideAboveTheToken(t *testing.T) {
-	s := three(1)
+	s := threeNodes(1)
 	if e := Decide(s).Epoch; e != 2 {
 		t.Fatalf("all are in epoch 1: an ordinary promotion takes epoch %d", e)
 	}

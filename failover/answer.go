@@ -57,7 +57,7 @@ type Answer struct {
 	// or empty. The log of a stateless node counts for R5, but the node cannot become active.
 	Stateless string `json:"stateless,omitempty"`
 	// Seen maps each peer to the log position that this node has observed for it.
-	Seen map[string]Sighting `json:"seen,omitempty"`
+	Seen map[string]ObservedPosition `json:"seen,omitempty"`
 	// Members is this node's membership record. It is set once a node has left or is leaving. A
 	// candidate adopts the newest record before it starts its epoch.
 	Members *Members `json:"members,omitempty"`
@@ -72,12 +72,12 @@ type Answer struct {
 }
 
 // ObservedPosition is a durable log position that a peer has reported.
-type Sighting struct {
+type ObservedPosition struct {
 	Incarnation string       `json:"incarnation"`
 	Position    wal.Position `json:"position"`
 }
 
-// DecisionInput is the complete input of the promotion rule.
+// Situation is the complete input of the promotion rule.
 type Situation struct {
 	Candidate string
 	Nodes     []string // all configured data nodes, including the candidate
@@ -148,7 +148,7 @@ type Plan struct {
 	Disputed []string `json:"disputed,omitempty"`
 }
 
-func (p Plan) why() string {
+func (p Plan) explanation() string {
 	if len(p.Reasons) == 0 {
 		return p.Needed
 	}

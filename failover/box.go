@@ -10,31 +10,31 @@ import (
 
 // envelopeHeaderSize is the size of an envelope's header. An envelope is the checksummed container
 // in which this package stores a small JSON document. See doc.go for the layout.
-const boxHeader = 24
+const envelopeHeaderSize = 24
 
 // envelopeMagic identifies the kind of an envelope, so that a token file copied over an epoch file
 // is rejected.
-type boxMagic [4]byte
+type envelopeMagic [4]byte
 
 var (
-	slotMagic    = boxMagic{'R', 'P', 'E', '1'}
-	tokenMagic   = boxMagic{'R', 'P', 'T', '1'}
-	membersMagic = boxMagic{'R', 'P', 'M', '1'}
-	ownerMagic   = boxMagic{'R', 'P', 'O', '1'}
+	slotMagic    = envelopeMagic{'R', 'P', 'E', '1'}
+	tokenMagic   = envelopeMagic{'R', 'P', 'T', '1'}
+	membersMagic = envelopeMagic{'R', 'P', 'M', '1'}
+	ownerMagic   = envelopeMagic{'R', 'P', 'O', '1'}
 )
 
 // errBadEnvelope marks an envelope that cannot be decoded. It supplies the reason of a
 // CorruptError.
-var errBox = errors.New("damaged")
+var errBadEnvelope = errors.New("damaged")
 
-// encodeBox returns the stored form of doc.
-func encodeBox(magic boxMagic, number uint64, doc []byte) []byte {
-	b := make([]byte, boxHeader, boxHeader+len(doc))
+// encodeEnvelope returns the stored form of doc.
+func encodeEnvelope(magic envelopeMagic, number uint64, doc []byte) []byte {
+	b := make([]byte, envelopeHeaderSize, envelopeHeaderSize+len(doc))
 	copy(b, magic[:])
 	binary.LittleEndian.PutUint32(b[4:], uint32(len(doc)))
 	binary.LittleEndian.PutUint64(b[8:], number)
 	b = append(b, doc...)
-	binary.LittleEndian.PutUint64(b[16:], boxHash(b, len(doc)))
+	binary.LittleEndian.PutUint64(b[16:], envelopeHash(b, len(doc)))
 	return b
 }
 
@@ -44,31 +44,31 @@ func encodeBox(magic boxMagic, number uint64, doc []byte) []byte {
 // The error wraps ErrVersion for another version of the same kind, and errBadEnvelope otherwise.
 // The hash is checked before the version, so a corrupt version byte is reported as damage. Later
 // versions must keep this header.
-func decodeBox(magic boxMagic, b []byte) (number uint64, doc []byte, err error) {
-	if len(b) < boxHeader {
-		return 0, nil, fmt.Errorf("%w: %d bytes, header needs %d", errBox, len(b), boxHeader)
+func decodeEnvelope(magic envelopeMagic, b []byte) (number uint64, doc []byte, err error) {
+	if len(b) < envelopeHeaderSize {
+		return 0, nil, fmt.Errorf("%w: %d bytes, header needs %d", errBadEnvelope, len(b), envelopeHeaderSize)
 	}
-	found := boxMagic(b[:4])
+	found := envelopeMagic(b[:4])
 	if [3]byte(found[:3]) != [3]byte(magic[:3]) {
-		return 0, nil, fmt.Errorf("%w: magic %q, expected %q", errBox, found[:], magic[:])
+		return 0, nil, fmt.Errorf("%w: magic %q, expected %q", errBadEnvelope, found[:], magic[:])
 	}
 	n := int64(binary.LittleEndian.Uint32(b[4:]))
-	if n > int64(len(b)-boxHeader) {
-		return 0, nil, fmt.Errorf("%w: length %d in %d bytes", errBox, n, len(b)-boxHeader)
+	if n > int64(len(b)-envelopeHeaderSize) {
+		return 0, nil, fmt.Errorf("%w: length %d in %d bytes", errBadEnvelope, n, len(b)-envelopeHeaderSize)
 	}
-	want, got := binary.LittleEndian.Uint64(b[16:]), boxHash(b, int(n))
+	want, got := binary.LittleEndian.Uint64(b[16:]), envelopeHash(b, int(n))
 	if want != got {
-		return 0, nil, fmt.Errorf("%w: hash %016x, expected %016x", errBox, got, want)
+		return 0, nil, fmt.Errorf("%w: hash %016x, expected %016x", errBadEnvelope, got, want)
 	}
 	if found != magic {
 		return 0, nil, fmt.Errorf("%w: found %q, supported %q", ErrVersion, found[:], magic[:])
 	}
-	return binary.LittleEndian.Uint64(b[8:]), b[boxHeader : boxHeader+n], nil
+	return binary.LittleEndian.Uint64(b[8:]), b[envelopeHeaderSize : envelopeHeaderSize+n], nil
 }
 
-func boxHash(b []byte, n int) uint64 {
+func envelopeHash(b []byte, n int) uint64 {
 	d := xxhash.New()
 	_, _ = d.Write(b[:16]) // a hash never fails to write
-	_, _ = d.Write(b[boxHeader : boxHeader+n])
+	_, _ = d.Write(b[envelopeHeaderSize : envelopeHeaderSize+n])
 	return d.Sum64()
 }

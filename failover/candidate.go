@@ -33,9 +33,9 @@ func (m *Machine) stepCandidate(ev Event) {
 	case SwitchoverRequested:
 		m.emit(Report{ID: ev.ID, Err: ErrNotActive})
 	case DemoteRequested:
-		m.abandon(fmt.Errorf("%w: demoted: %s", ErrFenced, ev.Reason), down{epoch: m.epoch, reports: []Report{{ID: ev.ID}}})
+		m.abortPromotion(fmt.Errorf("%w: demoted: %s", ErrFenced, ev.Reason), stepDownPlan{epoch: m.epoch, reports: []Report{{ID: ev.ID}}})
 	case HigherEpochSeen:
-		m.higherWhileCandidate(ev)
+		m.higherEpochAsCandidate(ev)
 	case StoreFailed:
 		m.becomeFailed(ev.Err, Report{ID: m.promotion.id})
 	default:
@@ -53,19 +53,19 @@ func (m *Machine) surveyDone(ev SurveyDone) {
 	}
 	p := &m.promotion
 	p.token = ev.Token
-	p.plan = Decide(m.situation(ev.Answers, 0, p.next))
+	p.plan = Decide(m.decisionInput(ev.Answers, 0, p.next))
 	if !p.plan.Allowed {
 		m.promotionFailed(&RefusedError{Plan: p.plan, Phase: string(stageSurvey)})
 		return
 	}
 	m.waitFor(stageToken)
-	m.tell("epoch %d: taking the token", p.plan.Epoch)
+	m.reportProgress("epoch %d: taking the token", p.plan.Epoch)
 	m.emit(AcquireToken{Attempt: m.attempt, Rev: ev.Token.Rev,
 		Record: Record{Epoch: p.plan.Epoch, Holder: m.o.Node, Sync: p.plan.Next, Reason: p.options.Reason,
 			History: p.plan.History, Forgotten: p.plan.Forgotten}})
 }
 
-func (m *Machine) situation(answers []Answer, fenced wal.Epoch, next wal.SyncSet) Situation {
+func (m *Machine) decisionInput(answers []Answer, fenced wal.Epoch, next wal.SyncSet) Situation {
 	o := m.promotion.options
 	return Situation{Candidate: m.o.Node, Nodes: m.promotion.nodes, Answers: answers, Token: m.promotion.token, Shared: m.o.Shared,
 		Next: next, Vacant: o.Vacant, Shrink: o.Shrink, Fenced: fenced, AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}
@@ -78,13 +78,13 @@ func (m *Machine) tokenWon(ev TokenWon) {
 	p := &m.promotion
 	m.epoch = p.plan.Epoch
 	m.waitFor(stageFence)
-	m.tell("epoch %d: fencing the other nodes", m.epoch)
+	m.reportProgress("epoch %d: fencing the other nodes", m.epoch)
 	m.emit(FencePeers{Attempt: m.attempt, Epoch: m.epoch, Next: p.plan.Next})
 }
 
 func (m *Machine) fenceDone(ev FenceDone) {
 	if m.wait.stage != stageFence || m.wait.attempt != ev.Attempt {
-		m.lateFence(ev)
+		m.staleFenceDone(ev)
 		return
 	}
 	if ev.Err != nil {
@@ -93,7 +93,7 @@ func (m *Machine) fenceDone(ev FenceDone) {
 	}
 	p := &m.promotion
 	surveyed := p.plan
-	p.plan = Decide(m.situation(ev.Answers, m.epoch, p.plan.Next))
+	p.plan = Decide(m.decisionInput(ev.Answers, m.epoch, p.plan.Next))
 	if p.plan.Bootstrap && p.plan.Loss == (Loss{}) {
 		p.plan.Loss = surveyed.Loss // only the survey shows what the archive and the token knew
 	}
@@ -106,17 +106,17 @@ func (m *Machine) fenceDone(ev FenceDone) {
 		return
 	}
 	m.waitFor(stageFastForward)
-	m.tell("epoch %d: copying the log of %s up to LSN %d", m.epoch, p.plan.Source, p.plan.Target.LSN)
+	m.reportProgress("epoch %d: copying the log of %s up to LSN %d", m.epoch, p.plan.Source, p.plan.Target.LSN)
 	m.emit(FastForward{Attempt: m.attempt, From: p.plan.Source, To: p.plan.Target})
 }
 
 // staleFenceDone handles the FenceDone of an attempt that has ended. A canceled job still runs, so
 // it may have stopped replication after the machine asked to resume it. The machine therefore
 // repeats its last FollowActive, unless the current attempt has stopped replication on purpose.
-func (m *Machine) lateFence(ev FenceDone) {
+func (m *Machine) staleFenceDone(ev FenceDone) {
 	m.ignore(ev, fmt.Sprintf("attempt %d is over", ev.Attempt))
 	if m.role == RoleStandby || m.wait.stage == stageSurvey || m.wait.stage == stageToken {
-		m.emit(m.followed)
+		m.emit(m.lastFollow)
 	}
 }
 
@@ -134,7 +134,7 @@ func (m *Machine) fastForwardDone(ev FastForwardDone) {
 func (m *Machine) startEpoch() {
 	p := &m.promotion
 	m.waitFor(stageEpochStart)
-	m.tell("epoch %d: committing its first record", m.epoch)
+	m.reportProgress("epoch %d: committing its first record", m.epoch)
 	start := wal.EpochStart{Epoch: m.epoch, Holder: m.o.Node, Sync: p.plan.Next,
 		Reason: p.options.Reason, Previous: p.plan.Target, LostFrom: p.plan.Loss.From, LostTo: p.plan.Loss.To}
 	if c := p.plan.Cut; c != nil {
@@ -153,7 +153,7 @@ func (m *Machine) epochStarted(ev EpochStarted) {
 	}
 	m.promotion.start = ev.LSN
 	m.waitFor(stageReplay)
-	m.tell("epoch %d: replaying up to LSN %d", m.epoch, ev.LSN)
+	m.reportProgress("epoch %d: replaying up to LSN %d", m.epoch, ev.LSN)
 	m.emit(Replay{Attempt: m.attempt})
 }
 
@@ -168,7 +168,7 @@ func (m *Machine) replayDone(ev ReplayDone) {
 	m.becomeActive()
 }
 
-func (m *Machine) higherWhileCandidate(ev HigherEpochSeen) {
+func (m *Machine) higherEpochAsCandidate(ev HigherEpochSeen) {
 	// This node's own grant may be reported before TokenWon arrives. A later epoch in its own name
 	// belongs to a run that the node has no memory of.
 	if ev.Epoch <= m.epoch || ev.Holder == m.o.Node && m.epoch == 0 {
@@ -176,15 +176,15 @@ func (m *Machine) higherWhileCandidate(ev HigherEpochSeen) {
 		return
 	}
 	err := fmt.Errorf("%w: epoch %d was given to %s meanwhile", ErrFenced, ev.Epoch, ev.Holder)
-	m.abandon(err, down{follow: ev.Holder, epoch: ev.Epoch})
+	m.abortPromotion(err, stepDownPlan{follow: ev.Holder, epoch: ev.Epoch})
 }
 
-func (m *Machine) promotionFailed(err error) { m.abandon(err, down{epoch: m.epoch}) }
+func (m *Machine) promotionFailed(err error) { m.abortPromotion(err, stepDownPlan{epoch: m.epoch}) }
 
 // abortPromotion fails the promotion with err and makes the node a standby again. It passes through
 // the fenced role if a writer may be running. Before winning the token the node has not stopped
 // following, so replication is left alone unless d names a node to follow.
-func (m *Machine) abandon(err error, d down) {
+func (m *Machine) abortPromotion(err error, d stepDownPlan) {
 	report := Report{ID: m.promotion.id, Result: Result{Epoch: m.epoch, Plan: m.promotion.plan}, Err: err}
 	if m.wait.stage == stageEpochStart || m.wait.stage == stageReplay {
 		d.reports = append([]Report{report}, d.reports...)
@@ -204,6 +204,6 @@ func (m *Machine) abandon(err error, d down) {
 	}
 }
 
-func (m *Machine) tell(format string, args ...any) {
+func (m *Machine) reportProgress(format string, args ...any) {
 	m.emit(Tell{ID: m.promotion.id, Text: fmt.Sprintf(format, args...)})
 }

@@ -46,7 +46,7 @@ func newMemCluster(t *testing.T, shared bool) *memCluster {
 				t.Fatal(err)
 			}
 		}
-		slots, _, err := OpenSlots(SlotsOptions{FS: fs, Dir: name, Create: true})
+		slots, _, err := OpenSlots(StateFileOptions{FS: fs, Dir: name, Create: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -185,7 +185,7 @@ func (c *memCluster) active() []string {
 
 // R2, R5, R11, R15 with real components: bootstrap, a switchover, a failover and the return of the
 // old active.
-func TestClusterLife(t *testing.T) {
+func TestClusterLifecycle(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newMemCluster(t, shared)

@@ -5,23 +5,23 @@ import "fmt"
 // decideCut turns the plan into a point-in-time promotion to the candidate's Cut. Only the starting
 // position changes. The rest of R5 still applies: the same number of nodes must fence the old epoch
 // (R2), or the old active could keep acknowledging writes.
-func (q *inquiry) decideCut() {
+func (q *ruleEval) decideCut() {
 	self := q.answers[q.Candidate]
 	if q.Cut == nil {
 		if self.Held {
-			q.hard = append(q.hard, fmt.Sprintf("%s is held: an operator has paused applying; release it, or promote it to a point in time", q.Candidate))
+			q.blockers = append(q.blockers, fmt.Sprintf("%s is held: an operator has paused applying; release it, or promote it to a point in time", q.Candidate))
 		}
 		return
 	}
 	c, p := *q.Cut, &q.plan
 	switch {
 	case self.Position.Epoch < p.Target.Epoch:
-		q.hard = append(q.hard, fmt.Sprintf("the log of %s ends in epoch %d and the log of %s in epoch %d: their common prefix is not known until %s follows the newer log", q.Candidate, self.Position.Epoch,
+		q.blockers = append(q.blockers, fmt.Sprintf("the log of %s ends in epoch %d and the log of %s in epoch %d: their common prefix is not known until %s follows the newer log", q.Candidate, self.Position.Epoch,
 			p.Source, p.Target.Epoch, q.Candidate))
 	case self.Position.LSN < c.LSN || c.LSN < c.At.LSN:
-		q.hard = append(q.hard, fmt.Sprintf("the log of %s ends at LSN %d, before LSN %d", q.Candidate, self.Position.LSN, c.LSN))
+		q.blockers = append(q.blockers, fmt.Sprintf("the log of %s ends at LSN %d, before LSN %d", q.Candidate, self.Position.LSN, c.LSN))
 	case self.Applied > c.At.LSN:
-		q.hard = append(q.hard, fmt.Sprintf("%s has already applied LSN %d, which is after the target LSN %d, and effects are never undone; use a node that is further behind, or restore a backup",
+		q.blockers = append(q.blockers, fmt.Sprintf("%s has already applied LSN %d, which is after the target LSN %d, and effects are never undone; use a node that is further behind, or restore a backup",
 			q.Candidate, self.Applied, c.LSN))
 	}
 	p.Cut = &c
@@ -29,7 +29,7 @@ func (q *inquiry) decideCut() {
 
 // concludeCut completes an allowed point-in-time plan. The loss includes the records that other
 // nodes have after the cut. Each node quarantines its own.
-func (q *inquiry) concludeCut() {
+func (q *ruleEval) concludeCut() {
 	p := &q.plan
 	end := p.Target.LSN
 	for _, a := range q.Answers {

@@ -9,8 +9,8 @@ import (
 
 // pointInTimeInput describes three nodes whose logs end at LSN 100 of a's epoch 1. Node c has
 // applied up to LSN 40, and the target is LSN 60.
-func cutSituation() Situation {
-	s := oneEpoch{n: 3, k: 1, acked: 7, answers: 7}.situation(2, false)
+func pointInTimeInput() Situation {
+	s := oneEpoch{n: 3, k: 1, acked: 7, answers: 7}.decisionInput(2, false)
 	for i := range s.Answers {
 		a := &s.Answers[i]
 		a.Position = wal.Position{Epoch: 1, LSN: 100, Hash: 100}
@@ -39,7 +39,7 @@ func TestDecideCut(t *testing.T) {
 		{"held without a cut", func(s *Situation) { s.Answers[2].Held, s.Cut = true, nil }, "c is held"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s := cutSituation()
+			s := pointInTimeInput()
 			tc.change(&s)
 			p := Decide(s)
 			why := strings.Join(p.Reasons, "; ")
@@ -59,7 +59,7 @@ func TestDecideCut(t *testing.T) {
 // With consent to data loss, the plan reports that unreachable nodes may have more records after
 // the cut.
 func TestDecideCutWithDataLoss(t *testing.T) {
-	s := cutSituation()
+	s := pointInTimeInput()
 	s.Answers[0], s.AllowDataLoss = Answer{Node: "a"}, true
 	s.Answers[1] = Answer{Node: "b"}
 	p := Decide(s)

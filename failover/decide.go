@@ -39,7 +39,7 @@ func Decide(s Situation) Plan { return rule{}.decide(s) }
 // The zero value is R5.
 type rule struct {
 	countBlank, countNonVoters  bool // disable R11
-	countOutseen                bool // disable R11 for rolled-back nodes
+	countRolledBack             bool // disable R11 for rolled-back nodes
 	fewerMembers                bool // accept |V| − k members
 	holderAlone, minorityGrants bool // grants need not intersect
 	newestTenureOnly            bool // ignore sync sets before an unfinished promotion
@@ -47,33 +47,33 @@ type rule struct {
 }
 
 // ruleEval holds the state of one evaluation of the promotion rule.
-type inquiry struct {
+type ruleEval struct {
 	rule
 	Situation
-	plan    Plan
-	answers map[string]Answer
-	tenures []Tenure // by descending epoch, excluding the one being granted
-	hard    []string // reasons that no consent overrides
-	unmet   []string // reasons that consent to data loss overrides
+	plan     Plan
+	answers  map[string]Answer
+	tenures  []Tenure // by descending epoch, excluding the one being granted
+	blockers []string // reasons that no consent overrides
+	unmet    []string // reasons that consent to data loss overrides
 
-	elsewhere wal.Epoch // up to this epoch, sync sets may have changed in another token store
+	otherStoreUntil wal.Epoch // up to this epoch, sync sets may have changed in another token store
 }
 
 func (r rule) decide(s Situation) Plan {
-	q := &inquiry{rule: r, Situation: s, answers: make(map[string]Answer, len(s.Answers))}
+	q := &ruleEval{rule: r, Situation: s, answers: make(map[string]Answer, len(s.Answers))}
 	for _, a := range s.Answers {
 		q.answers[a.Node] = a
 	}
 	q.tenures = q.collectTenures()
 	q.checkStore()
 	q.planEpoch()
-	q.planNext()
+	q.planNextSyncSet()
 	q.planHistory()
 	q.checkCandidate()
 	if q.allBlank() {
-		q.decideFresh()
+		q.decideBootstrap()
 	} else {
-		q.decideData()
+		q.decideWithData()
 		q.decideCut()
 	}
 	q.conclude()
@@ -84,7 +84,7 @@ func (r rule) decide(s Situation) Plan {
 // each. Two nodes that were promoted concurrently may both have been granted the same epoch, at
 // least by themselves. At most one of them can have committed in it, but it is unknown which, so
 // both count as tenures.
-func (q *inquiry) collectTenures() []Tenure {
+func (q *ruleEval) collectTenures() []Tenure {
 	type grant struct {
 		epoch  wal.Epoch
 		holder string
@@ -117,23 +117,23 @@ func (q *inquiry) collectTenures() []Tenure {
 
 // checkStore finds the epochs that another token store granted. A shared store that is empty or
 // behind the nodes was replaced, so it does not make the next holder unique either.
-func (q *inquiry) checkStore() {
+func (q *ruleEval) checkStore() {
 	for _, a := range q.Answers {
 		if !q.Shared {
-			q.elsewhere = max(q.elsewhere, a.SharedUntil)
+			q.otherStoreUntil = max(q.otherStoreUntil, a.SharedUntil)
 		}
 	}
 	if q.Shared && len(q.tenures) > 0 && q.tenures[0].Epoch > q.Token.Epoch {
-		q.elsewhere = q.tenures[0].Epoch
+		q.otherStoreUntil = q.tenures[0].Epoch
 	}
-	if q.Token.Rev == 0 || q.elsewhere > 0 {
+	if q.Token.Rev == 0 || q.otherStoreUntil > 0 {
 		q.Shared = false
 	}
 }
 
 // planEpoch chooses an epoch above all known ones. In the fence phase it checks that no higher
 // epoch has appeared.
-func (q *inquiry) planEpoch() {
+func (q *ruleEval) planEpoch() {
 	seen, who := q.Token.Epoch, q.Token.Holder
 	for _, a := range q.Answers {
 		if e := max(a.Epoch, a.Position.Epoch); a.Reachable && e > seen {
@@ -143,26 +143,26 @@ func (q *inquiry) planEpoch() {
 	if q.Fenced == 0 {
 		for _, a := range q.Answers {
 			if q.Vacant && a.Reachable && a.Role == RoleActive && a.Epoch == seen && a.Node != q.Candidate {
-				q.hard = append(q.hard, fmt.Sprintf("%s is active in epoch %d and is responding again, so no failover is needed", a.Node, a.Epoch))
+				q.blockers = append(q.blockers, fmt.Sprintf("%s is active in epoch %d and is responding again, so no failover is needed", a.Node, a.Epoch))
 			}
 		}
 		q.plan.Epoch = seen + 1
 		switch {
 		case q.Shared:
 		case q.AllowDataLoss:
-			q.plan.Epoch = ownEpoch(q.Candidate, q.Nodes, seen, consentBlock)
-		case q.rivals():
-			q.plan.Epoch = ownEpoch(q.Candidate, q.Nodes, seen, 1)
+			q.plan.Epoch = reservedEpoch(q.Candidate, q.Nodes, seen, dataLossEpochBlock)
+		case q.epochContested():
+			q.plan.Epoch = reservedEpoch(q.Candidate, q.Nodes, seen, 1)
 		}
 		return
 	}
 	q.plan.Epoch = q.Fenced
 	if seen > q.Fenced {
-		q.hard = append(q.hard, fmt.Sprintf("epoch %d, held by %s, is above epoch %d", seen, who, q.Fenced))
+		q.blockers = append(q.blockers, fmt.Sprintf("epoch %d, held by %s, is above epoch %d", seen, who, q.Fenced))
 	}
 	for _, t := range q.tenures {
 		if t.Epoch == q.Fenced {
-			q.hard = append(q.hard, fmt.Sprintf("epoch %d is held by %s", t.Epoch, t.Holder))
+			q.blockers = append(q.blockers, fmt.Sprintf("epoch %d is held by %s", t.Epoch, t.Holder))
 		}
 	}
 }
@@ -171,11 +171,11 @@ func (q *inquiry) planEpoch() {
 // with consent to data loss. The unreachable nodes keep incrementing the epoch that they know, as
 // do the candidate's successors. Without a gap, both sides could reach the same epoch and neither
 // would fence the other (R2).
-const consentBlock = 1000
+const dataLossEpochBlock = 1000
 
 // epochContested reports whether two nodes were granted the newest epoch. They were promoted
 // concurrently, and may collide again.
-func (q *inquiry) rivals() bool {
+func (q *ruleEval) epochContested() bool {
 	return len(q.tenures) > 1 && q.tenures[0].Epoch == q.tenures[1].Epoch
 }
 
@@ -184,7 +184,7 @@ func (q *inquiry) rivals() bool {
 //
 // The epoch seen+1 is unique only if the grants of any two candidates intersect. With consent to
 // data loss they need not. Two candidates that have both chosen seen+1 would also keep colliding.
-func ownEpoch(candidate string, nodes []string, seen, block wal.Epoch) wal.Epoch {
+func reservedEpoch(candidate string, nodes []string, seen, block wal.Epoch) wal.Epoch {
 	nodes = slices.Sorted(slices.Values(nodes))
 	n, own := wal.Epoch(len(nodes)), wal.Epoch(slices.Index(nodes, candidate))
 	b := seen/block + 1
@@ -193,7 +193,7 @@ func ownEpoch(candidate string, nodes []string, seen, block wal.Epoch) wal.Epoch
 
 // planNextSyncSet computes the sync set of the new epoch and checks that enough members are
 // reachable to commit. Starting an epoch that cannot commit would only stall the cluster.
-func (q *inquiry) planNext() {
+func (q *ruleEval) planNextSyncSet() {
 	next := q.Next
 	next.Members = slices.DeleteFunc(slices.Clone(next.Members), func(m string) bool { return m == q.Candidate })
 	version := q.Token.Sync.Version
@@ -204,7 +204,7 @@ func (q *inquiry) planNext() {
 		next.Version = version + 1
 	}
 	if q.Shrink && q.Fenced == 0 && !q.allBlank() { // In the fence phase the sync set is already recorded and must not shrink (R6).
-		next.K = min(next.K, q.near(next.Members))
+		next.K = min(next.K, q.countCaughtUp(next.Members))
 	}
 	q.plan.Next = next
 	if len(q.tenures) > 0 {
@@ -217,17 +217,17 @@ func (q *inquiry) planNext() {
 		}
 	}
 	if n < next.K {
-		q.hard = append(q.hard, fmt.Sprintf("nothing could be committed: the sync set is %s, but only %d of its members respond; bring a standby back, or promote with a lower --sync", next, n))
+		q.blockers = append(q.blockers, fmt.Sprintf("nothing could be committed: the sync set is %s, but only %d of its members respond; bring a standby back, or promote with a lower --sync", next, n))
 	}
 }
 
 // countCaughtUp returns the number of members whose logs count and are not far behind. The others
 // can ack only after seeding or catching up, and waiting for them would leave the group without an
 // active.
-func (q *inquiry) near(members []string) (n int) {
+func (q *ruleEval) countCaughtUp(members []string) (n int) {
 	_, target := q.mostAdvanced()
 	for _, m := range members {
-		if q.counts(m) && q.answers[m].Position.LSN+farBehind >= target.LSN {
+		if q.logCounts(m) && q.answers[m].Position.LSN+maxCandidateLag >= target.LSN {
 			n++
 		}
 	}
@@ -235,7 +235,7 @@ func (q *inquiry) near(members []string) (n int) {
 }
 
 // planHistory keeps the newest tenures for the token record.
-func (q *inquiry) planHistory() {
+func (q *ruleEval) planHistory() {
 	h := slices.Clone(q.tenures)
 	q.plan.Forgotten = q.Token.Forgotten
 	if len(h) > MaxTenures {
@@ -246,20 +246,20 @@ func (q *inquiry) planHistory() {
 	q.plan.History = h
 }
 
-func (q *inquiry) checkCandidate() {
+func (q *ruleEval) checkCandidate() {
 	a, ok := q.answers[q.Candidate]
 	switch {
 	case !ok || !a.Reachable:
-		q.hard = append(q.hard, fmt.Sprintf("the candidate %s did not answer", q.Candidate))
+		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s did not answer", q.Candidate))
 	case a.Stateless != "":
-		q.hard = append(q.hard, fmt.Sprintf("the candidate %s has no state: %s", q.Candidate, a.Stateless))
+		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s has no state: %s", q.Candidate, a.Stateless))
 	case q.Fenced != 0 && !q.answered(q.Candidate):
-		q.hard = append(q.hard, fmt.Sprintf("the candidate %s has not granted itself epoch %d", q.Candidate, q.Fenced))
+		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s has not granted itself epoch %d", q.Candidate, q.Fenced))
 	}
 }
 
 // answered reports whether node answered and, in the fence phase, granted the epoch.
-func (q *inquiry) answered(node string) bool {
+func (q *ruleEval) answered(node string) bool {
 	a, ok := q.answers[node]
 	if !ok || !a.Reachable || a.Role == RoleWitness {
 		return false
@@ -270,19 +270,21 @@ func (q *inquiry) answered(node string) bool {
 // logCounts reports whether node's log counts for R5 (R11). A log in doubt counts if every data
 // node responds, because no other node could then know more (R8) and the most advanced log is the
 // best available.
-func (q *inquiry) counts(node string) bool {
+func (q *ruleEval) logCounts(node string) bool {
 	a := q.answers[node]
 	voter := a.Voter || q.countNonVoters || (a.Doubt && q.allAnswered())
-	return q.answered(node) && voter && (!a.Blank || q.countBlank) && (q.countOutseen || q.outseen(node) == "")
+	return q.answered(node) && voter && (!a.Blank || q.countBlank) && (q.countRolledBack || q.rollbackEvidence(node) == "")
 }
 
 // rollbackEvidence describes a peer that has observed the same incarnation of node at a later
 // position, or returns "" if there is none. Such a node was restored from an older copy: its
 // directory looks valid, but it has forgotten its later acks and grants (R11). A node that reached
 // the position and then quarantined the end of its log has forgotten nothing.
-func (q *inquiry) outseen(node string) string { return outseen(q.answers[node], q.Answers) }
+func (q *ruleEval) rollbackEvidence(node string) string {
+	return rollbackEvidence(q.answers[node], q.Answers)
+}
 
-func outseen(a Answer, all []Answer) string {
+func rollbackEvidence(a Answer, all []Answer) string {
 	for _, o := range all {
 		if s, ok := o.Seen[a.Node]; ok && o.Reachable && o.Node != a.Node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) && s.Position.Ahead(a.SetAside) {
 			return fmt.Sprintf("its log ends at %s, but %s saw it at %s: its data directory was restored from an older copy; empty the directory to reseed the node", a.Position, o.Node, s.Position)
@@ -291,8 +293,8 @@ func outseen(a Answer, all []Answer) string {
 	return ""
 }
 
-func (q *inquiry) allAnswered() bool {
-	for _, n := range holders(q.Nodes, q.Candidate, q.Answers) {
+func (q *ruleEval) allAnswered() bool {
+	for _, n := range possibleDataNodes(q.Nodes, q.Candidate, q.Answers) {
 		if !q.answered(n) {
 			return false
 		}
@@ -302,27 +304,27 @@ func (q *inquiry) allAnswered() bool {
 
 // countGrants returns the number of nodes whose grants are valid, even if their log tails are in
 // doubt.
-func (q *inquiry) granted(nodes []string) int {
+func (q *ruleEval) countGrants(nodes []string) int {
 	n := 0
 	for _, m := range nodes {
-		if q.counts(m) || (q.answered(m) && q.answers[m].Doubt && q.outseen(m) == "") {
+		if q.logCounts(m) || (q.answered(m) && q.answers[m].Doubt && q.rollbackEvidence(m) == "") {
 			n++
 		}
 	}
 	return n
 }
 
-func (q *inquiry) counted(nodes []string) int {
+func (q *ruleEval) countValidLogs(nodes []string) int {
 	n := 0
 	for _, m := range nodes {
-		if q.counts(m) {
+		if q.logCounts(m) {
 			n++
 		}
 	}
 	return n
 }
 
-func (q *inquiry) allBlank() bool {
+func (q *ruleEval) allBlank() bool {
 	for _, a := range q.Answers {
 		if a.Reachable && a.Role != RoleWitness && !a.Blank {
 			return false
@@ -332,11 +334,11 @@ func (q *inquiry) allBlank() bool {
 }
 
 // conclude turns the reasons into the verdict.
-func (q *inquiry) conclude() {
+func (q *ruleEval) conclude() {
 	p := &q.plan
-	p.Reasons = append(q.hard, q.unmet...)
+	p.Reasons = append(q.blockers, q.unmet...)
 	p.Allowed = len(p.Reasons) == 0
-	if !p.Allowed && len(q.hard) == 0 && q.AllowDataLoss {
+	if !p.Allowed && len(q.blockers) == 0 && q.AllowDataLoss {
 		p.Allowed, p.Consented = true, true
 		p.Loss = q.loss()
 		p.Reasons = append(p.Reasons, fmt.Sprintf("consented to data loss: %s", p.Loss))
@@ -353,10 +355,10 @@ func (q *inquiry) conclude() {
 
 // loss returns the range that is discarded if the rule is not met. Nothing after the target is
 // kept, and it is unknown what the unreachable nodes have acknowledged.
-func (q *inquiry) loss() Loss {
+func (q *ruleEval) loss() Loss {
 	l := Loss{From: q.plan.Target.LSN + 1, Unknown: true}
 	for _, a := range q.Answers {
-		if a.Reachable && q.ahead(a) {
+		if a.Reachable && q.committedBeyondTarget(a) {
 			l.To = max(l.To, a.Committed)
 		}
 	}
@@ -364,12 +366,12 @@ func (q *inquiry) loss() Loss {
 }
 
 // missing lists the configured nodes that do not count, each with the reason.
-func (q *inquiry) missing() []string {
+func (q *ruleEval) missing() []string {
 	var out []string
 	for _, n := range q.Nodes {
 		a := q.answers[n]
 		switch {
-		case q.counts(n):
+		case q.logCounts(n):
 		case !a.Reachable && a.Err != "":
 			out = append(out, fmt.Sprintf("%s (no answer: %s)", n, a.Err))
 		case !a.Reachable:
@@ -380,8 +382,8 @@ func (q *inquiry) missing() []string {
 			out = append(out, fmt.Sprintf("%s (refused: it follows epoch %d of %s)", n, a.Epoch, a.Holder))
 		case a.Blank:
 			out = append(out, n+" (blank)")
-		case q.outseen(n) != "":
-			out = append(out, fmt.Sprintf("%s (%s)", n, q.outseen(n)))
+		case q.rollbackEvidence(n) != "":
+			out = append(out, fmt.Sprintf("%s (%s)", n, q.rollbackEvidence(n)))
 		default:
 			out = append(out, n+" (not a voter)")
 		}
@@ -389,4 +391,4 @@ func (q *inquiry) missing() []string {
 	return out
 }
 
-func list(names []string) string { return "[" + strings.Join(names, " ") + "]" }
+func formatNames(names []string) string { return "[" + strings.Join(names, " ") + "]" }

@@ -42,7 +42,7 @@ type oneEpoch struct {
 	blank                   int
 }
 
-func (c oneEpoch) situation(candidate int, shared bool) Situation {
+func (c oneEpoch) decisionInput(candidate int, shared bool) Situation {
 	s := Situation{Candidate: names[candidate], Nodes: names[:c.n], Shared: shared}
 	if shared {
 		s.Token = Record{Rev: 1, Epoch: 1, Holder: "a"} // An empty store would be treated as not shared.
@@ -104,10 +104,10 @@ func eachOneEpoch(fn func(c oneEpoch, committed bool)) {
 
 // countLostWrites counts the inputs for which the rule allows, without consent, a promotion that
 // loses the committed LSN.
-func (r rule) lost(shared bool) (lost, allowed int, first string) {
+func (r rule) countLostWrites(shared bool) (lost, allowed int, first string) {
 	eachOneEpoch(func(c oneEpoch, committed bool) {
 		for candidate := range c.n {
-			p := r.decide(c.situation(candidate, shared))
+			p := r.decide(c.decisionInput(candidate, shared))
 			if !p.Allowed {
 				continue
 			}
@@ -127,7 +127,7 @@ func (r rule) lost(shared bool) (lost, allowed int, first string) {
 // up to four data nodes, all k, and all sets of acking and responding nodes.
 func TestDecideNeverLosesCommitted(t *testing.T) {
 	for _, shared := range []bool{true, false} {
-		lost, allowed, first := rule{}.lost(shared)
+		lost, allowed, first := rule{}.countLostWrites(shared)
 		if lost > 0 {
 			t.Fatalf("shared %v: %d lost, first: %s", shared, lost, first)
 		}
@@ -146,7 +146,7 @@ func TestDecideClausesAreNeeded(t *testing.T) {
 		"continue from candidate":   {candidateSource: true},
 		"one fewer, k of one group": {fewerMembers: true, minorityGrants: true},
 	} {
-		if lost, _, _ := r.lost(true); lost == 0 {
+		if lost, _, _ := r.countLostWrites(true); lost == 0 {
 			t.Errorf("%s: nothing is lost, so either the clause or the test is idle", name)
 		}
 	}
@@ -157,7 +157,7 @@ func TestDecideAllows(t *testing.T) {
 	for n := 1; n <= 4; n++ {
 		for k := 0; k < n; k++ {
 			for candidate := range n {
-				s := oneEpoch{n: n, k: k, answers: 1<<n - 1}.situation(candidate, false)
+				s := oneEpoch{n: n, k: k, answers: 1<<n - 1}.decisionInput(candidate, false)
 				s.Next.K = k
 				p := Decide(s)
 				if !p.Allowed || p.Consented || p.Epoch != 2 || p.Source != "a" || p.Next.Version != 2 {
@@ -168,9 +168,11 @@ func TestDecideAllows(t *testing.T) {
 	}
 }
 
-func three(k int) Situation { return oneEpoch{n: 3, k: k, acked: 6, answers: 7}.situation(1, false) }
+func threeNodes(k int) Situation {
+	return oneEpoch{n: 3, k: k, acked: 6, answers: 7}.decisionInput(1, false)
+}
 
-func silence(s Situation, nodes ...string) Situation {
+func withUnreachable(s Situation, nodes ...string) Situation {
 	s.Answers = slices.Clone(s.Answers)
 	for i, a := range s.Answers {
 		if slices.Contains(nodes, a.Node) {
@@ -189,47 +191,47 @@ func TestDecideTable(t *testing.T) {
 		allowed bool
 		want    string // part of a reason, or of the loss with consent
 	}{
-		{name: "holder gone, both standbys", s: silence(three(1), "a"), allowed: true},
-		{name: "holder and one standby gone", s: silence(three(1), "a", "c"), want: "or 2 of [b c]"},
-		{name: "k = 0 and the holder gone", s: silence(three(0), "a"), want: "epoch 1: its active a"},
-		{name: "k = 0 and the holder there", s: silence(three(0), "c"), allowed: true},
-		{name: "consent", s: silence(three(0), "a"), change: func(s *Situation) { s.AllowDataLoss = true }, allowed: true, want: "consented to data loss: unknown beyond LSN 2"},
-		{name: "consent, committed is known", s: silence(three(1), "a", "c"), change: func(s *Situation) {
+		{name: "holder gone, both standbys", s: withUnreachable(threeNodes(1), "a"), allowed: true},
+		{name: "holder and one standby gone", s: withUnreachable(threeNodes(1), "a", "c"), want: "or 2 of [b c]"},
+		{name: "k = 0 and the holder gone", s: withUnreachable(threeNodes(0), "a"), want: "epoch 1: its active a"},
+		{name: "k = 0 and the holder there", s: withUnreachable(threeNodes(0), "c"), allowed: true},
+		{name: "consent", s: withUnreachable(threeNodes(0), "a"), change: func(s *Situation) { s.AllowDataLoss = true }, allowed: true, want: "consented to data loss: unknown beyond LSN 2"},
+		{name: "consent, committed is known", s: withUnreachable(threeNodes(1), "a", "c"), change: func(s *Situation) {
 			s.AllowDataLoss = true
 			s.Answers[1].Committed = 9
 		}, allowed: true, want: "LSN 3 to 9, unknown beyond"},
-		{name: "committed beyond every log", s: three(1), change: func(s *Situation) { s.Answers[2].Committed = 9 }, want: "LSN 9 was committed"},
-		{name: "two histories", s: silence(three(1), "a"), change: func(s *Situation) { s.Answers[2].Position.Hash = 77 }, want: "two histories of epoch 1"},
+		{name: "committed beyond every log", s: threeNodes(1), change: func(s *Situation) { s.Answers[2].Committed = 9 }, want: "LSN 9 was committed"},
+		{name: "two histories", s: withUnreachable(threeNodes(1), "a"), change: func(s *Situation) { s.Answers[2].Position.Hash = 77 }, want: "two histories of epoch 1"},
 		// b and c were promoted concurrently, and each granted epoch 2 to itself. Both grants
 		// count, as does a's. After a power cut of all machines, the log tails are in doubt. Grants
 		// stay valid, and the logs count once every node responds (R8).
-		{name: "standbys in doubt, the holder whole", s: three(1), change: doubt("b", "c"), allowed: true},
-		{name: "all in doubt, all answer", s: three(1), change: doubt("a", "b", "c"), allowed: true},
-		{name: "all in doubt, one does not answer", s: silence(three(1), "a"), change: doubt("b", "c"), want: "b is not a voter"},
-		{name: "epoch granted twice, all there", s: three(1), change: rivals, allowed: true},
-		{name: "epoch granted twice, the old holder gone", s: silence(three(1), "a"), change: rivals, allowed: true},
-		{name: "epoch granted twice, a rival gone", s: silence(three(1), "a", "c"), change: rivals, want: "epoch 2: its active b, and 1 of [a c]"},
-		{name: "next set cannot commit", s: silence(three(1), "a"), change: func(s *Situation) { s.Next.K = two }, want: "nothing could be committed"},
-		{name: "blank candidate", s: three(1), change: func(s *Situation) {
+		{name: "standbys in doubt, the holder whole", s: threeNodes(1), change: withDoubt("b", "c"), allowed: true},
+		{name: "all in doubt, all answer", s: threeNodes(1), change: withDoubt("a", "b", "c"), allowed: true},
+		{name: "all in doubt, one does not answer", s: withUnreachable(threeNodes(1), "a"), change: withDoubt("b", "c"), want: "b is not a voter"},
+		{name: "epoch granted twice, all there", s: threeNodes(1), change: withContestedEpoch, allowed: true},
+		{name: "epoch granted twice, the old holder gone", s: withUnreachable(threeNodes(1), "a"), change: withContestedEpoch, allowed: true},
+		{name: "epoch granted twice, a rival gone", s: withUnreachable(threeNodes(1), "a", "c"), change: withContestedEpoch, want: "epoch 2: its active b, and 1 of [a c]"},
+		{name: "next set cannot commit", s: withUnreachable(threeNodes(1), "a"), change: func(s *Situation) { s.Next.K = two }, want: "nothing could be committed"},
+		{name: "blank candidate", s: threeNodes(1), change: func(s *Situation) {
 			s.Answers[1].Blank, s.Answers[1].Voter, s.AllowDataLoss = true, false, true
 		}, want: "b is blank"},
-		{name: "candidate that does not vote", s: three(1), change: func(s *Situation) { s.Answers[1].Voter = false }, want: "b is not a voter"},
-		{name: "candidate that does not vote, consent", s: three(1), change: func(s *Situation) {
+		{name: "candidate that does not vote", s: threeNodes(1), change: func(s *Situation) { s.Answers[1].Voter = false }, want: "b is not a voter"},
+		{name: "candidate that does not vote, consent", s: threeNodes(1), change: func(s *Situation) {
 			s.Answers[1].Voter, s.AllowDataLoss = false, true
 		}, allowed: true, want: "b is not a voter"},
-		{name: "candidate silent", s: silence(three(1), "b"), want: "the candidate b did not answer"},
-		{name: "healthy active", s: three(1), change: func(s *Situation) { s.Answers[0].Role = RoleActive }, allowed: true, want: "a is active in epoch 1 and will be fenced"},
-		{name: "forgotten sets", s: three(1), change: func(s *Situation) { s.Answers[0].Forgotten = 1 }, want: "no longer has a record"},
-		{name: "unknown set", s: silence(three(1), "a"), change: func(s *Situation) {
+		{name: "candidate silent", s: withUnreachable(threeNodes(1), "b"), want: "the candidate b did not answer"},
+		{name: "healthy active", s: threeNodes(1), change: func(s *Situation) { s.Answers[0].Role = RoleActive }, allowed: true, want: "a is active in epoch 1 and will be fenced"},
+		{name: "forgotten sets", s: threeNodes(1), change: func(s *Situation) { s.Answers[0].Forgotten = 1 }, want: "no longer has a record"},
+		{name: "unknown set", s: withUnreachable(threeNodes(1), "a"), change: func(s *Situation) {
 			for i := range s.Answers {
 				s.Answers[i].Tenures = append([]Tenure(nil), Tenure{Epoch: 1, Holder: "a"})
 			}
 		}, want: "the sync set is not known"},
 		// After an unfinished promotion of c to epoch 2, both epochs apply until the first record
 		// of epoch 2 is found.
-		{name: "after an unfinished promotion, its holder gone", s: silence(three(0), "c"), change: unfinished("c", 0), want: "epoch 2: its active c"},
-		{name: "after an unfinished promotion, all there", s: three(0), change: unfinished("c", 0), allowed: true},
-		{name: "after an unfinished promotion, old holder gone", s: silence(three(0), "a"), change: unfinished("c", 0), want: "epoch 1: its active a"},
+		{name: "after an unfinished promotion, its holder gone", s: withUnreachable(threeNodes(0), "c"), change: withUnfinishedPromotion("c", 0), want: "epoch 2: its active c"},
+		{name: "after an unfinished promotion, all there", s: threeNodes(0), change: withUnfinishedPromotion("c", 0), allowed: true},
+		{name: "after an unfinished promotion, old holder gone", s: withUnreachable(threeNodes(0), "a"), change: withUnfinishedPromotion("c", 0), want: "epoch 1: its active a"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.change != nil {
@@ -247,7 +249,7 @@ func TestDecideTable(t *testing.T) {
 }
 
 // withUnfinishedPromotion records on every reachable node that holder was granted epoch 2.
-func unfinished(holder string, k int) func(*Situation) {
+func withUnfinishedPromotion(holder string, k int) func(*Situation) {
 	return func(s *Situation) {
 		set := setOf(2, k, others(3, holder)...)
 		for i, a := range s.Answers {
@@ -260,7 +262,7 @@ func unfinished(holder string, k int) func(*Situation) {
 }
 
 // withDoubt marks the log tails of nodes as in doubt (R8).
-func doubt(nodes ...string) func(*Situation) {
+func withDoubt(nodes ...string) func(*Situation) {
 	return func(s *Situation) {
 		for i, a := range s.Answers {
 			if slices.Contains(nodes, a.Node) {
@@ -272,9 +274,9 @@ func doubt(nodes ...string) func(*Situation) {
 
 // Two candidates that could both start an epoch, with consent to data loss or after an earlier
 // collision, choose different epochs.
-func TestDecideOwnEpochs(t *testing.T) {
+func TestDecideReservedEpochs(t *testing.T) {
 	consent := func(candidate string) wal.Epoch {
-		s := silence(three(1), "a")
+		s := withUnreachable(threeNodes(1), "a")
 		s.Candidate, s.AllowDataLoss = candidate, true
 		return Decide(s).Epoch
 	}
@@ -287,21 +289,21 @@ func TestDecideOwnEpochs(t *testing.T) {
 		t.Fatalf("with consent b takes epoch %d, which others reach soon", b)
 	}
 	again := func(candidate string) wal.Epoch {
-		s := silence(three(1), "a")
-		rivals(&s)
+		s := withUnreachable(threeNodes(1), "a")
+		withContestedEpoch(&s)
 		s.Candidate = candidate
 		return Decide(s).Epoch
 	}
 	if b, c := again("b"), again("c"); b == c || b < 3 || c < 3 {
 		t.Fatalf("after both took epoch 2, b takes %d and c takes %d", b, c)
 	}
-	if p := Decide(three(1)); p.Epoch != 2 {
+	if p := Decide(threeNodes(1)); p.Epoch != 2 {
 		t.Fatalf("an ordinary promotion takes epoch %d, want the next one", p.Epoch)
 	}
 }
 
 // withContestedEpoch makes b and c each record epoch 2 as its own.
-func rivals(s *Situation) {
+func withContestedEpoch(s *Situation) {
 	for i, a := range s.Answers {
 		if a.Reachable && a.Node != "a" {
 			set := setOf(2, 1, others(3, a.Node)...)
@@ -328,7 +330,7 @@ func TestDecideBootstrap(t *testing.T) {
 		t.Fatalf("three blank nodes: %+v", p)
 	}
 	s := blankCluster(3, 3)
-	if p := Decide(s); p.Allowed || !strings.Contains(p.why(), "--bootstrap") || !slices.Equal(p.Missing, []string{"c"}) {
+	if p := Decide(s); p.Allowed || !strings.Contains(p.explanation(), "--bootstrap") || !slices.Equal(p.Missing, []string{"c"}) {
 		t.Fatalf("one is silent: %+v", p)
 	}
 	s.AllowDataLoss = true
@@ -341,14 +343,14 @@ func TestDecideBootstrap(t *testing.T) {
 	}
 	s = blankCluster(3, 7)
 	s.Token = Record{Epoch: 7, Holder: "b", Rev: 3}
-	if p := Decide(s); p.Allowed || !strings.Contains(p.why(), "epoch 7 of b") {
+	if p := Decide(s); p.Allowed || !strings.Contains(p.explanation(), "epoch 7 of b") {
 		t.Fatalf("all wiped: %+v", p)
 	}
 }
 
 // R2, R5: in the fence phase only nodes that granted the epoch count, and a higher epoch ends it.
 func TestDecideFence(t *testing.T) {
-	s := silence(three(1), "a")
+	s := withUnreachable(threeNodes(1), "a")
 	s.Next.K = 1
 	survey := Decide(s)
 	s.Fenced, s.Next = survey.Epoch, survey.Next
@@ -369,7 +371,7 @@ func TestDecideFence(t *testing.T) {
 		t.Fatalf("all granted: %+v", p)
 	}
 	grant(2, "c")
-	if p := Decide(s); p.Allowed || !strings.Contains(p.why(), "epoch 2 is held by c") {
+	if p := Decide(s); p.Allowed || !strings.Contains(p.explanation(), "epoch 2 is held by c") {
 		t.Fatalf("c granted it to itself: %+v", p)
 	}
 	s.AllowDataLoss = true
@@ -382,7 +384,7 @@ func TestDecideFence(t *testing.T) {
 // R11: a blank node does not count, even if its epoch file says that it votes: its log is gone.
 func TestDecideBlankVoter(t *testing.T) {
 	c := oneEpoch{n: 3, k: 1, answers: 0b110, blank: 0b100}
-	s := c.situation(1, true)
+	s := c.decisionInput(1, true)
 	for i := range s.Answers {
 		s.Answers[i].Voter = s.Answers[i].Reachable
 	}
@@ -395,7 +397,7 @@ func TestDecideBlankVoter(t *testing.T) {
 // logs that count.
 func TestDecideKnownCommitIsMissing(t *testing.T) {
 	for committed, allowed := range map[wal.LSN]bool{2: true, 3: false, 9: false} {
-		s := oneEpoch{n: 3, k: 1, acked: 0b110, answers: 0b110}.situation(1, true)
+		s := oneEpoch{n: 3, k: 1, acked: 0b110, answers: 0b110}.decisionInput(1, true)
 		s.Answers[2].Committed = committed
 		if p := Decide(s); p.Allowed != allowed {
 			t.Errorf("c knows that %d is committed, the logs end at 2: allowed %v: %v", committed, p.Allowed, p.Reasons)
@@ -406,7 +408,7 @@ func TestDecideKnownCommitIsMissing(t *testing.T) {
 // R5: b started epoch 2 with consent to lose records of a, and fails before a has rejoined. c has
 // everything that b acknowledged, so a's longer log from the old history does not block c. A commit
 // that a knows of beyond its own log belongs to the new history, and does.
-func TestDecideGivenUp(t *testing.T) {
+func TestDecideIgnoresDiscardedRecords(t *testing.T) {
 	set := setOf(2, 1, "a", "c")
 	tenures := []Tenure{{Epoch: 1, Holder: "a", Sync: setOf(1, 0, "b", "c")}, {Epoch: 2, Holder: "b", Sync: set}}
 	answer := func(node string, epoch wal.Epoch, end, committed wal.LSN) Answer {
@@ -438,42 +440,42 @@ func TestDecideGivenUp(t *testing.T) {
 func TestDecideOlderCopy(t *testing.T) {
 	at := func(lsn wal.LSN) wal.Position { return wal.Position{Epoch: 1, LSN: lsn, Hash: wal.Hash(lsn)} }
 	// The holder a is gone, k = 1 of b and c, which both answer: both count.
-	situation := func(by Sighting, from string) Situation {
-		s := oneEpoch{n: 3, k: 1, acked: 0, answers: 6}.situation(2, true)
+	situation := func(by ObservedPosition, from string) Situation {
+		s := oneEpoch{n: 3, k: 1, acked: 0, answers: 6}.decisionInput(2, true)
 		for i := range s.Answers {
 			if s.Answers[i].Reachable {
 				s.Answers[i].Incarnation = "of " + s.Answers[i].Node
 			}
 			if s.Answers[i].Node == from {
-				s.Answers[i].Seen = map[string]Sighting{"b": by}
+				s.Answers[i].Seen = map[string]ObservedPosition{"b": by}
 			}
 		}
 		return s
 	}
 	for _, c := range []struct {
 		name    string
-		by      Sighting
+		by      ObservedPosition
 		from    string
 		allowed bool
 	}{
-		{"seen ahead", Sighting{"of b", at(2)}, "c", false},
-		{"seen in a later epoch", Sighting{"of b", wal.Position{Epoch: 2, LSN: 1}}, "c", false},
-		{"seen where it is", Sighting{"of b", at(1)}, "c", true},
-		{"seen behind, in an older epoch", Sighting{"of b", wal.Position{LSN: 9}}, "c", true},
-		{"another incarnation was seen", Sighting{"of b before", at(2)}, "c", true},
-		{"by its own word", Sighting{"of b", at(2)}, "b", true},
+		{"seen ahead", ObservedPosition{"of b", at(2)}, "c", false},
+		{"seen in a later epoch", ObservedPosition{"of b", wal.Position{Epoch: 2, LSN: 1}}, "c", false},
+		{"seen where it is", ObservedPosition{"of b", at(1)}, "c", true},
+		{"seen behind, in an older epoch", ObservedPosition{"of b", wal.Position{LSN: 9}}, "c", true},
+		{"another incarnation was seen", ObservedPosition{"of b before", at(2)}, "c", true},
+		{"by its own word", ObservedPosition{"of b", at(2)}, "b", true},
 	} {
 		s := situation(c.by, c.from)
 		if p := Decide(s); p.Allowed != c.allowed || !c.allowed && !strings.Contains(strings.Join(p.Missing, " "), "older copy") {
 			t.Errorf("%s: allowed %v, want %v: %q, %q", c.name, p.Allowed, c.allowed, p.Reasons, p.Missing)
 		}
-		if p := (rule{countOutseen: true}).decide(s); !p.Allowed {
+		if p := (rule{countRolledBack: true}).decide(s); !p.Allowed {
 			t.Errorf("%s, without the clause: %q", c.name, p.Reasons)
 		}
 	}
 	// A suffix that b has quarantined explains observed positions only up to its end.
 	for end, allowed := range map[wal.LSN]bool{1: false, 2: true, 3: true} {
-		s := situation(Sighting{"of b", at(2)}, "c")
+		s := situation(ObservedPosition{"of b", at(2)}, "c")
 		for i := range s.Answers {
 			if s.Answers[i].Node == "b" {
 				s.Answers[i].SetAside = at(end)
@@ -484,11 +486,11 @@ func TestDecideOlderCopy(t *testing.T) {
 		}
 	}
 	// A rolled-back log that is in doubt does not count either, even if all nodes respond.
-	s := oneEpoch{n: 3, k: 1, answers: 7}.situation(2, true)
+	s := oneEpoch{n: 3, k: 1, answers: 7}.decisionInput(2, true)
 	for i, a := range s.Answers {
 		s.Answers[i].Voter, s.Answers[i].Doubt = false, true
 		if a.Node != "b" {
-			s.Answers[i].Seen = map[string]Sighting{"b": {"", at(7)}, "a": {"", at(7)}, "c": {"", at(7)}}
+			s.Answers[i].Seen = map[string]ObservedPosition{"b": {"", at(7)}, "a": {"", at(7)}, "c": {"", at(7)}}
 		}
 	}
 	if p := Decide(s); p.Allowed {
@@ -510,10 +512,10 @@ func TestDecideShrinks(t *testing.T) {
 		{"far behind", func(b *Answer) { b.Position.LSN = 1 }, 0},
 		{"silent", func(b *Answer) { *b = Answer{Node: "b"} }, 0},
 	} {
-		s := oneEpoch{n: 2, k: 0, answers: 3}.situation(0, true)
+		s := oneEpoch{n: 2, k: 0, answers: 3}.decisionInput(0, true)
 		s.Next.K, s.Shrink = 1, true
 		for i := range s.Answers {
-			s.Answers[i].Position.LSN += 2 * farBehind
+			s.Answers[i].Position.LSN += 2 * maxCandidateLag
 		}
 		c.change(&s.Answers[1])
 		if p := Decide(s); !p.Allowed || p.Next.K != c.want {
@@ -532,7 +534,7 @@ func TestDecideShrinks(t *testing.T) {
 // If the nodes have data, an empty shared token store was wiped or replaced and may have missed a
 // promotion. The last holder alone then does not suffice.
 func TestDecideEmptiedStore(t *testing.T) {
-	s := oneEpoch{n: 3, k: 1, answers: 1}.situation(0, true)
+	s := oneEpoch{n: 3, k: 1, answers: 1}.decisionInput(0, true)
 	if p := Decide(s); !p.Allowed {
 		t.Fatalf("the holder is refused: %q", p.Reasons)
 	}
@@ -556,7 +558,7 @@ func TestDecideVacant(t *testing.T) {
 		{"it answers, and serves no more", RoleStandby, false, true, true},
 		{"one of an older epoch answers", RoleActive, true, true, true},
 	} {
-		s := oneEpoch{n: 3, k: 1, acked: 0, answers: 7}.situation(1, true)
+		s := oneEpoch{n: 3, k: 1, acked: 0, answers: 7}.decisionInput(1, true)
 		s.Vacant = c.vacant
 		for i := range s.Answers {
 			if s.Answers[i].Node == "a" {

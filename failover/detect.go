@@ -35,39 +35,39 @@ type DetectorOptions struct {
 // Detector is a pure state machine that consumes events and time and returns actions. It is not
 // safe for concurrent use.
 type Detector struct {
-	o     DetectorOptions
-	now   Mono // advances by at most maxStep intervals per Clock event
-	clock Mono // time of the last Clock event
-	self  Self
-	peers map[string]*peerView
-	names DetectorOptions // options before membership changes
-	all   []string        // o.Nodes, then o.Witnesses
+	o          DetectorOptions
+	now        Mono // advances by at most maxStep intervals per Clock event
+	clock      Mono // time of the last Clock event
+	self       Self
+	peers      map[string]*peerView
+	configured DetectorOptions // options before membership changes
+	all        []string        // o.Nodes, then o.Witnesses
 
-	startup   Mono   // when this node stops waiting for peers that it has never seen
-	vacant    Mono   // 0 while there is an active
-	why       string // why there is no active
-	rises     []Mono // times of epoch increases within backoffWindow
-	lost      Mono   // when this active lost its lease; 0 while it holds one
-	leased    bool
-	barren    Mono     // isolatedSince is when this active became unable to commit while another node could, or 0.
-	supported struct { // the candidate that this node supported last
+	startup       Mono   // when this node stops waiting for peers that it has never seen
+	vacantSince   Mono   // 0 while there is an active
+	vacancyReason string // why there is no active
+	epochChanges  []Mono // times of epoch increases within backoffWindow
+	leaseLostAt   Mono   // when this active lost its lease; 0 while it holds one
+	leased        bool
+	isolatedSince Mono     // isolatedSince is when this active became unable to commit while another node could, or 0.
+	supported     struct { // the candidate that this node supported last
 		candidate string
 		until     Mono
 	}
-	election election
-	well     Mono   // when a better active became available; 0 if there is none
-	handing  bool   // a switchover started by this detector is in progress
-	again    Mono   // earliest time of the next switchover
-	said     string // last reported reason for not taking over
-	saidAt   Mono
+	election        election
+	handOverReadyAt Mono   // when a better active became available; 0 if there is none
+	handingOver     bool   // a switchover started by this detector is in progress
+	nextHandOver    Mono   // earliest time of the next switchover
+	waitReason      string // last reported reason for not taking over
+	waitReportedAt  Mono
 
-	out []Measure
+	out []DetectorAction
 }
 
 // peerView is what the detector knows about a peer.
 type peerView struct {
-	heard     Mono // last sign of life
-	ever      bool
+	lastSeen  Mono // last sign of life
+	everSeen  bool
 	beat      Beat
 	lost      bool // a connection was reset since the last sign of life
 	lostAt    Mono // time of that reset
@@ -78,13 +78,13 @@ type peerView struct {
 
 // election is the state of this node's candidacy.
 type election struct {
-	round   uint64
-	polling bool
-	asked   Mono
-	votes   map[string]Vote
-	trying  bool // a promotion is under way
-	retry   Mono // earliest time of the next poll
-	fails   int
+	round     uint64
+	polling   bool
+	polledAt  Mono
+	votes     map[string]Vote
+	promoting bool // a promotion is under way
+	retry     Mono // earliest time of the next poll
+	fails     int
 }
 
 // maxStep is the maximum number of heartbeat intervals by which one Clock event advances the
@@ -92,23 +92,23 @@ type election struct {
 const maxStep = 2
 
 const (
-	rememberRises Mono    = 60e9   // failovers of the last minute count for the back-off
-	freeRises     int     = 5      // failovers in that window at which the back-off starts
-	farBehind     wal.LSN = 10_000 // lag in records above which a node is a poor candidate
+	backoffWindow    Mono    = 60e9   // failovers of the last minute count for the back-off
+	backoffThreshold int     = 5      // failovers in that window at which the back-off starts
+	maxCandidateLag  wal.LSN = 10_000 // lag in records above which a node is a poor candidate
 )
 
 // NewDetector returns the detector of a node that has just started and has not seen any peer.
 func NewDetector(o DetectorOptions) *Detector {
-	d := &Detector{o: o, names: o, peers: map[string]*peerView{}, now: 1}
-	d.meet()
+	d := &Detector{o: o, configured: o, peers: map[string]*peerView{}, now: 1}
+	d.updatePeers()
 	d.startup = d.now + o.Startup
 	d.leased = true
 	return d
 }
 
 // updatePeers makes the set of monitored peers match the current membership.
-func (d *Detector) meet() {
-	m, data, witnesses := d.self.Members, d.names.Nodes, d.names.Witnesses
+func (d *Detector) updatePeers() {
+	m, data, witnesses := d.self.Members, d.configured.Nodes, d.configured.Witnesses
 	if m != nil && m.Roster != nil {
 		data, witnesses = m.Roster.Roles()
 	}
@@ -117,31 +117,31 @@ func (d *Detector) meet() {
 	maps.DeleteFunc(d.peers, func(n string, _ *peerView) bool { return !slices.Contains(d.all, n) })
 	for _, n := range d.all {
 		if n != d.o.Node && d.peers[n] == nil {
-			d.peers[n] = &peerView{heard: d.now}
+			d.peers[n] = &peerView{lastSeen: d.now}
 		}
 	}
 }
 
 // Step processes one event and returns the actions to execute, in order.
-func (d *Detector) Step(ob Observation) []Measure {
+func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 	d.out = nil
 	switch ob := ob.(type) {
 	case Clock:
 		d.advance(ob.Now)
 	case Dozed:
-		d.dozed(ob)
+		d.advanceQuiesced(ob)
 	case BeatHeard:
-		d.beatHeard(ob.Beat)
+		d.onHeartbeat(ob.Beat)
 	case TrafficHeard:
 		if p := d.peers[ob.Node]; p != nil && p.beat.Epoch == ob.Epoch {
-			d.alive(ob.Node, p)
+			d.markAlive(ob.Node, p)
 		}
 	case LinkLost:
 		if p := d.peers[ob.Node]; p != nil {
 			p.lost, p.lostAt = true, d.now
 		}
 	case LinkRefused:
-		if p := d.peers[ob.Node]; p != nil && p.lost && p.ever {
+		if p := d.peers[ob.Node]; p != nil && p.lost && p.everSeen {
 			p.dead = true
 		}
 	case SelfChanged:
@@ -149,22 +149,22 @@ func (d *Detector) Step(ob Observation) []Measure {
 	case LeaseChanged:
 		d.leased = ob.Held
 	case Voted:
-		d.voted(ob)
+		d.onVote(ob)
 	case TriedPromotion:
-		d.tried(ob.Err)
+		d.onPromotionResult(ob.Err)
 	case TriedHandOver:
-		d.handing, d.well, d.again = false, 0, d.now+handOverPause
+		d.handingOver, d.handOverReadyAt, d.nextHandOver = false, 0, d.now+handOverPause
 	}
-	d.suspect()
-	if d.standing().idle() == unbarred {
+	d.updateSuspects()
+	if d.eligibility().checkAutomatic() == eligible {
 		d.act()
 	} else {
-		d.election.polling, d.vacant, d.lost, d.well = false, 0, 0, 0
+		d.election.polling, d.vacantSince, d.leaseLostAt, d.handOverReadyAt = false, 0, 0, 0
 	}
 	return d.out
 }
 
-func (d *Detector) emit(m Measure) { d.out = append(d.out, m) }
+func (d *Detector) emit(m DetectorAction) { d.out = append(d.out, m) }
 
 // advance moves the detector's time forward by at most maxStep intervals. A paused process cannot
 // receive heartbeats, so the pause must not count as silence (P3, P4, C3).
@@ -174,31 +174,31 @@ func (d *Detector) advance(now Mono) {
 		d.now += step
 		if step < now-d.clock { // A peer seen since the last Clock event is treated as seen after the pause, because its lease began then (R14).
 			for _, p := range d.peers {
-				if p.heard == before {
-					p.heard = d.now
+				if p.lastSeen == before {
+					p.lastSeen = d.now
 				}
 			}
 		}
 	}
 	d.clock = now
-	d.rises = slices.DeleteFunc(d.rises, func(at Mono) bool { return d.now-at > rememberRises })
+	d.epochChanges = slices.DeleteFunc(d.epochChanges, func(at Mono) bool { return d.now-at > backoffWindow })
 }
 
-func (d *Detector) beatHeard(b Beat) {
+func (d *Detector) onHeartbeat(b Beat) {
 	p := d.peers[b.Node]
 	if p == nil || b.OlderThan(p.beat) {
 		return
 	}
 	p.beat = b
-	d.alive(b.Node, p)
+	d.markAlive(b.Node, p)
 }
 
 // markAlive records a sign of life. A message that is reported just after a connection loss does
 // not clear the loss, because another goroutine may have read it earlier. Otherwise the last
 // message of a killed process would cancel the proof of its death, and failover would have to wait
 // for the timeout.
-func (d *Detector) alive(node string, p *peerView) {
-	p.heard, p.ever = d.now, true
+func (d *Detector) markAlive(node string, p *peerView) {
+	p.lastSeen, p.everSeen = d.now, true
 	if p.lost && d.now-p.lostAt < d.o.Interval {
 		return
 	}
@@ -211,13 +211,13 @@ func (d *Detector) alive(node string, p *peerView) {
 
 func (d *Detector) selfChanged(s Self) {
 	if s.Epoch > d.self.Epoch && d.self.Epoch > 0 {
-		d.rises = append(d.rises, d.now)
+		d.epochChanges = append(d.epochChanges, d.now)
 		d.election.fails, d.election.retry = 0, 0
 	}
 	was := d.self.Members
 	d.self = s
 	if s.Members != was {
-		d.meet()
+		d.updatePeers()
 	}
 }
 
@@ -226,15 +226,15 @@ func (d *Detector) silent(p *peerView) (bool, string) {
 	switch {
 	case p.dead:
 		return true, "its connection was reset and a new one refused: the process is gone"
-	case d.now-p.heard >= d.o.Suspect:
-		return true, fmt.Sprintf("silent for %d ms", (d.now - p.heard).Milliseconds())
+	case d.now-p.lastSeen >= d.o.Suspect:
+		return true, fmt.Sprintf("silent for %d ms", (d.now - p.lastSeen).Milliseconds())
 	}
 	return false, ""
 }
 
 // updateSuspects emits Suspected once when a peer becomes suspected, and again when its death is
 // proven. With proof, no node has to wait for that peer's lease to expire.
-func (d *Detector) suspect() {
+func (d *Detector) updateSuspects() {
 	for _, n := range d.all {
 		p := d.peers[n]
 		if p == nil || p.suspected && p.proven == p.dead {
@@ -253,16 +253,16 @@ func (d *Detector) act() {
 	case d.isWitness():
 	case d.self.Role == RoleActive:
 		d.election = election{round: d.election.round}
-		d.vacant = 0
+		d.vacantSince = 0
 		d.actActive()
 	case d.self.Role == RoleStandby:
-		d.lost, d.well, d.barren = 0, 0, 0
+		d.leaseLostAt, d.handOverReadyAt, d.isolatedSince = 0, 0, 0
 		d.actStandby()
 	}
 }
 
-func (d *Detector) standing() standing {
-	s := standingOf(d.self.Beat)
+func (d *Detector) eligibility() eligibility {
+	s := eligibilityOf(d.self.Beat)
 	s.automatic, s.witness = d.o.Automatic, d.isWitness()
 	return s
 }
@@ -274,7 +274,7 @@ func (d *Detector) active() (node string, gone string) {
 	holder := d.self.Holder
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.ever || (p.beat.Role != RoleActive && p.beat.Role != RoleCandidate) {
+		if p == nil || !p.everSeen || (p.beat.Role != RoleActive && p.beat.Role != RoleCandidate) {
 			continue
 		}
 		// A node in an older epoch does not count, unless it is the holder and its latest heartbeat
@@ -295,7 +295,7 @@ func (d *Detector) active() (node string, gone string) {
 	if quiet, why := d.silent(p); quiet {
 		return "", fmt.Sprintf("%s: %s", holder, why)
 	}
-	if !p.ever {
+	if !p.everSeen {
 		return holder, "" // not seen yet, but it has not timed out either
 	}
 	return "", fmt.Sprintf("%s is %s", holder, p.beat.Role)
@@ -308,78 +308,78 @@ func (d *Detector) actStandby() {
 		if e.polling {
 			e.polling = false
 		}
-		d.vacant, d.said = 0, ""
+		d.vacantSince, d.waitReason = 0, ""
 		return
 	}
-	if d.vacant == 0 {
-		d.vacant = d.now
+	if d.vacantSince == 0 {
+		d.vacantSince = d.now
 		e.fails, e.retry = 0, 0
 	}
-	d.why = why
-	if e.trying {
+	d.vacancyReason = why
+	if e.promoting {
 		return
 	}
 	if e.polling {
-		if d.now-e.asked >= 2*d.o.Interval {
+		if d.now-e.polledAt >= 2*d.o.Interval {
 			d.pollFailed(noMajority, 0)
 		}
 		return
 	}
-	if not := d.unfit(); not != "" {
-		d.wait(not)
+	if blocker := d.candidacyBlocker(); blocker != "" {
+		d.reportWaiting(blocker)
 		return
 	}
-	if from := max(d.vacant+d.delay(), e.retry); d.now >= from {
+	if from := max(d.vacantSince+d.electionDelay(), e.retry); d.now >= from {
 		d.poll()
 	}
 }
 
 // reportWaiting reports why this node is not taking over. It reports the first reason immediately,
 // and a changed reason at most once a second.
-func (d *Detector) wait(reason string) {
-	if d.said == reason || (d.said != "" && d.now < d.saidAt+sayEvery) {
+func (d *Detector) reportWaiting(reason string) {
+	if d.waitReason == reason || (d.waitReason != "" && d.now < d.waitReportedAt+waitReportInterval) {
 		return
 	}
-	d.said, d.saidAt = reason, d.now
+	d.waitReason, d.waitReportedAt = reason, d.now
 	d.emit(Waits{Reason: reason})
 }
 
-const sayEvery Mono = 1e9
+const waitReportInterval Mono = 1e9
 
 // candidacyBlocker returns the reason why this node cannot be a candidate, or "" if it can.
-func (d *Detector) unfit() string {
-	if !d.heardAll() && d.now < d.startup {
+func (d *Detector) candidacyBlocker() string {
+	if !d.allPeersSeen() && d.now < d.startup {
 		return "this node has just started and is waiting for the other nodes"
 	}
-	own := d.standing()
+	own := d.eligibility()
 	if d.freshCluster() {
-		own = own.founder()
+		own = own.atBootstrap()
 	}
-	switch own.stands() {
-	case barBlank:
+	switch own.checkCandidacy() {
+	case reasonBlank:
 		return "this node has no data"
-	case barHeld:
+	case reasonHeld:
 		return "this node is held: an operator has paused applying"
-	case barUnfit:
+	case reasonUnfit:
 		return d.self.Unfit
-	case barIncomplete:
+	case reasonIncomplete:
 		return "this node's log is not known to be complete"
 	}
-	if other := d.relief(); other != "" {
+	if other := d.betterConnectedPeer(); other != "" {
 		return "this node has too few replication connections, while " + other + " has enough"
 	}
-	return d.unleased(d.o.Node)
+	return d.manualModeBlocker(d.o.Node)
 }
 
 // manualModeBlocker returns a reason if the membership settings let the last active keep serving
 // without a majority, so that no other node may be elected (R16). It returns "" if that active
 // needs a lease or is known to have stepped down.
-func (d *Detector) unleased(candidate string) string {
+func (d *Detector) manualModeBlocker(candidate string) string {
 	m := d.self.Members
-	if !m.unleased() || m.Holder == candidate || m.Holder == d.o.Node {
+	if !m.servesWithoutLease() || m.Holder == candidate || m.Holder == d.o.Node {
 		return ""
 	}
-	if p := d.peers[m.Holder]; p != nil && p.ever && p.beat.Role == RoleStandby {
+	if p := d.peers[m.Holder]; p != nil && p.everSeen && p.beat.Role == RoleStandby {
 		if quiet, _ := d.silent(p); !quiet {
 			return ""
 		}
@@ -387,9 +387,9 @@ func (d *Detector) unleased(candidate string) string {
 	return fmt.Sprintf("%s began epoch %d with failover.mode manual and may still be serving without a majority: stop it, then run replctl promote", m.Holder, m.Epoch)
 }
 
-func (d *Detector) heardAll() bool {
+func (d *Detector) allPeersSeen() bool {
 	for _, p := range d.peers {
-		if !p.ever {
+		if !p.everSeen {
 			return false
 		}
 	}
@@ -404,7 +404,7 @@ func (d *Detector) freshCluster() bool {
 		if p == nil {
 			continue
 		}
-		if quiet, _ := d.silent(p); quiet || !p.ever || !p.beat.Blank {
+		if quiet, _ := d.silent(p); quiet || !p.everSeen || !p.beat.Blank {
 			return false
 		}
 	}
@@ -413,26 +413,26 @@ func (d *Detector) freshCluster() bool {
 
 // electionDelay returns how long this node waits after losing the active before it polls. Better
 // candidates go first, and the delay grows after frequent failovers.
-func (d *Detector) delay() Mono {
-	own, better := d.claim(), 0
+func (d *Detector) electionDelay() Mono {
+	own, better := d.ownPoll(), 0
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.ever || p.beat.Role != RoleStandby {
+		if p == nil || !p.everSeen || p.beat.Role != RoleStandby {
 			continue
 		}
-		other := standingOf(p.beat)
+		other := eligibilityOf(p.beat)
 		if d.self.Blank { // all nodes are blank, or this one would not be a candidate
-			other = other.founder()
+			other = other.atBootstrap()
 		}
-		if quiet, _ := d.silent(p); quiet || other.stands() != unbarred {
+		if quiet, _ := d.silent(p); quiet || other.checkCandidacy() != eligible {
 			continue
 		}
-		if d.better(claimOf(p.beat), own) {
+		if d.better(pollOf(p.beat), own) {
 			better++
 		}
 	}
 	wait := Mono(better) * d.o.Stagger
-	if n := len(d.rises) - freeRises; n >= 0 && d.o.Backoff > 0 {
+	if n := len(d.epochChanges) - backoffThreshold; n >= 0 && d.o.Backoff > 0 {
 		wait += min(d.o.Backoff, Mono(1e9)<<min(n, 10))
 	}
 	return wait
@@ -442,23 +442,23 @@ func (d *Detector) delay() Mono {
 // if there is one.
 func (d *Detector) actActive() {
 	if d.leased {
-		d.lost = 0
-	} else if d.lost == 0 {
-		d.lost = d.now
-	} else if d.now-d.lost >= d.o.StepDown {
-		d.lost = d.now // repeat after another StepDown if still active
+		d.leaseLostAt = 0
+	} else if d.leaseLostAt == 0 {
+		d.leaseLostAt = d.now
+	} else if d.now-d.leaseLostAt >= d.o.StepDown {
+		d.leaseLostAt = d.now // repeat after another StepDown if still active
 		d.emit(GiveUp{Reason: fmt.Sprintf("no majority of the voters has responded for %d ms", d.o.StepDown.Milliseconds())})
 		return
 	}
-	d.makeRoom()
-	to, reason, after := d.handOver()
+	d.stepDownIfIsolated()
+	to, reason, after := d.handOverTarget()
 	switch {
 	case to == "":
-		d.well = 0
-	case d.well == 0:
-		d.well = d.now
-	case !d.handing && d.now-d.well >= after && d.now >= d.again:
-		d.handing = true
+		d.handOverReadyAt = 0
+	case d.handOverReadyAt == 0:
+		d.handOverReadyAt = d.now
+	case !d.handingOver && d.now-d.handOverReadyAt >= after && d.now >= d.nextHandOver:
+		d.handingOver = true
 		d.emit(HandOverTo{Node: to, Reason: reason})
 	}
 }
@@ -469,15 +469,15 @@ const handOverPause Mono = 10e9
 // handOverTarget returns the node to switch over to, if any. That is the preferred node once it is
 // healthy and caught up, or the best healthy standby while the local application fails its health
 // check.
-func (d *Detector) handOver() (node, reason string, after Mono) {
+func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 	if !d.leased {
 		return "", "", 0
 	}
 	best := Poll{}
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.ever || p.dead || p.beat.Role != RoleStandby || standingOf(p.beat).stands() != unbarred || p.beat.Lagged || p.beat.Sick != "" ||
-			p.beat.Epoch != d.self.Epoch || p.beat.Position.LSN+farBehind < d.self.Position.LSN {
+		if p == nil || !p.everSeen || p.dead || p.beat.Role != RoleStandby || eligibilityOf(p.beat).checkCandidacy() != eligible || p.beat.Lagged || p.beat.Sick != "" ||
+			p.beat.Epoch != d.self.Epoch || p.beat.Position.LSN+maxCandidateLag < d.self.Position.LSN {
 			continue
 		}
 		if quiet, _ := d.silent(p); quiet || p.beat.Linked != nil && !slices.Contains(p.beat.Linked, d.o.Node) {
@@ -486,7 +486,7 @@ func (d *Detector) handOver() (node, reason string, after Mono) {
 		if n == d.o.Preferred && d.o.TakeBack > 0 && !p.beat.Limited {
 			return n, n + " is the preferred active", d.o.TakeBack
 		}
-		if c := claimOf(p.beat); d.self.Sick != "" && (best.Candidate == "" || d.better(c, best)) {
+		if c := pollOf(p.beat); d.self.Sick != "" && (best.Candidate == "" || d.better(c, best)) {
 			best = c
 		}
 	}

@@ -7,23 +7,23 @@ package failover
 
 // maxSilenceOnWake caps the silence, in intervals, that a waking detector attributes to a peer. The
 // rest of Suspect must pass while awake, because this process itself may have been paused.
-const wakeSilence = maxStep + 1
+const maxSilenceOnWake = maxStep + 1
 
 // MayDoze reports whether the timeouts allow quiescing. They must leave a waking group two
 // intervals to hear from its peers.
 func (o DetectorOptions) MayDoze() bool {
-	return min(o.Suspect, o.Lease) >= (wakeSilence+2)*o.Interval
+	return min(o.Suspect, o.Lease) >= (maxSilenceOnWake+2)*o.Interval
 }
 
 // advanceQuiesced accounts for the time spent quiesced. It only moves lastSeen forward, so it never
 // makes this node support a candidate earlier (R14).
-func (d *Detector) dozed(ob Dozed) {
+func (d *Detector) advanceQuiesced(ob Dozed) {
 	if d.clock != 0 && ob.Now > d.clock {
 		d.now += ob.Now - d.clock
 	}
 	d.clock = ob.Now
 	for name, p := range d.peers {
-		p.heard = max(p.heard, d.now-min(ob.Now-ob.Vouched(name), wakeSilence*d.o.Interval))
+		p.lastSeen = max(p.lastSeen, d.now-min(ob.Now-ob.Vouched(name), maxSilenceOnWake*d.o.Interval))
 	}
 }
 
@@ -31,7 +31,7 @@ func (d *Detector) dozed(ob Dozed) {
 // alive, are connected, follow the same active and have its entire log.
 func (d *Detector) Calm() bool {
 	e := d.election
-	if e.polling || e.trying || d.handing || d.vacant != 0 || d.lost != 0 || d.barren != 0 || d.well != 0 || d.self.Role == RoleActive && !d.leased {
+	if e.polling || e.promoting || d.handingOver || d.vacantSince != 0 || d.leaseLostAt != 0 || d.isolatedSince != 0 || d.handOverReadyAt != 0 || d.self.Role == RoleActive && !d.leased {
 		return false
 	}
 	active := &d.self.Beat
@@ -43,7 +43,7 @@ func (d *Detector) Calm() bool {
 		return has && b.Epoch == active.Epoch && b.Holder == active.Node && b.Sync.Version == active.Sync.Version && (b.Linked == nil || len(b.Linked) >= len(d.peers))
 	}
 	for _, p := range d.peers {
-		if !p.ever || p.lost || p.suspected || !follows(&p.beat) {
+		if !p.everSeen || p.lost || p.suspected || !follows(&p.beat) {
 			return false
 		}
 	}

@@ -11,7 +11,7 @@ const tenth Mono = 100e6
 
 // stableDetector returns node's detector at time 1 s, in a group with the active a, the standby b
 // and the witness w. change modifies their heartbeats.
-func calmPair(node string, change func(*Beat)) *Detector {
+func stableDetector(node string, change func(*Beat)) *Detector {
 	d := NewDetector(DetectorOptions{Node: node, Nodes: []string{"a", "b"}, Witnesses: []string{"w"}, Automatic: true, Interval: tenth, Suspect: 5 * tenth, Lease: 5 * tenth, StepDown: 50 * tenth})
 	d.Step(Clock{Now: 10 * tenth})
 	var self Self
@@ -47,13 +47,13 @@ func TestCalm(t *testing.T) {
 		"a session is not open": of("b", func(b *Beat) { b.Linked = []string{"a"} }),
 	} {
 		for _, node := range []string{"a", "b", "w"} {
-			if got := calmPair(node, change).Calm(); got != (name == "") {
+			if got := stableDetector(node, change).Calm(); got != (name == "") {
 				t.Errorf("%q: %s finds it calm: %t", name, node, got)
 			}
 		}
 	}
-	for _, ob := range []Observation{LinkLost{Node: "w"}, LeaseChanged{Held: false}} {
-		d := calmPair("a", func(*Beat) {})
+	for _, ob := range []DetectorEvent{LinkLost{Node: "w"}, LeaseChanged{Held: false}} {
+		d := stableDetector("a", func(*Beat) {})
 		if d.Step(ob); d.Calm() {
 			t.Errorf("calm after %#v", ob)
 		}
@@ -67,7 +67,7 @@ func TestDozed(t *testing.T) {
 	const tick = tenth / 5
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
-		d := calmPair("w", func(*Beat) {})
+		d := stableDetector("w", func(*Beat) {})
 		beat := 10*tenth + Mono(r.IntN(1000))*tick
 		vouched := beat - 2*tenth + Mono(r.IntN(60))*tick
 		woke := max(beat, vouched) + Mono(r.IntN(50))*tick

@@ -94,7 +94,7 @@ type Self struct {
 }
 
 // DetectorEvent is an input of the Detector.
-type Observation interface{ observation() }
+type DetectorEvent interface{ detectorEvent() }
 
 type (
 	// Clock reports the current time. The detector advances by at most a few intervals per event,
@@ -133,20 +133,20 @@ type (
 	TriedHandOver struct{ Err error }
 )
 
-func (Clock) observation()          {}
-func (Dozed) observation()          {}
-func (BeatHeard) observation()      {}
-func (TrafficHeard) observation()   {}
-func (LinkLost) observation()       {}
-func (LinkRefused) observation()    {}
-func (SelfChanged) observation()    {}
-func (LeaseChanged) observation()   {}
-func (Voted) observation()          {}
-func (TriedPromotion) observation() {}
-func (TriedHandOver) observation()  {}
+func (Clock) detectorEvent()          {}
+func (Dozed) detectorEvent()          {}
+func (BeatHeard) detectorEvent()      {}
+func (TrafficHeard) detectorEvent()   {}
+func (LinkLost) detectorEvent()       {}
+func (LinkRefused) detectorEvent()    {}
+func (SelfChanged) detectorEvent()    {}
+func (LeaseChanged) detectorEvent()   {}
+func (Voted) detectorEvent()          {}
+func (TriedPromotion) detectorEvent() {}
+func (TriedHandOver) detectorEvent()  {}
 
 // DetectorAction is an output of the Detector that the caller must execute.
-type Measure interface{ measure() }
+type DetectorAction interface{ detectorAction() }
 
 type (
 	// Suspected reports that Node has timed out or is dead.
@@ -179,10 +179,10 @@ type (
 	Waits struct{ Reason string }
 )
 
-func (Suspected) measure()  {}
-func (Recovered) measure()  {}
-func (AskVotes) measure()   {}
-func (Promote) measure()    {}
-func (GiveUp) measure()     {}
-func (HandOverTo) measure() {}
-func (Waits) measure()      {}
+func (Suspected) detectorAction()  {}
+func (Recovered) detectorAction()  {}
+func (AskVotes) detectorAction()   {}
+func (Promote) detectorAction()    {}
+func (GiveUp) detectorAction()     {}
+func (HandOverTo) detectorAction() {}
+func (Waits) detectorAction()      {}

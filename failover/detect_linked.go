@@ -9,16 +9,16 @@ import "slices"
 
 // betterConnectedPeer returns a standby that has enough sessions to be promoted and to commit. It
 // returns "" if there is none, or if this node has enough sessions itself.
-func (d *Detector) relief() string {
-	if d.self.Linked == nil || d.commits(d.self.Beat, "") && (d.self.Role == RoleActive || d.elects(d.self.Beat, "")) {
+func (d *Detector) betterConnectedPeer() string {
+	if d.self.Linked == nil || d.canCommit(d.self.Beat, "") && (d.self.Role == RoleActive || d.reachesMajority(d.self.Beat, "")) {
 		return ""
 	}
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.ever || p.beat.Role == RoleCandidate || !p.beat.Voter || p.beat.Blank || p.beat.Held || p.beat.Epoch != d.self.Epoch {
+		if p == nil || !p.everSeen || p.beat.Role == RoleCandidate || !p.beat.Voter || p.beat.Blank || p.beat.Held || p.beat.Epoch != d.self.Epoch {
 			continue
 		}
-		if quiet, _ := d.silent(p); !quiet && d.commits(p.beat, d.o.Node) && d.elects(p.beat, d.o.Node) {
+		if quiet, _ := d.silent(p); !quiet && d.canCommit(p.beat, d.o.Node) && d.reachesMajority(p.beat, d.o.Node) {
 			return n
 		}
 	}
@@ -27,10 +27,10 @@ func (d *Detector) relief() string {
 
 // canCommit reports whether a node has sessions with enough data nodes to commit, not counting
 // exclude.
-func (d *Detector) commits(b Beat, without string) bool {
+func (d *Detector) canCommit(b Beat, exclude string) bool {
 	copies := 0
 	for _, n := range b.Linked {
-		if n != without && slices.Contains(d.o.Nodes, n) {
+		if n != exclude && slices.Contains(d.o.Nodes, n) {
 			copies++
 		}
 	}
@@ -39,10 +39,10 @@ func (d *Detector) commits(b Beat, without string) bool {
 
 // reachesMajority reports whether a node has sessions with a majority of the voters, not counting
 // exclude. Token updates and grants travel on those sessions.
-func (d *Detector) elects(b Beat, without string) bool {
+func (d *Detector) reachesMajority(b Beat, exclude string) bool {
 	reached := 1
 	for _, n := range b.Linked {
-		if n != without && (n == d.o.Node || d.peers[n] != nil) {
+		if n != exclude && (n == d.o.Node || d.peers[n] != nil) {
 			reached++
 		}
 	}
@@ -51,15 +51,15 @@ func (d *Detector) elects(b Beat, without string) bool {
 
 // stepDownIfIsolated makes the active step down once it has been unable to commit for StepDown,
 // provided that another node could commit.
-func (d *Detector) makeRoom() {
-	to := d.relief()
+func (d *Detector) stepDownIfIsolated() {
+	to := d.betterConnectedPeer()
 	switch {
 	case to == "":
-		d.barren = 0
-	case d.barren == 0:
-		d.barren = d.now
-	case d.now-d.barren >= d.o.StepDown:
-		d.barren = d.now // repeat after another StepDown if still active
+		d.isolatedSince = 0
+	case d.isolatedSince == 0:
+		d.isolatedSince = d.now
+	case d.now-d.isolatedSince >= d.o.StepDown:
+		d.isolatedSince = d.now // repeat after another StepDown if still active
 		d.emit(GiveUp{Reason: "this node receives heartbeats but has too few replication connections to commit, while " + to + " has enough"})
 	}
 }

@@ -28,9 +28,9 @@ func TestDetector(t *testing.T) {
 		var now Mono
 		datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string {
 			var out strings.Builder
-			step := func(ob Observation) {
+			step := func(ob DetectorEvent) {
 				for _, m := range d.Step(ob) {
-					fmt.Fprintf(&out, "%s\n", describeMeasure(m))
+					fmt.Fprintf(&out, "%s\n", describeDetectorAction(m))
 				}
 			}
 			name := ""
@@ -66,7 +66,7 @@ func TestDetector(t *testing.T) {
 				for range n {
 					now += Mono(ms) * 1e6
 					for _, m := range d.Step(Clock{Now: now}) {
-						fmt.Fprintf(&out, "%d ms: %s\n", (now - 1e9).Milliseconds(), describeMeasure(m))
+						fmt.Fprintf(&out, "%d ms: %s\n", (now - 1e9).Milliseconds(), describeDetectorAction(m))
 					}
 				}
 			case "vote":
@@ -81,7 +81,7 @@ func TestDetector(t *testing.T) {
 			case "handed":
 				step(TriedHandOver{Err: scanErr(t, td)})
 			case "judge":
-				p := claimOf(parseBeat(t, td, name))
+				p := pollOf(parseBeat(t, td, name))
 				v := d.Judge(p)
 				fmt.Fprintf(&out, "support=%t %s\n", v.Support, v.Reason)
 			case "suspects":
@@ -147,7 +147,7 @@ func parseBeat(t *testing.T, td *datadriven.TestData, node string) Beat {
 	return b
 }
 
-func describeMeasure(m Measure) string {
+func describeDetectorAction(m DetectorAction) string {
 	switch m := m.(type) {
 	case Suspected:
 		return fmt.Sprintf("suspect %s (%s)", m.Node, m.Evidence)

@@ -96,7 +96,7 @@ type RefusedError struct {
 
 // Error returns the reasons on one line.
 func (e *RefusedError) Error() string {
-	return fmt.Sprintf("promotion refused after the %s: %s", e.Phase, e.Plan.why())
+	return fmt.Sprintf("promotion refused after the %s: %s", e.Phase, e.Plan.explanation())
 }
 
 // Is reports whether target is ErrRefused.

@@ -135,7 +135,7 @@ func (WriterStopped) event()       {}
 
 // StepTimeouts limits each step of a promotion or switchover (R12). FastForward and Replay limit
 // the time without progress. The other fields limit the total time.
-type Bounds struct {
+type StepTimeouts struct {
 	Survey      time.Duration // default 5 s
 	Token       time.Duration // default 10 s
 	Fence       time.Duration // default 10 s
@@ -148,7 +148,7 @@ type Bounds struct {
 }
 
 // EnsureDefaults sets unset fields to their defaults.
-func (b *Bounds) EnsureDefaults() {
+func (b *StepTimeouts) EnsureDefaults() {
 	set := func(d *time.Duration, seconds int) {
 		if *d == 0 {
 			*d = time.Duration(seconds) * time.Second

@@ -19,13 +19,13 @@ type Fence struct {
 
 	mu struct {
 		sync.Mutex
-		slots  *Slots
+		slots  *StateFile
 		onRise []func(wal.Epoch, string)
 	}
 }
 
 // NewFence returns a fence backed by slots, and takes ownership of slots.
-func NewFence(slots *Slots) *Fence {
+func NewFence(slots *StateFile) *Fence {
 	f := &Fence{}
 	f.mu.slots = slots
 	s := slots.State()
@@ -87,7 +87,7 @@ func (f *Fence) Accept(e wal.Epoch, holder string, gaveUp func(rival string) boo
 	if err := checkTenure(t); err != nil {
 		return err
 	}
-	return f.persistLocked(cur.with(t))
+	return f.persistLocked(cur.withTenure(t))
 }
 
 // Grant durably grants epoch e to candidate, which will write under the sync set next. Afterwards
@@ -148,7 +148,7 @@ func (f *Fence) raise(t Tenure) error {
 	if err := checkTenure(t); err != nil {
 		return err
 	}
-	if err := f.persistLocked(cur.with(t)); err != nil {
+	if err := f.persistLocked(cur.withTenure(t)); err != nil {
 		return err
 	}
 	if t.Epoch > cur.Epoch() {

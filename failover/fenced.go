@@ -4,9 +4,9 @@ import "fmt"
 
 // becomeFenced stops the writer; d describes what to do afterwards. Clients are closed first, so
 // that no write is accepted while the writer drains.
-func (m *Machine) becomeFenced(reason string, d down) {
+func (m *Machine) becomeFenced(reason string, d stepDownPlan) {
 	m.become(RoleFenced, reason)
-	m.down = d
+	m.stepDown = d
 	m.attempt++
 	m.waitFor(stageStopWriter)
 	m.emit(CloseClients{Reason: reason}, StopWriter{Attempt: m.attempt})
@@ -18,7 +18,7 @@ func (m *Machine) becomeFailed(err error, reports ...Report) {
 	for i := range reports {
 		reports[i].Err = fmt.Errorf("%w: %w", ErrFailed, err)
 	}
-	m.becomeFenced("storage failed: "+err.Error(), down{failed: err})
+	m.becomeFenced("storage failed: "+err.Error(), stepDownPlan{failed: err})
 	for _, r := range reports {
 		m.emit(r)
 	}
@@ -30,33 +30,33 @@ func (m *Machine) stepFenced(ev Event) {
 	case WriterStopped:
 		m.writerStopped(ev)
 	case PromoteRequested:
-		m.emit(Report{ID: ev.ID, Err: m.whyFenced()})
+		m.emit(Report{ID: ev.ID, Err: m.fencedError()})
 	case SwitchoverRequested:
-		m.emit(Report{ID: ev.ID, Err: m.whyFenced()})
+		m.emit(Report{ID: ev.ID, Err: m.fencedError()})
 	case DemoteRequested:
-		if m.down.failed != nil {
-			m.emit(Report{ID: ev.ID, Err: m.whyFenced()})
+		if m.stepDown.failed != nil {
+			m.emit(Report{ID: ev.ID, Err: m.fencedError()})
 			return
 		}
-		m.down.reports = append(m.down.reports, Report{ID: ev.ID})
+		m.stepDown.reports = append(m.stepDown.reports, Report{ID: ev.ID})
 	case HigherEpochSeen:
-		if ev.Epoch >= m.down.epoch && ev.Holder != m.o.Node {
-			m.down.follow, m.down.epoch = ev.Holder, ev.Epoch
+		if ev.Epoch >= m.stepDown.epoch && ev.Holder != m.o.Node {
+			m.stepDown.follow, m.stepDown.epoch = ev.Holder, ev.Epoch
 		}
 	case StoreFailed:
-		if m.down.failed != nil {
+		if m.stepDown.failed != nil {
 			m.ignore(ev, "storage failed before")
 			return
 		}
-		m.becomeFailed(ev.Err, append(m.down.reports, m.endSwitchover()...)...)
+		m.becomeFailed(ev.Err, append(m.stepDown.reports, m.endSwitchover()...)...)
 	default:
 		m.ignore(ev, "this node is fenced")
 	}
 }
 
-func (m *Machine) whyFenced() error {
-	if m.down.failed != nil {
-		return fmt.Errorf("%w: %w", ErrFailed, m.down.failed)
+func (m *Machine) fencedError() error {
+	if m.stepDown.failed != nil {
+		return fmt.Errorf("%w: %w", ErrFailed, m.stepDown.failed)
 	}
 	return fmt.Errorf("stepping down: %w", ErrBusy)
 }
@@ -65,15 +65,15 @@ func (m *Machine) writerStopped(ev WriterStopped) {
 	if !m.expects(m.wait, stageStopWriter, ev.Attempt, ev) {
 		return
 	}
-	m.wait = wait{}
-	if m.down.failed != nil {
+	m.wait = pendingStage{}
+	if m.stepDown.failed != nil {
 		return
 	}
 	if ev.Err != nil {
 		m.stopFailed(fmt.Errorf("stop writer: %w", ev.Err))
 		return
 	}
-	d := m.down
+	d := m.stepDown
 	m.becomeStandby("the writer has stopped")
 	m.follow(d.follow, d.epoch)
 	for _, r := range d.reports {
@@ -84,11 +84,11 @@ func (m *Machine) writerStopped(ev WriterStopped) {
 // stopFailed exits the process, which is the only sure way to end a writer that could not be
 // stopped and may still write.
 func (m *Machine) stopFailed(err error) {
-	if m.down.failed != nil {
+	if m.stepDown.failed != nil {
 		return // already exiting
 	}
-	reports := append(m.down.reports, m.endSwitchover()...)
-	m.down = down{failed: err}
+	reports := append(m.stepDown.reports, m.endSwitchover()...)
+	m.stepDown = stepDownPlan{failed: err}
 	for _, r := range reports {
 		r.Err = fmt.Errorf("%w: %w", ErrFailed, err)
 		m.emit(r)

@@ -62,8 +62,8 @@ func (o *FileStoreOptions) Validate() error {
 // namespace: link must be exclusive, and a listing must show all earlier links. If a directory is
 // opened twice at the same time on one node, Shared must be set.
 type FileStore struct {
-	o    FileStoreOptions
-	turn chan struct{} // capacity 1; serializes this store's file operations
+	o      FileStoreOptions
+	ioLock chan struct{} // capacity 1; serializes this store's file operations
 
 	mu struct {
 		sync.Mutex
@@ -82,7 +82,7 @@ func OpenFileStore(o FileStoreOptions) (*FileStore, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &FileStore{o: o, turn: make(chan struct{}, 1)}
+	s := &FileStore{o: o, ioLock: make(chan struct{}, 1)}
 	s.mu.changed = make(chan struct{})
 	if _, err := s.Load(context.Background()); err != nil {
 		return nil, err
@@ -119,17 +119,17 @@ func (s *FileStore) Shared() bool { return s.o.Shared }
 // withIOLock runs do while holding ioLock. Shared storage can hang while its server is unreachable,
 // and a system call cannot be canceled. withIOLock therefore returns when ctx ends and leaves do
 // running (R12). Later callers likewise wait only until their own contexts end.
-func (s *FileStore) atStorage(ctx context.Context, do func() (Record, error)) (Record, error) {
-	stands := func() error {
+func (s *FileStore) withIOLock(ctx context.Context, do func() (Record, error)) (Record, error) {
+	stalled := func() error {
 		return fmt.Errorf("token files in %s: the storage does not answer: %w", s.o.Dir, context.Cause(ctx))
 	}
 	if err := ctx.Err(); err != nil {
 		return Record{}, err
 	}
 	select {
-	case s.turn <- struct{}{}:
+	case s.ioLock <- struct{}{}:
 	case <-ctx.Done():
-		return Record{}, stands()
+		return Record{}, stalled()
 	}
 	type outcome struct {
 		rec Record
@@ -138,20 +138,20 @@ func (s *FileStore) atStorage(ctx context.Context, do func() (Record, error)) (R
 	done := make(chan outcome, 1)
 	go func() {
 		rec, err := do()
-		<-s.turn
+		<-s.ioLock
 		done <- outcome{rec, err}
 	}()
 	select {
 	case o := <-done:
 		return o.rec, o.err
 	case <-ctx.Done():
-		return Record{}, stands()
+		return Record{}, stalled()
 	}
 }
 
 // Load implements Store.
 func (s *FileStore) Load(ctx context.Context) (Record, error) {
-	return s.atStorage(ctx, s.load)
+	return s.withIOLock(ctx, s.load)
 }
 
 // load reads the newest revision. The caller must hold ioLock.
@@ -174,7 +174,7 @@ func (s *FileStore) load() (Record, error) {
 
 // CompareAndSet implements Store.
 func (s *FileStore) CompareAndSet(ctx context.Context, rev uint64, next Record) (Record, error) {
-	return s.atStorage(ctx, func() (Record, error) { return s.compareAndSet(rev, next) })
+	return s.withIOLock(ctx, func() (Record, error) { return s.compareAndSet(rev, next) })
 }
 
 // compareAndSet implements CompareAndSet. The caller must hold ioLock.

@@ -13,11 +13,11 @@ func (m *Members) KnownData(configured Roster) []string {
 	if m == nil {
 		m = new(Members)
 	}
-	return without(m.data(configured), m.Hearsay)
+	return without(m.dataNodes(configured), m.Hearsay)
 }
 
 // dataNodes returns the data nodes of this record, whether verified or not.
-func (m *Members) data(configured Roster) []string {
+func (m *Members) dataNodes(configured Roster) []string {
 	if m.Roster != nil {
 		configured = m.Roster
 	}
@@ -37,14 +37,16 @@ func (m *Members) Hear(o *Members, from, self string, configured Roster) *Member
 	if slices.Contains(known, from) && !next.Newer(o) {
 		known = append(known, o.KnownData(configured)...)
 	}
-	return next.doubting(without(next.data(configured), known))
+	return next.withUnverified(without(next.dataNodes(configured), known))
 }
 
 // Vouch returns the record with node's data role marked as verified, after an operator has
 // confirmed it.
-func (m *Members) Vouch(node string) *Members { return m.doubting(without(m.Hearsay, []string{node})) }
+func (m *Members) Vouch(node string) *Members {
+	return m.withUnverified(without(m.Hearsay, []string{node}))
+}
 
-func (m *Members) doubting(nodes []string) *Members {
+func (m *Members) withUnverified(nodes []string) *Members {
 	if slices.Equal(nodes, m.Hearsay) {
 		return m
 	}

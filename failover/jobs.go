@@ -13,9 +13,9 @@ import (
 // jobs runs the asynchronous actions. Jobs that access the log run one at a time, so a writer is
 // stopped only after the step that started it has returned.
 type jobs struct {
-	r   *Runner
-	wg  sync.WaitGroup
-	log chan struct{} // capacity 1: held by the job that touches the log
+	r       *Runner
+	wg      sync.WaitGroup
+	logLock chan struct{} // capacity 1: held by the job that touches the log
 
 	mu struct {
 		sync.Mutex
@@ -30,7 +30,7 @@ type job struct {
 }
 
 func (j *jobs) init(r *Runner) {
-	j.r, j.log = r, make(chan struct{}, 1)
+	j.r, j.logLock = r, make(chan struct{}, 1)
 	j.mu.running = make(map[*job]struct{})
 }
 
@@ -74,41 +74,41 @@ func (j *jobs) start(a Action) {
 	case Cancel:
 		j.cancel(a.Attempt)
 	case Survey:
-		j.free(a.Attempt, func(ctx context.Context) Event { return j.survey(ctx, a) })
+		j.spawn(a.Attempt, func(ctx context.Context) Event { return j.survey(ctx, a) })
 	case AcquireToken:
-		j.free(a.Attempt, func(ctx context.Context) Event { return j.acquire(ctx, a) })
+		j.spawn(a.Attempt, func(ctx context.Context) Event { return j.acquire(ctx, a) })
 	case HandOver:
-		j.free(a.Attempt, func(ctx context.Context) Event {
+		j.spawn(a.Attempt, func(ctx context.Context) Event {
 			e, err := h.HandOver(ctx, a.To, a.At, a.Reason)
 			return HandedOver{Attempt: a.Attempt, Epoch: e, Err: err}
 		})
 	case Drain:
-		j.free(a.Attempt, func(ctx context.Context) Event {
+		j.spawn(a.Attempt, func(ctx context.Context) Event {
 			p, err := h.Drain(ctx, a.To)
 			return Drained{Attempt: a.Attempt, Position: p, Err: err}
 		})
 	default:
-		j.startOnLog(a)
+		j.startLogJob(a)
 	}
 }
 
-func (j *jobs) startOnLog(a Action) {
+func (j *jobs) startLogJob(a Action) {
 	h := j.r.o.Host
 	switch a := a.(type) {
 	case FencePeers:
-		j.onLog(a.Attempt, func(ctx context.Context) Event { return j.fence(ctx, a) })
+		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event { return j.fence(ctx, a) })
 	case FastForward:
-		j.onLog(a.Attempt, func(ctx context.Context) Event {
+		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event {
 			return FastForwardDone{Attempt: a.Attempt, Err: h.FastForward(ctx, a.From, a.To, j.progress(a.Attempt))}
 		})
 	case StartEpoch:
-		j.onLog(a.Attempt, func(ctx context.Context) Event { return j.startEpoch(ctx, a) })
+		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event { return j.startEpoch(ctx, a) })
 	case Replay:
-		j.onLog(a.Attempt, func(ctx context.Context) Event {
+		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event {
 			return ReplayDone{Attempt: a.Attempt, Err: h.Replay(ctx, j.progress(a.Attempt))}
 		})
 	case StopWriter:
-		j.onLog(a.Attempt, func(ctx context.Context) Event {
+		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event {
 			return WriterStopped{Attempt: a.Attempt, Err: h.StopWriter(ctx)}
 		})
 	default:
@@ -116,8 +116,8 @@ func (j *jobs) startOnLog(a Action) {
 	}
 }
 
-// free runs fn on its own goroutine and delivers its event.
-func (j *jobs) free(attempt uint64, fn func(ctx context.Context) Event) {
+// spawn runs fn on its own goroutine and delivers its event.
+func (j *jobs) spawn(attempt uint64, fn func(ctx context.Context) Event) {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &job{attempt: attempt, cancel: cancel}
 	j.mu.Lock()
@@ -136,10 +136,10 @@ func (j *jobs) free(attempt uint64, fn func(ctx context.Context) Event) {
 // spawnWithLogLock is like spawn, for jobs that access the log. A job that is canceled while it
 // waits for the lock still runs, with a canceled context, so that every action produces a
 // completion event.
-func (j *jobs) onLog(attempt uint64, fn func(ctx context.Context) Event) {
-	j.free(attempt, func(ctx context.Context) Event {
-		j.log <- struct{}{}
-		defer func() { <-j.log }()
+func (j *jobs) spawnWithLogLock(attempt uint64, fn func(ctx context.Context) Event) {
+	j.spawn(attempt, func(ctx context.Context) Event {
+		j.logLock <- struct{}{}
+		defer func() { <-j.logLock }()
 		return fn(ctx)
 	})
 }

@@ -39,16 +39,16 @@ type LeaseOptions struct {
 //
 // Lease reads no clock and does no I/O.
 type Lease struct {
-	o     LeaseOptions
-	acked map[string]support // latest ack of each voter
-	away  []string           // voters excluded from majorities
-	syncs []wal.SyncSet
-	asked []Electorate // further required majorities; see Members.Asked
-	until Mono
+	o            LeaseOptions
+	acked        map[string]leaseAck // latest ack of each voter
+	away         []string            // voters excluded from majorities
+	syncs        []wal.SyncSet
+	formerVoters []VoterSet // further required majorities; see Members.Asked
+	until        Mono
 }
 
 // leaseAck is a voter's ack of a heartbeat.
-type support struct {
+type leaseAck struct {
 	sent  Mono // when the heartbeat was sent
 	until Mono // when the active must stop relying on the ack
 }
@@ -62,7 +62,7 @@ func NewLease(o LeaseOptions) *Lease {
 
 // Reset starts the lease of a new epoch and discards all earlier acks.
 func (l *Lease) Reset(syncs ...wal.SyncSet) {
-	l.acked = make(map[string]support, len(l.o.Voters))
+	l.acked = make(map[string]leaseAck, len(l.o.Voters))
 	l.SetSync(syncs...)
 }
 
@@ -75,8 +75,8 @@ func (l *Lease) SetSync(syncs ...wal.SyncSet) {
 
 // Ask sets the former voter sets whose majorities are also required until they have the current
 // membership settings (Members.Asked).
-func (l *Lease) Ask(former []Electorate) {
-	l.asked = former
+func (l *Lease) Ask(former []VoterSet) {
+	l.formerVoters = former
 	l.update()
 }
 
@@ -87,7 +87,7 @@ func (l *Lease) Acked(voter string, sent, length Mono) {
 	if old, ok := l.acked[voter]; ok && old.sent >= sent {
 		return
 	}
-	l.acked[voter] = support{sent, sent + min(length, l.o.Length) - l.o.Margin}
+	l.acked[voter] = leaseAck{sent, sent + min(length, l.o.Length) - l.o.Margin}
 	l.update()
 }
 
@@ -99,9 +99,9 @@ func (l *Lease) Until() Mono { return l.until }
 // other node was active at that time. Forever and 0 have the same meaning as for Until.
 func (l *Lease) Confirmed() Mono {
 	c := *l
-	c.acked = make(map[string]support, len(l.acked))
+	c.acked = make(map[string]leaseAck, len(l.acked))
 	for voter, s := range l.acked {
-		c.acked[voter] = support{until: s.sent}
+		c.acked[voter] = leaseAck{until: s.sent}
 	}
 	c.update()
 	return c.until
@@ -110,25 +110,25 @@ func (l *Lease) Confirmed() Mono {
 func (l *Lease) update() {
 	l.until = Forever
 	if l.o.Majority {
-		l.until = l.majority(Electorate{Others: l.o.Voters, Self: true})
+		l.until = l.majorityUntil(VoterSet{Others: l.o.Voters, Self: true})
 	}
-	for _, e := range l.asked {
-		l.until = min(l.until, l.majority(e))
+	for _, e := range l.formerVoters {
+		l.until = min(l.until, l.majorityUntil(e))
 	}
 	for _, v := range l.syncs {
-		l.until = min(l.until, l.newest(v.Members, v.K))
+		l.until = min(l.until, l.quorumUntil(v.Members, v.K))
 	}
 }
 
 // majorityUntil returns when the support of a majority of e expires. Voters that are away are
 // excluded.
-func (l *Lease) majority(e Electorate) Mono {
+func (l *Lease) majorityUntil(e VoterSet) Mono {
 	e.Others = without(e.Others, l.away)
-	return l.newest(e.Others, e.need())
+	return l.quorumUntil(e.Others, e.acksNeeded())
 }
 
 // quorumUntil returns the time until which at least need of the nodes support this node.
-func (l *Lease) newest(nodes []string, need int) Mono {
+func (l *Lease) quorumUntil(nodes []string, need int) Mono {
 	if need <= 0 {
 		return Forever
 	}

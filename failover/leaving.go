@@ -34,7 +34,7 @@ type Joining struct {
 }
 
 // Propagation is the active's view of how far its membership settings have propagated.
-type Spread struct {
+type Propagation struct {
 	Knows func(node string) bool // Knows reports whether node has persisted exactly these settings and follows the epoch. It is not called for the active.
 	Sets  []wal.SyncSet          // the recorded sync set and, during a change, the next one
 	Token []string               // voters of the token log; nil when the token is elsewhere
@@ -132,7 +132,7 @@ func (m *Members) Without(node string) *Members {
 // Unspread returns the reason why a later promotion might miss the active's last change, or "" if
 // the change has propagated. The change must reach k members of every sync set in force and a
 // majority of every voter set.
-func (m *Members) Unspread(s Spread) string {
+func (m *Members) Unspread(s Propagation) string {
 	know := func(nodes []string) (n int, missing []string) {
 		for _, v := range nodes {
 			if v == m.Holder || s.Knows(v) {
@@ -162,7 +162,7 @@ func (m *Members) Unspread(s Spread) string {
 //
 // The active must write the record after a barrier: it rewrites the token, so that a candidate that
 // read the token earlier cannot acquire it.
-func (m *Members) Advance(s Spread) (next *Members, waits string) {
+func (m *Members) Advance(s Propagation) (next *Members, waits string) {
 	node := m.Leaving.Node
 	if m.Joining.Node != "" && (node == "" || slices.Equal(m.Voters, []string{node})) { // A join waits for a pending removal, unless the leaving node is the last voter.
 		return m.advanceJoining(s)
@@ -186,7 +186,7 @@ func (m *Members) Advance(s Spread) (next *Members, waits string) {
 		return nil, "not all other voters have joined the token log yet"
 	case !m.Leaving.Mute:
 		step.Leaving.Mute = true
-		step.Former = m.electoratesWithout(s.Away)
+		step.Former = m.voterSetsWithout(s.Away)
 		step.Voters = without(m.Voters, []string{node})
 	case len(m.Former) > 0:
 		step.Former = nil
@@ -200,7 +200,7 @@ func (m *Members) Advance(s Spread) (next *Members, waits string) {
 
 // advanceJoining implements Advance for a joining node. The vote is added last, so that no majority
 // depends on the node before it is ready.
-func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
+func (m *Members) advanceJoining(s Propagation) (next *Members, waits string) {
 	node := m.Joining.Node
 	if why := m.Unspread(s); why != "" {
 		return nil, why
@@ -227,15 +227,15 @@ func (m *Members) advanceJoining(s Spread) (next *Members, waits string) {
 		return nil, "more of the existing voters must be reachable first"
 	}
 	step.Joining = Joining{}
-	step.Former = m.electoratesWithout(s.Away)
+	step.Former = m.voterSetsWithout(s.Away)
 	step.Voters = slices.Sorted(slices.Values(append(slices.Clone(m.Voters), node)))
 	return &step, ""
 }
 
 // voterSetsWithout returns the voter sets without the voters that were declared lost. A node that
 // loses its vote is no longer reported as away, so a former voter set would wait for it forever.
-func (m *Members) electoratesWithout(away []string) [][]string {
-	all := m.electorates()
+func (m *Members) voterSetsWithout(away []string) [][]string {
+	all := m.voterSets()
 	for i, e := range all {
 		all[i] = without(e, away)
 	}

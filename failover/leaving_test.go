@@ -14,8 +14,8 @@ func TestLeaveAndJoin(t *testing.T) {
 	sets := []wal.SyncSet{{Version: 1, Members: []string{"b", "c"}, K: 1}}
 	token := []string{"a", "b", "c"}
 	filled := false
-	s := func() Spread {
-		return Spread{Sets: sets, Token: token, Knows: func(n string) bool { return knows[n] }, Filled: func(string) bool { return filled }, Apart: func(string) bool { return false }}
+	s := func() Propagation {
+		return Propagation{Sets: sets, Token: token, Knows: func(n string) bool { return knows[n] }, Filled: func(string) bool { return filled }, Apart: func(string) bool { return false }}
 	}
 	m := new(Members).Begin(1, "a", []string{"a", "b", "c"}, true, 1)
 	waits := func(what string) {

@@ -12,7 +12,7 @@ import (
 // persisted. Before returning, it closes clients and stops the writer and all jobs. It must be
 // called only once.
 func (r *Runner) Run(ctx context.Context) error {
-	ticker := r.o.Bell.Ticker(r.o.Tick, doze.Seldom)
+	ticker := r.o.Bell.Ticker(r.o.Tick, doze.QuiescedInterval)
 	defer ticker.Stop()
 	r.step(Started{Epoch: r.o.Fence.Epoch(), Holder: r.o.Fence.Holder()})
 	for ctx.Err() == nil {
@@ -55,16 +55,16 @@ func (r *Runner) stepUrgent() {
 func (r *Runner) step(ev Event) {
 	actions := r.machine.Step(ev)
 	if r.machine.Waits() {
-		r.o.Bell.Ring()
+		r.o.Bell.Wake()
 	}
 	r.status.Store(&status{role: r.machine.Role(), epoch: r.machine.Epoch()})
 	for _, a := range actions {
-		r.do(a)
+		r.execute(a)
 	}
 }
 
 // execute runs an action, either directly or as a job that completes with an event.
-func (r *Runner) do(a Action) {
+func (r *Runner) execute(a Action) {
 	switch a := a.(type) {
 	case OpenClients:
 		r.o.Host.OpenClients(a.Epoch)
@@ -82,7 +82,7 @@ func (r *Runner) do(a Action) {
 	case Report:
 		r.report(a)
 	case Tell:
-		r.tell(a)
+		r.sendProgress(a)
 	case RoleChanged:
 		r.publish(a.RoleChange)
 	case Ignored:
@@ -102,13 +102,13 @@ func (r *Runner) report(a Report) {
 }
 
 // sendProgress forwards a progress message, or drops it if the caller is slow.
-func (r *Runner) tell(a Tell) {
+func (r *Runner) sendProgress(a Tell) {
 	q, ok := r.waiting[a.ID]
 	if !ok {
 		return
 	}
 	select {
-	case q.tell <- a.Text:
+	case q.progress <- a.Text:
 	default:
 	}
 }
@@ -117,7 +117,7 @@ func (r *Runner) publish(c RoleChange) {
 	r.o.Logger.Info("role changed", "old", c.Old, "new", c.New, "epoch", c.Epoch, "reason", c.Reason)
 	r.subs.Lock()
 	defer r.subs.Unlock()
-	for id := range r.subs.next {
+	for id := range r.subs.nextSyncSet {
 		if fn, ok := r.subs.fns[id]; ok {
 			fn(c)
 		}
@@ -131,7 +131,7 @@ func (r *Runner) shutdown() error {
 	var err error
 	if r.machine.Role() != RoleStandby {
 		r.o.Host.CloseClients("shutting down")
-		err = r.stopWriterAtLast()
+		err = r.stopWriterOnShutdown()
 	}
 	if !r.jobs.wait(r.o.Bounds.StopWriter) {
 		err = errors.Join(err, fmt.Errorf("steps still running: %w", ErrTimeout))
@@ -142,7 +142,7 @@ func (r *Runner) shutdown() error {
 	return err
 }
 
-func (r *Runner) stopWriterAtLast() error {
+func (r *Runner) stopWriterOnShutdown() error {
 	if !r.jobs.wait(r.o.Bounds.StopWriter) {
 		return fmt.Errorf("writer not stopped: %w", ErrTimeout)
 	}

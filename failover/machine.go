@@ -39,21 +39,21 @@ type MachineOptions struct {
 type Machine struct {
 	o       MachineOptions
 	role    Role
-	epoch   wal.Epoch // epoch won by this node while candidate, active or fenced; otherwise 0
-	attempt uint64    // numbers promotions, switchovers and step-downs; completions of earlier ones are stale
-	wait    wait      // stage in progress
+	epoch   wal.Epoch    // epoch won by this node while candidate, active or fenced; otherwise 0
+	attempt uint64       // numbers promotions, switchovers and step-downs; completions of earlier ones are stale
+	wait    pendingStage // stage in progress
 
-	promotion  promotion  // valid while candidate
-	switchover switchover // valid from the request until its report, even across role changes
-	down       down       // valid while fenced
+	promotion  promotion    // valid while candidate
+	switchover switchover   // valid from the request until its report, even across role changes
+	stepDown   stepDownPlan // valid while fenced
 
-	followed FollowActive // most recently emitted
+	lastFollow FollowActive // most recently emitted
 
 	out []Action
 }
 
 // pendingStage is a stage in progress and its age in ticks.
-type wait struct {
+type pendingStage struct {
 	stage   stage
 	attempt uint64
 	ticks   int
@@ -75,11 +75,11 @@ type switchover struct {
 	id     uint64
 	to     string
 	reason string
-	wait   wait
+	wait   pendingStage
 }
 
 // stepDownPlan describes what a fenced node does once its writer has stopped.
-type down struct {
+type stepDownPlan struct {
 	follow  string
 	epoch   wal.Epoch
 	reports []Report // requests that are answered when the node is a standby
@@ -117,7 +117,7 @@ func (m *Machine) Step(ev Event) []Action {
 	default:
 		m.stepRole(ev)
 	}
-	m.assert()
+	m.checkInvariants()
 	return m.out
 }
 
@@ -136,7 +136,7 @@ func (m *Machine) stepRole(ev Event) {
 
 // checkInvariants panics if an invariant that holds between events is violated, which indicates a
 // bug in this package.
-func (m *Machine) assert() {
+func (m *Machine) checkInvariants() {
 	bad := (m.role == RoleStandby && (m.epoch != 0 || m.wait.stage != stageNone)) ||
 		(m.role == RoleActive && (m.epoch == 0 || m.wait.stage != stageNone)) ||
 		(m.role == RoleCandidate && m.wait.stage == stageNone)
@@ -149,10 +149,10 @@ func (m *Machine) emit(as ...Action) { m.out = append(m.out, as...) }
 
 func (m *Machine) ignore(ev Event, reason string) { m.emit(Ignored{Event: ev, Reason: reason}) }
 
-func (m *Machine) waitFor(s stage) { m.wait = wait{stage: s, attempt: m.attempt} }
+func (m *Machine) waitFor(s stage) { m.wait = pendingStage{stage: s, attempt: m.attempt} }
 
 // expects reports whether a completion belongs to the pending stage. If not, it emits Ignored.
-func (m *Machine) expects(w wait, s stage, attempt uint64, ev Event) bool {
+func (m *Machine) expects(w pendingStage, s stage, attempt uint64, ev Event) bool {
 	if w.stage == s && w.attempt == attempt {
 		return true
 	}
@@ -166,13 +166,13 @@ func (m *Machine) become(role Role, reason string) {
 		m.emit(Cancel{Attempt: m.wait.attempt})
 	}
 	old := m.role
-	m.role, m.wait = role, wait{}
+	m.role, m.wait = role, pendingStage{}
 	m.promotion = promotion{}
 	m.emit(RoleChanged{RoleChange{Old: old, New: role, Epoch: m.epoch, Reason: reason}})
 }
 
 func (m *Machine) becomeStandby(reason string) {
-	m.epoch, m.down = 0, down{}
+	m.epoch, m.stepDown = 0, stepDownPlan{}
 	m.become(RoleStandby, reason)
 }
 
@@ -193,7 +193,7 @@ func (m *Machine) becomeCandidate(ev PromoteRequested) {
 
 func (m *Machine) becomeActive() {
 	p := m.promotion
-	m.wait = wait{} // replay is done: nothing to cancel
+	m.wait = pendingStage{} // replay is done: nothing to cancel
 	m.become(RoleActive, "promoted: "+p.options.Reason)
 	m.emit(OpenClients{Epoch: m.epoch},
 		Report{ID: p.id, Result: Result{Epoch: m.epoch, Start: p.start, Plan: p.plan}})
@@ -212,7 +212,7 @@ func (m *Machine) stepStandby(ev Event) {
 	case HigherEpochSeen:
 		m.follow(ev.Holder, ev.Epoch)
 	case FenceDone:
-		m.lateFence(ev)
+		m.staleFenceDone(ev)
 	case StoreFailed:
 		m.becomeFailed(ev.Err)
 	default:
@@ -229,11 +229,11 @@ func (m *Machine) stepActive(ev Event) {
 			m.emit(Report{ID: ev.ID, Err: fmt.Errorf("switchover to %s: %w", m.switchover.to, ErrBusy)})
 			return
 		}
-		m.becomeFenced("demoted: "+ev.Reason, down{epoch: m.epoch, reports: []Report{{ID: ev.ID}}})
+		m.becomeFenced("demoted: "+ev.Reason, stepDownPlan{epoch: m.epoch, reports: []Report{{ID: ev.ID}}})
 	case SwitchoverRequested:
 		m.beginSwitchover(ev)
 	case HigherEpochSeen:
-		m.higherWhileActive(ev)
+		m.higherEpochAsActive(ev)
 	case StoreFailed:
 		m.becomeFailed(ev.Err, m.endSwitchover()...)
 	default:
@@ -241,12 +241,12 @@ func (m *Machine) stepActive(ev Event) {
 	}
 }
 
-func (m *Machine) higherWhileActive(ev HigherEpochSeen) {
+func (m *Machine) higherEpochAsActive(ev HigherEpochSeen) {
 	if ev.Epoch <= m.epoch { // A higher epoch is not ignored even if it names this node: the VM may have been rolled back with its memory.
 		m.ignore(ev, fmt.Sprintf("epoch %d is ours", m.epoch))
 		return
 	}
-	d := down{follow: ev.Holder, epoch: ev.Epoch}
+	d := stepDownPlan{follow: ev.Holder, epoch: ev.Epoch}
 	reason := fmt.Sprintf("epoch %d is held by %s", ev.Epoch, ev.Holder)
 	if s := m.switchover; s.wait.stage == stageHandOver && s.to == ev.Holder {
 		reason = fmt.Sprintf("switchover to %s in epoch %d", ev.Holder, ev.Epoch) // The request is answered when the target reports that it is active.
@@ -264,8 +264,8 @@ func (m *Machine) follow(holder string, epoch wal.Epoch) {
 	if holder == m.o.Node {
 		holder = ""
 	}
-	m.followed = FollowActive{Node: holder, Epoch: epoch}
-	m.emit(m.followed)
+	m.lastFollow = FollowActive{Node: holder, Epoch: epoch}
+	m.emit(m.lastFollow)
 }
 
 // tick ages the pending stages and fails those that time out.
@@ -279,14 +279,14 @@ func (m *Machine) tick() {
 	err := timeout(m.wait.stage)
 	if m.wait.stage == stageStopWriter {
 		m.emit(Cancel{Attempt: m.wait.attempt})
-		m.wait = wait{}
+		m.wait = pendingStage{}
 		m.stopFailed(err)
 		return
 	}
 	m.promotionFailed(err)
 }
 
-func (m *Machine) expired(w *wait) bool {
+func (m *Machine) expired(w *pendingStage) bool {
 	if w.stage == stageNone {
 		return false
 	}

@@ -103,7 +103,7 @@ func (m *Members) Begin(epoch wal.Epoch, holder string, voters []string, leased 
 	next.Epoch, next.Change, next.Holder, next.Leased, next.Lease = epoch, 1, holder, leased, lease
 	next.Voters = slices.Sorted(slices.Values(m.Voting(voters)))
 	next.Former = nil
-	for _, e := range m.electorates() {
+	for _, e := range m.voterSets() {
 		asked := leased && slices.Equal(e, next.Voters) // the lease always requires this set
 		if !asked && !slices.Equal(e, []string{holder}) && !slices.ContainsFunc(next.Former, func(f []string) bool { return slices.Equal(f, e) }) {
 			next.Former = append(next.Former, e)
@@ -113,7 +113,7 @@ func (m *Members) Begin(epoch wal.Epoch, holder string, voters []string, leased 
 }
 
 // voterSets returns all voter sets that may elect an active under these settings.
-func (m *Members) electorates() [][]string {
+func (m *Members) voterSets() [][]string {
 	all := slices.Clone(m.Former)
 	if m.Leased {
 		all = append(all, m.Voters)
@@ -136,7 +136,7 @@ func (m *Members) Elects(away []string, supports func(node string) bool) bool {
 	if m == nil {
 		return true
 	}
-	for _, e := range m.electorates() {
+	for _, e := range m.voterSets() {
 		left, n := without(e, away), 0
 		for _, v := range left {
 			if supports(v) {
@@ -151,18 +151,18 @@ func (m *Members) Elects(away []string, supports func(node string) bool) bool {
 }
 
 // without returns the nodes that are not in exclude.
-func without(nodes, away []string) []string {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return slices.Contains(away, n) })
+func without(nodes, exclude []string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return slices.Contains(exclude, n) })
 }
 
 // VoterSet is a set of voters of which the active needs a majority.
-type Electorate struct {
+type VoterSet struct {
 	Others []string
 	Self   bool // the active itself is in the set
 }
 
 // acksNeeded returns how many of Others are needed for a majority.
-func (e Electorate) need() int {
+func (e VoterSet) acksNeeded() int {
 	if e.Self {
 		return (len(e.Others) + 1) / 2
 	}
@@ -170,16 +170,16 @@ func (e Electorate) need() int {
 }
 
 // Asked returns the former voter sets that must receive these settings before the active serves.
-func (m *Members) Asked(active string) (all []Electorate) {
+func (m *Members) Asked(active string) (all []VoterSet) {
 	for _, e := range m.Former {
-		all = append(all, Electorate{Others: without(e, []string{active}), Self: slices.Contains(e, active)})
+		all = append(all, VoterSet{Others: without(e, []string{active}), Self: slices.Contains(e, active)})
 	}
 	return all
 }
 
 // Merge combines two records. It returns m itself if o adds nothing.
 func (m *Members) Merge(o *Members) *Members {
-	if !m.learns(o) {
+	if !m.changedByMerge(o) {
 		return m
 	}
 	next := *m
@@ -200,7 +200,7 @@ func (m *Members) Merge(o *Members) *Members {
 
 // changedByMerge reports whether merging o would change m. It runs for every heartbeat, so it does
 // not copy the record.
-func (m *Members) learns(o *Members) bool {
+func (m *Members) changedByMerge(o *Members) bool {
 	if o == nil {
 		return false
 	}

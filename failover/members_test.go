@@ -28,7 +28,7 @@ func someMembers() *Members {
 
 // A voter set that could elect under the previous settings stays required until it has the new
 // ones.
-func TestTermsBegin(t *testing.T) {
+func TestMembersBegin(t *testing.T) {
 	three, five := []string{"a", "b", "c"}, []string{"a", "b", "c", "d", "e"}
 	for _, c := range []struct {
 		was    *Members
@@ -90,12 +90,12 @@ func TestMembersMerge(t *testing.T) {
 
 // R2, R14, R16: in a model of elections during a rolling configuration change, two nodes that serve
 // at the same time share a voter, unless one was promoted manually.
-func TestTermsKeepActivesApart(t *testing.T) {
+func TestMembersPreventSplitBrain(t *testing.T) {
 	for seed := range uint64(3000) {
-		m := newTermsModel(seed)
+		m := newMembersModel(seed)
 		for range 60 {
 			m.step()
-			if why := m.wrong(); why != "" {
+			if why := m.findSplitBrain(); why != "" {
 				t.Fatalf("seed %d: %s\n%s", seed, why, m.said)
 			}
 		}
@@ -105,19 +105,19 @@ func TestTermsKeepActivesApart(t *testing.T) {
 // membersModel has five nodes, each configured with one of three voter lists. A serving node is
 // supported by the voters in its by field, and can renew its lease only with those that still
 // follow its epoch.
-type termsModel struct {
+type membersModel struct {
 	rng   *rand.Rand
 	nodes []string
 	file  map[string]int // index of each node's configured list
 	known map[string]*Members
 	epoch wal.Epoch            // the token's epoch
 	obeys map[string]wal.Epoch // epoch that each voter supports
-	serve map[string]termsTenure
+	serve map[string]servingTenure
 	said  string
 }
 
 // servingTenure holds the epoch in which a node serves, and its possible and actual supporters.
-type termsTenure struct {
+type servingTenure struct {
 	epoch  wal.Epoch
 	voters []string
 	by     []string
@@ -125,8 +125,8 @@ type termsTenure struct {
 
 var termsLists = [][]string{{"a", "b", "c"}, {"a", "b", "c", "d", "e"}, {"a", "c", "e"}}
 
-func newTermsModel(seed uint64) *termsModel {
-	m := &termsModel{rng: rand.New(rand.NewPCG(seed, 0)), nodes: termsLists[1], file: map[string]int{}, known: map[string]*Members{}, obeys: map[string]wal.Epoch{}, serve: map[string]termsTenure{}}
+func newMembersModel(seed uint64) *membersModel {
+	m := &membersModel{rng: rand.New(rand.NewPCG(seed, 0)), nodes: termsLists[1], file: map[string]int{}, known: map[string]*Members{}, obeys: map[string]wal.Epoch{}, serve: map[string]servingTenure{}}
 	first := new(Members).Begin(1, "a", termsLists[0], true, 1)
 	for _, n := range m.nodes {
 		m.known[n] = first
@@ -137,7 +137,7 @@ func newTermsModel(seed uint64) *termsModel {
 
 // step changes a configuration, or lets a node try to win an election and serve with the nodes that
 // it can reach.
-func (m *termsModel) step() {
+func (m *membersModel) step() {
 	x := m.nodes[m.rng.IntN(len(m.nodes))]
 	if m.rng.IntN(3) == 0 {
 		m.file[x] = m.rng.IntN(len(termsLists))
@@ -181,16 +181,16 @@ func (m *termsModel) step() {
 				n++
 			}
 		}
-		enough = enough && n >= e.need()
+		enough = enough && n >= e.acksNeeded()
 	}
 	if enough {
-		m.serve[x] = termsTenure{m.epoch, voters, by}
+		m.serve[x] = servingTenure{m.epoch, voters, by}
 		m.known[x] = m.known[x].Known()
 	}
 }
 
 // findSplitBrain looks for two actives that could both renew their leases.
-func (m *termsModel) wrong() string {
+func (m *membersModel) findSplitBrain() string {
 	lives := func(x string) bool {
 		n := 0
 		for _, v := range m.serve[x].by {
@@ -233,7 +233,7 @@ func TestMembersFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, at := range []int64{boxHeader + 5, -1} {
+	for _, at := range []int64{envelopeHeaderSize + 5, -1} {
 		if at >= 0 {
 			damage(at)
 		}
@@ -241,7 +241,7 @@ func TestMembersFile(t *testing.T) {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)
 		}
 	}
-	damage(membersSlot + boxHeader + 5)
+	damage(membersSlotSize + envelopeHeaderSize + 5)
 	if _, err := ReadMembers(fs, ""); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("both copies are damaged: %v", err)
 	}
@@ -253,7 +253,7 @@ func FuzzDecodeMembers(f *testing.F) {
 		f.Fatal(err)
 	}
 	chance.Add(f, b[:1000])
-	chance.Add(f, encodeBox(membersMagic, 1, []byte(`{"epoch":1,"future":1}`)))
+	chance.Add(f, encodeEnvelope(membersMagic, 1, []byte(`{"epoch":1,"future":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMembers(b)
 		if err != nil {
@@ -289,7 +289,7 @@ func TestGoldenMembers(t *testing.T) {
 }
 
 // R16: until the former voters have the new settings, a candidate needs a majority of them too.
-func TestTermsElect(t *testing.T) {
+func TestMembersElects(t *testing.T) {
 	m := new(Members).Begin(3, "a", []string{"a", "b", "c"}, true, 5e8).Begin(4, "c", []string{"a", "b", "c", "d", "e"}, true, 5e8)
 	for _, x := range []struct {
 		terms         *Members

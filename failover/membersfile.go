@@ -18,25 +18,25 @@ import (
 const MembersFile = "members"
 
 // membersSlotSize is the maximum size of a record in bytes. The record must fit in a heartbeat.
-const membersSlot = 16 << 10
+const membersSlotSize = 16 << 10
 
 // ReadMembers reads the record in dir, or returns an empty one if there is none. It tolerates one
 // damaged copy. If both are damaged it fails, because the node would forget which peers it must
 // reject.
 func ReadMembers(files vfs.FS, dir string) (*Members, error) {
 	path := files.PathJoin(dir, MembersFile)
-	b, err := durable.ReadFile(files, path, 2*membersSlot)
+	b, err := durable.ReadFile(files, path, 2*membersSlotSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &Members{}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	first, err := decodeMembers(b[:min(len(b), membersSlot)])
+	first, err := decodeMembers(b[:min(len(b), membersSlotSize)])
 	if err == nil || errors.Is(err, ErrVersion) {
 		return first, err
 	}
-	second, again := decodeMembers(b[min(len(b), membersSlot):])
+	second, again := decodeMembers(b[min(len(b), membersSlotSize):])
 	if again != nil {
 		return nil, fmt.Errorf("%w; if the other nodes are running, remove it: this node then recovers the membership from them", &CorruptError{File: path, Reason: err.Error()})
 	}
@@ -61,21 +61,21 @@ func WriteMembers(files vfs.FS, dir string, m *Members) error {
 
 func encodeMembers(m *Members) ([]byte, error) {
 	doc, err := json.Marshal(m)
-	if err != nil || len(doc) > membersSlot-boxHeader {
+	if err != nil || len(doc) > membersSlotSize-envelopeHeaderSize {
 		return nil, fmt.Errorf("members: %w: record of %d bytes: %w", ErrInvalid, len(doc), err)
 	}
-	b := encodeBox(membersMagic, uint64(m.Epoch), doc)
-	return append(b, make([]byte, membersSlot-len(b))...), nil
+	b := encodeEnvelope(membersMagic, uint64(m.Epoch), doc)
+	return append(b, make([]byte, membersSlotSize-len(b))...), nil
 }
 
 func decodeMembers(b []byte) (*Members, error) {
-	_, doc, err := decodeBox(membersMagic, b)
+	_, doc, err := decodeEnvelope(membersMagic, b)
 	if err != nil {
 		return nil, err
 	}
 	var m Members
 	if err := strict.Decode(doc, &m); err != nil {
-		return nil, fmt.Errorf("%w: %w", errBox, err)
+		return nil, fmt.Errorf("%w: %w", errBadEnvelope, err)
 	}
 	return &m, nil
 }

@@ -45,16 +45,16 @@ func newModel(r rule, shared bool, seed uint64) *model {
 	first := m.nodes[0]
 	t := Tenure{Epoch: 1, Holder: first.name, Sync: setOf(1, m.rng.IntN(n), others(n, first.name)...)}
 	m.token = Record{Epoch: 1, Holder: t.Holder, Sync: t.Sync, Rev: 1}
-	first.state, first.active = first.state.with(t), t
+	first.state, first.active = first.state.withTenure(t), t
 	for _, p := range m.nodes {
 		p.log = []entry{{epoch: 1}}
-		p.state = p.state.with(t)
+		p.state = p.state.withTenure(t)
 	}
 	m.committed = []entry{{epoch: 1}}
 	return m
 }
 
-func (m *model) reach() []*modelNode {
+func (m *model) randomReachable() []*modelNode {
 	var out []*modelNode
 	for _, n := range m.nodes {
 		if m.rng.IntN(3) > 0 {
@@ -64,7 +64,7 @@ func (m *model) reach() []*modelNode {
 	return out
 }
 
-func (m *model) say(format string, args ...any) {
+func (m *model) tracef(format string, args ...any) {
 	m.trace = append(m.trace, fmt.Sprintf(format, args...))
 }
 
@@ -78,7 +78,7 @@ func (n *modelNode) answer() Answer {
 	return a
 }
 
-func (m *model) situation(c *modelNode, reach []*modelNode, next wal.SyncSet, fenced wal.Epoch, token Record) Situation {
+func (m *model) decisionInput(c *modelNode, reach []*modelNode, next wal.SyncSet, fenced wal.Epoch, token Record) Situation {
 	s := Situation{Candidate: c.name, Shared: m.shared, Next: next, Fenced: fenced}
 	if m.shared {
 		s.Token = token
@@ -101,7 +101,7 @@ func (n *modelNode) observe(t Tenure) bool {
 		return false
 	}
 	if t.Epoch > last.Epoch {
-		n.state = n.state.with(t)
+		n.state = n.state.withTenure(t)
 	}
 	return true
 }
@@ -110,7 +110,7 @@ func (n *modelNode) observe(t Tenure) bool {
 func (m *model) promote(c *modelNode) error {
 	next := wal.SyncSet{Members: others(len(m.nodes), c.name), K: m.rng.IntN(len(m.nodes))}
 	token := m.token // read before the survey, for the compare-and-set
-	plan := m.rule.decide(m.situation(c, m.reach(), next, 0, token))
+	plan := m.rule.decide(m.decisionInput(c, m.randomReachable(), next, 0, token))
 	if !plan.Allowed {
 		return nil
 	}
@@ -122,12 +122,12 @@ func (m *model) promote(c *modelNode) error {
 		return nil
 	}
 	c.active = Tenure{}
-	reach := m.reach()
+	reach := m.randomReachable()
 	for _, n := range reach {
 		n.observe(t)
 	}
-	m.say("%s granted by %v", t, nodeNames(reach))
-	plan = m.rule.decide(m.situation(c, reach, plan.Next, t.Epoch, token))
+	m.tracef("%s granted by %v", t, nodeNames(reach))
+	plan = m.rule.decide(m.decisionInput(c, reach, plan.Next, t.Epoch, token))
 	if !plan.Allowed || m.rng.IntN(5) == 0 {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (m *model) promote(c *modelNode) error {
 			c.log = slices.Clone(n.log)
 		}
 	}
-	m.say("%s continues the log of %s, %v", c.name, plan.Source, c.log)
+	m.tracef("%s continues the log of %s, %v", c.name, plan.Source, c.log)
 	if m.rng.IntN(5) == 0 {
 		return nil
 	}
@@ -152,7 +152,7 @@ func (m *model) write(h *modelNode) error {
 	}
 	h.log = append(h.log, entry{epoch: t.Epoch, id: len(m.trace) + 1})
 	acks := 0
-	reach := m.reach()
+	reach := m.randomReachable()
 	for _, n := range reach {
 		if n == h || !n.observe(t) {
 			continue
@@ -162,11 +162,11 @@ func (m *model) write(h *modelNode) error {
 			acks++
 		}
 	}
-	m.say("%s wrote in epoch %d to %v: %v", h.name, t.Epoch, nodeNames(reach), h.log)
+	m.tracef("%s wrote in epoch %d to %v: %v", h.name, t.Epoch, nodeNames(reach), h.log)
 	if acks < t.Sync.K {
 		return nil
 	}
-	m.say("committed")
+	m.tracef("committed")
 	return m.commit(h.log)
 }
 

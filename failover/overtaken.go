@@ -23,7 +23,7 @@ func Overtaken(answers []Answer) (nodes []string) {
 		}
 	}
 	for _, a := range answers {
-		if a.Reachable && a.Role != RoleWitness && (committed > max(copied, a.Position.LSN) || outseen(a, answers) != "") {
+		if a.Reachable && a.Role != RoleWitness && (committed > max(copied, a.Position.LSN) || rollbackEvidence(a, answers) != "") {
 			nodes = append(nodes, a.Node)
 		}
 	}

@@ -14,7 +14,7 @@ func TestOvertaken(t *testing.T) {
 	// The holder a is gone, and k = 1 of b and c, whose logs end at lsn. knows sets what c has
 	// observed.
 	survey := func(lsn wal.LSN, knows func(*Answer)) Situation {
-		s := oneEpoch{n: 3, k: 1, answers: 6}.situation(2, true)
+		s := oneEpoch{n: 3, k: 1, answers: 6}.decisionInput(2, true)
 		for i := range s.Answers {
 			if a := &s.Answers[i]; a.Reachable {
 				a.Position = at(lsn)
@@ -26,7 +26,7 @@ func TestOvertaken(t *testing.T) {
 		return s
 	}
 	saw := func(lsn wal.LSN) func(*Answer) {
-		return func(a *Answer) { a.Seen = map[string]Sighting{"b": {Position: at(lsn)}} }
+		return func(a *Answer) { a.Seen = map[string]ObservedPosition{"b": {Position: at(lsn)}} }
 	}
 	committed := func(lsn wal.LSN) func(*Answer) { return func(a *Answer) { a.Committed = lsn } }
 	for name, c := range map[string]struct {

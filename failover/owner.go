@@ -35,7 +35,7 @@ const ownerFile = "owner"
 // Owner implements OwnedStore.
 func (s *FileStore) Owner(ctx context.Context) (Owner, error) {
 	var owner Owner
-	_, err := s.atStorage(ctx, func() (Record, error) {
+	_, err := s.withIOLock(ctx, func() (Record, error) {
 		path := s.o.FS.PathJoin(s.o.Dir, ownerFile)
 		b, err := durable.ReadFile(s.o.FS, path, maxTokenSize)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -44,7 +44,7 @@ func (s *FileStore) Owner(ctx context.Context) (Owner, error) {
 		if err != nil {
 			return Record{}, err
 		}
-		_, doc, err := decodeBox(ownerMagic, b)
+		_, doc, err := decodeEnvelope(ownerMagic, b)
 		if err != nil {
 			return Record{}, fmt.Errorf("%w; remove the file if the folder belongs to this cluster",
 				&CorruptError{File: path, Reason: err.Error()})
@@ -63,9 +63,9 @@ func (s *FileStore) SetOwner(ctx context.Context, owner Owner) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.atStorage(ctx, func() (Record, error) {
+	_, err = s.withIOLock(ctx, func() (Record, error) {
 		tmp := s.o.FS.PathJoin(s.o.Dir, tempPrefix+rand.Text())
-		err := durable.WriteFile(s.o.FS, tmp, encodeBox(ownerMagic, 0, doc))
+		err := durable.WriteFile(s.o.FS, tmp, encodeEnvelope(ownerMagic, 0, doc))
 		if err == nil {
 			err = s.o.FS.Rename(tmp, s.o.FS.PathJoin(s.o.Dir, ownerFile))
 		}

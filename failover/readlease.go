@@ -11,13 +11,13 @@ import (
 //
 // ReadLease reads no clock and does no I/O.
 type ReadLease struct {
-	lease *Lease
-	epoch wal.Epoch
-	began Mono  // acks of heartbeats sent earlier do not count
-	debts Debts // leases of previous actives
+	lease       *Lease
+	epoch       wal.Epoch
+	epochStart  Mono              // acks of heartbeats sent earlier do not count
+	outstanding OutstandingLeases // leases of previous actives
 
 	from, until Mono
-	begun       bool // reads have been allowed in this epoch
+	serving     bool // reads have been allowed in this epoch
 }
 
 // Support is the lease information in a voter's heartbeat ack.
@@ -35,49 +35,49 @@ func NewReadLease(o LeaseOptions) *ReadLease { return &ReadLease{lease: NewLease
 // Fenced starts the epoch that the answers have granted to candidate, which is this node. There is
 // no lease until Begin is called.
 func (l *ReadLease) Fenced(epoch wal.Epoch, candidate string, answers []Answer, now Mono) {
-	l.debts.Fenced(candidate, epoch, answers, now)
+	l.outstanding.Fenced(candidate, epoch, answers, now)
 	l.Begin(epoch, wal.SyncSet{K: 1}, now)
 }
 
 // Begin sets the sync set of the epoch. Call it before the epoch's first record.
 func (l *ReadLease) Begin(epoch wal.Epoch, sync wal.SyncSet, now Mono) {
-	l.epoch, l.began = epoch, now
-	l.from, l.until, l.begun = 0, 0, false
+	l.epoch, l.epochStart = epoch, now
+	l.from, l.until, l.serving = 0, 0, false
 	l.lease.Reset(sync)
-	l.settle(now)
+	l.updateSpan(now)
 }
 
 // Acked records a voter's ack.
 func (l *ReadLease) Acked(voter string, s Support, now Mono) {
-	if s.Epoch != l.epoch || s.Sent < l.began {
+	if s.Epoch != l.epoch || s.Sent < l.epochStart {
 		return
 	}
 	if s.For == 0 {
 		s.For = l.lease.o.Length
 	}
-	l.debts.Heard(voter, s.Of, s.Left, now)
+	l.outstanding.Heard(voter, s.Of, s.Left, now)
 	l.lease.Acked(voter, s.Sent, s.For)
-	l.settle(now)
+	l.updateSpan(now)
 }
 
 // Owes records a voter's latest report of its promises to previous actives. The voter may be this
 // node.
 func (l *ReadLease) Owes(voter, of string, left, now Mono) {
-	l.debts.Heard(voter, of, left, now)
-	l.settle(now)
+	l.outstanding.Heard(voter, of, left, now)
+	l.updateSpan(now)
 }
 
 // Terms sets whether a majority is required, which it is not in maintenance mode, and the sync sets
 // in force. A nil sets leaves them unchanged.
 func (l *ReadLease) Terms(majority bool, sets []wal.SyncSet, now Mono) {
 	if majority && !l.lease.o.Majority {
-		l.begun, l.until = false, 0 // reads may have been served without any voter's support
+		l.serving, l.until = false, 0 // reads may have been served without any voter's support
 	}
 	l.lease.SetMajority(majority)
 	if sets != nil {
 		l.lease.SetSync(sets...)
 	}
-	l.settle(now)
+	l.updateSpan(now)
 }
 
 // Away sets the voters that the lease excludes (Lease.SetAway). A returning voter may have
@@ -85,28 +85,28 @@ func (l *ReadLease) Terms(majority bool, sets []wal.SyncSet, now Mono) {
 func (l *ReadLease) Away(names []string, now Mono) {
 	for _, was := range l.lease.away {
 		if !slices.Contains(names, was) {
-			l.begun, l.until = false, 0
+			l.serving, l.until = false, 0
 		}
 	}
 	l.lease.SetAway(names)
-	l.settle(now)
+	l.updateSpan(now)
 }
 
 // Voters calls Lease.SetVoters and updates the span.
 func (l *ReadLease) Voters(others []string, now Mono) {
 	l.lease.SetVoters(others)
-	l.settle(now)
+	l.updateSpan(now)
 }
 
-// Ask calls Lease.Ask and updates the span.
-func (l *ReadLease) Ask(former []Electorate, now Mono) {
+// Ask calls Lease.RequireFormerVoters and updates the span.
+func (l *ReadLease) Ask(former []VoterSet, now Mono) {
 	l.lease.Ask(former)
-	l.settle(now)
+	l.updateSpan(now)
 }
 
 // Older returns when the last lease of a previous active expires, according to the voters that have
 // responded.
-func (l *ReadLease) Older() Mono { return l.debts.Until() }
+func (l *ReadLease) Older() Mono { return l.outstanding.Until() }
 
 // Span returns the interval in which reads may be served if no further ack arrives. It is empty
 // unless until is after from.
@@ -120,9 +120,9 @@ func (l *ReadLease) Confirmed() Mono { return l.lease.Confirmed() }
 // previous actives expire; a node that was promoted manually without a lease learns of those
 // promises only now. Later spans need not wait, because no voter of the first span has supported a
 // previous active since.
-func (l *ReadLease) settle(now Mono) {
-	if l.begun = l.begun || l.from <= now && now < l.until; !l.begun {
-		l.from = l.debts.Until()
+func (l *ReadLease) updateSpan(now Mono) {
+	if l.serving = l.serving || l.from <= now && now < l.until; !l.serving {
+		l.from = l.outstanding.Until()
 	}
 	l.until = l.lease.Until()
 }
@@ -132,22 +132,22 @@ func (l *ReadLease) settle(now Mono) {
 // learned that the previous active's process is gone.
 //
 // The zero value has no outstanding leases.
-type Debts struct {
-	granted map[string]bool // nodes that granted the epoch, which ended their own leases
-	words   map[string]debt // latest report of each voter
+type OutstandingLeases struct {
+	granted map[string]bool             // nodes that granted the epoch, which ended their own leases
+	byVoter map[string]outstandingLease // latest report of each voter
 }
 
-type debt struct {
-	of    string // "" if there may be several
-	until Mono
+type outstandingLease struct {
+	holder string // "" if there may be several
+	until  Mono
 }
 
 // Fenced records the answers to candidate's fence of epoch. Earlier reports from other voters stay
 // valid, because a retrying candidate may no longer reach them.
-func (d *Debts) Fenced(candidate string, epoch wal.Epoch, answers []Answer, now Mono) {
-	for voter, w := range d.words {
-		if d.granted[w.of] || w.until <= now {
-			delete(d.words, voter)
+func (d *OutstandingLeases) Fenced(candidate string, epoch wal.Epoch, answers []Answer, now Mono) {
+	for voter, w := range d.byVoter {
+		if d.granted[w.holder] || w.until <= now {
+			delete(d.byVoter, voter)
 		}
 	}
 	d.granted = map[string]bool{}
@@ -160,18 +160,18 @@ func (d *Debts) Fenced(candidate string, epoch wal.Epoch, answers []Answer, now 
 }
 
 // Heard records voter's current result of Promise.Left.
-func (d *Debts) Heard(voter, of string, left, now Mono) {
-	if d.words == nil {
-		d.words = map[string]debt{}
+func (d *OutstandingLeases) Heard(voter, of string, left, now Mono) {
+	if d.byVoter == nil {
+		d.byVoter = map[string]outstandingLease{}
 	}
-	d.words[voter] = debt{of, now + left}
+	d.byVoter[voter] = outstandingLease{of, now + left}
 }
 
 // Until returns when the last lease of a previous active expires, according to the voters that have
 // responded.
-func (d *Debts) Until() (until Mono) {
-	for _, w := range d.words {
-		if !d.granted[w.of] {
+func (d *OutstandingLeases) Until() (until Mono) {
+	for _, w := range d.byVoter {
+		if !d.granted[w.holder] {
 			until = max(until, w.until)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // newTestReadLease returns a's lease in epoch 3, given the fence answers of the voters b and c. The
 // length is 500 and the margin 50.
-func reads(majority bool, answers ...Answer) *ReadLease {
+func newTestReadLease(majority bool, answers ...Answer) *ReadLease {
 	l := NewReadLease(LeaseOptions{Voters: []string{"b", "c"}, Majority: majority, Length: 500, Margin: 50})
 	for i := range answers {
 		answers[i].Reachable, answers[i].Epoch, answers[i].Holder = true, 3, "a"
@@ -28,7 +28,7 @@ func wantSpan(t *testing.T, l *ReadLease, when string, from, until Mono) {
 // Only then does it learn of their promises to a previous active.
 func TestLateLeaseWaitsForOlderOnes(t *testing.T) {
 	t.Parallel()
-	l := reads(true, Answer{Node: "a"})
+	l := newTestReadLease(true, Answer{Node: "a"})
 	l.Begin(3, wal.SyncSet{}, 1000)
 	wantSpan(t, l, "nobody reached", 1000, 0)
 	l.Acked("b", Support{Epoch: 3, Sent: 2000, For: 500, Of: "c", Left: 400}, 2010)
@@ -43,7 +43,7 @@ func TestLateLeaseWaitsForOlderOnes(t *testing.T) {
 // ends.
 func TestLeaseAfterMaintenance(t *testing.T) {
 	t.Parallel()
-	l := reads(false, Answer{Node: "a"})
+	l := newTestReadLease(false, Answer{Node: "a"})
 	l.Begin(3, wal.SyncSet{}, 1000)
 	wantSpan(t, l, "in maintenance", 1000, Forever)
 	l.Terms(true, nil, 2000)
@@ -54,9 +54,9 @@ func TestLeaseAfterMaintenance(t *testing.T) {
 
 // R14: a voter's reported promise to a previous active also applies to the candidate's next
 // attempt, which that voter may not answer.
-func TestDebtsOutliveAnAttempt(t *testing.T) {
+func TestOutstandingLeasesOutliveAnAttempt(t *testing.T) {
 	t.Parallel()
-	l := reads(false, Answer{Node: "a"}, Answer{Node: "b", LeaseOf: "c", LeaseLeft: 400})
+	l := newTestReadLease(false, Answer{Node: "a"}, Answer{Node: "b", LeaseOf: "c", LeaseLeft: 400})
 	l.Fenced(4, "a", []Answer{{Node: "a", Reachable: true, Epoch: 4, Holder: "a"}}, 1100)
 	if at := l.Older(); at != 1400 {
 		t.Errorf("c may read until %d, want 1400", at)
@@ -76,7 +76,7 @@ func TestDebtsOutliveAnAttempt(t *testing.T) {
 func TestVoterWithAnotherLease(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ says, until Mono }{{200, 2150}, {500, 2450}, {900, 2450}, {0, 2450}} {
-		l := reads(true)
+		l := newTestReadLease(true)
 		l.Begin(3, wal.SyncSet{}, 1000)
 		l.Acked("b", Support{Epoch: 3, Sent: 2000, For: c.says}, 2010)
 		if _, until := l.Span(); until != c.until {
@@ -87,9 +87,9 @@ func TestVoterWithAnotherLease(t *testing.T) {
 
 // R14: voters declared lost are excluded from the majority. A returning voter counts again, and may
 // have supported another active in the meantime.
-func TestLeaseWithoutVotersThatWereGivenUp(t *testing.T) {
+func TestLeaseExcludesLostVoters(t *testing.T) {
 	t.Parallel()
-	l := reads(true, Answer{Node: "a"})
+	l := newTestReadLease(true, Answer{Node: "a"})
 	l.Begin(3, wal.SyncSet{}, 1000)
 	l.Away([]string{"b", "c"}, 1500)
 	wantSpan(t, l, "a is alone", 1000, Forever)

@@ -77,7 +77,7 @@ func (m *Members) Enroll(all Roster, p Peer, asked string) (*Members, error) {
 	next.Change, next.Moved = m.Change+1, true
 	next.Roster = append(all.Without(p.Name), p)
 	slices.SortFunc(next.Roster, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
-	if doc, _ := json.Marshal(&next); len(doc) > membersSlot*3/4 { // Marshaling strings and numbers cannot fail. A quarter of the slot is reserved for later steps.
+	if doc, _ := json.Marshal(&next); len(doc) > membersSlotSize*3/4 { // Marshaling strings and numbers cannot fail. A quarter of the slot is reserved for later steps.
 		return nil, fmt.Errorf("%w: the membership record is full with %d names: reuse the name of a removed node", ErrInvalid, len(all))
 	}
 	return &next, nil
@@ -86,7 +86,7 @@ func (m *Members) Enroll(all Roster, p Peer, asked string) (*Members, error) {
 // possibleDataNodes returns the nodes that may hold data according to the newest membership record
 // in the answers, because the candidate's own list may be outdated. A joining node has no unique
 // data until it is seeded.
-func holders(nodes []string, candidate string, answers []Answer) []string {
+func possibleDataNodes(nodes []string, candidate string, answers []Answer) []string {
 	var newest *Members
 	for _, a := range answers {
 		if a.Members.Newer(newest) {

@@ -10,7 +10,7 @@ import (
 )
 
 // decideBootstrap applies the rule when every reachable node is blank.
-func (q *inquiry) decideFresh() {
+func (q *ruleEval) decideBootstrap() {
 	p := &q.plan
 	p.Needed = "every data node, all blank"
 	p.Source = q.Candidate
@@ -34,11 +34,11 @@ func (q *inquiry) decideFresh() {
 			p.Loss = Loss{From: 1, Unknown: true}
 		}
 	case len(silent) > 0:
-		q.hard = append(q.hard, fmt.Sprintf("every reachable node is blank, but %s might hold data; start the missing nodes, or use --bootstrap if this is a new cluster", list(silent)))
+		q.blockers = append(q.blockers, fmt.Sprintf("every reachable node is blank, but %s might hold data; start the missing nodes, or use --bootstrap if this is a new cluster", formatNames(silent)))
 	case q.Token.Epoch > known:
-		q.hard = append(q.hard, fmt.Sprintf("every data node is blank, but the token records epoch %d of %s: check that the data directory is the right one, or use --bootstrap to start with no data", q.Token.Epoch, q.Token.Holder))
+		q.blockers = append(q.blockers, fmt.Sprintf("every data node is blank, but the token records epoch %d of %s: check that the data directory is the right one, or use --bootstrap to start with no data", q.Token.Epoch, q.Token.Holder))
 	case earlier != "":
-		q.hard = append(q.hard, fmt.Sprintf("every data node is blank, but %s: mount the data "+
+		q.blockers = append(q.blockers, fmt.Sprintf("every data node is blank, but %s: mount the data "+
 			"volumes, or start a new, empty history with: replctl promote %s --bootstrap", earlier, q.Candidate))
 	default:
 		p.Bootstrap = true
@@ -46,10 +46,10 @@ func (q *inquiry) decideFresh() {
 }
 
 // decideWithData applies the rule to a cluster that has data.
-func (q *inquiry) decideData() {
+func (q *ruleEval) decideWithData() {
 	p := &q.plan
 	for _, n := range q.Nodes {
-		if q.counts(n) {
+		if q.logCounts(n) {
 			p.Have = append(p.Have, n)
 		}
 	}
@@ -57,16 +57,16 @@ func (q *inquiry) decideData() {
 	p.Source, p.Target = q.mostAdvanced()
 	self := q.answers[q.Candidate]
 	if self.Blank {
-		q.hard = append(q.hard, fmt.Sprintf("%s is blank and must be seeded first", q.Candidate))
-	} else if !q.counts(q.Candidate) && q.answered(q.Candidate) {
+		q.blockers = append(q.blockers, fmt.Sprintf("%s is blank and must be seeded first", q.Candidate))
+	} else if !q.logCounts(q.Candidate) && q.answered(q.Candidate) {
 		why := "is not a voter: its log is not known to be complete"
-		if older := q.outseen(q.Candidate); older != "" {
+		if older := q.rollbackEvidence(q.Candidate); older != "" {
 			why = "does not count: " + older
 		}
 		q.unmet = append(q.unmet, q.Candidate+" "+why)
 	}
 	if self.Disputes && p.Target.Epoch > self.Position.Epoch {
-		q.hard = append(q.hard, fmt.Sprintf("%s keeps committed records that the newer log of %s "+
+		q.blockers = append(q.blockers, fmt.Sprintf("%s keeps committed records that the newer log of %s "+
 			"lacks: choose one side first; see docs/operating/histories.md", q.Candidate, p.Source))
 	}
 	if self.Solo && !q.allAnswered() {
@@ -80,7 +80,7 @@ func (q *inquiry) decideData() {
 // mostAdvanced chooses the log to continue from, preferring the candidate's own in a tie. With
 // consent to data loss it also considers possibly incomplete logs, because that can only reduce the
 // loss.
-func (q *inquiry) mostAdvanced() (string, wal.Position) {
+func (q *ruleEval) mostAdvanced() (string, wal.Position) {
 	if q.candidateSource {
 		return q.Candidate, q.answers[q.Candidate].Position
 	}
@@ -88,7 +88,7 @@ func (q *inquiry) mostAdvanced() (string, wal.Position) {
 	var best wal.Position
 	for _, n := range append([]string{q.Candidate}, q.Nodes...) {
 		a := q.answers[n]
-		usable := q.counts(n) || (q.AllowDataLoss && q.answered(n) && !a.Blank)
+		usable := q.logCounts(n) || (q.AllowDataLoss && q.answered(n) && !a.Blank)
 		if usable && (source == "" || a.Position.Ahead(best)) {
 			source, best = n, a.Position
 		}
@@ -97,15 +97,15 @@ func (q *inquiry) mostAdvanced() (string, wal.Position) {
 }
 
 // checkTenures applies the rule to each tenure that may have writes that the answers do not show.
-func (q *inquiry) checkTenures() {
-	best := q.bestCounted()
+func (q *ruleEval) checkTenures() {
+	best := q.bestValidPosition()
 	var needed []string
 	for i, t := range q.tenures {
 		if i > 0 && q.tenures[i-1].Epoch != t.Epoch && (q.tenures[i-1].Epoch <= best.Epoch || q.newestTenureOnly) {
 			break
 		}
 		met, text := q.checkTenure(t)
-		if old, pending := q.unsettled(t); pending && met {
+		if old, pending := q.interruptedSyncChange(t); pending && met {
 			met, text = q.checkTenure(old)
 		}
 		needed = append(needed, text)
@@ -119,7 +119,7 @@ func (q *inquiry) checkTenures() {
 		q.unmet = append(q.unmet, fmt.Sprintf("no reachable node knows the holder and sync set of epoch %d", best.Epoch))
 	}
 	for _, a := range q.Answers {
-		if q.counts(a.Node) && a.Forgotten > 0 && a.Forgotten >= best.Epoch {
+		if q.logCounts(a.Node) && a.Forgotten > 0 && a.Forgotten >= best.Epoch {
 			q.unmet = append(q.unmet, fmt.Sprintf("%s no longer has a record of the sync sets up to epoch %d", a.Node, a.Forgotten))
 		}
 	}
@@ -128,12 +128,12 @@ func (q *inquiry) checkTenures() {
 	}
 }
 
-// unsettled returns the holder's own record of t if that has an older sync set. Without a shared
+// interruptedSyncChange returns the holder's own record of t if that has an older sync set. Without a shared
 // store the change was then interrupted, and a promotion must satisfy both sets (R6).
-func (q *inquiry) unsettled(t Tenure) (Tenure, bool) {
+func (q *ruleEval) interruptedSyncChange(t Tenure) (Tenure, bool) {
 	for _, own := range q.answers[t.Holder].Tenures {
 		if own.Epoch == t.Epoch && own.Holder == t.Holder && own.Sync.Version < t.Sync.Version {
-			return own, !q.Shared && q.counts(t.Holder)
+			return own, !q.Shared && q.logCounts(t.Holder)
 		}
 	}
 	return Tenure{}, false
@@ -141,10 +141,10 @@ func (q *inquiry) unsettled(t Tenure) (Tenure, bool) {
 
 // bestValidPosition returns the most advanced position that R5 may rely on. It excludes logs that
 // are usable only with consent to data loss.
-func (q *inquiry) bestCounted() wal.Position {
+func (q *ruleEval) bestValidPosition() wal.Position {
 	var best wal.Position
 	for _, n := range q.Nodes {
-		if a := q.answers[n]; q.counts(n) && a.Position.Ahead(best) {
+		if a := q.answers[n]; q.logCounts(n) && a.Position.Ahead(best) {
 			best = a.Position
 		}
 	}
@@ -152,55 +152,55 @@ func (q *inquiry) bestCounted() wal.Position {
 }
 
 // checkTenure reports whether R5 is met for one tenure, and describes the required nodes.
-func (q *inquiry) checkTenure(t Tenure) (met bool, text string) {
-	holder := q.counts(t.Holder)
+func (q *ruleEval) checkTenure(t Tenure) (met bool, text string) {
+	holder := q.logCounts(t.Holder)
 	if t.Sync.Version == 0 {
 		return holder, fmt.Sprintf("epoch %d: its active %s (the sync set is not known)", t.Epoch, t.Holder)
 	}
 	v, k := len(t.Sync.Members), t.Sync.K
-	members, quorum, beside := q.counted(t.Sync.Members), v-k+1, 0
+	members, quorum, withHolder := q.countValidLogs(t.Sync.Members), v-k+1, 0
 	if q.fewerMembers {
 		quorum--
 	}
 	if !q.Shared {
 		if !q.holderAlone {
-			beside = k
+			withHolder = k
 		}
 		if !q.minorityGrants {
 			quorum = max(quorum, v/2+1)
 		}
 	}
 	text = fmt.Sprintf("epoch %d: its active %s", t.Epoch, t.Holder)
-	if beside > 0 {
-		text += fmt.Sprintf(", and %d of %s", beside, list(t.Sync.Members))
+	if withHolder > 0 {
+		text += fmt.Sprintf(", and %d of %s", withHolder, formatNames(t.Sync.Members))
 	}
-	if t.Epoch <= q.elsewhere {
+	if t.Epoch <= q.otherStoreUntil {
 		text += " (another token store granted that epoch, so only its holder knows the sync set)"
 		quorum = v + 1
 	}
 	if quorum <= v {
-		text += fmt.Sprintf("; or %d of %s", quorum, list(t.Sync.Members))
+		text += fmt.Sprintf("; or %d of %s", quorum, formatNames(t.Sync.Members))
 	}
-	return (holder && q.granted(t.Sync.Members) >= beside) || members >= quorum, text
+	return (holder && q.countGrants(t.Sync.Members) >= withHolder) || members >= quorum, text
 }
 
 // checkHistory cross-checks the answers. A committed LSN that no log contains, or two different
 // histories of one epoch, shows that a node has lost durable state, for example through a disk
 // restored from an older copy or a lost epoch file.
-func (q *inquiry) checkHistory() {
+func (q *ruleEval) checkHistory() {
 	target := q.plan.Target
 	for _, a := range q.Answers {
 		if !a.Reachable {
 			continue
 		}
-		if q.ahead(a) && !q.candidateSource {
+		if q.committedBeyondTarget(a) && !q.candidateSource {
 			q.unmet = append(q.unmet, fmt.Sprintf("%s knows that LSN %d was committed, but the most advanced usable log, on %s, ends at LSN %d", a.Node, a.Committed, q.plan.Source, target.LSN))
 		}
 		if a.Disputes && a.Node != q.plan.Source {
 			q.plan.Disputed = append(q.plan.Disputed, a.Node)
 		}
-		twin := a.Position.Epoch == target.Epoch && a.Position.LSN == target.LSN && a.Position.Hash != target.Hash
-		if twin && q.counts(a.Node) {
+		diverged := a.Position.Epoch == target.Epoch && a.Position.LSN == target.LSN && a.Position.Hash != target.Hash
+		if diverged && q.logCounts(a.Node) {
 			q.unmet = append(q.unmet, fmt.Sprintf("%s and %s hold two histories of epoch %d that both end at LSN %d", a.Node, q.plan.Source, target.Epoch, target.LSN))
 		}
 	}
@@ -210,7 +210,7 @@ func (q *inquiry) checkHistory() {
 // Positions are comparable only within one history. Records committed in the log of an older epoch
 // were either adopted or discarded with consent when the target's epoch began. The node verifies
 // that before it discards anything (R23).
-func (q *inquiry) ahead(a Answer) bool {
+func (q *ruleEval) committedBeyondTarget(a Answer) bool {
 	target := q.plan.Target
 	over := a.Position.Epoch < target.Epoch && a.Committed <= a.Position.LSN
 	return a.Committed > target.LSN && !over

@@ -22,9 +22,9 @@ type RunnerOptions struct {
 	Fence  *Fence             // this node's fence
 	Store  Store              // token store
 	Next   func() wal.SyncSet // Next returns the sync set with which this node starts an epoch. Its Version is ignored, as is this node if it is listed.
-	Bounds Bounds             // timeout of each step
+	Bounds StepTimeouts       // timeout of each step
 	Tick   time.Duration      // resolution of the timeouts, default 100 ms
-	Bell   *doze.Bell         // the group's activity signal; nil never quiesces
+	Bell   *doze.Signal       // the group's activity signal; nil never quiesces
 	Now    func() time.Time   // timestamps the token for display; default time.Now
 	Logger *slog.Logger       // default discards
 }
@@ -52,7 +52,7 @@ func (o *RunnerOptions) Validate() error {
 		return fmt.Errorf("runner: %w: host, fence, store and next are required", ErrInvalid)
 	}
 	if !slices.Contains(o.Nodes, o.Node) {
-		return fmt.Errorf("runner: %w: node %q is not one of %s", ErrInvalid, o.Node, list(o.Nodes))
+		return fmt.Errorf("runner: %w: node %q is not one of %s", ErrInvalid, o.Node, formatNames(o.Nodes))
 	}
 	return nil
 }
@@ -108,8 +108,8 @@ type Runner struct {
 	}
 	subs struct {
 		sync.Mutex
-		next int
-		fns  map[int]func(RoleChange)
+		nextSyncSet int
+		fns         map[int]func(RoleChange)
 	}
 
 	// owned by the loop
@@ -127,10 +127,10 @@ type status struct {
 // request is one call of Promote, Demote or Switchover. Its channels are buffered, so the loop
 // never waits for a caller.
 type request struct {
-	id    uint64
-	event Event
-	tell  chan string
-	reply chan Report
+	id       uint64
+	event    Event
+	progress chan string
+	reply    chan Report
 }
 
 // NewRunner returns a runner in the standby role and subscribes it to the fence.
@@ -142,7 +142,7 @@ func NewRunner(o RunnerOptions) (*Runner, error) {
 	r := &Runner{o: o, ended: make(chan struct{}), requests: make(chan request), completions: make(chan Event),
 		urgent: make(chan struct{}, 1), waiting: make(map[uint64]request)}
 	r.subs.fns = make(map[int]func(RoleChange))
-	r.machine = NewMachine(MachineOptions{Node: o.Node, Nodes: o.Nodes, Shared: o.Store.Shared(), Bound: r.bound})
+	r.machine = NewMachine(MachineOptions{Node: o.Node, Nodes: o.Nodes, Shared: o.Store.Shared(), Bound: r.timeoutTicks})
 	r.status.Store(&status{role: r.machine.Role()})
 	r.jobs.init(r)
 	o.Fence.OnRise(r.HigherEpoch)
@@ -151,7 +151,7 @@ func NewRunner(o RunnerOptions) (*Runner, error) {
 
 // timeoutTicks returns a stage's timeout in ticks. The minimum is two, so that a stage that starts
 // just before a tick does not expire immediately.
-func (r *Runner) bound(s string) int {
+func (r *Runner) timeoutTicks(s string) int {
 	b := r.o.Bounds
 	d := map[stage]time.Duration{stageSurvey: b.Survey, stageToken: b.Token, stageFence: b.Fence,
 		stageFastForward: b.FastForward, stageEpochStart: b.EpochStart, stageReplay: b.Replay, stageDrain: b.Drain,
@@ -177,8 +177,8 @@ func (r *Runner) Epoch() wal.Epoch {
 func (r *Runner) Subscribe(fn func(RoleChange)) (cancel func()) {
 	r.subs.Lock()
 	defer r.subs.Unlock()
-	id := r.subs.next
-	r.subs.next++
+	id := r.subs.nextSyncSet
+	r.subs.nextSyncSet++
 	r.subs.fns[id] = fn
 	return func() {
 		r.subs.Lock()
@@ -195,7 +195,7 @@ func (r *Runner) Subscribe(fn func(RoleChange)) (cancel func()) {
 // promotion in progress runs to completion.
 func (r *Runner) Promote(ctx context.Context, o PromoteOptions, progress func(string)) (Result, error) {
 	id := r.lastID.Add(1)
-	rep, err := r.ask(ctx, request{id: id, event: PromoteRequested{ID: id, Options: o, Next: r.next(o), Nodes: r.o.Among()}}, progress)
+	rep, err := r.submit(ctx, request{id: id, event: PromoteRequested{ID: id, Options: o, Next: r.nextSyncSet(o), Nodes: r.o.Among()}}, progress)
 	if err != nil {
 		return Result{}, err
 	}
@@ -204,21 +204,21 @@ func (r *Runner) Promote(ctx context.Context, o PromoteOptions, progress func(st
 
 // Plan is a dry run of Promote. It returns the decision and has no side effects.
 func (r *Runner) Plan(ctx context.Context, o PromoteOptions) (Plan, error) {
-	plan, _, err := r.look(ctx, o)
+	plan, _, err := r.surveyAndDecide(ctx, o)
 	return plan, err
 }
 
 // Prepare runs the survey of a promotion in advance, without side effects. Pass the result promptly
 // in PromoteOptions.Surveyed. A *RefusedError means that Promote would be refused now.
 func (r *Runner) Prepare(ctx context.Context, o PromoteOptions) (*SurveyDone, error) {
-	plan, seen, err := r.look(ctx, o)
+	plan, seen, err := r.surveyAndDecide(ctx, o)
 	if err == nil && !plan.Allowed {
 		err = &RefusedError{Plan: plan, Phase: string(stageSurvey)}
 	}
 	return &seen, err
 }
 
-func (r *Runner) look(ctx context.Context, o PromoteOptions) (Plan, SurveyDone, error) {
+func (r *Runner) surveyAndDecide(ctx context.Context, o PromoteOptions) (Plan, SurveyDone, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.o.Bounds.Survey)
 	defer cancel()
 	seen := r.jobs.survey(ctx, Survey{})
@@ -226,7 +226,7 @@ func (r *Runner) look(ctx context.Context, o PromoteOptions) (Plan, SurveyDone, 
 		return Plan{}, seen, seen.Err
 	}
 	return Decide(Situation{Candidate: r.o.Node, Nodes: r.o.Among(), Answers: seen.Answers, Token: seen.Token,
-		Shared: r.o.Store.Shared(), Next: r.next(o), AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
+		Shared: r.o.Store.Shared(), Next: r.nextSyncSet(o), AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
 }
 
 // Demote makes an active node a standby, or aborts a promotion in progress. In-flight writes get an
@@ -234,7 +234,7 @@ func (r *Runner) look(ctx context.Context, o PromoteOptions) (Plan, SurveyDone, 
 // immediately.
 func (r *Runner) Demote(ctx context.Context, reason string) error {
 	id := r.lastID.Add(1)
-	rep, err := r.ask(ctx, request{id: id, event: DemoteRequested{ID: id, Reason: reason}}, nil)
+	rep, err := r.submit(ctx, request{id: id, event: DemoteRequested{ID: id, Reason: reason}}, nil)
 	if err != nil {
 		return err
 	}
@@ -245,7 +245,7 @@ func (r *Runner) Demote(ctx context.Context, reason string) error {
 // error other than ErrFenced, this node is still active and writes resume.
 func (r *Runner) Switchover(ctx context.Context, to, reason string, progress func(string)) (wal.Epoch, error) {
 	id := r.lastID.Add(1)
-	rep, err := r.ask(ctx, request{id: id, event: SwitchoverRequested{ID: id, To: to, Reason: reason, Nodes: r.o.Among()}}, progress)
+	rep, err := r.submit(ctx, request{id: id, event: SwitchoverRequested{ID: id, To: to, Reason: reason, Nodes: r.o.Among()}}, progress)
 	if err != nil {
 		return 0, err
 	}
@@ -282,7 +282,7 @@ func (r *Runner) wake() {
 }
 
 // nextSyncSet returns the configured sync set with the requested k.
-func (r *Runner) next(o PromoteOptions) wal.SyncSet {
+func (r *Runner) nextSyncSet(o PromoteOptions) wal.SyncSet {
 	set := r.o.Next()
 	set.Version = 0
 	if o.K != nil {
@@ -292,8 +292,8 @@ func (r *Runner) next(o PromoteOptions) wal.SyncSet {
 }
 
 // submit sends a request to the loop and waits for its report.
-func (r *Runner) ask(ctx context.Context, q request, progress func(string)) (Report, error) {
-	q.tell, q.reply = make(chan string, 16), make(chan Report, 1)
+func (r *Runner) submit(ctx context.Context, q request, progress func(string)) (Report, error) {
+	q.progress, q.reply = make(chan string, 16), make(chan Report, 1)
 	select {
 	case r.requests <- q:
 	case <-r.ended:
@@ -303,12 +303,12 @@ func (r *Runner) ask(ctx context.Context, q request, progress func(string)) (Rep
 	}
 	for {
 		select {
-		case text := <-q.tell:
+		case text := <-q.progress:
 			if progress != nil {
 				progress(text)
 			}
 		case rep := <-q.reply:
-			drainTo(q.tell, progress)
+			flushProgress(q.progress, progress)
 			return rep, nil
 		case <-ctx.Done():
 			return Report{}, fmt.Errorf("stopped waiting, but the request continues in the background: %w", ctx.Err())
@@ -317,10 +317,10 @@ func (r *Runner) ask(ctx context.Context, q request, progress func(string)) (Rep
 }
 
 // flushProgress delivers the progress messages that were queued before the report.
-func drainTo(tell chan string, progress func(string)) {
+func flushProgress(messages chan string, progress func(string)) {
 	for progress != nil {
 		select {
-		case text := <-tell:
+		case text := <-messages:
 			progress(text)
 		default:
 			return

@@ -28,7 +28,7 @@ type fakeHost struct {
 	answers func(fenced wal.Epoch, next wal.SyncSet) []Answer
 }
 
-func (h *fakeHost) note(format string, args ...any) {
+func (h *fakeHost) record(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.log = append(h.log, fmt.Sprintf(format, args...))
@@ -41,7 +41,7 @@ func (h *fakeHost) calls() string {
 }
 
 func (h *fakeHost) run(ctx context.Context, name string, progress func(string)) error {
-	h.note("%s", name)
+	h.record("%s", name)
 	if fn := h.hook[name]; fn != nil {
 		return fn(ctx, progress)
 	}
@@ -66,12 +66,12 @@ func (h *fakeHost) StartEpoch(ctx context.Context, s wal.EpochStart) (wal.LSN, e
 func (h *fakeHost) Replay(ctx context.Context, progress func(string)) error {
 	return h.run(ctx, "replay", progress)
 }
-func (h *fakeHost) OpenClients(e wal.Epoch)      { h.note("open %d", e) }
-func (h *fakeHost) CloseClients(string)          { h.note("close") }
-func (h *fakeHost) PauseWrites()                 { h.note("pause") }
-func (h *fakeHost) ResumeWrites()                { h.note("resume") }
-func (h *fakeHost) Follow(n string, _ wal.Epoch) { h.note("follow %q", n) }
-func (h *fakeHost) Exit(err error)               { h.note("exit") }
+func (h *fakeHost) OpenClients(e wal.Epoch)      { h.record("open %d", e) }
+func (h *fakeHost) CloseClients(string)          { h.record("close") }
+func (h *fakeHost) PauseWrites()                 { h.record("pause") }
+func (h *fakeHost) ResumeWrites()                { h.record("resume") }
+func (h *fakeHost) Follow(n string, _ wal.Epoch) { h.record("follow %q", n) }
+func (h *fakeHost) Exit(err error)               { h.record("exit") }
 func (h *fakeHost) Drain(ctx context.Context, _ string) (wal.Position, error) {
 	return wal.Position{}, h.run(ctx, "drain", nil)
 }
@@ -87,9 +87,9 @@ func newFakeHost() *fakeHost {
 	h.answers = func(fenced wal.Epoch, next wal.SyncSet) []Answer {
 		var out []Answer
 		for i, n := range names[:3] {
-			s := State{Voter: true}.with(old)
+			s := State{Voter: true}.withTenure(old)
 			if fenced != 0 {
-				s = s.with(Tenure{Epoch: fenced, Holder: "b", Sync: next})
+				s = s.withTenure(Tenure{Epoch: fenced, Holder: "b", Sync: next})
 			}
 			a := s.Answer(n)
 			a.Position = wal.Position{Epoch: 1, LSN: wal.LSN(10 - i)}
@@ -101,7 +101,7 @@ func newFakeHost() *fakeHost {
 }
 
 // runnerFixture is a runner and its dependencies in a synctest bubble.
-type running struct {
+type runnerFixture struct {
 	*Runner
 	host    *fakeHost
 	fence   *Fence
@@ -111,12 +111,12 @@ type running struct {
 }
 
 // start runs a runner on h until the test ends. It must be called in a synctest bubble.
-func start(t *testing.T, h *fakeHost, fs vfs.FS) *running {
+func start(t *testing.T, h *fakeHost, fs vfs.FS) *runnerFixture {
 	t.Helper()
 	if err := fs.MkdirAll("g/token", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	slots, _, err := OpenSlots(SlotsOptions{FS: fs, Dir: "g", Create: true})
+	slots, _, err := OpenSlots(StateFileOptions{FS: fs, Dir: "g", Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func start(t *testing.T, h *fakeHost, fs vfs.FS) *running {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &running{host: h, fence: NewFence(slots), store: store}
+	r := &runnerFixture{host: h, fence: NewFence(slots), store: store}
 	if err := r.fence.Observe(1, "a", setOf(1, 1, "b", "c")); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func start(t *testing.T, h *fakeHost, fs vfs.FS) *running {
 	return r
 }
 
-func (r *running) mustPromote(t *testing.T) {
+func (r *runnerFixture) mustPromote(t *testing.T) {
 	t.Helper()
 	res, err := r.Promote(t.Context(), PromoteOptions{Reason: "test"}, nil)
 	if err != nil || res.Epoch != 2 || res.Already {
@@ -262,8 +262,8 @@ func TestRunnerHigherEpochWhileActive(t *testing.T) {
 }
 
 // R12: each step that does not return in time fails the promotion, although it ignores its context until then.
-func TestRunnerBounds(t *testing.T) {
-	var b Bounds
+func TestRunnerStepTimeouts(t *testing.T) {
+	var b StepTimeouts
 	b.EnsureDefaults()
 	for step, bound := range map[string]time.Duration{"fence": b.Fence, "fast-forward": b.FastForward, "start": b.EpochStart, "replay": b.Replay} {
 		t.Run(step, func(t *testing.T) {
@@ -296,7 +296,7 @@ func (s slowStore) Load(ctx context.Context) (Record, error) {
 }
 
 // A survey with unresponsive nodes reports what it knows about them instead of timing out.
-func TestRunnerSurveyNamesTheSilent(t *testing.T) {
+func TestRunnerSurveyNamesUnreachableNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, newFakeHost(), vfs.NewMem())
 		why := errors.New("silent: w")

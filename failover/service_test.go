@@ -49,7 +49,7 @@ func TestTakeOverUsesEachView(t *testing.T) {
 // A limited candidate goes after a complete one, whatever their priorities.
 func TestLimitedCandidateGoesLast(t *testing.T) {
 	d := NewDetector(DetectorOptions{Node: "b", Nodes: []string{"b", "c"}})
-	limited, complete := claimOf(Beat{Node: "b", Priority: 9, Limited: true}), claimOf(Beat{Node: "c"})
+	limited, complete := pollOf(Beat{Node: "b", Priority: 9, Limited: true}), pollOf(Beat{Node: "c"})
 	if d.better(limited, complete) || !d.better(complete, limited) {
 		t.Error("the limited candidate does not go last")
 	}

@@ -20,31 +20,31 @@ func encodeState(s State) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
-	if len(doc) > slotBytes-boxHeader {
-		return nil, fmt.Errorf("state: %w: %d bytes, a slot holds %d", ErrInvalid, len(doc), slotBytes-boxHeader)
+	if len(doc) > slotBytes-envelopeHeaderSize {
+		return nil, fmt.Errorf("state: %w: %d bytes, a slot holds %d", ErrInvalid, len(doc), slotBytes-envelopeHeaderSize)
 	}
-	return encodeBox(slotMagic, s.Generation, doc), nil
+	return encodeEnvelope(slotMagic, s.Generation, doc), nil
 }
 
 func decodeState(b []byte) (State, error) {
-	gen, doc, err := decodeBox(slotMagic, b)
+	gen, doc, err := decodeEnvelope(slotMagic, b)
 	if err != nil {
 		return State{}, err
 	}
 	var s State
 	if err := strict.Decode(doc, &s); err != nil {
-		return State{}, fmt.Errorf("%w: %w", errBox, err)
+		return State{}, fmt.Errorf("%w: %w", errBadEnvelope, err)
 	}
 	if s.Generation != gen || gen == 0 {
-		return State{}, fmt.Errorf("%w: generation %d in the document, %d in the header", errBox, s.Generation, gen)
+		return State{}, fmt.Errorf("%w: generation %d in the document, %d in the header", errBadEnvelope, s.Generation, gen)
 	}
 	if err := s.validate(); err != nil {
-		return State{}, fmt.Errorf("%w: %w", errBox, err)
+		return State{}, fmt.Errorf("%w: %w", errBadEnvelope, err)
 	}
 	return s, nil
 }
 
-func (s *Slots) readSlot(i int) (State, error) {
+func (s *StateFile) readSlot(i int) (State, error) {
 	b := make([]byte, slotBytes)
 	off := int64(i) * slotBytes
 	n, err := s.mu.file.ReadAt(b, off)
@@ -61,8 +61,8 @@ func (s *Slots) readSlot(i int) (State, error) {
 	return st, nil
 }
 
-func writeSlot(f vfs.File, i int, box []byte) error {
-	b := append([]byte(nil), box...) // vfs allows WriteAt to scribble on its argument
+func writeSlot(f vfs.File, i int, envelope []byte) error {
+	b := append([]byte(nil), envelope...) // vfs allows WriteAt to scribble on its argument
 	if _, err := f.WriteAt(b, int64(i)*slotBytes); err != nil {
 		return fmt.Errorf("write slot %d: %w", i, err)
 	}

@@ -18,7 +18,7 @@ import (
 const slotBytes = 64 << 10
 
 // StateFileOptions configures a StateFile.
-type SlotsOptions struct {
+type StateFileOptions struct {
 	FS   vfs.FS // default vfs.Default
 	Dir  string // required; must exist and be durable
 	Name string // file name in Dir, default "epoch"
@@ -28,7 +28,7 @@ type SlotsOptions struct {
 }
 
 // EnsureDefaults sets unset fields to their defaults.
-func (o *SlotsOptions) EnsureDefaults() {
+func (o *StateFileOptions) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
@@ -38,7 +38,7 @@ func (o *SlotsOptions) EnsureDefaults() {
 }
 
 // Validate returns an error if an option is invalid.
-func (o *SlotsOptions) Validate() error {
+func (o *StateFileOptions) Validate() error {
 	if o.Dir == "" {
 		return fmt.Errorf("slots: Dir: %w: empty", ErrInvalid)
 	}
@@ -56,7 +56,7 @@ type SlotsRecovery struct {
 // and then the other. Afterwards either slot alone has the newest state, so corruption of one loses
 // nothing (D11). An interrupted write leaves the other slot intact (D22). StateFile is safe for
 // concurrent use.
-type Slots struct {
+type StateFile struct {
 	path string
 
 	mu struct {
@@ -70,18 +70,18 @@ type Slots struct {
 // OpenSlots opens a StateFile and repairs a damaged or outdated slot from the other one. It fails
 // if both slots are damaged or the version is unknown, because guessing an epoch could let a fenced
 // node write.
-func OpenSlots(o SlotsOptions) (*Slots, SlotsRecovery, error) {
+func OpenSlots(o StateFileOptions) (*StateFile, SlotsRecovery, error) {
 	o.EnsureDefaults()
 	var rec SlotsRecovery
 	if err := o.Validate(); err != nil {
 		return nil, rec, err
 	}
-	s := &Slots{path: o.FS.PathJoin(o.Dir, o.Name)}
+	s := &StateFile{path: o.FS.PathJoin(o.Dir, o.Name)}
 	if _, err := o.FS.Stat(s.path); errors.Is(err, fs.ErrNotExist) {
 		if !o.Create {
 			return nil, rec, fmt.Errorf("%s: %w: the epochs that this node has granted are unknown; wipe its data directory to re-seed it", s.path, ErrMissing)
 		}
-		if err := createSlots(o, s.path); err != nil {
+		if err := createStateFile(o, s.path); err != nil {
 			return nil, rec, fmt.Errorf("create %s: %w", s.path, err)
 		}
 		rec.Created = true
@@ -100,7 +100,7 @@ func OpenSlots(o SlotsOptions) (*Slots, SlotsRecovery, error) {
 }
 
 // State returns the state last written.
-func (s *Slots) State() State {
+func (s *StateFile) State() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.state
@@ -109,19 +109,19 @@ func (s *Slots) State() State {
 // Write persists next under a new generation and returns it as stored. After a failed write or sync
 // the contents of the file are unknown, so nothing is retried and every later Write returns
 // ErrFailed (R10).
-func (s *Slots) Write(next State) (State, error) {
+func (s *StateFile) Write(next State) (State, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.err != nil {
 		return State{}, s.mu.err
 	}
 	next.Generation = s.mu.state.Generation + 1
-	box, err := encodeState(next)
+	envelope, err := encodeState(next)
 	if err != nil {
 		return State{}, fmt.Errorf("%s: %w", s.path, err)
 	}
 	for i := range 2 {
-		if err := writeSlot(s.mu.file, i, box); err != nil {
+		if err := writeSlot(s.mu.file, i, envelope); err != nil {
 			s.mu.err = fmt.Errorf("%s: %w: %w", s.path, ErrFailed, err)
 			return State{}, s.mu.err
 		}
@@ -135,7 +135,7 @@ func (s *Slots) Write(next State) (State, error) {
 }
 
 // Close releases the file. Later writes are refused.
-func (s *Slots) Close() error {
+func (s *StateFile) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.file == nil {
@@ -150,7 +150,7 @@ func (s *Slots) Close() error {
 }
 
 // recover chooses the newest valid slot and updates the other one from it.
-func (s *Slots) recover(rec *SlotsRecovery) error {
+func (s *StateFile) recover(rec *SlotsRecovery) error {
 	var states [2]*State
 	for i := range states {
 		st, err := s.readSlot(i)
@@ -169,15 +169,15 @@ func (s *Slots) recover(rec *SlotsRecovery) error {
 		return fmt.Errorf("both slots are damaged, so this node's epoch is unknown; re-seed it: %w", errors.Join(rec.Bad...))
 	}
 	s.mu.state = *best
-	box, err := encodeState(*best)
+	envelope, err := encodeState(*best)
 	if err != nil {
 		return err
 	}
 	if repair < 0 {
-		return s.checkTwins(box, states)
+		return s.checkSlotsEqual(envelope, states)
 	}
 	rec.Behind = len(rec.Bad) == 0
-	if err := writeSlot(s.mu.file, repair, box); err != nil {
+	if err := writeSlot(s.mu.file, repair, envelope); err != nil {
 		return fmt.Errorf("repair slot %d of %s: %w", repair, s.path, err)
 	}
 	return nil
@@ -202,12 +202,12 @@ func chooseSlot(s [2]*State) (best *State, repair int) {
 
 // checkSlotsEqual rejects two different states with the same generation, which Write never
 // produces.
-func (s *Slots) checkTwins(box []byte, states [2]*State) error {
-	twin, err := encodeState(*states[1])
+func (s *StateFile) checkSlotsEqual(envelope []byte, states [2]*State) error {
+	second, err := encodeState(*states[1])
 	if err != nil {
 		return err
 	}
-	if !bytes.Equal(box, twin) {
+	if !bytes.Equal(envelope, second) {
 		return &CorruptError{File: s.path, Offset: slotBytes, Reason: fmt.Sprintf("two states of generation %d", states[0].Generation)}
 	}
 	return nil
@@ -215,8 +215,8 @@ func (s *Slots) checkTwins(box []byte, states [2]*State) error {
 
 // createStateFile writes a temporary file and renames it, so a crash leaves either no file or a
 // valid one.
-func createSlots(o SlotsOptions, path string) error {
-	box, err := encodeState(State{Generation: 1})
+func createStateFile(o StateFileOptions, path string) error {
+	envelope, err := encodeState(State{Generation: 1})
 	if err != nil {
 		return err
 	}
@@ -226,8 +226,8 @@ func createSlots(o SlotsOptions, path string) error {
 		return err
 	}
 	b := make([]byte, 2*slotBytes)
-	copy(b, box)
-	copy(b[slotBytes:], box)
+	copy(b, envelope)
+	copy(b[slotBytes:], envelope)
 	_, err = f.Write(b)
 	if err == nil {
 		err = f.Sync()

@@ -22,12 +22,12 @@ func setOf(version uint64, k int, members ...string) wal.SyncSet {
 	return wal.SyncSet{Version: version, Members: members, K: k}
 }
 
-func openMem(t *testing.T, fs vfs.FS) (*Slots, SlotsRecovery) {
+func openMem(t *testing.T, fs vfs.FS) (*StateFile, SlotsRecovery) {
 	t.Helper()
-	if _, _, err := OpenSlots(SlotsOptions{FS: fs, Create: true}); !errors.Is(err, ErrInvalid) {
+	if _, _, err := OpenSlots(StateFileOptions{FS: fs, Create: true}); !errors.Is(err, ErrInvalid) {
 		t.Fatalf("an empty directory name was taken: %v", err)
 	}
-	s, rec, err := OpenSlots(SlotsOptions{FS: fs, Dir: "g", Create: true})
+	s, rec, err := OpenSlots(StateFileOptions{FS: fs, Dir: "g", Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestSlotsDamage(t *testing.T) {
 	}
 	file()[20]++
 	file()[slotBytes+20]++
-	_, _, err = OpenSlots(SlotsOptions{FS: fs, Dir: "g", Create: true})
+	_, _, err = OpenSlots(StateFileOptions{FS: fs, Dir: "g", Create: true})
 	if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "g/epoch") {
 		t.Fatalf("both damaged: %v", err)
 	}
@@ -116,16 +116,16 @@ func TestSlotsVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := encodeBox(boxMagic{'R', 'P', 'E', '2'}, 2, []byte(`{"new":true}`))
+	newer := encodeEnvelope(envelopeMagic{'R', 'P', 'E', '2'}, 2, []byte(`{"new":true}`))
 	copy(b[slotBytes:], newer)
-	if _, _, err := OpenSlots(SlotsOptions{FS: fs, Dir: "g"}); !errors.Is(err, ErrVersion) {
+	if _, _, err := OpenSlots(StateFileOptions{FS: fs, Dir: "g"}); !errors.Is(err, ErrVersion) {
 		t.Fatalf("got %v", err)
 	}
 }
 
 // R3, R11: a node that has run before does not start without its epoch file.
 func TestSlotsMissing(t *testing.T) {
-	if _, _, err := OpenSlots(SlotsOptions{FS: newGroupFS(t), Dir: "g"}); !errors.Is(err, ErrMissing) {
+	if _, _, err := OpenSlots(StateFileOptions{FS: newGroupFS(t), Dir: "g"}); !errors.Is(err, ErrMissing) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -138,9 +138,9 @@ func TestSlotsCrashAtEveryOperation(t *testing.T) {
 	for _, percent := range []int{0, 50, 100} {
 		for stop := range 40 {
 			fs := newGroupFS(t)
-			answered, began := lifeUntil(fs, stop)
+			answered, began := writeEpochsUntilFailure(fs, stop)
 			crashed := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng})
-			s, _, err := OpenSlots(SlotsOptions{FS: crashed, Dir: "g", Create: answered == 0})
+			s, _, err := OpenSlots(StateFileOptions{FS: crashed, Dir: "g", Create: answered == 0})
 			if err != nil {
 				t.Fatalf("percent %d, operation %d: %v", percent, stop, err)
 			}
@@ -153,16 +153,16 @@ func TestSlotsCrashAtEveryOperation(t *testing.T) {
 
 // writeEpochsUntilFailure opens the state file and writes epochs 1 to 5. Write operation number
 // stop and all later ones fail.
-func lifeUntil(fs vfs.FS, stop int) (answered, began wal.Epoch) {
+func writeEpochsUntilFailure(fs vfs.FS, stop int) (answered, began wal.Epoch) {
 	broken := faultfs.New(fs, 1)
 	broken.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpSync, faultfs.OpRename, faultfs.OpOpenDir}, After: stop, Fault: faultfs.Fail(syscall.EIO)})
-	s, _, err := OpenSlots(SlotsOptions{FS: broken, Dir: "g", Create: true})
+	s, _, err := OpenSlots(StateFileOptions{FS: broken, Dir: "g", Create: true})
 	if err != nil {
 		return 0, 0
 	}
 	for e := wal.Epoch(1); e <= 5; e++ {
 		began = e
-		if _, err := s.Write(s.State().with(Tenure{Epoch: e, Holder: "a", Sync: setOf(1, 0)})); err != nil {
+		if _, err := s.Write(s.State().withTenure(Tenure{Epoch: e, Holder: "a", Sync: setOf(1, 0)})); err != nil {
 			return answered, began
 		}
 		answered = e
@@ -173,7 +173,7 @@ func lifeUntil(fs vfs.FS, stop int) (answered, began wal.Epoch) {
 // R10: after one failed sync all writes fail, even if later syncs would succeed.
 func TestSlotsFailureIsSticky(t *testing.T) {
 	fs := faultfs.New(newGroupFS(t), 1)
-	s, _, err := OpenSlots(SlotsOptions{FS: fs, Dir: "g", Create: true})
+	s, _, err := OpenSlots(StateFileOptions{FS: fs, Dir: "g", Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +201,7 @@ func TestSlotsFailureIsSticky(t *testing.T) {
 func TestStateForgets(t *testing.T) {
 	var s State
 	for e := wal.Epoch(1); e <= MaxTenures+5; e++ {
-		s = s.with(Tenure{Epoch: e, Holder: "a", Sync: setOf(1, 0)})
+		s = s.withTenure(Tenure{Epoch: e, Holder: "a", Sync: setOf(1, 0)})
 	}
 	if len(s.Tenures) != MaxTenures || s.Forgotten != 5 || s.Epoch() != MaxTenures+5 || s.validate() != nil {
 		t.Fatalf("%d tenures, forgotten %d, epoch %d", len(s.Tenures), s.Forgotten, s.Epoch())
@@ -220,7 +220,7 @@ func FuzzDecodeState(f *testing.F) {
 		}
 		chance.Add(f, b)
 	}
-	chance.Add(f, encodeBox(slotMagic, 1, []byte(`{"generation":1,"voter":false,"future":1}`)))
+	chance.Add(f, encodeEnvelope(slotMagic, 1, []byte(`{"generation":1,"voter":false,"future":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := decodeState(b)
 		if err != nil {
@@ -238,7 +238,7 @@ func FuzzDecodeState(f *testing.F) {
 }
 
 func FuzzDecodeRecord(f *testing.F) {
-	chance.Add(f, encodeBox(tokenMagic, 1, []byte(`{"epoch":1,"holder":"a","sync":{"version":1,"members":["b"],"k":1},"reason":"","time":"0001-01-01T00:00:00Z","rev":1}`)))
+	chance.Add(f, encodeEnvelope(tokenMagic, 1, []byte(`{"epoch":1,"holder":"a","sync":{"version":1,"members":["b"],"k":1},"reason":"","time":"0001-01-01T00:00:00Z","rev":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		rec, err := decodeRecord(b)
 		if err == nil && (rec.Rev == 0 || rec.Epoch == 0 || rec.Holder == "") {
@@ -249,7 +249,7 @@ func FuzzDecodeRecord(f *testing.F) {
 
 // The newer of two valid slots wins, in either position. The older one was left by an interrupted
 // write and is repaired (D11, R3).
-func TestSlotsNewerHolds(t *testing.T) {
+func TestSlotsNewerWins(t *testing.T) {
 	older, newer := State{Generation: 3}, State{Generation: 4}
 	for _, c := range []struct {
 		slots  [2]*State

@@ -10,7 +10,7 @@ import (
 // forecast therefore matches the real election (R18); only the messages differ.
 
 // eligibility holds the properties of a node that the election rules use.
-type standing struct {
+type eligibility struct {
 	automatic, paused bool
 	witness, lagged   bool
 	blank, held       bool
@@ -20,69 +20,69 @@ type standing struct {
 
 // eligibilityOf derives a data node's eligibility from its heartbeat, which does not include the
 // failover mode.
-func standingOf(b Beat) standing {
-	return standing{paused: b.Paused.On, lagged: b.Lagged, blank: b.Blank, held: b.Held, voter: b.Voter, unfit: b.Unfit != ""}
+func eligibilityOf(b Beat) eligibility {
+	return eligibility{paused: b.Paused.On, lagged: b.Lagged, blank: b.Blank, held: b.Held, voter: b.Voter, unfit: b.Unfit != ""}
 }
 
 // atBootstrap returns the eligibility in a cluster whose nodes are all blank, where no log can be
 // incomplete.
-func (s standing) founder() standing {
+func (s eligibility) atBootstrap() eligibility {
 	s.blank, s.voter = false, true
 	return s
 }
 
 // ineligibleReason identifies the rule that prevents a node from being or supporting a candidate.
-type bar int
+type ineligibleReason int
 
 const (
-	unbarred bar = iota
-	barPaused
-	barManual
-	barBlank
-	barHeld
-	barUnfit
-	barIncomplete
-	barHot
+	eligible ineligibleReason = iota
+	reasonPaused
+	reasonManual
+	reasonBlank
+	reasonHeld
+	reasonUnfit
+	reasonIncomplete
+	reasonHotStandby
 )
 
 // checkAutomatic returns the reason, if any, why the node takes no automatic action.
-func (s standing) idle() bar {
+func (s eligibility) checkAutomatic() ineligibleReason {
 	switch {
 	case s.paused:
-		return barPaused
+		return reasonPaused
 	case !s.automatic:
-		return barManual
+		return reasonManual
 	}
-	return unbarred
+	return eligible
 }
 
 // checkCandidacy returns the reason, if any, why a data node cannot be a candidate.
-func (s standing) stands() bar {
+func (s eligibility) checkCandidacy() ineligibleReason {
 	switch {
 	case s.blank:
-		return barBlank
+		return reasonBlank
 	case s.held:
-		return barHeld
+		return reasonHeld
 	case s.unfit:
-		return barUnfit
+		return reasonUnfit
 	case !s.voter:
-		return barIncomplete
+		return reasonIncomplete
 	}
-	return unbarred
+	return eligible
 }
 
 // checkSupport returns the reason, if any, why the node rejects a candidate even if there is no
 // active.
-func (s standing) supports(lagged bool) bar {
-	if lagged && !s.lagged && !s.witness && s.stands() == unbarred {
-		return cmp.Or(s.idle(), barHot)
+func (s eligibility) checkSupport(lagged bool) ineligibleReason {
+	if lagged && !s.lagged && !s.witness && s.checkCandidacy() == eligible {
+		return cmp.Or(s.checkAutomatic(), reasonHotStandby)
 	}
-	return s.idle()
+	return s.checkAutomatic()
 }
 
 // servesWithoutLease reports whether the holder may keep serving without a majority, in which case
 // no other node may be elected (R16).
-func (m *Members) unleased() bool { return m != nil && m.Epoch > 0 && !m.Leased }
+func (m *Members) servesWithoutLease() bool { return m != nil && m.Epoch > 0 && !m.Leased }
 
 // tally is the outcome of a poll.
 type tally struct {
@@ -92,7 +92,7 @@ type tally struct {
 }
 
 // quorum returns the number of votes that form a majority.
-func (t tally) need() int { return (len(t.voters)+1)/2 + 1 }
+func (t tally) quorum() int { return (len(t.voters)+1)/2 + 1 }
 
 // tally counts the votes for candidate. Winning requires a majority of the voting nodes that are
 // not away, and a majority of each voter set in m.
@@ -103,6 +103,6 @@ func (m *Members) tally(candidate string, nodes, away []string, supports func(no
 			t.support++
 		}
 	}
-	t.won = t.support >= t.need() && m.Elects(away, func(n string) bool { return n == candidate || supports(n) })
+	t.won = t.support >= t.quorum() && m.Elects(away, func(n string) bool { return n == candidate || supports(n) })
 	return t
 }

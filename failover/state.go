@@ -69,7 +69,7 @@ func (s State) Answer(node string) Answer {
 }
 
 // withTenure returns a copy of s whose current tenure is t. t must not be older than s.Last().
-func (s State) with(t Tenure) State {
+func (s State) withTenure(t Tenure) State {
 	t.Sync.Members = slices.Clone(t.Sync.Members)
 	next := s
 	next.Tenures = slices.Clone(s.Tenures)

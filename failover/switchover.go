@@ -23,7 +23,7 @@ func (m *Machine) beginSwitchover(ev SwitchoverRequested) {
 		return
 	}
 	m.attempt++
-	*s = switchover{id: ev.ID, to: ev.To, reason: ev.Reason, wait: wait{stage: stageDrain, attempt: m.attempt}}
+	*s = switchover{id: ev.ID, to: ev.To, reason: ev.Reason, wait: pendingStage{stage: stageDrain, attempt: m.attempt}}
 	m.emit(PauseWrites{}, Tell{ID: s.id, Text: "writes are paused"}, Drain{Attempt: m.attempt, To: s.to})
 }
 
@@ -36,7 +36,7 @@ func (m *Machine) drained(ev Drained) {
 		m.switchoverFailed(fmt.Errorf("drain: %w", ev.Err))
 		return
 	}
-	s.wait = wait{stage: stageHandOver, attempt: ev.Attempt}
+	s.wait = pendingStage{stage: stageHandOver, attempt: ev.Attempt}
 	m.emit(Tell{ID: s.id, Text: fmt.Sprintf("%s has everything up to LSN %d", s.to, ev.Position.LSN)},
 		HandOver{Attempt: ev.Attempt, To: s.to, At: ev.Position, Reason: s.reason})
 }
@@ -56,9 +56,9 @@ func (m *Machine) handedOver(ev HandedOver) {
 	r := Report{ID: s.id, Result: Result{Epoch: ev.Epoch}}
 	switch {
 	case m.role == RoleActive:
-		m.becomeFenced(fmt.Sprintf("switchover to %s in epoch %d", s.to, ev.Epoch), down{follow: s.to, epoch: ev.Epoch, reports: []Report{r}})
-	case m.role == RoleFenced && m.down.failed == nil:
-		m.down.reports = append(m.down.reports, r)
+		m.becomeFenced(fmt.Sprintf("switchover to %s in epoch %d", s.to, ev.Epoch), stepDownPlan{follow: s.to, epoch: ev.Epoch, reports: []Report{r}})
+	case m.role == RoleFenced && m.stepDown.failed == nil:
+		m.stepDown.reports = append(m.stepDown.reports, r)
 	default:
 		m.emit(r)
 	}

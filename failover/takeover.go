@@ -12,7 +12,7 @@ import (
 
 // FailoverStatus is what a node reports about its readiness for a failover, apart from its log: its
 // settings and anything that blocks it.
-type Stand struct {
+type FailoverStatus struct {
 	Automatic bool        `json:"automatic"`           // it takes over and votes without an operator
 	Paused    bool        `json:"paused,omitempty"`    // an operator has paused automatic failover
 	Lagged    bool        `json:"lagged,omitempty"`    // delayed replica; ranks after hot standbys
@@ -32,18 +32,18 @@ type Stand struct {
 
 // acceptsCandidate reports whether the node considers candidate a data node, as Detector.Judge
 // does.
-func (s Stand) acceptsCandidate(candidate string) bool {
+func (s FailoverStatus) acceptsCandidate(candidate string) bool {
 	return len(s.Nodes) == 0 || slices.Contains(s.Nodes, candidate)
 }
 
-// TakeoverInput holds everything that determines what happens if the active fails. The caller
+// Prospect holds everything that determines what happens if the active fails. The caller
 // collects it.
 type Prospect struct {
-	Without   string           // the active that is assumed to fail, or ""
-	Nodes     []string         // data nodes
-	Witnesses []string         // voters without data
-	Answers   []Answer         // survey answers of data nodes and witnesses
-	Stands    map[string]Stand // status of each node that responded
+	Without   string                    // the active that is assumed to fail, or ""
+	Nodes     []string                  // data nodes
+	Witnesses []string                  // voters without data
+	Answers   []Answer                  // survey answers of data nodes and witnesses
+	Stands    map[string]FailoverStatus // status of each node that responded
 	Token     Record
 	Unread    string   // why the token cannot be read now
 	Members   *Members // recorded membership (R16), or nil
@@ -53,7 +53,7 @@ type Prospect struct {
 }
 
 // TakeoverForecast describes what would happen if the active failed.
-type Outlook struct {
+type TakeoverForecast struct {
 	Meant bool     // automatic failover is enabled and not paused
 	Heirs []string // nodes that would take over automatically
 	Able  []string // nodes that an operator could promote without data loss
@@ -64,14 +64,14 @@ type Outlook struct {
 }
 
 // Stuck reports whether automatic failover is enabled but no node would take over.
-func (o *Outlook) Stuck() bool { return o != nil && o.Meant && len(o.Heirs) == 0 }
+func (o *TakeoverForecast) Stuck() bool { return o != nil && o.Meant && len(o.Heirs) == 0 }
 
 // TakeOver forecasts whether a node would take over automatically if the active failed now, and if
 // not, why (R18). It grants nothing; a real failover repeats every check.
-func TakeOver(p Prospect) Outlook {
-	q := evaluate(p)
-	o := Outlook{Meant: p.Meant(), Mismatches: p.mismatches()}
-	if why := q.tokenStuck(); why != "" {
+func TakeOver(p Prospect) TakeoverForecast {
+	q := newTakeoverEval(p)
+	o := TakeoverForecast{Meant: p.Meant(), Mismatches: p.mismatches()}
+	if why := q.tokenBlocker(); why != "" {
 		o.Why = []string{why}
 		return o
 	}
@@ -79,19 +79,19 @@ func TakeOver(p Prospect) Outlook {
 		if n == p.Without {
 			continue
 		}
-		if why := q.unable(n); why != "" {
+		if why := q.promotionBlocker(n); why != "" {
 			o.Why = append(o.Why, why)
 			continue
 		}
 		o.Able = append(o.Able, n)
-		if why := q.unwilling(n); why != "" {
+		if why := q.autoFailoverBlocker(n); why != "" {
 			o.Why = append(o.Why, why)
 		} else {
 			o.Heirs = append(o.Heirs, n)
 		}
 	}
 	for _, n := range p.Nodes { // add nodes that rely on configured consent to data loss
-		if s := p.Stands[n]; s.Consents != "" && !slices.Contains(o.Able, n) && q.fit(n) == "" && q.unwilling(n) == "" {
+		if s := p.Stands[n]; s.Consents != "" && !slices.Contains(o.Able, n) && q.nodeBlocker(n) == "" && q.autoFailoverBlocker(n) == "" {
 			o.Heirs = append(o.Heirs, n)
 		}
 	}
@@ -125,24 +125,24 @@ func (p *Prospect) lacks(node, other string) string {
 
 // Meant reports whether automatic failover is enabled and not paused.
 func (p *Prospect) Meant() bool {
-	return !p.paused() && p.anyStand(func(s Stand) bool { return s.Automatic })
+	return !p.paused() && p.anyStatus(func(s FailoverStatus) bool { return s.Automatic })
 }
 
-func (p *Prospect) paused() bool { return p.anyStand(func(s Stand) bool { return s.Paused }) }
+func (p *Prospect) paused() bool { return p.anyStatus(func(s FailoverStatus) bool { return s.Paused }) }
 
-func (p *Prospect) anyStand(is func(Stand) bool) bool {
+func (p *Prospect) anyStatus(is func(FailoverStatus) bool) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(p.Stands)), is)
 }
 
 // Unable returns the reason why an operator could not promote node without consent to data loss if
 // the active failed now, or "" if there is none.
 func Unable(p Prospect, node string) string {
-	q := evaluate(p)
-	return cmp.Or(q.tokenStuck(), q.unable(node))
+	q := newTakeoverEval(p)
+	return cmp.Or(q.tokenBlocker(), q.promotionBlocker(node))
 }
 
-func evaluate(p Prospect) *prospect {
-	q := &prospect{Prospect: p, answers: map[string]Answer{}}
+func newTakeoverEval(p Prospect) *takeoverEval {
+	q := &takeoverEval{Prospect: p, answers: map[string]Answer{}}
 	for _, a := range p.Answers {
 		if a.Reachable && a.Node != p.Without {
 			q.answers[a.Node] = a
@@ -152,18 +152,18 @@ func evaluate(p Prospect) *prospect {
 }
 
 // takeoverEval holds the state of one forecast.
-type prospect struct {
+type takeoverEval struct {
 	Prospect
 	answers map[string]Answer // answers of the surviving nodes
 }
 
 // voters returns the nodes that vote in elections and, if Voted is set, on the token.
-func (q *prospect) voters() []string {
+func (q *takeoverEval) voters() []string {
 	return slices.DeleteFunc(slices.Concat(q.Nodes, q.Witnesses), func(n string) bool { return slices.Contains(q.Away, n) })
 }
 
 // tokenBlocker returns the reason why no node could acquire the token, or "".
-func (q *prospect) tokenStuck() string {
+func (q *takeoverEval) tokenBlocker() string {
 	var left, missing []string
 	for _, n := range q.voters() {
 		_, here := q.answers[n]
@@ -186,7 +186,7 @@ func (q *prospect) tokenStuck() string {
 }
 
 // nodeBlocker returns the reason why node cannot be promoted regardless of the other nodes, or "".
-func (q *prospect) fit(node string) string {
+func (q *takeoverEval) nodeBlocker(node string) string {
 	a, here := q.answers[node]
 	s := q.Stands[node]
 	switch {
@@ -197,12 +197,12 @@ func (q *prospect) fit(node string) string {
 	case s.Unwritten != "":
 		return fmt.Sprintf("%s could not write the token: %s", node, s.Unwritten)
 	}
-	switch q.standing(node).stands() {
-	case barUnfit:
+	switch q.eligibility(node).checkCandidacy() {
+	case reasonUnfit:
 		return fmt.Sprintf("%s cannot be promoted: %s", node, s.Unfit)
-	case barBlank:
+	case reasonBlank:
 		return node + " has no data: it becomes eligible once it has been seeded"
-	case barHeld:
+	case reasonHeld:
 		return node + " is held: an operator has paused applying; replctl release"
 	}
 	return "" // an operator may promote an incomplete log, which is fast-forwarded first
@@ -210,18 +210,18 @@ func (q *prospect) fit(node string) string {
 
 // promotionBlocker returns the reason why promoting node would require consent to data loss, or "".
 // It ignores the k of the next epoch, because an operator can lower it.
-func (q *prospect) unable(node string) string {
-	if why := q.fit(node); why != "" {
+func (q *takeoverEval) promotionBlocker(node string) string {
+	if why := q.nodeBlocker(node); why != "" {
 		return why
 	}
-	if p := Decide(q.situation(node, wal.SyncSet{Members: q.Nodes})); !p.Allowed || p.Bootstrap {
-		return fmt.Sprintf("promoting %s could lose acknowledged writes: %s", node, p.why())
+	if p := Decide(q.decisionInput(node, wal.SyncSet{Members: q.Nodes})); !p.Allowed || p.Bootstrap {
+		return fmt.Sprintf("promoting %s could lose acknowledged writes: %s", node, p.explanation())
 	}
 	return ""
 }
 
 // decisionInput returns the input that the promotion rule (R5) would receive.
-func (q *prospect) situation(node string, next wal.SyncSet) Situation {
+func (q *takeoverEval) decisionInput(node string, next wal.SyncSet) Situation {
 	s := Situation{Candidate: node, Nodes: q.Nodes, Token: q.Token, Shared: q.Shared, Next: next}
 	for _, n := range q.Nodes {
 		a, here := q.answers[n]
@@ -240,9 +240,9 @@ func (q *prospect) situation(node string, next wal.SyncSet) Situation {
 
 // eligibility returns the eligibility of a reachable node. Maintenance mode is gossiped, so it
 // applies to all nodes if any node reports it.
-func (q *prospect) standing(node string) standing {
+func (q *takeoverEval) eligibility(node string) eligibility {
 	a, s := q.answers[node], q.Stands[node]
-	return standing{
+	return eligibility{
 		automatic: s.Automatic, paused: q.paused(), witness: slices.Contains(q.Witnesses, node), lagged: s.Lagged,
 		blank: a.Blank, held: a.Held, voter: a.Voter, unfit: s.Unfit != "" || a.Stateless != "",
 	}
@@ -250,24 +250,24 @@ func (q *prospect) standing(node string) standing {
 
 // autoFailoverBlocker returns the reason why a promotable node would not take over automatically,
 // or could not commit afterwards. It returns "" if the node would serve.
-func (q *prospect) unwilling(node string) string {
-	s, own := q.Stands[node], q.standing(node)
+func (q *takeoverEval) autoFailoverBlocker(node string) string {
+	s, own := q.Stands[node], q.eligibility(node)
 	switch {
-	case own.idle() == barPaused:
+	case own.checkAutomatic() == reasonPaused:
 		return fmt.Sprintf("%s would not take over: failover is paused; replctl resume", node)
-	case own.idle() != unbarred:
+	case own.checkAutomatic() != eligible:
 		return fmt.Sprintf("%s would not take over: its failover.mode is manual; set it to automatic, as on the other nodes", node)
-	case q.Members.unleased() && q.Members.Holder == q.Without:
+	case q.Members.servesWithoutLease() && q.Members.Holder == q.Without:
 		return fmt.Sprintf("%s may serve without a majority, so no other node can be elected: it began epoch %d with failover.mode manual; set it to automatic there, then run replctl switchover", q.Without, q.Members.Epoch)
-	case own.stands() != unbarred:
+	case own.checkCandidacy() != eligible:
 		return node + " is not eligible yet: its log is not known to be complete"
 	case s.Full:
 		return fmt.Sprintf("%s would reject writes: its disk is full; free disk space on that node", node)
 	}
-	if why := q.unsupported(node); why != "" {
+	if why := q.electionBlocker(node); why != "" {
 		return why
 	}
-	next := q.situation(node, s.Next)
+	next := q.decisionInput(node, s.Next)
 	next.Shrink, next.AllowDataLoss = s.Shrink, s.Consents != ""
 	if !Decide(next).Allowed {
 		return fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and too few would be left; set sync.policy: shrink, or start the other nodes", node, s.Next.K)
@@ -276,19 +276,19 @@ func (q *prospect) unwilling(node string) string {
 }
 
 // electionBlocker returns the reason why the other voters would not elect node, or "".
-func (q *prospect) unsupported(node string) string {
-	objects := func(v string) bar { return q.standing(v).supports(q.Stands[node].Lagged) }
+func (q *takeoverEval) electionBlocker(node string) string {
+	objects := func(v string) ineligibleReason { return q.eligibility(v).checkSupport(q.Stands[node].Lagged) }
 	voters := q.voters()
 	if s := q.Stands[node]; len(s.Nodes) > 0 { // the candidate counts the votes by its own view
 		voters = slices.Concat(s.Nodes, s.Witnesses)
 	}
 	t := q.Members.tally(node, voters, q.Away, func(v string) bool {
-		return q.answers[v].Reachable && objects(v) == unbarred && q.Stands[v].acceptsCandidate(node)
+		return q.answers[v].Reachable && objects(v) == eligible && q.Stands[v].acceptsCandidate(node)
 	})
 	if t.won {
 		return ""
 	}
-	if t.support >= t.need() {
+	if t.support >= t.quorum() {
 		return fmt.Sprintf("%s would lack a majority of the voters from before the last membership change; start the other nodes", node)
 	}
 	var against []string
@@ -299,16 +299,16 @@ func (q *prospect) unsupported(node string) string {
 		case !q.Stands[v].acceptsCandidate(node):
 			against = append(against, fmt.Sprintf("%s (its configuration does not list %s as a data node)", v, node))
 			fix = "give all nodes the same peers and nodes settings, and restart " + v
-		case b == barManual:
+		case b == reasonManual:
 			against = append(against, v+" (its failover.mode is manual)")
-		case b == barHot:
+		case b == reasonHotStandby:
 			against = append(against, v+" (a hot standby)")
 		}
 	}
-	return fmt.Sprintf("%s would be supported by %d of %d voters, %d required%s; %s", node, t.support, len(t.voters)+1, t.need(), besides(against), fix)
+	return fmt.Sprintf("%s would be supported by %d of %d voters, %d required%s; %s", node, t.support, len(t.voters)+1, t.quorum(), formatOpponents(against), fix)
 }
 
-func besides(against []string) string {
+func formatOpponents(against []string) string {
 	if len(against) == 0 {
 		return ""
 	}

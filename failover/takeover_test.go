@@ -19,7 +19,7 @@ func pair() Prospect {
 		Without: "a", Nodes: []string{"a", "b"}, Witnesses: []string{"w"}, Shared: true, Voted: true,
 		Token:   Record{Epoch: 3, Holder: "a", Sync: set("b"), Rev: 4},
 		Answers: []Answer{data("a"), data("b"), {Node: "w", Reachable: true, Role: RoleWitness, Epoch: 3, Holder: "a", Blank: true}},
-		Stands: map[string]Stand{
+		Stands: map[string]FailoverStatus{
 			"a": {Automatic: true, Shrink: true, Next: set("b")}, "b": {Automatic: true, Shrink: true, Next: set("a")}, "w": {Automatic: true},
 		},
 	}
@@ -31,7 +31,7 @@ func TestTakeOver(t *testing.T) {
 	answer := func(p *Prospect, node string) *Answer {
 		return &p.Answers[slices.IndexFunc(p.Answers, func(a Answer) bool { return a.Node == node })]
 	}
-	set := func(p *Prospect, node string, change func(*Stand)) {
+	set := func(p *Prospect, node string, change func(*FailoverStatus)) {
 		s := p.Stands[node]
 		change(&s)
 		p.Stands[node] = s
@@ -42,7 +42,7 @@ func TestTakeOver(t *testing.T) {
 	}
 	async := func(p *Prospect) {
 		p.Token.Sync, answer(p, "a").Sync, answer(p, "b").Sync = wal.SyncSet{Version: 2}, wal.SyncSet{Version: 2}, wal.SyncSet{Version: 2}
-		set(p, "b", func(s *Stand) { s.Next.K = 0 })
+		set(p, "b", func(s *FailoverStatus) { s.Next.K = 0 })
 	}
 	for _, x := range []struct {
 		name   string
@@ -53,25 +53,25 @@ func TestTakeOver(t *testing.T) {
 	}{
 		{"all is well", func(*Prospect) {}, "b", "b", ""},
 		{"the witness is down", func(p *Prospect) { gone(p, "w") }, "", "", "1 of 3 voters left (b), 2 required; start w"},
-		{"the witness has not been taken into the token log", func(p *Prospect) { set(p, "w", func(s *Stand) { s.Voteless = "it waits" }) }, "", "", "start w"},
+		{"the witness has not been taken into the token log", func(p *Prospect) { set(p, "w", func(s *FailoverStatus) { s.Voteless = "it waits" }) }, "", "", "start w"},
 		{"the witness is down, the token elsewhere", func(p *Prospect) { gone(p, "w"); p.Voted = false }, "", "b", "supported by 1 of 3 voters"},
 		{"the standby is down", func(p *Prospect) { gone(p, "b") }, "", "", "1 of 3 voters left"},
 		{"the standby is down, the token elsewhere", func(p *Prospect) { gone(p, "b"); p.Voted = false }, "", "", "b does not answer; start it"},
-		{"the token's store is full", func(p *Prospect) { set(p, "b", func(s *Stand) { s.Unwritten = "etcd is full" }) }, "", "", "b could not write the token: etcd is full"},
+		{"the token's store is full", func(p *Prospect) { set(p, "b", func(s *FailoverStatus) { s.Unwritten = "etcd is full" }) }, "", "", "b could not write the token: etcd is full"},
 		{"the token does not answer", func(p *Prospect) { p.Unread = "no leader" }, "", "", "cannot be read: no leader"},
 		{"the active began as a manual one", func(p *Prospect) { p.Members = &Members{Epoch: 3, Holder: "a"} }, "", "b", "replctl switchover"},
 		{"a voter that was given up", func(p *Prospect) { gone(p, "w"); p.Away = []string{"w"} }, "", "", "1 of 2 voters left (b), 2 required; start w"},
-		{"a hook that is not there", func(p *Prospect) { set(p, "b", func(s *Stand) { s.Unfit = "its hook" }) }, "", "", "b cannot be promoted: its hook"},
-		{"one node is manual", func(p *Prospect) { set(p, "b", func(s *Stand) { s.Automatic = false }) }, "", "b", "failover.mode is manual"},
-		{"the witness is manual", func(p *Prospect) { set(p, "w", func(s *Stand) { s.Automatic = false }) }, "", "b", "voting against: w (its failover.mode is manual)"},
-		{"policy block", func(p *Prospect) { set(p, "b", func(s *Stand) { s.Shrink = false }) }, "", "b", "set sync.policy: shrink"},
+		{"a hook that is not there", func(p *Prospect) { set(p, "b", func(s *FailoverStatus) { s.Unfit = "its hook" }) }, "", "", "b cannot be promoted: its hook"},
+		{"one node is manual", func(p *Prospect) { set(p, "b", func(s *FailoverStatus) { s.Automatic = false }) }, "", "b", "failover.mode is manual"},
+		{"the witness is manual", func(p *Prospect) { set(p, "w", func(s *FailoverStatus) { s.Automatic = false }) }, "", "b", "voting against: w (its failover.mode is manual)"},
+		{"policy block", func(p *Prospect) { set(p, "b", func(s *FailoverStatus) { s.Shrink = false }) }, "", "b", "set sync.policy: shrink"},
 		{"a standby that is held", func(p *Prospect) { answer(p, "b").Held = true }, "", "", "replctl release"},
 		{"a blank standby", func(p *Prospect) { answer(p, "b").Blank, answer(p, "b").Position = true, wal.Position{} }, "", "", "b has no data"},
 		{"a standby that misses something", func(p *Prospect) { answer(p, "b").Voter = false }, "", "", "promoting b could lose"},
-		{"a full disk", func(p *Prospect) { set(p, "b", func(s *Stand) { s.Full = true }) }, "", "b", "its disk is full"},
+		{"a full disk", func(p *Prospect) { set(p, "b", func(s *FailoverStatus) { s.Full = true }) }, "", "b", "its disk is full"},
 		{"asynchronous", async, "", "", "promoting b could lose acknowledged writes"},
-		{"asynchronous, with consent", func(p *Prospect) { async(p); set(p, "b", func(s *Stand) { s.Consents = "2 records" }) }, "b", "", ""},
-		{"a lagged standby alone", func(p *Prospect) { set(p, "b", func(s *Stand) { s.Lagged = true }) }, "b", "b", ""},
+		{"asynchronous, with consent", func(p *Prospect) { async(p); set(p, "b", func(s *FailoverStatus) { s.Consents = "2 records" }) }, "b", "", ""},
+		{"a lagged standby alone", func(p *Prospect) { set(p, "b", func(s *FailoverStatus) { s.Lagged = true }) }, "b", "b", ""},
 	} {
 		p := pair()
 		x.change(&p)
@@ -82,12 +82,12 @@ func TestTakeOver(t *testing.T) {
 		}
 	}
 	p := pair()
-	set(&p, "w", func(s *Stand) { s.Paused = true })
+	set(&p, "w", func(s *FailoverStatus) { s.Paused = true })
 	if o := TakeOver(p); o.Meant {
 		t.Errorf("somebody is to take over while that is paused: %+v", o)
 	}
 	for n := range p.Stands {
-		set(&p, n, func(s *Stand) { s.Automatic, s.Paused = false, false })
+		set(&p, n, func(s *FailoverStatus) { s.Automatic, s.Paused = false, false })
 	}
 	if o := TakeOver(p); o.Meant || !slices.Equal(o.Able, []string{"b"}) {
 		t.Errorf("all wait for a person: %+v", o)

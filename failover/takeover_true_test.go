@@ -14,11 +14,11 @@ import (
 
 // R18: the forecast of TakeOver matches the real election. Each seed generates a cluster with some
 // faults. Its active then dies, and real detectors hold an election.
-func TestTakeOverComesTrue(t *testing.T) {
+func TestTakeOverMatchesElection(t *testing.T) {
 	reached := map[string]int{}
 	for seed := range uint64(2000) {
-		p := drawProspect(seed)
-		o, next := TakeOver(p), successor(p)
+		p := randomTakeoverInput(seed)
+		o, next := TakeOver(p), runElection(p)
 		hot := slices.ContainsFunc(o.Heirs, func(n string) bool { return !p.Stands[n].Lagged })
 		switch {
 		case next == "" && len(o.Heirs) == 0:
@@ -44,7 +44,7 @@ func TestTakeOverComesTrue(t *testing.T) {
 }
 
 // randomTakeoverInput generates a cluster in which a is active in epoch 3.
-func drawProspect(seed uint64) Prospect {
+func randomTakeoverInput(seed uint64) Prospect {
 	r := rand.New(rand.NewPCG(seed, 18))
 	rare := func() bool { return r.IntN(16) == 0 }
 	text := func() string {
@@ -53,7 +53,7 @@ func drawProspect(seed uint64) Prospect {
 		}
 		return ""
 	}
-	p := Prospect{Without: "a", Nodes: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], Shared: true, Voted: r.IntN(2) == 0, Stands: map[string]Stand{}}
+	p := Prospect{Without: "a", Nodes: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], Shared: true, Voted: r.IntN(2) == 0, Stands: map[string]FailoverStatus{}}
 	if len(p.Nodes) == 2 || r.IntN(2) == 0 {
 		p.Witnesses = []string{"w"}
 	}
@@ -80,7 +80,7 @@ func drawProspect(seed uint64) Prospect {
 			continue
 		}
 		a := Answer{Node: n, Reachable: true, Role: RoleWitness, Epoch: 3, Holder: "a", Sync: set("a"), Blank: true}
-		s := Stand{Automatic: !rare(), Paused: paused, Voteless: text()}
+		s := FailoverStatus{Automatic: !rare(), Paused: paused, Voteless: text()}
 		if n != "w" {
 			a.Role, a.Blank, a.Held, a.Stateless = RoleStandby, rare(), rare(), text()
 			if !a.Blank {
@@ -98,7 +98,7 @@ func drawProspect(seed uint64) Prospect {
 
 // runElection delivers the active's heartbeats to the nodes of p for one second and then stops. It
 // returns the node that is promoted within 5 s, or "".
-func successor(p Prospect) (active string) {
+func runElection(p Prospect) (active string) {
 	const interval Mono = 100e6
 	beats := []Beat{{Node: "a", Role: RoleActive, Epoch: 3, Holder: "a", Voter: true}}
 	detectors := map[string]*Detector{}
@@ -111,8 +111,8 @@ func successor(p Prospect) (active string) {
 		d.Step(SelfChanged{Self: Self{Beat: b, Away: p.Away}})
 		beats, detectors[a.Node] = append(beats, b), d
 	}
-	var step func(node string, ob Observation)
-	step = func(node string, ob Observation) {
+	var step func(node string, ob DetectorEvent)
+	step = func(node string, ob DetectorEvent) {
 		for _, m := range detectors[node].Step(ob) {
 			switch m := m.(type) {
 			case AskVotes:

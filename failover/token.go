@@ -31,7 +31,7 @@ type Record struct {
 // a block of epochs reserved for node (R2). The earlier sync sets are unknown, so the next
 // promotion requires consent to data loss (R5).
 func Anew(node string, nodes []string, seen wal.Epoch, reason string, now time.Time) Record {
-	e := ownEpoch(node, nodes, seen, consentBlock)
+	e := reservedEpoch(node, nodes, seen, dataLossEpochBlock)
 	return Record{Epoch: e, Holder: node, Reason: reason, Time: now, Forgotten: e - 1}
 }
 

@@ -24,11 +24,11 @@ import (
 // sync, or a failed write to the node's own disk, fails the store permanently (R10).
 func (s *FileStore) link(rec Record) (bool, error) {
 	doc, err := json.Marshal(rec)
-	if err != nil || len(doc) > maxTokenSize-boxHeader {
+	if err != nil || len(doc) > maxTokenSize-envelopeHeaderSize {
 		return false, fmt.Errorf("token: %w: record of %d bytes: %w", ErrInvalid, len(doc), err)
 	}
 	tmp := s.o.FS.PathJoin(s.o.Dir, tempPrefix+rand.Text())
-	err = durable.WriteFile(s.o.FS, tmp, encodeBox(tokenMagic, rec.Rev, doc))
+	err = durable.WriteFile(s.o.FS, tmp, encodeEnvelope(tokenMagic, rec.Rev, doc))
 	if err != nil && s.o.Shared {
 		// No node can have seen the file, and the next attempt writes a new one.
 		_ = s.o.FS.Remove(tmp) // it may not exist
@@ -39,7 +39,7 @@ func (s *FileStore) link(rec Record) (bool, error) {
 	}
 	taken := errors.Is(err, fs.ErrExist)
 	if taken {
-		taken, err = !s.same(tmp, s.path(rec.Rev)), nil
+		taken, err = !s.sameFile(tmp, s.path(rec.Rev)), nil
 	}
 	if rm := s.o.FS.Remove(tmp); rm != nil && !errors.Is(rm, fs.ErrNotExist) {
 		err = errors.Join(err, rm)
@@ -53,7 +53,7 @@ func (s *FileStore) link(rec Record) (bool, error) {
 
 // sameFile reports whether two names refer to the same file. NFS can report that a name exists when
 // the server has just created it and the reply was lost; see BUGS in link(2).
-func (s *FileStore) same(a, b string) bool {
+func (s *FileStore) sameFile(a, b string) bool {
 	var files [2]system.File
 	for i, name := range []string{a, b} {
 		info, err := s.o.FS.Stat(name)
@@ -120,7 +120,7 @@ func (s *FileStore) read(rev uint64) (Record, error) {
 	}
 	rec, err := decodeRecord(b)
 	if err == nil && rec.Rev != rev {
-		err = fmt.Errorf("%w: it holds revision %d", errBox, rec.Rev)
+		err = fmt.Errorf("%w: it holds revision %d", errBadEnvelope, rec.Rev)
 	}
 	switch {
 	case errors.Is(err, ErrVersion):
@@ -133,19 +133,19 @@ func (s *FileStore) read(rev uint64) (Record, error) {
 
 // decodeRecord decodes the stored form of one revision.
 func decodeRecord(b []byte) (Record, error) {
-	rev, doc, err := decodeBox(tokenMagic, b)
+	rev, doc, err := decodeEnvelope(tokenMagic, b)
 	if err != nil {
 		return Record{}, err
 	}
-	if extra := len(b) - boxHeader - len(doc); extra != 0 {
-		return Record{}, fmt.Errorf("%w: %d bytes after the record", errBox, extra)
+	if extra := len(b) - envelopeHeaderSize - len(doc); extra != 0 {
+		return Record{}, fmt.Errorf("%w: %d bytes after the record", errBadEnvelope, extra)
 	}
 	var rec Record
 	if err := strict.Decode(doc, &rec); err != nil {
-		return Record{}, fmt.Errorf("%w: %w", errBox, err)
+		return Record{}, fmt.Errorf("%w: %w", errBadEnvelope, err)
 	}
 	if rec.Rev != rev || rev == 0 || rec.Epoch == 0 || rec.Holder == "" {
-		return Record{}, fmt.Errorf("%w: revision %d (%d in the header), epoch %d held by %q", errBox, rec.Rev, rev, rec.Epoch, rec.Holder)
+		return Record{}, fmt.Errorf("%w: revision %d (%d in the header), epoch %d held by %q", errBadEnvelope, rec.Rev, rev, rec.Epoch, rec.Holder)
 	}
 	return rec, nil
 }
@@ -157,7 +157,7 @@ func (s *FileStore) Writable(ctx context.Context) error {
 	if !s.o.Shared {
 		return nil
 	}
-	_, err := s.atStorage(ctx, func() (Record, error) {
+	_, err := s.withIOLock(ctx, func() (Record, error) {
 		tmp := s.o.FS.PathJoin(s.o.Dir, tempPrefix+rand.Text())
 		f, err := s.o.FS.Create(tmp, vfs.WriteCategoryUnspecified)
 		if err != nil {

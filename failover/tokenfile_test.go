@@ -14,9 +14,9 @@ import (
 
 // lostReplyFS is shared storage whose server creates a link, crashes before replying, and receives
 // the request again.
-type forgetful struct{ vfs.FS }
+type lostReplyFS struct{ vfs.FS }
 
-func (f forgetful) Link(old, name string) error {
+func (f lostReplyFS) Link(old, name string) error {
 	if err := f.FS.Link(old, name); err != nil {
 		return err
 	}
@@ -24,12 +24,12 @@ func (f forgetful) Link(old, name string) error {
 }
 
 // A promotion does not conflict with itself when the answer to its link was lost, and still conflicts with another one.
-func TestLinkThatWasMade(t *testing.T) {
+func TestLinkWithLostReply(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	open := func() *failover.FileStore {
 		t.Helper()
-		s, err := failover.OpenFileStore(failover.FileStoreOptions{FS: forgetful{vfs.Default}, Dir: dir, Shared: true})
+		s, err := failover.OpenFileStore(failover.FileStoreOptions{FS: lostReplyFS{vfs.Default}, Dir: dir, Shared: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,12 +9,12 @@ import (
 // This file implements both sides of a poll (pre-vote): the candidate's and the voter's.
 
 // pollOf returns the Poll that the sender of b would send as a candidate.
-func claimOf(b Beat) Poll {
+func pollOf(b Beat) Poll {
 	return Poll{Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full, Limited: b.Limited, Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank}
 }
 
-func (d *Detector) claim() Poll {
-	c := claimOf(d.self.Beat)
+func (d *Detector) ownPoll() Poll {
+	c := pollOf(d.self.Beat)
 	c.Candidate = d.o.Node
 	return c
 }
@@ -29,7 +29,7 @@ func (d *Detector) better(x, y Poll) bool {
 		}
 		return 0
 	}
-	far := func(a, b Poll) int { return no(a.LSN+farBehind < b.LSN) }
+	far := func(a, b Poll) int { return no(a.LSN+maxCandidateLag < b.LSN) }
 	return cmp.Or(
 		cmp.Compare(no(x.Lagged), no(y.Lagged)),
 		cmp.Compare(no(x.Full), no(y.Full)),
@@ -45,23 +45,23 @@ func (d *Detector) better(x, y Poll) bool {
 func (d *Detector) poll() {
 	e := &d.election
 	e.round++
-	e.polling, e.asked, e.votes = true, d.now, map[string]Vote{}
-	d.emit(AskVotes{Round: e.round, Poll: d.claim()})
-	d.count()
+	e.polling, e.polledAt, e.votes = true, d.now, map[string]Vote{}
+	d.emit(AskVotes{Round: e.round, Poll: d.ownPoll()})
+	d.countVotes()
 }
 
-func (d *Detector) voted(v Voted) {
+func (d *Detector) onVote(v Voted) {
 	e := &d.election
 	if !e.polling || v.Round != e.round || d.peers[v.Node] == nil {
 		return
 	}
 	e.votes[v.Node] = v.Vote
-	d.count()
+	d.countVotes()
 }
 
 // countVotes ends the poll once the outcome is certain. It does not wait for suspected voters, such
 // as the old active.
-func (d *Detector) count() {
+func (d *Detector) countVotes() {
 	e := &d.election
 	t := d.self.Members.tally(d.o.Node, slices.Concat(d.o.Nodes, d.o.Witnesses), d.self.Away, func(n string) bool { return e.votes[n].Support })
 	open, reason, wait := 0, "", Mono(0)
@@ -81,10 +81,10 @@ func (d *Detector) count() {
 	}
 	switch {
 	case t.won:
-		e.polling, e.trying = false, true
-		d.said = ""
-		d.emit(Promote{Vacant: d.vacant, Reason: fmt.Sprintf("automatic, supported by %d of %d voters: %s", t.support, len(t.voters)+1, d.why)})
-	case t.support+open < t.need(), open == 0:
+		e.polling, e.promoting = false, true
+		d.waitReason = ""
+		d.emit(Promote{Vacant: d.vacantSince, Reason: fmt.Sprintf("automatic, supported by %d of %d voters: %s", t.support, len(t.voters)+1, d.vacancyReason)})
+	case t.support+open < t.quorum(), open == 0:
 		d.pollFailed(cmp.Or(reason, noMajority), wait)
 	}
 }
@@ -102,29 +102,29 @@ func (d *Detector) pollFailed(reason string, wait Mono) {
 		after = min(after, wait)
 	}
 	e.retry = d.now + after
-	d.wait("not elected: " + reason)
+	d.reportWaiting("not elected: " + reason)
 }
 
-func (d *Detector) tried(err error) {
+func (d *Detector) onPromotionResult(err error) {
 	e := &d.election
-	e.trying = false
+	e.promoting = false
 	if err == nil {
 		e.fails, e.retry = 0, d.now+2*d.o.Interval
 		return
 	}
 	e.fails++
 	e.retry = d.now + d.o.Interval<<min(e.fails, 6)
-	d.wait("promotion failed: " + err.Error())
+	d.reportWaiting("promotion failed: " + err.Error())
 }
 
 // Judge returns this node's vote in another node's poll. The vote grants nothing.
 func (d *Detector) Judge(p Poll) Vote {
 	no := func(format string, args ...any) Vote { return Vote{Reason: fmt.Sprintf(format, args...)} }
-	against := d.standing().supports(p.Lagged)
+	against := d.eligibility().checkSupport(p.Lagged)
 	switch {
-	case against == barPaused:
+	case against == reasonPaused:
 		return no("paused for maintenance: %s", d.self.Paused.Reason)
-	case against == barManual:
+	case against == reasonManual:
 		return no("its failover.mode is manual")
 	case d.peers[p.Candidate] == nil || !slices.Contains(d.o.Nodes, p.Candidate):
 		return no("%s is not a data node of this cluster", p.Candidate)
@@ -135,18 +135,18 @@ func (d *Detector) Judge(p Poll) Vote {
 	case d.self.Role == RoleCandidate:
 		return no("it is taking over itself")
 	}
-	if why := d.unleased(p.Candidate); why != "" {
+	if why := d.manualModeBlocker(p.Candidate); why != "" {
 		return no("%s", why)
 	}
-	if node, age := d.hears(p.Candidate); node != "" {
+	if node, age := d.liveActive(p.Candidate); node != "" {
 		v := no("it heard from the active %s %d ms ago", node, age.Milliseconds())
 		v.Wait = max(d.o.Lease, d.o.Suspect) - age
 		return v
 	}
-	if against == barHot {
+	if against == reasonHotStandby {
 		return no("it is a hot standby, the candidate a lagged one")
 	}
-	if e := d.election; (e.polling || e.trying) && d.better(d.claim(), p) {
+	if e := d.election; (e.polling || e.promoting) && d.better(d.ownPoll(), p) {
 		return no("it is a candidate itself")
 	}
 	if s := d.supported; s.candidate != p.Candidate && d.now < s.until {
@@ -159,14 +159,14 @@ func (d *Detector) Judge(p Poll) Vote {
 
 // liveActive returns the active that this node has seen within the lease, if any. It excludes a
 // node that is proven dead or has reported stepping down.
-func (d *Detector) hears(candidate string) (node string, age Mono) {
+func (d *Detector) liveActive(candidate string) (node string, age Mono) {
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.ever || p.dead || n == candidate || p.beat.Epoch < d.self.Epoch {
+		if p == nil || !p.everSeen || p.dead || n == candidate || p.beat.Epoch < d.self.Epoch {
 			continue
 		}
 		serves := p.beat.Role == RoleActive || p.beat.Role == RoleCandidate
-		if age := d.now - p.heard; serves && age < max(d.o.Lease, d.o.Suspect) {
+		if age := d.now - p.lastSeen; serves && age < max(d.o.Lease, d.o.Suspect) {
 			return n, age
 		}
 	}

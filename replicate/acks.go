@@ -9,11 +9,11 @@ import (
 
 // readLoop is the stream's reading goroutine. It handles acks itself and passes responses to the
 // writing goroutine.
-func (st *served) readAll(r *msgReader) {
+func (st *senderStream) readLoop(r *msgReader) {
 	for {
 		t, b, err := r.next()
 		if err == nil {
-			err = st.take(t, b)
+			err = st.handleMessage(t, b)
 		}
 		if err != nil {
 			st.stop(err)
@@ -22,14 +22,14 @@ func (st *served) readAll(r *msgReader) {
 	}
 }
 
-func (st *served) take(t msgType, b []byte) error {
+func (st *senderStream) handleMessage(t msgType, b []byte) error {
 	switch t {
 	case msgAck:
 		a, err := decodeAck(b)
 		if err != nil {
 			return err
 		}
-		return st.acked(a)
+		return st.handleAck(a)
 	case msgReady:
 		// Handled on this goroutine, because acks may follow immediately.
 		m, err := decodeJSON[ready](b)
@@ -40,22 +40,22 @@ func (st *served) take(t msgType, b []byte) error {
 		if err != nil {
 			return err
 		}
-		return st.hand(answer{t: t, act: act})
+		return st.deliverResponse(response{t: t, act: act})
 	case msgProbed, msgRebuild, msgWant, msgResumed:
-		return st.hand(answer{t: t, b: bytes.Clone(b)}) // short payloads alias the reader's buffer
+		return st.deliverResponse(response{t: t, b: bytes.Clone(b)}) // short payloads alias the reader's buffer
 	case msgReject:
 		rej, err := decodeJSON[reject](b)
 		if err != nil {
 			return err
 		}
-		return st.rejected(rej)
+		return st.handleReject(rej)
 	}
 	return fmt.Errorf("%w: message type %d from a standby", ErrProtocol, t)
 }
 
-func (st *served) hand(a answer) error {
+func (st *senderStream) deliverResponse(a response) error {
 	select {
-	case st.answers <- a:
+	case st.responses <- a:
 		return nil
 	default:
 		return fmt.Errorf("%w: more than one answer", ErrProtocol)
@@ -64,7 +64,7 @@ func (st *served) hand(a answer) error {
 
 // handleReject handles the standby's rejection of the stream. A newer epoch in it is how a deposed
 // active learns that it is stale (R4, R15).
-func (st *served) rejected(r reject) error {
+func (st *senderStream) handleReject(r reject) error {
 	if r.Epoch > st.epoch {
 		st.o.OnStale(r.Epoch, r.Holder)
 		return &StaleEpochError{Epoch: r.Epoch, Holder: r.Holder, Ours: true}
@@ -72,7 +72,7 @@ func (st *served) rejected(r reject) error {
 	return &RefusedError{Peer: st.peer.Node, Code: r.Code, Message: r.Message}
 }
 
-func (st *served) acked(a ack) error {
+func (st *senderStream) handleAck(a ack) error {
 	if a.Epoch != st.epoch {
 		return fmt.Errorf("%w: ack of epoch %d on a stream of epoch %d", ErrProtocol, a.Epoch, st.epoch)
 	}
@@ -80,18 +80,18 @@ func (st *served) acked(a ack) error {
 	err := st.progress.Acked(a.Durable)
 	st.mu.Unlock()
 	if st.standby == nil {
-		st.note(a, false)
+		st.recordAck(a, false)
 		return err
 	}
 	b := st.standby
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.follow != st {
+	if b.stream != st {
 		return errors.New("replaced by a newer stream of the same standby")
 	}
 	if err != nil {
 		if a.Durable < b.acked {
-			st.regressLocked(a.Durable)
+			st.retractAcksLocked(a.Durable)
 		}
 		return err
 	}
@@ -99,7 +99,7 @@ func (st *served) acked(a ack) error {
 		b.regressed = 0
 	}
 	counts := a.Voter && b.regressed == 0
-	st.note(a, counts)
+	st.recordAck(a, counts)
 	if counts {
 		b.acked = max(b.acked, a.Durable)
 	}
@@ -107,7 +107,7 @@ func (st *served) acked(a ack) error {
 	return nil
 }
 
-func (st *served) note(a ack, counts bool) {
+func (st *senderStream) recordAck(a ack, counts bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.status.Durable, st.status.Applied, st.status.Sync, st.status.Voter = a.Durable, a.Applied, a.Sync, a.Voter

@@ -69,7 +69,7 @@ type testNode struct {
 	voter     bool
 	mayServe  error
 	acks      map[string]Ack
-	regresses []Regress
+	regresses []AckRetraction
 	stale     []wal.Epoch
 	diverged  []wal.Diverged
 	installed []snapshot.Manifest
@@ -83,7 +83,7 @@ func newTestNode(t testing.TB, name string, change func(*SenderOptions, *Receive
 	n.openLog()
 	so := SenderOptions{
 		Group: "g", Node: name, Log: n.log, Fence: n.fence, Committed: n.commit, Heartbeat: 5 * time.Millisecond,
-		MayServe:  func(Purpose) error { n.mu.Lock(); defer n.mu.Unlock(); return n.mayServe },
+		MayServe:  func(StreamPurpose) error { n.mu.Lock(); defer n.mu.Unlock(); return n.mayServe },
 		OnAck:     n.onAck,
 		OnRegress: n.onRegress,
 		OnStale:   func(e wal.Epoch, _ string) { n.mu.Lock(); defer n.mu.Unlock(); n.stale = append(n.stale, e) },
@@ -146,7 +146,7 @@ func (n *testNode) onAck(standby string, a Ack) {
 	n.sender.CommittedChanged()
 }
 
-func (n *testNode) onRegress(standby string, r Regress) {
+func (n *testNode) onRegress(standby string, r AckRetraction) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.regresses = append(n.regresses, r)
@@ -268,7 +268,7 @@ func pair(t testing.TB, change func(node string, s *SenderOptions, r *ReceiverOp
 }
 
 // follow runs n's receiver once against source and returns its result.
-func (n *testNode) follow(ctx context.Context, source string, p Purpose, until wal.Position) error {
+func (n *testNode) follow(ctx context.Context, source string, p StreamPurpose, until wal.Position) error {
 	s, err := n.mesh.Open(ctx, source, KindLog, "g")
 	if err != nil {
 		return err

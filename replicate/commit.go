@@ -117,7 +117,7 @@ func (r *CommitRule) SetRule(next wal.SyncSet) error {
 // Covered reports whether the pending set alone would have committed all that is committed. Once true it stays true
 // until a member of the set is forgotten.
 func (r *CommitRule) Covered() bool {
-	return r.next != nil && r.ackedByAll(*r.next, 0) >= r.committed
+	return r.next != nil && r.quorumLSN(*r.next, 0) >= r.committed
 }
 
 // Recorded reports whether k members of the current set have persisted the pending set. Any
@@ -166,9 +166,9 @@ func (r *CommitRule) Rule() (current wal.SyncSet, next *wal.SyncSet) {
 }
 
 func (r *CommitRule) advance() {
-	c := min(r.durable, r.ackedByAll(r.set, r.set.Version))
+	c := min(r.durable, r.quorumLSN(r.set, r.set.Version))
 	if r.next != nil {
-		c = min(c, r.ackedByAll(*r.next, 0))
+		c = min(c, r.quorumLSN(*r.next, 0))
 	}
 	if c >= r.first && c > r.committed {
 		r.committed = c
@@ -177,7 +177,7 @@ func (r *CommitRule) advance() {
 
 // quorumLSN returns the highest LSN that k members of set have acked with at least the given sync
 // set version.
-func (r *CommitRule) ackedByAll(set wal.SyncSet, version uint64) wal.LSN {
+func (r *CommitRule) quorumLSN(set wal.SyncSet, version uint64) wal.LSN {
 	if set.K <= 0 {
 		return ^wal.LSN(0)
 	}

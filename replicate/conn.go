@@ -14,7 +14,7 @@ import (
 // for the idle timeout, which a live peer prevents by sending pings. Unlike a timeout on ping round
 // trips, this also works on a congested link, where bytes keep arriving (W6, W8). It also coalesces
 // the header and body of a yamux data frame into one write.
-type liveConn struct {
+type sessionConn struct {
 	net.Conn
 	idle, write time.Duration
 	// Owned by the reading goroutine.
@@ -27,21 +27,21 @@ type liveConn struct {
 }
 
 const (
-	yamuxHeader = 12
-	joinLimit   = 64 << 10
-	readBuffer  = 64 << 10
+	yamuxHeader   = 12
+	coalesceLimit = 64 << 10
+	readBuffer    = 64 << 10
 )
 
-func newLiveConn(c net.Conn, idle, write time.Duration) *liveConn {
-	l := &liveConn{Conn: c, idle: idle, write: write}
-	l.br = bufio.NewReaderSize((*armedReader)(l), readBuffer)
+func newSessionConn(c net.Conn, idle, write time.Duration) *sessionConn {
+	l := &sessionConn{Conn: c, idle: idle, write: write}
+	l.br = bufio.NewReaderSize((*deadlineReader)(l), readBuffer)
 	return l
 }
 
 // deadlineReader extends the read deadline before it blocks.
-type armedReader liveConn
+type deadlineReader sessionConn
 
-func (r *armedReader) Read(b []byte) (int, error) {
+func (r *deadlineReader) Read(b []byte) (int, error) {
 	if now := time.Now(); now.Sub(r.armedAt) > r.idle/16 {
 		r.armedAt = now
 		if err := r.Conn.SetReadDeadline(now.Add(r.idle)); err != nil {
@@ -51,11 +51,11 @@ func (r *armedReader) Read(b []byte) (int, error) {
 	return r.Conn.Read(b)
 }
 
-func (l *liveConn) Read(b []byte) (int, error) { return l.br.Read(b) }
+func (l *sessionConn) Read(b []byte) (int, error) { return l.br.Read(b) }
 
 // Write buffers the header of a data frame until the body, which is always the next write because
 // yamux has a single writing goroutine.
-func (l *liveConn) Write(b []byte) (int, error) {
+func (l *sessionConn) Write(b []byte) (int, error) {
 	if !l.pending && len(b) == yamuxHeader && b[1] == 0 && binary.BigEndian.Uint32(b[8:]) > 0 {
 		copy(l.header[:], b)
 		l.pending = true
@@ -70,7 +70,7 @@ func (l *liveConn) Write(b []byte) (int, error) {
 	l.pending = false
 	var n int64
 	var err error
-	if len(b) <= joinLimit {
+	if len(b) <= coalesceLimit {
 		l.joined = append(append(l.joined[:0], l.header[:]...), b...)
 		var k int
 		k, err = l.Conn.Write(l.joined)
@@ -86,14 +86,14 @@ func (l *liveConn) Write(b []byte) (int, error) {
 type muxLogger struct{ log *slog.Logger }
 
 // Print implements yamux.Logger.
-func (l muxLogger) Print(v ...any) { l.say(fmt.Sprint(v...)) }
+func (l muxLogger) Print(v ...any) { l.debug(fmt.Sprint(v...)) }
 
 // Printf implements yamux.Logger.
-func (l muxLogger) Printf(format string, v ...any) { l.say(fmt.Sprintf(format, v...)) }
+func (l muxLogger) Printf(format string, v ...any) { l.debug(fmt.Sprintf(format, v...)) }
 
 // Println implements yamux.Logger.
-func (l muxLogger) Println(v ...any) { l.say(fmt.Sprintln(v...)) }
+func (l muxLogger) Println(v ...any) { l.debug(fmt.Sprintln(v...)) }
 
-func (l muxLogger) say(text string) {
+func (l muxLogger) debug(text string) {
 	l.log.Debug("yamux message", "text", strings.TrimSpace(text))
 }

@@ -45,25 +45,25 @@ var errNoSession = errors.New("not connected")
 
 // connect dials once and, on success, runs the session until it ends.
 func (m *Mesh) connect(ctx context.Context, p *peerState) error {
-	addr, stay, done := p.take(ctx)
-	s, err := m.dial(stay, p, addr)
+	addr, pathCtx, done := p.currentPath(ctx)
+	s, err := m.dial(pathCtx, p, addr)
 	defer done(err != nil)
 	if err != nil {
-		p.failed(err)
-		if stay.Err() == nil && m.said.fresh(p.Name, strings.ReplaceAll(err.Error(), addr, "")) {
+		p.recordError(err)
+		if pathCtx.Err() == nil && m.logFilter.allow(p.Name, strings.ReplaceAll(err.Error(), addr, "")) {
 			m.log.Warn("cannot connect to peer", "peer", p.Name, "addr", addr, "err", err)
-			if answered(err) {
+			if causedByPeer(err) {
 				m.o.OnRefused(p.Name, addr, err)
 			}
 		}
 		return errors.Join(errNoSession, err)
 	}
-	defer context.AfterFunc(stay, func() {
+	defer context.AfterFunc(pathCtx, func() {
 		if ctx.Err() == nil {
-			s.close(context.Cause(stay))
+			s.close(context.Cause(pathCtx))
 		}
 	})()
-	return m.adopt(ctx, s)
+	return m.runSession(ctx, s)
 }
 
 func (m *Mesh) dial(ctx context.Context, p *peerState, addr string) (*session, error) {
@@ -104,8 +104,8 @@ func (m *Mesh) pause(ctx context.Context, d time.Duration) bool {
 
 // accept accepts inbound connections until ctx is done.
 func (m *Mesh) accept(ctx context.Context, l net.Listener) {
-	g := admit.New(admit.Options{Max: m.o.MaxHandshakes, Brief: true, TurnedOut: func(out net.Conn, err error) {
-		if m.said.rare("\x00flood", admit.Host(out), strangerEvery) {
+	g := admit.New(admit.Options{Max: m.o.MaxHandshakes, WaitWhenFull: true, OnEvict: func(out net.Conn, err error) {
+		if m.logFilter.allowEvery("\x00flood", admit.Host(out), unknownHostLogInterval) {
 			m.log.Warn("too many unauthenticated peer connections, closing the oldest", "limit", m.o.MaxHandshakes, "host", admit.Host(out))
 			m.o.OnRefused("", remote(out), err)
 		}
@@ -120,7 +120,7 @@ func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 		}
 		if err != nil { // for example, out of file descriptors: keep the sessions and retry
 			failures++
-			if m.said.fresh("\x00accept", err.Error()) {
+			if m.logFilter.allow("\x00accept", err.Error()) {
 				m.log.Error("cannot accept peers", "err", err)
 			}
 			if !m.pause(ctx, m.backoff(failures, nil)) {
@@ -135,17 +135,17 @@ func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 			return
 		}
 		m.running.Go(func() {
-			s := m.inbound(ctx, g, c)
+			s := m.handleInbound(ctx, g, c)
 			g.Leave(c)
 			if s != nil {
-				_ = m.adopt(ctx, s)
+				_ = m.runSession(ctx, s)
 			}
 		})
 	}
 }
 
 // causedByPeer reports whether err was caused by the peer rather than by the network.
-func answered(err error) bool {
+func causedByPeer(err error) bool {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		return op.Op == "remote error" || op.Op == "local error" // crypto/tls uses these for alerts
@@ -155,7 +155,7 @@ func answered(err error) bool {
 
 // errorWithoutAddr returns the text of err without network addresses, because the remote port
 // differs with each connection.
-func reason(err error) string {
+func errorWithoutAddr(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Err != nil {
 		return op.Op + ": " + op.Err.Error()
@@ -164,41 +164,41 @@ func reason(err error) string {
 }
 
 // errUnauthenticated means that the other end of a connection did not prove its identity.
-var errUnproven = errors.New("peer authentication failed")
+var errUnauthenticated = errors.New("peer authentication failed")
 
 // handleInbound turns a connection into a session, or closes it.
-func (m *Mesh) inbound(ctx context.Context, g *admit.Gate, c net.Conn) *session {
-	info, s, err := m.welcome(ctx, g, c)
+func (m *Mesh) handleInbound(ctx context.Context, g *admit.Limiter, c net.Conn) *session {
+	info, s, err := m.acceptConn(ctx, g, c)
 	if err == nil {
 		return s // nil for a link, which has its own goroutine
 	}
 	_ = c.Close()
 	about, every := info.Node, time.Duration(0)
 	if p := m.peer(about); p != nil {
-		if p.failed(err); p.isTwin(info.Run) {
-			m.lookAtHome(ctx, p)
+		if p.recordError(err); p.isClone(info.Run) {
+			m.probePeerAddress(ctx, p)
 		}
 	} else {
-		about, every = m.said.stranger(admit.Host(c)), strangerEvery
+		about, every = m.logFilter.unknownHostKey(admit.Host(c)), unknownHostLogInterval
 	}
-	if (errors.Is(err, ErrRefused) || errors.Is(err, errUnproven)) && ctx.Err() == nil && m.said.rare(about, reason(err), every) {
+	if (errors.Is(err, ErrRefused) || errors.Is(err, errUnauthenticated)) && ctx.Err() == nil && m.logFilter.allowEvery(about, errorWithoutAddr(err), every) {
 		m.log.Warn("inbound peer handshake failed", "peer", info.Node, "addr", remote(c), "err", err)
 		m.o.OnRefused(info.Node, remote(c), err)
 	}
 	return nil
 }
 
-func (m *Mesh) welcome(ctx context.Context, g *admit.Gate, c net.Conn) (PeerInfo, *session, error) {
+func (m *Mesh) acceptConn(ctx context.Context, g *admit.Limiter, c net.Conn) (PeerInfo, *session, error) {
 	raw := c // c is wrapped below
-	defer context.AfterFunc(ctx, func() { _ = raw.SetDeadline(past()) })()
+	defer context.AfterFunc(ctx, func() { _ = raw.SetDeadline(expiredDeadline()) })()
 	if m.o.WrapServer != nil {
 		wctx, cancel := context.WithTimeout(ctx, m.o.HandshakeTimeout)
 		defer cancel()
 		wrapped, err := m.o.WrapServer(wctx, c)
 		if err != nil {
-			return PeerInfo{}, nil, fmt.Errorf("%w: %w", errUnproven, err)
+			return PeerInfo{}, nil, fmt.Errorf("%w: %w", errUnauthenticated, err)
 		}
-		if !g.Known(c) {
+		if !g.MarkAuthenticated(c) {
 			return PeerInfo{}, nil, admit.ErrFlood
 		}
 		c = wrapped
@@ -207,7 +207,7 @@ func (m *Mesh) welcome(ctx context.Context, g *admit.Gate, c net.Conn) (PeerInfo
 	if err != nil {
 		return info, nil, err
 	}
-	c = m.seal(c)
+	c = m.withChecksums(c)
 	if info.Link != "" {
 		m.running.Go(func() { m.serveLink(ctx, info, c) })
 		return info, nil, nil

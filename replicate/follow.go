@@ -11,7 +11,7 @@ import (
 
 // hello sends the hello message and handles the response. The sender's epoch is persisted before
 // anything else is sent (R3).
-func (f *follow) hello() error {
+func (f *receiverStream) hello() error {
 	log := f.o.Log
 	h := hello{
 		Group: f.o.Group, Node: f.o.Node, Epoch: f.o.Fence.Epoch(), Start: log.Start(), End: log.End(),
@@ -26,7 +26,7 @@ func (f *follow) hello() error {
 		return err
 	}
 	if t == msgReject {
-		return f.rejected(b)
+		return f.handleReject(b)
 	}
 	if t != msgWelcome {
 		return fmt.Errorf("%w: message type %d instead of welcome", ErrProtocol, t)
@@ -38,18 +38,18 @@ func (f *follow) hello() error {
 	if err != nil {
 		return err
 	}
-	return f.welcomed(w)
+	return f.handleWelcome(w)
 }
 
-func (f *follow) welcomed(w welcome) error {
+func (f *receiverStream) handleWelcome(w welcome) error {
 	f.epoch, f.holder = w.Epoch, w.Holder
 	if e := f.o.Fence.Epoch(); w.Epoch < e {
-		return f.stale(e)
+		return f.rejectStale(e)
 	}
 	switch f.purpose {
 	case Follow:
 		if w.Holder != w.Node || w.Node != f.source {
-			return f.disown(fmt.Sprintf("%s serves epoch %d, which %q holds", w.Node, w.Epoch, w.Holder))
+			return f.rejectSender(fmt.Sprintf("%s serves epoch %d, which %q holds", w.Node, w.Epoch, w.Holder))
 		}
 		if err := f.o.Fence.Observe(w.Epoch, w.Holder, w.Sync); err != nil {
 			return fmt.Errorf("observe epoch %d of %s: %w", w.Epoch, w.Holder, err)
@@ -59,19 +59,19 @@ func (f *follow) welcomed(w welcome) error {
 		// This node has already fenced the source. A promotion must not adopt another epoch as a
 		// side effect.
 		if w.Epoch != f.o.Fence.Epoch() {
-			return f.disown(fmt.Sprintf("%s is in epoch %d", w.Node, w.Epoch))
+			return f.rejectSender(fmt.Sprintf("%s is in epoch %d", w.Node, w.Epoch))
 		}
 		// The source lost its disk after granting the epoch. Its log is now older than ours and
 		// must not replace it.
 		if w.End < f.until.LSN {
-			return f.disown(fmt.Sprintf("the log of %s ends at LSN %d, but had previously reached %s", w.Node, w.End, f.until))
+			return f.rejectSender(fmt.Sprintf("the log of %s ends at LSN %d, but had previously reached %s", w.Node, w.End, f.until))
 		}
 		f.target = f.until.LSN
 	}
-	if err := f.fenced(); err != nil {
+	if err := f.checkEpoch(); err != nil {
 		return err
 	}
-	f.r.note(func(s *ReceiverStatus) {
+	f.r.updateStatus(func(s *ReceiverStatus) {
 		s.Epoch, s.Committed, s.End, s.Heard = w.Epoch, w.Committed, w.End, time.Now()
 	})
 	f.o.Logger.Info("stream accepted", "source", f.source, "purpose", f.purpose, "epoch", f.epoch, "end", w.End)
@@ -80,12 +80,12 @@ func (f *follow) welcomed(w welcome) error {
 
 // rejectSender rejects a sender that is not a valid source, such as one that serves an epoch it
 // does not hold.
-func (f *follow) disown(message string) error {
+func (f *receiverStream) rejectSender(message string) error {
 	f.reject(CodeUnrelated, message, f.o.Fence.Epoch(), f.o.Fence.Holder())
 	return &RefusedError{Peer: f.source, Code: CodeUnrelated, Message: message}
 }
 
-func (f *follow) rejected(b []byte) error {
+func (f *receiverStream) handleReject(b []byte) error {
 	r, err := decodeJSON[reject](b)
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func (f *follow) rejected(b []byte) error {
 
 // handleFrame adds a frame to the batch. It appends the batch with one fsync when it is full or no
 // further frame has arrived.
-func (f *follow) frame(b []byte) error {
+func (f *receiverStream) handleFrame(b []byte) error {
 	fr, err := wal.DecodePadded(b, f.o.MaxFrameBytes)
 	if err != nil {
 		return fmt.Errorf("%w: frame from %s: %w", ErrProtocol, f.source, err)
@@ -108,7 +108,7 @@ func (f *follow) frame(b []byte) error {
 	}
 	f.batch = append(f.batch, fr)
 	f.batchBytes += len(b)
-	if t, n, ok := f.in.waiting(); ok && t == msgFrame && f.batchBytes+n <= f.o.BatchBytes {
+	if t, n, ok := f.in.peekBuffered(); ok && t == msgFrame && f.batchBytes+n <= f.o.BatchBytes {
 		return nil
 	}
 	return f.append()
@@ -116,26 +116,26 @@ func (f *follow) frame(b []byte) error {
 
 // append makes the batch durable and acks it. The epoch was checked when the last frame was
 // received (R4), and is checked again before the ack; see Receiver.Run.
-func (f *follow) append() error {
+func (f *receiverStream) append() error {
 	last := f.batch[len(f.batch)-1]
 	end, err := f.o.Log.AppendFrames(f.batch)
 	clear(f.batch)
 	f.batch, f.batchBytes = f.batch[:0], 0
 	if err != nil {
-		return f.appendFailed(err)
+		return f.appendError(err)
 	}
 	failpoint.Hit(failpoint.BeforeAck)
 	f.known = end.LSN
 	f.o.OnAppended(end)
-	if err := f.fenced(); err != nil {
+	if err := f.checkEpoch(); err != nil {
 		return err
 	}
-	return f.progress(last.Committed, last.Time)
+	return f.reportProgress(last.Committed, last.Time)
 }
 
 // appendError distinguishes protocol errors from local failures. A correct sender never sends
 // frames that do not continue our log.
-func (f *follow) appendFailed(err error) error {
+func (f *receiverStream) appendError(err error) error {
 	for _, bad := range []error{wal.ErrGap, wal.ErrDiverged, wal.ErrStaleEpoch, wal.ErrCorrupt, wal.ErrTooLarge} {
 		if errors.Is(err, bad) {
 			return fmt.Errorf("%w: frames from %s: %w", ErrProtocol, f.source, err)
@@ -146,22 +146,22 @@ func (f *follow) appendFailed(err error) error {
 
 // reportProgress makes this node a voter if it has caught up, sends an ack, and reports the
 // committed LSN.
-func (f *follow) progress(committed wal.LSN, at time.Time) error {
+func (f *receiverStream) reportProgress(committed wal.LSN, at time.Time) error {
 	durable := f.o.Log.Durable()
-	if err := f.vote(durable.LSN); err != nil {
+	if err := f.maybeBecomeVoter(durable.LSN); err != nil {
 		return err
 	}
 	if err := f.ack(durable.LSN); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.AfterAck)
-	f.commit(committed, at, durable.LSN)
-	return f.arrived(durable)
+	f.reportCommitted(committed, at, durable.LSN)
+	return f.maybeFinishFastForward(durable)
 }
 
 // maybeBecomeVoter makes this node a data voter once it has everything that the sender had when it
 // joined (R11). The change is persisted before an ack reports it.
-func (f *follow) vote(durable wal.LSN) error {
+func (f *receiverStream) maybeBecomeVoter(durable wal.LSN) error {
 	if f.purpose != Follow || durable < f.target || f.o.Voter() {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (f *follow) vote(durable wal.LSN) error {
 	return nil
 }
 
-func (f *follow) ack(durable wal.LSN) error {
+func (f *receiverStream) ack(durable wal.LSN) error {
 	a := ack{Epoch: f.epoch, Durable: durable, Applied: f.o.Applied().LSN, Sync: f.sync, Voter: f.o.Voter()}
 	if err := f.out.put(msgAck, a.encode(f.scratch[:0])); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (f *follow) ack(durable wal.LSN) error {
 
 // reportCommitted reports the committed LSN. It must only be called while streaming, because before
 // that our log may have different records with the same LSNs (R7).
-func (f *follow) commit(committed wal.LSN, at time.Time, durable wal.LSN) {
+func (f *receiverStream) reportCommitted(committed wal.LSN, at time.Time, durable wal.LSN) {
 	if committed >= f.committed {
 		f.committed, f.at = committed, at
 	}
@@ -190,12 +190,12 @@ func (f *follow) commit(committed wal.LSN, at time.Time, durable wal.LSN) {
 		f.reported = c
 		f.o.OnCommitted(c, f.at)
 	}
-	f.r.note(func(s *ReceiverStatus) { s.Committed, s.Heard = max(s.Committed, f.committed), time.Now() })
+	f.r.updateStatus(func(s *ReceiverStatus) { s.Committed, s.Heard = max(s.Committed, f.committed), time.Now() })
 }
 
 // maybeFinishFastForward ends a fast-forward once the log is durable up to the target LSN. It fails
 // if the log has a different position there.
-func (f *follow) arrived(durable wal.Position) error {
+func (f *receiverStream) maybeFinishFastForward(durable wal.Position) error {
 	if f.purpose != FastForward || durable.LSN < f.until.LSN {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (f *follow) arrived(durable wal.Position) error {
 	return nil
 }
 
-func (f *follow) heartbeat(b []byte) error {
+func (f *receiverStream) handleHeartbeat(b []byte) error {
 	h, err := decodeHeartbeat(b)
 	if err != nil {
 		return err
@@ -223,15 +223,15 @@ func (f *follow) heartbeat(b []byte) error {
 	if h.Epoch != f.epoch || h.Committed > h.End {
 		return fmt.Errorf("%w: heartbeat of epoch %d, committed %d, end %d", ErrProtocol, h.Epoch, h.Committed, h.End)
 	}
-	f.r.note(func(s *ReceiverStatus) { s.End, s.At, s.Heard = h.End, h.Wall, time.Now() })
+	f.r.updateStatus(func(s *ReceiverStatus) { s.End, s.At, s.Heard = h.End, h.Wall, time.Now() })
 	if f.state != StateStream {
 		return nil
 	}
-	return f.progress(h.Committed, h.Wall)
+	return f.reportProgress(h.Committed, h.Wall)
 }
 
 // handleSyncSet persists a new sync set before the next ack reports its version (R6).
-func (f *follow) syncSet(b []byte) error {
+func (f *receiverStream) handleSyncSet(b []byte) error {
 	n, err := decodeJSON[syncNotice](b)
 	if err != nil {
 		return err

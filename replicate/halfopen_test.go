@@ -29,7 +29,7 @@ func (c *lossyConn) Write(b []byte) (int, error) {
 
 // inOwnProcess runs the test in a separate process. yamux's pools would pass timers from a synctest
 // bubble to goroutines of other tests, which is fatal.
-func alone(t *testing.T) bool {
+func inOwnProcess(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv("REPLD_TEST_ALONE") != "" {
 		return true
@@ -56,7 +56,7 @@ func bubble(t *testing.T, fn func(t *testing.T)) {
 // connection stays open (W2, W8).
 // Faults: W2, W8 (a link that loses one direction, or both)
 func TestHalfOpenIsNoticed(t *testing.T) {
-	if !alone(t) {
+	if !inOwnProcess(t) {
 		return
 	}
 	for name, cut := range map[string]func(a, b *lossyConn){
@@ -75,7 +75,7 @@ func TestHalfOpenIsNoticed(t *testing.T) {
 				must(t, err)
 				ended := make(chan time.Time, 2)
 				run := func(m *Mesh, s *session) {
-					_ = m.adopt(context.Background(), s)
+					_ = m.runSession(context.Background(), s)
 					ended <- time.Now()
 					m.running.Wait()
 				}

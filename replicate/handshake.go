@@ -27,17 +27,17 @@ func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 	if kind == LinkJoin {
 		return PeerInfo{Node: p.Node}, m.authenticate(c, p)
 	}
-	info, err := m.judge(p, to, c)
+	info, err := m.checkPeer(p, to, c)
 	if err == nil {
-		err = m.judgeLife(&info, p, began)
+		err = m.checkIDs(&info, p, began)
 	}
 	if err != nil {
 		return info, m.refuse(c, to, err)
 	}
-	if err := writePreface(c, m.introduce(to, info.Version)); err != nil || info.Version < 3 {
+	if err := writePreface(c, m.versionedPreface(to, info.Version)); err != nil || info.Version < 3 {
 		return info, err
 	}
-	return info, m.readVerdict(c)
+	return info, m.readFinalPreface(c)
 }
 
 // acceptorHandshake performs the acceptor's side of the handshake on c.
@@ -51,13 +51,13 @@ func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 		return PeerInfo{}, &HandshakeError{Code: p.Code, Message: p.Refuse, Remote: true}
 	}
 	if p.Link == LinkJoin {
-		return m.answerKnock(c, p)
+		return m.acceptJoin(c, p)
 	}
-	info, err := m.judge(p, "", c)
+	info, err := m.checkPeer(p, "", c)
 	if err != nil {
 		return info, m.refuse(c, p.Node, err)
 	}
-	if err := writePreface(c, m.introduce(p.Node, info.Version)); err != nil {
+	if err := writePreface(c, m.versionedPreface(p.Node, info.Version)); err != nil {
 		return info, err
 	}
 	agreed, err := readPreface(c)
@@ -70,14 +70,14 @@ func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 	if info.Version < 3 {
 		return info, m.judgeHistory(info.Node, agreed)
 	}
-	if err := m.judgeLife(&info, agreed, time.Time{}); err != nil {
+	if err := m.checkIDs(&info, agreed, time.Time{}); err != nil {
 		return info, m.refuse(c, p.Node, err)
 	}
 	return info, writePreface(c, m.preface(p.Node))
 }
 
 // readFinalPreface reads the acceptor's final acceptance or refusal.
-func (m *Mesh) readVerdict(c net.Conn) error {
+func (m *Mesh) readFinalPreface(c net.Conn) error {
 	verdict, err := readPreface(c)
 	if err == nil && verdict.Code != "" {
 		err = &HandshakeError{Code: verdict.Code, Message: verdict.Refuse, Remote: true}
@@ -98,7 +98,7 @@ func (m *Mesh) preface(to string) preface {
 }
 
 // versionedPreface is like preface, but adds the fields that the given protocol version supports.
-func (m *Mesh) introduce(to string, version int) preface {
+func (m *Mesh) versionedPreface(to string, version int) preface {
 	p := m.preface(to)
 	if version >= 3 {
 		p.Run, p.ClusterID = m.o.Run, m.o.ClusterID()
@@ -127,7 +127,7 @@ func (m *Mesh) refuse(c net.Conn, to string, err error) error {
 
 // checkPeer validates the peer's preface. want is the name that we dialed, or "" for an inbound
 // connection.
-func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
+func (m *Mesh) checkPeer(p preface, want string, c net.Conn) (PeerInfo, error) {
 	info := PeerInfo{Node: p.Node, Incarnation: p.Incarnation, Version: min(p.Version, m.o.Version), Remote: remote(c), Link: p.Link}
 	own, known := hex.EncodeToString(m.o.Incarnation[:]), m.peer(p.Node)
 	if err := m.authenticate(c, p); err != nil {
@@ -137,8 +137,8 @@ func (m *Mesh) judge(p preface, want string, c net.Conn) (PeerInfo, error) {
 	case info.Version < p.MinVersion || info.Version < m.o.MinVersion:
 		return info, refusal(RefuseVersion, "node %s speaks protocol versions %d to %d, but node %s speaks %d to %d",
 			p.Node, p.MinVersion, p.Version, m.o.Node, m.o.MinVersion, m.o.Version)
-	case info.Version < m.requires(p.Node):
-		return info, refusal(RefuseVersion, "node %s speaks protocol version %d, but the cluster's data now requires version %d: upgrade repld on that node", p.Node, info.Version, m.requires(p.Node))
+	case info.Version < m.requiredVersion(p.Node):
+		return info, refusal(RefuseVersion, "node %s speaks protocol version %d, but the cluster's data now requires version %d: upgrade repld on that node", p.Node, info.Version, m.requiredVersion(p.Node))
 	case p.Node == m.o.Node:
 		return info, refusal(RefuseNode, "both nodes are named %s", p.Node)
 	case want != "" && p.Node != want:
@@ -185,12 +185,12 @@ func (m *Mesh) authenticate(c net.Conn, p preface) error {
 
 // checkIDs checks the peer's cluster ID and run ID, which it sends only once it knows that we
 // support them.
-func (m *Mesh) judgeLife(info *PeerInfo, p preface, dialed time.Time) error {
+func (m *Mesh) checkIDs(info *PeerInfo, p preface, dialed time.Time) error {
 	if err := m.judgeHistory(info.Node, p); err != nil {
 		return err
 	}
 	info.Run = p.Run
-	return m.judgeRun(*info, dialed)
+	return m.checkProcessID(*info, dialed)
 }
 
 // judgeHistory refuses a node of another history (R23).

@@ -15,7 +15,7 @@ func (m *Mesh) Knock(ctx context.Context, addr string) (net.Conn, error) {
 	return m.DialAt(ctx, "", LinkJoin, addr)
 }
 
-func (m *Mesh) answerKnock(c net.Conn, p preface) (PeerInfo, error) {
+func (m *Mesh) acceptJoin(c net.Conn, p preface) (PeerInfo, error) {
 	info := PeerInfo{Node: p.Node, Remote: remote(c), Link: LinkJoin}
 	err := m.authenticate(c, p)
 	if err == nil && (m.peer(p.Node) == nil || m.o.Admit(p.Node, p.Incarnation) != nil) {

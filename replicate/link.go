@@ -30,7 +30,7 @@ func (m *Mesh) DialLink(ctx context.Context, peer, kind string) (net.Conn, error
 	if p == nil {
 		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
 	}
-	return m.DialAt(ctx, peer, kind, p.at.Load().Links()[0])
+	return m.DialAt(ctx, peer, kind, p.config.Load().Links()[0])
 }
 
 // DialAt is like DialLink, but dials the given address.
@@ -56,13 +56,13 @@ func (m *Mesh) dialConn(ctx context.Context, addr, peer, kind string) (net.Conn,
 		}
 		c = wrapped
 	}
-	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(past()) })()
+	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(expiredDeadline()) })()
 	info, err := m.dialerHandshake(c, peer, kind)
 	if err != nil {
 		_ = c.Close()
 		return nil, info, err
 	}
-	return m.seal(c), info, nil
+	return m.withChecksums(c), info, nil
 }
 
 // serveLink runs the handler of an inbound link.
@@ -73,14 +73,14 @@ func (m *Mesh) serveLink(ctx context.Context, peer PeerInfo, c net.Conn) {
 	fn := m.links[peer.Link]
 	m.mu.Unlock()
 	if fn == nil {
-		if m.said.fresh(peer.Node+"\x00link", peer.Link) {
+		if m.logFilter.allow(peer.Node+"\x00link", peer.Link) {
 			m.log.Warn("link of a peer was refused", "peer", peer.Node, "kind", peer.Link, "err", errNoLinks)
 		}
 		return
 	}
 	if p := m.peer(peer.Node); p != nil {
-		defer p.noteLink(peer.Run, c)()
-		if p.isTwin(peer.Run) { // detected as a clone since the handshake
+		defer p.trackLink(peer.Run, c)()
+		if p.isClone(peer.Run) { // detected as a clone since the handshake
 			return
 		}
 	}

@@ -23,7 +23,7 @@ type Mesh struct {
 
 	// sessionMu serializes session changes and the OnPeer calls that report them. It is acquired
 	// before any peerState.mu.
-	order sync.Mutex
+	sessionMu sync.Mutex
 
 	mu       sync.Mutex
 	handlers map[string]func(*Stream)
@@ -33,7 +33,7 @@ type Mesh struct {
 	finished chan struct{}      // closed when Run has returned
 	closed   bool
 
-	said changes
+	logFilter logDeduper
 	// running counts all goroutines of Run, those of sessions and streams included.
 	running sync.WaitGroup
 }
@@ -41,7 +41,7 @@ type Mesh struct {
 // peerState is the mesh's state for one peer.
 type peerState struct {
 	Name        string
-	at          atomic.Pointer[Peer]
+	config      atomic.Pointer[Peer]
 	mu          sync.Mutex
 	session     *session
 	since       time.Time // when the session was established or lost
@@ -49,9 +49,9 @@ type peerState struct {
 	version     int       // protocol version of the last session; 0 if none
 	lastError   string
 	refusal     Refusal // the last one
-	twins       twins
+	clones      cloneDetector
 	path        int                     // index of the address to dial
-	leave       context.CancelCauseFunc // cancels the dial or the session on that path
+	cancelPath  context.CancelCauseFunc // cancels the dial or the session on that path
 }
 
 // PeerStatus describes the session with one peer.
@@ -170,7 +170,7 @@ func (m *Mesh) Require(peer string, version int) {
 	m.required[peer] = version
 }
 
-func (m *Mesh) requires(peer string) int {
+func (m *Mesh) requiredVersion(peer string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.required[peer]
@@ -223,7 +223,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 		defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 		m.running.Go(func() { m.accept(ctx, l) })
 	}
-	m.running.Go(func() { crew.Keep(ctx, m.dialed, m.keepConnected) })
+	m.running.Go(func() { crew.Run(ctx, m.peersToDial, m.keepConnected) })
 	<-ctx.Done()
 	m.closeSessions()
 	m.running.Wait()
@@ -245,13 +245,13 @@ func (m *Mesh) Close() error {
 
 func (m *Mesh) closeSessions() {
 	var open []*session
-	m.order.Lock() // runSession has either set its session or will see the cancellation
+	m.sessionMu.Lock() // runSession has either set its session or will see the cancellation
 	for _, p := range m.peers.Load().all {
 		if s := p.current(); s != nil {
 			open = append(open, s)
 		}
 	}
-	m.order.Unlock()
+	m.sessionMu.Unlock()
 	for _, s := range open {
 		s.close(ErrClosed)
 	}
@@ -259,34 +259,34 @@ func (m *Mesh) closeSessions() {
 
 // runSession makes s the session with its peer, replacing any older one (W9), and runs it until it
 // ends.
-func (m *Mesh) adopt(ctx context.Context, s *session) error {
-	m.order.Lock()
+func (m *Mesh) runSession(ctx context.Context, s *session) error {
+	m.sessionMu.Lock()
 	p := m.peer(s.peer.Node)
 	if ctx.Err() != nil || p == nil {
-		m.order.Unlock()
+		m.sessionMu.Unlock()
 		s.close(ErrClosed)
 		return ErrClosed
 	}
 	old := p.set(s)
-	m.tell(p.Name, true)
-	m.order.Unlock()
-	m.said.forget(p.Name)
+	m.notifyPeerChange(p.Name, true)
+	m.sessionMu.Unlock()
+	m.logFilter.forget(p.Name)
 	m.log.Info("peer connected", "peer", p.Name, "incarnation", s.peer.Incarnation, "addr", s.peer.Remote)
 	if old != nil {
 		old.close(errors.New("replaced by a newer session"))
 	}
 	err := s.run()
-	m.order.Lock()
+	m.sessionMu.Lock()
 	if p.unset(s, err) {
-		m.tell(p.Name, false)
+		m.notifyPeerChange(p.Name, false)
 		m.log.Warn("peer disconnected", "peer", p.Name, "err", err)
 	}
-	m.order.Unlock()
+	m.sessionMu.Unlock()
 	close(s.done)
 	return err
 }
 
-func (m *Mesh) tell(name string, up bool) {
+func (m *Mesh) notifyPeerChange(name string, up bool) {
 	if m.o.OnPeer != nil {
 		m.o.OnPeer(name, up)
 	}
@@ -318,7 +318,7 @@ func (p *peerState) unset(s *session, why error) bool {
 	return true
 }
 
-func (p *peerState) failed(err error) {
+func (p *peerState) recordError(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lastError = err.Error()
@@ -332,7 +332,7 @@ func (p *peerState) status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	st := PeerStatus{
-		Name: p.Name, Addr: p.at.Load().Addr, Connected: p.session != nil, Since: p.since, Incarnation: p.incarnation, LastError: p.lastError,
+		Name: p.Name, Addr: p.config.Load().Addr, Connected: p.session != nil, Since: p.since, Incarnation: p.incarnation, LastError: p.lastError,
 		Refusal: p.refusal,
 	}
 	if p.session != nil {
@@ -342,65 +342,65 @@ func (p *peerState) status() PeerStatus {
 }
 
 // logDeduper suppresses a log message if it is the same as the previous one with the same key.
-type changes struct {
+type logDeduper struct {
 	mu   sync.Mutex
-	last map[string]change
+	last map[string]loggedMessage
 }
 
-type change struct {
+type loggedMessage struct {
 	text string
 	at   time.Time
 }
 
 const (
-	maxChanges = 256
+	maxLogKeys = 256
 	// unknownHostLogInterval limits logging for each unauthenticated host, which can cause a
 	// different message with every attempt.
-	strangerEvery = 10 * time.Second
+	unknownHostLogInterval = 10 * time.Second
 )
 
-func (c *changes) fresh(about, text string) bool { return c.rare(about, text, 0) }
+func (c *logDeduper) allow(key, text string) bool { return c.allowEvery(key, text, 0) }
 
 // allowEvery reports whether text should be logged: it differs from the last message for key, and
 // at least every has elapsed since that one.
-func (c *changes) rare(about, text string, every time.Duration) bool {
+func (c *logDeduper) allowEvery(key, text string, every time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.last == nil || len(c.last) > maxChanges { // unknown nodes can use arbitrary names
-		c.last = map[string]change{}
+	if c.last == nil || len(c.last) > maxLogKeys { // unknown nodes can use arbitrary names
+		c.last = map[string]loggedMessage{}
 	}
-	if was := c.last[about]; was.text == text || time.Since(was.at) < every {
+	if was := c.last[key]; was.text == text || time.Since(was.at) < every {
 		return false
 	}
-	c.last[about] = change{text, time.Now()}
+	c.last[key] = loggedMessage{text, time.Now()}
 	return true
 }
 
 // maxUnknownHosts is how many unauthenticated hosts are logged separately. All others share one
 // key, because a flood can come from any number of hosts.
-const mostStrangers = 8
+const maxUnknownHosts = 8
 
 // unknownHostKey returns the allowEvery key for an unauthenticated host.
-func (c *changes) stranger(host string) string {
+func (c *logDeduper) unknownHostKey(host string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	about, others := "\x00"+host, 0
+	key, others := "\x00"+host, 0
 	for name, was := range c.last {
-		if name == about {
-			return about
+		if name == key {
+			return key
 		}
-		if strings.HasPrefix(name, "\x00") && time.Since(was.at) < strangerEvery {
+		if strings.HasPrefix(name, "\x00") && time.Since(was.at) < unknownHostLogInterval {
 			others++
 		}
 	}
-	if others >= mostStrangers {
+	if others >= maxUnknownHosts {
 		return "\x00"
 	}
-	return about
+	return key
 }
 
-func (c *changes) forget(about string) {
+func (c *logDeduper) forget(key string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.last, about)
+	delete(c.last, key)
 }

@@ -299,15 +299,15 @@ func TestRefusalIsLoggedOnce(t *testing.T) {
 
 // A host that presents a different certificate on each attempt is logged only once per interval.
 // Otherwise it could push important events out of the journal.
-func TestStrangerIsMentionedRarely(t *testing.T) {
-	var c changes
+func TestUnknownHostLoggingIsRateLimited(t *testing.T) {
+	var c logDeduper
 	said := 0
 	for i := range 100 {
-		if c.rare("host", fmt.Sprintf("certificate %d is unknown", i), time.Minute) {
+		if c.allowEvery("host", fmt.Sprintf("certificate %d is unknown", i), time.Minute) {
 			said++
 		}
 	}
-	if said != 1 || !c.rare("another host", "certificate 1 is unknown", time.Minute) || !c.fresh("peer", "one reason") || !c.fresh("peer", "another") {
+	if said != 1 || !c.allowEvery("another host", "certificate 1 is unknown", time.Minute) || !c.allow("peer", "one reason") || !c.allow("peer", "another") {
 		t.Fatalf("one host was mentioned %d times", said)
 	}
 }
@@ -329,7 +329,7 @@ func dialAs(t testing.TB, n *testNet, to string, incarnation byte, run string) (
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			_ = m.adopt(context.Background(), s)
+			_ = m.runSession(context.Background(), s)
 			m.running.Wait()
 		}()
 		t.Cleanup(func() {
@@ -407,7 +407,7 @@ func TestStuckReaderLosesSession(t *testing.T) {
 	s, err := a.Open(context.Background(), "b", "stuck", "")
 	must(t, err)
 	session := s.(*Stream).session
-	l := &link{Conn: s, write: 30 * time.Millisecond}
+	l := &deadlineConn{Conn: s, write: 30 * time.Millisecond}
 	if _, err := l.Write(make([]byte, 4<<20)); err == nil {
 		t.Fatal("4 MiB were written to a reader that does not read")
 	}

@@ -10,15 +10,15 @@ import (
 
 // hello opens a log stream. It carries the standby's identity, purpose and log positions.
 type hello struct {
-	Group   string       `json:"group"`
-	Node    string       `json:"node"`
-	Epoch   wal.Epoch    `json:"epoch"` // highest epoch that the standby has seen
-	Start   wal.Position `json:"start"`
-	End     wal.Position `json:"end"`
-	Applied wal.Position `json:"applied"`
-	Voter   bool         `json:"voter"`
-	Purpose Purpose      `json:"purpose"`
-	Until   wal.Position `json:"until,omitzero"` // target of a fast-forward; informational
+	Group   string        `json:"group"`
+	Node    string        `json:"node"`
+	Epoch   wal.Epoch     `json:"epoch"` // highest epoch that the standby has seen
+	Start   wal.Position  `json:"start"`
+	End     wal.Position  `json:"end"`
+	Applied wal.Position  `json:"applied"`
+	Voter   bool          `json:"voter"`
+	Purpose StreamPurpose `json:"purpose"`
+	Until   wal.Position  `json:"until,omitzero"` // target of a fast-forward; informational
 }
 
 // welcome accepts a stream and sets its epoch.
@@ -43,7 +43,7 @@ type probe struct {
 	LSN wal.LSN `json:"lsn"`
 }
 
-type probed struct {
+type probeResponse struct {
 	At wal.Position `json:"at"`
 	OK bool         `json:"ok"` // false if the LSN has been trimmed
 }
@@ -69,16 +69,16 @@ type syncNotice struct {
 	Sync  wal.SyncSet `json:"sync"`
 }
 
-type want struct {
+type fileRequest struct {
 	Files []string `json:"files"`
 }
 
-type file struct {
+type fileHeader struct {
 	Name string `json:"name"`
 	Size int64  `json:"size"`
 }
 
-type resumed struct {
+type resumeRequest struct {
 	Start   wal.Position `json:"start"`
 	End     wal.Position `json:"end"`
 	Applied wal.Position `json:"applied"`

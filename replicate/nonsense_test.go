@@ -12,32 +12,32 @@ import (
 )
 
 // scriptedSender lets a test act as the sender, one message at a time.
-type script struct {
+type scriptedSender struct {
 	t *testing.T
 	w *msgWriter
 	r *msgReader
 }
 
-func (s *script) send(t msgType, v any) { _ = s.w.send(t, v) } // the receiver may have hung up
+func (s *scriptedSender) send(t msgType, v any) { _ = s.w.send(t, v) } // the receiver may have hung up
 
-func (s *script) frame(f *wal.Frame) {
+func (s *scriptedSender) frame(f *wal.Frame) {
 	_ = s.w.put(msgFrame, f.Bytes)
 	_ = s.w.flush()
 }
 
-func (s *script) expect(want msgType) {
+func (s *scriptedSender) expect(want msgType) {
 	t, b, err := s.r.next()
 	if err != nil || t != want {
 		s.t.Errorf("message %d %s, %v; want %d", t, b, err, want)
 	}
 }
 
-func (s *script) joined() {
+func (s *scriptedSender) joined() {
 	s.expect(msgHello)
 	s.send(msgWelcome, welcome{Node: "a", Epoch: 2, Holder: "a", End: 5})
 }
 
-func (s *script) streaming() {
+func (s *scriptedSender) streaming() {
 	s.joined()
 	s.send(msgBegin, begin{})
 	s.expect(msgReady)
@@ -46,7 +46,7 @@ func (s *script) streaming() {
 
 // An invalid message from the sender ends the stream, and changes neither the log nor the epoch
 // (R3, R4, R7).
-func TestReceiverRefusesNonsense(t *testing.T) {
+func TestReceiverRejectsInvalidMessages(t *testing.T) {
 	frame := func(epoch wal.Epoch, prev wal.Position) *wal.Frame {
 		f, err := wal.EncodeFrame(prev, wal.FrameOptions{Epoch: epoch, Codec: wal.CodecNone, Time: time.Unix(1, 0)},
 			[]wal.Record{{Kind: wal.KindEffects, Payload: []byte("x")}})
@@ -55,51 +55,51 @@ func TestReceiverRefusesNonsense(t *testing.T) {
 	}
 	good := frame(1, wal.Position{})
 	for name, c := range map[string]struct {
-		play func(*script)
+		play func(*scriptedSender)
 		want error
 		end  wal.LSN
 	}{
-		"no welcome": {func(s *script) { s.expect(msgHello); s.send(msgBegin, begin{}) }, ErrProtocol, 0},
-		"not the holder": {func(s *script) {
+		"no welcome": {func(s *scriptedSender) { s.expect(msgHello); s.send(msgBegin, begin{}) }, ErrProtocol, 0},
+		"not the holder": {func(s *scriptedSender) {
 			s.expect(msgHello)
 			s.send(msgWelcome, welcome{Node: "a", Epoch: 2, Holder: "c"})
 			s.expect(msgReject)
 		}, ErrRefused, 0},
-		"another node": {func(s *script) {
+		"another node": {func(s *scriptedSender) {
 			s.expect(msgHello)
 			s.send(msgWelcome, welcome{Node: "c", Epoch: 2, Holder: "c"})
 			s.expect(msgReject)
 		}, ErrRefused, 0},
-		"an older epoch": {func(s *script) {
+		"an older epoch": {func(s *scriptedSender) {
 			s.expect(msgHello)
 			s.send(msgWelcome, welcome{Node: "a", Epoch: 0, Holder: "a"})
 			s.expect(msgReject)
 		}, ErrStale, 0},
-		"frame before begin":       {func(s *script) { s.joined(); s.frame(good) }, ErrProtocol, 0},
-		"begin at a strange place": {func(s *script) { s.joined(); s.send(msgBegin, begin{From: wal.Position{Hash: 3}}) }, ErrProtocol, 0},
-		"begin beyond our end":     {func(s *script) { s.joined(); s.send(msgBegin, begin{From: wal.Position{LSN: 7}}) }, ErrProtocol, 0},
-		"file without manifest":    {func(s *script) { s.joined(); s.send(msgFile, file{Name: "x"}) }, ErrProtocol, 0},
-		"bad manifest":             {func(s *script) { s.joined(); s.send(msgManifest, ready{}) }, ErrProtocol, 0},
-		"heartbeat of another epoch": {func(s *script) {
+		"frame before begin":       {func(s *scriptedSender) { s.joined(); s.frame(good) }, ErrProtocol, 0},
+		"begin at a strange place": {func(s *scriptedSender) { s.joined(); s.send(msgBegin, begin{From: wal.Position{Hash: 3}}) }, ErrProtocol, 0},
+		"begin beyond our end":     {func(s *scriptedSender) { s.joined(); s.send(msgBegin, begin{From: wal.Position{LSN: 7}}) }, ErrProtocol, 0},
+		"file without manifest":    {func(s *scriptedSender) { s.joined(); s.send(msgFile, fileHeader{Name: "x"}) }, ErrProtocol, 0},
+		"bad manifest":             {func(s *scriptedSender) { s.joined(); s.send(msgManifest, ready{}) }, ErrProtocol, 0},
+		"heartbeat of another epoch": {func(s *scriptedSender) {
 			s.streaming()
 			_ = s.w.put(msgHeartbeat, heartbeat{Epoch: 1}.encode(nil))
 			_ = s.w.flush()
 		}, ErrProtocol, 0},
-		"sync set of another epoch": {func(s *script) { s.streaming(); s.send(msgSync, syncNotice{Epoch: 3}) }, ErrProtocol, 0},
-		"frame of a newer epoch":    {func(s *script) { s.streaming(); s.frame(frame(3, wal.Position{})) }, ErrProtocol, 0},
-		"frame with a gap": {func(s *script) {
+		"sync set of another epoch": {func(s *scriptedSender) { s.streaming(); s.send(msgSync, syncNotice{Epoch: 3}) }, ErrProtocol, 0},
+		"frame of a newer epoch":    {func(s *scriptedSender) { s.streaming(); s.frame(frame(3, wal.Position{})) }, ErrProtocol, 0},
+		"frame with a gap": {func(s *scriptedSender) {
 			s.streaming()
 			s.frame(good)
 			s.expect(msgAck)
 			s.frame(frame(1, wal.Position{Epoch: 1, LSN: 5}))
 		}, ErrProtocol, 1},
-		"frame of another history": {func(s *script) {
+		"frame of another history": {func(s *scriptedSender) {
 			s.streaming()
 			s.frame(good)
 			s.expect(msgAck)
 			s.frame(frame(1, wal.Position{Epoch: 1, LSN: 1, Hash: 4}))
 		}, ErrProtocol, 1},
-		"damaged frame": {func(s *script) {
+		"damaged frame": {func(s *scriptedSender) {
 			s.streaming()
 			bad := &wal.Frame{Header: good.Header, Bytes: append([]byte(nil), good.Bytes...)}
 			bad.Bytes[len(bad.Bytes)-1] ^= 1
@@ -110,11 +110,11 @@ func TestReceiverRefusesNonsense(t *testing.T) {
 			b := newTestNode(t, "b", nil)
 			must(t, b.fence.Observe(1, "x", wal.SyncSet{}))
 			ca, cb := tcpPair(t)
-			l := &link{Conn: ca, idle: 5 * time.Second, write: 5 * time.Second}
+			l := &deadlineConn{Conn: ca, idle: 5 * time.Second, write: 5 * time.Second}
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				c.play(&script{t, newMsgWriter(l, 1024), newMsgReader(l, 1024, 1<<20)})
+				c.play(&scriptedSender{t, newMsgWriter(l, 1024), newMsgReader(l, 1024, 1<<20)})
 			}()
 			err := b.receiver.Run(context.Background(), cb, "a", Follow, wal.Position{})
 			<-done
@@ -130,7 +130,7 @@ func TestReceiverRefusesNonsense(t *testing.T) {
 
 // A new committed LSN is sent promptly, even if no frame or heartbeat is due (see the write path in
 // docs/architecture.md).
-func TestCommittedIsToldSoon(t *testing.T) {
+func TestCommittedIsSentPromptly(t *testing.T) {
 	_, a, b := pair(t, func(_ string, s *SenderOptions, _ *ReceiverOptions) { s.Heartbeat = time.Hour })
 	a.activate(1, set(1, 1, "b"))
 	b.keepFollowing("a", nil)
@@ -142,14 +142,14 @@ func TestCommittedIsToldSoon(t *testing.T) {
 
 // A committed LSN is ignored while the logs are still being compared, because our records may
 // differ (R7).
-func TestCommittedIsNotTakenBeforeBegin(t *testing.T) {
+func TestCommittedIsIgnoredBeforeBegin(t *testing.T) {
 	b := newTestNode(t, "b", nil)
 	b.extend(1, 10, "own")
 	ca, cb := tcpPair(t)
-	l := &link{Conn: ca, idle: 5 * time.Second, write: 5 * time.Second}
+	l := &deadlineConn{Conn: ca, idle: 5 * time.Second, write: 5 * time.Second}
 	done := make(chan error, 1)
 	go func() { done <- b.receiver.Run(context.Background(), cb, "a", Follow, wal.Position{}) }()
-	s := &script{t, newMsgWriter(l, 1024), newMsgReader(l, 1024, 1<<20)}
+	s := &scriptedSender{t, newMsgWriter(l, 1024), newMsgReader(l, 1024, 1<<20)}
 	s.expect(msgHello)
 	s.send(msgWelcome, welcome{Node: "a", Epoch: 2, Holder: "a", Committed: 8, End: 9})
 	must(t, s.w.put(msgHeartbeat, heartbeat{Epoch: 2, Committed: 8, End: 9}.encode(nil)))

@@ -116,7 +116,7 @@ type MeshOptions struct {
 	PingInterval time.Duration
 	// Bell is the group's activity signal. Pings are sent half as often while the group is quiesced
 	// (default: never quiesced).
-	Bell *doze.Bell
+	Bell *doze.Signal
 	// WriteTimeout bounds each write of up to 256 KiB to the connection (default 10 s).
 	WriteTimeout time.Duration
 	// MinBackoff and MaxBackoff bound the wait between attempts to connect; the first retry comes at once, then
@@ -135,17 +135,17 @@ type MeshOptions struct {
 
 // EnsureDefaults sets unset options to their defaults.
 func (o *MeshOptions) EnsureDefaults() {
-	def(&o.Version, MaxProtocolVersion)
-	def(&o.MinVersion, min(o.Version, oldestVersion))
-	def(&o.HandshakeTimeout, 3*time.Second)
-	def(&o.IdleTimeout, 4500*time.Millisecond)
-	def(&o.PingInterval, time.Second)
-	def(&o.WriteTimeout, 10*time.Second)
-	def(&o.MinBackoff, 50*time.Millisecond)
-	def(&o.MaxBackoff, 2*time.Second)
-	def(&o.MaxStreams, 256)
-	def(&o.MaxHandshakes, 32)
-	def(&o.WindowBytes, 4<<20)
+	setDefault(&o.Version, MaxProtocolVersion)
+	setDefault(&o.MinVersion, min(o.Version, oldestVersion))
+	setDefault(&o.HandshakeTimeout, 3*time.Second)
+	setDefault(&o.IdleTimeout, 4500*time.Millisecond)
+	setDefault(&o.PingInterval, time.Second)
+	setDefault(&o.WriteTimeout, 10*time.Second)
+	setDefault(&o.MinBackoff, 50*time.Millisecond)
+	setDefault(&o.MaxBackoff, 2*time.Second)
+	setDefault(&o.MaxStreams, 256)
+	setDefault(&o.MaxHandshakes, 32)
+	setDefault(&o.WindowBytes, 4<<20)
 	if o.Dial == nil {
 		o.Dial = dialTCP
 	}
@@ -217,7 +217,7 @@ func checkNames(names ...string) error {
 	return nil
 }
 
-func def[T comparable](p *T, v T) {
+func setDefault[T comparable](p *T, v T) {
 	var zero T
 	if *p == zero {
 		*p = v

@@ -21,7 +21,7 @@ func (p Peer) Links() []string {
 	return all
 }
 
-func (p *peerState) paths() []string { return p.at.Load().Paths() }
+func (p *peerState) paths() []string { return p.config.Load().Paths() }
 
 // Prefer moves the session with a peer to a path, if this node is the one that dials. Its streams end, as with any session that is replaced.
 func (m *Mesh) Prefer(peer string, path int) {
@@ -34,23 +34,23 @@ func (m *Mesh) Prefer(peer string, path int) {
 	if path >= len(p.paths()) {
 		return // the peer's addresses have changed in the meantime
 	}
-	if p.path != path && p.leave != nil {
-		p.leave(fmt.Errorf("switching the session to address %s", p.paths()[path]))
+	if p.path != path && p.cancelPath != nil {
+		p.cancelPath(fmt.Errorf("switching the session to address %s", p.paths()[path]))
 	}
 	p.path = path
 }
 
 // currentPath returns the address to dial, and a context that is canceled when Prefer selects
 // another path. The caller must report to done whether the path failed.
-func (p *peerState) take(ctx context.Context) (addr string, stay context.Context, done func(failed bool)) {
-	stay, leave := context.WithCancelCause(ctx)
+func (p *peerState) currentPath(ctx context.Context) (addr string, pathCtx context.Context, done func(failed bool)) {
+	pathCtx, leave := context.WithCancelCause(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.leave = leave
-	return p.paths()[p.path], stay, func(failed bool) {
+	p.cancelPath = leave
+	return p.paths()[p.path], pathCtx, func(failed bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if failed && stay.Err() == nil {
+		if failed && pathCtx.Err() == nil {
 			p.path = (p.path + 1) % len(p.paths())
 		}
 		leave(nil)

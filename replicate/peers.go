@@ -8,9 +8,9 @@ import (
 
 // peerList is an immutable list of peers.
 type peerList struct {
-	all     []*peerState
-	named   []Peer
-	changed chan struct{} // closed when it is replaced
+	all        []*peerState
+	configured []Peer
+	changed    chan struct{} // closed when it is replaced
 }
 
 func (m *Mesh) peer(name string) *peerState {
@@ -26,11 +26,11 @@ func (m *Mesh) peer(name string) *peerState {
 // caller must not modify the list.
 func (m *Mesh) Named() ([]Peer, <-chan struct{}) {
 	l := m.peers.Load()
-	return l.named, l.changed
+	return l.configured, l.changed
 }
 
 // peersToDial is like Named, but returns only the peers that this node dials.
-func (m *Mesh) dialed() ([]*peerState, <-chan struct{}) {
+func (m *Mesh) peersToDial() ([]*peerState, <-chan struct{}) {
 	l := m.peers.Load()
 	return slices.DeleteFunc(slices.Clone(l.all), func(p *peerState) bool { return p.Name < m.o.Node }), l.changed
 }
@@ -38,10 +38,10 @@ func (m *Mesh) dialed() ([]*peerState, <-chan struct{}) {
 // SetPeers replaces the peer list. Sessions with remaining peers continue, even if their addresses
 // have changed.
 func (m *Mesh) SetPeers(peers []Peer) {
-	m.order.Lock()
-	defer m.order.Unlock()
-	was, next := m.peers.Load(), &peerList{named: peers, changed: make(chan struct{})}
-	if reflect.DeepEqual(was.named, peers) {
+	m.sessionMu.Lock()
+	defer m.sessionMu.Unlock()
+	was, next := m.peers.Load(), &peerList{configured: peers, changed: make(chan struct{})}
+	if reflect.DeepEqual(was.configured, peers) {
 		return
 	}
 	for _, at := range peers {
@@ -50,7 +50,7 @@ func (m *Mesh) SetPeers(peers []Peer) {
 			p = &peerState{Name: at.Name}
 		}
 		p.mu.Lock()
-		p.at.Store(&at)
+		p.config.Store(&at)
 		p.path %= len(at.Paths())
 		p.mu.Unlock()
 		next.all = append(next.all, p)

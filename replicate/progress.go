@@ -76,14 +76,14 @@ type Progress struct {
 	state ProgressState
 	// State of the binary search. low is the highest LSN known to be common, and high is the
 	// highest that may be. If known is true, best is the last common position found.
-	start     wal.LSN // start of the standby's log
-	end       wal.LSN
-	best      wal.Position
-	known     bool
-	low, high wal.LSN
-	asked     wal.LSN
-	begun     *wal.Position
-	astray    wal.Epoch // epoch of the standby's end, if that end is not in our log
+	start         wal.LSN // start of the standby's log
+	end           wal.LSN
+	best          wal.Position
+	known         bool
+	low, high     wal.LSN
+	probeLSN      wal.LSN
+	beginPos      *wal.Position
+	divergedEpoch wal.Epoch // epoch of the standby's end, if that end is not in our log
 	// While streaming, sent and durable are the ends of the frames sent and acked.
 	sent    wal.Position
 	durable wal.LSN
@@ -120,7 +120,7 @@ func (p *Progress) Join(start, end wal.Position) (Action, error) {
 	case at == end:
 		return p.begin(end), nil
 	}
-	p.astray = end.Epoch
+	p.divergedEpoch = end.Epoch
 	p.low, p.high = max(start.LSN, own.LSN), min(end.LSN, p.h.End().LSN)
 	if p.low == 0 { // every log begins at the zero position
 		p.known = true
@@ -136,20 +136,20 @@ func (p *Progress) Join(start, end wal.Position) (Action, error) {
 // logs must also share a record of that epoch, or the standby must have acked in it before it
 // joined.
 func (p *Progress) Forgot(next Action, epoch wal.Epoch, acked bool) bool {
-	return p.astray == epoch && (acked || next.Op == OpBegin && next.From.Epoch == epoch)
+	return p.divergedEpoch == epoch && (acked || next.Op == OpBegin && next.From.Epoch == epoch)
 }
 
 // Probed handles the response to a probe. at is the standby's last frame end at or before the
 // probed LSN; ok is false if the standby has trimmed that LSN.
 func (p *Progress) Probed(at wal.Position, ok bool) (Action, error) {
-	if p.state != StateProbe || p.begun != nil {
+	if p.state != StateProbe || p.beginPos != nil {
 		return Action{}, fmt.Errorf("%w: probe answered in state %s", ErrProtocol, p.state)
 	}
 	if !ok {
 		return p.snapshot("standby's log was trimmed"), nil
 	}
-	if at.LSN > p.asked {
-		return Action{}, fmt.Errorf("%w: asked for a position up to %d, answered %v", ErrProtocol, p.asked, at)
+	if at.LSN > p.probeLSN {
+		return Action{}, fmt.Errorf("%w: asked for a position up to %d, answered %v", ErrProtocol, p.probeLSN, at)
 	}
 	own, err := p.h.PositionAt(at.LSN)
 	switch {
@@ -162,7 +162,7 @@ func (p *Progress) Probed(at wal.Position, ok bool) (Action, error) {
 	}
 	if own == at {
 		// No frame of the standby ends in (at.LSN, probeLSN], so no common one does.
-		p.best, p.known, p.low = at, true, p.asked
+		p.best, p.known, p.low = at, true, p.probeLSN
 	} else if at.LSN <= p.low {
 		// The logs differ even at the lowest LSN that both retain, or at the frame that spans it.
 		if !p.known {
@@ -183,18 +183,18 @@ func (p *Progress) step() (Action, error) {
 		}
 		return p.begin(p.best), nil
 	case !p.known:
-		p.asked = p.low // first check the lowest LSN that both retain
+		p.probeLSN = p.low // first check the lowest LSN that both retain
 	case p.low == p.high:
 		return p.begin(p.best), nil
 	default:
-		p.asked = p.low + (p.high-p.low+1)/2
+		p.probeLSN = p.low + (p.high-p.low+1)/2
 	}
-	return Action{Op: OpProbe, LSN: p.asked}, nil
+	return Action{Op: OpProbe, LSN: p.probeLSN}, nil
 }
 
 // Ready handles the standby's confirmation that its log ends at the position sent in begin.
 func (p *Progress) Ready(at wal.Position) (Action, error) {
-	if p.state != StateProbe || p.begun == nil || *p.begun != at {
+	if p.state != StateProbe || p.beginPos == nil || *p.beginPos != at {
 		return Action{}, fmt.Errorf("%w: ready at %v in state %s", ErrProtocol, at, p.state)
 	}
 	p.state, p.sent, p.durable = StateStream, at, at.LSN
@@ -205,7 +205,7 @@ func (p *Progress) Ready(at wal.Position) (Action, error) {
 // later writes (R15) or it has no state. The standby keeps its log if that contains the snapshot's
 // position, so the snapshot must not be older than the log's start.
 func (p *Progress) Rebuild(reason string) (Action, error) {
-	if p.state != StateProbe || p.begun == nil {
+	if p.state != StateProbe || p.beginPos == nil {
 		return Action{}, fmt.Errorf("%w: rebuild in state %s", ErrProtocol, p.state)
 	}
 	return p.snapshotFrom(p.start, reason), nil
@@ -235,7 +235,7 @@ func (p *Progress) Acked(lsn wal.LSN) error {
 }
 
 func (p *Progress) begin(at wal.Position) Action {
-	p.begun = &at
+	p.beginPos = &at
 	return Action{Op: OpBegin, From: at}
 }
 
@@ -243,6 +243,6 @@ func (p *Progress) snapshot(reason string) Action { return p.snapshotFrom(0, rea
 
 // snapshotFrom requests a snapshot at LSN from or later.
 func (p *Progress) snapshotFrom(from wal.LSN, reason string) Action {
-	p.state, p.begun = StateSnapshot, nil
+	p.state, p.beginPos = StateSnapshot, nil
 	return Action{Op: OpSnapshot, LSN: from, Reason: reason}
 }

@@ -7,13 +7,13 @@ import (
 )
 
 // StreamPurpose is the reason why a standby opens a log stream.
-type Purpose string
+type StreamPurpose string
 
 const (
 	// Follow streams the log of the active until the stream ends.
-	Follow Purpose = "follow"
+	Follow StreamPurpose = "follow"
 	// FastForward copies the log of a fenced peer up to a position, before a promotion (R5).
-	FastForward Purpose = "fast-forward"
+	FastForward StreamPurpose = "fast-forward"
 )
 
 // Fence tracks and persists the highest epoch that this node has seen.
@@ -43,7 +43,7 @@ type Ack struct {
 }
 
 // AckRetraction reports that a standby's earlier acks in this epoch are no longer valid (H2, R11).
-type Regress struct {
+type AckRetraction struct {
 	Had    wal.LSN // LSN that it had acked
 	Has    wal.LSN // LSN that it has now
 	Reason string
@@ -53,7 +53,7 @@ type Regress struct {
 type StandbyStatus struct {
 	Name        string        `json:"name"`
 	Incarnation string        `json:"incarnation"`
-	Purpose     Purpose       `json:"purpose"`
+	Purpose     StreamPurpose `json:"purpose"`
 	State       ProgressState `json:"state"`
 	Voter       bool          `json:"voter"`
 	Counts      bool          `json:"counts"`
@@ -80,7 +80,7 @@ type SeedStatus struct {
 // ReceiverStatus describes the stream that this node receives.
 type ReceiverStatus struct {
 	Running   bool          `json:"running"`
-	Purpose   Purpose       `json:"purpose"`
+	Purpose   StreamPurpose `json:"purpose"`
 	Source    string        `json:"source"`
 	State     ProgressState `json:"state"`
 	Epoch     wal.Epoch     `json:"epoch"`

@@ -12,17 +12,17 @@ import (
 const linkReach = "reach"
 
 // DialResult is the result of connecting to one address of a peer.
-type Reached struct {
+type DialResult struct {
 	Addr string
 	Err  error // nil if the handshake succeeded, including certificate and name checks
 }
 
 // Refused reports whether the host refused the connection, meaning that nothing listens there.
-func (r Reached) Refused() bool { return errors.Is(r.Err, syscall.ECONNREFUSED) }
+func (r DialResult) Refused() bool { return errors.Is(r.Err, syscall.ECONNREFUSED) }
 
 // Silent reports whether the dial timed out or the host was unreachable: it is down, or packets are
 // being dropped.
-func (r Reached) Silent() bool {
+func (r DialResult) Silent() bool {
 	var t interface{ Timeout() bool }
 	return errors.Is(r.Err, context.DeadlineExceeded) || errors.As(r.Err, &t) && t.Timeout() || errors.Is(r.Err, syscall.EHOSTUNREACH) || errors.Is(r.Err, syscall.ENETUNREACH)
 }
@@ -30,12 +30,12 @@ func (r Reached) Silent() bool {
 // Reach tests the connection to each address of a peer, starting with its session address. Sessions
 // are dialed in one direction only, so a block in the other direction would otherwise go unnoticed
 // until the roles change. each is the timeout per attempt.
-func (m *Mesh) Reach(ctx context.Context, peer string, each time.Duration) ([]Reached, error) {
+func (m *Mesh) Reach(ctx context.Context, peer string, each time.Duration) ([]DialResult, error) {
 	p := m.peer(peer)
 	if p == nil {
 		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
 	}
-	at := p.at.Load()
+	at := p.config.Load()
 	addrs := append([]string{at.Addr}, at.More...)
 	if at.LinkAddr != "" {
 		addrs = append(addrs, at.LinkAddr)
@@ -44,7 +44,7 @@ func (m *Mesh) Reach(ctx context.Context, peer string, each time.Duration) ([]Re
 }
 
 // ReachAt is like Reach for the given addresses.
-func (m *Mesh) ReachAt(ctx context.Context, peer string, addrs []string, each time.Duration) (all []Reached) {
+func (m *Mesh) ReachAt(ctx context.Context, peer string, addrs []string, each time.Duration) (all []DialResult) {
 	for _, addr := range addrs {
 		dctx, cancel := context.WithTimeout(ctx, each)
 		c, _, err := m.dialConn(dctx, addr, peer, linkReach)
@@ -52,24 +52,24 @@ func (m *Mesh) ReachAt(ctx context.Context, peer string, addrs []string, each ti
 			_ = c.Close()
 		}
 		cancel()
-		all = append(all, Reached{Addr: addr, Err: err})
+		all = append(all, DialResult{Addr: addr, Err: err})
 	}
 	return all
 }
 
 // TCPStats holds the kernel's statistics for a session's connection. It is zero if none are
 // available.
-type Wire struct {
+type TCPStats struct {
 	RTT          time.Duration
 	Sent, Resent uint32 // TCP segments sent, and retransmitted because they were lost or late
 }
 
 // Wire returns the TCP statistics of the session with peer, or zero if there is no session.
-func (m *Mesh) Wire(peer string) Wire {
+func (m *Mesh) Wire(peer string) TCPStats {
 	if p := m.peer(peer); p != nil {
 		if s := p.current(); s != nil {
 			return wireOf(s.conn)
 		}
 	}
-	return Wire{}
+	return TCPStats{}
 }

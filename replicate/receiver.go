@@ -55,13 +55,13 @@ func (r *Receiver) Status() ReceiverStatus {
 // this node, the node persists the new epoch and then reads the end of the log, whereas Run appends
 // and then reads the epoch before it acks. So either the survey response includes a record, or the
 // record is not acked.
-func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purpose Purpose, until wal.Position) error {
+func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purpose StreamPurpose, until wal.Position) error {
 	if !r.running.TryLock() {
 		_ = stream.Close()
 		return errors.New("receiver is already running on another stream")
 	}
 	defer r.running.Unlock()
-	f := newFollow(r, stream, source, purpose, until)
+	f := newReceiverStream(r, stream, source, purpose, until)
 	defer receiveBuffers.Put(f.in.br)
 	stop := context.AfterFunc(ctx, f.l.cancel)
 	defer stop()
@@ -80,27 +80,27 @@ func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purp
 	return err
 }
 
-func (r *Receiver) begin(f *follow) {
+func (r *Receiver) begin(f *receiverStream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.status = ReceiverStatus{Running: true, Purpose: f.purpose, Source: f.source, State: StateProbe}
 }
 
-func (r *Receiver) note(change func(*ReceiverStatus)) {
+func (r *Receiver) updateStatus(change func(*ReceiverStatus)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change(&r.status)
 }
 
 // receiverStream is the state of one Receiver.Run call. That call's goroutine owns all fields.
-type follow struct {
+type receiverStream struct {
 	r       *Receiver
 	o       *ReceiverOptions
 	source  string
-	purpose Purpose
+	purpose StreamPurpose
 	until   wal.Position
 	conn    net.Conn
-	l       *link
+	l       *deadlineConn
 	in      *msgReader
 	out     *msgWriter
 
@@ -121,33 +121,33 @@ type follow struct {
 	scratch    [ackSize]byte
 
 	// State of a snapshot transfer.
-	snap     *snapshot.Receiver
-	manifest snapshot.Manifest
-	epochs   wal.Epochs       // the sender's epoch history, if it provided one
-	shared   wal.LSN          // end of the proven common prefix; later records were saved
-	missing  map[string]int64 // files still to come, with their sizes
-	file     io.WriteCloser
-	left     int64 // bytes of the current file not yet received
+	snap          *snapshot.Receiver
+	manifest      snapshot.Manifest
+	epochs        wal.Epochs       // the sender's epoch history, if it provided one
+	shared        wal.LSN          // end of the proven common prefix; later records were saved
+	missing       map[string]int64 // files still to come, with their sizes
+	file          io.WriteCloser
+	fileRemaining int64 // bytes of the current file not yet received
 	// endBusy ends the maxprocs.Busy period of the transfer.
-	calm func()
+	endBusy func()
 }
 
 // receiveBuffers reuses read buffers across streams. Unused ones are garbage collected, so a group
 // that is active on this node holds none.
 var receiveBuffers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 1<<20) }}
 
-func newFollow(r *Receiver, stream net.Conn, source string, purpose Purpose, until wal.Position) *follow {
-	l := &link{Conn: stream, idle: r.o.IdleTimeout, write: r.o.WriteTimeout}
+func newReceiverStream(r *Receiver, stream net.Conn, source string, purpose StreamPurpose, until wal.Position) *receiverStream {
+	l := &deadlineConn{Conn: stream, idle: r.o.IdleTimeout, write: r.o.WriteTimeout}
 	buf := receiveBuffers.Get().(*bufio.Reader)
 	buf.Reset(l)
-	return &follow{
+	return &receiverStream{
 		r: r, o: &r.o, source: source, purpose: purpose, until: until, conn: stream, l: l,
 		in: &msgReader{l: l, br: buf, maxFrame: r.o.MaxFrameBytes}, out: newMsgWriter(l, 4<<10), state: StateProbe,
 	}
 }
 
 // run sends hello and handles messages until an error occurs or a fast-forward completes.
-func (f *follow) run(ctx context.Context) error {
+func (f *receiverStream) run(ctx context.Context) error {
 	if err := f.hello(); err != nil {
 		return err
 	}
@@ -156,10 +156,10 @@ func (f *follow) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := f.fenced(); err != nil {
+		if err := f.checkEpoch(); err != nil {
 			return err
 		}
-		if err := f.take(ctx, t, b); err != nil {
+		if err := f.handleMessage(ctx, t, b); err != nil {
 			return err
 		}
 	}
@@ -167,64 +167,64 @@ func (f *follow) run(ctx context.Context) error {
 }
 
 // checkEpoch rejects the stream and returns an error if this node has seen a newer epoch (R3, R4).
-func (f *follow) fenced() error {
+func (f *receiverStream) checkEpoch() error {
 	e := f.o.Fence.Epoch()
 	if e == f.epoch {
 		return nil
 	}
-	return f.stale(e)
+	return f.rejectStale(e)
 }
 
-func (f *follow) stale(e wal.Epoch) error {
+func (f *receiverStream) rejectStale(e wal.Epoch) error {
 	holder := f.o.Fence.Holder()
 	f.reject(CodeStale, fmt.Sprintf("epoch %d is stale", f.epoch), e, holder)
 	return &StaleEpochError{Epoch: e, Holder: holder}
 }
 
-func (f *follow) reject(code, message string, e wal.Epoch, holder string) {
+func (f *receiverStream) reject(code, message string, e wal.Epoch, holder string) {
 	_ = f.out.send(msgReject, reject{Code: code, Message: message, Epoch: e, Holder: holder}) // best effort: the stream ends
 }
 
-func (f *follow) take(ctx context.Context, t msgType, b []byte) error {
+func (f *receiverStream) handleMessage(ctx context.Context, t msgType, b []byte) error {
 	switch t {
 	case msgHeartbeat:
-		return f.heartbeat(b)
+		return f.handleHeartbeat(b)
 	case msgReject:
-		return f.rejected(b)
+		return f.handleReject(b)
 	case msgSync:
-		return f.syncSet(b)
+		return f.handleSyncSet(b)
 	}
 	switch {
 	case f.state == StateStream && t == msgFrame:
-		return f.frame(b)
+		return f.handleFrame(b)
 	case f.state != StateSnapshot && t == msgManifest:
-		return f.seed(ctx, b)
+		return f.handleManifest(ctx, b)
 	case f.state == StateProbe && t == msgProbe:
-		return f.probe(b)
+		return f.handleProbe(b)
 	case f.state == StateProbe && t == msgBegin:
-		return f.begin(ctx, b)
+		return f.handleBegin(ctx, b)
 	case f.state == StateSnapshot && t == msgFile:
-		return f.fileBegins(ctx, b)
+		return f.handleFileHeader(ctx, b)
 	case f.state == StateSnapshot && t == msgData:
-		return f.fileData(ctx, b)
+		return f.handleFileData(ctx, b)
 	}
 	return fmt.Errorf("%w: message type %d in state %s", ErrProtocol, t, f.state)
 }
 
-func (f *follow) setState(s ProgressState) {
+func (f *receiverStream) setState(s ProgressState) {
 	f.state = s
-	f.r.note(func(st *ReceiverStatus) { st.State = s })
+	f.r.updateStatus(func(st *ReceiverStatus) { st.State = s })
 }
 
 // end closes the stream. After a protocol error it also closes the session, whose data may be
 // corrupt (W11).
-func (f *follow) end(err error) {
+func (f *receiverStream) end(err error) {
 	if f.file != nil {
 		_ = f.file.Close()
 	}
 	if f.snap != nil {
 		f.snap.Stop() // the next stream uses the same directory
-		f.calm()
+		f.endBusy()
 	}
 	bad := errors.Is(err, ErrProtocol)
 	if bad {

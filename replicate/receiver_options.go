@@ -82,10 +82,10 @@ type ReceiverOptions struct {
 
 // EnsureDefaults sets unset options to their defaults.
 func (o *ReceiverOptions) EnsureDefaults() {
-	def(&o.IdleTimeout, 10*time.Second)
-	def(&o.WriteTimeout, 10*time.Second)
-	def(&o.BatchBytes, 8<<20)
-	def(&o.MaxFrameBytes, wal.DefaultMaxFrameBytes)
+	setDefault(&o.IdleTimeout, 10*time.Second)
+	setDefault(&o.WriteTimeout, 10*time.Second)
+	setDefault(&o.BatchBytes, 8<<20)
+	setDefault(&o.MaxFrameBytes, wal.DefaultMaxFrameBytes)
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // handleProbe answers one step of the sender's search for the last common position.
-func (f *follow) probe(b []byte) error {
+func (f *receiverStream) handleProbe(b []byte) error {
 	p, err := decodeJSON[probe](b)
 	if err != nil {
 		return err
@@ -20,18 +20,18 @@ func (f *follow) probe(b []byte) error {
 	if err != nil && !errors.Is(err, wal.ErrTrimmed) {
 		return fmt.Errorf("position at %d: %w", p.LSN, err)
 	}
-	return f.out.send(msgProbed, probed{At: at, OK: err == nil})
+	return f.out.send(msgProbed, probeResponse{At: at, OK: err == nil})
 }
 
 // handleBegin makes our log end at the common position. If necessary, it truncates the suffix (R9)
 // or requests a snapshot (R15).
-func (f *follow) begin(ctx context.Context, b []byte) error {
+func (f *receiverStream) handleBegin(ctx context.Context, b []byte) error {
 	m, err := decodeJSON[begin](b)
 	if err != nil {
 		return err
 	}
 	if m.Revoke {
-		if err := f.revoke(max(f.target, m.Target), "records that were acked are missing"); err != nil {
+		if err := f.revokeVoter(max(f.target, m.Target), "records that were acked are missing"); err != nil {
 			return err
 		}
 	}
@@ -50,7 +50,7 @@ func (f *follow) begin(ctx context.Context, b []byte) error {
 		return f.out.send(msgRebuild, rebuild{Reason: reason})
 	}
 	if f.o.Log.End() != m.From {
-		if again, err := f.cut(m.From); again || err != nil {
+		if again, err := f.truncateDiverged(m.From); again || err != nil {
 			return err
 		}
 	}
@@ -65,12 +65,12 @@ func (f *follow) begin(ctx context.Context, b []byte) error {
 			f.o.Logger.Warn("cannot remove a partly received snapshot", "error", err)
 		}
 	}
-	return f.progress(0, f.at)
+	return f.reportProgress(0, f.at)
 }
 
 // truncateDiverged saves and removes the suffix that is not in the sender's history. If the state
 // has applied part of it, it requests a snapshot instead, because writes are never undone.
-func (f *follow) cut(to wal.Position) (rebuilding bool, err error) {
+func (f *receiverStream) truncateDiverged(to wal.Position) (rebuilding bool, err error) {
 	applied := f.o.Applied()
 	if f.o.Rewind != nil {
 		if applied, err = f.o.Rewind(to); err != nil {
@@ -93,7 +93,7 @@ func (f *follow) cut(to wal.Position) (rebuilding bool, err error) {
 	return false, nil
 }
 
-func (f *follow) revoke(target wal.LSN, reason string) error {
+func (f *receiverStream) revokeVoter(target wal.LSN, reason string) error {
 	f.target = target
 	if !f.o.Voter() {
 		return nil
@@ -110,7 +110,7 @@ func (f *follow) revoke(target wal.LSN, reason string) error {
 // has everything that this node acked, so the node stays a voter. Otherwise an interrupted
 // transfer, as when the active dies, could leave the cluster without a voter that the promotion
 // needs (R5).
-func (f *follow) seed(ctx context.Context, b []byte) error {
+func (f *receiverStream) handleManifest(ctx context.Context, b []byte) error {
 	if f.o.Install == nil {
 		f.reject(CodeSnapshot, "this node does not support installing snapshots", f.o.Fence.Epoch(), f.o.Fence.Holder())
 		return &RefusedError{Peer: f.source, Code: CodeSnapshot, Message: "a snapshot is needed, but this node does not support installing snapshots"}
@@ -129,18 +129,18 @@ func (f *follow) seed(ctx context.Context, b []byte) error {
 		return err
 	}
 	f.setState(StateSnapshot)
-	if err := f.keep(ctx, m); err != nil {
+	if err := f.saveBeforeSnapshot(ctx, m); err != nil {
 		return err
 	}
 	if f.snap != nil {
-		f.calm()
+		f.endBusy()
 	}
-	f.snap, f.manifest, f.calm = snapshot.NewReceiver(f.o.FS, f.o.IncomingDir), m, procs.Busy()
+	f.snap, f.manifest, f.endBusy = snapshot.NewReceiver(f.o.FS, f.o.IncomingDir), m, procs.Busy()
 	have, err := f.snap.Begin(m)
 	if err != nil {
 		return fmt.Errorf("begin snapshot %s: %w", m.ID, err)
 	}
-	w, total := want{Files: []string{}}, int64(0)
+	w, total := fileRequest{Files: []string{}}, int64(0)
 	f.missing = map[string]int64{}
 	for _, x := range m.Files {
 		if _, ok := have[x.Name]; !ok {
@@ -149,17 +149,17 @@ func (f *follow) seed(ctx context.Context, b []byte) error {
 			total += x.Size
 		}
 	}
-	f.r.note(func(s *ReceiverStatus) { s.Seeding = &SeedStatus{ID: m.ID, Total: total} })
+	f.r.updateStatus(func(s *ReceiverStatus) { s.Seeding = &SeedStatus{ID: m.ID, Total: total} })
 	f.o.Logger.Info("receiving a snapshot", "snapshot", m.ID, "position", m.Position.String(),
 		"files", len(w.Files), "of", len(m.Files), "bytes", total)
 	if err := f.out.send(msgWant, w); err != nil {
 		return err
 	}
-	return f.fileEnded(ctx)
+	return f.maybeFinishFile(ctx)
 }
 
-func (f *follow) fileBegins(ctx context.Context, b []byte) error {
-	m, err := decodeJSON[file](b)
+func (f *receiverStream) handleFileHeader(ctx context.Context, b []byte) error {
+	m, err := decodeJSON[fileHeader](b)
 	if err != nil {
 		return err
 	}
@@ -171,26 +171,26 @@ func (f *follow) fileBegins(ctx context.Context, b []byte) error {
 	if f.file, err = f.snap.File(m.Name); err != nil {
 		return fmt.Errorf("receive %s: %w", m.Name, err)
 	}
-	f.left = m.Size
-	return f.fileEnded(ctx)
+	f.fileRemaining = m.Size
+	return f.maybeFinishFile(ctx)
 }
 
-func (f *follow) fileData(ctx context.Context, b []byte) error {
-	if f.file == nil || int64(len(b)) > f.left {
+func (f *receiverStream) handleFileData(ctx context.Context, b []byte) error {
+	if f.file == nil || int64(len(b)) > f.fileRemaining {
 		return fmt.Errorf("%w: %d bytes beyond the end of a file", ErrProtocol, len(b))
 	}
 	if _, err := f.file.Write(b); err != nil {
 		return fmt.Errorf("receive snapshot: %w", err)
 	}
-	f.left -= int64(len(b))
-	f.r.note(func(s *ReceiverStatus) { s.Seeding.Done += int64(len(b)) })
-	return f.fileEnded(ctx)
+	f.fileRemaining -= int64(len(b))
+	f.r.updateStatus(func(s *ReceiverStatus) { s.Seeding.Done += int64(len(b)) })
+	return f.maybeFinishFile(ctx)
 }
 
 // maybeFinishFile closes the current file if it is complete, and installs the snapshot if all files
 // are.
-func (f *follow) fileEnded(ctx context.Context) error {
-	if f.file != nil && f.left == 0 {
+func (f *receiverStream) maybeFinishFile(ctx context.Context) error {
+	if f.file != nil && f.fileRemaining == 0 {
 		err := f.file.Close() // verifies size and hash
 		f.file = nil
 		if errors.Is(err, snapshot.ErrCorrupt) {
@@ -206,20 +206,20 @@ func (f *follow) fileEnded(ctx context.Context) error {
 	return f.install(ctx)
 }
 
-func (f *follow) install(ctx context.Context) error {
+func (f *receiverStream) install(ctx context.Context) error {
 	if err := f.snap.Wait(); err != nil {
 		return fmt.Errorf("receive snapshot: %w", err)
 	}
-	if err := f.fenced(); err != nil {
+	if err := f.checkEpoch(); err != nil {
 		return err
 	}
 	m := f.manifest
-	if f.onLog(m) {
+	if f.inCommonPrefix(m) {
 		return f.replaceState()
 	}
 	// Stop voting before the snapshot gets its final name, because from then on a restart installs
 	// it (R11).
-	if err := f.revoke(max(f.target, m.Position.LSN), "its state is replaced by a snapshot"); err != nil {
+	if err := f.revokeVoter(max(f.target, m.Position.LSN), "its state is replaced by a snapshot"); err != nil {
 		return err
 	}
 	f.snap.Replaces(f.shared)
@@ -242,7 +242,7 @@ func (f *follow) install(ctx context.Context) error {
 
 // inCommonPrefix reports whether the snapshot's position is in the part of our log that the sender
 // shares.
-func (f *follow) onLog(m snapshot.Manifest) bool {
+func (f *receiverStream) inCommonPrefix(m snapshot.Manifest) bool {
 	at, err := f.o.Log.PositionAt(m.Position.LSN)
 	return err == nil && at == m.Position && at.LSN <= f.known
 }
@@ -251,8 +251,8 @@ func (f *follow) onLog(m snapshot.Manifest) bool {
 // that will replace the log (R9). Only a common position, found by the search or from the two epoch
 // histories, proves that records are in both logs. Having applied them does not, because the
 // cluster may have discarded them since.
-func (f *follow) keep(ctx context.Context, m snapshot.Manifest) error {
-	if f.onLog(m) {
+func (f *receiverStream) saveBeforeSnapshot(ctx context.Context, m snapshot.Manifest) error {
+	if f.inCommonPrefix(m) {
 		return nil
 	}
 	var err error
@@ -282,7 +282,7 @@ func (f *follow) keep(ctx context.Context, m snapshot.Manifest) error {
 
 // replaceState installs a snapshot whose position is in the common prefix. The log is kept, so this
 // node retains everything it has acked and stays a voter (R1, R11).
-func (f *follow) replaceState() error {
+func (f *receiverStream) replaceState() error {
 	m := f.manifest
 	if err := f.snap.Complete(f.o.StateDir); err != nil {
 		return fmt.Errorf("complete snapshot %s: %w", m.ID, err)
@@ -295,10 +295,10 @@ func (f *follow) replaceState() error {
 
 // resume asks the sender to restart the search for the common position after a snapshot has been
 // installed.
-func (f *follow) resume() error {
-	f.calm()
+func (f *receiverStream) resume() error {
+	f.endBusy()
 	f.o.Logger.Info("snapshot is installed", "snapshot", f.manifest.ID, "position", f.manifest.Position.String(), "log_end", f.o.Log.End().String())
-	f.r.note(func(s *ReceiverStatus) { s.Seeding = nil })
+	f.r.updateStatus(func(s *ReceiverStatus) { s.Seeding = nil })
 	f.setState(StateProbe)
-	return f.out.send(msgResumed, resumed{Start: f.o.Log.Start(), End: f.o.Log.End(), Applied: f.o.Applied()})
+	return f.out.send(msgResumed, resumeRequest{Start: f.o.Log.Start(), End: f.o.Log.End(), Applied: f.o.Applied()})
 }

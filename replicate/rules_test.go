@@ -17,10 +17,10 @@ import (
 
 // startScripted runs b's receiver against a scriptedSender. end closes the stream and returns the
 // receiver's result.
-func played(t *testing.T, b *testNode) (s *script, end func() error) {
+func startScripted(t *testing.T, b *testNode) (s *scriptedSender, end func() error) {
 	t.Helper()
 	ca, cb := tcpPair(t)
-	l := &link{Conn: ca, idle: time.Minute, write: time.Minute}
+	l := &deadlineConn{Conn: ca, idle: time.Minute, write: time.Minute}
 	ended := make(chan error, 1)
 	go func() { ended <- b.receiver.Run(context.Background(), cb, "a", Follow, wal.Position{}) }()
 	end = sync.OnceValue(func() error {
@@ -28,11 +28,11 @@ func played(t *testing.T, b *testNode) (s *script, end func() error) {
 		return <-ended
 	})
 	t.Cleanup(func() { _ = end() })
-	return &script{t, newMsgWriter(l, 1024), newMsgReader(l, 1024, 1<<20)}, end
+	return &scriptedSender{t, newMsgWriter(l, 1024), newMsgReader(l, 1024, 1<<20)}, end
 }
 
 // singleRecordFrame returns a frame of one record that follows prev.
-func one(t *testing.T, epoch wal.Epoch, prev wal.Position, committed wal.LSN) *wal.Frame {
+func singleRecordFrame(t *testing.T, epoch wal.Epoch, prev wal.Position, committed wal.LSN) *wal.Frame {
 	t.Helper()
 	f, err := wal.EncodeFrame(prev, wal.FrameOptions{Epoch: epoch, Committed: committed, Codec: wal.CodecNone, Time: time.Unix(1, 0)},
 		[]wal.Record{{Kind: wal.KindEffects, Payload: []byte("x")}})
@@ -40,7 +40,7 @@ func one(t *testing.T, epoch wal.Epoch, prev wal.Position, committed wal.LSN) *w
 	return f
 }
 
-func (s *script) ack() ack {
+func (s *scriptedSender) ack() ack {
 	s.t.Helper()
 	typ, b, err := s.r.next()
 	must(s.t, err)
@@ -58,7 +58,7 @@ func TestVoterWithTheLastRecordOnly(t *testing.T) {
 	const last = 3
 	b := newTestNode(t, "b", nil)
 	b.voter = false
-	s, _ := played(t, b)
+	s, _ := startScripted(t, b)
 	s.expect(msgHello)
 	s.send(msgWelcome, welcome{Node: "a", Epoch: 1, Holder: "a", End: last})
 	s.send(msgBegin, begin{})
@@ -68,7 +68,7 @@ func TestVoterWithTheLastRecordOnly(t *testing.T) {
 	}
 	var prev wal.Position
 	for lsn := wal.LSN(1); lsn <= last; lsn++ {
-		f := one(t, 1, prev, 0)
+		f := singleRecordFrame(t, 1, prev, 0)
 		s.frame(f)
 		if a := s.ack(); a.Durable != lsn || a.Voter != (lsn == last) || b.votes() != a.Voter {
 			t.Fatalf("with %d of %d records: %+v, persisted vote %t", lsn, last, a, b.votes())
@@ -80,7 +80,7 @@ func TestVoterWithTheLastRecordOnly(t *testing.T) {
 // A standby treats a durable record as committed only once a frame or heartbeat reports that (R7).
 func TestDurableIsNotCommitted(t *testing.T) {
 	b := newTestNode(t, "b", nil)
-	s, _ := played(t, b)
+	s, _ := startScripted(t, b)
 	s.expect(msgHello)
 	s.send(msgWelcome, welcome{Node: "a", Epoch: 1, Holder: "a"})
 	s.send(msgBegin, begin{})
@@ -88,7 +88,7 @@ func TestDurableIsNotCommitted(t *testing.T) {
 	s.ack()
 	var prev wal.Position
 	for committed := wal.LSN(0); committed < 3; committed++ { // each frame commits the one before it
-		f := one(t, 1, prev, committed)
+		f := singleRecordFrame(t, 1, prev, committed)
 		s.frame(f)
 		s.ack()
 		prev = f.End()
@@ -106,17 +106,17 @@ func TestDurableIsNotCommitted(t *testing.T) {
 // Once a newer epoch is persisted, every message of the older one is rejected with the newer epoch.
 // Nothing is appended or acked (R3, R4).
 func TestOlderEpochIsRefusedWhateverArrives(t *testing.T) {
-	for name, send := range map[string]func(*script){
-		"frame": func(s *script) { s.frame(one(s.t, 1, wal.Position{}, 0)) },
-		"heartbeat": func(s *script) {
+	for name, send := range map[string]func(*scriptedSender){
+		"frame": func(s *scriptedSender) { s.frame(singleRecordFrame(s.t, 1, wal.Position{}, 0)) },
+		"heartbeat": func(s *scriptedSender) {
 			must(s.t, s.w.put(msgHeartbeat, heartbeat{Epoch: 1}.encode(nil)))
 			must(s.t, s.w.flush())
 		},
-		"sync set": func(s *script) { s.send(msgSync, syncNotice{Epoch: 1, Sync: set(2, 0)}) },
+		"sync set": func(s *scriptedSender) { s.send(msgSync, syncNotice{Epoch: 1, Sync: set(2, 0)}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newTestNode(t, "b", nil)
-			s, end := played(t, b)
+			s, end := startScripted(t, b)
 			s.expect(msgHello)
 			s.send(msgWelcome, welcome{Node: "a", Epoch: 1, Holder: "a"})
 			s.send(msgBegin, begin{})
@@ -146,13 +146,13 @@ func TestOlderEpochIsRefusedWhateverArrives(t *testing.T) {
 func TestNoAckAfterNewerEpoch(t *testing.T) {
 	b := newTestNode(t, "b", nil)
 	b.receiver.o.OnAppended = func(wal.Position) { must(t, b.fence.Observe(2, "c", wal.SyncSet{})) }
-	s, end := played(t, b)
+	s, end := startScripted(t, b)
 	s.expect(msgHello)
 	s.send(msgWelcome, welcome{Node: "a", Epoch: 1, Holder: "a"})
 	s.send(msgBegin, begin{})
 	s.expect(msgReady)
 	s.ack()
-	s.frame(one(t, 1, wal.Position{}, 0))
+	s.frame(singleRecordFrame(t, 1, wal.Position{}, 0))
 	s.expect(msgReject)
 	if err := end(); !errors.Is(err, ErrStale) {
 		t.Fatalf("ended with %v", err)
@@ -173,7 +173,7 @@ func TestOneAppliedRecordMustNotBeCut(t *testing.T) {
 			b := newTestNode(t, "b", nil)
 			b.extend(1, 8, "own")
 			b.applied = mustPosition(t, b.log, c.applied)
-			s, _ := played(t, b)
+			s, _ := startScripted(t, b)
 			s.expect(msgHello)
 			s.send(msgWelcome, welcome{Node: "a", Epoch: 2, Holder: "a", End: 5})
 			s.send(msgBegin, begin{From: mustPosition(t, b.log, 5)})

@@ -18,7 +18,7 @@ import (
 // The hash is the xxhash64 of length and bytes, seeded with the hash of the previous record in the
 // same direction, so lost, duplicated and reordered records are detected too. It does not protect
 // against attackers. That requires TLS, which also detects these errors.
-type sealedConn struct {
+type checksumConn struct {
 	net.Conn
 
 	in struct { // owned by the reading goroutine
@@ -40,30 +40,30 @@ type sealedConn struct {
 }
 
 const (
-	sealHead   = 12
-	sealRecord = 64 << 10 // small, because a record is buffered until it is complete
-	sealJoin   = 64 << 10 // up to this size, header and data are copied into one buffer
-	sealAhead  = 4 << 10  // size of the first read, which covers most records
+	recordHeaderSize    = 12
+	maxRecordBytes      = 64 << 10 // small, because a record is buffered until it is complete
+	recordCoalesceLimit = 64 << 10 // up to this size, header and data are copied into one buffer
+	recordReadAhead     = 4 << 10  // size of the first read, which covers most records
 )
 
-func newSealedConn(c net.Conn) *sealedConn {
-	s := &sealedConn{Conn: c}
-	s.in.buf = make([]byte, sealAhead)
+func newChecksumConn(c net.Conn) *checksumConn {
+	s := &checksumConn{Conn: c}
+	s.in.buf = make([]byte, recordReadAhead)
 	return s
 }
 
 // NetConn returns the underlying connection.
-func (c *sealedConn) NetConn() net.Conn { return c.Conn }
+func (c *checksumConn) NetConn() net.Conn { return c.Conn }
 
 // withChecksums wraps c after the handshake, unless TLS already protects it.
-func (m *Mesh) seal(c net.Conn) net.Conn {
+func (m *Mesh) withChecksums(c net.Conn) net.Conn {
 	if m.o.Authenticate != nil {
 		return c
 	}
-	return newSealedConn(c)
+	return newChecksumConn(c)
 }
 
-func sealHash(d *xxhash.Digest, seed uint64, length, b []byte) uint64 {
+func recordHash(d *xxhash.Digest, seed uint64, length, b []byte) uint64 {
 	d.ResetWithSeed(seed)
 	_, _ = d.Write(length) // never fails
 	_, _ = d.Write(b)
@@ -72,7 +72,7 @@ func sealHash(d *xxhash.Digest, seed uint64, length, b []byte) uint64 {
 
 // Read returns only bytes of complete, verified records. A timeout in the middle of a record loses
 // no data.
-func (s *sealedConn) Read(b []byte) (int, error) {
+func (s *checksumConn) Read(b []byte) (int, error) {
 	for len(s.in.out) == 0 {
 		if s.in.err == nil {
 			s.in.err = s.fill()
@@ -90,24 +90,24 @@ func (s *sealedConn) Read(b []byte) (int, error) {
 }
 
 // fill reads and verifies the next record.
-func (s *sealedConn) fill() error {
+func (s *checksumConn) fill() error {
 	in := &s.in
 	in.have, in.used = copy(in.buf, in.buf[in.used:in.have]), 0
 	size := 0
 	for {
-		want := sealAhead
-		if in.have >= sealHead {
+		want := recordReadAhead
+		if in.have >= recordHeaderSize {
 			n := binary.LittleEndian.Uint32(in.buf)
-			if n == 0 || n > sealRecord {
+			if n == 0 || n > maxRecordBytes {
 				return fmt.Errorf("%w: record of %d bytes: the data was corrupted in transit", ErrProtocol, n)
 			}
-			if size = sealHead + int(n); in.have >= size {
+			if size = recordHeaderSize + int(n); in.have >= size {
 				break
 			}
 			want = size
 		}
 		if len(in.buf) < want {
-			grown := make([]byte, min(2*want, sealHead+sealRecord))
+			grown := make([]byte, min(2*want, recordHeaderSize+maxRecordBytes))
 			copy(grown, in.buf[:in.have])
 			in.buf = grown
 		}
@@ -117,38 +117,38 @@ func (s *sealedConn) fill() error {
 			return err
 		}
 	}
-	body := in.buf[sealHead:size]
-	said := binary.LittleEndian.Uint64(in.buf[4:])
-	if got := sealHash(&in.hash, in.seed, in.buf[:4], body); got != said {
-		return fmt.Errorf("%w: record of %d bytes has hash %016x, not %016x: the data was corrupted in transit", ErrProtocol, len(body), got, said)
+	body := in.buf[recordHeaderSize:size]
+	expected := binary.LittleEndian.Uint64(in.buf[4:])
+	if got := recordHash(&in.hash, in.seed, in.buf[:4], body); got != expected {
+		return fmt.Errorf("%w: record of %d bytes has hash %016x, not %016x: the data was corrupted in transit", ErrProtocol, len(body), got, expected)
 	}
-	in.seed, in.out, in.used = said, body, size
+	in.seed, in.out, in.used = expected, body, size
 	return nil
 }
 
 // Write splits b into records and sends them with as few writes as possible. After an error, the
 // connection is unusable.
-func (s *sealedConn) Write(b []byte) (int, error) {
+func (s *checksumConn) Write(b []byte) (int, error) {
 	o := &s.out
 	if len(b) == 0 {
 		return 0, nil
 	}
-	if len(b) <= sealJoin {
-		o.joint = append(s.head(o.joint[:0], b), b...)
+	if len(b) <= recordCoalesceLimit {
+		o.joint = append(s.appendHeader(o.joint[:0], b), b...)
 		if _, err := s.Conn.Write(o.joint); err != nil {
 			return 0, err
 		}
 		return len(b), nil
 	}
-	records := (len(b) + sealRecord - 1) / sealRecord
-	if cap(o.heads) < records*sealHead {
-		o.heads = make([]byte, 0, records*sealHead) // allocate once, because o.bufs aliases it
+	records := (len(b) + maxRecordBytes - 1) / maxRecordBytes
+	if cap(o.heads) < records*recordHeaderSize {
+		o.heads = make([]byte, 0, records*recordHeaderSize) // allocate once, because o.bufs aliases it
 	}
 	o.heads, o.bufs = o.heads[:0], o.bufs[:0]
 	for rest := b; len(rest) > 0; {
-		n := min(len(rest), sealRecord)
+		n := min(len(rest), maxRecordBytes)
 		at := len(o.heads)
-		o.heads = s.head(o.heads, rest[:n])
+		o.heads = s.appendHeader(o.heads, rest[:n])
 		o.bufs = append(o.bufs, o.heads[at:], rest[:n])
 		rest = rest[n:]
 	}
@@ -160,9 +160,9 @@ func (s *sealedConn) Write(b []byte) (int, error) {
 }
 
 // appendHeader appends the header of the record that carries b.
-func (s *sealedConn) head(to, b []byte) []byte {
+func (s *checksumConn) appendHeader(to, b []byte) []byte {
 	at := len(to)
 	to = binary.LittleEndian.AppendUint32(to, uint32(len(b)))
-	s.out.seed = sealHash(&s.out.hash, s.out.seed, to[at:], b)
+	s.out.seed = recordHash(&s.out.hash, s.out.seed, to[at:], b)
 	return binary.LittleEndian.AppendUint64(to, s.out.seed)
 }

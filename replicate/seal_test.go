@@ -25,10 +25,10 @@ func (c *memConn) Read(b []byte) (int, error)  { return c.in.Read(b) }
 func (c *memConn) Write(b []byte) (int, error) { return c.out.Write(b) }
 
 // wireBytes returns the bytes that a checksumConn sends for the given writes.
-func sealedBytes(t *testing.T, pieces ...[]byte) []byte {
+func wireBytes(t *testing.T, pieces ...[]byte) []byte {
 	t.Helper()
 	m := &memConn{}
-	c := newSealedConn(m)
+	c := newChecksumConn(m)
 	for _, p := range pieces {
 		if n, err := c.Write(p); n != len(p) || err != nil {
 			t.Fatalf("wrote %d of %d: %v", n, len(p), err)
@@ -39,11 +39,11 @@ func sealedBytes(t *testing.T, pieces ...[]byte) []byte {
 
 // TestChecksumConnRoundTrip checks that writes of any size arrive intact, however the network
 // splits them.
-func TestSealedConnCarries(t *testing.T) {
+func TestChecksumConnRoundTrip(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var want []byte
 	var pieces [][]byte
-	for _, n := range []int{1, 12, sealJoin, sealJoin + 1, sealRecord, sealRecord + 1, 3*sealRecord + 5, 256 << 10, 7} {
+	for _, n := range []int{1, 12, recordCoalesceLimit, recordCoalesceLimit + 1, maxRecordBytes, maxRecordBytes + 1, 3*maxRecordBytes + 5, 256 << 10, 7} {
 		p := make([]byte, n)
 		for i := range p {
 			p[i] = byte(rnd.Uint32())
@@ -51,7 +51,7 @@ func TestSealedConnCarries(t *testing.T) {
 		pieces, want = append(pieces, p), append(want, p...)
 	}
 	for _, most := range []int{1, 7, 1000, 1 << 20} {
-		c := newSealedConn(&memConn{in: &slowReader{b: sealedBytes(t, pieces...), most: most}})
+		c := newChecksumConn(&memConn{in: &slowReader{b: wireBytes(t, pieces...), most: most}})
 		got, err := io.ReadAll(c)
 		if err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("pieces of %d: %d bytes of %d, %v", most, len(got), len(want), err)
@@ -76,11 +76,11 @@ func (r *slowReader) Read(b []byte) (int, error) {
 // TestChecksumConnEveryBit checks that after any flipped bit, neither that record nor a later one
 // is returned. The same applies to duplicated, dropped and reordered records (W11).
 // Faults: W11 (every bit of the connection below a session without TLS; records repeated, lost and swapped)
-func TestSealedConnEveryBit(t *testing.T) {
+func TestChecksumConnEveryBit(t *testing.T) {
 	first, second := []byte("an ack: durable up to 4711"), []byte("a heartbeat: committed up to 4700")
-	whole := sealedBytes(t, first, second)
-	one := sealHead + len(first)
-	read := func(b []byte) ([]byte, error) { return io.ReadAll(newSealedConn(&memConn{in: bytes.NewReader(b)})) }
+	whole := wireBytes(t, first, second)
+	one := recordHeaderSize + len(first)
+	read := func(b []byte) ([]byte, error) { return io.ReadAll(newChecksumConn(&memConn{in: bytes.NewReader(b)})) }
 	damaged := func(what string, b []byte, prefix []byte) {
 		t.Helper()
 		got, err := read(b)
@@ -114,14 +114,14 @@ func TestSealedConnEveryBit(t *testing.T) {
 }
 
 // TestChecksumConnDeadline checks that a timeout in the middle of a record loses no data.
-func TestSealedConnDeadline(t *testing.T) {
+func TestChecksumConnDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		defer far.Close()
 		text := []byte("in two pieces")
-		b := sealedBytes(t, text)
-		c := newSealedConn(near)
+		b := wireBytes(t, text)
+		c := newChecksumConn(near)
 		go func() { _, _ = far.Write(b[:len(b)/2]) }()
 		got := make([]byte, 64)
 		if err := c.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
@@ -145,14 +145,14 @@ func TestSealedConnDeadline(t *testing.T) {
 // plus one record.
 func FuzzSealedConn(f *testing.F) {
 	m := &memConn{}
-	c := newSealedConn(m)
+	c := newChecksumConn(m)
 	_, _ = c.Write([]byte("hello"))
 	chance.Add(f, m.out.Bytes())
 	chance.Add(f, []byte{0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		s := newSealedConn(&memConn{in: bytes.NewReader(b)})
+		s := newChecksumConn(&memConn{in: bytes.NewReader(b)})
 		_, _ = io.Copy(io.Discard, s)
-		if cap(s.in.buf) > sealHead+sealRecord {
+		if cap(s.in.buf) > recordHeaderSize+maxRecordBytes {
 			t.Fatalf("%d bytes held", cap(s.in.buf))
 		}
 	})

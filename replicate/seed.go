@@ -12,19 +12,19 @@ import (
 // seed sends a snapshot at LSN from or later, and then restarts the search with the standby's new
 // log. Writes continue in the meantime and are streamed afterwards; Sender.Needs retains the log
 // from the snapshot's position on.
-func (st *served) seed(from wal.LSN, reason string) (Action, error) {
+func (st *senderStream) seed(from wal.LSN, reason string) (Action, error) {
 	st.log.Info("standby needs a snapshot", "reason", reason)
 	if st.o.Snapshots == nil {
 		return Action{}, st.refuse(CodeSnapshot, "a snapshot is needed, but this node cannot provide snapshots: "+reason)
 	}
-	snap, err := st.acquire(from)
+	snap, err := st.acquireSnapshot(from)
 	if err != nil {
 		_ = st.refuse(CodeSnapshot, "a snapshot is needed and could not be taken: "+err.Error())
 		return Action{}, fmt.Errorf("acquire snapshot: %w", err)
 	}
 	defer snap.Release()
 	m := snap.Manifest()
-	st.s.seedOf(st.peer.Node, m.ID)
+	st.s.lastSnapshotID(st.peer.Node, m.ID)
 	st.setHold(m, true)
 	defer st.setHold(m, false)
 	if err := st.sendSnapshot(snap, m); err != nil {
@@ -34,7 +34,7 @@ func (st *served) seed(from wal.LSN, reason string) (Action, error) {
 	if err != nil {
 		return Action{}, err
 	}
-	r, err := decodeJSON[resumed](a.b)
+	r, err := decodeJSON[resumeRequest](a.b)
 	if err != nil {
 		return Action{}, err
 	}
@@ -44,7 +44,7 @@ func (st *served) seed(from wal.LSN, reason string) (Action, error) {
 
 // acquireSnapshot gets the snapshot on a separate goroutine, because that can be slow and
 // heartbeats must continue.
-func (st *served) acquire(from wal.LSN) (*snapshot.Snapshot, error) {
+func (st *senderStream) acquireSnapshot(from wal.LSN) (*snapshot.Snapshot, error) {
 	type result struct {
 		snap *snapshot.Snapshot
 		err  error
@@ -60,7 +60,7 @@ func (st *served) acquire(from wal.LSN) (*snapshot.Snapshot, error) {
 		return nil, err
 	}
 	go func() {
-		snap, err := st.o.Snapshots.AcquireID(ctx, st.s.seedOf(st.peer.Node, ""), from)
+		snap, err := st.o.Snapshots.AcquireID(ctx, st.s.lastSnapshotID(st.peer.Node, ""), from)
 		ch <- result{snap, err}
 	}()
 	for {
@@ -69,7 +69,7 @@ func (st *served) acquire(from wal.LSN) (*snapshot.Snapshot, error) {
 			return r.snap, r.err
 		case <-st.done:
 			return giveUp(st.reason())
-		case <-st.beat.C:
+		case <-st.heartbeatTicker.C:
 			if err := st.heartbeat(); err != nil {
 				return giveUp(err)
 			}
@@ -77,7 +77,7 @@ func (st *served) acquire(from wal.LSN) (*snapshot.Snapshot, error) {
 	}
 }
 
-func (st *served) setHold(m snapshot.Manifest, on bool) {
+func (st *senderStream) setHold(m snapshot.Manifest, on bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.hold, st.holding = m.Position.LSN, on
@@ -88,7 +88,7 @@ func (st *served) setHold(m snapshot.Manifest, on bool) {
 }
 
 // sendSnapshot sends the manifest and then the files that the standby does not have yet.
-func (st *served) sendSnapshot(snap *snapshot.Snapshot, m snapshot.Manifest) error {
+func (st *senderStream) sendSnapshot(snap *snapshot.Snapshot, m snapshot.Manifest) error {
 	b, err := m.Encode()
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (st *served) sendSnapshot(snap *snapshot.Snapshot, m snapshot.Manifest) err
 	if err != nil {
 		return err
 	}
-	wanted, err := decodeJSON[want](a.b)
+	wanted, err := decodeJSON[fileRequest](a.b)
 	if err != nil {
 		return err
 	}
@@ -119,8 +119,8 @@ func (st *served) sendSnapshot(snap *snapshot.Snapshot, m snapshot.Manifest) err
 		}
 		total += f.Size
 	}
-	st.seeded(0, total)
-	buf := make([]byte, chunk)
+	st.addSeedProgress(0, total)
+	buf := make([]byte, writeChunkBytes)
 	for _, name := range wanted.Files {
 		if err := st.sendFile(snap, files[name], buf); err != nil {
 			return err
@@ -129,13 +129,13 @@ func (st *served) sendSnapshot(snap *snapshot.Snapshot, m snapshot.Manifest) err
 	return st.w.flush()
 }
 
-func (st *served) sendFile(snap *snapshot.Snapshot, f snapshot.File, buf []byte) error {
+func (st *senderStream) sendFile(snap *snapshot.Snapshot, f snapshot.File, buf []byte) error {
 	in, err := snap.Open(f.Name)
 	if err != nil {
 		return fmt.Errorf("open snapshot file %s: %w", f.Name, err)
 	}
 	defer in.Close()
-	if err := st.w.send(msgFile, file{Name: f.Name, Size: f.Size}); err != nil {
+	if err := st.w.send(msgFile, fileHeader{Name: f.Name, Size: f.Size}); err != nil {
 		return err
 	}
 	for left := f.Size; left > 0; {
@@ -143,12 +143,12 @@ func (st *served) sendFile(snap *snapshot.Snapshot, f snapshot.File, buf []byte)
 		if err != nil {
 			return fmt.Errorf("read snapshot file %s: %w", f.Name, err)
 		}
-		if err := st.w.sendWhole(msgData, buf[:msgHeader+n]); err != nil {
+		if err := st.w.sendInPlace(msgData, buf[:msgHeader+n]); err != nil {
 			return err
 		}
 		left -= int64(n)
-		st.seeded(int64(n), 0)
-		if err := st.between(n); err != nil {
+		st.addSeedProgress(int64(n), 0)
+		if err := st.afterChunk(n); err != nil {
 			return err
 		}
 	}
@@ -157,20 +157,20 @@ func (st *served) sendFile(snap *snapshot.Snapshot, f snapshot.File, buf []byte)
 
 // afterChunk runs after each chunk of n bytes. It checks for cancellation, sends a heartbeat if one
 // is due, and throttles.
-func (st *served) between(n int) error {
+func (st *senderStream) afterChunk(n int) error {
 	select {
 	case <-st.done:
 		return st.reason()
-	case <-st.beat.C:
+	case <-st.heartbeatTicker.C:
 		if err := st.heartbeat(); err != nil {
 			return err
 		}
 	default:
 	}
-	return st.makeWay(n)
+	return st.throttleBulk(n)
 }
 
-func (st *served) seeded(done, total int64) {
+func (st *senderStream) addSeedProgress(done, total int64) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.status.Seeding.Done += done

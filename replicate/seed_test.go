@@ -19,7 +19,7 @@ import (
 )
 
 // snapshotPair is like pair, but the active can create snapshots and its log is trimmed.
-func seeded(t *testing.T, files, size int, change func(*SenderOptions)) (*testNet, *testNode, *testNode) {
+func snapshotPair(t *testing.T, files, size int, change func(*SenderOptions)) (*testNet, *testNode, *testNode) {
 	t.Helper()
 	var manager *snapshot.Manager
 	net, a, b := pair(t, func(node string, s *SenderOptions, r *ReceiverOptions) {
@@ -48,7 +48,7 @@ func seeded(t *testing.T, files, size int, change func(*SenderOptions)) (*testNe
 // A standby that has lost its log is seeded while writes continue, and its acks count only
 // afterwards (R11, R15).
 func TestSeedWipedStandby(t *testing.T) {
-	_, a, b := seeded(t, 5, 300_000, nil)
+	_, a, b := snapshotPair(t, 5, 300_000, nil)
 	b.voter = false
 	trim(t, a)
 	stop := make(chan struct{})
@@ -79,7 +79,7 @@ func TestSeedWipedStandby(t *testing.T) {
 // An interrupted transfer resumes with the missing files.
 func TestSeedResumes(t *testing.T) {
 	const files, size = 24, 400_000 // the remainder must exceed the stream window, which is still read after the disconnect
-	net, a, b := seeded(t, files, size, nil)
+	net, a, b := snapshotPair(t, files, size, nil)
 	trim(t, a)
 	// Observe the progress from the file writes, because polling could miss the whole transfer.
 	halfway, killed, resumed := make(chan SeedStatus, 1), make(chan struct{}), make(chan SeedStatus, 1)
@@ -124,7 +124,7 @@ func TestSeedResumes(t *testing.T) {
 
 // Removing the rate limit speeds up a running transfer that would otherwise take days.
 func TestSeedRateLifted(t *testing.T) {
-	_, a, b := seeded(t, 2, 400_000, func(s *SenderOptions) { s.BulkRate = 1 })
+	_, a, b := snapshotPair(t, 2, 400_000, func(s *SenderOptions) { s.BulkRate = 1 })
 	trim(t, a)
 	a.sender.SetBulkRate(0)
 	b.keepFollowing("a", nil)
@@ -133,7 +133,7 @@ func TestSeedRateLifted(t *testing.T) {
 
 // A partly received snapshot is removed if streaming becomes possible, for example from a new
 // active.
-func TestSeedNotGoneOnWith(t *testing.T) {
+func TestAbandonedSeedIsRemoved(t *testing.T) {
 	_, a, b := pair(t, nil)
 	a.activate(1, set(1, 1, "b"))
 	for _, dir := range []string{"incoming", "incoming.replaced"} {
@@ -153,7 +153,7 @@ func TestSeedNotGoneOnWith(t *testing.T) {
 // file again (R5, R11).
 func TestSeedLastFileFails(t *testing.T) {
 	const files = 3
-	_, a, b := seeded(t, files, 100_000, nil)
+	_, a, b := snapshotPair(t, files, 100_000, nil)
 	trim(t, a)
 	var synced atomic.Int32
 	var voted []bool // whether b was a voter at the start of each transfer
@@ -192,7 +192,7 @@ func (n *testNode) stateInstalls() []snapshot.Manifest {
 // A state with writes outside the new history is rebuilt from a snapshot, and the diverged suffix
 // is saved (R9, R15).
 func TestRebuildOfAppliedSuffix(t *testing.T) {
-	_, a, b := seeded(t, 2, 1000, nil)
+	_, a, b := snapshotPair(t, 2, 1000, nil)
 	for range 5 {
 		a.write(20)
 		a.waitDurable(a.log.End().LSN)

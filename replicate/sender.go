@@ -16,7 +16,7 @@ type Sender struct {
 	bulk *throttle
 
 	// streams is replaced as a whole under mu, and read without it by CommittedChanged, which is called for each commit.
-	streams atomic.Pointer[[]*served]
+	streams atomic.Pointer[[]*senderStream]
 
 	// mu is never held while a standby's mutex is taken, so that OnAck may call SetSync.
 	mu       sync.Mutex
@@ -33,9 +33,9 @@ type standby struct {
 	mu          sync.Mutex // held during OnAck and OnRegress; acquired before senderStream.mu
 	incarnation string
 	epoch       wal.Epoch
-	acked       wal.LSN // highest durable LSN that was reported through OnAck
-	regressed   wal.LSN // if not zero, acks below this LSN do not count
-	follow      *served // the newest stream, which is the only one that may ack (W9)
+	acked       wal.LSN       // highest durable LSN that was reported through OnAck
+	regressed   wal.LSN       // if not zero, acks below this LSN do not count
+	stream      *senderStream // the newest stream, which is the only one that may ack (W9)
 }
 
 // NewSender validates the options and returns a Sender.
@@ -45,14 +45,14 @@ func NewSender(o SenderOptions) (*Sender, error) {
 		return nil, err
 	}
 	s := &Sender{o: o, bulk: newThrottle(o.BulkRate), standbys: map[string]*standby{}, seeds: map[string]string{}}
-	s.streams.Store(&[]*served{})
+	s.streams.Store(&[]*senderStream{})
 	return s, nil
 }
 
 // Serve serves an inbound log stream until it ends, and then closes it. It can be passed to
 // Mesh.Handle.
 func (s *Sender) Serve(peer PeerInfo, group string, stream net.Conn) {
-	st := newServed(s, peer, group, stream)
+	st := newSenderStream(s, peer, group, stream)
 	if !s.add(st) {
 		st.reject(CodeStopped, "the sender is closed or serves too many streams")
 		_ = stream.Close()
@@ -132,7 +132,7 @@ func (s *Sender) Needs() (wal.LSN, bool) {
 	return low, any
 }
 
-func (s *Sender) add(st *served) bool {
+func (s *Sender) add(st *senderStream) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := *s.streams.Load()
@@ -145,16 +145,16 @@ func (s *Sender) add(st *served) bool {
 	return true
 }
 
-func (s *Sender) remove(st *served) {
+func (s *Sender) remove(st *senderStream) {
 	s.mu.Lock()
 	streams := slices.Clone(*s.streams.Load())
-	streams = slices.DeleteFunc(streams, func(x *served) bool { return x == st })
+	streams = slices.DeleteFunc(streams, func(x *senderStream) bool { return x == st })
 	s.streams.Store(&streams)
 	s.mu.Unlock()
 	if b := st.standby; b != nil {
 		b.mu.Lock()
-		if b.follow == st {
-			b.follow = nil
+		if b.stream == st {
+			b.stream = nil
 		}
 		b.mu.Unlock()
 	}
@@ -162,7 +162,7 @@ func (s *Sender) remove(st *served) {
 
 // registerFollower makes st the only stream of its standby that may ack, and stops the previous
 // one. It discards acks from another incarnation or epoch.
-func (s *Sender) follows(st *served) *standby {
+func (s *Sender) registerFollower(st *senderStream) *standby {
 	s.mu.Lock()
 	b := s.standbys[st.peer.Node]
 	if b == nil {
@@ -172,16 +172,16 @@ func (s *Sender) follows(st *served) *standby {
 	s.mu.Unlock()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.follow != nil {
-		b.follow.stop(errors.New("replaced by a newer stream of the same standby"))
+	if b.stream != nil {
+		b.stream.stop(errors.New("replaced by a newer stream of the same standby"))
 	}
-	b.follow = st
+	b.stream = st
 	if b.epoch != st.epoch {
 		b.epoch, b.acked, b.regressed = st.epoch, 0, 0
 	}
 	if b.incarnation != st.peer.Incarnation {
 		if b.acked > 0 {
-			s.o.OnRegress(st.peer.Node, Regress{Had: b.acked, Reason: "another incarnation"})
+			s.o.OnRegress(st.peer.Node, AckRetraction{Had: b.acked, Reason: "another incarnation"})
 		}
 		b.incarnation, b.acked, b.regressed = st.peer.Incarnation, 0, 0
 	}
@@ -191,7 +191,7 @@ func (s *Sender) follows(st *served) *standby {
 
 // lastSnapshotID returns the ID of the last snapshot sent to a standby. If set is not empty, it
 // first stores it as that ID.
-func (s *Sender) seedOf(standby, set string) string {
+func (s *Sender) lastSnapshotID(standby, set string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if set != "" {

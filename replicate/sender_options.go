@@ -31,12 +31,12 @@ type SenderOptions struct {
 	Committed func() wal.LSN
 	// MayServe returns an error if this node must not serve a stream with that purpose now. It is
 	// called at the start of a stream and before each heartbeat. Required; must be cheap.
-	MayServe func(p Purpose) error
+	MayServe func(p StreamPurpose) error
 	// OnAck is called from the stream's reading goroutine for each ack. It must not block.
 	OnAck func(standby string, a Ack)
 	// OnRegress is called when acks reported through OnAck are no longer valid, before the stream's
 	// next OnAck. It should call CommitRule.Forget for the standby, and must not block.
-	OnRegress func(standby string, r Regress)
+	OnRegress func(standby string, r AckRetraction)
 	// OnStale is called when a peer reports a newer epoch, so this node must step down (R15). It
 	// must not block.
 	OnStale func(e wal.Epoch, holder string)
@@ -52,7 +52,7 @@ type SenderOptions struct {
 	Heartbeat time.Duration
 	// Bell is the group's activity signal. Heartbeats are 2 s apart while the group is quiesced
 	// (default: never quiesced).
-	Bell *doze.Bell
+	Bell *doze.Signal
 	// CommitDelay is how long a new committed LSN may wait to be piggybacked on a frame (default 2
 	// ms).
 	CommitDelay time.Duration
@@ -77,19 +77,19 @@ type SenderOptions struct {
 
 // EnsureDefaults sets unset options to their defaults.
 func (o *SenderOptions) EnsureDefaults() {
-	def(&o.Heartbeat, 100*time.Millisecond)
-	def(&o.CommitDelay, 2*time.Millisecond)
-	def(&o.WriteTimeout, 10*time.Second)
-	def(&o.AnswerTimeout, 30*time.Second)
-	def(&o.InstallTimeout, 30*time.Minute)
-	def(&o.BatchBytes, 256<<10)
-	def(&o.BulkBacklog, 8<<20)
-	def(&o.MaxStreams, 64)
+	setDefault(&o.Heartbeat, 100*time.Millisecond)
+	setDefault(&o.CommitDelay, 2*time.Millisecond)
+	setDefault(&o.WriteTimeout, 10*time.Second)
+	setDefault(&o.AnswerTimeout, 30*time.Second)
+	setDefault(&o.InstallTimeout, 30*time.Minute)
+	setDefault(&o.BatchBytes, 256<<10)
+	setDefault(&o.BulkBacklog, 8<<20)
+	setDefault(&o.MaxStreams, 64)
 	if o.OnAck == nil {
 		o.OnAck = func(string, Ack) {}
 	}
 	if o.OnRegress == nil {
-		o.OnRegress = func(string, Regress) {}
+		o.OnRegress = func(string, AckRetraction) {}
 	}
 	if o.OnSetBack == nil {
 		o.OnSetBack = func(error) {}

@@ -10,11 +10,11 @@ import (
 )
 
 // serve drives the Progress state machine until the stream ends.
-func (st *served) serve() error {
+func (st *senderStream) serve() error {
 	act, err := st.advance(func(p *Progress) (Action, error) { return p.Join(st.hello.Start, st.hello.End) })
 	for err == nil {
-		if st.forgot(act) {
-			return st.refuse(CodeNotServing, st.s.setBack(st.peer.Node, st.hello.End).Error())
+		if st.detectRollback(act) {
+			return st.refuse(CodeNotServing, st.s.reportRollback(st.peer.Node, st.hello.End).Error())
 		}
 		switch act.Op {
 		case OpProbe:
@@ -31,13 +31,13 @@ func (st *served) serve() error {
 }
 
 // advance applies an event to the Progress state machine.
-func (st *served) advance(event func(*Progress) (Action, error)) (Action, error) {
+func (st *senderStream) advance(event func(*Progress) (Action, error)) (Action, error) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	return event(st.progress)
 }
 
-func (st *served) probe(lsn wal.LSN) (Action, error) {
+func (st *senderStream) probe(lsn wal.LSN) (Action, error) {
 	if err := st.w.send(msgProbe, probe{LSN: lsn}); err != nil {
 		return Action{}, err
 	}
@@ -45,16 +45,16 @@ func (st *served) probe(lsn wal.LSN) (Action, error) {
 	if err != nil {
 		return Action{}, err
 	}
-	p, err := decodeJSON[probed](a.b)
+	p, err := decodeJSON[probeResponse](a.b)
 	if err != nil {
 		return Action{}, err
 	}
 	return st.advance(func(m *Progress) (Action, error) { return m.Probed(p.At, p.OK) })
 }
 
-func (st *served) begin(from wal.Position) (Action, error) {
+func (st *senderStream) begin(from wal.Position) (Action, error) {
 	b := begin{From: from}
-	if b.Revoke = st.regress(from.LSN); b.Revoke {
+	if b.Revoke = st.retractLostAcks(from.LSN); b.Revoke {
 		b.Target = st.o.Log.End().LSN
 	}
 	if err := st.w.send(msgBegin, b); err != nil {
@@ -77,45 +77,45 @@ func (st *served) begin(from wal.Position) (Action, error) {
 
 // retractLostAcks reports whether the standby, whose log matches ours up to at, has lost records
 // that it acked in this epoch. If so, its acks do not count until it has them again (H2).
-func (st *served) regress(at wal.LSN) bool {
+func (st *senderStream) retractLostAcks(at wal.LSN) bool {
 	if st.standby == nil {
 		return false
 	}
 	st.standby.mu.Lock()
 	defer st.standby.mu.Unlock()
-	if st.standby.follow != st || at >= st.standby.acked {
+	if st.standby.stream != st || at >= st.standby.acked {
 		return false
 	}
-	st.regressLocked(at)
+	st.retractAcksLocked(at)
 	return true
 }
 
-func (st *served) regressLocked(at wal.LSN) {
+func (st *senderStream) retractAcksLocked(at wal.LSN) {
 	b := st.standby
 	st.log.Error("standby lost records that it had acked", "acked", b.acked, "has", at, "epoch", st.epoch)
 	b.regressed = b.acked
 	st.mu.Lock()
 	st.status.Regressed, st.status.Counts = b.acked, false
 	st.mu.Unlock()
-	st.o.OnRegress(st.peer.Node, Regress{Had: b.acked, Has: at, Reason: "lost acked records"})
+	st.o.OnRegress(st.peer.Node, AckRetraction{Had: b.acked, Has: at, Reason: "lost acked records"})
 }
 
 // stream sends heartbeats and the frames after from, until the stream ends or the next frame is
 // unavailable.
-func (st *served) stream(from wal.Position) (Action, error) {
+func (st *senderStream) stream(from wal.Position) (Action, error) {
 	r, err := st.o.Log.NewReader(from.LSN)
-	if st.lacks(err) {
+	if st.needsSnapshot(err) {
 		return st.advance(func(m *Progress) (Action, error) { return m.Trimmed(), nil })
 	}
 	if err != nil {
 		return Action{}, err
 	}
 	defer r.Close()
-	st.told = 0
+	st.sentCommitted = 0
 	var due <-chan time.Time // fires when a new committed LSN must be sent
 	for {
 		sent, err := st.sendFrames(r)
-		if st.lacks(err) {
+		if st.needsSnapshot(err) {
 			return st.advance(func(m *Progress) (Action, error) { return m.Trimmed(), nil })
 		}
 		if err != nil {
@@ -123,7 +123,7 @@ func (st *served) stream(from wal.Position) (Action, error) {
 		}
 		var wake <-chan struct{} = r.Notify()
 		if sent {
-			wake = awake // there may be more frames, so do not block
+			wake = closedChan // there may be more frames, so do not block
 		}
 		select {
 		case <-st.done:
@@ -135,18 +135,18 @@ func (st *served) stream(from wal.Position) (Action, error) {
 			}
 		case <-due:
 			due = nil
-			if err := st.tellCommitted(); err != nil {
+			if err := st.sendCommitted(); err != nil {
 				return Action{}, err
 			}
 		case <-st.syncCh:
-			if err := st.tellSync(); err != nil {
+			if err := st.sendSyncSet(); err != nil {
 				return Action{}, err
 			}
-		case <-st.beat.C:
+		case <-st.heartbeatTicker.C:
 			if err := st.heartbeat(); err != nil {
 				return Action{}, err
 			}
-		case a := <-st.answers:
+		case a := <-st.responses:
 			return Action{}, fmt.Errorf("%w: message type %d while streaming", ErrProtocol, a.t)
 		}
 	}
@@ -154,7 +154,7 @@ func (st *served) stream(from wal.Position) (Action, error) {
 
 // needsSnapshot reports whether err means that the next frame is trimmed or corrupt in our log, so
 // that the standby needs a snapshot.
-func (st *served) lacks(err error) bool {
+func (st *senderStream) needsSnapshot(err error) bool {
 	if errors.Is(err, wal.ErrCorrupt) {
 		st.log.Error("log is damaged where a standby needs it", "error", err)
 		return true
@@ -163,7 +163,7 @@ func (st *served) lacks(err error) bool {
 }
 
 // closedChan is always ready to receive from.
-var awake = func() <-chan struct{} {
+var closedChan = func() <-chan struct{} {
 	ch := make(chan struct{})
 	close(ch)
 	return ch
@@ -171,7 +171,7 @@ var awake = func() <-chan struct{} {
 
 // sendFrames sends the available frames, up to BatchBytes, in as few writes as the buffer allows.
 // It reports whether there were any.
-func (st *served) sendFrames(r *wal.Reader) (bool, error) {
+func (st *senderStream) sendFrames(r *wal.Reader) (bool, error) {
 	bytes := 0
 	for bytes < st.o.BatchBytes {
 		f, err := r.TryNext()
@@ -185,7 +185,7 @@ func (st *served) sendFrames(r *wal.Reader) (bool, error) {
 			break
 		}
 		if bytes == 0 {
-			if err := st.fenced(); err != nil {
+			if err := st.checkEpoch(); err != nil {
 				return false, err
 			}
 		}
@@ -197,7 +197,7 @@ func (st *served) sendFrames(r *wal.Reader) (bool, error) {
 	if bytes == 0 {
 		return false, nil
 	}
-	if st.o.Committed() > st.told { // piggybacks on the same write
+	if st.o.Committed() > st.sentCommitted { // piggybacks on the same write
 		if err := st.putHeartbeat(); err != nil {
 			return false, err
 		}
@@ -210,44 +210,44 @@ func (st *served) sendFrames(r *wal.Reader) (bool, error) {
 	st.status.BytesSent = st.w.sent
 	st.mu.Unlock()
 	if st.backlog() > st.o.BulkBacklog {
-		if err := st.letAck(); err != nil {
+		if err := st.waitForAcks(); err != nil {
 			return true, err
 		}
-		return true, st.makeWay(bytes)
+		return true, st.throttleBulk(bytes)
 	}
 	return true, nil
 }
 
-func (st *served) putFrame(f *wal.Frame) error {
+func (st *senderStream) putFrame(f *wal.Frame) error {
 	st.mu.Lock()
 	// Record the frame before writing it, because the ack may arrive before the write returns.
 	err := st.progress.SentFrame(f.Prev, f.End(), f.First)
 	size := float64(len(f.Bytes)) / float64(max(1, f.Count))
-	if st.average == 0 {
-		st.average = size
+	if st.avgRecordBytes == 0 {
+		st.avgRecordBytes = size
 	}
-	st.average += (size - st.average) / 64
+	st.avgRecordBytes += (size - st.avgRecordBytes) / 64
 	st.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	st.told = max(st.told, f.Committed)
+	st.sentCommitted = max(st.sentCommitted, f.Committed)
 	return st.w.put(msgFrame, f.Bytes)
 }
 
 // backlog estimates the bytes of log that were not sent yet.
-func (st *served) backlog() int64 {
+func (st *senderStream) backlog() int64 {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	sent, end := st.progress.Sent().LSN, st.o.Log.End().LSN
 	if end <= sent {
 		return 0
 	}
-	return int64(float64(end-sent) * st.average)
+	return int64(float64(end-sent) * st.avgRecordBytes)
 }
 
 // pause sleeps for d while sending heartbeats.
-func (st *served) pause(d time.Duration) error {
+func (st *senderStream) pause(d time.Duration) error {
 	if d <= 0 {
 		return nil
 	}
@@ -259,7 +259,7 @@ func (st *served) pause(d time.Duration) error {
 			return nil
 		case <-st.done:
 			return st.reason()
-		case <-st.beat.C:
+		case <-st.heartbeatTicker.C:
 			if err := st.heartbeat(); err != nil {
 				return err
 			}
@@ -268,12 +268,12 @@ func (st *served) pause(d time.Duration) error {
 }
 
 // await waits up to limit for a response of one of the given types, while sending heartbeats.
-func (st *served) await(limit time.Duration, types ...msgType) (answer, error) {
+func (st *senderStream) await(limit time.Duration, types ...msgType) (response, error) {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	for {
 		select {
-		case a := <-st.answers:
+		case a := <-st.responses:
 			for _, want := range types {
 				if a.t == want {
 					return a, nil
@@ -281,19 +281,19 @@ func (st *served) await(limit time.Duration, types ...msgType) (answer, error) {
 			}
 			return a, fmt.Errorf("%w: unexpected message type %d", ErrProtocol, a.t)
 		case <-st.done:
-			return answer{}, st.reason()
+			return response{}, st.reason()
 		case <-t.C:
-			return answer{}, fmt.Errorf("no answer within %v", limit)
-		case <-st.beat.C:
+			return response{}, fmt.Errorf("no answer within %v", limit)
+		case <-st.heartbeatTicker.C:
 			if err := st.heartbeat(); err != nil {
-				return answer{}, err
+				return response{}, err
 			}
 		}
 	}
 }
 
-func (st *served) tellCommitted() error {
-	if st.o.Committed() <= st.told {
+func (st *senderStream) sendCommitted() error {
+	if st.o.Committed() <= st.sentCommitted {
 		return nil // already sent with a frame
 	}
 	if err := st.putHeartbeat(); err != nil {
@@ -302,22 +302,22 @@ func (st *served) tellCommitted() error {
 	return st.w.flush()
 }
 
-// tellSync announces the newest sync set, if the standby does not know it yet.
-func (st *served) tellSync() error {
+// sendSyncSet announces the newest sync set, if the standby does not know it yet.
+func (st *senderStream) sendSyncSet() error {
 	set := st.s.syncSet()
-	if set.Version == st.syncTold || st.hello.Purpose != Follow {
+	if set.Version == st.sentSyncVersion || st.hello.Purpose != Follow {
 		return nil
 	}
-	if err := st.fenced(); err != nil {
+	if err := st.checkEpoch(); err != nil {
 		return err
 	}
-	st.syncTold = set.Version
+	st.sentSyncVersion = set.Version
 	return st.w.send(msgSync, syncNotice{Epoch: st.epoch, Sync: set})
 }
 
 // heartbeat checks that this node may still serve the stream, and sends a heartbeat.
-func (st *served) heartbeat() error {
-	if err := st.fenced(); err != nil {
+func (st *senderStream) heartbeat() error {
+	if err := st.checkEpoch(); err != nil {
 		return err
 	}
 	if err := st.o.MayServe(st.hello.Purpose); err != nil {
@@ -329,9 +329,9 @@ func (st *served) heartbeat() error {
 	return st.w.flush()
 }
 
-func (st *served) putHeartbeat() error {
+func (st *senderStream) putHeartbeat() error {
 	end := st.o.Log.End().LSN
 	h := heartbeat{Epoch: st.epoch, Committed: min(st.o.Committed(), end), End: end, Wall: time.Now()}
-	st.told = max(st.told, h.Committed)
+	st.sentCommitted = max(st.sentCommitted, h.Committed)
 	return st.w.put(msgHeartbeat, h.encode(st.scratch[:0]))
 }

@@ -15,13 +15,13 @@ import (
 
 // senderStream is one log stream served by a Sender. Only the goroutine of Serve writes to it
 // (run). A second goroutine reads from it (readLoop) and passes responses to the first.
-type served struct {
+type senderStream struct {
 	s     *Sender
 	o     *SenderOptions
 	peer  PeerInfo
 	group string
 	conn  net.Conn
-	l     *link
+	l     *deadlineConn
 	log   *slog.Logger
 	began time.Time
 
@@ -32,25 +32,25 @@ type served struct {
 	hadAcked bool     // the standby acked in this epoch on an earlier stream
 
 	// Owned by the writing goroutine.
-	w        *msgWriter
-	told     wal.LSN // highest committed LSN sent in a frame or heartbeat
-	syncTold uint64
-	average  float64 // moving average of frame bytes per record
-	beat     grid.Ticker
-	scratch  [heartbeatSize]byte
-	asked    time.Time // start of the last pause in bulk traffic
-	rested   time.Time // end of that pause
-	seen     wal.LSN   // committed LSN at pauseStart
+	w                *msgWriter
+	sentCommitted    wal.LSN // highest committed LSN sent in a frame or heartbeat
+	sentSyncVersion  uint64
+	avgRecordBytes   float64 // moving average of frame bytes per record
+	heartbeatTicker  grid.Ticker
+	scratch          [heartbeatSize]byte
+	pauseStart       time.Time // start of the last pause in bulk traffic
+	pauseEnd         time.Time // end of that pause
+	committedAtPause wal.LSN   // committed LSN at pauseStart
 
 	// Signals to the writing goroutine.
-	answers  chan answer   // capacity 1, as only one request is outstanding
-	commitCh chan struct{} // capacity 1
-	syncCh   chan struct{} // capacity 1
-	done     chan struct{} // closed when the stream must end
-	reading  sync.WaitGroup
+	responses chan response // capacity 1, as only one request is outstanding
+	commitCh  chan struct{} // capacity 1
+	syncCh    chan struct{} // capacity 1
+	done      chan struct{} // closed when the stream must end
+	reading   sync.WaitGroup
 
 	mu       sync.Mutex
-	why      error // first error passed to stop
+	stopErr  error // first error passed to stop
 	progress *Progress
 	status   StandbyStatus
 	ready    bool // hello was accepted
@@ -61,54 +61,54 @@ type served struct {
 }
 
 // response is a message from the standby that the writing goroutine waits for.
-type answer struct {
+type response struct {
 	t   msgType
 	b   []byte
 	act Action // set for msgReady
 }
 
-func newServed(s *Sender, peer PeerInfo, group string, conn net.Conn) *served {
-	l := &link{Conn: conn, idle: s.o.AnswerTimeout, write: s.o.WriteTimeout}
-	return &served{
+func newSenderStream(s *Sender, peer PeerInfo, group string, conn net.Conn) *senderStream {
+	l := &deadlineConn{Conn: conn, idle: s.o.AnswerTimeout, write: s.o.WriteTimeout}
+	return &senderStream{
 		s: s, o: &s.o, peer: peer, group: group, conn: conn, l: l, w: newMsgWriter(l, s.o.BatchBytes), began: time.Now(),
-		log:     s.o.Logger.With("standby", peer.Node),
-		answers: make(chan answer, 1), commitCh: make(chan struct{}, 1), syncCh: make(chan struct{}, 1),
+		log:       s.o.Logger.With("standby", peer.Node),
+		responses: make(chan response, 1), commitCh: make(chan struct{}, 1), syncCh: make(chan struct{}, 1),
 		done: make(chan struct{}), progress: NewProgress(s.o.Log),
 	}
 }
 
 // stop makes the stream end; the first reason is kept.
-func (st *served) stop(why error) {
+func (st *senderStream) stop(why error) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.why != nil {
+	if st.stopErr != nil {
 		return
 	}
-	st.why = why
+	st.stopErr = why
 	close(st.done)
 	st.l.cancel()
 }
 
-func (st *served) reason() error {
+func (st *senderStream) reason() error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.why
+	return st.stopErr
 }
 
 // quiescedHeartbeat is the heartbeat interval of a quiesced group. It is well below the receiver's
 // IdleTimeout.
-const dozingHeartbeat = 2 * time.Second
+const quiescedHeartbeat = 2 * time.Second
 
 // run serves the stream and returns why it ended.
-func (st *served) run() error {
+func (st *senderStream) run() error {
 	r := newMsgReader(st.l, 8<<10, 0)
 	if err := st.join(r); err != nil {
 		return err
 	}
 	st.l.idle = 0 // the session's keepalive finds a dead peer; a standby may be silent while it installs a snapshot
-	st.reading.Go(func() { st.readAll(r) })
-	st.beat = st.o.Bell.Ticker(st.o.Heartbeat, dozingHeartbeat)
-	defer st.beat.Stop()
+	st.reading.Go(func() { st.readLoop(r) })
+	st.heartbeatTicker = st.o.Bell.Ticker(st.o.Heartbeat, quiescedHeartbeat)
+	defer st.heartbeatTicker.Stop()
 	err := st.serve()
 	if why := st.reason(); why != nil {
 		return why
@@ -117,7 +117,7 @@ func (st *served) run() error {
 }
 
 // join reads hello, decides whether to serve, and answers.
-func (st *served) join(r *msgReader) error {
+func (st *senderStream) join(r *msgReader) error {
 	t, b, err := r.next()
 	if err != nil {
 		return fmt.Errorf("read hello: %w", err)
@@ -131,17 +131,17 @@ func (st *served) join(r *msgReader) error {
 	if err != nil {
 		return err
 	}
-	if err := st.may(); err != nil {
+	if err := st.checkHello(); err != nil {
 		return err
 	}
 	sync := st.s.syncSet()
-	st.syncTold = sync.Version
+	st.sentSyncVersion = sync.Version
 	end := st.o.Log.End().LSN
 	w := welcome{
 		Node: st.o.Node, Epoch: st.epoch, Holder: st.o.Fence.Holder(), Sync: sync, Committed: min(st.o.Committed(), end), End: end,
 	}
 	if st.hello.Purpose == Follow {
-		st.standby = st.s.follows(st)
+		st.standby = st.s.registerFollower(st)
 	}
 	st.mu.Lock()
 	st.ready = true
@@ -156,7 +156,7 @@ func (st *served) join(r *msgReader) error {
 }
 
 // checkHello sets the stream's epoch, and refuses the stream if it must not be served.
-func (st *served) may() error {
+func (st *senderStream) checkHello() error {
 	h := st.hello
 	st.epoch = st.o.Fence.Epoch()
 	switch {
@@ -178,18 +178,18 @@ func (st *served) may() error {
 }
 
 // refuse sends a rejection to the standby and returns it as an error.
-func (st *served) refuse(code, message string) error {
+func (st *senderStream) refuse(code, message string) error {
 	st.reject(code, message)
 	return fmt.Errorf("stream was refused: %s: %s", code, message)
 }
 
-func (st *served) reject(code, message string) {
+func (st *senderStream) reject(code, message string) {
 	r := reject{Code: code, Message: message, Epoch: st.o.Fence.Epoch(), Holder: st.o.Fence.Holder()}
 	_ = st.w.send(msgReject, r) // best effort: the stream ends anyway
 }
 
 // checkEpoch rejects the stream and returns an error if this node's epoch has changed.
-func (st *served) fenced() error {
+func (st *senderStream) checkEpoch() error {
 	if e := st.o.Fence.Epoch(); e != st.epoch {
 		st.reject(CodeStale, fmt.Sprintf("the sender is now in epoch %d", e))
 		return &StaleEpochError{Epoch: e, Holder: st.o.Fence.Holder(), Ours: true}
@@ -199,7 +199,7 @@ func (st *served) fenced() error {
 
 // end closes the stream. After a protocol error it also closes the session, whose data cannot be
 // trusted.
-func (st *served) end(err error) {
+func (st *senderStream) end(err error) {
 	if errors.Is(err, ErrProtocol) {
 		st.reject(CodeProtocol, err.Error())
 	}
@@ -223,14 +223,14 @@ func closeSession(c net.Conn, why error) {
 	}
 }
 
-func (st *served) currentStatus() (StandbyStatus, bool) {
+func (st *senderStream) currentStatus() (StandbyStatus, bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	x := st.status
 	x.State = st.progress.State()
 	if x.State == StateStream {
 		x.Sent = st.progress.Sent().LSN
-		x.BytesBehind = int64(float64(st.o.Log.End().LSN-min(x.Durable, st.o.Log.End().LSN)) * st.average)
+		x.BytesBehind = int64(float64(st.o.Log.End().LSN-min(x.Durable, st.o.Log.End().LSN)) * st.avgRecordBytes)
 	}
 	if x.Seeding != nil {
 		seed := *x.Seeding
@@ -239,7 +239,7 @@ func (st *served) currentStatus() (StandbyStatus, bool) {
 	return x, st.ready
 }
 
-func (st *served) needs() (wal.LSN, bool) {
+func (st *senderStream) needs() (wal.LSN, bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.progress.State() == StateStream {

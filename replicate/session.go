@@ -21,14 +21,14 @@ type session struct {
 	since time.Time
 	done  chan struct{} // closed once the session has ended and been unregistered
 
-	contested atomic.Bool // a clone appeared, and the peer's address was probed
+	cloneProbed atomic.Bool // a clone appeared, and the peer's address was probed
 
 	rtt     atomic.Int64
 	streams chan struct{} // one token for each inbound stream that is open
 	pings   chan struct{} // one token for each ping in flight
 
-	mu  sync.Mutex
-	why error // first reason for closing
+	mu       sync.Mutex
+	closeErr error // first reason for closing
 }
 
 func (m *Mesh) newSession(c net.Conn, peer PeerInfo, dialed bool) (*session, error) {
@@ -40,7 +40,7 @@ func (m *Mesh) newSession(c net.Conn, peer PeerInfo, dialed bool) (*session, err
 	cfg.StreamOpenTimeout = m.o.WriteTimeout
 	cfg.StreamCloseTimeout = m.o.WriteTimeout
 	cfg.LogOutput, cfg.Logger = nil, muxLogger{m.log.With("peer", peer.Node)}
-	live := newLiveConn(c, m.o.IdleTimeout, m.o.WriteTimeout)
+	live := newSessionConn(c, m.o.IdleTimeout, m.o.WriteTimeout)
 	s := &session{
 		mesh: m, peer: peer, conn: c, since: time.Now(), done: make(chan struct{}),
 		streams: make(chan struct{}, m.o.MaxStreams), pings: make(chan struct{}, 16),
@@ -170,8 +170,8 @@ func (s *session) alive(within time.Duration) bool {
 // close ends the session; the first reason is kept.
 func (s *session) close(why error) {
 	s.mu.Lock()
-	if s.why == nil {
-		s.why = why
+	if s.closeErr == nil {
+		s.closeErr = why
 	}
 	s.mu.Unlock()
 	_ = s.mux.Close()
@@ -180,5 +180,5 @@ func (s *session) close(why error) {
 func (s *session) reason() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.why
+	return s.closeErr
 }

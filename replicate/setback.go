@@ -34,7 +34,7 @@ func Rewritten(h History, end wal.Position) bool {
 // in which that standby acked. If they diverge, it calls OnSetBack and returns an error.
 func (s *Sender) Compare(standby string, end wal.Position) error {
 	if s.ackedIn(standby, end.Epoch) && Rewritten(s.o.Log, end) {
-		return s.setBack(standby, end)
+		return s.reportRollback(standby, end)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (s *Sender) ackedIn(standby string, epoch wal.Epoch) bool {
 	return b.epoch == epoch && b.acked > 0
 }
 
-func (s *Sender) setBack(standby string, end wal.Position) error {
+func (s *Sender) reportRollback(standby string, end wal.Position) error {
 	err := fmt.Errorf("%s has the log up to %v, which %s wrote but no longer has: its machine was rolled back to an earlier state; reseed it, and promote another node", standby, end, s.o.Node)
 	s.o.OnSetBack(err)
 	return err
@@ -62,7 +62,7 @@ func (s *Sender) setBack(standby string, end wal.Position) error {
 // valid only while the stream's epoch is current. Frames that an earlier process run sent but did
 // not sync are legitimately missing in the next epoch, which may have started while MayServe was
 // waiting.
-func (st *served) forgot(next Action) bool {
+func (st *senderStream) detectRollback(next Action) bool {
 	if end := st.hello.End; st.standby == nil {
 		return st.o.WasActive(end.Epoch) && st.progress.Forgot(next, end.Epoch, st.s.ackedIn(st.peer.Node, end.Epoch)) && Rewritten(st.o.Log, end)
 	}

@@ -11,7 +11,7 @@ import (
 
 // An active detects a VM rollback if a standby has records that the active wrote but no longer has.
 // Similar but harmless cases are not reported (R1).
-func TestSetBack(t *testing.T) {
+func TestRollbackDetection(t *testing.T) {
 	for name, x := range map[string]struct {
 		shared    int  // records of epoch 2 that both have
 		nextEpoch bool // a begins epoch 3 while the hello waits
@@ -26,7 +26,7 @@ func TestSetBack(t *testing.T) {
 			asked, answer := make(chan struct{}, 1), make(chan struct{})
 			_, a, b := pair(t, func(_ string, s *SenderOptions, _ *ReceiverOptions) {
 				s.OnSetBack = func(error) { setBack.Store(true) }
-				s.MayServe = func(Purpose) error {
+				s.MayServe = func(StreamPurpose) error {
 					select {
 					case asked <- struct{}{}:
 					default:
@@ -60,7 +60,7 @@ func TestSetBack(t *testing.T) {
 
 // A candidate does not replace its records with ones that a rolled-back active rewrote in the same
 // epoch. In similar but harmless cases, it does copy the log (R1, R5).
-func TestFastForwardFromSetBack(t *testing.T) {
+func TestFastForwardFromRolledBackNode(t *testing.T) {
 	for name, x := range map[string]struct {
 		shared, own int       // records of epoch 2 that both have, and that only the candidate b has
 		goesOn      wal.Epoch // epoch of a's additional records

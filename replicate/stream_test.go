@@ -220,7 +220,7 @@ func TestServingIsRefused(t *testing.T) {
 
 // R11, H2: a standby that lost records which it acked in this epoch does not count until it has them again.
 // Faults: H2 (a standby comes back with less than it acked, while the active remembers)
-func TestRegressDoesNotCount(t *testing.T) {
+func TestRetractedAcksDoNotCount(t *testing.T) {
 	_, a, b := pair(t, nil)
 	a.activate(1, set(1, 1, "b"))
 	stop := b.keepFollowing("a", nil)
@@ -368,7 +368,7 @@ func TestFastForwardFromAnEmptiedNode(t *testing.T) {
 
 // The write deadline disconnects a standby that does not read (W13).
 // Faults: W13 (a standby that does not read)
-func TestStuckStandbyIsGivenUp(t *testing.T) {
+func TestStuckStandbyIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestNode(t, "a", func(s *SenderOptions, _ *ReceiverOptions) { s.WriteTimeout = 50 * time.Millisecond })
 		a.activate(1, set(1, 0))
@@ -376,7 +376,7 @@ func TestStuckStandbyIsGivenUp(t *testing.T) {
 		ca, cb := pipePair(t)
 		served := make(chan struct{})
 		go func() { defer close(served); a.sender.Serve(PeerInfo{Node: "b"}, "g", ca) }()
-		l := &link{Conn: cb, idle: time.Second, write: time.Second}
+		l := &deadlineConn{Conn: cb, idle: time.Second, write: time.Second}
 		must(t, newMsgWriter(l, 1024).send(msgHello, hello{Group: "g", Node: "b", Purpose: Follow}))
 		r := newMsgReader(l, 16, 1<<20)
 		for _, want := range []msgType{msgWelcome, msgBegin} {
@@ -390,7 +390,7 @@ func TestStuckStandbyIsGivenUp(t *testing.T) {
 }
 
 // An invalid message from a standby ends its stream.
-func TestSenderRefusesNonsense(t *testing.T) {
+func TestSenderRejectsInvalidMessages(t *testing.T) {
 	a := newTestNode(t, "a", nil)
 	a.activate(1, set(1, 0))
 	for name, h := range map[string]hello{
@@ -407,7 +407,7 @@ func TestSenderRefusesNonsense(t *testing.T) {
 		ca, cb := pipePair(t)
 		served := make(chan struct{})
 		go func() { defer close(served); a.sender.Serve(PeerInfo{Node: "b"}, "g", ca) }()
-		l := &link{Conn: cb, idle: time.Minute, write: time.Minute}
+		l := &deadlineConn{Conn: cb, idle: time.Minute, write: time.Minute}
 		must(t, newMsgWriter(l, 1024).send(msgHello, h))
 		typ, b, err := newMsgReader(l, 16, 1<<20).next()
 		must(t, err)

@@ -7,17 +7,17 @@ import (
 )
 
 // dialHedgeDelay is how long a dial may be pending before another one is started in parallel.
-const dialAgain = 200 * time.Millisecond
+const dialHedgeDelay = 200 * time.Millisecond
 
 // dialTCP connects to addr.
 func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
-	return dialEager(ctx, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", addr) })
+	return dialHedged(ctx, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", addr) })
 }
 
 // dialHedged starts a new attempt every dialHedgeDelay, returns the result of the first that
 // finishes, and cancels the others. Linux retransmits a SYN only after one second, so a single
 // attempt made during an outage could take up to a second longer than the outage.
-func dialEager(ctx context.Context, attempt func(context.Context) (net.Conn, error)) (net.Conn, error) {
+func dialHedged(ctx context.Context, attempt func(context.Context) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type result struct {
 		c   net.Conn
@@ -37,7 +37,7 @@ func dialEager(ctx context.Context, attempt func(context.Context) (net.Conn, err
 		}()
 	}
 	defer cancel()
-	again := time.NewTicker(dialAgain)
+	again := time.NewTicker(dialHedgeDelay)
 	defer again.Stop()
 	begin()
 	for {

@@ -37,7 +37,7 @@ func tuned(c net.Conn) net.Conn {
 }
 
 // wireOf unwraps c to its socket and returns the socket's statistics.
-func wireOf(c net.Conn) (w Wire) {
+func wireOf(c net.Conn) (w TCPStats) {
 	for {
 		if s, ok := c.(syscall.Conn); ok {
 			raw, err := s.SyscallConn()
@@ -46,7 +46,7 @@ func wireOf(c net.Conn) (w Wire) {
 			}
 			_ = raw.Control(func(fd uintptr) {
 				if i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-					w = Wire{RTT: time.Duration(i.Rtt) * time.Microsecond, Sent: i.Segs_out, Resent: i.Total_retrans}
+					w = TCPStats{RTT: time.Duration(i.Rtt) * time.Microsecond, Sent: i.Segs_out, Resent: i.Total_retrans}
 				}
 			})
 			return w

@@ -16,7 +16,7 @@ import (
 
 // TestLinearRetransmit checks that sockets are set to retransmit without exponential backoff (W3,
 // W5). The torture scenario "saturation" checks that an interrupted link recovers in time.
-func TestPersist(t *testing.T) {
+func TestLinearRetransmit(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestPersist(t *testing.T) {
 
 // A lost SYN does not delay a dial: another attempt starts soon, the first to finish wins, and no
 // connection leaks (W3, W5).
-func TestDialEager(t *testing.T) {
+func TestDialHedged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refused := errors.New("refused")
 		late, lateEnd := net.Pipe()
@@ -70,21 +70,21 @@ func TestDialEager(t *testing.T) {
 			return nil, ctx.Err()
 		}
 		from := time.Now()
-		c, err := dialEager(t.Context(), attempt)
-		if took := time.Since(from); c != lateEnd || err != nil || took != 3*dialAgain || begun.Load() != 4 {
+		c, err := dialHedged(t.Context(), attempt)
+		if took := time.Since(from); c != lateEnd || err != nil || took != 3*dialHedgeDelay || begun.Load() != 4 {
 			t.Fatalf("%v, %v after %v and %d attempts", c, err, took, begun.Load())
 		}
 		synctest.Wait()
 		if _, err := lateEnd.Write([]byte("x")); err == nil {
 			t.Error("a connection that came too late was left open")
 		}
-		if _, err := dialEager(t.Context(), func(context.Context) (net.Conn, error) { return nil, refused }); !errors.Is(err, refused) {
+		if _, err := dialHedged(t.Context(), func(context.Context) (net.Conn, error) { return nil, refused }); !errors.Is(err, refused) {
 			t.Errorf("a refusal: %v", err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		from = time.Now()
-		if _, err := dialEager(ctx, func(ctx context.Context) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }); !errors.Is(err, context.DeadlineExceeded) || time.Since(from) != time.Second {
+		if _, err := dialHedged(ctx, func(ctx context.Context) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }); !errors.Is(err, context.DeadlineExceeded) || time.Since(from) != time.Second {
 			t.Errorf("after %v: %v", time.Since(from), err)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 type throttle struct {
 	mu          sync.Mutex
 	rate, burst float64 // bytes/s, bytes
-	have        float64
+	tokens      float64
 	last        time.Time
 }
 
@@ -24,7 +24,7 @@ func newThrottle(rate int64) *throttle {
 func (t *throttle) set(rate int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.rate, t.burst = float64(rate), max(float64(rate)/10, chunk)
+	t.rate, t.burst = float64(rate), max(float64(rate)/10, writeChunkBytes)
 }
 
 func (t *throttle) limited() bool {
@@ -45,40 +45,40 @@ func (t *throttle) take(n int, now time.Time) time.Duration {
 		return 0
 	}
 	if t.last.IsZero() {
-		t.have = t.burst
+		t.tokens = t.burst
 	} else if d := now.Sub(t.last); d > 0 {
-		t.have = min(t.burst, t.have+d.Seconds()*t.rate)
+		t.tokens = min(t.burst, t.tokens+d.Seconds()*t.rate)
 	}
 	t.last = now
-	t.have -= float64(n)
-	if t.have >= 0 {
+	t.tokens -= float64(n)
+	if t.tokens >= 0 {
 		return 0
 	}
-	return time.Duration(-t.have / t.rate * float64(time.Second))
+	return time.Duration(-t.tokens / t.rate * float64(time.Second))
 }
 
 const (
-	restFactor = 20                    // ratio of pause time to send time while clients write
-	gainFactor = 2                     // minimum ratio of the bulk rate to the clients' write rate
-	maxRest    = 50 * time.Millisecond // caps the pause after a chunk that was slow for other reasons
+	pauseFactor   = 20                    // ratio of pause time to send time while clients write
+	catchUpFactor = 2                     // minimum ratio of the bulk rate to the clients' write rate
+	maxPause      = 50 * time.Millisecond // caps the pause after a chunk that was slow for other reasons
 )
 
 // throttleBulk pauses after n bytes of bulk traffic, to leave disk and CPU time to clients. It
 // follows BulkRate if that is set, and otherwise adapts to the clients' write rate.
-func (st *served) makeWay(n int) error {
+func (st *senderStream) throttleBulk(n int) error {
 	if st.s.bulk.limited() {
 		return st.pause(st.s.bulk.take(n, time.Now()))
 	}
-	return st.pause(st.rest(n, time.Now()))
+	return st.pause(st.adaptivePause(n, time.Now()))
 }
 
 // waitForAcks waits, if clients are writing, until the standby has acked the frames sent. This
 // includes the standby's processing time in the send time that adaptivePause uses.
-func (st *served) letAck() error {
-	if st.s.bulk.limited() || st.o.Committed() == st.seen {
+func (st *senderStream) waitForAcks() error {
+	if st.s.bulk.limited() || st.o.Committed() == st.committedAtPause {
 		return nil
 	}
-	for until := time.Now().Add(maxRest); st.underway() && time.Now().Before(until); {
+	for until := time.Now().Add(maxPause); st.hasUnacked() && time.Now().Before(until); {
 		if err := st.pause(time.Millisecond); err != nil {
 			return err
 		}
@@ -87,20 +87,20 @@ func (st *served) letAck() error {
 }
 
 // hasUnacked reports whether any frames sent have not been acked yet.
-func (st *served) underway() bool {
+func (st *senderStream) hasUnacked() bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	return st.progress.Durable() < st.progress.Sent().LSN
 }
 
 // adaptivePause returns how long to pause after sending n bytes since the last pause.
-func (st *served) rest(n int, now time.Time) (d time.Duration) {
-	committed, worked := st.o.Committed(), now.Sub(st.rested)
-	if written := float64(committed - st.seen); written > 0 && st.average > 0 {
-		took := float64(now.Sub(st.asked)) // includes the last pause
-		gains := time.Duration(float64(n) / st.average / gainFactor / written * took)
-		d = max(0, min(restFactor*worked, gains-worked, maxRest))
+func (st *senderStream) adaptivePause(n int, now time.Time) (d time.Duration) {
+	committed, worked := st.o.Committed(), now.Sub(st.pauseEnd)
+	if written := float64(committed - st.committedAtPause); written > 0 && st.avgRecordBytes > 0 {
+		took := float64(now.Sub(st.pauseStart)) // includes the last pause
+		gains := time.Duration(float64(n) / st.avgRecordBytes / catchUpFactor / written * took)
+		d = max(0, min(pauseFactor*worked, gains-worked, maxPause))
 	}
-	st.seen, st.asked, st.rested = committed, now, now.Add(d)
+	st.committedAtPause, st.pauseStart, st.pauseEnd = committed, now, now.Add(d)
 	return d
 }

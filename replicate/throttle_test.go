@@ -9,14 +9,14 @@ import (
 
 // TestAdaptivePause checks that bulk traffic runs at full speed while clients are idle. While they
 // write, it pauses most of the time, but still sends at least twice as fast as they write.
-func TestRest(t *testing.T) {
+func TestAdaptivePause(t *testing.T) {
 	const record, piece = 100, 1 << 20 // bytes
 	var committed wal.LSN
-	st := &served{average: record, o: &SenderOptions{Committed: func() wal.LSN { return committed }}}
+	st := &senderStream{avgRecordBytes: record, o: &SenderOptions{Committed: func() wal.LSN { return committed }}}
 	now := time.Now()
 	send := func(writes float64) (rest time.Duration) { // writes per second
 		now = now.Add(2 * time.Millisecond)
-		rest = st.rest(piece, now)
+		rest = st.adaptivePause(piece, now)
 		now = now.Add(rest)
 		committed += wal.LSN(writes * (2*time.Millisecond + rest).Seconds())
 		return rest
@@ -28,7 +28,7 @@ func TestRest(t *testing.T) {
 	}
 	send(20_000)
 	for range 5 {
-		if d := send(20_000); d != restFactor*2*time.Millisecond {
+		if d := send(20_000); d != pauseFactor*2*time.Millisecond {
 			t.Fatalf("20,000 writes a second: rests for %v after 2 ms", d)
 		}
 	}

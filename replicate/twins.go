@@ -12,17 +12,17 @@ import (
 // cloneDetector uses run IDs to detect two processes that claim the same peer name and incarnation,
 // as after a VM is cloned. Otherwise one clone's acks would count for the other's disk (R1, R11).
 // peerState.mu guards it.
-type twins struct {
-	refused map[string]time.Time // when each banned run's ban expires
-	links   map[net.Conn]string  // run ID of each inbound link
-	atHome  []string             // most recent runs that answered at one of the peer's addresses
+type cloneDetector struct {
+	refused   map[string]time.Time // when each banned run's ban expires
+	links     map[net.Conn]string  // run ID of each inbound link
+	atAddress []string             // most recent runs that answered at one of the peer's addresses
 }
 
 const (
-	maxTwins = 64
+	maxClones = 64
 	// cloneBanDuration is how long a clone is still refused after the other process has exited. By
 	// then the clone knows that its log does not count until it has followed an active again.
-	twinLasts = 10 * time.Second
+	cloneBanDuration = 10 * time.Second
 )
 
 // checkProcessID refuses a process if another run of the same peer has a live session. Otherwise,
@@ -36,26 +36,26 @@ const (
 //
 // dialed is when this node dialed the address, or zero for an inbound connection. A response to a
 // dial from before the session started may come from a process that has since exited.
-func (m *Mesh) judgeRun(info PeerInfo, dialed time.Time) error {
+func (m *Mesh) checkProcessID(info PeerInfo, dialed time.Time) error {
 	p := m.peer(info.Node)
 	if info.Run == "" || p == nil {
 		return nil
 	}
 	if !dialed.IsZero() {
-		p.noteAtHome(info.Run)
+		p.markSeenAtAddress(info.Run)
 	}
 	if old := p.current(); old != nil && old.peer.Incarnation == info.Incarnation && old.peer.Run != "" && old.peer.Run != info.Run {
 		if old.alive(m.o.HandshakeTimeout * 2 / 3) { // a little less than the peer's handshake timeout
-			p.noteTwin(info.Run, twinLasts)
-			if dialed.After(old.since) && !p.isAtHome(old.peer.Run) {
-				p.noteTwin(old.peer.Run, 2*twinLasts)
+			p.banClone(info.Run, cloneBanDuration)
+			if dialed.After(old.since) && !p.seenAtAddress(old.peer.Run) {
+				p.banClone(old.peer.Run, 2*cloneBanDuration)
 				old.close(errors.New("another process answers at the node's address"))
 			}
 		} else {
 			old.close(errors.New("the session was dead, and the node has restarted"))
 		}
 	}
-	if !p.isTwin(info.Run) {
+	if !p.isClone(info.Run) {
 		return nil
 	}
 	return refusal(RefuseTwin, "two processes claim to be node %s with incarnation %s: a data directory was copied; stop the wrong one and empty its directory", info.Node, info.Incarnation)
@@ -63,62 +63,62 @@ func (m *Mesh) judgeRun(info PeerInfo, dialed time.Time) error {
 
 // probePeerAddress checks, once per session, which process answers at the address of a cloned peer.
 // Existing links cannot show that, because they may be older than the session.
-func (m *Mesh) lookAtHome(ctx context.Context, p *peerState) {
-	if s := p.current(); s != nil && !s.contested.Swap(true) {
+func (m *Mesh) probePeerAddress(ctx context.Context, p *peerState) {
+	if s := p.current(); s != nil && !s.cloneProbed.Swap(true) {
 		m.running.Go(func() { m.ReachAt(ctx, p.Name, p.paths()[:1], m.o.HandshakeTimeout) })
 	}
 }
 
-func (p *peerState) isTwin(run string) bool {
+func (p *peerState) isClone(run string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return time.Now().Before(p.twins.refused[run])
+	return time.Now().Before(p.clones.refused[run])
 }
 
 // banClone refuses a run for the given duration. It also closes that run's links, because its
 // heartbeats would be attributed to the other process.
-func (p *peerState) noteTwin(run string, lasts time.Duration) {
+func (p *peerState) banClone(run string, lasts time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for c, of := range p.twins.links {
+	for c, of := range p.clones.links {
 		if of == run {
 			go c.Close() // TLS may wait for the other side
 		}
 	}
-	if p.twins.refused == nil {
-		p.twins.refused = map[string]time.Time{}
+	if p.clones.refused == nil {
+		p.clones.refused = map[string]time.Time{}
 	}
-	all := p.twins.refused
-	if all[run] = time.Now().Add(lasts); len(all) > maxTwins {
+	all := p.clones.refused
+	if all[run] = time.Now().Add(lasts); len(all) > maxClones {
 		delete(all, slices.MinFunc(slices.Collect(maps.Keys(all)), func(a, b string) int { return all[a].Compare(all[b]) }))
 	}
 }
 
 // trackLink records which run a link belongs to, until forget is called.
-func (p *peerState) noteLink(run string, c net.Conn) (forget func()) {
+func (p *peerState) trackLink(run string, c net.Conn) (forget func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.twins.links == nil {
-		p.twins.links = map[net.Conn]string{}
+	if p.clones.links == nil {
+		p.clones.links = map[net.Conn]string{}
 	}
-	p.twins.links[c] = run
+	p.clones.links[c] = run
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		delete(p.twins.links, c)
+		delete(p.clones.links, c)
 	}
 }
 
-func (p *peerState) isAtHome(run string) bool {
+func (p *peerState) seenAtAddress(run string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Contains(p.twins.atHome, run)
+	return slices.Contains(p.clones.atAddress, run)
 }
 
-func (p *peerState) noteAtHome(run string) {
+func (p *peerState) markSeenAtAddress(run string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if runs := p.twins.atHome; !slices.Contains(runs, run) {
-		p.twins.atHome = append(runs[max(0, len(runs)-maxTwins+1):], run)
+	if runs := p.clones.atAddress; !slices.Contains(runs, run) {
+		p.clones.atAddress = append(runs[max(0, len(runs)-maxClones+1):], run)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // briefly disconnected, because its acks would count for the other's disk. A restarted process is
 // accepted (R1, R11).
 // Faults: H1 (two processes with one incarnation)
-func TestTwinIsRefused(t *testing.T) {
+func TestCloneIsRefused(t *testing.T) {
 	n := newTestNet(t)
 	b := n.start("b", "a", "b")
 	_, first, err := dialAs(t, n, "b", 1, "first")
@@ -26,7 +26,7 @@ func TestTwinIsRefused(t *testing.T) {
 	if first.mux.IsClosed() || !connected(b, "a") {
 		t.Fatal("the twin did harm")
 	}
-	twin.peer("b").failed(err)
+	twin.peer("b").recordError(err)
 	eventually(t, "the word of both that there is a twin", func() bool {
 		here, there := b.Peers()[0].Refusal, twin.Peers()[0].Refusal
 		return here.Code == RefuseTwin && !here.Remote && there.Code == RefuseTwin && there.Remote
@@ -44,7 +44,7 @@ func TestTwinIsRefused(t *testing.T) {
 // loses its session and links. One that has answered there keeps them, or two clones with one
 // address each would evict each other forever (R1, R11).
 // Faults: H1 (the twin at the node's address)
-func TestTwinAtTheAddress(t *testing.T) {
+func TestCloneAtPeerAddress(t *testing.T) {
 	for _, firstAtHome := range []bool{false, true} {
 		n := newTestNet(t)
 		b := n.start("b", "a", "b")
@@ -93,7 +93,7 @@ func TestTwinAtTheAddress(t *testing.T) {
 
 // A node that refuses a clone probes the peer's address itself, without waiting for a link to be
 // redialed (R1, R11).
-func TestTwinIsLookedFor(t *testing.T) {
+func TestCloneTriggersAddressProbe(t *testing.T) {
 	n := newTestNet(t)
 	n.change = func(o *MeshOptions) { o.Run = "at home" }
 	b := n.start("b", "a", "b")
@@ -101,12 +101,12 @@ func TestTwinIsLookedFor(t *testing.T) {
 	must(t, err)
 	waitConnected(t, b, "a")
 	n.start("a", "a", "b")
-	eventually(t, "the end of the stray's session", func() bool { return b.peer("a").isTwin("stray") })
+	eventually(t, "the end of the stray's session", func() bool { return b.peer("a").isClone("stray") })
 }
 
 // A response to a dial from before the session started may come from the previous process, so it
 // does not evict the current one (R11).
-func TestLateAnswerIsNoTwin(t *testing.T) {
+func TestLateResponseIsNotAClone(t *testing.T) {
 	n := newTestNet(t)
 	b := n.start("b", "a", "b")
 	asked := time.Now()
@@ -115,8 +115,8 @@ func TestLateAnswerIsNoTwin(t *testing.T) {
 	waitConnected(t, b, "a")
 	ended := b.peer("a").current().peer
 	ended.Run = "ended"
-	checkRefusal(t, b.judgeRun(ended, asked), RefuseTwin, "two processes claim to be node a")
-	if b.peer("a").isTwin("started again") {
+	checkRefusal(t, b.checkProcessID(ended, asked), RefuseTwin, "two processes claim to be node a")
+	if b.peer("a").isClone("started again") {
 		t.Fatal("the process that was started again is refused")
 	}
 }

@@ -45,13 +45,13 @@ const (
 	dataLimit    = 256 << 10
 	// writeChunkBytes is the maximum written under one deadline. yamux sends it as one unit, and
 	// interleaves other streams between chunks.
-	chunk = 256 << 10
+	writeChunkBytes = 256 << 10
 	// minReceiveRate is the rate, in bytes per second, below which a partly received message times
 	// out (W7).
-	slowest = 16 << 10
+	minReceiveRate = 16 << 10
 	// initialAllocBytes limits how much is allocated for a message before its bytes have arrived
 	// (W12).
-	growth = 1 << 20
+	initialAllocBytes = 1 << 20
 )
 
 // limit returns the largest payload of a message, or -1 for an unknown type. It is checked before anything is allocated.
@@ -75,50 +75,50 @@ func (t msgType) limit(maxFrame uint32) int64 {
 
 // deadlineConn applies read and write deadlines to a stream. One goroutine may read and one may
 // write; any goroutine may call cancel.
-type link struct {
+type deadlineConn struct {
 	net.Conn
 	idle  time.Duration // timeout for each read; 0 means none between messages
 	write time.Duration // timeout for writing a chunk; also the base timeout for receiving a message
 	// msgDeadline is when the current message must be fully received. The reading goroutine owns
 	// it.
-	whole    time.Time
-	canceled atomic.Bool
+	msgDeadline time.Time
+	canceled    atomic.Bool
 }
 
 // expiredDeadline returns a deadline in the past, which interrupts blocked calls.
-func past() time.Time { return time.Unix(1, 0) }
+func expiredDeadline() time.Time { return time.Unix(1, 0) }
 
 // cancel interrupts current and future reads and writes.
-func (l *link) cancel() {
+func (l *deadlineConn) cancel() {
 	l.canceled.Store(true)
-	_ = l.Conn.SetDeadline(past())
+	_ = l.Conn.SetDeadline(expiredDeadline())
 }
 
 // Read blocks for at most l.idle, and not beyond l.msgDeadline.
-func (l *link) Read(b []byte) (int, error) {
+func (l *deadlineConn) Read(b []byte) (int, error) {
 	d := time.Time{}
 	if l.idle > 0 {
 		d = time.Now().Add(l.idle)
 	}
-	if !l.whole.IsZero() && (d.IsZero() || l.whole.Before(d)) {
-		d = l.whole
+	if !l.msgDeadline.IsZero() && (d.IsZero() || l.msgDeadline.Before(d)) {
+		d = l.msgDeadline
 	}
 	_ = l.SetReadDeadline(d)
 	if l.canceled.Load() { // cancel may have come before our deadline was set
-		_ = l.SetReadDeadline(past())
+		_ = l.SetReadDeadline(expiredDeadline())
 	}
 	return l.Conn.Read(b)
 }
 
 // Write writes b in chunks, each under its own deadline.
-func (l *link) Write(b []byte) (int, error) {
+func (l *deadlineConn) Write(b []byte) (int, error) {
 	done := 0
 	for done < len(b) {
 		_ = l.SetWriteDeadline(time.Now().Add(l.write))
 		if l.canceled.Load() {
 			return done, ErrStopped
 		}
-		n, err := l.Conn.Write(b[done:min(len(b), done+chunk)])
+		n, err := l.Conn.Write(b[done:min(len(b), done+writeChunkBytes)])
 		done += n
 		if err != nil {
 			return done, err
@@ -129,20 +129,20 @@ func (l *link) Write(b []byte) (int, error) {
 
 // msgReader reads messages.
 type msgReader struct {
-	l        *link
+	l        *deadlineConn
 	br       *bufio.Reader
 	maxFrame uint32
 	small    [64]byte
 }
 
-func newMsgReader(l *link, size int, maxFrame uint32) *msgReader {
+func newMsgReader(l *deadlineConn, size int, maxFrame uint32) *msgReader {
 	return &msgReader{l: l, br: bufio.NewReaderSize(l, size), maxFrame: maxFrame}
 }
 
 // next reads one message. The caller owns the payload of a frame. File data and payloads that fit
 // in r.small, such as heartbeats and acks, are valid only until the next call.
 func (r *msgReader) next() (msgType, []byte, error) {
-	r.l.whole = time.Time{}
+	r.l.msgDeadline = time.Time{}
 	h, err := r.br.Peek(msgHeader)
 	if err != nil {
 		if len(h) > 0 && err == io.EOF {
@@ -156,7 +156,7 @@ func (r *msgReader) next() (msgType, []byte, error) {
 	}
 	_, _ = r.br.Discard(msgHeader)
 	if r.br.Buffered() < n {
-		r.l.whole = time.Now().Add(r.l.write + time.Duration(n/slowest)*time.Second)
+		r.l.msgDeadline = time.Now().Add(r.l.write + time.Duration(n/minReceiveRate)*time.Second)
 	}
 	b, err := r.payload(t, n)
 	if err == io.EOF {
@@ -192,7 +192,7 @@ func (r *msgReader) payload(t msgType, n int) ([]byte, error) {
 	if t == msgFrame {
 		whole += wal.HeaderSize // see wal.DecodePadded
 	}
-	b := make([]byte, 0, min(whole, growth))
+	b := make([]byte, 0, min(whole, initialAllocBytes))
 	for len(b) < n {
 		if len(b) == cap(b) {
 			b = bulk.Append(make([]byte, 0, min(whole, 2*cap(b))), b)
@@ -210,7 +210,7 @@ func (r *msgReader) payload(t msgType, n int) ([]byte, error) {
 }
 
 // peekBuffered returns the type and payload size of the next message if it is completely buffered.
-func (r *msgReader) waiting() (msgType, int, bool) {
+func (r *msgReader) peekBuffered() (msgType, int, bool) {
 	if r.br.Buffered() < msgHeader {
 		return 0, 0, false
 	}
@@ -224,12 +224,12 @@ func (r *msgReader) waiting() (msgType, int, bool) {
 
 // msgWriter writes messages; nothing is sent before flush, except what does not fit the buffer. One goroutine owns it.
 type msgWriter struct {
-	l    *link
+	l    *deadlineConn
 	bw   *bufio.Writer
 	sent int64
 }
 
-func newMsgWriter(l *link, size int) *msgWriter {
+func newMsgWriter(l *deadlineConn, size int) *msgWriter {
 	return &msgWriter{l: l, bw: bufio.NewWriterSize(l, size)}
 }
 
@@ -240,7 +240,7 @@ func putHeader(b []byte, t msgType, payload int) {
 
 // sendInPlace sends a message without copying it. The first msgHeader bytes of b are reserved for
 // the header.
-func (w *msgWriter) sendWhole(t msgType, b []byte) error {
+func (w *msgWriter) sendInPlace(t msgType, b []byte) error {
 	putHeader(b, t, len(b)-msgHeader)
 	if err := w.flush(); err != nil {
 		return err

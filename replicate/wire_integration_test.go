@@ -12,7 +12,7 @@ import (
 
 // A message that arrives too slowly times out, even if bytes keep arriving (W7).
 // Faults: W7 (a byte at a time)
-func TestDrippingMessageIsGivenUp(t *testing.T) {
+func TestSlowMessageTimesOut(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
@@ -25,7 +25,7 @@ func TestDrippingMessageIsGivenUp(t *testing.T) {
 			<-time.After(time.Millisecond)
 		}
 	}()
-	r := newMsgReader(&link{Conn: b, idle: time.Second, write: 20 * time.Millisecond}, 64, 1024)
+	r := newMsgReader(&deadlineConn{Conn: b, idle: time.Second, write: 20 * time.Millisecond}, 64, 1024)
 	_, _, err := r.next()
 	var timeout net.Error
 	if !errors.As(err, &timeout) || !timeout.Timeout() {

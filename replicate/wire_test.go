@@ -15,8 +15,8 @@ import (
 )
 
 // loopLink reads what is in b and never writes.
-func loopLink(b []byte) *link {
-	return &link{Conn: readConn{Reader: bytes.NewReader(b)}, idle: time.Second, write: time.Second}
+func loopLink(b []byte) *deadlineConn {
+	return &deadlineConn{Conn: readConn{Reader: bytes.NewReader(b)}, idle: time.Second, write: time.Second}
 }
 
 type readConn struct {
@@ -88,7 +88,7 @@ func TestLengthsAreLimits(t *testing.T) {
 	if err != io.ErrUnexpectedEOF {
 		t.Fatalf("cut message: %v", err)
 	}
-	if n := after.TotalAlloc - before.TotalAlloc; n > 4*growth {
+	if n := after.TotalAlloc - before.TotalAlloc; n > 4*initialAllocBytes {
 		t.Fatalf("%d bytes were allocated for 3 that came", n)
 	}
 }
@@ -135,8 +135,8 @@ func FuzzMessages(f *testing.F) {
 	}
 	for t, v := range map[msgType]any{
 		msgHello: hello{Group: "g", Node: "n", Purpose: Follow}, msgWelcome: welcome{Node: "a"}, msgReject: reject{Code: CodeStale},
-		msgProbe: probe{LSN: 3}, msgProbed: probed{OK: true}, msgBegin: begin{}, msgReady: ready{}, msgRebuild: rebuild{},
-		msgSync: syncNotice{}, msgWant: want{Files: []string{"x"}}, msgFile: file{Name: "x", Size: 1}, msgResumed: resumed{},
+		msgProbe: probe{LSN: 3}, msgProbed: probeResponse{OK: true}, msgBegin: begin{}, msgReady: ready{}, msgRebuild: rebuild{},
+		msgSync: syncNotice{}, msgWant: fileRequest{Files: []string{"x"}}, msgFile: fileHeader{Name: "x", Size: 1}, msgResumed: resumeRequest{},
 	} {
 		b, _ := encodeJSON(v)
 		seed(t, b)
@@ -170,7 +170,7 @@ func decodeAny(t msgType, p []byte) {
 	case msgProbe:
 		_, _ = decodeJSON[probe](p)
 	case msgProbed:
-		_, _ = decodeJSON[probed](p)
+		_, _ = decodeJSON[probeResponse](p)
 	case msgBegin:
 		_, _ = decodeJSON[begin](p)
 	case msgReady:
@@ -180,11 +180,11 @@ func decodeAny(t msgType, p []byte) {
 	case msgSync:
 		_, _ = decodeJSON[syncNotice](p)
 	case msgWant:
-		_, _ = decodeJSON[want](p)
+		_, _ = decodeJSON[fileRequest](p)
 	case msgFile:
-		_, _ = decodeJSON[file](p)
+		_, _ = decodeJSON[fileHeader](p)
 	case msgResumed:
-		_, _ = decodeJSON[resumed](p)
+		_, _ = decodeJSON[resumeRequest](p)
 	case msgHeartbeat:
 		_, _ = decodeHeartbeat(p)
 	case msgAck:

@@ -32,9 +32,9 @@ func (m *Manager) build(b *build) {
 	close(b.done)
 }
 
-func (m *Manager) create(b *build) (*stored, error) {
+func (m *Manager) create(b *build) (*storedSnapshot, error) {
 	start := time.Now()
-	if err := m.sweep(); err != nil {
+	if err := m.clearStaging(); err != nil {
 		return nil, err
 	}
 	id, err := newID()
@@ -49,9 +49,9 @@ func (m *Manager) create(b *build) (*stored, error) {
 	if err == nil && pos.LSN < m.o.LogStart() {
 		err = fmt.Errorf("position %s is before the start of the log (LSN %d)", pos, m.o.LogStart())
 	}
-	var s *stored
+	var s *storedSnapshot
 	if err == nil {
-		s, err = m.describe(id, dir, pos, start)
+		s, err = m.buildManifest(id, dir, pos, start)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("make snapshot: %w", err), m.o.FS.RemoveAll(dir))
@@ -69,7 +69,7 @@ func newID() (string, error) {
 
 // clearStaging empties the staging directory on first use, because what an earlier process left
 // there may be incomplete.
-func (m *Manager) sweep() error {
+func (m *Manager) clearStaging() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.swept {
@@ -87,7 +87,7 @@ func (m *Manager) sweep() error {
 
 // buildManifest hashes the files of a checkpoint and builds its manifest. It reuses the known
 // hashes of immutable files.
-func (m *Manager) describe(id, dir string, pos wal.Position, created time.Time) (*stored, error) {
+func (m *Manager) buildManifest(id, dir string, pos wal.Position, created time.Time) (*storedSnapshot, error) {
 	files, total, err := listFiles(m.o.FS, dir)
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (m *Manager) describe(id, dir string, pos wal.Position, created time.Time) 
 		if err != nil {
 			return nil, fmt.Errorf("hash %s: %w", f.Name, err)
 		}
-		if writtenOnce(f.Name) {
+		if isImmutable(f.Name) {
 			hashed[f.Name] = *f
 		}
 	}
@@ -120,7 +120,7 @@ func (m *Manager) describe(id, dir string, pos wal.Position, created time.Time) 
 	if err := man.validate(); err != nil {
 		return nil, err
 	}
-	return &stored{m: man, dir: dir}, nil
+	return &storedSnapshot{m: man, dir: dir}, nil
 }
 
 func listFiles(fs vfs.FS, dir string) (files []File, total int64, err error) {
@@ -146,7 +146,7 @@ func listFiles(fs vfs.FS, dir string) (files []File, total int64, err error) {
 // Snapshot is a reference to a snapshot on disk. Its files can be read until Release is called.
 type Snapshot struct {
 	manager *Manager
-	stored  *stored
+	stored  *storedSnapshot
 	done    bool
 }
 

@@ -13,12 +13,12 @@ import (
 )
 
 // growingSource is a state that gains one table with each checkpoint.
-type growing struct {
+type growingSource struct {
 	fs     vfs.FS
 	tables []string
 }
 
-func (g *growing) Checkpoint(dir string) (wal.Position, error) {
+func (g *growingSource) Checkpoint(dir string) (wal.Position, error) {
 	g.tables = append(g.tables, string(rune('a'+len(g.tables)))+".sst")
 	if err := g.fs.MkdirAll(dir, 0o755); err != nil {
 		return wal.Position{}, err
@@ -41,7 +41,7 @@ func TestTablesAreReadOnce(t *testing.T) {
 		}
 		return nil
 	}))
-	m := NewManager(ManagerOptions{FS: fs, Dir: "staging", Cluster: "c", Group: "g", Source: &growing{fs: fs}})
+	m := NewManager(ManagerOptions{FS: fs, Dir: "staging", Cluster: "c", Group: "g", Source: &growingSource{fs: fs}})
 	defer m.Close()
 	for n := 1; n <= 3; n++ {
 		s, err := m.AcquireNew(t.Context())

@@ -19,10 +19,10 @@ const lockName = "LOCK"
 
 // readBufferSize is large enough for efficient disk reads, and small enough to fit in the CPU cache
 // and allow prompt cancellation.
-const copyStep = 256 << 10
+const readBufferSize = 256 << 10
 
 // buffers pools the read buffers, because allocating one costs more than processing its contents.
-var buffers = sync.Pool{New: func() any { return new([copyStep]byte) }}
+var buffers = sync.Pool{New: func() any { return new([readBufferSize]byte) }}
 
 // hashFile returns the size and hash of a file. If step is not nil, it is called with the size of
 // each read.
@@ -33,7 +33,7 @@ func hashFile(ctx context.Context, fs vfs.FS, path string, step func(n int)) (si
 	}
 	defer f.Close()
 	h := xxhash.New()
-	b := buffers.Get().(*[copyStep]byte)
+	b := buffers.Get().(*[readBufferSize]byte)
 	defer buffers.Put(b)
 	buf := b[:]
 	for {
@@ -64,12 +64,12 @@ func checkFile(ctx context.Context, fs vfs.FS, dir string, want File) error {
 	case err != nil:
 		return fmt.Errorf("file %s: %w", want.Name, err)
 	case size != want.Size || hash != want.Hash:
-		return mismatch(want, size, hash)
+		return mismatchError(want, size, hash)
 	}
 	return nil
 }
 
-func mismatch(want File, size int64, hash wal.Hash) error {
+func mismatchError(want File, size int64, hash wal.Hash) error {
 	return fmt.Errorf("%w: %s: expected %d bytes with hash %s, found %d with %s", ErrCorrupt, want.Name, want.Size, want.Hash, size, hash)
 }
 
@@ -111,14 +111,14 @@ func unknownFiles(fs vfs.FS, dir string, m Manifest) []error {
 }
 
 // rateLimiter limits a reader to rate bytes per second. A rate of 0 means no limit.
-type pacer struct {
+type rateLimiter struct {
 	rate  int64
 	start time.Time
 	done  int64
 }
 
 // wait blocks until the rate allows n more bytes, or ctx is done.
-func (p *pacer) wait(ctx context.Context, n int) {
+func (p *rateLimiter) wait(ctx context.Context, n int) {
 	if p.rate <= 0 {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // writeSnapshotDir creates a directory with files and a manifest, as Complete would.
-func kept(t *testing.T, fs vfs.FS, p parts) (names []string) {
+func writeSnapshotDir(t *testing.T, fs vfs.FS, p fileContents) (names []string) {
 	t.Helper()
 	r, have := begin(t, fs, p.manifest("x"))
 	for name, content := range p {
@@ -37,7 +37,7 @@ func kept(t *testing.T, fs vfs.FS, p parts) (names []string) {
 }
 
 // verifySnapshotDir reads the manifest and verifies every file that it lists.
-func sound(fs vfs.FS) error {
+func verifySnapshotDir(fs vfs.FS) error {
 	m, err := ReadManifest(fs, "g/state.new")
 	if err != nil {
 		return err
@@ -51,14 +51,14 @@ func TestEveryFlippedByteIsFound(t *testing.T) {
 	t.Parallel()
 	seed := chance.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	large := parts{}
+	large := fileContents{}
 	for _, name := range []string{"000001.sst", "000002.sst", "MANIFEST-000003", "OPTIONS-000004"} {
 		large[name] = strings.Repeat(name+" and what is in it; ", 8000)
 	}
-	for what, p := range map[string]parts{"small": abc, "large": large} {
+	for what, p := range map[string]fileContents{"small": abc, "large": large} {
 		fs := vfs.NewMem()
-		names := kept(t, fs, p)
-		if err := sound(fs); err != nil {
+		names := writeSnapshotDir(t, fs, p)
+		if err := verifySnapshotDir(fs); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range names {
@@ -73,7 +73,7 @@ func TestEveryFlippedByteIsFound(t *testing.T) {
 				if err := durable.WriteFile(fs, path, b); err != nil {
 					t.Fatal(err)
 				}
-				if sound(fs) == nil {
+				if verifySnapshotDir(fs) == nil {
 					t.Errorf("%s, seed %d: a flipped bit in byte %d of %s is not found", what, seed, at, name)
 				}
 			}
@@ -90,7 +90,7 @@ func TestEveryFlippedByteIsFound(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := sound(fs); err != nil {
+		if err := verifySnapshotDir(fs); err != nil {
 			t.Fatalf("the test spoiled the directory: %v", err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 // PinnedCheckpoint is a reference to a checkpoint in a Ring. The checkpoint is not removed until
 // Release is called.
-type Held struct {
+type PinnedCheckpoint struct {
 	ring *Ring
 	e    *entry
 	m    Manifest
@@ -20,27 +20,27 @@ type Held struct {
 
 // Acquire pins and returns the newest checkpoint that choose accepts, or false if there is none.
 // The caller must release it.
-func (r *Ring) Acquire(choose func(Manifest) bool) (*Held, bool) {
+func (r *Ring) Acquire(choose func(Manifest) bool) (*PinnedCheckpoint, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := len(r.mu.kept) - 1; i >= 0; i-- {
 		if e := r.mu.kept[i]; choose(e.m) {
 			e.refs++
-			return &Held{ring: r, e: e, m: e.m}, true
+			return &PinnedCheckpoint{ring: r, e: e, m: e.m}, true
 		}
 	}
 	return nil, false
 }
 
 // Manifest returns the checkpoint's manifest.
-func (h *Held) Manifest() Manifest { return h.m }
+func (h *PinnedCheckpoint) Manifest() Manifest { return h.m }
 
 // Dir returns the directory of the checkpoint's files, which must not be modified.
-func (h *Held) Dir() string { return h.e.dir }
+func (h *PinnedCheckpoint) Dir() string { return h.e.dir }
 
 // Check verifies every file against the manifest. The error wraps ErrCorrupt, ErrIncomplete or the
 // context's error.
-func (h *Held) Check(ctx context.Context) error {
+func (h *PinnedCheckpoint) Check(ctx context.Context) error {
 	for _, f := range h.m.Files {
 		if err := checkFile(ctx, h.ring.o.FS, h.e.dir, f); err != nil {
 			return fmt.Errorf("check checkpoint %s: %w", h.m.ID, err)
@@ -52,7 +52,7 @@ func (h *Held) Check(ctx context.Context) error {
 // Fork creates an independent state with the checkpoint's contents in dir, which must not exist.
 // Immutable files are hard-linked and the others are copied. On return, everything is durable
 // except dir's entry in its parent directory.
-func (h *Held) Fork(dir string) error {
+func (h *PinnedCheckpoint) Fork(dir string) error {
 	fs := h.ring.o.FS
 	err := fs.MkdirAll(dir, 0o700)
 	for _, f := range h.m.Files {
@@ -60,7 +60,7 @@ func (h *Held) Fork(dir string) error {
 			break
 		}
 		from, to := fs.PathJoin(h.e.dir, f.Name), fs.PathJoin(dir, f.Name)
-		if writtenOnce(f.Name) {
+		if isImmutable(f.Name) {
 			err = vfs.LinkOrCopy(fs, from, to)
 		} else {
 			err = vfs.Copy(fs, from, to) // Copy syncs the file
@@ -76,16 +76,16 @@ func (h *Held) Fork(dir string) error {
 }
 
 // Drop removes a corrupt checkpoint from the ring. Its files are deleted once it is released.
-func (h *Held) Drop() {
+func (h *PinnedCheckpoint) Drop() {
 	h.ring.mu.Lock()
 	defer h.ring.mu.Unlock()
-	if !h.e.gone {
+	if !h.e.dropped {
 		h.ring.dropLocked(h.e)
 	}
 }
 
 // Release unpins the checkpoint. Further calls do nothing.
-func (h *Held) Release() {
+func (h *PinnedCheckpoint) Release() {
 	if !h.done {
 		h.done = true
 		h.ring.release(h.e)

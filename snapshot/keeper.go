@@ -12,53 +12,53 @@ import (
 // fileSyncer makes received files durable in the background while more are written. It syncs them
 // one at a time, because each sync also commits the metadata of all files written in the meantime,
 // which costs more than their contents.
-type keeper struct {
+type fileSyncer struct {
 	fs     vfs.FS
 	dir    string
-	files  chan written
-	ended  chan struct{}
+	files  chan partFile
+	done   chan struct{}
 	quit   atomic.Bool           // skip the remaining files
 	failed atomic.Pointer[error] // the first error
 }
 
 // maxUnsyncedFiles limits the queue of files to sync, and thus how many must be resent after an
 // interrupted transfer.
-const keptBehind = 16
+const maxUnsyncedFiles = 16
 
 // partFile is a completely written file whose name still ends in partSuffix.
-type written struct {
+type partFile struct {
 	vfs.File
 	want File
 }
 
-func newKeeper(fs vfs.FS, dir string) *keeper {
-	k := &keeper{fs: fs, dir: dir, files: make(chan written, keptBehind), ended: make(chan struct{})}
+func newFileSyncer(fs vfs.FS, dir string) *fileSyncer {
+	k := &fileSyncer{fs: fs, dir: dir, files: make(chan partFile, maxUnsyncedFiles), done: make(chan struct{})}
 	go k.run()
 	return k
 }
 
 // close waits for the queued files and returns the first error.
-func (k *keeper) end() error {
+func (k *fileSyncer) close() error {
 	close(k.files)
-	<-k.ended
+	<-k.done
 	return k.err()
 }
 
-func (k *keeper) err() error {
+func (k *fileSyncer) err() error {
 	if err := k.failed.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-func (k *keeper) run() {
-	defer close(k.ended)
+func (k *fileSyncer) run() {
+	defer close(k.done)
 	for f := range k.files {
 		if k.quit.Load() {
 			_ = f.Close() // Begin removes it
 			continue
 		}
-		if err := k.keep(f); err != nil {
+		if err := k.finalize(f); err != nil {
 			err = fmt.Errorf("snapshot file %s: %w", f.want.Name, err)
 			k.failed.CompareAndSwap(nil, &err)
 		}
@@ -67,7 +67,7 @@ func (k *keeper) run() {
 
 // finalize syncs a file, verifies it by reading it back (usually from the page cache), and renames
 // it to its final name.
-func (k *keeper) keep(f written) error {
+func (k *fileSyncer) finalize(f partFile) error {
 	part := f.want
 	part.Name += partSuffix
 	err := errors.Join(f.Sync(), f.Close())

@@ -20,7 +20,7 @@ type Manager struct {
 	mu struct {
 		sync.Mutex
 		err      error // bad options
-		kept     []*stored
+		kept     []*storedSnapshot
 		building *build
 		changed  chan struct{} // closed and replaced when a snapshot is released or removed
 		swept    bool
@@ -29,7 +29,7 @@ type Manager struct {
 }
 
 // storedSnapshot is a snapshot on disk. Manager.mu guards all fields except m.
-type stored struct {
+type storedSnapshot struct {
 	m       Manifest
 	dir     string
 	refs    int
@@ -41,7 +41,7 @@ type build struct {
 	done    chan struct{} // closed when s or err is set
 	waiters int           // each gets a reference to s
 	pos     wal.LSN       // set once the checkpoint exists
-	s       *stored
+	s       *storedSnapshot
 	err     error
 }
 
@@ -65,18 +65,18 @@ func (m *Manager) Acquire(ctx context.Context) (*Snapshot, error) { return m.Acq
 // the given id, regardless of its age, if that still exists and is usable; otherwise it returns a
 // recent one. The result is never older than LSN from, unless it was already being created.
 func (m *Manager) AcquireID(ctx context.Context, id string, from wal.LSN) (*Snapshot, error) {
-	return m.acquire(ctx, func() *stored { return m.chooseLocked(id, max(from, m.o.LogStart())) })
+	return m.acquire(ctx, func() *storedSnapshot { return m.chooseLocked(id, max(from, m.o.LogStart())) })
 }
 
 // AcquireNew is like Acquire, but never returns an existing snapshot. It may return one that was
 // already being created.
 func (m *Manager) AcquireNew(ctx context.Context) (*Snapshot, error) {
-	return m.acquire(ctx, func() *stored { return nil })
+	return m.acquire(ctx, func() *storedSnapshot { return nil })
 }
 
-func (m *Manager) acquire(ctx context.Context, choose func() *stored) (*Snapshot, error) {
+func (m *Manager) acquire(ctx context.Context, choose func() *storedSnapshot) (*Snapshot, error) {
 	for {
-		s, room, b, err := m.take(choose)
+		s, room, b, err := m.tryAcquire(choose)
 		switch {
 		case s != nil || err != nil:
 			return s, err
@@ -93,7 +93,7 @@ func (m *Manager) acquire(ctx context.Context, choose func() *stored) (*Snapshot
 
 // tryAcquire returns one of three things: a snapshot, a channel that is closed when a slot may have
 // become free, or a new or running build to wait for.
-func (m *Manager) take(choose func() *stored) (*Snapshot, <-chan struct{}, *build, error) {
+func (m *Manager) tryAcquire(choose func() *storedSnapshot) (*Snapshot, <-chan struct{}, *build, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
@@ -108,7 +108,7 @@ func (m *Manager) take(choose func() *stored) (*Snapshot, <-chan struct{}, *buil
 	}
 	b := m.mu.building
 	if b == nil {
-		if !m.roomLocked() {
+		if !m.freeSlotLocked() {
 			return nil, m.mu.changed, nil, nil
 		}
 		b = &build{done: make(chan struct{})}
@@ -142,8 +142,8 @@ func (m *Manager) await(ctx context.Context, b *build) (*Snapshot, error) {
 
 // chooseLocked returns the snapshot with the given id, or else the newest one within the Fresh age.
 // It ignores snapshots before LSN from.
-func (m *Manager) chooseLocked(id string, from wal.LSN) *stored {
-	var best *stored
+func (m *Manager) chooseLocked(id string, from wal.LSN) *storedSnapshot {
+	var best *storedSnapshot
 	for _, s := range m.mu.kept {
 		if s.m.Position.LSN < from {
 			continue
@@ -160,7 +160,7 @@ func (m *Manager) chooseLocked(id string, from wal.LSN) *stored {
 
 // freeSlotLocked reports whether another snapshot can be kept, evicting the oldest unused one if
 // necessary.
-func (m *Manager) roomLocked() bool {
+func (m *Manager) freeSlotLocked() bool {
 	if len(m.mu.kept) < m.o.MaxKept {
 		return true
 	}
@@ -173,7 +173,7 @@ func (m *Manager) roomLocked() bool {
 	return false
 }
 
-func (m *Manager) refLocked(s *stored) {
+func (m *Manager) refLocked(s *storedSnapshot) {
 	s.refs++
 	if s.expires != nil {
 		s.expires.Stop()
@@ -181,7 +181,7 @@ func (m *Manager) refLocked(s *stored) {
 	}
 }
 
-func (m *Manager) release(s *stored) {
+func (m *Manager) release(s *storedSnapshot) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s.refs--
@@ -196,7 +196,7 @@ func (m *Manager) release(s *stored) {
 	m.changedLocked()
 }
 
-func (m *Manager) expireLocked(s *stored) {
+func (m *Manager) expireLocked(s *storedSnapshot) {
 	s.expires = time.AfterFunc(m.o.Keep, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -207,7 +207,7 @@ func (m *Manager) expireLocked(s *stored) {
 }
 
 // removeLocked removes a snapshot and its files. This is fast, because they are hard links.
-func (m *Manager) removeLocked(s *stored) {
+func (m *Manager) removeLocked(s *storedSnapshot) {
 	for i, k := range m.mu.kept {
 		if k == s {
 			m.mu.kept = append(m.mu.kept[:i], m.mu.kept[i+1:]...)
@@ -257,7 +257,7 @@ func (m *Manager) Close() error {
 	m.work.Wait()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, s := range append([]*stored(nil), m.mu.kept...) {
+	for _, s := range append([]*storedSnapshot(nil), m.mu.kept...) {
 		if s.refs == 0 {
 			m.removeLocked(s)
 		}

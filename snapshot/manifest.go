@@ -154,7 +154,7 @@ func (m Manifest) validate() error {
 	var total int64
 	for i, f := range m.Files {
 		switch {
-		case !fileName(f.Name):
+		case !validFileName(f.Name):
 			return badManifest("file name %q", f.Name)
 		case f.Size < 0 || f.Size > MaxFileBytes:
 			return badManifest("file %s: %d bytes, limit %d", f.Name, f.Size, int64(MaxFileBytes))
@@ -179,7 +179,7 @@ func (m Manifest) file(name string) (File, error) {
 
 // validFileName reports whether a snapshot may contain a file with this name. It must match
 // [A-Za-z0-9._-]+, not consist only of dots, and not be reserved by this package.
-func fileName(name string) bool {
+func validFileName(name string) bool {
 	if name == ManifestName || name == lockName {
 		return false
 	}

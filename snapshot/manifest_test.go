@@ -25,7 +25,7 @@ func sample() Manifest {
 }
 
 // withChecksum wraps a manifest's JSON in an envelope with a valid checksum.
-func seal(inner string) []byte {
+func withChecksum(inner string) []byte {
 	b, _ := json.Marshal(envelope{Hash: wal.Hash(xxhash.Sum64String(inner)), Manifest: json.RawMessage(inner)})
 	return b
 }
@@ -57,7 +57,7 @@ func TestManifestRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := DecodeManifest(seal(string(good))); err != nil {
+	if _, err := DecodeManifest(withChecksum(string(good))); err != nil {
 		t.Fatal(err)
 	}
 	replace := func(old, new string) []byte {
@@ -65,20 +65,20 @@ func TestManifestRefuses(t *testing.T) {
 		if s == string(good) {
 			t.Fatalf("%q is not in %s", old, good)
 		}
-		return seal(s)
+		return withChecksum(s)
 	}
 	for name, b := range map[string][]byte{
 		"nothing":         nil,
 		"no manifest":     []byte(`{}`),
 		"null":            []byte(`null`),
-		"behind the end":  append(seal(string(good)), ' '),
+		"behind the end":  append(withChecksum(string(good)), ' '),
 		"unknown field":   replace(`{"format"`, `{"x":1,"format"`),
 		"repeated field":  replace(`"group"`, `"cluster":"c2","group"`),
 		"other case":      replace(`"group"`, `"GROUP"`),
 		"format":          replace(`"format":1`, `"format":2`),
 		"no group":        replace(`"default"`, `""`),
 		"id":              replace(`"a1b2"`, `"../a"`),
-		"no files":        seal(string(good[:strings.Index(string(good), `"files":`)]) + `"files":[]}`),
+		"no files":        withChecksum(string(good[:strings.Index(string(good), `"files":`)]) + `"files":[]}`),
 		"negative size":   replace(`"size":10`, `"size":-1`),
 		"huge size":       replace(`"size":10`, fmt.Sprintf(`"size":%d`, int64(MaxFileBytes)+1)),
 		"time zone":       replace(`Z"`, `+00:00"`),
@@ -134,7 +134,7 @@ func FuzzDecodeManifest(f *testing.F) {
 	chance.Add(f, []byte(`{"files":[{"name":"../x"}]}`), true)
 	f.Fuzz(func(t *testing.T, b []byte, sealed bool) {
 		if sealed && json.Valid(b) {
-			b = seal(string(b))
+			b = withChecksum(string(b))
 		}
 		m, err := DecodeManifest(b)
 		if err != nil {

@@ -20,13 +20,13 @@ func isNotExist(err error) bool { return errors.Is(err, iofs.ErrNotExist) }
 // Receiver collects the files of a snapshot in the incoming directory. Files are synced and
 // verified in the background while the next ones arrive. A Receiver is not safe for concurrent use.
 type Receiver struct {
-	fs     vfs.FS
-	dir    string
-	m      Manifest // manifest of the current transfer
-	set    bool
-	keeper *keeper // nil if no file has been written since Wait
-	failed error   // first error from an earlier file
-	slow   bool    // the file system cannot start writeback without waiting for it
+	fs               vfs.FS
+	dir              string
+	m                Manifest // manifest of the current transfer
+	begun            bool
+	syncer           *fileSyncer // nil if no file has been written since Wait
+	failed           error       // first error from an earlier file
+	noAsyncWriteback bool        // the file system cannot start writeback without waiting for it
 }
 
 // NewReceiver returns a Receiver that has exclusive use of dir and creates it when needed.
@@ -37,9 +37,9 @@ func NewReceiver(fs vfs.FS, dir string) *Receiver {
 // Wait blocks until all closed files are synced and verified, and returns the first error. Nothing
 // else may use the directory until then.
 func (r *Receiver) Wait() error {
-	if r.keeper != nil {
-		r.failed = cmp.Or(r.failed, r.keeper.end())
-		r.keeper = nil
+	if r.syncer != nil {
+		r.failed = cmp.Or(r.failed, r.syncer.close())
+		r.syncer = nil
 	}
 	return r.failed
 }
@@ -47,8 +47,8 @@ func (r *Receiver) Wait() error {
 // Stop is like Wait, for a caller that abandons the transfer. The most recently closed files may be
 // dropped; the next Begin reports them as missing.
 func (r *Receiver) Stop() {
-	if r.keeper != nil {
-		r.keeper.quit.Store(true)
+	if r.syncer != nil {
+		r.syncer.quit.Store(true)
 	}
 	_ = r.Wait()
 }
@@ -59,13 +59,13 @@ func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
 	if err := m.validate(); err != nil {
 		return nil, err
 	}
-	r.set = false
+	r.begun = false
 	r.Stop()
 	r.failed = nil
 	if err := r.fs.MkdirAll(r.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("begin snapshot %s: %w", m.ID, err)
 	}
-	if err := r.fs.RemoveAll(r.replaced()); err != nil {
+	if err := r.fs.RemoveAll(r.trashDir()); err != nil {
 		return nil, fmt.Errorf("begin snapshot %s: %w", m.ID, err)
 	}
 	names, err := r.fs.List(r.dir)
@@ -86,14 +86,14 @@ func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
 			return nil, fmt.Errorf("begin snapshot %s: %w", m.ID, err)
 		}
 	}
-	r.m, r.set = m, true
+	r.m, r.begun = m, true
 	return have, nil
 }
 
 // Discard removes an abandoned transfer from dir, which can be reused immediately. The files are
 // deleted in the background, because there may be many.
 func Discard(fs vfs.FS, dir string) error {
-	gone := NewReceiver(fs, dir).replaced()
+	gone := NewReceiver(fs, dir).trashDir()
 	err := fs.Rename(dir, gone)
 	go func() { _ = fs.RemoveAll(gone) }()
 	if err == nil || isNotExist(err) || errors.Is(err, iofs.ErrExist) { // ErrExist means that an earlier removal is still running. The next Discard or Begin cleans up dir.
@@ -103,7 +103,7 @@ func Discard(fs vfs.FS, dir string) error {
 }
 
 // trashDir returns the path to which Complete and Discard move a directory before deleting it.
-func (r *Receiver) replaced() string { return r.dir + ".replaced" }
+func (r *Receiver) trashDir() string { return r.dir + ".replaced" }
 
 // File opens a file of the snapshot for writing. Writing more than the size in the manifest fails
 // immediately, and Close fails unless size and hash match. The file is complete only when Wait has
@@ -111,15 +111,15 @@ func (r *Receiver) replaced() string { return r.dir + ".replaced" }
 //
 // Like vfs.File and unlike most writers, the result may modify the slice passed to Write.
 func (r *Receiver) File(name string) (io.WriteCloser, error) {
-	if !r.set {
+	if !r.begun {
 		return nil, fmt.Errorf("snapshot file %q: %w", name, ErrClosed)
 	}
 	want, err := r.m.file(name)
 	if err != nil {
 		return nil, err
 	}
-	if r.keeper != nil {
-		r.failed = cmp.Or(r.failed, r.keeper.err())
+	if r.syncer != nil {
+		r.failed = cmp.Or(r.failed, r.syncer.err())
 	}
 	if r.failed != nil {
 		return nil, r.failed // fail early, for example if the disk is full
@@ -133,14 +133,14 @@ func (r *Receiver) File(name string) (io.WriteCloser, error) {
 }
 
 type fileWriter struct {
-	r    *Receiver
-	f    vfs.File
-	part string
-	want File
-	size int64
-	sent int64 // offset up to which writeback has been started
-	hash *xxhash.Digest
-	err  error
+	r            *Receiver
+	f            vfs.File
+	part         string
+	want         File
+	size         int64
+	writebackOff int64 // offset up to which writeback has been started
+	hash         *xxhash.Digest
+	err          error
 }
 
 // Write implements io.Writer.
@@ -155,8 +155,8 @@ func (w *fileWriter) Write(b []byte) (int, error) {
 	_, _ = w.hash.Write(b) // hash first, because a vfs.File may modify b
 	n, err := w.f.Write(b)
 	w.size += int64(n)
-	if err == nil && w.size-w.sent >= writeBehind {
-		err = w.send()
+	if err == nil && w.size-w.writebackOff >= writebackBytes {
+		err = w.startWriteback()
 	}
 	if err != nil {
 		w.err = fmt.Errorf("snapshot file %s: %w", w.want.Name, err)
@@ -165,13 +165,13 @@ func (w *fileWriter) Write(b []byte) (int, error) {
 }
 
 // writebackBytes is how much of a file accumulates in the page cache before writeback is started.
-const writeBehind = 8 << 20
+const writebackBytes = 8 << 20
 
 // startWriteback starts flushing the written data to disk, so that the later sync is fast.
-func (w *fileWriter) send() (err error) {
-	w.sent = w.size
-	if !w.r.slow {
-		w.r.slow, err = w.f.SyncTo(w.size)
+func (w *fileWriter) startWriteback() (err error) {
+	w.writebackOff = w.size
+	if !w.r.noAsyncWriteback {
+		w.r.noAsyncWriteback, err = w.f.SyncTo(w.size)
 	}
 	return err
 }
@@ -183,10 +183,10 @@ func (w *fileWriter) Close() error {
 	}
 	err := w.err
 	if found := wal.Hash(w.hash.Sum64()); err == nil && (w.size != w.want.Size || found != w.want.Hash) {
-		err = mismatch(w.want, w.size, found)
+		err = mismatchError(w.want, w.size, found)
 	}
-	if err == nil && w.sent == 0 { // a second call would wait for the running writeback
-		err = w.send()
+	if err == nil && w.writebackOff == 0 { // a second call would wait for the running writeback
+		err = w.startWriteback()
 	}
 	f := w.f
 	w.f = nil
@@ -195,10 +195,10 @@ func (w *fileWriter) Close() error {
 		return w.err
 	}
 	w.err = fmt.Errorf("snapshot file %s: %w", w.want.Name, ErrClosed)
-	if w.r.keeper == nil {
-		w.r.keeper = newKeeper(w.r.fs, w.r.dir)
+	if w.r.syncer == nil {
+		w.r.syncer = newFileSyncer(w.r.fs, w.r.dir)
 	}
-	w.r.keeper.files <- written{f, w.want}
+	w.r.syncer.files <- partFile{f, w.want}
 	return nil
 }
 
@@ -213,13 +213,13 @@ func (r *Receiver) Replaces(known wal.LSN) { r.m.Known = known }
 // It returns ErrIncomplete if a file is missing, and ErrCorrupt if a file was corrupted while being
 // written. A corrupt file is removed, so that the next Begin reports it as missing.
 func (r *Receiver) Complete(target string) error {
-	if !r.set {
+	if !r.begun {
 		return fmt.Errorf("complete snapshot: %w", ErrClosed)
 	}
 	if err := r.complete(target); err != nil {
 		return fmt.Errorf("complete snapshot %s: %w", r.m.ID, err)
 	}
-	r.set = false
+	r.begun = false
 	return nil
 }
 
@@ -260,10 +260,10 @@ func (r *Receiver) install(target string) error {
 	_, err := r.fs.Stat(target)
 	switch {
 	case err == nil:
-		if err := r.fs.RemoveAll(r.replaced()); err != nil {
+		if err := r.fs.RemoveAll(r.trashDir()); err != nil {
 			return err
 		}
-		if err := r.fs.Rename(target, r.replaced()); err != nil {
+		if err := r.fs.Rename(target, r.trashDir()); err != nil {
 			return err
 		}
 	case !isNotExist(err):
@@ -277,5 +277,5 @@ func (r *Receiver) install(target string) error {
 			return err
 		}
 	}
-	return r.fs.RemoveAll(r.replaced())
+	return r.fs.RemoveAll(r.trashDir())
 }

@@ -19,9 +19,9 @@ import (
 )
 
 // fileContents maps the file names of a snapshot to their contents.
-type parts map[string]string
+type fileContents map[string]string
 
-func (p parts) manifest(id string) Manifest {
+func (p fileContents) manifest(id string) Manifest {
 	m := sample()
 	m.ID, m.Files = id, nil
 	for _, name := range slices.Sorted(maps.Keys(p)) {
@@ -55,7 +55,7 @@ func send(r *Receiver, name, content string) error {
 	return w.Close()
 }
 
-func sendAll(t *testing.T, r *Receiver, p parts, have map[string]int64) {
+func sendAll(t *testing.T, r *Receiver, p fileContents, have map[string]int64) {
 	t.Helper()
 	for name, content := range p {
 		if _, ok := have[name]; ok {
@@ -70,7 +70,7 @@ func sendAll(t *testing.T, r *Receiver, p parts, have map[string]int64) {
 	}
 }
 
-var abc = parts{"a": "first file", "b": "", "c.sst": "third"}
+var abc = fileContents{"a": "first file", "b": "", "c.sst": "third"}
 
 // TestReceive: a transfer resumes by file, in the same snapshot and in a later one, and damaged content is not kept.
 func TestReceive(t *testing.T) {
@@ -118,7 +118,7 @@ func TestReceive(t *testing.T) {
 	}
 }
 
-func checkTarget(t *testing.T, fs vfs.FS, p parts) {
+func checkTarget(t *testing.T, fs vfs.FS, p fileContents) {
 	t.Helper()
 	m, err := ReadManifest(fs, "g/state.new")
 	if err != nil {
@@ -143,7 +143,7 @@ func overwrite(t *testing.T, fs vfs.FS, name, content string) {
 func TestCompleteReadsBack(t *testing.T) {
 	fs := vfs.NewMem()
 	m := abc.manifest("one")
-	r, _ := begin(t, spoilingFS{fs}, m)
+	r, _ := begin(t, corruptingFS{fs}, m)
 	for _, name := range []string{"b", "c.sst", "a"} { // "a" is last, as no file is accepted after a failure
 		if err := send(r, name, abc[name]); err != nil {
 			t.Fatal(err)
@@ -240,19 +240,19 @@ func (f gatedFile) Sync() error {
 }
 
 // corruptingFS changes a byte of file "a" as it is written.
-type spoilingFS struct{ vfs.FS }
+type corruptingFS struct{ vfs.FS }
 
-func (fs spoilingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs corruptingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, c)
 	if err == nil && fs.PathBase(name) == "a"+partSuffix {
-		f = spoilingFile{f}
+		f = corruptingFile{f}
 	}
 	return f, err
 }
 
-type spoilingFile struct{ vfs.File }
+type corruptingFile struct{ vfs.File }
 
-func (f spoilingFile) Write(b []byte) (int, error) {
+func (f corruptingFile) Write(b []byte) (int, error) {
 	b = bytes.Clone(b)
 	b[0] ^= 1
 	return f.File.Write(b)
@@ -288,7 +288,7 @@ func TestCheck(t *testing.T) {
 // the complete old or new snapshot, and the transfer can be resumed (D22).
 // Faults: D22 (a power cut at each operation of an install)
 func TestInstallCrash(t *testing.T) {
-	old := parts{"a": "old", "z": "gone in the new one"}
+	old := fileContents{"a": "old", "z": "gone in the new one"}
 	for seed := range uint64(40) {
 		fs := crashmem.New()
 		rng := rand.New(rand.NewPCG(seed, 1))

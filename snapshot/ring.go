@@ -22,9 +22,9 @@ import (
 //	LSN-EPOCH-ID/  a checkpoint's files and its manifest, snapshot.json
 //	gone-…/        a checkpoint that is being removed
 const (
-	makingDir  = "making"
-	goneMark   = "gone-"
-	newMarkEnd = ".new" // a manifest that is about to replace the one without a digest
+	makingDir         = "making"
+	removingPrefix    = "gone-"
+	newManifestSuffix = ".new" // a manifest that is about to replace the one without a digest
 )
 
 // Ring keeps the most recent checkpoints of a state on disk, each with its manifest. They are used
@@ -32,10 +32,10 @@ const (
 // survive restarts; OpenRing removes those that a crash left incomplete. A checkpoint consists of
 // hard links, so it uses space only for files that the state has since replaced.
 type Ring struct {
-	o      RingOptions
-	ctx    context.Context // canceled by Close
-	cancel context.CancelFunc
-	making turn.Mutex // serializes Take
+	o        RingOptions
+	ctx      context.Context // canceled by Close
+	cancel   context.CancelFunc
+	createMu turn.Mutex // serializes Take
 
 	mu struct {
 		sync.Mutex
@@ -48,10 +48,10 @@ type Ring struct {
 
 // entry is a checkpoint on disk. Ring.mu guards all fields except dir.
 type entry struct {
-	m    Manifest
-	dir  string
-	refs int
-	gone bool // no longer listed; deleted when refs reaches 0
+	m       Manifest
+	dir     string
+	refs    int
+	dropped bool // no longer listed; deleted when refs reaches 0
 }
 
 // Checkpoint describes a checkpoint in a Ring.
@@ -66,7 +66,7 @@ func OpenRing(o RingOptions) (*Ring, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &Ring{o: o, making: turn.New()}
+	r := &Ring{o: o, createMu: turn.New()}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if err := o.FS.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open checkpoints: %w", err)
@@ -94,7 +94,7 @@ func OpenRing(o RingOptions) (*Ring, error) {
 // load reads the manifest of a checkpoint and checks that its files exist with the right sizes.
 // Their contents are verified when they are used.
 func (r *Ring) load(name, dir string) (Manifest, error) {
-	if name == makingDir || strings.HasPrefix(name, goneMark) {
+	if name == makingDir || strings.HasPrefix(name, removingPrefix) {
 		return Manifest{}, ErrIncomplete
 	}
 	m, err := ReadManifest(r.o.FS, dir)
@@ -121,32 +121,32 @@ func entryName(m Manifest) string {
 // then trims the ring. The checkpoint is durable and usable as soon as its files are hashed; its
 // digest is added afterwards.
 func (r *Ring) Take(ctx context.Context) (Checkpoint, error) {
-	r.making.Lock()
-	defer r.making.Unlock()
+	r.createMu.Lock()
+	defer r.createMu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
 	if err := ctx.Err(); err != nil {
 		return Checkpoint{}, fmt.Errorf("make checkpoint: %w", err)
 	}
-	e, err := r.make(ctx)
+	e, err := r.create(ctx)
 	if err == nil {
 		r.Trim(time.Now())
-		err = r.digest(ctx, e)
+		err = r.addDigest(ctx, e)
 	}
 	if err != nil {
 		return Checkpoint{}, fmt.Errorf("make checkpoint: %w", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e.gone {
+	if e.dropped {
 		return Checkpoint{}, fmt.Errorf("make checkpoint: %w: it was dropped during its creation", ErrClosed)
 	}
 	return Checkpoint{e.m, e.dir}, nil
 }
 
 // create creates a checkpoint, or returns the newest one if that has the same position.
-func (r *Ring) make(ctx context.Context) (*entry, error) {
+func (r *Ring) create(ctx context.Context) (*entry, error) {
 	fs, dir, start := r.o.FS, r.o.FS.PathJoin(r.o.Dir, makingDir), time.Now()
 	r.mu.Lock()
 	forgets, hashed := r.mu.forgets, r.mu.hashed
@@ -161,7 +161,7 @@ func (r *Ring) make(ctx context.Context) (*entry, error) {
 	if e := r.newest(); e != nil && e.m.Position == pos {
 		return e, fs.RemoveAll(dir)
 	}
-	m, err := r.describe(ctx, dir, pos, start, hashed)
+	m, err := r.buildManifest(ctx, dir, pos, start, hashed)
 	if err == nil {
 		err = writeManifest(fs, dir, ManifestName, m)
 	}
@@ -184,7 +184,7 @@ func (r *Ring) make(ctx context.Context) (*entry, error) {
 	case forgets == r.mu.forgets:
 		r.mu.hashed = map[string]File{}
 		for _, f := range m.Files {
-			if writtenOnce(f.Name) {
+			if isImmutable(f.Name) {
 				r.mu.hashed[f.Name] = f
 			}
 		}
@@ -207,7 +207,7 @@ func (r *Ring) newest() *entry {
 
 // buildManifest hashes the files of a checkpoint. Tables are immutable, so their known hashes are
 // reused; any corruption since then shows up as a hash mismatch.
-func (r *Ring) describe(ctx context.Context, dir string, pos wal.Position, at time.Time, hashed map[string]File) (Manifest, error) {
+func (r *Ring) buildManifest(ctx context.Context, dir string, pos wal.Position, at time.Time, hashed map[string]File) (Manifest, error) {
 	id, err := newID()
 	if err != nil {
 		return Manifest{}, err
@@ -216,7 +216,7 @@ func (r *Ring) describe(ctx context.Context, dir string, pos wal.Position, at ti
 	if err != nil {
 		return Manifest{}, err
 	}
-	pace := pacer{rate: r.o.Rate, start: time.Now()}
+	pace := rateLimiter{rate: r.o.Rate, start: time.Now()}
 	for i := range files {
 		f := &files[i]
 		if old, ok := hashed[f.Name]; ok && old.Size == f.Size {
@@ -231,15 +231,15 @@ func (r *Ring) describe(ctx context.Context, dir string, pos wal.Position, at ti
 
 // isImmutable reports whether a state file with this name never changes, and so can be shared by a
 // hard link.
-func writtenOnce(name string) bool {
+func isImmutable(name string) bool {
 	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
 }
 
 // addDigest adds the digest of the rows to a manifest that has none.
-func (r *Ring) digest(ctx context.Context, e *entry) error {
+func (r *Ring) addDigest(ctx context.Context, e *entry) error {
 	r.mu.Lock()
 	m := e.m
-	if e.gone || r.o.Digest == nil || m.Digest != 0 {
+	if e.dropped || r.o.Digest == nil || m.Digest != 0 {
 		r.mu.Unlock()
 		return nil
 	}
@@ -251,10 +251,10 @@ func (r *Ring) digest(ctx context.Context, e *entry) error {
 		return err
 	}
 	fs := r.o.FS
-	if err := writeManifest(fs, e.dir, ManifestName+newMarkEnd, m); err != nil {
+	if err := writeManifest(fs, e.dir, ManifestName+newManifestSuffix, m); err != nil {
 		return err
 	}
-	if err := fs.Rename(fs.PathJoin(e.dir, ManifestName+newMarkEnd), fs.PathJoin(e.dir, ManifestName)); err != nil {
+	if err := fs.Rename(fs.PathJoin(e.dir, ManifestName+newManifestSuffix), fs.PathJoin(e.dir, ManifestName)); err != nil {
 		return err
 	}
 	if err := durable.SyncDir(fs, e.dir); err != nil {
@@ -307,7 +307,7 @@ func (r *Ring) extraLocked() (int64, error) {
 	total, seen := int64(0), map[File]bool{}
 	for _, e := range r.mu.kept {
 		for _, f := range e.m.Files {
-			if (writtenOnce(f.Name) && live[f.Name]) || seen[f] {
+			if (isImmutable(f.Name) && live[f.Name]) || seen[f] {
 				continue
 			}
 			seen[f] = true
@@ -372,7 +372,7 @@ func (r *Ring) drop(which func(Manifest) bool) (n int) {
 // dropLocked removes a checkpoint from the ring, and deletes its files unless it is pinned.
 func (r *Ring) dropLocked(e *entry) {
 	r.mu.kept = slices.DeleteFunc(r.mu.kept, func(x *entry) bool { return x == e })
-	e.gone = true
+	e.dropped = true
 	if e.refs == 0 {
 		r.removeLocked(e)
 	}
@@ -382,7 +382,7 @@ func (r *Ring) dropLocked(e *entry) {
 // checkpoint does not look complete.
 func (r *Ring) removeLocked(e *entry) {
 	fs := r.o.FS
-	gone := fs.PathJoin(r.o.Dir, goneMark+fs.PathBase(e.dir))
+	gone := fs.PathJoin(r.o.Dir, removingPrefix+fs.PathBase(e.dir))
 	err := fs.Rename(e.dir, gone)
 	if err == nil {
 		err = fs.RemoveAll(gone)
@@ -397,7 +397,7 @@ func (r *Ring) removeLocked(e *entry) {
 func (r *Ring) release(e *entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e.refs--; e.refs == 0 && e.gone {
+	if e.refs--; e.refs == 0 && e.dropped {
 		r.removeLocked(e)
 	}
 }
@@ -405,6 +405,6 @@ func (r *Ring) release(e *entry) {
 // Close cancels a running Take and waits for it. The checkpoints stay on disk.
 func (r *Ring) Close() {
 	r.cancel()
-	r.making.Lock() // wait for Take to return
-	defer r.making.Unlock()
+	r.createMu.Lock() // wait for Take to return
+	defer r.createMu.Unlock()
 }

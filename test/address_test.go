@@ -32,14 +32,14 @@ import (
 const sharedAddress = "10.77.0.50"
 
 // vipHost is a machine that runs a node and repld-address.
-type station struct {
+type vipHost struct {
 	*hosts.Host
-	t            *testing.T
-	dir          string // root directory of the cluster
-	node, holder *exec.Cmd
+	t               *testing.T
+	dir             string // root directory of the cluster
+	node, vipDaemon *exec.Cmd
 }
 
-func (s *station) run(program string, args ...string) *exec.Cmd {
+func (s *vipHost) run(program string, args ...string) *exec.Cmd {
 	s.t.Helper()
 	cmd := s.Command(cluster.Binary(s.t, program), args...)
 	log, err := os.OpenFile(filepath.Join(s.dir, s.Name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -54,7 +54,7 @@ func (s *station) run(program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-func (s *station) startNode() {
+func (s *vipHost) startNode() {
 	run := filepath.Join(s.dir, s.Name)
 	args := []string{"--config", filepath.Join(s.dir, "shop", s.Name, "repld.yml"), "--data", run + ".data", "--admin-socket", run + ".admin", "--admin-http", ""}
 	if s.Name != "w" {
@@ -63,20 +63,20 @@ func (s *station) startNode() {
 	s.node = s.run("repld", args...)
 }
 
-func (s *station) startHolder() {
-	s.holder = s.run("repld-address", "--address", sharedAddress+"/24", "--user", strconv.Itoa(os.Getuid()), "--socket", filepath.Join(s.dir, s.Name+".address"))
+func (s *vipHost) startVIPDaemon() {
+	s.vipDaemon = s.run("repld-address", "--address", sharedAddress+"/24", "--user", strconv.Itoa(os.Getuid()), "--socket", filepath.Join(s.dir, s.Name+".address"))
 }
 
 // freeze suspends a program and waits until all its threads have stopped, because it may still
 // respond until then.
-func (s *station) freeze(cmd *exec.Cmd) {
+func (s *vipHost) freeze(cmd *exec.Cmd) {
 	s.t.Helper()
 	if err := errors.Join(cmd.Process.Signal(syscall.SIGSTOP), frozen.Wait(cmd.Process.Pid, waitLong)); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func end(cmd *exec.Cmd) {
+func killProcess(cmd *exec.Cmd) {
 	if cmd != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -84,7 +84,7 @@ func end(cmd *exec.Cmd) {
 }
 
 // hasAddress reports whether the machine's kernel has the virtual IP address.
-func (s *station) has() (found bool, err error) {
+func (s *vipHost) hasAddress() (found bool, err error) {
 	err = s.Do(func() error {
 		addrs, err := netlink.AddrList(nil, netlink.FAMILY_V4)
 		found = slices.ContainsFunc(addrs, func(a netlink.Addr) bool { return a.IP.String() == sharedAddress })
@@ -101,9 +101,9 @@ func TestSharedAddress(t *testing.T) {
 	machines := hosts.New(t, "a", "b", "w", "client")
 	dir := t.TempDir()
 	args := []string{"init", "shop", "--dir", filepath.Join(dir, "shop"), "--address", sharedAddress + "/24"}
-	stations := map[string]*station{}
+	stations := map[string]*vipHost{}
 	for _, name := range []string{"a", "b", "w"} {
-		stations[name] = &station{Host: machines.Host(name), t: t, dir: dir}
+		stations[name] = &vipHost{Host: machines.Host(name), t: t, dir: dir}
 		args = append(args, name+"="+machines.Host(name).IP+map[string]string{"w": ":witness"}[name])
 	}
 	if out, err := exec.Command(cluster.Binary(t, "replctl"), args...).CombinedOutput(); err != nil {
@@ -111,16 +111,16 @@ func TestSharedAddress(t *testing.T) {
 	}
 	t.Cleanup(func() {
 		for _, s := range stations {
-			end(s.node)
-			end(s.holder)
+			killProcess(s.node)
+			killProcess(s.vipDaemon)
 			if t.Failed() {
 				log, _ := os.ReadFile(filepath.Join(dir, s.Name+".log"))
 				t.Logf("machine %s:\n%s", s.Name, log[max(0, len(log)-20000):])
 			}
 		}
 	})
-	stations["a"].startHolder()
-	stations["b"].startHolder()
+	stations["a"].startVIPDaemon()
+	stations["b"].startVIPDaemon()
 	for _, s := range stations {
 		s.startNode()
 	}
@@ -159,15 +159,15 @@ func TestSharedAddress(t *testing.T) {
 		return nil
 	}
 
-	holder := func() *station {
+	holder := func() *vipHost {
 		t.Helper()
-		var at *station
+		var at *vipHost
 		cluster.Until(t, time.Minute, func() error {
 			if err := write(); err != nil {
 				return err
 			}
-			for _, s := range []*station{stations["a"], stations["b"]} {
-				if has, err := s.has(); err != nil || has {
+			for _, s := range []*vipHost{stations["a"], stations["b"]} {
+				if has, err := s.hasAddress(); err != nil || has {
 					at = s
 					return err
 				}
@@ -177,18 +177,18 @@ func TestSharedAddress(t *testing.T) {
 		return at
 	}
 	active := holder()
-	both := watchBoth(t, stations["a"], stations["b"])
+	both := watchOverlap(t, stations["a"], stations["b"])
 	defer both()
-	silences := make([][]time.Duration, len(pains))
+	silences := make([][]time.Duration, len(hostFaults))
 	for round := range rounds {
 		other := stations[map[string]string{"a": "b", "b": "a"}[active.Name]]
-		caughtUp(t, filepath.Join(dir, active.Name+".admin"))
-		kind := round % len(pains)
-		pain, began := pains[kind], time.Now()
+		waitFailoverReady(t, filepath.Join(dir, active.Name+".admin"))
+		kind := round % len(hostFaults)
+		pain, began := hostFaults[kind], time.Now()
 		pain.hurt(active)
 		silences[kind] = append(silences[kind], firstSuccess(t, write).Sub(began))
 		cluster.MustConverge(t, time.Minute, func() error { // a lease may lapse for a moment
-			if has, err := other.has(); err != nil || !has {
+			if has, err := other.hasAddress(); err != nil || !has {
 				return fmt.Errorf("round %d, %s: a write was answered, and %s does not have the address (%v)", round, pain.name, other.Name, err)
 			}
 			return nil
@@ -197,36 +197,36 @@ func TestSharedAddress(t *testing.T) {
 		active = other
 	}
 	longest := both()
-	for kind, all := range silences[:min(rounds, len(pains))] {
+	for kind, all := range silences[:min(rounds, len(hostFaults))] {
 		slices.Sort(all)
 		quick, _ := slices.BinarySearch(all, time.Second)
-		t.Logf("%s: answered again after %v (median), %v (longest); %d of %d within a second", pains[kind].name, all[len(all)/2], all[len(all)-1], quick, len(all))
+		t.Logf("%s: answered again after %v (median), %v (longest); %d of %d within a second", hostFaults[kind].name, all[len(all)/2], all[len(all)-1], quick, len(all))
 	}
 	t.Logf("two machines had the address for %v at most", longest)
-	if longest > address.Life+time.Second { // the kernel counts in seconds
-		t.Errorf("two machines had the address for %v, it lives for %v", longest, address.Life)
+	if longest > address.Lifetime+time.Second { // the kernel counts in seconds
+		t.Errorf("two machines had the address for %v, it lives for %v", longest, address.Lifetime)
 	}
 }
 
 // hostFaults lists the faults injected into the active's machine and how each is healed.
-var pains = []struct {
+var hostFaults = []struct {
 	name       string
-	hurt, heal func(*station)
+	hurt, heal func(*vipHost)
 }{
-	{"node killed", func(s *station) { end(s.node) }, (*station).startNode},
-	{"node frozen", func(s *station) { s.freeze(s.node) }, func(s *station) { _ = s.node.Process.Signal(syscall.SIGCONT) }},
-	{"both killed", func(s *station) { end(s.node); end(s.holder) }, func(s *station) { s.startHolder(); s.startNode() }},
-	{"both frozen", func(s *station) {
-		s.freeze(s.holder)
+	{"node killed", func(s *vipHost) { killProcess(s.node) }, (*vipHost).startNode},
+	{"node frozen", func(s *vipHost) { s.freeze(s.node) }, func(s *vipHost) { _ = s.node.Process.Signal(syscall.SIGCONT) }},
+	{"both killed", func(s *vipHost) { killProcess(s.node); killProcess(s.vipDaemon) }, func(s *vipHost) { s.startVIPDaemon(); s.startNode() }},
+	{"both frozen", func(s *vipHost) {
+		s.freeze(s.vipDaemon)
 		s.freeze(s.node)
-	}, func(s *station) {
+	}, func(s *vipHost) {
 		_ = s.node.Process.Signal(syscall.SIGCONT)
-		_ = s.holder.Process.Signal(syscall.SIGCONT)
+		_ = s.vipDaemon.Process.Signal(syscall.SIGCONT)
 	}},
 }
 
 // waitFailoverReady waits until a standby could take over from this active.
-func caughtUp(t *testing.T, admin string) {
+func waitFailoverReady(t *testing.T, admin string) {
 	t.Helper()
 	cluster.Until(t, time.Minute, func() error {
 		out, err := exec.Command(cluster.Binary(t, "replctl"), "--socket", admin, "status").CombinedOutput()
@@ -239,7 +239,7 @@ func caughtUp(t *testing.T, admin string) {
 
 // watchOverlap polls which machines hold the address. The returned function stops polling and
 // returns the longest time for which both held it.
-func watchBoth(t *testing.T, a, b *station) func() time.Duration {
+func watchOverlap(t *testing.T, a, b *vipHost) func() time.Duration {
 	stop := make(chan struct{})
 	var longest time.Duration
 	var watching sync.WaitGroup
@@ -252,8 +252,8 @@ func watchBoth(t *testing.T, a, b *station) func() time.Duration {
 			case <-time.After(20 * time.Millisecond):
 			}
 			looked := time.Now()
-			first, err := a.has()
-			second, err2 := b.has()
+			first, err := a.hasAddress()
+			second, err2 := b.hasAddress()
 			if err := errors.Join(err, err2); err != nil {
 				t.Error(err)
 				return

@@ -16,9 +16,9 @@ import (
 
 // TestNoActiveRaisesAlarm kills the active while no node takes over. The on_alarm hook must run,
 // and repld_alarms must rise on each remaining node.
-func TestNobodyActivePages(t *testing.T) {
+func TestNoActiveRaisesAlarm(t *testing.T) {
 	paged := filepath.Join(t.TempDir(), "paged")
-	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Web: true, More: func(*cluster.Node) string {
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Web: true, ExtraConfig: func(*cluster.Node) string {
 		return fmt.Sprintf("hooks: {timeout: 1m, on_alarm: [/bin/sh, -c, 'cat >>%s']}\n", paged)
 	}})
 	a := c.Node("a")
@@ -28,7 +28,7 @@ func TestNobodyActivePages(t *testing.T) {
 		want := regexp.MustCompile(`(?m)^repld_alarms\{.*\} (` + alarms + `)$`)
 		return func() error {
 			for _, n := range c.Others("a") {
-				if _, metrics := webOf(t, n, "/metrics"); !want.MatchString(metrics) {
+				if _, metrics := httpGet(t, n, "/metrics"); !want.MatchString(metrics) {
 					return fmt.Errorf("%s has no metric %s", n.Name, want)
 				}
 			}

@@ -84,7 +84,7 @@ func TestAlertsFire(t *testing.T) {
 		question := object{"expr": `count by (alertname) (ALERTS{alertstate="firing"})`, "eval_time": "12m", "exp_samples": firing}
 		cases = append(cases, object{"interval": "1m", "input_series": series, "promql_expr_test": []object{question}})
 	}
-	rules, file := adapted(t, "alert-rules.yml"), filepath.Join(t.TempDir(), "cases.yml")
+	rules, file := copyDeployFile(t, "alert-rules.yml"), filepath.Join(t.TempDir(), "cases.yml")
 	text, err := json.Marshal(object{"rule_files": []string{rules}, "tests": cases})
 	if err != nil || os.WriteFile(file, text, 0o600) != nil {
 		t.Fatal("the cases are not written: ", err)

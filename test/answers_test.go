@@ -44,8 +44,8 @@ The cluster has TLS between its nodes and for clients over TCP, an ACL file with
 func TestAnswers(t *testing.T) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
-	authority(t, dir, "test", "b")
-	authority(t, in("other"), "test", "a")
+	createCA(t, dir, "test", "b")
+	createCA(t, in("other"), "test", "a")
 	if err := os.WriteFile(in("acl"), []byte("user shop on >pw ~cart:* +@read +@write +@connection -@dangerous\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestAnswers(t *testing.T) {
 	}
 	ask := func(listener, who string, dial func() (net.Conn, error), login string, lines ...string) {
 		for _, line := range lines {
-			row(listener, who, "`"+line+"`", answerTo(t, dial, login, line))
+			row(listener, who, "`"+line+"`", classifyReply(t, dial, login, line))
 		}
 	}
 	unix := func() (net.Conn, error) { return net.Dial("unix", b.Socket) }
@@ -72,7 +72,7 @@ func TestAnswers(t *testing.T) {
 	secure := func() (net.Conn, error) {
 		return tls.Dial("tcp", b.TCP, &tls.Config{InsecureSkipVerify: true})
 	}
-	guide := func() (net.Conn, error) { return net.Dial("tcp", b.Guide) }
+	guide := func() (net.Conn, error) { return net.Dial("tcp", b.SentinelAddr) }
 	const web = `POST / HTTP/1.1\r\nHost: b\r\n\r\nFLUSHALL`
 	ask("client socket", "a process that its permissions let in", unix, "", "PING", "GET cart:1", "SHUTDOWN", web)
 	ask("client socket", "the user `shop`", unix, "AUTH shop pw", "GET cart:1", "GET other", "FLUSHALL", "CLIENT LIST")
@@ -101,7 +101,7 @@ func TestAnswers(t *testing.T) {
 		}
 		row("`listen`", x.who, "a session", "refused")
 	}
-	if _, err := answerOf(func() (net.Conn, error) { return net.Dial("tcp", b.Addr) }, "GET / HTTP/1.1\r\n\r\n", 1); err == nil {
+	if _, err := readReplyLines(func() (net.Conn, error) { return net.Dial("tcp", b.Addr) }, "GET / HTTP/1.1\r\n\r\n", 1); err == nil {
 		t.Error("plain text is answered at the peer port")
 	}
 	row("`listen`", "plain text", "anything", "closed")
@@ -145,7 +145,7 @@ func TestAnswers(t *testing.T) {
 }
 
 // createCA creates a CA and node certificates in dir.
-func authority(t *testing.T, dir, name string, nodes ...string) {
+func createCA(t *testing.T, dir, name string, nodes ...string) {
 	t.Helper()
 	if _, err := certs.InitCA(certs.Request{Dir: dir, Cluster: name}); err != nil {
 		t.Fatal(err)
@@ -159,13 +159,13 @@ func authority(t *testing.T, dir, name string, nodes ...string) {
 
 // classifyReply sends login, unless it is empty, and then line. It returns the reply as the table
 // words it.
-func answerTo(t *testing.T, dial func() (net.Conn, error), login, line string) string {
+func classifyReply(t *testing.T, dial func() (net.Conn, error), login, line string) string {
 	t.Helper()
 	send, lines := strings.ReplaceAll(line, `\r\n`, "\r\n")+"\r\n", 1
 	if login != "" {
 		send, lines = login+"\r\n"+send, 2
 	}
-	all, err := answerOf(dial, send, lines)
+	all, err := readReplyLines(dial, send, lines)
 	if login != "" {
 		first, rest, _ := strings.Cut(all, "\r\n")
 		if first != "+OK" {
@@ -188,7 +188,7 @@ func answerTo(t *testing.T, dial func() (net.Conn, error), login, line string) s
 
 // readReplyLines sends a request and returns the first lines of the reply, or fewer if the
 // connection closes. It returns an error if nothing was received.
-func answerOf(dial func() (net.Conn, error), send string, lines int) (string, error) {
+func readReplyLines(dial func() (net.Conn, error), send string, lines int) (string, error) {
 	c, err := dial()
 	if err != nil {
 		return "", err

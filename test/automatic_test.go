@@ -60,7 +60,7 @@ func TestAutomaticKill(t *testing.T) {
 }
 
 // defaultSuspectTimeout is the default of heartbeat.suspect, for tests that depend on it.
-const suspectByDefault = 500 * time.Millisecond
+const defaultSuspectTimeout = 500 * time.Millisecond
 
 // TestAutomaticFreeze checks that a frozen active is replaced automatically, acks nothing in its
 // old epoch when it resumes, and rejoins (R2, R14, R15). SIGTERM causes a switchover before the

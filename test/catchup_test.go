@@ -40,7 +40,7 @@ func TestCatchUp(t *testing.T) {
 	})
 	t.Run("million-behind", func(t *testing.T) {
 		b.Stop()
-		behind := fill(t, a, many(1_000_000))
+		behind := fill(t, a, scaledCount(1_000_000))
 		b.Start()
 		before := writers.Acked()
 		began := time.Now()
@@ -65,7 +65,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	b.WaitCaughtUp(a, 30*time.Second)
 	writers := cluster.StartWriters(t, c, 16, a)
 	b.Stop()
-	at := fill(t, a, many(300_000))
+	at := fill(t, a, scaledCount(300_000))
 	cluster.Until(t, 30*time.Second, func() error {
 		s, err := a.Status()
 		if err != nil {
@@ -89,7 +89,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 }
 
 // scaledCount returns n, or a smaller number with -short.
-func many(n int) int {
+func scaledCount(n int) int {
 	if testing.Short() {
 		return n / 3
 	}

@@ -30,8 +30,8 @@ type machine struct {
 
 func newMachine(t *testing.T, h *hosts.Host, backup string) *machine {
 	m := &machine{Host: h, t: t, root: t.TempDir()}
-	bare(t, m.root, "sh", "getent", "groupadd", "useradd", "install", "cat", "chown", "redis-cli")
-	shared := m.in("backup/repld")
+	makeMinimalRoot(t, m.root, "sh", "getent", "groupadd", "useradd", "install", "cat", "chown", "redis-cli")
+	shared := m.hostPath("backup/repld")
 	if err := errors.Join(os.MkdirAll(shared, 0o755), syscall.Mount(backup, shared, "", syscall.MS_BIND, "")); err != nil {
 		testenv.Missing(t, "root", "bind-mount the shared backup folder: %v", err)
 	}
@@ -43,10 +43,10 @@ func newMachine(t *testing.T, h *hosts.Host, backup string) *machine {
 	return m
 }
 
-func (m *machine) in(path string) string { return filepath.Join(m.root, path) }
+func (m *machine) hostPath(path string) string { return filepath.Join(m.root, path) }
 
 // shell runs a command line as root on the machine and returns its output.
-func (m *machine) do(line string) (string, error) {
+func (m *machine) shell(line string) (string, error) {
 	out, err := m.Command("chroot", m.root, "sh", "-c", line).CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%s: %s: %w\n%s", m.Name, line, err, out)
@@ -56,7 +56,7 @@ func (m *machine) do(line string) (string, error) {
 
 func (m *machine) must(line string) {
 	m.t.Helper()
-	if _, err := m.do(line); err != nil {
+	if _, err := m.shell(line); err != nil {
 		m.t.Fatal(err)
 	}
 }
@@ -66,7 +66,7 @@ func (m *machine) must(line string) {
 func (m *machine) until(line, want string) (found []string) {
 	m.t.Helper()
 	cluster.Until(m.t, time.Minute, func() error {
-		out, _ := m.do(line)
+		out, _ := m.shell(line)
 		if found = regexp.MustCompile(want).FindStringSubmatch(out); found == nil {
 			return fmt.Errorf("%s: %s prints\n%s\nwant %s", m.Name, line, out, want)
 		}
@@ -95,9 +95,9 @@ func (m *machine) start(user, line string) *exec.Cmd {
 
 // startUnit starts the installed unit the way systemd would.
 func (m *machine) startUnit() {
-	unit := settingsOf(read(m.t, m.in("usr/lib/systemd/system/repld.service")))
+	unit := parseUnit(read(m.t, m.hostPath("usr/lib/systemd/system/repld.service")))
 	m.must(fmt.Sprintf("install -d -o %s -g %s -m %s /run/%s", unit["User"], unit["Group"], unit["RuntimeDirectoryMode"], unit["RuntimeDirectory"]))
-	entry, err := m.do("getent passwd " + unit["User"])
+	entry, err := m.shell("getent passwd " + unit["User"])
 	ids := strings.Split(entry, ":")
 	if err != nil || ids[2] == "0" {
 		m.t.Fatalf("the unit's user is %s: %v", entry, err)
@@ -106,7 +106,7 @@ func (m *machine) startUnit() {
 }
 
 // installGuideCommands returns the commands in the installation guide, each with where to run it.
-func firstHour(t *testing.T) (lines [][2]string) {
+func installGuideCommands(t *testing.T) (lines [][2]string) {
 	_, block, _ := strings.Cut(read(t, "../docs/operating/install-and-configure.md"), "```sh\n")
 	block, _, _ = strings.Cut(block, "```")
 	for line := range strings.Lines(block) {
@@ -121,15 +121,15 @@ func firstHour(t *testing.T) (lines [][2]string) {
 
 // TestInstallGuide follows the installation guide on three fresh machines, from installing the
 // package to a failover and a restore from backup.
-func TestFirstHour(t *testing.T) {
-	deb := built(t, "repld_*.deb")
+func TestInstallGuide(t *testing.T) {
+	deb := builtPackage(t, "repld_*.deb")
 	testenv.Program(t, "dpkg")
 	network, backup := hosts.New(t, "a", "b", "w"), t.TempDir()
 	a, b, w := newMachine(t, network.Host("a"), backup), newMachine(t, network.Host("b"), backup), newMachine(t, network.Host("w"), backup)
 	named := map[string]*machine{"a": a, "b": b}
 	places := map[string][]*machine{"a": {a}, "each machine": {a, b, w}, "a, for each node": {a, b, w}}
 	here := strings.NewReplacer("192.0.2.11", a.IP, "192.0.2.12", b.IP, "192.0.2.13", w.IP)
-	began, lines, restored := time.Now(), firstHour(t), false
+	began, lines, restored := time.Now(), installGuideCommands(t), false
 	for _, x := range lines {
 		line, where := here.Replace(x[0]), x[1]
 		if places[where] == nil {
@@ -141,7 +141,7 @@ func TestFirstHour(t *testing.T) {
 				run(t, "dpkg", "--root="+m.root, "--force-depends", "--install", deb)
 				m.must("chown repld: /backup/repld") // a prerequisite in the guide
 			case line == "scp shop/NODE/* root@HOST:/etc/repld/":
-				run(t, "sh", "-c", fmt.Sprintf("cp %s/* %s", a.in("shop/"+m.Name), m.in("etc/repld")))
+				run(t, "sh", "-c", fmt.Sprintf("cp %s/* %s", a.hostPath("shop/"+m.Name), m.hostPath("etc/repld")))
 			case strings.HasSuffix(line, " && systemctl enable --now repld"):
 				m.must(line[:strings.Index(line, " &&")])
 				m.startUnit()

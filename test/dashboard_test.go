@@ -66,7 +66,7 @@ func TestDashboard(t *testing.T) {
 				if strings.Contains(target.Expr, "archive") {
 					continue // this cluster has no such series
 				}
-				n, err := ask(addr, strings.NewReplacer("$cluster", "test", "$group", "").Replace(target.Expr))
+				n, err := queryPrometheus(addr, strings.NewReplacer("$cluster", "test", "$group", "").Replace(target.Expr))
 				if err == nil && n == 0 {
 					err = fmt.Errorf("no answer to %s", target.Expr)
 				}
@@ -80,7 +80,7 @@ func TestDashboard(t *testing.T) {
 }
 
 // queryPrometheus runs a query and returns the number of resulting series.
-func ask(addr, question string) (int, error) {
+func queryPrometheus(addr, question string) (int, error) {
 	r, err := http.Get("http://" + addr + "/api/v1/query?query=" + url.QueryEscape(question))
 	if err != nil {
 		return 0, err

@@ -25,7 +25,7 @@ import (
 // and that check-config findings do not block a node that could start.
 func TestUnit(t *testing.T) {
 	t.Parallel()
-	has := settingsOf(read(t, "../deploy/repld.service"))
+	has := parseUnit(read(t, "../deploy/repld.service"))
 	if has["MemoryDenyWriteExecute"] != "" {
 		t.Error("a hook that compiles while it runs (Node.js, Java) fails, and with it each promotion")
 	}
@@ -38,7 +38,7 @@ func TestUnit(t *testing.T) {
 }
 
 // parseUnit returns the last value of each setting in a systemd unit.
-func settingsOf(unit string) map[string]string {
+func parseUnit(unit string) map[string]string {
 	has := map[string]string{}
 	for line := range strings.Lines(unit) {
 		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
@@ -49,7 +49,7 @@ func settingsOf(unit string) map[string]string {
 }
 
 // copyDeployFile copies a file from deploy/ and applies the old, new replacement pairs.
-func adapted(t *testing.T, name string, oldNew ...string) string {
+func copyDeployFile(t *testing.T, name string, oldNew ...string) string {
 	t.Helper()
 	text := read(t, filepath.Join("../deploy", name))
 	for i := 0; i < len(oldNew); i += 2 {
@@ -70,7 +70,7 @@ func TestUnitsVerified(t *testing.T) {
 	t.Parallel()
 	need(t, "systemd-analyze", "systemd")
 	for _, name := range []string{"repld", "repld-address"} {
-		unit := adapted(t, name+".service", "/usr/local/bin/"+name, "/bin/true") // the binary must exist
+		unit := copyDeployFile(t, name+".service", "/usr/local/bin/"+name, "/bin/true") // the binary must exist
 		for line := range strings.Lines(run(t, "systemd-analyze", "verify", unit)) {
 			if strings.Contains(line, "repld") { // ignore the test machine's own units
 				t.Error(line)
@@ -91,7 +91,7 @@ func TestHAProxy(t *testing.T) {
 		_, port, _ := net.SplitHostPort(n.Web)
 		return n.TCP + " port " + port
 	}
-	proxy := exec.Command("haproxy", "-db", "-f", adapted(t, "haproxy.cfg", "bind :6379", "bind "+addr, "192.0.2.11:6379", server(a), "192.0.2.12:6379", server(b)))
+	proxy := exec.Command("haproxy", "-db", "-f", copyDeployFile(t, "haproxy.cfg", "bind :6379", "bind "+addr, "192.0.2.11:6379", server(a), "192.0.2.12:6379", server(b)))
 	var log strings.Builder
 	proxy.Stdout, proxy.Stderr = &log, &log
 	if err := proxy.Start(); err != nil {
@@ -136,7 +136,7 @@ func TestHAProxy(t *testing.T) {
 func switchTo(t *testing.T, from, to *cluster.Node) {
 	t.Helper()
 	to.WaitCaughtUp(from, time.Minute)
-	says(t, from, "", "switchover", to.Name)
+	expectReplctl(t, from, "", "switchover", to.Name)
 }
 
 // TestPointHere checks that the example hook points a provider's record at the active, even if the
@@ -164,7 +164,7 @@ func TestPointHere(t *testing.T) {
 	hook := func(n *cluster.Node) []string { // env imitates an installation, where replctl finds its node without flags
 		return []string{"/usr/bin/env", path, "REPLD_ADMIN_SOCKET=" + n.AdminSocket(), script, provider.URL, "of-" + n.Name, header}
 	}
-	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, More: func(n *cluster.Node) string {
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, ExtraConfig: func(n *cluster.Node) string {
 		return fmt.Sprintf("hooks: {timeout: 1m, on_role_change: ['%s']}\n", strings.Join(hook(n), "', '"))
 	}})
 	points := func(n *cluster.Node) error {

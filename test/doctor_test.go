@@ -22,7 +22,7 @@ import (
 )
 
 // doctor runs replctl doctor on a node and returns the findings and the exit code.
-func (s *shop) doctor(node string) (found []admin.Finding, code int, err error) {
+func (s *initCluster) doctor(node string) (found []admin.Finding, code int, err error) {
 	out, err := exec.Command(cluster.Binary(s.t, "replctl"), "--socket", s.socket(node), "--timeout", "30s", "doctor", "-o", "json").Output()
 	var ended *exec.ExitError
 	if errors.As(err, &ended) {
@@ -42,7 +42,7 @@ func (s *shop) doctor(node string) (found []admin.Finding, code int, err error) 
 // TestDoctorFindsNothing checks that doctor finds no problems on any node of a healthy cluster.
 // Findings about the speed of the test machine are ignored.
 func TestDoctorFindsNothing(t *testing.T) {
-	s := newShop(t, "a", "db_2.example.com", "w:witness")
+	s := newInitCluster(t, "a", "db_2.example.com", "w:witness")
 	for _, name := range []string{"a", "db_2.example.com", "w"} {
 		s.start(name)
 	}
@@ -50,7 +50,7 @@ func TestDoctorFindsNothing(t *testing.T) {
 		cluster.Until(t, time.Minute, func() error {
 			found, _, err := s.doctor(name)
 			found = slices.DeleteFunc(found, func(f admin.Finding) bool {
-				return slices.Contains([]string{"sync-time", "round-trip", "loss"}, f.About)
+				return slices.Contains([]string{"sync-time", "round-trip", "loss"}, f.Subject)
 			})
 			if err == nil && len(found) > 0 {
 				err = fmt.Errorf("asked %s: %+v", name, found)
@@ -63,7 +63,7 @@ func TestDoctorFindsNothing(t *testing.T) {
 // TestDoctorFindsMistakes introduces ten setup mistakes into a cluster that still works, and checks
 // that doctor on the witness finds them.
 func TestDoctorFindsMistakes(t *testing.T) {
-	s := newShop(t, "a", "b", "c", "w:witness")
+	s := newInitCluster(t, "a", "b", "c", "w:witness")
 	folder := t.TempDir()
 	write := func(path, text string, mode os.FileMode) string {
 		t.Helper()
@@ -81,8 +81,8 @@ func TestDoctorFindsMistakes(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(inMemory) })
 	s.edit("a", "data: /var/lib/repld\n", "data: "+inMemory+"\n", "hooks: {on_alarm: ["+hook+"]}\n")
-	s.edit("a", addr("b")+`",`, addr("b")+`", heartbeat: "`+deaf(t)+`",`, "") // 3. heartbeats to b are dropped
-	s.edit("b", "{mode: automatic}", "{mode: manual}",                        // 4. manual failover on b
+	s.edit("a", addr("b")+`",`, addr("b")+`", heartbeat: "`+blackholeAddr(t)+`",`, "") // 3. heartbeats to b are dropped
+	s.edit("b", "{mode: automatic}", "{mode: manual}",                                 // 4. manual failover on b
 		"archive: {url: \"file://"+hook+"/archive\"}\n") // 5. archive not writable
 	write(s.file("b", "password"), "another one\n", 0o600) // 6. clients are refused after a failover
 	s.edit("w", addr("a"), cluster.FreeAddr(t), "")        // 7. wrong peer address
@@ -92,32 +92,32 @@ func TestDoctorFindsMistakes(t *testing.T) {
 	s.start("w")                                                // 10. c is never started
 
 	want := map[string]func(admin.Finding) bool{
-		"hook":   func(f admin.Finding) bool { return f.Node == "a" && f.About == "hook" && f.Cure == "chmod 755 "+hook },
-		"memory": func(f admin.Finding) bool { return f.Node == "a" && f.About == "file-system" },
+		"hook":   func(f admin.Finding) bool { return f.Node == "a" && f.Subject == "hook" && f.Fix == "chmod 755 "+hook },
+		"memory": func(f admin.Finding) bool { return f.Node == "a" && f.Subject == "file-system" },
 		"dropped": func(f admin.Finding) bool {
-			return f.About == "way" && strings.Contains(f.Says, "a cannot connect to b") && strings.Contains(f.Cure, "ufw allow")
+			return f.Subject == "way" && strings.Contains(f.Message, "a cannot connect to b") && strings.Contains(f.Fix, "ufw allow")
 		},
 		"mode": func(f admin.Finding) bool {
-			return f.About == "settings" && strings.HasPrefix(f.Cure, "set failover: {mode: automatic} on b")
+			return f.Subject == "settings" && strings.HasPrefix(f.Fix, "set failover: {mode: automatic} on b")
 		},
-		"archive": func(f admin.Finding) bool { return f.Node == "b" && f.About == "archive" },
+		"archive": func(f admin.Finding) bool { return f.Node == "b" && f.Subject == "archive" },
 		"password": func(f admin.Finding) bool {
-			return f.About == "settings" && strings.Contains(f.Says, "client.password_file")
+			return f.Subject == "settings" && strings.Contains(f.Message, "client.password_file")
 		},
 		"address": func(f admin.Finding) bool {
-			return f.About == "settings" && strings.Contains(f.Says, "the entry of a in peers differs")
+			return f.Subject == "settings" && strings.Contains(f.Message, "the entry of a in peers differs")
 		},
 		"refused": func(f admin.Finding) bool {
-			return f.About == "way" && strings.Contains(f.Says, "w cannot connect to a") && strings.Contains(f.Says, "nothing is listening")
+			return f.Subject == "way" && strings.Contains(f.Message, "w cannot connect to a") && strings.Contains(f.Message, "nothing is listening")
 		},
 		"certificate": func(f admin.Finding) bool {
-			return f.Node == "w" && f.About == "certificate" && strings.Contains(f.Cure, "replctl certs renew w")
+			return f.Node == "w" && f.Subject == "certificate" && strings.Contains(f.Fix, "replctl certs renew w")
 		},
 		"descriptors": func(f admin.Finding) bool {
-			return f.Node == "b" && f.About == "descriptors" && strings.Contains(f.Cure, "LimitNOFILE=")
+			return f.Node == "b" && f.Subject == "descriptors" && strings.Contains(f.Fix, "LimitNOFILE=")
 		},
 		"not started": func(f admin.Finding) bool {
-			return f.Node == "c" && f.About == "silent" && strings.Contains(f.Cure, "systemctl start repld")
+			return f.Node == "c" && f.Subject == "silent" && strings.Contains(f.Fix, "systemctl start repld")
 		},
 	}
 	cluster.Until(t, time.Minute, func() error {
@@ -138,7 +138,7 @@ func TestDoctorFindsMistakes(t *testing.T) {
 }
 
 // renew issues a node a certificate with the given validity period.
-func (s *shop) renew(node, valid string) {
+func (s *initCluster) renew(node, valid string) {
 	s.t.Helper()
 	ca := filepath.Join(s.dir, "ca")
 	for _, args := range [][]string{{cluster.Binary(s.t, "replctl"), "certs", "renew", node, "--dir", ca, "--valid", valid}, {"cp", filepath.Join(ca, node+".crt"), filepath.Join(s.dir, node)}} {
@@ -150,7 +150,7 @@ func (s *shop) renew(node, valid string) {
 
 // blackholeAddr returns an address, owned by this test, that never responds. Its accept queue is
 // full, so the kernel drops incoming packets.
-func deaf(t *testing.T) string {
+func blackholeAddr(t *testing.T) string {
 	t.Helper()
 	open := func() int {
 		fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)

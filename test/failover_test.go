@@ -271,7 +271,7 @@ func TestPromoteRefused(t *testing.T) {
 	}
 	k := 0
 	r, err = b.Promote(admin.PromoteRequest{AllowDataLoss: true, Sync: &k})
-	if err != nil || !r.Allowed || r.LossSaid == "" {
+	if err != nil || !r.Allowed || r.LossSummary == "" {
 		t.Fatalf("promotion with consent: %+v, %v", r, err)
 	}
 	if err := b.Redis().Set(context.Background(), "k", "v", 0).Err(); err != nil {

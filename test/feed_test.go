@@ -26,7 +26,7 @@ import (
 
 // feedReader rebuilds the keyspace from the change feed. It switches nodes at random and when a
 // connection breaks.
-type follower struct {
+type feedReader struct {
 	id      string
 	counter int                          // the last value of the key "n"
 	keys    map[string]map[string]string // elements by key (a string is element ""); nil if the feed omitted them
@@ -35,7 +35,7 @@ type follower struct {
 }
 
 // next reads one batch from a node.
-func (f *follower) next(ctx context.Context, n *cluster.Node, count int64) error {
+func (f *feedReader) next(ctx context.Context, n *cluster.Node, count int64) error {
 	res, err := n.Redis().XRead(ctx, &redis.XReadArgs{Streams: []string{"repld:log", f.id}, Count: count, Block: 100 * time.Millisecond}).Result()
 	if err != nil || len(res) == 0 {
 		if err != nil && (strings.HasPrefix(err.Error(), "TRIMMED") || strings.HasPrefix(err.Error(), "GIVENUP")) {
@@ -44,7 +44,7 @@ func (f *follower) next(ctx context.Context, n *cluster.Node, count int64) error
 		return nil // the node is down or has nothing new; try the next one
 	}
 	for _, m := range res[0].Messages {
-		if err := f.take(m); err != nil {
+		if err := f.apply(m); err != nil {
 			return fmt.Errorf("%s from %s, behind %s: %v: %w", m.ID, n.Name, f.id, m.Values, err)
 		}
 		f.id = m.ID
@@ -53,7 +53,7 @@ func (f *follower) next(ctx context.Context, n *cluster.Node, count int64) error
 	return nil
 }
 
-func (f *follower) take(m redis.XMessage) error {
+func (f *feedReader) apply(m redis.XMessage) error {
 	key, _ := m.Values["key"].(string)
 	if key == "n" {
 		value, _ := m.Values["value"].(string)
@@ -163,10 +163,10 @@ func TestFeedOverFailovers(t *testing.T) {
 		})
 	}
 	var end atomic.Int64 // final counter value, once known
-	followers := make([]*follower, 4)
+	followers := make([]*feedReader, 4)
 	errs := make(chan error, len(followers))
 	for i := range followers {
-		f := &follower{id: "0", keys: map[string]map[string]string{}}
+		f := &feedReader{id: "0", keys: map[string]map[string]string{}}
 		followers[i] = f
 		r := rand.New(rand.NewPCG(rnd.Uint64(), 2))
 		readers.Go(func() {
@@ -208,7 +208,7 @@ func TestFeedOverFailovers(t *testing.T) {
 	writers.Wait()
 
 	last := active.Redis()
-	cluster.Until(t, time.Minute, func() error { return momentsOver(ctx, last) })
+	cluster.Until(t, time.Minute, func() error { return checkKeysExpired(ctx, last) })
 	cluster.Until(t, time.Minute, func() error { return last.Incr(ctx, "n").Err() })
 	n, err := last.Get(ctx, "n").Int64()
 	if err != nil {
@@ -240,7 +240,7 @@ func TestFeedOverFailovers(t *testing.T) {
 }
 
 // checkKeysExpired returns an error while a short-lived key still exists.
-func momentsOver(ctx context.Context, c *redis.Client) error {
+func checkKeysExpired(ctx context.Context, c *redis.Client) error {
 	keys, err := c.Keys(ctx, "s*").Result()
 	if err != nil || len(keys) == 0 {
 		return err

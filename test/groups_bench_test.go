@@ -53,11 +53,11 @@ func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 20} {
 		b.Run(fmt.Sprint(groups), func(b *testing.B) {
 			spec := pairAndWitness()
-			spec.More = listing(groups)
+			spec.ExtraConfig = withGroups(groups)
 			c := cluster.Processes(b, spec)
 			a := c.Node("a")
-			healthy(b, a)
-			says(b, a, "", "switchover", "--all", "--off", "b")
+			waitHealthy(b, a)
+			expectReplctl(b, a, "", "switchover", "--all", "--off", "b")
 			var pids []int
 			for _, n := range c.Nodes() {
 				status, err := n.Status()
@@ -69,7 +69,7 @@ func BenchmarkGroups(b *testing.B) {
 			for i, percent := range idleCost(b, pids...) {
 				b.ReportMetric(percent, c.Nodes()[i].Name+"-idle-%")
 			}
-			b.ReportMetric(float64(resident(b, pids[0]))/1e6, "a-idle-MB")
+			b.ReportMetric(float64(residentBytes(b, pids[0]))/1e6, "a-idle-MB")
 			sockets := []string{a.Socket}
 			for i := 1; i < groups; i++ {
 				sockets = append(sockets, a.GroupSocket(fmt.Sprint("g", i)))
@@ -121,16 +121,16 @@ func BenchmarkSharedWitness(b *testing.B) {
 	w := newSharedWitness(b)
 	spec := pairAndWitness()
 	spec.Token, spec.Failover = "{store: raft, election: 5s}", "  lease: 3s" // 100 other processes compete for the CPU
-	spec.More = func(*cluster.Node) string {
+	spec.ExtraConfig = func(*cluster.Node) string {
 		return "heartbeat: {interval: 1s, suspect: 3s, epochs: 2s, pause: 3s}\ndisk: {reserve: 0}\nwal: {segment_size: 1MiB}"
 	}
 	var all []*cluster.Cluster
 	for range 50 {
-		all = append(all, w.takeOver(spec))
+		all = append(all, w.adoptCluster(spec))
 	}
 	for _, c := range all {
-		healthy(b, c.Node("w"))
+		waitHealthy(b, c.Node("w"))
 	}
 	b.ReportMetric(idleCost(b, w.cmd.Process.Pid)[0], "idle-%")
-	b.ReportMetric(float64(resident(b, w.cmd.Process.Pid))/1e6, "MB")
+	b.ReportMetric(float64(residentBytes(b, w.cmd.Process.Pid))/1e6, "MB")
 }

@@ -23,9 +23,9 @@ func TestActiveActive(t *testing.T) {
 	spec := pairAndWitness()
 	spec.Group, spec.Shrink = "orders", 300*time.Millisecond
 	if testing.Verbose() {
-		spec.Suspect = suspectByDefault // the demo reports figures for the defaults
+		spec.Suspect = defaultSuspectTimeout // the demo reports figures for the defaults
 	}
-	spec.More = func(n *cluster.Node) string {
+	spec.ExtraConfig = func(n *cluster.Node) string {
 		const entry = "- {name: %s, failover: {preferred: %s, take_back: 1s}, client: {socket: %s}}\n"
 		return "groups:\n" + fmt.Sprintf(entry, "orders", "a", n.Socket) + fmt.Sprintf(entry, "carts", "b", n.GroupSocket("carts"))
 	}
@@ -34,8 +34,8 @@ func TestActiveActive(t *testing.T) {
 	atHome := func() {
 		orders.WaitActive(0, time.Minute, "b")
 		carts.WaitActive(0, time.Minute, "a")
-		healthy(t, b)
-		says(t, b, "", "status")
+		waitHealthy(t, b)
+		expectReplctl(t, b, "", "status")
 	}
 	say("two groups, each active on another machine; 8 clients write to each")
 	atHome()
@@ -62,7 +62,7 @@ func TestActiveActive(t *testing.T) {
 		})
 	}
 	probes.Wait()
-	says(t, b, "!a: does not answer", "status")
+	expectReplctl(t, b, "!a: does not answer", "status")
 
 	say("a returns, and takes its group back")
 	a.Start()

@@ -28,7 +28,7 @@ func TestGroups(t *testing.T) {
 	spec, ports := pairAndWitness(), map[string]string{}
 	spec.Nodes, spec.Sentinel, spec.Web = cluster.Hot("a", "b", "s"), true, true
 	archive := t.TempDir()
-	spec.More = func(n *cluster.Node) string {
+	spec.ExtraConfig = func(n *cluster.Node) string {
 		text := "objectives: {rto: 1m} # a drill that misses it is an alarm\narchive: {url: file://" + archive + "}\ngroups:\n- name: default\n"
 		for _, g := range [][2]string{{"orders", "a"}, {"carts", "b"}} {
 			ports[n.Name+g[0]] = cmp.Or(ports[n.Name+g[0]], cluster.FreeAddr(t))
@@ -38,16 +38,16 @@ func TestGroups(t *testing.T) {
 	}
 	c := cluster.Processes(t, spec)
 	orders, carts, s := c.Group("orders"), c.Group("carts"), c.Node("s")
-	healthy(t, s)
-	says(t, s, "group carts", "switchover", "--all", "--off", "s")
-	healthy(t, s)
-	says(t, s, "WOULD TAKE OVER", "status")
-	says(t, c.Node("b"), "group orders of cluster test", "status", "orders")
-	says(t, s, "!has default, orders, carts", "verify", "--group", "order")
-	says(t, s, `"carts": [`, "node", "list", "-o", "json")
+	waitHealthy(t, s)
+	expectReplctl(t, s, "group carts", "switchover", "--all", "--off", "s")
+	waitHealthy(t, s)
+	expectReplctl(t, s, "WOULD TAKE OVER", "status")
+	expectReplctl(t, c.Node("b"), "group orders of cluster test", "status", "orders")
+	expectReplctl(t, s, "!has default, orders, carts", "verify", "--group", "order")
+	expectReplctl(t, s, `"carts": [`, "node", "list", "-o", "json")
 
 	for _, name := range []string{"test", "orders", "carts"} {
-		client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: name, SentinelAddrs: []string{s.Guide}})
+		client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: name, SentinelAddrs: []string{s.SentinelAddr}})
 		defer client.Close()
 		cluster.Until(t, time.Minute, func() error { return client.Ping(t.Context()).Err() })
 		if fresh, err := client.SetNX(t.Context(), "whose", name, 0).Result(); !fresh {
@@ -56,31 +56,31 @@ func TestGroups(t *testing.T) {
 	}
 	for path, want := range map[string]int{"/groups/orders/active": 200, "/groups/carts/active": 503, "/groups/orders/": 200, "/groups/none/active": 404, "/readyz": 200} {
 		cluster.Until(t, time.Minute, func() error { // a lease may lapse for a moment
-			if got, _ := webOf(t, c.Node("a"), path); got != want {
+			if got, _ := httpGet(t, c.Node("a"), path); got != want {
 				return fmt.Errorf("%s: %d, want %d", path, got, want)
 			}
 			return nil
 		})
 	}
-	if _, text := webOf(t, c.Node("a"), "/metrics"); strings.Count(text, "\nrepld_epoch{") != 3 || !strings.Contains(text, `repld_group_up{cluster="test",group="carts",node="a"} 1`) {
+	if _, text := httpGet(t, c.Node("a"), "/metrics"); strings.Count(text, "\nrepld_epoch{") != 3 || !strings.Contains(text, `repld_group_up{cluster="test",group="carts",node="a"} 1`) {
 		t.Errorf("metrics:\n%.2000s", text)
 	}
-	says(t, s, "", "backup", "create", "--group", "orders")
+	expectReplctl(t, s, "", "backup", "create", "--group", "orders")
 	other := filepath.Join(c.Dir, "restored", "group-other") // must not block the restore
 	if err := os.MkdirAll(other, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	says(t, s, "", "restore", filepath.Dir(other), "--config", s.Config(), "--group", "orders", "--latest", "--as", "copy")
+	expectReplctl(t, s, "", "restore", filepath.Dir(other), "--config", s.Config(), "--group", "orders", "--latest", "--as", "copy")
 	if out, _ := replctl(t, s, "drill", "--group", "carts", "-o", "json"); !strings.Contains(out, `"node": "s"`) { // the drill's timing depends on the machine
 		t.Error("no drill")
 	}
 
-	says(t, s, "group carts:", "pause")
-	says(t, s, "group carts:", "resume")
-	says(t, s, `orders`, "log", "grep", "whose", s.Dir, "--group", "orders")
-	says(t, s, "as a witness", "node", "add", "x", "--addr", "127.0.0.1:1", "--plan")
-	says(t, c.Node("a"), "!repeat the command on b or s", "node", "remove", "b", "--group", "carts")
-	healthy(t, s)
+	expectReplctl(t, s, "group carts:", "pause")
+	expectReplctl(t, s, "group carts:", "resume")
+	expectReplctl(t, s, `orders`, "log", "grep", "whose", s.Dir, "--group", "orders")
+	expectReplctl(t, s, "as a witness", "node", "add", "x", "--addr", "127.0.0.1:1", "--plan")
+	expectReplctl(t, c.Node("a"), "!repeat the command on b or s", "node", "remove", "b", "--group", "carts")
+	waitHealthy(t, s)
 
 	// A group that loses its directory fails over and is reseeded. The process and its other groups
 	// keep running.
@@ -101,7 +101,7 @@ func TestGroups(t *testing.T) {
 		t.Errorf("the default group was disturbed: %v", err)
 	}
 
-	healthy(t, s)
+	waitHealthy(t, s)
 	c.Node("b").Kill()
 	next, _ = carts.WaitActive(0, time.Minute)
 	if got, err := next.Redis().Get(t.Context(), "whose").Result(); got != "carts" {
@@ -109,22 +109,22 @@ func TestGroups(t *testing.T) {
 	}
 
 	// The replacement node takes the same role, data or witness, in each group.
-	d := newcomer(t, c, "d")
+	d := startJoiningNode(t, c, "d")
 	for _, g := range []*cluster.Cluster{c, orders, carts} {
 		cluster.Until(t, time.Minute, func() error { return g.Node("s").Redis().Set(t.Context(), "k", 1, 0).Err() })
 	}
-	says(t, s, "in place of b", "node", "replace", "b", "d", "--addr", d.Addr)
-	healthy(t, d)
+	expectReplctl(t, s, "in place of b", "node", "replace", "b", "d", "--addr", d.Addr)
+	waitHealthy(t, d)
 	for group, want := range map[string]string{"orders": admin.RoleWitness, "carts": admin.RoleStandby} {
 		if got, err := c.Group(group).Node("d").Status(); got.Role != want {
 			t.Errorf("d is %q in %s: %v", got.Role, group, err)
 		}
 	}
 	d.Stop()
-	says(t, s, "group carts", "verify", d.Dir)
+	expectReplctl(t, s, "group carts", "verify", d.Dir)
 }
 
-func webOf(t testing.TB, n *cluster.Node, path string) (int, string) {
+func httpGet(t testing.TB, n *cluster.Node, path string) (int, string) {
 	t.Helper()
 	resp, err := http.Get("http://" + n.Web + path)
 	if err != nil {
@@ -135,9 +135,9 @@ func webOf(t testing.TB, n *cluster.Node, path string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
-// withGroups returns a Spec.More function that configures this many groups, including the default
+// withGroups returns a Spec.ExtraConfig function that configures this many groups, including the default
 // group.
-func listing(groups int) func(*cluster.Node) string {
+func withGroups(groups int) func(*cluster.Node) string {
 	return func(n *cluster.Node) string {
 		text := "groups:\n- name: default\n"
 		for i := 1; i < groups; i++ {
@@ -152,14 +152,14 @@ func listing(groups int) func(*cluster.Node) string {
 func TestGroupIsAdded(t *testing.T) {
 	c := cluster.Processes(t, pairAndWitness())
 	active, _ := activeAndStandby(c)
-	c.Spec.More = listing(2)
+	c.Spec.ExtraConfig = withGroups(2)
 	for i, n := range c.Nodes() {
 		n.Stop()
 		n.Start()
 		active, _ = activeAndStandby(c)
 		write(t, active, fmt.Sprint("key", i))
 	}
-	healthy(t, active)
+	waitHealthy(t, active)
 	if n, err := active.Redis().DBSize(t.Context()).Result(); n != 3 {
 		t.Errorf("%d keys, %v", n, err)
 	}
@@ -168,30 +168,30 @@ func TestGroupIsAdded(t *testing.T) {
 
 // TestGroupReopensOnSIGHUP checks that SIGHUP reopens a group from which the node was removed. The
 // process exits once it is removed from all groups.
-func TestGroupComesBack(t *testing.T) {
+func TestGroupReopensOnSIGHUP(t *testing.T) {
 	spec := pairAndWitness()
-	spec.More = listing(2)
+	spec.ExtraConfig = withGroups(2)
 	c := cluster.Processes(t, spec)
 	a, b := c.Node("a"), c.Node("b")
-	healthy(t, a)
-	says(t, a, "", "switchover", "--all", "--off", "b")
-	healthy(t, a)
+	waitHealthy(t, a)
+	expectReplctl(t, a, "", "switchover", "--all", "--off", "b")
+	waitHealthy(t, a)
 	was, err := b.Status()
 	if err != nil {
 		t.Fatal(err)
 	}
-	says(t, a, "has left", "node", "remove", "b", "--group", "g1", "--without-failover")
-	comesBack(t, c.Group("g1").Node("b"), func() error { return syscall.Kill(was.PID, syscall.SIGHUP) })
-	says(t, a, "is a member", "node", "add", "b", "--group", "g1")
-	says(t, a, "has left", "node", "remove", "b", "--without-failover")
-	ended(t, b)
+	expectReplctl(t, a, "has left", "node", "remove", "b", "--group", "g1", "--without-failover")
+	wipeAndReopen(t, c.Group("g1").Node("b"), func() error { return syscall.Kill(was.PID, syscall.SIGHUP) })
+	expectReplctl(t, a, "is a member", "node", "add", "b", "--group", "g1")
+	expectReplctl(t, a, "has left", "node", "remove", "b", "--without-failover")
+	waitExited(t, b)
 }
 
 // TestGroupsQuiesce checks that idle groups quiesce and still fail over when the active is frozen
 // or killed. The frozen node must not serve stale reads afterwards.
-func TestGroupsDoze(t *testing.T) {
+func TestGroupsQuiesce(t *testing.T) {
 	spec := pairAndWitness()
-	spec.More = func(n *cluster.Node) string {
+	spec.ExtraConfig = func(n *cluster.Node) string {
 		return fmt.Sprintf("groups:\n- {name: default, heartbeat: {doze: 2s}}\n- {name: g1, heartbeat: {doze: 2s}, client: {socket: %s}}\n", n.GroupSocket("g1"))
 	}
 	c := cluster.Processes(t, spec)

@@ -21,7 +21,7 @@ import (
 
 // TestRedisTools checks that the modes of redis-cli and a default redis-benchmark run work against
 // a node.
-func TestToolsOfRedis(t *testing.T) {
+func TestRedisTools(t *testing.T) {
 	for _, tool := range []string{"redis-cli", "redis-benchmark"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			needTool(t, tool, "apt-get install redis-tools")
@@ -76,7 +76,7 @@ func TestToolsOfRedis(t *testing.T) {
 		"--latency-history -i 0.05 --no-raw": `samples\) -- [\d.]+ seconds range`,
 		"--hotkeys":                          "An LFU maxmemory policy is not selected", // same as Redis without eviction
 	} {
-		printsSoon(t, want, "redis-cli", append([]string{"-s", a.Socket}, strings.Fields(args)...)...)
+		waitForOutput(t, want, "redis-cli", append([]string{"-s", a.Socket}, strings.Fields(args)...)...)
 	}
 	got := run("", 5*time.Minute, "redis-benchmark", "-n", "200", "-c", "10", "-q")
 	for _, name := range []string{"PING_INLINE", "SET", "LPUSH", "SPOP", "ZADD", "LRANGE_600", "MSET"} {
@@ -91,7 +91,7 @@ func TestToolsOfRedis(t *testing.T) {
 
 // waitForOutput runs a program, which may never exit, until its output matches the regular
 // expression want.
-func printsSoon(t *testing.T, want, tool string, args ...string) {
+func waitForOutput(t *testing.T, want, tool string, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -110,7 +110,7 @@ func printsSoon(t *testing.T, want, tool string, args ...string) {
 }
 
 // TestRedisExporterCommands checks the commands that redis_exporter sends.
-func TestQuestionsOfExporter(t *testing.T) {
+func TestRedisExporterCommands(t *testing.T) {
 	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a")})
 	a := c.Node("a")
 	waitWritable(t, a)

@@ -17,8 +17,8 @@ import (
 // TestInitCluster checks that the files from `replctl init` start a three-node cluster without
 // edits, that it survives the loss of the active, and that the generated users can connect.
 // Separate addresses stand in for machines.
-func TestFirstContact(t *testing.T) {
-	s := newShop(t, "a", "b", "w:witness")
+func TestInitCluster(t *testing.T) {
+	s := newInitCluster(t, "a", "b", "w:witness")
 	var guides []string
 	for name, host := range s.hosts {
 		s.start(name)

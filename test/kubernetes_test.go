@@ -123,7 +123,7 @@ func (p *pods) start(pod string) {
 	}
 	p.process[pod] = cmd
 	p.t.Cleanup(func() {
-		if end(cmd); p.t.Failed() {
+		if killProcess(cmd); p.t.Failed() {
 			p.t.Logf("%s:\n%s", pod, cmd.Stderr)
 		}
 	})
@@ -203,7 +203,7 @@ func TestPods(t *testing.T) {
 	}
 	active := p.add(4)
 	p.on[active].Unplug(0)
-	end(p.process[active])
+	killProcess(p.process[active])
 	if err := os.RemoveAll(filepath.Join(p.dir, active)); err != nil {
 		t.Fatal(err)
 	}

@@ -14,10 +14,10 @@ import (
 // TestLargeValueCausesNoFailover writes, replicates and reads a large value under concurrent
 // writes, and checks that no failover occurs. It uses 32 MiB, or 400 MiB and the default timeouts
 // with NIGHTLY=1, which needs a quiet machine.
-func TestLargeValueCostsNoRole(t *testing.T) {
+func TestLargeValueCausesNoFailover(t *testing.T) {
 	size, spec := 32<<20, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true}
 	if os.Getenv("NIGHTLY") == "1" {
-		size, spec.Suspect = 400<<20, suspectByDefault
+		size, spec.Suspect = 400<<20, defaultSuspectTimeout
 	}
 	c := cluster.Processes(t, spec)
 	active, before := c.WaitActive(0, time.Minute)

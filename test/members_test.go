@@ -67,7 +67,7 @@ func TestNodeLeavesUnderWrites(t *testing.T) {
 		return nil
 	})
 	writers.Stop()
-	if refused, unknown := writers.Troubles(); refused+unknown > 0 {
+	if refused, unknown := writers.Failures(); refused+unknown > 0 {
 		t.Errorf("clients saw %d refusals and %d writes of unknown outcome", refused, unknown)
 	}
 	writers.Check(home)

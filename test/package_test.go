@@ -23,14 +23,14 @@ import (
 // TestPackage installs the deb into a root file system that has only what the package scripts need,
 // and runs a node from it.
 func TestPackage(t *testing.T) {
-	deb := built(t, "repld_*.deb")
+	deb := builtPackage(t, "repld_*.deb")
 	testenv.Program(t, "dpkg")
 	if os.Geteuid() != 0 {
 		testenv.Missing(t, "root", "install the package into a chroot")
 	}
 	root := t.TempDir()
 	in := func(path string) string { return filepath.Join(root, path) }
-	bare(t, root, "sh", "getent", "groupadd", "useradd", "install")
+	makeMinimalRoot(t, root, "sh", "getent", "groupadd", "useradd", "install")
 	run(t, "dpkg", "--root="+root, "--force-depends", "--install", deb)
 
 	if text := read(t, in("etc/passwd")); !strings.Contains(text, "repld:") || !strings.Contains(text, "/var/lib/repld:/usr/sbin/nologin") {
@@ -84,7 +84,7 @@ func TestPackage(t *testing.T) {
 // and declares the script's dependencies.
 func TestRPM(t *testing.T) {
 	t.Parallel()
-	rpm, deb := built(t, "repld-*.rpm"), built(t, "repld_*.deb")
+	rpm, deb := builtPackage(t, "repld-*.rpm"), builtPackage(t, "repld_*.deb")
 	need(t, "rpm", "rpm")
 	ask := func(args ...string) string {
 		return run(t, "rpm", append(append([]string{"--dbpath", t.TempDir()}, args...), rpm)...)
@@ -105,7 +105,7 @@ func TestRPM(t *testing.T) {
 }
 
 // builtPackage returns the path of a package built by make packages.
-func built(t *testing.T, pattern string) string {
+func builtPackage(t *testing.T, pattern string) string {
 	t.Helper()
 	found, _ := filepath.Glob("../bin/" + pattern)
 	if len(found) != 1 {
@@ -115,7 +115,7 @@ func built(t *testing.T, pattern string) string {
 }
 
 // makeMinimalRoot creates a root file system with the given host programs and their libraries.
-func bare(t *testing.T, root string, programs ...string) {
+func makeMinimalRoot(t *testing.T, root string, programs ...string) {
 	t.Helper()
 	files := []string{}
 	for _, name := range programs {

@@ -21,7 +21,7 @@ import (
 )
 
 // localStatus returns a node's own status from its admin socket.
-func local(ctx context.Context, socket string) (admin.NodeStatus, error) {
+func localStatus(ctx context.Context, socket string) (admin.NodeStatus, error) {
 	c := admin.NewClient(socket)
 	defer c.Close()
 	s, err := c.Status(ctx, true)
@@ -38,21 +38,21 @@ func TestTwoNetworks(t *testing.T) {
 	machines := hosts.New(t, names...)
 	text := "cluster: shop\ninsecure: true\nlisten: ':7600'\nfailover: {mode: automatic, lease: 2s}\nheartbeat: {suspect: 4s}\npeers:\n"
 	for _, name := range names {
-		text += fmt.Sprintf("  - {name: %s, addr: [%s:7600, %s:7600]}\n", name, machines.Host(name).IP, machines.Host(name).Spare)
+		text += fmt.Sprintf("  - {name: %s, addr: [%s:7600, %s:7600]}\n", name, machines.Host(name).IP, machines.Host(name).SecondIP)
 	}
 	config := filepath.Join(dir, "repld.yml")
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range names {
-		s := &station{Host: machines.Host(name), t: t, dir: dir}
-		defer end(s.run("repld", "--config", config, "--node", name, "--data", filepath.Join(dir, name)))
+		s := &vipHost{Host: machines.Host(name), t: t, dir: dir}
+		defer killProcess(s.run("repld", "--config", config, "--node", name, "--data", filepath.Join(dir, name)))
 	}
 	socket := func(name string) string { return filepath.Join(dir, name, "admin.sock") }
 	activeAbove := func(epoch wal.Epoch) (s admin.NodeStatus) {
 		cluster.Until(t, waitLong, func() error {
 			for _, name := range names {
-				if s, _ = local(ctx, socket(name)); s.Role == "active" && s.Epoch > epoch {
+				if s, _ = localStatus(ctx, socket(name)); s.Role == "active" && s.Epoch > epoch {
 					return nil
 				}
 			}
@@ -60,7 +60,7 @@ func TestTwoNetworks(t *testing.T) {
 		})
 		return s
 	}
-	caughtUp(t, socket("a"))
+	waitFailoverReady(t, socket("a"))
 	first := activeAbove(0)
 	host := machines.Host(first.Node)
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: filepath.Join(dir, first.Node, "client.sock"), MaxRetries: -1, ReadTimeout: waitLong})
@@ -73,14 +73,14 @@ func TestTwoNetworks(t *testing.T) {
 		}
 		t.Logf("without network %d a write took %v", network, time.Since(began))
 		cluster.Until(t, waitLong, func() error {
-			s, err := local(ctx, socket(first.Node))
+			s, err := localStatus(ctx, socket(first.Node))
 			if !strings.Contains(fmt.Sprint(s.Alarms), fmt.Sprint("does not answer at 10.77.", network)) {
 				return fmt.Errorf("alarms %v, %v", s.Alarms, err)
 			}
 			return nil
 		})
 		host.Plug(network)
-		caughtUp(t, socket(first.Node))
+		waitFailoverReady(t, socket(first.Node))
 	}
 	if now := activeAbove(0); now.Epoch != first.Epoch {
 		t.Errorf("epoch %d, was %d", now.Epoch, first.Epoch)

@@ -14,7 +14,7 @@ import (
 // automatic failovers from old to new, new to old and new to new nodes. An old node never receives
 // anything that it cannot understand, so a node can also be downgraded.
 func TestUpgradeFromRelease(t *testing.T) {
-	old, now := released(t, "c9e2632"), cluster.Binary(t, "repld")
+	old, now := releasedBinary(t, "c9e2632"), cluster.Binary(t, "repld")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
 	for _, n := range c.Nodes() {
 		n.Kill()
@@ -91,8 +91,8 @@ func TestUpgradeFromRelease(t *testing.T) {
 	active.Verify()
 }
 
-// released returns the path of repld as built from a released commit.
-func released(t *testing.T, commit string) string {
+// releasedBinary returns the path of repld as built from a released commit.
+func releasedBinary(t *testing.T, commit string) string {
 	t.Helper()
 	return cluster.Released(t, commit)
 }

@@ -75,7 +75,7 @@ func TestReload(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if got := st.Nodes[0].Waiting; !slices.Equal(got, []string{"log.format", "wal.retain", "limits.stall"}) {
+		if got := st.Nodes[0].PendingRestart; !slices.Equal(got, []string{"log.format", "wal.retain", "limits.stall"}) {
 			return fmt.Errorf("waiting: %v", got)
 		}
 		return nil

@@ -19,7 +19,7 @@ import (
 func TestRollingRestarts(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Token: "{store: raft}", Failover: "  startup: 1s\n  backoff: 0s"})
 	nodes := c.Nodes()
-	caughtUp(t, nodes[0].AdminSocket())
+	waitFailoverReady(t, nodes[0].AdminSocket())
 	var acked atomic.Int64
 	began := time.Now()
 	for i := range rounds(t, 1) * len(nodes) {
@@ -39,10 +39,10 @@ func TestRollingRestarts(t *testing.T) {
 				}
 			})
 		}
-		caughtUp(t, home.AdminSocket())
+		waitFailoverReady(t, home.AdminSocket())
 		node.Stop()
 		node.Start()
-		caughtUp(t, home.AdminSocket())
+		waitFailoverReady(t, home.AdminSocket())
 		stop()
 		services.Wait()
 		if n, err := client.Get(t.Context(), "n").Int64(); n != acked.Load() {

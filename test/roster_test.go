@@ -18,7 +18,7 @@ import (
 // expectReplctl runs replctl and checks that it prints want. A leading "!" means that a refusal is
 // expected. Status commands and unexpected refusals are retried, because their results may be
 // transient.
-func says(t testing.TB, n *cluster.Node, want string, args ...string) {
+func expectReplctl(t testing.TB, n *cluster.Node, want string, args ...string) {
 	t.Helper()
 	want, refusal := strings.CutPrefix(want, "!")
 	const refused = 5 // the exit code: nothing was changed
@@ -50,15 +50,15 @@ func activeAndStandby(c *cluster.Cluster) (active, standby *cluster.Node) {
 	return active, standby
 }
 
-func newcomer(t testing.TB, c *cluster.Cluster, name string) *cluster.Node {
-	n := c.Newcomer(name)
+func startJoiningNode(t testing.TB, c *cluster.Cluster, name string) *cluster.Node {
+	n := c.JoiningNode(name)
 	if err := n.TryStart(); err != nil {
 		t.Fatal(err)
 	}
 	return n
 }
 
-func ended(t testing.TB, n *cluster.Node) {
+func waitExited(t testing.TB, n *cluster.Node) {
 	t.Helper()
 	cluster.Until(t, time.Minute, func() error {
 		if n.Alive() {
@@ -69,7 +69,7 @@ func ended(t testing.TB, n *cluster.Node) {
 }
 
 // waitHealthy waits until replctl status reports no problems.
-func healthy(t testing.TB, n *cluster.Node) {
+func waitHealthy(t testing.TB, n *cluster.Node) {
 	t.Helper()
 	cluster.Until(t, time.Minute, func() error {
 		if out, err := exec.Command(cluster.Binary(t, "replctl"), "--socket", n.AdminSocket(), "status").CombinedOutput(); err != nil {
@@ -102,32 +102,32 @@ func joinUnderWrites(t testing.TB, writes int, report func(change string, p99 ti
 	defer writers.Stop()
 	writers.WaitAcked(writes, time.Minute)
 	report("before", writers.Percentile(99))
-	third, fourth := newcomer(t, c, "c"), newcomer(t, c, "d")
-	says(t, home, "would be added", "node", "add", "c", "--addr", third.Addr, "--plan")
-	says(t, home, "!is the address of", "node", "add", "c", "--addr", home.Addr)
-	says(t, home, "!use --addr", "node", "add", "c")
-	says(t, home, "!not a HOST:PORT", "node", "add", "c", "--addr", ":7600")
+	third, fourth := startJoiningNode(t, c, "c"), startJoiningNode(t, c, "d")
+	expectReplctl(t, home, "would be added", "node", "add", "c", "--addr", third.Addr, "--plan")
+	expectReplctl(t, home, "!is the address of", "node", "add", "c", "--addr", home.Addr)
+	expectReplctl(t, home, "!use --addr", "node", "add", "c")
+	expectReplctl(t, home, "!not a HOST:PORT", "node", "add", "c", "--addr", ":7600")
 	for _, change := range [][]string{{"node", "add", "c", "--addr", third.Addr}, {"node", "replace", "c", "d", "--addr", fourth.Addr}, {"node", "remove", "d"}} {
 		writers.Percentile(99)
-		says(t, home, "nodes afterwards", change...)
+		expectReplctl(t, home, "nodes afterwards", change...)
 		report(change[1], writers.Percentile(99))
-		says(t, home, "already", change...)
+		expectReplctl(t, home, "already", change...)
 		writers.WaitAcked(100, time.Minute)
 	}
 	writers.Stop()
-	if refused, unknown := writers.Troubles(); refused+unknown > 0 {
+	if refused, unknown := writers.Failures(); refused+unknown > 0 {
 		t.Errorf("clients saw %d refusals and %d writes of unknown outcome", refused, unknown)
 	}
 	writers.Check(home)
-	ended(t, third)
-	ended(t, fourth)
+	waitExited(t, third)
+	waitExited(t, fourth)
 }
 
 // TestReplaceAllNodes replaces every machine, including a dead one, and changes one node's address.
 // Afterwards no configuration lists a running node, yet the cluster must restart, fail over and
 // keep its data.
 // Faults: M5 (set-address of a running node)
-func TestClusterMoves(t *testing.T) {
+func TestReplaceAllNodes(t *testing.T) {
 	c := cluster.Processes(t, pairAndWitness())
 	first, second := activeAndStandby(c)
 	writers := cluster.StartWriters(t, c, 2, first)
@@ -136,34 +136,34 @@ func TestClusterMoves(t *testing.T) {
 
 	second.Kill()
 	cluster.Until(t, time.Minute, func() error { return first.Redis().Set(t.Context(), "alone", 1, 0).Err() })
-	d := newcomer(t, c, "d")
+	d := startJoiningNode(t, c, "d")
 	d.Addr = second.Addr // as when a node is renamed
-	says(t, first, "in place of", "node", "replace", second.Name, "d", "--addr", d.Addr)
+	expectReplctl(t, first, "in place of", "node", "replace", second.Name, "d", "--addr", d.Addr)
 
-	v := newcomer(t, c, "v")
-	says(t, first, "in place of w", "node", "replace", "w", "v", "--addr", v.Addr)
-	ended(t, c.Node("w"))
+	v := startJoiningNode(t, c, "v")
+	expectReplctl(t, first, "in place of w", "node", "replace", "w", "v", "--addr", v.Addr)
+	waitExited(t, c.Node("w"))
 
-	e := newcomer(t, c, "e")
-	says(t, first, "!switchover first", "node", "replace", first.Name, "e", "--addr", e.Addr)
-	says(t, first, "", "switchover", "d")
-	says(t, d, "in place of", "node", "replace", first.Name, "e", "--addr", e.Addr)
-	ended(t, first)
+	e := startJoiningNode(t, c, "e")
+	expectReplctl(t, first, "!switchover first", "node", "replace", first.Name, "e", "--addr", e.Addr)
+	expectReplctl(t, first, "", "switchover", "d")
+	expectReplctl(t, d, "in place of", "node", "replace", first.Name, "e", "--addr", e.Addr)
+	waitExited(t, first)
 
 	e.Listen = cluster.FreeAddr(t)
-	says(t, d, "!does not answer at", "node", "set-address", "e", e.Listen)
+	expectReplctl(t, d, "!does not answer at", "node", "set-address", "e", e.Listen)
 	e.Stop()
 	e.Start()
-	says(t, d, "e is at", "node", "set-address", "e", e.Listen)
-	healthy(t, d)
-	says(t, v, e.Listen, "node", "list")
+	expectReplctl(t, d, "e is at", "node", "set-address", "e", e.Listen)
+	waitHealthy(t, d)
+	expectReplctl(t, v, e.Listen, "node", "list")
 
 	for _, do := range []func(*cluster.Node){(*cluster.Node).Kill, (*cluster.Node).Start} {
 		for _, n := range []*cluster.Node{d, e, v} {
 			do(n)
 		}
 	}
-	healthy(t, v)
+	waitHealthy(t, v)
 	active, status := c.WaitActive(0, time.Minute)
 	active.Kill()
 	next, _ := c.WaitActive(status.Epoch, time.Minute)
@@ -173,7 +173,7 @@ func TestClusterMoves(t *testing.T) {
 // TestOldCopyLearnsMembership restores a node from a copy made before another node joined. It must
 // learn about the new node and follow it (R11, R16).
 // Faults: M4 (a copy of the directory put back)
-func TestOldCopyLearnsRoster(t *testing.T) {
+func TestOldCopyLearnsMembership(t *testing.T) {
 	c := cluster.Processes(t, pairAndWitness())
 	active, old := activeAndStandby(c)
 	old.Stop()
@@ -181,10 +181,10 @@ func TestOldCopyLearnsRoster(t *testing.T) {
 		t.Fatal(err, string(out))
 	}
 	old.Start()
-	healthy(t, active)
-	d := newcomer(t, c, "d")
-	says(t, active, "is a member", "node", "add", "d", "--addr", d.Addr)
-	says(t, active, "", "switchover", "d")
+	waitHealthy(t, active)
+	d := startJoiningNode(t, c, "d")
+	expectReplctl(t, active, "is a member", "node", "add", "d", "--addr", d.Addr)
+	expectReplctl(t, active, "", "switchover", "d")
 	write(t, d, "afterwards")
 	old.Stop()
 	old.Wipe()

@@ -31,7 +31,7 @@ func TestSaturatedCPU(t *testing.T) {
 		}
 		lasts = d
 	}
-	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Suspect: suspectByDefault})
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Suspect: defaultSuspectTimeout})
 	active, before := c.WaitActive(0, 60*time.Second)
 	writers := cluster.StartWriters(t, c, 16, active)
 	writers.WaitAcked(100, 60*time.Second)

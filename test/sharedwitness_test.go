@@ -38,7 +38,7 @@ func (w *sharedWitness) file(c *cluster.Cluster) string {
 }
 
 // adoptCluster starts a cluster and moves its witness into the shared process.
-func (w *sharedWitness) takeOver(spec cluster.Spec) *cluster.Cluster {
+func (w *sharedWitness) adoptCluster(spec cluster.Spec) *cluster.Cluster {
 	c := cluster.Processes(w.t, spec)
 	own := c.Node("w")
 	own.Stop()
@@ -64,8 +64,8 @@ func (w *sharedWitness) takeOver(spec cluster.Spec) *cluster.Cluster {
 func TestSharedWitness(t *testing.T) {
 	w := newSharedWitness(t)
 	w.must(os.WriteFile(filepath.Join(w.dir, "broken.yml"), []byte("role: [witness"), 0o600))
-	for _, c := range []*cluster.Cluster{w.takeOver(pairAndWitness()), w.takeOver(pairAndWitness())} {
-		healthy(t, c.Node("w"))
+	for _, c := range []*cluster.Cluster{w.adoptCluster(pairAndWitness()), w.adoptCluster(pairAndWitness())} {
+		waitHealthy(t, c.Node("w"))
 		active, status := c.WaitActive(0, time.Minute)
 		active.Kill()
 		next, _ := c.WaitActive(status.Epoch, time.Minute)
@@ -81,19 +81,19 @@ func TestSharedWitness(t *testing.T) {
 }
 
 // TestSharedWitnessReopens checks that SIGHUP reopens a witness that was removed from its cluster.
-func TestSharedWitnessComesBack(t *testing.T) {
+func TestSharedWitnessReopens(t *testing.T) {
 	w := newSharedWitness(t)
-	c := w.takeOver(pairAndWitness())
+	c := w.adoptCluster(pairAndWitness())
 	active, _ := activeAndStandby(c)
-	healthy(t, active)
-	says(t, active, "has left", "node", "remove", "w", "--without-failover")
-	comesBack(t, c.Node("w"), func() error { return w.cmd.Process.Signal(syscall.SIGHUP) })
-	says(t, active, "is a member", "node", "add", "w")
+	waitHealthy(t, active)
+	expectReplctl(t, active, "has left", "node", "remove", "w", "--without-failover")
+	wipeAndReopen(t, c.Node("w"), func() error { return w.cmd.Process.Signal(syscall.SIGHUP) })
+	expectReplctl(t, active, "is a member", "node", "add", "w")
 }
 
 // wipeAndReopen empties the directory of a removed node whose process is still running, and makes
 // the process reopen it.
-func comesBack(t *testing.T, n *cluster.Node, hangUp func() error) {
+func wipeAndReopen(t *testing.T, n *cluster.Node, hangUp func() error) {
 	t.Helper()
 	cluster.Until(t, time.Minute, func() error {
 		lock, err := datadir.Lock(vfs.Default, n.Dir)

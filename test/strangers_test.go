@@ -41,8 +41,8 @@ func TestStrangers(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Sentinel: true, Web: true, Client: "  acl_file: " + users + "\n"})
 	a, before := c.WaitActive(0, time.Minute)
 	cluster.Until(t, time.Minute, func() error { return a.Redis().Set(t.Context(), "warm", "up", 0).Err() })
-	quiet := serviceFor(t, a, *strangersFor)
-	memory, lines := resident(t, before.PID), logLines(t, c, a)
+	quiet := measureWrites(t, a, *strangersFor)
+	memory, lines := residentBytes(t, before.PID), logLines(t, c, a)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var made atomic.Int64
@@ -50,7 +50,7 @@ func TestStrangers(t *testing.T) {
 	defer wg.Wait()
 	defer cancel()
 	ports := []struct{ addr, begins string }{
-		{a.TCP, ""}, {a.TCP, "*3\r\n$3\r\nSE"}, {a.Guide, ""}, {a.Guide, "*2\r\n$8\r\nSEN"}, {a.Web, ""}, {a.Web, "GET /metr"}, {a.Addr, ""}, {a.Addr, "\x16\x03\x01\x02\x00\x01"},
+		{a.TCP, ""}, {a.TCP, "*3\r\n$3\r\nSE"}, {a.SentinelAddr, ""}, {a.SentinelAddr, "*2\r\n$8\r\nSEN"}, {a.Web, ""}, {a.Web, "GET /metr"}, {a.Addr, ""}, {a.Addr, "\x16\x03\x01\x02\x00\x01"},
 	}
 	const hands = 50
 	for hand := range hands {
@@ -82,12 +82,12 @@ func TestStrangers(t *testing.T) {
 		}
 		return nil
 	})
-	flood := serviceFor(t, a, *strangersFor)
+	flood := measureWrites(t, a, *strangersFor)
 	after, err := a.Status()
 	if err != nil {
 		t.Fatal(err)
 	}
-	grown, said := resident(t, after.PID)-memory, logLines(t, c, a)-lines
+	grown, said := residentBytes(t, after.PID)-memory, logLines(t, c, a)-lines
 	t.Logf("%d strangers: SET on the socket p50 %v, p99 %v; before p50 %v, p99 %v; %d MiB more memory, %d log lines about them", made.Load(), flood.p50, flood.p99, quiet.p50, quiet.p99, grown>>20, said)
 	if after.Epoch != before.Epoch || after.PID != before.PID {
 		t.Errorf("epoch %d became %d", before.Epoch, after.Epoch)
@@ -107,7 +107,7 @@ type latencies struct{ p50, p99 time.Duration }
 
 // measureWrites writes as a local client for d and returns the latencies. Every write must be
 // acked.
-func serviceFor(t *testing.T, n *cluster.Node, d time.Duration) latencies {
+func measureWrites(t *testing.T, n *cluster.Node, d time.Duration) latencies {
 	t.Helper()
 	var took []time.Duration
 	for end := time.Now().Add(d); time.Now().Before(end); {
@@ -123,7 +123,7 @@ func serviceFor(t *testing.T, n *cluster.Node, d time.Duration) latencies {
 
 // residentBytes returns a process's resident memory. It excludes pages of the executable, because
 // the kernel decides how many of those are mapped.
-func resident(t testing.TB, pid int) int64 {
+func residentBytes(t testing.TB, pid int) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {

@@ -37,7 +37,7 @@ func TestLastSurvivor(t *testing.T) {
 	}
 	consent := admin.PromoteRequest{Sync: &none, AllowDataLoss: true}
 	r, err := left.Promote(consent)
-	if err != nil || len(r.GivenUp) != 2 || r.Epoch <= status.Epoch+1 || r.LossSaid == "" {
+	if err != nil || len(r.ExcludedVoters) != 2 || r.Epoch <= status.Epoch+1 || r.LossSummary == "" {
 		t.Fatalf("with consent: %+v, %v", r, err)
 	}
 	write(t, left, "alone")

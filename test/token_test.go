@@ -104,7 +104,7 @@ func TestWitnessFailover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mib := float64(resident(t, own.PID)) / (1 << 20)
+	mib := float64(residentBytes(t, own.PID)) / (1 << 20)
 	t.Logf("the witness has %.1f MiB", mib)
 	if mib > 20 {
 		t.Errorf("the witness has %.1f MiB, want at most 20", mib)

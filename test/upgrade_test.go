@@ -22,8 +22,8 @@ import (
 // directions, nodes are upgraded one at a time under writes, and a downgrade by one version works.
 // A version with no common protocol is rejected by name and does no harm.
 func TestRollingUpgrade(t *testing.T) {
-	next := version(t, "next", "MaxProtocolVersion = 4\n", "MaxProtocolVersion = 5\n")
-	foreign := version(t, "foreign", "MaxProtocolVersion = 4\n", "MaxProtocolVersion = 6\n", "oldestVersion = 2\n", "oldestVersion = 6\n")
+	next := buildVersion(t, "next", "MaxProtocolVersion = 4\n", "MaxProtocolVersion = 5\n")
+	foreign := buildVersion(t, "foreign", "MaxProtocolVersion = 4\n", "MaxProtocolVersion = 6\n", "oldestVersion = 2\n", "oldestVersion = 6\n")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	a, b, x := c.Node("a"), c.Node("b"), c.Node("c")
 	a.MustPromote()
@@ -72,7 +72,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 // buildVersion builds repld with the given version name, after applying the replacement pairs to
 // replicate/options.go.
-func version(t *testing.T, name string, pairs ...string) string {
+func buildVersion(t *testing.T, name string, pairs ...string) string {
 	t.Helper()
 	const file = "../replicate/options.go"
 	text, err := os.ReadFile(file)

@@ -10,7 +10,7 @@ import (
 )
 
 // maxWriteBytes limits how much AppendFrames writes with one system call.
-const groupBytes = 4 << 20
+const maxWriteBytes = 4 << 20
 
 // AppendFrames appends frames written by another node, in order and with one sync, and returns the
 // new durable end of the log. Readers see the frames before the sync.
@@ -21,10 +21,10 @@ const groupBytes = 4 << 20
 func (l *Log) AppendFrames(frames []*Frame) (Position, error) {
 	l.app.Lock()
 	defer l.app.Unlock()
-	if err := l.usable(false); err != nil {
+	if err := l.checkWritable(false); err != nil {
 		return Position{}, err
 	}
-	if err := l.admissible(frames); err != nil {
+	if err := l.checkAppend(frames); err != nil {
 		return Position{}, err
 	}
 	if err := l.put(frames); err != nil {
@@ -34,7 +34,7 @@ func (l *Log) AppendFrames(frames []*Frame) (Position, error) {
 }
 
 // checkAppend checks that frames are valid and continue the log. The caller must hold l.app.
-func (l *Log) admissible(frames []*Frame) error {
+func (l *Log) checkAppend(frames []*Frame) error {
 	end := l.End()
 	for _, f := range frames {
 		if err := f.check(l.o.MaxFrameBytes); err != nil {
@@ -68,7 +68,7 @@ func (l *Log) put(frames []*Frame) error {
 		failpoint.Hit(failpoint.WALAfterWrite)
 		frames = frames[n:]
 	}
-	l.askNext()
+	l.requestNextSegment()
 	return nil
 }
 
@@ -90,14 +90,14 @@ func (l *Log) putGroup(frames []*Frame) (int, error) {
 	}
 	a := &l.app
 	first, off := a.unsynced == 0, a.off
-	b, n := l.join(frames)
+	b, n := l.buildWrite(frames)
 	l.publish(frames[:n])
 	if _, ok := a.file.(syncWriter); ok && first && n == len(frames) {
-		a.held, a.heldAt = b, off
+		a.deferred, a.deferredOff = b, off
 		return n, nil
 	}
-	l.busy.Store(time.Now().UnixNano())
-	defer l.busy.Store(0)
+	l.busySince.Store(time.Now().UnixNano())
+	defer l.busySince.Store(0)
 	if err := writeAt(a.file, b, off); err != nil {
 		return 0, fmt.Errorf("write segment %s at offset %d: %w", a.seg.path, off, err)
 	}
@@ -106,17 +106,17 @@ func (l *Log) putGroup(frames []*Frame) (int, error) {
 
 // buildWrite returns the bytes of the next write and the number of frames in it. It records the
 // offset of each frame.
-func (l *Log) join(frames []*Frame) (b []byte, n int) {
+func (l *Log) buildWrite(frames []*Frame) (b []byte, n int) {
 	a := &l.app
-	if f := frames[0]; a.unsynced == 0 && f.padded != nil && (len(frames) == 1 || len(f.padded) > groupBytes || !l.fitsAt(frames[1], a.off+f.Size())) {
+	if f := frames[0]; a.unsynced == 0 && f.padded != nil && (len(frames) == 1 || len(f.padded) > maxWriteBytes || !l.fitsAt(frames[1], a.off+f.Size())) {
 		a.unsynced = f.First
-		a.place(f, a.off+f.Size())
+		a.addFrame(f, a.off+f.Size())
 		return f.padded, 1
 	}
 	b = a.scratch[:0]
 	for begin := a.off; n < len(frames); n++ {
 		f := frames[n]
-		if n > 0 && (int64(len(b))+f.Size() > groupBytes || !l.fitsAt(f, a.off)) {
+		if n > 0 && (int64(len(b))+f.Size() > maxWriteBytes || !l.fitsAt(f, a.off)) {
 			break
 		}
 		if a.unsynced == 0 {
@@ -125,10 +125,10 @@ func (l *Log) join(frames []*Frame) (b []byte, n int) {
 			b = joinMark{size: joinSize(a.off), begin: a.unsynced, next: f.First}.append(b)
 		}
 		b = append(b, f.Bytes...)
-		a.place(f, begin+int64(len(b)))
+		a.addFrame(f, begin+int64(len(b)))
 	}
 	b = append(b, make([]byte, HeaderSize)...)
-	if cap(b) <= 2*groupBytes {
+	if cap(b) <= 2*maxWriteBytes {
 		a.scratch = b
 	}
 	return b, n
@@ -136,7 +136,7 @@ func (l *Log) join(frames []*Frame) (b []byte, n int) {
 
 // fits reports whether f can start the next write in the current segment. A frame larger than a
 // segment gets its own segment, whose file grows as needed.
-func (l *Log) fits(f *Frame) bool { return l.app.off == segmentHeader || l.fitsAt(f, l.app.off) }
+func (l *Log) fits(f *Frame) bool { return l.app.off == segmentHeaderSize || l.fitsAt(f, l.app.off) }
 
 func (l *Log) fitsAt(f *Frame, off int64) bool {
 	return off+joinSize(off)+f.Size()+HeaderSize <= l.app.size
@@ -163,9 +163,9 @@ func (l *Log) sync() (Position, error) {
 	if l.app.unsynced != 0 {
 		failpoint.Hit(failpoint.WALBeforeSync)
 		begin := time.Now()
-		outer := l.busy.Swap(begin.UnixNano())
+		outer := l.busySince.Swap(begin.UnixNano())
 		err := l.app.flush()
-		l.busy.Store(outer)
+		l.busySince.Store(outer)
 		if err != nil {
 			return Position{}, l.fail(fmt.Errorf("sync segment %s: %w", l.app.seg.path, err))
 		}
@@ -178,7 +178,7 @@ func (l *Log) sync() (Position, error) {
 	if l.mu.failed != nil {
 		return Position{}, l.mu.failed // Fail was called during the sync: do not ack (R10)
 	}
-	l.app.settle()
+	l.app.markSynced()
 	l.mu.tail.trim()
 	l.mu.durable = end
 	return end, nil
@@ -188,8 +188,8 @@ func (l *Log) sync() (Position, error) {
 // that everything before it is durable. The caller must hold l.app.
 func (l *Log) rotate() error {
 	// A disk stall during preallocation must show in Busy, like a stalled write (D17).
-	l.busy.Store(time.Now().UnixNano())
-	defer l.busy.Store(0)
+	l.busySince.Store(time.Now().UnixNano())
+	defer l.busySince.Store(0)
 	if _, err := l.sync(); err != nil {
 		return err
 	}
@@ -204,14 +204,14 @@ func (l *Log) rotate() error {
 	}
 	failpoint.Hit(failpoint.WALRotate)
 	old, end := l.app.file, l.End()
-	l.app.file, l.app.off, l.app.asked = f, segmentHeader, false
+	l.app.file, l.app.off, l.app.nextRequested = f, segmentHeaderSize, false
 	if err := old.Close(); err != nil {
 		return fmt.Errorf("close segment %s: %w", l.app.seg.path, err)
 	}
 	if l.app.size, err = fileSize(f); err != nil {
 		return fmt.Errorf("stat segment %s: %w", path, err)
 	}
-	s := &segment{seq: seq, path: path, prev: end, created: time.Now(), last: end, end: segmentHeader, size: l.app.size}
+	s := &segment{seq: seq, path: path, prev: end, created: time.Now(), last: end, end: segmentHeaderSize, size: l.app.size}
 	if err := beginSegment(f, segmentHead{Identity: l.o.Identity, Seq: seq, Prev: end, Created: s.created}); err != nil {
 		return fmt.Errorf("segment %s: %w", path, err)
 	}
@@ -225,9 +225,9 @@ func (l *Log) rotate() error {
 
 // requestNextSegment starts preallocating the next segment once a quarter of the current one is
 // used. The caller must hold l.app.
-func (l *Log) askNext() {
-	if !l.app.asked && l.app.off >= l.app.size/4 {
-		l.app.asked = true
+func (l *Log) requestNextSegment() {
+	if !l.app.nextRequested && l.app.off >= l.app.size/4 {
+		l.app.nextRequested = true
 		l.prep.request(l.app.seg.seq + 1)
 	}
 }

@@ -23,7 +23,7 @@ const (
 
 // minCompressBytes is the smallest payload that is compressed. In measurements, compressing smaller
 // ones saved too few bytes to be worth the time.
-const compressFrom = 256
+const minCompressBytes = 256
 
 // String returns the codec's name as used in the configuration and in dumps.
 func (c Codec) String() string {
@@ -72,14 +72,14 @@ func newCompressor(c Codec) (*compressor, error) {
 // and raw itself if raw is small or does not shrink, or if recovery could mistake the compressed
 // form for a torn write.
 func (c *compressor) compress(raw []byte) (Codec, []byte) {
-	if c.codec == CodecNone || len(raw) < compressFrom {
+	if c.codec == CodecNone || len(raw) < minCompressBytes {
 		return CodecNone, raw
 	}
 	var out []byte
 	switch {
 	case c.codec == CodecZstd:
 		out = c.zstd.EncodeAll(raw, c.scratch[:0])
-	case len(raw) >= bulk.Large:
+	case len(raw) >= bulk.Threshold:
 		out = encodeLarge(raw)
 	default:
 		out = s2.Encode(c.scratch[:cap(c.scratch)], raw)
@@ -96,9 +96,9 @@ func (c *compressor) compress(raw []byte) (Codec, []byte) {
 // decoderPool caches the zstd decoders of one log. The pool is not global, because a decoder
 // created inside a synctest bubble must not be used outside it. A nil pool creates a decoder for
 // each frame.
-type decoders struct{ pool sync.Pool }
+type decoderPool struct{ pool sync.Pool }
 
-func (d *decoders) get() (*zstd.Decoder, error) {
+func (d *decoderPool) get() (*zstd.Decoder, error) {
 	if d != nil {
 		if dec, ok := d.pool.Get().(*zstd.Decoder); ok {
 			return dec, nil
@@ -107,7 +107,7 @@ func (d *decoders) get() (*zstd.Decoder, error) {
 	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(MaxFrameBytes))
 }
 
-func (d *decoders) put(dec *zstd.Decoder) {
+func (d *decoderPool) put(dec *zstd.Decoder) {
 	if d != nil {
 		d.pool.Put(dec)
 	} else {
@@ -118,7 +118,7 @@ func (d *decoders) put(dec *zstd.Decoder) {
 // decompress returns the raw payload of a frame whose checksum has been verified, reusing buf if it
 // is large enough. It allocates only the size given in the header, and only after checking that the
 // compressed data declares the same size.
-func decompress(h Header, stored []byte, d *decoders, buf []byte) ([]byte, error) {
+func decompress(h Header, stored []byte, d *decoderPool, buf []byte) ([]byte, error) {
 	switch h.Codec {
 	case CodecNone:
 		return stored, nil
@@ -126,10 +126,10 @@ func decompress(h Header, stored []byte, d *decoders, buf []byte) ([]byte, error
 		if n, err := s2.DecodedLen(stored); err != nil || n != int(h.Raw) {
 			return nil, fmt.Errorf("%w: s2 payload of frame at LSN %d declares %d raw bytes: want %d", ErrCorrupt, h.First, n, h.Raw)
 		}
-		if h.Raw >= bulk.Large {
-			return decodeLarge(h, stored, sized(buf, h))
+		if h.Raw >= bulk.Threshold {
+			return decodeLarge(h, stored, rawBuffer(buf, h))
 		}
-		raw, err := s2.Decode(sized(buf, h), stored)
+		raw, err := s2.Decode(rawBuffer(buf, h), stored)
 		if err != nil {
 			return nil, fmt.Errorf("%w: frame at LSN %d: %w", ErrCorrupt, h.First, err)
 		}
@@ -141,14 +141,14 @@ func decompress(h Header, stored []byte, d *decoders, buf []byte) ([]byte, error
 }
 
 // rawBuffer returns a buffer for the raw payload, reusing buf if it is large enough.
-func sized(buf []byte, h Header) []byte {
+func rawBuffer(buf []byte, h Header) []byte {
 	if cap(buf) < int(h.Raw) {
 		return make([]byte, h.Raw)
 	}
 	return buf[:h.Raw]
 }
 
-func decompressZstd(h Header, stored []byte, d *decoders, buf []byte) ([]byte, error) {
+func decompressZstd(h Header, stored []byte, d *decoderPool, buf []byte) ([]byte, error) {
 	var zh zstd.Header
 	if err := zh.Decode(stored); err != nil || !zh.HasFCS || zh.FrameContentSize != uint64(h.Raw) {
 		return nil, fmt.Errorf("%w: zstd payload of frame at LSN %d declares %d raw bytes: want %d", ErrCorrupt, h.First, zh.FrameContentSize, h.Raw)
@@ -158,7 +158,7 @@ func decompressZstd(h Header, stored []byte, d *decoders, buf []byte) ([]byte, e
 		return nil, fmt.Errorf("zstd decoder: %w", err)
 	}
 	defer d.put(dec)
-	raw, err := dec.DecodeAll(stored, sized(buf, h)[:0])
+	raw, err := dec.DecodeAll(stored, rawBuffer(buf, h)[:0])
 	if err != nil || len(raw) != int(h.Raw) {
 		return nil, fmt.Errorf("%w: zstd payload of frame at LSN %d has %d raw bytes: want %d (%v)", ErrCorrupt, h.First, len(raw), h.Raw, err)
 	}

@@ -17,15 +17,15 @@ import (
 
 // compressChunkBytes is how much is compressed without preemption, which takes about 10 ms. Matches
 // across chunks are not found.
-const largePiece = 8 << 20
+const compressChunkBytes = 8 << 20
 
 // encodeLarge compresses a payload in chunks. It returns nil as soon as the payload turns out to be
 // nearly incompressible.
 func encodeLarge(raw []byte) []byte {
 	out := binary.AppendUvarint(make([]byte, 0, len(raw)), uint64(len(raw)))
-	scratch := make([]byte, s2.MaxEncodedLen(largePiece))
+	scratch := make([]byte, s2.MaxEncodedLen(compressChunkBytes))
 	for done := 0; done < len(raw); {
-		n := min(largePiece, len(raw)-done)
+		n := min(compressChunkBytes, len(raw)-done)
 		b := s2.Encode(scratch, raw[done:done+n])
 		_, length := binary.Uvarint(b)
 		done += n

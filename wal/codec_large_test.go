@@ -12,7 +12,7 @@ import (
 )
 
 // mixedPayload returns alternating runs of compressible text, random bytes and long repetitions.
-func mixed(seed uint64, n int) []byte {
+func mixedPayload(seed uint64, n int) []byte {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	b := make([]byte, 0, n)
 	for len(b) < n {
@@ -38,9 +38,9 @@ func mixed(seed uint64, n int) []byte {
 
 // The standard S2 decoder reads a payload that was compressed in chunks, and decodeLarge reads one
 // that was compressed in a single call.
-func TestLargePayloadIsOfTheSameFormat(t *testing.T) {
+func TestLargePayloadIsS2Compatible(t *testing.T) {
 	for seed := range uint64(6) {
-		raw := mixed(seed, bulk.Large+int(seed)*2_700_001)
+		raw := mixedPayload(seed, bulk.Threshold+int(seed)*2_700_001)
 		out := encodeLarge(raw)
 		if out == nil {
 			t.Fatal("does not shrink")
@@ -64,7 +64,7 @@ func TestLargePayloadIsOfTheSameFormat(t *testing.T) {
 // output.
 func FuzzDecodeOperations(f *testing.F) {
 	for seed := range uint64(8) {
-		chance.Add(f, s2.Encode(nil, mixed(seed, 3000)))
+		chance.Add(f, s2.Encode(nil, mixedPayload(seed, 3000)))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := s2.DecodedLen(b)
@@ -80,7 +80,7 @@ func FuzzDecodeOperations(f *testing.F) {
 }
 
 func BenchmarkLargePayload(b *testing.B) {
-	raw := mixed(1, 32<<20)
+	raw := mixedPayload(1, 32<<20)
 	out := encodeLarge(raw)
 	dst := make([]byte, len(raw))
 	b.Run("encode", func(b *testing.B) {

@@ -56,14 +56,14 @@ func (c *crasher) before(op errorfs.Op) error {
 	}
 	for _, percent := range percents {
 		c.clones++
-		c.apart(c.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: c.rng}), fmt.Sprintf("%d%% kept before %v of %s", percent, op.Kind, op.Path))
+		c.checkOnGoroutine(c.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: c.rng}), fmt.Sprintf("%d%% kept before %v of %s", percent, op.Kind, op.Path))
 	}
 	return nil
 }
 
 // checkOnGoroutine runs check on a separate goroutine. A test failure exits the calling goroutine,
 // which might otherwise be one of the log's.
-func (c *crasher) apart(fs *crashmem.FS, when string) {
+func (c *crasher) checkOnGoroutine(fs *crashmem.FS, when string) {
 	if c.t.Failed() {
 		return
 	}

@@ -3,13 +3,13 @@ package wal
 import "fmt"
 
 // tailEvidence is what recovery found at the apparent end of the log.
-type tail struct {
-	Good         Position  // end of the last valid frame
-	Found        found     // what follows Good; never foundFrame
-	NeverWhole   bool      // the write after Good never completed; see provablyTorn
-	Later        *later    // a valid frame further on, if any
-	KnownDurable LSN       // highest LSN that other sources prove durable
-	Mark         *Position // clean-shutdown marker, if any
+type tailEvidence struct {
+	Good         Position         // end of the last valid frame
+	Found        scanResult       // what follows Good; never foundFrame
+	NeverWhole   bool             // the write after Good never completed; see provablyTorn
+	Later        *validFrameAfter // a valid frame further on, if any
+	KnownDurable LSN              // highest LSN that other sources prove durable
+	Mark         *Position        // clean-shutdown marker, if any
 }
 
 // action is what recovery does with the tail.
@@ -32,7 +32,7 @@ type verdict struct {
 
 // decide determines what to do with the tail of the log (R8). It is a pure function, so that every
 // case can be tested directly.
-func decide(t tail) verdict {
+func decide(t tailEvidence) verdict {
 	if t.Mark != nil && t.Mark.LSN >= t.Good.LSN && *t.Mark != t.Good {
 		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("the clean-shutdown marker proves that the log was durable up to %v", *t.Mark)}
 	}

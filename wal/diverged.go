@@ -19,10 +19,10 @@ import (
 // A saved suffix is a directory with a file of concatenated frames and a metadata file. It is
 // created under a temporary name and renamed, so it appears atomically.
 const (
-	divergedFrames = "frames"
-	divergedAbout  = "about.json"
-	maxAbout       = 64 << 10
-	damagedPrefix  = "damaged-" // directories created by Salvage and Fill
+	divergedFrames   = "frames"
+	divergedMetadata = "about.json"
+	maxMetadataBytes = 64 << 10
+	damagedPrefix    = "damaged-" // directories created by Salvage and Fill
 )
 
 // Diverged describes a suffix that was saved and then truncated from the log (R9).
@@ -88,7 +88,7 @@ func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 	if err := errors.Join(fs.RemoveAll(tmp), fs.RemoveAll(path)); err != nil {
 		return Diverged{}, fmt.Errorf("remove incomplete copy: %w", err)
 	}
-	if err := l.roomFor(from, o); err != nil {
+	if err := l.checkFreeSpace(from, o); err != nil {
 		return Diverged{}, err
 	}
 	if err := durable.MakeDir(fs, tmp); err != nil {
@@ -107,7 +107,7 @@ func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 	if err != nil {
 		return Diverged{}, fmt.Errorf("encode %s: %w", path, err)
 	}
-	if err := durable.WriteFile(fs, fs.PathJoin(tmp, divergedAbout), append(about, '\n')); err != nil {
+	if err := durable.WriteFile(fs, fs.PathJoin(tmp, divergedMetadata), append(about, '\n')); err != nil {
 		return Diverged{}, err
 	}
 	if err := durable.SyncDir(fs, tmp); err != nil {
@@ -120,7 +120,7 @@ func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 }
 
 // checkFreeSpace checks that the disk has enough free space for a copy of the frames after from.
-func (l *Log) roomFor(from Position, o SaveOptions) error {
+func (l *Log) checkFreeSpace(from Position, o SaveOptions) error {
 	u, err := l.o.FS.GetDiskUsage(o.Dir)
 	if o.Leave == 0 || errors.Is(err, vfs.ErrUnsupported) {
 		return nil
@@ -168,8 +168,8 @@ func (l *Log) copyFrames(path string, d *Diverged) error {
 	return nil
 }
 
-func readAbout(fs vfs.FS, path string) (Diverged, error) {
-	b, err := durable.ReadFile(fs, fs.PathJoin(path, divergedAbout), maxAbout)
+func readMetadata(fs vfs.FS, path string) (Diverged, error) {
+	b, err := durable.ReadFile(fs, fs.PathJoin(path, divergedMetadata), maxMetadataBytes)
 	if err != nil {
 		return Diverged{}, err
 	}
@@ -197,7 +197,7 @@ func ListDiverged(fs vfs.FS, dir string) ([]Diverged, error) {
 		if strings.HasSuffix(name, tmpSuffix) || strings.HasPrefix(name, damagedPrefix) {
 			continue
 		}
-		d, err := readAbout(fs, fs.PathJoin(dir, name))
+		d, err := readMetadata(fs, fs.PathJoin(dir, name))
 		if err != nil {
 			bad = errors.Join(bad, err)
 			continue
@@ -220,7 +220,7 @@ type DivergedReader struct {
 
 // OpenDiverged opens the saved suffix at a path returned by ListDiverged.
 func OpenDiverged(fs vfs.FS, path string) (*DivergedReader, error) {
-	d, err := readAbout(fs, path)
+	d, err := readMetadata(fs, path)
 	if err != nil {
 		return nil, err
 	}

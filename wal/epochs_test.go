@@ -10,13 +10,13 @@ import (
 )
 
 // appendEpochs appends n frames in each epoch and returns where they begin.
-func appendEpochs(t *testing.T, l *Log, n int, epochs ...Epoch) (list []Opening) {
+func appendEpochs(t *testing.T, l *Log, n int, epochs ...Epoch) (list []EpochBoundary) {
 	t.Helper()
 	for _, e := range epochs {
 		after := l.End()
 		frames := chain(t, after, n, 1, 1000, FrameOptions{Epoch: e})
 		mustAppend(t, l, frames...)
-		list = append(list, Opening{After: after, First: frames[0].End()})
+		list = append(list, EpochBoundary{After: after, First: frames[0].End()})
 	}
 	return list
 }
@@ -69,7 +69,7 @@ func TestEpochsOfAnotherHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := appendEpochs(t, l, 60, 4)
-	if err := l.dir.writeNote(noteEpochs, other); err != nil {
+	if err := l.dir.writeMarker(epochsFile, other); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Close(); err != nil {
@@ -85,10 +85,12 @@ func TestEpochsOfAnotherHistory(t *testing.T) {
 // know.
 func TestEpochsCommon(t *testing.T) {
 	at := func(e Epoch, lsn LSN) Position { return Position{Epoch: e, LSN: lsn, Hash: Hash(e)<<32 | Hash(lsn)} }
-	open := func(e Epoch, after Position) Opening { return Opening{After: after, First: at(e, after.LSN+1)} }
+	open := func(e Epoch, after Position) EpochBoundary {
+		return EpochBoundary{After: after, First: at(e, after.LSN+1)}
+	}
 	one := open(1, Position{})
 	two := open(2, at(1, 10))
-	history := func(end Position, list ...Opening) Epochs { return Epochs{End: end, List: list} }
+	history := func(end Position, list ...EpochBoundary) Epochs { return Epochs{End: end, List: list} }
 	forged := two
 	forged.First.Hash++
 	for name, c := range map[string]struct {
@@ -136,9 +138,9 @@ func TestEpochsFormat(t *testing.T) {
 	const golden = `repld-wal-note 1 0e117d020d13b133
 {"end":{"epoch":2,"lsn":12,"hash":"000000000000000c"},"list":[{"after":{"epoch":1,"lsn":10,"hash":"000000000000000a"},"first":{"epoch":2,"lsn":11,"hash":"000000000000000b"}}]}
 `
-	want := Epochs{End: Position{2, 12, 12}, List: []Opening{{After: Position{1, 10, 10}, First: Position{2, 11, 11}}}}
+	want := Epochs{End: Position{2, 12, 12}, List: []EpochBoundary{{After: Position{1, 10, 10}, First: Position{2, 11, 11}}}}
 	var got Epochs
-	if err := decodeNote([]byte(golden), &got); err != nil || got.End != want.End || !slices.Equal(got.List, want.List) {
+	if err := decodeMarker([]byte(golden), &got); err != nil || got.End != want.End || !slices.Equal(got.List, want.List) {
 		t.Fatalf("%+v, %v", got, err)
 	}
 }
@@ -146,7 +148,7 @@ func TestEpochsFormat(t *testing.T) {
 // Epochs reads no file while the frames are cached. After a restart, it reads the log at most once,
 // plus a little per epoch. In this test one epoch starts at a segment boundary, many have a single
 // frame, and one is longer than a segment.
-func TestEpochsAreFoundInOneReading(t *testing.T) {
+func TestEpochsAreFoundInOnePass(t *testing.T) {
 	var reads atomic.Int64
 	o := testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileReadAt {
@@ -156,7 +158,7 @@ func TestEpochsAreFoundInOneReading(t *testing.T) {
 	})))
 	o.SegmentBytes = 4 * indexEvery
 	l, _ := testOpen(t, o)
-	var want []Opening
+	var want []EpochBoundary
 	begin := func(frames int) { want = append(want, appendEpochs(t, l, frames, l.End().Epoch+1)...) }
 	for _, frames := range []int{1, 300, 1, 1, 1500, 20, 250, 260, 7} {
 		begin(frames)

@@ -73,7 +73,7 @@ func (e *CorruptError) Unwrap() error {
 }
 
 // errorDetail returns the text of err without the ErrCorrupt or ErrVersion prefix.
-func reason(err error) string {
+func errorDetail(err error) string {
 	s := strings.TrimPrefix(err.Error(), ErrCorrupt.Error()+": ")
 	return strings.TrimPrefix(s, ErrVersion.Error()+": ")
 }

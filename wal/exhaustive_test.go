@@ -12,7 +12,7 @@ import (
 
 // smallLog returns a log of a few frames that was not closed cleanly. One of its writes has several
 // frames.
-func small(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, end int) {
+func smallLog(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, end int) {
 	fs = crashmem.New()
 	o = testOptions(fs)
 	o.SegmentBytes = 4 << 10
@@ -54,10 +54,10 @@ func reopen(t *testing.T, b []byte, o Options, frames []*Frame) (Recovery, error
 // boundary, which look like a shorter log unless another source proves otherwise (D1, D24; R8).
 // Faults: D1 (the file cut, or zeros, at each byte)
 func TestEveryCut(t *testing.T) {
-	fs, o, frames, end := small(t)
+	fs, o, frames, end := smallLog(t)
 	whole := readRaw(t, fs, o.Dir+"/"+segmentName(1))
 	ends := frameEnds(t, whole, len(frames))
-	for n := segmentHeader; n <= end; n++ {
+	for n := segmentHeaderSize; n <= end; n++ {
 		zeroed := make([]byte, len(whole))
 		copy(zeroed, whole[:n])
 		for name, b := range map[string][]byte{"shortened": whole[:n], "zeroed": zeroed} {
@@ -82,14 +82,14 @@ func TestEveryCut(t *testing.T) {
 // frameEnds returns the offsets at which the first 0 to n frames end.
 func frameEnds(t *testing.T, b []byte, n int) []int64 {
 	t.Helper()
-	w := newWalker(bytes.NewReader(b), int64(len(b)), segmentHeader, Position{}, MaxFrameBytes)
+	w := newWalker(bytes.NewReader(b), int64(len(b)), segmentHeaderSize, Position{}, MaxFrameBytes)
 	ends := []int64{w.off}
 	for range n {
-		st, err := w.look()
+		st, err := w.peek()
 		if err != nil || st.found != foundFrame {
 			t.Fatalf("%+v, %v", st, err)
 		}
-		w.accept(st)
+		w.advance(st)
 		ends = append(ends, w.off)
 	}
 	return ends
@@ -100,7 +100,7 @@ func frameEnds(t *testing.T, b []byte, n int) []int64 {
 // durable or was closed cleanly (D8, D9, D12, D13; R8).
 // Faults: D8, D9, D12 (every bit of a log flipped, header and frames)
 func TestEveryFlip(t *testing.T) {
-	fs, o, frames, end := small(t)
+	fs, o, frames, end := smallLog(t)
 	path := o.Dir + "/" + segmentName(1)
 	whole := readRaw(t, fs, path)
 	known := o

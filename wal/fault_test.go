@@ -138,7 +138,7 @@ func TestRecoveryRewritesTail(t *testing.T) {
 	}
 	found := false
 	for off := range written {
-		found = found || off > segmentHeader && off <= begin+64
+		found = found || off > segmentHeaderSize && off <= begin+64
 	}
 	if !found {
 		t.Fatalf("last write began at about %d, written at recovery: %v", begin, written)
@@ -202,7 +202,7 @@ func TestTruncateHeadFails(t *testing.T) {
 		}
 		l, _ := testOpen(t, o)
 		appendChain(t, l, 70, 900)
-		prepared(l)
+		waitPreallocated(l)
 		fs.fail(kind)
 		for fails := range 3 {
 			fs.on.Store(fails < 2)

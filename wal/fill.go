@@ -44,7 +44,7 @@ func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 	if h.Open {
 		// Records after the hole may have been lost. Persist that before the log looks intact
 		// again.
-		if err := dir.writeNote(noteDoubt, Cut{File: h.File, Offset: h.off, After: h.To, Found: h.Found}); err != nil {
+		if err := dir.writeMarker(doubtFile, Cut{File: h.File, Offset: h.off, After: h.To, Found: h.Found}); err != nil {
 			return err
 		}
 	}
@@ -61,7 +61,7 @@ func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 
 // openHole opens the file that contains the hole, creating it if it is missing.
 func openHole(d *directory, o Options, h Hole) (vfs.File, error) {
-	if _, err := d.fs.Stat(h.File); h.build && errors.Is(err, os.ErrNotExist) {
+	if _, err := d.fs.Stat(h.File); h.rebuildHeader && errors.Is(err, os.ErrNotExist) {
 		if _, err := makeSegment(d, o, h.Seq, h.From); err != nil {
 			return nil, err
 		}
@@ -74,7 +74,7 @@ func openHole(d *directory, o Options, h Hole) (vfs.File, error) {
 }
 
 // stagedRepair describes the verified frames in the stagedFrames file.
-type staged struct {
+type stagedRepair struct {
 	sizes []int64
 	first []LSN
 	total int64
@@ -82,7 +82,7 @@ type staged struct {
 }
 
 // stage reads and verifies all frames of the hole and writes them to the stagedFrames file.
-func stage(d *directory, h Hole, r io.Reader, limit uint32) (s staged, err error) {
+func stage(d *directory, h Hole, r io.Reader, limit uint32) (s stagedRepair, err error) {
 	if h.Empty() {
 		if h.From.Hash != h.To.Hash {
 			return s, fmt.Errorf("%w: %v does not lead to %v", ErrDiverged, h.From, h.To)
@@ -95,7 +95,7 @@ func stage(d *directory, h Hole, r io.Reader, limit uint32) (s staged, err error
 	}
 	pos := h.From
 	for err == nil && pos.LSN < h.To.LSN {
-		pos, err = s.take(out, h, r, pos, limit)
+		pos, err = s.addFrame(out, h, r, pos, limit)
 	}
 	if err == nil && (pos.Hash != h.To.Hash || h.To.Epoch != 0 && pos.Epoch != h.To.Epoch) {
 		err = fmt.Errorf("%w: the frames lead to %v, not to %v", ErrDiverged, pos, h.To)
@@ -104,7 +104,7 @@ func stage(d *directory, h Hole, r io.Reader, limit uint32) (s staged, err error
 }
 
 // addFrame reads one frame, checks that it continues the hash chain, and writes it to out.
-func (s *staged) take(out io.Writer, h Hole, r io.Reader, pos Position, limit uint32) (Position, error) {
+func (s *stagedRepair) addFrame(out io.Writer, h Hole, r io.Reader, pos Position, limit uint32) (Position, error) {
 	f, err := ReadFrame(r, limit)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return pos, fmt.Errorf("%w: the frames end at %v, before %v", ErrDiverged, pos, h.To)
@@ -124,7 +124,7 @@ func (s *staged) take(out io.Writer, h Hole, r io.Reader, pos Position, limit ui
 }
 
 // drop removes the file.
-func (s staged) drop(d *directory) error {
+func (s stagedRepair) drop(d *directory) error {
 	if err := d.fs.Remove(d.join(stagedFrames)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -133,7 +133,7 @@ func (s staged) drop(d *directory) error {
 
 // layOut distributes the hole's unused space, which join marks originally occupied, between the
 // frames. The data from h.cont on does not move, so that all known offsets stay valid.
-func (s *staged) layOut(h Hole) error {
+func (s *stagedRepair) layOut(h Hole) error {
 	s.joins = make([]int64, len(s.sizes)+1)
 	slots := len(s.joins)
 	if h.cont == 0 {
@@ -142,7 +142,7 @@ func (s *staged) layOut(h Hole) error {
 	if h.cont == h.end {
 		slots-- // no frame follows the last one in this file
 	}
-	if !spread(h.cont-h.off-s.total, s.joins[:slots]) {
+	if !distributeJoinMarks(h.cont-h.off-s.total, s.joins[:slots]) {
 		return fmt.Errorf("%w: %d frames of %d bytes for a hole of %d bytes", ErrRoom, len(s.sizes), s.total, h.cont-h.off)
 	}
 	return nil
@@ -150,7 +150,7 @@ func (s *staged) layOut(h Hole) error {
 
 // fill writes the frames into the hole and syncs. A rebuilt segment header is written last, because
 // it implies that the preceding writes are complete.
-func (s staged) fill(d *directory, f vfs.File, h Hole) error {
+func (s stagedRepair) fill(d *directory, f vfs.File, h Hole) error {
 	end, err := s.copyFrames(d, f, h)
 	if err != nil {
 		return err
@@ -172,20 +172,20 @@ func (s staged) fill(d *directory, f vfs.File, h Hole) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	if !h.build {
+	if !h.rebuildHeader {
 		return nil
 	}
-	if h.made.Created.IsZero() {
-		h.made.Created = time.Now()
+	if h.header.Created.IsZero() {
+		h.header.Created = time.Now()
 	}
-	if err := writeAt(f, h.made.encode(), 0); err != nil {
+	if err := writeAt(f, h.header.encode(), 0); err != nil {
 		return err
 	}
 	return f.Sync()
 }
 
 // copyFrames writes the staged frames, each after its join mark, and returns the end offset.
-func (s staged) copyFrames(d *directory, f vfs.File, h Hole) (end int64, err error) {
+func (s stagedRepair) copyFrames(d *directory, f vfs.File, h Hole) (end int64, err error) {
 	end = h.off
 	if len(s.sizes) == 0 {
 		return end, nil
@@ -216,22 +216,22 @@ func (s staged) copyFrames(d *directory, f vfs.File, h Hole) (end int64, err err
 
 // distributeJoinMarks divides space into join marks, at most one per slot, and reports whether that
 // is possible. A mark is either 64 bytes or 128 to 639 bytes long.
-func spread(room int64, slots []int64) bool {
-	const most = 2*HeaderSize + sector - 1
+func distributeJoinMarks(space int64, slots []int64) bool {
+	const maxMark = 2*HeaderSize + sector - 1
 	for i := range slots {
 		switch {
-		case room == HeaderSize || room >= 2*HeaderSize && room <= most || room == 0:
-			slots[i] = room
-		case room > most+2*HeaderSize:
-			slots[i] = most
-		case room > most:
-			slots[i] = room - 2*HeaderSize
+		case space == HeaderSize || space >= 2*HeaderSize && space <= maxMark || space == 0:
+			slots[i] = space
+		case space > maxMark+2*HeaderSize:
+			slots[i] = maxMark
+		case space > maxMark:
+			slots[i] = space - 2*HeaderSize
 		default:
 			return false
 		}
-		room -= slots[i]
+		space -= slots[i]
 	}
-	return room == 0
+	return space == 0
 }
 
 // saveHole copies the bytes in the hole, up to the next valid frame or the end of the file. It does
@@ -246,7 +246,7 @@ func saveHole(fs vfs.FS, h Hole, saveDir string) error {
 	}
 	defer in.Close()
 	from, to := h.off, h.cont
-	if h.build {
+	if h.rebuildHeader {
 		from = 0
 	}
 	if to == 0 {

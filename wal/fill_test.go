@@ -18,7 +18,7 @@ import (
 
 // intactLog returns a closed log of several segments. Some of its writes have several frames, and
 // one segment was recycled.
-func whole(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, segments []SegmentInfo) {
+func intactLog(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, segments []SegmentInfo) {
 	t.Helper()
 	fs = crashmem.New()
 	o = testOptions(fs)
@@ -40,7 +40,7 @@ func whole(t *testing.T) (fs *crashmem.FS, o Options, frames []*Frame, segments 
 }
 
 // peerFrames returns the frames that are missing in h, as a peer with the same history would.
-func peerOf(frames []*Frame, h Hole) io.Reader {
+func peerFrames(frames []*Frame, h Hole) io.Reader {
 	var b bytes.Buffer
 	for _, f := range frames {
 		if f.First > h.From.LSN && f.Last() <= h.To.LSN {
@@ -52,7 +52,7 @@ func peerOf(frames []*Frame, h Hole) io.Reader {
 
 // openAndRepair opens a corrupt log, filling holes until Open succeeds. known is the position of
 // the state.
-func repaired(t *testing.T, o Options, known Position, frames []*Frame) (*Log, Recovery, int) {
+func openAndRepair(t *testing.T, o Options, known Position, frames []*Frame) (*Log, Recovery, int) {
 	t.Helper()
 	o.KnownDurable = known.LSN
 	for n := 0; ; n++ {
@@ -71,10 +71,10 @@ func repaired(t *testing.T, o Options, known Position, frames []*Frame) (*Log, R
 // fillFrom fills a hole, extending it over the following frame if necessary.
 func fillFrom(t *testing.T, o Options, h Hole, frames []*Frame, fill func(Hole, io.Reader) error) {
 	t.Helper()
-	err := fill(h, peerOf(frames, h))
+	err := fill(h, peerFrames(frames, h))
 	for errors.Is(err, ErrRoom) {
 		if h, err = h.Beyond(o); err == nil {
-			err = fill(h, peerOf(frames, h))
+			err = fill(h, peerFrames(frames, h))
 		}
 	}
 	if err != nil {
@@ -86,7 +86,7 @@ func fillFrom(t *testing.T, o Options, h Hole, frames []*Frame, fill func(Hole, 
 // same bytes, all records, and no Doubt (R8).
 // Faults: D8, D12 (bits flipped, bytes overwritten, zeroed, and moved in a closed log); D13, D14 (a frame over another, a write that never happened); D19 (segments removed)
 func TestFill(t *testing.T) {
-	mem, o, frames, segments := whole(t)
+	mem, o, frames, segments := intactLog(t)
 	rng := seed(t)
 	n := 400
 	if testing.Short() {
@@ -95,8 +95,8 @@ func TestFill(t *testing.T) {
 	for i := range n {
 		fs := mem.CrashClone(vfs.CrashCloneCfg{})
 		o.FS = fs
-		what := harm(t, fs, segments, rng, i)
-		l, rec, repairs := repaired(t, o, Position{}, frames)
+		what := corruptLog(t, fs, segments, rng, i)
+		l, rec, repairs := openAndRepair(t, o, Position{}, frames)
 		if rec.End != frames[len(frames)-1].End() || rec.Doubt {
 			t.Fatalf("%s: log ends at %v with doubt %v after %d repairs", what, rec.End, rec.Doubt, repairs)
 		}
@@ -115,7 +115,7 @@ func TestFill(t *testing.T) {
 
 // corruptLog corrupts the log in one of several ways. It never removes the first file, which would
 // only look like a trimmed log.
-func harm(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand, kind int) string {
+func corruptLog(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand, kind int) string {
 	s := segments[rng.IntN(len(segments))]
 	b := readRaw(t, fs, s.Path)
 	off := rng.Int64N(s.Bytes)
@@ -132,7 +132,7 @@ func harm(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand, kind 
 		clear(b[off : off+n])
 		what = fmt.Sprintf("%d zeros at %d", n, off)
 	case 3:
-		copy(b[off:off+n], b[segmentHeader:])
+		copy(b[off:off+n], b[segmentHeaderSize:])
 		what = fmt.Sprintf("%d bytes of the beginning at %d", n, off)
 	case 4:
 		b = b[:off]
@@ -153,20 +153,20 @@ func harm(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand, kind 
 // the state. Doubt is set, because more records may have followed.
 // Faults: D9 (the last acked frames overwritten, the state proves one of them)
 func TestFillKnown(t *testing.T) {
-	mem, o, frames, segments := whole(t)
+	mem, o, frames, segments := intactLog(t)
 	o.FS = mem
 	last := segments[len(segments)-1]
 	if last.Last-last.First < 2 {
 		t.Fatalf("%+v", last)
 	}
-	if err := mem.Remove(mem.PathJoin(o.Dir, noteClean)); err != nil {
+	if err := mem.Remove(mem.PathJoin(o.Dir, cleanFile)); err != nil {
 		t.Fatal(err)
 	}
 	b := readRaw(t, mem, last.Path)
-	copy(b[segmentHeader:last.Bytes], randomBytes(seed(t), int(last.Bytes-segmentHeader)))
+	copy(b[segmentHeaderSize:last.Bytes], randomBytes(seed(t), int(last.Bytes-segmentHeaderSize)))
 	writeRaw(t, mem, last.Path, b)
 	known := frames[len(frames)-2].End()
-	l, rec, n := repaired(t, o, known, frames)
+	l, rec, n := openAndRepair(t, o, known, frames)
 	if n != 1 || rec.End != known || !rec.Doubt {
 		t.Fatalf("%d repairs, end %v, want %v; doubt %v", n, rec.End, known, rec.Doubt)
 	}
@@ -179,9 +179,9 @@ func TestFillKnown(t *testing.T) {
 // TestFillForeign checks that Fill leaves the log unchanged if it gets too few frames, or frames of
 // a different history.
 func TestFillForeign(t *testing.T) {
-	mem, o, frames, segments := whole(t)
+	mem, o, frames, segments := intactLog(t)
 	o.FS = mem
-	flip(t, mem, segments[1].Path, segmentHeader+HeaderSize+3)
+	flip(t, mem, segments[1].Path, segmentHeaderSize+HeaderSize+3)
 	before := readRaw(t, mem, segments[1].Path)
 	_, _, err := Open(o)
 	if !errors.Is(err, ErrCorrupt) {
@@ -192,7 +192,7 @@ func TestFillForeign(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := chain(t, h.From, int(h.To.LSN-h.From.LSN), 1, 300, FrameOptions{Epoch: 9})
-	for name, r := range map[string]io.Reader{"other history": peerOf(other, h), "nothing": &bytes.Buffer{}, "garbage": bytes.NewReader(randomBytes(seed(t), 500))} {
+	for name, r := range map[string]io.Reader{"other history": peerFrames(other, h), "nothing": &bytes.Buffer{}, "garbage": bytes.NewReader(randomBytes(seed(t), 500))} {
 		if err := Fill(o, h, r, "diverged"); err == nil {
 			t.Fatalf("%s was taken", name)
 		}
@@ -200,7 +200,7 @@ func TestFillForeign(t *testing.T) {
 			t.Fatalf("%s changed the log", name)
 		}
 	}
-	l, _, _ := repaired(t, o, Position{}, frames)
+	l, _, _ := openAndRepair(t, o, Position{}, frames)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +210,7 @@ func TestFillForeign(t *testing.T) {
 // resumed repair must produce the same log.
 // Faults: D8, D19 (bytes overwritten, a segment removed), P2 (a power cut before each operation of the repair)
 func TestFillCrash(t *testing.T) {
-	mem, o, frames, segments := whole(t)
+	mem, o, frames, segments := intactLog(t)
 	rng := seed(t)
 	for _, kind := range []string{"middle", "missing", "header", "tail"} {
 		t.Run(kind, func(t *testing.T) {
@@ -219,7 +219,7 @@ func TestFillCrash(t *testing.T) {
 			switch s := segments[1]; kind {
 			case "middle":
 				b := readRaw(t, fs, s.Path)
-				copy(b[segmentHeader+200:s.Bytes-100], randomBytes(rng, int(s.Bytes)))
+				copy(b[segmentHeaderSize+200:s.Bytes-100], randomBytes(rng, int(s.Bytes)))
 				writeRaw(t, fs, s.Path, b)
 			case "missing":
 				if err := fs.Remove(s.Path); err != nil {
@@ -230,7 +230,7 @@ func TestFillCrash(t *testing.T) {
 			case "tail":
 				last := segments[len(segments)-1]
 				b := readRaw(t, fs, last.Path)
-				copy(b[segmentHeader:], randomBytes(rng, int(last.Bytes-segmentHeader)))
+				copy(b[segmentHeaderSize:], randomBytes(rng, int(last.Bytes-segmentHeaderSize)))
 				writeRaw(t, fs, last.Path, b)
 			}
 			syncAll(t, fs, o.Dir)
@@ -262,7 +262,7 @@ func (c *fillCrasher) run() {
 		c.t.Fatal(err)
 	}
 	o.FS = errorfs.Wrap(c.fs, errorfs.InjectorFunc(c.before))
-	if err := Fill(o, h, peerOf(c.frames, h), "diverged"); err != nil {
+	if err := Fill(o, h, peerFrames(c.frames, h), "diverged"); err != nil {
 		c.t.Fatal(err)
 	}
 	c.check(c.fs, "at the end")
@@ -285,7 +285,7 @@ func (c *fillCrasher) before(op errorfs.Op) error {
 func (c *fillCrasher) check(fs *crashmem.FS, when string) {
 	o := c.o
 	o.FS = fs
-	l, rec, _ := repaired(c.t, o, c.known, c.frames)
+	l, rec, _ := openAndRepair(c.t, o, c.known, c.frames)
 	defer l.Close()
 	if rec.End != c.frames[len(c.frames)-1].End() || rec.Doubt {
 		c.t.Fatalf("%s: end %v, doubt %v", when, rec.End, rec.Doubt)
@@ -318,7 +318,7 @@ func syncAll(t *testing.T, fs vfs.FS, dir string) {
 // are running, and that readers then see only the correct frames.
 // Faults: D25 (bytes changed under an open log)
 func TestScrub(t *testing.T) {
-	mem, o, written, segments := whole(t)
+	mem, o, written, segments := intactLog(t)
 	rng := seed(t)
 	for i := range 120 {
 		fs := mem.CrashClone(vfs.CrashCloneCfg{})
@@ -332,7 +332,7 @@ func TestScrub(t *testing.T) {
 		frames := append(written[:len(written):len(written)], last...)
 		what := ""
 		for what == "" || bytes.Contains([]byte(what), []byte("removed")) || bytes.Contains([]byte(what), []byte("cut")) {
-			what = inPlace(t, fs, segments, rng)
+			what = corruptInPlace(t, fs, segments, rng)
 		}
 		holes := scrubAll(t, l, frames)
 		sameFrames(t, readAll(t, l, 0), frames)
@@ -358,10 +358,10 @@ func TestScrub(t *testing.T) {
 // TestFillSlowly checks that a slow peer does not block the log, and that it is not an error if the
 // hole is gone when the frames arrive (R12).
 func TestFillSlowly(t *testing.T) {
-	mem, o, frames, segments := whole(t)
+	mem, o, frames, segments := intactLog(t)
 	o.FS = mem
 	l, _ := testOpen(t, o)
-	flip(t, mem, segments[1].Path, segmentHeader+HeaderSize+3)
+	flip(t, mem, segments[1].Path, segmentHeaderSize+HeaderSize+3)
 	h, err := l.Scrub(testContext(t), segments[1].Seq, func(context.Context, int) error { return nil })
 	if err != nil || h == nil {
 		t.Fatalf("%v, %v", h, err)
@@ -369,7 +369,7 @@ func TestFillSlowly(t *testing.T) {
 	in, out := io.Pipe()
 	filled, reset := make(chan error, 1), make(chan error, 1)
 	go func() { filled <- l.Fill(*h, in, "diverged") }()
-	peer := peerOf(frames, *h)
+	peer := peerFrames(frames, *h)
 	if _, err := io.CopyN(out, peer, 10); err != nil {
 		t.Fatal(err)
 	}
@@ -415,7 +415,7 @@ func TestScrubTail(t *testing.T) {
 		t.Fatalf("well up to %d of %d, damage %t", middle, l.End().LSN, bad)
 	}
 	newer := appendChain(t, l, 20, indexEvery/4)
-	flip(t, o.FS, path, segmentHeader+1000) // in data that was verified earlier
+	flip(t, o.FS, path, segmentHeaderSize+1000) // in data that was verified earlier
 	if well, bad := look(1<<30, 0); !bad || well != 0 {
 		t.Fatalf("damage at the start of a whole look: well up to %d, %t", well, bad)
 	}
@@ -432,7 +432,7 @@ func TestScrubTail(t *testing.T) {
 }
 
 // corruptInPlace corrupts bytes of an open log without replacing the file.
-func inPlace(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand) string {
+func corruptInPlace(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand) string {
 	s := segments[rng.IntN(len(segments))]
 	off := rng.Int64N(s.Bytes)
 	b := randomBytes(rng, 1+rng.IntN(900))
@@ -475,7 +475,7 @@ func scrubAll(t *testing.T, l *Log, frames []*Frame) (holes int) {
 
 // TestDistributeJoinMarks checks that space formerly used by join marks can be divided into join
 // marks again.
-func TestSpread(t *testing.T) {
+func TestDistributeJoinMarks(t *testing.T) {
 	rng := seed(t)
 	for range 20000 {
 		slots := make([]int64, 1+rng.IntN(6))
@@ -489,7 +489,7 @@ func TestSpread(t *testing.T) {
 			}
 		}
 		want := room
-		if !spread(room, slots) {
+		if !distributeJoinMarks(room, slots) {
 			continue // Fill would return ErrRoom and change nothing
 		}
 		for _, s := range slots {

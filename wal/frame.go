@@ -16,9 +16,9 @@ type Frame struct {
 	Header
 	Bytes []byte // header and stored payload; never modified
 
-	padded  []byte    // Bytes followed by a zero terminator in the same array, or nil
-	dec     *decoders // pool of the log that the frame came from; may be nil
-	checked bool      // the hash was verified or computed by this package
+	padded  []byte       // Bytes followed by a zero terminator in the same array, or nil
+	dec     *decoderPool // pool of the log that the frame came from; may be nil
+	checked bool         // the hash was verified or computed by this package
 }
 
 // FrameOptions holds the header fields for EncodeFrame.
@@ -47,7 +47,7 @@ func EncodeFrame(prev Position, o FrameOptions, records []Record) (*Frame, error
 		return nil, fmt.Errorf("%w: %d bytes of records: want at most %d", ErrTooLarge, n, MaxFrameBytes)
 	}
 	h := Header{Count: uint32(len(records)), Epoch: o.Epoch, First: prev.LSN + 1, Committed: o.Committed, Time: o.Time, Prev: prev.Hash}
-	f, _ := seal(h, buf, comp)
+	f, _ := buildFrame(h, buf, comp)
 	if err := f.validate(); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func recordSize(payload []byte) int { return 1 + binary.MaxVarintLen32 + len(pay
 // buildFrame builds a frame from buf, which holds HeaderSize reserved bytes followed by the raw
 // payload. If the payload is stored uncompressed, the frame takes ownership of buf to avoid a copy,
 // and kept is true.
-func seal(h Header, buf []byte, c *compressor) (f *Frame, kept bool) {
+func buildFrame(h Header, buf []byte, c *compressor) (f *Frame, kept bool) {
 	raw := buf[HeaderSize:]
 	if h.Time.IsZero() {
 		h.Time = time.Unix(0, 0)
@@ -230,7 +230,7 @@ func (f *Frame) each(b []byte, fn func(Record) error) error {
 }
 
 // memoryBytes returns the approximate memory usage of the frame.
-func (f *Frame) cost() int64 { return int64(cap(f.Bytes)) + 256 }
+func (f *Frame) memoryBytes() int64 { return int64(cap(f.Bytes)) + 256 }
 
 // check enforces limit, and verifies the frame unless this package built or decoded it.
 func (f *Frame) check(limit uint32) error {

@@ -239,7 +239,7 @@ func TestRecordsMustFit(t *testing.T) {
 		"length too long": "\x01\x05ab", "rest": "\x01\x01a\x01\x01bxx", "too few": "\x01\x02ab", "endless length": "\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff",
 	} {
 		comp, _ := newCompressor(CodecNone)
-		f, _ := seal(Header{Count: 2, Epoch: 1, First: 1, Time: time.Unix(0, 0)}, append(make([]byte, HeaderSize), raw...), comp)
+		f, _ := buildFrame(Header{Count: 2, Epoch: 1, First: 1, Time: time.Unix(0, 0)}, append(make([]byte, HeaderSize), raw...), comp)
 		if err := f.Each(func(Record) error { return nil }); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -270,7 +270,7 @@ func TestSegmentHead(t *testing.T) {
 // TestJoinSector checks that a frame header and the last 64 bytes of its join mark are in the same
 // sector, wherever the mark starts.
 func TestJoinSector(t *testing.T) {
-	for off := int64(segmentHeader); off < segmentHeader+2*sector; off++ {
+	for off := int64(segmentHeaderSize); off < segmentHeaderSize+2*sector; off++ {
 		j := joinMark{size: joinSize(off), begin: 5, next: 9}
 		b := j.append(nil)
 		if int64(len(b)) != j.size {

@@ -69,7 +69,7 @@ func FuzzReadFrame(f *testing.F) {
 // FuzzSegmentHead checks that an accepted header encodes to the same bytes.
 func FuzzSegmentHead(f *testing.F) {
 	chance.Add(f, segmentHead{Identity: Identity{Cluster: "c", Group: "g"}, Seq: 1, Created: time.Unix(0, 1)}.encode())
-	chance.Add(f, make([]byte, segmentHeader))
+	chance.Add(f, make([]byte, segmentHeaderSize))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := decodeSegmentHead(b)
 		if err != nil {
@@ -101,8 +101,8 @@ func FuzzDiverged(f *testing.F) {
 func FuzzNote(f *testing.F) {
 	chance.Add(f, []byte("repld-wal-note 1 0000000000000000\n{}\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var n intentNote
-		_ = decodeNote(b, &n) // must not panic
+		var n intentMarker
+		_ = decodeMarker(b, &n) // must not panic
 	})
 }
 
@@ -116,19 +116,19 @@ func FuzzWalk(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		w := newWalker(bytes.NewReader(b), int64(len(b)), 0, Position{Epoch: 1, LSN: 3, Hash: 4}, 1<<20)
 		for {
-			st, err := w.look()
+			st, err := w.peek()
 			if err != nil {
 				t.Fatal(err)
 			}
 			if st.found != foundFrame {
-				if _, err := neverWhole(&w.win, st); err != nil {
+				if _, err := provablyTorn(&w.win, st); err != nil {
 					t.Fatal(err)
 				}
 				break
 			}
-			w.accept(st)
+			w.advance(st)
 		}
-		if _, err := findLater(&w.win, "f", w.off, w.pos.LSN+1); err != nil {
+		if _, err := findValidFrameAfter(&w.win, "f", w.off, w.pos.LSN+1); err != nil {
 			t.Fatal(err)
 		}
 	})

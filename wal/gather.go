@@ -4,7 +4,7 @@ import "time"
 
 // groupCommitState is the state of the group-commit delay (WriterOptions.Gather). The writer
 // goroutine owns it.
-type gathering struct {
+type groupCommitState struct {
 	count  uint32 // number of records in the previous frame
 	misses int    // consecutive waits that timed out
 	skip   int    // number of upcoming frames that skip the wait
@@ -17,7 +17,7 @@ const maxMisses = 6
 
 // waitForBatch waits until as many records are queued as the previous frame had, or until
 // WriterOptions.Gather has elapsed.
-func (w *Writer) gather() {
+func (w *Writer) waitForBatch() {
 	if w.o.Gather <= 0 || w.count < 2 {
 		return
 	}
@@ -25,7 +25,7 @@ func (w *Writer) gather() {
 		w.skip--
 		return
 	}
-	if !w.want(w.count) {
+	if !w.notifyAtCount(w.count) {
 		w.misses = 0
 		return
 	}
@@ -35,11 +35,11 @@ func (w *Writer) gather() {
 		w.timer.Reset(w.o.Gather)
 	}
 	defer w.timer.Stop()
-	for w.want(w.count) {
+	for w.notifyAtCount(w.count) {
 		select {
 		case <-w.pace:
 		case <-w.timer.C:
-			w.want(0)
+			w.notifyAtCount(0)
 			w.misses = min(w.misses+1, maxMisses)
 			w.skip = 1 << w.misses
 			return
@@ -51,12 +51,12 @@ func (w *Writer) gather() {
 // notifyAtCount requests a signal on w.pace once n records are queued; 0 cancels the request. It
 // reports whether the caller should wait: fewer records are queued, no frame is full, and the
 // writer is not stopping.
-func (w *Writer) want(n uint32) bool {
+func (w *Writer) notifyAtCount(n uint32) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.want = n
+	w.mu.notifyAtCount = n
 	if len(w.mu.queue) != 1 || w.mu.err != nil || w.mu.queue[0].count >= n {
-		w.mu.want = 0
+		w.mu.notifyAtCount = 0
 		return false
 	}
 	return true

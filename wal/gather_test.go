@@ -7,7 +7,7 @@ import (
 )
 
 // appendThree appends three records that go into one frame.
-func three(t *testing.T, w *Writer) {
+func appendThree(t *testing.T, w *Writer) {
 	t.Helper()
 	r := Record{Kind: KindEffects, Payload: make([]byte, 1000)}
 	if _, err := w.AppendAll([]Record{r, r, r}); err != nil {
@@ -22,7 +22,7 @@ func TestGather(t *testing.T) {
 		began := time.Now()
 		add(1)
 		durableAt(t, l, 1, began, 0)
-		three(t, w) // the previous frame had one record
+		appendThree(t, w) // the previous frame had one record
 		durableAt(t, l, 4, began, 0)
 		for range 2 {
 			add(1)
@@ -48,18 +48,18 @@ func TestGather(t *testing.T) {
 func TestGatherBound(t *testing.T) {
 	inBubble(t, WriterOptions{Gather: time.Second}, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
-		three(t, w)
+		appendThree(t, w)
 		add(1)
 		durableAt(t, l, 3, began, 0)
 		time.Sleep(time.Second)
 		synctest.Wait()
 		durableAt(t, l, 4, began, time.Second)
 		for lsn := LSN(4); lsn < 12; lsn += 4 {
-			three(t, w)
+			appendThree(t, w)
 			add(1)
 			durableAt(t, l, lsn+4, began, time.Second)
 		}
-		three(t, w)
+		appendThree(t, w)
 		add(1)
 		durableAt(t, l, 15, began, time.Second)
 	})

@@ -161,8 +161,8 @@ func chainHash(prev Hash, head, stored []byte) Hash {
 	var d xxhash.Digest
 	d.ResetWithSeed(uint64(prev))
 	_, _ = d.Write(head[:offHash]) // a Digest's Write never fails
-	for ; len(stored) > bulk.Piece; stored = stored[bulk.Piece:] {
-		_, _ = d.Write(stored[:bulk.Piece])
+	for ; len(stored) > bulk.ChunkSize; stored = stored[bulk.ChunkSize:] {
+		_, _ = d.Write(stored[:bulk.ChunkSize])
 	}
 	_, _ = d.Write(stored)
 	return Hash(d.Sum64())

@@ -38,8 +38,8 @@ func readSegmentFile(fs vfs.FS, dir string, seq uint64) (segmentFile, error) {
 	if s.size, err = fileSize(f); err != nil {
 		return s, fmt.Errorf("stat segment %s: %w", s.path, err)
 	}
-	win := window{f: f, limit: min(s.size, segmentHeader)}
-	b, err := win.bytes(0, segmentHeader)
+	win := window{f: f, limit: min(s.size, segmentHeaderSize)}
+	b, err := win.bytes(0, segmentHeaderSize)
 	if err != nil {
 		return s, fmt.Errorf("read segment %s: %w", s.path, err)
 	}
@@ -74,10 +74,10 @@ func (s segmentFile) check(want *Identity) error {
 }
 
 // headerError returns the error for a segment that must have a valid header but does not.
-func (s segmentFile) unreadable(good Position, proof string) error {
+func (s segmentFile) headerError(good Position, proof string) error {
 	e := &CorruptError{File: s.path, Expected: fmt.Sprintf("the header of segment %d", s.seq), Found: "zeros", Good: good, Proof: proof, Advice: adviseRepair}
 	if s.err != nil {
-		e.Found = reason(s.err)
+		e.Found = errorDetail(s.err)
 	}
 	if errors.Is(s.err, ErrVersion) {
 		e.Kind, e.Advice = ErrVersion, adviseVersion
@@ -94,7 +94,7 @@ const (
 // checkSegmentOrder checks the headers and the numbering of the segment files, before any frame is
 // read. It returns the number of files in use. The remaining files, files[used:], have no valid
 // header.
-func arrange(dir func(string) string, files []segmentFile, want *Identity) (used int, err error) {
+func checkSegmentOrder(dir func(string) string, files []segmentFile, want *Identity) (used int, err error) {
 	for i, s := range files {
 		if i > 0 && s.seq != files[i-1].seq+1 {
 			missing := files[i-1].seq + 1
@@ -103,7 +103,7 @@ func arrange(dir func(string) string, files []segmentFile, want *Identity) (used
 		}
 		if s.state != headGood {
 			if errors.Is(s.err, ErrVersion) {
-				return 0, s.unreadable(Position{}, "")
+				return 0, s.headerError(Position{}, "")
 			}
 			continue
 		}
@@ -111,7 +111,7 @@ func arrange(dir func(string) string, files []segmentFile, want *Identity) (used
 			return 0, err
 		}
 		if used != i {
-			return 0, files[used].unreadable(Position{}, fmt.Sprintf("the later segment %d is in use", s.seq))
+			return 0, files[used].headerError(Position{}, fmt.Sprintf("the later segment %d is in use", s.seq))
 		}
 		used++
 	}

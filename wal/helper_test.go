@@ -207,7 +207,7 @@ func sorted(s []string) []string {
 }
 
 // editSegmentHeader modifies a segment header and recomputes its checksum.
-func reseal(b []byte, change func(b []byte)) {
+func editSegmentHeader(b []byte, change func(b []byte)) {
 	change(b)
 	binary.LittleEndian.PutUint64(b[248:], xxhash.Sum64(b[:248]))
 }

@@ -19,11 +19,11 @@ type Hole struct {
 	// there. Filling such a hole sets Recovery.Doubt.
 	Open bool
 
-	off   int64 // file offset of the first missing frame
-	cont  int64 // offset where valid frames resume; 0 if not in this file
-	build bool  // the file is missing or its header is corrupt; it starts at From
+	off           int64 // file offset of the first missing frame
+	cont          int64 // offset where valid frames resume; 0 if not in this file
+	rebuildHeader bool  // the file is missing or its header is corrupt; it starts at From
 	// header is written to the file if rebuildHeader is set.
-	made segmentHead
+	header segmentHead
 
 	last Position // end position of the segment; zero if unknown
 	end  int64    // end offset of the segment; 0 if unknown
@@ -60,7 +60,7 @@ func FindHole(o Options, known Position) (Hole, error) {
 		return Hole{}, err
 	}
 	o.KnownDurable = known.LSN
-	s := &searcher{recoverer: recoverer{o: o, dir: &directory{fs: o.FS, path: o.Dir}}, known: known, bySeq: map[uint64]segmentFile{}}
+	s := &holeScanner{recoverer: recoverer{o: o, dir: &directory{fs: o.FS, path: o.Dir}}, known: known, bySeq: map[uint64]segmentFile{}}
 	if err := s.read(); err != nil {
 		return Hole{}, err
 	}
@@ -68,19 +68,19 @@ func FindHole(o Options, known Position) (Hole, error) {
 }
 
 // holeScanner scans a corrupt log as recovery does, but continues past the corruption.
-type searcher struct {
+type holeScanner struct {
 	recoverer
 	known Position
 	files []segmentFile
 	bySeq map[uint64]segmentFile
 }
 
-func (s *searcher) read() error {
-	var note intentNote
-	if ok, err := readNote(s.o.FS, s.o.Dir, noteIntent, &note); ok || err != nil {
+func (s *holeScanner) read() error {
+	var note intentMarker
+	if ok, err := readMarker(s.o.FS, s.o.Dir, intentFile, &note); ok || err != nil {
 		return errors.Join(fmt.Errorf("%w: a truncation or reset was in progress", ErrNoHole), err)
 	}
-	if err := s.readMark(); err != nil {
+	if err := s.readCleanMarker(); err != nil {
 		return err
 	}
 	l, err := listDir(s.o.FS, s.o.Dir)
@@ -109,7 +109,7 @@ func (s *searcher) read() error {
 }
 
 // next returns the first segment after seq that has a valid header, or nil.
-func (s *searcher) next(seq uint64) *segmentFile {
+func (s *holeScanner) next(seq uint64) *segmentFile {
 	for i := range s.files {
 		if s.files[i].seq > seq && s.files[i].state == headGood {
 			return &s.files[i]
@@ -119,7 +119,7 @@ func (s *searcher) next(seq uint64) *segmentFile {
 }
 
 // find scans the segments in order and returns the first hole.
-func (s *searcher) find() (Hole, error) {
+func (s *holeScanner) find() (Hole, error) {
 	// Only segment 1 can have a corrupt header here, and it starts at the zero position.
 	pos, seq := s.files[0].head.Prev, s.files[0].seq
 	if s.files[0].state != headGood {
@@ -128,7 +128,7 @@ func (s *searcher) find() (Hole, error) {
 	for ; ; seq++ {
 		f, ok := s.bySeq[seq]
 		if !ok || f.state != headGood {
-			return s.headless(seq, f, ok, pos)
+			return s.headerHole(seq, f, ok, pos)
 		}
 		if f.head.Prev != pos {
 			return Hole{}, fmt.Errorf("%w: %s follows %v, and the log before it ends at %v", ErrNoHole, f.path, f.head.Prev, pos)
@@ -146,18 +146,18 @@ func (s *searcher) find() (Hole, error) {
 
 // segment scans one segment. It returns either a hole or the segment's end position, at which the
 // next segment must begin.
-func (s *searcher) segment(f segmentFile) (*Hole, Position, error) {
+func (s *holeScanner) segment(f segmentFile) (*Hole, Position, error) {
 	file, w, seg, err := s.open(f)
 	if err != nil {
 		return nil, Position{}, err
 	}
 	defer file.Close()
-	st, err := s.frames(w, seg)
+	st, err := s.scanFrames(w, seg)
 	if err != nil {
 		return nil, Position{}, err
 	}
-	if st.refuse != nil {
-		return nil, Position{}, fmt.Errorf("%w: %w", ErrNoHole, st.refuse)
+	if st.unsupported != nil {
+		return nil, Position{}, fmt.Errorf("%w: %w", ErrNoHole, st.unsupported)
 	}
 	h := &Hole{From: w.pos, Seq: f.seq, File: f.path, Found: st.why, off: w.off}
 	next := s.next(f.seq)
@@ -174,17 +174,17 @@ func (s *searcher) segment(f segmentFile) (*Hole, Position, error) {
 	if l, err := s.search(f, w, st, nil); err != nil {
 		return nil, Position{}, err
 	} else if l != nil {
-		return h, Position{}, h.goesOn(&window{f: file, limit: f.size}, l)
+		return h, Position{}, h.endAtFrame(&window{f: file, limit: f.size}, l)
 	}
 	if next.seq > f.seq+1 && st.found != foundBad {
 		return nil, w.pos, nil // this segment is intact; the hole is between it and next
 	}
-	h.toEnd()
+	h.extendToSegmentEnd()
 	return h, Position{}, nil
 }
 
 // extendToSegmentEnd extends the hole to the end of its segment.
-func (h *Hole) toEnd() {
+func (h *Hole) extendToSegmentEnd() {
 	h.To, h.cont, h.Proof = h.last, h.end, fmt.Sprintf("the next segment starts after %v", h.last)
 }
 
@@ -209,23 +209,23 @@ func (h Hole) Beyond(o Options) (Hole, error) {
 		return h, errors.Join(ErrNoHole, err)
 	}
 	if head, err := DecodeHeader(b); err == nil {
-		l, err := findLater(win, h.File, h.cont+head.Size(), head.Last()+1)
+		l, err := findValidFrameAfter(win, h.File, h.cont+head.Size(), head.Last()+1)
 		if err != nil {
 			return h, err
 		}
 		if l != nil {
-			return h, h.goesOn(win, l)
+			return h, h.endAtFrame(win, l)
 		}
 	}
 	if h.last.LSN <= h.From.LSN || h.To == h.last {
 		return h, fmt.Errorf("%w: cannot find the end of the damage after %v", ErrNoHole, h.From)
 	}
-	h.toEnd()
+	h.extendToSegmentEnd()
 	return h, nil
 }
 
 // endAtFrame ends the hole just before l, a valid frame later in the same file.
-func (h *Hole) goesOn(win *window, l *later) error {
+func (h *Hole) endAtFrame(win *window, l *validFrameAfter) error {
 	b, err := win.bytes(l.Offset, HeaderSize)
 	if err != nil {
 		return err
@@ -241,24 +241,24 @@ func (h *Hole) goesOn(win *window, l *later) error {
 
 // lastHole applies recovery's decision to the last segment in use. If recovery would reject the
 // log, it determines how far the log must be restored.
-func (s *searcher) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole, end Position, err error) {
-	var behind []segmentFile
+func (s *holeScanner) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole, end Position, err error) {
+	var trailing []segmentFile
 	for _, b := range s.files {
 		if b.seq > f.seq {
-			behind = append(behind, b)
+			trailing = append(trailing, b)
 		}
 	}
-	t := tail{Good: w.pos, Found: st.found, KnownDurable: s.known.LSN, Mark: s.mark}
-	if t.NeverWhole, err = neverWhole(&w.win, st); err != nil {
+	t := tailEvidence{Good: w.pos, Found: st.found, KnownDurable: s.known.LSN, Mark: s.mark}
+	if t.NeverWhole, err = provablyTorn(&w.win, st); err != nil {
 		return nil, end, err
 	}
-	if t.Later, err = s.search(f, w, st, behind); err != nil {
+	if t.Later, err = s.search(f, w, st, trailing); err != nil {
 		return nil, end, err
 	}
 	v := decide(t)
-	if v.Action == actionKeep && len(behind) > 0 && behind[0].seq != f.seq+1 {
+	if v.Action == actionKeep && len(trailing) > 0 && trailing[0].seq != f.seq+1 {
 		// The last segment is missing. Rebuild it, and keep the preallocated file after it.
-		h, err := s.headless(f.seq+1, segmentFile{}, false, w.pos)
+		h, err := s.headerHole(f.seq+1, segmentFile{}, false, w.pos)
 		return &h, end, err
 	}
 	if v.Action != actionRefuse {
@@ -266,7 +266,7 @@ func (s *searcher) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole
 	}
 	h.Proof = v.Proof
 	if l := t.Later; l != nil && l.File == f.path {
-		return h, end, h.goesOn(&window{f: w.win.f, limit: f.size}, l)
+		return h, end, h.endAtFrame(&window{f: w.win.f, limit: f.size}, l)
 	} else if l != nil && !l.SameWrite {
 		return nil, w.pos, nil // the frame is in the next file, whose header is corrupt
 	}
@@ -284,13 +284,13 @@ func (s *searcher) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole
 }
 
 // headerHole returns the hole for the segment after pos, which is missing or has a corrupt header.
-func (s *searcher) headless(seq uint64, f segmentFile, there bool, pos Position) (Hole, error) {
-	h := Hole{From: pos, Seq: seq, File: s.dir.join(segmentName(seq)), Found: "no such file", off: segmentHeader, build: true,
-		made: segmentHead{Identity: s.o.Identity, Seq: seq, Prev: pos}}
-	if there {
+func (s *holeScanner) headerHole(seq uint64, f segmentFile, exists bool, pos Position) (Hole, error) {
+	h := Hole{From: pos, Seq: seq, File: s.dir.join(segmentName(seq)), Found: "no such file", off: segmentHeaderSize, rebuildHeader: true,
+		header: segmentHead{Identity: s.o.Identity, Seq: seq, Prev: pos}}
+	if exists {
 		h.Found = "no segment header"
 		if f.err != nil {
-			h.Found = reason(f.err)
+			h.Found = errorDetail(f.err)
 		}
 		file, err := s.o.FS.Open(f.path)
 		if err != nil {
@@ -298,7 +298,7 @@ func (s *searcher) headless(seq uint64, f segmentFile, there bool, pos Position)
 		}
 		defer file.Close()
 		win := &window{f: file, limit: f.size}
-		l, err := findLater(win, f.path, segmentHeader, pos.LSN+1)
+		l, err := findValidFrameAfter(win, f.path, segmentHeaderSize, pos.LSN+1)
 		if err != nil {
 			return Hole{}, fmt.Errorf("read segment %s: %w", f.path, err)
 		}
@@ -306,11 +306,11 @@ func (s *searcher) headless(seq uint64, f segmentFile, there bool, pos Position)
 			if next := s.next(seq); next != nil {
 				h.last = next.head.Prev
 			}
-			return h, h.goesOn(win, l)
+			return h, h.endAtFrame(win, l)
 		}
 	}
 	next := s.next(seq)
-	if next == nil && !there {
+	if next == nil && !exists {
 		h.To, h.Proof = pos, "a preallocated segment follows it" // an empty hole
 		return h, nil
 	}
@@ -318,6 +318,6 @@ func (s *searcher) headless(seq uint64, f segmentFile, there bool, pos Position)
 		return Hole{}, fmt.Errorf("%w: the end of segment %d is unknown", ErrNoHole, seq)
 	}
 	h.last = next.head.Prev
-	h.toEnd()
+	h.extendToSegmentEnd()
 	return h, nil
 }

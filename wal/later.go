@@ -3,7 +3,7 @@ package wal
 import "bytes"
 
 // validFrameAfter describes a valid frame found after the apparent end of the log.
-type later struct {
+type validFrameAfter struct {
 	File   string
 	Offset int64
 	First  LSN
@@ -19,22 +19,22 @@ type later struct {
 // Frames with lower LSNs are stale data in a recycled segment. They are skipped entirely, so that
 // bytes in a client value are not mistaken for a frame. See hasNestedFrame for stale frames whose
 // start has been overwritten.
-func findLater(win *window, file string, off int64, expected LSN) (*later, error) {
-	var weak *later
+func findValidFrameAfter(win *window, file string, off int64, expected LSN) (*validFrameAfter, error) {
+	var weak *validFrameAfter
 	for {
 		h, at, err := nextHeader(win, off)
 		if err != nil || at < 0 {
 			return weak, err
 		}
 		off = at
-		if ok, err := soundFrame(win, off, h); err != nil {
+		if ok, err := isValidFrame(win, off, h); err != nil {
 			return nil, err
 		} else if !ok {
 			off++
 			continue
 		}
 		if h.First >= expected {
-			l := &later{File: file, Offset: off, First: h.First, Last: h.Last()}
+			l := &validFrameAfter{File: file, Offset: off, First: h.First, Last: h.Last()}
 			if l.SameWrite, err = sameWrite(win, off, h.First, expected); err != nil {
 				return nil, err
 			}
@@ -73,7 +73,7 @@ func nextHeader(win *window, off int64) (h Header, at int64, err error) {
 
 // isValidFrame reports whether the frame at off is complete and matches the hash in its header h.
 // It does not check that the frame continues the chain.
-func soundFrame(win *window, off int64, h Header) (bool, error) {
+func isValidFrame(win *window, off int64, h Header) (bool, error) {
 	if off+h.Size() > win.limit {
 		return false, nil
 	}
@@ -87,9 +87,9 @@ func soundFrame(win *window, off int64, h Header) (bool, error) {
 // hasNestedFrame reports whether a frame in the segment contains another frame header, which a
 // client can store as a value. Such a segment must not be recycled: once the start of the outer
 // frame is overwritten, the inner one looks like a valid frame after corruption.
-func nested(win *window) (bool, error) {
+func hasNestedFrame(win *window) (bool, error) {
 	end := int64(0)
-	for off := int64(segmentHeader); ; off++ {
+	for off := int64(segmentHeaderSize); ; off++ {
 		h, at, err := nextHeader(win, off)
 		if err != nil || at < 0 {
 			return false, err
@@ -104,7 +104,7 @@ func nested(win *window) (bool, error) {
 // sameWrite reports whether the frame at off was part of the same write as the record with LSN
 // expected.
 func sameWrite(win *window, off int64, first, expected LSN) (bool, error) {
-	if off < segmentHeader+HeaderSize {
+	if off < segmentHeaderSize+HeaderSize {
 		return false, nil
 	}
 	b, err := win.bytes(off-HeaderSize, HeaderSize)
@@ -118,7 +118,7 @@ func sameWrite(win *window, off int64, first, expected LSN) (bool, error) {
 // provablyTorn reports whether the bytes of an invalid frame prove that its write never completely
 // reached the disk, and so was never synced or acknowledged. It relies on two properties of disks:
 // 512-byte sectors are written atomically, and bit rot does not turn a run of bytes into zeros.
-func neverWhole(win *window, s step) (bool, error) {
+func provablyTorn(win *window, s step) (bool, error) {
 	b, err := win.bytes(s.off, HeaderSize)
 	if err != nil || len(b) < HeaderSize {
 		return false, err
@@ -139,7 +139,7 @@ func neverWhole(win *window, s step) (bool, error) {
 	if s.head.Codec == CodecNone {
 		return false, nil // zeros may be client data; looksTorn rules that out only if compressed
 	}
-	return zeroSector(win, s.off+HeaderSize, end)
+	return hasZeroSector(win, s.off+HeaderSize, end)
 }
 
 // tornHeader reports whether one part of a header that spans two sectors still holds the previous
@@ -159,7 +159,7 @@ func looksWritten(b []byte) bool {
 
 // hasZeroSector reports whether [off, end) is all zeros within any one sector. It ignores partial
 // sectors that are too short to be conclusive.
-func zeroSector(win *window, off, end int64) (bool, error) {
+func hasZeroSector(win *window, off, end int64) (bool, error) {
 	for off < end {
 		next := min(end, off-off%sector+sector)
 		b, err := win.bytes(off, int(next-off))

@@ -21,7 +21,7 @@ func allocated(fn func()) uint64 {
 }
 
 // frameWithSizes returns a frame whose header declares the given sizes and has a valid checksum.
-func claim(t *testing.T, codec Codec, stored, raw uint32, payload []byte) []byte {
+func frameWithSizes(t *testing.T, codec Codec, stored, raw uint32, payload []byte) []byte {
 	t.Helper()
 	f, err := EncodeFrame(Position{}, FrameOptions{Epoch: 1, Codec: CodecNone}, []Record{{Kind: KindEffects, Payload: []byte("x")}})
 	if err != nil {
@@ -44,7 +44,7 @@ func TestNoMemoryAhead(t *testing.T) {
 	for _, stored := range []uint32{500 << 20, 1<<30 - 1, 1<<32 - 1} {
 		var err error
 		n := allocated(func() {
-			_, err = ReadFrame(bytes.NewReader(claim(t, CodecNone, stored, stored, kib)), DefaultMaxFrameBytes)
+			_, err = ReadFrame(bytes.NewReader(frameWithSizes(t, CodecNone, stored, stored, kib)), DefaultMaxFrameBytes)
 		})
 		if n > 4<<20 {
 			t.Errorf("%d bytes claimed: %d allocated", stored, n)
@@ -74,7 +74,7 @@ func TestBomb(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, raw := range []uint32{1 << 20, 8 << 20} {
-		b := claim(t, CodecZstd, uint32(packed.Len()), raw, packed.Bytes())
+		b := frameWithSizes(t, CodecZstd, uint32(packed.Len()), raw, packed.Bytes())
 		f, err := DecodeFrame(b, 16<<20)
 		if err != nil {
 			t.Fatal(err)
@@ -84,7 +84,7 @@ func TestBomb(t *testing.T) {
 			t.Errorf("%d bytes that claim %d became 64 MiB: %v, %d allocated", packed.Len(), raw, err, n)
 		}
 	}
-	if _, err := DecodeFrame(claim(t, CodecZstd, uint32(packed.Len()), 64<<20, packed.Bytes()), 16<<20); !errors.Is(err, ErrTooLarge) {
+	if _, err := DecodeFrame(frameWithSizes(t, CodecZstd, uint32(packed.Len()), 64<<20, packed.Bytes()), 16<<20); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("above the limit: %v", err)
 	}
 }

@@ -21,14 +21,14 @@ import (
 type Log struct {
 	o    Options
 	dir  *directory
-	prep *preparer
-	dec  decoders
+	prep *preallocator
+	dec  decoderPool
 
 	// app serializes changes to the end of the log: AppendFrames, the writer goroutine,
 	// TruncateTail, Reset and Close. It is held during writes and syncs.
 	app struct {
 		turn.Mutex
-		tip
+		appendState
 	}
 
 	// head serializes changes to the start of the log.
@@ -45,7 +45,7 @@ type Log struct {
 	mu struct {
 		sync.Mutex
 		segs    []*segment // ascending, never empty
-		tail    memoryTail
+		tail    tailCache
 		end     Position // end of the last published frame
 		durable Position // end of the last synced frame
 		readers map[*Reader]struct{}
@@ -57,8 +57,8 @@ type Log struct {
 		closed  bool
 	}
 
-	busy  atomic.Int64 // start of the current write or sync in Unix ns; 0 if none
-	stats struct {
+	busySince atomic.Int64 // start of the current write or sync in Unix ns; 0 if none
+	stats     struct {
 		frames, records, bytes, writes, syncs, syncTime, rotations atomic.Uint64
 	}
 }
@@ -104,10 +104,10 @@ func (l *Log) start(r *recoverer) error {
 	if err := l.openEpochs(); err != nil {
 		return err
 	}
-	l.prep = newPreparer(l.dir, l.o.SegmentBytes, l.o.Logger)
+	l.prep = newPreallocator(l.dir, l.o.SegmentBytes, l.o.Logger)
 	l.prep.mu.ready, l.prep.mu.spares = r.next, r.spares
 	go l.prep.run()
-	l.askNext()
+	l.requestNextSegment()
 	return nil
 }
 
@@ -117,7 +117,7 @@ func (l *Log) openLast(s *segment) error {
 	if err != nil {
 		return fmt.Errorf("open segment %s: %w", s.path, err)
 	}
-	l.app.seg, l.app.file, l.app.off, l.app.size, l.app.asked = s, f, s.end, s.size, false
+	l.app.seg, l.app.file, l.app.off, l.app.size, l.app.nextRequested = s, f, s.end, s.size, false
 	return nil
 }
 
@@ -182,7 +182,7 @@ func (l *Log) fail(err error) error {
 
 // checkWritable returns an error if the end of the log must not be changed. The caller must hold
 // l.app.
-func (l *Log) usable(byWriter bool) error {
+func (l *Log) checkWritable(byWriter bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -199,7 +199,7 @@ func (l *Log) usable(byWriter bool) error {
 // SettleDoubt durably clears Recovery.Doubt, the record that a truncated tail may have been
 // durable. Call it once this node's right to vote no longer depends on it: after the node has
 // persisted that it is not a voter, or has asked its peers (R8, R11).
-func (l *Log) SettleDoubt() error { return l.dir.removeNote(noteDoubt) }
+func (l *Log) SettleDoubt() error { return l.dir.removeMarker(doubtFile) }
 
 // Close closes the Writer if one is open, syncs, and writes the clean-shutdown marker. Readers get
 // ErrClosed. If the log has failed, Close writes no marker and returns the failure.
@@ -239,5 +239,5 @@ func (l *Log) markClean() error {
 	if err := l.app.file.Sync(); err != nil {
 		return fmt.Errorf("sync segment %s: %w", l.app.seg.path, err)
 	}
-	return l.dir.writeNote(noteClean, cleanNote{End: l.mu.end, Seq: l.app.seg.seq})
+	return l.dir.writeMarker(cleanFile, cleanMarker{End: l.mu.end, Seq: l.app.seg.seq})
 }

@@ -21,14 +21,14 @@ func (l *Log) PositionAt(lsn LSN) (Position, error) {
 func (l *Log) positionAt(lsn LSN) (Position, error) {
 	l.mu.Lock()
 	start, synced, end := l.mu.segs[0].prev, l.mu.segs[len(l.mu.segs)-1].last, l.mu.end
-	f := l.mu.tail.holding(lsn)
+	f := l.mu.tail.frameAt(lsn)
 	if f != nil && f.Last() != lsn {
-		f = l.mu.tail.holding(f.First - 1)
+		f = l.mu.tail.frameAt(f.First - 1)
 	}
 	l.mu.Unlock()
 	switch {
 	case lsn < start.LSN:
-		return Position{}, trimmed(lsn, start)
+		return Position{}, trimmedError(lsn, start)
 	case lsn == start.LSN:
 		return start, nil
 	case lsn >= end.LSN:
@@ -52,7 +52,7 @@ func (l *Log) positionAt(lsn LSN) (Position, error) {
 // trimmed, and ErrGap if it is past the end of the log.
 func (l *Log) FrameAt(lsn LSN) (f *Frame, err error) {
 	for {
-		if f, err = l.inMemory(lsn); f != nil || err != nil {
+		if f, err = l.cachedFrame(lsn); f != nil || err != nil {
 			return f, err
 		}
 		err = l.scan(lsn-1, func(_ *walker, st step) bool {
@@ -80,19 +80,19 @@ func (l *Log) TimeOf(lsn LSN) (time.Time, error) {
 
 // cachedFrame returns the frame that contains lsn from the tail cache, or nil if it is only on
 // disk.
-func (l *Log) inMemory(lsn LSN) (*Frame, error) {
+func (l *Log) cachedFrame(lsn LSN) (*Frame, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if start := l.mu.segs[0].prev; lsn <= start.LSN {
-		return nil, trimmed(lsn, start)
+		return nil, trimmedError(lsn, start)
 	}
 	if lsn > l.mu.end.LSN {
 		return nil, fmt.Errorf("%w: LSN %d is past the end of the log (LSN %d)", ErrGap, lsn, l.mu.end.LSN)
 	}
-	return l.mu.tail.holding(lsn), nil
+	return l.mu.tail.frameAt(lsn), nil
 }
 
-func trimmed(lsn LSN, start Position) error {
+func trimmedError(lsn LSN, start Position) error {
 	return fmt.Errorf("%w: LSN %d, the log begins at %d", ErrTrimmed, lsn, start.LSN+1)
 }
 
@@ -115,7 +115,7 @@ func (l *Log) scan(lsn LSN, stop func(*walker, step) bool) error {
 		l.mu.Lock()
 		if start := l.mu.segs[0].prev; lsn < start.LSN {
 			l.mu.Unlock()
-			return trimmed(lsn, start)
+			return trimmedError(lsn, start)
 		}
 		if lsn >= l.mu.end.LSN {
 			l.mu.Unlock()
@@ -142,7 +142,7 @@ func (l *Log) scan(lsn LSN, stop func(*walker, step) bool) error {
 		s.refs--
 		again := cuts != l.mu.cuts || err != nil && s.seq < l.mu.segs[0].seq
 		if err == nil && !again && filled == l.mu.filled {
-			s.learn(passed)
+			s.addIndexEntries(passed)
 		}
 		l.mu.Unlock()
 		if !again {
@@ -159,19 +159,19 @@ func (l *Log) scanSegment(path string, e indexEntry, end int64, stop func(*walke
 	defer f.Close()
 	w := newWalker(f, end, e.off, e.prev, MaxFrameBytes)
 	for {
-		st, err := w.look()
+		st, err := w.peek()
 		if err != nil {
 			return fmt.Errorf("read segment %s at offset %d: %w", path, w.off, err)
 		}
 		if st.found != foundFrame && w.off < end {
-			return damage(path, w, st, fmt.Sprintf("the log was written up to offset %d", end))
+			return corruptFrameError(path, w, st, fmt.Sprintf("the log was written up to offset %d", end))
 		}
 		if stop(w, st) {
 			return nil
 		}
 		if st.found != foundFrame {
-			return damage(path, w, st, "the record has to be in this segment")
+			return corruptFrameError(path, w, st, "the record has to be in this segment")
 		}
-		w.accept(st)
+		w.advance(st)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // TestLookupExtendsIndex checks that a lookup in a segment without an index adds index entries, so
 // that the next lookup reads only a small part of the segment.
-func TestPlacesAreLearned(t *testing.T) {
+func TestLookupExtendsIndex(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.SegmentBytes = 64 * indexEvery
 	l, _ := testOpen(t, o)

@@ -5,7 +5,7 @@ import "sort"
 // tailCache keeps the newest frames in memory, within a size limit, for readers near the end of the
 // log. It always holds every frame that is published but not yet synced, so readers never look for
 // those in a file. Log.mu guards it.
-type memoryTail struct {
+type tailCache struct {
 	limit  int64
 	cost   int64
 	frames []*Frame // the cached frames are frames[head:]
@@ -13,16 +13,16 @@ type memoryTail struct {
 }
 
 // push adds the newest frame.
-func (t *memoryTail) push(f *Frame) {
+func (t *tailCache) push(f *Frame) {
 	t.frames = append(t.frames, f)
-	t.cost += f.cost()
+	t.cost += f.memoryBytes()
 }
 
 // trim evicts the oldest frames until the cache is within its limit, but never the newest frame.
 // All frames must have been synced.
-func (t *memoryTail) trim() {
+func (t *tailCache) trim() {
 	for t.cost > t.limit && len(t.frames)-t.head > 1 {
-		t.cost -= t.frames[t.head].cost()
+		t.cost -= t.frames[t.head].memoryBytes()
 		t.frames[t.head] = nil
 		t.head++
 	}
@@ -35,7 +35,7 @@ func (t *memoryTail) trim() {
 
 // evictOversized is like trim, but also evicts the newest frame if that alone exceeds the limit. It
 // returns that frame's size, or 0.
-func (t *memoryTail) shed() (bytes int64) {
+func (t *tailCache) evictOversized() (bytes int64) {
 	t.trim()
 	if t.cost <= t.limit || len(t.frames) == t.head {
 		return 0
@@ -47,7 +47,7 @@ func (t *memoryTail) shed() (bytes int64) {
 }
 
 // frameAt returns the frame that contains lsn, or nil if it is not cached.
-func (t *memoryTail) holding(lsn LSN) *Frame {
+func (t *tailCache) frameAt(lsn LSN) *Frame {
 	live := t.frames[t.head:]
 	if len(live) == 0 || lsn < live[0].First || lsn > live[len(live)-1].Last() {
 		return nil
@@ -57,24 +57,24 @@ func (t *memoryTail) holding(lsn LSN) *Frame {
 
 // nextBoundary returns the start of the first epoch after at.Epoch, if the cached frames are enough
 // to determine it.
-func (t *memoryTail) opening(at Position) (Opening, bool) {
+func (t *tailCache) nextBoundary(at Position) (EpochBoundary, bool) {
 	live := t.frames[t.head:]
 	i := sort.Search(len(live), func(i int) bool { return live[i].Epoch > at.Epoch })
 	if i > 0 {
 		at = live[i-1].End()
 	}
 	if i == len(live) || live[i].First != at.LSN+1 {
-		return Opening{}, false
+		return EpochBoundary{}, false
 	}
-	return Opening{After: at, First: live[i].End()}, true
+	return EpochBoundary{After: at, First: live[i].End()}, true
 }
 
 // truncate drops all frames after lsn.
-func (t *memoryTail) cut(lsn LSN) {
+func (t *tailCache) truncate(lsn LSN) {
 	n := len(t.frames)
 	for n > t.head && t.frames[n-1].Last() > lsn {
 		n--
-		t.cost -= t.frames[n].cost()
+		t.cost -= t.frames[n].memoryBytes()
 		t.frames[n] = nil
 	}
 	t.frames = t.frames[:n]

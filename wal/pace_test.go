@@ -16,7 +16,7 @@ import (
 
 // withPacedWriter runs fn in a synctest bubble with a log and a Writer that has the given Pace, and
 // then closes the log. Four records of 1000 bytes do not fit in one frame.
-func paced(t *testing.T, pace time.Duration, fn func(l *Log, w *Writer, add func(n int))) {
+func withPacedWriter(t *testing.T, pace time.Duration, fn func(l *Log, w *Writer, add func(n int))) {
 	t.Helper()
 	inBubble(t, WriterOptions{Pace: pace}, fn)
 }
@@ -59,7 +59,7 @@ func durableAt(t *testing.T, l *Log, lsn LSN, began time.Time, passed time.Durat
 // TestPaceProgress checks that a frame waits exactly until all records of the previous frame are
 // committed.
 func TestPaceProgress(t *testing.T) {
-	paced(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
+	withPacedWriter(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
 		add(1)
 		durableAt(t, l, 1, began, 0) // the first frame does not wait
@@ -87,7 +87,7 @@ func TestPaceProgress(t *testing.T) {
 // TestPaceBound checks that a frame waits at most Pace from the start of the previous frame, even
 // if nothing is ever committed (R12).
 func TestPaceBound(t *testing.T) {
-	paced(t, time.Second, func(l *Log, w *Writer, add func(int)) {
+	withPacedWriter(t, time.Second, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
 		add(1)
 		time.Sleep(600 * time.Millisecond)
@@ -107,7 +107,7 @@ func TestPaceBound(t *testing.T) {
 
 // TestPaceFull checks that a full frame does not wait, but the next one does.
 func TestPaceFull(t *testing.T) {
-	paced(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
+	withPacedWriter(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
 		add(1)
 		add(3)
@@ -124,7 +124,7 @@ func TestPaceFull(t *testing.T) {
 // TestPaceClose checks that Close flushes waiting records immediately, and that a failure ends the
 // wait without another write (R10).
 func TestPaceClose(t *testing.T) {
-	paced(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
+	withPacedWriter(t, time.Hour, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
 		add(1)
 		add(2)
@@ -163,7 +163,7 @@ func TestPaceClose(t *testing.T) {
 
 // TestPaceNone: a Writer without Pace never waits.
 func TestPaceNone(t *testing.T) {
-	paced(t, 0, func(l *Log, w *Writer, add func(int)) {
+	withPacedWriter(t, 0, func(l *Log, w *Writer, add func(int)) {
 		began := time.Now()
 		for n := range LSN(5) {
 			add(1)

@@ -14,7 +14,7 @@ import (
 // preallocator creates the next segment file in the background, before it is needed. The file is
 // zero-filled or recycled, is synced, has its final name, and has a zero header. Writing to such a
 // file changes no metadata, so it syncs about twice as fast as a growing file.
-type preparer struct {
+type preallocator struct {
 	dir    *directory
 	size   int64
 	logger *slog.Logger
@@ -32,14 +32,14 @@ type preparer struct {
 	}
 }
 
-func newPreparer(dir *directory, size int64, logger *slog.Logger) *preparer {
-	p := &preparer{dir: dir, size: size, logger: logger, done: make(chan struct{})}
+func newPreallocator(dir *directory, size int64, logger *slog.Logger) *preallocator {
+	p := &preallocator{dir: dir, size: size, logger: logger, done: make(chan struct{})}
 	p.cond = sync.NewCond(&p.mu)
 	return p
 }
 
 // run is the preallocator's goroutine.
-func (p *preparer) run() {
+func (p *preallocator) run() {
 	defer close(p.done)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -50,23 +50,23 @@ func (p *preparer) run() {
 		if p.mu.stop {
 			return
 		}
-		p.make()
+		p.allocate()
 	}
 }
 
 // allocate creates the requested file. The caller must hold p.mu, which is released during I/O.
-func (p *preparer) make() {
+func (p *preallocator) allocate() {
 	seq, spare := p.mu.want, uint64(0)
 	if n := len(p.mu.spares); n > 0 {
 		spare, p.mu.spares = p.mu.spares[n-1], p.mu.spares[:n-1]
 	}
 	p.mu.busy = true
 	p.mu.Unlock()
-	err := prepareFile(p.dir, seq, spare, p.size)
+	err := preallocateFile(p.dir, seq, spare, p.size)
 	// A disk without space for a whole segment may be far from full. A smaller segment keeps the
 	// node running until it starts rejecting writes, and lets deletes continue.
 	for size := p.size / 8; errors.Is(err, syscall.ENOSPC) && size >= max(p.size/64, minSegmentBytes); size /= 8 {
-		err = prepareFile(p.dir, seq, 0, size)
+		err = preallocateFile(p.dir, seq, 0, size)
 	}
 	p.mu.Lock()
 	p.mu.busy, p.mu.want, p.mu.err = false, 0, err
@@ -79,13 +79,13 @@ func (p *preparer) make() {
 }
 
 // request starts preallocating segment seq. It does not block.
-func (p *preparer) request(seq uint64) {
+func (p *preallocator) request(seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.requestLocked(seq)
 }
 
-func (p *preparer) requestLocked(seq uint64) {
+func (p *preallocator) requestLocked(seq uint64) {
 	if p.mu.ready != seq && p.mu.want == 0 {
 		p.mu.want = seq
 		p.cond.Broadcast()
@@ -94,7 +94,7 @@ func (p *preparer) requestLocked(seq uint64) {
 
 // take waits until the file of segment seq is ready and transfers it to the caller. If the
 // background attempt failed, it retries once.
-func (p *preparer) take(seq uint64) error {
+func (p *preallocator) take(seq uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for tried := false; p.mu.ready != seq; p.cond.Wait() {
@@ -115,7 +115,7 @@ func (p *preparer) take(seq uint64) error {
 
 // discardNext waits for any preallocation in progress and removes the preallocated file. The caller
 // must prevent concurrent requests.
-func (p *preparer) quiesce() error {
+func (p *preallocator) discardNext() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.mu.busy {
@@ -131,7 +131,7 @@ func (p *preparer) quiesce() error {
 }
 
 // close stops the goroutine and waits for it.
-func (p *preparer) close() {
+func (p *preallocator) close() {
 	p.mu.Lock()
 	p.mu.stop = true
 	p.cond.Broadcast()
@@ -140,21 +140,21 @@ func (p *preparer) close() {
 }
 
 // addSpare makes a recycled file available for reuse.
-func (p *preparer) addSpare(seq uint64) {
+func (p *preallocator) addSpare(seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.spares = append(p.mu.spares, seq)
 }
 
 // spareCount returns the number of recycled files available.
-func (p *preparer) spareCount() int {
+func (p *preallocator) spareCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.mu.spares)
 }
 
 // forgetSpares drops all recycled files from the list, so that none of them is reused.
-func (p *preparer) forgetSpares() {
+func (p *preallocator) forgetSpares() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.spares = nil
@@ -162,7 +162,7 @@ func (p *preparer) forgetSpares() {
 
 // preallocateFile durably creates NNN.seg with all blocks written and a zero header. spare is the
 // number of a recycled file to reuse, or 0.
-func prepareFile(d *directory, seq, spare uint64, size int64) error {
+func preallocateFile(d *directory, seq, spare uint64, size int64) error {
 	from := d.join(segmentName(seq) + tmpSuffix)
 	if spare != 0 && clearSpare(d, spare, size) == nil {
 		from = d.join(spareName(spare))
@@ -190,12 +190,12 @@ func clearSpare(d *directory, spare uint64, size int64) error {
 	}
 	if err == nil {
 		var inside bool
-		if inside, err = nested(&window{f: f, limit: have}); inside {
+		if inside, err = hasNestedFrame(&window{f: f, limit: have}); inside {
 			err = fmt.Errorf("spare %s has a frame inside a value", path)
 		}
 	}
 	if err == nil {
-		err = writeAt(f, make([]byte, segmentHeader+HeaderSize), 0)
+		err = writeAt(f, make([]byte, segmentHeaderSize+HeaderSize), 0)
 	}
 	if err == nil {
 		err = f.SyncData()

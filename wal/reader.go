@@ -86,7 +86,7 @@ func (r *Reader) Next(ctx context.Context) (*Frame, error) {
 // position; ErrFailed at the end of a failed log; or a *CorruptError for corruption on disk.
 func (r *Reader) TryNext() (*Frame, error) {
 	for {
-		f, again, err := r.attempt()
+		f, again, err := r.readOnce()
 		if err != nil {
 			return nil, err
 		}
@@ -101,15 +101,15 @@ func (r *Reader) TryNext() (*Frame, error) {
 func (r *Reader) Err() error {
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
-	return r.stateLocked()
+	return r.errLocked()
 }
 
 // readOnce tries to read the next frame, first from memory and then from disk. again is true if the
 // log was truncated during the read.
-func (r *Reader) attempt() (f *Frame, again bool, err error) {
+func (r *Reader) readOnce() (f *Frame, again bool, err error) {
 	l := r.l
 	l.mu.Lock()
-	if err := r.stateLocked(); err != nil {
+	if err := r.errLocked(); err != nil {
 		l.mu.Unlock()
 		return nil, false, err
 	}
@@ -118,20 +118,20 @@ func (r *Reader) attempt() (f *Frame, again bool, err error) {
 		l.mu.Unlock()
 		return nil, false, err
 	}
-	if f := l.mu.tail.holding(r.pos.LSN + 1); f != nil {
+	if f := l.mu.tail.frameAt(r.pos.LSN + 1); f != nil {
 		r.disk.closeLocked()
 		r.pos = f.End()
 		l.mu.Unlock()
 		return f, false, nil
 	}
-	open := r.disk.aimLocked(l, r.pos)
+	open := r.disk.seekLocked(l, r.pos)
 	r.reading = true
 	l.mu.Unlock()
 	f, err = r.disk.read(l, open, r.pos.LSN)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.reading = false
-	if stateErr := r.stateLocked(); stateErr != nil {
+	if stateErr := r.errLocked(); stateErr != nil {
 		r.disk.closeLocked()
 		return nil, false, stateErr
 	}
@@ -148,7 +148,7 @@ func (r *Reader) attempt() (f *Frame, again bool, err error) {
 }
 
 // errLocked returns an error if the reader must stop. The caller must hold Log.mu.
-func (r *Reader) stateLocked() error {
+func (r *Reader) errLocked() error {
 	l := r.l
 	if r.err == nil && r.pos.LSN < l.mu.segs[0].prev.LSN {
 		r.err = fmt.Errorf("%w: LSN %d, the log begins at %d", ErrTrimmed, r.pos.LSN+1, l.mu.segs[0].prev.LSN+1)
@@ -161,7 +161,7 @@ func (r *Reader) stateLocked() error {
 
 // seekLocked selects the segment that contains the frame after pos, and reports whether its file
 // still has to be opened. The caller must hold Log.mu.
-func (d *diskReader) aimLocked(l *Log, pos Position) (open bool) {
+func (d *diskReader) seekLocked(l *Log, pos Position) (open bool) {
 	s := l.segmentOf(pos.LSN + 1)
 	if d.seg == s && d.file != nil && d.cuts == l.mu.cuts && d.walk.pos == pos {
 		d.walk.win.limit = s.end
@@ -185,19 +185,19 @@ func (d *diskReader) read(l *Log, open bool, lsn LSN) (*Frame, error) {
 		d.file, d.walk.win.f = f, f
 	}
 	for {
-		st, err := d.walk.look()
+		st, err := d.walk.peek()
 		if err != nil {
 			return nil, fmt.Errorf("read segment %s at offset %d: %w", d.seg.path, d.walk.off, err)
 		}
 		if st.found != foundFrame {
-			return nil, damage(d.seg.path, d.walk, st, fmt.Sprintf("the log was written up to offset %d", d.walk.win.limit))
+			return nil, corruptFrameError(d.seg.path, d.walk, st, fmt.Sprintf("the log was written up to offset %d", d.walk.win.limit))
 		}
 		if st.head.First > lsn {
 			f := st.copyFrame(&l.dec)
-			d.walk.accept(st)
+			d.walk.advance(st)
 			return f, nil
 		}
-		d.walk.accept(st)
+		d.walk.advance(st)
 	}
 }
 
@@ -244,7 +244,7 @@ func (l *Log) wakeReaders() {
 }
 
 // hasReaders reports whether any Reader is open.
-func (l *Log) isRead() bool {
+func (l *Log) hasReaders() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.mu.readers) > 0

@@ -354,7 +354,7 @@ func TestDivergedDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	writeRaw(t, fs, fs.PathJoin(d.Path, divergedAbout), []byte("{}"))
+	writeRaw(t, fs, fs.PathJoin(d.Path, divergedMetadata), []byte("{}"))
 	if list, err := ListDiverged(fs, "diverged"); err == nil || len(list) != 0 {
 		t.Errorf("bad description: %+v, %v", list, err)
 	}

@@ -58,7 +58,7 @@ func TestRealFiles(t *testing.T) {
 // torn write (H5).
 // Faults: H5 (a frame of a newer version)
 func TestTailOfAnotherVersion(t *testing.T) {
-	fs, o, frames, end := small(t)
+	fs, o, frames, end := smallLog(t)
 	path := o.Dir + "/" + segmentName(1)
 	b := readRaw(t, fs, path)
 	next := chain(t, frames[5].End(), 1, 1, 30, FrameOptions{})[0].Bytes
@@ -75,7 +75,7 @@ func TestTailOfAnotherVersion(t *testing.T) {
 // TestFrameInsideAValue stores an encoded frame as a client value. If the enclosing frame is torn,
 // recovery must not take the value as proof of corruption.
 func TestFrameInsideAValue(t *testing.T) {
-	fs, o, frames, end := small(t)
+	fs, o, frames, end := smallLog(t)
 	b := readRaw(t, fs, o.Dir+"/"+segmentName(1))
 	forged := chain(t, Position{Epoch: 1, LSN: 1 << 40, Hash: 5}, 1, 1, 30, FrameOptions{})[0].Bytes
 	outer, err := EncodeFrame(frames[5].End(), FrameOptions{Epoch: 1, Codec: CodecNone}, []Record{{Kind: KindEffects, Payload: append([]byte("value "), forged...)}})
@@ -94,7 +94,7 @@ func TestFrameInsideAValue(t *testing.T) {
 // frame flips, recovery must not take the zeros as proof of a torn, unacknowledged write (R8).
 // Faults: D9 (a bit flipped in the last frame)
 func TestZerosInsideAValue(t *testing.T) {
-	fs, o, frames, end := small(t)
+	fs, o, frames, end := smallLog(t)
 	log := readRaw(t, fs, o.Dir+"/"+segmentName(1))[:end]
 	rng := seed(t)
 	for _, codec := range []Codec{CodecS2, CodecZstd} {
@@ -131,7 +131,7 @@ func TestFrameInsideARecycledValue(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustAppend(t, l, f)
-		prepared(l)
+		waitPreallocated(l)
 		if _, err := l.TruncateHead(l.End().LSN); err != nil {
 			t.Fatal(err)
 		}

@@ -51,22 +51,22 @@ func (r *recoverer) run() error {
 	if err := r.redo(); err != nil {
 		return err
 	}
-	if err := r.readMark(); err != nil {
+	if err := r.readCleanMarker(); err != nil {
 		return err
 	}
 	files, err := r.list()
 	if err != nil {
 		return err
 	}
-	if blank, err := r.blank(files); blank || err != nil {
+	if blank, err := r.initIfEmpty(files); blank || err != nil {
 		return err
 	}
-	used, err := arrange(r.dir.join, files, &r.o.Identity)
+	used, err := checkSegmentOrder(r.dir.join, files, &r.o.Identity)
 	if err != nil {
 		return err
 	}
 	if used == 0 {
-		return files[0].unreadable(Position{}, "")
+		return files[0].headerError(Position{}, "")
 	}
 	if err := r.walk(files, used); err != nil {
 		return err
@@ -74,9 +74,9 @@ func (r *recoverer) run() error {
 	return r.finish()
 }
 
-func (r *recoverer) readMark() error {
-	var note cleanNote
-	ok, err := readNote(r.o.FS, r.o.Dir, noteClean, &note)
+func (r *recoverer) readCleanMarker() error {
+	var note cleanMarker
+	ok, err := readMarker(r.o.FS, r.o.Dir, cleanFile, &note)
 	if errors.Is(err, ErrCorrupt) {
 		r.o.Logger.Warn("clean-shutdown marker is corrupt, ignoring it", "error", err)
 		return nil
@@ -112,7 +112,7 @@ func (r *recoverer) list() ([]segmentFile, error) {
 
 // initIfEmpty creates the first segment if the log is new, and reports whether it did. A single
 // file with a zero header, left by a crash during an earlier attempt, also counts as new.
-func (r *recoverer) blank(files []segmentFile) (bool, error) {
+func (r *recoverer) initIfEmpty(files []segmentFile) (bool, error) {
 	if len(files) > 1 || len(files) == 1 && (files[0].seq != 1 || files[0].state != headZero) {
 		return false, nil
 	}
@@ -121,7 +121,7 @@ func (r *recoverer) blank(files []segmentFile) (bool, error) {
 			return false, err
 		}
 	}
-	if v := decide(tail{Found: foundZero, KnownDurable: r.o.KnownDurable, Mark: r.mark}); v.Action == actionRefuse {
+	if v := decide(tailEvidence{Found: foundZero, KnownDurable: r.o.KnownDurable, Mark: r.mark}); v.Action == actionRefuse {
 		return false, &CorruptError{File: r.dir.join(segmentName(1)), Expected: "segments", Found: "an empty log", Proof: v.Proof, Advice: adviseRepair}
 	}
 	s, err := makeSegment(r.dir, r.o, 1, Position{})
@@ -136,10 +136,10 @@ func (r *recoverer) blank(files []segmentFile) (bool, error) {
 // makeSegment durably creates an empty segment with a valid header, replacing any file of the same
 // name.
 func makeSegment(d *directory, o Options, seq uint64, prev Position) (*segment, error) {
-	if err := prepareFile(d, seq, 0, o.SegmentBytes); err != nil {
+	if err := preallocateFile(d, seq, 0, o.SegmentBytes); err != nil {
 		return nil, err
 	}
-	s := &segment{seq: seq, path: d.join(segmentName(seq)), prev: prev, created: time.Now(), last: prev, end: segmentHeader, size: o.SegmentBytes}
+	s := &segment{seq: seq, path: d.join(segmentName(seq)), prev: prev, created: time.Now(), last: prev, end: segmentHeaderSize, size: o.SegmentBytes}
 	f, err := d.fs.OpenReadWrite(s.path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, fmt.Errorf("open segment %s: %w", s.path, err)
@@ -158,9 +158,9 @@ func (r *recoverer) walk(files []segmentFile, used int) error {
 		}
 		var err error
 		if i == used-1 {
-			err = r.last(s, files[used:])
+			err = r.recoverLastSegment(s, files[used:])
 		} else {
-			err = r.full(s, files[i+1])
+			err = r.scanFullSegment(s, files[i+1])
 		}
 		if err != nil {
 			return err
@@ -176,14 +176,14 @@ func (r *recoverer) open(s segmentFile) (vfs.File, *walker, *segment, error) {
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("open segment %s: %w", s.path, err)
 	}
-	seg := &segment{seq: s.seq, path: s.path, prev: s.head.Prev, created: s.head.Created, last: s.head.Prev, end: segmentHeader, size: s.size}
-	return f, newWalker(f, s.size, segmentHeader, s.head.Prev, r.o.MaxFrameBytes), seg, nil
+	seg := &segment{seq: s.seq, path: s.path, prev: s.head.Prev, created: s.head.Created, last: s.head.Prev, end: segmentHeaderSize, size: s.size}
+	return f, newWalker(f, s.size, segmentHeaderSize, s.head.Prev, r.o.MaxFrameBytes), seg, nil
 }
 
 // scanFrames advances past all valid frames and returns what follows them.
-func (r *recoverer) frames(w *walker, seg *segment) (step, error) {
+func (r *recoverer) scanFrames(w *walker, seg *segment) (step, error) {
 	for {
-		st, err := w.look()
+		st, err := w.peek()
 		if err != nil {
 			return st, fmt.Errorf("read segment %s at offset %d: %w", seg.path, w.off, err)
 		}
@@ -192,24 +192,24 @@ func (r *recoverer) frames(w *walker, seg *segment) (step, error) {
 			return st, nil
 		}
 		seg.add(st.head, w.off, w.off+st.size)
-		w.accept(st)
+		w.advance(st)
 	}
 }
 
 // scanFullSegment reads a segment other than the last. The header of next determines where it must
 // end.
-func (r *recoverer) full(s, next segmentFile) error {
+func (r *recoverer) scanFullSegment(s, next segmentFile) error {
 	f, w, seg, err := r.open(s)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	st, err := r.frames(w, seg)
+	st, err := r.scanFrames(w, seg)
 	if err != nil {
 		return err
 	}
 	if w.pos.LSN < next.head.Prev.LSN {
-		return damage(seg.path, w, st, fmt.Sprintf("%s starts after %v", next.path, next.head.Prev))
+		return corruptFrameError(seg.path, w, st, fmt.Sprintf("%s starts after %v", next.path, next.head.Prev))
 	}
 	if st.found == foundBad && w.pos == next.head.Prev {
 		r.o.Logger.Warn("unused bytes after the end of a full segment are corrupt; no data is lost", "file", seg.path, "offset", w.off)
@@ -218,13 +218,13 @@ func (r *recoverer) full(s, next segmentFile) error {
 }
 
 // corruptFrameError returns the error for an offset that must hold a valid frame but does not.
-func damage(path string, w *walker, st step, proof string) error {
+func corruptFrameError(path string, w *walker, st step, proof string) error {
 	e := &CorruptError{File: path, Offset: w.off, Expected: fmt.Sprintf("a frame from LSN %d that follows %v", w.pos.LSN+1, w.pos),
 		Found: st.why, Good: w.pos, Proof: proof, Advice: adviseRepair}
 	switch {
-	case errors.Is(st.refuse, ErrVersion):
+	case errors.Is(st.unsupported, ErrVersion):
 		e.Kind, e.Advice = ErrVersion, adviseVersion
-	case errors.Is(st.refuse, ErrTooLarge):
+	case errors.Is(st.unsupported, ErrTooLarge):
 		e.Kind, e.Advice = ErrTooLarge, adviseLimit
 	}
 	return e
@@ -239,7 +239,7 @@ func (r *recoverer) finish() error {
 		r.rec.Bytes += s.end
 	}
 	var old Cut
-	doubt, err := readNote(r.o.FS, r.o.Dir, noteDoubt, &old)
+	doubt, err := readMarker(r.o.FS, r.o.Dir, doubtFile, &old)
 	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return err
 	}
@@ -247,5 +247,5 @@ func (r *recoverer) finish() error {
 	if doubt && r.rec.Cut == nil {
 		r.rec.Cut = &old
 	}
-	return r.dir.removeNote(noteClean)
+	return r.dir.removeMarker(cleanFile)
 }

@@ -12,51 +12,51 @@ import (
 
 // recoverLastSegment reads the last segment in use and keeps, truncates or rejects its tail (R8).
 // trailing holds the later files, which have no valid header.
-func (r *recoverer) last(s segmentFile, behind []segmentFile) error {
+func (r *recoverer) recoverLastSegment(s segmentFile, trailing []segmentFile) error {
 	f, w, seg, err := r.open(s)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	st, err := r.frames(w, seg)
+	st, err := r.scanFrames(w, seg)
 	if err != nil {
 		return err
 	}
-	if st.refuse != nil {
-		return damage(seg.path, w, st, "")
+	if st.unsupported != nil {
+		return corruptFrameError(seg.path, w, st, "")
 	}
-	t := tail{Good: w.pos, Found: st.found, KnownDurable: r.o.KnownDurable, Mark: r.mark}
-	if t.NeverWhole, err = neverWhole(&w.win, st); err != nil {
+	t := tailEvidence{Good: w.pos, Found: st.found, KnownDurable: r.o.KnownDurable, Mark: r.mark}
+	if t.NeverWhole, err = provablyTorn(&w.win, st); err != nil {
 		return err
 	}
-	if t.Later, err = r.search(s, w, st, behind); err != nil {
+	if t.Later, err = r.search(s, w, st, trailing); err != nil {
 		return err
 	}
-	for _, b := range behind {
+	for _, b := range trailing {
 		if b.state == headBad {
 			t.Found, t.NeverWhole = foundBad, false
-			st.why += fmt.Sprintf("; %s: %s", b.path, reason(b.err))
+			st.why += fmt.Sprintf("; %s: %s", b.path, errorDetail(b.err))
 		}
 	}
 	v := decide(t)
 	if v.Action == actionRefuse {
-		return damage(seg.path, w, st, v.Proof)
+		return corruptFrameError(seg.path, w, st, v.Proof)
 	}
 	r.rec.Clean = v.Action == actionKeep && r.mark != nil && *r.mark == w.pos
 	if v.Action == actionCut {
-		if err := r.cut(seg, w, st, v); err != nil {
+		if err := r.recordCut(seg, w, st, v); err != nil {
 			return err
 		}
 	}
-	if err := r.secure(f, w, v); err != nil {
+	if err := r.rewriteTail(f, w, v); err != nil {
 		return fmt.Errorf("segment %s: %w", seg.path, err)
 	}
-	return r.settle(behind)
+	return r.removeTrailing(trailing)
 }
 
 // search looks for valid frames after the apparent end of the log. It skips the search after a
 // clean shutdown.
-func (r *recoverer) search(s segmentFile, w *walker, st step, behind []segmentFile) (*later, error) {
+func (r *recoverer) search(s segmentFile, w *walker, st step, trailing []segmentFile) (*validFrameAfter, error) {
 	if r.mark != nil && *r.mark == w.pos && st.found == foundZero {
 		return nil, nil
 	}
@@ -64,11 +64,11 @@ func (r *recoverer) search(s segmentFile, w *walker, st step, behind []segmentFi
 	if st.headOK {
 		from = st.off + st.head.Size() // skip the corrupt frame's payload, which is client data
 	}
-	weak, err := findLater(&window{f: w.win.f, limit: s.size}, s.path, from, w.pos.LSN+1)
+	weak, err := findValidFrameAfter(&window{f: w.win.f, limit: s.size}, s.path, from, w.pos.LSN+1)
 	if err != nil || weak != nil && !weak.SameWrite {
 		return weak, err
 	}
-	for _, b := range behind {
+	for _, b := range trailing {
 		if l, err := r.searchFile(b, 0, w.pos.LSN+1); err != nil || l != nil {
 			return l, err
 		}
@@ -76,7 +76,7 @@ func (r *recoverer) search(s segmentFile, w *walker, st step, behind []segmentFi
 	return weak, nil
 }
 
-func (r *recoverer) searchFile(s segmentFile, from int64, expected LSN) (*later, error) {
+func (r *recoverer) searchFile(s segmentFile, from int64, expected LSN) (*validFrameAfter, error) {
 	f, err := r.o.FS.Open(s.path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil // a running daemon trimmed the file during Verify
@@ -85,7 +85,7 @@ func (r *recoverer) searchFile(s segmentFile, from int64, expected LSN) (*later,
 		return nil, fmt.Errorf("open segment %s: %w", s.path, err)
 	}
 	defer f.Close()
-	l, err := findLater(&window{f: f, limit: s.size}, s.path, from, expected)
+	l, err := findValidFrameAfter(&window{f: f, limit: s.size}, s.path, from, expected)
 	if err != nil {
 		return nil, fmt.Errorf("read segment %s: %w", s.path, err)
 	}
@@ -95,7 +95,7 @@ func (r *recoverer) searchFile(s segmentFile, from int64, expected LSN) (*later,
 // recordCut records the tail that is about to be truncated. If the tail may have been durable, it
 // writes the doubt marker, so that a crash right after the truncation does not look like a clean
 // end.
-func (r *recoverer) cut(seg *segment, w *walker, st step, v verdict) error {
+func (r *recoverer) recordCut(seg *segment, w *walker, st step, v verdict) error {
 	c := &Cut{File: seg.path, Offset: w.off, After: w.pos, Found: st.why, Harmless: !v.Doubt}
 	if st.headOK {
 		c.First, c.Last = st.head.First, st.head.Last()
@@ -106,18 +106,18 @@ func (r *recoverer) cut(seg *segment, w *walker, st step, v verdict) error {
 	if !v.Doubt {
 		return nil
 	}
-	return r.dir.writeNote(noteDoubt, c)
+	return r.dir.writeMarker(doubtFile, c)
 }
 
 // rewriteTail makes the recovered log durable and zeroes what follows it. After a failed or missing
 // sync, the last write may have been read from the page cache, and syncing clean pages has no
 // effect. It is therefore rewritten before the sync (R10).
-func (r *recoverer) secure(f vfs.File, w *walker, v verdict) error {
+func (r *recoverer) rewriteTail(f vfs.File, w *walker, v verdict) error {
 	if r.rec.Clean {
 		return nil
 	}
 	from := w.begin
-	if from == segmentHeader {
+	if from == segmentHeaderSize {
 		from = 0
 	}
 	for off := from; off < w.off; {
@@ -145,9 +145,9 @@ func (r *recoverer) secure(f vfs.File, w *walker, v verdict) error {
 
 // removeTrailing removes the files after the last segment in use, in reverse order. It keeps the
 // first one if it is a usable preallocated segment.
-func (r *recoverer) settle(behind []segmentFile) error {
-	for i := len(behind) - 1; i >= 0; i-- {
-		b := behind[i]
+func (r *recoverer) removeTrailing(trailing []segmentFile) error {
+	for i := len(trailing) - 1; i >= 0; i-- {
+		b := trailing[i]
 		if i == 0 && b.state == headZero && b.size >= r.o.SegmentBytes && b.size <= 2*r.o.SegmentBytes {
 			r.next = b.seq
 			return nil

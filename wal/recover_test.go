@@ -30,7 +30,7 @@ import (
 // Faults: D12, D13, D14, D15, D19, D20, D24 (transcripts of damage)
 func TestRecover(t *testing.T) {
 	datadriven.Walk(t, "testdata/recover", func(t *testing.T, path string) {
-		p := &player{t: t}
+		p := &scriptRunner{t: t}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			p.t = t
 			return p.play(d)
@@ -39,14 +39,14 @@ func TestRecover(t *testing.T) {
 	})
 }
 
-type player struct {
+type scriptRunner struct {
 	t  *testing.T
 	fs *crashmem.FS
 	o  Options
 	l  *Log
 }
 
-func (p *player) stop() {
+func (p *scriptRunner) stop() {
 	if p.l != nil {
 		_ = p.l.Close()
 		p.l = nil
@@ -64,7 +64,7 @@ func intArg(d *datadriven.TestData, key string, def int) int {
 	return def
 }
 
-func (p *player) play(d *datadriven.TestData) string {
+func (p *scriptRunner) play(d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "append", "close", "trim", "cut", "reset", "settle":
 		if p.l == nil {
@@ -101,7 +101,7 @@ func (p *player) play(d *datadriven.TestData) string {
 	return p.damage(d)
 }
 
-func (p *player) open() string {
+func (p *scriptRunner) open() string {
 	l, rec, err := Open(p.o)
 	if err != nil {
 		sum := regexp.MustCompile(`checksum [0-9a-f]+: want [0-9a-f]+`) // varies, as it covers a timestamp
@@ -125,7 +125,7 @@ func (p *player) open() string {
 	return b.String() + "\n"
 }
 
-func (p *player) append(d *datadriven.TestData) string {
+func (p *scriptRunner) append(d *datadriven.TestData) string {
 	frames := chain(p.t, p.l.End(), intArg(d, "n", 1), 1, intArg(d, "size", 100), FrameOptions{Epoch: max(1, p.l.End().Epoch)})
 	if !d.HasArg("sync") {
 		if _, err := p.l.AppendFrames(frames); err != nil {
@@ -138,11 +138,11 @@ func (p *player) append(d *datadriven.TestData) string {
 			}
 		}
 	}
-	prepared(p.l)
+	waitPreallocated(p.l)
 	return fmt.Sprintf("end %d segments %d\n", p.l.End().LSN, len(p.l.Segments()))
 }
 
-func (p *player) change(d *datadriven.TestData) string {
+func (p *scriptRunner) change(d *datadriven.TestData) string {
 	lsn := LSN(intArg(d, "lsn", 0))
 	var err error
 	switch d.Cmd {
@@ -165,7 +165,7 @@ func (p *player) change(d *datadriven.TestData) string {
 }
 
 // waitPreallocated waits until the next segment is ready, if it has been requested.
-func prepared(l *Log) {
+func waitPreallocated(l *Log) {
 	l.prep.mu.Lock()
 	defer l.prep.mu.Unlock()
 	for l.prep.mu.want != 0 && l.prep.mu.err == nil {
@@ -184,26 +184,26 @@ func frameAt(t *testing.T, fs vfs.FS, path string, n int) int64 {
 	defer f.Close()
 	size, _ := fileSize(f)
 	if n == 0 {
-		return segmentHeader
+		return segmentHeaderSize
 	}
 	head, err := decodeSegmentHead(readRaw(t, fs, path))
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWalker(f, size, segmentHeader, head.Prev, MaxFrameBytes)
+	w := newWalker(f, size, segmentHeaderSize, head.Prev, MaxFrameBytes)
 	for i := 0; ; i++ {
-		st, err := w.look()
+		st, err := w.peek()
 		if err != nil {
 			t.Fatal(err)
 		}
 		if st.found != foundFrame || i == n {
 			return st.off
 		}
-		w.accept(st)
+		w.advance(st)
 	}
 }
 
-func (p *player) damage(d *datadriven.TestData) string {
+func (p *scriptRunner) damage(d *datadriven.TestData) string {
 	path := func(seq int) string { return "wal/" + segmentName(uint64(seq)) }
 	seg := path(intArg(d, "segment", 1))
 	switch d.Cmd {
@@ -239,10 +239,10 @@ func (p *player) damage(d *datadriven.TestData) string {
 			return err.Error() + "\n"
 		}
 		h.Identity.Cluster = "other"
-		writeRaw(p.t, p.fs, seg, append(h.encode(), b[segmentHeader:]...))
+		writeRaw(p.t, p.fs, seg, append(h.encode(), b[segmentHeaderSize:]...))
 	case "version":
 		b := readRaw(p.t, p.fs, seg)
-		reseal(b, func(b []byte) { b[4] = 2 })
+		editSegmentHeader(b, func(b []byte) { b[4] = 2 })
 		writeRaw(p.t, p.fs, seg, b)
 	case "file":
 		var name string
@@ -257,7 +257,7 @@ func (p *player) damage(d *datadriven.TestData) string {
 }
 
 // list prints the files, with the sequence numbers shortened.
-func (p *player) list() string {
+func (p *scriptRunner) list() string {
 	names, err := p.fs.List("wal")
 	if err != nil {
 		return err.Error() + "\n"

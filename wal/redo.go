@@ -10,8 +10,8 @@ import (
 // redo finishes a truncation or reset that a crash interrupted. Both change several files; the
 // intent marker makes them atomic.
 func (r *recoverer) redo() error {
-	var note intentNote
-	ok, err := readNote(r.o.FS, r.o.Dir, noteIntent, &note)
+	var note intentMarker
+	ok, err := readMarker(r.o.FS, r.o.Dir, intentFile, &note)
 	if err != nil || !ok {
 		return err
 	}
@@ -21,25 +21,25 @@ func (r *recoverer) redo() error {
 	case intentReset:
 		_, err = redoReset(r.dir, r.o, note)
 	default:
-		err = &CorruptError{Kind: ErrVersion, File: r.dir.join(noteIntent), Expected: "cut or reset", Found: note.Op, Advice: adviseVersion}
+		err = &CorruptError{Kind: ErrVersion, File: r.dir.join(intentFile), Expected: "cut or reset", Found: note.Op, Advice: adviseVersion}
 	}
 	if err != nil {
 		return fmt.Errorf("redo %s: %w", note.Op, err)
 	}
 	r.rec.Redone = note.Op
 	r.o.Logger.Info("completed a log operation that a crash had interrupted", "op", note.Op, "lsn", note.To.LSN)
-	return r.dir.removeNote(noteIntent)
+	return r.dir.removeMarker(intentFile)
 }
 
 // redoCut removes everything after note.To. The old end offset is unknown, so it zeroes the entire
 // rest of the segment.
-func redoCut(d *directory, o Options, note intentNote) error {
+func redoCut(d *directory, o Options, note intentMarker) error {
 	s, err := readSegmentFile(d.fs, d.path, note.Seq)
 	if err != nil {
 		return err
 	}
 	if s.state != headGood {
-		return s.unreadable(Position{}, "a truncation to "+note.To.String()+" was in progress")
+		return s.headerError(Position{}, "a truncation to "+note.To.String()+" was in progress")
 	}
 	if err := s.check(&o.Identity); err != nil {
 		return err
@@ -48,10 +48,10 @@ func redoCut(d *directory, o Options, note intentNote) error {
 	if err != nil {
 		return fmt.Errorf("open segment %s: %w", s.path, err)
 	}
-	w := newWalker(f, s.size, segmentHeader, s.head.Prev, o.MaxFrameBytes)
+	w := newWalker(f, s.size, segmentHeaderSize, s.head.Prev, o.MaxFrameBytes)
 	err = walkTo(s.path, w, note.To)
 	if err == nil {
-		err = cutFiles(d, f, note.Seq, w.off, max(s.size, w.off+HeaderSize))
+		err = truncateFiles(d, f, note.Seq, w.off, max(s.size, w.off+HeaderSize))
 	}
 	return errors.Join(err, f.Close())
 }
@@ -59,14 +59,14 @@ func redoCut(d *directory, o Options, note intentNote) error {
 // walkTo advances w until its position equals to.
 func walkTo(path string, w *walker, to Position) error {
 	for w.pos != to {
-		st, err := w.look()
+		st, err := w.peek()
 		if err != nil {
 			return fmt.Errorf("read segment %s at offset %d: %w", path, w.off, err)
 		}
 		if st.found != foundFrame || st.head.Last() > to.LSN {
-			return damage(path, w, st, "the log has to reach "+to.String())
+			return corruptFrameError(path, w, st, "the log has to reach "+to.String())
 		}
-		w.accept(st)
+		w.advance(st)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func walkTo(path string, w *walker, to Position) error {
 // truncateFiles durably removes the segments after seq and zeroes [from, to) in segment seq. The
 // order does not matter, because the intent marker exists throughout. The removed files are not
 // recycled, because the log will reuse the LSNs of their frames.
-func cutFiles(d *directory, f vfs.File, seq uint64, from, to int64) error {
+func truncateFiles(d *directory, f vfs.File, seq uint64, from, to int64) error {
 	l, err := listDir(d.fs, d.path)
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func cutFiles(d *directory, f vfs.File, seq uint64, from, to int64) error {
 
 // redoReset removes all segments and creates an empty one that starts after note.To. It also
 // removes the recycled files, because their LSNs may be reused.
-func redoReset(d *directory, o Options, note intentNote) (*segment, error) {
+func redoReset(d *directory, o Options, note intentMarker) (*segment, error) {
 	l, err := listDir(d.fs, d.path)
 	if err != nil {
 		return nil, err

@@ -47,14 +47,14 @@ func Salvage(o Options, e *CorruptError, saveDir string) (savedIn string, err er
 	if err != nil {
 		return "", fmt.Errorf("save damaged segments: %w", err)
 	}
-	if err := dir.writeNote(noteDoubt, Cut{File: e.File, Offset: e.Offset, After: e.Good, Found: e.Found}); err != nil {
+	if err := dir.writeMarker(doubtFile, Cut{File: e.File, Offset: e.Offset, After: e.Good, Found: e.Found}); err != nil {
 		return savedIn, err
 	}
-	if err := dir.removeNote(noteClean); err != nil { // it covers the discarded frames
+	if err := dir.removeMarker(cleanFile); err != nil { // it covers the discarded frames
 		return savedIn, err
 	}
 	o.Logger.Warn("damaged log truncated for repair from a peer", "file", e.File, "offset", e.Offset, "lsn", uint64(e.Good.LSN), "saved", savedIn)
-	return savedIn, dir.writeNote(noteIntent, intentNote{Op: intentCut, To: e.Good, Seq: seq}) // Open performs the truncation.
+	return savedIn, dir.writeMarker(intentFile, intentMarker{Op: intentCut, To: e.Good, Seq: seq}) // Open performs the truncation.
 }
 
 // segmentBefore returns the last valid segment that begins at or before p.
@@ -84,7 +84,7 @@ func saveFiles(d *directory, segments []uint64, path string) (string, error) {
 		if errors.Is(err, os.ErrNotExist) {
 			err = copyFiles(d, segments, to)
 		} else if err == nil {
-			saved, err = holdsFiles(d, segments, to)
+			saved, err = hasCopies(d, segments, to)
 		}
 		if err != nil {
 			return "", err
@@ -116,7 +116,7 @@ func copyFiles(d *directory, segments []uint64, to string) error {
 }
 
 // hasCopies reports whether the directory at path has identical copies of the segments.
-func holdsFiles(d *directory, segments []uint64, path string) (bool, error) {
+func hasCopies(d *directory, segments []uint64, path string) (bool, error) {
 	for _, s := range segments {
 		want, err := sumFile(d.fs, d.join(segmentName(s)))
 		if err != nil {
@@ -181,14 +181,14 @@ func Discard(o Options, at Position, why, saveDir string) (savedIn string, err e
 	if err := linkFiles(dir, l.segments, savedIn); err != nil {
 		return "", fmt.Errorf("save damaged log: %w", err)
 	}
-	if err := dir.writeNote(noteDoubt, Cut{File: o.Dir, After: at, Found: why}); err != nil {
+	if err := dir.writeMarker(doubtFile, Cut{File: o.Dir, After: at, Found: why}); err != nil {
 		return savedIn, err
 	}
-	if err := dir.removeNote(noteClean); err != nil {
+	if err := dir.removeMarker(cleanFile); err != nil {
 		return savedIn, err
 	}
 	o.Logger.Warn("damaged log quarantined", "lsn", uint64(at.LSN), "saved", savedIn, "why", why)
-	return savedIn, dir.writeNote(noteIntent, intentNote{Op: intentReset, To: at, Seq: last + 1}) // Open performs the reset.
+	return savedIn, dir.writeMarker(intentFile, intentMarker{Op: intentReset, To: at, Seq: last + 1}) // Open performs the reset.
 }
 
 // linkFiles hard-links the segments into the directory to, or copies them if linking fails.

@@ -69,7 +69,7 @@ func (l *Log) view(seq uint64) (segmentView, bool) {
 			continue
 		}
 		v := segmentView{segment: *s, cuts: l.mu.cuts, filled: l.mu.filled}
-		v.index, v.from = slices.Clone(s.index), indexEntry{prev: s.prev, off: segmentHeader}
+		v.index, v.from = slices.Clone(s.index), indexEntry{prev: s.prev, off: segmentHeaderSize}
 		return v, true
 	}
 	return segmentView{}, false
@@ -83,7 +83,7 @@ func (l *Log) scrub(ctx context.Context, v segmentView, pace func(context.Contex
 	made := segmentHead{Identity: l.o.Identity, Seq: v.seq, Prev: v.prev, Created: v.created}
 	if head.state != headGood || head.check(&l.o.Identity) != nil || head.head.Prev != v.prev {
 		return &Hole{From: v.prev, To: v.prev, Seq: v.seq, File: v.path, Found: "an invalid segment header", Proof: "the segment is in use",
-			off: segmentHeader, cont: segmentHeader, build: true, made: made, cuts: v.cuts}, nil
+			off: segmentHeaderSize, cont: segmentHeaderSize, rebuildHeader: true, header: made, cuts: v.cuts}, nil
 	}
 	f, err := l.o.FS.Open(v.path)
 	if err != nil {
@@ -92,14 +92,14 @@ func (l *Log) scrub(ctx context.Context, v segmentView, pace func(context.Contex
 	defer f.Close()
 	w := newWalker(f, v.end, v.from.off, v.from.prev, MaxFrameBytes)
 	for w.off < v.end {
-		st, err := w.look()
+		st, err := w.peek()
 		if err != nil {
 			return nil, fmt.Errorf("read segment %s at offset %d: %w", v.path, w.off, err)
 		}
 		if st.found != foundFrame {
 			return liveHole(v, w, st)
 		}
-		w.accept(st)
+		w.advance(st)
 		if err := pace(ctx, int(st.size)); err != nil {
 			return nil, err
 		}
@@ -120,11 +120,11 @@ func liveHole(v segmentView, w *walker, st step) (*Hole, error) {
 		from = st.off + st.head.Size()
 	}
 	win := &window{f: w.win.f, limit: v.end}
-	l, err := findLater(win, v.path, from, w.pos.LSN+1)
+	l, err := findValidFrameAfter(win, v.path, from, w.pos.LSN+1)
 	if err != nil || l == nil {
 		return h, err
 	}
-	return h, h.goesOn(win, l)
+	return h, h.endAtFrame(win, l)
 }
 
 // Fill repairs a hole found by Scrub, as the function [Fill] does for a closed log. Readers are not
@@ -133,7 +133,7 @@ func liveHole(v segmentView, w *walker, st step) (*Hole, error) {
 func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 	l.fills.Lock()
 	defer l.fills.Unlock()
-	if !l.still(h) {
+	if !l.holeIsCurrent(h) {
 		return nil
 	}
 	staged, err := stage(l.dir, h, r, MaxFrameBytes) // a slow r blocks no other operation
@@ -145,7 +145,7 @@ func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 	}
 	l.head.Lock() // prevents trimming and truncation
 	defer l.head.Unlock()
-	if !l.still(h) {
+	if !l.holeIsCurrent(h) {
 		return staged.drop(l.dir)
 	}
 	if err := l.Failed(); err != nil {
@@ -154,25 +154,25 @@ func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 	if err := saveHole(l.o.FS, h, saveDir); err != nil {
 		return fmt.Errorf("save a copy of the damaged data: %w", err)
 	}
-	grows := l.holdAppends(h)
+	grows := l.blockAppends(h)
 	if grows {
 		defer l.app.Unlock()
 	}
-	if !l.still(h) { // blockAppends may have released head
+	if !l.holeIsCurrent(h) { // blockAppends may have released head
 		return staged.drop(l.dir)
 	}
-	l.filling(h)
-	if err := l.write(h, staged, grows); err != nil {
+	l.invalidateIndex(h)
+	if err := l.writeRepair(h, staged, grows); err != nil {
 		return fmt.Errorf("repair %s: %w", h.File, err)
 	}
-	l.filling(h)
+	l.invalidateIndex(h)
 	l.o.Logger.Warn("log repaired", "file", h.File, "offset", h.off, "from", uint64(h.From.LSN)+1, "to", uint64(h.To.LSN), "frames", len(staged.sizes), "found", h.Found)
 	return staged.drop(l.dir)
 }
 
 // holeIsCurrent reports whether h still applies: the log has not been truncated or reset since h
 // was found, and still has its segment.
-func (l *Log) still(h Hole) bool {
+func (l *Log) holeIsCurrent(h Hole) bool {
 	v, ok := l.view(h.Seq)
 	return ok && v.cuts == h.cuts && v.prev.LSN <= h.From.LSN && v.last.LSN >= h.To.LSN && v.path == h.File
 }
@@ -180,7 +180,7 @@ func (l *Log) still(h Hole) bool {
 // blockAppends acquires l.app if the hole is in the current segment, and reports whether it did.
 // The end of the hole may share a block with the next frame, and a syncWriter writes whole blocks.
 // The caller must hold l.head, which is released briefly to respect the lock order.
-func (l *Log) holdAppends(h Hole) bool {
+func (l *Log) blockAppends(h Hole) bool {
 	l.mu.Lock()
 	grows := l.mu.segs[len(l.mu.segs)-1].seq == h.Seq
 	l.mu.Unlock()
@@ -199,13 +199,13 @@ func (l *Log) holdAppends(h Hole) bool {
 
 // writeRepair writes the staged frames. If they go into the current segment (grows), an error fails
 // the log, because appends use the same file (R10).
-func (l *Log) write(h Hole, s staged, grows bool) error {
+func (l *Log) writeRepair(h Hole, s stagedRepair, grows bool) error {
 	if grows {
 		if err := l.Failed(); err != nil {
 			return err
 		}
-		l.busy.Store(time.Now().UnixNano())
-		defer l.busy.Store(0)
+		l.busySince.Store(time.Now().UnixNano())
+		defer l.busySince.Store(0)
 		if err := s.fill(l.dir, l.app.file, h); err != nil {
 			return l.fail(err)
 		}
@@ -220,7 +220,7 @@ func (l *Log) write(h Hole, s staged, grows bool) error {
 
 // invalidateIndex drops the index entries inside a hole, because the repair may shift frames by a
 // few bytes. No reader is positioned there, since those frames are corrupt.
-func (l *Log) filling(h Hole) {
+func (l *Log) invalidateIndex(h Hole) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.filled++

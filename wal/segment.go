@@ -29,13 +29,13 @@ import (
 //	224  zero [24]
 //	248  xxhash64 of bytes 0..247, in every version
 const (
-	segmentHeader  = 256
-	segmentMagic   = "RPLS"
-	segmentVersion = 1
-	segmentSuffix  = ".seg"
-	spareSuffix    = ".spare"
-	tmpSuffix      = ".tmp"
-	indexEvery     = 256 << 10 // bytes between entries of a segment's sparse index
+	segmentHeaderSize = 256
+	segmentMagic      = "RPLS"
+	segmentVersion    = 1
+	segmentSuffix     = ".seg"
+	spareSuffix       = ".spare"
+	tmpSuffix         = ".tmp"
+	indexEvery        = 256 << 10 // bytes between entries of a segment's sparse index
 )
 
 // segmentHead is a decoded segment header.
@@ -47,7 +47,7 @@ type segmentHead struct {
 }
 
 func (h segmentHead) encode() []byte {
-	b := make([]byte, segmentHeader)
+	b := make([]byte, segmentHeaderSize)
 	copy(b, segmentMagic)
 	binary.LittleEndian.PutUint16(b[4:], segmentVersion)
 	binary.LittleEndian.PutUint64(b[8:], h.Seq)
@@ -66,10 +66,10 @@ func (h segmentHead) encode() []byte {
 
 // decodeSegmentHead decodes and checks a header. Errors wrap ErrCorrupt or ErrVersion.
 func decodeSegmentHead(b []byte) (segmentHead, error) {
-	if len(b) < segmentHeader {
-		return segmentHead{}, fmt.Errorf("%w: segment header of %d bytes: want %d", ErrCorrupt, len(b), segmentHeader)
+	if len(b) < segmentHeaderSize {
+		return segmentHead{}, fmt.Errorf("%w: segment header of %d bytes: want %d", ErrCorrupt, len(b), segmentHeaderSize)
 	}
-	b = b[:segmentHeader]
+	b = b[:segmentHeaderSize]
 	if got := string(b[:4]); got != segmentMagic {
 		return segmentHead{}, fmt.Errorf("%w: segment magic %q: want %q", ErrCorrupt, got, segmentMagic)
 	}
@@ -131,7 +131,7 @@ func (s *segment) add(h Header, off, end int64) {
 
 // addIndexEntries adds the frame offsets that a scan has passed to the index, so that later lookups
 // read less of the segment.
-func (s *segment) learn(passed []indexEntry) {
+func (s *segment) addIndexEntries(passed []indexEntry) {
 	if len(passed) == 0 {
 		return
 	}
@@ -142,19 +142,19 @@ func (s *segment) learn(passed []indexEntry) {
 
 // seek returns the last index entry whose frame begins at or before the record after lsn.
 func (s *segment) seek(lsn LSN) indexEntry {
-	return s.lastPlace(func(p Position) bool { return p.LSN <= lsn })
+	return s.lastEntry(func(p Position) bool { return p.LSN <= lsn })
 }
 
 // lastEntry returns the last index entry that satisfies early, or else the start of the segment.
-func (s *segment) lastPlace(early func(Position) bool) indexEntry {
+func (s *segment) lastEntry(early func(Position) bool) indexEntry {
 	if n := sort.Search(len(s.index), func(i int) bool { return !early(s.index[i].prev) }); n > 0 {
 		return s.index[n-1]
 	}
-	return indexEntry{prev: s.prev, off: segmentHeader}
+	return indexEntry{prev: s.prev, off: segmentHeaderSize}
 }
 
 // truncate drops everything after position to, which is at offset end.
-func (s *segment) cut(to Position, end int64) {
+func (s *segment) truncate(to Position, end int64) {
 	s.last, s.end = to, end
 	for n := len(s.index); n > 0 && s.index[n-1].off >= end; n-- {
 		s.index = s.index[:n-1]

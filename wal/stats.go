@@ -4,7 +4,7 @@ import "time"
 
 // Busy returns how long the current write or sync has been running, or 0 if there is none (D17).
 func (l *Log) Busy() time.Duration {
-	if since := l.busy.Load(); since != 0 {
+	if since := l.busySince.Load(); since != 0 {
 		return time.Since(time.Unix(0, since))
 	}
 	return 0

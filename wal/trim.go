@@ -17,10 +17,10 @@ func (l *Log) TruncateHead(keepAfter LSN) (removed int, err error) {
 	l.head.Lock()
 	defer l.head.Unlock()
 	l.mu.Lock()
-	start, next := l.mu.segs[0].prev, l.mu.segs[l.mayGo(keepAfter)].prev
+	start, next := l.mu.segs[0].prev, l.mu.segs[l.trimmableSegments(keepAfter)].prev
 	l.mu.Unlock()
 	if start != next {
-		l.keepEpochs(next)
+		l.persistEpochs(next)
 	}
 	for {
 		s, busy := l.popHead(keepAfter)
@@ -42,7 +42,7 @@ func (l *Log) Shed() {
 	l.mu.Lock()
 	var bytes int64
 	if l.mu.durable == l.mu.end {
-		bytes = l.mu.tail.shed()
+		bytes = l.mu.tail.evictOversized()
 	}
 	l.mu.Unlock()
 	bulk.Begin(int(bytes))()
@@ -50,7 +50,7 @@ func (l *Log) Shed() {
 
 // trimmableSegments returns how many of the oldest segments can be removed. The caller must hold
 // l.mu.
-func (l *Log) mayGo(keepAfter LSN) int {
+func (l *Log) trimmableSegments(keepAfter LSN) int {
 	if l.mu.closed {
 		return 0
 	}
@@ -70,7 +70,7 @@ func (l *Log) popHead(keepAfter LSN) (s *segment, busy bool) {
 	if s = l.head.leaving; s != nil && !l.mu.closed {
 		return s, true
 	}
-	if l.mayGo(keepAfter) == 0 {
+	if l.trimmableSegments(keepAfter) == 0 {
 		return nil, false
 	}
 	s = l.mu.segs[0]

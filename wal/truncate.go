@@ -22,10 +22,10 @@ func (l *Log) TruncateTail(to Position, o SaveOptions) (Diverged, error) {
 	defer l.app.Unlock()
 	l.head.Lock()
 	defer l.head.Unlock()
-	if err := l.usable(false); err != nil {
+	if err := l.checkWritable(false); err != nil {
 		return Diverged{}, err
 	}
-	if err := l.has(to); err != nil || to == l.End() {
+	if err := l.checkPosition(to); err != nil || to == l.End() {
 		return Diverged{}, err
 	}
 	if o.Dir == "" {
@@ -35,7 +35,7 @@ func (l *Log) TruncateTail(to Position, o SaveOptions) (Diverged, error) {
 	if err != nil {
 		return Diverged{}, err
 	}
-	if err := l.cut(to); err != nil {
+	if err := l.truncate(to); err != nil {
 		return d, l.fail(fmt.Errorf("truncate the log to %v: %w", to, err))
 	}
 	l.o.Logger.Warn("log truncated; the removed records were saved", "from", uint64(to.LSN)+1, "to", uint64(d.To.LSN), "records", d.Records, "path", d.Path, "reason", o.Reason)
@@ -43,7 +43,7 @@ func (l *Log) TruncateTail(to Position, o SaveOptions) (Diverged, error) {
 }
 
 // checkPosition returns an error unless a frame of the log ends at p.
-func (l *Log) has(p Position) error {
+func (l *Log) checkPosition(p Position) error {
 	got, err := l.PositionAt(p.LSN)
 	switch {
 	case err != nil:
@@ -57,34 +57,34 @@ func (l *Log) has(p Position) error {
 }
 
 // truncate removes all frames after to. The caller must hold l.app and l.head.
-func (l *Log) cut(to Position) error {
-	if err := l.prep.quiesce(); err != nil {
+func (l *Log) truncate(to Position) error {
+	if err := l.prep.discardNext(); err != nil {
 		return err
 	}
-	seg, off, err := l.placeOf(to)
+	seg, off, err := l.offsetOf(to)
 	if err != nil {
 		return err
 	}
-	note := intentNote{Op: intentCut, To: to, Seq: seg.seq}
-	if err := l.dir.writeNote(noteIntent, note); err != nil {
+	note := intentMarker{Op: intentCut, To: to, Seq: seg.seq}
+	if err := l.dir.writeMarker(intentFile, note); err != nil {
 		return err
 	}
-	used := l.forget(to, seg, off)
+	used := l.truncateInMemory(to, seg, off)
 	if err := l.closeLast(); err != nil {
 		return err
 	}
 	if err := l.openLast(seg); err != nil {
 		return err
 	}
-	if err := cutFiles(l.dir, l.app.file, seg.seq, off, used+HeaderSize); err != nil {
+	if err := truncateFiles(l.dir, l.app.file, seg.seq, off, used+HeaderSize); err != nil {
 		return err
 	}
-	l.askNext()
-	return l.dir.removeNote(noteIntent)
+	l.requestNextSegment()
+	return l.dir.removeMarker(intentFile)
 }
 
 // offsetOf returns the segment and the file offset of position to.
-func (l *Log) placeOf(to Position) (*segment, int64, error) {
+func (l *Log) offsetOf(to Position) (*segment, int64, error) {
 	l.mu.Lock()
 	s := l.mu.segs[0]
 	for _, next := range l.mu.segs[1:] {
@@ -108,15 +108,15 @@ func (l *Log) placeOf(to Position) (*segment, int64, error) {
 
 // truncateInMemory moves the end of the log, as readers see it, back to position to. It returns the
 // previous end offset of seg.
-func (l *Log) forget(to Position, seg *segment, off int64) (used int64) {
+func (l *Log) truncateInMemory(to Position, seg *segment, off int64) (used int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	used = seg.end
 	for l.mu.segs[len(l.mu.segs)-1] != seg {
 		l.mu.segs = l.mu.segs[:len(l.mu.segs)-1]
 	}
-	seg.cut(to, off)
-	l.mu.tail.cut(to.LSN)
+	seg.truncate(to, off)
+	l.mu.tail.truncate(to.LSN)
 	l.mu.end, l.mu.durable = to, to
 	if l.mu.epochs.End.LSN > to.LSN {
 		l.mu.epochs = l.mu.epochs.until(to)
@@ -141,7 +141,7 @@ func (l *Log) Reset(to Position, o SaveOptions) error {
 	defer l.app.Unlock()
 	l.head.Lock()
 	defer l.head.Unlock()
-	if err := l.usable(false); err != nil {
+	if err := l.checkWritable(false); err != nil {
 		return err
 	}
 	if l.Start() == to && l.End() == to {
@@ -165,7 +165,7 @@ func (l *Log) Save(to Position, o SaveOptions) (Diverged, error) {
 	defer l.app.Unlock()
 	l.head.Lock()
 	defer l.head.Unlock()
-	if err := l.usable(false); err != nil {
+	if err := l.checkWritable(false); err != nil {
 		return Diverged{}, err
 	}
 	return l.saveForReset(to, o)
@@ -176,7 +176,7 @@ func (l *Log) saveForReset(to Position, o SaveOptions) (Diverged, error) {
 		return Diverged{}, nil
 	}
 	from := l.Start()
-	if l.has(to) == nil {
+	if l.checkPosition(to) == nil {
 		from = to
 	}
 	if o.Known > from.LSN {
@@ -194,12 +194,12 @@ func (l *Log) saveForReset(to Position, o SaveOptions) (Diverged, error) {
 
 // reset replaces all files with one empty segment. The caller must hold l.app and l.head.
 func (l *Log) reset(to Position) error {
-	if err := l.prep.quiesce(); err != nil {
+	if err := l.prep.discardNext(); err != nil {
 		return err
 	}
 	l.prep.forgetSpares()
-	note := intentNote{Op: intentReset, To: to, Seq: l.app.seg.seq + 1}
-	if err := l.dir.writeNote(noteIntent, note); err != nil {
+	note := intentMarker{Op: intentReset, To: to, Seq: l.app.seg.seq + 1}
+	if err := l.dir.writeMarker(intentFile, note); err != nil {
 		return err
 	}
 	if err := l.closeLast(); err != nil {
@@ -209,20 +209,20 @@ func (l *Log) reset(to Position) error {
 	if err != nil {
 		return err
 	}
-	l.restart(s)
+	l.resetInMemory(s)
 	if err := l.openLast(s); err != nil {
 		return err
 	}
-	l.askNext()
-	return l.dir.removeNote(noteIntent)
+	l.requestNextSegment()
+	return l.dir.removeMarker(intentFile)
 }
 
 // resetInMemory replaces the log that readers see with the empty segment s.
-func (l *Log) restart(s *segment) {
+func (l *Log) resetInMemory(s *segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.segs = []*segment{s}
-	l.mu.tail = memoryTail{limit: l.o.MemoryBytes}
+	l.mu.tail = tailCache{limit: l.o.MemoryBytes}
 	l.mu.end, l.mu.durable = s.prev, s.prev
 	l.mu.epochs = Epochs{End: s.prev}
 	l.mu.cuts++

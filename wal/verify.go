@@ -64,13 +64,13 @@ const verifyTries = 3
 
 // verifier checks a log that another process may be using.
 type verifier struct {
-	fs    vfs.FS
-	dir   string
-	o     VerifyOptions
-	mark  *Position
-	rep   Report
-	total int64
-	more  *segmentFile // started by a running daemon after the files were listed
+	fs         vfs.FS
+	dir        string
+	o          VerifyOptions
+	mark       *Position
+	rep        Report
+	total      int64
+	newSegment *segmentFile // started by a running daemon after the files were listed
 }
 
 // Verify checks a log without modifying it: all segment headers, frames, checksums and records, the
@@ -97,10 +97,10 @@ func Verify(fs vfs.FS, dir string, o VerifyOptions) (Report, error) {
 }
 
 func (v *verifier) run() error {
-	var note cleanNote
-	ok, err := readNote(v.fs, v.dir, noteClean, &note)
+	var note cleanMarker
+	ok, err := readMarker(v.fs, v.dir, cleanFile, &note)
 	if errors.Is(err, ErrCorrupt) {
-		v.problem(err)
+		v.addProblem(err)
 	} else if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (v *verifier) run() error {
 		if err != nil || used == 0 {
 			return err
 		}
-		if trimmed, err := v.all(files, used); err != nil || !trimmed {
+		if trimmed, err := v.verifySegments(files, used); err != nil || !trimmed {
 			return err
 		}
 		// A running daemon has trimmed all listed segments. Continue with the current ones.
@@ -122,15 +122,15 @@ func (v *verifier) run() error {
 
 // verifySegments verifies the segments in use, including those that a running daemon starts in the
 // meantime. It reports whether the last of them was trimmed.
-func (v *verifier) all(files []segmentFile, used int) (trimmed bool, err error) {
+func (v *verifier) verifySegments(files []segmentFile, used int) (trimmed bool, err error) {
 	v.rep.Identity, v.rep.End = files[0].head.Identity, files[0].head.Prev
 	v.rep.Start = v.rep.End
 	for i := 0; i < used; i++ {
 		if err := v.segment(files[i], files, used, i); err != nil {
 			return false, err
 		}
-		if v.more != nil {
-			files, used, v.more = append(files[:used:used], *v.more), used+1, nil
+		if v.newSegment != nil {
+			files, used, v.newSegment = append(files[:used:used], *v.newSegment), used+1, nil
 		}
 	}
 	if v.rep.Segments[len(v.rep.Segments)-1].State == stateTrimmed {
@@ -140,14 +140,14 @@ func (v *verifier) all(files []segmentFile, used int) (trimmed bool, err error) 
 		row := SegmentReport{File: s.path, Seq: s.seq, Size: s.size, State: stateNext}
 		if s.state == headBad {
 			row.State = stateDamaged
-			v.problem(s.unreadable(v.rep.End, ""))
+			v.addProblem(s.headerError(v.rep.End, ""))
 		}
 		v.rep.Segments = append(v.rep.Segments, row)
 	}
 	return false, nil
 }
 
-func (v *verifier) problem(err error) { v.rep.Problems = append(v.rep.Problems, err) }
+func (v *verifier) addProblem(err error) { v.rep.Problems = append(v.rep.Problems, err) }
 
 // files lists the segments after the given sequence number. It retries if they change concurrently.
 func (v *verifier) files(after uint64) (files []segmentFile, used int, err error) {
@@ -162,16 +162,16 @@ func (v *verifier) files(after uint64) (files []segmentFile, used int, err error
 		if want == nil && len(files) > 0 && files[0].state == headGood {
 			want = &files[0].head.Identity
 		}
-		if used, err = arrange(func(n string) string { return v.fs.PathJoin(v.dir, n) }, files, want); err == nil {
+		if used, err = checkSegmentOrder(func(n string) string { return v.fs.PathJoin(v.dir, n) }, files, want); err == nil {
 			break
 		}
 	}
 	if err != nil && errors.As(err, new(*CorruptError)) {
-		v.problem(err)
+		v.addProblem(err)
 		return nil, 0, nil
 	}
 	if err == nil && used == 0 && len(files) > 0 && (len(files) > 1 || files[0].state != headZero) {
-		v.problem(files[0].unreadable(Position{}, ""))
+		v.addProblem(files[0].headerError(Position{}, ""))
 	}
 	return files, used, err
 }
@@ -199,25 +199,25 @@ func (v *verifier) list(after uint64) ([]segmentFile, error) {
 
 // segment verifies one segment in use, the i-th of files.
 func (v *verifier) segment(s segmentFile, files []segmentFile, used, i int) error {
-	row := SegmentReport{File: s.path, Seq: s.seq, First: s.head.Prev.LSN + 1, Last: s.head.Prev.LSN, Bytes: segmentHeader, Size: s.size, State: stateOK}
-	if i > 0 && s.head.Prev != v.rep.End && files[i-1].seq+1 == s.seq && !v.broken() {
-		v.problem(&CorruptError{Kind: ErrForeign, File: s.path, Expected: "a segment that follows " + v.rep.End.String(),
+	row := SegmentReport{File: s.path, Seq: s.seq, First: s.head.Prev.LSN + 1, Last: s.head.Prev.LSN, Bytes: segmentHeaderSize, Size: s.size, State: stateOK}
+	if i > 0 && s.head.Prev != v.rep.End && files[i-1].seq+1 == s.seq && !v.previousDamaged() {
+		v.addProblem(&CorruptError{Kind: ErrForeign, File: s.path, Expected: "a segment that follows " + v.rep.End.String(),
 			Found: "one that follows " + s.head.Prev.String(), Good: v.rep.End, Advice: adviseRepair})
 		row.State = stateDamaged
 	}
 	f, err := v.fs.Open(s.path)
 	if errors.Is(err, os.ErrNotExist) {
-		v.trimmed(row, files, used, i)
+		v.markTrimmed(row, files, used, i)
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("open segment %s: %w", s.path, err)
 	}
 	defer f.Close()
-	w := newWalker(f, s.size, segmentHeader, s.head.Prev, MaxFrameBytes)
+	w := newWalker(f, s.size, segmentHeaderSize, s.head.Prev, MaxFrameBytes)
 	err = v.walk(w, s, &row, files, i == used-1)
 	if row.State == stateTrimmed {
-		v.trimmed(row, files, used, i)
+		v.markTrimmed(row, files, used, i)
 		return err
 	}
 	v.rep.Segments = append(v.rep.Segments, row)
@@ -227,7 +227,7 @@ func (v *verifier) segment(s segmentFile, files []segmentFile, used, i int) erro
 
 // markTrimmed records that a segment was trimmed during verification, so the log now starts after
 // it.
-func (v *verifier) trimmed(row SegmentReport, files []segmentFile, used, i int) {
+func (v *verifier) markTrimmed(row SegmentReport, files []segmentFile, used, i int) {
 	row.State = stateTrimmed
 	v.rep.Segments = append(v.rep.Segments, row)
 	if i+1 < used {
@@ -236,7 +236,7 @@ func (v *verifier) trimmed(row SegmentReport, files []segmentFile, used, i int) 
 }
 
 // previousDamaged reports whether the previous segment has already been reported as damaged.
-func (v *verifier) broken() bool {
+func (v *verifier) previousDamaged() bool {
 	n := len(v.rep.Segments)
 	return n > 0 && v.rep.Segments[n-1].State == stateDamaged
 }

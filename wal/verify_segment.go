@@ -12,7 +12,7 @@ import (
 func (v *verifier) walk(w *walker, s segmentFile, row *SegmentReport, files []segmentFile, last bool) error {
 	base := v.rep.Bytes
 	for tries := 0; ; {
-		st, err := w.look()
+		st, err := w.peek()
 		if err != nil {
 			return fmt.Errorf("read segment %s at offset %d: %w", s.path, w.off, err)
 		}
@@ -24,14 +24,14 @@ func (v *verifier) walk(w *walker, s segmentFile, row *SegmentReport, files []se
 			v.rep.Bytes = base + row.Bytes
 			continue
 		}
-		done, err := v.stopped(w, s, st, row, files, last, tries)
+		done, err := v.handleChainEnd(w, s, st, row, files, last, tries)
 		if err != nil || done {
 			v.rep.Bytes = base + s.size
 			v.o.Progress(v.rep.Bytes, v.total)
 			return err
 		}
 		tries++
-		w.win.drop()
+		w.win.invalidate()
 	}
 }
 
@@ -39,7 +39,7 @@ func (v *verifier) walk(w *walker, s segmentFile, row *SegmentReport, files []se
 func (v *verifier) frame(w *walker, st step, row *SegmentReport) error {
 	f := st.copyFrame(nil)
 	if err := f.Each(func(Record) error { return nil }); err != nil {
-		v.problem(&CorruptError{File: row.File, Offset: st.off, Expected: fmt.Sprintf("the records %d to %d", f.First, f.Last()), Found: err.Error(), Good: w.pos, Advice: adviseRepair})
+		v.addProblem(&CorruptError{File: row.File, Offset: st.off, Expected: fmt.Sprintf("the records %d to %d", f.First, f.Last()), Found: err.Error(), Good: w.pos, Advice: adviseRepair})
 		row.State = stateDamaged
 	} else if err := v.o.OnFrame(f); err != nil {
 		return err
@@ -48,7 +48,7 @@ func (v *verifier) frame(w *walker, st step, row *SegmentReport) error {
 		return err
 	}
 	before := w.off
-	w.accept(st)
+	w.advance(st)
 	if row.FirstEpoch == 0 {
 		row.FirstEpoch = f.Epoch
 	}
@@ -79,9 +79,9 @@ func (v *verifier) joinMark(w *walker, st step, row *SegmentReport) error {
 		if !again {
 			break
 		}
-		w.win.drop() // a daemon may be writing
+		w.win.invalidate() // a daemon may be writing
 	}
-	v.problem(&CorruptError{File: row.File, Offset: w.off, Expected: fmt.Sprintf("a join mark of %d bytes before LSN %d", st.off-w.off, st.head.First), Found: "a corrupt one",
+	v.addProblem(&CorruptError{File: row.File, Offset: w.off, Expected: fmt.Sprintf("a join mark of %d bytes before LSN %d", st.off-w.off, st.head.First), Found: "a corrupt one",
 		Good: w.pos, Advice: "no record is missing; check the health of the disk"})
 	row.State = stateDamaged
 	return nil
@@ -89,8 +89,8 @@ func (v *verifier) joinMark(w *walker, st step, row *SegmentReport) error {
 
 // handleChainEnd evaluates an offset at which no frame continues the chain. It returns false if the
 // caller should reread that offset.
-func (v *verifier) stopped(w *walker, s segmentFile, st step, row *SegmentReport, files []segmentFile, last bool, tries int) (bool, error) {
-	bad, err := v.judge(w, s, st, files, last)
+func (v *verifier) handleChainEnd(w *walker, s segmentFile, st step, row *SegmentReport, files []segmentFile, last bool, tries int) (bool, error) {
+	bad, err := v.checkSegmentEnd(w, s, st, files, last)
 	if err != nil || bad == nil {
 		return true, err
 	}
@@ -105,40 +105,40 @@ func (v *verifier) stopped(w *walker, s segmentFile, st step, row *SegmentReport
 	if last {
 		v.rep.Tail = TailDamaged
 	}
-	v.problem(bad)
+	v.addProblem(bad)
 	return true, nil
 }
 
 // rotatedAt reports whether a running daemon has started segment seq at pos since the files were
 // listed.
-func (v *verifier) continued(seq uint64, pos Position) bool {
+func (v *verifier) rotatedAt(seq uint64, pos Position) bool {
 	now, err := readSegmentFile(v.fs, v.dir, seq)
 	if err != nil || now.state != headGood || now.check(&v.rep.Identity) != nil || now.head.Prev != pos {
 		return false
 	}
-	v.more = &now
+	v.newSegment = &now
 	return true
 }
 
 // checkSegmentEnd returns the problem at the end of a segment, if any. For the last segment, it
 // applies recovery's decision and sets Report.Tail.
-func (v *verifier) judge(w *walker, s segmentFile, st step, files []segmentFile, last bool) (problem, err error) {
+func (v *verifier) checkSegmentEnd(w *walker, s segmentFile, st step, files []segmentFile, last bool) (problem, err error) {
 	if !last {
 		next := files[int(s.seq-files[0].seq)+1]
 		if w.pos.LSN < next.head.Prev.LSN {
-			return damage(s.path, w, st, fmt.Sprintf("%s starts after %v", next.path, next.head.Prev)), nil
+			return corruptFrameError(s.path, w, st, fmt.Sprintf("%s starts after %v", next.path, next.head.Prev)), nil
 		}
 		return nil, nil
 	}
-	if st.refuse != nil {
-		return damage(s.path, w, st, ""), nil
+	if st.unsupported != nil {
+		return corruptFrameError(s.path, w, st, ""), nil
 	}
-	if v.continued(s.seq+1, w.pos) {
+	if v.rotatedAt(s.seq+1, w.pos) {
 		v.rep.Tail = TailOpen
 		return nil, nil
 	}
-	t := tail{Good: w.pos, Found: st.found, Mark: v.mark}
-	if t.NeverWhole, err = neverWhole(&w.win, st); err != nil {
+	t := tailEvidence{Good: w.pos, Found: st.found, Mark: v.mark}
+	if t.NeverWhole, err = provablyTorn(&w.win, st); err != nil {
 		return nil, err
 	}
 	r := recoverer{o: Options{FS: v.fs}, mark: v.mark}
@@ -147,7 +147,7 @@ func (v *verifier) judge(w *walker, s segmentFile, st step, files []segmentFile,
 	}
 	switch d := decide(t); {
 	case d.Action == actionRefuse:
-		return damage(s.path, w, st, d.Proof), nil
+		return corruptFrameError(s.path, w, st, d.Proof), nil
 	case d.Action == actionCut:
 		v.rep.Tail = TailLive
 	case v.mark != nil && *v.mark == w.pos:

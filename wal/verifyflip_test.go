@@ -10,14 +10,14 @@ import (
 )
 
 // verifyDetectsChange reports whether Verify detects that the log was modified.
-func noticed(t *testing.T, fs vfs.FS, want Position) bool {
+func verifyDetectsChange(t *testing.T, fs vfs.FS, want Position) bool {
 	t.Helper()
 	rep, err := Verify(fs, "wal", VerifyOptions{})
 	return err != nil || len(rep.Problems) > 0 || rep.End != want
 }
 
 // withFlippedBit flips one bit of the byte at offset at, calls fn, and restores the file.
-func flipped(t *testing.T, fs vfs.FS, path string, whole []byte, at int, fn func()) {
+func withFlippedBit(t *testing.T, fs vfs.FS, path string, whole []byte, at int, fn func()) {
 	t.Helper()
 	b := append([]byte(nil), whole...)
 	b[at] ^= 1 << (at % 8)
@@ -29,7 +29,7 @@ func flipped(t *testing.T, fs vfs.FS, path string, whole []byte, at int, fn func
 // Verify detects a flipped bit in any byte of a small log, in the segment header and in the frames.
 func TestVerifyFindsEveryFlip(t *testing.T) {
 	t.Parallel()
-	crashed, o, frames, end := small(t)
+	crashed, o, frames, end := smallLog(t)
 	path := o.Dir + "/" + segmentName(1)
 	whole := readRaw(t, crashed, path)
 	fs := vfs.NewMem()
@@ -38,12 +38,12 @@ func TestVerifyFindsEveryFlip(t *testing.T) {
 	}
 	writeRaw(t, fs, path, whole)
 	want := frames[len(frames)-1].End()
-	if noticed(t, fs, want) {
+	if verifyDetectsChange(t, fs, want) {
 		t.Fatal("the log is not sound")
 	}
 	for at := range end {
-		flipped(t, fs, path, whole, at, func() {
-			if !noticed(t, fs, want) {
+		withFlippedBit(t, fs, path, whole, at, func() {
+			if !verifyDetectsChange(t, fs, want) {
 				t.Errorf("a flipped bit in byte %d of %d is not found", at, end)
 			}
 		})
@@ -67,7 +67,7 @@ func TestVerifyFindsFlipsInLargeLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := frames[len(frames)-1].End()
-	if len(segments) < 8 || noticed(t, fs, want) {
+	if len(segments) < 8 || verifyDetectsChange(t, fs, want) {
 		t.Fatalf("%d segments", len(segments))
 	}
 	names, err := fs.List(o.Dir)
@@ -89,8 +89,8 @@ func TestVerifyFindsFlipsInLargeLog(t *testing.T) {
 		path := o.Dir + "/" + name
 		whole := readRaw(t, fs, path)
 		at := rnd.IntN(int(sizes[name]))
-		flipped(t, fs, path, whole, at, func() {
-			if !noticed(t, fs, want) {
+		withFlippedBit(t, fs, path, whole, at, func() {
+			if !verifyDetectsChange(t, fs, want) {
 				t.Errorf("seed %d: a flipped bit in byte %d of %s, %d bytes, is not found (%v)", seed, at, name, sizes[name], names)
 			}
 		})

@@ -51,30 +51,30 @@ func (w *window) ahead(off int64, n int) ([]byte, error) {
 }
 
 // invalidate discards the buffer. It is called when the file may have changed.
-func (w *window) drop() { w.buf = w.buf[:0] }
+func (w *window) invalidate() { w.buf = w.buf[:0] }
 
 // scanResult classifies the bytes at the offset where the next frame is expected.
-type found uint8
+type scanResult uint8
 
 const (
-	foundFrame found = iota // a valid frame that continues the chain
-	foundZero               // zeros: the clean end
-	foundShort              // the file ends before a whole header
-	foundBad                // anything else
+	foundFrame scanResult = iota // a valid frame that continues the chain
+	foundZero                    // zeros: the clean end
+	foundShort                   // the file ends before a whole header
+	foundBad                     // anything else
 )
 
 // step is the result of walker.peek.
 type step struct {
-	found  found
-	off    int64  // where the frame itself begins
-	size   int64  // bytes from the walker's offset to the end of the frame
-	head   Header // set for foundFrame, and for foundBad if headOK
-	headOK bool   // the header is valid and continues the chain; the payload may be bad
-	valid  bool   // for foundBad: the frame is intact but belongs elsewhere
-	joined bool
-	bytes  []byte // the frame; valid until the next peek
-	why    string // foundBad: what is wrong
-	refuse error  // for foundBad: not corrupt, but of an unknown version or too large
+	found       scanResult
+	off         int64  // where the frame itself begins
+	size        int64  // bytes from the walker's offset to the end of the frame
+	head        Header // set for foundFrame, and for foundBad if headOK
+	headOK      bool   // the header is valid and continues the chain; the payload may be bad
+	valid       bool   // for foundBad: the frame is intact but belongs elsewhere
+	joined      bool
+	bytes       []byte // the frame; valid until the next peek
+	why         string // foundBad: what is wrong
+	unsupported error  // for foundBad: not corrupt, but of an unknown version or too large
 }
 
 // walker follows the chain of frames through one segment.
@@ -92,7 +92,7 @@ func newWalker(f io.ReaderAt, limit int64, off int64, pos Position, maxFrame uin
 }
 
 // peek examines the next frame without advancing. It returns only I/O errors.
-func (w *walker) look() (step, error) {
+func (w *walker) peek() (step, error) {
 	at, joined := w.off, false
 	b, err := w.win.bytes(at, HeaderSize)
 	if err != nil {
@@ -124,14 +124,14 @@ func (w *walker) frame(s *step, b []byte) error {
 		err = h.checkLimit(w.maxFrame)
 	}
 	if err != nil {
-		s.why = reason(err)
+		s.why = errorDetail(err)
 		if errors.Is(err, ErrVersion) || errors.Is(err, ErrTooLarge) {
-			s.refuse = err // the header checksum is valid, so this is not corruption
+			s.unsupported = err // the header checksum is valid, so this is not corruption
 		}
 		return nil
 	}
 	s.head, s.size = h, s.off+h.Size()-w.off
-	why := w.breaks(h)
+	why := w.chainMismatch(h)
 	s.headOK = why == ""
 	if s.off+h.Size() > w.win.limit {
 		s.why = fmt.Sprintf("a frame of %d bytes in a file of %d", h.Size(), w.win.limit)
@@ -158,7 +158,7 @@ func (w *walker) frame(s *step, b []byte) error {
 }
 
 // chainMismatch describes why h does not continue the chain. It returns "" if it does.
-func (w *walker) breaks(h Header) string {
+func (w *walker) chainMismatch(h Header) string {
 	switch {
 	case h.First != w.pos.LSN+1:
 		return fmt.Sprintf("a frame of LSN %d to %d", h.First, h.Last())
@@ -171,7 +171,7 @@ func (w *walker) breaks(h Header) string {
 }
 
 // advance moves past a frame returned by peek.
-func (w *walker) accept(s step) {
+func (w *walker) advance(s step) {
 	if !s.joined {
 		w.begin, w.prev = w.off, w.pos
 	}
@@ -179,7 +179,7 @@ func (w *walker) accept(s step) {
 }
 
 // copyFrame returns a copy of the step's frame, with space for a terminator.
-func (s step) copyFrame(d *decoders) *Frame {
+func (s step) copyFrame(d *decoderPool) *Frame {
 	n := len(s.bytes)
 	padded := bulk.Append(make([]byte, 0, n+HeaderSize), s.bytes)[:n+HeaderSize]
 	return &Frame{Header: s.head, Bytes: padded[:n:n], padded: padded, dec: d, checked: true}

@@ -34,30 +34,30 @@ type Writer struct {
 	progress atomic.Uint64
 	last     LSN       // last LSN of the newest frame; owned by the goroutine
 	began    time.Time // when that frame's write began; owned by the goroutine
-	gathering
+	groupCommitState
 
-	tight atomic.Bool // fullOrStopped is true if mu.err is set or the queue exceeds its limit. It is written with mu held, and saves most writes from locking mu two more times.
+	fullOrStopped atomic.Bool // fullOrStopped is true if mu.err is set or the queue exceeds its limit. It is written with mu held, and saves most writes from locking mu two more times.
 
 	mu struct {
 		sync.Mutex
-		queue  []*chunk // pending frames; the last one is still filling
-		free   []*chunk
-		next   LSN           // LSN of the next record
-		guess  int           // buffer size hint, taken from the last frame
-		want   uint32        // signal pace when the only chunk has this many records; 0 disables
-		queued int           // bytes of QueueBytes used by records that are not durable yet
-		room   chan struct{} // closed when the queue is back within its limit; nil if no waiters
-		err    error         // ErrClosed or the log's failure; once set, Append fails
+		queue         []*chunk // pending frames; the last one is still filling
+		free          []*chunk
+		next          LSN           // LSN of the next record
+		guess         int           // buffer size hint, taken from the last frame
+		notifyAtCount uint32        // signal pace when the only chunk has this many records; 0 disables
+		queued        int           // bytes of QueueBytes used by records that are not durable yet
+		room          chan struct{} // closed when the queue is back within its limit; nil if no waiters
+		err           error         // ErrClosed or the log's failure; once set, Append fails
 	}
 }
 
 // chunk is a pending frame. buf holds space for the header, followed by the raw payload.
 type chunk struct {
-	buf   []byte
-	first LSN
-	count uint32
-	since time.Time // when the first record was appended
-	room  int       // bytes charged against QueueBytes
+	buf        []byte
+	first      LSN
+	count      uint32
+	since      time.Time // when the first record was appended
+	queueBytes int       // bytes charged against QueueBytes
 }
 
 // NewWriter starts a Writer that appends to the log in o.Epoch. While it is open, NewWriter,
@@ -72,7 +72,7 @@ func (l *Log) NewWriter(o WriterOptions) (*Writer, error) {
 	}
 	l.app.Lock()
 	defer l.app.Unlock()
-	if err := l.usable(false); err != nil {
+	if err := l.checkWritable(false); err != nil {
 		return nil, err
 	}
 	end := l.End()
@@ -131,7 +131,7 @@ func (w *Writer) Append(kind Kind, payload []byte) (LSN, error) {
 	}
 	lsn, fresh, full := w.appendLocked(kind, payload, size)
 	w.mu.Unlock()
-	w.appended(fresh, full)
+	w.notifyAppend(fresh, full)
 	return lsn, nil
 }
 
@@ -155,7 +155,7 @@ func (w *Writer) AppendAll(records []Record) (first LSN, err error) {
 		anyFresh, anyFull = anyFresh || fresh, anyFull || full
 	}
 	w.mu.Unlock()
-	w.appended(anyFresh, anyFull)
+	w.notifyAppend(anyFresh, anyFull)
 	return first, nil
 }
 
@@ -165,24 +165,24 @@ func (w *Writer) appendLocked(kind Kind, payload []byte, size int) (lsn LSN, fre
 	before := len(c.buf)
 	c.buf = appendRecord(c.buf, kind, payload)
 	c.count++
-	room := bulk.Room(len(c.buf)-before, w.o.QueueBytes)
-	c.room += room
+	room := bulk.QueueCost(len(c.buf)-before, w.o.QueueBytes)
+	c.queueBytes += room
 	if w.mu.queued += room; w.mu.queued > w.o.QueueBytes {
-		w.tight.Store(true)
+		w.fullOrStopped.Store(true)
 	}
 	lsn = w.mu.next
 	w.mu.next++
-	full = fresh && len(w.mu.queue) > 1 || w.mu.want > 0 && c.count >= w.mu.want
+	full = fresh && len(w.mu.queue) > 1 || w.mu.notifyAtCount > 0 && c.count >= w.mu.notifyAtCount
 	return lsn, fresh, full
 }
 
 // notifyAppend wakes the writer goroutine after an append.
-func (w *Writer) appended(fresh, full bool) {
+func (w *Writer) notifyAppend(fresh, full bool) {
 	if fresh {
 		w.signal()
 	}
 	if full {
-		poke(w.pace)
+		trySignal(w.pace)
 	}
 }
 
@@ -200,14 +200,14 @@ func (w *Writer) chunkFor(size int) (c *chunk, fresh bool) {
 	} else {
 		c = &chunk{buf: make([]byte, HeaderSize, max(w.mu.guess, 2*HeaderSize+size))}
 	}
-	c.first, c.count, c.since, c.room = w.mu.next, 0, time.Now(), 0
+	c.first, c.count, c.since, c.queueBytes = w.mu.next, 0, time.Now(), 0
 	w.mu.queue = append(w.mu.queue, c)
 	return c, true
 }
 
-func (w *Writer) signal() { poke(w.wake) }
+func (w *Writer) signal() { trySignal(w.wake) }
 
-func poke(c chan struct{}) {
+func trySignal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -218,13 +218,13 @@ func poke(c chan struct{}) {
 // committed. See WriterOptions.Pace.
 func (w *Writer) Progress(lsn LSN) {
 	w.progress.Store(uint64(lsn))
-	poke(w.pace)
+	trySignal(w.pace)
 }
 
 // Admit applies backpressure: it blocks while more than QueueBytes are not yet durable. The error
 // is ErrClosed, ErrFailed or the context's error.
 func (w *Writer) Admit(ctx context.Context) error {
-	for w.tight.Load() {
+	for w.fullOrStopped.Load() {
 		w.mu.Lock()
 		err, full := w.mu.err, w.mu.queued > w.o.QueueBytes
 		if full && w.mu.room == nil {
@@ -246,7 +246,7 @@ func (w *Writer) Admit(ctx context.Context) error {
 
 // Full reports whether Admit would wait now.
 func (w *Writer) Full() bool {
-	if !w.tight.Load() {
+	if !w.fullOrStopped.Load() {
 		return false
 	}
 	w.mu.Lock()
@@ -260,7 +260,7 @@ func (w *Writer) stop(err error) {
 	w.once.Do(func() {
 		w.mu.Lock()
 		w.mu.err, w.mu.queue = err, nil
-		w.tight.Store(true)
+		w.fullOrStopped.Store(true)
 		if w.mu.room != nil {
 			close(w.mu.room)
 			w.mu.room = nil
@@ -278,7 +278,7 @@ func (w *Writer) Close() error {
 	w.mu.Lock()
 	if w.mu.err == nil {
 		w.mu.err = ErrClosed
-		w.tight.Store(true)
+		w.fullOrStopped.Store(true)
 		if w.mu.room != nil {
 			close(w.mu.room)
 			w.mu.room = nil
@@ -286,7 +286,7 @@ func (w *Writer) Close() error {
 	}
 	w.mu.Unlock()
 	w.signal()
-	poke(w.pace)
+	trySignal(w.pace)
 	select {
 	case <-w.done:
 	case <-w.stopped:

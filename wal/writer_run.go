@@ -11,11 +11,11 @@ import (
 func (w *Writer) run() {
 	defer close(w.done)
 	for {
-		if w.waiting() {
-			w.hold()
-			w.gather()
+		if w.hasQueued() {
+			w.waitForProgress()
+			w.waitForBatch()
 		}
-		c, end := w.take()
+		c, end := w.dequeue()
 		if c != nil {
 			if !w.commit(c) {
 				return
@@ -28,7 +28,7 @@ func (w *Writer) run() {
 	}
 }
 
-func (w *Writer) waiting() bool {
+func (w *Writer) hasQueued() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.mu.queue) > 0
@@ -36,7 +36,7 @@ func (w *Writer) waiting() bool {
 
 // waitForProgress waits until the previous frame is committed, a full frame is queued, or Pace has
 // elapsed since the previous frame was started.
-func (w *Writer) hold() {
+func (w *Writer) waitForProgress() {
 	if w.o.Pace <= 0 || LSN(w.progress.Load()) >= w.last {
 		return
 	}
@@ -65,7 +65,7 @@ func (w *Writer) urgent() bool {
 
 // dequeue removes and returns the oldest chunk. end is true if the queue is empty and the writer is
 // stopping.
-func (w *Writer) take() (c *chunk, end bool) {
+func (w *Writer) dequeue() (c *chunk, end bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.mu.queue) == 0 {
@@ -83,7 +83,7 @@ func (w *Writer) take() (c *chunk, end bool) {
 func (w *Writer) commit(c *chunk) bool {
 	taken, end := time.Now(), w.l.End()
 	defer bulk.Begin(len(c.buf))()
-	f, kept := seal(Header{Count: c.count, Epoch: w.o.Epoch, First: c.first, Committed: w.o.Committed(), Time: w.o.Now(), Prev: end.Hash}, c.buf, w.comp)
+	f, kept := buildFrame(Header{Count: c.count, Epoch: w.o.Epoch, First: c.first, Committed: w.o.Committed(), Time: w.o.Now(), Prev: end.Hash}, c.buf, w.comp)
 	f.dec = &w.l.dec
 	w.last, w.began, w.count = f.Last(), time.Now(), f.Count
 	pos, err := w.l.commit(f)
@@ -100,20 +100,20 @@ func (w *Writer) commit(c *chunk) bool {
 // maxYieldRecords is the largest frame, in records, for which the writer yields before the local
 // sync. Yielding sends the frame to the standbys first, so that their disks start sooner. With many
 // clients, it would delay the sync until all their replies had been processed.
-const fewRecords = 16
+const maxYieldRecords = 16
 
 // commit appends and syncs the frame of the open Writer.
 func (l *Log) commit(f *Frame) (Position, error) {
 	l.app.Lock()
 	defer l.app.Unlock()
-	if err := l.usable(true); err != nil {
+	if err := l.checkWritable(true); err != nil {
 		return Position{}, err
 	}
 	one := [1]*Frame{f}
 	if err := l.put(one[:]); err != nil {
 		return Position{}, err
 	}
-	if f.Count <= fewRecords && l.isRead() {
+	if f.Count <= maxYieldRecords && l.hasReaders() {
 		runtime.Gosched()
 	}
 	return l.sync()
@@ -124,11 +124,11 @@ func (l *Log) commit(f *Frame) (Position, error) {
 func (w *Writer) recycle(c *chunk, kept bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.queued -= c.room; w.mu.room != nil && w.mu.queued <= w.o.QueueBytes {
+	if w.mu.queued -= c.queueBytes; w.mu.room != nil && w.mu.queued <= w.o.QueueBytes {
 		close(w.mu.room)
 		w.mu.room = nil
 	}
-	w.tight.Store(w.mu.err != nil || w.mu.queued > w.o.QueueBytes)
+	w.fullOrStopped.Store(w.mu.err != nil || w.mu.queued > w.o.QueueBytes)
 	if !kept && len(w.mu.free) < 4 && cap(c.buf) <= 2*w.o.FrameBytes {
 		c.buf = c.buf[:HeaderSize]
 		w.mu.free = append(w.mu.free, c)

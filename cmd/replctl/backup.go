@@ -18,7 +18,7 @@ import (
 const archiveHelp = `Select the archive with --config, or with --from and --of (and --key-file). S3 credentials are read
 from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
 
-const whichArchive = "no archive specified: use --config FILE with archive.url, or --from URL and --of CLUSTER"
+const noArchiveMessage = "no archive specified: use --config FILE with archive.url, or --from URL and --of CLUSTER"
 
 // archiveFlags selects an archive.
 type archiveFlags struct{ url, cluster, group, keyFile string }
@@ -31,13 +31,13 @@ func (f *archiveFlags) add(cmd *cobra.Command) {
 }
 
 // fillArchiveFlags takes the values of unset flags from --config.
-func (a *app) fill(f *archiveFlags) (*config.Config, error) {
+func (a *app) fillArchiveFlags(f *archiveFlags) (*config.Config, error) {
 	var c *config.Config
 	f.group = cmp.Or(a.group, config.DefaultGroup)
 	if a.config != "" {
 		var err error
-		if c, err = a.file(); err == nil && len(c.Groups) > 0 {
-			c, err = a.settings()
+		if c, err = a.loadConfig(); err == nil && len(c.Groups) > 0 {
+			c, err = a.groupConfig()
 		}
 		if err != nil {
 			return nil, err
@@ -54,13 +54,13 @@ func (a *app) fill(f *archiveFlags) (*config.Config, error) {
 		}
 	}
 	if f.url == "" || f.cluster == "" {
-		return c, usageError(whichArchive)
+		return c, usageError(noArchiveMessage)
 	}
 	return c, nil
 }
 
 func (a *app) openArchive(ctx context.Context, f *archiveFlags) (*archive.Archive, error) {
-	if _, err := a.fill(f); err != nil {
+	if _, err := a.fillArchiveFlags(f); err != nil {
 		return nil, err
 	}
 	return archive.Open(ctx, archive.Options{URL: f.url, KeyFile: f.keyFile, Cluster: f.cluster, Group: f.group})
@@ -90,7 +90,7 @@ an interrupted backup by repeating the command.`,
 			if len(args) > 0 {
 				req.Node = args[0]
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Backup(ctx, req, a.progress)
 				if err != nil {
 					return err
@@ -125,7 +125,7 @@ func (a *app) backupListCmd() *cobra.Command {
 				}
 				table(w, []string{"ID", "CREATED", "NODE", ">EPOCH", ">LSN", ">KEYS", ">BYTES", ">SENT", "DIGEST", "NOTE"}, rows)
 			})
-			return errors.Join(err, damage(bad))
+			return errors.Join(err, withDamageCode(bad))
 		},
 	}
 	f.add(cmd)
@@ -151,7 +151,7 @@ func (a *app) backupExpireCmd() *cobra.Command {
 			}
 			out, err := ar.Expire(cmd.Context(), p)
 			if err != nil {
-				return damage(err)
+				return withDamageCode(err)
 			}
 			return a.emit(out, func(w io.Writer) {
 				verb := "removed"
@@ -192,7 +192,7 @@ func (a *app) backupKeygenCmd() *cobra.Command {
 }
 
 // withDamageCode attaches exitDifference to an error that reports a damaged archive.
-func damage(err error) error {
+func withDamageCode(err error) error {
 	if errors.Is(err, archive.ErrDamaged) {
 		return &codeError{code: exitDifference, err: err}
 	}

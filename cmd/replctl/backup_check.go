@@ -76,7 +76,7 @@ func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error
 			}
 			_, _ = io.WriteString(w, g.text())
 		}
-	}), silent(code))
+	}), exitSilently(code))
 }
 
 // archivedGroups lists the groups to check: that of --group, else those of the configuration, else
@@ -86,7 +86,7 @@ func (a *app) archivedGroups(ctx context.Context, f archiveFlags) (groups []stri
 		return []string{a.group}, nil
 	}
 	if a.config != "" {
-		c, err := a.file()
+		c, err := a.loadConfig()
 		if err != nil {
 			return nil, err
 		}
@@ -94,7 +94,7 @@ func (a *app) archivedGroups(ctx context.Context, f archiveFlags) (groups []stri
 			return a.configuredGroups(c, f)
 		}
 	}
-	if _, err := a.fill(&f); err != nil {
+	if _, err := a.fillArchiveFlags(&f); err != nil {
 		return nil, err
 	}
 	places, err := archive.Find(ctx, f.url, f.cluster)
@@ -109,7 +109,7 @@ func (a *app) archivedGroups(ctx context.Context, f archiveFlags) (groups []stri
 
 // configuredGroups lists the groups of c that have an archive, and reports the others.
 func (a *app) configuredGroups(c *config.Config, f archiveFlags) (groups []string, err error) {
-	for _, g := range c.Each() {
+	for _, g := range c.GroupConfigs() {
 		if cmp.Or(f.url, g.Archive.URL) == "" {
 			a.progress(admin.Event{Message: "group " + g.Group + " is not checked: it has no archive.url on this node"})
 			continue
@@ -117,7 +117,7 @@ func (a *app) configuredGroups(c *config.Config, f archiveFlags) (groups []strin
 		groups = append(groups, g.Group)
 	}
 	if len(groups) == 0 {
-		return nil, usageError(whichArchive)
+		return nil, usageError(noArchiveMessage)
 	}
 	return groups, nil
 }
@@ -175,7 +175,7 @@ const archivingNodesTimeout = 10 * time.Second
 func (a *app) archivingNodes(ctx context.Context) (nodes []admin.NodeStatus, active string) {
 	ctx, cancel := context.WithTimeout(ctx, archivingNodesTimeout)
 	defer cancel()
-	_ = a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+	_ = a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 		st, err := c.Status(ctx, false)
 		active = st.Active
 		for _, n := range st.Nodes {

@@ -17,7 +17,7 @@ import (
 )
 
 // certExpiryWarning is how long before expiry certs list warns about a certificate.
-const soon = 30 * 24 * time.Hour
+const certExpiryWarning = 30 * 24 * time.Hour
 
 func (a *app) certsCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -41,7 +41,7 @@ node.`,
 
 // certsFlags adds the flags that init, issue and renew share.
 func certsFlags(cmd *cobra.Command, r *certs.Request, valid time.Duration, key bool) {
-	cmd.Flags().DurationVar(&r.Valid, "valid", valid, "lifetime")
+	cmd.Flags().DurationVar(&r.Lifetime, "valid", valid, "lifetime")
 	if key {
 		cmd.Flags().StringVar(&r.Algorithm, "key", certs.Ed25519, "key algorithm: ed25519, or p256 for software that does not support ed25519")
 	}
@@ -60,10 +60,10 @@ func (a *app) certsInitCmd(dir *string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.made([]certRow{a.rowOf(filepath.Join(*dir, certs.CACert), c)})
+			return a.emitCerts([]certRow{a.newCertRow(filepath.Join(*dir, certs.CACert), c)})
 		},
 	}
-	certsFlags(cmd, &r, certs.CAValid, true)
+	certsFlags(cmd, &r, certs.CALifetime, true)
 	cmd.Flags().BoolVar(&r.Clients, "clients", false, "create the CA for clients (client.tls_ca); certs issue then creates client certificates with it")
 	return cmd
 }
@@ -77,7 +77,7 @@ func (a *app) certsIssueCmd(dir *string) *cobra.Command {
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.eachNode(r, *dir, args, certs.Issue) },
 	}
-	certsFlags(cmd, &r, certs.NodeValid, true)
+	certsFlags(cmd, &r, certs.NodeLifetime, true)
 	cmd.Flags().StringSliceVar(&r.Hosts, "host", nil, "host name or `address` at which clients reach the node, for host name verification; repeatable")
 	return cmd
 }
@@ -92,7 +92,7 @@ changed file within seconds, or immediately on SIGHUP. Its connections stay open
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.eachNode(r, *dir, args, certs.Renew) },
 	}
-	certsFlags(cmd, &r, certs.NodeValid, false)
+	certsFlags(cmd, &r, certs.NodeLifetime, false)
 	return cmd
 }
 
@@ -104,9 +104,9 @@ func (a *app) eachNode(r certs.Request, dir string, nodes []string, do func(cert
 		if err != nil {
 			return err
 		}
-		rows = append(rows, a.rowOf(filepath.Join(dir, node+".crt"), c))
+		rows = append(rows, a.newCertRow(filepath.Join(dir, node+".crt"), c))
 	}
-	return a.made(rows)
+	return a.emitCerts(rows)
 }
 
 func (a *app) certsListCmd(dir *string) *cobra.Command {
@@ -134,17 +134,17 @@ for another 30 days, 3 if one expires sooner or has expired, and 1 if a file can
 					return err
 				}
 				for _, c := range all {
-					row := a.rowOf(path, c)
-					if row.Left < soon {
+					row := a.newCertRow(path, c)
+					if row.Left < certExpiryWarning {
 						code = exitDegraded
 					}
 					rows = append(rows, row)
 				}
 			}
-			if err := a.made(rows); err != nil {
+			if err := a.emitCerts(rows); err != nil {
 				return err
 			}
-			return silent(code)
+			return exitSilently(code)
 		},
 	}
 }
@@ -160,7 +160,7 @@ type certRow struct {
 	Left     time.Duration `json:"left_ns"`
 }
 
-func (a *app) rowOf(path string, c *x509.Certificate) certRow {
+func (a *app) newCertRow(path string, c *x509.Certificate) certRow {
 	kind, names := "node", certs.Names(c)
 	switch {
 	case c.IsCA:
@@ -181,7 +181,7 @@ func keyName(c *x509.Certificate) string {
 	return c.PublicKeyAlgorithm.String()
 }
 
-func (a *app) made(rows []certRow) error {
+func (a *app) emitCerts(rows []certRow) error {
 	return a.emit(rows, func(w io.Writer) {
 		var cells [][]string
 		for _, r := range rows {
@@ -189,7 +189,7 @@ func (a *app) made(rows []certRow) error {
 			switch {
 			case r.Left <= 0:
 				left = "EXPIRED"
-			case r.Left < soon:
+			case r.Left < certExpiryWarning:
 				left += ", renew"
 			}
 			cells = append(cells, []string{r.File, r.Kind, strings.Join(r.Names, " "), r.Key, r.NotAfter.Format(time.RFC3339), left})

@@ -29,7 +29,7 @@ configuration sets their interval and number.
 			if len(args) > 0 {
 				req.Node = args[0]
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Checkpoints(ctx, req, a.progress)
 				if err != nil {
 					return err

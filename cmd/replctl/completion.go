@@ -12,7 +12,7 @@ import (
 )
 
 // completionTimeout limits how long shell completion waits for a node.
-const completeWithin = time.Second
+const completionTimeout = time.Second
 
 // completeNodes makes every command that takes a NODE complete the names of data nodes. It skips
 // certs, whose names are independent of the cluster.
@@ -47,7 +47,7 @@ func (a *app) dataNodes(ctx context.Context) (names []string) {
 		a.config = defaultConfig
 	}
 	if a.config != "" {
-		if c, _ := a.settings(); c != nil { // an invalid configuration may still list nodes
+		if c, _ := a.groupConfig(); c != nil { // an invalid configuration may still list nodes
 			for _, p := range c.DataNodes() {
 				names = append(names, p.Name)
 			}
@@ -57,9 +57,9 @@ func (a *app) dataNodes(ctx context.Context) (names []string) {
 	if ctx == nil {
 		ctx = context.Background()
 	}
-	ctx, cancel := context.WithTimeout(ctx, completeWithin)
+	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	_ = a.ask(ctx, func(ctx context.Context, c *admin.Client) error { // without a node there is nothing to complete
+	_ = a.withClient(ctx, func(ctx context.Context, c *admin.Client) error { // without a node there is nothing to complete
 		st, err := c.Status(ctx, false)
 		for _, n := range st.Nodes {
 			if n.Role != admin.RoleWitness {

@@ -90,7 +90,7 @@ files, so run it on the node's host.
 func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.Diverged, error) {
 	if len(args) == 0 {
 		var out []admin.Diverged
-		err := a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+		err := a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 			var err error
 			out, err = c.Diverged(ctx)
 			return err
@@ -167,7 +167,7 @@ func (a *app) respPipe(d admin.Diverged) error {
 	if err != nil {
 		fmt.Fprintf(a.err, "warning: cannot read the log to skip records that a promotion has kept: %v\n", err)
 	}
-	report, err := replay.Write(a.bytes, func(each func(wal.Record) error) error {
+	report, err := replay.Write(a.rawOut, func(each func(wal.Record) error) error {
 		return eachDiverged(d.Path, func(f *wal.Frame) error {
 			return f.Each(func(r wal.Record) error {
 				if r.LSN <= kept {
@@ -190,7 +190,7 @@ func (a *app) respPipe(d admin.Diverged) error {
 		fmt.Fprintf(a.err, "key %q is left out: %v; try replctl salvage apply %s\n", key, report.Omitted[key], d.Name)
 	}
 	if len(report.Omitted)+len(report.Groups) > 0 {
-		return silent(exitDegraded)
+		return exitSilently(exitDegraded)
 	}
 	return nil
 }

@@ -21,12 +21,12 @@ import (
 
 // diagnosis is what doctor prints.
 type diagnosis struct {
-	Cluster  string          `json:"cluster"`
-	Asked    string          `json:"asked,omitempty"` // the responding node; empty if the local node is not running
-	Active   string          `json:"active,omitempty"`
-	Heirs    []string        `json:"would_take_over,omitempty"`
-	Findings []admin.Finding `json:"findings"`
-	Nodes    []admin.Checkup `json:"nodes,omitempty"`
+	Cluster    string          `json:"cluster"`
+	ReportedBy string          `json:"asked,omitempty"` // the responding node; empty if the local node is not running
+	Active     string          `json:"active,omitempty"`
+	Successors []string        `json:"would_take_over,omitempty"`
+	Findings   []admin.Finding `json:"findings"`
+	Nodes      []admin.Checkup `json:"nodes,omitempty"`
 }
 
 func (a *app) doctorCmd() *cobra.Command {
@@ -52,11 +52,11 @@ The exit code is 0, or 3 if problems were found.`,
 				if err := a.emit(d, func(w io.Writer) { diagnosisText(w, d) }); err != nil || len(d.Findings) == 0 {
 					return err
 				}
-				return silent(exitDegraded)
+				return exitSilently(exitDegraded)
 			}
-			err := a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error { return show(examined(ctx, c)) })
+			err := a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error { return show(diagnoseCluster(ctx, c)) })
 			if notRunning(err) && a.config != "" {
-				return show(a.beforeStart(cmd.Context()))
+				return show(a.diagnoseOffline(cmd.Context()))
 			}
 			return err
 		},
@@ -68,7 +68,7 @@ func notRunning(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
 }
 
-func examined(ctx context.Context, c *admin.Client) (diagnosis, error) {
+func diagnoseCluster(ctx context.Context, c *admin.Client) (diagnosis, error) {
 	all, err := c.Checkups(ctx)
 	if err != nil {
 		return diagnosis{}, err
@@ -78,9 +78,9 @@ func examined(ctx context.Context, c *admin.Client) (diagnosis, error) {
 		return diagnosis{}, err
 	}
 	slices.SortFunc(all, func(a, b admin.Checkup) int { return strings.Compare(a.Node, b.Node) })
-	d := diagnosis{Cluster: st.Cluster, Asked: st.Asked, Active: st.Active, Findings: doctor.Examine(st, all), Nodes: all}
+	d := diagnosis{Cluster: st.Cluster, ReportedBy: st.ReportedBy, Active: st.Active, Findings: doctor.Diagnose(st, all), Nodes: all}
 	if st.TakeOver != nil {
-		d.Heirs = st.TakeOver.Heirs
+		d.Successors = st.TakeOver.Successors
 	}
 	return d, nil
 }
@@ -89,16 +89,16 @@ func examined(ctx context.Context, c *admin.Client) (diagnosis, error) {
 const connectTimeout = 3 * time.Second
 
 // diagnoseOffline runs the checks that are possible while the local node is not running.
-func (a *app) beforeStart(ctx context.Context) (diagnosis, error) {
+func (a *app) diagnoseOffline(ctx context.Context) (diagnosis, error) {
 	c, err := config.Load(config.LoadOptions{File: a.config, Strict: true})
 	if c == nil {
 		return diagnosis{}, err
 	}
-	d := diagnosis{Cluster: c.Cluster, Findings: []admin.Finding{{Node: c.Node, About: "silent", Says: "repld is not running on this host", Cure: "systemctl enable --now repld; if it exits again: journalctl -u repld -n 30"}}}
+	d := diagnosis{Cluster: c.Cluster, Findings: []admin.Finding{{Node: c.Node, Subject: "silent", Message: "repld is not running on this host", Fix: "systemctl enable --now repld; if it exits again: journalctl -u repld -n 30"}}}
 	var wrong *config.Error
 	if errors.As(err, &wrong) {
 		for _, p := range wrong.Problems {
-			d.Findings = append(d.Findings, admin.Finding{Node: c.Node, About: "configuration", Says: p.String(), Cure: "fix the setting, then: repld check-config --config " + a.config})
+			d.Findings = append(d.Findings, admin.Finding{Node: c.Node, Subject: "configuration", Message: p.String(), Fix: "fix the setting, then: repld check-config --config " + a.config})
 		}
 	} else if err != nil {
 		return diagnosis{}, err
@@ -109,9 +109,9 @@ func (a *app) beforeStart(ctx context.Context) (diagnosis, error) {
 			_ = conn.Close()
 			continue
 		}
-		f := admin.Finding{About: "way", Says: fmt.Sprintf("%s cannot connect to %s at %s: nothing is listening there", c.Node, p.Name, p.Addr), Cure: fmt.Sprintf("on %s: systemctl enable --now repld", p.Name)}
+		f := admin.Finding{Subject: "way", Message: fmt.Sprintf("%s cannot connect to %s at %s: nothing is listening there", c.Node, p.Name, p.Addr), Fix: fmt.Sprintf("on %s: systemctl enable --now repld", p.Name)}
 		if !errors.Is(err, syscall.ECONNREFUSED) {
-			f.Says, f.Cure = fmt.Sprintf("%s cannot connect to %s at %s: %v", c.Node, p.Name, p.Addr, err), doctor.LetThrough(p.Name, p.Addr)
+			f.Message, f.Fix = fmt.Sprintf("%s cannot connect to %s at %s: %v", c.Node, p.Name, p.Addr, err), doctor.FirewallFix(p.Name, p.Addr)
 		}
 		d.Findings = append(d.Findings, f)
 	}
@@ -120,21 +120,21 @@ func (a *app) beforeStart(ctx context.Context) (diagnosis, error) {
 
 func diagnosisText(w io.Writer, d diagnosis) {
 	if len(d.Nodes) > 0 {
-		figures(w, d.Nodes)
+		measurementTables(w, d.Nodes)
 	}
 	for i, f := range d.Findings {
 		where := ""
 		if f.Node != "" {
 			where = f.Node + ": "
 		}
-		fmt.Fprintf(w, "%d. %s%s\n   → %s\n", i+1, where, escape.Line(f.Says), escape.Line(f.Cure))
+		fmt.Fprintf(w, "%d. %s%s\n   → %s\n", i+1, where, escape.Line(f.Message), escape.Line(f.Fix))
 	}
 	var end []string
 	if len(d.Findings) == 0 {
 		end = append(end, "no problems found")
 	}
-	if len(d.Heirs) > 0 {
-		end = append(end, fmt.Sprintf("if %s failed now, %s would take over", d.Active, strings.Join(d.Heirs, " or ")))
+	if len(d.Successors) > 0 {
+		end = append(end, fmt.Sprintf("if %s failed now, %s would take over", d.Active, strings.Join(d.Successors, " or ")))
 	}
 	if len(end) > 0 {
 		fmt.Fprintln(w, strings.Join(end, "; "))
@@ -142,8 +142,8 @@ func diagnosisText(w io.Writer, d diagnosis) {
 }
 
 // measurementTables prints the measurements of nodes and links.
-func figures(w io.Writer, all []admin.Checkup) {
-	var nodes, ways [][]string
+func measurementTables(w io.Writer, all []admin.Checkup) {
+	var nodes, links [][]string
 	for _, c := range all {
 		if c.Error != "" {
 			continue
@@ -152,21 +152,21 @@ func figures(w io.Writer, all []admin.Checkup) {
 		if c.Syncs > 0 {
 			sync = fmt.Sprintf("%.1f ms", c.SyncMillis)
 		}
-		nodes = append(nodes, []string{c.Node, dash(c.FileSystem), sync, fmt.Sprint(c.Files)})
-		for _, x := range c.Ways {
+		nodes = append(nodes, []string{c.Node, dash(c.FileSystem), sync, fmt.Sprint(c.MaxOpenFiles)})
+		for _, x := range c.Paths {
 			if c.Node < x.To && x.Connected {
 				lost := 0.0
 				if x.Sent > 0 {
 					lost = 100 * float64(x.Resent) / float64(x.Sent)
 				}
-				ways = append(ways, []string{c.Node + " – " + x.To, fmt.Sprintf("%.1f ms", x.RTTMillis), fmt.Sprintf("%.1f %%", lost), fmt.Sprintf("%+.3f s", x.ClockAhead)})
+				links = append(links, []string{c.Node + " – " + x.To, fmt.Sprintf("%.1f ms", x.RTTMillis), fmt.Sprintf("%.1f %%", lost), fmt.Sprintf("%+.3f s", x.ClockAhead)})
 			}
 		}
 	}
 	table(w, []string{"NODE", "FILE SYSTEM", ">FSYNC", ">FILE LIMIT"}, nodes)
 	fmt.Fprintln(w)
-	if len(ways) > 0 {
-		table(w, []string{"LINK", ">ROUND TRIP", ">PACKET LOSS", ">CLOCK SKEW"}, ways)
+	if len(links) > 0 {
+		table(w, []string{"LINK", ">ROUND TRIP", ">PACKET LOSS", ">CLOCK SKEW"}, links)
 		fmt.Fprintln(w)
 	}
 }

@@ -32,7 +32,7 @@ The exit code is 0, 3 (an objective was missed) or 1 (the drill did not complete
 			if len(args) > 0 {
 				req.Node = args[0]
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Drill(ctx, req, a.progress)
 				if err != nil {
 					return err
@@ -41,7 +41,7 @@ The exit code is 0, 3 (an objective was missed) or 1 (the drill did not complete
 					return err
 				}
 				if !out.OK {
-					return silent(exitDegraded)
+					return exitSilently(exitDegraded)
 				}
 				return nil
 			})

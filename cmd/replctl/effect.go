@@ -33,15 +33,15 @@ type effect struct {
 
 func effectOf(e layout.Effect) effect {
 	out := effect{Op: e.Op.String(), Database: max(e.Database, 0), Other: e.Other, All: e.Database == kv.NoDatabase, ExpiresMs: e.ExpireAt}
-	out.Key, out.KeyB64 = textOr64(e.Key)
+	out.Key, out.KeyB64 = textOrBytes(e.Key)
 	switch {
 	case e.Row == layout.RowCollection:
 		element, _ := collection.ElementOf(e.Name, e.Value)
 		out.Type, out.Element = element.Type.String(), string(element.Name)
-		out.Value, out.ValueB64 = textOr64(element.Value)
-	case e.Op == layout.OpSet && e.Type == kv.TypeLong:
+		out.Value, out.ValueB64 = textOrBytes(element.Value)
+	case e.Op == layout.OpSet && e.Type == kv.TypeLargeString:
 		out.Type = e.Type.String()
-		out.Bytes, _ = kv.LongLen(e.Value)
+		out.Bytes, _ = kv.LargeStringLen(e.Value)
 	case e.Op == layout.OpSet && e.Type != kv.TypeString:
 		out.Type = e.Type.String()
 		var words []string
@@ -55,13 +55,13 @@ func effectOf(e layout.Effect) effect {
 		out.Value = strings.Join(words, " ")
 	case e.Op == layout.OpSet:
 		out.Type = e.Type.String()
-		out.Value, out.ValueB64 = textOr64(e.Value)
+		out.Value, out.ValueB64 = textOrBytes(e.Value)
 	}
 	return out
 }
 
 // isUserVisible reports whether an effect changes user data, as opposed to a derived row.
-func shown(e layout.Effect) bool {
+func isUserVisible(e layout.Effect) bool {
 	if e.Row == layout.RowCollection && e.Key != nil {
 		_, ok := collection.ElementOf(e.Name, e.Value)
 		return ok
@@ -70,7 +70,7 @@ func shown(e layout.Effect) bool {
 }
 
 // textOrBytes copies b as a string if it is valid UTF-8, and as bytes otherwise.
-func textOr64(b []byte) (string, []byte) {
+func textOrBytes(b []byte) (string, []byte) {
 	if utf8.Valid(b) {
 		return string(b), nil
 	}
@@ -92,7 +92,7 @@ func (e effect) value() string {
 }
 
 // databasePrefix returns the prefix displayed before a key in a database other than 0.
-func inDatabase(db int) string {
+func databasePrefix(db int) string {
 	if db == 0 {
 		return ""
 	}
@@ -109,7 +109,7 @@ func (e effect) text(width int) string {
 	case e.Op == layout.OpClear.String():
 		return fmt.Sprintf("clear: all keys of database %d", e.Database)
 	}
-	return inDatabase(e.Database) + e.keyText(width)
+	return databasePrefix(e.Database) + e.keyText(width)
 }
 
 func (e effect) keyText(width int) string {

@@ -47,17 +47,17 @@ Use --dir to read the files of a stopped node. The exit code is 0, 1 if the node
 			if dir != "" {
 				return readJournal(dir, limit, kinds, show)
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				q := admin.EventsRequest{Limit: limit, Follow: follow}
 				if len(kinds) > 0 && limit > 0 { // the limit applies after filtering by kind, which the node cannot do
-					all, err := collect(ctx, c, admin.EventsRequest{})
+					all, err := collectEvents(ctx, c, admin.EventsRequest{})
 					if err != nil {
 						return err
 					}
 					if len(all) > 0 {
 						q.Since = all[len(all)-1].Seq
 					}
-					if err := each(newest(all, limit, kinds), show); err != nil || !follow {
+					if err := eachEvent(newestEvents(all, limit, kinds), show); err != nil || !follow {
 						return err
 					}
 					q.Limit = 0 // the limit does not apply to new events
@@ -78,7 +78,7 @@ func readJournal(dir string, limit int, kinds []string, show func(events.Event) 
 	if err != nil {
 		return err
 	}
-	if err := each(newest(all, limit, kinds), show); err != nil {
+	if err := eachEvent(newestEvents(all, limit, kinds), show); err != nil {
 		return err
 	}
 	if damaged > 0 {
@@ -87,7 +87,7 @@ func readJournal(dir string, limit int, kinds []string, show func(events.Event) 
 	return nil
 }
 
-func collect(ctx context.Context, c *admin.Client, q admin.EventsRequest) (all []events.Event, err error) {
+func collectEvents(ctx context.Context, c *admin.Client, q admin.EventsRequest) (all []events.Event, err error) {
 	err = c.Events(ctx, q, func(e events.Event) error {
 		all = append(all, e)
 		return nil
@@ -96,7 +96,7 @@ func collect(ctx context.Context, c *admin.Client, q admin.EventsRequest) (all [
 }
 
 // newestEvents returns the last limit events of the given kinds, or of any kind if kinds is empty.
-func newest(all []events.Event, limit int, kinds []string) []events.Event {
+func newestEvents(all []events.Event, limit int, kinds []string) []events.Event {
 	if len(kinds) > 0 {
 		all = slices.DeleteFunc(all, func(e events.Event) bool { return !slices.Contains(kinds, string(e.Kind)) })
 	}
@@ -106,7 +106,7 @@ func newest(all []events.Event, limit int, kinds []string) []events.Event {
 	return all
 }
 
-func each(all []events.Event, show func(events.Event) error) error {
+func eachEvent(all []events.Event, show func(events.Event) error) error {
 	for _, e := range all {
 		if err := show(e); err != nil {
 			return err
@@ -172,7 +172,7 @@ accepted. The exit code is 0, or 1 if the node is unreachable.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var all []admin.Epoch
-			err := a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) (err error) {
+			err := a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) (err error) {
 				all, err = c.History(ctx)
 				return err
 			})
@@ -210,7 +210,7 @@ func historyTable(w io.Writer, all []admin.Epoch) {
 		rows = append(rows, row)
 	}
 	table(w, []string{">EPOCH", "ACTIVE", "SINCE", ">FROM", ">START", ">RECORDS", ">LOST", ">TOOK", "REASON"}, rows)
-	if unheard := all[0].Unheard; len(unheard) > 0 {
-		fmt.Fprintf(w, "note: no answer from %s: epochs may be missing\n", strings.Join(unheard, ", "))
+	if unreachable := all[0].Unreachable; len(unreachable) > 0 {
+		fmt.Fprintf(w, "note: no answer from %s: epochs may be missing\n", strings.Join(unreachable, ", "))
 	}
 }

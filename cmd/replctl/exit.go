@@ -48,15 +48,15 @@ func usageError(format string, args ...any) error {
 }
 
 // exitSilently returns an error that sets the exit code without printing a message.
-func silent(code int) error {
+func exitSilently(code int) error {
 	if code == exitOK {
 		return nil
 	}
 	return &codeError{code: code}
 }
 
-// codeOf returns the exit code for an error of a command.
-func codeOf(err error) int {
+// exitCodeOf returns the exit code for an error of a command.
+func exitCodeOf(err error) int {
 	var coded *codeError
 	var fault *admin.Error
 	switch {
@@ -65,12 +65,12 @@ func codeOf(err error) int {
 	case errors.As(err, &coded):
 		return coded.code
 	case errors.As(err, &fault):
-		return codeOfFault(fault.Code)
+		return exitCodeOfAPIError(fault.Code)
 	}
 	return exitError
 }
 
-func codeOfFault(code string) int {
+func exitCodeOfAPIError(code string) int {
 	switch code {
 	case admin.CodeUsage:
 		return exitUsage

@@ -30,8 +30,8 @@ Hash field TTLs need Redis 7.4 or later. If there are any, the export requires -
 			if reader != "7.0" && reader != "7.4" {
 				return usageError("--for %s: want 7.0 or 7.4", reader)
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				return a.export(ctx, c, args[0], admin.ExportRequest{Times: reader == "7.4"})
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				return a.export(ctx, c, args[0], admin.ExportRequest{FieldTTLs: reader == "7.4"})
 			})
 		},
 	}
@@ -51,7 +51,7 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 		_ = file.Close() // already closed, or about to be removed
 		_ = os.Remove(file.Name())
 	}()
-	out, err := c.Export(ctx, req, &growing{a: a, w: file, last: a.now()})
+	out, err := c.Export(ctx, req, &progressWriter{a: a, w: file, last: a.now()})
 	if err != nil {
 		return fmt.Errorf("%w. No file was written", err)
 	}
@@ -70,7 +70,7 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 }
 
 // progressWriter reports the number of bytes written, once a second.
-type growing struct {
+type progressWriter struct {
 	a    *app
 	w    io.Writer
 	done int64
@@ -78,7 +78,7 @@ type growing struct {
 }
 
 // Write implements io.Writer.
-func (g *growing) Write(b []byte) (int, error) {
+func (g *progressWriter) Write(b []byte) (int, error) {
 	n, err := g.w.Write(b)
 	g.done += int64(n)
 	if now := g.a.now(); now.Sub(g.last) >= time.Second {

@@ -13,7 +13,7 @@ import (
 )
 
 // followRedis starts a live import and shows its progress until the active has nearly caught up.
-func (a *app) followRedis(ctx context.Context, address string, o importing) error {
+func (a *app) followRedis(ctx context.Context, address string, o importOptions) error {
 	if o.merge || o.leaveOut || o.check {
 		return usageError("--check, --merge and --leave-out apply only to files: create one with redis-cli SAVE, and check that")
 	}
@@ -34,9 +34,9 @@ func (a *app) followRedis(ctx context.Context, address string, o importing) erro
 	}
 	if o.handBack {
 		req.Do = admin.FollowHandBack
-		return a.followDo(ctx, req)
+		return a.sendFollowRequest(ctx, req)
 	}
-	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 		r, err := c.Follow(ctx, req, a.progress)
 		if err != nil {
 			return importHint(err)
@@ -44,7 +44,7 @@ func (a *app) followRedis(ctx context.Context, address string, o importing) erro
 		tick := time.NewTicker(500 * time.Millisecond)
 		defer tick.Stop()
 		last := time.Time{}
-		for r.Problem == "" && !(r.Linked && r.Behind >= 0 && r.Behind < closeBytes) {
+		for r.Problem == "" && !(r.Linked && r.Behind >= 0 && r.Behind < caughtUpBytes) {
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
@@ -66,14 +66,14 @@ func (a *app) followRedis(ctx context.Context, address string, o importing) erro
 			return err
 		}
 		if r.Problem != "" {
-			return silent(exitError)
+			return exitSilently(exitError)
 		}
 		return nil
 	})
 }
 
 // caughtUpBytes is the replication lag below which a live import counts as caught up.
-const closeBytes = 1 << 20
+const caughtUpBytes = 1 << 20
 
 func followEvent(r admin.FollowResult, now time.Time) admin.Event {
 	if !r.Loading {
@@ -105,8 +105,8 @@ func followText(w io.Writer, r admin.FollowResult) {
 }
 
 // sendFollowRequest implements --status, --cut-over, --hand-back and --abort.
-func (a *app) followDo(ctx context.Context, req admin.FollowRequest) error {
-	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+func (a *app) sendFollowRequest(ctx context.Context, req admin.FollowRequest) error {
+	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 		r, err := c.Follow(ctx, req, a.progress)
 		if err != nil {
 			return err

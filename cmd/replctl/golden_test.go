@@ -21,12 +21,12 @@ import (
 )
 
 // fakeCluster is an admin.Handler with fixed responses. A transcript selects one by name.
-type scene struct {
+type fakeCluster struct {
 	status  admin.ClusterStatus
 	promote func(admin.PromoteRequest) (admin.PromoteResult, error)
 	verify  admin.VerifyResult
 
-	admin.Copies // only Hold is implemented
+	admin.RecoveryHandler // only Hold is implemented
 }
 
 func at(epoch wal.Epoch, lsn wal.LSN) wal.Position {
@@ -37,7 +37,7 @@ func at(epoch wal.Epoch, lsn wal.LSN) wal.Position {
 func healthy() admin.ClusterStatus {
 	set := wal.SyncSet{Version: 3, Members: []string{"b", "c"}, K: 1}
 	return admin.ClusterStatus{
-		Cluster: "shop", Asked: "b", Epoch: 2, Active: "a", Sync: set,
+		Cluster: "shop", ReportedBy: "b", Epoch: 2, Active: "a", Sync: set,
 		Nodes: []admin.NodeStatus{
 			{Node: "a", Role: "active", Mode: "hot", Epoch: 2, Durable: at(2, 1204), End: at(2, 1204), Committed: 1204, Applied: at(2, 1204), Voter: true,
 				Standbys: []admin.Standby{{Node: "b", State: "stream", InSync: true}, {Node: "c", State: "stream", InSync: true}}},
@@ -49,7 +49,7 @@ func healthy() admin.ClusterStatus {
 	}
 }
 
-func scenes() map[string]*scene {
+func fakeClusters() map[string]*fakeCluster {
 	degraded := healthy()
 	degraded.Nodes[2] = admin.NodeStatus{Node: "c", Mode: "lagged", Error: "no answer"}
 	degraded.Nodes[0].Degraded = "1 of 2 standbys is in the sync set"
@@ -60,9 +60,9 @@ func scenes() map[string]*scene {
 	headless.Nodes[0].Standbys = nil
 	headless.AtRisk = admin.AtRisk{}
 	followed := healthy()
-	followed.TakeOver, followed.AtRisk.Promotable = &admin.TakeOver{Meant: true, Heirs: []string{"b", "c"}}, []string{"b", "c"}
+	followed.TakeOver, followed.AtRisk.Promotable = &admin.TakeOver{Enabled: true, Successors: []string{"b", "c"}}, []string{"b", "c"}
 	alone := healthy()
-	alone.TakeOver = &admin.TakeOver{Meant: true, Why: []string{"b waits for a person: its failover.mode is manual; write automatic there"}}
+	alone.TakeOver = &admin.TakeOver{Enabled: true, Why: []string{"b waits for a person: its failover.mode is manual; write automatic there"}}
 	alone.Alarms = []string{"if a died now, nobody would take over: " + alone.TakeOver.Why[0]}
 	manual := healthy()
 	manual.TakeOver = &admin.TakeOver{Why: []string{"b would refuse: its hook pre_promote cannot be run"}}
@@ -79,7 +79,7 @@ func scenes() map[string]*scene {
 	differs := admin.VerifyResult{Mark: at(2, 1210), Nodes: append([]admin.NodeDigest(nil), verified.Nodes...), Notes: []string{"c was not reached"}}
 	differs.Nodes[1].Digest = 0x99
 	differs.Nodes = append(differs.Nodes, admin.NodeDigest{Node: "c", Error: "no answer"})
-	return map[string]*scene{
+	return map[string]*fakeCluster{
 		"followed": {status: followed}, "alone": {status: alone}, "manual": {status: manual},
 		"healthy": {status: healthy(), verify: verified, promote: func(r admin.PromoteRequest) (admin.PromoteResult, error) {
 			out := promoted
@@ -91,7 +91,7 @@ func scenes() map[string]*scene {
 			out := refused
 			out.Plan = r.Plan
 			if r.AllowDataLoss {
-				out.Allowed, out.LossSaid = true, "acknowledged writes after LSN 1204 may be lost, how many is not known"
+				out.Allowed, out.LossSummary = true, "acknowledged writes after LSN 1204 may be lost, how many is not known"
 				return out, nil
 			}
 			if r.Plan {
@@ -102,8 +102,10 @@ func scenes() map[string]*scene {
 	}
 }
 
-func (s *scene) Status(context.Context, bool) (admin.ClusterStatus, error) { return s.status, nil }
-func (s *scene) Promote(_ context.Context, r admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+func (s *fakeCluster) Status(context.Context, bool) (admin.ClusterStatus, error) {
+	return s.status, nil
+}
+func (s *fakeCluster) Promote(_ context.Context, r admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
 	if !r.Plan {
 		emit(admin.Event{Message: "asking b, c"})
 		emit(admin.Event{Message: "replaying", Percent: 50})
@@ -112,20 +114,22 @@ func (s *scene) Promote(_ context.Context, r admin.PromoteRequest, emit func(adm
 		return admin.PromoteResult{}, &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("no record behind LSN %d is %q", r.After, r.Before)}
 	}
 	out, err := s.promote(r)
-	if r.ToMoment() {
-		out.Moment = &admin.Moment{At: at(2, 1200), LSN: 1200, Time: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC), Why: "before CLEAR", Aside: 4, Applied: at(2, 800), Held: true}
+	if r.IsPointInTime() {
+		out.Moment = &admin.RecoveryTarget{At: at(2, 1200), LSN: 1200, Time: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC), Why: "before CLEAR", Quarantined: 4, Applied: at(2, 800), Held: true}
 	}
 	return out, err
 }
-func (s *scene) Hold(_ context.Context, r admin.HoldRequest, _ func(admin.Event)) (admin.HoldResult, error) {
+func (s *fakeCluster) Hold(_ context.Context, r admin.HoldRequest, _ func(admin.Event)) (admin.HoldResult, error) {
 	return admin.HoldResult{Node: r.Node, Hold: &admin.Hold{Reason: r.Reason}}, nil
 }
-func (s *scene) Demote(context.Context, admin.DemoteRequest, func(admin.Event)) error { return nil }
-func (s *scene) Switchover(_ context.Context, r admin.SwitchoverRequest, _ func(admin.Event)) (admin.PromoteResult, error) {
+func (s *fakeCluster) Demote(context.Context, admin.DemoteRequest, func(admin.Event)) error {
+	return nil
+}
+func (s *fakeCluster) Switchover(_ context.Context, r admin.SwitchoverRequest, _ func(admin.Event)) (admin.PromoteResult, error) {
 	if s.status.Active == "" {
 		return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "there is no active to hand over from: use promote"}
 	}
-	next := &admin.Scheduled{At: r.At, From: "a", To: r.To, Reason: r.Reason}
+	next := &admin.ScheduledSwitchover{At: r.At, From: "a", To: r.To, Reason: r.Reason}
 	switch {
 	case r.Cancel && s.status.Active == "a":
 		next.At = time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -137,23 +141,23 @@ func (s *scene) Switchover(_ context.Context, r admin.SwitchoverRequest, _ func(
 	}
 	return s.promote(admin.PromoteRequest{Node: r.To, Plan: r.Plan})
 }
-func (s *scene) Verify(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
+func (s *fakeCluster) Verify(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
 	return s.verify, nil
 }
-func (s *scene) Diverged(context.Context) ([]admin.Diverged, error) {
+func (s *fakeCluster) Diverged(context.Context) ([]admin.Diverged, error) {
 	if s.status.Nodes[0].Diverged == 0 {
 		return nil, nil
 	}
 	return []admin.Diverged{{Node: "a", Name: "1-1205-1230", Path: "/none", From: at(1, 1204), To: at(1, 1230), Records: 26, Bytes: 4096, Reason: "not in epoch 2 of b",
 		Time: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}}, nil
 }
-func (s *scene) Log(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error) {
+func (s *fakeCluster) Log(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error) {
 	return nil, errors.New("not here")
 }
-func (s *scene) Ready(context.Context) error { return nil }
+func (s *fakeCluster) Ready(context.Context) error { return nil }
 
 // Events returns a role change, three alarms and another role change, and no later events.
-func (s *scene) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) {
+func (s *fakeCluster) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) {
 	all := []events.Event{{Seq: 1, Kind: "role", Msg: "standby"}, {Seq: 2, Kind: "alarm", Msg: "one"}, {Seq: 3, Kind: "alarm", Msg: "two"}, {Seq: 4, Kind: "alarm", Msg: "three"}, {Seq: 5, Kind: "role", Msg: "active"}}
 	all = all[min(int(seq), len(all)):]
 	if limit > 0 {
@@ -163,8 +167,8 @@ func (s *scene) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) 
 }
 
 // History returns one epoch, with node c unreachable.
-func (s *scene) History(context.Context, bool) ([]admin.Epoch, error) {
-	return []admin.Epoch{{Epoch: 1, Holder: "a", Start: 1, Records: 7, Reason: "first", Source: "log", Unheard: []string{"c"}}}, nil
+func (s *fakeCluster) History(context.Context, bool) ([]admin.Epoch, error) {
+	return []admin.Epoch{{Epoch: 1, Holder: "a", Start: 1, Records: 7, Reason: "first", Source: "log", Unreachable: []string{"c"}}}, nil
 }
 
 // Each transcript holds a command line and its full output. `scene=` selects the cluster, and
@@ -173,7 +177,7 @@ func TestGolden(t *testing.T) {
 	t.Setenv("REPLD_ADMIN_SOCKET", "")
 	t.Setenv("REPLD_CONFIG", "")
 	sockets := map[string]string{}
-	for name, s := range scenes() {
+	for name, s := range fakeClusters() {
 		path := filepath.Join(t.TempDir(), "a")
 		l, err := admin.Listen(path, 0o600)
 		if err != nil {

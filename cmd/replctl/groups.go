@@ -16,7 +16,7 @@ import (
 )
 
 // groupClient returns a client for the group selected by --group.
-func (a *app) ofGroup(ctx context.Context, c *admin.Client) (*admin.Client, error) {
+func (a *app) groupClient(ctx context.Context, c *admin.Client) (*admin.Client, error) {
 	if a.group == "" {
 		return c, nil
 	}
@@ -27,12 +27,12 @@ func (a *app) ofGroup(ctx context.Context, c *admin.Client) (*admin.Client, erro
 	case !slices.Contains(names, a.group):
 		return nil, usageError("there is no group %s: the node has %s", a.group, cmp.Or(strings.Join(names, ", "), config.DefaultGroup))
 	}
-	return c.Of(a.group), nil
+	return c.ForGroup(a.group), nil
 }
 
 // groupsToVisit returns the node's groups, or nil if --group selects one or the node has no groups
 // list.
-func (a *app) several(ctx context.Context, c *admin.Client) ([]string, error) {
+func (a *app) groupsToVisit(ctx context.Context, c *admin.Client) ([]string, error) {
 	if a.group != "" {
 		return nil, nil
 	}
@@ -45,9 +45,9 @@ func (a *app) several(ctx context.Context, c *admin.Client) ([]string, error) {
 
 // forEachGroup is like withClient, but calls fn for each group unless --group selects one. A
 // failure does not stop the other groups. The first failure determines the exit code.
-func (a *app) askEach(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
-	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
-		names, err := a.several(ctx, c)
+func (a *app) forEachGroup(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
+	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
+		names, err := a.groupsToVisit(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -60,11 +60,11 @@ func (a *app) askEach(ctx context.Context, fn func(ctx context.Context, c *admin
 			if a.format == formatTable {
 				fmt.Fprintf(a.out, "group %s:\n", a.group)
 			}
-			code = cmp.Or(code, a.complain(fn(ctx, c.Of(a.group))))
+			code = cmp.Or(code, a.reportError(fn(ctx, c.ForGroup(a.group))))
 		}
 		results := a.byGroup
 		a.byGroup = nil
-		return cmp.Or(a.emit(results, func(io.Writer) {}), silent(code))
+		return cmp.Or(a.emit(results, func(io.Writer) {}), exitSilently(code))
 	})
 }
 
@@ -85,7 +85,7 @@ func (a *app) overview(ctx context.Context, c *admin.Client, names []string, loc
 	var asked sync.WaitGroup
 	for i, name := range names {
 		asked.Go(func() {
-			st, err := c.Of(name).Status(ctx, local)
+			st, err := c.ForGroup(name).Status(ctx, local)
 			st.Group = name
 			out.Groups[i].ClusterStatus = st
 			if err != nil {
@@ -124,7 +124,7 @@ func overviewTable(w io.Writer, groups []groupStatus) {
 				standbys = append(standbys, fmt.Sprintf("%s (lag %d)", n.Node, committed-min(committed, n.Durable.LSN)))
 			}
 		}
-		rows = append(rows, []string{g.Group, cmp.Or(g.Active, "none"), fmt.Sprint(g.Epoch), fmt.Sprint(committed), dash(strings.Join(standbys, ", ")), dash(strings.Join(admin.Value(g.TakeOver).Heirs, ", "))})
+		rows = append(rows, []string{g.Group, cmp.Or(g.Active, "none"), fmt.Sprint(g.Epoch), fmt.Sprint(committed), dash(strings.Join(standbys, ", ")), dash(strings.Join(admin.Value(g.TakeOver).Successors, ", "))})
 		for _, text := range alarms(g.ClusterStatus) {
 			trouble = append(trouble, g.Group+": "+text)
 		}
@@ -137,7 +137,7 @@ func overviewTable(w io.Writer, groups []groupStatus) {
 
 // activeIsElsewhere reports whether a node other than node is the active, and prints that if so. It
 // returns false if node is "".
-func (a *app) isOff(ctx context.Context, c *admin.Client, node string) (bool, error) {
+func (a *app) activeIsElsewhere(ctx context.Context, c *admin.Client, node string) (bool, error) {
 	if node == "" {
 		return false, nil
 	}

@@ -50,7 +50,7 @@ func (a *app) hold(ctx context.Context, req admin.HoldRequest, args []string) er
 	if len(args) > 0 {
 		req.Node = args[0]
 	}
-	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
+	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 		out, err := c.Hold(ctx, req)
 		if err != nil {
 			return err

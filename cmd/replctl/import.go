@@ -19,7 +19,7 @@ import (
 )
 
 func (a *app) importCmd() *cobra.Command {
-	var o importing
+	var o importOptions
 	cmd := &cobra.Command{
 		Use: "import FILE.rdb | redis://[USER@]HOST[:PORT]", Short: "Import data from an RDB file or a running Redis or Valkey",
 		Long: `Import the data of a Redis or Valkey server: all types, databases, TTLs and functions.
@@ -67,9 +67,9 @@ The active reads the --password-file and --ca files, so put them at the same pat
 			case o.force && !o.abort:
 				return usageError("--force requires --abort")
 			case o.force:
-				return a.followDo(cmd.Context(), admin.FollowRequest{Do: admin.FollowForceAbort})
+				return a.sendFollowRequest(cmd.Context(), admin.FollowRequest{Do: admin.FollowForceAbort})
 			case do != "":
-				return a.followDo(cmd.Context(), admin.FollowRequest{Do: do, Announce: o.wayBack})
+				return a.sendFollowRequest(cmd.Context(), admin.FollowRequest{Do: do, Announce: o.wayBack})
 			case len(args) == 0:
 				return usageError("no source specified: give FILE.rdb or redis://HOST:PORT")
 			case strings.Contains(args[0], "://"):
@@ -95,7 +95,7 @@ The active reads the --password-file and --ca files, so put them at the same pat
 	return cmd
 }
 
-type importing struct {
+type importOptions struct {
 	name                   string
 	check, merge, leaveOut bool
 	password, ca           string
@@ -105,7 +105,7 @@ type importing struct {
 }
 
 // rdbSummary describes the contents of an RDB file.
-type fileContent struct {
+type rdbSummary struct {
 	File      string           `json:"file"`
 	Format    string           `json:"format"`
 	Bytes     int64            `json:"bytes"`
@@ -115,21 +115,21 @@ type fileContent struct {
 	Expiring  int64            `json:"expiring"`
 	Expired   int64            `json:"expired"`
 	Libraries int64            `json:"libraries"` // function libraries
-	Misfits   []misfit         `json:"misfits"`   // keys that cannot be imported
+	Rejected  []rejectedKeys   `json:"misfits"`   // keys that cannot be imported
 
 	Import *admin.ImportResult `json:"import,omitempty"`
 }
 
 // rejectedKeys counts the keys that cannot be imported for one reason.
-type misfit struct {
+type rejectedKeys struct {
 	Why      string   `json:"why"`
 	Keys     int64    `json:"keys"`
 	Examples []string `json:"examples"`
 }
 
-const misfitExamples = 5
+const maxRejectedExamples = 5
 
-func (a *app) importFile(ctx context.Context, o importing) error {
+func (a *app) importFile(ctx context.Context, o importOptions) error {
 	file, err := os.Open(o.name)
 	if err != nil {
 		return err
@@ -148,12 +148,12 @@ func (a *app) importFile(ctx context.Context, o importing) error {
 	if !info.Mode().IsRegular() {
 		return usageError("%s is not a regular file", o.name)
 	}
-	content, err := lookThrough(a.measured(ctx, file, info.Size(), "checked"), a.now())
+	content, err := scanRDB(a.newProgressReader(ctx, file, info.Size(), "checked"), a.now())
 	if err != nil {
 		return &codeError{exitDifference, fmt.Errorf("%s: %w", o.name, err)}
 	}
 	content.File, content.Bytes = o.name, info.Size()
-	refused := len(content.Misfits) > 0 && !o.leaveOut
+	refused := len(content.Rejected) > 0 && !o.leaveOut
 	if o.check || refused {
 		if err := a.emit(content, func(w io.Writer) { contentTable(w, content) }); err != nil {
 			return err
@@ -162,15 +162,15 @@ func (a *app) importFile(ctx context.Context, o importing) error {
 			return &codeError{exitRefused, errors.New("nothing was imported: the file contains unsupported data; use --leave-out to skip it")}
 		}
 		if refused {
-			return silent(exitRefused)
+			return exitSilently(exitRefused)
 		}
 		return nil
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	return a.ask(ctx, func(ctx context.Context, c *admin.Client) error {
-		out, err := c.Import(ctx, admin.ImportRequest{Name: o.name, Merge: o.merge, LeaveOut: o.leaveOut}, a.measured(ctx, file, info.Size(), "imported"))
+	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
+		out, err := c.Import(ctx, admin.ImportRequest{Name: o.name, Merge: o.merge, LeaveOut: o.leaveOut}, a.newProgressReader(ctx, file, info.Size(), "imported"))
 		if err != nil {
 			return importHint(err)
 		}
@@ -217,21 +217,21 @@ func importHint(err error) error {
 }
 
 // scanRDB reads a whole RDB file and summarizes it.
-func lookThrough(r io.Reader, now time.Time) (*fileContent, error) {
-	out := &fileContent{Databases: map[int]int64{}, Types: map[string]int64{}, Misfits: []misfit{}}
+func scanRDB(r io.Reader, now time.Time) (*rdbSummary, error) {
+	out := &rdbSummary{Databases: map[int]int64{}, Types: map[string]int64{}, Rejected: []rejectedKeys{}}
 	f, err := rdb.Open(r)
 	if err != nil {
 		return nil, err
 	}
 	out.Format = f.Format
-	passed := false
+	skip := false
 	err = f.EachOfDataset(func(p *rdb.Part) error {
 		if p.Library != nil {
 			out.Libraries++
 			return nil
 		}
 		if p.First {
-			passed = false
+			skip = false
 			out.Keys++
 			out.Databases[p.DB]++
 			if p.Object != nil {
@@ -241,35 +241,35 @@ func lookThrough(r io.Reader, now time.Time) (*fileContent, error) {
 				out.Expiring++
 				if p.ExpireAt <= now.UnixMilli() {
 					out.Expired++
-					passed = true
+					skip = true
 				}
 			}
 		}
-		if passed {
+		if skip {
 			return nil
 		}
-		if why := transfer.Misfit(p); why != "" {
-			passed = true
-			out.misfit(why, p)
+		if why := transfer.RejectReason(p); why != "" {
+			skip = true
+			out.addRejected(why, p)
 		}
 		return nil
 	})
 	return out, err
 }
 
-func (c *fileContent) misfit(why string, p *rdb.Part) {
-	at := slices.IndexFunc(c.Misfits, func(m misfit) bool { return m.Why == why })
+func (c *rdbSummary) addRejected(why string, p *rdb.Part) {
+	at := slices.IndexFunc(c.Rejected, func(m rejectedKeys) bool { return m.Why == why })
 	if at < 0 {
-		at = len(c.Misfits)
-		c.Misfits = append(c.Misfits, misfit{Why: why})
+		at = len(c.Rejected)
+		c.Rejected = append(c.Rejected, rejectedKeys{Why: why})
 	}
-	m := &c.Misfits[at]
-	if m.Keys++; len(m.Examples) < misfitExamples {
+	m := &c.Rejected[at]
+	if m.Keys++; len(m.Examples) < maxRejectedExamples {
 		m.Examples = append(m.Examples, fmt.Sprintf("%.60q", p.Key))
 	}
 }
 
-func contentTable(w io.Writer, c *fileContent) {
+func contentTable(w io.Writer, c *rdbSummary) {
 	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, bytesText(c.Bytes), c.Keys)
 	if c.Expiring > 0 {
 		fmt.Fprintf(w, ", %d of them with a TTL (%d already expired)", c.Expiring, c.Expired)
@@ -288,25 +288,25 @@ func contentTable(w io.Writer, c *fileContent) {
 			fmt.Fprintf(w, "  %s: %d\n", t, n)
 		}
 	}
-	if len(c.Misfits) == 0 {
+	if len(c.Rejected) == 0 {
 		fmt.Fprintln(w, "all of it can be imported")
 		return
 	}
 	fmt.Fprintln(w, "\ncannot be imported:")
 	rows := [][]string{}
-	for _, m := range c.Misfits {
+	for _, m := range c.Rejected {
 		rows = append(rows, []string{fmt.Sprint(m.Keys), m.Why, strings.Join(m.Examples, " ")})
 	}
 	table(w, []string{">KEYS", "WHY", "EXAMPLES"}, rows)
 }
 
 // newProgressReader wraps r, which has size bytes, and reports the progress of reading it.
-func (a *app) measured(ctx context.Context, r io.Reader, size int64, verb string) io.Reader {
+func (a *app) newProgressReader(ctx context.Context, r io.Reader, size int64, verb string) io.Reader {
 	now := a.now()
-	return &measured{a: a, ctx: ctx, r: r, size: size, verb: verb, began: now, last: now}
+	return &progressReader{a: a, ctx: ctx, r: r, size: size, verb: verb, began: now, last: now}
 }
 
-type measured struct {
+type progressReader struct {
 	a           *app
 	ctx         context.Context
 	r           io.Reader
@@ -316,7 +316,7 @@ type measured struct {
 }
 
 // Read implements io.Reader.
-func (m *measured) Read(b []byte) (int, error) {
+func (m *progressReader) Read(b []byte) (int, error) {
 	if m.ctx.Err() != nil {
 		return 0, context.Cause(m.ctx)
 	}

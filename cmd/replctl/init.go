@@ -20,7 +20,7 @@ func (a *app) initCmd() *cobra.Command {
 		Use: "init CLUSTER NAME=HOST...", Short: "Generate the configuration, certificates and initial users of a new cluster",
 		Long: `Create a folder for each node of a new cluster, to be copied to /etc/repld on its machine.
 The folder "` + setup.UsersDir + `" holds the certificate and password of each user (service).
-Keep the folders "` + setup.AuthorityDir + `" and "` + setup.ClientAuthorityDir + `" off the nodes: anyone who has them can issue node or client
+Keep the folders "` + setup.CADir + `" and "` + setup.ClientCADir + `" off the nodes: anyone who has them can issue node or client
 certificates. HOST is the address at which other nodes and clients reach the machine.
 
 Two data nodes and a small third machine that only votes (HOST:witness) are enough for automatic
@@ -56,14 +56,14 @@ password, users and archive, and joins the running cluster with replctl node add
 			if err := c.Write(); err != nil {
 				return err
 			}
-			return a.sayNext(&c)
+			return a.printNextSteps(&c)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.Dir, "dir", "", "`folder` to write to (default: the cluster's name)")
 	f.StringSliceVar(&users, "user", []string{"app", "report:read"}, "`names` of the first users; NAME:read may only read")
 	f.StringVar(&c.Address, "address", "", "virtual IP: an unused `address` in the nodes' network that moves with the active, with prefix length, like 192.0.2.50/24")
-	f.StringSliceVar(&c.Also, "also", nil, "additional host `names` of the active to include in the certificates")
+	f.StringSliceVar(&c.ExtraNames, "also", nil, "additional host `names` of the active to include in the certificates")
 	f.StringVar(&c.Archive, "archive", "", "`URL` that backups and the log go to: file:///backup/repld, or s3://bucket/prefix?endpoint=host:port")
 	f.IntVar(&c.Port, "port", 7600, "port for traffic between nodes")
 	f.IntVar(&c.ClientPort, "client-port", 6379, "port for clients (TLS)")
@@ -107,7 +107,7 @@ func (a *app) initAdd(cluster, dir, node string) error {
 }
 
 // printNextSteps prints the remaining installation steps.
-func (a *app) sayNext(c *setup.Cluster) error {
+func (a *app) printNextSteps(c *setup.Cluster) error {
 	fmt.Fprintf(a.out, "%s has a folder for each node. Next, for each of them:\n\n", c.Dir)
 	for _, n := range c.Nodes {
 		fmt.Fprintf(a.out, "  scp %s/* root@%s:/etc/repld/\n", filepath.Join(c.Dir, n.Name), n.Host)
@@ -122,6 +122,6 @@ func (a *app) sayNext(c *setup.Cluster) error {
 
 Give each service its folder from %s (certificate and password). The operator's password is in /etc/repld/%s.
 Keep %s and %s in a safe place, away from the nodes.
-`, units, filepath.Join(c.Dir, setup.UsersDir), setup.PasswordFile, filepath.Join(c.Dir, setup.AuthorityDir), filepath.Join(c.Dir, setup.ClientAuthorityDir))
+`, units, filepath.Join(c.Dir, setup.UsersDir), setup.PasswordFile, filepath.Join(c.Dir, setup.CADir), filepath.Join(c.Dir, setup.ClientCADir))
 	return err
 }

@@ -36,7 +36,7 @@ Nothing is changed, and the node may be running. The output has one line per eff
 The table truncates values to --width. -o json prints full values, one object per record.`
 
 func (a *app) dumpCmd() *cobra.Command {
-	q := &query{}
+	q := &logQuery{}
 	cmd := &cobra.Command{
 		Use: "dump [DIR]", Short: "Print records", Long: "Print records of the log.\n\n" + logHelp,
 		Example: "  replctl log dump /var/lib/repld --from 1200 --to 1300\n  replctl --config repld.yml log dump --since 10m",
@@ -49,7 +49,7 @@ func (a *app) dumpCmd() *cobra.Command {
 }
 
 func (a *app) grepCmd() *cobra.Command {
-	q := &query{}
+	q := &logQuery{}
 	cmd := &cobra.Command{
 		Use: "grep PATTERN [DIR]", Short: "Print the records that changed keys matching PATTERN",
 		Long:    "Print the effects on keys matching PATTERN: * matches any text, ? any byte, and \\ escapes.\n\n" + logHelp,
@@ -64,8 +64,8 @@ func (a *app) grepCmd() *cobra.Command {
 	return cmd
 }
 
-// query selects records.
-type query struct {
+// logQuery selects records.
+type logQuery struct {
 	key          string
 	from, to     uint64
 	epoch        uint64
@@ -75,7 +75,7 @@ type query struct {
 	after, before time.Time
 }
 
-func (q *query) flags(cmd *cobra.Command) {
+func (q *logQuery) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.Uint64Var(&q.from, "from", 0, "first `LSN`")
 	f.Uint64Var(&q.to, "to", 0, "last `LSN` (default: the end)")
@@ -85,7 +85,7 @@ func (q *query) flags(cmd *cobra.Command) {
 	f.IntVar(&q.width, "width", 60, "truncate values in the table to this many bytes")
 }
 
-func (q *query) times(now time.Time) error {
+func (q *logQuery) parseTimes(now time.Time) error {
 	var err error
 	if q.after, err = parseTime(q.since, now); err != nil {
 		return usageError("--since: %v", err)
@@ -111,18 +111,18 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 }
 
 // matchesFrame reports whether any record of the frame can match.
-func (q *query) frame(h wal.Header) bool {
+func (q *logQuery) matchesFrame(h wal.Header) bool {
 	return uint64(h.Last()) >= q.from && (q.to == 0 || uint64(h.First) <= q.to) && (q.epoch == 0 || uint64(h.Epoch) == q.epoch) &&
 		(q.after.IsZero() || !h.Time.Before(q.after)) && (q.before.IsZero() || h.Time.Before(q.before))
 }
 
-func (q *query) record(lsn wal.LSN) bool {
+func (q *logQuery) matchesRecord(lsn wal.LSN) bool {
 	return uint64(lsn) >= q.from && (q.to == 0 || uint64(lsn) <= q.to)
 }
 
 // readLog prints the matching records of a group in the directory.
-func (a *app) readLog(args []string, q *query) error {
-	if err := q.times(a.now()); err != nil {
+func (a *app) readLog(args []string, q *logQuery) error {
+	if err := q.parseTimes(a.now()); err != nil {
 		return err
 	}
 	dir, err := a.dataDir(args)
@@ -153,12 +153,12 @@ func (a *app) readLog(args []string, q *query) error {
 	return nil
 }
 
-func (a *app) printFrame(f *wal.Frame, q *query) error {
-	if !q.frame(f.Header) {
+func (a *app) printFrame(f *wal.Frame, q *logQuery) error {
+	if !q.matchesFrame(f.Header) {
 		return nil
 	}
 	return f.Each(func(r wal.Record) error {
-		if !q.record(r.LSN) {
+		if !q.matchesRecord(r.LSN) {
 			return nil
 		}
 		rec, err := describe(f.Header, r, q.key)
@@ -208,7 +208,7 @@ func describe(h wal.Header, r wal.Record, key string) (logRecord, error) {
 		return rec, nil
 	}
 	err := layout.WalkEffects(r, func(e layout.Effect) error {
-		if shown(e) && (key == "" || e.Op == layout.OpClear || glob(key, string(e.Key))) {
+		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || glob(key, string(e.Key))) {
 			rec.Effects = append(rec.Effects, effectOf(e))
 		}
 		return nil

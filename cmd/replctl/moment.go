@@ -18,7 +18,7 @@ import (
 )
 
 // recoveryTargetFlags holds the flags of a point-in-time promotion.
-type momentFlags struct {
+type recoveryTargetFlags struct {
 	lsn, after uint64
 	time       string
 	since      string
@@ -26,7 +26,7 @@ type momentFlags struct {
 	flags      *pflag.FlagSet
 }
 
-func (m *momentFlags) add(f *pflag.FlagSet) {
+func (m *recoveryTargetFlags) add(f *pflag.FlagSet) {
 	m.flags = f
 	f.Uint64Var(&m.lsn, "to-lsn", 0, "roll back to this `LSN`; later records are quarantined")
 	f.StringVar(&m.time, "to-time", "", "roll back to this `time`: RFC 3339, or a duration before now like 10m")
@@ -36,7 +36,7 @@ func (m *momentFlags) add(f *pflag.FlagSet) {
 }
 
 // fillRequest validates the flags and copies them to req.
-func (m *momentFlags) into(req *admin.PromoteRequest, now time.Time) error {
+func (m *recoveryTargetFlags) fillRequest(req *admin.PromoteRequest, now time.Time) error {
 	req.ToLSN, req.Before, req.After = wal.LSN(m.lsn), m.before, wal.LSN(m.after)
 	for _, t := range []struct {
 		flag, text string
@@ -76,15 +76,15 @@ func (m *momentFlags) into(req *admin.PromoteRequest, now time.Time) error {
 // promoteToPointInTime holds the node, so that it applies no more records while the operator
 // decides, and promotes it after confirmation. After any failure the node stays on hold for another
 // attempt. Its log then keeps growing, so a reminder is printed.
-func (a *app) promoteToMoment(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) error {
+func (a *app) promoteToPointInTime(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) error {
 	held, err := c.Hold(ctx, admin.HoldRequest{Node: req.Node, Reason: "promotion to a moment"})
 	if err != nil {
 		return err
 	}
-	req, err = a.confirmCut(ctx, c, req, yes)
+	req, err = a.confirmRollback(ctx, c, req, yes)
 	if err == nil {
 		out, fault := c.Promote(ctx, req, a.progress)
-		err = a.promoted("promote", out, fault)
+		err = a.emitPromoteResult("promote", out, fault)
 	}
 	if err != nil {
 		fmt.Fprintf(a.err, "%s is held: replay stays paused until you promote it or run replctl release %[1]s\n", held.Node)
@@ -94,7 +94,7 @@ func (a *app) promoteToMoment(ctx context.Context, c *admin.Client, req admin.Pr
 
 // confirmRollback shows the plan and asks the operator to type the last LSN to keep. It returns the
 // request pinned to that LSN, so that the promotion matches the plan.
-func (a *app) confirmCut(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) (admin.PromoteRequest, error) {
+func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) (admin.PromoteRequest, error) {
 	plan := req
 	plan.Plan = true
 	out, err := c.Promote(ctx, plan, a.progress)
@@ -106,7 +106,7 @@ func (a *app) confirmCut(ctx context.Context, c *admin.Client, req admin.Promote
 	}
 	if !out.Allowed {
 		planText(a.err, out)
-		return req, silent(exitRefused)
+		return req, exitSilently(exitRefused)
 	}
 	req.AcceptCut, req.ToLSN, req.CutWhy = true, out.Moment.LSN, out.Moment.Why
 	req.ToTime, req.Before, req.After, req.AfterTime = nil, "", 0, nil
@@ -114,7 +114,7 @@ func (a *app) confirmCut(ctx context.Context, c *admin.Client, req admin.Promote
 		return req, nil
 	}
 	planText(a.err, out)
-	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural(out.Moment.Aside, "record"), out.Moment.LSN)
+	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural(out.Moment.Quarantined, "record"), out.Moment.LSN)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')
 	if strings.TrimSpace(answer) == strconv.FormatUint(uint64(out.Moment.LSN), 10) {
 		return req, nil
@@ -126,7 +126,7 @@ func (a *app) confirmCut(ctx context.Context, c *admin.Client, req admin.Promote
 }
 
 // recoveryTargetText prints the records around the recovery target.
-func momentText(w io.Writer, m *admin.Moment) {
+func recoveryTargetText(w io.Writer, m *admin.RecoveryTarget) {
 	if m == nil {
 		return
 	}
@@ -138,7 +138,7 @@ func momentText(w io.Writer, m *admin.Moment) {
 		}
 		fmt.Fprintf(w, "    %s  %d  %s  %s\n", mark, r.LSN, r.Time.UTC().Format("15:04:05.000"), strings.Join(append([]string{r.Kind}, r.Effects...), "  "))
 	}
-	fmt.Fprintf(w, "  to be quarantined: %s of this node's log", plural(m.Aside, "record"))
+	fmt.Fprintf(w, "  to be quarantined: %s of this node's log", plural(m.Quarantined, "record"))
 	if m.Matched > 0 {
 		fmt.Fprintf(w, ", of which %d match --before (%s)", m.Matched, plural(m.MatchedEffects, "effect"))
 	}

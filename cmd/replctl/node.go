@@ -49,7 +49,7 @@ func (a *app) nodeListCmd() *cobra.Command {
 		Example: "  replctl node list\n  replctl node list -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				st, err := c.Status(ctx, false)
 				if err != nil {
 					return err
@@ -112,12 +112,12 @@ are reachable, or the cluster would lose its ability to fail over.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]
-			return a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Remove(ctx, req, a.progress)
 				if err != nil {
 					return err
 				}
-				return a.changed(out, out.Node+" would not be removed", out.Reasons, func(w io.Writer) { removeText(w, out) })
+				return a.emitMembershipChange(out, out.Node+" would not be removed", out.Reasons, func(w io.Writer) { removeText(w, out) })
 			})
 		},
 	}
@@ -128,7 +128,7 @@ are reachable, or the cluster would lose its ability to fail over.`,
 
 // emitMembershipChange prints the result of a membership change or its dry run. It calls text, or
 // lists the reasons if the change is refused.
-func (a *app) changed(result any, refusal string, reasons []string, text func(io.Writer)) error {
+func (a *app) emitMembershipChange(result any, refusal string, reasons []string, text func(io.Writer)) error {
 	if len(reasons) == 0 {
 		return a.emit(result, text)
 	}
@@ -137,7 +137,7 @@ func (a *app) changed(result any, refusal string, reasons []string, text func(io
 		for _, why := range reasons {
 			fmt.Fprintf(w, "  %s\n", escape.Line(why))
 		}
-	}), silent(exitRefused))
+	}), exitSilently(exitRefused))
 }
 
 func removeText(w io.Writer, out admin.RemoveResult) {
@@ -150,14 +150,14 @@ func removeText(w io.Writer, out admin.RemoveResult) {
 	default:
 		fmt.Fprintf(w, "%s has left the cluster; its data was not deleted\n", out.Node)
 	}
-	fmt.Fprintf(w, "  nodes afterwards: %s\n", list(out.Stay))
-	fmt.Fprintf(w, "  synchronous standbys required: %d (before: %d)\n", out.Sync.K, out.SyncWas.K)
-	if len(out.Heirs) > 0 {
-		fmt.Fprintf(w, "  could take over from the active: %s\n", list(out.Heirs))
+	fmt.Fprintf(w, "  nodes afterwards: %s\n", joinNames(out.Remaining))
+	fmt.Fprintf(w, "  synchronous standbys required: %d (before: %d)\n", out.Sync.K, out.PreviousSync.K)
+	if len(out.Successors) > 0 {
+		fmt.Fprintf(w, "  could take over from the active: %s\n", joinNames(out.Successors))
 	} else {
 		fmt.Fprintln(w, "  WARNING: no node could take over from the active")
 	}
-	if !out.Told {
+	if !out.Notified {
 		fmt.Fprintf(w, "  %s is unreachable; if it returns, it will be rejected and will stop\n", out.Node)
 	}
 }

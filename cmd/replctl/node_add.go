@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) nodeAddCmd() *cobra.Command {
-	return a.adding(&cobra.Command{
+	return a.configureAddCmd(&cobra.Command{
 		Use:   "add NODE",
 		Short: "Add a node without downtime",
 		Long: `Add NODE, which may be new or previously removed. Start it before or after this command, with an
@@ -27,7 +27,7 @@ You can interrupt or repeat the command. To undo it, run replctl node remove.`,
 }
 
 func (a *app) nodeReplaceCmd() *cobra.Command {
-	return a.adding(&cobra.Command{
+	return a.configureAddCmd(&cobra.Command{
 		Use:   "replace OLD NEW",
 		Short: "Replace a running or failed node with a new one",
 		Long: `Add NEW as replctl node add does, and remove OLD once NEW has the data, so that redundancy never
@@ -41,19 +41,19 @@ If the active changes meanwhile, repeat the command.`,
 
 // configureAddCmd makes cmd add the node named by its last argument. If there are two arguments,
 // that node replaces the first.
-func (a *app) adding(cmd *cobra.Command) *cobra.Command {
+func (a *app) configureAddCmd(cmd *cobra.Command) *cobra.Command {
 	var req admin.AddRequest
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if req.Node = args[len(args)-1]; len(args) > 1 {
 			req.Replaces = args[0]
 		}
-		req.Everywhere = a.group == ""
-		return a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+		req.AllGroups = a.group == ""
+		return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 			out, err := c.Add(ctx, req, a.progress)
 			if err != nil {
 				return err
 			}
-			return a.changed(out, out.Node+" would not be added", out.Reasons, func(w io.Writer) { addText(w, out) })
+			return a.emitMembershipChange(out, out.Node+" would not be added", out.Reasons, func(w io.Writer) { addText(w, out) })
 		})
 	}
 	cmd.Flags().StringSliceVar(&req.Addrs, "addr", nil, "`host:port` where the other nodes reach it; one for each network")
@@ -63,25 +63,25 @@ func (a *app) adding(cmd *cobra.Command) *cobra.Command {
 }
 
 func addText(w io.Writer, out admin.AddResult) {
-	place := ""
+	detail := ""
 	if out.Witness {
-		place = " as a witness"
+		detail = " as a witness"
 	}
 	if out.Replaces != "" {
-		place += " in place of " + out.Replaces
+		detail += " in place of " + out.Replaces
 	}
 	switch {
 	case out.Already:
 		fmt.Fprintf(w, "%s is a member already\n", out.Node)
 		return
 	case out.Plan:
-		fmt.Fprintf(w, "%s would be added%s\n  for its configuration: join: [\"%s\"]\n", out.Node, place, strings.Join(out.Join, `", "`))
+		fmt.Fprintf(w, "%s would be added%s\n  for its configuration: join: [\"%s\"]\n", out.Node, detail, strings.Join(out.Join, `", "`))
 	default:
-		fmt.Fprintf(w, "%s is a member%s, and votes\n", out.Node, place)
+		fmt.Fprintf(w, "%s is a member%s, and votes\n", out.Node, detail)
 	}
-	fmt.Fprintf(w, "  nodes afterwards: %s; a majority is %d\n", list(out.Nodes), len(out.Nodes)/2+1)
+	fmt.Fprintf(w, "  nodes afterwards: %s; a majority is %d\n", joinNames(out.Nodes), len(out.Nodes)/2+1)
 	if s := out.Sync; s.K > 0 {
-		fmt.Fprintf(w, "  standbys: %s; a write needs %d of them, a failover %d\n", list(s.Members), s.K, len(s.Members)-s.K+1)
+		fmt.Fprintf(w, "  standbys: %s; a write needs %d of them, a failover %d\n", joinNames(s.Members), s.K, len(s.Members)-s.K+1)
 	} else {
 		fmt.Fprintln(w, "  writes are acknowledged without a synchronous standby: sync.k is 0")
 	}
@@ -101,19 +101,19 @@ the new address.`,
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node, req.Addrs = args[0], args[1:]
-			return a.askEach(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.SetAddress(ctx, req, a.progress)
 				if err != nil {
 					return err
 				}
-				return a.changed(out, out.Node+" would keep its address", out.Reasons, func(w io.Writer) {
+				return a.emitMembershipChange(out, out.Node+" would keep its address", out.Reasons, func(w io.Writer) {
 					switch {
 					case out.Already:
-						fmt.Fprintf(w, "%s is at %s already\n", out.Node, list(out.Addrs))
+						fmt.Fprintf(w, "%s is at %s already\n", out.Node, joinNames(out.Addrs))
 					case out.Plan:
-						fmt.Fprintf(w, "%s would be at %s (now %s)\n", out.Node, list(out.Addrs), list(out.Was))
+						fmt.Fprintf(w, "%s would be at %s (now %s)\n", out.Node, joinNames(out.Addrs), joinNames(out.Previous))
 					default:
-						fmt.Fprintf(w, "%s is at %s (was %s)\n", out.Node, list(out.Addrs), list(out.Was))
+						fmt.Fprintf(w, "%s is at %s (was %s)\n", out.Node, joinNames(out.Addrs), joinNames(out.Previous))
 					}
 				})
 			})

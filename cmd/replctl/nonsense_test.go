@@ -9,7 +9,7 @@ import (
 
 // Invalid arguments are rejected with an explanation before a node is contacted, and nothing is
 // created or changed. No node is running, so contacting one would give exit code 1.
-func TestNonsense(t *testing.T) {
+func TestInvalidArguments(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	nowhere := filepath.Join(dir, "nowhere")

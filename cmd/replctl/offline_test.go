@@ -34,7 +34,7 @@ func newGroup(t *testing.T) *group {
 	g := &group{t: t, dir: t.TempDir(), clock: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}
 	g.path = filepath.Join(g.dir, "groups", "default")
 	g.must(os.MkdirAll(g.path, 0o755))
-	slots, _, err := failover.OpenSlots(failover.SlotsOptions{Dir: g.path, Create: true})
+	slots, _, err := failover.OpenSlots(failover.StateFileOptions{Dir: g.path, Create: true})
 	g.must(err)
 	g.must(slots.Close())
 	g.open()

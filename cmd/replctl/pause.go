@@ -45,7 +45,7 @@ func (a *app) resumeCmd() *cobra.Command {
 }
 
 func (a *app) pause(ctx context.Context, req admin.PauseRequest) error {
-	return a.askEach(ctx, func(ctx context.Context, c *admin.Client) error {
+	return a.forEachGroup(ctx, func(ctx context.Context, c *admin.Client) error {
 		out, err := c.Pause(ctx, req)
 		if err != nil {
 			return err
@@ -53,8 +53,8 @@ func (a *app) pause(ctx context.Context, req admin.PauseRequest) error {
 		if err := a.emit(out, func(w io.Writer) { pauseText(w, out) }); err != nil {
 			return err
 		}
-		if len(out.Silent) > 0 {
-			return silent(exitDegraded)
+		if len(out.Unconfirmed) > 0 {
+			return exitSilently(exitDegraded)
 		}
 		return nil
 	})
@@ -66,9 +66,9 @@ func pauseText(w io.Writer, out admin.PauseResult) {
 	} else {
 		fmt.Fprintln(w, "automatic failover is not paused")
 	}
-	fmt.Fprintf(w, "  confirmed by: %s\n", list(out.Knows))
-	if len(out.Silent) > 0 {
-		fmt.Fprintf(w, "  NOT confirmed by: %s; they are updated once they are reachable\n", list(out.Silent))
+	fmt.Fprintf(w, "  confirmed by: %s\n", joinNames(out.Confirmed))
+	if len(out.Unconfirmed) > 0 {
+		fmt.Fprintf(w, "  NOT confirmed by: %s; they are updated once they are reachable\n", joinNames(out.Unconfirmed))
 	}
 	if out.Mode == "manual" {
 		fmt.Fprintln(w, "  failover.mode is manual on this node, so there is no automatic failover anyway")
@@ -99,7 +99,7 @@ func failoverText(w io.Writer, st admin.ClusterStatus) {
 		}
 		fmt.Fprintln(w)
 		if s := f.Scheduled; s != nil {
-			fmt.Fprintf(w, "scheduled: %s hands over to %s at %s%s\n", n.Node, s.Whom(), s.At.UTC().Format(time.RFC3339), reasonText(s.Reason))
+			fmt.Fprintf(w, "scheduled: %s hands over to %s at %s%s\n", n.Node, s.TargetText(), s.At.UTC().Format(time.RFC3339), reasonText(s.Reason))
 		}
 		break
 	}
@@ -114,7 +114,7 @@ func failoverNotes(st admin.ClusterStatus) []string {
 			continue
 		}
 		if len(f.Suspects) > 0 {
-			out = append(out, fmt.Sprintf("%s receives no heartbeats from %s", n.Node, list(f.Suspects)))
+			out = append(out, fmt.Sprintf("%s receives no heartbeats from %s", n.Node, joinNames(f.Suspects)))
 		}
 		if f.Waiting != "" && st.Active == "" {
 			out = append(out, fmt.Sprintf("%s is not taking over: %s", n.Node, f.Waiting))

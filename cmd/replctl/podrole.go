@@ -35,7 +35,7 @@ needs permission to patch pods. See deploy/kubernetes.yaml.`,
 			if *role == "" {
 				return usageError("pod-role: no role specified")
 			}
-			pod, err := kube.Here()
+			pod, err := kube.CurrentPod()
 			if err != nil {
 				return err
 			}

@@ -20,10 +20,10 @@ func (a *app) progress(e admin.Event) {
 	case e.Percent <= 0:
 		a.endBar()
 		fmt.Fprintf(a.terminal, "  %s\n", e.Message)
-	case width(a.terminal) == 0:
+	case terminalWidth(a.terminal) == 0:
 		fmt.Fprintf(a.terminal, "  %s (%.0f %%)\n", e.Message, e.Percent)
 	default:
-		fmt.Fprint(a.terminal, "\r"+barText(e.Message, e.Percent, width(a.terminal))+"\x1b[K")
+		fmt.Fprint(a.terminal, "\r"+barText(e.Message, e.Percent, terminalWidth(a.terminal))+"\x1b[K")
 		if a.bar = true; e.Percent >= 100 {
 			a.endBar()
 		}
@@ -49,7 +49,7 @@ func barText(message string, percent float64, columns int) string {
 }
 
 // terminalWidth returns the number of columns of w, or 0 if w is not a terminal.
-func width(w io.Writer) int {
+func terminalWidth(w io.Writer) int {
 	f, ok := w.(*os.File)
 	if !ok {
 		return 0

@@ -17,7 +17,7 @@ import (
 
 func (a *app) promoteCmd() *cobra.Command {
 	var req admin.PromoteRequest
-	var moment momentFlags
+	var target recoveryTargetFlags
 	var k int
 	var yes bool
 	cmd := &cobra.Command{
@@ -45,12 +45,12 @@ also matches deleting all keys).`,
 			if cmd.Flags().Changed("sync") {
 				req.Sync = &k
 			}
-			if err := moment.into(&req, a.now()); err != nil {
+			if err := target.fillRequest(&req, a.now()); err != nil {
 				return err
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				if req.ToMoment() && !req.Plan {
-					return a.promoteToMoment(ctx, c, req, yes)
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				if req.IsPointInTime() && !req.Plan {
+					return a.promoteToPointInTime(ctx, c, req, yes)
 				}
 				if req.AllowDataLoss && !req.Plan && !yes {
 					if err := a.confirmLoss(ctx, c, req); err != nil {
@@ -58,7 +58,7 @@ also matches deleting all keys).`,
 					}
 				}
 				out, err := c.Promote(ctx, req, a.progress)
-				return a.promoted("promote", out, err)
+				return a.emitPromoteResult("promote", out, err)
 			})
 		},
 	}
@@ -69,7 +69,7 @@ also matches deleting all keys).`,
 	f.IntVar(&k, "sync", 0, "number of synchronous standbys that the new epoch requires (default: as configured)")
 	f.StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
 	f.BoolVar(&yes, "yes", false, "skip the confirmation for --allow-data-loss or a point-in-time promotion")
-	moment.add(f)
+	target.add(f)
 	return cmd
 }
 
@@ -98,7 +98,7 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				return usageError("--cancel cannot be combined with --plan or --at")
 			}
 			if at != "" {
-				t, err := momentOf(at, a.now())
+				t, err := parseScheduleTime(at, a.now())
 				if err != nil {
 					return err
 				}
@@ -107,12 +107,12 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 			if all && a.group != "" || off != "" && off == req.To {
 				return usageError("--all cannot be combined with --group, and --off must differ from TO")
 			}
-			ask := a.ask
+			ask := a.withClient
 			if all {
-				ask = a.askEach
+				ask = a.forEachGroup
 			}
 			return ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				if done, err := a.isOff(ctx, c, off); done || err != nil {
+				if done, err := a.activeIsElsewhere(ctx, c, off); done || err != nil {
 					return err
 				}
 				out, err := c.Switchover(ctx, req, a.progress)
@@ -122,7 +122,7 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				if err == nil && out.Scheduled != nil {
 					return a.emit(out, func(w io.Writer) { scheduledText(w, out) })
 				}
-				return a.promoted("switchover", out, err)
+				return a.emitPromoteResult("switchover", out, err)
 			})
 		},
 	}
@@ -140,19 +140,19 @@ func scheduledText(w io.Writer, out admin.PromoteResult) {
 	if out.Already {
 		already = " already"
 	}
-	fmt.Fprintf(w, "scheduled%s: %s hands over to %s at %s; see replctl status, or cancel it with --cancel\n", already, s.From, s.Whom(), s.At.UTC().Format(time.RFC3339))
+	fmt.Fprintf(w, "scheduled%s: %s hands over to %s at %s; see replctl status, or cancel it with --cancel\n", already, s.From, s.TargetText(), s.At.UTC().Format(time.RFC3339))
 }
 
-func cancelText(w io.Writer, old *admin.Scheduled) {
+func cancelText(w io.Writer, old *admin.ScheduledSwitchover) {
 	if old == nil {
 		fmt.Fprintln(w, "nothing was scheduled")
 		return
 	}
-	fmt.Fprintf(w, "cancelled: the switchover to %s at %s\n", old.Whom(), old.At.UTC().Format(time.RFC3339))
+	fmt.Fprintf(w, "cancelled: the switchover to %s at %s\n", old.TargetText(), old.At.UTC().Format(time.RFC3339))
 }
 
 // parseScheduleTime parses a timestamp, or a time of day, which means its next occurrence.
-func momentOf(text string, now time.Time) (time.Time, error) {
+func parseScheduleTime(text string, now time.Time) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return t, nil
 	}
@@ -181,7 +181,7 @@ func (a *app) demoteCmd() *cobra.Command {
 			if len(args) > 0 {
 				req.Node = args[0]
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if err := c.Demote(ctx, req, a.progress); err != nil {
 					return err
 				}
@@ -222,7 +222,7 @@ func (a *app) confirmLoss(ctx context.Context, c *admin.Client, req admin.Promot
 }
 
 // emitPromoteResult prints the outcome of a promotion, a switchover or a dry run.
-func (a *app) promoted(verb string, out admin.PromoteResult, err error) error {
+func (a *app) emitPromoteResult(verb string, out admin.PromoteResult, err error) error {
 	var fault *admin.Error
 	if err != nil && (!errors.As(err, &fault) || fault.Code != admin.CodeRefused) {
 		return err
@@ -232,20 +232,20 @@ func (a *app) promoted(verb string, out admin.PromoteResult, err error) error {
 			return e
 		}
 		if err == nil && out.Plan && !out.Allowed {
-			return silent(exitRefused)
+			return exitSilently(exitRefused)
 		}
 		return err
 	}
 	switch {
 	case err != nil:
 		refusalText(a.err, verb, out, err)
-		return silent(exitRefused)
-	case out.SyncWas != nil:
-		promiseText(a.out, out)
+		return exitSilently(exitRefused)
+	case out.PreviousSync != nil:
+		syncChangeText(a.out, out)
 	case out.Plan:
 		planText(a.out, out)
 		if !out.Allowed {
-			return silent(exitRefused)
+			return exitSilently(exitRefused)
 		}
 	case out.Already:
 		fmt.Fprintf(a.out, "%s is already the active at epoch %d, nothing was changed\n", out.Node, out.Epoch)
@@ -257,40 +257,40 @@ func (a *app) promoted(verb string, out admin.PromoteResult, err error) error {
 
 // syncChangeText prints the result for a node that remains the active and changes only its sync
 // set.
-func promiseText(w io.Writer, out admin.PromoteResult) {
+func syncChangeText(w io.Writer, out admin.PromoteResult) {
 	stays := "stays"
 	if out.Plan {
 		stays = "would stay"
 	}
-	fmt.Fprintf(w, "%s %s the active at epoch %d\n  synchronous standbys: %s (before: %s); restored automatically when the standbys return\n", out.Node, stays, out.Epoch, out.Sync, *out.SyncWas)
+	fmt.Fprintf(w, "%s %s the active at epoch %d\n  synchronous standbys: %s (before: %s); restored automatically when the standbys return\n", out.Node, stays, out.Epoch, out.Sync, *out.PreviousSync)
 }
 
 // excludedVotersText prints the voters that were excluded from the token's quorum.
-func givenUpText(w io.Writer, out admin.PromoteResult) {
-	if len(out.GivenUp) > 0 {
-		fmt.Fprintf(w, "  excluded voters: %s; %s is now the only voter. Never run them where they cannot reach %s. If they can, they rejoin automatically\n", strings.Join(out.GivenUp, ", "), out.Node, out.Node)
+func excludedVotersText(w io.Writer, out admin.PromoteResult) {
+	if len(out.ExcludedVoters) > 0 {
+		fmt.Fprintf(w, "  excluded voters: %s; %s is now the only voter. Never run them where they cannot reach %s. If they can, they rejoin automatically\n", strings.Join(out.ExcludedVoters, ", "), out.Node, out.Node)
 	}
 }
 
 func resultText(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "%s is active at epoch %d (before: %d), after %.0f ms\n", out.Node, out.Epoch, out.Previous, out.Millis)
-	fmt.Fprintf(w, "  continues at LSN %d%s; replayed %s in %.2f s\n", out.From.LSN, source(out), plural(out.Replay, "record"), out.ReplaySec)
+	fmt.Fprintf(w, "  continues at LSN %d%s; replayed %s in %.2f s\n", out.From.LSN, logSourceText(out), plural(out.Replay, "record"), out.ReplaySec)
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
 	lossText(w, out)
-	givenUpText(w, out)
+	excludedVotersText(w, out)
 	if m := out.Moment; m != nil {
-		fmt.Fprintf(w, "  the history ends at LSN %d (%s); %s quarantined on this node; see replctl salvage list\n", m.LSN, m.Why, plural(m.Aside, "record"))
+		fmt.Fprintf(w, "  the history ends at LSN %d (%s); %s quarantined on this node; see replctl salvage list\n", m.LSN, m.Why, plural(m.Quarantined, "record"))
 	}
 }
 
 func planText(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "plan: %s would become active at epoch %d (now: %d)\n", out.Node, out.Epoch, out.Previous)
-	fmt.Fprintf(w, "  continues at LSN %d%s; replays %s, about %.2f s\n", out.From.LSN, source(out), plural(out.Replay, "record"), out.ReplaySec)
+	fmt.Fprintf(w, "  continues at LSN %d%s; replays %s, about %.2f s\n", out.From.LSN, logSourceText(out), plural(out.Replay, "record"), out.ReplaySec)
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
-	fmt.Fprintf(w, "  responded: %s; missing: %s\n", list(out.Have), list(out.Missing))
-	momentText(w, out.Moment)
+	fmt.Fprintf(w, "  responded: %s; missing: %s\n", joinNames(out.Have), joinNames(out.Missing))
+	recoveryTargetText(w, out.Moment)
 	lossText(w, out)
-	givenUpText(w, out)
+	excludedVotersText(w, out)
 	if out.WithoutActive != "" {
 		fmt.Fprintf(w, "  %s\n", out.WithoutActive)
 	}
@@ -305,7 +305,7 @@ func planText(w io.Writer, out admin.PromoteResult) {
 	}
 }
 
-func source(out admin.PromoteResult) string {
+func logSourceText(out admin.PromoteResult) string {
 	if out.Source == "" || out.Source == out.Node {
 		return ""
 	}
@@ -314,8 +314,8 @@ func source(out admin.PromoteResult) string {
 
 func lossText(w io.Writer, out admin.PromoteResult) {
 	switch {
-	case out.LossSaid != "":
-		fmt.Fprintf(w, "  data loss: %s\n", out.LossSaid)
+	case out.LossSummary != "":
+		fmt.Fprintf(w, "  data loss: %s\n", out.LossSummary)
 	case out.LostTo > 0:
 		fmt.Fprintf(w, "  data loss: LSN %d to %d\n", out.LostFrom, out.LostTo)
 	case out.Allowed:
@@ -324,7 +324,7 @@ func lossText(w io.Writer, out admin.PromoteResult) {
 }
 
 // suggestsSyncFlag reports whether a lower --sync would resolve a refusal reason.
-func aboutSync(reason string) bool { return strings.Contains(reason, "--sync") }
+func suggestsSyncFlag(reason string) bool { return strings.Contains(reason, "--sync") }
 
 func refusalText(w io.Writer, verb string, out admin.PromoteResult, err error) {
 	if len(out.Reasons) == 0 {
@@ -336,16 +336,16 @@ func refusalText(w io.Writer, verb string, out admin.PromoteResult, err error) {
 		fmt.Fprintf(w, "  - %s\n", r)
 	}
 	if len(out.Have)+len(out.Missing) > 0 {
-		fmt.Fprintf(w, "responded: %s; missing: %s\n", list(out.Have), list(out.Missing))
+		fmt.Fprintf(w, "responded: %s; missing: %s\n", joinNames(out.Have), joinNames(out.Missing))
 	}
 	fmt.Fprintln(w, "What to do:")
 	if len(out.Missing) > 0 {
 		fmt.Fprintln(w, "  - start or reconnect the missing nodes, then try again")
 	}
-	if slices.ContainsFunc(out.Reasons, aboutSync) {
+	if slices.ContainsFunc(out.Reasons, suggestsSyncFlag) {
 		fmt.Fprintln(w, "  - or require fewer synchronous standbys: replctl promote NODE --sync N")
 	}
-	if verb == "promote" && !(len(out.Reasons) > 0 && aboutSync(out.Reasons[0])) {
+	if verb == "promote" && !(len(out.Reasons) > 0 && suggestsSyncFlag(out.Reasons[0])) {
 		fmt.Fprintln(w, "  - see what would be lost: replctl promote NODE --allow-data-loss --plan; to accept the loss, repeat without --plan")
 	} else if verb != "promote" {
 		fmt.Fprintln(w, "  - see replctl status; if the active has failed, use replctl promote")

@@ -9,7 +9,7 @@ import (
 )
 
 // lastVerifyText prints the result of the most recent consistency check known to any node.
-func proofText(w io.Writer, st admin.ClusterStatus) {
+func lastVerifyText(w io.Writer, st admin.ClusterStatus) {
 	var last *admin.Verification
 	for _, n := range st.Nodes {
 		if v := n.Verified; v != nil && (last == nil || v.At.After(last.At)) {
@@ -20,8 +20,8 @@ func proofText(w io.Writer, st admin.ClusterStatus) {
 		return
 	}
 	how := "on request"
-	if last.Self {
+	if last.Automatic {
 		how = "on schedule"
 	}
-	fmt.Fprintf(w, "last verified: %s, %s: %s\n", last.At.Format(time.DateTime), how, last.Said)
+	fmt.Fprintf(w, "last verified: %s, %s: %s\n", last.At.Format(time.DateTime), how, last.Summary)
 }

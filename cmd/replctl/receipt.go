@@ -34,7 +34,7 @@ The exit code is 0 if all nodes report in, 6 if any node reports not-in, and 1 o
 			if _, err := wal.ParsePosition(args[0]); err != nil {
 				return usageError("%v", err)
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Receipt(ctx, admin.ReceiptRequest{Receipt: args[0]})
 				if err != nil {
 					return err
@@ -42,7 +42,7 @@ The exit code is 0 if all nodes report in, 6 if any node reports not-in, and 1 o
 				if err := a.emit(out, func(w io.Writer) { receiptTable(w, out) }); err != nil {
 					return err
 				}
-				return silent(receiptCode(out))
+				return exitSilently(receiptCode(out))
 			})
 		},
 	})

@@ -38,7 +38,7 @@ itself automatically, from the source set in archive.seed.`,
 			if req.Only && !req.Archive {
 				return usageError("--only needs --from-archive")
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Reseed(ctx, req, a.progress)
 				if err != nil {
 					return err
@@ -58,7 +58,7 @@ func reseedText(w io.Writer, out admin.ReseedResult) {
 	if out.Backup != "" {
 		backup = ", backup " + out.Backup
 	}
-	fmt.Fprintf(w, "%s was reseeded from %s%s: restored at LSN %d, now at LSN %d, in %.1f s\n", out.Node, theSource(out.From), backup, out.Position.LSN, out.Applied.LSN, out.Seconds)
+	fmt.Fprintf(w, "%s was reseeded from %s%s: restored at LSN %d, now at LSN %d, in %.1f s\n", out.Node, seedSourceText(out.From), backup, out.Position.LSN, out.Applied.LSN, out.Seconds)
 	if out.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", escape.Line(out.Note))
 	}

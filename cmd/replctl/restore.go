@@ -38,7 +38,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
   replctl restore /tmp/look --config repld.yml --as shop-look --to-lsn 120033`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.fill(f)
+			c, err := a.fillArchiveFlags(f)
 			if err != nil {
 				return err
 			}
@@ -61,7 +61,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 			if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
 				return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
 			}
-			ctx, cancel := a.bounded(cmd.Context())
+			ctx, cancel := a.withTimeout(cmd.Context())
 			defer cancel()
 			if o.Archive, err = a.openArchive(ctx, f); err != nil {
 				return err
@@ -74,7 +74,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 				return &codeError{code: exitRefused, err: err}
 			}
 			if err != nil {
-				return damage(err)
+				return withDamageCode(err)
 			}
 			return a.emit(out, func(w io.Writer) { restoreText(w, out) })
 		},

@@ -27,7 +27,7 @@ type streams struct {
 // app holds the state that all commands share: the streams and the global flags.
 type app struct {
 	streams            // for text; terminal control characters are escaped
-	bytes    io.Writer // unescaped standard output, for binary data
+	rawOut   io.Writer // unescaped standard output, for binary data
 	terminal io.Writer // standard error, for progress bars
 	config   string
 	socket   string
@@ -36,30 +36,30 @@ type app struct {
 	timeout  time.Duration
 	now      func() time.Time
 	byGroup  map[string]any // JSON or YAML results that forEachGroup collects
-	began    bool           // the command line was parsed successfully
+	parsed   bool           // the command line was parsed successfully
 	bar      bool           // the cursor is at the end of a progress bar
 }
 
 // execute runs one command line and returns the exit code.
 func execute(ctx context.Context, s streams, args []string) int {
-	a := &app{streams: streams{in: s.in, out: escape.Writer(s.out), err: escape.Writer(s.err)}, bytes: s.out, terminal: s.err, now: time.Now}
+	a := &app{streams: streams{in: s.in, out: escape.Writer(s.out), err: escape.Writer(s.err)}, rawOut: s.out, terminal: s.err, now: time.Now}
 	root := newRoot(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
-	if err != nil && !a.began {
+	if err != nil && !a.parsed {
 		err = usageError("%v", err) // cobra rejected the command line
 	}
-	return a.complain(err)
+	return a.reportError(err)
 }
 
 // reportError prints err, if it has a message, and returns its exit code.
-func (a *app) complain(err error) int {
+func (a *app) reportError(err error) int {
 	a.endBar()
 	var coded *codeError
 	if err != nil && (!errors.As(err, &coded) || coded.err != nil) {
 		fmt.Fprintln(a.err, "replctl:", err)
 	}
-	return codeOf(err)
+	return exitCodeOf(err)
 }
 
 func newRoot(a *app) *cobra.Command {
@@ -81,11 +81,11 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
   replctl log grep 'cart:*' --since 1h`,
 		SilenceUsage: true, SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			a.began = true
+			a.parsed = true
 			if _, err := os.Stat(defaultConfig); err == nil && a.config == "" && a.socket == "" {
 				a.config = defaultConfig
 			}
-			return errors.Join(notEmpty(cmd.Flags()), a.checkGlobals())
+			return errors.Join(rejectEmptyFlags(cmd.Flags()), a.checkGlobals())
 		},
 	}
 	root.SetIn(a.in)
@@ -120,7 +120,7 @@ const defaultConfig = "/etc/repld/repld.yml"
 
 // rejectEmptyFlags rejects flags with an empty value, which usually comes from an unset shell
 // variable. For example, promote --before "$EFFECT" must not become an ordinary promotion.
-func notEmpty(flags *pflag.FlagSet) (err error) {
+func rejectEmptyFlags(flags *pflag.FlagSet) (err error) {
 	flags.Visit(func(f *pflag.Flag) {
 		if f.Value.Type() == "string" && f.Value.String() == "" && f.Name != "reason" && f.Name != "note" {
 			err = usageError("--%s is empty", f.Name)
@@ -145,7 +145,7 @@ func (a *app) checkGlobals() error {
 func (a *app) client() (*admin.Client, error) {
 	path := a.socket
 	if path == "" && a.config != "" {
-		c, err := a.file()
+		c, err := a.loadConfig()
 		if err != nil {
 			return nil, err
 		}
@@ -165,7 +165,7 @@ func (a *app) dataDir(args []string) (string, error) {
 	if a.config == "" {
 		return "", usageError("no data directory specified: give DIR or --config FILE")
 	}
-	c, err := a.settings()
+	c, err := a.groupConfig()
 	if err != nil {
 		return "", err
 	}
@@ -173,12 +173,12 @@ func (a *app) dataDir(args []string) (string, error) {
 }
 
 // groupConfig returns the settings of the selected group.
-func (a *app) settings() (*config.Config, error) {
-	c, err := a.file()
+func (a *app) groupConfig() (*config.Config, error) {
+	c, err := a.loadConfig()
 	if err != nil {
 		return c, err
 	}
-	if c, err = c.Of(a.group); err != nil {
+	if c, err = c.ForGroup(a.group); err != nil {
 		return nil, usageError("%v (use --group NAME)", err)
 	}
 	return c, nil
@@ -186,12 +186,12 @@ func (a *app) settings() (*config.Config, error) {
 
 // loadConfig loads --config without the passwords, which a user of the admin socket may not be
 // allowed to read.
-func (a *app) file() (*config.Config, error) {
+func (a *app) loadConfig() (*config.Config, error) {
 	return config.Load(config.LoadOptions{File: a.config, WithoutSecrets: true})
 }
 
-// bounded applies --timeout.
-func (a *app) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+// withTimeout applies --timeout.
+func (a *app) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if a.timeout == 0 {
 		return context.WithCancel(ctx)
 	}
@@ -199,15 +199,15 @@ func (a *app) bounded(ctx context.Context) (context.Context, context.CancelFunc)
 }
 
 // withClient calls fn with an admin client and a context limited by --timeout.
-func (a *app) ask(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
+func (a *app) withClient(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
 	c, err := a.client()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := a.bounded(ctx)
+	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
-	if c, err = a.ofGroup(ctx, c); err != nil {
+	if c, err = a.groupClient(ctx, c); err != nil {
 		return err
 	}
 	return fn(ctx, c)

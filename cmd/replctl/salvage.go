@@ -56,7 +56,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 	cmd.Long = cmd.Short + ".\n\n" + salvageHelp + "\n\nThe exit code is 3 if there are conflicts, or a SWAPDB, which is never repeated."
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req.Name = args[0]
-		return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+		return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 			out, err := c.Salvage(ctx, req, a.progress)
 			if err != nil {
 				return err
@@ -64,7 +64,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 			if err := a.emit(out, func(w io.Writer) { salvageText(w, out) }); err != nil || out.Conflicts+out.Swaps == 0 {
 				return err
 			}
-			return silent(exitDegraded)
+			return exitSilently(exitDegraded)
 		})
 	}
 	f := cmd.Flags()
@@ -78,7 +78,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 func salvageText(w io.Writer, r admin.SalvageResult) {
 	rows := make([][]string, 0, len(r.Items))
 	for _, i := range r.Items {
-		rows = append(rows, []string{i.Verdict, i.Op, inDatabase(i.Database) + fmt.Sprintf("%q", i.Key), bytesText(int64(i.Bytes)), fmt.Sprint(i.LSN), i.Reason})
+		rows = append(rows, []string{i.Verdict, i.Op, databasePrefix(i.Database) + fmt.Sprintf("%q", i.Key), bytesText(int64(i.Bytes)), fmt.Sprint(i.LSN), i.Reason})
 	}
 	if len(rows) > 0 {
 		table(w, []string{"VERDICT", "OP", "KEY", ">BYTES", ">LSN", "REASON"}, rows)

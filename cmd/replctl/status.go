@@ -38,12 +38,12 @@ A log-shipping standby needs no active: the exit code is 0 while it follows its 
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.group = cmp.Or(append(args, a.group)...)
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if every > 0 {
 					return a.watch(ctx, c, local, time.Duration(every)*time.Second)
 				}
 				code, err := a.status(ctx, c, local)
-				return cmp.Or(err, silent(code))
+				return cmp.Or(err, exitSilently(code))
 			})
 		},
 	}
@@ -54,7 +54,7 @@ A log-shipping standby needs no active: the exit code is 0 while it follows its 
 
 // status prints the status once and returns its exit code.
 func (a *app) status(ctx context.Context, c *admin.Client, local bool) (int, error) {
-	names, err := a.several(ctx, c)
+	names, err := a.groupsToVisit(ctx, c)
 	if err != nil {
 		return 0, err
 	}
@@ -93,12 +93,12 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	case st.LacksActive():
 		active = "none: writes are refused"
 	case st.Active == "":
-		active = "none: it follows the archive of " + st.Ships()
+		active = "none: it follows the archive of " + st.ShipSource()
 	}
 	if st.Group != "" {
 		fmt.Fprintf(w, "group %s of ", st.Group)
 	}
-	fmt.Fprintf(w, "cluster %s, epoch %d, active %s (reported by %s)\n\n", st.Cluster, st.Epoch, active, st.Asked)
+	fmt.Fprintf(w, "cluster %s, epoch %d, active %s (reported by %s)\n\n", st.Cluster, st.Epoch, active, st.ReportedBy)
 	rows := make([][]string, 0, len(st.Nodes))
 	for _, n := range st.Nodes {
 		rows = append(rows, statusRow(st, n))
@@ -111,8 +111,8 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 		fmt.Fprintln(w, "synchronous standbys: none; writes are acknowledged once the active has them")
 	}
 	failoverText(w, st)
-	proofText(w, st)
-	copiesText(w, st)
+	lastVerifyText(w, st)
+	recoveryText(w, st)
 	drillText(w, st)
 	if st.AtRisk.Statement != "" {
 		fmt.Fprintf(w, "data loss on failover: %s\n", st.AtRisk.Statement)
@@ -130,12 +130,12 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 // A blocked automatic failover is reported as an alarm instead.
 func takeOverText(w io.Writer, st admin.ClusterStatus) {
 	t := st.TakeOver
-	if t != nil && st.Active != "" && len(t.Heirs) > 0 {
-		fmt.Fprintf(w, "would take over automatically: %s\n", strings.Join(t.Heirs, " or "))
+	if t != nil && st.Active != "" && len(t.Successors) > 0 {
+		fmt.Fprintf(w, "would take over automatically: %s\n", strings.Join(t.Successors, " or "))
 	}
 	if who := st.AtRisk.Promotable; len(who) > 0 {
 		fmt.Fprintf(w, "can be promoted without data loss: %s\n", strings.Join(who, ", "))
-	} else if t != nil && len(t.Why) > 0 && (st.Active == "" || !t.Meant) {
+	} else if t != nil && len(t.Why) > 0 && (st.Active == "" || !t.Enabled) {
 		fmt.Fprintf(w, "can be promoted without data loss: none (%s)\n", strings.Join(t.Why, "; "))
 	}
 }
@@ -207,8 +207,8 @@ func alarms(st admin.ClusterStatus) []string {
 func notes(st admin.ClusterStatus) []string {
 	out := failoverNotes(st)
 	for _, n := range st.Nodes {
-		if len(n.Waiting) > 0 {
-			out = append(out, fmt.Sprintf("%s: changed settings need a restart: %s", n.Node, strings.Join(n.Waiting, ", ")))
+		if len(n.PendingRestart) > 0 {
+			out = append(out, fmt.Sprintf("%s: changed settings need a restart: %s", n.Node, strings.Join(n.PendingRestart, ", ")))
 		}
 		if n.Diverged > 0 {
 			out = append(out, fmt.Sprintf("%s: %s quarantined after a failover or rollback; on that node, run replctl diverged list", n.Node, plural(uint64(n.Diverged), "log range")))
@@ -231,8 +231,8 @@ func statusCode(st admin.ClusterStatus) int {
 	return exitOK
 }
 
-// list joins names for a sentence.
-func list(names []string) string {
+// joinNames joins names for a sentence.
+func joinNames(names []string) string {
 	if len(names) == 0 {
 		return "none"
 	}

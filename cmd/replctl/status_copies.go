@@ -10,10 +10,10 @@ import (
 )
 
 // recoveryText prints the status lines for holds, log archiving, backups, seeding and checkpoints.
-func copiesText(w io.Writer, st admin.ClusterStatus) {
+func recoveryText(w io.Writer, st admin.ClusterStatus) {
 	for _, n := range st.Nodes {
 		if h := n.Hold; h != nil {
-			fmt.Fprintf(w, "hold: replay on %s is paused since %s%s\n", n.Node, h.Since.UTC().Format(time.RFC3339), because(h.Reason))
+			fmt.Fprintf(w, "hold: replay on %s is paused since %s%s\n", n.Node, h.Since.UTC().Format(time.RFC3339), reasonSuffix(h.Reason))
 		}
 	}
 	for _, n := range st.Nodes {
@@ -48,7 +48,7 @@ func seedText(node string, s admin.SeedStatus) string {
 	case s.Archived > 0:
 		text = fmt.Sprintf("%s received its state at LSN %d (%s) and the log up to LSN %d from the archive", node, s.Position.LSN, s.Snapshot, s.Archived)
 	default:
-		text = fmt.Sprintf("%s received its state at LSN %d (%s) from %s", node, s.Position.LSN, s.Snapshot, theSource(s.From))
+		text = fmt.Sprintf("%s received its state at LSN %d (%s) from %s", node, s.Position.LSN, s.Snapshot, seedSourceText(s.From))
 	}
 	if s.Note != "" {
 		text += "; " + s.Note
@@ -56,15 +56,15 @@ func seedText(node string, s admin.SeedStatus) string {
 	return text
 }
 
-// theSource names where a state comes from: a node, or the archive.
-func theSource(from string) string {
+// seedSourceText names where a state comes from: a node, or the archive.
+func seedSourceText(from string) string {
 	if from == "archive" {
 		return "the archive"
 	}
 	return from
 }
 
-func because(reason string) string {
+func reasonSuffix(reason string) string {
 	if reason == "" {
 		return ""
 	}

@@ -9,7 +9,7 @@ import (
 
 // A log-shipping standby is healthy without an active, as long as it follows its archive.
 func TestStatusOfLogShipping(t *testing.T) {
-	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "z", Role: admin.RoleStandby, Ships: "shop"}}}
+	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "z", Role: admin.RoleStandby, ShipSource: "shop"}}}
 	var out strings.Builder
 	if statusTable(&out, st); statusCode(st) != exitOK || !strings.Contains(out.String(), "follows the archive of shop") {
 		t.Errorf("exit code %d:\n%s", statusCode(st), &out)
@@ -18,7 +18,7 @@ func TestStatusOfLogShipping(t *testing.T) {
 	if code := statusCode(st); code != exitDegraded {
 		t.Errorf("exit code %d with an alarm", code)
 	}
-	st.Nodes[0].Ships = ""
+	st.Nodes[0].ShipSource = ""
 	if code := statusCode(st); code != exitNoActive {
 		t.Errorf("exit code %d of a single node that is to be active", code)
 	}

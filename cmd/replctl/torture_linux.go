@@ -42,13 +42,13 @@ and 1 or 2 if the tests could not run.`,
 			}
 			o.Dir = args[0]
 			if o.Repld == "" {
-				o.Repld = besideMe("repld")
+				o.Repld = siblingBinary("repld")
 			}
 			if verbose {
 				o.Logger = slog.New(slog.NewTextHandler(a.err, nil))
 			}
 			redis.SetLogger(&logging.VoidLogger{}) // silence the clients' errors about killed nodes
-			ctx, cancel := a.bounded(cmd.Context())
+			ctx, cancel := a.withTimeout(cmd.Context())
 			defer cancel()
 			r, err := torture.Run(ctx, o)
 			if err != nil {
@@ -58,7 +58,7 @@ and 1 or 2 if the tests could not run.`,
 				return err
 			}
 			if !r.OK() {
-				return silent(exitDifference)
+				return exitSilently(exitDifference)
 			}
 			return nil
 		},
@@ -91,7 +91,7 @@ func (a *app) tortureList() error {
 }
 
 // siblingBinary returns the path of a program in the same directory as this one.
-func besideMe(name string) string {
+func siblingBinary(name string) string {
 	me, err := os.Executable()
 	if err != nil {
 		return name

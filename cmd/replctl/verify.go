@@ -60,7 +60,7 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 			if err != nil {
 				return err
 			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				req.WaitSeconds, req.BytesPerSec = wait.Seconds(), bytes
 				out, err := c.Verify(ctx, req, a.progress)
 				if err != nil {
@@ -69,7 +69,7 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 				if err := a.emit(out, func(w io.Writer) { verifyTable(w, out) }); err != nil {
 					return err
 				}
-				return silent(verifyCode(out))
+				return exitSilently(verifyCode(out))
 			})
 		},
 	}
@@ -140,7 +140,7 @@ func differencesText(w io.Writer, out admin.VerifyResult) {
 
 // nodeVerdict is the last column of a node's row.
 func nodeVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
-	verdict := differs(out, n)
+	verdict := digestVerdict(out, n)
 	if verdict == verdictOK && len(n.Inconsistent) > 0 {
 		return "inconsistent keys"
 	}
@@ -148,7 +148,7 @@ func nodeVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
 }
 
 // digestVerdict compares a node with the reference and returns its VERDICT column.
-func differs(out admin.VerifyResult, n admin.NodeDigest) string {
+func digestVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
 	for _, first := range out.Nodes {
 		switch {
 		case first.Error != "" || (out.Reference != "" && first.Node != out.Reference):

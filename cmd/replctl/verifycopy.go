@@ -98,19 +98,19 @@ func (a *app) emitDir(r dirReport) error {
 	if err := a.emit(r, func(w io.Writer) { dirTable(w, r) }); err != nil {
 		return err
 	}
-	return silent(dirCode(r))
+	return exitSilently(dirCode(r))
 }
 
 // verifyArchives verifies all archives at a URL, or only those of f.cluster if it is set.
 func (a *app) verifyArchives(ctx context.Context, f archiveFlags) error {
-	ctx, cancel := a.bounded(ctx)
+	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
 	if path, local := strings.CutPrefix(f.url, "file://"); local {
 		if _, err := os.Stat(path); err != nil {
 			return err // opening the store would create its directory
 		}
 	}
-	all := []archive.Place{{Cluster: f.cluster, Group: a.group}}
+	all := []archive.Location{{Cluster: f.cluster, Group: a.group}}
 	if f.cluster == "" || a.group == "" {
 		var err error
 		if all, err = archive.Find(ctx, f.url, f.cluster); err != nil {
@@ -128,7 +128,7 @@ func (a *app) verifyArchives(ctx context.Context, f archiveFlags) error {
 	return a.emitDir(r)
 }
 
-func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags, p archive.Place) error {
+func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags, p archive.Location) error {
 	ar, err := archive.Open(ctx, archive.Options{URL: f.url, KeyFile: f.keyFile, Cluster: p.Cluster, Group: p.Group})
 	if errors.Is(err, archive.ErrDamaged) || errors.Is(err, archive.ErrVersion) {
 		g.fault("archive", err)

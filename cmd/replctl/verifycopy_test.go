@@ -36,7 +36,7 @@ func (g *group) checkpoint(name string) (string, snapshot.Manifest) {
 
 // forEachBitFlip flips one bit in every n-th byte of a file in turn, calls check, and restores the
 // byte.
-func flips(t *testing.T, path string, size, first, n int, check func(at int) bool) (flipped int) {
+func forEachBitFlip(t *testing.T, path string, size, first, n int, check func(at int) bool) (flipped int) {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -91,16 +91,16 @@ func TestVerifyFindsFlips(t *testing.T) {
 	text, err := os.ReadFile(logs[0])
 	g.must(err)
 	end = bytes.LastIndexFunc(text, func(r rune) bool { return r != 0 }) + 1 // trailing zeros are preallocated space
-	n := flips(t, logs[0], end, rnd.IntN(step), step, damaged)
+	n := forEachBitFlip(t, logs[0], end, rnd.IntN(step), step, damaged)
 	text, err = os.ReadFile(filepath.Join(g.path, "epoch"))
 	g.must(err)
 	slot := len(bytes.TrimRight(text[:len(text)/2], "\x00")) // the rest of a slot is padding
-	n += flips(t, filepath.Join(g.path, "epoch"), slot, rnd.IntN(slot), step, damaged)
+	n += forEachBitFlip(t, filepath.Join(g.path, "epoch"), slot, rnd.IntN(slot), step, damaged)
 	for _, pattern := range []string{"*.sst", "MANIFEST-*"} {
 		files, err := filepath.Glob(filepath.Join(g.path, "state", pattern))
 		g.must(err)
 		for _, f := range files {
-			n += flips(t, f, -1, rnd.IntN(step), step, damaged)
+			n += forEachBitFlip(t, f, -1, rnd.IntN(step), step, damaged)
 		}
 	}
 	if n < 40 {
@@ -110,7 +110,7 @@ func TestVerifyFindsFlips(t *testing.T) {
 	files, err := os.ReadDir(dir)
 	g.must(err)
 	for _, f := range files {
-		flips(t, filepath.Join(dir, f.Name()), -1, rnd.IntN(step), step, func(int) bool {
+		forEachBitFlip(t, filepath.Join(dir, f.Name()), -1, rnd.IntN(step), step, func(int) bool {
 			var c groupReport
 			verifyStateCopy(t.Context(), &c, dir)
 			return dirCode(dirReport{Groups: []groupReport{c}}) == exitDifference
@@ -142,7 +142,7 @@ func TestVerifyArchiveAndState(t *testing.T) {
 	}
 	objects, err := filepath.Glob(filepath.Join(folder, "shop", "default", "objects", "*", "*"))
 	g.must(err)
-	flips(t, objects[0], 1, 0, 1, func(int) bool {
+	forEachBitFlip(t, objects[0], 1, 0, 1, func(int) bool {
 		out, _, code := replctl(t, "verify", folder)
 		return code == exitDifference && strings.Contains(out, verdictDamaged)
 	})

@@ -57,7 +57,7 @@ func (g *groupReport) add(what, verdict, format string, args ...any) {
 	g.Checks = append(g.Checks, check{What: what, Verdict: verdict, Detail: fmt.Sprintf(format, args...)})
 }
 
-// addError records err as damage, or as unknown if it means that the check could not run.
+// fault records err as damage, or as unknown if it means that the check could not run.
 func (g *groupReport) fault(what string, err error) {
 	verdict := verdictDamaged
 	if errors.Is(err, kv.ErrInUse) || errors.Is(err, fs.ErrPermission) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
@@ -68,7 +68,7 @@ func (g *groupReport) fault(what string, err error) {
 
 // verifyDir verifies every group below dir, which may also be the directory of one group.
 func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
-	ctx, cancel := a.bounded(ctx)
+	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
 	groups, err := groupDirs(dir, a.group)
 	if err != nil {
@@ -108,7 +108,7 @@ func groupDirs(dir, only string) ([]string, error) {
 		return []string{dir}, nil
 	}
 	var out []string
-	for _, below := range []string{".", datadir.Other + "*"} {
+	for _, below := range []string{".", datadir.GroupDirPrefix + "*"} {
 		found, _ := fs.Glob(os.DirFS(dir), path.Join(below, datadir.Groups, "*")) // the pattern is valid
 		for _, g := range found {
 			g = filepath.Join(dir, g)
@@ -175,7 +175,7 @@ func verifyEpoch(g *groupReport, dir string) {
 		g.fault("epoch", err)
 		return
 	}
-	slots, rec, err := failover.OpenSlots(failover.SlotsOptions{FS: mem, Dir: "/"})
+	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{FS: mem, Dir: "/"})
 	if err != nil {
 		g.fault("epoch", err)
 		return

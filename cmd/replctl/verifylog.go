@@ -68,13 +68,13 @@ type logWalk struct {
 	want  wal.Position
 	found bool
 
-	dir   string // temporary
-	store *kv.Store
-	batch []*wal.Frame
-	bytes int
-	first bool  // a frame was seen
-	whole bool  // the log starts at LSN 1
-	err   error // error from the rebuild, not from reading the log
+	dir       string // temporary
+	store     *kv.Store
+	batch     []*wal.Frame
+	bytes     int
+	seenFrame bool  // a frame was seen
+	fromStart bool  // the log starts at LSN 1
+	err       error // error from the rebuild, not from reading the log
 }
 
 func (w *logWalk) open(g *groupReport) {
@@ -101,12 +101,12 @@ func (w *logWalk) frame(f *wal.Frame) error {
 	if err := w.ctx.Err(); err != nil {
 		return err
 	}
-	if !w.first {
-		w.first, w.whole = true, f.First == 1
+	if !w.seenFrame {
+		w.seenFrame, w.fromStart = true, f.First == 1
 	}
 	end := f.End()
 	w.found = w.found || end == w.want
-	if w.store == nil || !w.whole || w.err != nil || end.LSN > w.want.LSN {
+	if w.store == nil || !w.fromStart || w.err != nil || end.LSN > w.want.LSN {
 		return nil
 	}
 	w.batch = append(w.batch, f)

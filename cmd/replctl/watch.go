@@ -18,7 +18,7 @@ import (
 )
 
 // watchOptions holds the arguments of replctl watch.
-type watching struct {
+type watchOptions struct {
 	url     string
 	from    string
 	pattern string
@@ -27,7 +27,7 @@ type watching struct {
 }
 
 func (a *app) watchCmd() *cobra.Command {
-	q := &watching{}
+	q := &watchOptions{}
 	cmd := &cobra.Command{
 		Use: "watch [PATTERN]", Short: "Stream committed changes to keys matching PATTERN",
 		Long: `Print each committed change to keys matching PATTERN (default: all), once and in order, until
@@ -59,13 +59,13 @@ message gives an id to resume from.`,
 }
 
 // redisOptions returns the options for connecting to the node.
-func (q *watching) options(a *app) (*redis.Options, error) {
+func (q *watchOptions) redisOptions(a *app) (*redis.Options, error) {
 	address := q.url
 	if address == "" {
 		if a.config == "" {
 			return nil, usageError("no node specified: use --config FILE or --url URL")
 		}
-		c, err := a.settings()
+		c, err := a.groupConfig()
 		if err != nil {
 			return nil, err
 		}
@@ -85,18 +85,18 @@ const (
 	watchRetry = 200 * time.Millisecond
 )
 
-func (a *app) followChanges(ctx context.Context, q *watching) error {
-	o, err := q.options(a)
+func (a *app) followChanges(ctx context.Context, q *watchOptions) error {
+	o, err := q.redisOptions(a)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := a.bounded(ctx)
+	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
 	o.ReadTimeout = 3 * watchBlock
 	redis.SetLogger(&logging.VoidLogger{}) // relevant errors are printed below
 	c := redis.NewClient(o)
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })() // interrupts a blocked read
-	stream, id, away := "repld:log@"+q.db+":"+cmp.Or(q.pattern, "*"), q.from, false
+	stream, id, unreachable := "repld:log@"+q.db+":"+cmp.Or(q.pattern, "*"), q.from, false
 	if id == "$" { // fix the start position now, so that no change is missed
 		if id, err = c.Do(ctx, "REPLD.POSITION").Text(); err != nil {
 			return fmt.Errorf("%s: %w", o.Addr, err)
@@ -107,21 +107,21 @@ func (a *app) followChanges(ctx context.Context, q *watching) error {
 		var refused redis.Error
 		switch {
 		case errors.Is(err, redis.Nil):
-			away = false
+			unreachable = false
 			continue
 		case ctx.Err() != nil:
 			return nil
 		case errors.As(err, &refused) && !strings.HasPrefix(err.Error(), "LOADING"):
 			return err
 		case err != nil:
-			if !away {
+			if !unreachable {
 				fmt.Fprintf(a.err, "replctl: %s is unreachable (%v); retrying from %s\n", o.Addr, err, id)
 			}
-			away = true
+			unreachable = true
 			time.Sleep(watchRetry)
 			continue
 		}
-		away = false
+		unreachable = false
 		for _, entry := range answer[0].([]any)[1].([]any) {
 			change := changeOf(entry.([]any))
 			if err := a.showChange(change, q.width); err != nil {
@@ -157,7 +157,7 @@ type changeElement struct {
 	Value     string `json:"value,omitempty"`
 	ValueB64  []byte `json:"value_base64,omitempty"`
 	ExpiresMs int64  `json:"expires_ms,omitempty"`
-	Gone      bool   `json:"gone,omitempty"`
+	Removed   bool   `json:"gone,omitempty"`
 }
 
 func changeOf(entry []any) (c change) {
@@ -176,12 +176,12 @@ func changeOf(entry []any) (c change) {
 		case "with":
 			c.With = int(number)
 		case "key":
-			c.Key, c.KeyB64 = textOr64([]byte(value))
+			c.Key, c.KeyB64 = textOrBytes([]byte(value))
 		case "type":
 			c.Type = value
 		case "value":
 			var text string
-			if text, c.ValueB64 = textOr64([]byte(value)); c.ValueB64 == nil {
+			if text, c.ValueB64 = textOrBytes([]byte(value)); c.ValueB64 == nil {
 				c.Value = &text
 			}
 		case "expires_ms":
@@ -202,9 +202,9 @@ func (c *change) element(name, value string, number int64) {
 	case name[0] == '~' && n > 0:
 		c.Elements[n-1].ExpiresMs = number // an expiry follows its element
 	case name[0] == '+', name[0] == '-':
-		e := changeElement{Gone: name[0] == '-'}
-		e.Name, e.NameB64 = textOr64([]byte(name[1:]))
-		e.Value, e.ValueB64 = textOr64([]byte(value))
+		e := changeElement{Removed: name[0] == '-'}
+		e.Name, e.NameB64 = textOrBytes([]byte(name[1:]))
+		e.Value, e.ValueB64 = textOrBytes([]byte(value))
 		c.Elements = append(c.Elements, e)
 	}
 }
@@ -231,7 +231,7 @@ func (c *change) text(width int) string {
 		}
 		return strconv.Quote(text)
 	}
-	line := inDatabase(c.DB) + c.Op
+	line := databasePrefix(c.DB) + c.Op
 	if c.Op == "swap" {
 		return fmt.Sprintf("swap databases %d and %d", c.DB, c.With)
 	}
@@ -247,7 +247,7 @@ func (c *change) text(width int) string {
 		line += " " + quote("", c.ValueB64)
 	}
 	for _, e := range c.Elements {
-		if e.Gone {
+		if e.Removed {
 			line += " -" + quote(e.Name, e.NameB64)
 			continue
 		}

@@ -23,7 +23,7 @@ func announce(link string, ip net.IP) error {
 	return advertise(ifi, ip)
 }
 
-var everybody = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+var broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 func broadcastARP(ifi *net.Interface, ip net.IP) error {
 	if len(ifi.HardwareAddr) != 6 {
@@ -42,7 +42,7 @@ func broadcastARP(ifi *net.Interface, ip net.IP) error {
 	b = append(append(b, ifi.HardwareAddr...), ip...)   // sender
 	b = append(append(b, make([]byte, 6)...), ip...)    // target: the same IP
 	to := unix.SockaddrLinklayer{Protocol: protocol, Ifindex: ifi.Index, Halen: 6}
-	copy(to.Addr[:], everybody)
+	copy(to.Addr[:], broadcastMAC)
 	return unix.Sendto(fd, b, 0, &to)
 }
 

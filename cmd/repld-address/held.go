@@ -16,7 +16,7 @@ import (
 )
 
 // virtualIP is the address and its interface. The kernel removes the address unless it is renewed.
-type held struct {
+type virtualIP struct {
 	addr   netlink.Addr
 	link   string
 	logger *slog.Logger
@@ -25,9 +25,9 @@ type held struct {
 	quit context.CancelFunc // stops the announcements; nil while the address is not held
 }
 
-var _ address.Interface = (*held)(nil)
+var _ address.Interface = (*virtualIP)(nil)
 
-func newHeld(cidr, link string, logger *slog.Logger) (*held, error) {
+func newVirtualIP(cidr, link string, logger *slog.Logger) (*virtualIP, error) {
 	ip, network, err := net.ParseCIDR(cidr)
 	if err != nil {
 		return nil, fmt.Errorf("%q is not an address with a prefix length, like 192.0.2.50/24", cidr)
@@ -40,8 +40,8 @@ func newHeld(cidr, link string, logger *slog.Logger) (*held, error) {
 	if _, err := netlink.LinkByName(link); err != nil {
 		return nil, fmt.Errorf("interface %s: %w", link, err)
 	}
-	h := &held{link: link, logger: logger}
-	seconds := int(address.Life / time.Second)
+	h := &virtualIP{link: link, logger: logger}
+	seconds := int(address.Lifetime / time.Second)
 	h.addr.IPNet, h.addr.ValidLft, h.addr.PreferedLft = &net.IPNet{IP: ip, Mask: network.Mask}, seconds, seconds
 	if ip.To4() == nil {
 		h.addr.Flags = unix.IFA_F_NODAD // skip duplicate address detection: the old active may still have the address briefly
@@ -68,7 +68,7 @@ func linkOf(ip net.IP, network *net.IPNet) (string, error) {
 }
 
 // Hold implements vip.Interface.
-func (h *held) Hold() error {
+func (h *virtualIP) Hold() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	link, err := netlink.LinkByName(h.link) // the index changes if the interface is recreated
@@ -87,7 +87,7 @@ func (h *held) Hold() error {
 }
 
 // Drop implements vip.Interface.
-func (h *held) Drop() error {
+func (h *virtualIP) Drop() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.quit != nil {
@@ -107,7 +107,7 @@ func (h *held) Drop() error {
 // announce advertises the address while this host holds it, because neighbors have cached the
 // previous owner. It repeats quickly at first, since a packet may be lost or a frozen former active
 // may keep the address until it expires. It then repeats slowly to refresh the tables of switches.
-func (h *held) announce(ctx context.Context) {
+func (h *virtualIP) announce(ctx context.Context) {
 	for n := 0; ; n++ {
 		if err := announce(h.link, h.addr.IP); err != nil && n == 0 {
 			h.logger.Warn("cannot announce the address; hosts that cached the former active will be slow to find this one", "error", err)

@@ -58,11 +58,11 @@ func testHeldInNamespace(t *testing.T) {
 	for _, cidr := range []string{"192.0.2.50/24", "2001:db8::50/64"} {
 		t.Run(cidr, func(t *testing.T) {
 			heard := listen(t, "beside")
-			h, err := newHeld(cidr, "here", slog.New(slog.DiscardHandler))
+			h, err := newVirtualIP(cidr, "here", slog.New(slog.DiscardHandler))
 			if err != nil {
 				t.Fatal(err)
 			}
-			until(t, "the address is there", func() bool { // it expires unless it is renewed
+			waitUntil(t, "the address is there", func() bool { // it expires unless it is renewed
 				if err := h.Hold(); err != nil {
 					t.Fatal(err)
 				}
@@ -78,8 +78,8 @@ func testHeldInNamespace(t *testing.T) {
 				}
 			}
 			// The kernel uses its own clock, which the test cannot control.
-			until(t, "its time runs", func() bool { return left(t, cidr) < h.addr.ValidLft })
-			until(t, "it is renewed", func() bool { return h.Hold() == nil && left(t, cidr) == h.addr.ValidLft })
+			waitUntil(t, "its time runs", func() bool { return remainingLifetime(t, cidr) < h.addr.ValidLft })
+			waitUntil(t, "it is renewed", func() bool { return h.Hold() == nil && remainingLifetime(t, cidr) == h.addr.ValidLft })
 			if err := h.Drop(); err != nil || has(t, cidr) {
 				t.Fatal("a dropped address stays: ", err)
 			}
@@ -89,15 +89,15 @@ func testHeldInNamespace(t *testing.T) {
 			if err := h.Hold(); err != nil {
 				t.Fatal(err)
 			}
-			until(t, "an address that nobody renews is gone", func() bool { return !has(t, cidr) })
+			waitUntil(t, "an address that nobody renews is gone", func() bool { return !has(t, cidr) })
 		})
 	}
 }
 
-func has(t *testing.T, cidr string) bool { return left(t, cidr) >= 0 }
+func has(t *testing.T, cidr string) bool { return remainingLifetime(t, cidr) >= 0 }
 
 // remainingLifetime returns the address's remaining lifetime in seconds, or -1 if it is absent.
-func left(t *testing.T, cidr string) int {
+func remainingLifetime(t *testing.T, cidr string) int {
 	t.Helper()
 	link, err := netlink.LinkByName("here")
 	if err != nil {
@@ -115,7 +115,7 @@ func left(t *testing.T, cidr string) int {
 	return -1
 }
 
-func until(t *testing.T, what string, ok func() bool) {
+func waitUntil(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()

@@ -47,14 +47,14 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 	link := f.String("interface", "", "network interface for the address (default: the one in the same network)")
 	socket := f.String("socket", "/run/repld-address/socket", "unix socket that the node connects to")
 	owner := f.String("user", "repld", "user that runs the node; connections from other users are rejected")
-	about := f.Bool("version", false, "print the version and exit")
+	showVersion := f.Bool("version", false, "print the version and exit")
 	switch err := f.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
 	case err != nil:
 		return 2
 	}
-	if *about {
+	if *showVersion {
 		fmt.Fprintln(out, version)
 		return 0
 	}
@@ -64,7 +64,7 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 		logger.Error("invalid --user", "error", err)
 		return 2
 	}
-	held, err := newHeld(*cidr, *link, logger)
+	held, err := newVirtualIP(*cidr, *link, logger)
 	if err != nil {
 		logger.Error("invalid --address or --interface", "error", err)
 		return 2

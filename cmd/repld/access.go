@@ -18,7 +18,7 @@ import (
 )
 
 // resolveAllowlist resolves user and group names to ids.
-func allowed(users, groups []string) (a admin.Allow, err error) {
+func resolveAllowlist(users, groups []string) (a admin.PeerAllowlist, err error) {
 	for _, name := range users {
 		id, uerr := strconv.Atoi(name)
 		if uerr != nil {
@@ -50,26 +50,26 @@ func allowed(users, groups []string) (a admin.Allow, err error) {
 
 // restrict limits l to processes of the given users and groups, if any are given.
 func (d *daemon) restrict(l net.Listener, socket, text string, users, groups []string) (net.Listener, error) {
-	a, err := allowed(users, groups)
+	a, err := resolveAllowlist(users, groups)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s socket: %w", socket, err), l.Close())
 	}
 	return admin.Restrict(l, a, text, func(who admin.Caller) {
-		d.node.Notes().Say(fmt.Sprint(socket, who.UID), "connection refused: the local user is not allowed", slog.String("at", socket+" socket"), slog.Int("uid", who.UID), slog.Int("gid", who.GID), slog.Int("pid", who.PID))
+		d.node.LogLimiter().Log(fmt.Sprint(socket, who.UID), "connection refused: the local user is not allowed", slog.String("at", socket+" socket"), slog.Int("uid", who.UID), slog.Int("gid", who.GID), slog.Int("pid", who.PID))
 	}), nil
 }
 
 // budgetFileDescriptors divides the process's file descriptors between connections and the node's
 // own files.
-func (d *daemon) shareFiles(o *node.Options) {
-	_, reserved := admit.Share()
-	o.Files, o.OpenFiles = d.files, min(reserved/2, mostStateFiles)
-	o.Client.MaxClients = d.clients(d.config)
+func (d *daemon) budgetFileDescriptors(o *node.Options) {
+	_, reserved := admit.SplitFDLimit()
+	o.Files, o.OpenFiles = d.files, min(reserved/2, maxStateFiles)
+	o.Client.MaxClients = d.maxClients(d.config)
 }
 
 // maxClients returns client.max_clients, capped by the available file descriptors.
-func (d *daemon) clients(c *config.Config) int {
-	connections, reserved := admit.Share()
+func (d *daemon) maxClients(c *config.Config) int {
+	connections, reserved := admit.SplitFDLimit()
 	if c.Client.MaxClients <= connections {
 		return c.Client.MaxClients
 	}
@@ -78,7 +78,7 @@ func (d *daemon) clients(c *config.Config) int {
 }
 
 // maxStateFiles caps the state's open files. It exceeds the largest number of level 0 tables.
-const mostStateFiles = 2048
+const maxStateFiles = 2048
 
 // accessList parses the ACL file, or returns nil if there is none.
 func accessList(c *config.Config) (*acl.List, error) {
@@ -93,7 +93,7 @@ func accessList(c *config.Config) (*acl.List, error) {
 }
 
 // withTLS wraps l in TLS if its configuration section has a certificate.
-func secure(section string, l net.Listener, o certs.ServerOptions) (net.Listener, error) {
+func withTLS(section string, l net.Listener, o certs.ServerOptions) (net.Listener, error) {
 	if o.Cert == "" {
 		return l, nil
 	}

@@ -54,7 +54,7 @@ type simHost struct {
 }
 
 type simProcess struct {
-	node           single
+	node           groupMember
 	admin          *admin.Client
 	peers, clients *memnet.Listener
 	stop           func()

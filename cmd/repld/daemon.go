@@ -27,37 +27,37 @@ var errUnclean = errors.New("no clean stop")
 // daemon runs a node, or one of its groups, together with its sockets.
 type daemon struct {
 	*program
-	config *config.Config
-	load   func() (*config.Config, error) // reads config again
-	logger *slog.Logger
-	notify notifier
-	among  *groups // set if this daemon runs one of several groups
-	runs   func()  // called once the node is ready; may be nil
+	config    *config.Config
+	load      func() (*config.Config, error) // reads config again
+	logger    *slog.Logger
+	notify    notifier
+	siblings  *groupSupervisor // set if this daemon runs one of several groups
+	onRunning func()           // called once the node is ready; may be nil
 
-	node  served
-	one   single         // same as node; nil if node hosts several groups
-	data  *node.Node     // same as member; nil for a witness
-	token failover.Store // nil if the node opens its own store
+	node   nodeServer
+	member groupMember    // same as node; nil if node hosts several groups
+	data   *node.Node     // same as member; nil for a witness
+	token  failover.Store // nil if the node opens its own store
 
-	inForce atomic.Pointer[config.Config]    // config with reloaded settings applied
-	offered atomic.Pointer[failover.Service] // derived from effectiveConfig
-	waiting admin.Waiting
+	effectiveConfig atomic.Pointer[config.Config]    // config with reloaded settings applied
+	offeredService  atomic.Pointer[failover.Service] // derived from effectiveConfig
+	pendingRestart  admin.PendingRestart
 }
 
 // nodeServer is what a daemon's sockets serve: a data node, a witness or a set of groups.
-type served interface {
+type nodeServer interface {
 	Run(ctx context.Context) error
 	Close() error
-	Notes() *admit.Notes
+	LogLimiter() *admit.LogLimiter
 	Ready() <-chan struct{}
 	Handler() http.Handler
 	Web() http.Handler
 	ServeSentinel(l net.Listener) error
 }
 
-// single is a data node or a witness.
-type single interface {
-	served
+// groupMember is a data node or a witness.
+type groupMember interface {
+	nodeServer
 	node.Hosted
 	ReloadCertificates() error
 	SetPasswords(client, sentinel server.Secret) (closed int)
@@ -66,18 +66,18 @@ type single interface {
 
 // open opens the node that is configured.
 func (d *daemon) open() (err error) {
-	d.putInForce(d.config)
+	d.setEffectiveConfig(d.config)
 	if len(d.config.Groups) > 0 {
-		d.node, err = newGroups(d)
+		d.node, err = newGroupSupervisor(d)
 		return err
 	}
 	o, err := nodeOptions(d.config, d.logger)
 	if err != nil {
 		return err
 	}
-	o.LogLost, o.Waiting, d.token = d.pipe.Lost, &d.waiting, o.Token
-	o.Service = d.offered.Load
-	o.Examine = func(ctx context.Context) admin.Checkup { return examine(ctx, d.inForce.Load()) }
+	o.LogLost, o.PendingRestart, d.token = d.pipe.Lost, &d.pendingRestart, o.Token
+	o.Service = d.offeredService.Load
+	o.DiagnoseHost = func(ctx context.Context) admin.Checkup { return collectDiagnostics(ctx, d.effectiveConfig.Load()) }
 	if o.CloseToken != nil {
 		o.CloseToken = sync.OnceValue(o.CloseToken)
 		defer func() {
@@ -86,20 +86,20 @@ func (d *daemon) open() (err error) {
 			}
 		}()
 	}
-	d.shareFiles(&o)
-	if d.among != nil {
-		o.Among, o.OpenFiles = d.among.Groups, o.OpenFiles/len(d.among.of.config.Groups)
+	d.budgetFileDescriptors(&o)
+	if d.siblings != nil {
+		o.Groups, o.OpenFiles = d.siblings.Groups, o.OpenFiles/len(d.siblings.parent.config.Groups)
 	}
 	if d.config.Client.Shutdown {
 		o.Client.OnShutdown = d.stop // SHUTDOWN from a client is a clean stop too
 	}
-	d.one, d.data, err = openNode(d.config, o)
-	d.node = d.one
+	d.member, d.data, err = openNode(d.config, o)
+	d.node = d.member
 	return err
 }
 
 // openNode opens a witness or a data node. data is nil for a witness.
-func openNode(c *config.Config, o node.Options) (one single, data *node.Node, err error) {
+func openNode(c *config.Config, o node.Options) (one groupMember, data *node.Node, err error) {
 	if c.Role == config.RoleWitness {
 		one, err = node.OpenWitness(o)
 		return one, nil, err
@@ -129,7 +129,7 @@ func (d *daemon) start(ctx context.Context) error {
 
 // run opens and serves the node until ctx ends. It returns nil after a requested stop.
 func (d *daemon) run(ctx context.Context) error {
-	reread := d.reread()
+	reread := d.nextSIGHUP()
 	if d.config.HasToJoin() {
 		if err := d.join(ctx); err != nil || ctx.Err() != nil {
 			return err
@@ -147,7 +147,7 @@ func (d *daemon) run(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- d.node.Run(ctx) }()
 	var wg sync.WaitGroup
-	wg.Go(func() { d.tell(ctx) })
+	wg.Go(func() { d.reportStatus(ctx) })
 	for _, s := range services {
 		wg.Go(func() {
 			if err := s.serve(); err != nil {
@@ -187,31 +187,31 @@ func (d *daemon) wait(ctx context.Context, reread <-chan struct{}, ended <-chan 
 		case <-deadline:
 			return fmt.Errorf("%w within %v", errUnclean, d.config.Stop.Timeout)
 		case <-reread:
-			reread = d.reread()
+			reread = d.nextSIGHUP()
 			d.reload()
 		}
 	}
 }
 
 // statusInterval is how often the role is reported to the service manager.
-const statusEvery = 5 * time.Second
+const statusInterval = 5 * time.Second
 
 // singleNodeStartTimeout is how long a single node may take to accept clients before it reports
 // readiness anyway. An alarm then gives the reason.
-const loneStart = 5 * time.Second
+const singleNodeStartTimeout = 5 * time.Second
 
 // awaitSingleNodeActive waits until a node without peers has promoted itself, because anything that
 // waits for its start expects to write.
-func (d *daemon) awaitLone(ctx context.Context) {
+func (d *daemon) awaitSingleNodeActive(ctx context.Context) {
 	if d.data == nil || len(d.config.Peers) > 0 || d.config.Ship.URL != "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, loneStart)
+	ctx, cancel := context.WithTimeout(ctx, singleNodeStartTimeout)
 	defer cancel()
-	look := time.NewTicker(10 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(10 * time.Millisecond)
+	defer poll.Stop()
 	for {
-		for _, n := range d.one.Status(ctx, true).Nodes {
+		for _, n := range d.member.Status(ctx, true).Nodes {
 			if n.Role == admin.RoleActive {
 				return
 			}
@@ -219,31 +219,31 @@ func (d *daemon) awaitLone(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 }
 
 // reportStatus reports readiness to the service manager, and then the role periodically.
-func (d *daemon) tell(ctx context.Context) {
+func (d *daemon) reportStatus(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return
 	case <-d.node.Ready():
 	}
-	d.awaitLone(ctx)
-	if d.runs != nil {
-		d.runs()
+	d.awaitSingleNodeActive(ctx)
+	if d.onRunning != nil {
+		d.onRunning()
 	}
 	d.logger.Info("node is running", "clients", d.config.Client.Socket, "admin", d.config.Admin.Socket)
 	d.notify.send("READY=1")
-	if !d.notify.enabled() || d.one == nil {
+	if !d.notify.enabled() || d.member == nil {
 		return
 	}
-	tick := time.NewTicker(statusEvery)
+	tick := time.NewTicker(statusInterval)
 	defer tick.Stop()
 	for {
-		for _, n := range d.one.Status(ctx, true).Nodes {
+		for _, n := range d.member.Status(ctx, true).Nodes {
 			d.notify.send(fmt.Sprintf("STATUS=%s in epoch %d, applied %d of %d records", n.Role, n.Epoch, n.Applied.LSN, n.End.LSN))
 		}
 		select {

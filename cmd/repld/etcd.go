@@ -23,7 +23,7 @@ func etcdStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("token store etcd: %w", err)
 	}
-	grpcLogged.Do(func() { grpclog.SetLoggerV2(grpcLog{logger}) })
+	grpcLoggerOnce.Do(func() { grpclog.SetLoggerV2(grpcLog{logger}) })
 	store, err := etcdstore.Open(etcdstore.Options{
 		Endpoints: e.Endpoints, Key: fmt.Sprintf("%s/%s/%s/token", e.Prefix, c.Cluster, c.Group), Username: e.User, Password: e.Password, TLS: secured, Logger: logger,
 	})
@@ -83,4 +83,4 @@ func (l grpcLog) Fatalf(format string, a ...any) { l.warn(fmt.Sprintf(format, a.
 func (l grpcLog) V(int) bool                     { return false }
 
 // grpcLoggerOnce guards gRPC's global logger, which must be set before its first use.
-var grpcLogged sync.Once
+var grpcLoggerOnce sync.Once

@@ -11,7 +11,7 @@ import (
 )
 
 // collectDiagnostics returns this process's settings and host checks for replctl doctor.
-func examine(ctx context.Context, c *config.Config) admin.Checkup {
+func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 	o := host.Options{Cluster: c.Cluster, Node: c.Node, Data: c.Data}
 	for _, x := range [][2]string{
 		{"tls.cert", c.TLS.Cert}, {"tls.ca", c.TLS.CA}, {"client.tls_cert", c.Client.TLSCert}, {"client.tls_ca", c.Client.TLSCA}, {"sentinel.tls_cert", c.Sentinel.TLSCert}, {"token.etcd.cert", c.Token.Etcd.Cert},
@@ -19,16 +19,16 @@ func examine(ctx context.Context, c *config.Config) admin.Checkup {
 		o.Certificates = append(o.Certificates, host.File{Key: x[0], Path: x[1]})
 	}
 	if c.Role != config.RoleWitness {
-		_, o.Reserved = admit.Share()
+		_, o.Reserved = admit.SplitFDLimit()
 		o.Clients = c.Client.MaxClients
 		for _, p := range c.Programs() {
 			o.Programs = append(o.Programs, host.File{Key: p.Key, Path: p.Path})
 		}
 		if url := c.Archive.URL; url != "" {
-			o.Archives = append(o.Archives, host.Archive{Key: "archive.url", URL: url, Try: func(ctx context.Context) error { return archive.Try(ctx, url, c.Node) }})
+			o.Archives = append(o.Archives, host.Archive{Key: "archive.url", URL: url, CheckWrite: func(ctx context.Context) error { return archive.CheckWritable(ctx, url, c.Node) }})
 		}
 	}
-	found := host.Look(ctx, o)
-	found.Settings = c.ToAgree()
+	found := host.Check(ctx, o)
+	found.Settings = c.ClusterWideSettings()
 	return found
 }

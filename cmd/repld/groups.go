@@ -18,49 +18,49 @@ import (
 	"repld/internal/redis/server"
 )
 
-// groups runs a daemon for each group of a node.
-type groups struct {
+// groupSupervisor runs a daemon for each group of a node.
+type groupSupervisor struct {
 	*node.Groups
-	of    *daemon
-	notes *admit.Notes
-	ready chan struct{}
+	parent     *daemon
+	logLimiter *admit.LogLimiter
+	ready      chan struct{}
 }
 
-func newGroups(d *daemon) (g *groups, err error) {
+func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 	c := d.config
 	if len(c.Groups) > 1 {
 		grid.Align()
 	}
-	g = &groups{of: d, notes: admit.NewNotes(d.logger, nil), ready: make(chan struct{})}
+	g = &groupSupervisor{parent: d, logLimiter: admit.NewLogLimiter(d.logger, nil), ready: make(chan struct{})}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
 		Cluster: c.Cluster, Node: c.Node, Names: c.GroupNames(),
-		Sentinel: sentinel.Options{Password: server.Secret(c.Sentinel.Password), Files: d.files, Notes: g.notes, Logger: d.logger},
+		Sentinel: sentinel.Options{Password: server.Secret(c.Sentinel.Password), Files: d.files, LogLimiter: g.logLimiter, Logger: d.logger},
 	})
 	return g, errors.Join(err, durable.MakeDir(vfs.Default, c.Data))
 }
 
-func (g *groups) Notes() *admit.Notes { return g.notes }
+func (g *groupSupervisor) LogLimiter() *admit.LogLimiter { return g.logLimiter }
 
 // Ready returns a channel that is closed once every group has started or failed.
-func (g *groups) Ready() <-chan struct{} { return g.ready }
+func (g *groupSupervisor) Ready() <-chan struct{} { return g.ready }
 
 // Run runs the groups until ctx ends or none of them can run any more.
-func (g *groups) Run(ctx context.Context) error {
-	defer g.notes.Close()
-	names := g.of.config.GroupNames()
+func (g *groupSupervisor) Run(ctx context.Context) error {
+	defer g.logLimiter.Close()
+	names := g.parent.config.GroupNames()
 	errs := make([]error, len(names))
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	var resting atomic.Int64
-	rests := func(n int64) {
-		if resting.Add(n) == int64(len(names)) {
+	var stopped atomic.Int64
+	addStopped := func(n int64) {
+		if stopped.Add(n) == int64(len(names)) {
 			end()
 		}
 	}
 	var all, tried sync.WaitGroup
 	for i, name := range names {
 		tried.Add(1)
-		all.Go(func() { errs[i] = g.keep(ctx, name, sync.OnceFunc(tried.Done), rests) })
+		all.Go(func() { errs[i] = g.superviseGroup(ctx, name, sync.OnceFunc(tried.Done), addStopped) })
 	}
 	tried.Wait()
 	close(g.ready)
@@ -73,30 +73,30 @@ func (g *groups) Run(ctx context.Context) error {
 
 // superviseGroup keeps one group running. It calls addStopped with 1 when the group will not be
 // retried automatically, and with -1 when an operator triggers a retry.
-func (g *groups) keep(ctx context.Context, name string, tried func(), rests func(int64)) error {
+func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried func(), addStopped func(int64)) error {
 	defer tried()
-	logger := g.of.logger.With("group", name)
+	logger := g.parent.logger.With("group", name)
 	load := func() (*config.Config, error) {
-		c, err := g.of.load()
+		c, err := g.parent.load()
 		if err != nil {
 			return nil, err
 		}
-		return c.Of(name)
+		return c.ForGroup(name)
 	}
-	c, _ := g.of.config.Of(name) // cannot fail: name comes from this configuration
-	resting := false
-	return g.of.keep(ctx, func() (err error) {
-		if resting {
-			rests(-1)
+	c, _ := g.parent.config.ForGroup(name) // cannot fail: name comes from this configuration
+	stopped := false
+	return g.parent.supervise(ctx, func() (err error) {
+		if stopped {
+			addStopped(-1)
 		}
 		if c == nil { // like any restart, reload the configuration
 			if c, err = load(); err != nil {
 				return err
 			}
 		}
-		d := &daemon{program: g.of.program, config: c, load: load, logger: logger, among: g}
-		d.runs = func() {
-			g.Up(name, d.one)
+		d := &daemon{program: g.parent.program, config: c, load: load, logger: logger, siblings: g}
+		d.onRunning = func() {
+			g.Up(name, d.member)
 			tried()
 		}
 		if c.HasToJoin() {
@@ -109,8 +109,8 @@ func (g *groups) keep(ctx context.Context, name string, tried func(), rests func
 		logger.Error("group is not running", "error", why)
 		g.Down(name, why)
 		tried()
-		if resting = errors.Is(why, node.ErrRemoved) || mayStillWrite(why); resting {
-			rests(1)
+		if stopped = errors.Is(why, node.ErrRemoved) || mayStillWrite(why); stopped {
+			addStopped(1)
 		}
 	})
 }

@@ -17,9 +17,9 @@ const webTimeout = 30 * time.Second
 
 // httpService serves h on at most maxConns connections. timeout limits each response; 0 disables
 // the limit, for streaming responses.
-func (d *daemon) httpService(name string, l net.Listener, h http.Handler, most int, timeout time.Duration) service {
-	door := admit.New(admit.Options{Max: most, Files: d.files, Keep: 2, TurnedOut: func(c net.Conn, why error) {
-		d.node.Notes().Say(name+admit.Host(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxConns int, timeout time.Duration) service {
+	limiter := admit.New(admit.Options{Max: maxConns, Files: d.files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
+		d.node.LogLimiter().Log(name+admit.Host(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	ctx, stop := context.WithCancel(context.Background())
 	s := &http.Server{Handler: h, ConnContext: admin.WithCaller, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, WriteTimeout: timeout, MaxHeaderBytes: 64 << 10,
@@ -27,11 +27,11 @@ func (d *daemon) httpService(name string, l net.Listener, h http.Handler, most i
 	s.ConnState = func(c net.Conn, st http.ConnState) {
 		switch st {
 		case http.StateNew: // runs before the next Accept
-			if door.Enter(ctx, c, nil) != nil {
+			if limiter.Enter(ctx, c, nil) != nil {
 				_ = c.Close()
 			}
 		case http.StateClosed, http.StateHijacked:
-			door.Leave(c)
+			limiter.Leave(c)
 		}
 	}
 	return service{

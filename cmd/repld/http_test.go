@@ -16,7 +16,7 @@ import (
 // A client that requests metrics and does not read them holds its connection only for a limited
 // time.
 func TestWebClientThatDoesNotRead(t *testing.T) {
-	d := &daemon{logger: slog.New(slog.DiscardHandler), program: &program{files: admit.NewFiles(100)}}
+	d := &daemon{logger: slog.New(slog.DiscardHandler), program: &program{files: admit.NewFDBudget(100)}}
 	gone := make(chan struct{})
 	endless := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		defer close(gone)

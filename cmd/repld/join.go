@@ -18,7 +18,7 @@ import (
 func (d *daemon) join(ctx context.Context) (err error) {
 	c := d.config
 	o := node.Options{Options: group.Options{Cluster: c.Cluster, Name: c.Node, Group: c.Group, Logger: d.logger}}
-	if c.TLS.Set() {
+	if c.TLS.Enabled() {
 		if o.TLS, err = identity(c, d.logger); err != nil {
 			return err
 		}

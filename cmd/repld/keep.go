@@ -13,7 +13,7 @@ import (
 // error to down and retries with exponential backoff. A removed node is retried only on SIGHUP,
 // because an operator must empty its directory first. A node that may still be writing is never
 // retried.
-func (p *program) keep(ctx context.Context, run func() error, down func(error)) error {
+func (p *program) supervise(ctx context.Context, run func() error, down func(error)) error {
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
 		began := time.Now()
 		err := run()
@@ -27,11 +27,11 @@ func (p *program) keep(ctx context.Context, run func() error, down func(error)) 
 		if time.Since(began) > time.Minute {
 			pause = time.Second
 		}
-		told := p.reread() // subscribe before an operator can see the error and react
+		sighup := p.nextSIGHUP() // subscribe before an operator can see the error and react
 		if errors.Is(err, node.ErrRemoved) {
 			down(fmt.Errorf("%w; send SIGHUP to reopen it", err))
 			select {
-			case <-told:
+			case <-sighup:
 				continue
 			case <-ctx.Done():
 				return err
@@ -40,7 +40,7 @@ func (p *program) keep(ctx context.Context, run func() error, down func(error)) 
 		down(err)
 		select {
 		case <-time.After(pause):
-		case <-told:
+		case <-sighup:
 		case <-ctx.Done():
 			return nil
 		}
@@ -48,5 +48,5 @@ func (p *program) keep(ctx context.Context, run func() error, down func(error)) 
 }
 
 func mayStillWrite(err error) bool {
-	return errors.Is(err, node.ErrStuck) || errors.Is(err, errUnclean)
+	return errors.Is(err, node.ErrShutdownIncomplete) || errors.Is(err, errUnclean)
 }

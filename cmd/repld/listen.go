@@ -24,8 +24,8 @@ func (d *daemon) listen() (out []service, err error) {
 			}
 		}
 	}()
-	if d.among == nil {
-		if out, err = d.listenForAll(); err != nil {
+	if d.siblings == nil {
+		if out, err = d.listenShared(); err != nil {
 			return out, err
 		}
 	}
@@ -47,7 +47,7 @@ func (d *daemon) listen() (out []service, err error) {
 }
 
 // listenShared opens the sockets that all groups of the process share.
-func (d *daemon) listenForAll() (out []service, err error) {
+func (d *daemon) listenShared() (out []service, err error) {
 	l, err := admin.Listen(d.config.Admin.Socket, d.config.Admin.Mode)
 	if err != nil {
 		return out, err
@@ -68,7 +68,7 @@ func (d *daemon) listenForAll() (out []service, err error) {
 		if err != nil {
 			return out, fmt.Errorf("listen for sentinel clients: %w", err)
 		}
-		if l, err = secure("sentinel", l, certs.ServerOptions{Cert: s.TLSCert, Key: s.TLSKey, ClientCA: s.TLSCA, Logger: d.logger, Files: d.files, Notes: d.node.Notes()}); err != nil {
+		if l, err = withTLS("sentinel", l, certs.ServerOptions{Cert: s.TLSCert, Key: s.TLSKey, ClientCA: s.TLSCA, Logger: d.logger, Files: d.files, LogLimiter: d.node.LogLimiter()}); err != nil {
 			return out, err
 		}
 		out = append(out, service{name: "sentinel", serve: func() error { return d.node.ServeSentinel(l) }, stop: func() { _ = l.Close() }})

@@ -30,7 +30,7 @@ func newLogger(w io.Writer, c config.Log, level *slog.LevelVar) (*slog.Logger, *
 
 // catchSIGPIPE keeps the process alive when the reader of standard error is gone. The signal is
 // caught rather than ignored, because hooks would inherit an ignored signal.
-func outliveLogReader() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
+func catchSIGPIPE() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
 
 // levelOf converts a configured level name to a slog.Level.
 func levelOf(name string) slog.Level {

@@ -27,32 +27,32 @@ import (
 func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	o := node.Options{
 		Options: group.Options{
-			Cluster: c.Cluster, Name: c.Node, Group: c.Group, Own: peerOf(c.Self()), Placed: c.Placed, Joined: len(c.Join) > 0, Dir: c.Data, Version: buildVersion(),
+			Cluster: c.Cluster, Name: c.Node, Group: c.Group, Own: peerOf(c.Self()), ExplicitPlacement: c.HasNodeList, Joined: len(c.Join) > 0, Dir: c.Data, Version: buildVersion(),
 			Mode: group.Mode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
-			Sync:         group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.SyncPolicy()), ShrinkAfter: c.Sync.ShrinkAfter},
-			Hooks:        hookOptions(c),
-			Reach:        c.Reach(),
-			Codec:        codecOf(c.WAL.Codec),
-			SegmentBytes: int64(c.WAL.SegmentSize), MemoryTail: int64(c.WAL.MemoryTail), LogBudget: int64(c.WAL.Retain),
+			Sync:           group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.SyncPolicy()), ShrinkAfter: c.Sync.ShrinkAfter},
+			Hooks:          hookOptions(c),
+			AdvertisedAddr: c.ClientAddr(),
+			Codec:          codecOf(c.WAL.Codec),
+			SegmentBytes:   int64(c.WAL.SegmentSize), MemoryTail: int64(c.WAL.MemoryTail), LogBudget: int64(c.WAL.Retain),
 			QueueBytes: int(c.Limits.QueueBytes),
 			CacheBytes: int64(c.State.Cache), MemTableBytes: int64(c.State.Memtable),
 			StallLimit: c.Limits.Stall, CommitTimeout: c.Limits.CommitTimeout,
 			DiskReserve: int64(c.Disk.Reserve), ScrubRate: scrubRate(c.Scrub.Rate), ScrubEvery: c.Scrub.Every,
-			Verify:   group.VerifyOptions{Every: never(c.Verify.Every), Rate: scrubRate(c.Verify.Rate)},
+			Verify:   group.VerifyOptions{Every: zeroAsDisabled(c.Verify.Every), Rate: scrubRate(c.Verify.Rate)},
 			Drill:    group.DrillOptions{Every: c.Drill.Every, Command: c.Drill.Command, Timeout: c.Drill.Timeout, RTO: c.Objectives.RTO, RPO: c.Objectives.RPO},
 			BulkRate: int64(c.Limits.BulkRate), DigestRate: int64(c.Limits.DigestRate),
-			Heartbeat: c.Heartbeat.Interval, Gossip: c.Heartbeat.Epochs, PauseLimit: c.Heartbeat.Pause, DozeAfter: never(c.Heartbeat.Doze),
+			Heartbeat: c.Heartbeat.Interval, Gossip: c.Heartbeat.Epochs, PauseLimit: c.Heartbeat.Pause, QuiesceAfter: zeroAsDisabled(c.Heartbeat.Doze),
 			Archive:     copies.ArchiveOptions{URL: c.Archive.URL, KeyFile: c.Archive.KeyFile, Interval: c.Archive.Interval, Role: c.Archive.Role, Rate: int64(c.Archive.Rate), Seed: c.Archive.Seed},
 			Checkpoints: store.CheckpointOptions{Every: c.Checkpoints.Every, Count: c.Checkpoints.Count, Age: c.Checkpoints.Age, Bytes: int64(c.Checkpoints.Bytes)},
-			Ship:        copies.ShipOptions{URL: c.Ship.URL, KeyFile: c.Ship.KeyFile, Of: c.Ship.Of, Every: c.Ship.Every, Rate: int64(c.Ship.Rate)},
+			Ship:        copies.ShipOptions{URL: c.Ship.URL, KeyFile: c.Ship.KeyFile, SourceCluster: c.Ship.Of, Every: c.Ship.Every, Rate: int64(c.Ship.Rate)},
 			Logger:      logger,
 		},
-		Client:     clientOptions(c),
-		Hosts:      hostNames(c),
-		Forward:    c.Client.Forward == "on",
-		Sentinel:   node.SentinelOptions{Name: c.SentinelName(), Announce: c.SentinelAddr(), Password: server.Secret(c.Sentinel.Password), Failover: c.Sentinel.Failover},
-		Invitation: invitation(c),
-		Dangers:    c.Dangers,
+		Client:         clientOptions(c),
+		Hosts:          hostNames(c),
+		Forward:        c.Client.Forward == "on",
+		Sentinel:       node.SentinelOptions{Name: c.SentinelName(), Announce: c.SentinelAddr(), Password: server.Secret(c.Sentinel.Password), Failover: c.Sentinel.Failover},
+		Invitation:     invitation(c),
+		UnsafeSettings: c.SecurityWarnings,
 	}
 	failoverOptions(c, &o)
 	if c.Client.AddressFrom != "" {
@@ -71,7 +71,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 			return new(net.ListenConfig).Listen(context.Background(), "tcp", c.Listen)
 		}
 	}
-	if c.TLS.Set() {
+	if c.TLS.Enabled() {
 		id, err := identity(c, logger)
 		if err != nil {
 			return o, err
@@ -134,7 +134,7 @@ func scrubRate(s config.Size) int64 {
 }
 
 // zeroAsDisabled converts a configured 0, which means disabled, to the node's -1.
-func never(d time.Duration) time.Duration {
+func zeroAsDisabled(d time.Duration) time.Duration {
 	if d == 0 {
 		return -1
 	}
@@ -186,7 +186,7 @@ func (d *daemon) clientListeners() ([]clientListener, error) {
 			return nil, errors.Join(err, l.Close())
 		}
 	}
-	if t, err = secure("client", t, certs.ServerOptions{Cert: c.Client.TLSCert, Key: c.Client.TLSKey, ClientCA: c.Client.TLSCA, Logger: d.logger, Files: d.files, Notes: d.node.Notes()}); err != nil {
+	if t, err = withTLS("client", t, certs.ServerOptions{Cert: c.Client.TLSCert, Key: c.Client.TLSKey, ClientCA: c.Client.TLSCA, Logger: d.logger, Files: d.files, LogLimiter: d.node.LogLimiter()}); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return append(out, clientListener{Listener: t, auth: login}), nil

@@ -24,10 +24,10 @@ func (d *daemon) reload() {
 		d.logger.Warn("the list of groups has changed; restart repld to apply it")
 		return
 	}
-	if d.one == nil {
+	if d.member == nil {
 		return // each group reloads itself
 	}
-	before := d.inForce.Load()
+	before := d.effectiveConfig.Load()
 	users, err := accessList(next)
 	if err != nil {
 		d.logger.Error("users not reloaded, the old ones stay in force", "error", err)
@@ -35,32 +35,32 @@ func (d *daemon) reload() {
 		users, _ = accessList(next) // the previous ACL is valid
 	}
 	now, waiting := before.Reload(next)
-	d.putInForce(now)
+	d.setEffectiveConfig(now)
 
-	if n := d.one.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
+	if n := d.member.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
 		d.logger.Info("client password reloaded", "connections_closed", n)
 	}
 	if d.data != nil {
 		if users != nil && before.Client.ACL != "" {
 			d.logger.Info("users reloaded", "file", now.Client.ACLFile, "connections_closed", d.data.SetACL(users))
 		}
-		limits := node.Limits{Clients: d.clients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate)}
+		limits := node.Limits{Clients: d.maxClients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate)}
 		if err := d.data.SetLimits(limits); err != nil {
 			d.logger.Error("client limits not reloaded", "error", err)
 		}
 	}
 	if now.Limits.Processors != before.Limits.Processors {
-		d.shareProcessors(now)
+		d.limitProcessors(now)
 	}
-	d.one.SetHooks(hookOptions(now))
+	d.member.SetHooks(hookOptions(now))
 	if s, ok := d.token.(*etcdstore.Store); ok {
 		if err := s.SetPassword(now.Token.Etcd.Password); err != nil {
 			d.logger.Warn("connection to etcd with the old password not closed cleanly", "error", err)
 		}
 	}
 	d.level.Set(levelOf(now.Log.Level))
-	_ = d.one.ReloadCertificates() // it reports its own errors
-	d.waiting.Set(waiting)         // last, so an observer finds the rest already applied
+	_ = d.member.ReloadCertificates() // it reports its own errors
+	d.pendingRestart.Set(waiting)     // last, so an observer finds the rest already applied
 	d.logger.Info("configuration reloaded", "log_level", now.Log.Level)
 	if len(waiting) > 0 {
 		d.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(waiting, ", "))

@@ -80,13 +80,13 @@ func TestDaemon(t *testing.T) {
 			return c, nil
 		}
 		go func() {
-			ended <- obeying(&daemon{config: c, load: load, logger: logger, notify: newNotifier(logger)}, signals)
+			ended <- runDaemon(&daemon{config: c, load: load, logger: logger, notify: newNotifier(logger)}, signals)
 		}()
 		for receive(t, l) != "READY=1" {
 		}
 		client := redis.NewClient(&redis.Options{Network: "unix", Addr: c.Client.Socket, MaxRetries: -1})
 		var got string
-		active(t, func(ctx context.Context) (err error) {
+		retryUntilActive(t, func(ctx context.Context) (err error) {
 			if round == 0 {
 				return client.Set(ctx, "k", "v", 0).Err()
 			}
@@ -136,7 +136,7 @@ func TestStopWhileStarting(t *testing.T) {
 	signals <- syscall.SIGHUP
 	signals <- syscall.SIGTERM
 	go func() {
-		ended <- obeying(d, signals)
+		ended <- runDaemon(d, signals)
 	}()
 	select {
 	case err := <-ended:
@@ -168,8 +168,8 @@ func TestListenerFails(t *testing.T) {
 	}
 	d := &daemon{config: c, logger: slog.New(slog.DiscardHandler)}
 	ended := make(chan error, 1)
-	go func() { ended <- obeying(d, nil) }()
-	active(t, func(context.Context) error { return breakListener(addr.Port) })
+	go func() { ended <- runDaemon(d, nil) }()
+	retryUntilActive(t, func(context.Context) error { return breakListener(addr.Port) })
 	select {
 	case err := <-ended:
 		if err == nil || !strings.Contains(err.Error(), "health") {
@@ -193,7 +193,7 @@ func breakListener(port int) error {
 }
 
 // retryUntilActive repeats do until the single node is active.
-func active(t *testing.T, do func(ctx context.Context) error) {
+func retryUntilActive(t *testing.T, do func(ctx context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -209,8 +209,8 @@ func active(t *testing.T, do func(ctx context.Context) error) {
 }
 
 // runDaemon runs d with the signal handling of a real process.
-func obeying(d *daemon, signals <-chan os.Signal) error {
-	return (&app{err: io.Discard}).obey(signals, d.config, func(ctx context.Context, p *program) error {
+func runDaemon(d *daemon, signals <-chan os.Signal) error {
+	return (&app{err: io.Discard}).runWithSignals(signals, d.config, func(ctx context.Context, p *program) error {
 		d.program = p
 		return d.run(ctx)
 	})

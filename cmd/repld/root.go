@@ -117,7 +117,7 @@ func (a *app) check(cmd *cobra.Command, strict bool) error {
 		return err
 	}
 	warnings := c.Warnings
-	for _, g := range c.Each() {
+	for _, g := range c.GroupConfigs() {
 		warning, bad := checkFiles(g)
 		if warning != "" && !slices.Contains(warnings, warning) {
 			warnings = append(warnings, warning)

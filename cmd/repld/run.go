@@ -25,14 +25,14 @@ func (a *app) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	return a.live(c, func(ctx context.Context, p *program) error {
-		warn(p.log, c)
+	return a.runProcess(c, func(ctx context.Context, p *program) error {
+		logConfigWarnings(p.log, c)
 		d := &daemon{program: p, config: c, load: func() (*config.Config, error) { return a.load(cmd) }, logger: p.log, notify: newNotifier(p.log)}
 		return d.run(ctx)
 	})
 }
 
-func warn(to *slog.Logger, c *config.Config) {
+func logConfigWarnings(to *slog.Logger, c *config.Config) {
 	for _, w := range c.Warnings {
 		to.Warn("configuration warning", "what", w)
 	}
@@ -43,45 +43,45 @@ type program struct {
 	log    *slog.Logger
 	level  slog.LevelVar
 	pipe   *logpipe.Pipe
-	files  *admit.Files
+	files  *admit.FDBudget
 	stop   context.CancelFunc
 	hangUp atomic.Pointer[chan struct{}]
 }
 
 // nextSIGHUP returns a channel that the next SIGHUP closes.
-func (p *program) reread() <-chan struct{} { return *p.hangUp.Load() }
+func (p *program) nextSIGHUP() <-chan struct{} { return *p.hangUp.Load() }
 
 // limitProcessors applies limits.processors, unless GOMAXPROCS is set.
-func (p *program) shareProcessors(c *config.Config) {
+func (p *program) limitProcessors(c *config.Config) {
 	if os.Getenv("GOMAXPROCS") == "" {
-		p.log.Info("processors", "in_use", procs.Share(c.Limits.Processors), "of", runtime.NumCPU())
+		p.log.Info("processors", "in_use", procs.Limit(c.Limits.Processors), "of", runtime.NumCPU())
 	}
 }
 
 // runProcess configures the process from c and runs work.
-func (a *app) live(c *config.Config, work func(context.Context, *program) error) error {
+func (a *app) runProcess(c *config.Config, work func(context.Context, *program) error) error {
 	syscall.Umask(0o077) // keep data private; sockets set their own modes
-	outliveLogReader()
+	catchSIGPIPE()
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	return a.obey(signals, c, work)
+	return a.runWithSignals(signals, c, work)
 }
 
 // runWithSignals runs work. The first SIGTERM or SIGINT cancels its context, and a second one
 // abandons the clean shutdown.
-func (a *app) obey(signals <-chan os.Signal, c *config.Config, work func(context.Context, *program) error) error {
+func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work func(context.Context, *program) error) error {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	connections, _ := admit.Share()
-	p := &program{files: admit.NewFiles(connections), stop: stop}
+	connections, _ := admit.SplitFDLimit()
+	p := &program{files: admit.NewFDBudget(connections), stop: stop}
 	p.hangUp.Store(new(make(chan struct{})))
 	p.log, p.pipe = newLogger(a.err, c.Log, &p.level)
 	defer p.pipe.Close()
-	p.shareProcessors(c)
+	p.limitProcessors(c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
-		go paceCollections(ctx)
+		go tuneGC(ctx)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- work(ctx, p) }()

@@ -5,11 +5,11 @@ import (
 	"repld/internal/operate/config"
 )
 
-// putInForce records the settings that the node runs with.
-func (d *daemon) putInForce(c *config.Config) {
-	d.inForce.Store(c)
+// setEffectiveConfig records the settings that the node runs with.
+func (d *daemon) setEffectiveConfig(c *config.Config) {
+	d.effectiveConfig.Store(c)
 	password, users := c.LoginFingerprints()
-	d.offered.Store(&failover.Service{
+	d.offeredService.Store(&failover.Service{
 		Port:     c.Client.TCP != "",
 		TLS:      c.Client.TCP != "" && c.Client.TLSCert != "",
 		Password: password,

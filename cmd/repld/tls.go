@@ -39,7 +39,7 @@ func checkFiles(c *config.Config) (warning string, err error) {
 		{"admin", c.Admin.Users, c.Admin.Groups, certs.ServerOptions{}},
 		{"sentinel", nil, nil, certs.ServerOptions{Cert: s.TLSCert, Key: s.TLSKey, ClientCA: s.TLSCA}},
 	} {
-		if _, err := allowed(x.users, x.groups); err != nil {
+		if _, err := resolveAllowlist(x.users, x.groups); err != nil {
 			errs = append(errs, fmt.Errorf("%s socket: %w", x.section, err))
 		}
 		if x.tls.Cert == "" {
@@ -54,7 +54,7 @@ func checkFiles(c *config.Config) (warning string, err error) {
 			errs = append(errs, fmt.Errorf("token store: %w", err))
 		}
 	}
-	if c.TLS.Set() {
+	if c.TLS.Enabled() {
 		id, err := identity(c, slog.New(slog.DiscardHandler))
 		if err == nil {
 			warning = id.Problem(time.Now())

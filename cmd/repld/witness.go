@@ -37,11 +37,11 @@ those that were removed from their clusters.`,
 			if own == nil {
 				return err
 			}
-			return a.live(own, func(ctx context.Context, p *program) error {
+			return a.runProcess(own, func(ctx context.Context, p *program) error {
 				grid.Align()
 				newNotifier(p.log).send("READY=1")
-				crew.Keep(ctx, func() ([]string, <-chan struct{}) {
-					again := p.reread()
+				crew.Run(ctx, func() ([]string, <-chan struct{}) {
+					again := p.nextSIGHUP()
 					if now, err := witnessFiles(args[0]); err != nil {
 						p.log.Error("could not read the configuration directory; keeping the current witnesses", "error", err)
 					} else {
@@ -49,7 +49,7 @@ those that were removed from their clusters.`,
 					}
 					return files, again
 				}, func(ctx context.Context, file string) {
-					p.witness(ctx, config.LoadOptions{File: file, Flags: cmd.Flags()})
+					p.superviseWitness(ctx, config.LoadOptions{File: file, Flags: cmd.Flags()})
 				})
 				return nil
 			})
@@ -68,10 +68,10 @@ func witnessFiles(dir string) (files []string, err error) {
 }
 
 // superviseWitness keeps the witness of one configuration file running until ctx ends.
-func (p *program) witness(ctx context.Context, from config.LoadOptions) {
+func (p *program) superviseWitness(ctx context.Context, from config.LoadOptions) {
 	logger := p.log.With("file", filepath.Base(from.File))
 	load := func() (*config.Config, error) { return config.Load(from) }
-	err := p.keep(ctx, func() error {
+	err := p.supervise(ctx, func() error {
 		c, err := load()
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (p *program) witness(ctx context.Context, from config.LoadOptions) {
 		if c.Role != config.RoleWitness {
 			return errors.New("the file does not set role: witness")
 		}
-		warn(logger, c)
+		logConfigWarnings(logger, c)
 		return (&daemon{program: p, config: c, load: load, logger: logger}).run(ctx)
 	}, func(why error) { logger.Error("witness is not running", "error", why) })
 	logger.Info("witness ended", "error", err)

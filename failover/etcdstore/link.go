@@ -11,43 +11,43 @@ import (
 
 // lazyClient holds the etcd client, which is created on first use. Creating a client with
 // credentials performs a login and so requires etcd to be reachable.
-type link struct {
-	turn   chan struct{} // guards client
+type lazyClient struct {
+	lock   chan struct{} // guards client
 	client *clientv3.Client
 }
 
-func newLink() link { return link{turn: make(chan struct{}, 1)} }
+func newLazyClient() lazyClient { return lazyClient{lock: make(chan struct{}, 1)} }
 
 // gRPC pings at most every 10 s, whatever is configured, and etcd closes connections that are
 // pinged while idle. A connection that does not accept sent data is closed after the timeout even
 // without a ping.
 const (
-	pingEvery   = 10 * time.Second
-	pingTimeout = 2 * time.Second
+	pingInterval = 10 * time.Second
+	pingTimeout  = 2 * time.Second
 )
 
 func (s *Store) config(ctx context.Context) clientv3.Config {
 	return clientv3.Config{
 		Endpoints: s.o.Endpoints, Username: s.o.Username, Password: s.o.Password, TLS: s.o.TLS, Context: ctx, Logger: zap.NewNop(),
-		DialTimeout: s.o.Timeout, DialKeepAliveTime: pingEvery, DialKeepAliveTimeout: pingTimeout,
+		DialTimeout: s.o.Timeout, DialKeepAliveTime: pingInterval, DialKeepAliveTimeout: pingTimeout,
 	}
 }
 
 // client returns the client, creating it and logging in if necessary. It returns when ctx ends.
 func (s *Store) client(ctx context.Context) (*clientv3.Client, error) {
-	l := &s.link
+	l := &s.conn
 	select {
-	case l.turn <- struct{}{}:
+	case l.lock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	defer func() { <-l.turn }()
+	defer func() { <-l.lock }()
 	if l.client != nil {
 		return l.client, nil
 	}
-	life, cancel := context.WithCancel(s.ctx)
+	clientCtx, cancel := context.WithCancel(s.ctx)
 	stop := context.AfterFunc(ctx, cancel)
-	client, err := clientv3.New(s.config(life))
+	client, err := clientv3.New(s.config(clientCtx))
 	if err != nil {
 		cancel()
 		return nil, fmt.Errorf("etcd client: %w", err)
@@ -60,9 +60,9 @@ func (s *Store) client(ctx context.Context) (*clientv3.Client, error) {
 	return client, nil
 }
 
-func (l *link) close() error {
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
+func (l *lazyClient) close() error {
+	l.lock <- struct{}{}
+	defer func() { <-l.lock }()
 	if l.client == nil {
 		return nil
 	}
@@ -72,9 +72,9 @@ func (l *link) close() error {
 // SetPassword changes the password for future logins. Requests in flight under the old login are
 // repeated.
 func (s *Store) SetPassword(password string) error {
-	l := &s.link
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
+	l := &s.conn
+	l.lock <- struct{}{}
+	defer func() { <-l.lock }()
 	if password == s.o.Password {
 		return nil
 	}

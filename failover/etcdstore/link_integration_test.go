@@ -14,7 +14,7 @@ import (
 )
 
 // enableAuth creates a user and makes etcd require authentication.
-func (s *server) guarded(user, password string) {
+func (s *server) enableAuth(user, password string) {
 	s.t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{s.url}})
 	if err != nil {
@@ -38,7 +38,7 @@ func (s *server) guarded(user, password string) {
 // A store with credentials opens while etcd is down, and logs in once it is back.
 func TestLoginWhenEtcdIsBack(t *testing.T) {
 	s := startEtcd(t)
-	s.guarded("root", "secret")
+	s.enableAuth("root", "secret")
 	s.kill()
 	st := s.open("/token")
 	defer st.Close()
@@ -63,7 +63,7 @@ func TestLoginWhenEtcdIsBack(t *testing.T) {
 // longer valid.
 func TestPasswordChanged(t *testing.T) {
 	s := startEtcd(t)
-	s.guarded("root", "one")
+	s.enableAuth("root", "one")
 	st := s.open("/t/token")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -17,18 +17,18 @@ func (s *Store) ownerKey() string { return s.o.Key + ".owner" }
 
 // Owner implements failover.OwnedStore.
 func (s *Store) Owner(ctx context.Context) (owner failover.Owner, err error) {
-	ctx, cancel := s.bound(ctx)
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	client, err := s.client(ctx)
 	if err != nil {
-		return owner, s.explain(ctx, "read token owner", err)
+		return owner, s.wrapError(ctx, "read token owner", err)
 	}
 	resp, err := client.Get(ctx, s.ownerKey())
 	if errors.Is(err, rpctypes.ErrPermissionDenied) {
 		return owner, nil // see SetOwner
 	}
 	if err != nil {
-		return owner, s.explain(ctx, "read token owner", err)
+		return owner, s.wrapError(ctx, "read token owner", err)
 	}
 	if len(resp.Kvs) == 0 {
 		return owner, nil
@@ -45,7 +45,7 @@ func (s *Store) SetOwner(ctx context.Context, owner failover.Owner) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := s.bound(ctx)
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	client, err := s.client(ctx)
 	if err == nil {
@@ -57,7 +57,7 @@ func (s *Store) SetOwner(ctx context.Context, owner failover.Owner) error {
 		return nil
 	}
 	if err != nil {
-		return s.explain(ctx, "write token owner", err)
+		return s.wrapError(ctx, "write token owner", err)
 	}
 	return nil
 }

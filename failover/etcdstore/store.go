@@ -19,13 +19,13 @@ type Store struct {
 	o      Options
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
-	link   link
+	conn   lazyClient
 }
 
 var _ failover.Store = (*Store)(nil)
 
-// stored is the value of the key.
-type stored struct {
+// storedValue is the value of the key.
+type storedValue struct {
 	Version int             `json:"version"`
 	Nonce   string          `json:"nonce"` // identifies the CompareAndSet that wrote it
 	Record  failover.Record `json:"record"`
@@ -42,7 +42,7 @@ func Open(o Options) (*Store, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{o: o, link: newLink()}
+	s := &Store{o: o, conn: newLazyClient()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
 }
@@ -51,7 +51,7 @@ func Open(o Options) (*Store, error) {
 func (s *Store) Shared() bool { return true }
 
 // withTimeout returns a context that ends after the timeout or when the store is closed.
-func (s *Store) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *Store) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.Timeout, fmt.Errorf("etcd does not answer within %s", s.o.Timeout))
 	stop := context.AfterFunc(s.ctx, cancel)
 	return ctx, func() { stop(); cancel() }
@@ -59,7 +59,7 @@ func (s *Store) bound(ctx context.Context) (context.Context, context.CancelFunc)
 
 // wrapError adds context to err. It returns failover.ErrClosed or the context's cause if either
 // ended the call.
-func (s *Store) explain(ctx context.Context, what string, err error) error {
+func (s *Store) wrapError(ctx context.Context, what string, err error) error {
 	switch {
 	case s.ctx.Err() != nil:
 		return fmt.Errorf("token store: %w", failover.ErrClosed)
@@ -71,7 +71,7 @@ func (s *Store) explain(ctx context.Context, what string, err error) error {
 
 // Load implements failover.Store.
 func (s *Store) Load(ctx context.Context) (failover.Record, error) {
-	ctx, cancel := s.bound(ctx)
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	v, _, _, err := s.get(ctx)
 	return v.Record, err
@@ -79,14 +79,14 @@ func (s *Store) Load(ctx context.Context) (failover.Record, error) {
 
 // get returns the key's value, the etcd revision that wrote it (0 if the key is missing), and the
 // revision of the response.
-func (s *Store) get(ctx context.Context) (v stored, mod, rev int64, err error) {
+func (s *Store) get(ctx context.Context) (v storedValue, mod, rev int64, err error) {
 	client, err := s.client(ctx)
 	if err != nil {
-		return v, 0, 0, s.explain(ctx, "read token", err)
+		return v, 0, 0, s.wrapError(ctx, "read token", err)
 	}
 	resp, err := client.Get(ctx, s.o.Key)
 	if err != nil {
-		return v, 0, 0, s.explain(ctx, "read token", err)
+		return v, 0, 0, s.wrapError(ctx, "read token", err)
 	}
 	if len(resp.Kvs) == 0 {
 		return v, 0, resp.Header.Revision, nil
@@ -101,7 +101,7 @@ func (s *Store) get(ctx context.Context) (v stored, mod, rev int64, err error) {
 // CompareAndSet implements failover.Store.
 func (s *Store) CompareAndSet(ctx context.Context, rev uint64, next failover.Record) (failover.Record, error) {
 	outer := ctx
-	ctx, cancel := s.bound(ctx)
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	cur, mod, _, err := s.get(ctx)
 	if err != nil {
@@ -111,36 +111,36 @@ func (s *Store) CompareAndSet(ctx context.Context, rev uint64, next failover.Rec
 	if err != nil {
 		return cur.Record, err
 	}
-	v := stored{Version: formatVersion, Nonce: rand.Text(), Record: next}
+	v := storedValue{Version: formatVersion, Nonce: rand.Text(), Record: next}
 	doc, err := json.Marshal(v)
 	if err != nil || len(doc) > maxValue {
 		return failover.Record{}, fmt.Errorf("token: %w: record of %d bytes: %w", failover.ErrInvalid, len(doc), err)
 	}
 	client, err := s.client(ctx)
 	if err != nil {
-		return failover.Record{}, s.explain(ctx, "write token", err)
+		return failover.Record{}, s.wrapError(ctx, "write token", err)
 	}
 	resp, err := client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(s.o.Key), "=", mod)).Then(clientv3.OpPut(s.o.Key, string(doc))).Commit()
 	if err == nil && resp.Succeeded {
 		return next, nil
 	}
-	return s.outcome(outer, v, errors.Join(err, lost(err)))
+	return s.resolveOutcome(outer, v, errors.Join(err, compareFailure(err)))
 }
 
 // errConcurrentUpdate means that the key changed between the read and the transaction.
-var errOvertaken = errors.New("the token changed meanwhile")
+var errConcurrentUpdate = errors.New("the token changed meanwhile")
 
-func lost(err error) error {
+func compareFailure(err error) error {
 	if err == nil {
-		return errOvertaken
+		return errConcurrentUpdate
 	}
 	return nil
 }
 
 // resolveOutcome determines whether v was written after its transaction did not report success.
 // Once the token has moved past the revision that v was based on, v can no longer be written.
-func (s *Store) outcome(ctx context.Context, v stored, why error) (failover.Record, error) {
-	ctx, cancel := s.bound(ctx)
+func (s *Store) resolveOutcome(ctx context.Context, v storedValue, why error) (failover.Record, error) {
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	now, _, _, err := s.get(ctx)
 	switch {
@@ -155,7 +155,7 @@ func (s *Store) outcome(ctx context.Context, v stored, why error) (failover.Reco
 }
 
 // watchRetryDelay is the delay before a failed watch is restarted.
-const watchAgain = 200 * time.Millisecond
+const watchRetryDelay = 200 * time.Millisecond
 
 // Watch implements failover.Store. It keeps waiting while etcd is unreachable.
 func (s *Store) Watch(ctx context.Context, after uint64) (failover.Record, error) {
@@ -168,14 +168,14 @@ func (s *Store) Watch(ctx context.Context, after uint64) (failover.Record, error
 			return v.Record, nil
 		}
 		if err == nil {
-			s.changed(ctx, rev)
+			s.waitForChange(ctx, rev)
 			continue
 		}
 		if ctx.Err() != nil {
 			return failover.Record{}, err
 		}
 		s.o.Logger.Debug("token cannot be watched", "error", err)
-		again := time.NewTimer(watchAgain)
+		again := time.NewTimer(watchRetryDelay)
 		select {
 		case <-again.C:
 		case <-ctx.Done():
@@ -184,8 +184,8 @@ func (s *Store) Watch(ctx context.Context, after uint64) (failover.Record, error
 	}
 }
 
-// changed waits until the key may have changed after etcd's revision rev.
-func (s *Store) changed(ctx context.Context, rev int64) {
+// waitForChange waits until the key may have changed after etcd's revision rev.
+func (s *Store) waitForChange(ctx context.Context, rev int64) {
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel() // ends the watch
 	if client, err := s.client(ctx); err == nil {
@@ -195,7 +195,7 @@ func (s *Store) changed(ctx context.Context, rev int64) {
 
 // decode parses a stored value. It rejects unknown fields, because they may carry guarantees that
 // this version would not honor.
-func decode(b []byte) (v stored, err error) {
+func decode(b []byte) (v storedValue, err error) {
 	if err := strict.Decode(b, &v); err != nil {
 		if json.Unmarshal(b, &struct {
 			Version *int `json:"version"`
@@ -219,7 +219,7 @@ func (s *Store) Close() error {
 		return nil
 	}
 	s.cancel()
-	if err := s.link.close(); err != nil && !errors.Is(err, context.Canceled) {
+	if err := s.conn.close(); err != nil && !errors.Is(err, context.Canceled) {
 		return fmt.Errorf("close etcd client: %w", err)
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 // is full still serves reads, but rejects writes until an operator clears its alarm. The check
 // writes nothing.
 func (s *Store) Writable(ctx context.Context) error {
-	ctx, cancel := s.bound(ctx)
+	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	client, err := s.client(ctx)
 	if err != nil {
@@ -23,17 +23,17 @@ func (s *Store) Writable(ctx context.Context) error {
 	var silent []error
 	endpoints := client.Endpoints()
 	for i, e := range endpoints {
-		st, err := status(ctx, client, e, len(endpoints)-i)
+		st, err := memberStatus(ctx, client, e, len(endpoints)-i)
 		if err == nil {
-			return refuses(st.Errors) // every member reports the alarms of the whole cluster
+			return checkAlarms(st.Errors) // every member reports the alarms of the whole cluster
 		}
-		silent = append(silent, s.explain(ctx, "query "+e, err))
+		silent = append(silent, s.wrapError(ctx, "query "+e, err))
 	}
 	return errors.Join(silent...)
 }
 
 // memberStatus queries one member, using at most 1/left of the remaining time.
-func status(ctx context.Context, client *clientv3.Client, endpoint string, left int) (*clientv3.StatusResponse, error) {
+func memberStatus(ctx context.Context, client *clientv3.Client, endpoint string, left int) (*clientv3.StatusResponse, error) {
 	if end, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(left))
@@ -42,16 +42,16 @@ func status(ctx context.Context, client *clientv3.Client, endpoint string, left 
 	return client.Status(ctx, endpoint)
 }
 
-var errRefuses = errors.New("etcd rejects writes")
+var errWritesRejected = errors.New("etcd rejects writes")
 
 // checkAlarms returns an error if any of the alarms blocks writes.
-func refuses(alarms []string) error {
+func checkAlarms(alarms []string) error {
 	for _, a := range alarms {
 		switch {
 		case strings.Contains(a, "NOSPACE"):
-			return fmt.Errorf("%w: its database is full (alarm NOSPACE); compact and defragment it, then: etcdctl alarm disarm", errRefuses)
+			return fmt.Errorf("%w: its database is full (alarm NOSPACE); compact and defragment it, then: etcdctl alarm disarm", errWritesRejected)
 		case strings.Contains(a, "CORRUPT"):
-			return fmt.Errorf("%w: it found its data damaged (alarm CORRUPT)", errRefuses)
+			return fmt.Errorf("%w: it found its data damaged (alarm CORRUPT)", errWritesRejected)
 		}
 	}
 	return nil

@@ -32,13 +32,13 @@ func TestWritable(t *testing.T) {
 	if _, err := st.Load(t.Context()); err != nil {
 		t.Fatalf("a full etcd cannot be read: %v", err)
 	}
-	if err := st.Writable(t.Context()); !errors.Is(err, errRefuses) || !strings.Contains(err.Error(), "etcdctl alarm disarm") {
+	if err := st.Writable(t.Context()); !errors.Is(err, errWritesRejected) || !strings.Contains(err.Error(), "etcdctl alarm disarm") {
 		t.Fatalf("a full etcd says %v", err)
 	}
 	s.kill()
 	soon, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
 	defer cancel()
-	if err := st.Writable(soon); err == nil || errors.Is(err, errRefuses) {
+	if err := st.Writable(soon); err == nil || errors.Is(err, errWritesRejected) {
 		t.Fatalf("an etcd that is gone: %v", err)
 	}
 }

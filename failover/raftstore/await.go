@@ -15,41 +15,41 @@ import (
 // leader without a majority fails the future eventually, but not necessarily before ctx ends. When
 // await returns, Raft has accepted or rejected the request.
 func (s *Store) await(ctx context.Context, r *raft.Raft, begin func() raft.Future) error {
-	asking := s.count(r)
-	if asking == nil {
+	pending := s.trackFuture(r)
+	if pending == nil {
 		return raft.ErrRaftShutdown
 	}
 	f := begin()
-	s.o.Bell.Ring() // entries would queue behind a delayed request
-	return within(ctx, asking, f.Error)
+	s.o.Bell.Wake() // entries would queue behind a delayed request
+	return waitFuture(ctx, pending, f.Error)
 }
 
 // verifyLeader calls r.VerifyLeader and waits for the result or for ctx.
-func (s *Store) verify(ctx context.Context, r *raft.Raft) error {
-	asking := s.count(r)
-	if asking == nil {
+func (s *Store) verifyLeader(ctx context.Context, r *raft.Raft) error {
+	pending := s.trackFuture(r)
+	if pending == nil {
 		return raft.ErrRaftShutdown
 	}
-	return within(ctx, asking, func() error { return r.VerifyLeader().Error() })
+	return waitFuture(ctx, pending, func() error { return r.VerifyLeader().Error() })
 }
 
 // trackFuture registers a pending future of r and returns the wait group that tracks it. It returns
 // nil if r is shutting down.
-func (s *Store) count(r *raft.Raft) *sync.WaitGroup {
-	s.life.Lock()
-	defer s.life.Unlock()
-	if s.life.closed || s.raft.Load() != r {
+func (s *Store) trackFuture(r *raft.Raft) *sync.WaitGroup {
+	s.lifecycle.Lock()
+	defer s.lifecycle.Unlock()
+	if s.lifecycle.closed || s.raft.Load() != r {
 		return nil
 	}
-	s.life.asking.Add(1)
-	return s.life.asking
+	s.lifecycle.asking.Add(1)
+	return s.lifecycle.asking
 }
 
 // waitFuture waits for a tracked future or for ctx. The future stays tracked until it completes.
-func within(ctx context.Context, asking *sync.WaitGroup, answer func() error) error {
+func waitFuture(ctx context.Context, pending *sync.WaitGroup, answer func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		defer asking.Done()
+		defer pending.Done()
 		done <- answer()
 	}()
 	select {
@@ -62,14 +62,14 @@ func within(ctx context.Context, asking *sync.WaitGroup, answer func() error) er
 
 // drainFutures waits for the pending futures. The caller must have prevented new ones. Raft
 // completes them promptly, whether or not it still leads, unless its disk has failed.
-func (s *Store) quiet() {
-	s.life.Lock()
-	asking := s.life.asking
-	s.life.asking = new(sync.WaitGroup) // the next Raft instance must not inherit stuck futures
-	s.life.Unlock()
+func (s *Store) drainFutures() {
+	s.lifecycle.Lock()
+	pending := s.lifecycle.asking
+	s.lifecycle.asking = new(sync.WaitGroup) // the next Raft instance must not inherit stuck futures
+	s.lifecycle.Unlock()
 	done := make(chan struct{})
 	go func() {
-		asking.Wait()
+		pending.Wait()
 		close(done)
 	}()
 	late := time.NewTimer(10 * s.o.Election)

@@ -29,7 +29,7 @@ func TestCloseAnswersCommittedCommands(t *testing.T) {
 		open.Add(1)
 		go func() {
 			defer open.Add(-1)
-			_, _ = s.setHere(context.Background(), command{Next: tokentest.Next(1, "a")}) // any answer will do
+			_, _ = s.setAsLeader(context.Background(), command{Next: tokentest.Next(1, "a")}) // any answer will do
 		}()
 		c.until(func() error { // wait until it is queued, or rejected after a leader change
 			if r.AppliedIndex() <= last && open.Load() > i {

@@ -35,14 +35,14 @@ import (
 type branch []string
 
 // descendsFrom reports whether b results from old by one or more quorum recoveries.
-func (b branch) follows(old branch) bool {
+func (b branch) descendsFrom(old branch) bool {
 	return len(b) > len(old) && slices.Equal(b[:len(old)], old)
 }
 
 func (b branch) String() string { return "[" + strings.Join(b, " ") + "]" }
 
 // branchSwitch is a request to replace the current log with another one.
-type turn struct {
+type branchSwitch struct {
 	to   state
 	done chan error
 }
@@ -52,7 +52,7 @@ type turn struct {
 // BeginAnew is meant for an operator who knows that a majority of the voters is gone. The caller
 // must check that no other voter responds.
 func (s *Store) BeginAnew(ctx context.Context, first failover.Record) error {
-	was, _, err := s.token.now()
+	was, _, err := s.token.current()
 	if err != nil {
 		return err
 	}
@@ -61,15 +61,15 @@ func (s *Store) BeginAnew(ctx context.Context, first failover.Record) error {
 	}
 	id := newID()
 	next := state{ID: id, Branch: append(slices.Clone(s.branch()), id)}
-	if next.Snapshot, err = beginning(address(s.o.Node, id), tokenState{Record: first, Index: 1}); err != nil {
+	if next.Snapshot, err = initialSnapshot(address(s.o.Node, id), tokenState{Record: first, Index: 1}); err != nil {
 		return err
 	}
 	s.o.Logger.Warn("quorum recovery: starting a new token log with this node as its only voter", "branch", next.Branch, "epoch", first.Epoch)
-	return s.turnTo(ctx, next)
+	return s.requestBranchSwitch(ctx, next)
 }
 
 // initialSnapshot returns the first snapshot of a log with one voter.
-func beginning(voter string, t tokenState) (*snapshot, error) {
+func initialSnapshot(voter string, t tokenState) (*snapshot, error) {
 	doc, err := json.Marshal(t)
 	if err != nil {
 		return nil, err
@@ -87,23 +87,23 @@ func (s *Store) branch() (b branch) {
 }
 
 // adoptBranch abandons the current log for its descendant b, which this voter then asks to join.
-func (s *Store) adopt(ctx context.Context, b branch) error {
+func (s *Store) adoptBranch(ctx context.Context, b branch) error {
 	own := s.branch()
 	switch {
 	case slices.Equal(b, own):
 		return nil
-	case !b.follows(own):
+	case !b.descendsFrom(own):
 		return fmt.Errorf("%w: quorum recovery was run on both sides: the token log is on branch %s there and %s here", failover.ErrInvalid, b, own)
 	}
 	s.o.Logger.Warn("another node has run a quorum recovery; discarding the old token log", "branch", b)
-	return s.turnTo(ctx, state{ID: newID(), Branch: b})
+	return s.requestBranchSwitch(ctx, state{ID: newID(), Branch: b})
 }
 
 // requestBranchSwitch asks Run to replace the current log, and waits for the result.
-func (s *Store) turnTo(ctx context.Context, to state) error {
-	t := turn{to: to, done: make(chan error, 1)}
+func (s *Store) requestBranchSwitch(ctx context.Context, to state) error {
+	t := branchSwitch{to: to, done: make(chan error, 1)}
 	select {
-	case s.turns <- t:
+	case s.branchSwitches <- t:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-s.ctx.Done():
@@ -114,26 +114,26 @@ func (s *Store) turnTo(ctx context.Context, to state) error {
 
 // switchBranch replaces the current log. It shuts Raft down first, so that the old instance cannot
 // write to the journal after the new state is stored.
-func (s *Store) change(t turn) error {
-	s.life.Lock() // synchronizes with trackFuture
+func (s *Store) switchBranch(t branchSwitch) error {
+	s.lifecycle.Lock() // synchronizes with trackFuture
 	r := s.raft.Swap(nil)
-	s.life.Unlock()
+	s.lifecycle.Unlock()
 	if r != nil {
-		s.quiet()
+		s.drainFutures()
 		if err := r.Shutdown().Error(); err != nil {
 			return err
 		}
 	}
-	if own := s.branch(); !branch(t.to.Branch).follows(own) {
+	if own := s.branch(); !branch(t.to.Branch).descendsFrom(own) {
 		return nil // duplicate request
 	}
-	if err := s.journal.do(change{State: &t.to}); err != nil {
+	if err := s.journal.commit(change{State: &t.to}); err != nil {
 		return err
 	}
-	s.token.forget()
-	s.welcomed.Clear()
-	_ = s.layer.Swap(newLayer(s.address(), s.open)).Close() // never fails
-	s.leaderMoved()
+	s.token.reset()
+	s.admitted.Clear()
+	_ = s.layer.Swap(newStreamLayer(s.address(), s.dial)).Close() // never fails
+	s.notifyLeaderChange()
 	return nil
 }
 
@@ -149,7 +149,7 @@ func (s *Store) Away() (names []string) {
 		in[voterName(string(v.ID))] = true
 	}
 	for _, v := range s.voters() {
-		if _, welcome := s.welcomed.Load(v); !in[v] && !welcome {
+		if _, welcome := s.admitted.Load(v); !in[v] && !welcome {
 			names = append(names, v)
 		}
 	}
@@ -158,13 +158,13 @@ func (s *Store) Away() (names []string) {
 }
 
 // announceInterval is how often excluded voters are contacted.
-const fetchEvery = 500 * time.Millisecond
+const announceInterval = 500 * time.Millisecond
 
 // announceBranch notifies reachable excluded voters of the current branch until ctx ends.
-func (s *Store) fetch(ctx context.Context) {
-	t := s.o.Bell.Ticker(fetchEvery, doze.Seldom)
+func (s *Store) announceBranch(ctx context.Context) {
+	t := s.o.Bell.Ticker(announceInterval, doze.QuiescedInterval)
 	defer t.Stop()
-	said := map[string]string{}
+	lastError := map[string]string{}
 	for {
 		select {
 		case <-t.C:
@@ -180,14 +180,14 @@ func (s *Store) fetch(ctx context.Context) {
 			all.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 				defer cancel()
-				a, err := s.call(ctx, v, question{Op: opBranch, Branch: s.branch()})
+				a, err := s.call(ctx, v, rpcRequest{Op: opBranch, Branch: s.branch()})
 				if err == nil {
 					err = a.err(v)
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				if err != nil && ctx.Err() == nil && said[v] != err.Error() {
-					said[v] = err.Error()
+				if err != nil && ctx.Err() == nil && lastError[v] != err.Error() {
+					lastError[v] = err.Error()
 					s.o.Logger.Warn("a voter cannot switch to the recovered token log: stop it, remove its directory token/raft and start it again", "voter", v, "error", err)
 				}
 			})
@@ -198,14 +198,14 @@ func (s *Store) fetch(ctx context.Context) {
 
 // filterByBranch deletes the answers of voters on other branches. It returns the latest of those
 // branches that descends from this voter's own, if any.
-func (s *Store) onBranch(answers map[string]answer) (later branch) {
+func (s *Store) filterByBranch(answers map[string]rpcResponse) (later branch) {
 	own := s.branch()
 	for v, a := range answers {
 		if !a.Started || slices.Equal(a.Branch, own) {
 			continue
 		}
 		delete(answers, v)
-		if b := branch(a.Branch); b.follows(own) && len(b) > len(later) {
+		if b := branch(a.Branch); b.descendsFrom(own) && len(b) > len(later) {
 			later = b
 		}
 	}

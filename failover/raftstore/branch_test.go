@@ -16,11 +16,11 @@ import (
 // beginAnew runs a quorum recovery on a surviving voter, as an operator would.
 func (c *cluster) beginAnew(name, holder string) {
 	c.t.Helper()
-	st, _, err := c.get(name).token.now()
+	st, _, err := c.get(name).token.current()
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := c.get(name).BeginAnew(ctx, tokentest.Next(st.Record.Epoch+1000, holder)); err != nil {
 		c.t.Fatal(err)
@@ -28,9 +28,9 @@ func (c *cluster) beginAnew(name, holder string) {
 }
 
 // waitForRecord waits until a voter's local replica has rec.
-func (c *cluster) knows(name string, rec failover.Record) {
+func (c *cluster) waitForRecord(name string, rec failover.Record) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if _, err := c.get(name).Watch(ctx, rec.Rev-1); err != nil {
 		c.t.Fatal(err)
@@ -38,7 +38,7 @@ func (c *cluster) knows(name string, rec failover.Record) {
 }
 
 // waitForAway waits until a voter reports the given voters as away.
-func (c *cluster) away(at string, want ...string) {
+func (c *cluster) waitForAway(at string, want ...string) {
 	c.t.Helper()
 	c.until(func() error {
 		if got := c.get(at).Away(); !slices.Equal(got, want) {
@@ -56,19 +56,19 @@ func TestBeginAnew(t *testing.T) {
 	c := newCluster(t, "a", "b", "c")
 	c.start("a", "b", "c")
 	first := c.set(c.leader(), "a")
-	c.knows("b", first)
+	c.waitForRecord("b", first)
 	c.kill("a")
 	c.kill("c")
 
 	c.beginAnew("b", "b")
-	c.away("b", "a", "c")
+	c.waitForAway("b", "a", "c")
 	rec := c.set("b", "b")
 	if rec.Rev != first.Rev+2 || rec.Epoch != first.Epoch+1001 || len(rec.History) != 2 {
 		t.Fatalf("after a new beginning and one more epoch the token is %+v, before it was %+v", rec, first)
 	}
 	c.kill("b")
 	c.start("b")
-	c.loads(rec)
+	c.waitAllLoad(rec)
 
 	// The other two are a majority of the old log, and continue it while they cannot reach b.
 	c.isolate("b")
@@ -77,8 +77,8 @@ func TestBeginAnew(t *testing.T) {
 		t.Fatalf("the old log went on with epoch %d", old.Epoch)
 	}
 	c.heal("b")
-	c.away("b")
-	c.loads(rec)
+	c.waitForAway("b")
+	c.waitAllLoad(rec)
 	for _, n := range c.names {
 		c.until(func() error {
 			if v := c.get(n).Status().Voters; !slices.Equal(v, c.names) {
@@ -88,7 +88,7 @@ func TestBeginAnew(t *testing.T) {
 		})
 	}
 	c.kill("b") // b is only one of three voters again
-	c.loads(rec)
+	c.waitAllLoad(rec)
 	c.set(c.leader(), "c")
 }
 
@@ -104,8 +104,8 @@ func TestNewDiskJoinsBranch(t *testing.T) {
 	rec := c.set("b", "b")
 	c.disks["c"] = newDisk(t)
 	c.start("a", "c")
-	c.away("b")
-	c.loads(rec)
+	c.waitForAway("b")
+	c.waitAllLoad(rec)
 }
 
 // Running quorum recovery on both sides of a partition is an operator error. Neither side yields
@@ -120,13 +120,13 @@ func TestTwoBranches(t *testing.T) {
 	c.beginAnew("a", "a")
 	c.beginAnew("b", "b")
 	c.heal("a")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if err := c.get("a").adopt(ctx, c.get("b").branch()); !errors.Is(err, failover.ErrInvalid) {
+	if err := c.get("a").adoptBranch(ctx, c.get("b").branch()); !errors.Is(err, failover.ErrInvalid) {
 		t.Fatalf("a takes the branch of b: %v", err)
 	}
-	c.away("a", "b", "c")
-	c.away("b", "a", "c")
+	c.waitForAway("a", "b", "c")
+	c.waitForAway("b", "a", "c")
 }
 
 // A quorum recovery that would lower the epoch is rejected without side effects.
@@ -135,11 +135,11 @@ func TestBeginAnewIsSuccessor(t *testing.T) {
 	c := newCluster(t, "a", "b", "c")
 	c.start("a", "b", "c")
 	rec := c.set(c.leader(), "a")
-	c.knows("b", rec)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	c.waitForRecord("b", rec)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := c.get("b").BeginAnew(ctx, tokentest.Next(rec.Epoch, "b")); !errors.Is(err, failover.ErrConflict) {
 		t.Fatalf("a second holder of epoch %d: %v", rec.Epoch, err)
 	}
-	c.loads(rec)
+	c.waitAllLoad(rec)
 }

@@ -26,10 +26,10 @@ const (
 )
 
 // maxRPCSize is the maximum size of a request or response in bytes.
-const maxCall = 1 << 20
+const maxRPCSize = 1 << 20
 
 // rpcRequest is a request to another voter. Requests and responses are single lines of JSON.
-type question struct {
+type rpcRequest struct {
 	Op      string   `json:"op"`
 	ID      string   `json:"id,omitempty"` // the caller's id; for opElect, the lost leader's name
 	Proof   bool     `json:"proof,omitempty"`
@@ -45,7 +45,7 @@ const (
 	codeFailed   = "failed"
 )
 
-type answer struct {
+type rpcResponse struct {
 	ID      string          `json:"id"`               // the responder's id
 	Started bool            `json:"started"`          // it participates in a token log
 	Voters  []string        `json:"voters,omitempty"` // addresses in that log
@@ -58,27 +58,27 @@ type answer struct {
 }
 
 // call sends a request to another voter and returns the response.
-func (s *Store) call(ctx context.Context, voter string, q question) (answer, error) {
+func (s *Store) call(ctx context.Context, voter string, q rpcRequest) (rpcResponse, error) {
 	c, err := s.o.Dial(ctx, voter, KindCall)
 	if err != nil {
-		return answer{}, err
+		return rpcResponse{}, err
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	var a answer
+	var a rpcResponse
 	if err := writeDoc(c, q); err != nil {
-		return answer{}, fmt.Errorf("request to %s: %w", voter, errors.Join(err, ctx.Err()))
+		return rpcResponse{}, fmt.Errorf("request to %s: %w", voter, errors.Join(err, ctx.Err()))
 	}
 	if err := readDoc(c, &a); err != nil {
-		return answer{}, fmt.Errorf("response from %s: %w", voter, errors.Join(err, ctx.Err()))
+		return rpcResponse{}, fmt.Errorf("response from %s: %w", voter, errors.Join(err, ctx.Err()))
 	}
 	return a, nil
 }
 
-// answerCall serves one inbound call.
-func (s *Store) answerCall(from string, c net.Conn) {
+// serveRPC serves one inbound call.
+func (s *Store) serveRPC(from string, c net.Conn) {
 	_ = c.SetReadDeadline(time.Now().Add(s.o.Timeout))
-	var q question
+	var q rpcRequest
 	if err := readDoc(c, &q); err != nil {
 		return
 	}
@@ -91,14 +91,14 @@ func (s *Store) answerCall(from string, c net.Conn) {
 		_, _ = io.Copy(io.Discard, c)
 		cancel()
 	}()
-	a := s.answer(ctx, from, q)
+	a := s.handleRequest(ctx, from, q)
 	_ = writeDoc(c, a)
 	_ = c.Close()
 	<-gone
 }
 
 // handleRequest executes a request.
-func (s *Store) answer(ctx context.Context, from string, q question) answer {
+func (s *Store) handleRequest(ctx context.Context, from string, q rpcRequest) rpcResponse {
 	a := s.hello()
 	var err error
 	switch q.Op {
@@ -106,17 +106,17 @@ func (s *Store) answer(ctx context.Context, from string, q question) answer {
 	case opJoin:
 		err = s.admit(ctx, from, q.ID)
 	case opElect:
-		err = s.elect(Gone{Voter: q.ID, Proof: q.Proof})
+		err = s.handleElect(Gone{Voter: q.ID, Proof: q.Proof})
 	case opLoad:
-		a.Record, err = s.loadHere(ctx)
+		a.Record, err = s.loadAsLeader(ctx)
 	case opSet:
 		if q.Command == nil {
 			err = failover.ErrInvalid
 			break
 		}
-		a.Record, err = s.setHere(ctx, *q.Command)
+		a.Record, err = s.setAsLeader(ctx, *q.Command)
 	case opBranch:
-		err = s.adopt(ctx, q.Branch)
+		err = s.adoptBranch(ctx, q.Branch)
 	default:
 		err = fmt.Errorf("operation %q: %w", q.Op, failover.ErrInvalid)
 	}
@@ -141,7 +141,7 @@ func codeOf(err error) (code, text string) {
 }
 
 // err returns the error that the response carries, if any.
-func (a answer) err(voter string) error {
+func (a rpcResponse) err(voter string) error {
 	kind := map[string]error{codeConflict: failover.ErrConflict, codeInvalid: failover.ErrInvalid, codeRetry: errRetry}[a.Code]
 	switch {
 	case a.Code == "":
@@ -172,7 +172,7 @@ func writeDoc(w io.Writer, v any) error {
 }
 
 func readDoc(r io.Reader, v any) error {
-	line, err := bufio.NewReader(io.LimitReader(r, maxCall)).ReadBytes('\n')
+	line, err := bufio.NewReader(io.LimitReader(r, maxRPCSize)).ReadBytes('\n')
 	if err != nil {
 		return err
 	}

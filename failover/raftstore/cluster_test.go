@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// patience is how long a test waits for something that must happen.
-const patience = 30 * time.Second
+// waitTimeout is how long a test waits for something that must happen.
+const waitTimeout = 30 * time.Second
 
 // cluster runs voters in this process, each on a file system of its own, over pipes.
 type cluster struct {
@@ -39,11 +39,11 @@ type cluster struct {
 	disks map[string]vfs.FS
 	tune  func(*Options)
 
-	mu    sync.Mutex
-	up    map[string]*voter
-	cut   map[string]bool // cut off from all others
-	ice   map[string]bool // traffic to and from these voters is silently dropped
-	conns map[string][]net.Conn
+	mu     sync.Mutex
+	up     map[string]*voter
+	cut    map[string]bool // cut off from all others
+	paused map[string]bool // traffic to and from these voters is silently dropped
+	conns  map[string][]net.Conn
 }
 
 // voter is a running voter.
@@ -55,7 +55,7 @@ type voter struct {
 }
 
 func newCluster(t *testing.T, names ...string) *cluster {
-	c := &cluster{t: t, names: names, disks: map[string]vfs.FS{}, up: map[string]*voter{}, cut: map[string]bool{}, ice: map[string]bool{}, conns: map[string][]net.Conn{}}
+	c := &cluster{t: t, names: names, disks: map[string]vfs.FS{}, up: map[string]*voter{}, cut: map[string]bool{}, paused: map[string]bool{}, conns: map[string][]net.Conn{}}
 	for _, n := range names {
 		c.disks[n] = newDisk(t)
 	}
@@ -156,7 +156,7 @@ func (c *cluster) dial(from, to, kind string) (net.Conn, error) {
 	}
 	p, q := net.Pipe()
 	lost := func() bool { return c.frozen(from, to) }
-	a, b := net.Conn(&sieve{p, lost}), net.Conn(&sieve{q, lost})
+	a, b := net.Conn(&lossyConn{p, lost}), net.Conn(&lossyConn{q, lost})
 	c.mu.Lock()
 	v, cut := c.up[to], c.cut[from] || c.cut[to] // may have changed since the first check
 	c.conns[from], c.conns[to] = append(c.conns[from], a), append(c.conns[to], b)
@@ -169,12 +169,12 @@ func (c *cluster) dial(from, to, kind string) (net.Conn, error) {
 }
 
 // lossyConn drops writes while lost returns true.
-type sieve struct {
+type lossyConn struct {
 	net.Conn
 	lost func() bool
 }
 
-func (s *sieve) Write(b []byte) (int, error) {
+func (s *lossyConn) Write(b []byte) (int, error) {
 	if s.lost() {
 		return len(b), nil
 	}
@@ -184,19 +184,19 @@ func (s *sieve) Write(b []byte) (int, error) {
 func (c *cluster) frozen(a, b string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.ice[a] || c.ice[b]
+	return c.paused[a] || c.paused[b]
 }
 
 // freeze makes a voter appear paused to the others. thaw resumes it and closes its connections.
 func (c *cluster) freeze(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ice[name] = true
+	c.paused[name] = true
 }
 
 func (c *cluster) thaw(name string) {
 	c.mu.Lock()
-	c.ice[name] = false
+	c.paused[name] = false
 	c.mu.Unlock()
 	c.hangUp(name)
 }
@@ -242,7 +242,7 @@ func (c *cluster) leader() (name string) {
 			}
 			l := v.hello().Leader
 			if l == "" || name != "" && l != name || c.get(l) == nil || c.isCut(l) {
-				return fmt.Errorf("%s: leader %q, another says %q, waits for: %s", n, l, name, *v.state.Load())
+				return fmt.Errorf("%s: leader %q, another says %q, waits for: %s", n, l, name, *v.waitReason.Load())
 			}
 			name = l
 		}
@@ -272,7 +272,7 @@ func (c *cluster) until(holds func() error) {
 	c.t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); ; <-tick.C {
+	for end := time.Now().Add(waitTimeout); ; <-tick.C {
 		err := holds()
 		if err == nil {
 			return
@@ -286,7 +286,7 @@ func (c *cluster) until(holds func() error) {
 // set takes the next epoch for holder through a voter.
 func (c *cluster) set(through, holder string) failover.Record {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	s := c.get(through)
 	cur, err := s.Load(ctx)
@@ -300,8 +300,8 @@ func (c *cluster) set(through, holder string) failover.Record {
 	return rec
 }
 
-// loads waits until every voter that runs loads rec.
-func (c *cluster) loads(want failover.Record) {
+// waitAllLoad waits until every voter that runs loads rec.
+func (c *cluster) waitAllLoad(want failover.Record) {
 	c.t.Helper()
 	for _, n := range c.names {
 		v := c.get(n)
@@ -309,7 +309,7 @@ func (c *cluster) loads(want failover.Record) {
 			continue
 		}
 		c.until(func() error {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 			defer cancel()
 			got, err := v.Load(ctx)
 			if err != nil || got.Rev != want.Rev || got.Epoch != want.Epoch || got.Holder != want.Holder {

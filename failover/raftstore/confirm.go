@@ -8,21 +8,21 @@ import (
 )
 
 // ackTracker numbers the leader's requests and records the last one that each voter has accepted.
-type receipts struct {
+type ackTracker struct {
 	mu       sync.Mutex
 	last     uint64
 	accepted map[raft.ServerAddress]uint64
 }
 
 // next returns a new, higher request number.
-func (r *receipts) next() uint64 {
+func (r *ackTracker) next() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last++
 	return r.last
 }
 
-func (r *receipts) accept(by raft.ServerAddress, request uint64) {
+func (r *ackTracker) accept(by raft.ServerAddress, request uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.accepted == nil {
@@ -33,7 +33,7 @@ func (r *receipts) accept(by raft.ServerAddress, request uint64) {
 
 // majority reports whether a majority of the voters in servers, counting the leader, has accepted a
 // request numbered above after.
-func (r *receipts) majority(servers []raft.Server, leader raft.ServerAddress, after uint64) bool {
+func (r *ackTracker) majority(servers []raft.Server, leader raft.ServerAddress, after uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var voters, agree int
@@ -54,12 +54,12 @@ func (r *receipts) majority(servers []raft.Server, leader raft.ServerAddress, af
 // VerifyLeader (raft v1.8.0) sends the necessary heartbeats, but its result is not sufficient. It
 // counts replies that were already in flight, and replies from non-voters. In either case another
 // leader may have changed the record before the call.
-func (s *Store) confirm(ctx context.Context, r *raft.Raft) error {
+func (s *Store) confirmLeadership(ctx context.Context, r *raft.Raft) error {
 	trans := s.trans.Load()
-	began, self := trans.receipts.next(), trans.LocalAddr()
-	defer s.pace.urge()()
-	if err := s.verify(ctx, r); err != nil {
+	began, self := trans.acks.next(), trans.LocalAddr()
+	defer s.aligner.suspend()()
+	if err := s.verifyLeader(ctx, r); err != nil {
 		return err
 	}
-	return s.until(ctx, func() bool { return trans.receipts.majority(s.servers(r), self, began) })
+	return s.pollWhileLeader(ctx, func() bool { return trans.acks.majority(s.servers(r), self, began) })
 }

@@ -12,12 +12,12 @@ import (
 )
 
 // tappedConn calls arrived after each read, before the reader gets the bytes.
-type tapped struct {
+type tappedConn struct {
 	net.Conn
 	arrived func()
 }
 
-func (c tapped) Read(b []byte) (int, error) {
+func (c tappedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.arrived()
@@ -44,7 +44,7 @@ func TestLateAnswerConfirmsNoLeader(t *testing.T) {
 			if err != nil || kind == KindCall {
 				return conn, err
 			}
-			return tapped{conn, func() {
+			return tappedConn{conn, func() {
 				if slow.Load() == name {
 					held.Store(true)
 					<-gate.Done()

@@ -6,11 +6,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestMajorityOfReceipts(t *testing.T) {
+func TestAckTrackerMajority(t *testing.T) {
 	t.Parallel()
 	voter := func(a raft.ServerAddress) raft.Server { return raft.Server{Address: a, Suffrage: raft.Voter} }
 	listener := func(a raft.ServerAddress) raft.Server { return raft.Server{Address: a, Suffrage: raft.Nonvoter} }
-	var r receipts
+	var r ackTracker
 	before, began, after := r.next(), r.next(), r.next()
 	r.accept("late", before)
 	r.accept("fresh", after)

@@ -29,10 +29,10 @@ func (s *Store) LeaderGone(g Gone) {
 		return
 	}
 	go func() {
-		defer s.life.streams.Done()
+		defer s.lifecycle.streams.Done()
 		ctx, cancel := context.WithTimeout(s.ctx, s.o.Election)
 		defer cancel()
-		if err := s.replace(ctx, g); err != nil {
+		if err := s.replaceLeader(ctx, g); err != nil {
 			s.o.Logger.Debug("no successor for the leader of the token log", "leader", g.Voter, "error", err)
 		}
 	}()
@@ -40,42 +40,42 @@ func (s *Store) LeaderGone(g Gone) {
 
 // campaignStagger is how long a voter lets the next better one campaign before it does so itself.
 // The better one may lose, because its log may lack the last committed entry.
-const standAfter = 100 * time.Millisecond
+const campaignStagger = 100 * time.Millisecond
 
 // replaceLeader asks the best remaining voter to campaign. This voter campaigns after a delay that
 // depends on its rank, if there is still no leader.
-func (s *Store) replace(ctx context.Context, g Gone) error {
+func (s *Store) replaceLeader(ctx context.Context, g Gone) error {
 	r := s.raft.Load()
-	if r == nil || !s.isGone(r, g) || r.State() == raft.Candidate { // A second candidate would split the vote.
+	if r == nil || !s.leaderIsGone(r, g) || r.State() == raft.Candidate { // A second candidate would split the vote.
 		return nil
 	}
-	order := s.order(r, g.Voter)
+	order := s.leaderCandidates(r, g.Voter)
 	if len(order) == 0 {
 		return errors.New("no voter is left")
 	}
 	var err error
 	if first := order[0]; first != s.o.Node {
-		var a answer
-		if a, err = s.call(ctx, first, question{Op: opElect, ID: g.Voter, Proof: g.Proof}); err == nil {
+		var a rpcResponse
+		if a, err = s.call(ctx, first, rpcRequest{Op: opElect, ID: g.Voter, Proof: g.Proof}); err == nil {
 			err = a.err(first)
 		}
 	}
-	turn := time.NewTimer(standAfter * time.Duration(slices.Index(order, s.o.Node)))
+	turn := time.NewTimer(campaignStagger * time.Duration(slices.Index(order, s.o.Node)))
 	defer turn.Stop()
 	select {
 	case <-turn.C:
 	case <-ctx.Done():
 		return errors.Join(err, context.Cause(ctx))
 	}
-	if !s.isGone(r, g) {
+	if !s.leaderIsGone(r, g) {
 		return err
 	}
-	return errors.Join(err, s.stand(r))
+	return errors.Join(err, s.campaign(r))
 }
 
 // leaderIsGone reports whether this voter knows no leader other than g.Voter and agrees that it has
 // failed.
-func (s *Store) isGone(r *raft.Raft, g Gone) bool {
+func (s *Store) leaderIsGone(r *raft.Raft, g Gone) bool {
 	_, id := r.LeaderWithID()
 	if leader := voterName(string(id)); leader != "" && leader != g.Voter || g.Voter == s.o.Node {
 		return false
@@ -85,14 +85,14 @@ func (s *Store) isGone(r *raft.Raft, g Gone) bool {
 
 // leaderCandidates returns the reachable voters other than exclude, best first, including this one.
 // Voters with the same connectivity compute the same order.
-func (s *Store) order(r *raft.Raft, without string) (names []string) {
+func (s *Store) leaderCandidates(r *raft.Raft, exclude string) (names []string) {
 	for _, v := range s.servers(r) {
 		name := voterName(string(v.ID))
-		if v.Suffrage == raft.Voter && name != without && (name == s.o.Node || s.o.Connected(name)) {
+		if v.Suffrage == raft.Voter && name != exclude && (name == s.o.Node || s.o.Connected(name)) {
 			names = append(names, name)
 		}
 	}
-	st, _, _ := s.token.now()
+	st, _, _ := s.token.current()
 	rank := func(n string) int {
 		switch {
 		case s.o.Prefer(n):
@@ -108,7 +108,7 @@ func (s *Store) order(r *raft.Raft, without string) (names []string) {
 
 // campaign makes this voter a candidate immediately. Raft has no API for that, so the voter sends
 // itself the TimeoutNow request of a leadership transfer.
-func (s *Store) stand(r *raft.Raft) error {
+func (s *Store) campaign(r *raft.Raft) error {
 	if r.State() != raft.Follower {
 		return nil // already a candidate or leader
 	}
@@ -120,19 +120,19 @@ func (s *Store) stand(r *raft.Raft) error {
 }
 
 // handleElect handles another voter's request to campaign in place of a failed leader.
-func (s *Store) elect(g Gone) error {
+func (s *Store) handleElect(g Gone) error {
 	r := s.raft.Load()
 	if r == nil {
 		return errRetry
 	}
-	if !s.isGone(r, g) {
+	if !s.leaderIsGone(r, g) {
 		return fmt.Errorf("%w: this voter sees %s as alive, or as no longer the leader", errRetry, g.Voter)
 	}
-	return s.stand(r)
+	return s.campaign(r)
 }
 
 // dial calls Options.Dial, or returns an in-process pipe if voter is this node.
-func (s *Store) open(ctx context.Context, voter, kind string) (net.Conn, error) {
+func (s *Store) dial(ctx context.Context, voter, kind string) (net.Conn, error) {
 	if voter != s.o.Node {
 		return s.o.Dial(ctx, voter, kind)
 	}

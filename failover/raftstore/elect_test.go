@@ -58,7 +58,7 @@ func TestLeaderGone(t *testing.T) {
 			}
 		}
 		leader := c.leader() // the first survivor, unless only the other has the last entry
-		c.loads(rec)
+		c.waitAllLoad(rec)
 		c.set(leader, "x")
 		c.start(old)
 	}
@@ -70,7 +70,7 @@ func TestLeaderGone(t *testing.T) {
 // A candidate does not ask another voter to campaign, because Raft is slow to recover from a split
 // vote. Voters may disagree on the successor, since a returning one may not know the token's holder
 // yet.
-func TestCandidateStandsAlone(t *testing.T) {
+func TestCandidateStartsNoRival(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
 	var asked atomic.Int64
@@ -96,7 +96,7 @@ func TestCandidateStandsAlone(t *testing.T) {
 			c.kill(n)
 		}
 	}
-	c.until(func() error { return v.elect(gone) })
+	c.until(func() error { return v.handleElect(gone) })
 	c.until(func() error {
 		if s := v.raft.Load().State(); s != raft.Candidate {
 			return fmt.Errorf("%s is %v", name, s)
@@ -104,7 +104,7 @@ func TestCandidateStandsAlone(t *testing.T) {
 		return nil
 	})
 	before := asked.Load()
-	if err := v.replace(t.Context(), gone); err != nil {
+	if err := v.replaceLeader(t.Context(), gone); err != nil {
 		t.Fatal(err)
 	}
 	if n := asked.Load() - before; n != 0 {
@@ -166,7 +166,7 @@ func TestLoadReplacesLostLeader(t *testing.T) {
 	old := c.leader()
 	rec := c.set(old, "x")
 	c.kill(old)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if got, err := c.get(c.follower(old)).Load(ctx); err != nil || got.Rev != rec.Rev {
 		t.Fatalf("load after the leader's end: %+v, %v", got, err)
@@ -183,10 +183,10 @@ func TestLeaderHeardIsNotGone(t *testing.T) {
 	leader := c.leader()
 	c.set(leader, "x") // all voters have just heard from the leader
 	other := c.get(c.follower(leader))
-	if err := other.elect(Gone{Voter: leader}); !errors.Is(err, errRetry) {
+	if err := other.handleElect(Gone{Voter: leader}); !errors.Is(err, errRetry) {
 		t.Fatalf("a leader that was heard is replaced: %v", err)
 	}
-	if err := other.elect(Gone{Voter: other.o.Node, Proof: true}); !errors.Is(err, errRetry) {
+	if err := other.handleElect(Gone{Voter: other.o.Node, Proof: true}); !errors.Is(err, errRetry) {
 		t.Fatalf("a voter believes that it is gone itself: %v", err)
 	}
 	if got := c.leader(); got != leader {
@@ -196,7 +196,7 @@ func TestLeaderHeardIsNotGone(t *testing.T) {
 
 // A request to an unresponsive leader moves to the next one, and the retried command takes effect
 // only once.
-func TestQuestionFollowsTheLeader(t *testing.T) {
+func TestRequestFollowsTheLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
 	c.start("a", "b", "c")
@@ -210,7 +210,7 @@ func TestQuestionFollowsTheLeader(t *testing.T) {
 	}
 	done := make(chan result, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		got, err := through.CompareAndSet(ctx, rec.Rev, tokentest.Next(rec.Epoch+1, "y"))
 		done <- result{got.Rev, err}

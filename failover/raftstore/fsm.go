@@ -22,14 +22,14 @@ type command struct {
 }
 
 // applyResult is the result of applying a command.
-type outcome struct {
+type applyResult struct {
 	Record failover.Record // current record
 	Err    error           // failover.ErrConflict, ErrInvalid, or ErrVersion
 }
 
 // tokenFSM is the Raft state machine, which holds one Record. It applies failover.Advance in log
 // order, so a CompareAndSet has the same result on all voters.
-type token struct {
+type tokenFSM struct {
 	fatal func(error)
 
 	mu struct {
@@ -47,54 +47,54 @@ type tokenState struct {
 	Index  uint64          `json:"index"`           // index of the last applied command
 }
 
-var _ raft.FSM = (*token)(nil)
+var _ raft.FSM = (*tokenFSM)(nil)
 
-func newToken(fatal func(error)) *token {
-	t := &token{fatal: fatal}
+func newTokenFSM(fatal func(error)) *tokenFSM {
+	t := &tokenFSM{fatal: fatal}
 	t.mu.changed = make(chan struct{})
 	return t
 }
 
 // Apply implements raft.FSM. It returns an applyResult.
-func (t *token) Apply(l *raft.Log) any {
+func (t *tokenFSM) Apply(l *raft.Log) any {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.failed != nil {
-		return outcome{Err: t.mu.failed}
+		return applyResult{Err: t.mu.failed}
 	}
 	var c command
 	if err := strict.Decode(l.Data, &c); err != nil {
 		// A newer version wrote this entry. Skipping it would make this voter's token diverge.
 		t.mu.failed = fmt.Errorf("token log entry %d: %w: %w", l.Index, failover.ErrVersion, err)
 		t.fatal(t.mu.failed)
-		return outcome{Err: t.mu.failed}
+		return applyResult{Err: t.mu.failed}
 	}
 	t.mu.Index = l.Index
 	defer t.wakeLocked()
 	if c.Nonce != "" && c.Nonce == t.mu.Nonce {
-		return outcome{Record: t.mu.Record} // retried command
+		return applyResult{Record: t.mu.Record} // retried command
 	}
 	next, err := failover.Advance(t.mu.Record, c.Rev, c.Next)
 	if err == nil {
 		t.mu.Record, t.mu.Nonce = next, c.Nonce
 	}
-	return outcome{Record: t.mu.Record, Err: err}
+	return applyResult{Record: t.mu.Record, Err: err}
 }
 
-func (t *token) wakeLocked() {
+func (t *tokenFSM) wakeLocked() {
 	close(t.mu.changed)
 	t.mu.changed = make(chan struct{})
 }
 
-// now returns the state, and a channel that is closed at its next change.
-func (t *token) now() (tokenState, <-chan struct{}, error) {
+// current returns the state, and a channel that is closed at its next change.
+func (t *tokenFSM) current() (tokenState, <-chan struct{}, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.tokenState, t.mu.changed, t.mu.failed
 }
 
 // reset clears the state before another log is applied.
-func (t *token) forget() {
+func (t *tokenFSM) reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.tokenState = tokenState{}
@@ -102,15 +102,15 @@ func (t *token) forget() {
 }
 
 // wake wakes all waiters when the store closes.
-func (t *token) wake() {
+func (t *tokenFSM) wake() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.wakeLocked()
 }
 
 // Snapshot implements raft.FSM.
-func (t *token) Snapshot() (raft.FSMSnapshot, error) {
-	st, _, err := t.now()
+func (t *tokenFSM) Snapshot() (raft.FSMSnapshot, error) {
+	st, _, err := t.current()
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (t *token) Snapshot() (raft.FSMSnapshot, error) {
 }
 
 // Restore implements raft.FSM.
-func (t *token) Restore(r io.ReadCloser) error {
+func (t *tokenFSM) Restore(r io.ReadCloser) error {
 	doc, err := io.ReadAll(io.LimitReader(r, maxSnapshot+1))
 	if err := errors.Join(err, r.Close()); err != nil {
 		return err

@@ -48,20 +48,20 @@ func text(t *testing.T, j *journal) (s string) {
 
 // TestGoldenJournals checks that the journals of each version open with the expected content.
 func TestGoldenJournals(t *testing.T) {
-	onBranch := append(life(), change{State: &state{ID: "b0b0", Branch: []string{"b0b0"}, Snapshot: &snapshot{Data: []byte("token")}}}, life()[0])
-	for version, lived := range map[string][]change{"1.0": life(), "1.1": onBranch} {
+	onBranch := append(sampleChanges(), change{State: &state{ID: "b0b0", Branch: []string{"b0b0"}, Snapshot: &snapshot{Data: []byte("token")}}}, sampleChanges()[0])
+	for version, lived := range map[string][]change{"1.0": sampleChanges(), "1.1": onBranch} {
 		t.Run(version, func(t *testing.T) { testGolden(t, "../../test/golden/"+version+"/raft", lived) })
 	}
 }
 
-func testGolden(t *testing.T, golden string, lived []change) {
+func testGolden(t *testing.T, golden string, changes []change) {
 	if _, err := os.Stat(golden); *writeGolden && err != nil {
 		if err := os.MkdirAll(golden, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		j := journalIn(t, golden)
-		for _, c := range lived {
-			if err := j.do(c); err != nil {
+		for _, c := range changes {
+			if err := j.commit(c); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -43,8 +43,8 @@ type journal struct {
 // journalFile is one of the two journal files, open for writing.
 type journalFile struct {
 	vfs.File
-	last chain // chain position after the newest record
-	end  int64 // offset after the newest record
+	last chainPos // chain position after the newest record
+	end  int64    // offset after the newest record
 }
 
 // openJournal recovers the journal files, or creates them with a new voter id.
@@ -61,7 +61,7 @@ func openJournal(o Options) (*journal, error) {
 	// After a failed sync, the data that was read may exist only in the page cache (R10). One file
 	// may also be outdated or damaged. Rewrite both, the worse one first.
 	for _, i := range []int{worse, 1 - worse} {
-		if err := j.renew(i); err != nil {
+		if err := j.rewrite(i); err != nil {
 			return nil, errors.Join(fmt.Errorf("token journal: %w", err), j.close())
 		}
 	}
@@ -69,16 +69,16 @@ func openJournal(o Options) (*journal, error) {
 }
 
 // readResult is the result of reading one journal file.
-type found struct {
+type readResult struct {
 	missing bool
 	state   state
-	last    chain
+	last    chainPos
 	damage  error // the file does not end with a whole record
 }
 
 // recover returns the recovered state and the index of the file that it does not depend on.
 func (j *journal) recover() (state, int, error) {
-	var f [2]found
+	var f [2]readResult
 	for i := range f {
 		var err error
 		if f[i], err = j.read(i); err != nil {
@@ -125,24 +125,24 @@ func (j *journal) corrupt(why error) error {
 func (j *journal) path(i int) string { return j.o.FS.PathJoin(j.o.Dir, fileNames[i]) }
 
 // read reads one file up to its end or its first damage.
-func (j *journal) read(i int) (found, error) {
+func (j *journal) read(i int) (readResult, error) {
 	f, err := j.o.FS.Open(j.path(i))
 	if errors.Is(err, fs.ErrNotExist) {
-		return found{missing: true}, nil
+		return readResult{missing: true}, nil
 	}
 	if err != nil {
-		return found{}, fmt.Errorf("open token journal: %w", err)
+		return readResult{}, fmt.Errorf("open token journal: %w", err)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxFile))
 	if err = errors.Join(err, f.Close()); err != nil {
-		return found{}, fmt.Errorf("read token journal %s: %w", j.path(i), err)
+		return readResult{}, fmt.Errorf("read token journal %s: %w", j.path(i), err)
 	}
-	out := found{state: newState()}
+	out := readResult{state: newState()}
 	b = bytes.TrimRight(b, "\x00") // a record ends with JSON, never with a zero byte
 	for at := 0; at < len(b) || at == 0; {
 		n, next, c, err := decodeRecord(b[at:], out.last)
 		if errors.Is(err, failover.ErrVersion) {
-			return found{}, fmt.Errorf("%s: %w", j.path(i), err)
+			return readResult{}, fmt.Errorf("%s: %w", j.path(i), err)
 		}
 		if err == nil {
 			err = out.state.apply(c, next.seq)
@@ -159,8 +159,8 @@ func (j *journal) read(i int) (found, error) {
 
 // rewrite replaces file i with one that holds the current state as its only record, followed by
 // preallocated space.
-func (j *journal) renew(i int) error {
-	b, last, err := encodeRecord(chain{seq: j.mu.state.seq - 1}, change{State: &j.mu.state})
+func (j *journal) rewrite(i int) error {
+	b, last, err := encodeRecord(chainPos{seq: j.mu.state.seq - 1}, change{State: &j.mu.state})
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (j *journal) renew(i int) error {
 }
 
 // commit makes a change durable in both files. After an I/O error, all later changes fail.
-func (j *journal) do(c change) error {
+func (j *journal) commit(c change) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.mu.err != nil {
@@ -213,7 +213,7 @@ func (j *journal) do(c change) error {
 func (j *journal) writeLocked(c change) error {
 	for i, f := range j.mu.files {
 		if f.end > j.o.MaxJournal {
-			if err := j.renew(i); err != nil {
+			if err := j.rewrite(i); err != nil {
 				return err
 			}
 			f = j.mu.files[i]

@@ -41,7 +41,7 @@ func journalOn(fs vfs.FS) (*journal, error) {
 
 // sampleChanges returns typical Raft operations: terms, votes, entries, a replaced suffix,
 // snapshots and a dropped prefix. With the MaxJournal above, they cause several file rewrites.
-func life() []change {
+func sampleChanges() []change {
 	var all []change
 	log := func(from, to uint64, term uint64) change {
 		var c change
@@ -70,27 +70,27 @@ func (j *journal) text(t *testing.T) string {
 
 // recordedRun is a disk to which sampleChanges was applied, with the journal's state after each
 // change.
-type lived struct {
+type recordedRun struct {
 	disk  *faultfs.Disk
-	after []moment
+	after []commitPoint
 }
 
-type moment struct {
+type commitPoint struct {
 	clock int // first operation after the commit
 	text  string
 }
 
-func live(t *testing.T) lived {
+func recordRun(t *testing.T) recordedRun {
 	t.Helper()
-	l := lived{disk: journalDisk(t)}
+	l := recordedRun{disk: journalDisk(t)}
 	j, err := journalOn(l.disk)
 	if err != nil {
 		t.Fatal(err)
 	}
-	mark := func() { l.after = append(l.after, moment{l.disk.Clock().Now(), j.text(t)}) }
+	mark := func() { l.after = append(l.after, commitPoint{l.disk.Clock().Now(), j.text(t)}) }
 	mark()
-	for _, c := range life() {
-		if err := j.do(c); err != nil {
+	for _, c := range sampleChanges() {
+		if err := j.commit(c); err != nil {
 			t.Fatal(err)
 		}
 		mark()
@@ -102,8 +102,8 @@ func live(t *testing.T) lived {
 }
 
 // lastCommitBefore returns the index in after of the last commit before operation n, or -1.
-func (l lived) promised(n int) int {
-	at, found := slices.BinarySearchFunc(l.after, n, func(m moment, n int) int { return m.clock - n })
+func (l recordedRun) lastCommitBefore(n int) int {
+	at, found := slices.BinarySearchFunc(l.after, n, func(m commitPoint, n int) int { return m.clock - n })
 	if !found {
 		at--
 	}
@@ -115,7 +115,7 @@ func (l lived) promised(n int) int {
 // Faults: D1, D2, D21, D22 (power cuts of the token log)
 func TestJournalCrash(t *testing.T) {
 	t.Parallel()
-	l := live(t)
+	l := recordRun(t)
 	first := len(l.after) // before the first commit, any new journal is valid
 	cases := 0
 	for n := range l.disk.Clock().Now() + 1 {
@@ -137,13 +137,13 @@ func TestJournalCrash(t *testing.T) {
 			if err != nil {
 				t.Fatalf("crash before operation %d, %s: %v", n, p, err)
 			}
-			got, at := j.text(t), l.promised(n)
-			ok := at < 0 || slices.ContainsFunc(l.after[at:min(at+2, first)], func(m moment) bool { return m.text == got })
+			got, at := j.text(t), l.lastCommitBefore(n)
+			ok := at < 0 || slices.ContainsFunc(l.after[at:min(at+2, first)], func(m commitPoint) bool { return m.text == got })
 			if !ok {
 				t.Fatalf("crash before operation %d, %s, after promise %d:\n got %s\nwant %s\n  or the next", n, p, at, got, l.after[at].text)
 			}
 			// The recovered state is durable, and the journal accepts further changes.
-			if err := j.do(change{Values: map[string][]byte{"CurrentTerm": []byte("9")}}); err != nil {
+			if err := j.commit(change{Values: map[string][]byte{"CurrentTerm": []byte("9")}}); err != nil {
 				t.Fatal(err)
 			}
 			want := j.text(t)
@@ -172,7 +172,7 @@ func TestJournalFailures(t *testing.T) {
 			}
 			ffs := faultfs.New(disk, 1)
 			rule := ffs.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpSync, faultfs.OpRename, faultfs.OpOpenDir}, After: n, Times: 1, Fault: fault})
-			done, told, err := liveOn(t, ffs)
+			done, told, err := runUntilFailure(t, ffs)
 			if rule.Hits() == 0 {
 				if err != nil {
 					t.Fatal(err)
@@ -192,7 +192,7 @@ func TestJournalFailures(t *testing.T) {
 			want := newState()
 			after.view(func(s *state) { want.ID = s.ID })
 			texts := []string{}
-			for i, c := range append([]change{{}}, life()...) {
+			for i, c := range append([]change{{}}, sampleChanges()...) {
 				if i > 0 {
 					if err := want.apply(c, uint64(i)+1); err != nil {
 						t.Fatal(err)
@@ -210,34 +210,34 @@ func TestJournalFailures(t *testing.T) {
 
 // runUntilFailure applies sampleChanges until an operation fails. It returns the number of
 // committed changes, or -1 if opening failed.
-func liveOn(t *testing.T, fs vfs.FS) (done, told int, err error) {
+func runUntilFailure(t *testing.T, fs vfs.FS) (done, fatals int, err error) {
 	t.Helper()
-	o := Options{FS: fs, Dir: "raft", Node: "a", Voters: []string{"a"}, MaxJournal: 2000, OnFatal: func(error) { told++ }}
+	o := Options{FS: fs, Dir: "raft", Node: "a", Voters: []string{"a"}, MaxJournal: 2000, OnFatal: func(error) { fatals++ }}
 	o.EnsureDefaults()
 	j, err := openJournal(o)
 	if err != nil {
-		return -1, told, err
+		return -1, fatals, err
 	}
-	for _, c := range life() {
-		if err := j.do(c); err != nil {
+	for _, c := range sampleChanges() {
+		if err := j.commit(c); err != nil {
 			if !errors.Is(err, failover.ErrFailed) {
 				t.Errorf("%v is no ErrFailed", err)
 			}
-			if again := j.do(c); !errors.Is(again, failover.ErrFailed) {
+			if again := j.commit(c); !errors.Is(again, failover.ErrFailed) {
 				t.Errorf("it went on after %v: %v", err, again)
 			}
-			return done, told, err
+			return done, fatals, err
 		}
 		done++
 	}
-	return done, told, j.close()
+	return done, fatals, j.close()
 }
 
 // D11: bit rot in one file loses nothing. Bit rot in both is reported as an error that names them.
 // Faults: D11 (bits of the token log changed)
-func TestJournalRot(t *testing.T) {
+func TestJournalBitRot(t *testing.T) {
 	t.Parallel()
-	l := live(t)
+	l := recordRun(t)
 	want := l.after[len(l.after)-1].text
 	size := func(name string) int64 {
 		info, err := l.disk.Stat("raft/" + name)
@@ -282,12 +282,12 @@ func TestJournalRot(t *testing.T) {
 func FuzzRecord(f *testing.F) {
 	st := newState()
 	st.ID = "0123456789abcdef"
-	first, at, _ := encodeRecord(chain{}, change{State: &st})
+	first, at, _ := encodeRecord(chainPos{}, change{State: &st})
 	next, _, _ := encodeRecord(at, change{Values: map[string][]byte{"CurrentTerm": {1}}})
 	chance.Add(f, first, uint64(0), uint64(0))
 	chance.Add(f, next, at.seq, at.hash)
 	f.Fuzz(func(t *testing.T, b []byte, seq, hash uint64) {
-		n, after, c, err := decodeRecord(b, chain{seq, hash})
+		n, after, c, err := decodeRecord(b, chainPos{seq, hash})
 		if err != nil {
 			return
 		}

@@ -19,11 +19,11 @@ func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 // sendDelay returns how long to delay a request without entries. Raft's timeouts cannot change at
 // run time, so a quiesced leader must still exchange two heartbeats per timeout. Requests that
 // repeat the commit index can wait longer, because a group quiesces long after its last entry.
-func (s *Store) holdFor(heartbeat bool) time.Duration {
-	switch dozing := s.o.Bell.Dozing(); {
-	case dozing && heartbeat:
+func (s *Store) sendDelay(heartbeat bool) time.Duration {
+	switch quiesced := s.o.Bell.Quiesced(); {
+	case quiesced && heartbeat:
 		return cmp.Or(grid.Until(s.o.Election/2), s.o.Election/3)
-	case dozing:
+	case quiesced:
 		return 20 * s.o.Election
 	case heartbeat:
 		return grid.Until(s.o.Election / 12)
@@ -34,10 +34,10 @@ func (s *Store) holdFor(heartbeat bool) time.Duration {
 // heartbeatAligner delays heartbeats until the next process-wide tick, so that those of all groups
 // travel together. Raft sends them at random times, and each would otherwise wake a thread at both
 // ends. Raft sees only a slower network. Nothing is delayed while a caller waits for the replies.
-type pace struct {
-	until func(heartbeat bool) time.Duration
-	bell  *doze.Bell
-	slow  time.Duration // above this, a quiesced leader's next heartbeat misses its tick
+type heartbeatAligner struct {
+	delay        func(heartbeat bool) time.Duration
+	signal       *doze.Signal
+	maxRoundTrip time.Duration // above this, a quiesced leader's next heartbeat misses its tick
 
 	mu struct {
 		sync.Mutex
@@ -47,9 +47,9 @@ type pace struct {
 }
 
 // wait blocks until a request without entries may be sent.
-func (p *pace) hold(heartbeat bool) {
+func (p *heartbeatAligner) wait(heartbeat bool) {
 	p.mu.Lock()
-	wait := p.until(heartbeat) // under mu, so a concurrent wake-up releases this request
+	wait := p.delay(heartbeat) // under mu, so a concurrent wake-up releases this request
 	if wait == 0 || p.mu.waiting > 0 {
 		p.mu.Unlock()
 		return
@@ -69,14 +69,14 @@ func (p *pace) hold(heartbeat bool) {
 
 // observeRoundTrip keeps the group awake if a reply was slow. A single heartbeat per timeout would
 // trigger an election.
-func (p *pace) answered(sent time.Time) {
-	if time.Since(sent) > p.slow {
-		p.bell.Ring()
+func (p *heartbeatAligner) observeRoundTrip(sent time.Time) {
+	if time.Since(sent) > p.maxRoundTrip {
+		p.signal.Wake()
 	}
 }
 
 // suspend turns the delay off until end is called.
-func (p *pace) urge() (end func()) {
+func (p *heartbeatAligner) suspend() (end func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.waiting++; p.mu.hurry != nil {

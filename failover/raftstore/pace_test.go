@@ -10,22 +10,22 @@ import (
 
 // A heartbeat is delayed until the tick unless a token read is waiting for it, whichever started
 // first.
-func TestPace(t *testing.T) {
+func TestHeartbeatAligner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const tick = time.Second
-		p := pace{until: func(bool) time.Duration { return tick }}
+		p := heartbeatAligner{delay: func(bool) time.Duration { return tick }}
 		holds := func(want time.Duration) {
 			t.Helper()
 			began := time.Now()
-			if p.hold(true); time.Since(began) != want {
+			if p.wait(true); time.Since(began) != want {
 				t.Errorf("held for %s, want %s", time.Since(began), want)
 			}
 		}
 		holds(tick)
 		ends := make(chan func(), 1)
-		time.AfterFunc(tick/4, func() { ends <- p.urge() })
+		time.AfterFunc(tick/4, func() { ends <- p.suspend() })
 		holds(tick / 4)
-		p.urge()()
+		p.suspend()()
 		holds(0)
 		(<-ends)()
 		holds(tick)
@@ -33,12 +33,12 @@ func TestPace(t *testing.T) {
 }
 
 // A voter that answers too slowly for two heartbeats in a timeout keeps the group awake.
-func TestFarVoter(t *testing.T) {
+func TestSlowVoterKeepsGroupAwake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pace{bell: doze.NewBell(), slow: time.Second}
-		p.bell.Rung()
-		for _, took := range []time.Duration{p.slow, p.slow + 1} {
-			if p.answered(time.Now().Add(-took)); p.bell.Rung() != (took > p.slow) {
+		p := heartbeatAligner{signal: doze.NewSignal(), maxRoundTrip: time.Second}
+		p.signal.TakeWake()
+		for _, took := range []time.Duration{p.maxRoundTrip, p.maxRoundTrip + 1} {
+			if p.observeRoundTrip(time.Now().Add(-took)); p.signal.TakeWake() != (took > p.maxRoundTrip) {
 				t.Errorf("after an answer that took %s", took)
 			}
 		}

@@ -71,15 +71,17 @@ func (l raftLog) StoreLogs(logs []*raft.Log) error {
 	for _, g := range logs {
 		es = append(es, entry{Index: g.Index, Term: g.Term, Type: g.Type, Data: g.Data, Extra: g.Extensions, Appended: g.AppendedAt.Round(0)})
 	}
-	return l.do(change{Logs: es})
+	return l.commit(change{Logs: es})
 }
 
 // DeleteRange implements raft.LogStore.
-func (l raftLog) DeleteRange(low, high uint64) error { return l.do(change{Cut: &[2]uint64{low, high}}) }
+func (l raftLog) DeleteRange(low, high uint64) error {
+	return l.commit(change{Cut: &[2]uint64{low, high}})
+}
 
 // Set implements raft.StableStore.
 func (l raftLog) Set(key, val []byte) error {
-	return l.do(change{Values: map[string][]byte{string(key): val}})
+	return l.commit(change{Values: map[string][]byte{string(key): val}})
 }
 
 // Get implements raft.StableStore.
@@ -106,13 +108,13 @@ func (l raftLog) SetUint64(key []byte, val uint64) error {
 // deferredTermStore defers writing the first term until store is called, so that the first
 // configuration is written before it. A voter that crashes between the two writes then knows its
 // peers. With only a term, it would appear to have started in a cluster without members.
-type termLast struct {
+type deferredTermStore struct {
 	raftLog
 	store func() error
 }
 
 // SetUint64 implements raft.StableStore.
-func (l *termLast) SetUint64(key []byte, val uint64) error {
+func (l *deferredTermStore) SetUint64(key []byte, val uint64) error {
 	l.store = func() error { return l.Set(key, binary.LittleEndian.AppendUint64(nil, val)) }
 	return nil
 }

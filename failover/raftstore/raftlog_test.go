@@ -8,7 +8,7 @@ import (
 
 // A returning voter installs a snapshot and continues after it. Its earlier entries may have been
 // superseded and are dropped, even if it crashes in between.
-func TestLogBehindASnapshot(t *testing.T) {
+func TestLogAfterSnapshot(t *testing.T) {
 	t.Parallel()
 	disk := journalDisk(t)
 	j, err := journalOn(disk)

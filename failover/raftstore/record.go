@@ -26,13 +26,13 @@ const newestVersion = '2'
 var errRecord = errors.New("damaged record")
 
 // chainPos is a position in the hash chain, between two records.
-type chain struct {
+type chainPos struct {
 	seq  uint64 // sequence number of the preceding record
 	hash uint64
 }
 
 // encodeRecord encodes the change that follows prev, and returns the position after it.
-func encodeRecord(prev chain, c change) ([]byte, chain, error) {
+func encodeRecord(prev chainPos, c change) ([]byte, chainPos, error) {
 	doc, err := json.Marshal(c)
 	if err != nil || len(doc) > maxRecord {
 		return nil, prev, fmt.Errorf("token journal: change of %d bytes: %w", len(doc), errors.Join(err, failover.ErrInvalid))
@@ -45,7 +45,7 @@ func encodeRecord(prev chain, c change) ([]byte, chain, error) {
 	binary.LittleEndian.PutUint32(b[4:], uint32(len(doc)))
 	binary.LittleEndian.PutUint64(b[8:], prev.seq+1)
 	b = append(b, doc...)
-	next := chain{seq: prev.seq + 1, hash: recordHash(prev.hash, b)}
+	next := chainPos{seq: prev.seq + 1, hash: recordHash(prev.hash, b)}
 	binary.LittleEndian.PutUint64(b[16:], next.hash)
 	return b, next, nil
 }
@@ -53,8 +53,8 @@ func encodeRecord(prev chain, c change) ([]byte, chain, error) {
 // decodeRecord decodes the record at the start of b, which must follow prev, and returns its
 // length. A zero prev means the start of a file, where the record must be a state and may have any
 // number. The error is ErrVersion for an intact record of another version.
-func decodeRecord(b []byte, prev chain) (int, chain, change, error) {
-	bad := func(format string, args ...any) (int, chain, change, error) {
+func decodeRecord(b []byte, prev chainPos) (int, chainPos, change, error) {
+	bad := func(format string, args ...any) (int, chainPos, change, error) {
 		return 0, prev, change{}, fmt.Errorf("%w: %s", errRecord, fmt.Sprintf(format, args...))
 	}
 	if len(b) < recordHeader {
@@ -74,12 +74,12 @@ func decodeRecord(b []byte, prev chain) (int, chain, change, error) {
 	if b[3] < recordMagic[3] || b[3] > newestVersion {
 		return 0, prev, change{}, fmt.Errorf("token journal: %w: found %q, supported %q to %c", failover.ErrVersion, b[:4], recordMagic, newestVersion)
 	}
-	next := chain{seq: binary.LittleEndian.Uint64(b[8:]), hash: binary.LittleEndian.Uint64(b[16:])}
+	next := chainPos{seq: binary.LittleEndian.Uint64(b[8:]), hash: binary.LittleEndian.Uint64(b[16:])}
 	var c change
 	if err := strict.Decode(b[recordHeader:], &c); err != nil {
 		return bad("document: %v", err)
 	}
-	if prev == (chain{}) {
+	if prev == (chainPos{}) {
 		if c.State == nil || next.seq == 0 {
 			return bad("the file begins with change %d and no state", next.seq)
 		}

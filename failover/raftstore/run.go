@@ -26,14 +26,14 @@ func (s *Store) Run(ctx context.Context) error {
 	for {
 		part, end := context.WithCancel(ctx)
 		ended := make(chan error, 1)
-		go func() { ended <- s.takePart(part) }()
+		go func() { ended <- s.participate(part) }()
 		select {
 		case err := <-ended:
 			end()
 			return err
-		case t := <-s.turns:
+		case t := <-s.branchSwitches:
 			end()
-			err := errors.Join(<-ended, s.change(t))
+			err := errors.Join(<-ended, s.switchBranch(t))
 			t.done <- err
 			if err != nil {
 				return err
@@ -43,7 +43,7 @@ func (s *Store) Run(ctx context.Context) error {
 }
 
 // participate runs this voter in one log until ctx ends.
-func (s *Store) takePart(ctx context.Context) error {
+func (s *Store) participate(ctx context.Context) error {
 	if err := s.join(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil
@@ -51,11 +51,11 @@ func (s *Store) takePart(ctx context.Context) error {
 		return err
 	}
 	var duties sync.WaitGroup
-	duties.Go(func() { s.fetch(ctx) })
-	duties.Go(func() { s.keepVoters(ctx) })
-	s.lead(ctx)
+	duties.Go(func() { s.announceBranch(ctx) })
+	duties.Go(func() { s.reconcileVoters(ctx) })
+	s.keepLeadershipOffActive(ctx)
 	duties.Wait()
-	s.leave()
+	s.resignLeadership()
 	return nil
 }
 
@@ -77,10 +77,10 @@ func (s *Store) config() *raft.Config {
 // start starts Raft. servers is the initial configuration of a new cluster, and nil otherwise.
 func (s *Store) start(servers []raft.Server) error {
 	c := s.config()
-	log, snaps := raftLog{s.journal}, snapshots{s.journal}
-	trans := &transport{layer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.leads, pace: &s.pace}
+	log, snaps := raftLog{s.journal}, snapshotStore{s.journal}
+	trans := &transport{streamLayer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.leads, aligner: &s.aligner}
 	if servers != nil {
-		term := &termLast{raftLog: log}
+		term := &deferredTermStore{raftLog: log}
 		err := raft.BootstrapCluster(c, log, term, snaps, trans, raft.Configuration{Servers: servers})
 		if err == nil {
 			err = term.store()
@@ -99,17 +99,17 @@ func (s *Store) start(servers []raft.Server) error {
 		return ok
 	}))
 	s.trans.Store(trans)
-	s.life.Lock()
-	closed := s.life.closed
+	s.lifecycle.Lock()
+	closed := s.lifecycle.closed
 	if !closed {
 		s.raft.Store(r)
 	}
-	s.life.Unlock()
+	s.lifecycle.Unlock()
 	if closed { // Close may have missed this instance
 		return errors.Join(fmt.Errorf("token store: %w", failover.ErrClosed), r.Shutdown().Error())
 	}
 	go s.watchLeader(seen, s.layer.Load().closed)
-	s.leaderMoved()
+	s.notifyLeaderChange()
 	return nil
 }
 
@@ -125,7 +125,7 @@ func (s *Store) watchLeader(seen <-chan raft.Observation, closed <-chan struct{}
 		case o := <-seen:
 			l := o.Data.(raft.LeaderObservation)
 			s.o.Logger.Debug("leader of the token log", "leader", voterName(string(l.LeaderID)))
-			s.leaderMoved()
+			s.notifyLeaderChange()
 		case <-closed:
 			return
 		}
@@ -133,14 +133,14 @@ func (s *Store) watchLeader(seen <-chan raft.Observation, closed <-chan struct{}
 }
 
 // notifyLeaderChange makes pending requests retry.
-func (s *Store) leaderMoved() {
-	s.o.Bell.Ring()
+func (s *Store) notifyLeaderChange() {
+	s.o.Bell.Wake()
 	next := make(chan struct{})
-	close(*s.moved.Swap(&next))
+	close(*s.leaderChanged.Swap(&next))
 }
 
 // joinRetryInterval is how often a voter that has not joined yet queries the others.
-const joinEvery = 250 * time.Millisecond
+const joinRetryInterval = 250 * time.Millisecond
 
 // join decides how this voter enters the token log, and starts it.
 //
@@ -155,26 +155,26 @@ const joinEvery = 250 * time.Millisecond
 //     unreachable one might have a token. The voter whose name sorts first bootstraps the log with
 //     all ids.
 func (s *Store) join(ctx context.Context) error {
-	had, err := raft.HasExistingState(raftLog{s.journal}, raftLog{s.journal}, snapshots{s.journal})
+	had, err := raft.HasExistingState(raftLog{s.journal}, raftLog{s.journal}, snapshotStore{s.journal})
 	if err != nil {
 		return err
 	}
 	if had {
 		return s.start(nil)
 	}
-	t := time.NewTicker(joinEvery)
+	t := time.NewTicker(joinRetryInterval)
 	defer t.Stop()
 	for {
-		answers := s.askAll(ctx)
-		if later := s.onBranch(answers); later != nil {
-			if err := s.change(turn{to: state{ID: newID(), Branch: later}}); err != nil {
+		answers := s.helloAll(ctx)
+		if later := s.filterByBranch(answers); later != nil {
+			if err := s.switchBranch(branchSwitch{to: state{ID: newID(), Branch: later}}); err != nil {
 				return err
 			}
 			continue
 		}
 		d := decideJoin(s.o.Node, s.address(), s.voters(), answers)
 		switch d.step {
-		case stepBegin:
+		case stepBootstrap:
 			s.o.Logger.Info("bootstrapping the token log", "voters", d.voters)
 			var servers []raft.Server
 			for _, v := range d.voters {
@@ -183,11 +183,11 @@ func (s *Store) join(ctx context.Context) error {
 			return s.start(servers)
 		case stepStart:
 			return s.start(nil)
-		case stepAsk:
-			s.askToJoin(ctx, d.leader)
+		case stepRequestJoin:
+			s.requestJoin(ctx, d.leader)
 		}
-		if *s.state.Load() != d.why {
-			s.waitsFor(d.why)
+		if *s.waitReason.Load() != d.why {
+			s.setWaitReason(d.why)
 			s.o.Logger.Info("this node has not joined the token log yet", "why", d.why)
 		}
 		select {
@@ -199,17 +199,17 @@ func (s *Store) join(ctx context.Context) error {
 }
 
 // joinStep is the next action of a voter that has not joined yet.
-type step int
+type joinStep int
 
 const (
-	stepWait  step = iota
-	stepBegin      // start a new log with the listed voters
-	stepStart      // start with an empty log
-	stepAsk        // ask the leader for admission
+	stepWait        joinStep = iota
+	stepBootstrap            // start a new log with the listed voters
+	stepStart                // start with an empty log
+	stepRequestJoin          // ask the leader for admission
 )
 
 type joinDecision struct {
-	step   step
+	step   joinStep
 	why    string
 	voters []string // addresses
 	leader string
@@ -217,9 +217,9 @@ type joinDecision struct {
 
 // decideJoin implements the rules described at join. answers holds the responses of the reachable
 // voters.
-func decideJoin(self, own string, voters []string, answers map[string]answer) joinDecision {
+func decideJoin(self, own string, voters []string, answers map[string]rpcResponse) joinDecision {
 	var silent, all []string
-	var started []answer
+	var started []rpcResponse
 	for _, v := range slices.Sorted(slices.Values(voters)) {
 		if v == self {
 			all = append(all, own)
@@ -244,31 +244,31 @@ func decideJoin(self, own string, voters []string, answers map[string]answer) jo
 	case len(started) > 0:
 		for _, a := range started {
 			if a.Leader != "" {
-				return joinDecision{step: stepAsk, leader: a.Leader, why: "waiting to be admitted by the leader, " + a.Leader}
+				return joinDecision{step: stepRequestJoin, leader: a.Leader, why: "waiting to be admitted by the leader, " + a.Leader}
 			}
 		}
 		return joinDecision{why: "this voter has a new disk, and the other voters have no leader that could admit it"}
 	case len(silent) > 0:
 		return joinDecision{why: "all voters must be up for the first start; waiting for " + strings.Join(silent, ", ")}
 	case voterName(all[0]) == self:
-		return joinDecision{step: stepBegin, voters: all}
+		return joinDecision{step: stepBootstrap, voters: all}
 	}
 	return joinDecision{why: "waiting for " + voterName(all[0]) + " to bootstrap the token log"}
 }
 
 // helloAll queries all other voters concurrently.
-func (s *Store) askAll(ctx context.Context) map[string]answer {
-	ctx, cancel := context.WithTimeout(ctx, 2*joinEvery)
+func (s *Store) helloAll(ctx context.Context) map[string]rpcResponse {
+	ctx, cancel := context.WithTimeout(ctx, 2*joinRetryInterval)
 	defer cancel()
 	var mu sync.Mutex
-	out := map[string]answer{}
+	out := map[string]rpcResponse{}
 	var all sync.WaitGroup
 	for _, v := range s.voters() {
 		if v == s.o.Node {
 			continue
 		}
 		all.Go(func() {
-			a, err := s.call(ctx, v, question{Op: opHello})
+			a, err := s.call(ctx, v, rpcRequest{Op: opHello})
 			if err != nil {
 				return
 			}
@@ -282,10 +282,10 @@ func (s *Store) askAll(ctx context.Context) map[string]answer {
 }
 
 // requestJoin asks the leader to admit this voter. The outcome shows in the next helloAll.
-func (s *Store) askToJoin(ctx context.Context, leader string) {
+func (s *Store) requestJoin(ctx context.Context, leader string) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
-	a, err := s.call(ctx, leader, question{Op: opJoin, ID: s.address()})
+	a, err := s.call(ctx, leader, rpcRequest{Op: opJoin, ID: s.address()})
 	if err == nil {
 		err = a.err(leader)
 	}
@@ -295,8 +295,8 @@ func (s *Store) askToJoin(ctx context.Context, leader string) {
 }
 
 // hello returns this voter's response to opHello.
-func (s *Store) hello() answer {
-	var a answer
+func (s *Store) hello() rpcResponse {
+	var a rpcResponse
 	a.Names = s.voters()
 	s.journal.view(func(st *state) { a.ID, a.Branch = st.ID, st.Branch })
 	if r := s.raft.Load(); r != nil {
@@ -309,7 +309,7 @@ func (s *Store) hello() answer {
 		return a
 	}
 	// A voter with existing state is not new, even if Raft has not started yet.
-	had, err := raft.HasExistingState(raftLog{s.journal}, raftLog{s.journal}, snapshots{s.journal})
+	had, err := raft.HasExistingState(raftLog{s.journal}, raftLog{s.journal}, snapshotStore{s.journal})
 	a.Started = had || err != nil
 	return a
 }
@@ -348,7 +348,7 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 			}
 		}
 	}
-	s.welcomed.Store(name, true) // must precede AddVoter
+	s.admitted.Store(name, true) // must precede AddVoter
 	s.o.OnVoters()
 	if err := s.await(ctx, r, func() raft.Future { return r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout) }); err != nil {
 		return fmt.Errorf("%w: add %s: %w", errRetry, addr, err)
@@ -364,11 +364,11 @@ func (s *Store) remove(ctx context.Context, r *raft.Raft, id raft.ServerID) erro
 // keepLeadershipOffActive transfers the leadership whenever this voter is both leader and active,
 // until ctx ends. Losing the active then requires no Raft election. Witnesses are the preferred
 // leaders.
-func (s *Store) lead(ctx context.Context) {
-	t := s.o.Bell.Ticker(max(s.o.Election/4, 10*time.Millisecond), doze.Seldom)
+func (s *Store) keepLeadershipOffActive(ctx context.Context) {
+	t := s.o.Bell.Ticker(max(s.o.Election/4, 10*time.Millisecond), doze.QuiescedInterval)
 	defer t.Stop()
-	var rest time.Time // set after a failed transfer
-	was := ""          // successor at the previous tick
+	var retryAt time.Time // set after a failed transfer
+	previous := ""        // successor at the previous tick
 	for {
 		select {
 		case <-t.C:
@@ -378,13 +378,13 @@ func (s *Store) lead(ctx context.Context) {
 		to := s.successor()
 		// Wait for a second tick. At the first one this node's promotion may still be running, and
 		// it needs the leader and the disk.
-		if first := to != was; to == "" || first || time.Now().Before(rest) {
-			was = to
+		if first := to != previous; to == "" || first || time.Now().Before(retryAt) {
+			previous = to
 			continue
 		}
-		if err := s.transfer(ctx, to); err != nil {
+		if err := s.transferLeadership(ctx, to); err != nil {
 			s.o.Logger.Debug("could not transfer leadership of the token log", "to", to, "error", err)
-			rest = time.Now().Add(2 * s.o.Election)
+			retryAt = time.Now().Add(2 * s.o.Election)
 		}
 	}
 }
@@ -396,17 +396,17 @@ func (s *Store) successor() string {
 	if r == nil || r.State() != raft.Leader {
 		return ""
 	}
-	st, _, err := s.token.now()
+	st, _, err := s.token.current()
 	if err != nil || st.Record.Holder != s.o.Node {
 		return ""
 	}
-	return s.other(r)
+	return s.bestOtherVoter(r)
 }
 
 // bestOtherVoter returns the address of the best leader other than this voter, or "" if none is
 // connected.
-func (s *Store) other(r *raft.Raft) string {
-	order := s.order(r, s.o.Node)
+func (s *Store) bestOtherVoter(r *raft.Raft) string {
+	order := s.leaderCandidates(r, s.o.Node)
 	for _, v := range s.servers(r) {
 		if len(order) > 0 && voterName(string(v.ID)) == order[0] {
 			return string(v.ID)
@@ -415,7 +415,7 @@ func (s *Store) other(r *raft.Raft) string {
 	return ""
 }
 
-func (s *Store) transfer(ctx context.Context, to string) error {
+func (s *Store) transferLeadership(ctx context.Context, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.o.Election)
 	defer cancel()
 	r := s.raft.Load()
@@ -426,13 +426,13 @@ func (s *Store) transfer(ctx context.Context, to string) error {
 }
 
 // resignLeadership transfers the leadership before this voter stops.
-func (s *Store) leave() {
+func (s *Store) resignLeadership() {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader || s.ctx.Err() != nil {
 		return
 	}
-	if to := s.other(r); to != "" {
-		if err := s.transfer(context.Background(), to); err != nil {
+	if to := s.bestOtherVoter(r); to != "" {
+		if err := s.transferLeadership(context.Background(), to); err != nil {
 			s.o.Logger.Debug("could not transfer leadership of the token log", "to", to, "error", err)
 		}
 	}

@@ -11,15 +11,15 @@ import (
 )
 
 // snapshotStore adapts the journal to raft.SnapshotStore. It keeps only the newest snapshot.
-type snapshots struct{ *journal }
+type snapshotStore struct{ *journal }
 
-var _ raft.SnapshotStore = snapshots{}
+var _ raft.SnapshotStore = snapshotStore{}
 
 // maxSnapshot is the maximum size of a snapshot, which holds little more than one token record.
 const maxSnapshot = 1 << 20
 
 // Create implements raft.SnapshotStore.
-func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if version != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("snapshot version %d: %w", version, failover.ErrVersion)
 	}
@@ -29,7 +29,7 @@ func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf
 }
 
 // List implements raft.SnapshotStore.
-func (s snapshots) List() (all []*raft.SnapshotMeta, err error) {
+func (s snapshotStore) List() (all []*raft.SnapshotMeta, err error) {
 	s.view(func(st *state) {
 		if st.Snapshot != nil {
 			meta := st.Snapshot.Meta
@@ -40,7 +40,7 @@ func (s snapshots) List() (all []*raft.SnapshotMeta, err error) {
 }
 
 // Open implements raft.SnapshotStore.
-func (s snapshots) Open(id string) (meta *raft.SnapshotMeta, r io.ReadCloser, err error) {
+func (s snapshotStore) Open(id string) (meta *raft.SnapshotMeta, r io.ReadCloser, err error) {
 	err = fmt.Errorf("snapshot %s is gone", id)
 	s.view(func(st *state) {
 		if st.Snapshot != nil && st.Snapshot.Meta.ID == id {
@@ -77,7 +77,7 @@ func (s *sink) Close() error {
 	}
 	s.done = true
 	s.meta.Size = int64(s.data.Len())
-	return s.journal.do(change{Snapshot: &snapshot{Meta: s.meta, Data: s.data.Bytes()}})
+	return s.journal.commit(change{Snapshot: &snapshot{Meta: s.meta, Data: s.data.Bytes()}})
 }
 
 // Cancel implements raft.SnapshotSink.

@@ -124,7 +124,7 @@ func (s *state) equal(t state) bool {
 
 // lastCommandIndex returns the index of the last command at or below index, or 0 if the log retains
 // none.
-func (s *state) command(index uint64) uint64 {
+func (s *state) lastCommandIndex(index uint64) uint64 {
 	for _, e := range slices.Backward(s.Logs) {
 		if e.Index <= index && e.Type == raft.LogCommand {
 			return e.Index

@@ -24,26 +24,26 @@ var errRetry = errors.New("not the leader of the token log")
 type Store struct {
 	o       Options
 	journal *journal
-	token   *token
-	pace    pace
-	layer   atomic.Pointer[layer]
+	token   *tokenFSM
+	aligner heartbeatAligner
+	layer   atomic.Pointer[streamLayer]
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
 
-	life struct {
+	lifecycle struct {
 		sync.Mutex
 		closed  bool
 		streams sync.WaitGroup  // inbound streams
 		asking  *sync.WaitGroup // pending Raft futures
 	}
 
-	raft  atomic.Pointer[raft.Raft] // nil until this voter has joined
-	trans atomic.Pointer[transport] // set before raft
-	state atomic.Pointer[string]    // why this voter has not joined yet
-	moved atomic.Pointer[chan struct{}]
+	raft          atomic.Pointer[raft.Raft] // nil until this voter has joined
+	trans         atomic.Pointer[transport] // set before raft
+	waitReason    atomic.Pointer[string]    // why this voter has not joined yet
+	leaderChanged atomic.Pointer[chan struct{}]
 
-	turns    chan turn // requests to Run
-	welcomed sync.Map  // names of voters that are or are about to be admitted
+	branchSwitches chan branchSwitch // requests to Run
+	admitted       sync.Map          // names of voters that are or are about to be admitted
 
 	once      sync.Once
 	admitting sync.Mutex
@@ -63,15 +63,15 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{o: o, journal: j, token: newToken(o.OnFatal), turns: make(chan turn)}
-	s.life.asking = new(sync.WaitGroup)
-	s.pace.until, s.pace.bell, s.pace.slow = s.holdFor, o.Bell, o.Election/4
-	o.Bell.Listen(func(bool) { s.pace.urge()() })
-	s.layer.Store(newLayer(s.address(), s.open))
+	s := &Store{o: o, journal: j, token: newTokenFSM(o.OnFatal), branchSwitches: make(chan branchSwitch)}
+	s.lifecycle.asking = new(sync.WaitGroup)
+	s.aligner.delay, s.aligner.signal, s.aligner.maxRoundTrip = s.sendDelay, o.Bell, o.Election/4
+	o.Bell.Listen(func(bool) { s.aligner.suspend()() })
+	s.layer.Store(newStreamLayer(s.address(), s.dial))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	changed := make(chan struct{})
-	s.moved.Store(&changed)
-	s.waitsFor("start")
+	s.leaderChanged.Store(&changed)
+	s.setWaitReason("start")
 	return s, nil
 }
 
@@ -87,26 +87,26 @@ func (s *Store) address() string {
 	return address(s.o.Node, id)
 }
 
-func (s *Store) waitsFor(what string) { s.state.Store(&what) }
+func (s *Store) setWaitReason(what string) { s.waitReason.Store(&what) }
 
 // Shared implements failover.Store: all voters see the same token.
 func (s *Store) Shared() bool { return true }
 
 // Load implements failover.Store. The leader replies after a majority has confirmed its leadership.
 func (s *Store) Load(ctx context.Context) (failover.Record, error) {
-	return s.onLeader(ctx, question{Op: opLoad})
+	return s.onLeader(ctx, rpcRequest{Op: opLoad})
 }
 
 // CompareAndSet implements failover.Store. If the leader fails, the command is retried on the next
 // one and takes effect only once.
 func (s *Store) CompareAndSet(ctx context.Context, rev uint64, next failover.Record) (failover.Record, error) {
-	return s.onLeader(ctx, question{Op: opSet, Command: &command{Nonce: rand.Text(), Rev: rev, Next: next}})
+	return s.onLeader(ctx, rpcRequest{Op: opSet, Command: &command{Nonce: rand.Text(), Rev: rev, Next: next}})
 }
 
 // Watch implements failover.Store. It watches the local replica of the token.
 func (s *Store) Watch(ctx context.Context, after uint64) (failover.Record, error) {
 	for {
-		st, changed, err := s.token.now()
+		st, changed, err := s.token.current()
 		if err != nil {
 			return failover.Record{}, err
 		}
@@ -124,20 +124,20 @@ func (s *Store) Watch(ctx context.Context, after uint64) (failover.Record, error
 }
 
 // retryDelay is the delay before a failed request is retried if the leader has not changed.
-const askAgain = 20 * time.Millisecond
+const retryDelay = 20 * time.Millisecond
 
 // errLeaderChanged cancels a request to a former leader, which may be dead and never reply. The
 // command's nonce makes a retry safe.
-var errMoved = errors.New("the leader of the token log changed")
+var errLeaderChanged = errors.New("the leader of the token log changed")
 
 // onLeader runs q on the current leader, retrying until Options.Timeout.
-func (s *Store) onLeader(ctx context.Context, q question) (failover.Record, error) {
+func (s *Store) onLeader(ctx context.Context, q rpcRequest) (failover.Record, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.Timeout, fmt.Errorf("token store: no answer within %s", s.o.Timeout))
 	defer cancel()
 	why := errRetry
-	var urged time.Time // when LeaderGone was last called
+	var lastElection time.Time // when LeaderGone was last called
 	for {
-		changed := *s.moved.Load()
+		changed := *s.leaderChanged.Load()
 		rec, err := s.tryUntil(ctx, changed, q)
 		switch {
 		case err == nil, errors.Is(err, failover.ErrConflict), errors.Is(err, failover.ErrInvalid), errors.Is(err, failover.ErrFailed), errors.Is(err, failover.ErrVersion):
@@ -145,11 +145,11 @@ func (s *Store) onLeader(ctx context.Context, q question) (failover.Record, erro
 		case ctx.Err() == nil:
 			why = err
 		}
-		if leader := s.leaderName(); leader != "" && leader != s.o.Node && !s.o.Connected(leader) && time.Since(urged) > s.o.Election/4 {
-			urged = time.Now()
+		if leader := s.leaderName(); leader != "" && leader != s.o.Node && !s.o.Connected(leader) && time.Since(lastElection) > s.o.Election/4 {
+			lastElection = time.Now()
 			s.LeaderGone(Gone{Voter: leader})
 		}
-		again := time.NewTimer(askAgain)
+		again := time.NewTimer(retryDelay)
 		select {
 		case <-changed:
 		case <-again.C:
@@ -175,14 +175,14 @@ func (s *Store) leaderName() string {
 }
 
 // tryUntil calls try and cancels it when the leader changes.
-func (s *Store) tryUntil(ctx context.Context, changed <-chan struct{}, q question) (failover.Record, error) {
+func (s *Store) tryUntil(ctx context.Context, changed <-chan struct{}, q rpcRequest) (failover.Record, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		select {
 		case <-changed:
-			cancel(fmt.Errorf("%w: %w", errMoved, errRetry))
+			cancel(fmt.Errorf("%w: %w", errLeaderChanged, errRetry))
 		case <-done:
 		}
 	})
@@ -195,10 +195,10 @@ func (s *Store) tryUntil(ctx context.Context, changed <-chan struct{}, q questio
 }
 
 // try sends q once to the known leader.
-func (s *Store) try(ctx context.Context, q question) (failover.Record, error) {
+func (s *Store) try(ctx context.Context, q rpcRequest) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil {
-		return failover.Record{}, fmt.Errorf("this node has not joined the token log yet: %s: %w", *s.state.Load(), errRetry)
+		return failover.Record{}, fmt.Errorf("this node has not joined the token log yet: %s: %w", *s.waitReason.Load(), errRetry)
 	}
 	_, id := r.LeaderWithID()
 	switch leader := voterName(string(id)); leader {
@@ -206,9 +206,9 @@ func (s *Store) try(ctx context.Context, q question) (failover.Record, error) {
 		return failover.Record{}, fmt.Errorf("no leader is known: %w", errRetry)
 	case s.o.Node:
 		if q.Op == opLoad {
-			return s.loadHere(ctx)
+			return s.loadAsLeader(ctx)
 		}
-		return s.setHere(ctx, *q.Command)
+		return s.setAsLeader(ctx, *q.Command)
 	default:
 		a, err := s.call(ctx, leader, q)
 		if err != nil {
@@ -220,7 +220,7 @@ func (s *Store) try(ctx context.Context, q question) (failover.Record, error) {
 
 // loadAsLeader performs a linearizable read. The result includes everything committed before the
 // call, and a majority confirms the leadership.
-func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
+func (s *Store) loadAsLeader(ctx context.Context) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return failover.Record{}, errRetry
@@ -229,7 +229,7 @@ func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
 	// committed, so wait for one.
 	term := r.CurrentTerm()
 	var at uint64
-	if err := s.until(ctx, func() bool {
+	if err := s.pollWhileLeader(ctx, func() bool {
 		at = r.CommitIndex()
 		var l raft.Log
 		err := raftLog{s.journal}.GetLog(at, &l)
@@ -237,16 +237,16 @@ func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
 	}); err != nil {
 		return failover.Record{}, fmt.Errorf("leader of term %d has committed nothing yet: %w", term, err)
 	}
-	if err := s.confirm(ctx, r); err != nil {
+	if err := s.confirmLeadership(ctx, r); err != nil {
 		return failover.Record{}, fmt.Errorf("%w: %w", errRetry, err)
 	}
 	if r.CurrentTerm() != term {
 		return failover.Record{}, errRetry
 	}
 	var command uint64
-	s.journal.view(func(st *state) { command = st.command(at) })
+	s.journal.view(func(st *state) { command = st.lastCommandIndex(at) })
 	for {
-		st, changed, err := s.token.now()
+		st, changed, err := s.token.current()
 		if s.raft.Load() != r { // the branch has changed, so st may belong to neither log
 			return failover.Record{}, errRetry
 		}
@@ -262,7 +262,7 @@ func (s *Store) loadHere(ctx context.Context) (failover.Record, error) {
 }
 
 // pollWhileLeader polls until ok returns true. It is meant for waits of a few milliseconds.
-func (s *Store) until(ctx context.Context, ok func() bool) error {
+func (s *Store) pollWhileLeader(ctx context.Context, ok func() bool) error {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
@@ -281,7 +281,7 @@ func (s *Store) until(ctx context.Context, ok func() bool) error {
 }
 
 // setAsLeader commits c and returns its result.
-func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error) {
+func (s *Store) setAsLeader(ctx context.Context, c command) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return failover.Record{}, errRetry
@@ -297,7 +297,7 @@ func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error)
 	}); err != nil {
 		return failover.Record{}, fmt.Errorf("%w: %w", errRetry, err)
 	}
-	out, ok := f.Response().(outcome)
+	out, ok := f.Response().(applyResult)
 	if !ok {
 		return failover.Record{}, fmt.Errorf("token log answered %v", f.Response())
 	}
@@ -307,12 +307,12 @@ func (s *Store) setHere(ctx context.Context, c command) (failover.Record, error)
 // enter registers an operation that Close must wait for. It returns false once the store is
 // closing.
 func (s *Store) enter() bool {
-	s.life.Lock()
-	defer s.life.Unlock()
-	if !s.life.closed {
-		s.life.streams.Add(1)
+	s.lifecycle.Lock()
+	defer s.lifecycle.Unlock()
+	if !s.lifecycle.closed {
+		s.lifecycle.streams.Add(1)
 	}
-	return !s.life.closed
+	return !s.lifecycle.closed
 }
 
 // Handle serves an inbound stream of the given kind from another voter, and returns when the stream
@@ -322,12 +322,12 @@ func (s *Store) Handle(from, kind string, c net.Conn) {
 	if !s.o.Knows(from) || !s.enter() {
 		return
 	}
-	defer s.life.streams.Done()
+	defer s.lifecycle.streams.Done()
 	stop := context.AfterFunc(s.ctx, func() { _ = c.Close() })
 	defer stop()
 	switch {
 	case kind == KindCall:
-		s.answerCall(from, c)
+		s.serveRPC(from, c)
 	case s.raft.Load() != nil:
 		s.layer.Load().handle(c, s.o.Timeout)
 	}
@@ -336,18 +336,18 @@ func (s *Store) Handle(from, kind string, c net.Conn) {
 // Close ends Run, releases the journal and makes every other call fail.
 func (s *Store) Close() error {
 	s.once.Do(func() {
-		s.life.Lock()
-		s.life.closed = true
-		s.life.Unlock()
+		s.lifecycle.Lock()
+		s.lifecycle.closed = true
+		s.lifecycle.Unlock()
 		s.cancel()
-		s.o.Bell.Ring() // release delayed requests, which Raft waits for
-		s.quiet()
+		s.o.Bell.Wake() // release delayed requests, which Raft waits for
+		s.drainFutures()
 		_ = s.layer.Load().Close() // never fails
 		if r := s.raft.Load(); r != nil {
 			s.closeErr = r.Shutdown().Error()
 		}
 		s.token.wake()
-		s.life.streams.Wait()
+		s.lifecycle.streams.Wait()
 		s.closeErr = errors.Join(s.closeErr, s.journal.close())
 	})
 	return s.closeErr
@@ -365,11 +365,11 @@ type Status struct {
 
 // Status describes this voter.
 func (s *Store) Status() Status {
-	st, _, _ := s.token.now()
+	st, _, _ := s.token.current()
 	out := Status{Rev: st.Record.Rev}
 	r := s.raft.Load()
 	if r == nil {
-		out.Waits = *s.state.Load()
+		out.Waits = *s.waitReason.Load()
 		return out
 	}
 	_, id := r.LeaderWithID()

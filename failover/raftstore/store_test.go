@@ -38,17 +38,17 @@ func TestLeaderKilled(t *testing.T) {
 		leader := c.leader()
 		rec := c.set(c.follower(leader), "x")
 		c.kill(leader)
-		c.loads(rec)
+		c.waitAllLoad(rec)
 		rec = c.set(c.follower(leader), "y")
 		c.start(leader)
-		c.loads(rec)
+		c.waitAllLoad(rec)
 	}
 	rec := c.set("a", "z")
 	for _, n := range c.names {
 		c.kill(n)
 	}
 	c.start("c", "b") // two of three are enough
-	c.loads(rec)
+	c.waitAllLoad(rec)
 }
 
 // W1: an isolated leader serves neither reads nor writes. The others continue, and it catches up
@@ -71,7 +71,7 @@ func TestPartition(t *testing.T) {
 		t.Fatalf("a voter without a majority answers: %v", err)
 	}
 	c.heal(old)
-	c.loads(rec)
+	c.waitAllLoad(rec)
 }
 
 // The leadership moves away from the token's holder, so losing the active requires no Raft
@@ -101,7 +101,7 @@ func TestLeadershipLeavesTheActive(t *testing.T) {
 				c.kill(n)
 			}
 		}
-		c.loads(c.set(last, c.follower(last)))
+		c.waitAllLoad(c.set(last, c.follower(last)))
 	})
 }
 
@@ -130,7 +130,7 @@ func TestWipedVoter(t *testing.T) {
 		t.Fatal("a voter with a new disk takes part without having been taken in")
 	}
 	c.start("a") // a has the epoch, and with c forms a majority that readmits b
-	c.loads(rec)
+	c.waitAllLoad(rec)
 	c.until(func() error {
 		if c.get("b").raft.Load() == nil {
 			return errors.New("b is not taken in")
@@ -139,7 +139,7 @@ func TestWipedVoter(t *testing.T) {
 	})
 	next := c.set("b", "z")
 	c.kill(c.leader())
-	c.loads(next)
+	c.waitAllLoad(next)
 }
 
 // A new cluster bootstraps only after every voter has reported that it has no state.
@@ -153,7 +153,7 @@ func TestFirstStartNeedsAll(t *testing.T) {
 		t.Fatalf("two of three begin without the third: %+v", rec)
 	}
 	c.start("c")
-	c.loads(failover.Record{})
+	c.waitAllLoad(failover.Record{})
 }
 
 // After a crash at any point, the bootstrapping voter either has no state or knows its peers.
@@ -164,7 +164,7 @@ func TestFirstStartCrash(t *testing.T) {
 	disk := journalDisk(t)
 	c.disks["a"] = disk
 	c.start("a", "b", "c")
-	c.loads(failover.Record{})
+	c.waitAllLoad(failover.Record{})
 	for n := range disk.Clock().Now() + 1 {
 		crashed := disk.Crash(n, faultfs.Nothing())
 		if _, err := crashed.Stat("raft"); err != nil {
@@ -174,7 +174,7 @@ func TestFirstStartCrash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		had, err := raft.HasExistingState(raftLog{j}, raftLog{j}, snapshots{j})
+		had, err := raft.HasExistingState(raftLog{j}, raftLog{j}, snapshotStore{j})
 		if last, _ := (raftLog{j}).LastIndex(); err != nil || had != (last > 0) { // it never fails
 			t.Errorf("killed before operation %d it has a state: %t, %v, and a log up to %d", n, had, err, last)
 		}
@@ -185,23 +185,23 @@ func TestFirstStartCrash(t *testing.T) {
 }
 
 func TestDecideJoin(t *testing.T) {
-	fresh := func(id string) answer { return answer{ID: id} }
-	started := func(id, leader string, voters ...string) answer {
-		return answer{ID: id, Started: true, Voters: voters, Leader: leader}
+	fresh := func(id string) rpcResponse { return rpcResponse{ID: id} }
+	started := func(id, leader string, voters ...string) rpcResponse {
+		return rpcResponse{ID: id, Started: true, Voters: voters, Leader: leader}
 	}
-	type as = map[string]answer
+	type as = map[string]rpcResponse
 	for _, c := range []struct {
 		name, self string
 		answers    as
-		want       step
+		want       joinStep
 	}{
-		{"all blank, first by name", "a", as{"b": fresh("2"), "c": fresh("3")}, stepBegin},
+		{"all blank, first by name", "a", as{"b": fresh("2"), "c": fresh("3")}, stepBootstrap},
 		{"all blank, not first", "b", as{"a": fresh("1"), "c": fresh("3")}, stepWait},
 		{"one silent", "a", as{"b": fresh("2")}, stepWait},
 		{"known to the log", "b", as{"a": started("1", "", "a@1", "b@self", "c@3"), "c": fresh("3")}, stepStart},
 		{"known to the log, one silent", "b", as{"a": started("1", "", "a@1", "b@self", "c@3")}, stepStart},
-		{"replaced", "b", as{"a": started("1", "a", "a@1", "b@old", "c@3")}, stepAsk},
-		{"replaced, first by name, one blank", "a", as{"b": started("2", "b", "a@old", "b@2", "c@3"), "c": fresh("3")}, stepAsk},
+		{"replaced", "b", as{"a": started("1", "a", "a@1", "b@old", "c@3")}, stepRequestJoin},
+		{"replaced, first by name, one blank", "a", as{"b": started("2", "b", "a@old", "b@2", "c@3"), "c": fresh("3")}, stepRequestJoin},
 		{"replaced, no leader", "b", as{"a": started("1", "", "a@1", "b@old", "c@3"), "c": started("3", "", "c@3")}, stepWait},
 	} {
 		if d := decideJoin(c.self, c.self+"@self", []string{"c", "b", "a"}, c.answers); d.step != c.want {

@@ -30,7 +30,7 @@ func voterName(addr string) string {
 }
 
 // streamLayer opens streams to other voters and passes their requests to Raft.
-type layer struct {
+type streamLayer struct {
 	self string // our address
 	dial func(ctx context.Context, voter, kind string) (net.Conn, error)
 
@@ -40,12 +40,12 @@ type layer struct {
 	once      sync.Once
 }
 
-func newLayer(self string, dial func(context.Context, string, string) (net.Conn, error)) *layer {
-	return &layer{self: self, dial: dial, inbound: make(chan raft.RPC), closed: make(chan struct{})}
+func newStreamLayer(self string, dial func(context.Context, string, string) (net.Conn, error)) *streamLayer {
+	return &streamLayer{self: self, dial: dial, inbound: make(chan raft.RPC), closed: make(chan struct{})}
 }
 
 // Dial opens a stream and sends the destination address on it.
-func (l *layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (l *streamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	select {
 	case <-l.closed:
 		return nil, net.ErrClosed
@@ -67,7 +67,7 @@ func (l *layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 }
 
 // handle serves an inbound stream until it ends.
-func (l *layer) handle(c net.Conn, limit time.Duration) {
+func (l *streamLayer) handle(c net.Conn, limit time.Duration) {
 	_ = c.SetReadDeadline(time.Now().Add(limit))
 	var n [1]byte
 	if _, err := io.ReadFull(c, n[:]); err != nil {
@@ -78,12 +78,12 @@ func (l *layer) handle(c net.Conn, limit time.Duration) {
 		return // meant for a voter that this one has replaced
 	}
 	_ = c.SetReadDeadline(time.Time{})
-	for w := newWire(c); l.answer(w) == nil; {
+	for w := newRPCStream(c); l.serveRequest(w) == nil; {
 	}
 }
 
 // serveRequest passes the next request to Raft and sends the response.
-func (l *layer) answer(w *wire) error {
+func (l *streamLayer) serveRequest(w *rpcStream) error {
 	kind, err := w.in.ReadByte()
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func (l *layer) answer(w *wire) error {
 }
 
 // deliver passes a request to Raft. Heartbeats bypass the queue, which may be waiting for the disk.
-func (l *layer) deliver(rpc raft.RPC) {
+func (l *streamLayer) deliver(rpc raft.RPC) {
 	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if quick := l.heartbeat.Load(); quick != nil && ok && isHeartbeat(a) {
 		(*quick)(rpc)
@@ -137,15 +137,15 @@ func (l *layer) deliver(rpc raft.RPC) {
 }
 
 // Close aborts all requests that are waiting for Raft.
-func (l *layer) Close() error {
+func (l *streamLayer) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
 // These implement raft.Transport.
 
-func (l *layer) Consumer() <-chan raft.RPC                               { return l.inbound }
-func (l *layer) SetHeartbeatHandler(fn func(raft.RPC))                   { l.heartbeat.Store(&fn) }
-func (l *layer) LocalAddr() raft.ServerAddress                           { return raft.ServerAddress(l.self) }
-func (l *layer) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
-func (l *layer) DecodePeer(b []byte) raft.ServerAddress                  { return raft.ServerAddress(b) }
+func (l *streamLayer) Consumer() <-chan raft.RPC                               { return l.inbound }
+func (l *streamLayer) SetHeartbeatHandler(fn func(raft.RPC))                   { l.heartbeat.Store(&fn) }
+func (l *streamLayer) LocalAddr() raft.ServerAddress                           { return raft.ServerAddress(l.self) }
+func (l *streamLayer) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
+func (l *streamLayer) DecodePeer(b []byte) raft.ServerAddress                  { return raft.ServerAddress(b) }

@@ -28,13 +28,13 @@ import (
 //     voter that was down for several seconds would get no entries for as long again, and without
 //     the third voter nothing could commit meanwhile.
 type transport struct {
-	*layer
+	*streamLayer
 	timeout time.Duration          // response timeout
 	leads   func(term uint64) bool // whether this voter is the leader of the term, and not closing
-	pace    *pace                  // optional
-	kept    sync.Map               // address → chan *rpcStream of capacity maxPool
+	aligner *heartbeatAligner      // optional
+	pools   sync.Map               // address → chan *rpcStream of capacity maxPool
 
-	receipts receipts
+	acks ackTracker
 }
 
 var (
@@ -60,7 +60,7 @@ var msgpack codec.MsgpackHandle
 
 // rpcStream is a stream of requests. It sets no write deadline, because a failed write ends the
 // whole session between two nodes, which has its own, longer timeout.
-type wire struct {
+type rpcStream struct {
 	net.Conn
 	in  *bufio.Reader
 	out *bufio.Writer
@@ -68,14 +68,14 @@ type wire struct {
 	enc *codec.Encoder
 }
 
-func newWire(c net.Conn) *wire {
-	w := &wire{Conn: c, in: bufio.NewReader(c), out: bufio.NewWriter(c)}
+func newRPCStream(c net.Conn) *rpcStream {
+	w := &rpcStream{Conn: c, in: bufio.NewReader(c), out: bufio.NewWriter(c)}
 	w.dec, w.enc = codec.NewDecoder(w.in, &msgpack), codec.NewEncoder(w.out, &msgpack)
 	return w
 }
 
 // roundTrip sends one request and reads the response. After an error the stream is unusable.
-func (w *wire) ask(kind byte, args any, data io.Reader, resp any) (refusal string, err error) {
+func (w *rpcStream) roundTrip(kind byte, args any, data io.Reader, resp any) (refusal string, err error) {
 	err = cmp.Or(w.out.WriteByte(kind), w.enc.Encode(args))
 	if err == nil && data != nil {
 		_, err = io.Copy(w.out, data)
@@ -90,14 +90,14 @@ func (w *wire) ask(kind byte, args any, data io.Reader, resp any) (refusal strin
 }
 
 // roundTrip sends a request on a pooled stream, and retries on a new stream if that one is broken.
-func (t *transport) ask(to raft.ServerAddress, kind byte, args any, data io.Reader, resp any) error {
-	found, _ := t.kept.LoadOrStore(to, make(chan *wire, maxPool))
-	pool, until := found.(chan *wire), time.Now().Add(t.timeout)
+func (t *transport) roundTrip(to raft.ServerAddress, kind byte, args any, data io.Reader, resp any) error {
+	found, _ := t.pools.LoadOrStore(to, make(chan *rpcStream, maxPool))
+	pool, until := found.(chan *rpcStream), time.Now().Add(t.timeout)
 	if data != nil {
 		pool = nil // data cannot be sent twice, and the peer may leave it unread
 	}
 	for {
-		var w *wire
+		var w *rpcStream
 		fresh := false
 		select {
 		case w = <-pool:
@@ -106,10 +106,10 @@ func (t *transport) ask(to raft.ServerAddress, kind byte, args any, data io.Read
 			if err != nil {
 				return err
 			}
-			w, fresh = newWire(c), true
+			w, fresh = newRPCStream(c), true
 		}
 		_ = w.SetReadDeadline(until)
-		refusal, err := w.ask(kind, args, data, resp)
+		refusal, err := w.roundTrip(kind, args, data, resp)
 		if refusal != "" {
 			_ = w.Close()
 			return errors.New(refusal)
@@ -129,58 +129,58 @@ func (t *transport) ask(to raft.ServerAddress, kind byte, args any, data io.Read
 
 // Close implements raft.WithClose.
 func (t *transport) Close() error {
-	for _, found := range t.kept.Range {
+	for _, found := range t.pools.Range {
 		for range maxPool {
 			select {
-			case w := <-found.(chan *wire):
+			case w := <-found.(chan *rpcStream):
 				_ = w.Close()
 			default:
 			}
 		}
 	}
-	return t.layer.Close()
+	return t.streamLayer.Close()
 }
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.ask(to, kindVote, args, nil, resp)
+	return t.roundTrip(to, kindVote, args, nil, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.ask(to, kindPreVote, args, nil, resp)
+	return t.roundTrip(to, kindPreVote, args, nil, resp)
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.ask(to, kindTimeoutNow, args, nil, resp)
+	return t.roundTrip(to, kindTimeoutNow, args, nil, resp)
 }
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.ask(to, kindSnapshot, args, data, resp)
+	return t.roundTrip(to, kindSnapshot, args, data, resp)
 }
 
 // resendDelay is the delay before undelivered entries are sent again.
-const deliverAgain = 25 * time.Millisecond
+const resendDelay = 25 * time.Millisecond
 
 // AppendEntries implements raft.Transport. It retries until it gets a response or this voter is no
 // longer the leader.
 func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if t.pace != nil && len(args.Entries) == 0 {
-		t.pace.hold(isHeartbeat(args))
-		defer t.pace.answered(time.Now())
+	if t.aligner != nil && len(args.Entries) == 0 {
+		t.aligner.wait(isHeartbeat(args))
+		defer t.aligner.observeRoundTrip(time.Now())
 	}
 	for {
-		request := t.receipts.next()
-		err := t.ask(to, kindAppend, args, nil, resp)
+		request := t.acks.next()
+		err := t.roundTrip(to, kindAppend, args, nil, resp)
 		if err == nil && resp.Success {
-			t.receipts.accept(to, request)
+			t.acks.accept(to, request)
 		}
 		if err == nil || !t.leads(args.Term) {
 			return err
 		}
-		time.Sleep(deliverAgain)
+		time.Sleep(resendDelay)
 	}
 }
 

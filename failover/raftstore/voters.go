@@ -12,13 +12,13 @@ import (
 
 // reconcileInterval is how often the leader compares the Raft configuration with the configured
 // voters.
-const votersEvery = time.Second
+const reconcileInterval = time.Second
 
 // reconcileVoters updates the Raft configuration, one voter at a time, to match the configured
 // voters while this node is the leader. Otherwise a node that was removed from the configuration
 // would raise the quorum without ever voting.
-func (s *Store) keepVoters(ctx context.Context) {
-	t := s.o.Bell.Ticker(max(votersEvery, s.o.Election), doze.Seldom)
+func (s *Store) reconcileVoters(ctx context.Context) {
+	t := s.o.Bell.Ticker(max(reconcileInterval, s.o.Election), doze.QuiescedInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -34,13 +34,13 @@ func (s *Store) keepVoters(ctx context.Context) {
 		if !slices.ContainsFunc(in, func(v raft.Server) bool { return !slices.Contains(names, voterName(string(v.ID))) }) && len(in) >= len(names) {
 			continue
 		}
-		answers := s.askAll(ctx)
+		answers := s.helloAll(ctx)
 		answers[s.o.Node] = s.hello()
 		var err error
-		if out := surplus(names, answers[s.o.Node].Voters, answers); out != "" {
+		if out := voterToRemove(names, answers[s.o.Node].Voters, answers); out != "" {
 			s.o.Logger.Warn("removing a voter from the token log because it is no longer a node of the cluster", "voter", voterName(out))
 			err = s.remove(ctx, r, raft.ServerID(out))
-		} else if back := missing(names, answers[s.o.Node], answers, s.Away()); back != "" {
+		} else if back := voterToReadmit(names, answers[s.o.Node], answers, s.Away()); back != "" {
 			err = s.admit(ctx, voterName(back), back)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -55,7 +55,7 @@ func (s *Store) voters() []string { return s.o.Voting() }
 // voterToRemove returns the address of a voter that can be removed, or "". No responding voter may
 // list it, and the responders must form a majority without it. During a rolling configuration
 // change some nodes may still list it. A version that does not report its list is assumed to do so.
-func surplus(names, in []string, answers map[string]answer) string {
+func voterToRemove(names, in []string, answers map[string]rpcResponse) string {
 	for _, addr := range in {
 		gone := voterName(addr)
 		if slices.Contains(names, gone) {
@@ -79,7 +79,7 @@ func surplus(names, in []string, answers map[string]answer) string {
 
 // voterToReadmit returns the address of a removed voter that is configured again, or "". Such a
 // voter does not ask to join, because its journal does not show the removal.
-func missing(names []string, own answer, answers map[string]answer, away []string) string {
+func voterToReadmit(names []string, own rpcResponse, answers map[string]rpcResponse, away []string) string {
 	for name, a := range answers {
 		addr := address(name, a.ID)
 		if slices.Contains(names, name) && a.Started && slices.Equal(a.Branch, own.Branch) && !slices.Contains(own.Voters, addr) && !slices.Contains(away, name) {

@@ -7,7 +7,7 @@ import (
 )
 
 // waitForVoters waits until a voter reports the given Raft configuration.
-func (c *cluster) has(at string, want ...string) {
+func (c *cluster) waitForVoters(at string, want ...string) {
 	c.t.Helper()
 	c.until(func() error {
 		if got := c.get(at).Status().Voters; !slices.Equal(got, want) {
@@ -17,22 +17,22 @@ func (c *cluster) has(at string, want ...string) {
 	})
 }
 
-func TestSurplus(t *testing.T) {
+func TestVoterToRemove(t *testing.T) {
 	old, now := []string{"a", "b", "c", "d"}, []string{"a", "b", "c"}
-	says := func(names ...[]string) map[string]answer {
-		all := map[string]answer{}
+	says := func(names ...[]string) map[string]rpcResponse {
+		all := map[string]rpcResponse{}
 		for i, n := range names {
 			if n != nil {
-				all[old[i]] = answer{Names: n}
+				all[old[i]] = rpcResponse{Names: n}
 			}
 		}
 		return all
 	}
-	silent, older := []string(nil), map[string]answer{"a": {Names: now}, "b": {}, "c": {Names: now}}
+	silent, older := []string(nil), map[string]rpcResponse{"a": {Names: now}, "b": {}, "c": {Names: now}}
 	for _, c := range []struct {
 		name    string
 		names   []string
-		answers map[string]answer
+		answers map[string]rpcResponse
 		out     string
 	}{
 		{"all have the new names", now, says(now, now, now), "d@4"},
@@ -42,7 +42,7 @@ func TestSurplus(t *testing.T) {
 		{"one is an older program", now, older, ""},
 		{"the leader names it", old, says(now, now, now), ""},
 	} {
-		if got := surplus(c.names, []string{"a@1", "b@2", "c@3", "d@4"}, c.answers); got != c.out {
+		if got := voterToRemove(c.names, []string{"a@1", "b@2", "c@3", "d@4"}, c.answers); got != c.out {
 			t.Errorf("%s: %q can go, want %q", c.name, got, c.out)
 		}
 	}

@@ -18,21 +18,21 @@ import (
 )
 
 // networkTransportStreams connects a raft.NetworkTransport to a streamLayer.
-type theirStreams struct {
+type networkTransportStreams struct {
 	net.Listener
-	ours *layer
+	ours *streamLayer
 }
 
-func (s theirStreams) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+func (s networkTransportStreams) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	a, b := net.Pipe()
 	go func() {
-		for w := newWire(b); s.ours.answer(w) == nil; {
+		for w := newRPCStream(b); s.ours.serveRequest(w) == nil; {
 		}
 	}()
 	return a, nil
 }
 
-func (s theirStreams) Accept() (net.Conn, error) {
+func (s networkTransportStreams) Accept() (net.Conn, error) {
 	c, err := s.Listener.Accept()
 	if err == nil {
 		_, err = c.Read(make([]byte, 1)) // the length of the address ""
@@ -47,23 +47,23 @@ func TestTransportOfOlderPrograms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ours := &transport{timeout: time.Minute, leads: func(uint64) bool { return false }, layer: newLayer("", func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) })}
+	ours := &transport{timeout: time.Minute, leads: func(uint64) bool { return false }, streamLayer: newStreamLayer("", func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) })}
 	defer ours.Close()
-	theirs := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: theirStreams{l, ours.layer}, MsgpackUseNewTimeFormat: true, Logger: newLogger(slog.New(slog.DiscardHandler))})
+	theirs := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: networkTransportStreams{l, ours.streamLayer}, MsgpackUseNewTimeFormat: true, Logger: newLogger(slog.New(slog.DiscardHandler))})
 	defer theirs.Close()
 	for from, to := range map[raft.Transport]raft.Transport{ours: theirs, theirs: ours} {
 		entries := []*raft.Log{{Index: 3, Data: []byte("token"), AppendedAt: time.Unix(1e9, 7).UTC()}}
-		passes(t, from.AppendEntries, to, raft.AppendEntriesRequest{Term: 2, Entries: entries}, raft.AppendEntriesResponse{Success: true})
-		passes(t, from.RequestVote, to, raft.RequestVoteRequest{Term: 3}, raft.RequestVoteResponse{Granted: true})
-		passes(t, from.(raft.WithPreVote).RequestPreVote, to, raft.RequestPreVoteRequest{Term: 4}, raft.RequestPreVoteResponse{Term: 5})
-		passes(t, from.TimeoutNow, to, raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ID: []byte("a")}}, raft.TimeoutNowResponse{})
-		passes(t, func(id raft.ServerID, at raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse) error {
+		checkRoundTrip(t, from.AppendEntries, to, raft.AppendEntriesRequest{Term: 2, Entries: entries}, raft.AppendEntriesResponse{Success: true})
+		checkRoundTrip(t, from.RequestVote, to, raft.RequestVoteRequest{Term: 3}, raft.RequestVoteResponse{Granted: true})
+		checkRoundTrip(t, from.(raft.WithPreVote).RequestPreVote, to, raft.RequestPreVoteRequest{Term: 4}, raft.RequestPreVoteResponse{Term: 5})
+		checkRoundTrip(t, from.TimeoutNow, to, raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ID: []byte("a")}}, raft.TimeoutNowResponse{})
+		checkRoundTrip(t, func(id raft.ServerID, at raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse) error {
 			return from.InstallSnapshot(id, at, q, a, strings.NewReader("state"))
 		}, to, raft.InstallSnapshotRequest{Size: 5}, raft.InstallSnapshotResponse{Success: true})
 	}
 }
 
-func passes[Q, A any](t *testing.T, ask func(raft.ServerID, raft.ServerAddress, *Q, *A) error, to raft.Transport, q Q, want A) {
+func checkRoundTrip[Q, A any](t *testing.T, ask func(raft.ServerID, raft.ServerAddress, *Q, *A) error, to raft.Transport, q Q, want A) {
 	for _, refusal := range []error{nil, errors.New("no")} {
 		go func() {
 			rpc, data := <-to.Consumer(), []byte("state")

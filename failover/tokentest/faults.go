@@ -40,36 +40,36 @@ func RunFaults(t *testing.T, make WorldFactory) {
 	t.Run("chaos", func(t *testing.T) { testChaos(t, make(t, 3)) })
 }
 
-// impatient is how long a caller waits for a store that may be cut off.
-const impatient = 200 * time.Millisecond
+// shortTimeout is how long a caller waits for a store that may be cut off.
+const shortTimeout = 200 * time.Millisecond
 
 // callWithShortTimeout calls do with a short deadline, and fails the test if do overruns it by far.
-func inTime(t *testing.T, what string, do func(ctx context.Context) error) error {
+func callWithShortTimeout(t *testing.T, what string, do func(ctx context.Context) error) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), impatient)
+	ctx, cancel := context.WithTimeout(t.Context(), shortTimeout)
 	defer cancel()
 	done := make(chan error, 1)
 	go func() { done <- do(ctx) }()
-	late := time.NewTimer(patience)
+	late := time.NewTimer(waitTimeout)
 	defer late.Stop()
 	select {
 	case err := <-done:
 		return err
 	case <-late.C:
-		t.Fatalf("%s: no answer %s after the caller's time was over (R12)", what, patience)
+		t.Fatalf("%s: no answer %s after the caller's time was over (R12)", what, waitTimeout)
 		return nil
 	}
 }
 
 // winNextEpoch retries until holder has acquired the next epoch through the i-th store.
-func eventually(t *testing.T, w World, i int, holder string) (won failover.Record) {
+func winNextEpoch(t *testing.T, w World, i int, holder string) (won failover.Record) {
 	t.Helper()
 	until(t, func() error {
 		s := w.Store(i)
 		if s == nil {
 			return fmt.Errorf("store %d does not run", i)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		cur, err := s.Load(ctx)
 		if err == nil {
@@ -81,7 +81,7 @@ func eventually(t *testing.T, w World, i int, holder string) (won failover.Recor
 }
 
 // expectLoad waits until Load succeeds, and fails the test if the record is older than want.
-func loads(t *testing.T, w World, i int, want failover.Record) {
+func expectLoad(t *testing.T, w World, i int, want failover.Record) {
 	t.Helper()
 	var got failover.Record
 	until(t, func() (err error) {
@@ -89,7 +89,7 @@ func loads(t *testing.T, w World, i int, want failover.Record) {
 		if s == nil {
 			return fmt.Errorf("store %d does not run", i)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		got, err = s.Load(ctx)
 		return err
@@ -103,7 +103,7 @@ func until(t *testing.T, holds func() error) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(6 * patience); ; <-tick.C {
+	for end := time.Now().Add(6 * waitTimeout); ; <-tick.C {
 		err := holds()
 		if err == nil {
 			return
@@ -119,26 +119,26 @@ func until(t *testing.T, holds func() error) {
 //
 // Faults: W15 (each kind of token store cut off)
 func testCutOff(t *testing.T, w World) {
-	first := eventually(t, w, 0, "a")
+	first := winNextEpoch(t, w, 0, "a")
 	w.Cut(0)
-	err := inTime(t, "load", func(ctx context.Context) error {
+	err := callWithShortTimeout(t, "load", func(ctx context.Context) error {
 		_, err := w.Store(0).Load(ctx)
 		return err
 	})
 	if err == nil {
 		t.Error("a store that is cut off loads")
 	}
-	err = inTime(t, "set", func(ctx context.Context) error {
+	err = callWithShortTimeout(t, "set", func(ctx context.Context) error {
 		_, err := w.Store(0).CompareAndSet(ctx, first.Rev, Next(first.Epoch+1, "lost"))
 		return err
 	})
 	if err == nil || errors.Is(err, failover.ErrConflict) {
 		t.Errorf("a store that is cut off answers: %v", err)
 	}
-	won := eventually(t, w, 1, "b")
+	won := winNextEpoch(t, w, 1, "b")
 	w.Heal()
-	loads(t, w, 0, won)
-	loads(t, w, 2, eventually(t, w, 0, "a"))
+	expectLoad(t, w, 0, won)
+	expectLoad(t, w, 2, winNextEpoch(t, w, 0, "a"))
 }
 
 // testCrash checks that successful updates survive repeated crashes of all processes that lose
@@ -149,10 +149,10 @@ func testCrash(t *testing.T, w World) {
 	var won failover.Record
 	for round := range 3 {
 		for i := range 3 {
-			won = eventually(t, w, (round+i)%3, fmt.Sprint("n", round))
+			won = winNextEpoch(t, w, (round+i)%3, fmt.Sprint("n", round))
 		}
 		w.Crash()
-		loads(t, w, round, won)
+		expectLoad(t, w, round, won)
 	}
 	if won.Rev < 9 || uint64(won.Epoch) < 9 {
 		t.Fatalf("after nine wins: %+v", won)
@@ -161,8 +161,8 @@ func testCrash(t *testing.T, w World) {
 
 // testWatchOverFault checks that a watch sees updates made while its store was disconnected.
 func testWatchOverFault(t *testing.T, w World) {
-	first := eventually(t, w, 0, "a")
-	ctx, cancel := context.WithTimeout(t.Context(), 6*patience)
+	first := winNextEpoch(t, w, 0, "a")
+	ctx, cancel := context.WithTimeout(t.Context(), 6*waitTimeout)
 	defer cancel()
 	seen := make(chan failover.Record, 1)
 	failed := make(chan error, 1)
@@ -180,7 +180,7 @@ func testWatchOverFault(t *testing.T, w World) {
 		}
 	}()
 	w.Cut(0)
-	won := eventually(t, w, 1, "b")
+	won := winNextEpoch(t, w, 1, "b")
 	w.Heal()
 	select {
 	case rec := <-seen:
@@ -205,7 +205,7 @@ func testChaos(t *testing.T, w World) {
 		rounds = 60
 	}
 	const callers = 4
-	book := &ledger{holders: map[wal.Epoch]string{}, won: map[uint64]string{}}
+	checker := &resultChecker{holders: map[wal.Epoch]string{}, won: map[uint64]string{}}
 	ctx, stop := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	for n := range callers {
@@ -213,9 +213,9 @@ func testChaos(t *testing.T, w World) {
 			rnd := rand.New(rand.NewPCG(1, uint64(n)))
 			for ctx.Err() == nil {
 				s := w.Store(rnd.IntN(3))
-				told := s != nil && book.call(ctx, s, fmt.Sprint("n", n))
-				book.tried()
-				if !told {
+				answered := s != nil && checker.call(ctx, s, fmt.Sprint("n", n))
+				checker.countAttempt()
+				if !answered {
 					pause(ctx)
 				}
 			}
@@ -225,7 +225,7 @@ func testChaos(t *testing.T, w World) {
 	defer end()
 	rnd := rand.New(rand.NewPCG(2, 0))
 	for round := range rounds {
-		book.more(t, 2, 0)
+		checker.waitForProgress(t, 2, 0)
 		switch round % 3 {
 		case 2:
 			w.Crash()
@@ -234,19 +234,19 @@ func testChaos(t *testing.T, w World) {
 			if rnd.IntN(2) == 0 {
 				w.Cut(rnd.IntN(3))
 			}
-			book.more(t, 0, 2*callers)
+			checker.waitForProgress(t, 0, 2*callers)
 			w.Heal()
 		}
 	}
-	book.more(t, 5, 0)
+	checker.waitForProgress(t, 5, 0)
 	end()
 	for i := range 3 {
-		loads(t, w, i, book.newest())
+		expectLoad(t, w, i, checker.newest())
 	}
-	if wrong := book.verdict(); wrong != "" {
+	if wrong := checker.verdict(); wrong != "" {
 		t.Fatal(wrong)
 	}
-	t.Logf("%d wins in %d tries", len(book.won), book.tries)
+	t.Logf("%d wins in %d tries", len(checker.won), checker.tries)
 }
 
 // pause delays a caller whose requests fail immediately, so that it does not starve the others.
@@ -260,33 +260,33 @@ func pause(ctx context.Context) {
 }
 
 // resultChecker records the results that callers receive and checks them for consistency.
-type ledger struct {
-	mu      sync.Mutex
-	tries   int
-	floor   failover.Record      // newest record returned so far; later calls must see it
-	holders map[wal.Epoch]string // holder of each epoch in any result
-	won     map[uint64]string    // by revision
-	wrong   string
+type resultChecker struct {
+	mu        sync.Mutex
+	tries     int
+	floor     failover.Record      // newest record returned so far; later calls must see it
+	holders   map[wal.Epoch]string // holder of each epoch in any result
+	won       map[uint64]string    // by revision
+	violation string
 }
 
 // call tries to acquire the next epoch for who, and reports whether the outcome is known.
-func (l *ledger) call(ctx context.Context, s failover.Store, who string) bool {
-	ctx, cancel := context.WithTimeout(ctx, impatient)
+func (l *resultChecker) call(ctx context.Context, s failover.Store, who string) bool {
+	ctx, cancel := context.WithTimeout(ctx, shortTimeout)
 	defer cancel()
 	floor := l.newest()
 	cur, err := s.Load(ctx)
 	if err != nil {
 		return false
 	}
-	l.saw("load", floor, cur)
+	l.checkResult("load", floor, cur)
 	floor = l.newest()
 	rec, err := s.CompareAndSet(ctx, cur.Rev, Next(cur.Epoch+1, who))
 	switch {
 	case err == nil:
-		l.saw("win", floor, rec)
+		l.checkResult("win", floor, rec)
 		l.win(rec, who)
 	case errors.Is(err, failover.ErrConflict):
-		l.saw("conflict", floor, rec)
+		l.checkResult("conflict", floor, rec)
 	default:
 		return false
 	}
@@ -295,15 +295,15 @@ func (l *ledger) call(ctx context.Context, s failover.Store, who string) bool {
 
 // checkResult records rec and checks that it is not older than floor, the newest record known
 // before the call.
-func (l *ledger) saw(what string, floor, rec failover.Record) {
+func (l *resultChecker) checkResult(what string, floor, rec failover.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if rec.Rev < floor.Rev || rec.Epoch < floor.Epoch {
-		l.blameLocked("a %s answered revision %d, epoch %d; revision %d, epoch %d was told before it was asked for", what, rec.Rev, rec.Epoch, floor.Rev, floor.Epoch)
+		l.failLocked("a %s answered revision %d, epoch %d; revision %d, epoch %d was told before it was asked for", what, rec.Rev, rec.Epoch, floor.Rev, floor.Epoch)
 	}
 	if rec.Epoch > 0 {
 		if other, ok := l.holders[rec.Epoch]; ok && other != rec.Holder {
-			l.blameLocked("epoch %d is held by %s and by %s", rec.Epoch, other, rec.Holder)
+			l.failLocked("epoch %d is held by %s and by %s", rec.Epoch, other, rec.Holder)
 		}
 		l.holders[rec.Epoch] = rec.Holder
 	}
@@ -312,41 +312,41 @@ func (l *ledger) saw(what string, floor, rec failover.Record) {
 	}
 }
 
-func (l *ledger) win(rec failover.Record, who string) {
+func (l *resultChecker) win(rec failover.Record, who string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if other, ok := l.won[rec.Rev]; ok || rec.Holder != who {
-		l.blameLocked("revision %d was won by %s, and by %q; it is held by %s", rec.Rev, who, other, rec.Holder)
+		l.failLocked("revision %d was won by %s, and by %q; it is held by %s", rec.Rev, who, other, rec.Holder)
 	}
 	l.won[rec.Rev] = who
 }
 
-func (l *ledger) blameLocked(format string, args ...any) {
-	if l.wrong == "" {
-		l.wrong = fmt.Sprintf(format, args...)
+func (l *resultChecker) failLocked(format string, args ...any) {
+	if l.violation == "" {
+		l.violation = fmt.Sprintf(format, args...)
 	}
 }
 
-func (l *ledger) verdict() string {
+func (l *resultChecker) verdict() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.wrong
+	return l.violation
 }
 
-func (l *ledger) newest() failover.Record {
+func (l *resultChecker) newest() failover.Record {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.floor
 }
 
-func (l *ledger) tried() {
+func (l *resultChecker) countAttempt() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tries++
 }
 
 // waitForProgress waits for the given numbers of additional wins and attempts.
-func (l *ledger) more(t *testing.T, wins, tries int) {
+func (l *resultChecker) waitForProgress(t *testing.T, wins, tries int) {
 	t.Helper()
 	l.mu.Lock()
 	haveWins, haveTries := len(l.won), l.tries
@@ -354,8 +354,8 @@ func (l *ledger) more(t *testing.T, wins, tries int) {
 	until(t, func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.wrong != "" {
-			t.Fatal(l.wrong)
+		if l.violation != "" {
+			t.Fatal(l.violation)
 		}
 		if len(l.won)-haveWins < wins || l.tries-haveTries < tries {
 			return fmt.Errorf("%d wins and %d tries, want %d and %d more than %d and %d", len(l.won), l.tries, wins, tries, haveWins, haveTries)

@@ -18,7 +18,7 @@ import (
 type Factory func(t *testing.T, n int) []failover.Store
 
 // waitTimeout limits each wait in the suite.
-const patience = 10 * time.Second
+const waitTimeout = 10 * time.Second
 
 // Run runs the suite. It checks that each epoch has one holder (R2), regardless of which callers
 // compete and how often.
@@ -41,8 +41,8 @@ func Next(e wal.Epoch, holder string) failover.Record {
 		Sync: wal.SyncSet{Version: uint64(e), Members: []string{"b", "c"}, K: 1}}
 }
 
-func context10(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -54,7 +54,7 @@ func testOwner(t *testing.T, s []failover.Store) {
 	if !writes || !reads {
 		return
 	}
-	ctx := context10(t)
+	ctx := testContext(t)
 	var want failover.Owner
 	for _, history := range []string{"X", "Y", "Z"} {
 		if got, err := reader.Owner(ctx); got != want || err != nil {
@@ -69,14 +69,14 @@ func testOwner(t *testing.T, s []failover.Store) {
 }
 
 func testEmpty(t *testing.T, s failover.Store) {
-	rec, err := s.Load(context10(t))
+	rec, err := s.Load(testContext(t))
 	if err != nil || rec.Rev != 0 || rec.Epoch != 0 {
 		t.Fatalf("an empty token loads as %+v, %v", rec, err)
 	}
 }
 
 func testSetAndLoad(t *testing.T, s []failover.Store) {
-	ctx := context10(t)
+	ctx := testContext(t)
 	set, err := s[0].CompareAndSet(ctx, 0, Next(1, "a"))
 	if err != nil || set.Rev != 1 {
 		t.Fatalf("set: %+v, %v", set, err)
@@ -90,7 +90,7 @@ func testSetAndLoad(t *testing.T, s []failover.Store) {
 }
 
 func testStaleRevision(t *testing.T, s []failover.Store) {
-	ctx := context10(t)
+	ctx := testContext(t)
 	mustSet(t, s[0], 0, Next(1, "a"))
 	cur, err := s[1].CompareAndSet(ctx, 0, Next(1, "b"))
 	if !errors.Is(err, failover.ErrConflict) || cur.Holder != "a" || cur.Rev != 1 {
@@ -104,7 +104,7 @@ func testStaleRevision(t *testing.T, s []failover.Store) {
 // testEpochRules checks R2 and R3 at the token: the epoch never decreases, and each epoch has one
 // holder.
 func testEpochRules(t *testing.T, s failover.Store) {
-	ctx := context10(t)
+	ctx := testContext(t)
 	mustSet(t, s, 0, Next(5, "a"))
 	for _, bad := range []failover.Record{Next(4, "a"), Next(5, "b")} {
 		if cur, err := s.CompareAndSet(ctx, 1, bad); !errors.Is(err, failover.ErrConflict) || cur.Epoch != 5 {
@@ -122,14 +122,14 @@ func testHistory(t *testing.T, s failover.Store) {
 	for i, e := range []wal.Epoch{2, 3, 3, 7} {
 		mustSet(t, s, uint64(i), Next(e, "a"))
 	}
-	rec, err := s.Load(context10(t))
+	rec, err := s.Load(testContext(t))
 	if err != nil || len(rec.History) != 2 || rec.History[0].Epoch != 2 || rec.History[1].Epoch != 3 || rec.History[1].Sync.Version != 3 {
 		t.Fatalf("%+v, %v", rec, err)
 	}
 	for e := range wal.Epoch(failover.MaxTenures) {
 		mustSet(t, s, uint64(e)+4, Next(e+8, "b"))
 	}
-	rec, err = s.Load(context10(t))
+	rec, err = s.Load(testContext(t))
 	if err != nil || len(rec.History) != failover.MaxTenures || rec.Forgotten != 3 || rec.History[0].Epoch != 7 {
 		t.Fatalf("%d tenures, forgotten %d, %v", len(rec.History), rec.Forgotten, err)
 	}
@@ -137,7 +137,7 @@ func testHistory(t *testing.T, s failover.Store) {
 
 // testOneWinner checks fault H7: of several concurrent promotions, exactly one wins.
 func testOneWinner(t *testing.T, s []failover.Store) {
-	ctx := context10(t)
+	ctx := testContext(t)
 	const each = 4
 	var wg sync.WaitGroup
 	wins := make(chan string, len(s)*each)
@@ -167,7 +167,7 @@ func testOneWinner(t *testing.T, s []failover.Store) {
 // testNoLostUpdate raises the epoch many times through every store. Each success must create a
 // revision, and each epoch must be used once.
 func testNoLostUpdate(t *testing.T, s []failover.Store) {
-	ctx := context10(t)
+	ctx := testContext(t)
 	const each = 20
 	var wg sync.WaitGroup
 	for i := range s {
@@ -198,7 +198,7 @@ func testNoLostUpdate(t *testing.T, s []failover.Store) {
 }
 
 func testWatch(t *testing.T, s []failover.Store) {
-	ctx := context10(t)
+	ctx := testContext(t)
 	type seen struct {
 		rec failover.Record
 		err error
@@ -225,19 +225,19 @@ func testWatch(t *testing.T, s []failover.Store) {
 }
 
 func testCancelled(t *testing.T, s failover.Store) {
-	ctx, cancel := context.WithCancel(context10(t))
+	ctx, cancel := context.WithCancel(testContext(t))
 	cancel()
 	if _, err := s.Watch(ctx, 0); !errors.Is(err, context.Canceled) {
 		t.Fatalf("watch: %v", err)
 	}
-	if rec, err := s.Load(context10(t)); err != nil || rec.Rev != 0 {
+	if rec, err := s.Load(testContext(t)); err != nil || rec.Rev != 0 {
 		t.Fatalf("after a cancelled call: %+v, %v", rec, err)
 	}
 }
 
 func mustSet(t *testing.T, s failover.Store, rev uint64, next failover.Record) {
 	t.Helper()
-	if rec, err := s.CompareAndSet(context10(t), rev, next); err != nil || rec.Rev != rev+1 {
+	if rec, err := s.CompareAndSet(testContext(t), rev, next); err != nil || rec.Rev != rev+1 {
 		t.Fatalf("set revision %d: %+v, %v", rev+1, rec, err)
 	}
 }

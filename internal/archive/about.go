@@ -12,10 +12,10 @@ import (
 )
 
 // metadataName is the only object whose name does not identify its content.
-const aboutName = "about.json"
+const metadataName = "about.json"
 
 // metadata describes how to read the other objects.
-type about struct {
+type metadata struct {
 	Format  int       `json:"format"`
 	Cluster string    `json:"cluster"`
 	Group   string    `json:"group"`
@@ -25,30 +25,30 @@ type about struct {
 
 // openMetadata reads about.json and checks it against the options. If a lifecycle rule has deleted
 // it, the other objects show that the archive exists.
-func (a *Archive) openAbout(ctx context.Context, fingerprint string) error {
+func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 	o := a.o
 	var err error
-	if a.about, err = encode(about{Format: Format, Cluster: o.Cluster, Group: o.Group, Key: fingerprint, Created: time.Now().UTC()}); err != nil {
+	if a.encodedMetadata, err = encode(metadata{Format: Format, Cluster: o.Cluster, Group: o.Group, Key: fingerprint, Created: time.Now().UTC()}); err != nil {
 		return err
 	}
-	r, err := a.store.Get(ctx, a.key(aboutName))
+	r, err := a.store.Get(ctx, a.key(metadataName))
 	if errors.Is(err, ErrNotFound) {
-		there, leftErr := a.left(ctx)
+		there, leftErr := a.hasObjects(ctx)
 		switch {
 		case leftErr != nil:
 			return leftErr
 		case o.Create:
-			return a.writeAbout(ctx)
+			return a.writeMetadata(ctx)
 		case there:
 			return nil
 		}
-		return fmt.Errorf("there is no archive of cluster %s, group %s at %s: %w", o.Cluster, o.Group, secret.URL(o.URL), err)
+		return fmt.Errorf("there is no archive of cluster %s, group %s at %s: %w", o.Cluster, o.Group, secret.RedactURL(o.URL), err)
 	}
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	var have about
+	var have metadata
 	if err := decode(r, &have); err != nil {
 		return fmt.Errorf("about.json of the archive: %w", err)
 	}
@@ -62,24 +62,24 @@ func (a *Archive) openAbout(ctx context.Context, fingerprint string) error {
 	case have.Key != fingerprint:
 		return fmt.Errorf("%w: the archive uses key %q, but the key file holds %q", ErrKey, have.Key, fingerprint)
 	}
-	a.about, err = encode(have)
+	a.encodedMetadata, err = encode(have)
 	return err
 }
 
-func (a *Archive) writeAbout(ctx context.Context) error {
-	return a.store.Put(ctx, a.key(aboutName), bytes.NewReader(a.about), int64(len(a.about)))
+func (a *Archive) writeMetadata(ctx context.Context) error {
+	return a.store.Put(ctx, a.key(metadataName), bytes.NewReader(a.encodedMetadata), int64(len(a.encodedMetadata)))
 }
 
 // refreshMetadata rewrites about.json if it is missing, or old enough for a lifecycle rule to
 // delete it soon.
-func (a *Archive) keepAbout(ctx context.Context) error {
-	i, err := a.store.Stat(ctx, a.key(aboutName))
-	if err == nil && !i.old(time.Now()) {
+func (a *Archive) refreshMetadata(ctx context.Context) error {
+	i, err := a.store.Stat(ctx, a.key(metadataName))
+	if err == nil && !i.needsRenewal(time.Now()) {
 		return nil
 	}
 	if errors.Is(err, ErrNotFound) {
-		_, bucket := a.store.(*s3) // a missing bucket fails, but an unmounted directory looks empty
-		there, leftErr := a.left(ctx)
+		_, bucket := a.store.(*s3Store) // a missing bucket fails, but an unmounted directory looks empty
+		there, leftErr := a.hasObjects(ctx)
 		if leftErr != nil {
 			return leftErr
 		}
@@ -89,15 +89,15 @@ func (a *Archive) keepAbout(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	return a.writeAbout(ctx)
+	return a.writeMetadata(ctx)
 }
 
 // ageMagic is the prefix of all data encrypted with age.
-const ageMark = "age-encryption.org/"
+const ageMagic = "age-encryption.org/"
 
 // hasObjects reports whether the archive has objects other than about.json. It returns ErrKey if
 // they do not match the configured key.
-func (a *Archive) left(ctx context.Context) (bool, error) {
+func (a *Archive) hasObjects(ctx context.Context) (bool, error) {
 	for _, folder := range []string{"backups", "log", "objects"} {
 		name := ""
 		err := a.list(ctx, folder, func(n string, _ Info) error {
@@ -110,13 +110,13 @@ func (a *Archive) left(ctx context.Context) (bool, error) {
 		if name == "" {
 			return false, err
 		}
-		return true, a.keyFits(ctx, name)
+		return true, a.checkKeyAgainst(ctx, name)
 	}
 	return false, nil
 }
 
 // checkKeyAgainst checks that the configured key matches the named object.
-func (a *Archive) keyFits(ctx context.Context, name string) error {
+func (a *Archive) checkKeyAgainst(ctx context.Context, name string) error {
 	c, err := a.get(ctx, name)
 	if errors.Is(err, ErrDamaged) {
 		return fmt.Errorf("%w: the archive was not encrypted with this key: %w", ErrKey, err)
@@ -125,8 +125,8 @@ func (a *Archive) keyFits(ctx context.Context, name string) error {
 		return err
 	}
 	defer c.Close()
-	head := make([]byte, len(ageMark))
-	if _, err := io.ReadFull(c, head); err == nil && string(head) == ageMark {
+	head := make([]byte, len(ageMagic))
+	if _, err := io.ReadFull(c, head); err == nil && string(head) == ageMagic {
 		return fmt.Errorf("%w: the archive is encrypted, and no key file is given", ErrKey)
 	}
 	return c.err

@@ -33,14 +33,14 @@ type Options struct {
 
 // Archive holds the backups and the archived log of one group.
 type Archive struct {
-	o     Options
-	store Store
-	keys  []age.Identity
-	to    []age.Recipient
-	head  int64  // bytes that encryption puts before content
-	mac   []byte // HMAC key for content addresses; nil if not encrypted
-	pace  *pace
-	about []byte // content of about.json
+	o               Options
+	store           Store
+	keys            []age.Identity
+	recipients      []age.Recipient
+	ageHeaderSize   int64  // bytes that encryption puts before content
+	mac             []byte // HMAC key for content addresses; nil if not encrypted
+	limiter         *rateLimiter
+	encodedMetadata []byte // content of about.json
 }
 
 // Open opens an archive. It may return ErrNotFound, ErrVersion, ErrKey or an error of the store.
@@ -48,7 +48,7 @@ func Open(ctx context.Context, o Options) (*Archive, error) {
 	if o.Group == "" {
 		o.Group = "default"
 	}
-	a := &Archive{o: o, store: o.Store, pace: newPace(o.Rate)}
+	a := &Archive{o: o, store: o.Store, limiter: newRateLimiter(o.Rate)}
 	if a.store == nil {
 		var err error
 		if a.store, err = OpenStore(o.URL); err != nil {
@@ -59,7 +59,7 @@ func Open(ctx context.Context, o Options) (*Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := a.openAbout(ctx, fingerprint); err != nil {
+	if err := a.openMetadata(ctx, fingerprint); err != nil {
 		return nil, err
 	}
 	return a, nil
@@ -82,10 +82,10 @@ func (a *Archive) loadKey() (string, error) {
 	if !ok {
 		return "", fmt.Errorf("archive key %s: %w: want an X25519 identity, as age-keygen writes it", a.o.KeyFile, ErrKey)
 	}
-	a.to = []age.Recipient{first.Recipient()}
+	a.recipients = []age.Recipient{first.Recipient()}
 	mac := sha256.Sum256([]byte("repld archive names\n" + first.String()))
 	a.mac = mac[:]
-	return first.Recipient().String(), a.measureHead()
+	return first.Recipient().String(), a.measureAgeHeader()
 }
 
 // CheckKey validates a key file. An empty name is valid.
@@ -124,11 +124,11 @@ func sumOf(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)) }
 // put stores an object, encrypted if there is a key. It never creates the archive, because an
 // unmounted directory looks like an empty one.
 func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64) error {
-	if err := a.keepAbout(ctx); err != nil {
+	if err := a.refreshMetadata(ctx); err != nil {
 		return err
 	}
-	r = a.pace.reader(ctx, r)
-	if a.to == nil {
+	r = a.limiter.reader(ctx, r)
+	if a.recipients == nil {
 		return a.store.Put(ctx, a.key(name), r, size)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -137,7 +137,7 @@ func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		w, err := age.Encrypt(pw, a.to...)
+		w, err := age.Encrypt(pw, a.recipients...)
 		if err == nil {
 			if _, err = io.Copy(w, r); err == nil {
 				err = w.Close()
@@ -145,7 +145,7 @@ func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64)
 		}
 		pw.CloseWithError(err)
 	}()
-	err := a.store.Put(ctx, a.key(name), pr, a.sealed(size))
+	err := a.store.Put(ctx, a.key(name), pr, a.encryptedSize(size))
 	pr.Close()
 	<-done
 	return err
@@ -153,19 +153,19 @@ func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64)
 
 // encryptedSize returns the size of n bytes after encryption, which adds a header and 16 bytes per
 // 64 KiB.
-func (a *Archive) sealed(n int64) int64 {
+func (a *Archive) encryptedSize(n int64) int64 {
 	const block, tag = 64 << 10, 16
-	return a.head + n + tag*max(1, (n+block-1)/block)
+	return a.ageHeaderSize + n + tag*max(1, (n+block-1)/block)
 }
 
 // measureAgeHeader sets ageHeaderSize by encrypting an empty input.
-func (a *Archive) measureHead() error {
+func (a *Archive) measureAgeHeader() error {
 	var b bytes.Buffer
-	w, err := age.Encrypt(&b, a.to...)
+	w, err := age.Encrypt(&b, a.recipients...)
 	if err == nil {
 		err = w.Close()
 	}
-	a.head = int64(b.Len()) - 16
+	a.ageHeaderSize = int64(b.Len()) - 16
 	return err
 }
 
@@ -174,7 +174,7 @@ func (a *Archive) measureHead() error {
 func (a *Archive) list(ctx context.Context, folder string, fn func(name string, i Info) error) error {
 	base := a.key("") + "/"
 	return a.store.List(ctx, base+folder+"/", func(i Info) error {
-		if name := i.Key[len(base):]; ours(name) {
+		if name := i.Key[len(base):]; isArchiveObject(name) {
 			return fn(name, i)
 		}
 		return nil
@@ -187,7 +187,7 @@ var (
 )
 
 // isArchiveObject reports whether name has the form of an archive object's name.
-func ours(name string) bool {
+func isArchiveObject(name string) bool {
 	_, err := parseChunk(name, 0)
 	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name) || labelPattern.MatchString(name)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // forEachStore calls fn for a directory and for an S3 server, each with and without a key.
-func stores(t *testing.T, fn func(t *testing.T, o Options)) {
+func forEachStore(t *testing.T, fn func(t *testing.T, o Options)) {
 	fake := gofakes3.New(s3mem.New())
 	srv := httptest.NewServer(fake.Server())
 	t.Cleanup(srv.Close)
@@ -46,7 +46,7 @@ func stores(t *testing.T, fn func(t *testing.T, o Options)) {
 
 // In every kind of store, data can be read back and listed, and is not uploaded twice.
 func TestStores(t *testing.T) {
-	stores(t, func(t *testing.T, o Options) {
+	forEachStore(t, func(t *testing.T, o Options) {
 		ctx := t.Context()
 		a, err := Open(ctx, o)
 		if err != nil {

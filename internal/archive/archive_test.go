@@ -208,7 +208,7 @@ func TestPathToBeforeAGap(t *testing.T) {
 
 // No path starts from a backup of discarded records, whether or not the new epoch has reached its
 // LSN, and wherever the chunks begin.
-func TestFollowGivenUp(t *testing.T) {
+func TestFollowDiscardedHistory(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	from := wal.Position{Epoch: 1, LSN: 4, Hash: 4}
@@ -275,28 +275,28 @@ func TestFollowGivenUp(t *testing.T) {
 }
 
 // hookStore calls a function before each Put and List.
-type meddler struct {
+type hookStore struct {
 	Store
 	before func(key string)
 }
 
-func (m *meddler) Put(ctx context.Context, key string, r io.Reader, n int64) error {
+func (m *hookStore) Put(ctx context.Context, key string, r io.Reader, n int64) error {
 	m.before(key)
 	return m.Store.Put(ctx, key, r, n)
 }
 
-func (m *meddler) List(ctx context.Context, prefix string, fn func(Info) error) error {
+func (m *hookStore) List(ctx context.Context, prefix string, fn func(Info) error) error {
 	m.before(prefix)
 	return m.Store.List(ctx, prefix, fn)
 }
 
 // An Expire that runs during a resumed backup either deletes none of its objects or reports the
 // loss.
-func TestExpireBesideCreate(t *testing.T) {
+func TestExpireDuringCreate(t *testing.T) {
 	t.Parallel()
 	for _, during := range []string{"backups", "objects"} {
 		ctx := t.Context()
-		m := &meddler{Store: newFileStore(t.TempDir()), before: func(string) {}}
+		m := &hookStore{Store: newFileStore(t.TempDir()), before: func(string) {}}
 		a, err := Open(ctx, Options{Store: m, Cluster: "shop", Create: true})
 		if err != nil {
 			t.Fatal(err)

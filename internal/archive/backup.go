@@ -51,7 +51,7 @@ type File struct {
 
 // RecoveryTime returns the time of the backup's newest record, or its creation time if that is
 // unknown.
-func (b Backup) Moment() time.Time {
+func (b Backup) RecoveryTime() time.Time {
 	if b.Written.IsZero() {
 		return b.Created
 	}
@@ -88,7 +88,7 @@ type Progress struct {
 }
 
 // maxParallelTransfers is the number of objects transferred concurrently.
-const parallel = 4
+const maxParallelTransfers = 4
 
 // Create backs up a state. It skips files whose content is already in the store, so it also resumes
 // an interrupted attempt.
@@ -106,7 +106,7 @@ func (a *Archive) Create(ctx context.Context, src Source, progress func(Progress
 	for i, f := range b.Files {
 		b.Files[i].Object = known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}]
 	}
-	if b.Sent, err = a.sendAll(ctx, src, b, progress); err != nil {
+	if b.Sent, err = a.uploadAll(ctx, src, b, progress); err != nil {
 		return b, err
 	}
 	text, err := encode(b)
@@ -118,22 +118,22 @@ func (a *Archive) Create(ctx context.Context, src Source, progress func(Progress
 	}
 	// Until the manifest was written, a concurrent Expire could delete objects reused from an
 	// earlier attempt or an old backup. Upload any that are missing now.
-	_, err = a.sendAll(ctx, src, b, nil)
+	_, err = a.uploadAll(ctx, src, b, nil)
 	return b, err
 }
 
 // uploadAll ensures that every file's object exists, sets File.Object, and returns the number of
 // bytes uploaded.
-func (a *Archive) sendAll(ctx context.Context, src Source, b Backup, progress func(Progress)) (int64, error) {
+func (a *Archive) uploadAll(ctx context.Context, src Source, b Backup, progress func(Progress)) (int64, error) {
 	var sent atomic.Int64
-	report := meter(len(b.Files), b.Bytes(), &sent, progress)
+	report := newProgressReporter(len(b.Files), b.Bytes(), &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
+	g.SetLimit(maxParallelTransfers)
 	for i := range b.Files {
 		f := &b.Files[i]
 		g.Go(func() error {
 			path := src.FS.PathJoin(src.Dir, f.Name)
-			n, err := a.send(gctx, src.FS, path, f)
+			n, err := a.upload(gctx, src.FS, path, f)
 			if err != nil {
 				return fmt.Errorf("back up %s: %w", path, err)
 			}
@@ -170,7 +170,7 @@ func (a *Archive) knownObjects(ctx context.Context) (map[File]string, error) {
 }
 
 // upload ensures that a file's object exists and returns the number of bytes uploaded.
-func (a *Archive) send(ctx context.Context, fs vfs.FS, path string, f *File) (int64, error) {
+func (a *Archive) upload(ctx context.Context, fs vfs.FS, path string, f *File) (int64, error) {
 	if f.Object == "" {
 		h := a.hasher()
 		if n, err := readFile(ctx, fs, path, h); err != nil || n != f.Size {
@@ -178,7 +178,7 @@ func (a *Archive) send(ctx context.Context, fs vfs.FS, path string, f *File) (in
 		}
 		f.Object = sumOf(h)
 	}
-	switch there, err := a.keep(ctx, objectName(f.Object)); {
+	switch there, err := a.refreshObject(ctx, objectName(f.Object)); {
 	case err != nil:
 		return 0, err
 	case there:
@@ -201,9 +201,9 @@ func (a *Archive) send(ctx context.Context, fs vfs.FS, path string, f *File) (in
 
 // refreshObject reports whether an object exists. It renews the timestamp of an old one, so that a
 // lifecycle rule does not delete it before the backup that now uses it.
-func (a *Archive) keep(ctx context.Context, name string) (bool, error) {
+func (a *Archive) refreshObject(ctx context.Context, name string) (bool, error) {
 	i, err := a.store.Stat(ctx, a.key(name))
-	if err == nil && i.old(time.Now()) {
+	if err == nil && i.needsRenewal(time.Now()) {
 		if err := a.store.Renew(ctx, a.key(name)); err != nil {
 			return false, ctx.Err() // upload it again: renewal is unsupported, or the object is gone
 		}
@@ -234,7 +234,7 @@ func objectName(object string) string { return "objects/" + object[:2] + "/" + o
 
 // newProgressReporter returns a function that reports one finished file. It is safe for concurrent
 // use and serializes the calls to progress.
-func meter(files int, total int64, sent *atomic.Int64, progress func(Progress)) func(bytes int64) {
+func newProgressReporter(files int, total int64, sent *atomic.Int64, progress func(Progress)) func(bytes int64) {
 	var mu sync.Mutex
 	p := Progress{FilesTotal: files, Total: total}
 	return func(bytes int64) {
@@ -261,7 +261,7 @@ func (a *Archive) Backups(ctx context.Context) ([]Backup, error) {
 	var all []Backup
 	var bad error
 	for _, name := range names {
-		b, err := a.backup(ctx, name)
+		b, err := a.readManifest(ctx, name)
 		if err != nil {
 			bad = errors.Join(bad, fmt.Errorf("%s: %w", name, err))
 			continue
@@ -274,7 +274,7 @@ func (a *Archive) Backups(ctx context.Context) ([]Backup, error) {
 	return all, bad
 }
 
-func (a *Archive) backup(ctx context.Context, name string) (Backup, error) {
+func (a *Archive) readManifest(ctx context.Context, name string) (Backup, error) {
 	var b Backup
 	r, err := a.get(ctx, name)
 	if err != nil {
@@ -305,9 +305,9 @@ func (a *Archive) Fetch(ctx context.Context, b Backup, dir string, progress func
 		return err
 	}
 	var sent atomic.Int64
-	report := meter(len(b.Files), b.Bytes(), &sent, progress)
+	report := newProgressReporter(len(b.Files), b.Bytes(), &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
+	g.SetLimit(maxParallelTransfers)
 	for _, f := range b.Files {
 		g.Go(func() error {
 			if err := a.fetch(gctx, f, filepath.Join(dir, f.Name)); err != nil {

@@ -69,14 +69,14 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	for _, c := range chunks {
 		total += c.Size
 	}
-	if _, err := a.store.Stat(ctx, a.key(aboutName)); err != nil {
+	if _, err := a.store.Stat(ctx, a.key(metadataName)); err != nil {
 		problem(fmt.Errorf("about.json is unavailable (the next log upload or backup recreates it): %w", err))
 	}
 	var sent atomic.Int64
-	report := meter(len(objects)+len(chunks), total, &sent, progress)
+	report := newProgressReporter(len(objects)+len(chunks), total, &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
-	look := func(size int64, fn func() error) {
+	g.SetLimit(maxParallelTransfers)
+	check := func(size int64, fn func() error) {
 		g.Go(func() error {
 			if err := fn(); err != nil {
 				if gctx.Err() != nil {
@@ -89,11 +89,11 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 		})
 	}
 	for _, f := range objects {
-		look(f.Size, func() error {
+		check(f.Size, func() error {
 			i, err := a.store.Stat(gctx, a.key(objectName(f.Object)))
 			want := f.Size
-			if a.to != nil {
-				want = a.sealed(want)
+			if a.recipients != nil {
+				want = a.encryptedSize(want)
 			}
 			if err == nil && i.Size != want {
 				err = fmt.Errorf("%w: object %s has %d bytes, want %d", ErrDamaged, f.Object, i.Size, want)
@@ -113,7 +113,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	for _, c := range chunks {
 		if deep {
-			look(c.Size, func() error { return a.ReadChunk(gctx, c, func(*wal.Frame) error { return nil }) })
+			check(c.Size, func() error { return a.ReadChunk(gctx, c, func(*wal.Frame) error { return nil }) })
 		}
 	}
 	if err := g.Wait(); err != nil {

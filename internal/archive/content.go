@@ -11,14 +11,14 @@ import (
 
 // rawReader reads an object as stored. It records the store's error, so that a failure such as a
 // network error is not mistaken for damage.
-type stored struct {
+type rawReader struct {
 	io.Reader
 	io.Closer
 	err error // other than io.EOF
 }
 
 // Read implements io.Reader.
-func (s *stored) Read(b []byte) (int, error) {
+func (s *rawReader) Read(b []byte) (int, error) {
 	n, err := s.Reader.Read(b)
 	if err != nil && !errors.Is(err, io.EOF) {
 		s.err = err
@@ -28,13 +28,13 @@ func (s *stored) Read(b []byte) (int, error) {
 
 // contentReader reads an object's decrypted content. It returns the store's errors, or ErrDamaged
 // if decryption detects corruption.
-type content struct {
-	*stored
+type contentReader struct {
+	*rawReader
 	plain io.Reader
 }
 
 // Read implements io.Reader.
-func (c *content) Read(b []byte) (int, error) {
+func (c *contentReader) Read(b []byte) (int, error) {
 	n, err := c.plain.Read(b)
 	switch {
 	case err == nil || errors.Is(err, io.EOF) && c.err == nil:
@@ -46,17 +46,17 @@ func (c *content) Read(b []byte) (int, error) {
 }
 
 // get opens the named object for reading.
-func (a *Archive) get(ctx context.Context, name string) (*content, error) {
+func (a *Archive) get(ctx context.Context, name string) (*contentReader, error) {
 	r, err := a.store.Get(ctx, a.key(name))
 	if err != nil {
 		return nil, err
 	}
-	c := &content{stored: &stored{Reader: a.pace.reader(ctx, r), Closer: r}}
-	c.plain = c.stored
+	c := &contentReader{rawReader: &rawReader{Reader: a.limiter.reader(ctx, r), Closer: r}}
+	c.plain = c.rawReader
 	if a.keys == nil {
 		return c, nil
 	}
-	if c.plain, err = age.Decrypt(c.stored, a.keys...); err == nil {
+	if c.plain, err = age.Decrypt(c.rawReader, a.keys...); err == nil {
 		return c, nil
 	}
 	if c.err != nil {

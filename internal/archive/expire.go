@@ -86,7 +86,7 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 		return drop(&out.Objects, i)
 	})
 	if err == nil {
-		err = a.unharmed(ctx, gone)
+		err = a.checkConcurrentBackups(ctx, gone)
 	}
 	if !p.Plan {
 		if err := a.store.Sweep(ctx, a.key("")+"/", now.Add(-p.Grace)); err != nil {
@@ -107,7 +107,7 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 
 // checkConcurrentBackups returns an error if a backup that finished during the expiry references a
 // removed object. A backup that finishes later checks that itself.
-func (a *Archive) unharmed(ctx context.Context, gone map[string]bool) error {
+func (a *Archive) checkConcurrentBackups(ctx context.Context, gone map[string]bool) error {
 	all, err := a.Backups(ctx)
 	for _, b := range all {
 		for _, f := range b.Files {

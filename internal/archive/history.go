@@ -65,10 +65,10 @@ func (a *Archive) Claim(ctx context.Context, id string) error {
 	if _, err := a.MatchHistory(ctx, id); err != nil {
 		return err
 	}
-	if there, err := a.keep(ctx, name); there || err != nil {
+	if there, err := a.refreshObject(ctx, name); there || err != nil {
 		return err
 	}
-	if err := a.keepAbout(ctx); err != nil {
+	if err := a.refreshMetadata(ctx); err != nil {
 		return err
 	}
 	if err := a.store.Put(ctx, a.key(name), strings.NewReader(""), 0); err != nil {

@@ -25,7 +25,7 @@ func TestClaim(t *testing.T) {
 func TestConcurrentClaims(t *testing.T) {
 	dir := t.TempDir()
 	first, second := openFolder(t, dir), openFolder(t, dir)
-	second.store = &meddler{Store: second.store, before: func(key string) {
+	second.store = &hookStore{Store: second.store, before: func(key string) {
 		if strings.HasSuffix(key, "SECOND") {
 			if err := first.Claim(t.Context(), "FIRST"); err != nil {
 				t.Error(err)

@@ -23,7 +23,7 @@ type Chunk struct {
 
 // predecessor returns the LSN and hash that the chunk continues from. The chunk's name does not
 // include that position's epoch.
-func (c Chunk) before() (wal.LSN, wal.Hash) { return c.First - 1, c.Prev }
+func (c Chunk) predecessor() (wal.LSN, wal.Hash) { return c.First - 1, c.Prev }
 
 func (c Chunk) name() string {
 	return fmt.Sprintf("log/%020d-%020d-%010d-%s-%s", c.First, c.End.LSN, c.End.Epoch, c.Prev, c.End.Hash)
@@ -80,7 +80,7 @@ func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) er
 		return err
 	}
 	defer r.Close()
-	lsn, hash := c.before()
+	lsn, hash := c.predecessor()
 	var end wal.Position
 	for lsn != c.End.LSN {
 		f, err := wal.ReadFrame(r, wal.MaxFrameBytes)
@@ -123,7 +123,7 @@ type Step struct {
 // discarded. Path therefore follows the chain hashes backwards from the end. It returns ErrGap if
 // the chain does not reach from.
 func Path(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
-	path, err := back(chunks, from, epoch)
+	path, err := traceBack(chunks, from, epoch)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func Path(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 }
 
 // traceBack is like Path, but with ErrGap it also returns any chunks after the gap.
-func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
+func traceBack(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 	byEnd := map[wal.LSN][]Chunk{}
 	var last Chunk
 	for _, c := range chunks {
@@ -152,7 +152,7 @@ func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 	var path []Step
 	for at := (Step{last, last.End.LSN}); ; {
 		path = append(path, at)
-		lsn, hash := at.before()
+		lsn, hash := at.predecessor()
 		if lsn <= from.LSN {
 			slices.Reverse(path)
 			if lsn == from.LSN && hash != from.Hash {
@@ -160,7 +160,7 @@ func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 			}
 			return path, nil
 		}
-		next, ok := before(chunks, byEnd[lsn], at, epoch)
+		next, ok := precedingChunk(chunks, byEnd[lsn], at, epoch)
 		if !ok {
 			slices.Reverse(path)
 			return path, fmt.Errorf("%w: no archived chunk ends at LSN %d, hash %s", ErrGap, lsn, hash)
@@ -171,9 +171,9 @@ func back(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
 
 // ContiguousAfter returns the LSN after which the archive has every record up to at, which must be
 // the end of a chunk. It returns 0 if the log is complete from the start.
-func Behind(chunks []Chunk, at wal.Position) wal.LSN {
+func ContiguousAfter(chunks []Chunk, at wal.Position) wal.LSN {
 	until := slices.DeleteFunc(slices.Clone(chunks), func(c Chunk) bool { return c.End.Ahead(at) })
-	path, err := back(until, wal.Position{}, 0)
+	path, err := traceBack(until, wal.Position{}, 0)
 	if err == nil || len(path) == 0 {
 		return 0
 	}
@@ -184,7 +184,7 @@ func Behind(chunks []Chunk, at wal.Position) wal.LSN {
 // epoch is the same on both sides of it, because one epoch has only one history (R2). Otherwise the
 // records before the gap may have been discarded.
 func PathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]Step, error) {
-	path, err := back(chunks, from, epoch)
+	path, err := traceBack(chunks, from, epoch)
 	if err == nil {
 		return path, nil
 	}
@@ -235,8 +235,8 @@ func (a *Archive) Follow(ctx context.Context, chunks []Chunk, from wal.Position,
 
 // precedingChunk returns the chunk that holds the frame before s. It prefers one that ends there.
 // Otherwise it takes one that extends further, on a discarded branch or from another node.
-func before(all, ending []Chunk, s Step, epoch wal.Epoch) (best Chunk, ok bool) {
-	lsn, hash := s.before()
+func precedingChunk(all, ending []Chunk, s Step, epoch wal.Epoch) (best Chunk, ok bool) {
+	lsn, hash := s.predecessor()
 	for _, c := range ending {
 		if c.End.Hash == hash && (!ok || c.First < best.First) {
 			best, ok = c, true

@@ -14,8 +14,8 @@ import (
 // credentialChain takes a bucket's credentials from the first source that has some. Without
 // credentials, requests are unsigned, as for a public bucket. If such a request is rejected,
 // missing reports the result of each source.
-type login struct {
-	places []place
+type credentialChain struct {
+	sources []credentialSource
 
 	mu    sync.Mutex
 	found credentials.Provider // nil if no source has credentials
@@ -23,7 +23,7 @@ type login struct {
 }
 
 // credentialSource is a named provider of credentials.
-type place struct {
+type credentialSource struct {
 	name string
 	credentials.Provider
 }
@@ -33,24 +33,24 @@ const metadataTimeout = 5 * time.Second
 
 // newCredentialChain returns a chain of the environment, the AWS credentials file and the instance
 // role. Tests set metadataAddr to replace the metadata service.
-func newLogin(metadata string) *login {
-	return &login{places: []place{
+func newCredentialChain(metadataAddr string) *credentialChain {
+	return &credentialChain{sources: []credentialSource{
 		{"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", &credentials.EnvAWS{}},
 		{"MINIO_ROOT_USER and MINIO_ROOT_PASSWORD", &credentials.EnvMinio{}},
 		{"the shared credentials file", &credentials.FileAWSCredentials{}},
-		{"the machine's role", &credentials.IAM{Endpoint: metadata, Client: &http.Client{Timeout: metadataTimeout}}},
+		{"the machine's role", &credentials.IAM{Endpoint: metadataAddr, Client: &http.Client{Timeout: metadataTimeout}}},
 	}}
 }
 
 var errNotSet = errors.New("not set")
 
 // RetrieveWithCredContext implements credentials.Provider.
-func (l *login) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+func (l *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.found, l.why = nil, nil
 	var why []string
-	for _, p := range l.places {
+	for _, p := range l.sources {
 		v, err := p.RetrieveWithCredContext(cc)
 		if err == nil && v.AccessKeyID != "" && v.SecretAccessKey != "" {
 			l.found = p
@@ -66,17 +66,19 @@ func (l *login) RetrieveWithCredContext(cc *credentials.CredContext) (credential
 }
 
 // Retrieve implements credentials.Provider.
-func (l *login) Retrieve() (credentials.Value, error) { return l.RetrieveWithCredContext(nil) }
+func (l *credentialChain) Retrieve() (credentials.Value, error) {
+	return l.RetrieveWithCredContext(nil)
+}
 
 // IsExpired implements credentials.Provider.
-func (l *login) IsExpired() bool {
+func (l *credentialChain) IsExpired() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.found == nil || l.found.IsExpired()
 }
 
 // missing returns the reason why no credentials were found, or nil.
-func (l *login) missing() error {
+func (l *credentialChain) missing() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.why

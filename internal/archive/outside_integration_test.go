@@ -30,7 +30,7 @@ func (c *clock) Since(t time.Time) time.Duration    { return c.Now().Sub(t) }
 func (c *clock) age(s *fileStore, key string) error { return os.Chtimes(s.path(key), c.Now(), c.Now()) }
 
 // serveBucket serves a bucket over HTTP and returns its URL. Requests pass through wrap.
-func bucket(t *testing.T, c *clock, wrap func(http.Handler) http.Handler) string {
+func serveBucket(t *testing.T, c *clock, wrap func(http.Handler) http.Handler) string {
 	t.Helper()
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
@@ -46,7 +46,7 @@ func bucket(t *testing.T, c *clock, wrap func(http.Handler) http.Handler) string
 
 // applyLifecycleRule deletes objects older than days, like a bucket's lifecycle rule or find
 // -mtime, and returns their names.
-func expired(t *testing.T, s Store, days int) (gone []string) {
+func applyLifecycleRule(t *testing.T, s Store, days int) (gone []string) {
 	t.Helper()
 	err := s.List(t.Context(), "", func(i Info) error {
 		if time.Since(i.Modified) > time.Duration(days)*24*time.Hour {
@@ -73,7 +73,7 @@ func TestStoreWithExpiryRule(t *testing.T) {
 			ctx, c := t.Context(), &clock{}
 			at := "file://" + t.TempDir()
 			if kind == "bucket" {
-				at = bucket(t, c, nil)
+				at = serveBucket(t, c, nil)
 			}
 			s, err := OpenStore(at)
 			if err != nil {
@@ -99,14 +99,14 @@ func TestStoreWithExpiryRule(t *testing.T) {
 			if err != nil || next.Sent != int64(len("three")) {
 				t.Fatalf("sent %d: %v", next.Sent, err)
 			}
-			if gone := expired(t, s, 14); len(gone) != 1 || gone[0] != a.key(old.name()) {
+			if gone := applyLifecycleRule(t, s, 14); len(gone) != 1 || gone[0] != a.key(old.name()) {
 				t.Fatalf("the rule has removed %q, want the old backup only", gone)
 			}
 			if r, err := a.Check(ctx, true, nil); err != nil || r.Backups != 1 {
 				t.Fatalf("%+v, %v", r, err)
 			}
 
-			if err := s.Delete(ctx, a.key(aboutName)); err != nil {
+			if err := s.Delete(ctx, a.key(metadataName)); err != nil {
 				t.Fatal(err)
 			}
 			reader := Options{Store: s, Cluster: "shop"}
@@ -114,7 +114,7 @@ func TestStoreWithExpiryRule(t *testing.T) {
 			if err != nil {
 				t.Fatalf("an archive without about.json cannot be read: %v", err)
 			}
-			if r, err := b.Check(ctx, true, nil); len(r.Problems) != 1 || !strings.Contains(r.Problems[0], aboutName) {
+			if r, err := b.Check(ctx, true, nil); len(r.Problems) != 1 || !strings.Contains(r.Problems[0], metadataName) {
 				t.Fatalf("about.json is not missed: %+v, %v", r, err)
 			}
 			reader.KeyFile = filepath.Join(t.TempDir(), "key")
@@ -137,10 +137,10 @@ func TestStoreWithExpiryRule(t *testing.T) {
 // If the store reports its lifecycle rule, a backup's objects are renewed daily and Check reports
 // when they expire.
 // Faults: D27 (a store that tells its rule)
-func TestExpiryIsTold(t *testing.T) {
+func TestExpiryIsReported(t *testing.T) {
 	c := &clock{}
 	goes := time.Now().Add(30 * 24 * time.Hour).UTC().Truncate(time.Second)
-	at := bucket(t, c, func(h http.Handler) http.Handler {
+	at := serveBucket(t, c, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("x-amz-expiration", fmt.Sprintf(`expiry-date="%s", rule-id="all"`, goes.Format(http.TimeFormat)))
 			h.ServeHTTP(w, r)
@@ -157,7 +157,7 @@ func TestExpiryIsTold(t *testing.T) {
 		}
 		c.set(0)
 	}
-	if gone := expired(t, a.store, 1); len(gone) != 1 || !strings.Contains(gone[0], "/backups/") {
+	if gone := applyLifecycleRule(t, a.store, 1); len(gone) != 1 || !strings.Contains(gone[0], "/backups/") {
 		t.Errorf("older than a day: %q, want the first backup only", gone)
 	}
 	if r, err := a.Check(t.Context(), false, nil); err != nil || !r.Expires.Equal(goes) {
@@ -168,7 +168,7 @@ func TestExpiryIsTold(t *testing.T) {
 // A bucket with Object Lock requires a checksum for every object, including large and encrypted
 // ones.
 func TestBucketThatDemandsChecksums(t *testing.T) {
-	at := bucket(t, &clock{}, func(h http.Handler) http.Handler {
+	at := serveBucket(t, &clock{}, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "" {
 				w.WriteHeader(http.StatusBadRequest)
@@ -200,7 +200,7 @@ func TestBucketThatDemandsChecksums(t *testing.T) {
 func TestThrottledUploads(t *testing.T) {
 	var mu sync.Mutex
 	refused := map[string]bool{}
-	at := bucket(t, &clock{}, func(h http.Handler) http.Handler {
+	at := serveBucket(t, &clock{}, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			mu.Lock()
 			first := r.Method == http.MethodPut && !refused[r.URL.String()]
@@ -229,7 +229,7 @@ func TestThrottledUploads(t *testing.T) {
 
 // Foreign objects in the archive are ignored and never deleted.
 func TestForeignNames(t *testing.T) {
-	stores(t, func(t *testing.T, o Options) {
+	forEachStore(t, func(t *testing.T, o Options) {
 		ctx := t.Context()
 		a, err := Open(ctx, o)
 		if err != nil {
@@ -243,7 +243,7 @@ func TestForeignNames(t *testing.T) {
 			t.Fatal(err)
 		}
 		foreign := []string{"log/.nfs000000000001", "log/README", "backups/.nfs02", "backups/list.txt", "objects/x", "objects/ab/.nfs03"}
-		if s, ok := a.store.(*s3); ok {
+		if s, ok := a.store.(*s3Store); ok {
 			for _, folder := range []string{"log/", "backups/", "objects/", "objects/ab/"} { // as tools make them
 				if err := s.Put(ctx, a.key("")+"/"+folder, strings.NewReader("x"), 1); err != nil {
 					t.Fatal(err)
@@ -271,7 +271,7 @@ func TestForeignNames(t *testing.T) {
 
 // If an unsigned request is rejected, the error lists the credential sources that were tried.
 func TestMissingCredentials(t *testing.T) {
-	at := bucket(t, &clock{}, func(h http.Handler) http.Handler {
+	at := serveBucket(t, &clock{}, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Authorization") == "" {
 				w.WriteHeader(http.StatusForbidden)
@@ -293,7 +293,7 @@ func TestMissingCredentials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := newS3(u, newLogin(noRole.URL))
+	s, err := newS3(u, newCredentialChain(noRole.URL))
 	if err != nil {
 		t.Fatal(err)
 	}

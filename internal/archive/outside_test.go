@@ -15,33 +15,33 @@ import (
 )
 
 // failingStore returns an error in the middle of each object.
-type breaking struct {
+type failingStore struct {
 	Store
 	on bool
 }
 
 var errBroken = errors.New("storage: the message of the network broke off")
 
-func (b *breaking) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+func (b *failingStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	r, err := b.Store.Get(ctx, key)
-	if err != nil || !b.on || strings.HasSuffix(key, aboutName) {
+	if err != nil || !b.on || strings.HasSuffix(key, metadataName) {
 		return r, err
 	}
 	return struct {
 		io.Reader
 		io.Closer
-	}{io.MultiReader(io.LimitReader(r, 300), failing{}), r}, nil
+	}{io.MultiReader(io.LimitReader(r, 300), failingReader{}), r}, nil
 }
 
-type failing struct{}
+type failingReader struct{}
 
-func (failing) Read([]byte) (int, error) { return 0, errBroken }
+func (failingReader) Read([]byte) (int, error) { return 0, errBroken }
 
 // No store error is reported as damage, but a truncated object is.
 func TestStoreErrorIsNoDamage(t *testing.T) {
 	for _, keyed := range []bool{false, true} {
 		dir := t.TempDir()
-		s := &breaking{Store: newFileStore(dir)}
+		s := &failingStore{Store: newFileStore(dir)}
 		o := Options{Store: s, Cluster: "shop", Create: true}
 		if keyed {
 			o.KeyFile = filepath.Join(t.TempDir(), "key")
@@ -65,7 +65,7 @@ func TestStoreErrorIsNoDamage(t *testing.T) {
 		reads := map[string]func() error{
 			"object": func() error { return a.Read(t.Context(), b.Files[0], io.Discard) },
 			"log":    func() error { return a.ReadChunk(t.Context(), c, func(*wal.Frame) error { return nil }) },
-			"backup": func() error { _, err := a.backup(t.Context(), b.name()); return err },
+			"backup": func() error { _, err := a.readManifest(t.Context(), b.name()); return err },
 		}
 		s.on = true
 		for what, read := range reads {
@@ -87,7 +87,7 @@ func TestStoreErrorIsNoDamage(t *testing.T) {
 }
 
 // Expire removes the leftovers of a killed upload and keeps uploads in progress.
-func TestBrokenOffUploads(t *testing.T) {
+func TestInterruptedUploads(t *testing.T) {
 	dir := t.TempDir()
 	a, err := Open(t.Context(), Options{URL: "file://" + dir, Cluster: "shop", Create: true})
 	if err != nil {
@@ -96,7 +96,7 @@ func TestBrokenOffUploads(t *testing.T) {
 	if _, err := a.Create(t.Context(), source(t, 4, "one"), nil); err != nil {
 		t.Fatal(err)
 	}
-	old, young := filepath.Join(dir, a.key("log"), tmpMark+"1"), filepath.Join(dir, a.key("log"), tmpMark+"2")
+	old, young := filepath.Join(dir, a.key("log"), tmpPrefix+"1"), filepath.Join(dir, a.key("log"), tmpPrefix+"2")
 	if err := os.MkdirAll(filepath.Dir(old), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestBrokenOffUploads(t *testing.T) {
 	if out, err := a.Expire(t.Context(), Policy{Keep: 1}); err != nil || out.Left != "" {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	if left, err := filepath.Glob(filepath.Join(dir, a.key("log"), tmpMark+"*")); err != nil || !slices.Equal(left, []string{young}) {
+	if left, err := filepath.Glob(filepath.Join(dir, a.key("log"), tmpPrefix+"*")); err != nil || !slices.Equal(left, []string{young}) {
 		t.Fatalf("left: %q, %v", left, err)
 	}
 }

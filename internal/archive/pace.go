@@ -8,19 +8,19 @@ import (
 )
 
 // rateLimiter limits the combined throughput of all readers of an archive.
-type pace struct {
+type rateLimiter struct {
 	rate int64
 	mu   sync.Mutex
 	due  time.Time // when the bytes granted so far are covered by the rate
 }
 
-func newPace(rate int64) *pace { return &pace{rate: rate} }
+func newRateLimiter(rate int64) *rateLimiter { return &rateLimiter{rate: rate} }
 
 // maxLimitedRead caps a single read, to keep a low rate smooth.
-const paceStep = 64 << 10
+const maxLimitedRead = 64 << 10
 
 // wait blocks until n more bytes are allowed.
-func (p *pace) wait(ctx context.Context, n int) error {
+func (p *rateLimiter) wait(ctx context.Context, n int) error {
 	if p.rate <= 0 {
 		return ctx.Err()
 	}
@@ -42,18 +42,20 @@ func (p *pace) wait(ctx context.Context, n int) error {
 	}
 }
 
-func (p *pace) reader(ctx context.Context, r io.Reader) io.Reader { return &paced{p, ctx, r} }
+func (p *rateLimiter) reader(ctx context.Context, r io.Reader) io.Reader {
+	return &rateLimitedReader{p, ctx, r}
+}
 
-type paced struct {
-	p   *pace
+type rateLimitedReader struct {
+	p   *rateLimiter
 	ctx context.Context
 	r   io.Reader
 }
 
 // Read implements io.Reader.
-func (x *paced) Read(b []byte) (int, error) {
-	if x.p.rate > 0 && len(b) > paceStep {
-		b = b[:paceStep]
+func (x *rateLimitedReader) Read(b []byte) (int, error) {
+	if x.p.rate > 0 && len(b) > maxLimitedRead {
+		b = b[:maxLimitedRead]
 	}
 	n, err := x.r.Read(b)
 	if e := x.p.wait(x.ctx, n); e != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // memStore is an in-memory store whose operations take no time.
-type memory struct {
+type memStore struct {
 	mu      sync.Mutex
 	objects map[string][]byte
 	written map[string]time.Time
@@ -23,7 +23,7 @@ type memory struct {
 	fail    func(key string) error
 }
 
-func (m *memory) Put(_ context.Context, key string, r io.Reader, _ int64) error {
+func (m *memStore) Put(_ context.Context, key string, r io.Reader, _ int64) error {
 	b, err := io.ReadAll(r)
 	if err == nil && m.fail != nil {
 		err = m.fail(key)
@@ -38,7 +38,7 @@ func (m *memory) Put(_ context.Context, key string, r io.Reader, _ int64) error 
 	return nil
 }
 
-func (m *memory) Get(_ context.Context, key string) (io.ReadCloser, error) {
+func (m *memStore) Get(_ context.Context, key string) (io.ReadCloser, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	b, ok := m.objects[key]
@@ -48,7 +48,7 @@ func (m *memory) Get(_ context.Context, key string) (io.ReadCloser, error) {
 	return io.NopCloser(bytes.NewReader(b)), nil
 }
 
-func (m *memory) Stat(_ context.Context, key string) (Info, error) {
+func (m *memStore) Stat(_ context.Context, key string) (Info, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	b, ok := m.objects[key]
@@ -58,7 +58,7 @@ func (m *memory) Stat(_ context.Context, key string) (Info, error) {
 	return Info{Key: key, Size: int64(len(b)), Modified: m.written[key]}, nil
 }
 
-func (m *memory) List(_ context.Context, prefix string, fn func(Info) error) error {
+func (m *memStore) List(_ context.Context, prefix string, fn func(Info) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for key, b := range m.objects {
@@ -71,23 +71,23 @@ func (m *memory) List(_ context.Context, prefix string, fn func(Info) error) err
 	return nil
 }
 
-func (m *memory) Delete(_ context.Context, key string) error {
+func (m *memStore) Delete(_ context.Context, key string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.objects, key)
 	return nil
 }
 
-func (m *memory) Renew(_ context.Context, key string) error {
+func (m *memStore) Renew(_ context.Context, key string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.written[key] = time.Now()
 	return nil
 }
 
-func (m *memory) Sweep(context.Context, string, time.Time) error { return nil }
+func (m *memStore) Sweep(context.Context, string, time.Time) error { return nil }
 
-func opened(t *testing.T, m *memory, rate int64) *Archive {
+func openMemArchive(t *testing.T, m *memStore, rate int64) *Archive {
 	t.Helper()
 	if m.objects == nil {
 		m.objects, m.written = map[string][]byte{}, map[string]time.Time{}
@@ -99,8 +99,8 @@ func opened(t *testing.T, m *memory, rate int64) *Archive {
 	return a
 }
 
-// many makes files whose contents are all different.
-func many(t *testing.T, files, size int) Source {
+// distinctFiles makes files whose contents are all different.
+func distinctFiles(t *testing.T, files, size int) Source {
 	t.Helper()
 	var texts []string
 	for i := range files {
@@ -114,10 +114,10 @@ func many(t *testing.T, files, size int) Source {
 func TestRateOfBackup(t *testing.T) {
 	t.Parallel()
 	const rate = 1 << 20
-	src := many(t, 24, 256<<10) // 6 MiB
+	src := distinctFiles(t, 24, 256<<10) // 6 MiB
 	synctest.Test(t, func(t *testing.T) {
-		m := &memory{}
-		a := opened(t, m, rate)
+		m := &memStore{}
+		a := openMemArchive(t, m, rate)
 		timed := func(what string, bytes int64, do func() error) {
 			t.Helper()
 			began := time.Now()
@@ -145,11 +145,11 @@ func (s Source) bytes() (n int64) {
 }
 
 // A throttled reader returns when its context ends.
-func TestPaceEnds(t *testing.T) {
+func TestRateLimiterHonorsContext(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := io.Copy(io.Discard, newPace(1<<20).reader(ctx, bytes.NewReader(make([]byte, 1<<20)))); !errors.Is(err, context.Canceled) {
+	if _, err := io.Copy(io.Discard, newRateLimiter(1<<20).reader(ctx, bytes.NewReader(make([]byte, 1<<20)))); !errors.Is(err, context.Canceled) {
 		t.Fatalf("a cancelled reader: %v", err)
 	}
 }
@@ -159,9 +159,9 @@ func TestPaceEnds(t *testing.T) {
 func TestBackupResumes(t *testing.T) {
 	t.Parallel()
 	const files, size = 40, 8 << 10
-	src := many(t, files, size)
-	m := &memory{}
-	a := opened(t, m, 0)
+	src := distinctFiles(t, files, size)
+	m := &memStore{}
+	a := openMemArchive(t, m, 0)
 	before := m.puts.Load()
 	broken := errors.New("broken off")
 	var attempts, sent int64

@@ -20,15 +20,15 @@ import (
 // request can be retried and its checksum is known in advance, as buckets with Object Lock require.
 const partBytes = 8 << 20
 
-// s3 keeps objects in a bucket.
-type s3 struct {
+// s3Store keeps objects in a bucket.
+type s3Store struct {
 	client *minio.Client
-	login  *login
+	creds  *credentialChain
 	bucket string
 	prefix string // empty, or ending in a slash
 }
 
-func newS3(u *url.URL, l *login) (*s3, error) {
+func newS3(u *url.URL, l *credentialChain) (*s3Store, error) {
 	q := u.Query()
 	endpoint := q.Get("endpoint")
 	if endpoint == "" {
@@ -60,10 +60,10 @@ func newS3(u *url.URL, l *login) (*s3, error) {
 	if prefix != "" {
 		prefix += "/"
 	}
-	return &s3{client: c, login: l, bucket: u.Host, prefix: prefix}, nil
+	return &s3Store{client: c, creds: l, bucket: u.Host, prefix: prefix}, nil
 }
 
-func (s *s3) fault(key string, err error) error {
+func (s *s3Store) wrapError(key string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (s *s3) fault(key string, err error) error {
 	case r.Code == minio.NoSuchKey || r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket:
 		err = ErrNotFound
 	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
-		if why := s.login.missing(); why != nil {
+		if why := s.creds.missing(); why != nil {
 			err = fmt.Errorf("%w %w", err, why)
 		}
 	}
@@ -79,7 +79,7 @@ func (s *s3) fault(key string, err error) error {
 }
 
 // Put implements Store.
-func (s *s3) Put(ctx context.Context, key string, r io.Reader, size int64) error {
+func (s *s3Store) Put(ctx context.Context, key string, r io.Reader, size int64) error {
 	// Not every server accepts chunked signing for parts. Send them unchunked and sign their MD5
 	// instead.
 	o := minio.PutObjectOptions{PartSize: partBytes, ContentType: "application/octet-stream", SendContentMd5: true, DisableContentSha256: size > partBytes}
@@ -87,44 +87,44 @@ func (s *s3) Put(ctx context.Context, key string, r io.Reader, size int64) error
 		o.SendContentMd5 = false // no multipart there, so the whole object would be buffered
 	}
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, r, size, o)
-	return s.fault(key, err)
+	return s.wrapError(key, err)
 }
 
 // Renew implements Store by copying the object onto itself.
-func (s *s3) Renew(ctx context.Context, key string) error {
+func (s *s3Store) Renew(ctx context.Context, key string) error {
 	at := s.prefix + key
 	_, err := s.client.CopyObject(ctx, minio.CopyDestOptions{Bucket: s.bucket, Object: at, ReplaceMetadata: true}, minio.CopySrcOptions{Bucket: s.bucket, Object: at})
-	return s.fault(key, err)
+	return s.wrapError(key, err)
 }
 
 // Get implements Store.
-func (s *s3) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	o, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
 	if err != nil {
-		return nil, s.fault(key, err)
+		return nil, s.wrapError(key, err)
 	}
 	if _, err := o.Stat(); err != nil { // GetObject is lazy
-		return nil, errors.Join(s.fault(key, err), o.Close())
+		return nil, errors.Join(s.wrapError(key, err), o.Close())
 	}
 	return o, nil
 }
 
 // Stat implements Store.
-func (s *s3) Stat(ctx context.Context, key string) (Info, error) {
+func (s *s3Store) Stat(ctx context.Context, key string) (Info, error) {
 	o, err := s.client.StatObject(ctx, s.bucket, s.prefix+key, minio.StatObjectOptions{})
 	if err != nil {
-		return Info{}, s.fault(key, err)
+		return Info{}, s.wrapError(key, err)
 	}
 	return Info{Key: key, Size: o.Size, Modified: o.LastModified, Expires: o.Expiration}, nil
 }
 
 // List implements Store.
-func (s *s3) List(ctx context.Context, prefix string, fn func(Info) error) error {
+func (s *s3Store) List(ctx context.Context, prefix string, fn func(Info) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for o := range s.client.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}) {
 		if o.Err != nil {
-			return s.fault(prefix, o.Err)
+			return s.wrapError(prefix, o.Err)
 		}
 		if err := fn(Info{Key: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified}); err != nil {
 			return err
@@ -134,24 +134,24 @@ func (s *s3) List(ctx context.Context, prefix string, fn func(Info) error) error
 }
 
 // Delete implements Store.
-func (s *s3) Delete(ctx context.Context, key string) error {
-	return s.fault(key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
+func (s *s3Store) Delete(ctx context.Context, key string) error {
+	return s.wrapError(key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
 }
 
 // Sweep implements Store. The parts of incomplete uploads use space but do not appear in object
 // listings.
-func (s *s3) Sweep(ctx context.Context, prefix string, before time.Time) error {
+func (s *s3Store) Sweep(ctx context.Context, prefix string, before time.Time) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for u := range s.client.ListIncompleteUploads(ctx, s.bucket, s.prefix+prefix, true) {
 		if u.Err != nil {
-			return s.fault(prefix, u.Err)
+			return s.wrapError(prefix, u.Err)
 		}
 		if !u.Initiated.Before(before) {
 			continue
 		}
 		if err := s.client.RemoveIncompleteUpload(ctx, s.bucket, u.Key); err != nil {
-			return s.fault(prefix, err)
+			return s.wrapError(prefix, err)
 		}
 	}
 	return ctx.Err()

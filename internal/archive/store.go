@@ -48,7 +48,7 @@ const (
 )
 
 // needsRenewal reports whether an object that is being reused must be renewed.
-func (i Info) old(now time.Time) bool {
+func (i Info) needsRenewal(now time.Time) bool {
 	age := now.Sub(i.Modified)
 	return age > renewAfter || !i.Expires.IsZero() && age > renewExpiring
 }
@@ -92,7 +92,7 @@ func OpenStore(text string) (Store, error) {
 		}
 		return newFileStore(u.Path), nil
 	case "s3":
-		return newS3(u, newLogin(""))
+		return newS3(u, newCredentialChain(""))
 	}
 	return nil, fmt.Errorf("archive url %q: want file:///path or s3://bucket/prefix?endpoint=host", text)
 }
@@ -109,7 +109,7 @@ func CheckURL(text string) error {
 // fileStore keeps objects as files below a folder.
 type fileStore struct{ dir string }
 
-const tmpMark = ".tmp-"
+const tmpPrefix = ".tmp-"
 
 // newFileStore returns a store for dir. Only Put creates the directory, so reading from a
 // misspelled path leaves nothing behind.
@@ -123,10 +123,10 @@ func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return fmt.Errorf("archive: %w", err)
 	}
-	if err := makeSynced(filepath.Dir(path), s.dir); err != nil {
+	if err := mkdirAllSynced(filepath.Dir(path), s.dir); err != nil {
 		return fmt.Errorf("archive: %w", err)
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), tmpMark+"*")
+	f, err := os.CreateTemp(filepath.Dir(path), tmpPrefix+"*")
 	if err != nil {
 		return fmt.Errorf("archive: %w", err)
 	}
@@ -143,11 +143,11 @@ func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (
 }
 
 // mkdirAllSynced creates the directories from base down to dir and syncs each parent.
-func makeSynced(dir, base string) error {
+func mkdirAllSynced(dir, base string) error {
 	if _, err := os.Stat(dir); err == nil || len(dir) <= len(base) {
 		return nil
 	}
-	if err := makeSynced(filepath.Dir(dir), base); err != nil {
+	if err := mkdirAllSynced(filepath.Dir(dir), base); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
@@ -188,7 +188,7 @@ func (s *fileStore) Stat(_ context.Context, key string) (Info, error) {
 // List implements Store.
 func (s *fileStore) List(ctx context.Context, prefix string, fn func(Info) error) error {
 	return s.walk(ctx, prefix, func(i Info) error {
-		if strings.HasPrefix(path.Base(i.Key), tmpMark) {
+		if strings.HasPrefix(path.Base(i.Key), tmpPrefix) {
 			return nil
 		}
 		return fn(i)
@@ -232,7 +232,7 @@ func (s *fileStore) Renew(_ context.Context, key string) error {
 // Sweep implements Store.
 func (s *fileStore) Sweep(ctx context.Context, prefix string, before time.Time) error {
 	return s.walk(ctx, prefix, func(i Info) error {
-		if strings.HasPrefix(path.Base(i.Key), tmpMark) && i.Modified.Before(before) {
+		if strings.HasPrefix(path.Base(i.Key), tmpPrefix) && i.Modified.Before(before) {
 			return s.Delete(ctx, i.Key)
 		}
 		return nil

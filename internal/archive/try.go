@@ -12,7 +12,7 @@ import (
 
 // CheckWritable checks that a node can write to the store by creating and deleting a small object.
 // It does not create a missing directory.
-func Try(ctx context.Context, text, node string) error {
+func CheckWritable(ctx context.Context, text, node string) error {
 	s, err := OpenStore(text)
 	if err != nil {
 		return err
@@ -22,8 +22,8 @@ func Try(ctx context.Context, text, node string) error {
 			return fmt.Errorf("archive: %w", err)
 		}
 	}
-	key, said := "try/"+node, time.Now().UTC().Format(time.RFC3339)
-	if err := s.Put(ctx, key, strings.NewReader(said), int64(len(said))); err != nil {
+	key, body := "try/"+node, time.Now().UTC().Format(time.RFC3339)
+	if err := s.Put(ctx, key, strings.NewReader(body), int64(len(body))); err != nil {
 		return err
 	}
 	if err := s.Delete(ctx, key); err != nil && !errors.Is(err, ErrNotFound) {

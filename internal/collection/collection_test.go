@@ -123,7 +123,7 @@ func (s *state) word(n int) []byte {
 
 // forEachSeed runs fn for several seeds. The number of distinct words determines how large the
 // collections grow.
-func lives(t *testing.T, fn func(s *state, words int)) {
+func forEachSeed(t *testing.T, fn func(s *state, words int)) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			s := newState(t, seed)
@@ -157,7 +157,7 @@ func must[T any](t *testing.T) func(v T, err error) T {
 }
 
 func TestHash(t *testing.T) {
-	lives(t, func(s *state, words int) {
+	forEachSeed(t, func(s *state, words int) {
 		model := map[string]string{}
 		check := func(v kv.View, what string) {
 			s.Helper()
@@ -231,7 +231,7 @@ func TestHash(t *testing.T) {
 }
 
 func TestSet(t *testing.T) {
-	lives(t, func(s *state, words int) {
+	forEachSeed(t, func(s *state, words int) {
 		model := map[string]bool{}
 		var set Set
 		for i := range 1500 {
@@ -272,7 +272,7 @@ func TestSet(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	lives(t, func(s *state, words int) {
+	forEachSeed(t, func(s *state, words int) {
 		var model []string
 		var l List
 		for i := range 1500 {
@@ -317,9 +317,9 @@ func TestList(t *testing.T) {
 						if n == 16 {
 							at = min(at, 3) // insert repeatedly at the same point
 						}
-						var place Place
-						if err := l.Each(at, left, func(p Place, e []byte) bool {
-							place = p.Keep()
+						var place ListPos
+						if err := l.Each(at, left, func(p ListPos, e []byte) bool {
+							place = p.Clone()
 							if string(e) != model[at] {
 								s.Fatalf("element %d: %.20q, want %.20q", at, e, model[at])
 							}
@@ -329,7 +329,7 @@ func TestList(t *testing.T) {
 						}
 						switch n {
 						case 17:
-							if err := l.Remove([]Place{place}); err != nil {
+							if err := l.Remove([]ListPos{place}); err != nil {
 								return err
 							}
 							model = slices.Delete(model, at, at+1)
@@ -350,7 +350,7 @@ func TestList(t *testing.T) {
 					}
 				}
 				var got []string
-				if err := l.Each(0, false, func(_ Place, e []byte) bool { got = append(got, string(e)); return true }); err != nil {
+				if err := l.Each(0, false, func(_ ListPos, e []byte) bool { got = append(got, string(e)); return true }); err != nil {
 					return err
 				}
 				if !slices.Equal(got, model) || l.Len() != len(model) {
@@ -369,13 +369,13 @@ func TestList(t *testing.T) {
 }
 
 // There is always a name between two others, and it never ends in a zero byte.
-func TestMiddle(t *testing.T) {
+func TestNameBetween(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	place := func(pos byte) []byte { return []byte{layout.NameElement, 0x80, 0, 0, 0, 0, 0, 0, pos} }
 	for range 200 {
 		low, high := place(1), place(2)
 		for range 300 {
-			m := middle(low, high)
+			m := nameBetween(low, high)
 			if bytes.Compare(low, m) >= 0 || bytes.Compare(m, high) >= 0 || m[len(m)-1] == 0 {
 				t.Fatalf("between %x and %x: %x", low, high, m)
 			}
@@ -389,7 +389,7 @@ func TestMiddle(t *testing.T) {
 }
 
 func TestZSet(t *testing.T) {
-	lives(t, func(s *state, words int) {
+	forEachSeed(t, func(s *state, words int) {
 		model := map[string]float64{}
 		var z ZSet
 		sorted := func() []string {
@@ -416,20 +416,20 @@ func TestZSet(t *testing.T) {
 						if s.IntN(4) == 0 {
 							score = s.NormFloat64() * 1e6
 						}
-						if err := z.Set(Scored{m, score}, want, there); err != nil {
+						if err := z.Set(ScoredMember{m, score}, want, there); err != nil {
 							return err
 						}
 						model[string(m)] = score
 					case n < 8 && there:
-						if err := z.Remove(Scored{m, want}); err != nil {
+						if err := z.Remove(ScoredMember{m, want}); err != nil {
 							return err
 						}
 						delete(model, string(m))
 					case len(model) > 0:
 						low := s.IntN(2) == 0
-						var cut []Scored
-						if err := z.Range(0, !low, func(e Scored) bool {
-							cut = append(cut, Scored{bytes.Clone(e.Member), e.Score})
+						var cut []ScoredMember
+						if err := z.Range(0, !low, func(e ScoredMember) bool {
+							cut = append(cut, ScoredMember{bytes.Clone(e.Member), e.Score})
 							return len(cut) < 3
 						}); err != nil {
 							return err
@@ -437,7 +437,7 @@ func TestZSet(t *testing.T) {
 						if !low {
 							slices.Reverse(cut)
 						}
-						if err := z.Cut(cut, low, !low); err != nil {
+						if err := z.RemoveRun(cut, low, !low); err != nil {
 							return err
 						}
 						for _, e := range cut {
@@ -447,7 +447,7 @@ func TestZSet(t *testing.T) {
 				}
 				want := sorted()
 				var got []string
-				if err := z.All(func(e Scored) bool {
+				if err := z.All(func(e ScoredMember) bool {
 					if e.Score != model[string(e.Member)] {
 						s.Fatalf("%q has %v, want %v", e.Member, e.Score, model[string(e.Member)])
 					}
@@ -461,7 +461,7 @@ func TestZSet(t *testing.T) {
 				}
 				if len(want) > 0 {
 					at := s.IntN(len(want))
-					if rank := must[int](s.T)(z.Rank(Scored{[]byte(want[at]), model[want[at]]}, false)); rank != at {
+					if rank := must[int](s.T)(z.Rank(ScoredMember{[]byte(want[at]), model[want[at]]}, false)); rank != at {
 						s.Fatalf("rank %d, want %d", rank, at)
 					}
 				}

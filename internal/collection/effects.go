@@ -13,11 +13,11 @@ import (
 
 // Element is an element of a collection, as a record of the log sets or removes it.
 type Element struct {
-	Type  kv.Type
-	Name  []byte // field, member or stream entry ID; nil for a list element
-	Value []byte // field value, list element, score as text, or a stream entry joined by spaces
-	Until int64  // expiry time of a field in Unix milliseconds; 0 means never
-	texts [][]byte
+	Type     kv.Type
+	Name     []byte // field, member or stream entry ID; nil for a list element
+	Value    []byte // field value, list element, score as text, or a stream entry joined by spaces
+	ExpireAt int64  // expiry time of a field in Unix milliseconds; 0 means never
+	texts    [][]byte
 }
 
 // ElementOf decodes the name and value of a collection row. ok is false for rows that are not
@@ -27,7 +27,7 @@ func ElementOf(name, value []byte) (e Element, ok bool) {
 	case layout.NameField:
 		e = Element{Type: kv.TypeHash, Name: name[hashedHead:]}
 		if len(value) > 0 {
-			e.Until, e.Value = splitTime(value)
+			e.ExpireAt, e.Value = splitTime(value)
 		}
 	case layout.NameMember:
 		e = Element{Type: kv.TypeSet, Name: name[hashedHead:]}
@@ -44,7 +44,7 @@ func ElementOf(name, value []byte) (e Element, ok bool) {
 		}
 		e = Element{Type: kv.TypeStream, Name: streamIDOf(name[1:]).AppendText(nil)}
 		if len(value) > 0 {
-			Texts(value, func(int) {}, func(t []byte) { e.texts = append(e.texts, t) })
+			DecodeEntry(value, func(int) {}, func(t []byte) { e.texts = append(e.texts, t) })
 			e.Value = bytes.Join(e.texts, []byte{' '})
 		}
 	default:
@@ -71,8 +71,8 @@ func Elements(typ kv.Type, body []byte) (list []Element) {
 	case kv.TypeHash:
 		var h Hash
 		if err = h.Open(nil, nil, e, true); err == nil {
-			err = h.EachUntil(func(field, value []byte, expireAt int64) bool {
-				list = append(list, Element{Type: typ, Name: field, Value: value, Until: expireAt})
+			err = h.EachWithExpiry(func(field, value []byte, expireAt int64) bool {
+				list = append(list, Element{Type: typ, Name: field, Value: value, ExpireAt: expireAt})
 				return true
 			})
 		}
@@ -84,12 +84,12 @@ func Elements(typ kv.Type, body []byte) (list []Element) {
 	case kv.TypeZSet:
 		var z ZSet
 		if err = z.Open(nil, nil, e, true); err == nil {
-			err = z.All(func(e Scored) bool { return add(e.Member, scoreText(e.Score)) })
+			err = z.All(func(e ScoredMember) bool { return add(e.Member, scoreText(e.Score)) })
 		}
 	case kv.TypeList:
 		var l List
 		if err = l.Open(nil, nil, e, true); err == nil {
-			err = l.Each(0, false, func(_ Place, value []byte) bool { return add(nil, value) })
+			err = l.Each(0, false, func(_ ListPos, value []byte) bool { return add(nil, value) })
 		}
 	}
 	if err != nil && !errors.Is(err, kv.ErrInconsistent) {

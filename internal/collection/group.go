@@ -18,14 +18,14 @@ type Group struct {
 	Read    int64    // entries read so far; -1 if that is not known
 	Pending int
 
-	s          *Stream
-	id         kv.ID
-	lowest     StreamID // lower bound on the IDs of pending entries
-	lowestGone bool
-	next       uint32 // number of the next consumer
-	changed    bool
-	known      map[uint32]*Consumer
-	name       []byte // scratch
+	s           *Stream
+	id          kv.ID
+	lowest      StreamID // lower bound on the IDs of pending entries
+	lowestStale bool
+	next        uint32 // number of the next consumer
+	changed     bool
+	consumers   map[uint32]*Consumer
+	name        []byte // scratch
 }
 
 // Consumer is a member of a consumer group.
@@ -39,11 +39,11 @@ type Consumer struct {
 }
 
 // PendingEntry is an entry that was delivered to a consumer but not yet acknowledged.
-type Pending struct {
-	ID       StreamID
-	Consumer uint32 // see Group.ConsumerByNumber
-	At       int64  // time of the last delivery in Unix milliseconds
-	Times    uint64 // number of deliveries
+type PendingEntry struct {
+	ID          StreamID
+	Consumer    uint32 // see Group.ConsumerByNumber
+	DeliveredAt int64  // time of the last delivery in Unix milliseconds
+	Deliveries  uint64 // number of deliveries
 }
 
 func groupRow(name []byte) []byte { return append([]byte{layout.NameGroup}, name...) }
@@ -64,7 +64,7 @@ func (s *Stream) groupOf(name, value []byte) (*Group, error) {
 	g := &Group{Name: bytes.Clone(name), s: s}
 	id, b, ok := layout.SplitID(value)
 	if !ok || len(b) < 2*streamIDLen+3 {
-		return nil, errBody
+		return nil, errBadMeta
 	}
 	g.id, g.Last, g.lowest = id, streamIDOf(b), streamIDOf(b[streamIDLen:])
 	b = b[2*streamIDLen:]
@@ -72,7 +72,7 @@ func (s *Stream) groupOf(name, value []byte) (*Group, error) {
 	for i := range numbers {
 		v, size := binary.Uvarint(b)
 		if size <= 0 {
-			return nil, errBody
+			return nil, errBadMeta
 		}
 		numbers[i], b = v, b[size:]
 	}
@@ -125,7 +125,7 @@ func (g *Group) Remove() error {
 
 // Save writes the changes to the group and its consumers.
 func (g *Group) Save() error {
-	for _, c := range g.known {
+	for _, c := range g.consumers {
 		if c.changed {
 			if err := g.set(g.consumerRow(c.number), c.encode()); err != nil {
 				return err
@@ -136,12 +136,12 @@ func (g *Group) Save() error {
 	if !g.changed {
 		return nil
 	}
-	if g.lowestGone && g.Pending > 0 {
-		if err := g.Each(nil, StreamID{}, LastStreamID, func(p Pending) bool { g.lowest = p.ID; return false }); err != nil {
+	if g.lowestStale && g.Pending > 0 {
+		if err := g.Each(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool { g.lowest = p.ID; return false }); err != nil {
 			return err
 		}
 	}
-	g.changed, g.lowestGone = false, false
+	g.changed, g.lowestStale = false, false
 	b := g.lowest.appendRow(g.Last.appendRow(g.id.Append(nil)))
 	for _, v := range [...]uint64{uint64(g.Read + 1), uint64(g.Pending), uint64(g.next)} {
 		b = binary.AppendUvarint(b, v)
@@ -169,8 +169,8 @@ func (c *Consumer) encode() []byte {
 }
 
 // ConsumerByNumber returns the consumer with the given number.
-func (g *Group) Owner(number uint32) (*Consumer, error) {
-	if c := g.known[number]; c != nil {
+func (g *Group) ConsumerByNumber(number uint32) (*Consumer, error) {
+	if c := g.consumers[number]; c != nil {
 		return c, nil
 	}
 	b, ok, err := g.s.rows.Row(g.id, g.consumerRow(number))
@@ -179,20 +179,20 @@ func (g *Group) Owner(number uint32) (*Consumer, error) {
 	}
 	seen, n := binary.Uvarint(b)
 	if !ok || n <= 0 {
-		return nil, errBody
+		return nil, errBadMeta
 	}
 	pending, m := binary.Uvarint(b[n:])
 	if m <= 0 {
-		return nil, errBody
+		return nil, errBadMeta
 	}
-	return g.know(&Consumer{Name: bytes.Clone(b[n+m:]), Seen: int64(seen), Pending: int(pending), number: number}), nil
+	return g.cacheConsumer(&Consumer{Name: bytes.Clone(b[n+m:]), Seen: int64(seen), Pending: int(pending), number: number}), nil
 }
 
-func (g *Group) know(c *Consumer) *Consumer {
-	if g.known == nil {
-		g.known = map[uint32]*Consumer{}
+func (g *Group) cacheConsumer(c *Consumer) *Consumer {
+	if g.consumers == nil {
+		g.consumers = map[uint32]*Consumer{}
 	}
-	g.known[c.number] = c
+	g.consumers[c.number] = c
 	return c
 }
 
@@ -208,9 +208,9 @@ func (g *Group) Consumer(name []byte) (*Consumer, error) {
 func (g *Group) consumerOf(b []byte) (*Consumer, error) {
 	number, n := binary.Uvarint(b)
 	if n <= 0 {
-		return nil, errBody
+		return nil, errBadMeta
 	}
-	return g.Owner(uint32(number))
+	return g.ConsumerByNumber(uint32(number))
 }
 
 // NewConsumer creates a consumer. The name must not be in use.
@@ -218,7 +218,7 @@ func (g *Group) NewConsumer(name []byte, now int64) (*Consumer, error) {
 	if len(name) > MaxMember {
 		return nil, ErrTooLong
 	}
-	c := g.know(&Consumer{Name: bytes.Clone(name), Seen: now, number: g.next, changed: true})
+	c := g.cacheConsumer(&Consumer{Name: bytes.Clone(name), Seen: now, number: g.next, changed: true})
 	g.next++
 	g.changed = true
 	return c, g.set(nameRow(name), binary.AppendUvarint(nil, uint64(c.number)))
@@ -226,11 +226,11 @@ func (g *Group) NewConsumer(name []byte, now int64) (*Consumer, error) {
 
 // seenWriteInterval is the minimum time, in milliseconds, between writes that only update
 // Consumer.Seen.
-const seenAgain = 1000
+const seenWriteInterval = 1000
 
 // MarkSeen records activity of the consumer at now.
-func (c *Consumer) See(now int64) {
-	if now-c.Seen >= seenAgain || c.changed {
+func (c *Consumer) MarkSeen(now int64) {
+	if now-c.Seen >= seenWriteInterval || c.changed {
 		c.Seen, c.changed = now, true
 	}
 }
@@ -255,15 +255,15 @@ func (g *Group) Consumers(fn func(*Consumer) error) error {
 // RemoveConsumer removes a consumer and its pending entries.
 func (g *Group) RemoveConsumer(c *Consumer) error {
 	var ids []StreamID
-	if err := g.Each(c, StreamID{}, LastStreamID, func(p Pending) bool { ids = append(ids, p.ID); return true }); err != nil {
+	if err := g.Each(c, StreamID{}, LastStreamID, func(p PendingEntry) bool { ids = append(ids, p.ID); return true }); err != nil {
 		return err
 	}
 	for _, id := range ids {
-		if _, err := g.Confirm(id); err != nil {
+		if _, err := g.Ack(id); err != nil {
 			return err
 		}
 	}
-	delete(g.known, c.number)
+	delete(g.consumers, c.number)
 	if err := g.delete(g.consumerRow(c.number)); err != nil {
 		return err
 	}
@@ -276,15 +276,15 @@ func (g *Group) deliveredRow(number uint32, id StreamID) []byte {
 	return id.appendRow(g.consumerRow(number))
 }
 
-func pendingOf(id StreamID, b []byte) Pending {
+func pendingOf(id StreamID, b []byte) PendingEntry {
 	number, n := binary.Uvarint(b)
 	at, m := binary.Uvarint(b[max(n, 0):])
 	times, _ := binary.Uvarint(b[max(n+m, 0):])
-	return Pending{id, uint32(number), int64(at), times}
+	return PendingEntry{id, uint32(number), int64(at), times}
 }
 
 // Lookup returns the pending entry with the given ID, if there is one.
-func (g *Group) Lookup(id StreamID) (p Pending, ok bool, err error) {
+func (g *Group) Lookup(id StreamID) (p PendingEntry, ok bool, err error) {
 	if g.Pending == 0 {
 		return p, false, nil
 	}
@@ -297,7 +297,7 @@ func (g *Group) Lookup(id StreamID) (p Pending, ok bool, err error) {
 
 // Each calls fn for the pending entries in [from, to] until it returns false. If c is not nil, it
 // visits only that consumer's entries.
-func (g *Group) Each(c *Consumer, from, to StreamID, fn func(Pending) bool) error {
+func (g *Group) Each(c *Consumer, from, to StreamID, fn func(PendingEntry) bool) error {
 	if from.Compare(g.lowest) < 0 {
 		from = g.lowest // start after the tombstones of acknowledged entries
 	}
@@ -312,7 +312,7 @@ func (g *Group) Each(c *Consumer, from, to StreamID, fn func(Pending) bool) erro
 		p, ok, err := g.Lookup(id)
 		if err != nil || !ok {
 			if inner = err; err == nil {
-				inner = errBody
+				inner = errBadMeta
 			}
 			return false
 		}
@@ -326,19 +326,19 @@ func (g *Group) Each(c *Consumer, from, to StreamID, fn func(Pending) bool) erro
 
 // Deliver makes p pending for c, taking it from its previous consumer if there is one. p.Consumer
 // is ignored.
-func (g *Group) Give(c *Consumer, p Pending) error {
+func (g *Group) Deliver(c *Consumer, p PendingEntry) error {
 	was, ok, err := g.Lookup(p.ID)
 	if err != nil {
 		return err
 	}
 	if !ok || was.Consumer != c.number {
 		if ok {
-			if err := g.take(was); err != nil {
+			if err := g.unassign(was); err != nil {
 				return err
 			}
 		} else {
 			if g.Pending == 0 || p.ID.Compare(g.lowest) < 0 {
-				g.lowest, g.lowestGone = p.ID, false
+				g.lowest, g.lowestStale = p.ID, false
 			}
 			g.Pending++
 			g.changed = true
@@ -350,13 +350,13 @@ func (g *Group) Give(c *Consumer, p Pending) error {
 		}
 	}
 	b := binary.AppendUvarint(nil, uint64(c.number))
-	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(p.At)), p.Times)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(p.DeliveredAt)), p.Deliveries)
 	return g.set(pendingRow(p.ID), b)
 }
 
 // unassign removes a pending entry from its consumer.
-func (g *Group) take(p Pending) error {
-	c, err := g.Owner(p.Consumer)
+func (g *Group) unassign(p PendingEntry) error {
+	c, err := g.ConsumerByNumber(p.Consumer)
 	if err != nil {
 		return err
 	}
@@ -366,17 +366,17 @@ func (g *Group) take(p Pending) error {
 }
 
 // Ack removes an entry from the pending list and reports whether it was pending.
-func (g *Group) Confirm(id StreamID) (bool, error) {
+func (g *Group) Ack(id StreamID) (bool, error) {
 	p, ok, err := g.Lookup(id)
 	if !ok || err != nil {
 		return false, err
 	}
-	if err := g.take(p); err != nil {
+	if err := g.unassign(p); err != nil {
 		return false, err
 	}
 	g.Pending--
 	g.changed = true
-	g.lowestGone = g.lowestGone || id == g.lowest
+	g.lowestStale = g.lowestStale || id == g.lowest
 	return true, g.delete(pendingRow(id))
 }
 
@@ -388,7 +388,7 @@ func CopyGroups(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID) error {
 	for err == nil && it.Next() {
 		group, rest, ok := layout.SplitID(it.Value())
 		if !ok {
-			err = errBody
+			err = errBadMeta
 			break
 		}
 		var copied kv.ID

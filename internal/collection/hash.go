@@ -17,10 +17,10 @@ type Hash struct {
 // Open initializes h from the entry of key. If ok is false, the hash is empty.
 func (h *Hash) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	h.now = 0
-	if err := h.open(rows, kv.TypeHash, key, e, ok); err != nil || !h.timed() {
+	if err := h.open(rows, kv.TypeHash, key, e, ok); err != nil || !h.hasTTLs() {
 		return err
 	}
-	return h.openTimes()
+	return h.openTTLs()
 }
 
 // Above these limits Redis switches a hash from listpack to hashtable, which OBJECT ENCODING
@@ -31,18 +31,18 @@ const (
 )
 
 // fieldPos is the byte range of a field in a packed hash.
-type place struct{ from, to int }
+type fieldPos struct{ from, to int }
 
 // find looks a field up in a packed hash, expired or not.
-func (h *Hash) find(field []byte) (at place, value []byte, expireAt int64, ok bool) {
+func (h *Hash) find(field []byte) (at fieldPos, value []byte, expireAt int64, ok bool) {
 	for b := h.elements(); len(b) > 0; {
 		f, v, expireAt, next := h.element(b)
 		if string(f) == string(field) {
-			return place{len(h.rest) - len(b), len(h.rest) - len(next)}, v, expireAt, true
+			return fieldPos{len(h.rest) - len(b), len(h.rest) - len(next)}, v, expireAt, true
 		}
 		b = next
 	}
-	return place{}, nil, 0, false
+	return fieldPos{}, nil, 0, false
 }
 
 // Get returns the value of a field. It is valid until the next call.
@@ -56,50 +56,52 @@ func (h *Hash) Lookup(field []byte) (value []byte, expireAt int64, ok bool, err 
 	if h.id == 0 {
 		_, value, expireAt, ok = h.find(field)
 	} else {
-		value, ok, err = h.rows.Row(h.id, h.hashed(layout.NameField, field))
+		value, ok, err = h.rows.Row(h.id, h.hashedName(layout.NameField, field))
 		if !ok || err != nil {
 			return nil, 0, false, err
 		}
 		expireAt, value = splitTime(value)
 	}
-	if h.hides(expireAt) {
+	if h.expired(expireAt) {
 		return nil, 0, false, nil
 	}
 	return value, expireAt, ok, nil
 }
 
 // Set sets a field without a TTL, and reports whether the field is new.
-func (h *Hash) Set(field, value []byte) (added bool, err error) { return h.SetUntil(field, value, 0) }
+func (h *Hash) Set(field, value []byte) (added bool, err error) {
+	return h.SetWithExpiry(field, value, 0)
+}
 
 // SetWithExpiry sets a field that expires at expireAt (Unix milliseconds, 0 for never), and reports
 // whether the field is new. value must not alias the hash's memory.
-func (h *Hash) SetUntil(field, value []byte, expireAt int64) (added bool, err error) {
+func (h *Hash) SetWithExpiry(field, value []byte, expireAt int64) (added bool, err error) {
 	if len(field) > MaxMember {
 		return false, ErrTooLong
 	}
 	if h.n >= hashListpack || len(field) > hashListpackValue || len(value) > hashListpackValue {
-		h.mark(layout.FlagLarge)
+		h.setFlag(layout.FlagLarge)
 	}
 	if expireAt != 0 {
-		h.noteTime(expireAt)
+		h.trackExpiry(expireAt)
 	}
 	if h.id == 0 {
 		at, _, was, ok := h.find(field)
-		size := textLen(field) + textLen(value)
-		if ok && h.keeps(len(h.rest)-(at.to-at.from)+size) || !ok && h.fits(size) {
+		size := encodedLen(field) + encodedLen(value)
+		if ok && h.staysPacked(len(h.rest)-(at.to-at.from)+size) || !ok && h.fits(size) {
 			h.body = h.appendElement(h.body[:0], field, value, expireAt)
 			if !ok {
-				at = place{len(h.rest), len(h.rest)}
+				at = fieldPos{len(h.rest), len(h.rest)}
 				h.n++
 			}
 			h.replace(at.from, at.to, h.body)
-			return !ok || h.hides(was), nil
+			return !ok || h.expired(was), nil
 		}
 		if err := h.unpack(); err != nil {
 			return false, err
 		}
 	}
-	name := h.hashed(layout.NameField, field)
+	name := h.hashedName(layout.NameField, field)
 	row, ok, err := h.rows.Row(h.id, name)
 	if err != nil {
 		return false, err
@@ -115,11 +117,11 @@ func (h *Hash) SetUntil(field, value []byte, expireAt int64) (added bool, err er
 	if err := h.setRow(name, h.body); err != nil {
 		return false, err
 	}
-	return !ok || h.hides(was), h.index(field, was, expireAt)
+	return !ok || h.expired(was), h.updateExpiryIndex(field, was, expireAt)
 }
 
 // setFlag sets a flag that is never cleared.
-func (h *head) mark(flag byte) {
+func (h *head) setFlag(flag byte) {
 	if h.flags&flag == 0 {
 		h.flags |= flag
 		h.changed = true
@@ -129,16 +131,16 @@ func (h *head) mark(flag byte) {
 // unpack moves each field to its own row.
 func (h *Hash) unpack() error {
 	b := h.elements()
-	if err := h.spread(); err != nil {
+	if err := h.beginUnpacked(); err != nil {
 		return err
 	}
 	for len(b) > 0 {
 		f, v, expireAt, next := h.element(b)
 		h.body = append(binary.AppendUvarint(h.body[:0], uint64(expireAt)), v...)
-		if err := h.setRow(h.hashed(layout.NameField, f), h.body); err != nil {
+		if err := h.setRow(h.hashedName(layout.NameField, f), h.body); err != nil {
 			return err
 		}
-		if err := h.index(f, 0, expireAt); err != nil {
+		if err := h.updateExpiryIndex(f, 0, expireAt); err != nil {
 			return err
 		}
 		b = next
@@ -154,9 +156,9 @@ func (h *Hash) Delete(field []byte) (bool, error) {
 			h.replace(at.from, at.to, nil)
 			h.n--
 		}
-		return ok && !h.hides(expireAt), nil
+		return ok && !h.expired(expireAt), nil
 	}
-	name := h.hashed(layout.NameField, field)
+	name := h.hashedName(layout.NameField, field)
 	row, ok, err := h.rows.Row(h.id, name)
 	if !ok || err != nil {
 		return false, err
@@ -167,21 +169,21 @@ func (h *Hash) Delete(field []byte) (bool, error) {
 	if err := h.deleteRow(name); err != nil {
 		return false, err
 	}
-	return !h.hides(expireAt), h.index(field, expireAt, 0)
+	return !h.expired(expireAt), h.updateExpiryIndex(field, expireAt, 0)
 }
 
 // Each calls fn for each field until it returns false. The arguments are valid only during the
 // call.
 func (h *Hash) Each(fn func(field, value []byte) bool) error {
-	return h.EachUntil(func(field, value []byte, _ int64) bool { return fn(field, value) })
+	return h.EachWithExpiry(func(field, value []byte, _ int64) bool { return fn(field, value) })
 }
 
 // EachWithExpiry is like Each, but also passes the field's expiry time (Unix milliseconds, 0 for
 // never).
-func (h *Hash) EachUntil(fn func(field, value []byte, expireAt int64) bool) error {
+func (h *Hash) EachWithExpiry(fn func(field, value []byte, expireAt int64) bool) error {
 	count := walkCount{left: h.n}
 	err := h.each(func(field, value []byte, expireAt int64) bool {
-		return count.step(h.hides(expireAt) || fn(field, value, expireAt))
+		return count.step(h.expired(expireAt) || fn(field, value, expireAt))
 	})
 	return h.checkWalk(count, err)
 }
@@ -223,7 +225,7 @@ func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (nex
 		return 0, h.Each(func(f, v []byte) bool { fn(f, v); return true })
 	}
 	return h.scan(layout.NameField, cursor, count, func(field, row []byte) {
-		if expireAt, value := splitTime(row); !h.hides(expireAt) {
+		if expireAt, value := splitTime(row); !h.expired(expireAt) {
 			fn(field, value)
 		}
 	})
@@ -256,12 +258,12 @@ func (h *Hash) Save() error {
 			return err
 		}
 	}
-	return h.save(h.times())
+	return h.save(h.ttlHeader())
 }
 
 // repack packs the few fields that are left, if they are small.
 func (h *Hash) repack() error {
-	packed := bytes.Clone(h.times())
+	packed := bytes.Clone(h.ttlHeader())
 	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool { // includes expired fields
 		expireAt, value := splitTime(row)
 		packed = h.appendElement(packed, field, value, expireAt)
@@ -269,17 +271,17 @@ func (h *Hash) repack() error {
 	}); err != nil || len(packed) > repackBytes {
 		return err
 	}
-	for b := packed[len(h.times()):]; len(b) > 0; {
+	for b := packed[len(h.ttlHeader()):]; len(b) > 0; {
 		f, _, expireAt, next := h.element(b)
-		if err := h.deleteRow(h.hashed(layout.NameField, f)); err != nil {
+		if err := h.deleteRow(h.hashedName(layout.NameField, f)); err != nil {
 			return err
 		}
-		if err := h.index(f, expireAt, 0); err != nil {
+		if err := h.updateExpiryIndex(f, expireAt, 0); err != nil {
 			return err
 		}
 		b = next
 	}
-	err := h.gather()
+	err := h.beginPacked()
 	h.replace(0, 0, packed)
 	return err
 }
@@ -289,7 +291,7 @@ func (h *Hash) Encoding() string {
 	if h.flags&layout.FlagLarge != 0 {
 		return "hashtable"
 	}
-	if h.timed() {
+	if h.hasTTLs() {
 		return "listpackex"
 	}
 	return "listpack"

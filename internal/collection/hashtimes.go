@@ -17,16 +17,16 @@ import (
 // Renewing a TTL, as a session does, therefore needs no search for the next expiry.
 
 // ttlHeaderLen is the length of the TTL header in bytes.
-const timesLen = 8
+const ttlHeaderLen = 8
 
-func (h *Hash) timed() bool { return h.flags&layout.FlagTimes != 0 }
+func (h *Hash) hasTTLs() bool { return h.flags&layout.FlagTimes != 0 }
 
-func (h *Hash) openTimes() error {
-	if len(h.rest) < timesLen {
-		return errBody
+func (h *Hash) openTTLs() error {
+	if len(h.rest) < ttlHeaderLen {
+		return errBadMeta
 	}
 	if v, ok := h.rows.(kv.View); ok {
-		if h.now = v.Now().UnixMilli(); h.next() <= h.now {
+		if h.now = v.Now().UnixMilli(); h.nextExpiry() <= h.now {
 			h.now = v.TimeFor(h.key)
 		}
 	}
@@ -34,32 +34,32 @@ func (h *Hash) openTimes() error {
 }
 
 // expired reports whether a field with the given expiry time has expired.
-func (h *Hash) hides(expireAt int64) bool { return expireAt != 0 && expireAt <= h.now }
+func (h *Hash) expired(expireAt int64) bool { return expireAt != 0 && expireAt <= h.now }
 
 // ttlHeader returns the TTL header, or nil if the hash has none.
-func (h *Hash) times() []byte {
-	if h.timed() {
-		return h.rest[:timesLen]
+func (h *Hash) ttlHeader() []byte {
+	if h.hasTTLs() {
+		return h.rest[:ttlHeaderLen]
 	}
 	return nil
 }
 
 // elements returns the encoded elements of a packed hash.
-func (h *Hash) elements() []byte { return h.rest[len(h.times()):] }
+func (h *Hash) elements() []byte { return h.rest[len(h.ttlHeader()):] }
 
 // element decodes the first packed element in b.
 func (h *Hash) element(b []byte) (field, value []byte, expireAt int64, rest []byte) {
-	field, b = text(b)
-	value, b = text(b)
-	if h.timed() {
+	field, b = cutString(b)
+	value, b = cutString(b)
+	if h.hasTTLs() {
 		expireAt, b = splitTime(b)
 	}
 	return field, value, expireAt, b
 }
 
 func (h *Hash) appendElement(b, field, value []byte, expireAt int64) []byte {
-	b = appendText(appendText(b, field), value)
-	if h.timed() {
+	b = appendString(appendString(b, field), value)
+	if h.hasTTLs() {
 		b = binary.AppendUvarint(b, uint64(expireAt))
 	}
 	return b
@@ -72,37 +72,37 @@ func splitTime(b []byte) (expireAt int64, rest []byte) {
 	}
 	at, n := binary.Uvarint(b)
 	if n <= 0 {
-		panic(errBody)
+		panic(errBadMeta)
 	}
 	return int64(at), b[n:]
 }
 
 // trackExpiry adds or lowers the TTL header. It must be called before a field gets an expiry time.
-func (h *Hash) noteTime(expireAt int64) {
-	if !h.timed() {
-		h.setTimed(true)
-		h.setNext(expireAt)
-	} else if expireAt < h.next() {
-		h.setNext(expireAt)
+func (h *Hash) trackExpiry(expireAt int64) {
+	if !h.hasTTLs() {
+		h.setHasTTLs(true)
+		h.setNextExpiry(expireAt)
+	} else if expireAt < h.nextExpiry() {
+		h.setNextExpiry(expireAt)
 	}
 }
 
 // nextExpiry returns a time before which no field expires.
-func (h *Hash) next() int64 { return int64(binary.BigEndian.Uint64(h.rest)) }
+func (h *Hash) nextExpiry() int64 { return int64(binary.BigEndian.Uint64(h.rest)) }
 
-func (h *Hash) setNext(expireAt int64) {
-	h.own()
+func (h *Hash) setNextExpiry(expireAt int64) {
+	h.makeWritable()
 	binary.BigEndian.PutUint64(h.rest, uint64(expireAt))
 }
 
 // setHasTTLs re-encodes the meta row with or without expiry times. No field may have a TTL at this
 // point.
-func (h *Hash) setTimed(timed bool) {
+func (h *Hash) setHasTTLs(timed bool) {
 	was := *h
 	var rest []byte
 	if h.flags &^= layout.FlagTimes; timed {
 		h.flags |= layout.FlagTimes
-		rest = make([]byte, timesLen, timesLen+len(h.rest)+h.n)
+		rest = make([]byte, ttlHeaderLen, ttlHeaderLen+len(h.rest)+h.n)
 	}
 	for b := was.elements(); h.id == 0 && len(b) > 0; {
 		var field, value []byte
@@ -113,25 +113,25 @@ func (h *Hash) setTimed(timed bool) {
 }
 
 // expiryRowName returns the name of a field's row in the expiry index.
-func timeName(expireAt int64, field []byte) []byte {
+func expiryRowName(expireAt int64, field []byte) []byte {
 	return append(binary.BigEndian.AppendUint64([]byte{layout.NameExpiry}, uint64(expireAt)), field...)
 }
 
 // updateExpiryIndex updates the index row of a field in an unpacked hash when its expiry time
 // changes.
-func (h *Hash) index(field []byte, was, is int64) error {
-	if was == is {
+func (h *Hash) updateExpiryIndex(field []byte, oldAt, newAt int64) error {
+	if oldAt == newAt {
 		return nil
 	}
-	if was != 0 {
-		if err := h.deleteRow(timeName(was, field)); err != nil {
+	if oldAt != 0 {
+		if err := h.deleteRow(expiryRowName(oldAt, field)); err != nil {
 			return err
 		}
 	}
-	if is == 0 {
+	if newAt == 0 {
 		return nil
 	}
-	return h.setRow(timeName(is, field), nil)
+	return h.setRow(expiryRowName(newAt, field), nil)
 }
 
 // SetExpire sets the expiry time of a field (Unix milliseconds, 0 for never). The field must exist.
@@ -140,22 +140,22 @@ func (h *Hash) SetExpire(field []byte, expireAt int64) error {
 	if err != nil || was == expireAt {
 		return err
 	}
-	_, err = h.SetUntil(field, bytes.Clone(value), expireAt)
+	_, err = h.SetWithExpiry(field, bytes.Clone(value), expireAt)
 	return err
 }
 
 // LiveLen returns the number of fields that have not expired. Len also counts expired fields until
 // RemoveExpiredFields removes them.
-func (h *Hash) Living() (n int, err error) {
-	if !h.timed() || h.next() > h.now {
+func (h *Hash) LiveLen() (n int, err error) {
+	if !h.hasTTLs() || h.nextExpiry() > h.now {
 		return h.n, nil
 	}
-	err = h.EachUntil(func([]byte, []byte, int64) bool { n++; return true })
+	err = h.EachWithExpiry(func([]byte, []byte, int64) bool { n++; return true })
 	return n, err
 }
 
 // RemoveExpiredFields removes up to limit expired fields of a hash and returns their number.
-func RemoveDue(t *kv.Txn, due kv.DueHash, most int) (n int, err error) {
+func RemoveExpiredFields(t *kv.Txn, due kv.ExpiringHash, limit int) (n int, err error) {
 	defer t.Use(t.Use(due.Database))
 	var h Hash
 	e, ok, err := t.Get(due.Key)
@@ -163,7 +163,7 @@ func RemoveDue(t *kv.Txn, due kv.DueHash, most int) (n int, err error) {
 		err = h.Open(t, due.Key, e, ok)
 	}
 	if err == nil {
-		n, err = h.removeDue(most)
+		n, err = h.removeExpired(limit)
 	}
 	if err != nil {
 		return 0, err
@@ -171,11 +171,11 @@ func RemoveDue(t *kv.Txn, due kv.DueHash, most int) (n int, err error) {
 	return n, h.Save()
 }
 
-func (h *Hash) removeDue(most int) (int, error) {
-	if !h.timed() {
+func (h *Hash) removeExpired(limit int) (int, error) {
+	if !h.hasTTLs() {
 		return 0, nil
 	}
-	due, next, err := h.due(most)
+	due, next, err := h.expiredFields(limit)
 	if err != nil {
 		return 0, err
 	}
@@ -185,19 +185,19 @@ func (h *Hash) removeDue(most int) (int, error) {
 		}
 	}
 	if next == 0 {
-		h.setTimed(false)
-	} else if next != h.next() {
-		h.setNext(next)
+		h.setHasTTLs(false)
+	} else if next != h.nextExpiry() {
+		h.setNextExpiry(next)
 	}
 	return len(due), nil
 }
 
 // expiredFields returns up to limit expired fields, and the earliest expiry time among the others
 // (0 if there is none).
-func (h *Hash) due(most int) (fields [][]byte, next int64, err error) {
+func (h *Hash) expiredFields(limit int) (fields [][]byte, next int64, err error) {
 	later := int64(math.MaxInt64)
 	take := func(field []byte, expireAt int64) bool {
-		if h.hides(expireAt) && len(fields) < most {
+		if h.expired(expireAt) && len(fields) < limit {
 			fields = append(fields, bytes.Clone(field))
 			return true
 		}
@@ -213,7 +213,7 @@ func (h *Hash) due(most int) (fields [][]byte, next int64, err error) {
 			b = next
 		}
 	} else {
-		it := h.rows.ScanRows(h.id, timeName(h.next(), nil), []byte{layout.NameExpiry + 1}, false)
+		it := h.rows.ScanRows(h.id, expiryRowName(h.nextExpiry(), nil), []byte{layout.NameExpiry + 1}, false)
 		for it.Next() && take(it.Name()[1+8:], int64(binary.BigEndian.Uint64(it.Name()[1:]))) {
 		}
 		err = it.Close()

@@ -11,39 +11,39 @@ import (
 )
 
 // modelField is the expected value and expiry time of a field.
-type until struct {
+type modelField struct {
 	value string
 	at    int64 // 0 means no TTL
 }
 
 // ttlHashModel is the model of a hash with field TTLs: a map and a clock.
-type timedHash struct {
+type ttlHashModel struct {
 	*state
-	fields map[string]until // includes expired fields until they are removed
+	fields map[string]modelField // includes expired fields until they are removed
 }
 
-func (m *timedHash) living() map[string]until {
+func (m *ttlHashModel) liveFields() map[string]modelField {
 	now := m.now.UnixMilli()
 	living := maps.Clone(m.fields)
-	maps.DeleteFunc(living, func(_ string, f until) bool { return f.at != 0 && f.at <= now })
+	maps.DeleteFunc(living, func(_ string, f modelField) bool { return f.at != 0 && f.at <= now })
 	return living
 }
 
 // check compares every read method of the hash with the model.
-func (m *timedHash) check(v kv.View) {
+func (m *ttlHashModel) check(v kv.View) {
 	m.Helper()
 	var h Hash
 	e, ok := entry(m.T, v)
 	if err := h.Open(v, key, e, ok); err != nil {
 		m.Fatal(err)
 	}
-	want := m.living()
-	got, scanned := map[string]until{}, map[string]until{}
-	if err := h.EachUntil(func(f, v []byte, at int64) bool { got[string(f)] = until{string(v), at}; return true }); err != nil {
+	want := m.liveFields()
+	got, scanned := map[string]modelField{}, map[string]modelField{}
+	if err := h.EachWithExpiry(func(f, v []byte, at int64) bool { got[string(f)] = modelField{string(v), at}; return true }); err != nil {
 		m.Fatal(err)
 	}
 	for cursor := uint64(0); ; {
-		next, err := h.Scan(cursor, 10, func(f, v []byte) { scanned[string(f)] = until{string(v), want[string(f)].at} })
+		next, err := h.Scan(cursor, 10, func(f, v []byte) { scanned[string(f)] = modelField{string(v), want[string(f)].at} })
 		if err != nil {
 			m.Fatal(err)
 		}
@@ -51,16 +51,16 @@ func (m *timedHash) check(v kv.View) {
 			break
 		}
 	}
-	living := must[int](m.T)(h.Living())
+	living := must[int](m.T)(h.LiveLen())
 	if !maps.Equal(got, want) || !maps.Equal(scanned, want) || living != len(want) || h.Len() != len(m.fields) {
 		m.Fatalf("%d fields, %d scanned, %d living, Len %d; want %d of %d", len(got), len(scanned), living, h.Len(), len(want), len(m.fields))
 	}
 }
 
 // step changes a field as a command would.
-func (m *timedHash) step(h *Hash, words int) {
+func (m *ttlHashModel) step(h *Hash, words int) {
 	f := m.word(words)
-	was, living := m.living()[string(f)]
+	was, living := m.liveFields()[string(f)]
 	at := int64(0)
 	if m.IntN(2) == 0 {
 		at = m.now.Add(time.Duration(1+m.IntN(60)) * time.Second).UnixMilli()
@@ -68,15 +68,15 @@ func (m *timedHash) step(h *Hash, words int) {
 	switch n := m.IntN(10); {
 	case n < 4:
 		v := m.word(1000)
-		if added := must[bool](m.T)(h.SetUntil(f, v, at)); added == living {
+		if added := must[bool](m.T)(h.SetWithExpiry(f, v, at)); added == living {
 			m.Fatalf("set %.20q: added %v", f, added)
 		}
-		m.fields[string(f)] = until{string(v), at}
+		m.fields[string(f)] = modelField{string(v), at}
 	case n < 6 && living:
 		if err := h.SetExpire(f, at); err != nil {
 			m.Fatal(err)
 		}
-		m.fields[string(f)] = until{was.value, at}
+		m.fields[string(f)] = modelField{was.value, at}
 	case n < 8:
 		if removed := must[bool](m.T)(h.Delete(f)); removed != living {
 			m.Fatalf("delete %.20q: %v", f, removed)
@@ -91,13 +91,13 @@ func (m *timedHash) step(h *Hash, words int) {
 }
 
 // removeExpired removes expired fields, as the active does periodically.
-func (m *timedHash) removeDue(h *Hash, most int) {
-	living := m.living()
+func (m *ttlHashModel) removeExpired(h *Hash, limit int) {
+	living := m.liveFields()
 	due := len(m.fields) - len(living)
-	if n := must[int](m.T)(h.removeDue(most)); n != min(due, most) {
+	if n := must[int](m.T)(h.removeExpired(limit)); n != min(due, limit) {
 		m.Fatalf("%d fields removed, %d are due", n, due)
 	}
-	if due > most { // it is unspecified which of them were removed
+	if due > limit { // it is unspecified which of them were removed
 		now := h.now
 		h.now = 0
 		for f := range m.fields {
@@ -111,15 +111,15 @@ func (m *timedHash) removeDue(h *Hash, most int) {
 		return
 	}
 	m.fields = living
-	times := slices.ContainsFunc(slices.Collect(maps.Values(living)), func(f until) bool { return f.at != 0 })
+	times := slices.ContainsFunc(slices.Collect(maps.Values(living)), func(f modelField) bool { return f.at != 0 })
 	if times != (h.Flags()&layout.FlagTimes != 0) {
 		m.Fatalf("fields with times: %v, flags %x", times, h.Flags())
 	}
 }
 
-func TestHashTimes(t *testing.T) {
-	lives(t, func(s *state, words int) {
-		m := &timedHash{s, map[string]until{}}
+func TestHashFieldTTLs(t *testing.T) {
+	forEachSeed(t, func(s *state, words int) {
+		m := &ttlHashModel{s, map[string]modelField{}}
 		var h Hash
 		change := func(fn func()) {
 			s.write(func(x *kv.Txn) error {
@@ -143,7 +143,7 @@ func TestHashTimes(t *testing.T) {
 				}
 			})
 			if s.IntN(10) == 0 {
-				change(func() { m.removeDue(&h, 1+s.IntN(20)) })
+				change(func() { m.removeExpired(&h, 1+s.IntN(20)) })
 			}
 			if len(s.recs) == 0 {
 				v := s.store.View(s.now)
@@ -152,6 +152,6 @@ func TestHashTimes(t *testing.T) {
 			}
 		}
 		s.now = s.now.Add(time.Hour)
-		change(func() { m.removeDue(&h, 1000) })
+		change(func() { m.removeExpired(&h, 1000) })
 	})
 }

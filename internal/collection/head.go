@@ -14,11 +14,11 @@ import (
 
 // Limits for packed collections. They are not part of the format: readers accept any size.
 const (
-	packedBytes    = 1 << 10
-	packedElements = 128
-	packedOne      = 16 << 10 // size limit if there is only one element
-	repackElements = 8        // an unpacked collection is packed again at this many elements,
-	repackBytes    = 256      // provided that they fit into this many bytes
+	maxPackedBytes    = 1 << 10
+	maxPackedElements = 128
+	maxPackedSingle   = 16 << 10 // size limit if there is only one element
+	repackElements    = 8        // an unpacked collection is packed again at this many elements,
+	repackBytes       = 256      // provided that they fit into this many bytes
 )
 
 // MaxMember is the maximum length of a field or member, which is stored in a row key.
@@ -39,7 +39,7 @@ type head struct {
 	n        int
 	rest     []byte // the elements if packed, otherwise the bounds
 	expireAt int64
-	there    bool // the key existed when it was opened
+	exists   bool // the key existed when it was opened
 	changed  bool // the meta row must be written
 
 	owned bool   // rest is a private copy
@@ -48,7 +48,7 @@ type head struct {
 	body  []byte // scratch for encoding values
 }
 
-var errBody = errors.New("meta row of a collection cannot be read")
+var errBadMeta = errors.New("meta row of a collection cannot be read")
 
 // open initializes h from the entry of key, or as empty if ok is false. The collection is writable
 // if rows is a Txn.
@@ -57,7 +57,7 @@ func (h *head) open(rows kv.Rows, typ kv.Type, key []byte, e kv.Entry, ok bool) 
 	if h.owned {
 		h.buf = h.rest
 	}
-	*h = head{rows: rows, txn: txn, typ: typ, key: key, expireAt: e.ExpireAt, there: ok, name: h.name, buf: h.buf[:0], body: h.body}
+	*h = head{rows: rows, txn: txn, typ: typ, key: key, expireAt: e.ExpireAt, exists: ok, name: h.name, buf: h.buf[:0], body: h.body}
 	if !ok {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (h *head) open(rows kv.Rows, typ kv.Type, key []byte, e kv.Entry, ok bool) 
 	}
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > 1<<62 {
-		return fmt.Errorf("%w: %s %q", errBody, typ, key)
+		return fmt.Errorf("%w: %s %q", errBadMeta, typ, key)
 	}
 	h.n, h.rest = int(n), b[size:]
 	return nil
@@ -95,8 +95,8 @@ func (h *head) save(bounds []byte) error {
 				return err
 			}
 		}
-		if h.there {
-			return h.txn.Forget(h.key)
+		if h.exists {
+			return h.txn.DeleteMeta(h.key)
 		}
 		return nil
 	}
@@ -116,28 +116,30 @@ func (h *head) write(bounds []byte) error {
 }
 
 // makeWritable copies rest if necessary, and marks the meta row as changed.
-func (h *head) own() {
-	h.Keep()
+func (h *head) makeWritable() {
+	h.Detach()
 	h.changed = true
 }
 
 // replace replaces rest[from:to] with b.
 func (h *head) replace(from, to int, b []byte) {
-	h.own()
+	h.makeWritable()
 	h.rest = slices.Replace(h.rest, from, to, b...)
 }
 
 // fits reports whether the collection stays packed with one more element of size bytes.
 func (h *head) fits(size int) bool {
-	return h.n == 0 && size <= packedOne || h.n < packedElements && len(h.rest)+size <= packedBytes
+	return h.n == 0 && size <= maxPackedSingle || h.n < maxPackedElements && len(h.rest)+size <= maxPackedBytes
 }
 
 // staysPacked reports whether the collection can stay packed if its elements total size bytes.
-func (h *head) keeps(size int) bool { return size <= packedBytes || h.n == 1 && size <= packedOne }
+func (h *head) staysPacked(size int) bool {
+	return size <= maxPackedBytes || h.n == 1 && size <= maxPackedSingle
+}
 
 // beginUnpacked allocates an ID and switches to one row per element. The caller must write those
 // rows.
-func (h *head) spread() error {
+func (h *head) beginUnpacked() error {
 	id, err := h.txn.NewID()
 	if err != nil {
 		return err
@@ -148,7 +150,7 @@ func (h *head) spread() error {
 
 // beginPacked switches to the packed encoding. The caller must have deleted all rows except the
 // owner row.
-func (h *head) gather() error {
+func (h *head) beginPacked() error {
 	err := h.deleteRow([]byte{layout.NameOwner})
 	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
 	h.rest, h.owned = append(h.buf[:0], h.rest[:0]...), true
@@ -159,7 +161,7 @@ func (h *head) setRow(name, value []byte) error { return h.txn.SetRow(h.key, h.i
 func (h *head) deleteRow(name []byte) error     { return h.txn.DeleteRow(h.key, h.id, name) }
 
 // hashedName returns the row name of a field or member.
-func (h *head) hashed(kind byte, member []byte) []byte {
+func (h *head) hashedName(kind byte, member []byte) []byte {
 	h.name = append(h.name[:0], kind)
 	h.name = binary.BigEndian.AppendUint32(h.name, hashOf(member))
 	h.name = append(h.name, member...)
@@ -173,21 +175,21 @@ const hashedHead = 1 + 4
 
 // cutString decodes a length-prefixed string. It panics on invalid input: this package wrote the
 // data, so that means a bug or corruption.
-func text(b []byte) (s, rest []byte) {
+func cutString(b []byte) (s, rest []byte) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
-		panic(errBody)
+		panic(errBadMeta)
 	}
 	end := size + int(n)
 	return b[size:end:end], b[end:]
 }
 
-func appendText(b, s []byte) []byte {
+func appendString(b, s []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(s)))
 	return append(b, s...)
 }
 
-func textLen(s []byte) int {
+func encodedLen(s []byte) int {
 	n := 1
 	for v := len(s); v >= 0x80; v >>= 7 {
 		n++
@@ -197,7 +199,7 @@ func textLen(s []byte) int {
 
 // Detach copies the collection's data out of the view's buffer, so that it stays valid after other
 // reads.
-func (h *head) Keep() {
+func (h *head) Detach() {
 	if !h.owned {
 		h.rest, h.owned = append(h.buf[:0], h.rest...), true
 	}

@@ -13,7 +13,7 @@ import (
 type List struct {
 	head
 	first, last uint64 // inclusive bounds on the positions of the elements
-	loose       uint64 // number of elements at fractional positions
+	fractional  uint64 // number of elements at fractional positions
 }
 
 // listMiddle is the position of a new list's first element, chosen so that pushes at either end
@@ -26,18 +26,18 @@ func (l *List) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 		return err
 	}
 	if len(l.rest) < 17 {
-		return errBody
+		return errBadMeta
 	}
 	l.first, l.last = binary.BigEndian.Uint64(l.rest), binary.BigEndian.Uint64(l.rest[8:])
-	l.loose, _ = binary.Uvarint(l.rest[16:])
+	l.fractional, _ = binary.Uvarint(l.rest[16:])
 	return nil
 }
 
 // dense reports whether the positions are consecutive integers, so that an index maps directly to a
 // position.
-func (l *List) dense() bool { return l.loose == 0 && l.last-l.first+1 == uint64(l.n) }
+func (l *List) dense() bool { return l.fractional == 0 && l.last-l.first+1 == uint64(l.n) }
 
-func (l *List) position(pos uint64) []byte {
+func (l *List) rowName(pos uint64) []byte {
 	l.name = binary.BigEndian.AppendUint64(append(l.name[:0], layout.NameElement), pos)
 	return l.name
 }
@@ -45,13 +45,13 @@ func (l *List) position(pos uint64) []byte {
 // Push adds an element at the left or the right end.
 func (l *List) Push(element []byte, left bool) error {
 	if l.id == 0 {
-		if size := textLen(element); l.fits(size) {
+		if size := encodedLen(element); l.fits(size) {
 			if left {
-				l.body = appendText(l.body[:0], element)
+				l.body = appendString(l.body[:0], element)
 				l.replace(0, 0, l.body)
 			} else {
-				l.own()
-				l.rest = appendText(l.rest, element)
+				l.makeWritable()
+				l.rest = appendString(l.rest, element)
 			}
 			l.n++
 			return nil
@@ -73,19 +73,19 @@ func (l *List) Push(element []byte, left bool) error {
 		pos = l.last
 	}
 	l.n++
-	return l.setRow(l.position(pos), element)
+	return l.setRow(l.rowName(pos), element)
 }
 
 func (l *List) unpack() error {
 	b := l.rest
-	if err := l.spread(); err != nil {
+	if err := l.beginUnpacked(); err != nil {
 		return err
 	}
-	l.first, l.loose = listMiddle, 0
+	l.first, l.fractional = listMiddle, 0
 	for pos := l.first; len(b) > 0; pos++ {
 		var e []byte
-		e, b = text(b)
-		if err := l.setRow(l.position(pos), e); err != nil {
+		e, b = cutString(b)
+		if err := l.setRow(l.rowName(pos), e); err != nil {
 			return err
 		}
 		l.last = pos
@@ -111,7 +111,7 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 		if left {
 			pos = l.first
 		}
-		name := l.position(pos)
+		name := l.rowName(pos)
 		e, ok, err := l.rows.Row(l.id, name)
 		if err != nil {
 			return nil, err
@@ -134,9 +134,9 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 	if name == nil {
 		return nil, l.inconsistent()
 	}
-	fraction := len(name) > wholePlace
+	fraction := len(name) > wholeNameLen
 	if fraction {
-		l.loose--
+		l.fractional--
 	}
 	pos := binary.BigEndian.Uint64(name[1:])
 	if l.shrink(pos, left); fraction && !left && l.n > 0 {
@@ -151,11 +151,11 @@ func (l *List) shrink(pos uint64, left bool) {
 	switch {
 	case l.n == 0:
 		l.first, l.last = listMiddle, listMiddle
-	case !left && l.loose == 0:
+	case !left && l.fractional == 0:
 		l.last = pos - 1
 	case !left:
 		l.last = pos
-	case l.loose == 0:
+	case l.fractional == 0:
 		l.first = pos + 1
 	default:
 		l.first = pos
@@ -166,8 +166,8 @@ func (l *List) shrink(pos uint64, left bool) {
 func (l *List) drop(name []byte) {
 	l.n--
 	l.changed = true
-	if len(name) > wholePlace {
-		l.loose--
+	if len(name) > wholeNameLen {
+		l.fractional--
 	}
 }
 
@@ -175,7 +175,7 @@ func (l *List) drop(name []byte) {
 func (l *List) end(left bool) (from, to int, e []byte) {
 	for b := l.rest; len(b) > 0; {
 		var next []byte
-		e, next = text(b)
+		e, next = cutString(b)
 		from, to = len(l.rest)-len(b), len(l.rest)-len(next)
 		if left {
 			break
@@ -200,7 +200,7 @@ func (l *List) between(from, to uint64, reverse bool) *kv.RowIterator {
 // Each calls fn for the elements starting at index from, backwards if reverse is set, until it
 // returns false. at can be passed to Insert, Replace and Remove. The arguments are valid only
 // during the call.
-func (l *List) Each(from int, reverse bool, fn func(at Place, element []byte) bool) error {
+func (l *List) Each(from int, reverse bool, fn func(at ListPos, element []byte) bool) error {
 	if from < 0 || from >= l.n {
 		return nil
 	}
@@ -208,11 +208,11 @@ func (l *List) Each(from int, reverse bool, fn func(at Place, element []byte) bo
 	if reverse {
 		count.left = from + 1
 	}
-	err := l.each(from, reverse, func(at Place, element []byte) bool { return count.step(fn(at, element)) })
+	err := l.each(from, reverse, func(at ListPos, element []byte) bool { return count.step(fn(at, element)) })
 	return l.checkWalk(count, err)
 }
 
-func (l *List) each(from int, reverse bool, fn func(at Place, element []byte) bool) error {
+func (l *List) each(from int, reverse bool, fn func(at ListPos, element []byte) bool) error {
 	if l.id == 0 {
 		return l.eachPacked(from, reverse, fn)
 	}
@@ -232,7 +232,7 @@ func (l *List) each(from int, reverse bool, fn func(at Place, element []byte) bo
 		it = l.walk(reverse)
 	}
 	for it.Next() {
-		if skip--; skip < 0 && !fn(Place{name: it.Name()}, it.Value()) {
+		if skip--; skip < 0 && !fn(ListPos{name: it.Name()}, it.Value()) {
 			break
 		}
 	}
@@ -240,23 +240,23 @@ func (l *List) each(from int, reverse bool, fn func(at Place, element []byte) bo
 }
 
 // ListPos is the position of a list element. It is valid until the list changes.
-type Place struct {
+type ListPos struct {
 	name     []byte // row name in an unpacked list
 	from, to int    // byte range in a packed list
 }
 
 // Clone returns a copy that stays valid after the iteration.
-func (p Place) Keep() Place {
+func (p ListPos) Clone() ListPos {
 	p.name = bytes.Clone(p.name)
 	return p
 }
 
-func (l *List) eachPacked(from int, reverse bool, fn func(Place, []byte) bool) error {
-	starts := make([]int, 0, packedElements) // on the stack
+func (l *List) eachPacked(from int, reverse bool, fn func(ListPos, []byte) bool) error {
+	starts := make([]int, 0, maxPackedElements) // on the stack
 	i := 0
 	for b := l.rest; len(b) > 0; i++ {
-		e, next := text(b)
-		p := Place{from: len(l.rest) - len(b), to: len(l.rest) - len(next)}
+		e, next := cutString(b)
+		p := ListPos{from: len(l.rest) - len(b), to: len(l.rest) - len(next)}
 		b = next
 		if reverse {
 			if i > from {
@@ -270,8 +270,8 @@ func (l *List) eachPacked(from int, reverse bool, fn func(Place, []byte) bool) e
 		}
 	}
 	for _, start := range slices.Backward(starts) {
-		e, next := text(l.rest[start:])
-		if !fn(Place{from: start, to: len(l.rest) - len(next)}, e) {
+		e, next := cutString(l.rest[start:])
+		if !fn(ListPos{from: start, to: len(l.rest) - len(next)}, e) {
 			return nil
 		}
 	}
@@ -281,14 +281,14 @@ func (l *List) eachPacked(from int, reverse bool, fn func(Place, []byte) bool) e
 // Index returns the element at index i, appended to buf. i must be in range.
 func (l *List) Index(i int, buf []byte) ([]byte, error) {
 	if l.id != 0 && l.dense() {
-		e, ok, err := l.rows.Row(l.id, l.position(l.first+uint64(i)))
+		e, ok, err := l.rows.Row(l.id, l.rowName(l.first+uint64(i)))
 		if err == nil && !ok {
 			err = l.inconsistent()
 		}
 		return append(buf, e...), err
 	}
 	found := false
-	err := l.Each(i, i > l.n/2, func(_ Place, e []byte) bool { buf, found = append(buf, e...), true; return false })
+	err := l.Each(i, i > l.n/2, func(_ ListPos, e []byte) bool { buf, found = append(buf, e...), true; return false })
 	if err == nil && !found {
 		err = l.inconsistent()
 	}
@@ -296,12 +296,12 @@ func (l *List) Index(i int, buf []byte) ([]byte, error) {
 }
 
 // Replace overwrites the element at a position.
-func (l *List) Replace(at Place, element []byte) error {
+func (l *List) Replace(at ListPos, element []byte) error {
 	if l.id != 0 {
 		return l.setRow(at.name, element)
 	}
-	l.body = appendText(l.body[:0], element)
-	if l.keeps(len(l.rest) - (at.to - at.from) + len(l.body)) {
+	l.body = appendString(l.body[:0], element)
+	if l.staysPacked(len(l.rest) - (at.to - at.from) + len(l.body)) {
 		l.replace(at.from, at.to, l.body)
 		return nil
 	}
@@ -309,27 +309,27 @@ func (l *List) Replace(at Place, element []byte) error {
 	if err := l.unpack(); err != nil {
 		return err
 	}
-	return l.setRow(l.position(l.first+uint64(index)), element)
+	return l.setRow(l.rowName(l.first+uint64(index)), element)
 }
 
-func (l *List) indexOf(at Place) int {
+func (l *List) indexOf(at ListPos) int {
 	i := 0
 	for b := l.rest; len(l.rest)-len(b) < at.from; i++ {
-		_, b = text(b)
+		_, b = cutString(b)
 	}
 	return i
 }
 
 // Remove removes the elements at the given positions, which must be in list order.
-func (l *List) Remove(places []Place) error {
+func (l *List) Remove(positions []ListPos) error {
 	if l.id == 0 {
-		for i := len(places) - 1; i >= 0; i-- {
-			l.replace(places[i].from, places[i].to, nil)
+		for i := len(positions) - 1; i >= 0; i-- {
+			l.replace(positions[i].from, positions[i].to, nil)
 			l.n--
 		}
 		return nil
 	}
-	for _, p := range places {
+	for _, p := range positions {
 		l.drop(p.name)
 		if err := l.deleteRow(p.name); err != nil {
 			return err
@@ -345,30 +345,30 @@ func (l *List) Trim(from, to int) error {
 	}
 	left, right := from, l.n-1-to
 	if l.id == 0 || !l.dense() {
-		var places []Place
+		var positions []ListPos
 		i := 0
-		if err := l.Each(0, false, func(at Place, _ []byte) bool {
+		if err := l.Each(0, false, func(at ListPos, _ []byte) bool {
 			if i < from || i > to {
-				places = append(places, at.Keep())
+				positions = append(positions, at.Clone())
 			}
 			i++
 			return true
 		}); err != nil {
 			return err
 		}
-		return l.Remove(places)
+		return l.Remove(positions)
 	}
 	for ; left > 0; left-- {
 		pos := l.first
 		l.shrink(pos, true)
-		if err := l.deleteRow(l.position(pos)); err != nil {
+		if err := l.deleteRow(l.rowName(pos)); err != nil {
 			return err
 		}
 	}
 	for ; right > 0; right-- {
 		pos := l.last
 		l.shrink(pos, false)
-		if err := l.deleteRow(l.position(pos)); err != nil {
+		if err := l.deleteRow(l.rowName(pos)); err != nil {
 			return err
 		}
 	}
@@ -377,10 +377,10 @@ func (l *List) Trim(from, to int) error {
 }
 
 // Insert inserts an element before or after a position.
-func (l *List) Insert(at Place, element []byte, before bool) error {
+func (l *List) Insert(at ListPos, element []byte, before bool) error {
 	if l.id == 0 {
-		if l.fits(textLen(element)) {
-			l.body = appendText(l.body[:0], element)
+		if l.fits(encodedLen(element)) {
+			l.body = appendString(l.body[:0], element)
 			point := at.to
 			if before {
 				point = at.from
@@ -393,9 +393,9 @@ func (l *List) Insert(at Place, element []byte, before bool) error {
 		if err := l.unpack(); err != nil {
 			return err
 		}
-		at.name = bytes.Clone(l.position(l.first + uint64(index)))
+		at.name = bytes.Clone(l.rowName(l.first + uint64(index)))
 	}
-	neighbour, err := l.neighbour(at.name, before)
+	neighbour, err := l.neighbor(at.name, before)
 	if err != nil {
 		return err
 	}
@@ -410,35 +410,35 @@ func (l *List) Insert(at Place, element []byte, before bool) error {
 			l.last = pos
 		}
 		l.n++
-		return l.setRow(l.position(pos), element)
+		return l.setRow(l.rowName(pos), element)
 	}
 	low, high := at.name, neighbour
 	if before {
 		low, high = neighbour, at.name
 	}
-	name := middle(low, high)
-	if name == nil || len(name) > longestPlace {
+	name := nameBetween(low, high)
+	if name == nil || len(name) > maxNameLen {
 		if err := l.renumber(&name, at.name, before); err != nil {
 			return err
 		}
 	}
 	l.n++
 	l.changed = true
-	if len(name) > wholePlace {
-		l.loose++
+	if len(name) > wholeNameLen {
+		l.fractional++
 	}
 	return l.setRow(name, element)
 }
 
 // wholeNameLen is the length of the row name for a position without a fraction.
-const wholePlace = 1 + 8
+const wholeNameLen = 1 + 8
 
 // maxNameLen is the maximum length of an element's row name. A few hundred insertions at the same
 // point reach it, and the list is then renumbered.
-const longestPlace = wholePlace + 48
+const maxNameLen = wholeNameLen + 48
 
 // neighbor returns the name of the preceding or following row, or nil if there is none.
-func (l *List) neighbour(name []byte, before bool) ([]byte, error) {
+func (l *List) neighbor(name []byte, before bool) ([]byte, error) {
 	var it *kv.RowIterator
 	if before {
 		it = l.rows.ScanRows(l.id, []byte{layout.NameElement}, name, true)
@@ -455,13 +455,13 @@ func (l *List) neighbour(name []byte, before bool) ([]byte, error) {
 // nameBetween returns a short name that sorts between low and high. The name never ends in a zero
 // byte, so another name always fits before it. Earlier versions did write such names; nameBetween
 // returns nil if high is one and no name fits.
-func middle(low, high []byte) []byte {
+func nameBetween(low, high []byte) []byte {
 	name := bytes.Clone(low)
 	n := 0
 	for n < len(low) && n < len(high) && low[n] == high[n] {
 		n++
 	}
-	if n >= wholePlace && n < len(low) && n < len(high) && high[n]-low[n] > 1 {
+	if n >= wholeNameLen && n < len(low) && n < len(high) && high[n]-low[n] > 1 {
 		return append(name[:n], low[n]+(high[n]-low[n])/2)
 	}
 	if n == len(low) { // low is a prefix of high: append a smaller suffix
@@ -477,7 +477,7 @@ func middle(low, high []byte) []byte {
 		return append(name, 0, 0x80)
 	}
 	// high is larger in an earlier byte, so increasing a later byte of low stays below it.
-	for i := max(n+1, wholePlace); i < len(low); i++ {
+	for i := max(n+1, wholeNameLen); i < len(low); i++ {
 		if low[i] < 0xff {
 			return append(name[:i], byte((int(low[i])+0x100)/2))
 		}
@@ -502,20 +502,20 @@ func (l *List) renumber(name *[]byte, at []byte, before bool) error {
 			return err
 		}
 	}
-	l.first, l.loose = listMiddle, 0
+	l.first, l.fractional = listMiddle, 0
 	pos := l.first
 	for _, e := range all {
 		here := bytes.Equal(e.name, at)
 		if here && before {
-			*name = bytes.Clone(l.position(pos))
+			*name = bytes.Clone(l.rowName(pos))
 			pos++
 		}
-		if err := l.setRow(l.position(pos), e.value); err != nil {
+		if err := l.setRow(l.rowName(pos), e.value); err != nil {
 			return err
 		}
 		pos++
 		if here && !before {
-			*name = bytes.Clone(l.position(pos))
+			*name = bytes.Clone(l.rowName(pos))
 			pos++
 		}
 	}
@@ -534,7 +534,7 @@ func (l *List) Save() error {
 	if l.id != 0 {
 		bounds = binary.BigEndian.AppendUint64(make([]byte, 0, 26), l.first)
 		bounds = binary.BigEndian.AppendUint64(bounds, l.last)
-		bounds = binary.AppendUvarint(bounds, l.loose)
+		bounds = binary.AppendUvarint(bounds, l.fractional)
 	}
 	return l.save(bounds)
 }
@@ -544,7 +544,7 @@ func (l *List) repack() error {
 	var names [][]byte
 	it := l.walk(false)
 	for it.Next() && len(packed) <= repackBytes {
-		packed = appendText(packed, it.Value())
+		packed = appendString(packed, it.Value())
 		names = append(names, bytes.Clone(it.Name()))
 	}
 	if err := it.Close(); err != nil || len(packed) > repackBytes {
@@ -558,7 +558,7 @@ func (l *List) repack() error {
 			return err
 		}
 	}
-	if err := l.gather(); err != nil {
+	if err := l.beginPacked(); err != nil {
 		return err
 	}
 	l.replace(0, 0, packed)

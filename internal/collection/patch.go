@@ -14,10 +14,10 @@ import (
 
 // ChangedRows holds, per collection, the names of the rows that were written or deleted between two
 // states.
-type Touched map[kv.ID]map[string]struct{}
+type ChangedRows map[kv.ID]map[string]struct{}
 
 // Add records a changed row and reports whether it is new. It ignores owner and index rows.
-func (t Touched) Add(id kv.ID, name []byte) bool {
+func (t ChangedRows) Add(id kv.ID, name []byte) bool {
 	switch name[0] {
 	case layout.NameOwner, layout.NameStream, layout.NameExpiry, layout.NameRank, layout.NameDelivered:
 		return false
@@ -33,7 +33,7 @@ func (t Touched) Add(id kv.ID, name []byte) bool {
 }
 
 // ofKind returns the sorted names of a collection's changed rows of one kind.
-func (t Touched) of(id kv.ID, kind byte) (names [][]byte) {
+func (t ChangedRows) ofKind(id kv.ID, kind byte) (names [][]byte) {
 	for _, name := range slices.Sorted(maps.Keys(t[id])) {
 		if name[0] == kind {
 			names = append(names, []byte(name))
@@ -45,8 +45,8 @@ func (t Touched) of(id kv.ID, kind byte) (names [][]byte) {
 // Patch generates the Redis commands that update a copy of a collection from an earlier state to a
 // later one. Its cost depends on the number of changed rows, not on the size of the collection.
 type Patch struct {
-	Was, Is kv.Rows // each must be a consistent snapshot
-	Touched Touched
+	Before, After kv.Rows // each must be a consistent snapshot
+	Changed       ChangedRows
 	// Send receives each command and returns false to stop. The arguments are valid only during the
 	// call.
 	Send func(words ...[]byte) bool
@@ -61,23 +61,23 @@ type Patch struct {
 
 // errNeedsRewrite means that a change cannot be expressed as incremental commands. It is returned
 // before anything is sent.
-var errAnew = errors.New("the collection has to be sent whole")
+var errNeedsRewrite = errors.New("the collection has to be sent whole")
 
 // Collection sends the commands for a key that now holds a collection. was is zero if the key did
 // not exist. The caller must own the memory of both entries. If rewritten is true, the key was
 // deleted and sent in full, so the copy has no TTL.
-func (p *Patch) Collection(key []byte, was, is kv.Entry) (anew bool, err error) {
+func (p *Patch) Collection(key []byte, was, is kv.Entry) (rewritten bool, err error) {
 	p.key = key
 	defer p.flush()
 	if is.Rows != 0 && is.Rows == was.Rows {
-		if err := p.changes(was, is); err != errAnew {
+		if err := p.changes(was, is); err != errNeedsRewrite {
 			return false, err
 		}
 	}
 	if was.Type != 0 {
 		p.send("DEL")
 	}
-	return true, p.whole(is)
+	return true, p.sendAll(is)
 }
 
 func (p *Patch) changes(was, is kv.Entry) error {
@@ -94,7 +94,7 @@ func (p *Patch) changes(was, is kv.Entry) error {
 	return p.stream(was, is)
 }
 
-func (p *Patch) whole(is kv.Entry) error {
+func (p *Patch) sendAll(is kv.Entry) error {
 	switch {
 	case is.Type == kv.TypeStream:
 		return p.stream(kv.Entry{}, is)
@@ -104,7 +104,7 @@ func (p *Patch) whole(is kv.Entry) error {
 		}
 		return nil
 	}
-	it := p.Is.ScanRows(is.Rows, nil, []byte{0xff}, false)
+	it := p.After.ScanRows(is.Rows, nil, []byte{0xff}, false)
 	for it.Next() {
 		if e, ok := ElementOf(it.Name(), it.Value()); ok && !p.add(e) {
 			break
@@ -117,8 +117,8 @@ func (p *Patch) whole(is kv.Entry) error {
 // empty loses its TTL.
 func (p *Patch) members(id kv.ID, kind byte, remove string) error {
 	var gone [][]byte
-	for _, name := range p.Touched.of(id, kind) {
-		value, there, err := p.Is.Row(id, name)
+	for _, name := range p.Changed.ofKind(id, kind) {
+		value, there, err := p.After.Row(id, name)
 		if err != nil {
 			return err
 		}
@@ -129,7 +129,7 @@ func (p *Patch) members(id kv.ID, kind byte, remove string) error {
 		}
 	}
 	for _, member := range gone {
-		p.join(remove, member)
+		p.sendBatched(remove, member)
 	}
 	return nil
 }
@@ -138,13 +138,13 @@ func (p *Patch) members(id kv.ID, kind byte, remove string) error {
 // resends the elements on both sides.
 func (p *Patch) list(before, now kv.Entry) error {
 	var was List
-	if err := was.Open(p.Was, p.key, before, true); err != nil {
+	if err := was.Open(p.Before, p.key, before, true); err != nil {
 		return err
 	}
 	var moved, replaced [][]byte
-	for _, name := range p.Touched.of(was.id, layout.NameElement) {
-		_, had, err1 := p.Was.Row(was.id, name)
-		_, has, err2 := p.Is.Row(was.id, name)
+	for _, name := range p.Changed.ofKind(was.id, layout.NameElement) {
+		_, had, err1 := p.Before.Row(was.id, name)
+		_, has, err2 := p.After.Row(was.id, name)
 		switch err := errors.Join(err1, err2); {
 		case err != nil:
 			return err
@@ -155,19 +155,19 @@ func (p *Patch) list(before, now kv.Entry) error {
 		}
 	}
 	var is List
-	if err := is.Open(p.Is, p.key, now, true); err != nil {
+	if err := is.Open(p.After, p.key, now, true); err != nil {
 		return err
 	}
 	from, to := was.longestRun(moved)
 	left, right := 0, 0
-	if err := was.beside(from, to, func([]byte) { left++ }, func([]byte) { right++ }); err != nil {
+	if err := was.eachOutside(from, to, func([]byte) { left++ }, func([]byte) { right++ }); err != nil {
 		return err
 	}
 	if left+right == was.n {
-		return errAnew
+		return errNeedsRewrite
 	}
 	for _, name := range replaced {
-		value, _, err := p.Is.Row(is.id, name)
+		value, _, err := p.After.Row(is.id, name)
 		if err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (p *Patch) list(before, now kv.Entry) error {
 	if left+right > 0 {
 		p.send("LTRIM", number(left), number(-1-right))
 	}
-	return is.beside(from, to, func(e []byte) { p.join("LPUSH", e) }, func(e []byte) { p.join("RPUSH", e) })
+	return is.eachOutside(from, to, func(e []byte) { p.sendBatched("LPUSH", e) }, func(e []byte) { p.sendBatched("RPUSH", e) })
 }
 
 // longestRun returns the widest row range [from, to) that contains none of names, which must be
@@ -198,7 +198,7 @@ func (l *List) longestRun(names [][]byte) (from, to []byte) {
 }
 
 // eachOutside visits the elements on each side of the range [from, to), moving outward.
-func (l *List) beside(from, to []byte, left, right func(element []byte)) error {
+func (l *List) eachOutside(from, to []byte, left, right func(element []byte)) error {
 	walk := func(from, to []byte, reverse bool, fn func([]byte)) error {
 		if from == nil || bytes.Compare(from, to) >= 0 {
 			return nil
@@ -209,35 +209,35 @@ func (l *List) beside(from, to []byte, left, right func(element []byte)) error {
 		}
 		return it.Close()
 	}
-	return errors.Join(walk(l.position(l.first), from, true, left), walk(to, l.position(l.last+1), false, right))
+	return errors.Join(walk(l.rowName(l.first), from, true, left), walk(to, l.rowName(l.last+1), false, right))
 }
 
 func (p *Patch) add(e Element) bool {
 	switch e.Type {
 	case kv.TypeHash:
-		if e.Until != 0 {
-			p.Expire(p.key, e.Name, e.Until)
+		if e.ExpireAt != 0 {
+			p.Expire(p.key, e.Name, e.ExpireAt)
 		}
-		return p.join("HSET", e.Name, e.Value)
+		return p.sendBatched("HSET", e.Name, e.Value)
 	case kv.TypeSet:
-		return p.join("SADD", e.Name)
+		return p.sendBatched("SADD", e.Name)
 	case kv.TypeZSet:
-		return p.join("ZADD", e.Value, e.Name)
+		return p.sendBatched("ZADD", e.Value, e.Name)
 	}
-	return p.join("RPUSH", e.Value)
+	return p.sendBatched("RPUSH", e.Value)
 }
 
 // Limits on the size of a batched command.
 const (
-	joinedWords = 512
-	joinedBytes = 64 << 10
+	maxBatchArgs  = 512
+	maxBatchBytes = 64 << 10
 )
 
 // sendBatched appends arguments to the pending command if it has the same name, and otherwise
 // starts a new one.
-func (p *Patch) join(command string, words ...[]byte) (more bool) {
+func (p *Patch) sendBatched(command string, words ...[]byte) (more bool) {
 	more = true
-	if len(p.pending) == 0 || string(p.pending[0]) != command || len(p.pending) >= joinedWords || p.bytes >= joinedBytes {
+	if len(p.pending) == 0 || string(p.pending[0]) != command || len(p.pending) >= maxBatchArgs || p.bytes >= maxBatchBytes {
 		more = p.flush()
 		p.pending = append(p.pending, []byte(command), p.key)
 	}

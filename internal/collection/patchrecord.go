@@ -20,7 +20,7 @@ var ErrListInterior = errors.New("the log does not give the indexes of the chang
 func (p *Patch) Record(k *keychange.Key) error {
 	p.key = []byte(k.Key)
 	defer p.flush()
-	whole := k.Whole()
+	whole := k.HasFullValue()
 	switch {
 	case k.Entry.Type == kv.TypeStream:
 		return p.streamRecord(k)
@@ -40,7 +40,7 @@ func (p *Patch) Record(k *keychange.Key) error {
 	if !whole {
 		command := map[kv.Type]string{kv.TypeHash: "HDEL", kv.TypeSet: "SREM", kv.TypeZSet: "ZREM"}[k.Entry.Type]
 		for _, row := range removed {
-			p.join(command, row.Name[hashedHead:])
+			p.sendBatched(command, row.Name[hashedHead:])
 		}
 	}
 	return nil
@@ -72,9 +72,9 @@ func (p *Patch) listRecord(k *keychange.Key) error {
 	switch lowest, highest := k.Elements[0].Name, k.Elements[len(k.Elements)-1].Name; {
 	case !k.Meta || !l.dense():
 		return ErrListInterior
-	case bytes.Compare(lowest, l.position(l.last-uint64(len(written)))) > 0:
+	case bytes.Compare(lowest, l.rowName(l.last-uint64(len(written)))) > 0:
 		p.send("LTRIM", number(0), number(kept-1))
-	case bytes.Compare(highest, l.position(l.first+uint64(len(written)))) < 0:
+	case bytes.Compare(highest, l.rowName(l.first+uint64(len(written)))) < 0:
 		p.send("LTRIM", number(-kept), number(-1))
 		slices.Reverse(written)
 		push = "LPUSH"
@@ -82,7 +82,7 @@ func (p *Patch) listRecord(k *keychange.Key) error {
 		return ErrListInterior
 	}
 	for _, row := range written {
-		p.join(push, row.Value)
+		p.sendBatched(push, row.Value)
 	}
 	return nil
 }

@@ -11,10 +11,10 @@ import (
 // groupChange describes the changes to a consumer group.
 type groupChange struct {
 	*Group
-	fresh      bool
-	came, went [][]byte // consumers
-	given      []Pending
-	confirmed  []StreamID
+	created        bool
+	added, removed [][]byte // consumers
+	delivered      []PendingEntry
+	acked          []StreamID
 }
 
 // stream patches a stream. before is zero if the stream did not exist.
@@ -23,26 +23,26 @@ type groupChange struct {
 // added as a placeholder, claimed, and deleted again at the end.
 func (p *Patch) stream(before, now kv.Entry) error {
 	var was, is Stream
-	if err := errors.Join(was.Open(p.Was, p.key, before, before.Type != 0), is.Open(p.Is, p.key, now, true)); err != nil {
+	if err := errors.Join(was.Open(p.Before, p.key, before, before.Type != 0), is.Open(p.After, p.key, now, true)); err != nil {
 		return err
 	}
 	groups, removed, err := p.groupChanges(&was, &is)
 	if err != nil {
 		return err
 	}
-	ghosts, err := ghostsOf(groups, &was, &is)
+	placeholders, err := placeholderIDs(groups, &was, &is)
 	if err != nil {
 		return err
 	}
-	gone, err := p.goneEntries(&was, &is)
+	gone, err := p.deletedEntries(&was, &is)
 	if err != nil {
 		return err
 	}
 
-	if !was.Exists() && is.n == 0 && len(ghosts) == 0 { // Redis has no command that just creates an empty stream
+	if !was.Exists() && is.n == 0 && len(placeholders) == 0 { // Redis has no command that just creates an empty stream
 		p.send("XADD", []byte("MAXLEN"), number(0), []byte("0-1"), nil, nil)
 	}
-	if err := p.newEntries(was.Last, &is, ghosts); err != nil {
+	if err := p.newEntries(was.Last, &is, placeholders); err != nil {
 		return err
 	}
 	for _, name := range removed {
@@ -53,7 +53,7 @@ func (p *Patch) stream(before, now kv.Entry) error {
 			return err
 		}
 	}
-	p.dropEntries(&is, append(gone, ghosts...))
+	p.dropEntries(&is, append(gone, placeholders...))
 	p.setIDs(&is)
 	for _, g := range groups { // this comes last, because Redis limits ENTRIESREAD to the entries added
 		p.xgroup("SETID", g.Name, g.Last.AppendText(nil), []byte("ENTRIESREAD"), number(g.Read))
@@ -82,11 +82,11 @@ func (p *Patch) groupChanges(was, is *Stream) (changed []groupChange, removed []
 		delete(had, g.id)
 		switch {
 		case old == nil:
-			err = c.all()
-		case len(p.Touched[g.id]) == 0 && old.Last == g.Last && old.Read == g.Read:
+			err = c.collectAll()
+		case len(p.Changed[g.id]) == 0 && old.Last == g.Last && old.Read == g.Read:
 			return nil
 		default:
-			err = c.only(p.Touched)
+			err = c.collectChanged(p.Changed)
 		}
 		changed = append(changed, c)
 		return err
@@ -97,32 +97,32 @@ func (p *Patch) groupChanges(was, is *Stream) (changed []groupChange, removed []
 	return changed, removed, err
 }
 
-func (c *groupChange) all() error {
-	c.fresh = true
+func (c *groupChange) collectAll() error {
+	c.created = true
 	return errors.Join(
-		c.Consumers(func(one *Consumer) error { c.came = append(c.came, one.Name); return nil }),
-		c.Each(nil, StreamID{}, LastStreamID, func(p Pending) bool { c.given = append(c.given, p); return true }))
+		c.Consumers(func(one *Consumer) error { c.added = append(c.added, one.Name); return nil }),
+		c.Each(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool { c.delivered = append(c.delivered, p); return true }))
 }
 
-func (c *groupChange) only(touched Touched) error {
-	for _, name := range touched.of(c.id, layout.NameConsumer) {
+func (c *groupChange) collectChanged(touched ChangedRows) error {
+	for _, name := range touched.ofKind(c.id, layout.NameConsumer) {
 		switch one, err := c.Consumer(name[1:]); {
 		case err != nil:
 			return err
 		case one == nil:
-			c.went = append(c.went, name[1:])
+			c.removed = append(c.removed, name[1:])
 		default:
-			c.came = append(c.came, name[1:])
+			c.added = append(c.added, name[1:])
 		}
 	}
-	for _, name := range touched.of(c.id, layout.NamePending) {
+	for _, name := range touched.ofKind(c.id, layout.NamePending) {
 		switch p, pending, err := c.Lookup(streamIDOf(name[1:])); {
 		case err != nil:
 			return err
 		case pending:
-			c.given = append(c.given, p)
+			c.delivered = append(c.delivered, p)
 		default:
-			c.confirmed = append(c.confirmed, streamIDOf(name[1:]))
+			c.acked = append(c.acked, streamIDOf(name[1:]))
 		}
 	}
 	return nil
@@ -130,9 +130,9 @@ func (c *groupChange) only(touched Touched) error {
 
 // placeholderIDs returns the sorted IDs of entries that must become pending but exist in neither
 // state.
-func ghostsOf(groups []groupChange, was, is *Stream) (ghosts []StreamID, err error) {
+func placeholderIDs(groups []groupChange, was, is *Stream) (placeholders []StreamID, err error) {
 	for _, g := range groups {
-		for _, p := range g.given {
+		for _, p := range g.delivered {
 			_, had, err1 := was.Entry(p.ID)
 			_, has, err2 := is.Entry(p.ID)
 			switch err := errors.Join(err1, err2); {
@@ -140,22 +140,22 @@ func ghostsOf(groups []groupChange, was, is *Stream) (ghosts []StreamID, err err
 				return nil, err
 			case had || has:
 			case was.Exists() && p.ID.Compare(was.Last) <= 0:
-				return nil, errAnew
+				return nil, errNeedsRewrite
 			default:
-				ghosts = append(ghosts, p.ID)
+				placeholders = append(placeholders, p.ID)
 			}
 		}
 	}
-	slices.SortFunc(ghosts, StreamID.Compare)
-	return slices.Compact(ghosts), nil
+	slices.SortFunc(placeholders, StreamID.Compare)
+	return slices.Compact(placeholders), nil
 }
 
 // deletedEntries returns the entries of the earlier state that are missing from the later one.
-func (p *Patch) goneEntries(was, is *Stream) (gone []StreamID, err error) {
+func (p *Patch) deletedEntries(was, is *Stream) (gone []StreamID, err error) {
 	if is.Last.Compare(was.Last) < 0 {
-		return nil, errAnew
+		return nil, errNeedsRewrite
 	}
-	for _, name := range p.Touched.of(was.id, layout.NameEntry) {
+	for _, name := range p.Changed.ofKind(was.id, layout.NameEntry) {
 		id := streamIDOf(name[1:])
 		if id.Compare(was.Last) > 0 {
 			break
@@ -164,7 +164,7 @@ func (p *Patch) goneEntries(was, is *Stream) (gone []StreamID, err error) {
 		case err != nil:
 			return nil, err
 		case has: // added again after XSETID lowered the last ID
-			return nil, errAnew
+			return nil, errNeedsRewrite
 		}
 		gone = append(gone, id)
 	}
@@ -172,21 +172,21 @@ func (p *Patch) goneEntries(was, is *Stream) (gone []StreamID, err error) {
 }
 
 // newEntries sends the entries after the given ID, merged in order with the placeholders.
-func (p *Patch) newEntries(after StreamID, is *Stream, ghosts []StreamID) error {
+func (p *Patch) newEntries(after StreamID, is *Stream, placeholders []StreamID) error {
 	from, ok := after.Next()
 	if !ok {
 		return nil
 	}
-	haunt := func(until StreamID) {
-		for ; len(ghosts) > 0 && ghosts[0].Compare(until) <= 0; ghosts = ghosts[1:] {
-			p.send("XADD", ghosts[0].AppendText(nil), nil, nil)
+	addPlaceholders := func(until StreamID) {
+		for ; len(placeholders) > 0 && placeholders[0].Compare(until) <= 0; placeholders = placeholders[1:] {
+			p.send("XADD", placeholders[0].AppendText(nil), nil, nil)
 		}
 	}
-	defer haunt(LastStreamID)
+	defer addPlaceholders(LastStreamID)
 	return is.Range(from, LastStreamID, false, func(id StreamID, entry []byte) bool {
-		haunt(id)
+		addPlaceholders(id)
 		words := [][]byte{id.AppendText(nil)}
-		Texts(entry, func(int) {}, func(t []byte) { words = append(words, t) })
+		DecodeEntry(entry, func(int) {}, func(t []byte) { words = append(words, t) })
 		return p.send("XADD", words...)
 	})
 }
@@ -202,31 +202,31 @@ func (p *Patch) dropEntries(is *Stream, ids []StreamID) {
 		p.send("XTRIM", []byte("MINID"), is.First.AppendText(nil))
 		for _, id := range ids {
 			if id.Compare(is.First) > 0 {
-				p.join("XDEL", id.AppendText(nil))
+				p.sendBatched("XDEL", id.AppendText(nil))
 			}
 		}
 	}
 }
 
 func (p *Patch) group(g groupChange) error {
-	if g.fresh {
+	if g.created {
 		p.xgroup("CREATE", g.Name, number(0))
 	}
-	for _, name := range g.went {
+	for _, name := range g.removed {
 		p.xgroup("DELCONSUMER", g.Name, name)
 	}
-	for _, name := range g.came {
+	for _, name := range g.added {
 		p.xgroup("CREATECONSUMER", g.Name, name)
 	}
-	for _, id := range g.confirmed {
+	for _, id := range g.acked {
 		p.send("XACK", g.Name, id.AppendText(nil))
 	}
-	for _, e := range g.given {
-		owner, err := g.Owner(e.Consumer)
+	for _, e := range g.delivered {
+		owner, err := g.ConsumerByNumber(e.Consumer)
 		if err != nil {
 			return err
 		}
-		p.send("XCLAIM", g.Name, owner.Name, number(0), e.ID.AppendText(nil), []byte("TIME"), number(e.At), []byte("RETRYCOUNT"), number(e.Times), []byte("FORCE"), []byte("JUSTID"))
+		p.send("XCLAIM", g.Name, owner.Name, number(0), e.ID.AppendText(nil), []byte("TIME"), number(e.DeliveredAt), []byte("RETRYCOUNT"), number(e.Deliveries), []byte("FORCE"), []byte("JUSTID"))
 	}
 	return nil
 }

@@ -11,9 +11,9 @@ import (
 
 // withGroups creates a stream with one group per name, in which consumer ann has len(name) pending
 // entries. corrupt may modify the last group before it is saved.
-func withGroups(x *kv.Txn, names []string, spoil func(*Group, *Consumer) error) error {
+func withGroups(x *kv.Txn, names []string, corrupt func(*Group, *Consumer) error) error {
 	var s Stream
-	if err := errors.Join(s.Open(x, key, kv.Entry{}, false), s.Make()); err != nil {
+	if err := errors.Join(s.Open(x, key, kv.Entry{}, false), s.Create()); err != nil {
 		return err
 	}
 	for i, name := range names {
@@ -23,10 +23,10 @@ func withGroups(x *kv.Txn, names []string, spoil func(*Group, *Consumer) error) 
 		}
 		c, err := g.NewConsumer([]byte("ann"), 0)
 		for n := range len(name) {
-			err = errors.Join(err, g.Give(c, Pending{ID: StreamID{1, uint64(n)}}))
+			err = errors.Join(err, g.Deliver(c, PendingEntry{ID: StreamID{1, uint64(n)}}))
 		}
-		if spoil != nil && i == len(names)-1 {
-			err = errors.Join(err, spoil(g, c))
+		if corrupt != nil && i == len(names)-1 {
+			err = errors.Join(err, corrupt(g, c))
 		}
 		if err := errors.Join(err, g.Save()); err != nil {
 			return err
@@ -36,7 +36,7 @@ func withGroups(x *kv.Txn, names []string, spoil func(*Group, *Consumer) error) 
 }
 
 // Groups whose names share a prefix do not affect each other.
-func TestGroupsAreApart(t *testing.T) {
+func TestGroupsAreIndependent(t *testing.T) {
 	s, names := newState(t, 1), []string{"g", "g\x00", "g\x00\x00", "group"}
 	s.write(func(x *kv.Txn) error { return withGroups(x, names, nil) })
 	s.write(func(x *kv.Txn) error {
@@ -49,7 +49,7 @@ func TestGroupsAreApart(t *testing.T) {
 		err := stream.Groups(func(g *Group) error {
 			found = append(found, string(g.Name))
 			n := 0
-			err := g.Each(nil, StreamID{}, LastStreamID, func(Pending) bool { n++; return true })
+			err := g.Each(nil, StreamID{}, LastStreamID, func(PendingEntry) bool { n++; return true })
 			if n != len(g.Name) {
 				t.Errorf("%q has %d entries pending", g.Name, n)
 			}

@@ -11,7 +11,7 @@ import (
 
 // Finding the first element of a queue does not scan the tombstones of thousands of removed
 // elements.
-func TestQueueBeginsBehindWhatIsGone(t *testing.T) {
+func TestQueueSkipsTombstones(t *testing.T) {
 	s := newState(t, 1)
 	var z ZSet
 	open := func(x *kv.Txn) {
@@ -23,7 +23,7 @@ func TestQueueBeginsBehindWhatIsGone(t *testing.T) {
 	s.write(func(x *kv.Txn) error {
 		open(x)
 		for i := range 300 {
-			if err := z.Set(Scored{fmt.Appendf(nil, "job %d", i), float64(i)}, 0, false); err != nil {
+			if err := z.Set(ScoredMember{fmt.Appendf(nil, "job %d", i), float64(i)}, 0, false); err != nil {
 				return err
 			}
 		}
@@ -35,7 +35,7 @@ func TestQueueBeginsBehindWhatIsGone(t *testing.T) {
 			if z.Packed() || i > 0 && bytes.Compare(z.lowest, AppendScore(nil, float64(i-1))) < 0 {
 				t.Fatalf("after %d were taken the search begins at % x", i, z.lowest)
 			}
-			if err := z.Cut([]Scored{{fmt.Appendf(nil, "job %d", i), float64(i)}}, true, false); err != nil {
+			if err := z.RemoveRun([]ScoredMember{{fmt.Appendf(nil, "job %d", i), float64(i)}}, true, false); err != nil {
 				return err
 			}
 			return z.Save()
@@ -44,7 +44,7 @@ func TestQueueBeginsBehindWhatIsGone(t *testing.T) {
 }
 
 // A hash that replaces an expired one has no TTL.
-func TestNothingIsInherited(t *testing.T) {
+func TestNewHashDoesNotInheritTTL(t *testing.T) {
 	s := newState(t, 2)
 	var h Hash
 	s.write(func(x *kv.Txn) error {

@@ -15,13 +15,13 @@ import (
 // deleted, unless it is a stream. Strings and consumer groups are left as they are.
 func Repair(t *kv.Txn, key []byte) (err error) {
 	defer func() {
-		if v := recover(); v == errBody {
-			err = errBody
+		if v := recover(); v == errBadMeta {
+			err = errBadMeta
 		} else if v != nil {
 			panic(v)
 		}
 	}()
-	e, ok, err := t.Look(key)
+	e, ok, err := t.Lookup(key)
 	if err != nil || !ok {
 		return err
 	}
@@ -91,10 +91,10 @@ func (l *List) repairRow(name, _ []byte) error {
 	}
 	l.last = binary.BigEndian.Uint64(name[1:])
 	if l.n++; l.n == 1 {
-		l.first, l.loose = l.last, 0
+		l.first, l.fractional = l.last, 0
 	}
-	if len(name) > wholePlace {
-		l.loose++
+	if len(name) > wholeNameLen {
+		l.fractional++
 	}
 	return nil
 }
@@ -118,11 +118,11 @@ func (z *ZSet) repairRow(name, value []byte) error {
 	switch name[0] {
 	case layout.NameScore:
 		z.n++
-		e := Scored{name[hashedHead:], math.Float64frombits(binary.BigEndian.Uint64(value))}
-		z.widen(z.rank(e))
-		return z.ensureRow(z.rank(e))
+		e := ScoredMember{name[hashedHead:], math.Float64frombits(binary.BigEndian.Uint64(value))}
+		z.widen(z.rankRowName(e))
+		return z.ensureRow(z.rankRowName(e))
 	case layout.NameRank:
-		e := Scored{name[1+8:], scoreOf(name[1:])}
+		e := ScoredMember{name[1+8:], scoreOf(name[1:])}
 		switch score, ok, err := z.Score(e.Member); {
 		case err != nil:
 			return err
@@ -141,12 +141,12 @@ func (h *Hash) repairRow(name, value []byte) error {
 	case layout.NameField:
 		h.n++
 		if at, _ := splitTime(value); at != 0 {
-			h.noteTime(at)
-			return h.ensureRow(timeName(at, name[hashedHead:]))
+			h.trackExpiry(at)
+			return h.ensureRow(expiryRowName(at, name[hashedHead:]))
 		}
 	case layout.NameExpiry:
 		at, field := layout.SplitExpiryRow(name)
-		row, _, err := h.rows.Row(h.id, h.hashed(layout.NameField, field))
+		row, _, err := h.rows.Row(h.id, h.hashedName(layout.NameField, field))
 		if err != nil {
 			return err
 		}

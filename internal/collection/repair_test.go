@@ -57,16 +57,16 @@ func TestRepair(t *testing.T) {
 		walk func() error
 	}
 	list := kind{&l, &l.head, func(i int) error { return l.Push(number(i), false) },
-		func() error { return l.Each(0, false, func(Place, []byte) bool { return true }) }}
-	zset := kind{&z, &z.head, func(i int) error { return z.Set(Scored{number(i), float64(i - 5)}, 0, false) },
-		func() error { return z.All(func(Scored) bool { return true }) }}
-	hash := kind{&h, &h.head, func(i int) error { _, err := h.SetUntil(number(i), nil, later); return err },
+		func() error { return l.Each(0, false, func(ListPos, []byte) bool { return true }) }}
+	zset := kind{&z, &z.head, func(i int) error { return z.Set(ScoredMember{number(i), float64(i - 5)}, 0, false) },
+		func() error { return z.All(func(ScoredMember) bool { return true }) }}
+	hash := kind{&h, &h.head, func(i int) error { _, err := h.SetWithExpiry(number(i), nil, later); return err },
 		func() error { return h.Each(func(_, _ []byte) bool { return true }) }}
 	set := kind{&m, &m.head, func(i int) error { _, err := m.Add(number(i)); return err },
 		func() error { return m.Each(func([]byte) bool { return true }) }}
 	stream := kind{c: &r, head: &r.head, add: func(i int) (err error) {
 		if i == 0 {
-			err = r.Make()
+			err = r.Create()
 		}
 		return errors.Join(err, r.Add(StreamID{1, uint64(i)}, nil))
 	}}
@@ -80,14 +80,14 @@ func TestRepair(t *testing.T) {
 		"list count":         {list, 200, func() error { l.n++; return nil }, "counts 201", true},
 		"packed list count":  {list, 3, func() error { l.n++; return nil }, "counts 4", true},
 		"list bound":         {list, 200, func() error { l.last--; return nil }, "exclude 1", true},
-		"list fractions":     {list, 200, func() error { l.loose++; return nil }, "inserted", false},
+		"list fractions":     {list, 200, func() error { l.fractional++; return nil }, "inserted", false},
 		"zset bound":         {zset, 200, func() error { z.lowest = AppendScore(nil, 0); return nil }, "exclude 5", true},
-		"zset rank missing":  {zset, 200, func() error { return z.deleteRow(z.rank(Scored{number(5), 0})) }, "index", true},
-		"zset rank stale":    {zset, 200, func() error { return z.setRow(z.rank(Scored{number(5), 9}), nil) }, "index", true},
-		"zset score missing": {zset, 200, func() error { return z.deleteRow(z.hashed(layout.NameScore, number(5))) }, "stores 199", false},
+		"zset rank missing":  {zset, 200, func() error { return z.deleteRow(z.rankRowName(ScoredMember{number(5), 0})) }, "index", true},
+		"zset rank stale":    {zset, 200, func() error { return z.setRow(z.rankRowName(ScoredMember{number(5), 9}), nil) }, "index", true},
+		"zset score missing": {zset, 200, func() error { return z.deleteRow(z.hashedName(layout.NameScore, number(5))) }, "stores 199", false},
 		"packed hash count":  {hash, 3, func() error { h.n++; return nil }, "counts 4", true},
-		"hash index":         {hash, 200, func() error { return h.index(number(5), later, later+1) }, "index", false},
-		"hash bound":         {hash, 200, func() error { h.setNext(later + 1); return nil }, "exclude 200", false},
+		"hash index":         {hash, 200, func() error { return h.updateExpiryIndex(number(5), later, later+1) }, "index", false},
+		"hash bound":         {hash, 200, func() error { h.setNextExpiry(later + 1); return nil }, "exclude 200", false},
 		"set count":          {set, 200, func() error { m.n--; return nil }, "counts 199", true},
 		"set owner":          {set, 200, func() error { return m.deleteRow([]byte{layout.NameOwner}) }, "owner", false},
 		"stream bound":       {stream, 5, func() error { r.First.Seq++; return nil }, "exclude 1", false},
@@ -116,7 +116,7 @@ func TestRepair(t *testing.T) {
 
 func TestListPositionsBetween(t *testing.T) {
 	var l List
-	first, next := bytes.Clone(l.position(7)), bytes.Clone(l.position(8))
+	first, next := bytes.Clone(l.rowName(7)), bytes.Clone(l.rowName(8))
 	names := [][]byte{first, next}
 	for _, a := range []byte{0, 1, 2, 0x80, 0xfe, 0xff} {
 		for _, rest := range [][]byte{{1}, {0, 0x80}, {0xff}} {
@@ -126,12 +126,12 @@ func TestListPositionsBetween(t *testing.T) {
 	slices.SortFunc(names, bytes.Compare)
 	for i, low := range names {
 		for _, high := range names[i+1:] {
-			if m := middle(low, high); bytes.Compare(low, m) >= 0 || bytes.Compare(m, high) >= 0 || m[len(m)-1] == 0 {
+			if m := nameBetween(low, high); bytes.Compare(low, m) >= 0 || bytes.Compare(m, high) >= 0 || m[len(m)-1] == 0 {
 				t.Errorf("middle(%x, %x) = %x", low, high, m)
 			}
 		}
 	}
-	if m := middle(first, append(bytes.Clone(first), 0)); m != nil {
+	if m := nameBetween(first, append(bytes.Clone(first), 0)); m != nil {
 		t.Errorf("found the position %x where there is none", m)
 	}
 }
@@ -141,7 +141,7 @@ func TestFieldExpiryWaitsForRenewal(t *testing.T) {
 	for _, size := range []int{2, 200} {
 		s := newState(t, 1)
 		var h Hash
-		s.edit(&h, size, func(i int) error { _, err := h.SetUntil(number(i), nil, t0.UnixMilli()+1); return err })
+		s.edit(&h, size, func(i int) error { _, err := h.SetWithExpiry(number(i), nil, t0.UnixMilli()+1); return err })
 		s.apply()
 		x := s.seq.Begin(t0)
 		x.LinearizeExpiry()

@@ -17,11 +17,11 @@ func (s *Set) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 }
 
 // maxIntsetEntries is the size up to which Redis encodes a set of integers as an intset.
-const setIntegers = 512
+const maxIntsetEntries = 512
 
 func (s *Set) find(member []byte) (from, to int, ok bool) {
 	for b := s.rest; len(b) > 0; {
-		m, next := text(b)
+		m, next := cutString(b)
 		if string(m) == string(member) {
 			return len(s.rest) - len(b), len(s.rest) - len(next), true
 		}
@@ -39,7 +39,7 @@ func (s *Set) Has(member []byte) (bool, error) {
 		_, _, ok := s.find(member)
 		return ok, nil
 	}
-	_, ok, err := s.rows.Row(s.id, s.hashed(layout.NameMember, member))
+	_, ok, err := s.rows.Row(s.id, s.hashedName(layout.NameMember, member))
 	return ok, err
 }
 
@@ -52,10 +52,10 @@ func (s *Set) Add(member []byte) (bool, error) {
 		if _, _, ok := s.find(member); ok {
 			return false, nil
 		}
-		s.encode(member)
-		if s.fits(textLen(member)) {
-			s.own()
-			s.rest = appendText(s.rest, member)
+		s.trackEncoding(member)
+		if s.fits(encodedLen(member)) {
+			s.makeWritable()
+			s.rest = appendString(s.rest, member)
 			s.n++
 			return true, nil
 		}
@@ -63,24 +63,24 @@ func (s *Set) Add(member []byte) (bool, error) {
 			return false, err
 		}
 	}
-	name := s.hashed(layout.NameMember, member)
+	name := s.hashedName(layout.NameMember, member)
 	_, ok, err := s.rows.Row(s.id, name)
 	if ok || err != nil {
 		return false, err
 	}
-	s.encode(member)
+	s.trackEncoding(member)
 	s.n++
 	s.changed = true
 	return true, s.setRow(name, nil)
 }
 
 // trackEncoding tracks the encoding that Redis would use, for OBJECT ENCODING.
-func (s *Set) encode(added []byte) {
+func (s *Set) trackEncoding(added []byte) {
 	integer := isInteger(added)
 	switch {
 	case s.n == 0 && integer:
 		s.flags |= layout.FlagIntegers
-	case !integer || s.n >= setIntegers:
+	case !integer || s.n >= maxIntsetEntries:
 		s.flags &^= layout.FlagIntegers
 	}
 }
@@ -97,12 +97,12 @@ func isInteger(b []byte) bool {
 
 func (s *Set) unpack() error {
 	b := s.rest
-	if err := s.spread(); err != nil {
+	if err := s.beginUnpacked(); err != nil {
 		return err
 	}
 	for len(b) > 0 {
-		m, next := text(b)
-		if err := s.setRow(s.hashed(layout.NameMember, m), nil); err != nil {
+		m, next := cutString(b)
+		if err := s.setRow(s.hashedName(layout.NameMember, m), nil); err != nil {
 			return err
 		}
 		b = next
@@ -120,7 +120,7 @@ func (s *Set) Remove(member []byte) (bool, error) {
 		}
 		return ok, nil
 	}
-	name := s.hashed(layout.NameMember, member)
+	name := s.hashedName(layout.NameMember, member)
 	_, ok, err := s.rows.Row(s.id, name)
 	if !ok || err != nil {
 		return false, err
@@ -140,7 +140,7 @@ func (s *Set) Each(fn func(member []byte) bool) error {
 func (s *Set) each(fn func(member []byte) bool) error {
 	if s.id == 0 {
 		for b := s.rest; len(b) > 0; {
-			m, next := text(b)
+			m, next := cutString(b)
 			if !fn(m) {
 				return nil
 			}
@@ -182,25 +182,25 @@ func (h *head) random(kind byte, buf []byte) ([]byte, error) {
 			return buf, err
 		}
 	}
-	return nil, errBody
+	return nil, errBadMeta
 }
 
 // Save writes the meta row.
 func (s *Set) Save() error {
 	if s.id != 0 && s.changed && s.n > 0 && s.n <= repackElements {
 		var packed []byte
-		if err := s.Each(func(m []byte) bool { packed = appendText(packed, m); return len(packed) <= repackBytes }); err != nil {
+		if err := s.Each(func(m []byte) bool { packed = appendString(packed, m); return len(packed) <= repackBytes }); err != nil {
 			return err
 		}
 		if len(packed) <= repackBytes {
 			for b := packed; len(b) > 0; {
 				var m []byte
-				m, b = text(b)
-				if err := s.deleteRow(s.hashed(layout.NameMember, m)); err != nil {
+				m, b = cutString(b)
+				if err := s.deleteRow(s.hashedName(layout.NameMember, m)); err != nil {
 					return err
 				}
 			}
-			if err := s.gather(); err != nil {
+			if err := s.beginPacked(); err != nil {
 				return err
 			}
 			s.replace(0, 0, packed)

@@ -16,7 +16,7 @@ type Stream struct {
 	Deleted StreamID // highest deleted ID, not counting TrimWhile
 	Added   uint64   // number of entries ever added
 
-	firstGone bool // First was deleted
+	firstStale bool // First was deleted
 }
 
 // streamBounds is the minimum length of a stream's meta row after the entry count.
@@ -29,7 +29,7 @@ func (s *Stream) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 		return err
 	}
 	if s.id == 0 || len(s.rest) < streamBounds {
-		return errBody
+		return errBadMeta
 	}
 	s.First, s.Last, s.Deleted = streamIDOf(s.rest), streamIDOf(s.rest[streamIDLen:]), streamIDOf(s.rest[2*streamIDLen:])
 	s.Added, _ = binary.Uvarint(s.rest[3*streamIDLen:])
@@ -40,21 +40,21 @@ func (s *Stream) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 func (s *Stream) Exists() bool { return s.id != 0 }
 
 // Create creates the stream, which must not exist.
-func (s *Stream) Make() error { return s.spread() }
+func (s *Stream) Create() error { return s.beginUnpacked() }
 
 // Save writes the meta row.
 func (s *Stream) Save() error {
 	if !s.changed {
 		return nil
 	}
-	if s.firstGone || s.n == 0 {
+	if s.firstStale || s.n == 0 {
 		s.First = StreamID{}
 		if s.n > 0 {
 			if err := s.Range(StreamID{}, LastStreamID, false, func(id StreamID, _ []byte) bool { s.First = id; return false }); err != nil {
 				return err
 			}
 		}
-		s.firstGone = false
+		s.firstStale = false
 	}
 	bounds := s.Deleted.appendRow(s.Last.appendRow(s.First.appendRow(nil)))
 	return s.write(binary.AppendUvarint(bounds, s.Added))
@@ -72,7 +72,7 @@ func (s *Stream) entry(id StreamID) []byte {
 func (s *Stream) Add(id StreamID, texts [][]byte) error {
 	value := binary.AppendUvarint(nil, uint64(len(texts)))
 	for _, t := range texts {
-		value = appendText(value, t)
+		value = appendString(value, t)
 	}
 	if s.n == 0 {
 		s.First = id
@@ -86,12 +86,12 @@ func (s *Stream) Add(id StreamID, texts [][]byte) error {
 
 // DecodeEntry calls begin with the total number of fields and values in an entry, and then fn for
 // each of them.
-func Texts(entry []byte, begin func(n int), fn func(text []byte)) {
+func DecodeEntry(entry []byte, begin func(n int), fn func(text []byte)) {
 	n, size := binary.Uvarint(entry)
 	begin(int(n))
 	for b := entry[size:]; len(b) > 0; {
 		var t []byte
-		t, b = text(b)
+		t, b = cutString(b)
 		fn(t)
 	}
 }
@@ -119,18 +119,18 @@ func (s *Stream) Delete(id StreamID) (bool, error) {
 func (s *Stream) remove(id StreamID) error {
 	s.n--
 	s.changed = true
-	s.firstGone = s.firstGone || id == s.First
+	s.firstStale = s.firstStale || id == s.First
 	return s.deleteRow(s.entry(id))
 }
 
 // TrimWhile removes entries from the start while more returns true, and returns their number.
-func (s *Stream) Cut(more func(id StreamID) bool) (n int, err error) {
+func (s *Stream) TrimWhile(more func(id StreamID) bool) (n int, err error) {
 	if s.n == 0 || !more(s.First) {
 		return 0, nil
 	}
 	rangeErr := s.Range(StreamID{}, LastStreamID, false, func(id StreamID, _ []byte) bool {
 		if !more(id) {
-			s.First, s.firstGone = id, false
+			s.First, s.firstStale = id, false
 			return false
 		}
 		n++
@@ -170,7 +170,7 @@ func (h *head) eachID(rows kv.ID, prefix []byte, from, to StreamID, reverse bool
 
 // MayHaveGaps reports whether an entry at or after from may have been deleted other than by
 // trimming. If so, entry counts cannot be derived from Added.
-func (s *Stream) Gaps(from StreamID) bool {
+func (s *Stream) MayHaveGaps(from StreamID) bool {
 	return s.n > 0 && !s.Deleted.IsZero() && from.Compare(s.Deleted) <= 0
 }
 

@@ -26,7 +26,7 @@ func (m *streamModel) check(s *state, x *Stream, g *Group) {
 	var ids []StreamID
 	if err := x.Range(StreamID{}, LastStreamID, s.IntN(2) == 0, func(id StreamID, entry []byte) bool {
 		ids = append(ids, id)
-		Texts(entry, func(int) {}, func(t []byte) {
+		DecodeEntry(entry, func(int) {}, func(t []byte) {
 			if string(t) != m.entries[id] {
 				s.Errorf("%v holds %.20q, want %.20q", id, t, m.entries[id])
 			}
@@ -42,8 +42,8 @@ func (m *streamModel) check(s *state, x *Stream, g *Group) {
 	}
 	pending := map[StreamID]string{}
 	counts := map[string]int{}
-	if err := g.Each(nil, StreamID{}, LastStreamID, func(p Pending) bool {
-		c, err := g.Owner(p.Consumer)
+	if err := g.Each(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool {
+		c, err := g.ConsumerByNumber(p.Consumer)
 		if err != nil {
 			s.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func (m *streamModel) check(s *state, x *Stream, g *Group) {
 	}
 	if err := g.Consumers(func(c *Consumer) error {
 		own := 0
-		err := g.Each(c, StreamID{}, LastStreamID, func(Pending) bool { own++; return true })
+		err := g.Each(c, StreamID{}, LastStreamID, func(PendingEntry) bool { own++; return true })
 		if n := counts[string(c.Name)]; c.Pending != n || own != n {
 			s.Errorf("%s has %d entries, and %d rows, want %d", c.Name, c.Pending, own, n)
 		}
@@ -84,7 +84,7 @@ func (m *streamModel) step(s *state, x *Stream, g *Group) error {
 		}
 		name := fmt.Sprint("c", s.IntN(3))
 		m.pending[id] = name
-		return giveTo(g, name, id)
+		return deliverTo(g, name, id)
 	case 4:
 		if len(ids) > 0 {
 			id := ids[s.IntN(len(ids))]
@@ -98,14 +98,14 @@ func (m *streamModel) step(s *state, x *Stream, g *Group) error {
 		for _, id := range ids[:max(len(ids)-keep, 0)] {
 			delete(m.entries, id)
 		}
-		_, err := x.Cut(func(StreamID) bool { return x.Len() > keep })
+		_, err := x.TrimWhile(func(StreamID) bool { return x.Len() > keep })
 		return err
 	case 6:
 		for range min(len(given), 3) {
 			id := given[s.IntN(len(given))]
 			_, want := m.pending[id]
 			delete(m.pending, id)
-			if ok, err := g.Confirm(id); err != nil || ok != want {
+			if ok, err := g.Ack(id); err != nil || ok != want {
 				return fmt.Errorf("confirming %v: %v %w", id, ok, err)
 			}
 		}
@@ -114,7 +114,7 @@ func (m *streamModel) step(s *state, x *Stream, g *Group) error {
 		if s.IntN(3) > 0 && len(given) > 0 {
 			id := given[s.IntN(len(given))]
 			m.pending[id] = name
-			return giveTo(g, name, id)
+			return deliverTo(g, name, id)
 		}
 		maps.DeleteFunc(m.pending, func(_ StreamID, owner string) bool { return owner == name })
 		if c, err := g.Consumer([]byte(name)); c != nil || err != nil {
@@ -124,7 +124,7 @@ func (m *streamModel) step(s *state, x *Stream, g *Group) error {
 	return nil
 }
 
-func giveTo(g *Group, name string, id StreamID) error {
+func deliverTo(g *Group, name string, id StreamID) error {
 	c, err := g.Consumer([]byte(name))
 	if c == nil && err == nil {
 		c, err = g.NewConsumer([]byte(name), 1)
@@ -132,13 +132,13 @@ func giveTo(g *Group, name string, id StreamID) error {
 	if err != nil {
 		return err
 	}
-	return g.Give(c, Pending{ID: id, At: 5, Times: 1})
+	return g.Deliver(c, PendingEntry{ID: id, DeliveredAt: 5, Deliveries: 1})
 }
 
 // TestStream randomly changes a stream and its consumer group, and compares both with a model
 // within a record, after it, and in a copy.
 func TestStream(t *testing.T) {
-	lives(t, func(s *state, _ int) {
+	forEachSeed(t, func(s *state, _ int) {
 		m := &streamModel{entries: map[StreamID]string{}, pending: map[StreamID]string{}}
 		open := func(v kv.View, key []byte) (*Stream, *Group) {
 			x := &Stream{}
@@ -157,7 +157,7 @@ func TestStream(t *testing.T) {
 		}
 		s.write(func(t *kv.Txn) error {
 			x, _ := open(t, key)
-			if err := x.Make(); err != nil {
+			if err := x.Create(); err != nil {
 				return err
 			}
 			g, err := x.NewGroup([]byte("g"))

@@ -16,7 +16,7 @@ type ZSet struct {
 }
 
 // ScoredMember is a member with its score.
-type Scored struct {
+type ScoredMember struct {
 	Member []byte
 	Score  float64
 }
@@ -36,8 +36,8 @@ func (z *ZSet) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	if err := z.open(rows, kv.TypeZSet, key, e, ok); err != nil || z.id == 0 {
 		return err
 	}
-	low, rest := text(z.rest)
-	high, _ := text(rest)
+	low, rest := cutString(z.rest)
+	high, _ := cutString(rest)
 	z.lowest, z.highest = bytes.Clone(low), bytes.Clone(high)
 	return nil
 }
@@ -65,14 +65,14 @@ func scoreOf(b []byte) float64 {
 }
 
 // less reports whether a sorts before b.
-func (a Scored) less(b Scored) bool {
+func (a ScoredMember) less(b ScoredMember) bool {
 	return a.Score < b.Score || a.Score == b.Score && bytes.Compare(a.Member, b.Member) < 0
 }
 
 // next reads a packed element.
-func (z *ZSet) next(b []byte) (e Scored, rest []byte) {
+func (z *ZSet) next(b []byte) (e ScoredMember, rest []byte) {
 	e.Score = math.Float64frombits(binary.BigEndian.Uint64(b))
-	e.Member, rest = text(b[8:])
+	e.Member, rest = cutString(b[8:])
 	return e, rest
 }
 
@@ -96,14 +96,14 @@ func (z *ZSet) Score(member []byte) (score float64, ok bool, err error) {
 		_, _, score, ok = z.find(member)
 		return score, ok, nil
 	}
-	b, ok, err := z.rows.Row(z.id, z.hashed(layout.NameScore, member))
+	b, ok, err := z.rows.Row(z.id, z.hashedName(layout.NameScore, member))
 	if !ok || err != nil {
 		return 0, false, err
 	}
 	return math.Float64frombits(binary.BigEndian.Uint64(b)), true, nil
 }
 
-func (z *ZSet) rank(e Scored) []byte {
+func (z *ZSet) rankRowName(e ScoredMember) []byte {
 	z.name = AppendScore(append(z.name[:0], layout.NameRank), e.Score)
 	z.name = append(z.name, e.Member...)
 	return z.name
@@ -111,7 +111,7 @@ func (z *ZSet) rank(e Scored) []byte {
 
 // Set adds a member or changes its score. If the member exists, had must be true and old must be
 // its current score, which must differ from the new one.
-func (z *ZSet) Set(e Scored, old float64, had bool) error {
+func (z *ZSet) Set(e ScoredMember, old float64, had bool) error {
 	if len(e.Member) > MaxMember {
 		return ErrTooLong
 	}
@@ -119,10 +119,10 @@ func (z *ZSet) Set(e Scored, old float64, had bool) error {
 		e.Score = 0 // normalize -0
 	}
 	if !had && z.n >= zsetListpack || len(e.Member) > zsetListpackValue {
-		z.mark(layout.FlagLarge)
+		z.setFlag(layout.FlagLarge)
 	}
 	if z.id == 0 {
-		if had || z.fits(8+textLen(e.Member)) {
+		if had || z.fits(8+encodedLen(e.Member)) {
 			if had {
 				from, to, _, _ := z.find(e.Member)
 				z.replace(from, to, nil)
@@ -136,7 +136,7 @@ func (z *ZSet) Set(e Scored, old float64, had bool) error {
 		}
 	}
 	if had {
-		if err := z.deleteRow(z.rank(Scored{e.Member, old})); err != nil {
+		if err := z.deleteRow(z.rankRowName(ScoredMember{e.Member, old})); err != nil {
 			return err
 		}
 	} else {
@@ -146,7 +146,7 @@ func (z *ZSet) Set(e Scored, old float64, had bool) error {
 	return z.put(e)
 }
 
-func (z *ZSet) insert(e Scored) {
+func (z *ZSet) insert(e ScoredMember) {
 	at := len(z.rest)
 	for b := z.rest; len(b) > 0; {
 		other, rest := z.next(b)
@@ -157,17 +157,17 @@ func (z *ZSet) insert(e Scored) {
 		b = rest
 	}
 	z.body = binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))
-	z.body = appendText(z.body, e.Member)
+	z.body = appendString(z.body, e.Member)
 	z.replace(at, at, z.body)
 	z.n++
 }
 
 // put writes the rows of an element, and widens the bounds for it.
-func (z *ZSet) put(e Scored) error {
-	if err := z.setRow(z.hashed(layout.NameScore, e.Member), binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))); err != nil {
+func (z *ZSet) put(e ScoredMember) error {
+	if err := z.setRow(z.hashedName(layout.NameScore, e.Member), binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))); err != nil {
 		return err
 	}
-	name := z.rank(e)
+	name := z.rankRowName(e)
 	z.widen(name)
 	return z.setRow(name, nil)
 }
@@ -185,12 +185,12 @@ func (z *ZSet) widen(name []byte) {
 
 func (z *ZSet) unpack() error {
 	b := z.rest
-	if err := z.spread(); err != nil {
+	if err := z.beginUnpacked(); err != nil {
 		return err
 	}
 	z.lowest, z.highest = nil, nil
 	for len(b) > 0 {
-		var e Scored
+		var e ScoredMember
 		e, b = z.next(b)
 		if err := z.put(e); err != nil {
 			return err
@@ -200,7 +200,7 @@ func (z *ZSet) unpack() error {
 }
 
 // Remove removes a member. e.Score must be its current score.
-func (z *ZSet) Remove(e Scored) error {
+func (z *ZSet) Remove(e ScoredMember) error {
 	if z.id == 0 {
 		if from, to, _, ok := z.find(e.Member); ok {
 			z.replace(from, to, nil)
@@ -210,16 +210,16 @@ func (z *ZSet) Remove(e Scored) error {
 	}
 	z.n--
 	z.changed = true
-	if err := z.deleteRow(z.hashed(layout.NameScore, e.Member)); err != nil {
+	if err := z.deleteRow(z.hashedName(layout.NameScore, e.Member)); err != nil {
 		return err
 	}
-	return z.deleteRow(z.rank(e))
+	return z.deleteRow(z.rankRowName(e))
 }
 
 // RemoveRun removes consecutive elements, given in order. low and high indicate that the run
 // includes the first or the last element. The bounds are then tightened, so that later scans avoid
 // the tombstones.
-func (z *ZSet) Cut(list []Scored, low, high bool) error {
+func (z *ZSet) RemoveRun(list []ScoredMember, low, high bool) error {
 	for _, e := range list {
 		if err := z.Remove(e); err != nil {
 			return err
@@ -228,8 +228,8 @@ func (z *ZSet) Cut(list []Scored, low, high bool) error {
 	if z.id == 0 || len(list) == 0 {
 		return nil
 	}
-	short := func(e Scored) []byte {
-		name := z.rank(e)
+	short := func(e ScoredMember) []byte {
+		name := z.rankRowName(e)
 		return bytes.Clone(name[1:min(len(name), 1+boundBytes)])
 	}
 	if low {
@@ -243,42 +243,42 @@ func (z *ZSet) Cut(list []Scored, low, high bool) error {
 
 // Bound is a point between two elements in the sort order. It precedes all elements that compare
 // greater than or equal to it.
-type Edge struct{ at []byte }
+type Bound struct{ at []byte }
 
 // Start and End are the bounds before and after all elements.
 var (
-	Start = Edge{[]byte{0}}
-	End   = Edge{bytes.Repeat([]byte{0xff}, 9)}
+	Start = Bound{[]byte{0}}
+	End   = Bound{bytes.Repeat([]byte{0xff}, 9)}
 )
 
 // Before returns the bound just before the given score and member.
-func Before(score float64, member []byte) Edge {
-	return Edge{append(AppendScore(nil, score), member...)}
+func Before(score float64, member []byte) Bound {
+	return Bound{append(AppendScore(nil, score), member...)}
 }
 
 // After returns the bound just after the given score and member.
-func Behind(score float64, member []byte) Edge {
-	return Edge{append(append(AppendScore(nil, score), member...), 0)}
+func After(score float64, member []byte) Bound {
+	return Bound{append(append(AppendScore(nil, score), member...), 0)}
 }
 
 // AfterScore returns the bound after all elements with the given score.
-func BehindScore(score float64) Edge {
+func AfterScore(score float64) Bound {
 	b := AppendScore(nil, score)
 	binary.BigEndian.PutUint64(b, binary.BigEndian.Uint64(b)+1)
-	return Edge{b}
+	return Bound{b}
 }
 
 // Each calls fn for the elements between two bounds until it returns false, in descending order if
 // reverse is set. The member is valid only during the call.
-func (z *ZSet) Each(from, to Edge, reverse bool, fn func(Scored) bool) error {
+func (z *ZSet) Each(from, to Bound, reverse bool, fn func(ScoredMember) bool) error {
 	if bytes.Compare(from.at, to.at) >= 0 {
 		return nil
 	}
 	if z.id == 0 {
-		var list []Scored
+		var list []ScoredMember
 		var place []byte
 		for b := z.rest; len(b) > 0; {
-			var e Scored
+			var e ScoredMember
 			e, b = z.next(b)
 			place = append(AppendScore(place[:0], e.Score), e.Member...)
 			if bytes.Compare(place, from.at) < 0 {
@@ -313,7 +313,7 @@ func (z *ZSet) Each(from, to Edge, reverse bool, fn func(Scored) bool) error {
 	it := z.rows.ScanRows(z.id, append([]byte{layout.NameRank}, low...), append([]byte{layout.NameRank}, high...), reverse)
 	for it.Next() {
 		name := it.Name()
-		if !fn(Scored{Member: name[1+8:], Score: scoreOf(name[1:])}) {
+		if !fn(ScoredMember{Member: name[1+8:], Score: scoreOf(name[1:])}) {
 			break
 		}
 	}
@@ -335,9 +335,9 @@ func successor(prefix []byte) []byte {
 
 // Range calls fn for the elements starting at index from, until it returns false. If reverse is
 // set, it counts from the end.
-func (z *ZSet) Range(from int, reverse bool, fn func(Scored) bool) error {
+func (z *ZSet) Range(from int, reverse bool, fn func(ScoredMember) bool) error {
 	count := walkCount{left: z.n}
-	err := z.Each(Start, End, reverse, func(e Scored) bool {
+	err := z.Each(Start, End, reverse, func(e ScoredMember) bool {
 		from--
 		return count.step(from >= 0 || fn(e))
 	})
@@ -346,9 +346,9 @@ func (z *ZSet) Range(from int, reverse bool, fn func(Scored) bool) error {
 
 // Rank returns the index of e, counted from the end if reverse is set. It scans all elements before
 // e.
-func (z *ZSet) Rank(e Scored, reverse bool) (int, error) {
+func (z *ZSet) Rank(e ScoredMember, reverse bool) (int, error) {
 	n := 0
-	err := z.Each(Start, Before(e.Score, e.Member), false, func(Scored) bool { n++; return true })
+	err := z.Each(Start, Before(e.Score, e.Member), false, func(ScoredMember) bool { n++; return true })
 	if reverse {
 		n = z.n - 1 - n
 	}
@@ -356,16 +356,16 @@ func (z *ZSet) Rank(e Scored, reverse bool) (int, error) {
 }
 
 // All calls fn for each element, in order.
-func (z *ZSet) All(fn func(Scored) bool) error { return z.Range(0, false, fn) }
+func (z *ZSet) All(fn func(ScoredMember) bool) error { return z.Range(0, false, fn) }
 
 // Scan calls fn for about count members, starting at cursor. It returns the next cursor, or 0 at
 // the end.
-func (z *ZSet) Scan(cursor uint64, count int, fn func(Scored)) (next uint64, err error) {
+func (z *ZSet) Scan(cursor uint64, count int, fn func(ScoredMember)) (next uint64, err error) {
 	if z.id == 0 {
-		return 0, z.All(func(e Scored) bool { fn(e); return true })
+		return 0, z.All(func(e ScoredMember) bool { fn(e); return true })
 	}
 	return z.scan(layout.NameScore, cursor, count, func(member, value []byte) {
-		fn(Scored{member, math.Float64frombits(binary.BigEndian.Uint64(value))})
+		fn(ScoredMember{member, math.Float64frombits(binary.BigEndian.Uint64(value))})
 	})
 }
 
@@ -378,29 +378,29 @@ func (z *ZSet) Save() error {
 	}
 	var bounds []byte
 	if z.id != 0 {
-		bounds = appendText(appendText(nil, z.lowest), z.highest)
+		bounds = appendString(appendString(nil, z.lowest), z.highest)
 	}
 	return z.save(bounds)
 }
 
 func (z *ZSet) repack() error {
 	var packed []byte
-	if err := z.All(func(e Scored) bool {
+	if err := z.All(func(e ScoredMember) bool {
 		packed = binary.BigEndian.AppendUint64(packed, math.Float64bits(e.Score))
-		packed = appendText(packed, e.Member)
+		packed = appendString(packed, e.Member)
 		return len(packed) <= repackBytes
 	}); err != nil || len(packed) > repackBytes {
 		return err
 	}
 	for b := packed; len(b) > 0; {
-		var e Scored
+		var e ScoredMember
 		e, b = z.next(b)
 		z.n++ // undo the decrement in Remove, since the element is kept
 		if err := z.Remove(e); err != nil {
 			return err
 		}
 	}
-	if err := z.gather(); err != nil {
+	if err := z.beginPacked(); err != nil {
 		return err
 	}
 	z.replace(0, 0, packed)

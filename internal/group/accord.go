@@ -15,32 +15,32 @@ import (
 )
 
 // autoPromoter promotes this node when it wins an election, without an operator's request.
-type accord struct {
-	o       *Options
-	shrinks func() bool // reports whether an epoch may start with a reduced sync set
-	hook    *prePromote
-	runner  *failover.Runner
-	voter   *election.Voter
-	log     *wal.Log
-	logger  *slog.Logger
+type autoPromoter struct {
+	o         *Options
+	mayShrink func() bool // reports whether an epoch may start with a reduced sync set
+	hook      *prePromote
+	runner    *failover.Runner
+	voter     *election.Voter
+	log       *wal.Log
+	logger    *slog.Logger
 
-	exposure  election.Exposure // how far this node is behind the active
-	urged     atomic.Int32      // number in progress; they block automatic promotion
-	consented atomic.Bool       // max_loss allowed data loss in the current promotion
-	hookWord  hookWord          // owned by promote
+	knownLag         election.KnownLag // how far this node is behind the active
+	manualPromotions atomic.Int32      // number in progress; they block automatic promotion
+	lossAllowed      atomic.Bool       // max_loss allowed data loss in the current promotion
+	hookDecision     hookDecision      // owned by promote
 
 	activeService atomic.Pointer[failover.Service] // from the most recent heartbeat of an active
 }
 
 // promote promotes this node under rule R5. If R5 is not met, it retries with data loss allowed,
 // provided that the loss is within max_loss.
-func (a *accord) promote(ctx context.Context, m failover.Promote) error {
-	if a.urged.Load() > 0 {
+func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
+	if a.manualPromotions.Load() > 0 {
 		return errors.New("a manual promotion of this node is in progress")
 	}
 	say := func(text string) { a.logger.Info("promotion", "progress", text) }
-	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: a.shrinks()}
-	if err := a.askForVotes(ctx, m.Vacant, opts, say); err != nil {
+	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: a.mayShrink()}
+	if err := a.runHook(ctx, m.Vacant, opts, say); err != nil {
 		return err
 	}
 	_, err := tryPromote(ctx, a.runner, opts, say)
@@ -48,21 +48,21 @@ func (a *accord) promote(ctx context.Context, m failover.Promote) error {
 	if !errors.As(err, &refused) {
 		return err
 	}
-	if !a.o.Failover.MaxLoss.set() {
+	if !a.o.Failover.MaxLoss.isSet() {
 		return err
 	}
-	if old := a.voter.PausedStill(); old != "" {
+	if old := a.voter.PausedActive(); old != "" {
 		return fmt.Errorf("%w; max_loss does not apply: node %s has been unreachable since before maintenance ended and may still be serving; stop it, then run replctl promote", err, old)
 	}
-	said, ok := a.consents(refused.Plan)
+	said, ok := a.checkMaxLoss(refused.Plan)
 	if !ok {
 		return fmt.Errorf("%w; max_loss does not allow the loss: %s", err, said)
 	}
 	a.logger.Warn("promoting with data loss allowed by max_loss", "loss", said)
-	a.consented.Store(true)
-	defer a.consented.Store(false)
+	a.lossAllowed.Store(true)
+	defer a.lossAllowed.Store(false)
 	opts.Reason, opts.AllowDataLoss = m.Reason+"; max_loss consents: "+said, true
-	if err := a.askForVotes(ctx, m.Vacant, opts, say); err != nil {
+	if err := a.runHook(ctx, m.Vacant, opts, say); err != nil {
 		return err
 	}
 	_, err = tryPromote(ctx, a.runner, opts, say)
@@ -71,24 +71,24 @@ func (a *accord) promote(ctx context.Context, m failover.Promote) error {
 
 // checkMaxLoss describes the data loss that plan p may cause and reports whether it is within
 // max_loss.
-func (a *accord) consents(p failover.Plan) (said string, ok bool) {
+func (a *autoPromoter) checkMaxLoss(p failover.Plan) (summary string, ok bool) {
 	m, now := a.o.Failover.MaxLoss, a.o.Clock()
-	if a.exposure.Seen() == 0 {
+	if a.knownLag.Seen() == 0 {
 		return "the loss is unknown, because this node has received no heartbeat from the old active since it started", false
 	}
-	records, age := a.exposure.Beyond(p.Target.LSN, now)
+	records, age := a.knownLag.Missing(p.Target.LSN, now)
 	perRecord := 0.0
 	if n := a.log.Durable().LSN - a.log.Start().LSN; n > 0 {
 		perRecord = float64(a.log.Bytes()) / float64(n)
 	}
 	bytes := int64(min(float64(records)*perRecord, math.MaxInt64/2))
-	said = fmt.Sprintf("%d records known to be missing, about %d bytes; last fully caught up %s ago", records, bytes, age.Round(time.Millisecond))
+	summary = fmt.Sprintf("%d records known to be missing, about %d bytes; last fully caught up %s ago", records, bytes, age.Round(time.Millisecond))
 	ok = (m.Records == 0 || records <= m.Records) && (m.Bytes == 0 || bytes <= m.Bytes) && (m.Time == 0 || age <= m.Time)
-	return said, ok
+	return summary, ok
 }
 
 // hookDecision caches the approvals that pre_promote has given since the active was lost.
-type hookWord struct {
+type hookDecision struct {
 	// vacant is the time since which there has been no active. A new value resets the cache.
 	vacant failover.Mono
 	until  [2]failover.Mono // expiry of the approval without [0] and with [1] data loss
@@ -96,18 +96,18 @@ type hookWord struct {
 
 // hookDecisionTTL is how long an approval by pre_promote stays valid. The time that the hook may
 // need for the other kind of approval is added to it.
-const hookKeeps = failover.Mono(time.Minute)
+const hookDecisionTTL = failover.Mono(time.Minute)
 
 // runHook runs pre_promote for a promotion that the voters support. Votes are valid for only two
 // heartbeats, because the active may come back. If the hook takes longer, runHook returns an error
 // so that the election is repeated, and caches the approval so that the hook is not.
-func (a *accord) askForVotes(ctx context.Context, vacant failover.Mono, opts failover.PromoteOptions, progress func(string)) error {
-	w, kind, began := &a.hookWord, 0, a.o.Clock()
+func (a *autoPromoter) runHook(ctx context.Context, vacant failover.Mono, opts failover.PromoteOptions, progress func(string)) error {
+	w, kind, began := &a.hookDecision, 0, a.o.Clock()
 	if opts.AllowDataLoss {
 		kind = 1
 	}
 	if w.vacant != vacant {
-		*w = hookWord{vacant: vacant}
+		*w = hookDecision{vacant: vacant}
 	}
 	if began < w.until[kind] {
 		return nil
@@ -120,6 +120,6 @@ func (a *accord) askForVotes(ctx context.Context, vacant failover.Mono, opts fai
 	if took <= 2*a.o.Heartbeat {
 		return nil
 	}
-	w.until[kind] = now + 3*failover.Mono(took) + hookKeeps
+	w.until[kind] = now + 3*failover.Mono(took) + hookDecisionTTL
 	return fmt.Errorf("the pre_promote hook approved after %s; the votes have expired, so the election is repeated", took.Round(time.Millisecond))
 }

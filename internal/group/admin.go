@@ -23,10 +23,10 @@ type API struct{ *Group }
 func (g *Group) API() API { return API{g} }
 
 var (
-	_ admin.Handler = API{}
-	_ admin.Copies  = API{}
-	_ admin.Proof   = API{}
-	_ admin.Auditor = API{}
+	_ admin.Handler         = API{}
+	_ admin.RecoveryHandler = API{}
+	_ admin.ProofHandler    = API{}
+	_ admin.Auditor         = API{}
 )
 
 // Status implements admin.Handler.
@@ -36,7 +36,7 @@ func (a API) Status(ctx context.Context, local bool) (admin.ClusterStatus, error
 
 // Promote implements admin.Handler.
 func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if other := a.elsewhere(&req.Node); other != "" {
+	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathPromote, req, emit)
 		return admin.Value(end.Promote), err
 	}
@@ -50,12 +50,12 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 	if a.ship.Shipping() {
 		return a.promoteShipped(ctx, req, opts, emit)
 	}
-	if req.ToMoment() {
-		return a.promoteToMoment(ctx, req, opts, emit)
+	if req.IsPointInTime() {
+		return a.promotePointInTime(ctx, req, opts, emit)
 	}
 	if !a.Active() || req.Sync != nil {
-		if lost := a.quorum.noMajority(ctx); lost != nil {
-			return a.promoteSurvivor(ctx, lost, req, opts, emit)
+		if lost := a.quorum.confirmLoss(ctx); lost != nil {
+			return a.promoteWithoutQuorum(ctx, lost, req, opts, emit)
 		}
 	}
 	if !req.Plan {
@@ -64,13 +64,13 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 		}
 	}
 	if a.Active() && req.Sync != nil {
-		r, err := a.syncSet.Promise(ctx, *req.Sync, req)
-		return r, asAdmin(err)
+		r, err := a.syncSet.SetRequiredAcks(ctx, *req.Sync, req)
+		return r, toAdminError(err)
 	}
 	r, err := a.promoteOrPlan(ctx, req.Plan, opts, emit)
 	if failed := (*admin.Error)(nil); errors.As(err, &failed) && failed.Code == admin.CodeFailed {
-		if lost := a.quorum.noMajority(ctx); lost != nil { // the quorum was lost after the first check
-			return a.promoteSurvivor(ctx, lost, req, opts, emit)
+		if lost := a.quorum.confirmLoss(ctx); lost != nil { // the quorum was lost after the first check
+			return a.promoteWithoutQuorum(ctx, lost, req, opts, emit)
 		}
 	}
 	return r, err
@@ -87,18 +87,18 @@ func (a API) promote(ctx context.Context, opts failover.PromoteOptions, emit fun
 	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
 		return a.promoteResult(failover.Plan{}), err
 	}
-	return a.promoteAllowed(ctx, opts, emit)
+	return a.promoteApproved(ctx, opts, emit)
 }
 
 // promoteApproved is like promote, for callers that have already run the pre_promote hook.
-func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	a.accord.urged.Add(1)
-	defer a.accord.urged.Add(-1)
+func (a API) promoteApproved(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+	a.autoPromoter.manualPromotions.Add(1)
+	defer a.autoPromoter.manualPromotions.Add(-1)
 	began := time.Now()
 	lines := make(chan string, 16)
-	said := make(chan struct{})
+	drained := make(chan struct{})
 	go func() { // emit may be called from one goroutine only
-		defer close(said)
+		defer close(drained)
 		for line := range lines {
 			emit(admin.Event{Message: line})
 		}
@@ -114,7 +114,7 @@ func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, e
 		}
 	})
 	close(lines)
-	<-said
+	<-drained
 	var refused *failover.RefusedError
 	if errors.As(err, &refused) {
 		res.Plan = refused.Plan
@@ -124,14 +124,14 @@ func (a API) promoteAllowed(ctx context.Context, opts failover.PromoteOptions, e
 	r.Replay = uint64(max(res.Plan.Target.LSN, applied) - applied)
 	if err == nil {
 		r.Epoch, r.Allowed = res.Epoch, true
-		r.ReplaySec = time.Duration(a.replayTook.Load()).Seconds()
+		r.ReplaySec = time.Duration(a.replayDuration.Load()).Seconds()
 	}
-	return r, asAdmin(err)
+	return r, toAdminError(err)
 }
 
 const (
 	promoteAttempts = 3                // maximum attempts in tryPromote
-	busyWithin      = 15 * time.Second // busyTimeout limits the wait for another promotion of this node, which may be blocked on a token store that has no quorum.
+	busyTimeout     = 15 * time.Second // busyTimeout limits the wait for another promotion of this node, which may be blocked on a token store that has no quorum.
 )
 
 // tryPromote promotes this node and retries if the fence phase is refused. That happens when
@@ -142,7 +142,7 @@ func tryPromote(ctx context.Context, runner *failover.Runner, opts failover.Prom
 	began := time.Now()
 	for attempt := 1; ; attempt++ {
 		res, err := runner.Promote(ctx, opts, progress)
-		for errors.Is(err, failover.ErrBusy) && time.Since(began) < busyWithin && ctx.Err() == nil {
+		for errors.Is(err, failover.ErrBusy) && time.Since(began) < busyTimeout && ctx.Err() == nil {
 			time.Sleep(20 * time.Millisecond)
 			res, err = runner.Promote(ctx, opts, progress)
 		}
@@ -161,7 +161,7 @@ func tryPromote(ctx context.Context, runner *failover.Runner, opts failover.Prom
 
 // Demote implements admin.Handler.
 func (a API) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admin.Event)) error {
-	if other := a.elsewhere(&req.Node); other != "" {
+	if other := a.remoteTarget(&req.Node); other != "" {
 		_, err := a.forward(ctx, other, admin.PathDemote, req, emit)
 		return err
 	}
@@ -172,7 +172,7 @@ func (a API) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admi
 		}
 		return e
 	}
-	return asAdmin(a.Runner.Demote(ctx, req.Reason))
+	return toAdminError(a.Runner.Demote(ctx, req.Reason))
 }
 
 // Switchover implements admin.Handler. A standby forwards the request to the active.
@@ -198,7 +198,7 @@ func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit f
 	if err == nil && r.Already {
 		err = a.confirmActive(ctx)
 	}
-	return r, asAdmin(err)
+	return r, toAdminError(err)
 }
 
 // Verify implements admin.Handler.
@@ -247,7 +247,7 @@ func (g *Group) Ready() error {
 
 // remoteTarget returns the node that a request names, or "" if it names this node or none. It
 // clears the name of a remote node, so that the request runs locally once it is forwarded.
-func (a API) elsewhere(named *string) (node string) {
+func (a API) remoteTarget(named *string) (node string) {
 	if *named != a.o.Name {
 		node, *named = *named, ""
 	}
@@ -261,7 +261,7 @@ func (a API) forward(ctx context.Context, peer, path string, req any, emit func(
 
 // toAdminError converts an error of the role state machine to an admin.Error, whose code replctl
 // maps to an exit code.
-func asAdmin(err error) error {
+func toAdminError(err error) error {
 	var already *admin.Error
 	switch {
 	case err == nil, errors.As(err, &already):
@@ -286,7 +286,7 @@ func (a API) History(ctx context.Context, local bool) ([]admin.Epoch, error) {
 	return a.Group.History.Epochs(ctx, local)
 }
 
-// Receipt implements admin.Proof.
+// Receipt implements admin.ProofHandler.
 func (a API) Receipt(ctx context.Context, req admin.ReceiptRequest, _ func(admin.Event)) (admin.ReceiptResult, error) {
 	return a.Group.History.Check(ctx, req)
 }
@@ -307,19 +307,19 @@ func (a API) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(ad
 
 // Backup implements admin.Handler.
 func (a API) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
-	if other := a.elsewhere(&req.Node); other != "" {
+	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathBackup, req, emit)
 		return admin.Value(end.Backup), err
 	}
-	if !a.o.Archive.On() {
+	if !a.o.Archive.Enabled() {
 		return admin.BackupResult{}, admin.Usage("node %s has no archive: set archive.url in its configuration", a.o.Name)
 	}
 	return a.Archiver.Backup(ctx, req, emit)
 }
 
-// Reseed implements admin.Copies.
+// Reseed implements admin.RecoveryHandler.
 func (a API) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admin.Event)) (admin.ReseedResult, error) {
-	if other := a.elsewhere(&req.Node); other != "" {
+	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathReseed, req, emit)
 		return admin.Value(end.Reseed), err
 	}

@@ -34,16 +34,16 @@ func (g *Group) serveAlone(ctx context.Context) error {
 	return nil
 }
 
-// tokenWait bounds one read of the token.
-const tokenWait = 5 * time.Second
+// tokenReadTimeout bounds one read of the token.
+const tokenReadTimeout = 5 * time.Second
 
 // promoteAlone promotes this node unless its membership, epoch file or token names another node
 // that may be active (R20).
 func (g *Group) promoteAlone(ctx context.Context) error {
-	if g.Gate.opened.Load() != 0 {
+	if g.Gate.openedEpoch.Load() != 0 {
 		return nil // an operator has promoted it
 	}
-	load, cancel := context.WithTimeout(ctx, tokenWait)
+	load, cancel := context.WithTimeout(ctx, tokenReadTimeout)
 	defer cancel()
 	token, err := g.ownToken.Load(load)
 	if err != nil {

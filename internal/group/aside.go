@@ -12,8 +12,8 @@ import (
 
 // divergedTracker tracks the highest log position that this node has quarantined (R9), and reports
 // each newly quarantined range to the operator.
-type aside struct {
-	alarms *alarms.Board
+type divergedTracker struct {
+	alarms *alarms.Registry
 	events *events.Log
 	logger *slog.Logger
 	end    atomic.Pointer[wal.Position] // reported as failover.Answer.SetAside
@@ -21,12 +21,12 @@ type aside struct {
 
 // alarmDivergedNoSpace is raised while there is not enough disk space to quarantine records that
 // are not in the new history.
-const alarmAside = "diverged-no-room"
+const alarmDivergedNoSpace = "diverged-no-room"
 
 // onDiverged is called after a range of the log has been quarantined.
-func (a *aside) diverged(d wal.Diverged) {
-	a.alarms.Clear(alarmAside)
-	a.note(d)
+func (a *divergedTracker) onDiverged(d wal.Diverged) {
+	a.alarms.Clear(alarmDivergedNoSpace)
+	a.advance(d)
 	a.logger.Warn("quarantined records that are not in the new history", "path", d.Path, "from", d.From, "to", d.To, "records", d.Records)
 	a.events.Record(events.Diverged, "diverged log records quarantined", slog.Uint64("from", uint64(d.From.LSN+1)), slog.Uint64("to", uint64(d.To.LSN)),
 		slog.Uint64("records", d.Records), slog.String("path", d.Path), slog.String("reason", d.Reason))
@@ -35,7 +35,7 @@ func (a *aside) diverged(d wal.Diverged) {
 // advance records the highest end position of the quarantined ranges. After a restart, it is
 // recovered from diverged/. Without those files this node may look as if it had been restored from
 // an older copy, and its log is not trusted until it has followed an active.
-func (a *aside) note(pieces ...wal.Diverged) {
+func (a *divergedTracker) advance(pieces ...wal.Diverged) {
 	end := admin.Value(a.end.Load())
 	for _, d := range pieces {
 		if d.To.Ahead(end) {

@@ -13,17 +13,17 @@ import (
 
 // clientNotifier reports applied changes to the Redis server. It does nothing until SetServer has
 // been called.
-type audience struct{ atomic.Pointer[server.Server] }
+type clientNotifier struct{ atomic.Pointer[server.Server] }
 
 // applied reports frames that have become visible to clients.
-func (a *audience) applied(frames []*wal.Frame) {
+func (a *clientNotifier) applied(frames []*wal.Frame) {
 	if s := a.Load(); s != nil {
 		s.Applied(frames)
 	}
 }
 
 // expire deletes a key if it has expired, and notifies the server.
-func (a *audience) expire(t *kv.Txn, row []byte) (bool, error) {
+func (a *clientNotifier) expire(t *kv.Txn, row []byte) (bool, error) {
 	gone, err := t.DeleteExpired(row)
 	if s := a.Load(); gone && s != nil {
 		s.Expired(t, row)
@@ -33,7 +33,7 @@ func (a *audience) expire(t *kv.Txn, row []byte) (bool, error) {
 
 // loader returns a loader that writes imported data through the server's commands, or nil if there
 // is no server yet.
-func (a *audience) loader() *transfer.Loader {
+func (a *clientNotifier) loader() *transfer.Loader {
 	if s := a.Load(); s != nil {
 		return s.Loader()
 	}
@@ -41,35 +41,35 @@ func (a *audience) loader() *transfer.Loader {
 }
 
 // fieldsExpired reports that expired fields of a hash were removed.
-func (a *audience) fieldsExpired(t *kv.Txn, hash kv.DueHash) {
+func (a *clientNotifier) fieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {
 	if s := a.Load(); s != nil {
 		s.FieldsExpired(t, hash)
 	}
 }
 
 // stateReplaced reports that the whole state was replaced.
-func (a *audience) replaced() {
+func (a *clientNotifier) stateReplaced() {
 	if s := a.Load(); s != nil {
 		s.Replaced()
 	}
 }
 
 // opened reports that this node now accepts writes.
-func (a *audience) opened() {
+func (a *clientNotifier) opened() {
 	if s := a.Load(); s != nil {
 		s.Opened()
 	}
 }
 
 // steppedDown reports that this node is no longer the active.
-func (a *audience) resigned() {
+func (a *clientNotifier) steppedDown() {
 	if s := a.Load(); s != nil {
 		s.Resigned()
 	}
 }
 
 // drain implements migrate.Options.Drain.
-func (a *audience) drain(ctx context.Context, id string) error {
+func (a *clientNotifier) drain(ctx context.Context, id string) error {
 	if s := a.Load(); s != nil {
 		return s.Replicas().Drain(ctx, id)
 	}

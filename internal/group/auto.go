@@ -18,7 +18,7 @@ import (
 )
 
 // initFailover creates the group's lease, voter and related components. It starts no goroutines.
-func (g *Group) newFailover(mesh *replicate.Mesh) error {
+func (g *Group) initFailover(mesh *replicate.Mesh) error {
 	o, f := g.o, &g.o.Failover
 	clock := o.Clock
 	g.probe = probe.New(o.Probe, g.logger)
@@ -26,13 +26,13 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 	if err := g.Maintenance.Open(o.FS, g.dir); err != nil {
 		return err
 	}
-	g.Sightings.Open(o.FS, g.dir, g.logger)
+	g.PeerPositions.Open(o.FS, g.dir, g.logger)
 	g.Lease = election.NewLease(failover.LeaseOptions{
 		Voters: o.PeerNames(), Majority: g.majorityLease(), Length: failover.Mono(f.Lease), Margin: election.LeaseMargin(f.Lease),
-	}, clock, func() election.LeaseTerms {
-		return election.LeaseTerms{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.quorum.away(), Sets: g.syncSets()}
+	}, clock, func() election.LeaseSettings {
+		return election.LeaseSettings{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.quorum.excludedVoters(), Sets: g.syncSets()}
 	})
-	b := &ballot{Group: g}
+	b := &electionAdapter{Group: g}
 	voter := o.Voter(mesh, b, g.logger)
 	voter.Clocks, voter.Candidate, voter.Foreign = g.clocks, b, g.node.Origin.Foreign
 	v, err := election.New(voter)
@@ -40,13 +40,13 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 		return err
 	}
 	g.Voter = v
-	g.Roster.Dozes(o.bell, v.Vouched)
+	g.Roster.EnableQuiescing(o.activity, v.LastAlive)
 	g.prePromote = &prePromote{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
-	g.accord = &accord{o: o, shrinks: g.mayShrink, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
-	g.leases = &leases{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, elected: g.majorityLease, consented: &g.accord.consented, logger: g.logger}
+	g.autoPromoter = &autoPromoter{o: o, mayShrink: g.mayShrink, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
+	g.leases = &leasePolicy{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, majorityLease: g.majorityLease, lossAllowed: &g.autoPromoter.lossAllowed, logger: g.logger}
 	g.membership = g.newChanges()
-	g.terms = &terms{
-		o: o, members: g.Members, lease: g.Lease, voter: v, maintenance: g.Maintenance, fence: g.Fence, active: g.Active, spread: g.membership.Spread, alarms: g.Alarms,
+	g.settingsWriter = &settingsWriter{
+		o: o, members: g.Members, lease: g.Lease, voter: v, maintenance: g.Maintenance, fence: g.Fence, active: g.Active, propagation: g.membership.Propagation, alarms: g.Alarms,
 	}
 	g.Runner.Subscribe(func(failover.RoleChange) { v.Kick() })
 	return nil
@@ -54,45 +54,45 @@ func (g *Group) newFailover(mesh *replicate.Mesh) error {
 
 // maintenanceChanged propagates a change of maintenance mode to the lease and the heartbeats.
 func (g *Group) maintenanceChanged(on bool) {
-	g.terms.known(on) // in maintenance, the operator ensures that no other node serves
-	g.Lease.Changed()
+	g.settingsWriter.retireFormerVoters(on) // in maintenance, the operator ensures that no other node serves
+	g.Lease.Refresh()
 	g.Voter.Kick()
 }
 
 // majorityLease reports whether the lease needs a majority of the voters, which it does whenever
 // they may elect a new active.
 func (g *Group) majorityLease() bool {
-	return g.o.elects() && !g.Maintenance.Get().On
+	return g.o.autoFailover() && !g.Maintenance.Get().On
 }
 
 // electionAdapter adapts a Group to the interfaces that election.Voter uses.
-type ballot struct {
+type electionAdapter struct {
 	*Group
 	trafficSeen time.Time // owned by the voter's goroutine
 }
 
 var (
-	_ election.Node      = (*ballot)(nil)
-	_ election.Candidate = (*ballot)(nil)
+	_ election.Node      = (*electionAdapter)(nil)
+	_ election.Candidate = (*electionAdapter)(nil)
 )
 
-// Obeys implements election.Node.
-func (b *ballot) Obeys() (wal.Epoch, string) {
+// CurrentEpoch implements election.Node.
+func (b *electionAdapter) CurrentEpoch() (wal.Epoch, string) {
 	st := b.Fence.State()
 	return st.Epoch(), st.Holder()
 }
 
-// Gone implements election.Node.
-func (b *ballot) Gone(peer string, proof bool) { LeaderGone(b.Raft)(peer, proof) }
+// OnSuspected implements election.Node.
+func (b *electionAdapter) OnSuspected(peer string, proof bool) { LeaderGone(b.Raft)(peer, proof) }
 
-// Leased implements election.Candidate.
-func (b *ballot) Leased() bool { return b.leases.stands() }
+// HasLease implements election.Candidate.
+func (b *electionAdapter) HasLease() bool { return b.leases.healthy() }
 
-// Calm implements election.Candidate.
-func (b *ballot) Calm() bool { return b.Gossip.calm() }
+// CanQuiesce implements election.Candidate.
+func (b *electionAdapter) CanQuiesce() bool { return b.Gossip.stable() }
 
 // Self implements election.Node.
-func (b *ballot) Self() failover.Self { return b.self() }
+func (b *electionAdapter) Self() failover.Self { return b.self() }
 
 // self returns the state that this node reports in each heartbeat.
 func (g *Group) self() failover.Self {
@@ -105,40 +105,40 @@ func (g *Group) self() failover.Self {
 	return failover.Self{
 		Beat: failover.Beat{
 			Node: g.o.Name, Inc: g.node.Identity.Incarnation, Role: role, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, g.Commit.LSN()),
-			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Since() != nil, Unfit: cmp.Or(admin.Value(g.obstacles.unfit.Load()), g.State.Lacking()),
-			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Sick(), Full: g.Seq.IsShort(), Paused: g.Maintenance.Get(), Linked: peers.Linked(g.Peers.Mesh), Members: g.Members.Get(),
+			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Since() != nil, Unfit: cmp.Or(admin.Value(g.blockers.hookProblem.Load()), g.State.MissingReason()),
+			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Failure(), Full: g.Seq.DiskFull(), Paused: g.Maintenance.Get(), Linked: peers.ConnectedPeers(g.Peers.Mesh), Members: g.Members.Get(),
 			Service: g.o.Service(), Limited: st.Holder() != g.o.Name && g.lacksActiveService(),
 		},
-		Seen: g.accord.exposure.Seen(),
-		Away: g.quorum.away(),
+		Seen: g.autoPromoter.knownLag.Seen(),
+		Away: g.quorum.excludedVoters(),
 	}
 }
 
 // OnHeartbeat implements election.Node. It persists a newer epoch before the heartbeat is answered
 // (R3), adopts the peer's maintenance mode, and records the active's log position.
-func (g *ballot) Heard(b failover.Beat) {
+func (g *electionAdapter) OnHeartbeat(b failover.Beat) {
 	if b.Epoch > g.Fence.Epoch() {
-		g.observe("", peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
+		g.observeEpoch("", peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
 	}
-	g.Members.Hear(b)
-	g.Sightings.Heard(b)
+	g.Members.MergeHeartbeat(b)
+	g.PeerPositions.Observe(b)
 	g.Maintenance.adopt(b.Paused)
 	if b.Role == failover.RoleActive && b.Epoch == g.Fence.Epoch() {
-		g.accord.activeService.Store(b.Service)
-		g.accord.exposure.Heard(b.End, g.Log.Durable().LSN, g.o.Clock())
+		g.autoPromoter.activeService.Store(b.Service)
+		g.autoPromoter.knownLag.Observe(b.End, g.Log.Durable().LSN, g.o.Clock())
 	}
 }
 
-// Acked implements election.Node.
-func (g *ballot) Acked(peer string, a heartbeat.Ack, sent failover.Mono) {
-	g.Voter.Clocks.Tell(g.Alarms, g.o.Name)
+// OnAck implements election.Node.
+func (g *electionAdapter) OnAck(peer string, a heartbeat.Ack, sent failover.Mono) {
+	g.Voter.Clocks.UpdateAlarm(g.Alarms, g.o.Name)
 	if a.Epoch > g.Fence.Epoch() {
-		g.observe("", peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
+		g.observeEpoch("", peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
 	}
 	if a.Supports {
 		g.Lease.Acked(peer, a, sent)
-		g.terms.known(g.Lease.Live())
-		g.terms.clusterNamed()
+		g.settingsWriter.retireFormerVoters(g.Lease.Live())
+		g.settingsWriter.finalizeClusterID()
 	}
 }
 
@@ -156,7 +156,7 @@ func (g *Group) syncSets() (sets []wal.SyncSet) {
 }
 
 // Traffic implements election.Candidate. Traffic on the log stream shows that the active is alive.
-func (g *ballot) Traffic() (node string, epoch wal.Epoch, heard bool) {
+func (g *electionAdapter) Traffic() (node string, epoch wal.Epoch, heard bool) {
 	r := g.Receiver.Status()
 	if !r.Running || !r.Heard.After(g.trafficSeen) {
 		return "", 0, false
@@ -165,14 +165,14 @@ func (g *ballot) Traffic() (node string, epoch wal.Epoch, heard bool) {
 	return g.Follower.Target(), r.Epoch, true
 }
 
-// CarryOut implements election.Candidate.
-func (g *ballot) CarryOut(ctx context.Context, m failover.Measure, v *election.Voter) {
+// Execute implements election.Candidate.
+func (g *electionAdapter) Execute(ctx context.Context, m failover.DetectorAction, v *election.Voter) {
 	switch m := m.(type) {
 	case failover.AskVotes:
 		v.Poll(m)
 	case failover.Promote:
-		v.Aside(func() {
-			err := g.accord.promote(ctx, m)
+		v.Go(func() {
+			err := g.autoPromoter.promote(ctx, m)
 			if err != nil {
 				g.logger.Warn("automatic promotion failed", "error", err)
 			}
@@ -180,13 +180,13 @@ func (g *ballot) CarryOut(ctx context.Context, m failover.Measure, v *election.V
 			v.Post(failover.TriedPromotion{Err: err})
 		})
 	case failover.GiveUp:
-		v.Aside(func() {
+		v.Go(func() {
 			if err := g.Runner.Demote(ctx, m.Reason); err != nil && ctx.Err() == nil {
 				g.logger.Error("stepping down failed", "error", err)
 			}
 		})
 	case failover.HandOverTo:
-		v.Aside(func() {
+		v.Go(func() {
 			_, err := g.Handover.Run(ctx, m.Node, m.Reason, nil)
 			if err != nil {
 				g.logger.Warn("automatic switchover failed", "to", m.Node, "error", err)
@@ -202,7 +202,7 @@ func (g *Group) mayShrink() bool { return g.o.shrinks("") && g.Token.Shared() }
 
 // SwitchoverOnShutdown moves the active role to a standby before this node stops (SIGTERM in
 // automatic mode). A failure is only logged, because the other nodes then hold an election.
-func (g *Group) HandOverAtStop(limit time.Duration) {
+func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
 	if g.o.Failover.Mode != FailoverAutomatic || len(g.o.Peers) == 0 || !g.Active() || g.Maintenance.Get().On {
 		return
 	}
@@ -218,7 +218,7 @@ func (g *Group) HandOverAtStop(limit time.Duration) {
 
 // RecordAction implements election.Candidate. It records the failure detector's findings and
 // decisions in the event journal.
-func (g *ballot) Found(m failover.Measure) {
+func (g *electionAdapter) RecordAction(m failover.DetectorAction) {
 	switch m := m.(type) {
 	case failover.Suspected:
 		g.events.Record(events.Suspicion, "node suspected", slog.String("peer", m.Node), slog.String("evidence", m.Evidence), slog.Bool("proof", m.Proof))
@@ -238,6 +238,6 @@ func (g *ballot) Found(m failover.Measure) {
 }
 
 // RecordVote implements election.Candidate. It records this node's vote in the event journal.
-func (g *ballot) Voted(p failover.Poll, v failover.Vote) {
+func (g *electionAdapter) RecordVote(p failover.Poll, v failover.Vote) {
 	g.events.Record(events.Vote, "vote request answered", slog.String("candidate", p.Candidate), slog.Uint64("epoch", uint64(p.Epoch)), slog.Bool("support", v.Support), slog.String("reason", v.Reason))
 }

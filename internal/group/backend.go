@@ -18,22 +18,22 @@ import (
 )
 
 // clientBackend is the backend.Backend through which client sessions use the group.
-type forClients struct {
+type clientBackend struct {
 	*Group
 	views sync.Pool // of *readView
 }
 
 var (
-	_ backend.Backend   = (*forClients)(nil)
-	_ backend.Historian = (*forClients)(nil)
+	_ backend.Backend        = (*clientBackend)(nil)
+	_ backend.ReceiptChecker = (*clientBackend)(nil)
 )
 
-func NewBackend(g *Group) *forClients { return &forClients{Group: g} }
+func NewBackend(g *Group) *clientBackend { return &clientBackend{Group: g} }
 
 // readView is a kv.ReadView that releases its reference to the state when it is closed.
 type readView struct {
 	*kv.ReadView
-	b *forClients
+	b *clientBackend
 
 	store   *kv.Store
 	pinned  bool
@@ -51,8 +51,8 @@ func (v *readView) Close() error {
 }
 
 // View implements backend.Backend.
-func (b *forClients) View(now time.Time) (backend.View, error) {
-	if err := b.readable(); err != nil {
+func (b *clientBackend) View(now time.Time) (backend.View, error) {
+	if err := b.checkReadable(); err != nil {
 		return nil, err
 	}
 	st, err := b.State.Acquire()
@@ -73,13 +73,13 @@ func (b *forClients) View(now time.Time) (backend.View, error) {
 }
 
 // checkReadable returns an error if this node cannot serve reads now.
-func (b *forClients) readable() error {
+func (b *clientBackend) checkReadable() error {
 	if b.Active() {
-		b.o.bell.Ring()
+		b.o.activity.Wake()
 		if b.Guard.Paused() && !b.Gossip.Confirm() {
 			return backend.MasterDown()
 		}
-		if !b.leases.mayRead(readWait * b.o.Failover.Lease) {
+		if !b.leases.mayRead(readWaitLeases * b.o.Failover.Lease) {
 			return b.leases.errNoLease()
 		}
 		return nil
@@ -95,25 +95,25 @@ func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, don
 	g.Seq.SubmitForClient(ctx, fn, done)
 }
 
-// Release implements backend.Backend.
+// ConfirmActive implements backend.Backend.
 //
 // It waits for the lease as long as a write waits for its acks.
-func (b *forClients) Release() bool {
-	b.o.bell.Ring()
+func (b *clientBackend) ConfirmActive() bool {
+	b.o.activity.Wake()
 	return (!b.Guard.Paused() || b.Gossip.Confirm()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
 }
 
-// Released implements backend.Backend.
-func (b *forClients) Released() bool {
-	return !b.Guard.Paused() && (!b.o.Failover.ConfirmedReads && b.Lease.Live() || b.leases.mayWriteWithout())
+// TryConfirmActive implements backend.Backend.
+func (b *clientBackend) TryConfirmActive() bool {
+	return !b.Guard.Paused() && (!b.o.Failover.ConfirmedReads && b.Lease.Live() || b.leases.leaseOptional())
 }
 
 // Ready implements backend.Backend.
-func (b *forClients) Ready() bool {
+func (b *clientBackend) Ready() bool {
 	if !b.Active() {
 		return true // a standby replies or refuses without blocking
 	}
-	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.leases.mayWriteWithout()) && b.Seq.Ready()
+	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.leases.leaseOptional()) && b.Seq.Ready()
 }
 
 // EndWait implements backend.Backend.
@@ -123,13 +123,13 @@ func (g *Group) EndWait(w *backend.Waiter, why error) bool { return g.Seq.EndWai
 func (g *Group) Unwatch(w *backend.Watcher) { g.Seq.Unwatch(w) }
 
 // WaitAcked implements backend.Backend.
-func (b *forClients) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int {
+func (b *clientBackend) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int {
 	for {
 		changed := b.Commit.Wait()
-		if !b.holds(epoch, lsn) {
+		if !b.historyContains(epoch, lsn) {
 			return 0
 		}
-		n := b.ackedBy(lsn)
+		n := b.countAcks(lsn)
 		if n >= standbys || !b.Active() {
 			return n
 		}
@@ -143,7 +143,7 @@ func (b *forClients) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN
 
 // historyContains reports whether the record that was written at lsn in epoch is still part of the
 // history.
-func (b *forClients) holds(epoch wal.Epoch, lsn wal.LSN) bool {
+func (b *clientBackend) historyContains(epoch wal.Epoch, lsn wal.LSN) bool {
 	if epoch == 0 || epoch == b.Fence.Epoch() {
 		return true
 	}
@@ -160,10 +160,10 @@ func (b *forClients) holds(epoch wal.Epoch, lsn wal.LSN) bool {
 }
 
 // countAcks returns the number of connected standbys on which lsn is durable.
-func (b *forClients) ackedBy(lsn wal.LSN) int {
+func (b *clientBackend) countAcks(lsn wal.LSN) int {
 	n := 0
 	for _, s := range b.Sender.Standbys() {
-		if isCopy(s) && s.Durable >= lsn {
+		if countsForWait(s) && s.Durable >= lsn {
 			n++
 		}
 	}
@@ -172,11 +172,11 @@ func (b *forClients) ackedBy(lsn wal.LSN) int {
 
 // countsForWait reports whether WAIT may count a standby. Other standbys are hidden from clients,
 // because some clients wait for as many replicas as INFO lists.
-func isCopy(s replicate.StandbyStatus) bool { return s.Purpose == replicate.Follow && s.Counts }
+func countsForWait(s replicate.StandbyStatus) bool { return s.Purpose == replicate.Follow && s.Counts }
 
 // Switchover implements backend.Backend. It writes an audit entry, as an operator's switchover
 // does.
-func (b *forClients) Switchover(ctx context.Context, to string) error {
+func (b *clientBackend) Switchover(ctx context.Context, to string) error {
 	done := API{b.Group}.Audit(admin.Caller{Node: b.o.Name, For: "a client"}, "switchover", "FAILOVER command, to "+cmp.Or(to, "any standby"))
 	_, err := b.Handover.Run(ctx, to, "FAILOVER command", nil)
 	done(err)
@@ -184,7 +184,7 @@ func (b *forClients) Switchover(ctx context.Context, to string) error {
 }
 
 // Status implements backend.Backend.
-func (b *forClients) Status() backend.Status {
+func (b *clientBackend) Status() backend.Status {
 	st := b.Fence.State()
 	s := backend.Status{
 		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.node.Identity.Incarnation, Version: b.o.Version,
@@ -216,7 +216,7 @@ func (b *forClients) Status() backend.Status {
 func redisStandbys(served []replicate.StandbyStatus, clientAddr func(node string) string) []backend.StandbyStatus {
 	var all []backend.StandbyStatus
 	for _, p := range served {
-		if !isCopy(p) {
+		if !countsForWait(p) {
 			continue
 		}
 		s := backend.StandbyStatus{Name: p.Name, State: backend.LinkConnecting, Durable: p.Durable, Applied: p.Applied, LastAck: p.LastAck}
@@ -244,11 +244,11 @@ func HostPort(addr string) (string, int) {
 	return host, n
 }
 
-// Receipt implements backend.Historian.
-func (b *forClients) Receipt(lsn wal.LSN) (wal.Position, error) { return b.History.Receipt(lsn) }
+// Receipt implements backend.ReceiptChecker.
+func (b *clientBackend) Receipt(lsn wal.LSN) (wal.Position, error) { return b.History.Receipt(lsn) }
 
-// InHistory implements backend.Historian.
-func (b *forClients) InHistory(p wal.Position) (backend.Verdict, string) {
+// InHistory implements backend.ReceiptChecker.
+func (b *clientBackend) InHistory(p wal.Position) (backend.Verdict, string) {
 	return b.History.InHistory(p)
 }
 

@@ -8,7 +8,7 @@ import (
 
 // INFO and ROLE list exactly the standbys that WAIT counts. WAIT does not count a standby that is
 // blank or has lost records (R11).
-func TestClientsSeeOnlyCopies(t *testing.T) {
+func TestClientsSeeOnlyCountedStandbys(t *testing.T) {
 	got := redisStandbys([]replicate.StandbyStatus{
 		{Name: "blank", Purpose: replicate.Follow, State: replicate.StateSnapshot},
 		{Name: "catching up", Purpose: replicate.Follow, State: replicate.StateStream, Durable: 3},

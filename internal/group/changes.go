@@ -8,27 +8,29 @@ import (
 )
 
 var (
-	_ replica.Source   = (*forClients)(nil)
-	_ backend.Importer = (*forClients)(nil)
+	_ replica.Source   = (*clientBackend)(nil)
+	_ backend.Importer = (*clientBackend)(nil)
 )
 
 // Changes implements feed.Source.
 func (g *Group) Changes() (log *wal.Log, visible wal.Position) { return g.Log, g.State.Applied() }
 
-// Whole implements replica.Source.
-func (b *forClients) Whole() (replica.View, error) {
-	v, err := b.View(transfer.Timeless)
+// UnexpiredView implements replica.Source.
+func (b *clientBackend) UnexpiredView() (replica.View, error) {
+	v, err := b.View(transfer.LoadTime)
 	if err != nil {
 		return nil, err
 	}
 	return v.(*readView), nil
 }
 
-// Watched implements backend.Importer.
-func (b *forClients) Watched() (backend.Upstream, bool) { return b.Intake.Watched() }
+// SentinelUpstream implements backend.Importer.
+func (b *clientBackend) SentinelUpstream() (backend.Upstream, bool) {
+	return b.Importer.SentinelUpstream()
+}
 
 // BeginCutOver implements backend.Importer.
-func (b *forClients) BeginCutOver() { b.Intake.BeginCutOver() }
+func (b *clientBackend) BeginCutOver() { b.Importer.BeginCutOver() }
 
-// Leads implements replica.Source.
-func (b *forClients) Leads() error { return b.Intake.Leads() }
+// CheckReplicasAllowed implements replica.Source.
+func (b *clientBackend) CheckReplicasAllowed() error { return b.Importer.Leads() }

@@ -11,7 +11,7 @@ import (
 // Checkpoints implements admin.RecoveryHandler. It lists this node's checkpoints, after creating
 // one if requested.
 func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit func(admin.Event)) (admin.CheckpointsResult, error) {
-	if other := a.elsewhere(&req.Node); other != "" {
+	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathCheckpoints, req, emit)
 		return admin.Value(end.Checkpoints), err
 	}
@@ -25,7 +25,7 @@ func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit
 	start := a.Group.Log.Start().LSN
 	for _, c := range a.Store.Ring.List() {
 		out.Checkpoints = append(out.Checkpoints, admin.Checkpoint{
-			ID: c.ID, Position: c.Position, Created: c.Created, Files: len(c.Files), Bytes: c.Bytes(), Digest: c.Digest, Keys: c.Keys, Dir: c.Dir, Rewind: c.Position.LSN >= start && a.Store.Ours(c.Position),
+			ID: c.ID, Position: c.Position, Created: c.Created, Files: len(c.Files), Bytes: c.Bytes(), Digest: c.Digest, Keys: c.Keys, Dir: c.Dir, Rewind: c.Position.LSN >= start && a.Store.OnLocalLog(c.Position),
 		})
 	}
 	return out, err

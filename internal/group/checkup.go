@@ -17,17 +17,17 @@ import (
 
 // checkupProtocolVersion is the first peer protocol version that supports the links and calls of a
 // checkup.
-const speaksCheckup = 3
+const checkupProtocolVersion = 3
 
 // dialCheckTimeout limits one test connection to another node.
-const reachTimeout = 2 * time.Second
+const dialCheckTimeout = 2 * time.Second
 
-var _ admin.Examined = API{}
+var _ admin.DiagnosticsHandler = API{}
 
-// Checkups implements admin.Examined.
+// Checkups implements admin.DiagnosticsHandler.
 func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) {
 	own := func(ctx context.Context) admin.Checkup {
-		c := Examine(ctx, a.o, a.Peers.Mesh, a.Voter.Clocks)
+		c := Diagnose(ctx, a.o, a.Peers.Mesh, a.Voter.Clocks)
 		if s := a.Group.Log.Stats(); s.Syncs > 0 {
 			c.Syncs, c.SyncMillis = s.Syncs, s.SyncTime.Seconds()*1000/float64(s.Syncs)
 		}
@@ -38,7 +38,7 @@ func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) 
 
 // GatherCheckups runs diagnostics on this node and, unless local is set, on all other nodes
 // concurrently.
-func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) admin.Checkup, others *peers.Others, local bool) []admin.Checkup {
+func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) admin.Checkup, others *peers.Client, local bool) []admin.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout+peers.StatusTimeout)
 	defer cancel()
 	named := o.Others()
@@ -48,15 +48,15 @@ func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) a
 	if !local {
 		all = all[:cap(all)]
 		for i, p := range named {
-			wg.Go(func() { all[i+1] = askCheckup(ctx, others, p.Name) })
+			wg.Go(func() { all[i+1] = requestCheckup(ctx, others, p.Name) })
 		}
 	}
 	wg.Wait()
 	return all
 }
 
-func askCheckup(ctx context.Context, others *peers.Others, peer string) admin.Checkup {
-	if peers.Connected(others.Mesh, peer) && !others.Mesh.Speaks(peer, speaksCheckup) {
+func requestCheckup(ctx context.Context, others *peers.Client, peer string) admin.Checkup {
+	if peers.Connected(others.Mesh, peer) && !others.Mesh.Speaks(peer, checkupProtocolVersion) {
 		return admin.Checkup{Node: peer, Error: "the node runs an older version that does not support diagnostics"}
 	}
 	var c []admin.Checkup
@@ -72,50 +72,50 @@ func askCheckup(ctx context.Context, others *peers.Others, peer string) admin.Ch
 
 // Diagnose checks this node's host, using Options.DiagnoseHost, and its network paths to the other
 // nodes.
-func Examine(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *clocks.Nodes) admin.Checkup {
+func Diagnose(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *clocks.SkewMonitor) admin.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout)
 	defer cancel()
 	var c admin.Checkup
 	var wg sync.WaitGroup
-	if o.Examine != nil {
-		wg.Go(func() { c = o.Examine(ctx) })
+	if o.DiagnoseHost != nil {
+		wg.Go(func() { c = o.DiagnoseHost(ctx) })
 	}
 	present := slices.DeleteFunc(mesh.Peers(), func(p replicate.PeerStatus) bool { return o.record().IsOut(p.Name) })
-	ways := make([]admin.Way, len(present))
-	ahead := clock.Ahead()
+	paths := make([]admin.PeerPath, len(present))
+	ahead := clock.Offsets()
 	for i, p := range present {
-		w := &ways[i]
+		w := &paths[i]
 		wire := mesh.Wire(p.Name)
-		*w = admin.Way{To: p.Name, Connected: p.Connected, RTTMillis: wire.RTT.Seconds() * 1000, Sent: wire.Sent, Resent: wire.Resent}
+		*w = admin.PeerPath{To: p.Name, Connected: p.Connected, RTTMillis: wire.RTT.Seconds() * 1000, Sent: wire.Sent, Resent: wire.Resent}
 		if !p.Connected {
-			w.Session = p.LastError
+			w.SessionError = p.LastError
 		}
 		if d, ok := ahead[p.Name]; ok {
-			w.Clocked, w.ClockAhead = true, d.Seconds()
+			w.ClockKnown, w.ClockAhead = true, d.Seconds()
 		}
-		if !p.Connected || mesh.Speaks(p.Name, speaksCheckup) {
-			wg.Go(func() { w.Blocked = blocked(ctx, mesh, p.Name) })
+		if !p.Connected || mesh.Speaks(p.Name, checkupProtocolVersion) {
+			wg.Go(func() { w.Blocked = unreachableAddrs(ctx, mesh, p.Name) })
 		}
 	}
 	wg.Wait()
 	if o.record().Told() != nil { // the configuration files no longer define the membership
 		maps.DeleteFunc(c.Settings, func(key, _ string) bool { return strings.HasPrefix(key, doctor.PeerSetting) || key == "sync.members" })
 	}
-	c.Node, c.Ways = o.Name, ways
+	c.Node, c.Paths = o.Name, paths
 	return c
 }
 
 // unreachableAddrs returns the addresses of a peer that this node cannot connect to.
-func blocked(ctx context.Context, mesh *replicate.Mesh, peer string) (all []admin.Blocked) {
-	reached, err := mesh.Reach(ctx, peer, reachTimeout)
+func unreachableAddrs(ctx context.Context, mesh *replicate.Mesh, peer string) (all []admin.BlockedAddress) {
+	reached, err := mesh.Reach(ctx, peer, dialCheckTimeout)
 	if err != nil {
-		return []admin.Blocked{{How: admin.HowFailed, Error: err.Error()}}
+		return []admin.BlockedAddress{{How: admin.HowFailed, Error: err.Error()}}
 	}
 	for _, r := range reached {
 		if r.Err == nil {
 			continue
 		}
-		b := admin.Blocked{Address: r.Addr, How: admin.HowFailed, Error: r.Err.Error()}
+		b := admin.BlockedAddress{Address: r.Addr, How: admin.HowFailed, Error: r.Err.Error()}
 		switch {
 		case r.Refused():
 			b.How = admin.HowRefused

@@ -16,7 +16,7 @@ func (g *Group) confirmActive(ctx context.Context) error {
 	if g.majorityLease() && g.Voter.Renew(g.Lease) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, tokenWait)
+	ctx, cancel := context.WithTimeout(ctx, tokenReadTimeout)
 	defer cancel()
 	token, err := g.Token.Load(ctx)
 	if err == nil && token.Epoch > g.Fence.Epoch() {

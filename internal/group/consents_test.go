@@ -10,10 +10,10 @@ import (
 )
 
 // max_loss allows a loss only if every configured limit holds, and never if the loss is unknown.
-func TestConsents(t *testing.T) {
+func TestCheckMaxLoss(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(time.Hour)
-	g := still(t, 0, func(o *Options) { o.Clock = func() failover.Mono { return now } })
+	g := openStoppedGroup(t, 0, func(o *Options) { o.Clock = func() failover.Mono { return now } })
 	p := failover.Plan{Target: wal.Position{LSN: 100}}
 	for _, x := range []struct {
 		name  string
@@ -31,21 +31,21 @@ func TestConsents(t *testing.T) {
 		{"recent, but too many", MaxLoss{Records: 10, Time: time.Minute}, 200, 0, false},
 	} {
 		g.o.Failover.MaxLoss = x.limit
-		g.accord.exposure = election.Exposure{}
-		g.accord.exposure.Heard(100, 100, now-failover.Mono(x.ago)) // fully caught up
-		g.accord.exposure.Heard(x.end, 100, now)
+		g.autoPromoter.knownLag = election.KnownLag{}
+		g.autoPromoter.knownLag.Observe(100, 100, now-failover.Mono(x.ago)) // fully caught up
+		g.autoPromoter.knownLag.Observe(x.end, 100, now)
 		if x.end == 100 && x.ago > 0 { // no heartbeat arrived after that
-			g.accord.exposure = election.Exposure{}
-			g.accord.exposure.Heard(100, 100, now-failover.Mono(x.ago))
+			g.autoPromoter.knownLag = election.KnownLag{}
+			g.autoPromoter.knownLag.Observe(100, 100, now-failover.Mono(x.ago))
 		}
-		if said, ok := g.accord.consents(p); ok != x.ok || said == "" {
+		if said, ok := g.autoPromoter.checkMaxLoss(p); ok != x.ok || said == "" {
 			t.Errorf("%s: %t, %s", x.name, ok, said)
 		}
 	}
-	g.accord.exposure = election.Exposure{}
+	g.autoPromoter.knownLag = election.KnownLag{}
 	for _, m := range []MaxLoss{{Time: 365 * 24 * time.Hour}, {Records: 1 << 40}, {Bytes: 1 << 40}} {
 		g.o.Failover.MaxLoss = m
-		if said, ok := g.accord.consents(p); ok {
+		if said, ok := g.autoPromoter.checkMaxLoss(p); ok {
 			t.Errorf("an active that was never heard, %+v: %s", m, said)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // promotePointInTime promotes this node with a history that ends at the requested recovery target.
 // It first puts the node on hold, so that a lagged standby cannot apply records past the target
 // while the operator decides.
-func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+func (a API) promotePointInTime(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
 	n := 0
 	for _, given := range []bool{req.ToLSN != 0, req.ToTime != nil, req.Before != ""} {
 		if given {
@@ -37,7 +37,7 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 		}
 		emit(admin.Event{Message: fmt.Sprintf("%s is held at LSN %d", a.o.Name, a.State.Applied().LSN)})
 	}
-	m, err := a.Group.History.FindMoment(ctx, req)
+	m, err := a.Group.History.FindRecoveryTarget(ctx, req)
 	if err != nil {
 		return admin.PromoteResult{}, err
 	}
@@ -48,17 +48,17 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 	}
 	plan, err := a.Runner.Plan(ctx, opts)
 	r := a.promoteResult(plan)
-	r.Plan, r.Moment = true, &m.Moment
+	r.Plan, r.Moment = true, &m.RecoveryTarget
 	switch {
 	case req.Plan || err != nil:
-		return r, asAdmin(err)
+		return r, toAdminError(err)
 	case !plan.Allowed:
 		return r, &admin.Error{Code: admin.CodeRefused, Message: (&failover.RefusedError{Plan: plan, Phase: "survey"}).Error()}
 	case !req.AcceptCut:
-		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%d records after LSN %d would be removed from the history; confirmation is required", m.Aside, m.LSN)}
+		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%d records after LSN %d would be removed from the history; confirmation is required", m.Quarantined, m.LSN)}
 	}
 	r, err = a.promote(ctx, opts, emit)
-	r.Moment = &m.Moment
+	r.Moment = &m.RecoveryTarget
 	if err != nil {
 		return r, err
 	}
@@ -74,12 +74,12 @@ func (a API) promoteToMoment(ctx context.Context, req admin.PromoteRequest, opts
 // It returns the records up to CutAt, which the caller must write again. A crash before the
 // epoch-start record only leaves a shorter log: the next promotion continues from a longer one, as
 // if nothing had been truncated.
-func (g *Group) cutLog(start wal.EpochStart) ([]wal.Record, error) {
-	carried, err := carriedBy(g.Log, start)
+func (g *Group) truncateAtTarget(start wal.EpochStart) ([]wal.Record, error) {
+	carried, err := recordsToRewrite(g.Log, start)
 	if err != nil {
 		return nil, err
 	}
-	d, err := g.Store.EndAt(start.Previous, wal.SaveOptions{Reason: fmt.Sprintf("cut %s by the promotion of %s to epoch %d: %s", start.Cut, g.o.Name, start.Epoch, start.Reason)})
+	d, err := g.Store.TruncateAt(start.Previous, wal.SaveOptions{Reason: fmt.Sprintf("cut %s by the promotion of %s to epoch %d: %s", start.Cut, g.o.Name, start.Epoch, start.Reason)})
 	if err != nil {
 		return nil, fmt.Errorf("truncate the history at %s: %w", start.Previous, err)
 	}
@@ -89,7 +89,7 @@ func (g *Group) cutLog(start wal.EpochStart) ([]wal.Record, error) {
 
 // recordsToRewrite returns copies of the records between start.Previous and CutAt. They are kept,
 // but share a frame with records that are removed.
-func carriedBy(log *wal.Log, start wal.EpochStart) (out []wal.Record, err error) {
+func recordsToRewrite(log *wal.Log, start wal.EpochStart) (out []wal.Record, err error) {
 	if start.CutAt == start.Previous.LSN {
 		return nil, nil
 	}

@@ -26,10 +26,10 @@ func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.
 		end, err := a.forward(ctx, node, admin.PathDrill, admin.DrillRequest{Node: node}, emit)
 		return admin.Value(end.Drill), err
 	}
-	return a.Driller.Drill(ctx, false, func(line string) { emit(admin.Event{Message: line}) })
+	return a.Drills.Drill(ctx, false, func(line string) { emit(admin.Event{Message: line}) })
 }
 
 // Served returns this node's epoch, its number of keys, and the replay time of its last promotion.
 func (g *Group) Served() (epoch wal.Epoch, keys int64, replay time.Duration) {
-	return g.Fence.Epoch(), g.NodeStatus().Keys, time.Duration(g.replayTook.Load())
+	return g.Fence.Epoch(), g.NodeStatus().Keys, time.Duration(g.replayDuration.Load())
 }

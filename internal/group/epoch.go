@@ -19,23 +19,23 @@ import (
 )
 
 // onStaleEpoch is called when a peer reports a newer epoch (R15).
-func (g *Group) stale(e wal.Epoch, holder string) {
-	go g.observe("", peers.NodeState{Epoch: e, Holder: holder})
+func (g *Group) onStaleEpoch(e wal.Epoch, holder string) {
+	go g.observeEpoch("", peers.NodeState{Epoch: e, Holder: holder})
 }
 
 // onRollback stops an active that has lost records of its own epoch, as after a VM rollback. Its
 // newer writes may extend past the lost records, so the node also ceases to be a data voter (R11).
-func (g *Group) setBack(why error) { g.node.Fail(errors.Join(why, g.SetVoter(false))) }
+func (g *Group) onRollback(why error) { g.node.Fail(errors.Join(why, g.SetVoter(false))) }
 
 // StreamEnded handles the error that ended a log stream. The error may carry a newer epoch.
 func (g *Group) StreamEnded(err error) {
 	var stale *replicate.StaleEpochError
 	if errors.As(err, &stale) && stale.Ours {
-		g.observe("", peers.NodeState{Epoch: stale.Epoch, Holder: stale.Holder})
+		g.observeEpoch("", peers.NodeState{Epoch: stale.Epoch, Holder: stale.Holder})
 	}
 	switch {
 	case errors.Is(err, wal.ErrNotSaved):
-		g.Alarms.Raise(alarmAside, fmt.Sprintf("this node cannot replicate from %s: its log has diverged records that cannot be quarantined (%v); free up disk space", g.Follower.Target(), err))
+		g.Alarms.Raise(alarmDivergedNoSpace, fmt.Sprintf("this node cannot replicate from %s: its log has diverged records that cannot be quarantined (%v); free up disk space", g.Follower.Target(), err))
 	case errors.Is(err, wal.ErrFailed):
 		g.node.Fail(fmt.Errorf("log: %w", err))
 	case errors.Is(err, failover.ErrFailed):
@@ -49,7 +49,7 @@ const alarmConflict = "epoch-conflict "
 
 // observeEpoch records an epoch learned from another node. If a node reported the epoch as its own,
 // from is that node; otherwise from is empty.
-func (g *Group) observe(from string, s peers.NodeState) {
+func (g *Group) observeEpoch(from string, s peers.NodeState) {
 	if s.Epoch == 0 || s.Holder == "" {
 		return
 	}
@@ -67,9 +67,9 @@ func (g *Group) observe(from string, s peers.NodeState) {
 		// lost, try the other one: it accepts a follower only if it really serves the epoch.
 		rival := g.Holder()
 		if rival == from && s.Holder != from {
-			g.gaveUp.Store(&peers.NodeState{Epoch: s.Epoch, Holder: rival})
+			g.conceded.Store(&peers.NodeState{Epoch: s.Epoch, Holder: rival})
 		}
-		if g.hasGivenUp(s.Epoch, rival) && g.Runner.Role() == failover.RoleStandby {
+		if g.hasConceded(s.Epoch, rival) && g.Runner.Role() == failover.RoleStandby {
 			g.Follower.follow(s.Holder)
 		} else if g.Active() && from != "" {
 			g.Alarms.Raise(conflict, fmt.Sprintf("%s recognizes %s as the active of epoch %d, which this node holds; if this persists, run replctl demote and replctl promote on this node to start a new epoch", from, s.Holder, s.Epoch))
@@ -84,38 +84,38 @@ func (g *Group) observe(from string, s peers.NodeState) {
 // hasConceded reports whether rival, to which this node granted epoch e, will never write in e.
 // That is so if rival is this node, whose role decides the matter, or if rival has reported that it
 // recognizes another holder of e.
-func (g *Group) hasGivenUp(e wal.Epoch, rival string) bool {
-	s := g.gaveUp.Load()
+func (g *Group) hasConceded(e wal.Epoch, rival string) bool {
+	s := g.conceded.Load()
 	return rival == g.o.Name || s != nil && s.Epoch == e && s.Holder == rival
 }
 
 // onEpochAdvanced is called while the fence persists a higher epoch, before any other node is
 // notified (R3). After it returns, this node commits and acknowledges nothing from an older epoch.
-func (g *Group) epochRose(e wal.Epoch, holder string) {
+func (g *Group) onEpochAdvanced(e wal.Epoch, holder string) {
 	g.Follower.follow("") // end the old epoch's stream; the runner picks the next source
 	g.Alarms.ClearAll(alarmConflict)
 	if holder == g.o.Name && g.writer.Load() == nil {
 		return // This is a candidate's own grant. A node that is writing sees such a grant only after a VM rollback that included its memory.
 	}
 	g.serving.set(0)
-	g.Gate.shut() // must happen before Stop wakes the callers that wait for acks
+	g.Gate.close() // must happen before Stop wakes the callers that wait for acks
 	g.Commit.Stop()
-	g.Shut(backend.ReadOnly(e, g.OtherHolder()))
+	g.RejectWrites(backend.ReadOnly(e, g.OtherHolder()))
 	g.Sender.DropAll(fmt.Sprintf("epoch %d is held by %s", e, holder))
 	g.Runner.HigherEpoch(e, holder)
 }
 
 // RejectWrites rejects new writes with refusal and reports an unknown outcome for those in flight
 // (R13).
-func (g *Group) Shut(refusal error) {
-	g.Gate.shut()
+func (g *Group) RejectWrites(refusal error) {
+	g.Gate.close()
 	g.Seq.Stop(refusal)
 }
 
 // mayServe returns an error if this node may not serve a log stream now. A standby that has granted
 // the epoch connects immediately, before the other fence replies arrive. mayServe lets it wait
 // briefly, because the epoch needs its ack to start and a refusal would cost another round trip.
-func (g *Group) mayServe(p replicate.Purpose) error {
+func (g *Group) mayServe(p replicate.StreamPurpose) error {
 	if p == replicate.Follow && g.Runner.Role() == failover.RoleCandidate && g.Holder() == g.o.Name {
 		g.serving.await(g.Fence.Epoch(), servingWait)
 	}
@@ -130,20 +130,20 @@ func (g *Group) mayServe(p replicate.Purpose) error {
 const servingWait = 250 * time.Millisecond
 
 // servingEpoch holds the epoch in which this node serves followers, or 0 if it serves none.
-type serving struct {
-	now atomic.Uint64
-	mu  struct {
+type servingEpoch struct {
+	current atomic.Uint64
+	mu      struct {
 		sync.Mutex
 		changed chan struct{} // created by await; closed and cleared when current is set
 	}
 }
 
-func (s *serving) epoch() wal.Epoch { return wal.Epoch(s.now.Load()) }
+func (s *servingEpoch) epoch() wal.Epoch { return wal.Epoch(s.current.Load()) }
 
-func (s *serving) set(e wal.Epoch) {
+func (s *servingEpoch) set(e wal.Epoch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.now.Store(uint64(e))
+	s.current.Store(uint64(e))
 	if s.mu.changed != nil {
 		close(s.mu.changed)
 		s.mu.changed = nil
@@ -152,7 +152,7 @@ func (s *serving) set(e wal.Epoch) {
 
 // await returns immediately if the epoch is e. Otherwise it waits for the next change, for at most
 // limit.
-func (s *serving) await(e wal.Epoch, limit time.Duration) {
+func (s *servingEpoch) await(e wal.Epoch, limit time.Duration) {
 	s.mu.Lock()
 	if s.epoch() == e {
 		s.mu.Unlock()
@@ -188,14 +188,14 @@ const framePace = time.Millisecond
 
 // groupCommitDelay is how long a frame may wait for more writes from the clients that the previous
 // frame answered.
-const frameGather = 200 * time.Microsecond
+const groupCommitDelay = 200 * time.Microsecond
 
 // startEpoch starts the log writer and waits until the epoch-start record is committed (R5).
 func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, error) {
 	var carried []wal.Record
 	if start.CutAt != 0 {
 		var err error
-		if carried, err = g.cutLog(start); err != nil {
+		if carried, err = g.truncateAtTarget(start); err != nil {
 			return 0, err
 		}
 		start.Carried = uint64(len(carried))
@@ -211,8 +211,8 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	}
 	g.expirer.Begin(newest)
 	w, err := g.Log.NewWriter(wal.WriterOptions{
-		Now:   clocks.NewFrameTime(newest, g.Voter.Clocks.Now).Now,
-		Epoch: start.Epoch, Codec: g.o.Codec, Committed: g.Commit.LSN, OnDurable: g.durable, OnFrame: g.phases.Frame, QueueBytes: g.o.QueueBytes, Pace: framePace, Gather: frameGather,
+		Now:   clocks.NewFrameClock(newest, g.Voter.Clocks.Now).Now,
+		Epoch: start.Epoch, Codec: g.o.Codec, Committed: g.Commit.LSN, OnDurable: g.onDurable, OnFrame: g.phases.Frame, QueueBytes: g.o.QueueBytes, Pace: framePace, Gather: groupCommitDelay,
 		OnError: func(err error) { g.Runner.Failed(fmt.Errorf("log: %w", err)) },
 	})
 	if err != nil {
@@ -237,14 +237,14 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	if err != nil {
 		return 0, err
 	}
-	if err := g.terms.begin(start.Epoch); err != nil {
+	if err := g.settingsWriter.begin(start.Epoch); err != nil {
 		return 0, err
 	}
 	g.Lease.Begin(start.Epoch, start.Sync)
 	g.serving.set(start.Epoch)
 	g.Voter.Kick()
 	g.Sender.SetSync(start.Sync)
-	go g.Gossip.AskEpochs(ctx, peers.AskTimeout, nil) // the nodes that granted the epoch may follow now
+	go g.Gossip.ExchangeEpochs(ctx, peers.SurveyTimeout, nil) // the nodes that granted the epoch may follow now
 	failpoint.Hit(failpoint.EpochStart)
 	lsn, err := w.AppendAll(append([]wal.Record{{Kind: wal.KindEpochStart, Payload: payload}}, carried...))
 	if err != nil {
@@ -273,7 +273,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 func (g *Group) stopWriter() error {
 	g.serving.set(0)
 	g.Commit.Stop()
-	g.phases.Forget()
+	g.phases.DropInflight()
 	w := g.writer.Swap(nil)
 	if w == nil {
 		return nil
@@ -283,8 +283,8 @@ func (g *Group) stopWriter() error {
 
 // replicateFence adapts failover.Fence to the replicate.Fence interface.
 type replicateFence struct {
-	f      *failover.Fence
-	gaveUp func(e wal.Epoch, rival string) bool
+	f        *failover.Fence
+	conceded func(e wal.Epoch, rival string) bool
 }
 
 func (r replicateFence) Epoch() wal.Epoch { return r.f.Epoch() }
@@ -294,7 +294,7 @@ func (r replicateFence) Holder() string { return r.f.Holder() }
 // Observe implements replicate.Fence. It is called with the epoch that the source of a log stream
 // reports, while this node follows that source or fast-forwards from it as a candidate.
 func (r replicateFence) Observe(e wal.Epoch, holder string, sync wal.SyncSet) error {
-	err := r.f.Accept(e, holder, func(rival string) bool { return r.gaveUp(e, rival) }, sync)
+	err := r.f.Accept(e, holder, func(rival string) bool { return r.conceded(e, rival) }, sync)
 	var stale *failover.StaleEpochError
 	if errors.As(err, &stale) {
 		return &replicate.StaleEpochError{Epoch: stale.Epoch, Holder: stale.Holder}

@@ -14,11 +14,11 @@ import (
 const peerEpochs = "/peer/v1/epochs"
 
 // epochsTimeout limits the call. Without a reply the whole log is copied, which takes longer.
-const epochsWait = 5 * time.Second
+const epochsTimeout = 5 * time.Second
 
 // fetchEpochs returns the epoch history of a peer's log.
-func epochsOf(ctx context.Context, others *peers.Others, peer string) (wal.Epochs, error) {
-	ctx, cancel := context.WithTimeout(ctx, epochsWait)
+func fetchEpochs(ctx context.Context, others *peers.Client, peer string) (wal.Epochs, error) {
+	ctx, cancel := context.WithTimeout(ctx, epochsTimeout)
 	defer cancel()
 	var e wal.Epochs
 	err := others.Call(ctx, peer, peerEpochs, nil, &e)

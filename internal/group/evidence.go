@@ -18,17 +18,17 @@ import (
 // The promotion rule uses nothing else from these answers, because epochs and sync sets are in the
 // token that the witnesses vote on. Witnesses get a survey request in the fence phase too, since
 // every version supports it. An older version reports no positions.
-func askWitnesses(ctx context.Context, witnesses *peers.Others, suspected func(string) bool) (answers func() []failover.Answer) {
+func surveyWitnesses(ctx context.Context, witnesses *peers.Client, suspected func(string) bool) (answers func() []failover.Answer) {
 	done := make(chan []failover.Answer, 1)
 	go func() {
 		enough := func([]failover.Answer) bool { return true }
-		all := witnesses.Survey(ctx, false, peers.Terms{Suspected: suspected, Enough: enough}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
+		all := witnesses.Survey(ctx, false, peers.SurveyOptions{Suspected: suspected, Enough: enough}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
 			for {
-				if err = witnesses.Call(ctx, peer, peers.PathSurvey, nil, &a); !errors.Is(err, peers.ErrUnreached) {
+				if err = witnesses.Call(ctx, peer, peers.PathSurvey, nil, &a); !errors.Is(err, peers.ErrNotConnected) {
 					return failover.Answer{Role: failover.RoleWitness, Seen: a.Seen}, err
 				}
 				select { // a node that has just started may connect to the witness shortly
-				case <-time.After(election.TickEvery):
+				case <-time.After(election.TickInterval):
 				case <-ctx.Done():
 					return a, err
 				}
@@ -41,8 +41,8 @@ func askWitnesses(ctx context.Context, witnesses *peers.Others, suspected func(s
 
 // refreshStaleAnswers surveys again the nodes whose answers were superseded by later ones (see
 // failover.Overtaken). own returns the answer of node self.
-func askOvertaken(ctx context.Context, all *peers.Others, answers []failover.Answer, self string, own func() failover.Answer) []failover.Answer {
-	later := all.Among(failover.Overtaken(answers)).Survey(ctx, false, peers.Terms{}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
+func refreshStaleAnswers(ctx context.Context, all *peers.Client, answers []failover.Answer, self string, own func() failover.Answer) []failover.Answer {
+	later := all.WithPeers(failover.Overtaken(answers)).Survey(ctx, false, peers.SurveyOptions{}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		if peer == self {
 			return own(), nil
 		}

@@ -16,13 +16,13 @@ import (
 // other goroutines change the target. The reply to a fence request waits for the follower: after
 // stop returns, no frame of an older epoch is appended or acknowledged (R3).
 type follower struct {
-	self     string
-	group    string
-	mesh     *replicate.Mesh
-	receiver *replicate.Receiver
-	heard    func(error)                                    // called when a stream ends
-	before   func(ctx context.Context, target string) error // beforeStream, if not nil, runs before each stream and is canceled like one. See archiving.Seeder.
-	logger   *slog.Logger
+	self         string
+	group        string
+	mesh         *replicate.Mesh
+	receiver     *replicate.Receiver
+	onStreamEnd  func(error)                                    // called when a stream ends
+	beforeStream func(ctx context.Context, target string) error // beforeStream, if not nil, runs before each stream and is canceled like one. See archiving.Seeder.
+	logger       *slog.Logger
 
 	wake chan struct{} // capacity 1: the target changed, or its session came up
 
@@ -42,8 +42,8 @@ const (
 	maxFollowWait = time.Second
 )
 
-func newFollower(self, group string, mesh *replicate.Mesh, r *replicate.Receiver, heard func(error), logger *slog.Logger) *follower {
-	f := &follower{self: self, group: group, mesh: mesh, receiver: r, heard: heard, logger: logger, wake: make(chan struct{}, 1)}
+func newFollower(self, group string, mesh *replicate.Mesh, r *replicate.Receiver, onStreamEnd func(error), logger *slog.Logger) *follower {
+	f := &follower{self: self, group: group, mesh: mesh, receiver: r, onStreamEnd: onStreamEnd, logger: logger, wake: make(chan struct{}, 1)}
 	f.mu.idle = make(chan struct{})
 	close(f.mu.idle)
 	return f
@@ -103,11 +103,11 @@ func (f *follower) kick() {
 // stop ends replication and waits until the stream no longer accesses the log.
 func (f *follower) stop(ctx context.Context) error {
 	f.follow("")
-	return f.settled(ctx)
+	return f.waitStopped(ctx)
 }
 
 // waitStopped waits until the most recently canceled stream has ended.
-func (f *follower) settled(ctx context.Context) error {
+func (f *follower) waitStopped(ctx context.Context) error {
 	f.mu.Lock()
 	old := f.mu.old
 	f.mu.Unlock()
@@ -133,7 +133,7 @@ func (f *follower) run(ctx context.Context) error {
 	wait := minFollowWait
 	var last string
 	for ctx.Err() == nil {
-		target, err := f.once(ctx)
+		target, err := f.streamOnce(ctx)
 		switch {
 		case target == "" || target != last:
 			wait = minFollowWait
@@ -161,7 +161,7 @@ func (f *follower) run(ctx context.Context) error {
 }
 
 // streamOnce replicates from the target until the stream ends.
-func (f *follower) once(ctx context.Context) (target string, err error) {
+func (f *follower) streamOnce(ctx context.Context) (target string, err error) {
 	f.mu.Lock()
 	target = f.mu.target
 	if target == "" || f.mu.held {
@@ -179,8 +179,8 @@ func (f *follower) once(ctx context.Context) (target string, err error) {
 		cancel()
 		close(idle)
 	}()
-	if f.before != nil {
-		if err := f.before(ctx, target); err != nil {
+	if f.beforeStream != nil {
+		if err := f.beforeStream(ctx, target); err != nil {
 			return target, err
 		}
 	}
@@ -192,7 +192,7 @@ func (f *follower) once(ctx context.Context) (target string, err error) {
 	started := time.Now()
 	err = f.receiver.Run(ctx, stream, target, replicate.Follow, wal.Position{})
 	if ctx.Err() == nil {
-		f.heard(err)
+		f.onStreamEnd(err)
 	}
 	if time.Since(started) > maxFollowWait {
 		err = nil // the stream ran for a while, so reset the backoff

@@ -11,42 +11,42 @@ import (
 
 // writeGate records whether this node accepts client writes, and notifies other components when it
 // stops doing so.
-type gate struct {
+type writeGate struct {
 	node     string
-	audience *audience
-	holding  *holding
+	notifier *clientNotifier
+	resource *resourceState
 	roster   *peers.Roster
 
-	open   atomic.Bool
-	opened atomic.Uint64 // epoch in which the gate was last opened
-	left   atomic.Uint64 // closedEpoch is the epoch in which this node was active. It is reset to 0 once its clients have been disconnected.
+	open        atomic.Bool
+	openedEpoch atomic.Uint64 // epoch in which the gate was last opened
+	closedEpoch atomic.Uint64 // closedEpoch is the epoch in which this node was active. It is reset to 0 once its clients have been disconnected.
 }
 
 // close marks this node as not accepting writes, and records that its clients must move to the next
 // active.
-func (g *gate) shut() {
-	g.holding.give()
+func (g *writeGate) close() {
+	g.resource.requestRelease()
 	if g.open.Swap(false) {
-		g.left.Store(g.opened.Load())
-		g.audience.resigned()
+		g.closedEpoch.Store(g.openedEpoch.Load())
+		g.notifier.steppedDown()
 	}
-	g.roster.Bump()
+	g.roster.RoleChanged()
 }
 
 // DisconnectAfterFailover closes all client connections once this node has stepped down and another
 // node accepts writes, because many clients look for the new active only after a disconnect.
 // Connections opened after the step-down are closed too. Writes in flight already got an unknown
 // outcome at the step-down (R13).
-func (g *gate) MoveClients(ctx context.Context, clients *server.Server) error {
+func (g *writeGate) DisconnectAfterFailover(ctx context.Context, clients *server.Server) error {
 	for {
 		news := g.roster.Changed()
-		if left := g.left.Load(); left != 0 {
+		if left := g.closedEpoch.Load(); left != 0 {
 			m, ok := g.roster.Active()
 			switch {
 			case !ok:
 			case m.Node == g.node:
-				g.left.CompareAndSwap(left, 0) // this node is active again, so clients can stay
-			case uint64(m.Epoch) > left && g.left.CompareAndSwap(left, 0):
+				g.closedEpoch.CompareAndSwap(left, 0) // this node is active again, so clients can stay
+			case uint64(m.Epoch) > left && g.closedEpoch.CompareAndSwap(left, 0):
 				clients.DisconnectClients(fmt.Sprintf("node %s is active in epoch %d", m.Node, m.Epoch))
 			}
 		}

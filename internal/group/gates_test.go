@@ -17,7 +17,7 @@ var ours = wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1}
 
 // startCommitRule installs a commit rule for an epoch that began at LSN 1, with the log durable up
 // to the given LSN.
-func leads(t *testing.T, g *Group, durable wal.LSN) {
+func startCommitRule(t *testing.T, g *Group, durable wal.LSN) {
 	t.Helper()
 	check(t, g.Fence.Grant(1, "a", ours))
 	rule := replicate.NewCommitRule("a", ours, 0, 1)
@@ -30,13 +30,13 @@ func leads(t *testing.T, g *Group, durable wal.LSN) {
 // R11: an ack from a standby that is not a data voter commits nothing, whatever its position.
 func TestOnlyVotersCommit(t *testing.T) {
 	t.Parallel()
-	g := still(t, 1, nil)
-	leads(t, g, 10)
-	g.acked("b", replicate.Ack{Durable: 10, Sync: 1})
+	g := openStoppedGroup(t, 1, nil)
+	startCommitRule(t, g, 10)
+	g.onStandbyAck("b", replicate.Ack{Durable: 10, Sync: 1})
 	if at := g.Commit.LSN(); at != 0 {
 		t.Fatalf("a standby that does not count committed up to %d", at)
 	}
-	g.acked("c", replicate.Ack{Durable: 7, Sync: 1, Counts: true})
+	g.onStandbyAck("c", replicate.Ack{Durable: 7, Sync: 1, Counts: true})
 	if at := g.Commit.LSN(); at != 7 {
 		t.Fatalf("committed %d, want 7", at)
 	}
@@ -45,11 +45,11 @@ func TestOnlyVotersCommit(t *testing.T) {
 // R11: after a standby has lost its disk, its earlier acks commit nothing.
 func TestLostDiskIsForgotten(t *testing.T) {
 	t.Parallel()
-	g := still(t, 1, nil)
-	leads(t, g, 5)
-	g.acked("b", replicate.Ack{Durable: 10, Sync: 1, Counts: true}) // ahead of our own sync
-	g.regressed("b", replicate.Regress{Had: 10, Has: 0, Reason: "test"})
-	g.durable(wal.Position{LSN: 10})
+	g := openStoppedGroup(t, 1, nil)
+	startCommitRule(t, g, 5)
+	g.onStandbyAck("b", replicate.Ack{Durable: 10, Sync: 1, Counts: true}) // ahead of our own sync
+	g.onAckRetracted("b", replicate.AckRetraction{Had: 10, Has: 0, Reason: "test"})
+	g.onDurable(wal.Position{LSN: 10})
 	if at := g.Commit.LSN(); at != 5 {
 		t.Fatalf("committed %d, 5 before b lost its disk", at)
 	}
@@ -59,11 +59,11 @@ func TestLostDiskIsForgotten(t *testing.T) {
 // is notified.
 func TestNothingCommitsUnderANewerEpoch(t *testing.T) {
 	t.Parallel()
-	g := still(t, 1, nil)
-	leads(t, g, 10)
-	g.epochRose(2, "b")
-	g.acked("c", replicate.Ack{Durable: 10, Sync: 1, Counts: true})
-	g.durable(wal.Position{LSN: 11})
+	g := openStoppedGroup(t, 1, nil)
+	startCommitRule(t, g, 10)
+	g.onEpochAdvanced(2, "b")
+	g.onStandbyAck("c", replicate.Ack{Durable: 10, Sync: 1, Counts: true})
+	g.onDurable(wal.Position{LSN: 11})
 	if at := g.Commit.LSN(); at != 0 {
 		t.Fatalf("committed up to %d of epoch 1 after epoch 2 was known", at)
 	}
@@ -73,7 +73,7 @@ func TestNothingCommitsUnderANewerEpoch(t *testing.T) {
 // replace the tail.
 func TestRewind(t *testing.T) {
 	t.Parallel()
-	g := still(t, 1, nil)
+	g := openStoppedGroup(t, 1, nil)
 	g.Commit.Learned(10)
 	if _, err := g.Store.Rewind(wal.Position{LSN: 4}); err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestRewind(t *testing.T) {
 // R5: an epoch opens only when its first record is committed. Local durability is not enough.
 func TestEpochOpensWithItsFirstRecord(t *testing.T) {
 	t.Parallel()
-	g := still(t, 1, nil)
+	g := openStoppedGroup(t, 1, nil)
 	check(t, g.Fence.Grant(1, "a", ours))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -102,7 +102,7 @@ func TestEpochOpensWithItsFirstRecord(t *testing.T) {
 		_, err := g.startEpoch(ctx, wal.EpochStart{Epoch: 1, Holder: "a", Sync: ours})
 		started <- err
 	}()
-	until(t, func() error {
+	eventually(t, func() error {
 		if g.Log.Durable().LSN == 0 {
 			return errors.New("the epoch-start record is not durable")
 		}
@@ -127,7 +127,7 @@ func TestStartOfAnOldEpoch(t *testing.T) {
 		return wal.SyncSet{Version: version, Members: []string{"b", "c"}, K: k}
 	}
 	prepare := func(t *testing.T, k int) (*Group, func(ctx context.Context) error) {
-		g := still(t, k, nil)
+		g := openStoppedGroup(t, k, nil)
 		check(t, g.Fence.Grant(5, "a", set(1, k)))
 		return g, func(ctx context.Context) error {
 			_, err := g.startEpoch(ctx, wal.EpochStart{Epoch: 5, Holder: "a", Sync: set(1, k)})
@@ -152,7 +152,7 @@ func TestStartOfAnOldEpoch(t *testing.T) {
 		defer cancel()
 		started := make(chan error, 1)
 		go func() { started <- begin(ctx) }()
-		until(t, func() error {
+		eventually(t, func() error {
 			if g.Log.Durable().LSN != 1 {
 				return errors.New("the epoch-start record is not durable")
 			}
@@ -161,7 +161,7 @@ func TestStartOfAnOldEpoch(t *testing.T) {
 		if err := g.Fence.Grant(6, "b", set(2, 1)); err != nil {
 			t.Fatal(err)
 		}
-		g.acked("c", replicate.Ack{Durable: 1, Sync: 1, Counts: true})
+		g.onStandbyAck("c", replicate.Ack{Durable: 1, Sync: 1, Counts: true})
 		if g.Commit.LSN() != 0 || g.serving.epoch() != 0 {
 			t.Fatalf("an ack after the promise committed up to %d; serving epoch %d", g.Commit.LSN(), g.serving.epoch())
 		}

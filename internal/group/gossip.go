@@ -17,28 +17,28 @@ import (
 // gossip exchanges epochs with the peers: periodically, when a peer connects, and after a process
 // pause.
 type gossip struct {
-	o        *Options
-	peers    *peers.Others
-	fence    *failover.Fence
-	runner   *failover.Runner
-	voter    *election.Voter
-	guard    *clocks.PauseGuard
-	sender   *replicate.Sender
-	receiver *replicate.Receiver
-	follower *follower
-	active   func() bool
-	elected  func() bool                          // reports whether the lease needs a majority of the voters
-	observe  func(from string, s peers.NodeState) // records an epoch
+	o             *Options
+	peers         *peers.Client
+	fence         *failover.Fence
+	runner        *failover.Runner
+	voter         *election.Voter
+	guard         *clocks.PauseGuard
+	sender        *replicate.Sender
+	receiver      *replicate.Receiver
+	follower      *follower
+	active        func() bool
+	majorityLease func() bool                          // reports whether the lease needs a majority of the voters
+	observe       func(from string, s peers.NodeState) // records an epoch
 
-	met        chan struct{} // capacity 1
-	confirming turn.Mutex    // serializes Confirm
+	peerConnected chan struct{} // capacity 1
+	confirming    turn.Mutex    // serializes Confirm
 }
 
 // onPeerConnected is called when a session with a peer is established.
-func (g *gossip) meet() {
+func (g *gossip) onPeerConnected() {
 	g.follower.kick()
 	select {
-	case g.met <- struct{}{}:
+	case g.peerConnected <- struct{}{}:
 	default:
 	}
 }
@@ -59,17 +59,17 @@ func (g *gossip) epochState() peers.NodeState {
 
 // run exchanges epochs with the peers, so that a node that was away learns of a newer one (R15).
 func (g *gossip) run(ctx context.Context) error {
-	t := g.o.bell.Ticker(g.o.Gossip, doze.Seldom)
+	t := g.o.activity.Ticker(g.o.Gossip, doze.QuiescedInterval)
 	defer t.Stop()
 	for n := 0; ; n++ {
 		select {
 		case <-t.C:
-			if n%calmGossip == 0 || !g.calm() {
-				g.AskEpochs(ctx, g.o.Gossip*5, nil)
+			if n%stableGossipTicks == 0 || !g.stable() {
+				g.ExchangeEpochs(ctx, g.o.Gossip*5, nil)
 			}
-			g.refollow()
-		case <-g.met:
-			g.AskEpochs(ctx, g.o.Gossip*5, nil)
+			g.resumeFollowing()
+		case <-g.peerConnected:
+			g.ExchangeEpochs(ctx, g.o.Gossip*5, nil)
 		case <-ctx.Done():
 			return nil
 		}
@@ -77,11 +77,11 @@ func (g *gossip) run(ctx context.Context) error {
 }
 
 // stableGossipTicks is the number of ticks per exchange while the group is stable.
-const calmGossip = 10
+const stableGossipTicks = 10
 
 // stable reports whether the log is streaming and heartbeats show that all peers are in this node's
 // epoch, so that an exchange would add nothing.
-func (g *gossip) calm() bool {
+func (g *gossip) stable() bool {
 	own := g.epochState()
 	for _, peer := range g.o.PeerNames() {
 		if b, _ := g.voter.Last(peer); g.voter.Suspected(peer) || b.Epoch != own.Epoch || b.Holder != own.Holder || b.Sync.Version != own.Sync.Version {
@@ -93,7 +93,7 @@ func (g *gossip) calm() bool {
 
 // resumeFollowing makes a standby that has no source follow the holder of the epoch. A standby can
 // lose its source when a step of an abandoned promotion finishes late (R15).
-func (g *gossip) refollow() {
+func (g *gossip) resumeFollowing() {
 	if holder := g.fence.Holder(); holder != "" && holder != g.o.Name && g.follower.Target() == "" && g.runner.Role() == failover.RoleStandby {
 		g.follower.follow(holder)
 	}
@@ -101,7 +101,7 @@ func (g *gossip) refollow() {
 
 // ExchangeEpochs exchanges epochs with all connected peers and returns those that replied. It
 // returns early if enough is not nil and reports true.
-func (g *gossip) AskEpochs(ctx context.Context, limit time.Duration, enough func(answered []string) bool) (answered []string) {
+func (g *gossip) ExchangeEpochs(ctx context.Context, limit time.Duration, enough func(answered []string) bool) (answered []string) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	all := g.peers.Mesh.Peers()
@@ -135,7 +135,7 @@ func (g *gossip) AskEpochs(ctx context.Context, limit time.Duration, enough func
 }
 
 // confirmTimeout limits how long a node waits for unresponsive peers after a process pause.
-const confirmLimit = 500 * time.Millisecond
+const confirmTimeout = 500 * time.Millisecond
 
 // Confirm reports whether this node is still the active. After a process pause, it first checks
 // with the peers. Peers that do not reply within confirmTimeout are skipped: with k ≥ 1 an isolated
@@ -147,17 +147,17 @@ func (g *gossip) Confirm() bool {
 	if !g.guard.Paused() {
 		return g.active()
 	}
-	deadline := time.Now().Add(confirmLimit)
+	deadline := time.Now().Add(confirmTimeout)
 	for g.active() && time.Now().Before(deadline) {
-		if g.SaysEnough(g.AskEpochs(context.Background(), time.Until(deadline), g.SaysEnough)) {
+		if g.EnoughReplies(g.ExchangeEpochs(context.Background(), time.Until(deadline), g.EnoughReplies)) {
 			break
 		}
 		select {
-		case <-g.met: // a session came up: ask again
-		case <-time.After(confirmLimit / 10):
+		case <-g.peerConnected: // a session came up: ask again
+		case <-time.After(confirmTimeout / 10):
 		}
 	}
-	g.guard.Cleared()
+	g.guard.Clear()
 	return g.active()
 }
 
@@ -167,9 +167,9 @@ func (g *gossip) Confirm() bool {
 // majority has accepted its epoch (waitForOlderLeases), so one of the replies would carry that
 // epoch. Without this rule, a cluster that has lost a node would wait for it after every short
 // pause of the active.
-func (g *gossip) SaysEnough(answered []string) bool {
+func (g *gossip) EnoughReplies(answered []string) bool {
 	for _, name := range g.o.PeerNames() {
-		if !slices.Contains(answered, name) && !(g.elected() && g.voter.Suspected(name)) {
+		if !slices.Contains(answered, name) && !(g.majorityLease() && g.voter.Suspected(name)) {
 			return false
 		}
 	}

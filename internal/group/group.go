@@ -45,71 +45,71 @@ type Group struct {
 
 	// Logging, alarms and operator hooks.
 	logger     *slog.Logger
-	Alarms     *alarms.Board
+	Alarms     *alarms.Registry
 	events     *events.Log
 	hooks      *hooks.Runner
 	prePromote *prePromote
 
 	// Storage.
-	Store   *store.Store
-	Log     *wal.Log // Log and State are owned by Store
-	State   *store.State
-	Hold    *hold
-	aside   *aside
-	Scrub   *repair.Scrubber
-	Repairs *repair.Ledger
+	Store           *store.Store
+	Log             *wal.Log // Log and State are owned by Store
+	State           *store.State
+	Hold            *hold
+	divergedTracker *divergedTracker
+	Scrub           *repair.Scrubber
+	Repairs         *repair.Counter
 
 	// Write path.
-	Gate     *gate
+	Gate     *writeGate
 	Seq      *writes.Sequencer
 	writer   atomic.Pointer[wal.Writer] // set while this node writes in its own epoch
 	Commit   *writes.Commit
 	phases   *writes.Phases
-	audience audience
+	notifier clientNotifier
 	expirer  *expiry.Expirer
-	Intake   *intake.Intake
+	Importer *intake.Importer
 
 	// Peers and log replication.
-	Peers     *peers.Others // data nodes only
-	witnesses *peers.Others
+	Peers     *peers.Client // data nodes only
+	witnesses *peers.Client
 	Roster    *peers.Roster
 	Sender    *replicate.Sender
-	serving   serving
-	syncSet   *syncset.Keeper
+	serving   servingEpoch
+	syncSet   *syncset.Manager
 	Receiver  *replicate.Receiver
 	Follower  *follower
 
 	// The epoch and the role.
-	Fence      *failover.Fence
-	Token      failover.Store
-	ownToken   *origin.Token // Token, with a check of its owner
-	closeTok   func() error
-	Raft       *raftstore.Store // the token store, when it is raft
-	quorum     quorum
-	Runner     *failover.Runner
-	Gossip     *gossip
-	gaveUp     atomic.Pointer[peers.NodeState] // an epoch granted here, and the holder that has since conceded it
-	replayTook atomic.Int64                    // of the last promotion, in nanoseconds
-	Handover   *switchover.Source
-	Schedule   *switchover.Schedule
-	successor  *switchover.Target
+	Fence          *failover.Fence
+	Token          failover.Store
+	ownToken       *origin.Token // Token, with a check of its owner
+	closeTok       func() error
+	Raft           *raftstore.Store // the token store, when it is raft
+	quorum         quorum
+	Runner         *failover.Runner
+	Gossip         *gossip
+	conceded       atomic.Pointer[peers.NodeState] // an epoch granted here, and the holder that has since conceded it
+	replayDuration atomic.Int64                    // of the last promotion, in nanoseconds
+	Handover       *switchover.Source
+	Schedule       *switchover.Schedule
+	successor      *switchover.Target
 
 	// Membership, failure detection and leases.
-	Members     *election.Members
-	membership  *membership.Changes
-	terms       *terms
-	Voter       *election.Voter
-	Sightings   election.Sightings
-	Maintenance *maintenance
-	Lease       *election.Lease
-	leases      *leases
-	Guard       *clocks.PauseGuard
-	clocks      *clocks.Nodes
-	probe       *probe.Probe
-	accord      *accord
-	obstacles   *obstacles
-	outlook     atomic.Pointer[failover.Outlook] // failover forecast from the last status request
-	stopping    atomic.Bool                      // this node is shutting down
+	Members        *election.Members
+	membership     *membership.Manager
+	settingsWriter *settingsWriter
+	Voter          *election.Voter
+	PeerPositions  election.PeerPositions
+	Maintenance    *maintenance
+	Lease          *election.Lease
+	leases         *leasePolicy
+	Guard          *clocks.PauseGuard
+	clocks         *clocks.SkewMonitor
+	probe          *probe.Probe
+	autoPromoter   *autoPromoter
+	blockers       *promotionBlockers
+	forecast       atomic.Pointer[failover.TakeoverForecast] // failover forecast from the last status request
+	stopping       atomic.Bool                               // this node is shutting down
 
 	// Archiving and consistency checks.
 	Archiver *copies.Archiver
@@ -118,7 +118,7 @@ type Group struct {
 	digests  *verify.Digests
 	verifier *verify.Verifier
 	History  *history.History
-	Driller  *drill.Driller
+	Drills   *drill.Runner
 }
 
 // nodes returns all data nodes, this one first. It includes nodes whose data role is unverified.
@@ -145,7 +145,7 @@ func (g *Group) Holder() string { return g.Fence.Holder() }
 
 // onCommitAdvanced is called, with the commit lock held, whenever the committed LSN advances. It
 // wakes the applier and notifies the standbys.
-func (g *Group) committedMoved() {
+func (g *Group) onCommitAdvanced() {
 	g.phases.Committed(g.Commit.LSN())
 	g.Store.Applier.Kick()
 	if g.serving.epoch() != 0 {
@@ -157,27 +157,27 @@ func (g *Group) committedMoved() {
 // onApplied is called by the applier after each batch. It replies to the clients whose writes are
 // now applied. After a process pause, it first confirms with the peers that this node is still the
 // active.
-func (g *Group) advanced(at wal.Position, frames []*wal.Frame) {
+func (g *Group) onApplied(at wal.Position, frames []*wal.Frame) {
 	if g.Active() && g.Guard.Paused() {
 		g.Gossip.Confirm()
 	}
-	g.audience.applied(frames)
+	g.notifier.applied(frames)
 	g.phases.Applied(at.LSN)
 	g.Seq.Finish(at.LSN)
 }
 
 // onDurable is called by the log writer when the log is synced up to p.
-func (g *Group) durable(p wal.Position) {
+func (g *Group) onDurable(p wal.Position) {
 	g.Commit.Update(func(r *replicate.CommitRule) { r.Durable(p.LSN) })
 }
 
-func (g *Group) acked(standby string, a replicate.Ack) {
+func (g *Group) onStandbyAck(standby string, a replicate.Ack) {
 	if a.Counts {
 		g.Commit.Update(func(r *replicate.CommitRule) { r.Acked(standby, a.Durable, a.Sync) })
 	}
 }
 
-func (g *Group) regressed(standby string, r replicate.Regress) {
+func (g *Group) onAckRetracted(standby string, r replicate.AckRetraction) {
 	g.logger.Warn("standby lost records that it had acked", "standby", standby, "had", r.Had, "has", r.Has, "reason", r.Reason)
 	g.events.Record(events.Repair, "standby lost records that it had acked", slog.String("standby", standby), slog.Uint64("had", uint64(r.Had)),
 		slog.Uint64("has", uint64(r.Has)), slog.String("reason", r.Reason))

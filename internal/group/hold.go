@@ -28,7 +28,7 @@ type hold struct {
 	dir    string // group directory
 	store  *store.Store
 	active func() bool
-	alarms *alarms.Board
+	alarms *alarms.Registry
 	logger *slog.Logger
 
 	stopReseed func() error // its snapshot would replace the held state
@@ -64,10 +64,10 @@ func (h *hold) open() error {
 }
 
 // stopApplier pauses the applier and raises the alarm. It does not write the file.
-func (h *hold) stopApplier(said admin.Hold) {
-	h.since.Store(&said)
+func (h *hold) stopApplier(info admin.Hold) {
+	h.since.Store(&info)
 	h.store.Applier.Hold(true)
-	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies no records, and its log grows until you run replctl release or replctl promote", h.node, said.Since.UTC().Format(time.RFC3339), said.Reason))
+	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies no records, and its log grows until you run replctl release or replctl promote", h.node, info.Since.UTC().Format(time.RFC3339), info.Reason))
 }
 
 // Since returns the start time and reason of the hold, or nil if the node is not on hold.
@@ -126,7 +126,7 @@ func (h *hold) Release() error {
 // Hold implements admin.Handler. When a hold request returns, the applier is paused and the hold is
 // durable.
 func (a API) Hold(ctx context.Context, req admin.HoldRequest, emit func(admin.Event)) (admin.HoldResult, error) {
-	if other := a.elsewhere(&req.Node); other != "" {
+	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathHold, req, emit)
 		return admin.Value(end.Hold), err
 	}

@@ -22,12 +22,12 @@ type prePromote struct {
 // ask runs the pre_promote hook, if one is configured, and returns an error if it rejects the
 // promotion. It is called before anything is changed.
 func (p *prePromote) ask(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error {
-	if !p.hooks.Asks() || p.active() {
+	if !p.hooks.HasPrePromote() || p.active() {
 		return nil
 	}
 	progress("running the pre_promote hook")
-	in := hooks.Input{Epoch: p.fence.Epoch(), Holder: p.fence.Holder(), Reason: opts.Reason, MayLose: opts.AllowDataLoss, Position: fmt.Sprint(p.log.Durable())}
-	err := p.hooks.Ask(ctx, in)
+	in := hooks.Input{Epoch: p.fence.Epoch(), Holder: p.fence.Holder(), Reason: opts.Reason, AllowDataLoss: opts.AllowDataLoss, Position: fmt.Sprint(p.log.Durable())}
+	err := p.hooks.RunPrePromote(ctx, in)
 	if err != nil && ctx.Err() != nil {
 		err = errors.Join(err, context.Cause(ctx))
 	}

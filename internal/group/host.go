@@ -26,13 +26,13 @@ func (g *Group) Answer() failover.Answer {
 	a.Voter = a.Voter && !g.refusedAsReplaced()
 	a.Role = g.Runner.Role()
 	a.Position = g.Log.Durable()
-	a.SetAside = *g.aside.end.Load()
+	a.SetAside = *g.divergedTracker.end.Load()
 	a.Committed = g.Commit.LSN()
 	a.Applied = g.State.Applied().LSN
 	a.Held = g.Hold.Since() != nil
-	a.LeaseOf, a.LeaseLeft = g.Voter.Left(a.Epoch)
-	a.Stateless = g.State.Lacking()
-	a.Seen = g.Sightings.All()
+	a.LeaseOf, a.LeaseLeft = g.Voter.OutstandingLease(a.Epoch)
+	a.Stateless = g.State.MissingReason()
+	a.Seen = g.PeerPositions.All()
 	a.Blank = g.Store.Blank()
 	a.Members = g.Members.Get().Told()
 	a.Disputes = g.Alarms.Get(alarmHistory) != ""
@@ -51,8 +51,8 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 	if h.mayShrink() {
 		next.K = 0 // the sync set may shrink, so do not wait for a failed standby
 	}
-	witnessed := askWitnesses(ctx, h.witnesses, h.Voter.Suspected)
-	all := h.Peers.Survey(ctx, false, h.surveyTerms(0, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
+	witnessed := surveyWitnesses(ctx, h.witnesses, h.Voter.Suspected)
+	all := h.Peers.Survey(ctx, false, h.surveyOptions(0, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		err = h.Peers.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		return a, err
 	})
@@ -62,14 +62,14 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 		own.Earlier = h.archivedHistory(ctx)
 	}
 	all = append(append(all, own), witnesses...)
-	return askOvertaken(ctx, h.Peers, all, h.o.Name, h.Answer)
+	return refreshStaleAnswers(ctx, h.Peers, all, h.o.Name, h.Answer)
 }
 
 // surveyOptions returns options that let a survey finish without the suspected nodes if rule R5 is
 // met without them. The token is not known here, so the stricter rule for private token stores
 // applies.
-func (h host) surveyTerms(fenced wal.Epoch, next wal.SyncSet) peers.Terms {
-	return peers.Terms{Suspected: h.Voter.Suspected, Enough: func(answers []failover.Answer) bool {
+func (h host) surveyOptions(fenced wal.Epoch, next wal.SyncSet) peers.SurveyOptions {
+	return peers.SurveyOptions{Suspected: h.Voter.Suspected, Enough: func(answers []failover.Answer) bool {
 		return failover.Decide(failover.Situation{
 			Candidate: h.o.Name, Nodes: h.nodes(), Answers: append(answers, h.Answer()), Next: next, Fenced: fenced,
 		}).Allowed
@@ -86,13 +86,13 @@ func (h host) StopFollowing(ctx context.Context) error {
 
 // FencePeers implements failover.Host.
 func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string, next wal.SyncSet) []failover.Answer {
-	h.Guard.Cleared() // a node promoted during an earlier pause would not grant this epoch
-	witnessed := askWitnesses(ctx, h.witnesses, h.Voter.Suspected)
-	all := h.Peers.Survey(ctx, true, h.surveyTerms(epoch, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
+	h.Guard.Clear() // a node promoted during an earlier pause would not grant this epoch
+	witnessed := surveyWitnesses(ctx, h.witnesses, h.Voter.Suspected)
+	all := h.Peers.Survey(ctx, true, h.surveyOptions(epoch, next), func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		err = h.Peers.Call(ctx, peer, peers.PathFence, peers.FenceRequest{Epoch: epoch, Candidate: candidate, Sync: next}, &a)
 		return a, err
 	})
-	h.Members.Learn(all)
+	h.Members.MergeAnswers(all)
 	for _, a := range all {
 		if h.Sender.Compare(a.Node, a.Position) != nil {
 			return witnessed() // This node is about to stop. Omit its own answer, so that it cannot start the epoch meanwhile, even with data loss allowed.
@@ -138,7 +138,7 @@ func (h host) StartEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, er
 // Replay implements failover.Host. It applies the whole log, ignoring the delay of a lagged
 // standby.
 func (h host) Replay(ctx context.Context, progress func(string)) error {
-	h.Store.Applier.Hurry(true)
+	h.Store.Applier.SkipDelay(true)
 	target := h.Commit.LSN()
 	from, began := h.State.Applied().LSN, time.Now()
 	last := from
@@ -149,11 +149,11 @@ func (h host) Replay(ctx context.Context, progress func(string)) error {
 	for {
 		select {
 		case <-done:
-			h.replayTook.Store(int64(time.Since(began)))
-			if err := h.leases.outlastOlder(ctx); err != nil {
+			h.replayDuration.Store(int64(time.Since(began)))
+			if err := h.leases.waitForOlderLeases(ctx); err != nil {
 				return err
 			}
-			h.Gate.holding.take(ctx)
+			h.Gate.resource.acquire(ctx)
 			return nil
 		case <-ctx.Done():
 			return fmt.Errorf("replayed to lsn %d of %d: %w", h.State.Applied().LSN, target, context.Cause(ctx))
@@ -176,28 +176,28 @@ func (h host) OpenClients(epoch wal.Epoch) {
 		h.node.Fail(err)
 		return
 	}
-	overlay := readers{h.Peers}.evaluator(st)
+	overlay := formatGate{h.Peers}.newSequencer(st)
 	h.State.Release()
 	w := h.writer.Load()
 	if w == nil || h.Fence.Epoch() != epoch || h.Holder() != h.o.Name {
 		return // a higher epoch has arrived; the runner learns of it next
 	}
 	h.Seq.Start(w, epoch, overlay, h.Log.End().LSN)
-	h.Gate.opened.Store(uint64(epoch))
-	h.audience.opened()
-	h.Intake.Opened()
+	h.Gate.openedEpoch.Store(uint64(epoch))
+	h.notifier.opened()
+	h.Importer.Opened()
 	h.o.Observer.Opened(epoch, h.Log)
 	h.Gate.open.Store(true)
 	h.Seq.Open()
-	h.Roster.Bump()
+	h.Roster.RoleChanged()
 	if h.Fence.Epoch() != epoch { // The epoch advanced after the check above, and onEpochAdvanced may have found the gate still closed.
-		h.Shut(backend.ReadOnly(h.Fence.Epoch(), h.Holder()))
+		h.RejectWrites(backend.ReadOnly(h.Fence.Epoch(), h.Holder()))
 	}
 }
 
 // CloseClients implements failover.Host.
 func (h host) CloseClients(reason string) {
-	h.Shut(backend.ReadOnly(h.Fence.Epoch(), h.OtherHolder()))
+	h.RejectWrites(backend.ReadOnly(h.Fence.Epoch(), h.OtherHolder()))
 }
 
 // PauseWrites implements failover.Host.
@@ -208,7 +208,7 @@ func (h host) ResumeWrites() { h.Seq.Open() }
 
 // Drain implements failover.Host.
 func (h host) Drain(ctx context.Context, to string) (wal.Position, error) {
-	ctx, cancel := h.Handover.WhileWell(ctx, to)
+	ctx, cancel := h.Handover.CancelOnSuspicion(ctx, to)
 	defer cancel()
 	for {
 		changed := h.Commit.Wait()
@@ -241,9 +241,9 @@ func (g *Group) durableAt(standby string) wal.LSN {
 
 // HandOver implements failover.Host.
 func (h host) HandOver(ctx context.Context, to string, at wal.Position, reason string) (wal.Epoch, error) {
-	ctx, cancel := h.Handover.WhileWell(ctx, to)
+	ctx, cancel := h.Handover.CancelOnSuspicion(ctx, to)
 	defer cancel()
-	var r peers.TakeOverAnswer
+	var r peers.TakeOverResponse
 	err := h.Peers.Call(ctx, to, peers.PathTakeOver, peers.TakeOverRequest{Position: at, Reason: reason}, &r)
 	return r.Epoch, err
 }
@@ -265,7 +265,7 @@ func (h host) Follow(holder string, epoch wal.Epoch) {
 	if holder == "" {
 		holder = h.OtherHolder() // the attempt changed nothing, so keep the previous source
 	}
-	h.Store.Applier.Hurry(false)
+	h.Store.Applier.SkipDelay(false)
 	h.Seq.Refuse(backend.ReadOnly(epoch, holder))
 	h.Follower.follow(holder)
 }

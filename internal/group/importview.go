@@ -37,7 +37,7 @@ func (v *readView) checkImport(readErr error) error {
 		return v.checked.err
 	case !v.b.Active():
 		return v.checkStandby()
-	case v.b.Intake.Loading():
+	case v.b.Importer.Loading():
 		return backend.Loading()
 	}
 	return nil
@@ -74,9 +74,9 @@ func (v *readView) Get(key []byte) (kv.Entry, bool, error) {
 	return e, ok, v.checkImport(err)
 }
 
-// Look implements backend.View.
-func (v *readView) Look(key []byte) (kv.Entry, bool, error) {
-	e, ok, err := v.ReadView.Look(key)
+// Lookup implements backend.View.
+func (v *readView) Lookup(key []byte) (kv.Entry, bool, error) {
+	e, ok, err := v.ReadView.Lookup(key)
 	return e, ok, v.checkImport(err)
 }
 

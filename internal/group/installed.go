@@ -23,23 +23,23 @@ func (g *Group) installReceived(_ context.Context, m snapshot.Manifest, dir stri
 func (g *Group) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 	err := g.Store.Install(m, dir, known)
 	if err == nil {
-		g.installed(m)
+		g.onSnapshotInstalled(m)
 	}
 	return err
 }
 
 // replaceFromSnapshot replaces the state with a received snapshot whose position is in the local
 // log.
-func (g *Group) replaceByActive(m snapshot.Manifest, known wal.LSN) error {
+func (g *Group) replaceFromSnapshot(m snapshot.Manifest, known wal.LSN) error {
 	err := g.Store.Replace(m, known)
 	if err == nil {
-		g.installed(m)
+		g.onSnapshotInstalled(m)
 	}
 	return err
 }
 
 // onSnapshotInstalled is called after a snapshot has replaced the state.
-func (g *Group) installed(m snapshot.Manifest) {
+func (g *Group) onSnapshotInstalled(m snapshot.Manifest) {
 	g.Alarms.Clear(store.AlarmState)
 	from := copies.SeedArchive
 	if r := g.Receiver.Status(); r.Running {
@@ -59,5 +59,5 @@ func (g *Group) stopReseed() error {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), g.o.CommitTimeout,
 		errors.New("the node is held, but may still be installing a snapshot: see replctl status"))
 	defer cancel()
-	return g.Follower.settled(ctx)
+	return g.Follower.waitStopped(ctx)
 }

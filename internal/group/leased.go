@@ -15,35 +15,35 @@ import (
 
 // leasePolicy decides whether the active may reply to clients, based on its own lease and those of
 // earlier actives (R14).
-type leases struct {
-	o         *Options
-	lease     *election.Lease
-	voter     *election.Voter
-	fence     *failover.Fence
-	runner    *failover.Runner
-	active    func() bool
-	elected   func() bool  // reports whether the lease needs a majority of the voters
-	consented *atomic.Bool // max_loss allowed data loss in the current promotion
-	logger    *slog.Logger
+type leasePolicy struct {
+	o             *Options
+	lease         *election.Lease
+	voter         *election.Voter
+	fence         *failover.Fence
+	runner        *failover.Runner
+	active        func() bool
+	majorityLease func() bool  // reports whether the lease needs a majority of the voters
+	lossAllowed   *atomic.Bool // max_loss allowed data loss in the current promotion
+	logger        *slog.Logger
 }
 
 // waitForOlderLeases waits until no earlier active can still serve reads (R14). It is the last step
 // of a promotion before clients are admitted. With automatic failover, it also waits for this
 // node's own lease, since a voter that supports this node supports no other. A manual promotion
 // proceeds without a lease once any other lease must have expired.
-func (l *leases) outlastOlder(ctx context.Context) error {
+func (l *leasePolicy) waitForOlderLeases(ctx context.Context) error {
 	began := time.Now()
 	ask := func() {
-		of, left := l.voter.Left(l.fence.Epoch())
-		l.lease.Owes(l.o.Name, of, left)
+		of, left := l.voter.OutstandingLease(l.fence.Epoch())
+		l.lease.RecordOutstanding(l.o.Name, of, left)
 		l.voter.Kick()
 	}
-	if err := l.lease.Older(ctx, ask); err != nil {
+	if err := l.lease.WaitForOlder(ctx, ask); err != nil {
 		return fmt.Errorf("wait for the end of an older lease: %w", err)
 	}
-	limit := readWait*l.o.Failover.Lease - time.Since(began)
-	if l.elected() && !l.lease.Wait(ctx, limit, func() bool { return l.runner.Role() == failover.RoleCandidate }) {
-		if l.consented.Load() {
+	limit := readWaitLeases*l.o.Failover.Lease - time.Since(began)
+	if l.majorityLease() && !l.lease.Wait(ctx, limit, func() bool { return l.runner.Role() == failover.RoleCandidate }) {
+		if l.lossAllowed.Load() {
 			return errors.New("this node has lost the support of a majority of the voters")
 		}
 		l.logger.Warn("promoted without a lease: too few voters support this node")
@@ -56,27 +56,29 @@ func (l *leases) outlastOlder(ctx context.Context) error {
 
 // readWaitLeases is how long a read waits for a lost lease before it is refused, as a multiple of
 // the lease duration.
-const readWait = 3
+const readWaitLeases = 3
 
 // mayRead reports whether the active may serve reads. If reads need a lease, it waits up to limit
 // for one.
-func (l *leases) mayRead(limit time.Duration) bool { return l.o.Failover.LocalReads || l.leased(limit) }
+func (l *leasePolicy) mayRead(limit time.Duration) bool {
+	return l.o.Failover.LocalReads || l.awaitLease(limit)
+}
 
 // mayAnswerWrites reports whether the active may reply to writes and to the reads batched with
 // them. With automatic failover this needs a lease regardless of the `reads` setting: with k = 0,
 // nothing else prevents two nodes from acknowledging writes at the same time (R2).
-func (l *leases) mayAnswerWrites(limit time.Duration) bool {
-	return l.mayWriteWithout() || l.leased(limit)
+func (l *leasePolicy) mayAnswerWrites(limit time.Duration) bool {
+	return l.leaseOptional() || l.awaitLease(limit)
 }
 
 // leaseOptional reports whether writes are acknowledged without a lease. That is the case if reads
 // need no lease and failover is manual, where the operator stops the old active before promoting.
-func (l *leases) mayWriteWithout() bool { return l.o.Failover.LocalReads && !l.elected() }
+func (l *leasePolicy) leaseOptional() bool { return l.o.Failover.LocalReads && !l.majorityLease() }
 
 // awaitLease reports whether the active has its lease or regains it within limit. With `reads:
 // confirmed`, a majority must confirm every call, because a lease depends on the clock and a
 // hypervisor can stop all clocks of a machine.
-func (l *leases) leased(limit time.Duration) bool {
+func (l *leasePolicy) awaitLease(limit time.Duration) bool {
 	if l.o.Failover.ConfirmedReads {
 		return l.lease.Confirm(context.Background(), limit, l.active, l.voter.Kick)
 	}
@@ -85,7 +87,7 @@ func (l *leases) leased(limit time.Duration) bool {
 
 // healthy reports whether the lease is valid or has lapsed only because the group is quiesced. It
 // is for callers that treat a lapse as a fault, and must not be used to serve clients.
-func (l *leases) stands() bool { return l.lease.Live() || l.voter.Excused() }
+func (l *leasePolicy) healthy() bool { return l.lease.Live() || l.voter.LapseExpected() }
 
 // Renew makes a quiesced active renew its lease, or find out that it cannot. Call it before
 // reporting this node as the active.
@@ -96,6 +98,6 @@ func (g *Group) Renew() {
 }
 
 // errNoLease returns the error for a read on an active that may have been deposed.
-func (l *leases) errNoLease() error {
+func (l *leasePolicy) errNoLease() error {
 	return resp.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because too few voters confirmed it. Another node may be active now. (reads: linearizable)", l.fence.Epoch())
 }

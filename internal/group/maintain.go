@@ -42,37 +42,37 @@ func (m *maintenance) change(next failover.Maintenance) error {
 }
 
 // SetByOperator turns maintenance mode on or off at the request of an operator on this node.
-func (m *maintenance) Say(on bool, reason string) error {
+func (m *maintenance) SetByOperator(on bool, reason string) error {
 	return m.change(failover.Maintenance{Version: m.Get().Version + 1, On: on, Reason: reason, Node: m.node, At: time.Now().Unix()})
 }
 
 // Paused describes the current maintenance, or returns nil if there is none.
 func (m *maintenance) Paused() *admin.Pause {
-	said := m.Get()
-	if !said.On {
+	current := m.Get()
+	if !current.On {
 		return nil
 	}
-	return &admin.Pause{Since: time.Unix(said.At, 0).UTC(), Reason: said.Reason, Node: said.Node}
+	return &admin.Pause{Since: time.Unix(current.At, 0).UTC(), Reason: current.Reason, Node: current.Node}
 }
 
 // pauseConfirmTimeout is how long Pause waits for the other nodes to persist the setting.
-const pauseTold = 2 * time.Second
+const pauseConfirmTimeout = 2 * time.Second
 
 // Pause implements admin.MaintenanceHandler. When it returns, the setting is durable on this node
 // and on the nodes that the result lists as confirmed.
 func (a API) Pause(ctx context.Context, req admin.PauseRequest, _ func(admin.Event)) (admin.PauseResult, error) {
-	if err := a.Maintenance.Say(!req.Resume, req.Reason); err != nil {
+	if err := a.Maintenance.SetByOperator(!req.Resume, req.Reason); err != nil {
 		return admin.PauseResult{}, err
 	}
-	r := admin.PauseResult{Mode: string(a.o.Failover.Mode), Paused: a.Maintenance.Paused(), Knows: []string{a.o.Name}}
-	ctx, cancel := context.WithTimeout(ctx, pauseTold)
+	r := admin.PauseResult{Mode: string(a.o.Failover.Mode), Paused: a.Maintenance.Paused(), Confirmed: []string{a.o.Name}}
+	ctx, cancel := context.WithTimeout(ctx, pauseConfirmTimeout)
 	defer cancel()
-	said := a.Maintenance.Get()
+	current := a.Maintenance.Get()
 	for _, p := range a.o.Others() {
-		if a.Voter.Knows(ctx, p.Name, said) {
-			r.Knows = append(r.Knows, p.Name)
+		if a.Voter.AwaitMaintenance(ctx, p.Name, current) {
+			r.Confirmed = append(r.Confirmed, p.Name)
 		} else {
-			r.Silent = append(r.Silent, p.Name)
+			r.Unconfirmed = append(r.Unconfirmed, p.Name)
 		}
 	}
 	return r, nil

@@ -18,16 +18,16 @@ import (
 // metrics is the Prometheus collector of a group. Metrics use base units, roles are 0/1 gauges as
 // in Patroni, and every metric has cluster and node labels.
 type metrics struct {
-	status  func() admin.NodeStatus
-	outlook *atomic.Pointer[failover.Outlook]
-	active  func() bool
-	log     *wal.Log
-	phases  *writes.Phases
-	scrub   *repair.Scrubber
-	repairs *repair.Ledger
-	clocks  *clocks.Nodes
-	alarms  *alarms.Board
-	events  *events.Log
+	status   func() admin.NodeStatus
+	forecast *atomic.Pointer[failover.TakeoverForecast]
+	active   func() bool
+	log      *wal.Log
+	phases   *writes.Phases
+	scrub    *repair.Scrubber
+	repairs  *repair.Counter
+	clocks   *clocks.SkewMonitor
+	alarms   *alarms.Registry
+	events   *events.Log
 }
 
 // Desc returns the descriptor of a group metric. A metric with a standby label has one series per
@@ -59,7 +59,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	for _, role := range []string{admin.RoleActive, admin.RoleStandby, admin.RoleCandidate, admin.RoleFenced} {
 		out <- prometheus.MustNewConstMetric(Desc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, flag(s.Role == role), role)
 	}
-	if s.Ships != "" {
+	if s.ShipSource != "" {
 		gauge("log_shipping", "1 on a log-shipping standby, whose cluster needs no active; absent elsewhere", 1)
 	}
 	gauge("voter", "1 while this node's log counts in promotions", flag(s.Voter))
@@ -72,7 +72,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	gauge("apply_lag_records", "records that are durable here and not applied", float64(s.Lag.ApplyRecords))
 	gauge("apply_lag_seconds", "age of the oldest record that is not applied", s.Lag.ApplySeconds)
 	gauge("sync_k", "standby acknowledgements required for a commit", float64(s.Sync.K))
-	if o := m.outlook.Load(); o != nil && o.Meant && m.active() {
+	if o := m.forecast.Load(); o != nil && o.Meant && m.active() {
 		gauge("would_take_over", "on the active: 1 while a standby would take over automatically if the active failed now; absent with manual failover", flag(!o.Stuck()))
 	}
 	gauge("degraded", "1 while the sync set is smaller than configured", flag(s.Degraded != ""))
@@ -88,9 +88,9 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	drillMetrics(s.Drill, func(name, help string, v float64) { gauge(name, help, v) })
 	count("log_repairs_total", "damaged log regions repaired at startup or by the scrub", float64(m.repairs.Count()))
 	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
-	apart, _ := m.clocks.Apart(s.Node)
+	apart, _ := m.clocks.MaxSkew(s.Node)
 	gauge("clock_difference_seconds", "largest wall clock offset of another node from this node; negative if the other clock is behind", apart.Seconds())
-	if end := s.CertificateEnd; !end.IsZero() {
+	if end := s.CertificateExpiry; !end.IsZero() {
 		gauge("certificate_expiry_timestamp_seconds", "when the peer certificate or its CA expires", float64(end.Unix()))
 	}
 	count("events_lost_total", "events that the journal could not write", float64(m.events.Lost()))
@@ -134,7 +134,7 @@ func verifiedMetrics(v *admin.Verification, gauge func(name, help string, v floa
 		equal = 1
 	}
 	gauge("verified_equal", "1 when the last comparison found all copies equal", equal)
-	gauge("verified_differ", "copies that the last comparison found to differ", float64(len(v.Odd)))
+	gauge("verified_differ", "copies that the last comparison found to differ", float64(len(v.Mismatched)))
 	gauge("verified_lsn", "position of the last comparison", float64(v.Mark.LSN))
 	gauge("verified_timestamp_seconds", "when the last comparison ended", float64(v.At.Unix()))
 	gauge("verified_duration_seconds", "how long the last comparison took", v.Took)

@@ -15,7 +15,7 @@ import (
 	"repld/internal/redis/transfer"
 )
 
-var _ admin.Moves = API{}
+var _ admin.ImportExportHandler = API{}
 
 // Import implements admin.ImportExportHandler. A standby forwards the file to the active.
 func (a API) Import(ctx context.Context, req admin.ImportRequest, file io.Reader) (admin.ImportResult, error) {
@@ -28,7 +28,7 @@ func (a API) Import(ctx context.Context, req admin.ImportRequest, file io.Reader
 		return admin.Value(end.Import), err
 	}
 	began := time.Now()
-	done, err := a.Intake.Load(ctx, file, intake.File{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
+	done, err := a.Importer.Load(ctx, file, intake.FileOptions{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
 	out := admin.ImportResult{Keys: done.Keys, Libraries: done.Libraries, Expired: done.Expired, LeftOut: done.LeftOut, Seconds: time.Since(began).Seconds()}
 	if errors.Is(err, intake.ErrBusy) || errors.Is(err, intake.ErrNotEmpty) {
 		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
@@ -36,7 +36,7 @@ func (a API) Import(ctx context.Context, req admin.ImportRequest, file io.Reader
 	return out, err
 }
 
-// Export implements admin.Moves.
+// Export implements admin.ImportExportHandler.
 func (a API) Export(_ context.Context, req admin.ExportRequest, file io.Writer) (admin.ExportResult, error) {
 	out := admin.ExportResult{Node: a.o.Name}
 	v, err := NewBackend(a.Group).View(time.Now())
@@ -45,7 +45,7 @@ func (a API) Export(_ context.Context, req admin.ExportRequest, file io.Writer) 
 	}
 	out.LSN = a.State.Applied().LSN
 	if err = v.Pin(); err == nil {
-		f := rdb.NewWriter(file, req.Times)
+		f := rdb.NewWriter(file, req.FieldTTLs)
 		out.Keys, err = transfer.Save(v, f, nil)
 		if err == nil {
 			out.Bytes, err = f.End()
@@ -55,10 +55,10 @@ func (a API) Export(_ context.Context, req admin.ExportRequest, file io.Writer) 
 }
 
 // alarmImport is raised while a live import cannot replicate from its Redis source.
-const alarmIntake = "import"
+const alarmImport = "import"
 
 // keyCounts returns the number of keys in each non-empty database.
-func (g *Group) keys() (map[int]int64, error) {
+func (g *Group) keyCounts() (map[int]int64, error) {
 	st, err := g.State.Acquire()
 	if err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func (g *Group) keys() (map[int]int64, error) {
 
 // checkSpoolSpace returns an error if a spool file of the given size must not grow further, because
 // the log and the state need the remaining disk space.
-func (g *Group) roomFor(bytes int64) error {
+func (g *Group) checkSpoolSpace(bytes int64) error {
 	free, err := g.o.FS.GetDiskUsage(g.o.Dir)
 	if err != nil {
 		return err
@@ -106,16 +106,16 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 	}
 	switch req.Do {
 	case admin.FollowBegin:
-		err = a.Intake.Follow(ctx, source)
+		err = a.Importer.Follow(ctx, source)
 	case admin.FollowHandBack:
-		err = a.Intake.HandBack(ctx, source, say)
+		err = a.Importer.HandBack(ctx, source, say)
 	case admin.FollowCutOver:
-		if err = a.Intake.CutOver(ctx, req.Announce, say); err == nil {
+		if err = a.Importer.CutOver(ctx, req.Announce, say); err == nil {
 			return admin.FollowResult{Done: true}, nil
 		}
 	case admin.FollowAbort, admin.FollowForceAbort:
 		o := intake.AbortOptions{Force: req.Do == admin.FollowForceAbort}
-		if out.HandedBack, err = a.Intake.Abort(ctx, o, say); err == nil {
+		if out.HandedBack, err = a.Importer.Abort(ctx, o, say); err == nil {
 			out.Done = true
 			return out, nil
 		}
@@ -124,11 +124,11 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 		return out, admin.Usage("unknown action %q: want begin, status, cut-over, hand-back, abort or force-abort", req.Do)
 	}
 	if err == nil {
-		var s intake.Following
-		s, err = a.Intake.Status(ctx)
+		var s intake.SourceStatus
+		s, err = a.Importer.Status(ctx)
 		out = admin.FollowResult{Source: s.Source, Loading: s.Loading, Linked: s.Linked, Read: s.Read, Size: s.Size, Since: s.Since, Offset: s.Offset, Behind: s.Behind, Problem: s.Problem, HandedBack: s.HandedBack}
 	}
-	if errors.Is(err, intake.ErrBusy) || errors.Is(err, intake.ErrNotEmpty) || errors.Is(err, intake.ErrNothing) {
+	if errors.Is(err, intake.ErrBusy) || errors.Is(err, intake.ErrNotEmpty) || errors.Is(err, intake.ErrNoImport) {
 		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
 	}
 	return out, err

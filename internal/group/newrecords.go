@@ -12,17 +12,17 @@ import (
 // they could never serve.
 
 // effects2ProtocolVersion is the first peer protocol version that supports wal.KindEffects2.
-const newRecords = 3
+const effects2ProtocolVersion = 3
 
 // formatGate allows the new record format only if all other data nodes can read it.
-type readers struct{ *peers.Others }
+type formatGate struct{ *peers.Client }
 
 // allowNewRecords is called before the first record in the new format is written. It returns an
 // error if a data node may be unable to read it.
-func (r readers) allowNewRecords() error {
+func (r formatGate) allowNewRecords() error {
 	for _, peer := range r.Data() {
 		spoke := r.Mesh.Spoke(peer)
-		if spoke >= newRecords {
+		if spoke >= effects2ProtocolVersion {
 			continue
 		}
 		why := "has not connected since this node started"
@@ -35,18 +35,18 @@ func (r readers) allowNewRecords() error {
 	return nil
 }
 
-func (r readers) requireNewRecords() {
+func (r formatGate) requireNewRecords() {
 	for _, peer := range r.Data() {
-		r.Mesh.Require(peer, newRecords)
+		r.Mesh.Require(peer, effects2ProtocolVersion)
 	}
 }
 
 // newSequencer returns a kv.Sequencer that evaluates writes against st, subject to this gate.
-func (r readers) evaluator(st *kv.Store) *kv.Sequencer {
-	if st.NewRecords() {
+func (r formatGate) newSequencer(st *kv.Store) *kv.Sequencer {
+	if st.UsesFormatV2() {
 		r.requireNewRecords()
 	}
 	q := st.NewSequencer()
-	q.Allow(r.allowNewRecords)
+	q.SetFormatGate(r.allowNewRecords)
 	return q
 }

@@ -17,8 +17,8 @@ type Observer interface {
 }
 
 // nopObserver is an Observer that does nothing.
-type noObserver struct{}
+type nopObserver struct{}
 
-func (noObserver) Committed(wal.Epoch, *wal.Log, wal.LSN) {}
-func (noObserver) Opened(wal.Epoch, *wal.Log)             {}
-func (noObserver) Applied(wal.Position, []*wal.Frame)     {}
+func (nopObserver) Committed(wal.Epoch, *wal.Log, wal.LSN) {}
+func (nopObserver) Opened(wal.Epoch, *wal.Log)             {}
+func (nopObserver) Applied(wal.Position, []*wal.Frame)     {}

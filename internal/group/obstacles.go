@@ -17,45 +17,45 @@ import (
 
 const (
 	// blockerCheckInterval is how often a node checks for promotion blockers.
-	obstaclesEvery = 2 * time.Second
+	blockerCheckInterval = 2 * time.Second
 	// checksPerTokenProbe is the number of checks per test of whether the token store accepts
 	// writes.
-	tokenRounds = 3
+	checksPerTokenProbe = 3
 )
 
 // promotionBlockers caches the problems, other than its log, that would prevent a promotion of this
 // node. The cache lets the node answer a survey without waiting for the disk or the token store.
-type obstacles struct {
-	hooks *hooks.Runner
-	token failover.Store
-	bell  *doze.Bell
+type promotionBlockers struct {
+	hooks    *hooks.Runner
+	token    failover.Store
+	activity *doze.Signal
 
 	checkOwner func(context.Context) error
 
-	unfit     atomic.Pointer[string]
-	unwritten atomic.Pointer[string]
+	hookProblem  atomic.Pointer[string]
+	tokenProblem atomic.Pointer[string]
 }
 
 // writeChecker is a token store that can test whether it would accept a write.
-type writable interface {
+type writeChecker interface {
 	Writable(ctx context.Context) error
 }
 
 // checkHook checks that the pre_promote program can be executed.
-func (o *obstacles) seeHook() {
+func (o *promotionBlockers) checkHook() {
 	unfit := ""
 	if command := o.hooks.Options().PrePromote; len(command) > 0 {
 		if _, err := exec.LookPath(command[0]); err != nil {
 			unfit = fmt.Sprintf("its pre_promote hook cannot be run (%v); fix hooks.pre_promote on that node", err)
 		}
 	}
-	o.unfit.Store(&unfit)
+	o.hookProblem.Store(&unfit)
 }
 
 // checkToken checks that the token store accepts writes, if the store supports such a check.
-func (o *obstacles) seeToken(ctx context.Context) {
+func (o *promotionBlockers) checkToken(ctx context.Context) {
 	unwritten := ""
-	if s, ok := o.token.(writable); ok {
+	if s, ok := o.token.(writeChecker); ok {
 		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 		defer cancel()
 		err := s.Writable(ctx)
@@ -66,30 +66,30 @@ func (o *obstacles) seeToken(ctx context.Context) {
 			unwritten = err.Error()
 		}
 	}
-	if was := admin.Value(o.unwritten.Swap(&unwritten)); unwritten != "" || was != "" {
-		o.bell.Ring() // so that the cluster monitor reports the change
+	if was := admin.Value(o.tokenProblem.Swap(&unwritten)); unwritten != "" || was != "" {
+		o.activity.Wake() // so that the cluster monitor reports the change
 	}
 }
 
 // checkNow runs all checks and returns why a promotion of this node would be refused regardless of
 // its log, or "" if it would not.
-func (o *obstacles) now(ctx context.Context) string {
-	o.seeHook()
-	o.seeToken(ctx)
-	if why := admin.Value(o.unwritten.Load()); why != "" {
+func (o *promotionBlockers) checkNow(ctx context.Context) string {
+	o.checkHook()
+	o.checkToken(ctx)
+	if why := admin.Value(o.tokenProblem.Load()); why != "" {
 		return "the token cannot be written: " + why
 	}
-	return admin.Value(o.unfit.Load())
+	return admin.Value(o.hookProblem.Load())
 }
 
 // run refreshes the cached results until ctx is done.
-func (o *obstacles) run(ctx context.Context) error {
-	t := grid.NewTicker(obstaclesEvery)
+func (o *promotionBlockers) run(ctx context.Context) error {
+	t := grid.NewTicker(blockerCheckInterval)
 	defer t.Stop()
 	for round := 0; ; round++ {
-		o.seeHook()
-		if round%tokenRounds == 0 {
-			o.seeToken(ctx)
+		o.checkHook()
+		if round%checksPerTokenProbe == 0 {
+			o.checkToken(ctx)
 		}
 		select {
 		case <-t.C:

@@ -43,12 +43,12 @@ type Node struct {
 	Origin     *origin.Guard
 	Logger     *slog.Logger // includes the group name
 	Events     *events.Log
-	Alarms     *alarms.Board
+	Alarms     *alarms.Registry
 	Fail       func(error)                                       // stops the node; the first error is kept (R10)
 	Fork       func(*Options, drill.Sandbox) (drill.Fork, error) // opens the sandbox node of a drill
 	Load       func() (clients int, commands uint64)             // returns open connections and total commands executed
 
-	CertificateEnd func() time.Time // returns zero without certificates
+	CertificateExpiry func() time.Time // returns zero without certificates
 }
 
 // Open opens the group's files. It does not start the group's tasks.
@@ -90,13 +90,13 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	g.quorum = quorum{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
 	owned, _ := o.Token.(failover.OwnedStore)
 	g.ownToken = node.Origin.Token(o.Cluster+"/"+o.Group, g.Token, owned)
-	g.obstacles = &obstacles{checkOwner: g.checkOwner, hooks: g.hooks, token: g.Token, bell: o.bell}
+	g.blockers = &promotionBlockers{checkOwner: g.checkOwner, hooks: g.hooks, token: g.Token, activity: o.activity}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
-	g.clocks = clocks.NewNodes(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
+	g.clocks = clocks.NewSkewMonitor(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)
-	g.digests.Busy = writes.NewBusyness(g.operations).Now
+	g.digests.Busy = writes.NewLoadSignal(g.operations).Busy
 	g.phases = writes.NewPhases()
-	g.Commit = writes.NewCommit(g.committedMoved, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })
+	g.Commit = writes.NewCommit(g.onCommitAdvanced, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })
 	if err := g.openStore(node.Identity); err != nil {
 		return nil, err
 	}
@@ -104,22 +104,22 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	if err != nil {
 		g.logger.Warn("failed to list all quarantined log ranges", "error", err)
 	}
-	g.aside = &aside{alarms: g.Alarms, events: g.events, logger: g.logger}
-	g.aside.note(pieces...)
+	g.divergedTracker = &divergedTracker{alarms: g.Alarms, events: g.events, logger: g.logger}
+	g.divergedTracker.advance(pieces...)
 	g.Commit.Reset(g.Store.KnownCommitted())
 	if err := g.recoverOrigin(); err != nil {
 		return nil, err
 	}
-	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnly(g.Fence.Epoch(), g.Holder()), o.bell)
+	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnly(g.Fence.Epoch(), g.Holder()), o.activity)
 	if err := g.openHold(); err != nil {
 		return nil, err
 	}
 	g.Peers, g.witnesses = peers.New(node.Mesh, g.o.DataPeers), peers.New(node.Mesh, g.o.WitnessPeers)
-	g.openCopies()
-	g.Driller = g.newDriller()
-	g.Scrub = repair.NewScrubber(repair.ScrubOptions{Every: o.ScrubEvery, Rate: o.ScrubRate, Store: g.Store, Peers: g.Peers, Ledger: g.Repairs, Alarms: g.Alarms, Logger: g.logger})
+	g.openArchiving()
+	g.Drills = g.newDrillRunner()
+	g.Scrub = repair.NewScrubber(repair.ScrubOptions{Every: o.ScrubEvery, Rate: o.ScrubRate, Store: g.Store, Peers: g.Peers, Counter: g.Repairs, Alarms: g.Alarms, Logger: g.logger})
 	g.verifier = verify.New(verify.Options{
-		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: o.Verify.Rate, DigestRate: o.DigestRate, ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g, Bell: o.bell,
+		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: o.Verify.Rate, DigestRate: o.DigestRate, ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g, Activity: o.activity,
 		Head: func(peer string) (wal.Position, bool) {
 			b, heard := g.Voter.Last(peer)
 			return b.Position, heard
@@ -128,22 +128,22 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	})
 	g.History = history.New(history.Options{
 		Node: o.Name, Others: func() []string { return slices.DeleteFunc(o.PeerNames(), o.IsWitness) },
-		FS: o.FS, Aside: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
+		FS: o.FS, DivergedDir: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
 		Events: g.events, Peers: g.Peers, Group: g, Logger: g.logger,
 	})
 	g.Roster = peers.NewRoster(g.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)
 	g.Gate = g.newGate()
-	if err := g.tie(node.Mesh); err != nil {
+	if err := g.wireComponents(node.Mesh); err != nil {
 		return nil, err
 	}
-	g.began()
+	g.recordStart()
 	return g, nil
 }
 
 func (g *Group) Path(name string) string { return g.o.FS.PathJoin(g.dir, name) }
 
 func (g *Group) openFence(fresh bool, mesh *replicate.Mesh) error {
-	slots, rec, err := failover.OpenSlots(failover.SlotsOptions{FS: g.o.FS, Dir: g.dir, Name: "epoch", Create: fresh})
+	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{FS: g.o.FS, Dir: g.dir, Name: "epoch", Create: fresh})
 	if err != nil {
 		return fmt.Errorf("open epoch file: %w", err)
 	}
@@ -157,17 +157,17 @@ func (g *Group) openFence(fresh bool, mesh *replicate.Mesh) error {
 // openStore opens the log and the state, repairing the log from peers if necessary.
 func (g *Group) openStore(id datadir.Identity) (err error) {
 	o := g.o
-	g.Repairs = repair.NewLedger(g.Alarms, g.logger)
+	g.Repairs = repair.NewCounter(g.Alarms, g.logger)
 	r := repair.New(repair.Options{
-		Node: o.Name, Others: o.DataPeers(), Mesh: g.node.RepairMesh, Wait: o.RepairWait, Fence: g.Fence, Aside: g.Path(store.DivergedDir), Ledger: g.Repairs, Logger: g.logger,
+		Node: o.Name, Others: o.DataPeers(), Mesh: g.node.RepairMesh, Wait: o.RepairWait, Fence: g.Fence, DivergedDir: g.Path(store.DivergedDir), Counter: g.Repairs, Logger: g.logger,
 	})
 	defer r.End()
 	g.Store, err = store.Open(store.Options{
 		FS: o.FS, Dir: g.dir, Cluster: o.Cluster, Group: o.Group, Incarnation: id.Bytes(), Alone: len(o.DataPeers()) == 0,
-		Log:   wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
-		State: kv.Options{CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, OpenFiles: o.OpenFiles, StallLimit: o.StallLimit},
-		Drain: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.Early, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
-		Committed: g.Commit, Marks: g.digests, Opener: r, Applies: g.applies, Applied: g.advanced, Replaced: g.audience.replaced,
+		Log:          wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
+		State:        kv.Options{CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, OpenFiles: o.OpenFiles, StallLimit: o.StallLimit},
+		DrainTimeout: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.Earliest, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
+		Committed: g.Commit, Marks: g.digests, Opener: r, BeforeApply: g.beforeApply, AfterApply: g.onApplied, OnReplaced: g.notifier.stateReplaced,
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,
 	})
 	if err != nil {
@@ -182,58 +182,58 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 }
 
 // openArchiving creates the components that use an archive.
-func (g *Group) openCopies() {
+func (g *Group) openArchiving() {
 	o := copies.Options{
 		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, ApplyDelay: g.o.ApplyDelay,
 		Store: g.Store, Committed: g.Commit, Fence: g.Fence, Host: g, Peers: g.Peers, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 		HistoryID: func() string { return g.Members.Get().HistoryID() },
 	}
 	g.Archiver, g.seeder = copies.NewArchiver(o), copies.NewSeeder(o)
-	g.Store.Keep(g.Archiver.Needs)
-	g.Store.Keep(g.seeder.Needs)
-	if g.o.Ship.On() {
+	g.Store.RetainFor(g.Archiver.Needs)
+	g.Store.RetainFor(g.seeder.Needs)
+	if g.o.Ship.Enabled() {
 		g.ship = copies.NewShipper(o, g.o.Ship)
 	}
 }
 
 // wireComponents creates the components that call each other.
-func (g *Group) tie(mesh *replicate.Mesh) (err error) {
-	fence := replicateFence{g.Fence, g.hasGivenUp}
+func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
+	fence := replicateFence{g.Fence, g.hasConceded}
 	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
-		MayServe: g.mayServe, OnAck: g.acked, OnRegress: g.regressed, OnStale: g.stale, OnSetBack: g.setBack,
+		MayServe: g.mayServe, OnAck: g.onStandbyAck, OnRegress: g.onAckRetracted, OnStale: g.onStaleEpoch, OnSetBack: g.onRollback,
 		WasActive: func(e wal.Epoch) bool { return g.Fence.State().WasActive(g.o.Name, e) },
-		Heartbeat: g.o.Heartbeat, Bell: g.o.bell, BulkRate: g.o.BulkRate, Logger: g.logger,
+		Heartbeat: g.o.Heartbeat, Bell: g.o.activity, BulkRate: g.o.BulkRate, Logger: g.logger,
 	})
 	if err != nil {
 		return err
 	}
-	g.Store.Keep(g.Sender.Needs)
+	g.Store.RetainFor(g.Sender.Needs)
 	g.Receiver, err = replicate.NewReceiver(replicate.ReceiverOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
 		Voter: g.Fence.Voter, SetVoter: g.SetVoter, Rebuild: g.seeder.SnapshotReason,
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.Learned(lsn) },
-		OnDiverged:  g.aside.diverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
-		ReplaceState: g.replaceByActive, StateDir: g.Path(store.SeedPart), Rewind: g.Store.Rewind, MayDiscard: g.mayDiscard,
-		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return epochsOf(ctx, g.Peers, peer) },
+		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
+		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.mayDiscard,
+		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
 		Logger: g.logger,
 	})
 	if err != nil {
 		return err
 	}
 	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.StreamEnded, g.logger)
-	g.Follower.before = g.beforeFollowing
-	g.Intake = intake.New(g.intakeOptions())
+	g.Follower.beforeStream = g.beforeFollowing
+	g.Importer = intake.New(g.importerOptions())
 	g.expirer = g.newExpirer()
-	g.Fence.OnRise(g.epochRose)
+	g.Fence.OnRise(g.onEpochAdvanced)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
-		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.ownToken, Next: g.nextSync, Bell: g.o.bell, Logger: g.logger,
+		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.ownToken, Next: g.nextSync, Bell: g.o.activity, Logger: g.logger,
 	})
 	if err != nil {
 		return err
 	}
-	g.keepJournal()
-	if err := g.newFailover(mesh); err != nil {
+	g.subscribeJournal()
+	if err := g.initFailover(mesh); err != nil {
 		return err
 	}
 	if err := g.openSwitchover(); err != nil {
@@ -261,7 +261,7 @@ func (g *Group) Close() error {
 }
 
 // subscribeJournal arranges for role and epoch changes to be recorded in the event journal.
-func (g *Group) keepJournal() {
+func (g *Group) subscribeJournal() {
 	g.Runner.Subscribe((&roleWatch{events: g.events}).changed)
 	g.Fence.OnRise(func(e wal.Epoch, holder string) {
 		g.events.Record(events.Epoch, "epoch accepted", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
@@ -269,7 +269,7 @@ func (g *Group) keepJournal() {
 }
 
 // recordStart logs the state in which this process starts.
-func (g *Group) began() {
+func (g *Group) recordStart() {
 	g.logger.Info("node opened", "incarnation", g.node.Identity.Incarnation, "epoch", g.Fence.Epoch(), "log", g.Log.End(), "applied", g.State.Applied(), "clean", g.Store.Recovery.Clean)
 	g.events.Record(events.Start, "node opened", slog.String("node", g.o.Name), slog.String("version", g.o.Version), slog.String("incarnation", g.node.Identity.Incarnation),
 		slog.Uint64("epoch", uint64(g.Fence.Epoch())), slog.String("holder", g.Holder()), slog.Any("log_end", g.Log.End()),

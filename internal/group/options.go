@@ -62,14 +62,14 @@ type Options struct {
 	FS      vfs.FS // default vfs.Default
 	Version string // program version, shown in status
 
-	Peers    failover.Roster // all other nodes, until the cluster has a roster
-	Own      Peer            // this node's entry, with the addresses that peers use
-	Placed   bool            // an operator chose which nodes hold this group's data
-	Joined   bool            // Peers came from the cluster, so their number is not validated
-	Failover FailoverOptions
-	Probe    probe.Options
-	Clock    func() failover.Mono // lease clock. Default CLOCK_BOOTTIME
-	Skew     time.Duration        // added to the wall clock; simulations set it per node
+	Peers             failover.Roster // all other nodes, until the cluster has a roster
+	Own               Peer            // this node's entry, with the addresses that peers use
+	ExplicitPlacement bool            // an operator chose which nodes hold this group's data
+	Joined            bool            // Peers came from the cluster, so their number is not validated
+	Failover          FailoverOptions
+	Probe             probe.Options
+	Clock             func() failover.Mono // lease clock. Default CLOCK_BOOTTIME
+	Skew              time.Duration        // added to the wall clock; simulations set it per node
 
 	Mode         Mode          // default hot
 	ApplyDelay   time.Duration // lagged only
@@ -83,10 +83,10 @@ type Options struct {
 	// Ship makes a node without peers a log-shipping standby, which is fed only by an archive.
 	Ship copies.ShipOptions
 	// Checkpoints configures the local state checkpoints that are used for rewinding.
-	Checkpoints store.CheckpointOptions
-	Hooks       hooks.Options
-	Resource    Resource // held by this machine while it is the active; may be nil
-	Reach       string   // AdvertisedAddr is the host:port at which clients reach this node over TCP, or "" if they cannot. All nodes report it to their clients.
+	Checkpoints    store.CheckpointOptions
+	Hooks          hooks.Options
+	Resource       Resource // held by this machine while it is the active; may be nil
+	AdvertisedAddr string   // AdvertisedAddr is the host:port at which clients reach this node over TCP, or "" if they cannot. All nodes report it to their clients.
 
 	Codec         wal.Codec     // compression of new frames; default S2
 	SegmentBytes  int64         // default: wal's
@@ -104,7 +104,7 @@ type Options struct {
 	Heartbeat     time.Duration // heartbeat interval. Default 100 ms
 	Gossip        time.Duration // interval of epoch exchanges. Default 200 ms
 	PauseLimit    time.Duration // PauseLimit is the longest process pause after which an active may acknowledge writes without checking with its peers. Default 400 ms.
-	DozeAfter     time.Duration // idle time before quiescing; see EnableQuiescing. Default 5 s; negative: never
+	QuiesceAfter  time.Duration // idle time before quiescing; see EnableQuiescing. Default 5 s; negative: never
 	CommitTimeout time.Duration // how long a write waits for its acks before its client is told -UNKNOWN. Default 10 s
 	Trim          time.Duration // interval of log trimming. Default 5 s
 
@@ -120,18 +120,18 @@ type Options struct {
 	Logger *slog.Logger // default: discard
 	// PendingRestart lists the reloaded settings that need a restart, for the status. It may be
 	// nil.
-	Waiting *admin.Waiting
+	PendingRestart *admin.PendingRestart
 	// Service returns what this node offers as the active. It returns the same pointer until the
 	// settings change. Default: it returns nil, which is compared with no other node.
 	Service func() *failover.Service
 	// DiagnoseHost checks the process's settings and its host. If it is nil, diagnostics cover only
 	// the network paths between nodes.
-	Examine  func(ctx context.Context) admin.Checkup
-	Observer Observer // for tests; default: none
+	DiagnoseHost func(ctx context.Context) admin.Checkup
+	Observer     Observer // for tests; default: none
 
-	members *election.Members // see SetMembers
-	bell    *doze.Bell        // see EnableQuiescing
-	turns   *heartbeat.Turns
+	members    *election.Members // see SetMembers
+	activity   *doze.Signal      // see EnableQuiescing
+	roundRobin *heartbeat.RoundRobin
 
 	// Announce is the host:port of this node's Sentinel API, or "" if it has none. Other nodes
 	// report it to their clients.
@@ -142,32 +142,32 @@ type Options struct {
 
 // EnsureDefaults fills in the fields that are zero.
 func (o *Options) EnsureDefaults() {
-	def(&o.Group, Default)
+	setDefault(&o.Group, Default)
 	o.Own.Name = o.Name
-	def(&o.Mode, ModeHot)
-	def(&o.Sync.Policy, PolicyBlock)
-	def(&o.Sync.ShrinkAfter, 10*time.Second)
-	def(&o.Codec, wal.CodecS2)
-	def(&o.LogBudget, 1<<30)
-	def(&o.QueueBytes, wal.DefaultQueueBytes)
-	def(&o.StallLimit, 5*time.Second)
-	def(&o.Heartbeat, 100*time.Millisecond)
-	def(&o.Gossip, 200*time.Millisecond)
-	def(&o.PauseLimit, 400*time.Millisecond)
-	def(&o.DozeAfter, 5*time.Second)
-	def(&o.CommitTimeout, 10*time.Second)
-	def(&o.Trim, 5*time.Second)
+	setDefault(&o.Mode, ModeHot)
+	setDefault(&o.Sync.Policy, PolicyBlock)
+	setDefault(&o.Sync.ShrinkAfter, 10*time.Second)
+	setDefault(&o.Codec, wal.CodecS2)
+	setDefault(&o.LogBudget, 1<<30)
+	setDefault(&o.QueueBytes, wal.DefaultQueueBytes)
+	setDefault(&o.StallLimit, 5*time.Second)
+	setDefault(&o.Heartbeat, 100*time.Millisecond)
+	setDefault(&o.Gossip, 200*time.Millisecond)
+	setDefault(&o.PauseLimit, 400*time.Millisecond)
+	setDefault(&o.QuiesceAfter, 5*time.Second)
+	setDefault(&o.CommitTimeout, 10*time.Second)
+	setDefault(&o.Trim, 5*time.Second)
 	o.Failover.ensureDefaults()
 	if o.Clock == nil {
 		o.Clock = clocks.NewBoot().Now
 	}
-	def(&o.RepairWait, 30*time.Second)
-	def(&o.ScrubRate, 8<<20)
-	def(&o.ScrubEvery, 6*time.Hour)
+	setDefault(&o.RepairWait, 30*time.Second)
+	setDefault(&o.ScrubRate, 8<<20)
+	setDefault(&o.ScrubEvery, 6*time.Hour)
 	o.Archive.EnsureDefaults()
-	def(&o.Ship.Every, 5*time.Second)
+	setDefault(&o.Ship.Every, 5*time.Second)
 	o.Verify.ensureDefaults()
-	def(&o.Drill.Timeout, 10*time.Second)
+	setDefault(&o.Drill.Timeout, 10*time.Second)
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
@@ -178,7 +178,7 @@ func (o *Options) EnsureDefaults() {
 		o.Service = func() *failover.Service { return nil }
 	}
 	if o.Observer == nil {
-		o.Observer = noObserver{}
+		o.Observer = nopObserver{}
 	}
 	if o.Sync.Members == nil {
 		for _, p := range o.Peers {
@@ -211,8 +211,8 @@ func (o *Options) Validate() error {
 	if n := len(o.syncMembers()); o.Sync.K < 0 || o.Sync.K > n && !o.Joined {
 		bad("node options: sync k=%d of %d members besides this node", o.Sync.K, n)
 	}
-	if o.Ship.On() && (len(o.Peers) > 0 || o.Ship.Of == "" || o.Ship.Of == o.Cluster) {
-		bad("node options: a log-shipping standby must have no peers, and its cluster name must differ from that of its archive, %q", o.Ship.Of)
+	if o.Ship.Enabled() && (len(o.Peers) > 0 || o.Ship.SourceCluster == "" || o.Ship.SourceCluster == o.Cluster) {
+		bad("node options: a log-shipping standby must have no peers, and its cluster name must differ from that of its archive, %q", o.Ship.SourceCluster)
 	}
 	o.validateFailover(bad)
 	if (o.Mode == ModeLagged) != (o.ApplyDelay > 0) {
@@ -221,7 +221,7 @@ func (o *Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-func def[T comparable](p *T, v T) {
+func setDefault[T comparable](p *T, v T) {
 	var zero T
 	if *p == zero {
 		*p = v
@@ -236,8 +236,8 @@ type VerifyOptions struct {
 }
 
 func (o *VerifyOptions) ensureDefaults() {
-	def(&o.Every, 24*time.Hour)
-	def(&o.Rate, 8<<20)
+	setDefault(&o.Every, 24*time.Hour)
+	setDefault(&o.Rate, 8<<20)
 }
 
 // DrillOptions configure failover drills on a standby.

@@ -29,7 +29,7 @@ type MaxLoss struct {
 	Time    time.Duration // Time limits the time since this node was last known to be caught up. That time grows until the promotion, so a value below Suspect allows a loss only if the active's process is proven dead.
 }
 
-func (m MaxLoss) set() bool { return m != MaxLoss{} }
+func (m MaxLoss) isSet() bool { return m != MaxLoss{} }
 
 // FailoverOptions configure failure detection and failover.
 type FailoverOptions struct {
@@ -52,12 +52,12 @@ type FailoverOptions struct {
 }
 
 func (o *FailoverOptions) ensureDefaults() {
-	def(&o.Mode, FailoverManual)
-	def(&o.Suspect, 500*time.Millisecond)
-	def(&o.Lease, 500*time.Millisecond)
-	def(&o.StepDown, 5*time.Second)
-	def(&o.Startup, 2*time.Second)
-	def(&o.Backoff, 30*time.Second)
+	setDefault(&o.Mode, FailoverManual)
+	setDefault(&o.Suspect, 500*time.Millisecond)
+	setDefault(&o.Lease, 500*time.Millisecond)
+	setDefault(&o.StepDown, 5*time.Second)
+	setDefault(&o.Startup, 2*time.Second)
+	setDefault(&o.Backoff, 30*time.Second)
 }
 
 // validateFailover calls bad for each invalid failover option.
@@ -97,7 +97,7 @@ func (o *Options) Detector() failover.DetectorOptions {
 	f := &o.Failover
 	mono := func(d time.Duration) failover.Mono { return failover.Mono(max(0, d)) }
 	return failover.DetectorOptions{
-		Node: o.Name, Nodes: nodes, Witnesses: witnesses, Automatic: o.elects(),
+		Node: o.Name, Nodes: nodes, Witnesses: witnesses, Automatic: o.autoFailover(),
 		Interval: mono(o.Heartbeat), Suspect: mono(f.Suspect), Lease: mono(f.Lease), StepDown: mono(f.StepDown), Startup: mono(f.Startup),
 		Stagger: mono(o.Heartbeat), Backoff: mono(f.Backoff), Preferred: f.Preferred, TakeBack: mono(f.TakeBack), PreferZone: f.PreferZone,
 	}
@@ -107,22 +107,24 @@ func (o *Options) Detector() failover.DetectorOptions {
 // groups. It has no effect if the timing settings rule that out. MaxLoss.Time does, because it is
 // measured from the last heartbeat. So does a peers.Roster.Window that is so short that a reply
 // expires before the rotation's next heartbeat refreshes it.
-func (o *Options) Doze(among *heartbeat.Turns) {
-	if o.DozeAfter > 0 && len(o.Peers) > 0 && o.Detector().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
-		o.bell, o.turns = doze.NewBell(), among
+func (o *Options) EnableQuiescing(roundRobin *heartbeat.RoundRobin) {
+	if o.QuiesceAfter > 0 && len(o.Peers) > 0 && o.Detector().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
+		o.activity, o.roundRobin = doze.NewSignal(), roundRobin
 	}
 }
 
 // Activity returns the signal that wakes the group, or nil if the group never quiesces.
-func (o *Options) Bell() *doze.Bell { return o.bell }
+func (o *Options) Activity() *doze.Signal { return o.activity }
 
 // Voter returns the voter options that data nodes and witnesses have in common.
 func (o *Options) Voter(mesh *replicate.Mesh, node election.Node, logger *slog.Logger) election.Options {
 	return election.Options{
 		Mesh: mesh, Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: o.members, Detector: o.Detector(), Node: node, Logger: logger,
-		Bell: o.bell, Turns: o.turns, DozeAfter: o.DozeAfter,
+		Activity: o.activity, RoundRobin: o.roundRobin, QuiesceAfter: o.QuiesceAfter,
 	}
 }
 
 // autoFailover reports whether the nodes elect a new active automatically.
-func (o *Options) elects() bool { return o.Failover.Mode == FailoverAutomatic && len(o.Peers) > 0 }
+func (o *Options) autoFailover() bool {
+	return o.Failover.Mode == FailoverAutomatic && len(o.Peers) > 0
+}

@@ -14,7 +14,7 @@ import (
 type Peer = failover.Peer
 
 // SetMembers makes the peer lists follow the membership record m.
-func (o *Options) Know(m *election.Members) { o.members = m }
+func (o *Options) SetMembers(m *election.Members) { o.members = m }
 
 // record returns the membership record, or nil before SetMembers is called.
 func (o *Options) record() *failover.Members {
@@ -25,7 +25,7 @@ func (o *Options) record() *failover.Members {
 }
 
 // AllNodes returns all nodes, including this one and removed nodes, which may rejoin.
-func (o *Options) Named() failover.Roster {
+func (o *Options) AllNodes() failover.Roster {
 	if m := o.record(); m != nil && m.Roster != nil {
 		return m.Roster
 	}
@@ -66,7 +66,7 @@ func (o *Options) DataPeers() []string {
 
 // IsWitness reports whether node is a witness.
 func (o *Options) IsWitness(node string) bool {
-	p, _ := o.Named().Find(node)
+	p, _ := o.AllNodes().Find(node)
 	return p.Witness
 }
 
@@ -80,17 +80,17 @@ func (o *Options) ClientAddr(node string) string {
 // syncMembers returns the members of the sync set while this node is active: the configured members
 // and any data nodes added since. The active itself is never a member.
 func (o *Options) syncMembers() []string {
-	return slices.DeleteFunc(o.copies(), o.leftOut)
+	return slices.DeleteFunc(o.syncCandidates(), o.excludedFromSync)
 }
 
 // syncCandidates returns the other data nodes whose acks may count toward a commit.
-func (o *Options) copies() []string {
+func (o *Options) syncCandidates() []string {
 	return slices.DeleteFunc(o.DataPeers(), func(n string) bool { return !o.record().MayCount(n) })
 }
 
 // excludedFromSync reports whether node is configured as a data node but not as a member of the
 // sync set.
-func (o *Options) leftOut(node string) bool {
+func (o *Options) excludedFromSync(node string) bool {
 	p, configured := o.Peers.Find(node)
 	return configured && !p.Witness && !slices.Contains(o.Sync.Members, node)
 }
@@ -99,7 +99,7 @@ func (o *Options) leftOut(node string) bool {
 // named by without. The result may change at any time and differ between nodes. That is safe
 // because a node records a smaller sync set before using it (R6).
 func (o *Options) shrinks(without string) bool {
-	standbys := slices.DeleteFunc(o.copies(), func(n string) bool { return n == without })
+	standbys := slices.DeleteFunc(o.syncCandidates(), func(n string) bool { return n == without })
 	return o.Sync.Policy == PolicyShrink || o.Sync.Policy == PolicyAuto && len(standbys) <= 1
 }
 
@@ -112,7 +112,7 @@ func (o *Options) MeshPeers() (all []replicate.Peer) {
 		_, is := present.At(addr)
 		return is
 	}
-	for _, p := range o.Named().Without(o.Name) {
+	for _, p := range o.AllNodes().Without(o.Name) {
 		to := replicate.Peer{Name: p.Name, Addr: p.Addr, More: p.More, LinkAddr: p.Heartbeat}
 		switch own, configured := o.Peers.Find(p.Name); {
 		case o.record().IsOut(p.Name):

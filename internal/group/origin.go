@@ -15,9 +15,9 @@ import (
 
 // Peer calls about histories (R23), and the protocol version that introduced them.
 const (
-	peerHistoryID  = "/peer/v1/history-id" // GET, origin.History without epochs
-	peerOrigin     = "/peer/v1/origin"     // GET, origin.History
-	knowsHistories = 4
+	peerHistoryID          = "/peer/v1/history-id" // GET, origin.History without epochs
+	peerOrigin             = "/peer/v1/origin"     // GET, origin.History
+	historyProtocolVersion = 4
 )
 
 // alarmHistory is raised while this node keeps committed records that its source lacks.
@@ -44,8 +44,8 @@ func (g *Group) recoverOrigin() error {
 	return g.node.Origin.Recover(local)
 }
 
-// applies is called before frames are applied to the state.
-func (g *Group) applies(from wal.Position, frames []*wal.Frame) {
+// beforeApply is called before frames are applied to the state.
+func (g *Group) beforeApply(from wal.Position, frames []*wal.Frame) {
 	if err := g.node.Origin.NoteFrames(from, frames); err != nil {
 		g.logger.Warn("failed to record that data loss was allowed: a node that returns after the log is "+
 			"trimmed must be reseeded by hand", "error", err)
@@ -135,16 +135,16 @@ func (g *Group) beforeFollowing(ctx context.Context, holder string) error {
 	if err := g.node.Origin.Follows(holder, g.Fence.Epoch()); err != nil {
 		return err
 	}
-	if g.Store.Blank() && g.Peers.Mesh.Spoke(holder) >= knowsHistories {
+	if g.Store.Blank() && g.Peers.Mesh.Spoke(holder) >= historyProtocolVersion {
 		if err := g.adoptHistory(ctx, holder); err != nil {
 			return err
 		}
 	}
-	return g.seeder.Before(ctx, holder)
+	return g.seeder.BeforeStream(ctx, holder)
 }
 
 func (g *Group) adoptHistory(ctx context.Context, holder string) error {
-	ctx, cancel := context.WithTimeout(ctx, epochsWait)
+	ctx, cancel := context.WithTimeout(ctx, epochsTimeout)
 	defer cancel()
 	var theirs origin.History
 	if err := g.Peers.Call(ctx, holder, peerHistoryID, nil, &theirs); err != nil {
@@ -162,11 +162,11 @@ func (g *Group) adoptHistory(ctx context.Context, holder string) error {
 // mayDiscard implements replicate.ReceiverOptions.MayDiscard.
 func (g *Group) mayDiscard(ctx context.Context, source string, common wal.LSN) error {
 	committed := min(g.Commit.LSN(), g.Log.End().LSN)
-	if committed <= common || g.Peers.Mesh.Spoke(source) < knowsHistories {
+	if committed <= common || g.Peers.Mesh.Spoke(source) < historyProtocolVersion {
 		g.Alarms.Clear(alarmHistory)
 		return nil // An older version cannot show that data loss was allowed. The records are quarantined (R9).
 	}
-	ctx, cancel := context.WithTimeout(ctx, epochsWait)
+	ctx, cancel := context.WithTimeout(ctx, epochsTimeout)
 	defer cancel()
 	var next origin.History
 	if err := g.Peers.Call(ctx, source, peerOrigin, nil, &next); err != nil {

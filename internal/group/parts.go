@@ -17,9 +17,9 @@ import (
 // Each function in this file creates one component and passes it only the dependencies that it
 // needs. None of them starts a goroutine.
 
-func (g *Group) newSpace() *space.Watcher {
+func (g *Group) newDiskWatcher() *space.Watcher {
 	return space.New(space.Options{
-		FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, Store: g.Store, Seq: g.Seq, HoldStream: g.Follower.Hold, Bell: g.o.bell, Alarms: g.Alarms, Logger: g.logger,
+		FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, Store: g.Store, Seq: g.Seq, HoldStream: g.Follower.Hold, Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
 		ActiveFull: func() bool {
 			active, heard := g.Voter.Last(g.OtherHolder())
 			return heard && active.Full
@@ -29,22 +29,22 @@ func (g *Group) newSpace() *space.Watcher {
 
 func (g *Group) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
-		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Timeless: g.Intake.Timeless, Remove: g.audience.expire, FieldsRemoved: g.audience.fieldsExpired, Bell: g.o.bell, Logger: g.logger,
+		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Suspended: g.Importer.ExpirySuspended, Remove: g.notifier.expire, FieldsRemoved: g.notifier.fieldsExpired, Activity: g.o.activity, Logger: g.logger,
 	})
 }
 
-func (g *Group) newSyncSet() *syncset.Keeper {
+func (g *Group) newSyncSet() *syncset.Manager {
 	return syncset.New(syncset.Options{
 		Node: g.o.Name, Shrinks: g.mayShrink, ShrinkAfter: g.o.Sync.ShrinkAfter, StepDown: g.o.Failover.StepDown, Timeout: g.o.CommitTimeout,
-		Log: g.Log, Commit: g.Commit, Sender: g.Sender, Fence: g.Fence, Token: g.Token, Lease: g.Lease, Members: g.Members, Bell: g.o.bell,
-		Active: g.Active, Elected: g.majorityLease, Suspected: g.Voter.Suspected, Full: g.nextSync, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
+		Log: g.Log, Commit: g.Commit, Sender: g.Sender, Fence: g.Fence, Token: g.Token, Lease: g.Lease, Members: g.Members, Activity: g.o.activity,
+		Active: g.Active, MajorityLease: g.majorityLease, Suspected: g.Voter.Suspected, Configured: g.nextSync, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	})
 }
 
 // openSwitchover creates both sides of a switchover and loads any scheduled switchover.
 func (g *Group) openSwitchover() (err error) {
 	g.successor = switchover.NewTarget(switchover.TargetOptions{
-		Node: g.o.Name, Log: g.Log, Fence: g.Fence, Runner: g.Runner, Ask: g.prePromote.ask, CheckTail: g.Scrub.CheckTail, Logger: g.logger,
+		Node: g.o.Name, Log: g.Log, Fence: g.Fence, Runner: g.Runner, PrePromote: g.prePromote.ask, CheckTail: g.Scrub.CheckTail, Logger: g.logger,
 	})
 	g.Handover = switchover.NewSource(switchover.SourceOptions{
 		Node: g.o.Name, Nodes: g.nodes, K: g.o.Sync.K, Store: g.Store, Fence: g.Fence, Runner: g.Runner, Sender: g.Sender, Peers: g.Peers, Hooks: g.hooks,
@@ -62,54 +62,54 @@ func (g *Group) openHold() error {
 	return g.Hold.open()
 }
 
-func (g *Group) newGate() *gate {
-	serves := func() bool { return g.Active() && (g.leases.mayWriteWithout() || g.Voter.Renew(g.Lease)) }
-	return &gate{
-		node: g.o.Name, audience: &g.audience, roster: g.Roster,
-		holding: &holding{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, shut: make(chan struct{}, 1)},
+func (g *Group) newGate() *writeGate {
+	serves := func() bool { return g.Active() && (g.leases.leaseOptional() || g.Voter.Renew(g.Lease)) }
+	return &writeGate{
+		node: g.o.Name, notifier: &g.notifier, roster: g.Roster,
+		resource: &resourceState{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, gateClosed: make(chan struct{}, 1)},
 	}
 }
 
 func (g *Group) newGossip() *gossip {
 	return &gossip{
 		o: g.o, peers: g.Peers, fence: g.Fence, runner: g.Runner, voter: g.Voter, guard: g.Guard, sender: g.Sender, receiver: g.Receiver, follower: g.Follower,
-		active: g.Active, elected: g.majorityLease, observe: g.observe, met: make(chan struct{}, 1), confirming: turn.New(),
+		active: g.Active, majorityLease: g.majorityLease, observe: g.observeEpoch, peerConnected: make(chan struct{}, 1), confirming: turn.New(),
 	}
 }
 
 // Metrics returns the group's Prometheus collector.
 func (g *Group) Metrics() prometheus.Collector {
 	return metrics{
-		status: g.NodeStatus, outlook: &g.outlook, active: g.Active, log: g.Log, phases: g.phases, scrub: g.Scrub, repairs: g.Repairs, clocks: g.clocks, alarms: g.Alarms, events: g.events,
+		status: g.NodeStatus, forecast: &g.forecast, active: g.Active, log: g.Log, phases: g.phases, scrub: g.Scrub, repairs: g.Repairs, clocks: g.clocks, alarms: g.Alarms, events: g.events,
 	}
 }
 
 // newDrillRunner creates this node's drill runner.
-func (g *Group) newDriller() *drill.Driller {
+func (g *Group) newDrillRunner() *drill.Runner {
 	o := drill.Options{
 		Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, Others: len(g.o.Peers), FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve,
 		Every: g.o.Drill.Every, Command: g.o.Drill.Command, Timeout: g.o.Drill.Timeout, RTO: g.o.Drill.RTO, RPO: g.o.Drill.RPO, Stage: g.o.Drill.Stage,
 		Store: g.Store, Log: wal.Options{SegmentBytes: g.o.SegmentBytes, MaxFrameBytes: g.o.MaxFrameBytes}, Peers: g.Peers, Host: g, Open: func(s drill.Sandbox) (drill.Fork, error) { return g.node.Fork(g.o, s) },
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	}
-	if g.o.elects() {
+	if g.o.autoFailover() {
 		o.Detect = g.o.Failover.Suspect
 	}
 	return drill.New(o)
 }
 
-func (g *Group) intakeOptions() intake.Options {
+func (g *Group) importerOptions() intake.Options {
 	return intake.Options{
-		Submit: g.Seq.Submit, Keep: g.Seq.Keep, Active: g.Active, Setting: g.setting, Loader: g.audience.loader, Keys: g.keys, Dir: g.o.Dir, Room: g.roomFor, Cluster: g.o.Cluster, Logger: g.logger,
-		Drain: g.audience.drain, Sandbox: g.o.Sandbox,
+		Submit: g.Seq.Submit, BlockClients: g.Seq.BlockClients, Active: g.Active, Setting: g.setting, Loader: g.notifier.loader, Keys: g.keyCounts, Dir: g.o.Dir, CheckSpace: g.checkSpoolSpace, Cluster: g.o.Cluster, Logger: g.logger,
+		Drain: g.notifier.drain, Sandbox: g.o.Sandbox,
 		Audit: func(what string) func(error) {
 			return API{g}.Audit(admin.Caller{Node: g.o.Name, For: "a client"}, "import", what)
 		},
 		Alarm: func(text string) {
 			if text == "" {
-				g.Alarms.Clear(alarmIntake)
+				g.Alarms.Clear(alarmImport)
 			} else {
-				g.Alarms.Raise(alarmIntake, text)
+				g.Alarms.Raise(alarmImport, text)
 			}
 		},
 	}

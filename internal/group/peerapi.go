@@ -15,25 +15,25 @@ import (
 // PeerHandler returns the HTTP handler for calls from other nodes.
 func (g *Group) PeerHandler(forwarded http.Handler) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+peers.PathState, peers.Answer(g.Gossip.exchange))
-	mux.HandleFunc("GET "+peers.PathSurvey, peers.Answer(func(context.Context, struct{}) (Surveyed, error) { return g.surveyed(), nil }))
-	mux.HandleFunc("POST "+peers.PathFence, peers.Answer(g.grant))
-	mux.HandleFunc("GET "+peers.PathStatus, peers.Answer(func(context.Context, struct{}) (admin.NodeStatus, error) { return g.NodeStatus(), nil }))
-	mux.HandleFunc("POST "+peers.PathRoster, peers.Answer(g.Roster.Answer))
-	mux.HandleFunc("POST "+peers.PathMark, peers.Answer(func(ctx context.Context, r peers.MarkRequest) (a peers.MarkAnswer, err error) {
+	mux.HandleFunc("POST "+peers.PathState, peers.JSONHandler(g.Gossip.exchange))
+	mux.HandleFunc("GET "+peers.PathSurvey, peers.JSONHandler(func(context.Context, struct{}) (SurveyResponse, error) { return g.surveyResponse(), nil }))
+	mux.HandleFunc("POST "+peers.PathFence, peers.JSONHandler(g.grant))
+	mux.HandleFunc("GET "+peers.PathStatus, peers.JSONHandler(func(context.Context, struct{}) (admin.NodeStatus, error) { return g.NodeStatus(), nil }))
+	mux.HandleFunc("POST "+peers.PathRoster, peers.JSONHandler(g.Roster.HandlePoll))
+	mux.HandleFunc("POST "+peers.PathMark, peers.JSONHandler(func(ctx context.Context, r peers.MarkRequest) (a peers.MarkResponse, err error) {
 		a.LSN, err = g.Mark(ctx, r.ID)
 		return a, err
 	}))
-	g.successor.Answer(mux)
-	g.verifier.Answer(mux)
-	g.History.Answer(mux)
-	mux.HandleFunc("POST "+peers.PathReplace, peers.Answer(func(ctx context.Context, r peers.ReplaceRequest) (none struct{}, err error) {
-		return none, g.ReplaceState(ctx, r.Reason, r.Asked)
+	g.successor.RegisterHandlers(mux)
+	g.verifier.RegisterHandlers(mux)
+	g.History.RegisterHandlers(mux)
+	mux.HandleFunc("POST "+peers.PathReplace, peers.JSONHandler(func(ctx context.Context, r peers.ReplaceRequest) (none struct{}, err error) {
+		return none, g.ReplaceState(ctx, r.Reason, r.RequestedBy)
 	}))
 	mux.HandleFunc("GET "+peers.PathFrames, peers.ServeFrames(g.Log, g.logger))
-	mux.HandleFunc("GET "+peerEpochs, peers.Answer(func(context.Context, struct{}) (wal.Epochs, error) { return g.Log.Epochs() }))
-	mux.HandleFunc("GET "+peerHistoryID, peers.Answer(g.servedHistoryID))
-	mux.HandleFunc("GET "+peerOrigin, peers.Answer(g.servedHistory))
+	mux.HandleFunc("GET "+peerEpochs, peers.JSONHandler(func(context.Context, struct{}) (wal.Epochs, error) { return g.Log.Epochs() }))
+	mux.HandleFunc("GET "+peerHistoryID, peers.JSONHandler(g.servedHistoryID))
+	mux.HandleFunc("GET "+peerOrigin, peers.JSONHandler(g.servedHistory))
 	mux.Handle(peers.PathAdmin+"/", http.StripPrefix(peers.PathAdmin, forwarded))
 	return mux
 }
@@ -54,7 +54,7 @@ func (g *Group) grant(ctx context.Context, r peers.FenceRequest) (failover.Answe
 	case err != nil:
 		return failover.Answer{}, err
 	}
-	if err := g.Follower.settled(ctx); err != nil {
+	if err := g.Follower.waitStopped(ctx); err != nil {
 		return failover.Answer{}, fmt.Errorf("log stream of an older epoch did not stop: %w", err)
 	}
 	g.logger.Info("epoch granted", "epoch", r.Epoch, "candidate", r.Candidate)

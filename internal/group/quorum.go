@@ -22,7 +22,7 @@ type quorum struct {
 
 // excludedVoters returns the voters that an operator excluded in a quorum recovery and that have
 // not returned yet.
-func (q quorum) away() []string {
+func (q quorum) excludedVoters() []string {
 	if q.raft == nil {
 		return nil
 	}
@@ -30,48 +30,48 @@ func (q quorum) away() []string {
 }
 
 // quorumLoss describes the voters of a Raft log that has lost its majority.
-type minority struct {
-	voters  int
-	here    []string // includes this node
-	missing []string
+type quorumLoss struct {
+	voters    int
+	reachable []string // includes this node
+	missing   []string
 }
 
-func (m minority) String() string {
-	return fmt.Sprintf("quorum lost: %d of %d voters are reachable (%s), but a majority is needed; missing: %s", len(m.here), m.voters, strings.Join(m.here, ", "), strings.Join(m.missing, ", "))
+func (m quorumLoss) String() string {
+	return fmt.Sprintf("quorum lost: %d of %d voters are reachable (%s), but a majority is needed; missing: %s", len(m.reachable), m.voters, strings.Join(m.reachable, ", "), strings.Join(m.missing, ", "))
 }
 
 // lostMajority reports whether the Raft log has lost its majority, judging by connections and
 // heartbeats.
-func (q quorum) lostMajority() (m minority, lost bool) {
+func (q quorum) lostMajority() (m quorumLoss, lost bool) {
 	if q.raft == nil {
 		return m, false
 	}
-	away := q.away()
+	away := q.excludedVoters()
 	for _, v := range append([]string{q.o.Name}, q.o.PeerNames()...) {
 		switch {
 		case slices.Contains(away, v):
 		case v == q.o.Name || peers.Connected(q.mesh, v) && !q.suspected(v):
-			m.here = append(m.here, v)
+			m.reachable = append(m.reachable, v)
 		default:
 			m.missing = append(m.missing, v)
 		}
 	}
-	m.voters = len(m.here) + len(m.missing)
-	return m, len(m.here) <= m.voters/2
+	m.voters = len(m.reachable) + len(m.missing)
+	return m, len(m.reachable) <= m.voters/2
 }
 
 // quorumProbeTimeout limits a read from a Raft log that seems to have lost its majority. The read
 // is worth trying because a suspicion may be wrong, and a voter that has just started will soon be
 // reachable.
-const tokenWithin = 2 * time.Second
+const quorumProbeTimeout = 2 * time.Second
 
 // confirmLoss returns the details if the token cannot be read because the quorum is lost. Otherwise
 // it returns nil.
-func (q quorum) noMajority(ctx context.Context) *minority {
+func (q quorum) confirmLoss(ctx context.Context) *quorumLoss {
 	if _, lost := q.lostMajority(); !lost {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, tokenWithin)
+	ctx, cancel := context.WithTimeout(ctx, quorumProbeTimeout)
 	defer cancel()
 	if _, err := q.raft.Load(ctx); err == nil {
 		return nil

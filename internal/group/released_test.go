@@ -27,16 +27,16 @@ func TestReleased(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var now atomic.Int64
 			now.Store(int64(time.Hour))
-			g := still(t, 1, func(o *Options) {
+			g := openStoppedGroup(t, 1, func(o *Options) {
 				o.Failover, o.PauseLimit, o.Clock = c.o, time.Hour, func() failover.Mono { return failover.Mono(now.Load()) }
 			})
 			want := func(when string, released bool) {
 				t.Helper()
-				if got := NewBackend(g).Released(); got != released {
+				if got := NewBackend(g).TryConfirmActive(); got != released {
 					t.Errorf("%s: released is %t", when, got)
 				}
 			}
-			leads(t, g, 1)
+			startCommitRule(t, g, 1)
 			g.Lease.Begin(1, ours)
 			want("before a voter has answered", c.without)
 
@@ -44,7 +44,7 @@ func TestReleased(t *testing.T) {
 			want("under the lease", c.leased)
 			g.Guard.Suspect()
 			want("after a pause", false)
-			g.Guard.Cleared()
+			g.Guard.Clear()
 			want("once the peers were asked", c.leased)
 
 			now.Add(int64(g.o.Failover.Lease))

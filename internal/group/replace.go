@@ -20,17 +20,17 @@ func (g *Group) ReplaceState(_ context.Context, reason, askedBy string) error {
 		return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("the state of %s was not replaced: ", g.o.Name) + fmt.Sprintf(format, args...)}
 	}
 	why := fmt.Errorf("%w: %s", errStateReplaced, reason)
-	if g.State.Lacking() != "" {
+	if g.State.MissingReason() != "" {
 		return refuse("the node has no state and is already waiting for a new one")
 	}
 	// Mark the state as missing before checking the role. A promotion changes the role before
 	// checking the state, so at least one of the two notices the other.
-	g.State.Lack(why.Error())
+	g.State.SetMissing(why.Error())
 	if g.Runner.Role() != failover.RoleStandby || g.Active() {
-		g.State.Lack("")
+		g.State.SetMissing("")
 		return refuse("the node is %s, and only a standby's state can be replaced", g.Runner.Role())
 	}
-	if err := g.Store.SetAside(why); errors.Is(err, store.ErrBusy) {
+	if err := g.Store.QuarantineState(why); errors.Is(err, store.ErrBusy) {
 		return refuse("it is still being read after %s: try again", g.o.CommitTimeout)
 	} else if err != nil {
 		return err

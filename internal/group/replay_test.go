@@ -15,7 +15,7 @@ import (
 // committed LSN (R12).
 func TestReplayProgress(t *testing.T) {
 	t.Parallel()
-	g := still(t, 1, func(o *Options) { o.Mode, o.ApplyDelay = ModeLagged, time.Hour })
+	g := openStoppedGroup(t, 1, func(o *Options) { o.Mode, o.ApplyDelay = ModeLagged, time.Hour })
 	for range 6 { // one frame per record
 		w, err := g.Log.NewWriter(wal.WriterOptions{Epoch: 1})
 		check(t, err)
@@ -28,7 +28,7 @@ func TestReplayProgress(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- host{g}.Replay(t.Context(), func(line string) { said <- line }) }()
 	for at := end - 2; at <= end; at++ {
-		until(t, func() error { // the replay lifts the delay first
+		eventually(t, func() error { // the replay lifts the delay first
 			check(t, g.Store.ApplyTo(at))
 			if got := g.State.Applied().LSN; got != at {
 				return fmt.Errorf("applied up to %d, want %d", got, at)

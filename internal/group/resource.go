@@ -15,42 +15,42 @@ import (
 // accepting writes. A brief overlap between two machines is inconvenient but safe, because a node
 // that is not the active never replies as if it were.
 type Resource interface {
-	// Take acquires or renews the resource. The resource expires unless Take is called about once
+	// Acquire acquires or renews the resource. The resource expires unless Take is called about once
 	// per resourceRenewInterval.
-	Take(ctx context.Context) error
-	Give(ctx context.Context) error
+	Acquire(ctx context.Context) error
+	Release(ctx context.Context) error
 }
 
 const (
-	resourceEvery  = time.Second
-	resourceWithin = 500 * time.Millisecond // per call; a promotion then proceeds without the resource
-	alarmResource  = "active-address"
+	resourceRenewInterval = time.Second
+	resourceTimeout       = 500 * time.Millisecond // per call; a promotion then proceeds without the resource
+	alarmResource         = "active-address"
 )
 
 // resourceState tracks and renews the group's Resource.
-type holding struct {
+type resourceState struct {
 	resource Resource    // nil if none is configured
 	serves   func() bool // reports whether this node is active and has any lease that it needs
-	alarms   *alarms.Board
+	alarms   *alarms.Registry
 	logger   *slog.Logger
 
-	held  atomic.Bool
-	until atomic.Int64  // until is the time, in Unix nanoseconds, up to which a candidate that is about to admit clients may hold the resource.
-	shut  chan struct{} // capacity 1
+	held       atomic.Bool
+	until      atomic.Int64  // until is the time, in Unix nanoseconds, up to which a candidate that is about to admit clients may hold the resource.
+	gateClosed chan struct{} // capacity 1
 }
 
 // acquire takes the resource. It is the last step before clients are admitted.
-func (h *holding) take(ctx context.Context) {
+func (h *resourceState) acquire(ctx context.Context) {
 	if h.resource != nil {
-		h.until.Store(time.Now().Add(2 * resourceEvery).UnixNano())
+		h.until.Store(time.Now().Add(2 * resourceRenewInterval).UnixNano())
 		h.renew(ctx)
 	}
 }
 
-func (h *holding) renew(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, resourceWithin)
+func (h *resourceState) renew(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, resourceTimeout)
 	defer cancel()
-	if err := h.resource.Take(ctx); err != nil {
+	if err := h.resource.Acquire(ctx); err != nil {
 		h.alarms.Raise(alarmResource, fmt.Sprintf("this node is the active but could not acquire the virtual IP address: %v; check that repld-address is running", err))
 		return
 	}
@@ -59,48 +59,48 @@ func (h *holding) renew(ctx context.Context) {
 }
 
 // requestRelease asks run to release the resource. It does not block.
-func (h *holding) give() {
+func (h *resourceState) requestRelease() {
 	h.until.Store(0)
 	select {
-	case h.shut <- struct{}{}:
+	case h.gateClosed <- struct{}{}:
 	default:
 	}
 }
 
 // mayHold reports whether this node is the active as far as it knows. A partitioned node ceases to
 // be the active when its lease expires.
-func (h *holding) mayHold() bool {
+func (h *resourceState) mayHold() bool {
 	return h.serves() || time.Now().UnixNano() < h.until.Load()
 }
 
-// keep renews the Resource while this node may hold it.
-func (h *holding) keep(ctx context.Context) error {
-	tick := time.NewTicker(resourceEvery)
+// run renews the Resource while this node may hold it.
+func (h *resourceState) run(ctx context.Context) error {
+	tick := time.NewTicker(resourceRenewInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-h.shut:
+		case <-h.gateClosed:
 		case <-ctx.Done():
-			h.drop()
+			h.release()
 			return nil
 		}
 		if h.mayHold() {
 			h.renew(ctx)
 		} else {
-			h.drop()
+			h.release()
 		}
 	}
 }
 
-func (h *holding) drop() {
+func (h *resourceState) release() {
 	h.alarms.Clear(alarmResource)
 	if !h.held.Swap(false) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), resourceWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), resourceTimeout)
 	defer cancel()
-	if err := h.resource.Give(ctx); err != nil {
+	if err := h.resource.Release(ctx); err != nil {
 		h.logger.Warn("failed to release the virtual IP address; it will expire automatically", "error", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Task is a long-running goroutine of a node or a group.
-type Part struct {
+type Task struct {
 	Name string
 	Run  func(context.Context) error
 	End  func() error // called after Run is canceled; may be nil
@@ -21,46 +21,46 @@ type Part struct {
 
 // Tasks returns the group's goroutines in start order. They stop in reverse order. The role tasks
 // start before any peer session does.
-func (g *Group) Parts() (role, services []Part) {
-	disk := g.newSpace()
-	role = []Part{
+func (g *Group) Tasks() (role, services []Task) {
+	disk := g.newDiskWatcher()
+	role = []Task{
 		{Name: "digests", Run: g.digests.Run},
-		{Name: "pause guard", Run: func(ctx context.Context) error { return g.Guard.Run(ctx, g.o.bell) }},
+		{Name: "pause guard", Run: func(ctx context.Context) error { return g.Guard.Run(ctx, g.o.activity) }},
 		{Name: "applier", Run: g.Store.Apply},
 		{Name: "role runner", Run: g.Runner.Run, End: g.stopWriter},
 	}
-	services = []Part{
+	services = []Task{
 		{Name: "token store", Run: g.runToken},
 		{Name: "follower", Run: g.Follower.run},
 		{Name: "gossip", Run: g.Gossip.run},
 		{Name: "roster", Run: g.Roster.Run},
 		{Name: "expiry", Run: g.expirer.Run},
-		{Name: "import", Run: g.Intake.Run},
-		{Name: "disk space reclamation", Run: disk.GiveBack},
+		{Name: "import", Run: g.Importer.Run},
+		{Name: "disk space reclamation", Run: disk.Shrink},
 		{Name: "log trimming", Run: g.Store.Trim},
 		{Name: "scrub", Run: g.Scrub.Run},
 		{Name: "disk space", Run: disk.Run},
 		{Name: "archiver", Run: g.Archiver.Run},
-		{Name: "checkpoints", Run: g.Store.KeepCheckpoints},
-		{Name: "drills", Run: g.Driller.Run},
+		{Name: "checkpoints", Run: g.Store.RunCheckpoints},
+		{Name: "drills", Run: g.Drills.Run},
 		{Name: "hooks", Run: g.hooks.Run},
-		{Name: "watchdog", Run: func(ctx context.Context) error { return store.Watchdog(ctx, g.Log, g.o.StallLimit, g.o.bell) }},
+		{Name: "watchdog", Run: func(ctx context.Context) error { return store.Watchdog(ctx, g.Log, g.o.StallLimit, g.o.activity) }},
 		{Name: "commit timeout", Run: func(ctx context.Context) error { return g.Seq.Sweep(ctx, g.o.CommitTimeout) }},
 	}
 	switch {
 	case g.ship != nil:
-		services = append(services, Part{Name: "log shipping", Run: g.followArchive})
-	case len(g.o.Others()) == 0 && !g.o.elects():
-		services = append(services, Part{Name: "serving alone", Run: g.serveAlone})
+		services = append(services, Task{Name: "log shipping", Run: g.followArchive})
+	case len(g.o.Others()) == 0 && !g.o.autoFailover():
+		services = append(services, Task{Name: "serving alone", Run: g.serveAlone})
 	}
 	if g.o.Resource != nil {
-		services = append(services, Part{Name: "resource", Run: g.Gate.holding.keep})
+		services = append(services, Task{Name: "resource", Run: g.Gate.resource.run})
 	}
 	if len(g.o.Peers) == 0 {
 		return role, services
 	}
-	watchman := alarms.NewWatchman(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus { return g.ClusterStatus(ctx, false) }, g.Voter.Silent, g.o.bell)
-	return role, append(services, []Part{
+	monitor := alarms.NewClusterMonitor(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus { return g.ClusterStatus(ctx, false) }, g.Voter.Suspects, g.o.activity)
+	return role, append(services, []Task{
 		{Name: "chain heads", Run: g.verifier.CompareHeads},
 		{Name: "self-verification", Run: g.verifier.Run},
 		{Name: "sync set", Run: g.syncSet.Run},
@@ -68,22 +68,22 @@ func (g *Group) Parts() (role, services []Part) {
 		{Name: "membership changes", Run: g.membership.Run},
 		{Name: "scheduled switchover", Run: g.Schedule.Run},
 		{Name: "application probe", Run: g.probe.Run},
-		{Name: "peer positions", Run: g.Sightings.Run},
-		{Name: "peer identities", Run: g.strangers},
-		{Name: "promotion blockers", Run: g.obstacles.run},
+		{Name: "peer positions", Run: g.PeerPositions.Run},
+		{Name: "peer identities", Run: g.watchPeerIdentities},
+		{Name: "promotion blockers", Run: g.blockers.run},
 		{Name: "failure detector", Run: g.Voter.Run},
-		{Name: "heartbeats", Run: g.Voter.Beating},
+		{Name: "heartbeats", Run: g.Voter.RunHeartbeats},
 		{Name: "paths", Run: func(ctx context.Context) error { return g.Voter.Route(ctx, g.Alarms) }},
-		{Name: "cluster monitor", Run: watchman.Run},
+		{Name: "cluster monitor", Run: monitor.Run},
 	}...)
 }
 
 // PeerConnected notifies the group that a session with a peer was established.
-func (g *Group) Met() { g.Gossip.meet() }
+func (g *Group) PeerConnected() { g.Gossip.onPeerConnected() }
 
 // ConfigureServer sets the options through which the Redis server uses the group.
-func (g *Group) Clients(o *server.Options) {
-	o.Backend, o.OnReply, o.Correct, o.Setting = NewBackend(g), g.phases.Replied, g.Voter.Clocks.Correction, g.setting
+func (g *Group) ConfigureServer(o *server.Options) {
+	o.Backend, o.OnReply, o.ClockCorrection, o.Setting = NewBackend(g), g.phases.Replied, g.Voter.Clocks.Correction, g.setting
 }
 
 // Leave marks this node as shutting down. It will not accept writes again.
@@ -119,18 +119,18 @@ func (g *Group) runToken(ctx context.Context) error {
 func (g *Group) SetHooks(o hooks.Options) { g.hooks.Set(o) }
 
 // SetServer sets the Redis server that is notified of changes.
-func (g *Group) Serves(clients *server.Server) { g.audience.Store(clients) }
+func (g *Group) SetServer(clients *server.Server) { g.notifier.Store(clients) }
 
 // watchPeerIdentities monitors handshakes that fail because of a node's identity. A standby that is
 // refused as a clone cannot know what the other process acknowledged in its name, so it ceases to
 // be a data voter until it has followed an active again (R11).
-func (g *Group) strangers(ctx context.Context) error {
-	return g.Members.Strangers(ctx, g.Peers.Mesh, g.Alarms, g.o.bell, func() {
+func (g *Group) watchPeerIdentities(ctx context.Context) error {
+	return g.Members.WatchIdentities(ctx, g.Peers.Mesh, g.Alarms, g.o.activity, func() {
 		if g.Runner.Role() != failover.RoleStandby || !g.Fence.Voter() || g.Receiver.Status().Running {
 			return
 		}
 		if err := g.SetVoter(false); err != nil {
 			g.node.Fail(fmt.Errorf("epoch file: %w", err))
 		}
-	}, g.terms.tellFormer)
+	}, g.settingsWriter.updateFormerVotersAlarm)
 }

@@ -10,10 +10,10 @@ import (
 
 // A standby waits for the candidate that it granted the epoch to, until that epoch starts, the
 // epoch changes otherwise, or the wait times out (R12).
-func TestServingAwaited(t *testing.T) {
+func TestAwaitServingEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, begins := range []wal.Epoch{0, 4, 5} {
-			var s serving
+			var s servingEpoch
 			began := time.Now()
 			done := make(chan struct{})
 			go func() {

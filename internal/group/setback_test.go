@@ -10,7 +10,7 @@ import (
 // name. It commits nothing more in the older epoch, even if it needs no acks.
 func TestNothingCommitsUnderANewerEpochOfOurOwn(t *testing.T) {
 	t.Parallel()
-	g := still(t, 0, nil)
+	g := openStoppedGroup(t, 0, nil)
 	alone := wal.SyncSet{Version: 1, Members: ours.Members}
 	check(t, g.Fence.Grant(1, "a", alone))
 	first, err := g.startEpoch(t.Context(), wal.EpochStart{Epoch: 1, Holder: "a", Sync: alone})
@@ -18,7 +18,7 @@ func TestNothingCommitsUnderANewerEpochOfOurOwn(t *testing.T) {
 	t.Cleanup(func() { check(t, g.stopWriter()) })
 
 	check(t, g.Fence.Observe(2, "a", alone))
-	g.durable(wal.Position{Epoch: 1, LSN: first + 1})
+	g.onDurable(wal.Position{Epoch: 1, LSN: first + 1})
 	if at := g.Commit.LSN(); at != first {
 		t.Fatalf("committed up to %d of epoch 1 after epoch 2 was known", at)
 	}

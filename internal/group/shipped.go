@@ -14,18 +14,18 @@ import (
 // always allow data loss: writes that the source cluster acknowledged after the end of the archive
 // are missing, and this node cannot fence that cluster.
 func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	of, url := a.ship.Of()
+	of, url := a.ship.Source()
 	end := a.Group.Log.End()
 	written := "never"
 	if t, err := a.Group.Log.TimeOf(end.LSN); err == nil && !t.IsZero() {
 		written = fmt.Sprintf("%s, %s ago", t.UTC().Format(time.RFC3339), time.Since(t).Round(time.Second))
 	}
-	r := admin.PromoteResult{Node: a.o.Name, Plan: req.Plan, Epoch: end.Epoch + 1, Previous: a.Fence.Epoch(), From: end, Source: secret.URL(url), Allowed: req.AllowDataLoss,
-		LossSaid: fmt.Sprintf("any writes that %s acknowledged after LSN %d (written %s), the last record received from the archive", of, end.LSN, written),
-		Reasons:  []string{fmt.Sprintf("%s may still be running and cannot be fenced from here: stop its nodes, or its clients, first", of)}}
-	warning := fmt.Sprintf("%s is a log-shipping standby: it lacks %s; %s", a.o.Name, r.LossSaid, r.Reasons[0])
+	r := admin.PromoteResult{Node: a.o.Name, Plan: req.Plan, Epoch: end.Epoch + 1, Previous: a.Fence.Epoch(), From: end, Source: secret.RedactURL(url), Allowed: req.AllowDataLoss,
+		LossSummary: fmt.Sprintf("any writes that %s acknowledged after LSN %d (written %s), the last record received from the archive", of, end.LSN, written),
+		Reasons:     []string{fmt.Sprintf("%s may still be running and cannot be fenced from here: stop its nodes, or its clients, first", of)}}
+	warning := fmt.Sprintf("%s is a log-shipping standby: it lacks %s; %s", a.o.Name, r.LossSummary, r.Reasons[0])
 	switch {
-	case a.Store.Blank() || a.State.Lacking() != "":
+	case a.Store.Blank() || a.State.MissingReason() != "":
 		r.Allowed = false
 		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%s has no state from the archive yet", a.o.Name)}
 	case req.Plan:
@@ -41,9 +41,9 @@ func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts 
 	if err := a.ship.End(ctx, end.Epoch); err != nil {
 		return r, err
 	}
-	said := r.LossSaid
-	r, err := a.promoteAllowed(ctx, opts, emit)
-	r.LossSaid = said
+	loss := r.LossSummary
+	r, err := a.promoteApproved(ctx, opts, emit)
+	r.LossSummary = loss
 	return r, err
 }
 

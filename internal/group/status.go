@@ -17,16 +17,16 @@ import (
 func (g *Group) NodeStatus() admin.NodeStatus {
 	st := g.Fence.State()
 	s := admin.NodeStatus{
-		Node: g.o.Name, Role: g.RoleUnder(st), Mode: string(g.o.Mode), ApplyDelay: g.o.ApplyDelay, Incarnation: g.node.Identity.Incarnation,
+		Node: g.o.Name, Role: g.RoleInEpoch(st), Mode: string(g.o.Mode), ApplyDelay: g.o.ApplyDelay, Incarnation: g.node.Identity.Incarnation,
 		Version: g.o.Version, PID: os.Getpid(), Started: g.started, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Voter: st.Voter,
 		Blank: g.Answer().Blank, Start: g.Log.Start(), Durable: g.Log.Durable(), End: g.Log.End(), Committed: g.Commit.LSN(),
-		LogBytes: g.Log.Bytes(), Degraded: g.Alarms.Get(syncset.AlarmDegraded), Alarms: g.Alarms.List(), AlarmNames: g.Alarms.Names(), CertificateEnd: g.node.CertificateEnd(), Token: TokenStatus(g.Raft),
+		LogBytes: g.Log.Bytes(), Degraded: g.Alarms.Get(syncset.AlarmDegraded), Alarms: g.Alarms.List(), AlarmNames: g.Alarms.Names(), CertificateExpiry: g.node.CertificateExpiry(), Token: TokenStatus(g.Raft),
 		Failover: g.failoverStatus(),
 	}
 	s.Clients, _ = g.node.Load()
-	s.Waiting = g.o.Waiting.Get()
+	s.PendingRestart = g.o.PendingRestart.Get()
 	if len(g.o.Peers) > 0 {
-		s.Watch = alarms.Watched(g.Alarms, len(g.hooks.Options().OnAlarm) > 0)
+		s.Monitor = alarms.MonitorStatus(g.Alarms, len(g.hooks.Options().OnAlarm) > 0)
 	}
 	if st, err := g.State.Acquire(); err == nil {
 		m := st.Metrics()
@@ -45,7 +45,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 		g.ship.Status(&s)
 	}
 	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.Hold.Since(), g.Archiver.Status(), checkpointStatus(g.Store.Ring, g.o.Checkpoints.Every), g.verifier.Last()
-	s.Drill = g.Driller.Last()
+	s.Drill = g.Drills.Last()
 	g.seeder.Status(&s)
 	s.Lag.ApplyRecords = uint64(s.Durable.LSN - min(s.Applied.LSN, s.Durable.LSN))
 	if s.Lag.ApplyRecords > 0 {
@@ -59,7 +59,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 // nothing commits (onEpochAdvanced). The node is then reported as fenced, not as the active of that
 // epoch. A new active is reported as a candidate until its gate opens, because it still refuses
 // clients.
-func (g *Group) RoleUnder(st failover.State) string {
+func (g *Group) RoleInEpoch(st failover.State) string {
 	r := g.Runner.Role()
 	switch {
 	case r != failover.RoleActive:
@@ -120,10 +120,10 @@ func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
 // set.
 func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStatus {
 	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
-	if !local && c.Ships() == "" { // there is no failover from another cluster
-		o := AddOutlook(&c, g.prospect(ctx, c.Active))
-		if was := g.outlook.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") { // The cluster monitor gets here every few seconds.
-			g.o.bell.Ring() // so that the peers' rosters poll again
+	if !local && c.ShipSource() == "" { // there is no failover from another cluster
+		o := AddForecast(&c, g.takeoverInput(ctx, c.Active))
+		if was := g.forecast.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") { // The cluster monitor gets here every few seconds.
+			g.o.activity.Wake() // so that the peers' rosters poll again
 		}
 	}
 	return c
@@ -137,9 +137,9 @@ func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 		LostFrom: p.Loss.From, LostTo: p.Loss.To, Have: p.Have, Missing: p.Missing, Reasons: p.Reasons,
 	}
 	if p.Loss != (failover.Loss{}) {
-		r.LossSaid = p.Loss.String()
+		r.LossSummary = p.Loss.String()
 	} else if len(p.Disputed) > 0 {
-		r.LossSaid = fmt.Sprintf("committed records that only %v still have; see replctl status", p.Disputed)
+		r.LossSummary = fmt.Sprintf("committed records that only %v still have; see replctl status", p.Disputed)
 	}
 	if at := g.State.Applied().LSN; p.Target.LSN > at {
 		r.Replay = uint64(p.Target.LSN - at)
@@ -150,18 +150,18 @@ func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 
 // failoverStatus returns this node's failure detection and lease status, or nil if it has no peers.
 func (g *Group) failoverStatus() *admin.FailoverStatus {
-	f := &admin.FailoverStatus{Mode: string(g.o.Failover.Mode), Paused: g.Maintenance.Paused(), Suspects: g.Voter.Silent(), Sick: g.probe.Sick(), Scheduled: g.Schedule.Get()}
+	f := &admin.FailoverStatus{Mode: string(g.o.Failover.Mode), Paused: g.Maintenance.Paused(), Suspects: g.Voter.Suspects(), Sick: g.probe.Failure(), Scheduled: g.Schedule.Get()}
 	if len(g.o.Peers) == 0 {
 		return nil
 	}
 	switch {
 	case !g.Active():
-		f.Waiting = g.Voter.Why()
-	case g.leases.mayWriteWithout():
+		f.Waiting = g.Voter.WaitReason()
+	case g.leases.leaseOptional():
 		f.Lease = "not asked for"
-	case g.o.bell.Dozing() && g.leases.stands():
+	case g.o.activity.Quiesced() && g.leases.healthy():
 		f.Lease = "dozing"
-	case g.leases.stands():
+	case g.leases.healthy():
 		f.Lease = "live"
 	default:
 		f.Lease = "lost"

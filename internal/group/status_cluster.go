@@ -16,8 +16,8 @@ import (
 
 // GatherStatus builds a cluster status from own and, unless local is set, the status of all other
 // nodes.
-func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *peers.Others, local bool) admin.ClusterStatus {
-	c := admin.ClusterStatus{Cluster: o.Cluster, Asked: o.Name, Time: time.Now(), Nodes: []admin.NodeStatus{own}}
+func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *peers.Client, local bool) admin.ClusterStatus {
+	c := admin.ClusterStatus{Cluster: o.Cluster, ReportedBy: o.Name, Time: time.Now(), Nodes: []admin.NodeStatus{own}}
 	if !local {
 		others := o.Others()
 		rows := make([]admin.NodeStatus, len(others))
@@ -40,7 +40,7 @@ func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *pe
 	if o.Group != Default {
 		c.Group = o.Group
 	}
-	c.Members = membership.List(o.record(), o.Named())
+	c.Members = membership.List(o.record(), o.AllNodes())
 	summarize(&c)
 	return c
 }
@@ -76,15 +76,15 @@ func summarize(c *admin.ClusterStatus) {
 // to the known positions.
 func atRisk(c admin.ClusterStatus) admin.AtRisk {
 	var r admin.AtRisk
-	if of := c.Ships(); of != "" {
+	if of := c.ShipSource(); of != "" {
 		r.Statement = fmt.Sprintf("any writes that %s acknowledged after LSN %d, the last record received from the archive", of, c.Nodes[0].Durable.LSN)
 		return r
 	}
-	var promised wal.LSN // highest committed LSN that any node reports
+	var committed wal.LSN // highest committed LSN that any node reports
 	var best wal.LSN
 	voters, members := 0, 0
 	for _, n := range c.Nodes {
-		promised = max(promised, n.Committed)
+		committed = max(committed, n.Committed)
 		r.Known = r.Known || n.Node == c.Active
 	}
 	for _, n := range c.Nodes {
@@ -96,12 +96,12 @@ func atRisk(c admin.ClusterStatus) admin.AtRisk {
 		if c.Sync.Has(n.Node) {
 			members++
 		}
-		if n.Durable.LSN >= promised {
+		if n.Durable.LSN >= committed {
 			r.Lossless = append(r.Lossless, n.Node)
 		}
 	}
-	if promised > best {
-		r.Records = uint64(promised - best)
+	if committed > best {
+		r.Records = uint64(committed - best)
 	}
 	enough := c.Sync.K > 0 && members >= len(c.Sync.Members)-c.Sync.K+1
 	switch {

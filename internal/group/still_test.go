@@ -18,7 +18,7 @@ import (
 
 // openStoppedGroup opens node a of a cluster of a, b and c without running it, so only the test
 // changes it.
-func still(t *testing.T, k int, tune func(*Options)) *Group {
+func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
 	t.Helper()
 	o := Options{
 		Cluster: "shop", Name: "a", Dir: "data", FS: vfs.NewMem(), Sync: SyncOptions{K: k}, CacheBytes: 4 << 20, SegmentBytes: 256 << 10,
@@ -40,7 +40,7 @@ func still(t *testing.T, k int, tune func(*Options)) *Group {
 	check(t, err)
 	g, err := Open(&o, Node{Logger: o.Logger,
 		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
-		Load: func() (int, uint64) { return 0, 0 }, CertificateEnd: func() time.Time { return time.Time{} },
+		Load: func() (int, uint64) { return 0, 0 }, CertificateExpiry: func() time.Time { return time.Time{} },
 	})
 	check(t, err)
 	t.Cleanup(func() {
@@ -58,14 +58,14 @@ func check(t *testing.T, err error) {
 }
 
 // waitTimeout is how long a test waits for an expected event before it fails.
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 // eventually waits until the condition returns nil.
-func until(t *testing.T, holds func() error) {
+func eventually(t *testing.T, holds func() error) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); ; <-tick.C {
+	for end := time.Now().Add(waitTimeout); ; <-tick.C {
 		err := holds()
 		if err == nil {
 			return

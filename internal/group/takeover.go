@@ -17,9 +17,9 @@ import (
 
 // SurveyResponse is a node's response to a survey. Nodes of the first release omit and ignore the
 // Stand field.
-type Surveyed struct {
+type SurveyResponse struct {
 	failover.Answer
-	Stand *failover.Stand `json:"stand,omitempty"`
+	Stand *failover.FailoverStatus `json:"stand,omitempty"`
 }
 
 // promotePlan returns the dry run of a promotion of this node. If the active is still reachable,
@@ -27,31 +27,31 @@ type Surveyed struct {
 func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (admin.PromoteResult, error) {
 	p, err := a.Runner.Plan(ctx, opts)
 	if !a.Active() { // the active needs no promotion
-		if why := a.obstacles.now(ctx); why != "" && err == nil {
+		if why := a.blockers.checkNow(ctx); why != "" && err == nil {
 			p.Allowed, p.Reasons = false, append(p.Reasons, why)
 		}
 	}
 	r := a.promoteResult(p)
 	r.Plan, r.Already = true, a.Active()
 	if holder := a.OtherHolder(); holder != "" && r.Allowed && !opts.AllowDataLoss {
-		if why := failover.Unable(a.prospect(ctx, holder), a.o.Name); why != "" {
+		if why := failover.Unable(a.takeoverInput(ctx, holder), a.o.Name); why != "" {
 			r.WithoutActive = fmt.Sprintf("the promotion would be refused if %s did not answer: %s", holder, why)
 		}
 	}
-	return r, asAdmin(err)
+	return r, toAdminError(err)
 }
 
 // takeoverStatus returns this node's failover settings and blockers, as reported in a survey.
-func (g *Group) stand() failover.Stand {
-	s := failover.Stand{
+func (g *Group) takeoverStatus() failover.FailoverStatus {
+	s := failover.FailoverStatus{
 		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextSync(), Shrink: g.mayShrink(),
-		Unfit: admin.Value(g.obstacles.unfit.Load()), Unwritten: admin.Value(g.obstacles.unwritten.Load()), Full: g.Seq.IsShort(), Voteless: Voteless(TokenStatus(g.Raft)),
+		Unfit: admin.Value(g.blockers.hookProblem.Load()), Unwritten: admin.Value(g.blockers.tokenProblem.Load()), Full: g.Seq.DiskFull(), Voteless: NonVotingReason(TokenStatus(g.Raft)),
 		Service: g.o.Service(),
 	}
 	s.Nodes, s.Witnesses = g.o.Roles()
-	if g.o.Failover.MaxLoss.set() && g.OtherHolder() != "" {
-		if said, ok := g.accord.consents(failover.Plan{Target: g.Log.Durable()}); ok {
-			s.Consents = said
+	if g.o.Failover.MaxLoss.isSet() && g.OtherHolder() != "" {
+		if loss, ok := g.autoPromoter.checkMaxLoss(failover.Plan{Target: g.Log.Durable()}); ok {
+			s.Consents = loss
 		}
 	}
 	return s
@@ -62,7 +62,7 @@ func (o *Options) Roles() (data, witnesses []string) { return append(o.Others(),
 
 // lacksActiveService reports whether this node lacks part of the last active's service.
 func (g *Group) lacksActiveService() bool {
-	return len(g.o.Service().Lacks(g.accord.activeService.Load())) > 0
+	return len(g.o.Service().Lacks(g.autoPromoter.activeService.Load())) > 0
 }
 
 // secondChoice reports whether a standby is lagged, or lacks part of this node's service.
@@ -73,7 +73,7 @@ func (g *Group) secondChoice(standby string) bool {
 
 // failoverProblems returns the problems that SENTINEL CKQUORUM reports for a forecast, or "" if
 // there are none or o is nil.
-func failoverProblems(o *failover.Outlook) string {
+func failoverProblems(o *failover.TakeoverForecast) string {
 	if o.Stuck() {
 		return strings.Join(o.Why, "; ")
 	}
@@ -82,18 +82,18 @@ func failoverProblems(o *failover.Outlook) string {
 
 // NonVotingReason returns why a node cannot vote on the token, or "" if it can or the token store
 // is not Raft.
-func Voteless(t *admin.TokenVoter) string {
+func NonVotingReason(t *admin.TokenVoter) string {
 	if t == nil || t.Started {
 		return ""
 	}
-	return "not voting yet: " + t.Waits
+	return "not voting yet: " + t.WaitingFor
 }
 
 // GatherTakeoverInput collects the input of a failover forecast (R18): the token, and a promotion
 // survey that includes the witnesses. answer returns this node's own response.
-func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peers.Others, token failover.Store, m *election.Members, without string) failover.Prospect {
+func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyResponse, all *peers.Client, token failover.Store, m *election.Members, without string) failover.Prospect {
 	own := answer()
-	p := failover.Prospect{Without: without, Members: m.Get(), Shared: token.Shared(), Voted: o.Raft != nil && o.Token == nil, Stands: map[string]failover.Stand{own.Node: *own.Stand}}
+	p := failover.Prospect{Without: without, Members: m.Get(), Shared: token.Shared(), Voted: o.Raft != nil && o.Token == nil, Stands: map[string]failover.FailoverStatus{own.Node: *own.Stand}}
 	if s, ok := token.(interface{ Away() []string }); ok {
 		p.Away = s.Away()
 	}
@@ -110,7 +110,7 @@ func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peer
 		p.Nodes = append(p.Nodes, own.Node)
 	}
 	slices.Sort(p.Nodes)
-	round, cancel := context.WithTimeout(ctx, peers.AskTimeout+100*time.Millisecond)
+	round, cancel := context.WithTimeout(ctx, peers.SurveyTimeout+100*time.Millisecond)
 	defer cancel()
 	read := make(chan error, 1)
 	go func() {
@@ -119,11 +119,11 @@ func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peer
 		read <- err
 	}()
 	var mu sync.Mutex
-	p.Answers = all.Among(o.PeerNames()).Survey(round, false, peers.Terms{}, func(ctx context.Context, peer string) (failover.Answer, error) {
-		var a Surveyed
+	p.Answers = all.WithPeers(o.PeerNames()).Survey(round, false, peers.SurveyOptions{}, func(ctx context.Context, peer string) (failover.Answer, error) {
+		var a SurveyResponse
 		err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		if a.Stand == nil { // not reported: assume that all nodes have the same configuration
-			a.Stand = &failover.Stand{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.shrinks("") && token.Shared(),
+			a.Stand = &failover.FailoverStatus{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.shrinks("") && token.Shared(),
 				Next: wal.SyncSet{Members: o.Sync.Members, K: o.Sync.K}}
 		}
 		mu.Lock()
@@ -134,7 +134,7 @@ func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peer
 		return a.Answer, err
 	})
 	own.Reachable = true
-	p.Answers = askOvertaken(ctx, all, append(p.Answers, own.Answer), own.Node, func() failover.Answer { return answer().Answer })
+	p.Answers = refreshStaleAnswers(ctx, all, append(p.Answers, own.Answer), own.Node, func() failover.Answer { return answer().Answer })
 	if err := <-read; err != nil {
 		p.Unread = err.Error()
 	}
@@ -142,47 +142,47 @@ func Prospect(ctx context.Context, o *Options, answer func() Surveyed, all *peer
 }
 
 // surveyResponse returns this node's response to a survey.
-func (g *Group) surveyed() Surveyed {
-	s := g.stand()
-	return Surveyed{g.Answer(), &s}
+func (g *Group) surveyResponse() SurveyResponse {
+	s := g.takeoverStatus()
+	return SurveyResponse{g.Answer(), &s}
 }
 
 // AddForecast adds to a status which nodes would take over from the active and which can be
 // promoted.
-func AddOutlook(c *admin.ClusterStatus, p failover.Prospect) failover.Outlook {
+func AddForecast(c *admin.ClusterStatus, p failover.Prospect) failover.TakeoverForecast {
 	if p.Unread != "" {
 		c.Raise("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
 	}
 	o := failover.TakeOver(p)
 	c.AtRisk.Promotable = append([]string{}, o.Able...)
-	c.TakeOver = &admin.TakeOver{Meant: o.Meant, Heirs: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
+	c.TakeOver = &admin.TakeOver{Enabled: o.Meant, Successors: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
 	if len(o.Mismatches) > 0 {
 		c.Raise("service-differs", fmt.Sprintf(
 			"a failover can lock clients out or stop the archive: %s; copy the settings and restart that node",
 			strings.Join(o.Mismatches, "; ")))
 	}
 	if c.Active != "" && o.Stuck() {
-		c.Raise("no-take-over", noHeirs(c.Active, o))
+		c.Raise("no-take-over", noSuccessorMessage(c.Active, o))
 	}
 	return o
 }
 
 // noSuccessorMessage returns the message that explains why no node would take over from active.
-func noHeirs(active string, o failover.Outlook) string {
+func noSuccessorMessage(active string, o failover.TakeoverForecast) string {
 	return fmt.Sprintf("if %s failed now, no node would take over: %s", active, strings.Join(o.Why, "; "))
 }
 
 // takeoverInput collects the input of a failover forecast, assuming that the node named by without
 // has failed.
-func (g *Group) prospect(ctx context.Context, without string) failover.Prospect {
-	return Prospect(ctx, g.o, g.surveyed, g.Peers, g.Token, g.Members, without)
+func (g *Group) takeoverInput(ctx context.Context, without string) failover.Prospect {
+	return GatherTakeoverInput(ctx, g.o, g.surveyResponse, g.Peers, g.Token, g.Members, without)
 }
 
 // FailoverBlocker returns why no node would take over from holder automatically, or "" if one would
 // (R18).
-func (g *Group) Stuck(ctx context.Context, holder string) string {
-	if o := failover.TakeOver(g.prospect(ctx, holder)); o.Stuck() {
-		return noHeirs(holder, o)
+func (g *Group) FailoverBlocker(ctx context.Context, holder string) string {
+	if o := failover.TakeOver(g.takeoverInput(ctx, holder)); o.Stuck() {
+		return noSuccessorMessage(holder, o)
 	}
 	return ""
 }

@@ -11,7 +11,7 @@ import (
 
 // settingsWriter makes the active's updates to the membership record (R16): the settings under
 // which it serves, the fact that enough voters have them, and the cluster ID.
-type terms struct {
+type settingsWriter struct {
 	o           *Options
 	members     *election.Members
 	lease       *election.Lease
@@ -19,41 +19,41 @@ type terms struct {
 	maintenance *maintenance
 	fence       *failover.Fence
 	active      func() bool
-	spread      func() failover.Spread // returns which nodes have the settings
-	alarms      *alarms.Board
+	propagation func() failover.Propagation // returns which nodes have the settings
+	alarms      *alarms.Registry
 }
 
 // begin writes the membership settings for an epoch that this node has won, based on its own
 // configuration. It also makes the lease depend on the voters that could elect another active under
 // the previous settings.
-func (t *terms) begin(epoch wal.Epoch) error {
+func (t *settingsWriter) begin(epoch wal.Epoch) error {
 	f := t.o.Failover
 	err := t.members.Change(func(now *failover.Members) *failover.Members {
 		return now.Begin(epoch, t.o.Name, append(t.o.PeerNames(), t.o.Name), f.Mode == FailoverAutomatic && len(t.o.Peers) > 0, f.Lease)
 	})
 	if err == nil {
-		t.lease.Ask(t.members.Get().Asked(t.o.Name))
-		t.known(t.maintenance.Get().On)
+		t.lease.RequireFormerVoters(t.members.Get().Asked(t.o.Name))
+		t.retireFormerVoters(t.maintenance.Get().On)
 	}
 	return err
 }
 
 // alarmFormerVoters is raised while the active waits for former voters that do not respond.
-const alarmFormer = "former-voters"
+const alarmFormerVoters = "former-voters"
 
 // updateFormerVotersAlarm raises or clears the alarm that names the former voters that this active
 // is waiting for.
-func (t *terms) tellFormer() {
+func (t *settingsWriter) updateFormerVotersAlarm() {
 	if m := t.members.Get(); t.active() && m.Holder == t.o.Name && len(m.Former) > 0 && !t.lease.Live() {
-		t.alarms.Raise(alarmFormer, fmt.Sprintf("this node cannot serve clients until a majority of the former voters %v has the new voter configuration, because they could elect another active; start them, or, if they are permanently lost, run replctl pause and then replctl resume once this node serves", m.Former[0]))
+		t.alarms.Raise(alarmFormerVoters, fmt.Sprintf("this node cannot serve clients until a majority of the former voters %v has the new voter configuration, because they could elect another active; start them, or, if they are permanently lost, run replctl pause and then replctl resume once this node serves", m.Former[0]))
 		return
 	}
-	t.alarms.Clear(alarmFormer)
+	t.alarms.Clear(alarmFormerVoters)
 }
 
 // finalizeClusterID makes the cluster ID final once every other node reports it in its latest
 // heartbeat. No node can generate a different ID after that.
-func (t *terms) clusterNamed() {
+func (t *settingsWriter) finalizeClusterID() {
 	id, have := t.members.Get().Cluster, 0
 	if id.Final || id.ID == "" || !t.active() {
 		return
@@ -73,12 +73,12 @@ func (t *terms) clusterNamed() {
 // retireFormerVoters stops requiring the support of former voter sets. It does nothing unless
 // confirmed is set, which means that a majority of every required set supports this node, or that
 // an operator guarantees that no other node serves.
-func (t *terms) known(yes bool) {
+func (t *settingsWriter) retireFormerVoters(confirmed bool) {
 	now := t.members.Get()
-	if !yes || len(now.Former) == 0 || now.Holder != t.o.Name || now.Epoch != t.fence.Epoch() {
+	if !confirmed || len(now.Former) == 0 || now.Holder != t.o.Name || now.Epoch != t.fence.Epoch() {
 		return
 	}
-	if !t.maintenance.Get().On && (now.Parts() || now.Unspread(t.spread()) != "") {
+	if !t.maintenance.Get().On && (now.Parts() || now.Unspread(t.propagation()) != "") {
 		return // the lease may still rest on acks from before these settings
 	}
 	err := t.members.Change(func(m *failover.Members) *failover.Members {
@@ -88,6 +88,6 @@ func (t *terms) known(yes bool) {
 		return m.Known()
 	})
 	if err == nil {
-		t.lease.Ask(nil)
+		t.lease.RequireFormerVoters(nil)
 	}
 }

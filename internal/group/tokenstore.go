@@ -28,8 +28,8 @@ func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog
 		}
 	}
 	ro := raftstore.Options{
-		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election, Bell: o.bell,
-		Voting: func() []string { return o.record().Voting(o.Named().Names()) },
+		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election, Bell: o.activity,
+		Voting: func() []string { return o.record().Voting(o.AllNodes().Names()) },
 		Knows:  func(string) bool { return true }, // the mesh has already admitted the peer
 		Prefer: func(voter string) bool { return voter != o.Name && o.IsWitness(voter) },
 		Dial: func(ctx context.Context, voter, kind string) (net.Conn, error) {
@@ -77,7 +77,7 @@ func TokenStatus(s *raftstore.Store) *admin.TokenVoter {
 		return nil
 	}
 	st := s.Status()
-	return &admin.TokenVoter{Started: st.Started, Waits: st.Waits, Leader: st.Leader, Voters: st.Voters, Rev: st.Rev}
+	return &admin.TokenVoter{Started: st.Started, WaitingFor: st.Waits, Leader: st.Leader, Voters: st.Voters, Rev: st.Rev}
 }
 
 // TokenMetrics emits the metrics of the token's Raft log.

@@ -23,20 +23,20 @@ const (
 	// about 200 bytes even for a tiny operation.
 	largeDivisor = 128
 	// maxRetainedBuffer is the size of the largest batch buffer that is kept for reuse.
-	keepBuffer = 8 << 20
+	maxRetainedBuffer = 8 << 20
 )
 
 // applyBatch describes the contents of one Pebble commit and the state after it.
-type gathered struct {
-	n      uint32 // number of operations
-	end    wal.Position
-	keys   [layout.Spaces]int64
-	counts layout.SpaceSet // keyspaces whose key count changed
-	places *layout.Places  // nil if unchanged
-	next   ID
-	nexts  bool
-	two    bool // a KindEffects2 record has been seen
-	clears bool
+type applyBatch struct {
+	n           uint32 // number of operations
+	end         wal.Position
+	keys        [layout.Keyspaces]int64
+	counts      layout.KeyspaceSet // keyspaces whose key count changed
+	mapping     *layout.DBMapping  // nil if unchanged
+	next        ID
+	nextChanged bool
+	formatV2    bool // a KindEffects2 record has been seen
+	clears      bool
 	// swept lists the collections that were removed by a range deletion.
 	swept []ID
 	marks []string
@@ -55,26 +55,26 @@ type gathered struct {
 // On return the effects are visible but not yet durable; see DurablyApplied. After OnFatal, a call
 // may never return.
 func (s *Store) Apply(frames []*wal.Frame) error {
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return fmt.Errorf("apply: %w", err)
 	}
-	defer s.gate.leave()
+	defer s.refs.release()
 	if err := s.lockApply(); err != nil {
 		return fmt.Errorf("apply: %w", err)
 	}
 	defer s.apply.Unlock()
 
-	g := gathered{end: s.Applied(), keys: s.counts(), next: ID(s.next.Load()), two: s.two.Load()}
+	g := applyBatch{end: s.Applied(), keys: s.keyCounts(), next: ID(s.next.Load()), formatV2: s.formatV2.Load()}
 	s.apply.buf = append(s.apply.buf[:0], make([]byte, layout.BatchHeader)...)
 	for _, f := range frames {
-		skip, err := follows(g.end, f)
+		skip, err := checkSequence(g.end, f)
 		if skip {
 			continue
 		}
 		size := len(s.apply.buf)
 		was := g
 		if err == nil {
-			err = s.gather(&g, f)
+			err = s.addToBatch(&g, f)
 		}
 		if err != nil {
 			// The frames before the bad one are valid and are still applied.
@@ -92,7 +92,7 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 
 // checkSequence returns an error unless f directly follows the position at or was already applied.
 // In the latter case skip is true.
-func follows(at wal.Position, f *wal.Frame) (skip bool, err error) {
+func checkSequence(at wal.Position, f *wal.Frame) (skip bool, err error) {
 	end := f.End()
 	switch {
 	case end.LSN < at.LSN:
@@ -110,7 +110,7 @@ func follows(at wal.Position, f *wal.Frame) (skip bool, err error) {
 }
 
 // addToBatch appends f's operations to the batch.
-func (s *Store) gather(g *gathered, f *wal.Frame) error {
+func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 	defer bulk.Begin(int(f.Raw))()
 	err := f.EachIn(&s.apply.raw, func(r wal.Record) error {
 		g.recs++
@@ -124,19 +124,19 @@ func (s *Store) gather(g *gathered, f *wal.Frame) error {
 			g.n += p.N
 			g.clears = g.clears || p.Clears
 			g.swept = append(g.swept, p.Swept...)
-			if p.Counts {
-				g.count(0, p.Count)
+			if p.HasCount {
+				g.setKeyCount(0, p.Count)
 			}
-			for _, c := range p.Others {
-				g.count(c.Space, c.Keys)
+			for _, c := range p.OtherCounts {
+				g.setKeyCount(c.Keyspace, c.Keys)
 			}
-			if p.Places != nil {
-				g.places = p.Places
+			if p.Mapping != nil {
+				g.mapping = p.Mapping
 			}
-			if p.Nexts {
-				g.next, g.nexts = p.Next, true
+			if p.HasNext {
+				g.next, g.nextChanged = p.Next, true
 			}
-			g.two = g.two || p.Two
+			g.formatV2 = g.formatV2 || p.FormatV2
 			g.dropsScripts = g.dropsScripts || p.DropsScripts
 		case wal.KindEpochStart:
 		case wal.KindMark:
@@ -146,7 +146,7 @@ func (s *Store) gather(g *gathered, f *wal.Frame) error {
 		}
 		return nil
 	})
-	if cap(s.apply.raw) > keepBuffer {
+	if cap(s.apply.raw) > maxRetainedBuffer {
 		s.apply.raw = nil
 	}
 	if err != nil {
@@ -156,87 +156,87 @@ func (s *Store) gather(g *gathered, f *wal.Frame) error {
 	return nil
 }
 
-func (g *gathered) count(s layout.Space, keys int64) {
+func (g *applyBatch) setKeyCount(s layout.KeyspaceID, keys int64) {
 	g.keys[s] = keys
 	g.counts |= 1 << s
 }
 
 // commit makes the batch visible together with its position, and resets g for the next batch.
-func (s *Store) commit(g *gathered) error {
+func (s *Store) commit(g *applyBatch) error {
 	if g.end == s.Applied() {
 		return nil
 	}
 	ops := s.apply.buf[layout.BatchHeader:]
-	places := s.places.Load()
-	if g.places != nil {
-		s.places.Store(nil) // block readers, which would otherwise search the wrong keyspace
+	places := s.mapping.Load()
+	if g.mapping != nil {
+		s.mapping.Store(nil) // block readers, which would otherwise search the wrong keyspace
 	}
 	var err error
-	if s.staged.takes(ops, g) {
+	if s.buffer.accepts(ops, g) {
 		err = s.stage(ops, g)
-	} else if err = s.settleLocked(); err == nil {
-		s.begin(ops, false)
+	} else if err = s.drainBufferLocked(); err == nil {
+		s.beginPublish(ops, false)
 		s.apply.buf, err = s.write(s.apply.buf, g)
-		s.end()
+		s.endPublish()
 	}
 	s.apply.buf = append(s.apply.buf[:0], make([]byte, layout.BatchHeader)...)
 	if err != nil {
-		s.places.Store(places)
+		s.mapping.Store(places)
 		return fmt.Errorf("apply up to %s: %w", g.end, err)
 	}
 	end := g.end
 	for i := range g.counts.Each() {
 		s.keys[i].Store(g.keys[i])
 	}
-	s.places.Store(cmp.Or(g.places, places))
+	s.mapping.Store(cmp.Or(g.mapping, places))
 	s.next.Store(uint64(g.next))
-	s.two.Store(g.two)
+	s.formatV2.Store(g.formatV2)
 	if g.dropsScripts {
 		s.scripts.Store(&end)
 	}
 	s.applied.Store(&end)
 	s.records.Add(g.recs)
-	s.remains.add(g.swept)
-	err = s.emit(end, g.marks)
-	*g = gathered{end: end, keys: g.keys, next: g.next, two: g.two}
+	s.shrinkQueue.add(g.swept)
+	err = s.emitMarks(end, g.marks)
+	*g = applyBatch{end: end, keys: g.keys, next: g.next, formatV2: g.formatV2}
 	return err
 }
 
 // stage makes ops visible by adding them to the write buffer.
-func (s *Store) stage(ops []byte, g *gathered) error {
-	if s.staged.full(ops, g.n) {
+func (s *Store) stage(ops []byte, g *applyBatch) error {
+	if s.buffer.full(ops, g.n) {
 		if err := s.awaitDrained(); err != nil {
 			return err
 		}
-		s.drainAside(s.staged.turnOver())
+		s.drainAsync(s.buffer.rotate())
 	}
-	s.begin(ops, true)
-	s.staged.add(ops, g)
-	s.end()
+	s.beginPublish(ops, true)
+	s.buffer.add(ops, g)
+	s.endPublish()
 	return nil
 }
 
 // beginPublish is called before ops become visible, and endPublish afterwards. sure means that the
 // commit cannot fail. Both increment s.changes, so that a multi-key read can detect a concurrent
 // commit.
-func (s *Store) begin(ops []byte, sure bool) {
+func (s *Store) beginPublish(ops []byte, sure bool) {
 	s.changes.Add(1)
-	s.reads.Begin(ops, sure)
+	s.readCache.Begin(ops, sure)
 }
 
-func (s *Store) end() {
-	s.reads.End()
+func (s *Store) endPublish() {
+	s.readCache.End()
 	s.changes.Add(1)
 }
 
 // drainAsync drains a stage in the background.
-func (s *Store) drainAside(st *stage) {
-	if !s.gate.enter() { // the state is being closed
+func (s *Store) drainAsync(st *stage) {
+	if !s.refs.acquire() { // the state is being closed
 		s.drain(st)
 		return
 	}
 	go func() {
-		defer s.gate.leave()
+		defer s.refs.release()
 		defer procs.Busy()()
 		s.drain(st)
 	}()
@@ -249,17 +249,17 @@ func (s *Store) drain(st *stage) {
 		s.health.fatal(fmt.Errorf("apply up to %s: %w", st.after.end, err))
 		return // keep the stage, so that its effects stay visible
 	}
-	s.staged.empty(buf)
+	s.buffer.finishDrain(buf)
 }
 
 // awaitDrained waits until no stage is draining. The caller must hold s.apply, which prevents a new
 // drain from starting.
 func (s *Store) awaitDrained() error {
-	if err := s.health.err(); err != nil || s.staged.drained == nil {
+	if err := s.health.err(); err != nil || s.buffer.drained == nil {
 		return err
 	}
 	select {
-	case <-s.staged.drained:
+	case <-s.buffer.drained:
 		return nil
 	case <-s.health.dead:
 		return s.health.err()
@@ -268,14 +268,14 @@ func (s *Store) awaitDrained() error {
 
 // DrainBuffer moves all buffered effects into Pebble. Calling it in advance shortens the wait of a
 // later range scan or snapshot.
-func (s *Store) Settle() error { return s.settle() }
+func (s *Store) DrainBuffer() error { return s.drainBuffer() }
 
 // drainBuffer waits until Pebble holds every effect that is visible now. Apply may run
 // concurrently, so Pebble may hold later commits too, but never a partial one. Because callers hold
 // locks, it returns as soon as the state fails, even if Pebble is blocked (R12).
-func (s *Store) settle() error {
-	for turn := uint64(0); s.staged.some.Load(); {
-		drained, err := s.settling(&turn)
+func (s *Store) drainBuffer() error {
+	for rotation := uint64(0); s.buffer.nonEmpty.Load(); {
+		drained, err := s.drainBufferStep(&rotation)
 		if drained == nil || err != nil {
 			return err
 		}
@@ -291,38 +291,38 @@ func (s *Store) settle() error {
 // drainBufferStep performs one step of drainBuffer and returns a channel to wait on. The first call
 // stores the number of the current stage in *rotation. The channel is nil once that stage is in
 // Pebble.
-func (s *Store) settling(turn *uint64) (<-chan struct{}, error) {
-	if err := s.enter(); err != nil {
+func (s *Store) drainBufferStep(rotation *uint64) (<-chan struct{}, error) {
+	if err := s.acquire(); err != nil {
 		return nil, err
 	}
-	defer s.gate.leave()
+	defer s.refs.release()
 	if err := s.lockApply(); err != nil {
 		return nil, err
 	}
 	defer s.apply.Unlock()
-	g := s.staged
-	if *turn == 0 {
-		*turn = g.turns + 1
+	g := s.buffer
+	if *rotation == 0 {
+		*rotation = g.rotations + 1
 	}
 	switch {
-	case g.turns > *turn:
+	case g.rotations > *rotation:
 		return nil, nil
 	case g.draining():
-	case g.turns == *turn || !s.staged.some.Load():
+	case g.rotations == *rotation || !s.buffer.nonEmpty.Load():
 		return nil, nil
 	default:
-		s.drainAside(g.turnOver())
+		s.drainAsync(g.rotate())
 	}
 	return g.drained, nil
 }
 
 // drainBufferLocked is like drainBuffer, but the caller must hold s.apply. Nothing else writes to
 // Pebble until the lock is released.
-func (s *Store) settleLocked() error {
-	if err := s.awaitDrained(); err != nil || !s.staged.some.Load() {
+func (s *Store) drainBufferLocked() error {
+	if err := s.awaitDrained(); err != nil || !s.buffer.nonEmpty.Load() {
 		return err
 	}
-	s.drainAside(s.staged.turnOver())
+	s.drainAsync(s.buffer.rotate())
 	return s.awaitDrained()
 }
 
@@ -339,17 +339,17 @@ func (s *Store) lockApply() error {
 
 // write commits the operations in b to Pebble, together with the resulting position. b must begin
 // with space for a batch header. write returns b's memory for reuse, unless Pebble has retained it.
-func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
-	repr, n := s.apply.order.Sort(b, g.n)
+func (s *Store) write(b []byte, g *applyBatch) ([]byte, error) {
+	repr, n := s.apply.requestCompaction.Sort(b, g.n)
 	sorted := &repr[0] != &b[0]
 	for i := range g.counts.Each() {
 		repr, n = appendSet(repr, layout.CountRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
 	}
-	if g.nexts {
+	if g.nextChanged {
 		repr, n = appendSet(repr, layout.NextIDRow, binary.BigEndian.AppendUint64(nil, uint64(g.next))), n+1
 	}
 	version := byte(layout.PositionVersion)
-	if g.two {
+	if g.formatV2 {
 		version = layout.PositionVersion2
 	}
 	repr, n = appendSet(repr, layout.PositionRow, layout.AppendPosition(nil, g.end, version)), n+1
@@ -364,17 +364,17 @@ func (s *Store) write(b []byte, g *gathered) ([]byte, error) {
 		// is visible; see flush. The snapshot preserves the versions that are visible until then.
 		defer s.db.NewSnapshot().Close()
 	}
-	t := s.health.guard("commit", s.o.StallLimit)
+	t := s.health.startStallTimer("commit", s.o.StallLimit)
 	err := s.db.Apply(batch, pebble.NoSync)
 	t.Stop()
 	s.commits.Add(1)
-	if batch.Len() <= layout.BatchHeader || cap(repr) > keepBuffer {
+	if batch.Len() <= layout.BatchHeader || cap(repr) > maxRetainedBuffer {
 		// Pebble flushes a batch larger than half a memtable directly from this buffer, so the
 		// buffer must not be reused.
 		repr = nil
 	}
 	if sorted {
-		s.apply.order.Buf = repr
+		s.apply.requestCompaction.Buf = repr
 		return b, err
 	}
 	return repr, err
@@ -389,7 +389,7 @@ func appendSet(b []byte, row string, value []byte) []byte {
 }
 
 // emitMarks calls OnMark with a snapshot for each mark in the frame that was just applied.
-func (s *Store) emit(at wal.Position, marks []string) error {
+func (s *Store) emitMarks(at wal.Position, marks []string) error {
 	if s.o.OnMark == nil {
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 // nothing (R7, N3).
 func TestApplyRefuses(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	one := c.frame(wal.KindEffects, effects(t, s, setKeys(2, 10)))
 	if err := s.Apply([]*wal.Frame{one, one}); err != nil {
 		t.Fatal(err)
@@ -26,11 +26,11 @@ func TestApplyRefuses(t *testing.T) {
 	two := c.frame(wal.KindEffects, effects(t, s, setKeys(3, 10)))
 	three := c.frame(wal.KindMark, []byte("m"))
 
-	other := &chain{t: t}
+	other := &frameBuilder{t: t}
 	otherOne := other.frame(wal.KindEffects, effects(t, s, setKeys(3, 20)))
 	otherTwo := other.frame(wal.KindEffects, effects(t, s, setKeys(3, 30)))
-	bad := &chain{t: t, end: at}
-	straddle := &chain{t: t}
+	bad := &frameBuilder{t: t, end: at}
+	straddle := &frameBuilder{t: t}
 	straddle.add(wal.KindMark, nil)
 
 	for _, tc := range []struct {
@@ -43,7 +43,7 @@ func TestApplyRefuses(t *testing.T) {
 		{"next LSN, other hash", []*wal.Frame{otherTwo}, ErrDiverged},
 		{"begins below the position", []*wal.Frame{straddle.frame(wal.KindMark, nil, nil)}, ErrDiverged},
 		{"malformed", []*wal.Frame{bad.frame(wal.KindEffects, []byte("nonsense"))}, ErrBadEffects},
-		{"unknown kind", []*wal.Frame{(&chain{t: t, end: at}).frame(wal.Kind(9), nil)}, ErrVersion},
+		{"unknown kind", []*wal.Frame{(&frameBuilder{t: t, end: at}).frame(wal.Kind(9), nil)}, ErrVersion},
 	} {
 		before := digest(t, s)
 		if err := s.Apply(tc.frames); !errors.Is(err, tc.want) {
@@ -67,10 +67,10 @@ func TestApplyRefuses(t *testing.T) {
 }
 
 // The digest depends only on the rows, not on batching or file layout.
-func TestGroupings(t *testing.T) {
+func TestDigestIgnoresBatching(t *testing.T) {
 	src := openTest(t, Options{})
 	q := src.NewSequencer()
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	var frames []*wal.Frame
 	for i := range 300 {
 		x := q.Begin(t0)
@@ -110,7 +110,7 @@ func TestGroupings(t *testing.T) {
 // not reuse its buffer.
 func TestLargeRecord(t *testing.T) {
 	s := openTest(t, Options{MemTableBytes: 64 << 10})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	for i := range 5 {
 		value := bytes.Repeat([]byte{byte('a' + i)}, 200<<10)
 		write(t, s, c, func(x *Txn) error { return x.Set(fmt.Appendf(nil, "big%d", i), value, 0) })
@@ -131,7 +131,7 @@ func TestLargeRecord(t *testing.T) {
 func TestMarks(t *testing.T) {
 	var marks []Mark
 	s := openTest(t, Options{OnMark: func(m Mark) { marks = append(marks, m) }})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	one := c.frame(wal.KindEffects, effects(t, s, setKeys(3, 10)))
 	c.add(wal.KindMark, []byte("id-1"))
 	two := c.frame(wal.KindEffects, effects(t, s, setKeys(1, 20)))
@@ -155,7 +155,7 @@ func TestMarks(t *testing.T) {
 
 func TestDurablyApplied(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	write(t, s, c, setKeys(3, 10))
 	if p, err := s.DurablyApplied(); err != nil || p != (wal.Position{}) {
 		t.Fatalf("before flush: %s %v", p, err)
@@ -178,7 +178,7 @@ func TestCheckpoint(t *testing.T) {
 func testCheckpoint(t *testing.T, fs vfs.FS, root string) {
 	dir, none := fs.PathJoin(root, "copy"), fs.PathJoin(root, "nowhere")
 	s := openTest(t, Options{FS: fs, Dir: fs.PathJoin(root, "state")})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	write(t, s, c, setKeys(100, 100))
 	want := digest(t, s)
 	pos, err := s.Checkpoint(dir)

@@ -18,7 +18,7 @@ const benchValue = 100
 // benchFrames makes frames of perFrame records that each set one of n keys, as a sequencer would have written them.
 func benchFrames(b *testing.B, n, frames, perFrame int) []*wal.Frame {
 	b.Helper()
-	c := &chain{t: b}
+	c := &frameBuilder{t: b}
 	rng := rand.New(rand.NewPCG(1, 2))
 	seen := make([]bool, n)
 	value := make([]byte, benchValue)

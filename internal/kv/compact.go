@@ -14,54 +14,54 @@ import (
 // request but keeps the compaction that it picked, and panics when that compaction is granted. A
 // request can also wait forever for an automatic compaction that lacks disk space. Each request
 // therefore runs on its own goroutine, and no caller depends on its completion.
-type orders struct {
-	open   turn.Mutex    // held while a request is in Pebble
-	noRoom chan struct{} // capacity 1; signals that a compaction ran out of disk space
-	ctx    context.Context
-	cancel context.CancelFunc // called only after the scheduler has stopped granting
+type compactionQueue struct {
+	running turn.Mutex    // held while a request is in Pebble
+	noSpace chan struct{} // capacity 1; signals that a compaction ran out of disk space
+	ctx     context.Context
+	cancel  context.CancelFunc // called only after the scheduler has stopped granting
 }
 
-var errNoRoom = errors.New("not enough disk space for a compaction")
+var errNoSpace = errors.New("not enough disk space for a compaction")
 
-func newOrders() *orders {
-	o := &orders{open: turn.New(), noRoom: make(chan struct{}, 1)}
+func newCompactionQueue() *compactionQueue {
+	o := &compactionQueue{running: turn.New(), noSpace: make(chan struct{}, 1)}
 	o.ctx, o.cancel = context.WithCancel(context.Background())
 	return o
 }
 
 // notifyNoSpace tells the waiting caller that a compaction ran out of disk space.
-func (o *orders) cramped() {
+func (o *compactionQueue) notifyNoSpace() {
 	select {
-	case o.noRoom <- struct{}{}:
+	case o.noSpace <- struct{}{}:
 	default:
 	}
 }
 
 // stop cancels the current request and waits for Pebble to return from it.
-func (o *orders) end() {
+func (o *compactionQueue) stop() {
 	o.cancel()
-	o.open.Lock()
+	o.running.Lock()
 }
 
 // compact compacts a key range while writes continue. It stops waiting if ctx is done, the state
 // fails, or the disk runs out of space.
 func (s *Store) compact(ctx context.Context, from, to []byte) error {
 	select {
-	case <-s.orders.noRoom: // discard a stale signal
+	case <-s.manualCompactions.noSpace: // discard a stale signal
 	default:
 	}
 	ended := make(chan error, 1)
-	for open := s.orders.open; ; open = nil {
+	for open := s.manualCompactions.running; ; open = nil {
 		select {
 		case open <- struct{}{}:
 			go func() {
-				defer s.orders.open.Unlock()
-				ended <- s.order(from, to)
+				defer s.manualCompactions.running.Unlock()
+				ended <- s.requestCompaction(from, to)
 			}()
 		case err := <-ended:
 			return err
-		case <-s.orders.noRoom:
-			return errNoRoom
+		case <-s.manualCompactions.noSpace:
+			return errNoSpace
 		case <-s.health.dead:
 			return s.health.err()
 		case <-ctx.Done():
@@ -73,26 +73,26 @@ func (s *Store) compact(ctx context.Context, from, to []byte) error {
 // requestCompaction calls Pebble's Compact. Compact rotates the memtable if it overlaps the range,
 // which must not happen during a commit; see flush. Commits are therefore blocked until Pebble has
 // checked for overlap, which it does before it first calls the context's Done method.
-func (s *Store) order(from, to []byte) error {
+func (s *Store) requestCompaction(from, to []byte) error {
 	if err := s.lockApply(); err != nil {
 		return err
 	}
-	looked := sync.OnceFunc(s.apply.Unlock)
-	defer looked()
-	if err := s.settleLocked(); err != nil {
+	unlock := sync.OnceFunc(s.apply.Unlock)
+	defer unlock()
+	if err := s.drainBufferLocked(); err != nil {
 		return err
 	}
-	return s.db.Compact(telling{s.orders.ctx, looked}, from, to, false)
+	return s.db.Compact(notifyContext{s.manualCompactions.ctx, unlock}, from, to, false)
 }
 
 // notifyContext is a context that calls onDone whenever its Done method is called.
-type telling struct {
+type notifyContext struct {
 	context.Context
-	asked func()
+	onDone func()
 }
 
 // Done implements context.Context.
-func (c telling) Done() <-chan struct{} {
-	c.asked()
+func (c notifyContext) Done() <-chan struct{} {
+	c.onDone()
 	return c.Context.Done()
 }

@@ -13,13 +13,13 @@ import (
 
 // The caller may cancel after Pebble has picked the compaction but before it is granted. The
 // compaction still runs, and nothing panics.
-func TestReclaimLeftBehind(t *testing.T) {
+func TestReclaimCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := Open(Options{FS: vfs.NewMem(), Dir: "state", OnFatal: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, s, &chain{t: t}, setKeys(10, 10))
+		write(t, s, &frameBuilder{t: t}, setKeys(10, 10))
 		permit := func(running int) {
 			s.compactions.Mu.Lock()
 			defer s.compactions.Mu.Unlock()
@@ -33,7 +33,7 @@ func TestReclaimLeftBehind(t *testing.T) {
 		leave()
 		synctest.Wait()
 		permit(0)
-		s.compactions.Ask()
+		s.compactions.GrantAsync()
 		synctest.Wait()
 		if err := <-ended; err != nil {
 			t.Errorf("Reclaim: %v", err)
@@ -47,13 +47,13 @@ func TestReclaimLeftBehind(t *testing.T) {
 // A manual compaction may never be granted, as when an earlier one lacks disk space. It must block
 // neither Close nor the deletion that would free space (R12).
 // Faults: D5 (files are to be written anew while compactions find no room)
-func TestReclaimWithoutRoom(t *testing.T) {
+func TestReclaimOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := Open(Options{FS: vfs.NewMem(), Dir: "state", OnFatal: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := &chain{t: t}
+		c := &frameBuilder{t: t}
 		write(t, s, c, setKeys(10, 10))
 		s.compactions.Mu.Lock()
 		s.compactions.Mu.Running = 1 << 20
@@ -63,8 +63,8 @@ func TestReclaimWithoutRoom(t *testing.T) {
 			go func() { ended <- s.Reclaim(t.Context(), 1<<20) }()
 			synctest.Wait()
 			write(t, s, c, setKeys(10, 10))
-			s.health.noRoom()
-			if err := <-ended; !errors.Is(err, errNoRoom) {
+			s.health.onNoSpace()
+			if err := <-ended; !errors.Is(err, errNoSpace) {
 				t.Errorf("Reclaim: %v", err)
 			}
 		}
@@ -77,15 +77,15 @@ func TestReclaimWithoutRoom(t *testing.T) {
 // Compactions can fill the disk briefly. Two such flush failures with a success in between are not
 // a persistent failure.
 // Faults: D5 (ENOSPC in flushes, for moments)
-func TestFlushesFindRoomInTheEnd(t *testing.T) {
+func TestFlushSurvivesBrieflyFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
-		s, err := Open(Options{FS: fillable(&full), Dir: "state", StallLimit: 5 * time.Second, OnFatal: func(err error) { t.Error(err) }})
+		s, err := Open(Options{FS: fullDiskFS(&full), Dir: "state", StallLimit: 5 * time.Second, OnFatal: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		c := &chain{t: t}
+		c := &frameBuilder{t: t}
 		for range 3 {
 			write(t, s, c, setKeys(10, 10))
 			full.Store(true)

@@ -14,7 +14,7 @@ import (
 // older value.
 func TestConcurrent(t *testing.T) {
 	s := openTest(t, Options{MemTableBytes: 64 << 10})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	pair := func(i int) func(x *Txn) error {
 		size := 500
 		if i%50 == 0 {

@@ -3,7 +3,7 @@ package kv
 import "repld/internal/kv/layout"
 
 // keyCounts returns the number of keys in each keyspace.
-func (s *Store) counts() (keys [layout.Spaces]int64) {
+func (s *Store) keyCounts() (keys [layout.Keyspaces]int64) {
 	for i := range keys {
 		keys[i] = s.keys[i].Load()
 	}
@@ -12,9 +12,9 @@ func (s *Store) counts() (keys [layout.Spaces]int64) {
 
 // currentMapping returns the mapping from databases to keyspaces. If a commit is changing the
 // mapping, it waits for that commit.
-func (s *Store) placesNow() (*layout.Places, error) {
+func (s *Store) currentMapping() (*layout.DBMapping, error) {
 	for {
-		if p := s.places.Load(); p != nil {
+		if p := s.mapping.Load(); p != nil {
 			return p, nil
 		}
 		if err := s.lockApply(); err != nil {

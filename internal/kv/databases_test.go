@@ -16,25 +16,25 @@ import (
 
 // Flushing a large database writes a single row. Its keys and their collection rows are removed
 // later, after which the keyspace can be reused.
-func TestEmptyLarge(t *testing.T) {
+func TestFlushLargeDatabase(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs})
-	q := &seq{t: t, s: s, q: s.NewSequencer(), c: chain{t: t}}
+	q := &seq{t: t, s: s, q: s.NewSequencer(), c: frameBuilder{t: t}}
 	q.record(t0, func(x *Txn) { mustSet(t, x, "kept", "0", 0) })
-	for round := range 3 * layout.Spaces {
+	for round := range 3 * layout.Keyspaces {
 		q.record(t0, func(x *Txn) {
 			x.Use(5)
 			id, err := x.NewID()
 			if err = errors.Join(err, x.Put([]byte("set"), TypeSet, body(id, 1), 0), x.SetRow([]byte("set"), id, []byte{layout.NameOwner}, []byte("set")), x.SetRow([]byte("set"), id, []byte{layout.NameMember, 'm'}, nil)); err != nil {
 				t.Fatal(err)
 			}
-			for i := range emptiedKeys {
+			for i := range defaultMaxPointDeletes {
 				mustSet(t, x, fmt.Sprint(i), "5", ms(1)*int64(i%2))
 			}
 		})
 		q.record(t0, func(x *Txn) {
 			x.Use(5)
-			if err := x.Empty(); err != nil {
+			if err := x.FlushDB(); err != nil {
 				t.Fatal(err)
 			}
 			if n := len(x.Effects()); n > 100 {
@@ -64,7 +64,7 @@ func TestEmptyLarge(t *testing.T) {
 			q.apply()
 		}
 	}
-	if ids, err := q.q.Garbage(t0, 1000); len(ids) != 3*layout.Spaces || err != nil {
+	if ids, err := q.q.Garbage(t0, 1000); len(ids) != 3*layout.Keyspaces || err != nil {
 		t.Errorf("%d collections are garbage: %v", len(ids), err)
 	}
 	if err := errors.Join(s.Flush(), s.Close()); err != nil {
@@ -78,7 +78,7 @@ func TestEmptyLarge(t *testing.T) {
 // A reader never finds another database's key, however often databases are swapped while it reads.
 func TestReadsWhileSwapped(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	swap := func() *wal.Frame {
 		x := s.NewSequencer().Begin(t0)
 		defer x.Abort()
@@ -138,10 +138,10 @@ func TestReadsWhileSwapped(t *testing.T) {
 
 // Databases other than 0 need a record format that older versions cannot read. No such record is
 // written while any node would reject it.
-func TestDatabasesAreAllowed(t *testing.T) {
+func TestDatabasesNeedFormatV2(t *testing.T) {
 	q := newSeq(t)
 	no := errors.New("node c runs an older program")
-	q.q.Allow(func() error { return no })
+	q.q.SetFormatGate(func() error { return no })
 	for name, write := range map[string]func(x *Txn) error{
 		"set":  func(x *Txn) error { x.Use(3); return x.Set([]byte("k"), nil, 0) },
 		"move": func(x *Txn) error { return x.Move([]byte("a"), 3) },
@@ -156,11 +156,11 @@ func TestDatabasesAreAllowed(t *testing.T) {
 	}
 	q.record(t0, func(x *Txn) {
 		x.Use(3)
-		if err := x.Empty(); err != nil {
+		if err := x.FlushDB(); err != nil {
 			t.Error(err)
 		}
 		x.Use(0)
-		if err := x.Empty(); err != nil || x.Kind() != wal.KindEffects || len(x.Effects()) == 0 {
+		if err := x.FlushDB(); err != nil || x.Kind() != wal.KindEffects || len(x.Effects()) == 0 {
 			t.Errorf("FLUSHDB of the only database in use: %v, %v", x.Kind(), err)
 		}
 	})
@@ -174,9 +174,9 @@ func TestBadDatabases(t *testing.T) {
 		"no space":            encode(del("\x10")),
 		"expiry of no space":  encode(set("\x11"+eight, "")),
 		"expiry of space 0":   encode(set("\x11"+eight+"\x00k", "")),
-		"too few places":      encode(set(layout.PlacesRow, "\x00\x01")),
-		"one place twice":     encode(set(layout.PlacesRow, "\x00\x00"+string(layout.OwnPlaces.Encode()[2:]))),
-		"places removed":      encode(del(layout.PlacesRow)),
+		"too few places":      encode(set(layout.MappingRow, "\x00\x01")),
+		"one place twice":     encode(set(layout.MappingRow, "\x00\x00"+string(layout.DefaultMapping.Encode()[2:]))),
+		"places removed":      encode(del(layout.MappingRow)),
 		"number of space 0":   encode(set("\x00n\x00", eight)),
 		"numbers out of turn": encode(set("\x00n\x02", eight), set("\x00n\x01", eight)),
 		"number before row":   encode(set("\x00n\x02", eight), del("\x10\x02k")),

@@ -28,11 +28,11 @@ type Snapshot struct {
 
 // Snapshot takes a snapshot of the applied state. It must be closed before the store is.
 func (s *Store) Snapshot() (*Snapshot, error) {
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
-	defer s.gate.leave()
-	if err := s.settle(); err != nil {
+	defer s.refs.release()
+	if err := s.drainBuffer(); err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
 	return s.snapshot()
@@ -40,14 +40,14 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 
 // snapshot takes a snapshot of Pebble without draining the write buffer.
 func (s *Store) snapshot() (*Snapshot, error) {
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
 	sn := s.db.NewSnapshot()
 	sys, err := readSystem(sn)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("snapshot: %w", err), sn.Close())
-		s.gate.leave()
+		s.refs.release()
 		return nil, err
 	}
 	return &Snapshot{s: s, sn: sn, pos: sys.pos}, nil
@@ -75,7 +75,7 @@ func (sn *Snapshot) Close() error {
 	}
 	err := sn.sn.Close()
 	sn.sn = nil
-	sn.s.gate.leave()
+	sn.s.refs.release()
 	return err
 }
 
@@ -111,7 +111,7 @@ func walkRows(r pebble.Reader, fn func(key, value []byte) error) error {
 // bytesPerIterator is how much a scan reads before it opens a new iterator. Unlike a snapshot, an
 // iterator pins the memtables and files that existed when it was opened. With a single iterator
 // under heavy writes, a 1.5 GB state grew to 2.5 GB on disk.
-const walkSpan = 4 << 20
+const bytesPerIterator = 4 << 20
 
 // walkBounded is like walkRows, limited to the bounds in o. r must not change: it is a snapshot, or
 // a state without writers.
@@ -122,7 +122,7 @@ func walkBounded(r pebble.Reader, o *pebble.IterOptions, fn func(key, value []by
 		if err != nil {
 			return readError("walk rows", err)
 		}
-		from, err = walkOne(it, from, fn)
+		from, err = walkOneIterator(it, from, fn)
 		if closed := it.Close(); closed != nil {
 			err = errors.Join(err, readError("walk rows", closed))
 		}
@@ -135,7 +135,7 @@ func walkBounded(r pebble.Reader, o *pebble.IterOptions, fn func(key, value []by
 
 // walkOneIterator reads about bytesPerIterator bytes, starting at from (nil for the first row). It
 // returns the key at which to resume, or nil after the last row.
-func walkOne(it *pebble.Iterator, from []byte, fn func(key, value []byte) error) ([]byte, error) {
+func walkOneIterator(it *pebble.Iterator, from []byte, fn func(key, value []byte) error) ([]byte, error) {
 	ok, read := false, 0
 	if from == nil {
 		ok = it.First()
@@ -143,7 +143,7 @@ func walkOne(it *pebble.Iterator, from []byte, fn func(key, value []byte) error)
 		ok = it.SeekGE(from)
 	}
 	for ; ok; ok = it.Next() {
-		if read >= walkSpan {
+		if read >= bytesPerIterator {
 			return bytes.Clone(it.Key()), nil
 		}
 		v, err := it.ValueAndErr()
@@ -160,16 +160,16 @@ func walkOne(it *pebble.Iterator, from []byte, fn func(key, value []byte) error)
 
 // digester hashes rows at a limited rate.
 type digester struct {
-	ctx   context.Context
-	rate  int64
-	start time.Time
-	check int64       // byte count at which to check the context and the rate again
-	busy  func() bool // reports whether to yield the CPU; may be nil
-	woke  time.Time   // when the current step began
-	hash  *xxhash.Digest
-	rows  int64
-	bytes int64
-	num   [binary.MaxVarintLen64]byte
+	ctx       context.Context
+	rate      int64
+	start     time.Time
+	nextCheck int64       // byte count at which to check the context and the rate again
+	busy      func() bool // reports whether to yield the CPU; may be nil
+	stepStart time.Time   // when the current step began
+	hash      *xxhash.Digest
+	rows      int64
+	bytes     int64
+	num       [binary.MaxVarintLen64]byte
 }
 
 // digestStep is the number of bytes between checks of the context and the rate.
@@ -177,7 +177,7 @@ const digestStep = 64 << 10
 
 func newDigester(ctx context.Context, rate int64, busy func() bool) *digester {
 	now := time.Now()
-	return &digester{ctx: ctx, rate: rate, start: now, woke: now, busy: busy, hash: xxhash.New()}
+	return &digester{ctx: ctx, rate: rate, start: now, stepStart: now, busy: busy, hash: xxhash.New()}
 }
 
 func (d *digester) add(key, value []byte) error {
@@ -188,10 +188,10 @@ func (d *digester) add(key, value []byte) error {
 	d.write(value)
 	d.rows++
 	d.bytes += int64(len(key) + len(value))
-	if d.bytes < d.check {
+	if d.bytes < d.nextCheck {
 		return nil
 	}
-	d.check = d.bytes + digestStep
+	d.nextCheck = d.bytes + digestStep
 	return d.pause()
 }
 
@@ -212,17 +212,17 @@ func (d *digester) pause() error {
 		due := time.Duration(float64(d.bytes) / float64(d.rate) * float64(time.Second))
 		wait = due - time.Since(d.start)
 	case d.busy != nil && d.busy():
-		wait = yieldFor(time.Since(d.woke))
+		wait = yieldFor(time.Since(d.stepStart))
 	}
 	if wait <= 0 {
-		d.woke = time.Now()
+		d.stepStart = time.Now()
 		return nil
 	}
 	t := time.NewTimer(wait)
 	defer t.Stop()
 	select {
 	case <-t.C:
-		d.woke = time.Now()
+		d.stepStart = time.Now()
 		return nil
 	case <-d.ctx.Done():
 		return d.ctx.Err()

@@ -53,7 +53,7 @@ func (f dirFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 func (f dirFS) Link(old, name string) error {
 	err := f.FS.Link(old, name)
 	if errors.Is(err, syscall.EXDEV) {
-		f.h.elsewhere.Do(func() {
+		f.h.copyWarning.Do(func() {
 			f.h.logger.Warn("checkpoint is on another file system than the state; it is copied instead of hard-linked, which takes longer and needs as much disk space as the state", "file", name)
 		})
 	}

@@ -19,18 +19,18 @@ import (
 )
 
 // logBuffer collects log output. It is safe for concurrent use.
-type page struct {
+type logBuffer struct {
 	sync.Mutex
 	bytes.Buffer
 }
 
-func (p *page) Write(b []byte) (int, error) {
+func (p *logBuffer) Write(b []byte) (int, error) {
 	p.Lock()
 	defer p.Unlock()
 	return p.Buffer.Write(b)
 }
 
-func (p *page) count(text string) int {
+func (p *logBuffer) count(text string) int {
 	p.Lock()
 	defer p.Unlock()
 	return strings.Count(p.String(), text)
@@ -38,7 +38,7 @@ func (p *page) count(text string) int {
 
 // A checkpoint on another file system is copied. The copy may take any time, and fails the state
 // only if it stops making progress (R12).
-func TestCheckpointThatIsCopied(t *testing.T) {
+func TestCheckpointAcrossFileSystems(t *testing.T) {
 	t.Parallel()
 	for _, stuck := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -55,10 +55,10 @@ func TestCheckpointThatIsCopied(t *testing.T) {
 				}
 				return nil
 			})
-			var log page
+			var log logBuffer
 			fatal := make(chan error, 1)
 			s := openTest(t, Options{FS: errorfs.Wrap(vfs.NewMem(), slow), StallLimit: limit, OnFatal: func(err error) { fatal <- err }, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-			c := &chain{t: t}
+			c := &frameBuilder{t: t}
 			if err := s.Apply([]*wal.Frame{c.frame(wal.KindEffects, encode(set("\x01key", "\x01\x00value")))}); err != nil {
 				t.Fatal(err)
 			}
@@ -81,7 +81,7 @@ func TestCheckpointThatIsCopied(t *testing.T) {
 }
 
 // A disk that is slow, but within the stall limit, causes a warning.
-func TestSlowDiskIsSaid(t *testing.T) {
+func TestSlowDiskIsLogged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		slow := errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -90,9 +90,9 @@ func TestSlowDiskIsSaid(t *testing.T) {
 			}
 			return nil
 		})
-		var log page
+		var log logBuffer
 		s := openTest(t, Options{FS: errorfs.Wrap(vfs.NewMem(), slow), StallLimit: 5 * time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		c := &chain{t: t}
+		c := &frameBuilder{t: t}
 		if err := s.Apply([]*wal.Frame{c.frame(wal.KindEffects, encode(set("\x01key", "\x01\x00value")))}); err != nil {
 			t.Fatal(err)
 		}

@@ -71,7 +71,7 @@ func TestBadPayloads(t *testing.T) {
 
 func TestWalkEffects(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	write(t, s, c, func(x *Txn) error { return x.Set([]byte("old"), nil, 5000) })
 	p := effects(t, s, func(x *Txn) error {
 		_ = x.Set([]byte("old"), []byte("v"), 7000)
@@ -109,7 +109,7 @@ func FuzzEffects(f *testing.F) {
 	chance.Add(f, encode(set("\x01k", "\x01\x05v"), set("\x03\x00\x00\x00\x00\x00\x00\x00\x05k", ""), set("\x00n", "\x00\x00\x00\x00\x00\x00\x00\x01")))
 	chance.Add(f, encode(rdel("\x01", "\x04"), del("\x01k"), del("\x03\x00\x00\x00\x00\x00\x00\x00\x05k")))
 	s := openTest(f, Options{})
-	c := &chain{t: f}
+	c := &frameBuilder{t: f}
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		walked := layout.WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: payload}, func(layout.Effect) error { return nil })
 		if walked != nil && !errors.Is(walked, ErrBadEffects) {

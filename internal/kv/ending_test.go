@@ -21,7 +21,7 @@ import (
 )
 
 // fullDiskFS returns an in-memory file system that has no space for tables while full is true.
-func fillable(full *atomic.Bool) vfs.FS {
+func fullDiskFS(full *atomic.Bool) vfs.FS {
 	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if !full.Load() || !isWrite(op, ".sst") {
 			return nil
@@ -36,13 +36,13 @@ func fillable(full *atomic.Bool) vfs.FS {
 func TestFlushOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
-		fs := fillable(&full)
+		fs := fullDiskFS(&full)
 		failed := make(chan error, 1)
 		s, err := Open(Options{FS: fs, Dir: "state", StallLimit: 300 * time.Millisecond, OnFatal: func(err error) { failed <- err }})
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, s, &chain{t: t}, setKeys(10, 10))
+		write(t, s, &frameBuilder{t: t}, setKeys(10, 10))
 		full.Store(true)
 		if err := s.Flush(); !errors.Is(err, ErrFailed) || !errors.Is(err, ErrStalled) {
 			t.Errorf("Flush: %v", err)
@@ -58,17 +58,17 @@ func TestFlushOnFullDisk(t *testing.T) {
 
 // A caller that drains the write buffer may hold the sequencer lock. On a full disk it must return
 // as soon as the state fails (R12).
-func TestSettleOnFullDisk(t *testing.T) {
+func TestDrainBufferOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
-		fs := fillable(&full)
+		fs := fullDiskFS(&full)
 		failed := make(chan error, 1)
 		s, err := Open(Options{FS: fs, Dir: "state", MemTableBytes: 64 << 10, MemTables: 2, StallLimit: 300 * time.Millisecond, OnFatal: func(err error) { failed <- err }})
 		if err != nil {
 			t.Fatal(err)
 		}
 		early := s.View(t0) // simulates a client that reads continuously
-		c := &chain{t: t}
+		c := &frameBuilder{t: t}
 		payload := effects(t, s, setKeys(20, 100))
 		full.Store(true)
 		var all sync.WaitGroup
@@ -115,7 +115,7 @@ func TestSettleOnFullDisk(t *testing.T) {
 func TestOpenFails(t *testing.T) {
 	base := vfs.NewMem()
 	s := openTest(t, Options{FS: base})
-	write(t, s, &chain{t: t}, setKeys(10, 10))
+	write(t, s, &frameBuilder{t: t}, setKeys(10, 10))
 	if err := errors.Join(s.Flush(), s.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestOpenFails(t *testing.T) {
 }
 
 // fakeCompactor simulates a Pebble DB that requests compactions.
-type compactor struct {
+type fakeCompactor struct {
 	c         *compactions.Scheduler
 	allowed   atomic.Int32
 	wants     atomic.Int32 // compactions waiting for a grant
@@ -163,26 +163,26 @@ type compactor struct {
 	sublevels atomic.Int32
 }
 
-func newCompactor(failed <-chan struct{}) *compactor {
-	p := &compactor{c: compactions.New(failed)}
+func newFakeCompactor(failed <-chan struct{}) *fakeCompactor {
+	p := &fakeCompactor{c: compactions.New(failed)}
 	p.allowed.Store(1)
 	p.c.Register(2, p)
 	return p
 }
 
-func (p *compactor) GetAllowedWithoutPermission() int { return int(p.allowed.Load()) }
+func (p *fakeCompactor) GetAllowedWithoutPermission() int { return int(p.allowed.Load()) }
 
-func (p *compactor) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
+func (p *fakeCompactor) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
 	return p.wants.Load() > 0, pebble.WaitingCompaction{}
 }
 
-func (p *compactor) Metrics() *pebble.Metrics {
+func (p *fakeCompactor) Metrics() *pebble.Metrics {
 	m := &pebble.Metrics{}
 	m.Levels[0].Sublevels = p.sublevels.Load()
 	return m
 }
 
-func (p *compactor) Schedule(pebble.CompactionGrantHandle) bool {
+func (p *fakeCompactor) Schedule(pebble.CompactionGrantHandle) bool {
 	if p.wants.Load() == 0 {
 		return false
 	}
@@ -192,24 +192,24 @@ func (p *compactor) Schedule(pebble.CompactionGrantHandle) bool {
 }
 
 // want asks for permission as Pebble does.
-func (p *compactor) want() {
+func (p *fakeCompactor) want() {
 	p.wants.Add(1)
 	p.c.TrySchedule()
 }
 
 // flushed simulates a flush that leaves n sublevels in L0.
-func (p *compactor) flushed(n int32) {
+func (p *fakeCompactor) flushed(n int32) {
 	p.sublevels.Store(n)
 	p.c.Flushed()
 	p.c.UpdateGetAllowedWithoutPermission()
 }
 
-func (p *compactor) done() {
+func (p *fakeCompactor) done() {
 	p.running.Add(-1)
 	p.c.Done()
 }
 
-func (p *compactor) expect(t *testing.T, what string, running, wants int32) {
+func (p *fakeCompactor) expect(t *testing.T, what string, running, wants int32) {
 	t.Helper()
 	synctest.Wait()
 	if r, w := p.running.Load(), p.wants.Load(); r != running || w != wants {
@@ -221,7 +221,7 @@ func (p *compactor) expect(t *testing.T, what string, running, wants int32) {
 // finishes or the limit rises, and grants none after Unregister.
 func TestCompactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newCompactor(nil)
+		p := newFakeCompactor(nil)
 		for range 4 {
 			p.want()
 		}
@@ -250,50 +250,50 @@ func TestCompactions(t *testing.T) {
 
 // Under write load, a compaction is deferred until there are many sublevels or they have slowed
 // reads enough. It starts regardless once writes pause.
-func TestCompactionsPutOff(t *testing.T) {
+func TestCompactionsDeferred(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
 		sublevels int32
-		then      func(p *compactor)
+		then      func(p *fakeCompactor)
 		runs      bool
 	}{
-		{"another level", compactions.Shallow - 1, nil, true},
-		{"few sublevels", compactions.Shallow, nil, false},
-		{"one less than too many", compactions.Deepest - 1, nil, false},
-		{"too many", compactions.Deepest, nil, true},
-		{"flushes go on", compactions.Shallow, func(p *compactor) {
-			for n := compactions.Shallow; n < compactions.Deepest; n++ {
-				time.Sleep(compactions.CalmAfter - 1)
+		{"another level", compactions.MinSublevels - 1, nil, true},
+		{"few sublevels", compactions.MinSublevels, nil, false},
+		{"one less than too many", compactions.MaxSublevels - 1, nil, false},
+		{"too many", compactions.MaxSublevels, nil, true},
+		{"flushes go on", compactions.MinSublevels, func(p *fakeCompactor) {
+			for n := compactions.MinSublevels; n < compactions.MaxSublevels; n++ {
+				time.Sleep(compactions.IdleAfter - 1)
 				p.flushed(int32(n))
 			}
 		}, false},
-		{"flushes fail", compactions.Shallow, func(p *compactor) {
+		{"flushes fail", compactions.MinSublevels, func(p *fakeCompactor) {
 			for range 3 {
-				time.Sleep(compactions.CalmAfter - 1)
+				time.Sleep(compactions.IdleAfter - 1)
 				p.c.UpdateGetAllowedWithoutPermission()
 			}
 		}, true},
-		{"one flush too many", compactions.Shallow, func(p *compactor) { p.flushed(compactions.Deepest) }, true},
-		{"calm", compactions.Shallow, func(*compactor) { time.Sleep(compactions.CalmAfter) }, true},
-		{"few reads", compactions.Shallow, func(p *compactor) {
-			for range compactions.CompactionPrice/compactions.Shallow - 1 {
-				p.c.Read(1)
+		{"one flush too many", compactions.MinSublevels, func(p *fakeCompactor) { p.flushed(compactions.MaxSublevels) }, true},
+		{"calm", compactions.MinSublevels, func(*fakeCompactor) { time.Sleep(compactions.IdleAfter) }, true},
+		{"few reads", compactions.MinSublevels, func(p *fakeCompactor) {
+			for range compactions.CompactionCost/compactions.MinSublevels - 1 {
+				p.c.RecordRead(1)
 			}
 		}, false},
-		{"many reads", compactions.Shallow, func(p *compactor) {
-			for range compactions.CompactionPrice / compactions.Shallow {
-				p.c.Read(1)
+		{"many reads", compactions.MinSublevels, func(p *fakeCompactor) {
+			for range compactions.CompactionCost / compactions.MinSublevels {
+				p.c.RecordRead(1)
 			}
 		}, true},
-		{"range reads", compactions.Deepest / 2, func(p *compactor) {
-			for range compactions.CompactionPrice/(compactions.Deepest/2*compactions.RangeReadPrice) + 1 {
-				p.c.Read(compactions.RangeReadPrice)
+		{"range reads", compactions.MaxSublevels / 2, func(p *fakeCompactor) {
+			for range compactions.CompactionCost/(compactions.MaxSublevels/2*compactions.RangeReadCost) + 1 {
+				p.c.RecordRead(compactions.RangeReadCost)
 			}
 		}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newCompactor(nil)
+				p := newFakeCompactor(nil)
 				defer p.c.Unregister()
 				p.sublevels.Store(tc.sublevels)
 				p.want()
@@ -314,17 +314,17 @@ func TestCompactionsPutOff(t *testing.T) {
 
 // The read cost of sublevels that are already being compacted does not count toward the next
 // compaction.
-func TestReadsBesideACompaction(t *testing.T) {
+func TestReadsDuringCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newCompactor(nil)
+		p := newFakeCompactor(nil)
 		defer p.c.Unregister()
-		p.sublevels.Store(compactions.Deepest)
+		p.sublevels.Store(compactions.MaxSublevels)
 		p.want()
 		p.expect(t, "too many", 1, 0)
-		for range compactions.CompactionPrice {
-			p.c.Read(1)
+		for range compactions.CompactionCost {
+			p.c.RecordRead(1)
 		}
-		p.sublevels.Store(compactions.Shallow)
+		p.sublevels.Store(compactions.MinSublevels)
 		p.wants.Add(1)
 		p.done()
 		p.expect(t, "few are left", 0, 1)
@@ -332,47 +332,47 @@ func TestReadsBesideACompaction(t *testing.T) {
 }
 
 // blockingCompactionFS is a file system that blocks compaction writes until they are released.
-type heldCompactions struct {
+type blockingCompactionFS struct {
 	vfs.FS
-	begun  chan struct{} // gets one value for each write
-	let    chan struct{} // closed to unblock the writes
-	writes atomic.Int64  // number of writes that proceeded
+	begun   chan struct{} // gets one value for each write
+	release chan struct{} // closed to unblock the writes
+	writes  atomic.Int64  // number of writes that proceeded
 }
 
-func (f *heldCompactions) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (f *blockingCompactionFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	file, err := f.FS.Create(name, category)
 	if err != nil || !strings.Contains(string(category), "compaction") {
 		return file, err
 	}
-	return heldFile{file, f}, nil
+	return blockingFile{file, f}, nil
 }
 
-type heldFile struct {
+type blockingFile struct {
 	vfs.File
-	f *heldCompactions
+	f *blockingCompactionFS
 }
 
-func (h heldFile) Write(b []byte) (int, error) {
+func (h blockingFile) Write(b []byte) (int, error) {
 	select {
 	case h.f.begun <- struct{}{}:
 	default:
 	}
-	<-h.f.let
+	<-h.f.release
 	h.f.writes.Add(1)
 	return h.File.Write(b)
 }
 
 // Close does not wait for a compaction to finish, and loses no flushed data.
-func TestCloseBreaksCompactionsOff(t *testing.T) {
-	disk := &heldCompactions{FS: vfs.NewMem(), begun: make(chan struct{}, 1), let: make(chan struct{})}
-	s, c := openTest(t, Options{FS: disk}), &chain{t: t}
-	for range compactions.Deepest {
+func TestCloseAbortsCompactions(t *testing.T) {
+	disk := &blockingCompactionFS{FS: vfs.NewMem(), begun: make(chan struct{}, 1), release: make(chan struct{})}
+	s, c := openTest(t, Options{FS: disk}), &frameBuilder{t: t}
+	for range compactions.MaxSublevels {
 		write(t, s, c, setKeys(1000, 100))
 		if err := s.Flush(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	all := func() map[string]mval {
+	all := func() map[string]modelValue {
 		v := s.View(t0)
 		defer v.Close()
 		return content(t, v)
@@ -383,7 +383,7 @@ func TestCloseBreaksCompactionsOff(t *testing.T) {
 		for !s.health.closing.Load() {
 			runtime.Gosched()
 		}
-		close(disk.let)
+		close(disk.release)
 	}()
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -404,7 +404,7 @@ func TestCloseBreaksCompactionsOff(t *testing.T) {
 func TestCompactionsOfFailedState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := make(chan struct{})
-		p := newCompactor(failed)
+		p := newFakeCompactor(failed)
 		p.want()
 		p.want()
 		p.expect(t, "one is allowed", 1, 1)
@@ -420,16 +420,16 @@ func TestCompactionsOfFailedState(t *testing.T) {
 // A compaction that runs out of space does not fail the state and is retried only rarely. The node
 // must stay up so that keys can be deleted.
 // Faults: D5 (ENOSPC in compactions only)
-func TestCompactionWithoutRoom(t *testing.T) {
+func TestCompactionOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
-		s, err := Open(Options{FS: fillable(&full), Dir: "state", OnFatal: func(err error) { t.Error(err) }})
+		s, err := Open(Options{FS: fullDiskFS(&full), Dir: "state", OnFatal: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		c := &chain{t: t}
-		for range 3 * compactions.Shallow {
+		c := &frameBuilder{t: t}
+		for range 3 * compactions.MinSublevels {
 			write(t, s, c, setKeys(10, 10))
 			if err := s.Flush(); err != nil {
 				t.Fatal(err)
@@ -442,7 +442,7 @@ func TestCompactionWithoutRoom(t *testing.T) {
 		}
 		full.Store(false)
 		time.Sleep(time.Minute)
-		if n := s.db.Metrics().Levels[0].Sublevels; n >= compactions.Shallow {
+		if n := s.db.Metrics().Levels[0].Sublevels; n >= compactions.MinSublevels {
 			t.Errorf("%d sublevels are left when there is room again", n)
 		}
 	})

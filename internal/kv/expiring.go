@@ -7,22 +7,22 @@ import (
 )
 
 // ExpiryStats describes the keys of a database that have a TTL.
-type Expiring struct {
+type ExpiryStats struct {
 	Keys int64
 	Mean float64 // mean expiry time in Unix milliseconds
 }
 
 // ExpiryStats scans the expiry indexes and returns the statistics of each database. The scan ends
 // early if stop returns an error. It pins the view.
-func (v *ReadView) Expiring(stop func() error) (all [Databases]Expiring, err error) {
+func (v *ReadView) ExpiryStats(stop func() error) (all [Databases]ExpiryStats, err error) {
 	if err := v.Pin(); err != nil {
 		return all, err
 	}
 	for _, class := range []layout.Row{layout.RowExpiry, layout.RowOtherExpiry} {
 		it := v.s.scan(v.snap, rowRange{from: []byte{byte(class)}, to: []byte{byte(class) + 1}}, 0)
 		for n := 1; err == nil && it.Next(); n++ {
-			in, _ := layout.Operation{Key: it.Name()}.Space()
-			if db := v.at.Database(in); db >= 0 {
+			in, _ := layout.Operation{Key: it.Name()}.Keyspace()
+			if db := v.mapping.Database(in); db >= 0 {
 				at, _ := layout.SplitExpiryRow(it.Name())
 				all[db].Keys++
 				all[db].Mean += (float64(at) - all[db].Mean) / float64(all[db].Keys)

@@ -124,7 +124,7 @@ func (t *Txn) TimeFor([]byte) int64 { return t.nowMs }
 
 // mayRenew records that this write may extend the TTL of e, the entry of key.
 func (t *Txn) mayRenew(key []byte, e *Entry) {
-	if t.linearized && (e.ExpireAt != 0 || e.Fields != 0) {
+	if t.linearized && (e.ExpireAt != 0 || e.FieldExpireAt != 0) {
 		t.renewed = append(t.renewed, xxhash.Sum64(key))
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // visible reports whether a client sees key at t0+after. All ways of reading must agree.
-func (l *longLife) visible(key string, after time.Duration) bool {
+func (l *uploadFixture) visible(key string, after time.Duration) bool {
 	l.t.Helper()
 	v := l.s.View(t0.Add(after))
 	defer func() { _ = v.Close() }()
@@ -22,8 +22,8 @@ func (l *longLife) visible(key string, after time.Duration) bool {
 }
 
 // withExpiringKeys has the keys "lease" and "other", which expire one second after t0.
-func withExpiringKeys(t *testing.T) *longLife {
-	l := newLongLife(t)
+func withExpiringKeys(t *testing.T) *uploadFixture {
+	l := newUploadFixture(t)
 	l.record(func(x *Txn) error {
 		return errors.Join(x.Set([]byte("lease"), nil, ms(time.Second)), x.Set([]byte("other"), nil, ms(time.Second)))
 	})

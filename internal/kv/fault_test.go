@@ -18,15 +18,15 @@ import (
 	"repld/wal"
 )
 
-// faulty is a store on a file system that fails once armed.
-type faulty struct {
+// faultyStore is a store on a file system that fails once armed.
+type faultyStore struct {
 	armed atomic.Bool
 	fatal chan error
 	s     *Store
 }
 
-func newFaulty(t *testing.T, stallLimit time.Duration, match func(op errorfs.Op) bool, fail error) *faulty {
-	f := &faulty{fatal: make(chan error, 4)}
+func newFaultyStore(t *testing.T, stallLimit time.Duration, match func(op errorfs.Op) bool, fail error) *faultyStore {
+	f := &faultyStore{fatal: make(chan error, 4)}
 	inject := errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if f.armed.Load() && match(op) {
 			return fail
@@ -45,8 +45,8 @@ func newFaulty(t *testing.T, stallLimit time.Duration, match func(op errorfs.Op)
 }
 
 // fill applies frames until the store fails or refuses.
-func (f *faulty) fill(t *testing.T, stop <-chan struct{}) {
-	c := &chain{t: t}
+func (f *faultyStore) fill(t *testing.T, stop <-chan struct{}) {
+	c := &frameBuilder{t: t}
 	value := make([]byte, 10<<10)
 	for i := 0; ; i++ {
 		select {
@@ -85,7 +85,7 @@ func TestFatal(t *testing.T) {
 		{"EIO on the manifest", "MANIFEST", syscall.EIO, ErrFailed},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			f := newFaulty(t, 300*time.Millisecond, func(op errorfs.Op) bool { return isWrite(op, tc.file) }, tc.fail)
+			f := newFaultyStore(t, 300*time.Millisecond, func(op errorfs.Op) bool { return isWrite(op, tc.file) }, tc.fail)
 			stop := make(chan struct{})
 			defer close(stop)
 			f.armed.Store(true)
@@ -126,7 +126,7 @@ func TestDirSync(t *testing.T) {
 	for nth := range 40 {
 		base := vfs.NewMem()
 		s := openTest(t, Options{FS: base})
-		write(t, s, &chain{t: t}, setKeys(10, 10))
+		write(t, s, &frameBuilder{t: t}, setKeys(10, 10))
 		if err := errors.Join(s.Flush(), s.Close()); err != nil {
 			t.Fatal(err)
 		}
@@ -138,7 +138,7 @@ func TestDirSync(t *testing.T) {
 			return nil
 		}))
 		fatal := make(chan error, 1)
-		c := &chain{t: t}
+		c := &frameBuilder{t: t}
 		s, err := Open(Options{FS: fs, Dir: "state", OnFatal: func(err error) { fatal <- err }})
 		if err == nil {
 			if at := s.Applied(); at.LSN == 0 {
@@ -180,11 +180,11 @@ func TestDirSync(t *testing.T) {
 func TestTransient(t *testing.T) {
 	var once atomic.Bool
 	const stallLimit = 3 * time.Second // the second try has to succeed within it, on a busy machine too
-	f := newFaulty(t, stallLimit, func(op errorfs.Op) bool {
+	f := newFaultyStore(t, stallLimit, func(op errorfs.Op) bool {
 		return op.Kind != errorfs.OpCreate && op.Kind != errorfs.OpFileWrite && isWrite(op, ".sst") && once.CompareAndSwap(false, true)
 	}, syscall.EIO)
 	f.armed.Store(true)
-	write(t, f.s, &chain{t: t}, setKeys(10, 10))
+	write(t, f.s, &frameBuilder{t: t}, setKeys(10, 10))
 	if err := f.s.Flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func TestTransient(t *testing.T) {
 func TestBitFlip(t *testing.T) {
 	base := vfs.NewMem()
 	s := openTest(t, Options{FS: base})
-	write(t, s, &chain{t: t}, func(x *Txn) error {
+	write(t, s, &frameBuilder{t: t}, func(x *Txn) error {
 		for i := range 300 {
 			mustSet(t, x, fmt.Sprintf("key-%06d", i), strings.Repeat(fmt.Sprint(i), 20), int64(i%2)*ms(time.Hour))
 		}

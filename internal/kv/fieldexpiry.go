@@ -8,60 +8,60 @@ import (
 )
 
 // ExpiringHash identifies a hash that may have expired fields.
-type DueHash struct {
+type ExpiringHash struct {
 	Database int
 	Key      []byte
 }
 
 // ExpiringHashes returns up to limit hashes of the applied state that may have expired fields at
 // now. It skips hashes that a record in flight has changed.
-func (q *Sequencer) DueFields(now time.Time, limit int) (hashes []DueHash, err error) {
-	if q.over.cleared != 0 {
+func (q *Sequencer) ExpiringHashes(now time.Time, limit int) (hashes []ExpiringHash, err error) {
+	if q.overlay.cleared != 0 {
 		return nil, nil
 	}
-	names, err := q.due(&q.expiringFields, now, limit, func(name []byte) bool {
-		return q.flying(layout.AppendKeyRow(nil, layout.Space(name[0]), name[1:]))
+	names, err := q.scanExpired(&q.expiringFields, now, limit, func(name []byte) bool {
+		return q.keyInFlight(layout.AppendKeyRow(nil, layout.KeyspaceID(name[0]), name[1:]))
 	})
 	for _, name := range names {
-		if db := q.places.Database(layout.Space(name[0])); db >= 0 {
-			hashes = append(hashes, DueHash{db, name[1:]})
+		if db := q.mapping.Database(layout.KeyspaceID(name[0])); db >= 0 {
+			hashes = append(hashes, ExpiringHash{db, name[1:]})
 		}
 	}
-	for p := range q.over.keys.all {
+	for p := range q.overlay.keys.all {
 		if !p.deleted {
-			q.fieldExpires(p.entry)
+			q.trackFieldExpiry(p.entry)
 		}
 	}
 	return hashes, err
 }
 
 // trackFieldExpiry lowers the earliest known field expiry time to that of e.
-func (q *Sequencer) fieldExpires(e Entry) {
-	if e.Fields != 0 {
-		q.expiringFields.soonest = min(q.expiringFields.soonest, e.Fields)
+func (q *Sequencer) trackFieldExpiry(e Entry) {
+	if e.FieldExpireAt != 0 {
+		q.expiringFields.soonest = min(q.expiringFields.soonest, e.FieldExpireAt)
 	}
 }
 
 // fieldTTLChecker checks that the meta rows of hashes match the field expiry index.
-type fieldTimes struct {
+type fieldTTLChecker struct {
 	keys, rows int64
 	sum        uint64 // checksums of the expected index rows minus those of the actual rows
 }
 
-func (f *fieldTimes) meta(row []byte, e Entry) {
-	if e.Fields != 0 {
+func (f *fieldTTLChecker) addMeta(row []byte, e Entry) {
+	if e.FieldExpireAt != 0 {
 		f.keys++
-		f.sum += expiryHash(0, layout.AppendFieldExpiry(nil, e.Fields, row))
+		f.sum += expiryHash(0, layout.AppendFieldExpiry(nil, e.FieldExpireAt, row))
 	}
 }
 
-func (f *fieldTimes) row(row []byte) {
+func (f *fieldTTLChecker) addIndexRow(row []byte) {
 	f.rows++
 	f.sum -= expiryHash(0, row)
 }
 
 // problem describes the mismatch, or returns "" if there is none.
-func (f *fieldTimes) end() string {
+func (f *fieldTTLChecker) problem() string {
 	if f.keys == f.rows && f.sum == 0 {
 		return ""
 	}
@@ -69,7 +69,7 @@ func (f *fieldTimes) end() string {
 }
 
 // HasFieldTTLs reports whether any hash has a field with a TTL. It pins the view.
-func (v *ReadView) FieldsExpire() (bool, error) {
+func (v *ReadView) HasFieldTTLs() (bool, error) {
 	if err := v.Pin(); err != nil {
 		return false, err
 	}

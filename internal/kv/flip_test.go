@@ -49,7 +49,7 @@ func TestVerifyFindsEveryByte(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	for n := 3; n < 7; n += 3 { // two tables, and a MANIFEST with appended records
 		write(t, s, c, setKeys(n, 10))
 		if err := s.Flush(); err != nil {
@@ -71,7 +71,7 @@ func TestVerifyFindsEveryByte(t *testing.T) {
 	for _, n := range names {
 		path := fs.PathJoin("state", n)
 		b := wholeFile(t, fs, path)
-		if notState(n) {
+		if isAuxiliaryFile(n) {
 			if len(b) > 0 && !slices.Contains(whole.Ignored, n) {
 				t.Errorf("%s is not looked at, and not said so", n)
 			}
@@ -107,7 +107,7 @@ func TestVerifyFindsFlipsInLargeState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	for i := range 4 {
 		write(t, s, c, func(x *Txn) error {
 			for k := range 5000 {
@@ -128,7 +128,7 @@ func TestVerifyFindsFlipsInLargeState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names = slices.DeleteFunc(names, func(n string) bool { return notState(n) || strings.HasPrefix(n, "marker.") })
+	names = slices.DeleteFunc(names, func(n string) bool { return isAuxiliaryFile(n) || strings.HasPrefix(n, "marker.") })
 	rounds := 60
 	if testing.Short() {
 		rounds = 10

@@ -102,7 +102,7 @@ func (v *ReadView) EachLibrary(fn func(name, source []byte) error) error {
 // EachLibrary implements Libraries.
 func (t *Txn) EachLibrary(fn func(name, source []byte) error) error {
 	it := t.scanRaw(scriptRows('f'))
-	it.head = 2
+	it.prefixLen = 2
 	return eachLibrary(it, fn)
 }
 
@@ -156,11 +156,11 @@ func (t *Txn) DropLibraries() error {
 }
 
 // deleteScripts deletes each row of the given section for which the predicate returns true.
-func (t *Txn) deleteScripts(letter byte, which func(value []byte) bool) error {
+func (t *Txn) deleteScripts(section byte, match func(value []byte) bool) error {
 	var rows [][]byte
-	it := t.scanRaw(scriptRows(letter))
+	it := t.scanRaw(scriptRows(section))
 	for it.Next() {
-		if which(it.Value()) {
+		if match(it.Value()) {
 			rows = append(rows, slices.Clone(it.key))
 		}
 	}
@@ -176,6 +176,6 @@ func (t *Txn) deleteScripts(letter byte, which func(value []byte) bool) error {
 }
 
 // scriptRows returns the range of one section of the RowScript class.
-func scriptRows(letter byte) rowRange {
-	return rowRange{from: []byte{byte(layout.RowScript), letter}, to: []byte{byte(layout.RowScript), letter + 1}}
+func scriptRows(section byte) rowRange {
+	return rowRange{from: []byte{byte(layout.RowScript), section}, to: []byte{byte(layout.RowScript), section + 1}}
 }

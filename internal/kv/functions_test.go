@@ -15,7 +15,7 @@ import (
 func TestLibraries(t *testing.T) {
 	s := openTest(t, Options{})
 	q := s.NewSequencer()
-	log := chain{t: t}
+	log := frameBuilder{t: t}
 	record := func(fn func(x *Txn) error) {
 		t.Helper()
 		x := q.Begin(time.UnixMilli(1))
@@ -105,7 +105,7 @@ func TestDamagedLibrary(t *testing.T) {
 		if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: %v", c.value, err)
 		}
-		if err := (layout.Operation{Kind: layout.KindSet, Key: c.row, Value: []byte(c.value)}).Check2(); !errors.Is(err, ErrBadEffects) {
+		if err := (layout.Operation{Kind: layout.KindSet, Key: c.row, Value: []byte(c.value)}).CheckV2(); !errors.Is(err, ErrBadEffects) {
 			t.Errorf("%q in a record: %v", c.value, err)
 		}
 	}

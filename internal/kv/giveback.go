@@ -7,25 +7,25 @@ import (
 )
 
 // shrinkQueue lists large deleted collections whose rows may still occupy disk space.
-type remains struct {
+type shrinkQueue struct {
 	sync.Mutex
 	ids []ID
 }
 
 // maxTrackedCollections limits the collections that are tracked. Automatic compactions eventually
 // reclaim the others.
-const manyRemains = 1024
+const maxTrackedCollections = 1024
 
-func (r *remains) add(ids []ID) {
+func (r *shrinkQueue) add(ids []ID) {
 	if len(ids) == 0 {
 		return
 	}
 	r.Lock()
 	defer r.Unlock()
-	r.ids = append(r.ids, ids[:min(len(ids), manyRemains-len(r.ids))]...)
+	r.ids = append(r.ids, ids[:min(len(ids), maxTrackedCollections-len(r.ids))]...)
 }
 
-func (r *remains) take() []ID {
+func (r *shrinkQueue) take() []ID {
 	r.Lock()
 	defer r.Unlock()
 	ids := r.ids
@@ -35,27 +35,27 @@ func (r *remains) take() []ID {
 
 // minShrinkBytes is the least reclaimable space that justifies rewriting files, which hold other
 // data too.
-const largeRemains = 4 << 20
+const minShrinkBytes = 4 << 20
 
 // Shrink reclaims the disk space of large collections that were swept since the last call, and
 // removes tombstones that slow down iterators. Otherwise both would remain until Pebble compacts
 // those files for another reason. Reads and writes continue meanwhile.
-func (s *Store) GiveBack(ctx context.Context) error {
-	if s.enter() != nil {
+func (s *Store) Shrink(ctx context.Context) error {
+	if s.acquire() != nil {
 		return nil // the caller of Close, or OnFatal, reports the reason
 	}
-	defer s.gate.leave()
-	for _, id := range s.remains.take() {
+	defer s.refs.release()
+	for _, id := range s.shrinkQueue.take() {
 		if ctx.Err() != nil {
 			return nil
 		}
 		size, err := s.sizeOf(id)
-		if err == nil && size >= largeRemains {
+		if err == nil && size >= minShrinkBytes {
 			err = s.compactRows(ctx, id)
 		}
 		if err != nil {
 			return fmt.Errorf("reclaim disk space of collection %d: %w", id, err)
 		}
 	}
-	return s.clearLitter(ctx)
+	return s.compactTombstones(ctx)
 }

@@ -25,19 +25,19 @@ type health struct {
 	logger  *slog.Logger
 	onFatal func(error)
 
-	once    sync.Once
-	failed  atomic.Pointer[error]
-	dead    chan struct{} // closed when failed is set
-	stalls  atomic.Uint64
-	closing atomic.Bool   // makes running compactions abort
-	parked  chan struct{} // closed once park blocks a goroutine, which may hold Pebble's locks
-	parking sync.Once
+	once     sync.Once
+	failed   atomic.Pointer[error]
+	dead     chan struct{} // closed when failed is set
+	stalls   atomic.Uint64
+	closing  atomic.Bool   // makes running compactions abort
+	parked   chan struct{} // closed once park blocks a goroutine, which may hold Pebble's locks
+	parkOnce sync.Once
 
-	unflushed atomic.Bool // the last flush ran out of disk space
-	noRoom    func()      // called when a compaction runs out of disk space
+	flushNoSpace atomic.Bool // the last flush ran out of disk space
+	onNoSpace    func()      // called when a compaction runs out of disk space
 
-	copied    atomic.Uint64 // bytes that checkpoints wrote instead of linking a file
-	elsewhere sync.Once     // logs once that checkpoints are copied
+	copied      atomic.Uint64 // bytes that checkpoints wrote instead of linking a file
+	copyWarning sync.Once     // logs once that checkpoints are copied
 
 	mu struct { // never held while calling out; taken inside Pebble's DB.mu
 		sync.Mutex
@@ -51,7 +51,7 @@ type health struct {
 }
 
 func newHealth(o Options) *health {
-	return &health{limit: o.StallLimit, logger: o.Logger, onFatal: o.OnFatal, noRoom: func() {}, dead: make(chan struct{}), parked: make(chan struct{})}
+	return &health{limit: o.StallLimit, logger: o.Logger, onFatal: o.OnFatal, onNoSpace: func() {}, dead: make(chan struct{}), parked: make(chan struct{})}
 }
 
 // err returns the reason for the failure, or nil if the state is healthy.
@@ -75,7 +75,7 @@ func (h *health) fatal(reason error) {
 // park reports a fatal error and blocks the calling Pebble goroutine forever.
 func (h *health) park(reason error) {
 	h.fatal(reason)
-	h.parking.Do(func() { close(h.parked) })
+	h.parkOnce.Do(func() { close(h.parked) })
 	select {}
 }
 
@@ -91,14 +91,14 @@ func (h *health) isParked() bool {
 
 // startStallTimer fails the state if a call into Pebble takes longer than limit. The caller must
 // stop the timer when the call returns.
-func (h *health) guard(call string, limit time.Duration) *guard {
-	return h.guardWhile(call, limit, nil)
+func (h *health) startStallTimer(call string, limit time.Duration) *stallTimer {
+	return h.startProgressTimer(call, limit, nil)
 }
 
 // startProgressTimer is like startStallTimer, but restarts the timer whenever done increases.
-func (h *health) guardWhile(call string, limit time.Duration, done *atomic.Uint64) *guard {
-	g := &guard{done: done, every: limit / guardSteps, left: guardSteps, late: func() {
-		h.fatal(h.because(fmt.Errorf("%w: %s has lasted more than %v", ErrStalled, call, limit)))
+func (h *health) startProgressTimer(call string, limit time.Duration, done *atomic.Uint64) *stallTimer {
+	g := &stallTimer{progress: done, every: limit / stallSteps, left: stallSteps, onStall: func() {
+		h.fatal(h.withCause(fmt.Errorf("%w: %s has lasted more than %v", ErrStalled, call, limit)))
 	}}
 	g.Lock()
 	defer g.Unlock()
@@ -107,7 +107,7 @@ func (h *health) guardWhile(call string, limit time.Duration, done *atomic.Uint6
 }
 
 // withCause adds a recent background error, such as a full disk, to a stall error.
-func (h *health) because(stall error) error {
+func (h *health) withCause(stall error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.err == nil || time.Since(h.mu.last) > h.limit/2 {
@@ -118,37 +118,37 @@ func (h *health) because(stall error) error {
 
 // stallSteps is the number of ticks into which a stall timeout is divided. A process pause
 // (SIGSTOP, a frozen VM) counts as a single tick, so it is not mistaken for a stall.
-const guardSteps = 8
+const stallSteps = 8
 
 // stallTimer limits the duration of a call or, if progress is set, the time without progress.
-type guard struct {
+type stallTimer struct {
 	sync.Mutex
-	timer *time.Timer
-	every time.Duration // duration of one step
-	left  int           // remaining steps; 0 once stopped or fired
-	late  func()
-	done  *atomic.Uint64 // increases while the call makes progress; may be nil
-	seen  uint64         // value of progress at the previous step
+	timer        *time.Timer
+	every        time.Duration // duration of one step
+	left         int           // remaining steps; 0 once stopped or fired
+	onStall      func()
+	progress     *atomic.Uint64 // increases while the call makes progress; may be nil
+	lastProgress uint64         // value of progress at the previous step
 }
 
-func (g *guard) step() {
+func (g *stallTimer) step() {
 	g.Lock()
 	defer g.Unlock()
 	if g.left == 0 {
 		return
 	}
-	if g.done != nil && g.done.Load() != g.seen {
-		g.seen, g.left = g.done.Load(), guardSteps
+	if g.progress != nil && g.progress.Load() != g.lastProgress {
+		g.lastProgress, g.left = g.progress.Load(), stallSteps
 	}
 	if g.left--; g.left == 0 {
-		g.late()
+		g.onStall()
 		return
 	}
 	g.timer.Reset(g.every)
 }
 
 // Stop cancels the timer.
-func (g *guard) Stop() {
+func (g *stallTimer) Stop() {
 	g.Lock()
 	defer g.Unlock()
 	g.left = 0
@@ -172,8 +172,8 @@ func (h *health) backgroundError(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.errors++
-	if errors.Is(err, syscall.ENOSPC) && !h.unflushed.Load() {
-		h.noRoom()
+	if errors.Is(err, syscall.ENOSPC) && !h.flushNoSpace.Load() {
+		h.onNoSpace()
 		return
 	}
 	h.mu.last = time.Now()
@@ -182,13 +182,13 @@ func (h *health) backgroundError(err error) {
 		return
 	}
 	h.logger.Warn("state flush or compaction failed", "error", err)
-	h.mu.window = time.AfterFunc(h.limit, h.judge)
+	h.mu.window = time.AfterFunc(h.limit, h.checkPersistentErrors)
 }
 
 // flushEnded records the outcome of a flush. A successful flush ends a series of out-of-space
 // errors, because a compaction may have filled the disk only briefly.
 func (h *health) flushEnded(err error) {
-	h.unflushed.Store(errors.Is(err, syscall.ENOSPC))
+	h.flushNoSpace.Store(errors.Is(err, syscall.ENOSPC))
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err == nil && h.mu.window != nil && errors.Is(h.mu.err, syscall.ENOSPC) && h.mu.window.Stop() {
@@ -199,7 +199,7 @@ func (h *health) flushEnded(err error) {
 
 // checkPersistentErrors runs h.limit after the first of a series of background errors. It fails the
 // state if the errors continue.
-func (h *health) judge() {
+func (h *health) checkPersistentErrors() {
 	h.mu.Lock()
 	h.mu.window = nil
 	err, quiet := h.mu.err, time.Since(h.mu.last)
@@ -216,16 +216,16 @@ func (h *health) judge() {
 
 // slowDiskLogInterval rate-limits slow-disk warnings. Pebble reports each slow operation every two
 // seconds.
-const slowEvery = 10 * time.Second
+const slowDiskLogInterval = 10 * time.Second
 
 // withDiskChecks wraps fs to log disk operations that take more than a fifth of the stall limit.
-func (h *health) watched(fs vfs.FS) (vfs.FS, io.Closer) {
+func (h *health) withDiskChecks(fs vfs.FS) (vfs.FS, io.Closer) {
 	return vfs.WithDiskHealthChecks(fs, h.limit/5, nil, h.diskSlow)
 }
 
 func (h *health) diskSlow(i vfs.DiskSlowInfo) {
 	h.mu.Lock()
-	say := h.mu.slow.IsZero() || time.Since(h.mu.slow) >= slowEvery
+	say := h.mu.slow.IsZero() || time.Since(h.mu.slow) >= slowDiskLogInterval
 	if say {
 		h.mu.slow = time.Now()
 	}

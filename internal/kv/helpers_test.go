@@ -47,21 +47,21 @@ func openTest(t testing.TB, o Options) *Store {
 }
 
 // frameBuilder builds consecutive frames.
-type chain struct {
+type frameBuilder struct {
 	t    testing.TB
 	end  wal.Position
 	recs []wal.Record // records of the current frame
 }
 
 // add appends a record to the current frame and returns its LSN.
-func (c *chain) add(kind wal.Kind, payload []byte) wal.LSN {
+func (c *frameBuilder) add(kind wal.Kind, payload []byte) wal.LSN {
 	lsn := c.end.LSN + wal.LSN(len(c.recs)) + 1
 	c.recs = append(c.recs, wal.Record{LSN: lsn, Kind: kind, Payload: slices.Clone(payload)})
 	return lsn
 }
 
 // cut finishes and returns the current frame, or nil if it is empty.
-func (c *chain) cut() *wal.Frame {
+func (c *frameBuilder) cut() *wal.Frame {
 	c.t.Helper()
 	if len(c.recs) == 0 {
 		return nil
@@ -74,7 +74,7 @@ func (c *chain) cut() *wal.Frame {
 	return f
 }
 
-func (c *chain) frame(kind wal.Kind, payloads ...[]byte) *wal.Frame {
+func (c *frameBuilder) frame(kind wal.Kind, payloads ...[]byte) *wal.Frame {
 	c.t.Helper()
 	for _, p := range payloads {
 		c.add(kind, p)
@@ -94,7 +94,7 @@ func effects(t testing.TB, s *Store, fn func(x *Txn) error) []byte {
 }
 
 // write evaluates fn, and applies it as a frame of its own.
-func write(t testing.TB, s *Store, c *chain, fn func(x *Txn) error) {
+func write(t testing.TB, s *Store, c *frameBuilder, fn func(x *Txn) error) {
 	t.Helper()
 	if err := s.Apply([]*wal.Frame{c.frame(wal.KindEffects, effects(t, s, fn))}); err != nil {
 		t.Fatal(err)
@@ -113,9 +113,9 @@ func setKeys(n, size int) func(x *Txn) error {
 }
 
 // content reads everything visible through a view, forwards and backwards.
-func content(t testing.TB, v View) map[string]mval {
+func content(t testing.TB, v View) map[string]modelValue {
 	t.Helper()
-	got := map[string]mval{}
+	got := map[string]modelValue{}
 	var keys, back []string
 	for _, reverse := range []bool{false, true} {
 		it, err := v.Iter(RangeOptions{Reverse: reverse})
@@ -128,7 +128,7 @@ func content(t testing.TB, v View) map[string]mval {
 				continue
 			}
 			keys = append(keys, string(it.Key()))
-			got[string(it.Key())] = mval{string(it.Entry().Value), it.Entry().ExpireAt}
+			got[string(it.Key())] = modelValue{string(it.Entry().Value), it.Entry().ExpireAt}
 		}
 		if err := it.Err(); err != nil {
 			t.Fatal(err)
@@ -144,18 +144,18 @@ func content(t testing.TB, v View) map[string]mval {
 	return got
 }
 
-type mval struct {
+type modelValue struct {
 	value    string
 	expireAt int64
 }
 
 // model is the expected content of each database in use, including expired keys.
-type model []map[string]mval
+type model []map[string]modelValue
 
 func newModel(databases int) model {
 	m := make(model, databases)
 	for db := range m {
-		m[db] = map[string]mval{}
+		m[db] = map[string]modelValue{}
 	}
 	return m
 }
@@ -176,7 +176,7 @@ func (m model) check(t testing.TB, v View, what string) {
 	for db, keys := range m {
 		v.Use(db)
 		want := maps.Clone(keys)
-		maps.DeleteFunc(want, func(_ string, e mval) bool { return layout.ExpiredAt(e.expireAt, now) })
+		maps.DeleteFunc(want, func(_ string, e modelValue) bool { return layout.ExpiredAt(e.expireAt, now) })
 		if got := content(t, v); !maps.Equal(got, want) {
 			t.Fatalf("%s, database %d: got %v, want %v", what, db, got, want)
 		}

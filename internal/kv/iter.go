@@ -12,21 +12,21 @@ import (
 
 // baseIter iterates over the meta rows in Pebble.
 type baseIter struct {
-	s        *Store
-	it       *pebble.Iterator // nil if the range is empty
-	head     int              // bytes before the user key
-	reverse  bool
-	started  bool
-	now      int64 // keys expired at this time are skipped; 0 skips none
-	renewals renewals
-	longs    longs
-	entry    Entry
-	err      error
+	s         *Store
+	it        *pebble.Iterator // nil if the range is empty
+	prefixLen int              // bytes before the user key
+	reverse   bool
+	started   bool
+	now       int64 // keys expired at this time are skipped; 0 skips none
+	renewals  renewals
+	large     largeValueReader
+	entry     Entry
+	err       error
 }
 
 // bounds returns the Pebble bounds for a range of user keys in a keyspace. ok is false if the range
 // is empty.
-func (o RangeOptions) bounds(s layout.Space) (lower, upper []byte, ok bool) {
+func (o RangeOptions) bounds(s layout.KeyspaceID) (lower, upper []byte, ok bool) {
 	lower, upper = layout.AppendKeyRow(nil, s, o.Lower), layout.AppendKeyRow(nil, s, o.Upper)
 	if o.Upper == nil {
 		upper[len(upper)-1]++ // the next row class or keyspace
@@ -35,23 +35,23 @@ func (o RangeOptions) bounds(s layout.Space) (lower, upper []byte, ok bool) {
 }
 
 // newBaseIter returns an iterator that keeps the store open until the iterator is closed.
-func newBaseIter(s *Store, r pebble.Reader, in layout.Space, o RangeOptions, now int64) (*baseIter, error) {
-	b := &baseIter{s: s, head: len(layout.AppendKeyRow(nil, in, nil)), reverse: o.Reverse, now: now}
+func newBaseIter(s *Store, r pebble.Reader, in layout.KeyspaceID, o RangeOptions, now int64) (*baseIter, error) {
+	b := &baseIter{s: s, prefixLen: len(layout.AppendKeyRow(nil, in, nil)), reverse: o.Reverse, now: now}
 	lower, upper, ok := o.bounds(in)
 	if !ok {
 		return b, nil
 	}
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return nil, err
 	}
-	s.compactions.Read(compactions.RangeReadPrice)
+	s.compactions.RecordRead(compactions.RangeReadCost)
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
-		s.gate.leave()
+		s.refs.release()
 		return nil, readError("walk keys", err)
 	}
 	b.it = it
-	b.longs = longs{keysOnly: o.KeysOnly, scan: b.scan}
+	b.large = largeValueReader{keysOnly: o.KeysOnly, scan: b.scan}
 	return b, nil
 }
 
@@ -71,7 +71,7 @@ func (b *baseIter) Next() bool {
 			return false
 		}
 		if b.now == 0 || !b.renewals.expired(b.Key(), &b.entry, b.now) {
-			b.err = b.longs.resolve(&b.entry)
+			b.err = b.large.resolve(&b.entry)
 			return b.err == nil
 		}
 	}
@@ -96,7 +96,7 @@ func (b *baseIter) step() bool {
 }
 
 // Key implements Iterator.
-func (b *baseIter) Key() []byte { return b.it.Key()[b.head:] }
+func (b *baseIter) Key() []byte { return b.it.Key()[b.prefixLen:] }
 
 // Entry implements Iterator.
 func (b *baseIter) Entry() Entry { return b.entry }
@@ -111,7 +111,7 @@ func (b *baseIter) Close() error {
 	}
 	err := b.it.Close()
 	b.it = nil
-	b.s.gate.leave()
+	b.s.refs.release()
 	if b.err != nil {
 		return b.err
 	}
@@ -122,7 +122,7 @@ func (b *baseIter) Close() error {
 }
 
 // overlayEntry is a change of a key that supersedes its value in Pebble.
-type shadow struct {
+type overlayEntry struct {
 	key     []byte
 	entry   Entry
 	deleted bool
@@ -132,10 +132,10 @@ type shadow struct {
 // order.
 type mergeIter struct {
 	base    *baseIter // includes expired keys, which the overlay may renew; nil after a Clear
-	shadows []shadow
+	overlay []overlayEntry
 	cmp     func(a, b []byte) int
 	now     int64
-	longs   longs
+	large   largeValueReader
 	err     error
 	primed  bool
 	more    bool // base is positioned on a key that was not returned yet
@@ -147,7 +147,7 @@ type mergeIter struct {
 func (m *mergeIter) Next() bool {
 	for m.err == nil && m.advance() {
 		if !m.entry.Expired(m.now) {
-			m.err = m.longs.resolve(&m.entry)
+			m.err = m.large.resolve(&m.entry)
 			return m.err == nil
 		}
 	}
@@ -164,16 +164,16 @@ func (m *mergeIter) advance() bool {
 		if m.base != nil && m.base.err != nil {
 			return false
 		}
-		if len(m.shadows) == 0 && !m.more {
+		if len(m.overlay) == 0 && !m.more {
 			return false
 		}
-		if len(m.shadows) == 0 || m.more && m.cmp(m.base.Key(), m.shadows[0].key) < 0 {
+		if len(m.overlay) == 0 || m.more && m.cmp(m.base.Key(), m.overlay[0].key) < 0 {
 			m.key, m.entry = m.base.Key(), m.base.Entry()
 			m.primed = false // advance base on the next call, so that key and entry stay valid
 			return true
 		}
-		s := m.shadows[0]
-		m.shadows = m.shadows[1:]
+		s := m.overlay[0]
+		m.overlay = m.overlay[1:]
 		if m.more && bytes.Equal(m.base.Key(), s.key) {
 			m.primed = false
 		}

@@ -17,22 +17,22 @@ import (
 	"repld/wal"
 )
 
-// clerk evaluates records and applies each at once, as an active without standbys does.
-type clerk struct {
-	chain
+// directWriter evaluates records and applies each at once, as an active without standbys does.
+type directWriter struct {
+	frameBuilder
 	s *Store
 	q *Sequencer
 }
 
 // do evaluates and applies fn. It returns how long the evaluation blocked other writes, and how
 // long Apply delayed all replies.
-func (c *clerk) do(fn func(x *Txn) error) (held, applied time.Duration) {
+func (c *directWriter) do(fn func(x *Txn) error) (held, applied time.Duration) {
 	c.t.Helper()
 	return c.at(t0, fn)
 }
 
 // at is like do, but evaluates at the given time.
-func (c *clerk) at(now time.Time, fn func(x *Txn) error) (held, applied time.Duration) {
+func (c *directWriter) at(now time.Time, fn func(x *Txn) error) (held, applied time.Duration) {
 	c.t.Helper()
 	began := time.Now()
 	x := c.q.Begin(now)
@@ -57,7 +57,7 @@ func (c *clerk) at(now time.Time, fn func(x *Txn) error) (held, applied time.Dur
 }
 
 // fill sets key to a hash of n fields of about 30 bytes each.
-func (c *clerk) fill(key []byte, n int) {
+func (c *directWriter) fill(key []byte, n int) {
 	lot := min(n, 10_000)
 	var id ID
 	for i := 0; i < n; i += lot {
@@ -86,18 +86,18 @@ func (c *clerk) fill(key []byte, n int) {
 // BenchmarkRemoveLarge measures how long renaming, deleting, expiring and sweeping a large
 // collection block other writes, and how soon its disk space is freed. MEMBERS sets the size; the
 // default is a million.
-func BenchmarkLargeGoes(b *testing.B) {
+func BenchmarkRemoveLarge(b *testing.B) {
 	members, err := strconv.Atoi(cmp.Or(os.Getenv("MEMBERS"), "1000000"))
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Run("delete", func(b *testing.B) {
-		largeGoes(b, members, func(c *clerk, key []byte) (held, applied time.Duration) {
+		benchmarkRemoveLarge(b, members, func(c *directWriter, key []byte) (held, applied time.Duration) {
 			return c.do(func(x *Txn) error { _, err := x.Delete(key); return err })
 		})
 	})
 	b.Run("expiry", func(b *testing.B) {
-		largeGoes(b, members, func(c *clerk, key []byte) (held, applied time.Duration) {
+		benchmarkRemoveLarge(b, members, func(c *directWriter, key []byte) (held, applied time.Duration) {
 			c.do(func(x *Txn) error { _, err := x.SetExpire(key, ms(time.Second)); return err })
 			later, began := t0.Add(time.Minute), time.Now()
 			rows, err := c.q.Expired(later, 1)
@@ -111,12 +111,12 @@ func BenchmarkLargeGoes(b *testing.B) {
 	})
 }
 
-func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (held, applied time.Duration)) {
+func benchmarkRemoveLarge(b *testing.B, members int, remove func(c *directWriter, key []byte) (held, applied time.Duration)) {
 	report := func(name string, d time.Duration) { b.ReportMetric(float64(d.Microseconds())/1000, name+"-ms") }
 	large, other := []byte("large"), []byte("other")
 	for b.Loop() {
 		s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20, CacheBytes: 64 << 20})
-		c := &clerk{chain{t: b}, s, s.NewSequencer()}
+		c := &directWriter{frameBuilder{t: b}, s, s.NewSequencer()}
 		c.fill(large, members)
 		if err := s.Flush(); err != nil {
 			b.Fatal(err)
@@ -137,10 +137,10 @@ func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (hel
 		held, applied = c.do(func(x *Txn) error { _, err := x.Sweep(ids[0]); return err })
 		report("sweep", held+applied)
 		began := time.Now()
-		if err := s.GiveBack(b.Context()); err != nil {
+		if err := s.Shrink(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		for s.Metrics().DiskBytes > full/100 && full > 2*largeRemains && time.Since(began) < time.Minute {
+		for s.Metrics().DiskBytes > full/100 && full > 2*minShrinkBytes && time.Since(began) < time.Minute {
 			time.Sleep(time.Millisecond) // Pebble removes files in the background without notification
 		}
 		report("space", time.Since(began))
@@ -154,7 +154,7 @@ func largeGoes(b *testing.B, members int, remove func(c *clerk, key []byte) (hel
 func BenchmarkSweep(b *testing.B) {
 	const collections, members = 16, 1000
 	s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20, CacheBytes: 64 << 20})
-	c := &clerk{chain{t: b}, s, s.NewSequencer()}
+	c := &directWriter{frameBuilder{t: b}, s, s.NewSequencer()}
 	best := time.Hour
 	for b.Loop() {
 		for i := range collections {
@@ -183,15 +183,15 @@ func BenchmarkSweep(b *testing.B) {
 }
 
 // Shrink frees the disk space of a large deleted collection and changes nothing else.
-func TestGiveBack(t *testing.T) {
+func TestShrink(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &clerk{chain{t: t}, s, s.NewSequencer()}
+	c := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
 	noise := make([]byte, 8<<10)
 	rng := rand.NewChaCha8([32]byte{})
 	fill := func(key string) {
 		c.do(func(x *Txn) error {
 			id, err := x.NewID()
-			for i := range sweepRows + 1 {
+			for i := range maxSweepPointDeletes + 1 {
 				_, _ = rng.Read(noise) // never fails
 				if err == nil {
 					err = x.SetRow([]byte(key), id, binary.BigEndian.AppendUint32([]byte{layout.NameElement}, uint32(i)), noise)
@@ -200,7 +200,7 @@ func TestGiveBack(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return x.Put([]byte(key), TypeList, binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), sweepRows+1), 0)
+			return x.Put([]byte(key), TypeList, binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), maxSweepPointDeletes+1), 0)
 		})
 	}
 	fill("stays")
@@ -214,10 +214,10 @@ func TestGiveBack(t *testing.T) {
 		t.Fatal(ids, err)
 	}
 	c.do(func(x *Txn) error { _, err := x.Sweep(ids[0]); return err })
-	if err := s.GiveBack(t.Context()); err != nil {
+	if err := s.Shrink(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for id, want := range map[ID]int{ids[0] - 1: sweepRows + 1, ids[0]: 0} {
+	for id, want := range map[ID]int{ids[0] - 1: maxSweepPointDeletes + 1, ids[0]: 0} {
 		bytes, err := s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
 		if err != nil || (bytes > 0) != (want > 0) {
 			t.Errorf("collection %d: %d bytes, %v", id, bytes, err)
@@ -235,10 +235,10 @@ func TestGiveBack(t *testing.T) {
 }
 
 // The tombstones of a live collection are compacted once they have cost scans enough time.
-func TestLitterIsCleared(t *testing.T) {
+func TestTombstonesAreCompacted(t *testing.T) {
 	const rows = 20_000
 	s := openTest(t, Options{MemTableBytes: 16 << 20})
-	c := &clerk{chain{t: t}, s, s.NewSequencer()}
+	c := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
 	key := []byte("set")
 	c.fill(key, rows)
 	if err := s.Flush(); err != nil {
@@ -253,11 +253,11 @@ func TestLitterIsCleared(t *testing.T) {
 		}
 		return err
 	})
-	if err := s.settle(); err != nil {
+	if err := s.drainBuffer(); err != nil {
 		t.Fatal(err)
 	}
 	walk := func() (lost int64) {
-		v, before := s.View(t0), s.litter.steps[id]
+		v, before := s.View(t0), s.tombstones.steps[id]
 		it, n := v.ScanRows(id, []byte{layout.NameField}, []byte{layout.NameField + 1}, false), 0
 		for it.Next() {
 			n++
@@ -265,10 +265,10 @@ func TestLitterIsCleared(t *testing.T) {
 		if err := errors.Join(it.Close(), v.Close()); err != nil || n != 10 {
 			t.Fatalf("%d rows, %v", n, err)
 		}
-		return s.litter.steps[id] - before
+		return s.tombstones.steps[id] - before
 	}
 	giveBack := func() {
-		if err := s.GiveBack(t.Context()); err != nil {
+		if err := s.Shrink(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,22 +15,22 @@ import (
 //
 // A collection is compacted once skipping has cost as much time as the previous compaction took, so
 // compacting never costs much more than it saves.
-type litter struct {
+type tombstoneStats struct {
 	sync.Mutex
-	steps map[ID]int64
-	took  time.Duration // duration of the last compaction
+	steps          map[ID]int64
+	lastCompaction time.Duration // duration of the last compaction
 }
 
 const (
-	littleLitter = 32                    // scans that skip no more rows are ignored
-	litterStep   = 100 * time.Nanosecond // approximate time to skip one row
-	litterLeast  = 20 * time.Millisecond // minimum time lost before compacting
-	litterMost   = 128 << 20             // larger collections are left to Pebble, because Close waits for a running compaction
+	ignoredSkips    = 32                    // scans that skip no more rows are ignored
+	skipCost        = 100 * time.Nanosecond // approximate time to skip one row
+	minSkipTime     = 20 * time.Millisecond // minimum time lost before compacting
+	maxCompactBytes = 128 << 20             // larger collections are left to Pebble, because Close waits for a running compaction
 )
 
 // add records the number of rows skipped by a scan that started at row.
-func (l *litter) add(row []byte, steps int) {
-	if steps <= littleLitter || layout.Row(row[0]) != layout.RowCollection {
+func (l *tombstoneStats) add(row []byte, steps int) {
+	if steps <= ignoredSkips || layout.Row(row[0]) != layout.RowCollection {
 		return
 	}
 	id, _, ok := layout.SplitRow(row)
@@ -39,18 +39,18 @@ func (l *litter) add(row []byte, steps int) {
 	}
 	l.Lock()
 	defer l.Unlock()
-	if l.steps == nil || len(l.steps) > manyRemains {
+	if l.steps == nil || len(l.steps) > maxTrackedCollections {
 		l.steps = map[ID]int64{}
 	}
 	l.steps[id] += int64(steps)
 }
 
 // candidate returns a collection that is worth compacting, or 0 if there is none.
-func (l *litter) due() ID {
+func (l *tombstoneStats) candidate() ID {
 	l.Lock()
 	defer l.Unlock()
 	for id, steps := range l.steps {
-		if time.Duration(steps)*litterStep >= max(l.took, litterLeast) {
+		if time.Duration(steps)*skipCost >= max(l.lastCompaction, minSkipTime) {
 			return id
 		}
 	}
@@ -58,22 +58,22 @@ func (l *litter) due() ID {
 }
 
 // recordCompaction resets the count for id and records how long its compaction took.
-func (l *litter) cleared(id ID, took time.Duration) {
+func (l *tombstoneStats) recordCompaction(id ID, took time.Duration) {
 	l.Lock()
 	defer l.Unlock()
 	delete(l.steps, id)
-	l.took = took
+	l.lastCompaction = took
 }
 
 // compactTombstones compacts at most one collection whose tombstones slow down scans.
-func (s *Store) clearLitter(ctx context.Context) error {
-	id := s.litter.due()
+func (s *Store) compactTombstones(ctx context.Context) error {
+	id := s.tombstones.candidate()
 	if id == 0 {
 		return nil
 	}
 	began := time.Now()
-	defer func() { s.litter.cleared(id, time.Since(began)) }()
-	if size, err := s.sizeOf(id); err != nil || size > litterMost {
+	defer func() { s.tombstones.recordCompaction(id, time.Since(began)) }()
+	if size, err := s.sizeOf(id); err != nil || size > maxCompactBytes {
 		return err
 	}
 	if err := s.compactRows(ctx, id); err != nil {

@@ -19,7 +19,7 @@ import (
 
 const (
 	// LargeStringBytes is the minimum size of a string that should use an Upload.
-	LongString = 1 << 20
+	LargeStringBytes = 1 << 20
 	// PartBytes is the maximum number of bytes that an Upload writes in one record.
 	PartBytes = 15 * chunkBytes // so that the record fits into the write buffer
 
@@ -30,12 +30,12 @@ const (
 // Upload is a large string that is being written. Its chunks are stored under an ID that no key
 // owns yet. The zero value is empty.
 type Upload struct {
-	key   []byte // destination key, recorded for readers of the log
-	value []byte
-	id    ID
-	at    int        // bytes written so far
-	q     *Sequencer // the Sequencer that allocated id; nil once the rows are gone
-	over  atomic.Bool
+	key     []byte // destination key, recorded for readers of the log
+	value   []byte
+	id      ID
+	written int        // bytes written so far
+	q       *Sequencer // the Sequencer that allocated id; nil once the rows are gone
+	ended   atomic.Bool
 }
 
 // NewUpload starts an upload of value for key. Neither may be modified until the upload ends.
@@ -45,10 +45,10 @@ func NewUpload(key, value []byte) *Upload { return &Upload{key: key, value: valu
 func (u *Upload) Value() []byte { return u.value }
 
 // Remaining returns the number of bytes that have not been written yet.
-func (u *Upload) Left() int { return len(u.value) - u.at }
+func (u *Upload) Remaining() int { return len(u.value) - u.written }
 
 // End ends the upload. The active later removes the chunks unless a key has taken them.
-func (u *Upload) End() { u.over.Store(true) }
+func (u *Upload) End() { u.ended.Store(true) }
 
 // Upload writes the next part of u. Call it once per record.
 //
@@ -56,11 +56,11 @@ func (u *Upload) End() { u.over.Store(true) }
 // another key by now (R24). Then nothing more is uploaded, and Set stores the string in one piece.
 func (t *Txn) Upload(u *Upload) error {
 	if u.id != 0 && u.q != t.q {
-		u.at, u.q = len(u.value), nil
+		u.written, u.q = len(u.value), nil
 		return nil
 	}
 	u.q = nil // until this part is in the log
-	t.Then(func(wal.LSN) { u.q = t.q })
+	t.OnAppend(func(wal.LSN) { u.q = t.q })
 	if u.id == 0 {
 		id, err := t.NewID()
 		if err != nil {
@@ -72,14 +72,14 @@ func (t *Txn) Upload(u *Upload) error {
 			return err
 		}
 	}
-	t.owners = append(t.owners, owner{id: u.id, row: slices.Clone(t.of(u.key)), ahead: true})
-	part := u.value[u.at:min(len(u.value), u.at+PartBytes)]
+	t.owners = append(t.owners, owner{id: u.id, row: slices.Clone(t.metaRow(u.key)), uploading: true})
+	part := u.value[u.written:min(len(u.value), u.written+PartBytes)]
 	for len(part) > 0 {
 		n := min(len(part), chunkBytes)
-		if err := t.SetRow(u.key, u.id, chunkName(u.at>>chunkBits), part[:n]); err != nil {
+		if err := t.SetRow(u.key, u.id, chunkName(u.written>>chunkBits), part[:n]); err != nil {
 			return err
 		}
-		u.at += n
+		u.written += n
 		part = part[n:]
 	}
 	return nil
@@ -87,12 +87,12 @@ func (t *Txn) Upload(u *Upload) error {
 
 // AttachUpload makes the next Set in this record use the uploaded chunks, provided that it is
 // passed the same slice as u.
-func (t *Txn) Uploaded(u *Upload) { t.uploads = append(t.uploads, u) }
+func (t *Txn) AttachUpload(u *Upload) { t.uploads = append(t.uploads, u) }
 
 // findUpload returns the completed upload of value, or nil if there is none or its rows are gone.
-func (t *Txn) uploaded(value []byte) *Upload {
+func (t *Txn) findUpload(value []byte) *Upload {
 	for _, u := range t.uploads {
-		if len(value) == len(u.value) && unsafe.SliceData(value) == unsafe.SliceData(u.value) && u.Left() == 0 && u.q == t.q && !t.cleared {
+		if len(value) == len(u.value) && unsafe.SliceData(value) == unsafe.SliceData(u.value) && u.Remaining() == 0 && u.q == t.q && !t.cleared {
 			return u
 		}
 	}
@@ -103,7 +103,7 @@ func (t *Txn) uploaded(value []byte) *Upload {
 func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 	u.q = nil // prevents reuse; if this record is aborted, the chunks are swept
 	u.End()
-	if err := t.put(t.of(key), TypeLong, longBody(u.id, len(u.value)), expireAt); err != nil {
+	if err := t.put(t.metaRow(key), TypeLargeString, largeStringMeta(u.id, len(u.value)), expireAt); err != nil {
 		return err
 	}
 	if err := t.SetRow(key, u.id, []byte{layout.NameOwner}, key); err != nil {
@@ -116,12 +116,12 @@ func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 // uploading reports whether an upload to id is in progress. It also drops ended uploads from the
 // list.
 func (q *Sequencer) uploading(id ID) bool {
-	q.uploads = slices.DeleteFunc(q.uploads, func(u *Upload) bool { return u.over.Load() })
+	q.uploads = slices.DeleteFunc(q.uploads, func(u *Upload) bool { return u.ended.Load() })
 	return slices.ContainsFunc(q.uploads, func(u *Upload) bool { return u.id == id })
 }
 
 // invalidateUploads marks all uploads as lost after a Clear has deleted their chunks.
-func (q *Sequencer) loseUploads() {
+func (q *Sequencer) invalidateUploads() {
 	for _, u := range q.uploads {
 		u.q = nil
 	}
@@ -134,14 +134,14 @@ func chunkName(i int) []byte {
 
 // largeStringMeta encodes the meta row of a large string: flags and ID as for a collection, the
 // number of chunks, and the length of the last chunk.
-func longBody(id ID, length int) []byte {
+func largeStringMeta(id ID, length int) []byte {
 	chunks := (length + chunkBytes - 1) / chunkBytes
 	b := binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), uint64(chunks))
 	return binary.AppendUvarint(b, uint64(length-(chunks-1)*chunkBytes))
 }
 
 // LargeStringLen returns the length of a large string, given its meta row.
-func LongLen(body []byte) (int, error) {
+func LargeStringLen(body []byte) (int, error) {
 	_, rest, ok := layout.SplitID(body[1:])
 	chunks, n := binary.Uvarint(rest)
 	last, m := binary.Uvarint(rest[max(n, 0):])
@@ -156,8 +156,8 @@ type scanRows func(id ID, from, to []byte, reverse bool) *RowIterator
 
 // assemble concatenates the chunks of the large string e, reusing buf if it is big enough. ok is
 // false if chunks are missing.
-func (scan scanRows) whole(e Entry, buf []byte) (_ Entry, ok bool, err error) {
-	n, err := LongLen(e.Value)
+func (scan scanRows) assemble(e Entry, buf []byte) (_ Entry, ok bool, err error) {
+	n, err := LargeStringLen(e.Value)
 	if err != nil {
 		return e, false, err
 	}
@@ -173,13 +173,13 @@ func (scan scanRows) whole(e Entry, buf []byte) (_ Entry, ok bool, err error) {
 	return Entry{Type: TypeString, Value: buf[:len(buf):len(buf)], ExpireAt: e.ExpireAt}, len(buf) == n, err
 }
 
-var errChunks = fmt.Errorf("%w: chunks of a large string are missing; set the key again or delete it", ErrInconsistent)
+var errMissingChunks = fmt.Errorf("%w: chunks of a large string are missing; set the key again or delete it", ErrInconsistent)
 
 // readLarge assembles a large string for Get.
-func (t *Txn) long(e Entry) (Entry, bool, error) {
-	e, ok, err := scanRows(t.ScanRows).whole(e, nil)
+func (t *Txn) readLarge(e Entry) (Entry, bool, error) {
+	e, ok, err := scanRows(t.ScanRows).assemble(e, nil)
 	if err == nil && !ok {
-		err = errChunks
+		err = errMissingChunks
 	}
 	if err != nil {
 		return e, false, t.fail(err)
@@ -189,31 +189,31 @@ func (t *Txn) long(e Entry) (Entry, bool, error) {
 
 // readLarge assembles a large string for Get. A concurrent write to the key may remove the old
 // chunks; the read is then retried with the new value.
-func (v *ReadView) long(key []byte, e Entry) (Entry, bool, error) {
+func (v *ReadView) readLarge(key []byte, e Entry) (Entry, bool, error) {
 	for {
 		was := e.Rows
-		got, whole, err := scanRows(v.ScanRows).whole(e, nil)
+		got, whole, err := scanRows(v.ScanRows).assemble(e, nil)
 		if err != nil || whole {
 			return got, err == nil, err
 		}
 		var ok bool
-		if e, ok, err = v.Look(key); err != nil || !ok || e.Type != TypeLong {
+		if e, ok, err = v.Lookup(key); err != nil || !ok || e.Type != TypeLargeString {
 			return e, ok, err
 		}
 		if e.Rows == was {
-			return e, false, errChunks
+			return e, false, errMissingChunks
 		}
 	}
 }
 
 // largeValueReader converts the large strings that an iterator finds to ordinary string entries.
-type longs struct {
+type largeValueReader struct {
 	keysOnly bool
 	scan     scanRows // if nil, entries are not converted
 }
 
-func (l *longs) resolve(e *Entry) (err error) {
-	if e.Type != TypeLong || l.scan == nil {
+func (l *largeValueReader) resolve(e *Entry) (err error) {
+	if e.Type != TypeLargeString || l.scan == nil {
 		return nil
 	}
 	if l.keysOnly {
@@ -221,8 +221,8 @@ func (l *longs) resolve(e *Entry) (err error) {
 		return nil
 	}
 	ok := false
-	if *e, ok, err = l.scan.whole(*e, nil); err == nil && !ok {
-		err = errChunks
+	if *e, ok, err = l.scan.assemble(*e, nil); err == nil && !ok {
+		err = errMissingChunks
 	}
 	return err
 }
@@ -234,16 +234,16 @@ func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
 	if err != nil {
 		return &RowIterator{err: readError("walk rows", err)}
 	}
-	return &RowIterator{reverse: reverse, head: head, sources: []rowSource{&pebbleSource{it: it, reverse: reverse}}, on: make([]bool, 1), over: make([]bool, 1)}
+	return &RowIterator{reverse: reverse, prefixLen: head, sources: []rowSource{&pebbleSource{it: it, reverse: reverse}}, positioned: make([]bool, 1), exhausted: make([]bool, 1)}
 }
 
-// Look implements View.
-func (t *Txn) Look(key []byte) (Entry, bool, error) {
-	e, present, err := t.read(t.of(key))
+// Lookup implements View.
+func (t *Txn) Lookup(key []byte) (Entry, bool, error) {
+	e, present, err := t.read(t.metaRow(key))
 	if err != nil || !present || e.Expired(t.nowMs) {
 		return Entry{}, false, err
 	}
-	if e.Fields != 0 { // a field can be renewed without a write of the meta row
+	if e.FieldExpireAt != 0 { // a field can be renewed without a write of the meta row
 		t.mayRenew(key, &e)
 	}
 	return e, true, nil
@@ -255,24 +255,24 @@ func CheckLastChunk(v View, e Entry) error {
 	chunks, _ := layout.SplitCount(e.Value)
 	_, ok, err := v.Row(e.Rows, chunkName(int(chunks)-1))
 	if err == nil && !ok {
-		return errChunks
+		return errMissingChunks
 	}
 	return err
 }
 
 // Chunks returns an iterator over the chunks of a large string. e must come from Lookup.
 func Chunks(v View, e Entry) Iterator {
-	return &chunks{v.ScanRows(e.Rows, []byte{layout.NameChunk}, []byte{layout.NameChunk + 1}, false)}
+	return &chunkIterator{v.ScanRows(e.Rows, []byte{layout.NameChunk}, []byte{layout.NameChunk + 1}, false)}
 }
 
 // chunkIterator adapts the chunk rows of one key to the Iterator interface.
-type chunks struct{ *RowIterator }
+type chunkIterator struct{ *RowIterator }
 
 // Key implements Iterator.
-func (c *chunks) Key() []byte { return c.Name() }
+func (c *chunkIterator) Key() []byte { return c.Name() }
 
 // Entry implements Iterator.
-func (c *chunks) Entry() Entry { return Entry{Type: TypeString, Value: c.Value()} }
+func (c *chunkIterator) Entry() Entry { return Entry{Type: TypeString, Value: c.Value()} }
 
 // Err implements Iterator.
-func (c *chunks) Err() error { return c.err }
+func (c *chunkIterator) Err() error { return c.err }

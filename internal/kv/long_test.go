@@ -13,21 +13,21 @@ import (
 )
 
 // uploadFixture is a store whose records stay in flight until the test applies them.
-type longLife struct {
+type uploadFixture struct {
 	t   *testing.T
 	fs  vfs.FS
 	s   *Store
 	q   *Sequencer
-	log chain
+	log frameBuilder
 }
 
-func newLongLife(t *testing.T) *longLife {
+func newUploadFixture(t *testing.T) *uploadFixture {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs, MemTableBytes: 8 << 20})
-	return &longLife{t: t, fs: fs, s: s, q: s.NewSequencer(), log: chain{t: t}}
+	return &uploadFixture{t: t, fs: fs, s: s, q: s.NewSequencer(), log: frameBuilder{t: t}}
 }
 
-func (l *longLife) record(fn func(x *Txn) error) {
+func (l *uploadFixture) record(fn func(x *Txn) error) {
 	l.t.Helper()
 	x := l.q.Begin(t0)
 	defer x.Abort()
@@ -37,7 +37,7 @@ func (l *longLife) record(fn func(x *Txn) error) {
 	x.Commit(l.log.add(x.Kind(), x.Effects()))
 }
 
-func (l *longLife) apply() {
+func (l *uploadFixture) apply() {
 	l.t.Helper()
 	if f := l.log.cut(); f != nil {
 		if err := l.s.Apply([]*wal.Frame{f}); err != nil {
@@ -47,17 +47,17 @@ func (l *longLife) apply() {
 	}
 }
 
-func (l *longLife) upload(value []byte) *Upload {
+func (l *uploadFixture) upload(value []byte) *Upload {
 	l.t.Helper()
 	u := NewUpload([]byte("k"), value)
-	for u.Left() > 0 {
+	for u.Remaining() > 0 {
 		l.record(func(x *Txn) error { return x.Upload(u) })
 	}
 	return u
 }
 
 // checkValue checks the value of a key through every read path.
-func (l *longLife) holds(key string, want []byte, expireAt int64) {
+func (l *uploadFixture) checkValue(key string, want []byte, expireAt int64) {
 	l.t.Helper()
 	x := l.q.Begin(t0)
 	defer x.Abort()
@@ -82,7 +82,7 @@ func (l *longLife) holds(key string, want []byte, expireAt int64) {
 }
 
 // verify closes the store and verifies its files.
-func (l *longLife) verify() {
+func (l *uploadFixture) verify() {
 	l.t.Helper()
 	if err := errors.Join(l.s.Flush(), l.s.Close()); err != nil {
 		l.t.Fatal(err)
@@ -92,7 +92,7 @@ func (l *longLife) verify() {
 	}
 }
 
-func (l *longLife) sweep() (swept int) {
+func (l *uploadFixture) sweep() (swept int) {
 	l.t.Helper()
 	ids, err := l.q.Garbage(t0, 100)
 	if err != nil {
@@ -107,10 +107,10 @@ func (l *longLife) sweep() (swept int) {
 
 // An uploaded string reads as a single value, both in flight and applied. Unused chunks are swept,
 // but never during the upload.
-func TestLongString(t *testing.T) {
+func TestLargeString(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, size := range []int{1, chunkBytes - 1, chunkBytes, chunkBytes + 1, PartBytes, 2*PartBytes + 3*chunkBytes + 7} {
-		l := newLongLife(t)
+		l := newUploadFixture(t)
 		value := make([]byte, size)
 		for i := range value {
 			value[i] = byte(rng.Uint32())
@@ -120,16 +120,16 @@ func TestLongString(t *testing.T) {
 		if n := l.sweep(); n != 0 {
 			t.Fatalf("%d swept while a string was on its way", n)
 		}
-		l.holds("k", nil, 0)
-		l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("k"), value, 0) })
-		l.holds("k", value, 0)
+		l.checkValue("k", nil, 0)
+		l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("k"), value, 0) })
+		l.checkValue("k", value, 0)
 		l.apply()
-		l.holds("k", value, 0)
+		l.checkValue("k", value, 0)
 		l.record(func(x *Txn) error { _, err := x.SetExpire([]byte("k"), ms(1e9)); return err })
 		l.record(func(x *Txn) error { return x.Rename([]byte("k"), []byte("other")) })
-		l.holds("other", value, ms(1e9))
+		l.checkValue("other", value, ms(1e9))
 		l.apply()
-		l.holds("other", value, ms(1e9))
+		l.checkValue("other", value, ms(1e9))
 		if n := l.sweep(); n != 0 {
 			t.Fatalf("%d swept of a string that a key holds", n)
 		}
@@ -138,7 +138,7 @@ func TestLongString(t *testing.T) {
 		if n := l.sweep(); n != 1 {
 			t.Fatalf("%d swept of a string that no key holds", n)
 		}
-		l.holds("other", []byte("short"), 0)
+		l.checkValue("other", []byte("short"), 0)
 		it := l.s.scan(nil, rowRange{from: []byte{byte(layout.RowCollection)}, to: []byte{byte(layout.RowExpiry)}}, layout.RowHead)
 		if it.Next() {
 			t.Fatalf("rows are left: %x", it.key)
@@ -146,9 +146,9 @@ func TestLongString(t *testing.T) {
 		if err := it.Close(); err != nil {
 			t.Fatal(err)
 		}
-		l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("k"), value, 0) }) // too late
+		l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("k"), value, 0) }) // too late
 		u = l.upload(value)
-		l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("again"), value, 0) })
+		l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("again"), value, 0) })
 		l.upload(value)
 		l.apply()
 		l.verify()
@@ -158,21 +158,21 @@ func TestLongString(t *testing.T) {
 // Set writes the whole string if the uploaded chunks are lost: after a FLUSHALL, even in the same
 // record, and on a new active. Abandoned chunks are swept.
 func TestLostUpload(t *testing.T) {
-	l := newLongLife(t)
+	l := newUploadFixture(t)
 	value := bytes.Repeat([]byte("x"), 3*chunkBytes)
 	u := l.upload(value)
-	l.record(func(x *Txn) error { x.Uploaded(u); _ = x.Clear(); return x.Set([]byte("same"), value, 0) })
-	l.holds("same", value, 0)
-	l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("later"), value, 0) })
+	l.record(func(x *Txn) error { x.AttachUpload(u); _ = x.Clear(); return x.Set([]byte("same"), value, 0) })
+	l.checkValue("same", value, 0)
+	l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("later"), value, 0) })
 	l.apply()
-	l.holds("same", value, 0)
-	l.holds("later", value, 0)
+	l.checkValue("same", value, 0)
+	l.checkValue("later", value, 0)
 	u = l.upload(value)
 	l.apply()
 	l.q = l.s.NewSequencer()
-	l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("next"), value, 0) })
+	l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("next"), value, 0) })
 	l.apply()
-	l.holds("next", value, 0)
+	l.checkValue("next", value, 0)
 	if n := l.sweep(); n != 1 {
 		t.Fatalf("%d swept of what the active before had begun", n)
 	}

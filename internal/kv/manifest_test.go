@@ -18,8 +18,8 @@ import (
 func TestManifestFlip(t *testing.T) {
 	base := vfs.NewMem()
 	s := openTest(t, Options{FS: base})
-	c := &chain{t: t}
-	history := map[wal.Position]map[string]mval{{}: {}}
+	c := &frameBuilder{t: t}
+	history := map[wal.Position]map[string]modelValue{{}: {}}
 	for i := range 8 {
 		write(t, s, c, func(x *Txn) error {
 			mustSet(t, x, fmt.Sprint("key", i%3), fmt.Sprint(i), 0)

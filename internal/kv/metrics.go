@@ -25,15 +25,15 @@ type Metrics struct {
 // Metrics returns the current statistics. After Close, those that come from Pebble are zero.
 func (s *Store) Metrics() Metrics {
 	m := Metrics{Applied: s.Applied(), BackgroundErrors: s.health.errors()}
-	for _, n := range s.counts() {
+	for _, n := range s.keyCounts() {
 		m.Keys += n
 	}
 	m.Records, m.Commits = s.records.Load(), s.commits.Load()
 	m.WriteStalls = s.health.stalls.Load()
-	if s.enter() != nil {
+	if s.acquire() != nil {
 		return m
 	}
-	defer s.gate.leave()
+	defer s.refs.release()
 	p := s.db.Metrics()
 	m.DiskBytes = p.DiskSpaceUsage()
 	m.MemTableBytes = p.MemTable.Size

@@ -17,13 +17,13 @@ import (
 
 // modelTest checks random writes against a model during evaluation, in flight, after Apply and
 // after a crash.
-type world struct {
+type modelTest struct {
 	t       *testing.T
 	rng     *rand.Rand
 	fs      *crashmem.FS
 	s       *Store
 	q       *Sequencer
-	log     chain
+	log     frameBuilder
 	newest  model                  // after everything evaluated
 	history map[wal.Position]model // at each frame's end
 	frames  []*wal.Frame           // all frames so far
@@ -31,27 +31,27 @@ type world struct {
 	now     time.Time
 }
 
-func newWorld(t *testing.T, seed uint64, databases int) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 7)), fs: crashmem.New(), newest: newModel(databases), now: t0}
+func newModelTest(t *testing.T, seed uint64, databases int) *modelTest {
+	w := &modelTest{t: t, rng: rand.New(rand.NewPCG(seed, 7)), fs: crashmem.New(), newest: newModel(databases), now: t0}
 	w.log.t = t
 	w.history = map[wal.Position]model{{}: newModel(databases)}
 	w.s = w.open(w.fs)
 	w.q = w.s.NewSequencer()
-	w.q.few, w.q.sieve.Least = 8, 16
+	w.q.maxPointDeletes, w.q.bloom.MinKeys = 8, 16
 	return w
 }
 
-func (w *world) open(fs vfs.FS) *Store {
+func (w *modelTest) open(fs vfs.FS) *Store {
 	return openTest(w.t, Options{FS: fs, MemTableBytes: 64 << 10})
 }
 
 // key picks from a small set of keys, so that records overlap. Some keys are prefixes of others.
-func (w *world) key() []byte {
+func (w *modelTest) key() []byte {
 	n := w.rng.IntN(25)
 	return fmt.Appendf(nil, "%s%d", []string{"", "k", "k\x00", "\xff"}[n%4], n)
 }
 
-func (w *world) expiry() int64 {
+func (w *modelTest) expiry() int64 {
 	if w.rng.IntN(2) == 0 {
 		return 0
 	}
@@ -59,7 +59,7 @@ func (w *world) expiry() int64 {
 }
 
 // evaluate makes one record of random operations, and checks what each of them sees.
-func (w *world) evaluate() {
+func (w *modelTest) evaluate() {
 	x := w.q.Begin(w.now)
 	m := w.newest.clone()
 	now := w.now.UnixMilli()
@@ -86,7 +86,7 @@ func (w *world) evaluate() {
 
 // checkEffects replays a record's decoded effects on the previous model and compares the result
 // with want.
-func (w *world) checkEffects(r wal.Record, want model) {
+func (w *modelTest) checkEffects(r wal.Record, want model) {
 	got := w.newest.clone()
 	if err := layout.WalkEffects(r, func(e layout.Effect) error {
 		switch {
@@ -99,7 +99,7 @@ func (w *world) checkEffects(r wal.Record, want model) {
 				}
 			}
 		case e.Row == layout.RowKey && e.Op == layout.OpSet:
-			got[e.Database][string(e.Key)] = mval{string(e.Value), e.ExpireAt}
+			got[e.Database][string(e.Key)] = modelValue{string(e.Value), e.ExpireAt}
 		case e.Row == layout.RowKey:
 			delete(got[e.Database], string(e.Key))
 		}
@@ -113,7 +113,7 @@ func (w *world) checkEffects(r wal.Record, want model) {
 }
 
 // rearrange performs a random operation on whole databases, or moves a key between two.
-func (w *world) rearrange(x *Txn, m model, db int) {
+func (w *modelTest) rearrange(x *Txn, m model, db int) {
 	other := w.rng.IntN(len(m))
 	var err error
 	switch w.rng.IntN(3) {
@@ -122,7 +122,7 @@ func (w *world) rearrange(x *Txn, m model, db int) {
 		err = x.Swap(db, other)
 	case 1:
 		clear(m[db])
-		err = x.Empty()
+		err = x.FlushDB()
 	default:
 		key := w.key()
 		if e, ok := m[db][string(key)]; ok && db != other {
@@ -137,7 +137,7 @@ func (w *world) rearrange(x *Txn, m model, db int) {
 }
 
 // sweep removes the keys of flushed databases, as the active does.
-func (w *world) sweep() {
+func (w *modelTest) sweep() {
 	rows, err := w.q.Abandoned(w.now, 1+w.rng.IntN(5))
 	if err != nil {
 		w.t.Fatal(err)
@@ -154,7 +154,7 @@ func (w *world) sweep() {
 	x.Abort()
 }
 
-func (w *world) operate(x *Txn, all model, db int, now int64) {
+func (w *modelTest) operate(x *Txn, all model, db int, now int64) {
 	m := all[db]
 	key := w.key()
 	old, present := m[string(key)]
@@ -164,7 +164,7 @@ func (w *world) operate(x *Txn, all model, db int, now int64) {
 	switch n := w.rng.IntN(60); {
 	case n < 25:
 		v, at := fmt.Sprint("v", w.rng.IntN(1000)), w.expiry()
-		m[string(key)] = mval{v, at}
+		m[string(key)] = modelValue{v, at}
 		ok, err = live, x.Set(key, []byte(v), at)
 	case n < 35:
 		delete(m, string(key))
@@ -172,14 +172,14 @@ func (w *world) operate(x *Txn, all model, db int, now int64) {
 	case n < 42:
 		at := w.expiry()
 		if live {
-			m[string(key)] = mval{old.value, at}
+			m[string(key)] = modelValue{old.value, at}
 		}
 		ok, err = x.SetExpire(key, at)
 	case n < 46:
 		if present && !live {
 			delete(m, string(key))
 		}
-		ok, err = x.DeleteExpired(x.of(key))
+		ok, err = x.DeleteExpired(x.metaRow(key))
 		live = present && !live
 	case n == 46:
 		for _, keys := range all {
@@ -198,7 +198,7 @@ func (w *world) operate(x *Txn, all model, db int, now int64) {
 	}
 }
 
-func (w *world) cut() {
+func (w *modelTest) cut() {
 	if f := w.log.cut(); f != nil {
 		w.frames = append(w.frames, f)
 		w.history[f.End()] = w.newest.clone()
@@ -206,7 +206,7 @@ func (w *world) cut() {
 }
 
 // apply applies some of the frames in flight, and repeats some that are already applied.
-func (w *world) apply() {
+func (w *modelTest) apply() {
 	n := w.rng.IntN(len(w.frames) - w.applied + 1)
 	from := max(0, w.applied-w.rng.IntN(3))
 	if err := w.s.Apply(w.frames[from : w.applied+n]); err != nil {
@@ -222,7 +222,7 @@ func (w *world) apply() {
 }
 
 // expire deletes expired keys, as the active does.
-func (w *world) expire() {
+func (w *modelTest) expire() {
 	keys, err := w.q.Expired(w.now, 1+w.rng.IntN(5))
 	if err != nil {
 		w.t.Fatal(err)
@@ -234,7 +234,7 @@ func (w *world) expire() {
 			w.t.Fatalf("expired key %q: %v %v", key, ok, err)
 		}
 		s, user := layout.SplitKeyRow(key)
-		if db := x.places.Database(s); db >= 0 {
+		if db := x.mapping.Database(s); db >= 0 {
 			delete(w.newest[db], string(user))
 		}
 	}
@@ -246,7 +246,7 @@ func (w *world) expire() {
 
 // crash opens the state as a power failure would leave it, checks that it is an exact prefix of the
 // log, and replays the rest.
-func (w *world) crash() {
+func (w *modelTest) crash() {
 	durable, err := w.s.DurablyApplied()
 	if err != nil {
 		w.t.Fatal(err)
@@ -301,7 +301,7 @@ func TestModel(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			w := newWorld(t, seed, 1+int(seed%2)*2)
+			w := newModelTest(t, seed, 1+int(seed%2)*2)
 			for range 1500 {
 				switch n := w.rng.IntN(100); {
 				case n < 60:
@@ -330,8 +330,8 @@ func TestModel(t *testing.T) {
 			}
 			w.applied = len(w.frames)
 			w.q.Applied(w.s.Applied().LSN)
-			if n := w.q.InFlight(); n != 0 || w.q.over.keys.n != 0 {
-				t.Fatalf("overlay holds %d records, %d keys after all was applied", n, w.q.over.keys.n)
+			if n := w.q.InFlight(); n != 0 || w.q.overlay.keys.n != 0 {
+				t.Fatalf("overlay holds %d records, %d keys after all was applied", n, w.q.overlay.keys.n)
 			}
 			w.crash()
 			if err := w.s.Flush(); err != nil {

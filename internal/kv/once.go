@@ -12,46 +12,46 @@ import (
 )
 
 // txnResult is the result of an idempotent write that the current record stores or deletes.
-type ownOnce struct {
+type txnResult struct {
 	id      string
 	result  Result
 	deleted bool
 }
 
 // pendingResult is the latest in-flight change to the result for one ID.
-type pendingOnce struct {
-	ownOnce
+type pendingResult struct {
+	txnResult
 	lsn wal.LSN
 }
 
 // resultOverlay holds the in-flight results of idempotent writes. There are few of them, so they
 // are copied.
-type onceOverlay struct {
-	by     map[string]pendingOnce
-	flight []onceFlight // in LSN order
+type resultOverlay struct {
+	byID     map[string]pendingResult
+	inflight []inflightResult // in LSN order
 }
 
-type onceFlight struct {
+type inflightResult struct {
 	lsn wal.LSN
 	id  string
 }
 
-func (o *onceOverlay) add(lsn wal.LSN, list []ownOnce) {
+func (o *resultOverlay) add(lsn wal.LSN, list []txnResult) {
 	for _, x := range list {
-		o.by[x.id] = pendingOnce{x, lsn}
-		o.flight = append(o.flight, onceFlight{lsn, x.id})
+		o.byID[x.id] = pendingResult{x, lsn}
+		o.inflight = append(o.inflight, inflightResult{lsn, x.id})
 	}
 }
 
-func (o *onceOverlay) drop(lsn wal.LSN) {
+func (o *resultOverlay) drop(lsn wal.LSN) {
 	n := 0
-	for ; n < len(o.flight) && o.flight[n].lsn <= lsn; n++ {
-		if p := o.by[o.flight[n].id]; p.lsn == o.flight[n].lsn {
-			delete(o.by, p.id)
+	for ; n < len(o.inflight) && o.inflight[n].lsn <= lsn; n++ {
+		if p := o.byID[o.inflight[n].id]; p.lsn == o.inflight[n].lsn {
+			delete(o.byID, p.id)
 		}
 	}
 	if n > 0 {
-		o.flight = append(o.flight[:0], o.flight[n:]...)
+		o.inflight = append(o.inflight[:0], o.inflight[n:]...)
 	}
 }
 
@@ -62,19 +62,19 @@ func (t *Txn) Result(id []byte) (r Result, ok bool, err error) {
 	if t.err != nil {
 		return Result{}, false, t.err
 	}
-	for i := len(t.once) - 1; i >= 0; i-- {
-		if t.once[i].id == string(id) {
-			return t.once[i].result, !t.once[i].deleted, nil
+	for i := len(t.results) - 1; i >= 0; i-- {
+		if t.results[i].id == string(id) {
+			return t.results[i].result, !t.results[i].deleted, nil
 		}
 	}
-	if p, ok := t.q.over.once.by[string(id)]; ok {
+	if p, ok := t.q.overlay.results.byID[string(id)]; ok {
 		return p.result, !p.deleted, nil
 	}
-	if err := t.q.s.enter(); err != nil {
+	if err := t.q.s.acquire(); err != nil {
 		return Result{}, false, t.fail(err)
 	}
-	defer t.q.s.gate.leave()
-	if value, present, known := t.q.s.staged.get(layout.OnceRow(id), nil); known {
+	defer t.q.s.refs.release()
+	if value, present, known := t.q.s.buffer.get(layout.ResultRow(id), nil); known {
 		if !present {
 			return Result{}, false, nil
 		}
@@ -84,7 +84,7 @@ func (t *Txn) Result(id []byte) (r Result, ok bool, err error) {
 		}
 		return r, true, nil
 	}
-	value, closer, err := t.q.s.db.Get(layout.OnceRow(id))
+	value, closer, err := t.q.s.db.Get(layout.ResultRow(id))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return Result{}, false, nil
 	}
@@ -109,12 +109,12 @@ func (t *Txn) PutResult(id []byte, r Result) error {
 		return err
 	}
 	if present {
-		t.payload.OnceOp(layout.KindDelete, layout.OnceExpiryRow(old.ExpireAt, id), nil)
+		t.payload.ResultOp(layout.KindDelete, layout.ResultExpiryRow(old.ExpireAt, id), nil)
 	}
-	t.payload.OnceOp(layout.KindSet, layout.OnceRow(id), layout.AppendResult(nil, r))
-	t.payload.OnceOp(layout.KindSet, layout.OnceExpiryRow(r.ExpireAt, id), []byte{})
+	t.payload.ResultOp(layout.KindSet, layout.ResultRow(id), layout.AppendResult(nil, r))
+	t.payload.ResultOp(layout.KindSet, layout.ResultExpiryRow(r.ExpireAt, id), []byte{})
 	r.Reply = append([]byte(nil), r.Reply...)
-	t.once = append(t.once, ownOnce{id: string(id), result: r})
+	t.results = append(t.results, txnResult{id: string(id), result: r})
 	return nil
 }
 
@@ -124,9 +124,9 @@ func (t *Txn) DropResult(id []byte) (bool, error) {
 	if err != nil || !present || !layout.ExpiredAt(r.ExpireAt, t.nowMs) {
 		return false, err
 	}
-	t.payload.OnceOp(layout.KindDelete, layout.OnceRow(id), nil)
-	t.payload.OnceOp(layout.KindDelete, layout.OnceExpiryRow(r.ExpireAt, id), nil)
-	t.once = append(t.once, ownOnce{id: string(id), deleted: true})
+	t.payload.ResultOp(layout.KindDelete, layout.ResultRow(id), nil)
+	t.payload.ResultOp(layout.KindDelete, layout.ResultExpiryRow(r.ExpireAt, id), nil)
+	t.results = append(t.results, txnResult{id: string(id), deleted: true})
 	return true, t.raiseWatermark(id, r)
 }
 
@@ -136,8 +136,8 @@ func (t *Txn) Changed() bool { return t.err == nil && t.payload.N > 0 }
 // ExpiredResults returns up to limit IDs whose results have expired at now, skipping those changed
 // by a record in flight. They are only candidates: DropResult checks again.
 func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
-	ids, err := q.due(&q.expiringResults, now, limit, func(id []byte) bool { _, ok := q.over.once.by[string(id)]; return ok })
-	for _, p := range q.over.once.by {
+	ids, err := q.scanExpired(&q.expiringResults, now, limit, func(id []byte) bool { _, ok := q.overlay.results.byID[string(id)]; return ok })
+	for _, p := range q.overlay.results.byID {
 		if !p.deleted {
 			q.expiringResults.soonest = min(q.expiringResults.soonest, p.result.ExpireAt)
 		}
@@ -146,12 +146,12 @@ func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 }
 
 // resultRow validates and counts a stored result or a row of the result expiry index.
-func (v *verifier) once(key, value []byte) {
-	if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckOnce(); err != nil {
+func (v *verifier) resultRow(key, value []byte) {
+	if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckResult(); err != nil {
 		v.problem("row %q: %v", key, err)
 		return
 	}
-	if layout.Row(key[0]) == layout.RowOnceExpiry {
+	if layout.Row(key[0]) == layout.RowResultExpiry {
 		at, id := layout.SplitExpiryRow(key)
 		v.idRows++
 		v.idIndex += expiryHash(at, id)

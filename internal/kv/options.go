@@ -112,4 +112,4 @@ func (o *Options) Validate() error {
 
 // readCacheBytes returns the share of CacheBytes for the ReadCache. Compared with the block cache,
 // it serves a hit in a third of the time and spends no memory on neighboring keys.
-func (o *Options) readBytes() int64 { return o.CacheBytes / 6 * 5 }
+func (o *Options) readCacheBytes() int64 { return o.CacheBytes / 6 * 5 }

@@ -9,7 +9,7 @@ import (
 )
 
 // inflightRecord is a record that is in the log but not yet applied.
-type flight struct {
+type inflightRecord struct {
 	lsn  wal.LSN
 	buf  []byte   // its payload, which the entries of the overlay point into
 	keys int      // number of its entries in overlay.touched
@@ -20,45 +20,45 @@ type flight struct {
 // is not in the overlay has its applied value, unless cleared is set, in which case the key does
 // not exist.
 type overlay struct {
-	keys    pendings
-	rows    *rowTree // collection rows
-	flights []flight // in LSN order, starting at head
-	head    int
-	touched []*pending // keys changed by each record, starting at touchedHead
-	spent   int
-	cleared wal.LSN // the newest Clear in flight, 0 = none
-	last    wal.LSN
-	once    onceOverlay
+	keys        pendingIndex
+	rows        *rowTree         // collection rows
+	inflight    []inflightRecord // in LSN order, starting at head
+	head        int
+	touched     []*pendingEntry // keys changed by each record, starting at touchedHead
+	touchedHead int
+	cleared     wal.LSN // the newest Clear in flight, 0 = none
+	last        wal.LSN
+	results     resultOverlay
 
-	bufs  [][]byte   // payload buffers for reuse
-	spare int        // total capacity of freeBufs
-	pends []*pending // entries for reuse
+	freeBufs    [][]byte        // payload buffers for reuse
+	freeBytes   int             // total capacity of freeBufs
+	freeEntries []*pendingEntry // entries for reuse
 }
 
 const (
-	keepBufBytes   = 2 << 20 // limit for overlay.freeBytes
-	keepPends      = 4096
+	maxFreeBytes   = 2 << 20 // limit for overlay.freeBytes
+	maxFreeEntries = 4096
 	initialPayload = 256
 )
 
 func newOverlay() overlay {
-	return overlay{keys: newPendings(), rows: newRowTree(), once: onceOverlay{by: make(map[string]pendingOnce)}}
+	return overlay{keys: newPendingIndex(), rows: newRowTree(), results: resultOverlay{byID: make(map[string]pendingResult)}}
 }
 
 func (o *overlay) buffer() []byte {
-	if n := len(o.bufs); n > 0 {
-		b := o.bufs[n-1]
-		o.bufs = o.bufs[:n-1]
-		o.spare -= cap(b)
+	if n := len(o.freeBufs); n > 0 {
+		b := o.freeBufs[n-1]
+		o.freeBufs = o.freeBufs[:n-1]
+		o.freeBytes -= cap(b)
 		return b
 	}
 	return make([]byte, 0, initialPayload)
 }
 
 func (o *overlay) recycle(buf []byte) {
-	if o.spare+cap(buf) <= keepBufBytes {
-		o.bufs = append(o.bufs, buf)
-		o.spare += cap(buf)
+	if o.freeBytes+cap(buf) <= maxFreeBytes {
+		o.freeBufs = append(o.freeBufs, buf)
+		o.freeBytes += cap(buf)
 	}
 }
 
@@ -70,15 +70,15 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 	}
 	o.last = lsn
 	if cleared {
-		o.void()
+		o.clearKeys()
 		o.cleared = lsn
 	}
-	f := flight{lsn: lsn, buf: buf, keys: len(changes)}
+	f := inflightRecord{lsn: lsn, buf: buf, keys: len(changes)}
 	for i := range changes {
 		c := &changes[i]
 		p := o.keys.get(c.row, c.hash)
 		if p == nil {
-			p = o.pend()
+			p = o.newEntry()
 			p.hash = c.hash
 			o.keys.add(p)
 		}
@@ -93,40 +93,40 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 			return true
 		})
 	}
-	o.flights = append(o.flights, f)
+	o.inflight = append(o.inflight, f)
 }
 
-func (o *overlay) pend() *pending {
-	if n := len(o.pends); n > 0 {
-		p := o.pends[n-1]
-		o.pends = o.pends[:n-1]
+func (o *overlay) newEntry() *pendingEntry {
+	if n := len(o.freeEntries); n > 0 {
+		p := o.freeEntries[n-1]
+		o.freeEntries = o.freeEntries[:n-1]
 		return p
 	}
-	return new(pending)
+	return new(pendingEntry)
 }
 
 // clearKeys removes all keys. Their entries are not recycled, because in-flight records still refer
 // to them.
-func (o *overlay) void() {
+func (o *overlay) clearKeys() {
 	for p := range o.keys.all {
 		p.lsn = 0
 	}
-	o.keys = newPendings()
-	clearUsers(o.rows)
+	o.keys = newPendingIndex()
+	clearUserRows(o.rows)
 }
 
 // drop removes the records up to and including lsn, which must have been applied.
 func (o *overlay) drop(lsn wal.LSN) {
-	for o.head < len(o.flights) && o.flights[o.head].lsn <= lsn {
-		f := &o.flights[o.head]
-		for _, p := range o.touched[o.spent:][:f.keys] {
+	for o.head < len(o.inflight) && o.inflight[o.head].lsn <= lsn {
+		f := &o.inflight[o.head]
+		for _, p := range o.touched[o.touchedHead:][:f.keys] {
 			if p.lsn != f.lsn {
 				continue // superseded by a later record or a Clear
 			}
 			o.keys.remove(p)
-			if len(o.pends) < keepPends {
-				*p = pending{}
-				o.pends = append(o.pends, p)
+			if len(o.freeEntries) < maxFreeEntries {
+				*p = pendingEntry{}
+				o.freeEntries = append(o.freeEntries, p)
 			}
 		}
 		for _, row := range f.rows {
@@ -135,25 +135,25 @@ func (o *overlay) drop(lsn wal.LSN) {
 			}
 		}
 		o.recycle(f.buf)
-		o.spent += f.keys
-		*f = flight{}
+		o.touchedHead += f.keys
+		*f = inflightRecord{}
 		o.head++
 	}
 	if o.cleared <= lsn {
 		o.cleared = 0
 	}
-	o.once.drop(lsn)
+	o.results.drop(lsn)
 	o.compact()
 }
 
 // compact moves the remaining records to the front of the slice once half of it has been dropped.
 func (o *overlay) compact() {
-	if o.head == 0 || o.head*2 < len(o.flights) {
+	if o.head == 0 || o.head*2 < len(o.inflight) {
 		return
 	}
-	o.flights, o.head = slices.Delete(o.flights, 0, o.head), 0
-	o.touched, o.spent = slices.Delete(o.touched, 0, o.spent), 0
-	if len(o.touched) == 0 && cap(o.touched) > keepChains {
+	o.inflight, o.head = slices.Delete(o.inflight, 0, o.head), 0
+	o.touched, o.touchedHead = slices.Delete(o.touched, 0, o.touchedHead), 0
+	if len(o.touched) == 0 && cap(o.touched) > maxIdleChains {
 		o.touched = nil
 	}
 }

@@ -19,10 +19,10 @@ import (
 // before it. It is at or below Applied and never decreases.
 func (s *Store) DurablyApplied() (wal.Position, error) {
 	var pos wal.Position
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return pos, fmt.Errorf("durably applied position: %w", err)
 	}
-	defer s.gate.leave()
+	defer s.refs.release()
 	it, err := s.db.NewIter(&pebble.IterOptions{
 		OnlyReadGuaranteedDurable: true,
 		LowerBound:                []byte(layout.PositionRow),
@@ -47,11 +47,11 @@ func (s *Store) DurablyApplied() (wal.Position, error) {
 
 // Flush makes everything applied so far durable. It fails, rather than waits, once the state has failed.
 func (s *Store) Flush() error {
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return fmt.Errorf("flush: %w", err)
 	}
-	defer s.gate.leave()
-	t := s.health.guard("flush", s.o.StallLimit)
+	defer s.refs.release()
+	t := s.health.startStallTimer("flush", s.o.StallLimit)
 	defer t.Stop()
 	if err := s.flush(); err != nil {
 		return fmt.Errorf("flush: %w", err)
@@ -69,7 +69,7 @@ func (s *Store) flush() error {
 	if err := s.lockApply(); err != nil {
 		return err
 	}
-	err := s.settleLocked()
+	err := s.drainBufferLocked()
 	var flushed <-chan struct{}
 	if err == nil {
 		flushed, err = s.db.AsyncFlush()
@@ -93,11 +93,11 @@ func (s *Store) flush() error {
 // Checkpoint returns the exact position of the copy, which is at least Applied at the time of the
 // call. Apply may run concurrently.
 func (s *Store) Checkpoint(dir string) (wal.Position, error) {
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
 	}
-	defer s.gate.leave()
-	t := s.health.guardWhile("checkpoint", 4*s.o.StallLimit, &s.health.copied)
+	defer s.refs.release()
+	t := s.health.startProgressTimer("checkpoint", 4*s.o.StallLimit, &s.health.copied)
 	defer t.Stop()
 	if err := s.flush(); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)

@@ -60,31 +60,31 @@ const (
 	// MaxRanges is the maximum length of Ranges.List.
 	MaxRanges = 2048
 	// maxRangeKeyBytes limits the total size of the start keys.
-	maxRangeKeys = 256 << 10
+	maxRangeKeyBytes = 256 << 10
 )
 
 // rangeSplitter builds Ranges from rows that are added in key order.
-type ranger struct {
+type rangeSplitter struct {
 	Ranges
 	zeros    []int // z(key) of each range's start key; unused for the first range
 	keyBytes int
 	row      []byte // scratch
 }
 
-func newRanger(from, to []byte) *ranger {
-	return &ranger{
+func newRangeSplitter(from, to []byte) *rangeSplitter {
+	return &rangeSplitter{
 		Ranges: Ranges{From: from, To: to, List: []Range{{From: from}}},
 		zeros:  []int{0},
 	}
 }
 
 // add adds the next row.
-func (r *ranger) add(key, value []byte) {
+func (r *rangeSplitter) add(key, value []byte) {
 	if z := bits.TrailingZeros64(xxhash.Sum64(key)); z >= r.Level {
 		r.List = append(r.List, Range{From: bytes.Clone(key)})
 		r.zeros = append(r.zeros, z)
 		r.keyBytes += len(key)
-		for len(r.List) > MaxRanges || r.keyBytes > maxRangeKeys {
+		for len(r.List) > MaxRanges || r.keyBytes > maxRangeKeyBytes {
 			r.coarsen()
 		}
 	}
@@ -95,7 +95,7 @@ func (r *ranger) add(key, value []byte) {
 }
 
 // hash returns h(row); see Ranges.
-func (r *ranger) hash(key, value []byte) wal.Hash {
+func (r *rangeSplitter) hash(key, value []byte) wal.Hash {
 	r.row = binary.AppendUvarint(r.row[:0], uint64(len(key)))
 	r.row = append(r.row, key...)
 	r.row = binary.AppendUvarint(r.row, uint64(len(value)))
@@ -110,7 +110,7 @@ func (r *ranger) hash(key, value []byte) wal.Hash {
 }
 
 // coarsen increments the level and merges ranges accordingly.
-func (r *ranger) coarsen() {
+func (r *rangeSplitter) coarsen() {
 	r.Level++
 	kept := r.List[:1]
 	zeros := r.zeros[:1]
@@ -121,14 +121,14 @@ func (r *ranger) coarsen() {
 			r.keyBytes += len(r.List[i].From)
 			continue
 		}
-		kept[len(kept)-1].take(r.List[i])
+		kept[len(kept)-1].merge(r.List[i])
 	}
 	clear(r.List[len(kept):])
 	r.List, r.zeros = kept, zeros
 }
 
 // merge extends x by the following range.
-func (x *Range) take(next Range) {
+func (x *Range) merge(next Range) {
 	x.Sum += next.Sum
 	x.Rows += next.Rows
 	x.Bytes += next.Bytes
@@ -164,18 +164,18 @@ func (r Ranges) Check(from, to []byte) error {
 // same keys.
 func CompareRanges(a, b Ranges, fn func(RangeDiff)) {
 	rows := a.Level == 0 && b.Level == 0
-	as, bs := a.folded(), b.folded()
+	as, bs := a.normalized(), b.normalized()
 	for len(as)+len(bs) > 0 {
 		from, _ := firstOf(as, bs)
 		d := RangeDiff{From: from, Row: rows}
 		for { // merge up to the next shared boundary; single rows are not merged
 			at, _ := firstOf(as, bs)
 			if len(as) > 0 && bytes.Equal(as[0].From, at) {
-				d.A.take(as[0])
+				d.A.merge(as[0])
 				as = as[1:]
 			}
 			if len(bs) > 0 && bytes.Equal(bs[0].From, at) {
-				d.B.take(bs[0])
+				d.B.merge(bs[0])
 				bs = bs[1:]
 			}
 			if next, both := firstOf(as, bs); rows || both || len(as)+len(bs) == 0 {
@@ -193,12 +193,12 @@ func CompareRanges(a, b Ranges, fn func(RangeDiff)) {
 
 // normalized returns the list without the empty first range that results when a range starts
 // exactly at From.
-func (r Ranges) folded() []Range {
+func (r Ranges) normalized() []Range {
 	if len(r.List) < 2 || !bytes.Equal(r.List[0].From, r.List[1].From) {
 		return r.List
 	}
 	list := append([]Range{r.List[0]}, r.List[2:]...)
-	list[0].take(r.List[1])
+	list[0].merge(r.List[1])
 	return list
 }
 
@@ -225,7 +225,7 @@ func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Range
 	if sn.sn == nil {
 		return Digest{}, Ranges{}, fmt.Errorf("digest: %w", ErrClosed)
 	}
-	d, r := newDigester(ctx, rate, sn.busy), newRanger(nil, nil)
+	d, r := newDigester(ctx, rate, sn.busy), newRangeSplitter(nil, nil)
 	checker, err := newRowChecker(sn.sn)
 	if err != nil {
 		return Digest{}, Ranges{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
@@ -259,7 +259,7 @@ func (sn *Snapshot) Ranges(ctx context.Context, rate int64, from, to []byte) (Ra
 	if len(to) > 0 {
 		o.UpperBound = to
 	}
-	d, r := newDigester(ctx, rate, sn.busy), newRanger(from, to)
+	d, r := newDigester(ctx, rate, sn.busy), newRangeSplitter(from, to)
 	err := walkBounded(sn.sn, &o, func(key, value []byte) error {
 		if string(key) != layout.PositionRow {
 			r.add(key, value)
@@ -283,7 +283,7 @@ func DescribeRow(key []byte) string {
 		switch string(key[:min(len(key), len(layout.CountRow))]) {
 		case layout.CountRow:
 			return "the number of keys"
-		case layout.PlacesRow:
+		case layout.MappingRow:
 			return "the mapping of databases to keyspaces"
 		case layout.NextIDRow:
 			return "the number of collections"
@@ -309,13 +309,13 @@ func DescribeRow(key []byte) string {
 			at, name := layout.SplitExpiryRow(key)
 			return fmt.Sprintf("expiry at %d of key %q in keyspace %d", at, name[1:], name[0])
 		}
-	case layout.RowOnce:
+	case layout.RowResult:
 		return fmt.Sprintf("result of id %q", key[1:])
 	case layout.RowCollection:
 		if id, _, ok := layout.SplitRow(key); ok {
 			return fmt.Sprintf("an element of collection %d", id)
 		}
-	case layout.RowOnceExpiry:
+	case layout.RowResultExpiry:
 		if len(key) >= layout.ExpiryHead {
 			at, id := layout.SplitExpiryRow(key)
 			return fmt.Sprintf("expiry at %d of the result of id %q", at, id)

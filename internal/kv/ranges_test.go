@@ -15,7 +15,7 @@ import (
 
 // rangesOf divides rows as a snapshot would.
 func rangesOf(rows map[string]string, from, to []byte) Ranges {
-	r := newRanger(from, to)
+	r := newRangeSplitter(from, to)
 	for _, k := range sortedKeys(rows) {
 		if k >= string(from) && (len(to) == 0 || k < string(to)) {
 			r.add([]byte(k), []byte(rows[k]))
@@ -104,10 +104,10 @@ func TestRangesNarrowDown(t *testing.T) {
 
 // Keys of 64 KiB do not make a set of ranges large.
 func TestRangesBounded(t *testing.T) {
-	r := newRanger(nil, nil)
+	r := newRangeSplitter(nil, nil)
 	for i := range 200 {
 		r.add(append(bytes.Repeat([]byte{byte(i)}, MaxKeyBytes), byte(i)), nil)
-		if r.keyBytes > maxRangeKeys || len(r.List) > MaxRanges {
+		if r.keyBytes > maxRangeKeyBytes || len(r.List) > MaxRanges {
 			t.Fatalf("%d bytes of keys in %d ranges", r.keyBytes, len(r.List))
 		}
 	}
@@ -124,7 +124,7 @@ func TestRangesBounded(t *testing.T) {
 // pass as the digest.
 func TestSnapshotRanges(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	write(t, s, c, setKeys(3000, 10))
 	sn, err := s.Snapshot()
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 )
 
 // A cached key is invalidated even if its new value is too large to cache.
-func TestReadCacheForgetsLarge(t *testing.T) {
+func TestReadCacheInvalidatesLarge(t *testing.T) {
 	s := openTest(t, Options{CacheBytes: 4 << 20})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	large := make([]byte, 4<<10+1) // above a 1024th of the cache
 	for _, value := range [][]byte{[]byte("small"), large, []byte("small again")} {
 		write(t, s, c, func(x *Txn) error { return x.Set([]byte("k"), value, 0) })
@@ -31,12 +31,12 @@ func TestReadCacheForgetsLarge(t *testing.T) {
 // value.
 func TestReadCacheIsNotStale(t *testing.T) {
 	s := openTest(t, Options{MemTableBytes: 64 << 10, CacheBytes: 16 << 20})
-	if s.reads == nil {
+	if s.readCache == nil {
 		t.Fatal("no cache")
 	}
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	const keys = 8
-	ballast := make([]byte, s.staged.bytes+1)
+	ballast := make([]byte, s.buffer.maxBytes+1)
 	key := func(i int) []byte { return fmt.Appendf(nil, "key %d", i%keys) }
 	var applied atomic.Int64 // every write up to this i is applied; write i goes to key i%keys
 	set := func(i int) {

@@ -16,10 +16,10 @@ func (s *Store) Reclaim(ctx context.Context, room int64) error {
 	if err := s.Flush(); err != nil {
 		return err
 	}
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return fmt.Errorf("reclaim: %w", err)
 	}
-	defer s.gate.leave()
+	defer s.refs.release()
 	levels, err := s.db.SSTables()
 	if err != nil {
 		return fmt.Errorf("reclaim: %w", err)

@@ -10,7 +10,7 @@ import (
 
 // Deleting a collection of any size only marks its rows as garbage. A range deletion would force
 // the next reader to sort all range deletions again.
-func TestRemovalIsShort(t *testing.T) {
+func TestDeleteOnlyMarksGarbage(t *testing.T) {
 	s := openTest(t, Options{})
 	q := s.NewSequencer()
 	x := q.Begin(t0)
@@ -18,15 +18,15 @@ func TestRemovalIsShort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range 3 * sweepRows {
+	for i := range 3 * maxSweepPointDeletes {
 		if err := x.SetRow([]byte("large"), id, fmt.Appendf(nil, "%c%d", layout.NameElement, i), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := x.Put([]byte("large"), TypeList, body(id, 3*sweepRows), 0); err != nil {
+	if err := x.Put([]byte("large"), TypeList, body(id, 3*maxSweepPointDeletes), 0); err != nil {
 		t.Fatal(err)
 	}
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	x.Commit(c.add(x.Kind(), x.Effects()))
 	x = q.Begin(t0)
 	defer x.Abort()

@@ -59,8 +59,8 @@ func (t *Txn) raiseWatermark(id []byte, expired Result) error {
 		return t.PutResult([]byte(watermarkID), next)
 	}
 	// The row in the expiry index stays as it is.
-	row := layout.OnceRow([]byte(watermarkID))
-	t.payload.OnceOp(layout.KindSet, row, layout.AppendResult(nil, next))
-	t.once = append(t.once, ownOnce{id: watermarkID, result: next})
+	row := layout.ResultRow([]byte(watermarkID))
+	t.payload.ResultOp(layout.KindSet, row, layout.AppendResult(nil, next))
+	t.results = append(t.results, txnResult{id: watermarkID, result: next})
 	return nil
 }

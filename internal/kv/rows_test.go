@@ -18,15 +18,15 @@ import (
 )
 
 // rowsModelEntry is the expected value of a key: a string, or a collection with rows.
-type shelf struct {
+type rowsModelEntry struct {
 	text string
 	rows map[string]string // nil: a string
 	id   ID
 }
 
-type shelves map[string]shelf
+type rowsModel map[string]rowsModelEntry
 
-func (m shelves) clone() shelves {
+func (m rowsModel) clone() rowsModel {
 	c := maps.Clone(m)
 	for k, s := range c {
 		s.rows = maps.Clone(s.rows)
@@ -40,7 +40,7 @@ func body(id ID, n int) []byte {
 }
 
 // check compares every collection, forwards, backwards and row by row.
-func (m shelves) check(t *testing.T, v View, what string) {
+func (m rowsModel) check(t *testing.T, v View, what string) {
 	t.Helper()
 	for i := range 6 {
 		key := fmt.Appendf(nil, "k%d", i)
@@ -82,7 +82,7 @@ func (m shelves) check(t *testing.T, v View, what string) {
 }
 
 // change performs a random operation on a key in both the Txn and the model.
-func (m shelves) change(t *testing.T, rng *rand.Rand, x *Txn) {
+func (m rowsModel) change(t *testing.T, rng *rand.Rand, x *Txn) {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -102,7 +102,7 @@ func (m shelves) change(t *testing.T, rng *rand.Rand, x *Txn) {
 		delete(m, key)
 	case n < 7:
 		must(x.Set([]byte(key), []byte(key+"!"), 0))
-		m[key] = shelf{text: key + "!"}
+		m[key] = rowsModelEntry{text: key + "!"}
 	case n < 10:
 		to := fmt.Sprintf("k%d", rng.IntN(6))
 		if !there || to == key {
@@ -120,7 +120,7 @@ func (m shelves) change(t *testing.T, rng *rand.Rand, x *Txn) {
 		if !there || s.rows == nil {
 			id, err := x.NewID()
 			must(err)
-			s = shelf{rows: map[string]string{}, id: id}
+			s = rowsModelEntry{rows: map[string]string{}, id: id}
 			must(x.SetRow([]byte(key), id, []byte{layout.NameOwner}, []byte(key)))
 		}
 		for range 1 + rng.IntN(5) {
@@ -157,8 +157,8 @@ func testRows(t *testing.T, seed uint64) {
 	fs := crashmem.New()
 	s := openTest(t, Options{FS: fs, MemTableBytes: 64 << 10})
 	q := s.NewSequencer()
-	log := chain{t: t}
-	newest, history := shelves{}, map[wal.Position]shelves{{}: {}}
+	log := frameBuilder{t: t}
+	newest, history := rowsModel{}, map[wal.Position]rowsModel{{}: {}}
 	var frames []*wal.Frame
 	applied := 0
 	record := func(x *Txn) {
@@ -255,8 +255,8 @@ func testRows(t *testing.T, seed uint64) {
 		sweep()
 		settle()
 	}
-	if n := q.InFlight(); n != 0 || q.over.rows.Len() != 0 {
-		t.Fatalf("overlay holds %d records, %d rows after all was applied", n, q.over.rows.Len())
+	if n := q.InFlight(); n != 0 || q.overlay.rows.Len() != 0 {
+		t.Fatalf("overlay holds %d records, %d rows after all was applied", n, q.overlay.rows.Len())
 	}
 	if err := errors.Join(s.Flush(), s.Close()); err != nil {
 		t.Fatal(err)

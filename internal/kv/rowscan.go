@@ -25,15 +25,15 @@ type Rows interface {
 // RowIterator merges rows from several sources; newer versions hide older ones. It is initially
 // positioned before the first row.
 type RowIterator struct {
-	sources []rowSource // the newest first
-	on      []bool      // per source: it is on a row that was not returned yet
-	over    []bool
-	reverse bool
-	head    int // bytes before the name
-	key     []byte
-	value   []byte
-	err     error
-	leave   func()
+	sources    []rowSource // the newest first
+	positioned []bool      // per source: it is on a row that was not returned yet
+	exhausted  []bool
+	reverse    bool
+	prefixLen  int // bytes before the name
+	key        []byte
+	value      []byte
+	err        error
+	release    func()
 }
 
 // Next advances to the next row. It returns false at the end or after an error.
@@ -41,15 +41,15 @@ func (it *RowIterator) Next() bool {
 	for it.err == nil {
 		best := -1
 		for i, s := range it.sources {
-			if !it.on[i] && !it.over[i] {
-				it.on[i] = s.next()
-				it.over[i] = !it.on[i]
-				if p, ok := s.(*pebbleSource); ok && it.over[i] && p.it.Error() != nil {
+			if !it.positioned[i] && !it.exhausted[i] {
+				it.positioned[i] = s.next()
+				it.exhausted[i] = !it.positioned[i]
+				if p, ok := s.(*pebbleSource); ok && it.exhausted[i] && p.it.Error() != nil {
 					it.err = readError("walk rows", p.it.Error())
 					return false
 				}
 			}
-			if !it.on[i] {
+			if !it.positioned[i] {
 				continue
 			}
 			if best < 0 || it.before(i, best) {
@@ -61,13 +61,13 @@ func (it *RowIterator) Next() bool {
 		}
 		key, value, deleted := it.sources[best].row()
 		for i, s := range it.sources { // skip older versions
-			if it.on[i] && i != best {
+			if it.positioned[i] && i != best {
 				if other, _, _ := s.row(); bytes.Equal(other, key) {
-					it.on[i] = false
+					it.positioned[i] = false
 				}
 			}
 		}
-		it.on[best] = false // advance on the next call, so that the row stays valid
+		it.positioned[best] = false // advance on the next call, so that the row stays valid
 		if !deleted {
 			it.key, it.value = key, value
 			return true
@@ -87,7 +87,7 @@ func (it *RowIterator) before(i, j int) bool {
 }
 
 // Name returns the row's name. It is valid until the next call to Next or Close.
-func (it *RowIterator) Name() []byte { return it.key[it.head:] }
+func (it *RowIterator) Name() []byte { return it.key[it.prefixLen:] }
 
 // Value returns the row's value. It is valid until the next call to Next or Close.
 func (it *RowIterator) Value() []byte { return it.value }
@@ -98,20 +98,20 @@ func (it *RowIterator) Close() error {
 		it.err = errors.Join(it.err, s.close())
 	}
 	it.sources = nil
-	if it.leave != nil {
-		it.leave()
-		it.leave = nil
+	if it.release != nil {
+		it.release()
+		it.release = nil
 	}
 	return it.err
 }
 
 // pebbleSource is a rowSource that reads from Pebble.
 type pebbleSource struct {
-	it      *pebble.Iterator
-	reverse bool
-	calls   int // number of calls to next
-	from    []byte
-	litter  *litter
+	it         *pebble.Iterator
+	reverse    bool
+	calls      int // number of calls to next
+	from       []byte
+	tombstones *tombstoneStats
 }
 
 func (s *pebbleSource) next() bool {
@@ -134,7 +134,7 @@ func (s *pebbleSource) row() (key, value []byte, deleted bool) {
 
 func (s *pebbleSource) close() error {
 	stats := s.it.Stats()
-	s.litter.add(s.from, stats.ForwardStepCount[pebble.InternalIterCall]+stats.ReverseStepCount[pebble.InternalIterCall]-s.calls)
+	s.tombstones.add(s.from, stats.ForwardStepCount[pebble.InternalIterCall]+stats.ReverseStepCount[pebble.InternalIterCall]-s.calls)
 	if err := s.it.Close(); err != nil {
 		return readError("walk rows", err)
 	}
@@ -144,27 +144,27 @@ func (s *pebbleSource) close() error {
 // scan iterates over the applied state, overlaid with the trees in over (newest first). r is a
 // snapshot, or nil for the latest state.
 func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree) *RowIterator {
-	it := &RowIterator{reverse: rows.reverse, head: head}
-	if it.err = s.enter(); it.err != nil {
+	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
+	if it.err = s.acquire(); it.err != nil {
 		return it
 	}
-	it.leave = s.gate.leave
+	it.release = s.refs.release
 	if r == nil {
-		r, over = s.db, append(over, s.staged.trees()...) // capture the write buffer first, so that a concurrent drain cannot hide rows
+		r, over = s.db, append(over, s.buffer.trees()...) // capture the write buffer first, so that a concurrent drain cannot hide rows
 	}
 	for _, tree := range over {
 		if tree != nil && tree.Len() > 0 {
 			it.sources = append(it.sources, newTreeSource(tree, rows))
 		}
 	}
-	s.compactions.Read(compactions.RangeReadPrice)
+	s.compactions.RecordRead(compactions.RangeReadCost)
 	base, err := r.NewIter(&pebble.IterOptions{LowerBound: rows.from, UpperBound: rows.to})
 	if err != nil {
 		it.err = readError("walk rows", err)
 		return it
 	}
-	it.sources = append(it.sources, &pebbleSource{it: base, reverse: rows.reverse, from: rows.from, litter: &s.litter})
-	it.on, it.over = make([]bool, len(it.sources)), make([]bool, len(it.sources))
+	it.sources = append(it.sources, &pebbleSource{it: base, reverse: rows.reverse, from: rows.from, tombstones: &s.tombstones})
+	it.positioned, it.exhausted = make([]bool, len(it.sources)), make([]bool, len(it.sources))
 	return it
 }
 
@@ -177,11 +177,11 @@ func rangeOf(id ID, from, to []byte, reverse bool) (rowRange, int) {
 
 // row appends the latest applied value of a row to buf.
 func (s *Store) row(key, buf []byte) (value []byte, ok bool, err error) {
-	value, present, known := s.staged.get(key, buf)
+	value, present, known := s.buffer.get(key, buf)
 	if known {
 		return value, present, nil
 	}
-	s.compactions.Read(1)
+	s.compactions.RecordRead(1)
 	return pebbleRow(s.db, key, buf)
 }
 

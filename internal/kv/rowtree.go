@@ -22,7 +22,7 @@ type rowValue struct {
 func newRowTree() *rowTree { return btreemap.New[[]byte, rowValue](16, bytes.Compare) }
 
 // clearUserRows removes all rows except scripts, which survive a Clear.
-func clearUsers(t *rowTree) {
+func clearUserRows(t *rowTree) {
 	var scripts []treeRow
 	t.AscendFunc(btreemap.GE([]byte{byte(layout.RowScript)}), btreemap.LT([]byte{byte(layout.RowScript) + 1}), func(key []byte, v rowValue) bool {
 		scripts = append(scripts, treeRow{key, v})
@@ -51,12 +51,12 @@ type rowSource interface {
 // treeSource is a rowSource that reads a tree, which must not change meanwhile. It fetches rows in
 // batches to amortize the cost of seeking.
 type treeSource struct {
-	tree *rowTree
-	rows rowRange
-	lot  []treeRow
-	few  [2]treeRow // most scans need only the first row or two
-	at   int
-	over bool
+	tree       *rowTree
+	rows       rowRange
+	batch      []treeRow
+	firstBatch [2]treeRow // most scans need only the first row or two
+	at         int
+	exhausted  bool
 }
 
 type treeRow struct {
@@ -64,37 +64,37 @@ type treeRow struct {
 	rowValue
 }
 
-const treeLot = 32
+const treeBatchSize = 32
 
 func newTreeSource(tree *rowTree, r rowRange) *treeSource { return &treeSource{tree: tree, rows: r} }
 
 func (s *treeSource) next() bool {
-	if s.at++; s.at < len(s.lot) {
+	if s.at++; s.at < len(s.batch) {
 		return true
 	}
-	if s.over {
+	if s.exhausted {
 		return false
 	}
-	switch cap(s.lot) {
+	switch cap(s.batch) {
 	case 0:
-		s.lot = s.few[:]
-	case len(s.few):
-		s.lot = make([]treeRow, treeLot)
+		s.batch = s.firstBatch[:]
+	case len(s.firstBatch):
+		s.batch = make([]treeRow, treeBatchSize)
 	}
 	take := func(key []byte, v rowValue) bool {
-		s.lot = append(s.lot, treeRow{key, v})
-		return len(s.lot) < cap(s.lot)
+		s.batch = append(s.batch, treeRow{key, v})
+		return len(s.batch) < cap(s.batch)
 	}
-	if s.lot = s.lot[:0]; s.rows.reverse {
+	if s.batch = s.batch[:0]; s.rows.reverse {
 		s.tree.DescendFunc(btreemap.LT(s.rows.to), btreemap.GE(s.rows.from), take)
 	} else {
 		s.tree.AscendFunc(btreemap.GE(s.rows.from), btreemap.LT(s.rows.to), take)
 	}
 	s.at = 0
-	if s.over = len(s.lot) < cap(s.lot); s.over {
-		return len(s.lot) > 0
+	if s.exhausted = len(s.batch) < cap(s.batch); s.exhausted {
+		return len(s.batch) > 0
 	}
-	last := s.lot[len(s.lot)-1].key
+	last := s.batch[len(s.batch)-1].key
 	if s.rows.reverse {
 		s.rows.to = last
 	} else {
@@ -104,7 +104,7 @@ func (s *treeSource) next() bool {
 }
 
 func (s *treeSource) row() (key, value []byte, deleted bool) {
-	r := &s.lot[s.at]
+	r := &s.batch[s.at]
 	return r.key, r.value, r.deleted
 }
 

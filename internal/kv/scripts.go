@@ -11,7 +11,7 @@ import (
 
 // MaxEvictableScripts limits the number of scripts that are not permanent. Beyond it, the oldest
 // one is evicted.
-const KeptScripts = 500
+const MaxEvictableScripts = 500
 
 // Script returns the source of a script, or false if it is unknown. The source is valid until the
 // next call.
@@ -41,14 +41,14 @@ func (t *Txn) Script(sha [layout.SHABytes]byte) (source []byte, ok bool, err err
 
 // CanStoreScripts reports whether StoreScript is allowed. It is not while some node cannot read the
 // record format.
-func (t *Txn) MayKeepScripts() bool {
-	return t.two || t.q.two || t.q.allow == nil || t.q.allow() == nil
+func (t *Txn) CanStoreScripts() bool {
+	return t.formatV2 || t.q.formatV2 || t.q.formatGate == nil || t.q.formatGate() == nil
 }
 
 // StoreScript stores a script in the state, either permanently or subject to MaxEvictableScripts.
-func (t *Txn) KeepScript(sha [layout.SHABytes]byte, source []byte, forGood bool) error {
+func (t *Txn) StoreScript(sha [layout.SHABytes]byte, source []byte, permanent bool) error {
 	number := ID(0)
-	if !forGood {
+	if !permanent {
 		var err error
 		if number, err = t.NewID(); err != nil {
 			return err
@@ -82,7 +82,7 @@ func (t *Txn) dropOldest() error {
 		if n++; number < least {
 			oldest, least = row, number
 		}
-	}); err != nil || n < KeptScripts {
+	}); err != nil || n < MaxEvictableScripts {
 		return err
 	}
 	return t.deleteRaw(oldest)

@@ -9,10 +9,10 @@ import (
 )
 
 // An in-flight FLUSHALL does not hide an in-flight script from the same record or an earlier one.
-func TestScriptsStayInAFlush(t *testing.T) {
+func TestScriptsSurviveFlushAll(t *testing.T) {
 	s := openTest(t, Options{})
 	q := s.NewSequencer()
-	log := chain{t: t}
+	log := frameBuilder{t: t}
 	record := func(fn func(x *Txn) error) {
 		t.Helper()
 		x := q.Begin(time.UnixMilli(1))
@@ -40,12 +40,12 @@ func TestScriptsStayInAFlush(t *testing.T) {
 			t.Fatalf("%d scripts are known, want %d", n, want)
 		}
 	}
-	record(func(x *Txn) error { return x.KeepScript(one, []byte("return 1"), true) })
+	record(func(x *Txn) error { return x.StoreScript(one, []byte("return 1"), true) })
 	record(func(x *Txn) error {
 		if err := x.Set([]byte("k"), []byte("v"), 0); err != nil {
 			return err
 		}
-		if err := x.KeepScript(two, []byte("return 2"), true); err != nil {
+		if err := x.StoreScript(two, []byte("return 2"), true); err != nil {
 			return err
 		}
 		return x.Clear()

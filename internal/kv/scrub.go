@@ -12,12 +12,12 @@ import (
 // block. Tables that a compaction removes meanwhile are skipped. Scrub returns ErrCorrupt for the
 // first damaged table, or the error from pace or ctx.
 func (s *Store) Scrub(ctx context.Context, pace func(context.Context, int) error) error {
-	if err := s.enter(); err != nil {
+	if err := s.acquire(); err != nil {
 		return fmt.Errorf("scrub: %w", err)
 	}
 	v := verifier{ctx: ctx, fs: s.o.FS, dir: s.o.Dir, db: s.db}
 	tables, err := v.tables()
-	s.gate.leave() // the files are read directly, so a long scrub blocks nothing
+	s.refs.release() // the files are read directly, so a long scrub blocks nothing
 	if err != nil {
 		return fmt.Errorf("scrub: %w", err)
 	}

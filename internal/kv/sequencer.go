@@ -17,21 +17,21 @@ import (
 // the records in flight. A Store has at most one. Callers of its methods, and of those of its Txn,
 // must hold the group's sequencer lock.
 type Sequencer struct {
-	s       *Store
-	over    overlay
-	recent  *cache.Recent
-	sieve   cache.Sieve
-	keys    [layout.Spaces]int64 // key counts, including records in flight
-	places  layout.Places        // including records in flight
-	next    ID                   // next collection ID, including records in flight
-	two     bool                 // a KindEffects2 record has been written
-	allow   func() error
-	wasted  bool      // unreferenced collections may exist
-	uploads []*Upload // uploads whose rows no key owns yet
-	txn     Txn
-	few     int64  // most keys that FlushDB deletes individually
-	swept   []byte // last row that Abandoned returned; nil restarts the scan
-	touched func(db int, key []byte, how Touch)
+	s               *Store
+	overlay         overlay
+	metaCache       *cache.MetaCache
+	bloom           cache.BloomFilter
+	keys            [layout.Keyspaces]int64 // key counts, including records in flight
+	mapping         layout.DBMapping        // including records in flight
+	next            ID                      // next collection ID, including records in flight
+	formatV2        bool                    // a KindEffects2 record has been written
+	formatGate      func() error
+	mayHaveGarbage  bool      // unreferenced collections may exist
+	uploads         []*Upload // uploads whose rows no key owns yet
+	txn             Txn
+	maxPointDeletes int64  // most keys that FlushDB deletes individually
+	abandonedCursor []byte // last row that Abandoned returned; nil restarts the scan
+	onTouch         func(db int, key []byte, how Touch)
 
 	expiring, expiringOthers, expiringFields, expiringResults expiryIndex
 }
@@ -39,16 +39,16 @@ type Sequencer struct {
 // A Sequencer's MetaCache takes a fraction of CacheBytes in addition to the read caches. The
 // maximum is enough for 1.8 million keys.
 const (
-	recentShare    = 4
-	maxRecentBytes = 14 << 20
+	metaCacheDivisor  = 4
+	maxMetaCacheBytes = 14 << 20
 )
 
 // NewSequencer starts evaluating writes. The whole log must have been applied, and from now on nothing may be applied
 // that did not pass through the Sequencer (epoch starts and marks excepted, which change no keys).
 func (s *Store) NewSequencer() *Sequencer {
-	q := &Sequencer{s: s, over: newOverlay(), recent: cache.NewRecent(min(s.o.CacheBytes/recentShare, maxRecentBytes)), keys: s.counts(), places: *s.places.Load(), next: ID(s.next.Load()), two: s.two.Load(), wasted: s.two.Load(), few: emptiedKeys,
-		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowOnceExpiry}}
-	q.txn.q, q.sieve = q, cache.Sieve{Least: sieveLeast, Limit: s.o.CacheBytes / sieveShare}
+	q := &Sequencer{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), mayHaveGarbage: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes,
+		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowResultExpiry}}
+	q.txn.q, q.bloom = q, cache.BloomFilter{MinKeys: bloomMinKeys, MaxBytes: s.o.CacheBytes / bloomDivisor}
 	s.clock.reset()
 	s.scripts.Store(s.applied.Load())
 	return q
@@ -56,12 +56,12 @@ func (s *Store) NewSequencer() *Sequencer {
 
 // OnTouch sets the hook that Txn.Commit calls for each changed key, and with a nil key for a change
 // to a whole database. WATCH and blocking commands use it. key is valid only during the call.
-func (q *Sequencer) Touched(fn func(db int, key []byte, how Touch)) { q.touched = fn }
+func (q *Sequencer) OnTouch(fn func(db int, key []byte, how Touch)) { q.onTouch = fn }
 
 // SetFormatGate sets a check that runs before the first KindEffects2 record is written. If it
 // returns an error, the record is rejected. Once such a record exists, older versions cannot read
 // the state or the log.
-func (q *Sequencer) Allow(fn func() error) { q.allow = fn }
+func (q *Sequencer) SetFormatGate(fn func() error) { q.formatGate = fn }
 
 // Begin starts the evaluation of one record at time now. Commit or Abort must end it before the next Begin.
 func (q *Sequencer) Begin(now time.Time) *Txn {
@@ -70,43 +70,45 @@ func (q *Sequencer) Begin(now time.Time) *Txn {
 		panic("kv: Begin while another record is being evaluated")
 	}
 	t.begin(now)
-	q.tendSieve()
+	q.maintainBloom()
 	return t
 }
 
 // Applied notifies the Sequencer that Apply has returned for every record up to lsn.
-func (q *Sequencer) Applied(lsn wal.LSN) { q.over.drop(lsn) }
+func (q *Sequencer) Applied(lsn wal.LSN) { q.overlay.drop(lsn) }
 
 // InFlight returns the number of records in the overlay that are not applied yet.
-func (q *Sequencer) InFlight() int { return len(q.over.flights) - q.over.head }
+func (q *Sequencer) InFlight() int { return len(q.overlay.inflight) - q.overlay.head }
 
 // keyInFlight reports whether a record in flight changes the given meta row.
-func (q *Sequencer) flying(row []byte) bool { return q.over.keys.get(row, q.recent.Hash(row)) != nil }
+func (q *Sequencer) keyInFlight(row []byte) bool {
+	return q.overlay.keys.get(row, q.metaCache.Hash(row)) != nil
+}
 
 // Expired returns the meta rows of up to limit keys, from all databases, that have expired at now
 // according to the applied state. It skips keys that a record in flight has changed. The rows are
 // only candidates: Txn.DeleteExpired checks again.
 func (q *Sequencer) Expired(now time.Time, limit int) (rows [][]byte, err error) {
-	if q.over.cleared != 0 {
+	if q.overlay.cleared != 0 {
 		return nil, nil
 	}
 	for _, x := range []*expiryIndex{&q.expiring, &q.expiringOthers} {
-		names, failed := q.due(x, now, limit-len(rows), func(name []byte) bool { return q.flying(layout.ExpiringRow(x.index, name)) })
+		names, failed := q.scanExpired(x, now, limit-len(rows), func(name []byte) bool { return q.keyInFlight(layout.ExpiringRow(x.index, name)) })
 		err = errors.Join(err, failed)
 		for _, name := range names {
 			rows = append(rows, layout.ExpiringRow(x.index, name))
 		}
 	}
-	for p := range q.over.keys.all {
+	for p := range q.overlay.keys.all {
 		if p.entry.ExpireAt != 0 && !p.deleted {
-			q.expires(layout.Row(p.row[0]), p.entry.ExpireAt)
+			q.trackExpiry(layout.Row(p.row[0]), p.entry.ExpireAt)
 		}
 	}
 	return rows, err
 }
 
 // trackExpiry lowers the earliest known expiry time for meta rows of the given class.
-func (q *Sequencer) expires(class layout.Row, at int64) {
+func (q *Sequencer) trackExpiry(class layout.Row, at int64) {
 	x := &q.expiring
 	if class == layout.RowOtherKey {
 		x = &q.expiringOthers
@@ -136,36 +138,36 @@ type expiryIndex struct {
 // nothing expires, there is one scan per such interval. It is short because each renewal of a TTL,
 // as for a session, leaves a tombstone, and a scan must skip all tombstones up to the next live
 // row.
-const dueAhead = 1000
+const expiryLookahead = 1000
 
 // scanExpired returns up to limit names from an expiry index that have expired at now and that no
 // record in flight changes. It reads nothing before the time x.soonest.
-func (q *Sequencer) due(x *expiryIndex, now time.Time, limit int, flying func([]byte) bool) ([][]byte, error) {
+func (q *Sequencer) scanExpired(x *expiryIndex, now time.Time, limit int, inFlight func([]byte) bool) ([][]byte, error) {
 	nowMs := now.UnixMilli()
 	if x.soonest > nowMs || limit <= 0 {
 		return nil, nil
 	}
-	if err := q.s.enter(); err != nil {
+	if err := q.s.acquire(); err != nil {
 		return nil, fmt.Errorf("scan expiry index: %w", err)
 	}
-	defer q.s.gate.leave()
-	if err := q.s.settle(); err != nil {
+	defer q.s.refs.release()
+	if err := q.s.drainBuffer(); err != nil {
 		return nil, fmt.Errorf("scan expiry index: %w", err)
 	}
 	row := func(at int64) []byte { return binary.BigEndian.AppendUint64([]byte{byte(x.index)}, uint64(at)) }
-	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: row(x.soonest), UpperBound: row(nowMs + dueAhead)})
+	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: row(x.soonest), UpperBound: row(nowMs + expiryLookahead)})
 	if err != nil {
 		return nil, readError("scan expiry index", err)
 	}
 	var names [][]byte
-	x.soonest = nowMs + dueAhead
+	x.soonest = nowMs + expiryLookahead
 	for ok := it.First(); ok && len(names) < limit; ok = it.Next() {
 		at, name := layout.SplitExpiryRow(it.Key())
 		x.soonest = min(x.soonest, at) // start the next scan here, after the tombstones
 		if at > nowMs {
 			break
 		}
-		if !flying(name) {
+		if !inFlight(name) {
 			names = append(names, append([]byte(nil), name...))
 		}
 	}

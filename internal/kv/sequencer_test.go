@@ -16,12 +16,12 @@ type seq struct {
 	t testing.TB
 	s *Store
 	q *Sequencer
-	c chain
+	c frameBuilder
 }
 
 func newSeq(t testing.TB) *seq {
 	s := openTest(t, Options{})
-	return &seq{t: t, s: s, q: s.NewSequencer(), c: chain{t: t}}
+	return &seq{t: t, s: s, q: s.NewSequencer(), c: frameBuilder{t: t}}
 }
 
 func (q *seq) record(now time.Time, fn func(x *Txn)) {
@@ -185,7 +185,7 @@ func TestExpiryInFlight(t *testing.T) {
 func TestTouched(t *testing.T) {
 	q := newSeq(t)
 	var got []string
-	q.q.Touched(func(db int, key []byte, how Touch) { got = append(got, fmt.Sprintf("%d %s %d", db, key, how)) })
+	q.q.OnTouch(func(db int, key []byte, how Touch) { got = append(got, fmt.Sprintf("%d %s %d", db, key, how)) })
 	q.record(t0, func(x *Txn) { mustSet(t, x, "a", "1", 0); mustSet(t, x, "b", "1", 0); mustSet(t, x, "a", "2", 0) })
 	q.record(t0, func(x *Txn) { _, _ = x.Delete([]byte("none")); _, _ = x.Delete([]byte("b")) })
 	x := q.q.Begin(t0)
@@ -300,7 +300,7 @@ func TestRecordLimit(t *testing.T) {
 // A pinned view reads all keys from the same state.
 func TestPin(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	put := func(v string) {
 		write(t, s, c, func(x *Txn) error { mustSet(t, x, "a", v, 0); mustSet(t, x, "b"+v, v, 0); return nil })
 	}

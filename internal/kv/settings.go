@@ -15,7 +15,7 @@ func (t *Txn) Setting(name string) (value string, ok bool, err error) {
 }
 
 // StoreSetting stores a setting in the state.
-func (t *Txn) KeepSetting(name, value string) error {
+func (t *Txn) StoreSetting(name, value string) error {
 	return t.setRaw(layout.SettingRow(name), append([]byte{0}, value...))
 }
 

@@ -13,16 +13,16 @@ import (
 // The Bloom filter is sized for at least bloomMinKeys keys. Each of its bit arrays takes at most
 // CacheBytes/bloomDivisor bytes.
 const (
-	sieveLeast = 256 << 10
-	sieveShare = 32
+	bloomMinKeys = 256 << 10
+	bloomDivisor = 32
 )
 
 // maintainBloom starts or completes a rebuild of the Bloom filter when needed. It must be called
 // before the current record changes anything.
-func (q *Sequencer) tendSieve() {
-	if q.sieve.Due() && q.sieve.Tend(q.txn.total(), q.walkKeys) {
-		for p := range q.over.keys.all {
-			q.sieve.Add(p.hash)
+func (q *Sequencer) maintainBloom() {
+	if q.bloom.NeedsMaintenance() && q.bloom.Maintain(q.txn.total(), q.walkKeys) {
+		for p := range q.overlay.keys.all {
+			q.bloom.Add(p.hash)
 		}
 	}
 }
@@ -30,10 +30,10 @@ func (q *Sequencer) tendSieve() {
 // walkKeys calls found for every applied key. Writes continue meanwhile.
 func (q *Sequencer) walkKeys(found func(cache.Hash)) (err error) {
 	defer procs.Busy()()
-	err = q.s.settle()
+	err = q.s.drainBuffer()
 	for _, class := range []layout.Row{layout.RowKey, layout.RowOtherKey} {
 		for from := []byte{byte(class)}; from != nil && err == nil; {
-			from, err = q.walkSome(from, []byte{byte(class) + 1}, found)
+			from, err = q.walkKeyBatch(from, []byte{byte(class) + 1}, found)
 		}
 	}
 	return err
@@ -41,22 +41,22 @@ func (q *Sequencer) walkKeys(found func(cache.Hash)) (err error) {
 
 // keysPerIterator limits the keys that walkKeys reads with one iterator, because an open iterator
 // blocks Close and pins obsolete files.
-const walkedAtOnce = 4096
+const keysPerIterator = 4096
 
 // walkKeyBatch reads up to keysPerIterator keys. It returns the key at which to resume, or nil at
 // the end.
-func (q *Sequencer) walkSome(from, to []byte, found func(cache.Hash)) (next []byte, err error) {
-	if err := q.s.enter(); err != nil {
+func (q *Sequencer) walkKeyBatch(from, to []byte, found func(cache.Hash)) (next []byte, err error) {
+	if err := q.s.acquire(); err != nil {
 		return nil, err
 	}
-	defer q.s.gate.leave()
+	defer q.s.refs.release()
 	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return nil, err
 	}
 	ok := it.First()
-	for n := 0; ok && n < walkedAtOnce; n, ok = n+1, it.Next() {
-		found(q.recent.Hash(it.Key()))
+	for n := 0; ok && n < keysPerIterator; n, ok = n+1, it.Next() {
+		found(q.metaCache.Hash(it.Key()))
 	}
 	if ok {
 		next = bytes.Clone(it.Key())

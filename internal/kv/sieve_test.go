@@ -13,10 +13,10 @@ import (
 
 // The Bloom filter rejects most missing keys and has no false negatives, whether a key was in
 // Pebble, buffered or in flight when a rebuild began, or was written later.
-func TestSieve(t *testing.T) {
+func TestBloomFilter(t *testing.T) {
 	s := openTest(t, Options{})
-	q, log, rng := s.NewSequencer(), chain{t: t}, rand.New(rand.NewPCG(1, 2))
-	q.sieve.Least, q.recent = 64, cache.NewRecent(0) // a normal MetaCache would answer for all keys
+	q, log, rng := s.NewSequencer(), frameBuilder{t: t}, rand.New(rand.NewPCG(1, 2))
+	q.bloom.MinKeys, q.metaCache = 64, cache.NewMetaCache(0) // a normal MetaCache would answer for all keys
 	type name struct{ db, n int }
 	there, flying, asked, spared := map[name]bool{}, []*wal.Frame(nil), 0, 0
 	for step := range 20_000 {
@@ -24,7 +24,7 @@ func TestSieve(t *testing.T) {
 		key, x := fmt.Append(nil, k.n), q.Begin(t0)
 		x.Use(k.db)
 		if !there[k] {
-			if asked++; q.sieve.Lacks(q.recent.Hash(x.of(key))) {
+			if asked++; q.bloom.DefinitelyAbsent(q.metaCache.Hash(x.metaRow(key))) {
 				spared++
 			}
 		}
@@ -53,7 +53,7 @@ func TestSieve(t *testing.T) {
 		runtime.Gosched() // let the rebuild run
 		if step%100 == 0 {
 			for range len(there) {
-				q.sieve.Missed()
+				q.bloom.RecordMiss()
 			}
 		}
 	}
@@ -63,10 +63,10 @@ func TestSieve(t *testing.T) {
 }
 
 // A rebuild covers more keys than one iterator reads, and a failed rebuild installs no filter.
-func TestSieveWalk(t *testing.T) {
+func TestBloomFilterRebuild(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &clerk{chain{t: t}, s, s.NewSequencer()}
-	const keys = 2*walkedAtOnce + 1
+	c := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
+	const keys = 2*keysPerIterator + 1
 	c.do(func(x *Txn) (err error) {
 		for i := 0; i < keys && err == nil; i++ {
 			err = x.Set(fmt.Append(nil, i), nil, 0)
@@ -80,12 +80,12 @@ func TestSieveWalk(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	sieve := cache.Sieve{Least: 64, Limit: 1 << 10}
-	for sieve.Tend(0, c.q.walkKeys); sieve.Due(); runtime.Gosched() {
-		sieve.Tend(0, c.q.walkKeys)
+	sieve := cache.BloomFilter{MinKeys: 64, MaxBytes: 1 << 10}
+	for sieve.Maintain(0, c.q.walkKeys); sieve.NeedsMaintenance(); runtime.Gosched() {
+		sieve.Maintain(0, c.q.walkKeys)
 	}
 	for h := range found {
-		if sieve.Lacks(h) {
+		if sieve.DefinitelyAbsent(h) {
 			t.Fatal("the filter of a walk that failed hides a key")
 		}
 	}

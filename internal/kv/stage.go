@@ -21,11 +21,11 @@ import (
 //
 // A point read checks them in that order. Any other read of Pebble (range scan, snapshot,
 // checkpoint) must call Store.drainBuffer first.
-type staging struct {
-	seed       maphash.Seed
-	operations int         // capacity of a stage in operations
-	bytes      int         // capacity of a stage in bytes
-	some       atomic.Bool // false if all visible effects are in Pebble
+type writeBuffer struct {
+	seed     maphash.Seed
+	maxOps   int         // capacity of a stage in operations
+	maxBytes int         // capacity of a stage in bytes
+	nonEmpty atomic.Bool // false if all visible effects are in Pebble
 
 	mu struct {
 		sync.RWMutex // held only briefly
@@ -34,16 +34,16 @@ type staging struct {
 	}
 
 	// The following fields are protected by Store.apply.
-	drained chan struct{} // closed when the latest drain completes; nil before the first
-	turns   uint64        // number of drains started
-	spare   *stage        // nil until the first drain
+	drained   chan struct{} // closed when the latest drain completes; nil before the first
+	rotations uint64        // number of drains started
+	spare     *stage        // nil until the first drain
 }
 
 const (
 	stageOperations = 16384
 	stageBytes      = 2 << 20
 	// minOpBytes is the approximate minimum size of an operation.
-	stageLeast = 16
+	minOpBytes = 16
 )
 
 // stage is one half of the write buffer: a Pebble batch under construction, and an index of the
@@ -51,14 +51,14 @@ const (
 type stage struct {
 	buf   []byte // space for the batch header, then operations in LSN order
 	index []uint64
-	after gathered // the state after the operations; protected by Store.apply
-	rows  *rowTree // collection rows in key order; nil if there are none
+	after applyBatch // the state after the operations; protected by Store.apply
+	rows  *rowTree   // collection rows in key order; nil if there are none
 }
 
-func newStaging(bytes int) *staging {
-	g := &staging{seed: maphash.MakeSeed(), bytes: min(bytes, stageBytes)}
-	g.operations = min(g.bytes/stageLeast, stageOperations)
-	g.mu.fills = newStage(g.operations)
+func newWriteBuffer(bytes int) *writeBuffer {
+	g := &writeBuffer{seed: maphash.MakeSeed(), maxBytes: min(bytes, stageBytes)}
+	g.maxOps = min(g.maxBytes/minOpBytes, stageOperations)
+	g.mu.fills = newStage(g.maxOps)
 	return g
 }
 
@@ -72,21 +72,21 @@ func newStage(operations int) *stage {
 
 // accepts reports whether ops should be buffered. They go directly to Pebble if they are a large
 // batch already, or include a Clear or a mark.
-func (g *staging) takes(ops []byte, after *gathered) bool {
-	return len(ops) <= g.bytes && int(after.n) <= g.operations && !after.clears && len(after.marks) == 0
+func (g *writeBuffer) accepts(ops []byte, after *applyBatch) bool {
+	return len(ops) <= g.maxBytes && int(after.n) <= g.maxOps && !after.clears && len(after.marks) == 0
 }
 
 // full reports whether the filling stage has too little space for ops.
-func (g *staging) full(ops []byte, n uint32) bool {
+func (g *writeBuffer) full(ops []byte, n uint32) bool {
 	st := g.mu.fills
-	return len(st.buf)+len(ops) > layout.BatchHeader+g.bytes || int(st.after.n+n) > g.operations
+	return len(st.buf)+len(ops) > layout.BatchHeader+g.maxBytes || int(st.after.n+n) > g.maxOps
 }
 
 // add makes ops visible.
-func (g *staging) add(ops []byte, after *gathered) {
+func (g *writeBuffer) add(ops []byte, after *applyBatch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.some.Store(true)
+	g.nonEmpty.Store(true)
 	st := g.mu.fills
 	at := len(st.buf)
 	st.buf = append(st.buf, ops...)
@@ -99,19 +99,19 @@ func (g *staging) add(ops []byte, after *gathered) {
 		hash := maphash.Bytes(g.seed, op.Key)
 		*st.slot(hash, op.Key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
 		if c := layout.Row(op.Key[0]); c == layout.RowCollection || c == layout.RowGarbage || c == layout.RowScript {
-			st.order(op)
+			st.addToTree(op)
 		}
 		rest = next
 	}
 	n := st.after.n + after.n
-	counts, nexts := st.after.counts|after.counts, st.after.nexts || after.nexts
+	counts, nexts := st.after.counts|after.counts, st.after.nextChanged || after.nextChanged
 	st.after = *after
-	st.after.n, st.after.counts, st.after.nexts = n, counts, nexts
+	st.after.n, st.after.counts, st.after.nextChanged = n, counts, nexts
 }
 
 // addToTree makes a collection row visible to scans. It copies the row, because a scan can outlive
 // the stage.
-func (st *stage) order(op layout.Operation) {
+func (st *stage) addToTree(op layout.Operation) {
 	if st.rows == nil {
 		st.rows = newRowTree()
 	}
@@ -121,8 +121,8 @@ func (st *stage) order(op layout.Operation) {
 }
 
 // trees returns immutable copies of the buffered collection rows, newest first.
-func (g *staging) trees() []*rowTree {
-	if !g.some.Load() {
+func (g *writeBuffer) trees() []*rowTree {
+	if !g.nonEmpty.Load() {
 		return nil
 	}
 	g.mu.Lock()
@@ -155,8 +155,8 @@ func (st *stage) at(slot uint64) layout.Operation {
 }
 
 // get appends the buffered value of row to buf. If known is false, the caller must read Pebble.
-func (g *staging) get(row, buf []byte) (value []byte, present, known bool) {
-	if !g.some.Load() {
+func (g *writeBuffer) get(row, buf []byte) (value []byte, present, known bool) {
+	if !g.nonEmpty.Load() {
 		return buf, false, false
 	}
 	hash := maphash.Bytes(g.seed, row)
@@ -176,21 +176,21 @@ func (g *staging) get(row, buf []byte) (value []byte, present, known bool) {
 
 // rotate switches to the other stage and returns the previous one, which the caller must drain. No
 // drain may be in progress.
-func (g *staging) turnOver() *stage {
+func (g *writeBuffer) rotate() *stage {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.spare == nil {
-		g.spare = newStage(g.operations)
+		g.spare = newStage(g.maxOps)
 	}
 	g.mu.drains, g.mu.fills = g.mu.fills, g.spare
 	g.spare = g.mu.drains
 	g.drained = make(chan struct{})
-	g.turns++
+	g.rotations++
 	return g.mu.drains
 }
 
 // draining reports whether a stage is being written to Pebble.
-func (g *staging) draining() bool {
+func (g *writeBuffer) draining() bool {
 	if g.drained == nil {
 		return false
 	}
@@ -204,14 +204,14 @@ func (g *staging) draining() bool {
 
 // finishDrain resets the draining stage once it is in Pebble. The stage reuses buf for its next
 // operations.
-func (g *staging) empty(buf []byte) {
+func (g *writeBuffer) finishDrain(buf []byte) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st := g.mu.drains
 	g.mu.drains = nil
 	st.buf = append(buf[:0], make([]byte, layout.BatchHeader)...)
 	clear(st.index)
-	st.after, st.rows = gathered{}, nil
-	g.some.Store(len(g.mu.fills.buf) > layout.BatchHeader)
+	st.after, st.rows = applyBatch{}, nil
+	g.nonEmpty.Store(len(g.mu.fills.buf) > layout.BatchHeader)
 	close(g.drained)
 }

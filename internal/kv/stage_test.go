@@ -10,13 +10,13 @@ import (
 
 // The write buffer returns the latest value of a row while its stage fills or drains. Rows that
 // were never added, or are already drained, are unknown.
-func TestStaging(t *testing.T) {
+func TestWriteBuffer(t *testing.T) {
 	type value struct {
 		text    string
 		present bool
 	}
 	rng := rand.New(rand.NewPCG(5, 6))
-	g := newStaging(8 << 10)
+	g := newWriteBuffer(8 << 10)
 	fills, drains := map[string]value{}, map[string]value{}
 	turns := 0
 	for range 50_000 {
@@ -36,15 +36,15 @@ func TestStaging(t *testing.T) {
 		ops := p.Buf[layout.PayloadHead:]
 		if g.full(ops, p.N) {
 			if len(drains) > 0 {
-				g.empty(g.mu.drains.buf)
+				g.finishDrain(g.mu.drains.buf)
 			}
-			if st := g.turnOver(); int(st.after.n) > g.operations || len(st.buf) > g.bytes+layout.BatchHeader {
+			if st := g.rotate(); int(st.after.n) > g.maxOps || len(st.buf) > g.maxBytes+layout.BatchHeader {
 				t.Fatalf("a stage of %d operations, %d bytes", st.after.n, len(st.buf))
 			}
 			fills, drains = map[string]value{}, fills
 			turns++
 		}
-		g.add(ops, &gathered{n: p.N})
+		g.add(ops, &applyBatch{n: p.N})
 		for k, v := range next {
 			fills[k] = v
 		}
@@ -68,21 +68,21 @@ func TestStaging(t *testing.T) {
 	if turns < 100 {
 		t.Errorf("turned over %d times: the test is of no use", turns)
 	}
-	if g.empty(g.mu.drains.buf); !g.some.Load() {
+	if g.finishDrain(g.mu.drains.buf); !g.nonEmpty.Load() {
 		t.Error("what fills counts as nothing")
 	}
-	g.turnOver()
-	if g.empty(g.mu.drains.buf); g.some.Load() {
+	g.rotate()
+	if g.finishDrain(g.mu.drains.buf); g.nonEmpty.Load() {
 		t.Error("nothing counts as something")
 	}
 }
 
 // Range scans and snapshots see buffered writes, and a flush makes those writes survive a restart.
-func TestSettle(t *testing.T) {
+func TestDrainBuffer(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	write(t, s, c, setKeys(10, 10))
-	if !s.staged.some.Load() {
+	if !s.buffer.nonEmpty.Load() {
 		t.Fatal("nothing is staged")
 	}
 	v := s.View(t0)

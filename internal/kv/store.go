@@ -23,35 +23,35 @@ import (
 type Store struct {
 	o      Options
 	db     *pebble.DB
-	gate   *gate
+	refs   *refGuard
 	health *health
 
-	compactions *compactions.Scheduler
-	orders      *orders
-	watch       io.Closer // stops the disk health checks
+	compactions       *compactions.Scheduler
+	manualCompactions *compactionQueue
+	diskChecks        io.Closer // stops the disk health checks
 
-	applied atomic.Pointer[wal.Position]
-	keys    [layout.Spaces]atomic.Int64   // applied key counts (rows 00 'n')
-	places  atomic.Pointer[layout.Places] // applied row 00 'd'; nil while it changes
-	next    atomic.Uint64                 // next collection ID (applied row 00 'i')
-	two     atomic.Bool                   // a record of KindEffects2 was applied
-	records atomic.Uint64
-	commits atomic.Uint64
-	changes atomic.Uint64 // see ReadView.Changes
-	reads   *cache.Reads
-	views   sync.Pool // of *ReadView
+	applied   atomic.Pointer[wal.Position]
+	keys      [layout.Keyspaces]atomic.Int64   // applied key counts (rows 00 'n')
+	mapping   atomic.Pointer[layout.DBMapping] // applied row 00 'd'; nil while it changes
+	next      atomic.Uint64                    // next collection ID (applied row 00 'i')
+	formatV2  atomic.Bool                      // a record of KindEffects2 was applied
+	records   atomic.Uint64
+	commits   atomic.Uint64
+	changes   atomic.Uint64 // see ReadView.Changes
+	readCache *cache.ReadCache
+	views     sync.Pool // of *ReadView
 
-	staged  *staging
-	remains remains
-	litter  litter
-	clock   expiryClock
-	scripts atomic.Pointer[wal.Position] // see View.ScriptsVersion
+	buffer      *writeBuffer
+	shrinkQueue shrinkQueue
+	tombstones  tombstoneStats
+	clock       expiryClock
+	scripts     atomic.Pointer[wal.Position] // see View.ScriptsVersion
 
 	apply struct { // held to write to Pebble or to start a drain
 		turn.Mutex
-		raw   []byte        // decoding buffer for the current frame
-		buf   []byte        // the batch being built
-		order layout.Sorter // used by the goroutine that writes to Pebble
+		raw               []byte        // decoding buffer for the current frame
+		buf               []byte        // the batch being built
+		requestCompaction layout.Sorter // used by the goroutine that writes to Pebble
 	}
 	closing struct {
 		sync.Mutex
@@ -69,16 +69,16 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	h := newHealth(o)
-	c, orders := compactions.New(h.dead), newOrders()
-	h.noRoom = func() { c.Rest(); orders.cramped() }
-	disk, watch := h.watched(o.FS)
+	c, orders := compactions.New(h.dead), newCompactionQueue()
+	h.onNoSpace = func() { c.Pause(); orders.notifyNoSpace() }
+	disk, watch := h.withDiskChecks(o.FS)
 	db, err := openPebble(o, disk, h, c)
 	if err != nil {
 		_ = watch.Close() // never fails
 		h.close()
 		return nil, openError(o.FS, o.Dir, err)
 	}
-	s := &Store{o: o, db: db, watch: watch, compactions: c, orders: orders, gate: newGate(), health: h, reads: cache.NewReads(o.readBytes()), staged: newStaging(int(o.MemTableBytes / splitDivisor))}
+	s := &Store{o: o, db: db, diskChecks: watch, compactions: c, manualCompactions: orders, refs: newRefGuard(), health: h, readCache: cache.NewReadCache(o.readCacheBytes()), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor))}
 	s.views.New = func() any { return &ReadView{s: s} }
 	s.apply.Mutex = turn.New()
 	if err := s.load(); err != nil {
@@ -105,41 +105,41 @@ func (s *Store) load() error {
 	for i, n := range sys.keys {
 		s.keys[i].Store(n)
 	}
-	s.places.Store(&sys.places)
+	s.mapping.Store(&sys.mapping)
 	s.next.Store(uint64(sys.next))
-	s.two.Store(sys.two)
+	s.formatV2.Store(sys.formatV2)
 	return nil
 }
 
 // systemState holds the decoded system rows. In an empty state, next is 1, mapping is the default,
 // and all other fields are zero.
-type system struct {
-	pos    wal.Position
-	keys   [layout.Spaces]int64
-	places layout.Places
-	next   ID
-	two    bool
+type systemState struct {
+	pos      wal.Position
+	keys     [layout.Keyspaces]int64
+	mapping  layout.DBMapping
+	next     ID
+	formatV2 bool
 }
 
 // total returns the number of keys in all keyspaces.
-func (sys *system) total() (n int64) {
+func (sys *systemState) total() (n int64) {
 	for _, keys := range sys.keys {
 		n += keys
 	}
 	return n
 }
 
-func readSystem(r pebble.Reader) (sys system, err error) {
+func readSystem(r pebble.Reader) (sys systemState, err error) {
 	sys.next = 1
 	err = readRow(r, layout.PositionRow, func(b []byte) (err error) {
 		sys.pos, err = layout.DecodePosition(b)
-		sys.two = err == nil && b[0] == layout.PositionVersion2
+		sys.formatV2 = err == nil && b[0] == layout.PositionVersion2
 		return err
 	})
 	if err == nil {
-		sys.places, err = readPlaces(r)
+		sys.mapping, err = readMapping(r)
 	}
-	for s := layout.Space(0); s < layout.Spaces && err == nil && (s == 0 || sys.two); s++ {
+	for s := layout.KeyspaceID(0); s < layout.Keyspaces && err == nil && (s == 0 || sys.formatV2); s++ {
 		sys.keys[s], err = readCount(r, s)
 	}
 	if err == nil {
@@ -148,13 +148,13 @@ func readSystem(r pebble.Reader) (sys system, err error) {
 	return sys, err
 }
 
-func readPlaces(r pebble.Reader) (p layout.Places, err error) {
-	p = layout.OwnPlaces
-	err = readRow(r, layout.PlacesRow, func(b []byte) (err error) { p, err = layout.DecodePlaces(b); return err })
+func readMapping(r pebble.Reader) (p layout.DBMapping, err error) {
+	p = layout.DefaultMapping
+	err = readRow(r, layout.MappingRow, func(b []byte) (err error) { p, err = layout.DecodeMapping(b); return err })
 	return p, err
 }
 
-func readCount(r pebble.Reader, s layout.Space) (n int64, err error) {
+func readCount(r pebble.Reader, s layout.KeyspaceID) (n int64, err error) {
 	err = readRow(r, layout.CountRowOf(s), func(b []byte) (err error) { n, err = layout.DecodeCount(b); return err })
 	return n, err
 }
@@ -214,13 +214,13 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		Logger:             pebbleLogger{h},
 		EventListener:      h.listener(),
 		// Pebble charges memtables (active, recycled and queued) to its cache.
-		CacheSize:    o.CacheBytes - o.readBytes() + 2*o.MemTableBytes,
+		CacheSize:    o.CacheBytes - o.readCacheBytes() + 2*o.MemTableBytes,
 		MemTableSize: uint64(o.MemTableBytes),
 		// Block writers before queued memtables exhaust memory.
 		MemTableStopWritesThreshold: o.MemTables,
 		// A compaction backlog only slows reads. Stopping writes for it would look like a failed
 		// disk (StallLimit).
-		L0CompactionThreshold: 2 * compactions.Shallow,
+		L0CompactionThreshold: 2 * compactions.MinSublevels,
 		L0StopWritesThreshold: 1000,
 		LBaseMaxBytes:         1 << 30,
 		MaxOpenFiles:          o.OpenFiles,
@@ -236,18 +236,18 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 func (s *Store) Applied() wal.Position { return *s.applied.Load() }
 
 // UsesFormatV2 reports whether a KindEffects2 record has been applied.
-func (s *Store) NewRecords() bool { return s.two.Load() }
+func (s *Store) UsesFormatV2() bool { return s.formatV2.Load() }
 
 // Err returns the error passed to OnFatal, or nil if the state is healthy.
 func (s *Store) Err() error { return s.health.err() }
 
 // acquire takes a reference to Pebble, which the caller must release. It returns an error after
 // Close or after a failure.
-func (s *Store) enter() error {
+func (s *Store) acquire() error {
 	if err := s.health.err(); err != nil {
 		return err
 	}
-	if !s.gate.enter() {
+	if !s.refs.acquire() {
 		return ErrClosed
 	}
 	return nil
@@ -269,7 +269,7 @@ func (s *Store) Close() error {
 	if s.health.err() != nil {
 		limit = s.o.StallLimit
 	}
-	if n := s.gate.close(limit); n > 0 {
+	if n := s.refs.close(limit); n > 0 {
 		return errors.Join(fmt.Errorf("close state: %w: %d users", ErrBusy, n), s.health.err())
 	}
 	s.closing.done = true
@@ -278,17 +278,17 @@ func (s *Store) Close() error {
 	} else {
 		s.closing.err = s.closePebble()
 	}
-	_ = s.watch.Close()
+	_ = s.diskChecks.Close()
 	s.health.close()
 	return s.closing.err
 }
 
 func (s *Store) closePebble() error {
-	t := s.health.guard("close", 4*s.o.StallLimit)
+	t := s.health.startStallTimer("close", 4*s.o.StallLimit)
 	defer t.Stop()
 	s.compactions.Unregister()
 	s.health.closing.Store(true)
-	s.orders.end()
+	s.manualCompactions.stop()
 	if err := s.db.Close(); err != nil {
 		return fmt.Errorf("close state: %w", err)
 	}

@@ -7,17 +7,17 @@ import (
 
 // OnAppend registers fn to be called with the record's LSN once the record is in the log, or with 0
 // if the record changes nothing. fn is not called if the record is discarded.
-func (t *Txn) Then(fn func(wal.LSN)) { t.then = append(t.then, fn) }
+func (t *Txn) OnAppend(fn func(wal.LSN)) { t.appendHooks = append(t.appendHooks, fn) }
 
 // runAppendHooks calls the functions registered with OnAppend.
-func (t *Txn) tell(lsn wal.LSN) {
-	for _, fn := range t.then {
+func (t *Txn) runAppendHooks(lsn wal.LSN) {
+	for _, fn := range t.appendHooks {
 		fn(lsn)
 	}
 }
 
 // DeleteIfExpired deletes key if it has expired, and reports whether it did.
-func (t *Txn) DropDue(key []byte) (bool, error) { return t.DeleteExpired(t.of(key)) }
+func (t *Txn) DeleteIfExpired(key []byte) (bool, error) { return t.DeleteExpired(t.metaRow(key)) }
 
 // Database returns the database selected by Use.
 func (t *Txn) Database() int { return t.db }
@@ -26,5 +26,5 @@ func (t *Txn) Database() int { return t.db }
 // row's keyspace is no longer in use.
 func (t *Txn) KeyOf(row []byte) (database int, key []byte) {
 	s, key := layout.SplitKeyRow(row)
-	return t.places.Database(s), key
+	return t.mapping.Database(s), key
 }

@@ -27,61 +27,61 @@ const (
 )
 
 // dbChange is a swap or flush of whole databases.
-type move struct {
-	what Touch
+type dbChange struct {
+	kind Touch
 	a, b int // the swapped databases; for a flush, both are the flushed one
 }
 
 // fitsFormatV1 reports whether a change in keyspace s can use the original record format, which has
 // only one database.
-func (t *Txn) plain(s layout.Space) bool { return s == 0 && t.places[0] == 0 }
+func (t *Txn) fitsFormatV1(s layout.KeyspaceID) bool { return s == 0 && t.mapping[0] == 0 }
 
 // setMapping changes the mapping from databases to keyspaces.
-func (t *Txn) place(p layout.Places) {
-	if p == t.places {
+func (t *Txn) setMapping(p layout.DBMapping) {
+	if p == t.mapping {
 		return
 	}
-	t.payload.SetRow([]byte(layout.PlacesRow), p.Encode())
-	t.places = p
-	t.space = p[t.db]
+	t.payload.SetRow([]byte(layout.MappingRow), p.Encode())
+	t.mapping = p
+	t.keyspace = p[t.db]
 }
 
 // Swap exchanges the contents of two databases (SWAPDB).
 func (t *Txn) Swap(a, b int) error {
-	if a == b || t.keys(t.places[a]) == 0 && t.keys(t.places[b]) == 0 {
+	if a == b || t.keyCount(t.mapping[a]) == 0 && t.keyCount(t.mapping[b]) == 0 {
 		return t.err
 	}
-	if err := t.newer(); err != nil {
+	if err := t.requireFormatV2(); err != nil {
 		return err
 	}
-	p := t.places
+	p := t.mapping
 	p[a], p[b] = p[b], p[a]
-	t.place(p)
-	t.moves = append(t.moves, move{TouchedSwapped, a, b})
+	t.setMapping(p)
+	t.dbChanges = append(t.dbChanges, dbChange{TouchedSwapped, a, b})
 	return nil
 }
 
 // defaultMaxPointDeletes is the number of keys above which FlushDB switches to an empty keyspace
 // instead of deleting each key.
-const emptiedKeys = 1000
+const defaultMaxPointDeletes = 1000
 
 // FlushDB deletes every key of the selected database.
-func (t *Txn) Empty() error {
-	n := t.keys(t.space)
+func (t *Txn) FlushDB() error {
+	n := t.keyCount(t.keyspace)
 	switch {
 	case t.err != nil || n == 0:
 		return t.err
 	case n == t.total():
 		return t.Clear()
-	case n > t.q.few:
-		if s, ok := t.unused(); ok {
-			if err := t.newer(); err != nil {
+	case n > t.q.maxPointDeletes:
+		if s, ok := t.unusedKeyspace(); ok {
+			if err := t.requireFormatV2(); err != nil {
 				return err
 			}
-			p := t.places
+			p := t.mapping
 			p[t.db] = s
-			t.place(p)
-			t.moves = append(t.moves, move{TouchedEmptied, t.db, t.db})
+			t.setMapping(p)
+			t.dbChanges = append(t.dbChanges, dbChange{TouchedEmptied, t.db, t.db})
 			return nil
 		}
 	}
@@ -106,16 +106,16 @@ func (t *Txn) Empty() error {
 
 // total returns the number of keys in all keyspaces.
 func (t *Txn) total() (n int64) {
-	for s := range layout.Space(layout.Spaces) {
-		n += t.keys(s)
+	for s := range layout.KeyspaceID(layout.Keyspaces) {
+		n += t.keyCount(s)
 	}
 	return n
 }
 
 // unusedKeyspace returns an empty keyspace that belongs to no database.
-func (t *Txn) unused() (layout.Space, bool) {
-	for s := range layout.Space(layout.Spaces) {
-		if t.places.Database(s) < 0 && t.keys(s) == 0 {
+func (t *Txn) unusedKeyspace() (layout.KeyspaceID, bool) {
+	for s := range layout.KeyspaceID(layout.Keyspaces) {
+		if t.mapping.Database(s) < 0 && t.keyCount(s) == 0 {
 			return s, true
 		}
 	}
@@ -125,12 +125,12 @@ func (t *Txn) unused() (layout.Space, bool) {
 // Move moves key to another database, replacing any value that it has there. The rows of a
 // collection are not rewritten.
 func (t *Txn) Move(key []byte, db int) error {
-	from := slices.Clone(t.of(key))
+	from := slices.Clone(t.metaRow(key))
 	e, present, err := t.read(from)
 	if err != nil || !present {
 		return err
 	}
-	if err := t.put(layout.AppendKeyRow(nil, t.places[db], key), e.Type, e.Value, e.ExpireAt); err != nil {
+	if err := t.put(layout.AppendKeyRow(nil, t.mapping[db], key), e.Type, e.Value, e.ExpireAt); err != nil {
 		return err
 	}
 	if e.Rows != 0 { // the row does not change, but shows readers of the log that the rows have moved
@@ -147,18 +147,18 @@ func (t *Txn) Move(key []byte, db int) error {
 // be called from the OnTouch hook.
 func (q *Sequencer) Exists(db int, key []byte) bool {
 	t := &q.txn
-	e, present, err := t.peek(layout.AppendKeyRow(nil, t.places[db], key))
+	e, present, err := t.peek(layout.AppendKeyRow(nil, t.mapping[db], key))
 	return err != nil || present && !e.Expired(t.nowMs)
 }
 
 // touchDatabases calls the OnTouch hook for flushed and swapped databases.
-func (t *Txn) touchAll() {
+func (t *Txn) touchDatabases() {
 	if t.cleared {
-		t.q.touched(NoDatabase, nil, TouchedEmptied)
+		t.q.onTouch(NoDatabase, nil, TouchedEmptied)
 	}
-	for _, m := range t.moves {
-		t.q.touched(m.a, nil, m.what)
-		t.q.touched(m.b, nil, m.what)
+	for _, m := range t.dbChanges {
+		t.q.onTouch(m.a, nil, m.kind)
+		t.q.onTouch(m.b, nil, m.kind)
 	}
 }
 
@@ -168,36 +168,36 @@ func (t *Txn) touchAll() {
 //   - swaps and flushes of databases,
 //   - the database of each changed keyspace, if their numbers differ.
 func (t *Txn) notes() (notes [][]byte) {
-	for _, o := range t.unnamed() {
+	for _, o := range t.ownersWithoutMeta() {
 		s, key := layout.SplitKeyRow(o.row)
-		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.places.Database(s))}), key...))
+		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.mapping.Database(s))}), key...))
 	}
-	for _, m := range t.moves {
+	for _, m := range t.dbChanges {
 		letter := byte(layout.NoteEmptied)
-		if m.what == TouchedSwapped {
+		if m.kind == TouchedSwapped {
 			letter = layout.NoteSwapped
 		}
 		notes = append(notes, []byte{letter, byte(m.a), byte(m.b)})
 	}
-	if t.places == layout.OwnPlaces {
+	if t.mapping == layout.DefaultMapping {
 		return notes
 	}
-	var told [layout.Spaces]bool
+	var told [layout.Keyspaces]bool
 	for _, c := range t.changes {
 		s, _ := layout.SplitKeyRow(c.row)
-		if db := t.places.Database(s); db != int(s) && !told[s] {
+		if db := t.mapping.Database(s); db != int(s) && !told[s] {
 			told[s] = true
-			notes = append(notes, []byte{layout.NoteSpace, byte(s), byte(db)})
+			notes = append(notes, []byte{layout.NoteKeyspace, byte(s), byte(db)})
 		}
 	}
 	return notes
 }
 
 // abandonedKeyspace returns a keyspace that still has keys but belongs to no database.
-func (q *Sequencer) abandoned() (layout.Space, bool) {
+func (q *Sequencer) abandonedKeyspace() (layout.KeyspaceID, bool) {
 	for s, n := range q.keys {
-		if n > 0 && q.places.Database(layout.Space(s)) < 0 {
-			return layout.Space(s), true
+		if n > 0 && q.mapping.Database(layout.KeyspaceID(s)) < 0 {
+			return layout.KeyspaceID(s), true
 		}
 	}
 	return 0, false
@@ -205,39 +205,39 @@ func (q *Sequencer) abandoned() (layout.Space, bool) {
 
 // MayHaveAbandoned reports whether Abandoned may return any rows.
 func (q *Sequencer) MayHaveAbandoned() bool {
-	_, ok := q.abandoned()
+	_, ok := q.abandonedKeyspace()
 	return ok
 }
 
 // Abandoned returns up to limit applied meta rows from a keyspace that no longer belongs to a
 // database. It skips rows that a record in flight has changed. Use DropAbandoned to delete them.
 func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error) {
-	s, ok := q.abandoned()
-	if !ok || q.over.cleared != 0 {
+	s, ok := q.abandonedKeyspace()
+	if !ok || q.overlay.cleared != 0 {
 		return nil, nil
 	}
-	if err := q.s.settle(); err != nil {
+	if err := q.s.drainBuffer(); err != nil {
 		return nil, fmt.Errorf("scan keys of a flushed database: %w", err)
 	}
-	if err := q.s.enter(); err != nil {
+	if err := q.s.acquire(); err != nil {
 		return nil, fmt.Errorf("scan keys of a flushed database: %w", err)
 	}
-	defer q.s.gate.leave()
+	defer q.s.refs.release()
 	lower, upper, _ := RangeOptions{}.bounds(s)
-	if bytes.Compare(lower, q.swept) < 0 && bytes.Compare(q.swept, upper) < 0 {
-		lower = q.swept // start after the tombstones of the rows that are already deleted
+	if bytes.Compare(lower, q.abandonedCursor) < 0 && bytes.Compare(q.abandonedCursor, upper) < 0 {
+		lower = q.abandonedCursor // start after the tombstones of the rows that are already deleted
 	}
 	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return nil, readError("scan keys of a flushed database", err)
 	}
 	for ok := it.First(); ok && len(rows) < limit; ok = it.Next() {
-		if !q.flying(it.Key()) {
+		if !q.keyInFlight(it.Key()) {
 			rows = append(rows, slices.Clone(it.Key()))
 		}
 	}
-	if q.swept = nil; len(rows) == limit {
-		q.swept = rows[limit-1]
+	if q.abandonedCursor = nil; len(rows) == limit {
+		q.abandonedCursor = rows[limit-1]
 	}
 	if err := it.Close(); err != nil {
 		return nil, readError("scan keys of a flushed database", err)
@@ -248,7 +248,7 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 // DropAbandoned deletes a row returned by Abandoned, and reports whether it still existed.
 func (t *Txn) DropAbandoned(row []byte) (bool, error) {
 	s, _ := layout.SplitKeyRow(row)
-	if t.places.Database(s) >= 0 {
+	if t.mapping.Database(s) >= 0 {
 		return false, nil
 	}
 	e, present, err := t.peek(row)

@@ -16,44 +16,44 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	m := &mergeIter{cmp: bytes.Compare, now: now, longs: longs{keysOnly: o.KeysOnly, scan: t.ScanRows}}
+	m := &mergeIter{cmp: bytes.Compare, now: now, large: largeValueReader{keysOnly: o.KeysOnly, scan: t.ScanRows}}
 	if o.Reverse {
 		m.cmp = func(a, b []byte) int { return bytes.Compare(b, a) }
 	}
-	m.shadows = t.shadows(o)
-	slices.SortFunc(m.shadows, func(a, b shadow) int { return m.cmp(a.key, b.key) })
-	if t.cleared || t.q.over.cleared != 0 {
+	m.overlay = t.overlayEntries(o)
+	slices.SortFunc(m.overlay, func(a, b overlayEntry) int { return m.cmp(a.key, b.key) })
+	if t.cleared || t.q.overlay.cleared != 0 {
 		return m, nil
 	}
-	if err := t.q.s.settle(); err != nil {
+	if err := t.q.s.drainBuffer(); err != nil {
 		return nil, t.fail(err)
 	}
-	base, err := newBaseIter(t.q.s, t.q.s.db, t.space, o, 0)
+	base, err := newBaseIter(t.q.s, t.q.s.db, t.keyspace, o, 0)
 	if err != nil {
 		return nil, t.fail(err)
 	}
-	base.longs.scan = nil // mergeIter resolves large strings after merging
+	base.large.scan = nil // mergeIter resolves large strings after merging
 	m.base = base
 	return m, nil
 }
 
 // overlayEntries returns the keys in a range of the selected database that this record or a record
 // in flight has changed.
-func (t *Txn) shadows(o RangeOptions) []shadow {
-	var list []shadow
+func (t *Txn) overlayEntries(o RangeOptions) []overlayEntry {
+	var list []overlayEntry
 	for i := range t.changes {
 		c := &t.changes[i]
-		if s, key := layout.SplitKeyRow(c.row); s == t.space && o.contains(key) {
-			list = append(list, shadow{key: key, entry: c.entry, deleted: c.deleted})
+		if s, key := layout.SplitKeyRow(c.row); s == t.keyspace && o.contains(key) {
+			list = append(list, overlayEntry{key: key, entry: c.entry, deleted: c.deleted})
 		}
 	}
 	if t.cleared {
 		return list
 	}
-	for p := range t.q.over.keys.all {
+	for p := range t.q.overlay.keys.all {
 		s, key := layout.SplitKeyRow(p.row)
-		if _, ok := t.own(p.row, p.hash); !ok && s == t.space && o.contains(key) {
-			list = append(list, shadow{key: key, entry: p.entry, deleted: p.deleted})
+		if _, ok := t.findChange(p.row, p.hash); !ok && s == t.keyspace && o.contains(key) {
+			list = append(list, overlayEntry{key: key, entry: p.entry, deleted: p.deleted})
 		}
 	}
 	return list

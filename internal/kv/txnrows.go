@@ -11,35 +11,35 @@ import (
 
 // owner links a collection that the record changes to its key.
 type owner struct {
-	id    ID
-	row   []byte // meta row of its key
-	ahead bool   // the key does not own the rows yet, so OnTouch is not called
+	id        ID
+	row       []byte // meta row of its key
+	uploading bool   // the key does not own the rows yet, so OnTouch is not called
 }
 
 // requireFormatV2 marks the record as KindEffects2, if the format gate allows it. It must be called
 // before writing anything that older versions cannot read.
-func (t *Txn) newer() error {
-	if t.err != nil || t.two {
+func (t *Txn) requireFormatV2() error {
+	if t.err != nil || t.formatV2 {
 		return t.err
 	}
-	if !t.q.two && t.q.allow != nil {
-		if err := t.q.allow(); err != nil {
+	if !t.q.formatV2 && t.q.formatGate != nil {
+		if err := t.q.formatGate(); err != nil {
 			return t.fail(err)
 		}
 	}
-	t.two = true
+	t.formatV2 = true
 	return nil
 }
 
 // Put sets key to a collection with the meta row body, expiring at expireAt (Unix milliseconds, 0
 // for never). The rows of the previous value become garbage, unless body refers to them.
 func (t *Txn) Put(key []byte, typ Type, body []byte, expireAt int64) error {
-	return t.put(t.of(key), typ, body, expireAt)
+	return t.put(t.metaRow(key), typ, body, expireAt)
 }
 
 // NewID allocates the ID for a new collection.
 func (t *Txn) NewID() (ID, error) {
-	if err := t.newer(); err != nil {
+	if err := t.requireFormatV2(); err != nil {
 		return 0, err
 	}
 	t.next++
@@ -66,16 +66,16 @@ func (t *Txn) get(row []byte) (value []byte, ok bool, err error) {
 	if t.cleared && !scripts {
 		return nil, false, nil
 	}
-	if _, v, found := t.q.over.rows.Get(row); found {
+	if _, v, found := t.q.overlay.rows.Get(row); found {
 		return v.value, !v.deleted, nil
 	}
-	if t.q.over.cleared != 0 && !scripts {
+	if t.q.overlay.cleared != 0 && !scripts {
 		return nil, false, nil
 	}
-	if err := t.q.s.enter(); err != nil {
+	if err := t.q.s.acquire(); err != nil {
 		return nil, false, t.fail(err)
 	}
-	defer t.q.s.gate.leave()
+	defer t.q.s.refs.release()
 	if t.rowValue, ok, err = t.q.s.row(row, t.rowValue[:0]); err != nil {
 		return nil, false, t.fail(err)
 	}
@@ -90,12 +90,12 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 	rows, head := rangeOf(id, from, to, reverse)
 	own := t.ownRows()
 	if t.cleared {
-		return onlyTrees(rows, head, own)
+		return newTreeIterator(rows, head, own)
 	}
-	if t.q.over.cleared != 0 {
-		return onlyTrees(rows, head, own, t.q.over.rows)
+	if t.q.overlay.cleared != 0 {
+		return newTreeIterator(rows, head, own, t.q.overlay.rows)
 	}
-	return t.q.s.scan(nil, rows, head, own, t.q.over.rows)
+	return t.q.s.scan(nil, rows, head, own, t.q.overlay.rows)
 }
 
 // ownRows returns a snapshot of the rows that this record has changed so far.
@@ -111,11 +111,11 @@ func (t *Txn) scanRaw(rows rowRange) *RowIterator {
 	if t.err != nil {
 		return &RowIterator{err: t.err}
 	}
-	return t.q.s.scan(nil, rows, 0, t.ownRows(), t.q.over.rows)
+	return t.q.s.scan(nil, rows, 0, t.ownRows(), t.q.overlay.rows)
 }
 
 func (t *Txn) setRaw(row, value []byte) error {
-	if err := t.newer(); err != nil {
+	if err := t.requireFormatV2(); err != nil {
 		return err
 	}
 	if t.rows == nil {
@@ -127,7 +127,7 @@ func (t *Txn) setRaw(row, value []byte) error {
 }
 
 func (t *Txn) deleteRaw(row []byte) error {
-	if err := t.newer(); err != nil {
+	if err := t.requireFormatV2(); err != nil {
 		return err
 	}
 	if t.rows == nil {
@@ -137,14 +137,14 @@ func (t *Txn) deleteRaw(row []byte) error {
 	return nil
 }
 
-func onlyTrees(rows rowRange, head int, trees ...*rowTree) *RowIterator {
-	it := &RowIterator{reverse: rows.reverse, head: head}
+func newTreeIterator(rows rowRange, head int, trees ...*rowTree) *RowIterator {
+	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
 	for _, tree := range trees {
 		if tree != nil && tree.Len() > 0 {
 			it.sources = append(it.sources, newTreeSource(tree, rows))
 		}
 	}
-	it.on, it.over = make([]bool, len(it.sources)), make([]bool, len(it.sources))
+	it.positioned, it.exhausted = make([]bool, len(it.sources)), make([]bool, len(it.sources))
 	return it
 }
 
@@ -173,14 +173,14 @@ func (t *Txn) DeleteRow(key []byte, id ID, name []byte) error {
 }
 
 func (t *Txn) changeRow(key []byte, id ID) error {
-	if err := t.newer(); err != nil {
+	if err := t.requireFormatV2(); err != nil {
 		return err
 	}
 	if t.rows == nil {
 		t.rows = newRowTree()
 	}
 	if !slices.ContainsFunc(t.owners, func(o owner) bool { return o.id == id }) {
-		t.owners = append(t.owners, owner{id: id, row: slices.Clone(t.of(key))})
+		t.owners = append(t.owners, owner{id: id, row: slices.Clone(t.metaRow(key))})
 	}
 	return nil
 }
@@ -188,11 +188,11 @@ func (t *Txn) changeRow(key []byte, id ID) error {
 // Rename moves the value of from to another key, replacing that key's value. Elements are not
 // rewritten, so the cost does not depend on the size of a collection.
 func (t *Txn) Rename(from, to []byte) error {
-	e, present, err := t.read(t.of(from))
+	e, present, err := t.read(t.metaRow(from))
 	if err != nil || !present {
 		return err
 	}
-	if err := t.put(t.of(to), e.Type, e.Value, e.ExpireAt); err != nil {
+	if err := t.put(t.metaRow(to), e.Type, e.Value, e.ExpireAt); err != nil {
 		return err
 	}
 	if e.Rows != 0 {
@@ -201,7 +201,7 @@ func (t *Txn) Rename(from, to []byte) error {
 		}
 	}
 	t.mayRenew(from, &e)
-	return t.remove(t.of(from), e)
+	return t.remove(t.metaRow(from), e)
 }
 
 // Discard marks the rows of an unreferenced collection as garbage. Sweep removes them later.
@@ -209,39 +209,39 @@ func (t *Txn) Discard(id ID) error {
 	if id == 0 {
 		return nil
 	}
-	t.q.wasted = true
+	t.q.mayHaveGarbage = true
 	t.row = layout.AppendGarbage(t.row[:0], id)
 	return t.setRaw(t.row, nil)
 }
 
 // MayHaveGarbage reports whether Garbage may return any collections.
-func (q *Sequencer) MayHaveGarbage() bool { return q.wasted }
+func (q *Sequencer) MayHaveGarbage() bool { return q.mayHaveGarbage }
 
 // Garbage returns up to limit collections that are marked as garbage in the applied state. It skips
 // those that a record in flight has changed.
 func (q *Sequencer) Garbage(_ time.Time, limit int) ([]ID, error) {
-	if !q.wasted || q.over.cleared != 0 {
+	if !q.mayHaveGarbage || q.overlay.cleared != 0 {
 		return nil, nil
 	}
 	var ids []ID
 	it := q.s.scan(nil, rowRange{from: []byte{byte(layout.RowGarbage)}, to: []byte{byte(layout.RowGarbage) + 1}}, layout.RowHead)
 	for len(ids) < limit && it.Next() {
-		if id, _, ok := layout.SplitID(it.Name()); ok && !q.over.rows.Has(it.key) && !q.uploading(id) {
+		if id, _, ok := layout.SplitID(it.Name()); ok && !q.overlay.rows.Has(it.key) && !q.uploading(id) {
 			ids = append(ids, id)
 		}
 	}
-	q.wasted = len(ids) > 0 || q.InFlight() > 0 || len(q.uploads) > 0
+	q.mayHaveGarbage = len(ids) > 0 || q.InFlight() > 0 || len(q.uploads) > 0
 	return ids, it.Close()
 }
 
 // maxSweepPointDeletes is the most rows that Sweep deletes individually. Only larger collections
 // use a range deletion, because each one forces the next reader to sort all range deletions of the
 // memtable again.
-const sweepRows = 1000
+const maxSweepPointDeletes = 1000
 
 // Sweep removes the rows of a collection that Garbage has returned. Consumer groups of a stream have rows of their own, which become garbage in turn.
 func (t *Txn) Sweep(id ID) (bool, error) {
-	if err := t.newer(); err != nil {
+	if err := t.requireFormatV2(); err != nil {
 		return false, err
 	}
 	if t.rows == nil {
@@ -251,7 +251,7 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 	var names [][]byte
 	var groups []ID
 	it := t.ScanRows(id, nil, []byte{0xff}, false)
-	for it.Next() && len(names) <= sweepRows {
+	for it.Next() && len(names) <= maxSweepPointDeletes {
 		names = append(names, slices.Clone(it.Name()))
 	}
 	if err := it.Close(); err != nil {
@@ -271,7 +271,7 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 			return false, err
 		}
 	}
-	if len(names) > sweepRows {
+	if len(names) > maxSweepPointDeletes {
 		t.payload.DeleteRows(id)
 	} else {
 		for _, name := range names {
@@ -285,7 +285,7 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 
 // Kind returns the record kind for the payload that Effects returns.
 func (t *Txn) Kind() wal.Kind {
-	if t.two {
+	if t.formatV2 {
 		return wal.KindEffects2
 	}
 	return wal.KindEffects

@@ -12,10 +12,10 @@ import (
 // Set sets key to a string that expires at expireAt (Unix milliseconds, 0 for never). It returns
 // ErrTooLarge if a size limit is exceeded.
 func (t *Txn) Set(key, value []byte, expireAt int64) error {
-	if u := t.uploaded(value); u != nil {
+	if u := t.findUpload(value); u != nil {
 		return t.setUploaded(key, u, expireAt)
 	}
-	return t.put(t.of(key), TypeString, value, expireAt)
+	return t.put(t.metaRow(key), TypeString, value, expireAt)
 }
 
 // put writes a meta row.
@@ -23,7 +23,7 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 	if err := t.checkSizes(row, value, expireAt); err != nil {
 		return err
 	}
-	h := t.q.recent.Hash(row)
+	h := t.q.metaCache.Hash(row)
 	was, present, err := t.peekAt(row, h)
 	if err != nil {
 		return err
@@ -33,8 +33,8 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 	if present && (expireAt == 0 || expireAt > was.ExpireAt) {
 		t.mayRenew(key, &was)
 	}
-	if typ != TypeString || !t.plain(s) || was.Fields != 0 {
-		if err := t.newer(); err != nil {
+	if typ != TypeString || !t.fitsFormatV1(s) || was.FieldExpireAt != 0 {
+		if err := t.requireFormatV2(); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 	if present && was.ExpireAt != 0 && was.ExpireAt != expireAt {
 		t.payload.DeleteExpiry(was.ExpireAt, row)
 	}
-	if len(value) >= bulk.Large {
+	if len(value) >= bulk.Threshold {
 		defer bulk.Begin(len(value))()
 	}
 	k, v := t.payload.SetMeta(typ, row, value, expireAt)
@@ -59,12 +59,12 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 	if expireAt != 0 && (!present || was.ExpireAt != expireAt) {
 		t.payload.SetExpiry(expireAt, k)
 	}
-	t.payload.MoveFieldExpiry(k, was.Fields, e.Fields)
+	t.payload.MoveFieldExpiry(k, was.FieldExpireAt, e.FieldExpireAt)
 	if !present {
-		t.count(s, 1)
-		t.q.sieve.Add(h)
+		t.addKeyCount(s, 1)
+		t.q.bloom.Add(h)
 	}
-	t.change(change{row: k, hash: h, entry: e})
+	t.recordChange(change{row: k, hash: h, entry: e})
 	return nil
 }
 
@@ -87,7 +87,7 @@ func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
 
 // Delete deletes key. An expired key is deleted too, but existed is then false.
 func (t *Txn) Delete(key []byte) (existed bool, err error) {
-	row := t.of(key)
+	row := t.metaRow(key)
 	e, present, err := t.peek(row)
 	if err != nil || !present {
 		return false, err
@@ -114,8 +114,8 @@ func (t *Txn) drop(row []byte, e Entry) error {
 }
 
 // DeleteMeta deletes a key whose collection has no rows left, so that no garbage is recorded.
-func (t *Txn) Forget(key []byte) error {
-	row := t.of(key)
+func (t *Txn) DeleteMeta(key []byte) error {
+	row := t.metaRow(key)
 	e, present, err := t.peek(row)
 	if err == nil && present {
 		err = t.remove(row, e)
@@ -127,8 +127,8 @@ func (t *Txn) Forget(key []byte) error {
 // rows, which may now belong to another key.
 func (t *Txn) remove(row []byte, e Entry) error {
 	s, _ := layout.SplitKeyRow(row)
-	if !t.plain(s) || e.Fields != 0 {
-		if err := t.newer(); err != nil {
+	if !t.fitsFormatV1(s) || e.FieldExpireAt != 0 {
+		if err := t.requireFormatV2(); err != nil {
 			return err
 		}
 	}
@@ -136,22 +136,22 @@ func (t *Txn) remove(row []byte, e Entry) error {
 	if e.ExpireAt != 0 {
 		t.payload.DeleteExpiry(e.ExpireAt, k)
 	}
-	t.payload.MoveFieldExpiry(k, e.Fields, 0)
-	t.count(s, -1)
-	t.change(change{row: k, hash: t.q.recent.Hash(k), deleted: true, stale: e.Expired(t.nowMs)})
+	t.payload.MoveFieldExpiry(k, e.FieldExpireAt, 0)
+	t.addKeyCount(s, -1)
+	t.recordChange(change{row: k, hash: t.q.metaCache.Hash(k), deleted: true, stale: e.Expired(t.nowMs)})
 	return nil
 }
 
 // SetExpire changes when key expires (0 = never) and reports whether there is such a key.
 func (t *Txn) SetExpire(key []byte, expireAt int64) (bool, error) {
-	e, present, err := t.read(t.of(key))
+	e, present, err := t.read(t.metaRow(key))
 	if err != nil || !present || e.Expired(t.nowMs) {
 		return false, err
 	}
 	if e.ExpireAt == expireAt {
 		return true, nil
 	}
-	return true, t.put(t.of(key), e.Type, e.Value, expireAt)
+	return true, t.put(t.metaRow(key), e.Type, e.Value, expireAt)
 }
 
 // Clear removes every key (FLUSHALL), by one range delete.
@@ -162,42 +162,42 @@ func (t *Txn) Clear() error {
 	if t.total() == 0 && t.payload.N == 0 {
 		return nil
 	}
-	if t.q.two {
-		t.two = true
+	if t.q.formatV2 {
+		t.formatV2 = true
 	}
 	t.payload.Clear()
-	for s := range layout.Space(layout.Spaces) {
-		if n := t.keys(s); n > 0 {
-			t.count(s, -n)
+	for s := range layout.KeyspaceID(layout.Keyspaces) {
+		if n := t.keyCount(s); n > 0 {
+			t.addKeyCount(s, -n)
 		}
 	}
 	t.cleared = true
 	t.changes = t.changes[:0]
 	clear(t.index)
-	t.owners, t.moves = t.owners[:0], t.moves[:0]
-	t.place(layout.OwnPlaces)
+	t.owners, t.dbChanges = t.owners[:0], t.dbChanges[:0]
+	t.setMapping(layout.DefaultMapping)
 	if t.rows != nil {
-		clearUsers(t.rows)
+		clearUserRows(t.rows)
 	}
 	return nil
 }
 
 // recordChange records c as the latest change of its key.
-func (t *Txn) change(c change) {
-	if i, ok := t.own(c.row, c.hash); ok {
+func (t *Txn) recordChange(c change) {
+	if i, ok := t.findChange(c.row, c.hash); ok {
 		t.changes[i] = c
 		return
 	}
 	t.changes = append(t.changes, c)
 	switch n := len(t.changes); {
-	case n == indexFrom:
+	case n == minIndexedChanges:
 		if t.index == nil {
 			t.index = make(map[cache.Hash]int)
 		}
 		for i := range t.changes {
 			t.index[t.changes[i].hash] = i
 		}
-	case n > indexFrom:
+	case n > minIndexedChanges:
 		t.index[c.hash] = n - 1
 	}
 }

@@ -17,13 +17,13 @@ type (
 
 // Types of values, and limits.
 const (
-	TypeString = layout.TypeString
-	TypeList   = layout.TypeList
-	TypeSet    = layout.TypeSet
-	TypeZSet   = layout.TypeZSet
-	TypeHash   = layout.TypeHash
-	TypeStream = layout.TypeStream
-	TypeLong   = layout.TypeLong
+	TypeString      = layout.TypeString
+	TypeList        = layout.TypeList
+	TypeSet         = layout.TypeSet
+	TypeZSet        = layout.TypeZSet
+	TypeHash        = layout.TypeHash
+	TypeStream      = layout.TypeStream
+	TypeLargeString = layout.TypeLargeString
 
 	Databases     = layout.Databases
 	NoDatabase    = layout.NoDatabase
@@ -45,7 +45,7 @@ type View interface {
 	Get(key []byte) (Entry, bool, error)
 	// Lookup is like Get, but for a large string it returns the meta row, with TypeLargeString; see
 	// Chunks.
-	Look(key []byte) (Entry, bool, error)
+	Lookup(key []byte) (Entry, bool, error)
 	// Exists reports whether key exists.
 	Exists(key []byte) (bool, error)
 	// Iter returns an iterator over a range of keys. It does not see later changes and must be

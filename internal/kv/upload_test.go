@@ -13,32 +13,32 @@ import (
 // whole new one, and no chunk is left without an owner.
 func TestUploadInterrupted(t *testing.T) {
 	value := bytes.Repeat([]byte("1234567"), 2*PartBytes/7+1)
-	for name, interrupt := range map[string]func(l *longLife, u *Upload){
-		"flush": func(l *longLife, _ *Upload) { l.record((*Txn).Clear) },
-		"role away and back": func(l *longLife, _ *Upload) {
+	for name, interrupt := range map[string]func(l *uploadFixture, u *Upload){
+		"flush": func(l *uploadFixture, _ *Upload) { l.record((*Txn).Clear) },
+		"role away and back": func(l *uploadFixture, _ *Upload) {
 			l.apply()
 			l.q = l.s.NewSequencer()
 			l.sweep()
 		},
-		"failover that loses the parts": func(l *longLife, _ *Upload) { l.log.recs, l.q = nil, l.s.NewSequencer() },
-		"refused record": func(l *longLife, u *Upload) {
+		"failover that loses the parts": func(l *uploadFixture, _ *Upload) { l.log.recs, l.q = nil, l.s.NewSequencer() },
+		"refused record": func(l *uploadFixture, u *Upload) {
 			x := l.q.Begin(t0)
 			defer x.Abort()
 			if err := x.Upload(u); err != nil {
 				l.t.Fatal(err)
 			}
 		},
-		"restart from the files": func(l *longLife, _ *Upload) {
+		"restart from the files": func(l *uploadFixture, _ *Upload) {
 			l.apply()
 			l.verify()
 			l.s = openTest(l.t, Options{FS: l.fs, MemTableBytes: 8 << 20})
 			l.q = l.s.NewSequencer()
-			l.holds("k", []byte("old"), 0)
+			l.checkValue("k", []byte("old"), 0)
 		},
 	} {
 		for parts := 1; parts <= 3; parts++ {
 			t.Run(fmt.Sprintf("%s after %d parts", name, parts), func(t *testing.T) {
-				l, u := newLongLife(t), NewUpload([]byte("k"), value)
+				l, u := newUploadFixture(t), NewUpload([]byte("k"), value)
 				l.record(func(x *Txn) error { return x.Set([]byte("k"), []byte("old"), 0) })
 				l.apply()
 				next := func(x *Txn) error { return errors.Join(x.Upload(u), x.Set([]byte("other"), nil, 0)) }
@@ -46,12 +46,12 @@ func TestUploadInterrupted(t *testing.T) {
 					l.record(next)
 				}
 				interrupt(l, u)
-				for u.Left() > 0 {
+				for u.Remaining() > 0 {
 					l.record(next)
 				}
-				l.record(func(x *Txn) error { x.Uploaded(u); return x.Set([]byte("k"), value, 0) })
+				l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("k"), value, 0) })
 				l.apply()
-				l.holds("k", value, 0)
+				l.checkValue("k", value, 0)
 				l.verify()
 			})
 		}
@@ -60,18 +60,18 @@ func TestUploadInterrupted(t *testing.T) {
 
 // A full disk accepts only records that free space.
 func TestSweepFreesSpace(t *testing.T) {
-	l := newLongLife(t)
-	u := l.upload(make([]byte, LongString))
+	l := newUploadFixture(t)
+	u := l.upload(make([]byte, LargeStringBytes))
 	l.record(func(x *Txn) error {
 		_, err := x.Sweep(u.id)
-		if !x.Frees() {
+		if !x.DeletesOnly() {
 			t.Error("a sweep does not count as freeing space")
 		}
 		return err
 	})
 	l.record(func(x *Txn) error {
 		err := x.Upload(NewUpload([]byte("k"), u.Value()))
-		if x.Frees() {
+		if x.DeletesOnly() {
 			t.Error("an upload counts as freeing space")
 		}
 		return err
@@ -81,12 +81,12 @@ func TestSweepFreesSpace(t *testing.T) {
 // Two flushes bring a large database back to its own space. Records then carry no note that the
 // other space belongs to no database.
 func TestAbandonedKeysAreNoChanges(t *testing.T) {
-	l := newLongLife(t)
-	l.q.few = 0
+	l := newUploadFixture(t)
+	l.q.maxPointDeletes = 0
 	l.record(func(x *Txn) error { x.Use(1); return x.Set([]byte("stays"), nil, 0) })
 	for range 2 {
 		l.record(setKeys(1, 1))
-		l.record((*Txn).Empty)
+		l.record((*Txn).FlushDB)
 		l.apply()
 		rows, err := l.q.Abandoned(t0, 10)
 		if err != nil || len(rows) != 1 {

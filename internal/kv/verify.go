@@ -47,7 +47,7 @@ func VerifyDir(ctx context.Context, fs vfs.FS, dir string, progress func(done, t
 // VerifyIncremental is like VerifyDir for a state of which an older copy was verified. It reads all
 // rows, but skips the block checks of files for which checked returns true. This is much faster if
 // few files are new.
-func VerifyNew(ctx context.Context, fs vfs.FS, dir string, checked func(file string) bool) (VerifyReport, error) {
+func VerifyIncremental(ctx context.Context, fs vfs.FS, dir string, checked func(file string) bool) (VerifyReport, error) {
 	return verifyDir(ctx, fs, dir, checked, nil)
 }
 
@@ -81,7 +81,7 @@ type verifier struct {
 	checked  func(file string) bool // may be nil
 	progress func(done, total int64)
 	report   VerifyReport
-	keys     [layout.Spaces]int64
+	keys     [layout.Keyspaces]int64
 	done     int64
 	total    int64
 	keysSum  uint64 // sum of expiryHash over the keys
@@ -93,7 +93,7 @@ type verifier struct {
 	idIndex  uint64 // sum of expiryHash over the result expiry index
 
 	inconsistent []Inconsistency
-	fields       fieldTimes
+	fields       fieldTTLChecker
 }
 
 func (v *verifier) problem(format string, args ...any) {
@@ -227,14 +227,14 @@ func (v *verifier) rows() error {
 	v.report.Digest = d.sum(sys.pos)
 	for s, n := range v.keys {
 		if sys.keys[s] != n {
-			v.problem("number of keys: row %q says %d, counted %d", layout.CountRowOf(layout.Space(s)), sys.keys[s], n)
+			v.problem("number of keys: row %q says %d, counted %d", layout.CountRowOf(layout.KeyspaceID(s)), sys.keys[s], n)
 		}
 	}
 	if v.indexed != v.report.Expiring || v.indexSum != v.keysSum {
 		v.problem("expiry index does not match the keys: %d index rows, %d keys with a TTL", v.indexed, v.report.Expiring)
 	}
 	v.inconsistent = checker.end()
-	if problem := v.fields.end(); problem != "" {
+	if problem := v.fields.problem(); problem != "" {
 		v.problem("%s", problem)
 	}
 	if v.ids != v.idRows || v.idSum != v.idIndex {
@@ -246,11 +246,11 @@ func (v *verifier) rows() error {
 func (v *verifier) row(key, value []byte) {
 	switch layout.Row(key[0]) {
 	case layout.RowSystem:
-		if s := string(key); s != layout.PositionRow && s != layout.PlacesRow && s != layout.NextIDRow && (!strings.HasPrefix(s, layout.CountRow) || len(s) > len(layout.CountRow)+1) {
+		if s := string(key); s != layout.PositionRow && s != layout.MappingRow && s != layout.NextIDRow && (!strings.HasPrefix(s, layout.CountRow) || len(s) > len(layout.CountRow)+1) {
 			v.problem("unknown system row %q", key)
 		}
 	case layout.RowKey, layout.RowOtherKey:
-		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).Check2(); err != nil {
+		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckV2(); err != nil {
 			v.problem("row %q: %v", key, err)
 			return
 		}
@@ -262,23 +262,23 @@ func (v *verifier) row(key, value []byte) {
 			v.report.Expiring++
 			v.keysSum += expiryHash(e.ExpireAt, key)
 		}
-		v.fields.meta(key, e)
+		v.fields.addMeta(key, e)
 	case layout.RowExpiry, layout.RowOtherExpiry:
-		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).Check2(); err != nil {
+		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckV2(); err != nil {
 			v.problem("row %q: %v", key, err)
 			return
 		}
 		at, name := layout.SplitExpiryRow(key)
 		v.indexed++
 		v.indexSum += expiryHash(at, layout.ExpiringRow(layout.Row(key[0]), name))
-	case layout.RowOnce, layout.RowOnceExpiry:
-		v.once(key, value)
+	case layout.RowResult, layout.RowResultExpiry:
+		v.resultRow(key, value)
 	case layout.RowCollection, layout.RowGarbage, layout.RowScript, layout.RowFieldExpiry:
 		op := layout.Operation{Kind: layout.KindSet, Key: key, Value: value}
-		if err := op.Check2(); err != nil {
+		if err := op.CheckV2(); err != nil {
 			v.problem("row %q: %v", key, err)
 		} else if layout.Row(key[0]) == layout.RowFieldExpiry {
-			v.fields.row(key)
+			v.fields.addIndexRow(key)
 		}
 	default:
 		v.problem("row %q of unknown class", key)

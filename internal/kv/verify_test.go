@@ -17,7 +17,7 @@ import (
 func closedState(t *testing.T) vfs.FS {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs})
-	c := &chain{t: t}
+	c := &frameBuilder{t: t}
 	write(t, s, c, func(x *Txn) error {
 		mustSet(t, x, "a", "1", 0)
 		mustSet(t, x, "b", "1", ms(time.Hour))
@@ -30,7 +30,7 @@ func closedState(t *testing.T) vfs.FS {
 }
 
 // editPebble writes rows directly to Pebble, bypassing the store.
-func meddle(t *testing.T, fs vfs.FS, fn func(db *pebble.DB) error) {
+func editPebble(t *testing.T, fs vfs.FS, fn func(db *pebble.DB) error) {
 	t.Helper()
 	o := Options{FS: fs, Dir: "state"}
 	o.EnsureDefaults()
@@ -65,7 +65,7 @@ func TestVerifyFindsContradictions(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			fs := closedState(t)
-			meddle(t, fs, tc.fn)
+			editPebble(t, fs, tc.fn)
 			calls := 0
 			rep, err := VerifyDir(context.Background(), fs, "state", func(done, total int64) {
 				calls++
@@ -118,7 +118,7 @@ func TestVerifyRefuses(t *testing.T) {
 
 func TestDigestCancelledAndLimited(t *testing.T) {
 	s := openTest(t, Options{})
-	write(t, s, &chain{t: t}, setKeys(300, 1000))
+	write(t, s, &frameBuilder{t: t}, setKeys(300, 1000))
 	sn, err := s.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func TestDigestCancelledAndLimited(t *testing.T) {
 
 // The blocks of previously checked files are skipped. All rows are still read and yield the same
 // digest.
-func TestVerifyNew(t *testing.T) {
+func TestVerifyIncremental(t *testing.T) {
 	t.Parallel()
 	fs := closedState(t)
 	whole, err := VerifyDir(t.Context(), fs, "state", nil)
@@ -145,7 +145,7 @@ func TestVerifyNew(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, checked := range []bool{false, true} {
-		rep, err := VerifyNew(t.Context(), fs, "state", func(string) bool { return checked })
+		rep, err := VerifyIncremental(t.Context(), fs, "state", func(string) bool { return checked })
 		if err != nil || rep.Digest != whole.Digest || rep.Keys != whole.Keys || (rep.Tables == 0) != checked {
 			t.Errorf("checked before: %t: %+v, want %+v: %v", checked, rep, whole, err)
 		}

@@ -13,7 +13,7 @@ import (
 // elementChecker compares the rows of one collection or large string with its meta row. Package
 // collection documents the formats. They are decoded independently here, so that the check shares
 // no code with what it checks.
-type elementRecount struct {
+type elementChecker struct {
 	meta      Entry
 	low, high []byte // bounds on the names of ordered rows, without the kind; high is a prefix
 
@@ -31,8 +31,8 @@ const (
 	entryIDBytes  = 16
 )
 
-func newElementRecount(e Entry) elementRecount {
-	c := elementRecount{meta: e}
+func newElementChecker(e Entry) elementChecker {
+	c := elementChecker{meta: e}
 	switch n, bounds := layout.SplitCount(e.Value); {
 	case e.Type == TypeList && len(bounds) >= 2*positionBytes:
 		c.low, c.high = bounds[:positionBytes], bounds[positionBytes:2*positionBytes]
@@ -43,14 +43,14 @@ func newElementRecount(e Entry) elementRecount {
 		c.low, bounds, _ = cutText(bounds)
 		c.high, _, _ = cutText(bounds)
 	case e.Type == TypeHash:
-		c.low = binary.BigEndian.AppendUint64(nil, uint64(cmp.Or(e.Fields, math.MaxInt64)))
-	case e.Type == TypeLong:
+		c.low = binary.BigEndian.AppendUint64(nil, uint64(cmp.Or(e.FieldExpireAt, math.MaxInt64)))
+	case e.Type == TypeLargeString:
 		c.high = chunkName(int(n) - 1)[1:]
 	}
 	return c
 }
 
-func (c *elementRecount) row(name, value []byte) {
+func (c *elementChecker) row(name, value []byte) {
 	if layout.IsElement(name) {
 		c.elements++
 	}
@@ -80,17 +80,17 @@ func (c *elementRecount) row(name, value []byte) {
 	}
 }
 
-func (c *elementRecount) checkBounds(name []byte) {
+func (c *elementChecker) checkBounds(name []byte) {
 	if bytes.Compare(name, c.low) < 0 || bytes.Compare(name[:min(len(name), len(c.high))], c.high) > 0 {
 		c.outside++
 	}
 }
 
 // problem describes the inconsistency, or returns "" if there is none.
-func (c *elementRecount) problem() string {
+func (c *elementChecker) problem() string {
 	switch n, _ := layout.SplitCount(c.meta.Value); {
-	case c.meta.Type == TypeLong:
-		if length, err := LongLen(c.meta.Value); err != nil || length != c.length || n != c.elements || c.outside > 0 {
+	case c.meta.Type == TypeLargeString:
+		if length, err := LargeStringLen(c.meta.Value); err != nil || length != c.length || n != c.elements || c.outside > 0 {
 			return fmt.Sprintf("the string has %d bytes in %d chunks instead of %d in %d", c.length, c.elements, length, n)
 		}
 	case n != c.elements:

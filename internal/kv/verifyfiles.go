@@ -24,7 +24,7 @@ import (
 // a hash of every file, including these.
 
 // isAuxiliaryFile reports whether a file's content is not part of the state.
-func notState(name string) bool {
+func isAuxiliaryFile(name string) bool {
 	return strings.HasPrefix(name, "OPTIONS-") || strings.HasSuffix(name, ".log") || name == "LOCK"
 }
 
@@ -35,7 +35,7 @@ func (v *verifier) files() error {
 		return fmt.Errorf("list %s: %w", v.dir, err)
 	}
 	for _, n := range names {
-		if notState(n) && n != "LOCK" {
+		if isAuxiliaryFile(n) && n != "LOCK" {
 			v.report.Ignored = append(v.report.Ignored, n)
 		}
 	}

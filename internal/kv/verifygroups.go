@@ -8,17 +8,17 @@ import (
 
 // consumerGroupChecker checks the pending entries of one consumer group. If the rows are
 // consistent, both of its sums end at 0.
-type groupRecount struct {
-	stream   ID // 0 if the rows do not belong to a consumer group
-	entries  uint64
-	counters uint64 // sum of the consumer's hash per pending entry, minus each consumer's hash times its stored count
-	given    uint64 // hashes of (consumer, entry) in the pending rows, minus those in the per-consumer index
+type consumerGroupChecker struct {
+	stream     ID // 0 if the rows do not belong to a consumer group
+	entries    uint64
+	counters   uint64 // sum of the consumer's hash per pending entry, minus each consumer's hash times its stored count
+	deliveries uint64 // hashes of (consumer, entry) in the pending rows, minus those in the per-consumer index
 }
 
 // consumerHead is the length of a name that begins with a consumer's number.
 const consumerHead = 1 + 4
 
-func (p *groupRecount) row(name, value []byte) {
+func (p *consumerGroupChecker) row(name, value []byte) {
 	switch {
 	case name[0] == layout.NameStream:
 		p.stream, _, _ = layout.SplitID(value)
@@ -26,18 +26,18 @@ func (p *groupRecount) row(name, value []byte) {
 		consumer := int64(uvarintAt(value, 0))
 		p.entries++
 		p.counters += expiryHash(consumer, nil)
-		p.given += expiryHash(consumer, name[1:])
+		p.deliveries += expiryHash(consumer, name[1:])
 	case len(name) == consumerHead: // consumer: seen · pending · …
 		p.counters -= uvarintAt(value, 1) * expiryHash(int64(binary.BigEndian.Uint32(name[1:])), nil)
 	case len(name) > consumerHead: // consumer and entry
-		p.given -= expiryHash(int64(binary.BigEndian.Uint32(name[1:])), name[consumerHead:])
+		p.deliveries -= expiryHash(int64(binary.BigEndian.Uint32(name[1:])), name[consumerHead:])
 	}
 }
 
 // problem describes the inconsistency, or returns "" if there is none.
-func (p *groupRecount) problem(expected expectedGroup) string {
+func (p *consumerGroupChecker) problem(expected expectedGroup) string {
 	switch {
-	case p.counters != 0 || p.given != 0:
+	case p.counters != 0 || p.deliveries != 0:
 		return "the pending entries of a consumer group do not match those of its consumers"
 	case p.stream != expected.stream:
 		return "a consumer group belongs to another stream"

@@ -34,7 +34,7 @@ const MaxInconsistencies = 1000
 // the key of a collection by a point read, so its memory does not grow with the number of keys.
 type rowChecker struct {
 	r       pebble.Reader
-	sys     system
+	sys     systemState
 	garbage map[ID]bool          // collections that await Sweep
 	unowned map[ID]bool          // collections that a key holds although their owner row does not name it
 	groups  map[ID]expectedGroup // referenced by a stream (which has a lower ID) but not reached yet
@@ -44,8 +44,8 @@ type rowChecker struct {
 	id       ID
 	rows     int
 	keyRow   []byte // nil if no key owns it
-	elements elementRecount
-	group    groupRecount
+	elements elementChecker
+	group    consumerGroupChecker
 }
 
 // expectedGroup is what a stream records about one of its consumer groups.
@@ -107,7 +107,7 @@ func (c *rowChecker) addKey(row []byte, e Entry) error {
 func (c *rowChecker) addRow(id ID, name, value []byte) error {
 	if id != c.id {
 		c.endCollection()
-		c.id, c.rows, c.keyRow, c.elements, c.group = id, 0, nil, elementRecount{}, groupRecount{}
+		c.id, c.rows, c.keyRow, c.elements, c.group = id, 0, nil, elementChecker{}, consumerGroupChecker{}
 	}
 	c.rows++
 	switch name[0] {
@@ -130,7 +130,7 @@ func (c *rowChecker) findKey(key []byte) error {
 		if keys == 0 {
 			continue
 		}
-		row := layout.AppendKeyRow(nil, layout.Space(space), key)
+		row := layout.AppendKeyRow(nil, layout.KeyspaceID(space), key)
 		value, ok, err := pebbleRow(c.r, row, nil)
 		if err != nil {
 			return err
@@ -142,7 +142,7 @@ func (c *rowChecker) findKey(key []byte) error {
 			if c.keyRow != nil {
 				c.report(row, "it shares its rows with a key of another database")
 			}
-			c.keyRow, c.elements = row, newElementRecount(e)
+			c.keyRow, c.elements = row, newElementChecker(e)
 		}
 	}
 	return nil
@@ -167,7 +167,7 @@ func (c *rowChecker) report(keyRow []byte, problem string) {
 		return
 	}
 	space, key := layout.SplitKeyRow(keyRow)
-	if db := c.sys.places.Database(space); db != NoDatabase {
+	if db := c.sys.mapping.Database(space); db != NoDatabase {
 		c.keep(Inconsistency{Database: db, Key: bytes.Clone(key), Problem: problem})
 	}
 }

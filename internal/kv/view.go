@@ -17,17 +17,17 @@ import (
 // pinned. A view is not safe for concurrent use. It must be closed exactly once, because views are
 // pooled.
 type ReadView struct {
-	s     *Store
-	err   error // why the view cannot read
-	now   time.Time
-	nowMs int64
-	snap  *pebble.Snapshot
-	open  bool
-	db    int            // the selected database
-	at    *layout.Places // mapping for the current read; fixed once the view is pinned
-	key   []byte         // the row key of the current read
-	value []byte         // the value that Get returned last
-	row   []byte         // the value that Row returned last
+	s       *Store
+	err     error // why the view cannot read
+	now     time.Time
+	nowMs   int64
+	snap    *pebble.Snapshot
+	open    bool
+	db      int               // the selected database
+	mapping *layout.DBMapping // mapping for the current read; fixed once the view is pinned
+	key     []byte            // the row key of the current read
+	value   []byte            // the value that Get returned last
+	row     []byte            // the value that Row returned last
 
 	renewals renewals      // not applied when the view was opened
 	scripts  *wal.Position // see ScriptsVersion
@@ -38,7 +38,7 @@ type ReadView struct {
 func (s *Store) View(now time.Time) *ReadView {
 	v := s.views.Get().(*ReadView)
 	v.now, v.nowMs = now, now.UnixMilli()
-	v.err = s.enter()
+	v.err = s.acquire()
 	v.open, v.db = true, 0
 	v.renewals, v.scripts = nil, s.scripts.Load()
 	return v
@@ -52,24 +52,24 @@ func (v *ReadView) Use(db int) (was int) {
 
 // locate returns the keyspace of the selected database. The caller must check mappingChanged after
 // reading, because the keyspace may belong to another database by then.
-func (v *ReadView) locate() (layout.Space, error) {
+func (v *ReadView) locate() (layout.KeyspaceID, error) {
 	if v.err != nil {
 		return 0, v.err
 	}
 	if v.snap == nil {
-		if v.at = v.s.places.Load(); v.at == nil {
+		if v.mapping = v.s.mapping.Load(); v.mapping == nil {
 			var err error
-			if v.at, err = v.s.placesNow(); err != nil {
+			if v.mapping, err = v.s.currentMapping(); err != nil {
 				return 0, err
 			}
 		}
 	}
-	return v.at[v.db], nil
+	return v.mapping[v.db], nil
 }
 
 // mappingChanged reports whether the database mapping has changed since locate. If so, the read
 // must be retried.
-func (v *ReadView) moved() bool { return v.snap == nil && v.s.places.Load() != v.at }
+func (v *ReadView) mappingChanged() bool { return v.snap == nil && v.s.mapping.Load() != v.mapping }
 
 // Pin takes a Pebble snapshot, so that all later reads see the same state. Commands that read
 // several keys use it.
@@ -77,15 +77,15 @@ func (v *ReadView) Pin() error {
 	if v.err != nil || v.snap != nil {
 		return v.err
 	}
-	if err := v.s.settle(); err != nil {
+	if err := v.s.drainBuffer(); err != nil {
 		return err
 	}
 	snap := v.s.db.NewSnapshot()
-	at, err := readPlaces(snap)
+	at, err := readMapping(snap)
 	if err != nil {
 		return errors.Join(err, snap.Close())
 	}
-	v.snap, v.at = snap, &at
+	v.snap, v.mapping = snap, &at
 	return nil
 }
 
@@ -110,25 +110,25 @@ func (v *ReadView) Now() time.Time { return v.now }
 
 // Get implements View.
 func (v *ReadView) Get(key []byte) (Entry, bool, error) {
-	e, ok, err := v.Look(key)
-	if ok && e.Type == TypeLong {
-		return v.long(key, e)
+	e, ok, err := v.Lookup(key)
+	if ok && e.Type == TypeLargeString {
+		return v.readLarge(key, e)
 	}
 	return e, ok, err
 }
 
-// Look implements View.
-func (v *ReadView) Look(key []byte) (Entry, bool, error) {
-	if at := v.s.places.Load(); at != nil && v.err == nil && v.snap == nil {
-		if e, known := v.s.reads.Get(at[v.db], key, v.value[:0]); known && v.s.places.Load() == at {
-			return v.found(key, e)
+// Lookup implements View.
+func (v *ReadView) Lookup(key []byte) (Entry, bool, error) {
+	if at := v.s.mapping.Load(); at != nil && v.err == nil && v.snap == nil {
+		if e, known := v.s.readCache.Get(at[v.db], key, v.value[:0]); known && v.s.mapping.Load() == at {
+			return v.unlessExpired(key, e)
 		}
 	}
-	return v.search(key)
+	return v.lookupUncached(key)
 }
 
 // lookupUncached implements Lookup after a cache miss.
-func (v *ReadView) search(key []byte) (Entry, bool, error) {
+func (v *ReadView) lookupUncached(key []byte) (Entry, bool, error) {
 	in, err := v.locate()
 	switch {
 	case err != nil:
@@ -136,20 +136,20 @@ func (v *ReadView) search(key []byte) (Entry, bool, error) {
 	case v.snap != nil:
 		return v.get(in, key)
 	}
-	version := v.s.reads.Now()
+	version := v.s.readCache.Version()
 	e, ok, err := v.get(in, key)
-	if v.moved() {
-		return v.search(key)
+	if v.mappingChanged() {
+		return v.lookupUncached(key)
 	}
 	if ok && err == nil {
-		v.s.reads.Put(in, key, e, version)
+		v.s.readCache.Put(in, key, e, version)
 	}
 	return e, ok, err
 }
 
 // get reads a key without using the read cache.
-func (v *ReadView) get(in layout.Space, key []byte) (Entry, bool, error) {
-	e, closer, err := v.lookup(in, key)
+func (v *ReadView) get(in layout.KeyspaceID, key []byte) (Entry, bool, error) {
+	e, closer, err := v.readMeta(in, key)
 	if closer == nil {
 		return Entry{}, false, err
 	}
@@ -157,11 +157,11 @@ func (v *ReadView) get(in layout.Space, key []byte) (Entry, bool, error) {
 	if err := closeRead(closer); err != nil {
 		return Entry{}, false, err
 	}
-	return v.found(key, e)
+	return v.unlessExpired(key, e)
 }
 
 // unlessExpired returns e unless it has expired. e.Value must point into the view's buffer.
-func (v *ReadView) found(key []byte, e Entry) (Entry, bool, error) {
+func (v *ReadView) unlessExpired(key []byte, e Entry) (Entry, bool, error) {
 	v.value = e.Value
 	if v.renewals.expired(key, &e, v.nowMs) {
 		return Entry{}, false, nil
@@ -176,11 +176,11 @@ func (v *ReadView) Exists(key []byte) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	e, closer, err := v.lookup(in, key)
+	e, closer, err := v.readMeta(in, key)
 	if closer != nil {
 		err = closeRead(closer)
 	}
-	if err == nil && v.moved() {
+	if err == nil && v.mappingChanged() {
 		return v.Exists(key)
 	}
 	return closer != nil && !v.renewals.expired(key, &e, v.nowMs), err
@@ -188,20 +188,20 @@ func (v *ReadView) Exists(key []byte) (bool, error) {
 
 // readMeta reads the meta row of key. The closer is nil if there is no entry; otherwise the entry
 // is valid until it is closed.
-func (v *ReadView) lookup(in layout.Space, key []byte) (Entry, io.Closer, error) {
+func (v *ReadView) readMeta(in layout.KeyspaceID, key []byte) (Entry, io.Closer, error) {
 	v.key = layout.AppendKeyRow(v.key[:0], in, key)
 	if v.snap == nil {
-		return v.s.newest(v.key, &v.value)
+		return v.s.latestMeta(v.key, &v.value)
 	}
 	return getMeta(v.snap, v.key)
 }
 
 // latestMeta is like getMeta, but checks the write buffer first. The entry may then point into
 // *buf.
-func (s *Store) newest(row []byte, fresh *[]byte) (Entry, io.Closer, error) {
-	value, present, known := s.staged.get(row, (*fresh)[:0])
-	if *fresh = value; !known {
-		s.compactions.Read(1)
+func (s *Store) latestMeta(row []byte, buf *[]byte) (Entry, io.Closer, error) {
+	value, present, known := s.buffer.get(row, (*buf)[:0])
+	if *buf = value; !known {
+		s.compactions.RecordRead(1)
 		return getMeta(s.db, row)
 	}
 	if !present {
@@ -211,14 +211,14 @@ func (s *Store) newest(row []byte, fresh *[]byte) (Entry, io.Closer, error) {
 	if err != nil {
 		return Entry{}, nil, fmt.Errorf("read key %q: %w", row[1:], err)
 	}
-	return e, nothing{}, nil
+	return e, nopCloser{}, nil
 }
 
 // nopCloser is an io.Closer that does nothing.
-type nothing struct{}
+type nopCloser struct{}
 
 // Close implements io.Closer.
-func (nothing) Close() error { return nil }
+func (nopCloser) Close() error { return nil }
 
 // getMeta reads a meta row; the closer is nil when there is none.
 func getMeta(r pebble.Reader, row []byte) (Entry, io.Closer, error) {
@@ -253,7 +253,7 @@ func (v *ReadView) Len() (int64, error) {
 		return readCount(v.snap, in)
 	}
 	n := v.s.keys[in].Load()
-	if v.moved() {
+	if v.mappingChanged() {
 		return v.Len()
 	}
 	return n, nil
@@ -263,7 +263,7 @@ func (v *ReadView) Len() (int64, error) {
 func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
 	in, err := v.locate()
 	if err == nil && v.snap == nil {
-		err = v.s.settle()
+		err = v.s.drainBuffer()
 	}
 	if err != nil {
 		return nil, err
@@ -272,7 +272,7 @@ func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
 	if err != nil {
 		return nil, err
 	}
-	if v.moved() {
+	if v.mappingChanged() {
 		if err := it.Close(); err != nil {
 			return nil, err
 		}
@@ -295,13 +295,13 @@ func (v *ReadView) Close() error {
 		v.snap = nil
 	}
 	if v.err == nil {
-		v.s.gate.leave()
+		v.s.refs.release()
 	}
 	v.err = ErrClosed
-	if cap(v.value) > keepValue {
+	if cap(v.value) > maxRetainedValue {
 		v.value = nil
 	}
-	if cap(v.row) > keepValue {
+	if cap(v.row) > maxRetainedValue {
 		v.row = nil
 	}
 	v.s.views.Put(v)
@@ -309,4 +309,4 @@ func (v *ReadView) Close() error {
 }
 
 // maxRetainedValue is the size of the largest value buffer that is kept for reuse.
-const keepValue = 1 << 20
+const maxRetainedValue = 1 << 20

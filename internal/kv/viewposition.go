@@ -22,7 +22,7 @@ func (v *ReadView) Position() (p wal.Position, err error) {
 // record is in flight, Epoch is 0, which stands for the current epoch.
 func (t *Txn) Position() (wal.Position, error) {
 	if t.q.InFlight() > 0 {
-		return wal.Position{LSN: t.q.over.last}, nil
+		return wal.Position{LSN: t.q.overlay.last}, nil
 	}
 	return t.q.s.Applied(), nil
 }

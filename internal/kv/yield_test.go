@@ -25,7 +25,7 @@ func TestYield(t *testing.T) {
 		took := func(rate int64, busy func() bool) time.Duration {
 			began := time.Now()
 			d := newDigester(t.Context(), rate, busy)
-			d.woke = began.Add(-100 * time.Microsecond) // simulate a step of this duration
+			d.stepStart = began.Add(-100 * time.Microsecond) // simulate a step of this duration
 			d.bytes = digestStep
 			if err := d.pause(); err != nil {
 				t.Fatal(err)
@@ -51,9 +51,9 @@ func TestYield(t *testing.T) {
 
 // A long digest does not pin old memtables, and neither skips nor repeats a row when it reopens its
 // iterator.
-func TestWalkLetsMemtablesGo(t *testing.T) {
+func TestWalkReleasesMemtables(t *testing.T) {
 	t.Parallel()
-	s, c := openTest(t, Options{}), &chain{t: t}
+	s, c := openTest(t, Options{}), &frameBuilder{t: t}
 	const keys, size = 3000, 4 << 10 // enough for about three iterators
 	write(t, s, c, setKeys(keys, size))
 	sn, err := s.Snapshot()
@@ -73,7 +73,7 @@ func TestWalkLetsMemtablesGo(t *testing.T) {
 		}
 		if rows++; rows == 1 {
 			write(t, s, c, setKeys(keys, size+1))
-			if err := errors.Join(s.settle(), s.db.Flush()); err != nil {
+			if err := errors.Join(s.drainBuffer(), s.db.Flush()); err != nil {
 				return err
 			}
 			if s.db.Metrics().MemTable.ZombieCount <= recycled {

@@ -13,13 +13,13 @@ import (
 	"repld/test/bubble"
 )
 
-// mute is a token store that does not answer for a while.
-type mute struct {
+// unavailableStore is a token store that does not answer for a while.
+type unavailableStore struct {
 	failover.Store
 	left atomic.Int64 // remaining calls that fail
 }
 
-func (m *mute) Load(ctx context.Context) (failover.Record, error) {
+func (m *unavailableStore) Load(ctx context.Context) (failover.Record, error) {
 	if m.left.Add(-1) >= 0 {
 		return failover.Record{}, errors.New("no answer")
 	}
@@ -28,8 +28,8 @@ func (m *mute) Load(ctx context.Context) (failover.Record, error) {
 
 // R12, W15: if the token store is down when a single node starts, the node promotes itself once the
 // store is back, since nothing else would trigger that. (Found by test/sim.)
-func TestAloneTokenStoreComesLater(t *testing.T) { bubble.Test(t, testAloneTokenStoreComesLater) }
-func testAloneTokenStoreComesLater(t *testing.T) {
+func TestSingleNodeWaitsForTokenStore(t *testing.T) { bubble.Test(t, testSingleNodeWaitsForTokenStore) }
+func testSingleNodeWaitsForTokenStore(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("token", 0o700); err != nil {
 		t.Fatal(err)
@@ -39,11 +39,11 @@ func testAloneTokenStoreComesLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer inner.Close()
-	store := &mute{Store: inner}
+	store := &unavailableStore{Store: inner}
 	store.left.Store(1)
 	c := newCluster(t, 0, func(_ string, o *Options) { o.Token = store }, "a")
 	c.start()
-	c.settled("a")
+	c.waitSettled("a")
 	if store.left.Load() >= 0 {
 		t.Error("the store was not asked again")
 	}

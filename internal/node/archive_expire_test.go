@@ -25,16 +25,16 @@ func testArchiveMixedByEarlierRelease(t *testing.T) {
 
 	dir = t.TempDir()
 	ar, err := archive.Open(ctx, archive.Options{URL: "file://" + dir, Cluster: "shop", Create: true})
-	errorless(t, err)
+	requireNoError(t, err)
 	predecessor := wal.Position{Epoch: end.Epoch + 10, LSN: end.LSN + 1000, Hash: 1}
 	_, err = ar.Create(ctx, archive.Source{Position: predecessor}, nil)
-	errorless(t, err)
+	requireNoError(t, err)
 	time.Sleep(time.Second)
 	own, err := ar.Create(ctx, archive.Source{Position: end}, nil)
-	errorless(t, err)
+	requireNoError(t, err)
 
 	plan, err := ar.Expire(ctx, archive.Policy{Keep: 1, Plan: true})
-	errorless(t, err)
+	requireNoError(t, err)
 	if slices.Contains(plan.Backups, own.ID) {
 		t.Error("expire removes the only backup of the running cluster")
 	}
@@ -45,7 +45,7 @@ func testArchiveMixedByEarlierRelease(t *testing.T) {
 	if _, err := a.api().Backup(ctx, admin.BackupRequest{}, ignore); err == nil {
 		t.Fatal("the active made a backup that a restore would not use")
 	}
-	a.says("another history")
+	a.waitForAlarmText("another history")
 }
 
 // A log-shipping copy reports records that expired before it read them, also if no log is left.
@@ -55,7 +55,7 @@ func testShippingReportsExpiredLog(t *testing.T) {
 	source := archivingNode(t, &dir, 1)
 	dr := newCluster(t, 0, func(_ string, o *Options) {
 		o.Cluster = "shop-dr"
-		o.Ship = copies.ShipOptions{URL: "file://" + dir, Of: "shop", Every: time.Second}
+		o.Ship = copies.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: time.Second}
 	}, "z")
 	dr.start()
 	until(t, func() error {
@@ -68,12 +68,12 @@ func testShippingReportsExpiredLog(t *testing.T) {
 
 	a := source.nodes["a"]
 	a.mustSet("missed")
-	a.archivedUpTo(t, a.logEnd().LSN)
+	a.waitArchived(t, a.logEnd().LSN)
 	a.backup(t)
 	source.stop("a")
 	_, err := source.openArchive(t, dir, "").Expire(t.Context(), archive.Policy{Keep: 1})
-	errorless(t, err)
+	requireNoError(t, err)
 
 	dr.start()
-	dr.nodes["z"].says(archive.ErrGap.Error())
+	dr.nodes["z"].waitForAlarmText(archive.ErrGap.Error())
 }

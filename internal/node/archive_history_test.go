@@ -26,10 +26,10 @@ func archivingNode(t *testing.T, dir *string, epoch int) *cluster {
 		c.nodes["a"].mustSet("key")
 	}
 	a := c.nodes["a"]
-	a.archivedUpTo(t, a.logEnd().LSN)
+	a.waitArchived(t, a.logEnd().LSN)
 	a.backup(t)
 	_, err := c.openArchive(t, *dir, "").Expire(t.Context(), archive.Policy{Keep: 1})
-	errorless(t, err)
+	requireNoError(t, err)
 	return c
 }
 
@@ -43,7 +43,7 @@ func testRebuiltClusterAndOldCopies(t *testing.T) {
 	old.stop("a")
 	source, target := oldDir, newDir
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + source, Of: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + source, SourceCluster: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	until(t, func() error {
@@ -60,15 +60,15 @@ func testRebuiltClusterAndOldCopies(t *testing.T) {
 	source, target = newDir, oldDir
 	rebuilt.start()
 	dr.start()
-	rebuilt.nodes["a"].says(oldID + ", than this node, which has " + newID)
-	dr.nodes["z"].says(newID + ", than this node, which has " + oldID)
+	rebuilt.nodes["a"].waitForAlarmText(oldID + ", than this node, which has " + newID)
+	dr.nodes["z"].waitForAlarmText(newID + ", than this node, which has " + oldID)
 	if _, err := rebuilt.nodes["a"].api().Backup(t.Context(), admin.BackupRequest{}, ignore); err == nil {
 		t.Error("the rebuilt cluster made a backup in the old archive")
 	}
 
 	// An archive of an earlier release has no label, so the positions reveal the mismatch.
-	errorless(t, os.RemoveAll(filepath.Join(newDir, "shop", "default", "history")))
-	dr.nodes["z"].says("or has lost records")
+	requireNoError(t, os.RemoveAll(filepath.Join(newDir, "shop", "default", "history")))
+	dr.nodes["z"].waitForAlarmText("or has lost records")
 }
 
 // An archive of an earlier release is labeled by the cluster that wrote it, and refused by another.
@@ -77,20 +77,20 @@ func testUnlabeledArchive(t *testing.T) {
 	ownerDir, strangerDir, dir := t.TempDir(), t.TempDir(), t.TempDir()
 	owner, stranger := archivingNode(t, &ownerDir, 1), archivingNode(t, &strangerDir, 2)
 	ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + dir, Cluster: "shop", Create: true})
-	errorless(t, err)
+	requireNoError(t, err)
 	_, err = ar.Create(t.Context(), archive.Source{Position: owner.nodes["a"].logEnd()}, nil)
-	errorless(t, err)
+	requireNoError(t, err)
 	ownerDir, strangerDir = dir, dir
 
 	stranger.stop("a")
 	stranger.start()
-	stranger.nodes["a"].says("no archived position is in its log")
+	stranger.nodes["a"].waitForAlarmText("no archived position is in its log")
 
 	owner.stop("a")
 	owner.start()
 	a := owner.nodes["a"]
 	a.mustSet("more")
-	a.archivedUpTo(t, a.logEnd().LSN)
+	a.waitArchived(t, a.logEnd().LSN)
 	if id, err := ar.History(t.Context()); id == "" || id != a.group.Members.Get().HistoryID() {
 		t.Errorf("the archive is labeled %q (%v)", id, err)
 	}

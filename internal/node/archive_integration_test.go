@@ -15,7 +15,7 @@ import (
 
 // A backup and the archived log can be restored to every kind of recovery target, and yield the
 // digest recorded there. The restored node belongs to a new cluster (R11) and serves on its own.
-func TestRestoreToMoments(t *testing.T) {
+func TestRestoreToPointsInTime(t *testing.T) {
 	realClocks(t)
 	for _, keyed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("key=%t", keyed), func(t *testing.T) {
@@ -26,7 +26,7 @@ func TestRestoreToMoments(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c, dir := archived(t, func(_ string, o *Options) { o.Archive.KeyFile = key })
+			c, dir := newArchivingCluster(t, func(_ string, o *Options) { o.Archive.KeyFile = key })
 			a := c.nodes["a"]
 			for i := range 50 {
 				a.mustSet(fmt.Sprintf("k%02d", i))
@@ -43,11 +43,11 @@ func TestRestoreToMoments(t *testing.T) {
 			between := time.Now()
 			a.del(t, "k07", "k08")
 			c.promote("b") // another node continues the archive in the next epoch
-			c.settled("b")
+			c.waitSettled("b")
 			n := c.nodes["b"]
 			n.mustSet("last")
 			atLast, last := n.digestNow(t)
-			n.archivedUpTo(t, atLast.LSN)
+			n.waitArchived(t, atLast.LSN)
 			ar := c.openArchive(t, dir, key)
 			for _, tc := range []struct {
 				name   string

@@ -24,11 +24,11 @@ import (
 	"repld/wal"
 )
 
-// archived makes a cluster that archives into a folder.
-func archived(t *testing.T, more func(name string, o *Options)) (*cluster, string) {
+// newArchivingCluster makes a cluster that archives into a folder.
+func newArchivingCluster(t *testing.T, more func(name string, o *Options)) (*cluster, string) {
 	t.Helper()
 	dir := t.TempDir()
-	c := three(t, func(name string, o *Options) {
+	c := startThreeNodes(t, func(name string, o *Options) {
 		o.Archive = copies.ArchiveOptions{URL: "file://" + dir, Interval: 20 * time.Millisecond}
 		if more != nil {
 			more(name, o)
@@ -48,7 +48,7 @@ func (c *cluster) openArchive(t *testing.T, dir, key string) *archive.Archive {
 
 func (m *member) backup(t *testing.T) admin.BackupResult {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	r, err := m.api().Backup(ctx, admin.BackupRequest{}, ignore)
 	if err != nil {
@@ -60,15 +60,15 @@ func (m *member) backup(t *testing.T) admin.BackupResult {
 // digestNow digests the state of a node at the end of its log.
 func (m *member) digestNow(t *testing.T) (wal.Position, wal.Hash) {
 	t.Helper()
-	v, err := m.verified(t.Context())
+	v, err := m.compareDigests(t.Context())
 	if err != nil || !v.OK {
 		t.Fatalf("verify: %+v, %v", v, err)
 	}
 	return v.Nodes[0].Position, v.Nodes[0].Digest
 }
 
-// archivedUpTo waits until the archive holds the log of the active.
-func (m *member) archivedUpTo(t *testing.T, lsn wal.LSN) {
+// waitArchived waits until the archive holds the log of the active.
+func (m *member) waitArchived(t *testing.T, lsn wal.LSN) {
 	t.Helper()
 	until(t, func() error {
 		if s := m.group.Archiver.Status(); s.Archived.LSN < lsn {
@@ -105,7 +105,7 @@ func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
 		}
 		return nil
 	})
-	if e := n.promised(); e <= r.Position.Epoch {
+	if e := n.fenceEpoch(); e <= r.Position.Epoch {
 		t.Errorf("the restored cluster begins in epoch %d, the history ends in %d", e, r.Position.Epoch)
 	}
 	m.mustSet("after the restore")
@@ -118,11 +118,11 @@ func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
 // A recovery target may be inside a frame.
 func TestRestoreWithinFrame(t *testing.T) { bubble.Test(t, testRestoreWithinFrame) }
 func testRestoreWithinFrame(t *testing.T) {
-	c, dir := archived(t, nil)
+	c, dir := newArchivingCluster(t, nil)
 	a := c.nodes["a"]
 	a.backup(t)
 	lsn, before := a.bigFrame(t)
-	a.archivedUpTo(t, a.logEnd().LSN)
+	a.waitArchived(t, a.logEnd().LSN)
 	o := restore.Options{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "other", Node: "r", Dir: t.TempDir(), ToLSN: lsn}
 	r, err := restore.Run(t.Context(), o)
 	if err != nil {
@@ -137,7 +137,7 @@ func testRestoreWithinFrame(t *testing.T) {
 // A backup does not upload objects that the store already has.
 func TestBackupIncremental(t *testing.T) { bubble.Test(t, testBackupIncremental) }
 func testBackupIncremental(t *testing.T) {
-	c, _ := archived(t, nil)
+	c, _ := newArchivingCluster(t, nil)
 	a := c.nodes["a"]
 	value := strings.Repeat("0123456789abcdef", 64)
 	for i := range 200 {
@@ -155,21 +155,21 @@ func testBackupIncremental(t *testing.T) {
 }
 
 // faultyStore is a store that fails while down is set.
-type faulty struct {
+type faultyStore struct {
 	archive.Store
 	down atomic.Bool
 }
 
 var errDown = errors.New("out of order")
 
-func (f *faulty) Put(ctx context.Context, key string, r io.Reader, n int64) error {
+func (f *faultyStore) Put(ctx context.Context, key string, r io.Reader, n int64) error {
 	if f.down.Load() {
 		return errDown
 	}
 	return f.Store.Put(ctx, key, r, n)
 }
 
-func (f *faulty) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+func (f *faultyStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	if f.down.Load() {
 		return nil, errDown
 	}
@@ -184,14 +184,14 @@ func testArchiveOutage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &faulty{Store: store}
-	c := three(t, func(_ string, o *Options) {
+	f := &faultyStore{Store: store}
+	c := startThreeNodes(t, func(_ string, o *Options) {
 		o.Archive = copies.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
 	})
 	a := c.nodes["a"]
 	a.backup(t)
 	a.mustSet("one")
-	a.archivedUpTo(t, a.logEnd().LSN)
+	a.waitArchived(t, a.logEnd().LSN)
 	f.down.Store(true)
 	a.mustSet("two")
 	until(t, func() error {
@@ -205,7 +205,7 @@ func testArchiveOutage(t *testing.T) {
 		t.Fatalf("status %+v", s)
 	}
 	f.down.Store(false)
-	a.archivedUpTo(t, a.logEnd().LSN)
+	a.waitArchived(t, a.logEnd().LSN)
 	until(t, func() error {
 		if text := a.alarm(copies.AlarmArchive); text != "" {
 			return fmt.Errorf("the alarm stays: %s", text)
@@ -217,7 +217,7 @@ func testArchiveOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	at, digest := a.digestNow(t)
-	a.archivedUpTo(t, at.LSN)
+	a.waitArchived(t, at.LSN)
 	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
 	if err != nil || r.Digest.Hash != digest {
 		t.Fatalf("restored %+v, want digest %s: %v", r, digest, err)
@@ -231,7 +231,7 @@ func testArchiveGap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &faulty{Store: store}
+	f := &faultyStore{Store: store}
 	c := newCluster(t, 0, func(_ string, o *Options) {
 		o.Archive = copies.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
 		o.SegmentBytes, o.LogBudget, o.Trim, o.Codec = 64<<10, 64<<10, 10*time.Millisecond, wal.CodecNone
@@ -241,7 +241,7 @@ func testArchiveGap(t *testing.T) {
 	a.backup(t)
 	a.mustSet("one")
 	before, first := a.digestNow(t)
-	a.archivedUpTo(t, before.LSN)
+	a.waitArchived(t, before.LSN)
 	f.down.Store(true)
 	value := strings.Repeat("x", 8<<10)
 	until(t, func() error { // the outage must not grow the log beyond its budget (R12)
@@ -300,7 +300,7 @@ func testArchiveGap(t *testing.T) {
 		return nil
 	})
 	// A backup by another node also closes the gap.
-	a.group.Archiver.Missed(gone)
+	a.group.Archiver.SetGap(gone)
 	until(t, func() error {
 		if s := a.group.Archiver.Status(); s.Gap != 0 {
 			return fmt.Errorf("a backup lies in the archive, and the gap stays: %+v", s)
@@ -308,7 +308,7 @@ func testArchiveGap(t *testing.T) {
 		return nil
 	})
 	at, digest := a.digestNow(t)
-	a.archivedUpTo(t, at.LSN)
+	a.waitArchived(t, at.LSN)
 	r, err = restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
 	if err != nil || r.Digest.Hash != digest {
 		t.Fatalf("restored behind the gap %+v, want digest %s: %v", r, digest, err)
@@ -317,16 +317,16 @@ func testArchiveGap(t *testing.T) {
 
 // An interrupted restore leaves a directory that no node opens and that the next restore starts
 // over. A forced restore moves the old data aside.
-func TestRestoreBrokenOff(t *testing.T) { bubble.Test(t, testRestoreBrokenOff) }
-func testRestoreBrokenOff(t *testing.T) {
-	c, dir := archived(t, nil)
+func TestRestoreInterrupted(t *testing.T) { bubble.Test(t, testRestoreInterrupted) }
+func testRestoreInterrupted(t *testing.T) {
+	c, dir := newArchivingCluster(t, nil)
 	a := c.nodes["a"]
 	for i := range 100 {
 		a.mustSet(fmt.Sprintf("k%02d", i))
 	}
 	a.backup(t)
 	at, digest := a.digestNow(t)
-	a.archivedUpTo(t, at.LSN)
+	a.waitArchived(t, at.LSN)
 	ar := c.openArchive(t, dir, "")
 	target := filepath.Join(t.TempDir(), "r")
 	o := restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: target, ToLSN: at.LSN}
@@ -372,7 +372,7 @@ func testRestoreBrokenOff(t *testing.T) {
 // or not the new epoch has reached that LSN in the archive.
 func TestRestoreAfterCut(t *testing.T) { bubble.Test(t, testRestoreAfterCut) }
 func testRestoreAfterCut(t *testing.T) {
-	c, dir := archived(t, laggedC)
+	c, dir := newArchivingCluster(t, laggedC)
 	a := c.nodes["a"]
 	a.mustSet("user:1", "user:2")
 	good := a.backup(t)
@@ -381,12 +381,12 @@ func testRestoreAfterCut(t *testing.T) {
 		a.mustSet(fmt.Sprintf("late%d", i))
 	}
 	bad := a.backup(t)
-	a.archivedUpTo(t, bad.Position.LSN)
-	c.settled("a")
+	a.waitArchived(t, bad.Position.LSN)
+	c.waitSettled("a")
 	if _, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "DEL user:*", AcceptCut: true}); err != nil {
 		t.Fatal(err)
 	}
-	c.settled("c")
+	c.waitSettled("c")
 	n := c.nodes["c"]
 	for _, further := range []bool{false, true} {
 		for i := 0; further && i < 40; i++ {
@@ -396,18 +396,18 @@ func testRestoreAfterCut(t *testing.T) {
 		if further != (at.LSN > bad.Position.LSN) {
 			t.Fatalf("the history is at %s, the backup at %s", at, bad.Position)
 		}
-		n.archivedUpTo(t, at.LSN)
+		n.waitArchived(t, at.LSN)
 		r, err := restore.Run(t.Context(), restore.Options{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir()})
 		if err != nil || r.Backup != good.ID || r.Digest.Hash != digest {
 			t.Errorf("restored %+v, want backup %s and digest %s: %v", r, good.ID, digest, err)
 		}
 	}
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	until(t, func() error {
-		if x, y := n.digestHere(t), dr.nodes["z"].digestHere(t); x.Hash != y.Hash {
+		if x, y := n.localDigest(t), dr.nodes["z"].localDigest(t); x.Hash != y.Hash {
 			return fmt.Errorf("the shipped state is %+v, the active's %+v: %s", y, x, dr)
 		}
 		return nil
@@ -415,14 +415,14 @@ func testRestoreAfterCut(t *testing.T) {
 }
 
 // A new active uploads records that are missing from the archive if its log still has them.
-func TestArchiveFilled(t *testing.T) { bubble.Test(t, testArchiveFilled) }
-func testArchiveFilled(t *testing.T) {
-	c, dir := archived(t, nil)
+func TestArchiveBackfilled(t *testing.T) { bubble.Test(t, testArchiveBackfilled) }
+func testArchiveBackfilled(t *testing.T) {
+	c, dir := newArchivingCluster(t, nil)
 	a := c.nodes["a"]
 	b := a.backup(t)
 	for i := range 5 {
 		a.mustSet(fmt.Sprintf("k%d", i))
-		a.archivedUpTo(t, a.logEnd().LSN)
+		a.waitArchived(t, a.logEnd().LSN)
 	}
 	ar := c.openArchive(t, dir, "")
 	chunks, err := ar.Chunks(t.Context())
@@ -437,7 +437,7 @@ func testArchiveFilled(t *testing.T) {
 		t.Fatal("the gap is not found")
 	}
 	c.promote("b")
-	c.settled("b")
+	c.waitSettled("b")
 	until(t, func() error {
 		r, err := ar.Check(t.Context(), false, nil)
 		if end := c.nodes["b"].logEnd(); err == nil && (r.To != end || r.From.LSN > b.Position.LSN) {
@@ -451,13 +451,13 @@ func testArchiveFilled(t *testing.T) {
 }
 
 // A recreated cluster does not write to the old cluster's archive.
-func TestArchiveOfAnother(t *testing.T) { bubble.Test(t, testArchiveOfAnother) }
-func testArchiveOfAnother(t *testing.T) {
-	old, dir := archived(t, nil)
+func TestArchiveOfAnotherCluster(t *testing.T) { bubble.Test(t, testArchiveOfAnotherCluster) }
+func testArchiveOfAnotherCluster(t *testing.T) {
+	old, dir := newArchivingCluster(t, nil)
 	for i := range 10 {
 		old.nodes["a"].mustSet(fmt.Sprintf("k%d", i))
 	}
-	old.nodes["a"].archivedUpTo(t, old.nodes["a"].logEnd().LSN)
+	old.nodes["a"].waitArchived(t, old.nodes["a"].logEnd().LSN)
 	c := newCluster(t, 0, func(_ string, o *Options) {
 		o.Archive = copies.ArchiveOptions{URL: "file://" + dir, Interval: 10 * time.Millisecond}
 	}, "a", "b")
@@ -470,7 +470,7 @@ func testArchiveOfAnother(t *testing.T) {
 		c.promote(active)
 		m := c.nodes[active]
 		m.mustSet("new")
-		c.settled(active)
+		c.waitSettled(active)
 		until(t, func() error {
 			if text := m.alarm(copies.AlarmArchive); !strings.Contains(text, "another history") {
 				return fmt.Errorf("alarm %q", text)

@@ -12,18 +12,18 @@ import (
 
 // newLogLimiter returns the rate limiter that reports rejected connections to the log and the event
 // journal.
-func newNotes(logger *slog.Logger, journal *events.Log) *admit.Notes {
-	return admit.NewNotes(logger, func(msg string, attrs ...slog.Attr) { journal.Record(events.Refused, msg, attrs...) })
+func newLogLimiter(logger *slog.Logger, journal *events.Log) *admit.LogLimiter {
+	return admit.NewLogLimiter(logger, func(msg string, attrs ...slog.Attr) { journal.Record(events.Refused, msg, attrs...) })
 }
 
 // LogLimiter returns the node's log limiter, for listeners that the node does not own.
-func (n *Node) Notes() *admit.Notes { return n.notes }
+func (n *Node) LogLimiter() *admit.LogLimiter { return n.logLimiter }
 
 // LogLimiter returns the witness's log limiter, for listeners that the witness does not own.
-func (w *Witness) Notes() *admit.Notes { return w.notes }
+func (w *Witness) LogLimiter() *admit.LogLimiter { return w.logLimiter }
 
 // alarmOnUnsafeSettings raises the alarm for settings that allow unauthenticated access.
-func tellDangers(a *alarms.Board, dangers []string) {
+func alarmOnUnsafeSettings(a *alarms.Registry, dangers []string) {
 	if len(dangers) > 0 {
 		a.Raise("unsafe-settings", strings.Join(dangers, "; "))
 	}

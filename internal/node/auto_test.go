@@ -21,7 +21,7 @@ import (
 )
 
 // newAutoCluster returns a cluster of a, b and c with automatic failover, on a simulated network.
-func automatic(t *testing.T, tune func(name string, o *Options)) (*cluster, *fabric) {
+func newAutoCluster(t *testing.T, tune func(name string, o *Options)) (*cluster, *fabric) {
 	t.Helper()
 	f := newFabric()
 	disk := vfs.NewMem()
@@ -44,7 +44,7 @@ func automatic(t *testing.T, tune func(name string, o *Options)) (*cluster, *fab
 }
 
 // waitElected waits until a running node other than those in not is active in a later epoch.
-func (c *cluster) elected(epoch uint64, not ...string) (name string) {
+func (c *cluster) waitElected(epoch uint64, not ...string) (name string) {
 	c.t.Helper()
 	until(c.t, func() error {
 		for _, n := range c.names {
@@ -80,7 +80,7 @@ func (c *cluster) others(name string) (out []string) {
 	return out
 }
 
-func (m *member) epoch() uint64 { return uint64(m.promised()) }
+func (m *member) epoch() uint64 { return uint64(m.fenceEpoch()) }
 
 // view reads a key as a client would, with the lease.
 func (m *member) view(key string) (string, error) {
@@ -101,11 +101,11 @@ func (m *member) view(key string) (string, error) {
 // Faults: W1, W8 (the active is isolated silently: takeover, no stale read, rejoin)
 func TestIsolatedActive(t *testing.T) { bubble.Test(t, testIsolatedActive) }
 func testIsolatedActive(t *testing.T) {
-	c, f := automatic(t, func(_ string, o *Options) { o.Failover.StepDown = time.Second; o.StandbyReads = false })
+	c, f := newAutoCluster(t, func(_ string, o *Options) { o.Failover.StepDown = time.Second; o.StandbyReads = false })
 	c.start()
-	old := c.elected(0)
+	old := c.waitElected(0)
 	a := c.nodes[old]
-	c.settled(old)
+	c.waitSettled(old)
 	a.mustSet("x")
 	epoch := a.epoch()
 
@@ -133,7 +133,7 @@ func testIsolatedActive(t *testing.T) {
 		}
 	}()
 	f.isolate(old, c.others(old)...)
-	next := c.elected(epoch, old)
+	next := c.waitElected(epoch, old)
 	if got := c.nodes[next].epoch(); got != epoch+1 {
 		t.Errorf("it took %d epochs", got-epoch)
 	}
@@ -146,7 +146,7 @@ func testIsolatedActive(t *testing.T) {
 		return nil
 	})
 	f.heal()
-	c.settled(next)
+	c.waitSettled(next)
 	close(stop)
 	if err := <-stale; err != nil {
 		t.Fatal(err)
@@ -157,12 +157,12 @@ func testIsolatedActive(t *testing.T) {
 // change (W2).
 //
 // Faults: W2, W3 (the active is not heard by one of two standbys: no failover)
-func TestOneStandbyDeaf(t *testing.T) { bubble.Test(t, testOneStandbyDeaf) }
-func testOneStandbyDeaf(t *testing.T) {
-	c, f := automatic(t, nil)
+func TestOneStandbyMissesHeartbeats(t *testing.T) { bubble.Test(t, testOneStandbyMissesHeartbeats) }
+func testOneStandbyMissesHeartbeats(t *testing.T) {
+	c, f := newAutoCluster(t, nil)
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	epoch := c.nodes[active].epoch()
 	deaf := c.others(active)[0]
 	f.drop(active, deaf)
@@ -177,20 +177,20 @@ func testOneStandbyDeaf(t *testing.T) {
 	}
 	c.nodes[active].mustSet("still")
 	f.heal()
-	c.settled(active)
+	c.waitSettled(active)
 }
 
 // A requested stop switches over first, so the cluster need not wait for a timeout.
 func TestStopHandsOver(t *testing.T) { bubble.Test(t, testStopHandsOver) }
 func testStopHandsOver(t *testing.T) {
-	c, _ := automatic(t, nil)
+	c, _ := newAutoCluster(t, nil)
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	c.nodes[active].mustSet("k")
 	epoch := c.nodes[active].epoch()
 	c.stop(active)
-	next := c.elected(epoch)
+	next := c.waitElected(epoch)
 	rec, err := c.nodes[next].group.Token.Load(t.Context())
 	if err != nil || c.nodes[next].epoch() != epoch+1 || !strings.Contains(rec.Reason, "switchover") {
 		t.Fatalf("%s took over in epoch %d after %d: %q, %v", next, c.nodes[next].epoch(), epoch, rec.Reason, err)
@@ -205,14 +205,14 @@ func testStopHandsOver(t *testing.T) {
 func TestPauseAndResume(t *testing.T) { bubble.Test(t, testPauseAndResume) }
 func testPauseAndResume(t *testing.T) {
 	var again atomic.Bool // a restarted node would take over immediately
-	c, _ := automatic(t, func(_ string, o *Options) {
+	c, _ := newAutoCluster(t, func(_ string, o *Options) {
 		if again.Load() {
 			o.Failover.Startup = time.Millisecond
 		}
 	})
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	again.Store(true)
 	away := c.others(active)[1]
 	c.stop(away)
@@ -225,7 +225,7 @@ func testPauseAndResume(t *testing.T) {
 		return r
 	}
 	r := pause(active, false)
-	if r.Paused == nil || len(r.Knows) != 2 || len(r.Silent) != 1 || r.Silent[0] != away {
+	if r.Paused == nil || len(r.Confirmed) != 2 || len(r.Unconfirmed) != 1 || r.Unconfirmed[0] != away {
 		t.Fatalf("pause with one node away: %+v", r)
 	}
 	epoch := c.nodes[active].epoch()
@@ -245,7 +245,7 @@ func testPauseAndResume(t *testing.T) {
 		if g.Maintenance.Paused() == nil {
 			t.Fatal("a restart forgot the pause")
 		}
-		if !contains(g.Voter.Silent(), active) {
+		if !contains(g.Voter.Suspects(), active) {
 			return errors.New("the active is not missed yet")
 		}
 		return nil
@@ -254,7 +254,7 @@ func testPauseAndResume(t *testing.T) {
 		t.Fatalf("somebody took over during maintenance: %s", c)
 	}
 	pause(other, true)
-	c.elected(epoch)
+	c.waitElected(epoch)
 }
 
 // In maintenance mode an active keeps serving without a majority, and with asynchronous replication
@@ -262,10 +262,10 @@ func testPauseAndResume(t *testing.T) {
 // maintenance has ended.
 func TestConsentDuringMaintenance(t *testing.T) { bubble.Test(t, testConsentDuringMaintenance) }
 func testConsentDuringMaintenance(t *testing.T) {
-	c, f := automatic(t, func(_ string, o *Options) { o.Sync.K, o.Failover.MaxLoss = 0, group.MaxLoss{Records: 1000} })
+	c, f := newAutoCluster(t, func(_ string, o *Options) { o.Sync.K, o.Failover.MaxLoss = 0, group.MaxLoss{Records: 1000} })
 	c.start()
-	old := c.elected(0)
-	c.settled(old)
+	old := c.waitElected(0)
+	c.waitSettled(old)
 	epoch := c.nodes[old].epoch()
 	pause := func(n string, resume bool) {
 		t.Helper()
@@ -278,7 +278,7 @@ func testConsentDuringMaintenance(t *testing.T) {
 	pause(c.others(old)[0], true)
 	until(t, func() error {
 		for _, n := range c.others(old) {
-			if strings.Contains(c.nodes[n].group.Voter.Why(), "since before maintenance ended") {
+			if strings.Contains(c.nodes[n].group.Voter.WaitReason(), "since before maintenance ended") {
 				return nil
 			}
 		}
@@ -293,17 +293,17 @@ func testConsentDuringMaintenance(t *testing.T) {
 				return fmt.Errorf("%s is %s", n, g.Runner.Role())
 			case g.Maintenance.Paused() != nil:
 				return fmt.Errorf("%s does not learn that maintenance is over", n)
-			case g.Voter.PausedStill() != "": // Isolating the active before it has confirmed this would disable max_loss.
+			case g.Voter.PausedActive() != "": // Isolating the active before it has confirmed this would disable max_loss.
 				return fmt.Errorf("%s has not heard from the active that maintenance is over", n)
 			}
 		}
 		return nil
 	})
-	old = c.elected(epoch - 1)
-	c.settled(old)
+	old = c.waitElected(epoch - 1)
+	c.waitSettled(old)
 	epoch = c.nodes[old].epoch()
 	f.isolate(old, c.others(old)...)
-	c.elected(epoch, old) // allowed by max_loss
+	c.waitElected(epoch, old) // allowed by max_loss
 }
 
 // An operator may promote a node long before the isolated old active's lease expires. Clients are
@@ -317,7 +317,7 @@ func testPromotionOutlastsTheOldLease(t *testing.T) {
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	a.mustSet("x")
 	f.isolate("a", "b", "c")
@@ -335,7 +335,7 @@ func TestLeaseInManualMode(t *testing.T) {
 			c := newCluster(t, 1, func(_ string, o *Options) { o.Failover.LocalReads = local }, "a", "b")
 			c.start()
 			c.promote("a")
-			c.settled("a")
+			c.waitSettled("a")
 			a := c.nodes["a"]
 			a.mustSet("k")
 			until(t, func() error { _, err := a.view("k"); return err })
@@ -364,10 +364,10 @@ func TestLeaseInManualMode(t *testing.T) {
 // Faults: W6 (bulk traffic stalls the sessions; heartbeats have connections of their own)
 func TestHeartbeatsPassBulk(t *testing.T) { bubble.Test(t, testHeartbeatsPassBulk) }
 func testHeartbeatsPassBulk(t *testing.T) {
-	c, f := automatic(t, nil)
+	c, f := newAutoCluster(t, nil)
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	a := c.nodes[active].group
 	epoch := c.nodes[active].epoch()
 	end := f.stall()
@@ -377,7 +377,7 @@ func testHeartbeatsPassBulk(t *testing.T) {
 	began, lived := time.Now(), a.Lease.Until()
 	until(t, func() error {
 		for _, n := range c.names {
-			if s := c.nodes[n].group.Voter.Silent(); len(s) > 0 {
+			if s := c.nodes[n].group.Voter.Suspects(); len(s) > 0 {
 				t.Fatalf("%s suspects %v behind bulk traffic", n, s)
 			}
 		}
@@ -404,15 +404,15 @@ func testHeartbeatsPassBulk(t *testing.T) {
 // Faults: P3 (the target of a switchover stands still between drain and promotion)
 func TestSwitchoverRollsBack(t *testing.T) { bubble.Test(t, testSwitchoverRollsBack) }
 func testSwitchoverRollsBack(t *testing.T) {
-	c, f := automatic(t, nil)
+	c, f := newAutoCluster(t, nil)
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	epoch := c.nodes[active].epoch()
 	to := c.others(active)[0]
 	other := c.others(active)[1]
 	f.isolate(to, active, other)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if _, err := c.nodes[active].group.Runner.Switchover(ctx, to, "test", nil); err == nil {
 		t.Fatal("a switchover to a node that is cut off succeeded")
@@ -426,26 +426,26 @@ func testSwitchoverRollsBack(t *testing.T) {
 		t.Fatalf("epoch %d after %d", got, epoch)
 	}
 	f.heal()
-	c.settled(active)
+	c.waitSettled(active)
 }
 
 // A node whose application does not answer hands over to one whose application does.
-func TestSickApplication(t *testing.T) { bubble.Test(t, testSickApplication) }
-func testSickApplication(t *testing.T) {
+func TestUnhealthyApplication(t *testing.T) { bubble.Test(t, testUnhealthyApplication) }
+func testUnhealthyApplication(t *testing.T) {
 	dir := t.TempDir()
-	c, _ := automatic(t, func(name string, o *Options) { // A node's health check fails while a file with its name exists.
+	c, _ := newAutoCluster(t, func(name string, o *Options) { // A node's health check fails while a file with its name exists.
 		o.Probe = probe.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
 	})
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	epoch := c.nodes[active].epoch()
-	errorless(t, os.WriteFile(filepath.Join(dir, active), nil, 0o600))
-	next := c.elected(epoch, active)
+	requireNoError(t, os.WriteFile(filepath.Join(dir, active), nil, 0o600))
+	next := c.waitElected(epoch, active)
 	if c.nodes[next].epoch() != epoch+1 {
 		t.Fatalf("epoch %d after %d", c.nodes[next].epoch(), epoch)
 	}
-	c.settled(next)
+	c.waitSettled(next)
 }
 
 // TestFailoverOptions checks that invalid options are rejected with a reason.
@@ -459,7 +459,7 @@ func testFailoverOptions(t *testing.T) {
 		"longer than the suspect":  func(o *Options) { o.Failover.Lease = time.Hour },
 		"suspect timeout 120ms is": func(o *Options) { o.Failover.Suspect = 120 * time.Millisecond },
 	} {
-		c, _ := automatic(t, nil)
+		c, _ := newAutoCluster(t, nil)
 		o := c.options("a")
 		change(&o)
 		o.EnsureDefaults()

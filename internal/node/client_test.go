@@ -23,7 +23,7 @@ func (m *member) client(t *testing.T) *client {
 // ask sends a command and expects a reply of one line.
 func (c *client) ask(request, want string) {
 	c.t.Helper()
-	if err := c.conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		c.t.Fatal(err)
 	}
 	_, err := c.conn.Write([]byte(request + "\r\n"))

@@ -21,16 +21,16 @@ import (
 )
 
 // waitTimeout is how long a test waits for a condition before it fails.
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 // cluster runs nodes in this process, each on its own in-memory file system, until the test ends.
 type cluster struct {
-	t     *testing.T
-	names []string
-	disks map[string]vfs.FS
-	tune  func(name string, o *Options) // changes the options of a node; may be nil
-	nodes map[string]*member            // running nodes
-	wire  wire
+	t       *testing.T
+	names   []string
+	disks   map[string]vfs.FS
+	tune    func(name string, o *Options) // changes the options of a node; may be nil
+	nodes   map[string]*member            // running nodes
+	network testNetwork
 }
 
 // member is a running node.
@@ -47,7 +47,7 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 		t.Fatal("a cluster lives in bubble.Test, or after realClocks")
 	}
 	c := &cluster{t: t, names: names, disks: map[string]vfs.FS{}, nodes: map[string]*member{}}
-	c.wire.at = map[string]*socket{}
+	c.network.at = map[string]*socket{}
 	for _, n := range names {
 		c.disks[n] = vfs.NewMem()
 	}
@@ -86,7 +86,7 @@ func (c *cluster) options(name string) Options {
 		}
 	}
 	if len(o.Peers) > 0 {
-		o.Listen, o.Dial = c.wire.listen(name), c.wire.dial
+		o.Listen, o.Dial = c.network.listen(name), c.network.dial
 	}
 	c.tune(name, &o)
 	return o
@@ -120,13 +120,13 @@ func (c *cluster) start(names ...string) {
 // stop stops a node if it is running, and expects a clean exit.
 func (c *cluster) stop(name string) {
 	c.t.Helper()
-	if m := c.forget(name); m != nil {
-		c.end(name, m)
+	if m := c.detach(name); m != nil {
+		c.stopMember(name, m)
 	}
 }
 
 // stopMember stops a detached node and expects a clean exit.
-func (c *cluster) end(name string, m *member) {
+func (c *cluster) stopMember(name string, m *member) {
 	c.t.Helper()
 	m.cancel()
 	if err := <-m.ended; err != nil {
@@ -135,7 +135,7 @@ func (c *cluster) end(name string, m *member) {
 }
 
 // detach removes a node from the running set, for a node that will exit by itself.
-func (c *cluster) forget(name string) *member {
+func (c *cluster) detach(name string) *member {
 	m := c.nodes[name]
 	delete(c.nodes, name)
 	return m
@@ -152,7 +152,7 @@ func (c *cluster) promote(name string) {
 
 // waitSettled waits until the named node is active and all other running nodes are caught-up
 // voters.
-func (c *cluster) settled(active string) {
+func (c *cluster) waitSettled(active string) {
 	c.t.Helper()
 	until(c.t, func() error {
 		a := c.nodes[active].group
@@ -184,32 +184,32 @@ func (c *cluster) String() (s string) {
 	return s
 }
 
-// three starts a, b and c with sync 1 and makes a the active.
-func three(t *testing.T, tune func(name string, o *Options)) *cluster {
+// startThreeNodes starts a, b and c with sync 1 and makes a the active.
+func startThreeNodes(t *testing.T, tune func(name string, o *Options)) *cluster {
 	t.Helper()
 	c := newCluster(t, 1, tune, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	return c
 }
 
 func (m *member) promote(req admin.PromoteRequest) (admin.PromoteResult, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	return m.Promote(ctx, req)
 }
 
 // write evaluates one record and returns its outcome.
 func (m *member) write(fn func(*kv.Txn) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	done := make(chan error, 1)
 	m.group.Seq.Submit(ctx, func(s backend.Sequence) error { return s.Record(time.Now(), fn) }, func(_ wal.LSN, err error) { done <- err })
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		return errors.New("a write got no answer (R12)")
 	}
 }
@@ -252,7 +252,7 @@ func until(t *testing.T, holds func() error) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); ; <-tick.C {
+	for end := time.Now().Add(waitTimeout); ; <-tick.C {
 		err := holds()
 		if err == nil {
 			return
@@ -267,11 +267,11 @@ func until(t *testing.T, holds func() error) {
 }
 
 // mustReceive returns the next value from c, or fails the test after a timeout.
-func soon[T any](t *testing.T, c <-chan T, what string) (v T) {
+func mustReceive[T any](t *testing.T, c <-chan T, what string) (v T) {
 	t.Helper()
 	select {
 	case v = <-c:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("%s does not come", what)
 	}
 	return v
@@ -279,14 +279,14 @@ func soon[T any](t *testing.T, c <-chan T, what string) (v T) {
 
 // testNetwork connects the nodes. They are dialed by name, so a restarted node may listen on
 // another port.
-type wire struct {
+type testNetwork struct {
 	mu    sync.Mutex
 	at    map[string]*socket // where a node listens
 	cut   bool
 	conns []net.Conn
 }
 
-func (w *wire) listen(name string) func() (net.Listener, error) {
+func (w *testNetwork) listen(name string) func() (net.Listener, error) {
 	return func() (net.Listener, error) {
 		l, err := listenTCP()
 		if err == nil {
@@ -298,12 +298,12 @@ func (w *wire) listen(name string) func() (net.Listener, error) {
 	}
 }
 
-func (w *wire) dial(ctx context.Context, name string) (net.Conn, error) {
-	return w.dialOver(ctx, name, nearby)
+func (w *testNetwork) dial(ctx context.Context, name string) (net.Conn, error) {
+	return w.dialOver(ctx, name, lanDelay)
 }
 
 // dialOver is dial over a link on which n bytes take delay(n).
-func (w *wire) dialOver(ctx context.Context, name string, delay func(n int) time.Duration) (net.Conn, error) {
+func (w *testNetwork) dialOver(ctx context.Context, name string, delay func(n int) time.Duration) (net.Conn, error) {
 	w.mu.Lock()
 	at, cut := w.at[name], w.cut
 	w.mu.Unlock()
@@ -324,7 +324,7 @@ func (w *wire) dialOver(ctx context.Context, name string, delay func(n int) time
 }
 
 // partition separates all nodes from each other.
-func (w *wire) partition() {
+func (w *testNetwork) partition() {
 	bubble.Settle()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -335,13 +335,13 @@ func (w *wire) partition() {
 	w.conns = nil
 }
 
-func (w *wire) heal() {
+func (w *testNetwork) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cut = false
 }
 
 // compareDigests makes all nodes compute a digest of their state at the same log position.
-func (m *member) verified(ctx context.Context) (admin.VerifyResult, error) {
+func (m *member) compareDigests(ctx context.Context) (admin.VerifyResult, error) {
 	return m.group.API().Verify(ctx, admin.VerifyRequest{}, func(admin.Event) {})
 }

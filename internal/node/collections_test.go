@@ -50,7 +50,7 @@ func (m *member) xadd(key string, from, n int) {
 				return err
 			}
 			if !ok {
-				if err := s.Make(); err != nil {
+				if err := s.Create(); err != nil {
 					return err
 				}
 			}
@@ -73,7 +73,7 @@ func (m *member) xadd(key string, from, n int) {
 				if err := s.Add(id, [][]byte{[]byte("n"), []byte(key)}); err != nil {
 					return err
 				}
-				if err := g.Give(worker, collection.Pending{ID: id, Times: 1}); err != nil {
+				if err := g.Deliver(worker, collection.PendingEntry{ID: id, Deliveries: 1}); err != nil {
 					return err
 				}
 			}
@@ -86,15 +86,15 @@ func (m *member) xadd(key string, from, n int) {
 }
 
 // setLargeValue stores a string that is split into chunks.
-func (m *member) long(key, value string) {
+func (m *member) setLargeValue(key, value string) {
 	m.t.Helper()
 	u := kv.NewUpload([]byte(key), []byte(value))
 	defer u.End()
-	for u.Left() > 0 {
+	for u.Remaining() > 0 {
 		until(m.t, func() error { return m.write(func(t *kv.Txn) error { return t.Upload(u) }) })
 	}
 	until(m.t, func() error {
-		return m.write(func(t *kv.Txn) error { t.Uploaded(u); return t.Set([]byte(key), u.Value(), 0) })
+		return m.write(func(t *kv.Txn) error { t.AttachUpload(u); return t.Set([]byte(key), u.Value(), 0) })
 	})
 }
 
@@ -121,7 +121,7 @@ func (m *member) fields(key string) (n int, has func(field string) bool) {
 	return len(all), func(f string) bool { return all[f] }
 }
 
-func many(prefix string, n int) (fields []string) {
+func fieldNames(prefix string, n int) (fields []string) {
 	for i := range n {
 		fields = append(fields, fmt.Sprint(prefix, i))
 	}
@@ -132,9 +132,9 @@ func many(prefix string, n int) (fields []string) {
 // elements and new collections. A key that has changed since is a conflict (R9).
 func TestSalvageCollections(t *testing.T) { bubble.Test(t, testSalvageCollections) }
 func testSalvageCollections(t *testing.T) {
-	c := three(t, laggedC)
+	c := startThreeNodes(t, laggedC)
 	a := c.nodes["a"]
-	a.hset("large", many("f", 300)...) // large enough for separate rows
+	a.hset("large", fieldNames("f", 300)...) // large enough for separate rows
 	a.hset("small", "one")
 	a.mustPut(t, "user:1", "old")
 	a.xadd("events", 1, 50)
@@ -143,12 +143,12 @@ func testSalvageCollections(t *testing.T) {
 	a.xadd("events", 100, 5)
 	a.del(t, "gone") // deletes its rows and those of its consumer group
 	a.hset("large", "late")
-	a.hset("new", many("n", 200)...)
+	a.hset("new", fieldNames("n", 200)...)
 	a.hset("small", "two")
-	a.hset("touched", many("t", 200)...)
+	a.hset("touched", fieldNames("t", 200)...)
 	film := strings.Repeat("film ", kv.PartBytes/3)
-	a.long("film", film)
-	c.settled("a")
+	a.setLargeValue("film", film)
+	c.waitSettled("a")
 
 	n := c.nodes["c"]
 	if _, err := n.promote(admin.PromoteRequest{Before: "DEL user:*", AcceptCut: true}); err != nil {
@@ -157,7 +157,7 @@ func testSalvageCollections(t *testing.T) {
 	if count, has := n.fields("large"); count != 300 || has("late") {
 		t.Fatalf("large has %d fields after the cut", count)
 	}
-	n.hset("mine", many("m", 200)...) // reuses an id from the quarantined suffix
+	n.hset("mine", fieldNames("m", 200)...) // reuses an id from the quarantined suffix
 	n.hset("touched", "since")
 	saved, err := n.api().Diverged(t.Context())
 	if err != nil || len(saved) != 1 {
@@ -178,9 +178,9 @@ func testSalvageCollections(t *testing.T) {
 	if r := n.salvage(t, req); r.Apply != 0 || r.Same != 5 || r.Conflicts != 2 {
 		t.Errorf("salvaged again: %+v", r)
 	}
-	c.settled("c")
+	c.waitSettled("c")
 	until(t, func() error { // every node holds the same rows
-		v, err := n.verified(t.Context())
+		v, err := n.compareDigests(t.Context())
 		if err == nil && !v.OK {
 			err = fmt.Errorf("copies differ: %+v", v)
 		}

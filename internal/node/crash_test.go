@@ -17,22 +17,22 @@ import (
 
 // crashRecorder captures the disk image that a power cut would leave before each operation that
 // makes data durable.
-type cuts struct {
+type crashRecorder struct {
 	vfs.FS
 	mem *crashmem.FS
 
 	mu  sync.Mutex
 	on  bool
-	all []cut
+	all []crashImage
 }
 
-type cut struct {
+type crashImage struct {
 	before string
 	left   *crashmem.FS
 }
 
-func newCuts() *cuts {
-	c := &cuts{mem: crashmem.New()}
+func newCrashRecorder() *crashRecorder {
+	c := &crashRecorder{mem: crashmem.New()}
 	c.FS = errorfs.Wrap(c.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		switch op.Kind {
 		case errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpRename, errorfs.OpRemove, errorfs.OpRemoveAll:
@@ -47,19 +47,19 @@ func newCuts() *cuts {
 	return c
 }
 
-func (c *cuts) takeLocked(before string) {
+func (c *crashRecorder) takeLocked(before string) {
 	for _, percent := range []int{0, 100} { // All or nothing: a real file system that keeps only a part preserves the order of directory changes.
-		c.all = append(c.all, cut{fmt.Sprintf("%s, %d%% of what was not synced is left", before, percent), c.mem.CrashClone(crash(percent, uint64(len(c.all))))})
+		c.all = append(c.all, crashImage{fmt.Sprintf("%s, %d%% of what was not synced is left", before, percent), c.mem.CrashClone(crash(percent, uint64(len(c.all))))})
 	}
 }
 
-func (c *cuts) take(before string) {
+func (c *crashRecorder) take(before string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.takeLocked(before)
 }
 
-func (c *cuts) switched(on bool) []cut {
+func (c *crashRecorder) setRecording(on bool) []crashImage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.on = on
@@ -71,16 +71,16 @@ func (c *cuts) switched(on bool) []cut {
 // R11, D21).
 func TestFirstStartCrash(t *testing.T) { bubble.Test(t, testFirstStartCrash) }
 func testFirstStartCrash(t *testing.T) {
-	disk := newCuts()
-	disk.switched(true)
+	disk := newCrashRecorder()
+	disk.setRecording(true)
 	c := newCluster(t, 0, nil, "a")
 	c.disks["a"] = disk
 	c.start()
 	c.nodes["a"].mustSet("acked")
-	unacked := len(disk.switched(false))
+	unacked := len(disk.setRecording(false))
 	disk.take("anything after the ack")
 	c.stop("a")
-	all := disk.switched(false)
+	all := disk.setRecording(false)
 	if unacked < 20 {
 		t.Fatalf("only %d moments", unacked)
 	}
@@ -108,13 +108,13 @@ func testFirstStartCrash(t *testing.T) {
 // Faults: D22 (a power cut at any moment of a re-seeding)
 func TestInstallCrash(t *testing.T) { bubble.Test(t, testInstallCrash) }
 func testInstallCrash(t *testing.T) {
-	disk := newCuts()
-	c := newCluster(t, 0, small(256<<10), "a", "b")
+	disk := newCrashRecorder()
+	c := newCluster(t, 0, withSmallLog(256<<10), "a", "b")
 	c.disks["b"] = disk
 	c.start()
 	c.promote("a")
 	c.nodes["a"].mustSet("first")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	at := a.logEnd().LSN
 	until(t, func() error {
@@ -131,12 +131,12 @@ func testInstallCrash(t *testing.T) {
 		}
 		return nil
 	})
-	disk.switched(true)
+	disk.setRecording(true)
 	c.start("b")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	installs := 0
-	for _, at := range disk.switched(false) {
+	for _, at := range disk.setRecording(false) {
 		c.disks["b"] = at.left
 		n, err := Open(c.options("b"))
 		if err != nil {
@@ -152,7 +152,7 @@ func testInstallCrash(t *testing.T) {
 		if strings.Contains(at.before, "state.new") {
 			installs++
 			c.start("b")
-			c.settled("a")
+			c.waitSettled("a")
 			c.stop("b")
 		}
 	}

@@ -15,14 +15,14 @@ import (
 
 func (c *client) send(request string) {
 	c.t.Helper()
-	errorless(c.t, c.conn.SetDeadline(time.Now().Add(patience)))
+	requireNoError(c.t, c.conn.SetDeadline(time.Now().Add(waitTimeout)))
 	_, err := io.WriteString(c.conn, request+"\r\n")
-	errorless(c.t, err)
+	requireNoError(c.t, err)
 }
 
 // skipTo reads up to a line that begins with prefix, for at most limit.
 func (c *client) skipTo(prefix string, limit time.Duration) error {
-	errorless(c.t, c.conn.SetDeadline(time.Now().Add(limit)))
+	requireNoError(c.t, c.conn.SetDeadline(time.Now().Add(limit)))
 	for {
 		if line, err := c.r.ReadString('\n'); err != nil || strings.HasPrefix(line, prefix) {
 			return err
@@ -30,42 +30,42 @@ func (c *client) skipTo(prefix string, limit time.Duration) error {
 	}
 }
 
-// caching returns a client that has read the key k with CLIENT TRACKING.
-func (m *member) caching(t *testing.T) *client {
+// trackingClient returns a client that has read the key k with CLIENT TRACKING.
+func (m *member) trackingClient(t *testing.T) *client {
 	c := m.client(t)
 	c.send("HELLO 3\r\nCLIENT TRACKING ON\r\nGET k\r\nPING")
-	errorless(t, c.skipTo("+PONG", patience))
+	requireNoError(t, c.skipTo("+PONG", waitTimeout))
 	return c
 }
 
 // forwardingCluster starts three nodes that forward, and names the active and a standby.
 func forwardingCluster(t *testing.T) (c *cluster, f *fabric, active, standby string) {
-	c, f = automatic(t, func(_ string, o *Options) {
+	c, f = newAutoCluster(t, func(_ string, o *Options) {
 		o.Forward, o.Heartbeat, o.Gossip = true, 0, 0
 	})
 	c.start()
-	active = c.elected(0)
-	c.settled(active)
+	active = c.waitElected(0)
+	c.waitSettled(active)
 	time.Sleep(time.Second) // until the standbys know that the active accepts writes
 	return c, f, active, c.others(active)[0]
 }
 
 // Clients that wait for push messages learn that their node is isolated.
-func TestCutOffNodeTellsItsClients(t *testing.T) {
+func TestIsolatedNodeNotifiesClients(t *testing.T) {
 	for _, role := range []string{"active", "standby"} {
 		t.Run(role, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) { testCutOffNodeTellsItsClients(t, role) })
+			bubble.Test(t, func(t *testing.T) { testIsolatedNodeNotifiesClients(t, role) })
 		})
 	}
 }
 
-func testCutOffNodeTellsItsClients(t *testing.T, role string) {
+func testIsolatedNodeNotifiesClients(t *testing.T, role string) {
 	c, f, name, standby := forwardingCluster(t)
 	if role == "standby" {
 		name = standby
 	}
 	m := c.nodes[name]
-	idle, busy, subscriber, reader := m.caching(t), m.caching(t), m.client(t), m.client(t)
+	idle, busy, subscriber, reader := m.trackingClient(t), m.trackingClient(t), m.client(t), m.client(t)
 	subscriber.send("SUBSCRIBE c")
 	reader.send("XREAD BLOCK 0 STREAMS repld:log $")
 	if err := idle.skipTo("invalidate", 2*time.Second); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -74,21 +74,21 @@ func testCutOffNodeTellsItsClients(t *testing.T, role string) {
 	f.isolate(name, c.others(name)...)
 	defer f.heal()
 	busy.send("GET other\r\nSET other 1") // never answered
-	errorless(t, idle.skipTo("invalidate", m.o.Failover.Lease+200*time.Millisecond))
-	errorless(t, busy.skipTo("invalidate", 10*time.Millisecond))
-	errorless(t, reader.skipTo("-MASTERDOWN", 15*time.Second))
+	requireNoError(t, idle.skipTo("invalidate", m.o.Failover.Lease+200*time.Millisecond))
+	requireNoError(t, busy.skipTo("invalidate", 10*time.Millisecond))
+	requireNoError(t, reader.skipTo("-MASTERDOWN", 15*time.Second))
 	if err := subscriber.skipTo("message", 5*time.Second); !errors.Is(err, io.EOF) {
 		t.Errorf("subscriber: %v, want a closed connection", err)
 	}
 }
 
 // A quiesced group has no lease and few heartbeats, but does not count as isolated.
-func TestDozingKeepsCaches(t *testing.T) { bubble.Test(t, testDozingKeepsCaches) }
-func testDozingKeepsCaches(t *testing.T) {
-	all := dozers(t, 3, nil)
+func TestQuiescingKeepsCaches(t *testing.T) { bubble.Test(t, testQuiescingKeepsCaches) }
+func testQuiescingKeepsCaches(t *testing.T) {
+	all := startIdleGroups(t, 3, nil)
 	g := all[0]
-	clients := []*client{g.nodes["a"].caching(t), g.nodes["b"].caching(t)}
-	asleep(t, all...)
+	clients := []*client{g.nodes["a"].trackingClient(t), g.nodes["b"].trackingClient(t)}
+	waitQuiesced(t, all...)
 	for range 2 {
 		for i, c := range clients {
 			if err := c.skipTo("invalidate", 3*time.Second); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -97,12 +97,12 @@ func testDozingKeepsCaches(t *testing.T) {
 		}
 		g.nodes["a"].mustSet("other") // wakes the group
 	}
-	asleep(t, all...)
+	waitQuiesced(t, all...)
 	for _, g := range all {
 		g.isolate("b", "a", "w")
 		defer g.fabric.heal()
 	}
-	errorless(t, clients[1].skipTo("invalidate", 700*time.Millisecond))
+	requireNoError(t, clients[1].skipTo("invalidate", 700*time.Millisecond))
 }
 
 // R21: watching or blocked clients cannot exhaust the forwarding links or the streams between
@@ -132,13 +132,13 @@ func testLongPopSurvivesFailover(t *testing.T) {
 		other.ask(`EVAL "return redis.call('incr', 'n')" 0`, want)
 	}
 	time.Sleep(75 * time.Second)
-	if result, err := c.nodes[active].verified(t.Context()); err != nil || !result.OK {
+	if result, err := c.nodes[active].compareDigests(t.Context()); err != nil || !result.OK {
 		t.Errorf("verify with a watermark: %+v, %v", result, err)
 	}
 	epoch := c.nodes[active].epoch()
 	f.isolate(active, c.others(active)...)
 	defer f.heal()
-	next := c.elected(epoch, active)
+	next := c.waitElected(epoch, active)
 	c.nodes[next].client(t).ask("RPUSH jobs first", ":1")
-	errorless(t, worker.skipTo("first", patience))
+	requireNoError(t, worker.skipTo("first", waitTimeout))
 }

@@ -10,8 +10,8 @@ import (
 	"repld/test/bubble"
 )
 
-// in reads a key of a database from the applied state of a node.
-func (m *member) in(db int, key string) string {
+// getInDB reads a key of a database from the applied state of a node.
+func (m *member) getInDB(db int, key string) string {
 	m.t.Helper()
 	v, err := group.NewBackend(m.group).View(time.Now())
 	if err != nil {
@@ -30,11 +30,11 @@ func (m *member) in(db int, key string) string {
 // swapped are left to the operator (R9).
 func TestSalvageDatabases(t *testing.T) { bubble.Test(t, testSalvageDatabases) }
 func testSalvageDatabases(t *testing.T) {
-	c := three(t, laggedC)
+	c := startThreeNodes(t, laggedC)
 	a := c.nodes["a"]
 	set := func(db int, key, value string) {
 		t.Helper()
-		errorless(t, a.write(func(x *kv.Txn) error { x.Use(db); return x.Set([]byte(key), []byte(value), 0) }))
+		requireNoError(t, a.write(func(x *kv.Txn) error { x.Use(db); return x.Set([]byte(key), []byte(value), 0) }))
 	}
 	set(0, "k", "zero")
 	set(3, "k", "three")
@@ -42,14 +42,14 @@ func testSalvageDatabases(t *testing.T) {
 	a.del(t, "user:1") // the mistake
 	set(3, "k", "late")
 	set(5, "moved", "5")
-	errorless(t, a.write(func(x *kv.Txn) error { return x.Swap(5, 6) }))
-	c.settled("a")
+	requireNoError(t, a.write(func(x *kv.Txn) error { return x.Swap(5, 6) }))
+	c.waitSettled("a")
 
 	n := c.nodes["c"]
 	if _, err := n.promote(admin.PromoteRequest{Before: "DEL user:*", AcceptCut: true}); err != nil {
 		t.Fatal(err)
 	}
-	if got := n.in(3, "k"); got != "three" {
+	if got := n.getInDB(3, "k"); got != "three" {
 		t.Fatalf("after the cut database 3 has %q", got)
 	}
 	saved, err := n.api().Diverged(t.Context())
@@ -59,7 +59,7 @@ func testSalvageDatabases(t *testing.T) {
 	if r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Except: "DEL user:*", Apply: true}); r.Apply != 1 || r.Conflicts != 1 {
 		t.Errorf("salvage %+v", r)
 	}
-	if zero, three, moved := n.in(0, "k"), n.in(3, "k"), n.in(5, "moved")+n.in(6, "moved"); zero != "zero" || three != "late" || moved != "" {
+	if zero, three, moved := n.getInDB(0, "k"), n.getInDB(3, "k"), n.getInDB(5, "moved")+n.getInDB(6, "moved"); zero != "zero" || three != "late" || moved != "" {
 		t.Errorf("after the salvage: %q, %q, %q", zero, three, moved)
 	}
 }

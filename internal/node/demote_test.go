@@ -12,8 +12,8 @@ import (
 // make a script promote a node.
 func TestDemoteStandby(t *testing.T) { bubble.Test(t, testDemoteStandby) }
 func testDemoteStandby(t *testing.T) {
-	c := three(t, nil)
-	c.settled("a")
+	c := startThreeNodes(t, nil)
+	c.waitSettled("a")
 	var fault *admin.Error
 	if err := c.nodes["b"].api().Demote(t.Context(), admin.DemoteRequest{}, ignore); !errors.As(err, &fault) || fault.Code != admin.CodeRefused {
 		t.Fatalf("with an active: %v, %+v", err, fault)

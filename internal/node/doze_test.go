@@ -19,11 +19,11 @@ import (
 // quiesced period.
 
 // quiesceAfter is shorter than the default, to keep the tests short.
-const dozeAfter = time.Second
+const quiesceAfter = time.Second
 
 // idleGroup is one of the groups on the machines a, b and w. It has its own network and the default
 // timeouts.
-type dozer struct {
+type idleGroup struct {
 	*cluster
 	*fabric
 	w       *Witness
@@ -31,67 +31,67 @@ type dozer struct {
 	written *atomic.Int64 // messages written on dialed connections
 }
 
-type counted struct {
+type countingConn struct {
 	net.Conn
 	writes *atomic.Int64
 }
 
-func (c counted) Write(b []byte) (int, error) {
+func (c countingConn) Write(b []byte) (int, error) {
 	c.writes.Add(1)
 	return c.Conn.Write(b)
 }
 
 // startIdleGroups starts n groups that are active on a. The second one has a virtual IP.
-func dozers(t *testing.T, n int, tune func(name string, o *Options)) (all []dozer) {
+func startIdleGroups(t *testing.T, n int, tune func(name string, o *Options)) (all []idleGroup) {
 	began := time.Now().Add(-time.Hour)
-	turns := map[string]*heartbeat.Turns{"a": {}, "b": {}, "w": {}}
+	turns := map[string]*heartbeat.RoundRobin{"a": {}, "b": {}, "w": {}}
 	for i := range n {
-		g := dozer{fabric: newFabric(), address: &resource{has: map[string]bool{}}, written: new(atomic.Int64)}
-		g.cluster = witnessed(t, 1, func(name string, o *Options) {
+		g := idleGroup{fabric: newFabric(), address: &resource{has: map[string]bool{}}, written: new(atomic.Int64)}
+		g.cluster = newWitnessCluster(t, 1, func(name string, o *Options) {
 			dial := g.dialer(name)
 			o.Listen, o.Dial = g.listen(name), func(ctx context.Context, to string) (net.Conn, error) {
 				c, err := dial(ctx, to)
-				return counted{c, g.written}, err
+				return countingConn{c, g.written}, err
 			}
-			o.Heartbeat, o.Gossip, o.Raft.Election, o.DozeAfter = 0, 0, 0, dozeAfter
+			o.Heartbeat, o.Gossip, o.Raft.Election, o.QuiesceAfter = 0, 0, 0, quiesceAfter
 			o.Clock = func() failover.Mono { return failover.Mono(time.Since(began)) }
 			o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, StepDown: time.Second}
 			if o.Sync.Policy, o.Forward = group.PolicyShrink, true; i == 1 { // this group renews its lease every second
-				o.Resource = of{g.address, name}
+				o.Resource = nodeResource{g.address, name}
 			}
-			o.Reach, o.Sentinel.Announce = name+":6379", name+":26379"
+			o.AdvertisedAddr, o.Sentinel.Announce = name+":6379", name+":26379"
 			if tune != nil {
 				tune(name, o)
 			}
 			o.EnsureDefaults()
-			o.Doze(turns[name])
+			o.EnableQuiescing(turns[name])
 		}, "a", "b")
 		g.start("a", "b")
 		g.w, _ = g.witness(g.disks["w"])
 		all = append(all, g)
 	}
 	for _, g := range all {
-		if g.elected(0) == "b" {
-			g.settled("b")
+		if g.waitElected(0) == "b" {
+			g.waitSettled("b")
 			_, err := g.nodes["b"].switchover(admin.SwitchoverRequest{To: "a"})
-			errorless(t, err)
+			requireNoError(t, err)
 		}
-		g.settled("a")
+		g.waitSettled("a")
 	}
 	return all
 }
 
-func (g dozer) dozes() bool {
-	return g.nodes["a"].o.Bell().Dozing() && g.nodes["b"].o.Bell().Dozing() && g.w.o.Bell().Dozing()
+func (g idleGroup) quiesced() bool {
+	return g.nodes["a"].o.Activity().Quiesced() && g.nodes["b"].o.Activity().Quiesced() && g.w.o.Activity().Quiesced()
 }
 
 // waitQuiesced waits until all groups are quiesced and their leases have expired.
-func asleep(t *testing.T, all ...dozer) {
+func waitQuiesced(t *testing.T, all ...idleGroup) {
 	t.Helper()
 	for range 2 {
 		until(t, func() error {
 			for i, g := range all {
-				if !g.dozes() {
+				if !g.quiesced() {
 					return fmt.Errorf("group %d does not doze: %s", i, g.cluster)
 				}
 			}
@@ -102,23 +102,23 @@ func asleep(t *testing.T, all ...dozer) {
 }
 
 // waitLeaseExpired waits until the group is quiesced and has no lease.
-func (g dozer) lapsed(t *testing.T, active string) {
+func (g idleGroup) waitLeaseExpired(t *testing.T, active string) {
 	t.Helper()
 	until(t, func() error {
-		if !g.dozes() || g.nodes[active].group.Lease.Live() {
-			return fmt.Errorf("dozes: %t, with a lease", g.dozes())
+		if !g.quiesced() || g.nodes[active].group.Lease.Live() {
+			return fmt.Errorf("dozes: %t, with a lease", g.quiesced())
 		}
 		return nil
 	})
 }
 
 // sentinelMaster returns the active that node would report to a Sentinel client, or "".
-func (g dozer) names(node string) string {
+func (g idleGroup) sentinelMaster(node string) string {
 	view := sentinelView{g.w.roster, &g.w.o}
 	if m := g.nodes[node]; m != nil {
 		view = sentinelView{m.group.Roster, &m.o}
 	}
-	if p := view.Picture(); p.Live && p.Open {
+	if p := view.Topology(); p.HasQuorum && p.Writable {
 		return p.Active.Node
 	}
 	return ""
@@ -126,23 +126,23 @@ func (g dozer) names(node string) string {
 
 // Idle groups send less than a quarter of their usual messages and stay quiesced. Status queries
 // and waiting subscribers see no fault and do not wake them.
-func TestDozeIsQuiet(t *testing.T) { bubble.Test(t, testDozeIsQuiet) }
-func testDozeIsQuiet(t *testing.T) {
-	all := dozers(t, heartbeat.DozingBeat, nil)
+func TestQuiescingReducesTraffic(t *testing.T) { bubble.Test(t, testQuiescingReducesTraffic) }
+func testQuiescingReducesTraffic(t *testing.T) {
+	all := startIdleGroups(t, heartbeat.QuiescedIntervals, nil)
 	g := all[0]
 	a, b := g.nodes["a"], g.nodes["b"]
-	listener, waiter := talker{b.serve(t)(), t}, talker{a.serve(t)(), t}
-	listener.say("SUBSCRIBE n\r\n")
-	listener.hear("*3\r\n$9\r\nsubscribe\r\n$1\r\nn\r\n:1\r\n")
-	waiter.say("BLPOP jobs 0\r\n")
+	listener, waiter := rawClient{b.serve(t)(), t}, rawClient{a.serve(t)(), t}
+	listener.send("SUBSCRIBE n\r\n")
+	listener.expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nn\r\n:1\r\n")
+	waiter.send("BLPOP jobs 0\r\n")
 	awake := -g.written.Load()
 	for range 2 {
-		a.o.Bell().Ring()
+		a.o.Activity().Wake()
 		time.Sleep(time.Second / 2)
 	}
 	awake += g.written.Load()
 
-	asleep(t, all...)
+	waitQuiesced(t, all...)
 	journal := func() int {
 		ofA, _ := a.events.Since(0, 0)
 		ofB, _ := b.events.Since(0, 0)
@@ -153,7 +153,7 @@ func testDozeIsQuiet(t *testing.T) {
 	events, dozing := journal(), -g.written.Load()
 	for range seconds * 10 {
 		time.Sleep(time.Second / 10)
-		if got := fmt.Sprintln(g.dozes(), g.names("a"), g.names("b"), g.names("w"), all[1].dozes(), all[1].address.holders()); got != "true a a a true map[a:true]\n" {
+		if got := fmt.Sprintln(g.quiesced(), g.sentinelMaster("a"), g.sentinelMaster("b"), g.sentinelMaster("w"), all[1].quiesced(), all[1].address.holders()); got != "true a a a true map[a:true]\n" {
 			t.Fatalf("dozes, whom a, b and w name; of the second group: dozes, who has the address: %s", got)
 		}
 	}
@@ -164,37 +164,37 @@ func testDozeIsQuiet(t *testing.T) {
 	if n := journal() - events; n > 0 {
 		t.Errorf("%d events", n)
 	}
-	g.lapsed(t, "a")
-	if st := b.Status(t.Context(), false); len(st.Alarms) > 0 || st.Nodes[0].Failover.Lease != "dozing" || !g.dozes() {
-		t.Errorf("status: alarms %v, lease %q, dozes %t", st.Alarms, st.Nodes[0].Failover.Lease, g.dozes())
+	g.waitLeaseExpired(t, "a")
+	if st := b.Status(t.Context(), false); len(st.Alarms) > 0 || st.Nodes[0].Failover.Lease != "dozing" || !g.quiesced() {
+		t.Errorf("status: alarms %v, lease %q, dozes %t", st.Alarms, st.Nodes[0].Failover.Lease, g.quiesced())
 	}
 
 	a.client(t).ask("PUBLISH n 1", ":1")
-	listener.say("") // for a new deadline
-	listener.hear(message("1"))
+	listener.send("") // for a new deadline
+	listener.expect(message("1"))
 	a.client(t).ask("RPUSH jobs 1", ":1")
-	waiter.say("")
-	waiter.hear("*2\r\n$4\r\njobs\r\n$1\r\n1\r\n")
+	waiter.send("")
+	waiter.expect("*2\r\n$4\r\njobs\r\n$1\r\n1\r\n")
 }
 
 // A group that is quiesced, or about to be, answers any command within a few round trips and wakes
 // no other group.
-func TestDozeEndsWithACommand(t *testing.T) { bubble.Test(t, testDozeEndsWithACommand) }
-func testDozeEndsWithACommand(t *testing.T) {
-	all := dozers(t, 6, nil)
+func TestCommandWakesQuiescedGroup(t *testing.T) { bubble.Test(t, testCommandWakesQuiescedGroup) }
+func testCommandWakesQuiescedGroup(t *testing.T) {
+	all := startIdleGroups(t, 6, nil)
 	g := all[0]
 	a, b := g.nodes["a"], g.nodes["b"]
 	direct, forwarded := a.client(t), b.client(t)
 	direct.ask("SET k 1", "+OK")
-	asleep(t, all...)
+	waitQuiesced(t, all...)
 	quick := func(what string, ask func()) {
 		t.Helper()
 		began := time.Now()
 		if ask(); time.Since(began) > 10*time.Millisecond {
 			t.Errorf("%s took %s", what, time.Since(began))
 		}
-		if !a.group.Lease.Live() || a.o.Bell().Dozing() || !all[1].dozes() {
-			t.Errorf("after %s: lease %t, dozes %t, another group dozes %t", what, a.group.Lease.Live(), a.o.Bell().Dozing(), all[1].dozes())
+		if !a.group.Lease.Live() || a.o.Activity().Quiesced() || !all[1].quiesced() {
+			t.Errorf("after %s: lease %t, dozes %t, another group dozes %t", what, a.group.Lease.Live(), a.o.Activity().Quiesced(), all[1].quiesced())
 		}
 	}
 	for what, ask := range map[string]func(){
@@ -202,14 +202,14 @@ func testDozeEndsWithACommand(t *testing.T) {
 		"a write":           func() { direct.ask("SET k 2", "+OK") },
 		"a forwarded write": func() { forwarded.ask("SET k 3", "+OK") },
 	} {
-		g.lapsed(t, "a")
+		g.waitLeaseExpired(t, "a")
 		quick(what, ask)
 	}
-	g.lapsed(t, "a")
-	if a.group.Renew(); !a.group.Lease.Live() || !g.dozes() {
-		t.Errorf("after a Sentinel question: lease %t, dozes %t", a.group.Lease.Live(), g.dozes())
+	g.waitLeaseExpired(t, "a")
+	if a.group.Renew(); !a.group.Lease.Live() || !g.quiesced() {
+		t.Errorf("after a Sentinel question: lease %t, dozes %t", a.group.Lease.Live(), g.quiesced())
 	}
-	for after := dozeAfter - 10*time.Millisecond; after < dozeAfter+150*time.Millisecond; after += 20 * time.Millisecond {
+	for after := quiesceAfter - 10*time.Millisecond; after < quiesceAfter+150*time.Millisecond; after += 20 * time.Millisecond {
 		quick("a read around the beginning of a doze", func() { direct.ask("EXISTS k", ":1") })
 		time.Sleep(after)
 	}
@@ -217,7 +217,7 @@ func testDozeEndsWithACommand(t *testing.T) {
 	// A key expires on time.
 	direct.ask("SET k 4 PX 3450", "+OK")
 	due := time.Now().Add(3450 * time.Millisecond)
-	asleep(t, g)
+	waitQuiesced(t, g)
 	time.Sleep(time.Until(due) + 150*time.Millisecond)
 	if n := group.NewBackend(a.group).Status().ExpiredKeys; n != 1 {
 		t.Errorf("%d keys were removed", n)
@@ -229,16 +229,16 @@ func testDozeEndsWithACommand(t *testing.T) {
 // releases its virtual IP and its role (R14).
 //
 // Faults: W1 (the active of dozing groups is isolated silently)
-func TestDozersFailOver(t *testing.T) { bubble.Test(t, testDozersFailOver) }
-func testDozersFailOver(t *testing.T) {
-	all := dozers(t, heartbeat.DozingBeat+1, nil)
+func TestQuiescedGroupsFailOver(t *testing.T) { bubble.Test(t, testQuiescedGroupsFailOver) }
+func testQuiescedGroupsFailOver(t *testing.T) {
+	all := startIdleGroups(t, heartbeat.QuiescedIntervals+1, nil)
 	old, next := "a", "b"
 	for _, phase := range []time.Duration{0, 330 * time.Millisecond, 670 * time.Millisecond} {
 		awake := all[0]
 		for _, g := range all {
 			g.nodes[old].mustSet("k")
 		}
-		asleep(t, all...)
+		waitQuiesced(t, all...)
 		time.Sleep(phase)
 		awake.nodes[old].mustSet("k")
 		time.Sleep(150 * time.Millisecond)
@@ -251,8 +251,8 @@ func testDozersFailOver(t *testing.T) {
 			for i, g := range all {
 				if _, seen := took[i]; !seen && g.nodes[next].active() {
 					took[i] = time.Since(cut)
-					if g.names(old) != "" || g.nodes[old].group.Lease.Live() {
-						t.Errorf("group %d: %s is active, and %s names %q, with a lease: %t", i, next, old, g.names(old), g.nodes[old].group.Lease.Live())
+					if g.sentinelMaster(old) != "" || g.nodes[old].group.Lease.Live() {
+						t.Errorf("group %d: %s is active, and %s names %q, with a lease: %t", i, next, old, g.sentinelMaster(old), g.nodes[old].group.Lease.Live())
 					}
 				}
 			}
@@ -269,13 +269,13 @@ func testDozersFailOver(t *testing.T) {
 		}
 		time.Sleep(time.Until(cut.Add(1700 * time.Millisecond)))
 		for i, g := range all {
-			if got := g.address.holders(); i == 1 && got != fmt.Sprintf("map[%s:true]", next) || g.nodes[old].active() || g.names("w") != next {
-				t.Errorf("group %d: the address is at %s, w names %q: %s", i, got, g.names("w"), g.cluster)
+			if got := g.address.holders(); i == 1 && got != fmt.Sprintf("map[%s:true]", next) || g.nodes[old].active() || g.sentinelMaster("w") != next {
+				t.Errorf("group %d: the address is at %s, w names %q: %s", i, got, g.sentinelMaster("w"), g.cluster)
 			}
 			g.heal()
 		}
 		for _, g := range all {
-			g.settled(next)
+			g.waitSettled(next)
 		}
 		old, next = next, old
 	}
@@ -284,10 +284,10 @@ func testDozersFailOver(t *testing.T) {
 // If only one group's connections fail, it notices at its next slot in the heartbeat rotation.
 // Until then its active serves no reads, and the other groups keep their epochs. A quiesced witness
 // does not support a standby that alone has lost contact with the active (R14).
-func TestOneDozerIsCut(t *testing.T) { bubble.Test(t, testOneDozerIsCut) }
-func testOneDozerIsCut(t *testing.T) {
-	all := dozers(t, heartbeat.DozingBeat, nil)
-	asleep(t, all...)
+func TestOneQuiescedGroupPartitioned(t *testing.T) { bubble.Test(t, testOneQuiescedGroupPartitioned) }
+func testOneQuiescedGroupPartitioned(t *testing.T) {
+	all := startIdleGroups(t, heartbeat.QuiescedIntervals, nil)
+	waitQuiesced(t, all...)
 	cut, deaf, asked := all[1], all[0], all[2]
 	var epochs []uint64
 	for _, g := range all {
@@ -295,24 +295,24 @@ func testOneDozerIsCut(t *testing.T) {
 	}
 	cut.isolate("a", "b", "w")
 	began := time.Now()
-	if cut.elected(0, "a"); time.Since(began) > 2*time.Second {
+	if cut.waitElected(0, "a"); time.Since(began) > 2*time.Second {
 		t.Errorf("it took %s", time.Since(began))
 	}
 	cut.heal()
-	asleep(t, all...)
+	waitQuiesced(t, all...)
 
-	asked.lapsed(t, "a")
+	asked.waitLeaseExpired(t, "a")
 	asked.isolate("a", "b", "w")
 	if _, err := asked.nodes["a"].view("k"); err == nil {
 		t.Error("a read was answered by the word of other groups")
 	}
 	asked.heal()
-	asleep(t, all...)
+	waitQuiesced(t, all...)
 
-	asked.lapsed(t, asked.elected(0))
-	active := asked.elected(0)
+	asked.waitLeaseExpired(t, asked.waitElected(0))
+	active := asked.waitElected(0)
 	asked.isolate(active, asked.others(active)...)
-	if asked.nodes[active].group.Renew(); asked.names(active) != "" {
+	if asked.nodes[active].group.Renew(); asked.sentinelMaster(active) != "" {
 		t.Error("an active named itself by the word of other groups")
 	}
 	asked.heal()
@@ -325,7 +325,7 @@ func testOneDozerIsCut(t *testing.T) {
 		return nil
 	})
 	deaf.heal()
-	asleep(t, all...)
+	waitQuiesced(t, all...)
 	for i, g := range all {
 		if i != 1 && i != 2 && g.nodes["a"].epoch() != epochs[i] {
 			t.Errorf("group %d: %s", i, g.cluster)
@@ -335,38 +335,38 @@ func testOneDozerIsCut(t *testing.T) {
 
 // A group does not quiesce if one of its nodes does not, if its allowed data loss is measured from
 // the last heartbeat, or if its timeouts leave no time to wake.
-func TestWhoDoesNotDoze(t *testing.T) {
+func TestQuiescePreconditions(t *testing.T) {
 	for name, tune := range map[string]func(o *Options){
-		"told not to":     func(o *Options) { o.DozeAfter = -1 },
+		"told not to":     func(o *Options) { o.QuiesceAfter = -1 },
 		"max_loss_time":   func(o *Options) { o.Failover.MaxLoss.Time = time.Second },
 		"short memory":    func(o *Options) { o.Gossip = 20 * time.Millisecond },
 		"short suspicion": func(o *Options) { o.Failover.Suspect, o.Failover.Lease = 400*time.Millisecond, 400*time.Millisecond },
 	} {
 		bubble.Run(t, name, func(t *testing.T) {
-			g := dozers(t, 1, func(node string, o *Options) {
+			g := startIdleGroups(t, 1, func(node string, o *Options) {
 				if node == "b" {
 					tune(o)
 				}
 			})[0]
-			time.Sleep(3 * dozeAfter)
-			if a := g.nodes["a"].o.Bell(); !a.Willing() || a.Dozing() || g.w.o.Bell().Dozing() || g.nodes["b"].o.Bell().Willing() {
-				t.Errorf("a is willing: %t, dozes: %t", a.Willing(), a.Dozing())
+			time.Sleep(3 * quiesceAfter)
+			if a := g.nodes["a"].o.Activity(); !a.Idle() || a.Quiesced() || g.w.o.Activity().Quiesced() || g.nodes["b"].o.Activity().Idle() {
+				t.Errorf("a is willing: %t, dozes: %t", a.Idle(), a.Quiesced())
 			}
 		})
 	}
 }
 
 // A quiesced group raises and clears the failover readiness alarm as promptly as an awake one.
-func TestDozerTellsOfAlarms(t *testing.T) { bubble.Test(t, testDozerTellsOfAlarms) }
-func testDozerTellsOfAlarms(t *testing.T) {
-	g := dozers(t, 1, nil)[0]
+func TestQuiescedGroupRaisesAlarms(t *testing.T) { bubble.Test(t, testQuiescedGroupRaisesAlarms) }
+func testQuiescedGroupRaisesAlarms(t *testing.T) {
+	g := startIdleGroups(t, 1, nil)[0]
 	for _, held := range []bool{true, false} {
-		asleep(t, g)
+		waitQuiesced(t, g)
 		if _, err := g.nodes["b"].group.API().Hold(t.Context(), admin.HoldRequest{Release: !held}, nil); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Second) // one check, plus the alarm's minimum duration
-		alarm, stuck := g.nodes["a"].alarms.IsShared("no-take-over"), sentinelView{g.w.roster, &g.w.o}.Picture().Stuck
+		alarm, stuck := g.nodes["a"].alarms.HasClusterWide("no-take-over"), sentinelView{g.w.roster, &g.w.o}.Topology().FailoverBlocker
 		if alarm != held || (stuck != "") != held {
 			t.Errorf("b is held: %t; alarm %t, the witness says %q", held, alarm, stuck)
 		}

@@ -22,19 +22,19 @@ import (
 	"repld/test/crashmem"
 )
 
-func (m *member) drilled(t *testing.T) (admin.DrillResult, error) {
+func (m *member) runDrill(t *testing.T) (admin.DrillResult, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	return m.group.Driller.Drill(ctx, false, func(string) {})
+	return m.group.Drills.Drill(ctx, false, func(string) {})
 }
 
 // runDrillUntilPassed retries until a drill meets its objectives, because on a busy machine the
 // active may not respond in time.
-func (m *member) drilledWell(t *testing.T) (r admin.DrillResult) {
+func (m *member) runDrillUntilPassed(t *testing.T) (r admin.DrillResult) {
 	t.Helper()
 	until(t, func() (err error) {
-		if r, err = m.drilled(t); err != nil || r.Error != "" {
+		if r, err = m.runDrill(t); err != nil || r.Error != "" {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		if !r.OK {
@@ -56,13 +56,13 @@ func (c *cluster) tables(name string) map[string]string {
 	all := map[string]string{}
 	for _, n := range names {
 		if strings.HasSuffix(n, ".sst") {
-			all[n] = string(whole(c.t, fs, fs.PathJoin(dir, n)))
+			all[n] = string(readWholeFile(c.t, fs, fs.PathJoin(dir, n)))
 		}
 	}
 	return all
 }
 
-func whole(t testing.TB, fs vfs.FS, path string) []byte {
+func readWholeFile(t testing.TB, fs vfs.FS, path string) []byte {
 	t.Helper()
 	f, err := fs.Open(path)
 	if err != nil {
@@ -84,16 +84,16 @@ func whole(t testing.TB, fs vfs.FS, path string) []byte {
 // state, the log or on disk, and does not affect the cluster.
 func TestDrill(t *testing.T) {
 	realClocks(t)
-	c := three(t, func(name string, o *Options) {
+	c := startThreeNodes(t, func(name string, o *Options) {
 		laggedC(name, o)
 		o.Drill = group.DrillOptions{RTO: time.Minute}
 	})
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 2000)
-	c.settled("a")
+	c.waitSettled("a")
 	before, digest := c.tables("c"), lag.applied()
 	log := lag.logEnd()
-	r := lag.drilledWell(t)
+	r := lag.runDrillUntilPassed(t)
 	if r.Records == 0 || r.End != log || r.Keys != 2000+1 || r.ReplayRate <= 0 || r.RTO <= 0 || r.RPORecords != 0 || r.Probe != "SET and GET" {
 		t.Errorf("%+v", r)
 	}
@@ -103,8 +103,8 @@ func TestDrill(t *testing.T) {
 	if got := lag.applied(); got != digest {
 		t.Errorf("the live state moved from %s to %s", digest, got)
 	}
-	if e := a.promised(); e != log.Epoch || lag.promised() != e {
-		t.Errorf("epochs after the drill: %d and %d, before %d", e, lag.promised(), log.Epoch)
+	if e := a.fenceEpoch(); e != log.Epoch || lag.fenceEpoch() != e {
+		t.Errorf("epochs after the drill: %d and %d, before %d", e, lag.fenceEpoch(), log.Epoch)
 	}
 	after := c.tables("c")
 	for n, text := range before {
@@ -116,15 +116,15 @@ func TestDrill(t *testing.T) {
 		t.Error("the fork is still there")
 	}
 	a.mustSet("goes on")
-	c.settled("a")
+	c.waitSettled("a")
 	if s := lag.nodeStatus().Drill; s == nil || !s.OK {
 		t.Errorf("status: %+v", s)
 	}
-	if _, err := a.drilled(t); !refused(err) {
+	if _, err := a.runDrill(t); !refused(err) {
 		t.Errorf("a drill on the active: %v", err)
 	}
 	// A drill requested on the active runs on a standby.
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if r, err := a.api().Drill(ctx, admin.DrillRequest{}, ignore); err != nil || r.Node == "a" {
 		t.Errorf("%+v, %v", r, err)
@@ -139,11 +139,11 @@ func TestDrill(t *testing.T) {
 func TestDrillMisses(t *testing.T) {
 	realClocks(t)
 	rto := time.Nanosecond
-	c := three(t, func(_ string, o *Options) { o.Drill = group.DrillOptions{RTO: rto} })
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Drill = group.DrillOptions{RTO: rto} })
 	c.nodes["a"].load(t, 200)
-	c.settled("a")
+	c.waitSettled("a")
 	b := c.nodes["b"]
-	r, err := b.drilled(t)
+	r, err := b.runDrill(t)
 	if err != nil || r.OK || len(r.Missed) != 1 || !strings.HasPrefix(r.Missed[0], "RTO: ") {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -153,17 +153,17 @@ func TestDrillMisses(t *testing.T) {
 	rto = time.Minute
 	c.stop("b")
 	c.start("b")
-	c.settled("a")
+	c.waitSettled("a")
 	b = c.nodes["b"]
-	c.wire.partition()
-	if r, err := b.drilled(t); err != nil || r.OK || !slices.Contains(r.Missed, "RPO: not known") {
+	c.network.partition()
+	if r, err := b.runDrill(t); err != nil || r.OK || !slices.Contains(r.Missed, "RPO: not known") {
 		t.Errorf("%+v, %v", r, err)
 	}
 	if b.alarm(drill.AlarmDrill) == "" {
 		t.Error("no alarm of what is not known")
 	}
-	c.wire.heal()
-	b.drilledWell(t)
+	c.network.heal()
+	b.runDrillUntilPassed(t)
 	if text := b.alarm(drill.AlarmDrill); text != "" {
 		t.Error(text)
 	}
@@ -172,11 +172,11 @@ func TestDrillMisses(t *testing.T) {
 // The drill command receives the fork's socket. If it fails, the drill fails.
 func TestDrillCommand(t *testing.T) {
 	realClocks(t)
-	c := three(t, func(_ string, o *Options) {
+	c := startThreeNodes(t, func(_ string, o *Options) {
 		o.Drill = group.DrillOptions{RTO: time.Minute, Command: []string{"/bin/sh", "-c", "cat; exit 7"}}
 	})
-	c.settled("a")
-	r, err := c.nodes["b"].drilled(t)
+	c.waitSettled("a")
+	r, err := c.nodes["b"].runDrill(t)
 	if err == nil || !strings.Contains(err.Error(), "exit status 7") || r.OK || !strings.Contains(r.Probe, "socket") {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -202,11 +202,11 @@ func TestDrillKilled(t *testing.T) {
 	c.disks["c"] = mem
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 500)
-	c.settled("a")
-	lag.drilledWell(t)
+	c.waitSettled("a")
+	lag.runDrillUntilPassed(t)
 	end, applied := lag.logEnd(), lag.applied()
 	if len(clones) != 3 {
 		t.Fatalf("stages: %v", clones)
@@ -231,8 +231,8 @@ func TestDrillKilled(t *testing.T) {
 			if durable.Exists(fs, "data/drill") {
 				t.Error("the fork is still there")
 			}
-			if n.logEnd() != end || n.applied() != applied || n.promised() != lag.promised() {
-				t.Errorf("log %s, state %s, epoch %d; want %s, %s, %d", n.logEnd(), n.applied(), n.promised(), end, applied, lag.promised())
+			if n.logEnd() != end || n.applied() != applied || n.fenceEpoch() != lag.fenceEpoch() {
+				t.Errorf("log %s, state %s, epoch %d; want %s, %s, %d", n.logEnd(), n.applied(), n.fenceEpoch(), end, applied, lag.fenceEpoch())
 			}
 		})
 	}

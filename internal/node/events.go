@@ -17,16 +17,16 @@ func (n *Node) openEvents() (err error) {
 	if err := durable.MakeDir(n.o.FS, dir); err != nil {
 		return err
 	}
-	n.events, err = events.Open(events.Options{FS: n.o.FS, Dir: dir, Logger: n.logger, OnTrouble: n.journalTrouble})
+	n.events, err = events.Open(events.Options{FS: n.o.FS, Dir: dir, Logger: n.logger, OnWriteError: n.updateJournalAlarm})
 	if err == nil {
-		n.notes, n.alarms = newNotes(n.logger, n.events), alarms.New(n.events)
+		n.logLimiter, n.alarms = newLogLimiter(n.logger, n.events), alarms.New(n.events)
 	}
 	return err
 }
 
 const alarmJournal = "event-journal"
 
-func (n *Node) journalTrouble(err error) {
+func (n *Node) updateJournalAlarm(err error) {
 	if err == nil {
 		n.alarms.Clear(alarmJournal)
 		return
@@ -35,8 +35,8 @@ func (n *Node) journalTrouble(err error) {
 }
 
 // recordStop records why the node is stopping.
-func (n *Node) closes() {
-	n.notes.Close()
+func (n *Node) recordStop() {
+	n.logLimiter.Close()
 	select {
 	case <-n.failed:
 		n.events.Record(events.Stop, "node stopping after a failure", slog.Any("error", n.failure))

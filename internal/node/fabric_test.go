@@ -26,7 +26,7 @@ type fabric struct {
 }
 
 func newFabric() *fabric {
-	return &fabric{delay: nearby, at: map[string]*socket{}, dialled: map[string]string{}, dropped: map[[2]string]bool{}, conns: map[*fabricConn]bool{}}
+	return &fabric{delay: lanDelay, at: map[string]*socket{}, dialled: map[string]string{}, dropped: map[[2]string]bool{}, conns: map[*fabricConn]bool{}}
 }
 
 func (f *fabric) listen(name string) func() (net.Listener, error) {
@@ -54,7 +54,7 @@ func (l *fabricListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.f.keep(&fabricConn{Conn: c, f: l.f, from: l.name, remote: c.RemoteAddr().String()}), nil
+	return l.f.track(&fabricConn{Conn: c, f: l.f, from: l.name, remote: c.RemoteAddr().String()}), nil
 }
 
 // dialer dials for a node.
@@ -77,11 +77,11 @@ func (f *fabric) dialer(from string) func(ctx context.Context, to string) (net.C
 		f.mu.Lock()
 		f.dialled[c.LocalAddr().String()] = from
 		f.mu.Unlock()
-		return f.keep(&fabricConn{Conn: c, f: f, from: from, to: to}), nil
+		return f.track(&fabricConn{Conn: c, f: f, from: from, to: to}), nil
 	}
 }
 
-func (f *fabric) keep(c *fabricConn) net.Conn {
+func (f *fabric) track(c *fabricConn) net.Conn {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.conns[c] = true
@@ -128,7 +128,7 @@ func (f *fabric) stall() (end func()) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for c := range f.conns {
-			_, _ = c.pass(nil, false) // the reader notices a closed connection
+			_, _ = c.writeOrHold(nil, false) // the reader notices a closed connection
 		}
 	}
 }
@@ -160,11 +160,11 @@ func (c *fabricConn) Write(b []byte) (int, error) {
 		c.lost.Store(true)
 		return len(b), nil
 	}
-	return c.pass(b, !c.link.Load() && !bytes.HasPrefix(b, []byte("RPL"))) // The kind of a connection is known only after the handshake.
+	return c.writeOrHold(b, !c.link.Load() && !bytes.HasPrefix(b, []byte("RPL"))) // The kind of a connection is known only after the handshake.
 }
 
 // writeOrHold writes b after any buffered data, or buffers it too.
-func (c *fabricConn) pass(b []byte, stalls bool) (int, error) {
+func (c *fabricConn) writeOrHold(b []byte, stalls bool) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held = append(c.held, b...)

@@ -10,12 +10,12 @@ import (
 
 // faultyFS is a file system that, once enabled, makes matching operations fail or block until lift
 // is called.
-type fault struct {
+type faultyFS struct {
 	vfs.FS
-	on   atomic.Bool
-	met  chan struct{} // closed by the first matching operation
-	over chan struct{} // closed by lift
-	once sync.Once
+	on        atomic.Bool
+	triggered chan struct{} // closed by the first matching operation
+	lifted    chan struct{} // closed by lift
+	once      sync.Once
 }
 
 // crash returns the configuration of a power cut that keeps a random percent of the unsynced data.

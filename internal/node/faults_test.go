@@ -15,15 +15,15 @@ import (
 )
 
 // newFaultyFS wraps fs. Matching operations fail with err, or block if err is nil.
-func newFault(t *testing.T, fs vfs.FS, err error, match func(errorfs.Op) bool) *fault {
-	f := &fault{met: make(chan struct{}), over: make(chan struct{})}
+func newFaultyFS(t *testing.T, fs vfs.FS, err error, match func(errorfs.Op) bool) *faultyFS {
+	f := &faultyFS{triggered: make(chan struct{}), lifted: make(chan struct{})}
 	f.FS = errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if !f.on.Load() || !match(op) {
 			return nil
 		}
-		f.once.Do(func() { close(f.met) })
+		f.once.Do(func() { close(f.triggered) })
 		if err == nil {
-			<-f.over
+			<-f.lifted
 		}
 		return err
 	}))
@@ -32,9 +32,9 @@ func newFault(t *testing.T, fs vfs.FS, err error, match func(errorfs.Op) bool) *
 }
 
 // lift ends the fault. It may be called again.
-func (f *fault) lift() {
+func (f *faultyFS) lift() {
 	if f.on.Swap(false) {
-		close(f.over)
+		close(f.lifted)
 	}
 }
 
@@ -66,12 +66,12 @@ func TestDiskFault(t *testing.T) {
 					o.StallLimit = 3 * time.Second
 				}
 			}, "a")
-			disk := newFault(t, l.disks["a"], c.err, c.match)
+			disk := newFaultyFS(t, l.disks["a"], c.err, c.match)
 			l.disks["a"] = disk
 			l.start()
 			l.nodes["a"].mustSet("acked")
 			disk.on.Store(true)
-			a := l.forget("a")
+			a := l.detach("a")
 			value := strings.Repeat("x", 32<<10)
 			written := make(chan struct{})
 			go func() {
@@ -81,11 +81,11 @@ func TestDiskFault(t *testing.T) {
 				}
 			}()
 			began := time.Now()
-			err := soon(t, a.ended, "the end of Run")
+			err := mustReceive(t, a.ended, "the end of Run")
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Fatalf("run ended after %s with %v, want %q", time.Since(began), err, c.want)
 			}
-			soon(t, written, "the last answer to a client")
+			mustReceive(t, written, "the last answer to a client")
 			disk.lift()
 			until(t, func() error { // wait for the hung operation to release the directory
 				n, err := Open(l.options("a"))

@@ -31,11 +31,11 @@ const maxOldLinks = 240
 func linkVersion(protocol int) link.Version {
 	switch {
 	case protocol >= outcomesSince:
-		return link.Outcomes
+		return link.VersionOutcomes
 	case protocol >= epochsSince:
-		return link.Epochs
+		return link.VersionEpochs
 	}
-	return link.Plain
+	return link.VersionPlain
 }
 
 // forwarder connects this node's client sessions to the active while this node is a standby.
@@ -87,7 +87,7 @@ func (f *forwardLinks) count() int {
 
 // closeExcept closes all links except those to active and those for which keep returns true. It
 // returns the number of the latter.
-func (f *forwardLinks) closeBut(active string, keep func(node string) bool) (left int) {
+func (f *forwardLinks) closeExcept(active string, keep func(node string) bool) (left int) {
 	f.Lock()
 	var old []*forwardLink
 	for l := range f.open {
@@ -140,8 +140,8 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, link.Version, error) {
 	return l, linkVersion(c.(*replicate.Stream).Peer().Version), nil
 }
 
-// Former implements link.Forwarder.
-func (f *forwarder) Former(l net.Conn) bool {
+// IsStaleLink implements link.Forwarder.
+func (f *forwarder) IsStaleLink(l net.Conn) bool {
 	m, ok := f.Roster.Active()
 	return ok && m.Node != l.(*forwardLink).to
 }
@@ -152,33 +152,33 @@ func (f *forwarder) Changed() <-chan struct{} { return f.Roster.Changed() }
 // formerActiveGrace is how long a former active that is not suspected may take to answer the
 // commands in flight. In a switchover it rejects the waiting commands, so that the new active
 // executes them and clients see no error.
-const lastWords = 500 * time.Millisecond
+const formerActiveGrace = 500 * time.Millisecond
 
 // run closes the links to a former active once another node accepts writes, until ctx ends.
 // Otherwise commands in flight to an unresponsive host would hang and never reach the new active
 // (R12). Writes on a closed link are answered with -UNKNOWN (R13).
 func (f *forwarder) run(ctx context.Context) error {
-	late := time.NewTimer(lastWords)
+	late := time.NewTimer(formerActiveGrace)
 	defer late.Stop()
 	alarms := time.NewTicker(5 * time.Second)
 	defer alarms.Stop()
-	patience := "" // the new active for which the grace period is running
+	graceFor := "" // the new active for which the grace period is running
 	for {
 		changed := f.Roster.Changed()
 		m, ok := f.Roster.Active()
-		if ok && f.links.closeBut(m.Node, func(n string) bool { return !f.Voter.Suspected(n) }) > 0 && patience != m.Node {
-			patience = m.Node
-			late.Reset(lastWords)
+		if ok && f.links.closeExcept(m.Node, func(n string) bool { return !f.Voter.Suspected(n) }) > 0 && graceFor != m.Node {
+			graceFor = m.Node
+			late.Reset(formerActiveGrace)
 		}
 		select {
 		case <-changed:
 		case <-alarms.C:
 			f.clearOldStandbys()
 		case <-late.C:
-			if m, ok := f.Roster.Active(); ok && m.Node == patience {
-				f.links.closeBut(m.Node, func(string) bool { return false })
+			if m, ok := f.Roster.Active(); ok && m.Node == graceFor {
+				f.links.closeExcept(m.Node, func(string) bool { return false })
 			}
-			patience = ""
+			graceFor = ""
 		case <-ctx.Done():
 			return nil
 		}

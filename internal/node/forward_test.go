@@ -20,10 +20,10 @@ func TestForwardedCommandsLeaveASilentActive(t *testing.T) {
 	bubble.Test(t, testForwardedCommandsLeaveASilentActive)
 }
 func testForwardedCommandsLeaveASilentActive(t *testing.T) {
-	c, f := automatic(t, nil)
+	c, f := newAutoCluster(t, nil)
 	c.start()
-	old := c.elected(0)
-	c.settled(old)
+	old := c.waitElected(0)
+	c.waitSettled(old)
 	from := c.nodes[c.others(old)[0]]
 	var link net.Conn
 	until(t, func() (err error) {
@@ -37,7 +37,7 @@ func testForwardedCommandsLeaveASilentActive(t *testing.T) {
 		_, err := io.ReadFull(link, make([]byte, 100)) // more than the greeting
 		waits <- err
 	}()
-	next := c.elected(epoch, old)
+	next := c.waitElected(epoch, old)
 	if err := <-waits; err == nil {
 		t.Fatal("the silent active answered")
 	}
@@ -56,15 +56,15 @@ func testForwardedCommandsLeaveASilentActive(t *testing.T) {
 // A client that is idle while the active changes sees no error, because its old link is closed and
 // its next write goes to the new active. A transaction that watched keys on the old link returns
 // nil.
-func TestForwardAfterAQuietChange(t *testing.T) { bubble.Test(t, testForwardAfterAQuietChange) }
-func testForwardAfterAQuietChange(t *testing.T) {
-	c := three(t, func(_ string, o *Options) { o.Forward = true })
+func TestForwardAfterIdleFailover(t *testing.T) { bubble.Test(t, testForwardAfterIdleFailover) }
+func testForwardAfterIdleFailover(t *testing.T) {
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Forward = true })
 	from := c.nodes["c"]
 	dial := from.serve(t)
 	writes, watches := dial(), dial()
 	ask := func(conn net.Conn, request, want string) {
 		t.Helper()
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 		got := make([]byte, len(want))
 		if _, err := io.WriteString(conn, request); err != nil {
 			t.Fatal(err)
@@ -101,7 +101,7 @@ func testForwardLinksKept(t *testing.T) {
 		return l
 	}
 	gone, slow, active := open("a"), open("b"), open("c")
-	if left := links.closeBut("c", func(n string) bool { return n == "b" }); left != 1 {
+	if left := links.closeExcept("c", func(n string) bool { return n == "b" }); left != 1 {
 		t.Fatalf("%d links left for last words, want 1", left)
 	}
 	reads := func(l *forwardLink) error {

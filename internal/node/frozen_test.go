@@ -19,7 +19,7 @@ import (
 func TestConfirmedReads(t *testing.T) { bubble.Test(t, testConfirmedReads) }
 func testConfirmedReads(t *testing.T) {
 	still, boot := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}, clocks.NewBoot()
-	c, f := automatic(t, func(name string, o *Options) {
+	c, f := newAutoCluster(t, func(name string, o *Options) {
 		o.Failover.ConfirmedReads = true
 		o.Clock = func() failover.Mono {
 			if at := still[name].Load(); at != 0 {
@@ -29,8 +29,8 @@ func testConfirmedReads(t *testing.T) {
 		}
 	})
 	c.start()
-	old := c.elected(0)
-	c.settled(old)
+	old := c.waitElected(0)
+	c.waitSettled(old)
 	epoch, client := c.nodes[old].epoch(), c.nodes[old].serve(t)()
 	if got := ask(t, client, "SET k older"); got != "+OK" {
 		t.Fatal(got)
@@ -40,7 +40,7 @@ func testConfirmedReads(t *testing.T) {
 	}
 	still[old].Store(int64(boot.Now()))
 	f.isolate(old, c.others(old)...)
-	next := c.elected(epoch, old)
+	next := c.waitElected(epoch, old)
 	if got := ask(t, c.nodes[next].serve(t)(), "SET k newer"); got != "+OK" {
 		t.Fatal(got)
 	}
@@ -52,5 +52,5 @@ func testConfirmedReads(t *testing.T) {
 	}
 	still[old].Store(0)
 	f.heal()
-	c.settled(next)
+	c.waitSettled(next)
 }

@@ -17,7 +17,7 @@ func TestFencedIsNotActive(t *testing.T) {
 	c := newCluster(t, 0, nil, "a", "b")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	g := c.nodes["a"].group
 	if s := g.NodeStatus(); s.Role != admin.RoleActive || s.Holder != "a" {
 		t.Fatalf("%s, holder %s", s.Role, s.Holder)
@@ -40,12 +40,12 @@ func TestFencedIsNotActive(t *testing.T) {
 	}()
 	// Use b's fence state, which a has not seen yet, to put the fence ahead of the role.
 	b := c.nodes["b"].group.Fence
-	errorless(t, b.Grant(b.Epoch()+1, "b", wal.SyncSet{Version: 1}))
-	if r := g.RoleUnder(b.State()); r == admin.RoleActive {
+	requireNoError(t, b.Grant(b.Epoch()+1, "b", wal.SyncSet{Version: 1}))
+	if r := g.RoleInEpoch(b.State()); r == admin.RoleActive {
 		t.Errorf("under epoch %d of b: %s", b.Epoch(), r)
 	}
-	errorless(t, g.Fence.Observe(b.Epoch(), "b", wal.SyncSet{}))
-	if r := g.RoleUnder(g.Fence.State()); r == admin.RoleActive {
+	requireNoError(t, g.Fence.Observe(b.Epoch(), "b", wal.SyncSet{}))
+	if r := g.RoleInEpoch(g.Fence.State()); r == admin.RoleActive {
 		t.Errorf("right after epoch %d of b: %s", g.Fence.Epoch(), r)
 	}
 	close(stop)

@@ -24,7 +24,7 @@ func testStateOfAnotherCopy(t *testing.T) {
 	}
 	c, disk := life("ours")
 	_, other := life("another one's")
-	errorless(t, disk.RemoveAll(stateDir))
+	requireNoError(t, disk.RemoveAll(stateDir))
 	if ok, err := vfs.Clone(other, disk, stateDir, stateDir, vfs.CloneSync); err != nil || !ok {
 		t.Fatalf("copy: %t, %v", ok, err)
 	}
@@ -47,17 +47,17 @@ func testDoubtfulLogDoesNotVote(t *testing.T) {
 	c.start()
 	c.promote("a")
 	c.nodes["a"].mustSet("x", "y", "z")
-	c.settled("a")
+	c.waitSettled("a")
 	segments := c.nodes["b"].group.Log.Segments()
 	last := segments[len(segments)-1]
 	left := disk.CrashClone(crash(100, 1)) // killed: no clean-stop mark, and the state has flushed nothing
 	c.stop("b")
-	change(t, left, last.Path, func(b []byte) []byte { b[last.Bytes-1-frameTail] ^= 1; return b })
+	editFile(t, left, last.Path, func(b []byte) []byte { b[last.Bytes-1-frameTail] ^= 1; return b })
 	c.disks["b"] = left
 	for range 2 {
 		n := c.open("b")
-		doubt, votes := n.group.Store.Recovery.Doubt, n.votes()
-		errorless(t, n.Close())
+		doubt, votes := n.group.Store.Recovery.Doubt, n.isVoter()
+		requireNoError(t, n.Close())
 		if !doubt || votes {
 			t.Fatalf("doubt %t, votes %t", doubt, votes)
 		}

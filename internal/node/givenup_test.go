@@ -15,7 +15,7 @@ import (
 )
 
 // quarantined lists the node's quarantined log ranges.
-func (m *member) aside() []wal.Diverged {
+func (m *member) quarantined() []wal.Diverged {
 	m.t.Helper()
 	all, err := wal.ListDiverged(m.o.FS, m.file("diverged"))
 	if err != nil {
@@ -25,7 +25,7 @@ func (m *member) aside() []wal.Diverged {
 }
 
 // writeUntilTrimmed writes until the log starts after lsn.
-func (m *member) trimmedBeyond(lsn wal.LSN) {
+func (m *member) writeUntilTrimmed(lsn wal.LSN) {
 	m.t.Helper()
 	until(m.t, func() error {
 		m.fill(m.o.LogBudget)
@@ -40,26 +40,26 @@ func (m *member) trimmedBeyond(lsn wal.LSN) {
 // only it had. The epochs show where the histories diverge, however far the logs are trimmed. If
 // its log no longer has those records, its state is kept (R9, R15).
 // Faults: H9 (records given up with consent, also behind a trimmed log)
-func TestGivenUpRecordsAreKept(t *testing.T) {
+func TestDiscardedRecordsAreQuarantined(t *testing.T) {
 	for name, trims := range map[string]struct{ old, new bool }{
 		"both logs reach back":            {},
 		"the new active's log is trimmed": {new: true},
 		"both logs are trimmed":           {old: true, new: true},
 	} {
 		bubble.Run(t, name, func(t *testing.T) {
-			c := newCluster(t, 0, small(256<<10), "a", "b", "c")
+			c := newCluster(t, 0, withSmallLog(256<<10), "a", "b", "c")
 			c.start()
 			c.promote("a")
-			c.settled("a")
+			c.waitSettled("a")
 			c.nodes["a"].mustSet("common")
-			c.settled("a")
+			c.waitSettled("a")
 			c.stop("b")
 			c.stop("c")
 			a := c.nodes["a"]
 			parting := a.logEnd()
 			a.mustSet("only a has 1", "only a has 2", "only a has 3")
 			if trims.old {
-				a.trimmedBeyond(parting.LSN + 3)
+				a.writeUntilTrimmed(parting.LSN + 3)
 			}
 			had := a.logEnd()
 			c.stop("a")
@@ -69,13 +69,13 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 				_, err := c.nodes["b"].promote(admin.PromoteRequest{AllowDataLoss: true})
 				return err
 			})
-			c.settled("b")
+			c.waitSettled("b")
 			c.nodes["b"].mustSet("new history")
 			if trims.new {
-				c.nodes["b"].trimmedBeyond(had.LSN)
+				c.nodes["b"].writeUntilTrimmed(had.LSN)
 			}
 			c.start("a")
-			c.settled("b")
+			c.waitSettled("b")
 			a = c.nodes["a"]
 			until(t, func() error {
 				if a.get("new history") == "" {
@@ -83,7 +83,7 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 				}
 				return nil
 			})
-			saved := a.aside()
+			saved := a.quarantined()
 			if len(saved) != 1 || saved[0].To.LSN < had.LSN || // it may have written a mark since
 				!trims.old && saved[0].From != parting {
 				t.Fatalf("only a had the records behind %v up to %v; set aside: %+v", parting, had, saved)
@@ -119,36 +119,40 @@ func TestGivenUpRecordsAreKept(t *testing.T) {
 }
 
 // A standby that was down for a long time but has not diverged quarantines nothing.
-func TestNothingGivenUpNothingKept(t *testing.T) { bubble.Test(t, testNothingGivenUpNothingKept) }
-func testNothingGivenUpNothingKept(t *testing.T) {
-	c := newCluster(t, 1, small(256<<10), "a", "b", "c")
+func TestNoQuarantineWithoutDivergence(t *testing.T) {
+	bubble.Test(t, testNoQuarantineWithoutDivergence)
+}
+func testNoQuarantineWithoutDivergence(t *testing.T) {
+	c := newCluster(t, 1, withSmallLog(256<<10), "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.nodes["a"].mustSet("before")
-	c.settled("a")
+	c.waitSettled("a")
 	had := c.nodes["c"].logEnd()
 	c.stop("c")
 	c.promote("b")
 	c.nodes["b"].mustSet("after")
-	c.nodes["b"].trimmedBeyond(had.LSN)
+	c.nodes["b"].writeUntilTrimmed(had.LSN)
 	c.start("c")
-	c.settled("b")
-	if saved := c.nodes["c"].aside(); len(saved) > 0 {
+	c.waitSettled("b")
+	if saved := c.nodes["c"].quarantined(); len(saved) > 0 {
 		t.Errorf("set aside: %+v", saved)
 	}
 }
 
 // A cluster that was bootstrapped again while some nodes were down reuses their epoch numbers in
 // another history. Those nodes quarantine all their data before they follow it (R9).
-func TestBegunAnewBesideOthers(t *testing.T) { bubble.Test(t, testBegunAnewBesideOthers) }
-func testBegunAnewBesideOthers(t *testing.T) {
+func TestRebootstrapQuarantinesOldHistory(t *testing.T) {
+	bubble.Test(t, testRebootstrapQuarantinesOldHistory)
+}
+func testRebootstrapQuarantinesOldHistory(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.nodes["a"].mustSet("precious 1", "precious 2", "precious 3")
-	c.settled("a")
+	c.waitSettled("a")
 	had := c.nodes["b"].logEnd()
 	for _, n := range c.names {
 		c.stop(n)
@@ -165,9 +169,9 @@ func testBegunAnewBesideOthers(t *testing.T) {
 	for _, n := range []string{"b", "c"} {
 		m := c.nodes[n]
 		until(t, func() error {
-			kept := slices.ContainsFunc(m.aside(), func(d wal.Diverged) bool { return d.From.LSN == 0 && d.To == had })
+			kept := slices.ContainsFunc(m.quarantined(), func(d wal.Diverged) bool { return d.From.LSN == 0 && d.To == had })
 			if !kept && m.logEnd() != had {
-				t.Fatalf("%s had LSN 1 to %d, and has set aside %+v", n, had.LSN, m.aside())
+				t.Fatalf("%s had LSN 1 to %d, and has set aside %+v", n, had.LSN, m.quarantined())
 			}
 			if !kept && m.get("precious 1") == "" {
 				return fmt.Errorf("%s has neither state nor copy", n)

@@ -28,17 +28,17 @@ type Hosted interface {
 	Web() http.Handler
 	Status(ctx context.Context, local bool) admin.ClusterStatus
 	register(prometheus.Registerer)
-	serves() bool
+	isReady() bool
 }
 
 // Groups holds what the groups of one process share: the peer ports, the Sentinel API, the admin
 // socket and the monitoring port. Everything that affects writes is separate for each group.
 type Groups struct {
-	guide
+	sentinelService
 	o                 GroupsOptions
 	peers, heartbeats port.Port
-	turns             heartbeat.Turns
-	places            map[string]*atomic.Pointer[place]
+	roundRobin        heartbeat.RoundRobin
+	entries           map[string]*atomic.Pointer[groupEntry]
 }
 
 // GroupsOptions configure Groups.
@@ -49,19 +49,19 @@ type GroupsOptions struct {
 }
 
 // groupEntry holds a running group, or the reason why it is down.
-type place struct {
+type groupEntry struct {
 	Hosted
 	admin, web http.Handler
 	metrics    *prometheus.Registry
 	down       error
-	left       bool // the node was removed from the group, which is not a failure
+	removed    bool // the node was removed from the group, which is not a failure
 }
 
 // NewGroups returns a Groups in which every group is initially down.
 func NewGroups(o GroupsOptions) (g *Groups, err error) {
-	g = &Groups{o: o, places: map[string]*atomic.Pointer[place]{}}
+	g = &Groups{o: o, entries: map[string]*atomic.Pointer[groupEntry]{}}
 	for _, name := range o.Names {
-		g.places[name] = new(atomic.Pointer[place])
+		g.entries[name] = new(atomic.Pointer[groupEntry])
 		g.Down(name, errors.New("it is being opened"))
 	}
 	g.sentinel, err = sentinel.New(o.Sentinel)
@@ -70,24 +70,24 @@ func NewGroups(o GroupsOptions) (g *Groups, err error) {
 
 // Up routes the named group's requests to h.
 func (g *Groups) Up(name string, h Hosted) {
-	p := &place{Hosted: h, admin: h.Handler(), web: h.Web(), metrics: prometheus.NewRegistry()}
+	p := &groupEntry{Hosted: h, admin: h.Handler(), web: h.Web(), metrics: prometheus.NewRegistry()}
 	h.register(p.metrics)
-	g.places[name].Store(p)
+	g.entries[name].Store(p)
 }
 
 // Down makes the named group's requests fail with the given reason.
 func (g *Groups) Down(name string, why error) {
 	down := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("group %s is not running on node %s: %v", name, g.o.Node, why)}
-	g.places[name].Store(&place{
-		down: down, left: errors.Is(why, ErrRemoved),
-		admin: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { peers.Fail(w, http.StatusServiceUnavailable, down) }),
+	g.entries[name].Store(&groupEntry{
+		down: down, removed: errors.Is(why, ErrRemoved),
+		admin: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { peers.WriteError(w, http.StatusServiceUnavailable, down) }),
 		web:   http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }),
 	})
 }
 
 // memberGroups returns the groups from which the node has not been removed.
-func (g *Groups) present() []string {
-	return slices.DeleteFunc(slices.Clone(g.o.Names), func(name string) bool { return g.places[name].Load().left })
+func (g *Groups) memberGroups() []string {
+	return slices.DeleteFunc(slices.Clone(g.o.Names), func(name string) bool { return g.entries[name].Load().removed })
 }
 
 // Close stops the Sentinel API.
@@ -96,23 +96,23 @@ func (g *Groups) Close() error { return g.sentinel.Close() }
 // Handler returns the handler of the admin socket, which serves the list of groups and each group's
 // API.
 func (g *Groups) Handler() http.Handler {
-	mux := g.route(func(p *place) http.Handler { return p.admin })
-	mux.HandleFunc("GET "+admin.PathGroups, peers.Answer(func(context.Context, struct{}) ([]string, error) { return g.present(), nil }))
+	mux := g.route(func(p *groupEntry) http.Handler { return p.admin })
+	mux.HandleFunc("GET "+admin.PathGroups, peers.JSONHandler(func(context.Context, struct{}) ([]string, error) { return g.memberGroups(), nil }))
 	return adminMux(mux)
 }
 
 // route sends requests under /groups/NAME to that group, and all others to the default or only
 // group. Tools written for a single group thus keep working when groups are added.
-func (g *Groups) route(to func(*place) http.Handler) *http.ServeMux {
+func (g *Groups) route(to func(*groupEntry) http.Handler) *http.ServeMux {
 	mux := http.NewServeMux()
 	var rest http.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		peers.Fail(w, http.StatusNotFound, admin.Usage("no valid group was given; this node has %s: use --group NAME, or a path under %sNAME/", strings.Join(g.o.Names, ", "), admin.GroupPrefix))
+		peers.WriteError(w, http.StatusNotFound, admin.Usage("no valid group was given; this node has %s: use --group NAME, or a path under %sNAME/", strings.Join(g.o.Names, ", "), admin.GroupPrefix))
 	})
 	mux.Handle(admin.GroupPrefix, rest)
-	for name, p := range g.places {
+	for name, p := range g.entries {
 		h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { to(p.Load()).ServeHTTP(w, r) })
 		mux.Handle(admin.GroupPrefix+name+"/", http.StripPrefix(admin.GroupPrefix+name, h))
-		if name == group.Default || len(g.places) == 1 {
+		if name == group.Default || len(g.entries) == 1 {
 			rest = h
 		}
 	}
@@ -122,9 +122,9 @@ func (g *Groups) route(to func(*place) http.Handler) *http.ServeMux {
 
 // bindMeshToGroup configures m to reach its own group on shared ports, locally and on peers, and to
 // be rejected by other groups.
-func (o *Options) ofGroup(m *replicate.MeshOptions) {
+func (o *Options) bindMeshToGroup(m *replicate.MeshOptions) {
 	name := ""
-	m.Bell = o.Bell()
+	m.Bell = o.Activity()
 	if o.Group != group.Default {
 		m.EnsureDefaults()
 		dial := m.Dial
@@ -134,16 +134,16 @@ func (o *Options) ofGroup(m *replicate.MeshOptions) {
 			if err != nil {
 				return nil, err
 			}
-			if err := port.Say(c, name); err != nil {
+			if err := port.WriteGroupHeader(c, name); err != nil {
 				return nil, errors.Join(err, c.Close())
 			}
 			return c, nil
 		}
 	}
-	if o.Among == nil {
+	if o.Groups == nil {
 		return
 	}
-	for listen, p := range map[*func() (net.Listener, error)]*port.Port{&m.Listen: &o.Among.peers, &m.LinkListen: &o.Among.heartbeats} {
+	for listen, p := range map[*func() (net.Listener, error)]*port.Port{&m.Listen: &o.Groups.peers, &m.LinkListen: &o.Groups.heartbeats} {
 		if open := *listen; open != nil {
 			*listen = func() (net.Listener, error) { return p.Listen(name, open) }
 		}

@@ -22,13 +22,13 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 	asked, reply := filepath.Join(dir, "asked"), filepath.Join(dir, "reply")
 	c := newCluster(t, 1, func(name string, o *Options) {
 		if name == "b" {
-			o.Hooks = hooks.Options{Timeout: patience, PrePromote: []string{"/bin/sh", "-c",
+			o.Hooks = hooks.Options{Timeout: waitTimeout, PrePromote: []string{"/bin/sh", "-c",
 				"echo asked >> " + asked + "; while ! test -s " + reply + "; do sleep 0.01; done; test $(cat " + reply + ") = yes"}}
 		}
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	epoch := c.nodes["a"].epoch()
 	again := 3 // retries, in case b's peers do not respond on a busy machine
 	for answers := []string{"no", "yes"}; len(answers) > 0; {
@@ -76,7 +76,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 	if text, err := os.ReadFile(asked); err != nil || strings.Count(string(text), "asked") != 1 {
 		t.Fatalf("the hook was asked again while clients waited: %q, %v", text, err)
 	}
-	c.settled("b")
+	c.waitSettled("b")
 	if now := c.nodes["b"].epoch(); now != epoch+1 {
 		t.Fatalf("epoch %d after %d", now, epoch)
 	}

@@ -12,8 +12,8 @@ import (
 	"repld/test/bubble"
 )
 
-// hsetUntil sets fields that expire.
-func (m *member) hsetUntil(key string, at time.Time, fields ...string) {
+// hsetWithExpiry sets fields that expire.
+func (m *member) hsetWithExpiry(key string, at time.Time, fields ...string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		return m.write(func(t *kv.Txn) error {
@@ -24,7 +24,7 @@ func (m *member) hsetUntil(key string, at time.Time, fields ...string) {
 			}
 			for _, f := range fields {
 				if err == nil {
-					_, err = h.SetUntil([]byte(f), []byte(f), at.UnixMilli())
+					_, err = h.SetWithExpiry([]byte(f), []byte(f), at.UnixMilli())
 				}
 			}
 			if err != nil {
@@ -36,7 +36,7 @@ func (m *member) hsetUntil(key string, at time.Time, fields ...string) {
 }
 
 // fieldExpiries returns the expiry time of each field of a hash, and whether the key exists.
-func (m *member) times(key string) (times map[string]int64, there bool) {
+func (m *member) fieldExpiries(key string) (times map[string]int64, there bool) {
 	m.t.Helper()
 	v, err := group.NewBackend(m.group).View(time.Now())
 	if err != nil {
@@ -50,7 +50,7 @@ func (m *member) times(key string) (times map[string]int64, there bool) {
 		err = h.Open(v, []byte(key), e, there)
 	}
 	if err == nil {
-		err = h.EachUntil(func(f, _ []byte, at int64) bool { times[string(f)] = at; return true })
+		err = h.EachWithExpiry(func(f, _ []byte, at int64) bool { times[string(f)] = at; return true })
 	}
 	if err != nil {
 		m.t.Fatal(err)
@@ -62,27 +62,27 @@ func (m *member) times(key string) (times map[string]int64, there bool) {
 // deletes expired fields through the log, so all nodes have the same rows (R7).
 func TestFieldsExpire(t *testing.T) { bubble.Test(t, testFieldsExpire) }
 func testFieldsExpire(t *testing.T) {
-	c := three(t, laggedC)
+	c := startThreeNodes(t, laggedC)
 	a, later := c.nodes["a"], time.Now().Add(time.Hour)
-	a.hset("large", many("for ever ", 100)...)
-	a.hsetUntil("large", later, many("later ", 300)...)
-	a.hsetUntil("small", later, "later")
+	a.hset("large", fieldNames("for ever ", 100)...)
+	a.hsetWithExpiry("large", later, fieldNames("later ", 300)...)
+	a.hsetWithExpiry("small", later, "later")
 	want := map[string]map[string]int64{}
 	for _, key := range []string{"large", "small"} {
-		want[key], _ = a.times(key)
+		want[key], _ = a.fieldExpiries(key)
 	}
-	a.hsetUntil("large", time.Now().Add(10*time.Millisecond), many("soon ", 600)...)
-	a.hsetUntil("small", time.Now().Add(10*time.Millisecond), "soon")
-	a.hsetUntil("gone", time.Now().Add(10*time.Millisecond), many("soon ", 300)...)
+	a.hsetWithExpiry("large", time.Now().Add(10*time.Millisecond), fieldNames("soon ", 600)...)
+	a.hsetWithExpiry("small", time.Now().Add(10*time.Millisecond), "soon")
+	a.hsetWithExpiry("gone", time.Now().Add(10*time.Millisecond), fieldNames("soon ", 300)...)
 	check := func(name string) {
 		t.Helper()
 		until(t, func() error {
 			for key, want := range want {
-				if got, _ := c.nodes[name].times(key); !maps.Equal(got, want) {
+				if got, _ := c.nodes[name].fieldExpiries(key); !maps.Equal(got, want) {
 					return fmt.Errorf("%s: %q has %d fields with their times, want %d", name, key, len(got), len(want))
 				}
 			}
-			if _, there := c.nodes[name].times("gone"); there {
+			if _, there := c.nodes[name].fieldExpiries("gone"); there {
 				return fmt.Errorf("%s: a hash without a living field is there", name)
 			}
 			return nil
@@ -95,9 +95,9 @@ func testFieldsExpire(t *testing.T) {
 	c.promote("b")
 	check("b")
 	c.start("a")
-	c.settled("b")
+	c.waitSettled("b")
 	check("a")
-	if a, b := c.nodes["a"].digestHere(t), c.nodes["b"].digestHere(t); a != b {
+	if a, b := c.nodes["a"].localDigest(t), c.nodes["b"].localDigest(t); a != b {
 		t.Errorf("a has %+v, b has %+v", a, b)
 	}
 	c.stop("b")

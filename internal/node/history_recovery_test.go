@@ -27,7 +27,7 @@ func TestHistoryConflictPromotion(t *testing.T) {
 		c.nodes["b"].mustPromote(admin.PromoteRequest{Sync: new(0)})
 		c.start("a")
 		a, b := c.nodes["a"], c.nodes["b"]
-		a.says("data loss was not allowed")
+		a.waitForAlarmText("data loss was not allowed")
 		epoch := b.epoch()
 		for _, consent := range []bool{false, true} {
 			_, err := a.promote(admin.PromoteRequest{AllowDataLoss: consent})
@@ -56,7 +56,7 @@ func TestHistoryOwnerAfterUpgrade(t *testing.T) {
 		c.promote("b")
 		id := c.oneHistory()
 		time.Sleep(7 * time.Second) // the token store is checked every six seconds
-		other.startAlone("a").says(id)
+		other.startAlone("a").waitForAlarmText(id)
 		c.promote("a")
 	})
 }
@@ -81,7 +81,7 @@ func TestHistoryInterruptedBootstrap(t *testing.T) {
 		c := runningPair(t, nil)
 		for _, name := range []string{"b", "a", "b"} {
 			c.promote(name)
-			c.settled(name)
+			c.waitSettled(name)
 		}
 		old := c.oneHistory()
 		c.stop("a")
@@ -124,8 +124,8 @@ func TestHistoryBootstrapReportsLoss(t *testing.T) {
 		c.stop("a")
 		c.disks["a"] = vfs.NewMem()
 		a := c.startAlone("a")
-		a.says("--bootstrap")
-		if r := a.mustPromote(admin.PromoteRequest{Bootstrap: true}); r.LossSaid == "" {
+		a.waitForAlarmText("--bootstrap")
+		if r := a.mustPromote(admin.PromoteRequest{Bootstrap: true}); r.LossSummary == "" {
 			c.t.Errorf("the promotion reports no loss: %+v", r)
 		}
 	}
@@ -136,7 +136,7 @@ func TestHistoryBootstrapReportsLoss(t *testing.T) {
 		}, "a")
 		a := c.startAlone("a")
 		a.mustSet("lost")
-		a.archivedUpTo(t, a.logEnd().LSN)
+		a.waitArchived(t, a.logEnd().LSN)
 		bootstrap(c)
 	})
 	bubble.Run(t, "token", func(t *testing.T) {

@@ -117,7 +117,7 @@ func runningPair(t *testing.T, tune func(string, *Options)) *cluster {
 	c.start()
 	c.promote("a")
 	c.nodes["a"].mustSet("kept")
-	c.settled("a")
+	c.waitSettled("a")
 	c.oneHistory()
 	return c
 }
@@ -140,7 +140,7 @@ func TestHistoryPaths(t *testing.T) {
 	})
 	bubble.Run(t, "bootstrap beside a witness", func(t *testing.T) {
 		folder := vfs.NewMem()
-		c := witnessed(t, 1, tokenFolder(t, &folder), "a", "b")
+		c := newWitnessCluster(t, 1, tokenFolder(t, &folder), "a", "b")
 		w, _ := c.witness(vfs.NewMem())
 		c.start("a", "b")
 		c.promote("a")
@@ -153,7 +153,7 @@ func TestHistoryPaths(t *testing.T) {
 		c.start("a", "b")
 		time.Sleep(time.Second)
 		c.nodes["a"].refusesPromotion(old)
-		if r := c.nodes["a"].mustPromote(admin.PromoteRequest{Bootstrap: true}); r.LossSaid == "" {
+		if r := c.nodes["a"].mustPromote(admin.PromoteRequest{Bootstrap: true}); r.LossSummary == "" {
 			t.Error("the promotion reports no loss")
 		}
 		time.Sleep(time.Second)
@@ -172,7 +172,7 @@ func TestHistoryPaths(t *testing.T) {
 		}
 		c.start("c")
 		c.promote("a")
-		c.settled("a")
+		c.waitSettled("a")
 		c.nodes["c"].mustHave("kept")
 		if got := c.oneHistory(); got != id {
 			t.Errorf("history %s, want %s", got, id)
@@ -184,7 +184,7 @@ func TestHistoryPaths(t *testing.T) {
 		if _, err := c.nodes["a"].remove("b", true); err != nil {
 			t.Fatal(err)
 		}
-		_ = soon(t, c.forget("b").ended, "the end of the removed node")
+		_ = mustReceive(t, c.detach("b").ended, "the end of the removed node")
 		c.stop("a")
 		c.start("a")
 		c.nodes["a"].mustSet("alone")
@@ -195,23 +195,23 @@ func TestHistoryPaths(t *testing.T) {
 		c.stop("a")
 		c.stop("b")
 		b := c.startAlone("b")
-		b.says("replctl promote b")
+		b.waitForAlarmText("replctl promote b")
 		b.mustPromote(admin.PromoteRequest{})
 		c.stop("b")
 		c.runAlone("b", "alone")
 		c.start()
 		c.promote("b")
-		c.settled("b")
+		c.waitSettled("b")
 		c.nodes["a"].mustHave("alone")
 	})
 	bubble.Run(t, "last survivor", func(t *testing.T) {
-		c := three(t, func(_ string, o *Options) { onRaft(o) })
+		c := startThreeNodes(t, func(_ string, o *Options) { onRaft(o) })
 		id := c.oneHistory()
 		c.stop("a")
 		c.stop("b")
 		c.nodes["c"].mustPromote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true})
 		c.start("a", "b")
-		c.settled("c")
+		c.waitSettled("c")
 		if got := c.oneHistory(); got != id {
 			t.Errorf("history %s, want %s", got, id)
 		}
@@ -233,13 +233,13 @@ func TestHistoryPaths(t *testing.T) {
 func TestHistoryOfAnotherDirectory(t *testing.T) {
 	for _, kind := range []string{"old copy", "foreign", "foreign without id"} {
 		bubble.Run(t, kind, func(t *testing.T) {
-			c := witnessed(t, 0, nil, "a", "b")
+			c := newWitnessCluster(t, 0, nil, "a", "b")
 			c.runAlone("b", "first")
 			old := c.copyOfDisk("b")
 			c.witness(vfs.NewMem())
 			c.start("a", "b")
 			c.promote("b")
-			c.settled("b")
+			c.waitSettled("b")
 			c.promote("a")
 			a := c.nodes["a"]
 			epoch := a.epoch()
@@ -252,8 +252,8 @@ func TestHistoryOfAnotherDirectory(t *testing.T) {
 				c.asReleased("b", failover.ClusterID{})
 			}
 			c.start("b")
-			a.says("mv DIR DIR.old")
-			c.nodes["b"].says(a.historyID())
+			a.waitForAlarmText("mv DIR DIR.old")
+			c.nodes["b"].waitForAlarmText(a.historyID())
 			time.Sleep(3 * time.Second)
 			if !a.group.Active() || a.epoch() != epoch {
 				t.Fatalf("a was deposed: %s", c)
@@ -276,9 +276,9 @@ func TestHistoryKeepsCommittedRecords(t *testing.T) {
 		c.start("b")
 		c.nodes["b"].mustPromote(admin.PromoteRequest{Sync: new(0)})
 		c.start("a")
-		c.nodes["a"].says("data loss was not allowed")
+		c.nodes["a"].waitForAlarmText("data loss was not allowed")
 		c.nodes["a"].mustHave("committed")
-		if plan := c.nodes["b"].mustPromote(admin.PromoteRequest{Plan: true}); plan.LossSaid == "" {
+		if plan := c.nodes["b"].mustPromote(admin.PromoteRequest{Plan: true}); plan.LossSummary == "" {
 			t.Errorf("the plan reports no loss: %+v", plan)
 		}
 	})
@@ -292,12 +292,12 @@ func TestHistoryRefusedNodeIsNotPromoted(t *testing.T) {
 		old := c.disks["b"]
 		c.disks["b"] = vfs.NewMem()
 		c.start("b")
-		c.settled("a")
+		c.waitSettled("a")
 		time.Sleep(time.Second)
 		c.stop("b")
 		c.disks["b"] = old
 		c.start("b")
-		c.nodes["b"].says("was replaced")
+		c.nodes["b"].waitForAlarmText("was replaced")
 		c.nodes["b"].refusesPromotion("not a voter")
 	})
 	bubble.Run(t, "restored", func(t *testing.T) {
@@ -344,12 +344,12 @@ func TestHistoryTokenStore(t *testing.T) {
 		c := newCluster(t, 0, tokenFolder(t, &folder), "a")
 		c.runAlone("a", "kept")
 		c.disks["a"] = vfs.NewMem()
-		c.startAlone("a").says("--bootstrap")
+		c.startAlone("a").waitForAlarmText("--bootstrap")
 	})
 	bubble.Run(t, "deposed active", func(t *testing.T) {
 		folder := vfs.NewMem()
 		c := runningPair(t, tokenFolder(t, &folder))
-		c.wire.partition()
+		c.network.partition()
 		c.nodes["b"].mustPromote(admin.PromoteRequest{Sync: new(0)})
 		a := c.nodes["a"]
 		if r, err := a.promote(admin.PromoteRequest{}); err == nil {
@@ -370,10 +370,10 @@ func TestHistoryInArchive(t *testing.T) {
 		}, "a")
 		a := c.startAlone("a")
 		a.mustSet("kept")
-		a.archivedUpTo(t, a.logEnd().LSN)
+		a.waitArchived(t, a.logEnd().LSN)
 		c.stop("a")
 		c.disks["a"] = vfs.NewMem()
-		c.startAlone("a").says("the archive holds data")
+		c.startAlone("a").waitForAlarmText("the archive holds data")
 	})
 }
 
@@ -412,7 +412,7 @@ func TestInterruptedSyncChange(t *testing.T) {
 // R20: a node joins only by a valid invitation of a current member, and never serves without one.
 func TestInvitation(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := three(t, func(_ string, o *Options) {
+		c := startThreeNodes(t, func(_ string, o *Options) {
 			o.Invitation = func(node string, _ failover.Roster) ([]byte, error) { return []byte(node), nil }
 		})
 		c.stop("c")

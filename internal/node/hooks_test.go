@@ -36,24 +36,24 @@ func TestHooks(t *testing.T) {
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	if err := os.WriteFile(veto, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	before := c.nodes["b"].promised()
+	before := c.nodes["b"].fenceEpoch()
 	_, err := c.nodes["b"].promote(admin.PromoteRequest{Reason: "drill"})
 	var refusal *admin.Error
 	if err == nil || !errors.As(err, &refusal) || refusal.Code != admin.CodeRefused || !strings.Contains(refusal.Message, "hook") {
 		t.Fatalf("promoted against the hook: %v", err)
 	}
-	if now := c.nodes["b"].promised(); now != before || !c.nodes["a"].active() {
+	if now := c.nodes["b"].fenceEpoch(); now != before || !c.nodes["a"].active() {
 		t.Fatalf("epoch %d, was %d: %s", now, before, c)
 	}
 	if err := os.Remove(veto); err != nil {
 		t.Fatal(err)
 	}
 	c.promote("b")
-	c.settled("b")
+	c.waitSettled("b")
 	until(t, func() error {
 		text, err := os.ReadFile(said)
 		if err == nil && !strings.Contains(string(text), `"new":"active"`) {
@@ -90,7 +90,7 @@ func (e errText) Error() string { return string(e) }
 // A pre_promote hook that times out counts as failed. If it vetoes a switchover, the old active
 // stays active. The alarm hook runs when an alarm is raised and when it is cleared, in order, with
 // the event as JSON on standard input.
-func TestHooksRefuseAndTell(t *testing.T) {
+func TestHooksVetoAndNotify(t *testing.T) {
 	realClocks(t)
 	dir := t.TempDir()
 	said := filepath.Join(dir, "said")
@@ -104,7 +104,7 @@ func TestHooksRefuseAndTell(t *testing.T) {
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	epoch := c.nodes["a"].epoch()
 	var refusal *admin.Error
 	if _, err := c.nodes["b"].promote(admin.PromoteRequest{}); !errors.As(err, &refusal) || refusal.Code != admin.CodeRefused || !strings.Contains(err.Error(), "hook") {
@@ -151,15 +151,15 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 	realClocks(t)
 	dir := t.TempDir()
 	gate, asked, ended := filepath.Join(dir, "gate"), filepath.Join(dir, "asked"), filepath.Join(dir, "ended")
-	c, f := automatic(t, func(_ string, o *Options) {
-		o.Failover.StepDown, o.Failover.Suspect, o.Failover.Lease = patience, 2*time.Second, 2*time.Second // Long timeouts keep a busy machine from causing a failover.
-		o.Hooks = hooks.Options{Timeout: patience, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
+	c, f := newAutoCluster(t, func(_ string, o *Options) {
+		o.Failover.StepDown, o.Failover.Suspect, o.Failover.Lease = waitTimeout, 2*time.Second, 2*time.Second // Long timeouts keep a busy machine from causing a failover.
+		o.Hooks = hooks.Options{Timeout: waitTimeout, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
 	})
 	c.start()
-	old := c.elected(0)
-	c.settled(old)
+	old := c.waitElected(0)
+	c.waitSettled(old)
 	epoch := c.nodes[old].epoch()
-	errorless(t, os.WriteFile(gate, nil, 0o600))
+	requireNoError(t, os.WriteFile(gate, nil, 0o600))
 	f.isolate(old, c.others(old)...)
 	until(t, func() error { _, err := os.Stat(asked); return err })
 	f.heal()
@@ -171,16 +171,16 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 		}
 		return nil
 	})
-	errorless(t, os.Remove(gate))
+	requireNoError(t, os.Remove(gate))
 	until(t, func() error { _, err := os.Stat(ended); return err })
 	time.Sleep(300 * time.Millisecond) // time for a wrong promotion to proceed
 	c.nodes[old].mustSet("x")
 	if now := c.nodes[old].epoch(); now != epoch || !c.nodes[old].active() {
 		t.Fatalf("the active was back before the hook ended, and was replaced: epoch %d after %d: %s", now, epoch, c)
 	}
-	errorless(t, errors.Join(os.WriteFile(gate, nil, 0o600), os.Remove(asked)))
+	requireNoError(t, errors.Join(os.WriteFile(gate, nil, 0o600), os.Remove(asked)))
 	f.isolate(old, c.others(old)...)
 	until(t, func() error { _, err := os.Stat(asked); return err }) // the hook runs again for the new failover
-	errorless(t, os.Remove(gate))
-	c.elected(epoch, old)
+	requireNoError(t, os.Remove(gate))
+	c.waitElected(epoch, old)
 }

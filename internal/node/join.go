@@ -16,8 +16,8 @@ import (
 const (
 	maxInvitation = 64 << 10
 	// joinRetryInterval is how often a node that has not been added yet asks to join.
-	knockEvery   = 500 * time.Millisecond
-	knockTimeout = 5 * time.Second
+	joinRetryInterval = 500 * time.Millisecond
+	joinTimeout       = 5 * time.Second
 )
 
 // invite sends the invitation to a joining node. It is sent as one JSON value, so that truncation
@@ -27,7 +27,7 @@ func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 	if n.o.Invitation == nil || slices.Contains(m.Hearsay, peer.Node) {
 		return
 	}
-	roster := n.o.Named().Without(m.Left...).Without(m.Hearsay...) // The joining node would trust unverified roles, so leave those nodes out.
+	roster := n.o.AllNodes().Without(m.Left...).Without(m.Hearsay...) // The joining node would trust unverified roles, so leave those nodes out.
 	// The membership may have changed since the handshake, or be that of an epoch that has ended.
 	_, member := roster.Find(peer.Node)
 	if !member || m.Epoch != n.group.Fence.Epoch() || !n.group.Active() && !n.group.Follows() {
@@ -35,7 +35,7 @@ func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 	}
 	text, err := n.o.Invitation(peer.Node, roster)
 	if err == nil {
-		_ = c.SetDeadline(time.Now().Add(knockTimeout))
+		_ = c.SetDeadline(time.Now().Add(joinTimeout))
 		err = json.NewEncoder(c).Encode(string(text))
 	}
 	n.logger.Info("a joining node requested its peer list", "peer", peer.Node, "error", err)
@@ -49,14 +49,14 @@ func Join(ctx context.Context, o Options, addrs []string, check func([]byte) err
 	if o.TLS != nil {
 		m.WrapServer, m.WrapClient, m.Authenticate = o.TLS.WrapServer, o.TLS.WrapClient, certs.Verify
 	}
-	o.ofGroup(&m)
+	o.bindMeshToGroup(&m)
 	mesh, err := replicate.NewMesh(m)
 	if err != nil {
 		return nil, err
 	}
 	for round := 0; ; round++ {
 		for _, addr := range addrs {
-			text, err := knock(ctx, mesh, addr)
+			text, err := requestInvitation(ctx, mesh, addr)
 			if err == nil {
 				err = check([]byte(text))
 			}
@@ -68,20 +68,20 @@ func Join(ctx context.Context, o Options, addrs []string, check func([]byte) err
 			}
 		}
 		select {
-		case <-time.After(knockEvery):
+		case <-time.After(joinRetryInterval):
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-func knock(ctx context.Context, mesh *replicate.Mesh, addr string) (text string, err error) {
+func requestInvitation(ctx context.Context, mesh *replicate.Mesh, addr string) (text string, err error) {
 	c, err := mesh.Knock(ctx, addr)
 	if err != nil {
 		return "", err
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(knockTimeout))
+	_ = c.SetDeadline(time.Now().Add(joinTimeout))
 	if err := json.NewDecoder(io.LimitReader(c, maxInvitation)).Decode(&text); err != nil {
 		return "", fmt.Errorf("no invitation received: only the active and its connected standbys send one: %w", err)
 	}

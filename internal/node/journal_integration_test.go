@@ -17,7 +17,7 @@ import (
 // node and on the node that it is forwarded to. Read-only requests are not audited.
 func TestAudit(t *testing.T) {
 	realClocks(t)
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	path := filepath.Join(t.TempDir(), "adm")
 	l, err := net.Listen("unix", path)
 	if err != nil {
@@ -104,7 +104,7 @@ func TestEventsAreFollowed(t *testing.T) {
 	next := func(what string) {
 		t.Helper()
 		for {
-			e := soon(t, told, "the event "+what)
+			e := mustReceive(t, told, "the event "+what)
 			if e.Seq <= last {
 				t.Fatalf("event %d after %d", e.Seq, last)
 			}
@@ -120,7 +120,7 @@ func TestEventsAreFollowed(t *testing.T) {
 		next(what)
 	}
 	leave()
-	if err := soon(t, ended, "the end"); err != nil {
+	if err := mustReceive(t, ended, "the end"); err != nil {
 		t.Error(err)
 	}
 }

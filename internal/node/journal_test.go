@@ -25,11 +25,11 @@ func (m *member) kinds() map[events.Kind]int {
 // holder's event journal. Both survive a restart of all nodes.
 func TestHistory(t *testing.T) { bubble.Test(t, testHistory) }
 func testHistory(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("k1", "k2")
 	for _, next := range []string{"b", "c", "b", "a"} {
 		c.promote(next)
-		c.settled(next)
+		c.waitSettled(next)
 		c.nodes[next].mustSet("k3")
 	}
 	check := func() {
@@ -75,14 +75,14 @@ func testHistory(t *testing.T) {
 }
 
 // The history names the nodes that did not respond, because their information is missing.
-func TestHistoryNamesTheUnheard(t *testing.T) { bubble.Test(t, testHistoryNamesTheUnheard) }
-func testHistoryNamesTheUnheard(t *testing.T) {
-	c := three(t, nil)
+func TestHistoryNamesUnreachableNodes(t *testing.T) { bubble.Test(t, testHistoryNamesUnreachableNodes) }
+func testHistoryNamesUnreachableNodes(t *testing.T) {
+	c := startThreeNodes(t, nil)
 	unheard := func(want ...string) {
 		t.Helper()
 		until(t, func() error {
 			all, err := c.nodes["a"].api().History(t.Context(), false)
-			if err != nil || len(all) == 0 || !slices.Equal(all[0].Unheard, want) {
+			if err != nil || len(all) == 0 || !slices.Equal(all[0].Unreachable, want) {
 				return fmt.Errorf("%+v, %v; want %v unheard", all, err, want)
 			}
 			return nil

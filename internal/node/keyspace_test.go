@@ -9,7 +9,7 @@ import (
 )
 
 // skip reads up to and including text.
-func (w talker) skip(text string) {
+func (w rawClient) skip(text string) {
 	w.t.Helper()
 	var got strings.Builder
 	for b := make([]byte, 1); !strings.HasSuffix(got.String(), text); got.Write(b) {
@@ -23,36 +23,36 @@ func (w talker) skip(text string) {
 // node is active. So do tracking invalidations.
 func TestEventsOnAllNodes(t *testing.T) { bubble.Test(t, testEventsOnAllNodes) }
 func testEventsOnAllNodes(t *testing.T) {
-	c := three(t, func(_ string, o *Options) { o.Forward = true })
-	listeners, keepers, writers := map[string]talker{}, map[string]talker{}, map[string]talker{}
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Forward = true })
+	listeners, keepers, writers := map[string]rawClient{}, map[string]rawClient{}, map[string]rawClient{}
 	for name, m := range c.nodes {
 		dial := m.serve(t)
-		listeners[name], keepers[name], writers[name] = talker{dial(), t}, talker{dial(), t}, talker{dial(), t}
-		listeners[name].say("SUBSCRIBE __keyevent@0__:append __keyevent@0__:expired\r\n")
+		listeners[name], keepers[name], writers[name] = rawClient{dial(), t}, rawClient{dial(), t}, rawClient{dial(), t}
+		listeners[name].send("SUBSCRIBE __keyevent@0__:append __keyevent@0__:expired\r\n")
 		listeners[name].skip(":2\r\n")
-		keepers[name].say("HELLO 3\r\nCLIENT TRACKING ON\r\n")
+		keepers[name].send("HELLO 3\r\nCLIENT TRACKING ON\r\n")
 		keepers[name].skip("+OK\r\n")
 	}
-	writers["b"].say("CONFIG SET notify-keyspace-events E$x\r\n")
-	writers["b"].hear("+OK\r\n")
+	writers["b"].send("CONFIG SET notify-keyspace-events E$x\r\n")
+	writers["b"].expect("+OK\r\n")
 	for _, active := range []string{"a", "b"} {
 		if active != "a" {
 			c.promote(active)
 		}
 		for _, k := range keepers {
-			k.say("STRLEN n\r\n")
+			k.send("STRLEN n\r\n")
 			k.skip(":")
 			k.skip("\r\n")
 		}
-		writers["c"].say("APPEND n x\r\nPEXPIRE n 1\r\n")
+		writers["c"].send("APPEND n x\r\nPEXPIRE n 1\r\n")
 		writers["c"].skip("\r\n:1\r\n")
 		for name := range c.nodes {
 			listeners[name].skip(":append\r\n$1\r\nn\r\n")
 			listeners[name].skip(":expired\r\n$1\r\nn\r\n")
-			keepers[name].hear(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nn\r\n")
+			keepers[name].expect(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nn\r\n")
 		}
 	}
-	writers["c"].say("CONFIG GET notify-keyspace-events\r\n")
+	writers["c"].send("CONFIG GET notify-keyspace-events\r\n")
 	writers["c"].skip("$3\r\n$xE\r\n")
 }
 
@@ -63,10 +63,10 @@ func testFieldsExpired(t *testing.T) {
 	c.start()
 	until(t, func() error { return c.nodes["a"].set("k", "v") })
 	dial := c.nodes["a"].serve(t)
-	listener, writer := talker{dial(), t}, talker{dial(), t}
-	listener.say("PSUBSCRIBE __keyevent@0__:*\r\n")
+	listener, writer := rawClient{dial(), t}, rawClient{dial(), t}
+	listener.send("PSUBSCRIBE __keyevent@0__:*\r\n")
 	listener.skip(":1\r\n")
-	writer.say("CONFIG SET notify-keyspace-events Ehg\r\nHSET h f v g w\r\nHPEXPIRE h 1 FIELDS 1 f\r\nHPEXPIRE h 2 FIELDS 1 g\r\n")
+	writer.send("CONFIG SET notify-keyspace-events Ehg\r\nHSET h f v g w\r\nHPEXPIRE h 1 FIELDS 1 f\r\nHPEXPIRE h 2 FIELDS 1 g\r\n")
 	listener.skip(":hexpired\r\n$1\r\nh\r\n")
 	listener.skip(":del\r\n$1\r\nh\r\n")
 }

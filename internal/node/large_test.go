@@ -12,15 +12,15 @@ import (
 // A value larger than the write queue does not block other writes. They are appended after it
 // before it commits (R12).
 // Faults: R7 (a value larger than the queue, while the standby is down)
-func TestLargeValueLeavesRoom(t *testing.T) { bubble.Test(t, testLargeValueLeavesRoom) }
-func testLargeValueLeavesRoom(t *testing.T) {
-	c := newCluster(t, 1, func(_ string, o *Options) { o.QueueBytes, o.CommitTimeout = bulk.Large/2, patience }, "a", "b")
+func TestLargeValueDoesNotBlockWrites(t *testing.T) { bubble.Test(t, testLargeValueDoesNotBlockWrites) }
+func testLargeValueDoesNotBlockWrites(t *testing.T) {
+	c := newCluster(t, 1, func(_ string, o *Options) { o.QueueBytes, o.CommitTimeout = bulk.Threshold/2, waitTimeout }, "a", "b")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	a := c.nodes["a"]
-	large := strings.Repeat("value ", bulk.Large/3)
+	large := strings.Repeat("value ", bulk.Threshold/3)
 	begin, done := a.logEnd().LSN, make(chan error, 2)
 	for _, value := range []string{large, "small"} {
 		go func() { done <- a.set(value[:5], value) }()
@@ -34,11 +34,11 @@ func testLargeValueLeavesRoom(t *testing.T) {
 	}
 	c.start("b")
 	for range 2 {
-		if err := soon(t, done, "a write"); err != nil {
+		if err := mustReceive(t, done, "a write"); err != nil {
 			t.Error(err)
 		}
 	}
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error { // a standby applies a moment after it acked
 		for _, m := range c.nodes {
 			if m.get("value") != large || m.get("small") != "small" {

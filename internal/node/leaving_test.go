@@ -28,10 +28,10 @@ func (m *member) remove(node string, without bool) (admin.RemoveResult, error) {
 // unchanged configurations.
 func TestNodesLeave(t *testing.T) { bubble.Test(t, testNodesLeave) }
 func testNodesLeave(t *testing.T) {
-	c, _ := automatic(t, func(_ string, o *Options) { o.Failover.Startup = time.Second })
+	c, _ := newAutoCluster(t, func(_ string, o *Options) { o.Failover.Startup = time.Second })
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	c.nodes[active].mustSet("one")
 	others := c.others(active)
 	if r, err := c.nodes[others[0]].remove(active, true); err == nil || r.Allowed {
@@ -42,12 +42,12 @@ func testNodesLeave(t *testing.T) {
 		t.Fatalf("two voters cannot elect when one dies, and that is said: %+v, %v", refused, err)
 	}
 
-	out := c.forget(others[1])
+	out := c.detach(others[1])
 	r, err := c.nodes[others[0]].remove(others[1], true)
-	if err != nil || !r.Told || r.Sync.K != 1 || !slices.Equal(r.Sync.Members, others[:1]) {
+	if err != nil || !r.Notified || r.Sync.K != 1 || !slices.Equal(r.Sync.Members, others[:1]) {
 		t.Fatalf("removed: %+v, %v", r, err)
 	}
-	if err := soon(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
+	if err := mustReceive(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
 		t.Fatalf("the removed node ended with %v", err)
 	}
 	if _, err := Open(c.options(others[1])); !errors.Is(err, election.ErrRemoved) {
@@ -62,12 +62,12 @@ func testNodesLeave(t *testing.T) {
 		epoch := c.nodes[active].epoch()
 		c.stop(n)
 		c.start(n)
-		active = c.elected(epoch - 1)
-		c.settled(active)
+		active = c.waitElected(epoch - 1)
+		c.waitSettled(active)
 	}
 	c.nodes[active].mustSet("three")
 	last := c.others(active)[0]
-	out = c.forget(last)
+	out = c.detach(last)
 	until(t, func() error { // it has just started and may not have been seen yet
 		r, err := c.nodes[active].remove(last, true)
 		if err == nil && r.Sync.K != 0 {
@@ -75,14 +75,14 @@ func testNodesLeave(t *testing.T) {
 		}
 		return err
 	})
-	if err := soon(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
+	if err := mustReceive(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
 		t.Fatalf("the removed node ended with %v", err)
 	}
 	c.nodes[active].mustSet("four")
 	epoch := c.nodes[active].epoch()
 	c.stop(active)
 	c.start(active)
-	c.elected(epoch - 1)
+	c.waitElected(epoch - 1)
 	c.nodes[active].mustSet("five")
 	for _, key := range []string{"one", "two", "three", "four", "five"} {
 		if got := c.nodes[active].get(key); got != key {
@@ -95,10 +95,10 @@ func testNodesLeave(t *testing.T) {
 // counts.
 func TestNodeLeavesWhileAway(t *testing.T) { bubble.Test(t, testNodeLeavesWhileAway) }
 func testNodeLeavesWhileAway(t *testing.T) {
-	c, _ := automatic(t, nil)
+	c, _ := newAutoCluster(t, nil)
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	c.nodes[active].mustSet("one")
 	away := c.others(active)[1]
 	c.stop(away)
@@ -108,7 +108,7 @@ func testNodeLeavesWhileAway(t *testing.T) {
 		}
 		return nil
 	})
-	if r, err := c.nodes[active].remove(away, true); err != nil || r.Told {
+	if r, err := c.nodes[active].remove(away, true); err != nil || r.Notified {
 		t.Fatalf("removed: %+v, %v", r, err)
 	}
 	until(t, func() error {
@@ -120,8 +120,8 @@ func testNodeLeavesWhileAway(t *testing.T) {
 		return nil
 	})
 	c.start(away)
-	out := c.forget(away)
-	if err := soon(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
+	out := c.detach(away)
+	if err := mustReceive(t, out.ended, "the end of a removed node"); !errors.Is(err, election.ErrRemoved) {
 		t.Fatalf("the removed node ended with %v", err)
 	}
 	if n, err := Open(c.options(away)); !errors.Is(err, election.ErrRemoved) {
@@ -133,11 +133,11 @@ func testNodeLeavesWhileAway(t *testing.T) {
 	// votes.
 	c.disks[away] = vfs.NewMem()
 	c.start(away)
-	c.nodes[away].says("was removed from the cluster")
+	c.nodes[away].waitForAlarmText("was removed from the cluster")
 	if r, err := c.nodes[active].add(away); err != nil || r.Already {
 		t.Fatalf("added: %+v, %v", r, err)
 	}
-	c.settled(active)
+	c.waitSettled(active)
 	until(t, func() error {
 		for n, m := range c.nodes {
 			if r := m.group.Members.Get(); len(r.Voters) != 3 || len(r.Former) > 0 || len(r.Left) > 0 {
@@ -151,7 +151,7 @@ func testNodeLeavesWhileAway(t *testing.T) {
 	})
 	epoch := c.nodes[active].epoch()
 	c.stop(active)
-	next := c.elected(epoch)
+	next := c.waitElected(epoch)
 	for _, key := range []string{"one", "two"} {
 		if got := c.nodes[next].get(key); got != key {
 			t.Errorf("%s is %q", key, got)

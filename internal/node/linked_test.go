@@ -13,7 +13,7 @@ import (
 // twoNetworks is like newAutoCluster, with separate networks for heartbeats and data.
 func twoNetworks(t *testing.T, tune func(o *Options)) (c *cluster, data *fabric) {
 	beats := newFabric()
-	c, data = automatic(t, func(name string, o *Options) {
+	c, data = newAutoCluster(t, func(name string, o *Options) {
 		for i := range o.Peers {
 			o.Peers[i].Heartbeat = "beats of " + o.Peers[i].Name
 		}
@@ -39,16 +39,16 @@ func TestDataNetworkDies(t *testing.T) { bubble.Test(t, testDataNetworkDies) }
 func testDataNetworkDies(t *testing.T) {
 	c, data := twoNetworks(t, func(o *Options) { o.Failover.StepDown = time.Second })
 	c.start()
-	old := c.elected(0)
-	c.settled(old)
+	old := c.waitElected(0)
+	c.waitSettled(old)
 	c.nodes[old].mustSet("before")
-	c.settled(old)
+	c.waitSettled(old)
 	epoch := c.nodes[old].epoch()
 	data.isolate(old, c.others(old)...)
-	next := c.elected(epoch, old)
+	next := c.waitElected(epoch, old)
 	c.nodes[next].mustSet("after")
 	data.heal()
-	c.settled(next)
+	c.waitSettled(next)
 	if got := c.nodes[old].get("after"); got != "after" {
 		t.Errorf("%s has %q once it is back", old, got)
 	}

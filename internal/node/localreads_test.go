@@ -13,7 +13,7 @@ import (
 // ask sends one command on a client's connection and returns the first line of the answer.
 func ask(t *testing.T, conn net.Conn, command string) string {
 	t.Helper()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 	if _, err := conn.Write([]byte(command + "\r\n")); err != nil {
 		t.Fatalf("%s: %v", command, err)
 	}
@@ -30,24 +30,24 @@ func ask(t *testing.T, conn net.Conn, command string) string {
 // Faults: W1
 func TestLocalReadsLeaseWrites(t *testing.T) { bubble.Test(t, testLocalReadsLeaseWrites) }
 func testLocalReadsLeaseWrites(t *testing.T) {
-	c, f := automatic(t, func(_ string, o *Options) {
+	c, f := newAutoCluster(t, func(_ string, o *Options) {
 		o.Sync.K, o.Failover.MaxLoss.Records, o.Failover.LocalReads = 0, 1000, true
 		o.Failover.StepDown = time.Hour // so that nothing but the lease stops it
 		o.CommitTimeout = time.Second
 	})
 	c.start()
-	old := c.elected(0)
-	c.settled(old)
+	old := c.waitElected(0)
+	c.waitSettled(old)
 	c.nodes[old].mustSet("k")
-	c.settled(old)
+	c.waitSettled(old)
 	client := c.nodes[old].serve(t)()
 	if got := ask(t, client, "SET before 1"); got != "+OK" {
 		t.Fatalf("with a lease: %s", got)
 	}
-	c.settled(old)
+	c.waitSettled(old)
 	epoch := c.nodes[old].epoch()
 	f.isolate(old, c.others(old)...)
-	next := c.elected(epoch, old)
+	next := c.waitElected(epoch, old)
 	if got := ask(t, c.nodes[next].serve(t)(), "SET fresh new"); got != "+OK" {
 		t.Fatalf("the next active: %s", got)
 	}
@@ -58,5 +58,5 @@ func testLocalReadsLeaseWrites(t *testing.T) {
 		t.Errorf("a write on the active that was cut off, after %s has opened: %s", next, got)
 	}
 	f.heal()
-	c.settled(next)
+	c.waitSettled(next)
 }

@@ -19,7 +19,7 @@ import (
 func TestDeleteOnFullDisk(t *testing.T) { bubble.Test(t, testDeleteOnFullDisk) }
 func testDeleteOnFullDisk(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
-		tiny(name, o)
+		withTinyFiles(name, o)
 		o.DiskReserve = 8 << 20
 	}, "a", "b")
 	disks := map[string]*faultfs.Disk{"a": faultfs.NewDisk(), "b": faultfs.NewDisk()}
@@ -29,12 +29,12 @@ func testDeleteOnFullDisk(t *testing.T) {
 	}
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	a.fillKeys(0, 400)
 	expires := time.Now().Add(20 * time.Second)
-	errorless(t, a.write(func(x *kv.Txn) error { return x.Set([]byte("brief"), []byte("x"), expires.UnixMilli()) }))
-	c.settled("a")
+	requireNoError(t, a.write(func(x *kv.Txn) error { return x.Set([]byte("brief"), []byte("x"), expires.UnixMilli()) }))
+	c.waitSettled("a")
 	for _, d := range disks {
 		d.SetCapacity(d.Used() + 3<<19) // This is below the minimum free space, a quarter of the reserve. This disk frees no reserve.
 	}
@@ -66,7 +66,7 @@ func testDeleteOnFullDisk(t *testing.T) {
 		}
 		return nil
 	})
-	errorless(t, a.write(func(x *kv.Txn) error { return x.Clear() }))
+	requireNoError(t, a.write(func(x *kv.Txn) error { return x.Clear() }))
 	until(t, func() error {
 		if now := disks["a"].Used(); now >= full {
 			return fmt.Errorf("%d bytes are used, there were %d before the removal", now, full)
@@ -77,5 +77,5 @@ func testDeleteOnFullDisk(t *testing.T) {
 		d.SetCapacity(1 << 30)
 	}
 	a.mustSet("more")
-	c.settled("a")
+	c.waitSettled("a")
 }

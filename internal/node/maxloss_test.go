@@ -15,23 +15,23 @@ import (
 func TestMaxLoss(t *testing.T) { bubble.Test(t, testMaxLoss) }
 func testMaxLoss(t *testing.T) {
 	for _, consent := range []bool{false, true} {
-		c, f := automatic(t, func(_ string, o *Options) {
+		c, f := newAutoCluster(t, func(_ string, o *Options) {
 			o.Sync.K = 0
 			if consent {
 				o.Failover.MaxLoss.Records = 1000
 			}
 		})
 		c.start()
-		old := c.elected(0)
-		c.settled(old)
+		old := c.waitElected(0)
+		c.waitSettled(old)
 		c.nodes[old].mustSet("k")
-		c.settled(old)
+		c.waitSettled(old)
 		epoch := c.nodes[old].epoch()
 		f.isolate(old, c.others(old)...)
 		if !consent {
 			until(t, func() error {
 				for _, n := range c.others(old) {
-					if w := c.nodes[n].group.Voter.Why(); strings.Contains(w, "promotion refused") {
+					if w := c.nodes[n].group.Voter.WaitReason(); strings.Contains(w, "promotion refused") {
 						return nil
 					}
 				}
@@ -45,10 +45,10 @@ func testMaxLoss(t *testing.T) {
 			f.heal()
 			continue
 		}
-		next := c.elected(epoch, old)
+		next := c.waitElected(epoch, old)
 		taken := c.nodes[next].epoch()
 		f.heal()
-		c.settled(c.elected(epoch))
+		c.waitSettled(c.waitElected(epoch))
 		for _, n := range c.names {
 			var e admin.Epoch
 			until(t, func() error {

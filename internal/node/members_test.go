@@ -14,7 +14,7 @@ import (
 )
 
 // waitForAlarmText waits until the node has an alarm that contains words.
-func (m *member) says(words string) {
+func (m *member) waitForAlarmText(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		if all := m.alarmList(); !strings.Contains(strings.Join(all, "\n"), words) {
@@ -33,21 +33,21 @@ func testClonedStandby(t *testing.T) {
 	c.start()
 	c.promote("b")
 	c.nodes["b"].mustSet("one")
-	c.settled("b")
+	c.waitSettled("b")
 	c.stop("a")
 	copied := c.copyOfDisk("a")
 	c.start("a")
-	c.settled("b")
+	c.waitSettled("b")
 	time.Sleep(time.Second) // let b reach it at the address that the clone takes over
-	here := c.forget("a")
+	here := c.detach("a")
 	original := c.disks["a"]
 	c.disks["a"] = copied
 	c.start("a")
-	out := c.forget("a")
-	defer func() { c.end("a", out) }()
+	out := c.detach("a")
+	defer func() { c.stopMember("a", out) }()
 
 	b := c.nodes["b"]
-	b.says("two processes claim to be node a")
+	b.waitForAlarmText("two processes claim to be node a")
 	until(t, func() error {
 		for _, m := range []*member{here, out} {
 			if all := m.alarmList(); strings.Contains(strings.Join(all, "\n"), "node b refuses this node: two processes claim to be node a") {
@@ -60,62 +60,62 @@ func testClonedStandby(t *testing.T) {
 		return errors.New("nobody knows that it is refused")
 	})
 	until(t, func() error {
-		if out.votes() {
+		if out.isVoter() {
 			return errors.New("the log of the one that is refused counts, though it has not what the other one acked")
 		}
 		return nil
 	})
 	b.mustSet("two")
 
-	c.end("a", here)
+	c.stopMember("a", here)
 	if err := b.set("three", "three"); err == nil {
 		t.Error("R1: a write was acknowledged with the disk of the twin")
 	}
 	c.disks["a"] = original
 	c.start("a")
-	c.settled("b")
+	c.waitSettled("b")
 	b.mustSet("four")
 }
 
 // R1, R11: a clone at another address connects before the original. It yields to the process at the
 // configured address, whose heartbeats the active needs, and no write that it acked is lost.
 // Faults: H1 (a clone that connects first)
-func TestCloneThatWasFirst(t *testing.T) { bubble.Test(t, testCloneThatWasFirst) }
-func testCloneThatWasFirst(t *testing.T) {
+func TestCloneConnectsFirst(t *testing.T) { bubble.Test(t, testCloneConnectsFirst) }
+func testCloneConnectsFirst(t *testing.T) {
 	elsewhere := false
 	var c *cluster
 	c = newCluster(t, 1, func(_ string, o *Options) {
 		o.CommitTimeout = time.Second
 		if elsewhere {
-			o.Listen = c.wire.listen("elsewhere")
+			o.Listen = c.network.listen("elsewhere")
 		}
 	}, "a", "b")
 	c.start()
 	c.promote("b")
-	c.settled("b")
+	c.waitSettled("b")
 	c.stop("a")
 	original, b := c.disks["a"], c.nodes["b"]
 	c.disks["a"], elsewhere = c.copyOfDisk("a"), true
 	c.start("a")
-	c.settled("b")
+	c.waitSettled("b")
 	b.mustSet("acked by the clone")
-	clone := c.forget("a")
-	defer c.end("a", clone)
+	clone := c.detach("a")
+	defer c.stopMember("a", clone)
 
 	c.disks["a"], elsewhere = original, false
 	c.start("a")
-	b.says("two processes claim to be node a")
+	b.waitForAlarmText("two processes claim to be node a")
 	until(t, func() error {
-		if c.nodes["a"].votes() || clone.votes() {
+		if c.nodes["a"].isVoter() || clone.isVoter() {
 			return errors.New("a log counts, though the other process may have acked more")
 		}
 		return nil
 	})
 	time.Sleep(time.Minute) // until both rejections have expired
-	c.settled("b")
+	c.waitSettled("b")
 	b.mustSet("acked by the original")
-	c.settled("b")
-	if clone.votes() || clone.group.Log.Durable() == b.group.Log.Durable() {
+	c.waitSettled("b")
+	if clone.isVoter() || clone.group.Log.Durable() == b.group.Log.Durable() {
 		t.Error("the clone still follows, or its log counts")
 	}
 }
@@ -135,7 +135,7 @@ func (c *cluster) copyOfDisk(name string) vfs.FS {
 // Faults: H1, H2 (the old machine of a node that was replaced)
 func TestReplacedDiskReturns(t *testing.T) { bubble.Test(t, testReplacedDiskReturns) }
 func testReplacedDiskReturns(t *testing.T) {
-	c := three(t, func(_ string, o *Options) { o.CommitTimeout = time.Second })
+	c := startThreeNodes(t, func(_ string, o *Options) { o.CommitTimeout = time.Second })
 	known := func() {
 		t.Helper()
 		until(t, func() error {
@@ -148,22 +148,22 @@ func testReplacedDiskReturns(t *testing.T) {
 		})
 	}
 	c.nodes["a"].mustSet("one")
-	c.settled("a")
+	c.waitSettled("a")
 	known()
 	c.stop("c")
 	old := c.disks["c"]
 	c.disks["c"] = vfs.NewMem()
 	c.start("c")
-	c.settled("a")
+	c.waitSettled("a")
 	c.nodes["a"].mustSet("two")
-	c.settled("a")
+	c.waitSettled("a")
 	known()
 	c.stop("c")
 	c.stop("b")
 	c.disks["c"] = old
 	c.start("c")
-	c.nodes["c"].says("was replaced by incarnation")
-	c.nodes["a"].says("was replaced by incarnation")
+	c.nodes["c"].waitForAlarmText("was replaced by incarnation")
+	c.nodes["a"].waitForAlarmText("was replaced by incarnation")
 	if err := c.nodes["a"].set("three", "three"); err == nil {
 		t.Error("R1: a write was acknowledged with the old machine's disk")
 	}
@@ -175,13 +175,13 @@ func testReplacedDiskReturns(t *testing.T) {
 // have a different history and do not follow it, although epoch, holder and names all match. They
 // keep all their data and continue together.
 // Faults: H3 (another cluster of the same name)
-func TestBegunAnewBesideNodesThatWereDown(t *testing.T) {
-	bubble.Test(t, testBegunAnewBesideNodesThatWereDown)
+func TestRebootstrapWhilePeersAreDown(t *testing.T) {
+	bubble.Test(t, testRebootstrapWhilePeersAreDown)
 }
-func testBegunAnewBesideNodesThatWereDown(t *testing.T) {
-	c := three(t, nil)
+func testRebootstrapWhilePeersAreDown(t *testing.T) {
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("precious")
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
 		for n, m := range c.nodes {
 			if !m.group.Members.Get().Cluster.Final {
@@ -203,9 +203,9 @@ func testBegunAnewBesideNodesThatWereDown(t *testing.T) {
 	c.nodes["a"].mustSet("new")
 	c.start("b", "c")
 	for _, n := range []string{"b", "c"} {
-		c.nodes[n].says("two clusters of the same name")
+		c.nodes[n].waitForAlarmText("two clusters of the same name")
 	}
-	c.nodes["a"].says("two clusters of the same name")
+	c.nodes["a"].waitForAlarmText("two clusters of the same name")
 	c.promote("b")
 	c.nodes["b"].mustSet("more")
 	until(t, func() error {

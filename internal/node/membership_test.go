@@ -18,22 +18,22 @@ func TestSurvivorChangesMembership(t *testing.T) { bubble.Test(t, testSurvivorCh
 func testSurvivorChangesMembership(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) {
 		onRaft(o)
-		electing(o)
+		withAutoFailover(o)
 		o.Sync.Policy = group.PolicyShrink
 	}, "a", "b", "c")
 	c.start()
-	active := c.elected(0)
+	active := c.waitElected(0)
 	c.nodes[active].mustSet("before")
-	c.settled(active)
+	c.waitSettled(active)
 	name := c.others(active)[0]
 	survivor, lost := c.nodes[name], c.others(name)
-	c.wire.partition()
+	c.network.partition()
 	for _, n := range lost {
 		c.stop(n)
 	}
-	c.wire.heal()
+	c.network.heal()
 	until(t, func() error {
-		if len(survivor.group.Voter.Silent()) < len(lost) {
+		if len(survivor.group.Voter.Suspects()) < len(lost) {
 			return fmt.Errorf("%s does not suspect both of %v", name, lost)
 		}
 		_, err := survivor.promote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true})
@@ -71,7 +71,7 @@ func testAddEndsWhenWithdrawn(t *testing.T) {
 		_, err := a.remove("d", false)
 		return err
 	})
-	if err := soon(t, result, "the end of node add"); err == nil || !strings.Contains(err.Error(), "superseded") {
+	if err := mustReceive(t, result, "the end of node add"); err == nil || !strings.Contains(err.Error(), "superseded") {
 		t.Errorf("node add: %v", err)
 	}
 }
@@ -82,13 +82,13 @@ func testAddEndsWithoutProgress(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { onRaft(o) }, "a", "b")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
-	out := c.forget("b")
+	out := c.detach("b")
 	if _, err := a.remove("b", true); err != nil { // a single node is cheap to simulate for minutes
 		t.Fatal(err)
 	}
-	_ = soon(t, out.ended, "the end of the removed node")
+	_ = mustReceive(t, out.ended, "the end of the removed node")
 	_, err := a.group.API().Add(t.Context(), admin.AddRequest{Node: "d", Addrs: []string{"d:1"}}, ignore)
 	if err == nil || !strings.Contains(err.Error(), "no connection to d at d:1") {
 		t.Errorf("node add: %v", err)

@@ -10,22 +10,22 @@ import (
 	"repld/test/bubble"
 )
 
-// talker is a client's connection.
-type talker struct {
+// rawClient is a client's connection.
+type rawClient struct {
 	net.Conn
 	t *testing.T
 }
 
-func (w talker) say(request string) {
+func (w rawClient) send(request string) {
 	w.t.Helper()
-	_ = w.SetDeadline(time.Now().Add(patience))
+	_ = w.SetDeadline(time.Now().Add(waitTimeout))
 	if _, err := io.WriteString(w, request); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
 // expect checks that want is the next data on the connection.
-func (w talker) hear(want string) {
+func (w rawClient) expect(want string) {
 	w.t.Helper()
 	got := make([]byte, len(want))
 	if n, err := io.ReadFull(w, got); err != nil || string(got) != want {
@@ -41,23 +41,23 @@ func message(text string) string {
 // Subscriptions survive a change of the active.
 func TestMessagesOnAllNodes(t *testing.T) { bubble.Test(t, testMessagesOnAllNodes) }
 func testMessagesOnAllNodes(t *testing.T) {
-	c := three(t, func(_ string, o *Options) { o.Forward = true })
-	var listeners []talker
-	writers := map[string]talker{}
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Forward = true })
+	var listeners []rawClient
+	writers := map[string]rawClient{}
 	for name, m := range c.nodes {
 		dial := m.serve(t)
-		l := talker{dial(), t}
-		l.say("SUBSCRIBE n\r\n")
-		l.hear("*3\r\n$9\r\nsubscribe\r\n$1\r\nn\r\n:1\r\n")
+		l := rawClient{dial(), t}
+		l.send("SUBSCRIBE n\r\n")
+		l.expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nn\r\n:1\r\n")
 		listeners = append(listeners, l)
-		writers[name] = talker{dial(), t}
+		writers[name] = rawClient{dial(), t}
 	}
 	counted := func() { // waits until PUBLISH counts the subscribers of all nodes
 		until(t, func() error {
 			w := writers["b"]
-			w.say("PUBSUB NUMSUB n\r\n")
+			w.send("PUBSUB NUMSUB n\r\n")
 			head := "*2\r\n$1\r\nn\r\n:"
-			w.hear(head)
+			w.expect(head)
 			got := make([]byte, 3)
 			if _, err := io.ReadFull(w, got); err != nil || string(got) != "3\r\n" {
 				return fmt.Errorf("%q listeners, %v", got, err)
@@ -67,28 +67,28 @@ func testMessagesOnAllNodes(t *testing.T) {
 	}
 	for i, name := range []string{"a", "b", "c", "a"} {
 		text := fmt.Sprint(i)
-		writers[name].say("PUBLISH n " + text + "\r\n")
+		writers[name].send("PUBLISH n " + text + "\r\n")
 		got := make([]byte, 4) // the number of receivers
 		if _, err := io.ReadFull(writers[name], got); err != nil {
 			t.Fatal(err)
 		}
 		for _, l := range listeners {
-			l.hear(message(text))
+			l.expect(message(text))
 		}
 	}
 	c.promote("b")
 	counted()
 	for _, name := range []string{"a", "b", "c"} {
-		writers[name].say("PUBLISH n " + name + "\r\n")
-		writers[name].hear(":3\r\n")
+		writers[name].send("PUBLISH n " + name + "\r\n")
+		writers[name].expect(":3\r\n")
 		for _, l := range listeners {
-			l.hear(message(name))
+			l.expect(message(name))
 		}
 	}
 	// Roster updates that do not change the active leave the subscriber count intact.
 	for range 200 {
-		c.nodes["c"].group.Roster.Bump()
-		writers["b"].say("PUBLISH n x\r\n")
-		writers["b"].hear(":3\r\n")
+		c.nodes["c"].group.Roster.RoleChanged()
+		writers["b"].send("PUBLISH n x\r\n")
+		writers["b"].expect(":3\r\n")
 	}
 }

@@ -30,7 +30,7 @@ func ignore(admin.Event) {}
 
 func (m *member) salvage(t *testing.T, req admin.SalvageRequest) admin.SalvageResult {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	r, err := m.api().Salvage(ctx, req, ignore)
 	if err != nil {
@@ -64,9 +64,9 @@ func (m *member) mustPut(t *testing.T, key, value string) {
 // A mistaken DEL is rolled back by promoting the lagged standby to just before it. Later writes are
 // quarantined and salvaged, except for keys that have changed since. All nodes end up with the new
 // history (R5, R9, R15).
-func TestPromoteToMoment(t *testing.T) { bubble.Test(t, testPromoteToMoment) }
-func testPromoteToMoment(t *testing.T) {
-	c := three(t, laggedC)
+func TestPromoteToPointInTime(t *testing.T) { bubble.Test(t, testPromoteToPointInTime) }
+func testPromoteToPointInTime(t *testing.T) {
+	c := startThreeNodes(t, laggedC)
 	a := c.nodes["a"]
 	for i := range 20 {
 		a.mustPut(t, fmt.Sprintf("user:%02d", i), "old")
@@ -76,13 +76,13 @@ func testPromoteToMoment(t *testing.T) {
 	a.mustPut(t, "order:2", "two")
 	a.mustPut(t, "order:3", "three")
 	a.mustPut(t, "user:04", "back")
-	c.settled("a")
+	c.waitSettled("a")
 
 	plan, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "DEL user:*", Plan: true})
 	if err != nil || !plan.Allowed || plan.Moment == nil {
 		t.Fatalf("plan %+v, %v", plan, err)
 	}
-	if m := plan.Moment; m.Matched != 1 || m.MatchedEffects != 3 || m.Aside < 4 || len(m.Around) == 0 {
+	if m := plan.Moment; m.Matched != 1 || m.MatchedEffects != 3 || m.Quarantined < 4 || len(m.Around) == 0 {
 		t.Fatalf("moment %+v", m)
 	}
 	if !a.active() {
@@ -140,9 +140,9 @@ func testPromoteToMoment(t *testing.T) {
 			t.Errorf("%s is %q after the salvage, want %q", key, v, want)
 		}
 	}
-	c.settled("c") // the others are rebuilt
+	c.waitSettled("c") // the others are rebuilt
 	until(t, func() error {
-		v, err := n.verified(t.Context())
+		v, err := n.compareDigests(t.Context())
 		if err == nil && !v.OK {
 			err = fmt.Errorf("copies differ: %+v", v)
 		}
@@ -199,10 +199,10 @@ func epochStarts(t *testing.T, m *member) (out []wal.EpochStart) {
 // the rollback is exact.
 func TestCutWithinFrame(t *testing.T) { bubble.Test(t, testCutWithinFrame) }
 func testCutWithinFrame(t *testing.T) {
-	c := three(t, laggedC)
+	c := startThreeNodes(t, laggedC)
 	a := c.nodes["a"]
 	cut, before := a.bigFrame(t)
-	c.settled("a")
+	c.waitSettled("a")
 	f, err := a.group.Log.FrameAt(cut)
 	if err != nil {
 		t.Fatal(err)
@@ -240,7 +240,7 @@ func (m *member) bigFrame(t *testing.T) (middle, before wal.LSN) {
 		}
 		return nil
 	}, func(_ wal.LSN, err error) { done <- err })
-	if err := soon(t, done, "the answer to a batch"); err != nil {
+	if err := mustReceive(t, done, "the answer to a batch"); err != nil {
 		t.Fatal(err)
 	}
 	for lsn := before + 1; lsn <= m.logEnd().LSN; {
@@ -260,9 +260,9 @@ func (m *member) bigFrame(t *testing.T) (middle, before wal.LSN) {
 // A held standby applies nothing, even after a restart, and refuses an ordinary promotion.
 func TestHold(t *testing.T) { bubble.Test(t, testHold) }
 func testHold(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("x")
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
 		if c.nodes["c"].get("x") == "" {
 			return errors.New("c has not applied x")
@@ -274,11 +274,11 @@ func testHold(t *testing.T) {
 	}
 	at := c.nodes["c"].applied()
 	c.nodes["a"].mustSet("y")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("c")
 	c.start("c")
 	c.nodes["a"].mustSet("z")
-	c.settled("a")
+	c.waitSettled("a")
 	if got := c.nodes["c"].applied(); got != at {
 		t.Fatalf("a held node went on from %s to %s", at, got)
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 // If the active is dead and no node takes over, some node raises the alarm and later clears it, and
-// none does so twice. alarms.TestWatchman checks that only one of the connected nodes does.
-func TestNobodyActiveIsTold(t *testing.T) { bubble.Test(t, testNobodyActiveIsTold) }
-func testNobodyActiveIsTold(t *testing.T) {
-	c := three(t, nil)
+// none does so twice. alarms.TestClusterMonitor checks that only one of the connected nodes does.
+func TestNoActiveRaisesAlarm(t *testing.T) { bubble.Test(t, testNoActiveRaisesAlarm) }
+func testNoActiveRaisesAlarm(t *testing.T) {
+	c := startThreeNodes(t, nil)
 	c.stop("a")
 	told := func(kind events.Kind, alarm string) (by []string) {
 		for name, m := range c.nodes {

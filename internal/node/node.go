@@ -33,23 +33,23 @@ import (
 
 // Node is a data node of a cluster. Open recovers it from disk, and Run serves until it is stopped.
 type Node struct {
-	o       Options
-	logger  *slog.Logger
-	lock    io.Closer
-	id      datadir.Identity
-	members *election.Members
-	origin  *origin.Guard
-	mesh    *replicate.Mesh
-	group   *group.Group
-	server  *server.Server
-	admin   http.Handler
-	events  *events.Log
-	alarms  *alarms.Board
-	notes   *admit.Notes
+	o          Options
+	logger     *slog.Logger
+	lock       io.Closer
+	id         datadir.Identity
+	members    *election.Members
+	origin     *origin.Guard
+	mesh       *replicate.Mesh
+	group      *group.Group
+	server     *server.Server
+	admin      http.Handler
+	events     *events.Log
+	alarms     *alarms.Registry
+	logLimiter *admit.LogLimiter
 
-	guide
+	sentinelService
 
-	certificate certificate
+	certificate certificateMonitor
 
 	failed    chan struct{} // closed by fail
 	forwarder *forwarder
@@ -71,7 +71,7 @@ func Open(o Options) (_ *Node, err error) {
 		if err != nil && n.lock != nil {
 			err = errors.Join(err, n.lock.Close())
 		}
-		err = stuck(datadir.ExplainOwner(err, o.Dir))
+		err = markIfLeftOpen(datadir.ExplainOwner(err, o.Dir))
 	}()
 	if err := durable.MakeDir(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -98,20 +98,20 @@ func Open(o Options) (_ *Node, err error) {
 	if n.members, err = election.OpenMembers(o.FS, o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), o.Name, n.id.Incarnation, n.logger, n.fail); err != nil {
 		return nil, err
 	}
-	n.o.Know(n.members)
+	n.o.SetMembers(n.members)
 	n.origin = n.o.NewGuard()
-	n.members.Mistrust(n.o.Configured())
+	n.members.DistrustWitnesses(n.o.Configured())
 	n.mesh, err = replicate.NewMesh(n.meshOptions(n.peerChanged))
 	if err != nil {
 		return nil, err
 	}
 	logger := n.logger
-	if o.Among == nil { // otherwise the logger already names the group
+	if o.Groups == nil { // otherwise the logger already names the group
 		logger = logger.With("group", o.Group)
 	}
 	n.group, err = group.Open(&n.o.Options, group.Node{
 		Identity: n.id, Fresh: fresh, Mesh: n.mesh, RepairMesh: func() (*replicate.Mesh, error) { return replicate.NewMesh(n.meshOptions(nil)) },
-		Logger: logger, Members: n.members, Origin: n.origin, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.load, CertificateEnd: n.o.certificateEnd,
+		Logger: logger, Members: n.members, Origin: n.origin, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.clientLoad, CertificateExpiry: n.o.certificateExpiry,
 	})
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func Open(o Options) (_ *Node, err error) {
 	if err := n.newServers(); err != nil {
 		return nil, errors.Join(err, n.group.Close())
 	}
-	tellDangers(n.alarms, n.o.Dangers)
+	alarmOnUnsafeSettings(n.alarms, n.o.UnsafeSettings)
 	return n, nil
 }
 
@@ -131,9 +131,9 @@ func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 		Cluster: o.Cluster, Node: o.Name, Incarnation: n.id.Bytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
 		OnPeer: onPeer, Logger: n.logger,
 	}
-	secure(&m, o.TLS, n.events)
-	holdToRole(&m, o, n.notes)
-	o.ofGroup(&m)
+	configureMeshTLS(&m, o.TLS, n.events)
+	restrictStreamsByRole(&m, o, n.logLimiter)
+	o.bindMeshToGroup(&m)
 	n.members.Identify(&m)
 	n.origin.Identify(&m)
 	return m
@@ -141,9 +141,9 @@ func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 
 func (n *Node) newServers() (err error) {
 	opts := n.o.Client
-	n.group.Clients(&opts)
+	n.group.ConfigureServer(&opts)
 	opts.Logger = n.logger
-	opts.Files, opts.Notes = n.o.Files, n.notes
+	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
 	n.forwarder = &forwarder{Group: n.group, node: n.o.Name, name: n.o.Group}
 	opts.Messages = n.forwarder
 	if n.o.Forward {
@@ -153,15 +153,15 @@ func (n *Node) newServers() (err error) {
 	if err != nil {
 		return err
 	}
-	n.group.Serves(n.server)
+	n.group.SetServer(n.server)
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
 	n.admin = admin.NewHandler(n.group.API(), n.logger)
 	n.mesh.HandleLink(replicate.LinkJoin, n.invite)
-	return n.guide.open(&n.o, n.group.Roster, n.group.Renew, n.group.API(), n.notes, n.logger)
+	return n.sentinelService.open(&n.o, n.group.Roster, n.group.Renew, n.group.API(), n.logLimiter, n.logger)
 }
 
 // clientLoad implements group.Node.Load.
-func (n *Node) load() (clients int, commands uint64) {
+func (n *Node) clientLoad() (clients int, commands uint64) {
 	if n.server == nil {
 		return 0, 0 // the node is still being opened
 	}
@@ -181,9 +181,9 @@ func (n *Node) fail(err error) {
 // peerChanged is called for each session that comes up or goes away.
 func (n *Node) peerChanged(name string, up bool) {
 	n.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
-	n.o.Bell().Ring()
+	n.o.Activity().Wake()
 	if up && n.group != nil {
-		n.group.Met()
+		n.group.PeerConnected()
 	}
 }
 
@@ -226,42 +226,42 @@ func (n *Node) Status(ctx context.Context, local bool) admin.ClusterStatus {
 	return n.group.ClusterStatus(ctx, local)
 }
 
-// parts lists every long-lived goroutine, in the order in which they start; they stop in reverse.
-func (n *Node) parts() []group.Part {
-	peerHTTP := &http.Server{Handler: onlyFor(&n.o, n.group.PeerHandler(n.admin)), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), ConnContext: admin.WithCaller}
-	role, services := n.group.Parts()
-	parts := []group.Part{
+// tasks lists every long-lived goroutine, in the order in which they start; they stop in reverse.
+func (n *Node) tasks() []group.Task {
+	peerHTTP := &http.Server{Handler: restrictCallsByRole(&n.o, n.group.PeerHandler(n.admin)), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), ConnContext: admin.WithCaller}
+	role, services := n.group.Tasks()
+	tasks := []group.Task{
 		{Name: "events", Run: n.events.Run},
-		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.Stay(ctx, n.o.FS, n.o.Dir) }},
+		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.WatchForRemoval(ctx, n.o.FS, n.o.Dir) }},
 	}
-	parts = append(parts, role...)
-	parts = append(parts,
-		group.Part{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, n.mesh.Listener(peers.StreamHTTP)) }},
-		group.Part{Name: "sessions", Run: n.mesh.Run},
-		group.Part{Name: "links to the active", Run: n.forwarder.run},
-		group.Part{Name: "client moves", Run: func(ctx context.Context) error { return n.group.Gate.MoveClients(ctx, n.server) }},
-		n.guiding,
+	tasks = append(tasks, role...)
+	tasks = append(tasks,
+		group.Task{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, n.mesh.Listener(peers.StreamHTTP)) }},
+		group.Task{Name: "sessions", Run: n.mesh.Run},
+		group.Task{Name: "links to the active", Run: n.forwarder.run},
+		group.Task{Name: "client moves", Run: func(ctx context.Context) error { return n.group.Gate.DisconnectAfterFailover(ctx, n.server) }},
+		n.sentinelTask,
 	)
 	if n.o.TLS != nil {
-		parts = append(parts, group.Part{Name: "certificates", Run: n.certificate.run})
+		tasks = append(tasks, group.Task{Name: "certificates", Run: n.certificate.run})
 	}
-	return append(parts, services...)
+	return append(tasks, services...)
 }
 
 // runningTask is a task that has been started.
-type running struct {
-	group.Part
+type runningTask struct {
+	group.Task
 	cancel context.CancelFunc
 	done   chan error
 }
 
 // startTasks runs each task on its own goroutine. Canceling ctx does not stop them, because they
 // must be stopped in order. If a task fails on its own, fail is called.
-func start(ctx context.Context, parts []group.Part, fail func(error)) []running {
-	all := make([]running, 0, len(parts))
-	for _, p := range parts {
+func startTasks(ctx context.Context, tasks []group.Task, fail func(error)) []runningTask {
+	all := make([]runningTask, 0, len(tasks))
+	for _, p := range tasks {
 		pctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		r := running{Part: p, cancel: cancel, done: make(chan error, 1)}
+		r := runningTask{Task: p, cancel: cancel, done: make(chan error, 1)}
 		go func() {
 			err := p.Run(pctx)
 			if err != nil && pctx.Err() == nil {
@@ -277,12 +277,12 @@ func start(ctx context.Context, parts []group.Part, fail func(error)) []running 
 // Run serves until ctx ends or a fatal error occurs. It then shuts down gracefully: it drains the
 // clients and closes the log and the state. It returns nil after a requested stop.
 func (n *Node) Run(ctx context.Context) error {
-	all := start(ctx, n.parts(), n.fail)
+	all := startTasks(ctx, n.tasks(), n.fail)
 	n.group.Begin()
 	close(n.ready)
 	select {
 	case <-ctx.Done():
-		n.group.HandOverAtStop(n.o.StallLimit)
+		n.group.SwitchoverOnShutdown(n.o.StallLimit)
 	case <-n.failed:
 	}
 	n.group.Leave()
@@ -295,28 +295,28 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	// A hung disk would also hang the shutdown. Return the error after a timeout and rely on
 	// recovery (R10, R12).
-	late := time.NewTimer(n.o.StallLimit + failedStop)
+	late := time.NewTimer(n.o.StallLimit + failedStopGrace)
 	defer late.Stop()
 	select {
 	case err := <-ended:
 		return err
 	case <-late.C:
-		return fmt.Errorf("%w (and %w)", n.failure, ErrStuck)
+		return fmt.Errorf("%w (and %w)", n.failure, ErrShutdownIncomplete)
 	}
 }
 
 // failedStopGrace is how long a failed node may take to close, in addition to its stall limit.
-const failedStop = 3 * time.Second
+const failedStopGrace = 3 * time.Second
 
 // stop shuts the node down in reverse start order.
-func (n *Node) stop(all []running) error {
-	n.closes()
+func (n *Node) stop(all []runningTask) error {
+	n.recordStop()
 	n.stopClients()
-	return n.close(end(all))
+	return n.close(stopTasks(all))
 }
 
 // stopTasks stops the tasks in reverse order.
-func end(all []running) (errs []error) {
+func stopTasks(all []runningTask) (errs []error) {
 	for i := len(all) - 1; i >= 0; i-- {
 		all[i].cancel()
 		if all[i].End != nil {
@@ -325,7 +325,7 @@ func end(all []running) (errs []error) {
 		select {
 		case <-all[i].done:
 		case <-time.After(stopTimeout):
-			errs = append(errs, fmt.Errorf("%w: task %q did not stop", ErrStuck, all[i].Name))
+			errs = append(errs, fmt.Errorf("%w: task %q did not stop", ErrShutdownIncomplete, all[i].Name))
 		}
 	}
 	return errs
@@ -342,7 +342,7 @@ func (n *Node) stopClients() {
 	if err := n.server.Shutdown(ctx); err != nil {
 		n.logger.Warn("client requests did not finish before shutdown", "error", err)
 	}
-	n.group.Shut(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
+	n.group.RejectWrites(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 }
 
 func (n *Node) close(errs []error) error {
@@ -354,7 +354,7 @@ func (n *Node) close(errs []error) error {
 	default:
 	}
 	errs = append(errs, n.group.Close(), n.lock.Close())
-	err := stuck(errors.Join(errs...))
+	err := markIfLeftOpen(errors.Join(errs...))
 	n.logger.Info("node closed", "error", err)
 	return err
 }

@@ -9,9 +9,9 @@ import (
 )
 
 // A point-in-time promotion with an invalid target does not put the standby on hold.
-func TestMisspeltMoment(t *testing.T) { bubble.Test(t, testMisspeltMoment) }
-func testMisspeltMoment(t *testing.T) {
-	c := three(t, nil)
+func TestInvalidRecoveryTarget(t *testing.T) { bubble.Test(t, testInvalidRecoveryTarget) }
+func testInvalidRecoveryTarget(t *testing.T) {
+	c := startThreeNodes(t, nil)
 	b := c.nodes["b"]
 	for _, before := range []string{"FROB x", "DEL", "CLEAR x"} {
 		_, err := b.promote(admin.PromoteRequest{Before: before, AcceptCut: true})
@@ -24,5 +24,5 @@ func testMisspeltMoment(t *testing.T) {
 		t.Errorf("b is held: %+v", h)
 	}
 	c.nodes["a"].mustSet("on")
-	c.settled("a")
+	c.waitSettled("a")
 }

@@ -29,23 +29,23 @@ type Options struct {
 	Forward         bool // as a standby, forward Unix socket clients' commands to the active
 	// Files limits the total connections of the process's listeners, except the peer listeners. If
 	// it is nil, only each listener's own limit applies.
-	Files *admit.Files
+	Files *admit.FDBudget
 	// Invitation returns the text to send to a joining node, given the current nodes. If it is nil,
 	// nothing is sent and the joining node asks another node.
 	Invitation func(node string, all failover.Roster) ([]byte, error)
 	// Groups is set if the process hosts several groups.
-	Among *Groups
+	Groups *Groups
 	// UnsafeSettings describes settings that allow unauthenticated access. They raise an alarm for
 	// as long as the node runs.
-	Dangers []string
+	UnsafeSettings []string
 }
 
 // EnsureDefaults fills in the fields that are zero.
 func (o *Options) EnsureDefaults() {
 	o.Options.EnsureDefaults()
 	o.Announce = o.Sentinel.Announce
-	if o.Among != nil && len(o.Among.places) > 1 {
-		o.Doze(&o.Among.turns)
+	if o.Groups != nil && len(o.Groups.entries) > 1 {
+		o.EnableQuiescing(&o.Groups.roundRobin)
 	}
 }
 

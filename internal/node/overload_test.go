@@ -32,7 +32,7 @@ func TestOverload(t *testing.T) {
 		{"slowed", time.Minute},
 		{"refused", 200 * time.Millisecond},
 	} {
-		t.Run(x.name, func(t *testing.T) { overloaded(t, x.limit) })
+		t.Run(x.name, func(t *testing.T) { runOverload(t, x.limit) })
 	}
 }
 
@@ -43,7 +43,7 @@ const (
 	overloadQueue   = 32 << 10 // less than a first read of each client
 )
 
-func overloaded(t *testing.T, limit time.Duration) {
+func runOverload(t *testing.T, limit time.Duration) {
 	f := newFabric()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.QueueBytes, o.CommitTimeout = overloadQueue, limit
@@ -51,7 +51,7 @@ func overloaded(t *testing.T, limit time.Duration) {
 	}, "a", "b")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	clients := pushClients(t, a)
 	before := liveHeap()
@@ -69,7 +69,7 @@ func overloaded(t *testing.T, limit time.Duration) {
 		}
 		return nil
 	})
-	refused := limit < patience
+	refused := limit < waitTimeout
 	if refused {
 		readAll(clients)
 		until(t, func() error {
@@ -150,12 +150,12 @@ type pushers []*pusher
 func pushClients(t *testing.T, a *member) pushers {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := unixsocket.Listen(socket, 0o600)
-	errorless(t, err)
+	requireNoError(t, err)
 	go func() { _ = a.server.Serve(l, false) }() // until the node stops
 	var out pushers
 	for i := range overloadClients {
 		conn, err := net.Dial("unix", socket)
-		errorless(t, err)
+		requireNoError(t, err)
 		p := &pusher{conn: conn, key: fmt.Sprintf("key%02d", i), codes: map[string]int{}}
 		out = append(out, p)
 		t.Cleanup(func() { conn.Close(); p.wg.Wait() })

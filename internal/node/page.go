@@ -34,11 +34,11 @@ func (s pageSource) History(ctx context.Context) ([]admin.Epoch, error) {
 }
 
 // Events implements web.Source.
-func (s pageSource) Events(most int) []events.Event {
+func (s pageSource) Events(limit int) []events.Event {
 	j, ok := s.Handler.(admin.Journal)
 	if !ok {
 		return nil
 	}
-	all, _ := j.Events(0, most)
+	all, _ := j.Events(0, limit)
 	return all
 }

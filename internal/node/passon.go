@@ -13,27 +13,27 @@ import (
 
 // proxiedPaths are the admin requests that a witness proxies to a data node. None of them reads
 // keys or replaces data, which a witness's certificate must not allow.
-var passedOn = []string{admin.PathPause, admin.PathDrill, admin.PathBackup, admin.PathCheckpoints, admin.PathReceipt}
+var proxiedPaths = []string{admin.PathPause, admin.PathDrill, admin.PathBackup, admin.PathCheckpoints, admin.PathReceipt}
 
 // withProxy sends requests for proxiedPaths to a data node, and all others to own.
-func (w *Witness) passOn(own http.Handler) http.Handler {
+func (w *Witness) withProxy(own http.Handler) http.Handler {
 	return http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-		if !slices.Contains(passedOn, r.URL.Path) {
+		if !slices.Contains(proxiedPaths, r.URL.Path) {
 			own.ServeHTTP(out, r)
 			return
 		}
 		node, err := w.dataNode()
 		if err != nil {
-			peers.Fail(out, http.StatusServiceUnavailable, err)
+			peers.WriteError(out, http.StatusServiceUnavailable, err)
 			return
 		}
-		w.peers.Pass(out, r, node)
+		w.peers.Proxy(out, r, node)
 	})
 }
 
 // dataNode returns a connected data node, preferably the active.
 func (w *Witness) dataNode() (string, error) {
-	linked := slices.DeleteFunc(peers.Linked(w.mesh), w.o.IsWitness)
+	linked := slices.DeleteFunc(peers.ConnectedPeers(w.mesh), w.o.IsWitness)
 	if holder := w.fence.Holder(); slices.Contains(linked, holder) {
 		return holder, nil
 	}

@@ -15,7 +15,7 @@ import (
 // Faults: P3 (a standby that stood still is promoted)
 func TestOldPauseIsForgotten(t *testing.T) { bubble.Test(t, testOldPauseIsForgotten) }
 func testOldPauseIsForgotten(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	b := c.nodes["b"].group
 	b.Guard.Suspect()
 	c.promote("b")
@@ -29,17 +29,17 @@ func testOldPauseIsForgotten(t *testing.T) {
 // waits for all other peers, and for that one too if there is no majority.
 //
 // Faults: P3 (the active stands still while a peer is gone)
-func TestConfirmDoesNotWaitForTheSilent(t *testing.T) {
-	bubble.Test(t, testConfirmDoesNotWaitForTheSilent)
+func TestConfirmSkipsUnreachablePeer(t *testing.T) {
+	bubble.Test(t, testConfirmSkipsUnreachablePeer)
 }
-func testConfirmDoesNotWaitForTheSilent(t *testing.T) {
-	c, f := automatic(t, nil)
+func testConfirmSkipsUnreachablePeer(t *testing.T) {
+	c, f := newAutoCluster(t, nil)
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	g := c.nodes[active].group
 	gone, here := c.others(active)[0], c.others(active)[1]
-	if g.Gossip.SaysEnough([]string{here}) {
+	if g.Gossip.EnoughReplies([]string{here}) {
 		t.Fatal("a peer that is well need not answer")
 	}
 	f.isolate(gone, active, here)
@@ -49,17 +49,17 @@ func testConfirmDoesNotWaitForTheSilent(t *testing.T) {
 		}
 		return nil
 	})
-	if g.Gossip.SaysEnough(nil) {
+	if g.Gossip.EnoughReplies(nil) {
 		t.Fatal("nobody need answer")
 	}
 	done := make(chan []string, 1)
-	go func() { done <- g.Gossip.AskEpochs(t.Context(), 10*patience, g.Gossip.SaysEnough) }()
+	go func() { done <- g.Gossip.ExchangeEpochs(t.Context(), 10*waitTimeout, g.Gossip.EnoughReplies) }()
 	select {
 	case answered := <-done:
 		if !contains(answered, here) {
 			t.Fatalf("%v answered", answered)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("waits for a peer that is silent")
 	}
 	g.Guard.Suspect()

@@ -16,7 +16,7 @@ import (
 // Writes block on the dead standby of a pair. An operator lowers k on the current active, and the
 // sync set grows back when the standby returns. If the standby cannot learn of the change, it
 // requires consent to data loss, because the standby could be promoted without a warning (R6).
-func TestPromiseFewerCopies(t *testing.T) {
+func TestLowerSyncOnActive(t *testing.T) {
 	for name, shared := range map[string]bool{"token that all nodes see": true, "token on each node": false} {
 		bubble.Run(t, name, func(t *testing.T) {
 			var token failover.Store
@@ -35,7 +35,7 @@ func TestPromiseFewerCopies(t *testing.T) {
 			c := newCluster(t, 1, func(_ string, o *Options) { o.Token, o.CommitTimeout = token, 2*time.Second }, "a", "b")
 			c.start()
 			c.promote("a")
-			c.settled("a")
+			c.waitSettled("a")
 			c.stop("b")
 			a, none := c.nodes["a"], 0
 			waits := make(chan error, 1)
@@ -51,8 +51,8 @@ func TestPromiseFewerCopies(t *testing.T) {
 			})
 
 			r, err := a.promote(admin.PromoteRequest{Sync: &none, Plan: true})
-			if err != nil || r.Allowed != shared || a.rule().K != 1 {
-				t.Fatalf("the plan: %+v, %v, in force %s", r, err, a.rule())
+			if err != nil || r.Allowed != shared || a.currentSyncSet().K != 1 {
+				t.Fatalf("the plan: %+v, %v, in force %s", r, err, a.currentSyncSet())
 			}
 			if !shared {
 				if _, err := a.promote(admin.PromoteRequest{Sync: &none}); err == nil || !strings.Contains(err.Error(), "cannot be sent to b") || !strings.Contains(err.Error(), "--allow-data-loss") {
@@ -60,18 +60,18 @@ func TestPromiseFewerCopies(t *testing.T) {
 				}
 			}
 			r, err = a.promote(admin.PromoteRequest{Sync: &none, AllowDataLoss: !shared})
-			if err != nil || !r.Already || r.SyncWas == nil || r.SyncWas.K != 1 || r.Sync.K != 0 {
+			if err != nil || !r.Already || r.PreviousSync == nil || r.PreviousSync.K != 1 || r.Sync.K != 0 {
 				t.Fatalf("%+v, %v", r, err)
 			}
-			if err := soon(t, waits, "the end of the write that waited"); err != nil {
+			if err := mustReceive(t, waits, "the end of the write that waited"); err != nil {
 				t.Fatal(err)
 			}
 			a.mustSet("alone")
-			if r, err := a.promote(admin.PromoteRequest{Sync: &none, AllowDataLoss: !shared}); err != nil || r.SyncWas != nil {
+			if r, err := a.promote(admin.PromoteRequest{Sync: &none, AllowDataLoss: !shared}); err != nil || r.PreviousSync != nil {
 				t.Fatalf("once more: %+v, %v", r, err)
 			}
 			c.start("b")
-			c.grown("a", 1)
+			c.waitSyncRestored("a", 1)
 			a.mustSet("together")
 		})
 	}

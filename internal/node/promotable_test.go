@@ -12,7 +12,7 @@ import (
 // cluster is healthy and after the active is gone (R5).
 func TestPromotable(t *testing.T) { bubble.Test(t, testPromotable) }
 func testPromotable(t *testing.T) {
-	c := three(t, func(_ string, o *Options) { onRaft(o) })
+	c := startThreeNodes(t, func(_ string, o *Options) { onRaft(o) })
 	says := func(asked string, want ...string) {
 		t.Helper()
 		until(t, func() error {
@@ -24,7 +24,7 @@ func testPromotable(t *testing.T) {
 		})
 	}
 	c.nodes["a"].mustSet("acked")
-	c.settled("a")
+	c.waitSettled("a")
 	says("b", "b", "c") // with both members there, R5 holds whichever of them has the write
 	c.stop("a")
 	says("b", "b", "c") // the active is gone: the two of them are |V| - k + 1
@@ -33,7 +33,7 @@ func testPromotable(t *testing.T) {
 	says("b") // b alone cannot know what c acked; nor would the token store answer
 	c.start("a", "c")
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	says("a") // c alone could not show that it has all that b acked
 }

@@ -23,7 +23,7 @@ import (
 // Faults: H7 (two nodes promoted at once)
 func TestPromotedTwice(t *testing.T) { bubble.Test(t, testPromotedTwice) }
 func testPromotedTwice(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("acked")
 	pairs := [][2]string{{"b", "c"}, {"a", "c"}, {"a", "b"}, {"c", "b"}, {"a", "b"}, {"b", "c"}}
 	for round, pair := range pairs {
@@ -50,12 +50,12 @@ func testPromotedTwice(t *testing.T) {
 			active = all[0]
 			return nil
 		})
-		c.settled(active)
+		c.waitSettled(active)
 		if got := c.nodes[active].get("acked"); got != "acked" {
 			t.Fatalf("round %d: an acked write is gone: %q", round, got)
 		}
 		c.nodes[active].mustSet(fmt.Sprint("round ", round))
-		c.settled(active)
+		c.waitSettled(active)
 	}
 }
 
@@ -63,9 +63,9 @@ func testPromotedTwice(t *testing.T) {
 // becomes the rival's standby (R2, R15).
 func TestRivalGrantIsReplaced(t *testing.T) { bubble.Test(t, testRivalGrantIsReplaced) }
 func testRivalGrantIsReplaced(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("acked")
-	c.settled("a")
+	c.waitSettled("a")
 	own := wal.SyncSet{Version: c.nodes["a"].group.Fence.State().Sync().Version + 1, Members: []string{"a", "c"}, K: 1}
 	c.stop("b")
 	n := c.open("b") // as it is after a crash between its own grant and its first request
@@ -73,12 +73,12 @@ func testRivalGrantIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.promote("c")
-	if e := c.nodes["c"].promised(); e != 2 {
+	if e := c.nodes["c"].fenceEpoch(); e != 2 {
 		t.Fatalf("c won epoch %d, not the one that b granted to itself", e)
 	}
 	c.start("b")
 	c.nodes["c"].mustSet("after")
-	c.settled("c")
+	c.waitSettled("c")
 }
 
 // Forced promotions on both sides of a partition get different epochs. When the partition heals,
@@ -86,10 +86,10 @@ func testRivalGrantIsReplaced(t *testing.T) {
 // (R2, R3, R9, R15).
 func TestConsentOnBothSides(t *testing.T) { bubble.Test(t, testConsentOnBothSides) }
 func testConsentOnBothSides(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("before")
-	c.settled("a")
-	c.wire.partition()
+	c.waitSettled("a")
+	c.network.partition()
 	c.stop("a")
 	none := 0
 	epochs := map[string]wal.Epoch{}
@@ -108,8 +108,8 @@ func testConsentOnBothSides(t *testing.T) {
 	if epochs["b"] == epochs["c"] {
 		t.Fatalf("both hold epoch %d", epochs["b"])
 	}
-	c.wire.heal()
-	c.settled(winner)
+	c.network.heal()
+	c.waitSettled(winner)
 	until(t, func() error {
 		if w, l := c.nodes[winner].get("on "+winner), c.nodes[loser].get("on "+winner); w == "" || l == "" {
 			return fmt.Errorf("what %s acked is not on both: %q %q", winner, w, l)
@@ -123,7 +123,7 @@ func testConsentOnBothSides(t *testing.T) {
 		t.Errorf("%s saved nothing aside", loser)
 	}
 	c.start("a")
-	c.settled(winner)
+	c.waitSettled(winner)
 	if got := c.nodes["a"].get("before"); got != "before" {
 		t.Errorf("a has %q", got)
 	}
@@ -136,13 +136,13 @@ func testSlowGrant(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	ask := func(patient bool, takes time.Duration) failover.Answer {
 		t.Helper()
 		answers := make(chan []failover.Answer, 1)
 		go func() {
-			answers <- a.group.Peers.Survey(t.Context(), patient, peers.Terms{}, func(ctx context.Context, _ string) (failover.Answer, error) {
+			answers <- a.group.Peers.Survey(t.Context(), patient, peers.SurveyOptions{}, func(ctx context.Context, _ string) (failover.Answer, error) {
 				select {
 				case <-time.After(takes):
 					return failover.Answer{Voter: true}, nil
@@ -151,17 +151,17 @@ func testSlowGrant(t *testing.T) {
 				}
 			})
 		}()
-		return soon(t, answers, "the end of the questions")[0]
+		return mustReceive(t, answers, "the end of the questions")[0]
 	}
-	if got := ask(true, peers.AskTimeout*3/2); !got.Reachable || !got.Voter || got.Node != "b" {
+	if got := ask(true, peers.SurveyTimeout*3/2); !got.Reachable || !got.Voter || got.Node != "b" {
 		t.Errorf("a slow grant: %+v", got)
 	}
-	if got := ask(false, patience); got.Reachable {
+	if got := ask(false, waitTimeout); got.Reachable {
 		t.Errorf("a survey waited for %+v", got)
 	}
 	c.stop("b")
 	until(t, func() error { // once its session is known to be gone
-		if got := ask(true, patience); got.Reachable || got.Err == "" {
+		if got := ask(true, waitTimeout); got.Reachable || got.Err == "" {
 			return fmt.Errorf("a node that is gone: %+v", got)
 		}
 		return nil
@@ -190,7 +190,7 @@ func (s *brokenStore) CompareAndSet(ctx context.Context, _ uint64, _ failover.Re
 func TestFailedTokenStep(t *testing.T) { bubble.Test(t, testFailedTokenStep) }
 func testFailedTokenStep(t *testing.T) {
 	broken := &brokenStore{asked: make(chan struct{}, 1)}
-	c := three(t, func(name string, o *Options) {
+	c := startThreeNodes(t, func(name string, o *Options) {
 		if name != "b" {
 			return
 		}
@@ -219,18 +219,18 @@ func testFailedTokenStep(t *testing.T) {
 			_, err := b.promote(admin.PromoteRequest{})
 			done <- err
 		}()
-		soon(t, broken.asked, "the step to the token")
+		mustReceive(t, broken.asked, "the step to the token")
 		if hangs {
 			if err := b.group.Runner.Demote(t.Context(), "breaks the promotion off"); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := soon(t, done, "the end of the promotion"); err == nil {
+		if err := mustReceive(t, done, "the end of the promotion"); err == nil {
 			t.Fatal("b was promoted without the token")
 		}
 		c.nodes["a"].mustSet(fmt.Sprint("after ", hangs))
-		c.settled("a")
-		if e := b.promised(); e != 1 {
+		c.waitSettled("a")
+		if e := b.fenceEpoch(); e != 1 {
 			t.Fatalf("b is at epoch %d", e)
 		}
 	}
@@ -248,7 +248,7 @@ func testAllKilled(t *testing.T) {
 	}
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	var keys []string
 	for i := range 50 {
 		keys = append(keys, fmt.Sprint("key ", i))
@@ -271,7 +271,7 @@ func testAllKilled(t *testing.T) {
 		}
 		again.start()
 		again.promote(active)
-		again.settled(active)
+		again.waitSettled(active)
 		for _, k := range keys {
 			if got := again.nodes[active].get(k); got != k {
 				t.Fatalf("%s: acked %q, found %q", how, k, got)

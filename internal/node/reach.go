@@ -32,7 +32,7 @@ func (o *Options) holdsData(peer string) bool { return slices.Contains(o.DataPee
 
 // restrictStreamsByRole makes a mesh reject streams that the peer's role does not allow, whichever
 // side opens them. A witness that claims an epoch is therefore never followed.
-func holdToRole(m *replicate.MeshOptions, o *Options, notes *admit.Notes) {
+func restrictStreamsByRole(m *replicate.MeshOptions, o *Options, limiter *admit.LogLimiter) {
 	may := func(peer, kind string) error {
 		if slices.Contains(witnessStreams, kind) || o.holdsData(peer) {
 			return nil
@@ -43,18 +43,18 @@ func holdToRole(m *replicate.MeshOptions, o *Options, notes *admit.Notes) {
 	m.MayOpen = func(peer replicate.PeerInfo, kind string) error {
 		err := may(peer.Node, kind)
 		if err != nil {
-			notes.Say(peer.Node+" "+kind, "stream of a witness refused", slog.String("peer", peer.Node), slog.String("addr", peer.Remote), slog.String("kind", kind))
+			limiter.Log(peer.Node+" "+kind, "stream of a witness refused", slog.String("peer", peer.Node), slog.String("addr", peer.Remote), slog.String("kind", kind))
 		}
 		return err
 	}
 }
 
 // restrictCallsByRole rejects calls that the caller's role does not allow.
-func onlyFor(o *Options, next http.Handler) http.Handler {
+func restrictCallsByRole(o *Options, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := admin.CallerOf(r.Context()).Node
 		if !slices.Contains(witnessCalls, r.URL.Path) && !o.holdsData(from) {
-			peers.Fail(w, http.StatusForbidden, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness: %s is restricted to data nodes", from, strings.TrimPrefix(r.URL.Path, peers.PathAdmin))})
+			peers.WriteError(w, http.StatusForbidden, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness: %s is restricted to data nodes", from, strings.TrimPrefix(r.URL.Path, peers.PathAdmin))})
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -14,9 +14,9 @@ import (
 )
 
 // A witness proxies requests that need data to a data node, but serves its own event journal.
-func TestWitnessPassesOn(t *testing.T) {
+func TestWitnessProxiesRequests(t *testing.T) {
 	realClocks(t)
-	c := witnessed(t, 1, nil, "a", "b")
+	c := newWitnessCluster(t, 1, nil, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	at := httptest.NewServer(w.Handler())
 	t.Cleanup(at.Close)

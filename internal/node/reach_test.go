@@ -22,12 +22,12 @@ import (
 // and logged, while the witness's own work continues.
 func TestWitnessReachesNoData(t *testing.T) { bubble.Test(t, testWitnessReachesNoData) }
 func testWitnessReachesNoData(t *testing.T) {
-	c := witnessed(t, 1, nil, "a", "b")
+	c := newWitnessCluster(t, 1, nil, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
 	c.promote("a")
 	c.nodes["a"].mustSet("secret")
-	reachesNoData(t, w)
+	expectNoDataAccess(t, w)
 	if got := fmt.Sprint(w.Status(context.Background(), false).Active); got != "a" {
 		t.Errorf("the witness names %q as the active", got)
 	}
@@ -44,7 +44,7 @@ func testWitnessReachesNoData(t *testing.T) {
 }
 
 // expectNoDataAccess makes the witness request data from node a by every route.
-func reachesNoData(t *testing.T, w *Witness) {
+func expectNoDataAccess(t *testing.T, w *Witness) {
 	t.Helper()
 	until(t, func() error {
 		if !peers.Connected(w.mesh, "a") {
@@ -57,7 +57,7 @@ func reachesNoData(t *testing.T, w *Witness) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = s.SetReadDeadline(time.Now().Add(patience))
+		_ = s.SetReadDeadline(time.Now().Add(waitTimeout))
 		if b, err := io.ReadAll(s); err != nil || len(b) > 0 {
 			t.Errorf("stream of kind %s: %q, %v", kind, b, err)
 		}
@@ -80,7 +80,7 @@ func reachesNoData(t *testing.T, w *Witness) {
 // Faults: M7 (a wrong record at a witness that runs)
 func TestWitnessGivesNoDataRole(t *testing.T) { bubble.Test(t, testWitnessGivesNoDataRole) }
 func testWitnessGivesNoDataRole(t *testing.T) {
-	c := witnessed(t, 1, nil, "a", "b")
+	c := newWitnessCluster(t, 1, nil, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
 	c.promote("a")
@@ -90,21 +90,21 @@ func testWitnessGivesNoDataRole(t *testing.T) {
 		}
 		return nil
 	})
-	errorless(t, w.members.Change(func(now *failover.Members) *failover.Members {
+	requireNoError(t, w.members.Change(func(now *failover.Members) *failover.Members {
 		wrong := *now
 		wrong.Change, wrong.Moved = now.Change+10, true
 		wrong.Roster = failover.Roster{{Name: "a", Addr: "a"}, {Name: "b", Addr: "b"}, {Name: "w", Addr: "w"}, {Name: "x", Addr: "x"}}
 		return &wrong
 	}))
-	c.nodes["a"].says("only a witness reports node w as a data node")
-	reachesNoData(t, w)
+	c.nodes["a"].waitForAlarmText("only a witness reports node w as a data node")
+	expectNoDataAccess(t, w)
 	if s, err := c.nodes["a"].mesh.Open(t.Context(), "w", peers.StreamLog, "default"); err == nil {
 		t.Errorf("a would take a log from the witness: %v", s.Close())
 	}
 	c.stop("b")
 	c.start("b")
 	for _, n := range []string{"a", "b"} {
-		c.nodes[n].says("only a witness reports node x as a data node")
+		c.nodes[n].waitForAlarmText("only a witness reports node x as a data node")
 		if data := c.nodes[n].o.DataPeers(); len(data) != 1 {
 			t.Errorf("%s has the data peers %v", n, data)
 		}

@@ -12,21 +12,21 @@ import (
 )
 
 // fakePeerRoles is the view of node a, a standby of b in epoch 2.
-type rosterOf []peers.Heard
+type fakePeerRoles []peers.TimedProfile
 
-func (r rosterOf) Me() peers.Profile        { return peers.Profile{Node: "a", Epoch: 2, Holder: "b"} }
-func (r rosterOf) All() []peers.Heard       { return r }
-func (r rosterOf) Window() time.Duration    { return time.Second / 2 }
-func (r rosterOf) Changed() <-chan struct{} { return nil }
+func (r fakePeerRoles) Local() peers.Profile      { return peers.Profile{Node: "a", Epoch: 2, Holder: "b"} }
+func (r fakePeerRoles) All() []peers.TimedProfile { return r }
+func (r fakePeerRoles) Window() time.Duration     { return time.Second / 2 }
+func (r fakePeerRoles) Changed() <-chan struct{}  { return nil }
 
 // newSentinelView returns the view of a standby of b in epoch 2, given its peers' reports and their
 // ages.
-func seen(others map[string]peers.Profile, ago map[string]time.Duration) (sv sentinelView) {
-	var r rosterOf
+func newSentinelView(others map[string]peers.Profile, ago map[string]time.Duration) (sv sentinelView) {
+	var r fakePeerRoles
 	for _, n := range slices.Sorted(maps.Keys(others)) {
 		p := others[n]
 		p.Node = n
-		r = append(r, peers.Heard{Profile: p, Asked: time.Now().Add(-ago[n])})
+		r = append(r, peers.TimedProfile{Profile: p, RequestedAt: time.Now().Add(-ago[n])})
 	}
 	return sentinelView{r, &Options{Options: group.Options{Name: "a", Own: group.Peer{Name: "a"}, Peers: []group.Peer{{Name: "b"}, {Name: "c"}}}}}
 }
@@ -54,9 +54,9 @@ func testSentinelAnswersWithAMajority(t *testing.T) {
 		"its lease is over":      {map[string]peers.Profile{"b": lapsed, "c": {Epoch: 2, Holder: "b"}}, nil, true, false},
 		"a newer epoch is known": {map[string]peers.Profile{"b": active, "c": {Epoch: 3, Holder: "c"}}, nil, true, false},
 	} {
-		p := seen(c.peers, c.ago).Picture()
-		if p.Live != c.live || p.Open != c.open {
-			t.Errorf("%s: live %t, an active is named: %t; %+v", name, p.Live, p.Open, p)
+		p := newSentinelView(c.peers, c.ago).Topology()
+		if p.HasQuorum != c.live || p.Writable != c.open {
+			t.Errorf("%s: live %t, an active is named: %t; %+v", name, p.HasQuorum, p.Writable, p)
 		}
 	}
 }

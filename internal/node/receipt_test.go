@@ -14,10 +14,10 @@ import (
 	"repld/wal"
 )
 
-// receipted writes a key and returns its receipt.
-func (m *member) receipted(t *testing.T, key string) wal.Position {
+// setWithReceipt writes a key and returns its receipt.
+func (m *member) setWithReceipt(t *testing.T, key string) wal.Position {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	type outcome struct {
 		lsn wal.LSN
@@ -27,7 +27,7 @@ func (m *member) receipted(t *testing.T, key string) wal.Position {
 	m.group.Seq.Submit(ctx, func(s backend.Sequence) error {
 		return s.Record(time.Now(), func(x *kv.Txn) error { return x.Set([]byte(key), []byte(key), 0) })
 	}, func(lsn wal.LSN, err error) { done <- outcome{lsn, err} })
-	o := soon(t, done, "the write's answer")
+	o := mustReceive(t, done, "the write's answer")
 	if o.err != nil {
 		t.Fatal(o.err)
 	}
@@ -48,8 +48,8 @@ func testReceiptOfHistories(t *testing.T) {
 	c.promote("a")
 	a, b := c.nodes["a"], c.nodes["b"]
 	a.mustSet("before")
-	kept := a.receipted(t, "kept")
-	c.settled("a")
+	kept := a.setWithReceipt(t, "kept")
+	c.waitSettled("a")
 	for _, n := range c.names {
 		if v, why := c.nodes[n].inHistory(kept); v != backend.VerdictIn {
 			t.Fatalf("%s: %s, %s", n, v, why)
@@ -80,10 +80,10 @@ func testReceiptOfHistories(t *testing.T) {
 	}
 
 	// Only a has the next record, because k = 0 and a is isolated.
-	c.wire.partition()
-	lost := a.receipted(t, "lost")
+	c.network.partition()
+	lost := a.setWithReceipt(t, "lost")
 	c.stop("a")
-	c.wire.heal()
+	c.network.heal()
 	until(t, func() error {
 		_, err := b.promote(admin.PromoteRequest{AllowDataLoss: true})
 		return err

@@ -12,11 +12,11 @@ import (
 // Faults: D26 (the directory's lock file is removed under the active)
 func TestDirectoryRemoved(t *testing.T) { bubble.Test(t, testDirectoryRemoved) }
 func testDirectoryRemoved(t *testing.T) {
-	c := three(t, nil)
-	a := c.forget("a")
+	c := startThreeNodes(t, nil)
+	a := c.detach("a")
 	a.mustSet("key")
-	errorless(t, c.disks["a"].Remove("data/LOCK"))
-	if err := soon(t, a.ended, "the end of a node without its directory"); err == nil || !strings.Contains(err.Error(), "was removed") {
+	requireNoError(t, c.disks["a"].Remove("data/LOCK"))
+	if err := mustReceive(t, a.ended, "the end of a node without its directory"); err == nil || !strings.Contains(err.Error(), "was removed") {
 		t.Fatalf("the node ended with %v", err)
 	}
 	c.promote("b")

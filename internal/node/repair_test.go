@@ -24,9 +24,9 @@ import (
 	"repld/wal"
 )
 
-// tiny makes segments and memtables small, so that little data makes several files.
-func tiny(_ string, o *Options) {
-	o.SegmentBytes, o.MemTableBytes, o.RepairWait = 8<<10, 64<<10, patience
+// withTinyFiles makes segments and memtables small, so that little data makes several files.
+func withTinyFiles(_ string, o *Options) {
+	o.SegmentBytes, o.MemTableBytes, o.RepairWait = 8<<10, 64<<10, waitTimeout
 }
 
 // fillKeys writes keys with values that do not compress.
@@ -40,8 +40,8 @@ func (m *member) fillKeys(from, to int) {
 	}
 }
 
-// change rewrites a file of a stopped node.
-func change(t *testing.T, fs vfs.FS, path string, fn func(b []byte) []byte) {
+// editFile rewrites a file of a stopped node.
+func editFile(t *testing.T, fs vfs.FS, path string, fn func(b []byte) []byte) {
 	t.Helper()
 	f, err := fs.Open(path)
 	if err != nil {
@@ -80,11 +80,11 @@ func filesOf(t *testing.T, fs vfs.FS, dir, suffix string) (paths []string) {
 const walDir, stateDir = "data/groups/default/wal", "data/groups/default/state"
 
 // expectSameState checks that all nodes have the same digest.
-func (c *cluster) sameState(active string) {
+func (c *cluster) expectSameState(active string) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	if _, err := c.nodes[active].verified(ctx); err != nil {
+	if _, err := c.nodes[active].compareDigests(ctx); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -97,22 +97,22 @@ func TestRepairFromPeer(t *testing.T) {
 	noise := bytes.Repeat([]byte("not a frame, whatever one may think. "), 30)
 	for name, harm := range map[string]func(s []wal.SegmentInfo){
 		"middle": func(s []wal.SegmentInfo) {
-			change(t, c.disks["b"], s[1].Path, func(b []byte) []byte { copy(b[2000:], noise); return b })
+			editFile(t, c.disks["b"], s[1].Path, func(b []byte) []byte { copy(b[2000:], noise); return b })
 		},
 		"header": func(s []wal.SegmentInfo) {
-			change(t, c.disks["b"], s[2].Path, func(b []byte) []byte { b[40] ^= 1; return b })
+			editFile(t, c.disks["b"], s[2].Path, func(b []byte) []byte { b[40] ^= 1; return b })
 		},
-		"removed": func(s []wal.SegmentInfo) { errorless(t, c.disks["b"].Remove(s[1].Path)) },
+		"removed": func(s []wal.SegmentInfo) { requireNoError(t, c.disks["b"].Remove(s[1].Path)) },
 		"end": func(s []wal.SegmentInfo) {
 			last := s[len(s)-1]
-			change(t, c.disks["b"], last.Path, func(b []byte) []byte { copy(b[last.Bytes-100:last.Bytes], noise); return b })
+			editFile(t, c.disks["b"], last.Path, func(b []byte) []byte { copy(b[last.Bytes-100:last.Bytes], noise); return b })
 		},
 	} {
 		bubble.Run(t, name, func(t *testing.T) {
-			c = three(t, tiny)
+			c = startThreeNodes(t, withTinyFiles)
 			c.nodes["a"].fillKeys(0, 120)
-			c.settled("a")
-			voter, segments := c.nodes["b"].votes(), c.nodes["b"].group.Log.Segments()
+			c.waitSettled("a")
+			voter, segments := c.nodes["b"].isVoter(), c.nodes["b"].group.Log.Segments()
 			c.stop("b")
 			harm(segments)
 			c.start("b")
@@ -123,13 +123,13 @@ func TestRepairFromPeer(t *testing.T) {
 			if g.Alarms.Get(repair.AlarmLog) == "" || g.Repairs.Count() == 0 {
 				t.Error("nothing says that the log was repaired")
 			}
-			c.settled("a")
-			c.sameState("a")
+			c.waitSettled("a")
+			c.expectSameState("a")
 		})
 	}
 }
 
-func errorless(t *testing.T, err error) {
+func requireNoError(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -139,15 +139,15 @@ func errorless(t *testing.T, err error) {
 // A node with a damaged log and no reachable peer refuses to start, names the damage and changes
 // nothing. While it waits, it only reports to peers that it is being repaired (R8, R11, R12).
 // Faults: D8 (bytes overwritten; the peers are away)
-func TestRepairAsks(t *testing.T) { bubble.Test(t, testRepairAsks) }
-func testRepairAsks(t *testing.T) {
-	c := three(t, tiny)
+func TestRepairWithoutPeers(t *testing.T) { bubble.Test(t, testRepairWithoutPeers) }
+func testRepairWithoutPeers(t *testing.T) {
+	c := startThreeNodes(t, withTinyFiles)
 	c.nodes["a"].fillKeys(0, 60)
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	segments := filesOf(t, c.disks["b"], walDir, ".seg")
-	change(t, c.disks["b"], segments[1], func(b []byte) []byte { b[1000] ^= 1; return b })
-	c.wire.partition()
+	editFile(t, c.disks["b"], segments[1], func(b []byte) []byte { b[1000] ^= 1; return b })
+	c.network.partition()
 	o := c.options("b")
 	o.RepairWait = 200 * time.Millisecond
 	_, err := Open(o)
@@ -161,28 +161,28 @@ func testRepairAsks(t *testing.T) {
 		n, err = Open(c.options("b"))
 		opened <- err
 	}()
-	c.wire.heal()
-	if err := soon(t, opened, "the repair"); err != nil {
+	c.network.heal()
+	if err := mustReceive(t, opened, "the repair"); err != nil {
 		t.Fatal(err)
 	}
-	errorless(t, n.Close())
+	requireNoError(t, n.Close())
 	c.start("b")
-	c.settled("a")
+	c.waitSettled("a")
 }
 
 // If the peers have trimmed the frames needed for a repair, the log is quarantined once another
 // node is active. The node is reseeded and does not count until then (R8, R9, R11).
 // Faults: D8 (bytes overwritten; the peers' logs begin later)
-func TestRepairGivenUp(t *testing.T) { bubble.Test(t, testRepairGivenUp) }
-func testRepairGivenUp(t *testing.T) {
-	c := three(t, func(name string, o *Options) {
-		tiny(name, o)
+func TestUnrepairableLogIsQuarantined(t *testing.T) { bubble.Test(t, testUnrepairableLogIsQuarantined) }
+func testUnrepairableLogIsQuarantined(t *testing.T) {
+	c := startThreeNodes(t, func(name string, o *Options) {
+		withTinyFiles(name, o)
 		if name != "b" {
 			o.LogBudget, o.Trim = 16<<10, 10*time.Millisecond
 		}
 	})
 	c.nodes["a"].fillKeys(0, 60)
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	c.nodes["a"].fillKeys(60, 200)
 	until(t, func() error {
@@ -193,15 +193,15 @@ func testRepairGivenUp(t *testing.T) {
 		}
 		return nil
 	})
-	change(t, c.disks["b"], filesOf(t, c.disks["b"], walDir, ".seg")[1], func(b []byte) []byte { clear(b[300:3000]); return b })
+	editFile(t, c.disks["b"], filesOf(t, c.disks["b"], walDir, ".seg")[1], func(b []byte) []byte { clear(b[300:3000]); return b })
 	n := c.open("b")
-	if n.votes() {
+	if n.isVoter() {
 		t.Errorf("a node that lost acked records counts: %s %v", c, n.alarmList())
 	}
-	errorless(t, n.Close())
+	requireNoError(t, n.Close())
 	c.start("b")
-	c.settled("a")
-	c.sameState("a")
+	c.waitSettled("a")
+	c.expectSameState("a")
 	if kept := filesOf(t, c.disks["b"], "data/groups/default/diverged", ""); len(kept) == 0 {
 		t.Error("nothing was kept")
 	}
@@ -214,36 +214,36 @@ func testRepairGivenUp(t *testing.T) {
 func TestStateRebuilt(t *testing.T) {
 	harms := map[string]func(fs vfs.FS) error{
 		"manifest overwritten": func(fs vfs.FS) error {
-			change(t, fs, filesIn(t, fs, "MANIFEST")[0], func(b []byte) []byte { copy(b[len(b)/2:], "damaged"); return b })
+			editFile(t, fs, filesIn(t, fs, "MANIFEST")[0], func(b []byte) []byte { copy(b[len(b)/2:], "damaged"); return b })
 			return nil
 		},
 		"manifest empty": func(fs vfs.FS) error {
-			change(t, fs, filesIn(t, fs, "MANIFEST")[0], func([]byte) []byte { return nil })
+			editFile(t, fs, filesIn(t, fs, "MANIFEST")[0], func([]byte) []byte { return nil })
 			return nil
 		},
 		"table missing": func(fs vfs.FS) error { return fs.Remove(filesOf(t, fs, stateDir, ".sst")[0]) },
 		"half made": func(fs vfs.FS) error {
 			for _, p := range filesIn(t, fs, "MANIFEST") {
-				errorless(t, fs.Remove(p))
+				requireNoError(t, fs.Remove(p))
 			}
 			return nil
 		},
 		"gone": func(fs vfs.FS) error { return fs.RemoveAll(stateDir) },
 		"suspected table": func(fs vfs.FS) error {
-			change(t, fs, filesOf(t, fs, stateDir, ".sst")[0], func(b []byte) []byte { b[len(b)/3] ^= 1; return b })
+			editFile(t, fs, filesOf(t, fs, stateDir, ".sst")[0], func(b []byte) []byte { b[len(b)/3] ^= 1; return b })
 			return durable.ReplaceFile(fs, "data/groups/default/state.suspect", []byte("test\n"))
 		},
 	}
 	for _, trimmed := range []bool{false, true} {
 		bubble.Run(t, fmt.Sprintf("log trimmed=%t", trimmed), func(t *testing.T) {
-			c := three(t, func(name string, o *Options) {
-				tiny(name, o)
+			c := startThreeNodes(t, func(name string, o *Options) {
+				withTinyFiles(name, o)
 				if trimmed {
 					o.LogBudget, o.Trim = 24<<10, 10*time.Millisecond
 				}
 			})
 			c.nodes["a"].fillKeys(0, 150)
-			c.settled("a")
+			c.waitSettled("a")
 			if trimmed {
 				until(t, func() error {
 					if at := c.nodes["b"].logStart(); at.LSN == 0 {
@@ -257,33 +257,33 @@ func TestStateRebuilt(t *testing.T) {
 					continue
 				}
 				c.stop("b")
-				errorless(t, harm(c.disks["b"]))
+				requireNoError(t, harm(c.disks["b"]))
 				n := c.open("b")
-				if !n.votes() {
+				if !n.isVoter() {
 					t.Errorf("%s: a node whose log is whole does not count", name)
 				}
-				if lacks := n.stateTrouble(); lacks != "" && !trimmed {
+				if lacks := n.stateMissingReason(); lacks != "" && !trimmed {
 					t.Errorf("%s: state lacks %q", name, lacks)
 				}
-				errorless(t, n.Close())
+				requireNoError(t, n.Close())
 				c.start("b")
 				if trimmed {
 					_, err := c.nodes["b"].promote(admin.PromoteRequest{})
-					if g := c.nodes["b"].group; err == nil && g.State.Lacking() != "" {
+					if g := c.nodes["b"].group; err == nil && g.State.MissingReason() != "" {
 						t.Errorf("%s: promoted without a state", name)
 					}
 					if err == nil { // the snapshot was faster
 						c.promote("a")
 					}
 				}
-				c.settled("a")
+				c.waitSettled("a")
 				until(t, func() error {
 					if g := c.nodes["b"].group; g.State.Applied() != c.nodes["a"].applied() {
-						return fmt.Errorf("%s: %s of %s applied, lacks %q", name, g.State.Applied(), c.nodes["a"].applied(), g.State.Lacking())
+						return fmt.Errorf("%s: %s of %s applied, lacks %q", name, g.State.Applied(), c.nodes["a"].applied(), g.State.MissingReason())
 					}
 					return nil
 				})
-				c.sameState("a")
+				c.expectSameState("a")
 			}
 		})
 	}
@@ -304,11 +304,11 @@ func filesIn(t *testing.T, fs vfs.FS, prefix string) (paths []string) {
 
 // A single node rebuilds its state from its log. If the log has been trimmed, it refuses to start,
 // gives the fix and keeps its files.
-func TestStateAlone(t *testing.T) { bubble.Test(t, testStateAlone) }
-func testStateAlone(t *testing.T) {
+func TestSingleNodeRebuildsState(t *testing.T) { bubble.Test(t, testSingleNodeRebuildsState) }
+func testSingleNodeRebuildsState(t *testing.T) {
 	for _, trimmed := range []bool{false, true} {
 		c := newCluster(t, 0, func(name string, o *Options) {
-			tiny(name, o)
+			withTinyFiles(name, o)
 			if trimmed {
 				o.LogBudget, o.Trim = 24<<10, 10*time.Millisecond
 			}
@@ -325,7 +325,7 @@ func testStateAlone(t *testing.T) {
 		}
 		want := c.nodes["a"].get("key-00007")
 		c.stop("a")
-		change(t, c.disks["a"], filesIn(t, c.disks["a"], "MANIFEST")[0], func([]byte) []byte { return nil })
+		editFile(t, c.disks["a"], filesIn(t, c.disks["a"], "MANIFEST")[0], func([]byte) []byte { return nil })
 		if trimmed {
 			for range 2 {
 				if _, err := Open(c.options("a")); err == nil || !strings.Contains(err.Error(), "restore") {
@@ -347,10 +347,10 @@ func testStateAlone(t *testing.T) {
 // A single node with a trimmed log keeps a state with a corrupt table, because it is the only copy.
 // It serves the readable part, even after restarts.
 // Faults: D10, D25 (a table changed under a node without peers)
-func TestRottenAlone(t *testing.T) { bubble.Test(t, testRottenAlone) }
-func testRottenAlone(t *testing.T) {
+func TestSingleNodeKeepsCorruptState(t *testing.T) { bubble.Test(t, testSingleNodeKeepsCorruptState) }
+func testSingleNodeKeepsCorruptState(t *testing.T) {
 	c := newCluster(t, 0, func(name string, o *Options) {
-		tiny(name, o)
+		withTinyFiles(name, o)
 		o.LogBudget, o.Trim, o.ScrubRate = 24<<10, 10*time.Millisecond, -1
 	}, "a")
 	c.start()
@@ -361,8 +361,8 @@ func testRottenAlone(t *testing.T) {
 		}
 		return nil
 	})
-	spoil(t, c.disks["a"], filesOf(t, c.disks["a"], stateDir, ".sst")[0], 700)
-	c.nodes["a"].group.Scrub.Now()
+	corruptFile(t, c.disks["a"], filesOf(t, c.disks["a"], stateDir, ".sst")[0], 700)
+	c.nodes["a"].group.Scrub.Trigger()
 	for range 2 {
 		until(t, func() error {
 			if c.nodes["a"].alarm(store.AlarmState) == "" {
@@ -371,10 +371,10 @@ func testRottenAlone(t *testing.T) {
 			return nil
 		})
 		c.nodes["a"].mustSet("more")
-		errorless(t, c.nodes["a"].group.Store.Suspect(errors.New("a compaction failed, say")))
+		requireNoError(t, c.nodes["a"].group.Store.MarkSuspect(errors.New("a compaction failed, say")))
 		c.stop("a")
 		c.start()
-		c.settled("a")
+		c.waitSettled("a")
 		if got := c.nodes["a"].get("more"); got != "more" {
 			t.Fatalf("read %q", got)
 		}
@@ -382,20 +382,20 @@ func testRottenAlone(t *testing.T) {
 }
 
 // slowReader returns a few bytes per second.
-type drip struct{ each int }
+type slowReader struct{ each int }
 
-func (d drip) Read(b []byte) (int, error) {
+func (d slowReader) Read(b []byte) (int, error) {
 	time.Sleep(time.Second)
 	return min(d.each, len(b)), nil
 }
 
 // A peer that sends almost nothing does not block a repair, while one that is merely slow may
 // continue (R12).
-func TestFramesDrip(t *testing.T) {
+func TestRepairFromSlowPeer(t *testing.T) {
 	for each, ends := range map[int]bool{100: true, peers.FramesChunk / 5: false} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
-			s := peers.FrameStream{ReadCloser: io.NopCloser(drip{each}), Idle: time.AfterFunc(peers.FramesIdle, cancel), Stop: cancel}
+			s := peers.FrameStream{ReadCloser: io.NopCloser(slowReader{each}), Idle: time.AfterFunc(peers.FramesIdle, cancel), Stop: cancel}
 			b := make([]byte, peers.FramesChunk)
 			for range 60 {
 				if _, err := s.Read(b); err != nil {

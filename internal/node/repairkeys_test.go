@@ -14,14 +14,14 @@ import (
 // Chunks without an owner are the same on every node, so only the check of the rows finds them.
 func TestRepairOrphanedChunks(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := three(t, nil)
+		c := startThreeNodes(t, nil)
 		a := c.nodes["a"]
-		a.hset("sound", many("f", 200)...)
-		errorless(t, a.write(func(x *kv.Txn) error {
+		a.hset("sound", fieldNames("f", 200)...)
+		requireNoError(t, a.write(func(x *kv.Txn) error {
 			id, err := x.NewID()
 			return errors.Join(err, x.SetRow([]byte("k"), id, []byte{layout.NameChunk, 0, 0, 0, 9}, []byte("chunk")))
 		}))
-		v, err := a.verified(t.Context())
+		v, err := a.compareDigests(t.Context())
 		if err != nil || v.OK || len(v.Notes) != 1 || !strings.Contains(v.Notes[0], "belong to no key") {
 			t.Fatalf("verify: %+v, %v", v, err)
 		}

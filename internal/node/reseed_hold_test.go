@@ -15,14 +15,14 @@ import (
 // node. The snapshot in transfer does not replace the held state.
 func TestHoldCancelsReseed(t *testing.T) { bubble.Test(t, testHoldCancelsReseed) }
 func testHoldCancelsReseed(t *testing.T) {
-	c := three(t, func(name string, o *Options) {
+	c := startThreeNodes(t, func(name string, o *Options) {
 		if name == "c" {
 			o.Mode, o.ApplyDelay = group.ModeLagged, time.Hour
 		}
 	})
 	a, lagged := c.nodes["a"], c.nodes["c"]
 	a.fill(1 << 20)
-	c.settled("a")
+	c.waitSettled("a")
 	a.group.Sender.SetBulkRate(128 << 10)
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
@@ -38,14 +38,14 @@ func testHoldCancelsReseed(t *testing.T) {
 		return nil
 	})
 	interrupt()
-	if err := soon(t, result, "the end of the command"); err == nil {
+	if err := mustReceive(t, result, "the end of the command"); err == nil {
 		t.Fatal("the reseed ended before it was interrupted")
 	}
 	held, err := lagged.api().Hold(t.Context(), admin.HoldRequest{}, ignore)
-	errorless(t, err)
+	requireNoError(t, err)
 
 	a.mustSet("after")
-	c.settled("a")
+	c.waitSettled("a")
 	if got := lagged.applied(); got != held.Applied {
 		t.Errorf("the state was held at %s, and is at %s", held.Applied, got)
 	}

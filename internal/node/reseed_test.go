@@ -13,13 +13,13 @@ import (
 func TestReseedKeepsLastCopy(t *testing.T) {
 	for _, when := range []string{"before", "during"} {
 		bubble.Run(t, when, func(t *testing.T) {
-			c := newCluster(t, 1, small(128<<10), "a", "b")
+			c := newCluster(t, 1, withSmallLog(128<<10), "a", "b")
 			c.start()
 			c.promote("a")
 			a, b := c.nodes["a"], c.nodes["b"]
 			a.mustSet("acked")
 			a.fill(1 << 20)
-			c.settled("a")
+			c.waitSettled("a")
 			a.group.Sender.SetBulkRate(128 << 10)
 			if when == "before" {
 				c.stop("a")
@@ -38,7 +38,7 @@ func TestReseedKeepsLastCopy(t *testing.T) {
 				})
 				c.stop("a")
 			}
-			if err := soon(t, result, "the end of the reseed"); err == nil {
+			if err := mustReceive(t, result, "the end of the reseed"); err == nil {
 				t.Fatal("the reseed succeeded without an active")
 			}
 			until(t, func() error {
@@ -55,17 +55,17 @@ func TestReseedKeepsLastCopy(t *testing.T) {
 // A reseed from the active replaces a wrong state, and can be repeated.
 func TestReseedReplacesWrongState(t *testing.T) { bubble.Test(t, testReseedReplacesWrongState) }
 func testReseedReplacesWrongState(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	a := c.nodes["a"]
 	a.load(t, 100)
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
-	c.plant("b", "\x01m000077", "\x00\x00planted")
+	c.tamperRow("b", "\x01m000077", "\x00\x00planted")
 	c.start("b")
 	for range 2 {
 		a.mustSet("connected") // b catches up only over a new connection
-		c.settled("a")
+		c.waitSettled("a")
 		c.nodes["b"].reseed(t, admin.ReseedRequest{})
-		a.equal(t)
+		a.expectReplicasEqual(t)
 	}
 }

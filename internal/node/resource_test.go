@@ -18,13 +18,13 @@ type resource struct {
 	fails map[string]bool
 }
 
-// of is the resource as one node sees it.
-type of struct {
+// nodeResource is the resource as one node sees it.
+type nodeResource struct {
 	*resource
 	node string
 }
 
-func (o of) Take(context.Context) error {
+func (o nodeResource) Acquire(context.Context) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.fails[o.node] {
@@ -34,7 +34,7 @@ func (o of) Take(context.Context) error {
 	return nil
 }
 
-func (o of) Give(context.Context) error {
+func (o nodeResource) Release(context.Context) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.has, o.node)
@@ -52,7 +52,7 @@ func (r *resource) holders() string {
 func TestResourceFollowsTheActive(t *testing.T) { bubble.Test(t, testResourceFollowsTheActive) }
 func testResourceFollowsTheActive(t *testing.T) {
 	r := &resource{has: map[string]bool{}, fails: map[string]bool{}}
-	c := newCluster(t, 1, func(name string, o *Options) { o.Resource = of{resource: r, node: name} }, "a", "b", "c")
+	c := newCluster(t, 1, func(name string, o *Options) { o.Resource = nodeResource{resource: r, node: name} }, "a", "b", "c")
 	c.start()
 	if got := r.holders(); got != "map[]" {
 		t.Fatalf("before there is an active: %s", got)
@@ -61,7 +61,7 @@ func testResourceFollowsTheActive(t *testing.T) {
 	if got := r.holders(); got != "map[a:true]" {
 		t.Fatalf("a is active: %s", got)
 	}
-	c.settled("a")
+	c.waitSettled("a")
 	if _, err := c.nodes["a"].switchover(admin.SwitchoverRequest{To: "b"}); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func testResourceFollowsTheActive(t *testing.T) {
 		})
 	}
 	only("b")
-	c.settled("b")
+	c.waitSettled("b")
 	c.stop("b")
 	if got := r.holders(); got != "map[]" {
 		t.Fatalf("b has stopped: %s", got)

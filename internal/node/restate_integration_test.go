@@ -14,7 +14,7 @@ import (
 
 // stalledClient returns a client that has sent a long pipeline of reads and does not read the
 // replies.
-func (m *member) unread(t *testing.T, keys int) net.Conn {
+func (m *member) stalledClient(t *testing.T, keys int) net.Conn {
 	t.Helper()
 	conn := m.serve(t)()
 	var pipe bytes.Buffer
@@ -37,24 +37,24 @@ func (m *member) unread(t *testing.T, keys int) net.Conn {
 // Faults: H12 (a client that does not read)
 func TestStateReplacedBesideSlowReader(t *testing.T) {
 	realClocks(t)
-	c := three(t, func(_ string, o *Options) {
+	c := startThreeNodes(t, func(_ string, o *Options) {
 		o.CommitTimeout = time.Second
 		o.Client.MaxOutputBytes = 1 << 20 // so that the pipeline stops in its middle
 	})
 	for i := range 20 {
 		c.nodes["a"].mustPut(t, fmt.Sprintf("k%d", i), strings.Repeat("v", 30000))
 	}
-	c.settled("a")
+	c.waitSettled("a")
 	b := c.nodes["b"]
-	b.unread(t, 20)
+	b.stalledClient(t, 20)
 	if err := b.group.ReplaceState(t.Context(), "test", "a"); err != nil {
 		t.Fatal(err)
 	}
 	until(t, func() error {
-		if why := b.stateTrouble(); why != "" {
+		if why := b.stateMissingReason(); why != "" {
 			return errors.New(why)
 		}
 		return nil
 	})
-	c.settled("a")
+	c.waitSettled("a")
 }

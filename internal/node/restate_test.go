@@ -13,9 +13,9 @@ import (
 // A state that still has readers is not replaced, and the node keeps running (R12).
 func TestStateInUseStays(t *testing.T) { bubble.Test(t, testStateInUseStays) }
 func testStateInUseStays(t *testing.T) {
-	c := three(t, func(_ string, o *Options) { o.CommitTimeout = 300 * time.Millisecond })
+	c := startThreeNodes(t, func(_ string, o *Options) { o.CommitTimeout = 300 * time.Millisecond })
 	c.nodes["a"].mustSet("before")
-	c.settled("a")
+	c.waitSettled("a")
 	b := c.nodes["b"]
 	if _, err := b.group.State.Acquire(); err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func testStateInUseStays(t *testing.T) {
 	}
 	b.group.State.Release()
 	c.nodes["a"].mustSet("after")
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
 		if got := b.get("after"); got != "after" {
 			return fmt.Errorf("b has %q", got)
@@ -39,18 +39,18 @@ func testStateInUseStays(t *testing.T) {
 // Faults: H12 (a promotion at the same time)
 func TestStateReplacedOrPromoted(t *testing.T) { bubble.Test(t, testStateReplacedOrPromoted) }
 func testStateReplacedOrPromoted(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("acked")
-	c.settled("a")
+	c.waitSettled("a")
 	b := c.nodes["b"]
-	resume := b.group.Store.Rest() // a step that takes long
+	resume := b.group.Store.PauseApplier() // a step that takes long
 	replaced := make(chan error, 1)
 	go func() {
 		err := b.group.ReplaceState(t.Context(), "test", "a")
 		replaced <- err
 	}()
 	until(t, func() error {
-		if b.stateTrouble() == "" {
+		if b.stateMissingReason() == "" {
 			return errors.New("b has not begun")
 		}
 		return nil
@@ -65,5 +65,5 @@ func testStateReplacedOrPromoted(t *testing.T) {
 	if !c.nodes["a"].active() {
 		t.Error("nobody is active")
 	}
-	c.settled("a")
+	c.waitSettled("a")
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // withSmallLog configures a log of a few small segments whose size does not depend on the content.
-func small(budget int64) func(string, *Options) {
+func withSmallLog(budget int64) func(string, *Options) {
 	return func(_ string, o *Options) {
 		o.LogBudget, o.SegmentBytes, o.Codec, o.Trim = budget, 64<<10, wal.CodecNone, 20*time.Millisecond
 	}
@@ -41,7 +41,7 @@ func (m *member) fill(bytes int64) {
 func TestTrimmedLogStartsAgain(t *testing.T) { bubble.Test(t, testTrimmedLogStartsAgain) }
 func testTrimmedLogStartsAgain(t *testing.T) {
 	const budget = 256 << 10
-	c := newCluster(t, 0, small(budget), "a")
+	c := newCluster(t, 0, withSmallLog(budget), "a")
 	disk := crashmem.New()
 	c.disks["a"] = disk
 	c.start()
@@ -85,7 +85,7 @@ func TestTrimKeepsWhatIsNeeded(t *testing.T) { bubble.Test(t, testTrimKeepsWhatI
 func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	const budget = 512 << 10
 	c := newCluster(t, 0, func(name string, o *Options) {
-		small(budget)(name, o)
+		withSmallLog(budget)(name, o)
 		o.Trim = time.Hour // the test trims
 	}, "a")
 	c.start()
@@ -93,7 +93,7 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	a.mustSet("first")
 	g := a.group
 	var needed wal.LSN
-	g.Store.Keep(func() (wal.LSN, bool) { return needed, needed != 0 })
+	g.Store.RetainFor(func() (wal.LSN, bool) { return needed, needed != 0 })
 	once := func() (start wal.LSN, bytes int64) {
 		t.Helper()
 		if err := g.Store.TrimOnce(); err != nil {
@@ -134,7 +134,7 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	}
 	// A snapshot pinned for a standby retains the log after it, even while the standby is
 	// disconnected.
-	if lsn, ok := g.Store.Needed(); ok {
+	if lsn, ok := g.Store.FirstNeeded(); ok {
 		t.Fatalf("%d is needed by nobody", lsn)
 	}
 	s, err := g.Store.AcquireID(t.Context(), "", 0)
@@ -142,7 +142,7 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Release()
-	if lsn, ok := g.Store.Needed(); !ok || lsn != s.Manifest().Position.LSN+1 {
+	if lsn, ok := g.Store.FirstNeeded(); !ok || lsn != s.Manifest().Position.LSN+1 {
 		t.Fatalf("%d, %t is needed behind a snapshot at %v", lsn, ok, s.Manifest().Position)
 	}
 }
@@ -153,12 +153,12 @@ func TestSeedingUnderLoad(t *testing.T) { bubble.Test(t, testSeedingUnderLoad) }
 func testSeedingUnderLoad(t *testing.T) {
 	const budget = 512 << 10
 	c := newCluster(t, 0, func(name string, o *Options) {
-		small(budget)(name, o)
+		withSmallLog(budget)(name, o)
 		o.BulkRate, o.Trim = 512<<10, 200*time.Millisecond
 	}, "a", "b")
 	c.start("a", "b")
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	a := c.nodes["a"]
 	a.fill(4 * budget)
@@ -202,14 +202,14 @@ func testSeedingUnderLoad(t *testing.T) {
 	if !over {
 		t.Log("b was seeded before the log was over its budget: this run says little")
 	}
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
 		if n := a.group.Log.Bytes(); n > budget {
 			return fmt.Errorf("the log has %d bytes, budget %d, and nobody needs them any more", n, budget)
 		}
 		return nil
 	})
-	if v, err := a.verified(t.Context()); err != nil || !v.OK {
+	if v, err := a.compareDigests(t.Context()); err != nil || !v.OK {
 		t.Fatalf("%+v, %v", v, err)
 	}
 }

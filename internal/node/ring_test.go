@@ -32,7 +32,7 @@ func (m *member) checkpoint(t *testing.T) admin.Checkpoint {
 
 // divergedPair returns a partitioned cluster in which b was promoted with data loss and lacks
 // records that a has applied.
-func parted(t *testing.T, disk vfs.FS) *cluster {
+func divergedPair(t *testing.T, disk vfs.FS) *cluster {
 	t.Helper()
 	c := newCluster(t, 0, nil, "a", "b")
 	if disk != nil {
@@ -42,14 +42,14 @@ func parted(t *testing.T, disk vfs.FS) *cluster {
 	c.promote("a")
 	a := c.nodes["a"]
 	a.mustSet("one", "two")
-	c.settled("a")
+	c.waitSettled("a")
 	if cp := a.checkpoint(t); !cp.Rewind || cp.Digest == 0 || cp.Keys != 2 {
 		t.Fatalf("checkpoint %+v", cp)
 	}
 	a.mustPut(t, "two", "changed")
 	a.mustSet("three")
-	c.settled("a")
-	c.wire.partition()
+	c.waitSettled("a")
+	c.network.partition()
 	a.mustPut(t, "one", "alone")
 	a.mustSet("alone")
 	a.checkpoint(t) // belongs to the discarded history
@@ -61,11 +61,11 @@ func parted(t *testing.T, disk vfs.FS) *cluster {
 }
 
 // waitConverged waits until a follows b and has the same state.
-func (c *cluster) sound(t *testing.T) {
+func (c *cluster) waitConverged(t *testing.T) {
 	t.Helper()
-	c.settled("b")
+	c.waitSettled("b")
 	until(t, func() error {
-		a, b := c.nodes["a"].digestHere(t), c.nodes["b"].digestHere(t)
+		a, b := c.nodes["a"].localDigest(t), c.nodes["b"].localDigest(t)
 		if a != b {
 			return fmt.Errorf("a has %+v, b has %+v: %s", a, b, c)
 		}
@@ -78,8 +78,8 @@ func (c *cluster) sound(t *testing.T) {
 	}
 }
 
-// digestHere digests a node's own state as it is.
-func (m *member) digestHere(t *testing.T) kv.Digest {
+// localDigest digests a node's own state as it is.
+func (m *member) localDigest(t *testing.T) kv.Digest {
 	t.Helper()
 	st, err := m.group.State.Acquire()
 	if err != nil {
@@ -103,10 +103,10 @@ func (m *member) digestHere(t *testing.T) kv.Digest {
 // R15).
 func TestRewindToCheckpoint(t *testing.T) { bubble.Test(t, testRewindToCheckpoint) }
 func testRewindToCheckpoint(t *testing.T) {
-	c := parted(t, nil)
+	c := divergedPair(t, nil)
 	a := c.nodes["a"].group
-	c.wire.heal()
-	c.sound(t)
+	c.network.heal()
+	c.waitConverged(t)
 	if a.Log.Start().LSN != 0 {
 		t.Errorf("a was seeded: its log begins at %s", a.Log.Start())
 	}
@@ -114,7 +114,7 @@ func testRewindToCheckpoint(t *testing.T) {
 		t.Errorf("%d suffixes set aside", n)
 	}
 	for _, cp := range a.Store.Ring.List() {
-		if !a.Store.Ours(cp.Position) {
+		if !a.Store.OnLocalLog(cp.Position) {
 			t.Errorf("a checkpoint of the history that was given up is kept: %s", cp.Position)
 		}
 	}
@@ -124,14 +124,14 @@ func testRewindToCheckpoint(t *testing.T) {
 	c.nodes["a"].checkpoint(t)
 	c.stop("a")
 	c.start("a")
-	c.sound(t)
+	c.waitConverged(t)
 }
 
 // If the log is trimmed while a checkpoint is being read, the state is left unchanged, because the
 // checkpoint could not be rolled forward.
-func TestRewindBehindTrim(t *testing.T) { bubble.Test(t, testRewindBehindTrim) }
-func testRewindBehindTrim(t *testing.T) {
-	c := newCluster(t, 0, small(128<<10), "a")
+func TestRewindDuringTrim(t *testing.T) { bubble.Test(t, testRewindDuringTrim) }
+func testRewindDuringTrim(t *testing.T) {
+	c := newCluster(t, 0, withSmallLog(128<<10), "a")
 	c.start("a")
 	c.promote("a")
 	a := c.nodes["a"]
@@ -158,7 +158,7 @@ func testRewindBehindTrim(t *testing.T) {
 // A checkpoint that is damaged, or that the log does not reach back to, is not used: the node is seeded by its peer as before.
 func TestRewindImpossible(t *testing.T) { bubble.Test(t, testRewindImpossible) }
 func testRewindImpossible(t *testing.T) {
-	c := parted(t, nil)
+	c := divergedPair(t, nil)
 	a := c.nodes["a"].group
 	for _, cp := range a.Store.Ring.List() {
 		table := slices.MaxFunc(cp.Files, func(x, y snapshot.File) int { return cmp.Compare(x.Size, y.Size) })
@@ -170,8 +170,8 @@ func testRewindImpossible(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.wire.heal()
-	c.sound(t)
+	c.network.heal()
+	c.waitConverged(t)
 	if a.Log.Start().LSN == 0 {
 		t.Error("a was not seeded")
 	}
@@ -181,14 +181,14 @@ func testRewindImpossible(t *testing.T) {
 // D22).
 func TestRewindCrash(t *testing.T) { bubble.Test(t, testRewindCrash) }
 func testRewindCrash(t *testing.T) {
-	disk := newCuts()
-	c := parted(t, disk)
-	disk.switched(true)
-	c.wire.heal()
-	c.sound(t)
+	disk := newCrashRecorder()
+	c := divergedPair(t, disk)
+	disk.setRecording(true)
+	c.network.heal()
+	c.waitConverged(t)
 	c.stop("a")
 	followed := 0
-	for i, at := range disk.switched(false) {
+	for i, at := range disk.setRecording(false) {
 		c.disks["a"] = at.left
 		n, err := Open(c.options("a"))
 		if err != nil {
@@ -204,7 +204,7 @@ func testRewindCrash(t *testing.T) {
 		if strings.Contains(at.before, "state.back") || i%40 == 0 {
 			followed++
 			c.start("a")
-			c.sound(t)
+			c.waitConverged(t)
 			c.stop("a")
 		}
 	}
@@ -219,7 +219,7 @@ func testCheckpointsGoFirst(t *testing.T) {
 	disk := faultfs.NewDisk()
 	disk.SetCapacity(1 << 30)
 	c := newCluster(t, 0, func(name string, o *Options) {
-		tiny(name, o)
+		withTinyFiles(name, o)
 		o.DiskReserve = 4 << 20
 		o.Checkpoints = store.CheckpointOptions{Every: 20 * time.Millisecond, Count: 2}
 	}, "a")
@@ -238,7 +238,7 @@ func testCheckpointsGoFirst(t *testing.T) {
 		if n := len(a.group.Store.Ring.List()); n > 0 {
 			return fmt.Errorf("%d checkpoints are kept on a disk that is short", n)
 		}
-		if !a.group.Store.IsShort() {
+		if !a.group.Store.DiskLow() {
 			return errors.New("not noticed")
 		}
 		return nil
@@ -254,8 +254,8 @@ func testCheckpointsGoFirst(t *testing.T) {
 }
 
 // A checkpoint outside the log's history, which a crash may leave, is dropped when the node opens.
-func TestRingOfAnotherHistory(t *testing.T) { bubble.Test(t, testRingOfAnotherHistory) }
-func testRingOfAnotherHistory(t *testing.T) {
+func TestCheckpointOfAnotherHistory(t *testing.T) { bubble.Test(t, testCheckpointOfAnotherHistory) }
+func testCheckpointOfAnotherHistory(t *testing.T) {
 	c := newCluster(t, 0, nil, "a")
 	c.start()
 	a := c.nodes["a"]

@@ -16,8 +16,8 @@ func testGrantedToALoser(t *testing.T) {
 	c := newCluster(t, 0, nil, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
-	epoch := c.nodes["a"].promised()
+	c.waitSettled("a")
+	epoch := c.nodes["a"].fenceEpoch()
 	c.stop("a")
 	for _, name := range []string{"b", "c"} { // c requests the next epoch and stops before a replies
 		if err := c.nodes[name].group.Fence.Grant(epoch+1, "c", wal.SyncSet{Version: 1}); err != nil {
@@ -27,16 +27,16 @@ func testGrantedToALoser(t *testing.T) {
 	}
 	c.start("a")
 	c.promote("a") // needs no peer, since a was the active and k = 0
-	if now := c.nodes["a"].promised(); now != epoch+1 {
+	if now := c.nodes["a"].fenceEpoch(); now != epoch+1 {
 		t.Fatalf("epoch %d after %d: not the one that b has granted c", now, epoch)
 	}
 	c.start("b", "c")
-	c.settled("a")
+	c.waitSettled("a")
 	if f := c.nodes["b"].group.Fence; f.Holder() != "a" || f.Epoch() != epoch+1 {
 		t.Fatalf("b obeys %d of %s", f.Epoch(), f.Holder())
 	}
 	c.nodes["a"].mustSet("after")
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
 		if alarms := c.nodes["a"].alarmList(); len(alarms) > 0 {
 			return fmt.Errorf("all obey a, and the alarms are %q", alarms)

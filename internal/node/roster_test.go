@@ -16,27 +16,27 @@ import (
 // withWitness runs data nodes and the witness w, with a as the active.
 func withWitness(t *testing.T, tune func(name string, o *Options), data ...string) (*cluster, *member) {
 	t.Helper()
-	c := witnessed(t, 1, tune, data...)
+	c := newWitnessCluster(t, 1, tune, data...)
 	c.witness(vfs.NewMem())
 	c.start(data...)
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	return c, c.nodes["a"]
 }
 
 // mustRemove makes the active remove a running node.
-func (c *cluster) removed(active *member, node string) {
+func (c *cluster) mustRemove(active *member, node string) {
 	c.t.Helper()
-	out := c.forget(node)
+	out := c.detach(node)
 	until(c.t, func() error {
 		_, err := active.remove(node, false)
 		return err
 	})
-	_ = soon(c.t, out.ended, "the end of a removed node")
+	_ = mustReceive(c.t, out.ended, "the end of a removed node")
 }
 
 // expectRefusal waits until command fails with an error that contains words.
-func refuses(t *testing.T, words string, command func() error) {
+func expectRefusal(t *testing.T, words string, command func() error) {
 	t.Helper()
 	until(t, func() error {
 		if err := command(); !strings.Contains(fmt.Sprint(err), words) {
@@ -52,9 +52,9 @@ func TestPolicyFollowsRoster(t *testing.T) { bubble.Test(t, testPolicyFollowsRos
 func testPolicyFollowsRoster(t *testing.T) {
 	c, a := withWitness(t, func(_ string, o *Options) {
 		o.Sync.Policy = group.PolicyAuto
-		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: patience, Priority: map[string]int{"a": 1}[o.Name]}
+		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: waitTimeout, Priority: map[string]int{"a": 1}[o.Name]}
 	}, "a", "b", "c")
-	c.removed(a, "c") // b could take over only by shrink
+	c.mustRemove(a, "c") // b could take over only by shrink
 	c.stop("b")
 	a.mustSet("alone")
 	if k := a.token().Sync.K; k != 0 {
@@ -85,7 +85,7 @@ func testDeadStandbyBlocks(t *testing.T) {
 		}
 		return nil
 	})
-	refuses(t, "replctl promote a --sync 0", remove)
+	expectRefusal(t, "replctl promote a --sync 0", remove)
 	if _, err := a.promote(admin.PromoteRequest{Sync: new(0)}); err != nil {
 		t.Fatal(err)
 	}
@@ -94,13 +94,13 @@ func testDeadStandbyBlocks(t *testing.T) {
 }
 
 // A data node that sync.members excludes gets its vote without entering the sync set.
-func TestJoinBesideSyncSet(t *testing.T) { bubble.Test(t, testJoinBesideSyncSet) }
-func testJoinBesideSyncSet(t *testing.T) {
+func TestJoinOutsideSyncSet(t *testing.T) { bubble.Test(t, testJoinOutsideSyncSet) }
+func testJoinOutsideSyncSet(t *testing.T) {
 	c, a := withWitness(t, func(_ string, o *Options) { o.Sync.Members = []string{"a", "b"} }, "a", "b", "c")
-	c.removed(a, "c")
+	c.mustRemove(a, "c")
 	c.disks["c"] = vfs.NewMem()
 	c.start("c")
-	if r, err := a.add("c"); err != nil || fmt.Sprint(r.Sync.Members, a.rule().Members) != "[b] [b]" {
-		t.Fatalf("added: %+v, %v; in force is %s", r, err, a.rule())
+	if r, err := a.add("c"); err != nil || fmt.Sprint(r.Sync.Members, a.currentSyncSet().Members) != "[b] [b]" {
+		t.Fatalf("added: %+v, %v; in force is %s", r, err, a.currentSyncSet())
 	}
 }

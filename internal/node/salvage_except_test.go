@@ -14,16 +14,16 @@ import (
 // salvages twice. Salvage must report conflicts and leave the recovered keys a, b and text alone.
 func checkExceptedSalvage(t *testing.T, except string, conflicts uint64, suffix func(*member)) {
 	bubble.Test(t, func(t *testing.T) {
-		nodes := three(t, laggedC)
+		nodes := startThreeNodes(t, laggedC)
 		active, lagged := nodes.nodes["a"], nodes.nodes["c"]
 		active.mustSet("text")
 		active.salvageLines("hset a f 200; hset b f 300; hset moment f 1")
 		suffix(active)
-		nodes.settled("a")
+		nodes.waitSettled("a")
 		_, err := lagged.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
-		errorless(t, err)
+		requireNoError(t, err)
 		saved, err := lagged.api().Diverged(t.Context())
-		errorless(t, err)
+		requireNoError(t, err)
 		req := admin.SalvageRequest{Name: saved[0].Name, Except: except, Apply: true}
 		for range 2 {
 			if r := lagged.salvage(t, req); r.Conflicts != conflicts {
@@ -38,20 +38,20 @@ func checkExceptedSalvage(t *testing.T, except string, conflicts uint64, suffix 
 				t.Errorf("text holds %q", got)
 			}
 		}
-		nodes.settled("c")
+		nodes.waitSettled("c")
 	})
 }
 
 // The deletion that follows a mistaken EXPIRE is part of the mistake.
 func TestSalvageExceptedExpire(t *testing.T) {
 	checkExceptedSalvage(t, "SET text", 1, func(m *member) {
-		errorless(m.t, m.write(func(x *kv.Txn) error {
+		requireNoError(m.t, m.write(func(x *kv.Txn) error {
 			_, err := x.SetExpire([]byte("text"), x.Now().UnixMilli()+1)
 			return err
 		}))
 		time.Sleep(10 * time.Millisecond)
-		errorless(m.t, m.write(func(x *kv.Txn) error {
-			_, err := x.DropDue([]byte("text"))
+		requireNoError(m.t, m.write(func(x *kv.Txn) error {
+			_, err := x.DeleteIfExpired([]byte("text"))
 			return err
 		}))
 	})
@@ -74,7 +74,7 @@ func TestSalvageExceptedSecondRename(t *testing.T) {
 // A transaction that renames a key and writes it again has no deletion in its record.
 func TestSalvageExceptedRotation(t *testing.T) {
 	checkExceptedSalvage(t, "SET b", 1, func(m *member) {
-		errorless(m.t, m.write(func(x *kv.Txn) error {
+		requireNoError(m.t, m.write(func(x *kv.Txn) error {
 			return errors.Join(x.Rename([]byte("a"), []byte("b")), x.Set([]byte("a"), []byte("new"), 0))
 		}))
 	})

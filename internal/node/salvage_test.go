@@ -17,14 +17,14 @@ func (m *member) salvageLines(lines string) {
 		case len(w) == 0:
 		case w[0] == "hset":
 			n, err := strconv.Atoi(w[3])
-			errorless(m.t, err)
-			m.hset(w[1], many(w[2], n)...)
+			requireNoError(m.t, err)
+			m.hset(w[1], fieldNames(w[2], n)...)
 		case w[0] == "rename":
-			errorless(m.t, m.write(func(x *kv.Txn) error { return x.Rename([]byte(w[1]), []byte(w[2])) }))
+			requireNoError(m.t, m.write(func(x *kv.Txn) error { return x.Rename([]byte(w[1]), []byte(w[2])) }))
 		case w[0] == "del":
 			m.del(m.t, w[1])
 		default:
-			errorless(m.t, m.write((*kv.Txn).Clear))
+			requireNoError(m.t, m.write((*kv.Txn).Clear))
 		}
 	}
 }
@@ -55,15 +55,15 @@ func TestSalvageWholeKeys(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				nodes := three(t, laggedC)
+				nodes := startThreeNodes(t, laggedC)
 				nodes.nodes["a"].salvageLines("hset a f 200; hset b f 300; hset s f 3; hset moment f 1;" + c.suffix)
-				nodes.settled("a")
+				nodes.waitSettled("a")
 				n := nodes.nodes["c"]
 				_, err := n.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
-				errorless(t, err)
+				requireNoError(t, err)
 				n.salvageLines(c.since)
 				saved, err := n.api().Diverged(t.Context())
-				errorless(t, err)
+				requireNoError(t, err)
 				for range 2 {
 					r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Keys: c.keys, Except: c.except, Apply: true})
 					if r.Conflicts != c.conflicts {
@@ -75,8 +75,8 @@ func TestSalvageWholeKeys(t *testing.T) {
 						}
 					}
 				}
-				nodes.settled("c")
-				if v, err := n.verified(t.Context()); err != nil || !v.OK {
+				nodes.waitSettled("c")
+				if v, err := n.compareDigests(t.Context()); err != nil || !v.OK {
 					t.Errorf("verify: %v, %v", v.Notes, err)
 				}
 			})

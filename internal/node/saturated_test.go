@@ -25,7 +25,7 @@ type narrowLink struct {
 // delay queues n bytes and returns the time until they arrive.
 func (l *narrowLink) delay(n int) (in time.Duration) {
 	if !l.on.Load() {
-		return nearby(n)
+		return lanDelay(n)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -36,7 +36,7 @@ func (l *narrowLink) delay(n int) (in time.Duration) {
 		l.waited.Add(int64(n))
 	}
 	l.free = l.free.Add(time.Duration(n) * time.Second / time.Duration(l.speed))
-	return in + nearby(n)
+	return in + lanDelay(n)
 }
 
 // Heartbeats on a separate address are unaffected when the sessions saturate their link for
@@ -52,8 +52,8 @@ func testHeartbeatsBesideASaturatedLink(t *testing.T) {
 	c, data := twoNetworks(t, nil)
 	data.delay = wire.delay
 	c.start()
-	active := c.elected(0)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSettled(active)
 	a := c.nodes[active].group
 	epoch := c.nodes[active].epoch()
 	until(t, func() error {
@@ -81,7 +81,7 @@ func testHeartbeatsBesideASaturatedLink(t *testing.T) {
 	acks, last := 0, a.Lease.Until()
 	until(t, func() error {
 		for _, n := range c.names {
-			if s := c.nodes[n].group.Voter.Silent(); len(s) > 0 {
+			if s := c.nodes[n].group.Voter.Suspects(); len(s) > 0 {
 				t.Fatalf("%s suspects %v beside a saturated link", n, s)
 			}
 		}

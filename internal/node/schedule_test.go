@@ -40,7 +40,7 @@ func (m *member) outcome(since uint64) (text string) {
 // A scheduled switchover survives a restart, shows in the status, and runs when it is due.
 func TestScheduledSwitchover(t *testing.T) { bubble.Test(t, testScheduledSwitchover) }
 func testScheduledSwitchover(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	c.nodes["b"].mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour), Reason: "kernel"}) // Any node forwards the request to the active.
 	old := c.nodes["a"]
 	planned := *old.group.Schedule.Get()
@@ -63,7 +63,7 @@ func testScheduledSwitchover(t *testing.T) {
 	if why := a.outcome(0); !strings.Contains(why, "c is active in epoch") {
 		t.Fatal(why)
 	}
-	c.settled("c")
+	c.waitSettled("c")
 	if s := a.group.Schedule.Get(); s != nil || durable.Exists(a.o.FS, a.file(switchover.ScheduleFile)) {
 		t.Fatalf("it is still planned: %+v", s)
 	}
@@ -82,9 +82,9 @@ func (m *member) mustSchedule(t *testing.T, req admin.SwitchoverRequest) {
 
 // Scheduling and canceling are idempotent, a second schedule is refused, and a cancellation
 // survives a restart.
-func TestScheduleIsOne(t *testing.T) { bubble.Test(t, testScheduleIsOne) }
-func testScheduleIsOne(t *testing.T) {
-	c := three(t, nil)
+func TestScheduleIsIdempotent(t *testing.T) { bubble.Test(t, testScheduleIsIdempotent) }
+func testScheduleIsIdempotent(t *testing.T) {
+	c := startThreeNodes(t, nil)
 	a, b := c.nodes["a"], c.nodes["b"]
 	at := time.Now().Add(time.Hour)
 	a.mustSchedule(t, admin.SwitchoverRequest{To: "b", At: at})
@@ -121,9 +121,9 @@ func testScheduleIsOne(t *testing.T) {
 
 // A schedule is dropped if the active changes or its time passes while the node is down, so that no
 // switchover happens unexpectedly.
-func TestScheduleIsOff(t *testing.T) { bubble.Test(t, testScheduleIsOff) }
-func testScheduleIsOff(t *testing.T) {
-	c := three(t, nil)
+func TestScheduleBecomesVoid(t *testing.T) { bubble.Test(t, testScheduleBecomesVoid) }
+func testScheduleBecomesVoid(t *testing.T) {
+	c := startThreeNodes(t, nil)
 	a := c.nodes["a"]
 	a.mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour)})
 	before := a.events.Last()
@@ -131,10 +131,10 @@ func testScheduleIsOff(t *testing.T) {
 	if why := a.outcome(before); !strings.Contains(why, "b holds epoch") {
 		t.Fatal(why)
 	}
-	c.settled("b")
+	c.waitSettled("b")
 	b := c.nodes["b"]
 	c.stop("b")
-	text, err := json.Marshal(admin.Scheduled{At: time.Now().Add(-2 * switchover.ScheduleGrace), To: "c"})
+	text, err := json.Marshal(admin.ScheduledSwitchover{At: time.Now().Add(-2 * switchover.ScheduleGrace), To: "c"})
 	if err == nil {
 		err = durable.ReplaceFile(b.o.FS, b.file(switchover.ScheduleFile), text)
 	}
@@ -156,9 +156,9 @@ func testScheduleIsOff(t *testing.T) {
 func TestScheduleWaits(t *testing.T) { bubble.Test(t, testScheduleWaits) }
 func testScheduleWaits(t *testing.T) {
 	asked := filepath.Join(t.TempDir(), "asked")
-	c := three(t, func(name string, o *Options) {
+	c := startThreeNodes(t, func(name string, o *Options) {
 		if name == "b" { // refuses the first time
-			o.Hooks = hooks.Options{PrePromote: []string{"/bin/sh", "-c", "test -e " + asked + " || { touch " + asked + "; false; }"}, Timeout: patience}
+			o.Hooks = hooks.Options{PrePromote: []string{"/bin/sh", "-c", "test -e " + asked + " || { touch " + asked + "; false; }"}, Timeout: waitTimeout}
 		}
 	})
 	a := c.nodes["a"]
@@ -169,5 +169,5 @@ func testScheduleWaits(t *testing.T) {
 	if !durable.Exists(vfs.Default, asked) {
 		t.Fatal("the hook was not asked")
 	}
-	c.settled("b")
+	c.waitSettled("b")
 }

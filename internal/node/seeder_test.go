@@ -25,10 +25,10 @@ import (
 
 // newSeedingCluster returns an archiving cluster with short logs, a backup and later writes. Node c
 // is stopped with an empty disk, ready to be seeded from the archive.
-func seeded(t *testing.T, store archive.Store, more func(name string, o *Options)) *cluster {
+func newSeedingCluster(t *testing.T, store archive.Store, more func(name string, o *Options)) *cluster {
 	t.Helper()
-	c := three(t, func(name string, o *Options) {
-		small(128<<10)(name, o)
+	c := startThreeNodes(t, func(name string, o *Options) {
+		withSmallLog(128<<10)(name, o)
 		o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
 		if more != nil {
 			more(name, o)
@@ -48,7 +48,7 @@ func seeded(t *testing.T, store archive.Store, more func(name string, o *Options
 	})
 	c.stop("c")
 	c.disks["c"] = vfs.NewMem()
-	a.archivedUpTo(t, a.logEnd().LSN)
+	a.waitArchived(t, a.logEnd().LSN)
 	return c
 }
 
@@ -59,11 +59,11 @@ func (m *member) fillArchived(t *testing.T, bytes int64) {
 	const step = 64 << 10
 	for range bytes / step {
 		m.fill(step)
-		m.archivedUpTo(t, m.logEnd().LSN)
+		m.waitArchived(t, m.logEnd().LSN)
 	}
 }
 
-func folder(t *testing.T) (archive.Store, string) {
+func newDirStore(t *testing.T) (archive.Store, string) {
 	t.Helper()
 	dir := t.TempDir()
 	s, err := archive.OpenStore("file://" + dir)
@@ -75,11 +75,11 @@ func folder(t *testing.T) (archive.Store, string) {
 
 // waitSeeded waits until c follows the active as a voter with an equal state, and returns how it
 // was seeded.
-func (c *cluster) seedOf(t *testing.T, active string) admin.SeedStatus {
+func (c *cluster) waitSeeded(t *testing.T, active string) admin.SeedStatus {
 	t.Helper()
 	c.nodes[active].mustSet("after the seeding")
-	c.settled(active)
-	c.nodes[active].equal(t)
+	c.waitSettled(active)
+	c.nodes[active].expectReplicasEqual(t)
 	s := c.nodes["c"].nodeStatus().Seed
 	if s == nil || s.Running {
 		t.Fatalf("seed of c: %+v", s)
@@ -91,10 +91,10 @@ func (c *cluster) seedOf(t *testing.T, active string) admin.SeedStatus {
 // active. It counts only once it has caught up (R11).
 func TestSeedFromArchive(t *testing.T) { bubble.Test(t, testSeedFromArchive) }
 func testSeedFromArchive(t *testing.T) {
-	store, _ := folder(t)
-	c := seeded(t, store, nil)
+	store, _ := newDirStore(t)
+	c := newSeedingCluster(t, store, nil)
 	c.start("c")
-	s := c.seedOf(t, "a")
+	s := c.waitSeeded(t, "a")
 	if s.From != "archive" || s.Snapshot == "" || s.Archived <= s.Position.LSN || s.Note != "" {
 		t.Fatalf("seed %+v", s)
 	}
@@ -105,7 +105,7 @@ func testSeedFromArchive(t *testing.T) {
 	c.stop("c")
 	c.start("c")
 	c.nodes["a"].mustSet("and on")
-	c.settled("a")
+	c.waitSettled("a")
 	if s := c.nodes["c"].nodeStatus().Seed; s != nil {
 		t.Errorf("seeded again: %+v", s)
 	}
@@ -113,13 +113,13 @@ func testSeedFromArchive(t *testing.T) {
 
 // If the archive is unusable, the active seeds the standby and the status shows why.
 func TestSeedFallsBack(t *testing.T) {
-	remove := func(folder string) func(t *testing.T, dir string, f *faulty) {
-		return func(t *testing.T, dir string, _ *faulty) {
+	remove := func(folder string) func(t *testing.T, dir string, f *faultyStore) {
+		return func(t *testing.T, dir string, _ *faultyStore) {
 			until(t, func() error { return os.RemoveAll(filepath.Join(dir, "shop", "default", folder)) }) // the archiver may be writing there
 		}
 	}
-	each := func(folder string, change func(b []byte) []byte) func(t *testing.T, dir string, f *faulty) {
-		return func(t *testing.T, dir string, _ *faulty) {
+	each := func(folder string, change func(b []byte) []byte) func(t *testing.T, dir string, f *faultyStore) {
+		return func(t *testing.T, dir string, _ *faultyStore) {
 			err := filepath.Walk(filepath.Join(dir, "shop", "default", folder), func(path string, i os.FileInfo, err error) error {
 				if err != nil || i.IsDir() {
 					return err
@@ -143,7 +143,7 @@ func TestSeedFallsBack(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name, from, says string
-		harm             func(t *testing.T, dir string, f *faulty)
+		harm             func(t *testing.T, dir string, f *faultyStore)
 	}{
 		{"no archive", "a", "there is no archive of cluster shop", remove("")},
 		{"no backup", "a", "there is no backup of shop", remove("backups")},
@@ -152,15 +152,15 @@ func TestSeedFallsBack(t *testing.T) {
 		{"damaged manifest", "a", "checksum does not match", each("backups", flip)},
 		{"no log", "a", "the active's log starts after LSN|gap in the archived log", remove("log")},
 		{"damaged log", "a", "the archived log was usable only up to LSN", each("log", flip)},
-		{"out of order", "a", "out of order", func(_ *testing.T, _ string, f *faulty) { f.down.Store(true) }},
+		{"out of order", "a", "out of order", func(_ *testing.T, _ string, f *faultyStore) { f.down.Store(true) }},
 	} {
 		bubble.Run(t, tc.name, func(t *testing.T) {
-			store, dir := folder(t)
-			f := &faulty{Store: store}
-			c := seeded(t, f, nil)
+			store, dir := newDirStore(t)
+			f := &faultyStore{Store: store}
+			c := newSeedingCluster(t, f, nil)
 			tc.harm(t, dir, f)
 			c.start("c")
-			s := c.seedOf(t, "a")
+			s := c.waitSeeded(t, "a")
 			if s.From != tc.from || !regexp.MustCompile(tc.says).MatchString(s.Note) {
 				t.Fatalf("seed %+v, want %q from %s", s, tc.says, tc.from)
 			}
@@ -195,10 +195,10 @@ func (s *slowStore) Get(ctx context.Context, key string) (io.ReadCloser, error) 
 // fetching completed files again.
 func TestSeedingIsInterrupted(t *testing.T) { bubble.Test(t, testSeedingIsInterrupted) }
 func testSeedingIsInterrupted(t *testing.T) {
-	store, _ := folder(t)
+	store, _ := newDirStore(t)
 	slow := &slowStore{Store: store, reached: make(chan struct{}, 1)}
 	slow.left.Store(1 << 30)
-	c := seeded(t, slow, func(_ string, o *Options) { o.Archive.CandidateWait = patience })
+	c := newSeedingCluster(t, slow, func(_ string, o *Options) { o.Archive.CandidateWait = waitTimeout })
 	ar, err := archive.Open(t.Context(), archive.Options{Store: store, Cluster: "shop"})
 	if err != nil {
 		t.Fatal(err)
@@ -239,11 +239,11 @@ func testSeedingIsInterrupted(t *testing.T) {
 		}
 		c.stop("c")
 	}
-	c.settled("a")
+	c.waitSettled("a")
 	if interrupted < 3 {
 		t.Errorf("interrupted %d times", interrupted)
 	}
-	if s := c.seedOf(t, "a"); s.From != "archive" || s.Note != "" {
+	if s := c.waitSeeded(t, "a"); s.From != "archive" || s.Note != "" {
 		t.Fatalf("seed %+v", s)
 	}
 	if n := slow.reads.Load(); n < files || n > 3*files {
@@ -256,7 +256,7 @@ func testSeedingIsInterrupted(t *testing.T) {
 func TestSeedOfAnotherHistory(t *testing.T) {
 	for _, applied := range []bool{false, true} { // whether the backup is after the divergence
 		bubble.Run(t, fmt.Sprintf("backup=%t", applied), func(t *testing.T) {
-			store, _ := folder(t)
+			store, _ := newDirStore(t)
 			c := newCluster(t, 0, func(name string, o *Options) {
 				if name != "b" {
 					o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
@@ -264,12 +264,12 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 			}, "a", "b", "c")
 			c.start()
 			c.promote("a")
-			c.settled("a")
+			c.waitSettled("a")
 			c.stop("c")
 			c.disks["c"] = vfs.NewMem()
 			a := c.nodes["a"]
 			a.load(t, 300)
-			c.settled("a")
+			c.waitSettled("a")
 			if !applied {
 				a.backup(t)
 			}
@@ -278,7 +278,7 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 			if applied {
 				a.backup(t)
 			}
-			a.archivedUpTo(t, a.logEnd().LSN)
+			a.waitArchived(t, a.logEnd().LSN)
 			c.stop("a")
 			c.start("b")
 			b := c.nodes["b"]
@@ -288,7 +288,7 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 			})
 			b.mustSet("of b")
 			c.start("c")
-			s := c.seedOf2(t, "b")
+			s := c.waitSeededDegraded(t, "b")
 			n := c.nodes["c"]
 			if got := n.get("given up") + n.get("of b"); got != "of b" {
 				t.Errorf("c has %q", got)
@@ -308,12 +308,12 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 }
 
 // waitSeededDegraded is like waitSeeded, for a cluster with one node down.
-func (c *cluster) seedOf2(t *testing.T, active string) admin.SeedStatus {
+func (c *cluster) waitSeededDegraded(t *testing.T, active string) admin.SeedStatus {
 	t.Helper()
 	until(t, func() error {
-		x, y := c.nodes[active].digestHere(t), c.nodes["c"].digestHere(t)
+		x, y := c.nodes[active].localDigest(t), c.nodes["c"].localDigest(t)
 		s := c.nodes["c"].nodeStatus().Seed
-		if x.Hash != y.Hash || s == nil || s.Running || !c.nodes["c"].votes() {
+		if x.Hash != y.Hash || s == nil || s.Running || !c.nodes["c"].isVoter() {
 			return fmt.Errorf("%+v, %+v, seed %+v", x, y, s)
 		}
 		return nil
@@ -329,9 +329,9 @@ func TestReseedFromArchive(t *testing.T) {
 		budget int64 // log budget; decides whether the log reaches back to the backup
 	}{{"own log", 1 << 30}, {"archived log", 128 << 10}} {
 		bubble.Run(t, tc.name, func(t *testing.T) {
-			store, _ := folder(t)
-			c := three(t, func(name string, o *Options) {
-				small(tc.budget)(name, o)
+			store, _ := newDirStore(t)
+			c := startThreeNodes(t, func(name string, o *Options) {
+				withSmallLog(tc.budget)(name, o)
 				o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
 			})
 			a := c.nodes["a"]
@@ -339,12 +339,12 @@ func TestReseedFromArchive(t *testing.T) {
 			a.backup(t)
 			a.mustPut(t, "m000001", "changed")
 			a.fillArchived(t, 512<<10)
-			c.settled("a")
-			a.archivedUpTo(t, a.logEnd().LSN)
+			c.waitSettled("a")
+			a.waitArchived(t, a.logEnd().LSN)
 			c.stop("b")
-			c.plant("b", "\x01m000777", "\x00\x00planted")
+			c.tamperRow("b", "\x01m000777", "\x00\x00planted")
 			c.start("b")
-			c.settled("a")
+			c.waitSettled("a")
 			b := c.nodes["b"]
 			end := b.logEnd()
 			r := b.reseed(t, admin.ReseedRequest{Archive: true, Only: true})
@@ -354,10 +354,10 @@ func TestReseedFromArchive(t *testing.T) {
 			if tc.budget < 1<<30 && b.logStart().LSN <= r.Position.LSN-1 && b.logStart().LSN == 0 {
 				t.Errorf("the log was not trimmed: %s", b.logStart())
 			}
-			if !b.votes() || b.logEnd().LSN < end.LSN {
-				t.Errorf("voter %t, log to %s, was %s", b.votes(), b.logEnd(), end)
+			if !b.isVoter() || b.logEnd().LSN < end.LSN {
+				t.Errorf("voter %t, log to %s, was %s", b.isVoter(), b.logEnd(), end)
 			}
-			a.equal(t)
+			a.expectReplicasEqual(t)
 			if got := b.get("m000777") + b.get("m000001"); got != "m000777changed" {
 				t.Errorf("b has %q", got)
 			}
@@ -370,7 +370,7 @@ func TestReseedFromArchive(t *testing.T) {
 
 func (m *member) reseed(t *testing.T, req admin.ReseedRequest) admin.ReseedResult {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	r, err := m.api().Reseed(ctx, req, ignore)
 	if err != nil {
@@ -383,8 +383,8 @@ func (m *member) reseed(t *testing.T, req admin.ReseedRequest) admin.ReseedResul
 // if the archive was required. Only a running standby can be reseeded.
 func TestReseedRefusedOrFromActive(t *testing.T) { bubble.Test(t, testReseedRefusedOrFromActive) }
 func testReseedRefusedOrFromActive(t *testing.T) {
-	store, dir := folder(t)
-	c := three(t, func(name string, o *Options) {
+	store, dir := newDirStore(t)
+	c := startThreeNodes(t, func(name string, o *Options) {
 		if name != "c" {
 			o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
 		}
@@ -392,8 +392,8 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	a, b := c.nodes["a"], c.nodes["b"]
 	a.load(t, 500)
 	a.backup(t)
-	c.settled("a")
-	a.equal(t) // b must know that the backup is committed, or it would not read it
+	c.waitSettled("a")
+	a.expectReplicasEqual(t) // b must know that the backup is committed, or it would not read it
 	matches, err := filepath.Glob(filepath.Join(dir, "shop", "default", "objects", "*", "*"))
 	if err != nil || len(matches) == 0 {
 		t.Fatal(matches, err)
@@ -404,7 +404,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 		}
 	}
 	try := func(n *member, req admin.ReseedRequest) error {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		_, err := n.api().Reseed(ctx, req, ignore)
 		return err
@@ -418,7 +418,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	if err := try(a, admin.ReseedRequest{Node: "b", Archive: true, Only: true}); !refused(err) || !strings.Contains(err.Error(), "damaged") {
 		t.Fatalf("a damaged archive: %v", err)
 	}
-	if lacks, now := b.stateTrouble(), b.applied(); lacks != "" || now.LSN < before.LSN { // it goes on applying
+	if lacks, now := b.stateMissingReason(), b.applied(); lacks != "" || now.LSN < before.LSN { // it goes on applying
 		t.Errorf("a refused reseed changed the state: applied %s, was %s, lacks %q", now, before, lacks)
 	}
 	if durable.Exists(c.disks["b"], "data/groups/default/"+"incoming.backup") {
@@ -441,22 +441,22 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	if r.From != "a" || !strings.Contains(r.Note, "damaged") {
 		t.Fatalf("%+v", r)
 	}
-	a.equal(t)
+	a.expectReplicasEqual(t)
 }
 
 // A reseed does not advance a lagged standby beyond its delay.
 func TestReseedOfLagged(t *testing.T) { bubble.Test(t, testReseedOfLagged) }
 func testReseedOfLagged(t *testing.T) {
-	store, _ := folder(t)
-	c := three(t, func(name string, o *Options) {
+	store, _ := newDirStore(t)
+	c := startThreeNodes(t, func(name string, o *Options) {
 		laggedC(name, o)
 		o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
 	})
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 100)
-	c.settled("a")
+	c.waitSettled("a")
 	a.backup(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if _, err := lag.api().Reseed(ctx, admin.ReseedRequest{Archive: true, Only: true}, ignore); !refused(err) {
 		t.Fatalf("a backup that is ahead of the delay: %v", err)

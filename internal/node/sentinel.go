@@ -32,14 +32,14 @@ type SentinelOptions struct {
 // another node can be promoted. After a process pause all reports are outside the window, so no
 // active is named until the peers have been queried again (P3).
 type sentinelView struct {
-	roster heardNodes
+	roster peerRoles
 	o      *Options
 }
 
 // peerRoles provides the last reported roles of all nodes.
-type heardNodes interface {
-	Me() peers.Profile
-	All() []peers.Heard
+type peerRoles interface {
+	Local() peers.Profile
+	All() []peers.TimedProfile
 	Window() time.Duration
 	Changed() <-chan struct{}
 }
@@ -49,59 +49,59 @@ var _ sentinel.View = sentinelView{}
 // Changed implements sentinel.View.
 func (v sentinelView) Changed() <-chan struct{} { return v.roster.Changed() }
 
-// Picture implements sentinel.View.
-func (v sentinelView) Picture() sentinel.Picture {
-	me, others := v.roster.Me(), v.roster.All()
-	p := sentinel.Picture{Voters: len(v.o.Others()) + 1, Heard: 1, Epoch: uint64(me.Epoch), Self: endpoint(me, 0, false)}
+// Topology implements sentinel.View.
+func (v sentinelView) Topology() sentinel.Topology {
+	me, others := v.roster.Local(), v.roster.All()
+	p := sentinel.Topology{Voters: len(v.o.Others()) + 1, ReachableVoters: 1, Epoch: uint64(me.Epoch), Self: sentinelInstance(me, 0, false)}
 	present := v.o.PeerNames()
-	others = slices.DeleteFunc(slices.Clone(others), func(h peers.Heard) bool { return !slices.Contains(present, h.Node) })
+	others = slices.DeleteFunc(slices.Clone(others), func(h peers.TimedProfile) bool { return !slices.Contains(present, h.Node) })
 	fresh := []peers.Profile{me}
 	for _, h := range others {
-		silent := time.Since(h.Asked)
+		silent := time.Since(h.RequestedAt)
 		down := silent > v.roster.Window()
 		if h.Sentinel != "" {
-			p.Peers = append(p.Peers, endpoint(h.Profile, silent, down))
+			p.Peers = append(p.Peers, sentinelInstance(h.Profile, silent, down))
 		}
 		if !down {
-			p.Heard++
+			p.ReachableVoters++
 			fresh = append(fresh, h.Profile)
 			p.Epoch = max(p.Epoch, uint64(h.Epoch))
 		}
 	}
-	p.Live = 2*p.Heard > p.Voters
+	p.HasQuorum = 2*p.ReachableVoters > p.Voters
 	holder := ""
 	for _, m := range fresh {
 		if uint64(m.Epoch) == p.Epoch && m.Holder != "" {
 			holder = m.Holder
 		}
 		if uint64(m.Epoch) == p.Epoch && m.Open && !m.Lapsed {
-			p.Active, p.Open, p.Stuck = v.reach(m), true, m.Stuck
+			p.Active, p.Writable, p.FailoverBlocker = v.clientInstance(m), true, m.FailoverBlocker
 		}
 	}
-	if !p.Open && holder != "" {
+	if !p.Writable && holder != "" {
 		p.Active = sentinel.Instance{Node: holder, Addr: v.clientAddr(holder, others), Down: true}
 	}
 	for _, h := range others {
-		if i, ok := v.readable(h, &p); ok {
-			p.Reads = append(p.Reads, i)
+		if i, ok := v.readReplica(h, &p); ok {
+			p.ReadReplicas = append(p.ReadReplicas, i)
 		}
 	}
-	if i, ok := v.readable(peers.Heard{Profile: me, Asked: time.Now()}, &p); ok {
-		p.Reads = append(p.Reads, i)
+	if i, ok := v.readReplica(peers.TimedProfile{Profile: me, RequestedAt: time.Now()}, &p); ok {
+		p.ReadReplicas = append(p.ReadReplicas, i)
 	}
 	return p
 }
 
 // readReplica returns the instance for h and reports whether it is a hot standby that serves reads.
 // One that is unreachable or in another epoch stays listed as down.
-func (v sentinelView) readable(h peers.Heard, p *sentinel.Picture) (sentinel.Instance, bool) {
-	i := v.reach(h.Profile)
-	i.Silent = time.Since(h.Asked)
-	i.Down = i.Silent > v.roster.Window() || !h.Linked || uint64(h.Epoch) != p.Epoch
+func (v sentinelView) readReplica(h peers.TimedProfile, p *sentinel.Topology) (sentinel.Instance, bool) {
+	i := v.clientInstance(h.Profile)
+	i.SinceLastSeen = time.Since(h.RequestedAt)
+	i.Down = i.SinceLastSeen > v.roster.Window() || !h.Linked || uint64(h.Epoch) != p.Epoch
 	return i, h.Mode == string(group.ModeHot) && h.Reads && h.Node != p.Active.Node && i.Addr != ""
 }
 
-func (v sentinelView) reach(m peers.Profile) sentinel.Instance {
+func (v sentinelView) clientInstance(m peers.Profile) sentinel.Instance {
 	addr := m.Client
 	if addr == "" {
 		addr = v.o.ClientAddr(m.Node)
@@ -110,7 +110,7 @@ func (v sentinelView) reach(m peers.Profile) sentinel.Instance {
 }
 
 // clientAddr returns the last known client address of an unreachable node.
-func (v sentinelView) clientAddr(node string, others []peers.Heard) string {
+func (v sentinelView) clientAddr(node string, others []peers.TimedProfile) string {
 	for _, h := range others {
 		if h.Node == node && h.Client != "" {
 			return tcpAddr(h.Client)
@@ -119,8 +119,8 @@ func (v sentinelView) clientAddr(node string, others []peers.Heard) string {
 	return tcpAddr(v.o.ClientAddr(node))
 }
 
-func endpoint(m peers.Profile, silent time.Duration, down bool) sentinel.Instance {
-	return sentinel.Instance{Node: m.Node, Addr: m.Sentinel, RunID: m.Incarnation, Silent: silent, Down: down}
+func sentinelInstance(m peers.Profile, silent time.Duration, down bool) sentinel.Instance {
+	return sentinel.Instance{Node: m.Node, Addr: m.Sentinel, RunID: m.Incarnation, SinceLastSeen: silent, Down: down}
 }
 
 // tcpAddr returns addr if it is a host:port and "" otherwise, because Sentinel clients cannot dial
@@ -150,35 +150,35 @@ func (o *SentinelOptions) failover(node string, api admin.Handler) func(context.
 	}
 }
 
-// guide is the Sentinel API of a node, a witness, or all groups of a process.
-type guide struct {
-	sentinel *sentinel.Server
-	guiding  group.Part
+// sentinelService is the Sentinel API of a node, a witness, or all groups of a process.
+type sentinelService struct {
+	sentinel     *sentinel.Server
+	sentinelTask group.Task
 }
 
 // open registers the group with a Sentinel server: the shared one if the process hosts several
 // groups, or else a new one.
-func (g *guide) open(o *Options, roster *peers.Roster, renew func(), api admin.Handler, notes *admit.Notes, logger *slog.Logger) (err error) {
+func (g *sentinelService) open(o *Options, roster *peers.Roster, renew func(), api admin.Handler, limiter *admit.LogLimiter, logger *slog.Logger) (err error) {
 	s := o.Sentinel
-	if o.Among != nil {
-		g.sentinel = o.Among.sentinel
+	if o.Groups != nil {
+		g.sentinel = o.Groups.sentinel
 	} else {
-		g.sentinel, err = sentinel.New(sentinel.Options{Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roster.Window(), Files: o.Files, Notes: notes, Logger: logger})
+		g.sentinel, err = sentinel.New(sentinel.Options{Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roster.Window(), Files: o.Files, LogLimiter: limiter, Logger: logger})
 		if err != nil {
 			return err
 		}
-		g.guiding.End = g.sentinel.Close
+		g.sentinelTask.End = g.sentinel.Close
 	}
-	told := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Bell: o.Bell(), Renew: renew, Failover: s.failover(o.Name, api)}
-	if o.Among == nil {
-		g.sentinel.Watch(told) // for clients that connect before Run
+	watched := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Activity: o.Activity(), Refresh: renew, Failover: s.failover(o.Name, api)}
+	if o.Groups == nil {
+		g.sentinel.Watch(watched) // for clients that connect before Run
 	}
-	g.guiding.Name, g.guiding.Run = "sentinel", func(ctx context.Context) error { return g.sentinel.Watch(told)(ctx) }
+	g.sentinelTask.Name, g.sentinelTask.Run = "sentinel", func(ctx context.Context) error { return g.sentinel.Watch(watched)(ctx) }
 	return nil
 }
 
 // ServeSentinel serves the Sentinel API on l until the node stops.
-func (g *guide) ServeSentinel(l net.Listener) error {
+func (g *sentinelService) ServeSentinel(l net.Listener) error {
 	err := g.sentinel.Serve(l)
 	if errors.Is(err, sentinel.ErrClosed) {
 		return nil

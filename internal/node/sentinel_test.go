@@ -16,16 +16,16 @@ import (
 // Faults: W1 (the active isolated: whom the Sentinel endpoints name)
 func TestSentinelFollowsTheLease(t *testing.T) { bubble.Test(t, testSentinelFollowsTheLease) }
 func testSentinelFollowsTheLease(t *testing.T) {
-	c, f := automatic(t, func(name string, o *Options) {
-		o.Reach, o.Sentinel.Announce = name+":6379", name+":26379"
+	c, f := newAutoCluster(t, func(name string, o *Options) {
+		o.AdvertisedAddr, o.Sentinel.Announce = name+":6379", name+":26379"
 		o.Gossip = time.Second // so that its view of a majority is fresh for longer than the lease
 	})
 	c.start()
-	old := c.elected(0)
-	c.settled(old)
+	old := c.waitElected(0)
+	c.waitSettled(old)
 	view := func(n string) sentinelView { return sentinelView{c.nodes[n].group.Roster, &c.nodes[n].o} }
 	named := func(n string) string {
-		if p := view(n).Picture(); p.Live && p.Open {
+		if p := view(n).Topology(); p.HasQuorum && p.Writable {
 			return p.Active.Node
 		}
 		return ""
@@ -47,23 +47,23 @@ func testSentinelFollowsTheLease(t *testing.T) {
 	lease := c.nodes[old].group.Lease
 	until(t, func() error {
 		lived := lease.Live() // read first; an expired lease cannot return while isolated
-		p := view(old).Picture()
-		if !lived && p.Open {
+		p := view(old).Topology()
+		if !lived && p.Writable {
 			t.Fatalf("%s names %s without a lease", old, p.Active.Node)
 		}
 		if lived {
 			return errors.New("the lease lives")
 		}
-		if !p.Live {
+		if !p.HasQuorum {
 			t.Error("the view was over before the lease: this shows nothing")
 		}
 		return nil
 	})
-	next := c.elected(epoch, old)
+	next := c.waitElected(epoch, old)
 	agree(next, c.others(old)...)
 	if got := named(old); got != "" {
 		t.Fatalf("%s, cut off, names %q", old, got)
 	}
 	f.heal()
-	agree(c.elected(epoch), c.names...)
+	agree(c.waitElected(epoch), c.names...)
 }

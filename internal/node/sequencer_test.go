@@ -19,14 +19,14 @@ import (
 // fail once it is active again (R13).
 func TestWatchEndsWithEpoch(t *testing.T) { bubble.Test(t, testWatchEndsWithEpoch) }
 func testWatchEndsWithEpoch(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	w := &backend.Watcher{}
 	watched := make(chan error, 1)
 	c.nodes["a"].group.Seq.Submit(t.Context(), func(s backend.Sequence) error {
 		s.Watch(0, [][]byte{[]byte("lock")}, w) // which does not exist
 		return nil
 	}, func(_ wal.LSN, err error) { watched <- err })
-	if err := soon(t, watched, "the watch"); err != nil {
+	if err := mustReceive(t, watched, "the watch"); err != nil {
 		t.Fatal(err)
 	}
 	c.nodes["a"].mustSet("another key")
@@ -35,7 +35,7 @@ func testWatchEndsWithEpoch(t *testing.T) {
 	}
 	c.promote("b")
 	c.nodes["b"].mustSet("lock")
-	c.settled("b")
+	c.waitSettled("b")
 	c.promote("a")
 	if !w.Dirty() {
 		t.Fatal("the key came into being on b, and EXEC would go through on a")
@@ -52,7 +52,7 @@ func testUncommittedIsBounded(t *testing.T) {
 	}, "a", "b")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	a := c.nodes["a"]
 	before := a.logEnd().LSN
@@ -88,7 +88,7 @@ func testUncommittedIsBounded(t *testing.T) {
 		t.Fatalf("%d records of %d bytes are in the log, limit %d; %d writes are refused", n, size, limit, len(refused))
 	}
 	c.start("b")
-	c.settled("a")
+	c.waitSettled("a")
 	a.mustSet("after") // the queue has capacity again
 	for _, k := range unknown {
 		if a.get(k) != value {
@@ -124,7 +124,7 @@ func testExpiry(t *testing.T) {
 		}
 		return nil
 	})
-	c.settled("a")
+	c.waitSettled("a")
 	frames, err := c.nodes["b"].group.History.Frames(0, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func testExpiry(t *testing.T) {
 	if len(deleted) != 20 {
 		t.Fatalf("the standby's log deletes %d keys, want 20: %v", len(deleted), deleted)
 	}
-	if v, err := a.verified(t.Context()); err != nil || !v.OK {
+	if v, err := a.compareDigests(t.Context()); err != nil || !v.OK {
 		t.Fatalf("%+v, %v", v, err)
 	}
 }

@@ -20,21 +20,21 @@ func TestLimitedStandbyGoesLast(t *testing.T) { bubble.Test(t, testLimitedStandb
 func testLimitedStandbyGoesLast(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
 		onRaft(o)
-		electing(o)
+		withAutoFailover(o)
 		o.Failover.Priority = map[string]int{"a": 2, "b": 1}[name]
 		service := &failover.Service{Port: name != "b"}
 		o.Service = func() *failover.Service { return service }
 	}, "a", "b", "c")
 	c.start("c", "b", "a") // a dials last, so that its first survey reaches all
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	const want = "b lacks these settings of a: client port"
-	st := heirs(t, func() admin.ClusterStatus { return a.Status(t.Context(), false) }, "c", "b")
+	st := waitSuccessors(t, func() admin.ClusterStatus { return a.Status(t.Context(), false) }, "c", "b")
 	until(t, func() error {
 		for tool, got := range map[string]string{
 			"status":   fmt.Sprint(st.Alarms),
-			"doctor":   fmt.Sprint(doctor.Examine(st, nil)),
-			"sentinel": sentinelView{a.group.Roster, &a.o}.Picture().Stuck,
+			"doctor":   fmt.Sprint(doctor.Diagnose(st, nil)),
+			"sentinel": sentinelView{a.group.Roster, &a.o}.Topology().FailoverBlocker,
 		} {
 			if !strings.Contains(got, want) {
 				return fmt.Errorf("%s says %q, want %q", tool, got, want)
@@ -48,9 +48,9 @@ func testLimitedStandbyGoesLast(t *testing.T) {
 	if plan, err := a.group.Handover.Plan(""); err != nil || plan.Node != "c" {
 		t.Errorf("a switchover would choose %q (%v), want c", plan.Node, err)
 	}
-	epoch := uint64(a.promised())
+	epoch := uint64(a.fenceEpoch())
 	c.stop("a")
-	if next := c.elected(epoch); next != "c" {
+	if next := c.waitElected(epoch); next != "c" {
 		t.Errorf("%s took over, want c", next)
 	}
 }
@@ -58,8 +58,8 @@ func testLimitedStandbyGoesLast(t *testing.T) {
 // R18: status promises no failover that a witness with another list of data nodes would refuse.
 func TestWitnessWithOtherView(t *testing.T) { bubble.Test(t, testWitnessWithOtherView) }
 func testWitnessWithOtherView(t *testing.T) {
-	c := witnessed(t, 1, func(name string, o *Options) {
-		electing(o)
+	c := newWitnessCluster(t, 1, func(name string, o *Options) {
+		withAutoFailover(o)
 		o.Sync.Policy = group.PolicyShrink
 		if name == "w" {
 			o.Peers[1].Witness = true // b
@@ -67,15 +67,15 @@ func testWitnessWithOtherView(t *testing.T) {
 	}, "a", "b")
 	c.witness(vfs.NewMem())
 	c.start("a", "b")
-	if c.elected(0) == "b" {
-		c.settled("b")
+	if c.waitElected(0) == "b" {
+		c.waitSettled("b")
 		_, err := c.nodes["b"].group.API().Switchover(t.Context(), admin.SwitchoverRequest{To: "a"}, ignore)
-		errorless(t, err)
+		requireNoError(t, err)
 	}
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
 		st := c.nodes["a"].Status(t.Context(), false)
-		if !st.TakeOver.Stuck() || !strings.Contains(fmt.Sprint(st.Alarms), "does not list b as a data node") {
+		if !st.TakeOver.Blocked() || !strings.Contains(fmt.Sprint(st.Alarms), "does not list b as a data node") {
 			return fmt.Errorf("status says %+v, alarms %q", st.TakeOver, st.Alarms)
 		}
 		return nil

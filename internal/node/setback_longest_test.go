@@ -12,17 +12,17 @@ import (
 // R1, R5: after a VM rollback, the active's log has grown longer than a standby's. Whichever node
 // is promoted, the former active exits and the standby's log is continued. The test gives the
 // standby a different record at an LSN that the active writes.
-func TestSetBackLogIsTheLongest(t *testing.T) {
+func TestRolledBackLogIsTheLongest(t *testing.T) {
 	for _, candidate := range []string{"a", "b"} {
-		bubble.Run(t, candidate, func(t *testing.T) { promoteBesideSetBack(t, candidate, admin.PromoteRequest{}) })
+		bubble.Run(t, candidate, func(t *testing.T) { promoteAfterVMRollback(t, candidate, admin.PromoteRequest{}) })
 	}
-	bubble.Run(t, "a with consent", func(t *testing.T) { promoteBesideSetBack(t, "a", admin.PromoteRequest{AllowDataLoss: true}) })
+	bubble.Run(t, "a with consent", func(t *testing.T) { promoteAfterVMRollback(t, "a", admin.PromoteRequest{AllowDataLoss: true}) })
 }
 
-func promoteBesideSetBack(t *testing.T, candidate string, req admin.PromoteRequest) {
-	c := three(t, nil)
+func promoteAfterVMRollback(t *testing.T, candidate string, req admin.PromoteRequest) {
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("k")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	c.stop("c") // so that a promotion needs both a and b
 	b := c.open("b")
@@ -50,17 +50,17 @@ func promoteBesideSetBack(t *testing.T, candidate string, req admin.PromoteReque
 			return err
 		}
 	})
-	if c.forget("a"); end == nil || !strings.Contains(end.Error(), "rolled back") {
+	if c.detach("a"); end == nil || !strings.Contains(end.Error(), "rolled back") {
 		t.Fatalf("a ends with %v", end)
 	}
 	again := c.open("a")
 	if end := again.logEnd(); end.Epoch != forgotten.Epoch {
 		t.Errorf("a has begun an epoch: its log ends at %v", end)
 	}
-	errorless(t, again.Close())
+	requireNoError(t, again.Close())
 	c.start("a", "c")
 	c.promote("b")
-	c.settled("b")
+	c.waitSettled("b")
 	if at, err := c.nodes["a"].group.Log.PositionAt(forgotten.LSN); at != forgotten {
 		t.Errorf("the history has %v (%v), b had %v", at, err, forgotten)
 	}

@@ -14,21 +14,21 @@ import (
 // that the active lacks.
 //
 // Faults: H2 (an active that is set back with its memory)
-func TestActiveSetBack(t *testing.T) { bubble.Test(t, testActiveSetBack) }
-func testActiveSetBack(t *testing.T) {
-	c := three(t, nil)
+func TestActiveVMRollback(t *testing.T) { bubble.Test(t, testActiveVMRollback) }
+func testActiveVMRollback(t *testing.T) {
+	c := startThreeNodes(t, nil)
 	c.nodes["a"].mustSet("k")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	b := c.open("b")
 	forgotten := repeatLast(t, b.group.Log)
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
-	a := c.forget("a")
+	a := c.detach("a")
 	defer a.cancel()
 	c.start("b")
-	if err := soon(t, a.ended, "the end of a"); err == nil || !strings.Contains(err.Error(), "rolled back") {
+	if err := mustReceive(t, a.ended, "the end of a"); err == nil || !strings.Contains(err.Error(), "rolled back") {
 		t.Fatalf("a ends with %v", err)
 	}
 	c.start("a")
@@ -36,7 +36,7 @@ func testActiveSetBack(t *testing.T) {
 		t.Error("the log of a counts still")
 	}
 	c.promote("c")
-	c.settled("c")
+	c.waitSettled("c")
 	if at, err := c.nodes["a"].group.Log.PositionAt(forgotten.LSN); at != forgotten {
 		t.Errorf("the history has %v (%v), b had %v", at, err, forgotten)
 	}

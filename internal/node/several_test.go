@@ -12,7 +12,7 @@ import (
 
 // A multi-key read sees one consistent snapshot despite concurrent commits, and later reads see
 // nothing older (R14).
-func TestSeveralKeysOfOneMoment(t *testing.T) {
+func TestMultiKeyReadIsAtomic(t *testing.T) {
 	realClocks(t)
 	c := newCluster(t, 0, nil, "a")
 	c.start()

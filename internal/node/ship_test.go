@@ -20,7 +20,7 @@ import (
 // and ignores the archive (R1, R2, R11).
 func TestLogShipping(t *testing.T) { bubble.Test(t, testLogShipping) }
 func testLogShipping(t *testing.T) {
-	c, dir := archived(t, nil)
+	c, dir := newArchivingCluster(t, nil)
 	a := c.nodes["a"]
 	for i := range 50 {
 		a.mustSet(fmt.Sprintf("k%02d", i))
@@ -30,14 +30,14 @@ func testLogShipping(t *testing.T) {
 	veto := filepath.Join(t.TempDir(), "veto")
 	dr := newCluster(t, 0, func(_ string, o *Options) {
 		o.Hooks.PrePromote = []string{"/bin/sh", "-c", "echo asked; test ! -e " + veto}
-		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	same := func() {
 		t.Helper()
 		until(t, func() error {
 			a.mustSet("tick") // keeps the log going, so that its end is archived
-			x, y := a.digestHere(t), dr.nodes["z"].digestHere(t)
+			x, y := a.localDigest(t), dr.nodes["z"].localDigest(t)
 			if x.Hash != y.Hash {
 				return fmt.Errorf("the shipped state is %+v, the active's %+v: %s", y, x, dr)
 			}
@@ -57,7 +57,7 @@ func testLogShipping(t *testing.T) {
 	if s.Role != admin.RoleStandby || s.Link != "archive" || z.logStart().LSN == 0 {
 		t.Errorf("status %+v", s)
 	}
-	if st := z.group.ClusterStatus(t.Context(), false); st.LacksActive() || st.Ships() != "shop" || len(st.Alarms) > 0 || st.TakeOver != nil {
+	if st := z.group.ClusterStatus(t.Context(), false); st.LacksActive() || st.ShipSource() != "shop" || len(st.Alarms) > 0 || st.TakeOver != nil {
 		t.Errorf("a log-shipping standby that is well needs no active: %+v", st)
 	}
 	if err := z.set("x", "x"); err == nil {
@@ -69,7 +69,7 @@ func testLogShipping(t *testing.T) {
 		}
 	}
 	plan, err := z.promote(admin.PromoteRequest{Plan: true})
-	if err != nil || plan.Allowed || !strings.Contains(plan.LossSaid, "shop acknowledged after LSN") {
+	if err != nil || plan.Allowed || !strings.Contains(plan.LossSummary, "shop acknowledged after LSN") {
 		t.Fatalf("plan %+v, %v", plan, err)
 	}
 	if _, err := z.promote(admin.PromoteRequest{}); !refused(err) || !strings.Contains(err.Error(), "cannot be fenced") {
@@ -87,7 +87,7 @@ func testLogShipping(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := z.promote(admin.PromoteRequest{AllowDataLoss: true})
-	if err != nil || r.Epoch <= a.promised() {
+	if err != nil || r.Epoch <= a.fenceEpoch() {
 		t.Fatalf("promotion %+v, %v", r, err)
 	}
 	asked := 0
@@ -102,7 +102,7 @@ func testLogShipping(t *testing.T) {
 	}
 	z.mustPut(t, "k08", "its own")
 	a.mustPut(t, "k09", "not for z any more")
-	a.archivedUpTo(t, a.logEnd().LSN)
+	a.waitArchived(t, a.logEnd().LSN)
 	dr.stop("z")
 	dr.start()
 	z = dr.nodes["z"]
@@ -112,7 +112,7 @@ func testLogShipping(t *testing.T) {
 		}
 		return nil
 	})
-	if of := z.nodeStatus().Ships; of != "" {
+	if of := z.nodeStatus().ShipSource; of != "" {
 		t.Errorf("it is promoted, and says that it lives from the archive of %s", of)
 	}
 	for key, want := range map[string]string{"k08": "its own", "k09": "k09", "k07": "changed"} {
@@ -124,14 +124,14 @@ func testLogShipping(t *testing.T) {
 
 // A promotion that is interrupted while detaching from the archive leaves an alarm until the next
 // one succeeds.
-func TestShippedPromotionBrokenOff(t *testing.T) { bubble.Test(t, testShippedPromotionBrokenOff) }
-func testShippedPromotionBrokenOff(t *testing.T) {
-	c, dir := archived(t, nil)
+func TestShippedPromotionInterrupted(t *testing.T) { bubble.Test(t, testShippedPromotionInterrupted) }
+func testShippedPromotionInterrupted(t *testing.T) {
+	c, dir := newArchivingCluster(t, nil)
 	a := c.nodes["a"]
 	a.mustSet("k")
 	a.backup(t)
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, Of: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	z := dr.nodes["z"]
@@ -141,7 +141,7 @@ func testShippedPromotionBrokenOff(t *testing.T) {
 		}
 		return nil
 	})
-	z.group.Alarms.Raise(copies.AlarmShip, "a promotion was broken off") // see TestEndTooLate of the shipper
+	z.group.Alarms.Raise(copies.AlarmShip, "a promotion was broken off") // see TestInterruptedEndRaisesAlarm of the shipper
 	if _, err := z.promote(admin.PromoteRequest{AllowDataLoss: true}); err != nil || z.alarm(copies.AlarmShip) != "" {
 		t.Errorf("%v, alarm %q", err, z.alarm(copies.AlarmShip))
 	}

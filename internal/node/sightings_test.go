@@ -26,18 +26,18 @@ func testOlderCopy(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.nodes["a"].mustSet("one")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	older := c.copyOfDisk("b")
 	c.start("b")
-	c.settled("a")
+	c.waitSettled("a")
 	c.nodes["a"].mustSet("two")
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
 		has := c.nodes["b"].group.Log.Durable()
-		if saw := c.nodes["c"].group.Sightings.All()["b"].Position; saw != has {
+		if saw := c.nodes["c"].group.PeerPositions.All()["b"].Position; saw != has {
 			return fmt.Errorf("c saw b at %v, it is at %v", saw, has)
 		}
 		return nil
@@ -61,10 +61,10 @@ func testOlderCopy(t *testing.T) {
 	}
 	c.start("a")
 	c.promote("c")
-	c.settled("c")
+	c.waitSettled("c")
 	c.stop("a")
 	c.promote("b") // it has caught up: together with c it is enough
-	c.settled("b")
+	c.waitSettled("b")
 	if got := c.nodes["b"].get("two"); got != "two" {
 		t.Errorf("what b had acked is %q", got)
 	}
@@ -75,22 +75,22 @@ func testOlderCopy(t *testing.T) {
 // Faults: H2 (put back while no active runs)
 func TestOlderCopyBesideAWitness(t *testing.T) { bubble.Test(t, testOlderCopyBesideAWitness) }
 func testOlderCopyBesideAWitness(t *testing.T) {
-	c := witnessed(t, 1, nil, "a", "b")
+	c := newWitnessCluster(t, 1, nil, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.nodes["a"].mustSet("one")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	older := c.copyOfDisk("b")
 	c.start("b")
-	c.settled("a")
+	c.waitSettled("a")
 	c.nodes["a"].mustSet("two")
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
 		has := c.nodes["b"].group.Log.Durable()
-		if saw := w.sightings.All()["b"].Position; saw != has {
+		if saw := w.peerPositions.All()["b"].Position; saw != has {
 			return fmt.Errorf("the witness saw b at %v, it is at %v", saw, has)
 		}
 		return nil
@@ -100,7 +100,7 @@ func testOlderCopyBesideAWitness(t *testing.T) {
 	c.disks["b"] = older
 	c.start("b")
 	until(t, func() error { // or b would survey no peer and take an epoch that it cannot start
-		if names := peers.Linked(c.nodes["b"].group.Peers.Mesh); len(names) != 1 {
+		if names := peers.ConnectedPeers(c.nodes["b"].group.Peers.Mesh); len(names) != 1 {
 			return fmt.Errorf("b is connected with %v", names)
 		}
 		return nil
@@ -118,7 +118,7 @@ func testOlderCopyBesideAWitness(t *testing.T) {
 	})
 	c.start("a")
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	if got := c.nodes["b"].get("two"); got != "two" {
 		t.Errorf("what b had acked is %q", got)
 	}
@@ -127,10 +127,10 @@ func testOlderCopyBesideAWitness(t *testing.T) {
 // Over a slow link, a late answer has seen more of a log than its owner reported just before. That
 // is not a rollback (R11), so the status lists promotable nodes and a switchover succeeds under
 // write load.
-func TestAnswersOfDifferentMoments(t *testing.T) {
+func TestSurveyAnswersAtDifferentTimes(t *testing.T) {
 	t.Run("status", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
-			c := writingBesideASlowLink(t, 1, "a", "c")
+			c := startWritingOverSlowLink(t, 1, "a", "c")
 			for range 10 {
 				if s := c.nodes["a"].Status(t.Context(), false); !slices.Equal(s.AtRisk.Promotable, []string{"b", "c"}) {
 					t.Fatalf("%v may be promoted: %+v", s.AtRisk.Promotable, s.TakeOver)
@@ -140,7 +140,7 @@ func TestAnswersOfDifferentMoments(t *testing.T) {
 	})
 	t.Run("switchover", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
-			c := writingBesideASlowLink(t, 0, "b", "c")
+			c := startWritingOverSlowLink(t, 0, "b", "c")
 			if _, err := c.nodes["a"].group.Handover.Run(t.Context(), "b", "", nil); err != nil {
 				t.Fatal(err)
 			}
@@ -150,20 +150,20 @@ func TestAnswersOfDifferentMoments(t *testing.T) {
 
 // startWritingOverSlowLink starts a, b and c, with x and y 60 ms apart, and writes to a until the
 // test ends.
-func writingBesideASlowLink(t *testing.T, k int, x, y string) (c *cluster) {
+func startWritingOverSlowLink(t *testing.T, k int, x, y string) (c *cluster) {
 	c = newCluster(t, k, func(name string, o *Options) {
 		o.Dial = func(ctx context.Context, to string) (net.Conn, error) {
 			if name == x && to == y || name == y && to == x {
-				return c.wire.dialOver(ctx, to, func(int) time.Duration { return 60 * time.Millisecond })
+				return c.network.dialOver(ctx, to, func(int) time.Duration { return 60 * time.Millisecond })
 			}
-			return c.wire.dial(ctx, to)
+			return c.network.dial(ctx, to)
 		}
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error {
-		if c.nodes[x].group.Sightings.All()[y].Position.LSN == 0 {
+		if c.nodes[x].group.PeerPositions.All()[y].Position.LSN == 0 {
 			return fmt.Errorf("%s has not heard %s", x, y)
 		}
 		return nil

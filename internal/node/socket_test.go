@@ -21,19 +21,19 @@ type socket struct{ net.Listener }
 
 // lanDelay is the network delay in simulated time. Without a delay, time would not advance while a
 // client writes continuously.
-func nearby(int) time.Duration { return 250 * time.Microsecond }
+func lanDelay(int) time.Duration { return 250 * time.Microsecond }
 
 var ends atomic.Int64
 
 // newMemAddr returns a new in-memory address.
-func inMemory(kind string) memnet.Addr {
+func newMemAddr(kind string) memnet.Addr {
 	return memnet.Addr{Kind: kind, Name: fmt.Sprintf("127.0.0.1:%d", ends.Add(1))}
 }
 
 // listenTCP opens a port for peers.
 func listenTCP() (*socket, error) {
 	if bubble.Inside() {
-		return &socket{memnet.Listen(inMemory("tcp"))}, nil
+		return &socket{memnet.Listen(newMemAddr("tcp"))}, nil
 	}
 	l, err := freeport.Listen()
 	return &socket{l}, err
@@ -43,10 +43,10 @@ func listenTCP() (*socket, error) {
 func listenUnix(t *testing.T) *socket {
 	t.Helper()
 	if bubble.Inside() {
-		return &socket{memnet.Listen(inMemory("unix"))}
+		return &socket{memnet.Listen(newMemAddr("unix"))}
 	}
 	l, err := unixsocket.Listen(filepath.Join(t.TempDir(), "s"), 0o600)
-	errorless(t, err)
+	requireNoError(t, err)
 	return &socket{l}
 }
 
@@ -56,7 +56,7 @@ func (s *socket) dial(ctx context.Context, delay memnet.Delay) (net.Conn, error)
 		return new(net.Dialer).DialContext(ctx, s.Addr().Network(), s.Addr().String())
 	}
 	at := l.Addr().(memnet.Addr)
-	here, there := memnet.Pipe(inMemory(at.Kind), at, delay, delay)
+	here, there := memnet.Pipe(newMemAddr(at.Kind), at, delay, delay)
 	if !l.Offer(there) {
 		return nil, syscall.ECONNREFUSED
 	}
@@ -70,8 +70,8 @@ func (m *member) serve(t *testing.T) (dial func() net.Conn) {
 	go func() { _ = m.server.Serve(s.Listener, false) }() // until the node stops
 	return func() net.Conn {
 		t.Helper()
-		conn, err := s.dial(t.Context(), nearby)
-		errorless(t, err)
+		conn, err := s.dial(t.Context(), lanDelay)
+		requireNoError(t, err)
 		t.Cleanup(func() { _ = conn.Close() })
 		return conn
 	}

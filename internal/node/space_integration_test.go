@@ -21,7 +21,7 @@ import (
 )
 
 // fillableDisk is a disk that the test can fill and empty, as another program would.
-type room struct {
+type fillableDisk struct {
 	fs      vfs.FS
 	dir     string
 	fill    func(t *testing.T)
@@ -29,7 +29,7 @@ type room struct {
 }
 
 // tmpfs mounts a small tmpfs.
-func tmpfs(t *testing.T) room {
+func tmpfs(t *testing.T) fillableDisk {
 	t.Helper()
 	dir := t.TempDir()
 	if err := syscall.Mount("repld-test", dir, "tmpfs", 0, "size=40m"); err != nil {
@@ -41,22 +41,22 @@ func tmpfs(t *testing.T) room {
 		}
 	})
 	ballast := filepath.Join(dir, "ballast")
-	return room{
+	return fillableDisk{
 		fs: vfs.Default, dir: filepath.Join(dir, "data"),
 		fill: func(t *testing.T) {
 			f, err := os.Create(ballast)
-			errorless(t, err)
+			requireNoError(t, err)
 			// Take all free space in one step. The node releases its reserve once the disk is full,
 			// and must be able to use that space itself.
 			err = syscall.ENOSPC
 			for errors.Is(err, syscall.ENOSPC) { // the node took some meanwhile
 				var free unix.Statfs_t
-				errorless(t, unix.Statfs(dir, &free))
+				requireNoError(t, unix.Statfs(dir, &free))
 				err = unix.Fallocate(int(f.Fd()), 0, 0, int64(free.Bavail)*free.Bsize)
 			}
-			errorless(t, errors.Join(err, f.Close()))
+			requireNoError(t, errors.Join(err, f.Close()))
 		},
-		release: func(t *testing.T) { errorless(t, os.Remove(ballast)) },
+		release: func(t *testing.T) { requireNoError(t, os.Remove(ballast)) },
 	}
 }
 
@@ -131,8 +131,8 @@ func TestOutOfInodes(t *testing.T) {
 	mount := filepath.Dir(r.dir)
 	leave := func(inodes uint64) {
 		var st unix.Statfs_t
-		errorless(t, unix.Statfs(mount, &st))
-		errorless(t, syscall.Mount("", mount, "", syscall.MS_REMOUNT, fmt.Sprint("nr_inodes=", st.Files-st.Ffree+inodes)))
+		requireNoError(t, unix.Statfs(mount, &st))
+		requireNoError(t, syscall.Mount("", mount, "", syscall.MS_REMOUNT, fmt.Sprint("nr_inodes=", st.Files-st.Ffree+inodes)))
 	}
 	leave(32)
 	until(t, func() error {

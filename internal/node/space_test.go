@@ -20,7 +20,7 @@ func testDiskFullStandby(t *testing.T) {
 	disk := faultfs.NewDisk()
 	disk.SetCapacity(1 << 30)
 	c := newCluster(t, 0, func(name string, o *Options) {
-		tiny(name, o)
+		withTinyFiles(name, o)
 		if name == "b" {
 			o.DiskReserve = 4 << 20
 		}
@@ -28,7 +28,7 @@ func testDiskFullStandby(t *testing.T) {
 	c.disks["b"] = disk
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	disk.SetCapacity(disk.Used() + 100<<10)
 	b := c.nodes["b"].group
 	until(t, func() error {
@@ -39,8 +39,8 @@ func testDiskFullStandby(t *testing.T) {
 	})
 	c.nodes["a"].fillKeys(0, 400) // more than fits
 	disk.SetCapacity(1 << 30)
-	c.settled("a")
-	c.sameState("a")
+	c.waitSettled("a")
+	c.expectSameState("a")
 }
 
 // A node is killed while it holds its disk reserve, and the disk then fills up. The node releases
@@ -50,7 +50,7 @@ func TestStartOnFullDisk(t *testing.T) { bubble.Test(t, testStartOnFullDisk) }
 func testStartOnFullDisk(t *testing.T) {
 	disk, reserve := faultfs.NewDisk(), int64(0)
 	c := newCluster(t, 0, func(name string, o *Options) {
-		tiny(name, o)
+		withTinyFiles(name, o)
 		o.DiskReserve = reserve
 	}, "a")
 	c.disks["a"] = disk
@@ -58,7 +58,7 @@ func testStartOnFullDisk(t *testing.T) {
 	c.nodes["a"].mustSet("key")
 	c.stop("a")
 	held := "data/" + datadir.Reserve
-	errorless(t, durable.ReplaceFile(disk, held, make([]byte, 1<<20)))
+	requireNoError(t, durable.ReplaceFile(disk, held, make([]byte, 1<<20)))
 	disk.SetCapacity(disk.Used())
 	c.start()
 	until(t, func() error {

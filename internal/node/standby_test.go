@@ -10,7 +10,7 @@ import (
 )
 
 // withApplyDelay makes b a lagged standby.
-func lagged(delay time.Duration) func(string, *Options) {
+func withApplyDelay(delay time.Duration) func(string, *Options) {
 	return func(name string, o *Options) {
 		if name == "b" {
 			o.Mode, o.ApplyDelay = group.ModeLagged, delay
@@ -22,17 +22,17 @@ func lagged(delay time.Duration) func(string, *Options) {
 // does not wait for the delay.
 func TestDelayIsLiftedByPromotion(t *testing.T) { bubble.Test(t, testDelayIsLiftedByPromotion) }
 func testDelayIsLiftedByPromotion(t *testing.T) {
-	c := newCluster(t, 1, lagged(time.Hour), "a", "b")
+	c := newCluster(t, 1, withApplyDelay(time.Hour), "a", "b")
 	c.start()
 	c.promote("a")
 	c.nodes["a"].mustSet("x", "y", "z")
-	c.settled("a")
+	c.waitSettled("a")
 	b := c.nodes["b"]
 	if at := b.applied().LSN; at != 0 || b.get("x") != "" {
 		t.Fatalf("b applied up to %d, delay 1 h", at)
 	}
 	c.promote("b")
-	c.settled("b")
+	c.waitSettled("b")
 	if got := b.get("x") + b.get("y") + b.get("z"); got != "xyz" {
 		t.Fatalf("the new active shows %q", got)
 	}
@@ -43,7 +43,7 @@ func testDelayIsLiftedByPromotion(t *testing.T) {
 func TestDelay(t *testing.T) { bubble.Test(t, testDelay) }
 func testDelay(t *testing.T) {
 	const delay = 200 * time.Millisecond
-	c := newCluster(t, 1, lagged(delay), "a", "b")
+	c := newCluster(t, 1, withApplyDelay(delay), "a", "b")
 	c.start()
 	c.promote("a")
 	b := c.nodes["b"]
@@ -70,12 +70,12 @@ func testDelay(t *testing.T) {
 // Every node digests its state at the same mark, and the digests are equal.
 func TestDigestsAreEqual(t *testing.T) { bubble.Test(t, testDigestsAreEqual) }
 func testDigestsAreEqual(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	for i := range 50 {
 		c.nodes["a"].mustSet(fmt.Sprint("key ", i))
 	}
 	for _, asked := range []string{"a", "b"} {
-		v, err := c.nodes[asked].verified(t.Context())
+		v, err := c.nodes[asked].compareDigests(t.Context())
 		if err != nil || !v.OK || len(v.Nodes) != 3 {
 			t.Fatalf("%+v, %v", v, err)
 		}

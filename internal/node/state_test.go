@@ -45,7 +45,7 @@ func testStateGate(t *testing.T) {
 		n.nodeStatus()
 		n.applied()
 	}()
-	soon(t, answered, "an answer to survey and status while a reader holds the state")
+	mustReceive(t, answered, "an answer to survey and status while a reader holds the state")
 	select {
 	case err := <-replaced:
 		t.Fatalf("the state was replaced under a reader: %v", err)
@@ -54,7 +54,7 @@ func testStateGate(t *testing.T) {
 	if err := slow.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := soon(t, replaced, "the new state"); err != nil {
+	if err := mustReceive(t, replaced, "the new state"); err != nil {
 		t.Fatal(err)
 	}
 	v, err := b.View(time.Now())
@@ -68,8 +68,8 @@ func testStateGate(t *testing.T) {
 
 // A reader that never finishes makes the install fail and the node exit, so that the next start
 // completes the install (R12). The old state is closed once the reader releases it.
-func TestInstallBehindReader(t *testing.T) { bubble.Test(t, testInstallBehindReader) }
-func testInstallBehindReader(t *testing.T) {
+func TestInstallBlockedByReader(t *testing.T) { bubble.Test(t, testInstallBlockedByReader) }
+func testInstallBlockedByReader(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = 50 * time.Millisecond }, "a", "b")
 	n := c.open("a")
 	v, err := group.NewBackend(n.group).View(time.Now())
@@ -78,10 +78,10 @@ func testInstallBehindReader(t *testing.T) {
 	}
 	installed := make(chan error, 1)
 	go func() { installed <- n.group.Install(snapshot.Manifest{}, "no snapshot", 0) }()
-	if err := soon(t, installed, "the end of the install"); !errors.Is(err, store.ErrBusy) {
+	if err := mustReceive(t, installed, "the end of the install"); !errors.Is(err, store.ErrBusy) {
 		t.Fatalf("install: %v", err)
 	}
-	soon(t, n.failed, "the end of the node")
+	mustReceive(t, n.failed, "the end of the node")
 	if err := v.Close(); err != nil {
 		t.Fatal(err)
 	}

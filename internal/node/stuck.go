@@ -9,12 +9,12 @@ import (
 
 // ErrShutdownIncomplete means that part of a node is still running and may write. Its directory is
 // safe to reopen only after the process has exited.
-var ErrStuck = errors.New("the node could not be closed cleanly")
+var ErrShutdownIncomplete = errors.New("the node could not be closed cleanly")
 
 // markIfLeftOpen adds ErrShutdownIncomplete to err if err shows that the state was left open.
-func stuck(err error) error {
+func markIfLeftOpen(err error) error {
 	if store.LeftOpen(err) {
-		return fmt.Errorf("%w (and %w)", err, ErrStuck)
+		return fmt.Errorf("%w (and %w)", err, ErrShutdownIncomplete)
 	}
 	return err
 }

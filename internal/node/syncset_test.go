@@ -20,17 +20,17 @@ import (
 )
 
 // currentSyncSet returns the sync set in force on an active.
-func (m *member) rule() (set wal.SyncSet) {
+func (m *member) currentSyncSet() (set wal.SyncSet) {
 	m.group.Commit.Inspect(func(r *replicate.CommitRule) { set, _ = r.Rule() })
 	return set
 }
 
 // waitSyncRestored waits until the active's commit rule, epoch file and alarms all reflect k again.
-func (c *cluster) grown(active string, k int) {
+func (c *cluster) waitSyncRestored(active string, k int) {
 	c.t.Helper()
 	m := c.nodes[active]
 	until(c.t, func() error {
-		if set, kept, alarm := m.rule(), m.group.Fence.State().Sync(), m.alarm(syncset.AlarmDegraded); set.K != k || kept.K != k || alarm != "" {
+		if set, kept, alarm := m.currentSyncSet(), m.group.Fence.State().Sync(), m.alarm(syncset.AlarmDegraded); set.K != k || kept.K != k || alarm != "" {
 			return fmt.Errorf("sync in force %s, recorded %s, alarm %q", set, kept, alarm)
 		}
 		return nil
@@ -45,7 +45,7 @@ func testGrowBack(t *testing.T) {
 	c.start()
 	c.promote("a")
 	c.nodes["a"].mustSet("first")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("a")
 	none := 0
 	b := c.nodes["b"]
@@ -60,9 +60,9 @@ func testGrowBack(t *testing.T) {
 		return nil
 	})
 	c.start("a")
-	c.grown("b", 1)
+	c.waitSyncRestored("b", 1)
 	b.mustSet("together")
-	c.settled("b")
+	c.waitSettled("b")
 	c.stop("a")
 	if err := b.set("nobody acks", ""); !errors.Is(err, backend.ErrUnknown) {
 		t.Fatalf("sync is 1 and the standby is gone: %v", err)
@@ -94,10 +94,10 @@ func testShrink(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.Token, o.Sync.Policy = token, group.PolicyShrink }, "a", "b")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	a.mustSet("together")
-	c.settled("a")
+	c.waitSettled("a")
 	if set := recorded(); set.K != 1 {
 		t.Fatalf("recorded %s", set)
 	}
@@ -105,8 +105,8 @@ func testShrink(t *testing.T) {
 	if err := a.set("alone", "alone"); err != nil { // waits until the set is smaller
 		t.Fatal(err)
 	}
-	if set := recorded(); set.K != 0 || a.rule().K != 0 {
-		t.Fatalf("recorded %s, in force %s", set, a.rule())
+	if set := recorded(); set.K != 0 || a.currentSyncSet().K != 0 {
+		t.Fatalf("recorded %s, in force %s", set, a.currentSyncSet())
 	}
 	if a.group.Lease.Until() != failover.Forever {
 		t.Fatal("nobody's word is needed any more, and reads will wait for b's")
@@ -119,13 +119,13 @@ func testShrink(t *testing.T) {
 	}
 	c.start("a")
 	c.promote("a")
-	c.settled("a")
-	c.grown("a", 1)
+	c.waitSettled("a")
+	c.waitSyncRestored("a", 1)
 	if set := recorded(); set.K != 1 {
 		t.Fatalf("recorded %s", set)
 	}
 	c.nodes["a"].mustSet("again")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("a")
 	none := 0
 	if _, err := c.nodes["b"].promote(admin.PromoteRequest{Sync: &none}); err != nil {
@@ -153,9 +153,9 @@ func testShrink(t *testing.T) {
 		}
 		return nil
 	})
-	errorless(t, b.api().Demote(t.Context(), admin.DemoteRequest{}, ignore))
+	requireNoError(t, b.api().Demote(t.Context(), admin.DemoteRequest{}, ignore))
 	c.promote("b")
-	c.grown("b", 1)
+	c.waitSyncRestored("b", 1)
 	if alarm := b.alarm(syncset.AlarmToken); alarm != "" {
 		t.Error(alarm)
 	}
@@ -165,22 +165,22 @@ func testShrink(t *testing.T) {
 // shrinks the set instead of losing its lease and stepping down (R6, R14).
 func TestShrinkWithoutWrites(t *testing.T) { bubble.Test(t, testShrinkWithoutWrites) }
 func testShrinkWithoutWrites(t *testing.T) {
-	c := witnessed(t, 1, func(_ string, o *Options) {
+	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
 		o.Sync.Policy = group.PolicyShrink
-		electing(o)
+		withAutoFailover(o)
 		o.Failover.LocalReads = false
-		o.Failover.StepDown = patience
+		o.Failover.StepDown = waitTimeout
 	}, "a", "b")
 	c.witness(vfs.NewMem())
 	c.start("a", "b")
-	active := c.elected(0)
-	c.grown(active, 1)
-	c.settled(active)
+	active := c.waitElected(0)
+	c.waitSyncRestored(active, 1)
+	c.waitSettled(active)
 	m := c.nodes[active]
 	epoch := m.epoch()
 	c.stop(map[string]string{"a": "b", "b": "a"}[active])
 	until(t, func() error {
-		if k := m.rule().K; k != 0 {
+		if k := m.currentSyncSet().K; k != 0 {
 			return fmt.Errorf("%d acks are waited for", k)
 		}
 		_, err := m.view("any")

@@ -16,23 +16,23 @@ import (
 
 // No node can take over while the shared token directory rejects writes. Status and drill report
 // that until it is writable again (R18).
-func TestTokenFolderTakesNoWrites(t *testing.T) {
+func TestTokenDirectoryReadOnly(t *testing.T) {
 	realClocks(t) // needed by the drill
 	shared := faultfs.NewDisk()
-	errorless(t, shared.MkdirAll("token", 0o700))
+	requireNoError(t, shared.MkdirAll("token", 0o700))
 	c := newCluster(t, 1, func(_ string, o *Options) {
-		electing(o)
+		withAutoFailover(o)
 		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: shared, Dir: "token", Shared: true})
-		errorless(t, err)
+		requireNoError(t, err)
 		o.Token, o.CloseToken = store, store.Close
 		o.Failover.Suspect = 4 * time.Second // keep a busy machine from causing a failover
 		o.Drill = group.DrillOptions{RTO: time.Minute}
 	}, "a", "b", "c")
 	c.start()
-	active := c.elected(0)
+	active := c.waitElected(0)
 	standbys := c.others(active)
 	ask := func() admin.ClusterStatus { return c.nodes[active].Status(t.Context(), false) }
-	heirs(t, ask, standbys...)
+	waitSuccessors(t, ask, standbys...)
 
 	shared.SetCapacity(1)
 	const why = "could not write the token"
@@ -40,11 +40,11 @@ func TestTokenFolderTakesNoWrites(t *testing.T) {
 		if said := strings.Join(ask().Alarms, "\n"); !strings.Contains(said, why) {
 			return fmt.Errorf("status says %q", said)
 		}
-		if r, err := c.nodes[standbys[0]].drilled(t); err != nil || r.OK || !strings.Contains(strings.Join(r.Missed, "\n"), why) {
+		if r, err := c.nodes[standbys[0]].runDrill(t); err != nil || r.OK || !strings.Contains(strings.Join(r.Missed, "\n"), why) {
 			return fmt.Errorf("the drill says %+v, %v", r, err)
 		}
 		return nil
 	})
 	shared.SetCapacity(1 << 30)
-	heirs(t, ask, standbys...)
+	waitSuccessors(t, ask, standbys...)
 }

@@ -16,16 +16,16 @@ import (
 )
 
 // withAutoFailover enables automatic failover.
-func electing(o *Options) {
+func withAutoFailover(o *Options) {
 	o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, LocalReads: true}
 }
 
 // waitSuccessors waits until the status lists want as the nodes that would take over automatically,
 // and returns it.
-func heirs(t *testing.T, asked func() admin.ClusterStatus, want ...string) (s admin.ClusterStatus) {
+func waitSuccessors(t *testing.T, asked func() admin.ClusterStatus, want ...string) (s admin.ClusterStatus) {
 	t.Helper()
 	until(t, func() error {
-		if s = asked(); s.TakeOver == nil || !slices.Equal(s.TakeOver.Heirs, want) {
+		if s = asked(); s.TakeOver == nil || !slices.Equal(s.TakeOver.Successors, want) {
 			return fmt.Errorf("%+v would take over, want %v; alarms %v", s.TakeOver, want, s.Alarms)
 		}
 		return nil
@@ -37,24 +37,24 @@ func heirs(t *testing.T, asked func() admin.ClusterStatus, want ...string) (s ad
 // and every tool reports that in advance (R18).
 func TestWitnessDown(t *testing.T) { bubble.Test(t, testWitnessDown) }
 func testWitnessDown(t *testing.T) {
-	c := witnessed(t, 1, func(_ string, o *Options) {
+	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
 		o.Sync.Policy = group.PolicyShrink
-		electing(o)
+		withAutoFailover(o)
 	}, "a", "b")
 	w, stop := c.witness(vfs.NewMem())
 	c.start("a", "b")
-	active := c.elected(0)
+	active := c.waitElected(0)
 	standby := map[string]string{"a": "b", "b": "a"}[active]
 	ask := func(node string) func() admin.ClusterStatus {
 		return func() admin.ClusterStatus { return c.nodes[node].Status(t.Context(), false) }
 	}
-	heirs(t, ask(active), standby)
-	heirs(t, ask(standby), standby)
-	heirs(t, func() admin.ClusterStatus { return w.Status(t.Context(), false) }, standby)
+	waitSuccessors(t, ask(active), standby)
+	waitSuccessors(t, ask(standby), standby)
+	waitSuccessors(t, func() admin.ClusterStatus { return w.Status(t.Context(), false) }, standby)
 
 	stop()
 	for _, n := range []string{active, standby} {
-		s := heirs(t, ask(n))
+		s := waitSuccessors(t, ask(n))
 		if said := strings.Join(s.Alarms, "\n"); !strings.Contains(said, "no node would take over") || !strings.Contains(said, "start w") || len(s.AtRisk.Promotable) > 0 {
 			t.Errorf("%s says %v, and that %v may be promoted", n, s.Alarms, s.AtRisk.Promotable)
 		}
@@ -67,8 +67,8 @@ func testWitnessDown(t *testing.T) {
 		return nil
 	})
 	until(t, func() error { // monitoring and Sentinel report it too
-		if p := (sentinelView{c.nodes[standby].group.Roster, &c.nodes[standby].o}).Picture(); !strings.Contains(p.Stuck, "start w") {
-			return fmt.Errorf("Sentinel clients are told %q", p.Stuck)
+		if p := (sentinelView{c.nodes[standby].group.Roster, &c.nodes[standby].o}).Topology(); !strings.Contains(p.FailoverBlocker, "start w") {
+			return fmt.Errorf("Sentinel clients are told %q", p.FailoverBlocker)
 		}
 		page := httptest.NewRecorder()
 		c.nodes[active].Web().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
@@ -81,38 +81,38 @@ func testWitnessDown(t *testing.T) {
 
 // A node whose hook cannot be run is neither forecast as a successor nor a candidate, and does not
 // block other candidates. A plan gives the reason (R18).
-func TestHookThatIsNotThere(t *testing.T) { bubble.Test(t, testHookThatIsNotThere) }
-func testHookThatIsNotThere(t *testing.T) {
+func TestMissingHookProgram(t *testing.T) { bubble.Test(t, testMissingHookProgram) }
+func testMissingHookProgram(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
 		onRaft(o)
-		electing(o)
+		withAutoFailover(o)
 		if name == "b" {
 			o.Hooks.PrePromote = []string{"/no/such/fence"}
 		}
 	}, "a", "b", "c")
 	c.start()
-	active := c.elected(0, "b")
+	active := c.waitElected(0, "b")
 	other := map[string]string{"a": "c", "c": "a"}[active]
-	heirs(t, func() admin.ClusterStatus { return c.nodes[active].Status(t.Context(), false) }, other)
+	waitSuccessors(t, func() admin.ClusterStatus { return c.nodes[active].Status(t.Context(), false) }, other)
 	plan, err := c.nodes["b"].promote(admin.PromoteRequest{Plan: true})
 	if err != nil || plan.Allowed || !strings.Contains(strings.Join(plan.Reasons, " "), "/no/such/fence") {
 		t.Errorf("the plan says %+v, %v", plan, err)
 	}
-	c.settled(active)
-	epoch := uint64(c.nodes[active].promised())
+	c.waitSettled(active)
+	epoch := uint64(c.nodes[active].fenceEpoch())
 	c.stop(active)
-	if next := c.elected(epoch); next != other {
+	if next := c.waitElected(epoch); next != other {
 		t.Errorf("%s took over, whose hook forbids it", next)
 	}
 }
 
 // A node is ready only once it counts and other nodes can be stopped, not while it is being seeded.
-func TestReadyWhenItCounts(t *testing.T) { bubble.Test(t, testReadyWhenItCounts) }
-func testReadyWhenItCounts(t *testing.T) {
+func TestReadyOnlyAfterSeeding(t *testing.T) { bubble.Test(t, testReadyOnlyAfterSeeding) }
+func testReadyOnlyAfterSeeding(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.BulkRate = 1 << 20 }, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("c")
 	for i := range 8 {
 		c.nodes["a"].mustSet(fmt.Sprint(i, strings.Repeat("x", 60_000)))

@@ -17,10 +17,10 @@ import (
 )
 
 // expectWaitReason waits until the node's reason for not taking over contains words.
-func (m *member) waitsFor(words string) {
+func (m *member) expectWaitReason(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
-		if why := m.group.Voter.Why(); !strings.Contains(why, words) {
+		if why := m.group.Voter.WaitReason(); !strings.Contains(why, words) {
 			return fmt.Errorf("%s waits because %q, not because %q", m.o.Name, why, words)
 		}
 		return nil
@@ -34,7 +34,7 @@ func (m *member) waitsFor(words string) {
 func TestModeChangedNodeByNode(t *testing.T) { bubble.Test(t, testModeChangedNodeByNode) }
 func testModeChangedNodeByNode(t *testing.T) {
 	changed := false
-	c, f := automatic(t, func(name string, o *Options) {
+	c, f := newAutoCluster(t, func(name string, o *Options) {
 		o.Sync.K = 0
 		o.Failover.StepDown = 3 * time.Second
 		o.Failover.MaxLoss.Records = 1000
@@ -45,11 +45,11 @@ func testModeChangedNodeByNode(t *testing.T) {
 	c.start()
 	c.promote("a")
 	c.nodes["a"].mustSet("one")
-	c.settled("a")
+	c.waitSettled("a")
 	epoch := c.nodes["a"].epoch()
 	f.isolate("a", "b", "c")
 	for _, n := range []string{"b", "c"} {
-		c.nodes[n].waitsFor("stop it, then run replctl promote")
+		c.nodes[n].expectWaitReason("stop it, then run replctl promote")
 	}
 	c.nodes["a"].mustSet("two")
 	c.stop("b")
@@ -58,13 +58,13 @@ func testModeChangedNodeByNode(t *testing.T) {
 		t.Errorf("after a restart b goes by the terms %+v", m)
 	}
 	f.heal()
-	c.settled("a")
+	c.waitSettled("a")
 
 	changed = true
 	c.stop("a")
 	c.start("a")
-	next := c.elected(epoch)
-	c.settled(next)
+	next := c.waitElected(epoch)
+	c.waitSettled(next)
 	c.nodes[next].mustSet("three")
 }
 
@@ -112,14 +112,14 @@ func testPeersChangedNodeByNode(t *testing.T) {
 	}
 	known("a")
 	until(t, func() error {
-		if c.nodes["c"].get("one") == "" || !c.nodes["c"].votes() {
+		if c.nodes["c"].get("one") == "" || !c.nodes["c"].isVoter() {
 			return errors.New("c is no candidate yet")
 		}
 		return nil
 	})
 	epoch := c.nodes["a"].epoch()
 	f.isolate("c", "a", "b")
-	c.nodes["c"].waitsFor("not elected")
+	c.nodes["c"].expectWaitReason("not elected")
 	if a := c.nodes["a"]; a.epoch() != epoch || !a.active() {
 		t.Fatalf("a serves no more: %s", c)
 	}
@@ -131,7 +131,7 @@ func testPeersChangedNodeByNode(t *testing.T) {
 		c.stop(n)
 		c.start(n)
 	}
-	next := c.elected(epoch)
+	next := c.waitElected(epoch)
 	known(next)
 	if now := c.nodes[next].group.Members.Get(); len(now.Voters) != 5 {
 		t.Errorf("the terms of the new active name %v", now.Voters)
@@ -146,7 +146,7 @@ func testPeersChangedNodeByNode(t *testing.T) {
 func TestFormerVotersAreAsked(t *testing.T) { bubble.Test(t, testFormerVotersAreAsked) }
 func testFormerVotersAreAsked(t *testing.T) {
 	alone := false
-	c, _ := automatic(t, func(_ string, o *Options) {
+	c, _ := newAutoCluster(t, func(_ string, o *Options) {
 		o.Sync.K = 0
 		o.CommitTimeout = time.Second
 		if alone {
@@ -154,7 +154,7 @@ func testFormerVotersAreAsked(t *testing.T) {
 		}
 	})
 	c.start()
-	c.settled(c.elected(0))
+	c.waitSettled(c.waitElected(0))
 	for _, n := range c.names {
 		c.stop(n)
 	}
@@ -165,18 +165,18 @@ func testFormerVotersAreAsked(t *testing.T) {
 		_, err := a.promote(admin.PromoteRequest{AllowDataLoss: true})
 		return err
 	})
-	a.says("cannot serve clients until a majority of the former voters [a b c]")
+	a.waitForAlarmText("cannot serve clients until a majority of the former voters [a b c]")
 	if _, err := a.view("x"); err == nil {
 		t.Error("R2: it serves, and the others may elect")
 	}
-	if err := a.group.Maintenance.Say(true, "b and c are gone"); err != nil {
+	if err := a.group.Maintenance.SetByOperator(true, "b and c are gone"); err != nil {
 		t.Fatal(err)
 	}
 	until(t, func() error {
 		_, err := a.view("x")
 		return err
 	})
-	if err := a.group.Maintenance.Say(false, ""); err != nil {
+	if err := a.group.Maintenance.SetByOperator(false, ""); err != nil {
 		t.Fatal(err)
 	}
 	a.mustSet("served")

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	alarmCertificate = "certificate"
-	certificateLook  = 10 * time.Second // how often expiry is checked
+	alarmCertificate         = "certificate"
+	certificateCheckInterval = 10 * time.Second // how often expiry is checked
 )
 
 // certificateMonitor watches the certificate that a node presents to its peers. id is nil without
 // TLS.
-type certificate struct {
-	id     *certs.Identity
-	events *events.Log
-	alarms *alarms.Board
-	told   atomic.Int64 // expiry last written to the event journal, in Unix nanoseconds
+type certificateMonitor struct {
+	id             *certs.Identity
+	events         *events.Log
+	alarms         *alarms.Registry
+	reportedExpiry atomic.Int64 // expiry last written to the event journal, in Unix nanoseconds
 }
 
 // configureMeshTLS records refused peer connections, and enables TLS if id is set.
-func secure(o *replicate.MeshOptions, id *certs.Identity, journal *events.Log) {
+func configureMeshTLS(o *replicate.MeshOptions, id *certs.Identity, journal *events.Log) {
 	o.OnRefused = func(peer, addr string, err error) {
 		journal.Record(events.Refused, "connection between nodes refused", slog.String("peer", peer), slog.String("addr", addr), slog.Any("reason", err))
 	}
@@ -38,7 +38,7 @@ func secure(o *replicate.MeshOptions, id *certs.Identity, journal *events.Log) {
 }
 
 // run reloads changed certificate files and raises an alarm as they near expiry.
-func (c *certificate) run(ctx context.Context) error {
+func (c *certificateMonitor) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -49,10 +49,10 @@ func (c *certificate) run(ctx context.Context) error {
 		cancel()
 		<-done
 	}()
-	t := time.NewTicker(certificateLook)
+	t := time.NewTicker(certificateCheckInterval)
 	defer t.Stop()
 	for {
-		c.look(time.Now())
+		c.check(time.Now())
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -61,8 +61,8 @@ func (c *certificate) run(ctx context.Context) error {
 	}
 }
 
-func (c *certificate) look(now time.Time) {
-	if end := c.id.NotAfter(); c.told.Swap(end.UnixNano()) != end.UnixNano() {
+func (c *certificateMonitor) check(now time.Time) {
+	if end := c.id.NotAfter(); c.reportedExpiry.Swap(end.UnixNano()) != end.UnixNano() {
 		c.events.Record(events.Security, "certificate loaded", slog.Time("not_after", end))
 	}
 	if text := c.id.Problem(now); text != "" {
@@ -73,7 +73,7 @@ func (c *certificate) look(now time.Time) {
 }
 
 // reload reloads the certificate files. If they are invalid, the old ones stay in use.
-func (c *certificate) reload() error {
+func (c *certificateMonitor) reload() error {
 	if c.id == nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (c *certificate) reload() error {
 		err = fmt.Errorf("reload certificates: %w", err)
 		c.events.Record(events.Security, "certificates not reloaded", slog.Any("error", err))
 	}
-	c.look(time.Now())
+	c.check(time.Now())
 	return err
 }
 
@@ -93,7 +93,7 @@ func (n *Node) ReloadCertificates() error { return n.certificate.reload() }
 func (w *Witness) ReloadCertificates() error { return w.certificate.reload() }
 
 // certificateExpiry returns when the node's certificate expires, or the zero time if it has none.
-func (o *Options) certificateEnd() time.Time {
+func (o *Options) certificateExpiry() time.Time {
 	if o.TLS == nil {
 		return time.Time{}
 	}

@@ -20,7 +20,7 @@ func onRaft(o *Options) { o.Raft = &group.RaftOptions{Election: 200 * time.Milli
 func (m *member) token() (rec failover.Record) {
 	m.t.Helper()
 	until(m.t, func() (err error) {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		rec, err = m.group.Token.Load(ctx)
 		return err
@@ -32,9 +32,9 @@ func (m *member) token() (rec failover.Record) {
 // the active, a second promotion and the old active's return (R2, R5, R15).
 func TestRaftToken(t *testing.T) { bubble.Test(t, testRaftToken) }
 func testRaftToken(t *testing.T) {
-	c := three(t, func(_ string, o *Options) { onRaft(o) })
+	c := startThreeNodes(t, func(_ string, o *Options) { onRaft(o) })
 	c.nodes["a"].mustSet("first")
-	c.settled("a")
+	c.waitSettled("a")
 	for i, next := range []string{"b", "c", "a"} {
 		last := []string{"a", "b", "c"}[i]
 		c.stop(last)
@@ -42,10 +42,10 @@ func testRaftToken(t *testing.T) {
 		key := fmt.Sprint("round ", i)
 		c.nodes[next].mustSet(key)
 		c.start(last)
-		c.settled(next)
+		c.waitSettled(next)
 		rec := c.nodes[next].token()
-		if rec.Holder != next || rec.Epoch != c.nodes[next].promised() {
-			t.Fatalf("%s is active in epoch %d, the token says %+v", next, c.nodes[next].promised(), rec)
+		if rec.Holder != next || rec.Epoch != c.nodes[next].fenceEpoch() {
+			t.Fatalf("%s is active in epoch %d, the token says %+v", next, c.nodes[next].fenceEpoch(), rec)
 		}
 		if again := c.nodes[last].token(); again.Rev != rec.Rev || again.Holder != next {
 			t.Fatalf("%s reads %+v, %s reads %+v", next, rec, last, again)
@@ -70,13 +70,13 @@ func testRaftTokenLost(t *testing.T) {
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	a.mustSet("all three")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	until(t, func() error { return a.set("two", "two") }) // waits until the set is smaller
-	if rec, set := a.token(), a.rule(); rec.Sync.K != 1 || set.K != 1 || set.Has("b") {
+	if rec, set := a.token(), a.currentSyncSet(); rec.Sync.K != 1 || set.K != 1 || set.Has("b") {
 		t.Fatalf("recorded %s, in force %s", rec.Sync, set)
 	}
 	c.stop("c")
@@ -84,12 +84,12 @@ func testRaftTokenLost(t *testing.T) {
 	if err := a.set("alone", "alone"); !errors.Is(err, backend.ErrUnknown) {
 		t.Fatalf("a write that nobody but the active has, and no token store knows of, is answered %v", err)
 	}
-	if set := a.rule(); set.K != 1 {
+	if set := a.currentSyncSet(); set.K != 1 {
 		t.Fatalf("in force %s", set)
 	}
 	c.start("b", "c")
-	c.grown("a", 2)
-	c.settled("a")
+	c.waitSyncRestored("a", 2)
+	c.waitSettled("a")
 	if rec := a.token(); rec.Sync.K != 2 {
 		t.Fatalf("recorded %s", rec.Sync)
 	}

@@ -18,9 +18,9 @@ import (
 
 // tamperRow changes a row of a stopped node's state, bypassing the log. An empty value deletes the
 // row.
-func (c *cluster) plant(name, row, value string) {
+func (c *cluster) tamperRow(name, row, value string) {
 	c.t.Helper()
-	db, err := pebble.Open("data/groups/default/state", &pebble.Options{FS: c.disks[name], DisableWAL: true, FormatMajorVersion: pebble.FormatNewest, Logger: quiet{}})
+	db, err := pebble.Open("data/groups/default/state", &pebble.Options{FS: c.disks[name], DisableWAL: true, FormatMajorVersion: pebble.FormatNewest, Logger: quietLogger{}})
 	if err == nil {
 		if value == "" {
 			err = db.Delete([]byte(row), pebble.NoSync)
@@ -40,13 +40,13 @@ func (c *cluster) plant(name, row, value string) {
 }
 
 func (m *member) verify(t *testing.T, req admin.VerifyRequest) (admin.VerifyResult, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	return m.api().Verify(ctx, req, ignore)
 }
 
-// equal verifies until all nodes answer, and expects them to be equal.
-func (m *member) equal(t *testing.T) {
+// expectReplicasEqual verifies until all nodes answer, and expects them to be equal.
+func (m *member) expectReplicasEqual(t *testing.T) {
 	t.Helper()
 	until(t, func() error {
 		v, err := m.verify(t, admin.VerifyRequest{WaitSeconds: 1})
@@ -70,15 +70,15 @@ func (m *member) load(t *testing.T, n int) {
 // repaired from the active.
 func TestVerifyNamesAndRepairs(t *testing.T) { bubble.Test(t, testVerifyNamesAndRepairs) }
 func testVerifyNamesAndRepairs(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	a := c.nodes["a"]
 	a.load(t, 3000)
-	c.settled("a")
-	a.equal(t)
+	c.waitSettled("a")
+	a.expectReplicasEqual(t)
 	c.stop("b")
-	c.plant("b", "\x01m000777", "\x00\x00planted")
+	c.tamperRow("b", "\x01m000777", "\x00\x00planted")
 	c.start("b")
-	c.settled("a")
+	c.waitSettled("a")
 	v, err := a.verify(t, admin.VerifyRequest{Keys: 10})
 	if err != nil || v.OK || v.Reference != "a" || len(v.Differences) != 1 {
 		t.Fatalf("%+v, %v", v, err)
@@ -94,7 +94,7 @@ func testVerifyNamesAndRepairs(t *testing.T) {
 		}
 	}
 	for _, n := range c.names {
-		if s := c.nodes[n].nodeStatus().Verified; s == nil || s.OK || !slices.Equal(s.Odd, []string{"b"}) {
+		if s := c.nodes[n].nodeStatus().Verified; s == nil || s.OK || !slices.Equal(s.Mismatched, []string{"b"}) {
 			t.Errorf("status of %s: %+v", n, s)
 		}
 	}
@@ -104,7 +104,7 @@ func testVerifyNamesAndRepairs(t *testing.T) {
 	if _, err := a.verify(t, admin.VerifyRequest{RepairFrom: "b"}); !refused(err) {
 		t.Fatalf("repair from the odd one: %v", err)
 	}
-	if !a.active() || c.nodes["c"].stateTrouble() != "" {
+	if !a.active() || c.nodes["c"].stateMissingReason() != "" {
 		t.Fatal("a refused repair changed something")
 	}
 	// A repair can be requested on any node, from any correct one.
@@ -119,7 +119,7 @@ func testVerifyNamesAndRepairs(t *testing.T) {
 		}
 	}
 	a.mustSet("after")
-	c.settled("a")
+	c.waitSettled("a")
 	if got := c.nodes["b"].get("m000777"); got != "m000777" {
 		t.Fatalf("b has %q", got)
 	}
@@ -131,15 +131,15 @@ func testVerifyNamesAndRepairs(t *testing.T) {
 // Verify distinguishes missing keys from extra keys.
 func TestVerifyKinds(t *testing.T) { bubble.Test(t, testVerifyKinds) }
 func testVerifyKinds(t *testing.T) {
-	c := three(t, nil)
+	c := startThreeNodes(t, nil)
 	a := c.nodes["a"]
 	a.load(t, 300)
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("c")
-	c.plant("c", "\x01m000100", "")
-	c.plant("c", "\x01zzz", "\x00\x00x")
+	c.tamperRow("c", "\x01m000100", "")
+	c.tamperRow("c", "\x01zzz", "\x00\x00x")
 	c.start("c")
-	c.settled("a")
+	c.waitSettled("a")
 	v, err := c.nodes["b"].verify(t, admin.VerifyRequest{Keys: 10})
 	if err != nil || v.OK {
 		t.Fatalf("%+v, %v", v, err)
@@ -155,12 +155,12 @@ func testVerifyKinds(t *testing.T) {
 }
 
 // A standby whose state is being replaced is not promotable, and its active refuses to have its own replaced (R11).
-func TestReplaceStateIsNoVote(t *testing.T) { bubble.Test(t, testReplaceStateIsNoVote) }
-func testReplaceStateIsNoVote(t *testing.T) {
-	c := three(t, nil)
+func TestReplaceStateBlocksPromotion(t *testing.T) { bubble.Test(t, testReplaceStateBlocksPromotion) }
+func testReplaceStateBlocksPromotion(t *testing.T) {
+	c := startThreeNodes(t, nil)
 	a, b := c.nodes["a"], c.nodes["b"]
 	a.load(t, 300)
-	c.settled("a")
+	c.waitSettled("a")
 	if err := a.group.ReplaceState(t.Context(), "test", "test"); !refused(err) {
 		t.Fatalf("the active's state: %v", err)
 	}
@@ -175,26 +175,26 @@ func testReplaceStateIsNoVote(t *testing.T) {
 		t.Fatal("a node without a state says that it has one")
 	}
 	b.group.Follower.Hold(false)
-	a.equal(t)
+	a.expectReplicasEqual(t)
 }
 
 // The active verifies all replicas automatically. Every node learns the result, and a difference
 // raises an alarm.
 func TestSelfVerification(t *testing.T) { bubble.Test(t, testSelfVerification) }
 func testSelfVerification(t *testing.T) {
-	c := three(t, func(_ string, o *Options) { o.Verify.Every = 50 * time.Millisecond })
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Verify.Every = 50 * time.Millisecond })
 	a := c.nodes["a"]
 	a.load(t, 300)
 	until(t, func() error {
 		for _, n := range c.names {
-			if v := c.nodes[n].nodeStatus().Verified; v == nil || !v.OK || !v.Self || len(v.Nodes) != 3 {
+			if v := c.nodes[n].nodeStatus().Verified; v == nil || !v.OK || !v.Automatic || len(v.Nodes) != 3 {
 				return fmt.Errorf("%s: %+v", n, v)
 			}
 		}
 		return nil
 	})
 	c.stop("c")
-	c.plant("c", "\x01m000100", "\x00\x00planted")
+	c.tamperRow("c", "\x01m000100", "\x00\x00planted")
 	c.start("c")
 	until(t, func() error {
 		if text := a.alarm(verify.AlarmDiffers); !strings.Contains(text, "m000100") {
@@ -217,11 +217,11 @@ func setMany(from, to int) func(*kv.Txn) error {
 	}
 }
 
-// quiet is a pebble.Logger.
-type quiet struct{}
+// quietLogger is a pebble.Logger.
+type quietLogger struct{}
 
-func (quiet) Infof(string, ...any)  {}
-func (quiet) Errorf(string, ...any) {}
-func (quiet) Fatalf(format string, args ...any) {
+func (quietLogger) Infof(string, ...any)  {}
+func (quietLogger) Errorf(string, ...any) {}
+func (quietLogger) Fatalf(format string, args ...any) {
 	panic(fmt.Sprintf(format, args...))
 }

@@ -12,8 +12,8 @@ import (
 // WAIT refers to the connection's last write, not to a record that another active wrote at the same
 // LSN. With client.forward, the connection survives such a failover.
 // Faults: R9 (the write is given up with consent)
-func TestWaitAfterAWriteWasGivenUp(t *testing.T) { bubble.Test(t, testWaitAfterAWriteWasGivenUp) }
-func testWaitAfterAWriteWasGivenUp(t *testing.T) {
+func TestWaitAfterDiscardedWrite(t *testing.T) { bubble.Test(t, testWaitAfterDiscardedWrite) }
+func testWaitAfterDiscardedWrite(t *testing.T) {
 	f := newFabric()
 	c := newCluster(t, 0, func(name string, o *Options) {
 		o.Forward = true
@@ -21,7 +21,7 @@ func testWaitAfterAWriteWasGivenUp(t *testing.T) {
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	own, other := c.nodes["a"].client(t), c.nodes["c"].client(t)
 	for _, p := range []*client{own, other} {
 		p.ask("SET kept 1", "+OK")
@@ -38,7 +38,7 @@ func testWaitAfterAWriteWasGivenUp(t *testing.T) {
 		c.nodes["b"].mustSet(fmt.Sprint("other ", i))
 	}
 	f.heal()
-	c.settled("b")
+	c.waitSettled("b")
 	own.ask("WAIT 1 1", ":0")
 	own.ask("GET mine", "$-1")
 	other.ask("WAIT 2 10000", ":2") // what the new history has still counts
@@ -57,14 +57,14 @@ func testWaitAfterAnUnknownOutcome(t *testing.T) {
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	p := c.nodes["a"].client(t)
 	p.ask("SET first 1", "+OK")
-	c.settled("a")
+	c.waitSettled("a")
 	f.isolate("a", "b", "c")
 	p.ask("SET second 2", "-UNKNOWN the outcome of this write is unknown: it may or may not have been applied")
 	p.ask("WAIT 1 1", ":0")
 	f.heal()
-	c.settled("a")
+	c.waitSettled("a")
 	p.ask("WAIT 2 10000", ":2")
 }

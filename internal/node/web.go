@@ -48,8 +48,8 @@ func (m processMetrics) Collect(out chan<- prometheus.Metric) {
 func (n *Node) Web() http.Handler {
 	reg := prometheus.NewRegistry()
 	n.register(reg)
-	if n.o.Among == nil {
-		registerProcess(n.o.labelled(reg))
+	if n.o.Groups == nil {
+		registerProcess(n.o.withLabels(reg))
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
@@ -62,26 +62,26 @@ func (n *Node) Web() http.Handler {
 		})
 	}
 	health("/livez", func() bool { return true })
-	health("/readyz", n.serves)
+	health("/readyz", n.isReady)
 	health("/active", n.group.Active)
 	health("/standby", func() bool { return n.group.Follows() })
 	return mux
 }
 
 func (n *Node) register(to prometheus.Registerer) {
-	n.o.labelled(to).MustRegister(n.group.Metrics(), processMetrics{n.server, n.o.LogLost})
+	n.o.withLabels(to).MustRegister(n.group.Metrics(), processMetrics{n.server, n.o.LogLost})
 }
 
-func (n *Node) serves() bool { return n.group.Ready() == nil }
+func (n *Node) isReady() bool { return n.group.Ready() == nil }
 
 func registerProcess(to prometheus.Registerer) {
 	to.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
 }
 
 // withLabels wraps r to add the cluster, node and group labels.
-func (o *Options) labelled(r prometheus.Registerer) prometheus.Registerer {
+func (o *Options) withLabels(r prometheus.Registerer) prometheus.Registerer {
 	labels := prometheus.Labels{"cluster": o.Cluster, "node": o.Name}
-	if o.Among != nil {
+	if o.Groups != nil {
 		labels["group"] = o.Group
 	}
 	return prometheus.WrapRegistererWith(labels, r)
@@ -95,12 +95,12 @@ func (g *Groups) Web() http.Handler {
 	up := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "repld_group_up", Help: "1 while the group runs on this node"}, []string{"group"})
 	labelled.MustRegister(up)
 	registerProcess(labelled)
-	mux := g.route(func(p *place) http.Handler { return p.web })
+	mux := g.route(func(p *groupEntry) http.Handler { return p.web })
 	mux.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) {
 		all := prometheus.Gatherers{own}
-		for name, at := range g.places {
+		for name, at := range g.entries {
 			switch p := at.Load(); {
-			case p.left:
+			case p.removed:
 				up.DeleteLabelValues(name)
 			case p.down != nil:
 				up.WithLabelValues(name).Set(0)
@@ -113,8 +113,8 @@ func (g *Groups) Web() http.Handler {
 	})
 	mux.HandleFunc("/livez", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
-		for _, at := range g.places {
-			if p := at.Load(); !p.left && (p.down != nil || !p.serves()) {
+		for _, at := range g.entries {
+			if p := at.Load(); !p.removed && (p.down != nil || !p.isReady()) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 				return
 			}

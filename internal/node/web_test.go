@@ -14,8 +14,8 @@ import (
 	"repld/test/bubble"
 )
 
-// single runs a node without peers on a file system in memory until the test ends, and returns it once it is active.
-func single(t *testing.T, fs vfs.FS) *Node {
+// startSingleNode runs a node without peers on a file system in memory until the test ends, and returns it once it is active.
+func startSingleNode(t *testing.T, fs vfs.FS) *Node {
 	t.Helper()
 	n, err := Open(Options{Options: group.Options{Cluster: "shop", Name: "a", Dir: "data", FS: fs, SegmentBytes: 256 << 10}})
 	if err != nil {
@@ -42,7 +42,7 @@ func single(t *testing.T, fs vfs.FS) *Node {
 // The monitoring port is read-only.
 func TestWeb(t *testing.T) { bubble.Test(t, testWeb) }
 func testWeb(t *testing.T) {
-	n := single(t, vfs.NewMem())
+	n := startSingleNode(t, vfs.NewMem())
 	h := n.Web()
 	get := func(method, path string) (int, string) {
 		w := httptest.NewRecorder()

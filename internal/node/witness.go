@@ -33,30 +33,30 @@ import (
 // epoch (R3), and reports its view to clients and operators. It is never promoted and never counts
 // for R5.
 type Witness struct {
-	o       Options
-	dir     string
-	logger  *slog.Logger
-	lock    io.Closer
-	id      datadir.Identity
-	started time.Time
-	mesh    *replicate.Mesh
-	members *election.Members
-	origin  *origin.Guard
-	fence   *failover.Fence
-	raft    *raftstore.Store // nil with an external token store
-	voter   *election.Voter
-	peers   *peers.Others
-	roster  *peers.Roster
-	alarms  *alarms.Board
-	events  *events.Log
-	hooks   *hooks.Runner
-	notes   *admit.Notes
-	guide
+	o          Options
+	dir        string
+	logger     *slog.Logger
+	lock       io.Closer
+	id         datadir.Identity
+	started    time.Time
+	mesh       *replicate.Mesh
+	members    *election.Members
+	origin     *origin.Guard
+	fence      *failover.Fence
+	raft       *raftstore.Store // nil with an external token store
+	voter      *election.Voter
+	peers      *peers.Client
+	roster     *peers.Roster
+	alarms     *alarms.Registry
+	events     *events.Log
+	hooks      *hooks.Runner
+	logLimiter *admit.LogLimiter
+	sentinelService
 	admin http.Handler
 
-	sightings   election.Sightings
-	maintenance election.Maintenance
-	certificate certificate
+	peerPositions election.PeerPositions
+	maintenance   election.Maintenance
+	certificate   certificateMonitor
 
 	failed  chan struct{} // closed by fail
 	failure error         // set before failed is closed
@@ -82,7 +82,7 @@ func OpenWitness(o Options) (_ *Witness, err error) {
 	if err := w.openDisk(); err != nil {
 		return nil, err
 	}
-	if err := w.openParts(); err != nil {
+	if err := w.openComponents(); err != nil {
 		return nil, err
 	}
 	w.logger.Info("witness opened", "incarnation", w.id.Incarnation, "epoch", w.fence.Epoch())
@@ -134,7 +134,7 @@ func (w *Witness) openDisk() error {
 	if durable.Exists(o.FS, o.FS.PathJoin(w.dir, "wal")) {
 		return fmt.Errorf("data directory %s holds the log of a data node: give the witness an empty one", o.Dir)
 	}
-	slots, rec, err := failover.OpenSlots(failover.SlotsOptions{FS: o.FS, Dir: w.dir, Name: "epoch", Create: fresh})
+	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{FS: o.FS, Dir: w.dir, Name: "epoch", Create: fresh})
 	if err != nil {
 		return fmt.Errorf("open epoch file: %w", err)
 	}
@@ -147,30 +147,30 @@ func (w *Witness) openDisk() error {
 			return err
 		}
 	}
-	w.sightings.Open(o.FS, w.dir, w.logger)
+	w.peerPositions.Open(o.FS, w.dir, w.logger)
 	if err := w.maintenance.Open(o.FS, w.dir); err != nil {
 		return err
 	}
-	w.events, err = events.Open(events.Options{FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Events), Logger: w.logger, OnTrouble: func(err error) {
+	w.events, err = events.Open(events.Options{FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Events), Logger: w.logger, OnWriteError: func(err error) {
 		w.alarms.Clear(alarmJournal)
 		if err != nil {
 			w.alarms.Raise(alarmJournal, fmt.Sprintf("the event journal cannot be written: %v", err))
 		}
 	}})
 	if err == nil {
-		w.alarms, w.hooks, w.notes = alarms.New(w.events), hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, w.events, w.logger), newNotes(w.logger, w.events)
-		tellDangers(w.alarms, o.Dangers)
+		w.alarms, w.hooks, w.logLimiter = alarms.New(w.events), hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, w.events, w.logger), newLogLimiter(w.logger, w.events)
+		alarmOnUnsafeSettings(w.alarms, o.UnsafeSettings)
 	}
 	return err
 }
 
 // openComponents creates the components that communicate with other nodes.
-func (w *Witness) openParts() (err error) {
+func (w *Witness) openComponents() (err error) {
 	o := &w.o
 	if w.members, err = election.OpenMembers(o.FS, w.dir, o.Name, w.id.Incarnation, w.logger, w.fail); err != nil {
 		return err
 	}
-	o.Know(w.members)
+	o.SetMembers(w.members)
 	w.origin = o.NewGuard()
 	if err := w.origin.Recover(origin.Local{Fence: w.fence, Empty: func() bool { return true }}); err != nil {
 		return err
@@ -179,12 +179,12 @@ func (w *Witness) openParts() (err error) {
 		Cluster: o.Cluster, Node: o.Name, Incarnation: w.id.Bytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
 		OnPeer: func(name string, up bool) {
 			w.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
-			o.Bell().Ring()
+			o.Activity().Wake()
 		},
 		Logger: w.logger,
 	}
-	secure(&mesh, o.TLS, w.events)
-	o.ofGroup(&mesh)
+	configureMeshTLS(&mesh, o.TLS, w.events)
+	o.bindMeshToGroup(&mesh)
 	w.members.Identify(&mesh)
 	w.origin.Identify(&mesh)
 	w.certificate.id, w.certificate.events, w.certificate.alarms = o.TLS, w.events, w.alarms
@@ -199,7 +199,7 @@ func (w *Witness) openParts() (err error) {
 	}
 	w.fence.OnRise(func(e wal.Epoch, holder string) {
 		w.events.Record(events.Epoch, "epoch promised", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
-		w.roster.Bump()
+		w.roster.RoleChanged()
 	})
 	w.peers = peers.New(w.mesh, o.DataPeers)
 	w.roster = peers.NewRoster(w.profile, w.peers, func(string) bool { return false }, o.Gossip)
@@ -207,51 +207,53 @@ func (w *Witness) openParts() (err error) {
 		return err
 	}
 	w.admin = admin.NewHandler(witnessAPI{w}, w.logger)
-	return w.guide.open(o, w.roster, nil, witnessAPI{w}, w.notes, w.logger)
+	return w.sentinelService.open(o, w.roster, nil, witnessAPI{w}, w.logLimiter, w.logger)
 }
 
 func (w *Witness) newVoter() (err error) {
-	o := w.o.Voter(w.mesh, witnessBallot{w}, w.logger)
+	o := w.o.Voter(w.mesh, witnessElectionAdapter{w}, w.logger)
 	o.Foreign = w.origin.Foreign
 	if w.voter, err = election.New(o); err == nil {
-		w.roster.Dozes(w.o.Bell(), w.voter.Vouched)
+		w.roster.EnableQuiescing(w.o.Activity(), w.voter.LastAlive)
 	}
 	return err
 }
 
 // witnessElectionAdapter implements election.Node for a witness.
-type witnessBallot struct{ *Witness }
+type witnessElectionAdapter struct{ *Witness }
 
 // Self implements election.Node.
-func (w witnessBallot) Self() failover.Self {
+func (w witnessElectionAdapter) Self() failover.Self {
 	st := w.fence.State()
 	return failover.Self{Beat: failover.Beat{
 		Node: w.o.Name, Inc: w.id.Incarnation, Role: failover.RoleWitness, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Zone: w.o.Failover.Zone, Paused: w.maintenance.Get(), Members: w.members.Get(),
 	}}
 }
 
-// Obeys implements election.Node.
-func (w witnessBallot) Obeys() (wal.Epoch, string) {
+// CurrentEpoch implements election.Node.
+func (w witnessElectionAdapter) CurrentEpoch() (wal.Epoch, string) {
 	st := w.fence.State()
 	return st.Epoch(), st.Holder()
 }
 
-// Heard implements election.Node.
-func (w witnessBallot) Heard(b failover.Beat) {
+// OnHeartbeat implements election.Node.
+func (w witnessElectionAdapter) OnHeartbeat(b failover.Beat) {
 	w.observe(peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
-	w.sightings.Heard(b)
-	w.members.Hear(b)
-	w.adopt(b.Paused)
+	w.peerPositions.Observe(b)
+	w.members.MergeHeartbeat(b)
+	w.adoptMaintenance(b.Paused)
 }
 
-// Acked implements election.Node.
-func (w witnessBallot) Acked(_ string, a heartbeat.Ack, _ failover.Mono) {
-	w.voter.Clocks.Tell(w.alarms, w.o.Name)
+// OnAck implements election.Node.
+func (w witnessElectionAdapter) OnAck(_ string, a heartbeat.Ack, _ failover.Mono) {
+	w.voter.Clocks.UpdateAlarm(w.alarms, w.o.Name)
 	w.observe(peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
 }
 
-// Gone implements election.Node.
-func (w witnessBallot) Gone(peer string, proof bool) { group.LeaderGone(w.raft)(peer, proof) }
+// OnSuspected implements election.Node.
+func (w witnessElectionAdapter) OnSuspected(peer string, proof bool) {
+	group.LeaderGone(w.raft)(peer, proof)
+}
 
 // observe persists a newer epoch before it is answered (R3).
 func (w *Witness) observe(s peers.NodeState) {
@@ -268,7 +270,7 @@ func (w *Witness) observe(s peers.NodeState) {
 }
 
 // adoptMaintenance stores next if it is newer than the current maintenance setting.
-func (w *Witness) adopt(next failover.Maintenance) {
+func (w *Witness) adoptMaintenance(next failover.Maintenance) {
 	if next.Version == 0 || !next.Newer(w.maintenance.Get()) {
 		return
 	}
@@ -278,21 +280,21 @@ func (w *Witness) adopt(next failover.Maintenance) {
 }
 
 // exchangeEpochs records a peer's epoch and returns the witness's own.
-func (w *Witness) exchange(_ context.Context, theirs peers.NodeState) (peers.NodeState, error) {
+func (w *Witness) exchangeEpochs(_ context.Context, theirs peers.NodeState) (peers.NodeState, error) {
 	w.observe(theirs)
 	st := w.fence.State()
 	return peers.NodeState{Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync()}, nil
 }
 
 // survey returns the witness's response to a survey.
-func (w *Witness) survey() group.Surveyed {
+func (w *Witness) survey() group.SurveyResponse {
 	a := w.fence.State().Answer(w.o.Name)
 	a.Incarnation, a.Role, a.Voter, a.Blank = w.id.Incarnation, failover.RoleWitness, false, true
-	a.LeaseOf, a.LeaseLeft = w.voter.Left(a.Epoch)
-	a.Seen = w.sightings.All()
-	s := failover.Stand{Automatic: w.o.Failover.Mode == group.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.Voteless(group.TokenStatus(w.raft))}
+	a.LeaseOf, a.LeaseLeft = w.voter.OutstandingLease(a.Epoch)
+	a.Seen = w.peerPositions.All()
+	s := failover.FailoverStatus{Automatic: w.o.Failover.Mode == group.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.NonVotingReason(group.TokenStatus(w.raft))}
 	s.Nodes, s.Witnesses = w.o.Roles()
-	return group.Surveyed{Answer: a, Stand: &s}
+	return group.SurveyResponse{Answer: a, Stand: &s}
 }
 
 // profile returns the state that the witness advertises to its peers.
@@ -306,7 +308,7 @@ func (w *Witness) status() admin.NodeStatus {
 	st := w.fence.State()
 	return admin.NodeStatus{
 		Node: w.o.Name, Role: admin.RoleWitness, Incarnation: w.id.Incarnation, Version: w.o.Version, PID: os.Getpid(), Started: w.started,
-		Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Alarms: w.alarms.List(), AlarmNames: w.alarms.Names(), CertificateEnd: w.o.certificateEnd(), Token: group.TokenStatus(w.raft), Watch: alarms.Watched(w.alarms, len(w.hooks.Options().OnAlarm) > 0), Waiting: w.o.Waiting.Get(),
+		Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Alarms: w.alarms.List(), AlarmNames: w.alarms.Names(), CertificateExpiry: w.o.certificateExpiry(), Token: group.TokenStatus(w.raft), Monitor: alarms.MonitorStatus(w.alarms, len(w.hooks.Options().OnAlarm) > 0), PendingRestart: w.o.PendingRestart.Get(),
 	}
 }
 
@@ -318,63 +320,63 @@ func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 		token = w.raft
 	}
 	if !local {
-		group.AddOutlook(&c, group.Prospect(ctx, &w.o.Options, w.survey, w.peers, token, w.members, c.Active))
+		group.AddForecast(&c, group.GatherTakeoverInput(ctx, &w.o.Options, w.survey, w.peers, token, w.members, c.Active))
 	}
 	return c
 }
 
 func (w *Witness) peerHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+peers.PathState, peers.Answer(w.exchange))
-	mux.HandleFunc("GET "+peers.PathSurvey, peers.Answer(func(context.Context, struct{}) (group.Surveyed, error) { return w.survey(), nil }))
-	mux.HandleFunc("GET "+peers.PathStatus, peers.Answer(func(context.Context, struct{}) (admin.NodeStatus, error) { return w.status(), nil }))
-	mux.HandleFunc("POST "+peers.PathRoster, peers.Answer(w.roster.Answer))
+	mux.HandleFunc("POST "+peers.PathState, peers.JSONHandler(w.exchangeEpochs))
+	mux.HandleFunc("GET "+peers.PathSurvey, peers.JSONHandler(func(context.Context, struct{}) (group.SurveyResponse, error) { return w.survey(), nil }))
+	mux.HandleFunc("GET "+peers.PathStatus, peers.JSONHandler(func(context.Context, struct{}) (admin.NodeStatus, error) { return w.status(), nil }))
+	mux.HandleFunc("POST "+peers.PathRoster, peers.JSONHandler(w.roster.HandlePoll))
 	mux.Handle(peers.PathAdmin+"/", http.StripPrefix(peers.PathAdmin, w.admin))
 	return mux
 }
 
-// parts lists every long-lived goroutine, in the order in which they start; they stop in reverse.
-func (w *Witness) parts() []group.Part {
+// tasks lists every long-lived goroutine, in the order in which they start; they stop in reverse.
+func (w *Witness) tasks() []group.Task {
 	peerHTTP := &http.Server{Handler: w.peerHandler(), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(w.logger.Handler(), slog.LevelDebug)}
-	parts := []group.Part{
+	tasks := []group.Task{
 		{Name: "events", Run: w.events.Run},
-		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.Stay(ctx, w.o.FS, w.o.Dir) }},
+		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.WatchForRemoval(ctx, w.o.FS, w.o.Dir) }},
 		{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, w.mesh.Listener(peers.StreamHTTP)) }},
 		{Name: "sessions", Run: w.mesh.Run},
 		{Name: "peers", Run: func(ctx context.Context) error { return w.o.FollowRoster(ctx, w.mesh) }},
 		{Name: "roster", Run: w.roster.Run},
-		w.guiding,
-		{Name: "peer positions", Run: w.sightings.Run},
+		w.sentinelTask,
+		{Name: "peer positions", Run: w.peerPositions.Run},
 		{Name: "failure detector", Run: w.voter.Run},
-		{Name: "heartbeats", Run: w.voter.Beating},
+		{Name: "heartbeats", Run: w.voter.RunHeartbeats},
 		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.Route(ctx, w.alarms) }},
 		{Name: "hooks", Run: w.hooks.Run},
-		{Name: "cluster monitor", Run: alarms.NewWatchman(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Silent, w.o.Bell()).Run},
+		{Name: "cluster monitor", Run: alarms.NewClusterMonitor(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Suspects, w.o.Activity()).Run},
 		{Name: "unknown nodes", Run: func(ctx context.Context) error {
-			return w.members.Strangers(ctx, w.mesh, w.alarms, w.o.Bell(), func() {}, func() {})
+			return w.members.WatchIdentities(ctx, w.mesh, w.alarms, w.o.Activity(), func() {}, func() {})
 		}},
 	}
 	if w.o.TLS != nil {
-		parts = append(parts, group.Part{Name: "certificates", Run: w.certificate.run})
+		tasks = append(tasks, group.Task{Name: "certificates", Run: w.certificate.run})
 	}
 	if w.raft != nil {
-		parts = append(parts, group.Part{Name: "token store", Run: w.raft.Run})
+		tasks = append(tasks, group.Task{Name: "token store", Run: w.raft.Run})
 	}
-	return parts
+	return tasks
 }
 
 // Run serves until ctx ends or the disk fails. It returns nil after a requested stop.
 func (w *Witness) Run(ctx context.Context) error {
-	all := start(ctx, w.parts(), w.fail)
+	all := startTasks(ctx, w.tasks(), w.fail)
 	close(w.ready)
-	defer w.notes.Close()
+	defer w.logLimiter.Close()
 	select {
 	case <-ctx.Done():
 		w.events.Record(events.Stop, "witness stopping on request")
 	case <-w.failed:
 		w.events.Record(events.Stop, "witness stopping after a failure", slog.Any("error", w.failure))
 	}
-	return w.close(end(all))
+	return w.close(stopTasks(all))
 }
 
 // fail stops the witness with the reason (R10).
@@ -423,4 +425,4 @@ func (w *Witness) Close() error { return w.close(nil) }
 func (w *Witness) Ready() <-chan struct{} { return w.ready }
 
 // Handler returns the handler of the admin socket.
-func (w *Witness) Handler() http.Handler { return adminMux(w.passOn(w.admin)) }
+func (w *Witness) Handler() http.Handler { return adminMux(w.withProxy(w.admin)) }

@@ -18,14 +18,14 @@ import (
 type witnessAPI struct{ *Witness }
 
 var (
-	_ admin.Handler  = witnessAPI{}
-	_ admin.Examined = witnessAPI{}
+	_ admin.Handler            = witnessAPI{}
+	_ admin.DiagnosticsHandler = witnessAPI{}
 )
 
-// Checkups implements admin.Examined.
+// Checkups implements admin.DiagnosticsHandler.
 func (a witnessAPI) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) {
 	own := func(ctx context.Context) admin.Checkup {
-		return group.Examine(ctx, &a.o.Options, a.mesh, a.voter.Clocks)
+		return group.Diagnose(ctx, &a.o.Options, a.mesh, a.voter.Clocks)
 	}
 	return group.GatherCheckups(ctx, &a.o.Options, own, a.peers, local), nil
 }
@@ -125,17 +125,17 @@ func (w *Witness) Web() http.Handler {
 		})
 	}
 	health("/livez", func() bool { return true })
-	health("/readyz", w.serves)
+	health("/readyz", w.isReady)
 	health("/active", func() bool { return false })
 	health("/standby", func() bool { return false })
 	return mux
 }
 
 func (w *Witness) register(to prometheus.Registerer) {
-	w.o.labelled(to).MustRegister(witnessMetrics{w})
+	w.o.withLabels(to).MustRegister(witnessMetrics{w})
 }
 
-func (w *Witness) serves() bool { return witnessAPI{w}.Ready(context.Background()) == nil }
+func (w *Witness) isReady() bool { return witnessAPI{w}.Ready(context.Background()) == nil }
 
 // witnessMetrics collects a witness's metrics at each scrape.
 type witnessMetrics struct{ w *Witness }

@@ -8,7 +8,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-var _ admin.Membership = witnessAPI{}
+var _ admin.MembershipHandler = witnessAPI{}
 
 // errMembers rejects a membership change and names the nodes that accept one. A witness that could
 // add a node could have the data sent to it.
@@ -16,17 +16,17 @@ func (a witnessAPI) errMembers() error {
 	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness of group %s, and may not change its members: repeat the command on %s", a.o.Name, a.o.Group, strings.Join(a.o.DataPeers(), " or "))}
 }
 
-// Remove implements admin.Membership.
+// Remove implements admin.MembershipHandler.
 func (a witnessAPI) Remove(context.Context, admin.RemoveRequest, func(admin.Event)) (admin.RemoveResult, error) {
 	return admin.RemoveResult{}, a.errMembers()
 }
 
-// Add implements admin.Membership.
+// Add implements admin.MembershipHandler.
 func (a witnessAPI) Add(context.Context, admin.AddRequest, func(admin.Event)) (admin.AddResult, error) {
 	return admin.AddResult{}, a.errMembers()
 }
 
-// SetAddress implements admin.Membership.
+// SetAddress implements admin.MembershipHandler.
 func (a witnessAPI) SetAddress(context.Context, admin.AddressRequest, func(admin.Event)) (admin.AddressResult, error) {
 	return admin.AddressResult{}, a.errMembers()
 }

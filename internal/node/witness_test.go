@@ -16,7 +16,7 @@ import (
 
 // newWitnessCluster returns a cluster of data nodes and the witness w, all of which store the
 // token.
-func witnessed(t *testing.T, k int, tune func(name string, o *Options), data ...string) *cluster {
+func newWitnessCluster(t *testing.T, k int, tune func(name string, o *Options), data ...string) *cluster {
 	t.Helper()
 	c := newCluster(t, k, func(name string, o *Options) {
 		onRaft(o)
@@ -64,17 +64,17 @@ func (c *cluster) witness(disk vfs.FS) (w *Witness, stop func()) {
 // witness persists the epochs, but is never a candidate, a sync set member or a replica (R3, R5).
 func TestWitness(t *testing.T) { bubble.Test(t, testWitness) }
 func testWitness(t *testing.T) {
-	c := witnessed(t, 1, nil, "a", "b")
+	c := newWitnessCluster(t, 1, nil, "a", "b")
 	var disk vfs.FS = vfs.NewMem()
 	w, stop := c.witness(disk)
 	c.start("a", "b")
 	c.promote("a")
-	c.settled("a")
-	if members := c.nodes["a"].rule().Members; len(members) != 1 || members[0] != "b" {
+	c.waitSettled("a")
+	if members := c.nodes["a"].currentSyncSet().Members; len(members) != 1 || members[0] != "b" {
 		t.Fatalf("members of the sync set: %v", members)
 	}
 	c.nodes["a"].mustSet("first")
-	c.settled("a")
+	c.waitSettled("a")
 	until(t, func() error { // leadership is kept off the active
 		if l := w.raft.Status().Leader; l != "w" && l != "b" {
 			return fmt.Errorf("%q leads the token log", l)
@@ -91,7 +91,7 @@ func testWitness(t *testing.T) {
 		t.Fatalf("an acked write is gone: %q", got)
 	}
 	until(t, func() error {
-		if e := w.fence.Epoch(); e != b.promised() {
+		if e := w.fence.Epoch(); e != b.fenceEpoch() {
 			return fmt.Errorf("the witness obeys epoch %d, %s", e, c)
 		}
 		return nil
@@ -116,8 +116,8 @@ func testWitness(t *testing.T) {
 		t.Fatalf("it knew epoch %d and knows %d after a restart", epoch, again.fence.Epoch())
 	}
 	c.start("a")
-	c.settled("b")
-	c.grown("b", 1)
+	c.waitSettled("b")
+	c.waitSyncRestored("b", 1)
 	if _, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{}, func(admin.Event) {}); err == nil {
 		t.Fatal("a witness was promoted")
 	}
@@ -126,27 +126,27 @@ func testWitness(t *testing.T) {
 		_, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{Node: "a"}, func(admin.Event) {})
 		return err
 	})
-	c.settled("a")
+	c.waitSettled("a")
 }
 
 // With policy shrink and a witness, either data node may fail. The active continues alone once the
 // token log has recorded that, and the dropped standby cannot be promoted without it (R1, R5, R6).
 func TestShrinkWithWitness(t *testing.T) { bubble.Test(t, testShrinkWithWitness) }
 func testShrinkWithWitness(t *testing.T) {
-	c := witnessed(t, 1, func(_ string, o *Options) { o.Sync.Policy = group.PolicyShrink }, "a", "b")
+	c := newWitnessCluster(t, 1, func(_ string, o *Options) { o.Sync.Policy = group.PolicyShrink }, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
 	c.promote("a")
-	c.settled("a")
+	c.waitSettled("a")
 	a := c.nodes["a"]
 	a.mustSet("together")
-	c.settled("a")
+	c.waitSettled("a")
 	c.stop("b")
 	if err := a.set("alone", "alone"); err != nil { // waits until the set is smaller
 		t.Fatal(err)
 	}
-	if rec := a.token(); rec.Sync.K != 0 || a.rule().K != 0 {
-		t.Fatalf("recorded %s, in force %s", rec.Sync, a.rule())
+	if rec := a.token(); rec.Sync.K != 0 || a.currentSyncSet().K != 0 {
+		t.Fatalf("recorded %s, in force %s", rec.Sync, a.currentSyncSet())
 	}
 	c.stop("a")
 	c.start("b")
@@ -160,8 +160,8 @@ func testShrinkWithWitness(t *testing.T) {
 	}
 	c.start("a")
 	c.promote("a")
-	c.settled("a")
-	c.grown("a", 1)
+	c.waitSettled("a")
+	c.waitSyncRestored("a", 1)
 	if rec, err := w.raft.Load(t.Context()); err != nil || rec.Sync.K != 1 {
 		t.Fatalf("recorded %s, %v", rec.Sync, err)
 	}
@@ -170,18 +170,18 @@ func testShrinkWithWitness(t *testing.T) {
 // Two data nodes and a witness fail over automatically with the Raft token store.
 func TestWitnessAutomatic(t *testing.T) { bubble.Test(t, testWitnessAutomatic) }
 func testWitnessAutomatic(t *testing.T) {
-	c := witnessed(t, 1, func(_ string, o *Options) {
+	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
 		o.Failover.Mode = group.FailoverAutomatic
 		o.Failover.Startup = time.Second
 		o.Sync.Policy = group.PolicyShrink
 	}, "a", "b")
 	c.witness(vfs.NewMem())
 	c.start("a", "b")
-	first := c.elected(0)
-	c.settled(first)
+	first := c.waitElected(0)
+	c.waitSettled(first)
 	c.nodes[first].mustSet("acked")
-	c.settled(first)
-	c.grown(first, 1)
+	c.waitSettled(first)
+	c.waitSyncRestored(first, 1)
 	other := map[string]string{"a": "b", "b": "a"}[first]
 	c.stop(first) // causes a switchover or a failover
 	until(t, func() error {
@@ -200,7 +200,7 @@ func testWitnessAutomatic(t *testing.T) {
 // would leave the group without an active for that long.
 func TestRestartBesideBlankStandby(t *testing.T) { bubble.Test(t, testRestartBesideBlankStandby) }
 func testRestartBesideBlankStandby(t *testing.T) {
-	c := witnessed(t, 1, func(_ string, o *Options) {
+	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
 		o.Failover.Mode, o.Failover.Startup, o.Sync.Policy = group.FailoverAutomatic, time.Second, group.PolicyShrink
 	}, "a", "b")
 	c.witness(vfs.NewMem())
@@ -234,13 +234,13 @@ func testRestartBesideBlankStandby(t *testing.T) {
 	active(first)
 	c.nodes[first].mustSet("still alone")
 	c.nodes[other].group.Follower.Hold(false)
-	c.grown(first, 1)
+	c.waitSyncRestored(first, 1)
 }
 
 // A witness rejects settings and directories that do not fit its role.
 func TestWitnessRefusals(t *testing.T) { bubble.Test(t, testWitnessRefusals) }
 func testWitnessRefusals(t *testing.T) {
-	c := witnessed(t, 1, nil, "a", "b")
+	c := newWitnessCluster(t, 1, nil, "a", "b")
 	o := c.options("w")
 	o.FS, o.Raft = vfs.NewMem(), nil
 	if _, err := OpenWitness(o); err == nil {

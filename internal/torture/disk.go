@@ -33,7 +33,7 @@ func newDisk(dir, name string, size int64) (*disk, error) {
 	if err := errors.Join(f.Truncate(size), f.Close()); err != nil {
 		return nil, err
 	}
-	if err := tool("mkfs.ext4", "-q", "-F", d.image); err != nil {
+	if err := runTool("mkfs.ext4", "-q", "-F", d.image); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(d.mount, 0o755); err != nil {
@@ -43,7 +43,7 @@ func newDisk(dir, name string, size int64) (*disk, error) {
 }
 
 // remountTimeout bounds the wait for another mount namespace to release the disk.
-const heldAtMost = 3 * time.Minute
+const remountTimeout = 3 * time.Minute
 
 // attach mounts the disk and verifies that the mount is fresh. Any mount namespace created while
 // the disk was mounted keeps the old mount alive, still shut down or read-only, until that
@@ -51,7 +51,7 @@ const heldAtMost = 3 * time.Minute
 func (d *disk) attach() error {
 	probe := filepath.Join(d.mount, ".writable")
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // there is no notification when a namespace ends
-		if err := tool("mount", "-o", "loop", d.image, d.mount); err != nil {
+		if err := runTool("mount", "-o", "loop", d.image, d.mount); err != nil {
 			return err
 		}
 		err := os.WriteFile(probe, nil, 0o600)
@@ -61,7 +61,7 @@ func (d *disk) attach() error {
 		if old := errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS); !old {
 			return err
 		}
-		if time.Since(began) > heldAtMost {
+		if time.Since(began) > remountTimeout {
 			return fmt.Errorf("cannot remount %s: another mount namespace, such as a container or ip netns exec, still uses it: %w", d.mount, err)
 		}
 		if err := d.detach(); err != nil {
@@ -73,7 +73,7 @@ func (d *disk) attach() error {
 // detach unmounts. A process that was killed may need a moment to let go of its files.
 func (d *disk) detach() (err error) {
 	for range 200 {
-		if err = tool("umount", d.mount); err == nil {
+		if err = runTool("umount", d.mount); err == nil {
 			return nil
 		}
 		time.Sleep(10 * time.Millisecond)
@@ -103,13 +103,13 @@ func (d *disk) cut() error {
 }
 
 // abort makes the file system read-only, as the kernel does after an error of the device.
-func (d *disk) abort() error { return tool("mount", "-o", "remount,abort", d.mount) }
+func (d *disk) abort() error { return runTool("mount", "-o", "remount,abort", d.mount) }
 
 // remove unmounts the disk and deletes its image.
 func (d *disk) remove() error { return errors.Join(d.detach(), os.Remove(d.image)) }
 
 // runTool runs an external program.
-func tool(args ...string) error {
+func runTool(args ...string) error {
 	var out bytes.Buffer
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = &out, &out
@@ -120,7 +120,7 @@ func tool(args ...string) error {
 }
 
 // missingTool returns a message naming the first tool that is not installed, or "".
-func missing(tools ...string) string {
+func missingTool(tools ...string) string {
 	for _, t := range tools {
 		if _, err := exec.LookPath(t); err != nil {
 			return t + " is not installed"
@@ -130,7 +130,7 @@ func missing(tools ...string) string {
 }
 
 // rootSkipReason returns a skip reason unless the process runs as root.
-func noRoot() string {
+func rootSkipReason() string {
 	if os.Geteuid() != 0 {
 		return "requires root"
 	}
@@ -138,11 +138,11 @@ func noRoot() string {
 }
 
 // diskSkipReason returns why this machine cannot simulate power losses, or "". It probes only once.
-var noDisk = sync.OnceValue(func() string {
-	if why := noRoot(); why != "" {
+var diskSkipReason = sync.OnceValue(func() string {
+	if why := rootSkipReason(); why != "" {
 		return why
 	}
-	if why := missing("mkfs.ext4", "mount", "umount"); why != "" {
+	if why := missingTool("mkfs.ext4", "mount", "umount"); why != "" {
 		return why
 	}
 	dir, err := os.MkdirTemp("", "rtdisk")

@@ -14,8 +14,8 @@ import (
 
 // A failed disk must be usable after attach, even if another mount namespace keeps the failed mount
 // alive for a while.
-func TestAttachOutwaitsANamespace(t *testing.T) {
-	if why := noDisk() + missing("unshare"); why != "" {
+func TestAttachWaitsForNamespace(t *testing.T) {
+	if why := diskSkipReason() + missingTool("unshare"); why != "" {
 		testenv.Missing(t, "loop-device", "%s", why)
 	}
 	for name, fail := range map[string]func(*disk) error{"cut": (*disk).cut, "abort": (*disk).abort} {

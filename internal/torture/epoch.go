@@ -21,7 +21,7 @@ func epochOnDisk(data string) (wal.Epoch, error) {
 	if err := copyFile(filepath.Join(data, "groups", "default", "epoch"), filepath.Join(dir, "epoch")); err != nil {
 		return 0, err
 	}
-	slots, _, err := failover.OpenSlots(failover.SlotsOptions{Dir: dir})
+	slots, _, err := failover.OpenSlots(failover.StateFileOptions{Dir: dir})
 	if err != nil {
 		return 0, err
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 // fleetSpec describes the nodes of a scenario.
-type layout struct {
+type fleetSpec struct {
 	nodes []string
 	k     int
 	// spare lists nodes that join later. They are not started, and no other configuration names
@@ -30,17 +30,17 @@ type layout struct {
 	// addr returns a node's address. The default is a free loopback port.
 	addr func(node string) string
 	// peerAddr returns the address that node from uses to reach node to. The default is addr.
-	reach func(from, to string) string
+	peerAddr func(from, to string) string
 	// wrap returns a prefix for a node's command line.
-	wrap      func(node string) []string
-	automatic bool          // failover.mode
-	patient   bool          // do not shorten the heartbeat intervals
-	token     string        // the token section as YAML; "" for the default
-	stall     time.Duration // limits.stall; 0 for the default
-	cluster   string        // cluster name, default "torture"
-	segment   string        // bytes of a log segment, default 1MiB
-	side      bool          // also configure sideGroup
-	more      string        // appended to every configuration
+	wrap              func(node string) []string
+	automatic         bool          // failover.mode
+	defaultHeartbeats bool          // do not shorten the heartbeat intervals
+	token             string        // the token section as YAML; "" for the default
+	stall             time.Duration // limits.stall; 0 for the default
+	cluster           string        // cluster name, default "torture"
+	segment           string        // bytes of a log segment, default 1MiB
+	secondGroup       bool          // also configure sideGroup
+	extraConfig       string        // appended to every configuration
 }
 
 // node is one repld instance with its files and clients.
@@ -67,16 +67,16 @@ type fleet struct {
 
 // baseSettings uses small limits, so that segments rotate, memtables flush and timeouts expire
 // within a short test.
-const settings = `insecure: true
+const baseSettings = `insecure: true
 wal: {segment_size: 1MiB, retain: 512MiB, memory_tail: 1MiB}
 state: {memtable: 1MiB, cache: 8MiB}
 limits: {commit_timeout: 3s}
 `
 
 // fastHeartbeats detects failures sooner than the defaults, so that a short test has more rounds.
-const hasty = "heartbeat: {interval: 50ms, epochs: 100ms}\n"
+const fastHeartbeats = "heartbeat: {interval: 50ms, epochs: 100ms}\n"
 
-func newFleet(dir string, o Options, l layout) (*fleet, error) {
+func newFleet(dir string, o Options, l fleetSpec) (*fleet, error) {
 	socks, err := os.MkdirTemp("", "rt") // a socket's path has at most 107 bytes
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func clientOptions(socket string, timeout time.Duration) *redis.Options {
 		DisableIdentity: true, Protocol: 2}
 }
 
-func (f *fleet) configOf(n *node, o Options, l layout) string {
+func (f *fleet) configOf(n *node, o Options, l fleetSpec) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("cluster: %s\nnode: %s\ndata: %s", cmp.Or(l.cluster, "torture"), n.name, n.data)
@@ -128,17 +128,17 @@ func (f *fleet) configOf(n *node, o Options, l layout) string {
 		line("peers:")
 		for _, name := range f.order {
 			addr := f.nodes[name].addr
-			if l.reach != nil && name != n.name {
-				addr = l.reach(n.name, name)
+			if l.peerAddr != nil && name != n.name {
+				addr = l.peerAddr(n.name, name)
 			}
 			line("  - {name: %s, addr: %q}", name, addr)
 		}
 		line("sync: {k: %d}", l.k)
 	}
 	line("client: {socket: %s}\nadmin: {socket: %s}", n.client, strings.TrimSuffix(n.client, ".sock")+".adm")
-	b.WriteString(settings)
-	if !l.patient {
-		b.WriteString(hasty)
+	b.WriteString(baseSettings)
+	if !l.defaultHeartbeats {
+		b.WriteString(fastHeartbeats)
 	}
 	if l.token != "" {
 		line("token: %s", l.token)
@@ -146,10 +146,10 @@ func (f *fleet) configOf(n *node, o Options, l layout) string {
 	if l.automatic {
 		line("failover: {mode: automatic, backoff: 0s}")
 	}
-	if l.side {
+	if l.secondGroup {
 		line("groups: [{name: default, wal: {retain: 512MiB}}, {name: %s, wal: {retain: 512MiB}, client: {socket: %s}}]", sideGroup, n.client+sideGroup)
 	}
-	b.WriteString(l.more)
+	b.WriteString(l.extraConfig)
 	text := b.String()
 	if l.segment != "" {
 		text = strings.Replace(text, "segment_size: 1MiB", "segment_size: "+l.segment, 1)
@@ -237,7 +237,7 @@ func (f *fleet) stop() error {
 		if n.proc == nil {
 			continue
 		}
-		if err := n.proc.ended(60 * time.Second); err != nil {
+		if err := n.proc.waitExit(60 * time.Second); err != nil {
 			errs = append(errs, fmt.Errorf("node %s did not shut down cleanly: %w", name, err))
 		} else if !n.proc.cmd.ProcessState.Success() {
 			errs = append(errs, fmt.Errorf("node %s did not shut down cleanly: %v", name, n.proc.cmd.ProcessState))

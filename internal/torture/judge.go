@@ -22,47 +22,47 @@ const porcupineLimit = 10 * time.Second
 
 // finalCheck stops the load and runs the checks listed in the package comment. All nodes must be
 // running without faults, and one must be active.
-func (p *play) judge() error {
-	if err := p.judgeNodes(); err != nil {
+func (p *scenarioRun) finalCheck() error {
+	if err := p.checkNodes(); err != nil {
 		return err
 	}
 	if err := p.fleet.stop(); err != nil {
 		return err
 	}
-	return p.judgeLogs()
+	return p.checkLogs()
 }
 
 // checkNodes runs the checks that need running nodes.
-func (p *play) judgeNodes() error {
+func (p *scenarioRun) checkNodes() error {
 	for _, l := range p.loads {
 		l.stop()
 	}
-	if err := p.caughtUp(); err != nil {
+	if err := p.awaitCaughtUp(); err != nil {
 		return err
 	}
 	return errors.Join(p.readBack(), p.verify())
 }
 
 // checkLogs runs the checks that need stopped nodes.
-func (p *play) judgeLogs() error {
+func (p *scenarioRun) checkLogs() error {
 	dirs := map[string]string{}
 	for _, n := range p.fleet.others("") {
 		dirs[n.name] = filepath.Join(n.data, datadir.Groups, cmp.Or(p.group, "default"))
 	}
-	whole, err := history.Stitch(dirs)
+	whole, err := history.MergeLogs(dirs)
 	if err != nil {
 		return err
 	}
-	errs := []error{p.twoActives(whole)}
+	errs := []error{p.checkSingleActive(whole)}
 	for _, l := range p.loads {
-		errs = append(errs, p.histories(l, whole), invariants(l, whole))
+		errs = append(errs, p.checkHistories(l, whole), checkInvariants(l, whole))
 	}
 	return errors.Join(errs...)
 }
 
 // checkSingleActive checks that no two nodes committed at the same time (R2). It uses the
 // observations of all clients, including those pinned to an old active.
-func (p *play) twoActives(whole *history.Log) error {
+func (p *scenarioRun) checkSingleActive(whole *history.Log) error {
 	var txs []*history.Tx
 	for _, l := range p.loads {
 		txs = append(txs, l.order.All()...)
@@ -77,14 +77,14 @@ func (p *play) twoActives(whole *history.Log) error {
 }
 
 // readBack finishes all jobs and checks every ledger key and collection on the active.
-func (p *play) readBack() error {
+func (p *scenarioRun) readBack() error {
 	var errs []error
 	for _, l := range p.loads {
 		keys, err := l.ledger.Check(func(keys []string) ([]any, error) { return p.active.redis.MGet(p.ctx, keys...).Result() })
-		errs = append(errs, err, keys.Err(), p.doJobs(l))
+		errs = append(errs, err, keys.Err(), p.drainJobs(l))
 		elements, err := l.elements.Check(func(in string) ([]string, bool, error) {
 			found, ordered, err := elementsOf(p.ctx, p.active.redis, in)
-			if history.Done(in) {
+			if history.IsDoneList(in) {
 				p.row.Jobs += len(found)
 			}
 			return found, ordered, err
@@ -97,10 +97,10 @@ func (p *play) readBack() error {
 	return errors.Join(errs...)
 }
 
-func few(list []string) string { return strings.Join(list[:min(5, len(list))], "; ") }
+func firstFew(list []string) string { return strings.Join(list[:min(5, len(list))], "; ") }
 
 // verify has the cluster compare its digests, as replctl verify does.
-func (p *play) verify() error {
+func (p *scenarioRun) verify() error {
 	if len(p.fleet.order) == 1 {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (p *play) verify() error {
 }
 
 // checkHistories checks the single-key operations and the transactions.
-func (p *play) histories(l *load, whole *history.Log) error {
+func (p *scenarioRun) checkHistories(l *load, whole *history.Log) error {
 	var errs []error
 	v := l.registers.Check(porcupineLimit)
 	p.row.Checked += v.Ops
@@ -125,7 +125,7 @@ func (p *play) histories(l *load, whole *history.Log) error {
 		errs = append(errs, fmt.Errorf("not linearizable: %s", bad))
 	}
 	if len(v.Undecided) > 0 {
-		errs = append(errs, fmt.Errorf("linearizability check timed out for %d keys after %v each: %s", len(v.Undecided), porcupineLimit, few(v.Undecided)))
+		errs = append(errs, fmt.Errorf("linearizability check timed out for %d keys after %v each: %s", len(v.Undecided), porcupineLimit, firstFew(v.Undecided)))
 	}
 	r := l.order.Check(whole)
 	p.row.Checked += r.Replayed
@@ -140,11 +140,11 @@ func (p *play) histories(l *load, whole *history.Log) error {
 
 // checkInvariants passes the log and the clients' acks to the invariant checker that the
 // simulations also use.
-func invariants(l *load, whole *history.Log) error {
+func checkInvariants(l *load, whole *history.Log) error {
 	if whole.Start.LSN > 0 {
 		return nil // the checker needs the log from its first record
 	}
-	c, log := invariant.New(), stitched{whole}
+	c, log := invariant.New(), mergedLog{whole}
 	for i := 0; i < len(whole.Records); {
 		e := whole.Records[i].Epoch
 		from := whole.Records[i].LSN - 1
@@ -161,17 +161,17 @@ func invariants(l *load, whole *history.Log) error {
 		if holder := whole.Holders[e]; holder != t.Where {
 			c.Fail("R2", "%s acked %s as LSN %d, which is in epoch %d, held by %q", t.Where, t.Token, t.LSN, e, holder)
 		}
-		c.Acked(t.Where, e, t.LSN, number(t.Token))
+		c.Acked(t.Where, e, t.LSN, tokenHash(t.Token))
 	}
 	return c.Err()
 }
 
 // mergedLog adapts a history.Log to invariant.History.
-type stitched struct{ *history.Log }
+type mergedLog struct{ *history.Log }
 
-func (s stitched) Start() wal.Position { return s.Log.Start }
+func (s mergedLog) Start() wal.Position { return s.Log.Start }
 
-func (s stitched) PositionAt(lsn wal.LSN) (wal.Position, error) {
+func (s mergedLog) PositionAt(lsn wal.LSN) (wal.Position, error) {
 	at := s.Log.Start
 	for _, f := range s.Log.Frames {
 		if f.End.LSN > lsn {
@@ -182,14 +182,14 @@ func (s stitched) PositionAt(lsn wal.LSN) (wal.Position, error) {
 	return at, nil
 }
 
-func (s stitched) Frames(after, to wal.LSN) (frames []invariant.Frame) {
+func (s mergedLog) Frames(after, to wal.LSN) (frames []invariant.Frame) {
 	for _, f := range s.Log.Frames {
 		if f.First <= after || f.End.LSN > to {
 			continue
 		}
 		x := invariant.Frame{Prev: f.Prev, First: f.First, End: f.End}
 		for lsn := f.First; lsn <= f.End.LSN; lsn++ {
-			x.Records = append(x.Records, numberOf(s.Log.Records[lsn-1]))
+			x.Records = append(x.Records, recordHash(s.Log.Records[lsn-1]))
 		}
 		frames = append(frames, x)
 	}
@@ -197,16 +197,16 @@ func (s stitched) Frames(after, to wal.LSN) (frames []invariant.Frame) {
 }
 
 // recordHash returns the hash of the transaction token in a record, or 0 if there is none.
-func numberOf(r history.Record) uint64 {
+func recordHash(r history.Record) uint64 {
 	for _, e := range r.Effects {
 		if token, _, ok := strings.Cut(e.Value, "|"); ok {
-			return number(token)
+			return tokenHash(token)
 		}
 	}
 	return 0
 }
 
-func number(token string) uint64 {
+func tokenHash(token string) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(token))
 	return h.Sum64()

@@ -17,12 +17,12 @@ import (
 
 // Workload parameters.
 const (
-	clients    = 12
-	perKey     = 6   // clients that share a register key; porcupine handles up to 8
-	opsPerKey  = 240 // operations before those clients switch to a new key
-	opTimeout  = 8 * time.Second
-	accounts   = 24 // number of keys used by transactions
-	retryPause = 5 * time.Millisecond
+	clients       = 12
+	clientsPerKey = 6   // clients that share a register key; porcupine handles up to 8
+	opsPerKey     = 240 // operations before those clients switch to a new key
+	opTimeout     = 8 * time.Second
+	accounts      = 24 // number of keys used by transactions
+	retryPause    = 5 * time.Millisecond
 )
 
 // load is a set of concurrent clients that use one node at a time and record their results.
@@ -32,7 +32,7 @@ type load struct {
 	pace   time.Duration
 	began  time.Time // start of the scenario; the time base of all loads
 	target atomic.Pointer[node]
-	stopIt context.CancelFunc
+	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
 	ledger    history.Ledger
@@ -43,17 +43,17 @@ type load struct {
 	replace   map[string]*redis.Script // scripts that replace a whole collection, by shape
 	tenures   *history.Tenures         // shared by all loads, including those pinned to an old active
 	acked     atomic.Int64             // commands of all kinds
-	groupOps  [clients/perKey + 1]atomic.Int64
+	groupOps  [clients/clientsPerKey + 1]atomic.Int64
 
 	mu      sync.Mutex
 	moved   chan struct{}      // closed at the next move
 	lastLSN map[string]wal.LSN // highest LSN that a node acked to us
 }
 
-func (p *play) startLoad(tag string, n int, reads bool, target *node) *load {
+func (p *scenarioRun) startLoad(tag string, n int, reads bool, target *node) *load {
 	seed := p.rnd.Uint64()
 	ctx, cancel := context.WithCancel(p.ctx)
-	l := &load{tag: tag, reads: reads, pace: p.o.Pace, began: p.start, tenures: &p.tenures, stopIt: cancel, moved: make(chan struct{}), lastLSN: map[string]wal.LSN{}, replace: map[string]*redis.Script{}}
+	l := &load{tag: tag, reads: reads, pace: p.o.Pace, began: p.start, tenures: &p.tenures, cancel: cancel, moved: make(chan struct{}), lastLSN: map[string]wal.LSN{}, replace: map[string]*redis.Script{}}
 	l.target.Store(target)
 	for _, s := range history.Shapes {
 		l.replace[s.Name] = redis.NewScript(s.Replace())
@@ -63,15 +63,15 @@ func (p *play) startLoad(tag string, n int, reads bool, target *node) *load {
 	}
 	for _, w := range l.workers {
 		l.wg.Go(func() {
-			l.follow(ctx, func(conn *redis.Client, _ *node) history.Outcome {
-				_, out := w.Work(doing(conn))
+			l.runClient(ctx, func(conn *redis.Client, _ *node) history.Outcome {
+				_, out := w.Work(executor(conn))
 				return out
 			})
 		})
 	}
 	for i := range n {
 		c := &client{l: l, id: i, rnd: rand.New(rand.NewPCG(seed, uint64(i)))}
-		l.wg.Go(func() { l.follow(ctx, c.one) })
+		l.wg.Go(func() { l.runClient(ctx, c.step) })
 	}
 	p.loads = append(p.loads, l)
 	return l
@@ -90,7 +90,7 @@ func (l *load) move(to *node) {
 }
 
 // currentTarget returns the node to use and a channel that is closed when it changes.
-func (l *load) where() (*node, <-chan struct{}) {
+func (l *load) currentTarget() (*node, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.target.Load(), l.moved
@@ -101,20 +101,20 @@ func (l *load) stop() {
 	if l == nil {
 		return
 	}
-	l.stopIt()
+	l.cancel()
 	l.wg.Wait()
 }
 
 func (l *load) now() int64 { return int64(time.Since(l.began)) }
 
-// highest is the highest LSN that a node acked to the clients.
-func (l *load) highest(name string) wal.LSN {
+// highestAcked is the highest LSN that a node acked to the clients.
+func (l *load) highestAcked(name string) wal.LSN {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lastLSN[name]
 }
 
-func (l *load) sawLSN(name string, lsn wal.LSN) {
+func (l *load) recordLSN(name string, lsn wal.LSN) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lastLSN[name] = max(l.lastLSN[name], lsn)
@@ -126,17 +126,17 @@ type client struct {
 	id   int
 	n    int // commands so far
 	rnd  *rand.Rand
-	last owned
+	last ownedElement
 }
 
 // runClient calls one repeatedly on the target node. It reconnects when the target changes or a
 // command fails.
-func (l *load) follow(ctx context.Context, one func(*redis.Client, *node) history.Outcome) {
+func (l *load) runClient(ctx context.Context, one func(*redis.Client, *node) history.Outcome) {
 	for ctx.Err() == nil {
-		to, moved := l.where()
+		to, moved := l.currentTarget()
 		conn := redis.NewClient(clientOptions(to.client, opTimeout))
 		done := make(chan struct{})
-		go giveUp(conn, moved, done)
+		go closeAfterMove(conn, moved, done)
 		for ctx.Err() == nil && l.target.Load() == to {
 			if one(conn, to) != history.OK {
 				break
@@ -153,10 +153,10 @@ func (l *load) follow(ctx context.Context, one func(*redis.Client, *node) histor
 }
 
 // moveTimeout is how long a client waits for a reply from its previous target.
-const patience = 200 * time.Millisecond
+const moveTimeout = 200 * time.Millisecond
 
 // closeAfterMove closes conn if it is still in use moveTimeout after the target has changed.
-func giveUp(conn *redis.Client, moved, done <-chan struct{}) {
+func closeAfterMove(conn *redis.Client, moved, done <-chan struct{}) {
 	select {
 	case <-done:
 		return
@@ -164,14 +164,14 @@ func giveUp(conn *redis.Client, moved, done <-chan struct{}) {
 	}
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(moveTimeout):
 		_ = conn.Close()
 	}
 }
 
 // step runs one random operation. It waits for the reply even if the load is stopped, so that as
 // few outcomes as possible are unknown.
-func (c *client) one(conn *redis.Client, to *node) history.Outcome {
+func (c *client) step(conn *redis.Client, to *node) history.Outcome {
 	c.n++
 	var out history.Outcome
 	switch x := c.rnd.IntN(100); {
@@ -206,7 +206,7 @@ func (c *client) write(conn *redis.Client, to *node) history.Outcome {
 
 // register does an operation on a key that other clients use too.
 func (c *client) register(conn *redis.Client) history.Outcome {
-	group := c.id / perKey
+	group := c.id / clientsPerKey
 	page := c.l.groupOps[group].Add(1) / opsPerKey
 	op := history.Op{Client: c.id, Kind: history.Kind(c.rnd.IntN(6)), Arg: fmt.Sprintf("%d.%d", c.id, c.n)}
 	op.Key = fmt.Sprintf("r:%s:%d:%d", c.l.tag, group, page)
@@ -224,7 +224,9 @@ func (c *client) register(conn *redis.Client) history.Outcome {
 	if op.Kind != history.Incr && op.Key[len(op.Key)-1] != 'n' && c.rnd.IntN(3) == 0 {
 		s := history.Shapes[c.rnd.IntN(len(history.Shapes))]
 		op.Key += ":" + s.Name
-		do = func(ctx context.Context, conn *redis.Client, op *history.Op) error { return c.whole(ctx, conn, s, op) }
+		do = func(ctx context.Context, conn *redis.Client, op *history.Op) error {
+			return c.operateOnCollection(ctx, conn, s, op)
+		}
 	}
 	op.Call = c.l.now()
 	err := do(context.Background(), conn, &op)
@@ -310,7 +312,7 @@ func (c *client) transaction(conn *redis.Client, to *node) history.Outcome {
 		}
 		if where, err := lsn.Slice(); err == nil && len(where) == 2 {
 			t.LSN, t.Own = wal.LSN(where[0].(int64)), where[1] == int64(1)
-			c.l.sawLSN(to.name, t.LSN)
+			c.l.recordLSN(to.name, t.LSN)
 		}
 	}
 	c.l.order.Add(t)

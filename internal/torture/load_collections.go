@@ -15,8 +15,8 @@ const (
 	largeParts   = 150 // enough elements to be stored as separate rows
 )
 
-// owned is an element that its client put into a collection and may take out again.
-type owned struct {
+// ownedElement is an element that its client put into a collection and may take out again.
+type ownedElement struct {
 	in, it string
 	shape  history.Shape
 }
@@ -24,7 +24,7 @@ type owned struct {
 // element adds an element to a shared collection, or removes the one that this client added last.
 func (c *client) element(conn *redis.Client, to *node) history.Outcome {
 	if last := c.last; last.shape.Take != "" && c.rnd.IntN(3) == 0 {
-		c.last = owned{}
+		c.last = ownedElement{}
 		n, err := conn.Do(context.Background(), command(last.shape.Take, last.in, last.it)...).Int()
 		out := history.OutcomeOf(err)
 		if n > 0 || out != history.OK { // otherwise it was lost, which the check will report
@@ -35,34 +35,34 @@ func (c *client) element(conn *redis.Client, to *node) history.Outcome {
 	s := history.Shapes[c.rnd.IntN(len(history.Shapes))]
 	in := fmt.Sprintf("e:%s:%s:%d", s.Name, c.l.tag, c.l.elements.Len()/(pageElements*len(history.Shapes)))
 	out := c.put(conn, to, s.Put, in, in)
-	if c.last = (owned{}); out == history.OK {
-		c.last = owned{in, c.name(), s}
+	if c.last = (ownedElement{}); out == history.OK {
+		c.last = ownedElement{in, c.elementName(), s}
 	}
 	return out
 }
 
 // elementName returns a unique element for the client's current command.
-func (c *client) name() string { return fmt.Sprintf("%d.%d", c.id, c.n) }
+func (c *client) elementName() string { return fmt.Sprintf("%d.%d", c.id, c.n) }
 
 // put adds an element to the collection in, using a command template. It must end up in the
 // collection into, where workers move finished jobs.
 func (c *client) put(conn *redis.Client, to *node, words, in, into string) history.Outcome {
 	call := c.l.now()
-	out := history.OutcomeOf(conn.Do(context.Background(), command(words, in, c.name())...).Err())
-	c.l.elements.Put(into, c.name(), to.name, out, call, c.l.now())
+	out := history.OutcomeOf(conn.Do(context.Background(), command(words, in, c.elementName())...).Err())
+	c.l.elements.Put(into, c.elementName(), to.name, out, call, c.l.now())
 	return out
 }
 
 // elementsOf reads a collection of elements.
 func elementsOf(ctx context.Context, conn *redis.Client, in string) (found []string, ordered bool, err error) {
-	s := history.ShapeIn(in)
+	s := history.ShapeOfKey(in)
 	reply, err := conn.Do(ctx, command(s.All, in, "")...).Result()
-	return s.Elements(texts(reply)), s.Ordered && !history.Done(in), err
+	return s.Elements(flattenReply(reply)), s.Ordered && !history.IsDoneList(in), err
 }
 
 // operateOnCollection treats a whole collection as one register. All elements together encode the
 // value, which exposes partial updates and leftovers of an older collection.
-func (c *client) whole(ctx context.Context, conn *redis.Client, s history.Shape, op *history.Op) (err error) {
+func (c *client) operateOnCollection(ctx context.Context, conn *redis.Client, s history.Shape, op *history.Op) (err error) {
 	var reply any
 	switch op.Kind {
 	case history.Get:
@@ -75,7 +75,7 @@ func (c *client) whole(ctx context.Context, conn *redis.Client, s history.Shape,
 			n = largeParts
 		}
 		args := []any{map[history.Kind]string{history.SetNX: "nx"}[op.Kind]}
-		for _, part := range history.Parts(op.Arg, n) {
+		for _, part := range history.EncodeValue(op.Arg, n) {
 			args = append(args, part)
 		}
 		reply, err = c.l.replace[s.Name].Run(ctx, conn, []string{op.Key}, args...).Result()
@@ -84,7 +84,7 @@ func (c *client) whole(ctx context.Context, conn *redis.Client, s history.Shape,
 	case number:
 		op.Reply = strconv.FormatInt(n, 10)
 	case op.Kind != history.Set:
-		op.Reply, op.Found = history.Whole(s.Elements(texts(reply)))
+		op.Reply, op.Found = history.DecodeValue(s.Elements(flattenReply(reply)))
 	}
 	return err
 }
@@ -99,13 +99,13 @@ func command(words, key, it string) []any {
 }
 
 // flattenReply returns all strings in a reply, in order.
-func texts(reply any) (list []string) {
+func flattenReply(reply any) (list []string) {
 	switch v := reply.(type) {
 	case string:
 		return []string{v}
 	case []any:
 		for _, x := range v {
-			list = append(list, texts(x)...)
+			list = append(list, flattenReply(x)...)
 		}
 	}
 	return list

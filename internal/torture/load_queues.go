@@ -20,23 +20,23 @@ func (c *client) enqueue(conn *redis.Client, to *node) history.Outcome {
 }
 
 // executor returns a history.Do that runs commands on conn.
-func doing(conn *redis.Client) history.Do {
+func executor(conn *redis.Client) history.Do {
 	return func(args ...string) ([]string, history.Outcome) {
 		all := make([]any, len(args))
 		for i, a := range args {
 			all[i] = a
 		}
 		reply, err := conn.Do(context.Background(), all...).Result()
-		return texts(reply), history.OutcomeOf(err)
+		return flattenReply(reply), history.OutcomeOf(err)
 	}
 }
 
 // drainJobs makes the workers of a stopped load finish the remaining jobs.
-func (p *play) doJobs(l *load) error {
+func (p *scenarioRun) drainJobs(l *load) error {
 	conn := redis.NewClient(clientOptions(p.active.client, opTimeout))
 	defer conn.Close()
 	for _, w := range l.workers {
-		if err := p.until(time.Minute, fmt.Sprintf("jobs of %s are done", w.Key(l.tag)), func() error { return w.Rest(doing(conn)) }); err != nil {
+		if err := p.until(time.Minute, fmt.Sprintf("jobs of %s are done", w.Key(l.tag)), func() error { return w.Drain(executor(conn)) }); err != nil {
 			return err
 		}
 	}

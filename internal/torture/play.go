@@ -17,17 +17,17 @@ import (
 )
 
 // scenarioRun is the state of a running scenario. One goroutine drives it.
-type play struct {
-	o        Options
-	s        scenario
-	dir      string
-	row      *Row
-	start    time.Time
-	deadline time.Time // end of its share of the budget
-	latest   time.Time // no round starts later, even if minimums are unmet
-	rnd      *rand.Rand
-	log      *slog.Logger
-	ctx      context.Context
+type scenarioRun struct {
+	o            Options
+	s            scenario
+	dir          string
+	row          *Row
+	start        time.Time
+	deadline     time.Time // end of its share of the budget
+	hardDeadline time.Time // no round starts later, even if minimums are unmet
+	rnd          *rand.Rand
+	log          *slog.Logger
+	ctx          context.Context
 
 	wantKills, wantCuts int
 
@@ -43,12 +43,12 @@ type play struct {
 }
 
 // nextRound reports whether another round should run, and counts it.
-func (p *play) more() bool {
+func (p *scenarioRun) nextRound() bool {
 	now := time.Now()
 	switch {
 	case p.ctx.Err() != nil:
 		return false
-	case p.row.Rounds > 0 && now.After(p.latest):
+	case p.row.Rounds > 0 && now.After(p.hardDeadline):
 		return false
 	case p.row.Rounds > 0 && now.After(p.deadline) && p.row.Kills >= p.wantKills && p.row.Cuts >= p.wantCuts:
 		return false
@@ -61,7 +61,7 @@ func (p *play) more() bool {
 var errNoProgress = errors.New("no progress")
 
 // awaitProgress is like until for a condition that is not a safety property.
-func (p *play) awaitProgress(limit time.Duration, what string, ok func() error) error {
+func (p *scenarioRun) awaitProgress(limit time.Duration, what string, ok func() error) error {
 	err := p.until(limit, what, ok)
 	if err == nil || errors.Is(err, errDied) {
 		return err
@@ -70,7 +70,7 @@ func (p *play) awaitProgress(limit time.Duration, what string, ok func() error) 
 }
 
 // until polls ok until it returns nil. On timeout it returns the last error.
-func (p *play) until(limit time.Duration, what string, ok func() error) error {
+func (p *scenarioRun) until(limit time.Duration, what string, ok func() error) error {
 	deadline := time.Now().Add(limit)
 	for {
 		err := ok()
@@ -88,7 +88,7 @@ func (p *play) until(limit time.Duration, what string, ok func() error) error {
 }
 
 // pause sleeps for d or until the scenario is canceled.
-func (p *play) pause(d time.Duration) {
+func (p *scenarioRun) pause(d time.Duration) {
 	select {
 	case <-p.ctx.Done():
 	case <-time.After(d):
@@ -96,11 +96,13 @@ func (p *play) pause(d time.Duration) {
 }
 
 // randomDuration returns a random duration below d.
-func (p *play) upTo(d time.Duration) time.Duration { return time.Duration(p.rnd.Int64N(int64(d))) }
+func (p *scenarioRun) randomDuration(d time.Duration) time.Duration {
+	return time.Duration(p.rnd.Int64N(int64(d)))
+}
 
 // startCluster creates and starts the nodes, waits until they are connected, and establishes the
 // first active.
-func (p *play) build(l layout) (err error) {
+func (p *scenarioRun) startCluster(l fleetSpec) (err error) {
 	if p.bin == "" {
 		p.bin = p.o.Repld
 	}
@@ -114,7 +116,7 @@ func (p *play) build(l layout) (err error) {
 	}
 	p.active = p.fleet.nodes[l.nodes[0]]
 	if len(l.nodes) == 1 {
-		return p.writable(p.active)
+		return p.awaitWritable(p.active)
 	}
 	err = p.awaitProgress(60*time.Second, "all nodes are connected", func() error {
 		for _, name := range l.nodes {
@@ -136,31 +138,31 @@ func (p *play) build(l layout) (err error) {
 		return err
 	}
 	if l.automatic {
-		return p.followed()
+		return p.awaitStable()
 	}
 	if err := p.promote(p.active); err != nil {
 		return err
 	}
-	return p.caughtUp()
+	return p.awaitCaughtUp()
 }
 
 // up starts a node with its environment.
-func (p *play) up(n *node) error { return n.start(p.bin, p.env[n.name]...) }
+func (p *scenarioRun) up(n *node) error { return n.start(p.bin, p.env[n.name]...) }
 
 // kill ends a node with SIGKILL and counts it.
-func (p *play) kill(n *node) {
+func (p *scenarioRun) kill(n *node) {
 	if n.proc.kill() {
 		p.row.Kills++
 	}
 }
 
-// begin starts the load on the active.
-func (p *play) begin(reads bool) {
+// startMainLoad starts the load on the active.
+func (p *scenarioRun) startMainLoad(reads bool) {
 	p.load = p.startLoad(fmt.Sprint(len(p.loads)), clients, reads, p.active)
 }
 
-// acks waits until n more commands are acked.
-func (p *play) acks(n int) error {
+// awaitAcks waits until n more commands are acked.
+func (p *scenarioRun) awaitAcks(n int) error {
 	from := p.load.acked.Load()
 	return p.awaitProgress(60*time.Second, "writes are acknowledged", func() error {
 		if got := p.load.acked.Load() - from; got < int64(n) {
@@ -172,14 +174,14 @@ func (p *play) acks(n int) error {
 
 // promote makes n the active. It retries, because nodes may still be starting and a fault may
 // interrupt an attempt.
-func (p *play) promote(n *node) error { return p.promoteWith(n, admin.PromoteRequest{}) }
+func (p *scenarioRun) promote(n *node) error { return p.promoteWith(n, admin.PromoteRequest{}) }
 
-func (p *play) promoteWith(n *node, req admin.PromoteRequest) error {
+func (p *scenarioRun) promoteWith(n *node, req admin.PromoteRequest) error {
 	began := time.Now()
 	defer func() { p.log.Info("promotion", "node", n.name, "took", time.Since(began)) }()
 	err := p.awaitProgress(90*time.Second, "promotion of "+n.name, func() error {
 		if !n.proc.alive() {
-			return p.died(n)
+			return p.exitError(n)
 		}
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
@@ -197,17 +199,17 @@ func (p *play) promoteWith(n *node, req admin.PromoteRequest) error {
 }
 
 // exitError returns the error for a node that exited unexpectedly.
-func (p *play) died(n *node) error {
+func (p *scenarioRun) exitError(n *node) error {
 	return fmt.Errorf("node %s %w (%v): %s", n.name, errDied, n.proc.cmd.ProcessState, lastLine(n.log))
 }
 
 var errDied = errors.New("exited unexpectedly")
 
-// writable waits until a node takes a write.
-func (p *play) writable(n *node) error {
+// awaitWritable waits until a node takes a write.
+func (p *scenarioRun) awaitWritable(n *node) error {
 	return p.awaitProgress(60*time.Second, n.name+" accepts writes", func() error {
 		if !n.proc.alive() {
-			return p.died(n)
+			return p.exitError(n)
 		}
 		ctx, cancel := context.WithTimeout(p.ctx, 10*time.Second)
 		defer cancel()
@@ -215,8 +217,8 @@ func (p *play) writable(n *node) error {
 	})
 }
 
-// caughtUp waits until every node follows the active, votes, and has applied what was committed when this began.
-func (p *play) caughtUp() error {
+// awaitCaughtUp waits until every node follows the active, votes, and has applied what was committed when this began.
+func (p *scenarioRun) awaitCaughtUp() error {
 	var target admin.NodeStatus
 	err := p.awaitProgress(60*time.Second, "the active reports its status", func() (err error) {
 		target, err = p.active.status(p.ctx)
@@ -229,7 +231,7 @@ func (p *play) caughtUp() error {
 		return fmt.Errorf("node %s is %s in epoch %d: %w", p.active.name, target.Role, target.Epoch, errDeposed)
 	}
 	for _, n := range p.fleet.others(p.active.name) {
-		if err := p.followsAt(n, target); err != nil {
+		if err := p.awaitFollower(n, target); err != nil {
 			return err
 		}
 	}
@@ -238,13 +240,13 @@ func (p *play) caughtUp() error {
 
 // promoteAndSettle promotes next and waits until all nodes follow it. It retries if next is deposed
 // by another candidate's interrupted attempt, whose persisted grant surfaces when a node returns.
-func (p *play) settle(next *node) error {
+func (p *scenarioRun) promoteAndSettle(next *node) error {
 	for tries := 0; ; tries++ {
 		if err := p.promote(next); err != nil {
 			return err
 		}
 		p.load.move(next)
-		err := p.caughtUp()
+		err := p.awaitCaughtUp()
 		if err == nil || !errors.Is(err, errDeposed) || tries == 5 {
 			return err
 		}
@@ -255,11 +257,11 @@ func (p *play) settle(next *node) error {
 // errDeposed means that the expected active has lost its role.
 var errDeposed = errors.New("no longer the active")
 
-func (p *play) followsAt(n *node, target admin.NodeStatus) error {
+func (p *scenarioRun) awaitFollower(n *node, target admin.NodeStatus) error {
 	var deposed error
 	err := p.awaitProgress(90*time.Second, n.name+" has caught up", func() error {
 		if !n.proc.alive() {
-			return p.died(n)
+			return p.exitError(n)
 		}
 		s, err := n.status(p.ctx)
 		if err != nil {
@@ -281,24 +283,24 @@ func (p *play) followsAt(n *node, target admin.NodeStatus) error {
 }
 
 // epoch returns the highest epoch that a node knows.
-func (p *play) epoch(n *node) (wal.Epoch, error) {
+func (p *scenarioRun) epoch(n *node) (wal.Epoch, error) {
 	s, err := n.status(p.ctx)
 	return s.Epoch, err
 }
 
 // randomOther returns a random node other than but.
-func (p *play) any(but *node) *node {
+func (p *scenarioRun) randomOther(but *node) *node {
 	others := p.fleet.others(but.name)
 	return others[p.rnd.IntN(len(others))]
 }
 
 // note adds a line to the report.
-func (p *play) note(format string, args ...any) {
+func (p *scenarioRun) note(format string, args ...any) {
 	p.row.Notes = append(p.row.Notes, fmt.Sprintf(format, args...))
 }
 
 // count adds the loads' counters to the report.
-func (p *play) count() {
+func (p *scenarioRun) count() {
 	for _, l := range p.loads {
 		p.row.Acked += int(l.acked.Load())
 		p.row.Unknown += l.ledger.Count(2)
@@ -307,12 +309,12 @@ func (p *play) count() {
 }
 
 // addCleanup registers a function to run at the end. Cleanups run in reverse order.
-func (p *play) later(fn func() error) { p.cleanup = append(p.cleanup, fn) }
+func (p *scenarioRun) addCleanup(fn func() error) { p.cleanup = append(p.cleanup, fn) }
 
 // close stops everything. If the scenario failed, it adds each node's last log line to the report.
-func (p *play) close(passed bool) error {
+func (p *scenarioRun) close(passed bool) error {
 	for _, l := range p.loads {
-		l.stopIt()
+		l.cancel()
 	}
 	if !passed && p.fleet != nil {
 		for _, name := range p.fleet.order {
@@ -340,7 +342,7 @@ func lastLine(path string) string {
 }
 
 // dirSize returns the total size of the files under dir.
-func grown(dir string) (total int64) {
+func dirSize(dir string) (total int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d os.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			if i, err := d.Info(); err == nil {

@@ -81,7 +81,7 @@ func (p *process) killed() bool {
 }
 
 // waitExit waits for the process to exit.
-func (p *process) ended(limit time.Duration) error {
+func (p *process) waitExit(limit time.Duration) error {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	select {

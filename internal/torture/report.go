@@ -17,13 +17,13 @@ const (
 
 // Report is the result of a run.
 type Report struct {
-	Version string        `json:"version"` // repld version
-	Seed    uint64        `json:"seed"`
-	Took    time.Duration `json:"took_ns"`
-	Rows    []Row         `json:"scenarios"`
-	Total   Row           `json:"total"`
-	Covered []string      `json:"covered"`     // rows of docs/faults.md covered by a passed scenario
-	Not     []string      `json:"not_covered"` // rows of scenarios that were skipped, failed, or did not reach them
+	Version    string        `json:"version"` // repld version
+	Seed       uint64        `json:"seed"`
+	Took       time.Duration `json:"took_ns"`
+	Rows       []Row         `json:"scenarios"`
+	Total      Row           `json:"total"`
+	Covered    []string      `json:"covered"`     // rows of docs/faults.md covered by a passed scenario
+	NotCovered []string      `json:"not_covered"` // rows of scenarios that were skipped, failed, or did not reach them
 }
 
 // Row is the result of one scenario.
@@ -41,7 +41,7 @@ type Row struct {
 	Refused  int           `json:"refused"`
 	Lost     int           `json:"lost"`
 	Checked  int           `json:"checked"` // operations checked for ordering
-	Faulted  []string      `json:"rows"`    // rows of docs/faults.md
+	FaultIDs []string      `json:"rows"`    // rows of docs/faults.md
 	Notes    []string      `json:"notes,omitempty"`
 	Took     time.Duration `json:"took_ns"`
 
@@ -81,7 +81,7 @@ func (r *Report) finish() {
 		t.Lost += x.Lost
 		t.Checked += x.Checked
 		t.Took += x.Took
-		for _, f := range x.Faulted {
+		for _, f := range x.FaultIDs {
 			if x.Result == Passed {
 				covered[f] = true
 			} else {
@@ -94,15 +94,15 @@ func (r *Report) finish() {
 	}
 	for f := range not {
 		if !covered[f] {
-			r.Not = append(r.Not, f)
+			r.NotCovered = append(r.NotCovered, f)
 		}
 	}
-	slices.SortFunc(r.Covered, byRow)
-	slices.SortFunc(r.Not, byRow)
+	slices.SortFunc(r.Covered, compareFaultIDs)
+	slices.SortFunc(r.NotCovered, compareFaultIDs)
 }
 
-// byRow sorts P2 before P10.
-func byRow(a, b string) int {
+// compareFaultIDs sorts P2 before P10.
+func compareFaultIDs(a, b string) int {
 	if a[0] != b[0] {
 		return int(a[0]) - int(b[0])
 	}
@@ -121,7 +121,7 @@ func (r *Report) Table(w io.Writer) {
 		for _, n := range []int{x.Rounds, x.Kills, x.Cuts, x.Faults, x.Acked, x.Jobs, x.Unknown, x.Lost, x.Checked} {
 			line = append(line, fmt.Sprint(n))
 		}
-		lines = append(lines, append(line, fmt.Sprintf("%.1f", x.Took.Seconds()), strings.Join(x.Faulted, " "), x.Result))
+		lines = append(lines, append(line, fmt.Sprintf("%.1f", x.Took.Seconds()), strings.Join(x.FaultIDs, " "), x.Result))
 	}
 	width := make([]int, len(head))
 	for _, l := range lines {
@@ -149,7 +149,7 @@ func (r *Report) Table(w io.Writer) {
 		}
 	}
 	fmt.Fprintf(w, "covered: %s\n", strings.Join(r.Covered, " "))
-	if len(r.Not) > 0 {
-		fmt.Fprintf(w, "not covered: %s\n", strings.Join(r.Not, " "))
+	if len(r.NotCovered) > 0 {
+		fmt.Fprintf(w, "not covered: %s\n", strings.Join(r.NotCovered, " "))
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // restoreResult is the JSON output of replctl restore.
-type restored struct {
+type restoreResult struct {
 	Position wal.Position `json:"position"`
 	Digest   struct {
 		Hash wal.Hash `json:"hash"`
@@ -31,16 +31,16 @@ var storeEnv = []string{"AWS_ACCESS_KEY_ID=torture", "AWS_SECRET_ACCESS_KEY=tort
 
 // archiveStore holds the archive. It is an S3 server if the s3store binary is next to repld, and a
 // directory otherwise.
-type store struct {
-	p    *play
+type archiveStore struct {
+	p    *scenarioRun
 	url  string
 	addr string
 	proc *process
 }
 
-func newStore(p *play) (*store, error) {
-	s := &store{p: p}
-	if _, err := os.Stat(beside(p.o, "s3store")); err != nil {
+func newArchiveStore(p *scenarioRun) (*archiveStore, error) {
+	s := &archiveStore{p: p}
+	if _, err := os.Stat(siblingBinary(p.o, "s3store")); err != nil {
 		s.url = "file://" + filepath.Join(p.dir, "archive")
 		return s, nil
 	}
@@ -49,16 +49,16 @@ func newStore(p *play) (*store, error) {
 		return nil, err
 	}
 	s.url = fmt.Sprintf("s3://copies/repld?endpoint=%s&region=us-east-1&insecure=true", s.addr)
-	p.later(func() error { s.proc.kill(); return nil })
+	p.addCleanup(func() error { s.proc.kill(); return nil })
 	return s, s.start()
 }
 
-func (s *store) start() (err error) {
-	s.proc, err = launch(filepath.Join(s.p.dir, "s3store.log"), nil, beside(s.p.o, "s3store"), "-listen", s.addr, "-dir", filepath.Join(s.p.dir, "s3store"))
+func (s *archiveStore) start() (err error) {
+	s.proc, err = launch(filepath.Join(s.p.dir, "s3store.log"), nil, siblingBinary(s.p.o, "s3store"), "-listen", s.addr, "-dir", filepath.Join(s.p.dir, "s3store"))
 	return err
 }
 
-func (s *store) kind() string {
+func (s *archiveStore) kind() string {
 	if s.proc == nil {
 		return "local directory"
 	}
@@ -68,13 +68,13 @@ func (s *store) kind() string {
 // restoreAll restores the destroyed cluster to an LSN, to a time and to the latest state, killing
 // each restore at random times, and compares the digests. It returns the data directory for the
 // next round.
-func (c *copies) back(next string) (string, error) {
-	one, two, last := c.marks[c.rnd.IntN(len(c.marks))], c.marks[c.rnd.IntN(len(c.marks))], c.marks[len(c.marks)-1]
+func (c *restoreRun) restoreAll(next string) (string, error) {
+	one, two, last := c.recoveryPoints[c.rnd.IntN(len(c.recoveryPoints))], c.recoveryPoints[c.rnd.IntN(len(c.recoveryPoints))], c.recoveryPoints[len(c.recoveryPoints)-1]
 	on := c.rnd.IntN(3)
 	chosen := ""
 	for i, w := range []struct {
 		name string
-		m    mark
+		m    recoveryPoint
 		args []string
 	}{
 		{"lsn", one, []string{"--to-lsn", fmt.Sprint(one.at.LSN)}},
@@ -101,13 +101,13 @@ func (c *copies) back(next string) (string, error) {
 
 // restore retries replctl restore until it succeeds. It kills the first two attempts, and sometimes
 // the object store.
-func (c *copies) restore(dir string, args []string) (r restored, err error) {
+func (c *restoreRun) restore(dir string, args []string) (r restoreResult, err error) {
 	for try := 0; ; try++ {
 		if try > 20 || c.ctx.Err() != nil {
 			return r, fmt.Errorf("the restore did not complete: %w", errors.Join(err, c.ctx.Err()))
 		}
 		var out, said bytes.Buffer
-		cmd := exec.Command(beside(c.o, "replctl"), append([]string{"restore", dir, "-o", "json"}, args...)...)
+		cmd := exec.Command(siblingBinary(c.o, "replctl"), append([]string{"restore", dir, "-o", "json"}, args...)...)
 		cmd.Env = append(os.Environ(), storeEnv...)
 		cmd.Stdout, cmd.Stderr = &out, &said
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -118,7 +118,7 @@ func (c *copies) restore(dir string, args []string) (r restored, err error) {
 		done := make(chan error, 1)
 		go func() { done <- cmd.Wait() }()
 		if try == 1 && c.rnd.IntN(2) == 0 {
-			c.pause(c.upTo(c.took))
+			c.pause(c.randomDuration(c.took))
 			if err := c.killStore(); err != nil {
 				return r, err
 			}
@@ -126,7 +126,7 @@ func (c *copies) restore(dir string, args []string) (r restored, err error) {
 		if try < 2 {
 			select {
 			case err = <-done:
-			case <-time.After(c.upTo(c.took + c.took/4)):
+			case <-time.After(c.randomDuration(c.took + c.took/4)):
 				if cmd.Process.Kill() == nil {
 					c.row.Kills++
 					c.restoreKills++

@@ -46,13 +46,13 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	r := &Report{Version: version, Seed: o.Seed}
 	began := time.Now()
-	todo, shares := chosen(o)
+	todo, shares := selectScenarios(o)
 	for _, s := range todo {
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
 		share := time.Duration(int64(o.Budget) * int64(s.share) / int64(max(1, shares)))
-		r.Rows = append(r.Rows, one(ctx, o, s, base, share, r))
+		r.Rows = append(r.Rows, runScenario(ctx, o, s, base, share, r))
 	}
 	r.Took = time.Since(began)
 	r.finish()
@@ -62,13 +62,13 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 
 // selectScenarios returns the requested scenarios and the total share of those that this machine
 // can run.
-func chosen(o Options) (todo []scenario, shares int) {
+func selectScenarios(o Options) (todo []scenario, shares int) {
 	for _, s := range scenarios() {
 		if len(o.Scenarios) > 0 && !contains(o.Scenarios, s.name) {
 			continue
 		}
 		todo = append(todo, s)
-		if s.needs == nil || s.needs(o) == "" {
+		if s.skipReason == nil || s.skipReason(o) == "" {
 			shares += s.share
 		}
 	}
@@ -84,11 +84,11 @@ func contains(list []string, s string) bool {
 	return false
 }
 
-// one runs a scenario and cleans up after it, whatever happens in it.
-func one(ctx context.Context, o Options, s scenario, base string, share time.Duration, sofar *Report) (row Row) {
-	row = Row{Scenario: s.name, Faulted: s.rows}
-	if s.needs != nil {
-		if why := s.needs(o); why != "" {
+// runScenario runs a scenario and cleans up after it, whatever happens in it.
+func runScenario(ctx context.Context, o Options, s scenario, base string, share time.Duration, sofar *Report) (row Row) {
+	row = Row{Scenario: s.name, FaultIDs: s.faultIDs}
+	if s.skipReason != nil {
+		if why := s.skipReason(o); why != "" {
 			row.Result, row.Why = Skipped, why
 			return row
 		}
@@ -98,10 +98,10 @@ func one(ctx context.Context, o Options, s scenario, base string, share time.Dur
 	defer cancel()
 	h := fnv.New64a()
 	h.Write([]byte(s.name))
-	p := &play{
-		o: o, s: s, dir: filepath.Join(base, s.name), row: &row, start: began, deadline: began.Add(share), latest: began.Add(overtime * share),
+	p := &scenarioRun{
+		o: o, s: s, dir: filepath.Join(base, s.name), row: &row, start: began, deadline: began.Add(share), hardDeadline: began.Add(overtime * share),
 		rnd: rand.New(rand.NewPCG(o.Seed, h.Sum64())), log: o.Logger.With("scenario", s.name), ctx: ctx,
-		wantKills: share64(o.MinKills, s.kills, o, func(x scenario) bool { return x.kills }), wantCuts: share64(o.MinCuts, s.cuts, o, func(x scenario) bool { return x.cuts }),
+		wantKills: minimumPerScenario(o.MinKills, s.kills, o, func(x scenario) bool { return x.kills }), wantCuts: minimumPerScenario(o.MinCuts, s.cuts, o, func(x scenario) bool { return x.cuts }),
 	}
 	err := os.MkdirAll(p.dir, 0o755)
 	if err == nil {
@@ -128,14 +128,14 @@ func one(ctx context.Context, o Options, s scenario, base string, share time.Dur
 
 // minimumPerScenario divides a required total evenly among the runnable scenarios that contribute
 // to it.
-func share64(least int, counts bool, o Options, which func(scenario) bool) int {
+func minimumPerScenario(least int, counts bool, o Options, which func(scenario) bool) int {
 	if least == 0 || !counts {
 		return 0
 	}
-	todo, _ := chosen(o)
+	todo, _ := selectScenarios(o)
 	sum, mine := 0, 0
 	for _, s := range todo {
-		if !which(s) || s.needs != nil && s.needs(o) != "" {
+		if !which(s) || s.skipReason != nil && s.skipReason(o) != "" {
 			continue
 		}
 		sum++

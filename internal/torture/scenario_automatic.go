@@ -15,42 +15,42 @@ import (
 
 func automaticScenario() scenario {
 	return scenario{
-		name: "automatic", share: 4, kills: true, rows: []string{"P1", "P3"},
+		name: "automatic", share: 4, kills: true, faultIDs: []string{"P1", "P3"},
 		about: "kill or freeze the active with automatic failover; reads must stay linearizable",
-		run:   func(_ context.Context, p *play) error { return p.automatic("") },
+		run:   func(_ context.Context, p *scenarioRun) error { return p.runAutomatic("") },
 	}
 }
 
 func automaticFileScenario() scenario {
 	return scenario{
-		name: "automatic-file", share: 2, kills: true, rows: []string{"P1", "P3"},
+		name: "automatic-file", share: 2, kills: true, faultIDs: []string{"P1", "P3"},
 		about: "like automatic, with the token in a shared directory",
-		run: func(_ context.Context, p *play) error {
+		run: func(_ context.Context, p *scenarioRun) error {
 			dir := filepath.Join(p.dir, "token")
 			if err := os.Mkdir(dir, 0o700); err != nil {
 				return err
 			}
-			return p.automatic(fmt.Sprintf("{store: file, path: %s, shared: true}", dir))
+			return p.runAutomatic(fmt.Sprintf("{store: file, path: %s, shared: true}", dir))
 		},
 	}
 }
 
 func automaticEtcdScenario() scenario {
 	return scenario{
-		name: "automatic-etcd", share: 2, kills: true, rows: []string{"P1", "P3"}, needs: func(Options) string { return missing("etcd") },
+		name: "automatic-etcd", share: 2, kills: true, faultIDs: []string{"P1", "P3"}, skipReason: func(Options) string { return missingTool("etcd") },
 		about: "like automatic, with the token in etcd",
-		run: func(_ context.Context, p *play) error {
-			url, err := p.etcd()
+		run: func(_ context.Context, p *scenarioRun) error {
+			url, err := p.startEtcd()
 			if err != nil {
 				return err
 			}
-			return p.automatic(fmt.Sprintf("{store: etcd, etcd: {endpoints: [%q]}}", url))
+			return p.runAutomatic(fmt.Sprintf("{store: etcd, etcd: {endpoints: [%q]}}", url))
 		},
 	}
 }
 
 // startEtcd starts a single-member etcd cluster.
-func (p *play) etcd() (url string, err error) {
+func (p *scenarioRun) startEtcd() (url string, err error) {
 	var at [2]string
 	for i := range at {
 		addr, err := freeAddr()
@@ -64,7 +64,7 @@ func (p *play) etcd() (url string, err error) {
 	if err != nil {
 		return "", err
 	}
-	p.later(func() error {
+	p.addCleanup(func() error {
 		err := e.signal(syscall.SIGKILL)
 		<-e.done
 		return err
@@ -75,15 +75,15 @@ func (p *play) etcd() (url string, err error) {
 // runAutomatic covers P1 and P3 with automatic failover and the given token store. Clients follow
 // the active. The checks detect reads from a deposed active, which must hold a lease for them
 // (R14), and two actives that commit at the same time (R2).
-func (p *play) automatic(token string) error {
-	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, token: token}); err != nil {
+func (p *scenarioRun) runAutomatic(token string) error {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, token: token}); err != nil {
 		return err
 	}
-	p.begin(true)
-	stop := p.chase()
+	p.startMainLoad(true)
+	stop := p.trackActive()
 	defer stop()
-	for p.more() {
-		if err := p.acks(50 + p.rnd.IntN(200)); err != nil {
+	for p.nextRound() {
+		if err := p.awaitAcks(50 + p.rnd.IntN(200)); err != nil {
 			return err
 		}
 		old, epoch, err := p.findActive(0, nil)
@@ -109,22 +109,22 @@ func (p *play) automatic(token string) error {
 			err = errors.Join(err, p.up(old))
 		}
 		if err == nil {
-			err = p.followed()
+			err = p.awaitStable()
 		}
 		if err != nil {
 			return err
 		}
 	}
 	stop()
-	if err := p.followed(); err != nil {
+	if err := p.awaitStable(); err != nil {
 		return err
 	}
-	return p.judge()
+	return p.finalCheck()
 }
 
 // findActive waits until a node other than but is active in an epoch greater than above, and stores
 // it in p.active.
-func (p *play) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Epoch, err error) {
+func (p *scenarioRun) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Epoch, err error) {
 	err = p.awaitProgress(90*time.Second, "a node is active", func() error {
 		found = nil
 		said := ""
@@ -159,19 +159,19 @@ func (p *play) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Ep
 
 // awaitStable waits until all nodes follow the current active, which may change again on a busy
 // machine.
-func (p *play) followed() error {
+func (p *scenarioRun) awaitStable() error {
 	for tries := 0; ; tries++ {
 		if _, _, err := p.findActive(0, nil); err != nil {
 			return err
 		}
-		if err := p.caughtUp(); err == nil || !errors.Is(err, errDeposed) || tries == 5 {
+		if err := p.awaitCaughtUp(); err == nil || !errors.Is(err, errDeposed) || tries == 5 {
 			return err
 		}
 	}
 }
 
 // trackActive redirects the clients to each new active until stop is called.
-func (p *play) chase() (stop func()) {
+func (p *scenarioRun) trackActive() (stop func()) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	done := make(chan struct{})
 	go func() {

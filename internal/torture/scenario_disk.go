@@ -16,7 +16,7 @@ import (
 
 func straceScenario() scenario {
 	return scenario{
-		name: "strace", share: 3, rows: []string{"D4", "D5", "D17"}, needs: func(Options) string { return noStrace() },
+		name: "strace", share: 3, faultIDs: []string{"D4", "D5", "D17"}, skipReason: func(Options) string { return straceSkipReason() },
 		about: "use strace to make the active's system calls fail (EIO on sync, ENOSPC on write) or hang",
 		run:   runStrace,
 	}
@@ -24,8 +24,8 @@ func straceScenario() scenario {
 
 // straceSkipReason returns why strace cannot inject faults on this machine, or "". It probes only
 // once.
-var noStrace = sync.OnceValue(func() string {
-	if why := missing("strace", "sleep"); why != "" {
+var straceSkipReason = sync.OnceValue(func() string {
+	if why := missingTool("strace", "sleep"); why != "" {
 		return why
 	}
 	child := exec.Command("sleep", "30")
@@ -36,7 +36,7 @@ var noStrace = sync.OnceValue(func() string {
 		_ = child.Process.Kill()
 		_ = child.Wait()
 	}()
-	s, err := attach(child.Process.Pid, os.DevNull, "fsync:error=EIO")
+	s, err := attachStrace(child.Process.Pid, os.DevNull, "fsync:error=EIO")
 	if err != nil {
 		return err.Error()
 	}
@@ -46,7 +46,7 @@ var noStrace = sync.OnceValue(func() string {
 
 // attachStrace makes strace inject faults, each given as syscall:action, until strace is killed or
 // the process exits.
-func attach(pid int, logPath string, inject ...string) (*process, error) {
+func attachStrace(pid int, logPath string, inject ...string) (*process, error) {
 	args := []string{"strace", "-f", "-o", os.DevNull, "-p", strconv.Itoa(pid)}
 	for _, i := range inject {
 		args = append(args, "-e", "inject="+i)
@@ -72,11 +72,11 @@ const diskStall = 2500 * time.Millisecond
 
 // runStrace covers D4 (after EIO from fsync, the node acks nothing, does not retry and exits), D5
 // (ENOSPC on the log) and D17 (a hung sync).
-func runStrace(_ context.Context, p *play) error {
-	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1, stall: diskStall}); err != nil {
+func runStrace(_ context.Context, p *scenarioRun) error {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, stall: diskStall}); err != nil {
 		return err
 	}
-	p.begin(true)
+	p.startMainLoad(true)
 	// The log uses AIO (package aiofs), or pwrite and fdatasync where AIO is unavailable. Sockets
 	// also use AIO, but fall back if it fails. strace counts calls per thread. Failing every
 	// seventh call is sure to hit the log, and lets a forbidden retry succeed, which the checks
@@ -89,49 +89,49 @@ func runStrace(_ context.Context, p *play) error {
 		{"no space for the log (D5)", []string{"io_submit:error=ENOSPC:when=5+", "pwrite64:error=ENOSPC:when=5+"}},
 		{"sync hangs (D17)", []string{"io_getevents:retval=0:when=3+", "fdatasync:delay_enter=60000000:when=3+"}},
 	}
-	for i := 0; p.more() || i < len(kinds) && p.ctx.Err() == nil; i++ {
+	for i := 0; p.nextRound() || i < len(kinds) && p.ctx.Err() == nil; i++ {
 		k := kinds[i%len(kinds)]
 		p.log.Info("injecting system call fault", "fault", k.name)
-		if err := p.acks(30); err != nil {
+		if err := p.awaitAcks(30); err != nil {
 			return err
 		}
 		p.row.Faults++
-		if err := p.tamper(k.inject); err != nil {
+		if err := p.failSyscalls(k.inject); err != nil {
 			return fmt.Errorf("%s: %w", k.name, err)
 		}
 		p.row.Rounds = max(p.row.Rounds, i+1)
 	}
-	return p.judge()
+	return p.finalCheck()
 }
 
 // failSyscalls makes the active's system calls fail, promotes another node once acks have stopped,
 // and recovers the old active.
-func (p *play) tamper(inject []string) error {
-	old, next := p.active, p.any(p.active)
-	s, err := attach(old.proc.pid(), filepath.Join(p.dir, "strace.log"), inject...)
+func (p *scenarioRun) failSyscalls(inject []string) error {
+	old, next := p.active, p.randomOther(p.active)
+	s, err := attachStrace(old.proc.pid(), filepath.Join(p.dir, "strace.log"), inject...)
 	if err != nil {
 		return err
 	}
 	defer s.kill()
-	if err := p.silent(); err != nil {
+	if err := p.awaitNoAcks(); err != nil {
 		return err
 	}
 	if err := p.promote(next); err != nil {
 		return err
 	}
 	p.load.move(next)
-	if err := p.acks(30); err != nil {
+	if err := p.awaitAcks(30); err != nil {
 		return err
 	}
-	return p.replaced(old, s)
+	return p.recoverNode(old, s)
 }
 
 // awaitNoAcks waits until the active has acked no write for a while, which shows that the fault has
 // taken effect. Reads may continue.
-func (p *play) silent() error {
-	last, since := p.load.highest(p.active.name), time.Now()
+func (p *scenarioRun) awaitNoAcks() error {
+	last, since := p.load.highestAcked(p.active.name), time.Now()
 	return p.until(60*time.Second, "the active stops acknowledging writes", func() error {
-		if now := p.load.highest(p.active.name); now != last {
+		if now := p.load.highestAcked(p.active.name); now != last {
 			last, since = now, time.Now()
 		}
 		if time.Since(since) < 300*time.Millisecond {
@@ -143,7 +143,7 @@ func (p *play) silent() error {
 
 // recoverNode waits until a node with a failing disk has exited or is a healthy standby again. A
 // node that exited must have reported why, and is restarted once the fault is removed.
-func (p *play) replaced(old *node, tampering *process) error {
+func (p *scenarioRun) recoverNode(old *node, tampering *process) error {
 	_ = p.until(30*time.Second, old.name+" leaves", func() error {
 		if old.proc.alive() && !strings.HasPrefix(lastLine(old.log), "repld: ") {
 			return errors.New("it runs")
@@ -153,9 +153,9 @@ func (p *play) replaced(old *node, tampering *process) error {
 	if tampering != nil {
 		tampering.kill() // a thread held by strace would block the exit
 	}
-	_ = old.proc.ended(5 * time.Second)
+	_ = old.proc.waitExit(5 * time.Second)
 	if old.proc.alive() {
-		return p.caughtUp() // it survived, and must step down and follow
+		return p.awaitCaughtUp() // it survived, and must step down and follow
 	}
 	if old.proc.killed() || old.proc.cmd.ProcessState.ExitCode() != 1 {
 		return fmt.Errorf("node %s ended with %v, expected exit code 1 and an error message: %s", old.name, old.proc.cmd.ProcessState, lastLine(old.log))
@@ -163,12 +163,12 @@ func (p *play) replaced(old *node, tampering *process) error {
 	if err := p.up(old); err != nil {
 		return err
 	}
-	return p.caughtUp()
+	return p.awaitCaughtUp()
 }
 
 func fullScenario() scenario {
 	return scenario{
-		name: "full-disk", share: 2, rows: []string{"D3", "D5", "D6", "D18"}, needs: needsDisk,
+		name: "full-disk", share: 2, faultIDs: []string{"D3", "D5", "D6", "D18"}, skipReason: needsDisk,
 		about: "fill the active's disk (tmpfs), causing short writes; force its file system (ext4) read-only",
 		run:   runFull,
 	}
@@ -180,60 +180,60 @@ const tmpfsBytes = 192 << 20
 
 // runFull covers D3 (a short write on a full disk), D5 and D6 (no space for the log and state) and
 // D18 (a file system forced read-only).
-func runFull(_ context.Context, p *play) error {
+func runFull(_ context.Context, p *scenarioRun) error {
 	small := filepath.Join(p.dir, "small")
 	if err := os.MkdirAll(small, 0o755); err != nil {
 		return err
 	}
-	if err := tool("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%d", tmpfsBytes), "tmpfs", small); err != nil {
+	if err := runTool("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%d", tmpfsBytes), "tmpfs", small); err != nil {
 		return err
 	}
-	p.later(func() error { return (&disk{mount: small}).detach() })
+	p.addCleanup(func() error { return (&disk{mount: small}).detach() })
 	d, err := newDisk(p.dir, "b", diskBytes)
 	if err != nil {
 		return err
 	}
-	p.later(d.remove)
-	err = p.build(layout{nodes: []string{"a", "b", "c"}, k: 1, stall: diskStall,
+	p.addCleanup(d.remove)
+	err = p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, stall: diskStall,
 		data: map[string]string{"a": filepath.Join(small, "data"), "b": filepath.Join(d.mount, "data")}})
 	if err != nil {
 		return err
 	}
-	p.begin(true)
-	for i := 0; p.more() || i < 2 && p.ctx.Err() == nil; i++ {
+	p.startMainLoad(true)
+	for i := 0; p.nextRound() || i < 2 && p.ctx.Err() == nil; i++ {
 		p.row.Faults++
 		if i%2 == 0 {
-			err = p.fill(p.fleet.nodes["a"], small)
+			err = p.fillDisk(p.fleet.nodes["a"], small)
 		} else {
-			err = p.abort(p.fleet.nodes["b"], d)
+			err = p.abortFileSystem(p.fleet.nodes["b"], d)
 		}
 		if err != nil {
 			return err
 		}
 		p.row.Rounds = max(p.row.Rounds, i+1)
 	}
-	return p.judge()
+	return p.finalCheck()
 }
 
-// lead makes n the active.
-func (p *play) lead(n *node) error {
+// makeActive makes n the active.
+func (p *scenarioRun) makeActive(n *node) error {
 	if p.active == n {
-		return p.acks(30)
+		return p.awaitAcks(30)
 	}
 	if err := p.promote(n); err != nil {
 		return err
 	}
 	p.load.move(n)
-	if err := p.caughtUp(); err != nil {
+	if err := p.awaitCaughtUp(); err != nil {
 		return err
 	}
-	return p.acks(30)
+	return p.awaitAcks(30)
 }
 
 // fillDisk makes n the active and fills its disk until acks stop. It then fails over and frees the
 // space.
-func (p *play) fill(n *node, dir string) error {
-	if err := p.lead(n); err != nil {
+func (p *scenarioRun) fillDisk(n *node, dir string) error {
+	if err := p.makeActive(n); err != nil {
 		return err
 	}
 	filler := filepath.Join(dir, "filler")
@@ -251,33 +251,33 @@ func (p *play) fill(n *node, dir string) error {
 		return fmt.Errorf("could not fill the disk: %w", err)
 	}
 	// The node still has preallocated segments and memory. Add load to exhaust them.
-	stop := p.pressure(n)
-	err = p.silentFor(n)
+	stop := p.writeLargeValues(n)
+	err = p.awaitFullDiskStall(n)
 	stop()
 	if err != nil {
 		return err
 	}
-	next := p.any(n)
+	next := p.randomOther(n)
 	if err := p.promote(next); err != nil {
 		return err
 	}
 	p.load.move(next)
-	if err := p.acks(30); err != nil {
+	if err := p.awaitAcks(30); err != nil {
 		return err
 	}
 	if err := os.Remove(filler); err != nil {
 		return err
 	}
 	if n.proc.alive() {
-		if err := p.caughtUp(); err == nil {
+		if err := p.awaitCaughtUp(); err == nil {
 			return nil
 		}
 	}
-	return p.replaced(n, nil)
+	return p.recoverNode(n, nil)
 }
 
-// pressure writes large values to n until it is stopped.
-func (p *play) pressure(n *node) (stop func()) {
+// writeLargeValues writes large values to n until it is stopped.
+func (p *scenarioRun) writeLargeValues(n *node) (stop func()) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	var wg sync.WaitGroup
 	conn := n.redis
@@ -301,34 +301,34 @@ func (p *play) pressure(n *node) (stop func()) {
 }
 
 // awaitFullDiskStall waits until n has stopped acking or has exited.
-func (p *play) silentFor(n *node) error {
-	if err := p.silent(); err != nil {
+func (p *scenarioRun) awaitFullDiskStall(n *node) error {
+	if err := p.awaitNoAcks(); err != nil {
 		s, statusErr := n.status(p.ctx)
 		return fmt.Errorf("%s still acknowledges writes although its disk is full: %w (%v, %v)", n.name, err, s.Alarms, statusErr)
 	}
 	return nil
 }
 
-// abort makes the file system of the active read-only.
-func (p *play) abort(n *node, d *disk) error {
-	if err := p.lead(n); err != nil {
+// abortFileSystem makes the file system of the active read-only.
+func (p *scenarioRun) abortFileSystem(n *node, d *disk) error {
+	if err := p.makeActive(n); err != nil {
 		return err
 	}
 	if err := d.abort(); err != nil {
 		return err
 	}
-	if err := p.silent(); err != nil {
+	if err := p.awaitNoAcks(); err != nil {
 		return err
 	}
-	next := p.any(n)
+	next := p.randomOther(n)
 	if err := p.promote(next); err != nil {
 		return err
 	}
 	p.load.move(next)
-	if err := p.acks(30); err != nil {
+	if err := p.awaitAcks(30); err != nil {
 		return err
 	}
-	if err := n.proc.ended(60 * time.Second); err != nil {
+	if err := n.proc.waitExit(60 * time.Second); err != nil {
 		return fmt.Errorf("%s did not exit after its disk became read-only (D18): %w", n.name, err)
 	}
 	if n.proc.cmd.ProcessState.ExitCode() != 1 {
@@ -343,5 +343,5 @@ func (p *play) abort(n *node, d *disk) error {
 	if err := p.up(n); err != nil {
 		return err
 	}
-	return p.caughtUp()
+	return p.awaitCaughtUp()
 }

@@ -16,10 +16,10 @@ import (
 
 func failpointScenario() scenario {
 	return scenario{
-		name: "failpoints", share: 4, kills: true, rows: []string{"P1", "P2"},
+		name: "failpoints", share: 4, kills: true, faultIDs: []string{"P1", "P2"},
 		about: "kill the active or a standby at each failpoint in writes, promotion and recovery",
-		needs: func(o Options) string {
-			if o.Failpoints == "" && !strings.Contains(mustVersion(o.Repld), "+failpoints") {
+		skipReason: func(o Options) string {
+			if o.Failpoints == "" && !strings.Contains(versionOrEmpty(o.Repld), "+failpoints") {
 				return "requires a repld built with -tags failpoints; production builds deliberately omit them"
 			}
 			return ""
@@ -28,7 +28,7 @@ func failpointScenario() scenario {
 	}
 }
 
-func mustVersion(bin string) string {
+func versionOrEmpty(bin string) string {
 	v, err := versionOf(context.Background(), bin)
 	if err != nil {
 		return ""
@@ -37,19 +37,19 @@ func mustVersion(bin string) string {
 }
 
 // runFailpoints covers P1 at each failpoint, and P2 at those in recovery.
-func runFailpoints(_ context.Context, p *play) error {
+func runFailpoints(_ context.Context, p *scenarioRun) error {
 	p.bin, p.env = p.o.Failpoints, map[string][]string{}
 	if p.bin == "" {
 		p.bin = p.o.Repld
 	}
-	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1, segment: "128KiB"}); err != nil {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, segment: "128KiB"}); err != nil {
 		return err
 	}
-	p.begin(true)
+	p.startMainLoad(true)
 	names := failpoint.Names()
 	p.rnd.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	reached := map[string]bool{}
-	for i := 0; p.more(); i++ {
+	for i := 0; p.nextRound(); i++ {
 		name := names[i%len(names)]
 		hit, err := p.failpoint(name)
 		if err != nil {
@@ -64,13 +64,13 @@ func runFailpoints(_ context.Context, p *play) error {
 		}
 	}
 	p.note("%d of %d failpoints killed a process; not reached: %s", len(names)-len(missed), len(names), strings.Join(missed, " "))
-	return p.judge()
+	return p.finalCheck()
 }
 
 // failpoint arms one failpoint on a suitable node, drives the node to it and restarts the node. It
 // reports whether the failpoint was reached.
-func (p *play) failpoint(name string) (hit bool, err error) {
-	victim := p.any(p.active)
+func (p *scenarioRun) failpoint(name string) (hit bool, err error) {
+	victim := p.randomOther(p.active)
 	role := "standby"
 	switch name {
 	case failpoint.TokenTaken, failpoint.SlotBetween, failpoint.SlotWritten, failpoint.EpochStart:
@@ -91,7 +91,7 @@ func (p *play) failpoint(name string) (hit bool, err error) {
 	p.log.Info("failpoint", "name", name, "hit", at, "role", role, "node", victim.name)
 	p.kill(victim)
 	if name == failpoint.RecoverCut {
-		if err := tear(victim.data); err != nil {
+		if err := tearLogTail(victim.data); err != nil {
 			return false, err
 		}
 	}
@@ -106,7 +106,7 @@ func (p *play) failpoint(name string) (hit bool, err error) {
 		// The candidate is expected to die during the attempt. The attempt may be refused at first,
 		// until the peers are connected.
 		ctx, cancel := context.WithTimeout(p.ctx, 20*time.Second)
-		for p.attempt(ctx, victim) != nil && victim.proc.alive() && ctx.Err() == nil {
+		for p.tryPromote(ctx, victim) != nil && victim.proc.alive() && ctx.Err() == nil {
 			again := time.NewTimer(100 * time.Millisecond)
 			select {
 			case <-again.C:
@@ -134,21 +134,21 @@ func (p *play) failpoint(name string) (hit bool, err error) {
 		p.row.Kills++
 		p.row.Faults++
 	default:
-		return false, p.died(victim)
+		return false, p.exitError(victim)
 	}
 	if err := p.up(victim); err != nil {
 		return hit, err
 	}
 	next := p.fleet.nodes[p.fleet.order[p.rnd.IntN(len(p.fleet.order))]]
-	if err := p.settle(next); err != nil {
+	if err := p.promoteAndSettle(next); err != nil {
 		return hit, err
 	}
-	return hit, p.acks(20)
+	return hit, p.awaitAcks(20)
 }
 
 // tearLogTail appends a partial, unacked frame to a stopped node's log, as a power loss during a
 // write would.
-func tear(data string) error {
+func tearLogTail(data string) error {
 	segments, err := filepath.Glob(filepath.Join(data, "groups", "default", "wal", "*.seg"))
 	if err != nil {
 		return err
@@ -178,7 +178,7 @@ func tear(data string) error {
 const failpointWait = 3 * time.Second
 
 // tryPromote makes one promotion attempt, and moves the load to n if it succeeds.
-func (p *play) attempt(ctx context.Context, n *node) error {
+func (p *scenarioRun) tryPromote(ctx context.Context, n *node) error {
 	err := p.awaitProgress(5*time.Second, n.name+" answers", func() error {
 		if !n.proc.alive() {
 			return nil

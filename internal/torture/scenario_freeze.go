@@ -13,7 +13,7 @@ import (
 
 func freezeScenario() scenario {
 	return scenario{
-		name: "freeze", share: 3, rows: []string{"P3", "H9"},
+		name: "freeze", share: 3, faultIDs: []string{"P3", "H9"},
 		about: "freeze the active, promote another node, resume the old active with clients still connected, then switch over under load",
 		run:   runFreeze,
 	}
@@ -21,32 +21,32 @@ func freezeScenario() scenario {
 
 // runFreeze covers P3 (the resumed active acks nothing in its old epoch, serves no reads as the
 // active, and steps down) and H9 (its diverged records are quarantined).
-func runFreeze(_ context.Context, p *play) error {
-	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1}); err != nil {
+func runFreeze(_ context.Context, p *scenarioRun) error {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1}); err != nil {
 		return err
 	}
-	p.begin(true)
-	for p.more() {
-		if err := p.acks(50 + p.rnd.IntN(200)); err != nil {
+	p.startMainLoad(true)
+	for p.nextRound() {
+		if err := p.awaitAcks(50 + p.rnd.IntN(200)); err != nil {
 			return err
 		}
 		if err := p.freezeActive(); err != nil {
 			return err
 		}
-		if err := p.handOver(p.any(p.active)); err != nil {
+		if err := p.switchover(p.randomOther(p.active)); err != nil {
 			return err
 		}
 	}
-	return p.judge()
+	return p.finalCheck()
 }
 
 // switchover moves the active role to another node while clients write and workers block.
-func (p *play) handOver(to *node) error {
+func (p *scenarioRun) switchover(to *node) error {
 	err := p.awaitProgress(60*time.Second, "switchover to "+to.name, func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		_, err := p.active.admin.Switchover(ctx, admin.SwitchoverRequest{To: to.name, Reason: "torture"}, nil)
-		if s, unheard := to.status(ctx); unheard == nil && s.Role == admin.RoleActive {
+		if s, statusErr := to.status(ctx); statusErr == nil && s.Role == admin.RoleActive {
 			return nil // it succeeded even if the reply was lost
 		}
 		return err
@@ -56,16 +56,16 @@ func (p *play) handOver(to *node) error {
 	}
 	p.active = to
 	p.load.move(to)
-	return p.caughtUp()
+	return p.awaitCaughtUp()
 }
 
-func (p *play) freezeActive() error {
-	old, next := p.active, p.any(p.active)
+func (p *scenarioRun) freezeActive() error {
+	old, next := p.active, p.randomOther(p.active)
 	// These clients stay on the frozen node. Their reads and writes are checked with all others.
-	loyal := p.startLoad(fmt.Sprintf("loyal%d", len(p.loads)), 4, true, old)
-	defer loyal.stopIt()
+	pinned := p.startLoad(fmt.Sprintf("loyal%d", len(p.loads)), 4, true, old)
+	defer pinned.cancel()
 	if err := p.awaitProgress(20*time.Second, "clients pinned to the active can write", func() error {
-		if loyal.acked.Load() < 10 {
+		if pinned.acked.Load() < 10 {
 			return errors.New("too few commands were acknowledged")
 		}
 		return nil
@@ -80,21 +80,21 @@ func (p *play) freezeActive() error {
 		return errors.Join(err, old.proc.signal(syscall.SIGCONT))
 	}
 	p.load.move(next)
-	if err := p.acks(20 + p.rnd.IntN(100)); err != nil {
+	if err := p.awaitAcks(20 + p.rnd.IntN(100)); err != nil {
 		return errors.Join(err, old.proc.signal(syscall.SIGCONT))
 	}
 	if err := old.proc.signal(syscall.SIGCONT); err != nil {
 		return err
 	}
-	if err := p.refuses(old); err != nil {
+	if err := p.awaitReadOnly(old); err != nil {
 		return err
 	}
-	loyal.stop()
-	return p.caughtUp()
+	pinned.stop()
+	return p.awaitCaughtUp()
 }
 
-// refuses waits until a node answers a write with READONLY. An acknowledgement breaks R2.
-func (p *play) refuses(n *node) error {
+// awaitReadOnly waits until a node answers a write with READONLY. An acknowledgement breaks R2.
+func (p *scenarioRun) awaitReadOnly(n *node) error {
 	var taken error
 	err := p.until(30*time.Second, n.name+" steps down", func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 10*time.Second)

@@ -17,57 +17,57 @@ import (
 
 func operatorScenario() scenario {
 	return scenario{
-		name: "operator", share: 3, rows: []string{"H2", "H3", "H10", "D23", "P7", "P8"},
+		name: "operator", share: 3, faultIDs: []string{"H2", "H3", "H10", "D23", "P7", "P8"},
 		about: "start nodes on an outdated, empty, wrong or locked data directory; exhaust file descriptors; panic in a command",
 		run:   runOperator,
 	}
 }
 
 // runOperator covers H2, H3, H10, D23, P7 and P8.
-func runOperator(_ context.Context, p *play) error {
+func runOperator(_ context.Context, p *scenarioRun) error {
 	p.env = map[string][]string{}
 	if p.o.Failpoints != "" {
 		p.bin = p.o.Failpoints
 	}
-	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1}); err != nil {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1}); err != nil {
 		return err
 	}
-	p.begin(true)
+	p.startMainLoad(true)
 	kinds := []struct {
 		name string
 		do   func() error
-	}{{"restored from an old copy (H2)", p.oldCopy}, {"wiped (D23)", p.wipe}, {"two daemons (H10)", p.twice}, {"wrong directory (H3)", p.wrongDir}, {"out of file descriptors (P7)", p.descriptors}, {"a panic in a command (P8)", p.panics}}
-	for i := 0; p.more() || i < len(kinds) && p.ctx.Err() == nil; i++ {
+	}{{"restored from an old copy (H2)", p.restoreOldCopy}, {"wiped (D23)", p.wipe}, {"two daemons (H10)", p.startSecondDaemon}, {"wrong directory (H3)", p.wrongDir}, {"out of file descriptors (P7)", p.exhaustDescriptors}, {"a panic in a command (P8)", p.panicInCommand}}
+	for i := 0; p.nextRound() || i < len(kinds) && p.ctx.Err() == nil; i++ {
 		k := kinds[i%len(kinds)]
 		p.log.Info("injecting operational fault", "fault", k.name)
-		if err := p.acks(30); err != nil {
+		if err := p.awaitAcks(30); err != nil {
 			return err
 		}
 		p.row.Faults++
 		if err := k.do(); err != nil {
 			return fmt.Errorf("%s: %w", k.name, err)
 		}
-		if err := p.caughtUp(); err != nil {
+		if err := p.awaitCaughtUp(); err != nil {
 			return fmt.Errorf("after %s: %w", k.name, err)
 		}
 		p.row.Rounds = max(p.row.Rounds, i+1)
 	}
-	return p.judge()
+	return p.finalCheck()
 }
 
-// down stops a node cleanly.
-func (p *play) down(n *node) error {
+// stopNode stops a node cleanly.
+func (p *scenarioRun) stopNode(n *node) error {
 	if err := n.proc.signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	return n.proc.ended(60 * time.Second)
+	return n.proc.waitExit(60 * time.Second)
 }
 
 // restoreOldCopy restores an older copy of a node's directory, after the node has acked more
 // writes. If the active then dies, the next epoch must not continue from that copy.
-func (p *play) oldCopy() error {
-	n := p.any(p.active)
-	if err := p.down(n); err != nil {
+func (p *scenarioRun) restoreOldCopy() error {
+	n := p.randomOther(p.active)
+	if err := p.stopNode(n); err != nil {
 		return err
 	}
 	saved := filepath.Join(p.dir, "old-copy")
@@ -78,10 +78,10 @@ func (p *play) oldCopy() error {
 	if err := p.up(n); err != nil {
 		return err
 	}
-	if err := p.caughtUp(); err != nil {
+	if err := p.awaitCaughtUp(); err != nil {
 		return err
 	}
-	if err := p.acks(200); err != nil {
+	if err := p.awaitAcks(200); err != nil {
 		return err
 	}
 	p.kill(n)
@@ -112,7 +112,7 @@ func (p *play) oldCopy() error {
 }
 
 // third is the node that is neither the active nor n.
-func (p *play) third(n *node) *node {
+func (p *scenarioRun) third(n *node) *node {
 	for _, x := range p.fleet.others(p.active.name) {
 		if x != n {
 			return x
@@ -122,8 +122,8 @@ func (p *play) third(n *node) *node {
 }
 
 // wipe empties the directory of a standby, or of an active that died.
-func (p *play) wipe() error {
-	n := p.any(p.active)
+func (p *scenarioRun) wipe() error {
+	n := p.randomOther(p.active)
 	if p.rnd.IntN(2) == 0 {
 		n = p.active
 	}
@@ -132,7 +132,7 @@ func (p *play) wipe() error {
 		return err
 	}
 	if n == p.active {
-		next := p.any(n)
+		next := p.randomOther(n)
 		if err := p.promote(next); err != nil {
 			return err
 		}
@@ -142,14 +142,14 @@ func (p *play) wipe() error {
 }
 
 // expectStartFailure starts another process and checks that it exits with an error containing want.
-func (p *play) refusedStart(config, want string) error {
+func (p *scenarioRun) expectStartFailure(config, want string) error {
 	log := filepath.Join(p.dir, "refused.log")
 	before := sizeOf(log)
 	x, err := launch(log, nil, p.bin, "--config", config)
 	if err != nil {
 		return err
 	}
-	if err := x.ended(30 * time.Second); err != nil {
+	if err := x.waitExit(30 * time.Second); err != nil {
 		x.kill()
 		return err
 	}
@@ -160,41 +160,41 @@ func (p *play) refusedStart(config, want string) error {
 	return nil
 }
 
-// twice starts a second daemon on the directory of a running one, with sockets of its own.
-func (p *play) twice() error {
+// startSecondDaemon starts a second daemon on the directory of a running one, with sockets of its own.
+func (p *scenarioRun) startSecondDaemon() error {
 	n := p.fleet.nodes[p.fleet.order[p.rnd.IntN(3)]]
 	config, err := p.otherConfig(n, n.data, n.name)
 	if err != nil {
 		return err
 	}
-	if err := p.refusedStart(config, "in use"); err != nil {
+	if err := p.expectStartFailure(config, "in use"); err != nil {
 		return err
 	}
-	return p.acks(30)
+	return p.awaitAcks(30)
 }
 
 // wrongDir starts a node on the directory of another, stopped node.
-func (p *play) wrongDir() error {
-	n := p.any(p.active)
+func (p *scenarioRun) wrongDir() error {
+	n := p.randomOther(p.active)
 	other := p.third(n)
-	if err := p.down(n); err != nil {
+	if err := p.stopNode(n); err != nil {
 		return err
 	}
-	if err := p.down(other); err != nil {
+	if err := p.stopNode(other); err != nil {
 		return err
 	}
 	config, err := p.otherConfig(other, n.data, other.name)
 	if err != nil {
 		return err
 	}
-	if err := p.refusedStart(config, "belongs to node"); err != nil {
+	if err := p.expectStartFailure(config, "belongs to node"); err != nil {
 		return err
 	}
 	return errors.Join(p.up(n), p.up(other))
 }
 
 // otherConfig is the configuration of a node with another directory and other sockets.
-func (p *play) otherConfig(n *node, data, name string) (string, error) {
+func (p *scenarioRun) otherConfig(n *node, data, name string) (string, error) {
 	b, err := os.ReadFile(n.config)
 	if err != nil {
 		return "", err
@@ -208,19 +208,19 @@ func (p *play) otherConfig(n *node, data, name string) (string, error) {
 // exhaustDescriptors lowers the active's descriptor limit and uses up the rest with idle
 // connections. Existing clients and replication must keep working, and new clients must be able to
 // connect once the idle ones close.
-func (p *play) descriptors() error {
+func (p *scenarioRun) exhaustDescriptors() error {
 	n := p.active
 	have, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.proc.pid()))
 	if err != nil {
 		return err
 	}
 	most := len(have) + 24
-	if why := missing("prlimit"); why != "" {
+	if why := missingTool("prlimit"); why != "" {
 		p.note("skipped the file descriptor test (P7): %s", why)
 		return nil
 	}
 	set := func(soft int) error {
-		return tool("prlimit", "--pid", fmt.Sprint(n.proc.pid()), fmt.Sprintf("--nofile=%d:", soft))
+		return runTool("prlimit", "--pid", fmt.Sprint(n.proc.pid()), fmt.Sprintf("--nofile=%d:", soft))
 	}
 	before, err := softLimit(n.proc.pid())
 	if err != nil {
@@ -237,25 +237,25 @@ func (p *play) descriptors() error {
 		}
 		conns = append(conns, c)
 	}
-	err = p.acks(60)
+	err = p.awaitAcks(60)
 	for _, c := range conns {
 		_ = c.Close()
 	}
 	if err == nil {
-		err = p.writable(n)
+		err = p.awaitWritable(n)
 	}
 	return errors.Join(err, set(before))
 }
 
 // panicInCommand makes a command panic on the active. Only that connection may close; the node must
 // stay active and keep acking.
-func (p *play) panics() error {
+func (p *scenarioRun) panicInCommand() error {
 	if p.o.Failpoints == "" {
 		p.note("skipped the command panic test (P8): requires a repld built with -tags failpoints")
 		return nil
 	}
-	n := p.any(p.active)
-	if err := p.down(n); err != nil {
+	n := p.randomOther(p.active)
+	if err := p.stopNode(n); err != nil {
 		return err
 	}
 	before := sizeOf(n.log)
@@ -265,16 +265,16 @@ func (p *play) panics() error {
 	if err != nil {
 		return err
 	}
-	if err := p.lead(n); err != nil {
+	if err := p.makeActive(n); err != nil {
 		return err
 	}
-	if err := p.acks(100); err != nil { // far more commands than the failpoint needs
+	if err := p.awaitAcks(100); err != nil { // far more commands than the failpoint needs
 		return err
 	}
 	if said := tailFrom(n.log, before); !n.proc.alive() || !strings.Contains(said, "failpoint "+failpoint.Command+":") {
 		return fmt.Errorf("the injected panic killed the process or was not triggered: %v: %s", n.proc.cmd.ProcessState, lastLine(n.log))
 	}
-	return p.writable(n)
+	return p.awaitWritable(n)
 }
 
 // softLimit is how many descriptors a process may have.

@@ -14,11 +14,11 @@ import (
 	"repld/wal"
 )
 
-func needsDisk(Options) string { return noDisk() }
+func needsDisk(Options) string { return diskSkipReason() }
 
 func powerAloneScenario() scenario {
 	return scenario{
-		name: "power-alone", share: 3, cuts: true, rows: []string{"D2", "D21"}, needs: needsDisk,
+		name: "power-alone", share: 3, cuts: true, faultIDs: []string{"D2", "D21"}, skipReason: needsDisk,
 		about: "simulate power losses of a single node on ext4; every acknowledged write must be on its disk",
 		run:   runPowerAlone,
 	}
@@ -26,77 +26,77 @@ func powerAloneScenario() scenario {
 
 // runPowerAlone covers D2 (lost unsynced writes) and D21 (directory entries). The node has no peer
 // from which it could recover data.
-func runPowerAlone(_ context.Context, p *play) error {
-	c, err := p.cutter("a")
+func runPowerAlone(_ context.Context, p *scenarioRun) error {
+	c, err := p.newPowerCutter("a")
 	if err != nil {
 		return err
 	}
-	if err := p.build(layout{nodes: []string{"a"}, data: map[string]string{"a": c.data}}); err != nil {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a"}, data: map[string]string{"a": c.data}}); err != nil {
 		return err
 	}
 	c.node = p.active
-	p.begin(true)
-	for p.more() {
-		if err := p.acks(5 + p.rnd.IntN(200)); err != nil {
+	p.startMainLoad(true)
+	for p.nextRound() {
+		if err := p.awaitAcks(5 + p.rnd.IntN(200)); err != nil {
 			return err
 		}
 		if err := c.cutAndCheck(); err != nil {
 			return err
 		}
 	}
-	return p.judge()
+	return p.finalCheck()
 }
 
 func powerScenario() scenario {
 	return scenario{
-		name: "power", share: 4, cuts: true, rows: []string{"D2", "D21", "D22"}, needs: needsDisk,
+		name: "power", share: 4, cuts: true, faultIDs: []string{"D2", "D21", "D22"}, skipReason: needsDisk,
 		about: "simulate power losses on ext4 for one of three nodes: as active, as standby or during its promotion",
 		run:   runPower,
 	}
 }
 
 // runPower covers D2, D21 and D22 (the epoch file and token after an interrupted promotion).
-func runPower(_ context.Context, p *play) error {
+func runPower(_ context.Context, p *scenarioRun) error {
 	p.env = map[string][]string{}
 	if p.o.Failpoints != "" {
 		p.bin = p.o.Failpoints
 	}
-	c, err := p.cutter("a")
+	c, err := p.newPowerCutter("a")
 	if err != nil {
 		return err
 	}
-	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1, data: map[string]string{"a": c.data}}); err != nil {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, data: map[string]string{"a": c.data}}); err != nil {
 		return err
 	}
 	c.node = p.active
-	p.begin(true)
-	for p.more() {
-		if err := p.acks(5 + p.rnd.IntN(100)); err != nil {
+	p.startMainLoad(true)
+	for p.nextRound() {
+		if err := p.awaitAcks(5 + p.rnd.IntN(100)); err != nil {
 			return err
 		}
 		if p.rnd.IntN(3) == 0 && p.active != c.node {
-			c.promise = p.promiseDuring(c.node)
+			c.grantedEpoch = p.startPromotion(c.node)
 		}
 		if err := c.cutAndCheck(); err != nil {
 			return err
 		}
 		next := p.fleet.nodes[p.fleet.order[p.rnd.IntN(3)]]
-		if err := p.settle(next); err != nil {
+		if err := p.promoteAndSettle(next); err != nil {
 			return err
 		}
 	}
-	return p.judge()
+	return p.finalCheck()
 }
 
 // startPromotion starts promoting n. The returned function reports the highest epoch that a peer
 // has granted to n, or 0.
-func (p *play) promiseDuring(n *node) func() (wal.Epoch, error) {
+func (p *scenarioRun) startPromotion(n *node) func() (wal.Epoch, error) {
 	go func() {
 		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 		defer cancel()
 		_, _ = n.admin.Promote(ctx, promoteRequest, nil) // usually interrupted by the power cut
 	}()
-	p.pause(p.upTo(60 * time.Millisecond))
+	p.pause(p.randomDuration(60 * time.Millisecond))
 	return func() (wal.Epoch, error) {
 		var highest wal.Epoch
 		for _, o := range p.fleet.others(n.name) {
@@ -113,25 +113,25 @@ func (p *play) promiseDuring(n *node) func() (wal.Epoch, error) {
 }
 
 // powerCutter simulates power losses for one node and its disk.
-type cutter struct {
-	p      *play
+type powerCutter struct {
+	p      *scenarioRun
 	disk   device
 	data   string // the node's data directory
 	onDisk string // the same directory on the underlying disk
 	node   *node
 	// grantedEpoch, if set, returns the epoch that peers have granted the node. The node's own disk
 	// must have it (R3).
-	promise func() (wal.Epoch, error)
+	grantedEpoch func() (wal.Epoch, error)
 }
 
-func (p *play) cutter(name string) (*cutter, error) {
+func (p *scenarioRun) newPowerCutter(name string) (*powerCutter, error) {
 	d, err := newDisk(p.dir, name, diskBytes)
 	if err != nil {
 		return nil, err
 	}
-	p.later(d.remove)
+	p.addCleanup(d.remove)
 	data := filepath.Join(d.mount, "data")
-	return &cutter{p: p, disk: d, data: data, onDisk: data}, nil
+	return &powerCutter{p: p, disk: d, data: data, onDisk: data}, nil
 }
 
 // device is a disk whose power can be cut while no thread uses it.
@@ -143,7 +143,7 @@ type device interface {
 
 // cutAndCheck cuts the power, sometimes again during recovery, and checks that the disk has
 // everything that the node acked.
-func (c *cutter) cutAndCheck() error {
+func (c *powerCutter) cutAndCheck() error {
 	p := c.p
 	if err := c.cutOnce(); err != nil {
 		return err
@@ -152,7 +152,7 @@ func (c *cutter) cutAndCheck() error {
 		if err := p.up(c.node); err != nil {
 			return err
 		}
-		p.pause(p.upTo(100 * time.Millisecond))
+		p.pause(p.randomDuration(100 * time.Millisecond))
 		if err := c.cutOnce(); err != nil {
 			return fmt.Errorf("during recovery: %w", err)
 		}
@@ -170,7 +170,7 @@ func (c *cutter) cutAndCheck() error {
 		}
 	}
 	if len(p.fleet.order) == 1 {
-		return p.writable(c.node)
+		return p.awaitWritable(c.node)
 	}
 	return nil
 }
@@ -182,11 +182,11 @@ const armedWait = 2 * time.Second
 // cutArmed waits until the node stops at a failpoint and cuts the power there. If the failpoint is
 // not reached in time, it cuts the power anyway and restarts the node unarmed, so that the node
 // does not stop in a later round.
-func (c *cutter) cutArmed(name string) error {
+func (c *powerCutter) cutArmed(name string) error {
 	p := c.p
 	reached := frozen.Wait(c.node.proc.pid(), armedWait) == nil
 	if !reached && !c.node.proc.alive() {
-		return p.died(c.node)
+		return p.exitError(c.node)
 	}
 	p.log.Info("power cut at a failpoint", "name", name, "reached", reached)
 	if reached {
@@ -200,7 +200,7 @@ func (c *cutter) cutArmed(name string) error {
 
 // arm may set a random failpoint in the write path or in recovery for the next start, if the binary
 // supports failpoints. It returns the name, or "".
-func (c *cutter) arm() string {
+func (c *powerCutter) arm() string {
 	p := c.p
 	if p.env == nil || p.o.Failpoints == "" || p.rnd.IntN(2) == 0 {
 		return ""
@@ -217,21 +217,21 @@ func (c *cutter) arm() string {
 }
 
 // cutOnce stops all threads, cuts the power, kills the process, mounts again, and compares the disk with what the node had promised.
-func (c *cutter) cutOnce() error {
+func (c *powerCutter) cutOnce() error {
 	p, n := c.p, c.node
 	if err := n.proc.freeze(); err != nil {
 		return err
 	}
-	acked, err := c.promised()
+	acked, err := c.highestAcked()
 	if err != nil {
 		return err
 	}
 	var epoch wal.Epoch
-	if c.promise != nil {
-		if epoch, err = c.promise(); err != nil {
+	if c.grantedEpoch != nil {
+		if epoch, err = c.grantedEpoch(); err != nil {
 			return err
 		}
-		c.promise = nil
+		c.grantedEpoch = nil
 	}
 	if err := c.disk.cut(); err != nil {
 		return err
@@ -264,11 +264,11 @@ func (c *cutter) cutOnce() error {
 var errLost = errors.New("acknowledged records were lost")
 
 // highestAcked returns the highest LSN that the frozen node has acked, to clients or to the active.
-func (c *cutter) promised() (wal.LSN, error) {
+func (c *powerCutter) highestAcked() (wal.LSN, error) {
 	p := c.p
 	var lsn wal.LSN
 	for _, l := range p.loads {
-		lsn = max(lsn, l.highest(c.node.name))
+		lsn = max(lsn, l.highestAcked(c.node.name))
 	}
 	if p.active == c.node || len(p.fleet.order) == 1 {
 		return lsn, nil

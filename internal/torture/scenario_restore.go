@@ -17,10 +17,10 @@ import (
 
 func restoreScenario() scenario {
 	return scenario{
-		name: "restore", share: 3, kills: true, rows: []string{"P1", "P2", "D23"},
+		name: "restore", share: 3, kills: true, faultIDs: []string{"P1", "P2", "D23"},
 		about: "kill nodes and the object store during backups, wipe all nodes, then restore to an LSN, a time and the latest state while killing the restore",
-		needs: func(o Options) string {
-			if _, err := os.Stat(beside(o, "replctl")); err != nil {
+		skipReason: func(o Options) string {
+			if _, err := os.Stat(siblingBinary(o, "replctl")); err != nil {
 				return "requires replctl in the same directory as repld"
 			}
 			return ""
@@ -30,43 +30,43 @@ func restoreScenario() scenario {
 }
 
 // siblingBinary returns the path of a program in repld's directory.
-func beside(o Options, name string) string { return filepath.Join(filepath.Dir(o.Repld), name) }
+func siblingBinary(o Options, name string) string { return filepath.Join(filepath.Dir(o.Repld), name) }
 
 // restoreRun holds the additional state of the restore scenario.
-type copies struct {
-	*play
-	store   *store
-	cluster string // name of the current cluster
-	round   int
-	marks   []mark
-	took    time.Duration // duration of an uninterrupted restore
-	writer  *writer
+type restoreRun struct {
+	*scenarioRun
+	store          *archiveStore
+	cluster        string // name of the current cluster
+	round          int
+	recoveryPoints []recoveryPoint
+	took           time.Duration // duration of an uninterrupted restore
+	writer         *writer
 
 	backupKills, storeKills, restoreKills, restores int
 }
 
 // recoveryPoint is a moment without writes, and the digest of the active's state at that moment.
-type mark struct {
+type recoveryPoint struct {
 	at     wal.Position
 	time   time.Time
 	digest wal.Hash
 }
 
 // runRestore ends each round by restoring the cluster's archive under a new cluster name.
-func runRestore(_ context.Context, p *play) error {
-	c := &copies{play: p, cluster: "shop-0", took: time.Second}
+func runRestore(_ context.Context, p *scenarioRun) error {
+	c := &restoreRun{scenarioRun: p, cluster: "shop-0", took: time.Second}
 	var err error
-	if c.store, err = newStore(p); err != nil {
+	if c.store, err = newArchiveStore(p); err != nil {
 		return err
 	}
 	data := filepath.Join(p.dir, "a-0")
-	for p.more() {
+	for p.nextRound() {
 		c.round = p.row.Rounds
-		if err := c.live(data); err != nil {
+		if err := c.runCluster(data); err != nil {
 			return fmt.Errorf("round %d, cluster %s: %w", c.round, c.cluster, err)
 		}
 		next := fmt.Sprintf("shop-%d", c.round)
-		if data, err = c.back(next); err != nil {
+		if data, err = c.restoreAll(next); err != nil {
 			return fmt.Errorf("round %d, restore of %s: %w", c.round, c.cluster, err)
 		}
 		c.cluster = next
@@ -78,46 +78,46 @@ func runRestore(_ context.Context, p *play) error {
 
 // runCluster runs one round of writes, backups and recovery points. It then kills all nodes and
 // deletes their directories.
-func (c *copies) live(data string) error {
+func (c *restoreRun) runCluster(data string) error {
 	c.env = map[string][]string{}
 	for _, n := range []string{"a", "b", "c"} {
 		c.env[n] = storeEnv
 	}
-	l := layout{nodes: []string{"a", "b", "c"}, k: 1, cluster: c.cluster, data: map[string]string{"a": data},
-		more: fmt.Sprintf("archive: {url: %q, interval: 200ms, role: any}\ncheckpoints: {every: 2s}\n", c.store.url)}
+	l := fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, cluster: c.cluster, data: map[string]string{"a": data},
+		extraConfig: fmt.Sprintf("archive: {url: %q, interval: 200ms, role: any}\ncheckpoints: {every: 2s}\n", c.store.url)}
 	dir := filepath.Join(c.dir, c.cluster)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	outer := c.dir
 	c.dir = dir
-	err := c.build(l)
+	err := c.startCluster(l)
 	c.dir = outer
 	if err != nil {
 		return err
 	}
-	c.marks = nil
+	c.recoveryPoints = nil
 	if err := c.write(1500); err != nil {
 		return err
 	}
 	if err := c.backup(false); err != nil {
 		return err
 	}
-	if err := c.mark(); err != nil {
+	if err := c.addRecoveryPoint(); err != nil {
 		return err
 	}
 	for range 2 {
-		c.begin()
+		c.startWriter()
 		err := c.backup(true)
-		c.quiet()
+		c.stopWriter()
 		if err != nil {
 			return err
 		}
-		if err := c.mark(); err != nil {
+		if err := c.addRecoveryPoint(); err != nil {
 			return err
 		}
 	}
-	last := c.marks[len(c.marks)-1].at.LSN
+	last := c.recoveryPoints[len(c.recoveryPoints)-1].at.LSN
 	err = c.until(90*time.Second, "the log is archived", func() error {
 		s, err := c.active.status(c.ctx)
 		if err == nil && (s.Archive == nil || s.Archive.Archived.LSN < last) {
@@ -143,7 +143,7 @@ func (c *copies) live(data string) error {
 }
 
 // write writes until the active has acked n writes. Failed writes may also have executed.
-func (c *copies) write(n int) error {
+func (c *restoreRun) write(n int) error {
 	for n > 0 && c.ctx.Err() == nil {
 		done, err := batch(c.ctx, c.rnd, c.active)
 		n -= done
@@ -194,7 +194,7 @@ type writer struct {
 }
 
 // startWriter starts the background writer.
-func (c *copies) begin() {
+func (c *restoreRun) startWriter() {
 	w := &writer{done: make(chan struct{})}
 	w.target.Store(c.active)
 	ctx, cancel := context.WithCancel(c.ctx)
@@ -219,7 +219,7 @@ func (c *copies) begin() {
 }
 
 // stopWriter stops the background writer.
-func (c *copies) quiet() {
+func (c *restoreRun) stopWriter() {
 	c.writer.cancel()
 	<-c.writer.done
 	c.row.Acked += int(c.writer.acked.Load())
@@ -227,8 +227,8 @@ func (c *copies) quiet() {
 
 // addRecoveryPoint records the current digest. No writer may be running. Any unanswered write is
 // resolved before the verification record in the log.
-func (c *copies) mark() error {
-	var m mark
+func (c *restoreRun) addRecoveryPoint() error {
+	var m recoveryPoint
 	err := c.until(60*time.Second, "the active reports its digest", func() error {
 		ctx, cancel := context.WithTimeout(c.ctx, 30*time.Second)
 		defer cancel()
@@ -238,7 +238,7 @@ func (c *copies) mark() error {
 		}
 		for _, n := range v.Nodes {
 			if n.Node == c.active.name && n.Error == "" {
-				m = mark{at: n.Position, digest: n.Digest}
+				m = recoveryPoint{at: n.Position, digest: n.Digest}
 				return nil
 			}
 		}
@@ -247,15 +247,15 @@ func (c *copies) mark() error {
 	c.pause(2 * time.Millisecond)
 	m.time = time.Now()
 	c.pause(2 * time.Millisecond)
-	c.marks = append(c.marks, m)
+	c.recoveryPoints = append(c.recoveryPoints, m)
 	return err
 }
 
 // backup takes a backup on a random node. With faults, it kills that node or the object store
 // during the backup and then retries.
-func (c *copies) backup(faults bool) error {
+func (c *restoreRun) backup(faults bool) error {
 	n := c.fleet.nodes[c.fleet.order[c.rnd.IntN(len(c.fleet.order))]]
-	victim, after := 0, c.upTo(400*time.Millisecond)
+	victim, after := 0, c.randomDuration(400*time.Millisecond)
 	if faults {
 		victim = 1 + c.rnd.IntN(2)
 	}
@@ -274,7 +274,7 @@ func (c *copies) backup(faults bool) error {
 		c.kill(n)
 		c.backupKills++
 		if n == c.active {
-			next := c.any(n)
+			next := c.randomOther(n)
 			if err := c.promote(next); err != nil {
 				return err
 			}
@@ -283,7 +283,7 @@ func (c *copies) backup(faults bool) error {
 		if err := c.up(n); err != nil {
 			return err
 		}
-		if err := c.caughtUp(); err != nil {
+		if err := c.awaitCaughtUp(); err != nil {
 			return err
 		}
 	case 2:
@@ -301,7 +301,7 @@ func (c *copies) backup(faults bool) error {
 }
 
 // killStore kills the object store and starts it again a little later.
-func (c *copies) killStore() error {
+func (c *restoreRun) killStore() error {
 	if c.store.proc == nil {
 		return nil // the archive is a directory
 	}
@@ -309,6 +309,6 @@ func (c *copies) killStore() error {
 		c.row.Kills++
 		c.storeKills++
 	}
-	c.pause(c.upTo(300 * time.Millisecond))
+	c.pause(c.randomDuration(300 * time.Millisecond))
 	return c.store.start()
 }

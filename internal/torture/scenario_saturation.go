@@ -12,7 +12,7 @@ import (
 
 func saturationScenario() scenario {
 	return scenario{
-		name: "saturation", share: 3, rows: []string{"P4", "W5"}, needs: func(Options) string { return noNet() },
+		name: "saturation", share: 3, faultIDs: []string{"P4", "W5"}, skipReason: func(Options) string { return netSkipReason() },
 		about: "saturate CPU and disk, drop 20% of packets and flap links; the default settings must not trigger a failover",
 		run:   runSaturation,
 	}
@@ -20,20 +20,20 @@ func saturationScenario() scenario {
 
 // runSaturation covers P4 and W5 with automatic failover and default settings. Slowness is not a
 // failure, so the epoch must not change.
-func runSaturation(_ context.Context, p *play) error {
-	x, err := newNets("a", "b", "c")
+func runSaturation(_ context.Context, p *scenarioRun) error {
+	x, err := newNamespaces("a", "b", "c")
 	if err != nil {
 		return err
 	}
-	p.later(x.close)
-	if err := p.build(layout{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, patient: true, addr: x.addr, wrap: x.enter}); err != nil {
+	p.addCleanup(x.close)
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, defaultHeartbeats: true, addr: x.addr, wrap: x.enter}); err != nil {
 		return err
 	}
 	active, before, err := p.findActive(0, nil)
 	if err != nil {
 		return err
 	}
-	p.begin(true)
+	p.startMainLoad(true)
 	kinds := []struct {
 		name string
 		do   func(lasts time.Duration) error
@@ -44,7 +44,7 @@ func runSaturation(_ context.Context, p *play) error {
 	}
 	lasts := max(time.Second, time.Until(p.deadline)/time.Duration(len(kinds)))
 	for _, k := range kinds {
-		if err := p.acks(30); err != nil {
+		if err := p.awaitAcks(30); err != nil {
 			return err
 		}
 		p.log.Info("starting overload", "what", k.name, "lasts", lasts)
@@ -62,15 +62,15 @@ func runSaturation(_ context.Context, p *play) error {
 		}
 	}
 	p.note("no failover during %v of each kind of overload", lasts)
-	if err := p.caughtUp(); err != nil {
+	if err := p.awaitCaughtUp(); err != nil {
 		return err
 	}
-	return p.judge()
+	return p.finalCheck()
 }
 
 // starve runs four busy processes per core and one that writes and syncs, to compete with the
 // nodes.
-func (p *play) starve(lasts time.Duration) (err error) {
+func (p *scenarioRun) starve(lasts time.Duration) (err error) {
 	var hogs []*process
 	defer func() {
 		for _, h := range hogs {
@@ -95,7 +95,7 @@ func (p *play) starve(lasts time.Duration) (err error) {
 }
 
 // lossEverywhere loses every fifth packet at each node.
-func (p *play) lossEverywhere(x *nets, lasts time.Duration) error {
+func (p *scenarioRun) lossEverywhere(x *namespaces, lasts time.Duration) error {
 	for _, n := range p.fleet.order {
 		if err := x.rule(n, "numgen random mod 100 < 20 drop"); err != nil {
 			return err
@@ -107,7 +107,7 @@ func (p *play) lossEverywhere(x *nets, lasts time.Duration) error {
 
 // flap repeatedly cuts either one of the active's links for up to two seconds, in which case the
 // other standby vetoes an election, or all of its links for less than the suspicion timeout.
-func (p *play) flap(x *nets, lasts time.Duration) error {
+func (p *scenarioRun) flap(x *namespaces, lasts time.Duration) error {
 	for end := time.Now().Add(lasts); time.Now().Before(end) && p.ctx.Err() == nil; {
 		var others []string
 		for _, n := range p.fleet.order {
@@ -115,15 +115,15 @@ func (p *play) flap(x *nets, lasts time.Duration) error {
 				others = append(others, n)
 			}
 		}
-		cut, short := others, 50*time.Millisecond+p.upTo(150*time.Millisecond)
+		cut, short := others, 50*time.Millisecond+p.randomDuration(150*time.Millisecond)
 		if p.rnd.IntN(2) == 0 {
 			i := p.rnd.IntN(len(others))
-			cut, short = others[i:i+1], min(100*time.Millisecond+p.upTo(2*time.Second), lasts)
+			cut, short = others[i:i+1], min(100*time.Millisecond+p.randomDuration(2*time.Second), lasts)
 		}
-		if err := x.apartFor(short, p.active.name, cut...); err != nil {
+		if err := x.partitionFor(short, p.active.name, cut...); err != nil {
 			return err
 		}
-		p.pause(short + 200*time.Millisecond + p.upTo(800*time.Millisecond))
+		p.pause(short + 200*time.Millisecond + p.randomDuration(800*time.Millisecond))
 	}
 	return nil
 }

@@ -59,15 +59,15 @@ func serialThreeScenario() scenario {
 
 func serialScenario(name, topology string, nodes []string, faults []serialFault) scenario {
 	return scenario{
-		name: name, share: 3, rows: []string{"P1", "P3", "W2", "M1"},
+		name: name, share: 3, faultIDs: []string{"P1", "P3", "W2", "M1"},
 		about: "strict serializability through Sentinel and forwarding sockets: " + topology,
-		needs: func(o Options) string {
-			if _, err := os.Stat(beside(o, "replctl")); err != nil {
+		skipReason: func(o Options) string {
+			if _, err := os.Stat(siblingBinary(o, "replctl")); err != nil {
 				return "there is no replctl beside repld"
 			}
 			return ""
 		},
-		run: func(_ context.Context, p *play) error {
+		run: func(_ context.Context, p *scenarioRun) error {
 			c, err := startSerialCluster(p, nodes)
 			if err != nil {
 				return err
@@ -105,7 +105,7 @@ func (s *serialRun) run(faults []serialFault) error {
 		return err
 	}
 	var names, rows []string
-	for ; s.more(); queue = queue[1:] {
+	for ; s.nextRound(); queue = queue[1:] {
 		if len(queue) == 0 {
 			queue = faults
 		}
@@ -116,7 +116,7 @@ func (s *serialRun) run(faults []serialFault) error {
 		}
 		names, rows = appendNew(names, fault.name), appendNew(rows, fault.row)
 	}
-	s.row.Faulted = rows
+	s.row.FaultIDs = rows
 	s.note("faults: %s", strings.Join(names, ", "))
 	return errors.Join(s.checkDozing(), s.verifyData())
 }

@@ -4,14 +4,14 @@ import "context"
 
 // scenario is one fault-injection test.
 type scenario struct {
-	name  string
-	about string // one-line description
-	rows  []string
-	share int                    // relative share of the time budget
-	needs func(o Options) string // why it cannot run here, or ""; may be nil
-	kills bool                   // counts towards MinKills
-	cuts  bool                   // counts towards MinCuts
-	run   func(ctx context.Context, p *play) error
+	name       string
+	about      string // one-line description
+	faultIDs   []string
+	share      int                    // relative share of the time budget
+	skipReason func(o Options) string // why it cannot run here, or ""; may be nil
+	kills      bool                   // counts towards MinKills
+	cuts       bool                   // counts towards MinCuts
+	run        func(ctx context.Context, p *scenarioRun) error
 }
 
 // scenarios returns all scenarios in run order, the most valuable first.
@@ -52,7 +52,7 @@ func Names() (names []string) {
 func About() (lines [][3]string) {
 	for _, s := range scenarios() {
 		rows := ""
-		for _, r := range s.rows {
+		for _, r := range s.faultIDs {
 			rows += r + " "
 		}
 		lines = append(lines, [3]string{s.name, s.about, rows})

@@ -24,7 +24,7 @@ const (
 
 // serialCluster is a cluster with several groups whose membership changes.
 type serialCluster struct {
-	*play
+	*scenarioRun
 	network *peernet.Network
 	members []*member
 	spares  []*member // stopped; a removed node is appended, so its name is reused last
@@ -34,13 +34,13 @@ type serialCluster struct {
 }
 
 // startSerialCluster starts the named nodes and waits until every group could fail over.
-func startSerialCluster(p *play, initial []string) (*serialCluster, error) {
+func startSerialCluster(p *scenarioRun, initial []string) (*serialCluster, error) {
 	sockets, err := os.MkdirTemp("", "rt") // a socket's path has at most 107 bytes
 	if err != nil {
 		return nil, err
 	}
-	c := &serialCluster{play: p, network: peernet.New(), actives: map[string]*member{}}
-	p.later(func() error {
+	c := &serialCluster{scenarioRun: p, network: peernet.New(), actives: map[string]*member{}}
+	p.addCleanup(func() error {
 		for _, m := range slices.Concat(c.running(), c.spares) {
 			m.proc.kill()
 			m.admin.Close()
@@ -118,7 +118,7 @@ func (c *serialCluster) replctl(at *member, args ...string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
 	args = append([]string{"--socket", at.adminSocket()}, args...)
-	out, err := exec.CommandContext(ctx, beside(c.o, "replctl"), args...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, siblingBinary(c.o, "replctl"), args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("replctl %s: %w: %s", strings.Join(args, " "), err, out)
 	}
@@ -152,7 +152,7 @@ func (c *serialCluster) retryUnless(final func(error) bool, what string, attempt
 func (c *serialCluster) groupStatus(group string) (admin.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
-	return c.dataNodes()[0].admin.Of(group).Status(ctx, false)
+	return c.dataNodes()[0].admin.ForGroup(group).Status(ctx, false)
 }
 
 // awaitHealthy waits until each group has an active, reaches all members, and could fail over.
@@ -169,7 +169,7 @@ func (c *serialCluster) awaitHealthy() error {
 func (c *serialCluster) checkHealth(group string) error {
 	for _, m := range c.members {
 		if !m.proc.alive() {
-			return c.died(m.node)
+			return c.exitError(m.node)
 		}
 	}
 	status, err := c.groupStatus(group)
@@ -186,7 +186,7 @@ func (c *serialCluster) checkHealth(group string) error {
 		return errors.New("no member is active")
 	}
 	c.actives[group] = c.members[i]
-	if status.TakeOver == nil || len(status.TakeOver.Heirs) == 0 {
+	if status.TakeOver == nil || len(status.TakeOver.Successors) == 0 {
 		return fmt.Errorf("no standby could take over: %v", status.Alarms)
 	}
 	return nil

@@ -41,7 +41,7 @@ func (r *serialRound) forwardingPair() (group string, active, standby *member) {
 
 // faultTime returns a duration that may or may not cause a failover, or shrink the sync set.
 func (r *serialRound) faultTime() time.Duration {
-	return 200*time.Millisecond + r.upTo(2500*time.Millisecond)
+	return 200*time.Millisecond + r.randomDuration(2500*time.Millisecond)
 }
 
 // countFault counts and logs a fault other than a kill.
@@ -66,7 +66,7 @@ func (r *serialRound) killNode() error {
 // crashNode kills a node. Only a node that is being removed may have exited before.
 func (r *serialRound) crashNode(m *member) error {
 	if !m.proc.alive() && m != r.leaving {
-		return r.died(m.node)
+		return r.exitError(m.node)
 	}
 	r.log.Info("kill", "node", m.name)
 	r.kill(m.node)

@@ -85,8 +85,8 @@ func (r *serialRound) beginAdd(at, m *member) {
 		requests.Go(func() {
 			ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 			defer cancel()
-			request := admin.AddRequest{Node: m.name, Addrs: []string{m.addr}, Everywhere: true}
-			_, err := at.admin.Of(group).Add(ctx, request, func(admin.Event) { cancel() })
+			request := admin.AddRequest{Node: m.name, Addrs: []string{m.addr}, AllGroups: true}
+			_, err := at.admin.ForGroup(group).Add(ctx, request, func(admin.Event) { cancel() })
 			r.log.Info("add interrupted", "group", group, "error", err)
 		})
 	}
@@ -117,7 +117,7 @@ func (r *serialRound) startJoining(contacts []*member) error {
 }
 
 func (r *serialRound) delayedFault() error {
-	r.pause(r.upTo(2 * time.Second))
+	r.pause(r.randomDuration(2 * time.Second))
 	return r.randomFault()
 }
 

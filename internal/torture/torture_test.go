@@ -189,12 +189,12 @@ func TestOperator(t *testing.T) { runShort(t, "operator", false) }
 // TestReport checks that skipped and failed scenarios add no coverage.
 func TestReport(t *testing.T) {
 	r := &Report{Rows: []Row{
-		{Scenario: "x", Result: Passed, Faulted: []string{"P10", "P2"}, Kills: 3, Acked: 5},
-		{Scenario: "y", Result: Skipped, Why: "no root", Faulted: []string{"D2", "P2"}},
-		{Scenario: "z", Result: Failed, Why: "lost", Faulted: []string{"D4"}, Lost: 1, Acked: 2},
+		{Scenario: "x", Result: Passed, FaultIDs: []string{"P10", "P2"}, Kills: 3, Acked: 5},
+		{Scenario: "y", Result: Skipped, Why: "no root", FaultIDs: []string{"D2", "P2"}},
+		{Scenario: "z", Result: Failed, Why: "lost", FaultIDs: []string{"D4"}, Lost: 1, Acked: 2},
 	}}
 	r.finish()
-	if got := fmt.Sprint(r.Covered, r.Not, r.OK(), r.Total.Kills, r.Total.Acked, r.Total.Lost); got != "[P2 P10] [D2 D4] false 3 7 1" {
+	if got := fmt.Sprint(r.Covered, r.NotCovered, r.OK(), r.Total.Kills, r.Total.Acked, r.Total.Lost); got != "[P2 P10] [D2 D4] false 3 7 1" {
 		t.Error(got)
 	}
 	var b bytes.Buffer

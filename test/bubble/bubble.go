@@ -23,8 +23,8 @@ import (
 	"time"
 )
 
-// stuck is how long a bubble may last in real time.
-const stuck = 5 * time.Minute
+// realTimeLimit is how long a bubble may last in real time.
+const realTimeLimit = 5 * time.Minute
 
 var inside atomic.Bool
 
@@ -39,7 +39,7 @@ func Run(t *testing.T, name string, f func(*testing.T)) {
 // Named is like Test, but reports name if simulated time stops advancing.
 func Named(t *testing.T, name string, f func(*testing.T)) {
 	t.Setenv("REPLD_BUBBLE", name) // makes package testing reject a parallel test
-	defer time.AfterFunc(stuck, func() {
+	defer time.AfterFunc(realTimeLimit, func() {
 		fmt.Fprintf(os.Stderr, "--- FAIL: %s: simulated time stands still\n%s\n", name, Stacks())
 		os.Exit(2)
 	}).Stop()

@@ -37,9 +37,9 @@ func variants(seed uint64, n int, example []any) [][]any {
 		for j, value := range example {
 			switch v := value.(type) {
 			case []byte:
-				all[i][j] = damaged(r, slices.Clone(v))
+				all[i][j] = mutate(r, slices.Clone(v))
 			case string:
-				all[i][j] = string(damaged(r, []byte(v)))
+				all[i][j] = string(mutate(r, []byte(v)))
 			}
 		}
 	}
@@ -47,17 +47,17 @@ func variants(seed uint64, n int, example []any) [][]any {
 }
 
 // boundaryValues are edge cases for lengths, counts and numbers, in binary and as text.
-var edges = [][]byte{
+var boundaryValues = [][]byte{
 	{0}, {1}, {0x7f}, {0x80}, {0xff}, {0xff, 0xff},
 	make([]byte, 4), {0xff, 0xff, 0xff, 0x7f}, {0x7f, 0xff, 0xff, 0xff}, bytes.Repeat([]byte{0xff}, 4),
 	make([]byte, 8), bytes.Repeat([]byte{0xff}, 8), append(bytes.Repeat([]byte{0xff}, 9), 1),
 	[]byte("-1"), []byte("0"), []byte("4294967296"), []byte("9223372036854775807"), []byte("\r\n"), []byte(`""`),
 }
 
-// damaged makes one to four edits in b.
-func damaged(r *rand.Rand, b []byte) []byte {
+// mutate makes one to four edits in b.
+func mutate(r *rand.Rand, b []byte) []byte {
 	for range 1 + r.IntN(4) {
-		edge := edges[r.IntN(len(edges))]
+		edge := boundaryValues[r.IntN(len(boundaryValues))]
 		if len(b) == 0 {
 			b = slices.Clone(edge)
 			continue

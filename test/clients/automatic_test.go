@@ -83,7 +83,7 @@ func TestClientFollowsAutomatic(t *testing.T) {
 		// the active.
 		o.Addrs, o.Sentinels = []string{c.Node("a").TCP}, nil
 		for _, n := range c.Nodes() {
-			o.Sentinels = append(o.Sentinels, n.Guide)
+			o.Sentinels = append(o.Sentinels, n.SentinelAddr)
 		}
 		o.TLS.RootCAs, o.SentinelTLS.RootCAs = authority, authority
 		o.User, o.Password, o.Timeout, o.Retention = user, password, 2*time.Minute, time.Hour
@@ -141,7 +141,7 @@ func TestClientFollowsAutomatic(t *testing.T) {
 		t.Errorf("a user who only reads: %v", err)
 	}
 	follower := redis.NewFailoverClient(&redis.FailoverOptions{ // one TLSConfig, for Sentinels and nodes
-		MasterName: "test", SentinelAddrs: []string{c.Node("a").Guide, c.Node("b").Guide}, Username: "reader", Password: "r3ad", TLSConfig: &tls.Config{RootCAs: authority},
+		MasterName: "test", SentinelAddrs: []string{c.Node("a").SentinelAddr, c.Node("b").SentinelAddr}, Username: "reader", Password: "r3ad", TLSConfig: &tls.Config{RootCAs: authority},
 	})
 	defer follower.Close()
 	if v, err := follower.Get(ctx, "n0").Int64(); err != nil || v == 0 {
@@ -200,7 +200,7 @@ func TestForwardAutomatic(t *testing.T) {
 	for _, n := range c.Others(active.Name) {
 		n.WaitCaughtUp(active, limit)
 	}
-	r, conn := local(stays)
+	r, conn := pinnedClient(stays)
 	defer r.Close()
 	defer conn.Close()
 	cl, err := client.New(client.Options{Addrs: []string{stays.Socket}, Timeout: 2 * time.Minute, Retention: time.Hour})

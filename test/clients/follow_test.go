@@ -103,7 +103,7 @@ func (all counters) report(t *testing.T) map[string]int64 {
 //
 // Faults: P1 (SIGKILL of the active under go-redis, redis-py, ioredis, node-redis and rueidis)
 func TestFollow(t *testing.T) {
-	clients := map[string]follower{"go-redis": goRedis}
+	clients := map[string]clientStarter{"go-redis": goRedis}
 	if installed(t, interpreter, "-c", "import redis") {
 		clients["redis-py"] = program([]string{interpreter, filepath.Join("py", "redispy.py")})
 	}
@@ -115,7 +115,7 @@ func TestFollow(t *testing.T) {
 	if argv := golang(t, "rueidis"); argv != nil {
 		clients["rueidis"] = program(argv)
 	}
-	c := group(t, cluster.Spec{Automatic: true, Failover: "  backoff: 0s\n"})
+	c := startSentinelCluster(t, cluster.Spec{Automatic: true, Failover: "  backoff: 0s\n"})
 	all := counters{}
 	var stops []func()
 	for name, start := range clients {
@@ -141,11 +141,11 @@ func TestFollow(t *testing.T) {
 
 // clientStarter starts a client that increments key through Sentinel, and returns a function that
 // stops it.
-type follower func(t *testing.T, c *cluster.Cluster, key string, n *counter) (stop func())
+type clientStarter func(t *testing.T, c *cluster.Cluster, key string, n *counter) (stop func())
 
 func sentinels(c *cluster.Cluster) (addrs []string) {
 	for _, n := range c.Nodes() {
-		addrs = append(addrs, n.Guide)
+		addrs = append(addrs, n.SentinelAddr)
 	}
 	return addrs
 }
@@ -174,7 +174,7 @@ func goRedis(_ *testing.T, c *cluster.Cluster, key string, n *counter) func() {
 }
 
 // program is a client that prints "ok N" or "err REASON" for each increment, until its standard input ends.
-func program(argv []string) follower {
+func program(argv []string) clientStarter {
 	return func(t *testing.T, c *cluster.Cluster, key string, n *counter) func() {
 		argv := append(append(slices.Clip(argv), "test", key), sentinels(c)...)
 		_, stop := startProgram(t, c, key, argv, n.read)

@@ -18,7 +18,7 @@ import (
 
 // pinnedClient returns a client with a single connection to a node's socket. It never reconnects or
 // retries.
-func local(n *cluster.Node) (*redis.Client, *redis.Conn) {
+func pinnedClient(n *cluster.Node) (*redis.Client, *redis.Conn) {
 	r := redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, MaxRetries: -1, PoolSize: 1, ReadTimeout: 2 * time.Minute, DisableIdentity: true})
 	return r, r.Conn()
 }
@@ -91,7 +91,7 @@ func TestForwardSwitchover(t *testing.T) {
 			key := fmt.Sprint(n.Name, i)
 			w := &worker{node: n.Name}
 			workers[key] = w
-			r, conn := local(n)
+			r, conn := pinnedClient(n)
 			all.Go(func() {
 				defer r.Close()
 				defer conn.Close()
@@ -171,7 +171,7 @@ func TestForwardKill(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Forward: true})
 	a, b := c.Node("a"), c.Node("b")
 	a.MustPromote()
-	r, conn := local(c.Node("c"))
+	r, conn := pinnedClient(c.Node("c"))
 	defer r.Close()
 	defer conn.Close()
 	ctx := context.Background()
@@ -249,7 +249,7 @@ func TestForwardTransactions(t *testing.T) {
 	a.MustPromote()
 	ctx := context.Background()
 	for _, on := range []*cluster.Node{a, b} {
-		r, conn := local(on)
+		r, conn := pinnedClient(on)
 		defer r.Close()
 		defer conn.Close()
 		from, to := a, b

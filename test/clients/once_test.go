@@ -18,7 +18,7 @@ import (
 // number of requested increments.
 //
 // Faults: R6 (INCR by id over SIGKILL of the active and a promotion), P1
-func TestOnceOverKill(t *testing.T) {
+func TestIdempotentWritesSurviveKill(t *testing.T) {
 	const clients = 8
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	active := c.Node("a")

@@ -27,16 +27,16 @@ const interpreter = "/usr/bin/python3"
 // depend on its client libraries.
 var programs struct {
 	dir        string // set by TestMain
-	js, golang made
+	js, golang buildOnce
 }
 
-type made struct {
+type buildOnce struct {
 	sync.Once
 	err error
 }
 
-// missing reports a client that is not installed in a subtest, so that the other clients still run.
-func missing(t *testing.T, format string, args ...any) {
+// reportMissing reports a client that is not installed in a subtest, so that the other clients still run.
+func reportMissing(t *testing.T, format string, args ...any) {
 	t.Helper()
 	t.Run("missing client", func(t *testing.T) { testenv.Missing(t, "clients", format, args...) })
 }
@@ -44,9 +44,9 @@ func missing(t *testing.T, format string, args ...any) {
 // installed reports whether a command succeeds. If it does not, the client is skipped.
 func installed(t *testing.T, program string, args ...string) bool {
 	t.Helper()
-	err := quiet(exec.Command(program, args...))
+	err := runQuietly(exec.Command(program, args...))
 	if err != nil {
-		missing(t, "%v", err)
+		reportMissing(t, "%v", err)
 	}
 	return err == nil
 }
@@ -61,11 +61,11 @@ func npm(t *testing.T, file string) []string {
 		cmd := exec.CommandContext(ctx, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
 		cmd.Dir = dir
 		if js.err = os.CopyFS(dir, os.DirFS("js")); js.err == nil {
-			js.err = quiet(cmd)
+			js.err = runQuietly(cmd)
 		}
 	})
 	if js.err != nil {
-		missing(t, "clients in JavaScript: %v", js.err)
+		reportMissing(t, "clients in JavaScript: %v", js.err)
 		return nil
 	}
 	return []string{"node", filepath.Join(dir, file)}
@@ -77,17 +77,17 @@ func golang(t *testing.T, library string) []string {
 	t.Helper()
 	path, program := filepath.Join(programs.dir, "clients"), &programs.golang
 	program.Do(func() {
-		program.err = quiet(exec.Command("go", "build", "-C", "../../tools/bench", "-o", path, "./clients"))
+		program.err = runQuietly(exec.Command("go", "build", "-C", "../../tools/bench", "-o", path, "./clients"))
 	})
 	if program.err != nil {
-		missing(t, "clients in Go: %v", program.err)
+		reportMissing(t, "clients in Go: %v", program.err)
 		return nil
 	}
 	return []string{path, library}
 }
 
-// quiet runs a command whose output matters only if it fails.
-func quiet(cmd *exec.Cmd) error {
+// runQuietly runs a command whose output matters only if it fails.
+func runQuietly(cmd *exec.Cmd) error {
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%v: %w\n%s", cmd.Args, err, out)
@@ -134,7 +134,7 @@ func startProgram(t *testing.T, c *cluster.Cluster, name string, argv []string, 
 
 // startForwardingCluster starts a cluster with automatic failover. Applications can use the socket
 // of home whether that node is a standby or the active.
-func forwarding(t *testing.T) (c *cluster.Cluster, home *cluster.Node) {
+func startForwardingCluster(t *testing.T) (c *cluster.Cluster, home *cluster.Node) {
 	t.Helper()
 	c = cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Failover: "  backoff: 0s\n"})
 	active, _ := c.WaitActive(0, limit)

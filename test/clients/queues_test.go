@@ -20,19 +20,19 @@ import (
 // jobQueue tracks one library's job queue. Its programs print "added N" when the library acks job
 // N, "failed N REASON" when it does not, and "done N" when the job runs.
 type jobQueue struct {
-	mu       sync.Mutex
-	in       io.Writer // takes job numbers to enqueue, one per line
-	asked    int
-	answered int
-	waiting  map[int]bool // acknowledged, not done
-	done     map[int]int  // number of runs per job
-	failed   map[string]int
+	mu        sync.Mutex
+	in        io.Writer // takes job numbers to enqueue, one per line
+	requested int
+	answered  int
+	waiting   map[int]bool // acknowledged, not done
+	done      map[int]int  // number of runs per job
+	failed    map[string]int
 }
 
 // maxPendingJobs limits the number of waiting jobs.
-const ahead = 30
+const maxPendingJobs = 30
 
-func (q *jobQueue) told(word string, n int, reason string) {
+func (q *jobQueue) record(word string, n int, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch word {
@@ -48,15 +48,15 @@ func (q *jobQueue) told(word string, n int, reason string) {
 		q.done[n]++
 		delete(q.waiting, n)
 	}
-	q.ask()
+	q.requestJob()
 }
 
 // requestJob enqueues the next job, unless the previous request is unanswered or too many jobs are
 // waiting.
-func (q *jobQueue) ask() {
-	if q.in != nil && q.asked == q.answered && len(q.waiting) < ahead {
-		q.asked++
-		fmt.Fprintln(q.in, q.asked) // a dead program is detected by its missing reply
+func (q *jobQueue) requestJob() {
+	if q.in != nil && q.requested == q.answered && len(q.waiting) < maxPendingJobs {
+		q.requested++
+		fmt.Fprintln(q.in, q.requested) // a dead program is detected by its missing reply
 	}
 }
 
@@ -65,7 +65,7 @@ func (q *jobQueue) read(out io.Reader) {
 		word, rest, _ := strings.Cut(lines.Text(), " ")
 		number, reason, _ := strings.Cut(rest, " ")
 		if n, err := strconv.Atoi(number); err == nil {
-			q.told(word, n, reason)
+			q.record(word, n, reason)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func (q *jobQueue) begin(in io.Writer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.in = in
-	q.ask()
+	q.requestJob()
 }
 
 func (q *jobQueue) stop() {
@@ -91,10 +91,10 @@ func (q *jobQueue) stop() {
 }
 
 // checkDrained returns an error while acked jobs are pending or the last request is unanswered.
-func (q *jobQueue) left() error {
+func (q *jobQueue) checkDrained() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.waiting) == 0 && q.asked == q.answered {
+	if len(q.waiting) == 0 && q.requested == q.answered {
 		return nil
 	}
 	return fmt.Errorf("%d of %d jobs were added and are not done: %v", len(q.waiting), q.answered, slices.Sorted(maps.Keys(q.waiting)))
@@ -136,7 +136,7 @@ func queuePrograms(t *testing.T) map[string][][]string {
 // Faults: P1 (SIGKILL of the active under asynq, BullMQ, Celery and Sidekiq)
 func TestJobQueues(t *testing.T) {
 	programs := queuePrograms(t)
-	c, home := forwarding(t)
+	c, home := startForwardingCluster(t)
 	queues := map[string]*jobQueue{}
 	for name, argvs := range programs {
 		q := &jobQueue{waiting: map[int]bool{}, done: map[int]int{}, failed: map[string]int{}}
@@ -155,8 +155,8 @@ func TestJobQueues(t *testing.T) {
 		}
 		cluster.Until(t, 2*time.Minute, func() error {
 			for name, q := range queues {
-				if done := q.count() - from[name]; done < 2*ahead {
-					return fmt.Errorf("%s does not go on after %s: %d jobs; %v, %v", name, after, done, q.left(), q)
+				if done := q.count() - from[name]; done < 2*maxPendingJobs {
+					return fmt.Errorf("%s does not go on after %s: %d jobs; %v, %v", name, after, done, q.checkDrained(), q)
 				}
 			}
 			return nil
@@ -167,7 +167,7 @@ func TestJobQueues(t *testing.T) {
 	}
 	for name, q := range queues {
 		cluster.MustConverge(t, 3*time.Minute, func() error { // asynq retries an abandoned job after two minutes
-			if err := q.left(); err != nil {
+			if err := q.checkDrained(); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 			return nil

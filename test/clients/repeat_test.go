@@ -26,15 +26,15 @@ import (
 //
 // Faults: R8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL of the active under go-redis with its default retries)
 func TestRepeatedPipelines(t *testing.T) {
-	c := group(t, cluster.Spec{})
+	c := startSentinelCluster(t, cluster.Spec{})
 	a, b, x := c.Node("a"), c.Node("b"), c.Node("c")
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
-	counters := map[*cluster.Node]*repeater{}
+	counters := map[*cluster.Node]*retryingClient{}
 	for _, n := range c.Nodes() {
-		r := &repeater{ctx: ctx, node: n}
+		r := &retryingClient{ctx: ctx, node: n}
 		counters[n] = r
 		all.Go(func() { r.run(t) })
 	}
@@ -50,7 +50,7 @@ func TestRepeatedPipelines(t *testing.T) {
 				return nil
 			})
 		}
-		wait("holds no INCR behind a refused GET", r.holds.Load)
+		wait("holds no INCR behind a refused GET", r.incrDelayed.Load)
 		before := r.done.Load()
 		how()
 		wait("does not go on", func() bool { return r.done.Load() > before+20 })
@@ -65,59 +65,59 @@ func TestRepeatedPipelines(t *testing.T) {
 	cancel()
 	all.Wait()
 	for n, r := range counters {
-		if got, err := a.Redis().Get(t.Context(), n.Name).Int64(); err != nil || got < r.least || got > r.most {
-			t.Errorf("the counter of %s ends at %d, %v; want %d to %d", n.Name, got, err, r.least, r.most)
+		if got, err := a.Redis().Get(t.Context(), n.Name).Int64(); err != nil || got < r.minValue || got > r.maxValue {
+			t.Errorf("the counter of %s ends at %d, %v; want %d to %d", n.Name, got, err, r.minValue, r.maxValue)
 		}
 	}
 }
 
 // retryingClient increments its own key on one node, regardless of the node's role.
-type repeater struct {
-	ctx   context.Context
-	node  *cluster.Node
-	holds atomic.Bool  // an INCR is held back after a refused GET
-	done  atomic.Int64 // pipelines that succeeded
-	lost  atomic.Int64 // INCRs whose connection closed before the reply
+type retryingClient struct {
+	ctx         context.Context
+	node        *cluster.Node
+	incrDelayed atomic.Bool  // an INCR is held back after a refused GET
+	done        atomic.Int64 // pipelines that succeeded
+	lost        atomic.Int64 // INCRs whose connection closed before the reply
 
-	least, most int64 // bounds on the key's value; owned by run
+	minValue, maxValue int64 // bounds on the key's value; owned by run
 }
 
-func (r *repeater) run(t *testing.T) {
+func (r *retryingClient) run(t *testing.T) {
 	rdb := redis.NewClient(&redis.Options{Addr: r.node.TCP, Dialer: r.dial, ReadTimeout: time.Minute}) // a timed-out INCR could execute among later ones
 	defer rdb.Close()
 	for r.ctx.Err() == nil {
 		p := rdb.Pipeline()
 		get, incr := p.Get(r.ctx, r.node.Name), p.Incr(r.ctx, r.node.Name)
 		_, _ = p.Exec(r.ctx) // each command has its own error
-		r.most += r.lost.Swap(0)
+		r.maxValue += r.lost.Swap(0)
 		now, err := incr.Result()
 		if err != nil {
 			if redis.HasErrorPrefix(err, "UNKNOWN") {
-				r.most++
+				r.maxValue++
 			}
 			continue
 		}
-		if was, err := get.Int64(); now <= r.least || now > r.most+1 || err == nil && was != now-1 {
-			t.Errorf("at %s GET says %d (%v) and INCR %d; before them the key was %d to %d", r.node.Name, was, err, now, r.least, r.most)
+		if was, err := get.Int64(); now <= r.minValue || now > r.maxValue+1 || err == nil && was != now-1 {
+			t.Errorf("at %s GET says %d (%v) and INCR %d; before them the key was %d to %d", r.node.Name, was, err, now, r.minValue, r.maxValue)
 			return
 		}
-		r.least, r.most = now, now
+		r.minValue, r.maxValue = now, now
 		r.done.Add(1)
 	}
 }
 
-func (r *repeater) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (r *retryingClient) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
-	return &lateConn{Conn: conn, in: bufio.NewReader(conn), r: r}, nil
+	return &delayingConn{Conn: conn, in: bufio.NewReader(conn), r: r}, nil
 }
 
 // awaitActive returns when the node takes writes, or the test ends.
-func (r *repeater) awaitActive() {
-	r.holds.Store(true)
-	defer r.holds.Store(false)
+func (r *retryingClient) awaitActive() {
+	r.incrDelayed.Store(true)
+	defer r.incrDelayed.Store(false)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for r.ctx.Err() == nil {
@@ -130,14 +130,14 @@ func (r *repeater) awaitActive() {
 
 // delayingConn delivers a pipeline's INCR only after the GET is answered. If the GET was refused,
 // it also waits until the node is active.
-type lateConn struct {
+type delayingConn struct {
 	net.Conn
 	in   *bufio.Reader
-	r    *repeater
+	r    *retryingClient
 	sent bool // the current pipeline's INCR has been sent
 }
 
-func (c *lateConn) Write(p []byte) (int, error) {
+func (c *delayingConn) Write(p []byte) (int, error) {
 	c.sent = false
 	at := bytes.Index(p, []byte("*2\r\n$4\r\nincr"))
 	if at < 0 {
@@ -159,7 +159,7 @@ func (c *lateConn) Write(p []byte) (int, error) {
 	return at + n, err
 }
 
-func (c *lateConn) Read(p []byte) (int, error) {
+func (c *delayingConn) Read(p []byte) (int, error) {
 	n, err := c.in.Read(p)
 	if err != nil && c.sent {
 		c.sent = false

@@ -32,7 +32,7 @@ func rounds() int {
 
 // startSentinelCluster starts three nodes with Sentinel endpoints. It promotes a or, in automatic
 // mode, waits for an election.
-func group(t *testing.T, spec cluster.Spec) *cluster.Cluster {
+func startSentinelCluster(t *testing.T, spec cluster.Spec) *cluster.Cluster {
 	t.Helper()
 	spec.Sentinel, spec.K = true, 1
 	if spec.Nodes == nil {
@@ -51,8 +51,8 @@ func group(t *testing.T, spec cluster.Spec) *cluster.Cluster {
 	return c
 }
 
-func guide(t *testing.T, n *cluster.Node) *redis.SentinelClient {
-	s := redis.NewSentinelClient(&redis.Options{Addr: n.Guide, MaxRetries: -1, ReadTimeout: 5 * time.Second})
+func sentinelClient(t *testing.T, n *cluster.Node) *redis.SentinelClient {
+	s := redis.NewSentinelClient(&redis.Options{Addr: n.SentinelAddr, MaxRetries: -1, ReadTimeout: 5 * time.Second})
 	t.Cleanup(func() { _ = s.Close() })
 	return s
 }
@@ -60,7 +60,7 @@ func guide(t *testing.T, n *cluster.Node) *redis.SentinelClient {
 // waitAddr waits until a node's Sentinel endpoint reports addr as the active; "" means none.
 func waitAddr(t *testing.T, n *cluster.Node, addr string) {
 	t.Helper()
-	s := guide(t, n)
+	s := sentinelClient(t, n)
 	cluster.Until(t, limit, func() error {
 		got, err := s.GetMasterAddrByName(context.Background(), "test").Result()
 		if addr == "" && err == redis.Nil {
@@ -91,7 +91,7 @@ func switchover(t *testing.T, from, to *cluster.Node) {
 //
 // Faults: P3 (SIGSTOP of the active over a promotion), W1 (SIGSTOP of both standbys leaves the active alone)
 func TestSentinelView(t *testing.T) {
-	c := group(t, cluster.Spec{})
+	c := startSentinelCluster(t, cluster.Spec{})
 	a, b := c.Node("a"), c.Node("b")
 
 	b.Pause()
@@ -122,7 +122,7 @@ func TestSentinelView(t *testing.T) {
 	waitAddr(t, b, b.TCP)
 	waitAddr(t, c.Node("c"), b.TCP)
 	a.Resume()
-	s := guide(t, a)
+	s := sentinelClient(t, a)
 	named := map[string]bool{}
 	cluster.Until(t, limit, func() error {
 		got, err := s.GetMasterAddrByName(context.Background(), "test").Result()
@@ -151,12 +151,12 @@ func TestSentinelView(t *testing.T) {
 // TestSwitchMaster checks that every endpoint publishes +switch-master, and only after the new
 // active accepts writes.
 func TestSwitchMaster(t *testing.T) {
-	c := group(t, cluster.Spec{StandbyReads: true, Nodes: append(cluster.Hot("a", "b"), cluster.NodeSpec{Name: "c", Delay: time.Minute})})
+	c := startSentinelCluster(t, cluster.Spec{StandbyReads: true, Nodes: append(cluster.Hot("a", "b"), cluster.NodeSpec{Name: "c", Delay: time.Minute})})
 	a, b := c.Node("a"), c.Node("b")
 	type event struct{ node, payload string }
 	events := make(chan event, 16)
 	for _, n := range c.Nodes() {
-		sub := guide(t, n).Subscribe(context.Background(), "+switch-master")
+		sub := sentinelClient(t, n).Subscribe(context.Background(), "+switch-master")
 		defer sub.Close()
 		if _, err := sub.Receive(context.Background()); err != nil {
 			t.Fatal(err)
@@ -168,7 +168,7 @@ func TestSwitchMaster(t *testing.T) {
 		}()
 	}
 	replicas := func() []map[string]string {
-		r, err := guide(t, b).Replicas(context.Background(), "test").Result()
+		r, err := sentinelClient(t, b).Replicas(context.Background(), "test").Result()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -214,7 +214,7 @@ func TestSwitchMaster(t *testing.T) {
 // witness must find the new active.
 //
 // Faults: P1 (SIGKILL of the active, two data nodes and a witness: what the witness tells clients)
-func TestWitnessGuides(t *testing.T) {
+func TestWitnessServesSentinel(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Shrink: time.Second, Sentinel: true, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
 	w := c.Node("w")
 	data := []*cluster.Node{c.Node("a"), c.Node("b")}
@@ -226,17 +226,17 @@ func TestWitnessGuides(t *testing.T) {
 	waitAddr(t, w, active.TCP)
 	other.WaitCaughtUp(active, limit)
 	active.WaitSync(1) // a first epoch may begin with one copy
-	sub := guide(t, w).Subscribe(context.Background(), "+switch-master")
+	sub := sentinelClient(t, w).Subscribe(context.Background(), "+switch-master")
 	defer sub.Close()
 	if _, err := sub.Receive(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	plain := redis.NewClient(&redis.Options{Addr: w.Guide, MaxRetries: -1})
+	plain := redis.NewClient(&redis.Options{Addr: w.SentinelAddr, MaxRetries: -1})
 	defer plain.Close()
 	if role, err := plain.Do(context.Background(), "ROLE").Slice(); err != nil || fmt.Sprint(role) != "[sentinel [test]]" {
 		t.Errorf("ROLE of the witness' endpoint: %v, %v", role, err)
 	}
-	r := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "test", SentinelAddrs: []string{w.Guide}})
+	r := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "test", SentinelAddrs: []string{w.SentinelAddr}})
 	defer r.Close()
 	cluster.Until(t, limit, func() error { return r.Set(context.Background(), "k", "before", 0).Err() })
 	active.Kill()

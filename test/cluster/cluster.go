@@ -40,14 +40,14 @@ type Spec struct {
 	Retain       int64              // log budget in bytes, 0 = default
 	Commit       time.Duration      // commit timeout, 0 = default
 	Stall        time.Duration      // stall limit, 0 = default
-	More         func(*Node) string // returns extra lines for a node's configuration (processes only)
+	ExtraConfig  func(*Node) string // returns extra lines for a node's configuration (processes only)
 	Group        string             // the group to address if ExtraConfig lists no default group
 	Plain        bool               // disables TLS between nodes, for proxies that inspect the traffic
 }
 
 // LenientSuspect is a heartbeat timeout that a busy machine does not trigger. A node that is killed
 // or shut down is still detected immediately.
-const Patient = 4 * time.Second
+const LenientSuspect = 4 * time.Second
 
 // NodeSpec declares a node.
 type NodeSpec struct {
@@ -92,21 +92,21 @@ type Cluster struct {
 
 // Node is one node of a Cluster.
 type Node struct {
-	Name   string
-	Dir    string   // its data directory
-	Addr   string   // peers
-	Socket string   // clients
-	TCP    string   // clients, with Spec.Sentinel
-	Guide  string   // its Sentinel API, with Spec.Sentinel
-	Web    string   // health and metrics, with Spec.Web
-	Listen string   // replaces Addr from the next start; other nodes' configurations do not list it
-	join   []string // addresses to join, for a node that no other configuration lists
-	group  string   // see Cluster.Group
-	admin  string
-	c      *Cluster
-	spec   NodeSpec
-	runner runner
-	client *redis.Client
+	Name         string
+	Dir          string   // its data directory
+	Addr         string   // peers
+	Socket       string   // clients
+	TCP          string   // clients, with Spec.Sentinel
+	SentinelAddr string   // its Sentinel API, with Spec.Sentinel
+	Web          string   // health and metrics, with Spec.Web
+	Listen       string   // replaces Addr from the next start; other nodes' configurations do not list it
+	join         []string // addresses to join, for a node that no other configuration lists
+	group        string   // see Cluster.Group
+	admin        string
+	c            *Cluster
+	spec         NodeSpec
+	runner       runner
+	client       *redis.Client
 }
 
 // Processes starts each node as a process of the repld binary. All nodes start as standbys.
@@ -128,7 +128,7 @@ func start(t testing.TB, spec Spec, make func(*Node) runner) *Cluster {
 		t.Fatal(err)
 	}
 	if _, test := t.(*testing.T); test {
-		spec.Suspect = cmp.Or(spec.Suspect, Patient)
+		spec.Suspect = cmp.Or(spec.Suspect, LenientSuspect)
 		spec.Segment = cmp.Or(spec.Segment, 4<<20) // each node zero-fills two segments at startup, which delays the syncs of all other tests
 	}
 	c := &Cluster{t: t, Spec: spec, Dir: dir, nodes: map[string]*Node{}}
@@ -161,7 +161,7 @@ func (c *Cluster) declare(s NodeSpec) *Node {
 	n.Socket, n.admin = filepath.Join(dir, s.Name+".sock"), filepath.Join(dir, s.Name+".adm")
 	n.client = n.dial()
 	if spec.Sentinel {
-		n.TCP, n.Guide = FreeAddr(t), FreeAddr(t)
+		n.TCP, n.SentinelAddr = FreeAddr(t), FreeAddr(t)
 	}
 	if spec.Web {
 		n.Web = FreeAddr(t)
@@ -340,7 +340,7 @@ func (n *Node) Redis() *redis.Client { return n.client }
 // Admin is a client of the node's admin API.
 func (n *Node) Admin() *admin.Client {
 	if n.group != "" {
-		return admin.NewClient(n.admin).Of(n.group)
+		return admin.NewClient(n.admin).ForGroup(n.group)
 	}
 	return admin.NewClient(n.admin)
 }

@@ -52,7 +52,7 @@ func (p *inProcess) start() error {
 		return errors.Join(err, clients.Close(), x.Close())
 	}
 	var tcp []net.Listener
-	for _, addr := range []string{n.TCP, n.Guide} {
+	for _, addr := range []string{n.TCP, n.SentinelAddr} {
 		if addr == "" {
 			continue
 		}
@@ -91,7 +91,7 @@ func (n *Node) options() node.Options {
 	}
 	o.Forward, o.Client.ForwardWait = s.Forward, time.Minute
 	if s.Sentinel {
-		o.Reach, o.Sentinel.Announce = n.TCP, n.Guide
+		o.AdvertisedAddr, o.Sentinel.Announce = n.TCP, n.SentinelAddr
 	}
 	if n.spec.Delay > 0 {
 		o.Mode = group.ModeLagged

@@ -12,7 +12,7 @@ import (
 
 // JoiningNode declares a new node without starting it. Its configuration has only its name,
 // certificate and sockets, and the addresses of the existing nodes.
-func (c *Cluster) Newcomer(name string) *Node {
+func (c *Cluster) JoiningNode(name string) *Node {
 	n := c.declare(NodeSpec{Name: name})
 	for _, o := range c.Others(name) {
 		n.join = append(n.join, strconv.Quote(cmp.Or(o.Listen, o.Addr)))
@@ -27,7 +27,7 @@ func (c *Cluster) Newcomer(name string) *Node {
 }
 
 // joinConfig returns the configuration lines specific to a joining node.
-func (n *Node) joining() string {
+func (n *Node) joinConfig() string {
 	f := n.tls()
 	return fmt.Sprintf("join: [%s]\ntls: {ca: %s, cert: %s, key: %s}\nadmin: {socket: %s}\n", strings.Join(n.join, ", "), f.CA, f.Cert, f.Key, n.admin)
 }

@@ -113,14 +113,14 @@ func (n *Node) config() string {
 	line("cluster: test")
 	line("node: %s", n.Name)
 	line("data: %s", n.Dir)
-	if s.More != nil {
-		line("%s", s.More(n))
+	if s.ExtraConfig != nil {
+		line("%s", s.ExtraConfig(n))
 	}
 	if n.Listen != "" {
 		line("listen: %q", n.Listen)
 	}
 	if n.join != nil {
-		return b.String() + n.joining()
+		return b.String() + n.joinConfig()
 	}
 	if len(s.Nodes) > 1 {
 		if f := n.tls(); n.c.secure() {
@@ -161,7 +161,7 @@ func (n *Node) config() string {
 	if n.spec.Witness {
 		line("role: witness")
 		if s.Sentinel {
-			n.guide(line)
+			n.sentinelConfig(line)
 		}
 		line("admin: {socket: %s}", n.admin)
 		return b.String()
@@ -178,7 +178,7 @@ func (n *Node) config() string {
 	}
 	if s.Sentinel {
 		line("  tcp: %q", n.TCP)
-		n.guide(line)
+		n.sentinelConfig(line)
 	}
 	line("admin: {socket: %s, http: %q}", n.admin, n.Web)
 	if s.Segment > 0 || s.Retain > 0 {
@@ -203,8 +203,8 @@ func (n *Node) config() string {
 }
 
 // sentinelConfig writes the sentinel section of the configuration.
-func (n *Node) guide(line func(format string, args ...any)) {
-	line("sentinel:\n  listen: %q", n.Guide)
+func (n *Node) sentinelConfig(line func(format string, args ...any)) {
+	line("sentinel:\n  listen: %q", n.SentinelAddr)
 	if cert := n.c.Spec.SentinelTLS; cert != "" {
 		line("  tls_cert: %s\n  tls_key: %s", cert, strings.TrimSuffix(cert, ".crt")+".key")
 	}

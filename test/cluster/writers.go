@@ -17,25 +17,25 @@ import (
 // Writers is a set of concurrent clients that each write their own keys as fast as possible and
 // record which writes were acked. Move redirects them to another node.
 type Writers struct {
-	t       testing.TB
-	c       *Cluster
-	target  atomic.Pointer[Node]
-	moved   sync.Cond // signaled by Move and Stop
-	movedMu sync.Mutex
-	tookMu  sync.Mutex
-	stopped atomic.Bool
-	all     []*writer
-	wg      sync.WaitGroup
+	t         testing.TB
+	c         *Cluster
+	target    atomic.Pointer[Node]
+	moved     sync.Cond // signaled by Move and Stop
+	movedMu   sync.Mutex
+	latencyMu sync.Mutex
+	stopped   atomic.Bool
+	all       []*writer
+	wg        sync.WaitGroup
 }
 
 type writer struct {
-	id      int
-	acked   []int // sequence numbers, rising
-	next    int
-	unknown int
-	refused int
-	took    []time.Duration // since the last Percentile call; guarded by Writers.latencyMu
-	last    atomic.Int64    // total number of acked writes
+	id        int
+	acked     []int // sequence numbers, rising
+	next      int
+	unknown   int
+	refused   int
+	latencies []time.Duration // since the last Percentile call; guarded by Writers.latencyMu
+	ackCount  atomic.Int64    // total number of acked writes
 }
 
 // StartWriters starts n writers on node target.
@@ -73,14 +73,14 @@ func (w *Writers) Stop() int {
 func (w *Writers) Acked() int {
 	n := 0
 	for _, x := range w.all {
-		n += int(x.last.Load())
+		n += int(x.ackCount.Load())
 	}
 	return n
 }
 
 // Failures returns how many writes were refused and how many had an unknown outcome. Call it only
 // after Stop.
-func (w *Writers) Troubles() (refused, unknown int) {
+func (w *Writers) Failures() (refused, unknown int) {
 	for _, x := range w.all {
 		refused, unknown = refused+x.refused, unknown+x.unknown
 	}
@@ -90,11 +90,11 @@ func (w *Writers) Troubles() (refused, unknown int) {
 // Percentile returns the p-th percentile latency of the writes acked since the previous call.
 func (w *Writers) Percentile(p int) time.Duration {
 	all := []time.Duration{0}
-	w.tookMu.Lock()
+	w.latencyMu.Lock()
 	for _, x := range w.all {
-		all, x.took = append(all, x.took...), nil
+		all, x.latencies = append(all, x.latencies...), nil
 	}
-	w.tookMu.Unlock()
+	w.latencyMu.Unlock()
 	slices.Sort(all)
 	return all[(len(all)-1)*p/100]
 }
@@ -132,10 +132,10 @@ func (w *Writers) writeTo(x *writer, node *Node, client *redis.Client) {
 		switch {
 		case err == nil:
 			x.acked = append(x.acked, n)
-			x.last.Add(1)
-			w.tookMu.Lock()
-			x.took = append(x.took, time.Since(began))
-			w.tookMu.Unlock()
+			x.ackCount.Add(1)
+			w.latencyMu.Lock()
+			x.latencies = append(x.latencies, time.Since(began))
+			w.latencyMu.Unlock()
 		case Refused(err):
 			x.refused++
 			return

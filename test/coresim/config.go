@@ -17,31 +17,31 @@ const (
 
 // Config is everything that a run depends on.
 type Config struct {
-	Seed      uint64
-	Nodes     int    // data nodes, 1 to 4
-	K         int    // acks that a commit needs
-	Shared    bool   // one token store for all nodes
-	Shrink    bool   // the sync set is made smaller when members do not ack
-	Lagged    int    // node that applies late, -1 none
-	Slow      bool   // disks take up to 30 ms instead of 3
-	Loss      int    // messages dropped per 1000
-	Pace      Time   // mean time between client writes
-	Patience  int    // divides the role machine's production timeouts
-	Drift     int    // maximum clock drift, in parts per 1000
-	Length    Time   // duration of the fault phase
-	Leases    bool   // nodes exchange heartbeats, and the active answers reads under a lease (R14)
-	Elections bool   // automatic failover; requires Leases
-	Preferred string // preferred active, "" for none
-	Confirmed bool   // a majority confirms each read
-	Events    []Event
-	Careless  bool // restart a wiped node without waiting for the others to agree
-	Mutant    Mutant
+	Seed              uint64
+	Nodes             int    // data nodes, 1 to 4
+	K                 int    // acks that a commit needs
+	Shared            bool   // one token store for all nodes
+	Shrink            bool   // the sync set is made smaller when members do not ack
+	Lagged            int    // node that applies late, -1 none
+	Slow              bool   // disks take up to 30 ms instead of 3
+	Loss              int    // messages dropped per 1000
+	WriteInterval     Time   // mean time between client writes
+	TimeoutDivisor    int    // divides the role machine's production timeouts
+	Drift             int    // maximum clock drift, in parts per 1000
+	Length            Time   // duration of the fault phase
+	Leases            bool   // nodes exchange heartbeats, and the active answers reads under a lease (R14)
+	Elections         bool   // automatic failover; requires Leases
+	Preferred         string // preferred active, "" for none
+	Confirmed         bool   // a majority confirms each read
+	Events            []Event
+	RestartWipedEarly bool // restart a wiped node without waiting for the others to agree
+	Mutant            Mutant
 }
 
 // String formats the configuration on one line.
 func (c Config) String() string {
 	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, shrink %v, lagged %d, slow disks %v, loss %d/1000, a write every %d us, bounds 1/%d, drift %d/1000, leases %v, elections %v, preferred %q, confirmed reads %v, %d events, mutant %q",
-		c.Seed, c.Nodes, c.K, c.Shared, c.Shrink, c.Lagged, c.Slow, c.Loss, c.Pace, c.Patience, c.Drift, c.Leases, c.Elections, c.Preferred, c.Confirmed, len(c.Events), c.Mutant)
+		c.Seed, c.Nodes, c.K, c.Shared, c.Shrink, c.Lagged, c.Slow, c.Loss, c.WriteInterval, c.TimeoutDivisor, c.Drift, c.Leases, c.Elections, c.Preferred, c.Confirmed, len(c.Events), c.Mutant)
 }
 
 // Kind is what an Event does.
@@ -49,28 +49,28 @@ type Kind string
 
 // Faults and operator commands.
 const (
-	Crash      Kind = "crash"       // power loss, with a restart after For; Arg selects how much unsynced data is lost
-	CrashWrite Kind = "crash-write" // power fails at the Arg-th operation on its epoch file
-	FailSync   Kind = "fail-sync"   // the next sync of its log fails (R10)
-	Pause      Kind = "pause"       // the process is paused for For
-	Cut        Kind = "cut"         // the link between node and peer is cut one way for For, or both ways if Arg is 1
-	Isolate    Kind = "isolate"     // node is cut off from its peers for For, and from the token store if Arg is 1
-	CutStore   Kind = "cut-store"   // node does not reach the shared token store for For
-	StoreDown  Kind = "store-down"  // no node reaches the token store
-	Resets     Kind = "resets"      // node's heartbeat connections are reset
-	Maintain   Kind = "maintain"    // an operator pauses failover, or resumes it if Arg is 1 or 2
-	Noise      Kind = "noise"       // 1 of 8 messages is lost for For
-	Rot        Kind = "rot"         // crash, and the last frame of the log is damaged (R8)
-	Wipe       Kind = "wipe"        // crash, and the disk is lost (R11)
-	Copy       Kind = "copy"        // a copy of the node's disk is made
-	OldCopy    Kind = "old-copy"    // crash, and the last disk copy is restored
-	Trim       Kind = "trim"        // the log is trimmed even if a standby needs it
-	Promote    Kind = "promote"     // Arg is 0, or 1 + the requested k
-	Twice      Kind = "promote-two" // node and peer are promoted concurrently
-	Force      Kind = "force"       // promote with consent to data loss; Arg as for promote
-	Coup       Kind = "coup"        // node is cut off from the actives only, for For, and is promoted
-	Switchover Kind = "switchover"  // from the current active to node
-	Demote     Kind = "demote"      // demotes the current active
+	Crash               Kind = "crash"       // power loss, with a restart after For; Arg selects how much unsynced data is lost
+	CrashWrite          Kind = "crash-write" // power fails at the Arg-th operation on its epoch file
+	FailSync            Kind = "fail-sync"   // the next sync of its log fails (R10)
+	Pause               Kind = "pause"       // the process is paused for For
+	Cut                 Kind = "cut"         // the link between node and peer is cut one way for For, or both ways if Arg is 1
+	Isolate             Kind = "isolate"     // node is cut off from its peers for For, and from the token store if Arg is 1
+	CutStore            Kind = "cut-store"   // node does not reach the shared token store for For
+	StoreDown           Kind = "store-down"  // no node reaches the token store
+	Resets              Kind = "resets"      // node's heartbeat connections are reset
+	Maintain            Kind = "maintain"    // an operator pauses failover, or resumes it if Arg is 1 or 2
+	PacketLoss          Kind = "noise"       // 1 of 8 messages is lost for For
+	CorruptTail         Kind = "rot"         // crash, and the last frame of the log is damaged (R8)
+	Wipe                Kind = "wipe"        // crash, and the disk is lost (R11)
+	Copy                Kind = "copy"        // a copy of the node's disk is made
+	OldCopy             Kind = "old-copy"    // crash, and the last disk copy is restored
+	Trim                Kind = "trim"        // the log is trimmed even if a standby needs it
+	Promote             Kind = "promote"     // Arg is 0, or 1 + the requested k
+	PromoteTwo          Kind = "promote-two" // node and peer are promoted concurrently
+	Force               Kind = "force"       // promote with consent to data loss; Arg as for promote
+	PartitionAndPromote Kind = "coup"        // node is cut off from the actives only, for For, and is promoted
+	Switchover          Kind = "switchover"  // from the current active to node
+	Demote              Kind = "demote"      // demotes the current active
 )
 
 // Event is a fault or an operator command. Events are independent, so any subset of them is a valid
@@ -94,7 +94,7 @@ func name(i int) string { return string(rune('a' + i)) }
 // Draw generates the configuration for a seed.
 func Draw(seed uint64) Config {
 	r := rand.New(rand.NewPCG(seed, 0xc0))
-	c := Config{Seed: seed, Nodes: 1 + r.IntN(16), Lagged: -1, Shared: r.IntN(2) == 0, Slow: r.IntN(3) == 0, Patience: 1 + r.IntN(12)}
+	c := Config{Seed: seed, Nodes: 1 + r.IntN(16), Lagged: -1, Shared: r.IntN(2) == 0, Slow: r.IntN(3) == 0, TimeoutDivisor: 1 + r.IntN(12)}
 	switch { // three nodes are the most common setup
 	case c.Nodes > 10:
 		c.Nodes = 3
@@ -114,9 +114,9 @@ func Draw(seed uint64) Config {
 	if r.IntN(2) == 0 {
 		c.Loss = r.IntN(30)
 	}
-	c.Pace = Time(2+r.IntN(40)) * ms
+	c.WriteInterval = Time(2+r.IntN(40)) * ms
 	if r.IntN(4) == 0 {
-		c.Pace = Time(300+r.IntN(1500)) * us
+		c.WriteInterval = Time(300+r.IntN(1500)) * us
 	}
 	c.Length = 4*sc + Time(r.IntN(12))*sc
 	if d := rand.New(rand.NewPCG(seed, 0xd1)); d.IntN(3) == 0 {
@@ -129,13 +129,13 @@ func Draw(seed uint64) Config {
 			c.Preferred = name(l.IntN(c.Nodes))
 		}
 	}
-	c.Events = draw(r, c, weights(r, c), 40+r.IntN(400))
+	c.Events = drawEvents(r, c, weights(r, c), 40+r.IntN(400))
 	if c.Nodes > 2 && r.IntN(8) == 0 {
-		c.harsh(r)
+		c.makeHarsh(r)
 	}
-	c.rare()
-	c.mixed()
-	c.partings()
+	c.addRareFaults()
+	c.addReconfigurations()
+	c.addRemovals()
 	return c
 }
 
@@ -146,7 +146,7 @@ func DrawHarsh(seed uint64) Config {
 	r := rand.New(rand.NewPCG(seed, 0x4a))
 	c.Nodes, c.K, c.Lagged = 3+r.IntN(2), 1+r.IntN(2), -1
 	c.Elections, c.Preferred = c.Leases && c.Shared, ""
-	c.harsh(r)
+	c.makeHarsh(r)
 	return c
 }
 
@@ -158,22 +158,22 @@ func DrawLeases(seed uint64) Config {
 	r := rand.New(rand.NewPCG(seed, 0x1ea))
 	c.Nodes, c.K, c.Lagged, c.Shared, c.Shrink, c.Loss, c.Drift = 3+r.IntN(2), 1, -1, true, false, 0, 300
 	c.Leases, c.Elections, c.Preferred = true, r.IntN(2) == 0, ""
-	c.Slow, c.Pace, c.Length = false, Time(1000+r.IntN(1500))*us, 5*sc
-	kinds := []Kind{Coup, Coup, Coup, Isolate, Resets, Resets, Crash, Promote, Twice, Switchover, CutStore}
-	c.Events = draw(r, c, kinds, 30+r.IntN(100))
-	c.rare()
-	c.mixed()
-	c.partings()
+	c.Slow, c.WriteInterval, c.Length = false, Time(1000+r.IntN(1500))*us, 5*sc
+	kinds := []Kind{PartitionAndPromote, PartitionAndPromote, PartitionAndPromote, Isolate, Resets, Resets, Crash, Promote, PromoteTwo, Switchover, CutStore}
+	c.Events = drawEvents(r, c, kinds, 30+r.IntN(100))
+	c.addRareFaults()
+	c.addReconfigurations()
+	c.addRemovals()
 	return c
 }
 
-func (c *Config) harsh(r *rand.Rand) {
-	c.Slow, c.Pace, c.Length = true, Time(300+r.IntN(1000))*us, 5*sc
-	kinds := []Kind{Coup, Coup, Coup, Coup, Promote, Crash, CrashWrite, Isolate, Switchover}
+func (c *Config) makeHarsh(r *rand.Rand) {
+	c.Slow, c.WriteInterval, c.Length = true, Time(300+r.IntN(1000))*us, 5*sc
+	kinds := []Kind{PartitionAndPromote, PartitionAndPromote, PartitionAndPromote, PartitionAndPromote, Promote, Crash, CrashWrite, Isolate, Switchover}
 	if c.Leases {
 		kinds = append(kinds, Resets, Pause)
 	}
-	c.Events = draw(r, *c, kinds, 60+r.IntN(100))
+	c.Events = drawEvents(r, *c, kinds, 60+r.IntN(100))
 }
 
 // weights returns the event kinds, each repeated according to its frequency. Rare kinds occur only
@@ -200,11 +200,11 @@ func weights(r *rand.Rand, c Config) []Kind {
 	if c.Nodes > 1 {
 		some(2, 8, Cut)
 		some(2, 8, Isolate)
-		some(3, 3, Noise)
-		add(4, Twice)
+		some(3, 3, PacketLoss)
+		add(4, PromoteTwo)
 		add(5, Switchover)
-		add(4, Coup)
-		some(6, 3, Rot)
+		add(4, PartitionAndPromote)
+		some(6, 3, CorruptTail)
 		some(4, 3, Wipe)
 		some(8, 2, Force)
 		if r.IntN(10) == 0 {
@@ -227,7 +227,7 @@ func weights(r *rand.Rand, c Config) []Kind {
 }
 
 // drawEvents generates events of the given kinds, pace ms apart on average.
-func draw(r *rand.Rand, c Config, kinds []Kind, pace int) []Event {
+func drawEvents(r *rand.Rand, c Config, kinds []Kind, pace int) []Event {
 	var out []Event
 	for at := sc + Time(r.IntN(pace))*ms; at < c.Length; at += Time(1+r.IntN(2*pace)) * ms {
 		e := Event{At: at + Time(r.IntN(1000)), Kind: kinds[r.IntN(len(kinds))], Node: r.IntN(c.Nodes)}
@@ -249,7 +249,7 @@ func draw(r *rand.Rand, c Config, kinds []Kind, pace int) []Event {
 }
 
 // formatEvents formats events one per line.
-func list(events []Event) string {
+func formatEvents(events []Event) string {
 	var b strings.Builder
 	for _, e := range events {
 		b.WriteString("  " + e.String() + "\n")

@@ -16,19 +16,19 @@ import (
 var errPower = errors.New("power failed")
 
 // slotSize is the offset of the second slot, as in package failover.
-const half = 64 << 10
+const slotSize = 64 << 10
 
 // epochFile models the file of failover.StateFile on disk. The written and synced contents differ
 // until Sync, and a crash keeps an arbitrary part of the difference. The two slots are stored
 // without trailing zeros.
 type epochFile struct {
-	named   bool // the directory entry is durable; an earlier crash leaves no file
-	written [2][]byte
-	synced  [2][]byte
-	lies    bool // mutant: Sync reports success and syncs nothing
+	exists   bool // the directory entry is durable; an earlier crash leaves no file
+	written  [2][]byte
+	synced   [2][]byte
+	skipSync bool // mutant: Sync reports success and syncs nothing
 
-	fuse int    // power fails at the n-th operation from now; 0 never
-	blow func() // called when power fails
+	opsUntilCrash int    // power fails at the n-th operation from now; 0 never
+	onCrash       func() // called when power fails
 }
 
 // crash leaves each unsynced slot with its old content, its new content or a mix of both.
@@ -50,23 +50,23 @@ func (f *epochFile) crash(rng *rand.Rand) {
 		}
 		f.synced[i] = f.written[i]
 	}
-	f.fuse, f.blow = 0, nil
+	f.opsUntilCrash, f.onCrash = 0, nil
 }
 
 func (f *epochFile) clone() *epochFile {
-	return &epochFile{named: f.named, written: f.written, synced: f.synced, lies: f.lies}
+	return &epochFile{exists: f.exists, written: f.written, synced: f.synced, skipSync: f.skipSync}
 }
 
 // op counts an operation.
 func (f *epochFile) op() error {
-	if f.blow == nil {
+	if f.onCrash == nil {
 		return nil
 	}
-	if f.fuse--; f.fuse > 0 {
+	if f.opsUntilCrash--; f.opsUntilCrash > 0 {
 		return nil
 	}
-	blow := f.blow
-	f.blow = nil
+	blow := f.onCrash
+	f.onCrash = nil
 	blow()
 	return errPower
 }
@@ -81,7 +81,7 @@ type epochFS struct {
 func (e epochFS) PathJoin(elem ...string) string { return path.Join(elem...) }
 
 func (e epochFS) Stat(string) (vfs.FileInfo, error) {
-	if !e.f.named {
+	if !e.f.exists {
 		return nil, fs.ErrNotExist
 	}
 	return nil, nil
@@ -116,11 +116,11 @@ func (h handle) WriteAt(b []byte, off int64) (int, error) {
 		return 0, err
 	}
 	for at, rest := off, b; len(rest) > 0; {
-		i := at / half
-		if at%half != 0 || i > 1 {
+		i := at / slotSize
+		if at%slotSize != 0 || i > 1 {
 			return 0, os.ErrInvalid
 		}
-		n := min(len(rest), half)
+		n := min(len(rest), slotSize)
 		h.f.write(int(i), rest[:n])
 		at, rest = at+int64(n), rest[n:]
 	}
@@ -140,10 +140,10 @@ func (h handle) Sync() error {
 		return err
 	}
 	if h.dir {
-		h.f.named = true
+		h.f.exists = true
 		return nil
 	}
-	if !h.f.lies || !h.f.named {
+	if !h.f.skipSync || !h.f.exists {
 		h.f.synced = h.f.written
 	}
 	return nil
@@ -153,8 +153,8 @@ func (h handle) Sync() error {
 func (h handle) SyncData() error { return h.Sync() }
 
 func (h handle) ReadAt(b []byte, off int64) (int, error) {
-	i := off / half
-	if off%half != 0 || i > 1 {
+	i := off / slotSize
+	if off%slotSize != 0 || i > 1 {
 		return 0, io.EOF
 	}
 	clear(b)

@@ -17,15 +17,15 @@ var (
 // follower models the loop that replicates the log from a target node, one stream at a time.
 type follower struct {
 	target    string
-	current   *follow // the loop's stream, until it ends
-	receiving *follow // the newest stream, which may be a fast-forward
-	old       *follow // the most recently canceled stream
+	current   *receiver // the loop's stream, until it ends
+	receiving *receiver // the newest stream, which may be a fast-forward
+	old       *receiver // the most recently canceled stream
 	waking    bool
 	wait      Time
 }
 
 // setTarget sets the node to follow. An empty name or this node's own name means none.
-func (f *follower) to(p *proc, node string) {
+func (f *follower) setTarget(p *proc, node string) {
 	if node == p.n.name {
 		node = ""
 	}
@@ -40,7 +40,7 @@ func (f *follower) to(p *proc, node string) {
 	f.wake(p, p.s.between(0, 2*ms))
 }
 
-func (f *follower) settled() bool { return f.old == nil || f.old.over }
+func (f *follower) settled() bool { return f.old == nil || f.old.finished }
 
 func (f *follower) wake(p *proc, d Time) {
 	if f.waking {
@@ -49,12 +49,12 @@ func (f *follower) wake(p *proc, d Time) {
 	f.waking = true
 	p.s.after(d, p, func() {
 		f.waking = false
-		f.once(p)
+		f.connect(p)
 	})
 }
 
 // connect opens a stream to the target, unless one is still open.
-func (f *follower) once(p *proc) {
+func (f *follower) connect(p *proc) {
 	if f.target == "" || f.current != nil {
 		return
 	}
@@ -84,7 +84,7 @@ func (f *follower) once(p *proc) {
 // isSelf reports whether node is this node's name.
 func (p *proc) isSelf(node string) bool { return node == p.n.name }
 
-func (p *proc) receiving() bool { return p.follower.receiving != nil && !p.follower.receiving.over }
+func (p *proc) receiving() bool { return p.follower.receiving != nil && !p.follower.receiving.finished }
 
 // streamEnded reacts to the error that ended a stream, as package group does.
 func (p *proc) streamEnded(err error) {
@@ -99,11 +99,11 @@ func (p *proc) streamEnded(err error) {
 
 // receiver models the receiving end of a stream in package replicate. Messages queue while it is
 // busy with a sync or a snapshot install.
-type follow struct {
+type receiver struct {
 	p       *proc
 	t       *stream
 	source  string
-	purpose replicate.Purpose
+	purpose replicate.StreamPurpose
 	until   wal.Position
 
 	epoch     wal.Epoch
@@ -120,18 +120,18 @@ type follow struct {
 	inbox    []any
 	busy     bool
 	canceled bool
-	over     bool
+	finished bool
 
 	ended      func(error)
 	progressed func()
 }
 
-func (f *follow) send(msg any) { f.t.send(standbyEnd, msg) }
+func (f *receiver) send(msg any) { f.t.send(standbyEnd, msg) }
 
-func (f *follow) hello() {
+func (f *receiver) hello() {
 	p := f.p
 	f.epoch = p.fence.Epoch()
-	p.answered()
+	p.reportEpoch()
 	f.t.send(standbyEnd, hello{epoch: f.epoch, start: p.log().Start(), end: p.log().End(), applied: p.applied.LSN, voter: p.fence.Voter(),
 		incarnation: p.n.disk.incarnation, purpose: f.purpose})
 	p.s.after(sc, p, func() {
@@ -142,37 +142,37 @@ func (f *follow) hello() {
 }
 
 // cancel ends the stream, after the current sync or install if there is one.
-func (f *follow) cancel() {
+func (f *receiver) cancel() {
 	f.canceled = true
 	if !f.busy {
 		f.end(errReplaced)
 	}
 }
 
-func (f *follow) end(err error) {
-	if f.over || f.p.dead {
+func (f *receiver) end(err error) {
+	if f.finished || f.p.dead {
 		return
 	}
 	if f.busy { // the one goroutine finishes its sync or install first
 		f.canceled = true
 		return
 	}
-	f.over = true
+	f.finished = true
 	f.t.close(standbyEnd)
-	f.p.s.say(f.p.n, "%s of %s ended: %v", f.purpose, f.source, err)
+	f.p.s.tracef(f.p.n, "%s of %s ended: %v", f.purpose, f.source, err)
 	f.p.changed()
 	if f.ended != nil {
 		f.ended(err)
 	}
 }
 
-func (f *follow) take(msg any) {
+func (f *receiver) receive(msg any) {
 	f.inbox = append(f.inbox, msg)
 	f.pump()
 }
 
-func (f *follow) pump() {
-	for !f.busy && !f.over && !f.p.dead && len(f.inbox) > 0 {
+func (f *receiver) pump() {
+	for !f.busy && !f.finished && !f.p.dead && len(f.inbox) > 0 {
 		msg := f.inbox[0]
 		f.inbox = f.inbox[1:]
 		if err := f.handle(msg); err != nil {
@@ -182,7 +182,7 @@ func (f *follow) pump() {
 }
 
 // checkEpoch returns an error if this node has seen a newer epoch (R3, R4).
-func (f *follow) fenced() error {
+func (f *receiver) checkEpoch() error {
 	if f.p.s.mutant(IgnoreEpoch) {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (f *follow) fenced() error {
 	return nil
 }
 
-func (f *follow) handle(msg any) error {
+func (f *receiver) handle(msg any) error {
 	switch m := msg.(type) {
 	case welcome:
 		return f.welcome(m)
@@ -206,11 +206,11 @@ func (f *follow) handle(msg any) error {
 	if !f.welcomed {
 		return errProtocol
 	}
-	if err := f.fenced(); err != nil {
+	if err := f.checkEpoch(); err != nil {
 		return err
 	}
 	if v := f.p.voter; v != nil && f.purpose == replicate.Follow {
-		v.heardLog = &traffic{f.source, f.epoch}
+		v.logTraffic = &traffic{f.source, f.epoch}
 	}
 	switch m := msg.(type) {
 	case heartbeat:
@@ -233,18 +233,18 @@ func (f *follow) handle(msg any) error {
 		if f.state != replicate.StateStream {
 			return errProtocol
 		}
-		return f.frames(m)
+		return f.appendFrames(m)
 	case seed:
 		return f.seed(m)
 	}
 	return errProtocol
 }
 
-func (f *follow) welcome(w welcome) error {
+func (f *receiver) welcome(w welcome) error {
 	p := f.p
 	f.epoch, f.holder, f.welcomed = w.epoch, w.holder, true
 	if e := p.fence.Epoch(); w.epoch < e {
-		return f.fenced()
+		return f.checkEpoch()
 	}
 	switch f.purpose {
 	case replicate.Follow:
@@ -264,10 +264,10 @@ func (f *follow) welcome(w welcome) error {
 		}
 		f.target = f.until.LSN
 	}
-	return f.fenced()
+	return f.checkEpoch()
 }
 
-func (f *follow) notice(m notice) error {
+func (f *receiver) notice(m notice) error {
 	p := f.p
 	if m.epoch != f.epoch || f.purpose != replicate.Follow {
 		return errProtocol
@@ -283,7 +283,7 @@ func (f *follow) notice(m notice) error {
 }
 
 // appendFrames appends m and the frames queued after it with a single sync.
-func (f *follow) frames(m *frame) error {
+func (f *receiver) appendFrames(m *frame) error {
 	p := f.p
 	batch := []*frame{m}
 	for len(f.inbox) > 0 && len(batch) < 8 {
@@ -302,7 +302,7 @@ func (f *follow) frames(m *frame) error {
 		}
 	}
 	last := batch[len(batch)-1]
-	p.s.note(p.n, "append", uint64(f.epoch), uint64(last.end.LSN))
+	p.s.traceEvent(p.n, "append", uint64(f.epoch), uint64(last.end.LSN))
 	f.busy = true
 	if p.s.mutant(AckBeforeSync) {
 		f.ack(last.end.LSN)
@@ -310,14 +310,14 @@ func (f *follow) frames(m *frame) error {
 	p.s.after(p.s.syncTime(), p, func() {
 		ok := p.log().sync(p, last.end.LSN)
 		f.busy = false
-		f.appended(ok, last)
+		f.afterSync(ok, last)
 		f.pump()
 	})
 	return nil
 }
 
 // afterSync runs when the sync completes. It checks the epoch again before acking (R3).
-func (f *follow) appended(ok bool, last *frame) {
+func (f *receiver) afterSync(ok bool, last *frame) {
 	if !ok {
 		f.end(errFailed)
 		return
@@ -326,7 +326,7 @@ func (f *follow) appended(ok bool, last *frame) {
 	if f.progressed != nil {
 		f.progressed()
 	}
-	err := f.fenced()
+	err := f.checkEpoch()
 	if err == nil {
 		err = f.progress(last.committed)
 	}
@@ -341,7 +341,7 @@ func (f *follow) appended(ok bool, last *frame) {
 
 // progress makes the node a voter once it has caught up, sends an ack and records the committed
 // LSN.
-func (f *follow) progress(committed wal.LSN) error {
+func (f *receiver) progress(committed wal.LSN) error {
 	p := f.p
 	durable := p.log().Durable()
 	if f.purpose == replicate.Follow && durable.LSN >= f.target && !p.fence.Voter() && !p.setVoter(true) {
@@ -351,22 +351,22 @@ func (f *follow) progress(committed wal.LSN) error {
 	f.committed = max(f.committed, committed)
 	if c := min(f.committed, durable.LSN); c > f.reported {
 		f.reported = c
-		p.learned(c)
+		p.learnCommit(c)
 	}
-	return f.arrived(durable)
+	return f.finishFastForward(durable)
 }
 
-func (f *follow) ack(durable wal.LSN) {
+func (f *receiver) ack(durable wal.LSN) {
 	p := f.p
-	p.answered()
-	p.n.acks(f.epoch, durable)
+	p.reportEpoch()
+	p.n.recordAck(f.epoch, durable)
 	log := p.log()
-	p.s.check.Vouched(p.n.name, f.epoch, durable, log.endOf(log.durable).LSN)
+	p.s.check.StandbyAcked(p.n.name, f.epoch, durable, log.endOf(log.durable).LSN)
 	f.send(ack{epoch: f.epoch, durable: durable, sync: f.syncSeen, voter: p.fence.Voter()})
 }
 
 // finishFastForward ends a fast-forward that has reached its target.
-func (f *follow) arrived(durable wal.Position) error {
+func (f *receiver) finishFastForward(durable wal.Position) error {
 	if f.purpose != replicate.FastForward || durable.LSN < f.until.LSN {
 		return nil
 	}
@@ -376,7 +376,7 @@ func (f *follow) arrived(durable wal.Position) error {
 	if f.revoked && !f.p.setVoter(true) {
 		return errFailed
 	}
-	f.over = true
+	f.finished = true
 	f.t.close(standbyEnd)
 	f.p.changed()
 	f.ended(nil)

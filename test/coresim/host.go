@@ -15,14 +15,14 @@ import (
 var errCanceled = errors.New("cancelled")
 
 // surveyAnswer builds this node's response to a survey, as package group does.
-func (p *proc) answer() failover.Answer {
+func (p *proc) surveyAnswer() failover.Answer {
 	st := p.fence.State()
 	a := st.Answer(p.n.name)
 	a.Incarnation = strconv.FormatUint(p.n.disk.incarnation, 10)
 	a.Doubt = p.doubt && !a.Voter
 	a.Role = p.machine.Role()
 	a.Position = p.log().Durable()
-	a.SetAside = p.n.disk.aside
+	a.SetAside = p.n.disk.divergedEnd
 	a.Committed = p.commit.lsn
 	a.Applied = p.applied.LSN
 	if p.voter != nil {
@@ -37,12 +37,12 @@ func (p *proc) answer() failover.Answer {
 	if p.s.mutant(ForgetTenures) && len(a.Tenures) > 1 {
 		a.Tenures, a.Forgotten = a.Tenures[len(a.Tenures)-1:], 0
 	}
-	p.answered()
+	p.reportEpoch()
 	return a
 }
 
 // reportEpoch reports to the checker that this node has responded under its current epoch (R3).
-func (p *proc) answered() {
+func (p *proc) reportEpoch() {
 	if e := p.fence.Epoch(); e > 0 {
 		p.s.check.Answered(p.n.name, p.n.disk.incarnation, e, p.fence.Holder())
 	}
@@ -54,7 +54,7 @@ func (p *proc) askAll(what string, ask func(q *proc, r reply), done func([]failo
 	peers := p.peers()
 	answers, left := make([]failover.Answer, len(peers)), len(peers)
 	if left == 0 {
-		done([]failover.Answer{p.answer()})
+		done([]failover.Answer{p.surveyAnswer()})
 		return
 	}
 	for i, o := range peers {
@@ -67,19 +67,19 @@ func (p *proc) askAll(what string, ask func(q *proc, r reply), done func([]failo
 				answers[i].Err = err.Error()
 			}
 			if left--; left == 0 {
-				done(append(answers, p.answer()))
+				done(append(answers, p.surveyAnswer()))
 			}
 		})
 	}
 }
 
 func (p *proc) survey(a failover.Survey, done func(failover.Event)) {
-	p.withToken("load token", 0, nil, func(rec failover.Record, err error) {
+	p.accessToken("load token", 0, nil, func(rec failover.Record, err error) {
 		if err != nil {
 			done(failover.SurveyDone{Attempt: a.Attempt, Err: err})
 			return
 		}
-		p.askAll("survey", func(q *proc, r reply) { r(q.answer(), nil) }, func(all []failover.Answer) {
+		p.askAll("survey", func(q *proc, r reply) { r(q.surveyAnswer(), nil) }, func(all []failover.Answer) {
 			done(failover.SurveyDone{Attempt: a.Attempt, Answers: all, Token: rec})
 		})
 	})
@@ -87,7 +87,7 @@ func (p *proc) survey(a failover.Survey, done func(failover.Event)) {
 
 // acquire models jobs.acquire: it takes the token and then persists this node's own promise.
 func (p *proc) acquire(a failover.AcquireToken, done func(failover.Event)) {
-	p.withToken("take token", a.Rev, &a.Record, func(_ failover.Record, err error) {
+	p.accessToken("take token", a.Rev, &a.Record, func(_ failover.Record, err error) {
 		if err == nil {
 			err = p.fence.Grant(a.Record.Epoch, p.n.name, a.Record.Sync)
 		}
@@ -106,7 +106,7 @@ func (p *proc) acquire(a failover.AcquireToken, done func(failover.Event)) {
 
 // fencePeers models jobs.fence.
 func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Event)) {
-	p.follower.to(p, "")
+	p.follower.setTarget(p, "")
 	p.await(j, 0, p.follower.settled, func(ok bool) {
 		if !ok || j.canceled {
 			done(failover.FenceDone{Attempt: a.Attempt, Err: errCanceled})
@@ -119,12 +119,12 @@ func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Even
 			p.runner.counted = nil
 			for _, x := range all {
 				p.n.disk.members = p.n.disk.members.Merge(x.Members)
-				if outseen(x, all) {
-					p.s.stats.Outseen++
+				if behindObserved(x, all) {
+					p.s.stats.StaleAnswers++
 				} else if x.Reachable && x.Epoch == a.Epoch && x.Holder == p.n.name && (x.Voter || x.Doubt) && !x.Blank {
 					p.runner.counted = append(p.runner.counted, x)
 				}
-				p.s.say(p.n, "answer of %s: reachable %v, epoch %d of %s, at %v, committed %d, voter %v, doubt %v", x.Node, x.Reachable, x.Epoch, x.Holder,
+				p.s.tracef(p.n, "answer of %s: reachable %v, epoch %d of %s, at %v, committed %d, voter %v, doubt %v", x.Node, x.Reachable, x.Epoch, x.Holder,
 					x.Position, x.Committed, x.Voter, x.Doubt)
 			}
 			if p.voter != nil {
@@ -139,7 +139,7 @@ func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Even
 // change the log.
 func (p *proc) grant(e wal.Epoch, candidate string, next wal.SyncSet, r reply) {
 	if p.s.mutant(UnsavedGrant) && e > p.fence.Epoch() {
-		a := p.answer()
+		a := p.surveyAnswer()
 		t := failover.Tenure{Epoch: e, Holder: candidate, Sync: next}
 		a.Epoch, a.Holder, a.Sync, a.Tenures = e, candidate, next, append(slices.Clone(a.Tenures), t)
 		p.s.check.Answered(p.n.name, p.n.disk.incarnation, e, candidate)
@@ -154,7 +154,7 @@ func (p *proc) grant(e wal.Epoch, candidate string, next wal.SyncSet, r reply) {
 		p.fatal()
 		return
 	case errors.Is(err, failover.ErrStaleEpoch), errors.Is(err, failover.ErrConflict):
-		r(p.answer(), nil)
+		r(p.surveyAnswer(), nil)
 		return
 	case err != nil:
 		r(nil, err)
@@ -166,7 +166,7 @@ func (p *proc) grant(e wal.Epoch, candidate string, next wal.SyncSet, r reply) {
 	}
 	p.await(nil, 500*ms, settled, func(ok bool) {
 		if ok {
-			r(p.answer(), nil)
+			r(p.surveyAnswer(), nil)
 		}
 	})
 }
@@ -200,7 +200,7 @@ func (p *proc) startEpoch(j *job, a failover.StartEpoch, done func(failover.Even
 		fail(errCanceled)
 		return
 	}
-	p.judge(start)
+	p.reportPromotion(start)
 	p.writer = &writer{p: p, epoch: start.Epoch, last: end.LSN}
 	rule := replicate.NewCommitRule(p.n.name, start.Sync, p.commit.lsn, end.LSN+1)
 	rule.Durable(p.log().Durable().LSN)
@@ -213,7 +213,7 @@ func (p *proc) startEpoch(j *job, a failover.StartEpoch, done func(failover.Even
 		return
 	}
 	if p.voter != nil {
-		p.beginTerms(start.Epoch)
+		p.beginMembership(start.Epoch)
 		p.voter.lease.Begin(start.Epoch, start.Sync, p.n.clock())
 	}
 	p.serving, p.sync = start.Epoch, start.Sync
@@ -237,7 +237,7 @@ func (p *proc) startEpoch(j *job, a failover.StartEpoch, done func(failover.Even
 // reportPromotion reports to the checker whether data loss was allowed and which nodes the
 // promotion counted. A disk restored from an older copy is undetectable, so a promotion that counts
 // one is excused. So is one that counts a corrupted log that was the only promised copy.
-func (p *proc) judge(start wal.EpochStart) {
+func (p *proc) reportPromotion(start wal.EpochStart) {
 	s := p.s
 	if start.LostFrom > 0 {
 		s.stats.Consented++
@@ -246,12 +246,12 @@ func (p *proc) judge(start wal.EpochStart) {
 	}
 	back, hurt := false, 0
 	for _, n := range s.nodes {
-		if n.setBack || s.check.Owes(n.name) {
+		if n.rolledBack || s.check.NeedsCatchUp(n.name) {
 			hurt++
 		}
-		back = back || n.setBack && slices.ContainsFunc(p.runner.counted, func(a failover.Answer) bool { return a.Node == n.name })
+		back = back || n.rolledBack && slices.ContainsFunc(p.runner.counted, func(a failover.Answer) bool { return a.Node == n.name })
 	}
-	if back && (hurt > 1 || s.c.K == 0 || s.weak || s.copies) {
+	if back && (hurt > 1 || s.c.K == 0 || s.reducedK || s.restoredOldCopy) {
 		s.stats.Excused++
 		s.check.Consented(start.Epoch)
 		return
@@ -267,7 +267,7 @@ func (p *proc) judge(start wal.EpochStart) {
 }
 
 func (p *proc) replay(j *job, a failover.Replay, done func(failover.Event)) {
-	p.rush = true
+	p.skipApplyDelay = true
 	p.kickApplier()
 	target := p.commit.lsn
 	p.await(j, 0, func() bool { return p.applied.LSN >= target }, func(ok bool) {
@@ -275,7 +275,7 @@ func (p *proc) replay(j *job, a failover.Replay, done func(failover.Event)) {
 			done(failover.ReplayDone{Attempt: a.Attempt, Err: errCanceled})
 			return
 		}
-		p.outlastOlder(j, func(ok bool) {
+		p.awaitOlderLeases(j, func(ok bool) {
 			if !ok {
 				done(failover.ReplayDone{Attempt: a.Attempt, Err: errCanceled})
 				return

@@ -9,11 +9,11 @@ type lsn = wal.LSN
 
 // inject executes an event. It ignores events that do not apply in the current state.
 func (s *Sim) inject(e Event) {
-	if s.calm {
+	if s.faultsStopped {
 		return
 	}
 	n, peer := s.nodes[e.Node], s.nodes[e.Peer]
-	s.note(n, "event "+string(e.Kind), uint64(e.Peer), uint64(e.For), uint64(e.Arg))
+	s.traceEvent(n, "event "+string(e.Kind), uint64(e.Peer), uint64(e.For), uint64(e.Arg))
 	s.stats.Faults++
 	switch e.Kind {
 	case Freeze:
@@ -22,16 +22,16 @@ func (s *Sim) inject(e Event) {
 		n.takeSnapshot()
 	case Revert:
 		n.revert(e.For)
-	case Retune:
-		n.retune(e)
+	case Reconfigure:
+		n.reconfigure(e)
 	case Reject:
 		s.reject(n)
 	case Remove:
 		s.remove(n)
 	case Return:
-		s.bringBack(n)
-	case Crash, CrashWrite, FailSync, Pause, Rot, Wipe, OldCopy:
-		s.hit(n, e)
+		s.addBack(n)
+	case Crash, CrashWrite, FailSync, Pause, CorruptTail, Wipe, OldCopy:
+		s.injectNodeFault(n, e)
 	case Cut:
 		s.cut(n.id, peer.id, e.For)
 		if e.Arg == 1 {
@@ -60,14 +60,14 @@ func (s *Sim) inject(e Event) {
 				s.linkBroke(o.proc, n)
 			}
 		}
-	case Noise:
-		s.net.noise = s.now + e.For
+	case PacketLoss:
+		s.net.lossyUntil = s.now + e.For
 	case Copy:
 		if n.proc == nil {
 			n.backup = n.disk.clone()
-		} else if d := n.disk.clone(); d.epoch.named {
+		} else if d := n.disk.clone(); d.epoch.exists {
 			d.epoch.written = d.epoch.synced
-			d.log.cut(d.log.Durable().LSN)
+			d.log.truncate(d.log.Durable().LSN)
 			n.backup = d
 		}
 	case Trim:
@@ -78,7 +78,7 @@ func (s *Sim) inject(e Event) {
 }
 
 // injectNodeFault injects a fault into one node.
-func (s *Sim) hit(n *node, e Event) {
+func (s *Sim) injectNodeFault(n *node, e Event) {
 	restart := true
 	switch e.Kind {
 	case Crash:
@@ -88,7 +88,7 @@ func (s *Sim) hit(n *node, e Event) {
 		if restart = false; n.proc == nil {
 			return
 		}
-		f.fuse, f.blow = e.Arg, func() {
+		f.opsUntilCrash, f.onCrash = e.Arg, func() {
 			n.crash(0)
 			s.after(e.For, nil, n.start)
 		}
@@ -97,23 +97,23 @@ func (s *Sim) hit(n *node, e Event) {
 	case Pause:
 		n.thaw()
 		n.paused, restart = s.now+e.For, false
-	case Rot, Wipe, OldCopy:
-		if s.sick(n) || len(n.disk.members.Present(n.configured())) == 1 && len(s.nodes) > 1 {
+	case CorruptTail, Wipe, OldCopy:
+		if s.otherNodeLacksData(n) || len(n.disk.members.Present(n.configured())) == 1 && len(s.nodes) > 1 {
 			return // one disk at a time, as R1 covers, and never the last copy
 		}
-		s.hurt = true
+		s.lossPossible = true
 		switch e.Kind {
-		case Rot:
-			n.rot()
+		case CorruptTail:
+			n.corruptTail()
 		case Wipe:
 			n.wipe()
-			if !s.c.Careless {
+			if !s.c.RestartWipedEarly {
 				s.startEmpty(n, e.For)
 				return
 			}
 		default:
-			s.copies = s.copies || n.backup != nil
-			n.setBackTo()
+			s.restoredOldCopy = s.restoredOldCopy || n.backup != nil
+			n.restoreBackup()
 		}
 	}
 	if restart {
@@ -126,7 +126,7 @@ func (s *Sim) hit(n *node, e Event) {
 // deposed to commit (see TestCareless).
 func (s *Sim) startEmpty(n *node, d Time) {
 	s.after(d, nil, func() {
-		if s.calm || s.agree(n) {
+		if s.faultsStopped || s.othersAgree(n) {
 			n.start()
 			return
 		}
@@ -135,11 +135,11 @@ func (s *Sim) startEmpty(n *node, d Time) {
 }
 
 // othersAgree reports whether all nodes except but are up and agree on the epoch.
-func (s *Sim) agree(but *node) bool {
+func (s *Sim) othersAgree(but *node) bool {
 	var first *proc
 	for _, o := range s.nodes {
 		switch {
-		case o == but, o.gone:
+		case o == but, o.removed:
 		case o.proc == nil:
 			return false
 		case first == nil:
@@ -152,9 +152,9 @@ func (s *Sim) agree(but *node) bool {
 }
 
 // otherNodeLacksData reports whether a node other than n has lost data and not yet recovered it.
-func (s *Sim) sick(n *node) bool {
+func (s *Sim) otherNodeLacksData(n *node) bool {
 	for _, o := range s.nodes {
-		if o != n && (o.setBack || s.check.Owes(o.name)) {
+		if o != n && (o.rolledBack || s.check.NeedsCatchUp(o.name)) {
 			return true
 		}
 	}
@@ -164,8 +164,8 @@ func (s *Sim) sick(n *node) bool {
 func (s *Sim) cut(from, to int, d Time) { s.net.cut[from][to] = max(s.net.cut[from][to], s.now+d) }
 
 func (s *Sim) cutStore(n int, d Time) {
-	s.cut(n, storeAt, d)
-	s.cut(storeAt, n, d)
+	s.cut(n, storeID, d)
+	s.cut(storeID, n, d)
 }
 
 // command executes an operator command.
@@ -178,13 +178,13 @@ func (s *Sim) command(n, peer *node, e Event) {
 	}
 	switch e.Kind {
 	case Promote, Force:
-		s.hurt = s.hurt || e.Kind == Force
+		s.lossPossible = s.lossPossible || e.Kind == Force
 		s.promote(n, o, ignore)
-	case Twice:
+	case PromoteTwo:
 		s.promote(n, failover.PromoteOptions{}, ignore)
 		s.promote(peer, failover.PromoteOptions{}, ignore)
-	case Coup:
-		for _, a := range s.open() {
+	case PartitionAndPromote:
+		for _, a := range s.openNodes() {
 			s.cut(n.id, a.id, e.For)
 			s.cut(a.id, n.id, e.For)
 		}
@@ -193,10 +193,10 @@ func (s *Sim) command(n, peer *node, e Event) {
 		s.switchover(n)
 	case Maintain:
 		if p := n.proc; p != nil && p.voter != nil && n.paused <= s.now {
-			p.voter.maintain(e.Arg == 0)
+			p.voter.setMaintenance(e.Arg == 0)
 		}
 	case Demote:
-		for _, a := range s.open() {
+		for _, a := range s.openNodes() {
 			a.proc.request(func(id uint64) failover.Event { return failover.DemoteRequested{ID: id, Reason: "asked for"} }, ignore)
 		}
 	}
@@ -204,7 +204,7 @@ func (s *Sim) command(n, peer *node, e Event) {
 
 // switchover models switchover.Source.Run, from an active to a ready standby.
 func (s *Sim) switchover(to *node) {
-	for _, a := range s.open() {
+	for _, a := range s.openNodes() {
 		p := a.proc
 		if a == to || a.paused > s.now || !p.streams(to.name) {
 			continue

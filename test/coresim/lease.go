@@ -23,7 +23,7 @@ func (p *proc) syncSets() (sets []wal.SyncSet) {
 }
 
 // configureLease updates the lease's voters and quorum rules, as package group does.
-func (p *proc) leaseTerms() {
+func (p *proc) configureLease() {
 	if p.voter == nil {
 		return
 	}
@@ -32,9 +32,9 @@ func (p *proc) leaseTerms() {
 }
 
 // awaitOlderLeases calls done once no former active can still serve reads.
-func (p *proc) outlastOlder(j *job, done func(bool)) {
+func (p *proc) awaitOlderLeases(j *job, done func(bool)) {
 	v := p.voter
-	if v == nil || p.s.mutant(NoOutlast) {
+	if v == nil || p.s.mutant(NoLeaseWait) {
 		done(true)
 		return
 	}
@@ -82,13 +82,13 @@ func (s *Sim) read(n *node) {
 			return
 		}
 		acked := s.acked
-		p.confirmed(func(ok bool) {
+		p.confirmRead(func(ok bool) {
 			if !p.seq.open || !ok && !s.mutant(NoLease) {
 				return
 			}
 			s.stats.Read++
 			switch {
-			case s.copies || s.deceived: // a restored disk has forgotten its promises
+			case s.restoredOldCopy || s.leaseUnsafe: // a restored disk has forgotten its promises
 			case !s.c.Confirmed:
 				s.check.Read(n.name, p.fence.Epoch(), p.applied.LSN)
 			case p.applied.LSN < acked && s.stats.Consented+s.stats.Excused == 0:

@@ -46,7 +46,7 @@ var (
 // sure to survive a crash.
 type simLog struct {
 	start   wal.Position
-	epochs  []wal.Opening // includes epochs before start
+	epochs  []wal.EpochBoundary // includes epochs before start
 	frames  []*frame
 	durable int
 	claimed int  // mutant: frames that a failed sync reported as durable
@@ -74,7 +74,7 @@ func (l *simLog) sync(p *proc, lsn wal.LSN) bool {
 	switch {
 	case p.n.failSync:
 		p.n.failSync = false
-		p.s.note(p.n, "sync failed")
+		p.s.traceEvent(p.n, "sync failed")
 		if !p.s.mutant(AckAfterFailure) {
 			l.failed = true
 			return false
@@ -134,20 +134,20 @@ func (l *simLog) Frames(after, to wal.LSN) []invariant.Frame {
 	var out []invariant.Frame
 	for _, f := range l.frames {
 		if f.first > after && f.end.LSN <= to {
-			out = append(out, f.fact())
+			out = append(out, f.checkerFrame())
 		}
 	}
 	return out
 }
 
-func (f *frame) fact() invariant.Frame {
+func (f *frame) checkerFrame() invariant.Frame {
 	return invariant.Frame{Prev: f.prev, First: f.first, End: f.end, Records: f.records}
 }
 
-func facts(fs []*frame) []invariant.Frame {
+func checkerFrames(fs []*frame) []invariant.Frame {
 	out := make([]invariant.Frame, len(fs))
 	for i, f := range fs {
-		out[i] = f.fact()
+		out[i] = f.checkerFrame()
 	}
 	return out
 }
@@ -166,7 +166,7 @@ func (l *simLog) append(f *frame) error {
 		return errStale
 	}
 	if f.epoch != end.Epoch {
-		l.epochs = append(slices.Clip(l.epochs), wal.Opening{After: end, First: f.end})
+		l.epochs = append(slices.Clip(l.epochs), wal.EpochBoundary{After: end, First: f.end})
 	}
 	l.frames = append(l.frames, f)
 	return nil
@@ -174,11 +174,11 @@ func (l *simLog) append(f *frame) error {
 
 // history models wal.Log.Epochs.
 func (l *simLog) history() wal.Epochs {
-	return wal.Epochs{End: l.Durable(), List: openings(l.epochs, l.Durable().LSN)}
+	return wal.Epochs{End: l.Durable(), List: boundariesUpTo(l.epochs, l.Durable().LSN)}
 }
 
 // boundariesUpTo returns the epoch boundaries up to an LSN.
-func openings(all []wal.Opening, to wal.LSN) []wal.Opening {
+func boundariesUpTo(all []wal.EpochBoundary, to wal.LSN) []wal.EpochBoundary {
 	n := len(all)
 	for n > 0 && all[n-1].First.LSN > to {
 		n--
@@ -187,18 +187,18 @@ func openings(all []wal.Opening, to wal.LSN) []wal.Opening {
 }
 
 // truncate removes and returns the frames after to.
-func (l *simLog) cut(to wal.LSN) []*frame {
+func (l *simLog) truncate(to wal.LSN) []*frame {
 	n := l.upTo(to)
 	gone := append([]*frame(nil), l.frames[n:]...)
-	l.frames, l.epochs = l.frames[:n:n], openings(l.epochs, to)
+	l.frames, l.epochs = l.frames[:n:n], boundariesUpTo(l.epochs, to)
 	l.durable, l.claimed = min(l.durable, n), min(l.claimed, n)
 	return gone
 }
 
 // reset restarts the log at to with the given epoch history, and returns the removed frames.
-func (l *simLog) reset(to wal.Position, epochs []wal.Opening) []*frame {
+func (l *simLog) reset(to wal.Position, epochs []wal.EpochBoundary) []*frame {
 	gone := l.frames
-	l.epochs = openings(epochs, to.LSN)
+	l.epochs = boundariesUpTo(epochs, to.LSN)
 	l.start, l.frames, l.durable, l.claimed = to, nil, 0, 0
 	return gone
 }

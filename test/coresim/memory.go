@@ -9,26 +9,26 @@ import (
 // memorySnapshot is a copy of everything reachable from a set of pointers. It is restored in place,
 // as a hypervisor would do it. Pending steps, which are closures, therefore see their old state,
 // and the production state machines need no copy methods.
-type memory struct {
+type memorySnapshot struct {
 	seen map[any]bool // pointers and maps
 	undo []func()
 }
 
-func remember(roots ...any) *memory {
-	m := &memory{seen: map[any]bool{}}
+func snapshotMemory(roots ...any) *memorySnapshot {
+	m := &memorySnapshot{seen: map[any]bool{}}
 	for _, r := range roots {
 		m.walk(reflect.ValueOf(r))
 	}
 	return m
 }
 
-func (m *memory) restore() {
+func (m *memorySnapshot) restore() {
 	for _, fn := range m.undo {
 		fn()
 	}
 }
 
-func (m *memory) walk(v reflect.Value) {
+func (m *memorySnapshot) walk(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		switch p := v.Interface(); p.(type) {
@@ -36,7 +36,7 @@ func (m *memory) walk(v reflect.Value) {
 		default:
 			if !v.IsNil() && !m.seen[p] {
 				m.seen[p] = true
-				m.keep(v.Elem())
+				m.save(v.Elem())
 			}
 		}
 	case reflect.Interface:
@@ -49,7 +49,7 @@ func (m *memory) walk(v reflect.Value) {
 		}
 	case reflect.Slice:
 		if v.Len() > 0 {
-			m.keep(reflect.NewAt(reflect.ArrayOf(v.Len(), v.Type().Elem()), v.UnsafePointer()).Elem())
+			m.save(reflect.NewAt(reflect.ArrayOf(v.Len(), v.Type().Elem()), v.UnsafePointer()).Elem())
 		}
 	case reflect.Array:
 		for i := range v.Len() {
@@ -58,14 +58,14 @@ func (m *memory) walk(v reflect.Value) {
 	case reflect.Map:
 		if !v.IsNil() && !m.seen[v.UnsafePointer()] {
 			m.seen[v.UnsafePointer()] = true
-			m.keepMap(v)
+			m.saveMap(v)
 		}
 	}
 }
 
 // save records a variable. Restoring skips unchanged variables, because some are shared by all
 // simulations in the process.
-func (m *memory) keep(v reflect.Value) {
+func (m *memorySnapshot) save(v reflect.Value) {
 	was := duplicate(v)
 	m.undo = append(m.undo, func() {
 		if !bytes.Equal(raw(v), raw(was)) {
@@ -75,7 +75,7 @@ func (m *memory) keep(v reflect.Value) {
 	m.walk(was)
 }
 
-func (m *memory) keepMap(v reflect.Value) {
+func (m *memorySnapshot) saveMap(v reflect.Value) {
 	m.undo = append(m.undo, v.Clear)
 	for key, value := range v.Seq2() {
 		m.undo = append(m.undo, func() { v.SetMapIndex(key, value) })

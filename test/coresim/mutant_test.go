@@ -10,15 +10,15 @@ import (
 )
 
 // leaseMutants are caught only by runs with leases.
-var leases = []Mutant{NoLease, NoOutlast, ResetIsProof, VoteForAll}
+var leaseMutants = []Mutant{NoLease, NoLeaseWait, ResetIsProof, VoteForAll}
 
 // maxSeeds is the number of seeds within which a mutant must be caught.
-const enough = 6000
+const maxSeeds = 6000
 
 // knownSeeds catch the mutants that most seeds miss, and are tried first to save time. If one stops
 // working after a change, the test searches for another and logs it.
-var known = map[Mutant]uint64{
-	CommitOn: 2424, IgnoreEpoch: 1225, KeepWipedAcks: 1776, CountNonVoter: 364, SettleUnrecorded: 64, ForgetLease: 762,
+var knownSeeds = map[Mutant]uint64{
+	CommitAfterFence: 2424, IgnoreEpoch: 1225, KeepWipedAcks: 1776, CountNonVoter: 364, SettleUnrecorded: 64, ForgetLease: 762,
 }
 
 // TestMutantsAreCaught checks that the simulation detects each deliberately broken rule. With
@@ -27,20 +27,20 @@ func TestMutantsAreCaught(t *testing.T) {
 	for _, m := range Mutants() {
 		t.Run(strings.ReplaceAll(string(m), " ", "-"), func(t *testing.T) {
 			t.Parallel()
-			if seed, ok := known[m]; ok && os.Getenv("NIGHTLY") == "" {
-				if r := mutated(m, seed); r.Err != nil {
+			if seed, ok := knownSeeds[m]; ok && os.Getenv("NIGHTLY") == "" {
+				if r := runMutant(m, seed); r.Err != nil {
 					t.Logf("seed %d: %v", seed, r.Err)
 					return
 				}
 				t.Logf("seed %d does not catch it any more: put the one that follows into known", seed)
 			}
-			for seed := range uint64(enough) {
-				if r := mutated(m, seed); r.Err != nil {
+			for seed := range uint64(maxSeeds) {
+				if r := runMutant(m, seed); r.Err != nil {
 					t.Logf("seed %d: %v", seed, r.Err)
 					return
 				}
 			}
-			t.Errorf("not found out in %d seeds", enough)
+			t.Errorf("not found out in %d seeds", maxSeeds)
 		})
 	}
 }
@@ -48,9 +48,9 @@ func TestMutantsAreCaught(t *testing.T) {
 // TestShrink checks that a failed run shrinks to a few events that violate the same rule, with a
 // readable trace.
 func TestShrink(t *testing.T) {
-	r := mutated(CutUnsaved, 4)
-	for seed := uint64(0); r.Err == nil && seed < enough; seed++ {
-		r = mutated(CutUnsaved, seed)
+	r := runMutant(CutUnsaved, 4)
+	for seed := uint64(0); r.Err == nil && seed < maxSeeds; seed++ {
+		r = runMutant(CutUnsaved, seed)
 	}
 	if r.Err == nil {
 		t.Fatal("no seed fails")
@@ -65,28 +65,28 @@ func TestShrink(t *testing.T) {
 	}
 }
 
-func mutated(m Mutant, seed uint64) Result {
+func runMutant(m Mutant, seed uint64) Result {
 	c := Draw(seed)
 	if seed%2 == 1 {
 		c = DrawHarsh(seed)
 	}
-	if slices.Contains(leases, m) {
+	if slices.Contains(leaseMutants, m) {
 		c = DrawLeases(seed)
 	}
 	if m == ForgetPromise { // nothing else restarts voters at the right moment often enough
-		c = forgotten(seed)
+		c = forgottenPromiseConfig(seed)
 	}
 	if m == ForgetLease {
-		c = shortened(seed)
+		c = shortenedLeaseConfig(seed)
 	}
 	if m == ResetIsProof {
-		c = mistaken(seed)
+		c = falseDeathConfig(seed)
 	}
-	if m == ServeSetBack {
-		c = setBack(seed)
+	if m == ServeAfterRollback {
+		c = rollbackConfig(seed)
 	}
-	if m == EarlyParting {
-		c = DrawPartings(seed)
+	if m == EarlyRemoval {
+		c = DrawRemovals(seed)
 	}
 	c.Mutant = m
 	return Run(c, 0)
@@ -99,7 +99,7 @@ func mutated(m Mutant, seed uint64) Result {
 // take, prevents it.
 func TestCareless(t *testing.T) {
 	c := Config{
-		Seed: 1, Nodes: 3, K: 1, Lagged: -1, Pace: 20 * ms, Patience: 4, Length: 8 * sc,
+		Seed: 1, Nodes: 3, K: 1, Lagged: -1, WriteInterval: 20 * ms, TimeoutDivisor: 4, Length: 8 * sc,
 		Events: []Event{
 			{At: 1000 * ms, Kind: Isolate, Node: 0, Peer: 1, For: 1500 * ms},
 			{At: 1050 * ms, Kind: Promote, Node: 1, Peer: 0}, // epoch 2, granted by c
@@ -110,7 +110,7 @@ func TestCareless(t *testing.T) {
 	}
 	for _, shared := range []bool{false, true} {
 		for _, careless := range []bool{true, false} {
-			c.Shared, c.Careless = shared, careless
+			c.Shared, c.RestartWipedEarly = shared, careless
 			r := Run(c, 300)
 			if found := r.Err != nil && rule(r.Err) == "R11"; found != careless || r.Err != nil && !found {
 				t.Errorf("shared token %v, careless %v: %v\n%s", shared, careless, r.Err, r.Report())

@@ -9,31 +9,31 @@ var (
 )
 
 // storeID is the token store's index in the network, after those of the nodes.
-const storeAt = 4
+const storeID = 4
 
 // network holds the current partitions and packet loss.
 type network struct {
-	cut   [storeAt + 1][storeAt + 1]Time // messages from i to j are lost until then
-	noise Time                           // 1 of 8 is lost until then
+	cut        [storeID + 1][storeID + 1]Time // messages from i to j are lost until then
+	lossyUntil Time                           // 1 of 8 is lost until then
 }
 
-func (s *Sim) reach(from, to int) bool { return s.net.cut[from][to] <= s.now }
+func (s *Sim) reachable(from, to int) bool { return s.net.cut[from][to] <= s.now }
 
 // lost decides whether a message is dropped.
 func (s *Sim) lost(from, to int) bool {
-	if !s.reach(from, to) {
+	if !s.reachable(from, to) {
 		return true
 	}
-	if s.net.noise > s.now && s.rng.IntN(8) == 0 {
+	if s.net.lossyUntil > s.now && s.rng.IntN(8) == 0 {
 		return true
 	}
-	return !s.calm && s.chance(s.c.Loss, 1000)
+	return !s.faultsStopped && s.chance(s.c.Loss, 1000)
 }
 
 // delay returns a message's latency, which is sometimes long enough to reorder messages.
 func (s *Sim) delay() Time {
 	switch r := s.rng.IntN(100); {
-	case r < 2 && !s.calm:
+	case r < 2 && !s.faultsStopped:
 		return s.between(10*ms, 200*ms)
 	case r < 10:
 		return s.between(2*ms, 15*ms)
@@ -54,13 +54,13 @@ func (p *proc) call(to int, what string, limit Time, ask func(q *proc, r reply),
 			done(answer, err)
 		}
 	}
-	if s.c.Leases && !(s.reach(p.n.id, to) && s.reach(to, p.n.id)) && s.rng.IntN(2) == 0 { // the sessions were reset when the link was cut
+	if s.c.Leases && !(s.reachable(p.n.id, to) && s.reachable(to, p.n.id)) && s.rng.IntN(2) == 0 { // the sessions were reset when the link was cut
 		s.after(s.between(0, 2*ms), p, func() { end(nil, errNoSession) })
 		return
 	}
 	s.after(limit, p, func() { end(nil, errNoAnswer) })
 	times := 1
-	if !s.calm && s.rng.IntN(50) == 0 {
+	if !s.faultsStopped && s.rng.IntN(50) == 0 {
 		times = 2
 	}
 	for range times {
@@ -76,7 +76,7 @@ func (p *proc) call(to int, what string, limit Time, ask func(q *proc, r reply),
 				if q.refuses(p) {
 					return
 				}
-				s.note(q.n, what, uint64(p.n.id))
+				s.traceEvent(q.n, what, uint64(p.n.id))
 				ask(q, func(answer any, err error) {
 					if q.dead || s.lost(to, p.n.id) {
 						return

@@ -14,11 +14,11 @@ type disk struct {
 	state       wal.Position  // what the state has flushed
 	staged      *wal.Position // a received snapshot that is complete and not installed
 	paused      failover.Maintenance
-	seen        map[string]failover.Sighting
+	seen        map[string]failover.ObservedPosition
 	members     *failover.Members
 	doubt       bool         // a tail was cut that may have been durable (R8)
 	saved       int          // number of quarantined frames (R9)
-	aside       wal.Position // highest end position of those frames
+	divergedEnd wal.Position // highest end position of those frames
 }
 
 func newDisk() *disk {
@@ -37,29 +37,29 @@ type node struct {
 	id   int
 	name string
 
-	drift      Time // clock drift, in parts per 1000
-	leaseDrift Time // drift of the lease clock
-	disk       *disk
-	proc       *proc
-	paused     Time
-	lease      Time              // configured lease duration
-	manual     bool              // configured for manual failover
-	frozen     bool              // paused together with its clocks
-	missed     Time              // time that the clocks lost while frozen
-	failSync   bool              // the next sync of the log fails
-	backup     *disk             // an earlier copy of the disk
-	snapshot   *snapshot         // an earlier copy of disk and memory
-	gone       bool              // it has learned that it was removed
-	since      *failover.Members // the membership when it was added back
+	drift        Time // clock drift, in parts per 1000
+	leaseDrift   Time // drift of the lease clock
+	disk         *disk
+	proc         *proc
+	paused       Time
+	lease        Time              // configured lease duration
+	manual       bool              // configured for manual failover
+	frozen       bool              // paused together with its clocks
+	missed       Time              // time that the clocks lost while frozen
+	failSync     bool              // the next sync of the log fails
+	backup       *disk             // an earlier copy of the disk
+	snapshot     *vmSnapshot       // an earlier copy of disk and memory
+	removed      bool              // it has learned that it was removed
+	rejoinedWith *failover.Members // the membership when it was added back
 
 	// The remaining fields are known only to the simulator. rolledBack means that the disk has lost
 	// records up to missingUpTo.
-	setBack bool
-	owes    wal.LSN
-	reverts int       // number of VM rollbacks
-	amnesic bool      // it had written as the active since the snapshot
-	forgot  wal.Epoch // the epoch it had promised before the rollback
-	obeyed  wal.Epoch // its epoch when its last process ended
+	rolledBack     bool
+	missingUpTo    wal.LSN
+	reverts        int       // number of VM rollbacks
+	forgotWrites   bool      // it had written as the active since the snapshot
+	forgottenEpoch wal.Epoch // the epoch it had promised before the rollback
+	lastEpoch      wal.Epoch // its epoch when its last process ended
 }
 
 func (s *Sim) addNode(id int) {
@@ -80,12 +80,12 @@ func (n *node) crash(loss int) {
 	if p == nil {
 		return
 	}
-	n.s.note(n, "crash", uint64(loss), uint64(d.log.End().LSN), uint64(d.log.Durable().LSN))
-	p.dead, n.proc, n.failSync, n.obeyed = true, nil, false, p.fence.Epoch()
+	n.s.traceEvent(n, "crash", uint64(loss), uint64(d.log.End().LSN), uint64(d.log.Durable().LSN))
+	p.dead, n.proc, n.failSync, n.lastEpoch = true, nil, false, p.fence.Epoch()
 	n.thaw()
 	n.s.peerDied(p)
 	if n.s.c.Leases {
-		n.s.gone(n)
+		n.s.resetLinksOfDead(n)
 	}
 	d.epoch.crash(n.s.rng)
 	keep := len(d.log.frames)
@@ -98,7 +98,7 @@ func (n *node) crash(loss int) {
 		}
 	}
 	if keep < len(d.log.frames) {
-		d.log.cut(d.log.endOf(keep).LSN)
+		d.log.truncate(d.log.endOf(keep).LSN)
 		// A torn write cannot always be distinguished from corruption.
 		d.doubt = d.doubt || n.s.rng.IntN(3) == 0
 	}
@@ -117,7 +117,7 @@ func (d *disk) flush(s *Sim, applied wal.Position) {
 // start recovers the disk and begins as a standby (node.Open, node.Run).
 func (n *node) start() {
 	s, d := n.s, n.disk
-	if n.proc != nil || n.gone || s.check.Err() != nil {
+	if n.proc != nil || n.removed || s.check.Err() != nil {
 		return
 	}
 	s.stats.Restarts++
@@ -126,18 +126,18 @@ func (n *node) start() {
 		s.records++
 		d.incarnation = s.records
 	}
-	slots, _, err := failover.OpenSlots(failover.SlotsOptions{FS: epochFS{f: d.epoch}, Dir: "d", Create: fresh || !d.epoch.named})
+	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: epochFS{f: d.epoch}, Dir: "d", Create: fresh || !d.epoch.exists})
 	if err != nil {
 		s.check.Fail("R12", "%s does not start: %v", n.name, err)
 		return
 	}
 	p := newProc(n, failover.NewFence(slots))
 	n.proc = p
-	s.note(n, "start", d.incarnation, uint64(p.fence.Epoch()), uint64(d.log.End().LSN))
+	s.traceEvent(n, "start", d.incarnation, uint64(p.fence.Epoch()), uint64(d.log.End().LSN))
 	s.check.Restarted(n.name, d.incarnation, p.fence.Epoch(), p.fence.Holder())
 	d.log.durable, d.log.claimed, d.log.failed = len(d.log.frames), 0, false
 	if d.staged != nil {
-		p.replaceBy(*d.staged, 0, nil)
+		p.resetToSnapshot(*d.staged, 0, nil)
 	}
 	if !d.log.has(d.state) {
 		s.check.Fail("R12", "%s does not start: its state is at %v, its log ends at %v", n.name, d.state, d.log.End())
@@ -149,39 +149,39 @@ func (n *node) start() {
 // wipe loses the disk.
 func (n *node) wipe() {
 	n.crash(1)
-	n.s.note(n, "wipe")
+	n.s.traceEvent(n, "wipe")
 	n.s.check.Wiped(n.name)
-	n.disk, n.setBack = newDisk(), false
+	n.disk, n.rolledBack = newDisk(), false
 }
 
 // corruptTail damages the last frame, which recovery then truncates, marking the log as in doubt.
 // It leaves a frame that the state proves durable, because the node would refuse to start.
-func (n *node) rot() {
+func (n *node) corruptTail() {
 	n.crash(2)
 	d := n.disk
 	end := d.log.End()
 	if k := len(d.log.frames); k > 1 && d.state.LSN <= d.log.frames[k-2].end.LSN {
-		d.log.cut(d.log.frames[k-2].end.LSN)
+		d.log.truncate(d.log.frames[k-2].end.LSN)
 		d.doubt = true
-		n.s.note(n, "rot", uint64(end.LSN))
-		n.lacks(end.LSN)
+		n.s.traceEvent(n, "rot", uint64(end.LSN))
+		n.markMissing(end.LSN)
 	}
 }
 
-// setBackTo restores the copy, if there is one.
-func (n *node) setBackTo() {
+// restoreBackup restores the copy, if there is one.
+func (n *node) restoreBackup() {
 	if n.backup == nil || n.backup.incarnation != n.disk.incarnation {
 		return
 	}
 	had := n.disk.log.Durable()
 	n.crash(1)
 	n.disk = n.backup.clone()
-	n.s.stats.SetBack++
-	n.s.note(n, "set back", uint64(had.LSN), uint64(n.disk.log.End().LSN))
-	n.s.check.Replaced(n.name)
-	n.lacks(had.LSN)
+	n.s.stats.RestoredDisks++
+	n.s.traceEvent(n, "set back", uint64(had.LSN), uint64(n.disk.log.End().LSN))
+	n.s.check.RolledBack(n.name)
+	n.markMissing(had.LSN)
 }
 
-func (n *node) lacks(lsn wal.LSN) {
-	n.setBack, n.owes = true, max(n.owes, lsn)
+func (n *node) markMissing(lsn wal.LSN) {
+	n.rolledBack, n.missingUpTo = true, max(n.missingUpTo, lsn)
 }

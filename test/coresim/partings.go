@@ -16,9 +16,9 @@ const Return Kind = "return"
 
 // addRemovals adds node removals, down to a single node, to one in five runs that have leases and a
 // shared token.
-func (c *Config) partings() {
+func (c *Config) addRemovals() {
 	r := rand.New(rand.NewPCG(c.Seed, 0x9a27))
-	if !c.Leases || !c.Shared || c.Patience > 5 || r.IntN(5) > 0 {
+	if !c.Leases || !c.Shared || c.TimeoutDivisor > 5 || r.IntN(5) > 0 {
 		return
 	}
 	for range 1 + r.IntN(4) {
@@ -28,15 +28,15 @@ func (c *Config) partings() {
 
 // DrawRemovals generates a configuration in which nodes are removed while others are killed,
 // isolated and deposed.
-func DrawPartings(seed uint64) Config {
+func DrawRemovals(seed uint64) Config {
 	c := DrawLeases(seed)
 	r := rand.New(rand.NewPCG(seed, 0x9a28))
 	c.Nodes, c.Length, c.Shrink, c.K = 2+r.IntN(3), 8*sc, r.IntN(2) == 0, r.IntN(3)
 	c.K, c.Elections, c.Drift = min(c.K, c.Nodes-1), c.Nodes > 2 && r.IntN(3) > 0, 0
-	c.Patience = 1 + r.IntN(5) // a survey must have time to wait for a removed node
-	c.Events = draw(r, c, []Kind{Crash, Crash, Isolate, Isolate, Cut, Coup, Pause, Resets, Promote, Switchover, CutStore, CrashWrite, Wipe}, 200+r.IntN(600))
-	c.rare()
-	c.mixed()
+	c.TimeoutDivisor = 1 + r.IntN(5) // a survey must have time to wait for a removed node
+	c.Events = drawEvents(r, c, []Kind{Crash, Crash, Isolate, Isolate, Cut, PartitionAndPromote, Pause, Resets, Promote, Switchover, CutStore, CrashWrite, Wipe}, 200+r.IntN(600))
+	c.addRareFaults()
+	c.addReconfigurations()
 	for range 2 + r.IntN(8) {
 		c.Events = append(c.Events, Event{At: sc/2 + Time(r.Int64N(int64(c.Length-sc))), Kind: []Kind{Remove, Return}[r.IntN(2)], Node: r.IntN(c.Nodes), For: Time(r.IntN(500)) * ms})
 	}
@@ -67,58 +67,58 @@ func (p *proc) peers() (all []*node) {
 // remove models `replctl node remove`. It is refused if other nodes are unavailable or another
 // removal is in progress.
 func (s *Sim) remove(n *node) {
-	for _, a := range s.open() {
+	for _, a := range s.openNodes() {
 		p, m := a.proc, a.disk.members
-		if a == n || a.paused > s.now || !p.writesTerms() || m.Leaving.Node != "" || m.IsOut(n.name) {
+		if a == n || a.paused > s.now || !p.ownsMembership() || m.Leaving.Node != "" || m.IsOut(n.name) {
 			continue
 		}
 		rest := slices.DeleteFunc(slices.Clone(p.names()[1:]), func(o string) bool { return o == n.name })
-		if slices.ContainsFunc(rest, func(o string) bool { return !p.streams(o) }) || m.Unspread(p.spread()) != "" {
+		if slices.ContainsFunc(rest, func(o string) bool { return !p.streams(o) }) || m.Unspread(p.propagation()) != "" {
 			continue
 		}
 		s.stats.Leaving++
-		s.weak = s.weak || len(rest) < s.c.K
+		s.reducedK = s.reducedK || len(rest) < s.c.K
 		a.disk.members = m.Leave(n.name, "a person")
-		s.note(a, "removes "+n.name)
+		s.traceEvent(a, "removes "+n.name)
 	}
 }
 
 // addBack models `replctl node add` and then starts the node.
-func (s *Sim) bringBack(n *node) {
-	for _, a := range s.open() {
+func (s *Sim) addBack(n *node) {
+	for _, a := range s.openNodes() {
 		p, m := a.proc, a.disk.members
-		if a == n || !n.gone || a.paused > s.now || !p.writesTerms() || m.Leaving.Node+m.Joining.Node != "" || !m.IsOut(n.name) || m.Unspread(p.spread()) != "" {
+		if a == n || !n.removed || a.paused > s.now || !p.ownsMembership() || m.Leaving.Node+m.Joining.Node != "" || !m.IsOut(n.name) || m.Unspread(p.propagation()) != "" {
 			continue
 		}
-		s.stats.Back++
+		s.stats.Rejoined++
 		a.disk.members = m.Join(n.name, "a person")
-		s.note(a, "brings back "+n.name)
+		s.traceEvent(a, "brings back "+n.name)
 		n.wipe()
-		n.gone, n.since = false, a.disk.members
+		n.removed, n.rejoinedWith = false, a.disk.members
 		s.startEmpty(n, 100*ms)
 		return
 	}
 }
 
 // ownsMembership reports whether this node is the active and wrote its current membership record.
-func (p *proc) writesTerms() bool {
+func (p *proc) ownsMembership() bool {
 	m := p.n.disk.members
 	return p.seq.open && p.voter != nil && m.Holder == p.n.name && m.Epoch == p.fence.Epoch()
 }
 
 // propagation returns how far the membership record has propagated, as package group does.
-func (p *proc) spread() failover.Spread {
+func (p *proc) propagation() failover.Propagation {
 	m := p.n.disk.members
-	return failover.Spread{Sets: p.syncSets(), Filled: func(n string) bool { return n == p.n.name || p.streams(n) }, Apart: func(string) bool { return false }, Knows: func(node string) bool {
-		b := p.voter.words[node].beat
+	return failover.Propagation{Sets: p.syncSets(), Filled: func(n string) bool { return n == p.n.name || p.streams(n) }, Apart: func(string) bool { return false }, Knows: func(node string) bool {
+		b := p.voter.peerStates[node].beat
 		return b.Members != nil && b.Epoch == m.Epoch && b.Members.Epoch == m.Epoch && b.Members.Holder == m.Holder && b.Members.Change >= m.Change
 	}}
 }
 
 // advanceRemoval makes the active take the next step of a membership change, as package group does.
-func (p *proc) partings() {
+func (p *proc) advanceRemoval() {
 	m := p.n.disk.members
-	if !p.writesTerms() {
+	if !p.ownsMembership() {
 		return
 	}
 	if m.Leaves(p.n.name) { // the leaving node has become active and must switch over
@@ -130,8 +130,8 @@ func (p *proc) partings() {
 		}
 		return
 	}
-	spread := p.spread()
-	if p.s.mutant(EarlyParting) {
+	spread := p.propagation()
+	if p.s.mutant(EarlyRemoval) {
 		spread.Knows = func(string) bool { return true }
 	}
 	next, _ := m.Advance(spread)
@@ -139,16 +139,16 @@ func (p *proc) partings() {
 		return
 	}
 	p.barrier(func(ok bool) {
-		if !ok || !p.writesTerms() || p.n.disk.members != m {
+		if !ok || !p.ownsMembership() || p.n.disk.members != m {
 			return
 		}
-		if p.s.firm == nil || m.Newer(p.s.firm) {
-			p.s.firm = m
+		if p.s.propagatedMembers == nil || m.Newer(p.s.propagatedMembers) {
+			p.s.propagatedMembers = m
 		}
 		p.n.disk.members = next
 		p.voter.lease.Ask(next.Asked(p.n.name), p.n.clock())
-		p.leaseTerms()
-		p.s.note(p.n, "parting", next.Change)
+		p.configureLease()
+		p.s.traceEvent(p.n, "parting", next.Change)
 		if len(next.Left) > len(m.Left) {
 			p.s.stats.Left++
 		}
@@ -157,14 +157,14 @@ func (p *proc) partings() {
 
 // barrier rewrites the token, so that a candidate that read it earlier can no longer acquire it.
 func (p *proc) barrier(done func(bool)) {
-	p.withToken("load token", 0, nil, func(rec tokenRecord, err error) {
+	p.accessToken("load token", 0, nil, func(rec tokenRecord, err error) {
 		if err != nil || rec.Epoch != p.fence.Epoch() || rec.Holder != p.n.name {
 			done(false)
 			return
 		}
 		next := rec
 		next.Reason = "a node leaves"
-		p.withToken("barrier", rec.Rev, &next, func(_ tokenRecord, err error) { done(err == nil) })
+		p.accessToken("barrier", rec.Rev, &next, func(_ tokenRecord, err error) { done(err == nil) })
 	})
 }
 
@@ -174,15 +174,15 @@ func (p *proc) refuses(from *proc) bool {
 	if !p.n.disk.members.IsOut(from.n.name) {
 		return false
 	}
-	if was := from.n.since; (was == nil || p.n.disk.members.Newer(was)) && !p.s.lost(p.n.id, from.n.id) {
-		p.s.after(p.s.delay(), from, from.dismissed)
+	if was := from.n.rejoinedWith; (was == nil || p.n.disk.members.Newer(was)) && !p.s.lost(p.n.id, from.n.id) {
+		p.s.after(p.s.delay(), from, from.exitRemoved)
 	}
 	return true
 }
 
 // exitRemoved permanently stops a process that has learned of its node's removal.
-func (p *proc) dismissed() {
-	p.s.note(p.n, "removed")
-	p.n.gone = true
+func (p *proc) exitRemoved() {
+	p.s.traceEvent(p.n, "removed")
+	p.n.removed = true
 	p.n.crash(2)
 }

@@ -11,8 +11,8 @@ import (
 // R5, R14, R16). Afterwards the remaining nodes must be healthy, with no removal half done. It runs
 // REPLD_SEEDS seeds, or as many as fit in a few seconds.
 func TestNodesLeave(t *testing.T) {
-	seeds, limit := number(t, "REPLD_SEEDS", 0), 3*time.Second
-	from, began := number(t, "REPLD_FROM", partings), time.Now()
+	seeds, limit := envNumber(t, "REPLD_SEEDS", 0), 3*time.Second
+	from, began := envNumber(t, "REPLD_FROM", firstRemovalSeed), time.Now()
 	all, runs, failed := sweep(func(n uint64) (seed uint64, ok bool) {
 		if seeds > 0 {
 			return from + n, n < seeds

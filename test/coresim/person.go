@@ -10,18 +10,18 @@ import (
 
 // clients is the state of the simulated clients, which write to any node that accepts writes.
 type clients struct {
-	last bool // the final write of the liveness phase was acked
+	finalAcked bool // the final write of the liveness phase was acked
 }
 
 func (s *Sim) startClients() {
-	s.after(s.c.Pace, nil, s.clientWrites)
+	s.after(s.c.WriteInterval, nil, s.clientWrites)
 }
 
 func (s *Sim) clientWrites() {
-	if s.calm {
+	if s.faultsStopped {
 		return
 	}
-	s.after(s.between(100*us, 2*s.c.Pace), nil, s.clientWrites)
+	s.after(s.between(100*us, 2*s.c.WriteInterval), nil, s.clientWrites)
 	n := s.nodes[s.rng.IntN(len(s.nodes))]
 	for range 1 + s.rng.IntN(3) {
 		s.write(n, func(error) {})
@@ -40,7 +40,7 @@ func (s *Sim) write(n *node, done func(error)) {
 	s.records++
 	record, epoch := s.records, p.fence.Epoch()
 	s.stats.Written++
-	p.seq.submit(p, waiter{record: record, done: func(lsn lsn, err error) {
+	p.seq.submit(p, pendingWrite{record: record, done: func(lsn lsn, err error) {
 		switch err {
 		case nil:
 			s.stats.Acked++
@@ -54,12 +54,12 @@ func (s *Sim) write(n *node, done func(error)) {
 }
 
 // operator bootstraps the cluster and repairs it after the faults have stopped.
-type person struct {
-	waiting  bool // a request is outstanding
-	attempts int
-	founding int
-	sick     Time // since when the cluster has been unhealthy despite an active
-	since    Time // since when there has not been exactly one active
+type operator struct {
+	waiting           bool // a request is outstanding
+	attempts          int
+	bootstrapAttempts int
+	unhealthySince    Time // since when the cluster has been unhealthy despite an active
+	since             Time // since when there has not been exactly one active
 }
 
 // promote requests a promotion of n, and reports whether n was running to receive it.
@@ -72,24 +72,24 @@ func (s *Sim) promote(n *node, o failover.PromoteOptions, done func(failover.Rep
 		o.Reason = "asked for"
 	}
 	if o.K != nil && *o.K < s.c.K {
-		s.weak = true
+		s.reducedK = true
 	}
 	p.promote(o, done)
 	return true
 }
 
 // bootstrap makes the first node active.
-func (s *Sim) found() {
-	w := &s.person
-	w.founding++
-	s.promote(s.nodes[0], failover.PromoteOptions{Bootstrap: w.founding > 3}, func(r failover.Report) {
+func (s *Sim) bootstrap() {
+	w := &s.operator
+	w.bootstrapAttempts++
+	s.promote(s.nodes[0], failover.PromoteOptions{Bootstrap: w.bootstrapAttempts > 3}, func(r failover.Report) {
 		if r.Err != nil && s.check.End().LSN == 0 {
-			s.after(100*ms, nil, s.found)
+			s.after(100*ms, nil, s.bootstrap)
 		}
 	})
 }
 
-func (s *Sim) open() []*node {
+func (s *Sim) openNodes() []*node {
 	var out []*node
 	for _, n := range s.nodes {
 		if n.proc != nil && n.proc.seq.open {
@@ -102,23 +102,23 @@ func (s *Sim) open() []*node {
 // operatorRepair acts as the operator after the faults have stopped. If there is no active, it
 // tries to promote each node, the most advanced first. It allows data loss only if there was a
 // cause for it.
-func (s *Sim) attend() {
-	if !s.calm || s.check.Err() != nil {
+func (s *Sim) operatorRepair() {
+	if !s.faultsStopped || s.check.Err() != nil {
 		return
 	}
-	s.after(200*ms, nil, s.attend)
-	w := &s.person
-	open := s.open()
+	s.after(200*ms, nil, s.operatorRepair)
+	w := &s.operator
+	open := s.openNodes()
 	if len(open) == 1 {
 		w.since = s.now
-		s.nudge(open[0])
+		s.forceNewEpoch(open[0])
 		return
 	}
-	patience := sc
+	gracePeriod := sc
 	if s.c.Elections {
-		patience = 20 * sc // leave time for an election
+		gracePeriod = 20 * sc // leave time for an election
 	}
-	if w.waiting || s.now-w.since < patience {
+	if w.waiting || s.now-w.since < gracePeriod {
 		return
 	}
 	if len(open) > 1 {
@@ -135,10 +135,10 @@ func (s *Sim) attend() {
 		return 1
 	})
 	o := failover.PromoteOptions{Reason: "nobody is active"}
-	if w.attempts >= 3*len(order) && (s.hurt || s.unvoted()) {
-		if !s.hurt {
+	if w.attempts >= 3*len(order) && (s.lossPossible || s.hasNonVoter()) {
+		if !s.lossPossible {
 			s.stats.Stuck++
-			s.hurt = true
+			s.lossPossible = true
 		}
 		o.AllowDataLoss, o.Bootstrap = true, true
 	}
@@ -150,16 +150,16 @@ func (s *Sim) attend() {
 	w.waiting = s.promote(n, o, func(failover.Report) { w.waiting = false })
 	if p := n.proc; p != nil && w.waiting {
 		s.after(60*sc, nil, func() { w.waiting = false }) // the node may die before it answers
-		watch(s, p, w)
+		stopWaitingIfDead(s, p, w)
 	}
 }
 
 // hasNonVoter reports whether some node's log does not count in a promotion. This can happen
 // without disk loss, if the node was interrupted while starting the first epoch or during a
 // fast-forward by snapshot. Every promotion may then be refused unless data loss is allowed.
-func (s *Sim) unvoted() bool {
+func (s *Sim) hasNonVoter() bool {
 	for _, n := range s.nodes {
-		if p := n.proc; p != nil && (!p.fence.Voter() || p.answer().Blank) {
+		if p := n.proc; p != nil && (!p.fence.Voter() || p.surveyAnswer().Blank) {
 			return true
 		}
 	}
@@ -167,33 +167,33 @@ func (s *Sim) unvoted() bool {
 }
 
 // forceNewEpoch promotes another node if a standby fails to rejoin although there is an active.
-func (s *Sim) nudge(active *node) {
-	w := &s.person
+func (s *Sim) forceNewEpoch(active *node) {
+	w := &s.operator
 	switch {
 	case s.unhealthy() == "":
-		w.sick = s.now
-	case s.now-w.sick > 30*sc && !w.waiting:
-		w.sick = s.now
+		w.unhealthySince = s.now
+	case s.now-w.unhealthySince > 30*sc && !w.waiting:
+		w.unhealthySince = s.now
 		s.stats.Nudged++
 		for _, n := range s.nodes {
 			if n != active && n.disk.log.Durable() == active.disk.log.Durable() && n.proc != nil {
 				w.waiting = s.promote(n, failover.PromoteOptions{Reason: "a standby does not come back"}, func(failover.Report) { w.waiting = false })
-				watch(s, n.proc, w)
+				stopWaitingIfDead(s, n.proc, w)
 				return
 			}
 		}
 	}
 }
 
-// watch stops waiting for a process that died.
-func watch(s *Sim, p *proc, w *person) {
+// stopWaitingIfDead stops waiting for a process that died.
+func stopWaitingIfDead(s *Sim, p *proc, w *operator) {
 	s.after(200*ms, nil, func() {
 		switch {
 		case !w.waiting:
 		case p.dead:
 			w.waiting = false
 		default:
-			watch(s, p, w)
+			stopWaitingIfDead(s, p, w)
 		}
 	})
 }
@@ -201,7 +201,7 @@ func watch(s *Sim, p *proc, w *person) {
 // unhealthy returns why the cluster is unhealthy, or "". A healthy cluster has one active, the
 // configured sync set, and the same durable, committed and applied position on all nodes.
 func (s *Sim) unhealthy() string {
-	open := s.open()
+	open := s.openNodes()
 	if len(open) != 1 {
 		return "not one node is open"
 	}
@@ -240,7 +240,7 @@ func (s *Sim) unhealthy() string {
 
 // streams reports whether a standby is streaming from this node and its acks count.
 func (p *proc) streams(name string) bool {
-	for _, sv := range p.served {
+	for _, sv := range p.senders {
 		if sv.peer.name == name && sv.counts && sv.progress.State() == replicate.StateStream {
 			return true
 		}

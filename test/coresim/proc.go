@@ -20,24 +20,24 @@ type proc struct {
 	machine *failover.Machine
 	runner  runner
 
-	commit  commit
-	conds   []*cond
-	serving wal.Epoch // epoch in which this node serves standbys
-	writer  *writer
-	seq     sequencer
-	applied wal.Position
-	applier bool // an applier step is pending
-	rush    bool // ignore the delay of a lagged standby
+	commit         commit
+	conds          []*cond
+	serving        wal.Epoch // epoch in which this node serves standbys
+	writer         *writer
+	seq            sequencer
+	applied        wal.Position
+	applyScheduled bool // an applier step is pending
+	skipApplyDelay bool // ignore the delay of a lagged standby
 
 	follower follower
 	sync     wal.SyncSet // sync set announced to standbys
 	standbys map[string]*standby
-	served   []*served
+	senders  []*senderStream
 
 	voter *voter // nil without leases
 
-	doubt bool // recovery truncated a tail that may have been durable
-	look  syncLook
+	doubt       bool // recovery truncated a tail that may have been durable
+	syncManager syncSetManager
 }
 
 // commit tracks the committed LSN. rule is nil unless this node decides what is committed.
@@ -48,7 +48,7 @@ type commit struct {
 
 func newProc(n *node, f *failover.Fence) *proc {
 	p := &proc{s: n.s, n: n, fence: f, standbys: map[string]*standby{}}
-	p.machine = failover.NewMachine(failover.MachineOptions{Node: n.name, Nodes: p.names(), Shared: n.s.store != nil, Bound: p.bound})
+	p.machine = failover.NewMachine(failover.MachineOptions{Node: n.name, Nodes: p.names(), Shared: n.s.store != nil, Bound: p.stageTimeout})
 	p.runner.waiting = map[uint64]func(failover.Report){}
 	return p
 }
@@ -64,18 +64,18 @@ func (p *proc) boot() {
 	p.applied = d.state
 	p.doubt = d.doubt
 	if p.doubt && len(p.s.nodes) > 1 && p.fence.Voter() {
-		p.s.note(p.n, "in doubt")
+		p.s.traceEvent(p.n, "in doubt")
 		p.must(p.fence.SetVoter(false))
 	}
 	p.commit.lsn = p.applied.LSN
 	if k := len(d.log.frames); k > 0 {
 		p.commit.lsn = max(p.commit.lsn, d.log.frames[k-1].committed)
 	}
-	p.fence.OnRise(p.epochRose)
+	p.fence.OnRise(p.onHigherEpoch)
 	p.fence.OnRise(p.higherEpoch)
 	p.step(failover.Started{Epoch: p.fence.Epoch(), Holder: p.fence.Holder()})
 	p.every(100*ms, func() { p.stepAfterUrgent(failover.Tick{}) })
-	p.follower.to(p, p.fence.Holder())
+	p.follower.setTarget(p, p.fence.Holder())
 	if len(p.s.nodes) == 1 {
 		p.s.after(ms, p, func() {
 			p.promote(failover.PromoteOptions{Reason: "single node", Bootstrap: true}, func(failover.Report) {})
@@ -86,8 +86,8 @@ func (p *proc) boot() {
 		p.startVoter()
 	}
 	p.every(200*ms, p.gossip)
-	p.every(100*ms, p.partings)
-	p.every(100*ms, p.lookAtSync)
+	p.every(100*ms, p.advanceRemoval)
+	p.every(100*ms, p.checkSyncSet)
 }
 
 // every calls fn periodically. A paused process gets only one tick when it resumes.
@@ -115,7 +115,7 @@ func (p *proc) fatal() {
 		return
 	}
 	n := p.n
-	p.s.note(n, "exit")
+	p.s.traceEvent(n, "exit")
 	n.crash(0)
 	p.s.after(p.s.between(20*ms, 300*ms), nil, n.start)
 }
@@ -171,22 +171,22 @@ func (p *proc) changed() {
 
 // onHigherEpoch is called while the fence persists a higher epoch, before that epoch is announced
 // (R3).
-func (p *proc) epochRose(e wal.Epoch, holder string) {
-	p.s.note(p.n, "epoch "+holder, uint64(e))
+func (p *proc) onHigherEpoch(e wal.Epoch, holder string) {
+	p.s.traceEvent(p.n, "epoch "+holder, uint64(e))
 	p.s.stats.Epoch = max(p.s.stats.Epoch, e)
 	if !p.s.mutant(IgnoreEpoch) {
-		p.follower.to(p, "")
+		p.follower.setTarget(p, "")
 	}
 	if holder == p.n.name && p.writer == nil {
 		return
 	}
-	if p.s.mutant(CommitOn) {
+	if p.s.mutant(CommitAfterFence) {
 		p.higherEpoch(e, holder)
 		return
 	}
 	p.serving = 0
 	p.commit.rule = nil
-	p.shut()
+	p.closeClients()
 	p.dropAll()
 	p.higherEpoch(e, holder)
 	p.changed()
@@ -201,7 +201,7 @@ func (p *proc) observe(o epochState) {
 	switch {
 	case errors.Is(err, failover.ErrConflict):
 		if p.fence.Holder() == p.n.name && p.machine.Role() == failover.RoleStandby {
-			p.follower.to(p, o.holder)
+			p.follower.setTarget(p, o.holder)
 		}
 	case errors.Is(err, failover.ErrFailed):
 		p.fatal()
@@ -246,9 +246,9 @@ func (p *proc) setVoter(v bool) bool {
 	if !p.must(p.fence.SetVoter(v)) {
 		return false
 	}
-	p.s.note(p.n, "voter", b2u(v))
-	if v && p.n.setBack && p.log().Durable().LSN >= p.n.owes {
-		p.n.setBack, p.n.owes = false, 0
+	p.s.traceEvent(p.n, "voter", b2u(v))
+	if v && p.n.rolledBack && p.log().Durable().LSN >= p.n.missingUpTo {
+		p.n.rolledBack, p.n.missingUpTo = false, 0
 	}
 	return true
 }

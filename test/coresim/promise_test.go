@@ -7,8 +7,8 @@ import "testing"
 // forgottenPromiseConfig restarts a node right after it grants an epoch, so that it forgets whose
 // heartbeats it acked. Either voter b restarts and candidate c retries, or c restarts and b is
 // promoted. The active, a, is isolated throughout.
-func forgotten(seed uint64) Config {
-	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, Elections: seed/2%2 == 0, Pace: 2 * ms, Patience: 4, Length: 2 * sc}
+func forgottenPromiseConfig(seed uint64) Config {
+	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, Elections: seed/2%2 == 0, WriteInterval: 2 * ms, TimeoutDivisor: 4, Length: 2 * sc}
 	killed, next := 1, 2
 	if seed%2 == 0 {
 		killed, next = 2, 1
@@ -26,12 +26,12 @@ func forgotten(seed uint64) Config {
 
 // shortenedLeaseConfig isolates the active, a, restarts its only supporting voter with a shorter
 // lease, and then promotes b.
-func shortened(seed uint64) Config {
-	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, Pace: 2 * ms, Patience: 4, Length: 2 * sc}
+func shortenedLeaseConfig(seed uint64) Config {
+	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, WriteInterval: 2 * ms, TimeoutDivisor: 4, Length: 2 * sc}
 	c.Events = []Event{
 		{At: 700 * ms, Kind: Cut, Node: 0, Peer: 1, For: 3 * sc, Arg: 1},
 		{At: 1000 * ms, Kind: Isolate, Node: 0, Peer: 1, For: 2 * sc},
-		{At: 1001 * ms, Kind: Retune, Node: 2, For: 41 * ms}, // the shortest lease
+		{At: 1001 * ms, Kind: Reconfigure, Node: 2, For: 41 * ms}, // the shortest lease
 		{At: 1100*ms + Time(seed%20)*10*ms, Kind: Promote, Node: 1},
 	}
 	return c
@@ -39,9 +39,9 @@ func shortened(seed uint64) Config {
 
 // falseDeathConfig resets the active's links and then promotes b, which cannot reach it. If resets
 // were taken as proof of death, b would serve while the active still holds its lease.
-func mistaken(seed uint64) Config {
-	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, Elections: seed%2 == 0, Pace: 2 * ms, Patience: 4, Length: 2 * sc}
-	c.Events = []Event{{At: 1000 * ms, Kind: Resets, Node: 0, Peer: 1}, {At: 1003*ms + Time(seed%40)*ms, Kind: Coup, Node: 1, Peer: 0, For: sc}}
+func falseDeathConfig(seed uint64) Config {
+	c := Config{Seed: seed, Nodes: 3, K: 1, Lagged: -1, Shared: true, Leases: true, Elections: seed%2 == 0, WriteInterval: 2 * ms, TimeoutDivisor: 4, Length: 2 * sc}
+	c.Events = []Event{{At: 1000 * ms, Kind: Resets, Node: 0, Peer: 1}, {At: 1003*ms + Time(seed%40)*ms, Kind: PartitionAndPromote, Node: 1, Peer: 0, For: sc}}
 	return c
 }
 
@@ -50,9 +50,9 @@ func mistaken(seed uint64) Config {
 func TestForgottenPromise(t *testing.T) {
 	read, promoted := 0, 0
 	for seed := range uint64(320) {
-		c := forgotten(seed / 2)
+		c := forgottenPromiseConfig(seed / 2)
 		if seed%2 == 1 {
-			c = shortened(seed / 2)
+			c = shortenedLeaseConfig(seed / 2)
 		}
 		r := Run(c, 200)
 		if r.Err != nil {

@@ -14,7 +14,7 @@ const (
 )
 
 // addRareFaults adds these faults to one in five runs with leases.
-func (c *Config) rare() {
+func (c *Config) addRareFaults() {
 	r := rand.New(rand.NewPCG(c.Seed, 0x4a4e))
 	if !c.Leases || r.IntN(5) > 0 {
 		return
@@ -35,7 +35,7 @@ func (n *node) freeze(d Time) {
 		return
 	}
 	n.s.stats.Frozen++
-	n.s.deceived = n.s.deceived || !n.s.c.Confirmed
+	n.s.leaseUnsafe = n.s.leaseUnsafe || !n.s.c.Confirmed
 	n.paused, n.frozen = n.s.now+d, true
 	n.missed += d
 }
@@ -54,7 +54,7 @@ func (s *Sim) reject(n *node) {
 		return
 	}
 	s.stats.Rejected++
-	s.deceived = true // given proof of death, the successor does not wait for the lease to expire
+	s.leaseUnsafe = true // given proof of death, the successor does not wait for the lease to expire
 	for _, o := range s.nodes {
 		if p := o.proc; o != n && p != nil && p.voter != nil {
 			s.after(s.delay(), p, func() {
@@ -68,10 +68,10 @@ func (s *Sim) reject(n *node) {
 }
 
 // recordPosition keeps the highest position seen for a peer's incarnation.
-func (v *voter) saw(b failover.Beat) {
+func (v *voter) recordPosition(b failover.Beat) {
 	was := v.seen[b.Node]
 	if was.Incarnation != b.Inc || b.Position.Ahead(was.Position) {
-		v.seen[b.Node] = failover.Sighting{Incarnation: b.Inc, Position: b.Position}
+		v.seen[b.Node] = failover.ObservedPosition{Incarnation: b.Inc, Position: b.Position}
 	}
 }
 
@@ -79,7 +79,7 @@ func (v *voter) saw(b failover.Beat) {
 func (v *voter) saveSeen() { v.p.n.disk.seen = maps.Clone(v.seen) }
 
 // behindObserved reports whether another node has seen the answering disk at a higher position.
-func outseen(a failover.Answer, all []failover.Answer) bool {
+func behindObserved(a failover.Answer, all []failover.Answer) bool {
 	for _, o := range all {
 		if s, ok := o.Seen[a.Node]; ok && o.Node != a.Node && s.Incarnation == a.Incarnation && s.Position.Ahead(a.Position) && s.Position.Ahead(a.SetAside) {
 			return true
@@ -90,7 +90,7 @@ func outseen(a failover.Answer, all []failover.Answer) bool {
 
 // confirmRead calls done(true) once a majority has acked a heartbeat sent after this call, or
 // done(false) on timeout. Without Config.Confirmed it checks only the lease.
-func (p *proc) confirmed(done func(bool)) {
+func (p *proc) confirmRead(done func(bool)) {
 	if !p.s.c.Confirmed {
 		done(p.mayRead())
 		return

@@ -9,7 +9,7 @@ import (
 
 // begin makes the log end at the common position, truncating it (R9) or requesting a snapshot (R15)
 // if necessary.
-func (f *follow) begin(m begin) error {
+func (f *receiver) begin(m begin) error {
 	p := f.p
 	if m.revoke {
 		if err := f.revoke(max(f.target, m.target)); err != nil {
@@ -26,7 +26,7 @@ func (f *follow) begin(m begin) error {
 		p.s.check.Fail("R1", "%s is to give up %v for what %s wrote in its place", p.n.name, end, f.source)
 	}
 	f.known = m.from.LSN
-	if p.log().End() != m.from && f.cut(m.from) {
+	if p.log().End() != m.from && f.truncate(m.from) {
 		return nil
 	}
 	f.send(ready{m.from})
@@ -36,27 +36,27 @@ func (f *follow) begin(m begin) error {
 
 // truncate saves and removes the suffix that the sender's history lacks. If part of it is already
 // applied, it requests a rebuild instead and returns true.
-func (f *follow) cut(to wal.Position) (rebuilding bool) {
+func (f *receiver) truncate(to wal.Position) (rebuilding bool) {
 	p := f.p
 	p.commit.lsn = min(p.commit.lsn, to.LSN)
 	if p.applied.LSN > to.LSN {
 		f.send(rebuild{"the state has applied more"})
 		return true
 	}
-	gone := p.log().cut(to.LSN)
-	p.s.note(p.n, "cut", uint64(to.LSN), uint64(len(gone)))
-	p.removed(gone, len(gone), wal.Position{})
+	gone := p.log().truncate(to.LSN)
+	p.s.traceEvent(p.n, "cut", uint64(to.LSN), uint64(len(gone)))
+	p.reportRemoved(gone, len(gone), wal.Position{})
 	return false
 }
 
 // reportRemoved reports to the checker the removed frames, how many of the last ones were
 // quarantined, and the snapshot that replaced them.
-func (p *proc) removed(gone []*frame, saved int, by wal.Position) {
+func (p *proc) reportRemoved(gone []*frame, saved int, by wal.Position) {
 	if p.s.mutant(CutUnsaved) {
 		saved = 0
 	}
-	if saved > 0 && gone[len(gone)-1].end.Ahead(p.n.disk.aside) {
-		p.n.disk.aside = gone[len(gone)-1].end
+	if saved > 0 && gone[len(gone)-1].end.Ahead(p.n.disk.divergedEnd) {
+		p.n.disk.divergedEnd = gone[len(gone)-1].end
 	}
 	p.n.disk.saved += saved
 	p.s.stats.Cut += saved
@@ -64,10 +64,10 @@ func (p *proc) removed(gone []*frame, saved int, by wal.Position) {
 		p.s.stats.Unsaved++
 		saved = len(gone)
 	}
-	p.s.check.Removed(p.n.name, facts(gone), saved, by)
+	p.s.check.Removed(p.n.name, checkerFrames(gone), saved, by)
 }
 
-func (f *follow) revoke(target wal.LSN) error {
+func (f *receiver) revoke(target wal.LSN) error {
 	f.target = target
 	if !f.p.fence.Voter() {
 		return nil
@@ -80,14 +80,14 @@ func (f *follow) revoke(target wal.LSN) error {
 }
 
 // seed stages and installs a snapshot. The node may crash between the two steps.
-func (f *follow) seed(m seed) error {
+func (f *receiver) seed(m seed) error {
 	p := f.p
 	if m.at.Epoch > f.epoch {
 		return errProtocol
 	}
 	f.state, f.busy = replicate.StateSnapshot, true
 	p.s.after(p.s.between(5*ms, 80*ms), p, func() {
-		if err := f.fenced(); err != nil || f.canceled {
+		if err := f.checkEpoch(); err != nil || f.canceled {
 			if f.busy = false; err == nil {
 				err = errReplaced
 			}
@@ -97,7 +97,7 @@ func (f *follow) seed(m seed) error {
 		at := m.at
 		if f.known > 0 && at.LSN <= f.known && p.log().has(at) { // replace only the state; keep the log and the vote
 			p.n.disk.state, p.applied = at, at
-			p.s.note(p.n, "state", uint64(at.LSN))
+			p.s.traceEvent(p.n, "state", uint64(at.LSN))
 			f.resume()
 			return
 		}
@@ -112,18 +112,18 @@ func (f *follow) seed(m seed) error {
 	return nil
 }
 
-func (f *follow) install(at wal.Position, epochs wal.Epochs) {
+func (f *receiver) install(at wal.Position, epochs wal.Epochs) {
 	known := f.known
 	if known == 0 {
 		known = min(f.p.log().history().Common(epochs), at.LSN)
 	}
-	f.p.replaceBy(at, known, epochs.List)
+	f.p.resetToSnapshot(at, known, epochs.List)
 	f.p.commit.lsn = at.LSN
 	f.known = at.LSN
 	f.resume()
 }
 
-func (f *follow) resume() {
+func (f *receiver) resume() {
 	f.busy, f.state = false, replicate.StateProbe
 	if f.canceled {
 		f.end(errReplaced)
@@ -135,7 +135,7 @@ func (f *follow) resume() {
 
 // resetToSnapshot restarts the log and state at a snapshot. Records after known that the new
 // history may lack are saved (R9).
-func (p *proc) replaceBy(at wal.Position, known wal.LSN, epochs []wal.Opening) {
+func (p *proc) resetToSnapshot(at wal.Position, known wal.LSN, epochs []wal.EpochBoundary) {
 	l, d := p.log(), p.n.disk
 	from := max(known, l.start.LSN)
 	if l.has(at) {
@@ -143,9 +143,9 @@ func (p *proc) replaceBy(at wal.Position, known wal.LSN, epochs []wal.Opening) {
 	}
 	if l.Start() != at || l.End() != at {
 		saved := len(l.frames) - l.upTo(from)
-		p.removed(l.reset(at, epochs), saved, at)
+		p.reportRemoved(l.reset(at, epochs), saved, at)
 	}
-	p.s.note(p.n, "seeded", uint64(at.LSN))
+	p.s.traceEvent(p.n, "seeded", uint64(at.LSN))
 	p.s.stats.Seeded++
 	d.state, d.staged = at, nil
 	p.applied = at

@@ -6,19 +6,19 @@ import "testing"
 
 // TestReverts runs 100, or REPLD_SEEDS, simulations with a VM rollback (R1, R2, R5, R9, R11, R12).
 func TestReverts(t *testing.T) {
-	seeds := number(t, "REPLD_SEEDS", 100)
-	all, runs, failed := sweep(func(n uint64) (uint64, bool) { return reverts + n, n < seeds })
+	seeds := envNumber(t, "REPLD_SEEDS", 100)
+	all, runs, failed := sweep(func(n uint64) (uint64, bool) { return firstRevertSeed + n, n < seeds })
 	for _, r := range failed {
 		t.Error(Shrink(r, 200, 60).Report())
 	}
-	if t.Logf("%d lives: %+v", runs, all); all.Amnesic == 0 || all.FoundOut == 0 || all.Forked == 0 || 4*(all.Forked+all.Perjured) > all.Reverted {
+	if t.Logf("%d lives: %+v", runs, all); all.ForgotWrites == 0 || all.RollbacksDetected == 0 || all.Forked == 0 || 4*(all.Forked+all.BrokenPromises) > all.Reverted {
 		t.Errorf("a rare state was not reached, or too many lives ended early: %+v", all)
 	}
 }
 
 // rollbackConfig rolls the active, a, back by half a second and has no other faults.
-func setBack(seed uint64) Config {
-	c := Config{Seed: seed, Nodes: 2 + int(seed%2), K: 1, Lagged: -1, Shared: seed/2%2 == 0, Leases: true, Pace: 5 * ms, Patience: 4, Length: 3 * sc}
+func rollbackConfig(seed uint64) Config {
+	c := Config{Seed: seed, Nodes: 2 + int(seed%2), K: 1, Lagged: -1, Shared: seed/2%2 == 0, Leases: true, WriteInterval: 5 * ms, TimeoutDivisor: 4, Length: 3 * sc}
 	c.Elections = c.Shared && c.Nodes > 2
 	c.Events = []Event{{At: sc, Kind: Snapshot}, {At: 1500 * ms, Kind: Revert, For: Time(seed) * 20 * ms}}
 	return c
@@ -29,13 +29,13 @@ func setBack(seed uint64) Config {
 func TestRevertedActive(t *testing.T) {
 	var all Stats
 	for seed := range uint64(24) {
-		r := Run(setBack(seed), 100)
-		if s := r.Stats; r.Err != nil || s.Amnesic != 1 || s.Forked+s.Perjured+s.Excused+s.Consented > 0 {
+		r := Run(rollbackConfig(seed), 100)
+		if s := r.Stats; r.Err != nil || s.ForgotWrites != 1 || s.Forked+s.BrokenPromises+s.Excused+s.Consented > 0 {
 			t.Fatalf("%+v\n%s", s, r.Report())
 		}
 		all.add(r.Stats)
 	}
-	if all.FoundOut == 0 {
+	if all.RollbacksDetected == 0 {
 		t.Errorf("no active found out: %+v", all)
 	}
 }
@@ -43,14 +43,14 @@ func TestRevertedActive(t *testing.T) {
 // A limit of R3: a standby rolled back to before it granted an epoch acks the old active again,
 // unless it reaches a node that knows the newer epoch.
 func TestRevertedPromise(t *testing.T) {
-	r := Run(Config{Seed: 1, Nodes: 3, K: 1, Lagged: -1, Pace: 20 * ms, Patience: 4, Length: 8 * sc, Events: []Event{
+	r := Run(Config{Seed: 1, Nodes: 3, K: 1, Lagged: -1, WriteInterval: 20 * ms, TimeoutDivisor: 4, Length: 8 * sc, Events: []Event{
 		{At: 900 * ms, Kind: Snapshot, Node: 2},
 		{At: 1000 * ms, Kind: Isolate, Node: 0, For: 1500 * ms},
 		{At: 1050 * ms, Kind: Promote, Node: 1},
 		{At: 2400 * ms, Kind: Isolate, Node: 1, For: 3 * sc},
 		{At: 2410 * ms, Kind: Revert, Node: 2, For: 100 * ms},
 	}}, 100)
-	if r.Err != nil || r.Stats.Perjured == 0 {
+	if r.Err != nil || r.Stats.BrokenPromises == 0 {
 		t.Errorf("%+v\n%s", r.Stats, r.Report())
 	}
 }
@@ -58,12 +58,12 @@ func TestRevertedPromise(t *testing.T) {
 // TestPinnedReverts replays seeds that once failed (R9, R12).
 func TestPinnedReverts(t *testing.T) {
 	for seed, reached := range map[uint64]func(Stats) int{
-		9000000295: func(s Stats) int { return s.Amnesic },  // the active learns of a later epoch that it held
-		9000000275: func(s Stats) int { return s.Unsaved },  // it is seeded after rewriting part of its epoch
-		9000004443: func(s Stats) int { return s.FoundOut }, // its log outgrows a candidate's, which would copy it
-		9000004552: func(s Stats) int { return s.FoundOut },
+		9000000295: func(s Stats) int { return s.ForgotWrites },      // the active learns of a later epoch that it held
+		9000000275: func(s Stats) int { return s.Unsaved },           // it is seeded after rewriting part of its epoch
+		9000004443: func(s Stats) int { return s.RollbacksDetected }, // its log outgrows a candidate's, which would copy it
+		9000004552: func(s Stats) int { return s.RollbacksDetected },
 	} {
-		if r := Run(life(seed), 0); r.Err != nil {
+		if r := Run(configForSeed(seed), 0); r.Err != nil {
 			t.Error(Shrink(r, 200, 60).Report())
 		} else if reached(r.Stats) == 0 {
 			t.Errorf("seed %d does not reach its rare state any more: %+v", seed, r.Stats)
@@ -75,14 +75,14 @@ func TestPinnedReverts(t *testing.T) {
 // No acked write may be lost, whichever node is promoted next.
 func TestRevertedLogIsTheLongest(t *testing.T) {
 	for candidate := range 2 {
-		r := Run(Config{Seed: 1, Nodes: 2, K: 1, Lagged: -1, Shared: true, Pace: 10 * ms, Patience: 4, Length: 6 * sc, Events: []Event{
+		r := Run(Config{Seed: 1, Nodes: 2, K: 1, Lagged: -1, Shared: true, WriteInterval: 10 * ms, TimeoutDivisor: 4, Length: 6 * sc, Events: []Event{
 			{At: 1000 * ms, Kind: Snapshot},
 			{At: 1200 * ms, Kind: Isolate, For: 1500 * ms},
 			{At: 1210 * ms, Kind: Revert, For: 10 * ms},
 			{At: 2400 * ms, Kind: Demote},
 			{At: 3000 * ms, Kind: Promote, Node: candidate},
 		}}, 100)
-		if s := r.Stats; r.Err != nil || s.FoundOut != 1 || s.Forked+s.Excused+s.Consented > 0 {
+		if s := r.Stats; r.Err != nil || s.RollbacksDetected != 1 || s.Forked+s.Excused+s.Consented > 0 {
 			t.Errorf("%+v\n%s", s, r.Report())
 		}
 	}

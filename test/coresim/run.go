@@ -31,11 +31,11 @@ func Run(c Config, lines int) Result {
 		s.addNode(i)
 	}
 	for _, n := range s.nodes {
-		n.disk.epoch.lies = s.mutant(LyingSync)
+		n.disk.epoch.skipSync = s.mutant(LyingSync)
 		s.after(s.between(0, 5*ms), nil, n.start)
 	}
 	if c.Nodes > 1 {
-		s.after(20*ms, nil, s.found)
+		s.after(20*ms, nil, s.bootstrap)
 	}
 	s.startClients()
 	for _, e := range c.Events {
@@ -51,42 +51,42 @@ func Run(c Config, lines int) Result {
 
 // heal ends all faults and checks liveness.
 func (s *Sim) heal() {
-	s.calm = true
+	s.faultsStopped = true
 	s.net = network{}
-	s.note(nil, "calm")
+	s.traceEvent(nil, "calm")
 	for _, n := range s.nodes {
 		n.thaw()
-		n.failSync, n.disk.epoch.fuse, n.disk.epoch.blow = false, 0, nil
+		n.failSync, n.disk.epoch.opsUntilCrash, n.disk.epoch.onCrash = false, 0, nil
 		if n.proc == nil {
 			s.after(s.between(0, 100*ms), nil, n.start)
 		}
 	}
 	for _, n := range s.nodes {
 		if p := n.proc; p != nil && p.voter != nil && n.disk.paused.On {
-			s.after(0, p, func() { p.voter.maintain(false) })
+			s.after(0, p, func() { p.voter.setMaintenance(false) })
 		}
 	}
-	s.person.since, s.person.sick = s.now, s.now
+	s.operator.since, s.operator.unhealthySince = s.now, s.now
 	began := s.now
-	s.attend()
+	s.operatorRepair()
 	s.finalWrite()
-	s.run(began+healthyWithin, func() bool { return s.clients.last && s.unhealthy() == "" })
-	if why := s.unhealthy(); s.check.Err() == nil && s.stopped == nil && (why != "" || !s.clients.last) {
-		s.check.Fail("R12", "%d s after the last fault the cluster is not healthy: %s (last write acked: %v)", healthyWithin/sc, why, s.clients.last)
+	s.run(began+healthyWithin, func() bool { return s.clients.finalAcked && s.unhealthy() == "" })
+	if why := s.unhealthy(); s.check.Err() == nil && s.stopped == nil && (why != "" || !s.clients.finalAcked) {
+		s.check.Fail("R12", "%d s after the last fault the cluster is not healthy: %s (last write acked: %v)", healthyWithin/sc, why, s.clients.finalAcked)
 	}
 	s.stats.Healed = s.now - began
 }
 
 // finalWrite retries until an otherwise healthy cluster acks a write.
 func (s *Sim) finalWrite() {
-	if s.clients.last || s.check.Err() != nil {
+	if s.clients.finalAcked || s.check.Err() != nil {
 		return
 	}
 	s.after(100*ms, nil, s.finalWrite)
 	if s.unhealthy() != "" {
 		return
 	}
-	s.write(s.open()[0], func(err error) { s.clients.last = s.clients.last || err == nil })
+	s.write(s.openNodes()[0], func(err error) { s.clients.finalAcked = s.clients.finalAcked || err == nil })
 }
 
 func (s *Sim) byName(name string) *node { return s.nodes[name[0]-'a'] }
@@ -96,7 +96,7 @@ func (r Result) Report() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v\n%v\n", r.Err, r.Config)
 	fmt.Fprintf(&b, "replay: REPLD_SEED=%d go test -tags integration ./test/coresim -run TestSeed -v\n", r.Config.Seed)
-	fmt.Fprintf(&b, "events:\n%slast lines:\n", list(r.Config.Events))
+	fmt.Fprintf(&b, "events:\n%slast lines:\n", formatEvents(r.Config.Events))
 	for _, l := range r.Trace {
 		b.WriteString("  " + l + "\n")
 	}

@@ -28,10 +28,10 @@ type job struct {
 }
 
 // stageTimeout returns a stage's default timeout in ticks, divided by Config.TimeoutDivisor.
-func (p *proc) bound(stage string) int {
+func (p *proc) stageTimeout(stage string) int {
 	seconds := map[string]int{"survey": 5, "token": 10, "fence": 10, "fast-forward": 15, "epoch start": 15, "replay": 30, "drain": 10, "hand-over": 30,
 		"stop of the writer": 15}[stage]
-	return max(2, seconds*10/p.s.c.Patience)
+	return max(2, seconds*10/p.s.c.TimeoutDivisor)
 }
 
 func (p *proc) higherEpoch(e wal.Epoch, holder string) {
@@ -84,17 +84,17 @@ func (p *proc) promote(o failover.PromoteOptions, done func(failover.Report)) {
 	p.request(func(id uint64) failover.Event {
 		return failover.PromoteRequested{ID: id, Options: o, Next: next, Nodes: p.names()}
 	}, func(r failover.Report) {
-		p.promoted(r)
+		p.countPromotion(r)
 		done(r)
 	})
 }
 
 // countPromotion records the outcome of a promotion in the statistics.
-func (p *proc) promoted(r failover.Report) {
+func (p *proc) countPromotion(r failover.Report) {
 	switch {
 	case r.Err != nil:
 		p.s.stats.Refused++
-		p.s.say(p.n, "promotion: %v", r.Err)
+		p.s.tracef(p.n, "promotion: %v", r.Err)
 	case !r.Result.Already:
 		p.s.stats.Promotions++
 	}
@@ -116,14 +116,14 @@ func (p *proc) do(a failover.Action) {
 		switch a.(type) {
 		case failover.Tell, failover.Ignored:
 		default:
-			p.s.say(p.n, "%T %+v", a, a)
+			p.s.tracef(p.n, "%T %+v", a, a)
 		}
 	}
 	switch a := a.(type) {
 	case failover.OpenClients:
 		p.openClients(a.Epoch)
 	case failover.CloseClients:
-		p.shut()
+		p.closeClients()
 	case failover.PauseWrites:
 		p.seq.pause()
 	case failover.ResumeWrites:
@@ -133,8 +133,8 @@ func (p *proc) do(a failover.Action) {
 		if holder == "" {
 			holder = p.otherHolder()
 		}
-		p.rush = false
-		p.follower.to(p, holder)
+		p.skipApplyDelay = false
+		p.follower.setTarget(p, holder)
 	case failover.Exit:
 		p.runner.exiting = true
 		p.s.after(p.s.between(0, 2*ms), p, p.fatal)
@@ -144,7 +144,7 @@ func (p *proc) do(a failover.Action) {
 			p.s.after(0, p, func() { done(a) })
 		}
 	case failover.RoleChanged:
-		p.s.note(p.n, "role "+string(a.New), uint64(a.Epoch))
+		p.s.traceEvent(p.n, "role "+string(a.New), uint64(a.Epoch))
 	case failover.Tell, failover.Ignored:
 	case failover.Cancel:
 		p.cancel(a.Attempt)
@@ -166,7 +166,7 @@ func (p *proc) cancel(attempt uint64) {
 }
 
 // startJob runs fn as a job, which ends when it delivers its event.
-func (p *proc) free(attempt uint64, fn func(j *job, done func(failover.Event))) {
+func (p *proc) startJob(attempt uint64, fn func(j *job, done func(failover.Event))) {
 	j := &job{attempt: attempt}
 	p.runner.jobs = append(p.runner.jobs, j)
 	p.s.after(p.s.between(0, 200*us), p, func() {
@@ -176,13 +176,13 @@ func (p *proc) free(attempt uint64, fn func(j *job, done func(failover.Event))) 
 				return
 			}
 			ended = true
-			p.forget(j)
+			p.removeJob(j)
 			p.s.after(p.s.between(0, 200*us), p, func() { p.stepAfterUrgent(ev) })
 		})
 	})
 }
 
-func (p *proc) forget(j *job) {
+func (p *proc) removeJob(j *job) {
 	for i, o := range p.runner.jobs {
 		if o == j {
 			p.runner.jobs = append(p.runner.jobs[:i:i], p.runner.jobs[i+1:]...)
@@ -192,8 +192,8 @@ func (p *proc) forget(j *job) {
 }
 
 // startLogJob is like startJob for jobs that use the log. They run one at a time.
-func (p *proc) onLog(attempt uint64, fn func(j *job, done func(failover.Event))) {
-	p.free(attempt, func(j *job, done func(failover.Event)) {
+func (p *proc) startLogJob(attempt uint64, fn func(j *job, done func(failover.Event))) {
+	p.startJob(attempt, func(j *job, done func(failover.Event)) {
 		run := func() {
 			p.runner.log = j
 			fn(j, func(ev failover.Event) {
@@ -219,23 +219,23 @@ func (p *proc) onLog(attempt uint64, fn func(j *job, done func(failover.Event)))
 func (p *proc) start(a failover.Action) {
 	switch a := a.(type) {
 	case failover.Survey:
-		p.free(a.Attempt, func(j *job, done func(failover.Event)) { p.survey(a, done) })
+		p.startJob(a.Attempt, func(j *job, done func(failover.Event)) { p.survey(a, done) })
 	case failover.AcquireToken:
-		p.free(a.Attempt, func(j *job, done func(failover.Event)) { p.acquire(a, done) })
+		p.startJob(a.Attempt, func(j *job, done func(failover.Event)) { p.acquire(a, done) })
 	case failover.HandOver:
-		p.free(a.Attempt, func(j *job, done func(failover.Event)) { p.handOver(j, a, done) })
+		p.startJob(a.Attempt, func(j *job, done func(failover.Event)) { p.handOver(j, a, done) })
 	case failover.Drain:
-		p.free(a.Attempt, func(j *job, done func(failover.Event)) { p.drain(j, a, done) })
+		p.startJob(a.Attempt, func(j *job, done func(failover.Event)) { p.drain(j, a, done) })
 	case failover.FencePeers:
-		p.onLog(a.Attempt, func(j *job, done func(failover.Event)) { p.fencePeers(j, a, done) })
+		p.startLogJob(a.Attempt, func(j *job, done func(failover.Event)) { p.fencePeers(j, a, done) })
 	case failover.FastForward:
-		p.onLog(a.Attempt, func(j *job, done func(failover.Event)) { p.fastForward(j, a, done) })
+		p.startLogJob(a.Attempt, func(j *job, done func(failover.Event)) { p.fastForward(j, a, done) })
 	case failover.StartEpoch:
-		p.onLog(a.Attempt, func(j *job, done func(failover.Event)) { p.startEpoch(j, a, done) })
+		p.startLogJob(a.Attempt, func(j *job, done func(failover.Event)) { p.startEpoch(j, a, done) })
 	case failover.Replay:
-		p.onLog(a.Attempt, func(j *job, done func(failover.Event)) { p.replay(j, a, done) })
+		p.startLogJob(a.Attempt, func(j *job, done func(failover.Event)) { p.replay(j, a, done) })
 	case failover.StopWriter:
-		p.onLog(a.Attempt, func(j *job, done func(failover.Event)) { p.stopWriter(a, done) })
+		p.startLogJob(a.Attempt, func(j *job, done func(failover.Event)) { p.stopWriter(a, done) })
 	default:
 		panic(fmt.Sprintf("coresim: action %T", a))
 	}

@@ -13,11 +13,11 @@ type standby struct {
 	epoch       wal.Epoch
 	acked       wal.LSN
 	regressed   wal.LSN
-	stream      *served
+	stream      *senderStream
 }
 
 // senderStream models the sending end of a stream, using the production replicate.Progress.
-type served struct {
+type senderStream struct {
 	p        *proc
 	t        *stream
 	peer     *node
@@ -27,17 +27,17 @@ type served struct {
 	hadAcked bool
 	progress *replicate.Progress
 
-	told     wal.LSN
-	syncTold uint64
-	durable  wal.LSN
-	counts   bool
-	over     bool
-	pumping  bool
+	sentCommit      wal.LSN
+	sentSyncVersion uint64
+	durable         wal.LSN
+	counts          bool
+	finished        bool
+	pumping         bool
 }
 
 func (p *proc) acceptStream(t *stream, h hello) {
-	sv := &served{p: p, t: t, peer: t.ends[standbyEnd].n, hello: h, epoch: p.fence.Epoch(), progress: replicate.NewProgress(p.log())}
-	t.served = sv
+	sv := &senderStream{p: p, t: t, peer: t.ends[standbyEnd].n, hello: h, epoch: p.fence.Epoch(), progress: replicate.NewProgress(p.log())}
+	t.sender = sv
 	if h.epoch > sv.epoch {
 		p.observe(epochState{epoch: h.epoch}) // the holder is learned later through gossip
 		sv.refuse("epoch here is lower")
@@ -47,25 +47,25 @@ func (p *proc) acceptStream(t *stream, h hello) {
 		sv.refuse("not serving")
 		return
 	}
-	sv.syncTold = p.sync.Version
+	sv.sentSyncVersion = p.sync.Version
 	end := p.log().End().LSN
 	if h.purpose == replicate.Follow {
 		sv.join()
 	}
-	p.served = append(p.served, sv)
-	p.answered()
+	p.senders = append(p.senders, sv)
+	p.reportEpoch()
 	sv.send(welcome{epoch: sv.epoch, holder: p.fence.Holder(), sync: p.sync, committed: min(p.commit.lsn, end), end: end})
 	sv.act(sv.progress.Join(h.start, h.end))
 	sv.beat()
 }
 
 // mayServe reports whether this node may serve a stream with the given purpose.
-func (p *proc) mayServe(purpose replicate.Purpose) bool {
+func (p *proc) mayServe(purpose replicate.StreamPurpose) bool {
 	return p.fence.Epoch() != 0 && (purpose != replicate.Follow || p.serving == p.fence.Epoch())
 }
 
 // join registers the stream for its standby. Only a standby's newest stream may ack.
-func (sv *served) join() {
+func (sv *senderStream) join() {
 	p, name := sv.p, sv.peer.name
 	b := p.standbys[name]
 	if b == nil {
@@ -88,33 +88,33 @@ func (sv *served) join() {
 	sv.hadAcked = b.acked > 0
 }
 
-func (sv *served) send(msg any) { sv.t.send(senderEnd, msg) }
+func (sv *senderStream) send(msg any) { sv.t.send(senderEnd, msg) }
 
-func (sv *served) refuse(why string) {
+func (sv *senderStream) refuse(why string) {
 	sv.send(reject{why: why, epoch: sv.p.fence.Epoch(), holder: sv.p.fence.Holder()})
 	sv.end()
 }
 
-func (sv *served) end() {
-	if sv.over {
+func (sv *senderStream) end() {
+	if sv.finished {
 		return
 	}
-	sv.over = true
+	sv.finished = true
 	sv.t.close(senderEnd)
-	sv.p.served = slices.DeleteFunc(sv.p.served, func(o *served) bool { return o == sv })
+	sv.p.senders = slices.DeleteFunc(sv.p.senders, func(o *senderStream) bool { return o == sv })
 	if b := sv.standby; b != nil && b.stream == sv {
 		b.stream = nil
 	}
 }
 
 func (p *proc) dropAll() {
-	for _, sv := range slices.Clone(p.served) {
+	for _, sv := range slices.Clone(p.senders) {
 		sv.end()
 	}
 }
 
 // fenced ends the stream when this node may not serve it any more.
-func (sv *served) fenced() bool {
+func (sv *senderStream) fenced() bool {
 	if sv.p.fence.Epoch() == sv.epoch {
 		return false
 	}
@@ -123,13 +123,13 @@ func (sv *served) fenced() bool {
 }
 
 // act executes an action returned by replicate.Progress.
-func (sv *served) act(a replicate.Action, err error) {
+func (sv *senderStream) act(a replicate.Action, err error) {
 	if err != nil {
-		sv.p.s.say(sv.p.n, "stream to %s: %v", sv.peer.name, err)
+		sv.p.s.tracef(sv.p.n, "stream to %s: %v", sv.peer.name, err)
 		sv.end()
 		return
 	}
-	if sv.forgot(a) && sv.p.endsAsSetBack(sv.hello.end) {
+	if sv.detectsRollback(a) && sv.p.exitOnRollback(sv.hello.end) {
 		sv.end()
 		return
 	}
@@ -138,12 +138,12 @@ func (sv *served) act(a replicate.Action, err error) {
 		sv.send(probe{a.LSN})
 	case replicate.OpBegin:
 		b := begin{from: a.From}
-		if b.revoke = sv.regress(a.From.LSN); b.revoke {
+		if b.revoke = sv.checkRegression(a.From.LSN); b.revoke {
 			b.target = sv.p.log().End().LSN
 		}
 		sv.send(b)
 	case replicate.OpStream:
-		sv.told = 0
+		sv.sentCommit = 0
 		sv.pump()
 	case replicate.OpSnapshot:
 		sv.seed(a.Reason)
@@ -152,16 +152,16 @@ func (sv *served) act(a replicate.Action, err error) {
 
 // checkRegression reports whether the standby lacks records that it acked earlier in this epoch,
 // and retracts its acks if so (H2).
-func (sv *served) regress(at wal.LSN) bool {
+func (sv *senderStream) checkRegression(at wal.LSN) bool {
 	b := sv.standby
 	if b == nil || b.stream != sv || at >= b.acked {
 		return false
 	}
-	sv.regressed()
+	sv.retractAcks()
 	return true
 }
 
-func (sv *served) regressed() {
+func (sv *senderStream) retractAcks() {
 	b := sv.standby
 	b.regressed = b.acked
 	sv.counts = false
@@ -169,20 +169,20 @@ func (sv *served) regressed() {
 }
 
 // seed sends a checkpoint of the state.
-func (sv *served) seed(reason string) {
+func (sv *senderStream) seed(reason string) {
 	p := sv.p
-	p.s.say(p.n, "seeding %s: %s", sv.peer.name, reason)
+	p.s.tracef(p.n, "seeding %s: %s", sv.peer.name, reason)
 	p.s.after(p.s.between(ms, 20*ms), p, func() {
-		if !sv.over && !sv.fenced() {
+		if !sv.finished && !sv.fenced() {
 			sv.send(seed{p.applied, p.log().history()})
 		}
 	})
 }
 
 // beat sends heartbeats while the stream lasts.
-func (sv *served) beat() {
+func (sv *senderStream) beat() {
 	sv.p.s.after(100*ms, sv.p, func() {
-		if sv.over || sv.fenced() {
+		if sv.finished || sv.fenced() {
 			return
 		}
 		if !sv.p.mayServe(sv.hello.purpose) {
@@ -194,35 +194,35 @@ func (sv *served) beat() {
 	})
 }
 
-func (sv *served) heartbeat() {
+func (sv *senderStream) heartbeat() {
 	end := sv.p.log().End().LSN
 	c := min(sv.p.commit.lsn, end)
-	sv.told = max(sv.told, c)
+	sv.sentCommit = max(sv.sentCommit, c)
 	sv.send(heartbeat{epoch: sv.epoch, committed: c, end: end})
 }
 
 // pumpAll wakes all streams to send any new frames, committed LSN or sync set.
 func (p *proc) pumpAll() {
-	for _, sv := range p.served {
+	for _, sv := range p.senders {
 		sv.pump()
 	}
 }
 
-func (sv *served) pump() {
-	if sv.pumping || sv.over {
+func (sv *senderStream) pump() {
+	if sv.pumping || sv.finished {
 		return
 	}
 	sv.pumping = true
 	sv.p.s.after(sv.p.s.between(0, 300*us), sv.p, func() {
 		sv.pumping = false
-		if !sv.over && sv.progress.State() == replicate.StateStream {
+		if !sv.finished && sv.progress.State() == replicate.StateStream {
 			sv.stream()
 		}
 	})
 }
 
 // stream sends everything that is pending.
-func (sv *served) stream() {
+func (sv *senderStream) stream() {
 	p := sv.p
 	for {
 		f, err := p.log().after(sv.progress.Sent())
@@ -244,24 +244,24 @@ func (sv *served) stream() {
 			p.s.check.Fail("R4", "sender of %s: %v", p.n.name, err)
 			return
 		}
-		sv.told = max(sv.told, f.committed)
+		sv.sentCommit = max(sv.sentCommit, f.committed)
 		sv.send(f)
 	}
-	if p.sync.Version != sv.syncTold && sv.hello.purpose == replicate.Follow {
+	if p.sync.Version != sv.sentSyncVersion && sv.hello.purpose == replicate.Follow {
 		if sv.fenced() {
 			return
 		}
-		sv.syncTold = p.sync.Version
+		sv.sentSyncVersion = p.sync.Version
 		sv.send(notice{sv.epoch, p.sync})
 	}
-	if min(p.commit.lsn, p.log().End().LSN) > sv.told {
+	if min(p.commit.lsn, p.log().End().LSN) > sv.sentCommit {
 		sv.heartbeat()
 	}
 }
 
 // receive handles a message from the standby.
-func (sv *served) take(msg any) {
-	if sv.over {
+func (sv *senderStream) receive(msg any) {
+	if sv.finished {
 		return
 	}
 	switch m := msg.(type) {
@@ -285,7 +285,7 @@ func (sv *served) take(msg any) {
 	}
 }
 
-func (sv *served) acked(a ack) {
+func (sv *senderStream) acked(a ack) {
 	if a.epoch != sv.epoch {
 		sv.end()
 		return
@@ -304,7 +304,7 @@ func (sv *served) acked(a ack) {
 	}
 	if err != nil {
 		if a.durable < b.acked {
-			sv.regressed()
+			sv.retractAcks()
 		}
 		sv.end()
 		return
@@ -328,7 +328,7 @@ func (sv *served) acked(a ack) {
 
 // durableAt returns the durable LSN last acked by a standby.
 func (p *proc) durableAt(standby string) wal.LSN {
-	for _, sv := range p.served {
+	for _, sv := range p.senders {
 		if sv.peer.name == standby && sv.hello.purpose == replicate.Follow {
 			return sv.durable
 		}

@@ -12,71 +12,71 @@ import (
 
 // Sim is one run: a cluster, its scheduler and its checker. Everything happens on one goroutine, in the order of (time, sequence).
 type Sim struct {
-	c     Config
-	now   Time
-	seq   uint64
-	queue queue
-	rng   *rand.Rand
-	nodes []*node
-	store *tokenStore // nil without a shared one
-	net   network
-	check *invariant.Checker
-	trace trace
-	stats Stats
-	calm  bool // the cluster must now become healthy
+	c             Config
+	now           Time
+	seq           uint64
+	queue         queue
+	rng           *rand.Rand
+	nodes         []*node
+	store         *tokenStore // nil without a shared one
+	net           network
+	check         *invariant.Checker
+	trace         trace
+	stats         Stats
+	faultsStopped bool // the cluster must now become healthy
 
-	records  uint64            // counter that makes record contents unique
-	weak     bool              // k was below its configured value at some point
-	copies   bool              // a disk was restored from an older copy at some point
-	hurt     bool              // a disk lost data, or an operator allowed data loss
-	deceived bool              // a lease assumption was broken, so reads are not checked
-	acked    wal.LSN           // highest LSN acked to a client
-	firm     *failover.Members // newest membership known to enough nodes when a removal advanced
-	clients  clients
-	person   person
-	stopped  error // ends the run
+	records           uint64            // counter that makes record contents unique
+	reducedK          bool              // k was below its configured value at some point
+	restoredOldCopy   bool              // a disk was restored from an older copy at some point
+	lossPossible      bool              // a disk lost data, or an operator allowed data loss
+	leaseUnsafe       bool              // a lease assumption was broken, so reads are not checked
+	acked             wal.LSN           // highest LSN acked to a client
+	propagatedMembers *failover.Members // newest membership known to enough nodes when a removal advanced
+	clients           clients
+	operator          operator
+	stopped           error // ends the run
 }
 
 // Stats counts what a run did.
 type Stats struct {
-	Steps      uint64
-	Time       Time
-	Faults     int
-	Promotions int // successful promotions
-	Refused    int
-	Elections  int // automatic promotions started
-	GivenUp    int // actives that stepped down without a lease
-	Read       int // linearizable reads answered
-	Consented  int
-	Switchover int
-	Written    int
-	Acked      int
-	Unknown    int
-	Restarts   int
-	Seeded     int // snapshots installed
-	Cut        int // frames cut and saved
-	SetChanges int
-	Stuck      int       // promotion required allowing data loss although no disk lost data
-	Nudged     int       // an operator had to start a new epoch for a standby to rejoin
-	Excused    int       // promotions that counted an undetectable old copy of a disk
-	Overtaken  int       // heartbeats that came after a newer one
-	Frozen     int       // machines frozen together with their clocks
-	Rejected   int       // live nodes that were considered dead
-	Retuned    int       // nodes that were given another configuration
-	Leaving    int       // removals started
-	Left       int       // removals completed
-	Back       int       // removed nodes that were added back
-	SetBack    int       // disks restored from an older copy
-	Outseen    int       // fence answers ignored because peers had seen a higher position
-	Disowned   int       // votes against a removed active within its lease
-	Reverted   int       // VM rollbacks
-	Amnesic    int       // rollbacks of actives that had written since the snapshot
-	FoundOut   int       // actives that learned of their rollback from a standby
-	Unsaved    int       // snapshots that replaced frames possibly written after a rollback
-	Forked     int       // runs ended by a forked history (revert.go)
-	Perjured   int       // runs ended by an ack below a promised epoch (revert.go)
-	Epoch      wal.Epoch // highest
-	Healed     Time      // time from the last fault until healthy
+	Steps               uint64
+	Time                Time
+	Faults              int
+	Promotions          int // successful promotions
+	Refused             int
+	Elections           int // automatic promotions started
+	SteppedDown         int // actives that stepped down without a lease
+	Read                int // linearizable reads answered
+	Consented           int
+	Switchover          int
+	Written             int
+	Acked               int
+	Unknown             int
+	Restarts            int
+	Seeded              int // snapshots installed
+	Cut                 int // frames cut and saved
+	SetChanges          int
+	Stuck               int       // promotion required allowing data loss although no disk lost data
+	Nudged              int       // an operator had to start a new epoch for a standby to rejoin
+	Excused             int       // promotions that counted an undetectable old copy of a disk
+	ReorderedBeats      int       // heartbeats that came after a newer one
+	Frozen              int       // machines frozen together with their clocks
+	Rejected            int       // live nodes that were considered dead
+	Reconfigured        int       // nodes that were given another configuration
+	Leaving             int       // removals started
+	Left                int       // removals completed
+	Rejoined            int       // removed nodes that were added back
+	RestoredDisks       int       // disks restored from an older copy
+	StaleAnswers        int       // fence answers ignored because peers had seen a higher position
+	VotesAgainstRemoved int       // votes against a removed active within its lease
+	Reverted            int       // VM rollbacks
+	ForgotWrites        int       // rollbacks of actives that had written since the snapshot
+	RollbacksDetected   int       // actives that learned of their rollback from a standby
+	Unsaved             int       // snapshots that replaced frames possibly written after a rollback
+	Forked              int       // runs ended by a forked history (revert.go)
+	BrokenPromises      int       // runs ended by an ack below a promised epoch (revert.go)
+	Epoch               wal.Epoch // highest
+	Healed              Time      // time from the last fault until healthy
 }
 
 func (s *Stats) add(o Stats) {
@@ -87,7 +87,7 @@ func (s *Stats) add(o Stats) {
 	s.Refused += o.Refused
 	s.Consented += o.Consented
 	s.Elections += o.Elections
-	s.GivenUp += o.GivenUp
+	s.SteppedDown += o.SteppedDown
 	s.Read += o.Read
 	s.Switchover += o.Switchover
 	s.Written += o.Written
@@ -98,22 +98,22 @@ func (s *Stats) add(o Stats) {
 	s.Cut += o.Cut
 	s.SetChanges += o.SetChanges
 	s.Excused += o.Excused
-	s.Overtaken += o.Overtaken
+	s.ReorderedBeats += o.ReorderedBeats
 	s.Frozen += o.Frozen
 	s.Rejected += o.Rejected
-	s.SetBack += o.SetBack
-	s.Outseen += o.Outseen
-	s.Disowned += o.Disowned
+	s.RestoredDisks += o.RestoredDisks
+	s.StaleAnswers += o.StaleAnswers
+	s.VotesAgainstRemoved += o.VotesAgainstRemoved
 	s.Reverted += o.Reverted
-	s.Amnesic += o.Amnesic
-	s.FoundOut += o.FoundOut
+	s.ForgotWrites += o.ForgotWrites
+	s.RollbacksDetected += o.RollbacksDetected
 	s.Unsaved += o.Unsaved
 	s.Forked += o.Forked
-	s.Perjured += o.Perjured
-	s.Retuned += o.Retuned
+	s.BrokenPromises += o.BrokenPromises
+	s.Reconfigured += o.Reconfigured
 	s.Leaving += o.Leaving
 	s.Left += o.Left
-	s.Back += o.Back
+	s.Rejoined += o.Rejoined
 	s.Nudged += o.Nudged
 	s.Stuck += o.Stuck
 	s.Epoch = max(s.Epoch, o.Epoch)
@@ -194,7 +194,7 @@ func (s *Sim) between(a, b Time) Time { return a + Time(s.rng.Int64N(int64(b-a+1
 
 // syncTime is how long a sync takes.
 func (s *Sim) syncTime() Time {
-	if s.c.Slow && !s.calm {
+	if s.c.Slow && !s.faultsStopped {
 		return s.between(ms/2, 30*ms)
 	}
 	return s.between(100*us, 3*ms)
@@ -203,8 +203,8 @@ func (s *Sim) syncTime() Time {
 func (s *Sim) mutant(m Mutant) bool { return s.c.Mutant == m }
 
 // traceEvent adds an event to the trace hash, and formats a trace line if tracing is on.
-func (s *Sim) note(n *node, what string, args ...uint64) {
-	s.trace.word(what)
+func (s *Sim) traceEvent(n *node, what string, args ...uint64) {
+	s.trace.mixString(what)
 	for _, a := range args {
 		s.trace.mix(a)
 	}
@@ -219,7 +219,7 @@ func (s *Sim) note(n *node, what string, args ...uint64) {
 }
 
 // tracef adds a trace line that does not affect the hash.
-func (s *Sim) say(n *node, format string, args ...any) {
+func (s *Sim) tracef(n *node, format string, args ...any) {
 	if s.trace.on {
 		s.trace.line(fmt.Sprintf("%10.3f %s   %s", float64(s.now)/float64(ms), n.name, fmt.Sprintf(format, args...)))
 	}

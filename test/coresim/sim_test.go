@@ -20,8 +20,8 @@ import (
 // trace lines. A failing run is shrunk first. Without REPLD_SEED it replays a passing seed, to keep
 // replay tested.
 func TestSeed(t *testing.T) {
-	seed, lines := number(t, "REPLD_SEED", 1), number(t, "REPLD_LINES", 200)
-	r := Run(life(seed), int(lines))
+	seed, lines := envNumber(t, "REPLD_SEED", 1), envNumber(t, "REPLD_LINES", 200)
+	r := Run(configForSeed(seed), int(lines))
 	t.Logf("%v: %d steps, %d promotions, trace hash %016x", r.Config, r.Stats.Steps, r.Stats.Promotions, r.Hash)
 	if r.Err != nil {
 		t.Fatal(Shrink(r, 400, int(lines)).Report())
@@ -32,18 +32,18 @@ func TestSeed(t *testing.T) {
 }
 
 // firstRemovalSeed starts the range of seeds with node removals.
-const partings = 8_000_000_000
+const firstRemovalSeed = 8_000_000_000
 
 // firstRevertSeed starts the range of seeds with VM rollbacks.
-const reverts = 9_000_000_000
+const firstRevertSeed = 9_000_000_000
 
 // configForSeed returns a seed's configuration in a sweep. Every fourth one targets leases.
-func life(seed uint64) Config {
-	if seed >= reverts {
+func configForSeed(seed uint64) Config {
+	if seed >= firstRevertSeed {
 		return DrawReverts(seed)
 	}
-	if seed >= partings {
-		return DrawPartings(seed)
+	if seed >= firstRemovalSeed {
+		return DrawRemovals(seed)
 	}
 	if seed%4 == 3 {
 		return DrawLeases(seed)
@@ -51,7 +51,7 @@ func life(seed uint64) Config {
 	return Draw(seed)
 }
 
-func number(t *testing.T, name string, def uint64) uint64 {
+func envNumber(t *testing.T, name string, def uint64) uint64 {
 	t.Helper()
 	text := os.Getenv(name)
 	if text == "" {
@@ -66,13 +66,13 @@ func number(t *testing.T, name string, def uint64) uint64 {
 
 // firstFreshSeed starts the second half of a sweep. The seeds from 0 are those used during
 // development.
-const far = 7_000_000_000
+const firstFreshSeed = 7_000_000_000
 
 // TestSeeds checks R1–R7, R9–R12, R14 and R15. It runs as many seeds as fit in a few seconds,
 // REPLD_SEEDS seeds, or 100,000 with NIGHTLY=1. Half start at 0 and half at firstFreshSeed, unless
 // REPLD_FROM is set.
 func TestSeeds(t *testing.T) {
-	seeds, limit := number(t, "REPLD_SEEDS", 0), 3*time.Second
+	seeds, limit := envNumber(t, "REPLD_SEEDS", 0), 3*time.Second
 	switch {
 	case testing.Short():
 		limit = time.Second
@@ -82,10 +82,10 @@ func TestSeeds(t *testing.T) {
 	began := time.Now()
 	all, runs, failed := sweep(func(n uint64) (seed uint64, ok bool) {
 		seed = n / 2
-		if from := number(t, "REPLD_FROM", 0); from > 0 {
+		if from := envNumber(t, "REPLD_FROM", 0); from > 0 {
 			seed = from + n
 		} else if n%2 == 1 {
-			seed += far
+			seed += firstFreshSeed
 		}
 		if seeds > 0 {
 			return seed, n < seeds
@@ -99,8 +99,8 @@ func TestSeeds(t *testing.T) {
 	t.Logf("%d seeds, %.0f seeds/s, %.0f simulated s/s, %.0f steps/s, %.0f failovers/min", runs, float64(runs)/d, float64(all.Time)/float64(sc)/d,
 		float64(all.Steps)/d, float64(all.Promotions)/d*60)
 	t.Logf("%+v", all)
-	if runs >= 300 && (all.Promotions < runs || all.Switchover == 0 || all.Seeded == 0 || all.Cut == 0 || all.SetChanges == 0 || all.Acked == 0 || all.Elections == 0 || all.GivenUp == 0 || all.Read == 0 ||
-		all.Overtaken == 0 || all.Frozen == 0 || all.Rejected == 0 || all.Retuned == 0) {
+	if runs >= 300 && (all.Promotions < runs || all.Switchover == 0 || all.Seeded == 0 || all.Cut == 0 || all.SetChanges == 0 || all.Acked == 0 || all.Elections == 0 || all.SteppedDown == 0 || all.Read == 0 ||
+		all.ReorderedBeats == 0 || all.Frozen == 0 || all.Rejected == 0 || all.Reconfigured == 0) {
 		t.Errorf("the lives are idle: %+v", all)
 	}
 }
@@ -108,14 +108,14 @@ func TestSeeds(t *testing.T) {
 // TestPinnedSeeds replays seeds that once failed. Each has a counter for the rare state that it
 // reached, which shows when a change to the model or to Draw has invalidated the seed.
 func TestPinnedSeeds(t *testing.T) {
-	overtaken := func(s Stats) int { return s.Overtaken }
+	overtaken := func(s Stats) int { return s.ReorderedBeats }
 	for seed, reached := range map[uint64]func(Stats) int{
 		7000003075: overtaken, // a heartbeat comes after a newer one
 		7000000507: overtaken,
-		7000012444: func(s Stats) int { return s.Cut },      // a node that quarantined its tail looks like an older copy
-		7000017027: func(s Stats) int { return s.Disowned }, // a node takes the token while it is being removed
+		7000012444: func(s Stats) int { return s.Cut },                 // a node that quarantined its tail looks like an older copy
+		7000017027: func(s Stats) int { return s.VotesAgainstRemoved }, // a node takes the token while it is being removed
 	} {
-		if r := Run(life(seed), 0); r.Err != nil {
+		if r := Run(configForSeed(seed), 0); r.Err != nil {
 			t.Error(Shrink(r, 200, 60).Report())
 		} else if reached(r.Stats) == 0 {
 			t.Errorf("seed %d does not reach its rare state any more: %+v", seed, r.Stats)
@@ -126,25 +126,25 @@ func TestPinnedSeeds(t *testing.T) {
 // R11: in some runs a promotion encounters a disk restored from an older copy, which peers have
 // seen at a higher position.
 func TestOldCopies(t *testing.T) {
-	if all := livesWith(t, OldCopy); all.SetBack == 0 || all.Outseen == 0 {
-		t.Errorf("%d disks were set back, and %d times one was found out", all.SetBack, all.Outseen)
+	if all := runSeedsWith(t, OldCopy); all.RestoredDisks == 0 || all.StaleAnswers == 0 {
+		t.Errorf("%d disks were set back, and %d times one was found out", all.RestoredDisks, all.StaleAnswers)
 	}
 }
 
 // TestRejects checks R1 and R2 when peers consider a live node dead.
 // Faults: W16 (simulated: heartbeat links are reset and new ones refused)
 func TestRejects(t *testing.T) {
-	if all := livesWith(t, Reject); all.Rejected == 0 || all.Elections == 0 {
+	if all := runSeedsWith(t, Reject); all.Rejected == 0 || all.Elections == 0 {
 		t.Errorf("%d nodes were taken for dead, and there were %d elections", all.Rejected, all.Elections)
 	}
 }
 
 // runSeedsWith runs the first 40 seeds that contain an event of the given rare kind.
-func livesWith(t *testing.T, kind Kind) Stats {
+func runSeedsWith(t *testing.T, kind Kind) Stats {
 	t.Helper()
 	var seeds []uint64
 	for seed := uint64(0); len(seeds) < 40; seed++ {
-		if slices.ContainsFunc(life(seed).Events, func(e Event) bool { return e.Kind == kind }) {
+		if slices.ContainsFunc(configForSeed(seed).Events, func(e Event) bool { return e.Kind == kind }) {
 			seeds = append(seeds, seed)
 		}
 	}
@@ -169,7 +169,7 @@ func sweep(nth func(n uint64) (seed uint64, ok bool)) (all Stats, runs int, fail
 				if !ok {
 					return
 				}
-				r := Run(life(seed), 0)
+				r := Run(configForSeed(seed), 0)
 				mu.Lock()
 				all.add(r.Stats)
 				runs++
@@ -220,7 +220,7 @@ func TestSameSeedSameTrace(t *testing.T) {
 func hashes(n, lines int) string {
 	var b strings.Builder
 	for seed := range uint64(n) {
-		r := Run(life(1000+seed), lines)
+		r := Run(configForSeed(1000+seed), lines)
 		fmt.Fprintf(&b, "%d %016x %d %v\n", seed, r.Hash, r.Stats.Steps, r.Err)
 	}
 	return b.String()

@@ -28,13 +28,13 @@ func (t *tokenStore) compareAndSet(s *Sim, rev uint64, next failover.Record) err
 
 // accessToken reads the token or, if next is set, updates it, and passes the result to done. A
 // shared store's reply may be lost, which leaves the outcome unknown.
-func (p *proc) withToken(what string, rev uint64, next *failover.Record, done func(failover.Record, error)) {
+func (p *proc) accessToken(what string, rev uint64, next *failover.Record, done func(failover.Record, error)) {
 	s := p.s
 	act := func(t *tokenStore) (failover.Record, error) {
 		if next == nil {
 			return t.record, nil
 		}
-		s.note(p.n, what, uint64(next.Epoch), rev)
+		s.traceEvent(p.n, what, uint64(next.Epoch), rev)
 		err := t.compareAndSet(s, rev, *next)
 		return t.record, err
 	}
@@ -50,12 +50,12 @@ func (p *proc) withToken(what string, rev uint64, next *failover.Record, done fu
 		}
 	}
 	s.after(sc/2, p, func() { end(failover.Record{}, errNoAnswer) })
-	if s.lost(p.n.id, storeAt) {
+	if s.lost(p.n.id, storeID) {
 		return
 	}
 	s.after(s.delay(), nil, func() {
 		rec, err := act(s.store)
-		if !s.lost(storeAt, p.n.id) {
+		if !s.lost(storeID, p.n.id) {
 			s.after(s.delay(), p, func() { end(rec, err) })
 		}
 	})

@@ -9,14 +9,14 @@ import (
 // permanently. Each end detects that later and independently, and the other direction may keep
 // working for a while.
 type stream struct {
-	s       *Sim
-	ends    [2]*proc // 0 the standby, 1 the sender
-	last    [2]Time  // arrival time of the last message, indexed by sending end
-	broken  [2]bool
-	closed  [2]bool
-	purpose replicate.Purpose
-	follow  *follow
-	served  *served
+	s        *Sim
+	ends     [2]*proc // 0 the standby, 1 the sender
+	last     [2]Time  // arrival time of the last message, indexed by sending end
+	broken   [2]bool
+	closed   [2]bool
+	purpose  replicate.StreamPurpose
+	receiver *receiver
+	sender   *senderStream
 }
 
 // The ends of a stream.
@@ -50,11 +50,11 @@ func (t *stream) deliver(end int, msg any) {
 	h, joins := msg.(hello)
 	switch {
 	case end == standbyEnd:
-		t.follow.take(msg)
+		t.receiver.receive(msg)
 	case joins:
 		t.ends[senderEnd].acceptStream(t, h)
-	case t.served != nil:
-		t.served.take(msg)
+	case t.sender != nil:
+		t.sender.receive(msg)
 	}
 }
 
@@ -64,9 +64,9 @@ func (t *stream) brokenAt(end int) {
 		return
 	}
 	if end == standbyEnd {
-		t.follow.end(errStreamDown)
-	} else if t.served != nil {
-		t.served.end()
+		t.receiver.end(errStreamDown)
+	} else if t.sender != nil {
+		t.sender.end()
 	}
 }
 
@@ -85,16 +85,16 @@ func (t *stream) close(end int) {
 }
 
 // openStream opens a log stream to node `to` and says hello.
-func (p *proc) openStream(to string, purpose replicate.Purpose, until wal.Position) (*follow, error) {
+func (p *proc) openStream(to string, purpose replicate.StreamPurpose, until wal.Position) (*receiver, error) {
 	s, n := p.s, p.s.byName(to)
-	if n.proc == nil || n.proc.refuses(p) || !s.reach(p.n.id, n.id) || !s.reach(n.id, p.n.id) || s.lost(p.n.id, n.id) {
+	if n.proc == nil || n.proc.refuses(p) || !s.reachable(p.n.id, n.id) || !s.reachable(n.id, p.n.id) || s.lost(p.n.id, n.id) {
 		return nil, errNoSession
 	}
 	t := &stream{s: s, ends: [2]*proc{p, n.proc}, purpose: purpose}
-	t.follow = &follow{p: p, t: t, source: to, purpose: purpose, until: until, state: replicate.StateProbe}
-	p.follower.receiving = t.follow
-	t.follow.hello()
-	return t.follow, nil
+	t.receiver = &receiver{p: p, t: t, source: to, purpose: purpose, until: until, state: replicate.StateProbe}
+	p.follower.receiving = t.receiver
+	t.receiver.hello()
+	return t.receiver, nil
 }
 
 // peerDied breaks a crashed process's streams at their remote ends.
@@ -111,7 +111,7 @@ func (s *Sim) peerDied(dead *proc) {
 		if f := p.follower.receiving; f != nil && f.t.ends[senderEnd] == dead {
 			s.after(d, p, func() { f.t.brokenAt(standbyEnd) })
 		}
-		for _, sv := range p.served {
+		for _, sv := range p.senders {
 			if sv.t.ends[standbyEnd] == dead {
 				s.after(d, p, func() { sv.t.brokenAt(senderEnd) })
 			}
@@ -127,7 +127,7 @@ type (
 		applied     wal.LSN
 		voter       bool
 		incarnation uint64
-		purpose     replicate.Purpose
+		purpose     replicate.StreamPurpose
 	}
 	welcome struct {
 		epoch     wal.Epoch

@@ -8,7 +8,7 @@ import (
 )
 
 // syncSetManager models syncset.Manager, which maintains the sync set while this node is active.
-type syncLook struct {
+type syncSetManager struct {
 	busy    bool
 	stuckAt wal.LSN
 	since   Time // 0: not stuck
@@ -24,8 +24,8 @@ func (p *proc) nextSync() wal.SyncSet {
 	return wal.SyncSet{Members: members, K: min(p.s.c.K, len(members))}
 }
 
-func (p *proc) lookAtSync() {
-	l := &p.look
+func (p *proc) checkSyncSet() {
+	l := &p.syncManager
 	if !p.seq.open || p.commit.rule == nil {
 		l.since = 0
 		return
@@ -40,25 +40,25 @@ func (p *proc) lookAtSync() {
 	}
 	full := p.nextSync()
 	if current.K < full.K || len(current.Members) < len(full.Members) || slices.ContainsFunc(current.Members, p.n.disk.members.Leaves) {
-		if len(p.present(full.Members, p.commit.lsn)) >= full.K {
+		if len(p.ackingMembers(full.Members, p.commit.lsn)) >= full.K {
 			full.Version = current.Version + 1
-			p.change(full)
+			p.changeSyncSet(full)
 			return
 		}
 	}
-	if !p.s.c.Shrink || !p.stuck() {
+	if !p.s.c.Shrink || !p.commitStalled() {
 		return
 	}
-	here := p.present(current.Members, 0)
+	here := p.ackingMembers(current.Members, 0)
 	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: min(current.K, len(here))}
 	members := slices.Sorted(slices.Values(current.Members))
 	if next.K != current.K || !slices.Equal(members, here) {
-		p.change(next)
+		p.changeSyncSet(next)
 	}
 }
 
-func (p *proc) stuck() bool {
-	l := &p.look
+func (p *proc) commitStalled() bool {
+	l := &p.syncManager
 	at := p.commit.lsn
 	if at >= p.log().Durable().LSN {
 		l.since = 0
@@ -72,19 +72,19 @@ func (p *proc) stuck() bool {
 }
 
 // changeSyncSet performs the steps of R6 in order.
-func (p *proc) change(to wal.SyncSet) {
+func (p *proc) changeSyncSet(to wal.SyncSet) {
 	rule := p.commit.rule
 	var err error
 	p.updateRule(func() { err = rule.SetRule(to) })
 	if err != nil {
 		return
 	}
-	p.leaseTerms()
-	p.s.say(p.n, "sync set: pending %v", to)
-	p.look.busy = true
+	p.configureLease()
+	p.s.tracef(p.n, "sync set: pending %v", to)
+	p.syncManager.busy = true
 	mine := func() bool { return p.commit.rule == rule }
 	p.await(nil, 2*sc, func() bool { return !mine() || rule.Covered() }, func(ok bool) {
-		p.look.busy = false
+		p.syncManager.busy = false
 		switch {
 		case !mine():
 		case !ok:
@@ -99,46 +99,46 @@ func (p *proc) change(to wal.SyncSet) {
 func (p *proc) settle(to wal.SyncSet) {
 	rule := p.commit.rule
 	mine := func() bool { return p.commit.rule == rule }
-	p.look.busy = true
-	p.record(to, func(ok bool) {
-		p.look.busy = false
+	p.syncManager.busy = true
+	p.recordSyncSet(to, func(ok bool) {
+		p.syncManager.busy = false
 		if !ok || !mine() {
 			return
 		}
 		p.sync = to
 		p.pumpAll()
 		if p.s.store != nil {
-			p.inForce(rule, to)
+			p.activateSyncSet(rule, to)
 			return
 		}
-		p.look.busy = true
+		p.syncManager.busy = true
 		p.await(nil, 2*sc, func() bool { return !mine() || rule.Recorded() }, func(ok bool) {
-			p.look.busy = false
+			p.syncManager.busy = false
 			if ok && mine() {
-				p.inForce(rule, to)
+				p.activateSyncSet(rule, to)
 			}
 		})
 	})
 }
 
-func (p *proc) inForce(rule *replicate.CommitRule, to wal.SyncSet) {
+func (p *proc) activateSyncSet(rule *replicate.CommitRule, to wal.SyncSet) {
 	var err error
 	p.updateRule(func() { err = rule.Settle() })
 	if err == nil {
 		p.s.stats.SetChanges++
-		p.s.weak = p.s.weak || to.K < p.s.c.K
-		p.s.note(p.n, "sync set", to.Version, uint64(to.K), uint64(len(to.Members)))
+		p.s.reducedK = p.s.reducedK || to.K < p.s.c.K
+		p.s.traceEvent(p.n, "sync set", to.Version, uint64(to.K), uint64(len(to.Members)))
 	}
 }
 
-// record writes the set into the token and into this node's own epoch file.
-func (p *proc) record(to wal.SyncSet, done func(bool)) {
+// recordSyncSet writes the set into the token and into this node's own epoch file.
+func (p *proc) recordSyncSet(to wal.SyncSet, done func(bool)) {
 	observe := func(e wal.Epoch) { done(p.must(p.fence.Observe(e, p.n.name, to))) }
 	if p.s.mutant(SettleUnrecorded) {
 		done(true)
 		return
 	}
-	p.withToken("load token", 0, nil, func(rec tokenRecord, err error) {
+	p.accessToken("load token", 0, nil, func(rec tokenRecord, err error) {
 		if err != nil || rec.Epoch != p.fence.Epoch() || rec.Holder != p.n.name {
 			done(false)
 			return
@@ -149,7 +149,7 @@ func (p *proc) record(to wal.SyncSet, done func(bool)) {
 		}
 		next := rec
 		next.Sync, next.Reason = to, "sync set changed"
-		p.withToken("record sync set", rec.Rev, &next, func(_ tokenRecord, err error) {
+		p.accessToken("record sync set", rec.Rev, &next, func(_ tokenRecord, err error) {
 			if err != nil {
 				done(false)
 				return
@@ -160,9 +160,9 @@ func (p *proc) record(to wal.SyncSet, done func(bool)) {
 }
 
 // ackingMembers returns the sorted members whose acks count and have reached lsn.
-func (p *proc) present(members []string, lsn wal.LSN) []string {
+func (p *proc) ackingMembers(members []string, lsn wal.LSN) []string {
 	here := []string{}
-	for _, sv := range p.served {
+	for _, sv := range p.senders {
 		if sv.hello.purpose == replicate.Follow && sv.counts && sv.durable >= lsn && slices.Contains(members, sv.peer.name) {
 			here = append(here, sv.peer.name)
 		}

@@ -10,7 +10,7 @@ type trace struct {
 
 func (t *trace) mix(x uint64) { t.hash = mix(t.hash, x) }
 
-func (t *trace) word(s string) {
+func (t *trace) mixString(s string) {
 	h := uint64(14695981039346656037)
 	for i := range len(s) {
 		h = (h ^ uint64(s[i])) * 1099511628211

@@ -11,15 +11,15 @@ import (
 // voter models heartbeats, polls and their effects, using the production failover.Detector and
 // failover.Promise. Reads are in lease.go.
 type voter struct {
-	p        *proc
-	detector *failover.Detector
-	promise  failover.Promise
-	lease    *failover.ReadLease
-	heardLog *traffic // latest log traffic from the active; nil once the detector has it
-	words    map[string]word
-	seen     map[string]failover.Sighting
-	run      string // identifies this process run
-	said     uint64 // heartbeats sent in this run
+	p          *proc
+	detector   *failover.Detector
+	promise    failover.Promise
+	lease      *failover.ReadLease
+	logTraffic *traffic // latest log traffic from the active; nil once the detector has it
+	peerStates map[string]peerState
+	seen       map[string]failover.ObservedPosition
+	run        string // identifies this process run
+	beatCount  uint64 // heartbeats sent in this run
 
 	// acked is the active whose heartbeat this voter last acked, and when. The model uses it to
 	// check votes (R14).
@@ -32,7 +32,7 @@ type voter struct {
 }
 
 // peerState is the latest heartbeat from a peer.
-type word struct {
+type peerState struct {
 	beat failover.Beat
 	at   failover.Mono
 }
@@ -62,8 +62,8 @@ func (n *node) clock() failover.Mono {
 func (p *proc) startVoter() {
 	s := p.s
 	auto, length := s.c.Elections && !p.n.manual, mono(p.n.lease)
-	v := &voter{p: p, words: map[string]word{}, seen: map[string]failover.Sighting{}, run: strconv.Itoa(s.stats.Restarts)}
-	v.promise.Length = p.n.promised()
+	v := &voter{p: p, peerStates: map[string]peerState{}, seen: map[string]failover.ObservedPosition{}, run: strconv.Itoa(s.stats.Restarts)}
+	v.promise.Length = p.n.maxPromise()
 	if e, h := p.fence.Epoch(), p.fence.Holder(); e > 0 && !s.mutant(ForgetPromise) {
 		v.promise.Start(h, e, p.n.clock())
 	}
@@ -95,17 +95,17 @@ func (v *voter) self() failover.Self {
 }
 
 // nextHeartbeat returns this node's next heartbeat.
-func (v *voter) say() failover.Beat {
+func (v *voter) nextHeartbeat() failover.Beat {
 	b := v.self().Beat
-	v.said++
-	b.Run, b.No = v.run, v.said
+	v.beatCount++
+	b.Run, b.No = v.run, v.beatCount
 	return b
 }
 
 // tick feeds the detector its periodic inputs.
 func (v *voter) tick() {
-	if t := v.heardLog; t != nil {
-		v.heardLog = nil
+	if t := v.logTraffic; t != nil {
+		v.logTraffic = nil
 		v.step(failover.TrafficHeard{Node: t.node, Epoch: t.epoch})
 	}
 	v.step(failover.SelfChanged{Self: v.self()})
@@ -113,7 +113,7 @@ func (v *voter) tick() {
 	v.step(failover.Clock{Now: v.p.n.clock()})
 }
 
-func (v *voter) step(ob failover.Observation) {
+func (v *voter) step(ob failover.DetectorEvent) {
 	if v.p.dead {
 		return
 	}
@@ -123,11 +123,11 @@ func (v *voter) step(ob failover.Observation) {
 }
 
 // do executes a detector action.
-func (v *voter) do(m failover.Measure) {
+func (v *voter) do(m failover.DetectorAction) {
 	p, s := v.p, v.p.s
 	switch m := m.(type) {
 	case failover.Suspected:
-		s.note(p.n, "suspects "+m.Node, b2u(m.Proof))
+		s.traceEvent(p.n, "suspects "+m.Node, b2u(m.Proof))
 		if m.Proof {
 			v.promise.Dead(m.Node)
 			v.acked.over = v.acked.over || v.acked.node == m.Node
@@ -139,17 +139,17 @@ func (v *voter) do(m failover.Measure) {
 			v.poll(o, m)
 		}
 	case failover.Promote:
-		s.note(p.n, "elected")
+		s.traceEvent(p.n, "elected")
 		s.stats.Elections++
 		v.promote(m.Reason)
 	case failover.GiveUp:
-		s.note(p.n, "gives up")
-		s.stats.GivenUp++
+		s.traceEvent(p.n, "gives up")
+		s.stats.SteppedDown++
 		p.s.after(0, p, func() {
 			p.request(func(id uint64) failover.Event { return failover.DemoteRequested{ID: id, Reason: m.Reason} }, func(failover.Report) {})
 		})
 	case failover.HandOverTo:
-		s.note(p.n, "hands over to "+m.Node)
+		s.traceEvent(p.n, "hands over to "+m.Node)
 		p.s.after(0, p, func() {
 			p.request(func(id uint64) failover.Event { return failover.SwitchoverRequested{ID: id, To: m.Node} }, func(r failover.Report) {
 				if r.Err == nil {
@@ -167,7 +167,7 @@ func (v *voter) promote(reason string) {
 	p := v.p
 	p.s.after(0, p, func() {
 		p.promote(failover.PromoteOptions{Reason: reason, Vacant: true, Shrink: p.s.c.Shrink}, func(r failover.Report) {
-			p.s.weak = p.s.weak || r.Err == nil && r.Result.Plan.Next.K < p.s.c.K
+			p.s.reducedK = p.s.reducedK || r.Err == nil && r.Result.Plan.Next.K < p.s.c.K
 			v.step(failover.SelfChanged{Self: v.self()})
 			v.step(failover.TriedPromotion{Err: r.Err})
 		})
@@ -177,14 +177,14 @@ func (v *voter) promote(reason string) {
 // poll requests a vote from one voter. The request includes a heartbeat.
 func (v *voter) poll(to *node, m failover.AskVotes) {
 	p, poll := v.p, m.Poll
-	beat := v.say()
+	beat := v.nextHeartbeat()
 	p.call(to.id, "poll", 300*ms, func(q *proc, r reply) {
 		if q.voter == nil {
 			return
 		}
-		q.voter.heard(beat)
+		q.voter.receiveHeartbeat(beat)
 		if !q.dead {
-			r(q.voter.judge(poll), nil)
+			r(q.voter.castVote(poll), nil)
 		}
 	}, func(a any, err error) {
 		vote := failover.Vote{Reason: "it does not answer"}
@@ -199,7 +199,7 @@ func (v *voter) poll(to *node, m failover.AskVotes) {
 // the active within the lease must not support another node, unless the active is proven dead or
 // has reported stepping down. The exception is a removed active, but the promise to it still holds,
 // and its successor waits for that to expire.
-func (v *voter) judge(poll failover.Poll) failover.Vote {
+func (v *voter) castVote(poll failover.Poll) failover.Vote {
 	vote := v.detector.Judge(poll)
 	if v.p.s.mutant(VoteForAll) {
 		vote = failover.Vote{Support: true}
@@ -209,7 +209,7 @@ func (v *voter) judge(poll failover.Poll) failover.Vote {
 	switch _, left := v.promise.Left(a.epoch+1, now); {
 	case !early:
 	case v.p.n.disk.members.IsOut(a.node) && now+left >= a.at+mono(v.p.n.lease):
-		v.p.s.stats.Disowned++
+		v.p.s.stats.VotesAgainstRemoved++
 	default:
 		v.p.s.check.Fail("R14", "%s supports %s %d ms after it heard the active %s of epoch %d", v.p.n.name, poll.Candidate, (now-a.at)/1e6, a.node, a.epoch)
 	}
@@ -223,7 +223,7 @@ func (v *voter) beat() {
 		if s.lost(p.n.id, o.id) {
 			continue
 		}
-		b, sent, connected := v.say(), p.n.clock(), p.n.connected()
+		b, sent, connected := v.nextHeartbeat(), p.n.clock(), p.n.connected()
 		s.after(s.delay(), nil, func() {
 			q := o.proc
 			if q == nil || q.voter == nil {
@@ -241,12 +241,12 @@ func (v *voter) beat() {
 // answer handles a heartbeat and sends the reply.
 func (v *voter) answer(from *voter, b failover.Beat, sent failover.Mono, connected func() bool) {
 	p, s := v.p, v.p.s
-	v.heard(b)
+	v.receiveHeartbeat(b)
 	if p.dead {
 		return
 	}
-	a := v.ack(v.words[b.Node])
-	mine := v.say()
+	a := v.ack(v.peerStates[b.Node])
+	mine := v.nextHeartbeat()
 	if s.lost(p.n.id, from.p.n.id) {
 		return
 	}
@@ -254,31 +254,31 @@ func (v *voter) answer(from *voter, b failover.Beat, sent failover.Mono, connect
 		if !connected() {
 			return
 		}
-		from.heard(mine)
+		from.receiveHeartbeat(mine)
 		if !from.p.dead {
-			from.answered(p.n.name, a, sent)
+			from.receiveAck(p.n.name, a, sent)
 		}
 	})
 }
 
 // receiveHeartbeat processes a peer's heartbeat, unless a newer one has already arrived.
-func (v *voter) heard(b failover.Beat) {
+func (v *voter) receiveHeartbeat(b failover.Beat) {
 	p := v.p
-	if b.OlderThan(v.words[b.Node].beat) {
-		p.s.stats.Overtaken++
+	if b.OlderThan(v.peerStates[b.Node].beat) {
+		p.s.stats.ReorderedBeats++
 		return
 	}
-	v.words[b.Node] = word{b, p.n.clock()}
+	v.peerStates[b.Node] = peerState{b, p.n.clock()}
 	if b.Epoch > p.fence.Epoch() {
 		p.observe(epochState{b.Epoch, b.Holder, b.Sync})
 	}
 	if p.dead {
 		return
 	}
-	v.saw(b)
+	v.recordPosition(b)
 	p.n.disk.members = p.n.disk.members.Merge(b.Members)
 	if p.n.disk.members.IsOut(p.n.name) {
-		p.dismissed()
+		p.exitRemoved()
 		return
 	}
 	v.adopt(b.Paused)
@@ -292,12 +292,12 @@ func (v *voter) heard(b failover.Beat) {
 func (v *voter) adopt(m failover.Maintenance) {
 	if m.Version > 0 && m.Newer(v.p.n.disk.paused) {
 		v.p.n.disk.paused = m
-		v.p.leaseTerms()
+		v.p.configureLease()
 	}
 }
 
 // setMaintenance pauses or resumes automatic failover.
-func (v *voter) maintain(on bool) {
+func (v *voter) setMaintenance(on bool) {
 	v.adopt(failover.Maintenance{Version: v.p.n.disk.paused.Version + 1, On: on, Reason: "asked for", Node: v.p.n.name})
 }
 
@@ -312,7 +312,7 @@ type beatAck struct {
 }
 
 // ack builds the reply to a heartbeat, and promises support if the sender holds the current epoch.
-func (v *voter) ack(w word) beatAck {
+func (v *voter) ack(w peerState) beatAck {
 	p, b := v.p, w.beat
 	a := beatAck{epoch: p.fence.Epoch(), holder: p.fence.Holder()}
 	serves := (b.Role == failover.RoleActive || b.Role == failover.RoleCandidate) && b.Holder == b.Node
@@ -330,22 +330,22 @@ func (v *voter) ack(w word) beatAck {
 }
 
 // receiveAck processes a peer's reply to a heartbeat and extends the lease.
-func (v *voter) answered(peer string, a beatAck, sent failover.Mono) {
+func (v *voter) receiveAck(peer string, a beatAck, sent failover.Mono) {
 	p := v.p
 	if a.epoch > p.fence.Epoch() {
 		p.observe(epochState{epoch: a.epoch, holder: a.holder})
 	}
 	if a.supports && !p.dead {
-		p.leaseTerms()
+		p.configureLease()
 		v.lease.Acked(peer, failover.Support{Epoch: a.epoch, Sent: sent, For: a.length, Of: a.of, Left: a.left}, p.n.clock())
-		p.termsKnown()
+		p.markMembershipKnown()
 	}
 }
 
 // resetLinksOfDead resets the peers' connections to a dead process. If it has not restarted,
 // reconnecting is refused, which proves its death. Half of the time neither happens, as when the
 // host loses power.
-func (s *Sim) gone(dead *node) {
+func (s *Sim) resetLinksOfDead(dead *node) {
 	if s.rng.IntN(2) == 0 {
 		return
 	}

@@ -57,7 +57,7 @@ func (w *writer) write() {
 		w.fail(err)
 		return
 	}
-	p.s.note(p.n, "write", uint64(f.epoch), uint64(f.end.LSN))
+	p.s.traceEvent(p.n, "write", uint64(f.epoch), uint64(f.end.LSN))
 	p.pumpAll()
 	if p.s.mutant(DurableBeforeSync) {
 		p.updateRule(func() { p.commit.rule.Durable(f.end.LSN) })
@@ -107,9 +107,9 @@ func (p *proc) advance() {
 	if now <= old || p.forks(now, committing) {
 		return
 	}
-	p.s.note(p.n, "commit", uint64(p.serving), uint64(now))
+	p.s.traceEvent(p.n, "commit", uint64(p.serving), uint64(now))
 	p.s.check.Committed(p.n.name, p.epochOfRule(), p.log(), old, now)
-	asked, found := p.copies(now)
+	asked, found := p.countCopies(now)
 	p.s.check.Copies(p.n.name, p.epochOfRule(), now, asked, found)
 	p.commit.lsn = now
 	p.kickApplier()
@@ -119,7 +119,7 @@ func (p *proc) advance() {
 // countCopies returns how many acks the current rule requires and how many other disks really hold
 // the log up to lsn. A disk that was lost or rolled back since this node last saw it counts,
 // because it may have held the log.
-func (p *proc) copies(lsn wal.LSN) (asked, found int) {
+func (p *proc) countCopies(lsn wal.LSN) (asked, found int) {
 	set, _ := p.commit.rule.Rule()
 	at, err := p.log().PositionAt(lsn)
 	for _, n := range p.s.nodes {
@@ -127,7 +127,7 @@ func (p *proc) copies(lsn wal.LSN) (asked, found int) {
 			continue
 		}
 		b, l := p.standbys[n.name], n.disk.log
-		unmet := b == nil || b.incarnation != n.disk.incarnation || n.setBack
+		unmet := b == nil || b.incarnation != n.disk.incarnation || n.rolledBack
 		held, err := l.PositionAt(lsn)
 		if unmet || err != nil || held == at && l.endOf(l.durable).LSN >= lsn {
 			found++
@@ -144,7 +144,7 @@ func (p *proc) epochOfRule() wal.Epoch {
 }
 
 // learnCommit records a committed LSN that a standby has received.
-func (p *proc) learned(lsn wal.LSN) {
+func (p *proc) learnCommit(lsn wal.LSN) {
 	if p.commit.rule == nil && lsn > p.commit.lsn {
 		p.commit.lsn = lsn
 		p.kickApplier()
@@ -153,12 +153,12 @@ func (p *proc) learned(lsn wal.LSN) {
 }
 
 func (p *proc) kickApplier() {
-	if p.applier {
+	if p.applyScheduled {
 		return
 	}
-	p.applier = true
+	p.applyScheduled = true
 	d := p.s.between(0, 2*ms)
-	if p.s.c.Lagged == p.n.id && !p.rush && p.commit.rule == nil {
+	if p.s.c.Lagged == p.n.id && !p.skipApplyDelay && p.commit.rule == nil {
 		d = p.s.between(100*ms, 600*ms)
 	}
 	p.s.after(d, p, p.apply)
@@ -166,7 +166,7 @@ func (p *proc) kickApplier() {
 
 // apply is one step of the applier (R7).
 func (p *proc) apply() {
-	p.applier = false
+	p.applyScheduled = false
 	limit := p.commit.lsn
 	if p.s.mutant(ApplyUncommitted) {
 		limit = max(limit, p.log().Durable().LSN)
@@ -182,7 +182,7 @@ func (p *proc) apply() {
 	}
 	to = min(to, i+32)
 	step := l.frames[i:to]
-	p.s.check.Applied(p.n.name, from, facts(step))
+	p.s.check.Applied(p.n.name, from, checkerFrames(step))
 	p.applied = step[len(step)-1].end
 	if p.s.rng.IntN(8) == 0 {
 		p.n.disk.state = p.applied
@@ -196,12 +196,12 @@ func (p *proc) apply() {
 type sequencer struct {
 	open    bool
 	paused  bool
-	waiting []waiter
-	held    []waiter // while paused
+	waiting []pendingWrite
+	held    []pendingWrite // while paused
 }
 
 // pendingWrite is an unanswered write. done receives its LSN, errUnknown or errRefused.
-type waiter struct {
+type pendingWrite struct {
 	record uint64
 	lsn    wal.LSN
 	done   func(lsn wal.LSN, err error)
@@ -212,7 +212,7 @@ var (
 	errRefused = errors.New("refused")
 )
 
-func (q *sequencer) submit(p *proc, w waiter) {
+func (q *sequencer) submit(p *proc, w pendingWrite) {
 	switch {
 	case !q.open || p.writer == nil:
 		w.done(0, errRefused)
@@ -262,12 +262,12 @@ func (p *proc) openClients(e wal.Epoch) {
 		return
 	}
 	p.seq.open, p.seq.paused = true, false
-	p.s.note(p.n, "open", uint64(e), uint64(p.log().End().LSN))
+	p.s.traceEvent(p.n, "open", uint64(e), uint64(p.log().End().LSN))
 	p.s.check.Active(p.n.name, e, p.log())
 }
 
-// shut refuses writes and answers those in flight as unknown (R13).
-func (p *proc) shut() {
+// closeClients refuses writes and answers those in flight as unknown (R13).
+func (p *proc) closeClients() {
 	q := &p.seq
 	waiting, held := q.waiting, q.held
 	*q = sequencer{}

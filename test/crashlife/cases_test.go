@@ -18,10 +18,10 @@ import (
 )
 
 // crashCase is one power loss during a recorded workload.
-type crash struct {
-	at     int // just before this operation
-	policy faultfs.Policy
-	again  uint64 // seed of a second crash during the recovery, 0 = none
+type crashCase struct {
+	at              int // just before this operation
+	policy          faultfs.Policy
+	secondCrashSeed uint64 // seed of a second crash during the recovery, 0 = none
 }
 
 // cases lists the distinct crashes up to operation end. The unsynced changes are:
@@ -30,35 +30,35 @@ type crash struct {
 //   - all kept (before every other change);
 //   - lost one at a time (before each sync);
 //   - lost at random (everywhere, once followed by a second crash).
-func cases(d *faultfs.Disk, end int) []crash {
-	var all []crash
+func cases(d *faultfs.Disk, end int) []crashCase {
+	var all []crashCase
 	points := []int{}
 	for _, op := range d.Trace() {
 		points = append(points, op.Index)
 		if op.Kind != faultfs.OpSync {
-			all = append(all, crash{at: op.Index, policy: faultfs.Everything()})
+			all = append(all, crashCase{at: op.Index, policy: faultfs.Everything()})
 			continue
 		}
-		all = append(all, crash{at: op.Index, policy: faultfs.Nothing()})
+		all = append(all, crashCase{at: op.Index, policy: faultfs.Nothing()})
 		open := len(d.Unsynced(op.Index))
 		for i := range open {
-			all = append(all, crash{at: op.Index, policy: faultfs.Lose(i)})
+			all = append(all, crashCase{at: op.Index, policy: faultfs.Lose(i)})
 		}
 	}
 	points = append(points, end)
-	all = append(all, crash{at: end, policy: faultfs.Nothing()}, crash{at: end, policy: faultfs.Everything()})
+	all = append(all, crashCase{at: end, policy: faultfs.Nothing()}, crashCase{at: end, policy: faultfs.Everything()})
 	for _, p := range points {
-		all = append(all, crash{at: p, policy: faultfs.Random(uint64(2 * p))}, crash{at: p, policy: faultfs.Random(uint64(2*p + 1)), again: uint64(p)*0x9e3779b97f4a7c15 | 1})
+		all = append(all, crashCase{at: p, policy: faultfs.Random(uint64(2 * p))}, crashCase{at: p, policy: faultfs.Random(uint64(2*p + 1)), secondCrashSeed: uint64(p)*0x9e3779b97f4a7c15 | 1})
 	}
 	for i := range all {
-		all[i].policy = all[i].policy.InOrder(pebbles)
+		all[i].policy = all[i].policy.InOrder(isPebbleDir)
 	}
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
 
 // isPebbleDir reports whether dir holds Pebble's files.
-func pebbles(dir string) bool { return path.Base(dir) == "state" }
+func isPebbleDir(dir string) bool { return path.Base(dir) == "state" }
 
 // budget returns a time budget of the given seconds, or an unlimited one in the nightly run.
 func budget(t *testing.T, seconds int) time.Duration {
@@ -101,16 +101,16 @@ func run[C any](t *testing.T, all []C, limit time.Duration, check func(C) error)
 }
 
 // String names the case.
-func (c crash) String() string {
+func (c crashCase) String() string {
 	s := fmt.Sprintf("crash before operation %d, %s", c.at, c.policy)
-	if c.again != 0 {
-		s += fmt.Sprintf(", again with %d", c.again)
+	if c.secondCrashSeed != 0 {
+		s += fmt.Sprintf(", again with %d", c.secondCrashSeed)
 	}
 	return s
 }
 
 // saveImage saves a disk image for inspection if CRASHLIFE_KEEP names a directory.
-func keep(d *faultfs.Disk) string {
+func saveImage(d *faultfs.Disk) string {
 	dir := os.Getenv("CRASHLIFE_KEEP")
 	if dir == "" {
 		return " (CRASHLIFE_KEEP=directory keeps the image)"

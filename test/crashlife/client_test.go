@@ -15,14 +15,14 @@ import (
 )
 
 // pipeNetwork is an in-memory network with named listeners.
-type pipes struct {
+type pipeNetwork struct {
 	mu    sync.Mutex
 	at    map[string]*pipeListener
 	cut   bool
 	conns []net.Conn
 }
 
-func newPipes() *pipes { return &pipes{at: map[string]*pipeListener{}} }
+func newPipeNetwork() *pipeNetwork { return &pipeNetwork{at: map[string]*pipeListener{}} }
 
 type pipeListener struct {
 	name  string
@@ -31,7 +31,7 @@ type pipeListener struct {
 	done  chan struct{}
 }
 
-func (p *pipes) listen(name string) net.Listener {
+func (p *pipeNetwork) listen(name string) net.Listener {
 	l := &pipeListener{name: name, conns: make(chan net.Conn), done: make(chan struct{})}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -39,7 +39,7 @@ func (p *pipes) listen(name string) net.Listener {
 	return l
 }
 
-func (p *pipes) dial(name string) (net.Conn, error) {
+func (p *pipeNetwork) dial(name string) (net.Conn, error) {
 	p.mu.Lock()
 	l, cut := p.at[name], p.cut
 	p.mu.Unlock()
@@ -61,7 +61,7 @@ func (p *pipes) dial(name string) (net.Conn, error) {
 }
 
 // partition breaks all current and future connections until it is called with false.
-func (p *pipes) part(cut bool) {
+func (p *pipeNetwork) partition(cut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.cut = cut
@@ -104,7 +104,7 @@ func newClient(c net.Conn) *client { return &client{c, bufio.NewReader(c)} }
 
 // do sends one command and returns its answer: a string, or a list of strings. An absent value is "".
 func (c *client) do(args ...string) ([]string, error) {
-	_ = c.conn.SetDeadline(time.Now().Add(patience))
+	_ = c.conn.SetDeadline(time.Now().Add(waitTimeout))
 	sent := make(chan error, 1)
 	go func() { // pipes are unbuffered, and the server may reply before reading everything
 		_, err := io.WriteString(c.conn, encode(args))

@@ -21,20 +21,20 @@ import (
 	"repld/wal"
 )
 
-// flipped is one inverted bit of a file.
-type flipped struct {
+// bitFlip is one inverted bit of a file.
+type bitFlip struct {
 	name string
 	bit  int64
 }
 
-func (f flipped) String() string {
+func (f bitFlip) String() string {
 	return fmt.Sprintf("%s, byte %d, bit %d inverted", f.name, f.bit/8, f.bit%8)
 }
 
 // flips samples bits from every file: one per byte in small files, and about per bits in large
 // ones.
-func flips(d *faultfs.Disk, per int) []flipped {
-	var all []flipped
+func flips(d *faultfs.Disk, per int) []bitFlip {
+	var all []bitFlip
 	for _, name := range d.Files() {
 		info, err := d.Stat(name)
 		if err != nil || info.Size() == 0 {
@@ -42,10 +42,10 @@ func flips(d *faultfs.Disk, per int) []flipped {
 		}
 		step := max(1, info.Size()/int64(per))
 		for at := int64(0); at < info.Size(); at += step {
-			all = append(all, flipped{name, at*8 + at%8})
+			all = append(all, bitFlip{name, at*8 + at%8})
 		}
 		for at := int64(0); path.Base(name) == "epoch" && at < 320; at += 8 { // the used part of the two slots
-			all = append(all, flipped{name, at*8 + at%7}, flipped{name, (info.Size()/2+at)*8 + at%7})
+			all = append(all, bitFlip{name, at*8 + at%7}, bitFlip{name, (info.Size()/2+at)*8 + at%7})
 		}
 	}
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
@@ -70,7 +70,7 @@ func verify(d *faultfs.Disk) error {
 	if err := vfs.CopyAcrossFS(d, group+"epoch", copied, "epoch"); err != nil {
 		return err
 	}
-	slots, rec, err := failover.OpenSlots(failover.SlotsOptions{FS: copied, Dir: "/"})
+	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{FS: copied, Dir: "/"})
 	errs = append(errs, err, errors.Join(rec.Bad...))
 	if err == nil {
 		errs = append(errs, slots.Close())
@@ -92,17 +92,17 @@ func TestBitRot(t *testing.T) {
 	}
 	var mu sync.Mutex
 	counts := map[string]*tally{}
-	run(t, flips(s.disk, per), budget(t, 6), func(f flipped) error {
+	run(t, flips(s.disk, per), budget(t, 6), func(f bitFlip) error {
 		image := s.disk.Crash(now, faultfs.Everything())
 		image.Flip(f.name, f.bit)
 		found := verify(image.Crash(image.Clock().Now(), faultfs.Everything()))
-		err := s.recovered(now, image)
+		err := s.checkRecovery(now, image)
 		mu.Lock()
 		defer mu.Unlock()
-		c := counts[class(f.name)]
+		c := counts[fileKind(f.name)]
 		if c == nil {
 			c = &tally{}
-			counts[class(f.name)] = c
+			counts[fileKind(f.name)] = c
 		}
 		c.all++
 		if found != nil {
@@ -112,7 +112,7 @@ func TestBitRot(t *testing.T) {
 			return nil
 		}
 		c.refused++
-		var lie *lieError
+		var lie *wrongDataError
 		if errors.As(err, &lie) {
 			return fmt.Errorf("%w (verify: %v)", err, found)
 		}
@@ -129,7 +129,7 @@ func TestBitRot(t *testing.T) {
 type tally struct{ all, verified, refused int }
 
 // fileKind classifies a file by its name.
-func class(name string) string {
+func fileKind(name string) string {
 	base := path.Base(name)
 	switch {
 	case strings.Contains(name, "/wal/"):

@@ -24,7 +24,7 @@ import (
 )
 
 // waitTimeout bounds the wait for something that must happen.
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 // host is a node with its disk and network endpoint.
 type host struct {
@@ -32,12 +32,12 @@ type host struct {
 	fs      vfs.FS
 	peers   []string // names of the others
 	k       int      // sync k
-	net     *pipes
+	net     *pipeNetwork
 	node    *node.Node
 	cancel  context.CancelFunc
 	ended   chan struct{} // closed once Run returned
 	result  error         // returned by Run
-	clients *pipes
+	clients *pipeNetwork
 	client  *client
 }
 
@@ -78,7 +78,7 @@ func (h *host) run() error {
 		close(h.ended)
 	}()
 	<-n.Ready()
-	h.clients = newPipes()
+	h.clients = newPipeNetwork()
 	l := h.clients.listen("service")
 	go func() { _ = n.ServeClients(l, false) }()
 	return h.connect()
@@ -125,8 +125,8 @@ func (h *host) status() admin.NodeStatus {
 	return h.node.Status(context.Background(), true).Nodes[0]
 }
 
-// active waits until the node is the active.
-func (h *host) active() error {
+// waitActive waits until the node is the active.
+func (h *host) waitActive() error {
 	return h.until(func() error {
 		if s := h.status(); s.Role != admin.RoleActive {
 			if slices.ContainsFunc(s.Alarms, func(a string) bool { return strings.Contains(a, "could not take over") }) {
@@ -140,7 +140,7 @@ func (h *host) active() error {
 }
 
 func (h *host) promote(req admin.PromoteRequest) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	_, err := h.node.Promote(ctx, req)
 	return err
@@ -184,7 +184,7 @@ func (h *host) until(holds func() error) error {
 func until(holds func() error) error {
 	pause := time.NewTicker(time.Millisecond)
 	defer pause.Stop()
-	for end := time.Now().Add(patience); ; <-pause.C {
+	for end := time.Now().Add(waitTimeout); ; <-pause.C {
 		err := holds()
 		if err == nil || time.Now().After(end) || errors.Is(err, errFinal) {
 			return err

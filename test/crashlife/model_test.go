@@ -16,16 +16,16 @@ type model struct {
 	now func() int // index of the next operation of any disk
 
 	mu    sync.Mutex
-	sent  map[string][]moment // versions of a key, as sent
-	acked map[string][]moment // as acked
-	seen  map[string][]moment // epochs of a node
+	sent  map[string][]timedValue // versions of a key, as sent
+	acked map[string][]timedValue // as acked
+	seen  map[string][]timedValue // epochs of a node
 }
 
 // timedValue records that v was reached before disk operation at.
-type moment struct{ at, v int }
+type timedValue struct{ at, v int }
 
 func newModel(now func() int) *model {
-	return &model{now: now, sent: map[string][]moment{}, acked: map[string][]moment{}, seen: map[string][]moment{}}
+	return &model{now: now, sent: map[string][]timedValue{}, acked: map[string][]timedValue{}, seen: map[string][]timedValue{}}
 }
 
 const keys = 24
@@ -48,24 +48,24 @@ func (m *model) next(key string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	v := len(m.sent[key]) + 1
-	m.sent[key] = append(m.sent[key], moment{m.now(), v})
+	m.sent[key] = append(m.sent[key], timedValue{m.now(), v})
 	return v
 }
 
 func (m *model) ack(key string, v int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.acked[key] = append(m.acked[key], moment{m.now(), v})
+	m.acked[key] = append(m.acked[key], timedValue{m.now(), v})
 }
 
 func (m *model) epoch(node string, e wal.Epoch) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.seen[node] = append(m.seen[node], moment{m.now(), int(e)})
+	m.seen[node] = append(m.seen[node], timedValue{m.now(), int(e)})
 }
 
 // maxBefore returns the highest value recorded before operation n began.
-func before(all []moment, n int) (v int) {
+func maxBefore(all []timedValue, n int) (v int) {
 	for _, m := range all {
 		if m.at <= n {
 			v = max(v, m.v)
@@ -84,7 +84,7 @@ func (m *model) check(n int, found []string) error {
 	defer m.mu.Unlock()
 	for i, value := range found[:keys] {
 		key := keyName(i)
-		low, high := before(m.acked[key], n), before(m.sent[key], n)
+		low, high := maxBefore(m.acked[key], n), maxBefore(m.sent[key], n)
 		v, ok := versionOf(key, value, high)
 		if !ok {
 			return fmt.Errorf("%s has a value that nobody wrote: %.40q", key, value)
@@ -100,5 +100,5 @@ func (m *model) check(n int, found []string) error {
 func (m *model) promised(node string, n int) wal.Epoch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return wal.Epoch(before(m.seen[node], n))
+	return wal.Epoch(maxBefore(m.seen[node], n))
 }

@@ -19,17 +19,17 @@ import (
 
 // pair is two nodes whose disks share one operation counter.
 type pair struct {
-	net   *pipes
+	net   *pipeNetwork
 	model *model
 	disks map[string]*faultfs.Disk // the recorded disks
 	hosts map[string]*host
-	marks []mark
+	marks []phaseMark
 
-	way string // operator override that recovery needed, "" for none
+	override string // operator override that recovery needed, "" for none
 }
 
 // phaseMark names the workload phase that starts at an operation.
-type mark struct {
+type phaseMark struct {
 	at   int
 	what string
 }
@@ -38,7 +38,7 @@ var both = []string{"a", "b"}
 
 // newPair makes two hosts on these disks.
 func newPair(m *model, disks map[string]*faultfs.Disk) *pair {
-	p := &pair{net: newPipes(), model: m, disks: disks, hosts: map[string]*host{}}
+	p := &pair{net: newPipeNetwork(), model: m, disks: disks, hosts: map[string]*host{}}
 	for i, name := range both {
 		p.hosts[name] = &host{name: name, fs: disks[name], peers: []string{both[1-i]}, k: 1, net: p.net}
 	}
@@ -52,7 +52,7 @@ func (p *pair) mark(what string) {
 			p.model.epoch(name, h.status().Epoch)
 		}
 	}
-	p.marks = append(p.marks, mark{p.disks["a"].Clock().Now(), what})
+	p.marks = append(p.marks, phaseMark{p.disks["a"].Clock().Now(), what})
 }
 
 func (p *pair) at(n int) (what string) {
@@ -64,8 +64,8 @@ func (p *pair) at(n int) (what string) {
 	return what
 }
 
-// settled waits until the other node follows the active and has its log.
-func (p *pair) settled(active string) error {
+// waitSettled waits until the other node follows the active and has its log.
+func (p *pair) waitSettled(active string) error {
 	return until(func() error {
 		a := p.hosts[active].status()
 		if a.Role != admin.RoleActive {
@@ -82,7 +82,7 @@ func (p *pair) settled(active string) error {
 }
 
 // retry repeats an operation that may be refused transiently.
-func (p *pair) try(what string, do func() error) error {
+func (p *pair) retry(what string, do func() error) error {
 	if err := until(do); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
@@ -90,7 +90,7 @@ func (p *pair) try(what string, do func() error) error {
 }
 
 // runWorkload runs the scripted workload on both nodes. Node a goes through every case.
-func (p *pair) life() error {
+func (p *pair) runWorkload() error {
 	none := 0
 	a, b := p.hosts["a"], p.hosts["b"]
 	var worker *waiter
@@ -100,40 +100,40 @@ func (p *pair) life() error {
 	}{
 		{"first boot", func() error { return errors.Join(a.start(), b.start()) }},
 		{"first promotion", func() error {
-			return p.try("promote a", func() error { return a.promote(admin.PromoteRequest{}) })
+			return p.retry("promote a", func() error { return a.promote(admin.PromoteRequest{}) })
 		}},
-		{"settling", func() error { return p.settled("a") }},
+		{"settling", func() error { return p.waitSettled("a") }},
 		{"replicated writes", func() error { return p.write(a, 12) }},
 		{"writes alone, never acked", func() (err error) {
 			if worker, err = wait(a); err != nil {
 				return err
 			}
-			p.net.part(true)
-			return p.unacked(a, 3)
+			p.net.partition(true)
+			return p.sendUnacked(a, 3)
 		}},
 		{"the other one promoted", func() error {
 			return b.promote(admin.PromoteRequest{AllowDataLoss: true, Sync: &none})
 		}},
 		{"writes of the new epoch", func() error { return p.write(b, 6) }},
 		{"being fenced, divergence cut (R9, R15)", func() error {
-			p.net.part(false)
-			if err := p.settled("b"); err != nil {
+			p.net.partition(false)
+			if err := p.waitSettled("b"); err != nil {
 				return err
 			}
-			if err := worker.closed(); err != nil {
+			if err := worker.checkClosed(); err != nil {
 				return err
 			}
-			if x, err := cutAway(a.fs); err != nil || !x.Served || !x.Spread {
+			if x, err := divergedCoverage(a.fs); err != nil || !x.Served || !x.Unpacked {
 				return fmt.Errorf("set aside are no job that a worker got, or no collection that became rows: %+v, %w", x, err)
 			}
 			return nil
 		}},
 		{"switchover", func() error {
-			return p.try("switchover to a", func() error { return b.post(admin.PathSwitchover, admin.SwitchoverRequest{To: "a"}) })
+			return p.retry("switchover to a", func() error { return b.post(admin.PathSwitchover, admin.SwitchoverRequest{To: "a"}) })
 		}},
-		{"settling again", func() error { return p.settled("a") }},
+		{"settling again", func() error { return p.waitSettled("a") }},
 		{"replicated writes again", func() error {
-			return errors.Join(p.write(a, 8), p.try("a job", func() error { return enqueue(a, p.model) }))
+			return errors.Join(p.write(a, 8), p.retry("a job", func() error { return enqueue(a, p.model) }))
 		}},
 		{"clean stop", a.stop},
 		{"the other one promoted again", func() error {
@@ -141,7 +141,7 @@ func (p *pair) life() error {
 		}},
 		{"log trimmed beyond the absent one", func() error {
 			end := b.status().Durable
-			return p.try("trim", func() error {
+			return p.retry("trim", func() error {
 				if err := p.write(b, 6); err != nil {
 					return err
 				}
@@ -155,13 +155,13 @@ func (p *pair) life() error {
 			if err := a.start(); err != nil {
 				return err
 			}
-			return p.settled("b")
+			return p.waitSettled("b")
 		}},
-		{"follows again", func() error { return errors.Join(p.write(b, 4), p.settled("b")) }},
+		{"follows again", func() error { return errors.Join(p.write(b, 4), p.waitSettled("b")) }},
 		{"promotion of the seeded one", func() error {
-			return p.try("switchover to a", func() error { return b.post(admin.PathSwitchover, admin.SwitchoverRequest{To: "a"}) })
+			return p.retry("switchover to a", func() error { return b.post(admin.PathSwitchover, admin.SwitchoverRequest{To: "a"}) })
 		}},
-		{"last writes", func() error { return errors.Join(p.settled("a"), p.write(a, 4)) }},
+		{"last writes", func() error { return errors.Join(p.waitSettled("a"), p.write(a, 4)) }},
 		{"last stop", func() error { return errors.Join(a.stop(), b.stop()) }},
 	}
 	for _, s := range steps {
@@ -178,7 +178,7 @@ func (p *pair) life() error {
 // reconnects and sends a new value; the outcome of its previous write is unknown.
 func (p *pair) write(h *host, n int) error {
 	for i := range n {
-		err := p.try("write to "+h.name, func() error {
+		err := p.retry("write to "+h.name, func() error {
 			err := put(h, p.model, keyName((len(p.model.sent[keyName(0)])*5+i*7)%keys))
 			if err != nil {
 				err = errors.Join(err, h.reconnect())
@@ -194,7 +194,7 @@ func (p *pair) write(h *host, n int) error {
 
 // sendUnacked sends writes that no standby can ack, without waiting for replies, and then replaces
 // the client.
-func (p *pair) unacked(h *host, n int) error {
+func (p *pair) sendUnacked(h *host, n int) error {
 	end := h.status().End
 	b := strings.Builder{}
 	b.WriteString(encode([]string{"RPUSH", jobs, strconv.Itoa(p.model.next(jobs))}))
@@ -240,7 +240,7 @@ func (x *tallies) add(what, way string) {
 func TestPair(t *testing.T) {
 	clock := &faultfs.Clock{}
 	p := newPair(newModel(clock.Now), map[string]*faultfs.Disk{"a": faultfs.NewDiskOn(clock), "b": faultfs.NewDiskOn(clock)})
-	if err := p.life(); err != nil {
+	if err := p.runWorkload(); err != nil {
 		t.Fatal(err)
 	}
 	needed := tallies{}
@@ -248,10 +248,10 @@ func TestPair(t *testing.T) {
 	for _, m := range p.marks {
 		t.Logf("from operation %5d: %s", m.at, m.what)
 	}
-	run(t, cases(a, clock.Now()), budget(t, 16), func(c crash) error {
+	run(t, cases(a, clock.Now()), budget(t, 16), func(c crashCase) error {
 		other := c.policy
-		if c.again != 0 {
-			other = faultfs.Random(c.again).InOrder(pebbles)
+		if c.secondCrashSeed != 0 {
+			other = faultfs.Random(c.secondCrashSeed).InOrder(isPebbleDir)
 		}
 		images := func() map[string]*faultfs.Disk {
 			clock := &faultfs.Clock{}
@@ -260,20 +260,20 @@ func TestPair(t *testing.T) {
 		all := images()
 		first := both[c.at%2]
 		what := p.at(c.at)
-		way, err := p.recovered(c.at, first, all)
+		way, err := p.checkRecovery(c.at, first, all)
 		needed.add(what, way)
 		if err != nil {
-			return fmt.Errorf("while %s, %s promoted first: %w%s", what, first, err, keep(images()["a"]))
+			return fmt.Errorf("while %s, %s promoted first: %w%s", what, first, err, saveImage(images()["a"]))
 		}
-		if c.again == 0 {
+		if c.secondCrashSeed == 0 {
 			return nil
 		}
 		again, now := map[string]*faultfs.Disk{}, &faultfs.Clock{}
-		second := int(c.again % uint64(all["a"].Clock().Now()+1))
+		second := int(c.secondCrashSeed % uint64(all["a"].Clock().Now()+1))
 		for name, d := range all {
-			again[name] = d.CrashOn(now, second, faultfs.Random(c.again).InOrder(pebbles))
+			again[name] = d.CrashOn(now, second, faultfs.Random(c.secondCrashSeed).InOrder(isPebbleDir))
 		}
-		way, err = p.recovered(c.at, both[c.again%4/2], again)
+		way, err = p.checkRecovery(c.at, both[c.secondCrashSeed%4/2], again)
 		needed.add("recovery after "+what, way)
 		if err != nil {
 			return fmt.Errorf("while %s, second crash, at %d of the recovery: %w", what, second, err)

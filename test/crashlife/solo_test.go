@@ -41,7 +41,7 @@ func (s *solo) write(n, from int) {
 	}
 	s.must(enqueue(s.host, s.model))
 	s.must(enqueue(s.host, s.model))
-	_, err := work(s.host.client)
+	_, err := takeJob(s.host.client)
 	s.must(err)
 }
 
@@ -66,7 +66,7 @@ func enqueue(h *host, m *model) error {
 }
 
 // writePipelined writes several keys in one pipeline, so that they share frames.
-func (s *solo) several(from, n int) {
+func (s *solo) writePipelined(from, n int) {
 	s.Helper()
 	var b strings.Builder
 	versions := make([]int, n)
@@ -88,7 +88,7 @@ func (s *solo) several(from, n int) {
 func (s *solo) start() {
 	s.Helper()
 	s.must(s.host.start())
-	s.must(s.host.active())
+	s.must(s.host.waitActive())
 	s.model.epoch("a", s.host.status().Epoch)
 }
 
@@ -100,21 +100,21 @@ func newSolo(t *testing.T) *solo {
 
 func record(t *testing.T) *solo {
 	s := newSolo(t)
-	s.live()
+	s.runWorkload()
 	return s
 }
 
 // runWorkload covers first boot, writes, rotation, flush, trim, clean stop, restart, demotion,
 // promotion and another clean stop.
-func (s *solo) live() {
+func (s *solo) runWorkload() {
 	s.start()
 	s.write(20, 0)
 	s.must(until(func() error {
-		s.several(3, 16)
-		if what := missing(s.disk.Trace()); what != "" {
+		s.writePipelined(3, 16)
+		if what := missingCoverage(s.disk.Trace()); what != "" {
 			return fmt.Errorf("no %s", what)
 		}
-		if len(logged(s.disk).Swept) == 0 {
+		if len(readCoverage(s.disk).Swept) == 0 {
 			return errors.New("no sweep")
 		}
 		return nil
@@ -124,14 +124,14 @@ func (s *solo) live() {
 	s.write(6, 3)
 	s.must(s.host.post(admin.PathDemote, admin.DemoteRequest{Reason: "test"}))
 	s.must(s.host.promote(admin.PromoteRequest{Reason: "test"}))
-	s.must(s.host.active())
+	s.must(s.host.waitActive())
 	s.model.epoch("a", s.host.status().Epoch)
 	s.write(6, 5)
 	s.must(s.host.stop())
 }
 
 // missingCoverage names an operation that the workload must still trigger before its first stop.
-func missing(ops []faultfs.Op) string {
+func missingCoverage(ops []faultfs.Op) string {
 	for what, match := range map[string]func(faultfs.Op) bool{
 		"rotation": func(o faultfs.Op) bool { return strings.HasSuffix(o.To, "3.seg") },
 		"trim":     func(o faultfs.Op) bool { return strings.HasSuffix(o.To, ".spare") },
@@ -149,29 +149,29 @@ func missing(ops []faultfs.Op) string {
 
 // checkRecovery starts a node on the image of a crash at operation n and checks everything promised
 // by then. The node must reacquire the token automatically, without allowing data loss.
-func (s *solo) recovered(n int, disk *faultfs.Disk) error { return s.recoveredOn(n, disk) }
+func (s *solo) checkRecovery(n int, disk *faultfs.Disk) error { return s.checkRecoveryOn(n, disk) }
 
-func (s *solo) recoveredOn(n int, fs vfs.FS) error {
+func (s *solo) checkRecoveryOn(n int, fs vfs.FS) error {
 	h := &host{name: "a", fs: fs}
 	if err := h.open(); err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
 	if got, want := h.status().Epoch, s.model.promised("a", n); got < want {
-		return errors.Join(&lieError{fmt.Errorf("epoch %d, %d was promised (R3)", got, want)}, h.node.Close())
+		return errors.Join(&wrongDataError{fmt.Errorf("epoch %d, %d was promised (R3)", got, want)}, h.node.Close())
 	}
 	if err := h.run(); err != nil {
 		return errors.Join(err, h.stop())
 	}
 	err := func() error {
-		if err := h.active(); err != nil {
+		if err := h.waitActive(); err != nil {
 			return err
 		}
-		found, err := h.all()
+		found, err := h.readAll()
 		if err != nil {
 			return err
 		}
 		if err := s.model.check(n, found); err != nil {
-			return &lieError{err}
+			return &wrongDataError{err}
 		}
 		return nil
 	}()
@@ -179,7 +179,7 @@ func (s *solo) recoveredOn(n int, fs vfs.FS) error {
 }
 
 // wrongDataError means that the node kept running with incorrect data.
-type lieError struct{ error }
+type wrongDataError struct{ error }
 
 // TestSolo cuts the power at each operation of a single node's workload (R1, R3, R8, R11).
 // Faults: P1, P2, D1, D2, D21, D22 (power cuts of a whole node)
@@ -188,26 +188,26 @@ func TestSolo(t *testing.T) {
 	ops := s.disk.Trace()
 	t.Logf("%d operations, %d bytes on disk", len(ops), s.disk.Used())
 	var unswept atomic.Int64
-	run(t, cases(s.disk, s.disk.Clock().Now()), budget(t, 10), func(c crash) error {
+	run(t, cases(s.disk, s.disk.Clock().Now()), budget(t, 10), func(c crashCase) error {
 		image := s.disk.Crash(c.at, c.policy)
-		if len(logged(image).unswept) > 0 {
+		if len(readCoverage(image).unswept) > 0 {
 			unswept.Add(1)
 		}
-		if err := s.recovered(c.at, image); err != nil {
-			return fmt.Errorf("%w%s", err, keep(s.disk.Crash(c.at, c.policy)))
+		if err := s.checkRecovery(c.at, image); err != nil {
+			return fmt.Errorf("%w%s", err, saveImage(s.disk.Crash(c.at, c.policy)))
 		}
 		if c.at%4 == 0 { // counts must match the rows, and no row may be orphaned
 			if err := verify(image); err != nil {
-				return fmt.Errorf("replctl verify: %w%s", err, keep(s.disk.Crash(c.at, c.policy)))
+				return fmt.Errorf("replctl verify: %w%s", err, saveImage(s.disk.Crash(c.at, c.policy)))
 			}
 		}
-		if c.again == 0 {
+		if c.secondCrashSeed == 0 {
 			return nil
 		}
 		// The power fails again while the node recovers, or soon after (P2).
-		second := int(c.again % uint64(image.Clock().Now()+1))
-		if err := s.recovered(c.at, image.Crash(second, faultfs.Random(c.again).InOrder(pebbles))); err != nil {
-			return fmt.Errorf("second crash, at %d of the recovery: %w%s", second, err, keep(image.Crash(second, faultfs.Random(c.again).InOrder(pebbles))))
+		second := int(c.secondCrashSeed % uint64(image.Clock().Now()+1))
+		if err := s.checkRecovery(c.at, image.Crash(second, faultfs.Random(c.secondCrashSeed).InOrder(isPebbleDir))); err != nil {
+			return fmt.Errorf("second crash, at %d of the recovery: %w%s", second, err, saveImage(image.Crash(second, faultfs.Random(c.secondCrashSeed).InOrder(isPebbleDir))))
 		}
 		return nil
 	})

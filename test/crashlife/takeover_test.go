@@ -16,10 +16,10 @@ import (
 // checkRecovery starts both nodes on the images of a crash before operation n and promotes the
 // first eligible one without allowing data loss. The other must follow it, and everything acked or
 // promised must be present.
-func (p *pair) recovered(n int, first string, disks map[string]*faultfs.Disk) (way string, err error) {
+func (p *pair) checkRecovery(n int, first string, disks map[string]*faultfs.Disk) (way string, err error) {
 	q := newPair(p.model, disks)
 	err = q.recover(p, n, first)
-	return q.way, err
+	return q.override, err
 }
 
 func (q *pair) recover(p *pair, n int, first string) (err error) {
@@ -53,12 +53,12 @@ func (q *pair) recover(p *pair, n int, first string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := q.settled(active); err != nil {
+	if err := q.waitSettled(active); err != nil {
 		return err
 	}
 	var copies [][]string
 	for _, name := range both {
-		found, err := q.hosts[name].all()
+		found, err := q.hosts[name].readAll()
 		if err == nil {
 			err = p.model.check(n, found)
 		}
@@ -106,11 +106,11 @@ func (p *pair) takeOver(first string) (active string, err error) {
 		switch {
 		case refused < 20:
 		case strings.Contains(failed.Error(), "use --bootstrap to start with no data"):
-			req.Bootstrap, p.way = true, "--bootstrap"
+			req.Bootstrap, p.override = true, "--bootstrap"
 		case len(voters) == 1:
-			req.AllowDataLoss, p.way, order = true, "--allow-data-loss", voters
+			req.AllowDataLoss, p.override, order = true, "--allow-data-loss", voters
 		case len(full) == 1:
-			req.AllowDataLoss, p.way, order = true, "--allow-data-loss", full
+			req.AllowDataLoss, p.override, order = true, "--allow-data-loss", full
 		}
 		return failed
 	})

@@ -16,10 +16,10 @@ import (
 )
 
 // diskFault is a fault injected under a running node.
-type trouble struct {
-	name string
-	rule faultfs.Rule
-	lies bool // the disk falsely reports success, so the node may refuse to restart
+type diskFault struct {
+	name   string
+	rule   faultfs.Rule
+	silent bool // the disk falsely reports success, so the node may refuse to restart
 }
 
 func onWrite(pattern string, f faultfs.Fault) faultfs.Rule {
@@ -30,7 +30,7 @@ func onSync(pattern string, f faultfs.Fault) faultfs.Rule {
 	return faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: pattern, Times: 1, Fault: f}
 }
 
-var troubles = []trouble{
+var troubles = []diskFault{
 	{"log write is short and says nothing (D3)", onWrite("wal/*.seg", faultfs.Short(100, nil)), false},
 	{"log write is short with an error (D3)", onWrite("wal/*.seg", faultfs.Short(100, syscall.EINTR)), false},
 	{"log sync fails and drops the pages (D4)", onSync("wal/*.seg", faultfs.DropPages(syscall.EIO)), false},
@@ -51,7 +51,7 @@ var troubles = []trouble{
 // TestDiskFaults injects each kind of fault once during writes. The node must continue, or exit in
 // time with the reason. After a restart it must have all acked writes or, if the fault was silent,
 // refuse to start and name the damage. It must never return wrong data (N1 to N5, R10, R12).
-func TestTrouble(t *testing.T) {
+func TestDiskFaults(t *testing.T) {
 	for _, x := range troubles {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
@@ -63,7 +63,7 @@ func TestTrouble(t *testing.T) {
 			rule := faults.Add(x.rule)
 			for i := 0; i < 400 && (rule.Hits() == 0 || i%25 != 0); i++ {
 				if err := put(s.host, s.model, keyName(i%keys)); err != nil {
-					s.ends()
+					s.expectExit()
 					break
 				}
 			}
@@ -74,32 +74,32 @@ func TestTrouble(t *testing.T) {
 			now := s.disk.Clock().Now()
 			cut := s.disk.Crash(now, faultfs.Nothing())
 			stopped := s.host.stop()
-			s.again("after the end of the process", x, now, s.disk.Crash(s.disk.Clock().Now(), faultfs.Everything()))
-			s.again("after a power cut", x, now, cut)
+			s.checkRestart("after the end of the process", x, now, s.disk.Crash(s.disk.Clock().Now(), faultfs.Everything()))
+			s.checkRestart("after a power cut", x, now, cut)
 			t.Logf("run ended with: %v", stopped)
 		})
 	}
 }
 
 // expectExit checks that the node exits by itself within its time limit (R12).
-func (s *solo) ends() {
+func (s *solo) expectExit() {
 	s.Helper()
 	select {
 	case <-s.host.ended:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		s.Error("the node goes on although it cannot write")
 	}
 }
 
 // checkRestart starts a node on the resulting disk image.
-func (s *solo) again(when string, x trouble, now int, disk *faultfs.Disk) {
+func (s *solo) checkRestart(when string, x diskFault, now int, disk *faultfs.Disk) {
 	s.Helper()
-	err := s.recovered(now, disk)
-	var lie *lieError
+	err := s.checkRecovery(now, disk)
+	var lie *wrongDataError
 	switch {
 	case err == nil:
-	case errors.As(err, &lie) || !x.lies:
-		s.Errorf("%s: %v%s", when, err, keep(disk))
+	case errors.As(err, &lie) || !x.silent:
+		s.Errorf("%s: %v%s", when, err, saveImage(disk))
 	case !strings.Contains(err.Error(), "damaged"):
 		s.Errorf("%s the refusal does not say what is damaged: %v", when, err)
 	default:
@@ -120,7 +120,7 @@ func TestDirSyncAtStart(t *testing.T) {
 		image := s.disk.Crash(now, faultfs.Everything())
 		faults := faultfs.New(image, 1)
 		rule := faults.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: "default/state", After: nth, Times: 1, Fault: faultfs.Fail(syscall.EIO)})
-		err := s.recoveredOn(now, faults)
+		err := s.checkRecoveryOn(now, faults)
 		if rule.Hits() == 0 {
 			if nth == 0 {
 				t.Error("the directory was never synced")
@@ -130,10 +130,10 @@ func TestDirSyncAtStart(t *testing.T) {
 		if err == nil || !errors.Is(err, syscall.EIO) {
 			t.Errorf("sync %d failed, and the node said: %v", nth, err)
 		}
-		if errors.Is(err, kv.ErrFailed) && !errors.Is(err, node.ErrStuck) {
+		if errors.Is(err, kv.ErrFailed) && !errors.Is(err, node.ErrShutdownIncomplete) {
 			t.Errorf("sync %d left Pebble open, and the node would be opened again: %v", nth, err)
 		}
-		if err := s.recovered(now, image.Crash(image.Clock().Now(), faultfs.Nothing())); err != nil {
+		if err := s.checkRecovery(now, image.Crash(image.Clock().Now(), faultfs.Nothing())); err != nil {
 			t.Errorf("after the failure of sync %d: %v", nth, err)
 		}
 	}
@@ -157,12 +157,12 @@ func TestFull(t *testing.T) {
 			if failed == nil {
 				t.Error("writes go on without room")
 			}
-			s.ends()
+			s.expectExit()
 			now := s.disk.Clock().Now()
 			s.disk.SetCapacity(0) // lets pending retries finish
 			t.Logf("write: %v; run: %v", failed, s.host.stop())
 			for _, p := range []faultfs.Policy{faultfs.Nothing(), faultfs.Everything()} {
-				if err := s.recovered(now, s.disk.Crash(now, p)); err != nil {
+				if err := s.checkRecovery(now, s.disk.Crash(now, p)); err != nil {
 					t.Errorf("%s: %v", p, err)
 				}
 			}
@@ -182,8 +182,8 @@ func TestStale(t *testing.T) {
 		for _, path := range []string{"wal/*.seg", "default/epoch", "*.sst", "MANIFEST-*"} {
 			faults := faultfs.New(s.disk.Copy(), 1)
 			faults.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpRead}, Path: path, After: nth, Times: 1, Fault: faultfs.Stale()})
-			err := s.recoveredOn(now, faults)
-			var lie *lieError
+			err := s.checkRecoveryOn(now, faults)
+			var lie *wrongDataError
 			if errors.As(err, &lie) {
 				t.Errorf("read %d of %s: %v", nth, path, err)
 			}
@@ -193,7 +193,7 @@ func TestStale(t *testing.T) {
 
 // TestSkippedSyncsAreDetected validates the harness: a node whose syncs do nothing must be found to
 // lose data.
-func TestPlanted(t *testing.T) {
+func TestSkippedSyncsAreDetected(t *testing.T) {
 	for _, pattern := range []string{"wal/*.seg", "wal", "default/epoch", "*.sst", "default", "data", "MANIFEST-*"} {
 		t.Run(strings.ReplaceAll(pattern, "/", " "), func(t *testing.T) {
 			t.Parallel()
@@ -201,10 +201,10 @@ func TestPlanted(t *testing.T) {
 			faults := faultfs.New(s.disk, 1)
 			faults.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: pattern, Fault: faultfs.Lost()})
 			s.host.fs = faults
-			s.live()
+			s.runWorkload()
 			var found error
 			for _, c := range cases(s.disk, s.disk.Clock().Now()) {
-				if found = s.recovered(c.at, s.disk.Crash(c.at, c.policy)); found != nil {
+				if found = s.checkRecovery(c.at, s.disk.Crash(c.at, c.policy)); found != nil {
 					t.Logf("%v: %v", c, found)
 					return
 				}

@@ -73,13 +73,13 @@ const (
 	takenJobs = "jobs:taken"
 )
 
-// work has a client wait for a job and take it.
-func work(c *client) ([]string, error) {
+// takeJob has a client wait for a job and take it.
+func takeJob(c *client) ([]string, error) {
 	return c.do("BLMOVE", jobs, takenJobs, "LEFT", "RIGHT", "0")
 }
 
-// all reads every key, and the jobs at the end.
-func (h *host) all() ([]string, error) {
+// readAll reads every key, and the jobs at the end.
+func (h *host) readAll() ([]string, error) {
 	var found, errs = []string{}, error(nil)
 	read := func(args ...string) []string {
 		texts, err := h.client.do(args...)
@@ -105,7 +105,7 @@ func (m *model) checkJobs(n int, found []string) error {
 	}
 	for _, sent := range m.sent[jobs] {
 		job := strconv.Itoa(sent.v)
-		acked := slices.ContainsFunc(m.acked[jobs], func(a moment) bool { return a.v == sent.v && a.at <= n })
+		acked := slices.ContainsFunc(m.acked[jobs], func(a timedValue) bool { return a.v == sent.v && a.at <= n })
 		if c := count[job]; c > 1 || c == 0 && acked || c > 0 && sent.at > n {
 			return fmt.Errorf("job %s is there %d times (acked %t)", job, c, acked)
 		}
@@ -118,16 +118,16 @@ func (m *model) checkJobs(n int, found []string) error {
 }
 
 // logCoverage tallies the effects of a log's records.
-type rare struct {
+type logCoverage struct {
 	history.Rare
 	unswept map[kv.ID]bool // collections whose rows are still there
 }
 
-func (x *rare) add(r wal.Record) {
+func (x *logCoverage) add(r wal.Record) {
 	one := history.RareIn(r)
-	x.Spread, x.Served = x.Spread || one.Spread, x.Served || one.Served
-	x.Left, x.Swept = append(x.Left, one.Left...), append(x.Swept, one.Swept...)
-	for _, id := range one.Left {
+	x.Unpacked, x.Served = x.Unpacked || one.Unpacked, x.Served || one.Served
+	x.Orphaned, x.Swept = append(x.Orphaned, one.Orphaned...), append(x.Swept, one.Swept...)
+	for _, id := range one.Orphaned {
 		if x.unswept == nil {
 			x.unswept = map[kv.ID]bool{}
 		}
@@ -139,8 +139,8 @@ func (x *rare) add(r wal.Record) {
 }
 
 // readCoverage tallies the readable part of the log on a disk.
-func logged(fs vfs.FS) *rare {
-	x := &rare{}
+func readCoverage(fs vfs.FS) *logCoverage {
+	x := &logCoverage{}
 	_, _ = wal.Verify(fs, "data/groups/default/wal", wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
 			x.add(r)

@@ -26,7 +26,7 @@ func wait(h *host) (*waiter, error) {
 	}
 	w := &waiter{answer: make(chan error, 1)}
 	go func() {
-		_, err := work(newClient(conn))
+		_, err := takeJob(newClient(conn))
 		w.answer <- err
 	}()
 	return w, nil
@@ -34,7 +34,7 @@ func wait(h *host) (*waiter, error) {
 
 // checkClosed checks that the waiter got neither a job nor an error reply. An error reply
 // permanently stops the workers of some job queues.
-func (w *waiter) closed() error {
+func (w *waiter) checkClosed() error {
 	if err := <-w.answer; !errors.Is(err, io.EOF) {
 		return fmt.Errorf("a client that waited for a job was told %v, not just left", err)
 	}
@@ -42,8 +42,8 @@ func (w *waiter) closed() error {
 }
 
 // divergedCoverage tallies the records that a node has quarantined.
-func cutAway(fs vfs.FS) (*rare, error) {
-	x := &rare{}
+func divergedCoverage(fs vfs.FS) (*logCoverage, error) {
+	x := &logCoverage{}
 	const dir = "data/groups/default/diverged"
 	all, err := wal.ListDiverged(fs, dir)
 	for _, d := range all {

@@ -81,7 +81,7 @@ func TestWrite(t *testing.T) {
 
 // TestWriteCollections generates the golden directory for collections.
 func TestWriteCollections(t *testing.T) {
-	makes, _ := typed()
+	makes, _ := collectionCommands()
 	writeNode(t, collections, makes)
 }
 

@@ -101,7 +101,7 @@ const collections = "1.1/collections"
 
 // collectionCommands returns the commands that create the values, and queries with their expected
 // replies.
-func typed() (makes []string, answers map[string]string) {
+func collectionCommands() (makes []string, answers map[string]string) {
 	makes = []string{"HSET small f v", "RPUSH queue a b c", "SADD tags x y", "ZADD board 1 ann 2 bob", "SET text t", "SETBIT bits 9 1", "PFADD sketch a b c",
 		"XADD events 1-1 f v", "XGROUP CREATE events g 0", "XREADGROUP GROUP g ann STREAMS events >", "EVAL return(1) 0", "HSET swept f v", "DEL swept"}
 	answers = map[string]string{"HGET small f": "v", "LINDEX queue 1": "b", "SISMEMBER tags y": ":1", "ZSCORE board bob": "2", "GET text": "t", "GETBIT bits 9": ":1", "PFCOUNT sketch": ":3",
@@ -124,13 +124,13 @@ func sha1Of(s string) string {
 // TestCollections checks that a node opens collections, streams and scripts written by 1.1, both
 // from the state and from the log alone.
 func TestCollections(t *testing.T) {
-	_, answers := typed()
-	startsOn(t, collections, answers)
+	_, answers := collectionCommands()
+	checkStartsOn(t, collections, answers)
 }
 
 // checkStartsOn starts a node on a copy of a golden directory, with and without its state, and
 // checks the replies.
-func startsOn(t *testing.T, golden string, answers map[string]string) {
+func checkStartsOn(t *testing.T, golden string, answers map[string]string) {
 	t.Helper()
 	for name, lose := range map[string]string{"state": "", "log": "groups/default/state"} {
 		t.Run(name, func(t *testing.T) {
@@ -160,8 +160,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// copied returns a copy of a golden directory, and what it holds.
-func copied(t *testing.T, name string) (dir string, want expected) {
+// copyGolden returns a copy of a golden directory, and what it holds.
+func copyGolden(t *testing.T, name string) (dir string, want expected) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(version, "expected.json"))
 	must(t, err)
@@ -173,7 +173,7 @@ func copied(t *testing.T, name string) (dir string, want expected) {
 
 // TestNode checks that a node opens the data of 1.0, finds all of it and keeps working.
 func TestNode(t *testing.T) {
-	dir, want := copied(t, "node")
+	dir, want := copyGolden(t, "node")
 	group := filepath.Join(dir, "groups", "default")
 	rep, err := kv.VerifyDir(t.Context(), vfs.Default, filepath.Join(group, "state"), nil)
 	if err != nil || rep.Digest.Hash != want.Digest || rep.Position != want.State || rep.Keys != want.Keys {
@@ -196,7 +196,7 @@ func TestNode(t *testing.T) {
 }
 
 func TestSnapshot(t *testing.T) {
-	dir, want := copied(t, "snapshot")
+	dir, want := copyGolden(t, "snapshot")
 	m, err := snapshot.ReadManifest(vfs.Default, dir)
 	must(t, err)
 	must(t, snapshot.Check(vfs.Default, dir, m))
@@ -207,7 +207,7 @@ func TestSnapshot(t *testing.T) {
 }
 
 func TestArchive(t *testing.T) {
-	dir, want := copied(t, "archive")
+	dir, want := copyGolden(t, "archive")
 	ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + dir, Cluster: "golden"})
 	must(t, err)
 	rep, err := ar.Check(t.Context(), true, nil)
@@ -228,7 +228,7 @@ func patch(t *testing.T, path string, change func([]byte) []byte) {
 	must(t, os.WriteFile(path, change(b), 0o600))
 }
 
-func only(t *testing.T, pattern string) string {
+func onlyMatch(t *testing.T, pattern string) string {
 	t.Helper()
 	found, err := filepath.Glob(pattern)
 	if err != nil || len(found) == 0 {
@@ -255,23 +255,23 @@ func TestNewerIsRefused(t *testing.T) {
 		says       string
 	}{
 		{"segment", "node", func(t *testing.T, dir string) {
-			patch(t, only(t, dir+"/groups/default/wal/*1.seg"), func(b []byte) []byte {
+			patch(t, onlyMatch(t, dir+"/groups/default/wal/*1.seg"), func(b []byte) []byte {
 				b[4]++
 				le64(b[248:], xxhash.Sum64(b[:248]))
 				return b
 			})
 		}, open, wal.ErrVersion, "segment version 2"},
 		{"epoch", "node", func(t *testing.T, dir string) {
-			patch(t, dir+"/groups/default/epoch", func(b []byte) []byte { return newerBoxes(t, b, "RPE1") })
+			patch(t, dir+"/groups/default/epoch", func(b []byte) []byte { return bumpEnvelopeVersions(t, b, "RPE1") })
 		}, open, failover.ErrVersion, "RPE2"},
 		{"one epoch slot", "node", func(t *testing.T, dir string) { // falling back to the older slot could forget a promise
 			patch(t, dir+"/groups/default/epoch", func(b []byte) []byte {
 				half := len(b) / 2
-				return append(newerBoxes(t, b[:half], "RPE1"), b[half:]...)
+				return append(bumpEnvelopeVersions(t, b[:half], "RPE1"), b[half:]...)
 			})
 		}, open, failover.ErrVersion, "RPE2"},
 		{"token", "node", func(t *testing.T, dir string) {
-			patch(t, only(t, dir+"/groups/default/token/*.token"), func(b []byte) []byte { return newerBoxes(t, b, "RPT1") })
+			patch(t, onlyMatch(t, dir+"/groups/default/token/*.token"), func(b []byte) []byte { return bumpEnvelopeVersions(t, b, "RPT1") })
 		}, open, failover.ErrVersion, "RPT2"},
 		{"identity", "node", func(t *testing.T, dir string) {
 			patch(t, dir+"/identity", func(b []byte) []byte {
@@ -285,7 +285,7 @@ func TestNewerIsRefused(t *testing.T) {
 			})
 		}, open, nil, "format 2 is not supported; this version supports format 1"},
 		{"state", "node", func(t *testing.T, dir string) {
-			from := only(t, dir+"/groups/default/state/marker.format-version.*")
+			from := onlyMatch(t, dir+"/groups/default/state/marker.format-version.*")
 			must(t, os.Rename(from, from[:len(from)-3]+"999"))
 		}, open, nil, "version"},
 		{"snapshot", "snapshot", func(t *testing.T, dir string) {
@@ -314,7 +314,7 @@ func TestNewerIsRefused(t *testing.T) {
 			return err
 		}, archive.ErrVersion, "2"},
 		{"backup", "archive", func(t *testing.T, dir string) {
-			patch(t, only(t, dir+"/golden/default/backups/*.json"), func(b []byte) []byte {
+			patch(t, onlyMatch(t, dir+"/golden/default/backups/*.json"), func(b []byte) []byte {
 				_, body, _ := bytes.Cut(b, []byte("\n"))
 				body = bytes.Replace(body, []byte(`"format":1`), []byte(`"format":2`), 1)
 				sum := sha256.Sum256(body)
@@ -330,7 +330,7 @@ func TestNewerIsRefused(t *testing.T) {
 		}, archive.ErrVersion, "backup has format 2, this version supports 1"},
 	} {
 		t.Run(x.what, func(t *testing.T) {
-			dir, _ := copied(t, x.name)
+			dir, _ := copyGolden(t, x.name)
 			x.change(t, dir)
 			err := x.open(dir)
 			if err == nil || (x.want != nil && !errors.Is(err, x.want)) || !strings.Contains(err.Error(), x.says) {
@@ -342,7 +342,7 @@ func TestNewerIsRefused(t *testing.T) {
 
 // bumpEnvelopeVersions raises the version and updates the hash of every envelope in b with the
 // given magic. See failover/doc.go for the layout.
-func newerBoxes(t *testing.T, b []byte, magic string) []byte {
+func bumpEnvelopeVersions(t *testing.T, b []byte, magic string) []byte {
 	t.Helper()
 	b = bytes.Clone(b)
 	found := 0
@@ -375,8 +375,8 @@ func le64(b []byte, v uint64) {
 
 // TestEpochSlots opens the epoch file directly with the package that owns it.
 func TestEpochSlots(t *testing.T) {
-	dir, want := copied(t, "node")
-	slots, rec, err := failover.OpenSlots(failover.SlotsOptions{Dir: filepath.Join(dir, "groups", "default")})
+	dir, want := copyGolden(t, "node")
+	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{Dir: filepath.Join(dir, "groups", "default")})
 	if err != nil || len(rec.Bad) > 0 || slots.State().Epoch() != want.Epoch {
 		t.Fatalf("%+v, %+v, %v; want epoch %d", slots, rec, err, want.Epoch)
 	}
@@ -386,7 +386,7 @@ func TestEpochSlots(t *testing.T) {
 // The next tests do the same for the token, the identity and a receipt. The Raft journals are
 // tested in their own package.
 func TestToken(t *testing.T) {
-	dir, want := copied(t, "node")
+	dir, want := copyGolden(t, "node")
 	store, err := failover.OpenFileStore(failover.FileStoreOptions{Dir: filepath.Join(dir, "groups", "default", "token")})
 	must(t, err)
 	rec, err := store.Load(t.Context())
@@ -397,7 +397,7 @@ func TestToken(t *testing.T) {
 }
 
 func TestIdentity(t *testing.T) {
-	dir, _ := copied(t, "node")
+	dir, _ := copyGolden(t, "node")
 	said, err := datadir.CheckIdentity(vfs.Default, dir)
 	if err != nil || !strings.Contains(said, "node a of cluster golden") {
 		t.Fatalf("%q, %v", said, err)
@@ -405,7 +405,7 @@ func TestIdentity(t *testing.T) {
 }
 
 func TestReceipt(t *testing.T) {
-	_, want := copied(t, "node")
+	_, want := copyGolden(t, "node")
 	text := want.Log.String()
 	if p, err := wal.ParsePosition(text); err != nil || p != want.Log {
 		t.Fatalf("%s: %v, %v", text, p, err)

@@ -19,44 +19,44 @@ import (
 
 // Host is one machine.
 type Host struct {
-	Name  string
-	IP    string
-	Spare string // its address on the second network
-	net   *Net
-	port  int
-	space string
+	Name      string
+	IP        string
+	SecondIP  string // its address on the second network
+	net       *Net
+	port      int
+	namespace string
 }
 
 // Net is a set of connected machines.
 type Net struct {
-	t     testing.TB
-	hosts map[string]*Host
-	wire  string // the namespace of the switch
+	t        testing.TB
+	hosts    map[string]*Host
+	switchNS string // the namespace of the switch
 }
 
 // New makes machines with these names. It skips the test where that is not possible.
 func New(t testing.TB, names ...string) *Net {
 	t.Helper()
 	testenv.Program(t, "ip")
-	n := &Net{t: t, hosts: map[string]*Host{}, wire: fmt.Sprintf("repld%d", os.Getpid())}
-	if out, err := exec.Command("ip", "netns", "add", n.wire).CombinedOutput(); err != nil {
+	n := &Net{t: t, hosts: map[string]*Host{}, switchNS: fmt.Sprintf("repld%d", os.Getpid())}
+	if out, err := exec.Command("ip", "netns", "add", n.switchNS).CombinedOutput(); err != nil {
 		testenv.Missing(t, "root", "create a network namespace: %v: %s", err, out)
 	}
-	t.Cleanup(func() { n.ip("netns delete " + n.wire) })
+	t.Cleanup(func() { n.ip("netns delete " + n.switchNS) })
 	for network := range 2 {
-		n.ip(fmt.Sprintf("-n %s link add switch%d up type bridge", n.wire, network))
+		n.ip(fmt.Sprintf("-n %s link add switch%d up type bridge", n.switchNS, network))
 	}
 	for i, name := range names {
-		h := &Host{Name: name, IP: fmt.Sprintf("10.77.0.%d", i+1), Spare: fmt.Sprintf("10.77.1.%d", i+1), net: n, port: i, space: n.wire + name}
+		h := &Host{Name: name, IP: fmt.Sprintf("10.77.0.%d", i+1), SecondIP: fmt.Sprintf("10.77.1.%d", i+1), net: n, port: i, namespace: n.switchNS + name}
 		n.hosts[name] = h
-		n.ip("netns add " + h.space)
-		t.Cleanup(func() { n.ip("netns delete " + h.space) })
-		for network, ip := range []string{h.IP, h.Spare} {
-			n.ip(fmt.Sprintf("-n %s link add eth%d up type veth peer name port%[2]d-%d netns %s", h.space, network, i, n.wire))
-			n.ip(fmt.Sprintf("-n %s addr add %s/24 dev eth%d", h.space, ip, network))
+		n.ip("netns add " + h.namespace)
+		t.Cleanup(func() { n.ip("netns delete " + h.namespace) })
+		for network, ip := range []string{h.IP, h.SecondIP} {
+			n.ip(fmt.Sprintf("-n %s link add eth%d up type veth peer name port%[2]d-%d netns %s", h.namespace, network, i, n.switchNS))
+			n.ip(fmt.Sprintf("-n %s addr add %s/24 dev eth%d", h.namespace, ip, network))
 			h.Plug(network)
 		}
-		n.ip("-n " + h.space + " link set lo up")
+		n.ip("-n " + h.namespace + " link set lo up")
 	}
 	return n
 }
@@ -73,18 +73,18 @@ func (n *Net) Host(name string) *Host { return n.hosts[name] }
 
 // Plug connects the machine with network 0 or 1.
 func (h *Host) Plug(network int) {
-	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d master switch%[2]d up", h.net.wire, network, h.port))
+	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d master switch%[2]d up", h.net.switchNS, network, h.port))
 }
 
 // Unplug makes a network silently drop all traffic to and from the machine.
 func (h *Host) Unplug(network int) {
-	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d nomaster", h.net.wire, network, h.port))
+	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d nomaster", h.net.switchNS, network, h.port))
 }
 
 // Command returns a command that runs on the machine. No wrapper process remains, so signals reach
 // the program itself.
 func (h *Host) Command(name string, args ...string) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.space, name}, args...)...)
+	return exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.namespace, name}, args...)...)
 }
 
 // Do calls f in the machine's network namespace. This applies only to sockets that f's own
@@ -97,7 +97,7 @@ func (h *Host) Do(f func() error) error {
 		return err
 	}
 	defer ours.Close()
-	theirs, err := netns.GetFromName(h.space)
+	theirs, err := netns.GetFromName(h.namespace)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 
 // TestArchitectureReferences checks that the functions in the write and promotion walkthroughs of
 // docs/architecture.md exist in the named files.
-func TestWaysAreThere(t *testing.T) {
+func TestArchitectureReferences(t *testing.T) {
 	text, err := os.ReadFile(root + "/docs/architecture.md")
 	if err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ const root = "../.."
 // layers maps each layer of the repository to the layers that it may import. A package belongs to
 // the layer with the longest matching path prefix. Within a layer, Go's ban on import cycles is the
 // only rule.
-var rooms = map[string][]string{
+var layers = map[string][]string{
 	"internal/base":       {},
 	"client":              {},
 	"wal":                 {"internal/base"},
@@ -40,11 +40,11 @@ var rooms = map[string][]string{
 }
 
 // nonProduct lists the layers that the product must not import.
-var outside = []string{"test", "tools"}
+var nonProduct = []string{"test", "tools"}
 
-func roomOf(pkg string) string {
+func layerOf(pkg string) string {
 	room := ""
-	for _, name := range append(slices.Collect(maps.Keys(rooms)), outside...) {
+	for _, name := range append(slices.Collect(maps.Keys(layers)), nonProduct...) {
 		if (pkg == name || strings.HasPrefix(pkg, name+"/")) && len(name) > len(room) {
 			room = name
 		}
@@ -55,11 +55,11 @@ func roomOf(pkg string) string {
 // TestImportDirection enforces the import rules in layers. Every package must belong to a layer.
 func TestImportDirection(t *testing.T) {
 	eachFile(t, func(path, pkg string, imports []string) {
-		room := roomOf(pkg)
+		room := layerOf(pkg)
 		if room == "" {
 			t.Errorf("%s: package %s is in no room: give it a place, or the house a room", path, pkg)
 		}
-		if slices.Contains(outside, room) || strings.HasSuffix(path, "_test.go") {
+		if slices.Contains(nonProduct, room) || strings.HasSuffix(path, "_test.go") {
 			return
 		}
 		for _, imp := range imports {
@@ -67,7 +67,7 @@ func TestImportDirection(t *testing.T) {
 			if inner == "test/testenv" && pkg == "internal/redis/server/difftest" {
 				continue // only tests import difftest
 			}
-			if to := roomOf(inner); ours && to != room && !slices.Contains(rooms[room], to) {
+			if to := layerOf(inner); ours && to != room && !slices.Contains(layers[room], to) {
 				t.Errorf("%s: package %s must not import %s", path, pkg, inner)
 			}
 			if inner == "internal/operate/config" && room != "cmd" {

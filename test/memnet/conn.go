@@ -18,7 +18,7 @@ var ErrReset = errors.New("connection reset")
 // maxBuffered limits the bytes in flight in one direction. It exceeds yamux's flow-control windows,
 // so only a long partition under load reaches it. The connection then breaks, like a TCP connection
 // whose data goes unacknowledged for too long.
-const wireBytes = 32 << 20
+const maxBuffered = 32 << 20
 
 // halfConn is one direction of a connection: an ordered queue of bytes in flight. During a
 // partition the bytes wait, as with TCP retransmission, until the link heals or one end gives up.
@@ -32,20 +32,20 @@ const wireBytes = 32 << 20
 //   - Bytes written at the same simulated instant arrive together, and a partition does not split
 //     them. yamux holds a stream's lock while it waits for the rest of a message, and lower layers
 //     write a large message in several chunks.
-type half struct {
-	mu      sync.Mutex
-	queue   []chunk
-	size    int
-	last    chunk     // send and arrival times of the newest chunk
-	taking  time.Time // send time of the chunk read last
-	held    bool      // the link is cut in this direction
-	closed  bool      // closed by the writer; EOF follows the queued bytes
-	broken  bool
-	rend    time.Time
-	wend    time.Time
-	arrived chan struct{} // wakes the reader; capacity 1
-	alarm   *time.Timer   // owned by the reader
-	late    Delay
+type halfConn struct {
+	mu            sync.Mutex
+	queue         []chunk
+	size          int
+	last          chunk     // send and arrival times of the newest chunk
+	lastReadSent  time.Time // send time of the chunk read last
+	held          bool      // the link is cut in this direction
+	closed        bool      // closed by the writer; EOF follows the queued bytes
+	broken        bool
+	readDeadline  time.Time
+	writeDeadline time.Time
+	arrived       chan struct{} // wakes the reader; capacity 1
+	timer         *time.Timer   // owned by the reader
+	delay         Delay
 }
 
 // chunk is what one write sent.
@@ -54,11 +54,11 @@ type chunk struct {
 	b        []byte
 }
 
-func newHalf(late Delay) *half {
-	return &half{late: late, arrived: make(chan struct{}, 1)}
+func newHalfConn(late Delay) *halfConn {
+	return &halfConn{delay: late, arrived: make(chan struct{}, 1)}
 }
 
-func poke(c chan struct{}) {
+func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -66,15 +66,15 @@ func poke(c chan struct{}) {
 }
 
 // change calls fn under the lock and wakes the reader.
-func (h *half) change(fn func()) {
+func (h *halfConn) change(fn func()) {
 	h.mu.Lock()
 	fn()
 	h.mu.Unlock()
-	poke(h.arrived)
+	notify(h.arrived)
 }
 
-func (h *half) write(b []byte) (int, error) {
-	late := h.late(len(b)) // may take a lock that is ordered before h.mu
+func (h *halfConn) write(b []byte) (int, error) {
+	late := h.delay(len(b)) // may take a lock that is ordered before h.mu
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()
@@ -83,11 +83,11 @@ func (h *half) write(b []byte) (int, error) {
 		return 0, ErrReset
 	case h.closed:
 		return 0, io.ErrClosedPipe
-	case !h.wend.IsZero() && !now.Before(h.wend):
+	case !h.writeDeadline.IsZero() && !now.Before(h.writeDeadline):
 		return 0, os.ErrDeadlineExceeded
-	case h.size+len(b) > wireBytes:
+	case h.size+len(b) > maxBuffered:
 		h.broken = true
-		poke(h.arrived)
+		notify(h.arrived)
 		return 0, ErrReset
 	}
 	at := now.Add(late)
@@ -97,21 +97,21 @@ func (h *half) write(b []byte) (int, error) {
 	h.last = chunk{sent: now, at: at}
 	h.queue = append(h.queue, chunk{now, at, bytes.Clone(b)})
 	h.size += len(b)
-	poke(h.arrived)
+	notify(h.arrived)
 	return len(b), nil
 }
 
 // ready reports whether the oldest chunk can be read. Chunks sent at the same instant as the last
 // one read stay readable during a partition.
-func (h *half) ready(now time.Time) bool {
-	return len(h.queue) > 0 && !now.Before(h.queue[0].at) && (!h.held || h.queue[0].sent.Equal(h.taking))
+func (h *halfConn) ready(now time.Time) bool {
+	return len(h.queue) > 0 && !now.Before(h.queue[0].at) && (!h.held || h.queue[0].sent.Equal(h.lastReadSent))
 }
 
 // take moves what is ready to b.
-func (h *half) take(b []byte, now time.Time) (n int) {
+func (h *halfConn) take(b []byte, now time.Time) (n int) {
 	for n < len(b) && h.ready(now) {
 		c := &h.queue[0]
-		h.taking = c.sent
+		h.lastReadSent = c.sent
 		k := copy(b[n:], c.b)
 		n += k
 		if c.b = c.b[k:]; len(c.b) == 0 {
@@ -123,10 +123,10 @@ func (h *half) take(b []byte, now time.Time) (n int) {
 	return n
 }
 
-func (h *half) read(b []byte) (int, error) {
+func (h *halfConn) read(b []byte) (int, error) {
 	for {
 		h.mu.Lock()
-		now, until := time.Now(), h.rend
+		now, until := time.Now(), h.readDeadline
 		n, err := 0, error(nil)
 		switch {
 		case h.broken:
@@ -150,20 +150,20 @@ func (h *half) read(b []byte) (int, error) {
 }
 
 // wait blocks until the reader is notified or until the given time, if it is not zero.
-func (h *half) wait(until time.Time) {
+func (h *halfConn) wait(until time.Time) {
 	if until.IsZero() {
 		<-h.arrived
 		return
 	}
-	if h.alarm == nil {
-		h.alarm = time.NewTimer(time.Until(until))
+	if h.timer == nil {
+		h.timer = time.NewTimer(time.Until(until))
 	} else {
-		h.alarm.Reset(time.Until(until))
+		h.timer.Reset(time.Until(until))
 	}
 	select {
 	case <-h.arrived:
-		h.alarm.Stop()
-	case <-h.alarm.C:
+		h.timer.Stop()
+	case <-h.timer.C:
 	}
 }
 
@@ -180,15 +180,15 @@ func (a Addr) String() string  { return a.Name }
 // Conn is one end of a connection.
 type Conn struct {
 	// OnBothClosed is called by Close if the other end is already closed. Set it before first use.
-	Over func()
+	OnBothClosed func()
 
-	in, out       *half
+	in, out       *halfConn
 	local, remote Addr
 }
 
 // Pipe returns both ends of a connection between a and b.
 func Pipe(a, b Addr, there, back Delay) (ofA, ofB *Conn) {
-	ab, ba := newHalf(there), newHalf(back)
+	ab, ba := newHalfConn(there), newHalfConn(back)
 	return &Conn{in: ba, out: ab, local: a, remote: b}, &Conn{in: ab, out: ba, local: b, remote: a}
 }
 
@@ -197,7 +197,7 @@ func (c *Conn) Hold(on bool) { c.out.change(func() { c.out.held = on }) }
 
 // Break resets the connection at both ends. Data in flight is lost.
 func (c *Conn) Break() {
-	for _, h := range []*half{c.in, c.out} {
+	for _, h := range []*halfConn{c.in, c.out} {
 		h.change(func() { h.broken = true })
 	}
 }
@@ -210,8 +210,8 @@ func (c *Conn) Close() error {
 	var both bool
 	c.out.change(func() { c.out.closed = true })
 	c.in.change(func() { c.in.broken, both = true, c.in.closed })
-	if both && c.Over != nil {
-		c.Over()
+	if both && c.OnBothClosed != nil {
+		c.OnBothClosed()
 	}
 	return nil
 }
@@ -229,7 +229,7 @@ func (c *Conn) SetDeadline(t time.Time) error {
 
 // SetReadDeadline implements net.Conn.
 func (c *Conn) SetReadDeadline(t time.Time) error {
-	c.in.change(func() { c.in.rend = t })
+	c.in.change(func() { c.in.readDeadline = t })
 	return nil
 }
 
@@ -237,6 +237,6 @@ func (c *Conn) SetReadDeadline(t time.Time) error {
 func (c *Conn) SetWriteDeadline(t time.Time) error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	c.out.wend = t
+	c.out.writeDeadline = t
 	return nil
 }

@@ -22,7 +22,7 @@ import (
 
 // startCounter increments a counter until end is called, which returns the numbers of acked and
 // unknown increments.
-func count(t testing.TB, c *redis.Client) (end func() (acked, unknown int64)) {
+func startCounter(t testing.TB, c *redis.Client) (end func() (acked, unknown int64)) {
 	var acked, unknown atomic.Int64
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -49,7 +49,7 @@ func count(t testing.TB, c *redis.Client) (end func() (acked, unknown int64)) {
 // TestHandBack checks that the old server replicates from the cluster after the cut-over and takes
 // over again with every acked write. The cluster then refuses writes, even after a crash.
 func TestHandBack(t *testing.T) {
-	a, old, ctx := active(t), newServer(t), t.Context()
+	a, old, ctx := startActive(t), newServer(t), t.Context()
 	must := func(want string, args ...string) {
 		t.Helper()
 		if out, err := replctl(t, a, append([]string{"import"}, args...)...); !strings.Contains(fmt.Sprint(out, err), want) {
@@ -61,23 +61,23 @@ func TestHandBack(t *testing.T) {
 	must("not a replica of this node", url, "--hand-back")
 	must("replicating from", url)
 	must("want the HOST:PORT", "--cut-over", "--way-back", "here")
-	ask(old.Client, "CONFIG SET replica-read-only no")
+	runCommands(old.Client, "CONFIG SET replica-read-only no")
 	must("accepts writes even as a replica", "--cut-over")
-	ask(old.Client, "CONFIG SET replica-read-only yes")
+	runCommands(old.Client, "CONFIG SET replica-read-only yes")
 	cluster.Until(t, time.Minute, func() error { // retry until the import has reconnected
 		_, err := replctl(t, a, "import", "--cut-over", "--way-back", a.TCP)
 		return err
 	})
-	old.reach(a)
+	old.waitCaughtUp(a)
 
-	ask(old.Client, "ACL SETUSER default -replicaof")
+	runCommands(old.Client, "ACL SETUSER default -replicaof")
 	must("This cluster still accepts writes", url, "--hand-back")
-	ask(old.Client, "ACL SETUSER default +replicaof")
+	runCommands(old.Client, "ACL SETUSER default +replicaof")
 
-	end := count(t, a.Redis())
+	end := startCounter(t, a.Redis())
 	must("handed back", url, "--hand-back")
 	acked, _ := end()
-	same(t, "handed back", content(t, old.Client), content(t, a.Redis()))
+	requireEqual(t, "handed back", content(t, old.Client), content(t, a.Redis()))
 	if n, err := old.Incr(ctx, "counted").Result(); n != acked+1 {
 		t.Errorf("the old server counts %d, %v; want %d", n, err, acked+1)
 	}
@@ -106,7 +106,7 @@ func TestHandBack(t *testing.T) {
 // TestOldSentinelCutsOver checks that a stock Redis Sentinel can move its clients to repld without
 // losing acked writes.
 func TestOldSentinelCutsOver(t *testing.T) {
-	a, old, ctx := active(t), newServer(t), t.Context()
+	a, old, ctx := startActive(t), newServer(t), t.Context()
 	host, port, _ := net.SplitHostPort(old.addr)
 	for _, args := range [][]any{{"REPLICAOF", host, port}, {"REPLICAOF", "NO", "ONE"}} {
 		if err := a.Redis().Do(ctx, args...).Err(); err == nil || !strings.Contains(err.Error(), "only an operator") {
@@ -122,20 +122,20 @@ func TestOldSentinelCutsOver(t *testing.T) {
 	if err := os.WriteFile(conf, fmt.Appendf(nil, "bind %s\nport %s\nsentinel monitor old %s %s 1\n", bind, at, host, port), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	beside(t, "redis-server", conf, "--sentinel")
+	runInBackground(t, "redis-server", conf, "--sentinel")
 	sentinel := redis.NewSentinelClient(&redis.Options{Addr: addr})
 	defer sentinel.Close()
 	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "old", SentinelAddrs: []string{addr}, MaxRetries: -1})
 	defer client.Close()
 	cluster.Until(t, time.Minute, func() error { return client.Ping(ctx).Err() })
 
-	end := count(t, client)
+	end := startCounter(t, client)
 	cluster.Until(t, time.Minute, func() error { return sentinel.Failover(ctx, "old").Err() })
 	cluster.Until(t, time.Minute, func() error { return client.Do(ctx, "REPLD.EPOCH").Err() })
 	acked, unknown := end()
 	if n, err := a.Redis().Get(ctx, "counted").Int64(); n < acked || n > acked+unknown {
 		t.Errorf("counted %d, %v; %d were acknowledged, %d unknown", n, err, acked, unknown)
 	}
-	old.reach(a)
-	same(t, "the old server follows", content(t, old.Client), content(t, a.Redis()))
+	old.waitCaughtUp(a)
+	requireEqual(t, "the old server follows", content(t, old.Client), content(t, a.Redis()))
 }

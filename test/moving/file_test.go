@@ -36,7 +36,7 @@ func TestFiles(t *testing.T) {
 	if out, err := replctl(t, b, "import", saved); err != nil { // a standby forwards the request
 		t.Fatal(out, err)
 	}
-	same(t, "imported", content(t, a.Redis()), want)
+	requireEqual(t, "imported", content(t, a.Redis()), want)
 	if _, err := replctl(t, a, "import", saved); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("into a state that has keys: %v", err)
 	}
@@ -46,10 +46,10 @@ func TestFiles(t *testing.T) {
 	if out, err := replctl(t, a, "import", "--merge", saved); err != nil {
 		t.Fatal(out, err)
 	}
-	same(t, "imported twice", content(t, a.Redis()), want)
+	requireEqual(t, "imported twice", content(t, a.Redis()), want)
 	a.Verify()
 
-	if !strings.HasPrefix(old.version(), "7.0") { // see rdb.Disputed
+	if !strings.HasPrefix(old.version(), "7.0") { // see rdb.NonPortable
 		a.Redis().Del(ctx, "edges")
 		delete(want, "0 edges")
 	}
@@ -65,11 +65,11 @@ func TestFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	old.start()
-	same(t, "exported", content(t, old.Client), want)
+	requireEqual(t, "exported", content(t, old.Client), want)
 	for _, c := range []*redis.Client{old.Client, a.Redis()} { // Redis modifies the loaded structures in place
 		if err := errors.Join(c.XTrimMaxLen(ctx, "stream", 2850).Err(), c.XDel(ctx, "stream", "777-1").Err(), c.Do(ctx, "XADD", "stream", "5000-1", "n", "1").Err()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	same(t, "exported and changed", content(t, old.Client), content(t, a.Redis()))
+	requireEqual(t, "exported and changed", content(t, old.Client), content(t, a.Redis()))
 }

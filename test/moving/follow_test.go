@@ -29,7 +29,7 @@ type writers struct {
 	acked atomic.Int64
 }
 
-func write(s *server) *writers {
+func startWriters(s *server) *writers {
 	w := &writers{stop: make(chan struct{})}
 	ctx := context.Background()
 	for n := range 4 {
@@ -83,7 +83,7 @@ func (w *writers) end() {
 }
 
 // waitImportCaughtUp waits until the live import has nearly caught up with its source.
-func follows(t testing.TB, c *cluster.Cluster) {
+func waitImportCaughtUp(t testing.TB, c *cluster.Cluster) {
 	t.Helper()
 	cluster.Until(t, 2*time.Minute, func() error {
 		for _, n := range c.Nodes() {
@@ -110,7 +110,7 @@ func TestFollow(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
 	a, b := c.Node("a"), c.Node("b")
 	a.MustPromote()
-	w := write(old)
+	w := startWriters(old)
 	if out, err := replctl(t, b, "import", "redis://"+old.addr); err != nil {
 		t.Fatal(out, err)
 	}
@@ -136,14 +136,14 @@ func TestFollow(t *testing.T) {
 		}
 		t.Logf("round %d: %s is active, %d transactions were acknowledged", round, active.Name, w.acked.Load())
 		other.WaitCaughtUp(active, time.Minute)
-		follows(t, c)
+		waitImportCaughtUp(t, c)
 	}
 	w.end()
-	follows(t, c)
-	alike(t, active.Redis(), old.Client)
+	waitImportCaughtUp(t, c)
+	waitEqual(t, active.Redis(), old.Client)
 	active.Verify()
 
-	w = write(old)
+	w = startWriters(old)
 	cluster.Until(t, time.Minute, func() error {
 		if w.acked.Load() == 0 {
 			return errors.New("nobody writes to the old server yet")
@@ -154,7 +154,7 @@ func TestFollow(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	w.end()
-	alike(t, active.Redis(), old.Client)
+	waitEqual(t, active.Redis(), old.Client)
 	if err := old.Set(t.Context(), "late", 1, 0).Err(); err == nil {
 		t.Error("the old server still takes writes")
 	}
@@ -175,11 +175,11 @@ func TestCutOverKilled(t *testing.T) {
 	if out, err := replctl(t, a, "import", "redis://"+old.addr); err != nil {
 		t.Fatal(out, err)
 	}
-	w := write(old)
+	w := startWriters(old)
 	ctx := t.Context()
 	taken := map[bool]int{}
 	for range 2 * rounds() {
-		follows(t, c)
+		waitImportCaughtUp(t, c)
 		asked := make(chan error, 1)
 		go func() {
 			client := a.Admin()
@@ -210,7 +210,7 @@ func TestCutOverKilled(t *testing.T) {
 	w.end()
 	t.Logf("taken back %d times, finished %d times", taken[false], taken[true])
 	if taken[true] == 0 {
-		follows(t, c)
+		waitImportCaughtUp(t, c)
 		if out, err := replctl(t, a, "import", "--cut-over"); err != nil {
 			t.Fatal(out, err)
 		}
@@ -222,11 +222,11 @@ func TestCutOverKilled(t *testing.T) {
 	for _, m := range []map[string]string{got, want} {
 		maps.DeleteFunc(m, func(k, _ string) bool { return k == "0 probe" || strings.HasPrefix(k, "0 w:") })
 	}
-	same(t, "after the cut-over", got, want)
+	requireEqual(t, "after the cut-over", got, want)
 }
 
 // waitEqual waits until two idle servers hold the same data. Short-lived keys have to expire first.
-func alike(t testing.TB, here, there *redis.Client) {
+func waitEqual(t testing.TB, here, there *redis.Client) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for {
@@ -235,7 +235,7 @@ func alike(t testing.TB, here, there *redis.Client) {
 			return
 		}
 		if time.Now().After(deadline) {
-			same(t, "after a minute", got, want)
+			requireEqual(t, "after a minute", got, want)
 		}
 	}
 }
@@ -275,7 +275,7 @@ func TestAbort(t *testing.T) {
 	if out, err := replctl(t, a, "import", "redis://"+old.addr, "--password-file", password); err != nil {
 		t.Fatal(out, err)
 	}
-	follows(t, c)
+	waitImportCaughtUp(t, c)
 	if out, err := replctl(t, a, "import", "--abort"); err != nil {
 		t.Fatal(out, err)
 	}
@@ -330,7 +330,7 @@ func TestAnotherStream(t *testing.T) {
 	if out, err := replctl(t, a, "import", "redis://"+old.addr); err != nil {
 		t.Fatal(out, err)
 	}
-	follows(t, c)
+	waitImportCaughtUp(t, c)
 	if err := old.Do(t.Context(), "DEBUG", "CHANGE-REPL-ID").Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -348,7 +348,7 @@ func TestAnotherStream(t *testing.T) {
 	if err := old.Do(t.Context(), "CLIENT", "KILL", "TYPE", "replica").Err(); err != nil {
 		t.Fatal(err)
 	}
-	follows(t, c)
+	waitImportCaughtUp(t, c)
 	if out, err := replctl(t, a, "import", "--cut-over"); err != nil || a.Redis().Get(t.Context(), "goes on").Val() != "1" {
 		t.Fatal(out, err)
 	}

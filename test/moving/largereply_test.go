@@ -13,7 +13,7 @@ import (
 
 // A live import applies a command whatever the size of its reply, and the commands after it.
 func TestFollowCommandWithLargeReply(t *testing.T) {
-	a, old, ctx := active(t), newServer(t), t.Context()
+	a, old, ctx := startActive(t), newServer(t), t.Context()
 	if out, err := replctl(t, a, "import", "redis://"+old.addr); err != nil {
 		t.Fatal(out, err)
 	}
@@ -26,5 +26,5 @@ func TestFollowCommandWithLargeReply(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Until(t, time.Minute, func() error { return a.Redis().Get(ctx, "done").Err() })
-	same(t, "after the pops", content(t, a.Redis()), content(t, old.Client))
+	requireEqual(t, "after the pops", content(t, a.Redis()), content(t, old.Client))
 }

@@ -23,7 +23,7 @@ func libraryCode(name, function string) string {
 
 // A library of a file may use a function name that an earlier one of the file has given up.
 func TestLibrariesMergeMovedFunction(t *testing.T) {
-	a, ctx := active(t), t.Context()
+	a, ctx := startActive(t), t.Context()
 	var file bytes.Buffer
 	w := rdb.NewWriter(&file, false)
 	w.Library([]byte(libraryCode("one", "other")))
@@ -49,7 +49,7 @@ func TestLibrariesMergeMovedFunction(t *testing.T) {
 
 // A full resynchronization and an abort remove the source's libraries and keep the cluster's own.
 func TestLibrariesOfSourceAreRemoved(t *testing.T) {
-	a, old, ctx := active(t), newServer(t, "--repl-diskless-sync", "yes"), t.Context()
+	a, old, ctx := startActive(t), newServer(t, "--repl-diskless-sync", "yes"), t.Context()
 	if err := errors.Join(
 		a.Redis().FunctionLoad(ctx, libraryCode("own", "f")).Err(),
 		old.FunctionLoad(ctx, libraryCode("deleted", "g")).Err(),
@@ -72,10 +72,10 @@ func TestLibrariesOfSourceAreRemoved(t *testing.T) {
 	cluster.Until(t, time.Minute, func() error { return a.Redis().Get(ctx, "k").Err() })
 	want := content(t, old.Client)
 	maps.Copy(want, own)
-	same(t, "after the resynchronization", content(t, a.Redis()), want)
+	requireEqual(t, "after the resynchronization", content(t, a.Redis()), want)
 
 	if out, err := replctl(t, a, "import", "--abort"); err != nil {
 		t.Fatal(out, err)
 	}
-	same(t, "after the abort", content(t, a.Redis()), own)
+	requireEqual(t, "after the abort", content(t, a.Redis()), own)
 }

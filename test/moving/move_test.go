@@ -37,12 +37,12 @@ const fillMany = `for i = tonumber(ARGV[1]), ARGV[2] - 1 do
 end return 0`
 
 // migratingClient appends to its own list on whichever of two servers accepts writes.
-type mover struct {
+type migratingClient struct {
 	acked   []string
 	longest time.Duration // longest gap between acked writes
 }
 
-func (m *mover) run(ctx context.Context, key string, servers ...*redis.Client) {
+func (m *migratingClient) run(ctx context.Context, key string, servers ...*redis.Client) {
 	last, at := time.Now(), 0
 	for n, tick := 0, time.Tick(10*time.Millisecond); ; n++ {
 		<-tick
@@ -80,7 +80,7 @@ func TestMove(t *testing.T) {
 	stage := func(then func(), args ...string) time.Duration {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		var clients [16]mover
+		var clients [16]migratingClient
 		var wg sync.WaitGroup
 		stages++
 		key := func(i int) string { return fmt.Sprint("client:", stages, ":", i) }
@@ -110,11 +110,11 @@ func TestMove(t *testing.T) {
 	url := "redis://" + old.addr
 	imported := stage(func() {}, url)
 	before := content(t, old.Client)
-	stage(func() { old.reach(a) }, "--cut-over", "--way-back", a.TCP)
+	stage(func() { old.waitCaughtUp(a) }, "--cut-over", "--way-back", a.TCP)
 	moved := content(t, here)
-	same(t, "the old server follows", content(t, old.Client), moved)
+	requireEqual(t, "the old server follows", content(t, old.Client), moved)
 	maps.DeleteFunc(moved, func(key, _ string) bool { return key == "0 reached" || strings.HasPrefix(key, "0 client:2:") })
-	same(t, "moved in", moved, before)
+	requireEqual(t, "moved in", moved, before)
 	stage(func() {
 		cluster.Until(t, time.Minute, func() error {
 			if key := "client:3:0"; old.LLen(t.Context(), key).Val() < here.LLen(t.Context(), key).Val()+10 {
@@ -127,7 +127,7 @@ func TestMove(t *testing.T) {
 	for _, all := range []map[string]string{back, left} { // these clients continued on the old server, where stage checked them
 		maps.DeleteFunc(all, func(key, _ string) bool { return strings.HasPrefix(key, "0 client:3:") })
 	}
-	same(t, "handed back", back, left)
+	requireEqual(t, "handed back", back, left)
 	if os.Getenv("KEYS") != "" { // check timings only in a dedicated run
 		if longest > time.Second {
 			t.Fatalf("a client has waited %v between two writes, want at most a second", longest)
@@ -163,7 +163,7 @@ func TestImportMemory(t *testing.T) {
 	if _, err := f.End(); errors.Join(err, file.Close()) != nil {
 		t.Fatal("the file is not whole:", err)
 	}
-	a := active(t)
+	a := startActive(t)
 	peak := func() int {
 		n, _ := strconv.Atoi(a.Redis().InfoMap(t.Context(), "memory").Item("Memory", "used_memory_peak"))
 		return n / 1e6

@@ -64,12 +64,12 @@ func TestStalledImport(t *testing.T) {
 	if err := <-result; err == nil {
 		t.Error("the import reports success")
 	}
-	same(t, "after the upload resumed", content(t, a.Redis()), want)
+	requireEqual(t, "after the upload resumed", content(t, a.Redis()), want)
 }
 
 // R24: a source that has only a part of the data is refused with the cause.
 func TestPartialSources(t *testing.T) {
-	a := active(t)
+	a := startActive(t)
 	_, bus, _ := net.SplitHostPort(cluster.FreeAddr(t))
 	shard := newServer(t, "--cluster-enabled", "yes", "--cluster-port", bus)
 	master := newServer(t, "--appendonly", "yes")
@@ -91,7 +91,7 @@ func TestPartialSources(t *testing.T) {
 
 // The stream of a replica continues in the database that its master selected before the snapshot.
 func TestImportFromReplica(t *testing.T) {
-	a, master, ctx := active(t), newServer(t), t.Context()
+	a, master, ctx := startActive(t), newServer(t), t.Context()
 	host, port, _ := net.SplitHostPort(master.addr)
 	replica := newServer(t, "--replicaof", host, port)
 	set := func(db int, value string) {
@@ -110,5 +110,5 @@ func TestImportFromReplica(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	set(3, "new")
-	alike(t, a.Redis(), master.Client)
+	waitEqual(t, a.Redis(), master.Client)
 }

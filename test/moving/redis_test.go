@@ -153,7 +153,7 @@ func fill(t testing.TB, c *redis.Client, n int) {
 }
 
 // readCommands lists the commands that read a whole key of each type.
-var asked = map[string][][]string{
+var readCommands = map[string][][]string{
 	"string": {{"GET", ""}}, "list": {{"LRANGE", "", "0", "-1"}}, "set": {{"SMEMBERS", ""}}, "zset": {{"ZRANGE", "", "0", "-1", "WITHSCORES"}}, "hash": {{"HGETALL", ""}},
 	"stream": {{"XRANGE", "", "-", "+"}, {"XINFO", "STREAM", "", "FULL", "COUNT", "0"}},
 }
@@ -187,7 +187,7 @@ func content(t testing.TB, c *redis.Client) map[string]string {
 		for i, k := range keys {
 			kind := about[2*i].(*redis.StatusCmd).Val()
 			out[fmt.Sprintf("%d %s", db, k)] = fmt.Sprint(kind, " ", about[2*i+1].(*redis.Cmd).Val())
-			for _, words := range asked[kind] {
+			for _, words := range readCommands[kind] {
 				args := []any{}
 				for _, w := range words {
 					if w == "" {
@@ -206,7 +206,7 @@ func content(t testing.TB, c *redis.Client) map[string]string {
 			if members, ok := v.([]any); ok && cmd.Args()[0] == "SMEMBERS" {
 				slices.SortFunc(members, func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
 			}
-			out[fmt.Sprintf("%d %s", db, whose[i])] += " " + plain(v) + fmt.Sprint(cmd.Err())
+			out[fmt.Sprintf("%d %s", db, whose[i])] += " " + replyText(v) + fmt.Sprint(cmd.Err())
 		}
 	}
 	if err := conn.Select(ctx, 0).Err(); err != nil { // the connection returns to the pool
@@ -222,18 +222,18 @@ func content(t testing.TB, c *redis.Client) map[string]string {
 	return out
 }
 
-// ownWay are fields of XINFO that two servers with the same stream need not agree on.
-var ownWay = []any{"radix-tree-keys", "radix-tree-nodes", "seen-time", "active-time", "lag",
+// unstableXInfoFields are fields of XINFO that two servers with the same stream need not agree on.
+var unstableXInfoFields = []any{"radix-tree-keys", "radix-tree-nodes", "seen-time", "active-time", "lag",
 	"idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates", "nacked-count"}
 
 // replyText formats a reply as text.
-func plain(v any) string {
+func replyText(v any) string {
 	switch v := v.(type) {
 	case map[any]any:
 		var all []string
 		for k, item := range v {
-			if !slices.Contains(ownWay, k) {
-				all = append(all, fmt.Sprintf("%q:%s", k, plain(item)))
+			if !slices.Contains(unstableXInfoFields, k) {
+				all = append(all, fmt.Sprintf("%q:%s", k, replyText(item)))
 			}
 		}
 		slices.Sort(all)
@@ -241,15 +241,15 @@ func plain(v any) string {
 	case []any:
 		var all []string
 		for _, item := range v {
-			all = append(all, plain(item))
+			all = append(all, replyText(item))
 		}
 		return "[" + strings.Join(all, ",") + "]"
 	}
 	return fmt.Sprintf("%q", fmt.Sprint(v))
 }
 
-// same fails the test unless both hold the same.
-func same(t testing.TB, what string, got, want map[string]string) {
+// requireEqual fails the test unless both hold the same.
+func requireEqual(t testing.TB, what string, got, want map[string]string) {
 	t.Helper()
 	wrong := 0
 	for _, k := range slices.Sorted(maps.Keys(want)) {

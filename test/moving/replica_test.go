@@ -26,8 +26,8 @@ import (
 	"repld/test/cluster"
 )
 
-// active starts a node that takes writes, over TCP too.
-func active(t testing.TB) *cluster.Node {
+// startActive starts a node that takes writes, over TCP too.
+func startActive(t testing.TB) *cluster.Node {
 	t.Helper()
 	n, _ := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a"), Sentinel: true}).WaitActive(0, time.Minute)
 	cluster.Until(t, time.Minute, func() error { return n.Redis().Del(t.Context(), "nothing").Err() })
@@ -41,18 +41,18 @@ func (s *server) follow(n *cluster.Node) {
 	if err := s.Do(s.t.Context(), "REPLICAOF", host, port).Err(); err != nil {
 		s.t.Fatal(err)
 	}
-	s.reach(n)
+	s.waitCaughtUp(n)
 }
 
-// reach waits until the server has all that was written to a node.
-func (s *server) reach(n *cluster.Node) {
+// waitCaughtUp waits until the server has all that was written to a node.
+func (s *server) waitCaughtUp(n *cluster.Node) {
 	s.t.Helper()
-	s.pass(n)
-	s.pass(n) // the first marker may have arrived in the RDB file, ahead of later commands
+	s.replicateMarker(n)
+	s.replicateMarker(n) // the first marker may have arrived in the RDB file, ahead of later commands
 }
 
 // replicateMarker writes to a node and waits until the write reaches the server.
-func (s *server) pass(n *cluster.Node) {
+func (s *server) replicateMarker(n *cluster.Node) {
 	s.t.Helper()
 	ctx, now := s.t.Context(), time.Now().String()
 	cluster.Until(s.t, time.Minute, func() error { return n.Redis().Set(ctx, "reached", now, 0).Err() })
@@ -75,7 +75,7 @@ func (s *server) log() string {
 
 // checkFullSyncs checks how many full syncs a node has served. An extra one could hide an incorrect
 // incremental update.
-func syncs(t testing.TB, n *cluster.Node, want string) {
+func checkFullSyncs(t testing.TB, n *cluster.Node, want string) {
 	t.Helper()
 	if got := n.Redis().InfoMap(t.Context(), "stats").Item("Stats", "sync_full"); got != want {
 		t.Errorf("the whole state was sent %s times, want %s", got, want)
@@ -106,18 +106,18 @@ func churn(r *rand.Rand, clock *int) []string {
 // TestReplica checks that a Redis replica ends up with the same data and rejects no command, for
 // both small and large batches of changes.
 func TestReplica(t *testing.T) {
-	a, s, ctx := active(t), newServer(t), t.Context()
+	a, s, ctx := startActive(t), newServer(t), t.Context()
 	fill(t, a.Redis(), 300)
 	s.follow(a)
-	same(t, "from the file", content(t, s.Client), content(t, a.Redis()))
+	requireEqual(t, "from the file", content(t, s.Client), content(t, a.Redis()))
 	if err := errors.Join(a.Redis().FlushAll(ctx).Err(), a.Redis().FunctionFlush(ctx).Err()); err != nil {
 		t.Fatal(err)
 	}
-	s.reach(a)
-	same(t, "emptied", content(t, s.Client), content(t, a.Redis()))
+	s.waitCaughtUp(a)
+	requireEqual(t, "emptied", content(t, s.Client), content(t, a.Redis()))
 	fill(t, a.Redis(), 1200)
-	s.reach(a)
-	same(t, "by commands", content(t, s.Client), content(t, a.Redis()))
+	s.waitCaughtUp(a)
+	requireEqual(t, "by commands", content(t, s.Client), content(t, a.Redis()))
 	if err := a.Redis().FlushDB(ctx).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -136,13 +136,13 @@ func TestReplica(t *testing.T) {
 			list = slices.Concat([][]string{{"MULTI"}}, list, [][]string{{"EXEC"}})
 		}
 		send(t, a, list)
-		s.reach(a)
-		alike(t, s.Client, a.Redis())
+		s.waitCaughtUp(a)
+		waitEqual(t, s.Client, a.Redis())
 	}
 	if strings.Contains(s.log(), "CRITICAL") {
 		t.Errorf("the replica has refused commands:\n%s", s.log())
 	}
-	syncs(t, a, "1")
+	checkFullSyncs(t, a, "1")
 }
 
 // send runs commands on a new connection and ignores the replies.
@@ -172,7 +172,7 @@ func send(t testing.TB, n *cluster.Node, list [][]string) {
 // TestReplicaIsSentWhatChanged checks that changing a large collection sends the replica no more
 // than changing a small one.
 func TestReplicaIsSentWhatChanged(t *testing.T) {
-	a, s, ctx := active(t), newServer(t), t.Context()
+	a, s, ctx := startActive(t), newServer(t), t.Context()
 	fill(t, a.Redis(), 3000)
 	s.follow(a)
 	offset := func() int {
@@ -183,12 +183,12 @@ func TestReplicaIsSentWhatChanged(t *testing.T) {
 		"XADD stream MAXLEN 2990 * a b", "XREADGROUP GROUP g ann COUNT 1 STREAMS stream >", "EXPIRE longset 9999", "SWAPDB 0 5"} {
 		before := offset()
 		send(t, a, [][]string{strings.Fields(line)})
-		s.pass(a)
+		s.replicateMarker(a)
 		if n := offset() - before; n <= 0 || n > 2000 {
 			t.Errorf("%s took %d bytes", line, n)
 		}
 	}
-	same(t, "at the end", content(t, s.Client), content(t, a.Redis()))
+	requireEqual(t, "at the end", content(t, s.Client), content(t, a.Redis()))
 }
 
 // TestReplicaOverSwitchover checks that the replication link survives a role change on a node that
@@ -200,19 +200,19 @@ func TestReplicaOverSwitchover(t *testing.T) {
 	s.follow(a)
 	a.MustSwitchover("b")
 	fill(t, b.Redis(), 200)
-	s.reach(b)
-	same(t, "from a standby", content(t, s.Client), content(t, b.Redis()))
+	s.waitCaughtUp(b)
+	requireEqual(t, "from a standby", content(t, s.Client), content(t, b.Redis()))
 	a.Kill()
 	a.Start()
-	s.reach(b)
-	same(t, "after a kill", content(t, s.Client), content(t, b.Redis()))
+	s.waitCaughtUp(b)
+	requireEqual(t, "after a kill", content(t, s.Client), content(t, b.Redis()))
 	a.Stop() // a connected replica must not block shutdown
 }
 
 // TestFieldsExpireOnReplica checks that a Redis without field TTLs accepts the hash and loses the
 // field when it expires.
 func TestFieldsExpireOnReplica(t *testing.T) {
-	a, s := active(t), newServer(t)
+	a, s := startActive(t), newServer(t)
 	send(t, a, [][]string{{"HSET", "h", "late", "1", "soon", "2"}, {"HEXPIRE", "h", "9999", "FIELDS", "1", "late"}})
 	s.follow(a)
 	send(t, a, [][]string{{"HPEXPIRE", "h", "100", "FIELDS", "1", "soon"}, {"HSET", "h", "new", "3"}})
@@ -222,7 +222,7 @@ func TestFieldsExpireOnReplica(t *testing.T) {
 		}
 		return nil
 	})
-	s.reach(a)
+	s.waitCaughtUp(a)
 	if at, err := s.HPExpireTime(t.Context(), "h", "late").Result(); err == nil && !slices.Equal(at, a.Redis().HPExpireTime(t.Context(), "h", "late").Val()) {
 		t.Errorf("the field expires at %v", at)
 	} else if err != nil {
@@ -230,22 +230,22 @@ func TestFieldsExpireOnReplica(t *testing.T) {
 			t.Errorf("writes are handed to a Redis on which the field would stay for ever: %v", err)
 		}
 	}
-	syncs(t, a, "1")
+	checkFullSyncs(t, a, "1")
 }
 
 // TestFileBySync checks that Redis loads the file fetched by redis-cli --rdb, and the one sent to
 // tools that need the size up front.
 func TestFileBySync(t *testing.T) {
-	a, s := active(t), newServer(t)
+	a, s := startActive(t), newServer(t)
 	fill(t, a.Redis(), 300)
-	ask(a.Redis(), "DEL edges") // a replica receives this key after the file
+	runCommands(a.Redis(), "DEL edges") // a replica receives this key after the file
 	file := filepath.Join(s.dir, "dump.rdb")
 	s.kill()
 	if out, err := exec.Command("redis-cli", "-s", a.Socket, "--rdb", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	s.start()
-	same(t, "fetched", content(t, s.Client), content(t, a.Redis()))
+	requireEqual(t, "fetched", content(t, s.Client), content(t, a.Redis()))
 
 	want, _ := os.ReadFile(file)
 	want = append(fmt.Appendf(nil, "%d\r\n", len(want)), want...)

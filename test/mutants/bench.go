@@ -25,17 +25,17 @@ type Outcome struct {
 
 // Runner tests mutants one at a time. A failure counts only if the test passes on the unmodified
 // code (the control) and fails again with the mutant.
-type Bench struct {
+type Runner struct {
 	Root string        // the repository
 	Dir  string        // directory for binaries; the caller removes it
 	Time time.Duration // timeout for one layer's tests, excluding the build
 
-	plain    map[string]string // package → test binary of the unmodified code
+	baseline map[string]string // package → test binary of the unmodified code
 	controls map[string]error  // package and test → result on the unmodified code
 }
 
 // Apply returns the content of the file with the mutation applied.
-func (m Mutant) Changed(root string) ([]byte, error) {
+func (m Mutant) Apply(root string) ([]byte, error) {
 	src, err := os.ReadFile(filepath.Join(root, m.File))
 	if err != nil {
 		return nil, err
@@ -47,8 +47,8 @@ func (m Mutant) Changed(root string) ([]byte, error) {
 }
 
 // overlay writes the changed file and the description for `go test -overlay`, and returns the latter's path.
-func (b *Bench) overlay(m Mutant) (string, error) {
-	src, err := m.Changed(b.Root)
+func (b *Runner) overlay(m Mutant) (string, error) {
+	src, err := m.Apply(b.Root)
 	if err != nil {
 		return "", err
 	}
@@ -63,7 +63,7 @@ func (b *Bench) overlay(m Mutant) (string, error) {
 
 // Test runs the mutant's layers in order until one catches it. It returns an error if the mutant
 // does not apply to the code.
-func (b *Bench) Plant(ctx context.Context, m Mutant) (Outcome, error) {
+func (b *Runner) Test(ctx context.Context, m Mutant) (Outcome, error) {
 	out, began := Outcome{Mutant: m}, time.Now()
 	overlay, err := b.overlay(m)
 	if err != nil {
@@ -81,45 +81,45 @@ func (b *Bench) Plant(ctx context.Context, m Mutant) (Outcome, error) {
 				return out, fmt.Errorf("%s: %w", m.Name, err)
 			}
 		}
-		how, not, err := b.look(ctx, m, l, built[l.Package])
+		how, missReason, err := b.runLayer(ctx, m, l, built[l.Package])
 		out.Took = time.Since(began)
 		switch {
 		case err != nil:
 			return out, fmt.Errorf("%s: %w", m.Name, err)
-		case not == "":
+		case missReason == "":
 			out.By, out.How = l.Name, how
 			return out, nil
 		}
-		out.Late = out.Late || not == late
-		out.Tried = append(out.Tried, l.Name+": "+not)
+		out.Late = out.Late || missReason == timedOut
+		out.Tried = append(out.Tried, l.Name+": "+missReason)
 	}
 	return out, nil
 }
 
 // Reasons why a layer missed a mutant.
 const (
-	passed = "its tests pass"
-	late   = "its tests did not end in time"
+	passed   = "its tests pass"
+	timedOut = "its tests did not end in time"
 )
 
 // build compiles the package's tests with the mutant and, once, without it. It returns an error if
 // the binaries are identical.
-func (b *Bench) build(ctx context.Context, l Layer, overlay string) (string, error) {
-	if b.plain[l.Package] == "" {
+func (b *Runner) build(ctx context.Context, l Layer, overlay string) (string, error) {
+	if b.baseline[l.Package] == "" {
 		bin, err := b.compile(ctx, l, filepath.Join(b.Dir, "plain."+l.Name+".test"))
 		if err != nil {
 			return "", err
 		}
-		if b.plain == nil {
-			b.plain, b.controls = map[string]string{}, map[string]error{}
+		if b.baseline == nil {
+			b.baseline, b.controls = map[string]string{}, map[string]error{}
 		}
-		b.plain[l.Package] = bin
+		b.baseline[l.Package] = bin
 	}
 	bin, err := b.compile(ctx, l, strings.TrimSuffix(overlay, ".json")+"."+l.Name+".test", "-overlay", overlay)
 	if err != nil {
 		return "", err
 	}
-	same, err := equal(bin, b.plain[l.Package])
+	same, err := equal(bin, b.baseline[l.Package])
 	if err != nil {
 		return "", err
 	}
@@ -129,7 +129,7 @@ func (b *Bench) build(ctx context.Context, l Layer, overlay string) (string, err
 	return bin, nil
 }
 
-func (b *Bench) compile(ctx context.Context, l Layer, bin string, args ...string) (string, error) {
+func (b *Runner) compile(ctx context.Context, l Layer, bin string, args ...string) (string, error) {
 	// Omit the build ID and debug information, so that the same code yields the same file.
 	args = append([]string{"test", "-c", "-tags=pebblegozstd,integration,e2e", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", bin}, args...)
 	build := exec.CommandContext(ctx, "go", append(args, l.Package)...)
@@ -151,10 +151,10 @@ func equal(x, y string) (bool, error) {
 
 // runLayer runs a layer's tests with the mutant. It returns the test that caught it, or why none
 // did.
-func (b *Bench) look(ctx context.Context, m Mutant, l Layer, bin string) (how, not string, err error) {
+func (b *Runner) runLayer(ctx context.Context, m Mutant, l Layer, bin string) (how, missReason string, err error) {
 	limit := b.Time
 	if m.Hangs {
-		limit = min(limit, hangs)
+		limit = min(limit, hangTimeout)
 	}
 	r, err := b.run(ctx, l, bin, l.Run, limit)
 	switch {
@@ -163,9 +163,9 @@ func (b *Bench) look(ctx context.Context, m Mutant, l Layer, bin string) (how, n
 	case r.passed:
 		return "", passed, nil
 	case r.ended && r.test == "":
-		r.test = "(" + r.said + ")"
+		r.test = "(" + r.panicLine + ")"
 	case !r.ended && !m.Hangs:
-		return "", late, nil
+		return "", timedOut, nil
 	}
 	only := l.Run
 	if r.test != "" && r.test[0] != '(' {
@@ -187,24 +187,24 @@ func (b *Bench) look(ctx context.Context, m Mutant, l Layer, bin string) (how, n
 	case again.passed:
 		return "", fmt.Sprintf("%s failed once and passed once", r.test), nil
 	case !again.ended && !m.Hangs:
-		return "", late, nil
+		return "", timedOut, nil
 	}
 	return r.test, "", nil
 }
 
 // hangTimeout is the time limit for a mutant that is expected to hang. Its control gets half of it.
-const hangs = 20 * time.Second
+const hangTimeout = 20 * time.Second
 
 // control runs tests on the unmodified code. Unless they pass there, a failure with the mutant
 // means nothing.
-func (b *Bench) control(ctx context.Context, l Layer, only string, limit time.Duration) error {
+func (b *Runner) control(ctx context.Context, l Layer, only string, limit time.Duration) error {
 	key := l.Package + " " + only + " " + limit.String()
 	if err, done := b.controls[key]; done {
 		return err
 	}
-	r, err := b.run(ctx, l, b.plain[l.Package], only, limit)
+	r, err := b.run(ctx, l, b.baseline[l.Package], only, limit)
 	if err == nil && !r.passed {
-		err = fmt.Errorf("control: %s %s", r.test, r.said)
+		err = fmt.Errorf("control: %s %s", r.test, r.panicLine)
 	}
 	if ctx.Err() == nil {
 		b.controls[key] = err
@@ -214,14 +214,14 @@ func (b *Bench) control(ctx context.Context, l Layer, only string, limit time.Du
 
 // result is how the tests of a binary ended.
 type result struct {
-	passed bool
-	ended  bool   // finished in time
-	test   string // the test that failed or was running at the timeout
-	said   string // first line of a panic
+	passed    bool
+	ended     bool   // finished in time
+	test      string // the test that failed or was running at the timeout
+	panicLine string // first line of a panic
 }
 
 // run runs tests from a binary. It returns an error only if ctx is done.
-func (b *Bench) run(ctx context.Context, l Layer, bin, only string, limit time.Duration) (result, error) {
+func (b *Runner) run(ctx context.Context, l Layer, bin, only string, limit time.Duration) (result, error) {
 	args := []string{"-test.short", "-test.failfast", "-test.timeout", limit.String(), "-test.run", only}
 	runCtx, cancel := context.WithTimeout(ctx, limit+10*time.Second) // in case the binary's own timeout fails
 	defer cancel()
@@ -232,7 +232,7 @@ func (b *Bench) run(ctx context.Context, l Layer, bin, only string, limit time.D
 	if ctx.Err() != nil {
 		return result{}, ctx.Err()
 	}
-	r := read(string(text))
+	r := parseOutput(string(text))
 	r.passed = err == nil
 	r.ended = r.ended && runCtx.Err() == nil
 	return r, nil
@@ -240,7 +240,7 @@ func (b *Bench) run(ctx context.Context, l Layer, bin, only string, limit time.D
 
 // parseOutput finds the deepest subtest of the first failed test, or the test that was running at
 // the timeout.
-func read(text string) result {
+func parseOutput(text string) result {
 	r := result{ended: true}
 	running := false
 	for line := range strings.Lines(text) {
@@ -256,8 +256,8 @@ func read(text string) result {
 			running = true
 		case running && r.test == "" && strings.HasPrefix(t, "Test"):
 			r.test, _, _ = strings.Cut(t, " ")
-		case r.said == "" && (strings.HasPrefix(t, "panic:") || strings.HasPrefix(t, "fatal error:")):
-			r.said = t[:min(len(t), 100)]
+		case r.panicLine == "" && (strings.HasPrefix(t, "panic:") || strings.HasPrefix(t, "fatal error:")):
+			r.panicLine = t[:min(len(t), 100)]
 		}
 	}
 	return r

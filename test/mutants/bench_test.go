@@ -64,14 +64,14 @@ func TestStands(t *testing.T) {
 // TestRunner checks that a mutant is caught only by a test that fails twice with it and passes
 // without it. Broken and flaky tests do not count, and a timeout counts only if Hangs is set. A
 // mutant that is optimized away, does not compile or does not apply is an error.
-func TestBench(t *testing.T) {
+func TestRunner(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range tiny {
 		if err := os.WriteFile(filepath.Join(root, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b := &Bench{Root: root, Dir: t.TempDir(), Time: 10 * time.Second}
+	b := &Runner{Root: root, Dir: t.TempDir(), Time: 10 * time.Second}
 	layer := func(run string) Layer { return Layer{Name: run, Package: ".", Run: run} }
 	wrong := Mutant{Name: "wrong", File: "tiny.go", Find: "x + y", Replace: "x - y"}
 	with := func(m Mutant, run ...string) Mutant {
@@ -92,18 +92,18 @@ func TestBench(t *testing.T) {
 		{"fails without it too", with(wrong, "TestBroken"), "", "also without the mistake"},
 		{"failed by chance", with(wrong, "TestFlaky"), "", "passed once"},
 	} {
-		o, err := b.Plant(t.Context(), c.m)
+		o, err := b.Test(t.Context(), c.m)
 		if err != nil || o.By != c.by || c.by != "" && o.How != c.how || c.by == "" && !strings.Contains(strings.Join(o.Tried, " "), c.how) {
 			t.Errorf("%s: by %q: %q, not %q, %v", c.what, o.By, o.How, o.Tried, err)
 		}
 	}
 	b.Time = 2 * time.Second
 	stands := with(Mutant{Name: "stands", File: "tiny.go", Find: "x + y", Replace: "x * y"}, "TestStands")
-	if o, err := b.Plant(t.Context(), stands); err != nil || o.By != "" || !o.Late {
+	if o, err := b.Test(t.Context(), stands); err != nil || o.By != "" || !o.Late {
 		t.Errorf("does not end: %+v, %v", o, err)
 	}
 	stands.Hangs = true
-	if o, err := b.Plant(t.Context(), stands); err != nil || o.By == "" || o.How != "TestStands does not end" {
+	if o, err := b.Test(t.Context(), stands); err != nil || o.By == "" || o.How != "TestStands does not end" {
 		t.Errorf("is known not to end: %+v, %v", o, err)
 	}
 	for what, m := range map[string]Mutant{
@@ -112,7 +112,7 @@ func TestBench(t *testing.T) {
 		"must be once":  {Name: "many", File: "tiny.go", Find: "return", Replace: "panic(1)"},
 		"is 0 times in": {Name: "none", File: "tiny.go", Find: "nowhere", Replace: ""},
 	} {
-		if _, err := b.Plant(t.Context(), with(m, "TestSum")); err == nil || !strings.Contains(err.Error(), what) {
+		if _, err := b.Test(t.Context(), with(m, "TestSum")); err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -38,7 +38,7 @@ var (
 	snapshotTests  = Layer{Name: "snapshot", Package: "./snapshot"}
 	stateTests     = Layer{Name: "kv", Package: "./internal/kv"}
 	sessionTests   = Layer{Name: "server", Package: "./internal/redis/server", Run: "TestSeveralKeys"}
-	waitTests      = Layer{Name: "server", Package: "./internal/redis/server", Run: "Wait|Message|Halves|Publish"}
+	waitTests      = Layer{Name: "server", Package: "./internal/redis/server", Run: "Wait|Message|Publish|TestFailedCommandIsAtomic"}
 	groupTests     = Layer{Name: "group", Package: "./internal/group"}
 	nodeTests      = Layer{Name: "node", Package: "./internal/node"}
 	crashTests     = Layer{Name: "crashlife", Package: "./test/crashlife"}
@@ -47,14 +47,14 @@ var (
 )
 
 // groupLayer returns the layer for a subpackage of internal/group.
-func room(name string) Layer { return Layer{Name: name, Package: "./internal/group/" + name} }
+func groupLayer(name string) Layer { return Layer{Name: name, Package: "./internal/group/" + name} }
 
 func layers(l ...Layer) []Layer { return l }
 
 // List returns all mutants.
 func List() []Mutant {
 	var all []Mutant
-	for _, part := range [][]Mutant{logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants, typeMutants, trapMutants, evidenceMutants, agreementMutants, dozeMutants, dataMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants} {
+	for _, part := range [][]Mutant{logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants, typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants} {
 		all = append(all, part...)
 	}
 	return all

@@ -26,7 +26,7 @@ func root(t *testing.T) string {
 }
 
 // testNames returns the names of the tests in a package.
-func tests(t *testing.T, dir string) (names []string) {
+func testNames(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	if err != nil {
@@ -56,11 +56,11 @@ func TestFit(t *testing.T) {
 		for _, l := range m.Layers {
 			top, _, _ := strings.Cut(l.Run, "/")
 			run := regexp.MustCompile(top)
-			if !slices.ContainsFunc(tests(t, filepath.Join(root(t), l.Package)), run.MatchString) {
+			if !slices.ContainsFunc(testNames(t, filepath.Join(root(t), l.Package)), run.MatchString) {
 				t.Errorf("%s: no test %q in %s", m.Name, l.Run, l.Package)
 			}
 		}
-		src, err := m.Changed(root(t))
+		src, err := m.Apply(root(t))
 		if err != nil {
 			t.Error(err)
 			continue

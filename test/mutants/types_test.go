@@ -32,7 +32,7 @@ func TestMutantsTypeCheck(t *testing.T) {
 	}
 	parsed := map[string]*ast.File{}
 	for _, m := range List() {
-		changed, err := m.Changed(root(t))
+		changed, err := m.Apply(root(t))
 		if err != nil {
 			t.Errorf("%s: %v", m.Name, err)
 			continue

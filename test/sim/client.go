@@ -15,14 +15,14 @@ import (
 
 // replyTimeout is how long a client waits. Replies come much sooner unless the node is down or
 // unreachable (R12).
-const answerWithin = 6 * time.Second
+const replyTimeout = 6 * time.Second
 
-// keysOf is how many keys each writer has.
-const keysOf = 40
+// keysPerWriter is how many keys each writer has.
+const keysPerWriter = 40
 
 // writer is a client that writes its own keys on the node that it believes to be active.
 type writer struct {
-	l      *life
+	l      *simulation
 	id     int
 	rng    *rand.Rand
 	target int
@@ -34,12 +34,12 @@ type writer struct {
 
 func (w *writer) run() {
 	w.conns, w.acked = make([]*session, len(w.l.hosts)), map[string]string{}
-	for i := range keysOf {
+	for i := range keysPerWriter {
 		w.keys = append(w.keys, fmt.Sprintf("w%d:%d", w.id, i))
 	}
 	for w.l.working() {
-		w.l.sleep(time.Duration(w.rng.Int64N(int64(2 * w.l.c.Pace))))
-		if w.l.quiet() {
+		w.l.sleep(time.Duration(w.rng.Int64N(int64(2 * w.l.c.WriteInterval))))
+		if w.l.faultPhaseOver() {
 			break
 		}
 		if w.burst(w.commands()) {
@@ -89,7 +89,7 @@ type command struct {
 func (w *writer) commands() []command {
 	all := make([]command, 1+w.rng.IntN(2*w.l.c.Burst-1))
 	for i := range all {
-		key := w.keys[w.rng.IntN(keysOf)]
+		key := w.keys[w.rng.IntN(keysPerWriter)]
 		if w.rng.IntN(4) == 0 {
 			all[i] = command{key: key, acked: w.acked[key]}
 			continue
@@ -105,7 +105,7 @@ func (w *writer) commands() []command {
 func (w *writer) burst(all []command) (refused bool) {
 	c := w.session()
 	if c == nil {
-		w.target = w.l.elsewhere(w.rng)
+		w.target = w.l.pickNode(w.rng)
 		return true
 	}
 	target, lost := w.target, w.send(c, all)
@@ -123,8 +123,8 @@ func (w *writer) burst(all []command) (refused bool) {
 		if err == nil && again && x.value != "" {
 			w.l.facts.fail("R17", "%s executed %.20q, which was sent behind a command that it had told to send again", w.l.hosts[target].name, x.value)
 		}
-		again = again || said.repeated()
-		r := w.noted(target, x, got, err)
+		again = again || said.retryable()
+		r := w.recordOutcome(target, x, got, err)
 		refused, move = refused || r, move || err != nil
 		if lost != nil && i == len(all)-1 {
 			_ = c.Close()
@@ -132,17 +132,17 @@ func (w *writer) burst(all []command) (refused bool) {
 		}
 	}
 	if last := all[len(all)-1]; w.l.c.Wait && !move && last.value != "" {
-		w.counts(c, last.value)
+		w.checkWait(c, last.value)
 	}
 	if move {
-		w.target = w.l.elsewhere(w.rng)
+		w.target = w.l.pickNode(w.rng)
 	}
 	return refused
 }
 
 // checkWait runs WAIT for the connection's last write and checks that the reported number of
 // standbys can really have it (R1). Lost disks cannot be checked.
-func (w *writer) counts(c *session, value string) {
+func (w *writer) checkWait(c *session, value string) {
 	got, err := c.do("WAIT", "1", "100")
 	if err != nil {
 		_ = c.Close()
@@ -164,13 +164,13 @@ func (w *writer) counts(c *session, value string) {
 // successful GET is a linearizable read from an active. This is the key's only writer, so the read
 // must return its last acked value (R14) or a later committed one, since an abandoned write may
 // still execute. It must never return an uncommitted value (R7).
-func (w *writer) noted(target int, x command, got []string, err error) (refused bool) {
+func (w *writer) recordOutcome(target int, x command, got []string, err error) (refused bool) {
 	node := w.l.hosts[target].name
 	var said replyError
 	switch {
 	case x.value == "" && err == nil:
 		w.l.count(func(s *Stats) { s.Read++ })
-		if w.l.c.Local {
+		if w.l.c.LocalReads {
 			x.acked = "" // local reads are committed but may be stale
 		}
 		w.l.facts.read(node, x.key, got[0], x.acked)
@@ -190,12 +190,12 @@ func (w *writer) noted(target int, x command, got []string, err error) (refused 
 }
 
 // pickNode chooses a node to connect to, usually the most recent active.
-func (l *life) elsewhere(rng *rand.Rand) int {
+func (l *simulation) pickNode(rng *rand.Rand) int {
 	target := rng.IntN(len(l.hosts))
 	if rng.IntN(4) == 0 {
 		return target
 	}
-	if a := l.facts.latest(); a != "" {
+	if a := l.facts.latestActive(); a != "" {
 		target = slices.IndexFunc(l.hosts, func(h *host) bool { return h.name == a })
 	}
 	return target
@@ -223,7 +223,7 @@ func (e replyError) refusal() bool {
 }
 
 // retryable reports whether client libraries resend the whole pipeline after this error.
-func (e replyError) repeated() bool {
+func (e replyError) retryable() bool {
 	code, _, _ := strings.Cut(string(e), " ")
 	return code == "READONLY" || code == "LOADING" || code == "MASTERDOWN" || code == "TRYAGAIN"
 }
@@ -258,7 +258,7 @@ func (w *writer) send(s *session, all []command) error {
 }
 
 func (s *session) write(b []byte) error {
-	_ = s.SetDeadline(time.Now().Add(answerWithin))
+	_ = s.SetDeadline(time.Now().Add(replyTimeout))
 	_, err := s.Conn.Write(b)
 	return err
 }

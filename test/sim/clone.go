@@ -12,8 +12,8 @@ import (
 // clone runs a copy of a machine, with the same name, disk and certificates, alongside the
 // original. The copy can reach the other nodes, but they still dial the original. It must never
 // serve or commit (R2, R11).
-func (l *life) clone(h *host, d time.Duration) {
-	if l.lasting() > 1 || h.isGone() || l.anyRotten() || len(l.others(h)) == 0 || l.unhealthy(false) != "" {
+func (l *simulation) clone(h *host, d time.Duration) {
+	if l.activeFaultKinds() > 1 || h.isRemoved() || l.anyCorrupted() || len(l.others(h)) == 0 || l.unhealthy(false) != "" {
 		return
 	}
 	l.sleep(5 * time.Second) // peers need a session with the original to detect the copy
@@ -25,7 +25,7 @@ func (l *life) clone(h *host, d time.Duration) {
 	h.mu.Unlock()
 	p := &process{h: h, fs: faultfs.New(disk, 1), net: &endpoint{net: l.net, name: h.name + "'"}}
 	o := h.options(p)
-	o.Observer, o.Logger = twin{h}, o.Logger.With("clone", true)
+	o.Observer, o.Logger = cloneObserver{h}, o.Logger.With("clone", true)
 	var err error
 	if p.node, err = node.Open(o); err != nil {
 		l.facts.fail("R8", "a copy of %s does not start: %v", h.name, err)
@@ -33,10 +33,10 @@ func (l *life) clone(h *host, d time.Duration) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	l.all.Go(func() { _ = p.node.Run(ctx) })
+	l.goroutines.Go(func() { _ = p.node.Run(ctx) })
 	l.sleep(d)
 	for _, other := range l.others(h) {
-		if q := other.running(); q != nil && q.alarmed("two processes claim to be node "+h.name) {
+		if q := other.running(); q != nil && q.hasAlarm("two processes claim to be node "+h.name) {
 			l.count(func(s *Stats) { s.Clones++ })
 			break
 		}
@@ -45,14 +45,14 @@ func (l *life) clone(h *host, d time.Duration) {
 }
 
 // cloneObserver fails the run if a clone commits or serves.
-type twin struct{ *host }
+type cloneObserver struct{ *host }
 
-func (t twin) Committed(epoch wal.Epoch, _ *wal.Log, lsn wal.LSN) {
+func (t cloneObserver) Committed(epoch wal.Epoch, _ *wal.Log, lsn wal.LSN) {
 	t.l.facts.fail("R2", "a clone of %s commits LSN %d in epoch %d", t.name, lsn, epoch)
 }
 
-func (t twin) Opened(epoch wal.Epoch, _ *wal.Log) {
+func (t cloneObserver) Opened(epoch wal.Epoch, _ *wal.Log) {
 	t.l.facts.fail("R2", "a clone of %s serves in epoch %d", t.name, epoch)
 }
 
-func (twin) Applied(wal.Position, []*wal.Frame) {}
+func (cloneObserver) Applied(wal.Position, []*wal.Frame) {}

@@ -13,54 +13,54 @@ import (
 
 // Config holds the parameters of a run.
 type Config struct {
-	Late int // how many of the last nodes are missing from the others' configurations until a Join or Reconfigure event
+	LateNodes int // how many of the last nodes are missing from the others' configurations until a Join or Reconfigure event
 
-	Seed      uint64
-	Nodes     int
-	K         int             // acks that a commit needs
-	Shared    bool            // one token store for all nodes
-	Raft      bool            // the shared token store is the embedded Raft log
-	Witness   bool            // the cluster has a witness
-	Scrub     bool            // scrub the log and state every few seconds
-	Auto      bool            // automatic failover
-	Drift     int             // maximum drift of lease clocks, in parts per 1000
-	Skews     []time.Duration // wall clock offsets, by node
-	Shrink    bool            // the sync set is made smaller when members do not ack
-	Local     bool            // the active answers reads without a lease
-	Forward   bool            // standbys forward commands to the active
-	Wait      bool            // writers send WAIT
-	Hook      bool            // a pre-promote hook is configured
-	MaxLoss   bool            // automatic failover may lose data (max_loss)
-	Lagged    int             // node that applies late, -1 none
-	Lag       time.Duration   // that node's apply delay
-	Segment   int64           // bytes of a log segment
-	Retain    int64           // log budget, bytes
-	MemTable  int64           // memtable size in bytes
-	Memory    int64           // bytes of log kept in memory; older frames are read from disk
-	Codec     wal.Codec
-	Heartbeat time.Duration // heartbeat interval on log streams; the gossip interval is a multiple of it
-	Delay     time.Duration // one-way latency of each link
-	Jitter    time.Duration
-	Slow      time.Duration // maximum duration of a log sync, 0 = instant
-	Writers   int
-	Pace      time.Duration // mean time between one writer's pipelines
-	Burst     int           // mean pipeline length
-	Value     int           // maximum value size in bytes
-	Length    time.Duration // duration of the fault phase
-	Events    []Event
+	Seed          uint64
+	Nodes         int
+	K             int             // acks that a commit needs
+	Shared        bool            // one token store for all nodes
+	Raft          bool            // the shared token store is the embedded Raft log
+	Witness       bool            // the cluster has a witness
+	Scrub         bool            // scrub the log and state every few seconds
+	Auto          bool            // automatic failover
+	Drift         int             // maximum drift of lease clocks, in parts per 1000
+	Skews         []time.Duration // wall clock offsets, by node
+	Shrink        bool            // the sync set is made smaller when members do not ack
+	LocalReads    bool            // the active answers reads without a lease
+	Forward       bool            // standbys forward commands to the active
+	Wait          bool            // writers send WAIT
+	Hook          bool            // a pre-promote hook is configured
+	MaxLoss       bool            // automatic failover may lose data (max_loss)
+	Lagged        int             // node that applies late, -1 none
+	Lag           time.Duration   // that node's apply delay
+	Segment       int64           // bytes of a log segment
+	Retain        int64           // log budget, bytes
+	MemTable      int64           // memtable size in bytes
+	Memory        int64           // bytes of log kept in memory; older frames are read from disk
+	Codec         wal.Codec
+	Heartbeat     time.Duration // heartbeat interval on log streams; the gossip interval is a multiple of it
+	Delay         time.Duration // one-way latency of each link
+	Jitter        time.Duration
+	Slow          time.Duration // maximum duration of a log sync, 0 = instant
+	Writers       int
+	WriteInterval time.Duration // mean time between one writer's pipelines
+	Burst         int           // mean pipeline length
+	Value         int           // maximum value size in bytes
+	Length        time.Duration // duration of the fault phase
+	Events        []Event
 
 	Pipelines bool // each node has a client that sends pipelines of scripts and transactions
 	Idle      Span // when clients send nothing
 
-	turns map[string]*heartbeat.Turns // by node, set by RunGroups
+	turns map[string]*heartbeat.RoundRobin // by node, set by RunGroups
 }
 
 // String formats the configuration on one line.
 func (c Config) String() string {
 	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, raft %v, witness %v, scrub %v, automatic %v, drift %d/1000, skews %v, shrink %v, local reads %v, forward %v, wait %v, hook %v, max_loss %v, lagged %d by %v, segments of %d, retain %d, memtable %d, log in memory %d, codec %v, heartbeat %v, delay %v+%v, "+
 		"sync up to %v, %d writers every %v %d at once, values up to %d bytes, %v with %d events",
-		c.Seed, c.Nodes, c.K, c.Shared, c.Raft, c.Witness, c.Scrub, c.Auto, c.Drift, c.Skews, c.Shrink, c.Local, c.Forward, c.Wait, c.Hook, c.MaxLoss, c.Lagged, c.Lag, c.Segment, c.Retain, c.MemTable, c.Memory, c.Codec, c.Heartbeat, c.Delay, c.Jitter,
-		c.Slow, c.Writers, c.Pace, c.Burst, c.Value, c.Length, len(c.Events))
+		c.Seed, c.Nodes, c.K, c.Shared, c.Raft, c.Witness, c.Scrub, c.Auto, c.Drift, c.Skews, c.Shrink, c.LocalReads, c.Forward, c.Wait, c.Hook, c.MaxLoss, c.Lagged, c.Lag, c.Segment, c.Retain, c.MemTable, c.Memory, c.Codec, c.Heartbeat, c.Delay, c.Jitter,
+		c.Slow, c.Writers, c.WriteInterval, c.Burst, c.Value, c.Length, len(c.Events))
 }
 
 // Kind is what an Event does.
@@ -68,44 +68,44 @@ type Kind string
 
 // Faults and operator commands.
 const (
-	Crash      Kind = "crash"       // node loses power and random unsynced data, and restarts after For
-	Blackout   Kind = "blackout"    // all nodes lose power at once
-	Kill       Kind = "kill"        // the process ends, the disk keeps everything
-	Stop       Kind = "stop"        // a clean stop, and a start after For
-	Cut        Kind = "cut"         // traffic from peer to node is blocked for For; both ways if Arg is 1
-	Isolate    Kind = "isolate"     // node is cut off from all others for For; Arg 1: from the shared token store as well
-	Deaf       Kind = "deaf"        // node can send but not receive for For
-	CutStore   Kind = "cut-store"   // node does not reach the shared token store for For
-	Reset      Kind = "reset"       // all connections of node break
-	Noise      Kind = "noise"       // node's traffic has random delays and resets for For
-	SlowSync   Kind = "slow-sync"   // for For, syncs of node's log take up to 2 s
-	Freeze     Kind = "freeze"      // for For, nothing leaves or reaches node, and its disk is slow
-	FailSync   Kind = "fail-sync"   // a sync of node's log fails and forgets what was written (R10); node is started again after For
-	FailWrite  Kind = "fail-write"  // a write to node's log is done in part and fails
-	FailEpoch  Kind = "fail-epoch"  // a write or sync of node's epoch file fails
-	Stick      Kind = "stick"       // syncs of node's log do not return for For
-	Fill       Kind = "fill"        // node's disk is full for For
-	Rot        Kind = "rot"         // flips a bit in node's log or state, while it is down for For or, if Arg > 0, while it runs
-	Wipe       Kind = "wipe"        // node loses its disk (R11), if the others have its data
-	Clone      Kind = "clone"       // a clone of node runs for For if the cluster is healthy; this delays later events
-	Promote    Kind = "promote"     // an operator promotes node
-	Twice      Kind = "promote-two" // node and peer are promoted concurrently
-	Force      Kind = "force"       // a promotion that allows data loss
-	Coup       Kind = "coup"        // the active is cut off from all others for For, and node is promoted
-	Switchover Kind = "switchover"  // from the current active to node
-	Demote     Kind = "demote"      // demotes the current active
-	NoWitness  Kind = "no-witness"  // the witness loses power, and is started again after For
-	CutWitness Kind = "cut-witness" // traffic to the witness is blocked for For; both ways if Arg is 1
-	Renew      Kind = "renew"       // a clean stop of node, and a start after For with other settings
-	Join       Kind = "join"        // an operator adds node, replacing peer if Arg is 1
-	Remove     Kind = "remove"      // an operator removes node permanently
-	Pause      Kind = "pause"       // an operator pauses automatic failover for For
+	Crash               Kind = "crash"       // node loses power and random unsynced data, and restarts after For
+	Blackout            Kind = "blackout"    // all nodes lose power at once
+	Kill                Kind = "kill"        // the process ends, the disk keeps everything
+	Stop                Kind = "stop"        // a clean stop, and a start after For
+	Cut                 Kind = "cut"         // traffic from peer to node is blocked for For; both ways if Arg is 1
+	Isolate             Kind = "isolate"     // node is cut off from all others for For; Arg 1: from the shared token store as well
+	CutInbound          Kind = "deaf"        // node can send but not receive for For
+	CutStore            Kind = "cut-store"   // node does not reach the shared token store for For
+	Reset               Kind = "reset"       // all connections of node break
+	Noise               Kind = "noise"       // node's traffic has random delays and resets for For
+	SlowSync            Kind = "slow-sync"   // for For, syncs of node's log take up to 2 s
+	Freeze              Kind = "freeze"      // for For, nothing leaves or reaches node, and its disk is slow
+	FailSync            Kind = "fail-sync"   // a sync of node's log fails and forgets what was written (R10); node is started again after For
+	FailWrite           Kind = "fail-write"  // a write to node's log is done in part and fails
+	FailEpoch           Kind = "fail-epoch"  // a write or sync of node's epoch file fails
+	StallSync           Kind = "stick"       // syncs of node's log do not return for For
+	FillDisk            Kind = "fill"        // node's disk is full for For
+	BitFlip             Kind = "rot"         // flips a bit in node's log or state, while it is down for For or, if Arg > 0, while it runs
+	Wipe                Kind = "wipe"        // node loses its disk (R11), if the others have its data
+	Clone               Kind = "clone"       // a clone of node runs for For if the cluster is healthy; this delays later events
+	Promote             Kind = "promote"     // an operator promotes node
+	PromoteTwo          Kind = "promote-two" // node and peer are promoted concurrently
+	Force               Kind = "force"       // a promotion that allows data loss
+	PartitionAndPromote Kind = "coup"        // the active is cut off from all others for For, and node is promoted
+	Switchover          Kind = "switchover"  // from the current active to node
+	Demote              Kind = "demote"      // demotes the current active
+	NoWitness           Kind = "no-witness"  // the witness loses power, and is started again after For
+	CutWitness          Kind = "cut-witness" // traffic to the witness is blocked for For; both ways if Arg is 1
+	Reconfigure         Kind = "renew"       // a clean stop of node, and a start after For with other settings
+	Join                Kind = "join"        // an operator adds node, replacing peer if Arg is 1
+	Remove              Kind = "remove"      // an operator removes node permanently
+	Pause               Kind = "pause"       // an operator pauses automatic failover for For
 )
 
 // fault reports whether k is a fault rather than an operator command.
 func (k Kind) fault() bool {
 	switch k {
-	case Promote, Twice, Force, Switchover, Demote, Pause, Renew, Remove, Join:
+	case Promote, PromoteTwo, Force, Switchover, Demote, Pause, Reconfigure, Remove, Join:
 		return false
 	}
 	return true
@@ -141,7 +141,7 @@ func Draw(seed uint64) Config {
 	c.Memory = []int64{4 << 10, 64 << 10, 1 << 20}[r.IntN(3)]
 	c.Retain = c.Segment * int64(3+r.IntN(6))
 	c.Burst = []int{1, 4, 8, 16, 16, 32}[r.IntN(6)]
-	c.Pace = time.Duration(c.Writers*c.Burst) * 10 * time.Millisecond // about 50 writes/s, reads, refusals and outages included
+	c.WriteInterval = time.Duration(c.Writers*c.Burst) * 10 * time.Millisecond // about 50 writes/s, reads, refusals and outages included
 	c.K = min(1+r.IntN(2), c.Nodes-1)
 	if r.IntN(6) == 0 {
 		c.K = 0
@@ -166,18 +166,18 @@ func Draw(seed uint64) Config {
 		c.Witness, c.Shared, c.Auto, c.Raft = true, true, r.IntN(4) > 0, r.IntN(3) > 0
 	}
 	own := rand.New(rand.NewPCG(seed, 0x0f7)) // a separate generator keeps existing seeds stable
-	c.Local, c.Forward, c.Wait, c.Hook = own.IntN(6) == 0, own.IntN(3) == 0, own.IntN(3) == 0, own.IntN(8) == 0
+	c.LocalReads, c.Forward, c.Wait, c.Hook = own.IntN(6) == 0, own.IntN(3) == 0, own.IntN(3) == 0, own.IntN(8) == 0
 	c.MaxLoss = c.Auto && own.IntN(6) == 0
 	kinds := weights(r, c)
 	calm := 18000 + r.IntN(16000) // mean time between fault bursts, in ms
 	for at := 2 * time.Second; at < c.Length; at += time.Duration(1+r.IntN(2*calm)) * time.Millisecond {
-		c.Events = append(c.Events, storm(r, c, kinds, at)...)
+		c.Events = append(c.Events, drawFaultBurst(r, c, kinds, at)...)
 	}
 	if own.IntN(4) == 0 {
-		c.Events = append(c.Events, renewals(own, c)...)
+		c.Events = append(c.Events, drawReconfigurations(own, c)...)
 	}
 	if parts := rand.New(rand.NewPCG(seed, 0x9a2)); c.Shared && c.Nodes > 1 && c.Lagged < 0 && parts.IntN(5) == 0 {
-		c.Events = append(c.Events, partings(parts, c)...)
+		c.Events = append(c.Events, drawRemovals(parts, c)...)
 	}
 	odd := rand.New(rand.NewPCG(seed, 0xc10c))
 	if odd.IntN(4) == 0 {
@@ -193,11 +193,11 @@ func Draw(seed uint64) Config {
 }
 
 // drawReconfigurations generates a rolling configuration change that may skip some nodes.
-func renewals(r *rand.Rand, c Config) (all []Event) {
+func drawReconfigurations(r *rand.Rand, c Config) (all []Event) {
 	at := c.Length / 4
 	for node := range c.Nodes {
 		if r.IntN(4) > 0 {
-			all = append(all, Event{At: at, Kind: Renew, Node: node, For: time.Duration(50+r.IntN(2000)) * time.Millisecond})
+			all = append(all, Event{At: at, Kind: Reconfigure, Node: node, For: time.Duration(50+r.IntN(2000)) * time.Millisecond})
 		}
 		at += time.Duration(1+r.IntN(5)) * time.Second
 	}
@@ -206,8 +206,8 @@ func renewals(r *rand.Rand, c Config) (all []Event) {
 
 // reconfigured returns a node's settings after a Reconfigure event. Those that may differ between
 // nodes are changed, and the peer list includes the late nodes.
-func (c Config) renewed() Config {
-	c.Late = 0
+func (c Config) reconfigured() Config {
+	c.LateNodes = 0
 	c.Segment, c.Retain, c.MemTable, c.Memory = 2*c.Segment, 2*c.Retain, 2*c.MemTable, 32<<10
 	c.Forward, c.Scrub = !c.Forward, !c.Scrub
 	if c.Codec = wal.CodecZstd; c.Seed%2 == 0 {
@@ -217,7 +217,7 @@ func (c Config) renewed() Config {
 }
 
 // drawFaultBurst generates events in quick succession, so that several kinds of faults overlap.
-func storm(r *rand.Rand, c Config, kinds []Kind, at time.Duration) (all []Event) {
+func drawFaultBurst(r *rand.Rand, c Config, kinds []Kind, at time.Duration) (all []Event) {
 	for range 2 + r.IntN(9) {
 		e := Event{At: at, Kind: kinds[r.IntN(len(kinds))], Node: r.IntN(c.Nodes), Arg: r.IntN(3)}
 		e.Peer = (e.Node + 1 + r.IntN(max(1, c.Nodes-1))) % c.Nodes
@@ -255,20 +255,20 @@ func weights(r *rand.Rand, c Config) []Kind {
 	some(3, 2, FailWrite)
 	some(4, 2, FailEpoch)
 	some(4, 1, Demote)
-	some(3, 2, Stick)
-	some(3, 2, Fill)
+	some(3, 2, StallSync)
+	some(3, 2, FillDisk)
 	if c.Nodes > 1 {
 		add(6, Noise)
 		some(2, 8, Cut)
 		some(2, 5, Isolate)
-		some(2, 4, Deaf)
+		some(2, 4, CutInbound)
 		some(2, 8, Reset)
 		some(2, 6, Freeze)
-		add(2, Twice)
+		add(2, PromoteTwo)
 		add(3, Switchover)
-		add(3, Coup)
+		add(3, PartitionAndPromote)
 		some(4, 2, Wipe)
-		some(3, 3, Rot)
+		some(3, 3, BitFlip)
 		some(10, 1, Force)
 	}
 	if c.Auto {
@@ -285,7 +285,7 @@ func weights(r *rand.Rand, c Config) []Kind {
 }
 
 // formatEvents formats events one per line.
-func list(events []Event) string {
+func formatEvents(events []Event) string {
 	var b strings.Builder
 	for _, e := range events {
 		b.WriteString("  " + e.String() + "\n")

@@ -12,9 +12,9 @@ import (
 
 // Parameters of a healthy disk.
 const (
-	diskBytes   = 64 << 20
-	diskReserve = 256 << 10
-	newest      = 3 // segments that a running process writes to, or has written just now
+	diskBytes      = 64 << 20
+	diskReserve    = 256 << 10
+	activeSegments = 3 // segments that a running process writes to, or has written just now
 )
 
 // fill leaves a host's disk with little or no free space (D5).
@@ -25,7 +25,7 @@ func (h *host) fill(r *rand.Rand) (undo func()) {
 	h.capacity = h.disk.Used() + r.Int64N(diskReserve/4)
 	h.disk.SetCapacity(h.capacity)
 	if h.proc != nil {
-		h.proc.slowFull()
+		h.proc.delayDiskFullErrors()
 	}
 	return func() {
 		h.mu.Lock()
@@ -39,7 +39,7 @@ func (h *host) fill(r *rand.Rand) (undo func()) {
 
 // delayDiskFullErrors delays failed writes to sstables. Pebble retries a failed flush immediately,
 // and without a delay that loop would stop simulated time.
-func (p *process) slowFull() {
+func (p *process) delayDiskFullErrors() {
 	p.fs.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpWrite, faultfs.OpSync}, Path: "state/*.sst", Fault: func(c *faultfs.Call) (int, error) {
 		n, err := c.Do()
 		if err != nil {
@@ -52,7 +52,7 @@ func (p *process) slowFull() {
 // exemptManifest lets Pebble's MANIFEST grow on a full disk, as if it used the root reserve.
 // Otherwise internal/kv halts Pebble with its locks held (see the tests of package kv), and a
 // goroutine waiting for one of them would stop simulated time.
-func (p *process) roomForManifest(disk *faultfs.Disk) {
+func (p *process) exemptManifest(disk *faultfs.Disk) {
 	p.fs.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpWrite}, Path: "state/MANIFEST*", Fault: func(c *faultfs.Call) (int, error) {
 		p.h.mu.Lock()
 		defer p.h.mu.Unlock()
@@ -64,18 +64,18 @@ func (p *process) roomForManifest(disk *faultfs.Disk) {
 
 // isDiskFull reports whether err was caused by a full disk, which is a valid reason to exit or fail
 // to start.
-func noRoom(err error) bool { return strings.Contains(err.Error(), "no space left") }
+func isDiskFull(err error) bool { return strings.Contains(err.Error(), "no space left") }
 
 // stallSyncs blocks all log syncs for d or until the process exits (D17). A process exits by itself
 // if the stall exceeds its limit.
-func (p *process) stick(d time.Duration) {
+func (p *process) stallSyncs(d time.Duration) {
 	end := time.Now().Add(d)
 	a := p.fs.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: "wal/*.seg", Fault: func(c *faultfs.Call) (int, error) {
 		t := time.NewTimer(time.Until(end))
 		defer t.Stop()
 		select {
 		case <-t.C:
-		case <-p.free:
+		case <-p.released:
 		}
 		return c.Do()
 	}})
@@ -87,7 +87,7 @@ func (p *process) stick(d time.Duration) {
 
 // flipBit flips one bit in a log or state file and reports whether it found such a file (D8, D9).
 // In a running process it skips the newest segments, from which the probe reads committed frames.
-func (h *host) rot(r *rand.Rand, runs bool) bool {
+func (h *host) flipBit(r *rand.Rand, runs bool) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var files, segments []string
@@ -101,7 +101,7 @@ func (h *host) rot(r *rand.Rand, runs bool) bool {
 	}
 	slices.Sort(segments)
 	if runs {
-		segments = segments[:max(0, len(segments)-newest)]
+		segments = segments[:max(0, len(segments)-activeSegments)]
 	}
 	files = append(files, segments...)
 	if len(files) == 0 {
@@ -112,18 +112,18 @@ func (h *host) rot(r *rand.Rand, runs bool) bool {
 	if err != nil || info.Size() == 0 {
 		return false
 	}
-	h.rotten = true
+	h.corrupted = true
 	bit := r.Int64N(8 * info.Size())
 	h.disk.Flip(f, bit)
-	h.l.log.note("bit %d of %s on %s is wrong now", bit, f, h.name)
+	h.l.log.logf("bit %d of %s on %s is wrong now", bit, f, h.name)
 	return true
 }
 
 // anyCorrupted reports whether a bit was flipped on any node's disk.
-func (l *life) anyRotten() bool {
+func (l *simulation) anyCorrupted() bool {
 	for _, h := range l.hosts {
 		h.mu.Lock()
-		rotten := h.rotten
+		rotten := h.corrupted
 		h.mu.Unlock()
 		if rotten {
 			return true
@@ -134,19 +134,19 @@ func (l *life) anyRotten() bool {
 
 // injectBitFlip corrupts a node's disk only if all other nodes are healthy and have its data,
 // because R1 covers one disk at a time.
-func (l *life) decay(h *host, e Event, r *rand.Rand, done func()) {
-	if l.c.K == 0 || l.c.Shrink || h.isGone() || len(l.others(h)) == 0 || l.unhealthy(true) != "" {
+func (l *simulation) injectBitFlip(h *host, e Event, r *rand.Rand, done func()) {
+	if l.c.K == 0 || l.c.Shrink || h.isRemoved() || len(l.others(h)) == 0 || l.unhealthy(true) != "" {
 		done()
 		return
 	}
 	if e.Arg > 0 {
-		h.rot(r, true)
+		h.flipBit(r, true)
 		l.after(e.For, done)
 		return
 	}
 	h.keepDown(true)
-	if h.die(faultfs.Everything()) {
-		h.rot(r, false)
+	if h.kill(faultfs.Everything()) {
+		h.flipBit(r, false)
 	}
 	l.after(e.For, func() {
 		h.keepDown(false)
@@ -157,19 +157,19 @@ func (l *life) decay(h *host, e Event, r *rand.Rand, done func()) {
 
 // replaceCorruptDisk replaces the disk of a node that failed to start, as an operator would (R8,
 // R11). It returns false if the disk was never corrupted.
-func (h *host) unreadable(err error) bool {
+func (h *host) replaceCorruptDisk(err error) bool {
 	h.mu.Lock()
-	rotten := h.rotten
+	rotten := h.corrupted
 	h.mu.Unlock()
 	if !rotten {
 		return false
 	}
-	h.l.log.note("%s does not start with a damaged disk: %v", h.name, err)
+	h.l.log.logf("%s does not start with a damaged disk: %v", h.name, err)
 	h.l.count(func(s *Stats) { s.Replaced++ })
 	h.wipe()
 	h.keepDown(true)
-	h.l.all.Go(func() {
-		for !h.l.over() && !h.l.agreed(h) {
+	h.l.goroutines.Go(func() {
+		for !h.l.stopping() && !h.l.othersAgree(h) {
 			h.l.sleep(100 * time.Millisecond)
 		}
 		h.keepDown(false)

@@ -23,29 +23,29 @@ const consentReason = "consent: "
 // facts serializes the reports of all nodes and clients and passes them to an invariant.Checker. It
 // makes no callbacks while its lock is held.
 type facts struct {
-	mu       sync.Mutex
-	check    *invariant.Checker
-	sets     []set           // the committed history, indexed by LSN-1
-	where    map[string]int  // value → index in writes
-	denied   map[string]bool // values that a node refused to write
-	givenUp  []set           // committed writes that are no longer in the history
-	consents int             // epochs started with data loss allowed
-	vague    bool            // a log adopted with data loss started after the known history ended
-	served   map[uint64]bool // epochs that were opened to clients
-	opened   string          // the node that opened last
-	left     leftovers
-	swept    int // collections swept in a later epoch than they were deleted in
+	mu        sync.Mutex
+	check     *invariant.Checker
+	writes    []committedWrite // the committed history, indexed by LSN-1
+	indexOf   map[string]int   // value → index in writes
+	denied    map[string]bool  // values that a node refused to write
+	discarded []committedWrite // committed writes that are no longer in the history
+	consents  int              // epochs started with data loss allowed
+	hasGap    bool             // a log adopted with data loss started after the known history ended
+	served    map[uint64]bool  // epochs that were opened to clients
+	opened    string           // the node that opened last
+	left      unsweptCollections
+	swept     int // collections swept in a later epoch than they were deleted in
 }
 
 // committedWrite is the key and value that a committed record sets. The zero value changes no key.
-type set struct {
+type committedWrite struct {
 	key, value string
 	epoch      wal.Epoch
 	record     uint64
 }
 
 func newFacts() *facts {
-	return &facts{check: invariant.New(), where: map[string]int{}, denied: map[string]bool{}, served: map[uint64]bool{}, left: leftovers{}}
+	return &facts{check: invariant.New(), indexOf: map[string]int{}, denied: map[string]bool{}, served: map[uint64]bool{}, left: unsweptCollections{}}
 }
 
 // err is the first violation.
@@ -72,15 +72,15 @@ type probe struct {
 	node string
 
 	// Guarded by facts.mu.
-	dead  bool
-	told  wal.LSN // committed LSN reported in reportedEpoch
-	in    wal.Epoch
-	log   *wal.Reader // positioned after reportedLSN; nil if not open
-	ahead *wal.Frame  // read, and not committed yet
+	dead          bool
+	reportedLSN   wal.LSN // committed LSN reported in reportedEpoch
+	reportedEpoch wal.Epoch
+	log           *wal.Reader // positioned after reportedLSN; nil if not open
+	ahead         *wal.Frame  // read, and not committed yet
 }
 
 // markDead makes the probe ignore further reports.
-func (p *probe) bury() {
+func (p *probe) markDead() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dead = true
@@ -94,13 +94,13 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 	if p.dead {
 		return
 	}
-	if p.in != epoch {
-		p.in, p.told = epoch, 0
+	if p.reportedEpoch != epoch {
+		p.reportedEpoch, p.reportedLSN = epoch, 0
 		p.rewindLocked()
 	}
 	frames, err := p.committedLocked(log, lsn)
-	if end := p.check.End().LSN; errors.Is(err, wal.ErrCorrupt) && p.told < end && end <= lsn {
-		p.told = end // skip corruption in known frames; the next chain hash shows that they matched
+	if end := p.check.End().LSN; errors.Is(err, wal.ErrCorrupt) && p.reportedLSN < end && end <= lsn {
+		p.reportedLSN = end // skip corruption in known frames; the next chain hash shows that they matched
 		frames, err = p.committedLocked(log, lsn)
 	}
 	if err != nil {
@@ -108,22 +108,22 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 		return
 	}
 	for _, f := range frames {
-		p.consented(f)
+		p.recordConsent(f)
 	}
-	p.check.Committed(p.node, epoch, realLog{log, p.told, frames}, p.told, lsn)
-	p.told = lsn
-	if p.check.Over(epoch) {
+	p.check.Committed(p.node, epoch, realLog{log, p.reportedLSN, frames}, p.reportedLSN, lsn)
+	p.reportedLSN = lsn
+	if p.check.Superseded(epoch) {
 		for _, f := range frames {
-			p.lose(f)
+			p.recordDiscarded(f)
 		}
 		return
 	}
-	if end := p.check.End().LSN; int(end) < len(p.sets) { // a promotion with data loss shortened the history
-		p.givenUp = append(p.givenUp, p.sets[end:]...)
-		p.sets = p.sets[:end]
+	if end := p.check.End().LSN; int(end) < len(p.writes) { // a promotion with data loss shortened the history
+		p.discarded = append(p.discarded, p.writes[end:]...)
+		p.writes = p.writes[:end]
 	}
 	for _, f := range frames {
-		p.take(f)
+		p.recordCommitted(f)
 	}
 }
 
@@ -143,7 +143,7 @@ func (p *probe) committedLocked(log *wal.Log, lsn wal.LSN) (all []*wal.Frame, er
 
 func (p *probe) nextLocked(log *wal.Log, lsn wal.LSN) (all []*wal.Frame, err error) {
 	if p.log == nil {
-		at, err := log.PositionAt(max(p.told, log.Start().LSN))
+		at, err := log.PositionAt(max(p.reportedLSN, log.Start().LSN))
 		if err != nil {
 			return nil, err
 		}
@@ -162,7 +162,7 @@ func (p *probe) nextLocked(log *wal.Log, lsn wal.LSN) (all []*wal.Frame, err err
 			p.ahead = f
 			return all, nil
 		}
-		if f.First > p.told {
+		if f.First > p.reportedLSN {
 			all = append(all, f)
 		}
 	}
@@ -177,7 +177,7 @@ func (p *probe) rewindLocked() {
 }
 
 // recordConsent reports to the checker any epoch in x that started with data loss allowed.
-func (f *facts) consented(x *wal.Frame) {
+func (f *facts) recordConsent(x *wal.Frame) {
 	_ = x.Each(func(r wal.Record) error { // the frame was checked when it was made
 		if r.Kind == wal.KindEpochStart && (strings.Contains(string(r.Payload), consentReason) || strings.Contains(string(r.Payload), "max_loss consents: ")) {
 			f.check.Consented(x.Epoch)
@@ -188,14 +188,14 @@ func (f *facts) consented(x *wal.Frame) {
 }
 
 // lossAllowed reports whether any promotion has allowed data loss.
-func (f *facts) lossy() bool {
+func (f *facts) lossAllowed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.consents > 0
 }
 
 // latestActive returns the node that most recently opened to clients.
-func (f *facts) latest() string {
+func (f *facts) latestActive() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.opened
@@ -203,26 +203,26 @@ func (f *facts) latest() string {
 
 // recordDiscarded records a frame committed in a history that a promotion with data loss has
 // superseded.
-func (f *facts) lose(x *wal.Frame) {
+func (f *facts) recordDiscarded(x *wal.Frame) {
 	_ = x.Each(func(r wal.Record) error { // the frame was checked when it was made
 		if r.Kind.Effects() {
-			f.givenUp = append(f.givenUp, set{value: "a write of a deposed node", epoch: x.Epoch, record: number(r)})
+			f.discarded = append(f.discarded, committedWrite{value: "a write of a deposed node", epoch: x.Epoch, record: recordHash(r)})
 		}
 		return nil
 	})
 }
 
 // recordCommitted records the writes of a committed frame.
-func (f *facts) take(x *wal.Frame) {
-	if int(x.First) > len(f.sets)+1 {
-		f.sets, f.vague = append(f.sets, make([]set, int(x.First)-1-len(f.sets))...), true
+func (f *facts) recordCommitted(x *wal.Frame) {
+	if int(x.First) > len(f.writes)+1 {
+		f.writes, f.hasGap = append(f.writes, make([]committedWrite, int(x.First)-1-len(f.writes))...), true
 	}
 	err := x.Each(func(r wal.Record) error {
-		if int(r.LSN) <= len(f.sets) {
+		if int(r.LSN) <= len(f.writes) {
 			return nil
 		}
-		f.swept += f.left.see(history.RareIn(r), x.Epoch)
-		s := set{epoch: x.Epoch, record: number(r)}
+		f.swept += f.left.record(history.RareIn(r), x.Epoch)
+		s := committedWrite{epoch: x.Epoch, record: recordHash(r)}
 		if r.Kind.Effects() {
 			if err := layout.WalkEffects(r, func(e layout.Effect) error {
 				if e.Row == layout.RowKey && e.Op == layout.OpSet {
@@ -236,8 +236,8 @@ func (f *facts) take(x *wal.Frame) {
 		if f.denied[s.value] {
 			f.check.Fail("R13", "%.20q was refused and is committed at LSN %d", s.value, r.LSN)
 		}
-		f.where[s.value] = len(f.sets)
-		f.sets = append(f.sets, s)
+		f.indexOf[s.value] = len(f.writes)
+		f.writes = append(f.writes, s)
 		return nil
 	})
 	if err != nil {
@@ -246,7 +246,7 @@ func (f *facts) take(x *wal.Frame) {
 }
 
 // recordHash returns a non-zero hash of a record's content.
-func number(r wal.Record) uint64 {
+func recordHash(r wal.Record) uint64 {
 	var d xxhash.Digest
 	d.ResetWithSeed(uint64(r.Kind))
 	_, _ = d.Write(r.Payload) // never fails
@@ -274,7 +274,7 @@ func (p *probe) Applied(from wal.Position, frames []*wal.Frame) {
 	var fresh []invariant.Frame
 	for _, x := range frames {
 		if x.Last() > from.LSN {
-			p.stamped(x)
+			p.checkFrameTime(x)
 			fresh = append(fresh, invariant.Frame{Prev: x.Prev, First: x.First, End: x.End()})
 		}
 	}
@@ -285,14 +285,14 @@ func (p *probe) Applied(from wal.Position, frames []*wal.Frame) {
 func (f *facts) acked(node, value string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	i, ok := f.place(value)
+	i, ok := f.lookup(value)
 	if !ok {
 		if f.consents == 0 {
 			f.check.Fail("R1", "%s acked %.20q, which is not committed", node, value)
 		}
 		return
 	}
-	f.check.Acked(node, f.sets[i].epoch, wal.LSN(i+1), f.sets[i].record)
+	f.check.Acked(node, f.writes[i].epoch, wal.LSN(i+1), f.writes[i].record)
 }
 
 // refused checks that a write refused by node is never committed (R13).
@@ -300,7 +300,7 @@ func (f *facts) refused(node, value string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.denied[value] = true
-	if i, ok := f.place(value); ok {
+	if i, ok := f.lookup(value); ok {
 		f.check.Fail("R13", "%s refused %.20q, which is committed at LSN %d", node, value, i+1)
 	}
 }
@@ -313,22 +313,22 @@ func (f *facts) read(node, key, value, acked string) {
 	if f.consents > 0 {
 		return
 	}
-	at, ok := f.place(value)
+	at, ok := f.lookup(value)
 	switch {
 	case value != "" && !ok:
 		f.check.Fail("R7", "%s answered a read of %s with %.20q, which is not committed", node, key, value)
 	case value != "" && !strings.HasPrefix(value, key+"#"):
 		f.check.Fail("R1", "%s answered a read of %s with %.20q", node, key, value)
 	}
-	if first, ok := f.place(acked); ok && (value == "" || at < first) {
+	if first, ok := f.lookup(acked); ok && (value == "" || at < first) {
 		f.check.Fail("R14", "%s answered a read of %s with %.20q, after which %.20q was committed, and acked before the read", node, key, value, acked)
 	}
 }
 
 // lookup returns the index of the committed write of value, or false if there is none.
-func (f *facts) place(value string) (int, bool) {
-	i, ok := f.where[value]
-	return i, ok && value != "" && i < len(f.sets) && f.sets[i].value == value
+func (f *facts) lookup(value string) (int, bool) {
+	i, ok := f.indexOf[value]
+	return i, ok && value != "" && i < len(f.writes) && f.writes[i].value == value
 }
 
 // promised reports a running node's current epoch to the checker (R3).
@@ -353,12 +353,12 @@ func (f *facts) state() (values map[string]string, exact bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	values = map[string]string{}
-	for _, s := range f.sets {
+	for _, s := range f.writes {
 		if s.key != "" {
 			values[s.key] = s.value
 		}
 	}
-	return values, !f.vague
+	return values, !f.hasGap
 }
 
 // realLog adapts a wal.Log to invariant.History.
@@ -384,7 +384,7 @@ func (h realLog) Frames(after, to wal.LSN) []invariant.Frame {
 		}
 		f := invariant.Frame{Prev: x.Prev, First: x.First, End: x.End()}
 		_ = x.Each(func(r wal.Record) error { // checked when it was made
-			f.Records = append(f.Records, number(r))
+			f.Records = append(f.Records, recordHash(r))
 			return nil
 		})
 		out = append(out, f)

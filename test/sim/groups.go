@@ -20,12 +20,12 @@ type Span struct{ From, To time.Duration }
 func DrawGroups(seed uint64) []Config {
 	r := rand.New(rand.NewPCG(seed, 0x9209))
 	c := DrawJoins(seed)
-	c.Forward, c.Pipelines, c.Local, c.Scrub, c.Length = true, true, false, false, 65*time.Second
+	c.Forward, c.Pipelines, c.LocalReads, c.Scrub, c.Length = true, true, false, false, 65*time.Second
 	for at := 20 * time.Second; at < 36*time.Second; at += 2 * time.Second {
 		// Requests of the node arrive. Their replies are held, and then lost with the connections.
 		n, held := r.IntN(c.Nodes), time.Duration(200+r.IntN(600))*time.Millisecond
 		c.Events = append(c.Events,
-			Event{At: at, Kind: Deaf, Node: n, For: held + time.Millisecond},
+			Event{At: at, Kind: CutInbound, Node: n, For: held + time.Millisecond},
 			Event{At: at + held, Kind: Reset, Node: n})
 		if r.IntN(6) == 0 {
 			c.Events = append(c.Events, Event{At: at + held, Kind: Kill, Node: r.IntN(c.Nodes), For: time.Second})
@@ -43,9 +43,9 @@ func DrawGroups(seed uint64) []Config {
 // RunGroups lives the lives of several groups at once. It must be called in a synctest bubble.
 // Nodes of the same name share their heartbeat turns, as the groups of one process do.
 func RunGroups(groups []Config, verbose func(string)) []Result {
-	turns := map[string]*heartbeat.Turns{witnessName: {}}
+	turns := map[string]*heartbeat.RoundRobin{witnessName: {}}
 	for i := range groups[0].Nodes {
-		turns[name(i)] = new(heartbeat.Turns)
+		turns[name(i)] = new(heartbeat.RoundRobin)
 	}
 	results := make([]Result, len(groups))
 	var lives sync.WaitGroup
@@ -59,17 +59,17 @@ func RunGroups(groups []Config, verbose func(string)) []Result {
 
 // allowDozing lets a node of one of several groups doze, and counts whether it does towards the
 // end of the idle period.
-func (l *life) allowDozing(o *node.Options) {
+func (l *simulation) allowDozing(o *node.Options) {
 	turns := l.c.turns[o.Name]
 	if turns == nil {
 		return
 	}
-	o.DozeAfter = 2 * time.Second
+	o.QuiesceAfter = 2 * time.Second
 	o.EnsureDefaults()
-	o.Doze(turns)
-	if bell, wait := o.Bell(), time.Until(l.began.Add(l.c.Idle.To-5*time.Second)); wait > 0 {
+	o.EnableQuiescing(turns)
+	if bell, wait := o.Activity(), time.Until(l.began.Add(l.c.Idle.To-5*time.Second)); wait > 0 {
 		l.after(wait, func() {
-			if bell.Dozing() {
+			if bell.Quiesced() {
 				l.count(func(s *Stats) { s.Dozed++ })
 			}
 		})
@@ -77,9 +77,9 @@ func (l *life) allowDozing(o *node.Options) {
 }
 
 // working holds a client during the idle period, and reports whether it is to go on.
-func (l *life) working() bool {
+func (l *simulation) working() bool {
 	if now := time.Since(l.began); l.c.Idle.From <= now && now < l.c.Idle.To {
 		l.sleep(l.c.Idle.To - now)
 	}
-	return !l.quiet()
+	return !l.faultPhaseOver()
 }

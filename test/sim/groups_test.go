@@ -12,8 +12,8 @@ import (
 // TestTwoGroups lives those of DrawGroups (R1, R2, R13, R14, R21): two seeds, or REPLD_SEEDS.
 func TestTwoGroups(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	from, dozed, recovered := setting(t, "REPLD_FROM", 1), 0, 0
-	for n := range setting(t, "REPLD_SEEDS", 2) {
+	from, dozed, recovered := envNumber(t, "REPLD_FROM", 1), 0, 0
+	for n := range envNumber(t, "REPLD_SEEDS", 2) {
 		groups := DrawGroups(from + n)
 		var results []Result
 		bubble.Named(t, groups[0].String(), func(*testing.T) { results = RunGroups(groups, nil) })

@@ -25,41 +25,41 @@ import (
 
 // host is a machine with a disk, on which one process runs at a time.
 type host struct {
-	l    *life
+	l    *simulation
 	id   int
 	name string
 
-	mu          sync.Mutex
-	rng         *rand.Rand
-	disk        *faultfs.Disk
-	incarnation uint64      // incremented when the disk is replaced
-	renewed     atomic.Bool // it has new settings from its next start on
-	invited     atomic.Bool // a late node may start: a peer knows its name, or an operator started it
-	proc        *process
-	starting    bool
-	stays       int // faults that keep it down
-	full        int // faults that keep its disk full
-	capacity    int64
-	rotten      bool // a bit was flipped on its current disk
-	gone        bool // its node was removed from the cluster, and knows it
+	mu           sync.Mutex
+	rng          *rand.Rand
+	disk         *faultfs.Disk
+	incarnation  uint64      // incremented when the disk is replaced
+	reconfigured atomic.Bool // it has new settings from its next start on
+	invited      atomic.Bool // a late node may start: a peer knows its name, or an operator started it
+	proc         *process
+	starting     bool
+	downCount    int // faults that keep it down
+	full         int // faults that keep its disk full
+	capacity     int64
+	corrupted    bool // a bit was flipped on its current disk
+	removed      bool // its node was removed from the cluster, and knows it
 }
 
 // process is one run of a node. Goroutines cannot be killed, so a killed process is disconnected
 // from everything and then shuts down by itself.
 type process struct {
-	h       *host
-	fs      *faultfs.FS
-	node    *node.Node
-	net     *endpoint
-	probe   *probe
-	clients *memnet.Listener
-	cancel  context.CancelFunc
-	free    chan struct{} // closed when slow operations must not wait any more
-	once    sync.Once
-	ended   chan struct{}
-	result  error // returned by Run
-	asked   bool  // guarded by host.mu
-	stuck   bool  // its disk has stalled; guarded by host.mu
+	h             *host
+	fs            *faultfs.FS
+	node          *node.Node
+	net           *endpoint
+	probe         *probe
+	clients       *memnet.Listener
+	cancel        context.CancelFunc
+	released      chan struct{} // closed when slow operations must not wait any more
+	once          sync.Once
+	ended         chan struct{}
+	result        error // returned by Run
+	stopRequested bool  // guarded by host.mu
+	stuck         bool  // its disk has stalled; guarded by host.mu
 }
 
 // errInjected is the error returned by a failing disk.
@@ -73,8 +73,8 @@ const (
 
 func (h *host) options(p *process) node.Options {
 	c := h.l.c
-	if h.renewed.Load() {
-		c = c.renewed()
+	if h.reconfigured.Load() {
+		c = c.reconfigured()
 	}
 	o := node.Options{
 		Options: group.Options{
@@ -106,19 +106,19 @@ func (h *host) options(p *process) node.Options {
 	if c.Shrink {
 		o.Sync.Policy = group.PolicyShrink
 	}
-	o.Failover.LocalReads, o.Forward = c.Local, c.Forward
+	o.Failover.LocalReads, o.Forward = c.LocalReads, c.Forward
 	if c.Hook {
 		o.Hooks.PrePromote = []string{"true"}
 	}
 	if c.Lagged == h.id {
 		o.Mode, o.ApplyDelay = group.ModeLagged, c.Lag
 	}
-	h.l.token(&o)
+	h.l.configureToken(&o)
 	if c.Witness {
 		o.Peers = append(o.Peers, group.Peer{Name: witnessName, Addr: witnessName, Witness: true})
 	}
 	o.Own.Addr = h.name
-	for i := range max(c.Nodes-c.Late, h.id) {
+	for i := range max(c.Nodes-c.LateNodes, h.id) {
 		if i != h.id {
 			o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 		}
@@ -128,17 +128,17 @@ func (h *host) options(p *process) node.Options {
 }
 
 // configureToken sets a node's token store.
-func (l *life) token(o *node.Options) {
+func (l *simulation) configureToken(o *node.Options) {
 	switch c := l.c; {
 	case c.Raft:
 		o.Raft = &group.RaftOptions{Election: 4 * c.Heartbeat}
 	case c.Shared:
-		o.Token = reach{tokens: l.tokens, node: o.Name, net: l.net}
+		o.Token = tokenClient{tokens: l.tokens, node: o.Name, net: l.net}
 	}
 }
 
 // clock is the clock of a node's leases.
-func (l *life) clock(node int) func() failover.Mono {
+func (l *simulation) clock(node int) func() failover.Mono {
 	drift := l.c.drift(node)
 	return func() failover.Mono { return failover.Mono(float64(time.Since(l.began)) * drift) }
 }
@@ -152,11 +152,11 @@ func (h *host) running() *process {
 
 // start starts a process, unless one runs or something keeps it down.
 func (h *host) start() {
-	if h.id >= h.l.c.Nodes-h.l.c.Late && !h.invited.Load() {
+	if h.id >= h.l.c.Nodes-h.l.c.LateNodes && !h.invited.Load() {
 		return
 	}
 	h.mu.Lock()
-	if h.proc != nil || h.starting || h.gone || h.stays > 0 || h.l.over() {
+	if h.proc != nil || h.starting || h.removed || h.downCount > 0 || h.l.stopping() {
 		h.mu.Unlock()
 		return
 	}
@@ -165,13 +165,13 @@ func (h *host) start() {
 	disk.SetCapacity(h.capacity)
 	full := h.full > 0
 	h.mu.Unlock()
-	p := &process{h: h, fs: faultfs.New(disk, seed), free: make(chan struct{}), ended: make(chan struct{})}
+	p := &process{h: h, fs: faultfs.New(disk, seed), released: make(chan struct{}), ended: make(chan struct{})}
 	p.net = &endpoint{net: h.l.net, name: h.name}
 	p.probe = &probe{facts: h.l.facts, node: h.name}
 	p.slowSyncs(h.l.c.Slow)
-	p.roomForManifest(disk)
+	p.exemptManifest(disk)
 	if full {
-		p.slowFull()
+		p.delayDiskFullErrors()
 	}
 	var err error
 	p.node, err = node.Open(h.options(p))
@@ -180,10 +180,10 @@ func (h *host) start() {
 	if err != nil {
 		h.mu.Unlock()
 		switch {
-		case h.left(err):
+		case h.markIfRemoved(err):
 			return
-		case strings.Contains(err.Error(), errInjected.Error()), noRoom(err):
-		case h.unreadable(err):
+		case strings.Contains(err.Error(), errInjected.Error()), isDiskFull(err):
+		case h.replaceCorruptDisk(err):
 			return
 		default:
 			h.l.facts.fail("R8", "%s does not start after what a disk may do: %v", h.name, err)
@@ -206,10 +206,10 @@ func (p *process) run() {
 	p.cancel = cancel
 	p.clients = memnet.Listen(addr(p.h.name + "/service"))
 	l.net.mu.Lock()
-	l.net.at[p.h.name+"/service"] = p.clients
+	l.net.listeners[p.h.name+"/service"] = p.clients
 	l.net.mu.Unlock()
-	l.all.Go(func() { _ = p.node.ServeClients(p.clients, false) })
-	l.all.Go(func() {
+	l.goroutines.Go(func() { _ = p.node.ServeClients(p.clients, false) })
+	l.goroutines.Go(func() {
 		p.result = p.node.Run(ctx)
 		close(p.ended)
 		p.exited()
@@ -221,20 +221,20 @@ func (p *process) exited() {
 	h := p.h
 	p.cutOff()
 	h.mu.Lock()
-	asked := p.asked
+	asked := p.stopRequested
 	if h.proc == p {
 		h.proc = nil
 		h.disk = h.disk.Crash(h.disk.Clock().Now(), faultfs.Everything())
 	}
 	h.mu.Unlock()
-	if asked || h.left(p.result) {
+	if asked || h.markIfRemoved(p.result) {
 		return
 	}
 	h.l.count(func(s *Stats) { s.Exits++ })
 	h.mu.Lock()
-	allowed := p.stuck && stalled(p.result) || h.rotten
+	allowed := p.stuck && stalled(p.result) || h.corrupted
 	h.mu.Unlock()
-	if p.result == nil || !strings.Contains(p.result.Error(), errInjected.Error()) && !noRoom(p.result) && !allowed {
+	if p.result == nil || !strings.Contains(p.result.Error(), errInjected.Error()) && !isDiskFull(p.result) && !allowed {
 		h.l.facts.fail("R12", "%s ended by itself without a reason that was given to it: %v", h.name, p.result)
 	}
 	h.l.after(time.Second, h.start)
@@ -247,13 +247,13 @@ func stalled(err error) bool {
 
 // cutOff takes a process off the network and from its clients.
 func (p *process) cutOff() {
-	p.probe.bury()
+	p.probe.markDead()
 	p.net.close()
 	_ = p.clients.Close()
 	p.h.l.net.mu.Lock()
-	mine := p.h.l.net.at[p.h.name+"/service"] == p.clients
+	mine := p.h.l.net.listeners[p.h.name+"/service"] == p.clients
 	if mine {
-		delete(p.h.l.net.at, p.h.name+"/service")
+		delete(p.h.l.net.listeners, p.h.name+"/service")
 	}
 	p.h.l.net.mu.Unlock()
 	if mine {
@@ -263,36 +263,36 @@ func (p *process) cutOff() {
 }
 
 // release unblocks delayed disk operations.
-func (p *process) release() { p.once.Do(func() { close(p.free) }) }
+func (p *process) release() { p.once.Do(func() { close(p.released) }) }
 
 // kill ends the process immediately. The policy decides which unsynced data survives.
-func (h *host) die(policy faultfs.Policy) bool {
+func (h *host) kill(policy faultfs.Policy) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p := h.proc
 	if p == nil {
 		return false
 	}
-	p.asked = true
+	p.stopRequested = true
 	p.cutOff() // from here on the process has no visible effect
-	h.disk = h.disk.Crash(h.disk.Clock().Now(), policy.InOrder(pebbles))
+	h.disk = h.disk.Crash(h.disk.Clock().Now(), policy.InOrder(isPebbleDir))
 	h.proc = nil
 	p.cancel()
 	return true
 }
 
 // isPebbleDir reports whether dir holds Pebble's files.
-func pebbles(dir string) bool { return path.Base(dir) == "state" }
+func isPebbleDir(dir string) bool { return path.Base(dir) == "state" }
 
 // stop ends the process cleanly.
 func (h *host) stop() error {
 	h.mu.Lock()
 	p := h.proc
-	if p == nil || p.asked {
+	if p == nil || p.stopRequested {
 		h.mu.Unlock()
 		return nil
 	}
-	p.asked = true
+	p.stopRequested = true
 	h.mu.Unlock()
 	p.release()
 	p.cancel()
@@ -304,7 +304,7 @@ func (h *host) stop() error {
 func (h *host) wipe() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.disk, h.rotten = faultfs.NewDisk(), false
+	h.disk, h.corrupted = faultfs.NewDisk(), false
 	h.disk.SetCapacity(h.capacity)
 	h.incarnation++
 }
@@ -314,14 +314,14 @@ func (h *host) keepDown(on bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if on {
-		h.stays++
+		h.downCount++
 	} else {
-		h.stays--
+		h.downCount--
 	}
 }
 
 // slowSyncs delays each log sync by a random time up to limit.
-func (p *process) slowSyncs(limit time.Duration) *faultfs.Active {
+func (p *process) slowSyncs(limit time.Duration) *faultfs.ActiveRule {
 	if limit == 0 {
 		return nil
 	}
@@ -337,7 +337,7 @@ func (p *process) slowSyncs(limit time.Duration) *faultfs.Active {
 		defer t.Stop()
 		select {
 		case <-t.C:
-		case <-p.free:
+		case <-p.released:
 		}
 		return c.Do()
 	}})

@@ -10,10 +10,10 @@ import (
 )
 
 // inject executes one event on the simulation's main goroutine. It blocks only for Clone.
-func (l *life) inject(e Event, r *rand.Rand) {
+func (l *simulation) inject(e Event, r *rand.Rand) {
 	h := l.hosts[e.Node]
 	peer := l.hosts[e.Peer]
-	done := l.happens(e.Kind)
+	done := l.beginFault(e.Kind)
 	lasting := func(undo func()) {
 		l.after(e.For, func() {
 			undo()
@@ -26,24 +26,24 @@ func (l *life) inject(e Event, r *rand.Rand) {
 	}
 	switch e.Kind {
 	case Crash:
-		l.down(h, faultfs.Random(r.Uint64()), e.For, done)
+		l.killAndRestart(h, faultfs.Random(r.Uint64()), e.For, done)
 	case Kill:
-		l.down(h, faultfs.Everything(), e.For, done)
+		l.killAndRestart(h, faultfs.Everything(), e.For, done)
 	case Blackout:
 		for _, h := range l.hosts {
-			l.down(h, faultfs.Random(r.Uint64()), e.For, func() {})
+			l.killAndRestart(h, faultfs.Random(r.Uint64()), e.For, func() {})
 		}
 		l.after(e.For, done)
-	case Stop, Renew:
-		if e.Kind == Renew {
-			h.renewed.Store(true)
+	case Stop, Reconfigure:
+		if e.Kind == Reconfigure {
+			h.reconfigured.Store(true)
 			h.invited.Store(true)
-			l.count(func(s *Stats) { s.Renewed++ })
+			l.count(func(s *Stats) { s.Reconfigured++ })
 		}
 		h.keepDown(true)
-		l.all.Go(func() {
+		l.goroutines.Go(func() {
 			if err := h.stop(); err != nil {
-				l.log.note("a clean stop of %s: %v", h.name, err)
+				l.log.logf("a clean stop of %s: %v", h.name, err)
 			}
 			l.sleep(e.For)
 			h.keepDown(false)
@@ -55,15 +55,15 @@ func (l *life) inject(e Event, r *rand.Rand) {
 		if e.Arg == 1 {
 			undo = append(undo, cut(h.name, peer.name))
 		}
-		lasting(all(undo))
+		lasting(callAll(undo))
 	case Isolate:
 		lasting(l.isolate(h, e.Arg == 1))
-	case Deaf:
+	case CutInbound:
 		var undo []func()
-		for _, o := range l.reaching(h) {
+		for _, o := range l.peerNames(h) {
 			undo = append(undo, cut(o, h.name))
 		}
-		lasting(all(undo))
+		lasting(callAll(undo))
 	case CutStore:
 		l.tokens.reachable(h.name, false)
 		lasting(func() { l.tokens.reachable(h.name, true) })
@@ -78,48 +78,48 @@ func (l *life) inject(e Event, r *rand.Rand) {
 		lasting(l.slow(h))
 	case Freeze:
 		undo := []func(){l.isolate(h, true), l.slow(h), cut(clients, h.name+"/service"), cut(h.name+"/service", clients)}
-		lasting(all(undo))
+		lasting(callAll(undo))
 	case FailSync:
-		l.failing(h, faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: "wal/*.seg", Times: 1, Fault: faultfs.DropPages(errInjected)}, e, done)
+		l.failOnce(h, faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: "wal/*.seg", Times: 1, Fault: faultfs.DropPages(errInjected)}, e, done)
 	case FailWrite:
-		l.failing(h, faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpWrite}, Path: "wal/*.seg", Times: 1, Fault: faultfs.Short(r.IntN(500), errInjected)}, e, done)
+		l.failOnce(h, faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpWrite}, Path: "wal/*.seg", Times: 1, Fault: faultfs.Short(r.IntN(500), errInjected)}, e, done)
 	case FailEpoch:
 		kind := []faultfs.Kind{faultfs.OpSync, faultfs.OpWrite}[r.IntN(2)]
-		l.failing(h, faultfs.Rule{Ops: []faultfs.Kind{kind}, Path: "epoch", Times: 1, Fault: faultfs.Fail(errInjected)}, e, done)
-	case Stick:
+		l.failOnce(h, faultfs.Rule{Ops: []faultfs.Kind{kind}, Path: "epoch", Times: 1, Fault: faultfs.Fail(errInjected)}, e, done)
+	case StallSync:
 		if p := h.running(); p != nil {
-			p.stick(4 * e.For)
+			p.stallSyncs(4 * e.For)
 		}
 		l.after(4*e.For, done)
-	case Fill:
+	case FillDisk:
 		lasting(h.fill(r))
-	case Rot:
-		l.decay(h, e, r, done)
+	case BitFlip:
+		l.injectBitFlip(h, e, r, done)
 	case Wipe:
-		l.lose(h, e.For, done)
+		l.wipeDisk(h, e.For, done)
 	case Clone:
 		l.clone(h, e.For)
 		done()
-	case Coup:
+	case PartitionAndPromote:
 		undo, a := func() {}, l.active()
 		if a == h {
 			h = peer
 		}
 		if a != nil && a != h {
 			undo = l.isolate(a, false)
-			l.alone(a)
+			l.startIsolatedClients(a)
 		}
-		l.ask(h, admin.PromoteRequest{Reason: "coup"})
+		l.promoteAsync(h, admin.PromoteRequest{Reason: "coup"})
 		lasting(undo)
 	case Promote:
-		l.ask(h, admin.PromoteRequest{})
+		l.promoteAsync(h, admin.PromoteRequest{})
 		done()
-	case Twice:
-		l.ask(h, admin.PromoteRequest{})
-		l.ask(peer, admin.PromoteRequest{})
+	case PromoteTwo:
+		l.promoteAsync(h, admin.PromoteRequest{})
+		l.promoteAsync(peer, admin.PromoteRequest{})
 		done()
 	case Force:
-		l.ask(h, admin.PromoteRequest{AllowDataLoss: true, Reason: consentReason + "by hand"})
+		l.promoteAsync(h, admin.PromoteRequest{AllowDataLoss: true, Reason: consentReason + "by hand"})
 		done()
 	case Switchover:
 		l.post(h, admin.PathSwitchover, admin.SwitchoverRequest{To: h.name})
@@ -133,14 +133,14 @@ func (l *life) inject(e Event, r *rand.Rand) {
 				undo = append(undo, cut(witnessName, o.name))
 			}
 		}
-		lasting(all(undo))
+		lasting(callAll(undo))
 	case Pause:
 		l.count(func(s *Stats) { s.Paused++ })
 		l.post(h, admin.PathPause, admin.PauseRequest{Reason: "for a test"})
 		l.after(e.For, func() { l.post(h, admin.PathPause, admin.PauseRequest{Resume: true}) })
 		done()
 	case Join:
-		l.all.Go(func() { l.join(h, peer, e.Arg == 1) })
+		l.goroutines.Go(func() { l.join(h, peer, e.Arg == 1) })
 		done()
 	case Remove:
 		l.remove(h)
@@ -153,7 +153,7 @@ func (l *life) inject(e Event, r *rand.Rand) {
 	}
 }
 
-func all(undo []func()) func() {
+func callAll(undo []func()) func() {
 	return func() {
 		for _, fn := range undo {
 			fn()
@@ -161,10 +161,10 @@ func all(undo []func()) func() {
 	}
 }
 
-func (l *life) others(h *host) []*host {
+func (l *simulation) others(h *host) []*host {
 	var hs []*host
 	for _, o := range l.hosts {
-		if o != h && !o.isGone() {
+		if o != h && !o.isRemoved() {
 			hs = append(hs, o)
 		}
 	}
@@ -172,7 +172,7 @@ func (l *life) others(h *host) []*host {
 }
 
 // peerNames returns the names of a node's peers, including the witness.
-func (l *life) reaching(h *host) (names []string) {
+func (l *simulation) peerNames(h *host) (names []string) {
 	for _, o := range l.others(h) {
 		names = append(names, o.name)
 	}
@@ -183,8 +183,8 @@ func (l *life) reaching(h *host) (names []string) {
 }
 
 // isolate cuts a node off from all others, and from the token store.
-func (l *life) isolate(h *host, store bool) func() {
-	for _, o := range l.reaching(h) {
+func (l *simulation) isolate(h *host, store bool) func() {
+	for _, o := range l.peerNames(h) {
 		l.net.cut(h.name, o, true)
 		l.net.cut(o, h.name, true)
 	}
@@ -192,7 +192,7 @@ func (l *life) isolate(h *host, store bool) func() {
 		l.tokens.reachable(h.name, false)
 	}
 	return func() {
-		for _, o := range l.reaching(h) {
+		for _, o := range l.peerNames(h) {
 			l.net.cut(h.name, o, false)
 			l.net.cut(o, h.name, false)
 		}
@@ -203,7 +203,7 @@ func (l *life) isolate(h *host, store bool) func() {
 }
 
 // slow makes the syncs of the log slow, as long as the process lives.
-func (l *life) slow(h *host) func() {
+func (l *simulation) slow(h *host) func() {
 	p := h.running()
 	if p == nil {
 		return func() {}
@@ -212,10 +212,10 @@ func (l *life) slow(h *host) func() {
 	return a.Stop
 }
 
-// down ends a process and starts the next one later.
-func (l *life) down(h *host, policy faultfs.Policy, d time.Duration, done func()) {
+// killAndRestart ends a process and starts the next one later.
+func (l *simulation) killAndRestart(h *host, policy faultfs.Policy, d time.Duration, done func()) {
 	h.keepDown(true)
-	h.die(policy)
+	h.kill(policy)
 	l.after(d, func() {
 		h.keepDown(false)
 		done()
@@ -225,7 +225,7 @@ func (l *life) down(h *host, policy faultfs.Policy, d time.Duration, done func()
 
 // failOnce makes one disk operation fail. The process then exits, unless no matching operation
 // occurs within e.For.
-func (l *life) failing(h *host, rule faultfs.Rule, e Event, done func()) {
+func (l *simulation) failOnce(h *host, rule faultfs.Rule, e Event, done func()) {
 	p := h.running()
 	if p == nil {
 		done()
@@ -241,21 +241,21 @@ func (l *life) failing(h *host, rule faultfs.Rule, e Event, done func()) {
 // wipeDisk empties a node's disk only if all other nodes are healthy and have its data, because R1
 // covers one disk at a time. The node restarts once the others are up and agree on the epoch,
 // because it has forgotten its promises (see TestCareless in coresim).
-func (l *life) lose(h *host, d time.Duration, done func()) {
-	if l.c.K == 0 || l.c.Shrink || h.isGone() || len(l.others(h)) == 0 || l.unhealthy(false) != "" {
+func (l *simulation) wipeDisk(h *host, d time.Duration, done func()) {
+	if l.c.K == 0 || l.c.Shrink || h.isRemoved() || len(l.others(h)) == 0 || l.unhealthy(false) != "" {
 		done()
 		return
 	}
 	h.keepDown(true)
-	if !h.die(faultfs.Nothing()) {
+	if !h.kill(faultfs.Nothing()) {
 		h.keepDown(false)
 		done()
 		return
 	}
 	h.wipe()
-	l.all.Go(func() {
+	l.goroutines.Go(func() {
 		l.sleep(d)
-		for !l.over() && !l.agreed(h) {
+		for !l.stopping() && !l.othersAgree(h) {
 			l.sleep(100 * time.Millisecond)
 		}
 		h.keepDown(false)
@@ -265,7 +265,7 @@ func (l *life) lose(h *host, d time.Duration, done func()) {
 }
 
 // othersAgree reports whether all nodes except h are running and agree on the epoch.
-func (l *life) agreed(h *host) bool {
+func (l *simulation) othersAgree(h *host) bool {
 	var first admin.NodeStatus
 	for i, o := range l.others(h) {
 		p := o.running()
@@ -284,15 +284,15 @@ func (l *life) agreed(h *host) bool {
 }
 
 // promoteAsync requests a promotion in the background.
-func (l *life) ask(h *host, req admin.PromoteRequest) {
+func (l *simulation) promoteAsync(h *host, req admin.PromoteRequest) {
 	p := h.running()
 	if p == nil {
 		return
 	}
-	l.all.Go(func() { _ = l.promote(p, req) })
+	l.goroutines.Go(func() { _ = l.promote(p, req) })
 }
 
-func (l *life) promote(p *process, req admin.PromoteRequest) error {
+func (l *simulation) promote(p *process, req admin.PromoteRequest) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	began := time.Now()
@@ -308,24 +308,24 @@ func (l *life) promote(p *process, req admin.PromoteRequest) error {
 		}
 	})
 	if err != nil {
-		l.log.note("promotion of %s: %v", p.h.name, err)
+		l.log.logf("promotion of %s: %v", p.h.name, err)
 	}
 	return err
 }
 
 // post sends a request to a node's admin API in the background.
-func (l *life) post(h *host, to string, req any) {
+func (l *simulation) post(h *host, to string, req any) {
 	p := h.running()
 	if p == nil {
 		return
 	}
-	l.all.Go(func() {
+	l.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		_, err := p.post(ctx, to, req)
 		switch {
 		case err != nil:
-			l.log.note("%s at %s: %v", to, h.name, err)
+			l.log.logf("%s at %s: %v", to, h.name, err)
 		case to == admin.PathSwitchover:
 			l.count(func(s *Stats) { s.Switchovers++ })
 		}

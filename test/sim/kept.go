@@ -11,19 +11,19 @@ import (
 // checkDiverged checks that every record discarded by a promotion with data loss is in some node's
 // diverged/ directory (R9). It skips runs with a lost or corrupted disk, and runs in which trimming
 // hid part of the history.
-func (l *life) kept() {
+func (l *simulation) checkDiverged() {
 	l.facts.mu.Lock()
-	lost, vague := l.facts.givenUp, l.facts.vague
+	lost, vague := l.facts.discarded, l.facts.hasGap
 	l.facts.mu.Unlock()
 	l.mu.Lock()
 	wiped := l.stats.Kinds[Wipe] > 0
 	l.mu.Unlock()
-	if len(lost) == 0 || vague || wiped || l.anyRotten() || l.facts.err() != nil {
+	if len(lost) == 0 || vague || wiped || l.anyCorrupted() || l.facts.err() != nil {
 		return
 	}
 	saved := map[uint64]bool{}
 	for _, h := range l.hosts {
-		if err := h.eachAside(func(x wal.Record) { saved[number(x)] = true }); err != nil {
+		if err := h.eachDiverged(func(x wal.Record) { saved[recordHash(x)] = true }); err != nil {
 			l.facts.fail("R9", "what %s has set aside cannot be read: %v", h.name, err)
 			return
 		}
@@ -34,11 +34,11 @@ func (l *life) kept() {
 			return
 		}
 	}
-	l.count(func(s *Stats) { s.GivenUp = len(lost) })
+	l.count(func(s *Stats) { s.Discarded = len(lost) })
 }
 
 // eachDiverged calls fn for each record that the node has quarantined.
-func (h *host) eachAside(fn func(wal.Record)) error {
+func (h *host) eachDiverged(fn func(wal.Record)) error {
 	p := h.running()
 	if p == nil {
 		return errors.New("it does not run")

@@ -23,43 +23,43 @@ const healthyWithin = 100 * time.Second
 
 // Stats counts what happened in one or more runs.
 type Stats struct {
-	Lives       int
-	Time        time.Duration // simulated
-	Faults      int
-	Kinds       map[Kind]int
-	Most        int           // most kinds of faults active at once
-	Three       time.Duration // time with at least three kinds of faults active
-	Starts      int
-	Exits       int // processes that exited because of an injected fault
-	Promotions  int
-	Refused     int
-	Switchovers int
-	Written     int
-	Acked       int
-	Unknown     int
-	Denied      int
-	Waited      int
-	Read        int
-	Jobs        int // jobs completed
-	Unseen      int // jobs popped whose reply was lost
-	Aside       int // records truncated and quarantined
-	Served      int // jobs given to a worker in a quarantined record
-	Spread      int // packed collections that became rows in such a record
-	Swept       int // collections swept in a later epoch than they were deleted in
-	Committed   int
-	Epochs      int
-	Replaced    int           // disks replaced because the node did not start
-	Clones      int           // clones detected and rejected
-	Skewed      int           // runs in which a node reported clock skew
-	Renewed     int           // nodes restarted with new settings
-	Consented   int           // epochs started with data loss allowed by an operator or max_loss
-	Left        int           // nodes removed
-	Paused      int           // maintenance pauses
-	Stuck       int           // promotions that had to allow data loss although nothing was lost
-	GivenUp     int           // committed writes discarded by a promotion and quarantined
-	Dozed       int           // nodes that dozed while clients were idle
-	Recovered   int           // scripts that were answered although the read before them lost its reply
-	Healed      time.Duration // longest time from the last fault to health
+	Runs          int
+	Time          time.Duration // simulated
+	Faults        int
+	Kinds         map[Kind]int
+	MaxConcurrent int           // most kinds of faults active at once
+	OverlapTime   time.Duration // time with at least three kinds of faults active
+	Starts        int
+	Exits         int // processes that exited because of an injected fault
+	Promotions    int
+	Refused       int
+	Switchovers   int
+	Written       int
+	Acked         int
+	Unknown       int
+	Denied        int
+	Waited        int
+	Read          int
+	Jobs          int // jobs completed
+	Unseen        int // jobs popped whose reply was lost
+	Diverged      int // records truncated and quarantined
+	Served        int // jobs given to a worker in a quarantined record
+	Unpacked      int // packed collections that became rows in such a record
+	Swept         int // collections swept in a later epoch than they were deleted in
+	Committed     int
+	Epochs        int
+	Replaced      int           // disks replaced because the node did not start
+	Clones        int           // clones detected and rejected
+	Skewed        int           // runs in which a node reported clock skew
+	Reconfigured  int           // nodes restarted with new settings
+	Consented     int           // epochs started with data loss allowed by an operator or max_loss
+	Left          int           // nodes removed
+	Paused        int           // maintenance pauses
+	Stuck         int           // promotions that had to allow data loss although nothing was lost
+	Discarded     int           // committed writes discarded by a promotion and quarantined
+	Dozed         int           // nodes that dozed while clients were idle
+	Recovered     int           // scripts that were answered although the read before them lost its reply
+	Healed        time.Duration // longest time from the last fault to health
 }
 
 // Result is the outcome of a run.
@@ -73,62 +73,62 @@ type Result struct {
 // Report describes a failure: the error, configuration, replay command, events and log.
 func (r Result) Report() string {
 	return fmt.Sprintf("%v\n%v\nreplay (a life is the same only as far as the scheduler lets it; REPLD_TIMES repeats it): REPLD_SEED=%d REPLD_TIMES=20 go test -tags integration ./test/sim -run 'TestSeed$' -v\nevents:\n%s\nlast lines:\n%s",
-		r.Err, r.Config, r.Config.Seed, list(r.Config.Events), r.Log)
+		r.Err, r.Config, r.Config.Seed, formatEvents(r.Config.Events), r.Log)
 }
 
 // simulation is one run of a cluster inside a synctest bubble.
-type life struct {
-	c       Config
-	began   time.Time
-	net     *network
-	tokens  *tokens
-	facts   *facts
-	log     *journal
-	hosts   []*host
-	witness *witness // nil: there is none
-	all     sync.WaitGroup
-	end     chan struct{} // closed at shutdown
+type simulation struct {
+	c          Config
+	began      time.Time
+	net        *network
+	tokens     *tokens
+	facts      *facts
+	log        *journal
+	hosts      []*host
+	witness    *witness // nil: there is none
+	goroutines sync.WaitGroup
+	end        chan struct{} // closed at shutdown
 
-	elements   history.Elements // elements written by collection clients
-	workers    []*history.Worker
-	pipeliners []*pipeliner
-	loyal      sync.WaitGroup // clients that stay with an active that was cut off
+	elements      history.Elements // elements written by collection clients
+	workers       []*history.Worker
+	pipeliners    []*pipeliner
+	pinnedClients sync.WaitGroup // clients that stay with an active that was cut off
 
-	mu      sync.Mutex
-	calm    bool
-	joining int // node additions in progress
-	stats   Stats
-	now     map[Kind]int // number of active faults by kind
-	since   time.Time    // when activeFaults last changed
+	mu            sync.Mutex
+	faultsStopped bool
+	joining       int // node additions in progress
+	stats         Stats
+	activeFaults  map[Kind]int // number of active faults by kind
+	since         time.Time    // when activeFaults last changed
 }
 
 // Run runs one simulation. It must be called in a synctest bubble.
 func Run(c Config, verbose func(string)) Result {
-	l := &life{
+	l := &simulation{
 		c: c, began: time.Now(), net: newNetwork(c), tokens: &tokens{cut: map[string]int{}}, facts: newFacts(), end: make(chan struct{}),
-		now: map[Kind]int{}, since: time.Now(),
+		activeFaults: map[Kind]int{}, since: time.Now(),
 	}
-	l.log = &journal{life: l, say: verbose}
+	l.log = &journal{sim: l, verbose: verbose}
 	l.stats.Kinds = map[Kind]int{}
 	for i := range c.Nodes {
 		l.hosts = append(l.hosts, &host{l: l, id: i, name: name(i), disk: faultfs.NewDisk(), capacity: diskBytes, rng: rand.New(rand.NewPCG(c.Seed, uint64(i)))})
 	}
 	for _, h := range l.hosts {
-		l.all.Go(h.start)
+		l.goroutines.Go(h.start)
 	}
 	if c.Witness {
 		l.witness = &witness{l: l, disk: faultfs.NewDisk(), rng: rand.New(rand.NewPCG(c.Seed, 0x317))}
-		l.all.Go(l.witness.start)
+		l.goroutines.Go(l.witness.start)
 	}
 	if c.Nodes > 1 {
-		l.all.Go(l.found)
+		l.goroutines.Go(l.bootstrap)
 	}
 	var writers sync.WaitGroup
 	for i := range c.Writers {
 		w := &writer{l: l, id: i, rng: rand.New(rand.NewPCG(c.Seed, uint64(100+i)))}
 		writers.Go(w.run)
 	}
-	writers.Go(l.gather())
+	writers.Go(l.startCollectionClients())
 	if c.Pipelines {
 		for i, h := range l.hosts {
 			p := &pipeliner{l: l, node: h.name, rng: rand.New(rand.NewPCG(c.Seed, uint64(400+i)))}
@@ -140,9 +140,9 @@ func Run(c Config, verbose func(string)) Result {
 	if c.Auto {
 		patience = 20 * time.Second // longer than an election takes
 	}
-	watcher := &person{l: l, patience: patience}
-	l.all.Go(watcher.run)
-	l.faults()
+	watcher := &operator{l: l, gracePeriod: patience}
+	l.goroutines.Go(watcher.run)
+	l.runFaultPhase()
 	l.heal(&writers)
 	close(l.end)
 	writers.Wait()
@@ -155,20 +155,20 @@ func Run(c Config, verbose func(string)) Result {
 	if l.witness != nil {
 		l.witness.stop()
 	}
-	l.all.Wait()
-	time.Sleep(leave) // background shutdowns must finish before Run returns
+	l.goroutines.Wait()
+	time.Sleep(shutdownGrace) // background shutdowns must finish before Run returns
 	return l.result()
 }
 
 // shutdownGrace is how long a process that exited because of a stalled disk may keep closing in the
 // background.
-const leave = 2 * time.Minute
+const shutdownGrace = 2 * time.Minute
 
-func (l *life) result() Result {
+func (l *simulation) result() Result {
 	s := l.stats
-	s.Lives, s.Time = 1, time.Since(l.began)-leave
+	s.Runs, s.Time = 1, time.Since(l.began)-shutdownGrace
 	l.facts.mu.Lock()
-	s.Committed, s.Epochs, s.Swept, s.Consented = len(l.facts.sets), len(l.facts.served), l.facts.swept, l.facts.consents
+	s.Committed, s.Epochs, s.Swept, s.Consented = len(l.facts.writes), len(l.facts.served), l.facts.swept, l.facts.consents
 	l.facts.mu.Unlock()
 	r := Result{Config: l.c, Err: l.facts.err(), Stats: s}
 	if r.Err != nil {
@@ -178,14 +178,14 @@ func (l *life) result() Result {
 }
 
 // runFaultPhase injects the configured events.
-func (l *life) faults() {
+func (l *simulation) runFaultPhase() {
 	rng := rand.New(rand.NewPCG(l.c.Seed, 0xfa))
 	for _, e := range l.c.Events {
 		l.sleep(time.Until(l.began.Add(e.At)))
 		if l.facts.err() != nil {
 			return
 		}
-		l.log.note("event: %v", e)
+		l.log.logf("event: %v", e)
 		l.inject(e, rng)
 	}
 	l.sleep(time.Until(l.began.Add(l.c.Length)))
@@ -193,27 +193,27 @@ func (l *life) faults() {
 
 // heal runs the second phase, without faults. The cluster must become healthy in time and accept a
 // write, and all replicas must match.
-func (l *life) heal(writers *sync.WaitGroup) {
-	for l.lasting() > 0 && l.facts.err() == nil {
+func (l *simulation) heal(writers *sync.WaitGroup) {
+	for l.activeFaultKinds() > 0 && l.facts.err() == nil {
 		l.sleep(100 * time.Millisecond)
 	}
 	l.mu.Lock()
-	l.calm = true
+	l.faultsStopped = true
 	l.mu.Unlock()
-	l.log.note("calm")
+	l.log.logf("calm")
 	l.resume()
 	writers.Wait()
-	for bad := 0; l.recovers() && !l.compare(bad < 3); bad++ {
+	for bad := 0; l.awaitRecovery() && !l.compare(bad < 3); bad++ {
 	}
-	l.clocksTold()
-	l.gathered()
+	l.checkSkewAlarm()
+	l.checkCollections()
 	l.checkPipelines()
-	l.cutAway()
-	l.kept()
+	l.countDiverged()
+	l.checkDiverged()
 }
 
-// recovers waits until the cluster is healthy and has taken a write, and reports whether that was within the bound.
-func (l *life) recovers() bool {
+// awaitRecovery waits until the cluster is healthy and has taken a write, and reports whether that was within the bound.
+func (l *simulation) awaitRecovery() bool {
 	began := time.Now()
 	why := "not looked at"
 	for why != "" && time.Since(began) < healthyWithin+2*l.c.Lag && l.facts.err() == nil {
@@ -240,7 +240,7 @@ func (l *life) recovers() bool {
 }
 
 // finalWrite writes once to the healthy cluster and waits until all have it.
-func (l *life) finalWrite() string {
+func (l *simulation) finalWrite() string {
 	a := l.active()
 	if a == nil {
 		return "nobody is active"
@@ -267,11 +267,11 @@ func (l *life) finalWrite() string {
 // compare checks that all replicas match the committed history (R1, R7), by reading every key and
 // comparing digests. If again is set and a failure may be due to an injected bit flip, it returns
 // false so that the caller can retry after the node has recovered.
-func (l *life) compare(again bool) bool {
+func (l *simulation) compare(again bool) bool {
 	want, exact := l.facts.state()
 	var keys []string
 	for i := range l.c.Writers {
-		for j := range keysOf {
+		for j := range keysPerWriter {
 			keys = append(keys, fmt.Sprintf("w%d:%d", i, j))
 		}
 	}
@@ -286,7 +286,7 @@ func (l *life) compare(again bool) bool {
 	}
 	defer c.Close()
 	got, err := c.do(append([]string{"MGET"}, keys...)...)
-	if again && err != nil && l.anyRotten() {
+	if again && err != nil && l.anyCorrupted() {
 		return false
 	}
 	if err != nil || len(got) != len(keys) {
@@ -302,7 +302,7 @@ func (l *life) compare(again bool) bool {
 	defer cancel()
 	e, err := a.running().post(ctx, admin.PathVerify, admin.VerifyRequest{})
 	if agree := err == nil && e.Verify != nil && e.Verify.OK; !agree {
-		if again && l.anyRotten() {
+		if again && l.anyCorrupted() {
 			return false
 		}
 		l.facts.fail("R7", "the copies differ: %v, %+v", err, e.Verify)
@@ -311,7 +311,7 @@ func (l *life) compare(again bool) bool {
 }
 
 // dial connects a client to a node.
-func (l *life) dial(node string) (*session, error) {
+func (l *simulation) dial(node string) (*session, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	e := &endpoint{net: l.net, name: clients}
@@ -324,15 +324,15 @@ func (l *life) dial(node string) (*session, error) {
 
 // mayHave returns how many nodes besides the active can have a committed write on disk: those whose
 // log includes it, and those that cannot be checked.
-func (l *life) mayHave(value string) int {
+func (l *simulation) mayHave(value string) int {
 	l.facts.mu.Lock()
-	at, ok := l.facts.place(value)
+	at, ok := l.facts.lookup(value)
 	l.facts.mu.Unlock()
 	n := -1
 	for _, h := range l.hosts {
 		p := h.running()
 		h.mu.Lock()
-		lost := h.rotten || h.incarnation > 0
+		lost := h.corrupted || h.incarnation > 0
 		h.mu.Unlock()
 		if !ok || lost || p == nil || int(p.status().Durable.LSN) > at {
 			n++
@@ -341,15 +341,15 @@ func (l *life) mayHave(value string) int {
 	return n
 }
 
-// quiet reports whether the phase with faults is over.
-func (l *life) quiet() bool {
+// faultPhaseOver reports whether the phase with faults is over.
+func (l *simulation) faultPhaseOver() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.calm
+	return l.faultsStopped
 }
 
 // stopping reports whether the simulation is shutting down.
-func (l *life) over() bool {
+func (l *simulation) stopping() bool {
 	select {
 	case <-l.end:
 		return true
@@ -359,7 +359,7 @@ func (l *life) over() bool {
 }
 
 // sleep waits for d or until shutdown.
-func (l *life) sleep(d time.Duration) {
+func (l *simulation) sleep(d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -369,21 +369,21 @@ func (l *life) sleep(d time.Duration) {
 }
 
 // after calls fn after d or at shutdown, whichever comes first.
-func (l *life) after(d time.Duration, fn func()) {
-	l.all.Go(func() {
+func (l *simulation) after(d time.Duration, fn func()) {
+	l.goroutines.Go(func() {
 		l.sleep(d)
 		fn()
 	})
 }
 
-func (l *life) count(fn func(*Stats)) {
+func (l *simulation) count(fn func(*Stats)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fn(&l.stats)
 }
 
 // beginFault counts a fault as active until done is called.
-func (l *life) happens(k Kind) (done func()) {
+func (l *simulation) beginFault(k Kind) (done func()) {
 	if !k.fault() {
 		return func() {}
 	}
@@ -392,7 +392,7 @@ func (l *life) happens(k Kind) (done func()) {
 	l.stats.Faults++
 	l.stats.Kinds[k]++
 	l.changeLocked(k, 1)
-	l.stats.Most = max(l.stats.Most, len(l.now))
+	l.stats.MaxConcurrent = max(l.stats.MaxConcurrent, len(l.activeFaults))
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -400,37 +400,37 @@ func (l *life) happens(k Kind) (done func()) {
 	}
 }
 
-func (l *life) changeLocked(k Kind, by int) {
-	if len(l.now) >= 3 {
-		l.stats.Three += time.Since(l.since)
+func (l *simulation) changeLocked(k Kind, by int) {
+	if len(l.activeFaults) >= 3 {
+		l.stats.OverlapTime += time.Since(l.since)
 	}
 	l.since = time.Now()
-	if l.now[k] += by; l.now[k] == 0 {
-		delete(l.now, k)
+	if l.activeFaults[k] += by; l.activeFaults[k] == 0 {
+		delete(l.activeFaults, k)
 	}
 }
 
 // activeFaultKinds returns how many kinds of faults are active.
-func (l *life) lasting() int {
+func (l *simulation) activeFaultKinds() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.now)
+	return len(l.activeFaults)
 }
 
 // journal keeps the most recent log lines of all nodes and of the simulator.
 type journal struct {
 	lines
-	life *life
-	say  func(string)
+	sim     *simulation
+	verbose func(string)
 }
 
 func (j *journal) Write(b []byte) (int, error) {
-	if j.say != nil {
-		j.say(strings.TrimSuffix(string(b), "\n"))
+	if j.verbose != nil {
+		j.verbose(strings.TrimSuffix(string(b), "\n"))
 	}
 	return j.lines.Write(b)
 }
 
-func (j *journal) note(format string, args ...any) {
+func (j *journal) logf(format string, args ...any) {
 	_, _ = fmt.Fprintf(j, "%s %s\n", time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...)) // never fails
 }

@@ -15,18 +15,18 @@ import (
 // network connects nodes in memory. Each direction between two nodes can be cut separately.
 // Buffered data arrives once the link heals, unless one end has given up.
 type network struct {
-	mu     sync.Mutex
-	rng    *rand.Rand
-	delay  time.Duration
-	jitter time.Duration
-	cuts   map[way]int    // how many faults cut this direction now
-	noisy  map[string]int // how many faults make this node's links noisy
-	at     map[string]*memnet.Listener
-	links  map[*link]bool
+	mu        sync.Mutex
+	rng       *rand.Rand
+	delay     time.Duration
+	jitter    time.Duration
+	cuts      map[direction]int // how many faults cut this direction now
+	noisy     map[string]int    // how many faults make this node's links noisy
+	listeners map[string]*memnet.Listener
+	links     map[*link]bool
 }
 
 // direction is a one-way path between two nodes.
-type way struct{ from, to string }
+type direction struct{ from, to string }
 
 // link is a connection between two nodes.
 type link struct {
@@ -37,12 +37,12 @@ type link struct {
 func newNetwork(c Config) *network {
 	return &network{
 		rng: rand.New(rand.NewPCG(c.Seed, 0x0e7)), delay: c.Delay, jitter: c.Jitter,
-		cuts: map[way]int{}, noisy: map[string]int{}, at: map[string]*memnet.Listener{}, links: map[*link]bool{},
+		cuts: map[direction]int{}, noisy: map[string]int{}, listeners: map[string]*memnet.Listener{}, links: map[*link]bool{},
 	}
 }
 
 // latency returns how long a chunk takes from one node to another.
-func (n *network) late(from, to string) time.Duration {
+func (n *network) latency(from, to string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := n.delay
@@ -62,7 +62,7 @@ func (n *network) late(from, to string) time.Duration {
 func (n *network) cut(from, to string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w := way{from, to}
+	w := direction{from, to}
 	if on {
 		n.cuts[w]++
 	} else {
@@ -71,9 +71,9 @@ func (n *network) cut(from, to string, on bool) {
 	held := n.cuts[w] > 0
 	for l := range n.links {
 		switch w {
-		case way{l.a, l.b}:
+		case direction{l.a, l.b}:
 			l.ofA.Hold(held)
-		case way{l.b, l.a}:
+		case direction{l.b, l.a}:
 			l.ofB.Hold(held)
 		}
 	}
@@ -122,8 +122,8 @@ func (e *endpoint) close() {
 	}
 	n := e.net
 	n.mu.Lock()
-	if l != nil && n.at[e.name] == l {
-		delete(n.at, e.name)
+	if l != nil && n.listeners[e.name] == l {
+		delete(n.listeners, e.name)
 	}
 	n.mu.Unlock()
 	if l != nil {
@@ -149,7 +149,7 @@ func (e *endpoint) listen() (net.Listener, error) {
 	e.l = l
 	e.net.mu.Lock()
 	defer e.net.mu.Unlock()
-	e.net.at[e.name] = l
+	e.net.listeners[e.name] = l
 	return l, nil
 }
 
@@ -157,7 +157,7 @@ func (e *endpoint) listen() (net.Listener, error) {
 func (e *endpoint) dial(ctx context.Context, to string) (net.Conn, error) {
 	to, _, _ = strings.Cut(to, ":") // a host has one port
 	n := e.net
-	pause := time.NewTimer(2 * n.late(e.name, to))
+	pause := time.NewTimer(2 * n.latency(e.name, to))
 	defer pause.Stop()
 	for {
 		select {
@@ -166,8 +166,8 @@ func (e *endpoint) dial(ctx context.Context, to string) (net.Conn, error) {
 			return nil, context.Cause(ctx)
 		}
 		n.mu.Lock()
-		cut := n.cuts[way{e.name, to}] > 0 || n.cuts[way{to, e.name}] > 0
-		l := n.at[to]
+		cut := n.cuts[direction{e.name, to}] > 0 || n.cuts[direction{to, e.name}] > 0
+		l := n.listeners[to]
 		n.mu.Unlock()
 		switch {
 		case e.closed():
@@ -184,14 +184,14 @@ func (e *endpoint) dial(ctx context.Context, to string) (net.Conn, error) {
 
 func (e *endpoint) connect(l *memnet.Listener, to string) (net.Conn, error) {
 	n := e.net
-	here, there := memnet.Pipe(addr(e.name), addr(to), func(int) time.Duration { return n.late(e.name, to) }, func(int) time.Duration { return n.late(to, e.name) })
+	here, there := memnet.Pipe(addr(e.name), addr(to), func(int) time.Duration { return n.latency(e.name, to) }, func(int) time.Duration { return n.latency(to, e.name) })
 	lk := &link{a: e.name, b: to, ofA: here, ofB: there}
 	forget := func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		delete(n.links, lk)
 	}
-	here.Over, there.Over = forget, forget
+	here.OnBothClosed, there.OnBothClosed = forget, forget
 	n.mu.Lock()
 	n.links[lk] = true
 	n.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 )
 
 // drawRemovals generates node removals at random times, possibly down to a single node.
-func partings(r *rand.Rand, c Config) (all []Event) {
+func drawRemovals(r *rand.Rand, c Config) (all []Event) {
 	for range 1 + r.IntN(4) {
 		all = append(all, Event{At: 2*time.Second + time.Duration(r.Int64N(int64(c.Length-2*time.Second))), Kind: Remove, Node: r.IntN(c.Nodes)})
 	}
@@ -19,17 +19,17 @@ func partings(r *rand.Rand, c Config) (all []Event) {
 }
 
 // remove asks the current active to remove a node, in the background.
-func (l *life) remove(h *host) {
+func (l *simulation) remove(h *host) {
 	a := l.active()
 	if a == nil || a == h || a.running() == nil {
 		return
 	}
 	p := a.running()
-	l.all.Go(func() {
+	l.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		if _, err := p.post(ctx, admin.PathRemove, admin.RemoveRequest{Node: h.name, WithoutFailover: true}); err != nil {
-			l.log.note("%s is not removed at %s: %v", h.name, a.name, err)
+			l.log.logf("%s is not removed at %s: %v", h.name, a.name, err)
 			return
 		}
 		l.count(func(s *Stats) { s.Left++ })
@@ -37,25 +37,25 @@ func (l *life) remove(h *host) {
 }
 
 // markIfRemoved reports whether err means that the node was removed, and records that.
-func (h *host) left(err error) bool {
+func (h *host) markIfRemoved(err error) bool {
 	if !errors.Is(err, node.ErrRemoved) {
 		return false
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.gone = true
+	h.removed = true
 	return true
 }
 
-func (h *host) isGone() bool {
+func (h *host) isRemoved() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.gone
+	return h.removed
 }
 
 // membershipChanges returns the nodes that p knows to have left, and the one that is leaving or
 // joining.
-func (l *life) left(p *process) (left []string, leaving string) {
+func (l *simulation) membershipChanges(p *process) (left []string, leaving string) {
 	for _, m := range p.node.Status(context.Background(), true).Members {
 		switch m.Stage {
 		case admin.StageLeft:

@@ -11,21 +11,21 @@ import (
 // TestNodesLeave removes nodes, down to the last one, during faults of all kinds (R1, R2, R5, R6,
 // R16). It runs one seed in quick runs, or REPLD_SEEDS seeds.
 func TestNodesLeave(t *testing.T) {
-	want, began := setting(t, "REPLD_SEEDS", 1), time.Now()
+	want, began := envNumber(t, "REPLD_SEEDS", 1), time.Now()
 	all := Stats{Kinds: map[Kind]int{}}
-	for seed := setting(t, "REPLD_FROM", 1); uint64(all.Lives) < want; seed++ {
+	for seed := envNumber(t, "REPLD_FROM", 1); uint64(all.Runs) < want; seed++ {
 		c := Draw(seed)
 		if !slices.ContainsFunc(c.Events, func(e Event) bool { return e.Kind == Remove }) {
 			continue
 		}
-		r := live(t, c, nil)
+		r := runInBubble(t, c, nil)
 		all.add(r.Stats)
 		if r.Err != nil {
 			t.Fatal(r.Report())
 		}
 	}
-	t.Logf("%d nodes left in %d lives, %v: %+v", all.Left, all.Lives, time.Since(began).Round(time.Second), all)
-	if all.Lives > 10 && all.Left == 0 {
+	t.Logf("%d nodes left in %d lives, %v: %+v", all.Left, all.Runs, time.Since(began).Round(time.Second), all)
+	if all.Runs > 10 && all.Left == 0 {
 		t.Error("no node has left")
 	}
 }
@@ -34,9 +34,9 @@ func TestNodesLeave(t *testing.T) {
 // once the new node is a member.
 // Faults: M1 (simulated kills, power cuts and partitions)
 func TestNodesJoin(t *testing.T) {
-	all, from := Stats{Kinds: map[Kind]int{}}, setting(t, "REPLD_FROM", 1)
-	for n := range setting(t, "REPLD_SEEDS", 4) {
-		r := live(t, DrawJoins(from+n), nil)
+	all, from := Stats{Kinds: map[Kind]int{}}, envNumber(t, "REPLD_FROM", 1)
+	for n := range envNumber(t, "REPLD_SEEDS", 4) {
+		r := runInBubble(t, DrawJoins(from+n), nil)
 		all.add(r.Stats)
 		if r.Err != nil {
 			t.Errorf("REPLD_FROM=%d REPLD_SEEDS=1 repeats it with this test:\n%s", from+n, r.Report())
@@ -49,13 +49,13 @@ func TestNodesJoin(t *testing.T) {
 // the sync set includes all nodes.
 // Faults: H11 (longer lists of peers, among simulated kills, power cuts and partitions)
 func TestPeersGrow(t *testing.T) {
-	from := setting(t, "REPLD_FROM", 1)
-	for n := range setting(t, "REPLD_SEEDS", 2) {
+	from := envNumber(t, "REPLD_FROM", 1)
+	for n := range envNumber(t, "REPLD_SEEDS", 2) {
 		c := DrawGrowth(from + n)
-		if r := live(t, c, nil); r.Err != nil {
+		if r := runInBubble(t, c, nil); r.Err != nil {
 			t.Errorf("REPLD_FROM=%d REPLD_SEEDS=1 repeats it with this test:\n%s", from+n, r.Report())
-		} else if r.Stats.Renewed != c.Nodes {
-			t.Errorf("%v: %d nodes got the new list", c, r.Stats.Renewed)
+		} else if r.Stats.Reconfigured != c.Nodes {
+			t.Errorf("%v: %d nodes got the new list", c, r.Stats.Reconfigured)
 		}
 	}
 }

@@ -10,23 +10,23 @@ import (
 
 // operator promotes a node when there has been no active for a while, trying the most advanced one
 // first.
-type person struct {
-	l        *life
-	patience time.Duration
-	attempts int
-	since    time.Time // when an active was last seen or a promotion last tried
+type operator struct {
+	l           *simulation
+	gracePeriod time.Duration
+	attempts    int
+	since       time.Time // when an active was last seen or a promotion last tried
 }
 
-func (w *person) run() {
+func (w *operator) run() {
 	w.since = time.Now()
-	for !w.l.over() {
+	for !w.l.stopping() {
 		w.l.sleep(time.Second)
-		w.l.look()
+		w.l.sampleEpochs()
 		if w.l.active() != nil {
 			w.since = time.Now()
 			continue
 		}
-		if time.Since(w.since) < w.patience {
+		if time.Since(w.since) < w.gracePeriod {
 			continue
 		}
 		w.act()
@@ -36,7 +36,7 @@ func (w *person) run() {
 
 // act promotes one node. It allows data loss only after several attempts on every node, and only if
 // some node's log does not count.
-func (w *person) act() {
+func (w *operator) act() {
 	up := w.l.up()
 	if len(up) == 0 {
 		return
@@ -50,7 +50,7 @@ func (w *person) act() {
 	p := up[w.attempts%len(up)]
 	w.attempts++
 	req := admin.PromoteRequest{Reason: "nobody is active"}
-	if w.attempts >= 4*len(up) && w.l.quiet() && w.l.unvoted() {
+	if w.attempts >= 4*len(up) && w.l.faultPhaseOver() && w.l.hasNonVoter() {
 		req.AllowDataLoss, req.Bootstrap, req.Reason = true, true, consentReason+"no other way"
 		w.l.count(func(s *Stats) { s.Stuck++ })
 	}
@@ -59,9 +59,9 @@ func (w *person) act() {
 
 // bootstrap makes the first node active. Using the Bootstrap option after a failed attempt counts
 // as allowing data loss, because another node may have started its log.
-func (l *life) found() {
+func (l *simulation) bootstrap() {
 	req := admin.PromoteRequest{Reason: "first"}
-	for n := 0; !l.quiet(); n++ {
+	for n := 0; !l.faultPhaseOver(); n++ {
 		if n > 3 {
 			req = admin.PromoteRequest{Reason: consentReason + "first", Bootstrap: true}
 		}
@@ -73,12 +73,12 @@ func (l *life) found() {
 }
 
 // resume ends all maintenance.
-func (l *life) resume() {
+func (l *simulation) resume() {
 	if !l.c.Auto {
 		return
 	}
-	l.all.Go(func() {
-		for !l.over() {
+	l.goroutines.Go(func() {
+		for !l.stopping() {
 			for _, p := range l.up() {
 				if f := p.status().Failover; f != nil && f.Paused != nil {
 					l.post(p.h, admin.PathPause, admin.PauseRequest{Resume: true})
@@ -90,9 +90,9 @@ func (l *life) resume() {
 }
 
 // sampleEpochs reports each node's current epoch to the checker (R3).
-func (l *life) look() {
+func (l *simulation) sampleEpochs() {
 	if l.witness != nil {
-		l.witness.look()
+		l.witness.sampleEpoch()
 	}
 	for _, p := range l.up() {
 		s := p.status()
@@ -107,7 +107,7 @@ func (l *life) look() {
 }
 
 // up returns the running processes.
-func (l *life) up() []*process {
+func (l *simulation) up() []*process {
 	var all []*process
 	for _, h := range l.hosts {
 		if p := h.running(); p != nil {
@@ -118,7 +118,7 @@ func (l *life) up() []*process {
 }
 
 // active is the host of the active in the highest epoch, nil if there is none.
-func (l *life) active() *host {
+func (l *simulation) active() *host {
 	var best *host
 	var epoch uint64
 	for _, p := range l.up() {
@@ -131,7 +131,7 @@ func (l *life) active() *host {
 
 // hasNonVoter reports whether some node's log does not count in a promotion. Every promotion may
 // then be refused unless data loss is allowed, even though nothing was lost.
-func (l *life) unvoted() bool {
+func (l *simulation) hasNonVoter() bool {
 	for _, p := range l.up() {
 		if s := p.status(); !s.Voter || s.Blank {
 			return true
@@ -143,7 +143,7 @@ func (l *life) unvoted() bool {
 // unhealthy returns why the cluster is unhealthy, or "". A healthy cluster has one active, the
 // configured sync set, and all other nodes following. With caughtUp, all nodes must also be at the
 // same position.
-func (l *life) unhealthy(level bool) string {
+func (l *simulation) unhealthy(caughtUp bool) string {
 	a := l.active()
 	if a == nil {
 		return "nobody is active"
@@ -159,14 +159,14 @@ func (l *life) unhealthy(level bool) string {
 	if joining > 0 {
 		return "a node is not added yet"
 	}
-	left, leaving := l.left(p)
+	left, leaving := l.membershipChanges(p)
 	if leaving != "" {
 		return leaving + " has not left or joined yet"
 	}
 	if n := l.c.Nodes - 1 - len(left); s.Sync.K != min(l.c.K, n) || len(s.Sync.Members) != n || s.Degraded != "" {
 		return fmt.Sprintf("the sync set of %s is %v, %s", a.name, s.Sync, s.Degraded)
 	}
-	if level && (s.Durable != s.End || s.Committed != s.End.LSN || s.Applied != s.End) {
+	if caughtUp && (s.Durable != s.End || s.Committed != s.End.LSN || s.Applied != s.End) {
 		return fmt.Sprintf("%s ends at %v, is durable to %v, committed to %d, applied to %v", a.name, s.End, s.Durable, s.Committed, s.Applied)
 	}
 	for _, h := range l.others(a) {
@@ -184,7 +184,7 @@ func (l *life) unhealthy(level bool) string {
 				a.name, s.Epoch, o.Alarms)
 		case o.Link != "stream":
 			return fmt.Sprintf("%s is linked to %s by %q", h.name, a.name, o.Link)
-		case level && (o.Durable != s.Durable || o.Applied != s.Applied):
+		case caughtUp && (o.Durable != s.Durable || o.Applied != s.Applied):
 			return fmt.Sprintf("%s is durable to %v and applied to %v, %s to %v", h.name, o.Durable, o.Applied, a.name, s.Durable)
 		}
 	}

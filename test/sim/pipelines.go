@@ -15,7 +15,7 @@ import (
 // connections appends rising numbers to a list of its own, which shows in the end whether every
 // command was executed at most once and in order (R21).
 type pipeliner struct {
-	l     *life
+	l     *simulation
 	node  string
 	rng   *rand.Rand
 	lists []*numberList
@@ -133,12 +133,12 @@ func (list *numberList) check(found []string) error {
 }
 
 // checkPipelines checks the lists of all pipeliners in the healthy cluster.
-func (l *life) checkPipelines() {
+func (l *simulation) checkPipelines() {
 	c := caller{l: l, rng: rand.New(rand.NewPCG(l.c.Seed, 500))}
 	defer c.close()
 	for _, p := range l.pipeliners {
 		for _, list := range p.lists {
-			if l.facts.err() != nil || l.facts.lossy() {
+			if l.facts.err() != nil || l.facts.lossAllowed() {
 				return
 			}
 			found, out := c.do("LRANGE", list.key, "0", "-1")
@@ -147,7 +147,7 @@ func (l *life) checkPipelines() {
 				found, out = c.do("LRANGE", list.key, "0", "-1")
 			}
 			if out != history.OK {
-				l.facts.fail("R12", "%s cannot be read: %v", list.key, c.why)
+				l.facts.fail("R12", "%s cannot be read: %v", list.key, c.lastErr)
 			} else if err := list.check(found); err != nil {
 				l.facts.fail("R21", "%s: %v", list.key, err)
 			}

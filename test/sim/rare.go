@@ -10,12 +10,12 @@ import (
 
 // unsweptCollections maps each deleted collection whose rows still exist to the epoch in which it
 // was deleted.
-type leftovers map[kv.ID]wal.Epoch
+type unsweptCollections map[kv.ID]wal.Epoch
 
 // record processes a committed record and returns how many collections it sweeps that were deleted
 // in an older epoch.
-func (x leftovers) see(r history.Rare, epoch wal.Epoch) (inherited int) {
-	for _, id := range r.Left {
+func (x unsweptCollections) record(r history.Rare, epoch wal.Epoch) (inherited int) {
+	for _, id := range r.Orphaned {
 		x[id] = epoch
 	}
 	for _, id := range r.Swept {
@@ -28,14 +28,14 @@ func (x leftovers) see(r history.Rare, epoch wal.Epoch) (inherited int) {
 }
 
 // countDiverged tallies the effects of the records that nodes have quarantined.
-func (l *life) cutAway() {
+func (l *simulation) countDiverged() {
 	for _, h := range l.hosts {
-		_ = h.eachAside(func(r wal.Record) { // checkDiverged reports read errors
+		_ = h.eachDiverged(func(r wal.Record) { // checkDiverged reports read errors
 			x := history.RareIn(r)
 			l.count(func(s *Stats) {
-				s.Aside++
-				if x.Spread {
-					s.Spread++
+				s.Diverged++
+				if x.Unpacked {
+					s.Unpacked++
 				}
 				if x.Served {
 					s.Served++

@@ -16,7 +16,7 @@ import (
 )
 
 // runInBubble runs one simulation in its own bubble.
-func live(t *testing.T, c Config, verbose func(string)) (r Result) {
+func runInBubble(t *testing.T, c Config, verbose func(string)) (r Result) {
 	// One small cluster gains nothing from a second CPU, and using one halves the scheduler's work.
 	// Run two processes to use two CPUs.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -31,7 +31,7 @@ func live(t *testing.T, c Config, verbose func(string)) (r Result) {
 	return r
 }
 
-func setting(t *testing.T, name string, def uint64) uint64 {
+func envNumber(t *testing.T, name string, def uint64) uint64 {
 	t.Helper()
 	text := os.Getenv(name)
 	if text == "" {
@@ -46,13 +46,13 @@ func setting(t *testing.T, name string, def uint64) uint64 {
 
 // TestSeed runs REPLD_SEED, REPLD_TIMES times (default 1). REPLD_LOG=1 streams its log.
 func TestSeed(t *testing.T) {
-	c := Draw(setting(t, "REPLD_SEED", 1))
+	c := Draw(envNumber(t, "REPLD_SEED", 1))
 	var verbose func(string)
 	if os.Getenv("REPLD_LOG") != "" {
 		verbose = func(line string) { fmt.Println(line) }
 	}
-	for range setting(t, "REPLD_TIMES", 1) {
-		r := live(t, c, verbose)
+	for range envNumber(t, "REPLD_TIMES", 1) {
+		r := runInBubble(t, c, verbose)
 		t.Logf("%v: %+v", r.Config, r.Stats)
 		if r.Err != nil {
 			t.Fatal(r.Report())
@@ -71,17 +71,17 @@ func TestSeeds(t *testing.T) {
 	case os.Getenv("NIGHTLY") != "":
 		count = 2000
 	}
-	seeds, from := setting(t, "REPLD_SEEDS", count), setting(t, "REPLD_FROM", 1)
-	busy := processor()
+	seeds, from := envNumber(t, "REPLD_SEEDS", count), envNumber(t, "REPLD_FROM", 1)
+	busy := cpuTime()
 	all := Stats{Kinds: map[Kind]int{}}
 	failed := 0
 	summary := func() string {
-		cpu, hours := processor()-busy, all.Time.Hours()
+		cpu, hours := cpuTime()-busy, all.Time.Hours()
 		return fmt.Sprintf("%d seeds, %.2f simulated cluster-hours in %v of processor time: %.0f per processor-hour; %.0f writes/s; %.0f faults per simulated hour, up to %d kinds at once, three or more for %.0f %% of the time",
-			all.Lives, hours, cpu.Round(time.Millisecond), hours/cpu.Hours(), float64(all.Written)/all.Time.Seconds(), float64(all.Faults)/hours, all.Most, 100*all.Three.Seconds()/all.Time.Seconds())
+			all.Runs, hours, cpu.Round(time.Millisecond), hours/cpu.Hours(), float64(all.Written)/all.Time.Seconds(), float64(all.Faults)/hours, all.MaxConcurrent, 100*all.OverlapTime.Seconds()/all.Time.Seconds())
 	}
 	for seed := from; seed < from+seeds; seed++ {
-		r := live(t, Draw(seed), nil)
+		r := runInBubble(t, Draw(seed), nil)
 		all.add(r.Stats)
 		if r.Err != nil {
 			t.Errorf("%s", r.Report())
@@ -89,32 +89,32 @@ func TestSeeds(t *testing.T) {
 				break
 			}
 		}
-		if all.Lives%100 == 0 { // log progress in case the run is interrupted
+		if all.Runs%100 == 0 { // log progress in case the run is interrupted
 			t.Logf("seeds %d to %d, %d failed: %s", from, seed, failed, summary())
 		}
 	}
 	t.Logf("%s", summary())
 	t.Logf("%+v", all)
-	if all.Acked == 0 || all.Epochs < all.Lives {
+	if all.Acked == 0 || all.Epochs < all.Runs {
 		t.Errorf("the lives are idle: %+v", all)
 	}
-	if all.Lives > 30 && (all.Denied == 0 || all.Waited == 0 || all.Unknown == 0 || all.Promotions == 0) {
+	if all.Runs > 30 && (all.Denied == 0 || all.Waited == 0 || all.Unknown == 0 || all.Promotions == 0) {
 		t.Errorf("what the lives are there for did not happen: %+v", all)
 	}
-	if all.Lives > 300 && (all.Unseen == 0 || all.Served == 0 || all.Spread == 0 || all.Swept == 0 || all.Clones == 0 || all.Skewed == 0 || all.Renewed == 0) {
+	if all.Runs > 300 && (all.Unseen == 0 || all.Served == 0 || all.Unpacked == 0 || all.Swept == 0 || all.Clones == 0 || all.Skewed == 0 || all.Reconfigured == 0) {
 		t.Errorf("what happens seldom did not happen: %+v", all)
 	}
 }
 
 func (s *Stats) add(o Stats) {
-	s.Lives += o.Lives
+	s.Runs += o.Runs
 	s.Time += o.Time
 	s.Faults += o.Faults
 	for k, n := range o.Kinds {
 		s.Kinds[k] += n
 	}
-	s.Most = max(s.Most, o.Most)
-	s.Three += o.Three
+	s.MaxConcurrent = max(s.MaxConcurrent, o.MaxConcurrent)
+	s.OverlapTime += o.OverlapTime
 	s.Starts += o.Starts
 	s.Exits += o.Exits
 	s.Promotions += o.Promotions
@@ -128,26 +128,26 @@ func (s *Stats) add(o Stats) {
 	s.Read += o.Read
 	s.Jobs += o.Jobs
 	s.Unseen += o.Unseen
-	s.Aside += o.Aside
+	s.Diverged += o.Diverged
 	s.Served += o.Served
-	s.Spread += o.Spread
+	s.Unpacked += o.Unpacked
 	s.Swept += o.Swept
 	s.Committed += o.Committed
 	s.Epochs += o.Epochs
 	s.Replaced += o.Replaced
 	s.Clones += o.Clones
 	s.Skewed += o.Skewed
-	s.Renewed += o.Renewed
+	s.Reconfigured += o.Reconfigured
 	s.Consented += o.Consented
 	s.Paused += o.Paused
 	s.Left += o.Left
 	s.Stuck += o.Stuck
-	s.GivenUp += o.GivenUp
+	s.Discarded += o.Discarded
 	s.Healed = max(s.Healed, o.Healed)
 }
 
 // cpuTime returns the CPU time used by this process.
-func processor() time.Duration {
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		panic(err)

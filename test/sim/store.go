@@ -18,19 +18,19 @@ type tokens struct {
 
 // tokenClient is one node's client for the shared store. A call whose reply is lost has an unknown
 // outcome.
-type reach struct {
+type tokenClient struct {
 	*tokens
 	node string
 	net  *network
 }
 
-var _ failover.Store = reach{}
+var _ failover.Store = tokenClient{}
 
 var errUnreachable = errors.New("token store does not answer")
 
 // transit waits for the one-way latency, and fails if the link is cut.
-func (r reach) way(ctx context.Context) error {
-	t := time.NewTimer(r.net.late(r.node, "store"))
+func (r tokenClient) transit(ctx context.Context) error {
+	t := time.NewTimer(r.net.latency(r.node, "store"))
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -47,29 +47,29 @@ func (r reach) way(ctx context.Context) error {
 	return errors.Join(errUnreachable, context.Cause(ctx))
 }
 
-func (r reach) call(ctx context.Context, act func() error) (failover.Record, error) {
+func (r tokenClient) call(ctx context.Context, act func() error) (failover.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if err := r.way(ctx); err != nil {
+	if err := r.transit(ctx); err != nil {
 		return failover.Record{}, err
 	}
 	r.mu.Lock()
 	err := act()
 	rec := r.record
 	r.mu.Unlock()
-	if lost := r.way(ctx); lost != nil {
+	if lost := r.transit(ctx); lost != nil {
 		return failover.Record{}, lost
 	}
 	return rec, err
 }
 
 // Load implements failover.Store.
-func (r reach) Load(ctx context.Context) (failover.Record, error) {
+func (r tokenClient) Load(ctx context.Context) (failover.Record, error) {
 	return r.call(ctx, func() error { return nil })
 }
 
 // CompareAndSet implements failover.Store.
-func (r reach) CompareAndSet(ctx context.Context, rev uint64, next failover.Record) (failover.Record, error) {
+func (r tokenClient) CompareAndSet(ctx context.Context, rev uint64, next failover.Record) (failover.Record, error) {
 	return r.call(ctx, func() error {
 		set, err := failover.Advance(r.record, rev, next)
 		if err == nil {
@@ -80,7 +80,7 @@ func (r reach) CompareAndSet(ctx context.Context, rev uint64, next failover.Reco
 }
 
 // Watch implements failover.Store.
-func (r reach) Watch(ctx context.Context, after uint64) (failover.Record, error) {
+func (r tokenClient) Watch(ctx context.Context, after uint64) (failover.Record, error) {
 	for {
 		rec, err := r.Load(ctx)
 		if err != nil || rec.Rev > after {
@@ -97,7 +97,7 @@ func (r reach) Watch(ctx context.Context, after uint64) (failover.Record, error)
 }
 
 // Shared implements failover.Store.
-func (r reach) Shared() bool { return true }
+func (r tokenClient) Shared() bool { return true }
 
 func (t *tokens) reachable(node string, on bool) {
 	t.mu.Lock()

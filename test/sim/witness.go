@@ -18,28 +18,28 @@ const witnessName = "w"
 
 // witness is a machine on which a node without data runs, in clusters of two data nodes.
 type witness struct {
-	l *life
+	l *simulation
 
-	mu       sync.Mutex
-	rng      *rand.Rand
-	disk     *faultfs.Disk
-	proc     *watching
-	starting bool
-	stays    int // faults that keep it down
+	mu        sync.Mutex
+	rng       *rand.Rand
+	disk      *faultfs.Disk
+	proc      *witnessProcess
+	starting  bool
+	downCount int // faults that keep it down
 }
 
 // witnessProcess is one run of a witness.
-type watching struct {
-	node   *node.Witness
-	net    *endpoint
-	probe  *probe
-	cancel context.CancelFunc
-	ended  chan struct{}
-	result error // returned by Run
-	asked  bool  // guarded by witness.mu
+type witnessProcess struct {
+	node          *node.Witness
+	net           *endpoint
+	probe         *probe
+	cancel        context.CancelFunc
+	ended         chan struct{}
+	result        error // returned by Run
+	stopRequested bool  // guarded by witness.mu
 }
 
-func (w *witness) options(p *watching, fs *faultfs.FS) node.Options {
+func (w *witness) options(p *witnessProcess, fs *faultfs.FS) node.Options {
 	c := w.l.c
 	o := node.Options{
 		Options: group.Options{
@@ -53,8 +53,8 @@ func (w *witness) options(p *watching, fs *faultfs.FS) node.Options {
 	if c.Auto {
 		o.Failover.Mode = group.FailoverAutomatic
 	}
-	w.l.token(&o)
-	for i := range c.Nodes - c.Late {
+	w.l.configureToken(&o)
+	for i := range c.Nodes - c.LateNodes {
 		o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 	}
 	w.l.allowDozing(&o)
@@ -64,14 +64,14 @@ func (w *witness) options(p *watching, fs *faultfs.FS) node.Options {
 // start starts a process, unless one runs or something keeps it down.
 func (w *witness) start() {
 	w.mu.Lock()
-	if w.proc != nil || w.starting || w.stays > 0 || w.l.over() {
+	if w.proc != nil || w.starting || w.downCount > 0 || w.l.stopping() {
 		w.mu.Unlock()
 		return
 	}
 	w.starting = true
 	fs := faultfs.New(w.disk, w.rng.Uint64())
 	w.mu.Unlock()
-	p := &watching{net: &endpoint{net: w.l.net, name: witnessName}, probe: &probe{facts: w.l.facts, node: witnessName}, ended: make(chan struct{})}
+	p := &witnessProcess{net: &endpoint{net: w.l.net, name: witnessName}, probe: &probe{facts: w.l.facts, node: witnessName}, ended: make(chan struct{})}
 	var err error
 	p.node, err = node.OpenWitness(w.options(p, fs))
 	w.mu.Lock()
@@ -86,22 +86,22 @@ func (w *witness) start() {
 	w.proc = p
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
-	w.l.all.Go(func() {
+	w.l.goroutines.Go(func() {
 		p.result = p.node.Run(ctx)
 		close(p.ended)
 		w.exited(p)
 	})
 }
 
-func (p *watching) status() admin.NodeStatus {
+func (p *witnessProcess) status() admin.NodeStatus {
 	return p.node.Status(context.Background(), true).Nodes[0]
 }
 
-func (w *witness) exited(p *watching) {
+func (w *witness) exited(p *witnessProcess) {
 	p.cutOff()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !p.asked {
+	if !p.stopRequested {
 		w.l.facts.fail("R12", "the witness ended by itself without a reason that was given to it: %v", p.result)
 	}
 	if w.proc == p {
@@ -109,20 +109,20 @@ func (w *witness) exited(p *watching) {
 	}
 }
 
-func (p *watching) cutOff() {
-	p.probe.bury()
+func (p *witnessProcess) cutOff() {
+	p.probe.markDead()
 	p.net.close()
 }
 
 // kill ends the process immediately. The policy decides which unsynced data survives.
-func (w *witness) die(policy faultfs.Policy) {
+func (w *witness) kill(policy faultfs.Policy) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.proc
 	if p == nil {
 		return
 	}
-	p.asked = true
+	p.stopRequested = true
 	p.cutOff()
 	w.disk = w.disk.Crash(w.disk.Clock().Now(), policy)
 	w.proc = nil
@@ -132,7 +132,7 @@ func (w *witness) die(policy faultfs.Policy) {
 // down ends the process and starts the next one later.
 func (w *witness) down(policy faultfs.Policy, d time.Duration, done func()) {
 	w.keepDown(1)
-	w.die(policy)
+	w.kill(policy)
 	w.l.after(d, func() {
 		w.keepDown(-1)
 		done()
@@ -143,11 +143,11 @@ func (w *witness) down(policy faultfs.Policy, d time.Duration, done func()) {
 func (w *witness) keepDown(by int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.stays += by
+	w.downCount += by
 }
 
 // sampleEpoch reports the witness's current epoch to the checker (R3).
-func (w *witness) look() {
+func (w *witness) sampleEpoch() {
 	w.mu.Lock()
 	p := w.proc
 	w.mu.Unlock()
@@ -163,7 +163,7 @@ func (w *witness) stop() {
 	w.mu.Lock()
 	p := w.proc
 	if p != nil {
-		p.asked = true
+		p.stopRequested = true
 	}
 	w.mu.Unlock()
 	if p == nil {

@@ -22,7 +22,7 @@ type result struct {
 
 // runUnit runs the tests of a unit on a node of its own.
 func runUnit(ctx context.Context, o options, sources, unit string, l skipList) ([]result, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, unitTimeout)
 	defer cancel()
 	port, stop, err := startNode(ctx, o)
 	if err != nil {
@@ -53,7 +53,7 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	log := stop()
 	results, complete := parse(bytes.NewReader(out))
 	if !complete { // the exit code shows only whether all tests passed
-		return results, fmt.Errorf("it did not come to its end: %w\n%s\n%s", errors.Join(err, ctx.Err()), last(string(out), 20), last(log, 20))
+		return results, fmt.Errorf("it did not come to its end: %w\n%s\n%s", errors.Join(err, ctx.Err()), lastLines(string(out), 20), lastLines(log, 20))
 	}
 	return results, nil
 }
@@ -83,8 +83,8 @@ func parse(r io.Reader) (results []result, complete bool) {
 	return results, false
 }
 
-// last returns the last n lines of text.
-func last(text string, n int) string {
+// lastLines returns the last n lines of text.
+func lastLines(text string, n int) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	return strings.Join(lines[max(len(lines)-n, 0):], "\n")
 }

@@ -35,10 +35,10 @@ var units = []string{
 
 // minPassed is the minimum number of passing tests in a full run. It detects tests that silently
 // stop running. docs/commands.md quotes it.
-const least = 1650
+const minPassed = 1650
 
-// limit bounds the run of one unit (R12).
-const limit = 10 * time.Minute
+// unitTimeout bounds the run of one unit (R12).
+const unitTimeout = 10 * time.Minute
 
 func main() {
 	cache, _ := os.UserCacheDir()
@@ -101,9 +101,9 @@ func run(ctx context.Context, o options, parallel int) error {
 		all.Go(func() {
 			for unit := range next {
 				began := time.Now()
-				r, err := judged(ctx, o, sources, unit, skips)
+				r, err := runAndCheck(ctx, o, sources, unit, skips)
 				if ctx.Err() == nil && (err != nil || r.failed > 0) { // many tests are timing-sensitive, so retry once
-					r, err = judged(ctx, o, sources, unit, skips)
+					r, err = runAndCheck(ctx, o, sources, unit, skips)
 				}
 				mu.Lock()
 				fmt.Printf("%-26s %4d passed %3d skipped %3d failed  %3.0f s\n%s", unit, r.passed, r.skipped, r.failed, time.Since(began).Seconds(), strings.Join(r.lines, ""))
@@ -118,14 +118,14 @@ func run(ctx context.Context, o options, parallel int) error {
 	if total.failed > 0 {
 		failures = append(failures, fmt.Errorf("%d tests are not as test/suite/skips.txt says", total.failed))
 	}
-	if o.only == "" && slices.Equal(o.units, units) && total.passed < least {
-		failures = append(failures, fmt.Errorf("only %d tests passed, want %d at least", total.passed, least))
+	if o.only == "" && slices.Equal(o.units, units) && total.passed < minPassed {
+		failures = append(failures, fmt.Errorf("only %d tests passed, want %d at least", total.passed, minPassed))
 	}
 	return errors.Join(failures...)
 }
 
 // runAndCheck runs a unit on its own node and compares the results with the skip list.
-func judged(ctx context.Context, o options, sources, unit string, l skipList) (report, error) {
+func runAndCheck(ctx context.Context, o options, sources, unit string, l skipList) (report, error) {
 	results, err := runUnit(ctx, o, sources, unit, l)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", unit, err)

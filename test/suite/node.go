@@ -14,8 +14,8 @@ import (
 	"repld/internal/torture/freeport"
 )
 
-// startTime is how long a node may take until it answers.
-const startTime = 20 * time.Second
+// startTimeout is how long a node may take until it answers.
+const startTimeout = 20 * time.Second
 
 // startNode starts a single node with temporary data in memory. stop returns the node's log.
 func startNode(ctx context.Context, o options) (port int, stop func() (log string), err error) {
@@ -40,7 +40,7 @@ func startNode(ctx context.Context, o options) (port int, stop func() (log strin
 	node := exec.CommandContext(ctx, filepath.Join(o.bin, "repld"), "--config", config)
 	node.Stdout, node.Stderr = logFile, logFile
 	node.Cancel = func() error { return node.Process.Signal(syscall.SIGTERM) }
-	node.WaitDelay = startTime
+	node.WaitDelay = startTimeout
 	stop = func() string {
 		if node.Process != nil {
 			_ = node.Process.Signal(syscall.SIGTERM) // if it has already exited, its log says why
@@ -54,7 +54,7 @@ func startNode(ctx context.Context, o options) (port int, stop func() (log strin
 		stop()
 		return 0, nil, err
 	}
-	for deadline := time.Now().Add(startTime); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(startTimeout); ; time.Sleep(50 * time.Millisecond) {
 		c, err := net.Dial("tcp", addr)
 		if err == nil {
 			return port, stop, c.Close()

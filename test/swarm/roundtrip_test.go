@@ -78,7 +78,7 @@ func newTrip(t *testing.T, seed uint64) *trip {
 	r.Cluster = cluster.Processes(t, cluster.Spec{
 		Nodes: append(cluster.Hot("a", "b"), cluster.NodeSpec{Name: "c", Delay: time.Hour}, cluster.NodeSpec{Name: "d", Delay: time.Hour}),
 		K:     1, StandbyReads: true, Sentinel: true,
-		More: func(*cluster.Node) string { return fmt.Sprintf("archive: {url: %q, interval: 100ms}", r.archive) },
+		ExtraConfig: func(*cluster.Node) string { return fmt.Sprintf("archive: {url: %q, interval: 100ms}", r.archive) },
 	})
 	a := r.Node("a")
 	a.MustPromote()

@@ -11,7 +11,7 @@ import (
 )
 
 // startReference runs the reference server with its standby in this process.
-func startReference(t *testing.T) *running {
+func startReference(t *testing.T) *deployment {
 	t.Helper()
 	dir := t.TempDir()
 	var logs [2]*ring
@@ -26,17 +26,17 @@ func startReference(t *testing.T) *running {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go func() { _ = boundStandby(standby, logs[1]) }() // ends when the connection does
+	go func() { _ = referenceStandby(standby, logs[1]) }() // ends when the connection does
 	c, err := net.Dial("tcp", standby.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := &running{socket: filepath.Join(dir, "s")}
+	run := &deployment{socket: filepath.Join(dir, "s")}
 	clients, err := net.Listen("unix", run.socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := newBound(logs[0], c)
+	b := newReferenceServer(logs[0], c)
 	go func() { _ = b.accept(clients) }()
 	t.Cleanup(func() { clients.Close(); standby.Close() })
 	return run
@@ -57,7 +57,7 @@ func TestReference(t *testing.T) {
 			t.Fatalf("%v: %+v, %v", x, s, err)
 		}
 	}
-	if text, err := ask(run.socket, "DBSIZE"); err != nil || !strings.HasPrefix(text, "-ERR") {
+	if text, err := sendInline(run.socket, "DBSIZE"); err != nil || !strings.HasPrefix(text, "-ERR") {
 		t.Fatalf("%q, %v", text, err)
 	}
 }
@@ -65,7 +65,7 @@ func TestReference(t *testing.T) {
 func TestOpenLoop(t *testing.T) {
 	run := startReference(t)
 	const length = 200 * time.Millisecond
-	l := openLoad{conns: 3, under: 4, phases: []phase{{500, length}, {1000, length}}, keys: 50, value: 64}
+	l := openLoad{conns: 3, maxInFlight: 4, phases: []phase{{500, length}, {1000, length}}, keys: 50, value: 64}
 	flows, err := l.run(t.Context(), run)
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +77,7 @@ func TestOpenLoop(t *testing.T) {
 		}
 		due += f.unsent[0][0] + f.unsent[1][0] - f.unsent[0][1] - f.unsent[1][1]
 	}
-	if got := len(between(flows, 0, 2*length)); got != due || got == 0 {
+	if got := len(latenciesBetween(flows, 0, 2*length)); got != due || got == 0 {
 		t.Fatalf("%d answers of %d requests", got, due)
 	}
 	if lost, err := readBack(run.socket, l, flows); err != nil || lost != 0 {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRequest(t *testing.T) {
-	w := newWork(1, 1000, 20)
+	w := newGenerator(1, 1000, 20)
 	w.next()
 	w.setKey(123456)
 	half := string(w.value[:10])
@@ -64,7 +64,7 @@ func TestResults(t *testing.T) {
 func TestPlot(t *testing.T) {
 	r := &results{}
 	for _, rate := range []float64{1000, 10000} {
-		r.offered(nameRepld, rate, 4, sample{PerSecond: rate, P50: time.Millisecond, P99: 3 * time.Millisecond})
+		r.addRateSample(nameRepld, rate, 4, sample{PerSecond: rate, P50: time.Millisecond, P99: 3 * time.Millisecond})
 	}
 	var b strings.Builder
 	if err := r.plotCurves(&b); err != nil {

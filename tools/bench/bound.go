@@ -29,13 +29,13 @@ import (
 //	                               └─► TCP ─► the same ───┘
 
 // referenceCommand, as the first argument, runs this program as the reference server.
-const boundCommand = "bound-server"
+const referenceCommand = "bound-server"
 
 // referenceLogBytes is the size of the prewritten log, chosen to exceed the disk's caches.
-const boundLog = 128 << 20
+const referenceLogBytes = 128 << 20
 
-func boundMain(args []string) error {
-	f := flag.NewFlagSet(boundCommand, flag.ContinueOnError)
+func referenceMain(args []string) error {
+	f := flag.NewFlagSet(referenceCommand, flag.ContinueOnError)
 	client := f.String("client", "", "run as the active and serve clients on this socket")
 	peer := f.String("peer", "", "address of the standby")
 	standby := f.String("standby", "", "run as the standby and listen on this address")
@@ -43,7 +43,7 @@ func boundMain(args []string) error {
 	if err := f.Parse(args); err != nil {
 		return err
 	}
-	log, err := openRing(*path, boundLog)
+	log, err := openRing(*path, referenceLogBytes)
 	if err != nil {
 		return err
 	}
@@ -52,9 +52,9 @@ func boundMain(args []string) error {
 		if err != nil {
 			return err
 		}
-		return boundStandby(l, log)
+		return referenceStandby(l, log)
 	}
-	c, err := dialFor(*peer)
+	c, err := dialWithRetry(*peer)
 	if err != nil {
 		return err
 	}
@@ -62,17 +62,17 @@ func boundMain(args []string) error {
 	if err != nil {
 		return err
 	}
-	return newBound(log, c).accept(l)
+	return newReferenceServer(log, c).accept(l)
 }
 
-func newBound(log *ring, standby net.Conn) *bound {
-	b := &bound{log: log, standby: standby, values: map[string][]byte{}, open: newGroup()}
+func newReferenceServer(log *ring, standby net.Conn) *referenceServer {
+	b := &referenceServer{log: log, standby: standby, values: map[string][]byte{}, open: newCommitGroup()}
 	b.more.L = &b.mu
 	go b.commit()
 	return b
 }
 
-func (b *bound) accept(l net.Listener) error {
+func (b *referenceServer) accept(l net.Listener) error {
 	for {
 		c, err := l.Accept()
 		if err != nil {
@@ -83,13 +83,13 @@ func (b *bound) accept(l net.Listener) error {
 }
 
 // dialWithRetry connects to the standby, retrying while the standby prewrites its log.
-func dialFor(addr string) (net.Conn, error) {
-	for end := time.Now().Add(startBound); ; {
+func dialWithRetry(addr string) (net.Conn, error) {
+	for end := time.Now().Add(startTimeout); ; {
 		c, err := net.Dial("tcp", addr)
 		if err == nil || time.Now().After(end) {
 			return c, err
 		}
-		time.Sleep(pollingTime)
+		time.Sleep(pollInterval)
 	}
 }
 
@@ -125,7 +125,7 @@ func (r *ring) append(b []byte) error {
 }
 
 // referenceStandby persists each frame and acknowledges it with one byte.
-func boundStandby(l net.Listener, log *ring) error {
+func referenceStandby(l net.Listener, log *ring) error {
 	c, err := l.Accept()
 	if err != nil {
 		return err
@@ -154,30 +154,30 @@ func boundStandby(l net.Listener, log *ring) error {
 }
 
 // referenceServer is the active side of the reference server.
-type bound struct {
+type referenceServer struct {
 	log     *ring
 	standby net.Conn
 
 	mu     sync.Mutex
 	more   sync.Cond
-	open   *group
+	open   *commitGroup
 	valuem sync.RWMutex
 	values map[string][]byte
 }
 
 // commitGroup holds the writes of one group commit. done is closed once they are durable on both
 // nodes and visible.
-type group struct {
+type commitGroup struct {
 	frame []byte // length of four bytes, then records: lengths of key and value, key, value
 	done  chan struct{}
 }
 
-func newGroup() *group {
-	return &group{frame: make([]byte, 4, 64<<10), done: make(chan struct{})}
+func newCommitGroup() *commitGroup {
+	return &commitGroup{frame: make([]byte, 4, 64<<10), done: make(chan struct{})}
 }
 
 // add puts the records of one client's batch into the open group.
-func (b *bound) add(records []byte) *group {
+func (b *referenceServer) add(records []byte) *commitGroup {
 	b.mu.Lock()
 	g := b.open
 	if len(g.frame) == 4 {
@@ -190,7 +190,7 @@ func (b *bound) add(records []byte) *group {
 
 // commit persists groups one at a time, locally and on the standby in parallel. It exits the
 // process if the disk or the standby fails.
-func (b *bound) commit() {
+func (b *referenceServer) commit() {
 	acked := make([]byte, 1)
 	for {
 		b.mu.Lock()
@@ -198,7 +198,7 @@ func (b *bound) commit() {
 			b.more.Wait()
 		}
 		g := b.open
-		b.open = newGroup()
+		b.open = newCommitGroup()
 		b.mu.Unlock()
 		binary.LittleEndian.PutUint32(g.frame, uint32(len(g.frame)-4))
 		_, sent := b.standby.Write(g.frame)
@@ -215,7 +215,7 @@ func (b *bound) commit() {
 	}
 }
 
-func (b *bound) apply(records []byte) {
+func (b *referenceServer) apply(records []byte) {
 	b.valuem.Lock()
 	for len(records) > 0 {
 		k, v := int(binary.LittleEndian.Uint32(records)), int(binary.LittleEndian.Uint32(records[4:]))
@@ -231,7 +231,7 @@ func (b *bound) apply(records []byte) {
 }
 
 // serve handles one client, treating all buffered commands as one batch.
-func (b *bound) serve(c net.Conn) {
+func (b *referenceServer) serve(c net.Conn) {
 	defer c.Close()
 	in := bufio.NewReaderSize(c, 64<<10)
 	var out, records []byte
@@ -269,7 +269,7 @@ func (b *bound) serve(c net.Conn) {
 	}
 }
 
-func (b *bound) appendValue(out, key []byte) []byte {
+func (b *referenceServer) appendValue(out, key []byte) []byte {
 	b.valuem.RLock()
 	defer b.valuem.RUnlock()
 	v, ok := b.values[string(key)]

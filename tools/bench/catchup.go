@@ -42,11 +42,11 @@ func catchup(ctx context.Context, o options) (out []part, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &comeback{o: o, run: run, active: run.nodes[0], away: run.nodes[2]}
+	c := &catchupBench{o: o, run: run, active: run.nodes[0], standby: run.nodes[2]}
 	for _, f := range []func(context.Context) ([]part, error){c.idle, c.busy} {
 		got, err := f(ctx)
 		if err != nil {
-			return nil, errors.Join(err, run.dead())
+			return nil, errors.Join(err, run.exitErrors())
 		}
 		out = append(out, got...)
 	}
@@ -54,10 +54,10 @@ func catchup(ctx context.Context, o options) (out []part, err error) {
 }
 
 // catchupBench is a cluster with one standby that is stopped and restarted.
-type comeback struct {
-	o            options
-	run          *running
-	active, away *repldNode
+type catchupBench struct {
+	o               options
+	run             *deployment
+	active, standby *repldNode
 }
 
 // progress is the status of that standby at one point in time.
@@ -68,12 +68,12 @@ type progress struct {
 
 // buildBacklog stops the standby and writes every key. It returns the active's status, which has
 // the log position to catch up to.
-func (c *comeback) missed(ctx context.Context) (end admin.NodeStatus, bytesPerRecord float64, err error) {
+func (c *catchupBench) buildBacklog(ctx context.Context) (end admin.NodeStatus, bytesPerRecord float64, err error) {
 	before, err := c.active.status(ctx)
 	if err != nil {
 		return end, 0, err
 	}
-	c.run.halt(c.away)
+	c.run.halt(c.standby)
 	net := loopbackBytes()
 	if err := fill(ctx, c.run, c.o); err != nil {
 		return end, 0, err
@@ -87,17 +87,17 @@ func (c *comeback) missed(ctx context.Context) (end admin.NodeStatus, bytesPerRe
 }
 
 // restartStandby starts the standby and records its progress as long as until returns false.
-func (c *comeback) back(ctx context.Context, until func(admin.NodeStatus) bool) ([]progress, error) {
-	if err := c.run.launch(c.o, c.away); err != nil {
+func (c *catchupBench) restartStandby(ctx context.Context, until func(admin.NodeStatus) bool) ([]progress, error) {
+	if err := c.run.launch(c.o, c.standby); err != nil {
 		return nil, err
 	}
 	var seen []progress
 	limit, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	tick := time.NewTicker(pollingTime)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		if st, err := c.away.status(limit); err == nil {
+		if st, err := c.standby.status(limit); err == nil {
 			seen = append(seen, progress{time.Now(), st})
 			if until(st) {
 				return seen, nil
@@ -106,7 +106,7 @@ func (c *comeback) back(ctx context.Context, until func(admin.NodeStatus) bool) 
 		select {
 		case <-tick.C:
 		case <-limit.Done():
-			return nil, errors.Join(fmt.Errorf("the standby is not back: %w", limit.Err()), c.run.dead())
+			return nil, errors.Join(fmt.Errorf("the standby is not back: %w", limit.Err()), c.run.exitErrors())
 		}
 	}
 }
@@ -131,12 +131,12 @@ func rate(seen []progress, of func(admin.NodeStatus) uint64) float64 {
 func durableOf(s admin.NodeStatus) uint64 { return uint64(s.Durable.LSN) }
 func appliedOf(s admin.NodeStatus) uint64 { return uint64(s.Applied.LSN) }
 
-func (c *comeback) idle(ctx context.Context) ([]part, error) {
-	end, wire, err := c.missed(ctx)
+func (c *catchupBench) idle(ctx context.Context) ([]part, error) {
+	end, wire, err := c.buildBacklog(ctx)
 	if err != nil {
 		return nil, err
 	}
-	seen, err := c.back(ctx, func(s admin.NodeStatus) bool { return s.Applied.LSN >= end.End.LSN })
+	seen, err := c.restartStandby(ctx, func(s admin.NodeStatus) bool { return s.Applied.LSN >= end.End.LSN })
 	if err != nil {
 		return nil, err
 	}
@@ -149,8 +149,8 @@ func (c *comeback) idle(ctx context.Context) ([]part, error) {
 	}, nil
 }
 
-func (c *comeback) busy(ctx context.Context) ([]part, error) {
-	if _, _, err := c.missed(ctx); err != nil {
+func (c *catchupBench) busy(ctx context.Context) ([]part, error) {
+	if _, _, err := c.buildBacklog(ctx); err != nil {
 		return nil, err
 	}
 	x := row{requestSet, 16, 1, c.o.value}
@@ -171,7 +171,7 @@ func (c *comeback) busy(ctx context.Context) ([]part, error) {
 		s, err := load(ctx, c.run, x, c.o)
 		done <- loaded{s, err}
 	}()
-	seen, err := c.back(ctx, func(s admin.NodeStatus) bool { return s.Durable.LSN >= begin.End.LSN })
+	seen, err := c.restartStandby(ctx, func(s admin.NodeStatus) bool { return s.Durable.LSN >= begin.End.LSN })
 	with := <-done
 	if err := errors.Join(err, with.err); err != nil {
 		return nil, err
@@ -194,13 +194,13 @@ func seeding(ctx context.Context, o options) ([]part, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	o.more = "wal: {segment_size: 16MiB, retain: 32MiB}\n"
+	o.extraConfig = "wal: {segment_size: 16MiB, retain: 32MiB}\n"
 	run, err := startRepldWith(ctx, o, dir, 2)
 	defer run.stop()
 	if err != nil {
 		return nil, err
 	}
-	c := &comeback{o: o, run: run, active: run.nodes[0], away: run.nodes[2]}
+	c := &catchupBench{o: o, run: run, active: run.nodes[0], standby: run.nodes[2]}
 	if err := fill(ctx, run, o); err != nil {
 		return nil, err
 	}
@@ -211,20 +211,20 @@ func seeding(ctx context.Context, o options) ([]part, error) {
 	if err != nil {
 		return nil, err
 	}
-	return medians(o.rounds, func(int) ([]part, error) { return c.seeded(ctx, end.End.LSN) })
+	return medians(o.rounds, func(int) ([]part, error) { return c.measureSeeding(ctx, end.End.LSN) })
 }
 
 // measureSeeding restarts the standby without data and measures the snapshot transfer.
-func (c *comeback) seeded(ctx context.Context, end wal.LSN) ([]part, error) {
-	c.run.halt(c.away)
-	if err := os.RemoveAll(c.away.data); err != nil {
+func (c *catchupBench) measureSeeding(ctx context.Context, end wal.LSN) ([]part, error) {
+	c.run.halt(c.standby)
+	if err := os.RemoveAll(c.standby.data); err != nil {
 		return nil, err
 	}
 	disk, _, err := diskRates(c.o.dir)
 	if err != nil {
 		return nil, err
 	}
-	seen, err := c.back(ctx, func(s admin.NodeStatus) bool { return s.Applied.LSN >= end })
+	seen, err := c.restartStandby(ctx, func(s admin.NodeStatus) bool { return s.Applied.LSN >= end })
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // rateResult holds the samples of one system at one arrival rate.
-type offer struct {
+type rateResult struct {
 	System  string   `json:"system"`
 	Rate    float64  `json:"offered_per_second"`
 	Clients int      `json:"clients"`
@@ -44,7 +44,7 @@ func (r *results) curves(ctx context.Context, o options) error {
 }
 
 func (r *results) curve(ctx context.Context, o options, s system) error {
-	run, stop, err := started(ctx, o, s)
+	run, stop, err := startAndWarm(ctx, o, s)
 	if err != nil {
 		return err
 	}
@@ -52,13 +52,13 @@ func (r *results) curve(ctx context.Context, o options, s system) error {
 	conns := o.clients[len(o.clients)-1]
 	for _, rate := range o.rates {
 		length := time.Duration(o.seconds * float64(time.Second))
-		l := openLoad{conns: conns, phases: []phase{{rate, length}}, under: 1 << 14, keys: max(1, o.keys/conns), value: o.value}
+		l := openLoad{conns: conns, phases: []phase{{rate, length}}, maxInFlight: 1 << 14, keys: max(1, o.keys/conns), value: o.value}
 		before := usageOf(run, o.dir)
 		flows, err := l.run(ctx, run)
 		if err != nil {
-			return errors.Join(err, run.dead())
+			return errors.Join(err, run.exitErrors())
 		}
-		got := between(flows, 0, length)
+		got := latenciesBetween(flows, 0, length)
 		for _, f := range flows {
 			for code, n := range f.refused {
 				return fmt.Errorf("%d of %.0f requests a second were refused with %s", n, rate, code)
@@ -68,13 +68,13 @@ func (r *results) curve(ctx context.Context, o options, s system) error {
 			return errors.New("nothing was answered")
 		}
 		x := microseconds(got)
-		all := took(flows, length)
+		all := totalDuration(flows, length)
 		x.PerSecond = float64(len(got)) / all.Seconds()
 		x.Cost = usageOf(run, o.dir).since(before, len(got), all)
-		r.offered(s.name, rate, conns, x)
+		r.addRateSample(s.name, rate, conns, x)
 		fmt.Fprintf(os.Stderr, "  offered %.0f/s: %.0f/s  p50 %v p99 %v p99.9 %v\n", rate, x.PerSecond, x.P50, x.P99, x.P999)
 	}
-	return r.memoryOf(s.name, run)
+	return r.recordMemory(s.name, run)
 }
 
 // microseconds is like latencies, for input in microseconds. The open loop uses that unit because
@@ -85,17 +85,17 @@ func microseconds(us []uint32) sample {
 	return s
 }
 
-func (r *results) offered(system string, rate float64, clients int, s sample) {
+func (r *results) addRateSample(system string, rate float64, clients int, s sample) {
 	for i := range r.Open {
 		if o := &r.Open[i]; o.System == system && o.Rate == rate && o.Clients == clients {
 			o.Samples = append(o.Samples, s)
 			return
 		}
 	}
-	r.Open = append(r.Open, offer{system, rate, clients, []sample{s}})
+	r.Open = append(r.Open, rateResult{system, rate, clients, []sample{s}})
 }
 
-func (o offer) line() *line { return &line{System: o.System, Samples: o.Samples} }
+func (o rateResult) line() *series { return &series{System: o.System, Samples: o.Samples} }
 
 func (r *results) printOpen(w io.Writer, markdown bool) {
 	if len(r.Open) == 0 {
@@ -105,8 +105,8 @@ func (r *results) printOpen(w io.Writer, markdown bool) {
 	t := &table{head: []string{"system", "offered/s", "answered/s", "p50 ms", "p99 ms", "p99.9 ms", "servers' CPU µs/op"}}
 	for _, o := range r.Open {
 		l := o.line()
-		t.add(o.System, figure(o.Rate), figure(l.perSecond()), ms(l.median(func(s sample) float64 { return float64(s.P50) })), ms(l.median(func(s sample) float64 { return float64(s.P99) })),
-			ms(l.median(func(s sample) float64 { return float64(s.P999) })), known(l.costs(func(c *cost) float64 { return c.PerOp })))
+		t.add(o.System, formatNumber(o.Rate), formatNumber(l.perSecond()), ms(l.median(func(s sample) float64 { return float64(s.P50) })), ms(l.median(func(s sample) float64 { return float64(s.P99) })),
+			ms(l.median(func(s sample) float64 { return float64(s.P999) })), formatOptional(l.costs(func(c *cost) float64 { return c.PerOp })))
 	}
 	t.print(w, markdown)
 }

@@ -35,10 +35,10 @@ func (r *results) jobs(ctx context.Context, o options) error {
 		return err
 	}
 	r.LeftOut = left
-	runs := make([]*running, len(all))
+	runs := make([]*deployment, len(all))
 	for i, s := range all {
 		fmt.Fprintln(os.Stderr, "start", s.name)
-		run, stop, err := started(ctx, o, s)
+		run, stop, err := startAndWarm(ctx, o, s)
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -52,7 +52,7 @@ func (r *results) jobs(ctx context.Context, o options) error {
 				i := (round + k) % len(all)
 				got, err := runs[i].doJobs(ctx, o, q.argv(o))
 				if err != nil {
-					return errors.Join(fmt.Errorf("%s: %s: %w", all[i].name, q.name, err), runs[i].dead())
+					return errors.Join(fmt.Errorf("%s: %s: %w", all[i].name, q.name, err), runs[i].exitErrors())
 				}
 				r.add(all[i].name, x, got)
 			}
@@ -62,8 +62,8 @@ func (r *results) jobs(ctx context.Context, o options) error {
 	return nil
 }
 
-func (run *running) doJobs(ctx context.Context, o options, argv []string) (sample, error) {
-	if text, err := ask(run.socket, "FLUSHALL"); err != nil || !strings.HasPrefix(text, "+OK") {
+func (run *deployment) doJobs(ctx context.Context, o options, argv []string) (sample, error) {
+	if text, err := sendInline(run.socket, "FLUSHALL"); err != nil || !strings.HasPrefix(text, "+OK") {
 		return sample{}, fmt.Errorf("FLUSHALL: %q, %w", text, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)

@@ -13,7 +13,7 @@ type caller interface {
 	// call sends n requests and returns when all are answered.
 	call(ctx context.Context, n int) error
 	// setDeadline makes calls fail after t, so that a hung server causes an error.
-	bound(t time.Time) error
+	setDeadline(t time.Time) error
 	close()
 }
 
@@ -28,7 +28,7 @@ type sample struct {
 
 // load runs the clients of x in a closed loop for o.seconds and returns the result. With
 // pipelining, latency is measured per batch.
-func load(ctx context.Context, run *running, x row, o options) (sample, error) {
+func load(ctx context.Context, run *deployment, x row, o options) (sample, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	each := make([][]uint32, x.Clients)
@@ -37,7 +37,7 @@ func load(ctx context.Context, run *running, x row, o options) (sample, error) {
 	var end time.Time
 	run.loads++ // vary the seed, so that the keys are not all cached from the previous run
 	for i := range x.Clients {
-		c, err := run.dial(ctx, x, newWork(run.loads<<32|uint64(i), o.keys, x.Value))
+		c, err := run.dial(ctx, x, newGenerator(run.loads<<32|uint64(i), o.keys, x.Value))
 		if err != nil {
 			return sample{}, err
 		}
@@ -84,7 +84,7 @@ func latencies(all []uint32) sample {
 // loop calls c until end and returns the latency of each call in nanoseconds, capped at 4 s.
 func loop(ctx context.Context, c caller, n int, end time.Time) ([]uint32, error) {
 	out := make([]uint32, 0, 1<<16)
-	if err := c.bound(end.Add(20 * time.Second)); err != nil {
+	if err := c.setDeadline(end.Add(20 * time.Second)); err != nil {
 		return nil, err
 	}
 	for now := time.Now(); now.Before(end); {
@@ -99,18 +99,18 @@ func loop(ctx context.Context, c caller, n int, end time.Time) ([]uint32, error)
 }
 
 // fill writes every key once.
-func fill(ctx context.Context, run *running, o options) error {
+func fill(ctx context.Context, run *deployment, o options) error {
 	if run.fill != nil {
 		return run.fill(ctx, o)
 	}
-	if err := touch(ctx, run, o, false); err != nil || run.filled == nil {
+	if err := touch(ctx, run, o, false); err != nil || run.waitReplicated == nil {
 		return err
 	}
-	return run.filled(ctx)
+	return run.waitReplicated(ctx)
 }
 
 // touch writes, or reads, every key once, in large pipelines.
-func touch(ctx context.Context, run *running, o options, get bool) error {
+func touch(ctx context.Context, run *deployment, o options, get bool) error {
 	const workers = 4
 	depth := max(1, min(256, 4<<20/max(1, o.value)))
 	var wg sync.WaitGroup
@@ -128,7 +128,7 @@ func touch(ctx context.Context, run *running, o options, get bool) error {
 }
 
 func (c *respConn) touch(ctx context.Context, first, step, depth int, o options, get bool) error {
-	w := newWork(uint64(first)+1e6, o.keys, o.value)
+	w := newGenerator(uint64(first)+1e6, o.keys, o.value)
 	var batch []byte
 	sent := 0
 	flush := func() error {

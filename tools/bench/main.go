@@ -23,8 +23,8 @@ func main() {
 }
 
 func run() error {
-	if len(os.Args) > 1 && os.Args[1] == boundCommand {
-		return boundMain(os.Args[2:])
+	if len(os.Args) > 1 && os.Args[1] == referenceCommand {
+		return referenceMain(os.Args[2:])
 	}
 	o, err := parse()
 	if err != nil {
@@ -38,11 +38,11 @@ func run() error {
 	runtime.LockOSThread()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return within(ctx, o)
+	return runInWorkDir(ctx, o)
 }
 
 // runInWorkDir runs the benchmark in a fresh working directory.
-func within(ctx context.Context, o options) (err error) {
+func runInWorkDir(ctx context.Context, o options) (err error) {
 	if err := os.RemoveAll(o.dir); err != nil {
 		return err
 	}
@@ -77,13 +77,13 @@ func (o options) folder(id string) (string, error) {
 func (r *results) measure(ctx context.Context, o options) (err error) {
 	switch {
 	case o.parts:
-		r.Parts, err = repeated(ctx, o, parts)
+		r.Parts, err = measureRounds(ctx, o, parts)
 		return err
 	case o.seeding:
 		r.Parts, err = seeding(ctx, o)
 		return err
 	case o.catchup:
-		r.Parts, err = repeated(ctx, o, catchup)
+		r.Parts, err = measureRounds(ctx, o, catchup)
 		return err
 	case o.sweep != "":
 		return r.sweep(ctx, o)
@@ -98,7 +98,7 @@ func (r *results) measure(ctx context.Context, o options) (err error) {
 	case o.jobs > 0:
 		return r.jobs(ctx, o)
 	case o.together:
-		return r.together(ctx, o)
+		return r.interleave(ctx, o)
 	default:
 		return r.compare(ctx, o)
 	}
@@ -136,6 +136,6 @@ func (r *results) compare(ctx context.Context, o options) error {
 
 // order sorts the results into the order of all, regardless of which system ran first.
 func (r *results) order(all []system) {
-	place := func(l line) int { return slices.IndexFunc(all, func(s system) bool { return s.name == l.System }) }
-	slices.SortStableFunc(r.Lines, func(a, b line) int { return place(a) - place(b) })
+	place := func(l series) int { return slices.IndexFunc(all, func(s system) bool { return s.name == l.System }) }
+	slices.SortStableFunc(r.Lines, func(a, b series) int { return place(a) - place(b) })
 }

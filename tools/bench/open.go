@@ -20,21 +20,21 @@ type phase struct {
 // regardless of the server's progress. Latency is measured from each request's scheduled time, so a
 // stall counts against every request that it delays.
 type openLoad struct {
-	conns    int
-	phases   []phase
-	under    int           // per connection; at this limit the sender blocks, as on a full socket
-	patience time.Duration // a request is dropped if it cannot be sent in this time; 0 means never
-	keys     int           // per connection; connections do not share keys
-	value    int
+	conns       int
+	phases      []phase
+	maxInFlight int           // per connection; at this limit the sender blocks, as on a full socket
+	sendTimeout time.Duration // a request is dropped if it cannot be sent in this time; 0 means never
+	keys        int           // per connection; connections do not share keys
+	value       int
 }
 
 // requestTiming is the scheduled time (since the start) and the latency of an answered request, in
 // microseconds.
-type seen struct{ due, took uint32 }
+type requestTiming struct{ due, took uint32 }
 
 // connResult holds the outcomes of one connection's requests.
-type flow struct {
-	accepted []seen
+type connResult struct {
+	accepted []requestTiming
 	unsent   [][2]int       // per phase: requests scheduled, and requests dropped unsent
 	refused  map[string]int // count per error code
 	keys     []keyState
@@ -45,7 +45,7 @@ type flow struct {
 type keyState struct{ accepted, sent uint32 }
 
 // inflightRequest is a request that awaits its reply.
-type sent struct {
+type inflightRequest struct {
 	due time.Duration
 	key int
 	seq uint32
@@ -54,8 +54,8 @@ type sent struct {
 }
 
 // run generates the load and returns the result of each connection.
-func (l openLoad) run(ctx context.Context, r *running) ([]flow, error) {
-	out := make([]flow, l.conns)
+func (l openLoad) run(ctx context.Context, r *deployment) ([]connResult, error) {
+	out := make([]connResult, l.conns)
 	var wg sync.WaitGroup
 	errs := make([]error, 2*l.conns)
 	begin := make(chan struct{})
@@ -66,8 +66,8 @@ func (l openLoad) run(ctx context.Context, r *running) ([]flow, error) {
 			return nil, err
 		}
 		defer c.Close()
-		o := &openConn{respConn: c, load: l, wait: r.wait, out: &out[i], w: newWork(uint64(i), l.keys, l.value), first: i * l.keys, way: make(chan sent, l.under)}
-		out[i] = flow{refused: map[string]int{}, keys: make([]keyState, l.keys), unsent: make([][2]int, len(l.phases))}
+		o := &openConn{respConn: c, load: l, wait: r.wait, out: &out[i], w: newGenerator(uint64(i), l.keys, l.value), first: i * l.keys, inflight: make(chan inflightRequest, l.maxInFlight)}
+		out[i] = connResult{refused: map[string]int{}, keys: make([]keyState, l.keys), unsent: make([][2]int, len(l.phases))}
 		wg.Go(func() { <-begin; errs[2*i] = o.send(ctx, start) })
 		wg.Go(func() { <-begin; errs[2*i+1] = o.receive(start) })
 	}
@@ -88,18 +88,18 @@ func (l openLoad) length() (d time.Duration) {
 // receiver owns the rest of out.
 type openConn struct {
 	*respConn
-	load  openLoad
-	wait  bool
-	w     *work
-	first int // number of its first key
-	way   chan sent
-	held  sent // the latest request, not yet passed to the receiver
-	out   *flow
-	seqs  []uint32
+	load     openLoad
+	wait     bool
+	w        *generator
+	first    int // number of its first key
+	inflight chan inflightRequest
+	held     inflightRequest // the latest request, not yet passed to the receiver
+	out      *connResult
+	seqs     []uint32
 }
 
 func (c *openConn) send(ctx context.Context, start time.Time) error {
-	defer close(c.way)
+	defer close(c.inflight)
 	if err := c.SetDeadline(start.Add(c.load.length() + 30*time.Second)); err != nil {
 		return err
 	}
@@ -123,9 +123,9 @@ func (c *openConn) send(ctx context.Context, start time.Time) error {
 				break // unsent requests are counted below
 			}
 			batch = batch[:0]
-			for ; due <= now && due < end && len(batch) < 64<<10 && c.room(len(batch)); due += gap() {
+			for ; due <= now && due < end && len(batch) < 64<<10 && c.canQueue(len(batch)); due += gap() {
 				c.out.unsent[i][0]++
-				if c.load.patience > 0 && now-due > c.load.patience {
+				if c.load.sendTimeout > 0 && now-due > c.load.sendTimeout {
 					c.out.unsent[i][1]++
 					continue
 				}
@@ -146,7 +146,9 @@ func (c *openConn) send(ctx context.Context, start time.Time) error {
 
 // canQueue reports whether another request can be passed to the receiver. The sender must not block
 // on the queue while it has unwritten requests, because the receiver would wait for their replies.
-func (c *openConn) room(unwritten int) bool { return unwritten == 0 || len(c.way) < cap(c.way)-1 }
+func (c *openConn) canQueue(unwritten int) bool {
+	return unwritten == 0 || len(c.inflight) < cap(c.inflight)-1
+}
 
 // next appends a request to b. It passes the previous request to the receiver, since it is now
 // known that no WAIT follows that one.
@@ -157,9 +159,9 @@ func (c *openConn) next(b []byte, due time.Duration) []byte {
 	c.w.setKey(c.first + key)
 	copy(c.w.value, fmt.Appendf(nil, "%010d", c.seqs[key]))
 	if len(b) > 0 {
-		c.way <- c.held
+		c.inflight <- c.held
 	}
-	c.held = sent{due: due, key: key, seq: c.seqs[key]}
+	c.held = inflightRequest{due: due, key: key, seq: c.seqs[key]}
 	return appendRequest(b, false, c.w)
 }
 
@@ -172,13 +174,13 @@ func (c *openConn) endBatch(b []byte) []byte {
 		b = append(b, waitCommand...)
 	}
 	c.held.last = true
-	c.way <- c.held
+	c.inflight <- c.held
 	return b
 }
 
 func (c *openConn) receive(start time.Time) error {
-	var batch []sent
-	for s := range c.way {
+	var batch []inflightRequest
+	for s := range c.inflight {
 		c.out.keys[s.key].sent = s.seq
 		err := c.simple("+OK")
 		if err == nil {
@@ -193,7 +195,7 @@ func (c *openConn) receive(start time.Time) error {
 			code, _, _ := strings.Cut(string(refused), " ")
 			c.out.refused[code]++
 		case err != nil:
-			for range c.way { // the sender must not wait for a receiver that is gone
+			for range c.inflight { // the sender must not wait for a receiver that is gone
 				c.out.refused["no answer"]++
 			}
 			return fmt.Errorf("after %d answers: %w", len(c.out.accepted), err)
@@ -203,7 +205,7 @@ func (c *openConn) receive(start time.Time) error {
 		}
 		for _, s := range batch {
 			c.out.keys[s.key].accepted = s.seq
-			c.out.accepted = append(c.out.accepted, seen{uint32(s.due.Microseconds()), uint32((time.Since(start) - s.due).Microseconds())})
+			c.out.accepted = append(c.out.accepted, requestTiming{uint32(s.due.Microseconds()), uint32((time.Since(start) - s.due).Microseconds())})
 		}
 		batch = batch[:0]
 	}
@@ -211,7 +213,7 @@ func (c *openConn) receive(start time.Time) error {
 }
 
 // latenciesBetween returns the latencies, in microseconds, of the requests scheduled in [from, to).
-func between(flows []flow, from, to time.Duration) []uint32 {
+func latenciesBetween(flows []connResult, from, to time.Duration) []uint32 {
 	var out []uint32
 	for _, f := range flows {
 		for _, s := range f.accepted {
@@ -225,7 +227,7 @@ func between(flows []flow, from, to time.Duration) []uint32 {
 
 // totalDuration returns the time from the start to the last reply, but no less than atLeast.
 // Throughput is computed over this time.
-func took(flows []flow, atLeast time.Duration) time.Duration {
+func totalDuration(flows []connResult, atLeast time.Duration) time.Duration {
 	for _, f := range flows {
 		for _, s := range f.accepted {
 			atLeast = max(atLeast, time.Duration(s.due+s.took)*time.Microsecond)

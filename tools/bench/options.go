@@ -9,22 +9,22 @@ import (
 
 // options are the flags.
 type options struct {
-	more     string // appended to repld's configuration
-	bin, dir string
-	seconds  float64
-	rounds   int
-	clients  []int
-	rows     []row
-	systems  []string
-	keys     int
-	value    int
-	piece    string
-	json     string
-	plot     string
-	rates    []float64
-	keep     bool
-	together bool
-	other    string
+	extraConfig string // appended to repld's configuration
+	bin, dir    string
+	seconds     float64
+	rounds      int
+	clients     []int
+	rows        []row
+	systems     []string
+	keys        int
+	value       int
+	piece       string
+	json        string
+	plot        string
+	rates       []float64
+	keep        bool
+	together    bool
+	other       string
 
 	parts      bool
 	catchup    bool
@@ -98,7 +98,7 @@ func parse() (options, error) {
 		o.rates = append(o.rates, float64(n))
 	}
 	o.systems = strings.Split(systems, ",")
-	o.rows = usualRows(o.clients, o.value, !few)
+	o.rows = defaultRows(o.clients, o.value, !few)
 	if rows != "" {
 		if o.rows, err = parseRows(rows, o.value); err != nil {
 			return o, err

@@ -15,38 +15,38 @@ import (
 )
 
 // overloadResult is the result of loading a system at half, twice and again half its capacity.
-type overload struct {
-	System   string           `json:"system"`
-	Conns    int              `json:"connections"`
-	Capacity float64          `json:"capacity_per_second"` // in a closed loop with a pipeline of 16
-	Patience time.Duration    `json:"patience_ns"`
-	Phases   []overloadPhase  `json:"phases"`
-	Refused  map[string]int   `json:"refused"`
-	Lost     int              `json:"lost"` // keys that lack their last accepted write
-	Checked  int              `json:"checked"`
-	Recovery time.Duration    `json:"recovery_ns"` // time until p99 is normal after the overload; -1 if it did not recover
-	Memory   map[string][]int `json:"memory_mib"`  // per process, sampled every memoryTick
+type overloadResult struct {
+	System      string           `json:"system"`
+	Conns       int              `json:"connections"`
+	Capacity    float64          `json:"capacity_per_second"` // in a closed loop with a pipeline of 16
+	SendTimeout time.Duration    `json:"patience_ns"`
+	Phases      []overloadPhase  `json:"phases"`
+	Refused     map[string]int   `json:"refused"`
+	Lost        int              `json:"lost"` // keys that lack their last accepted write
+	Checked     int              `json:"checked"`
+	Recovery    time.Duration    `json:"recovery_ns"` // time until p99 is normal after the overload; -1 if it did not recover
+	Memory      map[string][]int `json:"memory_mib"`  // per process, sampled every memoryTick
 }
 
 type overloadPhase struct {
 	Name     string        `json:"name"`
 	Offered  float64       `json:"offered_per_second"`
 	Accepted float64       `json:"accepted_per_second"`
-	GivenUp  float64       `json:"given_up_per_second"` // requests that could not be sent in time
+	Dropped  float64       `json:"given_up_per_second"` // requests that could not be sent in time
 	P50      time.Duration `json:"p50_ns"`
 	P99      time.Duration `json:"p99_ns"`
 	PeakMiB  int           `json:"peak_mib"`
 }
 
 // defaultSendTimeout is how long a client of an overloaded server tries to send a request.
-const patienceDefault = 250 * time.Millisecond
+const defaultSendTimeout = 250 * time.Millisecond
 
 // maxPipeline limits the requests in flight per client, as client libraries do.
-const pipelineMost = 256
+const maxPipeline = 256
 
 const memoryTick = 100 * time.Millisecond
 
-func overloadRun(ctx context.Context, o options) (*overload, error) {
+func overloadRun(ctx context.Context, o options) (*overloadResult, error) {
 	all, left, err := systems(o)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func overloadRun(ctx context.Context, o options) (*overload, error) {
 		return nil, fmt.Errorf("-overload speaks the Redis protocol only: %s", strings.Join(left, "; "))
 	}
 	s := all[i]
-	run, stop, err := started(ctx, o, s)
+	run, stop, err := startAndWarm(ctx, o, s)
 	if err != nil {
 		return nil, err
 	}
@@ -64,25 +64,25 @@ func overloadRun(ctx context.Context, o options) (*overload, error) {
 	conns := o.clients[len(o.clients)-1]
 	most, err := load(ctx, run, row{requestSet, conns, 16, o.value}, o)
 	if err != nil {
-		return nil, errors.Join(err, run.dead())
+		return nil, errors.Join(err, run.exitErrors())
 	}
 	length := time.Duration(o.seconds * float64(time.Second))
 	c := most.PerSecond
-	l := openLoad{conns: conns, phases: []phase{{c / 2, length}, {2 * c, length}, {c / 2, length}}, under: pipelineMost, patience: patienceDefault, keys: max(1, o.keys/conns), value: o.value}
+	l := openLoad{conns: conns, phases: []phase{{c / 2, length}, {2 * c, length}, {c / 2, length}}, maxInFlight: maxPipeline, sendTimeout: defaultSendTimeout, keys: max(1, o.keys/conns), value: o.value}
 	fmt.Fprintf(os.Stderr, "%s: capacity %.0f/s; offering half of it, twice, half\n", s.name, c)
 	watch := watchMemory(run)
 	flows, err := l.run(ctx, run)
-	v := &overload{System: s.name, Conns: conns, Capacity: c, Patience: l.patience, Memory: watch(), Refused: map[string]int{}}
+	v := &overloadResult{System: s.name, Conns: conns, Capacity: c, SendTimeout: l.sendTimeout, Memory: watch(), Refused: map[string]int{}}
 	if err != nil {
-		return nil, errors.Join(err, run.dead())
+		return nil, errors.Join(err, run.exitErrors())
 	}
-	v.judge(l, flows)
+	v.summarize(l, flows)
 	v.Lost, err = readBack(run.socket, l, flows)
 	return v, err
 }
 
 // watchMemory samples the resident memory of every process until the returned function is called.
-func watchMemory(r *running) func() map[string][]int {
+func watchMemory(r *deployment) func() map[string][]int {
 	out := map[string][]int{}
 	done := make(chan struct{})
 	var wg sync.WaitGroup
@@ -103,7 +103,7 @@ func watchMemory(r *running) func() map[string][]int {
 	return func() map[string][]int { close(done); wg.Wait(); return out }
 }
 
-func (v *overload) judge(l openLoad, flows []flow) {
+func (v *overloadResult) summarize(l openLoad, flows []connResult) {
 	from := time.Duration(0)
 	for i, p := range l.phases {
 		x := overloadPhase{Name: []string{"before", "overload", "after"}[i], Offered: p.rate}
@@ -121,8 +121,8 @@ func (v *overload) judge(l openLoad, flows []flow) {
 				}
 			}
 		}
-		got := between(flows, from, from+p.length)
-		x.Accepted, x.GivenUp = float64(len(got))/p.length.Seconds(), float64(given)/p.length.Seconds()
+		got := latenciesBetween(flows, from, from+p.length)
+		x.Accepted, x.Dropped = float64(len(got))/p.length.Seconds(), float64(given)/p.length.Seconds()
 		if len(got) > 0 {
 			s := microseconds(got)
 			x.P50, x.P99 = s.P50, s.P99
@@ -140,10 +140,10 @@ func (v *overload) judge(l openLoad, flows []flow) {
 
 // recovery returns the time from the end of the overload to the end of the last memoryTick whose
 // p99 exceeded twice the usual value. It returns -1 if latency did not recover.
-func recovery(flows []flow, fell, end time.Duration, usual time.Duration) time.Duration {
+func recovery(flows []connResult, fell, end time.Duration, usual time.Duration) time.Duration {
 	slow := fell
 	for at := fell; at < end; at += memoryTick {
-		if got := between(flows, at, min(end, at+memoryTick)); len(got) > 0 && microseconds(got).P99 > 2*usual {
+		if got := latenciesBetween(flows, at, min(end, at+memoryTick)); len(got) > 0 && microseconds(got).P99 > 2*usual {
 			slow = at + memoryTick
 		}
 	}
@@ -154,13 +154,13 @@ func recovery(flows []flow, fell, end time.Duration, usual time.Duration) time.D
 }
 
 // readBack counts the keys that have lost their last accepted write.
-func readBack(socket string, l openLoad, flows []flow) (lost int, err error) {
+func readBack(socket string, l openLoad, flows []connResult) (lost int, err error) {
 	c, err := dialResp(socket)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
-	w := newWork(0, l.keys, l.value)
+	w := newGenerator(0, l.keys, l.value)
 	var value, request []byte
 	for i, f := range flows {
 		for k, state := range f.keys {
@@ -190,14 +190,14 @@ func readBack(socket string, l openLoad, flows []flow) (lost int, err error) {
 	return lost, nil
 }
 
-func (v *overload) print(w io.Writer, markdown bool) {
+func (v *overloadResult) print(w io.Writer, markdown bool) {
 	if v == nil {
 		return
 	}
-	title(w, markdown, "overload: %s, %d connections, capacity %s SET/s; up to %d requests under way on each, one that could not be sent for %v is given up", v.System, v.Conns, figure(v.Capacity), pipelineMost, v.Patience)
+	title(w, markdown, "overload: %s, %d connections, capacity %s SET/s; up to %d requests under way on each, one that could not be sent for %v is given up", v.System, v.Conns, formatNumber(v.Capacity), maxPipeline, v.SendTimeout)
 	t := &table{head: []string{"phase", "offered/s", "accepted/s", "given up/s", "p50 ms", "p99 ms", "peak MiB of a process"}}
 	for _, p := range v.Phases {
-		t.add(p.Name, figure(p.Offered), figure(p.Accepted), figure(p.GivenUp), ms(float64(p.P50)), ms(float64(p.P99)), fmt.Sprint(p.PeakMiB))
+		t.add(p.Name, formatNumber(p.Offered), formatNumber(p.Accepted), formatNumber(p.Dropped), ms(float64(p.P50)), ms(float64(p.P99)), fmt.Sprint(p.PeakMiB))
 	}
 	t.print(w, markdown)
 	var refused []string

@@ -22,13 +22,13 @@ func smallFrames(o options) (part, error) {
 		return part{}, err
 	}
 	defer log.Close()
-	d := newDurable()
+	d := newDurableWaiter()
 	w, err := log.NewWriter(wal.WriterOptions{Epoch: 1, OnDurable: func(p wal.Position) { d.raise(p.LSN) }, OnError: func(error) { d.raise(^wal.LSN(0)) }})
 	if err != nil {
 		return part{}, err
 	}
 	defer w.Close()
-	b := &builder{seq: store.NewSequencer(), writer: w, work: newWork(4, o.keys, o.value)}
+	b := &builder{seq: store.NewSequencer(), writer: w, work: newGenerator(4, o.keys, o.value)}
 	for range 200 {
 		last, err := b.chunk(1)
 		if err != nil {
@@ -67,7 +67,7 @@ func buildLog(ctx context.Context, o options, records int) (perSecond float64, s
 		return 0, size, err
 	}
 	defer r.Close()
-	b := &builder{seq: store.NewSequencer(), writer: w, work: newWork(3, o.keys, o.value)}
+	b := &builder{seq: store.NewSequencer(), writer: w, work: newGenerator(3, o.keys, o.value)}
 	start := time.Now()
 	for done := 0; done < records; done += chunk {
 		last, err := b.chunk(min(chunk, records-done))
@@ -87,7 +87,7 @@ func buildLog(ctx context.Context, o options, records int) (perSecond float64, s
 type builder struct {
 	seq     *kv.Sequencer
 	writer  *wal.Writer
-	work    *work
+	work    *generator
 	effects float64 // bytes of all effects
 }
 

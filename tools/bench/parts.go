@@ -42,7 +42,7 @@ func parts(ctx context.Context, o options) ([]part, error) {
 }
 
 // measureRounds runs measure once per round, each in its own directory, and returns the medians.
-func repeated(ctx context.Context, o options, measure func(context.Context, options) ([]part, error)) ([]part, error) {
+func measureRounds(ctx context.Context, o options, measure func(context.Context, options) ([]part, error)) ([]part, error) {
 	return medians(o.rounds, func(round int) ([]part, error) {
 		v := o
 		v.dir = filepath.Join(o.dir, fmt.Sprintf("round%d", round))
@@ -73,7 +73,7 @@ func medians(rounds int, measure func(round int) ([]part, error)) ([]part, error
 		out = got
 	}
 	for i, p := range out {
-		out[i].Value = middle(values[[2]string{p.Name, p.Unit}])
+		out[i].Value = medianOf(values[[2]string{p.Name, p.Unit}])
 	}
 	return out, nil
 }
@@ -98,7 +98,7 @@ func commitRate(ctx context.Context, o options, callers int) (float64, error) {
 		return 0, err
 	}
 	defer log.Close()
-	d := newDurable()
+	d := newDurableWaiter()
 	w, err := log.NewWriter(wal.WriterOptions{Epoch: 1, OnDurable: func(p wal.Position) { d.raise(p.LSN) }, OnError: func(error) { d.raise(^wal.LSN(0)) }})
 	if err != nil {
 		return 0, err
@@ -133,26 +133,26 @@ func commitRate(ctx context.Context, o options, callers int) (float64, error) {
 }
 
 // durableWaiter lets callers wait until an LSN is durable.
-type durable struct {
+type durableWaiter struct {
 	mu   sync.Mutex
 	cond *sync.Cond
 	lsn  wal.LSN
 }
 
-func newDurable() *durable {
-	d := &durable{}
+func newDurableWaiter() *durableWaiter {
+	d := &durableWaiter{}
 	d.cond = sync.NewCond(&d.mu)
 	return d
 }
 
-func (d *durable) raise(lsn wal.LSN) {
+func (d *durableWaiter) raise(lsn wal.LSN) {
 	d.mu.Lock()
 	d.lsn = lsn
 	d.mu.Unlock()
 	d.cond.Broadcast()
 }
 
-func (d *durable) wait(lsn wal.LSN) {
+func (d *durableWaiter) wait(lsn wal.LSN) {
 	d.mu.Lock()
 	for d.lsn < lsn {
 		d.cond.Wait()

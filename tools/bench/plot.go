@@ -66,7 +66,7 @@ func (a axis) at(v float64) float64 {
 }
 
 // tickValues returns the values within the axis that are 1, 2 or 5 times a power of ten.
-func (a axis) marks() []float64 {
+func (a axis) tickValues() []float64 {
 	var out []float64
 	for e := math.Floor(math.Log10(a.lo)); e <= math.Ceil(math.Log10(a.hi)); e++ {
 		for _, m := range []float64{1, 2, 5} {
@@ -88,13 +88,13 @@ func plot(w io.Writer, head, xName, yName string, lines []curveLine) error {
 		xs, ys = append(xs, l.x...), append(ys, l.y...)
 	}
 	x, y := newAxis(xs, plotLeft, plotLeft+plotInnerWidth), newAxis(ys, plotTop+plotInnerHigh, plotTop)
-	for _, v := range x.marks() {
+	for _, v := range x.tickValues() {
 		p.line(x.at(v), plotTop, x.at(v), plotTop+plotInnerHigh)
-		p.text(x.at(v), plotTop+plotInnerHigh+18, "middle", figure(v))
+		p.text(x.at(v), plotTop+plotInnerHigh+18, "middle", formatNumber(v))
 	}
-	for _, v := range y.marks() {
+	for _, v := range y.tickValues() {
 		p.line(plotLeft, y.at(v), plotLeft+plotInnerWidth, y.at(v))
-		p.text(plotLeft-6, y.at(v)+4, "end", figure(v))
+		p.text(plotLeft-6, y.at(v)+4, "end", formatNumber(v))
 	}
 	p.text(plotLeft+plotInnerWidth/2, plotHeight-10, "middle", xName)
 	p.f(`<text x="18" y="%g" text-anchor="middle" transform="rotate(-90 18 %g)">%s</text>`, plotTop+plotInnerHigh/2, plotTop+plotInnerHigh/2, html.EscapeString(yName))

@@ -10,11 +10,11 @@ import (
 
 // process is a child process.
 type process struct {
-	name string
-	cmd  *exec.Cmd
-	log  string
-	done chan struct{}
-	end  os.Signal // requests a graceful stop
+	name       string
+	cmd        *exec.Cmd
+	log        string
+	done       chan struct{}
+	stopSignal os.Signal // requests a graceful stop
 }
 
 func start(name, log, program string, args ...string) (*process, error) {
@@ -28,7 +28,7 @@ func startAs(user *syscall.Credential, name, log, program string, args ...string
 		return nil, err
 	}
 	defer out.Close()
-	p := &process{name: name, cmd: exec.Command(program, args...), log: log, done: make(chan struct{}), end: syscall.SIGTERM}
+	p := &process{name: name, cmd: exec.Command(program, args...), log: log, done: make(chan struct{}), stopSignal: syscall.SIGTERM}
 	p.cmd.Stdout, p.cmd.Stderr = out, out
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Credential: user}
 	if err := p.cmd.Start(); err != nil {
@@ -43,7 +43,7 @@ func startAs(user *syscall.Credential, name, log, program string, args ...string
 
 // stop requests a graceful stop, and kills the process after a timeout.
 func (p *process) stop() {
-	_ = p.cmd.Process.Signal(p.end) // an error means that it ended already
+	_ = p.cmd.Process.Signal(p.stopSignal) // an error means that it ended already
 	select {
 	case <-p.done:
 	case <-time.After(15 * time.Second):

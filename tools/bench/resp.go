@@ -33,7 +33,7 @@ func dialResp(path string) (*respConn, error) {
 }
 
 // appendRequest encodes the current request of w.
-func appendRequest(b []byte, get bool, w *work) []byte {
+func appendRequest(b []byte, get bool, w *generator) []byte {
 	if get {
 		b = append(b, "*2\r\n$3\r\nGET\r\n$16\r\n"...)
 		return append(append(b, w.key...), '\r', '\n')
@@ -101,7 +101,7 @@ func (c *respConn) bulk(b *[]byte) error {
 type respCaller struct {
 	*respConn
 	get, wait bool
-	w         *work
+	w         *generator
 	buf       []byte
 }
 
@@ -118,7 +118,7 @@ func (c *respCaller) call(_ context.Context, n int) error {
 		return err
 	}
 	for range n {
-		if err := c.answer(); err != nil {
+		if err := c.readReply(); err != nil {
 			return err
 		}
 	}
@@ -128,18 +128,18 @@ func (c *respCaller) call(_ context.Context, n int) error {
 	return nil
 }
 
-func (c *respCaller) answer() error {
+func (c *respCaller) readReply() error {
 	if c.get {
 		return c.bulk(nil)
 	}
 	return c.simple("+OK")
 }
 
-func (c *respCaller) bound(t time.Time) error { return c.SetDeadline(t) }
-func (c *respCaller) close()                  { c.Close() }
+func (c *respCaller) setDeadline(t time.Time) error { return c.SetDeadline(t) }
+func (c *respCaller) close()                        { c.Close() }
 
 // sendInline sends an inline command and returns as much of the reply as one read yields.
-func ask(socket, command string) (string, error) {
+func sendInline(socket, command string) (string, error) {
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {
 		return "", err

@@ -9,23 +9,23 @@ import (
 
 // results are all samples of a run.
 type results struct {
-	Piece   string    `json:"piece"`
-	Time    time.Time `json:"time"`
-	Machine machine   `json:"machine"`
-	Seconds float64   `json:"seconds"`
-	Rounds  int       `json:"rounds"`
-	Keys    int       `json:"keys"`
-	Value   int       `json:"value_bytes"`
-	LeftOut []string  `json:"left_out,omitempty"`
-	Lines   []line    `json:"lines,omitempty"`
-	Memory  []memory  `json:"memory,omitempty"`
-	Parts   []part    `json:"parts,omitempty"`
-	Open    []offer   `json:"open_loop,omitempty"`
-	Over    *overload `json:"overload,omitempty"`
+	Piece   string          `json:"piece"`
+	Time    time.Time       `json:"time"`
+	Machine machine         `json:"machine"`
+	Seconds float64         `json:"seconds"`
+	Rounds  int             `json:"rounds"`
+	Keys    int             `json:"keys"`
+	Value   int             `json:"value_bytes"`
+	LeftOut []string        `json:"left_out,omitempty"`
+	Lines   []series        `json:"lines,omitempty"`
+	Memory  []memory        `json:"memory,omitempty"`
+	Parts   []part          `json:"parts,omitempty"`
+	Open    []rateResult    `json:"open_loop,omitempty"`
+	Over    *overloadResult `json:"overload,omitempty"`
 }
 
 // series holds the samples of one system for one workload.
-type line struct {
+type series struct {
 	System string `json:"system"`
 	row
 	Samples []sample `json:"samples"`
@@ -52,7 +52,7 @@ func (r *results) add(system string, x row, s sample) {
 			return
 		}
 	}
-	r.Lines = append(r.Lines, line{System: system, row: x, Samples: []sample{s}})
+	r.Lines = append(r.Lines, series{System: system, row: x, Samples: []sample{s}})
 }
 
 func (r *results) memory(system, process string, rss int64) {
@@ -66,7 +66,7 @@ func (r *results) memory(system, process string, rss int64) {
 }
 
 // find returns the series of a system for a workload, or nil if it did not run.
-func (r *results) find(system string, x row) *line {
+func (r *results) find(system string, x row) *series {
 	for i := range r.Lines {
 		if l := &r.Lines[i]; l.System == system && l.row == x {
 			return l
@@ -76,7 +76,7 @@ func (r *results) find(system string, x row) *line {
 }
 
 // perSecond returns the median throughput, or 0 if l is nil.
-func (l *line) perSecond() float64 {
+func (l *series) perSecond() float64 {
 	if l == nil {
 		return 0
 	}
@@ -85,17 +85,17 @@ func (l *line) perSecond() float64 {
 
 // median returns the median of a metric over the samples, ignoring negative (unknown) values. It
 // returns -1 if all are unknown.
-func (l *line) median(of func(sample) float64) float64 {
+func (l *series) median(of func(sample) float64) float64 {
 	var v []float64
 	for _, s := range l.Samples {
 		if x := of(s); x >= 0 {
 			v = append(v, x)
 		}
 	}
-	return middle(v)
+	return medianOf(v)
 }
 
-func middle(v []float64) float64 {
+func medianOf(v []float64) float64 {
 	if len(v) == 0 {
 		return -1
 	}
@@ -105,16 +105,16 @@ func middle(v []float64) float64 {
 
 // ratioTo returns the median of the per-round throughput ratios of l to other. Runs in the same
 // round see similar machine load.
-func (l *line) by(other *line) float64 {
+func (l *series) ratioTo(other *series) float64 {
 	var v []float64
 	for i := range min(len(l.Samples), len(other.Samples)) {
 		v = append(v, l.Samples[i].PerSecond/other.Samples[i].PerSecond)
 	}
-	return middle(v)
+	return medianOf(v)
 }
 
 // spread returns the minimum and maximum throughput.
-func (l *line) spread() (lo, hi float64) {
+func (l *series) spread() (lo, hi float64) {
 	lo = l.Samples[0].PerSecond
 	for _, s := range l.Samples {
 		lo, hi = min(lo, s.PerSecond), max(hi, s.PerSecond)

@@ -21,7 +21,7 @@ type row struct {
 }
 
 func (r row) get() bool   { return r.Request == requestGet }
-func (r row) typed() bool { return typed[r.Request] != nil }
+func (r row) typed() bool { return typedRequests[r.Request] != nil }
 
 func (r row) String() string {
 	s := "durable " + r.Request
@@ -84,7 +84,7 @@ func positive(s string) (int, error) {
 
 // defaultRows returns the workloads of the performance targets: SET and GET at each client count
 // and, if more is set, with pipelining and a larger value.
-func usualRows(clients []int, value int, more bool) []row {
+func defaultRows(clients []int, value int, more bool) []row {
 	var out []row
 	for _, request := range []string{requestSet, requestGet} {
 		for _, n := range clients {

@@ -28,9 +28,9 @@ func sweepRows(what string, value int) []row {
 }
 
 // sweepKeys returns the key counts for a sweep, up to limit.
-func sweepKeys(most int) []int {
+func sweepKeys(limit int) []int {
 	all := []int{10_000, 100_000, 1_000_000, 5_000_000, 20_000_000}
-	return slices.DeleteFunc(all, func(n int) bool { return n > most })
+	return slices.DeleteFunc(all, func(n int) bool { return n > limit })
 }
 
 // sweepStandbys is the maximum number of standbys in a sweep. One of them must acknowledge each
@@ -54,7 +54,7 @@ func (r *results) sweep(ctx context.Context, o options) error {
 		o.systems, o.rows = []string{"repld"}, []row{{requestSet, 16, 1, o.value}, {requestSet, 64, 1, o.value}, {requestSet, 256, 1, o.value}}
 		return r.eachVariant(ctx, o, sweepStandbys+1, func(_ *options, s system, i int) system {
 			s.name = fmt.Sprintf("repld + %d standbys", i)
-			s.start = func(ctx context.Context, o options, dir string) (*running, error) {
+			s.start = func(ctx context.Context, o options, dir string) (*deployment, error) {
 				return startRepldWith(ctx, o, dir, i)
 			}
 			return s

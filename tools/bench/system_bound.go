@@ -8,8 +8,8 @@ import (
 )
 
 // startReferencePair starts the reference server (reference.go) as a standby and an active.
-func startBoundPair(ctx context.Context, o options, dir string) (*running, error) {
-	run := &running{socket: filepath.Join(dir, "bound.sock")}
+func startReferencePair(ctx context.Context, o options, dir string) (*deployment, error) {
+	run := &deployment{socket: filepath.Join(dir, "bound.sock")}
 	ports, err := freePorts(1)
 	if err != nil {
 		return run, err
@@ -23,11 +23,11 @@ func startBoundPair(ctx context.Context, o options, dir string) (*running, error
 		{"bound b", "-standby", addr, "-log", filepath.Join(dir, "b.log")},
 		{"bound a", "-client", run.socket, "-peer", addr, "-log", filepath.Join(dir, "a.log")},
 	} {
-		child, err := start(p[0], filepath.Join(o.dir, p[0]+".out"), self, append([]string{boundCommand}, p[1:]...)...)
+		child, err := start(p[0], filepath.Join(o.dir, p[0]+".out"), self, append([]string{referenceCommand}, p[1:]...)...)
 		if err != nil {
 			return run, err
 		}
 		run.all = append(run.all, child)
 	}
-	return run, poll(ctx, run, func(context.Context) bool { _, err := ask(run.socket, "PING"); return err == nil })
+	return run, poll(ctx, run, func(context.Context) bool { _, err := sendInline(run.socket, "PING"); return err == nil })
 }

@@ -14,8 +14,8 @@ import (
 
 // startEtcd starts three members with etcd's defaults. Each client has its own connection to the
 // leader.
-func startEtcd(ctx context.Context, o options, dir string) (*running, error) {
-	run := &running{}
+func startEtcd(ctx context.Context, o options, dir string) (*deployment, error) {
+	run := &deployment{}
 	ports, err := freePorts(6)
 	if err != nil {
 		return run, err
@@ -39,18 +39,20 @@ func startEtcd(ctx context.Context, o options, dir string) (*running, error) {
 	var leader string
 	err = poll(ctx, run, func(ctx context.Context) bool {
 		for _, u := range clients {
-			if leads(ctx, u) {
+			if isLeader(ctx, u) {
 				leader = u
 			}
 		}
 		return leader != ""
 	})
-	run.open = func(ctx context.Context, x row, w *work) (caller, error) { return dialEtcd(ctx, leader, x.get(), w) }
+	run.open = func(ctx context.Context, x row, w *generator) (caller, error) {
+		return dialEtcd(ctx, leader, x.get(), w)
+	}
 	run.fill = func(ctx context.Context, o options) error { return fillEtcd(ctx, leader, o) }
 	return run, err
 }
 
-func leads(ctx context.Context, url string) bool {
+func isLeader(ctx context.Context, url string) bool {
 	c, err := newEtcdClient(url)
 	if err != nil {
 		return false
@@ -70,11 +72,11 @@ func newEtcdClient(url string) (*clientv3.Client, error) {
 type etcdCaller struct {
 	c   *clientv3.Client
 	get bool
-	w   *work
+	w   *generator
 	end time.Time
 }
 
-func dialEtcd(ctx context.Context, url string, get bool, w *work) (caller, error) {
+func dialEtcd(ctx context.Context, url string, get bool, w *generator) (caller, error) {
 	c, err := newEtcdClient(url)
 	if err != nil {
 		return nil, err
@@ -86,8 +88,8 @@ func dialEtcd(ctx context.Context, url string, get bool, w *work) (caller, error
 	return &etcdCaller{c: c, get: get, w: w}, nil
 }
 
-func (e *etcdCaller) bound(t time.Time) error { e.end = t; return nil }
-func (e *etcdCaller) close()                  { e.c.Close() }
+func (e *etcdCaller) setDeadline(t time.Time) error { e.end = t; return nil }
+func (e *etcdCaller) close()                        { e.c.Close() }
 
 func (e *etcdCaller) call(ctx context.Context, n int) error {
 	ctx, cancel := context.WithDeadline(ctx, e.end)
@@ -119,7 +121,7 @@ func fillEtcd(ctx context.Context, url string, o options) error {
 		return err
 	}
 	defer c.Close()
-	w := newWork(1e6, o.keys, o.value)
+	w := newGenerator(1e6, o.keys, o.value)
 	for n := 0; n < o.keys; {
 		var ops []clientv3.Op
 		for ; n < o.keys && len(ops) < most; n++ {

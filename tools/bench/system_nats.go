@@ -16,8 +16,8 @@ import (
 const natsStream = "bench"
 
 // startNats starts three servers whose streams are fsynced before they answer.
-func startNats(ctx context.Context, o options, dir string) (*running, error) {
-	run := &running{}
+func startNats(ctx context.Context, o options, dir string) (*deployment, error) {
+	run := &deployment{}
 	ports, err := freePorts(6)
 	if err != nil {
 		return run, err
@@ -49,7 +49,7 @@ func startNats(ctx context.Context, o options, dir string) (*running, error) {
 	if err != nil {
 		return run, fmt.Errorf("%w: %w", err, last)
 	}
-	run.open = func(_ context.Context, _ row, w *work) (caller, error) { return dialNats(url, w) }
+	run.open = func(_ context.Context, _ row, w *generator) (caller, error) { return dialNats(url, w) }
 	run.fill = func(ctx context.Context, o options) error { return fillNats(ctx, url, o) }
 	return run, nil
 }
@@ -82,11 +82,11 @@ func makeStream(ctx context.Context, url string) error {
 type natsCaller struct {
 	c   *nats.Conn
 	js  jetstream.JetStream
-	w   *work
+	w   *generator
 	end time.Time
 }
 
-func dialNats(url string, w *work) (caller, error) {
+func dialNats(url string, w *generator) (caller, error) {
 	c, js, err := connectNats(url)
 	if err != nil {
 		return nil, err
@@ -94,8 +94,8 @@ func dialNats(url string, w *work) (caller, error) {
 	return &natsCaller{c: c, js: js, w: w}, nil
 }
 
-func (n *natsCaller) bound(t time.Time) error { n.end = t; return nil }
-func (n *natsCaller) close()                  { n.c.Close() }
+func (n *natsCaller) setDeadline(t time.Time) error { n.end = t; return nil }
+func (n *natsCaller) close()                        { n.c.Close() }
 
 func (n *natsCaller) call(ctx context.Context, count int) error {
 	ctx, cancel := context.WithDeadline(ctx, n.end)
@@ -115,7 +115,7 @@ func fillNats(ctx context.Context, url string, o options) error {
 		return err
 	}
 	defer c.Close()
-	w := newWork(1e6, o.keys, o.value)
+	w := newGenerator(1e6, o.keys, o.value)
 	for n := range o.keys {
 		w.setKey(n)
 		w.setValue()

@@ -21,15 +21,15 @@ type postgres struct {
 	o   options
 	dir string
 	as  *syscall.Credential
-	run *running
+	run *deployment
 }
 
 // postgresConfig only avoids checkpoints during a measurement and allows enough connections. fsync
 // and synchronous_commit keep their default, on.
 const postgresConfig = "listen_addresses = ''\nmax_connections = 600\nmax_wal_size = 8GB\ncheckpoint_timeout = 1h\nwal_keep_size = 1GB\nhot_standby = on\n"
 
-func startPostgres(ctx context.Context, o options, dir string) (*running, error) {
-	p := &postgres{o: o, dir: dir, run: &running{}}
+func startPostgres(ctx context.Context, o options, dir string) (*deployment, error) {
+	p := &postgres{o: o, dir: dir, run: &deployment{}}
 	if err := p.user(); err != nil {
 		return p.run, err
 	}
@@ -39,7 +39,7 @@ func startPostgres(ctx context.Context, o options, dir string) (*running, error)
 	if err := p.standby(ctx); err != nil {
 		return p.run, err
 	}
-	p.run.open = func(ctx context.Context, x row, w *work) (caller, error) { return p.dial(ctx, x.get(), w) }
+	p.run.open = func(ctx context.Context, x row, w *generator) (caller, error) { return p.dial(ctx, x.get(), w) }
 	p.run.fill = p.fill
 	return p.run, nil
 }
@@ -80,7 +80,7 @@ func (p *postgres) tool(ctx context.Context, name string, args ...string) error 
 func (p *postgres) server(name, port string) error {
 	child, err := startAs(p.as, "postgres "+name, filepath.Join(p.o.dir, "postgres-"+name+".log"), p.o.program("postgres"), "-D", filepath.Join(p.dir, name), "-k", p.dir, "-p", port)
 	if err == nil {
-		child.end = syscall.SIGINT // a "fast" stop: SIGTERM would wait for clients
+		child.stopSignal = syscall.SIGINT // a "fast" stop: SIGTERM would wait for clients
 		p.run.all = append(p.run.all, child)
 	}
 	return err
@@ -162,7 +162,7 @@ func (p *postgres) fill(ctx context.Context, o options) error {
 		return err
 	}
 	defer c.Close(ctx)
-	w, n := newWork(1e6, o.keys, o.value), 0
+	w, n := newGenerator(1e6, o.keys, o.value), 0
 	_, err = c.CopyFrom(ctx, pgx.Identifier{"kv"}, []string{"k", "v"}, pgx.CopyFromFunc(func() ([]any, error) {
 		if n == o.keys {
 			return nil, nil
@@ -179,11 +179,11 @@ func (p *postgres) fill(ctx context.Context, o options) error {
 type postgresCaller struct {
 	c   *pgx.Conn
 	get bool
-	w   *work
+	w   *generator
 	end time.Time
 }
 
-func (p *postgres) dial(ctx context.Context, get bool, w *work) (caller, error) {
+func (p *postgres) dial(ctx context.Context, get bool, w *generator) (caller, error) {
 	c, err := p.connect(ctx, primaryPort)
 	if err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func (p *postgres) dial(ctx context.Context, get bool, w *work) (caller, error) 
 	return &postgresCaller{c: c, get: get, w: w}, nil
 }
 
-func (p *postgresCaller) bound(t time.Time) error { p.end = t; return nil }
+func (p *postgresCaller) setDeadline(t time.Time) error { p.end = t; return nil }
 
 func (p *postgresCaller) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

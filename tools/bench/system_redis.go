@@ -15,7 +15,7 @@ func redisArgs(dir, name, socket string, more ...string) []string {
 		"--save", "", "--auto-aof-rewrite-percentage", "0", "--bind", "127.0.0.1", "--daemonize", "no"}, more...)
 }
 
-func (r *running) redis(ctx context.Context, o options, dir, name string, more ...string) (string, error) {
+func (r *deployment) redis(ctx context.Context, o options, dir, name string, more ...string) (string, error) {
 	if err := os.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
 		return "", err
 	}
@@ -25,17 +25,17 @@ func (r *running) redis(ctx context.Context, o options, dir, name string, more .
 		return "", err
 	}
 	r.all = append(r.all, p)
-	return socket, poll(ctx, r, func(context.Context) bool { _, err := ask(socket, "PING"); return err == nil })
+	return socket, poll(ctx, r, func(context.Context) bool { _, err := sendInline(socket, "PING"); return err == nil })
 }
 
-func startRedis(ctx context.Context, o options, dir string) (run *running, err error) {
-	run = &running{}
+func startRedis(ctx context.Context, o options, dir string) (run *deployment, err error) {
+	run = &deployment{}
 	run.socket, err = run.redis(ctx, o, dir, "m", "--port", "0")
 	return run, err
 }
 
-func startRedisPair(ctx context.Context, o options, dir string) (*running, error) {
-	run := &running{}
+func startRedisPair(ctx context.Context, o options, dir string) (*deployment, error) {
+	run := &deployment{}
 	ports, err := freePorts(2)
 	if err != nil {
 		return run, err
@@ -48,18 +48,18 @@ func startRedisPair(ctx context.Context, o options, dir string) (*running, error
 		return run, err
 	}
 	run.wait = true
-	run.filled = func(ctx context.Context) error {
+	run.waitReplicated = func(ctx context.Context) error {
 		return poll(ctx, run, func(context.Context) bool { return replicaCaughtUp(run.socket) })
 	}
 	return run, poll(ctx, run, func(context.Context) bool {
-		text, err := ask(run.socket, "INFO replication")
+		text, err := sendInline(run.socket, "INFO replication")
 		return err == nil && strings.Contains(text, "state=online")
 	})
 }
 
 // replicaCaughtUp reports whether redis' replica has acknowledged all that was written.
 func replicaCaughtUp(socket string) bool {
-	text, err := ask(socket, "INFO replication")
+	text, err := sendInline(socket, "INFO replication")
 	if err != nil {
 		return false
 	}

@@ -11,8 +11,8 @@ import (
 	"repld/internal/operate/admin"
 )
 
-func startRepld(ctx context.Context, o options, dir string) (*running, error) {
-	run := &running{}
+func startRepld(ctx context.Context, o options, dir string) (*deployment, error) {
+	run := &deployment{}
 	n, err := run.repld(o, dir, "a", "")
 	if err != nil {
 		return run, err
@@ -21,12 +21,12 @@ func startRepld(ctx context.Context, o options, dir string) (*running, error) {
 	return run, poll(ctx, run, writable(run.socket))
 }
 
-func startRepldPair(ctx context.Context, o options, dir string) (*running, error) {
+func startRepldPair(ctx context.Context, o options, dir string) (*deployment, error) {
 	return startRepldWith(ctx, o, dir, 1)
 }
 
 // startOther is like startRepldPair, but uses the build given by -other.
-func startOther(ctx context.Context, o options, dir string) (*running, error) {
+func startOther(ctx context.Context, o options, dir string) (*deployment, error) {
 	if o.bin = o.other; o.bin == "" {
 		return nil, errors.New("-other names the folder of the other build")
 	}
@@ -35,11 +35,11 @@ func startOther(ctx context.Context, o options, dir string) (*running, error) {
 
 // startRepldWith starts an active and the given number of standbys, one of which must acknowledge
 // each write.
-func startRepldWith(ctx context.Context, o options, dir string, standbys int) (*running, error) {
+func startRepldWith(ctx context.Context, o options, dir string, standbys int) (*deployment, error) {
 	if standbys == 0 {
 		return startRepld(ctx, o, dir)
 	}
-	run := &running{}
+	run := &deployment{}
 	ports, err := freePorts(standbys + 1)
 	if err != nil {
 		return run, err
@@ -54,8 +54,8 @@ func startRepldWith(ctx context.Context, o options, dir string, standbys int) (*
 
 // startRepldWitness starts an active, a standby and a witness, to measure the overhead of the
 // witness.
-func startRepldWitness(ctx context.Context, o options, dir string) (*running, error) {
-	run := &running{}
+func startRepldWitness(ctx context.Context, o options, dir string) (*deployment, error) {
+	run := &deployment{}
 	ports, err := freePorts(3)
 	if err != nil {
 		return run, err
@@ -73,7 +73,7 @@ func startRepldWitness(ctx context.Context, o options, dir string) (*running, er
 }
 
 // cluster starts the data nodes and waits until the first is active and the others are in sync.
-func (r *running) cluster(ctx context.Context, o options, dir string, data int, more string) error {
+func (r *deployment) cluster(ctx context.Context, o options, dir string, data int, more string) error {
 	var nodes []*repldNode
 	for i := range data {
 		n, err := r.repld(o, dir, nodeName(i), more)
@@ -98,7 +98,7 @@ func (r *running) cluster(ctx context.Context, o options, dir string, data int, 
 		return errors.Join(err, last)
 	}
 	for _, n := range nodes[1:] {
-		if err := n.follows(ctx, r); err != nil {
+		if err := n.waitInSync(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -108,7 +108,7 @@ func (r *running) cluster(ctx context.Context, o options, dir string, data int, 
 func nodeName(i int) string { return string(rune('a' + i)) }
 
 // waitInSync waits until the node is a streaming standby whose acks count.
-func (n *repldNode) follows(ctx context.Context, r *running) error {
+func (n *repldNode) waitInSync(ctx context.Context, r *deployment) error {
 	return n.wait(ctx, r, func(s admin.NodeStatus) bool { return s.Role == admin.RoleStandby && s.Link == "stream" && s.Voter })
 }
 
@@ -116,7 +116,7 @@ func (n *repldNode) follows(ctx context.Context, r *running) error {
 // before it does.
 func writable(socket string) func(context.Context) bool {
 	return func(context.Context) bool {
-		text, err := ask(socket, "SET bench:ready 1")
+		text, err := sendInline(socket, "SET bench:ready 1")
 		return err == nil && text == "+OK\r\n"
 	}
 }
@@ -129,11 +129,11 @@ type repldNode struct {
 	process      *process
 }
 
-func (r *running) repld(o options, dir, name, more string) (*repldNode, error) {
+func (r *deployment) repld(o options, dir, name, more string) (*repldNode, error) {
 	n := &repldNode{name: name, client: filepath.Join(dir, name+".sock"), data: filepath.Join(dir, name), config: filepath.Join(dir, name+".yml")}
 	socket := filepath.Join(dir, name+".adm")
 	n.admin = admin.NewClient(socket)
-	text := fmt.Sprintf("cluster: bench\nnode: %s\ndata: %s\nclient: {socket: %s}\nadmin: {socket: %s}\nlog: {level: warn}\n%s%s", name, n.data, n.client, socket, more, o.more)
+	text := fmt.Sprintf("cluster: bench\nnode: %s\ndata: %s\nclient: {socket: %s}\nadmin: {socket: %s}\nlog: {level: warn}\n%s%s", name, n.data, n.client, socket, more, o.extraConfig)
 	if err := os.WriteFile(n.config, []byte(text), 0o644); err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (r *running) repld(o options, dir, name, more string) (*repldNode, error) {
 }
 
 // launch starts or restarts a node.
-func (r *running) launch(o options, n *repldNode) (err error) {
+func (r *deployment) launch(o options, n *repldNode) (err error) {
 	r.all = slices.DeleteFunc(r.all, func(p *process) bool { return p == n.process })
 	if n.process, err = start("repld "+n.name, filepath.Join(o.dir, n.name+".log"), filepath.Join(o.bin, "repld"), "--config", n.config); err == nil {
 		r.all = append(r.all, n.process)
@@ -151,7 +151,7 @@ func (r *running) launch(o options, n *repldNode) (err error) {
 }
 
 // halt stops a node that will be launched again.
-func (r *running) halt(n *repldNode) {
+func (r *deployment) halt(n *repldNode) {
 	n.process.stop()
 	r.all = slices.DeleteFunc(r.all, func(p *process) bool { return p == n.process })
 }
@@ -168,7 +168,7 @@ func (n *repldNode) status(ctx context.Context) (admin.NodeStatus, error) {
 	return st.Nodes[0], nil
 }
 
-func (n *repldNode) wait(ctx context.Context, r *running, ok func(admin.NodeStatus) bool) error {
+func (n *repldNode) wait(ctx context.Context, r *deployment, ok func(admin.NodeStatus) bool) error {
 	return poll(ctx, r, func(ctx context.Context) bool {
 		st, err := n.status(ctx)
 		return err == nil && ok(st)

@@ -23,11 +23,11 @@ type system struct {
 	pipelines bool   // supports pipelining
 	needs     string // required program, if any
 	hint      string // how to install it
-	start     func(ctx context.Context, o options, dir string) (*running, error)
+	start     func(ctx context.Context, o options, dir string) (*deployment, error)
 }
 
 // deployment is a running instance of a system.
-type running struct {
+type deployment struct {
 	all   []*process
 	loads uint64 // number of loads run so far
 
@@ -35,26 +35,26 @@ type running struct {
 	socket string
 	wait   bool
 	// waitReplicated waits until all replicas have caught up.
-	filled func(ctx context.Context) error
-	nodes  []*repldNode // only for repld
+	waitReplicated func(ctx context.Context) error
+	nodes          []*repldNode // only for repld
 
 	// For other systems: open creates a client, and fill writes every key once.
-	open func(ctx context.Context, x row, w *work) (caller, error)
+	open func(ctx context.Context, x row, w *generator) (caller, error)
 	fill func(ctx context.Context, o options) error
-	// closed is called before the processes are stopped.
-	closed func()
+	// beforeStop is called before the processes are stopped.
+	beforeStop func()
 }
 
-func (r *running) stop() {
-	if r.closed != nil {
-		r.closed()
+func (r *deployment) stop() {
+	if r.beforeStop != nil {
+		r.beforeStop()
 	}
 	for _, p := range r.all {
 		p.stop()
 	}
 }
 
-func (r *running) dial(ctx context.Context, x row, w *work) (caller, error) {
+func (r *deployment) dial(ctx context.Context, x row, w *generator) (caller, error) {
 	if r.open != nil {
 		return r.open(ctx, x, w)
 	}
@@ -85,8 +85,8 @@ const (
 
 	hintPeers = "make bench-servers builds it into bin"
 
-	startBound  = 30 * time.Second
-	pollingTime = 20 * time.Millisecond
+	startTimeout = 30 * time.Second
+	pollInterval = 20 * time.Millisecond
 )
 
 func allSystems() []system {
@@ -100,7 +100,7 @@ func allSystems() []system {
 		{id: "etcd", name: nameEtcd, gets: true, needs: "etcd", hint: hintPeers, start: startEtcd},
 		{id: "postgres", name: namePostgres, gets: true, needs: "postgres", hint: "Debian: postgresql-15, installed with RUNLEVEL=1 so that it starts no server of its own", start: startPostgres},
 		{id: "nats", name: nameNats, needs: "nats-server", hint: hintPeers, start: startNats},
-		{id: "bound", name: nameBound, gets: true, pipelines: true, start: startBoundPair},
+		{id: "bound", name: nameBound, gets: true, pipelines: true, start: startReferencePair},
 	}
 }
 
@@ -137,17 +137,17 @@ func (o options) program(name string) string {
 }
 
 // supports reports whether workload x applies to the system.
-func (s system) measures(x row) bool {
+func (s system) supports(x row) bool {
 	return (s.types || !x.typed()) && (s.gets || !x.get()) && (s.pipelines || x.Pipeline == 1)
 }
 
 // measure starts the system on an empty folder, writes all keys, measures, and stops it.
 func measure(ctx context.Context, o options, s system, r *results) error {
-	rows := slices.DeleteFunc(slices.Clone(o.rows), func(x row) bool { return !s.measures(x) })
+	rows := slices.DeleteFunc(slices.Clone(o.rows), func(x row) bool { return !s.supports(x) })
 	if len(rows) == 0 {
 		return nil
 	}
-	run, stop, err := started(ctx, o, s)
+	run, stop, err := startAndWarm(ctx, o, s)
 	if err != nil {
 		return err
 	}
@@ -155,17 +155,17 @@ func measure(ctx context.Context, o options, s system, r *results) error {
 	for _, x := range rows {
 		got, err := load(ctx, run, x, o)
 		if err != nil {
-			return errors.Join(fmt.Errorf("%v: %w", x, err), run.dead())
+			return errors.Join(fmt.Errorf("%v: %w", x, err), run.exitErrors())
 		}
 		r.add(s.name, x, got)
 		fmt.Fprintf(os.Stderr, "  %v: %.0f/s  p50 %v p99 %v\n", x, got.PerSecond, got.P50, got.P99)
 	}
-	return r.memoryOf(s.name, run)
+	return r.recordMemory(s.name, run)
 }
 
 // startAndWarm starts a system in an empty directory, writes all keys and warms it up. The returned
 // function stops it.
-func started(ctx context.Context, o options, s system) (_ *running, stop func(), err error) {
+func startAndWarm(ctx context.Context, o options, s system) (_ *deployment, stop func(), err error) {
 	dir, err := o.folder(s.id)
 	if err != nil {
 		return nil, nil, err
@@ -186,24 +186,24 @@ func started(ctx context.Context, o options, s system) (_ *running, stop func(),
 		return nil, nil, err
 	}
 	if err := fill(ctx, run, o); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("write all keys: %w", err), run.dead())
+		return nil, nil, errors.Join(fmt.Errorf("write all keys: %w", err), run.exitErrors())
 	}
 	// Let the system flush its buffers before the measurement.
 	warm := o
 	warm.seconds = min(2, o.seconds)
 	if _, err := load(ctx, run, row{requestSet, 16, 1, o.value}, warm); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("warm up: %w", err), run.dead())
+		return nil, nil, errors.Join(fmt.Errorf("warm up: %w", err), run.exitErrors())
 	}
 	if s.gets && run.socket != "" && slices.ContainsFunc(o.rows, row.get) { // warm the read caches
 		if err := touch(ctx, run, o, true); err != nil {
-			return nil, nil, errors.Join(fmt.Errorf("read all keys: %w", err), run.dead())
+			return nil, nil, errors.Join(fmt.Errorf("read all keys: %w", err), run.exitErrors())
 		}
 	}
 	return run, end, nil
 }
 
 // recordMemory records the peak memory of each process of a system.
-func (r *results) memoryOf(system string, run *running) error {
+func (r *results) recordMemory(system string, run *deployment) error {
 	for _, p := range run.all {
 		n, err := p.peak()
 		if err != nil {
@@ -214,7 +214,7 @@ func (r *results) memoryOf(system string, run *running) error {
 	return nil
 }
 
-func (r *running) dead() error {
+func (r *deployment) exitErrors() error {
 	var errs []error
 	for _, p := range r.all {
 		errs = append(errs, p.alive())
@@ -223,18 +223,18 @@ func (r *running) dead() error {
 }
 
 // poll waits until ok returns true, a child process exits, or startTimeout elapses.
-func poll(ctx context.Context, r *running, ok func(ctx context.Context) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, startBound)
+func poll(ctx context.Context, r *deployment, ok func(ctx context.Context) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	tick := time.NewTicker(pollingTime)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for !ok(ctx) {
-		if err := r.dead(); err != nil {
+		if err := r.exitErrors(); err != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not ready within %v: %w", startBound, ctx.Err())
+			return fmt.Errorf("not ready within %v: %w", startTimeout, ctx.Err())
 		case <-tick.C:
 		}
 	}

@@ -64,7 +64,7 @@ func (r *results) print(w io.Writer, markdown bool) {
 	}
 	fmt.Fprintf(w, "rounds: %d, %g s for each measurement", r.Rounds, r.Seconds)
 	if r.Keys > 0 {
-		fmt.Fprintf(w, ", %s keys of %d bytes, half-compressible values", figure(float64(r.Keys)), keyBytes)
+		fmt.Fprintf(w, ", %s keys of %d bytes, half-compressible values", formatNumber(float64(r.Keys)), keyBytes)
 	}
 	fmt.Fprintln(w, "; medians")
 	for _, l := range r.LeftOut {
@@ -86,7 +86,7 @@ func (r *results) print(w io.Writer, markdown bool) {
 		title(w, markdown, "figures")
 		t := &table{head: []string{"part", "value", "unit"}}
 		for _, p := range r.Parts {
-			t.add(p.Name, figure(p.Value), p.Unit)
+			t.add(p.Name, formatNumber(p.Value), p.Unit)
 		}
 		t.print(w, markdown)
 	}
@@ -126,7 +126,7 @@ func (r *results) printOverview(w io.Writer, markdown bool) {
 				cells = append(cells, "-")
 				continue
 			}
-			cells = append(cells, fmt.Sprintf("%s (%s)", figure(l.perSecond()), ms(l.median(func(s sample) float64 { return float64(s.P99) }))))
+			cells = append(cells, fmt.Sprintf("%s (%s)", formatNumber(l.perSecond()), ms(l.median(func(s sample) float64 { return float64(s.P99) }))))
 		}
 		t.add(cells...)
 	}
@@ -149,12 +149,12 @@ func (r *results) printRow(w io.Writer, markdown bool, x row) {
 		}
 		ratio := "-"
 		if mine != nil {
-			ratio = fmt.Sprintf("%.2f", mine.by(&l))
+			ratio = fmt.Sprintf("%.2f", mine.ratioTo(&l))
 		}
 		lo, hi := l.spread()
-		t.add(l.System, figure(l.perSecond()), figure(lo)+"–"+figure(hi),
+		t.add(l.System, formatNumber(l.perSecond()), formatNumber(lo)+"–"+formatNumber(hi),
 			ms(l.median(func(s sample) float64 { return float64(s.P50) })), ms(l.median(func(s sample) float64 { return float64(s.P99) })), ratio,
-			known(l.costs(func(c *cost) float64 { return c.PerOp })), known(l.costs(func(c *cost) float64 { return c.Flushes })), known(l.costs(func(c *cost) float64 { return c.Written })))
+			formatOptional(l.costs(func(c *cost) float64 { return c.PerOp })), formatOptional(l.costs(func(c *cost) float64 { return c.Flushes })), formatOptional(l.costs(func(c *cost) float64 { return c.Written })))
 	}
 	t.print(w, markdown)
 	if c := r.perProcess(x); c != "" {
@@ -182,7 +182,7 @@ func (r *results) perProcess(x row) string {
 	return "\n  processors in use: " + strings.Join(out, "; ")
 }
 
-func (l *line) costs(of func(*cost) float64) float64 {
+func (l *series) costs(of func(*cost) float64) float64 {
 	return l.median(func(s sample) float64 {
 		if s.Cost == nil {
 			return -1
@@ -193,7 +193,7 @@ func (l *line) costs(of func(*cost) float64) float64 {
 
 // formatNumber formats v with three significant digits below 100, and otherwise as an integer with
 // thousands separators.
-func figure(v float64) string {
+func formatNumber(v float64) string {
 	if v != 0 && v < 100 && v > -100 {
 		return fmt.Sprintf("%.3g", v)
 	}
@@ -204,11 +204,11 @@ func figure(v float64) string {
 	return s
 }
 
-func known(v float64) string {
+func formatOptional(v float64) string {
 	if v < 0 {
 		return "n/a"
 	}
-	return figure(v)
+	return formatNumber(v)
 }
 
 func ms(nanoseconds float64) string {
@@ -227,7 +227,7 @@ func (r *results) summary(w io.Writer) {
 	} {
 		x := row{p.request, 64, 1, r.Value}
 		if a, b := r.find(p.ours, x), r.find(p.theirs, x); a != nil && b != nil {
-			text += fmt.Sprintf(" %s=%.2f", p.name, a.by(b))
+			text += fmt.Sprintf(" %s=%.2f", p.name, a.ratioTo(b))
 		}
 	}
 	if text != "" {

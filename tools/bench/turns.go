@@ -11,16 +11,16 @@ import (
 // noise then affects adjacent measurements equally, so the median ratio resolves differences of a
 // few percent even if whole runs vary by half. Idle systems still send heartbeats and finish their
 // flushes.
-func (r *results) together(ctx context.Context, o options) error {
+func (r *results) interleave(ctx context.Context, o options) error {
 	all, left, err := systems(o)
 	if err != nil {
 		return err
 	}
 	r.LeftOut = left
-	runs := make([]*running, len(all))
+	runs := make([]*deployment, len(all))
 	for i, s := range all {
 		fmt.Fprintln(os.Stderr, "start", s.name)
-		run, stop, err := started(ctx, o, s)
+		run, stop, err := startAndWarm(ctx, o, s)
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -32,19 +32,19 @@ func (r *results) together(ctx context.Context, o options) error {
 		for round := range o.rounds {
 			for k := range all {
 				i := (round + k) % len(all)
-				if !all[i].measures(x) {
+				if !all[i].supports(x) {
 					continue
 				}
 				got, err := load(ctx, runs[i], x, o)
 				if err != nil {
-					return errors.Join(fmt.Errorf("%s: %v: %w", all[i].name, x, err), runs[i].dead())
+					return errors.Join(fmt.Errorf("%s: %v: %w", all[i].name, x, err), runs[i].exitErrors())
 				}
 				r.add(all[i].name, x, got)
 			}
 		}
 	}
 	for i, s := range all {
-		if err := r.memoryOf(s.name, runs[i]); err != nil {
+		if err := r.recordMemory(s.name, runs[i]); err != nil {
 			return err
 		}
 	}

@@ -12,38 +12,42 @@ import (
 )
 
 // releaseLockScript releases a lock only if the caller holds it.
-const release = `if redis.call("get",KEYS[1])==ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`
+const releaseLockScript = `if redis.call("get",KEYS[1])==ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`
 
 // typedRequests defines the workloads other than SET and GET. Each function returns a client's i-th
 // command. They apply only to servers that use the Redis protocol.
-var typed = map[string]func(c *typedCaller, i int) []string{
+var typedRequests = map[string]func(c *typedCaller, i int) []string{
 	"QUEUE": func(c *typedCaller, i int) []string { // alternates push and pop
 		if i%2 == 0 {
-			return []string{"LPUSH", "queue:" + c.some(100), string(c.w.value)}
+			return []string{"LPUSH", "queue:" + c.randomNumber(100), string(c.w.value)}
 		}
 		return []string{"RPOP", c.last[1]}
 	},
-	"SADD": func(c *typedCaller, _ int) []string { return []string{"SADD", "set:" + c.some(c.w.keys), c.some(100)} },
+	"SADD": func(c *typedCaller, _ int) []string {
+		return []string{"SADD", "set:" + c.randomNumber(c.w.keys), c.randomNumber(100)}
+	},
 	"HSET": func(c *typedCaller, _ int) []string {
-		return []string{"HSET", "hash:" + c.some(c.w.keys), "field" + c.some(10), string(c.w.value)}
+		return []string{"HSET", "hash:" + c.randomNumber(c.w.keys), "field" + c.randomNumber(10), string(c.w.value)}
 	},
 	"XADD": func(c *typedCaller, _ int) []string {
-		return []string{"XADD", "stream:" + c.some(100), "MAXLEN", "~", "10000", "*", "event", string(c.w.value)}
+		return []string{"XADD", "stream:" + c.randomNumber(100), "MAXLEN", "~", "10000", "*", "event", string(c.w.value)}
 	},
 	"LOCK": func(c *typedCaller, i int) []string { // alternates acquire and release
 		if i%2 == 0 {
-			return []string{"SET", "lock:" + c.some(c.w.keys), c.id, "PX", "30000"}
+			return []string{"SET", "lock:" + c.randomNumber(c.w.keys), c.id, "PX", "30000"}
 		}
 		return []string{"EVALSHA", c.sha, "1", c.last[1], c.id}
 	},
-	"ZADD": func(c *typedCaller, _ int) []string { return []string{"ZADD", "board", c.some(1e6), c.some(c.w.keys)} },
+	"ZADD": func(c *typedCaller, _ int) []string {
+		return []string{"ZADD", "board", c.randomNumber(1e6), c.randomNumber(c.w.keys)}
+	},
 	"HSETLARGE": func(c *typedCaller, _ int) []string {
-		return []string{"HSET", "large", c.some(c.w.keys), string(c.w.value)}
+		return []string{"HSET", "large", c.randomNumber(c.w.keys), string(c.w.value)}
 	},
 }
 
 func requests() string {
-	names := append(slices.Collect(maps.Keys(typed)), requestSet, requestGet)
+	names := append(slices.Collect(maps.Keys(typedRequests)), requestSet, requestGet)
 	slices.Sort(names)
 	return strings.ToLower(strings.Join(names, ", "))
 }
@@ -58,16 +62,16 @@ type typedCaller struct {
 }
 
 func newTyped(r *respCaller, x row) (*typedCaller, error) {
-	sum := sha1.Sum([]byte(release))
-	c := &typedCaller{respCaller: r, make: typed[x.Request], sha: hex.EncodeToString(sum[:]), id: strconv.FormatUint(r.w.rng.Uint64(), 36)}
-	r.buf = appendStrings(r.buf[:0], []string{"SCRIPT", "LOAD", release})
+	sum := sha1.Sum([]byte(releaseLockScript))
+	c := &typedCaller{respCaller: r, make: typedRequests[x.Request], sha: hex.EncodeToString(sum[:]), id: strconv.FormatUint(r.w.rng.Uint64(), 36)}
+	r.buf = appendStrings(r.buf[:0], []string{"SCRIPT", "LOAD", releaseLockScript})
 	if _, err := r.Write(r.buf); err != nil {
 		return nil, err
 	}
-	return c, r.any()
+	return c, r.skipReply()
 }
 
-func (c *typedCaller) some(n int) string { return strconv.Itoa(c.w.rng.IntN(n)) }
+func (c *typedCaller) randomNumber(n int) string { return strconv.Itoa(c.w.rng.IntN(n)) }
 
 func appendStrings(b []byte, args []string) []byte {
 	b = fmt.Appendf(b, "*%d\r\n", len(args))
@@ -92,7 +96,7 @@ func (c *typedCaller) call(_ context.Context, n int) error {
 		return err
 	}
 	for range n {
-		if err := c.any(); err != nil {
+		if err := c.skipReply(); err != nil {
 			return err
 		}
 	}
@@ -103,7 +107,7 @@ func (c *typedCaller) call(_ context.Context, n int) error {
 }
 
 // skipReply discards a reply, which must not be an array.
-func (c *respConn) any() error {
+func (c *respConn) skipReply() error {
 	b, err := c.line()
 	if err != nil || b[0] != '$' || string(b) == "$-1" {
 		return err

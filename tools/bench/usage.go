@@ -46,12 +46,12 @@ type disk struct{ written, flushes int64 }
 // that Go supports.
 const ticks = 100
 
-func usageOf(r *running, dir string) usage {
+func usageOf(r *deployment, dir string) usage {
 	u := usage{own: selfCPU(), disk: diskOf(dir)}
 	children := processTree()
 	for _, p := range r.all {
 		cpu, written := 0.0, int64(0)
-		for _, pid := range family(children, p.cmd.Process.Pid) {
+		for _, pid := range withDescendants(children, p.cmd.Process.Pid) {
 			cpu += cpuOf(pid)
 			if n := writtenBy(pid); n < 0 || written < 0 {
 				written = -1
@@ -130,10 +130,10 @@ func processTree() map[int][]int {
 	return out
 }
 
-func family(children map[int][]int, pid int) []int {
+func withDescendants(children map[int][]int, pid int) []int {
 	out := []int{pid}
 	for _, c := range children[pid] {
-		out = append(out, family(children, c)...)
+		out = append(out, withDescendants(children, c)...)
 	}
 	return out
 }
@@ -188,7 +188,7 @@ func procField(pid int, file, name string) int64 {
 // peak returns the peak resident set size in bytes. For a process with children, it returns their
 // current total instead, counting shared pages once.
 func (p *process) peak() (int64, error) {
-	all := family(processTree(), p.cmd.Process.Pid)
+	all := withDescendants(processTree(), p.cmd.Process.Pid)
 	if len(all) == 1 {
 		if kb := procField(all[0], "status", "VmHWM:"); kb >= 0 {
 			return kb << 10, nil

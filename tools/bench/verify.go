@@ -33,13 +33,13 @@ func verifyRun(ctx context.Context, o options) error {
 		return err
 	}
 	if err := fill(ctx, run, o); err != nil {
-		return errors.Join(fmt.Errorf("write all keys: %w", err), run.dead())
+		return errors.Join(fmt.Errorf("write all keys: %w", err), run.exitErrors())
 	}
 	c := admin.NewClient(filepath.Join(dir, "a.adm"))
 	defer c.Close()
 	x := row{requestSet, o.clients[len(o.clients)-1], 1, o.value}
 	if _, err := load(ctx, run, x, o); err != nil {
-		return errors.Join(fmt.Errorf("warm up: %w", err), run.dead())
+		return errors.Join(fmt.Errorf("warm up: %w", err), run.exitErrors())
 	}
 	var off, on []float64
 	for round := range o.rounds {
@@ -50,10 +50,10 @@ func verifyRun(ctx context.Context, o options) error {
 			if (round+turn)%2 == 0 { // alternate the order, because the growing state slows the second run
 				plain, err = load(ctx, run, x, o)
 			} else {
-				verified, done, err = verifiedLoad(ctx, c, int64(size), run, x, o)
+				verified, done, err = loadDuringVerify(ctx, c, int64(size), run, x, o)
 			}
 			if err != nil {
-				return errors.Join(err, run.dead())
+				return errors.Join(err, run.exitErrors())
 			}
 		}
 		off, on = append(off, plain.PerSecond), append(on, verified.PerSecond)
@@ -68,7 +68,7 @@ func verifyRun(ctx context.Context, o options) error {
 
 // loadDuringVerify runs load while verify runs repeatedly. It waits for the last check, because
 // nodes continue a digest even after the requester has disconnected.
-func verifiedLoad(ctx context.Context, c *admin.Client, rate int64, run *running, x row, o options) (sample, int64, error) {
+func loadDuringVerify(ctx context.Context, c *admin.Client, rate int64, run *deployment, x row, o options) (sample, int64, error) {
 	var over atomic.Bool
 	var done atomic.Int64
 	var bad error

@@ -47,7 +47,7 @@ func (b *bench) flips(ctx context.Context) (tried, found int, err error) {
 		if errors.As(err, &exit) && exit.ExitCode() == exitDamaged {
 			found++
 		} else {
-			b.say("byte %d of %s was flipped and not found: %v", at, paths[file], err)
+			b.logf("byte %d of %s was flipped and not found: %v", at, paths[file], err)
 		}
 		tried++
 		if err := flip(paths[file], at); err != nil {

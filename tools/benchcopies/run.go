@@ -42,7 +42,7 @@ type bench struct {
 
 func (b *bench) keys() int { return b.mib << 20 / valueBytes }
 
-func (b *bench) say(format string, args ...any) { fmt.Printf(format+"\n", args...) }
+func (b *bench) logf(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 
 func (b *bench) run(ctx context.Context) (r result, err error) {
 	b.rnd = rand.New(rand.NewPCG(b.seed, 1))
@@ -53,11 +53,11 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 	if _, err := b.admin.Backup(ctx, admin.BackupRequest{Note: "empty"}, nil); err != nil {
 		return r, err
 	}
-	b.say("loading %d keys of %d bytes", b.keys(), valueBytes)
+	b.logf("loading %d keys of %d bytes", b.keys(), valueBytes)
 	if err := b.write(ctx, b.keys(), func(i int) int { return i }); err != nil {
 		return r, err
 	}
-	st, err := b.settled(ctx)
+	st, err := b.waitForCompactions(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -67,11 +67,11 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 		return r, err
 	}
 	r.full, r.backup = full.Sent, above
-	b.say("full backup: %d files, %d bytes", full.Files, full.Sent)
+	b.logf("full backup: %d files, %d bytes", full.Files, full.Sent)
 	if err := b.write(ctx, b.keys()/100, func(int) int { return b.rnd.IntN(b.keys()) }); err != nil {
 		return r, err
 	}
-	if st, err = b.settled(ctx); err != nil {
+	if st, err = b.waitForCompactions(ctx); err != nil {
 		return r, err
 	}
 	next, above, err := b.backup(ctx)
@@ -79,11 +79,11 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 		return r, err
 	}
 	r.increment, r.backup = next.Sent, max(r.backup, above)
-	b.say("after 1 %% of the keys were written again: %d bytes sent", next.Sent)
-	if r.compare, err = b.compare(ctx); err != nil {
+	b.logf("after 1 %% of the keys were written again: %d bytes sent", next.Sent)
+	if r.compare, err = b.measureVerify(ctx); err != nil {
 		return r, err
 	}
-	if err := b.archived(ctx, st.Committed); err != nil {
+	if err := b.waitArchived(ctx, st.Committed); err != nil {
 		return r, err
 	}
 	if err := b.stop(); err != nil {
@@ -98,12 +98,12 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 	if r.verifyPeak, _, err = b.ctl(ctx, "verify", filepath.Join(b.dir, "data")); err != nil {
 		return r, err
 	}
-	return r, b.replays(ctx, &r, loaded-1) // just before the full backup, so that the restore starts from the empty one
+	return r, b.measureReplay(ctx, &r, loaded-1) // just before the full backup, so that the restore starts from the empty one
 }
 
 // measureReplay restores the data from the archived log alone, and then replays the same log from
 // the node's disk.
-func (b *bench) replays(ctx context.Context, r *result, loaded wal.LSN) error {
+func (b *bench) measureReplay(ctx context.Context, r *result, loaded wal.LSN) error {
 	peak, out, err := b.ctl(ctx, "restore", filepath.Join(b.dir, "restored"), "--from", b.url(), "--of", "bench", "--as", "bench-2", "--node", "a", "--to-lsn", strconv.FormatUint(uint64(loaded), 10), "-o", "json")
 	if err != nil {
 		return err
@@ -117,14 +117,14 @@ func (b *bench) replays(ctx context.Context, r *result, loaded wal.LSN) error {
 		return err
 	}
 	r.restore, r.replay, r.whole = peak, said.Rate, float64(said.Replayed)/said.Seconds
-	b.say("restore: %d records replayed in %.1f s", said.Replayed, said.Seconds)
-	r.raw, err = b.raw(loaded)
+	b.logf("restore: %d records replayed in %.1f s", said.Replayed, said.Seconds)
+	r.raw, err = b.localReplayRate(loaded)
 	return err
 }
 
 // localReplayRate measures replaying the local log into an empty state, as a node does on startup
 // and promotion.
-func (b *bench) raw(to wal.LSN) (float64, error) {
+func (b *bench) localReplayRate(to wal.LSN) (float64, error) {
 	dir := filepath.Join(b.dir, "data", "groups", "default", "wal")
 	rep, err := wal.Verify(vfs.Default, dir, wal.VerifyOptions{})
 	if err != nil {
@@ -231,7 +231,7 @@ func (b *bench) write(ctx context.Context, n int, key func(i int) int) error {
 }
 
 // waitForCompactions waits until the size of the state stops changing.
-func (b *bench) settled(ctx context.Context) (st admin.NodeStatus, err error) {
+func (b *bench) waitForCompactions(ctx context.Context) (st admin.NodeStatus, err error) {
 	const rest = 8 // polls, 500 ms apart; the node measures its size every 5 s
 	same := 0
 	var size int64
@@ -255,7 +255,7 @@ func (b *bench) settled(ctx context.Context) (st admin.NodeStatus, err error) {
 	return st, nil
 }
 
-func (b *bench) archived(ctx context.Context, to wal.LSN) error {
+func (b *bench) waitArchived(ctx context.Context, to wal.LSN) error {
 	return until(ctx, "the log is archived", func() error {
 		all, err := b.admin.Status(ctx, true)
 		if err != nil {
@@ -270,7 +270,7 @@ func (b *bench) archived(ctx context.Context, to wal.LSN) error {
 
 // backup makes a backup and measures the node's memory.
 func (b *bench) backup(ctx context.Context) (r admin.BackupResult, above int64, err error) {
-	above, err = b.above(func() error {
+	above, err = b.memoryGrowth(func() error {
 		r, err = b.admin.Backup(ctx, admin.BackupRequest{}, nil)
 		return err
 	})
@@ -278,7 +278,7 @@ func (b *bench) backup(ctx context.Context) (r admin.BackupResult, above int64, 
 }
 
 // memoryGrowth returns how far the node's memory peaks above its initial level while do runs.
-func (b *bench) above(do func() error) (int64, error) {
+func (b *bench) memoryGrowth(do func() error) (int64, error) {
 	before, err := memory(b.node.Process.Pid, "VmRSS")
 	if err != nil {
 		return 0, err
@@ -297,21 +297,21 @@ func (b *bench) above(do func() error) (int64, error) {
 // measureVerify measures the memory that the running node needs to digest its state, as for replctl
 // verify. Only the second pass is measured, because the first fills the node's regular cache
 // (state.cache).
-func (b *bench) compare(ctx context.Context) (int64, error) {
+func (b *bench) measureVerify(ctx context.Context) (int64, error) {
 	pass := func() error {
 		v, err := b.admin.Verify(ctx, admin.VerifyRequest{WaitSeconds: time.Hour.Seconds()}, nil)
 		if err == nil && !v.OK {
 			err = fmt.Errorf("verify: %v", v.Notes)
 		}
 		if err == nil {
-			b.say("verify of the running node: %d rows of %d bytes", v.Nodes[0].Rows, v.Nodes[0].Bytes)
+			b.logf("verify of the running node: %d rows of %d bytes", v.Nodes[0].Rows, v.Nodes[0].Bytes)
 		}
 		return err
 	}
 	if err := pass(); err != nil {
 		return 0, err
 	}
-	return b.above(pass)
+	return b.memoryGrowth(pass)
 }
 
 // memory returns a field of /proc/PID/status in bytes.

@@ -32,7 +32,7 @@ func (c *etcdConn) post(path string, in map[string]any, out any) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return &refusal{resp.Status}
+		return &replyError{resp.Status}
 	}
 	return json.NewDecoder(resp.Body).Decode(out)
 }

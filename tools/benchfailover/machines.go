@@ -100,8 +100,8 @@ func (m *machines) hostport(i, base int) string {
 
 // isolate drops all packets to and from a machine until heal is called. The link stays up, so no
 // process is notified.
-func (m *machines) cut(i int) error  { return m.ip("link", "set", m.link(i), "nomaster") }
-func (m *machines) heal(i int) error { return m.ip("link", "set", m.link(i), "master", m.bridge()) }
+func (m *machines) isolate(i int) error { return m.ip("link", "set", m.link(i), "nomaster") }
+func (m *machines) heal(i int) error    { return m.ip("link", "set", m.link(i), "master", m.bridge()) }
 
 // start starts or restarts the named process.
 func (m *machines) start(name string, machine int, args ...string) error {
@@ -147,7 +147,7 @@ func (m *machines) signal(name string, s syscall.Signal) error {
 
 // logsSince merges the slog lines that all processes wrote since the given time, in time order and
 // labeled with the process name.
-func (m *machines) logged(since time.Time) string {
+func (m *machines) logsSince(since time.Time) string {
 	const layout = "2006-01-02T15:04:05.000Z"
 	from := "time=" + since.UTC().Format(layout)
 	var lines []string
@@ -183,7 +183,7 @@ func (m *machines) close() {
 	_ = m.ip("link", "del", m.bridge())
 }
 
-var errLate = errors.New("not in time")
+var errTimeout = errors.New("not in time")
 
 // until calls ok until it returns nil.
 func until(limit time.Duration, ok func() error) error {
@@ -193,7 +193,7 @@ func until(limit time.Duration, ok func() error) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%w (%s): %w", errLate, limit, err)
+			return fmt.Errorf("%w (%s): %w", errTimeout, limit, err)
 		}
 	}
 }

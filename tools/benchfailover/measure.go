@@ -65,7 +65,7 @@ func measure(ctx context.Context, o options, s system) (r *report, err error) {
 	w := startWriters(c.dial, home)
 	defer w.end()
 	r = newReport(s.title, s.ours)
-	defer func() { _, r.Acked, _, _ = w.measured() }()
+	defer func() { _, r.Acked, _, _ = w.stats() }()
 	for _, mode := range s.modes {
 		if !slices.Contains(names(o.modes), mode) {
 			continue
@@ -86,10 +86,10 @@ func measure(ctx context.Context, o options, s system) (r *report, err error) {
 			r.add(mode, errors, gap)
 			r.Lost += lost
 			if o.debug {
-				fmt.Fprintf(os.Stderr, "%s %s %d: %s, %d errors, %d lost; until now %v\n", s.name, mode, round+1, gap.Round(time.Millisecond), errors, lost, w.seen())
+				fmt.Fprintf(os.Stderr, "%s %s %d: %s, %d errors, %d lost; until now %v\n", s.name, mode, round+1, gap.Round(time.Millisecond), errors, lost, w.takeErrorCounts())
 			}
 			if o.slow > 0 && gap > o.slow {
-				fmt.Fprintf(os.Stderr, "%s %s %d took %s: %s\n%s", s.name, mode, round+1, gap.Round(time.Millisecond), w.when(), m.logged(began))
+				fmt.Fprintf(os.Stderr, "%s %s %d took %s: %s\n%s", s.name, mode, round+1, gap.Round(time.Millisecond), w.describeGap(), m.logsSince(began))
 			}
 			time.Sleep(s.pause)
 		}
@@ -102,13 +102,13 @@ func runRound(m *machines, c cluster, w *writers, mode string) (gap time.Duratio
 	if err := until(settleLimit, c.healthy); err != nil {
 		return 0, 0, 0, fmt.Errorf("before: %w", err)
 	}
-	active, err := nowActive(c)
+	active, err := waitForActive(c)
 	if err != nil {
 		return 0, 0, 0, err
 	}
 	w.begin()
 	time.Sleep(quietBefore)
-	back, err := inject(m, c, mode, active)
+	undo, err := inject(m, c, mode, active)
 	if err != nil {
 		return 0, 0, 0, err
 	}
@@ -122,7 +122,7 @@ func runRound(m *machines, c cluster, w *writers, mode string) (gap time.Duratio
 		if taken.IsZero() {
 			taken = time.Now()
 		}
-		if _, _, _, last := w.measured(); last.Before(taken) {
+		if _, _, _, last := w.stats(); last.Before(taken) {
 			return fmt.Errorf("no write is acked")
 		}
 		return nil
@@ -131,19 +131,19 @@ func runRound(m *machines, c cluster, w *writers, mode string) (gap time.Duratio
 		return 0, 0, 0, err
 	}
 	time.Sleep(measureAfter)
-	gap, _, errors, _ = w.measured()
-	next, err := nowActive(c)
+	gap, _, errors, _ = w.stats()
+	next, err := waitForActive(c)
 	if err != nil {
 		return 0, 0, 0, err
 	}
 	if lost, err = w.check(next); err != nil {
 		return 0, 0, 0, err
 	}
-	return gap, errors, lost, back()
+	return gap, errors, lost, undo()
 }
 
 // waitForActive waits until a node reports that it accepts writes, and returns that node.
-func nowActive(c cluster) (node int, err error) {
+func waitForActive(c cluster) (node int, err error) {
 	err = until(settleLimit, func() (err error) {
 		node, err = c.active()
 		return err
@@ -152,7 +152,7 @@ func nowActive(c cluster) (node int, err error) {
 }
 
 // inject injects a failure and returns a function that undoes it.
-func inject(m *machines, c cluster, mode string, active int) (back func() error, err error) {
+func inject(m *machines, c cluster, mode string, active int) (undo func() error, err error) {
 	name := c.process(active)
 	switch mode {
 	case "kill9":
@@ -160,7 +160,7 @@ func inject(m *machines, c cluster, mode string, active int) (back func() error,
 	case "pause":
 		return func() error { return m.signal(name, syscall.SIGCONT) }, m.signal(name, syscall.SIGSTOP)
 	case "host":
-		return func() error { return m.heal(active) }, m.cut(active)
+		return func() error { return m.heal(active) }, m.isolate(active)
 	}
 	return func() error { return nil }, c.switchover()
 }

@@ -12,11 +12,11 @@ import (
 )
 
 // replyError is an error reply. The connection remains usable.
-type refusal struct{ text string }
+type replyError struct{ text string }
 
-func (r *refusal) Error() string { return r.text }
+func (r *replyError) Error() string { return r.text }
 
-func asRefusal(err error, r **refusal) bool { return errors.As(err, r) }
+func asReplyError(err error, r **replyError) bool { return errors.As(err, r) }
 
 // redisConn speaks RESP on a unix socket.
 type redisConn struct {
@@ -60,9 +60,9 @@ func (c *redisConn) pipeline(cmds []string) (all []string, err error) {
 	var first error
 	for range cmds {
 		text, err := c.reply()
-		var refused *refusal
+		var refused *replyError
 		switch {
-		case asRefusal(err, &refused) && first == nil:
+		case asReplyError(err, &refused) && first == nil:
 			first = err
 		case err != nil && refused == nil:
 			return nil, err
@@ -80,7 +80,7 @@ func (c *redisConn) reply() (string, error) {
 	line = strings.TrimRight(line, "\r\n")
 	switch {
 	case strings.HasPrefix(line, "-"):
-		return "", &refusal{line[1:]}
+		return "", &replyError{line[1:]}
 	case strings.HasPrefix(line, "$-1"):
 		return "", nil
 	case !strings.HasPrefix(line, "$"):
@@ -105,7 +105,7 @@ func (c *redisConn) set(key string, n int) error {
 	}
 	copies, err := c.do(set, "WAIT 1 90")
 	if err == nil && copies == ":0" {
-		return &refusal{"no copy in time"}
+		return &replyError{"no copy in time"}
 	}
 	return err
 }

@@ -15,7 +15,7 @@ var nodeNames = [machineCount]string{"a", "b", "c"}
 
 // roundPause is the pause between rounds. Failures in quick succession would be a different
 // scenario.
-const settle = 500 * time.Millisecond
+const roundPause = 500 * time.Millisecond
 
 // repldTimeout is a writer's timeout with repld, whose nodes forward writes and report their
 // outcome themselves.
@@ -86,7 +86,7 @@ func (c *repldCluster) admin(i int) string  { return c.m.path(nodeNames[i] + ".a
 
 func (c *repldCluster) dial(i int) (conn, error) {
 	if c.witness && i == 2 {
-		return nil, &refusal{"a witness"}
+		return nil, &replyError{"a witness"}
 	}
 	return dialRedis(c.socket(i), repldTimeout, false)
 }
@@ -153,7 +153,7 @@ func (c *repldCluster) healthy() error {
 }
 
 func (c *repldCluster) switchover() error {
-	a, err := nowActive(c)
+	a, err := waitForActive(c)
 	if err != nil {
 		return err
 	}

@@ -19,10 +19,10 @@ func systems(o options) (chosen []system) {
 		system
 		missing bool
 	}{
-		{system{name: "data", title: "repld, three data nodes, token " + o.token, ours: true, modes: failures, rounds: o.rounds, pause: settle, make: repld}, false},
-		{system{name: "witness", title: "repld, two data nodes and a witness", ours: true, modes: failures, rounds: o.rounds, pause: settle, make: witness}, o.token != "raft"},
+		{system{name: "data", title: "repld, three data nodes, token " + o.token, ours: true, modes: failures, rounds: o.rounds, pause: roundPause, make: repld}, false},
+		{system{name: "witness", title: "repld, two data nodes and a witness", ours: true, modes: failures, rounds: o.rounds, pause: roundPause, make: witness}, o.token != "raft"},
 		{system{name: "redis", title: "redis, three sentinels, WAIT 1", modes: crashes, rounds: o.others, pause: 7 * time.Second, make: startSentinel}, !installed("redis-server")},
-		{system{name: "etcd", title: "etcd, three members", modes: crashes, rounds: o.others, pause: settle, make: startEtcd}, !installed("etcd")},
+		{system{name: "etcd", title: "etcd, three members", modes: crashes, rounds: o.others, pause: roundPause, make: startEtcd}, !installed("etcd")},
 	} {
 		if !s.missing && slices.Contains(names(o.systems), s.name) {
 			chosen = append(chosen, s.system)

@@ -24,12 +24,12 @@ type conn interface {
 
 // writers is a set of clients that write continuously.
 type writers struct {
-	dial func(node int) (conn, error)
-	home []int // writers are spread over these nodes and use no others
-	all  []*writer
-	stop atomic.Bool
-	rest sync.RWMutex // read-locked during a write; write-locked to pause the writers
-	wg   sync.WaitGroup
+	dial      func(node int) (conn, error)
+	dataNodes []int // writers are spread over these nodes and use no others
+	all       []*writer
+	stop      atomic.Bool
+	pauseMu   sync.RWMutex // read-locked during a write; write-locked to pause the writers
+	wg        sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -52,7 +52,7 @@ type writer struct {
 }
 
 func startWriters(dial func(node int) (conn, error), home []int) *writers {
-	w := &writers{dial: dial, home: home}
+	w := &writers{dial: dial, dataNodes: home}
 	w.mu.kinds = map[string]int{}
 	for i := range writerCount {
 		x := &writer{id: i, at: i % len(home)}
@@ -71,9 +71,9 @@ func (w *writers) run(x *writer) {
 		}
 	}()
 	for !w.stop.Load() {
-		w.rest.RLock()
-		err := w.once(x)
-		w.rest.RUnlock()
+		w.pauseMu.RLock()
+		err := w.writeOnce(x)
+		w.pauseMu.RUnlock()
 		if err != nil {
 			w.failed(err)
 			time.Sleep(time.Millisecond)
@@ -81,15 +81,15 @@ func (w *writers) run(x *writer) {
 	}
 }
 
-func (w *writers) once(x *writer) error {
-	if time.Now().Before(x.avoid[w.home[x.at]]) {
-		w.moveOn(x)
+func (w *writers) writeOnce(x *writer) error {
+	if time.Now().Before(x.avoid[w.dataNodes[x.at]]) {
+		w.switchNode(x)
 	}
-	n := w.home[x.at]
+	n := w.dataNodes[x.at]
 	if x.conns[n] == nil {
 		c, err := w.dial(n)
 		if err != nil {
-			w.moveOn(x)
+			w.switchNode(x)
 			return err
 		}
 		x.conns[n] = c
@@ -99,10 +99,10 @@ func (w *writers) once(x *writer) error {
 	began := time.Now()
 	err := x.conns[n].set(ringKey(x.id, slot), x.next)
 	if err != nil {
-		var refused *refusal
-		if asRefusal(err, &refused) {
+		var refused *replyError
+		if asReplyError(err, &refused) {
 			if !strings.HasPrefix(refused.text, "UNKNOWN") { // a node that replies UNKNOWN, however late, is alive and will accept or forward the next write
-				w.moveOn(x)
+				w.switchNode(x)
 			}
 			return err
 		}
@@ -111,7 +111,7 @@ func (w *writers) once(x *writer) error {
 		if time.Since(began) >= opTimeout {
 			x.avoid[n] = time.Now().Add(avoidFor)
 		}
-		w.moveOn(x)
+		w.switchNode(x)
 		return err
 	}
 	x.acked[slot] = x.next
@@ -120,7 +120,7 @@ func (w *writers) once(x *writer) error {
 }
 
 // switchNode directs the writer to the next node.
-func (w *writers) moveOn(x *writer) { x.at = (x.at + 1) % len(w.home) }
+func (w *writers) switchNode(x *writer) { x.at = (x.at + 1) % len(w.dataNodes) }
 
 func ringKey(writer, slot int) string { return fmt.Sprintf("w%02d:%04d", writer, slot) }
 
@@ -147,7 +147,7 @@ func (w *writers) failed(err error) {
 }
 
 // takeErrorCounts returns how often each error occurred since the last call.
-func (w *writers) seen() map[string]int {
+func (w *writers) takeErrorCounts() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	kinds := w.mu.kinds
@@ -157,11 +157,11 @@ func (w *writers) seen() map[string]int {
 
 // begin resets the measurements and returns each writer to its initial node.
 func (w *writers) begin() {
-	w.rest.Lock()
+	w.pauseMu.Lock()
 	for _, x := range w.all {
-		x.at, x.avoid = x.id%len(w.home), [machineCount]time.Time{}
+		x.at, x.avoid = x.id%len(w.dataNodes), [machineCount]time.Time{}
 	}
-	w.rest.Unlock()
+	w.pauseMu.Unlock()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.gap, w.mu.errors, w.mu.last = 0, 0, time.Time{}
@@ -169,7 +169,7 @@ func (w *writers) begin() {
 
 // stats returns the longest gap since begin, the total number of acks, the errors since begin, and
 // the time of the last ack.
-func (w *writers) measured() (gap time.Duration, acked, errors int, last time.Time) {
+func (w *writers) stats() (gap time.Duration, acked, errors int, last time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.gap, w.mu.acked, w.mu.errors, w.mu.last
@@ -177,7 +177,7 @@ func (w *writers) measured() (gap time.Duration, acked, errors int, last time.Ti
 
 // describeGap returns the start and end of the longest gap since begin, in the time format of the
 // node logs.
-func (w *writers) when() string {
+func (w *writers) describeGap() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	const clock = "15:04:05.000"
@@ -185,12 +185,12 @@ func (w *writers) when() string {
 }
 
 // checkBatchSize is the number of keys read back per request.
-const checkAtOnce = 128
+const checkBatchSize = 128
 
 // check pauses the writers and counts the acknowledged writes that the node lacks.
 func (w *writers) check(node int) (lost int, err error) {
-	w.rest.Lock()
-	defer w.rest.Unlock()
+	w.pauseMu.Lock()
+	defer w.pauseMu.Unlock()
 	c, err := w.dial(node)
 	if err != nil {
 		return 0, err
@@ -205,7 +205,7 @@ func (w *writers) check(node int) (lost int, err error) {
 			}
 		}
 		for len(keys) > 0 {
-			some := keys[:min(len(keys), checkAtOnce)]
+			some := keys[:min(len(keys), checkBatchSize)]
 			var have []int
 			err := until(settleLimit, func() (err error) { // retry, because a busy machine may exceed the writers' timeout
 				if have, err = c.get(some); err != nil {

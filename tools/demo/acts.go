@@ -18,7 +18,7 @@ import (
 type demo struct {
 	*cluster
 	writers writers
-	loyal   *loyal // clients of the node that is frozen
+	pinned  *pinnedClients // clients of the node that is frozen
 	start   time.Time
 
 	acked   int
@@ -28,7 +28,7 @@ type demo struct {
 }
 
 // logf prints one line of narration with the time since the start.
-func (d *demo) say(format string, args ...any) {
+func (d *demo) logf(format string, args ...any) {
 	fmt.Printf("%5.1fs  %s\n", time.Since(d.start).Seconds(), fmt.Sprintf(format, args...))
 }
 
@@ -76,12 +76,12 @@ func (d *demo) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.say("all nodes started; none is active yet, because this demo uses manual promotion")
+	d.logf("all nodes started; none is active yet, because this demo uses manual promotion")
 	took, err := d.promoteNode(ctx, "a", "first start")
 	if err != nil {
 		return err
 	}
-	d.say("replctl promote a: took %d ms", took.Milliseconds())
+	d.logf("replctl promote a: took %d ms", took.Milliseconds())
 	return d.showStatus(ctx, "a")
 }
 
@@ -101,7 +101,7 @@ func (d *demo) killActive(ctx context.Context) error {
 	before := d.writers.acked.Load()
 	died := time.Now()
 	d.nodes["a"].proc.kill()
-	d.say("a was killed after %d acknowledged writes; promoting b", before)
+	d.logf("a was killed after %d acknowledged writes; promoting b", before)
 	took, err := d.promoteNode(ctx, "b", "a was killed")
 	if err != nil {
 		return err
@@ -110,13 +110,13 @@ func (d *demo) killActive(ctx context.Context) error {
 	if err := d.moveWriters(ctx, "b"); err != nil {
 		return err
 	}
-	d.say("replctl promote b: took %d ms; write downtime from the crash until b acknowledged a write: %d ms", took.Milliseconds(), d.firstAck().Sub(died).Milliseconds())
+	d.logf("replctl promote b: took %d ms; write downtime from the crash until b acknowledged a write: %d ms", took.Milliseconds(), d.firstAck().Sub(died).Milliseconds())
 	return d.progress(ctx, 3*time.Second)
 }
 
 // restartA restarts the old active, which must learn the new epoch, reject writes and become a
 // standby.
-func (d *demo) returnOfA(ctx context.Context) error {
+func (d *demo) restartA(ctx context.Context) error {
 	d.title("The old active restarts")
 	a := d.nodes["a"]
 	old, err := a.epochOnDisk()
@@ -126,16 +126,16 @@ func (d *demo) returnOfA(ctx context.Context) error {
 	if old >= d.epoch {
 		return fmt.Errorf("a's epoch on disk is %d, b was promoted to %d", old, d.epoch)
 	}
-	d.say("a still has epoch %d on disk, and the cluster is at epoch %d; restarting a", old, d.epoch)
+	d.logf("a still has epoch %d on disk, and the cluster is at epoch %d; restarting a", old, d.epoch)
 	if err := d.cluster.start("a"); err != nil {
 		return err
 	}
-	refusal, err := d.refused(ctx, a)
+	refusal, err := d.waitReadOnly(ctx, a)
 	if err != nil {
 		return err
 	}
-	d.say("a write to a is refused: -%s", refusal)
-	if err := d.rejoined(ctx, a); err != nil {
+	d.logf("a write to a is refused: -%s", refusal)
+	if err := d.waitRejoined(ctx, a); err != nil {
 		return err
 	}
 	return d.progress(ctx, 2*time.Second)
@@ -146,16 +146,16 @@ func (d *demo) freezeActive(ctx context.Context) error {
 	d.title("The active freezes: SIGSTOP under load, like a stalled machine")
 	b := d.nodes["b"]
 	var err error
-	if d.loyal, err = startLoyal(ctx, b); err != nil {
+	if d.pinned, err = startPinnedClients(ctx, b); err != nil {
 		return err
 	}
-	if err := d.loyal.writing(ctx); err != nil {
+	if err := d.pinned.waitForAcks(ctx); err != nil {
 		return err
 	}
 	if err := errors.Join(b.proc.signal(syscall.SIGSTOP), frozen.Wait(b.proc.pid(), time.Minute)); err != nil {
 		return err
 	}
-	d.say("b is frozen; promoting a")
+	d.logf("b is frozen; promoting a")
 	took, err := d.promoteNode(ctx, "a", "b is frozen")
 	if err != nil {
 		return err
@@ -163,38 +163,38 @@ func (d *demo) freezeActive(ctx context.Context) error {
 	if err := d.moveWriters(ctx, "a"); err != nil {
 		return err
 	}
-	d.say("replctl promote a: took %d ms; clients write to a in epoch %d", took.Milliseconds(), d.epoch)
+	d.logf("replctl promote a: took %d ms; clients write to a in epoch %d", took.Milliseconds(), d.epoch)
 	return d.progress(ctx, 2*time.Second)
 }
 
 // resumeB resumes b while clients are still connected to it. It must not acknowledge any new write.
-func (d *demo) returnOfB(ctx context.Context) error {
+func (d *demo) resumeB(ctx context.Context) error {
 	d.title("The frozen active resumes, unaware that it was replaced")
 	b := d.nodes["b"]
-	loyal := d.loyal
-	loyal.mark()
-	d.say("%d clients are still waiting for b to answer their writes; sending SIGCONT", len(loyal.conns))
+	pinned := d.pinned
+	pinned.mark()
+	d.logf("%d clients are still waiting for b to answer their writes; sending SIGCONT", len(pinned.conns))
 	if err := b.proc.signal(syscall.SIGCONT); err != nil {
 		return err
 	}
-	if _, err := d.refused(ctx, b); err != nil {
+	if _, err := d.waitReadOnly(ctx, b); err != nil {
 		return err
 	}
-	if err := d.rejoined(ctx, b); err != nil {
+	if err := d.waitRejoined(ctx, b); err != nil {
 		return err
 	}
-	loyal.stop()
-	if n := loyal.stale.Load(); n > 0 {
+	pinned.stop()
+	if n := pinned.stale.Load(); n > 0 {
 		return fmt.Errorf("b acknowledged %d writes that it got after it was replaced (R2)", n)
 	}
-	d.say("b acknowledged no new write: %d were rejected with -READONLY, and %d had an unknown outcome", loyal.refused.Load(), loyal.unknown.Load())
-	if n := loyal.late.Load(); n > 0 {
-		d.say("%d acknowledgements were already in flight when b froze; those writes must survive and are checked below", n)
+	d.logf("b acknowledged no new write: %d were rejected with -READONLY, and %d had an unknown outcome", pinned.refused.Load(), pinned.unknown.Load())
+	if n := pinned.late.Load(); n > 0 {
+		d.logf("%d acknowledgements were already in flight when b froze; those writes must survive and are checked below", n)
 	}
 	if text, err := d.replctl(ctx, "--config", b.config, "diverged", "list"); err != nil {
 		return err
 	} else if !strings.Contains(text, "no quarantined records") {
-		d.say("unacknowledged writes that only b had were quarantined, not deleted:")
+		d.logf("unacknowledged writes that only b had were quarantined, not deleted:")
 		d.show(text)
 	}
 	return d.progress(ctx, time.Second)
@@ -202,7 +202,7 @@ func (d *demo) returnOfB(ctx context.Context) error {
 
 // checkNoLoss stops the writers, waits for all nodes to catch up, and reads back every acknowledged
 // write.
-func (d *demo) count(ctx context.Context) error {
+func (d *demo) checkNoLoss(ctx context.Context) error {
 	d.title("Was anything lost?")
 	d.writers.stop()
 	a := d.nodes["a"]
@@ -224,22 +224,22 @@ func (d *demo) count(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	more, gone, err := d.loyal.missing(ctx, a)
+	more, gone, err := d.pinned.missing(ctx, a)
 	if err != nil {
 		return err
 	}
 	total, lost = total+more, append(lost, gone...)
 	d.acked, d.lost = total, len(lost)
-	d.say("%d writes were acknowledged, %d had an unknown outcome, %d were refused", total, d.writers.unknown.Load(), d.writers.refused.Load())
+	d.logf("%d writes were acknowledged, %d had an unknown outcome, %d were refused", total, d.writers.unknown.Load(), d.writers.refused.Load())
 	if len(lost) > 0 {
 		return fmt.Errorf("%d of %d acknowledged writes are missing, the first is %s (R1)", len(lost), total, lost[0])
 	}
-	d.say("no acknowledged write was lost")
+	d.logf("no acknowledged write was lost")
 	return d.showStatus(ctx, "a")
 }
 
 // verifyCopies compares the running nodes, stops them, and verifies each data directory.
-func (d *demo) prove(ctx context.Context) error {
+func (d *demo) verifyCopies(ctx context.Context) error {
 	d.title("Do all nodes hold the same data, and are their files intact?")
 	text, err := d.replctl(ctx, "--config", d.nodes["a"].config, "verify")
 	if err != nil {
@@ -256,7 +256,7 @@ func (d *demo) prove(ctx context.Context) error {
 			return fmt.Errorf("clean stop of %s: %w", name, err)
 		}
 	}
-	d.say("all nodes stopped; verifying their files")
+	d.logf("all nodes stopped; verifying their files")
 	for _, name := range names {
 		text, err := d.replctl(ctx, "verify", d.nodes[name].data)
 		if err != nil {
@@ -298,7 +298,7 @@ func (d *demo) moveWriters(ctx context.Context, name string) error {
 func (d *demo) firstAck() time.Time { return time.Unix(0, d.writers.first.Load()) }
 
 // waitReadOnly waits until n rejects a write with -READONLY. It fails if n acknowledges the write.
-func (d *demo) refused(ctx context.Context, n *node) (string, error) {
+func (d *demo) waitReadOnly(ctx context.Context, n *node) (string, error) {
 	c := dial(n)
 	defer c.Close()
 	var text string
@@ -319,7 +319,7 @@ func (d *demo) refused(ctx context.Context, n *node) (string, error) {
 }
 
 // waitRejoined waits until n is a streaming standby in the latest epoch and its acks count.
-func (d *demo) rejoined(ctx context.Context, n *node) error {
+func (d *demo) waitRejoined(ctx context.Context, n *node) error {
 	var st admin.NodeStatus
 	err := waitFor(ctx, 30*time.Second, n.name+" follows again", func(ctx context.Context) (bool, error) {
 		var err error
@@ -329,11 +329,11 @@ func (d *demo) rejoined(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	d.say("%s moved to epoch %d and automatically rejoined as a standby of %s", n.name, st.Epoch, dash(st.Source))
+	d.logf("%s moved to epoch %d and automatically rejoined as a standby of %s", n.name, st.Epoch, sourceName(st.Source))
 	return nil
 }
 
-func dash(s string) string {
+func sourceName(s string) string {
 	if s == "" {
 		return "the active"
 	}
@@ -342,19 +342,19 @@ func dash(s string) string {
 
 // progress prints the write rate once a second. It fails if no write is acknowledged in the given
 // duration.
-func (d *demo) progress(ctx context.Context, how time.Duration) error {
+func (d *demo) progress(ctx context.Context, duration time.Duration) error {
 	begin := d.writers.acked.Load()
-	for end := time.Now().Add(how); time.Now().Before(end); {
+	for end := time.Now().Add(duration); time.Now().Before(end); {
 		before := d.writers.acked.Load()
 		pause(ctx, time.Second)
 		now := d.writers.acked.Load()
-		d.say("%d writes acknowledged, %d/s; outcome unknown: %d", now, now-before, d.writers.unknown.Load())
+		d.logf("%d writes acknowledged, %d/s; outcome unknown: %d", now, now-before, d.writers.unknown.Load())
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
 	if d.writers.acked.Load() == begin {
-		return fmt.Errorf("no write was acknowledged for %v", how)
+		return fmt.Errorf("no write was acknowledged for %v", duration)
 	}
 	return nil
 }

@@ -180,7 +180,7 @@ func (n *node) epochOnDisk() (wal.Epoch, error) {
 	if err := f.Close(); err != nil {
 		return 0, err
 	}
-	slots, _, err := failover.OpenSlots(failover.SlotsOptions{FS: mem, Dir: "/"})
+	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: mem, Dir: "/"})
 	if err != nil {
 		return 0, err
 	}

@@ -37,7 +37,7 @@ func main() {
 	// Pdeathsig (see process.go) kills a child when the thread that started it exits, so start all
 	// children on the main thread.
 	runtime.LockOSThread()
-	redis.SetLogger(quiet{})
+	redis.SetLogger(nopLogger{})
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	line, err := run(ctx, *bin, *dir, *keep, *travel)
@@ -70,8 +70,8 @@ func run(ctx context.Context, bin, dir string, keep, travel bool) (line string, 
 	d := &demo{cluster: c, start: time.Now()}
 	defer func() {
 		d.writers.stop()
-		if d.loyal != nil {
-			d.loyal.stop()
+		if d.pinned != nil {
+			d.pinned.stop()
 		}
 		c.kill()
 		if err != nil {
@@ -86,7 +86,7 @@ func run(ctx context.Context, bin, dir string, keep, travel bool) (line string, 
 	if travel {
 		return d.timeTravel(ctx)
 	}
-	for _, act := range []func(context.Context) error{d.begin, d.write, d.killActive, d.returnOfA, d.freezeActive, d.returnOfB, d.count, d.prove} {
+	for _, act := range []func(context.Context) error{d.begin, d.write, d.killActive, d.restartA, d.freezeActive, d.resumeB, d.checkNoLoss, d.verifyCopies} {
 		if err := act(ctx); err != nil {
 			return "", err
 		}

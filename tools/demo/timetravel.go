@@ -32,7 +32,7 @@ func (d *demo) timeTravel(ctx context.Context) (string, error) {
 	if err := d.fill(ctx); err != nil {
 		return "", err
 	}
-	if err := d.mistake(ctx); err != nil {
+	if err := d.deleteUsers(ctx); err != nil {
 		return "", err
 	}
 	if err := d.undo(ctx); err != nil {
@@ -42,7 +42,7 @@ func (d *demo) timeTravel(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := d.countTravel(ctx); err != nil {
+	if err := d.verifyRecovery(ctx); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("demo-timetravel: keys=%d deleted=%d restored=%d salvaged=%d conflicts=%d acked=%d lost=0 verify=ok promote_ms=%d seconds=%.1f",
@@ -50,7 +50,7 @@ func (d *demo) timeTravel(ctx context.Context) (string, error) {
 }
 
 // bulkClient returns a client with timeouts that are long enough for large pipelines.
-func patient(n *node) *redis.Client {
+func bulkClient(n *node) *redis.Client {
 	o := redis.Options{Network: "unix", Addr: n.client, PoolSize: 1, MaxRetries: -1, DialTimeout: time.Second, DialerRetries: 1, DisableIdentity: true}
 	o.ReadTimeout, o.WriteTimeout = 30*time.Second, 30*time.Second
 	return redis.NewClient(&o)
@@ -62,7 +62,7 @@ func orderKey(i int) string { return fmt.Sprintf("order:%04d", i) }
 // fill writes the keys in batches.
 func (d *demo) fill(ctx context.Context) error {
 	d.title(fmt.Sprintf("Loading %d keys, of which %d are users", fillKeys, userKeys))
-	c := patient(d.nodes["a"])
+	c := bulkClient(d.nodes["a"])
 	defer c.Close()
 	const perSet, perTrip = 500, 20
 	begin := time.Now()
@@ -90,18 +90,18 @@ func (d *demo) fill(ctx context.Context) error {
 	if err != nil || n != fillKeys {
 		return fmt.Errorf("%d keys after the fill, want %d: %w", n, fillKeys, err)
 	}
-	d.say("loaded in %.1f s; c has the keys in its log but has not applied them yet", time.Since(begin).Seconds())
+	d.logf("loaded in %.1f s; c has the keys in its log but has not applied them yet", time.Since(begin).Seconds())
 	return nil
 }
 
 // deleteUsers deletes the user keys under load, and then makes more valid writes.
-func (d *demo) mistake(ctx context.Context) error {
+func (d *demo) deleteUsers(ctx context.Context) error {
 	d.title("While 16 clients write, an operator accidentally deletes all keys that match user:*")
 	d.writers.start(ctx, d.nodes["a"])
 	if err := d.progress(ctx, 2*time.Second); err != nil {
 		return err
 	}
-	c := patient(d.nodes["a"])
+	c := bulkClient(d.nodes["a"])
 	defer c.Close()
 	deleted := int64(0)
 	for cursor := uint64(0); ; {
@@ -123,7 +123,7 @@ func (d *demo) mistake(ctx context.Context) error {
 	if deleted != userKeys {
 		return fmt.Errorf("%d users deleted, want %d", deleted, userKeys)
 	}
-	d.say("%d users were deleted on both a and b", deleted)
+	d.logf("%d users were deleted on both a and b", deleted)
 	_, err := c.Pipelined(ctx, func(p redis.Pipeliner) error {
 		for i := range orderKeys {
 			p.Set(ctx, orderKey(i), "good", 0)
@@ -133,7 +133,7 @@ func (d *demo) mistake(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("write the orders: %w", err)
 	}
-	d.say("%d valid orders were written after the deletion", orderKeys)
+	d.logf("%d valid orders were written after the deletion", orderKeys)
 	return d.progress(ctx, time.Second)
 }
 
@@ -164,16 +164,16 @@ func (d *demo) undo(ctx context.Context) error {
 	if err := d.moveWriters(ctx, "c"); err != nil {
 		return err
 	}
-	d.say("c is active in epoch %d after %d ms: history ends at LSN %d, %d records replayed, %d quarantined; clients write to c", out.Epoch, d.promote.Milliseconds(), out.Moment.LSN, out.Replay, out.Moment.Aside)
-	back, err := d.present(ctx, userKeys, userKey, func(key string) string { return "value of " + key })
+	d.logf("c is active in epoch %d after %d ms: history ends at LSN %d, %d records replayed, %d quarantined; clients write to c", out.Epoch, d.promote.Milliseconds(), out.Moment.LSN, out.Replay, out.Moment.Quarantined)
+	back, err := d.countPresent(ctx, userKeys, userKey, func(key string) string { return "value of " + key })
 	if err != nil {
 		return err
 	}
-	d.say("%d of %d users are restored", back, userKeys)
+	d.logf("%d of %d users are restored", back, userKeys)
 	if back != userKeys {
 		return fmt.Errorf("%d users after the promotion, want %d", back, userKeys)
 	}
-	there, err := d.present(ctx, orderKeys, orderKey, nil)
+	there, err := d.countPresent(ctx, orderKeys, orderKey, nil)
 	if err != nil || there != 0 {
 		return fmt.Errorf("%d orders in the new history before the salvage, want none: %w", there, err)
 	}
@@ -181,8 +181,8 @@ func (d *demo) undo(ctx context.Context) error {
 }
 
 // countPresent counts how many of n keys exist on the active with the expected value.
-func (d *demo) present(ctx context.Context, n int, name func(int) string, want func(key string) string) (int, error) {
-	c := patient(d.nodes["c"])
+func (d *demo) countPresent(ctx context.Context, n int, name func(int) string, want func(key string) string) (int, error) {
+	c := bulkClient(d.nodes["c"])
 	defer c.Close()
 	found := 0
 	for i := 0; i < n; i += 500 {
@@ -207,7 +207,7 @@ func (d *demo) present(ctx context.Context, n int, name func(int) string, want f
 // records, then from those of the old active, which may have more.
 func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err error) {
 	d.title(fmt.Sprintf("Salvage: reapply the later writes without the deletion; %d orders have changed in the meantime", changedAfter))
-	c := patient(d.nodes["c"])
+	c := bulkClient(d.nodes["c"])
 	defer c.Close()
 	for i := range changedAfter {
 		if err := c.Set(ctx, orderKey(i), "changed since", 0).Err(); err != nil {
@@ -215,7 +215,7 @@ func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err 
 		}
 	}
 	for _, name := range []string{"a", "b"} {
-		if err := d.rejoined(ctx, d.nodes[name]); err != nil {
+		if err := d.waitRejoined(ctx, d.nodes[name]); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -224,13 +224,13 @@ func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err 
 	if err != nil {
 		return 0, 0, err
 	}
-	d.say("writers stopped after %d acknowledged writes, of which %d exist only in quarantined records", total, len(gone))
+	d.logf("writers stopped after %d acknowledged writes, of which %d exist only in quarantined records", total, len(gone))
 	for _, name := range []string{"c", "a"} {
 		r, err := d.salvage(ctx, name)
 		if err != nil {
 			return 0, 0, err
 		}
-		d.say("salvage from %s: %d keys reapplied, %d skipped as conflicts, %d already present, %d accidental deletions excluded", name, r.Apply, r.Conflicts, r.Same, r.Excepted)
+		d.logf("salvage from %s: %d keys reapplied, %d skipped as conflicts, %d already present, %d accidental deletions excluded", name, r.Apply, r.Conflicts, r.Same, r.Excepted)
 		salvaged += r.Apply
 		if r.Excepted != userKeys || r.Conflicts != changedAfter {
 			return 0, 0, fmt.Errorf("salvage from %s: %d conflicts and %d left out, want %d and %d", name, r.Conflicts, r.Excepted, changedAfter, userKeys)
@@ -264,7 +264,7 @@ func (d *demo) salvage(ctx context.Context, name string) (admin.SalvageResult, e
 }
 
 // verifyRecovery reads everything back and compares the nodes.
-func (d *demo) countTravel(ctx context.Context) error {
+func (d *demo) verifyRecovery(ctx context.Context) error {
 	d.title("Is the recovered data complete?")
 	total, lost, err := d.writers.missing(ctx, d.nodes["c"])
 	if err != nil {
@@ -284,18 +284,18 @@ func (d *demo) countTravel(ctx context.Context) error {
 		{"orders changed after the promotion", changedAfter, orderKey, func(string) string { return "changed since" }},
 		{"other orders", orderKeys - changedAfter, func(i int) string { return orderKey(i + changedAfter) }, func(string) string { return "good" }},
 	} {
-		n, err := d.present(ctx, check.n, check.name, check.want)
+		n, err := d.countPresent(ctx, check.n, check.name, check.want)
 		if err != nil {
 			return err
 		}
-		d.say("found %d of %d %s", n, check.n, check.what)
+		d.logf("found %d of %d %s", n, check.n, check.what)
 		if n != check.n {
 			return fmt.Errorf("%d of %d %s", n, check.n, check.what)
 		}
 	}
-	d.say("found %d of %d acknowledged client writes", total, total)
+	d.logf("found %d of %d acknowledged client writes", total, total)
 	for _, name := range []string{"a", "b"} {
-		if err := d.rejoined(ctx, d.nodes[name]); err != nil {
+		if err := d.waitRejoined(ctx, d.nodes[name]); err != nil {
 			return err
 		}
 	}

@@ -45,9 +45,9 @@ func key(writer, seq int) string { return fmt.Sprintf("w%02d:%07d", writer, seq)
 func value(writer, seq int) string { return fmt.Sprintf("%s by writer %d", key(writer, seq), writer) }
 
 // nopLogger discards go-redis messages about lost connections, which are expected here.
-type quiet struct{}
+type nopLogger struct{}
 
-func (quiet) Printf(context.Context, string, ...any) {}
+func (nopLogger) Printf(context.Context, string, ...any) {}
 
 // dial returns a client with one connection and no retries, so that each write is counted once.
 func dial(n *node) *redis.Client {
@@ -95,7 +95,7 @@ func (w *writers) loop(ctx context.Context, one *writer) {
 				w.first.CompareAndSwap(0, time.Now().UnixNano())
 			}
 			continue
-		case surelyRefused(err):
+		case definitelyRejected(err):
 			w.refused.Add(1)
 		default:
 			w.unknown.Add(1)
@@ -121,7 +121,7 @@ func (one *writer) close() {
 
 // definitelyRejected reports whether a write certainly did not happen: the node rejected it, or the
 // dial failed. After any other error, especially a lost connection, the outcome is unknown.
-func surelyRefused(err error) bool {
+func definitelyRejected(err error) bool {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "dial" {
 		return true
@@ -144,7 +144,7 @@ func (w *writers) missing(ctx context.Context, n *node) (total int, lost []strin
 	c := dial(n)
 	defer c.Close()
 	for _, one := range w.each {
-		gone, err := absent(ctx, c, one.acked, func(seq int) (string, string) { return key(one.id, seq), value(one.id, seq) })
+		gone, err := missingKeys(ctx, c, one.acked, func(seq int) (string, string) { return key(one.id, seq), value(one.id, seq) })
 		if err != nil {
 			return total, lost, err
 		}
@@ -155,7 +155,7 @@ func (w *writers) missing(ctx context.Context, n *node) (total int, lost []strin
 }
 
 // missingKeys returns the keys of acknowledged writes that lack the written value.
-func absent(ctx context.Context, c *redis.Client, acked []int, write func(seq int) (key, value string)) (lost []string, err error) {
+func missingKeys(ctx context.Context, c *redis.Client, acked []int, write func(seq int) (key, value string)) (lost []string, err error) {
 	for part := range slices.Chunk(acked, 500) {
 		keys := make([]string, len(part))
 		want := make([]string, len(part))

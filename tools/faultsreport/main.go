@@ -52,7 +52,7 @@ func run(root, out, packages string, list, short bool, timeout time.Duration) er
 	}
 	results := make(map[testID]result)
 	if packages != "" {
-		if results, err = former(filepath.Join(root, out)); err != nil {
+		if results, err = previousResults(filepath.Join(root, out)); err != nil {
 			return err
 		}
 	}

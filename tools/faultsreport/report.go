@@ -23,7 +23,7 @@ type report struct {
 }
 
 // claimsFor returns the claims for a row.
-func of(claims []claim, row string) []claim {
+func claimsFor(claims []claim, row string) []claim {
 	var out []claim
 	for _, c := range claims {
 		if c.row == row && !slices.Contains(out, c) {
@@ -36,7 +36,7 @@ func of(claims []claim, row string) []claim {
 // covered reports whether at least one test for the row passed and none failed.
 func (r report) covered(row string) bool {
 	passed := false
-	for _, c := range of(r.claims, row) {
+	for _, c := range claimsFor(r.claims, row) {
 		switch r.results[c.test].outcome {
 		case "pass":
 			passed = true
@@ -97,7 +97,7 @@ func (r report) markdown() string {
 // row writes one line for each test of a row.
 func (r report) row(b *strings.Builder, row row) {
 	head := fmt.Sprintf("| %s | %s | %s |", row.ID, row.Fault, row.Required)
-	claims := of(r.claims, row.ID)
+	claims := claimsFor(r.claims, row.ID)
 	switch {
 	case notApplicable[row.ID] != "":
 		fmt.Fprintf(b, "%s | | | does not apply: %s |\n", head, notApplicable[row.ID])
@@ -119,7 +119,7 @@ func (r result) String() string {
 	case "fail":
 		return "**FAILED**"
 	case "skip":
-		return "*skipped: " + escape(r.why) + "*"
+		return "*skipped: " + escape(r.skipReason) + "*"
 	}
 	return "*not run*"
 }
@@ -131,7 +131,7 @@ func listing(claims []claim) string {
 	var b strings.Builder
 	for _, row := range catalogue {
 		fmt.Fprintf(&b, "%-4s %s\n", row.ID, row.Fault)
-		cs := of(claims, row.ID)
+		cs := claimsFor(claims, row.ID)
 		for _, c := range cs {
 			fmt.Fprintf(&b, "       %s %s (%s)\n", c.test.dir, c.test.name, c.how)
 		}
@@ -143,18 +143,18 @@ func listing(claims []claim) string {
 }
 
 // resultPattern matches the last two cells of a report row: test and result.
-var line = regexp.MustCompile("\\| `([^`]+)` ([A-Za-z0-9_]+) \\| (.*) \\|$")
+var resultPattern = regexp.MustCompile("\\| `([^`]+)` ([A-Za-z0-9_]+) \\| (.*) \\|$")
 
 // previousResults reads the test results from an existing report. Tests that were not run are
 // omitted.
-func former(path string) (map[testID]result, error) {
+func previousResults(path string) (map[testID]result, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	results := make(map[testID]result)
 	for text := range strings.Lines(string(b)) {
-		m := line.FindStringSubmatch(strings.TrimSpace(text))
+		m := resultPattern.FindStringSubmatch(strings.TrimSpace(text))
 		if m == nil {
 			continue
 		}
@@ -166,7 +166,7 @@ func former(path string) (map[testID]result, error) {
 		case m[3] == "**FAILED**":
 			results[id] = result{outcome: "fail"}
 		case skipped:
-			results[id] = result{outcome: "skip", why: strings.ReplaceAll(strings.TrimSuffix(why, "*"), `\|`, "|")}
+			results[id] = result{outcome: "skip", skipReason: strings.ReplaceAll(strings.TrimSuffix(why, "*"), `\|`, "|")}
 		}
 	}
 	return results, nil

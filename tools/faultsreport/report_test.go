@@ -96,7 +96,7 @@ func TestReport(t *testing.T) {
 	if s := string(b); !strings.HasPrefix(s, "head\n") || !strings.HasSuffix(s, "\ntail\n") || strings.Contains(s, "former text") {
 		t.Errorf("spliced file: %s", s)
 	}
-	old, err := former(path)
+	old, err := previousResults(path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 
 // result is the outcome of a test.
 type result struct {
-	outcome string // "pass", "fail", "skip"; "" if the test was not run at all (build tag, or the package does not build)
-	why     string // last message of a skipped test
-	took    time.Duration
+	outcome    string // "pass", "fail", "skip"; "" if the test was not run at all (build tag, or the package does not build)
+	skipReason string // last message of a skipped test
+	took       time.Duration
 }
 
 // event is a line of `go test -json`.
@@ -49,7 +49,7 @@ func runTests(root string, p testPackage, short bool, timeout time.Duration, int
 
 // readEvents records the results of top-level tests, which include those of their subtests.
 func readEvents(r io.Reader, dir string, into map[testID]result) error {
-	said := make(map[string]string)
+	lastOutput := make(map[string]string)
 	dec := json.NewDecoder(r)
 	for {
 		var e event
@@ -65,12 +65,12 @@ func readEvents(r io.Reader, dir string, into map[testID]result) error {
 		switch e.Action {
 		case "output":
 			if line := strings.TrimSpace(e.Output); line != "" && !strings.HasPrefix(line, "---") && !strings.HasPrefix(line, "===") {
-				said[e.Test] = line
+				lastOutput[e.Test] = line
 			}
 		case "pass", "fail", "skip":
 			res := result{outcome: e.Action, took: time.Duration(e.Elapsed * float64(time.Second))}
 			if e.Action == "skip" {
-				res.why = afterPlace(said[e.Test])
+				res.skipReason = trimLocation(lastOutput[e.Test])
 			}
 			into[testID{dir, e.Test}] = res
 		}
@@ -78,7 +78,7 @@ func readEvents(r io.Reader, dir string, into map[testID]result) error {
 }
 
 // trimLocation removes the "file_test.go:12: " prefix from a test message.
-func afterPlace(line string) string {
+func trimLocation(line string) string {
 	if i := strings.Index(line, "_test.go:"); i >= 0 {
 		if _, rest, ok := strings.Cut(line[i+len("_test.go:"):], ": "); ok {
 			return rest

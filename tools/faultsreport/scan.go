@@ -99,13 +99,13 @@ func annotations(doc string) []string {
 	return out
 }
 
-var group = regexp.MustCompile(`^\s*([A-Z][0-9]+(?:\s*,\s*[A-Z][0-9]+)*)\s*(?:\(((?:[^()]|\([^()]*\))*)\))?\s*\.?\s*(?:[;,]|$)`)
+var claimPattern = regexp.MustCompile(`^\s*([A-Z][0-9]+(?:\s*,\s*[A-Z][0-9]+)*)\s*(?:\(((?:[^()]|\([^()]*\))*)\))?\s*\.?\s*(?:[;,]|$)`)
 
 // parse reads "D8, D9 (how); D3 (how)".
 func parse(text string) ([]claim, error) {
 	var out []claim
 	for rest := text; strings.TrimSpace(rest) != ""; {
-		m := group.FindStringSubmatch(rest)
+		m := claimPattern.FindStringSubmatch(rest)
 		if m == nil {
 			return nil, fmt.Errorf("cannot read %q in %q: want rows, then how in brackets, groups parted by semicolons", rest, text)
 		}

@@ -32,7 +32,7 @@ import (
 
 type options struct {
 	run, part, out, root string
-	layer, enough        time.Duration
+	layerTimeout, budget time.Duration
 	seed                 uint64
 	missed               bool
 }
@@ -43,8 +43,8 @@ func main() {
 	flag.StringVar(&o.part, "part", "", "run only shard I of N, given as I/N")
 	flag.StringVar(&o.out, "o", "", "Markdown file whose mutant table is updated")
 	flag.StringVar(&o.root, "root", ".", "root directory of the repository")
-	flag.DurationVar(&o.layer, "layer", 60*time.Second, "timeout for the tests of one layer")
-	flag.DurationVar(&o.enough, "for", 0, "run mutants in random order and start none after this time; 0 runs all of them in order")
+	flag.DurationVar(&o.layerTimeout, "layer", 60*time.Second, "timeout for the tests of one layer")
+	flag.DurationVar(&o.budget, "for", 0, "run mutants in random order and start none after this time; 0 runs all of them in order")
 	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().Unix()/(24*3600)), "random seed for the order with -for; the default changes daily")
 	flag.BoolVar(&o.missed, "missed", false, "skip the mutants that the -o file lists as caught")
 	flag.Parse()
@@ -58,7 +58,7 @@ func main() {
 }
 
 // selectMutants returns the mutants to run, in order.
-func chosen(o options, score *mutants.Score) ([]mutants.Mutant, error) {
+func selectMutants(o options, score *mutants.Score) ([]mutants.Mutant, error) {
 	re, err := regexp.Compile(o.run)
 	if err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func chosen(o options, score *mutants.Score) ([]mutants.Mutant, error) {
 			todo = append(todo, m)
 		}
 	}
-	if o.enough > 0 {
+	if o.budget > 0 {
 		rand.New(rand.NewPCG(o.seed, 0)).Shuffle(len(todo), func(i, j int) { todo[i], todo[j] = todo[j], todo[i] })
 	}
 	return todo, nil
@@ -92,7 +92,7 @@ func run(ctx context.Context, o options) (code int, err error) {
 			return 2, err
 		}
 	}
-	todo, err := chosen(o, score)
+	todo, err := selectMutants(o, score)
 	if err != nil {
 		return 2, err
 	}
@@ -101,19 +101,19 @@ func run(ctx context.Context, o options) (code int, err error) {
 		return 2, err
 	}
 	defer os.RemoveAll(tmp)
-	b := &mutants.Bench{Root: root, Dir: tmp, Time: o.layer}
-	t := tally{by: map[string]int{}, sample: o.enough > 0}
+	b := &mutants.Runner{Root: root, Dir: tmp, Time: o.layerTimeout}
+	t := tally{byLayer: map[string]int{}, sample: o.budget > 0}
 	began := time.Now()
 	if t.sample {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 2*o.enough)
+		ctx, cancel = context.WithTimeout(ctx, 2*o.budget)
 		defer cancel()
 	}
 	for _, m := range todo {
-		if ctx.Err() != nil || o.enough > 0 && time.Since(began) > o.enough {
+		if ctx.Err() != nil || o.budget > 0 && time.Since(began) > o.budget {
 			break
 		}
-		outcome, err := b.Plant(ctx, m)
+		outcome, err := b.Test(ctx, m)
 		if ctx.Err() != nil {
 			break
 		}
@@ -125,21 +125,21 @@ func run(ctx context.Context, o options) (code int, err error) {
 			}
 		}
 	}
-	fmt.Printf("\n%d of %d mistakes planted in %v; by layer %v; %d do not fit, %d not judged in time\n", t.planted, len(mutants.List()), time.Since(began).Round(time.Second), t.by, t.unfit, t.late)
+	fmt.Printf("\n%d of %d mistakes planted in %v; by layer %v; %d do not fit, %d not judged in time\n", t.tested, len(mutants.List()), time.Since(began).Round(time.Second), t.byLayer, t.stale, t.timedOut)
 	if score != nil {
 		caught, planted, critical, criticals := score.Count()
 		fmt.Printf("%s: caught=%d/%d critical=%d/%d\n", o.out, caught, planted, critical, criticals)
 	}
-	fmt.Printf("caught=%d/%d critical=%d/%d\n", t.caught, t.planted, t.criticalCaught, t.critical)
-	return t.code(), nil
+	fmt.Printf("caught=%d/%d critical=%d/%d\n", t.caught, t.tested, t.criticalCaught, t.critical)
+	return t.exitCode(), nil
 }
 
 // tally counts outcomes.
 type tally struct {
-	planted, caught, critical, criticalCaught, unfit, late int
-	survived                                               int // critical mutants that passed all tests without a timeout
-	by                                                     map[string]int
-	sample                                                 bool
+	tested, caught, critical, criticalCaught, stale, timedOut int
+	survived                                                  int // critical mutants that passed all tests without a timeout
+	byLayer                                                   map[string]int
+	sample                                                    bool
 }
 
 func (t *tally) add(o mutants.Outcome, err error) {
@@ -148,17 +148,17 @@ func (t *tally) add(o mutants.Outcome, err error) {
 		mark = "!"
 	}
 	if err != nil {
-		t.unfit++
+		t.stale++
 		fmt.Printf("ERROR  %s %v\n", mark, err)
 		return
 	}
 	if o.By == "" && o.Late {
-		t.late++
+		t.timedOut++
 	}
 	if o.By == "" && !o.Late && m.Critical {
 		t.survived++
 	}
-	t.planted++
+	t.tested++
 	if m.Critical {
 		t.critical++
 	}
@@ -168,24 +168,24 @@ func (t *tally) add(o mutants.Outcome, err error) {
 		return
 	}
 	t.caught++
-	t.by[o.By]++
+	t.byLayer[o.By]++
 	if m.Critical {
 		t.criticalCaught++
 	}
 	fmt.Printf("caught %s %-36s %-4s by %s: %s (%v)\n", mark, m.Name, m.Rule, o.By, o.How, took)
 }
 
-func (t *tally) code() int {
+func (t *tally) exitCode() int {
 	switch {
-	case t.sample && t.unfit > 0:
+	case t.sample && t.stale > 0:
 		return 2
 	case t.sample && t.survived > 0:
 		return 1
 	case t.sample:
 		return 0
-	case t.unfit+t.late > 0 || t.planted == 0:
+	case t.stale+t.timedOut > 0 || t.tested == 0:
 		return 2
-	case t.criticalCaught < t.critical || t.caught*100 < t.planted*95:
+	case t.criticalCaught < t.critical || t.caught*100 < t.tested*95:
 		return 1
 	}
 	return 0

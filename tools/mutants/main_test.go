@@ -9,7 +9,7 @@ import (
 
 // A sample fails only if a critical mutant survives completed tests or a mutant no longer applies.
 // A full run also fails if the result is inconclusive.
-func TestCode(t *testing.T) {
+func TestExitCode(t *testing.T) {
 	caught := mutants.Outcome{By: "x", Mutant: mutants.Mutant{Critical: true}}
 	missed, critical := mutants.Outcome{}, mutants.Outcome{Mutant: mutants.Mutant{Critical: true}}
 	late := mutants.Outcome{Late: true, Mutant: mutants.Mutant{Critical: true}}
@@ -27,14 +27,14 @@ func TestCode(t *testing.T) {
 		{"does not fit", []mutants.Outcome{caught}, errors.New("does not fit"), 2, 2},
 	} {
 		for sample, want := range map[bool]int{false: c.whole, true: c.piece} {
-			n := tally{by: map[string]int{}, sample: sample}
+			n := tally{byLayer: map[string]int{}, sample: sample}
 			for _, o := range c.all {
 				n.add(o, nil)
 			}
 			if c.err != nil {
 				n.add(mutants.Outcome{}, c.err)
 			}
-			if got := n.code(); got != want {
+			if got := n.exitCode(); got != want {
 				t.Errorf("%s, sample %v: exit code %d, want %d", c.what, sample, got, want)
 			}
 		}

@@ -66,7 +66,7 @@ func newServer(dir, bucket string) (*server, error) {
 	return s, s.load()
 }
 
-const part = ".part"
+const tempSuffix = ".part"
 
 // path returns the file that stores the request's object.
 func (s *server) path(r *http.Request) string {
@@ -84,7 +84,7 @@ func (s *server) load() error {
 	}
 	for _, e := range entries {
 		path := filepath.Join(s.dir, e.Name())
-		if strings.HasSuffix(path, part) {
+		if strings.HasSuffix(path, tempSuffix) {
 			if err := os.Remove(path); err != nil {
 				return err
 			}
@@ -112,12 +112,12 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch {
 	case r.Method == http.MethodPost && r.URL.Query().Has("uploadId"), r.Header.Get("X-Amz-Copy-Source") != "":
-		s.made(w, r)
+		s.serveDerived(w, r)
 		return
 	case r.Method == http.MethodPut && r.URL.RawQuery == "" || r.Method == http.MethodPut && strings.HasPrefix(r.URL.RawQuery, "x-id="):
-		err = s.keep(r)
+		err = s.persist(r)
 	case r.Method == http.MethodDelete && r.URL.RawQuery == "":
-		err = s.forget(r)
+		err = s.remove(r)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -128,14 +128,14 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serveDerived executes a copy or completes a multipart upload, and persists the new object before
 // replying.
-func (s *server) made(w http.ResponseWriter, r *http.Request) {
+func (s *server) serveDerived(w http.ResponseWriter, r *http.Request) {
 	answer := httptest.NewRecorder()
 	s.inner.ServeHTTP(answer, r)
 	if answer.Code < http.StatusMultipleChoices {
 		object := httptest.NewRecorder()
 		s.inner.ServeHTTP(object, httptest.NewRequest(http.MethodGet, r.URL.Path, nil))
 		put := httptest.NewRequest(http.MethodPut, r.URL.Path, object.Body)
-		if err := s.keep(put); err != nil {
+		if err := s.persist(put); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
@@ -146,7 +146,7 @@ func (s *server) made(w http.ResponseWriter, r *http.Request) {
 }
 
 // persist syncs the request to a file, and resets its body so that it can still be executed.
-func (s *server) keep(r *http.Request) error {
+func (s *server) persist(r *http.Request) error {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return err
@@ -161,7 +161,7 @@ func (s *server) keep(r *http.Request) error {
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	r.Header.Set("Content-Length", strconv.Itoa(len(body))) // gofakes3 reads this header
-	f, err := os.CreateTemp(s.dir, "*"+part)
+	f, err := os.CreateTemp(s.dir, "*"+tempSuffix)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (s *server) keep(r *http.Request) error {
 	return s.sync()
 }
 
-func (s *server) forget(r *http.Request) error {
+func (s *server) remove(r *http.Request) error {
 	if err := os.Remove(s.path(r)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

@@ -49,13 +49,13 @@ func TestFailedRestoreKeepsData(t *testing.T) {
 // R23: data that an operator put beside the marker is moved aside, and overwrites nothing there.
 func TestRepeatedRestoreKeepsData(t *testing.T) {
 	for _, duringMove := range []bool{false, true} {
-		r := &restoring{Options: Options{Dir: filepath.Join(t.TempDir(), "data"), Group: "default"}}
+		r := &restorer{Options: Options{Dir: filepath.Join(t.TempDir(), "data"), Group: "default"}}
 		earlier := t.TempDir()
 		writeFile(t, filepath.Join(earlier, "identity"), "moved earlier")
 		writeFile(t, r.path("identity"), "put back")
 		writeFile(t, r.path(datadir.Restoring, datadir.Groups, "partial"), "")
 		if duringMove {
-			writeFile(t, r.path(datadir.Restoring, movingNote), earlier)
+			writeFile(t, r.path(datadir.Restoring, moveTargetFile), earlier)
 		}
 		if err := errors.Join(r.createStaging(), r.vacate()); err != nil {
 			t.Fatal(err)

@@ -60,7 +60,7 @@ type Result struct {
 // archived log after it. The result is the only node of a new cluster, whose different name
 // prevents any contact with the old one (R11). Run may be killed at any point and repeated.
 func Run(ctx context.Context, o Options) (Result, error) {
-	r := &restoring{Options: o, began: time.Now()}
+	r := &restorer{Options: o, began: time.Now()}
 	r.Group = cmp.Or(r.Group, "default")
 	if r.Logger == nil {
 		r.Logger = slog.New(slog.DiscardHandler)
@@ -82,19 +82,19 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	return r.result, err
 }
 
-type restoring struct {
+type restorer struct {
 	Options
-	result Result
-	began  time.Time
-	dir    string // the group's directory under datadir.Staging
-	store  *kv.Store
-	rest   *wal.Frame // frame that extends beyond the target LSN
-	moment time.Time  // recovery time of the base backup
-	past   bool       // the archive continues after the target
+	result       Result
+	began        time.Time
+	dir          string // the group's directory under datadir.Staging
+	store        *kv.Store
+	partialFrame *wal.Frame // frame that extends beyond the target LSN
+	backupTime   time.Time  // recovery time of the base backup
+	passedTarget bool       // the archive continues after the target
 }
 
-func (r *restoring) run(ctx context.Context) error {
-	path, err := r.choose(ctx)
+func (r *restorer) run(ctx context.Context) error {
+	path, err := r.fetchBaseBackup(ctx)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (r *restoring) run(ctx context.Context) error {
 
 // fetchBaseBackup downloads the newest backup of the requested history at or before the target, and
 // returns the log to replay after it.
-func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
+func (r *restorer) fetchBaseBackup(ctx context.Context) ([]archive.Step, error) {
 	all, err := r.Archive.Backups(ctx)
 	if err != nil {
 		r.Progress(fmt.Sprintf("some backups cannot be read: %v", err), 0)
@@ -133,7 +133,7 @@ func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
 	var why error
 	for i := len(all) - 1; i >= 0; i-- {
 		b := all[i]
-		if (r.ToLSN != 0 && b.Position.LSN > r.ToLSN) || (!r.ToTime.IsZero() && b.Moment().After(r.ToTime)) || (r.Epoch != 0 && b.Position.Epoch > r.Epoch) {
+		if (r.ToLSN != 0 && b.Position.LSN > r.ToLSN) || (!r.ToTime.IsZero() && b.RecoveryTime().After(r.ToTime)) || (r.Epoch != 0 && b.Position.Epoch > r.Epoch) {
 			continue
 		}
 		path, err := r.Archive.Follow(ctx, chunks, b.Position, r.ToLSN, r.Epoch)
@@ -151,7 +151,7 @@ func (r *restoring) choose(ctx context.Context) ([]archive.Step, error) {
 			}
 			return nil, fmt.Errorf("the archive ends at LSN %d, before LSN %d", end, r.ToLSN)
 		}
-		r.result.Backup, r.result.From, r.moment = b.ID, b.Position, b.Moment()
+		r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
 		r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.Bytes()), 0)
 		last := time.Now()
 		return path, r.Archive.Fetch(ctx, b, filepath.Join(r.dir, "state"), func(p archive.Progress) {
@@ -184,7 +184,7 @@ const (
 
 // replay applies the archived log up to the target. It fetches the next batch while one is being
 // applied.
-func (r *restoring) replay(ctx context.Context, path []archive.Step) error {
+func (r *restorer) replay(ctx context.Context, path []archive.Step) error {
 	from := r.store.Applied()
 	if from != r.result.From {
 		return fmt.Errorf("%w: the files of backup %s hold %s, not %s", archive.ErrDamaged, r.result.Backup, from, r.result.From)
@@ -217,10 +217,10 @@ func (r *restoring) replay(ctx context.Context, path []archive.Step) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if !r.ToTime.IsZero() && !r.past {
+	if !r.ToTime.IsZero() && !r.passedTarget {
 		r.result.Ends = r.result.Time
 		if r.result.Ends.IsZero() {
-			r.result.Ends = r.moment // nothing was replayed
+			r.result.Ends = r.backupTime // nothing was replayed
 		}
 	}
 	r.result.Replayed = uint64(r.store.Applied().LSN - from.LSN)
@@ -231,7 +231,7 @@ func (r *restoring) replay(ctx context.Context, path []archive.Step) error {
 }
 
 // read sends the frames up to the target to out in batches.
-func (r *restoring) read(ctx context.Context, path []archive.Step, from wal.Position, out chan<- []*wal.Frame) error {
+func (r *restorer) read(ctx context.Context, path []archive.Step, from wal.Position, out chan<- []*wal.Frame) error {
 	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames, Take: func(b []*wal.Frame) error {
 		select {
 		case out <- b:
@@ -243,10 +243,10 @@ func (r *restoring) read(ctx context.Context, path []archive.Step, from wal.Posi
 	err := r.Archive.Walk(ctx, path, from, func(f *wal.Frame) error {
 		switch {
 		case r.ToLSN != 0 && f.First > r.ToLSN, !r.ToTime.IsZero() && f.Time.After(r.ToTime):
-			r.past = true
+			r.passedTarget = true
 			return archive.ErrStop
 		case r.ToLSN != 0 && f.Last() > r.ToLSN:
-			r.rest = f
+			r.partialFrame = f
 			return archive.ErrStop
 		}
 		return batches.Add(f)
@@ -260,15 +260,15 @@ func (r *restoring) read(ctx context.Context, path []archive.Step, from wal.Posi
 // finish starts a new log at the state's position, appends the needed records of a partial frame,
 // and writes the epoch file. The new cluster's epochs continue above the restored one, and this
 // node is a voter.
-func (r *restoring) finish(ctx context.Context, id datadir.Identity) error {
+func (r *restorer) finish(ctx context.Context, id datadir.Identity) error {
 	at := r.store.Applied()
 	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, "wal"), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.Bytes()}, Logger: r.Logger})
 	if err != nil {
 		return err
 	}
 	err = log.Reset(at, wal.SaveOptions{})
-	if err == nil && r.rest != nil {
-		err = r.applyPart(log, at)
+	if err == nil && r.partialFrame != nil {
+		err = r.applyPartialFrame(log, at)
 	}
 	if err = errors.Join(err, log.Close()); err != nil {
 		return err
@@ -289,7 +289,7 @@ func (r *restoring) finish(ctx context.Context, id datadir.Identity) error {
 	if _, err := failover.NewHistory(vfs.Default, r.dir); err != nil {
 		return err
 	}
-	slots, _, err := failover.OpenSlots(failover.SlotsOptions{FS: vfs.Default, Dir: r.dir, Name: "epoch", Create: true})
+	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: vfs.Default, Dir: r.dir, Name: "epoch", Create: true})
 	if err != nil {
 		return err
 	}
@@ -305,12 +305,12 @@ func (r *restoring) finish(ctx context.Context, id datadir.Identity) error {
 
 // applyPartialFrame appends the records of partialFrame up to the target to the new log, and
 // applies them.
-func (r *restoring) applyPart(log *wal.Log, at wal.Position) error {
-	w, err := log.NewWriter(wal.WriterOptions{Epoch: at.Epoch, Now: func() time.Time { return r.rest.Time }})
+func (r *restorer) applyPartialFrame(log *wal.Log, at wal.Position) error {
+	w, err := log.NewWriter(wal.WriterOptions{Epoch: at.Epoch, Now: func() time.Time { return r.partialFrame.Time }})
 	if err != nil {
 		return err
 	}
-	err = r.rest.Each(func(rec wal.Record) error {
+	err = r.partialFrame.Each(func(rec wal.Record) error {
 		if rec.LSN > r.ToLSN {
 			return nil
 		}
@@ -331,13 +331,13 @@ func (r *restoring) applyPart(log *wal.Log, at wal.Position) error {
 		lsn = f.Last() + 1
 		r.result.Replayed += uint64(f.Count)
 	}
-	r.result.Time = r.rest.Time
+	r.result.Time = r.partialFrame.Time
 	return nil
 }
 
 // install moves the restored copy into place. It writes the identity, moves the group, and removes
 // the restore marker last.
-func (r *restoring) install(id datadir.Identity) error {
+func (r *restorer) install(id datadir.Identity) error {
 	fs := vfs.Default
 	if err := r.vacate(); err != nil {
 		return err

@@ -28,7 +28,7 @@ import (
 const (
 	// moveTargetFile is a file in datadir.Restoring that names the directory to which the existing
 	// data is being moved.
-	movingNote = "moving"
+	moveTargetFile = "moving"
 	// asidePrefix is the prefix of that directory's name if it must be inside the data directory.
 	asidePrefix = "before-"
 )
@@ -40,7 +40,7 @@ var ErrUnfinished = errors.New("a restore into this directory was interrupted")
 var ErrNotEmpty = errors.New("directory is not empty")
 
 // prepare locks the directory and creates an empty staging folder.
-func (r *restoring) prepare() (lock io.Closer, err error) {
+func (r *restorer) prepare() (lock io.Closer, err error) {
 	fs := vfs.Default
 	if err := durable.MakeDir(fs, r.Dir); err != nil {
 		return nil, err
@@ -56,12 +56,12 @@ func (r *restoring) prepare() (lock io.Closer, err error) {
 }
 
 // path returns a path below the data directory.
-func (r *restoring) path(names ...string) string {
+func (r *restorer) path(names ...string) string {
 	return filepath.Join(r.Dir, filepath.Join(names...))
 }
 
 // createStaging refuses existing data, unless Force is set or an interrupted restore is repeated.
-func (r *restoring) createStaging() error {
+func (r *restorer) createStaging() error {
 	fs := vfs.Default
 	existing, err := r.existing()
 	switch {
@@ -82,14 +82,14 @@ func (r *restoring) createStaging() error {
 }
 
 // existing lists the entries of the directory that the restored copy replaces.
-func (r *restoring) existing() (names []string, err error) {
+func (r *restorer) existing() (names []string, err error) {
 	entries, err := os.ReadDir(r.Dir)
 	if err != nil {
 		return nil, err
 	}
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case strings.HasPrefix(name, datadir.Other), e.Type() == os.ModeSocket: // belongs to other groups
+		case strings.HasPrefix(name, datadir.GroupDirPrefix), e.Type() == os.ModeSocket: // belongs to other groups
 		case name == datadir.Restoring, name == datadir.Staging, strings.HasPrefix(name, asidePrefix):
 		case name == "LOCK", name == "lost+found":
 		default:
@@ -101,39 +101,39 @@ func (r *restoring) existing() (names []string, err error) {
 
 // vacate creates the marker and moves the existing data aside. That includes data found beside an
 // earlier marker: an operator may have put it there.
-func (r *restoring) vacate() error {
+func (r *restorer) vacate() error {
 	existing, err := r.existing()
 	if err != nil || len(existing) == 0 {
 		return err
 	}
-	note := r.path(datadir.Restoring, movingNote)
-	if !canResumeMove(note, existing) {
-		aside, err := r.makeAside()
+	targetFile := r.path(datadir.Restoring, moveTargetFile)
+	if !canResumeMove(targetFile, existing) {
+		aside, err := r.makeAsideDir()
 		if err != nil {
 			return err
 		}
 		if err := durable.SyncDir(vfs.Default, filepath.Dir(aside)); err != nil {
 			return err
 		}
-		if err := r.writeNote(aside); err != nil {
+		if err := r.writeMoveTarget(aside); err != nil {
 			return err
 		}
 	}
-	return r.moveAside(existing, note)
+	return r.moveAside(existing, targetFile)
 }
 
 // writeMoveTarget records where the existing data goes. A new marker appears atomically with that
 // file, because earlier releases delete everything beside a marker that lacks it.
-func (r *restoring) writeNote(aside string) error {
+func (r *restorer) writeMoveTarget(aside string) error {
 	fs, marker := vfs.Default, r.path(datadir.Restoring)
 	if durable.Exists(fs, marker) {
-		return durable.ReplaceFile(fs, filepath.Join(marker, movingNote), []byte(aside))
+		return durable.ReplaceFile(fs, filepath.Join(marker, moveTargetFile), []byte(aside))
 	}
 	staged := r.path(datadir.Staging, datadir.Restoring)
 	if err := durable.MakeDir(fs, staged); err != nil {
 		return err
 	}
-	if err := durable.ReplaceFile(fs, filepath.Join(staged, movingNote), []byte(aside)); err != nil {
+	if err := durable.ReplaceFile(fs, filepath.Join(staged, moveTargetFile), []byte(aside)); err != nil {
 		return err
 	}
 	if err := os.Rename(staged, marker); err != nil {
@@ -144,8 +144,8 @@ func (r *restoring) writeNote(aside string) error {
 
 // canResumeMove reports whether targetFile names a directory into which names can be moved without
 // overwriting anything.
-func canResumeMove(note string, names []string) bool {
-	aside, err := os.ReadFile(note)
+func canResumeMove(targetFile string, names []string) bool {
+	aside, err := os.ReadFile(targetFile)
 	if err != nil {
 		return false
 	}
@@ -157,7 +157,7 @@ func canResumeMove(note string, names []string) bool {
 
 // makeAsideDir creates the directory for the existing data. It is next to the data directory, or
 // inside it if the parent is not writable or is on another file system, as with a mounted volume.
-func (r *restoring) makeAside() (string, error) {
+func (r *restorer) makeAsideDir() (string, error) {
 	dir, err := filepath.Abs(r.Dir) // a resumed restore may have another working directory
 	if err != nil {
 		return "", err
@@ -179,8 +179,8 @@ func (r *restoring) makeAside() (string, error) {
 
 // moveAside moves names into the directory that targetFile names. No node starts while that file
 // exists.
-func (r *restoring) moveAside(names []string, note string) error {
-	aside, err := os.ReadFile(note)
+func (r *restorer) moveAside(names []string, targetFile string) error {
+	aside, err := os.ReadFile(targetFile)
 	if err != nil {
 		return err
 	}
@@ -194,5 +194,5 @@ func (r *restoring) moveAside(names []string, note string) error {
 	if err := errors.Join(durable.SyncDir(fs, r.result.Aside), durable.SyncDir(fs, r.Dir)); err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(note), durable.SyncDir(fs, filepath.Dir(note)))
+	return errors.Join(os.Remove(targetFile), durable.SyncDir(fs, filepath.Dir(targetFile)))
 }

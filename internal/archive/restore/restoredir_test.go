@@ -29,8 +29,8 @@ func names(t *testing.T, dir string) (all []string) {
 // directory or, if that is impossible, into a subdirectory. An interrupted move loses nothing.
 func TestRestoreDirectory(t *testing.T) {
 	t.Parallel()
-	prepare := func(dir string, force bool) (*restoring, error) {
-		r := &restoring{Options: Options{Dir: dir, Group: "default", Force: force}, began: time.Now()}
+	prepare := func(dir string, force bool) (*restorer, error) {
+		r := &restorer{Options: Options{Dir: dir, Group: "default", Force: force}, began: time.Now()}
 		lock, err := r.prepare()
 		if err == nil {
 			err = errors.Join(r.vacate(), os.RemoveAll(r.path(datadir.Staging)), lock.Close())
@@ -70,7 +70,7 @@ func TestRestoreDirectory(t *testing.T) {
 				t.Fatalf("moved to %s: %q", aside, got)
 			}
 			// Simulate a kill between the two moves, and a rerun without --force.
-			if err := errors.Join(os.Rename(filepath.Join(aside, "identity"), filepath.Join(dir, "identity")), os.WriteFile(filepath.Join(dir, datadir.Restoring, movingNote), []byte(aside), 0o600)); err != nil {
+			if err := errors.Join(os.Rename(filepath.Join(aside, "identity"), filepath.Join(dir, "identity")), os.WriteFile(filepath.Join(dir, datadir.Restoring, moveTargetFile), []byte(aside), 0o600)); err != nil {
 				t.Fatal(err)
 			}
 			if r, err = prepare(dir, false); err != nil || r.result.Aside != aside {

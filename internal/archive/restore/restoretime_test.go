@@ -28,8 +28,8 @@ func TestRestoreToTimeWithWrongClock(t *testing.T) {
 		if _, err := ar.Create(t.Context(), src, nil); err != nil {
 			t.Fatal(err)
 		}
-		r := restoring{Options: Options{Archive: ar, ToTime: now.Add(time.Minute), Progress: func(string, float64) {}}, dir: t.TempDir()}
-		if _, err := r.choose(t.Context()); errors.Is(err, archive.ErrNotFound) != late {
+		r := restorer{Options: Options{Archive: ar, ToTime: now.Add(time.Minute), Progress: func(string, float64) {}}, dir: t.TempDir()}
+		if _, err := r.fetchBaseBackup(t.Context()); errors.Is(err, archive.ErrNotFound) != late {
 			t.Errorf("late %t: %v", late, err)
 		}
 	}

@@ -8,32 +8,32 @@ import (
 
 // FDBudget is the number of file descriptors that the limiters of a process may use for
 // connections.
-type Files struct {
+type FDBudget struct {
 	all  int
 	mu   sync.Mutex
 	free int // shared by all limiters; excludes their reserved descriptors
 }
 
 // NewFDBudget returns a budget of n descriptors.
-func NewFiles(n int) *Files { return &Files{all: n, free: n} }
+func NewFDBudget(n int) *FDBudget { return &FDBudget{all: n, free: n} }
 
 // Bounds on the descriptors reserved for the log, the state and the peers.
-const leastReserved, mostReserved = 128, 4096
+const minReserved, maxReserved = 128, 4096
 
 // SplitFDLimit divides the process's descriptor limit between inbound connections and the node's
 // own needs: its log, state and peers.
-func Share() (connections, reserved int) {
+func SplitFDLimit() (connections, reserved int) {
 	n := system.OpenFiles()
-	reserved = min(max(n/4, leastReserved), mostReserved)
+	reserved = min(max(n/4, minReserved), maxReserved)
 	return max(n-reserved, 1), reserved
 }
 
 // Total returns the size of the budget.
-func (f *Files) All() int { return f.all }
+func (f *FDBudget) Total() int { return f.all }
 
 // reserve removes a percentage of the total from the shared pool, and returns that number of
 // descriptors.
-func (f *Files) keep(percent int) (n int) {
+func (f *FDBudget) reserve(percent int) (n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n = f.all * percent / 100
@@ -41,7 +41,7 @@ func (f *Files) keep(percent int) (n int) {
 	return n
 }
 
-func (f *Files) take() bool {
+func (f *FDBudget) acquire() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.free <= 0 {
@@ -51,7 +51,7 @@ func (f *Files) take() bool {
 	return true
 }
 
-func (f *Files) give() {
+func (f *FDBudget) release() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.free++

@@ -49,7 +49,7 @@ func (c *addrConn) isClosed() bool {
 }
 
 // enter admits c and calls Leave when c is closed, as its owner would.
-func enter(t *testing.T, g *Gate, c *addrConn) {
+func enter(t *testing.T, g *Limiter, c *addrConn) {
 	t.Helper()
 	if err := g.Enter(t.Context(), c, nil); err != nil {
 		t.Fatalf("%s: %v", c.addr, err)
@@ -62,14 +62,14 @@ func enter(t *testing.T, g *Gate, c *addrConn) {
 
 // A flood from one host evicts its own connections, oldest first. It never evicts an authenticated
 // connection, or one from a host that has fewer.
-func TestGate(t *testing.T) {
+func TestLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out []string
-		g := New(Options{Max: 4, TurnedOut: func(c net.Conn, why error) { out = append(out, fmt.Sprint(c.RemoteAddr(), " ", why)) }})
+		g := New(Options{Max: 4, OnEvict: func(c net.Conn, why error) { out = append(out, fmt.Sprint(c.RemoteAddr(), " ", why)) }})
 		peer, proven := conns("10.0.0.1", 1)[0], conns("10.0.0.9", 1)[0]
 		enter(t, g, peer)
 		enter(t, g, proven)
-		if !g.Known(proven) {
+		if !g.MarkAuthenticated(proven) {
 			t.Fatal("not inside")
 		}
 		flood := conns("10.0.0.9", 50)
@@ -82,7 +82,7 @@ func TestGate(t *testing.T) {
 		if peer.isClosed() || proven.isClosed() || g.Len() != 4 || len(out) != 48 || out[0] != "10.0.0.9:1000 "+ErrFlood.Error() {
 			t.Fatalf("a flood closed the connection of somebody else: %d inside, %q", g.Len(), out[0])
 		}
-		if g.Known(flood[0]) {
+		if g.MarkAuthenticated(flood[0]) {
 			t.Error("who was turned out is known")
 		}
 		for _, c := range append(flood, peer, proven) {
@@ -97,19 +97,19 @@ func TestGate(t *testing.T) {
 
 // If all connections are authenticated, none is evicted. A new one is rejected, or waits if
 // WaitWhenFull is set.
-func TestGateFull(t *testing.T) {
+func TestLimiterFull(t *testing.T) {
 	g := New(Options{Max: 1})
 	c := conns("h", 3)
 	enter(t, g, c[0])
-	g.Known(c[0])
+	g.MarkAuthenticated(c[0])
 	if err := g.Enter(t.Context(), c[1], nil); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
 	g.SetMax(2)
 	enter(t, g, c[1])
-	brief := New(Options{Max: 1, Brief: true})
+	brief := New(Options{Max: 1, WaitWhenFull: true})
 	enter(t, brief, c[2])
-	brief.Known(c[2])
+	brief.MarkAuthenticated(c[2])
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := brief.Enter(ctx, c[1], nil); !errors.Is(err, context.Canceled) {
@@ -121,14 +121,14 @@ func TestGateFull(t *testing.T) {
 }
 
 // The login timeout evicts only unauthenticated connections.
-func TestGateLogin(t *testing.T) {
+func TestLimiterLoginTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := New(Options{Max: 10, Login: 30 * time.Second})
+		g := New(Options{Max: 10, LoginTimeout: 30 * time.Second})
 		c := conns("h", 2)
 		enter(t, g, c[0])
 		enter(t, g, c[1])
 		time.Sleep(29 * time.Second)
-		g.Known(c[0])
+		g.MarkAuthenticated(c[0])
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		if c[0].isClosed() || !c[1].isClosed() || g.Len() != 1 {
@@ -140,13 +140,13 @@ func TestGateLogin(t *testing.T) {
 
 // The limiters of a process share its descriptors, and each has a reserve that the others cannot
 // use.
-func TestFiles(t *testing.T) {
-	files := NewFiles(10)
-	a, b := New(Options{Max: 100, Files: files, Keep: 20}), New(Options{Max: 100, Files: files, Keep: 10})
-	in := func(g *Gate, all []*addrConn) (n int) {
+func TestFDBudget(t *testing.T) {
+	files := NewFDBudget(10)
+	a, b := New(Options{Max: 100, Files: files, ReservedPercent: 20}), New(Options{Max: 100, Files: files, ReservedPercent: 10})
+	in := func(g *Limiter, all []*addrConn) (n int) {
 		for _, c := range all {
 			if g.Enter(t.Context(), c, nil) == nil {
-				g.Known(c)
+				g.MarkAuthenticated(c)
 				n++
 			}
 		}

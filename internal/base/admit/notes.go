@@ -10,73 +10,73 @@ import (
 // LogLimiter rate-limits repeated messages by source. It emits the first occurrence immediately,
 // and later ones once per interval with a count. Each message goes to the log and, optionally, to
 // an event recorder. A nil *LogLimiter discards all messages.
-type Notes struct {
+type LogLimiter struct {
 	every  time.Duration
 	logger *slog.Logger
 	record func(msg string, attrs ...slog.Attr)
 
 	mu      sync.Mutex
-	notes   map[string]*note
+	entries map[string]*logEntry
 	sources map[string]int // number of entries for each message
 }
 
-type note struct {
-	again int // occurrences since the message was last emitted
-	last  []slog.Attr
-	timer *time.Timer
+type logEntry struct {
+	suppressed int // occurrences since the message was last emitted
+	last       []slog.Attr
+	timer      *time.Timer
 }
 
 // LogInterval is how often a repeated message is emitted.
-const NotesEvery = time.Minute
+const LogInterval = time.Minute
 
 // maxSources is how many sources are tracked separately for each message. All others are counted
 // together, because a flood can have any number of sources.
-const mostSources = 8
+const maxSources = 8
 
 // NewLogLimiter returns a LogLimiter that writes to logger, and to record unless that is nil.
-func NewNotes(logger *slog.Logger, record func(msg string, attrs ...slog.Attr)) *Notes {
+func NewLogLimiter(logger *slog.Logger, record func(msg string, attrs ...slog.Attr)) *LogLimiter {
 	if record == nil {
 		record = func(string, ...slog.Attr) {}
 	}
-	return &Notes{every: NotesEvery, logger: logger, record: record, notes: map[string]*note{}, sources: map[string]int{}}
+	return &LogLimiter{every: LogInterval, logger: logger, record: record, entries: map[string]*logEntry{}, sources: map[string]int{}}
 }
 
 // Log emits msg, or only counts it if source has caused it recently.
-func (n *Notes) Say(source, msg string, attrs ...slog.Attr) {
+func (n *LogLimiter) Log(source, msg string, attrs ...slog.Attr) {
 	if n == nil {
 		return
 	}
 	key := msg + "\x00" + source
 	n.mu.Lock()
-	if n.notes[key] == nil && n.sources[msg] >= mostSources {
+	if n.entries[key] == nil && n.sources[msg] >= maxSources {
 		key = msg
 	}
-	if was := n.notes[key]; was != nil {
-		was.again++
+	if was := n.entries[key]; was != nil {
+		was.suppressed++
 		was.last = attrs
 		n.mu.Unlock()
 		return
 	}
-	one := &note{}
-	one.timer = time.AfterFunc(n.every, func() { n.sum(key, msg, one) })
-	n.notes[key] = one
+	one := &logEntry{}
+	one.timer = time.AfterFunc(n.every, func() { n.flush(key, msg, one) })
+	n.entries[key] = one
 	n.sources[msg]++
 	n.mu.Unlock()
-	n.tell(msg, attrs)
+	n.emit(msg, attrs)
 }
 
 // flush emits the count of suppressed messages at the end of an interval. It removes the entry if
 // there were none.
-func (n *Notes) sum(key, msg string, one *note) {
+func (n *LogLimiter) flush(key, msg string, one *logEntry) {
 	n.mu.Lock()
-	if n.notes[key] != one { // closed
+	if n.entries[key] != one { // closed
 		n.mu.Unlock()
 		return
 	}
-	again, last := one.again, one.last
-	one.again, one.last = 0, nil
+	again, last := one.suppressed, one.last
+	one.suppressed, one.last = 0, nil
 	if again == 0 {
-		delete(n.notes, key)
+		delete(n.entries, key)
 		if n.sources[msg]--; n.sources[msg] == 0 {
 			delete(n.sources, msg)
 		}
@@ -85,11 +85,11 @@ func (n *Notes) sum(key, msg string, one *note) {
 	}
 	n.mu.Unlock()
 	if again > 0 {
-		n.tell(msg, append(last[:len(last):len(last)], slog.Int("times", again)))
+		n.emit(msg, append(last[:len(last):len(last)], slog.Int("times", again)))
 	}
 }
 
-func (n *Notes) tell(msg string, attrs []slog.Attr) {
+func (n *LogLimiter) emit(msg string, attrs []slog.Attr) {
 	args := make([]any, 0, len(attrs))
 	for _, a := range attrs {
 		args = append(args, a)
@@ -99,19 +99,19 @@ func (n *Notes) tell(msg string, attrs []slog.Attr) {
 }
 
 // Close emits the counts of all suppressed messages.
-func (n *Notes) Close() {
+func (n *LogLimiter) Close() {
 	if n == nil {
 		return
 	}
 	n.mu.Lock()
-	all := n.notes
-	n.notes, n.sources = map[string]*note{}, map[string]int{}
+	all := n.entries
+	n.entries, n.sources = map[string]*logEntry{}, map[string]int{}
 	n.mu.Unlock()
 	for key, one := range all {
 		one.timer.Stop()
 		msg, _, _ := strings.Cut(key, "\x00")
-		if one.again > 0 { // no other goroutine uses the entry any more
-			n.tell(msg, append(one.last, slog.Int("times", one.again)))
+		if one.suppressed > 0 { // no other goroutine uses the entry any more
+			n.emit(msg, append(one.last, slog.Int("times", one.suppressed)))
 		}
 	}
 }

@@ -42,12 +42,12 @@ func wrap(f vfs.File) vfs.File {
 
 type aioFile struct {
 	vfs.File
-	direct direct
+	direct directWriter
 }
 
 // SyncData implements vfs.File.
 func (f *aioFile) SyncData() error {
-	s := take()
+	s := acquireSyncer()
 	if s == nil {
 		return f.File.SyncData()
 	}
@@ -60,13 +60,13 @@ func (f *aioFile) SyncData() error {
 
 // Write implements vfs.File.
 func (f *aioFile) Write(b []byte) (int, error) {
-	f.direct.forget()
+	f.direct.invalidate()
 	return f.File.Write(b)
 }
 
 // WriteAt implements vfs.File.
 func (f *aioFile) WriteAt(b []byte, off int64) (int, error) {
-	f.direct.forget()
+	f.direct.invalidate()
 	return f.File.WriteAt(b, off)
 }
 

@@ -13,10 +13,10 @@ import (
 
 // Concurrent syncs of many files all complete, each with its own result.
 func TestSyncData(t *testing.T) {
-	if s := take(); s == nil {
+	if s := acquireSyncer(); s == nil {
 		t.Log("this kernel has no AIO: what follows is fdatasync")
 	} else {
-		s.give()
+		s.release()
 	}
 	fs := New(vfs.Default)
 	dir := t.TempDir()
@@ -46,7 +46,7 @@ func TestSyncData(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if n := len(spare.list); n > 8 {
+	if n := len(syncerPool.list); n > 8 {
 		t.Errorf("%d syncers for 8 files", n)
 	}
 }
@@ -69,7 +69,7 @@ func TestSyncFails(t *testing.T) {
 	}
 	defer r.Close()
 	defer w.Close()
-	if s := take(); s != nil {
+	if s := acquireSyncer(); s != nil {
 		if done, err := s.sync(w.Fd()); done {
 			t.Errorf("pipe: %v", err) // falls back to fdatasync
 		}

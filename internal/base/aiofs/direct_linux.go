@@ -15,12 +15,12 @@ const (
 )
 
 // directWriter writes with O_DIRECT, bypassing the page cache. It never extends the file.
-type direct struct {
-	fd    int // 0 if not opened yet; -1 if unavailable
-	size  int64
-	waits bool   // the file system does not support RWF_NOWAIT
-	image []byte // file contents from base to the end of the last write
-	base  int64
+type directWriter struct {
+	fd                int // 0 if not opened yet; -1 if unavailable
+	size              int64
+	nowaitUnsupported bool   // the file system does not support RWF_NOWAIT
+	image             []byte // file contents from base to the end of the last write
+	base              int64
 }
 
 // WriteSync writes b at off and returns when it is durable. It does not sync earlier writes. It may
@@ -51,19 +51,19 @@ func (f *aioFile) writeDirect(b []byte, off int64) (done bool, err error) {
 	if len(b) == 0 || to-from > maxDirect || !d.open(f.Fd()) || to > d.size {
 		return false, nil
 	}
-	if err := d.lay(f, b, off, from, to); err != nil {
+	if err := d.buildImage(f, b, off, from, to); err != nil {
 		return true, err
 	}
-	s := take()
+	s := acquireSyncer()
 	if s == nil {
 		return false, nil
 	}
-	n, err := d.put(s)
+	n, err := d.writeImage(s)
 	if s.err != nil {
 		d.image = nil
 	}
-	s.give()
-	if unable(err) {
+	s.release()
+	if needsFallback(err) {
 		_ = d.close()
 		return false, nil
 	}
@@ -71,10 +71,10 @@ func (f *aioFile) writeDirect(b []byte, off int64) (done bool, err error) {
 }
 
 // invalidate drops the cached image. It is called before any other kind of write.
-func (d *direct) forget() { d.image = d.image[:0] }
+func (d *directWriter) invalidate() { d.image = d.image[:0] }
 
 // open reopens the file with O_DIRECT on first use, and reports whether direct writes are possible.
-func (d *direct) open(file uintptr) bool {
+func (d *directWriter) open(file uintptr) bool {
 	if d.fd == 0 {
 		if d.fd = -1; binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
 			return false // see aio.Request
@@ -85,7 +85,7 @@ func (d *direct) open(file uintptr) bool {
 		}
 		var st unix.Stat_t
 		var fs unix.Statfs_t
-		if unix.Fstat(fd, &st) != nil || unix.Fstatfs(fd, &fs) != nil || !syncs(int64(fs.Type)) {
+		if unix.Fstat(fd, &st) != nil || unix.Fstatfs(fd, &fs) != nil || !honorsDsync(int64(fs.Type)) {
 			_ = unix.Close(fd)
 			return false
 		}
@@ -96,9 +96,9 @@ func (d *direct) open(file uintptr) bool {
 
 // honorsDsync reports whether a file system is known to honor RWF_DSYNC on asynchronous direct
 // writes. Others, such as FUSE, report success without syncing.
-func syncs(fs int64) bool { return fs == unix.EXT4_SUPER_MAGIC || fs == unix.XFS_SUPER_MAGIC }
+func honorsDsync(fs int64) bool { return fs == unix.EXT4_SUPER_MAGIC || fs == unix.XFS_SUPER_MAGIC }
 
-func (d *direct) close() error {
+func (d *directWriter) close() error {
 	fd := d.fd
 	d.fd, d.image = -1, nil
 	if fd > 0 {
@@ -109,7 +109,7 @@ func (d *direct) close() error {
 
 // buildImage fills d.image with the new contents of the blocks in [from, to): the existing bytes
 // before off, then b, then zeros.
-func (d *direct) lay(r io.ReaderAt, b []byte, off, from, to int64) error {
+func (d *directWriter) buildImage(r io.ReaderAt, b []byte, off, from, to int64) error {
 	known := from >= d.base && off <= d.base+int64(len(d.image))
 	before := d.image
 	if known {
@@ -132,10 +132,10 @@ func (d *direct) lay(r io.ReaderAt, b []byte, off, from, to int64) error {
 // writeImage writes d.image. It first tries a non-blocking submit, which can bypass the Go
 // scheduler. The kernel rejects that every few milliseconds, when it has to update the file's
 // modification time.
-func (d *direct) put(s *syncer) (int, error) {
-	if !d.waits {
+func (d *directWriter) writeImage(s *syncer) (int, error) {
+	if !d.nowaitUnsupported {
 		n, err := s.write(d.fd, d.image, d.base, unix.RWF_NOWAIT)
-		if d.waits = err == unix.EOPNOTSUPP; !d.waits && err != unix.EAGAIN {
+		if d.nowaitUnsupported = err == unix.EOPNOTSUPP; !d.nowaitUnsupported && err != unix.EAGAIN {
 			return n, err
 		}
 	}

@@ -14,18 +14,18 @@ import (
 
 // syncer performs one asynchronous sync or synced write at a time.
 type syncer struct {
-	ctx   *aio.Context
-	raw   syscall.RawConn
-	ask   [1]*aio.Request
-	event [1]aio.Event
-	buf   []byte   // keeps the data of the current write alive
-	err   error    // err is set if waiting for completion failed. The request may still be running, so neither the syncer nor buf is reused.
-	wake  *os.File // the eventfd
-	ended func(fd uintptr) bool
+	ctx      *aio.Context
+	raw      syscall.RawConn
+	request  [1]*aio.Request
+	event    [1]aio.Event
+	buf      []byte   // keeps the data of the current write alive
+	err      error    // err is set if waiting for completion failed. The request may still be running, so neither the syncer nor buf is reused.
+	wake     *os.File // the eventfd
+	pollFunc func(fd uintptr) bool
 }
 
 // syncerPool holds the idle syncers. It grows to the peak number of concurrent syncs.
-var spare struct {
+var syncerPool struct {
 	sync.Mutex
 	list []*syncer
 	lost []*syncer // failed syncers, kept because the kernel may still use their memory
@@ -33,19 +33,19 @@ var spare struct {
 }
 
 // acquireSyncer returns an idle or new syncer, or nil if AIO is unavailable.
-func take() *syncer {
-	spare.Lock()
-	defer spare.Unlock()
-	if n := len(spare.list); n > 0 {
-		s := spare.list[n-1]
-		spare.list = spare.list[:n-1]
+func acquireSyncer() *syncer {
+	syncerPool.Lock()
+	defer syncerPool.Unlock()
+	if n := len(syncerPool.list); n > 0 {
+		s := syncerPool.list[n-1]
+		syncerPool.list = syncerPool.list[:n-1]
 		return s
 	}
-	if spare.none {
+	if syncerPool.none {
 		return nil
 	}
 	s := newSyncer()
-	spare.none = s == nil
+	syncerPool.none = s == nil
 	return s
 }
 
@@ -54,7 +54,7 @@ func newSyncer() *syncer {
 	if err != nil {
 		return nil
 	}
-	s := &syncer{ask: [1]*aio.Request{{Use: aio.UseEventFD, Wake: uint32(fd)}}, wake: os.NewFile(uintptr(fd), "eventfd")}
+	s := &syncer{request: [1]*aio.Request{{Use: aio.UseEventFD, Wake: uint32(fd)}}, wake: os.NewFile(uintptr(fd), "eventfd")}
 	if s.ctx, err = aio.Setup(1); err != nil {
 		_ = s.wake.Close()
 		return nil
@@ -64,7 +64,7 @@ func newSyncer() *syncer {
 		_ = s.wake.Close()
 		return nil
 	}
-	s.ended = s.look
+	s.pollFunc = s.poll
 	return s
 }
 
@@ -72,8 +72,8 @@ func newSyncer() *syncer {
 // through AIO.
 func (s *syncer) sync(fd uintptr) (done bool, err error) {
 	_, err = s.run(unix.RawSyscall, aio.Request{Opcode: aio.Fdsync, FD: uint32(fd)})
-	s.give()
-	return !unable(err), err
+	s.release()
+	return !needsFallback(err), err
 }
 
 // write writes and syncs b, which must be aligned for O_DIRECT. With unix.RWF_NOWAIT in flags, it
@@ -92,13 +92,13 @@ func (s *syncer) write(fd int, b []byte, off int64, flags uint32) (int, error) {
 
 // run submits r, waits for it, and returns its result as a system call would.
 func (s *syncer) run(submit aio.Call, r aio.Request) (int, error) {
-	r.Use, r.Wake = aio.UseEventFD, s.ask[0].Wake
-	*s.ask[0] = r
-	if _, err := s.ctx.Submit(submit, s.ask[:]); err != nil {
+	r.Use, r.Wake = aio.UseEventFD, s.request[0].Wake
+	*s.request[0] = r
+	if _, err := s.ctx.Submit(submit, s.request[:]); err != nil {
 		return 0, err
 	}
 	// The eventfd is never read, because each completion triggers a new poller event.
-	if err := s.raw.Read(s.ended); err != nil {
+	if err := s.raw.Read(s.pollFunc); err != nil {
 		s.err = err
 	}
 	switch {
@@ -111,7 +111,7 @@ func (s *syncer) run(submit aio.Call, r aio.Request) (int, error) {
 }
 
 // needsFallback reports whether err means that AIO is unsupported or temporarily unavailable.
-func unable(err error) bool {
+func needsFallback(err error) bool {
 	switch err {
 	case unix.EAGAIN, unix.EINVAL, unix.ENOSYS, unix.EOPNOTSUPP, unix.EPERM:
 		return true
@@ -120,19 +120,19 @@ func unable(err error) bool {
 }
 
 // poll reports whether the request has completed or polling has failed.
-func (s *syncer) look(uintptr) bool {
+func (s *syncer) poll(uintptr) bool {
 	n, err := s.ctx.Events(s.event[:], false)
 	s.err = err
 	return n == 1 || err != nil
 }
 
-func (s *syncer) give() {
-	spare.Lock()
-	defer spare.Unlock()
+func (s *syncer) release() {
+	syncerPool.Lock()
+	defer syncerPool.Unlock()
 	if s.err != nil {
-		spare.lost = append(spare.lost, s)
+		syncerPool.lost = append(syncerPool.lost, s)
 		return
 	}
 	s.buf = nil
-	spare.list = append(spare.list, s)
+	syncerPool.list = append(syncerPool.list, s)
 }

@@ -16,29 +16,29 @@ import (
 
 const (
 	// Threshold is the size in bytes at which a value counts as large.
-	Large = 4 << 20
+	Threshold = 4 << 20
 	// ChunkSize is how many bytes are processed between preemption points.
-	Piece = 512 << 10
+	ChunkSize = 512 << 10
 	// slack is extra capacity, so that appending a few more bytes does not copy the value again.
 	slack = 16 << 10
 )
 
 // Append is like the built-in append, but can be preempted while it copies a large slice.
 func Append(b, more []byte) []byte {
-	if len(more) < Large {
+	if len(more) < Threshold {
 		return append(b, more...)
 	}
 	if cap(b)-len(b) < len(more) {
-		b = pieces(make([]byte, 0, len(b)+len(more)+slack), b)
+		b = appendChunks(make([]byte, 0, len(b)+len(more)+slack), b)
 	}
-	return pieces(b, more)
+	return appendChunks(b, more)
 }
 
 // appendChunks appends more to b, which must have enough capacity.
-func pieces(b, more []byte) []byte {
+func appendChunks(b, more []byte) []byte {
 	for len(more) > 0 {
-		n := min(len(more), Piece)
-		b = piece(b, more[:n])
+		n := min(len(more), ChunkSize)
+		b = appendChunk(b, more[:n])
 		more = more[n:]
 	}
 	return b
@@ -47,12 +47,12 @@ func pieces(b, more []byte) []byte {
 // appendChunk is a separate function because calling it is a preemption point.
 //
 //go:noinline
-func piece(b, more []byte) []byte { return append(b, more...) }
+func appendChunk(b, more []byte) []byte { return append(b, more...) }
 
 // QueueCost returns how much of a queue's byte limit a value of n bytes uses. A large value is
 // charged at most half the limit, which leaves capacity for others.
-func Room(n, limit int) int {
-	if n < Large {
+func QueueCost(n, limit int) int {
+	if n < Threshold {
 		return n
 	}
 	return min(n, limit/2)
@@ -61,7 +61,7 @@ func Room(n, limit int) int {
 // linger is the delay between the last large value and the release of memory.
 const linger = time.Second
 
-var use struct {
+var usage struct {
 	sync.Mutex
 	now  int    // large values being processed
 	ends uint64 // large values finished so far
@@ -70,30 +70,30 @@ var use struct {
 // Begin marks the start of processing a value of n bytes, and returns a function to call at the
 // end. It does nothing if n is below Threshold.
 func Begin(n int) (end func()) {
-	if n < Large {
-		return nothing
+	if n < Threshold {
+		return noop
 	}
-	use.Lock()
-	defer use.Unlock()
-	use.now++
-	calm := procs.Busy()
+	usage.Lock()
+	defer usage.Unlock()
+	usage.now++
+	endBusy := procs.Busy()
 	return sync.OnceFunc(func() {
-		calm()
-		use.Lock()
-		defer use.Unlock()
-		use.now--
-		use.ends++
-		ends := use.ends
-		time.AfterFunc(linger, func() { giveBack(ends) })
+		endBusy()
+		usage.Lock()
+		defer usage.Unlock()
+		usage.now--
+		usage.ends++
+		ends := usage.ends
+		time.AfterFunc(linger, func() { freeMemoryIfIdle(ends) })
 	})
 }
 
-func nothing() {}
+func noop() {}
 
-func giveBack(ends uint64) {
-	use.Lock()
-	idle := use.now == 0 && use.ends == ends
-	use.Unlock()
+func freeMemoryIfIdle(ends uint64) {
+	usage.Lock()
+	idle := usage.now == 0 && usage.ends == ends
+	usage.Unlock()
 	if idle { // otherwise a later call frees the memory
 		debug.FreeOSMemory()
 	}

@@ -8,7 +8,7 @@ import (
 // Append gives the same result for large and small slices, and appending a few more bytes does not
 // copy again.
 func TestAppend(t *testing.T) {
-	b := make([]byte, 2*Large+7)
+	b := make([]byte, 2*Threshold+7)
 	for i := range b {
 		b[i] = byte(i * i >> 3)
 	}
@@ -29,8 +29,8 @@ func TestAppend(t *testing.T) {
 }
 
 // A large value of any size leaves half of the queue's capacity to others.
-func TestRoom(t *testing.T) {
-	if a, b, c := Room(100, 10), Room(Large, 100*Large), Room(100*Large, 64<<20); a != 100 || b != Large || c != 32<<20 {
+func TestQueueCost(t *testing.T) {
+	if a, b, c := QueueCost(100, 10), QueueCost(Threshold, 100*Threshold), QueueCost(100*Threshold, 64<<20); a != 100 || b != Threshold || c != 32<<20 {
 		t.Error(a, b, c)
 	}
 }

@@ -61,7 +61,7 @@ func userName(uid int) string {
 // WatchForRemoval blocks until ctx is done, or returns an error if the data directory disappears,
 // for example through a cleanup job or an unmount. The node would otherwise keep writing to deleted
 // files, and have no data at its next start.
-func Stay(ctx context.Context, disk vfs.FS, dir string) error {
+func WatchForRemoval(ctx context.Context, disk vfs.FS, dir string) error {
 	t := grid.NewTicker(time.Second)
 	defer t.Stop()
 	for {

@@ -16,7 +16,7 @@ import (
 
 // The error from Lock distinguishes a directory that another process uses from one that another
 // user owns.
-func TestLockSaysWhy(t *testing.T) {
+func TestLockReportsCause(t *testing.T) {
 	if dir := os.Getenv("REPLD_TEST_LOCK"); dir != "" { // the unprivileged subprocess started below
 		_, err := Lock(vfs.Default, dir)
 		t.Log(ExplainOwner(err, dir))
@@ -40,7 +40,7 @@ func TestLockSaysWhy(t *testing.T) {
 	must(t, err)
 	self := filepath.Join(dir, "test")
 	must(t, os.WriteFile(self, bin, 0o755))
-	cmd := exec.Command("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups", self, "-test.run", "TestLockSaysWhy$", "-test.v")
+	cmd := exec.Command("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups", self, "-test.run", "TestLockReportsCause$", "-test.v")
 	cmd.Env, cmd.Dir = append(os.Environ(), "REPLD_TEST_LOCK="+dir), dir
 	out, err := cmd.CombinedOutput()
 	if text := string(out); err != nil || !strings.Contains(text, "belongs to root") || !strings.Contains(text, "chown -R") || strings.Contains(text, "in use") {

@@ -14,11 +14,11 @@ package datadir
 
 // Names of entries in the data directory.
 const (
-	Reserve   = "reserve"
-	Events    = "events"
-	Groups    = "groups"
-	Drill     = "drill"
-	Restoring = "restoring"
-	Staging   = "restoring.new"
-	Other     = "group-" // followed by the group's name
+	Reserve        = "reserve"
+	Events         = "events"
+	Groups         = "groups"
+	Drill          = "drill"
+	Restoring      = "restoring"
+	Staging        = "restoring.new"
+	GroupDirPrefix = "group-" // followed by the group's name
 )

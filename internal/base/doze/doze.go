@@ -23,7 +23,7 @@ import (
 
 // Signal tracks the activity of one group on one node. Any goroutine may call Wake; only one may
 // call TakeWake, MarkIdle and SetQuiesced.
-type Bell struct {
+type Signal struct {
 	state atomic.Int32 // changed under mu, except by TakeWake
 
 	mu struct {
@@ -35,20 +35,20 @@ type Bell struct {
 }
 
 const (
-	rung    int32 = iota
-	quiet         // no Wake since the last TakeWake
-	willing       // this node reports to its peers that it is ready to quiesce
-	dozing
+	stateWoken int32 = iota
+	stateAwake       // no Wake since the last TakeWake
+	stateIdle        // this node reports to its peers that it is ready to quiesce
+	stateQuiesced
 )
 
 type ticker struct {
 	grid.Ticker
-	awake, dozing time.Duration
+	awake, quiesced time.Duration
 }
 
-func (t *ticker) pace(dozes bool) {
-	if dozes {
-		t.Reset(t.dozing)
+func (t *ticker) setPeriod(quiesced bool) {
+	if quiesced {
+		t.Reset(t.quiesced)
 	} else {
 		t.Reset(t.awake)
 	}
@@ -61,84 +61,84 @@ var closed = func() chan struct{} {
 }()
 
 // NewSignal returns the Signal of a group that is awake.
-func NewBell() *Bell {
-	b := new(Bell)
+func NewSignal() *Signal {
+	b := new(Signal)
 	b.mu.tickers, b.mu.woken = map[*ticker]bool{}, closed
 	return b
 }
 
 // Wake reports activity. In a busy group it costs one atomic load. The caller may hold any lock
 // that no listener acquires.
-func (b *Bell) Ring() {
-	if b != nil && b.state.Load() != rung {
-		b.ring()
+func (b *Signal) Wake() {
+	if b != nil && b.state.Load() != stateWoken {
+		b.wakeSlow()
 	}
 }
 
-func (b *Bell) ring() {
+func (b *Signal) wakeSlow() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	was := b.state.Load()
-	if was == dozing {
-		b.paceLocked(false)
+	if was == stateQuiesced {
+		b.resetTickersLocked(false)
 	}
-	b.state.Store(rung) // Store after resetting the tickers, because a concurrent Wake returns as soon as it sees this state. Store before calling the listeners, which notify the peers.
-	if was >= willing {
-		b.tellLocked(false)
+	b.state.Store(stateWoken) // Store after resetting the tickers, because a concurrent Wake returns as soon as it sees this state. Store before calling the listeners, which notify the peers.
+	if was >= stateIdle {
+		b.notifyLocked(false)
 	}
 }
 
 // TakeWake reports whether Wake has been called since the last call to TakeWake.
-func (b *Bell) Rung() bool { return b.state.CompareAndSwap(rung, quiet) }
+func (b *Signal) TakeWake() bool { return b.state.CompareAndSwap(stateWoken, stateAwake) }
 
 // MarkIdle marks this node as ready to quiesce. It has no effect if Wake has been called since the
 // last call to TakeWake.
-func (b *Bell) Will() {
+func (b *Signal) MarkIdle() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.state.CompareAndSwap(quiet, willing)
+	b.state.CompareAndSwap(stateAwake, stateIdle)
 }
 
 // SetQuiesced quiesces or resumes a node that is marked idle. A resumed node stays idle; otherwise
 // two nodes would keep each other awake forever.
-func (b *Bell) Doze(on bool) {
-	from, to := dozing, willing
+func (b *Signal) SetQuiesced(on bool) {
+	from, to := stateQuiesced, stateIdle
 	if on {
 		from, to = to, from
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.state.CompareAndSwap(from, to) {
-		b.paceLocked(on)
-		b.tellLocked(on)
+		b.resetTickersLocked(on)
+		b.notifyLocked(on)
 	}
 }
 
-func (b *Bell) paceLocked(dozes bool) {
+func (b *Signal) resetTickersLocked(quiesced bool) {
 	for t := range b.mu.tickers {
-		t.pace(dozes)
+		t.setPeriod(quiesced)
 	}
-	if dozes {
+	if quiesced {
 		b.mu.woken = make(chan struct{})
 	} else {
 		close(b.mu.woken)
 	}
 }
 
-func (b *Bell) tellLocked(dozes bool) {
-	for _, tell := range b.mu.listeners {
-		tell(dozes)
+func (b *Signal) notifyLocked(quiesced bool) {
+	for _, notify := range b.mu.listeners {
+		notify(quiesced)
 	}
 }
 
 // Idle reports whether this node is quiesced, or is ready to quiesce when its peers are.
-func (b *Bell) Willing() bool { return b != nil && b.state.Load() >= willing }
+func (b *Signal) Idle() bool { return b != nil && b.state.Load() >= stateIdle }
 
 // Quiesced reports whether the group is quiesced on this node.
-func (b *Bell) Dozing() bool { return b != nil && b.state.Load() == dozing }
+func (b *Signal) Quiesced() bool { return b != nil && b.state.Load() == stateQuiesced }
 
 // Woken returns a channel that is closed once the group is awake.
-func (b *Bell) Woken() <-chan struct{} {
+func (b *Signal) Woken() <-chan struct{} {
 	if b == nil {
 		return closed
 	}
@@ -149,26 +149,26 @@ func (b *Bell) Woken() <-chan struct{} {
 
 // Listen registers notify to be called with true when the group quiesces, and with false when it
 // stops being quiesced or idle. notify must not block or call Wake.
-func (b *Bell) Listen(tell func(dozing bool)) {
+func (b *Signal) Listen(notify func(dozing bool)) {
 	if b == nil {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.mu.listeners = append(b.mu.listeners, tell)
+	b.mu.listeners = append(b.mu.listeners, notify)
 }
 
 // Ticker returns a ticker with period awake. While the group is quiesced, it uses the period
 // quiesced instead, if that is longer.
-func (b *Bell) Ticker(awake, dozing time.Duration) grid.Ticker {
-	t := &ticker{grid.NewTicker(awake), awake, dozing}
-	if b == nil || dozing <= awake {
+func (b *Signal) Ticker(awake, quiesced time.Duration) grid.Ticker {
+	t := &ticker{grid.NewTicker(awake), awake, quiesced}
+	if b == nil || quiesced <= awake {
 		return t.Ticker
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.mu.tickers[t] = true; b.Dozing() {
-		t.pace(true)
+	if b.mu.tickers[t] = true; b.Quiesced() {
+		t.setPeriod(true)
 	}
 	return grid.Ticker{C: t.C, Stop: func() {
 		b.mu.Lock()
@@ -180,4 +180,4 @@ func (b *Bell) Ticker(awake, dozing time.Duration) grid.Ticker {
 
 // QuiescedInterval is the period, in a quiesced group, of checks whose result cannot change without
 // a call to Wake.
-const Seldom = time.Minute
+const QuiescedInterval = time.Minute

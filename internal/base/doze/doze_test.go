@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-func dozes(b *Bell) bool {
-	b.Rung()
-	b.Will()
-	b.Doze(true)
-	return b.Dozing()
+func tryQuiesce(b *Signal) bool {
+	b.TakeWake()
+	b.MarkIdle()
+	b.SetQuiesced(true)
+	return b.Quiesced()
 }
 
 // Tickers, listeners and waiters follow the state of the Signal.
-func TestBell(t *testing.T) {
+func TestSignal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := NewBell()
+		b := NewSignal()
 		var told []bool
 		b.Listen(func(dozing bool) { told = append(told, dozing) })
 		ticksIn := func(c <-chan time.Time, want time.Duration) {
@@ -30,7 +30,7 @@ func TestBell(t *testing.T) {
 		early := b.Ticker(time.Second, time.Minute)
 		defer early.Stop()
 		ticksIn(early.C, time.Second)
-		if !dozes(b) {
+		if !tryQuiesce(b) {
 			t.Fatal("it does not doze")
 		}
 		ticksIn(early.C, time.Minute)
@@ -39,7 +39,7 @@ func TestBell(t *testing.T) {
 		late.Stop()
 
 		woken := b.Woken()
-		time.AfterFunc(time.Second, b.Ring)
+		time.AfterFunc(time.Second, b.Wake)
 		began := time.Now()
 		if <-woken; time.Since(began) != time.Second {
 			t.Errorf("woken after %s", time.Since(began))
@@ -52,12 +52,12 @@ func TestBell(t *testing.T) {
 		default:
 		}
 
-		dozes(b)
-		if b.Doze(false); !b.Willing() || b.Dozing() {
+		tryQuiesce(b)
+		if b.SetQuiesced(false); !b.Idle() || b.Quiesced() {
 			t.Error("a peer that woke took this node's willingness")
 		}
-		b.Ring()
-		b.Ring()
+		b.Wake()
+		b.Wake()
 		if want := []bool{true, false, true, false, false}; !slices.Equal(told, want) {
 			t.Errorf("told %v, want %v", told, want)
 		}
@@ -65,17 +65,17 @@ func TestBell(t *testing.T) {
 }
 
 // A Wake between any two steps of quiescing is never lost.
-func TestRingIsNotLost(t *testing.T) {
+func TestWakeIsNotLost(t *testing.T) {
 	for before := range 3 {
-		b := NewBell()
-		b.Rung()
-		for i, step := range []func(){b.Will, func() { b.Doze(true) }, func() {}} {
+		b := NewSignal()
+		b.TakeWake()
+		for i, step := range []func(){b.MarkIdle, func() { b.SetQuiesced(true) }, func() {}} {
 			if i == before {
-				b.Ring()
+				b.Wake()
 			}
 			step()
 		}
-		if b.Willing() || b.Dozing() || !b.Rung() || b.Rung() {
+		if b.Idle() || b.Quiesced() || !b.TakeWake() || b.TakeWake() {
 			t.Errorf("a ring before step %d was lost", before)
 		}
 	}

@@ -22,7 +22,7 @@ type Ticker struct {
 	Reset func(period time.Duration) // must not be called after Stop
 }
 
-var process grid
+var process scheduler
 
 // Align enables alignment for all tickers created from now on.
 func Align() { process.align() }
@@ -35,24 +35,24 @@ func NewTicker(period time.Duration) Ticker { return process.newTicker(period) }
 // been called.
 func Until(period time.Duration) time.Duration { return process.until(period) }
 
-type grid struct {
+type scheduler struct {
 	sync.Mutex
-	origin time.Time
-	lines  map[time.Duration][]chan time.Time // byPeriod is nil until align is called. Each entry has a goroutine, which removes the entry when it is empty.
+	origin   time.Time
+	byPeriod map[time.Duration][]chan time.Time // byPeriod is nil until align is called. Each entry has a goroutine, which removes the entry when it is empty.
 }
 
-func (g *grid) align() {
+func (g *scheduler) align() {
 	g.Lock()
 	defer g.Unlock()
-	if g.lines == nil {
-		g.origin, g.lines = time.Now(), map[time.Duration][]chan time.Time{}
+	if g.byPeriod == nil {
+		g.origin, g.byPeriod = time.Now(), map[time.Duration][]chan time.Time{}
 	}
 }
 
-func (g *grid) newTicker(period time.Duration) Ticker {
+func (g *scheduler) newTicker(period time.Duration) Ticker {
 	g.Lock()
 	defer g.Unlock()
-	if g.lines == nil {
+	if g.byPeriod == nil {
 		t := time.NewTicker(period)
 		return Ticker{t.C, t.Stop, t.Reset}
 	}
@@ -61,8 +61,8 @@ func (g *grid) newTicker(period time.Duration) Ticker {
 	move := func(to time.Duration) {
 		g.Lock()
 		defer g.Unlock()
-		if i := slices.Index(g.lines[period], c); i >= 0 {
-			g.lines[period] = slices.Delete(g.lines[period], i, i+1)
+		if i := slices.Index(g.byPeriod[period], c); i >= 0 {
+			g.byPeriod[period] = slices.Delete(g.byPeriod[period], i, i+1)
 		}
 		if period = to; to > 0 {
 			g.joinLocked(to, c)
@@ -71,33 +71,33 @@ func (g *grid) newTicker(period time.Duration) Ticker {
 	return Ticker{c, func() { move(0) }, move}
 }
 
-func (g *grid) joinLocked(period time.Duration, c chan time.Time) {
-	if _, runs := g.lines[period]; !runs {
+func (g *scheduler) joinLocked(period time.Duration, c chan time.Time) {
+	if _, runs := g.byPeriod[period]; !runs {
 		go g.run(period)
 	}
-	g.lines[period] = append(g.lines[period], c)
+	g.byPeriod[period] = append(g.byPeriod[period], c)
 }
 
-func (g *grid) until(period time.Duration) time.Duration {
+func (g *scheduler) until(period time.Duration) time.Duration {
 	g.Lock()
 	defer g.Unlock()
-	if g.lines == nil {
+	if g.byPeriod == nil {
 		return 0
 	}
 	return period - time.Since(g.origin)%period
 }
 
 // run serves the tickers of a period while there are any.
-func (g *grid) run(period time.Duration) {
+func (g *scheduler) run(period time.Duration) {
 	for more := true; more; more = g.tick(period) {
 		time.Sleep(g.until(period))
 	}
 }
 
-func (g *grid) tick(period time.Duration) (more bool) {
+func (g *scheduler) tick(period time.Duration) (more bool) {
 	g.Lock()
 	defer g.Unlock()
-	line, now := g.lines[period], time.Now()
+	line, now := g.byPeriod[period], time.Now()
 	for _, c := range line {
 		select {
 		case c <- now:
@@ -105,7 +105,7 @@ func (g *grid) tick(period time.Duration) (more bool) {
 		}
 	}
 	if len(line) == 0 {
-		delete(g.lines, period)
+		delete(g.byPeriod, period)
 	}
 	return len(line) > 0
 }

@@ -8,9 +8,9 @@ import (
 
 // Tickers created at different times fire at multiples of their periods. An unread ticker does not
 // block the others, and no goroutine leaks.
-func TestTogether(t *testing.T) {
+func TestTickersAreAligned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g grid
+		var g scheduler
 		began := time.Now()
 		ticksAt := func(k Ticker, want time.Duration) {
 			t.Helper()
@@ -41,7 +41,7 @@ func TestTogether(t *testing.T) {
 		a.Stop()
 		time.Sleep(400 * time.Nanosecond)
 
-		a = new(grid).newTicker(300) // not aligned
+		a = new(scheduler).newTicker(300) // not aligned
 		ticksAt(a, 1500)
 		a.Stop()
 	})

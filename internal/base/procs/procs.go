@@ -19,7 +19,7 @@ import (
 // GOMAXPROCS stops the world for a few microseconds.
 const linger = 5 * time.Millisecond
 
-var use struct {
+var usage struct {
 	sync.Mutex
 	calm, all int // GOMAXPROCS normally and while busy; calm is 0 before Limit
 	busy      int // busy periods in progress
@@ -28,52 +28,52 @@ var use struct {
 
 // Limit sets how many processors are used outside busy periods, and returns the effective number. n
 // is clamped to between 1 and the number available; n ≤ 0 means half of them.
-func Share(n int) int {
-	use.Lock()
-	defer use.Unlock()
-	if use.calm == 0 {
-		use.all = runtime.GOMAXPROCS(0)
+func Limit(n int) int {
+	usage.Lock()
+	defer usage.Unlock()
+	if usage.calm == 0 {
+		usage.all = runtime.GOMAXPROCS(0)
 	}
 	if n <= 0 {
-		n = use.all / 2
+		n = usage.all / 2
 	}
-	use.calm = min(max(1, n), use.all)
-	if use.busy == 0 {
-		set(use.calm)
+	usage.calm = min(max(1, n), usage.all)
+	if usage.busy == 0 {
+		set(usage.calm)
 	}
-	return use.calm
+	return usage.calm
 }
 
 // Busy marks the start of CPU-bound work, and returns a function to call at its end.
 func Busy() (end func()) {
-	use.Lock()
-	defer use.Unlock()
-	if use.calm == 0 || use.calm == use.all {
+	usage.Lock()
+	defer usage.Unlock()
+	if usage.calm == 0 || usage.calm == usage.all {
 		return func() {}
 	}
-	if use.busy++; use.busy == 1 {
-		set(use.all)
+	if usage.busy++; usage.busy == 1 {
+		set(usage.all)
 	}
-	return sync.OnceFunc(idle)
+	return sync.OnceFunc(endBusy)
 }
 
 // endBusy ends a busy period.
-func idle() {
-	use.Lock()
-	defer use.Unlock()
-	if use.busy--; use.busy == 0 {
-		if use.later != nil {
-			use.later.Stop()
+func endBusy() {
+	usage.Lock()
+	defer usage.Unlock()
+	if usage.busy--; usage.busy == 0 {
+		if usage.later != nil {
+			usage.later.Stop()
 		}
-		use.later = time.AfterFunc(linger, calm)
+		usage.later = time.AfterFunc(linger, restoreLimit)
 	}
 }
 
-func calm() {
-	use.Lock()
-	defer use.Unlock()
-	if use.busy == 0 {
-		set(use.calm)
+func restoreLimit() {
+	usage.Lock()
+	defer usage.Unlock()
+	if usage.busy == 0 {
+		set(usage.calm)
 	}
 }
 

@@ -8,13 +8,13 @@ import (
 )
 
 // TestLimit checks that the limit applies except during busy periods and shortly after them.
-func TestShare(t *testing.T) { synctest.Test(t, testShare) }
+func TestLimit(t *testing.T) { synctest.Test(t, testLimit) }
 
-func testShare(t *testing.T) {
+func testLimit(t *testing.T) {
 	all := runtime.GOMAXPROCS(4)
-	use.Lock()
-	use.calm, use.later = 0, nil // the timer belongs to this synctest bubble
-	use.Unlock()
+	usage.Lock()
+	usage.calm, usage.later = 0, nil // the timer belongs to this synctest bubble
+	usage.Unlock()
 	defer runtime.GOMAXPROCS(all)
 	now := func() int { return runtime.GOMAXPROCS(0) }
 	Busy()() // no effect before Limit
@@ -22,7 +22,7 @@ func testShare(t *testing.T) {
 		t.Fatalf("%d processors before anything was said", got)
 	}
 	for _, x := range []struct{ n, want int }{{0, 2}, {9, 4}, {-1, 2}, {1, 1}} {
-		if got := Share(x.n); got != x.want || now() != x.want {
+		if got := Limit(x.n); got != x.want || now() != x.want {
 			t.Fatalf("Share(%d) is %d, in use are %d; want %d", x.n, got, now(), x.want)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // Decode removes a byte order mark from b, and converts b to UTF-8 if the mark indicates UTF-16. It
 // changes nothing else, because trailing spaces may be intentional.
-func Text(b []byte) []byte {
+func Decode(b []byte) []byte {
 	if rest, ok := bytes.CutPrefix(b, []byte("\xef\xbb\xbf")); ok {
 		return rest
 	}

@@ -2,7 +2,7 @@ package saved
 
 import "testing"
 
-func TestText(t *testing.T) {
+func TestDecode(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                                      "",
 		"secret \r\n":                           "secret \r\n",
@@ -12,7 +12,7 @@ func TestText(t *testing.T) {
 		"\xff\xfes\x00\x01":                     "s",
 		"a\xef\xbb\xbf":                         "a\xef\xbb\xbf",
 	} {
-		if got := string(Text([]byte(in))); got != want {
+		if got := string(Decode([]byte(in))); got != want {
 			t.Errorf("%q: %q, want %q", in, got, want)
 		}
 	}

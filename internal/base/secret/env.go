@@ -7,7 +7,7 @@ import (
 
 // ChildEnv returns environ without object store credentials. The node needs them for its archive,
 // but must not pass them to the programs that it runs.
-func ForChild(environ []string) []string {
+func ChildEnv(environ []string) []string {
 	return slices.DeleteFunc(slices.Clone(environ), func(kv string) bool {
 		return strings.HasPrefix(kv, "AWS_") || strings.HasPrefix(kv, "MINIO_")
 	})

@@ -22,18 +22,18 @@ func (f file) Sys() any           { return &syscall.Stat_t{Uid: f.uid, Gid: f.gi
 
 // A secret file must be readable only by its owner. A file owned by root may also be
 // group-readable, as in a Kubernetes pod.
-func TestPrivate(t *testing.T) {
+func TestCheckPrivate(t *testing.T) {
 	for f, ok := range map[file]bool{
 		{0o600, 1000, 1000}: true, {0o400, 1000, 1000}: true, {0o640, 1000, 2000}: false, {0o604, 1000, 1000}: false, {0o644, 0, 2000}: false,
 		{0o440, 0, 2000}: true, {0o640, 0, 2000}: true, {0o660, 0, 2000}: false, {0o640, 0, 0}: false, {fs.ModeDir | 0o700, 0, 0}: false,
 	} {
-		if err := Private("f", f); (err == nil) != ok {
+		if err := CheckPrivate("f", f); (err == nil) != ok {
 			t.Errorf("%v of %d:%d: %v", f.mode, f.uid, f.gid, err)
 		}
 	}
 }
 
-func TestURL(t *testing.T) {
+func TestRedactURL(t *testing.T) {
 	for in, want := range map[string]string{
 		"s3://KEY:se/c:r@et@bucket/p?endpoint=h:1": "s3://KEY:***@bucket/p?endpoint=h:1",
 		"https://u:p@etcd:2379":                    "https://u:***@etcd:2379",
@@ -43,14 +43,14 @@ func TestURL(t *testing.T) {
 		"file:///home/me@work":                     "file:///home/me@work",
 		"":                                         "",
 	} {
-		if got := URL(in); got != want {
+		if got := RedactURL(in); got != want {
 			t.Errorf("%s: %s, want %s", in, got, want)
 		}
 	}
 }
 
-func TestForChild(t *testing.T) {
-	got := ForChild([]string{"PATH=/bin", "AWS_SECRET_ACCESS_KEY=x", "HOME=/", "AWS_SESSION_TOKEN=y"})
+func TestChildEnv(t *testing.T) {
+	got := ChildEnv([]string{"PATH=/bin", "AWS_SECRET_ACCESS_KEY=x", "HOME=/", "AWS_SESSION_TOKEN=y"})
 	if !slices.Equal(got, []string{"PATH=/bin", "HOME=/"}) {
 		t.Error(got)
 	}

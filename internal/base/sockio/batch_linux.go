@@ -18,10 +18,10 @@ const MaxBatch = 128
 // runs immediately on the same processor, so a process with 64 clients would alternate with the
 // server for every reply. After a batch, it finds all replies at once.
 type Batch struct {
-	ctx    *aio.Context // nil if AIO is unavailable; calls are then made one by one
-	calls  []call
-	ask    []*aio.Request
-	events [MaxBatch]aio.Event
+	ctx      *aio.Context // nil if AIO is unavailable; calls are then made one by one
+	calls    []call
+	requests []*aio.Request
+	events   [MaxBatch]aio.Event
 }
 
 type call struct {
@@ -34,9 +34,9 @@ type call struct {
 
 // NewBatch returns an empty Batch. A Batch is not safe for concurrent use.
 func NewBatch() *Batch {
-	b := &Batch{calls: make([]call, 0, MaxBatch), ask: make([]*aio.Request, MaxBatch)}
-	for i := range b.ask {
-		b.ask[i] = new(aio.Request)
+	b := &Batch{calls: make([]call, 0, MaxBatch), requests: make([]*aio.Request, MaxBatch)}
+	for i := range b.requests {
+		b.requests[i] = new(aio.Request)
 	}
 	b.ctx, _ = aio.Setup(MaxBatch)
 	return b
@@ -59,7 +59,7 @@ func (b *Batch) Send(fd uintptr, buf []byte) {
 }
 
 // Do performs the queued calls, reports each result with the call's index, and empties the Batch.
-func (b *Batch) Do(told func(i, n int, err error)) {
+func (b *Batch) Do(onResult func(i, n int, err error)) {
 	done := 0
 	if b.ctx != nil && len(b.calls) > 1 {
 		done = b.submit()
@@ -73,7 +73,7 @@ func (b *Batch) Do(told func(i, n int, err error)) {
 		default:
 			c.n, c.err = Recv(c.fd, c.buf)
 		}
-		told(i, c.n, c.err)
+		onResult(i, c.n, c.err)
 	}
 	clear(b.calls)
 	b.calls = b.calls[:0]
@@ -82,12 +82,12 @@ func (b *Batch) Do(told func(i, n int, err error)) {
 // submit performs the calls with one system call, and returns how many the kernel accepted.
 func (b *Batch) submit() int {
 	for i, c := range b.calls {
-		*b.ask[i] = aio.Request{Data: uint64(i), Opcode: aio.Pread, FD: uint32(c.fd), Buf: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(c.buf)))), Bytes: uint64(len(c.buf))}
+		*b.requests[i] = aio.Request{Data: uint64(i), Opcode: aio.Pread, FD: uint32(c.fd), Buf: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(c.buf)))), Bytes: uint64(len(c.buf))}
 		if c.send {
-			b.ask[i].Opcode = aio.Pwrite
+			b.requests[i].Opcode = aio.Pwrite
 		}
 	}
-	made, err := b.ctx.Submit(unix.RawSyscall, b.ask[:len(b.calls)])
+	made, err := b.ctx.Submit(unix.RawSyscall, b.requests[:len(b.calls)])
 	if err != nil {
 		return 0
 	}

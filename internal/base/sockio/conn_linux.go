@@ -23,8 +23,8 @@ func Conn(c net.Conn) net.Conn {
 		return c
 	}
 	q := &conn{TCPConn: t}
-	q.in.begin(raw.Read, Recv)
-	q.out.begin(raw.Write, Send)
+	q.in.init(raw.Read, Recv)
+	q.out.init(raw.Write, Send)
 	return q
 }
 
@@ -36,16 +36,16 @@ type conn struct {
 // direction is the read or write side of a connection. Between attempts, it waits for the socket in
 // Go's poller.
 type direction struct {
-	mu    sync.Mutex
-	when  func(func(fd uintptr) bool) error
-	try   func(fd uintptr) bool // created once, to avoid allocations
-	bytes []byte
-	n     int
-	err   error
+	mu        sync.Mutex
+	waitReady func(func(fd uintptr) bool) error
+	try       func(fd uintptr) bool // created once, to avoid allocations
+	bytes     []byte
+	n         int
+	err       error
 }
 
-func (d *direction) begin(when func(func(fd uintptr) bool) error, call func(fd uintptr, b []byte) (int, error)) {
-	d.when = when
+func (d *direction) init(when func(func(fd uintptr) bool) error, call func(fd uintptr, b []byte) (int, error)) {
+	d.waitReady = when
 	d.try = func(fd uintptr) bool {
 		d.n, d.err = call(fd, d.bytes)
 		return d.err != unix.EAGAIN
@@ -53,9 +53,9 @@ func (d *direction) begin(when func(func(fd uintptr) bool) error, call func(fd u
 }
 
 // transfer blocks until part of b has been read or written. The caller must hold d.mu.
-func (d *direction) move(b []byte) (int, error) {
+func (d *direction) transfer(b []byte) (int, error) {
 	d.bytes = b
-	err := d.when(d.try)
+	err := d.waitReady(d.try)
 	d.bytes = nil
 	if err != nil {
 		return 0, err
@@ -70,9 +70,9 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	c.in.mu.Lock()
 	defer c.in.mu.Unlock()
-	n, err := c.in.move(b)
+	n, err := c.in.transfer(b)
 	if err != nil {
-		return 0, c.explain("read", "recvfrom", err)
+		return 0, c.opError("read", "recvfrom", err)
 	}
 	if n == 0 {
 		return 0, io.EOF
@@ -85,9 +85,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	for done := 0; ; {
-		n, err := c.out.move(b[done:])
+		n, err := c.out.transfer(b[done:])
 		if err != nil {
-			return done, c.explain("write", "sendto", err)
+			return done, c.opError("write", "sendto", err)
 		}
 		if done += n; done == len(b) {
 			return done, nil
@@ -96,7 +96,7 @@ func (c *conn) Write(b []byte) (int, error) {
 }
 
 // opError wraps err as package net would.
-func (c *conn) explain(op, call string, err error) error {
+func (c *conn) opError(op, call string, err error) error {
 	if e, ok := err.(syscall.Errno); ok {
 		err = os.NewSyscallError(call, e)
 	}

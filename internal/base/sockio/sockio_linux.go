@@ -23,18 +23,18 @@ func transfer(call, fd uintptr, b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
-	return repeated(call, fd, uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)))
+	return retryOnEINTR(call, fd, uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)))
 }
 
 // EpollWait returns the pending events without blocking.
 func EpollWait(fd uintptr, events []unix.EpollEvent) (int, error) {
-	return repeated(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)))
+	return retryOnEINTR(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)))
 }
 
 // retryOnEINTR performs a raw system call, and repeats it if a signal interrupts it.
 //
 //go:uintptrescapes
-func repeated(call, fd, buf, size uintptr) (int, error) {
+func retryOnEINTR(call, fd, buf, size uintptr) (int, error) {
 	for {
 		n, _, e := unix.RawSyscall6(call, fd, buf, size, 0, 0, 0)
 		switch e {

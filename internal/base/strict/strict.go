@@ -10,7 +10,7 @@ import (
 )
 
 // errTrailingData rejects data after the first value, which would otherwise be ignored.
-var errMore = errors.New("there is more than one JSON value")
+var errTrailingData = errors.New("there is more than one JSON value")
 
 // Decode decodes exactly one JSON value, optionally followed by white space. It rejects fields that
 // v does not have, because ignoring one could break a guarantee that the writer relies on. The
@@ -22,7 +22,7 @@ func Decode(doc []byte, v any) error {
 		return err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errMore
+		return errTrailingData
 	}
 	return nil
 }

@@ -13,47 +13,47 @@ import (
 // Registry holds the raised alarms by name. Each has a one-sentence text that status shows until
 // the alarm is cleared. Local alarms are recorded in the journal when they are raised and cleared.
 // Cluster-wide alarms are held by every node but reported by only one; see ClusterMonitor.
-type Board struct {
-	journal *events.Log
-	mu      sync.Mutex
-	by      map[string]string
-	shared  map[string]bool // the value is true if this node reported the alarm
+type Registry struct {
+	journal     *events.Log
+	mu          sync.Mutex
+	texts       map[string]string
+	clusterWide map[string]bool // the value is true if this node reported the alarm
 }
 
-func New(journal *events.Log) *Board {
-	return &Board{journal: journal, by: map[string]string{}, shared: map[string]bool{}}
+func New(journal *events.Log) *Registry {
+	return &Registry{journal: journal, texts: map[string]string{}, clusterWide: map[string]bool{}}
 }
 
-func (a *Board) Raise(name, text string) {
+func (a *Registry) Raise(name, text string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if _, raised := a.by[name]; !raised { // a changed text, such as a new number, is not a new alarm
-		a.begins(name, text)
+	if _, raised := a.texts[name]; !raised { // a changed text, such as a new number, is not a new alarm
+		a.recordRaised(name, text)
 	}
-	a.by[name] = text
+	a.texts[name] = text
 }
 
-func (a *Board) Clear(name string) {
+func (a *Registry) Clear(name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if _, raised := a.by[name]; raised {
-		a.ends(name)
+	if _, raised := a.texts[name]; raised {
+		a.recordCleared(name)
 	}
-	delete(a.by, name)
+	delete(a.texts, name)
 }
 
-func (a *Board) begins(name, text string) {
+func (a *Registry) recordRaised(name, text string) {
 	a.journal.Record(events.Alarm, "alarm raised", slog.String("alarm", name), slog.String("text", text))
 }
 
-func (a *Board) ends(name string) {
+func (a *Registry) recordCleared(name string) {
 	a.journal.Record(events.Cleared, "alarm cleared", slog.String("alarm", name))
 }
 
 // ClearAll clears every alarm whose name begins with prefix.
-func (a *Board) ClearAll(prefix string) {
+func (a *Registry) ClearAll(prefix string) {
 	a.mu.Lock()
-	names := slices.Collect(maps.Keys(a.by))
+	names := slices.Collect(maps.Keys(a.texts))
 	a.mu.Unlock()
 	for _, name := range names {
 		if strings.HasPrefix(name, prefix) {
@@ -63,77 +63,77 @@ func (a *Board) ClearAll(prefix string) {
 }
 
 // List returns the alarms of this node in order of their names.
-func (a *Board) List() []string {
+func (a *Registry) List() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var all []string
-	for _, name := range slices.Sorted(maps.Keys(a.by)) {
-		all = append(all, a.by[name])
+	for _, name := range slices.Sorted(maps.Keys(a.texts)) {
+		all = append(all, a.texts[name])
 	}
 	return all
 }
 
 // Names returns the alarm names in the same order as List.
-func (a *Board) Names() []string {
+func (a *Registry) Names() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.Sorted(maps.Keys(a.by))
+	return slices.Sorted(maps.Keys(a.texts))
 }
 
 // Get returns one alarm's text, "" if it is not raised.
-func (a *Board) Get(name string) string {
+func (a *Registry) Get(name string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.by[name]
+	return a.texts[name]
 }
 
 // Count returns the number of local and cluster-wide alarms that this node knows of.
-func (a *Board) Count() int {
+func (a *Registry) Count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.by) + len(a.shared)
+	return len(a.texts) + len(a.clusterWide)
 }
 
 // RaiseClusterWide raises a cluster-wide alarm. If report is set, it also records the alarm in the
 // journal, but only once.
-func (a *Board) Share(name, text string, tell bool) {
+func (a *Registry) RaiseClusterWide(name, text string, report bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if tell && !a.shared[name] {
-		a.begins(name, text)
+	if report && !a.clusterWide[name] {
+		a.recordRaised(name, text)
 	}
-	a.shared[name] = tell || a.shared[name]
+	a.clusterWide[name] = report || a.clusterWide[name]
 }
 
 // ClearClusterWide clears the cluster-wide alarms that are resolved. It writes a journal entry for
 // those that this node reported.
-func (a *Board) Unshare(over func(name string) bool) {
+func (a *Registry) ClearClusterWide(resolved func(name string) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(a.shared)) {
-		if !over(name) {
+	for _, name := range slices.Sorted(maps.Keys(a.clusterWide)) {
+		if !resolved(name) {
 			continue
 		}
-		if a.shared[name] {
-			a.ends(name)
+		if a.clusterWide[name] {
+			a.recordCleared(name)
 		}
-		delete(a.shared, name)
+		delete(a.clusterWide, name)
 	}
 }
 
-func (a *Board) IsShared(name string) bool {
+func (a *Registry) HasClusterWide(name string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	_, ok := a.shared[name]
+	_, ok := a.clusterWide[name]
 	return ok
 }
 
 // Reported returns the names of the cluster-wide alarms that this node reported.
-func (a *Board) Told() (names []string) {
+func (a *Registry) Reported() (names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(a.shared)) {
-		if a.shared[name] {
+	for _, name := range slices.Sorted(maps.Keys(a.clusterWide)) {
+		if a.clusterWide[name] {
 			names = append(names, name)
 		}
 	}

@@ -21,25 +21,25 @@ import (
 //
 // Each alarm is therefore reported as long as any node is running, and on both sides of a network
 // partition.
-type Watchman struct {
+type ClusterMonitor struct {
 	node     string
-	alarms   *Board
+	alarms   *Registry
 	status   func(ctx context.Context) admin.ClusterStatus
 	suspects func() []string // returns the peers that are unresponsive or dead
-	bell     *doze.Bell
+	activity *doze.Signal
 
-	seen map[string]time.Time // when each alarm that is not raised yet was first seen
+	pending map[string]time.Time // when each alarm that is not raised yet was first seen
 }
 
 const (
-	watchEvery  = 5 * time.Second // or every second while something is changing
-	alarmsAfter = 3 * time.Second // alarmDelay is how long a condition must last to raise an alarm, so that a restart or a failover raises none.
+	checkInterval = 5 * time.Second // or every second while something is changing
+	alarmDelay    = 3 * time.Second // alarmDelay is how long a condition must last to raise an alarm, so that a restart or a failover raises none.
 )
 
 // Run monitors the cluster until ctx is done.
-func (w *Watchman) Run(ctx context.Context) error {
-	w.seen = map[string]time.Time{}
-	t := w.bell.Ticker(time.Second, watchEvery)
+func (w *ClusterMonitor) Run(ctx context.Context) error {
+	w.pending = map[string]time.Time{}
+	t := w.activity.Ticker(time.Second, checkInterval)
 	defer t.Stop()
 	var last time.Time
 	var suspects []string
@@ -50,61 +50,61 @@ func (w *Watchman) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		every := watchEvery
-		if w.bell.Dozing() && w.bell.Woken() == lookedIn {
-			every = doze.Seldom
+		every := checkInterval
+		if w.activity.Quiesced() && w.activity.Woken() == lookedIn {
+			every = doze.QuiescedInterval
 		}
-		if now := w.suspects(); len(w.seen) == 0 && slices.Equal(now, suspects) && time.Since(last) < every {
+		if now := w.suspects(); len(w.pending) == 0 && slices.Equal(now, suspects) && time.Since(last) < every {
 			continue
 		}
-		suspects, last, lookedIn = w.suspects(), time.Now(), w.bell.Woken()
+		suspects, last, lookedIn = w.suspects(), time.Now(), w.activity.Woken()
 		if st := w.status(ctx); ctx.Err() == nil {
-			w.look(st, last)
+			w.check(st, last)
 		}
-		if len(w.seen) > 0 {
-			w.bell.Ring()
+		if len(w.pending) > 0 {
+			w.activity.Wake()
 		}
 	}
 }
 
 // check reconciles the registry with the alarms in the cluster status.
-func (w *Watchman) look(st admin.ClusterStatus, now time.Time) {
-	tell := teller(st) == w.node
-	for _, a := range st.Named {
-		since, ok := w.seen[a.Name]
-		if !ok && !w.alarms.IsShared(a.Name) {
+func (w *ClusterMonitor) check(st admin.ClusterStatus, now time.Time) {
+	report := chooseReporter(st) == w.node
+	for _, a := range st.NamedAlarms {
+		since, ok := w.pending[a.Name]
+		if !ok && !w.alarms.HasClusterWide(a.Name) {
 			since = now
-			w.seen[a.Name] = now
+			w.pending[a.Name] = now
 		}
-		if now.Sub(since) >= alarmsAfter {
-			delete(w.seen, a.Name)
-			w.alarms.Share(a.Name, a.Text, tell && !toldBy(st, a.Name))
+		if now.Sub(since) >= alarmDelay {
+			delete(w.pending, a.Name)
+			w.alarms.RaiseClusterWide(a.Name, a.Text, report && !alreadyReported(st, a.Name))
 		}
 	}
 	over := func(name string) bool {
-		return !slices.ContainsFunc(st.Named, func(a admin.Alarm) bool { return a.Name == name })
+		return !slices.ContainsFunc(st.NamedAlarms, func(a admin.Alarm) bool { return a.Name == name })
 	}
-	for name := range w.seen {
+	for name := range w.pending {
 		if over(name) {
-			delete(w.seen, name)
+			delete(w.pending, name)
 		}
 	}
-	w.alarms.Unshare(over)
+	w.alarms.ClearClusterWide(over)
 }
 
 // chooseReporter returns the node that reports cluster-wide alarms. It prefers a node with an alarm
 // hook, then the active, then the first by name.
-func teller(st admin.ClusterStatus) (name string) {
+func chooseReporter(st admin.ClusterStatus) (name string) {
 	best := 0
 	for _, n := range st.Nodes { // sorted by name
-		if n.Error != "" || n.Watch == nil {
+		if n.Error != "" || n.Monitor == nil {
 			continue
 		}
 		rank := 1
 		if n.Node == st.Active {
 			rank++
 		}
-		if n.Watch.Hook {
+		if n.Monitor.Hook {
 			rank += 2
 		}
 		if rank > best {
@@ -115,18 +115,18 @@ func teller(st admin.ClusterStatus) (name string) {
 }
 
 // alreadyReported reports whether a reachable node has reported the alarm.
-func toldBy(st admin.ClusterStatus, alarm string) bool {
-	return slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Watch != nil && slices.Contains(n.Watch.Told, alarm) })
+func alreadyReported(st admin.ClusterStatus, alarm string) bool {
+	return slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Monitor != nil && slices.Contains(n.Monitor.Reported, alarm) })
 }
 
 // NewClusterMonitor returns the monitor of a node. status returns the cluster status as operators
 // see it, and suspects returns the peers that are unresponsive or dead.
-func NewWatchman(node string, a *Board, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string, bell *doze.Bell) *Watchman {
-	return &Watchman{node: node, alarms: a, status: status, suspects: suspects, bell: bell}
+func NewClusterMonitor(node string, a *Registry, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string, activity *doze.Signal) *ClusterMonitor {
+	return &ClusterMonitor{node: node, alarms: a, status: status, suspects: suspects, activity: activity}
 }
 
 // MonitorStatus returns what the other nodes' monitors need to know about this node. hook indicates
 // that an alarm hook is configured.
-func Watched(a *Board, hook bool) *admin.Watch {
-	return &admin.Watch{Hook: hook, Told: a.Told()}
+func MonitorStatus(a *Registry, hook bool) *admin.MonitorStatus {
+	return &admin.MonitorStatus{Hook: hook, Reported: a.Reported()}
 }

@@ -14,25 +14,25 @@ import (
 )
 
 // testMonitor drives one node's ClusterMonitor and records what it reports.
-type watch struct {
-	*Watchman
+type testMonitor struct {
+	*ClusterMonitor
 	t       *testing.T
 	journal *events.Log
 }
 
-func newWatch(t *testing.T, name string) *watch {
+func newTestMonitor(t *testing.T, name string) *testMonitor {
 	t.Helper()
 	journal, err := events.Open(events.Options{FS: vfs.NewMem(), Dir: "events", Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := NewWatchman(name, New(journal), nil, nil, nil)
-	w.seen = map[string]time.Time{}
-	return &watch{t: t, journal: journal, Watchman: w}
+	w := NewClusterMonitor(name, New(journal), nil, nil, nil)
+	w.pending = map[string]time.Time{}
+	return &testMonitor{t: t, journal: journal, ClusterMonitor: w}
 }
 
 // reports lists the reported alarms, prefixed with "+" when raised and "-" when cleared.
-func (w *watch) said() (all []string) {
+func (w *testMonitor) reports() (all []string) {
 	lines, _ := w.journal.Since(0, 0)
 	for _, e := range lines {
 		switch e.Kind {
@@ -45,30 +45,30 @@ func (w *watch) said() (all []string) {
 	return all
 }
 
-func (w *watch) sees(at int, told []string, raised ...string) {
+func (w *testMonitor) observe(at int, told []string, raised ...string) {
 	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{
-		{Node: "a", Watch: &admin.Watch{Told: told}}, {Node: "b", Watch: &admin.Watch{Told: w.alarms.Told()}}, {Node: "c", Error: "gone"},
+		{Node: "a", Monitor: &admin.MonitorStatus{Reported: told}}, {Node: "b", Monitor: &admin.MonitorStatus{Reported: w.alarms.Reported()}}, {Node: "c", Error: "gone"},
 	}}
 	if w.node == "a" {
-		st.Nodes[0].Watch.Told = w.alarms.Told()
+		st.Nodes[0].Monitor.Reported = w.alarms.Reported()
 	}
 	for _, name := range raised {
 		st.Raise(name, fmt.Sprintf("%s at %d", name, at))
 	}
-	w.look(st, time.Unix(int64(at), 0))
+	w.check(st, time.Unix(int64(at), 0))
 }
 
 // One node reports a cluster-wide alarm once after it has persisted and once when it is resolved.
 // All nodes count it. If the reporting node fails, another node reports the alarm again, and also
 // its end.
-func TestWatchman(t *testing.T) {
+func TestClusterMonitor(t *testing.T) {
 	t.Parallel()
-	a, b := newWatch(t, "a"), newWatch(t, "b")
+	a, b := newTestMonitor(t, "a"), newTestMonitor(t, "b")
 	step := func(at int, wantA, wantB []string, count int, raised ...string) {
 		t.Helper()
-		a.sees(at, nil, raised...)
-		b.sees(at, a.alarms.Told(), raised...)
-		if gotA, gotB := a.said(), b.said(); !slices.Equal(gotA, wantA) || !slices.Equal(gotB, wantB) {
+		a.observe(at, nil, raised...)
+		b.observe(at, a.alarms.Reported(), raised...)
+		if gotA, gotB := a.reports(), b.reports(); !slices.Equal(gotA, wantA) || !slices.Equal(gotB, wantB) {
 			t.Fatalf("after %d s a told %v and b %v, want %v and %v", at, gotA, gotB, wantA, wantB)
 		}
 		if a.alarms.Count() != count || b.alarms.Count() != count {
@@ -81,20 +81,20 @@ func TestWatchman(t *testing.T) {
 	step(6, []string{"+long"}, nil, 1, "long")
 	step(9, []string{"+long"}, nil, 1, "long")
 	// From b's point of view, a fails and returns before the alarm is resolved.
-	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Error: "gone"}, {Node: "b", Watch: &admin.Watch{}}}}
+	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Error: "gone"}, {Node: "b", Monitor: &admin.MonitorStatus{}}}}
 	st.Raise("long", "still")
-	b.look(st, time.Unix(10, 0))
+	b.check(st, time.Unix(10, 0))
 	step(11, []string{"+long"}, []string{"+long"}, 1, "long")
 	step(12, []string{"+long", "-long"}, []string{"+long", "-long"}, 0)
 }
 
 // A node with an alarm hook is preferred over the active. Versions without a cluster monitor are
 // never chosen.
-func TestTeller(t *testing.T) {
+func TestChooseReporter(t *testing.T) {
 	t.Parallel()
-	st := admin.ClusterStatus{Active: "c", Nodes: []admin.NodeStatus{{Node: "a"}, {Node: "b", Watch: &admin.Watch{}}, {Node: "c", Watch: &admin.Watch{}}, {Node: "w", Watch: &admin.Watch{Hook: true}}}}
+	st := admin.ClusterStatus{Active: "c", Nodes: []admin.NodeStatus{{Node: "a"}, {Node: "b", Monitor: &admin.MonitorStatus{}}, {Node: "c", Monitor: &admin.MonitorStatus{}}, {Node: "w", Monitor: &admin.MonitorStatus{Hook: true}}}}
 	for _, want := range []string{"w", "c", "b", ""} {
-		if got := teller(st); got != want {
+		if got := chooseReporter(st); got != want {
 			t.Fatalf("%q tells, want %q: %+v", got, want, st)
 		}
 		for i := range st.Nodes {

@@ -19,8 +19,8 @@ import (
 // monotonic clock, so if the wall clock's offset is unchanged, so is that of CLOCK_BOOTTIME.
 // Setting the wall clock costs one system call.
 type Boot struct {
-	began    time.Time
-	compared atomic.Pointer[reading]
+	began       time.Time
+	calibration atomic.Pointer[reading]
 }
 
 // reading holds simultaneous values of the three clocks, in nanoseconds.
@@ -35,7 +35,7 @@ const (
 	bootSlack = int64(200 * time.Microsecond)
 	// maxCalibrationTime is how long taking a reading may last for it to be cached. It bounds the
 	// error between two readings.
-	bootExact = int64(20 * time.Microsecond)
+	maxCalibrationTime = int64(20 * time.Microsecond)
 )
 
 func NewBoot() *Boot { return &Boot{began: time.Now()} }
@@ -43,8 +43,8 @@ func NewBoot() *Boot { return &Boot{began: time.Now()} }
 // Now returns the current time.
 func (b *Boot) Now() failover.Mono {
 	wall, mono := b.read()
-	if c := b.compared.Load(); c != nil {
-		if boot, ok := c.later(wall, mono); ok {
+	if c := b.calibration.Load(); c != nil {
+		if boot, ok := c.extrapolate(wall, mono); ok {
 			return boot
 		}
 	}
@@ -53,8 +53,8 @@ func (b *Boot) Now() failover.Mono {
 		panic("node: CLOCK_BOOTTIME: " + err.Error()) // Linux has had it since 2.6.39
 	}
 	boot := failover.Mono(ts.Nano())
-	if _, after := b.read(); after-mono < bootExact {
-		b.compared.Store(&reading{wall: wall, mono: mono, boot: boot})
+	if _, after := b.read(); after-mono < maxCalibrationTime {
+		b.calibration.Store(&reading{wall: wall, mono: mono, boot: boot})
 	}
 	return boot
 }
@@ -66,7 +66,7 @@ func (b *Boot) read() (wall, mono int64) {
 
 // extrapolate computes CLOCK_BOOTTIME from the wall and monotonic clocks. It returns false if
 // CLOCK_BOOTTIME may have advanced without the monotonic clock.
-func (c *reading) later(wall, mono int64) (boot failover.Mono, ok bool) {
+func (c *reading) extrapolate(wall, mono int64) (boot failover.Mono, ok bool) {
 	if moved := (wall - c.wall) - (mono - c.mono); moved < -bootSlack || moved > bootSlack {
 		return 0, false
 	}

@@ -21,12 +21,12 @@ func TestBootClock(t *testing.T) {
 		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &after); err != nil {
 			t.Fatal(err)
 		}
-		slack := failover.Mono(bootExact)
+		slack := failover.Mono(maxCalibrationTime)
 		if got < failover.Mono(before.Nano())-slack || got > failover.Mono(after.Nano())+slack {
 			t.Fatalf("%d is not between %d and %d", got, before.Nano(), after.Nano())
 		}
 	}
-	if b.compared.Load() == nil {
+	if b.calibration.Load() == nil {
 		t.Error("each look costs a system call")
 	}
 }
@@ -46,7 +46,7 @@ func TestBootClockAfterSleep(t *testing.T) {
 		{"asleep for a millisecond", second + 1e6, second, false},
 		{"the wall clock was set back", -3600 * second, second, false},
 	} {
-		boot, ok := c.later(c.wall+x.wall, c.mono+x.mono)
+		boot, ok := c.extrapolate(c.wall+x.wall, c.mono+x.mono)
 		if ok != x.ok || ok && boot != c.boot+failover.Mono(x.mono) {
 			t.Errorf("%s: %d, %t", x.name, boot, ok)
 		}

@@ -19,13 +19,13 @@ import (
 //
 // Each peer's time is stored as an offset from this node's lease clock, which cannot be set, so the
 // local wall clock can be corrected at any time.
-type Nodes struct {
+type SkewMonitor struct {
 	lease func() failover.Mono
 	wall  func() time.Time
 	skew  time.Duration // offset included in wall
 	nodes func() int    // returns the number of nodes, including this one
 
-	correct atomic.Int64 // correction is the offset, in nanoseconds, from this node's clock to the majority's. It is 0 unless a majority disagrees with this node.
+	correction atomic.Int64 // correction is the offset, in nanoseconds, from this node's clock to the majority's. It is 0 unless a majority disagrees with this node.
 
 	mu struct {
 		sync.Mutex
@@ -36,42 +36,42 @@ type Nodes struct {
 
 const (
 	// skewThreshold is the clock skew above which an alarm is raised.
-	clockSlack = time.Second
+	skewThreshold = time.Second
 	// maxSampleError is the largest error that the round-trip time may add to a sample.
-	clockExact = 200 * time.Millisecond
+	maxSampleError = 200 * time.Millisecond
 )
 
 // NewSkewMonitor returns a monitor for a cluster whose size is given by nodes. The local clock is
 // the host's clock plus skew.
-func NewNodes(nodes func() int, lease func() failover.Mono, skew time.Duration) *Nodes {
-	c := &Nodes{lease: lease, wall: func() time.Time { return time.Now().Add(skew) }, skew: skew, nodes: nodes}
+func NewSkewMonitor(nodes func() int, lease func() failover.Mono, skew time.Duration) *SkewMonitor {
+	c := &SkewMonitor{lease: lease, wall: func() time.Time { return time.Now().Add(skew) }, skew: skew, nodes: nodes}
 	c.mu.zero = map[string]int64{}
 	return c
 }
 
 // Observe records the wall time in a peer's response to a request sent at sent. wall is 0 if the
 // peer's version does not report it.
-func (c *Nodes) Heard(peer string, wall int64, sent failover.Mono) {
+func (c *SkewMonitor) Observe(peer string, wall int64, sent failover.Mono) {
 	now := c.lease()
-	if took := time.Duration(now - sent); wall == 0 || took > 2*clockExact {
+	if took := time.Duration(now - sent); wall == 0 || took > 2*maxSampleError {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.zero[peer] = wall - int64(sent+now)/2
-	c.correct.Store(int64(c.outvotedLocked()))
+	c.correction.Store(int64(c.majorityOffsetLocked()))
 }
 
 // Offsets returns how far each peer's clock is ahead of this node's, for the peers that have been
 // sampled.
-func (c *Nodes) Ahead() map[string]time.Duration {
+func (c *SkewMonitor) Offsets() map[string]time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return maps.Collect(c.aheadLocked)
+	return maps.Collect(c.offsetsLocked)
 }
 
 // offsetsLocked yields how far each peer's clock is ahead of this node's.
-func (c *Nodes) aheadLocked(yield func(string, time.Duration) bool) {
+func (c *SkewMonitor) offsetsLocked(yield func(string, time.Duration) bool) {
 	own := c.wall().UnixNano() - int64(c.lease())
 	for peer, zero := range c.mu.zero {
 		if !yield(peer, time.Duration(zero-own)) {
@@ -82,10 +82,10 @@ func (c *Nodes) aheadLocked(yield func(string, time.Duration) bool) {
 
 // majorityOffsetLocked returns how far the clocks of a majority of all nodes are ahead of this
 // node's, if they agree with each other but not with this node. Otherwise it returns 0.
-func (c *Nodes) outvotedLocked() time.Duration {
+func (c *SkewMonitor) majorityOffsetLocked() time.Duration {
 	var all []time.Duration
-	for _, d := range c.aheadLocked {
-		if d.Abs() > clockSlack {
+	for _, d := range c.offsetsLocked {
+		if d.Abs() > skewThreshold {
 			all = append(all, d)
 		}
 	}
@@ -94,7 +94,7 @@ func (c *Nodes) outvotedLocked() time.Duration {
 	}
 	slices.Sort(all)
 	for i, need := 0, c.nodes()/2+1; i+need <= len(all); i++ {
-		if some := all[i : i+need]; some[need-1]-some[0] <= clockSlack {
+		if some := all[i : i+need]; some[need-1]-some[0] <= skewThreshold {
 			return some[need/2]
 		}
 	}
@@ -103,31 +103,33 @@ func (c *Nodes) outvotedLocked() time.Duration {
 
 // Correction returns the offset that aligns the host's wall clock with a majority that disagrees
 // with it. Without such a majority it is 0.
-func (c *Nodes) Correction() time.Duration { return c.skew + time.Duration(c.correct.Load()) }
+func (c *SkewMonitor) Correction() time.Duration { return c.skew + time.Duration(c.correction.Load()) }
 
 // Now returns the corrected wall time.
-func (c *Nodes) Now() time.Time { return c.wall().Add(time.Duration(c.correct.Load())) }
+func (c *SkewMonitor) Now() time.Time { return c.wall().Add(time.Duration(c.correction.Load())) }
 
 // Uncorrected returns the local wall time, which peers compare with their own.
-func (c *Nodes) Own() time.Time { return c.wall() }
+func (c *SkewMonitor) Uncorrected() time.Time { return c.wall() }
 
 // Earliest returns the earlier of the corrected and uncorrected wall time. It is used for delays,
 // which neither a wrong clock nor its correction may shorten.
-func (c *Nodes) Early() time.Time { return c.wall().Add(min(time.Duration(c.correct.Load()), 0)) }
+func (c *SkewMonitor) Earliest() time.Time {
+	return c.wall().Add(min(time.Duration(c.correction.Load()), 0))
+}
 
 // MaxSkew returns the largest offset of a peer's clock and a message that names the clocks that
 // differ. The message is empty if all agree.
-func (c *Nodes) Apart(self string) (most time.Duration, text string) {
+func (c *SkewMonitor) MaxSkew(self string) (largest time.Duration, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	limit := clockSlack
+	limit := skewThreshold
 	if c.mu.differ {
 		limit /= 2 // hysteresis, so that a skew near the threshold does not flap
 	}
 	var off []string
-	for peer, d := range c.aheadLocked {
-		if d.Abs() > most.Abs() {
-			most = d
+	for peer, d := range c.offsetsLocked {
+		if d.Abs() > largest.Abs() {
+			largest = d
 		}
 		if d.Abs() > limit {
 			off = append(off, peer)
@@ -135,33 +137,33 @@ func (c *Nodes) Apart(self string) (most time.Duration, text string) {
 	}
 	c.mu.differ = len(off) > 0
 	if len(off) == 0 {
-		return most, ""
+		return largest, ""
 	}
 	slices.Sort(off)
-	way := func(d time.Duration) string {
+	describe := func(d time.Duration) string {
 		if d > 0 {
 			return fmt.Sprintf("%s ahead of", d.Round(time.Second))
 		}
 		return fmt.Sprintf("%s behind", -d.Round(time.Second))
 	}
 	which := ""
-	if c.correct.Load() != 0 {
-		which = fmt.Sprintf("the clock of %s is %s those of the other nodes", self, way(-time.Duration(c.correct.Load())))
+	if c.correction.Load() != 0 {
+		which = fmt.Sprintf("the clock of %s is %s those of the other nodes", self, describe(-time.Duration(c.correction.Load())))
 	} else {
-		ahead := maps.Collect(c.aheadLocked)
+		ahead := maps.Collect(c.offsetsLocked)
 		for i, peer := range off {
-			off[i] = fmt.Sprintf("the clock of %s is %s that of %s", peer, way(ahead[peer]), self)
+			off[i] = fmt.Sprintf("the clock of %s is %s that of %s", peer, describe(ahead[peer]), self)
 		}
 		which = strings.Join(off, ", ")
 	}
-	return most, which + ": synchronize the clocks, because key expiry and the delay of lagged standbys depend on them"
+	return largest, which + ": synchronize the clocks, because key expiry and the delay of lagged standbys depend on them"
 }
 
 const alarmClocks = "clocks-differ"
 
 // UpdateAlarm raises or clears the clock skew alarm.
-func (c *Nodes) Tell(to *alarms.Board, self string) {
-	if _, text := c.Apart(self); text != "" {
+func (c *SkewMonitor) UpdateAlarm(to *alarms.Registry, self string) {
+	if _, text := c.MaxSkew(self); text != "" {
 		to.Raise(alarmClocks, text)
 	} else {
 		to.Clear(alarmClocks)
@@ -172,20 +174,20 @@ func (c *Nodes) Tell(to *alarms.Board, self string) {
 // in the log. If the last frames are in the future because an earlier active's clock was ahead, the
 // timestamps advance at half speed until the wall clock catches up. It is not safe for concurrent
 // use.
-type frameTime struct {
-	clock func() time.Time
-	last  time.Time // last timestamp returned
-	asked time.Time // when it was returned
+type frameClock struct {
+	clock    func() time.Time
+	last     time.Time // last timestamp returned
+	lastCall time.Time // when it was returned
 }
 
-func NewFrameTime(last time.Time, clock func() time.Time) *frameTime {
-	return &frameTime{clock: clock, last: last, asked: time.Now()}
+func NewFrameClock(last time.Time, clock func() time.Time) *frameClock {
+	return &frameClock{clock: clock, last: last, lastCall: time.Now()}
 }
 
-func (f *frameTime) Now() time.Time {
+func (f *frameClock) Now() time.Time {
 	asked := time.Now()
-	least := f.last.Add(asked.Sub(f.asked) / 2)
-	if f.last, f.asked = f.clock(), asked; f.last.Before(least) {
+	least := f.last.Add(asked.Sub(f.lastCall) / 2)
+	if f.last, f.lastCall = f.clock(), asked; f.last.Before(least) {
 		f.last = least
 	}
 	return f.last
@@ -196,13 +198,13 @@ func (f *frameTime) Now() time.Time {
 // retries soon after a failover therefore finds its result, however far this node's clock is ahead
 // of the previous active's (R13, R19). After a period without writes, results are kept that much
 // longer.
-type ResultTime struct {
+type ResultExpiryClock struct {
 	From  time.Time // time of that frame; zero if unknown
 	Began time.Time // start of the epoch, with a monotonic reading
 }
 
 // At returns the clock's time when the wall time is now.
-func (r *ResultTime) At(now time.Time) time.Time {
+func (r *ResultExpiryClock) At(now time.Time) time.Time {
 	if r == nil || r.From.IsZero() {
 		return now
 	}

@@ -39,27 +39,27 @@ func TestClocksDiffer(t *testing.T) {
 			t.Fatal(err)
 		}
 		alarms, now, lease := alarms.New(journal), time.Now(), failover.Mono(time.Hour)
-		clocks := NewNodes(func() int { return c.nodes }, func() failover.Mono { return lease }, 0)
+		clocks := NewSkewMonitor(func() int { return c.nodes }, func() failover.Mono { return lease }, 0)
 		clocks.wall = func() time.Time { return now }
 		for peer, d := range c.ahead {
-			clocks.Heard(peer, now.Add(d).UnixNano(), lease)
-			clocks.Heard(peer, 0, lease)                                                        // an older version
-			clocks.Heard(peer, now.Add(time.Hour).UnixNano(), lease-failover.Mono(time.Second)) // a slow response is ignored
+			clocks.Observe(peer, now.Add(d).UnixNano(), lease)
+			clocks.Observe(peer, 0, lease)                                                        // an older version
+			clocks.Observe(peer, now.Add(time.Hour).UnixNano(), lease-failover.Mono(time.Second)) // a slow response is ignored
 		}
-		clocks.Tell(alarms, "a")
+		clocks.UpdateAlarm(alarms, "a")
 		if text := alarms.Get(alarmClocks); !strings.HasPrefix(text, c.want) || (text == "") != (c.want == "") {
 			t.Errorf("%s: alarm %q, want %q", c.name, text, c.want)
 		}
 		if d := clocks.Now().Sub(now) - c.correct; d.Abs() > time.Second {
 			t.Errorf("%s: corrected by %s, want %s", c.name, clocks.Now().Sub(now), c.correct)
 		}
-		if d := clocks.Early().Sub(now) - min(c.correct, 0); d.Abs() > time.Second {
+		if d := clocks.Earliest().Sub(now) - min(c.correct, 0); d.Abs() > time.Second {
 			t.Errorf("%s: delays are measured %s off", c.name, d)
 		}
 		for peer := range c.ahead {
-			clocks.Heard(peer, now.UnixNano(), lease)
+			clocks.Observe(peer, now.UnixNano(), lease)
 		}
-		if clocks.Tell(alarms, "a"); alarms.Get(alarmClocks) != "" || !clocks.Now().Equal(now) {
+		if clocks.UpdateAlarm(alarms, "a"); alarms.Get(alarmClocks) != "" || !clocks.Now().Equal(now) {
 			t.Errorf("%s: after all were set right: %q", c.name, alarms.Get(alarmClocks))
 		}
 	}
@@ -67,10 +67,10 @@ func TestClocksDiffer(t *testing.T) {
 
 // R19: frame timestamps never decrease, and return to real time if an earlier active's clock was
 // ahead.
-func TestFrameTime(t *testing.T) {
+func TestFrameClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		f := NewFrameTime(began.Add(time.Hour), time.Now) // the last frame is an hour ahead
+		f := NewFrameClock(began.Add(time.Hour), time.Now) // the last frame is an hour ahead
 		last := f.last
 		for range 150 {
 			time.Sleep(time.Minute)
@@ -83,7 +83,7 @@ func TestFrameTime(t *testing.T) {
 		if ahead := time.Until(last); ahead != 0 {
 			t.Errorf("still %s ahead after %s", ahead, time.Since(began))
 		}
-		if now := NewFrameTime(time.Time{}, time.Now).Now(); !now.Equal(time.Now()) {
+		if now := NewFrameClock(time.Time{}, time.Now).Now(); !now.Equal(time.Now()) {
 			t.Errorf("the first frame of a log is of %s, at %s", now, time.Now())
 		}
 	})
@@ -91,15 +91,15 @@ func TestFrameTime(t *testing.T) {
 
 // R13, R19: results of idempotent writes are kept for their full lifetime, even if the new active's
 // clock is ahead of the clock that set their expiry.
-func TestResultTime(t *testing.T) {
+func TestResultExpiryClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		frame := time.Now().Add(-24 * time.Hour) // this node's clock is a day ahead of the previous active's
-		r := &ResultTime{From: frame, Began: time.Now()}
+		r := &ResultExpiryClock{From: frame, Began: time.Now()}
 		time.Sleep(time.Minute)
 		if got := r.At(time.Now()); !got.Equal(frame.Add(time.Minute)) {
 			t.Errorf("a minute later results are dropped as of %s, not %s", got, frame.Add(time.Minute))
 		}
-		for _, r := range []*ResultTime{nil, {Began: time.Now()}, {From: time.Now().Add(time.Hour), Began: time.Now()}} {
+		for _, r := range []*ResultExpiryClock{nil, {Began: time.Now()}, {From: time.Now().Add(time.Hour), Began: time.Now()}} {
 			if got := r.At(time.Now()); !got.Equal(time.Now()) {
 				t.Errorf("%+v: %s", r, got)
 			}

@@ -14,10 +14,10 @@ import (
 // rule alone ensures R1; the guard also keeps a stale active from acknowledging a write of a past
 // epoch.
 type PauseGuard struct {
-	limit time.Duration
-	start time.Time
-	tick  atomic.Int64 // nanoseconds since start
-	stood atomic.Bool  // a pause was detected and has not been cleared
+	limit     time.Duration
+	start     time.Time
+	tick      atomic.Int64 // nanoseconds since start
+	pauseSeen atomic.Bool  // a pause was detected and has not been cleared
 }
 
 func NewPauseGuard(limit time.Duration) *PauseGuard {
@@ -25,8 +25,8 @@ func NewPauseGuard(limit time.Duration) *PauseGuard {
 }
 
 // Run ticks until ctx ends.
-func (g *PauseGuard) Run(ctx context.Context, bell *doze.Bell) error {
-	t := bell.Ticker(g.limit/8, g.limit*3/4)
+func (g *PauseGuard) Run(ctx context.Context, activity *doze.Signal) error {
+	t := activity.Ticker(g.limit/8, g.limit*3/4)
 	defer t.Stop()
 	g.tick.Store(int64(time.Since(g.start)))
 	for {
@@ -44,17 +44,17 @@ func (g *PauseGuard) Run(ctx context.Context, bell *doze.Bell) error {
 }
 
 // Suspect records a pause, so that the peers are checked before the next reply.
-func (g *PauseGuard) Suspect() { g.stood.Store(true) }
+func (g *PauseGuard) Suspect() { g.pauseSeen.Store(true) }
 
 func (g *PauseGuard) late() bool {
 	return time.Since(g.start)-time.Duration(g.tick.Load()) > g.limit
 }
 
 // Paused reports whether the process may have been paused since the last call to Clear.
-func (g *PauseGuard) Paused() bool { return g.stood.Load() || g.late() }
+func (g *PauseGuard) Paused() bool { return g.pauseSeen.Load() || g.late() }
 
 // Clear records that the peers have been checked after the pause.
-func (g *PauseGuard) Cleared() {
+func (g *PauseGuard) Clear() {
 	g.tick.Store(int64(time.Since(g.start)))
-	g.stood.Store(false)
+	g.pauseSeen.Store(false)
 }

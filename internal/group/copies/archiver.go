@@ -32,7 +32,7 @@ type ArchiveOptions struct {
 }
 
 // Enabled reports whether an archive is configured.
-func (o ArchiveOptions) On() bool { return o.URL != "" || o.Store != nil }
+func (o ArchiveOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
 
 // EnsureDefaults fills in the fields that are zero.
 func (o *ArchiveOptions) EnsureDefaults() {
@@ -70,7 +70,7 @@ type Archiver struct {
 }
 
 // ensureOpen returns the archive, opening it if necessary.
-func (a *Archiver) opened(ctx context.Context) (*archive.Archive, error) {
+func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	a.mu.Lock()
 	have := a.mu.open
 	a.mu.Unlock()
@@ -88,7 +88,7 @@ func (a *Archiver) opened(ctx context.Context) (*archive.Archive, error) {
 }
 
 // responsible reports whether this node should archive the log now.
-func (a *Archiver) mine() bool {
+func (a *Archiver) responsible() bool {
 	switch a.o.Archive.Role {
 	case "active":
 		return a.o.Host.Active()
@@ -100,27 +100,27 @@ func (a *Archiver) mine() bool {
 
 // Timeout of one attempt, and backoff between attempts.
 const (
-	archiveTry   = 2 * time.Minute
-	archiveAgain = time.Second
-	archiveSlow  = 30 * time.Second
+	archiveTimeout    = 2 * time.Minute
+	minArchiveBackoff = time.Second
+	maxArchiveBackoff = 30 * time.Second
 )
 
 // Run archives the log until ctx is done. It reports errors in the status and retries.
 func (a *Archiver) Run(ctx context.Context) error {
-	if !a.o.Archive.On() {
+	if !a.o.Archive.Enabled() {
 		<-ctx.Done()
 		return nil
 	}
-	wait := archiveAgain
+	wait := minArchiveBackoff
 	for ctx.Err() == nil {
 		err := a.follow(ctx)
 		if ctx.Err() != nil {
 			break
 		}
 		if err == nil {
-			wait = archiveAgain
+			wait = minArchiveBackoff
 		}
-		a.note(err)
+		a.recordResult(err)
 		t := time.NewTimer(min(wait, a.o.Archive.Interval))
 		select {
 		case <-t.C:
@@ -128,14 +128,14 @@ func (a *Archiver) Run(ctx context.Context) error {
 			t.Stop()
 		}
 		if err != nil {
-			wait = min(2*wait, archiveSlow)
+			wait = min(2*wait, maxArchiveBackoff)
 		}
 	}
 	return nil
 }
 
 // recordResult updates the status and the alarm with the result of an attempt.
-func (a *Archiver) note(err error) {
+func (a *Archiver) recordResult(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -159,17 +159,17 @@ func (a *Archiver) note(err error) {
 // follow uploads the log from the end of the archive until this node has nothing more to do or an
 // error occurs.
 func (a *Archiver) follow(ctx context.Context) error {
-	if !a.mine() || a.o.Store.Blank() {
+	if !a.responsible() || a.o.Store.Blank() {
 		a.mu.Lock()
 		a.mu.gap = 0 // the node that archives now detects the gap itself
 		a.mu.Unlock()
 		return nil
 	}
-	ar, err := a.opened(ctx)
+	ar, err := a.ensureOpen(ctx)
 	if err != nil {
 		return err
 	}
-	at, err := a.locate(ctx, ar)
+	at, err := a.findResumePosition(ctx, ar)
 	if err != nil {
 		return err
 	}
@@ -179,8 +179,8 @@ func (a *Archiver) follow(ctx context.Context) error {
 	}
 	defer r.Close()
 	var next *wal.Frame // read, and not committed yet
-	for ctx.Err() == nil && a.mine() {
-		frames, err := a.gather(ctx, r, &next)
+	for ctx.Err() == nil && a.responsible() {
+		frames, err := a.collectFrames(ctx, r, &next)
 		if errors.Is(err, wal.ErrDiverged) || errors.Is(err, wal.ErrTrimmed) {
 			return nil // the next attempt finds the position again
 		}
@@ -190,13 +190,13 @@ func (a *Archiver) follow(ctx context.Context) error {
 		if err := a.send(ctx, ar, frames); err != nil {
 			return err
 		}
-		a.note(nil)
+		a.recordResult(nil)
 	}
 	return nil
 }
 
 func (a *Archiver) send(ctx context.Context, ar *archive.Archive, frames []*wal.Frame) error {
-	ctx, cancel := context.WithTimeout(ctx, archiveTry)
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	if err := a.claim(ctx, ar); err != nil {
 		return err
@@ -205,11 +205,11 @@ func (a *Archiver) send(ctx context.Context, ar *archive.Archive, frames []*wal.
 	if err != nil {
 		return err
 	}
-	a.moved(c.End)
+	a.setPosition(c.End)
 	return nil
 }
 
-func (a *Archiver) moved(to wal.Position) {
+func (a *Archiver) setPosition(to wal.Position) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.at, a.mu.known = to, true
@@ -217,7 +217,7 @@ func (a *Archiver) moved(to wal.Position) {
 
 // collectFrames collects committed frames until they fill a chunk or the oldest is Interval old. It
 // returns none if this node is no longer responsible for archiving.
-func (a *Archiver) gather(ctx context.Context, r *wal.Reader, next **wal.Frame) ([]*wal.Frame, error) {
+func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.Frame) ([]*wal.Frame, error) {
 	var frames []*wal.Frame
 	size := int64(0)
 	var began time.Time // The start of collecting is tracked too, because the clock may have been set back since the frames were stamped.
@@ -246,10 +246,10 @@ func (a *Archiver) gather(ctx context.Context, r *wal.Reader, next **wal.Frame) 
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		if !a.mine() {
+		if !a.responsible() {
 			return nil, nil
 		}
-		a.lookForBackup(ctx)
+		a.pollBackups(ctx)
 	}
 	if err := r.Err(); err != nil { // the collected frames may have been truncated since
 		return nil, err
@@ -260,22 +260,22 @@ func (a *Archiver) gather(ctx context.Context, r *wal.Reader, next **wal.Frame) 
 // findResumePosition returns the newest archived position that is in this node's log and from which
 // the archive reaches back to a backup or to the first record. Missing ranges are thus archived
 // again if the log still has them. Otherwise they are reported as a gap.
-func (a *Archiver) locate(ctx context.Context, ar *archive.Archive) (wal.Position, error) {
-	ctx, cancel := context.WithTimeout(ctx, archiveTry)
+func (a *Archiver) findResumePosition(ctx context.Context, ar *archive.Archive) (wal.Position, error) {
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	chunks, all, err := a.inspect(ctx, ar)
 	if err != nil {
 		return wal.Position{}, err
 	}
-	a.saw(all...)
+	a.recordBackups(all...)
 	start, backup := a.o.Store.Log.Start(), a.newestBackup(all).LSN
 	at, gap := start, start.LSN // used if no archived position is in this log
 	for limit := a.o.Store.Log.End().LSN; ; {
-		archived := a.archived(chunks, limit)
+		archived := a.lastArchived(chunks, limit)
 		if archived == (wal.Position{}) {
 			break
 		}
-		behind := archive.Behind(chunks, archived)
+		behind := archive.ContiguousAfter(chunks, archived)
 		if behind <= backup {
 			at, gap = archived, 0
 			break
@@ -291,14 +291,14 @@ func (a *Archiver) locate(ctx context.Context, ar *archive.Archive) (wal.Positio
 	if gap <= backup {
 		gap = 0
 	}
-	a.Missed(gap)
-	a.moved(at)
+	a.SetGap(gap)
+	a.setPosition(at)
 	return at, nil
 }
 
 // SetGap records that the archive lacks the records up to lsn, until a backup closes the gap. Zero
 // means no gap.
-func (a *Archiver) Missed(lsn wal.LSN) {
+func (a *Archiver) SetGap(lsn wal.LSN) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.gap = lsn
@@ -307,7 +307,7 @@ func (a *Archiver) Missed(lsn wal.LSN) {
 // newestBackup returns the position of the newest backup that may belong to this log's history.
 func (a *Archiver) newestBackup(all []archive.Backup) (at wal.Position) {
 	for _, b := range all {
-		if p := b.Position; p.LSN > at.LSN && (p.LSN < a.o.Store.Log.Start().LSN || a.o.Store.Ours(p)) {
+		if p := b.Position; p.LSN > at.LSN && (p.LSN < a.o.Store.Log.Start().LSN || a.o.Store.OnLocalLog(p)) {
 			at = p
 		}
 	}
@@ -316,10 +316,10 @@ func (a *Archiver) newestBackup(all []archive.Backup) (at wal.Position) {
 
 // lastArchived returns the newest archived position up to limit that is in this log, or zero if
 // there is none.
-func (a *Archiver) archived(chunks []archive.Chunk, limit wal.LSN) (at wal.Position) {
+func (a *Archiver) lastArchived(chunks []archive.Chunk, limit wal.LSN) (at wal.Position) {
 	start := a.o.Store.Log.Start().LSN
 	for _, c := range slices.Backward(chunks) {
-		if c.End.LSN > at.LSN && c.End.LSN >= start && c.End.LSN <= limit && a.o.Store.Ours(c.End) {
+		if c.End.LSN > at.LSN && c.End.LSN >= start && c.End.LSN <= limit && a.o.Store.OnLocalLog(c.End) {
 			at = c.End
 		}
 	}
@@ -339,7 +339,7 @@ func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []ar
 	first, _ := a.o.Store.Log.FrameAt(1) // nil when it was trimmed, or is not written yet
 	foreign := false
 	for _, c := range all {
-		if c.First == 1 && first != nil && !a.o.Store.Ours(c.End) && !foreign {
+		if c.First == 1 && first != nil && !a.o.Store.OnLocalLog(c.End) && !foreign {
 			err := ar.ReadChunk(ctx, c, func(f *wal.Frame) error {
 				foreign = f.Epoch == first.Epoch && f.Hash != first.Hash
 				return archive.ErrStop
@@ -350,7 +350,7 @@ func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []ar
 		}
 	}
 	epoch := a.o.Fence.Epoch()
-	if foreign || a.o.Host.Active() && (newest.Epoch > epoch || newest.Epoch == epoch && newest.LSN >= a.o.Store.Log.Start().LSN && !a.o.Store.Ours(newest)) {
+	if foreign || a.o.Host.Active() && (newest.Epoch > epoch || newest.Epoch == epoch && newest.LSN >= a.o.Store.Log.Start().LSN && !a.o.Store.OnLocalLog(newest)) {
 		return nil, fmt.Errorf("the archive holds another history of a cluster named %s, up to %s, while this cluster is in epoch %d; set a different archive.url, or move the old archive away", a.o.Cluster, newest, epoch)
 	}
 	return all, nil
@@ -359,7 +359,7 @@ func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []ar
 // Needs returns the first LSN that the log must retain for archiving. Until the archive's position
 // is known, that is the whole log.
 func (a *Archiver) Needs() (wal.LSN, bool) {
-	if !a.o.Archive.On() || !a.mine() {
+	if !a.o.Archive.Enabled() || !a.responsible() {
 		return 0, false
 	}
 	a.mu.Lock()
@@ -372,11 +372,11 @@ func (a *Archiver) Needs() (wal.LSN, bool) {
 
 // Status returns the archive status, or nil if no archive is configured.
 func (a *Archiver) Status() *admin.ArchiveStatus {
-	if !a.o.Archive.On() {
+	if !a.o.Archive.Enabled() {
 		return nil
 	}
 	a.mu.Lock()
-	s := &admin.ArchiveStatus{URL: secret.URL(a.o.Archive.URL), Archived: a.mu.at, Archives: a.mine(), Gap: a.mu.gap, Backup: a.mu.last}
+	s := &admin.ArchiveStatus{URL: secret.RedactURL(a.o.Archive.URL), Archived: a.mu.at, Archives: a.responsible(), Gap: a.mu.gap, Backup: a.mu.last}
 	if a.mu.failed != nil {
 		s.Error, s.Since = a.mu.failed.Error(), a.mu.since
 	}
@@ -392,32 +392,32 @@ func (a *Archiver) Status() *admin.ArchiveStatus {
 // Intervals at which the archiving node polls for backups taken by other nodes, with and without a
 // known gap.
 const (
-	gapLook    = 5 * time.Second
-	backupLook = time.Hour
+	gapPollInterval    = 5 * time.Second
+	backupPollInterval = time.Hour
 )
 
 // pollBackups lists the backups of all nodes and clears a gap that one of them has closed. Polling
 // is needed because backups are best taken on standbys.
-func (a *Archiver) lookForBackup(ctx context.Context) {
+func (a *Archiver) pollBackups(ctx context.Context) {
 	a.mu.Lock()
 	ar, ago := a.mu.open, time.Since(a.mu.looked)
-	due := ago >= backupLook || a.mu.gap != 0 && ago >= min(gapLook, a.o.Archive.Interval)
+	due := ago >= backupPollInterval || a.mu.gap != 0 && ago >= min(gapPollInterval, a.o.Archive.Interval)
 	a.mu.Unlock()
 	if ar == nil || !due {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, archiveTry)
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	all, err := ar.Backups(ctx)
 	if err != nil {
 		a.o.Logger.Info("failed to list backups", "error", err)
 	}
-	a.saw(all...)
-	a.backedUp(a.newestBackup(all))
+	a.recordBackups(all...)
+	a.closeGap(a.newestBackup(all))
 }
 
 // recordBackups records the time of a poll and the newest backup, for the status.
-func (a *Archiver) saw(all ...archive.Backup) {
+func (a *Archiver) recordBackups(all ...archive.Backup) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.looked = time.Now()
@@ -429,7 +429,7 @@ func (a *Archiver) saw(all ...archive.Backup) {
 }
 
 // closeGap clears the gap if a backup at the given position covers it.
-func (a *Archiver) backedUp(at wal.Position) {
+func (a *Archiver) closeGap(at wal.Position) {
 	a.mu.Lock()
 	closed := a.mu.gap != 0 && at.LSN >= a.mu.gap
 	if closed {
@@ -438,6 +438,6 @@ func (a *Archiver) backedUp(at wal.Position) {
 	failed := a.mu.failed
 	a.mu.Unlock()
 	if closed {
-		a.note(failed)
+		a.recordResult(failed)
 	}
 }

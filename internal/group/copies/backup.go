@@ -15,7 +15,7 @@ import (
 // Backup uploads a checkpoint of this node's state to the archive without blocking writes.
 func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
 	began := time.Now()
-	ar, err := a.opened(ctx)
+	ar, err := a.ensureOpen(ctx)
 	if err != nil {
 		return admin.BackupResult{}, err
 	}
@@ -42,7 +42,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	for _, f := range m.Files {
 		files[f.Name] = archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash}
 	}
-	rep, err := kv.VerifyNew(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
+	rep, err := kv.VerifyIncremental(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
 	if errors.Is(err, kv.ErrInconsistent) { // one inconsistent key must not prevent a backup of the others
 		emit(admin.Event{Message: "warning: the backup contains inconsistent keys; run replctl verify: " + rep.Problems[0]})
 	} else if err != nil {
@@ -66,9 +66,9 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	if err != nil {
 		return admin.BackupResult{}, err
 	}
-	a.saw(b)
-	a.backedUp(b.Position)
+	a.recordBackups(b)
+	a.closeGap(b.Position)
 	a.o.Logger.Info("backup made", "id", b.ID, "position", b.Position, "files", len(b.Files), "bytes", b.Bytes(), "sent", b.Sent, "duration", time.Since(began))
-	return admin.BackupResult{ID: b.ID, Node: a.o.Node, URL: secret.URL(a.o.Archive.URL), Position: b.Position, Digest: b.Digest, Keys: b.Keys, Files: len(b.Files), Bytes: b.Bytes(), Sent: b.Sent,
+	return admin.BackupResult{ID: b.ID, Node: a.o.Node, URL: secret.RedactURL(a.o.Archive.URL), Position: b.Position, Digest: b.Digest, Keys: b.Keys, Files: len(b.Files), Bytes: b.Bytes(), Sent: b.Sent,
 		Seconds: time.Since(began).Seconds()}, nil
 }

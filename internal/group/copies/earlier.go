@@ -10,7 +10,7 @@ import (
 // HasHistory reports whether the archive holds backups or log of this group. A group whose nodes
 // are all blank is then not new: its volumes are missing (R11).
 func (a *Archiver) HasHistory(ctx context.Context) (bool, error) {
-	if !a.o.Archive.On() {
+	if !a.o.Archive.Enabled() {
 		return false, nil
 	}
 	ar, err := a.o.openArchive(ctx)

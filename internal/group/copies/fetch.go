@@ -12,7 +12,7 @@ import (
 // fetchBackup downloads the files of a backup into a directory of the group and verifies their
 // hashes. It skips files that are already complete. If progress is not nil, it is called with each
 // number of bytes received.
-func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, dir string, got func(int64)) (*snapshot.Receiver, snapshot.Manifest, error) {
+func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, dir string, progress func(int64)) (*snapshot.Receiver, snapshot.Manifest, error) {
 	m := snapshot.Manifest{Format: snapshot.Format, Cluster: o.Cluster, Group: o.Group, ID: b.ID, Position: b.Position, Created: b.Created}
 	objects := map[string]archive.File{}
 	for _, f := range b.Files {
@@ -27,8 +27,8 @@ func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archiv
 	}
 	for i, f := range m.Files {
 		if n, ok := have[f.Name]; ok {
-			if got != nil {
-				got(n)
+			if progress != nil {
+				progress(n)
 			}
 			continue
 		}
@@ -36,7 +36,7 @@ func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archiv
 		if err != nil {
 			return nil, m, err
 		}
-		err = ar.Read(ctx, objects[f.Name], counted{w, got})
+		err = ar.Read(ctx, objects[f.Name], countingWriter{w, progress})
 		if err = errors.Join(err, w.Close()); errors.Is(err, snapshot.ErrCorrupt) {
 			err = errors.Join(archive.ErrDamaged, err)
 		}
@@ -49,16 +49,16 @@ func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archiv
 }
 
 // countingWriter reports the number of bytes written to it.
-type counted struct {
+type countingWriter struct {
 	io.Writer
-	got func(int64)
+	progress func(int64)
 }
 
 // Write implements io.Writer.
-func (c counted) Write(b []byte) (int, error) {
+func (c countingWriter) Write(b []byte) (int, error) {
 	n, err := c.Writer.Write(b)
-	if c.got != nil {
-		c.got(int64(n))
+	if c.progress != nil {
+		c.progress(int64(n))
 	}
 	return n, err
 }

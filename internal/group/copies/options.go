@@ -30,17 +30,17 @@ type Options struct {
 
 	ApplyDelay time.Duration // of this node
 	Store      *store.Store
-	Committed  Committed
+	Committed  CommitTracker
 	Fence      *failover.Fence
 	Host       Group
-	Peers      *peers.Others
-	Alarms     *alarms.Board
+	Peers      *peers.Client
+	Alarms     *alarms.Registry
 	Events     *events.Log
 	Logger     *slog.Logger
 }
 
 // CommitTracker tracks the committed LSN.
-type Committed interface {
+type CommitTracker interface {
 	LSN() wal.LSN
 	// Learned advances the committed LSN to a value learned from another source.
 	Learned(wal.LSN)

@@ -26,7 +26,7 @@ func (a *Archiver) inspect(ctx context.Context, ar *archive.Archive) ([]archive.
 		return nil, nil, err
 	}
 	all := positions(chunks, backups)
-	owned := label != "" && label == id || label == "" && len(all) == 0 || slices.ContainsFunc(all, a.o.Store.Ours)
+	owned := label != "" && label == id || label == "" && len(all) == 0 || slices.ContainsFunc(all, a.o.Store.OnLocalLog)
 	if !owned && (label != "" || !a.mayPrecedeLog(all)) {
 		return nil, nil, adviseWriter(fmt.Errorf("%w, unless this node is still catching up: no archived position is in its log", archive.ErrForeign))
 	}

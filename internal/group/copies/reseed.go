@@ -37,10 +37,10 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 	if req.Reason == "" {
 		req.Reason = "by hand"
 	}
-	if !s.one.TryLock() {
+	if !s.reseedMu.TryLock() {
 		return refused("node %s is being reseeded already", s.o.Node)
 	}
-	defer s.one.Unlock()
+	defer s.reseedMu.Unlock()
 	active := s.o.Host.OtherHolder()
 	switch {
 	case s.o.Host.Active() || s.o.Host.Role() != failover.RoleStandby:
@@ -49,7 +49,7 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 		return refused("node %s is held, and reseeding would discard the held state; run replctl release first", s.o.Node)
 	case s.o.Store.Blank():
 		return refused("node %s has no data and will be seeded automatically", s.o.Node)
-	case req.Archive && !s.o.Archive.On():
+	case req.Archive && !s.o.Archive.Enabled():
 		return admin.ReseedResult{Node: s.o.Node}, admin.Usage("node %s has no archive: set archive.url in its configuration", s.o.Node)
 	case active == "":
 		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeNoActive, Message: "nothing was changed: there is no active to follow"}
@@ -74,7 +74,7 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 		if err := s.stateFromActive(ctx, active, req.Reason, emit); err != nil {
 			return out, err
 		}
-		s.note(func(x *admin.SeedStatus) { out.Position, x.Note, x.Running = x.Position, out.Note, false })
+		s.updateStatus(func(x *admin.SeedStatus) { out.Position, x.Note, x.Running = x.Position, out.Note, false })
 	}
 	err := s.awaitApplied(ctx, emit)
 	out.Applied, out.Seconds = s.o.Store.State.Applied(), time.Since(began).Seconds()
@@ -84,16 +84,16 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 // awaitApplied waits until the new state reaches the LSN that was committed when it was installed.
 // It does not wait on a lagged standby.
 func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceLimit, fmt.Errorf("log replay did not finish within %s", store.ReplaceLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceTimeout, fmt.Errorf("log replay did not finish within %s", store.ReplaceTimeout))
 	defer cancel()
 	end := s.o.Committed.LSN()
 	if s.o.ApplyDelay > 0 {
 		return nil // records older than the delay are applied at once; do not wait for the rest
 	}
-	said := time.Now()
+	lastReport := time.Now()
 	for s.o.Store.State.Applied().LSN < end {
-		if time.Since(said) > 500*time.Millisecond {
-			said = time.Now()
+		if time.Since(lastReport) > 500*time.Millisecond {
+			lastReport = time.Now()
 			emit(admin.Event{Message: fmt.Sprintf("replay: lsn %d of %d", s.o.Store.State.Applied().LSN, end)})
 		}
 		select {
@@ -108,31 +108,31 @@ func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error
 // stateFromArchive replaces the state with one built from the newest backup that matches this
 // node's log. After any error other than store.ErrRewind, nothing has changed.
 func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (archive.Backup, wal.Position, error) {
-	ctx, alive, stop := stalls(ctx)
+	ctx, alive, stop := withStallTimeout(ctx)
 	defer stop()
 	limit, err := s.reseedLimit()
 	if err != nil {
 		return archive.Backup{}, wal.Position{}, err
 	}
-	s.hold(max(s.o.Store.Log.Start().LSN, 1)) // the new state continues from the start of the log
-	defer s.hold(0)
+	s.retainLog(max(s.o.Store.Log.Start().LSN, 1)) // the new state continues from the start of the log
+	defer s.retainLog(0)
 	ar, err := s.o.openArchive(ctx)
 	if err != nil {
-		return archive.Backup{}, wal.Position{}, cause(ctx, err)
+		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
 	}
 	all, bad := ar.Backups(ctx)
 	if _, err := ar.MatchHistory(ctx, s.o.HistoryID(), all...); err != nil {
-		return archive.Backup{}, wal.Position{}, cause(ctx, err)
+		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
 	}
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
-		return archive.Backup{}, wal.Position{}, cause(ctx, err)
+		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
 	}
 	why := []error{bad}
 	for _, b := range s.newestFirst(all) {
-		at, err := s.stateFrom(ctx, ar, b, chunks, limit, alive, emit)
+		at, err := s.stateFromBackup(ctx, ar, b, chunks, limit, alive, emit)
 		if err == nil || errors.Is(err, store.ErrRewind) || ctx.Err() != nil {
-			return b, at, cause(ctx, err)
+			return b, at, stallCause(ctx, err)
 		}
 		why = append(why, fmt.Errorf("backup %s: %w", b.ID, err))
 	}
@@ -148,14 +148,14 @@ func (s *Seeder) reseedLimit() (wal.LSN, error) {
 	switch {
 	case s.o.ApplyDelay == 0:
 		return s.o.Committed.LSN(), nil
-	case s.o.Store.State.Lacking() != "":
+	case s.o.Store.State.MissingReason() != "":
 		return 0, errors.New("this lagged standby has no state, so the LSN that its delay allows is unknown")
 	}
 	return s.o.Store.State.Applied().LSN, nil
 }
 
 // retainLog prevents trimming of the log from lsn on. Zero ends the retention.
-func (s *Seeder) hold(lsn wal.LSN) {
+func (s *Seeder) retainLog(lsn wal.LSN) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.held = lsn
@@ -163,15 +163,15 @@ func (s *Seeder) hold(lsn wal.LSN) {
 
 // stateFromBackup builds a state from one backup and replaces the current state with it. It returns
 // the position of the new state.
-func (s *Seeder) stateFrom(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, limit wal.LSN, alive func(), emit func(admin.Event)) (at wal.Position, err error) {
+func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, limit wal.LSN, alive func(), emit func(admin.Event)) (at wal.Position, err error) {
 	path, err := s.reseedPath(b, chunks, limit)
 	if err != nil {
 		return at, err
 	}
-	if err := s.roomFor(b.Bytes()); err != nil {
+	if err := s.checkDiskSpace(b.Bytes()); err != nil {
 		return at, err
 	}
-	part := s.o.Store.Path(store.ArchivePart)
+	part := s.o.Store.Path(store.ArchiveStagingDir)
 	defer func() {
 		err = errors.Join(err, s.o.FS.RemoveAll(part), s.o.FS.RemoveAll(s.o.Store.Path(store.IncomingBackup)))
 	}()
@@ -194,9 +194,9 @@ func (s *Seeder) stateFrom(ctx context.Context, ar *archive.Archive, b archive.B
 		return at, err
 	}
 	before := s.o.Store.State.Applied()
-	err = s.o.Store.PutBack(part, func() error {
+	err = s.o.Store.SwapState(part, func() error {
 		switch { // A truncation lowers the committed LSN before it waits for this section, so either this check or the truncation notices a state beyond the new end of the log.
-		case !s.o.Store.Ours(at) || at.LSN > s.o.Committed.LSN():
+		case !s.o.Store.OnLocalLog(at) || at.LSN > s.o.Committed.LSN():
 			return fmt.Errorf("the restored state at %s is not in this node's log, which starts after LSN %d and ends at %s", at, s.o.Store.Log.Start().LSN, s.o.Store.Log.End())
 		case s.o.Host.Role() != failover.RoleStandby || s.o.Host.Held():
 			return fmt.Errorf("node %s changed its role (now %s) or was put on hold during the reseed", s.o.Node, s.o.Host.Role())
@@ -223,7 +223,7 @@ func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.
 	case b.Position.LSN > limit:
 		return nil, fmt.Errorf("it is at LSN %d, but this node's state must not be past LSN %d", b.Position.LSN, limit)
 	case b.Position.LSN >= start.LSN:
-		if !s.o.Store.Ours(b.Position) {
+		if !s.o.Store.OnLocalLog(b.Position) {
 			return nil, fmt.Errorf("it is at %s, which is not in this node's history", b.Position)
 		}
 		return nil, nil
@@ -241,8 +241,8 @@ func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.
 // Limits of the roll-forward: the frames per commit, and how long the disk may stall. The stall
 // limit is generous because no client is waiting.
 const (
-	batchFrames = 1024
-	rollStall   = 2 * time.Minute
+	batchFrames           = 1024
+	rollForwardStallLimit = 2 * time.Minute
 )
 
 // rollForward applies archived frames to the state in dir until it reaches the start of this node's
@@ -254,7 +254,7 @@ func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive
 	if len(path) == 0 {
 		return at, nil
 	}
-	st, err := kv.Open(kv.Options{FS: s.o.FS, Dir: dir, CacheBytes: 16 << 20, MemTableBytes: 16 << 20, StallLimit: rollStall, Logger: s.o.Logger,
+	st, err := kv.Open(kv.Options{FS: s.o.FS, Dir: dir, CacheBytes: 16 << 20, MemTableBytes: 16 << 20, StallLimit: rollForwardStallLimit, Logger: s.o.Logger,
 		OnFatal: func(err error) { s.o.Logger.Error("failed to build the state from the archive", "error", err) }})
 	if err != nil {
 		return at, err
@@ -276,7 +276,7 @@ func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive
 }
 
 // checkDiskSpace returns an error if a second state of the given size would fill the disk.
-func (s *Seeder) roomFor(bytes int64) error {
+func (s *Seeder) checkDiskSpace(bytes int64) error {
 	u, err := s.o.FS.GetDiskUsage(s.o.Dir)
 	if errors.Is(err, vfs.ErrUnsupported) {
 		return nil
@@ -284,7 +284,7 @@ func (s *Seeder) roomFor(bytes int64) error {
 	if err != nil {
 		return err
 	}
-	if free := int64(u.AvailBytes); s.o.Store.IsShort() || free < bytes+bytes/4+s.o.Reserve {
+	if free := int64(u.AvailBytes); s.o.Store.DiskLow() || free < bytes+bytes/4+s.o.Reserve {
 		return fmt.Errorf("not enough disk space: %d MiB free, and the new state needs %d MiB in addition to the current one", free>>20, bytes>>20)
 	}
 	return nil

@@ -39,7 +39,7 @@ func (s *Seeder) SnapshotReason() string {
 	if r := s.pending(); r != nil && !s.o.Host.Held() {
 		return "reseed: " + r.reason
 	}
-	return s.o.Store.State.Lacking()
+	return s.o.Store.State.MissingReason()
 }
 
 // pending returns the request of the current epoch, or nil.
@@ -84,8 +84,8 @@ func (s *Seeder) stateFromActive(ctx context.Context, active, reason string, emi
 		s.o.Host.RestartStream()
 	}
 	emit(admin.Event{Message: fmt.Sprintf("receiving a snapshot from %s; the present state stays until it is complete", active)})
-	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceLimit,
-		fmt.Errorf("the snapshot is still in transfer after %s: repeat replctl reseed to wait for it", store.ReplaceLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceTimeout,
+		fmt.Errorf("the snapshot is still in transfer after %s: repeat replctl reseed to wait for it", store.ReplaceTimeout))
 	defer cancel()
 	err := s.awaitSnapshot(ctx, active, r)
 	if err == nil || ctx.Err() != nil {

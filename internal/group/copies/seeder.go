@@ -44,8 +44,8 @@ type Seeder struct {
 		since     time.Time // when that was first seen
 		held      wal.LSN   // first LSN to retain during a reseed (reseed.go); 0 = none
 	}
-	one     sync.Mutex                      // held during a reseed
-	request atomic.Pointer[snapshotRequest] // of a reseed from the active; see pending
+	reseedMu sync.Mutex                      // held during a reseed
+	request  atomic.Pointer[snapshotRequest] // of a reseed from the active; see pending
 }
 
 func NewSeeder(o Options) *Seeder { return &Seeder{o: o} }
@@ -57,14 +57,14 @@ const (
 	SeedArchive = "archive" // ArchiveOptions.Seed, SeedStatus.From
 	// seedMarker is a file that exists while the state has been seeded from the archive but the
 	// archived log has not been fetched yet.
-	seedNote = "seed.archive"
+	seedMarker = "seed.archive"
 
 	// seedAttempts limits the attempts after transient errors, such as network failures. Complete
 	// files are not downloaded again.
-	seedTries = 3
-	seedAgain = 500 * time.Millisecond
+	seedAttempts   = 3
+	seedRetryDelay = 500 * time.Millisecond
 	// seedStallTimeout is how long the archive may deliver no data (R12).
-	seedStall = time.Minute
+	seedStallTimeout = time.Minute
 )
 
 var (
@@ -72,19 +72,19 @@ var (
 	errSeedLater = fmt.Errorf("seeding from the archive waits for the active: %w", replicate.ErrNotConnected)
 	// errSeedSkipped means that the source is a candidate. Its epoch starts only after an ack, for
 	// which it may need this node, so this node replicates from it directly.
-	errSeedNotNow = errors.New("seeding from the archive was skipped to replicate from a candidate")
-	errSeedStall  = fmt.Errorf("no data received from the archive for %s", seedStall)
+	errSeedSkipped = errors.New("seeding from the archive was skipped to replicate from a candidate")
+	errSeedStall   = fmt.Errorf("no data received from the archive for %s", seedStallTimeout)
 )
 
 // BeforeStream runs before each log stream and seeds the node if necessary. It returns nil if the
 // stream may start.
-func (s *Seeder) Before(ctx context.Context, active string) error {
-	if !s.wanted() {
+func (s *Seeder) BeforeStream(ctx context.Context, active string) error {
+	if !s.shouldSeed() {
 		return nil
 	}
-	err := s.try(ctx, active)
+	err := s.seedWithRetry(ctx, active)
 	switch {
-	case errors.Is(err, errSeedNotNow):
+	case errors.Is(err, errSeedSkipped):
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx) // seeding resumes with the next stream or after a restart
@@ -92,40 +92,40 @@ func (s *Seeder) Before(ctx context.Context, active string) error {
 		return err
 	}
 	s.o.Host.StreamEnded(err) // it may be a disk error
-	s.end(err)
+	s.finish(err)
 	return nil
 }
 
 // shouldSeed reports whether to seed from the archive before replicating from the active.
-func (s *Seeder) wanted() bool {
+func (s *Seeder) shouldSeed() bool {
 	s.mu.Lock()
 	over := s.mu.over
 	s.mu.Unlock()
-	return !over && s.o.Archive.Seed == SeedArchive && s.o.Archive.On() && (s.o.Store.Blank() || durable.Exists(s.o.FS, s.o.Store.Path(seedNote)))
+	return !over && s.o.Archive.Seed == SeedArchive && s.o.Archive.Enabled() && (s.o.Store.Blank() || durable.Exists(s.o.FS, s.o.Store.Path(seedMarker)))
 }
 
 // seedWithRetry seeds the node and retries after transient errors.
-func (s *Seeder) try(ctx context.Context, active string) (err error) {
+func (s *Seeder) seedWithRetry(ctx context.Context, active string) (err error) {
 	for attempt := 1; ; attempt++ {
-		if err = s.seed(ctx, active); err == nil || ctx.Err() != nil || attempt == seedTries {
+		if err = s.seed(ctx, active); err == nil || ctx.Err() != nil || attempt == seedAttempts {
 			return err
 		}
-		for _, lasting := range []error{errSeedLater, errSeedNotNow, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrForeign, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, errNoSeed} {
+		for _, lasting := range []error{errSeedLater, errSeedSkipped, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrForeign, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, errNoSeed} {
 			if errors.Is(err, lasting) {
 				return err
 			}
 		}
 		s.o.Logger.Warn("failed to read the archive; retrying", "attempt", attempt, "error", err)
 		select {
-		case <-time.After(seedAgain):
+		case <-time.After(seedRetryDelay):
 		case <-ctx.Done():
 		}
 	}
 }
 
 // finish records the result and marks seeding from the archive as done.
-func (s *Seeder) end(err error) {
-	if rmErr := s.o.FS.RemoveAll(s.o.Store.Path(seedNote)); rmErr != nil {
+func (s *Seeder) finish(err error) {
+	if rmErr := s.o.FS.RemoveAll(s.o.Store.Path(seedMarker)); rmErr != nil {
 		s.o.Logger.Warn("failed to remove the seed marker file", "error", rmErr)
 	}
 	s.mu.Lock()
@@ -167,7 +167,7 @@ func (s *Seeder) Installed(st admin.SeedStatus) {
 }
 
 // updateStatus applies change to the seeding status.
-func (s *Seeder) note(change func(*admin.SeedStatus)) {
+func (s *Seeder) updateStatus(change func(*admin.SeedStatus)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := admin.SeedStatus{From: SeedArchive, Running: true}
@@ -214,27 +214,27 @@ func (s *Seeder) seed(ctx context.Context, active string) error {
 	case st.Error != "" || st.Epoch != epoch:
 		return errSeedLater
 	case st.Role != admin.RoleActive:
-		return s.later(epoch)
+		return s.waitOrSkip(epoch)
 	}
-	s.note(func(x *admin.SeedStatus) { x.From, x.Running = SeedArchive, true })
-	ctx, alive, stop := stalls(ctx)
+	s.updateStatus(func(x *admin.SeedStatus) { x.From, x.Running = SeedArchive, true })
+	ctx, alive, stop := withStallTimeout(ctx)
 	defer stop()
 	ar, err := s.o.openArchive(ctx)
 	if err != nil {
-		return cause(ctx, err)
+		return stallCause(ctx, err)
 	}
 	if s.o.Store.Blank() {
 		if err := s.install(ctx, ar, epoch, st, alive); err != nil {
-			return cause(ctx, err)
+			return stallCause(ctx, err)
 		}
 	}
-	return cause(ctx, s.follow(ctx, ar, epoch, alive))
+	return stallCause(ctx, s.appendArchivedLog(ctx, ar, epoch, alive))
 }
 
 // waitOrSkip decides whether to wait for a candidate or replicate from it. The candidate gets
 // CandidateWait to become active without this node. In the first epoch there is no data worth
 // waiting for.
-func (s *Seeder) later(epoch wal.Epoch) error {
+func (s *Seeder) waitOrSkip(epoch wal.Epoch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.candidate != epoch {
@@ -243,22 +243,22 @@ func (s *Seeder) later(epoch wal.Epoch) error {
 	if epoch > 1 && time.Since(s.mu.since) < s.o.Archive.CandidateWait {
 		return errSeedLater
 	}
-	return errSeedNotNow
+	return errSeedSkipped
 }
 
 // withStallTimeout returns a context that is canceled when alive has not been called for
 // seedStallTimeout.
-func stalls(ctx context.Context) (_ context.Context, alive, stop func()) {
+func withStallTimeout(ctx context.Context) (_ context.Context, alive, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	t := time.AfterFunc(seedStall, func() { cancel(errSeedStall) })
-	return ctx, func() { t.Reset(seedStall) }, func() {
+	t := time.AfterFunc(seedStallTimeout, func() { cancel(errSeedStall) })
+	return ctx, func() { t.Reset(seedStallTimeout) }, func() {
 		t.Stop()
 		cancel(nil)
 	}
 }
 
 // stallCause returns errSeedStall if a stall caused err, and otherwise err.
-func cause(ctx context.Context, err error) error {
+func stallCause(ctx context.Context, err error) error {
 	if err != nil && errors.Is(context.Cause(ctx), errSeedStall) {
 		return errSeedStall
 	}
@@ -277,11 +277,11 @@ func (s *Seeder) install(ctx context.Context, ar *archive.Archive, epoch wal.Epo
 	}
 	why := []error{bad}
 	for _, b := range s.newestFirst(all) {
-		if err := usable(ctx, ar, b, chunks, active); err != nil {
+		if err := checkUsable(ctx, ar, b, chunks, active); err != nil {
 			why = append(why, err)
 			continue
 		}
-		err := s.take(ctx, ar, b, epoch, alive)
+		err := s.installBackup(ctx, ar, b, epoch, alive)
 		if err == nil || !errors.Is(err, archive.ErrDamaged) && !errors.Is(err, archive.ErrNotFound) {
 			return err
 		}
@@ -300,7 +300,7 @@ func (s *Seeder) newestFirst(all []archive.Backup) []archive.Backup {
 	all = slices.Clone(all)
 	slices.Reverse(all)
 	if s.o.ApplyDelay > 0 {
-		old := slices.DeleteFunc(slices.Clone(all), func(b archive.Backup) bool { return time.Since(b.Moment()) < s.o.ApplyDelay })
+		old := slices.DeleteFunc(slices.Clone(all), func(b archive.Backup) bool { return time.Since(b.RecoveryTime()) < s.o.ApplyDelay })
 		if len(old) > 0 {
 			return old
 		}
@@ -310,7 +310,7 @@ func (s *Seeder) newestFirst(all []archive.Backup) []archive.Backup {
 
 // checkUsable returns an error if a standby of the given active cannot use a backup: it belongs to
 // another history, or the archived log does not reach the start of the active's log.
-func usable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, active admin.NodeStatus) error {
+func checkUsable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, active admin.NodeStatus) error {
 	if b.Position.Epoch > active.Epoch || b.Position.LSN > active.End.LSN {
 		return fmt.Errorf("backup %s is at %s, ahead of the active's log, which ends at %s in epoch %d", b.ID, b.Position, active.End, active.Epoch)
 	}
@@ -329,12 +329,12 @@ func usable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks [
 }
 
 // installBackup makes a backup this node's state. The log then starts at the backup's position.
-func (s *Seeder) take(ctx context.Context, ar *archive.Archive, b archive.Backup, epoch wal.Epoch, alive func()) error {
+func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, epoch wal.Epoch, alive func()) error {
 	s.o.Logger.Info("seeding from the archive", "backup", b.ID, "position", b.Position.String(), "bytes", b.Bytes())
-	s.note(func(x *admin.SeedStatus) { x.Snapshot, x.Bytes, x.Total = b.ID, 0, b.Bytes() })
+	s.updateStatus(func(x *admin.SeedStatus) { x.Snapshot, x.Bytes, x.Total = b.ID, 0, b.Bytes() })
 	r, m, err := s.o.fetchBackup(ctx, ar, b, "incoming", func(n int64) {
 		alive()
-		s.note(func(x *admin.SeedStatus) { x.Bytes += n })
+		s.updateStatus(func(x *admin.SeedStatus) { x.Bytes += n })
 	})
 	if err != nil {
 		return err
@@ -344,10 +344,10 @@ func (s *Seeder) take(ctx context.Context, ar *archive.Archive, b archive.Backup
 	if err := s.o.Host.SetVoter(false); err != nil {
 		return err
 	}
-	if err := durable.ReplaceFile(s.o.FS, s.o.Store.Path(seedNote), []byte(b.ID+"\n")); err != nil {
+	if err := durable.ReplaceFile(s.o.FS, s.o.Store.Path(seedMarker), []byte(b.ID+"\n")); err != nil {
 		return err
 	}
-	if err := s.current(ctx, epoch); err != nil {
+	if err := s.checkCurrent(ctx, epoch); err != nil {
 		return err
 	}
 	if err := r.Complete(s.o.Store.Path("state.new")); err != nil {
@@ -357,7 +357,7 @@ func (s *Seeder) take(ctx context.Context, ar *archive.Archive, b archive.Backup
 }
 
 // checkCurrent returns an error if seeding was canceled or the epoch has changed.
-func (s *Seeder) current(ctx context.Context, epoch wal.Epoch) error {
+func (s *Seeder) checkCurrent(ctx context.Context, epoch wal.Epoch) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -368,7 +368,7 @@ func (s *Seeder) current(ctx context.Context, epoch wal.Epoch) error {
 }
 
 // appendArchivedLog appends the archived frames that follow this node's log.
-func (s *Seeder) follow(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, alive func()) error {
+func (s *Seeder) appendArchivedLog(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, alive func()) error {
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
 		return err
@@ -379,7 +379,7 @@ func (s *Seeder) follow(ctx context.Context, ar *archive.Archive, epoch wal.Epoc
 		return err
 	}
 	batches := wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
-		if err := s.current(ctx, epoch); err != nil {
+		if err := s.checkCurrent(ctx, epoch); err != nil {
 			return err
 		}
 		_, err := s.o.Store.Log.AppendFrames(b)

@@ -17,20 +17,20 @@ import (
 
 // ShipOptions make a node without peers a log-shipping standby: its log and state come from another cluster's archive, and from nowhere else.
 type ShipOptions struct {
-	URL     string // archive URL; empty disables log shipping
-	KeyFile string
-	Of      string        // cluster that wrote the archive; must differ from this node's (R11)
-	Every   time.Duration // poll interval; default 5 s
-	Rate    int64         // bytes/s, 0 = unlimited
-	Store   archive.Store // instead of URL, for tests
+	URL           string // archive URL; empty disables log shipping
+	KeyFile       string
+	SourceCluster string        // cluster that wrote the archive; must differ from this node's (R11)
+	Every         time.Duration // poll interval; default 5 s
+	Rate          int64         // bytes/s, 0 = unlimited
+	Store         archive.Store // instead of URL, for tests
 }
 
 // Enabled reports whether log shipping is configured.
-func (o ShipOptions) On() bool { return o.URL != "" || o.Store != nil }
+func (o ShipOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
 
 // shipEndedMarker is a file that records that an operator has promoted this node, which has had its
 // own history since.
-const shipEnded = "ship.ended"
+const shipEndedMarker = "ship.ended"
 
 // AlarmShip is raised while the archive cannot be followed.
 const AlarmShip = "log-shipping"
@@ -61,11 +61,11 @@ func NewShipper(o Options, from ShipOptions) *Shipper { return &Shipper{o: o, fr
 
 // Shipping reports whether this node is a log-shipping standby that has not been promoted.
 func (s *Shipper) Shipping() bool {
-	return s != nil && !durable.Exists(s.o.FS, s.o.Store.Path(shipEnded))
+	return s != nil && !durable.Exists(s.o.FS, s.o.Store.Path(shipEndedMarker))
 }
 
 // Source returns the name of the source cluster and the URL of its archive.
-func (s *Shipper) Of() (cluster, url string) { return s.from.Of, s.from.URL }
+func (s *Shipper) Source() (cluster, url string) { return s.from.SourceCluster, s.from.URL }
 
 // Run follows the archive until ctx ends or the node is promoted.
 func (s *Shipper) Run(ctx context.Context) {
@@ -84,11 +84,11 @@ func (s *Shipper) follow(ctx context.Context) {
 	t := time.NewTicker(s.from.Every)
 	defer t.Stop()
 	for {
-		err := s.look(ctx)
+		err := s.poll(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		s.note(err)
+		s.recordResult(err)
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -97,7 +97,7 @@ func (s *Shipper) follow(ctx context.Context) {
 	}
 }
 
-func (s *Shipper) note(err error) {
+func (s *Shipper) recordResult(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.failed = err; err == nil {
@@ -106,7 +106,7 @@ func (s *Shipper) note(err error) {
 		return
 	}
 	s.o.Logger.Warn("log shipping failed", "error", err)
-	text := fmt.Sprintf("log shipping from the archive of %s is failing: %v", s.from.Of, err)
+	text := fmt.Sprintf("log shipping from the archive of %s is failing: %v", s.from.SourceCluster, err)
 	if errors.Is(err, archive.ErrGap) {
 		text += " (empty the data directory to have this node seeded from the newest backup)"
 	}
@@ -117,8 +117,8 @@ func (s *Shipper) note(err error) {
 }
 
 // poll appends the frames that were archived since the last poll.
-func (s *Shipper) look(ctx context.Context) error {
-	ar, err := archive.Open(ctx, archive.Options{URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.Of, Group: s.o.Group, Rate: s.from.Rate, Store: s.from.Store})
+func (s *Shipper) poll(ctx context.Context) error {
+	ar, err := archive.Open(ctx, archive.Options{URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.SourceCluster, Group: s.o.Group, Rate: s.from.Rate, Store: s.from.Store})
 	if err != nil {
 		return err
 	}
@@ -184,14 +184,14 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 		}
 		return s.o.Host.Install(m, s.o.Store.Path("state.new"), 0)
 	}
-	return errors.Join(fmt.Errorf("%w: there is no backup of %s in its newest history", archive.ErrNotFound, s.from.Of), why)
+	return errors.Join(fmt.Errorf("%w: there is no backup of %s in its newest history", archive.ErrNotFound, s.from.SourceCluster), why)
 }
 
 // Status adds the log shipping status to out.
 func (s *Shipper) Status(out *admin.NodeStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Source, out.Link, out.Ships = secret.URL(s.from.URL), "archive", s.from.Of
+	out.Source, out.Link, out.ShipSource = secret.RedactURL(s.from.URL), "archive", s.from.SourceCluster
 	if s.mu.failed != nil {
 		out.Link = "archive: not followed"
 	}
@@ -204,7 +204,7 @@ func (s *Shipper) Status(out *admin.NodeStatus) {
 func (s *Shipper) End(ctx context.Context, epoch wal.Epoch) (err error) {
 	defer func() {
 		if err != nil {
-			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("log shipping from the archive of %s has stopped because a promotion was interrupted; promote this node again, or restart it to resume log shipping (%v)", s.from.Of, err))
+			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("log shipping from the archive of %s has stopped because a promotion was interrupted; promote this node again, or restart it to resume log shipping (%v)", s.from.SourceCluster, err))
 		} else {
 			s.o.Alarms.Clear(AlarmShip)
 		}
@@ -229,5 +229,5 @@ func (s *Shipper) End(ctx context.Context, epoch wal.Epoch) (err error) {
 	if err := s.o.Fence.SetVoter(true); err != nil {
 		return err
 	}
-	return durable.ReplaceFile(s.o.FS, s.o.Store.Path(shipEnded), []byte("promoted at "+time.Now().UTC().Format(time.RFC3339)+"\n"))
+	return durable.ReplaceFile(s.o.FS, s.o.Store.Path(shipEndedMarker), []byte("promoted at "+time.Now().UTC().Format(time.RFC3339)+"\n"))
 }

@@ -48,7 +48,7 @@ func (s *Shipper) checkSource(ctx context.Context, ar *archive.Archive, chunks [
 				archive.ErrGap, end, backups[0].Position))
 		}
 	}
-	if source == "" && id != "" && slices.ContainsFunc(all, s.o.Store.Ours) {
+	if source == "" && id != "" && slices.ContainsFunc(all, s.o.Store.OnLocalLog) {
 		return s.recordSource(id)
 	}
 	return nil

@@ -14,12 +14,12 @@ import (
 
 // A promotion that is canceled before log shipping has stopped raises an alarm that explains what
 // to do.
-func TestEndTooLate(t *testing.T) {
+func TestInterruptedEndRaisesAlarm(t *testing.T) {
 	journal, err := events.Open(events.Options{FS: vfs.NewMem(), Dir: "events", Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewShipper(Options{Alarms: alarms.New(journal)}, ShipOptions{Of: "shop"})
+	s := NewShipper(Options{Alarms: alarms.New(journal)}, ShipOptions{SourceCluster: "shop"})
 	s.mu.cancel, s.mu.done = func() {}, make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

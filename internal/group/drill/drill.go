@@ -28,8 +28,8 @@ import (
 const (
 	AlarmDrill = "drill"
 
-	// drillLimit bounds a drill.
-	drillLimit = 30 * time.Minute
+	// drillTimeout bounds a drill.
+	drillTimeout = 30 * time.Minute
 	// drillBatch is how much of the log is copied at once.
 	drillBatch = 4 << 20
 )
@@ -50,11 +50,11 @@ type Options struct {
 
 	Store  *store.Store
 	Log    wal.Options // only the sizes are used
-	Peers  *peers.Others
+	Peers  *peers.Client
 	Host   Group
 	Open   func(Sandbox) (Fork, error) // opens a separate node in the sandbox
 	Stage  func(string)                // for tests; may be nil
-	Alarms *alarms.Board
+	Alarms *alarms.Registry
 	Events *events.Log
 	Logger *slog.Logger
 }
@@ -65,7 +65,7 @@ type Group interface {
 	OtherHolder() string
 	// FailoverBlocker returns why no node would take over from holder automatically, or "" if one
 	// would.
-	Stuck(ctx context.Context, holder string) string
+	FailoverBlocker(ctx context.Context, holder string) string
 }
 
 // Sandbox is the isolated environment in which a fork runs.
@@ -86,16 +86,16 @@ type Fork interface {
 }
 
 // Runner runs the drills of a node.
-type Driller struct {
+type Runner struct {
 	o       Options
 	running sync.Mutex
 	last    atomic.Pointer[admin.DrillResult]
 }
 
-func New(o Options) *Driller { return &Driller{o: o} }
+func New(o Options) *Runner { return &Runner{o: o} }
 
 // Last returns the result of the last drill, or nil if there was none.
-func (g *Driller) Last() *admin.DrillResult { return g.last.Load() }
+func (g *Runner) Last() *admin.DrillResult { return g.last.Load() }
 
 type drill struct {
 	o   *Options
@@ -103,7 +103,7 @@ type drill struct {
 	dir string
 	out admin.DrillResult
 
-	stuck string // why a real failover would not happen even if the fork serves
+	failoverBlocker string // why a real failover would not happen even if the fork serves
 }
 
 // Clean removes the files left by a drill. The directory belongs to this node and is used for
@@ -120,22 +120,22 @@ func Clean(fs vfs.FS, dir string) error {
 }
 
 // errDrillRunning rejects a concurrent drill.
-var errDrilling = &admin.Error{Code: admin.CodeRefused, Message: "a drill is already running on this node"}
+var errDrillRunning = &admin.Error{Code: admin.CodeRefused, Message: "a drill is already running on this node"}
 
 // Drill runs one drill on this node. It returns an error if the drill could not be completed.
 // Missed objectives are reported in the result.
-func (g *Driller) Drill(ctx context.Context, scheduled bool, emit func(string)) (admin.DrillResult, error) {
+func (g *Runner) Drill(ctx context.Context, scheduled bool, emit func(string)) (admin.DrillResult, error) {
 	if g.o.Host.Active() && g.o.Others > 0 {
 		return admin.DrillResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is the active; run the drill on a standby", g.o.Node)}
 	}
-	if why := g.o.Store.State.Lacking(); why != "" {
+	if why := g.o.Store.State.MissingReason(); why != "" {
 		return admin.DrillResult{}, &admin.Error{Code: admin.CodeRefused, Message: "this node has no state now: " + why}
 	}
 	if !g.running.TryLock() {
-		return admin.DrillResult{}, errDrilling
+		return admin.DrillResult{}, errDrillRunning
 	}
 	defer g.running.Unlock()
-	ctx, cancel := context.WithTimeoutCause(ctx, drillLimit, fmt.Errorf("the drill took longer than %s", drillLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, drillTimeout, fmt.Errorf("the drill took longer than %s", drillTimeout))
 	defer cancel()
 	d := &drill{o: &g.o, fs: linkedFS{g.o.FS}, dir: g.o.FS.PathJoin(g.o.Dir, datadir.Drill)}
 	d.out = admin.DrillResult{Node: g.o.Node, Scheduled: scheduled, At: time.Now(), ObjectiveRTO: g.o.RTO.Seconds(), ObjectiveRPO: g.o.RPO.Seconds()}
@@ -150,14 +150,14 @@ func (g *Driller) Drill(ctx context.Context, scheduled bool, emit func(string)) 
 		}
 		d.out.Error = err.Error()
 	}
-	d.judge()
-	g.drilled(d.out)
+	d.checkObjectives()
+	g.recordResult(d.out)
 	return d.out, err
 }
 
 func (d *drill) run(ctx context.Context, emit func(string)) error {
-	d.exposure(ctx)
-	d.successor(ctx)
+	d.measureLoss(ctx)
+	d.checkFailover(ctx)
 	began := time.Now()
 	at, end, err := d.fork(ctx)
 	if err != nil {
@@ -179,7 +179,7 @@ func (d *drill) stage(name string) {
 // measureLoss records what this node would lose if the active failed now: the records that are
 // committed there but not durable here. Other standbys are ignored, as in a real promotion of the
 // only surviving node.
-func (d *drill) exposure(ctx context.Context) {
+func (d *drill) measureLoss(ctx context.Context) {
 	holder := d.o.Host.OtherHolder()
 	if holder == "" {
 		return
@@ -218,7 +218,7 @@ func (d *drill) fork(ctx context.Context) (at, end wal.Position, err error) {
 	if err := datadir.WriteIdentity(d.fs, d.dir, id); err != nil {
 		return at, end, err
 	}
-	slots, _, err := failover.OpenSlots(failover.SlotsOptions{FS: d.fs, Dir: home, Name: "epoch", Create: true})
+	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: d.fs, Dir: home, Name: "epoch", Create: true})
 	if err != nil {
 		return at, end, err
 	}
@@ -354,7 +354,7 @@ func (d *drill) serve(ctx context.Context, emit func(string)) (err error) {
 }
 
 // checkObjectives compares the measurements with the objectives.
-func (d *drill) judge() {
+func (d *drill) checkObjectives() {
 	o, out := d.o, &d.out
 	out.DetectSeconds = o.Detect.Seconds()
 	out.RTO = out.DetectSeconds + out.ServeSeconds
@@ -364,8 +364,8 @@ func (d *drill) judge() {
 	} else if rto := o.RTO.Seconds(); rto > 0 && out.RTO > rto {
 		out.Missed = append(out.Missed, fmt.Sprintf("RTO: %.3f s, the objective is %.3f s", out.RTO, rto))
 	}
-	if d.stuck != "" {
-		out.Missed = append(out.Missed, d.stuck)
+	if d.failoverBlocker != "" {
+		out.Missed = append(out.Missed, d.failoverBlocker)
 	}
 	switch rpo := o.RPO.Seconds(); {
 	case rpo < 0:

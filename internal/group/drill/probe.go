@@ -93,9 +93,9 @@ func (d *drill) probe(ctx context.Context, socket string, ended <-chan struct{})
 
 // checkFailover records whether a real automatic failover would happen. The fork cannot show that,
 // because it needs neither votes nor the token.
-func (d *drill) successor(ctx context.Context) {
+func (d *drill) checkFailover(ctx context.Context) {
 	if holder := d.o.Host.OtherHolder(); holder != "" {
-		d.stuck = d.o.Host.Stuck(ctx, holder)
+		d.failoverBlocker = d.o.Host.FailoverBlocker(ctx, holder)
 	}
 }
 
@@ -115,7 +115,7 @@ func (d *drill) command(ctx context.Context, socket string) error {
 }
 
 // recordResult stores the result of a drill, logs it, and updates the alarm.
-func (g *Driller) drilled(r admin.DrillResult) {
+func (g *Runner) recordResult(r admin.DrillResult) {
 	g.last.Store(&r)
 	if r.OK {
 		g.o.Alarms.Clear(AlarmDrill)
@@ -128,7 +128,7 @@ func (g *Driller) drilled(r admin.DrillResult) {
 }
 
 // Run runs drills periodically while this node is a standby.
-func (g *Driller) Run(ctx context.Context) error {
+func (g *Runner) Run(ctx context.Context) error {
 	every := g.o.Every
 	if every <= 0 {
 		return nil

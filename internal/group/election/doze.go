@@ -9,18 +9,18 @@ import (
 )
 
 // quiescer decides when a voter's group quiesces. It is owned by the voter's goroutine.
-type dozer struct {
+type quiescer struct {
 	*Voter
-	detector *failover.Detector
-	behind   bool          // some quiesced time has not been reported to the detector
-	quiet    failover.Mono // time of the last wake-up
-	looked   failover.Mono // when checkStable last ran
-	was      condition     // state at that time
+	detector     *failover.Detector
+	needsCatchUp bool          // some quiesced time has not been reported to the detector
+	idleSince    failover.Mono // time of the last wake-up
+	lastCheck    failover.Mono // when checkStable last ran
+	lastState    selfState     // state at that time
 }
 
 // selfState holds the parts of a node's state that affect which node can take over and that can
 // change without waking the group.
-type condition struct {
+type selfState struct {
 	voter, held, full bool
 	unfit, sick       string
 	members           *failover.Members
@@ -28,69 +28,69 @@ type condition struct {
 }
 
 // checkStable reports whether the node may quiesce and is unchanged since the last check.
-func (z *dozer) look() bool {
-	s, was := z.o.Node.Self(), z.was
-	z.was = condition{s.Voter, s.Held, s.Full, s.Unfit, s.Sick, s.Members, s.Service}
-	return z.was == was && s.Members.Settled() && z.o.Candidate.Calm()
+func (z *quiescer) checkStable() bool {
+	s, was := z.o.Node.Self(), z.lastState
+	z.lastState = selfState{s.Voter, s.Held, s.Full, s.Unfit, s.Sick, s.Members, s.Service}
+	return z.lastState == was && s.Members.Settled() && z.o.Candidate.CanQuiesce()
 }
 
 // quiescedTick returns the detector's tick interval while the group is quiesced.
-func (v *Voter) dozingTick() time.Duration { return heartbeat.DozingBeat * v.o.Interval }
+func (v *Voter) quiescedTick() time.Duration { return heartbeat.QuiescedIntervals * v.o.Interval }
 
 // catchUp reports the time spent quiesced to the detector. It must precede every other call to the
 // detector.
-func (z *dozer) catchUp(step func(failover.Observation)) {
-	if !z.behind {
+func (z *quiescer) catchUp(step func(failover.DetectorEvent)) {
+	if !z.needsCatchUp {
 		return
 	}
-	z.behind = z.o.Bell.Dozing()
+	z.needsCatchUp = z.o.Activity.Quiesced()
 	z.o.Candidate.Traffic() // discard it: traffic that is seconds old would count as new
-	step(failover.Dozed{Now: z.o.Clock(), Vouched: z.agent.Vouched})
+	step(failover.Dozed{Now: z.o.Clock(), Vouched: z.agent.LastAlive})
 }
 
 // update quiesces the group once this node and all peers have been idle for long enough, and wakes
 // it when that is no longer so.
-func (z *dozer) settle() {
-	bell := z.o.Bell
-	if bell == nil {
+func (z *quiescer) update() {
+	activity := z.o.Activity
+	if activity == nil {
 		return
 	}
 	now := z.o.Clock()
-	due := !bell.Willing() && time.Duration(now-z.quiet) >= z.o.DozeAfter
+	due := !activity.Idle() && time.Duration(now-z.idleSince) >= z.o.QuiesceAfter
 	calm := z.detector.Calm()
-	if calm && (due || time.Duration(now-z.looked) >= z.dozingTick()*3/4) {
-		z.looked, calm = now, z.look()
+	if calm && (due || time.Duration(now-z.lastCheck) >= z.quiescedTick()*3/4) {
+		z.lastCheck, calm = now, z.checkStable()
 	}
 	if !calm {
-		bell.Ring()
+		activity.Wake()
 	}
-	if bell.Rung() {
-		z.quiet = now
+	if activity.TakeWake() {
+		z.idleSince = now
 	} else if due {
-		bell.Will()
+		activity.MarkIdle()
 	}
-	if on := bell.Willing() && z.detector.OthersWilling(); on != bell.Dozing() {
-		z.behind = true
-		bell.Doze(on)
+	if on := activity.Idle() && z.detector.OthersWilling(); on != activity.Quiesced() {
+		z.needsCatchUp = true
+		activity.SetQuiesced(on)
 	}
 }
 
 // LastAlive returns when a peer's process last responded while this group was quiesced.
-func (v *Voter) Vouched(peer string) time.Time {
-	return time.Now().Add(time.Duration(v.agent.Vouched(peer) - v.o.Clock()))
+func (v *Voter) LastAlive(peer string) time.Time {
+	return time.Now().Add(time.Duration(v.agent.LastAlive(peer) - v.o.Clock()))
 }
 
 // LapseExpected reports whether an expired lease is harmless: the group is quiesced or has just
 // woken, and the processes of a majority responded within one lease duration. It must not be used
 // to serve clients (R14).
-func (v *Voter) Excused() bool {
-	if v.o.Bell == nil {
+func (v *Voter) LapseExpected() bool {
+	if v.o.Activity == nil {
 		return false
 	}
 	since := max(0, v.o.Clock()-failover.Mono(v.o.Lease)+LeaseMargin(v.o.Lease))
 	peers, heard := v.peers(), 0
 	for _, peer := range peers {
-		if v.agent.Vouched(peer) > since {
+		if v.agent.LastAlive(peer) > since {
 			heard++
 		}
 	}
@@ -101,15 +101,15 @@ func (v *Voter) Excused() bool {
 // sends an extra heartbeat. If that gets no response, Renew wakes the group and waits for as long
 // as the lapse is still expected.
 func (v *Voter) Renew(l *Lease) bool {
-	if live := l.Live(); live || !v.Excused() {
+	if live := l.Live(); live || !v.LapseExpected() {
 		return live
 	}
 	v.agent.Kick()
-	if l.Wait(context.Background(), 2*v.o.Interval, v.Excused) {
+	if l.Wait(context.Background(), 2*v.o.Interval, v.LapseExpected) {
 		return true
 	}
-	v.o.Bell.Ring()
-	return l.Wait(context.Background(), v.o.Lease, v.Excused)
+	v.o.Activity.Wake()
+	return l.Wait(context.Background(), v.o.Lease, v.LapseExpected)
 }
 
 // LeaseMargin returns the part of the lease, one tenth, that the active leaves unused to allow for

@@ -11,7 +11,7 @@ import (
 )
 
 // KnownLag tracks how far this standby is known to be behind the active.
-type Exposure struct {
+type KnownLag struct {
 	end atomic.Uint64 // highest LSN that the active reported
 
 	mu struct {
@@ -23,10 +23,10 @@ type Exposure struct {
 }
 
 // Seen returns the highest LSN that the active reported, or 0 if no heartbeat has arrived.
-func (e *Exposure) Seen() wal.LSN { return wal.LSN(e.end.Load()) }
+func (e *KnownLag) Seen() wal.LSN { return wal.LSN(e.end.Load()) }
 
 // Observe records that the active's log ends at end and this node's at have.
-func (e *Exposure) Heard(end, have wal.LSN, now failover.Mono) {
+func (e *KnownLag) Observe(end, have wal.LSN, now failover.Mono) {
 	e.end.Store(uint64(end))
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -41,7 +41,7 @@ func (e *Exposure) Heard(end, have wal.LSN, now failover.Mono) {
 
 // Missing returns the number of records after have that the active is known to have had, and the
 // time since this node was last caught up.
-func (e *Exposure) Beyond(have wal.LSN, now failover.Mono) (records uint64, age time.Duration) {
+func (e *KnownLag) Missing(have wal.LSN, now failover.Mono) (records uint64, age time.Duration) {
 	if end := wal.LSN(e.end.Load()); end > have {
 		records = uint64(end - have)
 	}

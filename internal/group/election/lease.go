@@ -14,8 +14,8 @@ import (
 // Lease is the active's lease for linearizable reads (R14). While it is valid, a read needs only a
 // clock check, with no disk access or round trip.
 type Lease struct {
-	clock func() failover.Mono
-	terms func() LeaseTerms // returns the current settings
+	clock    func() failover.Mono
+	settings func() LeaseSettings // returns the current settings
 
 	span atomic.Pointer[span] // copy of mu.lease.Span for lock-free reads
 
@@ -27,7 +27,7 @@ type Lease struct {
 }
 
 // LeaseSettings hold the arguments for the Voters, Away and Terms methods of failover.ReadLease.
-type LeaseTerms struct {
+type LeaseSettings struct {
 	Majority bool
 	Voters   []string // excludes this node; nil: unchanged
 	Away     []string
@@ -37,8 +37,8 @@ type LeaseTerms struct {
 // span is the validity period returned by failover.ReadLease.Span.
 type span struct{ from, until failover.Mono }
 
-func NewLease(o failover.LeaseOptions, clock func() failover.Mono, terms func() LeaseTerms) *Lease {
-	l := &Lease{clock: clock, terms: terms}
+func NewLease(o failover.LeaseOptions, clock func() failover.Mono, settings func() LeaseSettings) *Lease {
+	l := &Lease{clock: clock, settings: settings}
 	l.mu.lease = failover.NewReadLease(o)
 	l.span.Store(new(span))
 	return l
@@ -48,7 +48,7 @@ func NewLease(o failover.LeaseOptions, clock func() failover.Mono, terms func() 
 func (l *Lease) change(f func(lease *failover.ReadLease, now failover.Mono)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t := l.terms()
+	t := l.settings()
 	if t.Voters != nil {
 		l.mu.lease.Voters(t.Voters, l.clock())
 	}
@@ -71,7 +71,7 @@ func (l *Lease) Fenced(epoch wal.Epoch, node string, answers []failover.Answer) 
 
 // RequireFormerVoters sets the former voter sets that must learn this active's settings before it
 // serves.
-func (l *Lease) Ask(former []failover.Electorate) {
+func (l *Lease) RequireFormerVoters(former []failover.VoterSet) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Ask(former, now) })
 }
 
@@ -91,7 +91,7 @@ func (l *Lease) Acked(voter string, a heartbeat.Ack, sent failover.Mono) {
 
 // Refresh applies changed settings. Call it before any node can be promoted under new settings
 // (R6), and again when the old ones no longer apply.
-func (l *Lease) Changed() { l.change(func(*failover.ReadLease, failover.Mono) {}) }
+func (l *Lease) Refresh() { l.change(func(*failover.ReadLease, failover.Mono) {}) }
 
 // Live reports whether the lease is valid now.
 func (l *Lease) Live() bool {
@@ -134,18 +134,18 @@ func (l *Lease) await(ctx context.Context, limit time.Duration, done, ok func() 
 		if done() {
 			return true
 		}
-		look := time.NewTimer(limit / 10) // ok can change without a notification
+		poll := time.NewTimer(limit / 10) // ok can change without a notification
 		select {
 		case <-moved:
-		case <-look.C:
+		case <-poll.C:
 		case <-deadline.C:
-			look.Stop()
+			poll.Stop()
 			return false
 		case <-ctx.Done():
-			look.Stop()
+			poll.Stop()
 			return false
 		}
-		look.Stop()
+		poll.Stop()
 		if !ok() {
 			return false
 		}
@@ -154,14 +154,14 @@ func (l *Lease) await(ctx context.Context, limit time.Duration, done, ok func() 
 
 // RecordOutstanding records how much longer a voter's lease to the earlier active named by of
 // remains valid.
-func (l *Lease) Owes(voter, of string, left failover.Mono) {
+func (l *Lease) RecordOutstanding(voter, of string, left failover.Mono) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Owes(voter, of, left, now) })
 }
 
 // WaitForOlder waits until no earlier active can serve reads, according to the fence replies and
 // the acks of this epoch. Meanwhile it calls ask to get newer acks, because a dead process is often
 // detected long before its lease expires.
-func (l *Lease) Older(ctx context.Context, ask func()) error {
+func (l *Lease) WaitForOlder(ctx context.Context, ask func()) error {
 	for {
 		l.mu.Lock()
 		left := time.Duration(l.mu.lease.Older() - l.clock())
@@ -169,7 +169,7 @@ func (l *Lease) Older(ctx context.Context, ask func()) error {
 		if left <= 0 {
 			return nil
 		}
-		t := time.NewTimer(min(left, TickEvery))
+		t := time.NewTimer(min(left, TickInterval))
 		select {
 		case <-t.C:
 			ask()

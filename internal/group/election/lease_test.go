@@ -10,9 +10,9 @@ import (
 
 // newTestLease returns the read lease of one of three voters in epoch 2, with a clock that the test
 // controls.
-func leased(now *failover.Mono) *Lease {
+func newTestLease(now *failover.Mono) *Lease {
 	l := NewLease(failover.LeaseOptions{Voters: []string{"b", "c"}, Majority: true, Length: 1000, Margin: 100},
-		func() failover.Mono { return *now }, func() LeaseTerms { return LeaseTerms{Majority: true} })
+		func() failover.Mono { return *now }, func() LeaseSettings { return LeaseSettings{Majority: true} })
 	l.Begin(2, wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1})
 	return l
 }
@@ -23,7 +23,7 @@ func leased(now *failover.Mono) *Lease {
 func TestReadLease(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(5000)
-	l := leased(&now)
+	l := newTestLease(&now)
 	for name, a := range map[string]struct {
 		ack  heartbeat.Ack
 		sent failover.Mono
@@ -55,10 +55,10 @@ func TestReadLease(t *testing.T) {
 
 // R14: a new active waits for a voter's lease to an earlier active, unless that active granted the
 // new epoch itself.
-func TestOlderLeaseIsOutlasted(t *testing.T) {
+func TestWaitsForOlderLease(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(5000)
-	l := leased(&now)
+	l := newTestLease(&now)
 	l.Fenced(3, "a", []failover.Answer{{Node: "b", Reachable: true, Epoch: 3, Holder: "a", LeaseOf: "c", LeaseLeft: 700}})
 	if until := l.mu.lease.Older(); until != 5700 {
 		t.Errorf("c may read until %d, want 5700", until)
@@ -76,15 +76,15 @@ func TestOlderLeaseIsOutlasted(t *testing.T) {
 func TestOlderLeaseEndsWithItsHolder(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(5000)
-	l := leased(&now)
+	l := newTestLease(&now)
 	l.Fenced(3, "a", []failover.Answer{
 		{Node: "a", Reachable: true, Epoch: 3, Holder: "a", LeaseOf: "c", LeaseLeft: 1e9}, {Node: "b", Reachable: true, Epoch: 3, Holder: "a", LeaseOf: "c", LeaseLeft: 1e9},
 	})
 	asked := 0
-	err := l.Older(t.Context(), func() {
+	err := l.WaitForOlder(t.Context(), func() {
 		switch asked++; asked {
 		case 1:
-			l.Owes("a", "", 0)
+			l.RecordOutstanding("a", "", 0)
 		case 2:
 			l.Acked("b", heartbeat.Ack{Supports: true, Epoch: 3, Of: "c", Left: 1e9}, now)
 		case 3:

@@ -26,7 +26,7 @@ type Members struct {
 	dir         string // group directory
 	node        string
 	incarnation string
-	run         string // identifies this run of the process
+	runID       string // identifies this run of the process
 	logger      *slog.Logger
 	fail        func(error)     // fail stops the node if the record cannot be written, because it must then make no further promises (R10).
 	configured  failover.Roster // see DistrustWitnesses; nil on a witness
@@ -38,7 +38,7 @@ type Members struct {
 
 // OpenMembers reads the record stored in dir. node and incarnation identify this node.
 func OpenMembers(files vfs.FS, dir, node, incarnation string, logger *slog.Logger, fail func(error)) (*Members, error) {
-	m := &Members{fs: files, dir: dir, node: node, incarnation: incarnation, run: rand.Text(), logger: logger, fail: fail}
+	m := &Members{fs: files, dir: dir, node: node, incarnation: incarnation, runID: rand.Text(), logger: logger, fail: fail}
 	record, err := failover.ReadMembers(m.fs, m.dir)
 	if err != nil {
 		return nil, fmt.Errorf("membership record: %w", err)
@@ -59,7 +59,7 @@ func (m *Members) errRemoved() error {
 }
 
 // MarkRemoved records that a peer has reported this node as removed, and stops the node.
-func (m *Members) Dismiss() {
+func (m *Members) MarkRemoved() {
 	_ = m.Change(func(now *failover.Members) *failover.Members { return now.Without(m.node) }) // errors are passed to m.fail
 }
 
@@ -96,25 +96,25 @@ func (m *Members) Change(next func(*failover.Members) *failover.Members) error {
 
 // DistrustWitnesses makes this data node treat a data role as unverified if only witnesses report
 // it. configured lists the nodes in its configuration. Call it before any heartbeat is received.
-func (m *Members) Mistrust(configured failover.Roster) { m.configured = configured }
+func (m *Members) DistrustWitnesses(configured failover.Roster) { m.configured = configured }
 
 // merge returns the record now merged with a peer's record.
-func (m *Members) merge(now *failover.Members, peer string, told *failover.Members) *failover.Members {
+func (m *Members) merge(now *failover.Members, peer string, theirs *failover.Members) *failover.Members {
 	if m.configured == nil {
-		return now.Merge(told)
+		return now.Merge(theirs)
 	}
-	return now.Hear(told, peer, m.node, m.configured)
+	return now.Hear(theirs, peer, m.node, m.configured)
 }
 
 // ConfirmDataRole records an operator's confirmation that node is a data node.
-func (m *Members) Vouch(node string) error {
+func (m *Members) ConfirmDataRole(node string) error {
 	return m.Change(func(now *failover.Members) *failover.Members { return now.Vouch(node) })
 }
 
 // MergeHeartbeat merges the membership in a peer's heartbeat. It is called before the heartbeat is
 // answered. A new incarnation takes over a node name only once it is a data voter. Until then the
 // previous incarnation may return, for example after the node was started once without its disk.
-func (m *Members) Hear(b failover.Beat) {
+func (m *Members) MergeHeartbeat(b failover.Beat) {
 	was := m.Get()
 	known := was.Incarnations[b.Node]
 	binds := b.Inc != "" && (b.Voter || b.Role == failover.RoleWitness) && b.Inc != known.Present && !slices.Contains(known.Replaced, b.Inc)
@@ -146,7 +146,7 @@ func (m *Members) Bind(node, incarnation string) error {
 
 // MergeAnswers merges the membership records of the nodes that granted an epoch, before the epoch
 // starts. They may know of a removal that this node missed.
-func (m *Members) Learn(answers []failover.Answer) {
+func (m *Members) MergeAnswers(answers []failover.Answer) {
 	for _, a := range answers {
 		_ = m.Change(func(now *failover.Members) *failover.Members { return m.merge(now, a.Node, a.Members) }) // errors are passed to m.fail
 	}
@@ -179,7 +179,7 @@ func (m *Members) clusterID() string {
 
 // Identify adds the record's identity checks to the handshake with each peer.
 func (m *Members) Identify(o *replicate.MeshOptions) {
-	o.Run, o.Admit, o.ClusterID = m.run, m.admit, m.clusterID
+	o.Run, o.Admit, o.ClusterID = m.runID, m.admit, m.clusterID
 }
 
 // mayVote reports whether this node's vote may count toward a majority. A new incarnation may not
@@ -191,13 +191,13 @@ func (m *Members) mayVote(automatic bool) bool {
 
 // enableVoteIfKnown lets this incarnation vote once the latest heartbeats show that enough other
 // voters know it: a majority without this node, or all of them if there are fewer.
-func (m *Members) counted(peers func() []string, told func(yield func(failover.Beat))) {
+func (m *Members) enableVoteIfKnown(peers func() []string, beats func(yield func(failover.Beat))) {
 	own := m.Get().Incarnations[m.node]
 	if own.Present != m.incarnation || own.MayVote(m.incarnation) {
 		return
 	}
 	others, know := len(peers()), 0
-	told(func(b failover.Beat) {
+	beats(func(b failover.Beat) {
 		if b.Members == nil || b.Members.Incarnations[m.node].Present == m.incarnation {
 			know++ // an older version accepts any incarnation
 		}
@@ -218,31 +218,31 @@ func (m *Members) counted(peers func() []string, told func(yield func(failover.B
 // identityCheckInterval is how often handshake refusals are checked, and refusalTTL is how long a
 // refusal stays relevant. A refused node retries every two seconds.
 const (
-	strangersEvery = time.Second
-	refusalLasts   = 15 * time.Second
+	identityCheckInterval = time.Second
+	refusalTTL            = 15 * time.Second
 )
 
 // membersProtocolVersion is the first peer protocol version that supports the membership record. An
 // older version would count the votes of removed nodes.
-const knowsMembers = 3
+const membersProtocolVersion = 3
 
 // alarmUnknownNode is the name prefix of alarms about a node whose identity this node or its peer
 // rejects.
-const alarmStranger = "stranger "
+const alarmUnknownNode = "stranger "
 
 // WatchIdentities raises an alarm while this node or a peer refuses the other's identity. It also
 // closes sessions with incarnations that were admitted before another node reported their
 // replacement. It calls onClone when this node is refused as a clone, and onCheck after every
 // check.
-func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Board, bell *doze.Bell, doubt, look func()) error {
+func (m *Members) WatchIdentities(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Registry, activity *doze.Signal, onClone, onCheck func()) error {
 	var before []string // Remember the unverified roles of the previous check, because a witness may be one heartbeat ahead of the active.
 	for {
-		hearsay := m.Get().Hearsay
+		unverified := m.Get().Hearsay
 		for _, p := range mesh.Peers() {
 			if m.Get().Told() != nil {
-				mesh.Require(p.Name, knowsMembers)
+				mesh.Require(p.Name, membersProtocolVersion)
 			}
-			r, name := p.Refusal, alarmStranger+p.Name
+			r, name := p.Refusal, alarmUnknownNode+p.Name
 			switch now := m.Get(); {
 			case now.IsOut(p.Name):
 				if p.Connected {
@@ -254,16 +254,16 @@ func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *a
 				mesh.Drop(p.Name, errors.New("its disk was replaced by another one"))
 			}
 			if r.Remote && r.Code == replicate.RefuseRemoved {
-				m.Dismiss()
+				m.MarkRemoved()
 				return nil
 			}
 			identity := r.Code == replicate.RefuseTwin || r.Code == replicate.RefuseIncarnation || r.Code == replicate.RefuseCluster
 			switch {
-			case slices.Contains(hearsay, p.Name) && slices.Contains(before, p.Name):
+			case slices.Contains(unverified, p.Name) && slices.Contains(before, p.Name):
 				alarms.Raise(name, fmt.Sprintf("only a witness reports node %[1]s as a data node, so this node exchanges no data with it. If you added it as a data node, confirm that on this node with replctl node add %[1]s; "+
 					"otherwise, a witness's key is compromised (docs/operating/security.md)", p.Name))
 				continue
-			case !identity || time.Since(r.At) > refusalLasts:
+			case !identity || time.Since(r.At) > refusalTTL:
 				alarms.Clear(name)
 				continue
 			case r.Remote:
@@ -272,14 +272,14 @@ func (m *Members) Strangers(ctx context.Context, mesh *replicate.Mesh, alarms *a
 				alarms.Raise(name, fmt.Sprintf("a node was refused: %s", r.Message))
 			}
 			if r.Remote && r.Code == replicate.RefuseTwin {
-				doubt()
+				onClone()
 			}
 		}
-		before = hearsay
-		look()
-		rest, woken := strangersEvery, (<-chan struct{})(nil)
-		if bell.Dozing() {
-			rest, woken = refusalLasts/2, bell.Woken()
+		before = unverified
+		onCheck()
+		rest, woken := identityCheckInterval, (<-chan struct{})(nil)
+		if activity.Quiesced() {
+			rest, woken = refusalTTL/2, activity.Woken()
 		}
 		select {
 		case <-time.After(rest): // a ticker would fire immediately after a slow check

@@ -21,14 +21,14 @@ const (
 	// pathAlarmAfter is how long a path must be down to raise an alarm. pathStableTime is how long
 	// a preferred path must work before the session returns to it.
 	pathAlarmAfter = failover.Mono(2 * time.Second)
-	pathSteady     = failover.Mono(10 * time.Second)
+	pathStableTime = failover.Mono(10 * time.Second)
 )
 
 // route chooses among the network paths to one peer. A path is down if it gets no responses while
 // another one does. If all paths are silent, nothing is known about any single one.
 type route struct {
-	now   int
-	paths []path
+	current int
+	paths   []path
 }
 
 type path struct {
@@ -38,7 +38,7 @@ type path struct {
 
 // update chooses a path, given the time of the last response on each. It returns the newest of
 // these times.
-func (r *route) look(heard []failover.Mono, silence failover.Mono) failover.Mono {
+func (r *route) update(heard []failover.Mono, silence failover.Mono) failover.Mono {
 	newest := slices.Max(heard)
 	for i, at := range heard {
 		if down := newest-at > silence; down != r.paths[i].down {
@@ -46,8 +46,8 @@ func (r *route) look(heard []failover.Mono, silence failover.Mono) failover.Mono
 		}
 	}
 	for i, p := range r.paths {
-		if !p.down && (i == r.now || r.paths[r.now].down || newest-p.since >= pathSteady) {
-			r.now = i
+		if !p.down && (i == r.current || r.paths[r.current].down || newest-p.since >= pathStableTime) {
+			r.current = i
 			break
 		}
 	}
@@ -73,8 +73,8 @@ func (v *Voter) dial(ctx context.Context, to heartbeat.Path) (net.Conn, error) {
 }
 
 // Route keeps each session on the best path that works, and raises an alarm for each that does not.
-func (v *Voter) Route(ctx context.Context, board *alarms.Board) error {
-	crew.Keep(ctx, func() (several []*replicate.Peer, changed <-chan struct{}) {
+func (v *Voter) Route(ctx context.Context, registry *alarms.Registry) error {
+	crew.Run(ctx, func() (several []*replicate.Peer, changed <-chan struct{}) {
 		named, changed := v.o.Mesh.Named()
 		for _, p := range named {
 			if len(p.Paths()) > 1 {
@@ -82,31 +82,31 @@ func (v *Voter) Route(ctx context.Context, board *alarms.Board) error {
 			}
 		}
 		return several, changed
-	}, func(ctx context.Context, p *replicate.Peer) { v.route(ctx, p, board) })
+	}, func(ctx context.Context, p *replicate.Peer) { v.route(ctx, p, registry) })
 	return nil
 }
 
-func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.Board) {
+func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.Registry) {
 	addrs := peer.Paths()
 	r := route{paths: make([]path, len(addrs))}
-	t := v.o.Bell.Ticker(v.o.Interval, doze.Seldom)
+	t := v.o.Activity.Ticker(v.o.Interval, doze.QuiescedInterval)
 	defer t.Stop()
 	for now := failover.Mono(0); ctx.Err() == nil; {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
 		}
-		if heard := v.agent.Heard(peer.Name); len(heard) == len(addrs) {
-			now = r.look(heard, failover.Mono(3*v.o.Interval))
-			v.o.Mesh.Prefer(peer.Name, r.now)
+		if heard := v.agent.LastResponses(peer.Name); len(heard) == len(addrs) {
+			now = r.update(heard, failover.Mono(3*v.o.Interval))
+			v.o.Mesh.Prefer(peer.Name, r.current)
 		}
-		if r.now != 0 || slices.ContainsFunc(r.paths, func(p path) bool { return p.down }) {
-			v.o.Bell.Ring()
+		if r.current != 0 || slices.ContainsFunc(r.paths, func(p path) bool { return p.down }) {
+			v.o.Activity.Wake()
 		}
 		watched := ctx.Err() == nil && !v.o.Members.Get().IsOut(peer.Name)
 		for i, p := range r.paths[:len(addrs)-len(peer.Spare)] {
 			if name := fmt.Sprint(alarmPath, peer.Name, " ", i+1); watched && p.down && now-p.since >= pathAlarmAfter {
-				board.Raise(name, fmt.Sprintf("node %s does not answer at %s, but does at %s; check the network of the first address", peer.Name, addrs[i], addrs[r.now]))
+				board.Raise(name, fmt.Sprintf("node %s does not answer at %s, but does at %s; check the network of the first address", peer.Name, addrs[i], addrs[r.current]))
 			} else {
 				board.Clear(name)
 			}

@@ -25,8 +25,8 @@ func TestRoute(t *testing.T) {
 		{"silent again", 124, 130, 1},
 		{"the only one is taken at once", 132, 130, 0},
 	} {
-		if r.look([]failover.Mono{step.first * s, step.second * s}, s); r.now != step.want {
-			t.Errorf("%s: path %d, want %d", step.why, r.now, step.want)
+		if r.update([]failover.Mono{step.first * s, step.second * s}, s); r.current != step.want {
+			t.Errorf("%s: path %d, want %d", step.why, r.current, step.want)
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"repld/wal"
 )
 
-func openSightings(files vfs.FS) *Sightings {
-	s := new(Sightings)
+func openPeerPositions(files vfs.FS) *PeerPositions {
+	s := new(PeerPositions)
 	s.Open(files, ".", slog.New(slog.DiscardHandler))
 	return s
 }
@@ -26,44 +26,44 @@ func beatOf(inc string, epoch wal.Epoch, lsn wal.LSN) failover.Beat {
 
 // The highest position of an incarnation survives restarts and power failures (R11).
 // Faults: H2 (what others remember of a node)
-func TestSightings(t *testing.T) {
+func TestPeerPositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.NewDisk()
-		s := openSightings(faultfs.New(disk, 1))
+		s := openPeerPositions(faultfs.New(disk, 1))
 		ctx, stop := context.WithCancel(context.Background())
 		ended := make(chan error)
 		go func() { ended <- s.Run(ctx) }()
-		expect := func(what string, s *Sightings, inc string, epoch wal.Epoch, lsn wal.LSN) {
+		expect := func(what string, s *PeerPositions, inc string, epoch wal.Epoch, lsn wal.LSN) {
 			t.Helper()
 			if got := s.All()["b"]; got.Incarnation != inc || got.Position.Epoch != epoch || got.Position.LSN != lsn {
 				t.Errorf("%s: %+v", what, got)
 			}
 		}
-		s.Heard(beatOf("1", 2, 20))
-		s.Heard(beatOf("1", 2, 10))
-		s.Heard(beatOf("1", 1, 30))
-		s.Heard(beatOf("", 9, 90)) // a version that sends no incarnation
+		s.Observe(beatOf("1", 2, 20))
+		s.Observe(beatOf("1", 2, 10))
+		s.Observe(beatOf("1", 1, 30))
+		s.Observe(beatOf("", 9, 90)) // a version that sends no incarnation
 		expect("heard", s, "1", 2, 20)
-		time.Sleep(seenEvery + time.Millisecond) // simulated
+		time.Sleep(seenSaveInterval + time.Millisecond) // simulated
 		cut := disk.Crash(disk.Clock().Now(), faultfs.Nothing())
-		expect("after a power cut", openSightings(faultfs.New(cut, 1)), "1", 2, 20)
-		s.Heard(beatOf("1", 3, 5))
+		expect("after a power cut", openPeerPositions(faultfs.New(cut, 1)), "1", 2, 20)
+		s.Observe(beatOf("1", 3, 5))
 		expect("a newer epoch with a shorter log", s, "1", 3, 5)
-		s.Heard(beatOf("2", 1, 1))
+		s.Observe(beatOf("2", 1, 1))
 		expect("another incarnation", s, "2", 1, 1)
 		stop()
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
 		cut = disk.Crash(disk.Clock().Now(), faultfs.Nothing())
-		expect("after a clean stop", openSightings(faultfs.New(cut, 1)), "2", 1, 1)
+		expect("after a clean stop", openPeerPositions(faultfs.New(cut, 1)), "2", 1, 1)
 	})
 }
 
 // An unreadable file is ignored and does not prevent startup. The test flips every bit and tries
 // every length.
-func TestSightingsDamaged(t *testing.T) {
-	write := func(b []byte) *Sightings {
+func TestPeerPositionsDamaged(t *testing.T) {
+	write := func(b []byte) *PeerPositions {
 		files := vfs.NewMem()
 		f, err := files.Create(seenFile, vfs.WriteCategoryUnspecified)
 		if err != nil {
@@ -75,10 +75,10 @@ func TestSightingsDamaged(t *testing.T) {
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
-		return openSightings(files)
+		return openPeerPositions(files)
 	}
 	files := vfs.NewMem()
-	want := map[string]failover.Sighting{"b": {Incarnation: "1", Position: wal.Position{Epoch: 2, LSN: 20, Hash: 7}}}
+	want := map[string]failover.ObservedPosition{"b": {Incarnation: "1", Position: wal.Position{Epoch: 2, LSN: 20, Hash: 7}}}
 	if err := writeSeen(files, ".", want); err != nil {
 		t.Fatal(err)
 	}

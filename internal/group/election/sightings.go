@@ -27,10 +27,10 @@ import (
 // The file `seen` is replaced every seenSaveInterval while positions change, and at a clean
 // shutdown. A running node knows the positions up to the last heartbeat; after a power loss it
 // knows only those last saved. They are only supporting evidence, so an unreadable file is ignored.
-type Sightings struct {
+type PeerPositions struct {
 	mu struct {
 		sync.Mutex
-		by      map[string]failover.Sighting
+		by      map[string]failover.ObservedPosition
 		changed bool
 	}
 	fs     vfs.FS
@@ -39,9 +39,9 @@ type Sightings struct {
 }
 
 const (
-	seenFile     = "seen"
-	seenEvery    = 5 * time.Second
-	maxSeenBytes = 64 << 10
+	seenFile         = "seen"
+	seenSaveInterval = 5 * time.Second
+	maxSeenBytes     = 64 << 10
 )
 
 // seenRecord is the file format: the encoded positions and their checksum.
@@ -53,7 +53,7 @@ type seenRecord struct {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Open loads the persisted positions.
-func (s *Sightings) Open(files vfs.FS, dir string, logger *slog.Logger) {
+func (s *PeerPositions) Open(files vfs.FS, dir string, logger *slog.Logger) {
 	s.fs, s.dir, s.logger = files, dir, logger
 	by, err := readSeen(files, s.path())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -62,13 +62,13 @@ func (s *Sightings) Open(files vfs.FS, dir string, logger *slog.Logger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.by = by; by == nil {
-		s.mu.by = map[string]failover.Sighting{}
+		s.mu.by = map[string]failover.ObservedPosition{}
 	}
 }
 
-func (s *Sightings) path() string { return s.fs.PathJoin(s.dir, seenFile) }
+func (s *PeerPositions) path() string { return s.fs.PathJoin(s.dir, seenFile) }
 
-func readSeen(files vfs.FS, path string) (map[string]failover.Sighting, error) {
+func readSeen(files vfs.FS, path string) (map[string]failover.ObservedPosition, error) {
 	b, err := durable.ReadFile(files, path, maxSeenBytes)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func readSeen(files vfs.FS, path string) (map[string]failover.Sighting, error) {
 	if sum := crc32.Checksum(r.Peers, castagnoli); sum != r.Sum {
 		return nil, fmt.Errorf("read %s: checksum is %08x, expected %08x", path, sum, r.Sum)
 	}
-	var by map[string]failover.Sighting
+	var by map[string]failover.ObservedPosition
 	if err := json.Unmarshal(r.Peers, &by); err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
@@ -89,7 +89,7 @@ func readSeen(files vfs.FS, path string) (map[string]failover.Sighting, error) {
 
 // Observe records the position in a peer's heartbeat. Within one incarnation the highest position
 // is kept. A new incarnation starts over, because it lacks the previous one's data.
-func (s *Sightings) Heard(b failover.Beat) {
+func (s *PeerPositions) Observe(b failover.Beat) {
 	if b.Inc == "" {
 		return // sent by an older version
 	}
@@ -99,11 +99,11 @@ func (s *Sightings) Heard(b failover.Beat) {
 	if was.Incarnation == b.Inc && !b.Position.Ahead(was.Position) {
 		return
 	}
-	s.mu.by[b.Node] = failover.Sighting{Incarnation: b.Inc, Position: b.Position}
+	s.mu.by[b.Node] = failover.ObservedPosition{Incarnation: b.Inc, Position: b.Position}
 	s.mu.changed = true
 }
 
-func (s *Sightings) All() map[string]failover.Sighting {
+func (s *PeerPositions) All() map[string]failover.ObservedPosition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.mu.by)
@@ -111,8 +111,8 @@ func (s *Sightings) All() map[string]failover.Sighting {
 
 // Run saves changes periodically, and once more when ctx is done. A failed write is retried at the
 // next interval.
-func (s *Sightings) Run(ctx context.Context) error {
-	t := grid.NewTicker(seenEvery)
+func (s *PeerPositions) Run(ctx context.Context) error {
+	t := grid.NewTicker(seenSaveInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -125,7 +125,7 @@ func (s *Sightings) Run(ctx context.Context) error {
 	}
 }
 
-func (s *Sightings) save() {
+func (s *PeerPositions) save() {
 	s.mu.Lock()
 	changed, by := s.mu.changed, maps.Clone(s.mu.by)
 	s.mu.changed = false
@@ -142,7 +142,7 @@ func (s *Sightings) save() {
 }
 
 // writeSeen replaces the file atomically and durably.
-func writeSeen(files vfs.FS, dir string, by map[string]failover.Sighting) error {
+func writeSeen(files vfs.FS, dir string, by map[string]failover.ObservedPosition) error {
 	peers, err := json.Marshal(by)
 	if err != nil {
 		return err

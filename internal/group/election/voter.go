@@ -26,32 +26,32 @@ type Node interface {
 	// Self returns the node's current state. It must be cheap.
 	Self() failover.Self
 	// CurrentEpoch returns the fence's epoch and its holder.
-	Obeys() (wal.Epoch, string)
+	CurrentEpoch() (wal.Epoch, string)
 	// OnHeartbeat is called for each heartbeat from a peer, before the response is sent. It must
 	// persist a newer epoch (R3).
-	Heard(failover.Beat)
+	OnHeartbeat(failover.Beat)
 	// OnAck is called with a peer's ack of a heartbeat that was sent at sent.
-	Acked(peer string, ack heartbeat.Ack, sent failover.Mono)
+	OnAck(peer string, ack heartbeat.Ack, sent failover.Mono)
 	// OnSuspected is called when a peer becomes suspected. proof is set if its process is known to
 	// be dead. It must not block.
-	Gone(peer string, proof bool)
+	OnSuspected(peer string, proof bool)
 }
 
 // Candidate holds the additional methods of a node that can be promoted.
 type Candidate interface {
-	// Leased reports whether this node, if active, has its lease.
-	Leased() bool
+	// HasLease reports whether this node, if active, has its lease.
+	HasLease() bool
 	// CanQuiesce reports whether the conditions that heartbeats do not carry allow the group to
 	// quiesce.
-	Calm() bool
+	CanQuiesce() bool
 	// Traffic reports whether the log stream has received data since the last call, which shows
 	// that its source is alive.
 	Traffic() (node string, epoch wal.Epoch, heard bool)
 	// RecordAction and RecordVote write to the event journal.
-	Found(failover.Measure)
-	Voted(failover.Poll, failover.Vote)
+	RecordAction(failover.DetectorAction)
+	RecordVote(failover.Poll, failover.Vote)
 	// Execute performs an action of the detector. It must not block.
-	CarryOut(ctx context.Context, m failover.Measure, v *Voter)
+	Execute(ctx context.Context, m failover.DetectorAction, v *Voter)
 }
 
 // Options configure a voter.
@@ -59,19 +59,19 @@ type Options struct {
 	// Foreign reports whether a heartbeat comes from another history; nil: none does.
 	Foreign func(failover.Beat) bool
 
-	Mesh      *replicate.Mesh
-	Interval  time.Duration
-	Lease     time.Duration
-	Detector  failover.DetectorOptions
-	Clock     func() failover.Mono
-	Clocks    *clocks.Nodes // default: a monitor that uses the host's clock
-	Members   *Members
-	Node      Node
-	Candidate Candidate  // nil: this node is a witness
-	Bell      *doze.Bell // nil: the group never quiesces
-	Turns     *heartbeat.Turns
-	DozeAfter time.Duration // idle time before quiescing
-	Logger    *slog.Logger
+	Mesh         *replicate.Mesh
+	Interval     time.Duration
+	Lease        time.Duration
+	Detector     failover.DetectorOptions
+	Clock        func() failover.Mono
+	Clocks       *clocks.SkewMonitor // default: a monitor that uses the host's clock
+	Members      *Members
+	Node         Node
+	Candidate    Candidate    // nil: this node is a witness
+	Activity     *doze.Signal // nil: the group never quiesces
+	RoundRobin   *heartbeat.RoundRobin
+	QuiesceAfter time.Duration // idle time before quiescing
+	Logger       *slog.Logger
 }
 
 // Voter is a node's part in failure detection and elections. It sends and answers heartbeats, runs
@@ -79,17 +79,17 @@ type Options struct {
 type Voter struct {
 	o            Options
 	agent        *heartbeat.Agent
-	observations chan failover.Observation
-	judged       chan judgement
+	observations chan failover.DetectorEvent
+	voteRequests chan voteRequest
 	done         chan struct{} // closed when Run returns
 	suspects     atomic.Pointer[[]string]
 	rounds       atomic.Uint64                 // number of polls started
 	refusals     atomic.Uint64                 // number of polls refused
 	supported    atomic.Pointer[failover.Poll] // the last poll that this node supported
-	sayer        *sayer
-	Clocks       *clocks.Nodes
-	told         told
-	waits        atomic.Pointer[string] // why no failover has happened; may be ""
+	sequencer    *stateSequencer
+	Clocks       *clocks.SkewMonitor
+	peerStates   peerStates
+	waitReason   atomic.Pointer[string] // why no failover has happened; may be ""
 	work         sync.WaitGroup
 
 	promise struct {
@@ -98,7 +98,7 @@ type Voter struct {
 	}
 }
 
-type judgement struct {
+type voteRequest struct {
 	poll failover.Poll
 	vote chan failover.Vote
 }
@@ -106,33 +106,33 @@ type judgement struct {
 func New(o Options) (v *Voter, err error) {
 	named, _ := o.Mesh.Named()
 	if o.Clocks == nil {
-		o.Clocks = clocks.NewNodes(func() int { return len(v.peers()) + 1 }, o.Clock, 0)
+		o.Clocks = clocks.NewSkewMonitor(func() int { return len(v.peers()) + 1 }, o.Clock, 0)
 	}
-	v = &Voter{o: o, observations: make(chan failover.Observation, 256), judged: make(chan judgement), done: make(chan struct{}), sayer: newSayer(o.Clocks.Own), Clocks: o.Clocks}
+	v = &Voter{o: o, observations: make(chan failover.DetectorEvent, 256), voteRequests: make(chan voteRequest), done: make(chan struct{}), sequencer: newStateSequencer(o.Clocks.Uncorrected), Clocks: o.Clocks}
 	v.suspects.Store(new([]string))
-	v.waits.Store(new(string))
+	v.waitReason.Store(new(string))
 	if o.Candidate == nil {
 		v.o.Candidate = noCandidate{}
 	}
-	if epoch, holder := o.Node.Obeys(); epoch > 0 && len(named) > 0 {
+	if epoch, holder := o.Node.CurrentEpoch(); epoch > 0 && len(named) > 0 {
 		v.promise.Length = failover.Mono(max(o.Lease, o.Members.Get().Lease)) // the lease may have been longer before the restart
 		v.promise.Start(holder, epoch, o.Clock())
 	}
 	v.promise.Length = failover.Mono(o.Lease)
 	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
-		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger, Bell: o.Bell, Turns: o.Turns,
-		Beat:     v.beat,
-		Answer:   v.answer,
-		Answered: v.answered,
-		Lost:     func(peer string) { v.Post(failover.LinkLost{Node: peer}) },
-		Refused:  func(peer string) { v.Post(failover.LinkRefused{Node: peer}) },
+		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger, Activity: o.Activity, RoundRobin: o.RoundRobin,
+		Beat:       v.beat,
+		OnRequest:  v.handleRequest,
+		OnResponse: v.handleResponse,
+		Lost:       func(peer string) { v.Post(failover.LinkLost{Node: peer}) },
+		Refused:    func(peer string) { v.Post(failover.LinkRefused{Node: peer}) },
 	})
 	o.Mesh.HandleLink(LinkHeartbeat, func(peer replicate.PeerInfo, c net.Conn) { v.agent.Serve(peer.Node, c) })
 	return v, err
 }
 
 // Post sends an event to the detector.
-func (v *Voter) Post(ob failover.Observation) {
+func (v *Voter) Post(ob failover.DetectorEvent) {
 	select {
 	case v.observations <- ob:
 	case <-v.done:
@@ -141,15 +141,15 @@ func (v *Voter) Post(ob failover.Observation) {
 
 // pollLogSampling is the number of polls, or refusals, per log entry. A candidate without support
 // polls many times per second.
-const quietRounds = 20
+const pollLogSampling = 20
 
 // TickInterval is the time resolution of failure detection and of waits for heartbeat state.
-const TickEvery = 20 * time.Millisecond
+const TickInterval = 20 * time.Millisecond
 
 // tick returns the detector's tick interval. It is 1/25 of the shortest timeout, so that a cluster
 // with long timeouts ticks less often.
 func (v *Voter) tick() time.Duration {
-	return max(TickEvery, min(time.Duration(v.o.Detector.Suspect), v.o.Lease)/25)
+	return max(TickInterval, min(time.Duration(v.o.Detector.Suspect), v.o.Lease)/25)
 }
 
 // Run runs the detector until ctx is done.
@@ -157,27 +157,27 @@ func (v *Voter) Run(ctx context.Context) error {
 	defer v.work.Wait()
 	defer close(v.done)
 	d := failover.NewDetector(v.o.Detector)
-	step := func(ob failover.Observation) {
+	step := func(ob failover.DetectorEvent) {
 		for _, m := range d.Step(ob) {
-			if _, again := m.(failover.AskVotes); again && v.rounds.Add(1)%quietRounds != 1 {
-				v.o.Candidate.CarryOut(ctx, m, v)
+			if _, again := m.(failover.AskVotes); again && v.rounds.Add(1)%pollLogSampling != 1 {
+				v.o.Candidate.Execute(ctx, m, v)
 				continue // do not log a repeated poll
 			}
-			v.note(m)
-			v.o.Candidate.Found(m)
-			v.o.Candidate.CarryOut(ctx, m, v)
+			v.handleAction(m)
+			v.o.Candidate.RecordAction(m)
+			v.o.Candidate.Execute(ctx, m, v)
 		}
 	}
-	defer v.o.Bell.Ring()
-	z := dozer{Voter: v, detector: d}
-	t := v.o.Bell.Ticker(v.tick(), v.dozingTick())
+	defer v.o.Activity.Wake()
+	z := quiescer{Voter: v, detector: d}
+	t := v.o.Activity.Ticker(v.tick(), v.quiescedTick())
 	defer t.Stop()
 	for {
 		select {
 		case ob := <-v.observations:
 			z.catchUp(step)
 			step(ob)
-		case q := <-v.judged:
+		case q := <-v.voteRequests:
 			z.catchUp(step)
 			step(failover.SelfChanged{Self: v.o.Node.Self()})
 			q.vote <- d.Judge(q.poll)
@@ -187,7 +187,7 @@ func (v *Voter) Run(ctx context.Context) error {
 				step(failover.TrafficHeard{Node: node, Epoch: epoch})
 			}
 			step(failover.SelfChanged{Self: v.o.Node.Self()})
-			step(failover.LeaseChanged{Held: v.o.Candidate.Leased()})
+			step(failover.LeaseChanged{Held: v.o.Candidate.HasLease()})
 			step(failover.Clock{Now: v.o.Clock()})
 		case <-ctx.Done():
 			return nil
@@ -195,16 +195,16 @@ func (v *Voter) Run(ctx context.Context) error {
 		if now := d.Suspects(); len(now)+len(*v.suspects.Load()) > 0 {
 			v.suspects.Store(&now)
 		}
-		z.settle()
+		z.update()
 	}
 }
 
 // handleAction logs an action of the detector and updates the state that other goroutines read.
-func (v *Voter) note(m failover.Measure) {
+func (v *Voter) handleAction(m failover.DetectorAction) {
 	switch m := m.(type) {
 	case failover.Suspected:
 		v.o.Logger.Warn("node suspected", "peer", m.Node, "evidence", m.Evidence)
-		v.o.Node.Gone(m.Node, m.Proof)
+		v.o.Node.OnSuspected(m.Node, m.Proof)
 		if m.Proof {
 			v.promise.Lock()
 			v.promise.Dead(m.Node)
@@ -217,12 +217,12 @@ func (v *Voter) note(m failover.Measure) {
 		v.promise.Unlock()
 	case failover.Waits:
 		v.o.Logger.Info("no failover yet", "reason", m.Reason)
-		v.waits.Store(&m.Reason)
+		v.waitReason.Store(&m.Reason)
 	case failover.AskVotes:
 		v.o.Logger.Info("requesting votes", "round", m.Round, "epoch", m.Poll.Epoch)
 	case failover.Promote:
 		v.o.Logger.Warn("taking over", "reason", m.Reason)
-		v.waits.Store(new(string))
+		v.waitReason.Store(new(string))
 	case failover.GiveUp:
 		v.o.Logger.Warn("stepping down", "reason", m.Reason)
 	case failover.HandOverTo:
@@ -241,11 +241,11 @@ func (v *Voter) Poll(m failover.AskVotes) {
 	})
 }
 
-// judge asks the detector for its vote.
-func (v *Voter) judge(p failover.Poll) failover.Vote {
-	j := judgement{poll: p, vote: make(chan failover.Vote, 1)}
+// decideVote asks the detector for its vote.
+func (v *Voter) decideVote(p failover.Poll) failover.Vote {
+	j := voteRequest{poll: p, vote: make(chan failover.Vote, 1)}
 	select {
-	case v.judged <- j:
+	case v.voteRequests <- j:
 		return <-j.vote
 	case <-v.done:
 		return failover.Vote{Reason: "it is stopping"}
@@ -254,15 +254,15 @@ func (v *Voter) judge(p failover.Poll) failover.Vote {
 
 // beat returns this node's next heartbeat.
 func (v *Voter) beat() failover.Beat {
-	return v.sayer.say(func() failover.Self {
+	return v.sequencer.next(func() failover.Self {
 		s := v.o.Node.Self()
-		s.Doze = v.o.Bell.Willing()
+		s.Doze = v.o.Activity.Idle()
 		return s
 	})
 }
 
-func (v *Voter) heard(b failover.Beat) {
-	v.o.Node.Heard(b)
+func (v *Voter) handleHeartbeat(b failover.Beat) {
+	v.o.Node.OnHeartbeat(b)
 	v.Post(failover.BeatHeard{Beat: b})
 }
 
@@ -278,21 +278,21 @@ func (v *Voter) dropForeign(b failover.Beat) bool {
 }
 
 // handleRequest responds to a peer's heartbeat or poll.
-func (v *Voter) answer(peer string, r heartbeat.Request) heartbeat.Response {
+func (v *Voter) handleRequest(peer string, r heartbeat.Request) heartbeat.Response {
 	r.Beat.Node = peer // trust only the name from the handshake
 	if v.dropForeign(r.Beat) {
 		return heartbeat.Response{Beat: v.beat(), Vote: &failover.Vote{Reason: errForeign.Error()}}
 	}
-	out := heartbeat.Response{Ack: v.ack(v.told.hear(r.Beat, v.heard))}
+	out := heartbeat.Response{Ack: v.ack(v.peerStates.update(r.Beat, v.handleHeartbeat))}
 	if r.Poll != nil {
 		p := *r.Poll
 		p.Candidate = peer
-		vote := failover.Vote{Reason: v.backward(r.Beat)}
+		vote := failover.Vote{Reason: v.refusalReason(r.Beat)}
 		if vote.Reason == "" {
-			vote = v.judge(p)
+			vote = v.decideVote(p)
 		}
-		if v.isNews(p, vote) {
-			v.o.Candidate.Voted(p, vote)
+		if v.shouldRecordVote(p, vote) {
+			v.o.Candidate.RecordVote(p, vote)
 		}
 		out.Vote = &vote
 	}
@@ -302,9 +302,9 @@ func (v *Voter) answer(peer string, r heartbeat.Request) heartbeat.Response {
 
 // shouldRecordVote reports whether a vote is worth a journal entry. A candidate that other voters
 // refuse polls repeatedly.
-func (v *Voter) isNews(p failover.Poll, vote failover.Vote) bool {
+func (v *Voter) shouldRecordVote(p failover.Poll, vote failover.Vote) bool {
 	if !vote.Support {
-		return v.refusals.Add(1)%quietRounds == 1
+		return v.refusals.Add(1)%pollLogSampling == 1
 	}
 	last := v.supported.Swap(&p)
 	return last == nil || last.Candidate != p.Candidate || last.Epoch != p.Epoch
@@ -317,8 +317,8 @@ func (v *Voter) ack(b failover.Beat) heartbeat.Ack {
 	v.promise.Lock()
 	defer v.promise.Unlock()
 	var a heartbeat.Ack
-	a.Epoch, a.Holder = v.o.Node.Obeys()
-	if v.backward(b) != "" {
+	a.Epoch, a.Holder = v.o.Node.CurrentEpoch()
+	if v.refusalReason(b) != "" {
 		return a
 	}
 	serves := (b.Role == failover.RoleActive || b.Role == failover.RoleCandidate) && b.Holder == b.Node
@@ -336,7 +336,7 @@ func (v *Voter) ack(b failover.Beat) heartbeat.Ack {
 
 // refusalReason returns why the membership forbids this node to support the sender of b, or "" if
 // it does not (R16).
-func (v *Voter) backward(b failover.Beat) string {
+func (v *Voter) refusalReason(b failover.Beat) string {
 	m := v.o.Members
 	if !m.mayVote(v.o.Detector.Automatic) {
 		return "its data directory is new, and too few other nodes know it yet"
@@ -349,22 +349,22 @@ func (v *Voter) backward(b failover.Beat) string {
 
 // OutstandingLease returns the active of an earlier epoch to which this node has granted a lease,
 // and how much longer that lease is valid.
-func (v *Voter) Left(epoch wal.Epoch) (of string, left failover.Mono) {
+func (v *Voter) OutstandingLease(epoch wal.Epoch) (of string, left failover.Mono) {
 	v.promise.Lock()
 	defer v.promise.Unlock()
 	return v.promise.Left(epoch, v.o.Clock())
 }
 
 // handleResponse processes a peer's response.
-func (v *Voter) answered(peer string, r heartbeat.Response, sent failover.Mono, _ bool) {
+func (v *Voter) handleResponse(peer string, r heartbeat.Response, sent failover.Mono, _ bool) {
 	r.Beat.Node = peer
 	if v.dropForeign(r.Beat) {
 		return
 	}
-	v.Clocks.Heard(peer, r.Beat.At, sent)
-	v.told.hear(r.Beat, v.heard)
-	v.o.Members.counted(v.peers, v.Beats)
-	v.o.Node.Acked(peer, r.Ack, sent)
+	v.Clocks.Observe(peer, r.Beat.At, sent)
+	v.peerStates.update(r.Beat, v.handleHeartbeat)
+	v.o.Members.enableVoteIfKnown(v.peers, v.Beats)
+	v.o.Node.OnAck(peer, r.Ack, sent)
 }
 
 // peers returns the peers that have not been removed.
@@ -376,7 +376,7 @@ func (v *Voter) peers() []string {
 // Beats yields the newest heartbeat of each peer.
 func (v *Voter) Beats(yield func(failover.Beat)) {
 	for _, p := range v.peers() {
-		if b, ok := v.told.last(p); ok {
+		if b, ok := v.peerStates.last(p); ok {
 			yield(b)
 		}
 	}
@@ -384,11 +384,11 @@ func (v *Voter) Beats(yield func(failover.Beat)) {
 
 // AwaitMaintenance waits until a peer reports that it has persisted m or a newer setting. It
 // returns false if ctx is done first.
-func (v *Voter) Knows(ctx context.Context, peer string, m failover.Maintenance) bool {
-	t := time.NewTicker(TickEvery)
+func (v *Voter) AwaitMaintenance(ctx context.Context, peer string, m failover.Maintenance) bool {
+	t := time.NewTicker(TickInterval)
 	defer t.Stop()
 	for {
-		if b, ok := v.told.last(peer); ok && !m.Newer(b.Paused) {
+		if b, ok := v.peerStates.last(peer); ok && !m.Newer(b.Paused) {
 			return true
 		}
 		select {
@@ -401,11 +401,11 @@ func (v *Voter) Knows(ctx context.Context, peer string, m failover.Maintenance) 
 
 // PausedActive returns a peer that last reported being active in maintenance mode and is not known
 // to be dead, or "" if there is none. Such an active keeps serving without a majority.
-func (v *Voter) PausedStill() (node string) {
+func (v *Voter) PausedActive() (node string) {
 	v.promise.Lock()
 	defer v.promise.Unlock()
 	for _, peer := range v.peers() {
-		if b, ok := v.told.last(peer); ok && b.Paused.On && (b.Role == failover.RoleActive || b.Role == failover.RoleCandidate) && !v.promise.Gone(peer) {
+		if b, ok := v.peerStates.last(peer); ok && b.Paused.On && (b.Role == failover.RoleActive || b.Role == failover.RoleCandidate) && !v.promise.Gone(peer) {
 			return peer
 		}
 	}
@@ -413,28 +413,28 @@ func (v *Voter) PausedStill() (node string) {
 }
 
 // Last returns the newest heartbeat of a peer, or false if there is none.
-func (v *Voter) Last(peer string) (failover.Beat, bool) { return v.told.last(peer) }
+func (v *Voter) Last(peer string) (failover.Beat, bool) { return v.peerStates.last(peer) }
 
 // Kick wakes the group and sends heartbeats immediately.
 func (v *Voter) Kick() {
-	v.o.Bell.Ring()
+	v.o.Activity.Wake()
 	v.agent.Kick()
 }
 
-// Beating sends heartbeats until ctx ends.
-func (v *Voter) Beating(ctx context.Context) error { return v.agent.Run(ctx) }
+// RunHeartbeats sends heartbeats until ctx ends.
+func (v *Voter) RunHeartbeats(ctx context.Context) error { return v.agent.Run(ctx) }
 
 // Go runs an action of the detector on a new goroutine. Run waits for it before returning.
-func (v *Voter) Aside(f func()) { v.work.Go(f) }
+func (v *Voter) Go(f func()) { v.work.Go(f) }
 
 // WaitReason returns why no failover has happened, or "" if there is no reason to report.
-func (v *Voter) Why() string { return *v.waits.Load() }
+func (v *Voter) WaitReason() string { return *v.waitReason.Load() }
 
 // Polls returns how many times this node has requested votes.
 func (v *Voter) Polls() uint64 { return v.rounds.Load() }
 
 // Suspects returns the peers that are considered unresponsive or dead.
-func (v *Voter) Silent() []string { return *v.suspects.Load() }
+func (v *Voter) Suspects() []string { return *v.suspects.Load() }
 
 // Suspected reports whether a peer is considered unresponsive or dead.
 func (v *Voter) Suspected(peer string) bool {
@@ -449,9 +449,9 @@ func (v *Voter) Suspected(peer string) bool {
 // noCandidate is the no-op Candidate of a witness.
 type noCandidate struct{}
 
-func (noCandidate) Leased() bool                                        { return false }
-func (noCandidate) Calm() bool                                          { return true }
-func (noCandidate) Traffic() (node string, epoch wal.Epoch, heard bool) { return "", 0, false }
-func (noCandidate) Found(failover.Measure)                              {}
-func (noCandidate) Voted(failover.Poll, failover.Vote)                  {}
-func (noCandidate) CarryOut(context.Context, failover.Measure, *Voter)  {}
+func (noCandidate) HasLease() bool                                           { return false }
+func (noCandidate) CanQuiesce() bool                                         { return true }
+func (noCandidate) Traffic() (node string, epoch wal.Epoch, heard bool)      { return "", 0, false }
+func (noCandidate) RecordAction(failover.DetectorAction)                     {}
+func (noCandidate) RecordVote(failover.Poll, failover.Vote)                  {}
+func (noCandidate) Execute(context.Context, failover.DetectorAction, *Voter) {}

@@ -15,7 +15,7 @@ import (
 // late does not renew its lease. Otherwise the next active would wait for a lease that no process
 // holds. R14 still holds, because a dead process serves no reads. A process that responds again
 // gets a lease again.
-func TestNoPromiseToTheDead(t *testing.T) {
+func TestNoLeaseForDeadProcess(t *testing.T) {
 	now := failover.Mono(time.Hour)
 	known := new(Members)
 	known.record.Store(new(failover.Members))
@@ -26,7 +26,7 @@ func TestNoPromiseToTheDead(t *testing.T) {
 	v, err := New(Options{
 		Members: known,
 		Mesh:    mesh, Interval: 100 * time.Millisecond, Lease: 500 * time.Millisecond, Clock: func() failover.Mono { return now },
-		Node: obeysA{}, Logger: slog.New(slog.DiscardHandler),
+		Node: followerOfA{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -36,30 +36,30 @@ func TestNoPromiseToTheDead(t *testing.T) {
 	if !v.ack(beat).Supports {
 		t.Fatal("the active is not supported")
 	}
-	v.note(failover.Suspected{Node: "a", Evidence: "killed", Proof: true})
-	if _, left := v.Left(4); left != 0 {
+	v.handleAction(failover.Suspected{Node: "a", Evidence: "killed", Proof: true})
+	if _, left := v.OutstandingLease(4); left != 0 {
 		t.Fatalf("the dead are owed %d", left)
 	}
 	if v.ack(beat).Supports {
 		t.Error("the dead are supported")
 	}
-	if _, left := v.Left(4); left != 0 {
+	if _, left := v.OutstandingLease(4); left != 0 {
 		t.Errorf("their last words are promised %v", time.Duration(left))
 	}
-	v.note(failover.Recovered{Node: "a"})
+	v.handleAction(failover.Recovered{Node: "a"})
 	if !v.ack(beat).Supports {
 		t.Error("a process that is heard again is not supported")
 	}
-	if _, left := v.Left(4); left == 0 {
+	if _, left := v.OutstandingLease(4); left == 0 {
 		t.Error("and nothing is owed to it")
 	}
 }
 
 // followerOfA is a node in epoch 3, which a holds.
-type obeysA struct{}
+type followerOfA struct{}
 
-func (obeysA) Self() failover.Self                        { return failover.Self{} }
-func (obeysA) Obeys() (wal.Epoch, string)                 { return 3, "a" }
-func (obeysA) Heard(failover.Beat)                        {}
-func (obeysA) Acked(string, heartbeat.Ack, failover.Mono) {}
-func (obeysA) Gone(string, bool)                          {}
+func (followerOfA) Self() failover.Self                        { return failover.Self{} }
+func (followerOfA) CurrentEpoch() (wal.Epoch, string)          { return 3, "a" }
+func (followerOfA) OnHeartbeat(failover.Beat)                  {}
+func (followerOfA) OnAck(string, heartbeat.Ack, failover.Mono) {}
+func (followerOfA) OnSuspected(string, bool)                   {}

@@ -18,10 +18,10 @@ import (
 // times as long as the record held it. The pause shrinks as a sweep goes on, so that expired keys
 // cannot accumulate without bound.
 const (
-	expireEvery = 100 * time.Millisecond
-	expireKeys  = 250 // keys per record
-	wayTimes    = 3
-	wayEnds     = 2 * time.Minute // sweep duration after which expiry no longer yields
+	expireInterval = 100 * time.Millisecond
+	expireKeys     = 250 // keys per record
+	yieldFactor    = 3
+	yieldDecayTime = 2 * time.Minute // sweep duration after which expiry no longer yields
 
 	garbageTicks       = 10 // expiry ticks per check for unreferenced collections
 	garbageCollections = 4  // collections per record; each has up to 1000 rows to delete individually
@@ -29,16 +29,16 @@ const (
 
 // Options hold the dependencies of an Expirer.
 type Options struct {
-	Seq      *writes.Sequencer
-	State    *store.State
-	Now      func() time.Time // returns the time that most nodes agree on (R19)
-	Active   func() bool
-	Timeless func() bool // reports whether an import source controls expiry
+	Seq       *writes.Sequencer
+	State     *store.State
+	Now       func() time.Time // returns the time that most nodes agree on (R19)
+	Active    func() bool
+	Suspended func() bool // reports whether an import source controls expiry
 	// Remove deletes a key if it has expired, and notifies clients.
 	Remove func(t *kv.Txn, row []byte) (bool, error)
 	// FieldsRemoved notifies clients that fields of a hash have expired.
-	FieldsRemoved func(*kv.Txn, kv.DueHash)
-	Bell          *doze.Bell
+	FieldsRemoved func(*kv.Txn, kv.ExpiringHash)
+	Activity      *doze.Signal
 	Logger        *slog.Logger
 }
 
@@ -46,7 +46,7 @@ type Options struct {
 type Expirer struct {
 	o       Options
 	expired atomic.Uint64
-	results atomic.Pointer[clocks.ResultTime]
+	results atomic.Pointer[clocks.ResultExpiryClock]
 }
 
 // New returns an Expirer. Call Run to start it.
@@ -55,7 +55,7 @@ func New(o Options) *Expirer { return &Expirer{o: o} }
 // Begin is called when this node starts an epoch. Results of idempotent writes age from newest, the
 // time of the log's last frame.
 func (e *Expirer) Begin(newest time.Time) {
-	e.results.Store(&clocks.ResultTime{From: newest, Began: time.Now()})
+	e.results.Store(&clocks.ResultExpiryClock{From: newest, Began: time.Now()})
 }
 
 // Expired returns the number of expired keys that were deleted.
@@ -63,12 +63,12 @@ func (e *Expirer) Expired() uint64 { return e.expired.Load() }
 
 // Run deletes expired data while this node is active.
 func (e *Expirer) Run(ctx context.Context) error {
-	t := e.o.Bell.Ticker(expireEvery, doze.Seldom)
+	t := e.o.Activity.Ticker(expireInterval, doze.QuiescedInterval)
 	defer t.Stop()
 	for n := 1; ; n++ {
 		var soon <-chan time.Time // so that a quiesced group also deletes keys on time
-		if e.o.Bell != nil && e.o.Active() {
-			soon = time.After(max(e.o.Seq.NextExpiry().Sub(e.o.Now()), expireEvery))
+		if e.o.Activity != nil && e.o.Active() {
+			soon = time.After(max(e.o.Seq.NextExpiry().Sub(e.o.Now()), expireInterval))
 		}
 		select {
 		case <-t.C:
@@ -76,15 +76,15 @@ func (e *Expirer) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if n%garbageTicks == 0 && e.o.Active() && e.o.Seq.MayHaveGarbage() && e.settle() {
+		if n%garbageTicks == 0 && e.o.Active() && e.o.Seq.MayHaveGarbage() && e.prepareScan() {
 			e.sweep(ctx, e.dropAbandoned, expireKeys)
 			e.sweep(ctx, e.sweepGarbage, garbageCollections)
 		}
-		if !e.settleExpired() {
+		if !e.prepareExpiryScan() {
 			continue
 		}
-		if !e.o.Timeless() {
-			e.sweep(ctx, e.expireSome, expireKeys)
+		if !e.o.Suspended() {
+			e.sweep(ctx, e.expireKeyBatch, expireKeys)
 			e.sweep(ctx, e.expireFields, expireKeys)
 		}
 		e.sweep(ctx, e.expireResults, expireKeys)
@@ -92,59 +92,59 @@ func (e *Expirer) Run(ctx context.Context) error {
 }
 
 // sweep calls batch, which deletes up to limit items in one record, until nothing is left.
-func (e *Expirer) sweep(ctx context.Context, some func(context.Context) (n int, held time.Duration), most int) {
+func (e *Expirer) sweep(ctx context.Context, batch func(context.Context) (n int, held time.Duration), limit int) {
 	began := time.Now()
 	for e.o.Active() && ctx.Err() == nil {
 		submitted, start := e.o.Seq.Submitted(), time.Now()
-		n, held := some(ctx)
-		if n < most {
+		n, held := batch(ctx)
+		if n < limit {
 			return
 		}
 		if e.o.Seq.Submitted() == submitted+1 {
 			continue // no other writes were submitted, so do not yield
 		}
-		way := time.NewTimer(wayFor(held, start.Sub(began)) - (time.Since(start) - held)) // The wait for the commit counts toward the pause.
+		pause := time.NewTimer(yieldTime(held, start.Sub(began)) - (time.Since(start) - held)) // The wait for the commit counts toward the pause.
 		select {
-		case <-way.C:
+		case <-pause.C:
 		case <-ctx.Done():
 		}
-		way.Stop()
+		pause.Stop()
 	}
 }
 
 // yieldTime returns how long to leave the sequencer to clients, given how long a record held it and
 // how long the sweep has been running.
-func wayFor(held, sweeping time.Duration) time.Duration {
-	left := max(0, 1-float64(sweeping)/float64(wayEnds))
-	return time.Duration(wayTimes * left * float64(held))
+func yieldTime(held, sweeping time.Duration) time.Duration {
+	left := max(0, 1-float64(sweeping)/float64(yieldDecayTime))
+	return time.Duration(yieldFactor * left * float64(held))
 }
 
 // prepareExpiryScan reports whether anything may have expired and, if so, prepares the state for a
 // scan.
-func (e *Expirer) settleExpired() bool {
-	return e.o.Active() && e.o.Seq.MayExpire(e.o.Now(), e.results.Load().At(e.o.Now())) && e.settle()
+func (e *Expirer) prepareExpiryScan() bool {
+	return e.o.Active() && e.o.Seq.MayExpire(e.o.Now(), e.results.Load().At(e.o.Now())) && e.prepareScan()
 }
 
 // prepareScan prepares the state for iteration, so that this work does not delay writes under the
 // sequencer's lock.
-func (e *Expirer) settle() bool {
+func (e *Expirer) prepareScan() bool {
 	st, err := e.o.State.Acquire()
 	if err != nil {
 		return false
 	}
 	defer e.o.State.Release()
-	return st.Settle() == nil
+	return st.DrainBuffer() == nil
 }
 
 // expireResults deletes up to expireKeys expired results of idempotent writes. See writes.Expire
 // for the return values.
 func (e *Expirer) expireResults(ctx context.Context) (n int, held time.Duration) {
-	return e.dropped(writes.Expire(ctx, e.o.Seq, e.results.Load().At(e.o.Now()), (*kv.Sequencer).ExpiredResults, (*kv.Txn).DropResult, expireKeys))
+	return e.logError(writes.Expire(ctx, e.o.Seq, e.results.Load().At(e.o.Now()), (*kv.Sequencer).ExpiredResults, (*kv.Txn).DropResult, expireKeys))
 }
 
 // expireKeyBatch deletes up to expireKeys expired keys. See writes.Expire for the return values.
-func (e *Expirer) expireSome(ctx context.Context) (n int, held time.Duration) {
-	n, held = e.dropped(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).Expired, e.o.Remove, expireKeys))
+func (e *Expirer) expireKeyBatch(ctx context.Context) (n int, held time.Duration) {
+	n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).Expired, e.o.Remove, expireKeys))
 	e.expired.Add(uint64(n))
 	return n, held
 }
@@ -152,18 +152,18 @@ func (e *Expirer) expireSome(ctx context.Context) (n int, held time.Duration) {
 // sweepGarbage deletes the rows of collections that no key references. See writes.Expire for the
 // return values.
 func (e *Expirer) sweepGarbage(ctx context.Context) (n int, held time.Duration) {
-	return e.dropped(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).Garbage, (*kv.Txn).Sweep, garbageCollections))
+	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).Garbage, (*kv.Txn).Sweep, garbageCollections))
 }
 
 // dropAbandoned deletes keys that no longer belong to any database. See writes.Expire for the
 // return values.
 func (e *Expirer) dropAbandoned(ctx context.Context) (n int, held time.Duration) {
-	return e.dropped(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).Abandoned, (*kv.Txn).DropAbandoned, expireKeys))
+	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).Abandoned, (*kv.Txn).DropAbandoned, expireKeys))
 }
 
 // logError passes on the results of writes.Expire. Its errors are expected, so they are logged only
 // at debug level.
-func (e *Expirer) dropped(n int, held time.Duration, err error) (int, time.Duration) {
+func (e *Expirer) logError(n int, held time.Duration, err error) (int, time.Duration) {
 	if err != nil {
 		e.o.Logger.Debug("failed to delete expired data", "error", err)
 	}
@@ -174,18 +174,18 @@ func (e *Expirer) dropped(n int, held time.Duration, err error) (int, time.Durat
 // expireKeyBatch. A hash with no expired field counts as one.
 func (e *Expirer) expireFields(ctx context.Context) (n int, held time.Duration) {
 	left := expireKeys
-	remove := func(t *kv.Txn, due kv.DueHash) (bool, error) {
+	remove := func(t *kv.Txn, due kv.ExpiringHash) (bool, error) {
 		if left <= 0 {
 			return false, nil
 		}
-		removed, err := collection.RemoveDue(t, due, left)
+		removed, err := collection.RemoveExpiredFields(t, due, left)
 		if removed > 0 && err == nil {
 			e.o.FieldsRemoved(t, due)
 		}
 		left -= max(removed, 1)
 		return removed > 0, err
 	}
-	if n, held = e.dropped(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).DueFields, remove, expireKeys)); n == 0 {
+	if n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).ExpiringHashes, remove, expireKeys)); n == 0 {
 		return 0, held
 	}
 	return expireKeys - left, held

@@ -6,11 +6,11 @@ import (
 )
 
 // Expiry leaves three quarters of the time to clients, and gradually less during a long sweep.
-func TestExpiryGivesWay(t *testing.T) {
+func TestExpiryYieldsToClients(t *testing.T) {
 	const took = 10 * time.Millisecond
 	last := time.Hour
-	for _, x := range []struct{ sweeping, want time.Duration }{{0, 3 * took}, {wayEnds / 3, 2 * took}, {wayEnds * 2 / 3, took}, {wayEnds, 0}, {time.Hour, 0}} {
-		got := wayFor(took, x.sweeping).Round(time.Microsecond)
+	for _, x := range []struct{ sweeping, want time.Duration }{{0, 3 * took}, {yieldDecayTime / 3, 2 * took}, {yieldDecayTime * 2 / 3, took}, {yieldDecayTime, 0}, {time.Hour, 0}} {
+		got := yieldTime(took, x.sweeping).Round(time.Microsecond)
 		if got != x.want || got > last {
 			t.Errorf("after %v clients have %v for themselves, want %v", x.sweeping, got, x.want)
 		}

@@ -20,19 +20,19 @@ import (
 // Options configure an Agent. All except Interval, Timeout, Logger, Activity and RoundRobin are
 // required.
 type Options struct {
-	Peers    func() ([]Path, <-chan struct{})                             // the channel is closed when the paths change
-	Interval time.Duration                                                // between heartbeats to a peer, default 100 ms
-	Timeout  time.Duration                                                // limits a dial, a write, and the wait for a response; default ten intervals
-	Dial     func(ctx context.Context, to Path) (net.Conn, error)         // includes the node handshake
-	Beat     func() failover.Beat                                         // returns this node's current state
-	Clock    func() failover.Mono                                         // the lease clock
-	Answer   func(peer string, r Request) Response                        // OnRequest returns the response to a peer's request. The Agent fills in Seq. It must not block for long.
-	Answered func(peer string, r Response, sent failover.Mono, poll bool) // OnResponse receives a peer's response to the request that was sent at sent.
-	Lost     func(peer string)                                            // called when the peer closes or resets a connection
-	Refused  func(peer string)                                            // called when the peer's host refuses the connection
-	Logger   *slog.Logger                                                 // default: discard
-	Bell     *doze.Bell                                                   // the group's signal; nil: it never quiesces
-	Turns    *Turns                                                       // shared by the process; required with Activity
+	Peers      func() ([]Path, <-chan struct{})                             // the channel is closed when the paths change
+	Interval   time.Duration                                                // between heartbeats to a peer, default 100 ms
+	Timeout    time.Duration                                                // limits a dial, a write, and the wait for a response; default ten intervals
+	Dial       func(ctx context.Context, to Path) (net.Conn, error)         // includes the node handshake
+	Beat       func() failover.Beat                                         // returns this node's current state
+	Clock      func() failover.Mono                                         // the lease clock
+	OnRequest  func(peer string, r Request) Response                        // OnRequest returns the response to a peer's request. The Agent fills in Seq. It must not block for long.
+	OnResponse func(peer string, r Response, sent failover.Mono, poll bool) // OnResponse receives a peer's response to the request that was sent at sent.
+	Lost       func(peer string)                                            // called when the peer closes or resets a connection
+	Refused    func(peer string)                                            // called when the peer's host refuses the connection
+	Logger     *slog.Logger                                                 // default: discard
+	Activity   *doze.Signal                                                 // the group's signal; nil: it never quiesces
+	RoundRobin *RoundRobin                                                  // shared by the process; required with Activity
 }
 
 // EnsureDefaults sets the fields that are zero to their defaults.
@@ -50,7 +50,7 @@ func (o *Options) EnsureDefaults() {
 
 // Validate returns an error if the options are invalid.
 func (o *Options) Validate() error {
-	if o.Peers == nil || o.Dial == nil || o.Beat == nil || o.Clock == nil || o.Answer == nil || o.Answered == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 || o.Bell != nil && o.Turns == nil {
+	if o.Peers == nil || o.Dial == nil || o.Beat == nil || o.Clock == nil || o.OnRequest == nil || o.OnResponse == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 || o.Activity != nil && o.RoundRobin == nil {
 		return errors.New("heartbeat: all callbacks are required")
 	}
 	return nil
@@ -58,26 +58,26 @@ func (o *Options) Validate() error {
 
 // Agent sends heartbeats to all peers and answers theirs.
 type Agent struct {
-	o      Options
-	links  atomic.Pointer[map[string]paths] // replaced by Run
-	seated []*link                          // links in a rotation, while the group is quiesced
+	o        Options
+	links    atomic.Pointer[map[string]paths] // replaced by Run
+	rotating []*link                          // links in a rotation, while the group is quiesced
 }
 
 // link is this node's outgoing connection to a peer on one path.
 type link struct {
-	agent   *Agent
-	peer    string
-	to      Path
-	heard   atomic.Int64  // Clock time of the last response; 0: none yet
-	refused atomic.Bool   // the last dial was refused
-	kick    chan struct{} // capacity 1: send a heartbeat now
-	polls   chan *ask     // capacity 1: send a poll
-	seat    seat
+	agent        *Agent
+	peer         string
+	to           Path
+	lastResponse atomic.Int64      // Clock time of the last response; 0: none yet
+	refused      atomic.Bool       // the last dial was refused
+	kick         chan struct{}     // capacity 1: send a heartbeat now
+	polls        chan *pollRequest // capacity 1: send a poll
+	slot         rotationSlot
 }
 
 // pollRequest is a poll that waits to be sent. done is called once, with nil if there is no
 // response.
-type ask struct {
+type pollRequest struct {
 	poll failover.Poll
 	done func(*failover.Vote)
 }
@@ -91,13 +91,13 @@ func NewAgent(o Options) (*Agent, error) {
 	a := &Agent{o: o}
 	a.links.Store(&map[string]paths{})
 	a.relink()
-	o.Bell.Listen(a.doze)
+	o.Activity.Listen(a.setQuiesced)
 	return a, nil
 }
 
 // Run sends until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
-	crew.Keep(ctx, a.relink, func(ctx context.Context, l *link) { l.run(ctx) })
+	crew.Run(ctx, a.relink, func(ctx context.Context, l *link) { l.run(ctx) })
 	return nil
 }
 
@@ -120,7 +120,7 @@ func (l *link) beat() {
 func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) {
 	for _, all := range *a.links.Load() {
 		l := all.freshest()
-		q := &ask{poll: p, done: func(v *failover.Vote) { done(l.peer, v) }}
+		q := &pollRequest{poll: p, done: func(v *failover.Vote) { done(l.peer, v) }}
 		select {
 		case l.polls <- q:
 		default: // a poll is still queued, so the link is down
@@ -131,28 +131,28 @@ func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) 
 
 // Serve responds to a peer's requests on an incoming connection until the connection ends.
 func (a *Agent) Serve(peer string, c net.Conn) {
-	lowDelay(c)
-	var in, out brief
+	setLowDelay(c)
+	var in, out deltaState
 	var from requests
 	var to responses
-	for patience := 2 * a.o.Timeout; ; {
-		_ = c.SetReadDeadline(time.Now().Add(patience))
+	for timeout := 2 * a.o.Timeout; ; {
+		_ = c.SetReadDeadline(time.Now().Add(timeout))
 		q, err := from.read(c)
 		if err != nil {
-			if gone(err) {
+			if closedByPeer(err) {
 				a.o.Lost(peer)
 			}
 			return
 		}
-		if patience = 2 * a.o.Timeout; q.Beat.Doze {
-			patience += 2 * DozingBeat * a.o.Interval
+		if timeout = 2 * a.o.Timeout; q.Beat.Doze {
+			timeout += 2 * QuiescedIntervals * a.o.Interval
 		}
-		in.fill(&q.Beat, q.Same)
-		r := a.o.Answer(peer, q)
-		r.Seq, r.Same = q.Seq, out.cut(&r.Beat)
+		in.restore(&q.Beat, q.Same)
+		r := a.o.OnRequest(peer, q)
+		r.Seq, r.Same = q.Seq, out.strip(&r.Beat)
 		_ = c.SetWriteDeadline(time.Now().Add(a.o.Timeout))
 		if err := to.write(c, r); err != nil {
-			if gone(err) {
+			if closedByPeer(err) {
 				a.o.Lost(peer)
 			}
 			return
@@ -167,17 +167,17 @@ func (l *link) run(ctx context.Context) {
 	o := l.agent.o
 	last, pause := "", o.Interval/2
 	for ctx.Err() == nil {
-		o.Bell.Ring() // a group must not quiesce while a link is down
+		o.Activity.Wake() // a group must not quiesce while a link is down
 		began := time.Now()
 		c, err := l.dial(ctx)
 		l.refused.Store(refused(err))
 		if err == nil {
-			err = l.talk(ctx, c)
+			err = l.sendLoop(ctx, c)
 			_ = c.Close()
-			if o.Bell.Ring(); ctx.Err() != nil {
+			if o.Activity.Wake(); ctx.Err() != nil {
 				return
 			}
-			if gone(err) {
+			if closedByPeer(err) {
 				o.Lost(l.peer)
 			}
 			o.Logger.Debug("heartbeat connection ended", "peer", l.peer, "error", err)
@@ -192,7 +192,7 @@ func (l *link) run(ctx context.Context) {
 			last = err.Error()
 			o.Logger.Debug("no heartbeat connection", "peer", l.peer, "error", err)
 		}
-		l.rest(ctx, pause)
+		l.backoff(ctx, pause)
 		pause = min(2*pause, o.Interval/2)
 	}
 }
@@ -204,7 +204,7 @@ func (l *link) dial(ctx context.Context) (net.Conn, error) {
 }
 
 // backoff waits for d. Polls fail meanwhile, because the peer is not connected.
-func (l *link) rest(ctx context.Context, d time.Duration) {
+func (l *link) backoff(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	for {
@@ -220,27 +220,27 @@ func (l *link) rest(ctx context.Context, d time.Duration) {
 }
 
 // pendingRequests holds the requests that have no response yet.
-type pending struct {
+type pendingRequests struct {
 	sync.Mutex
 	sent map[uint64]sentRequest
 }
 
 type sentRequest struct {
 	at   failover.Mono
-	poll *ask
+	poll *pollRequest
 }
 
 // sendLoop sends heartbeats and polls on c until the connection ends. A second goroutine reads the
 // responses.
-func (l *link) talk(ctx context.Context, c net.Conn) error {
+func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 	o := l.agent.o
-	lowDelay(c)
-	p := &pending{sent: map[uint64]sentRequest{}}
+	setLowDelay(c)
+	p := &pendingRequests{sent: map[uint64]sentRequest{}}
 	readErr := make(chan error, 1)
-	go func() { readErr <- l.listen(c, p) }()
+	go func() { readErr <- l.receiveLoop(c, p) }()
 	fail := func(err error) error {
 		_ = c.Close()
-		if e := <-readErr; gone(e) {
+		if e := <-readErr; closedByPeer(e) {
 			err = e // the reader has the actual cause
 		}
 		p.Lock()
@@ -252,16 +252,16 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 		}
 		return err
 	}
-	t := o.Bell.Ticker(o.Interval, doze.Seldom) // while quiesced, the rotation triggers heartbeats
+	t := o.Activity.Ticker(o.Interval, doze.QuiescedInterval) // while quiesced, the rotation triggers heartbeats
 	defer t.Stop()
 	var seq uint64
-	var out brief
+	var out deltaState
 	var to requests
-	var poll *ask // dequeued; sent with the next request
+	var poll *pollRequest // dequeued; sent with the next request
 	for {
 		seq++
 		q := Request{Seq: seq, Beat: o.Beat()}
-		q.Same = out.cut(&q.Beat)
+		q.Same = out.strip(&q.Beat)
 		if poll != nil {
 			q.Poll = &poll.poll
 		}
@@ -290,16 +290,16 @@ func (l *link) talk(ctx context.Context, c net.Conn) error {
 }
 
 // receiveLoop reads the responses on a link.
-func (l *link) listen(c net.Conn, p *pending) error {
+func (l *link) receiveLoop(c net.Conn, p *pendingRequests) error {
 	o := l.agent.o
-	var in brief
+	var in deltaState
 	var from responses
 	for {
 		r, err := from.read(c)
 		if err != nil {
 			return err
 		}
-		in.fill(&r.Beat, r.Same)
+		in.restore(&r.Beat, r.Same)
 		p.Lock()
 		s, ok := p.sent[r.Seq]
 		delete(p.sent, r.Seq)
@@ -307,9 +307,9 @@ func (l *link) listen(c net.Conn, p *pending) error {
 		if !ok {
 			return fmt.Errorf("answer to heartbeat %d, which was not sent", r.Seq)
 		}
-		l.heard.Store(int64(o.Clock()))
-		l.seat.answer(min(l.heard.Load(), int64(s.at)+int64(unanswered*o.Interval))) // Cap the time: a response that was buffered during a process pause does not show that the peer is alive now.
-		o.Answered(l.peer, r, s.at, s.poll != nil)
+		l.lastResponse.Store(int64(o.Clock()))
+		l.slot.recordResponse(min(l.lastResponse.Load(), int64(s.at)+int64(maxMissedTicks*o.Interval))) // Cap the time: a response that was buffered during a process pause does not show that the peer is alive now.
+		o.OnResponse(l.peer, r, s.at, s.poll != nil)
 		if s.poll != nil {
 			s.poll.done(r.Vote)
 		}
@@ -323,8 +323,8 @@ func (l *link) listen(c net.Conn, p *pending) error {
 	}
 }
 
-// gone reports whether the other end closed or reset the connection, as the kernel does for a process that died.
-func gone(err error) bool {
+// closedByPeer reports whether the other end closed or reset the connection, as the kernel does for a process that died.
+func closedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
@@ -332,7 +332,7 @@ func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
 // setLowDelay asks the host to prioritize this connection over bulk traffic. It affects only TCP
 // connections.
-func lowDelay(c net.Conn) {
+func setLowDelay(c net.Conn) {
 	s, ok := c.(syscall.Conn)
 	if !ok {
 		return

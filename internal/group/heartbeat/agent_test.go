@@ -16,7 +16,7 @@ import (
 )
 
 // testNode is an agent together with the callbacks that it has received.
-type site struct {
+type testNode struct {
 	name     string
 	agent    *Agent
 	answered chan Response
@@ -26,15 +26,15 @@ type site struct {
 }
 
 // testNetwork connects test nodes with pipes.
-type fabric struct {
+type testNetwork struct {
 	mu    sync.Mutex
-	sites map[string]*site
+	sites map[string]*testNode
 	conns []net.Conn
 	down  map[string]bool // refuses dials
 	drop  map[string]bool // dials hang
 }
 
-func (f *fabric) dial(ctx context.Context, from, to string) (net.Conn, error) {
+func (f *testNetwork) dial(ctx context.Context, from, to string) (net.Conn, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.down[to] {
@@ -57,7 +57,7 @@ func (f *fabric) dial(ctx context.Context, from, to string) (net.Conn, error) {
 }
 
 // kill closes all connections of a node, as the kernel would, and refuses new ones.
-func (f *fabric) kill(name string) {
+func (f *testNetwork) kill(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.down[name] = true
@@ -66,11 +66,11 @@ func (f *fabric) kill(name string) {
 	}
 }
 
-func newFabric(t *testing.T, ctx context.Context, names ...string) *fabric {
-	f := &fabric{sites: map[string]*site{}, down: map[string]bool{}, drop: map[string]bool{}}
+func newTestNetwork(t *testing.T, ctx context.Context, names ...string) *testNetwork {
+	f := &testNetwork{sites: map[string]*testNode{}, down: map[string]bool{}, drop: map[string]bool{}}
 	began := time.Now()
 	for _, n := range names {
-		s := &site{name: n, answered: make(chan Response, 1000), vote: failover.Vote{Support: true}}
+		s := &testNode{name: n, answered: make(chan Response, 1000), vote: failover.Vote{Support: true}}
 		var peers []Path
 		for _, p := range names {
 			if p != n {
@@ -83,7 +83,7 @@ func newFabric(t *testing.T, ctx context.Context, names ...string) *fabric {
 			Dial:  func(ctx context.Context, p Path) (net.Conn, error) { return f.dial(ctx, n, p.Peer) },
 			Beat:  func() failover.Beat { return failover.Beat{Node: n} },
 			Clock: func() failover.Mono { return failover.Mono(time.Since(began)) },
-			Answer: func(_ string, r Request) Response {
+			OnRequest: func(_ string, r Request) Response {
 				out := Response{Beat: failover.Beat{Node: n}}
 				if r.Poll != nil {
 					v := s.vote
@@ -91,9 +91,9 @@ func newFabric(t *testing.T, ctx context.Context, names ...string) *fabric {
 				}
 				return out
 			},
-			Answered: func(_ string, r Response, _ failover.Mono, _ bool) { s.answered <- r },
-			Lost:     func(string) { s.lost.Add(1) },
-			Refused:  func(string) { s.refused.Add(1) },
+			OnResponse: func(_ string, r Response, _ failover.Mono, _ bool) { s.answered <- r },
+			Lost:       func(string) { s.lost.Add(1) },
+			Refused:    func(string) { s.refused.Add(1) },
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -109,7 +109,7 @@ func newFabric(t *testing.T, ctx context.Context, names ...string) *fabric {
 func TestAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		f := newFabric(t, ctx, "a", "b", "c")
+		f := newTestNetwork(t, ctx, "a", "b", "c")
 		var all sync.WaitGroup
 		for _, n := range []string{"a", "b"} { // c only answers
 			all.Go(func() { _ = f.sites[n].agent.Run(ctx) })
@@ -160,15 +160,15 @@ func FuzzRead(f *testing.F) {
 	chance.Add(f, []byte("\x02\x00\x00\x00{}"))
 	chance.Add(f, []byte("\xff\xff\xff\xff{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if _, err := new(requests).read(&nonsense{b}); err == nil && len(b) < 6 {
+		if _, err := new(requests).read(&fuzzReader{b}); err == nil && len(b) < 6 {
 			t.Errorf("%q was read", b)
 		}
 	})
 }
 
-type nonsense struct{ b []byte }
+type fuzzReader struct{ b []byte }
 
-func (n *nonsense) Read(p []byte) (int, error) {
+func (n *fuzzReader) Read(p []byte) (int, error) {
 	if len(n.b) == 0 {
 		return 0, errors.New("end")
 	}
@@ -179,17 +179,17 @@ func (n *nonsense) Read(p []byte) (int, error) {
 
 // Each heartbeat arrives with the membership record that it was sent with (R16), and each record is
 // transmitted only once.
-func TestBrief(t *testing.T) {
+func TestMembersSentOnce(t *testing.T) {
 	first, second := &failover.Members{Change: 1}, &failover.Members{Change: 2}
-	var out, in brief
+	var out, in deltaState
 	travelled := 0
 	for i, m := range []*failover.Members{nil, first, first, first, second, second} {
 		b := failover.Beat{Members: m}
-		same := out.cut(&b)
+		same := out.strip(&b)
 		if b.Members != nil {
 			travelled++
 		}
-		if in.fill(&b, same); b.Members != m {
+		if in.restore(&b, same); b.Members != m {
 			t.Errorf("beat %d has %v, want %v", i, b.Members, m)
 		}
 	}

@@ -20,7 +20,7 @@ type counters [3]uint64
 
 // allPositive reports whether all counters appear in the JSON as plain digits. A zero is omitted,
 // and a time may be negative.
-func (c counters) plain() bool { return int64(c[0]) > 0 && int64(c[1]) > 0 && int64(c[2]) > 0 }
+func (c counters) allPositive() bool { return int64(c[0]) > 0 && int64(c[1]) > 0 && int64(c[2]) > 0 }
 
 // counterKeys precede the counters in the JSON. They cannot occur inside a JSON string, where their
 // quotes would be escaped.
@@ -35,11 +35,11 @@ type message[M any] interface {
 
 // jsonTemplate holds the parts of a message's JSON around its counters. A nil template matches no
 // message.
-type stencil [][]byte
+type jsonTemplate [][]byte
 
 // newJSONTemplate splits body around the counters c and retains it. It returns nil if a counter is
 // missing, as in messages from an older version.
-func newStencil(body []byte, c counters) (s stencil) {
+func newJSONTemplate(body []byte, c counters) (s jsonTemplate) {
 	for i, key := range counterKeys {
 		at := bytes.Index(body, key)
 		if at < 0 {
@@ -56,7 +56,7 @@ func newStencil(body []byte, c counters) (s stencil) {
 }
 
 // fill appends the message with the counters c.
-func (s stencil) fill(to []byte, c counters) []byte {
+func (s jsonTemplate) fill(to []byte, c counters) []byte {
 	for i, n := range c {
 		to = strconv.AppendUint(append(to, s[i]...), n, 10)
 	}
@@ -64,7 +64,7 @@ func (s stencil) fill(to []byte, c counters) []byte {
 }
 
 // match returns the counters of body if the rest of body matches the template.
-func (s stencil) match(body []byte) (c counters, ok bool) {
+func (s jsonTemplate) match(body []byte) (c counters, ok bool) {
 	if s == nil {
 		return c, false
 	}
@@ -94,14 +94,14 @@ func cutNumber(b []byte) (n uint64, rest []byte, ok bool) {
 // therefore share their slices, which callers must not modify.
 type codec[M any, P message[M]] struct {
 	last, next M // last has zero counters; next is a field to avoid an allocation
-	stencil    stencil
+	template   jsonTemplate
 	buf        []byte
 }
 
 func (c *codec[M, P]) write(w io.Writer, m M) error {
 	c.next, c.buf = m, append(c.buf[:0], 0, 0, 0, 0)
-	if n := P(&c.next).swap(counters{}); c.stencil != nil && n.plain() && reflect.DeepEqual(&c.next, &c.last) {
-		c.buf = c.stencil.fill(c.buf, n)
+	if n := P(&c.next).swap(counters{}); c.template != nil && n.allPositive() && reflect.DeepEqual(&c.next, &c.last) {
+		c.buf = c.template.fill(c.buf, n)
 	} else {
 		P(&c.next).swap(n)
 		body, err := json.Marshal(&c.next)
@@ -121,17 +121,17 @@ func (c *codec[M, P]) write(w io.Writer, m M) error {
 }
 
 func (c *codec[M, P]) read(r io.Reader) (m M, err error) {
-	if err := c.take(r, 4); err != nil {
+	if err := c.readFull(r, 4); err != nil {
 		return m, err
 	}
 	size := binary.LittleEndian.Uint32(c.buf)
 	if size > maxMessage {
 		return m, errTooLong(int(size))
 	}
-	if err := c.take(r, int(size)); err != nil {
+	if err := c.readFull(r, int(size)); err != nil {
 		return m, err
 	}
-	if n, ok := c.stencil.match(c.buf); ok {
+	if n, ok := c.template.match(c.buf); ok {
 		c.next = c.last
 		P(&c.next).swap(n)
 		return c.next, nil
@@ -144,8 +144,8 @@ func (c *codec[M, P]) read(r io.Reader) (m M, err error) {
 	return c.next, nil
 }
 
-// take reads n bytes into buf.
-func (c *codec[M, P]) take(r io.Reader, n int) error {
+// readFull reads n bytes into buf.
+func (c *codec[M, P]) readFull(r io.Reader, n int) error {
 	c.buf = slices.Grow(c.buf[:0], n)[:n]
 	_, err := io.ReadFull(r, c.buf)
 	return err
@@ -154,7 +154,7 @@ func (c *codec[M, P]) take(r io.Reader, n int) error {
 // remember stores next, whose JSON is body, as the previous message.
 func (c *codec[M, P]) remember(body []byte) {
 	c.last = c.next
-	c.stencil = newStencil(body, P(&c.last).swap(counters{}))
+	c.template = newJSONTemplate(body, P(&c.last).swap(counters{}))
 }
 
 func errTooLong(size int) error {

@@ -45,7 +45,7 @@ func TestCodec(t *testing.T) {
 	}
 }
 
-func TestRepeatedBeatMakesNoGarbage(t *testing.T) {
+func TestRepeatedHeartbeatDoesNotAllocate(t *testing.T) {
 	var wire bytes.Buffer
 	var out, in requests
 	q := Request{Beat: failover.Beat{Node: "a", At: 1 << 60, Linked: []string{"b"}}}

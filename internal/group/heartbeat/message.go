@@ -43,10 +43,10 @@ type Ack struct {
 // deltaState tracks the last membership record on one direction of a connection. The record makes
 // up most of a heartbeat and rarely changes, so it is sent only if it differs from that in the
 // previous message.
-type brief struct{ last *failover.Members }
+type deltaState struct{ last *failover.Members }
 
 // strip removes the record from b if the receiver already has it.
-func (f *brief) cut(b *failover.Beat) (same bool) {
+func (f *deltaState) strip(b *failover.Beat) (same bool) {
 	if same, f.last = b.Members != nil && b.Members == f.last, b.Members; same {
 		b.Members = nil
 	}
@@ -54,7 +54,7 @@ func (f *brief) cut(b *failover.Beat) (same bool) {
 }
 
 // restore puts a stripped record back into b.
-func (f *brief) fill(b *failover.Beat, same bool) {
+func (f *deltaState) restore(b *failover.Beat, same bool) {
 	if same {
 		b.Members = f.last
 	}

@@ -20,7 +20,7 @@ func (a *Agent) relink() (all []*link, changed <-chan struct{}) {
 	named, changed := a.o.Peers()
 	next := map[string]paths{}
 	for _, to := range named {
-		l := &link{agent: a, peer: to.Peer, to: to, kick: make(chan struct{}, 1), polls: make(chan *ask, 1)}
+		l := &link{agent: a, peer: to.Peer, to: to, kick: make(chan struct{}, 1), polls: make(chan *pollRequest, 1)}
 		for _, old := range a.paths(to.Peer) {
 			if old.to == to {
 				l = old
@@ -44,21 +44,21 @@ func (a *Agent) each(yield func(*link) bool) {
 
 // freshest returns the link with the most recent response.
 func (p paths) freshest() *link {
-	return slices.MaxFunc(p, func(a, b *link) int { return cmp.Compare(a.heard.Load(), b.heard.Load()) })
+	return slices.MaxFunc(p, func(a, b *link) int { return cmp.Compare(a.lastResponse.Load(), b.lastResponse.Load()) })
 }
 
 // refused reports whether connections are refused on every path on which the peer has ever
 // responded. Other paths prove nothing, because a live peer may never have listened there.
 func (p paths) refused() bool {
-	answered := slices.DeleteFunc(slices.Clone(p), func(l *link) bool { return l.heard.Load() == 0 })
+	answered := slices.DeleteFunc(slices.Clone(p), func(l *link) bool { return l.lastResponse.Load() == 0 })
 	return len(answered) > 0 && !slices.ContainsFunc(answered, func(l *link) bool { return !l.refused.Load() })
 }
 
 // LastResponses returns the time of the last response on each path to a peer, or 0 for a path
 // without one.
-func (a *Agent) Heard(peer string) (at []failover.Mono) {
+func (a *Agent) LastResponses(peer string) (at []failover.Mono) {
 	for _, l := range a.paths(peer) {
-		at = append(at, max(failover.Mono(l.heard.Load()), l.seat.vouch()))
+		at = append(at, max(failover.Mono(l.lastResponse.Load()), l.slot.lastAlive()))
 	}
 	return at
 }

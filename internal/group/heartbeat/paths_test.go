@@ -14,9 +14,9 @@ import (
 
 // While a peer responds on one path, refusals on another are not reported, and polls use the
 // working path (R14).
-func TestOnePathProvesNoDeath(t *testing.T) {
+func TestRefusalOnOnePathIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFabric(t, t.Context(), "a", "b")
+		f := newTestNetwork(t, t.Context(), "a", "b")
 		a := f.sites["a"]
 		o := a.agent.o
 		o.Peers = func() ([]Path, <-chan struct{}) { return []Path{{"b", "closed"}, {"b", "open"}}, nil }
@@ -48,9 +48,9 @@ func TestOnePathProvesNoDeath(t *testing.T) {
 // A refusal at an address where the peer has never responded proves nothing. The peer may be alive
 // at its old address (R14).
 // Faults: M5 (dials refused)
-func TestNewAddressProvesNoDeath(t *testing.T) {
+func TestRefusalAtNewAddressIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newFabric(t, t.Context(), "a", "b").sites["a"]
+		a := newTestNetwork(t, t.Context(), "a", "b").sites["a"]
 		o, moved := a.agent.o, make(chan struct{})
 		o.Peers = func() ([]Path, <-chan struct{}) {
 			select {

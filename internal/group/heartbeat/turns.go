@@ -13,10 +13,10 @@ import (
 const (
 	// QuiescedIntervals is the maximum number of intervals between heartbeats on a link of a
 	// quiesced group.
-	DozingBeat = 10
+	QuiescedIntervals = 10
 	// maxMissedTicks is the number of ticks without a response after which a rotation wakes its
 	// groups.
-	unanswered = 2
+	maxMissedTicks = 2
 )
 
 // RoundRobin rotates heartbeats among the links of a process's quiesced groups. Each group sends
@@ -25,91 +25,91 @@ const (
 //
 // A rotation does not detect failures. If its peer stops responding, it wakes its groups, and each
 // runs its own detection.
-type Turns struct {
-	mu      sync.Mutex
-	circles map[circleKey]*circle // each has at least one link and its own goroutine
+type RoundRobin struct {
+	mu        sync.Mutex
+	rotations map[rotationKey]*rotation // each has at least one link and its own goroutine
 }
 
 // rotationKey identifies one process on one path. The same name at another address may be a
 // different process.
-type circleKey struct {
+type rotationKey struct {
 	to       Path
 	interval time.Duration
 }
 
-type circle struct {
-	answered atomic.Int64  // time of the last response on any link
-	links    []*link       // the next link to send comes first
-	empty    chan struct{} // closed when the last link has left
+type rotation struct {
+	lastResponse atomic.Int64  // time of the last response on any link
+	links        []*link       // the next link to send comes first
+	empty        chan struct{} // closed when the last link has left
 }
 
 // rotationSlot is a link's state in its rotation.
-type seat struct {
-	circle  atomic.Pointer[circle] // nil while its group is awake
-	vouched atomic.Int64           // the rotation's lastResponse when the link left it
-	waited  atomic.Int64           // ticks since a heartbeat was triggered; 0 after the response
+type rotationSlot struct {
+	rotation     atomic.Pointer[rotation] // nil while its group is awake
+	lastResponse atomic.Int64             // the rotation's lastResponse when the link left it
+	waited       atomic.Int64             // ticks since a heartbeat was triggered; 0 after the response
 }
 
 // recordResponse records the response to a heartbeat.
-func (s *seat) answer(at int64) {
+func (s *rotationSlot) recordResponse(at int64) {
 	s.waited.Store(0)
-	if c := s.circle.Load(); c != nil {
-		c.answer(at)
+	if c := s.rotation.Load(); c != nil {
+		c.recordResponse(at)
 	}
 }
 
-func (c *circle) answer(at int64) {
-	for was := c.answered.Load(); was < at && !c.answered.CompareAndSwap(was, at); {
-		was = c.answered.Load()
+func (c *rotation) recordResponse(at int64) {
+	for was := c.lastResponse.Load(); was < at && !c.lastResponse.CompareAndSwap(was, at); {
+		was = c.lastResponse.Load()
 	}
 }
 
 // lastAlive returns when the peer's process last responded while this link was in a rotation, or 0
 // if it never was in one.
-func (s *seat) vouch() failover.Mono {
-	if c := s.circle.Load(); c != nil {
-		return failover.Mono(c.answered.Load())
+func (s *rotationSlot) lastAlive() failover.Mono {
+	if c := s.rotation.Load(); c != nil {
+		return failover.Mono(c.lastResponse.Load())
 	}
-	return failover.Mono(s.vouched.Load())
+	return failover.Mono(s.lastResponse.Load())
 }
 
-func (l *link) key() circleKey { return circleKey{l.to, l.agent.o.Interval} }
+func (l *link) key() rotationKey { return rotationKey{l.to, l.agent.o.Interval} }
 
-func (t *Turns) join(l *link) {
+func (t *RoundRobin) join(l *link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.circles == nil {
-		t.circles = map[circleKey]*circle{}
+	if t.rotations == nil {
+		t.rotations = map[rotationKey]*rotation{}
 	}
-	c := t.circles[l.key()]
+	c := t.rotations[l.key()]
 	if c == nil {
-		c = &circle{empty: make(chan struct{})}
-		t.circles[l.key()] = c
+		c = &rotation{empty: make(chan struct{})}
+		t.rotations[l.key()] = c
 		go t.run(c, l.agent.o.Interval)
 	}
 	c.links = append(c.links, l)
-	c.answer(l.heard.Load())
-	l.seat.waited.Store(0)
-	l.seat.circle.Store(c)
+	c.recordResponse(l.lastResponse.Load())
+	l.slot.waited.Store(0)
+	l.slot.rotation.Store(c)
 }
 
-func (t *Turns) leave(l *link) {
+func (t *RoundRobin) leave(l *link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := l.seat.circle.Load()
+	c := l.slot.rotation.Load()
 	if c == nil {
 		return // duplicate path
 	}
-	l.seat.vouched.Store(c.answered.Load())
-	l.seat.circle.Store(nil)
+	l.slot.lastResponse.Store(c.lastResponse.Load())
+	l.slot.rotation.Store(nil)
 	if c.links = slices.DeleteFunc(c.links, func(x *link) bool { return x == l }); len(c.links) == 0 {
-		delete(t.circles, l.key())
+		delete(t.rotations, l.key())
 		close(c.empty)
 	}
 }
 
 // run advances the rotation until it is empty.
-func (t *Turns) run(c *circle, interval time.Duration) {
+func (t *RoundRobin) run(c *rotation, interval time.Duration) {
 	tick := grid.NewTicker(interval)
 	defer tick.Stop()
 	for {
@@ -118,8 +118,8 @@ func (t *Turns) run(c *circle, interval time.Duration) {
 		case <-c.empty:
 			return
 		}
-		for _, l := range t.turn(c, interval) {
-			l.agent.o.Bell.Ring() // must not hold mu, because waking calls leave
+		for _, l := range t.advance(c, interval) {
+			l.agent.o.Activity.Wake() // must not hold mu, because waking calls leave
 		}
 	}
 }
@@ -127,27 +127,27 @@ func (t *Turns) run(c *circle, interval time.Duration) {
 // advance triggers heartbeats on the next links. If a response is overdue, it instead returns the
 // links to wake. These are all links, because one link cannot distinguish its own failure from that
 // of the machine.
-func (t *Turns) turn(c *circle, interval time.Duration) (wake []*link) {
+func (t *RoundRobin) advance(c *rotation, interval time.Duration) (wake []*link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(c.links) == 0 {
 		return nil
 	}
 	// Check the clock as well as the tick counts, because a paused process has no ticks.
-	late := time.Duration(int64(c.links[0].agent.o.Clock())-c.answered.Load()) > (unanswered+2)*interval
+	late := time.Duration(int64(c.links[0].agent.o.Clock())-c.lastResponse.Load()) > (maxMissedTicks+2)*interval
 	for _, l := range c.links {
-		if n := l.seat.waited.Load(); n > 0 && l.seat.waited.CompareAndSwap(n, n+1) && n >= unanswered {
+		if n := l.slot.waited.Load(); n > 0 && l.slot.waited.CompareAndSwap(n, n+1) && n >= maxMissedTicks {
 			late = true
 		}
 	}
 	if late {
 		return slices.Clone(c.links)
 	}
-	for range (len(c.links) + DozingBeat - 1) / DozingBeat {
+	for range (len(c.links) + QuiescedIntervals - 1) / QuiescedIntervals {
 		l := c.links[0]
 		copy(c.links, c.links[1:])
 		c.links[len(c.links)-1] = l
-		l.seat.waited.CompareAndSwap(0, 1)
+		l.slot.waited.CompareAndSwap(0, 1)
 		l.beat()
 	}
 	return nil
@@ -155,16 +155,16 @@ func (t *Turns) turn(c *circle, interval time.Duration) (wake []*link) {
 
 // setQuiesced adds the group's links to their rotations when the group quiesces. When it wakes,
 // setQuiesced removes them and notifies the peers. The activity signal serializes the calls.
-func (a *Agent) doze(on bool) {
-	for _, l := range a.seated {
-		a.o.Turns.leave(l)
+func (a *Agent) setQuiesced(on bool) {
+	for _, l := range a.rotating {
+		a.o.RoundRobin.leave(l)
 	}
-	a.seated = nil
+	a.rotating = nil
 	if on {
-		a.seated = slices.Collect(a.each)
+		a.rotating = slices.Collect(a.each)
 	}
-	for _, l := range a.seated {
-		a.o.Turns.join(l)
+	for _, l := range a.rotating {
+		a.o.RoundRobin.join(l)
 	}
 	if !on {
 		a.Kick()
@@ -173,9 +173,9 @@ func (a *Agent) doze(on bool) {
 
 // LastAlive returns when a peer's process last responded to any group's heartbeat while this group
 // was quiesced, or 0 if this group has never quiesced.
-func (a *Agent) Vouched(peer string) (at failover.Mono) {
+func (a *Agent) LastAlive(peer string) (at failover.Mono) {
 	for _, l := range a.paths(peer) {
-		at = max(at, l.seat.vouch())
+		at = max(at, l.slot.lastAlive())
 	}
 	return at
 }

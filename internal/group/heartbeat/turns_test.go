@@ -13,39 +13,39 @@ import (
 
 // In a rotation of any size, some link sends in each interval and every link sends within ten. All
 // links are woken two ticks after a missed response, or after a process pause.
-func TestTurns(t *testing.T) {
+func TestRoundRobin(t *testing.T) {
 	const interval = time.Second
 	for _, n := range []int{1, 2, 10, 11, 19, 64} {
-		var turns Turns
+		var turns RoundRobin
 		var now int64
-		agent, c := &Agent{o: Options{Clock: func() failover.Mono { return failover.Mono(now) }}}, new(circle)
+		agent, c := &Agent{o: Options{Clock: func() failover.Mono { return failover.Mono(now) }}}, new(rotation)
 		for range n {
 			l := &link{agent: agent, kick: make(chan struct{}, 1)}
-			l.seat.circle.Store(c)
+			l.slot.rotation.Store(c)
 			c.links = append(c.links, l)
 		}
 		beaten := map[*link]int{}
 		// turn responds to all heartbeats except those of deaf.
 		turn := func(i int, deaf *link) (beats, woken int) {
 			now += int64(interval)
-			woken = len(turns.turn(c, interval))
+			woken = len(turns.advance(c, interval))
 			for _, l := range c.links {
 				select {
 				case <-l.kick:
 					if beats, beaten[l] = beats+1, i; l != deaf {
-						l.seat.answer(now)
+						l.slot.recordResponse(now)
 					}
 				default:
 				}
 			}
 			return beats, woken
 		}
-		for i := 1; i <= 5*DozingBeat; i++ {
-			if beats, woken := turn(i, nil); beats == 0 || beats > n/DozingBeat+1 || woken > 0 {
+		for i := 1; i <= 5*QuiescedIntervals; i++ {
+			if beats, woken := turn(i, nil); beats == 0 || beats > n/QuiescedIntervals+1 || woken > 0 {
 				t.Fatalf("%d links: %d beats, %d woken", n, beats, woken)
 			}
 			for _, l := range c.links {
-				if i-beaten[l] >= DozingBeat {
+				if i-beaten[l] >= QuiescedIntervals {
 					t.Fatalf("%d links: one had no turn from %d to %d", n, beaten[l], i)
 				}
 			}
@@ -56,7 +56,7 @@ func TestTurns(t *testing.T) {
 				t.Errorf("%d links: %d woken %d turns after a beat without an answer", n, woken, i)
 			}
 		}
-		deaf.seat.answer(now)
+		deaf.slot.recordResponse(now)
 		now += int64(4 * interval)
 		if _, woken := turn(0, nil); woken != n {
 			t.Errorf("%d links: %d woken after a standstill", n, woken)
@@ -65,36 +65,36 @@ func TestTurns(t *testing.T) {
 }
 
 // bufferedConn is a connection whose peer wrote some data and then closed it.
-type unread struct {
+type bufferedConn struct {
 	net.Conn
 	io.Reader
 }
 
-func (c unread) Read(b []byte) (int, error)    { return c.Reader.Read(b) }
-func (unread) SetReadDeadline(time.Time) error { return nil }
+func (c bufferedConn) Read(b []byte) (int, error)    { return c.Reader.Read(b) }
+func (bufferedConn) SetReadDeadline(time.Time) error { return nil }
 
 // A response that was buffered during a process pause shows only that the peer was alive when the
 // heartbeat was sent. It may have died since.
-func TestAnswerAfterStandstill(t *testing.T) {
+func TestResponseAfterProcessPause(t *testing.T) {
 	const interval, sent = time.Second, failover.Mono(time.Hour)
 	for _, tt := range []struct{ readAfter, vouches time.Duration }{
 		{interval / 2, interval / 2},
-		{time.Minute, unanswered * interval},
+		{time.Minute, maxMissedTicks * interval},
 	} {
 		l := &link{agent: &Agent{o: Options{
-			Interval: interval,
-			Clock:    func() failover.Mono { return sent + failover.Mono(tt.readAfter) },
-			Answered: func(string, Response, failover.Mono, bool) {},
+			Interval:   interval,
+			Clock:      func() failover.Mono { return sent + failover.Mono(tt.readAfter) },
+			OnResponse: func(string, Response, failover.Mono, bool) {},
 		}}}
-		l.seat.circle.Store(new(circle))
+		l.slot.rotation.Store(new(rotation))
 		var wire bytes.Buffer
 		if err := new(responses).write(&wire, Response{Seq: 1}); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.listen(unread{Reader: &wire}, &pending{sent: map[uint64]sentRequest{1: {at: sent}}}); !errors.Is(err, io.EOF) {
+		if err := l.receiveLoop(bufferedConn{Reader: &wire}, &pendingRequests{sent: map[uint64]sentRequest{1: {at: sent}}}); !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
-		if got := time.Duration(l.seat.vouch() - sent); got != tt.vouches {
+		if got := time.Duration(l.slot.lastAlive() - sent); got != tt.vouches {
 			t.Errorf("read %v after its beat, it vouches for %v, want %v", tt.readAfter, got, tt.vouches)
 		}
 	}

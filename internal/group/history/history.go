@@ -22,17 +22,17 @@ import (
 
 // Options hold the dependencies of a History.
 type Options struct {
-	Node    string
-	Others  func() []string // returns the other data nodes
-	FS      vfs.FS
-	Aside   string // directory of quarantined log ranges
-	Log     *wal.Log
-	Applied func() wal.Position
-	Tenures func() []failover.Tenure // from the epoch file
-	Events  *events.Log
-	Peers   *peers.Others
-	Group   Group
-	Logger  *slog.Logger
+	Node        string
+	Others      func() []string // returns the other data nodes
+	FS          vfs.FS
+	DivergedDir string // directory of quarantined log ranges
+	Log         *wal.Log
+	Applied     func() wal.Position
+	Tenures     func() []failover.Tenure // from the epoch file
+	Events      *events.Log
+	Peers       *peers.Client
+	Group       Group
+	Logger      *slog.Logger
 }
 
 // Group is the part of the local group that a salvage uses.
@@ -58,13 +58,13 @@ func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error)
 		return nil, err
 	}
 	merge(known, own)
-	var unheard []string
+	var unreachable []string
 	if !local {
-		unheard = h.askOthers(ctx, known)
+		unreachable = h.mergePeerEpochs(ctx, known)
 	}
 	out := make([]admin.Epoch, 0, len(known))
 	for _, e := range known {
-		e.Unheard = unheard
+		e.Unreachable = unreachable
 		out = append(out, e)
 	}
 	slices.SortFunc(out, func(x, y admin.Epoch) int { return int(int64(x.Epoch) - int64(y.Epoch)) })
@@ -73,7 +73,7 @@ func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error)
 
 // mergePeerEpochs merges the other nodes' epochs into known and returns the nodes that did not
 // respond.
-func (h *History) askOthers(ctx context.Context, known map[wal.Epoch]admin.Epoch) (unheard []string) {
+func (h *History) mergePeerEpochs(ctx context.Context, known map[wal.Epoch]admin.Epoch) (unreachable []string) {
 	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 	defer cancel()
 	var all sync.WaitGroup
@@ -88,10 +88,10 @@ func (h *History) askOthers(ctx context.Context, known map[wal.Epoch]admin.Epoch
 	for i, p := range others {
 		merge(known, answers[i])
 		if errs[i] != nil {
-			unheard = append(unheard, p)
+			unreachable = append(unreachable, p)
 		}
 	}
-	return unheard
+	return unreachable
 }
 
 // Sources of information about an epoch, most authoritative first.
@@ -181,7 +181,7 @@ func (h *History) loggedEpochs() ([]admin.Epoch, error) {
 		if len(out) == maxEpochs {
 			return out, nil
 		}
-		e, err := h.openingOf(o)
+		e, err := h.describeEpoch(o)
 		if err != nil {
 			return out, fmt.Errorf("history: %w", err)
 		}
@@ -203,7 +203,7 @@ func (h *History) loggedEpochs() ([]admin.Epoch, error) {
 }
 
 // describeEpoch describes an epoch, using its first record if the log still has it.
-func (h *History) openingOf(o wal.Opening) (admin.Epoch, error) {
+func (h *History) describeEpoch(o wal.EpochBoundary) (admin.Epoch, error) {
 	e := admin.Epoch{Epoch: o.First.Epoch, Source: FromLog}
 	f, err := h.o.Log.FrameAt(o.After.LSN + 1)
 	if errors.Is(err, wal.ErrTrimmed) {

@@ -52,9 +52,9 @@ func effectText(e layout.Effect) (text string) {
 		defer func(db int) { text = fmt.Sprintf("database %d: %s", db, text) }(e.Database)
 	}
 	switch e.Row {
-	case layout.RowOnce:
+	case layout.RowResult:
 		return fmt.Sprintf("%s result of id %q", e.Op, e.Key)
-	case layout.RowOnceExpiry:
+	case layout.RowResultExpiry:
 		return fmt.Sprintf("%s expiry of the result of id %q", e.Op, e.Key)
 	}
 	if e.Row == layout.RowCollection {

@@ -14,8 +14,8 @@ import (
 )
 
 // resolvedTarget is the position in this node's log at which an operator wants the history to end.
-type moment struct {
-	admin.Moment
+type resolvedTarget struct {
+	admin.RecoveryTarget
 	Cut failover.Cut
 }
 
@@ -48,7 +48,7 @@ func (h *History) walk(ctx context.Context, after wal.LSN, fn func(*wal.Frame) e
 // FindRecoveryTarget resolves the request's recovery target to a position in this node's log, and
 // lists the records around it. The search starts at the applied position, because applied records
 // cannot be undone.
-func (h *History) FindMoment(ctx context.Context, req admin.PromoteRequest) (m moment, err error) {
+func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteRequest) (m resolvedTarget, err error) {
 	m.Applied = h.o.Applied()
 	var bad predicate.Effects
 	switch {
@@ -65,10 +65,10 @@ func (h *History) FindMoment(ctx context.Context, req admin.PromoteRequest) (m m
 		m.LSN, m.Why = req.ToLSN, cmp.Or(req.CutWhy, fmt.Sprintf("at LSN %d", req.ToLSN))
 	}
 	if err == nil {
-		err = h.describeMoment(ctx, &m, req.Before != "", bad)
+		err = h.describeTarget(ctx, &m, req.Before != "", bad)
 	}
 	if err == nil || errors.Is(err, errFound) {
-		m.Around, err = h.around(m.LSN)
+		m.Around, err = h.recordsAround(m.LSN)
 	}
 	return m, err
 }
@@ -123,12 +123,12 @@ func (h *History) findTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 // Number of records shown before and after the recovery target.
 const (
 	shownBefore = 3
-	shownBehind = 5
+	shownAfter  = 5
 )
 
 // describeTarget validates the target LSN and fills in its position and the counts of affected
 // records.
-func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, bad predicate.Effects) error {
+func (h *History) describeTarget(ctx context.Context, m *resolvedTarget, counted bool, bad predicate.Effects) error {
 	end := h.o.Log.Durable()
 	lsn := m.LSN
 	switch {
@@ -143,12 +143,12 @@ func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, b
 	}
 	m.At = at
 	m.Cut = failover.Cut{At: at, LSN: lsn, Why: m.Why}
-	m.Aside = uint64(end.LSN - lsn)
+	m.Quarantined = uint64(end.LSN - lsn)
 	if t, err := h.o.Log.TimeOf(lsn); err == nil && lsn > 0 {
 		m.Time = t
 	}
 	return h.walk(ctx, at.LSN, func(f *wal.Frame) error {
-		if !counted && f.First > lsn+shownBehind {
+		if !counted && f.First > lsn+shownAfter {
 			return errFound
 		}
 		return f.Each(func(r wal.Record) error {
@@ -170,24 +170,24 @@ func (h *History) describeMoment(ctx context.Context, m *moment, counted bool, b
 }
 
 // recordsAround returns the records just before and after lsn.
-func (h *History) around(lsn wal.LSN) ([]admin.MomentRecord, error) {
-	var out []admin.MomentRecord
+func (h *History) recordsAround(lsn wal.LSN) ([]admin.NearbyRecord, error) {
+	var out []admin.NearbyRecord
 	from := wal.LSN(1)
 	if lsn > shownBefore {
 		from = lsn - shownBefore + 1
 	}
-	frames, err := h.Frames(from, min(lsn+shownBehind, h.o.Log.Durable().LSN))
+	frames, err := h.Frames(from, min(lsn+shownAfter, h.o.Log.Durable().LSN))
 	if err != nil {
 		return nil, err
 	}
 	for _, f := range frames {
 		for _, r := range f.Records {
-			if r.LSN >= from && r.LSN <= lsn+shownBehind {
+			if r.LSN >= from && r.LSN <= lsn+shownAfter {
 				effects := r.Effects
 				if len(effects) > 4 {
 					effects = append(effects[:4:4], fmt.Sprintf("… %d effects in all", len(r.Effects)))
 				}
-				out = append(out, admin.MomentRecord{LSN: r.LSN, Time: f.Time, Kind: r.Kind, Effects: effects, Kept: r.LSN <= lsn})
+				out = append(out, admin.NearbyRecord{LSN: r.LSN, Time: f.Time, Kind: r.Kind, Effects: effects, Kept: r.LSN <= lsn})
 			}
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 const peerReceipt = "/peer/v1/receipt" // POST: check a receipt against this node's history
 
-// Receipt implements backend.Historian.
+// Receipt implements backend.ReceiptChecker.
 func (h *History) Receipt(lsn wal.LSN) (wal.Position, error) {
 	f, err := h.o.Log.FrameAt(lsn)
 	if err != nil {
@@ -52,7 +52,7 @@ func (h *History) InHistory(p wal.Position) (backend.Verdict, string) {
 }
 
 // checkLocalReceipt checks a receipt on this node only.
-func (h *History) receiptHere(_ context.Context, r admin.ReceiptRequest) (admin.ReceiptRow, error) {
+func (h *History) checkLocalReceipt(_ context.Context, r admin.ReceiptRequest) (admin.ReceiptRow, error) {
 	p, err := wal.ParsePosition(r.Receipt)
 	if err != nil {
 		return admin.ReceiptRow{}, &admin.Error{Code: admin.CodeUsage, Message: err.Error()}
@@ -63,7 +63,7 @@ func (h *History) receiptHere(_ context.Context, r admin.ReceiptRequest) (admin.
 
 // Check asks all data nodes whether their history contains a receipt.
 func (h *History) Check(ctx context.Context, req admin.ReceiptRequest) (admin.ReceiptResult, error) {
-	own, err := h.receiptHere(ctx, req)
+	own, err := h.checkLocalReceipt(ctx, req)
 	if err != nil {
 		return admin.ReceiptResult{}, err
 	}

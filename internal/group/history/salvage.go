@@ -100,7 +100,7 @@ func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.
 		return err
 	}
 	defer func() { _ = x.close() }()
-	s.result.From, s.result.To, s.result.Records = x.about.From, x.about.To, x.about.Records
+	s.result.From, s.result.To, s.result.Records = x.metadata.From, x.metadata.To, x.metadata.Records
 	for {
 		f, err := x.next()
 		if errors.Is(err, io.EOF) {
@@ -132,8 +132,8 @@ func (s *salvage) part(ctx context.Context, part uint64) error {
 		return err
 	}
 	defer r.Close()
-	seen := &touches{reader: r, from: s.result.From, keys: keys}
-	if err := seen.upTo(s.o.Log.End().LSN); err != nil {
+	seen := &conflictScanner{reader: r, from: s.result.From, keys: keys}
+	if err := seen.scanTo(s.o.Log.End().LSN); err != nil {
 		return err
 	}
 	var batch []unit
@@ -157,13 +157,13 @@ func (s *salvage) part(ctx context.Context, part uint64) error {
 // write decides on a batch of keys and writes the unmodified ones as one record. Clients may write
 // between the history scan and this write. A watcher, registered under the sequencer's lock before
 // the scan, detects that.
-func (s *salvage) write(ctx context.Context, seen *touches, batch []unit) error {
+func (s *salvage) write(ctx context.Context, seen *conflictScanner, batch []unit) error {
 	if len(batch) == 0 {
 		return nil
 	}
 	for range salvageTries {
 		w := new(backend.Watcher)
-		w.Expect()
+		w.MarkExisting()
 		done, err := s.attempt(ctx, seen, batch, w)
 		s.o.Group.Unwatch(w)
 		if done || err != nil {
@@ -173,7 +173,7 @@ func (s *salvage) write(ctx context.Context, seen *touches, batch []unit) error 
 	return fmt.Errorf("the batch that includes key %q was not written, because clients keep modifying its keys", batch[0][0].Key)
 }
 
-func (s *salvage) attempt(ctx context.Context, seen *touches, batch []unit, w *backend.Watcher) (bool, error) {
+func (s *salvage) attempt(ctx context.Context, seen *conflictScanner, batch []unit, w *backend.Watcher) (bool, error) {
 	at, err := s.submit(ctx, func(seq backend.Sequence) error {
 		for _, k := range slices.Concat(batch...) {
 			seq.Watch(k.Database, [][]byte{[]byte(k.Key)}, w)
@@ -183,7 +183,7 @@ func (s *salvage) attempt(ctx context.Context, seen *touches, batch []unit, w *b
 	if err != nil {
 		return false, err
 	}
-	if err := seen.upTo(at); err != nil {
+	if err := seen.scanTo(at); err != nil {
 		return false, err
 	}
 	stale := false
@@ -260,7 +260,7 @@ func (s *salvage) count(item admin.SalvageItem) {
 
 // conflictScanner reads the new history and marks the keys that were modified since the histories
 // diverged.
-type touches struct {
+type conflictScanner struct {
 	reader    *wal.Reader
 	from      wal.Position
 	keys      netEffects
@@ -268,8 +268,8 @@ type touches struct {
 	carried   uint64 // carried is the number of upcoming records that a point-in-time promotion rewrote. They belong to the old history.
 }
 
-// upTo reads the log up to lsn.
-func (h *touches) upTo(lsn wal.LSN) error {
+// scanTo reads the log up to lsn.
+func (h *conflictScanner) scanTo(lsn wal.LSN) error {
 	for h.reader.Position().LSN < lsn {
 		f, err := h.reader.TryNext()
 		if err != nil {
@@ -285,7 +285,7 @@ func (h *touches) upTo(lsn wal.LSN) error {
 	return nil
 }
 
-func (h *touches) record(r wal.Record) error {
+func (h *conflictScanner) record(r wal.Record) error {
 	switch {
 	case r.Kind == wal.KindEpochStart:
 		var start wal.EpochStart
@@ -305,7 +305,7 @@ func (h *touches) record(r wal.Record) error {
 	changes, err := keychange.Decode(r)
 	for _, e := range changes.Databases {
 		for _, k := range h.keys {
-			k.touched = k.touched || k.Within(e)
+			k.touched = k.touched || k.AffectedBy(e)
 		}
 	}
 	for _, changed := range changes.Keys {

@@ -31,7 +31,7 @@ func (s *salvage) salvageLibraries(ctx context.Context) error {
 		return err
 	}
 	defer r.Close()
-	seen := &touches{reader: r, from: s.result.From, libraries: s.libraries}
+	seen := &conflictScanner{reader: r, from: s.result.From, libraries: s.libraries}
 	for _, name := range slices.Sorted(maps.Keys(s.libraries)) {
 		if err := s.salvageLibrary(ctx, seen, s.libraries[name]); err != nil {
 			return fmt.Errorf("function library %q: %w", name, err)
@@ -42,7 +42,7 @@ func (s *salvage) salvageLibraries(ctx context.Context) error {
 
 // salvageLibrary reads the library before and after it searches the new history, because libraries
 // cannot be watched.
-func (s *salvage) salvageLibrary(ctx context.Context, seen *touches, l *netLibrary) error {
+func (s *salvage) salvageLibrary(ctx context.Context, seen *conflictScanner, l *netLibrary) error {
 	var before []byte
 	at, err := s.evaluate(ctx, func(t *kv.Txn) error {
 		source, _, err := t.Library(l.Name)
@@ -50,7 +50,7 @@ func (s *salvage) salvageLibrary(ctx context.Context, seen *touches, l *netLibra
 		return err
 	})
 	if err == nil {
-		err = seen.upTo(at)
+		err = seen.scanTo(at)
 	}
 	if err != nil {
 		return err

@@ -45,7 +45,7 @@ func (s *salvage) survey(ctx context.Context) (size int64, err error) {
 		size += int64(len(r.Payload)) + 64
 		for _, e := range changes.Databases {
 			s.countDatabaseChange(e)
-			settle(func(name keychange.Name) bool { return name.Within(e) })
+			settle(func(name keychange.Name) bool { return name.AffectedBy(e) })
 		}
 		halfExcepted := s.halfExcepts(changes.Keys)
 		for _, k := range changes.Keys {
@@ -57,7 +57,7 @@ func (s *salvage) survey(ctx context.Context) (size int64, err error) {
 			switch {
 			case s.excepts(k):
 				s.result.Excepted++
-			case k.Assigned && (!k.Whole() || k.Entry.Type == kv.TypeStream):
+			case k.Assigned && (!k.HasFullValue() || k.Entry.Type == kv.TypeStream):
 				targets[k.Name] = k.Entry.Rows
 			case k.Meta && targets[k.Name] != k.Entry.Rows:
 				delete(targets, k.Name)
@@ -77,7 +77,7 @@ func (s *salvage) countDatabaseChange(e layout.Effect) {
 	case e.Op == layout.OpSwap:
 		s.result.Swaps++
 		s.swapped[e.Database], s.swapped[e.Other] = true, true
-	case s.except != nil && s.except.Has(e):
+	case s.except != nil && s.except.Matches(e):
 		s.result.Excepted++
 	default:
 		s.result.Clears++
@@ -116,7 +116,7 @@ func holderOf(t *kv.Txn, id kv.ID) (name keychange.Name, ok bool, err error) {
 	name.Key = string(owner)
 	for name.Database = range kv.Databases {
 		t.Use(name.Database)
-		if e, _, err := t.Look([]byte(name.Key)); err != nil || e.Rows == id {
+		if e, _, err := t.Lookup([]byte(name.Key)); err != nil || e.Rows == id {
 			return name, err == nil, err
 		}
 	}

@@ -75,22 +75,22 @@ func (s *salvage) selects(name keychange.Name) bool {
 	return s.req.Keys == "*" || glob.Match([]byte(s.req.Keys), []byte(name.Key), false)
 }
 
-func (s *salvage) excepts(k *keychange.Key) bool { return s.except != nil && s.except.HasKey(k) }
+func (s *salvage) excepts(k *keychange.Key) bool { return s.except != nil && s.except.MatchesKey(k) }
 
 // halfExcepts returns a test for the keys of a record that may have given their value to a key
 // whose write is excepted, or may be part of a rename of an excepted value.
 func (s *salvage) halfExcepts(keys []*keychange.Key) func(*keychange.Key) bool {
 	write := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return !k.Deleted && s.excepts(k) })
-	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.Whole() && s.excepts(k) })
+	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.HasFullValue() && s.excepts(k) })
 	moved = moved || s.mayRenameExcepted(keys)
-	return func(k *keychange.Key) bool { return write && k.Deleted || moved && (k.Assigned || k.Whole()) }
+	return func(k *keychange.Key) bool { return write && k.Deleted || moved && (k.Assigned || k.HasFullValue()) }
 }
 
 // mayRenameExcepted reports whether a record deletes a key whose writes are excepted, and gives a
 // value to one whose writes are not.
 func (s *salvage) mayRenameExcepted(keys []*keychange.Key) bool {
 	source := func(k *keychange.Key) bool { return k.Deleted && s.excepts(&keychange.Key{Name: k.Name}) }
-	target := func(k *keychange.Key) bool { return !k.Deleted && !s.excepts(k) && (k.Assigned || k.Whole()) }
+	target := func(k *keychange.Key) bool { return !k.Deleted && !s.excepts(k) && (k.Assigned || k.HasFullValue()) }
 	return slices.ContainsFunc(keys, source) && slices.ContainsFunc(keys, target)
 }
 
@@ -159,17 +159,17 @@ func (c *collector) addRecord(r wal.Record, changes keychange.Record) {
 }
 
 func (c *collector) addFlush(lsn wal.LSN, e layout.Effect) {
-	if c.except == nil || !c.except.Has(e) {
-		maps.DeleteFunc(c.keys, func(name keychange.Name, _ *netEffect) bool { return name.Within(e) })
+	if c.except == nil || !c.except.Matches(e) {
+		maps.DeleteFunc(c.keys, func(name keychange.Name, _ *netEffect) bool { return name.AffectedBy(e) })
 		return
 	}
 	for _, k := range c.keys {
-		if k.Within(e) {
+		if k.AffectedBy(e) {
 			k.except(lsn)
 		}
 	}
 	for db := range c.flushed {
-		if (keychange.Name{Database: db}).Within(e) {
+		if (keychange.Name{Database: db}).AffectedBy(e) {
 			c.flushed[db] = cmp.Or(c.flushed[db], lsn)
 		}
 	}
@@ -213,7 +213,7 @@ func (k *netEffect) hasAllRows() bool {
 			unindexed--
 		case layout.IsElement([]byte(name)):
 			missing--
-			if e, _ := collection.ElementOf([]byte(name), r.value); e.Until != 0 {
+			if e, _ := collection.ElementOf([]byte(name), r.value); e.ExpireAt != 0 {
 				unindexed++
 			}
 		}

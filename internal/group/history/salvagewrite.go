@@ -25,7 +25,7 @@ func (s *salvage) decide(t *kv.Txn, u unit) error {
 	held := map[kv.ID]bool{}
 	for _, k := range u {
 		t.Use(k.Database)
-		e, _, err := t.Look([]byte(k.Key))
+		e, _, err := t.Lookup([]byte(k.Key))
 		if err != nil {
 			return err
 		}
@@ -101,7 +101,9 @@ func (k *netEffect) lostWrite() bool {
 	})
 }
 
-func isCollection(typ kv.Type) bool { return typ != 0 && typ != kv.TypeString && typ != kv.TypeLong }
+func isCollection(typ kv.Type) bool {
+	return typ != 0 && typ != kv.TypeString && typ != kv.TypeLargeString
+}
 
 // spreadConflict reports whether a key of the unit is in conflict, and then puts all in conflict.
 func (u unit) spreadConflict() bool {
@@ -153,7 +155,7 @@ func (u unit) write(t *kv.Txn) error {
 		gives := moving[k.current.Rows]
 		var err error
 		if gives { // Delete and Put would discard the rows
-			err = t.Forget([]byte(k.Key))
+			err = t.DeleteMeta([]byte(k.Key))
 		}
 		if err == nil && (gives || k.verdict != admin.SalvageSame) {
 			err = k.write(t)

@@ -17,21 +17,21 @@ import (
 // PeerSuffix is the path that serves a quarantined suffix to the active. The response has the
 // metadata in a header, followed by the frames as stored on disk.
 const (
-	PeerSuffix  = "/peer/v1/diverged/"
-	suffixAbout = "Repld-About"
+	PeerSuffix           = "/peer/v1/diverged/"
+	suffixMetadataHeader = "Repld-About"
 )
 
 // RegisterHandlers registers the peer calls of this package on mux.
-func (h *History) Answer(mux *http.ServeMux) {
+func (h *History) RegisterHandlers(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+PeerSuffix+"{name}", h.serveSuffix)
-	mux.HandleFunc("POST "+peerReceipt, peers.Answer(h.receiptHere))
+	mux.HandleFunc("POST "+peerReceipt, peers.JSONHandler(h.checkLocalReceipt))
 }
 
 // suffix reads a quarantined log range frame by frame, from this node or a peer.
 type suffix struct {
-	about wal.Diverged
-	next  func() (*wal.Frame, error) // returns io.EOF after the last frame
-	close func() error
+	metadata wal.Diverged
+	next     func() (*wal.Frame, error) // returns io.EOF after the last frame
+	close    func() error
 }
 
 // openSuffix opens the suffix that node has quarantined under name.
@@ -44,12 +44,12 @@ func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, e
 		return nil, fmt.Errorf("fetch quarantined records from %s: %w", node, err)
 	}
 	s := &suffix{close: resp.Body.Close}
-	if err := json.Unmarshal([]byte(resp.Header.Get(suffixAbout)), &s.about); err != nil {
+	if err := json.Unmarshal([]byte(resp.Header.Get(suffixMetadataHeader)), &s.metadata); err != nil {
 		return nil, errors.Join(fmt.Errorf("quarantined range %s of %s: %w", name, node, err), s.close())
 	}
-	pos := s.about.From
+	pos := s.metadata.From
 	s.next = func() (*wal.Frame, error) {
-		if pos == s.about.To {
+		if pos == s.metadata.To {
 			return nil, io.EOF
 		}
 		f, err := wal.ReadFrame(resp.Body, wal.MaxFrameBytes)
@@ -68,7 +68,7 @@ func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, e
 // ownSuffix opens a local suffix by name. The name is untrusted, so only names from the directory
 // listing are opened.
 func (h *History) ownSuffix(name string) (*suffix, error) {
-	saved, listErr := wal.ListDiverged(h.o.FS, h.o.Aside)
+	saved, listErr := wal.ListDiverged(h.o.FS, h.o.DivergedDir)
 	for _, d := range saved {
 		if h.o.FS.PathBase(d.Path) != name {
 			continue
@@ -77,7 +77,7 @@ func (h *History) ownSuffix(name string) (*suffix, error) {
 		if err != nil {
 			return nil, err
 		}
-		return &suffix{about: d, next: r.Next, close: r.Close}, nil
+		return &suffix{metadata: d, next: r.Next, close: r.Close}, nil
 	}
 	return nil, errors.Join(admin.Usage("node %s has no quarantined log range named %q; see replctl salvage list", h.o.Node, name), listErr)
 }
@@ -86,16 +86,16 @@ func (h *History) ownSuffix(name string) (*suffix, error) {
 func (h *History) serveSuffix(w http.ResponseWriter, r *http.Request) {
 	s, err := h.ownSuffix(r.PathValue("name"))
 	if err != nil {
-		peers.Fail(w, http.StatusNotFound, err)
+		peers.WriteError(w, http.StatusNotFound, err)
 		return
 	}
 	defer s.close()
-	about, err := json.Marshal(s.about)
+	about, err := json.Marshal(s.metadata)
 	if err != nil {
-		peers.Fail(w, http.StatusInternalServerError, err)
+		peers.WriteError(w, http.StatusInternalServerError, err)
 		return
 	}
-	w.Header().Set(suffixAbout, string(about))
+	w.Header().Set(suffixMetadataHeader, string(about))
 	for {
 		f, err := s.next()
 		if errors.Is(err, io.EOF) {

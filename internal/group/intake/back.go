@@ -17,7 +17,7 @@ import (
 // checkCanReplicate returns an error if Redis is too old to replicate from this cluster. Such a
 // version would drop its keys and then reject the RDB file. The check is skipped if the address to
 // is empty.
-func mayFollow(c *psync.Conn, to string) error {
+func checkCanReplicate(c *psync.Conn, to string) error {
 	if to == "" {
 		return nil
 	}
@@ -31,7 +31,7 @@ func mayFollow(c *psync.Conn, to string) error {
 
 // Leads returns an error if no Redis may start replicating from this cluster. After a hand-back,
 // Redis would replace its newer writes with this outdated state.
-func (i *Intake) Leads() error {
+func (i *Importer) Leads() error {
 	if m, ok := i.mark(); ok && m.Back != nil {
 		return resp.Errorf("NOMASTERLINK", "This cluster has handed its writes back to %s, and its state is out of date", m.Back)
 	}
@@ -40,24 +40,24 @@ func (i *Intake) Leads() error {
 
 // makeReplica makes Redis a replica of this cluster and waits until the synchronization has
 // started.
-func lead(ctx context.Context, c *psync.Conn, to string) error {
+func makeReplica(ctx context.Context, c *psync.Conn, to string) error {
 	host, port, err := net.SplitHostPort(to)
 	if err != nil {
 		return err
 	}
-	if _, err := c.Ask("REPLICAOF", host, port); err != nil {
+	if _, err := c.Do("REPLICAOF", host, port); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
-	look := time.NewTicker(20 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(20 * time.Millisecond)
+	defer poll.Stop()
 	for {
 		if r, err := c.Info("replication"); err != nil || r["master_link_status"] == "up" || r["master_sync_in_progress"] == "1" {
 			return err
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return fmt.Errorf("it cannot connect to %s and keeps retrying. Check its log, and its masterauth and tls-replication settings", to)
 		}
@@ -74,14 +74,14 @@ func lead(ctx context.Context, c *psync.Conn, to string) error {
 //
 // A definite failure is rolled back. After any other error this cluster keeps refusing writes and
 // the call can be repeated, so the two sides never both accept writes.
-func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)) error {
-	if !i.cutting.TryLock() {
+func (i *Importer) HandBack(ctx context.Context, to psync.Source, report func(string)) error {
+	if !i.cutOverMu.TryLock() {
 		return ErrBusy
 	}
-	defer i.cutting.Unlock()
+	defer i.cutOverMu.Unlock()
 	tm, ctx, leave := i.enter(ctx)
 	defer leave()
-	if !i.lockSoon(ctx) {
+	if !i.lockWithTimeout(ctx) {
 		return ErrBusy
 	}
 	defer i.wake() // opens to clients again if no mark was committed
@@ -93,7 +93,7 @@ func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)
 	if begun && (was.Back == nil || was.Back.Addr != to.Addr) {
 		return ErrBusy
 	}
-	return psync.Once(ctx, to, func(conn *psync.Conn) error {
+	return psync.WithConn(ctx, to, func(conn *psync.Conn) error {
 		c, err := tm.takeControl(ctx, conn)
 		if err != nil {
 			return err
@@ -105,21 +105,21 @@ func (i *Intake) HandBack(ctx context.Context, to psync.Source, say func(string)
 		if begun && r["role"] == "master" && r["master_replid2"] == was.ID {
 			return tm.confirmHandBack(ctx, was)
 		}
-		m := i.newOperation(mark{Back: &to, Merge: true, Place: psync.Place{ID: r["master_replid"]}})
+		m := i.newOperation(mark{Back: &to, Merge: true, ReplOffset: psync.ReplOffset{ID: r["master_replid"]}})
 		if err := i.drain(ctx, m); err != nil && begun {
 			return fmt.Errorf("%w. If Redis does not accept writes, make this cluster writable again with replctl import --abort --force, and start over", err)
 		} else if err != nil {
 			return fmt.Errorf("%w. Nothing was changed: Redis must be a caught-up replica of the active (run REPLICAOF on Redis, then check INFO replication here)", err)
 		}
-		tm.shut(true, m)
-		if err := tm.record(ctx, c.guard(func(t *kv.Txn) error { return keepMark(t, m) })); err != nil {
+		tm.restrictClients(true, m)
+		if err := tm.record(ctx, c.guard(func(t *kv.Txn) error { return storeMark(t, m) })); err != nil {
 			return fmt.Errorf("%w: repeat the command", err)
 		}
-		sure, err := i.release(ctx, c, m, say)
+		stillReplica, err := i.promoteRedis(ctx, c, m, report)
 		if err == nil {
 			return tm.confirmHandBack(ctx, m)
 		}
-		if sure && !begun && tm.undo(context.WithoutCancel(ctx), m) == nil {
+		if stillReplica && !begun && tm.undo(context.WithoutCancel(ctx), m) == nil {
 			return fmt.Errorf("%w. This cluster still accepts writes", err)
 		}
 		return fmt.Errorf("%w. This cluster refuses writes: repeat the command", err)
@@ -138,7 +138,7 @@ func (tm *term) confirmHandBack(ctx context.Context, m mark) error {
 // cancelHandBack returns nil if a pending hand-back has not promoted the Redis and no longer can.
 func (tm *term) cancelHandBack(ctx context.Context, m mark) error {
 	var r map[string]string
-	if err := psync.Once(ctx, *m.Back, func(conn *psync.Conn) (err error) {
+	if err := psync.WithConn(ctx, *m.Back, func(conn *psync.Conn) (err error) {
 		if _, err = tm.takeControl(ctx, conn); err == nil {
 			r, err = conn.Info("replication")
 		}
@@ -166,21 +166,21 @@ func (m mark) handBackProblem() string {
 
 // promoteRedis makes Redis a master once it has all writes. After an error, stillReplica reports
 // whether Redis is known not to accept writes.
-func (i *Intake) release(ctx context.Context, c control, m mark, say func(string)) (sure bool, err error) {
+func (i *Importer) promoteRedis(ctx context.Context, c control, m mark, report func(string)) (stillReplica bool, err error) {
 	if err := i.drain(ctx, m); err != nil {
 		return true, err
 	}
-	if err := errors.Join(readOnly(c.Conn), obeyed(c.Conn), i.compare(c.Conn)); err != nil {
+	if err := errors.Join(checkReadOnly(c.Conn), checkNoReplicaErrors(c.Conn), i.compareKeyCounts(c.Conn)); err != nil {
 		return true, fmt.Errorf("%s: %w", m.Back, err)
 	}
-	say(fmt.Sprintf("this cluster now refuses writes, and %s has caught up", m.Back))
-	_, err = c.Ask("REPLICAOF", "NO", "ONE")
+	report(fmt.Sprintf("this cluster now refuses writes, and %s has caught up", m.Back))
+	_, err = c.Do("REPLICAOF", "NO", "ONE")
 	return errors.As(err, new(psync.Error)), err
 }
 
 // checkNoReplicaErrors returns an error if a replica has rejected replicated commands. Redis
 // acknowledges such commands anyway.
-func obeyed(c *psync.Conn) error {
+func checkNoReplicaErrors(c *psync.Conn) error {
 	r, err := c.Info("stats")
 	if n := r["unexpected_error_replies"]; err == nil && n != "0" {
 		err = fmt.Errorf("it has rejected %s replicated commands; see its log (hash field TTLs need Redis 7.4). To continue without them, run CONFIG RESETSTAT on Redis", n)
@@ -188,7 +188,7 @@ func obeyed(c *psync.Conn) error {
 	return err
 }
 
-func (i *Intake) drain(ctx context.Context, m mark) error {
+func (i *Importer) drain(ctx context.Context, m mark) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	if err := i.o.Drain(ctx, m.ID); err != nil {

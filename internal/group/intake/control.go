@@ -44,7 +44,7 @@ func (tm *term) takeControl(ctx context.Context, c *psync.Conn) (control, error)
 	if err != nil {
 		return control{}, err
 	}
-	register := func(t *kv.Txn) error { return t.KeepSetting(controlSetting, name) }
+	register := func(t *kv.Txn) error { return t.StoreSetting(controlSetting, name) }
 	return control{Conn: c, name: name}, tm.record(ctx, previous.guard(register))
 }
 
@@ -54,7 +54,7 @@ func replaceClient(c *psync.Conn, previous string) (name string, err error) {
 	if err != nil {
 		return "", err
 	}
-	own, err := c.Ask("CLIENT", "ID")
+	own, err := c.Do("CLIENT", "ID")
 	if err != nil {
 		return "", err
 	}
@@ -64,7 +64,7 @@ func replaceClient(c *psync.Conn, previous string) (name string, err error) {
 		// checks that a successor will be allowed to use the command.
 		id = own
 	}
-	_, err = c.Ask("CLIENT", "KILL", "ID", id)
+	_, err = c.Do("CLIENT", "KILL", "ID", id)
 	return server["run_id"] + " " + own, err
 }
 

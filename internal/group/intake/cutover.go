@@ -12,9 +12,9 @@ import (
 	"repld/internal/redis/psync"
 )
 
-// fenced is a setting that exists from before a cut-over pauses the source until clients may write
+// fencedSetting is a setting that exists from before a cut-over pauses the source until clients may write
 // here. An active that finds it rolls the cut-over back.
-const fenced = "import-fenced"
+const fencedSetting = "import-fenced"
 
 const (
 	pauseTime = 10 * time.Second // the source resumes by itself after this time
@@ -36,38 +36,38 @@ const (
 // A failure before the mark is removed is rolled back, by this active or the next, so the two sides
 // never both accept writes. If reverseAddr is set, the source then replicates from this cluster at
 // that address.
-func (i *Intake) CutOver(ctx context.Context, wayBack string, say func(string)) error {
-	if !i.cutting.TryLock() {
+func (i *Importer) CutOver(ctx context.Context, reverseAddr string, report func(string)) error {
+	if !i.cutOverMu.TryLock() {
 		return ErrBusy
 	}
-	defer i.cutting.Unlock()
+	defer i.cutOverMu.Unlock()
 	tm, ctx, leave := i.enter(ctx)
 	defer leave()
 	m, ok := i.mark()
 	switch {
 	case !ok || m.Source == nil:
-		return ErrNothing
+		return ErrNoImport
 	case m.ID == "" || !i.state.linked.Load():
 		return errors.New("the import has not caught up with the source yet; see replctl import --status")
 	}
-	return psync.Once(ctx, *m.Source, func(c *psync.Conn) error {
-		to := cmp.Or(wayBack, m.Source.Announce)
-		if err := mayFollow(c, to); err != nil {
+	return psync.WithConn(ctx, *m.Source, func(c *psync.Conn) error {
+		to := cmp.Or(reverseAddr, m.Source.Announce)
+		if err := checkCanReplicate(c, to); err != nil {
 			return err
 		}
-		err := tm.cutOver(ctx, c, m, say)
+		err := tm.cutOver(ctx, c, m, report)
 		if err == nil && to != "" {
-			if err := lead(ctx, c, to); err != nil {
-				say(fmt.Sprintf("%s does not replicate from this cluster yet: %v", m.Source, err))
+			if err := makeReplica(ctx, c, to); err != nil {
+				report(fmt.Sprintf("%s does not replicate from this cluster yet: %v", m.Source, err))
 			} else {
-				say(fmt.Sprintf("%s now replicates from this cluster. To switch back, run replctl import %[1]s --hand-back", m.Source))
+				report(fmt.Sprintf("%s now replicates from this cluster. To switch back, run replctl import %[1]s --hand-back", m.Source))
 			}
 		}
 		return err
 	})
 }
 
-func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(string)) error {
+func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, report func(string)) error {
 	if r, err := conn.Info("replication"); err != nil || r["role"] != "master" {
 		return cmp.Or(err, errors.New("the source is a replica, and its master would keep accepting writes; nothing was changed. Make the source a master first"))
 	}
@@ -79,17 +79,17 @@ func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(
 	if err != nil {
 		return tm.failCutOver(ctx, c, m, err)
 	}
-	say(fmt.Sprintf("writes on %s are paused, and this cluster has caught up", m.Source))
-	tm.hold(true) // demoting the source breaks the link
-	defer tm.hold(false)
-	if !tm.lockSoon(ctx) {
+	report(fmt.Sprintf("writes on %s are paused, and this cluster has caught up", m.Source))
+	tm.suspendLink(true) // demoting the source breaks the link
+	defer tm.suspendLink(false)
+	if !tm.lockWithTimeout(ctx) {
 		return tm.failCutOver(ctx, c, m, ErrBusy)
 	}
 	defer tm.busy.Unlock()
 	if err := c.demote(m.ID, end); err != nil {
 		return tm.failCutOver(ctx, c, m, fmt.Errorf("failed to make %s read-only: %w", m.Source, err))
 	}
-	say(fmt.Sprintf("%s refuses writes from now on", m.Source))
+	report(fmt.Sprintf("%s refuses writes from now on", m.Source))
 	err = tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error {
 		if partial, err := Partial(t); err != nil || partial {
 			return cmp.Or(err, errors.New("a full resynchronization has begun: repeat the cut-over after it"))
@@ -102,18 +102,18 @@ func (tm *term) cutOver(ctx context.Context, conn *psync.Conn, m mark, say func(
 	if err != nil {
 		return tm.failCutOver(ctx, c, m, err)
 	}
-	tm.shut(false, m)
+	tm.restrictClients(false, m)
 	tm.o.Alarm("")
 	c.unpause()
-	if _, err := c.Ask("CLIENT", "KILL", "TYPE", "normal"); err != nil {
-		say(fmt.Sprintf("clients of %s are still connected there: %v", m.Source, err))
+	if _, err := c.Do("CLIENT", "KILL", "TYPE", "normal"); err != nil {
+		report(fmt.Sprintf("clients of %s are still connected there: %v", m.Source, err))
 	}
 	return nil
 }
 
 // pauseAndDrain pauses writes on the source, and returns its offset once that is committed here.
 func (tm *term) pauseAndDrain(ctx context.Context, c control, m mark) (end int64, err error) {
-	fence := func(t *kv.Txn) error { return t.KeepSetting(fenced, "1") }
+	fence := func(t *kv.Txn) error { return t.StoreSetting(fencedSetting, "1") }
 	if err := tm.record(ctx, m.guard(c.guard(fence))); err != nil {
 		return 0, err
 	}
@@ -123,21 +123,21 @@ func (tm *term) pauseAndDrain(ctx context.Context, c control, m mark) (end int64
 	if end, err = c.Offset(m.ID); err != nil {
 		return 0, err
 	}
-	if err := tm.drained(ctx, end); err != nil {
+	if err := tm.awaitOffset(ctx, end); err != nil {
 		return 0, err
 	}
-	if err := tm.compare(c.Conn); err != nil {
+	if err := tm.compareKeyCounts(c.Conn); err != nil {
 		return 0, fmt.Errorf("%w. Nothing was changed. Run replctl import --abort, then import again", err)
 	}
 	return end, nil
 }
 
 func (c control) pause() error {
-	_, err := c.Ask("CLIENT", "PAUSE", fmt.Sprint(pauseTime.Milliseconds()), "WRITE")
+	_, err := c.Do("CLIENT", "PAUSE", fmt.Sprint(pauseTime.Milliseconds()), "WRITE")
 	return err
 }
 
-func (c control) unpause() { _, _ = c.Ask("CLIENT", "UNPAUSE") } // on error, the pause times out
+func (c control) unpause() { _, _ = c.Do("CLIENT", "UNPAUSE") } // on error, the pause times out
 
 // demote makes the source a read-only replica without a master. It fails if the stream with this ID
 // has a write after the offset end, because a pause can time out and any client can end it.
@@ -145,10 +145,10 @@ func (c control) demote(id string, end int64) error {
 	if err := c.pause(); err != nil { // renews the timeout
 		return err
 	}
-	if _, err := c.Ask("REPLICAOF", "127.0.0.1", "0"); err != nil {
+	if _, err := c.Do("REPLICAOF", "127.0.0.1", "0"); err != nil {
 		return err
 	}
-	if err := readOnly(c.Conn); err != nil {
+	if err := checkReadOnly(c.Conn); err != nil {
 		return err
 	}
 	now, err := c.Offset(id)
@@ -161,8 +161,8 @@ func (c control) demote(id string, end int64) error {
 // failCutOver rolls back a cut-over whose last record was not written, and returns cause.
 func (tm *term) failCutOver(ctx context.Context, c control, m mark, cause error) error {
 	if err := tm.rollBack(ctx, c, m); err != nil {
-		tm.hold(true) // the next link begins with unfence
-		tm.hold(false)
+		tm.suspendLink(true) // the next link begins with unfence
+		tm.suspendLink(false)
 		return fmt.Errorf("%w. The active retries the rollback (%w): see replctl import --status", cause, err)
 	}
 	return cause
@@ -172,17 +172,17 @@ func (tm *term) failCutOver(ctx context.Context, c control, m mark, cause error)
 func (tm *term) rollBack(ctx context.Context, c control, m mark) error {
 	r, err := c.Info("replication")
 	if err == nil && r["master_port"] == "0" {
-		_, err = c.Ask("REPLICAOF", "NO", "ONE")
+		_, err = c.Do("REPLICAOF", "NO", "ONE")
 	}
 	if err != nil {
 		return err
 	}
 	c.unpause()
-	return tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error { return t.DropSetting(fenced) })))
+	return tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error { return t.DropSetting(fencedSetting) })))
 }
 
 // checkReadOnly returns an error if a replica accepts client writes.
-func readOnly(c *psync.Conn) error {
+func checkReadOnly(c *psync.Conn) error {
 	r, err := c.Info("replication")
 	if err == nil && r["slave_read_only"] != "1" {
 		err = errors.New("it accepts writes even as a replica; run CONFIG SET replica-read-only yes on it")
@@ -190,15 +190,15 @@ func readOnly(c *psync.Conn) error {
 	return err
 }
 
-// drained waits until the stream of the source is committed here up to the offset end.
-func (i *Intake) drained(ctx context.Context, end int64) error {
-	look := time.NewTicker(time.Millisecond)
-	defer look.Stop()
+// awaitOffset waits until the stream of the source is committed here up to the offset end.
+func (i *Importer) awaitOffset(ctx context.Context, end int64) error {
+	poll := time.NewTicker(time.Millisecond)
+	defer poll.Stop()
 	late := time.NewTimer(drainTime)
 	defer late.Stop()
 	for i.state.committed.Load() < end {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-late.C:
 			return fmt.Errorf("this cluster is still %d bytes behind after %v: nothing was changed; try again when it has caught up", end-i.state.committed.Load(), drainTime)
 		case <-ctx.Done():
@@ -208,7 +208,7 @@ func (i *Intake) drained(ctx context.Context, end int64) error {
 	return nil
 }
 
-func (i *Intake) compare(c *psync.Conn) error {
+func (i *Importer) compareKeyCounts(c *psync.Conn) error {
 	there, err := c.Keys()
 	if err != nil {
 		return err
@@ -217,14 +217,14 @@ func (i *Intake) compare(c *psync.Conn) error {
 	if err != nil {
 		return err
 	}
-	if text := differs(there, here); text != "" {
+	if text := keyCountDiff(there, here); text != "" {
 		return fmt.Errorf("the copies differ: %s", text)
 	}
 	return nil
 }
 
 // suspendLink closes the link to the source and prevents new ones, or allows them again.
-func (i *Intake) hold(yes bool) {
+func (i *Importer) suspendLink(yes bool) {
 	i.link.Lock()
 	i.link.held = yes
 	if yes && i.link.end != nil {
@@ -239,11 +239,11 @@ func (i *Intake) hold(yes bool) {
 // unfence rolls back an interrupted cut-over, if there is one. busy is held.
 func (tm *term) unfence(ctx context.Context, m mark) error {
 	was := false
-	read := func(t *kv.Txn) (err error) { _, was, err = t.Setting(fenced); return err }
+	read := func(t *kv.Txn) (err error) { _, was, err = t.Setting(fencedSetting); return err }
 	if err := tm.record(ctx, m.guard(read)); err != nil || !was {
 		return err
 	}
-	if err := psync.Once(ctx, *m.Source, func(conn *psync.Conn) error {
+	if err := psync.WithConn(ctx, *m.Source, func(conn *psync.Conn) error {
 		c, err := tm.takeControl(ctx, conn)
 		if err != nil {
 			return err
@@ -264,11 +264,11 @@ type AbortOptions struct {
 
 // Abort stops a live import and removes the imported data. The source is left as it was. After
 // HandBack, Abort makes this cluster writable again and removes nothing.
-func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (handedBack bool, err error) {
-	if !i.cutting.TryLock() {
+func (i *Importer) Abort(ctx context.Context, o AbortOptions, report func(string)) (handedBack bool, err error) {
+	if !i.cutOverMu.TryLock() {
 		return false, ErrBusy
 	}
-	defer i.cutting.Unlock()
+	defer i.cutOverMu.Unlock()
 	tm, ctx, leave := i.enter(ctx)
 	defer leave()
 	m, ok, err := tm.latest(ctx)
@@ -277,10 +277,10 @@ func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (h
 	}
 	live := m.Cluster == i.o.Cluster && (m.Source != nil || m.Back != nil)
 	if !ok || !live && !i.restoredMerge(m) {
-		return false, ErrNothing
+		return false, ErrNoImport
 	}
-	i.hold(true)
-	defer i.hold(false)
+	i.suspendLink(true)
+	defer i.suspendLink(false)
 	if !i.lockBusy(ctx) {
 		return false, context.Cause(ctx)
 	}
@@ -299,7 +299,7 @@ func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (h
 		if !o.Force {
 			return false, fmt.Errorf("%w. To abort anyway: replctl import --abort --force", err)
 		}
-		say(fmt.Sprintf("ignored because of --force: %v", err))
+		report(fmt.Sprintf("ignored because of --force: %v", err))
 	}
 	if err = tm.undo(ctx, m); err == nil {
 		i.o.Alarm("")
@@ -309,13 +309,13 @@ func (i *Intake) Abort(ctx context.Context, o AbortOptions, say func(string)) (h
 
 // lockWithTimeout acquires busy and fails if an import holds it. It waits briefly, because Run
 // occasionally holds busy for the duration of a commit.
-func (i *Intake) lockSoon(ctx context.Context) bool {
+func (i *Importer) lockWithTimeout(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	return i.lockBusy(ctx)
 }
 
-func (i *Intake) lockBusy(ctx context.Context) bool {
+func (i *Importer) lockBusy(ctx context.Context) bool {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
 	for !i.busy.TryLock() {

@@ -15,14 +15,14 @@ import (
 )
 
 // FileOptions configure the import of a file.
-type File struct {
+type FileOptions struct {
 	Name     string
 	Merge    bool // allow a non-empty state; the file's keys overwrite existing ones
 	LeaveOut bool // skip unsupported keys instead of rejecting the file
 }
 
 // LoadResult holds the counts of a file import.
-type Loaded struct {
+type LoadResult struct {
 	Keys, Libraries  int64
 	Expired, LeftOut int64
 }
@@ -38,7 +38,7 @@ func (tm *term) begin(ctx context.Context, m mark) error {
 	if _, ok := tm.mark(); ok {
 		return ErrBusy // an interrupted import must be removed first
 	}
-	tm.shut(true, m)
+	tm.restrictClients(true, m)
 	err := tm.record(ctx, func(t *kv.Txn) error {
 		if _, ok, err := markOf(t); ok || err != nil {
 			return cmp.Or(err, ErrBusy)
@@ -51,26 +51,26 @@ func (tm *term) begin(ctx context.Context, m mark) error {
 				return fmt.Errorf("%w: database %d has %d keys", ErrNotEmpty, db, n)
 			}
 		}
-		return errors.Join(m.noteOwnLibraries(t), keepMark(t, m))
+		return errors.Join(m.noteOwnLibraries(t), storeMark(t, m))
 	})
 	if err != nil {
-		tm.giveUp(m)
+		tm.cleanUp(m)
 	}
 	return err
 }
 
 // undoTimeout limits the cleanup after a failed import. Run removes whatever remains.
-const undoTime = 10 * time.Second
+const undoTimeout = 10 * time.Second
 
 // Load imports an RDB file into the state.
-func (i *Intake) Load(ctx context.Context, r io.Reader, req File) (done Loaded, err error) {
+func (i *Importer) Load(ctx context.Context, r io.Reader, req FileOptions) (done LoadResult, err error) {
 	f, err := rdb.Open(r)
 	if err != nil {
 		return done, err
 	}
 	tm, ctx, leave := i.enter(ctx)
 	defer leave()
-	if !i.lockSoon(ctx) {
+	if !i.lockWithTimeout(ctx) {
 		return done, ErrBusy
 	}
 	unlock := tm.unlockAtEnd() // a stalled upload must not keep the next term from undoing it
@@ -79,8 +79,8 @@ func (i *Intake) Load(ctx context.Context, r io.Reader, req File) (done Loaded, 
 	if err := tm.begin(ctx, m); err != nil {
 		return done, err
 	}
-	l := loading{stream: tm.newStream(ctx, m), loader: i.o.Loader(), req: req, now: time.Now().UnixMilli(), file: f}
-	err = f.EachOfDataset(l.take)
+	l := fileLoader{stream: tm.newStream(ctx, m), loader: i.o.Loader(), req: req, now: time.Now().UnixMilli(), file: f}
+	err = f.EachOfDataset(l.addPart)
 	if err == nil {
 		err = l.flush()
 	}
@@ -88,20 +88,20 @@ func (i *Intake) Load(ctx context.Context, r io.Reader, req File) (done Loaded, 
 		err = l.finish(dropMark)
 	}
 	if err != nil {
-		tm.giveUp(m)
+		tm.cleanUp(m)
 		return l.done, err
 	}
-	tm.shut(false, m)
+	tm.restrictClients(false, m)
 	return l.done, nil
 }
 
 // cleanUp removes the data of a failed import. If that fails, Run retries.
-func (tm *term) giveUp(m mark) {
-	ctx, cancel := context.WithTimeout(tm.life, undoTime)
+func (tm *term) cleanUp(m mark) {
+	ctx, cancel := context.WithTimeout(tm.termCtx, undoTimeout)
 	defer cancel()
 	_, marked, err := tm.latest(ctx)
 	if err == nil && !marked {
-		tm.shut(false, m)
+		tm.restrictClients(false, m)
 		return
 	}
 	if tm.undo(ctx, m) != nil {
@@ -110,22 +110,22 @@ func (tm *term) giveUp(m mark) {
 }
 
 // fileLoader writes the parts of an RDB file as batched records.
-type loading struct {
+type fileLoader struct {
 	*stream
 	loader *transfer.Loader
 	file   *rdb.File
-	req    File
+	req    FileOptions
 	now    int64
-	done   Loaded
+	done   LoadResult
 
 	libraries []rdb.Part // written by the last record, because undo cannot restore replaced ones
 	checked   int        // how many of them have passed a dry run
 
-	batch []rdb.Part
-	from  int64         // file offset at which the batch starts
-	pass  bool          // skip the remaining parts of the current key
-	read  *atomic.Int64 // receives the file offset; may be nil
-	wrong bool          // the file contains a key that cannot be imported
+	batch       []rdb.Part
+	from        int64         // file offset at which the batch starts
+	skip        bool          // skip the remaining parts of the current key
+	read        *atomic.Int64 // receives the file offset; may be nil
+	unsupported bool          // the file contains a key that cannot be imported
 }
 
 // Limits on the part of a file that goes into one record.
@@ -134,7 +134,7 @@ const (
 	batchBytes = 256 << 10
 )
 
-func (l *loading) take(p *rdb.Part) error {
+func (l *fileLoader) addPart(p *rdb.Part) error {
 	if p.Library != nil {
 		l.done.Libraries++
 		l.libraries = append(l.libraries, *p)
@@ -144,32 +144,32 @@ func (l *loading) take(p *rdb.Part) error {
 		return err
 	}
 	if p.First {
-		l.pass = p.ExpireAt != 0 && p.ExpireAt <= l.now // In a live import l.now is 0, because the source controls expiry.
-		if l.pass {
+		l.skip = p.ExpireAt != 0 && p.ExpireAt <= l.now // In a live import l.now is 0, because the source controls expiry.
+		if l.skip {
 			l.done.Expired++
 		}
 	}
-	if l.pass {
+	if l.skip {
 		return nil
 	}
-	if why := transfer.Misfit(p); why != "" {
+	if why := transfer.RejectReason(p); why != "" {
 		if !l.req.LeaveOut || !p.First {
-			l.wrong = true
+			l.unsupported = true
 			return fmt.Errorf("key %.100q of database %d cannot be imported: %s", p.Key, p.DB, why)
 		}
 		l.done.LeftOut++
-		l.pass = true
+		l.skip = true
 		return nil
 	}
 	if p.Last {
 		l.done.Keys++
 	}
-	long := p.Type == rdb.String && len(p.Text) >= kv.LongString
+	long := p.Type == rdb.String && len(p.Text) >= kv.LargeStringBytes
 	if long {
 		if err := l.flush(); err != nil {
 			return err
 		}
-		return l.long(*p)
+		return l.writeLargeValue(*p)
 	}
 	if whole := p.First && p.Last; l.req.Merge && !whole {
 		return l.stage(*p)
@@ -181,7 +181,7 @@ func (l *loading) take(p *rdb.Part) error {
 	return nil
 }
 
-func (l *loading) flush() error {
+func (l *fileLoader) flush() error {
 	l.from = l.file.Position()
 	if l.read != nil {
 		l.read.Store(l.from)
@@ -195,7 +195,7 @@ func (l *loading) flush() error {
 	return err
 }
 
-func (l *loading) load(t *kv.Txn, parts []rdb.Part) error {
+func (l *fileLoader) load(t *kv.Txn, parts []rdb.Part) error {
 	for i := range parts {
 		if err := l.loader.Load(t, &parts[i]); err != nil {
 			return err
@@ -206,7 +206,7 @@ func (l *loading) load(t *kv.Txn, parts []rdb.Part) error {
 
 // stage writes a part of a large collection under the staging key, and renames that key after the
 // last part. Until then the real key keeps its old value.
-func (l *loading) stage(p rdb.Part) error {
+func (l *fileLoader) stage(p rdb.Part) error {
 	key := p.Key
 	p.Key = l.op.stagingKey()
 	l.batch = append(l.batch, p)
@@ -224,7 +224,7 @@ var errDryRun = errors.New("dry run")
 
 // checkLibraries reports a bad library before keys are loaded. It tries all of them in one record,
 // as finish does, because a function may have moved from one to another.
-func (l *loading) checkLibraries() error {
+func (l *fileLoader) checkLibraries() error {
 	if l.checked == len(l.libraries) {
 		return nil
 	}
@@ -237,7 +237,7 @@ func (l *loading) checkLibraries() error {
 }
 
 // finish commits the libraries together with complete, which marks the snapshot as loaded.
-func (l *loading) finish(complete func(*kv.Txn) error) error {
+func (l *fileLoader) finish(complete func(*kv.Txn) error) error {
 	return l.record(l.ctx, l.op.guard(func(t *kv.Txn) error {
 		if err := l.load(t, l.libraries); err != nil {
 			return err
@@ -247,17 +247,17 @@ func (l *loading) finish(complete func(*kv.Txn) error) error {
 }
 
 // writeLargeValue writes a large string as several records.
-func (l *loading) long(p rdb.Part) error {
+func (l *fileLoader) writeLargeValue(p rdb.Part) error {
 	u := kv.NewUpload(p.Key, p.Text)
 	defer u.End()
-	for u.Left() > 0 {
-		before := u.Left()
+	for u.Remaining() > 0 {
+		before := u.Remaining()
 		if err := l.write(func(t *kv.Txn) error { t.Use(p.DB); return t.Upload(u) }); err != nil {
 			return err
 		}
-		if u.Left() == before {
+		if u.Remaining() == before {
 			return errors.Join(errors.New("failed to write a large value"), l.wait())
 		}
 	}
-	return l.write(func(t *kv.Txn) error { t.Uploaded(u); return l.loader.Load(t, &p) })
+	return l.write(func(t *kv.Txn) error { t.AttachUpload(u); return l.loader.Load(t, &p) })
 }

@@ -30,7 +30,7 @@ type progress struct {
 }
 
 // SourceStatus is the status of a live import.
-type Following struct {
+type SourceStatus struct {
 	Source     string
 	Loading    bool
 	Linked     bool
@@ -44,11 +44,11 @@ type Following struct {
 }
 
 // ErrNoImport is returned when no live import is running.
-var ErrNothing = errors.New("no live import is running; start one with replctl import redis://HOST:PORT")
+var ErrNoImport = errors.New("no live import is running; start one with replctl import redis://HOST:PORT")
 
 // Follow starts a live import from a source. The state must be empty. If an import from that source
 // exists, Follow resumes it.
-func (i *Intake) Follow(ctx context.Context, s psync.Source) error {
+func (i *Importer) Follow(ctx context.Context, s psync.Source) error {
 	if m, ok := i.mark(); ok {
 		if m.Source == nil || m.Source.Addr != s.Addr {
 			return ErrBusy
@@ -60,12 +60,12 @@ func (i *Intake) Follow(ctx context.Context, s psync.Source) error {
 		i.wake()
 		return nil
 	}
-	if err := psync.Once(ctx, s, func(c *psync.Conn) error { return checkSource(c, s) }); err != nil {
+	if err := psync.WithConn(ctx, s, func(c *psync.Conn) error { return checkSource(c, s) }); err != nil {
 		return fmt.Errorf("%s: %w", s, err)
 	}
 	tm, ctx, leave := i.enter(ctx)
 	defer leave()
-	if !i.lockSoon(ctx) {
+	if !i.lockWithTimeout(ctx) {
 		return ErrBusy
 	}
 	defer i.busy.Unlock()
@@ -92,19 +92,19 @@ func checkSource(c *psync.Conn, s psync.Source) error {
 		return errors.New("it is a writable replica, which does not pass on its own writes. " +
 			"Import its master, or run CONFIG SET replica-read-only yes there")
 	}
-	return mayFollow(c, s.Announce)
+	return checkCanReplicate(c, s.Announce)
 }
 
-func (i *Intake) wake() {
+func (i *Importer) wake() {
 	select {
-	case i.look <- struct{}{}:
+	case i.wakeup <- struct{}{}:
 	default:
 	}
 }
 
 // follow runs one replication link to the source until it fails.
 func (tm *term) follow(ctx context.Context, m mark) {
-	if _, rollback := tm.o.Setting(fenced); tm.state.broken.Load() && !rollback {
+	if _, rollback := tm.o.Setting(fencedSetting); tm.state.broken.Load() && !rollback {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -128,7 +128,7 @@ func (tm *term) follow(ctx context.Context, m mark) {
 	}
 	text := fmt.Sprintf("live import from %s failed: %v", m.Source, err)
 	var refused *resp.Error
-	var final *finalError
+	var final *permanentError
 	if errors.As(err, &final) && !errors.As(err, &refused) && !errors.Is(err, backend.ErrUnknown) {
 		tm.state.broken.Store(true)
 		text += ". It will not be retried: fix the cause and repeat the import, or cancel it with replctl import --abort"
@@ -139,9 +139,9 @@ func (tm *term) follow(ctx context.Context, m mark) {
 }
 
 // permanentError wraps an error that a retry would not fix.
-type finalError struct{ error }
+type permanentError struct{ error }
 
-func (e *finalError) Unwrap() error { return e.error }
+func (e *permanentError) Unwrap() error { return e.error }
 
 func (tm *term) followOnce(ctx context.Context, m mark) error {
 	if err := tm.unfence(ctx, m); err != nil {
@@ -155,24 +155,24 @@ func (tm *term) followOnce(ctx context.Context, m mark) error {
 	if err := c.Announce(m.Source.Announce); err != nil {
 		return err
 	}
-	from, whole, err := c.Follow(m.Place, tm.o.Dir, tm.o.Room)
+	from, whole, err := c.Follow(m.ReplOffset, tm.o.Dir, tm.o.CheckSpace)
 	if err != nil {
 		return err
 	}
 	if whole {
-		if m, err = tm.loadAll(ctx, c, m, from); err != nil {
+		if m, err = tm.fullSync(ctx, c, m, from); err != nil {
 			return err
 		}
 	} else {
 		known := m.ID == from.ID
-		m.Place = from
+		m.ReplOffset = from
 		if !known { // the source was promoted and has a new replication ID
 			if err := tm.update(ctx, m); err != nil {
 				return err
 			}
 		}
 	}
-	tm.shut(true, m)
+	tm.restrictClients(true, m)
 	tm.state.committed.Store(m.Offset)
 	tm.state.linked.Store(true)
 	tm.state.problem.Store(nil)
@@ -185,14 +185,14 @@ func (tm *term) followOnce(ctx context.Context, m mark) error {
 		tm.acknowledge(ctx, c)
 	}()
 	defer func() { cancel(); <-acks }()
-	f := &following{stream: tm.newStream(ctx, m), c: c, loader: tm.o.Loader(), m: m, kept: m}
+	f := &commandApplier{stream: tm.newStream(ctx, m), c: c, loader: tm.o.Loader(), m: m, submitted: m}
 	return errors.Join(f.run(), f.wait())
 }
 
-const ackEvery = 200 * time.Millisecond
+const ackInterval = 200 * time.Millisecond
 
-func (i *Intake) acknowledge(ctx context.Context, c *psync.Conn) {
-	t := time.NewTicker(ackEvery)
+func (i *Importer) acknowledge(ctx context.Context, c *psync.Conn) {
+	t := time.NewTicker(ackInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -207,14 +207,14 @@ func (i *Intake) acknowledge(ctx context.Context, c *psync.Conn) {
 }
 
 // fullSync replaces the state with the source's RDB file.
-func (tm *term) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.Place) (mark, error) {
-	m.Place, m.DB = psync.Place{}, 0
-	tm.shut(true, m)
+func (tm *term) fullSync(ctx context.Context, c *psync.Conn, m mark, from psync.ReplOffset) (mark, error) {
+	m.ReplOffset, m.DB = psync.ReplOffset{}, 0
+	tm.restrictClients(true, m)
 	if err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
 		if err := m.removeData(t); err != nil {
 			return err
 		}
-		return keepMark(t, m)
+		return storeMark(t, m)
 	})); err != nil {
 		return m, err
 	}
@@ -225,35 +225,35 @@ func (tm *term) loadAll(ctx context.Context, c *psync.Conn, m mark, from psync.P
 		return m, err
 	}
 	tm.state.size.Store(size)
-	l := loading{stream: tm.newStream(ctx, m), loader: tm.o.Loader(), file: f, read: &tm.state.read}
-	if err = f.Each(l.take); err == nil {
+	l := fileLoader{stream: tm.newStream(ctx, m), loader: tm.o.Loader(), file: f, read: &tm.state.read}
+	if err = f.Each(l.addPart); err == nil {
 		err = l.flush()
 	}
 	if waited := l.wait(); err != nil || waited != nil {
-		if l.wrong || errors.Is(err, rdb.ErrFormat) {
-			err = &finalError{err}
+		if l.unsupported || errors.Is(err, rdb.ErrFormat) {
+			err = &permanentError{err}
 		}
 		return m, errors.Join(err, waited)
 	}
 	if err := c.Stream(f); err != nil {
 		return m, err
 	}
-	m.Place, m.DB = from, f.StreamDB
-	return m, l.finish(func(t *kv.Txn) error { return keepMark(t, m) })
+	m.ReplOffset, m.DB = from, f.StreamDB
+	return m, l.finish(func(t *kv.Txn) error { return storeMark(t, m) })
 }
 
 // commandApplier executes the commands of a replication stream. It writes them in batches, each as
 // one record that includes the resulting offset.
-type following struct {
+type commandApplier struct {
 	*stream
-	c      *psync.Conn
-	loader *transfer.Loader
-	m      mark // mark after the last command read
-	kept   mark // mark in the state once all submitted records commit
-	batch  []command
-	bytes  int64
-	multi  bool
-	size   int64 // size of the last command
+	c         *psync.Conn
+	loader    *transfer.Loader
+	m         mark // mark after the last command read
+	submitted mark // mark in the state once all submitted records commit
+	batch     []command
+	bytes     int64
+	multi     bool
+	size      int64 // size of the last command
 }
 
 type command struct {
@@ -266,34 +266,34 @@ const (
 	batchRead     = 1 << 20
 )
 
-func (f *following) run() error {
+func (f *commandApplier) run() error {
 	for {
-		if !f.multi && (f.c.Waits() || len(f.batch) >= batchCommands || f.bytes >= batchRead) {
+		if !f.multi && (f.c.WouldBlock() || len(f.batch) >= batchCommands || f.bytes >= batchRead) {
 			if err := f.flush(); err != nil {
 				return err
 			}
 		}
 		args, size, err := f.c.Command()
 		if errors.Is(err, psync.ErrTooLong) {
-			return &finalError{err}
+			return &permanentError{err}
 		}
 		if err != nil {
 			return err
 		}
 		f.m.Offset, f.size = f.m.Offset+size, size
 		f.bytes += size
-		if err := f.take(args); err != nil {
+		if err := f.addCommand(args); err != nil {
 			return err
 		}
 	}
 }
 
-func (f *following) take(args [][]byte) error {
+func (f *commandApplier) addCommand(args [][]byte) error {
 	switch name := strings.ToLower(string(args[0])); name {
 	case "select":
-		db, ok := commands.Database(args[len(args)-1])
+		db, ok := commands.ParseDatabase(args[len(args)-1])
 		if !ok {
-			return &finalError{fmt.Errorf("the source uses database %.20q, but only %d databases are supported", args[len(args)-1], kv.Databases)}
+			return &permanentError{fmt.Errorf("the source uses database %.20q, but only %d databases are supported", args[len(args)-1], kv.Databases)}
 		}
 		f.m.DB = db
 	case "multi":
@@ -303,14 +303,14 @@ func (f *following) take(args [][]byte) error {
 	case "ping", "replconf", "publish", "spublish", "pfcount": // these modify no data
 	default:
 		if f.m.DB >= kv.Databases { // selected by the snapshot
-			return &finalError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.m.DB, kv.Databases)}
+			return &permanentError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.m.DB, kv.Databases)}
 		}
-		args = absolute(name, args, time.Now())
+		args = withAbsoluteExpiry(name, args, time.Now())
 		name = strings.ToLower(string(args[0]))
 		if (name == "set" || name == "mset") && !f.multi {
 			for at := 2; at < len(args); at += 2 {
-				if len(args[at]) >= kv.LongString && (at == 2 || name == "mset") {
-					return f.long(command{f.m.DB, args}, at)
+				if len(args[at]) >= kv.LargeStringBytes && (at == 2 || name == "mset") {
+					return f.writeLargeValue(command{f.m.DB, args}, at)
 				}
 			}
 		}
@@ -319,12 +319,12 @@ func (f *following) take(args [][]byte) error {
 	return nil
 }
 
-func (f *following) flush() error { return f.write(f.batch, nil) }
+func (f *commandApplier) flush() error { return f.write(f.batch, nil) }
 
 // write atomically writes a batch of commands and the offset after them.
-func (f *following) write(batch []command, uploaded *kv.Upload) error {
-	was, is := f.kept, f.m
-	if len(batch) == 0 && was.Place == is.Place && was.DB == is.DB {
+func (f *commandApplier) write(batch []command, uploaded *kv.Upload) error {
+	was, is := f.submitted, f.m
+	if len(batch) == 0 && was.ReplOffset == is.ReplOffset && was.DB == is.DB {
 		return nil
 	}
 	err := f.writeThen(func(t *kv.Txn) error {
@@ -339,16 +339,16 @@ func (f *following) write(batch []command, uploaded *kv.Upload) error {
 			return errors.New("another link to the source has advanced the import concurrently")
 		}
 		if uploaded != nil {
-			t.Uploaded(uploaded)
+			t.AttachUpload(uploaded)
 		}
 		for _, c := range batch {
 			if err := f.loader.Do(t, c.db, c.args); err != nil {
-				return &finalError{fmt.Errorf("cannot execute a command from the source: %w", err)}
+				return &permanentError{fmt.Errorf("cannot execute a command from the source: %w", err)}
 			}
 		}
-		return keepMark(t, is)
+		return storeMark(t, is)
 	}, func() { f.state.committed.Store(is.Offset) })
-	f.kept, f.bytes = is, 0
+	f.submitted, f.bytes = is, 0
 	clear(f.batch)
 	f.batch = f.batch[:0]
 	return err
@@ -356,7 +356,7 @@ func (f *following) write(batch []command, uploaded *kv.Upload) error {
 
 // writeLargeValue writes a command that contains a large string. The string is written first, in
 // separate records.
-func (f *following) long(c command, at int) error {
+func (f *commandApplier) writeLargeValue(c command, at int) error {
 	here := f.m
 	f.m.Offset -= f.size
 	if err := f.flush(); err != nil { // write the earlier commands first
@@ -365,12 +365,12 @@ func (f *following) long(c command, at int) error {
 	f.m = here
 	u := kv.NewUpload(c.args[at-1], c.args[at])
 	defer u.End()
-	for u.Left() > 0 {
-		before := u.Left()
+	for u.Remaining() > 0 {
+		before := u.Remaining()
 		if err := f.stream.write(func(t *kv.Txn) error { t.Use(c.db); return t.Upload(u) }); err != nil {
 			return err
 		}
-		if u.Left() == before {
+		if u.Remaining() == before {
 			return errors.Join(errors.New("failed to write a large value"), f.wait())
 		}
 	}
@@ -379,7 +379,7 @@ func (f *following) long(c command, at int) error {
 
 // withAbsoluteExpiry converts a relative TTL in a command to an absolute time. Redis before 7.0
 // replicates some commands as its clients sent them.
-func absolute(name string, args [][]byte, now time.Time) [][]byte {
+func withAbsoluteExpiry(name string, args [][]byte, now time.Time) [][]byte {
 	at := func(arg []byte, unit int64) []byte {
 		v, ok := resp.ParseInt(arg)
 		if !ok {
@@ -413,15 +413,15 @@ func absolute(name string, args [][]byte, now time.Time) [][]byte {
 }
 
 // Status returns the status of the live import.
-func (i *Intake) Status(ctx context.Context) (s Following, err error) {
+func (i *Importer) Status(ctx context.Context) (s SourceStatus, err error) {
 	m, ok := i.mark()
 	if ok && m.Back != nil {
-		return Following{Source: m.Back.String(), HandedBack: true, Problem: m.handBackProblem()}, nil
+		return SourceStatus{Source: m.Back.String(), HandedBack: true, Problem: m.handBackProblem()}, nil
 	}
 	if !ok || m.Source == nil {
-		return s, ErrNothing
+		return s, ErrNoImport
 	}
-	s = Following{Source: m.Source.String(), Loading: i.loading.Load(), Linked: i.state.linked.Load(), Read: i.state.read.Load(), Size: i.state.size.Load(), Since: time.UnixMilli(i.state.began.Load()),
+	s = SourceStatus{Source: m.Source.String(), Loading: i.loading.Load(), Linked: i.state.linked.Load(), Read: i.state.read.Load(), Size: i.state.size.Load(), Since: time.UnixMilli(i.state.began.Load()),
 		Offset: i.state.committed.Load(), Behind: -1}
 	if text := i.state.problem.Load(); text != nil {
 		s.Problem = *text
@@ -429,7 +429,7 @@ func (i *Intake) Status(ctx context.Context) (s Following, err error) {
 	if !s.Linked {
 		return s, nil
 	}
-	_ = psync.Once(ctx, *m.Source, func(c *psync.Conn) error { // on error, the lag is reported as unknown
+	_ = psync.WithConn(ctx, *m.Source, func(c *psync.Conn) error { // on error, the lag is reported as unknown
 		end, err := c.Offset(m.ID)
 		if err == nil {
 			s.Behind = max(0, end-i.state.committed.Load())
@@ -440,7 +440,7 @@ func (i *Intake) Status(ctx context.Context) (s Following, err error) {
 }
 
 // keyCountDiff describes how the key counts of two servers differ, or returns "" if they are equal.
-func differs(there, here map[int]int64) string {
+func keyCountDiff(there, here map[int]int64) string {
 	if maps.Equal(there, here) {
 		return ""
 	}

@@ -22,7 +22,7 @@ type Options struct {
 	// Submit submits an internal write to the sequencer.
 	Submit func(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error))
 	// BlockClients rejects client writes with why. A nil error allows them again.
-	Keep func(why error)
+	BlockClients func(why error)
 	// Active reports whether this node is the active.
 	Active func() bool
 	// Setting returns a setting from the replicated state.
@@ -40,8 +40,8 @@ type Options struct {
 	Audit func(what string) (done func(error))
 	// Dir is the directory in which data from the source is spooled. CheckSpace returns an error if
 	// there is no space for a spool file of the given size.
-	Dir  string
-	Room func(bytes int64) error
+	Dir        string
+	CheckSpace func(bytes int64) error
 	// Cluster is the name of this cluster.
 	Cluster string
 	// Sandbox is set in a drill, which ends an interrupted merge as a successor would.
@@ -50,17 +50,17 @@ type Options struct {
 }
 
 // Importer runs the imports, cut-overs and hand-backs of a group.
-type Intake struct {
-	o       Options
-	loading atomic.Bool
-	source  atomic.Pointer[psync.Source] // source of the live import; nil: none
-	handed  atomic.Bool                  // writes were handed back
-	asked   chan struct{}                // capacity 1; a Sentinel has requested the cut-over
-	busy    sync.Mutex                   // held while writing the records of an operation
-	look    chan struct{}                // capacity 1; tells Run that a mark may need work
-	state   progress
-	cutting sync.Mutex // serializes CutOver, HandBack and Abort
-	role    struct {
+type Importer struct {
+	o               Options
+	loading         atomic.Bool
+	source          atomic.Pointer[psync.Source] // source of the live import; nil: none
+	handedBack      atomic.Bool                  // writes were handed back
+	cutOverRequests chan struct{}                // capacity 1; a Sentinel has requested the cut-over
+	busy            sync.Mutex                   // held while writing the records of an operation
+	wakeup          chan struct{}                // capacity 1; tells Run that a mark may need work
+	state           progress
+	cutOverMu       sync.Mutex // serializes CutOver, HandBack and Abort
+	role            struct {
 		sync.Mutex // also held by restrictClients, so that an ended term cannot open or close the group
 		current    *term
 	}
@@ -72,26 +72,26 @@ type Intake struct {
 }
 
 // New returns the Importer of a group.
-func New(o Options) *Intake {
-	i := &Intake{o: o, look: make(chan struct{}, 1), asked: make(chan struct{}, 1)}
+func New(o Options) *Importer {
+	i := &Importer{o: o, wakeup: make(chan struct{}, 1), cutOverRequests: make(chan struct{}, 1)}
 	i.nextTerm()
 	return i
 }
 
 // ExpirySuspended reports whether expiry is suspended because Redis owns the writes or keys are
 // being loaded.
-func (i *Intake) Timeless() bool {
-	return i.source.Load() != nil || i.handed.Load() || i.loading.Load()
+func (i *Importer) ExpirySuspended() bool {
+	return i.source.Load() != nil || i.handedBack.Load() || i.loading.Load()
 }
 
 // Loading reports whether the state holds a partial import, which clients must not read.
-func (i *Intake) Loading() bool { return i.loading.Load() }
+func (i *Importer) Loading() bool { return i.loading.Load() }
 
 // Opened notifies the Importer that this node is about to accept client writes. It must be called
 // before the sequencer admits a record of the new epoch.
-func (i *Intake) Opened() {
+func (i *Importer) Opened() {
 	m, ok := i.mark()
-	i.nextTerm().shut(ok, m)
+	i.nextTerm().restrictClients(ok, m)
 	i.state.linked.Store(false)
 	if ok {
 		i.wake()
@@ -100,13 +100,13 @@ func (i *Intake) Opened() {
 
 // restrictClients blocks clients while there is a mark, or unblocks them. Reads are allowed once a
 // live import has loaded the snapshot.
-func (tm *term) shut(yes bool, m mark) {
+func (tm *term) restrictClients(yes bool, m mark) {
 	tm.role.Lock()
 	defer tm.role.Unlock()
 	if tm.role.current != tm {
 		return
 	}
-	tm.handed.Store(yes && m.Back != nil)
+	tm.handedBack.Store(yes && m.Back != nil)
 	if yes {
 		tm.source.Store(m.Source)
 	} else {
@@ -115,69 +115,69 @@ func (tm *term) shut(yes bool, m mark) {
 	switch {
 	case !yes:
 		tm.loading.Store(false)
-		tm.o.Keep(nil)
+		tm.o.BlockClients(nil)
 		return
 	case m.Back != nil:
-		tm.o.Keep(resp.Errorf("READONLY", "This cluster has handed its writes back to %s: write there", m.Back))
+		tm.o.BlockClients(resp.Errorf("READONLY", "This cluster has handed its writes back to %s: write there", m.Back))
 	case m.Source == nil:
-		tm.o.Keep(resp.Errorf("LOADING", "The file %.100q is being imported. Nothing was written", m.File))
+		tm.o.BlockClients(resp.Errorf("LOADING", "The file %.100q is being imported. Nothing was written", m.File))
 	case m.ID == "":
-		tm.o.Keep(resp.Errorf("LOADING", "The dataset of %s is being imported. Nothing was written", m.Source))
+		tm.o.BlockClients(resp.Errorf("LOADING", "The dataset of %s is being imported. Nothing was written", m.Source))
 	default:
-		tm.o.Keep(resp.Errorf("READONLY", "This cluster replicates from %s: write there until the operator cuts over (replctl import --cut-over)", m.Source))
+		tm.o.BlockClients(resp.Errorf("READONLY", "This cluster replicates from %s: write there until the operator cuts over (replctl import --cut-over)", m.Source))
 	}
 	tm.loading.Store(m.partial())
 }
 
 // retryInterval is the delay between attempts to resume or undo an interrupted operation.
-const retry = time.Second
+const retryInterval = time.Second
 
 // Run undoes interrupted imports and runs live imports while this node is the active.
-func (i *Intake) Run(ctx context.Context) error {
+func (i *Importer) Run(ctx context.Context) error {
 	var sentinels sync.WaitGroup
 	defer sentinels.Wait()
-	sentinels.Go(func() { i.obey(ctx) })
+	sentinels.Go(func() { i.serveSentinelRequests(ctx) })
 	again := time.NewTimer(0)
 	defer again.Stop()
 	for {
 		select {
-		case <-i.look:
+		case <-i.wakeup:
 		case <-again.C:
 		case <-ctx.Done():
 			return nil
 		}
 		if !i.busy.TryLock() {
-			again.Reset(retry)
+			again.Reset(retryInterval)
 			continue
 		}
 		// Opened wakes this loop before Active is true, so the sequencer decides whether to work.
-		more := i.settle(ctx)
+		more := i.reconcile(ctx)
 		i.busy.Unlock()
 		if !i.o.Active() {
 			i.o.Alarm("")
 		} else if more {
-			again.Reset(retry)
+			again.Reset(retryInterval)
 		}
 	}
 }
 
 // reconcile continues or undoes the operation that the mark describes, and reports whether work
 // remains.
-func (i *Intake) settle(ctx context.Context) bool {
+func (i *Importer) reconcile(ctx context.Context) bool {
 	tm, ctx, leave := i.enter(ctx)
 	defer leave()
 	m, ok, err := tm.latest(ctx)
 	if err != nil {
 		return true
 	}
-	tm.shut(ok, m)
+	tm.restrictClients(ok, m)
 	foreign := m.Cluster != i.o.Cluster
 	switch {
 	case !ok:
 		i.o.Alarm("")
 		return false
 	case foreign && !m.partial():
-		return tm.forget(ctx, m) != nil
+		return tm.dropForeignMark(ctx, m) != nil
 	case i.restoredMerge(m):
 		i.o.Alarm(errRestoredMerge.Error() + ". To serve it as it is: replctl import --abort --force")
 		return false
@@ -199,16 +199,16 @@ var errRestoredMerge = errors.New("this cluster was restored to a moment during 
 
 // restoredMerge reports whether m is an incomplete merge in a restored cluster. It cannot be
 // undone, and the original command may have reported success, so the operator decides (R24).
-func (i *Intake) restoredMerge(m mark) bool {
+func (i *Importer) restoredMerge(m mark) bool {
 	return m.Cluster != i.o.Cluster && m.Merge && m.partial() && !i.o.Sandbox
 }
 
-// forget removes another cluster's mark from a complete copy of its state.
-func (tm *term) forget(ctx context.Context, m mark) error {
+// dropForeignMark removes another cluster's mark from a complete copy of its state.
+func (tm *term) dropForeignMark(ctx context.Context, m mark) error {
 	err := tm.record(ctx, m.guard(dropMark))
 	if err == nil {
 		tm.o.Logger.Warn("this state was copied from a cluster during an import; keeping the data without resuming the import", "cluster", m.Cluster, "source", m.Source)
-		tm.shut(false, m)
+		tm.restrictClients(false, m)
 	}
 	return err
 }
@@ -224,7 +224,7 @@ func (tm *term) undo(ctx context.Context, m mark) error {
 	}))
 	if err == nil {
 		tm.o.Logger.Warn("import was aborted", "file", m.File, "removed", !m.Merge)
-		tm.shut(false, m)
+		tm.restrictClients(false, m)
 	}
 	return err
 }
@@ -255,10 +255,10 @@ type stream struct {
 }
 
 // maxInFlight limits the uncommitted records of a stream.
-const inFlight = 16
+const maxInFlight = 16
 
 func (tm *term) newStream(ctx context.Context, op mark) *stream {
-	return &stream{term: tm, op: op, ctx: ctx, slots: make(chan struct{}, inFlight)}
+	return &stream{term: tm, op: op, ctx: ctx, slots: make(chan struct{}, maxInFlight)}
 }
 
 // write evaluates fn before it returns. Its error may be that of an earlier record.
@@ -291,14 +291,14 @@ func (s *stream) failed() error {
 
 // wait waits until all records are committed.
 func (s *stream) wait() error {
-	for range inFlight {
+	for range maxInFlight {
 		select {
 		case s.slots <- struct{}{}:
 		case <-s.ctx.Done():
 			return errors.Join(s.failed(), context.Cause(s.ctx))
 		}
 	}
-	for range inFlight {
+	for range maxInFlight {
 		<-s.slots
 	}
 	return s.failed()

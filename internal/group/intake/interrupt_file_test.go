@@ -27,7 +27,7 @@ type summary struct {
 }
 
 var sampleContent = map[string]summary{
-	"first": {1, 0}, "list": {sampleItems, sampleExpiry}, "long": {kv.LongString, 0}, "last": {2, 0},
+	"first": {1, 0}, "list": {sampleItems, sampleExpiry}, "long": {kv.LargeStringBytes, 0}, "last": {2, 0},
 }
 
 // sampleFile returns sampleContent as a file. The list and the long string take several records.
@@ -40,7 +40,7 @@ func sampleFile(t *testing.T) []byte {
 	for range sampleItems {
 		w.Text([]byte("item"))
 	}
-	w.String([]byte("long"), make([]byte, kv.LongString), 0)
+	w.String([]byte("long"), make([]byte, kv.LargeStringBytes), 0)
 	w.String([]byte("last"), []byte("zz"), 0)
 	if _, err := w.End(); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func (g *model) content() map[string]summary {
 					return err
 				}
 				length = 0
-				err = list.Each(0, false, func(collection.Place, []byte) bool { length++; return true })
+				err = list.Each(0, false, func(collection.ListPos, []byte) bool { length++; return true })
 			}
 			all[key] = summary{length, e.ExpireAt}
 			return err
@@ -92,11 +92,11 @@ func (g *model) takeOver(n *node) {
 			g.t.Fatal(err)
 		}
 	}
-	if !n.lockSoon(g.t.Context()) {
+	if !n.lockWithTimeout(g.t.Context()) {
 		g.t.Fatal("the stalled operation blocks the new term")
 	}
 	defer n.busy.Unlock()
-	if n.settle(g.t.Context()) || !g.writable() {
+	if n.reconcile(g.t.Context()) || !g.writable() {
 		g.t.Fatal("the new active does not accept writes")
 	}
 }
@@ -127,7 +127,7 @@ func TestFileInterruptedAtEveryStep(t *testing.T) {
 					g.overwrite("acknowledged")
 					want = g.content()
 				}, func(ctx context.Context) error {
-					_, err := g.a.Load(ctx, bytes.NewReader(file), File{Name: "dump.rdb", Merge: merge})
+					_, err := g.a.Load(ctx, bytes.NewReader(file), FileOptions{Name: "dump.rdb", Merge: merge})
 					return err
 				})
 				for key, whole := range sampleContent {
@@ -160,7 +160,7 @@ func TestRestoredMarks(t *testing.T) {
 	} {
 		g := newModel(t)
 		g.overwrite("value")
-		g.do(func(x *kv.Txn) error { return x.KeepSetting(setting, `{"cluster":"shop",`+fields+`}`) })
+		g.do(func(x *kv.Txn) error { return x.StoreSetting(markSetting, `{"cluster":"shop",`+fields+`}`) })
 		partial := false
 		g.do(func(x *kv.Txn) (err error) { partial, err = Partial(x); return err })
 		g.takeOver(g.newNode("restored"))
@@ -174,12 +174,12 @@ func TestEndedTermHasNoEffect(t *testing.T) {
 	g := newModel(t)
 	stale, _, leave := g.a.enter(t.Context())
 	defer leave()
-	g.do(func(x *kv.Txn) error { return keepMark(x, mark{Back: &psync.Source{}}) })
+	g.do(func(x *kv.Txn) error { return storeMark(x, mark{Back: &psync.Source{}}) })
 	g.promote(g.a)
 	if err := stale.record(t.Context(), dropMark); !errors.Is(err, errRoleChanged) {
 		t.Errorf("got %v, want %v", err, errRoleChanged)
 	}
-	stale.shut(false, mark{})
+	stale.restrictClients(false, mark{})
 	if g.writable() {
 		t.Error("clients may write after a hand-back")
 	}

@@ -139,7 +139,7 @@ func (g *migration) settled() {
 	await(g.t, "the active to settle", func() bool {
 		n := g.leader()
 		n.wake()
-		_, rollback := n.o.Setting(fenced)
+		_, rollback := n.o.Setting(fencedSetting)
 		return g.writable() || !rollback && n.state.linked.Load()
 	})
 }
@@ -212,7 +212,7 @@ func TestRollbackAtEveryStep(t *testing.T) {
 	everyFailover(t, func(g *migration) func(context.Context) error {
 		stop := g.follow()
 		stop()
-		g.do(func(x *kv.Txn) error { return x.KeepSetting(fenced, "1") })
+		g.do(func(x *kv.Txn) error { return x.StoreSetting(fencedSetting, "1") })
 		g.send("REPLICAOF", "127.0.0.1", "0")
 		return func(ctx context.Context) error {
 			tm, ctx, leave := g.a.enter(ctx)
@@ -278,8 +278,8 @@ func TestAbortNeedsForce(t *testing.T) {
 	for name, to := range map[string]psync.Source{
 		"unreachable": {Addr: "127.0.0.1:0"}, "new replication id": g.source,
 	} {
-		m := g.a.newOperation(mark{Back: &to, Merge: true, Place: psync.Place{ID: "earlier"}})
-		g.do(func(x *kv.Txn) error { return keepMark(x, m) })
+		m := g.a.newOperation(mark{Back: &to, Merge: true, ReplOffset: psync.ReplOffset{ID: "earlier"}})
+		g.do(func(x *kv.Txn) error { return storeMark(x, m) })
 		g.promote(g.b)
 		for _, force := range []bool{false, false, true} {
 			_, err := g.b.Abort(t.Context(), AbortOptions{Force: force}, quiet)

@@ -28,7 +28,7 @@ func (m mark) noteOwnLibraries(t *kv.Txn) error {
 	if err != nil {
 		return err
 	}
-	return t.KeepSetting(ownLibraries, m.Op+" "+strings.Join(names, " "))
+	return t.StoreSetting(ownLibraries, m.Op+" "+strings.Join(names, " "))
 }
 
 // removeSourceLibraries removes the libraries that a live import has added. If an older release

@@ -10,7 +10,7 @@ import (
 )
 
 // markSetting is the name of the replicated setting that stores the mark.
-const setting = "import"
+const markSetting = "import"
 
 // mark describes an import or hand-back in progress. It is part of the replicated state.
 type mark struct {
@@ -21,7 +21,7 @@ type mark struct {
 	Merge bool   `json:"merge,omitempty"` // the state already had keys
 
 	Source *psync.Source `json:"source,omitempty"` // set instead of File for a live import
-	psync.Place
+	psync.ReplOffset
 	DB int `json:"db,omitempty"` // database selected in the source's stream
 
 	// Back is the target of a hand-back. The keys stay (Merge), and ID names its replication link.
@@ -30,13 +30,13 @@ type mark struct {
 }
 
 // newOperation returns m with this cluster's name and a new id.
-func (i *Intake) newOperation(m mark) mark {
+func (i *Importer) newOperation(m mark) mark {
 	m.Cluster, m.Op = i.o.Cluster, rand.Text()
 	return m
 }
 
-// of reports whether two marks belong to one operation. Marks without an id are compared by kind.
-func (m mark) of(o mark) bool {
+// sameOperation reports whether two marks belong to one operation. Marks without an id are compared by kind.
+func (m mark) sameOperation(o mark) bool {
 	return m.Op == o.Op && m.File == o.File && m.Merge == o.Merge &&
 		(m.Source == nil) == (o.Source == nil) && (m.Back == nil) == (o.Back == nil)
 }
@@ -62,7 +62,7 @@ func Partial(state Settings) (bool, error) {
 }
 
 func markOf(state Settings) (mark, bool, error) {
-	text, ok, err := state.Setting(setting)
+	text, ok, err := state.Setting(markSetting)
 	if err != nil || !ok {
 		return mark{}, false, err
 	}
@@ -72,8 +72,8 @@ func markOf(state Settings) (mark, bool, error) {
 }
 
 // mark returns the committed mark. An unreadable one counts as an incomplete import.
-func (i *Intake) mark() (m mark, ok bool) {
-	text, ok := i.o.Setting(setting)
+func (i *Importer) mark() (m mark, ok bool) {
+	text, ok := i.o.Setting(markSetting)
 	if !ok {
 		return m, false
 	}
@@ -84,14 +84,14 @@ func (i *Intake) mark() (m mark, ok bool) {
 	return m, true
 }
 
-func keepMark(t *kv.Txn, m mark) error {
+func storeMark(t *kv.Txn, m mark) error {
 	text, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
-	return t.KeepSetting(setting, string(text))
+	return t.StoreSetting(markSetting, string(text))
 }
 
 func dropMark(t *kv.Txn) error {
-	return errors.Join(t.DropSetting(setting), t.DropSetting(fenced), t.DropSetting(ownLibraries))
+	return errors.Join(t.DropSetting(markSetting), t.DropSetting(fencedSetting), t.DropSetting(ownLibraries))
 }

@@ -18,10 +18,10 @@ func TestMergeOnFullDisk(t *testing.T) {
 		reached, err := g.interrupt(step, func(func()) {
 			g.locked(func() { g.state.diskFull = true })
 		}, func(ctx context.Context) error {
-			_, err := g.a.Load(ctx, bytes.NewReader(file), File{Name: "dump.rdb", Merge: true})
+			_, err := g.a.Load(ctx, bytes.NewReader(file), FileOptions{Name: "dump.rdb", Merge: true})
 			return err
 		})
-		if g.a.settle(g.t.Context()) || g.a.Loading() || !g.writable() {
+		if g.a.reconcile(g.t.Context()) || g.a.Loading() || !g.writable() {
 			g.t.Errorf("clients still get -LOADING after the merge returned %v", err)
 		}
 		return reached
@@ -34,13 +34,13 @@ func TestRestoredMergeNeedsForce(t *testing.T) {
 	g.overwrite("value")
 	want := g.content()
 	m := g.a.newOperation(mark{File: "dump.rdb", Merge: true})
-	g.do(func(x *kv.Txn) error { return keepMark(x, m) })
+	g.do(func(x *kv.Txn) error { return storeMark(x, m) })
 	g.set(sampleDB, string(m.stagingKey()), "half")
 
 	restored, alarm := g.newNode("restored"), ""
 	restored.o.Alarm = func(text string) { alarm = text }
 	g.promote(restored)
-	restored.settle(t.Context())
+	restored.reconcile(t.Context())
 	if !restored.Loading() || !strings.Contains(alarm, "--abort --force") {
 		t.Fatalf("reads refused: %v, alarm %q", restored.Loading(), alarm)
 	}
@@ -58,11 +58,11 @@ func TestRestoredMergeNeedsForce(t *testing.T) {
 func TestDrillEndsMerge(t *testing.T) {
 	g := newModel(t)
 	m := g.a.newOperation(mark{File: "dump.rdb", Merge: true})
-	g.do(func(x *kv.Txn) error { return keepMark(x, m) })
+	g.do(func(x *kv.Txn) error { return storeMark(x, m) })
 	drill := g.newNode("drill-of-shop")
 	drill.o.Sandbox = true
 	g.promote(drill)
-	if drill.settle(t.Context()) || !g.writable() {
+	if drill.reconcile(t.Context()) || !g.writable() {
 		t.Error("the drill's probe cannot write")
 	}
 }

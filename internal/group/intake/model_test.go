@@ -25,7 +25,7 @@ type model struct {
 	faults sync.WaitGroup // steps that ran a fault and are not complete
 
 	mu     sync.Mutex
-	state  *memory
+	state  *memorySequence
 	active *node
 	epoch  int
 	left   int // steps until the fault
@@ -33,7 +33,7 @@ type model struct {
 }
 
 type node struct {
-	*Intake
+	*Importer
 	refusal error // error for client writes; guarded by model.mu
 }
 
@@ -46,7 +46,7 @@ func newModel(t *testing.T) *model {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	g := &model{t: t, state: &memory{seq: store.NewSequencer()}}
+	g := &model{t: t, state: &memorySequence{seq: store.NewSequencer()}}
 	g.a, g.b = g.newNode("shop"), g.newNode("shop")
 	g.promote(g.a)
 	return g
@@ -54,14 +54,14 @@ func newModel(t *testing.T) *model {
 
 func (g *model) newNode(cluster string) *node {
 	n := &node{}
-	home := &commands.Home{Table: commands.NewTable(commands.Strings(), commands.Keys()), MaxString: kv.MaxValueBytes}
-	n.Intake = New(Options{
+	home := &commands.Shared{Table: commands.NewTable(commands.Strings(), commands.Keys()), MaxString: kv.MaxValueBytes}
+	n.Importer = New(Options{
 		Cluster: cluster, Dir: g.t.TempDir(), Logger: slog.New(slog.DiscardHandler),
 		Submit: func(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 			done(0, g.submit(ctx, n, fn))
 		},
-		Keep:   func(why error) { g.locked(func() { n.refusal = why }) },
-		Active: func() bool { return g.leader() == n },
+		BlockClients: func(why error) { g.locked(func() { n.refusal = why }) },
+		Active:       func() bool { return g.leader() == n },
 		Setting: func(name string) (value string, ok bool) {
 			g.do(func(x *kv.Txn) (err error) { value, ok, err = x.Setting(name); return err })
 			return value, ok
@@ -167,7 +167,7 @@ func (g *model) writable() (yes bool) {
 // do evaluates one record directly.
 func (g *model) do(fn func(*kv.Txn) error) {
 	g.locked(func() {
-		if err := g.state.Record(transfer.Timeless, fn); err != nil {
+		if err := g.state.Record(transfer.LoadTime, fn); err != nil {
 			g.t.Error(err)
 		}
 	})

@@ -6,8 +6,8 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// Watched implements backend.Importer.
-func (i *Intake) Watched() (up backend.Upstream, ok bool) {
+// SentinelUpstream implements backend.Importer.
+func (i *Importer) SentinelUpstream() (up backend.Upstream, ok bool) {
 	s := i.source.Load()
 	if s == nil || s.Announce == "" || !i.o.Active() {
 		return up, false
@@ -17,18 +17,18 @@ func (i *Intake) Watched() (up backend.Upstream, ok bool) {
 
 // BeginCutOver implements backend.Importer. It returns no result, because Sentinel ignores the
 // reply and waits until INFO reports this node as a master.
-func (i *Intake) BeginCutOver() {
+func (i *Importer) BeginCutOver() {
 	select {
-	case i.asked <- struct{}{}:
+	case i.cutOverRequests <- struct{}{}:
 	default:
 	}
 }
 
 // serveSentinelRequests runs the cut-overs that Sentinels request.
-func (i *Intake) obey(ctx context.Context) {
+func (i *Importer) serveSentinelRequests(ctx context.Context) {
 	for {
 		select {
-		case <-i.asked:
+		case <-i.cutOverRequests:
 		case <-ctx.Done():
 			return
 		}

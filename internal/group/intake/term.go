@@ -15,17 +15,17 @@ import (
 // term lasts from one promotion of this node to its next. Every record is written through a term,
 // so work that stalled while the role was elsewhere cannot continue when the role returns (R24).
 type term struct {
-	*Intake
-	life context.Context // canceled with errRoleChanged
-	end  context.CancelCauseFunc
+	*Importer
+	termCtx context.Context // canceled with errRoleChanged
+	end     context.CancelCauseFunc
 }
 
 var errRoleChanged = errors.New("the active changed during the operation: repeat the command")
 
 // nextTerm ends the current term and begins another.
-func (i *Intake) nextTerm() *term {
-	tm := &term{Intake: i}
-	tm.life, tm.end = context.WithCancelCause(context.Background())
+func (i *Importer) nextTerm() *term {
+	tm := &term{Importer: i}
+	tm.termCtx, tm.end = context.WithCancelCause(context.Background())
 	i.role.Lock()
 	defer i.role.Unlock()
 	if i.role.current != nil {
@@ -36,29 +36,29 @@ func (i *Intake) nextTerm() *term {
 }
 
 // enter returns the current term and a context that ends with it. The caller must call leave.
-func (i *Intake) enter(ctx context.Context) (tm *term, bound context.Context, leave func()) {
+func (i *Importer) enter(ctx context.Context) (tm *term, bound context.Context, leave func()) {
 	i.role.Lock()
 	tm = i.role.current
 	i.role.Unlock()
 	bound, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(tm.life, func() { cancel(errRoleChanged) })
+	stop := context.AfterFunc(tm.termCtx, func() { cancel(errRoleChanged) })
 	return tm, bound, func() { stop(); cancel(nil) }
 }
 
 // unlockAtEnd releases busy when the term ends or unlock is called, whichever comes first.
 func (tm *term) unlockAtEnd() (unlock func()) {
 	once := sync.OnceFunc(tm.busy.Unlock)
-	stop := context.AfterFunc(tm.life, once)
+	stop := context.AfterFunc(tm.termCtx, once)
 	return func() { stop(); once() }
 }
 
 // submit evaluates fn as one record, unless the term has ended, and calls done with the outcome.
 func (tm *term) submit(ctx context.Context, fn func(*kv.Txn) error, done func(error)) {
 	tm.o.Submit(ctx, func(seq backend.Sequence) error {
-		if tm.life.Err() != nil {
+		if tm.termCtx.Err() != nil {
 			return errRoleChanged
 		}
-		return seq.Record(transfer.Timeless, fn)
+		return seq.Record(transfer.LoadTime, fn)
 	}, func(_ wal.LSN, err error) { done(err) })
 }
 
@@ -74,11 +74,11 @@ func (tm *term) record(ctx context.Context, fn func(*kv.Txn) error) error {
 	}
 }
 
-// guard makes fn a record of m's operation: it fails with ErrNothing once that operation is over.
+// guard makes fn a record of m's operation: it fails with ErrNoImport once that operation is over.
 func (m mark) guard(fn func(*kv.Txn) error) func(*kv.Txn) error {
 	return func(t *kv.Txn) error {
-		if now, ok, err := markOf(t); err != nil || !ok || !now.of(m) {
-			return cmp.Or(err, ErrNothing)
+		if now, ok, err := markOf(t); err != nil || !ok || !now.sameOperation(m) {
+			return cmp.Or(err, ErrNoImport)
 		}
 		return fn(t)
 	}
@@ -86,7 +86,7 @@ func (m mark) guard(fn func(*kv.Txn) error) func(*kv.Txn) error {
 
 // update commits m as the new mark of its operation.
 func (tm *term) update(ctx context.Context, m mark) error {
-	return tm.record(ctx, m.guard(func(t *kv.Txn) error { return keepMark(t, m) }))
+	return tm.record(ctx, m.guard(func(t *kv.Txn) error { return storeMark(t, m) }))
 }
 
 // latest returns the mark as the records in flight leave it, once they are committed.

@@ -12,14 +12,14 @@ import (
 )
 
 // Add adds a new or previously removed node, optionally as the replacement of another node.
-func (c *Changes) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
-	m := c.settled(ctx)
+func (c *Manager) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
+	m := c.awaitSettled(ctx)
 	r, next, err := c.planAdd(m, req)
 	switch {
 	case err != nil || r.Already || req.Plan:
 		return r, err
 	case !r.Allowed:
-		return r, refused(r.Reasons)
+		return r, refusalError(r.Reasons)
 	case next != m:
 		if err := c.write(m, next); err != nil {
 			return r, err
@@ -29,7 +29,7 @@ func (c *Changes) Add(ctx context.Context, req admin.AddRequest, emit func(admin
 		emit(admin.Event{Message: fmt.Sprintf(`%s may join: start it with an empty data directory and join: ["%s"]`, req.Node, strings.Join(r.Join, `", "`))})
 	}
 	if req.Replaces != "" {
-		if err := c.makeRoom(ctx, req, emit); err != nil {
+		if err := c.removeReplaced(ctx, req, emit); err != nil {
 			return r, err
 		}
 	}
@@ -38,10 +38,10 @@ func (c *Changes) Add(ctx context.Context, req admin.AddRequest, emit func(admin
 
 // await waits until a joining node votes in elections and in the token store, or until enough
 // returns true.
-func (c *Changes) await(ctx context.Context, node string, emit func(admin.Event), enough func(*failover.Members) bool) error {
+func (c *Manager) await(ctx context.Context, node string, emit func(admin.Event), enough func(*failover.Members) bool) error {
 	return c.watch(ctx, node, emit, func(m *failover.Members) (done, on bool) {
-		s := c.Spread()
-		votes := slices.Contains(m.Voters, node) && (s.Token == nil || slices.Contains(s.Token, node) && c.Prospect(ctx).Stands[node].Voteless == "")
+		s := c.Propagation()
+		votes := slices.Contains(m.Voters, node) && (s.Token == nil || slices.Contains(s.Token, node) && c.TakeoverInput(ctx).Stands[node].Voteless == "")
 		return (votes || enough(m)) && m.Unspread(s) == "", m.Joins(node) || slices.Contains(m.Voters, node)
 	})
 }
@@ -49,66 +49,66 @@ func (c *Changes) await(ctx context.Context, node string, emit func(admin.Event)
 // removeReplaced removes the replaced node once the new one has caught up, so that no write has
 // fewer copies than before. A dead node is removed before the new one votes; otherwise the new node
 // would immediately be required for a majority.
-func (c *Changes) makeRoom(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) error {
-	err := c.await(ctx, req.Node, emit, func(m *failover.Members) bool { return m.Joining.Filled && !c.answers(req.Replaces) })
+func (c *Manager) removeReplaced(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) error {
+	err := c.await(ctx, req.Node, emit, func(m *failover.Members) bool { return m.Joining.Filled && !c.reachable(req.Replaces) })
 	if err == nil {
-		_, err = c.Remove(ctx, admin.RemoveRequest{Node: req.Replaces, WithoutFailover: !c.answers(req.Replaces)}, emit)
+		_, err = c.Remove(ctx, admin.RemoveRequest{Node: req.Replaces, WithoutFailover: !c.reachable(req.Replaces)}, emit)
 	}
 	return err
 }
 
 // planAdd returns the expected result or the reasons for a refusal, and the membership after the
 // first step. That is m if the step was already taken.
-func (c *Changes) planAdd(m *failover.Members, req admin.AddRequest) (r admin.AddResult, next *failover.Members, err error) {
-	all := c.Named()
+func (c *Manager) planAdd(m *failover.Members, req admin.AddRequest) (r admin.AddResult, next *failover.Members, err error) {
+	all := c.AllNodes()
 	was, known := all.Find(req.Node)
-	p, err := newcomer(all, req)
+	p, err := peerFromRequest(all, req)
 	if err != nil {
 		return r, nil, err
 	}
 	r = admin.AddResult{Node: p.Name, Plan: req.Plan, Witness: p.Witness, Replaces: req.Replaces}
 	stay := all.Without(m.Left...).Without(p.Name, req.Replaces)
 	c.describe(&r, stay)
-	no, next := c.object(m, req.Replaces), m
-	addressTaken(&no, stay, p)
+	reasons, next := c.checkPreconditions(m, req.Replaces), m
+	checkAddressFree(&reasons, stay, p)
 	inside, same := known && !m.IsOut(p.Name), slices.Equal(was.Addrs(), p.Addrs()) && was.Witness == p.Witness
 	switch {
 	case req.Replaces != "" && p.Witness && !c.isWitness(req.Replaces):
-		no.add("%[1]s is a data node and %[2]s would be a witness, so a copy would be lost; replace %[1]s with a data node, or add the witness and then run replctl node remove %[1]s", req.Replaces, p.Name)
+		reasons.add("%[1]s is a data node and %[2]s would be a witness, so a copy would be lost; replace %[1]s with a data node, or add the witness and then run replctl node remove %[1]s", req.Replaces, p.Name)
 	case req.Replaces == c.Node:
-		no.add("%s is the active; run replctl switchover first", c.Node)
+		reasons.add("%s is the active; run replctl switchover first", c.Node)
 	case inside && !same:
-		no.add("%s is already a member, at %s; use replctl node set-address, or remove it first", p.Name, was.Addr)
+		reasons.add("%s is already a member, at %s; use replctl node set-address, or remove it first", p.Name, was.Addr)
 	case m.Leaving.Node != "" && !m.Leaves(req.Replaces), m.Joining.Node != "" && !m.Joins(p.Name):
-		no.add("%s is still leaving or joining; change one node at a time", moving(m))
+		reasons.add("%s is still leaving or joining; change one node at a time", changingNode(m))
 	case inside:
 		joined := !m.Joins(p.Name) && (!slices.Contains(m.Voters, p.Name) || c.inTokenLog(p.Name))
-		r.Already, no = joined && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
+		r.Already, reasons = joined && (req.Replaces == "" || m.IsOut(req.Replaces)), nil
 	case same: // its entry in the configuration files is still valid
 		next = m.Join(p.Name, "a person at "+c.Node)
 	default:
 		if next, err = m.Enroll(all, p, "a person at "+c.Node); err != nil {
-			no.add("%v", err)
+			reasons.add("%v", err)
 		}
 	}
-	r.Allowed, r.Reasons = len(no) == 0, no
+	r.Allowed, r.Reasons = len(reasons) == 0, reasons
 	return r, next, nil
 }
 
 // inTokenLog reports whether a node votes in the token log, if there is one. That is the last step
 // of adding it, which a repeated command has to wait for too.
-func (c *Changes) inTokenLog(node string) bool {
-	voters := c.Spread().Token
+func (c *Manager) inTokenLog(node string) bool {
+	voters := c.Propagation().Token
 	return voters == nil || slices.Contains(voters, node)
 }
 
 // peerFromRequest validates a request and returns the node that it describes.
-func newcomer(all failover.Roster, req admin.AddRequest) (failover.Peer, error) {
+func peerFromRequest(all failover.Roster, req admin.AddRequest) (failover.Peer, error) {
 	was, known := all.Find(req.Node)
 	old, replaces := all.Find(req.Replaces)
 	switch {
-	case !certs.NodeName(req.Node):
-		return was, admin.Usage("%q is not a valid node name (%s)", req.Node, certs.NodeNames)
+	case !certs.ValidNodeName(req.Node):
+		return was, admin.Usage("%q is not a valid node name (%s)", req.Node, certs.NodeNameRule)
 	case req.Replaces == req.Node:
 		return was, admin.Usage("a node cannot replace itself; to replace its disk, start %s with an empty data directory", req.Node)
 	case req.Replaces != "" && !replaces:
@@ -117,12 +117,12 @@ func newcomer(all failover.Roster, req admin.AddRequest) (failover.Peer, error) 
 		was.Witness = was.Witness || req.Witness
 		return was, nil
 	}
-	return placed(failover.Peer{Name: req.Node, Witness: req.Witness || old.Witness}, req.Addrs)
+	return withAddrs(failover.Peer{Name: req.Node, Witness: req.Witness || old.Witness}, req.Addrs)
 }
 
 // describe fills in the nodes and the sync set that the cluster will have after the node has
 // joined.
-func (c *Changes) describe(r *admin.AddResult, stay failover.Roster) {
+func (c *Manager) describe(r *admin.AddResult, stay failover.Roster) {
 	r.Nodes = slices.Sorted(slices.Values(append(stay.Names(), r.Node)))
 	for _, p := range stay {
 		if !p.Witness {
@@ -131,7 +131,7 @@ func (c *Changes) describe(r *admin.AddResult, stay failover.Roster) {
 	}
 	r.Sync = c.NextSync()
 	r.Sync.Members = slices.DeleteFunc(r.Sync.Members, func(n string) bool { return n == r.Node || n == r.Replaces })
-	if !r.Witness && !c.LeftOut(r.Node) {
+	if !r.Witness && !c.ExcludedFromSync(r.Node) {
 		r.Sync.Members = append(r.Sync.Members, r.Node)
 	}
 	r.Sync.K = min(c.K, len(r.Sync.Members))

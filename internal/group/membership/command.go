@@ -13,40 +13,42 @@ import (
 )
 
 // refusalReasons lists why a command is refused.
-type objections []string
+type refusalReasons []string
 
-func (o *objections) add(format string, args ...any) { *o = append(*o, fmt.Sprintf(format, args...)) }
+func (o *refusalReasons) add(format string, args ...any) {
+	*o = append(*o, fmt.Sprintf(format, args...))
+}
 
-func refused(why []string) error {
+func refusalError(why []string) error {
 	return &admin.Error{Code: admin.CodeRefused, Message: strings.Join(why, "; ")}
 }
 
 // checkPreconditions returns the problems that prevent any membership change. The version of the
 // node named by leaving is not checked.
-func (c *Changes) object(m *failover.Members, leaving string) (no objections) {
+func (c *Manager) checkPreconditions(m *failover.Members, leaving string) (reasons refusalReasons) {
 	switch {
-	case len(c.Named()) == 1:
-		no.add("this node has no peers and does not listen for any; add peers to its configuration and restart it")
+	case len(c.AllNodes()) == 1:
+		reasons.add("this node has no peers and does not listen for any; add peers to its configuration and restart it")
 	case !c.Token.Shared():
-		no.add("online membership changes need a shared token store, but each node has its own token file; edit peers in the configuration files, node by node (docs/operating/members.md)")
-	case !c.writesTerms(m):
-		no.add("the active has not written its voter configuration yet; try again in a moment")
+		reasons.add("online membership changes need a shared token store, but each node has its own token file; edit peers in the configuration files, node by node (docs/operating/members.md)")
+	case !c.ownsRecord(m):
+		reasons.add("the active has not written its voter configuration yet; try again in a moment")
 	}
 	for _, n := range c.others() {
 		if b, ok := c.Voter.Last(n); n != leaving && ok && b.Members == nil {
-			no.add("%s runs a version that does not support membership changes; upgrade it", n)
+			reasons.add("%s runs a version that does not support membership changes; upgrade it", n)
 		}
 	}
-	if why := m.Unspread(c.Spread()); why != "" && len(no) == 0 && !m.Leaves(leaving) {
-		no.add("too few nodes would learn of the change: %s; start them%s", why, c.fewerCopies(m))
+	if why := m.Unspread(c.Propagation()); why != "" && len(reasons) == 0 && !m.Leaves(leaving) {
+		reasons.add("too few nodes would learn of the change: %s; start them%s", why, c.lowerSyncHint(m))
 	}
-	return no
+	return reasons
 }
 
 // lowerSyncHint suggests lowering k if only the sync set lacks nodes, and otherwise returns "".
 // Writes are waiting for those nodes too, and only an operator may decide to continue without them.
-func (c *Changes) fewerCopies(m *failover.Members) string {
-	s := c.Spread()
+func (c *Manager) lowerSyncHint(m *failover.Members) string {
+	s := c.Propagation()
 	k := len(slices.DeleteFunc(c.NextSync().Members, func(n string) bool { return !s.Knows(n) }))
 	if s.Sets = nil; m.Unspread(s) != "" {
 		return ""
@@ -56,28 +58,28 @@ func (c *Changes) fewerCopies(m *failover.Members) string {
 
 // awaitSettled waits briefly for a recent change to propagate and finish, so that one command can
 // directly follow another. It returns the current record.
-func (c *Changes) settled(ctx context.Context) *failover.Members {
-	ctx, cancel := context.WithTimeout(ctx, 10*lookEvery)
+func (c *Manager) awaitSettled(ctx context.Context) *failover.Members {
+	ctx, cancel := context.WithTimeout(ctx, 10*pollInterval)
 	defer cancel()
 	_ = c.watch(ctx, "", func(admin.Event) {}, func(m *failover.Members) (done, on bool) {
-		return len(m.Former) == 0 && m.Unspread(c.Spread()) == "", true
+		return len(m.Former) == 0 && m.Unspread(c.Propagation()) == "", true
 	}) // on timeout, checkPreconditions reports the cause
 	return c.Members.Get()
 }
 
 // stallTimeout is how long a command waits without progress. The change continues after the command
 // returns.
-const changeWithin = 5 * time.Minute
+const stallTimeout = 5 * time.Minute
 
 // watch reports the progress of a change until it is done.
-func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event), look func(*failover.Members) (done, on bool)) error {
-	quiet := time.NewTimer(changeWithin)
+func (c *Manager) watch(ctx context.Context, node string, emit func(admin.Event), check func(*failover.Members) (done, on bool)) error {
+	quiet := time.NewTimer(stallTimeout)
 	defer quiet.Stop()
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	reported := map[string]bool{} // a recurring wait reason is not progress
-	for last, looks := "", 0; ; looks++ {
-		done, on := look(c.Members.Get())
+	for last, polls := "", 0; ; polls++ {
+		done, on := check(c.Members.Get())
 		if done {
 			return nil
 		}
@@ -88,11 +90,11 @@ func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event)
 			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
 				"the change of %s was superseded by another command or a new epoch: see replctl node list, then repeat the command", node)}
 		}
-		if why := cmp.Or(c.seeding(node), admin.Value(c.waits.Load())); why != last {
-			last, looks = why, 0
-		} else if why != "" && !reported[why] && looks >= 3 { // most waits are too short to be worth reporting
+		if why := cmp.Or(c.seedProgress(node), admin.Value(c.waitReason.Load())); why != last {
+			last, polls = why, 0
+		} else if why != "" && !reported[why] && polls >= 3 { // most waits are too short to be worth reporting
 			reported[why] = true
-			quiet.Reset(changeWithin)
+			quiet.Reset(stallTimeout)
 			emit(admin.Event{Message: "waiting: " + why})
 		}
 		select {
@@ -102,15 +104,15 @@ func (c *Changes) watch(ctx context.Context, node string, emit func(admin.Event)
 		case <-quiet.C:
 			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
 				"the change of %s made no progress for %s and stays pending: %s; see replctl doctor, then repeat the command",
-				node, changeWithin, c.stallCause(node, last))}
+				node, stallTimeout, c.stallCause(node, last))}
 		}
 	}
 }
 
 // stallCause explains why a change of node is stuck. wait is what its next step waits for, or "".
-func (c *Changes) stallCause(node, wait string) string {
+func (c *Manager) stallCause(node, wait string) string {
 	m := c.Members.Get()
-	cause := cmp.Or(wait, m.Unspread(c.Spread()), "it does not vote on the token yet")
+	cause := cmp.Or(wait, m.Unspread(c.Propagation()), "it does not vote on the token yet")
 	for _, p := range c.Mesh.Peers() {
 		if p.Name == node && !p.Connected && !m.Leaves(node) {
 			return fmt.Sprintf("%s; no connection to %s at %s (%s)", cause, node, p.Addr, cmp.Or(p.LastError, "it has not connected"))
@@ -121,7 +123,7 @@ func (c *Changes) stallCause(node, wait string) string {
 
 // seedProgress describes the progress of a node's snapshot transfer, or returns "" if there is
 // none.
-func (c *Changes) seeding(node string) string {
+func (c *Manager) seedProgress(node string) string {
 	for _, p := range c.Sender.Standbys() {
 		if s := p.Seeding; p.Name == node && s != nil && s.Total > 0 {
 			return fmt.Sprintf("the node has received %d %% of %d MiB", 20*s.Done/s.Total*5, s.Total>>20)

@@ -11,14 +11,14 @@ import (
 )
 
 // Remove removes a node from the group.
-func (c *Changes) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admin.Event)) (admin.RemoveResult, error) {
-	m := c.settled(ctx)
+func (c *Manager) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admin.Event)) (admin.RemoveResult, error) {
+	m := c.awaitSettled(ctx)
 	r, err := c.planRemoval(ctx, m, req)
 	if err != nil || r.Already || req.Plan {
 		return r, err
 	}
 	if !r.Allowed {
-		return r, refused(r.Reasons)
+		return r, refusalError(r.Reasons)
 	}
 	if b, heard := c.Voter.Last(req.Node); heard && b.Inc != "" {
 		if err := c.Members.Bind(req.Node, b.Inc); err != nil {
@@ -35,10 +35,10 @@ func (c *Changes) Remove(ctx context.Context, req admin.RemoveRequest, emit func
 }
 
 // planRemoval returns the cluster that would remain after a removal, and any reasons to refuse it.
-func (c *Changes) planRemoval(ctx context.Context, m *failover.Members, req admin.RemoveRequest) (r admin.RemoveResult, err error) {
+func (c *Manager) planRemoval(ctx context.Context, m *failover.Members, req admin.RemoveRequest) (r admin.RemoveResult, err error) {
 	node := req.Node
-	r = admin.RemoveResult{Node: node, Plan: req.Plan, Told: c.answers(node)}
-	if !slices.Contains(c.Named().Names(), node) {
+	r = admin.RemoveResult{Node: node, Plan: req.Plan, Notified: c.reachable(node)}
+	if !slices.Contains(c.AllNodes().Names(), node) {
 		return r, admin.Usage("node %q is not a member of this cluster; see replctl node list", node)
 	}
 	if m.IsOut(node) {
@@ -47,38 +47,38 @@ func (c *Changes) planRemoval(ctx context.Context, m *failover.Members, req admi
 	}
 	for _, n := range append(c.others(), c.Node) {
 		if n != node {
-			r.Stay = append(r.Stay, n)
+			r.Remaining = append(r.Remaining, n)
 		}
 	}
-	slices.Sort(r.Stay)
-	r.SyncWas = c.Fence.State().Sync()
-	r.Sync = without(c.NextSync(), node)
-	r.Sync.Version = r.SyncWas.Version + 1
-	no := c.object(m, node)
+	slices.Sort(r.Remaining)
+	r.PreviousSync = c.Fence.State().Sync()
+	r.Sync = withoutMember(c.NextSync(), node)
+	r.Sync.Version = r.PreviousSync.Version + 1
+	reasons := c.checkPreconditions(m, node)
 	switch {
 	case node == c.Node:
-		no.add("%s is the active; run replctl switchover first", node)
+		reasons.add("%s is the active; run replctl switchover first", node)
 	case m.Leaving.Node != "" && !m.Leaves(node):
-		no.add("%s is still leaving; change one node at a time", m.Leaving.Node)
-	case len(no) == 0 && !m.Leaves(node):
-		c.outlookWithout(ctx, req, &r, no.add)
+		reasons.add("%s is still leaving; change one node at a time", m.Leaving.Node)
+	case len(reasons) == 0 && !m.Leaves(node):
+		c.checkFailoverAfterRemoval(ctx, req, &r, reasons.add)
 	}
-	r.Allowed, r.Reasons = len(no) == 0, no
+	r.Allowed, r.Reasons = len(reasons) == 0, reasons
 	return r, nil
 }
 
 // checkFailoverAfterRemoval determines which nodes could take over from this active after the
 // removal (R18). If the removal would leave none, the operator must allow that explicitly.
-func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r *admin.RemoveResult, no func(string, ...any)) {
-	p := c.Prospect(ctx)
-	heirs := func(p failover.Prospect) ([]string, []string) {
+func (c *Manager) checkFailoverAfterRemoval(ctx context.Context, req admin.RemoveRequest, r *admin.RemoveResult, refuse func(string, ...any)) {
+	p := c.TakeoverInput(ctx)
+	successors := func(p failover.Prospect) ([]string, []string) {
 		o := failover.TakeOver(p)
 		if o.Meant {
 			return o.Heirs, o.Why
 		}
 		return o.Able, o.Why
 	}
-	before, _ := heirs(p)
+	before, _ := successors(p)
 	gone := func(n string) bool { return n == req.Node }
 	p.Nodes, p.Witnesses = slices.DeleteFunc(slices.Clone(p.Nodes), gone), slices.DeleteFunc(slices.Clone(p.Witnesses), gone)
 	p.Answers = slices.DeleteFunc(slices.Clone(p.Answers), func(x failover.Answer) bool { return gone(x.Node) })
@@ -90,20 +90,20 @@ func (c *Changes) outlookWithout(ctx context.Context, req admin.RemoveRequest, r
 	p.Token.Sync = r.Sync
 	loosens := c.Shrinks(req.Node) && !c.Shrinks("")
 	for n, s := range p.Stands {
-		s.Next, s.Shrink = without(s.Next, req.Node), s.Shrink || loosens
+		s.Next, s.Shrink = withoutMember(s.Next, req.Node), s.Shrink || loosens
 		s.Nodes, s.Witnesses = slices.DeleteFunc(s.Nodes, gone), slices.DeleteFunc(s.Witnesses, gone)
 		p.Stands[n] = s
 	}
 	delete(p.Stands, req.Node)
-	after, why := heirs(p)
-	r.Heirs = after
+	after, why := successors(p)
+	r.Successors = after
 	if len(after) == 0 && len(before) > 0 && !req.WithoutFailover {
-		no("after the removal, no node could take over from %s (currently %s can): %s; to remove the node anyway, use --without-failover", c.Node, strings.Join(before, " or "), strings.Join(why, "; "))
+		refuse("after the removal, no node could take over from %s (currently %s can): %s; to remove the node anyway, use --without-failover", c.Node, strings.Join(before, " or "), strings.Join(why, "; "))
 	}
 }
 
 // withoutMember returns s without node, lowering k if necessary.
-func without(s wal.SyncSet, node string) wal.SyncSet {
+func withoutMember(s wal.SyncSet, node string) wal.SyncSet {
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(n string) bool { return n == node })
 	s.K = min(s.K, len(s.Members))
 	return s

@@ -30,7 +30,7 @@ func CheckDiscard(own, next History, committed, common wal.LSN) error {
 		common = cmp.Or(own.Epochs.Common(next.Epochs), commonInFirstEpoch(own.Epochs, next.Epochs))
 	}
 	switch {
-	case committed <= common, next.gaveUp(own.Epochs.End.Epoch):
+	case committed <= common, next.allowedLossAfter(own.Epochs.End.Epoch):
 		return nil
 	case common == 0 && !overlap(own.Epochs, next.Epochs):
 		// Logs of the first release do not record their trimmed epochs, so a standby that is only
@@ -58,9 +58,9 @@ func commonInFirstEpoch(own, next wal.Epochs) wal.LSN {
 	return 0
 }
 
-// gaveUp reports whether the promotion that took h past epoch had consent to data loss. A later
+// allowedLossAfter reports whether the promotion that took h past epoch had consent to data loss. A later
 // consent was about other records, and counts only if h no longer lists that promotion.
-func (h History) gaveUp(epoch wal.Epoch) bool {
+func (h History) allowedLossAfter(epoch wal.Epoch) bool {
 	for _, opening := range h.Epochs.List {
 		if opening.After.Epoch <= epoch && epoch < opening.First.Epoch {
 			return slices.Contains(h.Consented, opening.First.Epoch)
@@ -72,7 +72,7 @@ func (h History) gaveUp(epoch wal.Epoch) bool {
 // overlap reports whether next would list the last epoch of own if it contained that epoch.
 func overlap(own, next wal.Epochs) bool {
 	if len(own.List) == 0 { // seeded from a backup: only the number of the epoch is known
-		return slices.ContainsFunc(next.List, func(o wal.Opening) bool {
+		return slices.ContainsFunc(next.List, func(o wal.EpochBoundary) bool {
 			return o.After.Epoch < own.End.Epoch && own.End.Epoch < o.First.Epoch
 		})
 	}
@@ -91,7 +91,7 @@ func (g *Guard) History(log *wal.Log) History {
 		if errors.Is(err, wal.ErrTrimmed) {
 			break
 		}
-		if err == nil && consents(frame) { // an unreadable frame shows no consent
+		if err == nil && allowsDataLoss(frame) { // an unreadable frame shows no consent
 			h.Consented = append(h.Consented, frame.Epoch)
 		}
 	}
@@ -103,7 +103,7 @@ func (g *Guard) History(log *wal.Log) History {
 func (g *Guard) NoteFrames(from wal.Position, frames []*wal.Frame) error {
 	epoch := from.Epoch
 	for _, f := range frames {
-		if f.Epoch != epoch && consents(f) {
+		if f.Epoch != epoch && allowsDataLoss(f) {
 			if err := g.NoteConsent(f.Epoch); err != nil {
 				return err
 			}
@@ -121,8 +121,8 @@ func (g *Guard) NoteConsent(epochs ...wal.Epoch) error {
 	})
 }
 
-// consents reports whether a frame begins an epoch with consent to data loss.
-func consents(f *wal.Frame) bool {
+// allowsDataLoss reports whether a frame begins an epoch with consent to data loss.
+func allowsDataLoss(f *wal.Frame) bool {
 	var start wal.EpochStart
 	err := f.Each(func(r wal.Record) error {
 		if r.Kind != wal.KindEpochStart {

@@ -10,7 +10,7 @@ import (
 // from epoch 1 to epoch 3, so it has no record of epoch 2.
 func TestCheckDiscardSkippedEpoch(t *testing.T) {
 	at := func(e wal.Epoch, lsn wal.LSN) wal.Position { return wal.Position{Epoch: e, LSN: lsn} }
-	openings := []wal.Opening{{First: at(1, 1)}, {After: at(1, 10), First: at(3, 11)}}
+	openings := []wal.EpochBoundary{{First: at(1, 1)}, {After: at(1, 10), First: at(3, 11)}}
 	for name, c := range map[string]struct {
 		end       wal.Position
 		consented []wal.Epoch

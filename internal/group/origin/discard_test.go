@@ -10,9 +10,9 @@ import (
 // source has trimmed its log, and lists that it left that epoch at LSN 10.
 func TestCheckDiscardSeededLog(t *testing.T) {
 	at := func(e wal.Epoch, lsn wal.LSN) wal.Position { return wal.Position{Epoch: e, LSN: lsn} }
-	openings := []wal.Opening{{First: at(1, 1)}, {After: at(1, 10), First: at(3, 11)}}
+	openings := []wal.EpochBoundary{{First: at(1, 1)}, {After: at(1, 10), First: at(3, 11)}}
 	next := History{Epochs: wal.Epochs{End: at(3, 900), List: openings}}
-	interrupted := wal.Epochs{End: at(2, 11), List: []wal.Opening{{After: at(1, 10), First: at(2, 11)}}}
+	interrupted := wal.Epochs{End: at(2, 11), List: []wal.EpochBoundary{{After: at(1, 10), First: at(2, 11)}}}
 	for name, c := range map[string]struct {
 		own       wal.Epochs
 		committed wal.LSN

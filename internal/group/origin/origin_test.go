@@ -46,10 +46,10 @@ func TestConflict(t *testing.T) {
 // R23: the log of this node ends at LSN 20 of epoch 1. The other one left that epoch at LSN 10.
 func TestCheckDiscard(t *testing.T) {
 	at := func(epoch wal.Epoch, lsn wal.LSN) wal.Position { return wal.Position{Epoch: epoch, LSN: lsn} }
-	all := []wal.Opening{{First: at(1, 1)}, {After: at(1, 10), First: at(2, 11)}, {After: at(2, 30), First: at(3, 31)}}
+	all := []wal.EpochBoundary{{First: at(1, 1)}, {After: at(1, 10), First: at(2, 11)}, {After: at(2, 30), First: at(3, 31)}}
 	own := History{Epochs: wal.Epochs{End: at(1, 20), List: all[:1]}}
 	for name, c := range map[string]struct {
-		list      []wal.Opening
+		list      []wal.EpochBoundary
 		consented []wal.Epoch
 		committed wal.LSN
 		allowed   bool
@@ -58,7 +58,7 @@ func TestCheckDiscard(t *testing.T) {
 		"committed":       {all, nil, 11, false},
 		"consent":         {all, []wal.Epoch{2}, 20, true},
 		"other consents":  {all, []wal.Epoch{1, 3}, 20, false},
-		"unrelated log":   {[]wal.Opening{{First: at(7, 1)}}, nil, 1, false},
+		"unrelated log":   {[]wal.EpochBoundary{{First: at(7, 1)}}, nil, 1, false},
 		"epochs not kept": {all[2:], nil, 20, true},
 	} {
 		next := History{Epochs: wal.Epochs{End: at(3, 40), List: c.list}, Consented: c.consented}

@@ -14,18 +14,18 @@ import (
 
 // JSONHandler returns a handler that decodes a JSON request, calls do, and encodes the JSON
 // response.
-func Answer[In, Out any](do func(context.Context, In) (Out, error)) http.HandlerFunc {
+func JSONHandler[In, Out any](do func(context.Context, In) (Out, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var in In
 		if r.Method == http.MethodPost {
 			if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxPeerBody)).Decode(&in); err != nil {
-				Fail(w, http.StatusBadRequest, fmt.Errorf("decode request: %w", err))
+				WriteError(w, http.StatusBadRequest, fmt.Errorf("decode request: %w", err))
 				return
 			}
 		}
 		out, err := do(r.Context(), in)
 		if err != nil {
-			Fail(w, http.StatusConflict, err)
+			WriteError(w, http.StatusConflict, err)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -34,7 +34,7 @@ func Answer[In, Out any](do func(context.Context, In) (Out, error)) http.Handler
 }
 
 // WriteError writes an error response, with the code that replctl maps to an exit code.
-func Fail(w http.ResponseWriter, status int, err error) {
+func WriteError(w http.ResponseWriter, status int, err error) {
 	e := Error{Code: admin.CodeFailed, Message: err.Error()}
 	var coded *admin.Error
 	switch {

@@ -14,7 +14,7 @@ import (
 )
 
 // Forward sends a request to another node's admin API and relays its events to emit.
-func (p *Others) Forward(ctx context.Context, peer, path string, req any, emit func(admin.Event)) (admin.Event, error) {
+func (p *Client) Forward(ctx context.Context, peer, path string, req any, emit func(admin.Event)) (admin.Event, error) {
 	body, err := json.Marshal(req)
 	if err != nil {
 		return admin.Event{}, err
@@ -23,7 +23,7 @@ func (p *Others) Forward(ctx context.Context, peer, path string, req any, emit f
 }
 
 // ForwardBody is like Forward for a raw body. The request's parameters are in path.
-func (p *Others) ForwardBody(ctx context.Context, peer, path string, body io.Reader, emit func(admin.Event)) (admin.Event, error) {
+func (p *Client) ForwardBody(ctx context.Context, peer, path string, body io.Reader, emit func(admin.Event)) (admin.Event, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+peer+PathAdmin+path, body)
 	if err != nil {
 		return admin.Event{}, err

@@ -31,12 +31,12 @@ func ServeFrames(log *wal.Log, logger *slog.Logger) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, to, err := framesQuery(r.URL.Query())
 		if err != nil {
-			Fail(w, http.StatusBadRequest, err)
+			WriteError(w, http.StatusBadRequest, err)
 			return
 		}
 		reader, err := framesAfter(log, from, to)
 		if err != nil {
-			Fail(w, http.StatusConflict, err)
+			WriteError(w, http.StatusConflict, err)
 			return
 		}
 		defer reader.Close()
@@ -93,7 +93,7 @@ func framesAfter(log *wal.Log, from wal.Position, to wal.LSN) (*wal.Reader, erro
 
 // Frames fetches the frames between from and to from a peer. The stream fails if it stalls or is
 // too slow.
-func (p *Others) Frames(ctx context.Context, peer string, from wal.Position, to wal.LSN) (io.ReadCloser, error) {
+func (p *Client) Frames(ctx context.Context, peer string, from wal.Position, to wal.LSN) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	idle := time.AfterFunc(FramesIdle, func() { cancel(errors.New("timed out waiting for frames")) })
 	query := url.Values{"lsn": {fmt.Sprint(uint64(from.LSN))}, "hash": {fmt.Sprintf("%x", uint64(from.Hash))}, "to": {fmt.Sprint(uint64(to))}}

@@ -11,12 +11,12 @@ import (
 )
 
 // Proxy forwards an admin API request to a peer and streams the response back.
-func (p *Others) Pass(w http.ResponseWriter, r *http.Request, peer string) {
+func (p *Client) Proxy(w http.ResponseWriter, r *http.Request, peer string) {
 	// Read the whole body first. The server closes it when the response starts, and a transport
 	// that is still reading it would then drop the connection to the peer.
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxPeerBody))
 	if err != nil {
-		Fail(w, http.StatusBadRequest, &admin.Error{Code: admin.CodeUsage, Message: "read request: " + err.Error()})
+		WriteError(w, http.StatusBadRequest, &admin.Error{Code: admin.CodeUsage, Message: "read request: " + err.Error()})
 		return
 	}
 	proxy := httputil.ReverseProxy{
@@ -30,7 +30,7 @@ func (p *Others) Pass(w http.ResponseWriter, r *http.Request, peer string) {
 			admin.Forward(x.In.Context(), x.Out)
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			Fail(w, http.StatusBadGateway, fmt.Errorf("cannot reach node %s: %w", peer, trimURL(err)))
+			WriteError(w, http.StatusBadGateway, fmt.Errorf("cannot reach node %s: %w", peer, trimURL(err)))
 		},
 	}
 	proxy.ServeHTTP(w, r)

@@ -11,21 +11,21 @@ import (
 )
 
 // startProxy returns the address of a server that proxies every request to peer.
-func passing(t *testing.T, peer roundTripper) string {
-	p := &Others{http: http.Client{Transport: peer}}
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Pass(w, r, "b") }))
+func startProxy(t *testing.T, peer roundTripper) string {
+	p := &Client{http: http.Client{Transport: peer}}
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Proxy(w, r, "b") }))
 	t.Cleanup(s.Close)
 	return s.URL
 }
 
 // The transport may still read the request after the response has started. If that read fails, it
 // drops the connection and the peer cancels the operation.
-func TestPassedRequestOutlastsFirstAnswer(t *testing.T) {
+func TestProxyBodyReadableAfterResponseStarts(t *testing.T) {
 	const request = `{"node":"b"}`
 	answer, peer := io.Pipe()
 	defer peer.Close()
 	passed := make(chan io.Reader, 1)
-	url := passing(t, func(r *http.Request) (*http.Response, error) {
+	url := startProxy(t, func(r *http.Request) (*http.Response, error) {
 		passed <- r.Body
 		return &http.Response{StatusCode: http.StatusOK, ContentLength: -1, Body: answer}, nil
 	})
@@ -39,8 +39,8 @@ func TestPassedRequestOutlastsFirstAnswer(t *testing.T) {
 	}
 }
 
-func TestPassRefusesLongRequest(t *testing.T) {
-	url := passing(t, func(*http.Request) (*http.Response, error) {
+func TestProxyRejectsLargeRequest(t *testing.T) {
+	url := startProxy(t, func(*http.Request) (*http.Response, error) {
 		t.Error("the peer is asked")
 		return nil, io.EOF
 	})

@@ -62,26 +62,26 @@ type TakeOverRequest struct {
 	Reason   string       `json:"reason"`
 }
 
-type TakeOverAnswer struct {
+type TakeOverResponse struct {
 	Epoch wal.Epoch `json:"epoch"`
 }
 
 // ReplaceRequest is the request body of PathReplace.
 type ReplaceRequest struct {
-	Reason string `json:"reason"`
-	Asked  string `json:"asked"` // node name
+	Reason      string `json:"reason"`
+	RequestedBy string `json:"asked"` // node name
 }
 
 type MarkRequest struct {
 	ID string `json:"id"`
 }
 
-type MarkAnswer struct {
+type MarkResponse struct {
 	LSN wal.LSN `json:"lsn"`
 }
 
 // ErrNotConnected means that there is no connection to a node.
-var ErrUnreached = errors.New("not connected to node")
+var ErrNotConnected = errors.New("not connected to node")
 
 // Error is an error response from a peer.
 type Error struct {
@@ -94,14 +94,14 @@ type Error struct {
 func (e *Error) Error() string { return fmt.Sprintf("node %s: %s", e.Peer, e.Message) }
 
 // Client makes calls to other nodes.
-type Others struct {
+type Client struct {
 	Mesh *replicate.Mesh
 	Data func() []string // returns the data nodes, which Survey queries
 	http http.Client
 }
 
-func New(mesh *replicate.Mesh, data func() []string) *Others {
-	return &Others{Mesh: mesh, Data: data, http: http.Client{Transport: &http.Transport{
+func New(mesh *replicate.Mesh, data func() []string) *Client {
+	return &Client{Mesh: mesh, Data: data, http: http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			name, _, err := net.SplitHostPort(addr)
 			if err != nil {
@@ -116,16 +116,16 @@ func New(mesh *replicate.Mesh, data func() []string) *Others {
 }
 
 // WithPeers returns a copy of p that surveys the given nodes.
-func (p *Others) Among(names []string) *Others {
+func (p *Client) WithPeers(names []string) *Client {
 	q := *p
 	q.Data = func() []string { return names }
 	return &q
 }
 
-func (p *Others) Close() { p.http.CloseIdleConnections() }
+func (p *Client) Close() { p.http.CloseIdleConnections() }
 
 // Call sends in (nil for GET) to a peer and decodes its answer into out.
-func (p *Others) Call(ctx context.Context, peer, path string, in, out any) error {
+func (p *Client) Call(ctx context.Context, peer, path string, in, out any) error {
 	method, body := http.MethodGet, io.Reader(nil)
 	if in != nil {
 		b, err := json.Marshal(in)
@@ -147,20 +147,20 @@ func (p *Others) Call(ctx context.Context, peer, path string, in, out any) error
 }
 
 // Get requests a non-JSON response from a peer. The caller must close the body.
-func (p *Others) Get(ctx context.Context, peer, path string) (*http.Response, error) {
+func (p *Client) Get(ctx context.Context, peer, path string) (*http.Response, error) {
 	return p.do(ctx, http.MethodGet, peer, path, nil)
 }
 
 // do makes a call and returns when ctx is done at the latest. Any status other than OK is returned
 // as an *Error.
-func (p *Others) do(ctx context.Context, method, peer, path string, body io.Reader) (*http.Response, error) {
+func (p *Client) do(ctx context.Context, method, peer, path string, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+peer+path, body)
 	if err != nil {
 		return nil, err
 	}
 	resp, err := p.send(req)
 	if errors.Is(err, replicate.ErrNotConnected) {
-		return nil, fmt.Errorf("%w: %s", ErrUnreached, peer)
+		return nil, fmt.Errorf("%w: %s", ErrNotConnected, peer)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("call node %s: %w", peer, trimURL(err))
@@ -176,7 +176,7 @@ func (p *Others) do(ctx context.Context, method, peer, path string, body io.Read
 
 // send is like http.Client.Do, but returns as soon as the request's context is done. Do waits for a
 // pending write, which blocks for as long as the session's buffer is full.
-func (p *Others) send(req *http.Request) (*http.Response, error) {
+func (p *Client) send(req *http.Request) (*http.Response, error) {
 	type reply struct {
 		resp *http.Response
 		err  error
@@ -216,8 +216,8 @@ func trimURL(err error) error {
 // Connected reports whether there is a session with a node.
 func Connected(mesh *replicate.Mesh, peer string) bool { return mesh.Speaks(peer, 0) }
 
-// Linked lists the nodes with which there is a session.
-func Linked(mesh *replicate.Mesh) []string {
+// ConnectedPeers lists the nodes with which there is a session.
+func ConnectedPeers(mesh *replicate.Mesh) []string {
 	named, _ := mesh.Named()
 	names := make([]string, 0, len(named))
 	for _, p := range named {
@@ -229,7 +229,7 @@ func Linked(mesh *replicate.Mesh) []string {
 }
 
 // SurveyTimeout is how long each round of a promotion waits for an unresponsive node.
-const AskTimeout = 500 * time.Millisecond
+const SurveyTimeout = 500 * time.Millisecond
 
 // suspectGrace is how long a survey still waits for a suspected peer after the other peers have
 // given sufficient answers.
@@ -237,7 +237,7 @@ const suspectGrace = 20 * time.Millisecond
 
 // SurveyOptions specify the peers that a survey need not wait for. The zero value waits for all
 // peers.
-type Terms struct {
+type SurveyOptions struct {
 	Suspected func(peer string) bool               // reports whether a peer is believed to have failed
 	Enough    func(answers []failover.Answer) bool // reports whether the unsuspected peers' answers suffice
 }
@@ -246,14 +246,14 @@ type Terms struct {
 // SurveyTimeout is reported as unreachable. A suspected peer gets only suspectGrace once the other
 // answers suffice. With waitForSlow, Survey waits until ctx is done for a peer that is alive but
 // has a slow disk.
-func (p *Others) Survey(ctx context.Context, patient bool, terms Terms, ask func(ctx context.Context, peer string) (failover.Answer, error)) []failover.Answer {
+func (p *Client) Survey(ctx context.Context, waitForSlow bool, opts SurveyOptions, ask func(ctx context.Context, peer string) (failover.Answer, error)) []failover.Answer {
 	names := p.Data()
 	answers := make([]failover.Answer, len(names))
 	var all, healthy sync.WaitGroup
 	others := make(chan struct{}) // closed when the unsuspected peers' answers suffice
-	doubt := make([]bool, len(names))
+	suspected := make([]bool, len(names))
 	for i, name := range names {
-		if doubt[i] = terms.Suspected != nil && terms.Suspected(name); !doubt[i] {
+		if suspected[i] = opts.Suspected != nil && opts.Suspected(name); !suspected[i] {
 			healthy.Add(1)
 		}
 	}
@@ -261,28 +261,28 @@ func (p *Others) Survey(ctx context.Context, patient bool, terms Terms, ask func
 		healthy.Wait()
 		var have []failover.Answer
 		for i := range names {
-			if !doubt[i] {
+			if !suspected[i] {
 				have = append(have, answers[i]) // written before healthy was done
 			}
 		}
-		if len(have) < len(names) && terms.Enough(have) {
+		if len(have) < len(names) && opts.Enough(have) {
 			close(others)
 		}
 	}()
 	for i, name := range names {
 		all.Go(func() {
-			if !doubt[i] {
+			if !suspected[i] {
 				defer healthy.Done()
 			}
 			ctx, cancel := context.WithCancelCause(ctx)
 			defer cancel(nil)
-			if doubt[i] {
-				stop := giveUpAfter(ctx, others, cancel)
+			if suspected[i] {
+				stop := cancelAfterGrace(ctx, others, cancel)
 				defer stop()
 			}
 			go func() {
-				if listened(ctx) && (!patient || !p.alive(ctx, name)) {
-					cancel(fmt.Errorf("no answer within %s", AskTimeout))
+				if waitSurveyTimeout(ctx) && (!waitForSlow || !p.alive(ctx, name)) {
+					cancel(fmt.Errorf("no answer within %s", SurveyTimeout))
 				}
 			}()
 			a, err := ask(ctx, name)
@@ -299,9 +299,9 @@ func (p *Others) Survey(ctx context.Context, patient bool, terms Terms, ask func
 
 // waitSurveyTimeout waits for SurveyTimeout, not counting process pauses. It returns false if ctx
 // is done first. A paused process has not read its sockets, where responses may be waiting.
-func listened(ctx context.Context) bool {
+func waitSurveyTimeout(ctx context.Context) bool {
 	const steps = 5 // a pause of any length counts as one step
-	t := time.NewTicker(AskTimeout / steps)
+	t := time.NewTicker(SurveyTimeout / steps)
 	defer t.Stop()
 	for range steps {
 		select {
@@ -315,7 +315,7 @@ func listened(ctx context.Context) bool {
 
 // cancelAfterGrace cancels the call to a suspected peer suspectGrace after others is closed, unless
 // stop is called first.
-func giveUpAfter(ctx context.Context, others <-chan struct{}, cancel context.CancelCauseFunc) (stop func()) {
+func cancelAfterGrace(ctx context.Context, others <-chan struct{}, cancel context.CancelCauseFunc) (stop func()) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -339,8 +339,8 @@ func giveUpAfter(ctx context.Context, others <-chan struct{}, cancel context.Can
 }
 
 // alive reports whether a peer responds to a call that needs no disk access.
-func (p *Others) alive(ctx context.Context, peer string) bool {
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+func (p *Client) alive(ctx context.Context, peer string) bool {
+	ctx, cancel := context.WithTimeout(ctx, SurveyTimeout)
 	defer cancel()
 	var a failover.Answer
 	return p.Call(ctx, peer, PathSurvey, nil, &a) == nil
@@ -350,7 +350,7 @@ func (p *Others) alive(ctx context.Context, peer string) bool {
 const StatusTimeout = 2 * time.Second
 
 // Status asks a peer for its own row of the status table.
-func (p *Others) Status(ctx context.Context, peer string) admin.NodeStatus {
+func (p *Client) Status(ctx context.Context, peer string) admin.NodeStatus {
 	var s admin.NodeStatus
 	if err := p.Call(ctx, peer, PathStatus, nil, &s); err != nil {
 		return admin.NodeStatus{Node: peer, Error: err.Error()}

@@ -24,7 +24,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 func TestCallEndsWithContext(t *testing.T) {
 	stuck := make(chan struct{})
 	defer close(stuck)
-	p := &Others{http: http.Client{Transport: roundTripper(func(*http.Request) (*http.Response, error) { <-stuck; return nil, errors.New("closed") })}}
+	p := &Client{http: http.Client{Transport: roundTripper(func(*http.Request) (*http.Response, error) { <-stuck; return nil, errors.New("closed") })}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if err := p.Call(ctx, "b", PathState, nil, nil); !errors.Is(err, context.DeadlineExceeded) {
@@ -34,10 +34,10 @@ func TestCallEndsWithContext(t *testing.T) {
 
 // A survey accepts a response that arrived during a process pause. Otherwise a promotion would be
 // refused because healthy nodes seemed unreachable.
-func TestSurveyOverStandstill(t *testing.T) {
-	p := &Others{Data: func() []string { return []string{"b"} }}
-	answers := p.Survey(t.Context(), false, Terms{}, func(ctx context.Context, _ string) (failover.Answer, error) {
-		stand := fmt.Sprintf("kill -STOP %d; sleep %.1f; kill -CONT %[1]d", os.Getpid(), 2*AskTimeout.Seconds())
+func TestSurveySurvivesProcessPause(t *testing.T) {
+	p := &Client{Data: func() []string { return []string{"b"} }}
+	answers := p.Survey(t.Context(), false, SurveyOptions{}, func(ctx context.Context, _ string) (failover.Answer, error) {
+		stand := fmt.Sprintf("kill -STOP %d; sleep %.1f; kill -CONT %[1]d", os.Getpid(), 2*SurveyTimeout.Seconds())
 		err := exec.Command("sh", "-c", stand).Run()
 		select {
 		case <-ctx.Done():

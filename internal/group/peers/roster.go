@@ -16,22 +16,22 @@ import (
 // Profile is the state that a node publishes to its peers, so that any node can direct clients to
 // the active.
 type Profile struct {
-	Node        string    `json:"node"`
-	Incarnation string    `json:"incarnation"`
-	Epoch       wal.Epoch `json:"epoch"`
-	Holder      string    `json:"holder"`
-	Open        bool      `json:"open"`     // accepts client writes in Epoch
-	Lapsed      bool      `json:"lapsed"`   // Open, but the lease has expired, so another node may be active
-	Client      string    `json:"client"`   // host:port where clients reach it over TCP, "" if they cannot
-	Sentinel    string    `json:"sentinel"` // host:port of its Sentinel API, "" if it has none
-	Mode        string    `json:"mode"`
-	Voter       bool      `json:"voter"`
-	Linked      bool      `json:"linked"` // receives the log of Holder
-	Reads       bool      `json:"reads"`  // serves reads as a standby
-	Durable     wal.LSN   `json:"durable"`
-	Applied     wal.LSN   `json:"applied"`
-	Stuck       string    `json:"stuck,omitempty"` // on the active: why no automatic failover would happen
-	Version     uint64    `json:"version"`         // changes with Epoch, Holder or Open; long polls wait for that
+	Node            string    `json:"node"`
+	Incarnation     string    `json:"incarnation"`
+	Epoch           wal.Epoch `json:"epoch"`
+	Holder          string    `json:"holder"`
+	Open            bool      `json:"open"`     // accepts client writes in Epoch
+	Lapsed          bool      `json:"lapsed"`   // Open, but the lease has expired, so another node may be active
+	Client          string    `json:"client"`   // host:port where clients reach it over TCP, "" if they cannot
+	Sentinel        string    `json:"sentinel"` // host:port of its Sentinel API, "" if it has none
+	Mode            string    `json:"mode"`
+	Voter           bool      `json:"voter"`
+	Linked          bool      `json:"linked"` // receives the log of Holder
+	Reads           bool      `json:"reads"`  // serves reads as a standby
+	Durable         wal.LSN   `json:"durable"`
+	Applied         wal.LSN   `json:"applied"`
+	FailoverBlocker string    `json:"stuck,omitempty"` // on the active: why no automatic failover would happen
+	Version         uint64    `json:"version"`         // changes with Epoch, Holder or Open; long polls wait for that
 }
 
 // rosterRequest is a long poll for a node's profile. The node responds as soon as its version
@@ -42,9 +42,9 @@ type rosterRequest struct {
 
 // TimedProfile is a profile with the time at which this node requested it. The profile was current
 // at that time or later.
-type Heard struct {
+type TimedProfile struct {
 	Profile
-	Asked time.Time
+	RequestedAt time.Time
 }
 
 // Roster tracks the roles of all nodes. It keeps a long poll open to each peer, so it learns of a
@@ -52,58 +52,58 @@ type Heard struct {
 // clients; it does not decide which node may write. A node without a Sentinel API polls only the
 // peers that it needs.
 type Roster struct {
-	self     func() Profile // returns the local profile, without Version
-	ask      func(ctx context.Context, peer string, in rosterRequest, out *Profile) error
-	names    func() ([]string, <-chan struct{}) // returns the peer names
-	sendsTo  func(peer string) bool
-	interval time.Duration
-	bell     *doze.Bell
-	vouched  func(peer string) time.Time // see EnableQuiescing
+	self        func() Profile // returns the local profile, without Version
+	ask         func(ctx context.Context, peer string, in rosterRequest, out *Profile) error
+	names       func() ([]string, <-chan struct{}) // returns the peer names
+	redirectsTo func(peer string) bool
+	interval    time.Duration
+	activity    *doze.Signal
+	lastAlive   func(peer string) time.Time // see EnableQuiescing
 
 	mu struct {
 		sync.Mutex
 		version  uint64        // of this node
 		own      chan struct{} // closed when version changes
 		news     chan struct{} // closed when anything changes
-		by       map[string]Heard
+		by       map[string]TimedProfile
 		standing map[string]bool // peers whose profile stays current while their process responds
 	}
 }
 
 // NewRoster returns a Roster. redirectsTo reports whether this node would direct its clients to a
 // peer if that peer were the active.
-func NewRoster(self func() Profile, p *Others, sendsTo func(peer string) bool, interval time.Duration) *Roster {
-	r := &Roster{self: self, names: p.Mesh.Names, sendsTo: sendsTo, interval: interval}
+func NewRoster(self func() Profile, p *Client, redirectsTo func(peer string) bool, interval time.Duration) *Roster {
+	r := &Roster{self: self, names: p.Mesh.Names, redirectsTo: redirectsTo, interval: interval}
 	r.ask = func(ctx context.Context, peer string, in rosterRequest, out *Profile) error {
 		return p.Call(ctx, peer, PathRoster, in, out)
 	}
 	r.mu.version = uint64(time.Now().UnixNano()) // must differ from the version before a restart
 	r.mu.own, r.mu.news = make(chan struct{}), make(chan struct{})
-	r.mu.by, r.mu.standing = map[string]Heard{}, map[string]bool{}
+	r.mu.by, r.mu.standing = map[string]TimedProfile{}, map[string]bool{}
 	return r
 }
 
 // EnableQuiescing stops polling while the group is quiesced. A peer whose role changes wakes the
 // group, so its last profile is considered current as of the time that lastAlive returns.
-func (r *Roster) Dozes(bell *doze.Bell, vouched func(peer string) time.Time) {
-	r.bell, r.vouched = bell, vouched
+func (r *Roster) EnableQuiescing(activity *doze.Signal, lastAlive func(peer string) time.Time) {
+	r.activity, r.lastAlive = activity, lastAlive
 }
 
 // RoleChanged notifies the roster that this node's role has changed.
-func (r *Roster) Bump() {
+func (r *Roster) RoleChanged() {
 	if r == nil {
 		return // the node is still being opened
 	}
-	r.bell.Ring()
+	r.activity.Wake()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.version++
 	close(r.mu.own)
 	r.mu.own = make(chan struct{})
-	r.tellLocked()
+	r.notifyLocked()
 }
 
-func (r *Roster) tellLocked() {
+func (r *Roster) notifyLocked() {
 	close(r.mu.news)
 	r.mu.news = make(chan struct{})
 }
@@ -116,7 +116,7 @@ func (r *Roster) Changed() <-chan struct{} {
 }
 
 // HandlePoll responds to a peer's long poll.
-func (r *Roster) Answer(ctx context.Context, req rosterRequest) (Profile, error) {
+func (r *Roster) HandlePoll(ctx context.Context, req rosterRequest) (Profile, error) {
 	r.mu.Lock()
 	own, same := r.mu.own, r.mu.version == req.Seen
 	r.mu.Unlock()
@@ -130,11 +130,11 @@ func (r *Roster) Answer(ctx context.Context, req rosterRequest) (Profile, error)
 			return Profile{}, ctx.Err()
 		}
 	}
-	return r.Me(), nil
+	return r.Local(), nil
 }
 
 // Local returns this node's profile.
-func (r *Roster) Me() Profile {
+func (r *Roster) Local() Profile {
 	r.mu.Lock()
 	version := r.mu.version // read first, so that a concurrent change ends the next poll at once
 	r.mu.Unlock()
@@ -145,27 +145,27 @@ func (r *Roster) Me() Profile {
 
 // Run polls the peers until ctx is done.
 func (r *Roster) Run(ctx context.Context) error {
-	crew.Keep(ctx, r.names, r.listen)
+	crew.Run(ctx, r.names, r.pollPeer)
 	return nil
 }
 
-func (r *Roster) listen(ctx context.Context, name string) {
+func (r *Roster) pollPeer(ctx context.Context, name string) {
 	var seen uint64
 	for ctx.Err() == nil {
 		if !r.needs(name) {
-			r.rest(ctx, name)
+			r.waitUntilNeeded(ctx, name)
 			seen = 0 // request an immediate response
 			continue
 		}
 		asked := time.Now()
-		call, cancel := context.WithTimeout(ctx, r.interval+AskTimeout)
+		call, cancel := context.WithTimeout(ctx, r.interval+SurveyTimeout)
 		var m Profile
 		err := r.ask(call, name, rosterRequest{Seen: seen}, &m)
 		cancel()
 		if err == nil && m.Node == name {
 			seen = m.Version
-			if r.record(Heard{m, asked}); r.bell.Dozing() {
-				r.doze(ctx, name)
+			if r.record(TimedProfile{m, asked}); r.activity.Quiesced() {
+				r.waitQuiesced(ctx, name)
 				seen = 0
 			}
 			continue
@@ -180,25 +180,25 @@ func (r *Roster) listen(ctx context.Context, name string) {
 }
 
 // waitQuiesced keeps a peer's last profile current until the group wakes.
-func (r *Roster) doze(ctx context.Context, peer string) {
+func (r *Roster) waitQuiesced(ctx context.Context, peer string) {
 	r.mu.Lock()
 	r.mu.standing[peer] = true
 	r.mu.Unlock()
 	select {
-	case <-r.bell.Woken():
+	case <-r.activity.Woken():
 	case <-ctx.Done():
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.by[peer] = r.heardLocked(peer)
+	r.mu.by[peer] = r.profileLocked(peer)
 	delete(r.mu.standing, peer)
 }
 
-func (r *Roster) heardLocked(peer string) Heard {
+func (r *Roster) profileLocked(peer string) TimedProfile {
 	h := r.mu.by[peer]
 	if r.mu.standing[peer] {
-		if at := r.vouched(peer); at.After(h.Asked) {
-			h.Asked = at
+		if at := r.lastAlive(peer); at.After(h.RequestedAt) {
+			h.RequestedAt = at
 		}
 	}
 	return h
@@ -208,13 +208,13 @@ func (r *Roster) heardLocked(peer string) Heard {
 // clients only need to find the active, and only while that is another node.
 func (r *Roster) needs(peer string) bool {
 	me := r.self()
-	return me.Sentinel != "" || !me.Open && r.sendsTo(peer)
+	return me.Sentinel != "" || !me.Open && r.redirectsTo(peer)
 }
 
 // waitUntilNeeded waits until a peer's profile is needed. On an active that happens before its
 // successor opens, because the successor fences it first.
-func (r *Roster) rest(ctx context.Context, peer string) {
-	t := r.bell.Ticker(r.interval, doze.Seldom) // there is no notification when a witness becomes a data node
+func (r *Roster) waitUntilNeeded(ctx context.Context, peer string) {
+	t := r.activity.Ticker(r.interval, doze.QuiescedInterval) // there is no notification when a witness becomes a data node
 	defer t.Stop()
 	for {
 		r.mu.Lock()
@@ -232,23 +232,23 @@ func (r *Roster) rest(ctx context.Context, peer string) {
 	}
 }
 
-func (r *Roster) record(h Heard) {
+func (r *Roster) record(h TimedProfile) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, known := r.mu.by[h.Node]
 	r.mu.by[h.Node] = h
-	if !known || old.Version != h.Version || old.Incarnation != h.Incarnation || old.Linked != h.Linked || h.Asked.Sub(old.Asked) > r.Window() {
-		r.tellLocked()
+	if !known || old.Version != h.Version || old.Incarnation != h.Incarnation || old.Linked != h.Linked || h.RequestedAt.Sub(old.RequestedAt) > r.Window() {
+		r.notifyLocked()
 	}
 }
 
 // All returns the last profile of each peer, however old, sorted by name.
-func (r *Roster) All() []Heard {
+func (r *Roster) All() []TimedProfile {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var all []Heard
+	var all []TimedProfile
 	for _, peer := range slices.Sorted(maps.Keys(r.mu.by)) {
-		all = append(all, r.heardLocked(peer))
+		all = append(all, r.profileLocked(peer))
 	}
 	return all
 }
@@ -259,12 +259,12 @@ func (r *Roster) Window() time.Duration { return 5 * r.interval }
 // Active returns the node that accepts writes: the open node with the highest epoch among the
 // profiles that are no older than Window.
 func (r *Roster) Active() (m Profile, ok bool) {
-	best := r.Me()
+	best := r.Local()
 	if !best.Open {
 		best = Profile{}
 	}
 	for _, h := range r.All() {
-		if h.Open && h.Epoch > best.Epoch && time.Since(h.Asked) <= r.Window() {
+		if h.Open && h.Epoch > best.Epoch && time.Since(h.RequestedAt) <= r.Window() {
 			best = h.Profile
 		}
 	}

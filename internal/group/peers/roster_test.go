@@ -11,7 +11,7 @@ import (
 
 // A node without a Sentinel API never polls a witness, and polls no peer while it is the active. It
 // starts polling as soon as it steps down.
-func TestRosterAsksWhomItNeeds(t *testing.T) {
+func TestRosterPollsOnlyNeededPeers(t *testing.T) {
 	for _, c := range []struct {
 		sentinel     string
 		open, closed []string
@@ -21,7 +21,7 @@ func TestRosterAsksWhomItNeeds(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var closed atomic.Bool
-			r := NewRoster(func() Profile { return Profile{Open: !closed.Load(), Sentinel: c.sentinel} }, new(Others), func(peer string) bool { return peer != "w" }, time.Hour)
+			r := NewRoster(func() Profile { return Profile{Open: !closed.Load(), Sentinel: c.sentinel} }, new(Client), func(peer string) bool { return peer != "w" }, time.Hour)
 			r.names = func() ([]string, <-chan struct{}) { return []string{"b", "w"}, nil }
 			r.ask = func(ctx context.Context, peer string, in rosterRequest, out *Profile) error {
 				if *out = (Profile{Node: peer, Version: 1}); in.Seen == out.Version {
@@ -43,7 +43,7 @@ func TestRosterAsksWhomItNeeds(t *testing.T) {
 			}
 			heard(c.open)
 			closed.Store(true)
-			r.Bump()
+			r.RoleChanged()
 			heard(c.closed)
 		})
 	}

@@ -40,9 +40,9 @@ func (o *Options) ensureDefaults() {
 // to a node with a healthy one. A standby with an unhealthy application ranks last among
 // candidates.
 type Probe struct {
-	o      Options
-	logger *slog.Logger
-	why    atomic.Pointer[string] // why the application is unhealthy; otherwise nil or ""
+	o       Options
+	logger  *slog.Logger
+	failure atomic.Pointer[string] // why the application is unhealthy; otherwise nil or ""
 }
 
 func New(o Options, logger *slog.Logger) *Probe {
@@ -51,8 +51,8 @@ func New(o Options, logger *slog.Logger) *Probe {
 }
 
 // Failure returns why the application is unhealthy, or "" if it is healthy or not checked.
-func (p *Probe) Sick() string {
-	if why := p.why.Load(); why != nil {
+func (p *Probe) Failure() string {
+	if why := p.failure.Load(); why != nil {
 		return *why
 	}
 	return ""
@@ -72,48 +72,48 @@ func (p *Probe) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		err := p.ask(ctx)
+		err := p.check(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			if p.Sick() != "" {
+			if p.Failure() != "" {
 				p.logger.Info("application health check recovered")
 			}
 			failures = 0
-			p.why.Store(nil)
+			p.failure.Store(nil)
 		default:
 			if failures++; failures >= p.o.Failures {
-				if p.Sick() == "" {
+				if p.Failure() == "" {
 					p.logger.Warn("application health check failed", "failures", failures, "error", err)
 				}
 				why := err.Error()
-				p.why.Store(&why)
+				p.failure.Store(&why)
 			}
 		}
 	}
 }
 
 // check runs one health check.
-func (p *Probe) ask(ctx context.Context) error {
+func (p *Probe) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, p.o.Timeout)
 	defer cancel()
 	switch {
 	case len(p.o.Command) > 0:
 		c := exec.CommandContext(ctx, p.o.Command[0], p.o.Command[1:]...)
-		c.Env = secret.ForChild(os.Environ())
+		c.Env = secret.ChildEnv(os.Environ())
 		c.WaitDelay = p.o.Timeout
 		if err := c.Run(); err != nil {
 			return fmt.Errorf("%s: %w", p.o.Command[0], errors.Join(err, ctx.Err()))
 		}
 		return nil
 	case p.o.HTTP != "":
-		return askHTTP(ctx, p.o.HTTP)
+		return checkHTTP(ctx, p.o.HTTP)
 	}
-	return askRESP(ctx, p.o.Addr, p.o.RESP)
+	return checkRESP(ctx, p.o.Addr, p.o.RESP)
 }
 
-func askHTTP(ctx context.Context, url string) error {
+func checkHTTP(ctx context.Context, url string) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func askHTTP(ctx context.Context, url string) error {
 }
 
 // checkRESP sends one inline command and expects a reply that is not an error.
-func askRESP(ctx context.Context, addr, command string) error {
+func checkRESP(ctx context.Context, addr, command string) error {
 	network := "tcp"
 	if strings.HasPrefix(addr, "/") {
 		network = "unix"

@@ -19,7 +19,7 @@ func TestProbe(t *testing.T) {
 		"no such socket": {Options{RESP: "PING", Addr: "/nonexistent/socket"}, false},
 	} {
 		p := New(c.o, nil)
-		if err := p.ask(t.Context()); (err == nil) != c.well {
+		if err := p.check(t.Context()); (err == nil) != c.well {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

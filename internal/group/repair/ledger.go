@@ -13,24 +13,24 @@ const AlarmLog = "log-repaired"
 
 // Counter counts and reports the log regions that were repaired at startup or by the scrub. Its
 // alarm stays raised until a restart, because a disk that has lost data is likely to do so again.
-type Ledger struct {
-	alarms *alarms.Board
+type Counter struct {
+	alarms *alarms.Registry
 	logger *slog.Logger
 	n      atomic.Uint64
 }
 
-func NewLedger(a *alarms.Board, logger *slog.Logger) *Ledger {
-	return &Ledger{alarms: a, logger: logger}
+func NewCounter(a *alarms.Registry, logger *slog.Logger) *Counter {
+	return &Counter{alarms: a, logger: logger}
 }
 
 // Count returns the number of repairs since the process started.
-func (r *Ledger) Count() uint64 { return r.n.Load() }
+func (r *Counter) Count() uint64 { return r.n.Load() }
 
 // record counts a repair, logs the peer that supplied the data, and raises the alarm.
-func (r *Ledger) repaired(hole wal.Hole, peer string) {
+func (r *Counter) record(hole wal.Hole, peer string) {
 	r.n.Add(1)
 	r.logger.Warn("damaged log repaired", "hole", hole.String(), "found", hole.Found, "peer", peer)
 	r.raise(fmt.Sprintf("the log was damaged and has been repaired (%s); check the disk", hole))
 }
 
-func (r *Ledger) raise(text string) { r.alarms.Raise(AlarmLog, text) }
+func (r *Counter) raise(text string) { r.alarms.Raise(AlarmLog, text) }

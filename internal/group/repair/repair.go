@@ -34,9 +34,9 @@ import (
 type Repairer struct {
 	o Options
 
-	peers *peers.Others // nil until a repair starts
-	stop  func()
-	now   atomic.Pointer[string] // current activity, reported to peers
+	peers  *peers.Client // nil until a repair starts
+	stop   func()
+	status atomic.Pointer[string] // current activity, reported to peers
 }
 
 const (
@@ -46,14 +46,14 @@ const (
 
 // Options configure a Repairer.
 type Options struct {
-	Node   string
-	Others []string                        // the other data nodes
-	Mesh   func() (*replicate.Mesh, error) // creates a separate mesh, as the node's is not running yet
-	Wait   time.Duration                   // how long to wait for a peer that can help
-	Fence  Fence
-	Aside  string // directory for quarantined files
-	Ledger *Ledger
-	Logger *slog.Logger
+	Node        string
+	Others      []string                        // the other data nodes
+	Mesh        func() (*replicate.Mesh, error) // creates a separate mesh, as the node's is not running yet
+	Wait        time.Duration                   // how long to wait for a peer that can help
+	Fence       Fence
+	DivergedDir string // directory for quarantined files
+	Counter     *Counter
+	Logger      *slog.Logger
 }
 
 // Fence gives access to the node's epoch and its data voter flag.
@@ -77,7 +77,7 @@ func (r *Repairer) Open(o wal.Options, known wal.Position) (log *wal.Log, rec wa
 		if !errors.As(err, &damage) || !errors.Is(err, wal.ErrCorrupt) {
 			return nil, rec, err
 		}
-		if repairErr := r.mend(o, damage, known); repairErr != nil {
+		if repairErr := r.repair(o, damage, known); repairErr != nil {
 			return nil, rec, fmt.Errorf("%w; not repaired: %w", err, repairErr)
 		}
 	}
@@ -92,14 +92,14 @@ func (r *Repairer) OpenFor(o wal.Options, at wal.Position) (*wal.Log, wal.Recove
 	if !errors.Is(err, wal.ErrCorrupt) {
 		return log, rec, err
 	}
-	if _, err := wal.Discard(o, at, err.Error(), r.o.Aside); err != nil {
+	if _, err := wal.Discard(o, at, err.Error(), r.o.DivergedDir); err != nil {
 		return nil, rec, err
 	}
 	return wal.Open(o)
 }
 
 // repair handles one damaged region. The caller then opens the log again.
-func (r *Repairer) mend(o wal.Options, damage *wal.CorruptError, known wal.Position) error {
+func (r *Repairer) repair(o wal.Options, damage *wal.CorruptError, known wal.Position) error {
 	hole, holeErr := wal.FindHole(o, known)
 	if holeErr == nil && hole.Empty() {
 		err := r.fill(o, hole, "", func(wal.Hole) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(nil)), nil })
@@ -114,39 +114,39 @@ func (r *Repairer) mend(o wal.Options, damage *wal.CorruptError, known wal.Posit
 	if err := r.connect(); err != nil {
 		return err
 	}
-	return r.ask(o, damage, hole, holeErr, known)
+	return r.repairFromPeers(o, damage, hole, holeErr, known)
 }
 
 // repairFromPeers tries all peers until the damage is resolved or the time is up.
-func (r *Repairer) ask(o wal.Options, damage *wal.CorruptError, hole wal.Hole, holeErr error, known wal.Position) error {
+func (r *Repairer) repairFromPeers(o wal.Options, damage *wal.CorruptError, hole wal.Hole, holeErr error, known wal.Position) error {
 	ctx, cancel := context.WithTimeout(context.Background(), r.o.Wait)
 	defer cancel()
 	half := time.Now().Add(r.o.Wait / 2)
-	said := map[string]error{}
+	refusals := map[string]error{}
 	tick := time.NewTicker(repairPoll)
 	defer tick.Stop()
 	for {
-		r.say("is repairing its log: %s", hole)
-		if holeErr == nil && r.fillFromPeers(ctx, o, hole, said) {
+		r.setStatus("is repairing its log: %s", hole)
+		if holeErr == nil && r.fillFromPeers(ctx, o, hole, refusals) {
 			return nil
 		}
 		// Every peer has refused, or the unreachable ones have had enough time.
-		if len(said) == len(r.o.Others) || holeErr != nil || time.Now().After(half) {
+		if len(refusals) == len(r.o.Others) || holeErr != nil || time.Now().After(half) {
 			if active := r.activePeer(ctx); active != "" {
-				return r.giveUp(o, damage, known, active, errors.Join(holeErr, whatPeersSaid(said)))
+				return r.discardDamaged(o, damage, known, active, errors.Join(holeErr, joinRefusals(refusals)))
 			}
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return errors.Join(holeErr, whatPeersSaid(said), fmt.Errorf("no peer could repair it within %s, and none is active", r.o.Wait))
+			return errors.Join(holeErr, joinRefusals(refusals), fmt.Errorf("no peer could repair it within %s, and none is active", r.o.Wait))
 		}
 	}
 }
 
 // fillFromPeers tries to fill the hole from each connected peer. It records permanent refusals in
 // refusals, but not transient errors.
-func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Hole, said map[string]error) bool {
+func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Hole, refusals map[string]error) bool {
 	for _, p := range r.peers.Mesh.Peers() {
 		if !p.Connected || !slices.Contains(r.peers.Data(), p.Name) {
 			continue
@@ -157,7 +157,7 @@ func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Ho
 		case err == nil:
 			return true
 		case errors.As(err, &refused) && refused.Status == http.StatusConflict, errors.Is(err, wal.ErrDiverged):
-			said[p.Name] = err
+			refusals[p.Name] = err
 		default:
 			r.o.Logger.Warn("failed to fetch frames from a peer", "peer", p.Name, "error", err)
 		}
@@ -173,14 +173,14 @@ func (r *Repairer) fill(o wal.Options, hole wal.Hole, peer string, frames func(w
 		if err != nil {
 			return err
 		}
-		err = errors.Join(wal.Fill(o, hole, in, r.o.Aside), in.Close())
+		err = errors.Join(wal.Fill(o, hole, in, r.o.DivergedDir), in.Close())
 		if errors.Is(err, wal.ErrRoom) {
 			if hole, err = hole.Beyond(o); err == nil {
 				continue
 			}
 		}
 		if err == nil {
-			r.o.Ledger.repaired(hole, peer)
+			r.o.Counter.record(hole, peer)
 		}
 		return err
 	}
@@ -189,24 +189,24 @@ func (r *Repairer) fill(o wal.Options, hole wal.Hole, peer string, frames func(w
 // discardDamaged drops the part of the log that cannot be repaired. Another node is active, so that
 // node's history is authoritative. Everything is quarantined (R9), and this node durably ceases to
 // be a data voter before anything is changed (R11).
-func (r *Repairer) giveUp(o wal.Options, damage *wal.CorruptError, known wal.Position, active string, why error) error {
+func (r *Repairer) discardDamaged(o wal.Options, damage *wal.CorruptError, known wal.Position, active string, why error) error {
 	r.o.Logger.Warn("log cannot be repaired in place; this node does not count in commits or promotions until it has caught up with the active", "active", active, "reason", why)
 	if err := r.o.Fence.SetVoter(false); err != nil {
 		return err
 	}
-	r.o.Ledger.raise("the log was damaged and could not be repaired in place, so this node is resynchronizing from the active; check the disk")
+	r.o.Counter.raise("the log was damaged and could not be repaired in place, so this node is resynchronizing from the active; check the disk")
 	if damage.Good.LSN > 0 && damage.Good.LSN >= known.LSN {
-		if _, err := wal.Salvage(o, damage, r.o.Aside); err == nil || !errors.Is(err, wal.ErrCorrupt) {
+		if _, err := wal.Salvage(o, damage, r.o.DivergedDir); err == nil || !errors.Is(err, wal.ErrCorrupt) {
 			return err
 		}
 	}
-	_, err := wal.Discard(o, known, damage.Error(), r.o.Aside)
+	_, err := wal.Discard(o, known, damage.Error(), r.o.DivergedDir)
 	return err
 }
 
 // activePeer returns a peer that is active in an epoch not below ours, "" if there is none.
 func (r *Repairer) activePeer(ctx context.Context) string {
-	for _, a := range r.peers.Survey(ctx, false, peers.Terms{}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
+	for _, a := range r.peers.Survey(ctx, false, peers.SurveyOptions{}, func(ctx context.Context, peer string) (a failover.Answer, err error) {
 		err = r.peers.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		return a, err
 	}) {
@@ -217,9 +217,9 @@ func (r *Repairer) activePeer(ctx context.Context) string {
 	return ""
 }
 
-func whatPeersSaid(said map[string]error) error {
+func joinRefusals(refusals map[string]error) error {
 	var all []string
-	for _, err := range said {
+	for _, err := range refusals {
 		all = append(all, err.Error())
 	}
 	slices.Sort(all)
@@ -229,9 +229,9 @@ func whatPeersSaid(said map[string]error) error {
 	return errors.New(strings.Join(all, "; "))
 }
 
-func (r *Repairer) say(format string, args ...any) {
+func (r *Repairer) setStatus(format string, args ...any) {
 	text := fmt.Sprintf("node %s ", r.o.Node) + fmt.Sprintf(format, args...)
-	r.now.Store(&text)
+	r.status.Store(&text)
 }
 
 // connect connects to the peers with a separate mesh, because the node's mesh is not running yet.
@@ -245,7 +245,7 @@ func (r *Repairer) connect() error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	answer := &http.Server{Handler: http.HandlerFunc(r.busy), ReadHeaderTimeout: 10 * time.Second}
+	answer := &http.Server{Handler: http.HandlerFunc(r.serveUnavailable), ReadHeaderTimeout: 10 * time.Second}
 	listener := mesh.Listener(peers.StreamHTTP)
 	running.Go(func() { _ = peers.Serve(ctx, answer, listener) }) // it ends with ctx
 	running.Go(func() {
@@ -267,12 +267,12 @@ func (r *Repairer) connect() error {
 }
 
 // serveUnavailable rejects every peer call during a repair.
-func (r *Repairer) busy(w http.ResponseWriter, _ *http.Request) {
+func (r *Repairer) serveUnavailable(w http.ResponseWriter, _ *http.Request) {
 	text := "is being repaired"
-	if p := r.now.Load(); p != nil {
+	if p := r.status.Load(); p != nil {
 		text = *p
 	}
-	peers.Fail(w, http.StatusServiceUnavailable, errors.New(text))
+	peers.WriteError(w, http.StatusServiceUnavailable, errors.New(text))
 }
 
 // End disconnects from the peers.

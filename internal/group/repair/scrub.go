@@ -48,21 +48,21 @@ type ScrubStatus struct {
 }
 
 const (
-	alarmScrub = "scrub"
-	scrubRetry = time.Minute     // delay before retrying damage that no peer could repair
-	scrubTail  = 4 << 20         // bytes of the log tail that a candidate verifies
-	tailKeeps  = 5 * time.Second // how long that result stays valid
+	alarmScrub   = "scrub"
+	scrubRetry   = time.Minute     // delay before retrying damage that no peer could repair
+	scrubTail    = 4 << 20         // bytes of the log tail that a candidate verifies
+	tailCheckTTL = 5 * time.Second // how long that result stays valid
 )
 
 // ScrubOptions configure a Scrubber.
 type ScrubOptions struct {
-	Every  time.Duration // scrub interval
-	Rate   int64         // bytes/s that are read; negative: unlimited
-	Store  *store.Store
-	Peers  *peers.Others
-	Ledger *Ledger
-	Alarms *alarms.Board
-	Logger *slog.Logger
+	Every   time.Duration // scrub interval
+	Rate    int64         // bytes/s that are read; negative: unlimited
+	Store   *store.Store
+	Peers   *peers.Client
+	Counter *Counter
+	Alarms  *alarms.Registry
+	Logger  *slog.Logger
 }
 
 func NewScrubber(o ScrubOptions) *Scrubber { return &Scrubber{o: o, kick: make(chan struct{}, 1)} }
@@ -89,7 +89,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 }
 
 // Trigger requests an immediate scrub.
-func (s *Scrubber) Now() {
+func (s *Scrubber) Trigger() {
 	select {
 	case s.kick <- struct{}{}:
 	default:
@@ -103,7 +103,7 @@ func (s *Scrubber) Status() ScrubStatus {
 	return s.status
 }
 
-func (s *Scrubber) note(change func(*ScrubStatus)) {
+func (s *Scrubber) updateStatus(change func(*ScrubStatus)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(&s.status)
@@ -111,9 +111,9 @@ func (s *Scrubber) note(change func(*ScrubStatus)) {
 
 // round reads the log and the state once. The error describes any damage that remains.
 func (s *Scrubber) round(ctx context.Context) error {
-	s.note(func(st *ScrubStatus) { st.Running, st.Bytes = true, 0 })
-	err := errors.Join(s.log(ctx), s.State(ctx, s.pace))
-	s.note(func(st *ScrubStatus) {
+	s.updateStatus(func(st *ScrubStatus) { st.Running, st.Bytes = true, 0 })
+	err := errors.Join(s.scrubLog(ctx), s.ScrubState(ctx, s.throttle))
+	s.updateStatus(func(st *ScrubStatus) {
 		st.Running = false
 		if ctx.Err() != nil {
 			return
@@ -132,8 +132,8 @@ func (s *Scrubber) round(ctx context.Context) error {
 }
 
 // throttle counts n bytes as read and sleeps to enforce the rate limit.
-func (s *Scrubber) pace(ctx context.Context, n int) error {
-	s.note(func(st *ScrubStatus) { st.Bytes += int64(n) })
+func (s *Scrubber) throttle(ctx context.Context, n int) error {
+	s.updateStatus(func(st *ScrubStatus) { st.Bytes += int64(n) })
 	if s.o.Rate <= 0 {
 		return ctx.Err()
 	}
@@ -147,12 +147,12 @@ func (s *Scrubber) pace(ctx context.Context, n int) error {
 	}
 }
 
-// log scrubs all segments and repairs what it finds.
-func (s *Scrubber) log(ctx context.Context) error {
+// scrubLog scrubs all segments and repairs what it finds.
+func (s *Scrubber) scrubLog(ctx context.Context) error {
 	var errs []error
 	for _, seg := range s.o.Store.Log.Segments() {
 		for {
-			hole, err := s.o.Store.Log.Scrub(ctx, seg.Seq, s.pace)
+			hole, err := s.o.Store.Log.Scrub(ctx, seg.Seq, s.throttle)
 			if err != nil {
 				return errors.Join(append(errs, err)...)
 			}
@@ -170,7 +170,7 @@ func (s *Scrubber) log(ctx context.Context) error {
 
 // fill repairs a hole of the open log from the peers.
 func (s *Scrubber) fill(ctx context.Context, hole wal.Hole) error {
-	s.note(func(st *ScrubStatus) { st.Found++ })
+	s.updateStatus(func(st *ScrubStatus) { st.Found++ })
 	s.o.Logger.Error("log is damaged", "hole", hole.String(), "found", hole.Found)
 	err := errors.New("no peer is connected")
 	for _, p := range s.o.Peers.Mesh.Peers() {
@@ -178,7 +178,7 @@ func (s *Scrubber) fill(ctx context.Context, hole wal.Hole) error {
 			continue
 		}
 		if err = s.fillFrom(ctx, hole, p.Name); err == nil {
-			s.note(func(st *ScrubStatus) { st.Repaired++ })
+			s.updateStatus(func(st *ScrubStatus) { st.Repaired++ })
 			return nil
 		}
 	}
@@ -196,12 +196,12 @@ func (s *Scrubber) fillFrom(ctx context.Context, hole wal.Hole, peer string) err
 		}
 		err := errors.Join(s.o.Store.Log.Fill(hole, in, s.o.Store.Path(store.DivergedDir)), in.Close())
 		if errors.Is(err, wal.ErrRoom) {
-			if hole, err = s.o.Store.Beyond(hole); err == nil {
+			if hole, err = s.o.Store.ExtendHole(hole); err == nil {
 				continue
 			}
 		}
 		if err == nil {
-			s.o.Ledger.repaired(hole, peer)
+			s.o.Counter.record(hole, peer)
 		}
 		return err
 	}
@@ -209,7 +209,7 @@ func (s *Scrubber) fillFrom(ctx context.Context, hole wal.Hole, peer string) err
 
 // ScrubState scrubs the tables. It holds a reference to the state only until the tables are listed.
 // The files are then read independently, so the state can be replaced meanwhile (R15).
-func (s *Scrubber) State(ctx context.Context, pace func(context.Context, int) error) error {
+func (s *Scrubber) ScrubState(ctx context.Context, pace func(context.Context, int) error) error {
 	st, err := s.o.Store.State.Acquire()
 	if err != nil {
 		return nil // being replaced
@@ -231,8 +231,8 @@ func (s *Scrubber) State(ctx context.Context, pace func(context.Context, int) er
 	if now != st {
 		return nil // the files belonged to another state, which may have been writing them
 	}
-	s.note(func(st *ScrubStatus) { st.Found++ })
-	s.o.Store.Damaged(err)
+	s.updateStatus(func(st *ScrubStatus) { st.Found++ })
+	s.o.Store.ReportDamage(err)
 	return err
 }
 
@@ -244,7 +244,7 @@ func (s *Scrubber) CheckTail(ctx context.Context) error {
 	tail.Lock()
 	defer tail.Unlock()
 	var since wal.LSN
-	if time.Since(tail.at) < tailKeeps {
+	if time.Since(tail.at) < tailCheckTTL {
 		since = tail.well
 	}
 	well, hole, err := s.o.Store.Log.ScrubTail(ctx, scrubTail, since)
@@ -252,6 +252,6 @@ func (s *Scrubber) CheckTail(ctx context.Context) error {
 	if err != nil || hole == nil {
 		return err
 	}
-	s.Now()
+	s.Trigger()
 	return fmt.Errorf("the log on this node is damaged: %s: it is being repaired, try again or promote another node", hole)
 }

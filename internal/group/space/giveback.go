@@ -6,12 +6,12 @@ import (
 )
 
 // shrinkInterval is how often the disk space of large deleted collections is reclaimed.
-const giveBackEvery = 5 * time.Second
+const shrinkInterval = 5 * time.Second
 
 // Shrink periodically reclaims the disk space of deleted data until ctx is done. It runs on every
 // node.
-func (w *Watcher) GiveBack(ctx context.Context) error {
-	t := time.NewTicker(giveBackEvery)
+func (w *Watcher) Shrink(ctx context.Context) error {
+	t := time.NewTicker(shrinkInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -23,7 +23,7 @@ func (w *Watcher) GiveBack(ctx context.Context) error {
 		if err != nil {
 			continue // it is being replaced
 		}
-		if err := st.GiveBack(ctx); err != nil && ctx.Err() == nil {
+		if err := st.Shrink(ctx); err != nil && ctx.Err() == nil {
 			w.o.Logger.Warn("failed to reclaim the disk space of deleted collections", "error", err)
 		}
 		w.o.Store.State.Release()

@@ -35,15 +35,15 @@ type Options struct {
 	// ActiveFull reports whether another node is the active and reports a full disk. That node then
 	// writes only deletions.
 	ActiveFull func() bool
-	Bell       *doze.Bell
-	Alarms     *alarms.Board
+	Activity   *doze.Signal
+	Alarms     *alarms.Registry
 	Logger     *slog.Logger
 }
 
 // Watcher watches one disk.
 type Watcher struct {
-	o     Options
-	short bool // space is low; like reclaimed, owned by the Run goroutine
+	o   Options
+	low bool // space is low; like reclaimed, owned by the Run goroutine
 
 	reclaimed wal.LSN       // space has been reclaimed for deletions up to this LSN
 	work      chan struct{} // capacity 1; a semaphore held while space is reclaimed
@@ -56,20 +56,20 @@ func New(o Options) *Watcher { return &Watcher{o: o} }
 const Alarm = "disk-full"
 
 const (
-	lookEvery = 100 * time.Millisecond
-	fewInodes = 64 // a node creates a few files every minute
+	checkInterval = 100 * time.Millisecond
+	minFreeInodes = 64 // a node creates a few files every minute
 )
 
 // minFree returns the free space that is required in addition to the reserve.
-func (w *Watcher) floor() int64 { return w.o.Reserve / 4 }
+func (w *Watcher) minFree() int64 { return w.o.Reserve / 4 }
 
 // requiredFree returns the free space needed to create the reserve and accept writes. It is higher
 // after a shortage, to avoid flapping.
-func (w *Watcher) wanted() int64 {
-	if w.short {
-		return w.o.Reserve + w.floor() + w.floor()/2
+func (w *Watcher) requiredFree() int64 {
+	if w.low {
+		return w.o.Reserve + w.minFree() + w.minFree()/2
 	}
-	return w.o.Reserve + w.floor()
+	return w.o.Reserve + w.minFree()
 }
 
 func (w *Watcher) path() string { return w.o.FS.PathJoin(w.o.Dir, datadir.Reserve) }
@@ -81,16 +81,16 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 	w.work = make(chan struct{}, 1)
 	defer func() { w.work <- struct{}{} }() // wait for reclamation to finish
-	t := w.o.Bell.Ticker(lookEvery, 10*lookEvery)
+	t := w.o.Activity.Ticker(checkInterval, 10*checkInterval)
 	defer t.Stop()
-	said := "" // avoids logging the same error on every check
+	lastErr := "" // avoids logging the same error on every check
 	for first := true; ; first = false {
-		err := w.look(ctx, first)
+		err := w.check(ctx, first)
 		if errors.Is(err, vfs.ErrUnsupported) {
 			return nil
 		}
-		if err != nil && err.Error() != said {
-			said = err.Error()
+		if err != nil && err.Error() != lastErr {
+			lastErr = err.Error()
 			w.o.Logger.Warn("disk space check failed", "error", err)
 		}
 		select {
@@ -102,51 +102,51 @@ func (w *Watcher) Run(ctx context.Context) error {
 }
 
 // check compares the free space with the thresholds and blocks or unblocks writes.
-func (w *Watcher) look(ctx context.Context, first bool) error {
+func (w *Watcher) check(ctx context.Context, first bool) error {
 	u, err := w.o.FS.GetDiskUsage(w.o.Dir)
 	if err != nil {
 		return err
 	}
 	free := int64(u.AvailBytes)
-	if w.o.Store.Short(free < w.o.Reserve); free < w.o.Reserve {
+	if w.o.Store.SetDiskLow(free < w.o.Reserve); free < w.o.Reserve {
 		if n := w.o.Store.Ring.Clear(); n > 0 { // drop checkpoints before anything essential
 			w.o.Logger.Warn("checkpoints deleted because disk space is low", "checkpoints", n, "free", free)
 			return nil // measure again on the next tick
 		}
 	}
-	held, inodes := durable.Exists(w.o.FS, w.path()), w.inodes()
-	enough := inodes >= fewInodes
+	held, inodes := durable.Exists(w.o.FS, w.path()), w.freeInodes()
+	enough := inodes >= minFreeInodes
 	switch {
-	case held && (free < w.floor() || !enough):
-		return w.refuse(free+w.o.Reserve, inodes)
-	case held && !w.short:
+	case held && (free < w.minFree() || !enough):
+		return w.blockWrites(free+w.o.Reserve, inodes)
+	case held && !w.low:
 		return nil
-	case enough && (held || free >= w.wanted()):
-		return w.accept()
-	case first || !w.short:
-		return w.refuse(free, inodes)
+	case enough && (held || free >= w.requiredFree()):
+		return w.unblockWrites()
+	case first || !w.low:
+		return w.blockWrites(free, inodes)
 	}
-	w.say(free, inodes)
-	w.makeRoom(ctx, free)
+	w.report(free, inodes)
+	w.reclaim(ctx, free)
 	return nil
 }
 
 // freeInodes returns the number of free inodes, or minFreeInodes if the file system reports no
 // limit.
-func (w *Watcher) inodes() uint64 {
+func (w *Watcher) freeInodes() uint64 {
 	var st unix.Statfs_t
 	if unix.Statfs(w.o.Dir, &st) != nil || st.Files == 0 {
-		return fewInodes
+		return minFreeInodes
 	}
 	return st.Ffree
 }
 
 // blockWrites stops everything that needs more space and deletes the reserve file.
-func (w *Watcher) refuse(free int64, inodes uint64) error {
-	w.short = true
-	w.o.Logger.Error("disk nearly full", "free", free, "wanted", w.wanted(), "inodes_free", inodes)
-	w.say(free, inodes)
-	w.o.Seq.LetFree(true)
+func (w *Watcher) blockWrites(free int64, inodes uint64) error {
+	w.low = true
+	w.o.Logger.Error("disk nearly full", "free", free, "wanted", w.requiredFree(), "inodes_free", inodes)
+	w.report(free, inodes)
+	w.o.Seq.AllowDeletes(true)
 	w.o.HoldStream(true)
 	if err := w.o.FS.Remove(w.path()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -155,24 +155,24 @@ func (w *Watcher) refuse(free int64, inodes uint64) error {
 }
 
 // report updates the alarm and the error that clients receive.
-func (w *Watcher) say(free int64, inodes uint64) {
-	what := fmt.Sprintf("%d MiB free, %d MiB required", free>>20, w.wanted()>>20)
-	if inodes < fewInodes {
-		what = fmt.Sprintf("%d inodes free, %d required", inodes, fewInodes)
+func (w *Watcher) report(free int64, inodes uint64) {
+	what := fmt.Sprintf("%d MiB free, %d MiB required", free>>20, w.requiredFree()>>20)
+	if inodes < minFreeInodes {
+		what = fmt.Sprintf("%d inodes free, %d required", inodes, minFreeInodes)
 	}
 	text := fmt.Sprintf("the disk is nearly full (%s): only reads and deletions such as DEL and FLUSHALL are accepted; free up disk space, and writes resume automatically", what)
 	if w.o.Alarms.Get(Alarm) != text {
 		w.o.Alarms.Raise(Alarm, text)
-		w.o.Seq.Short(resp.Errorf("OOM", "command not allowed: %s", text))
+		w.o.Seq.SetDiskFull(resp.Errorf("OOM", "command not allowed: %s", text))
 	}
 }
 
 // reclaim allows deletions while there is space for them, and shrinks the state's files
 // accordingly. A standby keeps replicating only if the active's disk is full too.
-func (w *Watcher) makeRoom(ctx context.Context, free int64) {
-	room := free >= w.floor()/2
-	w.o.Seq.LetFree(room)
-	w.o.HoldStream(!room || !w.o.ActiveFull())
+func (w *Watcher) reclaim(ctx context.Context, free int64) {
+	hasSpace := free >= w.minFree()/2
+	w.o.Seq.AllowDeletes(hasSpace)
+	w.o.HoldStream(!hasSpace || !w.o.ActiveFull())
 	applied := w.o.Store.State.Applied().LSN
 	if applied == w.reclaimed {
 		return
@@ -197,23 +197,23 @@ func (w *Watcher) makeRoom(ctx context.Context, free int64) {
 }
 
 // unblockWrites creates the reserve and resumes writes and replication.
-func (w *Watcher) accept() error {
-	if err := w.take(); err != nil {
+func (w *Watcher) unblockWrites() error {
+	if err := w.createReserve(); err != nil {
 		return errors.Join(err, w.o.FS.Remove(w.path()))
 	}
-	w.o.Seq.Short(nil)
+	w.o.Seq.SetDiskFull(nil)
 	w.o.HoldStream(false)
-	if w.short {
+	if w.low {
 		w.o.Logger.Info("disk space recovered; writes resume")
 	}
-	w.short = false
+	w.low = false
 	w.o.Alarms.Clear(Alarm)
 	return nil
 }
 
 // createReserve creates the reserve file. It only preallocates the blocks if that is enough to
 // reserve them, and otherwise writes them.
-func (w *Watcher) take() error {
+func (w *Watcher) createReserve() error {
 	if durable.Exists(w.o.FS, w.path()) {
 		return nil
 	}
@@ -225,21 +225,21 @@ func (w *Watcher) take() error {
 	if errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) {
 		err = nil
 	}
-	if err = errors.Join(err, f.Sync()); err == nil && !w.holds() {
-		err = w.write(f)
+	if err = errors.Join(err, f.Sync()); err == nil && !w.reserveAllocated() {
+		err = w.fillReserve(f)
 	}
 	return errors.Join(err, f.Close())
 }
 
 // reserveAllocated reports whether the reserve file occupies its blocks. A copy-on-write file
 // system such as ZFS may only check for free space on preallocation.
-func (w *Watcher) holds() bool {
+func (w *Watcher) reserveAllocated() bool {
 	var st unix.Stat_t
 	return unix.Stat(w.path(), &st) != nil || st.Blocks*512 >= w.o.Reserve/2
 }
 
 // fillReserve fills the reserve file with incompressible data.
-func (w *Watcher) write(f vfs.File) error {
+func (w *Watcher) fillReserve(f vfs.File) error {
 	w.o.Logger.Info("the file system does not support preallocation; writing the disk reserve file", "bytes", w.o.Reserve)
 	noise, buf := rand.NewChaCha8([32]byte{1}), make([]byte, 1<<20)
 	for left := w.o.Reserve; left > 0; left -= int64(len(buf)) {

@@ -9,11 +9,11 @@ import (
 )
 
 // sparseFS is a file system that accepts preallocation but reserves no blocks, like ZFS.
-type sparse struct{ vfs.FS }
+type sparseFS struct{ vfs.FS }
 
 type sparseFile struct{ vfs.File }
 
-func (s sparse) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (s sparseFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := s.FS.Create(name, c)
 	return sparseFile{f}, err
 }
@@ -24,9 +24,9 @@ func (sparseFile) Preallocate(_, _ int64) error { return nil }
 // free space.
 func TestReserveHasItsBlocks(t *testing.T) {
 	const reserve = 3 << 19
-	for name, fs := range map[string]vfs.FS{"allocated": vfs.Default, "written": sparse{vfs.Default}} {
+	for name, fs := range map[string]vfs.FS{"allocated": vfs.Default, "written": sparseFS{vfs.Default}} {
 		w := New(Options{FS: fs, Dir: t.TempDir(), Reserve: reserve, Logger: slog.New(slog.DiscardHandler)})
-		if err := w.take(); err != nil {
+		if err := w.createReserve(); err != nil {
 			t.Fatal(err)
 		}
 		var st unix.Stat_t

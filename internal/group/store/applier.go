@@ -18,22 +18,22 @@ import (
 // clients. On a hot standby, it applies what the active reports as committed. A lagged standby does
 // so apply_delay after each frame's commit time, until a promotion lifts the delay.
 type Applier struct {
-	log     *wal.Log
-	state   *State
-	limit   func() wal.LSN // returns the committed LSN known to this node
-	delay   time.Duration
-	applies func(wal.Position, []*wal.Frame) // called before each step, on the applier's goroutine
-	applied func(wal.Position, []*wal.Frame) // called after each step
+	log         *wal.Log
+	state       *State
+	limit       func() wal.LSN // returns the committed LSN known to this node
+	delay       time.Duration
+	beforeApply func(wal.Position, []*wal.Frame) // called before each step, on the applier's goroutine
+	afterApply  func(wal.Position, []*wal.Frame) // called after each step
 
-	step   turn.Mutex    // held from reading limit to the end of the step
-	rush   atomic.Bool   // ignore the delay
-	held   atomic.Bool   // apply nothing unless skipDelay is set
-	moved  atomic.Bool   // the state was replaced, so the reader must be reopened
-	kicked chan struct{} // capacity 1: limit or skipDelay changed, or frames arrived
+	step         turn.Mutex    // held from reading limit to the end of the step
+	skipDelay    atomic.Bool   // ignore the delay
+	held         atomic.Bool   // apply nothing unless skipDelay is set
+	stateSwapped atomic.Bool   // the state was replaced, so the reader must be reopened
+	kicked       chan struct{} // capacity 1: limit or skipDelay changed, or frames arrived
 
-	reader *wal.Reader
-	next   *wal.Frame // read but not yet due
-	seen   *arrivals  // used only on a lagged standby
+	reader   *wal.Reader
+	next     *wal.Frame // read but not yet due
+	arrivals *arrivals  // used only on a lagged standby
 
 	mu struct {
 		sync.Mutex
@@ -55,7 +55,7 @@ const (
 )
 
 func newApplier(log *wal.Log, st *State, delay time.Duration, now func() time.Time) *Applier {
-	return &Applier{log: log, state: st, delay: delay, seen: newArrivals(delay, now), kicked: make(chan struct{}, 1), step: turn.New()}
+	return &Applier{log: log, state: st, delay: delay, arrivals: newArrivals(delay, now), kicked: make(chan struct{}, 1), step: turn.New()}
 }
 
 func (a *Applier) Kick() {
@@ -66,8 +66,8 @@ func (a *Applier) Kick() {
 }
 
 // SkipDelay disables or restores the delay of a lagged standby.
-func (a *Applier) Hurry(on bool) {
-	a.rush.Store(on)
+func (a *Applier) SkipDelay(on bool) {
+	a.skipDelay.Store(on)
 	a.Kick()
 }
 
@@ -79,15 +79,15 @@ func replayCost(records uint64, bytes int64) time.Duration {
 
 // minCalibration is the work, measured by replayCost, that this node must have applied before its
 // own speed is used.
-const enoughSeen = 30 * time.Millisecond
+const minCalibration = 30 * time.Millisecond
 
 // estimate returns how long this node needs to apply the given records when otherwise idle, based
 // on its recent speed.
-func (a *Applier) takes(records uint64, bytes int64) time.Duration {
+func (a *Applier) estimate(records uint64, bytes int64) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	cost := replayCost(records, bytes)
-	if a.mu.expected < enoughSeen || a.mu.busy <= 0 {
+	if a.mu.expected < minCalibration || a.mu.busy <= 0 {
 		return cost
 	}
 	return time.Duration(float64(cost) * float64(a.mu.busy) / float64(a.mu.expected))
@@ -95,7 +95,7 @@ func (a *Applier) takes(records uint64, bytes int64) time.Duration {
 
 // recordSample adds a measurement. The sums are halved occasionally, so that recent samples
 // dominate.
-func (a *Applier) measured(records uint64, bytes int64, took time.Duration) {
+func (a *Applier) recordSample(records uint64, bytes int64, took time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.expected += replayCost(records, bytes)
@@ -117,7 +117,7 @@ func (a *Applier) Notify(lsn wal.LSN, done chan<- struct{}) {
 	a.mu.waiting = append(a.mu.waiting, appliedWaiter{lsn, done})
 }
 
-func (a *Applier) reached(lsn wal.LSN) {
+func (a *Applier) notifyWaiters(lsn wal.LSN) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	keep := a.mu.waiting[:0]
@@ -133,10 +133,10 @@ func (a *Applier) reached(lsn wal.LSN) {
 
 // run applies until ctx ends. It returns an error only when the state can no longer follow the log: then the node must stop (R10).
 func (a *Applier) run(ctx context.Context) error {
-	defer a.drop()
+	defer a.closeReader()
 	frames := make([]*wal.Frame, 0, applyFrames)
 	for ctx.Err() == nil {
-		n, wait, err := a.once(frames[:0])
+		n, wait, err := a.applyOnce(frames[:0])
 		if err != nil {
 			return err
 		}
@@ -148,13 +148,13 @@ func (a *Applier) run(ctx context.Context) error {
 }
 
 // applyOnce applies the frames that are due. It returns their number, or how long to wait.
-func (a *Applier) once(frames []*wal.Frame) (n int, wait time.Duration, err error) {
+func (a *Applier) applyOnce(frames []*wal.Frame) (n int, wait time.Duration, err error) {
 	a.step.Lock()
 	defer a.step.Unlock()
-	if a.state.Lacking() != "" {
+	if a.state.MissingReason() != "" {
 		return 0, 0, nil // until a snapshot is installed
 	}
-	frames, wait, err = a.due(frames)
+	frames, wait, err = a.dueFrames(frames)
 	if err != nil || len(frames) == 0 {
 		return 0, wait, err
 	}
@@ -164,19 +164,19 @@ func (a *Applier) once(frames []*wal.Frame) (n int, wait time.Duration, err erro
 
 // dueFrames collects the frames that may be applied now and returns the time until the next one is
 // due. Zero means to wait for a notification.
-func (a *Applier) due(frames []*wal.Frame) ([]*wal.Frame, time.Duration, error) {
+func (a *Applier) dueFrames(frames []*wal.Frame) ([]*wal.Frame, time.Duration, error) {
 	// Read the limit before checking the reader. If the tail has not been truncated since next was
 	// read, next belongs to the history that the limit refers to.
 	limit, bytes := a.limit(), 0
-	if a.moved.Swap(false) || a.next != nil && a.reader.Err() != nil {
-		a.drop()
+	if a.stateSwapped.Swap(false) || a.next != nil && a.reader.Err() != nil {
+		a.closeReader()
 	}
-	if a.held.Load() && !a.rush.Load() {
+	if a.held.Load() && !a.skipDelay.Load() {
 		return frames, 0, nil
 	}
-	late := a.delay > 0 && !a.rush.Load()
+	late := a.delay > 0 && !a.skipDelay.Load()
 	if late {
-		a.seen.look(a.log, a.state.Applied().LSN)
+		a.arrivals.sample(a.log, a.state.Applied().LSN)
 	}
 	for len(frames) < applyFrames && bytes < applyBytes {
 		f, err := a.peek()
@@ -184,8 +184,8 @@ func (a *Applier) due(frames []*wal.Frame) ([]*wal.Frame, time.Duration, error) 
 			return frames, 0, err
 		}
 		if late {
-			if d := a.seen.written(f).Add(a.delay).Sub(a.seen.now()); d > 0 {
-				return frames, min(d, a.seen.pace), nil
+			if d := a.arrivals.writtenBy(f).Add(a.delay).Sub(a.arrivals.now()); d > 0 {
+				return frames, min(d, a.arrivals.interval), nil
 			}
 		}
 		frames = append(frames, f)
@@ -215,7 +215,7 @@ func (a *Applier) peek() (*wal.Frame, error) {
 		case errors.Is(err, wal.ErrClosed):
 			return nil, nil
 		case errors.Is(err, wal.ErrDiverged), errors.Is(err, wal.ErrTrimmed):
-			a.drop()
+			a.closeReader()
 			if again {
 				continue
 			}
@@ -237,26 +237,26 @@ func (a *Applier) apply(frames []*wal.Frame) error {
 	}
 	if first := frames[0].First; first > st.Applied().LSN+1 {
 		a.state.Release()
-		a.drop()
+		a.closeReader()
 		return nil
 	}
 	began, from := time.Now(), st.Applied().LSN
 	failpoint.Hit(failpoint.BeforeApply)
-	a.applies(st.Applied(), frames)
+	a.beforeApply(st.Applied(), frames)
 	err = st.Apply(frames)
 	at := st.Applied()
 	bytes := 0
 	for _, f := range frames {
 		bytes += len(f.Bytes)
 	}
-	a.measured(uint64(at.LSN-from), int64(bytes), time.Since(began))
+	a.recordSample(uint64(at.LSN-from), int64(bytes), time.Since(began))
 	a.state.Release()
 	if err != nil {
 		return fmt.Errorf("apply lsn %d to %d: %w", frames[0].First, frames[len(frames)-1].Last(), err)
 	}
 	failpoint.Hit(failpoint.AfterApply)
-	a.applied(at, frames)
-	a.reached(at.LSN)
+	a.afterApply(at, frames)
+	a.notifyWaiters(at.LSN)
 	return nil
 }
 
@@ -280,7 +280,7 @@ func (a *Applier) wait(ctx context.Context, d time.Duration) {
 }
 
 // closeReader closes the reader and discards the frame that was read ahead.
-func (a *Applier) drop() {
+func (a *Applier) closeReader() {
 	if a.reader != nil {
 		a.reader.Close()
 	}

@@ -19,12 +19,12 @@ func logAndState(t *testing.T) (*wal.Log, *State) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	st := &State{drain: time.Second, options: kv.Options{FS: disk, Dir: "state"}}
+	st := &State{drainTimeout: time.Second, options: kv.Options{FS: disk, Dir: "state"}}
 	if err := st.open("state.new", nil); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := errors.Join(st.shut(), log.Close()); err != nil {
+		if err := errors.Join(st.drainAndClose(), log.Close()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -33,7 +33,7 @@ func logAndState(t *testing.T) (*wal.Log, *State) {
 
 // After a log truncation and a state rewind, a single commit notification lets the applier
 // continue, whatever it had read ahead (R7, R12).
-func TestApplierAfterCut(t *testing.T) {
+func TestApplierAfterTruncation(t *testing.T) {
 	t.Parallel()
 	log, st := logAndState(t)
 	write := func(epoch wal.Epoch) {
@@ -58,13 +58,13 @@ func TestApplierAfterCut(t *testing.T) {
 	}
 	limit := wal.LSN(0)
 	a := newApplier(log, st, 0, time.Now)
-	a.limit, a.applied, a.applies = func() wal.LSN { return limit }, func(wal.Position, []*wal.Frame) {}, func(wal.Position, []*wal.Frame) {}
-	defer a.drop()
+	a.limit, a.afterApply, a.beforeApply = func() wal.LSN { return limit }, func(wal.Position, []*wal.Frame) {}, func(wal.Position, []*wal.Frame) {}
+	defer a.closeReader()
 	step := func(to wal.LSN) {
 		t.Helper()
 		limit = to
 		for {
-			n, _, err := a.once(nil)
+			n, _, err := a.applyOnce(nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -116,7 +116,7 @@ func frameOf(t *testing.T, prev wal.Position, at time.Time, count int) *wal.Fram
 }
 
 // R7: a frame is due when its last record is committed, and, on a lagged standby, when its delay has passed; a promotion lifts the delay only.
-func TestDue(t *testing.T) {
+func TestDueFrames(t *testing.T) {
 	t.Parallel()
 	log, st := logAndState(t)
 	first := frameOf(t, wal.Position{}, time.Now(), 3)
@@ -126,12 +126,12 @@ func TestDue(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := newApplier(log, st, 0, time.Now)
-	defer a.drop()
+	defer a.closeReader()
 	due := func(limit wal.LSN) int {
 		t.Helper()
-		a.drop()
+		a.closeReader()
 		a.limit = func() wal.LSN { return limit }
-		frames, _, err := a.due(nil)
+		frames, _, err := a.dueFrames(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +146,7 @@ func TestDue(t *testing.T) {
 	if n := due(5); n != 0 {
 		t.Errorf("%d frames are due at once, delay 1 h", n)
 	}
-	a.Hurry(true)
+	a.SkipDelay(true)
 	if n, m := due(5), due(4); n != 2 || m != 1 {
 		t.Errorf("in a promotion %d and %d frames are due, want 2 and 1", n, m)
 	}

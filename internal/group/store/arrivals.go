@@ -11,9 +11,9 @@ import (
 // timestamp. If the active's clock was a day ahead, the standby would otherwise apply nothing for a
 // day (R19). A frame is at least as old as its arrival in the local log, and as any later frame.
 type arrivals struct {
-	now   func() time.Time
-	pace  time.Duration // minimum time between marks
-	marks []arrival     // for unapplied frames, in LSN order
+	now      func() time.Time
+	interval time.Duration // minimum time between marks
+	marks    []arrival     // for unapplied frames, in LSN order
 }
 
 // arrival records that the log had reached lsn by a certain time.
@@ -24,14 +24,14 @@ type arrival struct {
 
 // newArrivals returns a tracker with a resolution of 1% of the delay.
 func newArrivals(delay time.Duration, now func() time.Time) *arrivals {
-	return &arrivals{now: now, pace: max(delay/100, 10*time.Millisecond)}
+	return &arrivals{now: now, interval: max(delay/100, 10*time.Millisecond)}
 }
 
 // sample marks the current end of the log and drops the marks of applied frames.
-func (a *arrivals) look(log *wal.Log, applied wal.LSN) {
+func (a *arrivals) sample(log *wal.Log, applied wal.LSN) {
 	a.marks = slices.DeleteFunc(a.marks, func(m arrival) bool { return m.lsn <= applied })
 	now, end := a.now(), log.End().LSN
-	if n := len(a.marks); end == applied || n > 0 && (a.marks[n-1].lsn >= end || now.Sub(a.marks[n-1].at).Abs() < a.pace) {
+	if n := len(a.marks); end == applied || n > 0 && (a.marks[n-1].lsn >= end || now.Sub(a.marks[n-1].at).Abs() < a.interval) {
 		return
 	}
 	if t, err := log.TimeOf(end); err == nil && t.Before(now) {
@@ -41,7 +41,7 @@ func (a *arrivals) look(log *wal.Log, applied wal.LSN) {
 }
 
 // writtenBy returns the latest time at which f can have been written.
-func (a *arrivals) written(f *wal.Frame) time.Time {
+func (a *arrivals) writtenBy(f *wal.Frame) time.Time {
 	at := f.Time
 	for _, m := range a.marks {
 		if m.lsn >= f.Last() && m.at.Before(at) {

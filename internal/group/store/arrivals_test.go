@@ -11,7 +11,7 @@ import (
 // R12, R19: a lagged standby applies a frame when it is as old as the delay, even if its timestamp
 // is a day ahead, and never earlier.
 // Faults: C1
-func TestLaggedBehindAFastClock(t *testing.T) {
+func TestApplyDelayWithFastClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const delay = 20 * time.Second
 		log, st := logAndState(t)
@@ -38,12 +38,12 @@ func TestLaggedBehindAFastClock(t *testing.T) {
 			}
 		}
 		a := newApplier(log, st, delay, time.Now)
-		a.limit, a.applied, a.applies = func() wal.LSN { return log.End().LSN }, func(wal.Position, []*wal.Frame) {}, func(wal.Position, []*wal.Frame) {}
-		defer a.drop()
+		a.limit, a.afterApply, a.beforeApply = func() wal.LSN { return log.End().LSN }, func(wal.Position, []*wal.Frame) {}, func(wal.Position, []*wal.Frame) {}
+		defer a.closeReader()
 		applied := func(want wal.LSN) {
 			t.Helper()
 			for {
-				n, wait, err := a.once(nil)
+				n, wait, err := a.applyOnce(nil)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -63,7 +63,7 @@ func TestLaggedBehindAFastClock(t *testing.T) {
 		time.Sleep(delay / 2)
 		write(24 * time.Hour)
 		applied(0)
-		time.Sleep(delay/2 + a.seen.pace)
+		time.Sleep(delay/2 + a.arrivals.interval)
 		applied(1)
 		time.Sleep(delay / 2)
 		applied(2)

@@ -17,7 +17,7 @@ import (
 // This uses at most as much space as the log and the state did, and only an operator removes it.
 // Without enough disk space, the node keeps its data and does not replicate.
 
-const asideState = "state"
+const divergedStateDir = "state"
 
 // resetLog restarts the log at a snapshot's position. It first quarantines the records after known,
 // which the new history may lack. The state must be closed. The call can be repeated after a crash.
@@ -25,7 +25,7 @@ func (s *Store) resetLog(at wal.Position, known wal.LSN) error {
 	save := wal.SaveOptions{Dir: s.Path(DivergedDir), Reason: fmt.Sprintf("replaced by a snapshot at %s", at), Known: known}
 	d, err := s.Log.Save(at, save)
 	if err == nil && d.From != at && known < d.From.LSN { // the records in between were already trimmed
-		err = s.keepState(d)
+		err = s.saveDivergedState(d)
 	}
 	if err == nil {
 		err = s.Log.Reset(at, save)
@@ -37,8 +37,8 @@ func (s *Store) resetLog(at wal.Position, known wal.LSN) error {
 }
 
 // saveDivergedState moves the state into the directory of the quarantined log range.
-func (s *Store) keepState(d wal.Diverged) error {
-	fs, from, to := s.o.FS, s.Path("state"), s.o.FS.PathJoin(d.Path, asideState)
+func (s *Store) saveDivergedState(d wal.Diverged) error {
+	fs, from, to := s.o.FS, s.Path("state"), s.o.FS.PathJoin(d.Path, divergedStateDir)
 	if !durable.Exists(fs, from) {
 		return nil // already moved, or damaged
 	}

@@ -27,7 +27,7 @@ func logFS(fs vfs.FS) vfs.FS {
 func (s *Store) open() error {
 	o := &s.o
 	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path("state"), s.stateFailed, o.Marks.Marked, o.Logger
-	s.State = &State{drain: o.Drain, options: o.State}
+	s.State = &State{drainTimeout: o.DrainTimeout, options: o.State}
 	o.Log.FS, o.Log.Dir, o.Log.Identity, o.Log.Logger = logFS(o.FS), s.Path("wal"), wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}, o.Logger
 	if err := s.finishRewind(); err != nil {
 		return err
@@ -53,19 +53,19 @@ func (s *Store) open() error {
 		}
 	}
 	failpoint.Hit(failpoint.RecoverState)
-	return s.fitState(at)
+	return s.checkStateMatchesLog(at)
 }
 
 // checkStateMatchesLog rebuilds the state unless its position is in the log's history. A mismatch
 // means that the state comes from a different copy than the log, or that Pebble read a damaged
 // MANIFEST as an older or empty one.
-func (s *Store) fitState(at wal.Position) error {
+func (s *Store) checkStateMatchesLog(at wal.Position) error {
 	have, err := s.Log.PositionAt(at.LSN)
-	if s.State.Lacking() == "" && err == nil && have == at {
-		s.rebuilt()
+	if s.State.MissingReason() == "" && err == nil && have == at {
+		s.removeDamaged()
 		return nil
 	}
-	reason := s.State.Lacking()
+	reason := s.State.MissingReason()
 	if reason == "" {
 		reason = fmt.Sprintf("state at %s does not match the log, which has %s at that LSN (%v): %s is damaged or comes from a different copy than the log", at, have, err, s.Path("state"))
 	}

@@ -23,7 +23,7 @@ import (
 
 const (
 	damagedSuffix = ".damaged"
-	suspectNote   = "state.suspect"
+	suspectMarker = "state.suspect"
 	AlarmState    = "state-damaged"
 )
 
@@ -34,15 +34,15 @@ func (s *Store) openState(prepare func(wal.Position) error) error {
 		return err
 	}
 	err := s.State.open(s.Path("state.new"), prepare)
-	if !damagedState(err) {
+	if !isStateDamaged(err) {
 		return err
 	}
 	if durable.Exists(s.o.FS, s.Path("state.new")) { // the snapshot is damaged, but the old state may be valid
-		if err := setAside(s.o.FS, s.Path("state.new")); err != nil {
+		if err := quarantineDir(s.o.FS, s.Path("state.new")); err != nil {
 			return err
 		}
 		s.o.Logger.Error("the snapshot being installed is damaged and was quarantined", "error", err)
-		if err = s.State.open(s.Path("state.new"), prepare); !damagedState(err) {
+		if err = s.State.open(s.Path("state.new"), prepare); !isStateDamaged(err) {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (s *Store) openState(prepare func(wal.Position) error) error {
 
 // isStateDamaged reports whether err means that the state must be rebuilt. Other errors may be
 // transient, and a temporarily unreadable disk is no reason to discard data.
-func damagedState(err error) bool {
+func isStateDamaged(err error) bool {
 	return errors.Is(err, kv.ErrCorrupt) || errors.Is(err, kv.ErrNotExist)
 }
 
@@ -62,11 +62,11 @@ func (s *Store) dropState(why error) error {
 		s.Ring.Clear() // the checkpoints may share the damage
 	}
 	if durable.Exists(s.o.FS, s.Path("state")) {
-		if err := setAside(s.o.FS, s.Path("state")); err != nil {
+		if err := quarantineDir(s.o.FS, s.Path("state")); err != nil {
 			return errors.Join(why, err)
 		}
 	}
-	s.State.now.Store(nil)
+	s.State.current.Store(nil)
 	s.State.mu.Lock()
 	defer s.State.mu.Unlock()
 	s.State.mu.lacks = why.Error()
@@ -84,8 +84,8 @@ func (s *Store) rebuild(why error) error {
 		}
 		return err
 	}
-	if s.State.Lacking() == "" {
-		if err := s.State.shut(); err != nil {
+	if s.State.MissingReason() == "" {
+		if err := s.State.drainAndClose(); err != nil {
 			return errors.Join(why, err)
 		}
 		if err := s.dropState(why); err != nil {
@@ -102,7 +102,7 @@ func (s *Store) rebuild(why error) error {
 }
 
 // removeDamaged deletes quarantined damaged states. It is called once there is a valid state.
-func (s *Store) rebuilt() {
+func (s *Store) removeDamaged() {
 	for _, name := range []string{"state", "state.new"} {
 		if path := s.Path(name + damagedSuffix); durable.Exists(s.o.FS, path) {
 			if err := s.o.FS.RemoveAll(path); err != nil {
@@ -116,7 +116,7 @@ func (s *Store) rebuilt() {
 // the whole state; otherwise the node would crash in a loop (P6).
 func (s *Store) stateFailed(err error) {
 	if errors.Is(err, kv.ErrCorrupt) {
-		if err := s.Suspect(err); err != nil {
+		if err := s.MarkSuspect(err); err != nil {
 			s.o.Logger.Error("failed to mark the state for verification", "error", err)
 		}
 	}
@@ -124,18 +124,18 @@ func (s *Store) stateFailed(err error) {
 }
 
 // MarkSuspect durably records that the state must be verified at the next start.
-func (s *Store) Suspect(why error) error {
-	return durable.ReplaceFile(s.o.FS, s.Path(suspectNote), []byte(why.Error()+"\n"))
+func (s *Store) MarkSuspect(why error) error {
+	return durable.ReplaceFile(s.o.FS, s.Path(suspectMarker), []byte(why.Error()+"\n"))
 }
 
 // ReportDamage handles damage that a read has found. If the state can be rebuilt, the node stops
 // and rebuilds it at the next start. Otherwise it keeps serving the readable data.
-func (s *Store) Damaged(err error) {
+func (s *Store) ReportDamage(err error) {
 	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v); check the disk", err))
 	if s.o.Alone && s.Log.Start().LSN > 0 {
 		return
 	}
-	if noted := s.Suspect(err); noted != nil {
+	if noted := s.MarkSuspect(err); noted != nil {
 		s.o.Logger.Error("failed to mark the state for verification", "error", noted)
 	}
 	s.o.Fatal(fmt.Errorf("state is damaged and will be rebuilt at the next start: %w", err))
@@ -144,36 +144,36 @@ func (s *Store) Damaged(err error) {
 // checkSuspect verifies a state that is marked as suspect, and quarantines it if it is damaged and
 // can be rebuilt.
 func (s *Store) checkSuspect() error {
-	fs, note := s.o.FS, s.Path(suspectNote)
-	if !durable.Exists(fs, note) {
+	fs, marker := s.o.FS, s.Path(suspectMarker)
+	if !durable.Exists(fs, marker) {
 		return nil
 	}
-	s.o.Logger.Warn("verifying the state because it may be damaged", "note", note)
+	s.o.Logger.Warn("verifying the state because it may be damaged", "note", marker)
 	if durable.Exists(fs, s.Path("state")) {
 		_, err := kv.VerifyDir(context.Background(), fs, s.Path("state"), nil)
 		switch {
 		case err == nil, errors.Is(err, kv.ErrInconsistent): // a rebuilt state would have the same rows
-		case !damagedState(err):
+		case !isStateDamaged(err):
 			return err
-		case s.o.Alone && !s.logWhole():
+		case s.o.Alone && !s.logIsComplete():
 			s.o.Logger.Error("state is damaged and cannot be rebuilt; serving the data that is still readable", "error", err)
 			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v) and cannot be rebuilt from the log or a peer; restore the data directory from a backup, and check the disk", err))
 		default:
-			if err := setAside(fs, s.Path("state")); err != nil {
+			if err := quarantineDir(fs, s.Path("state")); err != nil {
 				return err
 			}
 			s.o.Logger.Error("state is damaged", "error", err)
 			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state was damaged and is being rebuilt (%v); check the disk", err))
 		}
 	}
-	if err := fs.Remove(note); err != nil {
-		return fmt.Errorf("remove %s: %w", note, err)
+	if err := fs.Remove(marker); err != nil {
+		return fmt.Errorf("remove %s: %w", marker, err)
 	}
-	return durable.SyncDir(fs, fs.PathDir(note))
+	return durable.SyncDir(fs, fs.PathDir(marker))
 }
 
 // logIsComplete reports whether the log, which is not open yet, starts at LSN 1.
-func (s *Store) logWhole() (whole bool) {
+func (s *Store) logIsComplete() (whole bool) {
 	_, _ = wal.Verify(s.o.FS, s.Path("wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { // Log damage is detected later, when the log is opened.
 		whole = f.First == 1
 		return io.EOF // only the first frame is needed
@@ -183,7 +183,7 @@ func (s *Store) logWhole() (whole bool) {
 
 // quarantineDir appends damagedSuffix to the name of a directory, replacing any earlier directory
 // of that name.
-func setAside(fs vfs.FS, path string) error {
+func quarantineDir(fs vfs.FS, path string) error {
 	to := path + damagedSuffix
 	if err := fs.RemoveAll(to); err != nil {
 		return fmt.Errorf("remove %s: %w", to, err)

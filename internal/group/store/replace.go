@@ -14,7 +14,7 @@ import (
 // is called before the log tail is truncated.
 func (s *Store) stopApplying(to wal.Position) wal.Position {
 	s.o.Committed.Rewind(to.LSN)
-	defer s.Rest()() // wait for a running step
+	defer s.PauseApplier()() // wait for a running step
 	return s.State.Applied()
 }
 
@@ -31,9 +31,9 @@ func (s *Store) Rewind(to wal.Position) (wal.Position, error) {
 // are quarantined.
 func (s *Store) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 	s.o.Logger.Info("installing snapshot", "position", m.Position, "bytes", m.Bytes())
-	defer s.Rest()() // until the log and the state match again
-	s.cutting.Lock()
-	defer s.cutting.Unlock()
+	defer s.PauseApplier()() // until the log and the state match again
+	s.truncateMu.Lock()
+	defer s.truncateMu.Unlock()
 	s.o.Marks.Cancel() // marks hold snapshots of the state
 	s.Ring.Forget(known)
 	if err := s.State.Replace(dir, func(at wal.Position) error { return s.resetLog(at, known) }); err != nil {
@@ -42,9 +42,9 @@ func (s *Store) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 		return err
 	}
 	s.Ring.Forget(known)
-	s.rebuilt()
+	s.removeDamaged()
 	s.o.Committed.Reset(m.Position.LSN)
-	s.newSnapshots()
+	s.resetSnapshots()
 	s.Applier.Kick()
 	return nil
 }
@@ -52,20 +52,20 @@ func (s *Store) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 // Replace replaces the state with a received snapshot whose position is in the log. The log is
 // unchanged.
 func (s *Store) Replace(m snapshot.Manifest, known wal.LSN) error {
-	sound := known
-	if s.State.Lacking() != "" {
-		sound = 0 // All checkpoints, including one in progress, may share the state's damage.
+	valid := known
+	if s.State.MissingReason() != "" {
+		valid = 0 // All checkpoints, including one in progress, may share the state's damage.
 	}
-	s.Ring.Forget(sound)
-	defer s.Ring.Forget(sound)
-	return s.PutBack(s.Path(SeedPart), func() error {
+	s.Ring.Forget(valid)
+	defer s.Ring.Forget(valid)
+	return s.SwapState(s.Path(SeedStagingDir), func() error {
 		s.o.Committed.Rewind(known)
-		return s.reaches(m.Position)
+		return s.checkOnLocalLog(m.Position)
 	})
 }
 
 // resetSnapshots discards the cached snapshots, because a replaced state has a different history.
-func (s *Store) newSnapshots() {
+func (s *Store) resetSnapshots() {
 	s.snapshots.Lock()
 	defer s.snapshots.Unlock()
 	if s.snapshots.m != nil {
@@ -81,11 +81,11 @@ func (s *Store) newSnapshots() {
 
 // RetainFor registers a consumer for which the log is retained, within the budget. needs returns
 // the first LSN that the consumer needs, or false for none. Call RetainFor before the store runs.
-func (s *Store) Keep(needs func() (wal.LSN, bool)) { s.needs = append(s.needs, needs) }
+func (s *Store) RetainFor(needs func() (wal.LSN, bool)) { s.needs = append(s.needs, needs) }
 
 // FirstNeeded returns the first LSN that any consumer, such as a standby or the archiver, needs now
 // or will need after installing its snapshot.
-func (s *Store) Needed() (lsn wal.LSN, ok bool) {
+func (s *Store) FirstNeeded() (lsn wal.LSN, ok bool) {
 	for _, needs := range s.needs {
 		if at, wants := needs(); wants && (!ok || at < lsn) {
 			lsn, ok = at, true
@@ -131,12 +131,12 @@ func (c checkpointer) Checkpoint(dir string) (wal.Position, error) {
 // QuarantineState closes the state and keeps its files, damaged or not, until another state is
 // installed. The log is unchanged. If readers do not finish in time, it returns ErrBusy and changes
 // nothing.
-func (s *Store) SetAside(why error) error {
-	defer s.Rest()()
+func (s *Store) QuarantineState(why error) error {
+	defer s.PauseApplier()()
 	s.o.Marks.Cancel()
-	err := s.State.shut()
+	err := s.State.drainAndClose()
 	if errors.Is(err, ErrBusy) {
-		s.State.stay()
+		s.State.cancelClose()
 		s.Applier.Kick()
 		return err
 	}
@@ -148,13 +148,13 @@ func (s *Store) SetAside(why error) error {
 		s.o.Fatal(err) // the state is closed but not replaced; the next start reopens it
 		return err
 	}
-	s.newSnapshots() // stop serving snapshots of the bad state
+	s.resetSnapshots() // stop serving snapshots of the bad state
 	return nil
 }
 
 // TruncateAt truncates the log at a position that the state has not passed. The later records are
 // quarantined first (R9).
-func (s *Store) EndAt(to wal.Position, save wal.SaveOptions) (wal.Diverged, error) {
+func (s *Store) TruncateAt(to wal.Position, save wal.SaveOptions) (wal.Diverged, error) {
 	if applied := s.stopApplying(to); applied.LSN > to.LSN {
 		return wal.Diverged{}, fmt.Errorf("the state is at LSN %d, past the truncation point %d", applied.LSN, to.LSN)
 	}
@@ -164,7 +164,7 @@ func (s *Store) EndAt(to wal.Position, save wal.SaveOptions) (wal.Diverged, erro
 
 // ReplaceTimeout limits the wait for a new state. The transfer itself continues, subject to the log
 // stream's timeouts.
-const ReplaceLimit = time.Hour
+const ReplaceTimeout = time.Hour
 
 // AwaitState waits up to ReplaceTimeout until this node has a state.
 func (s *Store) AwaitState(ctx context.Context) error {
@@ -172,10 +172,10 @@ func (s *Store) AwaitState(ctx context.Context) error {
 }
 
 // Await is like AwaitState for another node, whose state ready checks.
-func Await(ctx context.Context, there func(context.Context) bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, ReplaceLimit, fmt.Errorf("no new state was installed within %s", ReplaceLimit))
+func Await(ctx context.Context, ready func(context.Context) bool) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, ReplaceTimeout, fmt.Errorf("no new state was installed within %s", ReplaceTimeout))
 	defer cancel()
-	for !there(ctx) {
+	for !ready(ctx) {
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():

@@ -12,7 +12,7 @@ func (s *Store) ReplayTime(from, to wal.LSN) time.Duration {
 	if to <= from {
 		return 0
 	}
-	return s.Applier.takes(uint64(to-from), logBytes(s.Log.Segments(), from, to))
+	return s.Applier.estimate(uint64(to-from), logBytes(s.Log.Segments(), from, to))
 }
 
 // logBytes estimates the log size of the records in (from, to]. It assumes a uniform record size

@@ -16,14 +16,14 @@ import (
 // after its snapshot are kept up to twice the budget, but no further, so that a standby cannot fill
 // the disk. Records that the state may not have flushed are never removed.
 type retention struct {
-	log      *wal.Log
-	state    *State
-	budget   int64                  // bytes
-	needed   func() (wal.LSN, bool) // the first LSN that standbys need, if any does
-	cutting  turn.Mutex             // held while the log is trimmed or the state is rewound
-	every    time.Duration
-	measured func(stateBytes int64)
-	logger   *slog.Logger
+	log        *wal.Log
+	state      *State
+	budget     int64                  // bytes
+	needed     func() (wal.LSN, bool) // the first LSN that standbys need, if any does
+	truncateMu turn.Mutex             // held while the log is trimmed or the state is rewound
+	every      time.Duration
+	reportSize func(stateBytes int64)
+	logger     *slog.Logger
 
 	before struct { // result of needed at the previous trim
 		lsn wal.LSN
@@ -49,11 +49,11 @@ func (r *retention) run(ctx context.Context) error {
 
 func (r *retention) trim() error {
 	if st, err := r.state.Acquire(); err == nil {
-		r.measured(int64(st.Metrics().DiskBytes))
+		r.reportSize(int64(st.Metrics().DiskBytes))
 		r.state.Release()
 	}
 	r.log.Shed()
-	lsn, ok := r.held()
+	lsn, ok := r.retainFrom()
 	if r.log.Bytes() <= r.budget {
 		return nil
 	}
@@ -61,8 +61,8 @@ func (r *retention) trim() error {
 	if ok && lsn <= target {
 		target = max(lsn-min(lsn, 1), r.excess(2*r.budget))
 	}
-	r.cutting.Lock() // prevents a rewind below the flushed position
-	defer r.cutting.Unlock()
+	r.truncateMu.Lock() // prevents a rewind below the flushed position
+	defer r.truncateMu.Unlock()
 	flushed, err := r.flushed(target)
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func (r *retention) trim() error {
 // retainFrom returns the first LSN that standbys need now or needed at the previous trim. The
 // latter covers the short time between a standby's snapshot and its stream, when it reports no
 // position.
-func (r *retention) held() (wal.LSN, bool) {
+func (r *retention) retainFrom() (wal.LSN, bool) {
 	lsn, ok := r.needed()
 	before := r.before
 	r.before.lsn, r.before.ok = lsn, ok

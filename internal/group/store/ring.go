@@ -26,11 +26,11 @@ type CheckpointOptions struct {
 // Subdirectories of the group: the checkpoint ring, the state that is about to replace the current
 // one (see SwapState), and the directories in which that state is built.
 const (
-	ringName    = "ring"
-	backName    = "state.back"
-	rewindPart  = backName + ".ring"    // from a checkpoint
-	ArchivePart = backName + ".archive" // from the archive
-	SeedPart    = backName + ".seed"    // from the active
+	ringName          = "ring"
+	replacementDir    = "state.back"
+	rewindStagingDir  = replacementDir + ".ring"    // from a checkpoint
+	ArchiveStagingDir = replacementDir + ".archive" // from the archive
+	SeedStagingDir    = replacementDir + ".seed"    // from the active
 	// IncomingBackup holds backup files while they are downloaded.
 	IncomingBackup = "incoming.backup"
 )
@@ -56,26 +56,26 @@ func (s *Store) openRing() (err error) {
 	}
 	start, end := s.Log.Start().LSN, s.Log.End().LSN
 	s.Ring.Keep(func(m snapshot.Manifest) bool {
-		return m.Position.LSN < start || (m.Position.LSN <= end && s.Ours(m.Position))
+		return m.Position.LSN < start || (m.Position.LSN <= end && s.OnLocalLog(m.Position))
 	})
 	return nil
 }
 
 // OnLocalLog reports whether this node's log contains position p.
-func (s *Store) Ours(p wal.Position) bool {
+func (s *Store) OnLocalLog(p wal.Position) bool {
 	at, err := s.Log.PositionAt(p.LSN)
 	return err == nil && at == p
 }
 
 // RunCheckpoints takes checkpoints periodically until ctx is done.
-func (s *Store) KeepCheckpoints(ctx context.Context) error {
+func (s *Store) RunCheckpoints(ctx context.Context) error {
 	defer s.Ring.Close()
 	every := s.o.Checkpoints.Every
 	if every <= 0 {
 		<-ctx.Done()
 		return nil
 	}
-	t := time.NewTimer(s.checkpointIn(every))
+	t := time.NewTimer(s.firstCheckpointDelay(every))
 	defer t.Stop()
 	for {
 		select {
@@ -85,7 +85,7 @@ func (s *Store) KeepCheckpoints(ctx context.Context) error {
 		}
 		// Skip the checkpoint if the state is missing or disk space is low. Both are reported
 		// elsewhere.
-		if s.State.Lacking() == "" && !s.tight.Load() {
+		if s.State.MissingReason() == "" && !s.diskLow.Load() {
 			if _, err := s.Ring.Take(ctx); err != nil && ctx.Err() == nil {
 				s.o.Logger.Warn("failed to create a checkpoint", "error", err)
 			}
@@ -97,7 +97,7 @@ func (s *Store) KeepCheckpoints(ctx context.Context) error {
 
 // firstCheckpointDelay returns the time until this process takes its first checkpoint. It takes the
 // newest checkpoint from before the restart into account.
-func (s *Store) checkpointIn(every time.Duration) time.Duration {
+func (s *Store) firstCheckpointDelay(every time.Duration) time.Duration {
 	if all := s.Ring.List(); len(all) > 0 {
 		return min(every, max(time.Second, every-time.Since(all[0].Created)))
 	}
@@ -115,7 +115,7 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 	s.Ring.Forget(to.LSN)
 	for {
 		start := s.Log.Start().LSN
-		held, ok := s.Ring.Acquire(func(m snapshot.Manifest) bool { return m.Position.LSN >= start && s.Ours(m.Position) })
+		held, ok := s.Ring.Acquire(func(m snapshot.Manifest) bool { return m.Position.LSN >= start && s.OnLocalLog(m.Position) })
 		if !ok {
 			return s.State.Applied(), nil
 		}
@@ -140,12 +140,12 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 var ErrRewind = errors.New("state replacement did not finish")
 
 // RewindTo replaces the state with a checkpoint.
-func (s *Store) RewindTo(held *snapshot.Held) error {
+func (s *Store) RewindTo(held *snapshot.PinnedCheckpoint) error {
 	m, began := held.Manifest(), time.Now()
 	if err := held.Check(context.Background()); err != nil {
 		return err
 	}
-	fs, part := s.o.FS, s.Path(rewindPart)
+	fs, part := s.o.FS, s.Path(rewindStagingDir)
 	if err := fs.RemoveAll(part); err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (s *Store) RewindTo(held *snapshot.Held) error {
 		return errors.Join(fmt.Errorf("checkpoint holds %s, its manifest says %s (%v)", at, m.Position, err), fs.RemoveAll(part))
 	}
 	before := s.State.Applied()
-	err := s.PutBack(part, func() error { return s.reaches(m.Position) })
+	err := s.SwapState(part, func() error { return s.checkOnLocalLog(m.Position) })
 	if err != nil {
 		return errors.Join(err, fs.RemoveAll(part))
 	}
@@ -167,8 +167,8 @@ func (s *Store) RewindTo(held *snapshot.Held) error {
 }
 
 // checkOnLocalLog returns an error unless the log contains the position.
-func (s *Store) reaches(at wal.Position) error {
-	if !s.Ours(at) {
+func (s *Store) checkOnLocalLog(at wal.Position) error {
+	if !s.OnLocalLog(at) {
 		return fmt.Errorf("%s is not in this node's log, which starts after LSN %d and ends at %s", at, s.Log.Start().LSN, s.Log.End())
 	}
 	return nil
@@ -178,12 +178,12 @@ func (s *Store) reaches(at wal.Position) error {
 // belong to this log's history. The log is unchanged. validate is called while applying, installing
 // and trimming are blocked; if it fails, nothing is changed. An error that wraps ErrRewind occurred
 // after the point of no return.
-func (s *Store) PutBack(part string, still func() error) error {
-	fs, whole := s.o.FS, s.Path(backName)
-	defer s.Rest()() // until the new state is open
-	s.cutting.Lock()
-	defer s.cutting.Unlock()
-	if err := still(); err != nil {
+func (s *Store) SwapState(part string, validate func() error) error {
+	fs, whole := s.o.FS, s.Path(replacementDir)
+	defer s.PauseApplier()() // until the new state is open
+	s.truncateMu.Lock()
+	defer s.truncateMu.Unlock()
+	if err := validate(); err != nil {
 		return err
 	}
 	if err := fs.Rename(part, whole); err != nil {
@@ -199,23 +199,23 @@ func (s *Store) PutBack(part string, still func() error) error {
 		s.o.Fatal(err)
 		return err
 	}
-	s.Applier.moved.Store(true) // the applier continues from the new position
-	s.rebuilt()
-	s.newSnapshots()
+	s.Applier.stateSwapped.Store(true) // the applier continues from the new position
+	s.removeDamaged()
+	s.resetSnapshots()
 	return nil
 }
 
 // finishRewind completes a state replacement that a crash interrupted. A damaged replacement is
 // discarded; the old state then either still exists or is rebuilt.
 func (s *Store) finishRewind() error {
-	fs, back := s.o.FS, s.Path(backName)
-	if err := errors.Join(fs.RemoveAll(s.Path(rewindPart)), fs.RemoveAll(s.Path(ArchivePart)), fs.RemoveAll(s.Path(SeedPart)), fs.RemoveAll(s.Path(IncomingBackup))); err != nil {
+	fs, back := s.o.FS, s.Path(replacementDir)
+	if err := errors.Join(fs.RemoveAll(s.Path(rewindStagingDir)), fs.RemoveAll(s.Path(ArchiveStagingDir)), fs.RemoveAll(s.Path(SeedStagingDir)), fs.RemoveAll(s.Path(IncomingBackup))); err != nil {
 		return err
 	}
 	if !durable.Exists(fs, back) || durable.Exists(fs, s.Path("state.new")) {
 		return fs.RemoveAll(back) // a pending snapshot is newer
 	}
-	if _, err := kv.ReadPosition(fs, back); damagedState(err) {
+	if _, err := kv.ReadPosition(fs, back); isStateDamaged(err) {
 		s.o.Logger.Error("a checkpoint that was to replace the state is damaged", "error", err)
 		return fs.RemoveAll(back)
 	} else if err != nil {

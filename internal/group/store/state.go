@@ -13,7 +13,7 @@ import (
 )
 
 // errStateClosed is returned to readers while the state is closed or being replaced.
-var errStateGone = errors.New("state is closed")
+var errStateClosed = errors.New("state is closed")
 
 // ErrBusy means that the state could not be replaced because readers did not finish in time.
 var ErrBusy = errors.New("state is still being read")
@@ -28,11 +28,11 @@ func LeftOpen(err error) bool {
 // The store is never closed between Acquire and Release. A replacement refuses new users
 // immediately and waits a limited time for existing ones (R12).
 type State struct {
-	options  kv.Options
-	drain    time.Duration // how long replacing and closing wait for users
-	replaced func()        // called after Replace; may be nil
+	options      kv.Options
+	drainTimeout time.Duration // how long replacing and closing wait for users
+	onReplaced   func()        // called after Replace; may be nil
 
-	now atomic.Pointer[kv.Store] // lets Applied run without a lock; stays set while the store is closed
+	current atomic.Pointer[kv.Store] // lets Applied run without a lock; stays set while the store is closed
 
 	mu struct {
 		sync.Mutex
@@ -50,7 +50,7 @@ func (s *State) Acquire() (*kv.Store, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.store == nil {
-		return nil, errStateGone
+		return nil, errStateClosed
 	}
 	s.mu.users++
 	return s.mu.store, nil
@@ -67,7 +67,7 @@ func (s *State) Release() {
 
 // Applied returns the applied position, without waiting for anything.
 func (s *State) Applied() wal.Position {
-	if st := s.now.Load(); st != nil {
+	if st := s.current.Load(); st != nil {
 		return st.Applied()
 	}
 	return wal.Position{}
@@ -75,7 +75,7 @@ func (s *State) Applied() wal.Position {
 
 // drainAndClose refuses new users, waits for existing ones, and closes the store. After ErrBusy, it
 // can be called again to keep waiting.
-func (s *State) shut() error {
+func (s *State) drainAndClose() error {
 	s.mu.Lock()
 	if s.mu.store != nil {
 		s.mu.store, s.mu.left = nil, s.mu.store
@@ -90,7 +90,7 @@ func (s *State) shut() error {
 	}
 	s.mu.Unlock()
 	if idle != nil {
-		late := time.NewTimer(s.drain)
+		late := time.NewTimer(s.drainTimeout)
 		defer late.Stop()
 		select {
 		case <-idle:
@@ -137,7 +137,7 @@ func (s *State) open(incoming string, prepare func(wal.Position) error) error {
 	if err != nil {
 		return fmt.Errorf("open state %s: %w", s.options.Dir, err)
 	}
-	s.now.Store(st)
+	s.current.Store(st)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.store, s.mu.lacks = st, ""
@@ -146,7 +146,7 @@ func (s *State) open(incoming string, prepare func(wal.Position) error) error {
 
 // MissingReason returns why this node has no state, or "" if it has one. A node without a state
 // keeps its log, but serves no clients and cannot become active.
-func (s *State) Lacking() string {
+func (s *State) MissingReason() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.lacks
@@ -154,14 +154,14 @@ func (s *State) Lacking() string {
 
 // SetMissing marks the state as missing before it is removed, so that nothing relies on it any
 // longer. An empty reason removes the mark.
-func (s *State) Lack(why string) {
+func (s *State) SetMissing(why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.lacks = why
 }
 
 // cancelClose admits users again after drainAndClose has returned ErrBusy.
-func (s *State) stay() {
+func (s *State) cancelClose() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.store, s.mu.left, s.mu.lacks = s.mu.left, nil, ""
@@ -171,14 +171,14 @@ func (s *State) stay() {
 // and opens the snapshot as the new state. After a crash, open can repeat every step: the existence
 // of incoming shows that the installation is unfinished.
 func (s *State) Replace(incoming string, prepare func(wal.Position) error) error {
-	if err := s.shut(); err != nil {
+	if err := s.drainAndClose(); err != nil {
 		return fmt.Errorf("close state: %w", err)
 	}
 	if err := s.open(incoming, prepare); err != nil {
 		return err
 	}
-	if s.replaced != nil {
-		s.replaced()
+	if s.onReplaced != nil {
+		s.onReplaced()
 	}
 	return nil
 }

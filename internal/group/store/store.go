@@ -29,29 +29,29 @@ type Options struct {
 	Log   wal.Options // only sizes; Open fills in the rest
 	State kv.Options  // only sizes and limits; Open fills in the rest
 	// DrainTimeout is how long readers may take to finish when the state is replaced or closed.
-	Drain       time.Duration
-	ApplyDelay  time.Duration    // of a lagged standby
-	Now         func() time.Time // clock for ApplyDelay
-	LogBudget   int64            // bytes of log kept on disk
-	Trim        time.Duration    // interval of log trimming
-	Checkpoints CheckpointOptions
-	DigestRate  int64 // bytes/s that digests of checkpoints read; 0: a default
+	DrainTimeout time.Duration
+	ApplyDelay   time.Duration    // of a lagged standby
+	Now          func() time.Time // clock for ApplyDelay
+	LogBudget    int64            // bytes of log kept on disk
+	Trim         time.Duration    // interval of log trimming
+	Checkpoints  CheckpointOptions
+	DigestRate   int64 // bytes/s that digests of checkpoints read; 0: a default
 
-	Committed Committed
-	Marks     Marks
-	Opener    LogOpener
-	Applies   func(from wal.Position, frames []*wal.Frame) // called before frames are applied
-	Applied   func(at wal.Position, frames []*wal.Frame)   // called afterwards, on the applier's goroutine
-	Replaced  func()                                       // called after the state was replaced
+	Committed   CommitTracker
+	Marks       Marks
+	Opener      LogOpener
+	BeforeApply func(from wal.Position, frames []*wal.Frame) // called before frames are applied
+	AfterApply  func(at wal.Position, frames []*wal.Frame)   // called afterwards, on the applier's goroutine
+	OnReplaced  func()                                       // called after the state was replaced
 
-	Alarms *alarms.Board
+	Alarms *alarms.Registry
 	Events *events.Log
 	Logger *slog.Logger
 	Fatal  func(error) // stops the node if the log or state cannot be trusted (R10)
 }
 
 // CommitTracker provides the committed LSN, up to which the log may be applied.
-type Committed interface {
+type CommitTracker interface {
 	LSN() wal.LSN
 	// Rewind lowers the committed LSN before the log is truncated at to.
 	Rewind(to wal.LSN)
@@ -88,10 +88,10 @@ type Store struct {
 	needs     []func() (wal.LSN, bool) // see RetainFor
 	retention *retention
 
-	cutting   turn.Mutex   // held while the log is trimmed, or the state is replaced by a possibly older one
-	tight     atomic.Bool  // no checkpoints are taken while it is set
-	onDisk    atomic.Int64 // bytes of the state, as of the last trimming round
-	snapshots struct {
+	truncateMu turn.Mutex   // held while the log is trimmed, or the state is replaced by a possibly older one
+	diskLow    atomic.Bool  // no checkpoints are taken while it is set
+	onDisk     atomic.Int64 // bytes of the state, as of the last trimming round
+	snapshots  struct {
 		sync.Mutex
 		m *snapshot.Manager
 	}
@@ -102,7 +102,7 @@ const DivergedDir = "diverged"
 
 // Open opens the state and the log and makes them consistent. It applies nothing.
 func Open(o Options) (_ *Store, err error) {
-	s := &Store{o: o, cutting: turn.New()}
+	s := &Store{o: o, truncateMu: turn.New()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())
@@ -112,13 +112,13 @@ func Open(o Options) (_ *Store, err error) {
 		return nil, err
 	}
 	s.Applier = newApplier(s.Log, s.State, o.ApplyDelay, o.Now)
-	s.State.replaced = o.Replaced
-	s.Applier.limit, s.Applier.applied, s.Applier.applies = o.Committed.LSN, o.Applied, o.Applies
-	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, cutting: s.cutting, needed: s.Needed, measured: s.onDisk.Store, every: o.Trim, logger: o.Logger}
+	s.State.onReplaced = o.OnReplaced
+	s.Applier.limit, s.Applier.afterApply, s.Applier.beforeApply = o.Committed.LSN, o.AfterApply, o.BeforeApply
+	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, truncateMu: s.truncateMu, needed: s.FirstNeeded, reportSize: s.onDisk.Store, every: o.Trim, logger: o.Logger}
 	if err := s.openRing(); err != nil {
 		return nil, err
 	}
-	s.newSnapshots()
+	s.resetSnapshots()
 	return s, nil
 }
 
@@ -150,24 +150,24 @@ func (s *Store) ApplyTo(lsn wal.LSN) error {
 	committed := s.Applier.limit
 	defer func() {
 		s.Applier.limit = committed
-		s.Applier.drop()
+		s.Applier.closeReader()
 	}()
 	s.Applier.limit = func() wal.LSN { return min(lsn, committed()) }
 	for {
-		if n, _, err := s.Applier.once(nil); err != nil || n == 0 {
+		if n, _, err := s.Applier.applyOnce(nil); err != nil || n == 0 {
 			return err
 		}
 	}
 }
 
 // PauseApplier waits for the applier's current step and blocks it until resume is called.
-func (s *Store) Rest() (resume func()) {
+func (s *Store) PauseApplier() (resume func()) {
 	s.Applier.step.Lock()
 	return s.Applier.step.Unlock
 }
 
 // ExtendHole returns the next hole to try when the frames for h do not fit into it.
-func (s *Store) Beyond(h wal.Hole) (wal.Hole, error) { return h.Beyond(s.o.Log) }
+func (s *Store) ExtendHole(h wal.Hole) (wal.Hole, error) { return h.Beyond(s.o.Log) }
 
 // Trim trims the log periodically until ctx is done.
 func (s *Store) Trim(ctx context.Context) error { return s.retention.run(ctx) }
@@ -180,10 +180,10 @@ func (s *Store) Bytes() int64 { return s.onDisk.Load() }
 
 // SetDiskLow sets whether disk space is low. While it is, neither checkpoints nor a second state
 // are created.
-func (s *Store) Short(yes bool) { s.tight.Store(yes) }
+func (s *Store) SetDiskLow(yes bool) { s.diskLow.Store(yes) }
 
 // DiskLow reports whether disk space is low.
-func (s *Store) IsShort() bool { return s.tight.Load() }
+func (s *Store) DiskLow() bool { return s.diskLow.Load() }
 
 // Close flushes the state and closes the store, which may be only partly open.
 func (s *Store) Close() error {
@@ -201,7 +201,7 @@ func (s *Store) Close() error {
 			errs = append(errs, st.Flush())
 			s.State.Release()
 		}
-		errs = append(errs, s.State.shut())
+		errs = append(errs, s.State.drainAndClose())
 	}
 	if s.Log != nil {
 		errs = append(errs, s.Log.Close())

@@ -12,9 +12,9 @@ import (
 // Watchdog returns an error when a log write or sync has been running for longer than limit
 // (docs/faults.md, D16 and D17). The node then steps down, and nothing that completes later is
 // acknowledged (R10).
-func Watchdog(ctx context.Context, log *wal.Log, limit time.Duration, bell *doze.Bell) error {
+func Watchdog(ctx context.Context, log *wal.Log, limit time.Duration, activity *doze.Signal) error {
 	every := limit / 10
-	t := bell.Ticker(every, limit)
+	t := activity.Ticker(every, limit)
 	defer t.Stop()
 	var seen time.Duration // observed duration of the current write; a process pause adds one tick
 	for {
@@ -22,7 +22,7 @@ func Watchdog(ctx context.Context, log *wal.Log, limit time.Duration, bell *doze
 		case <-t.C:
 			busy := log.Busy()
 			if busy > 0 {
-				bell.Ring()
+				activity.Wake()
 			}
 			if seen = min(seen+every, busy); seen >= limit {
 				err := fmt.Errorf("log write has been running for %s", busy.Round(time.Millisecond))

@@ -17,7 +17,7 @@ import (
 // A write that the watchdog observed only once, because the process was paused for longer than
 // StallLimit, is not a stall. A write observed for StallLimit is one (R10; docs/faults.md, D16 and
 // P3).
-func TestFreezeIsNoStall(t *testing.T) {
+func TestProcessPauseIsNotAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stuck atomic.Pointer[chan struct{}]
 		disk := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {

@@ -23,30 +23,30 @@ const (
 	MaxSchedule = 7 * 24 * time.Hour
 	// ScheduleGrace is how late a scheduled switchover may start, for example after a restart or if
 	// the target was not ready. A later start would surprise the operator.
-	ScheduleGrace = time.Minute
-	scheduleLook  = 100 * time.Millisecond
-	scheduleAgain = time.Second // each attempt runs the pre_promote hook
-	maxScheduled  = 16 << 10
+	ScheduleGrace         = time.Minute
+	schedulePollInterval  = 100 * time.Millisecond
+	scheduleRetryInterval = time.Second // each attempt runs the pre_promote hook
+	maxScheduleFileBytes  = 16 << 10
 )
 
 // scheduleStore holds at most one scheduled switchover, on the node that will hand over. It is
 // persisted in the file `switchover`. The entry is removed when it has been attempted or canceled,
 // is overdue, or has become obsolete because another node holds the epoch.
-type plan struct {
+type scheduleStore struct {
 	fs      vfs.FS
 	path    string
 	changed chan struct{} // capacity 1
 
 	mu struct {
 		sync.Mutex
-		next  *admin.Scheduled
+		next  *admin.ScheduledSwitchover
 		begun bool // next is in progress
 	}
 }
 
 // open loads the persisted schedule. If the file is invalid, nothing is scheduled and bad describes
 // the problem.
-func (s *plan) open(files vfs.FS, path string) (bad, err error) {
+func (s *scheduleStore) open(files vfs.FS, path string) (bad, err error) {
 	s.fs, s.path, s.changed = files, path, make(chan struct{}, 1)
 	f, err := files.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -55,11 +55,11 @@ func (s *plan) open(files vfs.FS, path string) (bad, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxScheduled))
+	text, err := io.ReadAll(io.LimitReader(f, maxScheduleFileBytes))
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	next := new(admin.Scheduled)
+	next := new(admin.ScheduledSwitchover)
 	if err := json.Unmarshal(text, next); err != nil || next.At.IsZero() {
 		return fmt.Errorf("%s: invalid switchover schedule %q", path, text[:min(len(text), 100)]), nil
 	}
@@ -67,7 +67,7 @@ func (s *plan) open(files vfs.FS, path string) (bad, err error) {
 	return nil, nil
 }
 
-func (s *plan) get() *admin.Scheduled {
+func (s *scheduleStore) get() *admin.ScheduledSwitchover {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.next
@@ -75,14 +75,14 @@ func (s *plan) get() *admin.Scheduled {
 
 // set durably schedules next. If the same switchover is already scheduled, it reports that and
 // changes nothing.
-func (s *plan) set(next admin.Scheduled) (already bool, err error) {
+func (s *scheduleStore) set(next admin.ScheduledSwitchover) (already bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.mu.next; old != nil {
 		if old.To == next.To && old.At.Equal(next.At) {
 			return true, nil
 		}
-		return false, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("a switchover to %s is scheduled at %s already: cancel it with replctl switchover --cancel", old.Whom(), old.At.UTC().Format(time.RFC3339))}
+		return false, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("a switchover to %s is scheduled at %s already: cancel it with replctl switchover --cancel", old.TargetText(), old.At.UTC().Format(time.RFC3339))}
 	}
 	text, err := json.Marshal(next)
 	if err == nil {
@@ -98,17 +98,17 @@ func (s *plan) set(next admin.Scheduled) (already bool, err error) {
 
 // cancel removes and returns the scheduled switchover, or nil if there is none. It fails if the
 // switchover has started.
-func (s *plan) cancel() (*admin.Scheduled, error) {
+func (s *scheduleStore) cancel() (*admin.ScheduledSwitchover, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.begun {
 		return nil, &admin.Error{Code: admin.CodeRefused, Message: "the scheduled switchover has begun"}
 	}
-	return s.forgetLocked()
+	return s.clearLocked()
 }
 
 // begin marks next as in progress. It returns false if next has been canceled.
-func (s *plan) begin(next *admin.Scheduled) bool {
+func (s *scheduleStore) begin(next *admin.ScheduledSwitchover) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.begun = s.mu.next == next
@@ -116,20 +116,20 @@ func (s *plan) begin(next *admin.Scheduled) bool {
 }
 
 // end removes next after it was attempted or abandoned.
-func (s *plan) end(next *admin.Scheduled) error {
+func (s *scheduleStore) end(next *admin.ScheduledSwitchover) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.next != next {
 		return nil // cancelled
 	}
 	s.mu.begun = false
-	_, err := s.forgetLocked()
+	_, err := s.clearLocked()
 	return err
 }
 
 // clearLocked removes the file first, so that the switchover does not reappear after a restart. If
 // that fails, it still clears the schedule in memory.
-func (s *plan) forgetLocked() (old *admin.Scheduled, err error) {
+func (s *scheduleStore) clearLocked() (old *admin.ScheduledSwitchover, err error) {
 	if s.mu.next == nil {
 		return nil, nil
 	}
@@ -147,7 +147,7 @@ func (s *plan) forgetLocked() (old *admin.Scheduled, err error) {
 	return old, err
 }
 
-func (s *plan) kick() {
+func (s *scheduleStore) kick() {
 	select {
 	case s.changed <- struct{}{}:
 	default:

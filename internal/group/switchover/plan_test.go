@@ -14,22 +14,22 @@ import (
 // does not prevent startup.
 func TestScheduleFile(t *testing.T) {
 	files := vfs.NewMem()
-	var s plan
+	var s scheduleStore
 	if bad, err := s.open(files, "missing/switchover"); bad != nil || err != nil {
 		t.Fatal(bad, err)
 	}
-	if _, err := s.set(admin.Scheduled{At: time.Unix(1, 0)}); err == nil || s.get() != nil {
+	if _, err := s.set(admin.ScheduledSwitchover{At: time.Unix(1, 0)}); err == nil || s.get() != nil {
 		t.Fatalf("planned without a file: %v", err)
 	}
 	for _, text := range []string{"", "{", "{}", "null", `{"at":"now"}`} {
 		if err := durable.ReplaceFile(files, "switchover", []byte(text)); err != nil {
 			t.Fatal(err)
 		}
-		var s plan
+		var s scheduleStore
 		if bad, err := s.open(files, "switchover"); bad == nil || err != nil || s.get() != nil {
 			t.Errorf("%q: %v, %v, planned %+v", text, bad, err, s.get())
 		}
-		if already, err := s.set(admin.Scheduled{At: time.Unix(1, 0)}); already || err != nil {
+		if already, err := s.set(admin.ScheduledSwitchover{At: time.Unix(1, 0)}); already || err != nil {
 			t.Errorf("over %q: %v", text, err)
 		}
 	}

@@ -26,13 +26,13 @@ type ScheduleOptions struct {
 type Schedule struct {
 	o      ScheduleOptions
 	source *Source
-	plan   plan
+	store  scheduleStore
 }
 
 // OpenSchedule loads the persisted schedule. Call Run to start it.
 func (h *Source) OpenSchedule(o ScheduleOptions) (*Schedule, error) {
 	s := &Schedule{o: o, source: h}
-	bad, err := s.plan.open(o.FS, o.FS.PathJoin(o.Dir, ScheduleFile))
+	bad, err := s.store.open(o.FS, o.FS.PathJoin(o.Dir, ScheduleFile))
 	if bad != nil {
 		h.o.Logger.Warn("ignoring an invalid switchover schedule", "error", bad)
 	}
@@ -40,7 +40,7 @@ func (h *Source) OpenSchedule(o ScheduleOptions) (*Schedule, error) {
 }
 
 // Get returns the scheduled switchover, or nil.
-func (s *Schedule) Get() *admin.Scheduled { return s.plan.get() }
+func (s *Schedule) Get() *admin.ScheduledSwitchover { return s.store.get() }
 
 // Set schedules a switchover.
 func (s *Schedule) Set(req admin.SwitchoverRequest) (admin.PromoteResult, error) {
@@ -50,8 +50,8 @@ func (s *Schedule) Set(req admin.SwitchoverRequest) (admin.PromoteResult, error)
 	if s.o.Alone || req.To == s.source.o.Node || req.To != "" && !slices.Contains(s.source.o.Nodes(), req.To) {
 		return admin.PromoteResult{}, &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("%q is not another node that holds data", req.To)}
 	}
-	next := admin.Scheduled{At: req.At.UTC(), To: req.To, Reason: req.Reason, From: s.source.o.Node}
-	already, err := s.plan.set(next)
+	next := admin.ScheduledSwitchover{At: req.At.UTC(), To: req.To, Reason: req.Reason, From: s.source.o.Node}
+	already, err := s.store.set(next)
 	if err != nil {
 		return admin.PromoteResult{}, err
 	}
@@ -63,7 +63,7 @@ func (s *Schedule) Set(req admin.SwitchoverRequest) (admin.PromoteResult, error)
 
 // Cancel cancels the switchover that is scheduled on this node, if there is one.
 func (s *Schedule) Cancel() (admin.PromoteResult, error) {
-	old, err := s.plan.cancel()
+	old, err := s.store.cancel()
 	if old != nil {
 		s.o.Events.Record(events.Promotion, "scheduled switchover cancelled", slog.String("to", old.To), slog.Time("at", old.At))
 	}
@@ -72,23 +72,23 @@ func (s *Schedule) Cancel() (admin.PromoteResult, error) {
 
 // Run executes scheduled switchovers when they are due.
 func (s *Schedule) Run(ctx context.Context) error {
-	look := time.NewTimer(scheduleLook)
+	look := time.NewTimer(schedulePollInterval)
 	defer look.Stop()
 	var reason string // why the last attempt could not start
 	for {
 		next := s.Get()
 		if next == nil {
 			select {
-			case <-s.plan.changed:
+			case <-s.store.changed:
 				continue
 			case <-ctx.Done():
 				return nil
 			}
 		}
-		outcome, not := s.scheduled(ctx, next)
+		outcome, not := s.runIfDue(ctx, next)
 		late := time.Since(next.At)
 		if not != nil && ctx.Err() == nil {
-			s.source.o.Logger.Warn("scheduled switchover is not possible yet", "to", next.Whom(), "error", not)
+			s.source.o.Logger.Warn("scheduled switchover is not possible yet", "to", next.TargetText(), "error", not)
 			reason = not.Error()
 		}
 		if outcome == "" && late > ScheduleGrace {
@@ -97,18 +97,18 @@ func (s *Schedule) Run(ctx context.Context) error {
 		if outcome != "" {
 			reason = ""
 			s.o.Events.Record(events.Promotion, "scheduled switchover ended", slog.String("to", next.To), slog.Time("at", next.At), slog.String("outcome", outcome))
-			s.source.o.Logger.Info("scheduled switchover ended", "to", next.Whom(), "at", next.At, "outcome", outcome)
-			if err := s.plan.end(next); err != nil {
+			s.source.o.Logger.Info("scheduled switchover ended", "to", next.TargetText(), "at", next.At, "outcome", outcome)
+			if err := s.store.end(next); err != nil {
 				s.source.o.Logger.Error("failed to clear the switchover schedule", "error", err)
 			}
 			continue
 		}
-		if look.Reset(scheduleLook); late > 0 {
-			look.Reset(scheduleAgain)
+		if look.Reset(schedulePollInterval); late > 0 {
+			look.Reset(scheduleRetryInterval)
 		}
 		select {
 		case <-look.C:
-		case <-s.plan.changed:
+		case <-s.store.changed:
 		case <-ctx.Done():
 			return nil
 		}
@@ -119,7 +119,7 @@ func (s *Schedule) Run(ctx context.Context) error {
 // pending. notReady explains why it cannot start yet, in which case it is retried until
 // ScheduleGrace has passed. A failed handover is not retried, because it has already paused writes
 // once.
-func (s *Schedule) scheduled(ctx context.Context, next *admin.Scheduled) (outcome string, not error) {
+func (s *Schedule) runIfDue(ctx context.Context, next *admin.ScheduledSwitchover) (outcome string, notReady error) {
 	if holder := s.source.o.Fence.Holder(); holder != "" && holder != s.source.o.Node {
 		return fmt.Sprintf("abandoned: %s holds epoch %d now", holder, s.source.o.Fence.Epoch()), nil
 	}
@@ -127,11 +127,11 @@ func (s *Schedule) scheduled(ctx context.Context, next *admin.Scheduled) (outcom
 		return "", nil
 	}
 	reason := cmp.Or(next.Reason, "scheduled")
-	r, err := s.source.readyOther(ctx, next.To, reason)
+	r, err := s.source.chooseAndPrepare(ctx, next.To, reason)
 	if err != nil {
 		return "", err
 	}
-	if !s.plan.begin(next) {
+	if !s.store.begin(next) {
 		return "", nil // cancelled
 	}
 	r, err = s.source.handOver(ctx, r, reason, nil)

@@ -32,7 +32,7 @@ type SourceOptions struct {
 	Fence  *failover.Fence
 	Runner *failover.Runner
 	Sender *replicate.Sender
-	Peers  *peers.Others
+	Peers  *peers.Client
 	Hooks  *hooks.Runner // the target's hooks are assumed to have the same timeout
 
 	Active       func() bool
@@ -52,7 +52,7 @@ func NewSource(o SourceOptions) *Source { return &Source{o: o} }
 // are redirected to it. If the target fails in between, this node remains the active.
 func (h *Source) Run(ctx context.Context, to, reason string, emit func(admin.Event)) (admin.PromoteResult, error) {
 	began := time.Now()
-	r, err := h.readyOther(ctx, to, reason)
+	r, err := h.chooseAndPrepare(ctx, to, reason)
 	if err != nil || r.Already {
 		return r, err
 	}
@@ -63,7 +63,7 @@ func (h *Source) Run(ctx context.Context, to, reason string, emit func(admin.Eve
 
 // chooseAndPrepare chooses the target and asks it to prepare. It changes nothing and does not pause
 // writes, so it can be retried.
-func (h *Source) readyOther(ctx context.Context, to, reason string) (admin.PromoteResult, error) {
+func (h *Source) chooseAndPrepare(ctx context.Context, to, reason string) (admin.PromoteResult, error) {
 	r, err := h.Plan(to)
 	if err != nil {
 		return r, err
@@ -72,24 +72,24 @@ func (h *Source) readyOther(ctx context.Context, to, reason string) (admin.Promo
 	if r.Already {
 		return r, nil
 	}
-	return r, h.prepareOther(ctx, r.Node, h.reason(reason))
+	return r, h.prepareTarget(ctx, r.Node, h.reason(reason))
 }
 
 // handOver pauses writes until the prepared target has taken over or failed.
 func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason string, emit func(admin.Event)) (admin.PromoteResult, error) {
-	say := func(format string, args ...any) {
+	report := func(format string, args ...any) {
 		h.o.Logger.Info("switchover", "progress", fmt.Sprintf(format, args...))
 		if emit != nil {
 			emit(admin.Event{Message: fmt.Sprintf(format, args...)})
 		}
 	}
-	say("pausing writes while %s catches up and takes over", r.Node)
-	epoch, err := h.o.Runner.Switchover(ctx, r.Node, h.reason(reason), func(line string) { say("%s", line) })
+	report("pausing writes while %s catches up and takes over", r.Node)
+	epoch, err := h.o.Runner.Switchover(ctx, r.Node, h.reason(reason), func(line string) { report("%s", line) })
 	if err != nil {
 		return r, fmt.Errorf("switchover to %s: %w (node %s is %s)", r.Node, err, h.o.Node, h.o.Runner.Role())
 	}
 	r.Sync, r.Epoch = h.o.Fence.State().Sync(), epoch
-	say("%s is active in epoch %d", r.Node, epoch)
+	report("%s is active in epoch %d", r.Node, epoch)
 	return r, nil
 }
 
@@ -173,33 +173,33 @@ func bestStandby(streams map[string]replicate.StandbyStatus) (best string) {
 }
 
 // prepareTimeout limits the preparation, excluding the pre_promote hook, which has its own timeout.
-const prepareLimit = 10 * time.Second
+const prepareTimeout = 10 * time.Second
 
 // prepareTarget asks the target to prepare. Writes continue meanwhile, so a refusal does not affect
 // clients.
-func (h *Source) prepareOther(ctx context.Context, to, reason string) error {
-	ctx, cancel := h.WhileWell(ctx, to)
+func (h *Source) prepareTarget(ctx context.Context, to, reason string) error {
+	ctx, cancel := h.CancelOnSuspicion(ctx, to)
 	defer cancel()
-	ctx, late := context.WithTimeoutCause(ctx, prepareLimit+h.o.Hooks.Options().Timeout, errors.New("the target did not respond in time"))
+	ctx, late := context.WithTimeoutCause(ctx, prepareTimeout+h.o.Hooks.Options().Timeout, errors.New("the target did not respond in time"))
 	defer late()
 	err := h.o.Peers.Call(ctx, to, peers.PathPrepare, prepareRequest{Epoch: h.o.Fence.Epoch(), Reason: reason}, new(struct{}))
 	var fault *peers.Error
 	if err == nil || errors.As(err, &fault) && fault.Status == http.StatusNotFound {
 		return nil // an older version returns 404 and does all work when it takes over
 	}
-	said := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("switchover to %s: nothing was changed: %v", to, err)}
+	failure := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("switchover to %s: nothing was changed: %v", to, err)}
 	if fault != nil {
-		said.Code = fault.Code
+		failure.Code = fault.Code
 	}
-	return said
+	return failure
 }
 
 // CancelOnSuspicion returns a context that is canceled when node is suspected to have failed, so
 // that a switchover to it stops blocking writes.
-func (h *Source) WhileWell(ctx context.Context, node string) (context.Context, context.CancelFunc) {
+func (h *Source) CancelOnSuspicion(ctx context.Context, node string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		t := time.NewTicker(election.TickEvery)
+		t := time.NewTicker(election.TickInterval)
 		defer t.Stop()
 		for {
 			select {

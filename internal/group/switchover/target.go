@@ -21,7 +21,7 @@ type TargetOptions struct {
 	Fence  *failover.Fence
 	Runner *failover.Runner
 	// PrePromote runs the pre_promote hook and returns an error if it rejects the promotion.
-	Ask func(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error
+	PrePromote func(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error
 	// CheckTail returns an error if the log tail is damaged.
 	CheckTail func(context.Context) error
 	Logger    *slog.Logger
@@ -40,31 +40,31 @@ type Target struct {
 func NewTarget(o TargetOptions) *Target { return &Target{o: o} }
 
 // RegisterHandlers registers the two peer calls on mux.
-func (t *Target) Answer(mux *http.ServeMux) {
-	mux.HandleFunc("POST "+peers.PathPrepare, peers.Answer(t.prepare))
-	mux.HandleFunc("POST "+peers.PathTakeOver, peers.Answer(t.takeOver))
+func (t *Target) RegisterHandlers(mux *http.ServeMux) {
+	mux.HandleFunc("POST "+peers.PathPrepare, peers.JSONHandler(t.prepare))
+	mux.HandleFunc("POST "+peers.PathTakeOver, peers.JSONHandler(t.takeOver))
 }
 
 // preparation holds the result of prepare for use by takeOver.
 type preparation struct {
 	sync.Mutex
-	seen   *failover.SurveyDone // nil: nothing is prepared
-	epoch  wal.Epoch            // epoch at the time of the preparation
-	before time.Time
+	survey  *failover.SurveyDone // nil: nothing is prepared
+	epoch   wal.Epoch            // epoch at the time of the preparation
+	expires time.Time
 }
 
 // preparationTTL is how long a preparation is valid. The hook approved a promotion now, not at some
 // later time.
-const prepareKeeps = 5 * time.Second
+const preparationTTL = 5 * time.Second
 
 // take consumes the preparation. It returns nil if the preparation has expired or was made in
 // another epoch.
 func (p *preparation) take(epoch wal.Epoch) *failover.SurveyDone {
 	p.Lock()
 	defer p.Unlock()
-	seen := p.seen
-	p.seen = nil
-	if p.epoch != epoch || !time.Now().Before(p.before) {
+	seen := p.survey
+	p.survey = nil
+	if p.epoch != epoch || !time.Now().Before(p.expires) {
 		return nil
 	}
 	return seen
@@ -82,7 +82,7 @@ func (t *Target) prepare(ctx context.Context, r prepareRequest) (struct{}, error
 		return struct{}{}, fmt.Errorf("node %s is in epoch %d, not %d", t.o.Node, at, r.Epoch)
 	}
 	opts := failover.PromoteOptions{Reason: r.Reason}
-	if err := t.o.Ask(ctx, opts, func(text string) { t.o.Logger.Info("promotion", "progress", text) }); err != nil {
+	if err := t.o.PrePromote(ctx, opts, func(text string) { t.o.Logger.Info("promotion", "progress", text) }); err != nil {
 		return struct{}{}, err
 	}
 	seen, err := t.o.Runner.Prepare(ctx, opts)
@@ -94,30 +94,30 @@ func (t *Target) prepare(ctx context.Context, r prepareRequest) (struct{}, error
 	}
 	t.prepared.Lock()
 	defer t.prepared.Unlock()
-	t.prepared.seen, t.prepared.epoch, t.prepared.before = seen, r.Epoch, time.Now().Add(prepareKeeps)
+	t.prepared.survey, t.prepared.epoch, t.prepared.expires = seen, r.Epoch, time.Now().Add(preparationTTL)
 	return struct{}{}, nil
 }
 
 // takeOver promotes this node at the active's request.
-func (t *Target) takeOver(ctx context.Context, r peers.TakeOverRequest) (peers.TakeOverAnswer, error) {
+func (t *Target) takeOver(ctx context.Context, r peers.TakeOverRequest) (peers.TakeOverResponse, error) {
 	if at := t.o.Log.Durable(); at != r.Position {
-		return peers.TakeOverAnswer{}, fmt.Errorf("log ends at %s, not at %s", at, r.Position)
+		return peers.TakeOverResponse{}, fmt.Errorf("log ends at %s, not at %s", at, r.Position)
 	}
-	say := func(text string) { t.o.Logger.Info("promotion", "progress", text) }
+	report := func(text string) { t.o.Logger.Info("promotion", "progress", text) }
 	opts := failover.PromoteOptions{Reason: r.Reason}
 	if seen := t.prepared.take(t.o.Fence.Epoch()); seen != nil {
 		opts.Surveyed = seen
-		res, err := t.o.Runner.Promote(ctx, opts, say)
+		res, err := t.o.Runner.Promote(ctx, opts, report)
 		if !errors.Is(err, failover.ErrConflict) {
-			return peers.TakeOverAnswer{Epoch: res.Epoch}, err
+			return peers.TakeOverResponse{Epoch: res.Epoch}, err
 		}
 		opts.Surveyed = nil // a sync set change has rewritten the token, so survey again
-		res, err = t.o.Runner.Promote(ctx, opts, say)
-		return peers.TakeOverAnswer{Epoch: res.Epoch}, err
+		res, err = t.o.Runner.Promote(ctx, opts, report)
+		return peers.TakeOverResponse{Epoch: res.Epoch}, err
 	}
-	if err := t.o.Ask(ctx, opts, say); err != nil {
-		return peers.TakeOverAnswer{}, err
+	if err := t.o.PrePromote(ctx, opts, report); err != nil {
+		return peers.TakeOverResponse{}, err
 	}
-	res, err := t.o.Runner.Promote(ctx, opts, say)
-	return peers.TakeOverAnswer{Epoch: res.Epoch}, err
+	res, err := t.o.Runner.Promote(ctx, opts, report)
+	return peers.TakeOverResponse{Epoch: res.Epoch}, err
 }

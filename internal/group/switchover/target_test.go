@@ -14,7 +14,7 @@ func TestPreparationExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h preparation
 		prepare := func() {
-			h.seen, h.epoch, h.before = new(failover.SurveyDone), 7, time.Now().Add(prepareKeeps)
+			h.survey, h.epoch, h.expires = new(failover.SurveyDone), 7, time.Now().Add(preparationTTL)
 		}
 		prepare()
 		if h.take(7) == nil || h.take(7) != nil {
@@ -25,7 +25,7 @@ func TestPreparationExpires(t *testing.T) {
 			t.Error("a preparation counts in another epoch")
 		}
 		prepare()
-		ctx, cancel := context.WithTimeout(t.Context(), prepareKeeps)
+		ctx, cancel := context.WithTimeout(t.Context(), preparationTTL)
 		defer cancel()
 		<-ctx.Done()
 		if h.take(7) != nil {

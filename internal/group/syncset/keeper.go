@@ -34,28 +34,28 @@ type Options struct {
 	StepDown    time.Duration // how long an elected active continues without a lease
 	Timeout     time.Duration // limits each step of a change
 
-	Log     *wal.Log
-	Commit  *writes.Commit
-	Sender  *replicate.Sender
-	Fence   *failover.Fence
-	Token   failover.Store
-	Lease   *election.Lease
-	Members *election.Members
-	Bell    *doze.Bell
+	Log      *wal.Log
+	Commit   *writes.Commit
+	Sender   *replicate.Sender
+	Fence    *failover.Fence
+	Token    failover.Store
+	Lease    *election.Lease
+	Members  *election.Members
+	Activity *doze.Signal
 
-	Active    func() bool
-	Elected   func() bool // reports whether the lease needs a majority of the voters
-	Shrinks   func() bool // reports whether the policy is "shrink" and the token is shared
-	Suspected func(node string) bool
-	Full      func() wal.SyncSet // returns the configured set
+	Active        func() bool
+	MajorityLease func() bool // reports whether the lease needs a majority of the voters
+	Shrinks       func() bool // reports whether the policy is "shrink" and the token is shared
+	Suspected     func(node string) bool
+	Configured    func() wal.SyncSet // returns the configured set
 
-	Alarms *alarms.Board
+	Alarms *alarms.Registry
 	Events *events.Log
 	Logger *slog.Logger
 }
 
 // Manager shrinks and restores the sync set of the epoch that this node holds.
-type Keeper struct {
+type Manager struct {
 	o        Options
 	changing turn.Mutex // one change at a time
 
@@ -65,11 +65,11 @@ type Keeper struct {
 }
 
 // New returns a Manager. Call Run to start it.
-func New(o Options) *Keeper { return &Keeper{o: o, changing: turn.New()} }
+func New(o Options) *Manager { return &Manager{o: o, changing: turn.New()} }
 
 // Run manages the sync set while this node is active.
-func (s *Keeper) Run(ctx context.Context) error {
-	t := s.o.Bell.Ticker(min(s.o.ShrinkAfter/10, time.Second), doze.Seldom)
+func (s *Manager) Run(ctx context.Context) error {
+	t := s.o.Activity.Ticker(min(s.o.ShrinkAfter/10, time.Second), doze.QuiescedInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -80,7 +80,7 @@ func (s *Keeper) Run(ctx context.Context) error {
 				s.o.Alarms.Clear(AlarmToken)
 				continue
 			}
-			if err := s.look(ctx); err != nil {
+			if err := s.reconcile(ctx); err != nil {
 				s.o.Logger.Warn("failed to change the sync set", "error", err)
 			}
 		case <-ctx.Done():
@@ -89,38 +89,38 @@ func (s *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-func (s *Keeper) look(ctx context.Context) error {
+func (s *Manager) reconcile(ctx context.Context) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	current, pending := s.rule()
 	if pending != nil {
-		s.o.Bell.Ring()
-		return s.settle(ctx, *pending, (*replicate.CommitRule).Recorded) // an earlier attempt failed
+		s.o.Activity.Wake()
+		return s.finishChange(ctx, *pending, (*replicate.CommitRule).Recorded) // an earlier attempt failed
 	}
 	if current.Version == 0 {
 		return nil
 	}
-	full := s.o.Full()
+	full := s.o.Configured()
 	whole := current.K >= full.K && len(current.Members) >= len(full.Members)
-	parts := slices.ContainsFunc(current.Members, s.o.Members.Get().Leaves)
+	memberLeaving := slices.ContainsFunc(current.Members, s.o.Members.Get().Leaves)
 	if whole {
 		s.o.Alarms.Clear(AlarmDegraded)
 	} else {
 		s.o.Alarms.Raise(AlarmDegraded, fmt.Sprintf("degraded: fewer synchronous standbys than configured (now %s, configured %s); start or reconnect the missing standbys", current, full))
 	}
-	if !whole || parts {
-		s.o.Bell.Ring()
-		if s.close(ctx, full) {
+	if !whole || memberLeaving {
+		s.o.Activity.Wake()
+		if s.caughtUp(ctx, full) {
 			full.Version = current.Version + 1
 			return s.change(ctx, full, (*replicate.CommitRule).Recorded)
 		}
 	}
-	if parts && current.K == 0 { // no commit depends on the member that leaves
+	if memberLeaving && current.K == 0 { // no commit depends on the member that leaves
 		staying := slices.DeleteFunc(current.Members, s.o.Members.Get().Leaves)
 		return s.change(ctx, wal.SyncSet{Version: current.Version + 1, Members: staying}, (*replicate.CommitRule).Recorded)
 	}
 	// Lower k only to the number of members that can still acknowledge.
-	here := slices.DeleteFunc(s.present(current.Members, 0), s.o.Suspected)
+	here := slices.DeleteFunc(s.ackingMembers(current.Members, 0), s.o.Suspected)
 	if !s.o.Shrinks() || !s.stuck(len(here) < current.K) {
 		return nil
 	}
@@ -136,18 +136,18 @@ func (s *Keeper) look(ctx context.Context) error {
 
 // catchUpWindow is the maximum lag at which members count as caught up. It bounds how long writes
 // wait when the set grows.
-const closeWithin = 100 * time.Millisecond
+const catchUpWindow = 100 * time.Millisecond
 
 // caughtUp reports whether k members reach the current committed LSN within catchUpWindow. Under
 // load no standby ever has the very latest commit, and waiting for that would keep the group
 // degraded for seconds longer.
-func (s *Keeper) close(ctx context.Context, full wal.SyncSet) bool {
-	ctx, cancel := context.WithTimeout(ctx, closeWithin)
+func (s *Manager) caughtUp(ctx context.Context, full wal.SyncSet) bool {
+	ctx, cancel := context.WithTimeout(ctx, catchUpWindow)
 	defer cancel()
 	at := s.o.Commit.LSN()
 	for {
 		changed := s.o.Commit.Wait()
-		if len(slices.DeleteFunc(s.present(full.Members, at), s.silentSinceChange)) >= full.K {
+		if len(slices.DeleteFunc(s.ackingMembers(full.Members, at), s.silentSinceChange)) >= full.K {
 			return true
 		}
 		select {
@@ -160,7 +160,7 @@ func (s *Keeper) close(ctx context.Context, full wal.SyncSet) bool {
 
 // silentSinceChange reports whether a standby has not acknowledged the set in force. In an idle
 // group it still has every record, but growing the set back to it would block the next write.
-func (s *Keeper) silentSinceChange(standby string) (silent bool) {
+func (s *Manager) silentSinceChange(standby string) (silent bool) {
 	s.o.Commit.Inspect(func(r *replicate.CommitRule) { silent = !r.Knows(standby) })
 	return silent
 }
@@ -169,12 +169,12 @@ func (s *Keeper) silentSinceChange(standby string) (silent bool) {
 // more records. If tooFew members remain, no pending record is required, because reads wait for the
 // members too. With automatic failover, the set must then also shrink before the active would step
 // down for lack of a lease.
-func (s *Keeper) stuck(alone bool) bool {
+func (s *Manager) stuck(tooFew bool) bool {
 	at, limit := s.o.Commit.LSN(), s.o.ShrinkAfter
-	if alone && s.o.Elected() {
+	if tooFew && s.o.MajorityLease() {
 		limit = min(limit, s.o.StepDown/2)
 	}
-	if at >= s.o.Log.Durable().LSN && !alone {
+	if at >= s.o.Log.Durable().LSN && !tooFew {
 		s.since = time.Time{}
 		return false
 	}
@@ -187,7 +187,7 @@ func (s *Keeper) stuck(alone bool) bool {
 
 // change performs the steps of R6 in order: tighten the commit rule, record the set, loosen the
 // rule. Without a shared token store, recorded reports whether enough members have stored the set.
-func (s *Keeper) change(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) error {
+func (s *Manager) change(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
 	err := errors.New("not active")
@@ -195,19 +195,19 @@ func (s *Keeper) change(ctx context.Context, to wal.SyncSet, recorded func(*repl
 	if err != nil {
 		return err
 	}
-	s.o.Lease.Changed()
-	if err := s.until(ctx, (*replicate.CommitRule).Covered); err != nil {
+	s.o.Lease.Refresh()
+	if err := s.waitFor(ctx, (*replicate.CommitRule).Covered); err != nil {
 		s.o.Commit.Update((*replicate.CommitRule).Abandon)
-		s.o.Lease.Changed()
+		s.o.Lease.Refresh()
 		return fmt.Errorf("sync set %s does not have all committed records: %w", to, err)
 	}
-	return s.settle(ctx, to, recorded)
+	return s.finishChange(ctx, to, recorded)
 }
 
 // finishChange records the pending set and makes it the only one in effect. Once started, the
 // change cannot be undone, whatever the store returns: commits need both sets until it succeeds. It
 // can be retried.
-func (s *Keeper) settle(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) (err error) {
+func (s *Manager) finishChange(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
 	announce := func() error {
@@ -215,7 +215,7 @@ func (s *Keeper) settle(ctx context.Context, to wal.SyncSet, recorded func(*repl
 		if s.o.Token.Shared() {
 			return nil
 		}
-		if err := s.until(ctx, recorded); err != nil {
+		if err := s.waitFor(ctx, recorded); err != nil {
 			return fmt.Errorf("sync set %s is not known to enough members: %w", to, err)
 		}
 		return nil
@@ -233,7 +233,7 @@ func (s *Keeper) settle(ctx context.Context, to wal.SyncSet, recorded func(*repl
 	}
 	err = failover.ErrNotActive
 	s.o.Commit.Update(func(r *replicate.CommitRule) { err = r.Settle() })
-	s.o.Lease.Changed()
+	s.o.Lease.Refresh()
 	if err == nil {
 		s.o.Logger.Warn("sync set changed", "sync", to)
 		s.o.Events.Record(events.SyncSet, "sync set changed", slog.Any("sync", to))
@@ -250,17 +250,17 @@ func needsFewer(next, current wal.SyncSet) bool {
 }
 
 // rule returns the sync set in force, which is zero if this node is not active, and the pending one.
-func (s *Keeper) rule() (current wal.SyncSet, pending *wal.SyncSet) {
+func (s *Manager) rule() (current wal.SyncSet, pending *wal.SyncSet) {
 	s.o.Commit.Inspect(func(r *replicate.CommitRule) { current, pending = r.Rule() })
 	return current, pending
 }
 
 // waitFor waits until cond is true for the commit rule.
-func (s *Keeper) until(ctx context.Context, so func(*replicate.CommitRule) bool) error {
+func (s *Manager) waitFor(ctx context.Context, cond func(*replicate.CommitRule) bool) error {
 	for {
 		changed := s.o.Commit.Wait()
 		active, ok := false, false
-		s.o.Commit.Inspect(func(r *replicate.CommitRule) { active, ok = true, so(r) })
+		s.o.Commit.Inspect(func(r *replicate.CommitRule) { active, ok = true, cond(r) })
 		if !active {
 			return failover.ErrNotActive
 		}
@@ -276,7 +276,7 @@ func (s *Keeper) until(ctx context.Context, so func(*replicate.CommitRule) bool)
 }
 
 // record writes the set into the token and into this node's own epoch file.
-func (s *Keeper) record(ctx context.Context, to wal.SyncSet) error {
+func (s *Manager) record(ctx context.Context, to wal.SyncSet) error {
 	rec, err := s.o.Token.Load(ctx)
 	if err != nil {
 		return err
@@ -299,7 +299,7 @@ func (s *Keeper) record(ctx context.Context, to wal.SyncSet) error {
 }
 
 // ackingMembers returns the members whose acks currently count and have reached lsn.
-func (s *Keeper) present(members []string, lsn wal.LSN) []string {
+func (s *Manager) ackingMembers(members []string, lsn wal.LSN) []string {
 	here := []string{}
 	for _, p := range s.o.Sender.Standbys() {
 		if p.Purpose == replicate.Follow && p.Counts && p.Durable >= lsn && slices.Contains(members, p.Name) {

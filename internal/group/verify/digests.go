@@ -23,7 +23,7 @@ type Digests struct {
 	Busy   func() bool // reports whether to yield the CPU to clients; may be nil
 	logger *slog.Logger
 
-	work chan waitingMark
+	work chan queuedMark
 
 	mu struct {
 		sync.Mutex
@@ -32,24 +32,24 @@ type Digests struct {
 		order    []string
 		results  map[string]admin.NodeDigest
 		ranges   map[string]kv.Ranges
-		kept     []*keptState
+		kept     []*retainedSnapshot
 		changed  chan struct{} // closed and replaced with each result
 	}
 }
 
 // queuedMark is a mark that waits to be digested. installs identifies the generation of the state
 // that it belongs to.
-type waitingMark struct {
+type queuedMark struct {
 	kv.Mark
 	installs uint64
 }
 
 // maxDigests limits both the stored results and the queued marks. If the queue is full, the oldest
 // mark is dropped.
-const keptDigests = 16
+const maxDigests = 16
 
 func NewDigests(node string, rate int64, logger *slog.Logger) *Digests {
-	d := &Digests{node: node, rate: rate, logger: logger, work: make(chan waitingMark, keptDigests)}
+	d := &Digests{node: node, rate: rate, logger: logger, work: make(chan queuedMark, maxDigests)}
 	d.mu.results, d.mu.ranges = make(map[string]admin.NodeDigest), make(map[string]kv.Ranges)
 	d.mu.changed = make(chan struct{})
 	return d
@@ -58,7 +58,7 @@ func NewDigests(node string, rate int64, logger *slog.Logger) *Digests {
 // Marked implements kv.Options.OnMark. It must not block the applier.
 func (d *Digests) Marked(m kv.Mark) {
 	d.mu.Lock()
-	w := waitingMark{m, d.mu.installs}
+	w := queuedMark{m, d.mu.installs}
 	d.mu.Unlock()
 	for {
 		select {
@@ -68,7 +68,7 @@ func (d *Digests) Marked(m kv.Mark) {
 		}
 		select {
 		case oldest := <-d.work:
-			d.giveUp(oldest.Mark, "too many digests are waiting")
+			d.fail(oldest.Mark, "too many digests are waiting")
 		default: // Run has just dequeued it
 		}
 	}
@@ -81,7 +81,7 @@ func (d *Digests) Run(ctx context.Context) error {
 		case m := <-d.work:
 			d.digest(ctx, m)
 		case <-ctx.Done():
-			d.dropStates()
+			d.dropSnapshots()
 			for {
 				select {
 				case m := <-d.work:
@@ -95,12 +95,12 @@ func (d *Digests) Run(ctx context.Context) error {
 }
 
 // reasonReplaced is the error for a mark whose state is being replaced.
-const replaced = "the state is being replaced by a snapshot"
+const reasonReplaced = "the state is being replaced by a snapshot"
 
 // Cancel aborts all queued and running digests before the state is replaced. The caller must ensure
 // that no marks arrive meanwhile.
 func (d *Digests) Cancel() {
-	d.dropStates()
+	d.dropSnapshots()
 	d.mu.Lock()
 	d.mu.installs++
 	if d.mu.stop != nil {
@@ -110,7 +110,7 @@ func (d *Digests) Cancel() {
 	for {
 		select {
 		case w := <-d.work:
-			d.giveUp(w.Mark, replaced)
+			d.fail(w.Mark, reasonReplaced)
 		default:
 			return
 		}
@@ -119,7 +119,7 @@ func (d *Digests) Cancel() {
 
 // begin registers the running digest. It returns false if Cancel was called after the mark was
 // queued.
-func (d *Digests) begin(w waitingMark, stop context.CancelFunc) bool {
+func (d *Digests) begin(w queuedMark, stop context.CancelFunc) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if w.installs != d.mu.installs {
@@ -129,16 +129,16 @@ func (d *Digests) begin(w waitingMark, stop context.CancelFunc) bool {
 	return true
 }
 
-func (d *Digests) giveUp(m kv.Mark, why string) {
+func (d *Digests) fail(m kv.Mark, why string) {
 	_ = m.Snapshot.Close() // nothing was read
-	d.keep(m.ID, admin.NodeDigest{Node: d.node, Position: m.Position, Error: why})
+	d.storeResult(m.ID, admin.NodeDigest{Node: d.node, Position: m.Position, Error: why})
 }
 
-func (d *Digests) digest(ctx context.Context, m waitingMark) {
+func (d *Digests) digest(ctx context.Context, m queuedMark) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if !d.begin(m, cancel) {
-		d.giveUp(m.Mark, replaced)
+		d.fail(m.Mark, reasonReplaced)
 		return
 	}
 	r := admin.NodeDigest{Node: d.node, Position: m.Position}
@@ -154,9 +154,9 @@ func (d *Digests) digest(ctx context.Context, m waitingMark) {
 		for _, i := range reportable(m.Snapshot.Inconsistencies()) {
 			r.Inconsistent = append(r.Inconsistent, i.String())
 		}
-		d.keepState(m, ranges)
+		d.retainSnapshot(m, ranges)
 	}
-	d.keep(m.ID, r)
+	d.storeResult(m.ID, r)
 }
 
 // rateSeparator separates the name of a mark from the read rate of its digests, in bytes per
@@ -175,14 +175,14 @@ func markRate(id string, own int64) int64 {
 	return rate
 }
 
-func (d *Digests) keep(id string, r admin.NodeDigest) {
+func (d *Digests) storeResult(id string, r admin.NodeDigest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if _, known := d.mu.results[id]; !known {
 		d.mu.order = append(d.mu.order, id)
 	}
 	d.mu.results[id] = r
-	for len(d.mu.order) > keptDigests {
+	for len(d.mu.order) > maxDigests {
 		delete(d.mu.results, d.mu.order[0])
 		delete(d.mu.ranges, d.mu.order[0])
 		d.mu.order = d.mu.order[1:]
@@ -213,7 +213,7 @@ func (d *Digests) wait(ctx context.Context, id string) (admin.NodeDigest, error)
 var errNoDigest = errors.New("not digested yet")
 
 // handleDigest waits up to digestPoll for the digest of a mark.
-func (d *Digests) answer(ctx context.Context, r peers.MarkRequest) (admin.NodeDigest, error) {
+func (d *Digests) handleDigest(ctx context.Context, r peers.MarkRequest) (admin.NodeDigest, error) {
 	ctx, cancel := context.WithTimeout(ctx, digestPoll)
 	defer cancel()
 	return d.wait(ctx, r.ID)

@@ -25,7 +25,7 @@ func TestDigestsBacklog(t *testing.T) {
 	}
 	defer st.Close()
 	d := NewDigests("a", 0, slog.New(slog.DiscardHandler))
-	const marks = 3 * keptDigests
+	const marks = 3 * maxDigests
 	for i := range marks {
 		sn, err := st.Snapshot()
 		if err != nil {
@@ -36,7 +36,7 @@ func TestDigestsBacklog(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- d.Run(ctx) }()
-	for i := marks - keptDigests; i < marks; i++ {
+	for i := marks - maxDigests; i < marks; i++ {
 		late, giveUp := context.WithTimeout(ctx, time.Minute)
 		r, err := d.wait(late, fmt.Sprint(i))
 		giveUp()
@@ -52,7 +52,7 @@ func TestDigestsBacklog(t *testing.T) {
 
 // Before the state is replaced, queued and running digests fail and release the state. Later marks
 // are digested normally.
-func TestDigestsAreGivenUp(t *testing.T) {
+func TestDigestsCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
 		if err != nil {
@@ -88,11 +88,11 @@ func TestDigestsAreGivenUp(t *testing.T) {
 		}
 		synctest.Wait()
 		d.Cancel()
-		if d.begin(waitingMark{}, func() {}) {
+		if d.begin(queuedMark{}, func() {}) {
 			t.Error("a mark that was taken from the queue just before is digested all the same")
 		}
 		for _, id := range ids {
-			if r, err := d.answer(ctx, peers.MarkRequest{ID: id}); err != nil || r.Error == "" {
+			if r, err := d.handleDigest(ctx, peers.MarkRequest{ID: id}); err != nil || r.Error == "" {
 				t.Fatalf("%s: %+v, %v", id, r, err)
 			}
 		}

@@ -12,29 +12,29 @@ import (
 // retainedSnapshot is the snapshot of a digested state. It is kept for a while, so that states with
 // different digests can be compared range by range at the same position (kv.Ranges). Old row
 // versions stay on disk until it is released.
-type keptState struct {
+type retainedSnapshot struct {
 	id     string
 	sn     *kv.Snapshot
 	expire *time.Timer
 
 	// The fields below are guarded by Digests.mu.
-	users  int
-	gone   bool // the last user closes sn
-	ctx    context.Context
-	cancel context.CancelFunc // cancels all readers
+	users   int
+	dropped bool // the last user closes sn
+	ctx     context.Context
+	cancel  context.CancelFunc // cancels all readers
 }
 
 const (
-	keptStates  = 2
-	keepStateOf = 2 * time.Minute // measured from the last use
+	maxRetainedSnapshots = 2
+	snapshotTTL          = 2 * time.Minute // measured from the last use
 )
 
 // errSnapshotReleased means that the snapshot of a mark is no longer retained.
-var errStateNotKept = errors.New("the snapshot for this verification has been released")
+var errSnapshotReleased = errors.New("the snapshot for this verification has been released")
 
 // retainSnapshot takes ownership of the mark's snapshot. It closes the snapshot if the state has
 // been replaced.
-func (d *Digests) keepState(m waitingMark, r kv.Ranges) {
+func (d *Digests) retainSnapshot(m queuedMark, r kv.Ranges) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if m.installs != d.mu.installs {
@@ -42,13 +42,13 @@ func (d *Digests) keepState(m waitingMark, r kv.Ranges) {
 		return
 	}
 	d.mu.ranges[m.ID] = r
-	k := &keptState{id: m.ID, sn: m.Snapshot}
+	k := &retainedSnapshot{id: m.ID, sn: m.Snapshot}
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	d.mu.kept = append(d.mu.kept, k)
-	for len(d.mu.kept) > keptStates {
+	for len(d.mu.kept) > maxRetainedSnapshots {
 		d.dropLocked(d.mu.kept[0])
 	}
-	k.expire = time.AfterFunc(keepStateOf, func() {
+	k.expire = time.AfterFunc(snapshotTTL, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.dropLocked(k)
@@ -56,11 +56,11 @@ func (d *Digests) keepState(m waitingMark, r kv.Ranges) {
 }
 
 // dropLocked releases a snapshot. It is closed when its last reader has finished.
-func (d *Digests) dropLocked(k *keptState) {
-	if k.gone {
+func (d *Digests) dropLocked(k *retainedSnapshot) {
+	if k.dropped {
 		return
 	}
-	k.gone = true
+	k.dropped = true
 	k.expire.Stop()
 	k.cancel()
 	for i, other := range d.mu.kept {
@@ -75,7 +75,7 @@ func (d *Digests) dropLocked(k *keptState) {
 }
 
 // dropSnapshots releases all snapshots.
-func (d *Digests) dropStates() {
+func (d *Digests) dropSnapshots() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for len(d.mu.kept) > 0 {
@@ -89,14 +89,14 @@ func (d *Digests) touch(id string) {
 	defer d.mu.Unlock()
 	for _, k := range d.mu.kept {
 		if k.id == id {
-			k.expire.Reset(keepStateOf)
+			k.expire.Reset(snapshotTTL)
 		}
 	}
 }
 
 // acquire returns the snapshot of a mark, and a function that the caller must call when it has
 // finished reading.
-func (d *Digests) use(ctx context.Context, id string) (context.Context, *kv.Snapshot, func(), error) {
+func (d *Digests) acquire(ctx context.Context, id string) (context.Context, *kv.Snapshot, func(), error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, k := range d.mu.kept {
@@ -104,7 +104,7 @@ func (d *Digests) use(ctx context.Context, id string) (context.Context, *kv.Snap
 			continue
 		}
 		k.users++
-		k.expire.Reset(keepStateOf)
+		k.expire.Reset(snapshotTTL)
 		ctx, cancel := context.WithCancel(ctx)
 		unhook := context.AfterFunc(k.ctx, cancel)
 		return ctx, k.sn, func() {
@@ -112,12 +112,12 @@ func (d *Digests) use(ctx context.Context, id string) (context.Context, *kv.Snap
 			cancel()
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			if k.users--; k.gone && k.users == 0 {
+			if k.users--; k.dropped && k.users == 0 {
 				_ = k.sn.Close() // it was only read
 			}
 		}, nil
 	}
-	return nil, nil, nil, errStateNotKept
+	return nil, nil, nil, errSnapshotReleased
 }
 
 // rangesRequest requests the range digests of a node's state at a mark: the stored ones for the
@@ -140,7 +140,7 @@ func (d *Digests) rangesAt(ctx context.Context, r rangesRequest) (kv.Ranges, err
 		}
 		return ranges, nil
 	}
-	ctx, sn, done, err := d.use(ctx, r.ID)
+	ctx, sn, done, err := d.acquire(ctx, r.ID)
 	if err != nil {
 		return kv.Ranges{}, err
 	}

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	alarmChain   = "history-differs-"
-	compareHeads = time.Second
+	alarmChain        = "history-differs-"
+	headCheckInterval = time.Second
 )
 
 // CompareHeads compares the log positions (epoch, LSN, chain hash) in the peers' heartbeats with
 // the local log until ctx is done. It runs on its own goroutine, because a log lookup may read a
 // segment and must not delay heartbeats.
 func (v *Verifier) CompareHeads(ctx context.Context) error {
-	t := v.o.Bell.Ticker(compareHeads, doze.Seldom)
+	t := v.o.Activity.Ticker(headCheckInterval, doze.QuiescedInterval)
 	defer t.Stop()
 	last := map[string]wal.Position{} // compared already
 	for {

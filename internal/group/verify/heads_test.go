@@ -20,7 +20,7 @@ import (
 
 // newLogVerifier returns the Verifier of an active that has only a log with one record. heads
 // supplies the peers' positions.
-func onlyLog(t *testing.T, heads *sync.Map) *Verifier {
+func newLogVerifier(t *testing.T, heads *sync.Map) *Verifier {
 	t.Helper()
 	disk, logger := vfs.NewMem(), slog.New(slog.DiscardHandler)
 	log, _, err := wal.Open(wal.Options{FS: disk, Dir: "wal", Identity: wal.Identity{Cluster: "shop", Group: "default", Incarnation: [16]byte{1}}})
@@ -67,18 +67,18 @@ func (activeGroup) ReplaceState(context.Context, string, string) error { return 
 func TestChainHeads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		heads := new(sync.Map)
-		v := onlyLog(t, heads)
+		v := newLogVerifier(t, heads)
 		end := v.o.Store.Log.End()
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- v.CompareHeads(ctx) }()
 		says := func(at wal.Position) string {
 			heads.Store("b", at) // between two checks
-			time.Sleep(compareHeads)
+			time.Sleep(headCheckInterval)
 			synctest.Wait()
 			return v.o.Alarms.Get(alarmChain + "b")
 		}
-		time.Sleep(compareHeads / 2)
+		time.Sleep(headCheckInterval / 2)
 		for _, harmless := range []wal.Position{end, {}, {Epoch: end.Epoch + 1, LSN: end.LSN, Hash: 1}, {Epoch: end.Epoch, LSN: end.LSN + 1, Hash: 1}} {
 			if text := says(harmless); text != "" {
 				t.Fatalf("%s: %s", harmless, text)
@@ -100,17 +100,17 @@ func TestChainHeads(t *testing.T) {
 // A result that shows a mismatch is recorded even if the previous result came from a node whose
 // clock is ahead. That clock also does not postpone the next verification indefinitely.
 func TestVerifiedWithWrongClock(t *testing.T) {
-	v := onlyLog(t, nil)
+	v := newLogVerifier(t, nil)
 	now, every := time.Now(), 24*time.Hour
-	v.learnVerified(admin.Verification{At: now.Add(1000 * time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 10}})
+	v.recordResult(admin.Verification{At: now.Add(1000 * time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 10}})
 	if due := v.firstVerify(now, every); due.After(now.Add(every)) {
 		t.Errorf("the next comparison is due at %s, now it is %s", due, now)
 	}
-	v.learnVerified(admin.Verification{At: now, By: "a", Odd: []string{"c"}, Said: "the copies differ", Mark: wal.Position{Epoch: 2, LSN: 9}})
+	v.recordResult(admin.Verification{At: now, By: "a", Mismatched: []string{"c"}, Summary: "the copies differ", Mark: wal.Position{Epoch: 2, LSN: 9}})
 	if v.o.Alarms.Get(AlarmDiffers) == "" {
 		t.Error("no alarm: the newer comparison was thrown away")
 	}
-	v.learnVerified(admin.Verification{At: now.Add(time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 20}})
+	v.recordResult(admin.Verification{At: now.Add(time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 20}})
 	if v.o.Alarms.Get(AlarmDiffers) == "" {
 		t.Error("an older comparison has cleared the alarm")
 	}

@@ -16,13 +16,13 @@ const (
 	// maxDifferences limits the differences listed per node. Further ones are only counted.
 	maxDifferences = 50
 	// maxBisectDepth limits the recursion from the whole state down to a row.
-	maxNarrow = 12
+	maxBisectDepth = 12
 )
 
 // keepSnapshotsAlive makes all nodes retain the snapshot of a mark while the verification waits for
 // the slowest one.
-func (v *Verifier) keepStates(ctx context.Context, id string) {
-	t := time.NewTicker(keepStateOf / 4)
+func (v *Verifier) keepSnapshotsAlive(ctx context.Context, id string) {
+	t := time.NewTicker(snapshotTTL / 4)
 	defer t.Stop()
 	for {
 		select {
@@ -39,7 +39,7 @@ func (v *Verifier) keepStates(ctx context.Context, id string) {
 }
 
 // handleRanges handles a peer's request for range digests.
-func (v *Verifier) ranges(ctx context.Context, r rangesRequest) (kv.Ranges, error) {
+func (v *Verifier) handleRanges(ctx context.Context, r rangesRequest) (kv.Ranges, error) {
 	v.o.Digests.touch(r.ID)
 	return v.o.Digests.rangesAt(ctx, r)
 }
@@ -47,7 +47,7 @@ func (v *Verifier) ranges(ctx context.Context, r rangesRequest) (kv.Ranges, erro
 // rangesOf returns the range digests of a node.
 func (v *Verifier) rangesOf(ctx context.Context, node string, r rangesRequest) (out kv.Ranges, err error) {
 	if node == v.o.Node {
-		return v.ranges(ctx, r)
+		return v.handleRanges(ctx, r)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, verifySlack, fmt.Errorf("%s returned no range digests within %s", node, verifySlack))
 	defer cancel()
@@ -59,12 +59,12 @@ func (v *Verifier) rangesOf(ctx context.Context, node string, r rangesRequest) (
 
 // bisect locates the differences between states that were digested at the same position, and adds
 // them to out.
-func (v *Verifier) narrow(ctx context.Context, id string, keys int, out *admin.VerifyResult) {
+func (v *Verifier) bisect(ctx context.Context, id string, keys int, out *admin.VerifyResult) {
 	for _, d := range out.Nodes {
 		if d.Error != "" || d.Node == out.Reference || d.Position != out.Mark || sameDigest(*out, d) {
 			continue
 		}
-		n := narrowing{v: v, id: id, ref: out.Reference, node: d.Node, keys: min(keys, admin.MaxVerifyKeys)}
+		n := bisection{v: v, id: id, ref: out.Reference, node: d.Node, keys: min(keys, admin.MaxVerifyKeys)}
 		if err := n.step(ctx, rangesRequest{ID: id, Whole: true}, 0); err != nil {
 			out.Notes = append(out.Notes, fmt.Sprintf("could not locate all differences on %s: %v", d.Node, err))
 		}
@@ -86,7 +86,7 @@ func sameDigest(v admin.VerifyResult, d admin.NodeDigest) bool {
 
 // bisection compares one node with the reference node. It holds two sets of ranges per step, so its
 // memory use does not depend on the size of the state.
-type narrowing struct {
+type bisection struct {
 	v         *Verifier
 	id        string
 	ref, node string
@@ -96,7 +96,7 @@ type narrowing struct {
 }
 
 // step compares the ranges of a part of the state and recurses into each one that differs.
-func (n *narrowing) step(ctx context.Context, r rangesRequest, depth int) error {
+func (n *bisection) step(ctx context.Context, r rangesRequest, depth int) error {
 	a, err := n.v.rangesOf(ctx, n.ref, r)
 	if err != nil {
 		return fmt.Errorf("%s: %w", n.ref, err)
@@ -108,7 +108,7 @@ func (n *narrowing) step(ctx context.Context, r rangesRequest, depth int) error 
 	var all []kv.RangeDiff
 	kv.CompareRanges(a, b, func(d kv.RangeDiff) { all = append(all, d) })
 	if len(all) > 0 && all[0].Row {
-		n.rows(all)
+		n.addRows(all)
 		return nil
 	}
 	for _, d := range all {
@@ -116,7 +116,7 @@ func (n *narrowing) step(ctx context.Context, r rangesRequest, depth int) error 
 		case len(n.found) >= maxDifferences:
 			n.more++
 			continue
-		case depth == maxNarrow || (!r.Whole && len(all) == 1 && len(a.List) == 1 && len(b.List) == 1):
+		case depth == maxBisectDepth || (!r.Whole && len(all) == 1 && len(a.List) == 1 && len(b.List) == 1):
 			n.add(d) // it cannot be divided any further: a few very long keys
 			continue
 		}
@@ -128,11 +128,11 @@ func (n *narrowing) step(ctx context.Context, r rangesRequest, depth int) error 
 	return nil
 }
 
-func (n *narrowing) add(d kv.RangeDiff) {
+func (n *bisection) add(d kv.RangeDiff) {
 	n.found = append(n.found, n.difference(d))
 }
 
-func (n *narrowing) difference(d kv.RangeDiff) admin.Difference {
+func (n *bisection) difference(d kv.RangeDiff) admin.Difference {
 	to := "the end"
 	if len(d.To) > 0 {
 		to = kv.DescribeRow(d.To)
@@ -141,7 +141,7 @@ func (n *narrowing) difference(d kv.RangeDiff) admin.Difference {
 }
 
 // addRows records differing rows, merging adjacent rows into one range.
-func (n *narrowing) rows(all []kv.RangeDiff) {
+func (n *bisection) addRows(all []kv.RangeDiff) {
 	for i := 0; i < len(all); {
 		d := all[i]
 		var keys []admin.KeyDifference

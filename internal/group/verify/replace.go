@@ -23,7 +23,7 @@ import (
 // active itself is wrong, switch over to a correct node first and then repair.
 
 // validateRequest rejects an invalid request before anything is written.
-func (v *Verifier) checkVerify(req admin.VerifyRequest) error {
+func (v *Verifier) validateRequest(req admin.VerifyRequest) error {
 	if req.RepairFrom != "" && !slices.Contains(v.nodes(), req.RepairFrom) {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("repair from %q: no such node with data", req.RepairFrom)}
 	}
@@ -41,7 +41,7 @@ func (v *Verifier) checkVerify(req admin.VerifyRequest) error {
 
 // nodesToRepair returns the standbys whose state differs from that of node, which must match the
 // active.
-func repairable(v admin.VerifyResult, node, active string) ([]string, error) {
+func nodesToRepair(v admin.VerifyResult, node, active string) ([]string, error) {
 	var from, act *admin.NodeDigest
 	for i := range v.Nodes {
 		d := &v.Nodes[i]
@@ -81,7 +81,7 @@ func (v *Verifier) repairStates(ctx context.Context, from string, found admin.Ve
 	if !v.o.Group.Active() {
 		active = v.o.Group.OtherHolder()
 	}
-	names, err := repairable(found, from, active)
+	names, err := nodesToRepair(found, from, active)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (v *Verifier) repairStates(ctx context.Context, from string, found admin.Ve
 		if node == v.o.Node {
 			err = v.o.Group.ReplaceState(ctx, reason, v.o.Node)
 		} else {
-			err = v.o.Peers.Call(ctx, node, peers.PathReplace, peers.ReplaceRequest{Reason: reason, Asked: v.o.Node}, new(struct{}))
+			err = v.o.Peers.Call(ctx, node, peers.PathReplace, peers.ReplaceRequest{Reason: reason, RequestedBy: v.o.Node}, new(struct{}))
 		}
 		if err == nil {
 			err = v.awaitState(ctx, node)

@@ -23,16 +23,16 @@ const (
 
 	// A new active runs its first verification after one to five times firstVerifyDelay. It does
 	// not wait for a full interval, because nodes restart more often than that.
-	verifyFirst = 2 * time.Minute
+	firstVerifyDelay = 2 * time.Minute
 	// verifyPollInterval is how often the active checks whether a verification is due.
-	verifyLook = 5 * time.Second
+	verifyPollInterval = 5 * time.Second
 	// broadcastTimeout limits sending a result to the peers.
-	tellWithin = 5 * time.Second
+	broadcastTimeout = 5 * time.Second
 )
 
 // summarize converts a result to the form shown in the status.
-func verification(v admin.VerifyResult, by string, self bool, began time.Time) admin.Verification {
-	out := admin.Verification{At: time.Now(), Took: time.Since(began).Seconds(), By: by, Self: self, OK: v.OK, Mark: v.Mark, Odd: odd(v)}
+func summarize(v admin.VerifyResult, by string, automatic bool, began time.Time) admin.Verification {
+	out := admin.Verification{At: time.Now(), Took: time.Since(began).Seconds(), By: by, Automatic: automatic, OK: v.OK, Mark: v.Mark, Mismatched: mismatchedNodes(v)}
 	for _, d := range v.Nodes {
 		if d.Error == "" {
 			out.Nodes = append(out.Nodes, d.Node)
@@ -42,29 +42,29 @@ func verification(v admin.VerifyResult, by string, self bool, began time.Time) a
 	out.Inconsistent = len(findings)
 	switch {
 	case v.OK:
-		out.Said = fmt.Sprintf("all copies are equal at lsn %d of epoch %d", v.Mark.LSN, v.Mark.Epoch)
-	case len(out.Odd) > 0:
-		out.Said = fmt.Sprintf("the copies on %s and %s differ at lsn %d of epoch %d", v.Reference, strings.Join(out.Odd, ", "), v.Mark.LSN, v.Mark.Epoch)
+		out.Summary = fmt.Sprintf("all copies are equal at lsn %d of epoch %d", v.Mark.LSN, v.Mark.Epoch)
+	case len(out.Mismatched) > 0:
+		out.Summary = fmt.Sprintf("the copies on %s and %s differ at lsn %d of epoch %d", v.Reference, strings.Join(out.Mismatched, ", "), v.Mark.LSN, v.Mark.Epoch)
 		for i, d := range v.Differences {
 			if i == 3 {
-				out.Said += "; …"
+				out.Summary += "; …"
 				break
 			}
-			out.Said += fmt.Sprintf("; %s from %s to %s", d.Node, d.From, d.To)
+			out.Summary += fmt.Sprintf("; %s from %s to %s", d.Node, d.From, d.To)
 		}
 	case len(findings) > 0:
-		out.Said = fmt.Sprintf("inconsistent data (1 of %d findings): %s", len(findings), findings[0])
+		out.Summary = fmt.Sprintf("inconsistent data (1 of %d findings): %s", len(findings), findings[0])
 	default:
-		out.Said = "not all copies could be compared: " + strings.Join(v.Notes, "; ")
+		out.Summary = "not all copies could be compared: " + strings.Join(v.Notes, "; ")
 	}
 	return out
 }
 
 // broadcastResult records the result on every node, because any node may be asked for it or become
 // the next active.
-func (v *Verifier) tellVerified(ctx context.Context, found admin.Verification) {
-	v.learnVerified(found)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tellWithin)
+func (v *Verifier) broadcastResult(ctx context.Context, found admin.Verification) {
+	v.recordResult(found)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), broadcastTimeout)
 	defer cancel()
 	for _, peer := range v.o.Others() {
 		var none struct{}
@@ -75,15 +75,15 @@ func (v *Verifier) tellVerified(ctx context.Context, found admin.Verification) {
 }
 
 // handleResult receives a result from broadcastResult.
-func (v *Verifier) learned(_ context.Context, found admin.Verification) (struct{}, error) {
-	v.learnVerified(found)
+func (v *Verifier) handleResult(_ context.Context, found admin.Verification) (struct{}, error) {
+	v.recordResult(found)
 	return struct{}{}, nil
 }
 
 // recordResult keeps the newest result, ordered by log position because clocks may differ. It
 // raises an alarm on the active and on the nodes that differ. The alarm stays until a verification
 // finds all nodes equal.
-func (v *Verifier) learnVerified(found admin.Verification) {
+func (v *Verifier) recordResult(found admin.Verification) {
 	if old := v.verified.Load(); old != nil && found.Mark != (wal.Position{}) && old.Mark.Ahead(found.Mark) {
 		return
 	}
@@ -93,18 +93,18 @@ func (v *Verifier) learnVerified(found admin.Verification) {
 	case found.OK:
 		v.o.Alarms.Clear(AlarmDiffers)
 		v.o.Alarms.Clear(AlarmInconsistent)
-	case found.Difference():
+	case found.HasMismatch():
 		level = slog.LevelError
-		if v.o.Group.Active() || slices.Contains(found.Odd, v.o.Node) {
-			v.o.Alarms.Raise(AlarmDiffers, found.Said+": see replctl verify --keys")
+		if v.o.Group.Active() || slices.Contains(found.Mismatched, v.o.Node) {
+			v.o.Alarms.Raise(AlarmDiffers, found.Summary+": see replctl verify --keys")
 		}
 	case found.Inconsistent > 0:
 		level = slog.LevelError
-		v.o.Alarms.Raise(AlarmInconsistent, found.Said+": run replctl verify --repair-keys")
+		v.o.Alarms.Raise(AlarmInconsistent, found.Summary+": run replctl verify --repair-keys")
 	}
-	v.o.Logger.Log(context.Background(), level, "copies compared", "ok", found.OK, "by", found.By, "result", found.Said)
-	v.o.Events.Record(events.Verified, "copies compared", slog.Bool("ok", found.OK), slog.String("by", found.By), slog.Bool("self", found.Self), slog.Any("mark", found.Mark),
-		slog.Any("odd", found.Odd), slog.String("result", found.Said))
+	v.o.Logger.Log(context.Background(), level, "copies compared", "ok", found.OK, "by", found.By, "result", found.Summary)
+	v.o.Events.Record(events.Verified, "copies compared", slog.Bool("ok", found.OK), slog.String("by", found.By), slog.Bool("self", found.Automatic), slog.Any("mark", found.Mark),
+		slog.Any("odd", found.Mismatched), slog.String("result", found.Summary))
 }
 
 // Run verifies all data nodes periodically while this node is the active. Each run costs one log
@@ -114,7 +114,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 	if o.Every < 0 {
 		return nil
 	}
-	t := time.NewTicker(min(verifyLook, max(o.Every/4, time.Millisecond)))
+	t := time.NewTicker(min(verifyPollInterval, max(o.Every/4, time.Millisecond)))
 	defer t.Stop()
 	var due time.Time
 	for {
@@ -133,7 +133,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 		if time.Now().Before(due) {
 			continue
 		}
-		req := admin.VerifyRequest{BytesPerSec: max(0, o.Rate), WaitSeconds: v.selfVerifyWait(o.Rate).Seconds()}
+		req := admin.VerifyRequest{BytesPerSec: max(0, o.Rate), WaitSeconds: v.periodicVerifyTimeout(o.Rate).Seconds()}
 		if _, err := v.verifyOnce(ctx, req, true, func(admin.Event) {}); err != nil && ctx.Err() == nil {
 			v.o.Logger.Warn("periodic verification failed", "error", err)
 		}
@@ -144,7 +144,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 // firstVerify returns when a new active runs its first verification: at the regular time, or soon
 // if that has passed.
 func (v *Verifier) firstVerify(now time.Time, every time.Duration) time.Time {
-	soon := now.Add(min(every, verifyFirst+rand.N(4*verifyFirst)))
+	soon := now.Add(min(every, firstVerifyDelay+rand.N(4*firstVerifyDelay)))
 	if last := v.verified.Load(); last != nil && last.At.Add(every).After(soon) {
 		return now.Add(min(every, last.At.Add(every).Sub(now))) // another node's clock may be ahead
 	}
@@ -153,7 +153,7 @@ func (v *Verifier) firstVerify(now time.Time, every time.Duration) time.Time {
 
 // periodicVerifyTimeout returns how long a periodic verification waits for a node: the longest
 // apply delay plus twice the time to read the state at the given rate.
-func (v *Verifier) selfVerifyWait(rate int64) time.Duration {
+func (v *Verifier) periodicVerifyTimeout(rate int64) time.Duration {
 	wait := verifySlack + v.o.ApplyDelay
 	for _, peer := range v.o.Others() {
 		ctx, cancel := context.WithTimeout(context.Background(), peers.StatusTimeout)

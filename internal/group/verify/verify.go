@@ -34,11 +34,11 @@ type Options struct {
 	ApplyDelay time.Duration   // of this node
 	Store      *store.Store
 	Digests    *Digests
-	Peers      *peers.Others
+	Peers      *peers.Client
 	Group      Group
 	Head       func(peer string) (wal.Position, bool) // returns the log position in a peer's latest heartbeat
-	Bell       *doze.Bell
-	Alarms     *alarms.Board
+	Activity   *doze.Signal
+	Alarms     *alarms.Registry
 	Events     *events.Log
 	Logger     *slog.Logger
 }
@@ -73,10 +73,10 @@ func (v *Verifier) nodes() []string { return append([]string{v.o.Node}, v.o.Othe
 func (v *Verifier) Last() *admin.Verification { return v.verified.Load() }
 
 // RegisterHandlers registers the peer calls of this package on mux.
-func (v *Verifier) Answer(mux *http.ServeMux) {
-	mux.HandleFunc("POST "+peers.PathDigest, peers.Answer(v.o.Digests.answer))
-	mux.HandleFunc("POST "+peerRanges, peers.Answer(v.ranges))
-	mux.HandleFunc("POST "+peerVerified, peers.Answer(v.learned))
+func (v *Verifier) RegisterHandlers(mux *http.ServeMux) {
+	mux.HandleFunc("POST "+peers.PathDigest, peers.JSONHandler(v.o.Digests.handleDigest))
+	mux.HandleFunc("POST "+peerRanges, peers.JSONHandler(v.handleRanges))
+	mux.HandleFunc("POST "+peerVerified, peers.JSONHandler(v.handleResult))
 }
 
 // Verify checks that all data nodes have the same data. It appends a mark to the log, and each node
@@ -84,7 +84,7 @@ func (v *Verifier) Answer(mux *http.ServeMux) {
 // include the chain hash, so the logs then agree up to the mark too. States that differ are
 // compared range by range, and replaced if requested.
 func (v *Verifier) Verify(ctx context.Context, req admin.VerifyRequest, emit func(admin.Event)) (admin.VerifyResult, error) {
-	if err := v.checkVerify(req); err != nil {
+	if err := v.validateRequest(req); err != nil {
 		return admin.VerifyResult{}, err
 	}
 	out, err := v.verifyOnce(ctx, req, false, emit)
@@ -104,7 +104,7 @@ func (v *Verifier) Verify(ctx context.Context, req admin.VerifyRequest, emit fun
 }
 
 // verifyOnce runs one verification and sends the result to all nodes.
-func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, self bool, emit func(admin.Event)) (admin.VerifyResult, error) {
+func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, automatic bool, emit func(admin.Event)) (admin.VerifyResult, error) {
 	active := v.o.Node
 	if !v.o.Group.Active() {
 		active = v.o.Group.OtherHolder()
@@ -117,7 +117,7 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, self
 	if req.BytesPerSec > 0 {
 		id += fmt.Sprintf("%s%d", rateSeparator, req.BytesPerSec)
 	}
-	at, err := v.askMark(ctx, active, id)
+	at, err := v.requestMark(ctx, active, id)
 	if err != nil {
 		return admin.VerifyResult{}, fmt.Errorf("append digest mark on %s: %w", active, err)
 	}
@@ -140,9 +140,9 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, self
 	}
 	watched, done := context.WithCancel(ctx)
 	var keeping sync.WaitGroup
-	keeping.Go(func() { v.keepStates(watched, id) })
+	keeping.Go(func() { v.keepSnapshotsAlive(watched, id) })
 	keeping.Go(func() {
-		each(watched, verifySays, func() {
+		runPeriodically(watched, progressInterval, func() {
 			mu.Lock()
 			defer mu.Unlock()
 			if len(waiting) > 0 {
@@ -154,25 +154,25 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, self
 	done()
 	keeping.Wait()
 	out := compare(results, active)
-	v.narrow(ctx, id, req.Keys, &out)
-	v.tellVerified(ctx, verification(out, v.o.Node, self, began))
+	v.bisect(ctx, id, req.Keys, &out)
+	v.broadcastResult(ctx, summarize(out, v.o.Node, automatic, began))
 	return out, nil
 }
 
-func (v *Verifier) askMark(ctx context.Context, active, id string) (wal.LSN, error) {
+func (v *Verifier) requestMark(ctx context.Context, active, id string) (wal.LSN, error) {
 	if active == v.o.Node {
 		return v.o.Group.Mark(ctx, id)
 	}
-	var a peers.MarkAnswer
+	var a peers.MarkResponse
 	err := v.o.Peers.Call(ctx, active, peers.PathMark, peers.MarkRequest{ID: id}, &a)
 	return a.LSN, err
 }
 
 // progressInterval is how often a long verification reports which nodes it is waiting for.
-const verifySays = 5 * time.Second
+const progressInterval = 5 * time.Second
 
 // runPeriodically calls fn at the given interval until ctx is done.
-func each(ctx context.Context, every time.Duration, fn func()) {
+func runPeriodically(ctx context.Context, every time.Duration, fn func()) {
 	t := time.NewTicker(every)
 	defer t.Stop()
 	for {
@@ -205,7 +205,7 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 		var d admin.NodeDigest
 		var err error
 		if node == v.o.Node {
-			d, err = v.o.Digests.answer(ctx, peers.MarkRequest{ID: id})
+			d, err = v.o.Digests.handleDigest(ctx, peers.MarkRequest{ID: id})
 		} else {
 			err = v.o.Peers.Call(ctx, node, peers.PathDigest, peers.MarkRequest{ID: id}, &d)
 		}
@@ -215,9 +215,9 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 		if ctx.Err() != nil {
 			return admin.NodeDigest{Node: node, Error: fmt.Sprintf("%v: %v", context.Cause(ctx), err)}
 		}
-		var said *peers.Error
+		var peerErr *peers.Error
 		switch {
-		case node == v.o.Node || errors.As(err, &said): // reachable, but the digest is not ready
+		case node == v.o.Node || errors.As(err, &peerErr): // reachable, but the digest is not ready
 			heard = time.Now()
 		case silence > 0 && time.Since(heard) > silence:
 			return admin.NodeDigest{Node: node, Error: fmt.Sprintf("no digest within %s: %v", silence, err)}
@@ -274,8 +274,8 @@ func compare(results []admin.NodeDigest, active string) admin.VerifyResult {
 
 func sameState(a, b admin.NodeDigest) bool { return a.Digest == b.Digest && a.Rows == b.Rows }
 
-// odd lists the nodes that differ from the reference.
-func odd(v admin.VerifyResult) (names []string) {
+// mismatchedNodes lists the nodes that differ from the reference.
+func mismatchedNodes(v admin.VerifyResult) (names []string) {
 	for _, ref := range v.Nodes {
 		if ref.Node != v.Reference {
 			continue

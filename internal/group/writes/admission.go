@@ -13,22 +13,22 @@ func (s *Sequencer) admit(ctx context.Context) error {
 	for {
 		if w := s.writer.Load(); w != nil {
 			if err := w.Admit(ctx); err != nil {
-				return notAdmitted(ctx, err)
+				return admissionError(ctx, err)
 			}
 		}
-		s.turn.Lock()
-		if s.turn.gate == gateOpen && s.answers.hasRoom() {
+		s.mu.Lock()
+		if s.mu.gate == gateOpen && s.replies.hasCapacity() {
 			return nil
 		}
-		if s.turn.gate == gateOpen {
-			s.turn.Unlock()
-			if err := s.awaitRoom(ctx); err != nil {
+		if s.mu.gate == gateOpen {
+			s.mu.Unlock()
+			if err := s.awaitCapacity(ctx); err != nil {
 				return err
 			}
 			continue
 		}
-		refusal, resumed, paused := s.turn.refusal, s.turn.resumed, s.turn.gate == gatePaused
-		s.turn.Unlock()
+		refusal, resumed, paused := s.mu.refusal, s.mu.resumed, s.mu.gate == gatePaused
+		s.mu.Unlock()
 		if !paused {
 			return refusal
 		}
@@ -45,19 +45,19 @@ func (s *Sequencer) Ready() bool {
 	if w := s.writer.Load(); w != nil && w.Full() {
 		return false
 	}
-	if !s.turn.TryLock() && !s.lockSoon() {
+	if !s.mu.TryLock() && !s.spinLock() {
 		return false // probably held by a script
 	}
-	defer s.turn.Unlock()
-	return s.turn.gate == gateClosed || s.turn.gate == gateOpen && s.answers.hasRoom()
+	defer s.mu.Unlock()
+	return s.mu.gate == gateClosed || s.mu.gate == gateOpen && s.replies.hasCapacity()
 }
 
 // spinLock tries to lock s.mu for up to maxSpin. An event loop that serves many connections must
 // not block behind a long evaluation.
-func (s *Sequencer) lockSoon() bool {
+func (s *Sequencer) spinLock() bool {
 	began := time.Now()
-	for !s.turn.TryLock() {
-		if time.Since(began) > longTurn {
+	for !s.mu.TryLock() {
+		if time.Since(began) > maxSpin {
 			return false
 		}
 		runtime.Gosched()
@@ -66,14 +66,14 @@ func (s *Sequencer) lockSoon() bool {
 }
 
 // maxSpin is longer than any evaluation except scripts and very large commands.
-const longTurn = time.Millisecond
+const maxSpin = time.Millisecond
 
 // awaitCapacity waits until the bytes in flight fall to the limit. Uncommitted records can be
 // neither trimmed from the log nor dropped from the overlay, so they must not accumulate while no
 // standby acknowledges (R12). An error rejects the submission before anything is written.
-func (s *Sequencer) awaitRoom(ctx context.Context) error {
-	room, bytes := s.answers.room(), s.Uncommitted()
-	late := time.NewTimer(s.wait)
+func (s *Sequencer) awaitCapacity(ctx context.Context) error {
+	room, bytes := s.replies.capacityChan(), s.Uncommitted()
+	late := time.NewTimer(s.capacityTimeout)
 	defer late.Stop()
 	select {
 	case <-room:
@@ -84,7 +84,7 @@ func (s *Sequencer) awaitRoom(ctx context.Context) error {
 	return resp.Errorf("NOREPLICAS", "Not enough good replicas to write. (%d bytes of earlier writes are not committed yet; nothing was written)", bytes)
 }
 
-func notAdmitted(ctx context.Context, err error) error {
+func admissionError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return resp.Errorf("TRYAGAIN", "the log's queue is full, nothing was written: %v", context.Cause(ctx))
 	}

@@ -14,7 +14,7 @@ import (
 // replyQueue holds submissions between their evaluation and their reply. It has its own lock, so
 // that a script that holds the sequencer's lock for seconds delays neither the applier nor the
 // replies to earlier writes.
-type answers struct {
+type replyQueue struct {
 	applied func() wal.LSN // returns the applied LSN
 	limit   int64          // bytes of records that may be in the log and not yet applied
 
@@ -24,16 +24,16 @@ type answers struct {
 
 	mu struct {
 		sync.Mutex
-		waiting []waiter      // in LSN order
-		flight  []inFlight    // submissions that are not applied, in LSN order
-		room    chan struct{} // closed and cleared when bytes falls to limit; nil without waiters
-		sweeps  uint64        // timeout clock; advances once per sweepInterval
+		waiting      []waiter        // in LSN order
+		flight       []inflightWrite // submissions that are not applied, in LSN order
+		capacityChan chan struct{}   // closed and cleared when bytes falls to limit; nil without waiters
+		sweeps       uint64          // timeout clock; advances once per sweepInterval
 	}
 	done []waiter // scratch buffer of finish; owned by the applier
 }
 
 // inflightWrite describes the records that one submission wrote.
-type inFlight struct {
+type inflightWrite struct {
 	lsn   wal.LSN // its last record
 	bytes int64
 }
@@ -49,7 +49,7 @@ type waiter struct {
 // enqueue adds the records and the waiters of one evaluation, in LSN order. The applier runs
 // concurrently and may already have passed their LSNs, in which case it will not revisit them.
 // enqueue returns such waiters, and the caller must notify them.
-func (a *answers) hold(wrote inFlight, all []waiter) (ready []waiter) {
+func (a *replyQueue) enqueue(wrote inflightWrite, all []waiter) (ready []waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if uint64(wrote.lsn) > a.finished.Load() {
@@ -68,7 +68,7 @@ func (a *answers) hold(wrote inFlight, all []waiter) (ready []waiter) {
 }
 
 // finish replies to the submissions up to lsn.
-func (a *answers) finish(lsn wal.LSN) {
+func (a *replyQueue) finish(lsn wal.LSN) {
 	a.mu.Lock()
 	a.finished.Store(uint64(lsn))
 	n := 0
@@ -81,43 +81,43 @@ func (a *answers) finish(lsn wal.LSN) {
 		a.bytes.Add(-a.mu.flight[f].bytes)
 	}
 	a.mu.flight = append(a.mu.flight[:0], a.mu.flight[f:]...)
-	a.roomLocked()
+	a.signalCapacityLocked()
 	a.mu.Unlock()
-	tell(a.done, nil)
+	notifyWaiters(a.done, nil)
 }
 
 // begin starts an epoch. The log may have been truncated since this node's previous one.
-func (a *answers) begin() {
+func (a *replyQueue) begin() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.finished.Store(uint64(a.applied()))
 }
 
 // reset ends an epoch and returns the remaining waiters.
-func (a *answers) forget() (lost []waiter) {
+func (a *replyQueue) reset() (lost []waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	lost, a.mu.waiting, a.mu.flight = a.mu.waiting, nil, nil
 	a.bytes.Store(0)
-	a.roomLocked()
+	a.signalCapacityLocked()
 	return lost
 }
 
 // empty reports whether there are no waiters.
-func (a *answers) none() bool {
+func (a *replyQueue) empty() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.mu.waiting) == 0
 }
 
 // sweepInterval is the resolution of the commit timeout.
-const sweepEvery = 100 * time.Millisecond
+const sweepInterval = 100 * time.Millisecond
 
 // sweep implements Sequencer.Sweep.
-func (a *answers) sweep(ctx context.Context, limit time.Duration, bell *doze.Bell) {
-	t := bell.Ticker(sweepEvery, doze.Seldom)
+func (a *replyQueue) sweep(ctx context.Context, limit time.Duration, activity *doze.Signal) {
+	t := activity.Ticker(sweepInterval, doze.QuiescedInterval)
 	defer t.Stop()
-	bound := uint64(limit/sweepEvery) + 1
+	bound := uint64(limit/sweepInterval) + 1
 	var late []waiter
 	for {
 		select {
@@ -127,7 +127,7 @@ func (a *answers) sweep(ctx context.Context, limit time.Duration, bell *doze.Bel
 		}
 		a.mu.Lock()
 		if a.mu.sweeps++; len(a.mu.waiting) > 0 {
-			bell.Ring()
+			activity.Wake()
 		}
 		n := 0
 		for n < len(a.mu.waiting) && a.mu.sweeps-a.mu.waiting[n].since > bound {
@@ -135,12 +135,12 @@ func (a *answers) sweep(ctx context.Context, limit time.Duration, bell *doze.Bel
 		}
 		late = a.takeLocked(late, n)
 		a.mu.Unlock()
-		tell(late, backend.ErrUnknown)
+		notifyWaiters(late, backend.ErrUnknown)
 	}
 }
 
 // takeLocked moves the first n waiters into buf.
-func (a *answers) takeLocked(buf []waiter, n int) []waiter {
+func (a *replyQueue) takeLocked(buf []waiter, n int) []waiter {
 	buf = append(buf[:0], a.mu.waiting[:n]...)
 	rest := copy(a.mu.waiting, a.mu.waiting[n:])
 	clear(a.mu.waiting[rest:])
@@ -149,32 +149,32 @@ func (a *answers) takeLocked(buf []waiter, n int) []waiter {
 }
 
 // notifyWaiters completes the waiters with err and clears the list. The caller must hold no lock.
-func tell(list []waiter, err error) {
+func notifyWaiters(list []waiter, err error) {
 	for _, w := range list {
 		w.done(w.lsn, err)
 	}
 	clear(list)
 }
 
-// hasRoom reports whether more may be written.
-func (a *answers) hasRoom() bool { return a.bytes.Load() <= a.limit }
+// hasCapacity reports whether more may be written.
+func (a *replyQueue) hasCapacity() bool { return a.bytes.Load() <= a.limit }
 
 // capacityChan returns a channel that is closed when there is capacity or the epoch has ended.
-func (a *answers) room() <-chan struct{} {
+func (a *replyQueue) capacityChan() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.mu.room == nil {
-		a.mu.room = make(chan struct{})
+	if a.mu.capacityChan == nil {
+		a.mu.capacityChan = make(chan struct{})
 	}
-	room := a.mu.room
-	a.roomLocked()
+	room := a.mu.capacityChan
+	a.signalCapacityLocked()
 	return room
 }
 
 // signalCapacityLocked wakes the submissions that wait for capacity, if there is any.
-func (a *answers) roomLocked() {
-	if a.mu.room != nil && a.hasRoom() {
-		close(a.mu.room)
-		a.mu.room = nil
+func (a *replyQueue) signalCapacityLocked() {
+	if a.mu.capacityChan != nil && a.hasCapacity() {
+		close(a.mu.capacityChan)
+		a.mu.capacityChan = nil
 	}
 }

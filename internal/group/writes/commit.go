@@ -12,8 +12,8 @@ import (
 // durable locally and acknowledged in this epoch by k members of the sync set. A standby learns it
 // from the active.
 type Commit struct {
-	kick func()                   // wakes the applier
-	told func(wal.Epoch, wal.LSN) // onCommit is called when the rule commits an LSN, with the lock held and before the LSN is published.
+	kick     func()                   // wakes the applier
+	onCommit func(wal.Epoch, wal.LSN) // onCommit is called when the rule commits an LSN, with the lock held and before the LSN is published.
 
 	committed atomic.Uint64
 
@@ -27,8 +27,8 @@ type Commit struct {
 	}
 }
 
-func NewCommit(kick func(), told func(wal.Epoch, wal.LSN)) *Commit {
-	return &Commit{kick: kick, told: told}
+func NewCommit(kick func(), onCommit func(wal.Epoch, wal.LSN)) *Commit {
+	return &Commit{kick: kick, onCommit: onCommit}
 }
 
 // LSN returns the highest LSN known to be committed.
@@ -117,7 +117,7 @@ func (c *Commit) Wait() <-chan struct{} {
 func (c *Commit) advanceLocked(lsn wal.LSN) {
 	if uint64(lsn) > c.committed.Load() {
 		if c.mu.rule != nil {
-			c.told(c.mu.epoch, lsn)
+			c.onCommit(c.mu.epoch, lsn)
 		}
 		c.committed.Store(uint64(lsn))
 		c.broadcastLocked()

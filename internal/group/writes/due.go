@@ -11,7 +11,7 @@ import (
 
 // Expire removes up to limit expired items in one record and waits until it is applied. It returns
 // the number of items and how long it held the sequencer.
-func Expire[K any](ctx context.Context, s *Sequencer, now time.Time, find func(*kv.Sequencer, time.Time, int) ([]K, error), remove func(*kv.Txn, K) (bool, error), most int) (int, time.Duration, error) {
+func Expire[K any](ctx context.Context, s *Sequencer, now time.Time, find func(*kv.Sequencer, time.Time, int) ([]K, error), remove func(*kv.Txn, K) (bool, error), limit int) (int, time.Duration, error) {
 	type outcome struct {
 		n    int
 		held time.Duration
@@ -22,7 +22,7 @@ func Expire[K any](ctx context.Context, s *Sequencer, now time.Time, find func(*
 	s.Submit(ctx, func(seq backend.Sequence) error {
 		began := time.Now()
 		defer func() { out.held = time.Since(began) }()
-		due, err := find(s.turn.overlay, now, most)
+		due, err := find(s.mu.overlay, now, limit)
 		if err != nil || len(due) == 0 {
 			return err
 		}

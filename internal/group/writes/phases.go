@@ -29,15 +29,15 @@ var phaseNames = [phaseCount]string{"queue", "encode", "fsync", "replicate", "ap
 
 // Phases holds the latency histograms and tracks the frames in flight.
 type Phases struct {
-	of [phaseCount]prometheus.Histogram
+	histograms [phaseCount]prometheus.Histogram
 
 	mu struct {
 		sync.Mutex
-		flight []frameOnItsWay // in LSN order
+		flight []inflightFrame // in LSN order
 	}
 }
 
-type frameOnItsWay struct {
+type inflightFrame struct {
 	last      wal.LSN
 	durable   time.Time
 	committed time.Time // zero until committed
@@ -45,8 +45,8 @@ type frameOnItsWay struct {
 
 func NewPhases() *Phases {
 	p := new(Phases)
-	for i := range p.of {
-		p.of[i] = prometheus.NewHistogram(prometheus.HistogramOpts{
+	for i := range p.histograms {
+		p.histograms[i] = prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "repld_write_phase_seconds", Help: "duration of each write phase on the active: queue, encode, fsync, replicate and apply per frame, reply per batch of a connection",
 			ConstLabels: prometheus.Labels{"phase": phaseNames[i]}, Buckets: prometheus.ExponentialBuckets(10e-6, 2, 20), // to 5 s
 		})
@@ -54,7 +54,7 @@ func NewPhases() *Phases {
 	return p
 }
 
-func (p *Phases) observe(i phase, d time.Duration) { p.of[i].Observe(max(d, 0).Seconds()) }
+func (p *Phases) observe(i phase, d time.Duration) { p.histograms[i].Observe(max(d, 0).Seconds()) }
 
 // Frame implements wal.WriterOptions.OnFrame.
 func (p *Phases) Frame(f wal.FrameTimes) {
@@ -63,7 +63,7 @@ func (p *Phases) Frame(f wal.FrameTimes) {
 	p.observe(phaseSync, f.Synced)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.flight = append(p.mu.flight, frameOnItsWay{last: f.Last, durable: time.Now()})
+	p.mu.flight = append(p.mu.flight, inflightFrame{last: f.Last, durable: time.Now()})
 }
 
 // Committed records that the log is committed up to lsn.
@@ -101,7 +101,7 @@ func (p *Phases) Applied(lsn wal.LSN) {
 
 // DropInflight drops the frames of an epoch that has ended on this node, because they may never
 // commit.
-func (p *Phases) Forget() {
+func (p *Phases) DropInflight() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.flight = nil
@@ -112,7 +112,7 @@ func (p *Phases) Replied(d time.Duration) { p.observe(phaseReply, d) }
 
 // Collect sends the histograms to out.
 func (p *Phases) Collect(out chan<- prometheus.Metric) {
-	for _, h := range p.of {
+	for _, h := range p.histograms {
 		out <- h
 	}
 }
@@ -120,7 +120,7 @@ func (p *Phases) Collect(out chan<- prometheus.Metric) {
 // List returns the phase statistics that INFO shows.
 func (p *Phases) List() []backend.Phase {
 	out := make([]backend.Phase, 0, phaseCount)
-	for i, h := range p.of {
+	for i, h := range p.histograms {
 		var m dto.Metric
 		if h.Write(&m) != nil {
 			continue // cannot happen for a histogram without labels

@@ -28,7 +28,7 @@ func TestPhases(t *testing.T) {
 		p.Applied(20)
 		want["replicate"] = (8 + 8 + 24) * time.Millisecond
 		want["apply"] = (16 + 16) * time.Millisecond
-		p.Forget() // the third frame's epoch ended
+		p.DropInflight() // the third frame's epoch ended
 		p.Applied(30)
 		if s := p.List()[phaseReply]; s.P50 != 0 || s.P99 != 0 {
 			t.Errorf("nothing was answered, in %v and %v", s.P50, s.P99)

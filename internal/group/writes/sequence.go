@@ -13,13 +13,13 @@ import (
 
 // sequence is the backend.Sequence of the evaluation that holds the sequencer's lock.
 type sequence struct {
-	s     *Sequencer
-	wrote bool     // a record of this submission is in the log
-	bytes int64    // of its records
-	err   error    // first failure to append; nothing more is written after it
-	waits bool     // the submission blocks, and is answered through its waiter
-	serve bool     // blocked commands are being served
-	due   []waiter // the served commands, followed by the submission itself
+	s       *Sequencer
+	wrote   bool     // a record of this submission is in the log
+	bytes   int64    // of its records
+	err     error    // first failure to append; nothing more is written after it
+	blocked bool     // the submission blocks, and is answered through its waiter
+	serving bool     // blocked commands are being served
+	replies []waiter // the served commands, followed by the submission itself
 }
 
 // Record implements backend.Sequence: one atomic record.
@@ -27,7 +27,7 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 	if b.err != nil {
 		return b.err
 	}
-	t := b.s.turn.overlay.Begin(now)
+	t := b.s.mu.overlay.Begin(now)
 	if err := fn(t); err != nil {
 		t.Abort()
 		return err
@@ -37,7 +37,7 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		t.Abort()
 		return nil
 	}
-	if full := b.s.full.Load(); full != nil && !(b.s.mayFree.Load() && t.Frees()) {
+	if full := b.s.diskFull.Load(); full != nil && !(b.s.allowDeletes.Load() && t.DeletesOnly()) {
 		t.Abort()
 		return full // nothing of this record is written
 	}
@@ -54,14 +54,14 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 // serveWaiters retries the commands that are blocked on the keys just written. Each writes its own
 // record before any other command runs.
 func (b *sequence) serveWaiters() {
-	if b.serve || !b.s.turn.waits.Ready() {
+	if b.serving || !b.s.mu.waits.Ready() {
 		return
 	}
-	b.serve = true
-	b.s.turn.waits.Serve(b, func(w *backend.Waiter) {
-		b.due = append(b.due, waiter{lsn: b.s.turn.last, done: w.Done})
+	b.serving = true
+	b.s.mu.waits.Serve(b, func(w *backend.Waiter) {
+		b.replies = append(b.replies, waiter{lsn: b.s.mu.last, done: w.Done})
 	})
-	b.serve = false
+	b.serving = false
 }
 
 func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
@@ -72,22 +72,22 @@ func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
 	case err != nil:
 		b.err = resp.Errorf("MASTERDOWN", "the log is not accepting writes: %v", err)
 		return 0, b.err
-	case lsn != b.s.turn.last+1:
-		panic(fmt.Sprintf("node: record got lsn %d after %d", lsn, b.s.turn.last))
+	case lsn != b.s.mu.last+1:
+		panic(fmt.Sprintf("node: record got lsn %d after %d", lsn, b.s.mu.last))
 	}
-	b.s.turn.last, b.wrote = lsn, true
+	b.s.mu.last, b.wrote = lsn, true
 	b.bytes += int64(len(payload))
 	return lsn, nil
 }
 
 // Epoch implements backend.Sequence.
-func (b *sequence) Epoch() wal.Epoch { return b.s.turn.epoch }
+func (b *sequence) Epoch() wal.Epoch { return b.s.mu.epoch }
 
 // Watch implements backend.Sequence.
 func (b *sequence) Watch(db int, keys [][]byte, w *backend.Watcher) { b.s.watches.Add(db, keys, w) }
 
 // Wait implements backend.Sequence.
 func (b *sequence) Wait(db int, keys [][]byte, w *backend.Waiter) {
-	b.s.turn.waits.Add(w, db, keys)
-	b.waits = !b.serve || b.waits
+	b.s.mu.waits.Add(w, db, keys)
+	b.blocked = !b.serving || b.blocked
 }

@@ -22,70 +22,70 @@ import (
 // The lock order is mu, then the lock of the reply queue or the log writer. The applier never
 // blocks on mu.
 type Sequencer struct {
-	answers answers
-	wait    time.Duration // how long a submission waits for capacity
-	bell    *doze.Bell
-	watches backend.Watches
-	full    atomic.Pointer[resp.Error] // error for each record; nil while there is disk space
-	mayFree atomic.Bool                // accept deletions while the disk is full
-	writer  atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
+	replies         replyQueue
+	capacityTimeout time.Duration // how long a submission waits for capacity
+	activity        *doze.Signal
+	watches         backend.WatchTable
+	diskFull        atomic.Pointer[resp.Error] // error for each record; nil while there is disk space
+	allowDeletes    atomic.Bool                // accept deletions while the disk is full
+	writer          atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
 
-	turn struct {
+	mu struct {
 		sync.Mutex
-		gate    gate
+		gate    gateState
 		epoch   wal.Epoch
-		refusal error         // error for submissions while the gate is closed
-		kept    error         // error for clients, set by BlockClients; otherwise nil
-		resumed chan struct{} // closed when a pause ends
-		overlay *kv.Sequencer // effects in the log that are not applied yet
-		last    wal.LSN       // last record that was appended
-		count   uint64        // number of evaluated submissions
-		batch   sequence      // the evaluation in progress
-		waits   backend.Waits // commands that are blocked on keys
+		refusal error             // error for submissions while the gate is closed
+		kept    error             // error for clients, set by BlockClients; otherwise nil
+		resumed chan struct{}     // closed when a pause ends
+		overlay *kv.Sequencer     // effects in the log that are not applied yet
+		last    wal.LSN           // last record that was appended
+		count   uint64            // number of evaluated submissions
+		batch   sequence          // the evaluation in progress
+		waits   backend.WaitTable // commands that are blocked on keys
 	}
 }
 
-type gate uint8
+type gateState uint8
 
 const (
-	gateClosed gate = iota
+	gateClosed gateState = iota
 	gatePaused
 	gateOpen
 )
 
-func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, bell *doze.Bell) *Sequencer {
-	s := &Sequencer{answers: answers{applied: applied, limit: limit}, wait: wait, bell: bell}
-	s.turn.refusal = refusal
-	s.turn.batch.s = s
+func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, activity *doze.Signal) *Sequencer {
+	s := &Sequencer{replies: replyQueue{applied: applied, limit: limit}, capacityTimeout: wait, activity: activity}
+	s.mu.refusal = refusal
+	s.mu.batch.s = s
 	return s
 }
 
 // Start gives the sequencer the log writer of a new epoch. The gate stays paused until Open is
 // called.
 func (s *Sequencer) Start(w *wal.Writer, epoch wal.Epoch, overlay *kv.Sequencer, last wal.LSN) {
-	overlay.Touched(s.touched)
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	if s.turn.gate != gateClosed {
+	overlay.OnTouch(s.onTouch)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.gate != gateClosed {
 		panic("node: sequencer started twice")
 	}
-	s.turn.gate, s.turn.epoch, s.turn.overlay, s.turn.last = gatePaused, epoch, overlay, last
-	s.answers.begin()
+	s.mu.gate, s.mu.epoch, s.mu.overlay, s.mu.last = gatePaused, epoch, overlay, last
+	s.replies.begin()
 	s.writer.Store(w)
-	s.turn.resumed = make(chan struct{})
+	s.mu.resumed = make(chan struct{})
 }
 
 // onTouch is called for each key or whole database that a record changes.
-func (s *Sequencer) touched(db int, key []byte, how kv.Touch) {
-	s.watches.Touch(db, key, how, s.turn.overlay)
-	s.turn.waits.Touch(db, key, how)
+func (s *Sequencer) onTouch(db int, key []byte, how kv.Touch) {
+	s.watches.Touch(db, key, how, s.mu.overlay)
+	s.mu.waits.Touch(db, key, how)
 }
 
 // EndWait implements backend.Backend.
 func (s *Sequencer) EndWait(w *backend.Waiter, why error) bool {
-	s.turn.Lock()
-	waited := s.turn.waits.Remove(w)
-	s.turn.Unlock()
+	s.mu.Lock()
+	waited := s.mu.waits.Remove(w)
+	s.mu.Unlock()
 	if waited {
 		w.Done(0, why)
 	}
@@ -94,71 +94,71 @@ func (s *Sequencer) EndWait(w *backend.Waiter, why error) bool {
 
 // Open admits submissions.
 func (s *Sequencer) Open() {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	if s.turn.gate == gatePaused {
-		s.turn.gate = gateOpen
-		close(s.turn.resumed)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.gate == gatePaused {
+		s.mu.gate = gateOpen
+		close(s.mu.resumed)
 	}
 }
 
 // Pause makes new submissions wait until Open or Stop is called. Records that are already in the
 // log continue to commit.
 func (s *Sequencer) Pause() {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	if s.turn.gate == gateOpen {
-		s.turn.gate = gatePaused
-		s.turn.resumed = make(chan struct{})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.gate == gateOpen {
+		s.mu.gate = gatePaused
+		s.mu.resumed = make(chan struct{})
 	}
 }
 
 // Stop closes the gate and tells every submission in flight that its outcome is unknown (R13). It returns the writer, which the
 // caller closes, or nil if the gate was closed already (then only the refusal changes).
 func (s *Sequencer) Stop(refusal error) *wal.Writer {
-	s.turn.Lock()
-	s.turn.refusal = refusal
+	s.mu.Lock()
+	s.mu.refusal = refusal
 	w := s.writer.Swap(nil)
-	if s.turn.gate == gatePaused {
-		close(s.turn.resumed)
+	if s.mu.gate == gatePaused {
+		close(s.mu.resumed)
 	}
-	lost, moved := s.answers.forget(), s.turn.waits.Clear()
-	s.turn.gate, s.turn.overlay, s.turn.kept = gateClosed, nil, nil
+	lost, moved := s.replies.reset(), s.mu.waits.Clear()
+	s.mu.gate, s.mu.overlay, s.mu.kept = gateClosed, nil, nil
 	s.watches.Invalidate()
-	s.turn.Unlock()
-	tell(lost, backend.ErrUnknown)
+	s.mu.Unlock()
+	notifyWaiters(lost, backend.ErrUnknown)
 	for _, waited := range moved {
-		waited.Done(0, backend.ErrMoved)
+		waited.Done(0, backend.ErrNoLongerActive)
 	}
 	return w
 }
 
 // Refuse sets the error that submissions receive while the gate is closed.
 func (s *Sequencer) Refuse(refusal error) {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	s.turn.refusal = refusal
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.refusal = refusal
 }
 
 // Idle reports whether nothing is in flight: all that was appended is applied and answered.
 func (s *Sequencer) Idle() bool {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	return s.answers.none() && s.turn.last <= s.answers.applied()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.replies.empty() && s.mu.last <= s.replies.applied()
 }
 
 // BlockClients rejects all client submissions with why and cancels blocked commands. A nil error
 // admits clients again.
-func (s *Sequencer) Keep(why error) {
-	s.turn.Lock()
-	s.turn.kept = why
+func (s *Sequencer) BlockClients(why error) {
+	s.mu.Lock()
+	s.mu.kept = why
 	var waited []*backend.Waiter
 	if why != nil {
-		waited = s.turn.waits.Clear()
+		waited = s.mu.waits.Clear()
 	}
-	s.turn.Unlock()
+	s.mu.Unlock()
 	for _, w := range waited {
-		w.Done(0, backend.ErrLeft)
+		w.Done(0, backend.ErrWaitCanceled)
 	}
 }
 
@@ -178,38 +178,38 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 		return
 	}
 	// s.mu is locked from here on.
-	if why := s.turn.kept; client && why != nil {
-		s.turn.Unlock()
+	if why := s.mu.kept; client && why != nil {
+		s.mu.Unlock()
 		done(0, why)
 		return
 	}
-	s.turn.count++
+	s.mu.count++
 	s.dropAppliedLocked()
-	b := &s.turn.batch
-	b.wrote, b.err, b.bytes, b.waits = false, nil, 0, false
+	b := &s.mu.batch
+	b.wrote, b.err, b.bytes, b.blocked = false, nil, 0, false
 	err := fn(b)
 	err = cmp.Or(b.err, err)
 	if client || b.wrote { // an expiry scan that finds nothing must not wake the group
-		s.bell.Ring()
+		s.activity.Wake()
 	}
-	last := s.turn.last
-	var wrote inFlight
+	last := s.mu.last
+	var wrote inflightWrite
 	if b.wrote {
-		wrote = inFlight{lsn: last, bytes: int64(bulk.Room(int(b.bytes), int(s.answers.limit)))}
+		wrote = inflightWrite{lsn: last, bytes: int64(bulk.QueueCost(int(b.bytes), int(s.replies.limit)))}
 	}
 	switch {
-	case b.waits:
+	case b.blocked:
 		err = nil // the reply goes through its waiter
 	case err == nil:
-		b.due = append(b.due, waiter{lsn: last, done: done})
+		b.replies = append(b.replies, waiter{lsn: last, done: done})
 	case b.wrote:
 		err = backend.ErrUnknown // a part of the batch is in the log
 	}
-	ready := s.answers.hold(wrote, b.due)
-	clear(b.due)
-	b.due = b.due[:0]
-	s.turn.Unlock()
-	tell(ready, nil)
+	ready := s.replies.enqueue(wrote, b.replies)
+	clear(b.replies)
+	b.replies = b.replies[:0]
+	s.mu.Unlock()
+	notifyWaiters(ready, nil)
 	if err != nil {
 		done(last, err)
 	}
@@ -217,31 +217,31 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 
 // dropAppliedLocked removes applied effects from the overlay.
 func (s *Sequencer) dropAppliedLocked() {
-	if s.turn.overlay != nil {
-		s.turn.overlay.Applied(wal.LSN(s.answers.finished.Load()))
+	if s.mu.overlay != nil {
+		s.mu.overlay.Applied(wal.LSN(s.replies.finished.Load()))
 	}
 }
 
 // Submitted returns the number of submissions evaluated so far.
 func (s *Sequencer) Submitted() uint64 {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	return s.turn.count
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.count
 }
 
 // MayExpire reports whether a key or the result of an idempotent write may have expired.
 func (s *Sequencer) MayExpire(keys, results time.Time) bool {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	return s.turn.overlay != nil && s.turn.overlay.MayExpire(keys, results)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.overlay != nil && s.mu.overlay.MayExpire(keys, results)
 }
 
 // NextExpiry returns a time before which no key expires.
 func (s *Sequencer) NextExpiry() (at time.Time) {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	if s.turn.overlay != nil {
-		at = time.UnixMilli(s.turn.overlay.NextExpiry())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.overlay != nil {
+		at = time.UnixMilli(s.mu.overlay.NextExpiry())
 	}
 	return at
 }
@@ -249,24 +249,24 @@ func (s *Sequencer) NextExpiry() (at time.Time) {
 // MayHaveGarbage reports whether there may be collections that no key references, or keys that
 // belong to no database.
 func (s *Sequencer) MayHaveGarbage() bool {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	return s.turn.overlay != nil && (s.turn.overlay.MayHaveGarbage() || s.turn.overlay.MayHaveAbandoned())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.overlay != nil && (s.mu.overlay.MayHaveGarbage() || s.mu.overlay.MayHaveAbandoned())
 }
 
 // Finish answers the submissions up to lsn. Only the applier calls it.
 func (s *Sequencer) Finish(lsn wal.LSN) {
-	s.answers.finish(lsn)
-	if s.turn.TryLock() { // otherwise the next submission does it
+	s.replies.finish(lsn)
+	if s.mu.TryLock() { // otherwise the next submission does it
 		s.dropAppliedLocked()
-		s.turn.Unlock()
+		s.mu.Unlock()
 	}
 }
 
 // Sweep tells submissions that have waited for longer than limit that their outcome is unknown (R12, R13), until ctx ends. Their records stay in the log and
 // may still be committed.
 func (s *Sequencer) Sweep(ctx context.Context, limit time.Duration) error {
-	s.answers.sweep(ctx, limit, s.bell)
+	s.replies.sweep(ctx, limit, s.activity)
 	return nil
 }
 
@@ -286,17 +286,17 @@ func (s *Sequencer) Progress(lsn wal.LSN) {
 }
 
 // Uncommitted returns the size in bytes of the records that are in the log but not applied.
-func (s *Sequencer) Uncommitted() int64 { return s.answers.bytes.Load() }
+func (s *Sequencer) Uncommitted() int64 { return s.replies.bytes.Load() }
 
 // SetDiskFull rejects records with why because the disk is nearly full. A nil error accepts them
 // again.
-func (s *Sequencer) Short(why *resp.Error) { s.full.Store(why) }
+func (s *Sequencer) SetDiskFull(why *resp.Error) { s.diskFull.Store(why) }
 
 // DiskFull reports whether records are rejected for lack of disk space.
-func (s *Sequencer) IsShort() bool { return s.full.Load() != nil }
+func (s *Sequencer) DiskFull() bool { return s.diskFull.Load() != nil }
 
 // AllowDeletes sets whether records that only delete are accepted while the disk is full.
-func (s *Sequencer) LetFree(yes bool) { s.mayFree.Store(yes) }
+func (s *Sequencer) AllowDeletes(yes bool) { s.allowDeletes.Store(yes) }
 
 // Unwatch removes all watches of w.
 func (s *Sequencer) Unwatch(w *backend.Watcher) { s.watches.Remove(w) }

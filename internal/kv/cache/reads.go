@@ -24,7 +24,7 @@ import (
 // Entries are stored in ring buffers, evicted in FIFO order, and indexed by key hash. A key has at
 // most one live entry. The memory is outside the Go heap, where it would need a fifth more as
 // headroom.
-type Reads struct {
+type ReadCache struct {
 	seed    maphash.Seed
 	version atomic.Uint64 // incremented by Begin and End, so odd during a commit
 	used    atomic.Bool   // false if the cache is empty; Put sets it before checking version, so Begin can rely on it
@@ -34,10 +34,10 @@ type Reads struct {
 const (
 	readCacheShards = 16
 	// The index takes 1/readCacheIndexDivisor of the memory, which is one slot per 96 bytes.
-	readCacheIndex = 12
+	readCacheIndexDivisor = 12
 	// An entry may take at most 1/readCacheEntryDivisor of a ring, so that large values do not
 	// evict everything else.
-	readCacheLargest = 64
+	readCacheEntryDivisor = 64
 )
 
 type readCacheShard struct {
@@ -59,7 +59,7 @@ const readCacheBucketBytes = 128
 type readCacheSlot uint64
 
 const (
-	readCachePlaces   = 1 << 40
+	readCacheOffsets  = 1 << 40
 	readCacheVersions = 1 << 12
 )
 
@@ -71,28 +71,28 @@ func newReadCacheSlot(hash, version, at uint64) readCacheSlot {
 // bucket.
 const readCacheHashShift = 4
 
-func (s readCacheSlot) at() uint64 { return uint64(s) % readCachePlaces }
+func (s readCacheSlot) offset() uint64 { return uint64(s) % readCacheOffsets }
 
 // mayMatch reports whether the slot may belong to a key with this hash.
-func (s readCacheSlot) may(hash uint64) bool {
+func (s readCacheSlot) mayMatch(hash uint64) bool {
 	return uint64(s)>>52 == hash>>readCacheHashShift%(1<<12)
 }
 
 // hidden reports whether the entry belongs to a commit that is not visible yet. The stored version
 // wraps every 2,048 commits; a false positive only causes a read from Pebble.
 func (s readCacheSlot) hidden(version uint64) bool {
-	return version%2 == 1 && uint64(s)/readCachePlaces%readCacheVersions == version%readCacheVersions
+	return version%2 == 1 && uint64(s)/readCacheOffsets%readCacheVersions == version%readCacheVersions
 }
 
 // NewReadCache returns a cache of at most limit bytes, of which only the used pages are resident.
 // If limit is too small to be useful, it returns nil, which acts as an empty cache.
-func NewReads(limit int64) *Reads {
-	each := min(limit/readCacheShards, readCachePlaces/4)
+func NewReadCache(limit int64) *ReadCache {
+	each := min(limit/readCacheShards, readCacheOffsets/4)
 	if each < 64<<10 {
 		return nil
 	}
-	c := &Reads{seed: maphash.MakeSeed()}
-	buckets := each / readCacheIndex / readCacheBucketBytes
+	c := &ReadCache{seed: maphash.MakeSeed()}
+	buckets := each / readCacheIndexDivisor / readCacheBucketBytes
 	index := offHeap[readCacheBucket](c, readCacheShards*buckets)
 	rings := offHeap[byte](c, readCacheShards*(each-buckets*readCacheBucketBytes))
 	for i := range c.shards {
@@ -105,7 +105,7 @@ func NewReads(limit int64) *Reads {
 	return c
 }
 
-func (c *Reads) find(in layout.Space, key []byte) (s *readCacheShard, b *readCacheBucket, hash uint64) {
+func (c *ReadCache) find(in layout.KeyspaceID, key []byte) (s *readCacheShard, b *readCacheBucket, hash uint64) {
 	hash = in.Salt(maphash.Bytes(c.seed, key))
 	s = &c.shards[hash%readCacheShards]
 	at, _ := bits.Mul64(hash, uint64(len(s.index)))
@@ -122,17 +122,17 @@ func (c *Reads) find(in layout.Space, key []byte) (s *readCacheShard, b *readCac
 type readCacheEntry struct {
 	key, value []byte
 	typ        layout.Type
-	space      layout.Space
+	space      layout.KeyspaceID
 	expireAt   int64
 	size       int // total encoded size
 }
 
 // entry returns the entry of a slot, or false if it has been overwritten. The shard must be locked.
 func (s *readCacheShard) entry(slot readCacheSlot) (e readCacheEntry, ok bool) {
-	if slot == 0 || s.head-slot.at() > uint64(len(s.ring)) {
+	if slot == 0 || s.head-slot.offset() > uint64(len(s.ring)) {
 		return e, false
 	}
-	b := s.ring[slot.at()%uint64(len(s.ring)):]
+	b := s.ring[slot.offset()%uint64(len(s.ring)):]
 	k, n := binary.Uvarint(b)
 	v, m := binary.Uvarint(b[n:])
 	n += m
@@ -142,7 +142,7 @@ func (s *readCacheShard) entry(slot readCacheSlot) (e readCacheEntry, ok bool) {
 	}
 	e.typ = layout.TypeString
 	if k&2 != 0 {
-		e.typ, e.space = layout.Type(b[n]%8), layout.Space(b[n]/8)
+		e.typ, e.space = layout.Type(b[n]%8), layout.KeyspaceID(b[n]/8)
 		n++
 	}
 	k = k/4 + uint64(n)
@@ -153,9 +153,9 @@ func (s *readCacheShard) entry(slot readCacheSlot) (e readCacheEntry, ok bool) {
 
 // lookup returns the slot and entry of key. The slot is nil if key is not cached. The shard must be
 // locked.
-func (s *readCacheShard) of(in layout.Space, key []byte, b *readCacheBucket, hash uint64) (slot *readCacheSlot, e readCacheEntry) {
+func (s *readCacheShard) lookup(in layout.KeyspaceID, key []byte, b *readCacheBucket, hash uint64) (slot *readCacheSlot, e readCacheEntry) {
 	for i := range b {
-		if !b[i].may(hash) {
+		if !b[i].mayMatch(hash) {
 			continue
 		}
 		var ok bool
@@ -167,14 +167,14 @@ func (s *readCacheShard) of(in layout.Space, key []byte, b *readCacheBucket, has
 }
 
 // Get returns the cached entry of key, with its value appended to buf. known is false on a miss.
-func (c *Reads) Get(in layout.Space, key, buf []byte) (e layout.Entry, known bool) {
+func (c *ReadCache) Get(in layout.KeyspaceID, key, buf []byte) (e layout.Entry, known bool) {
 	if c == nil {
 		return layout.Entry{}, false
 	}
 	s, b, hash := c.find(in, key)
 	s.Lock()
 	defer s.Unlock()
-	slot, kept := s.of(in, key, b, hash)
+	slot, kept := s.lookup(in, key, b, hash)
 	if slot == nil || slot.hidden(c.version.Load()) {
 		return layout.Entry{}, false
 	}
@@ -186,7 +186,7 @@ func (c *Reads) Get(in layout.Space, key, buf []byte) (e layout.Entry, known boo
 }
 
 // Put caches the entry of key. version must have been obtained before the entry was read.
-func (c *Reads) Put(in layout.Space, key []byte, e layout.Entry, version uint64) {
+func (c *ReadCache) Put(in layout.KeyspaceID, key []byte, e layout.Entry, version uint64) {
 	if c == nil || version%2 != 0 {
 		return
 	}
@@ -202,11 +202,11 @@ func (c *Reads) Put(in layout.Space, key []byte, e layout.Entry, version uint64)
 	if c.version.Load() != version {
 		return
 	}
-	to, _ := s.of(in, key, b, hash) // another reader may have added it
+	to, _ := s.lookup(in, key, b, hash) // another reader may have added it
 	if to == nil {
 		to = &b[0]
 		for i := range b {
-			if b[i].at() < to.at() {
+			if b[i].offset() < to.offset() {
 				to = &b[i]
 			}
 		}
@@ -215,13 +215,13 @@ func (c *Reads) Put(in layout.Space, key []byte, e layout.Entry, version uint64)
 }
 
 func (s *readCacheShard) fits(key []byte, e layout.Entry) bool {
-	return len(key)+len(e.Value) <= len(s.ring)/readCacheLargest
+	return len(key)+len(e.Value) <= len(s.ring)/readCacheEntryDivisor
 }
 
 // write stores an entry in the ring and points slot at it. It overwrites the slot's previous entry
 // if the size is the same, so that keys competing for a full bucket do not evict others. The shard
 // must be locked.
-func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in layout.Space, key []byte, e layout.Entry) {
+func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in layout.KeyspaceID, key []byte, e layout.Entry) {
 	var buf [2*binary.MaxVarintLen64 + 9]byte
 	head := binary.AppendUvarint(buf[:0], 4*uint64(len(key)))
 	if e.ExpireAt != 0 {
@@ -239,12 +239,12 @@ func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in lay
 		head = append(head, byte(e.Type)+8*byte(in))
 	}
 	n, size := uint64(len(s.ring)), len(head)+len(key)+len(e.Value)
-	at := slot.at()
+	at := slot.offset()
 	if old, ok := s.entry(*slot); !ok || old.size != size {
 		if rest := n - s.head%n; rest < uint64(size) {
 			s.head += rest
 		}
-		if s.head >= readCachePlaces-n { // the offset would overflow, so reset the shard
+		if s.head >= readCacheOffsets-n { // the offset would overflow, so reset the shard
 			clear(s.index)
 			s.head = n
 		}
@@ -259,7 +259,7 @@ func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in lay
 }
 
 // Version returns the version to pass to Put. Call it before reading Pebble.
-func (c *Reads) Now() uint64 {
+func (c *ReadCache) Version() uint64 {
 	if c == nil {
 		return 0
 	}
@@ -269,7 +269,7 @@ func (c *Reads) Now() uint64 {
 // Begin invalidates the keys changed by ops, the operations of a Pebble batch, and disables Put
 // until End. If sure is true, ops are guaranteed to be visible by End, and cached keys that they
 // set are updated instead. Only the applier calls Begin.
-func (c *Reads) Begin(ops []byte, sure bool) {
+func (c *ReadCache) Begin(ops []byte, sure bool) {
 	if c == nil {
 		return
 	}
@@ -279,7 +279,7 @@ func (c *Reads) Begin(ops []byte, sure bool) {
 		switch {
 		case err == nil && op.Kind == layout.KindRangeDelete && layout.Row(op.Key[0]) == layout.RowCollection: // these rows are already unreachable
 		case err != nil || op.Kind == layout.KindRangeDelete:
-			c.forgetAll()
+			c.invalidateAll()
 			return
 		case layout.Row(op.Key[0]) == layout.RowKey || layout.Row(op.Key[0]) == layout.RowOtherKey:
 			c.replace(op, version, sure)
@@ -289,19 +289,19 @@ func (c *Reads) Begin(ops []byte, sure bool) {
 }
 
 // End is called when the commit is visible, or has failed.
-func (c *Reads) End() {
+func (c *ReadCache) End() {
 	if c != nil {
 		c.version.Add(1)
 	}
 }
 
 // replace invalidates the key of op or, if sure is true, updates its cached value.
-func (c *Reads) replace(op layout.Operation, version uint64, sure bool) {
+func (c *ReadCache) replace(op layout.Operation, version uint64, sure bool) {
 	in, key := layout.SplitKeyRow(op.Key)
 	s, b, hash := c.find(in, key)
 	s.Lock()
 	defer s.Unlock()
-	slot, _ := s.of(in, key, b, hash)
+	slot, _ := s.lookup(in, key, b, hash)
 	if slot == nil {
 		return
 	}
@@ -314,7 +314,7 @@ func (c *Reads) replace(op layout.Operation, version uint64, sure bool) {
 	*slot = 0
 }
 
-func (c *Reads) forgetAll() {
+func (c *ReadCache) invalidateAll() {
 	c.used.Store(false) // anything cached from now on is read after this commit
 	for i := range c.shards {
 		s := &c.shards[i]

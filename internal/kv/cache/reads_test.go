@@ -12,10 +12,10 @@ import (
 // Despite evictions, a hit returns the latest value that has not been invalidated, and recent
 // entries stay cached.
 func TestReadCacheModel(t *testing.T) {
-	c := NewReads(readCacheShards * (64 << 10))
+	c := NewReadCache(readCacheShards * (64 << 10))
 	for i := range c.shards {
 		s := &c.shards[i]
-		s.head = readCachePlaces - uint64(i+2)*uint64(len(s.ring)) // make the offset overflow at a different time in each shard
+		s.head = readCacheOffsets - uint64(i+2)*uint64(len(s.ring)) // make the offset overflow at a different time in each shard
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	model := map[string]layout.Entry{}
@@ -51,9 +51,9 @@ func TestReadCacheModel(t *testing.T) {
 			p.SetMeta(layout.TypeString, layout.AppendKeyRow(nil, 0, key), e.Value, 0)
 			c.Begin(p.Buf[layout.PayloadHead:], false)
 			delete(model, string(key))
-			c.Put(0, key, e, c.Now()) // during a commit: not cached
+			c.Put(0, key, e, c.Version()) // during a commit: not cached
 			c.End()
-			if v := c.Now(); n%2 == 0 {
+			if v := c.Version(); n%2 == 0 {
 				c.Put(0, key, e, v)
 				if s, _, _ := c.find(0, key); s.fits(key, e) {
 					model[string(key)] = e

@@ -16,62 +16,62 @@ import (
 // keys that are not in the overlay. A key is identified by two seeded hashes of its meta row: one
 // selects the bucket, and 62 bits of the other are stored as a tag. A collision of both is less
 // likely than an undetected memory error.
-type Recent struct {
-	place, tag maphash.Seed
-	buckets    []recentBucket // starts at initialMetaBuckets and grows to its capacity when needed
-	lost       int            // number of evicted entries
+type MetaCache struct {
+	bucketSeed, tagSeed maphash.Seed
+	buckets             []metaBucket // starts at initialMetaBuckets and grows to its capacity when needed
+	evicted             int          // number of evicted entries
 }
 
 // metaBucket fills two adjacent cache lines with entries, newest first and followed by zeros. An
 // entry is one word: the tag, with a metaKind in its low bits. For a key with a TTL, a second word
 // holds the expiry time in Unix milliseconds.
-type recentBucket [16]uint64
+type metaBucket [16]uint64
 
-type recentKind = uint64
+type metaKind = uint64
 
 const (
-	recentAbsent  recentKind = 1
-	recentPresent recentKind = 2
-	recentExpires recentKind = 3
-	recentKinds              = 3
+	metaAbsent   metaKind = 1
+	metaPresent  metaKind = 2
+	metaExpires  metaKind = 3
+	metaKindMask          = 3
 
-	recentBucketBytes = 128
+	metaBucketBytes = 128
 	// initialMetaBuckets is enough for 200,000 keys. Spreading so few keys over more buckets would
 	// cause more CPU cache misses and make every page resident.
-	recentSmall = 16 << 10
+	initialMetaBuckets = 16 << 10
 )
 
 // NewMetaCache returns a cache of at most limit bytes, of which only the used pages are resident.
-func NewRecent(limit int64) *Recent {
-	r := &Recent{place: maphash.MakeSeed(), tag: maphash.MakeSeed()}
-	r.buckets = offHeap[recentBucket](r, max(limit/recentBucketBytes, 1))
-	r.buckets = slices.Clip(r.buckets)[:min(len(r.buckets), recentSmall)]
+func NewMetaCache(limit int64) *MetaCache {
+	r := &MetaCache{bucketSeed: maphash.MakeSeed(), tagSeed: maphash.MakeSeed()}
+	r.buckets = offHeap[metaBucket](r, max(limit/metaBucketBytes, 1))
+	r.buckets = slices.Clip(r.buckets)[:min(len(r.buckets), initialMetaBuckets)]
 	return r
 }
 
 // Hash identifies a key. Hashes from different MetaCaches are not comparable.
-type Hash struct{ place, tag uint64 }
+type Hash struct{ bucket, tag uint64 }
 
 // Index maps the hash to an index in [0, n).
 func (h Hash) Index(n int) int {
-	at, _ := bits.Mul64(h.place, uint64(n))
+	at, _ := bits.Mul64(h.bucket, uint64(n))
 	return int(at)
 }
 
 // Hash returns the hash of a meta row.
-func (r *Recent) Hash(row []byte) Hash {
+func (r *MetaCache) Hash(row []byte) Hash {
 	s, key := layout.SplitKeyRow(row)
-	return Hash{s.Salt(maphash.Bytes(r.place, key)), s.Salt(maphash.Bytes(r.tag, key)) &^ recentKinds}
+	return Hash{s.Salt(maphash.Bytes(r.bucketSeed, key)), s.Salt(maphash.Bytes(r.tagSeed, key)) &^ metaKindMask}
 }
 
 // bucket returns the bucket of a key, and its tag.
-func (r *Recent) bucket(h Hash) (*recentBucket, uint64) {
+func (r *MetaCache) bucket(h Hash) (*metaBucket, uint64) {
 	return &r.buckets[h.Index(len(r.buckets))], h.tag
 }
 
 // entryWords returns the size in words of the entry that starts with word.
-func recentSize(word uint64) int {
-	if word&recentKinds == recentExpires {
+func entryWords(word uint64) int {
+	if word&metaKindMask == metaExpires {
 		return 2
 	}
 	return 1
@@ -79,15 +79,15 @@ func recentSize(word uint64) int {
 
 // overflowBucket returns the second bucket for a tag, which is used when the first is full. An
 // entry is in at most one of them, and is evicted only if both are full.
-func (r *Recent) other(tag uint64) *recentBucket {
+func (r *MetaCache) overflowBucket(tag uint64) *metaBucket {
 	at, _ := bits.Mul64(tag*0x9e3779b97f4a7c15, uint64(len(r.buckets)))
 	return &r.buckets[at]
 }
 
 // find returns the index of the entry for tag, or -1 if there is none.
-func (b *recentBucket) find(tag uint64) int {
-	for i := 0; i < len(b) && b[i] != 0; i += recentSize(b[i]) {
-		if b[i]&^recentKinds == tag {
+func (b *metaBucket) find(tag uint64) int {
+	for i := 0; i < len(b) && b[i] != 0; i += entryWords(b[i]) {
+		if b[i]&^metaKindMask == tag {
 			return i
 		}
 	}
@@ -95,95 +95,95 @@ func (b *recentBucket) find(tag uint64) int {
 }
 
 // Get returns the cached metadata of a key. known is false on a miss.
-func (r *Recent) Get(h Hash) (present bool, expireAt int64, known bool) {
+func (r *MetaCache) Get(h Hash) (present bool, expireAt int64, known bool) {
 	b, tag := r.bucket(h)
 	i := b.find(tag)
 	if i < 0 {
-		b = r.other(tag)
+		b = r.overflowBucket(tag)
 		i = b.find(tag)
 	}
 	switch {
 	case i < 0:
 		return false, 0, false
-	case b[i]&recentKinds == recentExpires:
+	case b[i]&metaKindMask == metaExpires:
 		return true, int64(b[i+1]), true
 	}
-	return b[i]&recentKinds == recentPresent, 0, true
+	return b[i]&metaKindMask == metaPresent, 0, true
 }
 
 // Update caches the metadata of e. An entry with collection rows or field TTLs is removed instead,
 // because a write that replaces it needs those details.
-func (r *Recent) Note(h Hash, present bool, e layout.Entry) {
-	if e.Rows == 0 && e.Fields == 0 {
+func (r *MetaCache) Update(h Hash, present bool, e layout.Entry) {
+	if e.Rows == 0 && e.FieldExpireAt == 0 {
 		r.put(h, present, e.ExpireAt)
 		return
 	}
 	b, tag := r.bucket(h)
 	b.remove(tag)
-	r.other(tag).remove(tag)
+	r.overflowBucket(tag).remove(tag)
 }
 
 // put stores the metadata of a key, displacing the oldest entries if necessary.
-func (r *Recent) put(h Hash, present bool, expireAt int64) {
+func (r *MetaCache) put(h Hash, present bool, expireAt int64) {
 	b, tag := r.bucket(h)
-	word, when := tag|recentAbsent, uint64(0)
+	word, when := tag|metaAbsent, uint64(0)
 	switch {
 	case present && expireAt != 0:
-		word, when = tag|recentExpires, uint64(expireAt)
+		word, when = tag|metaExpires, uint64(expireAt)
 	case present:
-		word = tag | recentPresent
+		word = tag | metaPresent
 	}
 	switch i := b.find(tag); {
 	case i < 0:
-		r.other(tag).remove(tag)
+		r.overflowBucket(tag).remove(tag)
 	case i < len(b)/2 && b[i] == word: // already near the front
 		if when != 0 {
 			b[i+1] = when
 		}
 		return
 	}
-	next, n := recentBucket{word, when}, recentSize(word)
+	next, n := metaBucket{word, when}, entryWords(word)
 	for i := 0; i < len(b) && b[i] != 0; {
-		size := recentSize(b[i])
+		size := entryWords(b[i])
 		switch {
-		case b[i]&^recentKinds == tag:
+		case b[i]&^metaKindMask == tag:
 		case n+size <= len(next):
 			n += copy(next[n:], b[i:i+size])
 		default:
-			r.move(b, b[i:i+size])
+			r.moveToOverflow(b, b[i:i+size])
 		}
 		i += size
 	}
 	*b = next
-	if r.lost > len(r.buckets) && len(r.buckets) < cap(r.buckets) {
-		r.Forget() // growing changes the bucket of every key
+	if r.evicted > len(r.buckets) && len(r.buckets) < cap(r.buckets) {
+		r.Clear() // growing changes the bucket of every key
 		r.buckets = r.buckets[:cap(r.buckets)]
 	}
 }
 
 // moveToOverflow moves a displaced entry to its overflow bucket, if that has space.
-func (r *Recent) move(from *recentBucket, entry []uint64) {
-	to, n := r.other(entry[0]&^recentKinds), 0
+func (r *MetaCache) moveToOverflow(from *metaBucket, entry []uint64) {
+	to, n := r.overflowBucket(entry[0]&^metaKindMask), 0
 	if to == from {
 		return
 	}
 	for n < len(to) && to[n] != 0 {
-		n += recentSize(to[n])
+		n += entryWords(to[n])
 	}
 	if n+len(entry) <= len(to) {
 		copy(to[n:], entry)
 	} else {
-		r.lost++
+		r.evicted++
 	}
 }
 
 // remove deletes the entry for tag.
-func (b *recentBucket) remove(tag uint64) {
+func (b *metaBucket) remove(tag uint64) {
 	if i := b.find(tag); i >= 0 {
-		n := copy(b[i:], b[i+recentSize(b[i]):])
+		n := copy(b[i:], b[i+entryWords(b[i]):])
 		clear(b[i+n:])
 	}
 }
 
 // Clear removes all entries.
-func (r *Recent) Forget() { clear(r.buckets) }
+func (r *MetaCache) Clear() { clear(r.buckets) }

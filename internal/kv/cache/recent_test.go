@@ -8,13 +8,13 @@ import (
 )
 
 // The cache returns either the latest metadata of a key or a miss.
-func TestRecentNeverLies(t *testing.T) {
+func TestMetaCacheIsNotStale(t *testing.T) {
 	type meta struct {
 		present  bool
 		expireAt int64
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
-	r := NewRecent(8 << 10) // 1024 words for 2,000 keys
+	r := NewMetaCache(8 << 10) // 1024 words for 2,000 keys
 	model := map[uint64]meta{}
 	known := 0
 	for n := range 200_000 {
@@ -22,7 +22,7 @@ func TestRecentNeverLies(t *testing.T) {
 		key := r.Hash(binary.BigEndian.AppendUint64(nil, k))
 		switch {
 		case n%50_000 == 49_999:
-			r.Forget()
+			r.Clear()
 			clear(model)
 		case rng.IntN(2) == 0:
 			m := meta{rng.IntN(3) > 0, 0}
@@ -48,8 +48,8 @@ func TestRecentNeverLies(t *testing.T) {
 
 // At 75% load hardly any key is evicted, although some buckets overflow. Each eviction costs a
 // search of all Pebble levels.
-func TestRecentRemembers(t *testing.T) {
-	r := NewRecent(1 << 20)
+func TestMetaCacheHitRate(t *testing.T) {
+	r := NewMetaCache(1 << 20)
 	n := len(r.buckets) * len(r.buckets[0]) / 4 * 3
 	key := func(i int) Hash { return r.Hash(binary.BigEndian.AppendUint64(nil, uint64(i))) }
 	for i := range n {
@@ -67,9 +67,9 @@ func TestRecentRemembers(t *testing.T) {
 }
 
 // The cache grows when the initial buckets are too few, and returns no wrong result meanwhile.
-func TestRecentGrows(t *testing.T) {
-	r := NewRecent(4 * recentSmall * recentBucketBytes)
-	const n = recentSmall * len(recentBucket{}) * 3 / 4
+func TestMetaCacheGrows(t *testing.T) {
+	r := NewMetaCache(4 * initialMetaBuckets * metaBucketBytes)
+	const n = initialMetaBuckets * len(metaBucket{}) * 3 / 4
 	for round := range int64(3) {
 		known := 0
 		for i := range n {

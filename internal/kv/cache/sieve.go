@@ -11,14 +11,14 @@ import "sync/atomic"
 // throughout it, and all other keys are added when they are written.
 //
 // Only the Sequencer may use it.
-type Sieve struct {
-	Least int64 // minimum capacity of a filter
-	Limit int64 // maximum size of a filter; two exist during a rebuild
+type BloomFilter struct {
+	MinKeys  int64 // minimum capacity of a filter
+	MaxBytes int64 // maximum size of a filter; two exist during a rebuild
 
-	now    filter     // nil if there is no filter yet
-	next   filter     // the filter being built; nil if no rebuild is running
-	walked chan error // receives the result of the rebuild
-	missed int64      // false positives since the last rebuild began
+	current     filter     // nil if there is no filter yet
+	next        filter     // the filter being built; nil if no rebuild is running
+	rebuildDone chan error // receives the result of the rebuild
+	missed      int64      // false positives since the last rebuild began
 }
 
 // filter sets four bits within one word for each key. At four keys per word, the false positive
@@ -27,67 +27,67 @@ type filter []uint64
 
 const keysPerWord = 4
 
-func (f filter) of(h Hash) (word *uint64, bits uint64) {
+func (f filter) locate(h Hash) (word *uint64, bits uint64) {
 	return &f[h.Index(len(f))], 1<<(h.tag>>58) | 1<<(h.tag>>52&63) | 1<<(h.tag>>46&63) | 1<<(h.tag>>40&63)
 }
 
 func (f filter) add(h Hash) {
 	if f != nil {
-		word, bits := f.of(h)
+		word, bits := f.locate(h)
 		atomic.OrUint64(word, bits)
 	}
 }
 
 // DefinitelyAbsent reports whether the key is known not to exist.
-func (s *Sieve) Lacks(h Hash) bool {
-	if s.now == nil {
+func (s *BloomFilter) DefinitelyAbsent(h Hash) bool {
+	if s.current == nil {
 		return false
 	}
-	word, bits := s.now.of(h)
+	word, bits := s.current.locate(h)
 	return *word&bits != bits
 }
 
 // Add adds a key. It must be called before the key becomes visible.
-func (s *Sieve) Add(h Hash) {
-	s.now.add(h)
+func (s *BloomFilter) Add(h Hash) {
+	s.current.add(h)
 	s.next.add(h)
 }
 
 // RecordMiss counts a Pebble lookup of a missing key.
-func (s *Sieve) Missed() { s.missed++ }
+func (s *BloomFilter) RecordMiss() { s.missed++ }
 
 // NeedsMaintenance reports whether Maintain may have work to do.
-func (s *Sieve) Due() bool { return s.next != nil || s.missed > s.Least/32 }
+func (s *BloomFilter) NeedsMaintenance() bool { return s.next != nil || s.missed > s.MinKeys/32 }
 
 // Maintain completes a finished rebuild, or starts one if that is worthwhile for the given number
 // of keys. It returns true if it started one; the caller must then Add the keys that walk may not
 // see yet. walk runs on its own goroutine.
-func (s *Sieve) Tend(keys int64, walk func(found func(Hash)) error) (begun bool) {
+func (s *BloomFilter) Maintain(keys int64, walk func(found func(Hash)) error) (begun bool) {
 	if s.next != nil {
 		s.finish()
 		return false
 	}
-	words := min(max(2*keys, s.Least)/keysPerWord, s.Limit/8)
+	words := min(max(2*keys, s.MinKeys)/keysPerWord, s.MaxBytes/8)
 	if s.missed < keys/2 {
 		return false
 	}
 	if s.missed = 0; words*keysPerWord <= keys {
-		s.now = nil // too many keys for MaxBytes
+		s.current = nil // too many keys for MaxBytes
 		return false
 	}
 	next, walked := make(filter, words), make(chan error, 1)
-	s.next, s.walked = next, walked
+	s.next, s.rebuildDone = next, walked
 	go func() { walked <- walk(next.add) }()
 	return true
 }
 
 // finish installs the new filter if its rebuild has succeeded. A failure concerns the state's
 // files, so the state reports it.
-func (s *Sieve) finish() {
+func (s *BloomFilter) finish() {
 	select {
-	case err := <-s.walked:
+	case err := <-s.rebuildDone:
 		if err == nil {
-			s.now = s.next
+			s.current = s.next
 		}
 		s.next = nil
 	default:

@@ -31,14 +31,14 @@ import (
 // Nothing is granted after the state has failed. Pebble would retry a compaction that hit a corrupt
 // block in a tight loop, occupying a CPU until the node exits.
 type Scheduler struct {
-	db     compacted       // set by Register, before anything else is called
+	db     compactableDB   // set by Register, before anything else is called
 	failed <-chan struct{} // closed when the state has failed
 	timer  *time.Timer     // reset by each flush
 
-	calm      atomic.Bool  // no flush for IdleAfter
-	resting   atomic.Bool  // see Pause
-	sublevels atomic.Int64 // L0 sublevels when Pebble last requested a compaction
-	lost      atomic.Int64 // sublevels searched by reads since the last compaction began
+	writesIdle atomic.Bool  // no flush for IdleAfter
+	paused     atomic.Bool  // see Pause
+	sublevels  atomic.Int64 // L0 sublevels when Pebble last requested a compaction
+	readCost   atomic.Int64 // sublevels searched by reads since the last compaction began
 
 	Mu struct {
 		sync.Mutex            // taken under Pebble's DB.mu; never hold it across a call that takes DB.mu
@@ -52,7 +52,7 @@ type Scheduler struct {
 }
 
 // compactableDB is the subset of *pebble.DB that Scheduler uses.
-type compacted interface {
+type compactableDB interface {
 	pebble.DBForCompaction
 	Metrics() *pebble.Metrics
 }
@@ -61,18 +61,18 @@ var _ pebble.CompactionScheduler = (*Scheduler)(nil)
 
 const (
 	// MinSublevels is the number of sublevels at which Pebble first requests a compaction.
-	Shallow = 8
+	MinSublevels = 8
 	// MaxSublevels is the number of sublevels at which a compaction starts regardless of reads.
 	// Each sublevel holds one flushed memtable.
-	Deepest = 64
+	MaxSublevels = 64
 	// CompactionCost is the read cost that triggers a compaction, counted in sublevels searched. A
 	// point read spends about 0.4 µs on each.
-	CompactionPrice = 500_000
+	CompactionCost = 500_000
 	// RangeReadCost is the cost of a range read per sublevel, relative to a point read. It is
 	// higher because a range read cannot use Bloom filters to skip files.
-	RangeReadPrice = 25
+	RangeReadCost = 25
 	// IdleAfter is the time without a flush after which compactions are no longer deferred.
-	CalmAfter = 2 * time.Second
+	IdleAfter = 2 * time.Second
 )
 
 func New(failed <-chan struct{}) *Scheduler {
@@ -83,11 +83,11 @@ func New(failed <-chan struct{}) *Scheduler {
 
 // Register implements pebble.CompactionScheduler.
 func (c *Scheduler) Register(_ int, db pebble.DBForCompaction) {
-	c.db = db.(compacted)
-	c.timer = time.AfterFunc(CalmAfter, func() {
-		c.calm.Store(true)
-		c.resting.Store(false)
-		c.Ask()
+	c.db = db.(compactableDB)
+	c.timer = time.AfterFunc(IdleAfter, func() {
+		c.writesIdle.Store(true)
+		c.paused.Store(false)
+		c.GrantAsync()
 	})
 }
 
@@ -109,7 +109,7 @@ func (c *Scheduler) freeLocked() int {
 		return 0
 	default:
 	}
-	if c.Mu.over || c.resting.Load() {
+	if c.Mu.over || c.paused.Load() {
 		return 0
 	}
 	return c.db.GetAllowedWithoutPermission() - c.Mu.Running // one atomic load
@@ -118,42 +118,42 @@ func (c *Scheduler) freeLocked() int {
 // TrySchedule implements pebble.CompactionScheduler. It always grants asynchronously, because the
 // decision queries Pebble, which holds DB.mu during this call.
 func (c *Scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
-	c.Ask()
+	c.GrantAsync()
 	return false, nil
 }
 
 // UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. Pebble calls it after each flush, with DB.mu held.
-func (c *Scheduler) UpdateGetAllowedWithoutPermission() { c.Ask() }
+func (c *Scheduler) UpdateGetAllowedWithoutPermission() { c.GrantAsync() }
 
 // Flushed records a successful flush. Failed flushes must not defer compactions: Pebble retries
 // them immediately, and on a full disk only a compaction frees space.
 func (c *Scheduler) Flushed() {
-	c.calm.Store(false)
-	c.resting.Store(false)
-	c.timer.Reset(CalmAfter)
+	c.writesIdle.Store(false)
+	c.paused.Store(false)
+	c.timer.Reset(IdleAfter)
 }
 
 // Pause stops granting until the next flush, or for IdleAfter. It is called when a compaction runs
 // out of disk space, because an immediate retry would fill the disk again.
-func (c *Scheduler) Rest() {
-	c.resting.Store(true)
-	c.timer.Reset(CalmAfter)
+func (c *Scheduler) Pause() {
+	c.paused.Store(true)
+	c.timer.Reset(IdleAfter)
 }
 
 // RecordRead records a read with the given cost per sublevel.
-func (c *Scheduler) Read(price int64) {
+func (c *Scheduler) RecordRead(price int64) {
 	n := c.sublevels.Load()
-	if n < Shallow {
+	if n < MinSublevels {
 		return
 	}
 	price *= n
-	if lost := c.lost.Add(price); lost >= CompactionPrice && lost-price < CompactionPrice {
-		c.Ask()
+	if lost := c.readCost.Add(price); lost >= CompactionCost && lost-price < CompactionCost {
+		c.GrantAsync()
 	}
 }
 
 // GrantAsync starts a goroutine that grants any compactions that are due.
-func (c *Scheduler) Ask() {
+func (c *Scheduler) GrantAsync() {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	if !c.Mu.asked && c.freeLocked() > 0 {
@@ -163,7 +163,7 @@ func (c *Scheduler) Ask() {
 }
 
 // addRunningLocked adjusts the number of running compactions.
-func (c *Scheduler) runLocked(change int) {
+func (c *Scheduler) addRunningLocked(change int) {
 	before := c.Mu.Running
 	c.Mu.Running += change
 	switch {
@@ -177,9 +177,9 @@ func (c *Scheduler) runLocked(change int) {
 // Done implements pebble.CompactionGrantHandle. It resets the read cost that accrued during the
 // compaction.
 func (c *Scheduler) Done() {
-	c.lost.Store(0)
+	c.readCost.Store(0)
 	c.Mu.Lock()
-	c.runLocked(-1)
+	c.addRunningLocked(-1)
 	c.Mu.Unlock()
 	c.grant()
 }
@@ -199,7 +199,7 @@ func (c *Scheduler) grant() {
 		if !started {
 			break
 		}
-		c.runLocked(1) // the compaction may have finished already
+		c.addRunningLocked(1) // the compaction may have finished already
 	}
 	c.Mu.granting = false
 	c.Mu.idle.Broadcast()
@@ -214,10 +214,10 @@ func (c *Scheduler) due() bool {
 	}
 	n := int64(c.db.Metrics().Levels[0].Sublevels)
 	c.sublevels.Store(n)
-	if !c.calm.Load() && Shallow <= n && n < Deepest && c.lost.Load() < CompactionPrice {
+	if !c.writesIdle.Load() && MinSublevels <= n && n < MaxSublevels && c.readCost.Load() < CompactionCost {
 		return false
 	}
-	c.lost.Store(0)
+	c.readCost.Store(0)
 	return true
 }
 

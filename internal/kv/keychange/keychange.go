@@ -26,8 +26,8 @@ type Name struct {
 	Key      string
 }
 
-// Within reports whether a flush or swap affects the key.
-func (n Name) Within(e layout.Effect) bool {
+// AffectedBy reports whether a flush or swap affects the key.
+func (n Name) AffectedBy(e layout.Effect) bool {
 	return e.Database == layout.NoDatabase || e.Database == n.Database || e.Op == layout.OpSwap && e.Other == n.Database
 }
 
@@ -57,8 +57,8 @@ type Library struct {
 	Functions []string
 }
 
-// Whole reports whether the record alone gives the key's value, apart from consumer groups.
-func (k *Key) Whole() bool {
+// HasFullValue reports whether the record alone gives the key's value, apart from consumer groups.
+func (k *Key) HasFullValue() bool {
 	if !k.Meta || k.Entry.Rows == 0 {
 		return k.Meta
 	}
@@ -182,7 +182,7 @@ func typeOf(name []byte) layout.Type {
 	case layout.NameElement:
 		return layout.TypeList
 	}
-	if layout.OfStream(name) {
+	if layout.IsStreamRow(name) {
 		return layout.TypeStream
 	}
 	return 0

@@ -80,7 +80,7 @@ const (
 )
 
 // IsStreamRow reports whether the named row belongs to a stream or to one of its consumer groups.
-func OfStream(name []byte) bool {
+func IsStreamRow(name []byte) bool {
 	return name[0] == NameStream || name[0] >= NameEntry && name[0] <= NameDelivered
 }
 
@@ -139,7 +139,7 @@ func (op Operation) checkGarbage() error {
 }
 
 // isCollectionRange reports whether a range covers exactly the rows of one collection.
-func isCollection(from, to []byte) bool {
+func isCollectionRange(from, to []byte) bool {
 	id, name, ok := SplitRow(from)
 	return ok && len(name) == 0 && from[0] == byte(RowCollection) && bytes.Equal(to, AppendRow(nil, id+1, nil))
 }

@@ -16,22 +16,22 @@ import (
 const Databases = 16
 
 // KeyspaceID identifies a keyspace: the prefix under which the keys of one database are stored.
-type Space uint8
+type KeyspaceID uint8
 
 // Keyspaces is the number of keyspaces: one per database, and as many for flushed keys that await
 // removal.
-const Spaces = 2 * Databases
+const Keyspaces = 2 * Databases
 
 // Salt mixes the keyspace into a hash, so that equal keys in different keyspaces hash differently.
-func (s Space) Salt(hash uint64) uint64 { return hash ^ uint64(s)*0x9e3779b97f4a7c15 }
+func (s KeyspaceID) Salt(hash uint64) uint64 { return hash ^ uint64(s)*0x9e3779b97f4a7c15 }
 
 // DBMapping maps each database to its keyspace.
-type Places [Databases]Space
+type DBMapping [Databases]KeyspaceID
 
 // DefaultMapping is the identity mapping, which applies until a database is swapped or flushed.
-var OwnPlaces = func() (p Places) {
+var DefaultMapping = func() (p DBMapping) {
 	for n := range p {
-		p[n] = Space(n)
+		p[n] = KeyspaceID(n)
 	}
 	return p
 }()
@@ -41,23 +41,23 @@ var OwnPlaces = func() (p Places) {
 const NoDatabase = -1
 
 // Database returns the database that maps to s, or NoDatabase.
-func (p *Places) Database(s Space) int { return slices.Index(p[:], s) }
+func (p *DBMapping) Database(s KeyspaceID) int { return slices.Index(p[:], s) }
 
-func DecodePlaces(b []byte) (p Places, err error) {
-	seen := [Spaces]bool{}
+func DecodeMapping(b []byte) (p DBMapping, err error) {
+	seen := [Keyspaces]bool{}
 	if len(b) != len(p) {
 		return p, fmt.Errorf("database mapping: %w: % x", ErrCorrupt, b)
 	}
 	for n, s := range b {
-		if s >= Spaces || seen[s] {
+		if s >= Keyspaces || seen[s] {
 			return p, fmt.Errorf("database mapping: %w: % x", ErrCorrupt, b)
 		}
-		p[n], seen[s] = Space(s), true
+		p[n], seen[s] = KeyspaceID(s), true
 	}
 	return p, nil
 }
 
-func (p *Places) Encode() []byte {
+func (p *DBMapping) Encode() []byte {
 	b := make([]byte, len(p))
 	for n, s := range p {
 		b[n] = byte(s)
@@ -67,7 +67,7 @@ func (p *Places) Encode() []byte {
 
 // AppendKeyRow appends the Pebble key of a user key's meta row. This package identifies keys in
 // that form, because it includes the keyspace.
-func AppendKeyRow(b []byte, s Space, key []byte) []byte {
+func AppendKeyRow(b []byte, s KeyspaceID, key []byte) []byte {
 	if s == 0 {
 		b = append(b, byte(RowKey))
 	} else {
@@ -77,11 +77,11 @@ func AppendKeyRow(b []byte, s Space, key []byte) []byte {
 }
 
 // SplitKeyRow is the inverse of AppendKeyRow.
-func SplitKeyRow(row []byte) (s Space, key []byte) {
+func SplitKeyRow(row []byte) (s KeyspaceID, key []byte) {
 	if Row(row[0]) == RowKey {
 		return 0, row[1:]
 	}
-	return Space(row[1]), row[2:]
+	return KeyspaceID(row[1]), row[2:]
 }
 
 // AppendExpiryRow appends the Pebble key of the expiry index row for a meta row. All keyspaces
@@ -107,15 +107,15 @@ func ExpiringRow(index Row, name []byte) []byte {
 
 // checkKeyspaceRow validates a row of a keyspace other than 0. head is the offset of the keyspace
 // ID in the key.
-func (op Operation) checkOther(head int, then func(Operation, int) error) error {
-	if len(op.Key) <= head || op.Key[head] == 0 || op.Key[head] >= Spaces {
+func (op Operation) checkKeyspaceRow(head int, then func(Operation, int) error) error {
+	if len(op.Key) <= head || op.Key[head] == 0 || op.Key[head] >= Keyspaces {
 		return badEffects("invalid keyspace ID")
 	}
 	return then(op, head+1)
 }
 
 // CountRowOf returns the row that holds the key count of a keyspace.
-func CountRowOf(s Space) string {
+func CountRowOf(s KeyspaceID) string {
 	if s == 0 {
 		return CountRow
 	}
@@ -123,12 +123,12 @@ func CountRowOf(s Space) string {
 }
 
 // KeyspaceSet is a bit set of keyspaces.
-type SpaceSet uint32
+type KeyspaceSet uint32
 
-func (set SpaceSet) Each() iter.Seq[Space] {
-	return func(yield func(Space) bool) {
+func (set KeyspaceSet) Each() iter.Seq[KeyspaceID] {
+	return func(yield func(KeyspaceID) bool) {
 		for ; set != 0; set &= set - 1 {
-			if !yield(Space(bits.TrailingZeros32(uint32(set)))) {
+			if !yield(KeyspaceID(bits.TrailingZeros32(uint32(set)))) {
 				return
 			}
 		}
@@ -136,7 +136,7 @@ func (set SpaceSet) Each() iter.Seq[Space] {
 }
 
 // KeyCount is the number of keys in a keyspace.
-type Counted struct {
-	Space Space
-	Keys  int64
+type KeyCount struct {
+	Keyspace KeyspaceID
+	Keys     int64
 }

@@ -59,36 +59,36 @@ func nextString(b []byte) (s, rest []byte, ok bool) {
 }
 
 // parsedEffects is a validated payload that is ready to be applied.
-type parsed struct {
-	Ops    []byte // the encoded operations, without the one that sets the number of keys
-	N      uint32 // number of operations in Ops
-	Count  int64  // key count of keyspace 0 after the record, if HasCount
-	Counts bool
-	Clears bool // all user data is deleted before the rows are written
+type parsedEffects struct {
+	Ops      []byte // the encoded operations, without the one that sets the number of keys
+	N        uint32 // number of operations in Ops
+	Count    int64  // key count of keyspace 0 after the record, if HasCount
+	HasCount bool
+	Clears   bool // all user data is deleted before the rows are written
 
 	// The following fields are set only for KindEffects2.
-	Two    bool
-	Others []Counted // key counts of the other keyspaces
-	Places *Places   // nil if unchanged
-	Next   ID        // next collection ID, if HasNext
-	Nexts  bool
-	notes  []byte // for readers of the log
-	Swept  []ID   // collections whose rows were removed as a range
+	FormatV2    bool
+	OtherCounts []KeyCount // key counts of the other keyspaces
+	Mapping     *DBMapping // nil if unchanged
+	Next        ID         // next collection ID, if HasNext
+	HasNext     bool
+	notes       []byte // for readers of the log
+	Swept       []ID   // collections whose rows were removed as a range
 
 	DropsScripts bool // a script is removed
 }
 
 // ParseEffects validates a KindEffects payload in one pass, so that its operations can be committed
 // unchanged.
-func ParseEffects(payload []byte) (parsed, error) {
-	var p parsed
+func ParseEffects(payload []byte) (parsedEffects, error) {
+	var p parsedEffects
 	n, size := binary.Uvarint(payload)
 	if size <= 0 || n == 0 || n > uint64(len(payload)) || n > 1<<31 {
 		return p, badEffects("bad number of operations")
 	}
 	rest := payload[size:]
 	for i := uint64(0); i < n; i++ {
-		if p.Counts {
+		if p.HasCount {
 			return p, badEffects("the number of keys is not set by the last operation")
 		}
 		before := rest
@@ -101,7 +101,7 @@ func ParseEffects(payload []byte) (parsed, error) {
 			if p.Count, err = checkCount(op); err != nil {
 				return p, err
 			}
-			p.Counts = true
+			p.HasCount = true
 			p.Ops = payload[size : len(payload)-len(before)]
 			continue
 		}
@@ -117,7 +117,7 @@ func ParseEffects(payload []byte) (parsed, error) {
 	if len(rest) > 0 {
 		return p, badEffects("bytes after the last operation")
 	}
-	if !p.Counts {
+	if !p.HasCount {
 		p.Ops = payload[size:]
 	}
 	return p, nil
@@ -153,8 +153,8 @@ func (op Operation) Check() error {
 	case RowExpiry:
 		return op.checkExpiry(ExpiryHead)
 	}
-	if Row(op.Key[0]) == RowOnce || Row(op.Key[0]) == RowOnceExpiry {
-		return op.CheckOnce()
+	if Row(op.Key[0]) == RowResult || Row(op.Key[0]) == RowResultExpiry {
+		return op.CheckResult()
 	}
 	return fmt.Errorf("%w: %w: row of class %02x", ErrBadEffects, ErrVersion, op.Key[0])
 }

@@ -21,7 +21,7 @@ const (
 	// NoteKey names the key of a collection: database · id · key.
 	NoteKey = 'k'
 	// NoteKeyspace names the database of a keyspace: keyspace · database.
-	NoteSpace = 'd'
+	NoteKeyspace = 'd'
 	// NoteSwapped names two swapped databases. NoteEmptied names a flushed database twice.
 	NoteSwapped = 's'
 	NoteEmptied = 'f'
@@ -38,7 +38,7 @@ type OrderedOp struct {
 }
 
 // EncodeV2 appends the operations of p to b as a KindEffects2 payload.
-func (p *Payload) Ordered(b []byte, scratch []OrderedOp, notes [][]byte, system func([]byte) ([]byte, int)) ([]byte, []OrderedOp) {
+func (p *Payload) EncodeV2(b []byte, scratch []OrderedOp, notes [][]byte, system func([]byte) ([]byte, int)) ([]byte, []OrderedOp) {
 	ops, ranges := scratch[:0], [][2]string(nil)
 	for rest := p.Buf[PayloadHead:]; len(rest) > 0; {
 		op, after, _ := NextOperation(rest) // p encoded it, so it is valid
@@ -49,7 +49,7 @@ func (p *Payload) Ordered(b []byte, scratch []OrderedOp, notes [][]byte, system 
 			ranges = slices.Clone(clearRanges)
 			ops = slices.DeleteFunc(ops, func(o OrderedOp) bool {
 				c := Row(o.key[0])
-				return c != RowSystem && c != RowOnce && c != RowOnceExpiry && c != RowScript
+				return c != RowSystem && c != RowResult && c != RowResultExpiry && c != RowScript
 			})
 		default:
 			ranges = append(ranges, [2]string{string(op.Key), string(op.Value)})
@@ -97,15 +97,15 @@ func AppendSystem(b []byte, row string, value uint64) []byte {
 
 // Parse validates a payload of either kind in one pass, so that its operations can be committed
 // unchanged.
-func Parse(kind wal.Kind, payload []byte) (parsed, error) {
+func Parse(kind wal.Kind, payload []byte) (parsedEffects, error) {
 	if kind == wal.KindEffects {
 		return ParseEffects(payload)
 	}
 	return parseEffects2(payload)
 }
 
-func parseEffects2(payload []byte) (parsed, error) {
-	p := parsed{Two: true}
+func parseEffects2(payload []byte) (parsedEffects, error) {
+	p := parsedEffects{FormatV2: true}
 	n, size := binary.Uvarint(payload)
 	if size <= 0 || n == 0 || n > uint64(len(payload)) || n > 1<<31 {
 		return p, badEffects("bad number of operations")
@@ -129,20 +129,20 @@ func parseEffects2(payload []byte) (parsed, error) {
 			return p, err
 		}
 		rest = after
-		if len(op.Key) > 0 && Row(op.Key[0]) == RowSystem && string(op.Key) != PlacesRow {
-			if err := p.system(op); err != nil {
+		if len(op.Key) > 0 && Row(op.Key[0]) == RowSystem && string(op.Key) != MappingRow {
+			if err := p.addSystemOp(op); err != nil {
 				return p, err
 			}
 			continue
 		}
 		switch {
-		case p.Nexts || p.Counts || len(p.Others) > 0:
+		case p.HasNext || p.HasCount || len(p.OtherCounts) > 0:
 			return p, badEffects("data row after the system rows")
 		case op.Kind == KindRangeDelete && last != nil:
 			return p, badEffects("range deletion after data rows")
 		case op.Kind == KindRangeDelete:
 			switch {
-			case isCollection(op.Key, op.Value):
+			case isCollectionRange(op.Key, op.Value):
 				id, _, _ := SplitRow(op.Key)
 				p.Swept = append(p.Swept, id)
 			case slices.Contains(clearRanges, [2]string{string(op.Key), string(op.Value)}):
@@ -154,12 +154,12 @@ func parseEffects2(payload []byte) (parsed, error) {
 			if last != nil && bytes.Compare(last, op.Key) >= 0 {
 				return p, badEffects("rows are not in order")
 			}
-			if err := op.Check2(); err != nil {
+			if err := op.CheckV2(); err != nil {
 				return p, err
 			}
-			if string(op.Key) == PlacesRow {
-				at, _ := DecodePlaces(op.Value) // validated by CheckV2
-				p.Places = &at
+			if string(op.Key) == MappingRow {
+				at, _ := DecodeMapping(op.Value) // validated by CheckV2
+				p.Mapping = &at
 			}
 			if op.Kind == KindDelete && Row(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
 				p.DropsScripts = true
@@ -178,51 +178,51 @@ func parseEffects2(payload []byte) (parsed, error) {
 
 // addSystemOp records an operation on a system row. Each row may appear once: first the next ID,
 // then the key counts in keyspace order.
-func (p *parsed) system(op Operation) (err error) {
+func (p *parsedEffects) addSystemOp(op Operation) (err error) {
 	switch {
 	case op.Kind == KindSet && len(op.Key) == len(CountRow)+1 && string(op.Key[:len(CountRow)]) == CountRow:
 		s := op.Key[len(CountRow)]
-		if s == 0 || s >= Spaces || len(p.Others) > 0 && p.Others[len(p.Others)-1].Space >= Space(s) {
+		if s == 0 || s >= Keyspaces || len(p.OtherCounts) > 0 && p.OtherCounts[len(p.OtherCounts)-1].Keyspace >= KeyspaceID(s) {
 			return badEffects("key counts are out of order")
 		}
 		keys, err := DecodeCount(op.Value)
 		if err != nil {
 			return badEffects("bad number of keys")
 		}
-		p.Others = append(p.Others, Counted{Space(s), keys})
+		p.OtherCounts = append(p.OtherCounts, KeyCount{KeyspaceID(s), keys})
 		return nil
-	case len(p.Others) > 0:
+	case len(p.OtherCounts) > 0:
 		return badEffects("key counts are out of order")
-	case op.Kind == KindSet && string(op.Key) == NextIDRow && !p.Nexts && !p.Counts:
-		p.Nexts = true
+	case op.Kind == KindSet && string(op.Key) == NextIDRow && !p.HasNext && !p.HasCount:
+		p.HasNext = true
 		if p.Next, err = DecodeNextID(op.Value); err != nil {
 			return badEffects("bad next id")
 		}
 		return nil
-	case p.Counts:
+	case p.HasCount:
 		return badEffects("duplicate key count")
 	}
-	p.Counts = true
+	p.HasCount = true
 	p.Count, err = checkCount(op)
 	return err
 }
 
 // CheckV2 returns an error unless a Txn could have written op to a KindEffects2 record. The caller
 // checks range deletions.
-func (op Operation) Check2() error {
+func (op Operation) CheckV2() error {
 	if len(op.Key) == 0 {
 		return badEffects("empty row")
 	}
 	switch Row(op.Key[0]) {
 	case RowSystem: // the database mapping
-		if _, err := DecodePlaces(op.Value); err != nil || op.Kind != KindSet {
+		if _, err := DecodeMapping(op.Value); err != nil || op.Kind != KindSet {
 			return badEffects("invalid database mapping")
 		}
 		return nil
 	case RowOtherKey:
-		return op.checkOther(1, Operation.checkKey)
+		return op.checkKeyspaceRow(1, Operation.checkKey)
 	case RowOtherExpiry:
-		return op.checkOther(ExpiryHead, Operation.checkExpiry)
+		return op.checkKeyspaceRow(ExpiryHead, Operation.checkExpiry)
 	case RowFieldExpiry:
 		return op.checkFieldExpiry()
 	case RowCollection:

@@ -12,14 +12,14 @@ func (e *Entry) ReadBody(body []byte) (err error) {
 		return fmt.Errorf("meta row of a %s: %w: flags %02x", e.Type, ErrVersion, body[0])
 	}
 	rest := body[1:]
-	if body[0]&FlagRows != 0 || e.Type == TypeLong {
+	if body[0]&FlagRows != 0 || e.Type == TypeLargeString {
 		var ok bool
 		if e.Rows, rest, ok = SplitID(rest); !ok {
 			return fmt.Errorf("meta row of a %s: %w: bad id", e.Type, ErrCorrupt)
 		}
 	}
 	if body[0]&FlagTimes != 0 {
-		e.Fields, err = fieldsTime(rest)
+		e.FieldExpireAt, err = decodeFieldExpiry(rest)
 	}
 	return err
 }
@@ -39,13 +39,13 @@ const (
 	TypeStream Type = 6
 	// TypeLargeString is a string stored in chunk rows; see kv.Upload. Views return it as
 	// TypeString.
-	TypeLong Type = 7
+	TypeLargeString Type = 7
 )
 
 // String returns the name that the Redis command TYPE uses.
 func (t Type) String() string {
 	switch t {
-	case TypeString, TypeLong:
+	case TypeString, TypeLargeString:
 		return "string"
 	case TypeList:
 		return "list"
@@ -63,11 +63,11 @@ func (t Type) String() string {
 
 // Entry is the value and metadata of a user key.
 type Entry struct {
-	Type     Type
-	Value    []byte // the string, or a collection's meta row; its capacity equals its length, so append copies
-	ExpireAt int64  // unix milliseconds, 0 = never
-	Rows     ID     // ID of the collection's rows; 0 if it has none
-	Fields   int64  // no hash field expires before this time (Unix milliseconds); 0 if none has a TTL
+	Type          Type
+	Value         []byte // the string, or a collection's meta row; its capacity equals its length, so append copies
+	ExpireAt      int64  // unix milliseconds, 0 = never
+	Rows          ID     // ID of the collection's rows; 0 if it has none
+	FieldExpireAt int64  // no hash field expires before this time (Unix milliseconds); 0 if none has a TTL
 }
 
 // Expired reports whether the entry is hidden at now (unix milliseconds).

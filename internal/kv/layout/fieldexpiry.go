@@ -7,7 +7,7 @@ import (
 
 // decodeFieldExpiry decodes the time before which no field of a hash expires. It follows the field
 // count.
-func fieldsTime(b []byte) (int64, error) {
+func decodeFieldExpiry(b []byte) (int64, error) {
 	_, n := binary.Uvarint(b)
 	if n <= 0 || len(b) < n+8 || b[n]&0x80 != 0 {
 		return 0, fmt.Errorf("meta row of a hash: %w: field expiry time is missing", ErrCorrupt)
@@ -26,20 +26,20 @@ func AppendFieldExpiry(b []byte, at int64, row []byte) []byte {
 
 // MoveFieldExpiry updates the field expiry index when the time in a meta row changes. A time of 0
 // means no index row.
-func (p *Payload) MoveFieldExpiry(row []byte, was, is int64) {
-	if was == is {
+func (p *Payload) MoveFieldExpiry(row []byte, oldAt, newAt int64) {
+	if oldAt == newAt {
 		return
 	}
-	if was != 0 {
-		p.DeleteRow(AppendFieldExpiry(nil, was, row))
+	if oldAt != 0 {
+		p.DeleteRow(AppendFieldExpiry(nil, oldAt, row))
 	}
-	if is != 0 {
-		p.SetRow(AppendFieldExpiry(nil, is, row), nil)
+	if newAt != 0 {
+		p.SetRow(AppendFieldExpiry(nil, newAt, row), nil)
 	}
 }
 
 func (op Operation) checkFieldExpiry() error {
-	if n := len(op.Key); n <= ExpiryHead || n > ExpiryHead+1+MaxKeyBytes || op.Key[1]&0x80 != 0 || op.Key[ExpiryHead] >= Spaces || len(op.Value) > 0 {
+	if n := len(op.Key); n <= ExpiryHead || n > ExpiryHead+1+MaxKeyBytes || op.Key[1]&0x80 != 0 || op.Key[ExpiryHead] >= Keyspaces || len(op.Value) > 0 {
 		return badEffects("invalid row in the field expiry index")
 	}
 	return nil

@@ -25,7 +25,7 @@ const (
 )
 
 // ResultOp appends one operation on a result row. value must be nil for a kind that has no value.
-func (p *Payload) OnceOp(kind byte, key, value []byte) {
+func (p *Payload) ResultOp(kind byte, key, value []byte) {
 	p.op(kind, len(key))
 	p.Buf = append(p.Buf, key...)
 	if value != nil {
@@ -34,10 +34,10 @@ func (p *Payload) OnceOp(kind byte, key, value []byte) {
 	}
 }
 
-func OnceRow(id []byte) []byte { return append([]byte{byte(RowOnce)}, id...) }
+func ResultRow(id []byte) []byte { return append([]byte{byte(RowResult)}, id...) }
 
-func OnceExpiryRow(expireAt int64, id []byte) []byte {
-	b := binary.BigEndian.AppendUint64([]byte{byte(RowOnceExpiry)}, uint64(expireAt))
+func ResultExpiryRow(expireAt int64, id []byte) []byte {
+	b := binary.BigEndian.AppendUint64([]byte{byte(RowResultExpiry)}, uint64(expireAt))
 	return append(b, id...)
 }
 
@@ -60,9 +60,9 @@ func DecodeResult(b []byte) (Result, error) {
 }
 
 // CheckResult validates an operation on a stored result or on the result expiry index.
-func (op Operation) CheckOnce() error {
+func (op Operation) CheckResult() error {
 	head := 1
-	if Row(op.Key[0]) == RowOnceExpiry {
+	if Row(op.Key[0]) == RowResultExpiry {
 		head = ExpiryHead
 	}
 	if n := len(op.Key) - head; n < 1 || n > MaxIDBytes {

@@ -12,7 +12,7 @@ import (
 func TestSorter(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	var s Sorter
-	for _, n := range []int{0, sortFrom - 1, sortFrom, 5000, 5001} {
+	for _, n := range []int{0, minSortOps - 1, minSortOps, 5000, 5001} {
 		var p Payload
 		p.Reset(nil)
 		want := map[string][]string{}
@@ -51,7 +51,7 @@ func TestSorter(t *testing.T) {
 			keys = append(keys, string(op.Key))
 			got[string(op.Key[1:])] = append(got[string(op.Key[1:])], value)
 		}
-		if n >= sortFrom {
+		if n >= minSortOps {
 			for key, values := range want {
 				want[key] = values[len(values)-1:]
 			}
@@ -59,7 +59,7 @@ func TestSorter(t *testing.T) {
 		if fmt.Sprint(got) != fmt.Sprint(want) || len(keys) != int(left) {
 			t.Errorf("%d operations: %d are left, not the newest of each key", n, left)
 		}
-		if n >= sortFrom && !slices.IsSorted(keys) {
+		if n >= minSortOps && !slices.IsSorted(keys) {
 			t.Errorf("%d operations: not in order", n)
 		}
 		p.Clear()

@@ -21,9 +21,9 @@ const (
 	// RowExpiry rows are the expiry index.
 	RowExpiry Row = 0x03
 	// RowResult rows hold the results of idempotent writes.
-	RowOnce Row = 0x04
+	RowResult Row = 0x04
 	// RowResultExpiry rows are the expiry index for RowResult rows.
-	RowOnceExpiry Row = 0x05
+	RowResultExpiry Row = 0x05
 	// RowGarbage rows mark collections that no key refers to.
 	RowGarbage Row = 0x06
 	// RowScript rows are scripts that clients have run.
@@ -46,9 +46,9 @@ func (r Row) String() string {
 		return "collection"
 	case RowExpiry, RowOtherExpiry:
 		return "expiry"
-	case RowOnce:
+	case RowResult:
 		return "once"
-	case RowOnceExpiry:
+	case RowResultExpiry:
 		return "once-expiry"
 	case RowGarbage:
 		return "garbage"
@@ -63,7 +63,7 @@ func (r Row) String() string {
 const (
 	PositionRow = "\x00p"
 	CountRow    = "\x00n" // followed by the keyspace ID, unless that is 0
-	PlacesRow   = "\x00d"
+	MappingRow  = "\x00d"
 	clearFrom   = "\x01" // start of the range that Clear deletes
 	clearTo     = "\x04" // exclusive end of that range
 
@@ -130,7 +130,7 @@ func DecodeMeta(b []byte) (Entry, error) {
 		return Entry{}, fmt.Errorf("meta row: %w: %d bytes", ErrCorrupt, len(b))
 	}
 	typ := Type(b[0])
-	if typ < TypeString || typ > TypeLong {
+	if typ < TypeString || typ > TypeLargeString {
 		return Entry{}, fmt.Errorf("meta row: %w: head %02x", ErrVersion, b[0])
 	}
 	at, n := binary.Uvarint(b[1:])

@@ -68,8 +68,8 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 	if err != nil {
 		return err
 	}
-	names, databases := p.names()
-	for _, m := range p.moves() {
+	names, databases := p.collectionKeys()
+	for _, m := range p.databaseEffects() {
 		if err := fn(m); err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		if err != nil {
 			return err
 		}
-		if s, ok := op.Space(); ok {
+		if s, ok := op.Keyspace(); ok {
 			e.Database = databases[s]
 		}
 		if e.Row == RowCollection {
@@ -100,44 +100,44 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 			return err
 		}
 	}
-	if !p.Counts {
+	if !p.HasCount {
 		return nil
 	}
 	return fn(Effect{Op: OpSet, Row: RowSystem, Count: p.Count})
 }
 
 // collectionKey is the key that owns a collection.
-type named struct {
+type collectionKey struct {
 	db  int
 	key []byte
 }
 
 // collectionKeys returns the key of each collection that the record changes, and the database of
 // each keyspace. It takes them from the record's notes and meta rows.
-func (p *parsed) names() (names map[ID]named, databases [Spaces]int) {
+func (p *parsedEffects) collectionKeys() (names map[ID]collectionKey, databases [Keyspaces]int) {
 	for s := range databases {
 		databases[s] = databaseOf(byte(s))
 	}
-	if !p.Two {
+	if !p.FormatV2 {
 		return nil, databases
 	}
-	names = map[ID]named{}
+	names = map[ID]collectionKey{}
 	for note := range p.eachNote() {
 		switch {
 		case note[0] == NoteKey && len(note) > 2:
 			if id, key, ok := SplitID(note[2:]); ok {
-				names[id] = named{databaseOf(note[1]), key}
+				names[id] = collectionKey{databaseOf(note[1]), key}
 			}
-		case note[0] == NoteSpace && len(note) == 3 && note[1] < Spaces:
+		case note[0] == NoteKeyspace && len(note) == 3 && note[1] < Keyspaces:
 			databases[note[1]] = databaseOf(note[2])
 		}
 	}
 	for rest := p.Ops; len(rest) > 0; {
 		op, after, _ := NextOperation(rest) // validated by Parse
-		if s, ok := op.Space(); ok && op.Kind == KindSet && len(op.Value) > 0 {
+		if s, ok := op.Keyspace(); ok && op.Kind == KindSet && len(op.Value) > 0 {
 			if e, err := DecodeMeta(op.Value); err == nil && e.Rows != 0 {
 				_, key := SplitKeyRow(op.Key)
-				names[e.Rows] = named{databases[s], key}
+				names[e.Rows] = collectionKey{databases[s], key}
 			}
 		}
 		rest = after
@@ -153,7 +153,7 @@ func databaseOf(b byte) int {
 	return int(b)
 }
 
-func (p *parsed) eachNote() iter.Seq[[]byte] {
+func (p *parsedEffects) eachNote() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := p.notes; len(rest) > 0; {
 			note, after, _ := nextString(rest[1:]) // validated by Parse
@@ -166,7 +166,7 @@ func (p *parsed) eachNote() iter.Seq[[]byte] {
 }
 
 // databaseEffects returns the record's swaps and flushes of databases, except FLUSHALL.
-func (p *parsed) moves() (list []Effect) {
+func (p *parsedEffects) databaseEffects() (list []Effect) {
 	for note := range p.eachNote() {
 		if len(note) != 3 {
 			continue
@@ -183,7 +183,7 @@ func (p *parsed) moves() (list []Effect) {
 
 // Keyspace returns the keyspace of an operation on a meta row or on a key's index row. ok is false
 // for other operations.
-func (op Operation) Space() (s Space, ok bool) {
+func (op Operation) Keyspace() (s KeyspaceID, ok bool) {
 	if op.Kind == KindRangeDelete {
 		return 0, false
 	}
@@ -191,9 +191,9 @@ func (op Operation) Space() (s Space, ok bool) {
 	case RowKey, RowExpiry:
 		return 0, true
 	case RowOtherKey:
-		return Space(op.Key[1]), true
+		return KeyspaceID(op.Key[1]), true
 	case RowOtherExpiry, RowFieldExpiry:
-		return Space(op.Key[ExpiryHead]), true
+		return KeyspaceID(op.Key[ExpiryHead]), true
 	}
 	return 0, false
 }
@@ -202,7 +202,7 @@ func (op Operation) Space() (s Space, ok bool) {
 func (op Operation) effect() (Effect, error) {
 	e := Effect{Op: OpSet, Row: Row(op.Key[0])}
 	switch {
-	case op.Kind == KindRangeDelete && isCollection(op.Key, op.Value):
+	case op.Kind == KindRangeDelete && isCollectionRange(op.Key, op.Value):
 		e.ID, _, _ = SplitRow(op.Key)
 		e.Op, e.Row = OpSweep, RowGarbage
 		return e, nil
@@ -223,7 +223,7 @@ func (op Operation) effect() (Effect, error) {
 		e.ExpireAt, e.Key = SplitExpiryRow(op.Key)
 		e.Key = e.Key[1:]
 		return e, nil
-	case RowExpiry, RowOnceExpiry:
+	case RowExpiry, RowResultExpiry:
 		e.ExpireAt, e.Key = SplitExpiryRow(op.Key)
 		return e, nil
 	case RowCollection:
@@ -244,7 +244,7 @@ func (op Operation) effect() (Effect, error) {
 	if e.Op == OpDelete {
 		return e, nil
 	}
-	if e.Row == RowOnce {
+	if e.Row == RowResult {
 		r, err := DecodeResult(op.Value)
 		e.Value, e.ExpireAt = r.Reply, r.ExpireAt
 		return e, err

@@ -24,13 +24,13 @@ const (
 	magic = "GRP1"
 	// maxUnrouted limits the connections that have not sent their group yet. Each has routeTimeout
 	// to do so.
-	maxUnsorted = 256
-	sortTimeout = 3 * time.Second
-	acceptRetry = 50 * time.Millisecond
+	maxUnrouted  = 256
+	routeTimeout = 3 * time.Second
+	acceptRetry  = 50 * time.Millisecond
 )
 
 // WriteGroupHeader writes the header that routes c to the named group.
-func Say(c net.Conn, group string) error {
+func WriteGroupHeader(c net.Conn, group string) error {
 	_, err := c.Write(append(append([]byte(magic), byte(len(group))), group...))
 	return err
 }
@@ -62,7 +62,7 @@ func (p *Port) Listen(group string, open func() (net.Listener, error)) (_ net.Li
 }
 
 func (p *Port) accept(l net.Listener) {
-	gate := admit.New(admit.Options{Max: maxUnsorted, Brief: true})
+	limiter := admit.New(admit.Options{Max: maxUnrouted, WaitWhenFull: true})
 	for {
 		c, err := l.Accept()
 		switch {
@@ -70,12 +70,12 @@ func (p *Port) accept(l net.Listener) {
 			return
 		case err != nil: // for example, out of file descriptors
 			time.Sleep(acceptRetry)
-		case gate.Enter(context.Background(), c, nil) != nil:
+		case limiter.Enter(context.Background(), c, nil) != nil:
 			_ = c.Close()
 		default:
 			go func() {
-				defer gate.Leave(c)
-				if !p.sort(c) {
+				defer limiter.Leave(c)
+				if !p.routeConn(c) {
 					_ = c.Close()
 				}
 			}()
@@ -84,8 +84,8 @@ func (p *Port) accept(l net.Listener) {
 }
 
 // routeConn passes c to its group and reports whether the group accepted it.
-func (p *Port) sort(c net.Conn) bool {
-	_ = c.SetReadDeadline(time.Now().Add(sortTimeout))
+func (p *Port) routeConn(c net.Conn) bool {
+	_ = c.SetReadDeadline(time.Now().Add(routeTimeout))
 	group, err := readGroup(c)
 	_ = c.SetReadDeadline(time.Time{})
 	p.mu.Lock()
@@ -98,7 +98,7 @@ func (p *Port) sort(c net.Conn) bool {
 	case l.conns <- c:
 		return true
 	case <-l.closed:
-	case <-time.After(sortTimeout):
+	case <-time.After(routeTimeout):
 	}
 	return false
 }

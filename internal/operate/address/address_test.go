@@ -24,7 +24,7 @@ type fakeInterface struct {
 	err   chan error
 }
 
-func (f *fakeInterface) note(call string) error {
+func (f *fakeInterface) record(call string) error {
 	f.calls <- call
 	select {
 	case err := <-f.err:
@@ -34,8 +34,8 @@ func (f *fakeInterface) note(call string) error {
 	}
 }
 
-func (f *fakeInterface) Hold() error { return f.note("hold") }
-func (f *fakeInterface) Drop() error { return f.note("drop") }
+func (f *fakeInterface) Hold() error { return f.record("hold") }
+func (f *fakeInterface) Drop() error { return f.record("drop") }
 
 func (f *fakeInterface) expect(t *testing.T, want string) {
 	t.Helper()
@@ -69,44 +69,44 @@ func serve(t *testing.T, allowed func(net.Conn) error) (*fakeInterface, string) 
 	return f, socket
 }
 
-func everybody(net.Conn) error { return nil }
+func allowAll(net.Conn) error { return nil }
 
 // The address is held for one process and is released when its connection closes for any reason.
 func TestHoldEndsWithTheConnection(t *testing.T) {
-	f, socket := serve(t, everybody)
+	f, socket := serve(t, allowAll)
 	a, b := NewClient(socket), NewClient(socket)
 	defer b.Close()
-	if err := a.Give(t.Context()); err != nil {
+	if err := a.Release(t.Context()); err != nil {
 		t.Fatal("nothing to give up: ", err)
 	}
-	if err := a.Take(t.Context()); err != nil {
+	if err := a.Acquire(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	f.expect(t, "hold")
-	if err := b.Take(t.Context()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "another process") {
+	if err := b.Acquire(t.Context()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "another process") {
 		t.Fatalf("held twice: %v", err)
 	}
 	a.Close()
 	f.expect(t, "drop")
-	if err := b.Take(t.Context()); err != nil {
+	if err := b.Acquire(t.Context()); err != nil {
 		t.Fatal("given up, and not to be had: ", err)
 	}
 	f.expect(t, "hold")
-	if err := b.Give(t.Context()); err != nil {
+	if err := b.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	f.expect(t, "drop")
 	f.err <- errors.New("the interface\nis gone")
-	if err := b.Take(t.Context()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "the interface; is gone") {
+	if err := b.Acquire(t.Context()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "the interface; is gone") {
 		t.Fatalf("refused with: %v", err)
 	}
 }
 
 // An unauthorized client gets no reply. An unresponsive server blocks a client only until the
 // client's deadline.
-func TestStrangersAndSilence(t *testing.T) {
+func TestUnauthorizedClientAndUnresponsiveServer(t *testing.T) {
 	f, socket := serve(t, func(net.Conn) error { return errors.New("a stranger") })
-	if err := NewClient(socket).Take(t.Context()); err == nil {
+	if err := NewClient(socket).Acquire(t.Context()); err == nil {
 		t.Error("a stranger got the address")
 	}
 	if len(f.calls) > 0 {
@@ -119,13 +119,13 @@ func TestStrangersAndSilence(t *testing.T) {
 	defer silent.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	if err := NewClient(silent.Addr().String()).Take(ctx); err == nil {
+	if err := NewClient(silent.Addr().String()).Acquire(ctx); err == nil {
 		t.Error("silence taken for an answer")
 	}
 }
 
 // A request that times out at any step returns the context's cause, and the client remains usable.
-func TestRequestsThatRunOutOfTime(t *testing.T) {
+func TestRequestTimeout(t *testing.T) {
 	silent, err := unixsocket.Listen(filepath.Join(t.TempDir(), "silent"), 0o600)
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func TestRequestsThatRunOutOfTime(t *testing.T) {
 	defer c.Close()
 	for patience := time.Duration(0); patience < time.Millisecond; patience += 2 * time.Microsecond {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		err := c.Take(ctx)
+		err := c.Acquire(ctx)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("after %v: %v", patience, err)

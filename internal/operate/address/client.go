@@ -12,11 +12,11 @@ import (
 
 // Each request and each reply is one line. A reply is "ok", or "error" followed by the reason.
 const (
-	wordHold  = "hold"
-	wordDrop  = "drop"
-	wordOK    = "ok"
-	wordError = "error "
-	maxLine   = 512
+	requestHold      = "hold"
+	requestDrop      = "drop"
+	replyOK          = "ok"
+	replyErrorPrefix = "error "
+	maxLine          = 512
 )
 
 // ErrRefused means that repld-address reported that it cannot hold the address.
@@ -35,28 +35,28 @@ type Client struct {
 func NewClient(socket string) *Client { return &Client{path: socket} }
 
 // Acquire assigns the address to this host, or renews it for another Lifetime.
-func (c *Client) Take(ctx context.Context) error { return c.ask(ctx, wordHold) }
+func (c *Client) Acquire(ctx context.Context) error { return c.roundTrip(ctx, requestHold) }
 
 // Release removes the address. It does nothing if there is no connection, because the address was
 // released when the connection closed.
-func (c *Client) Give(ctx context.Context) error {
+func (c *Client) Release(ctx context.Context) error {
 	c.mu.Lock()
 	none := c.mu.conn == nil
 	c.mu.Unlock()
 	if none {
 		return nil
 	}
-	return c.ask(ctx, wordDrop)
+	return c.roundTrip(ctx, requestDrop)
 }
 
 // Close closes the connection, which releases the address.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.hangUp()
+	c.disconnect()
 }
 
-func (c *Client) hangUp() {
+func (c *Client) disconnect() {
 	if c.mu.conn != nil {
 		_ = c.mu.conn.Close()
 		c.mu.conn = nil
@@ -65,7 +65,7 @@ func (c *Client) hangUp() {
 
 // roundTrip sends one request and reads the reply. After a connection error, the next request
 // reconnects.
-func (c *Client) ask(ctx context.Context, word string) (err error) {
+func (c *Client) roundTrip(ctx context.Context, request string) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.conn == nil {
@@ -82,11 +82,11 @@ func (c *Client) ask(ctx context.Context, word string) (err error) {
 			err = context.Cause(ctx)
 		}
 		if err != nil && !errors.Is(err, ErrRefused) {
-			c.hangUp()
+			c.disconnect()
 			err = fmt.Errorf("request to repld-address: %w", err)
 		}
 	}()
-	if _, err := fmt.Fprintln(conn, word); err != nil {
+	if _, err := fmt.Fprintln(conn, request); err != nil {
 		return err
 	}
 	line, err := c.mu.in.ReadSlice('\n')
@@ -94,10 +94,10 @@ func (c *Client) ask(ctx context.Context, word string) (err error) {
 		return err
 	}
 	answer := strings.TrimSpace(string(line))
-	if why, refused := strings.CutPrefix(answer, wordError); refused {
+	if why, refused := strings.CutPrefix(answer, replyErrorPrefix); refused {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
-	if answer != wordOK {
+	if answer != replyOK {
 		return fmt.Errorf("unexpected reply %q", answer)
 	}
 	return nil

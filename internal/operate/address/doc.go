@@ -14,6 +14,6 @@ package address
 import "time"
 
 const (
-	Life  = 3 * time.Second // address lifetime in the kernel, which counts whole seconds
-	Renew = time.Second
+	Lifetime      = 3 * time.Second // address lifetime in the kernel, which counts whole seconds
+	RenewInterval = time.Second
 )

@@ -58,16 +58,16 @@ func Serve(ctx context.Context, l net.Listener, iface Interface, allowed func(ne
 // serve handles one connection and releases its address when it closes for any reason.
 func (s *server) serve(conn net.Conn) {
 	defer conn.Close()
-	defer s.leave(conn)
+	defer s.releaseIfOwner(conn)
 	in := bufio.NewReaderSize(conn, maxLine)
 	for {
 		line, err := in.ReadSlice('\n')
 		if err != nil {
 			return
 		}
-		answer := wordOK
+		answer := replyOK
 		if err := s.do(conn, strings.TrimSpace(string(line))); err != nil {
-			answer = wordError + strings.ReplaceAll(err.Error(), "\n", "; ")
+			answer = replyErrorPrefix + strings.ReplaceAll(err.Error(), "\n", "; ")
 		}
 		if _, err := conn.Write([]byte(answer + "\n")); err != nil {
 			return
@@ -75,15 +75,15 @@ func (s *server) serve(conn net.Conn) {
 	}
 }
 
-func (s *server) do(conn net.Conn, word string) error {
+func (s *server) do(conn net.Conn, request string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case word != wordHold && word != wordDrop:
+	case request != requestHold && request != requestDrop:
 		return errors.New("unknown request")
 	case s.mu.owner != nil && s.mu.owner != conn:
 		return errors.New("another process of this machine holds it")
-	case word == wordDrop:
+	case request == requestDrop:
 		return s.drop()
 	}
 	if err := s.iface.Hold(); err != nil {
@@ -109,14 +109,14 @@ func (s *server) drop() error {
 	return nil
 }
 
-func (s *server) leave(conn net.Conn) {
+func (s *server) releaseIfOwner(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.owner != conn {
 		return
 	}
 	if err := s.drop(); err != nil {
-		s.logger.Warn("cannot remove the address; it will expire automatically", "within", Life, "error", err)
+		s.logger.Warn("cannot remove the address; it will expire automatically", "within", Lifetime, "error", err)
 		s.mu.owner = nil
 	}
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // fakeHandler returns the responses that the test configures.
-type fake struct {
+type fakeHandler struct {
 	promote  func(req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error)
 	verify   admin.VerifyResult
 	ready    error
@@ -29,33 +29,33 @@ type fake struct {
 	demoted  admin.DemoteRequest
 }
 
-func (f *fake) Status(_ context.Context, local bool) (admin.ClusterStatus, error) {
+func (f *fakeHandler) Status(_ context.Context, local bool) (admin.ClusterStatus, error) {
 	f.local = local
-	return admin.ClusterStatus{Cluster: "shop", Asked: "a", Nodes: []admin.NodeStatus{{Node: "a", Durable: wal.Position{Epoch: 1, LSN: 7, Hash: 0xfedcba9876543210}}}}, nil
+	return admin.ClusterStatus{Cluster: "shop", ReportedBy: "a", Nodes: []admin.NodeStatus{{Node: "a", Durable: wal.Position{Epoch: 1, LSN: 7, Hash: 0xfedcba9876543210}}}}, nil
 }
 
-func (f *fake) Promote(_ context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+func (f *fakeHandler) Promote(_ context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
 	return f.promote(req, emit)
 }
 
-func (f *fake) Demote(_ context.Context, req admin.DemoteRequest, _ func(admin.Event)) error {
+func (f *fakeHandler) Demote(_ context.Context, req admin.DemoteRequest, _ func(admin.Event)) error {
 	f.demoted = req
 	return nil
 }
 
-func (f *fake) Switchover(context.Context, admin.SwitchoverRequest, func(admin.Event)) (admin.PromoteResult, error) {
+func (f *fakeHandler) Switchover(context.Context, admin.SwitchoverRequest, func(admin.Event)) (admin.PromoteResult, error) {
 	return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "no active"}
 }
 
-func (f *fake) Verify(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
+func (f *fakeHandler) Verify(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
 	return f.verify, nil
 }
-func (f *fake) Diverged(context.Context) ([]admin.Diverged, error) { return nil, nil }
-func (f *fake) Log(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
+func (f *fakeHandler) Diverged(context.Context) ([]admin.Diverged, error) { return nil, nil }
+func (f *fakeHandler) Log(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
 	f.from, f.to = from, to
 	return []admin.LogFrame{{First: from, Last: to}}, nil
 }
-func (f *fake) Ready(context.Context) error { return f.ready }
+func (f *fakeHandler) Ready(context.Context) error { return f.ready }
 
 // serve starts h on a unix socket and returns its path.
 func serve(t *testing.T, h http.Handler) string {
@@ -72,15 +72,15 @@ func serve(t *testing.T, h http.Handler) string {
 	return path
 }
 
-func client(t *testing.T, f *fake) *admin.Client {
+func client(t *testing.T, f *fakeHandler) *admin.Client {
 	t.Helper()
 	c := admin.NewClient(serve(t, admin.NewHandler(f, nil)))
 	t.Cleanup(c.Close)
 	return c
 }
 
-func TestQuestions(t *testing.T) {
-	f := &fake{}
+func TestQueries(t *testing.T) {
+	f := &fakeHandler{}
 	c := client(t, f)
 	st, err := c.Status(t.Context(), true)
 	if err != nil || st.Cluster != "shop" || !f.local || st.Nodes[0].Durable.Hash != 0xfedcba9876543210 {
@@ -104,7 +104,7 @@ func TestQuestions(t *testing.T) {
 
 // A refusal carries its code and its reasons (R5), and progress arrives before it.
 func TestPromoteRefused(t *testing.T) {
-	f := &fake{promote: func(req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+	f := &fakeHandler{promote: func(req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
 		emit(admin.Event{Message: "asking peers"})
 		return admin.PromoteResult{Node: req.Node, Reasons: []string{"c does not answer"}}, &admin.Error{Code: admin.CodeRefused, Message: "not enough answers"}
 	}}
@@ -136,9 +136,9 @@ func TestStreamEndsEarly(t *testing.T) {
 
 // A node that resumes after a freeze does not execute a queued request whose client has
 // disconnected, because another node may have been promoted since.
-func TestOrderOfOneWhoLeft(t *testing.T) {
+func TestRequestFromDisconnectedClient(t *testing.T) {
 	orders := make(chan string, 2)
-	f := &fake{promote: func(req admin.PromoteRequest, _ func(admin.Event)) (admin.PromoteResult, error) {
+	f := &fakeHandler{promote: func(req admin.PromoteRequest, _ func(admin.Event)) (admin.PromoteResult, error) {
 		orders <- req.Reason
 		return admin.PromoteResult{}, nil
 	}}
@@ -173,8 +173,8 @@ func TestOrderOfOneWhoLeft(t *testing.T) {
 	}
 }
 
-func TestOtherWork(t *testing.T) {
-	f := &fake{verify: admin.VerifyResult{OK: true}}
+func TestOtherOperations(t *testing.T) {
+	f := &fakeHandler{verify: admin.VerifyResult{OK: true}}
 	c := client(t, f)
 	if err := c.Demote(t.Context(), admin.DemoteRequest{Node: "a", Reason: "test"}, nil); err != nil || f.demoted.Reason != "test" {
 		t.Fatalf("demote: %+v %v", f.demoted, err)
@@ -189,7 +189,7 @@ func TestOtherWork(t *testing.T) {
 }
 
 func TestServerRefuses(t *testing.T) {
-	h := admin.NewHandler(&fake{}, nil)
+	h := admin.NewHandler(&fakeHandler{}, nil)
 	for _, tc := range []struct {
 		name, method, path, body string
 		status                   int

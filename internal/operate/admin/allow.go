@@ -12,14 +12,14 @@ import (
 // PeerAllowlist lists the users and groups that may connect to a unix socket, or to a TCP port from
 // the same host. The kernel identifies the peer. The zero value adds no restriction to the socket's
 // file permissions.
-type Allow struct {
+type PeerAllowlist struct {
 	Users  []int // user ids
 	Groups []int // primary group ids; the kernel does not report supplementary groups
 }
 
 // Permits reports whether a process may connect. Root and the node's own user are always permitted,
 // because they could bypass the check anyway.
-func (a Allow) Permits(uid, gid int) bool {
+func (a PeerAllowlist) Permits(uid, gid int) bool {
 	if len(a.Users) == 0 && len(a.Groups) == 0 {
 		return true
 	}
@@ -28,22 +28,22 @@ func (a Allow) Permits(uid, gid int) bool {
 
 // Restrict returns a listener that sends text to each peer that a does not permit, and then closes
 // the connection. It calls refused for each such peer; refused must not block.
-func Restrict(l net.Listener, a Allow, text string, refused func(Caller)) net.Listener {
+func Restrict(l net.Listener, a PeerAllowlist, text string, refused func(Caller)) net.Listener {
 	if len(a.Users) == 0 && len(a.Groups) == 0 {
 		return l
 	}
-	return &restricted{Listener: l, allow: a, text: text, refused: refused}
+	return &restrictedListener{Listener: l, allow: a, text: text, refused: refused}
 }
 
-type restricted struct {
+type restrictedListener struct {
 	net.Listener
-	allow   Allow
+	allow   PeerAllowlist
 	text    string
 	refused func(Caller)
 }
 
 // Accept implements net.Listener.
-func (r *restricted) Accept() (net.Conn, error) {
+func (r *restrictedListener) Accept() (net.Conn, error) {
 	for {
 		c, err := r.Listener.Accept()
 		if err != nil {

@@ -22,29 +22,29 @@ type Checkup struct {
 	Settings map[string]string `json:"settings,omitempty"`
 	Findings []Finding         `json:"findings,omitempty"` // problems local to this node
 
-	FileSystem string  `json:"file_system,omitempty"`    // file system type of the data directory
-	SyncMillis float64 `json:"sync_ms,omitempty"`        // mean fsync latency of the log since startup
-	Syncs      uint64  `json:"syncs,omitempty"`          // number of fsyncs in that mean
-	Files      uint64  `json:"open_files_max,omitempty"` // the process's open file limit
+	FileSystem   string  `json:"file_system,omitempty"`    // file system type of the data directory
+	SyncMillis   float64 `json:"sync_ms,omitempty"`        // mean fsync latency of the log since startup
+	Syncs        uint64  `json:"syncs,omitempty"`          // number of fsyncs in that mean
+	MaxOpenFiles uint64  `json:"open_files_max,omitempty"` // the process's open file limit
 
-	Ways []Way `json:"ways,omitempty"`
+	Paths []PeerPath `json:"ways,omitempty"`
 }
 
 // PeerPath describes the network path from this node to another.
-type Way struct {
-	To         string    `json:"to"`
-	Connected  bool      `json:"connected"`
-	RTTMillis  float64   `json:"rtt_ms,omitempty"`
-	Sent       uint32    `json:"sent,omitempty"`            // TCP segments sent on the current connection
-	Resent     uint32    `json:"resent,omitempty"`          // TCP segments retransmitted
-	ClockAhead float64   `json:"clock_ahead_seconds"`       // seconds by which the peer's clock is ahead
-	Blocked    []Blocked `json:"blocked,omitempty"`         // addresses that this node cannot connect to
-	Clocked    bool      `json:"clock_known,omitempty"`     // ClockAhead was measured
-	Session    string    `json:"session_trouble,omitempty"` // why there is no session
+type PeerPath struct {
+	To           string           `json:"to"`
+	Connected    bool             `json:"connected"`
+	RTTMillis    float64          `json:"rtt_ms,omitempty"`
+	Sent         uint32           `json:"sent,omitempty"`            // TCP segments sent on the current connection
+	Resent       uint32           `json:"resent,omitempty"`          // TCP segments retransmitted
+	ClockAhead   float64          `json:"clock_ahead_seconds"`       // seconds by which the peer's clock is ahead
+	Blocked      []BlockedAddress `json:"blocked,omitempty"`         // addresses that this node cannot connect to
+	ClockKnown   bool             `json:"clock_known,omitempty"`     // ClockAhead was measured
+	SessionError string           `json:"session_trouble,omitempty"` // why there is no session
 }
 
 // BlockedAddress is an address that a node cannot connect to.
-type Blocked struct {
+type BlockedAddress struct {
 	Address string `json:"address"`
 	How     string `json:"how"` // one of the How… values
 	Error   string `json:"error"`
@@ -59,21 +59,21 @@ const (
 
 // Finding describes a problem and how to fix it.
 type Finding struct {
-	Node  string `json:"node,omitempty"` // the affected node; empty for a problem between nodes
-	About string `json:"about"`          // stable identifier, unlike Message
-	Says  string `json:"says"`
-	Cure  string `json:"cure"` // a command to run or a setting to change
+	Node    string `json:"node,omitempty"` // the affected node; empty for a problem between nodes
+	Subject string `json:"about"`          // stable identifier, unlike Message
+	Message string `json:"says"`
+	Fix     string `json:"cure"` // a command to run or a setting to change
 }
 
 // DiagnosticsHandler is an optional extension of Handler that collects diagnostics from one or all
 // nodes. NewHandler serves it if the Handler implements it.
-type Examined interface {
+type DiagnosticsHandler interface {
 	Checkups(ctx context.Context, local bool) ([]Checkup, error)
 }
 
-func serveCheckup(mux *http.ServeMux, s *service, handler Handler) {
-	if h, ok := handler.(Examined); ok {
-		mux.HandleFunc(PathCheckup, s.question(func(r *http.Request) (any, error) {
+func serveDiagnostics(mux *http.ServeMux, s *service, handler Handler) {
+	if h, ok := handler.(DiagnosticsHandler); ok {
+		mux.HandleFunc(PathCheckup, s.getHandler(func(r *http.Request) (any, error) {
 			local, err := flagParam(r, "local")
 			if err != nil {
 				return nil, err

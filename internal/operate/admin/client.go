@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	maxAnswerBytes = 64 << 20 // size limit of a JSON response
-	maxEventBytes  = 1 << 20  // size limit of one event
-	dialTimeout    = 5 * time.Second
+	maxResponseBytes = 64 << 20 // size limit of a JSON response
+	maxEventBytes    = 1 << 20  // size limit of one event
+	dialTimeout      = 5 * time.Second
 )
 
 // Client sends admin requests to one node. It is safe for concurrent use. Only the context limits
@@ -153,7 +153,7 @@ func (c *Client) get(ctx context.Context, path string, into any) error {
 	if into == nil {
 		return nil
 	}
-	return decode(io.LimitReader(body, maxAnswerBytes), into)
+	return decode(io.LimitReader(body, maxResponseBytes), into)
 }
 
 // open sends a GET request and returns the response body, which the caller must close.

@@ -7,7 +7,7 @@ import (
 
 // RecoveryHandler is an optional extension of Handler for backup and point-in-time recovery.
 // NewHandler serves it if the Handler implements it.
-type Copies interface {
+type RecoveryHandler interface {
 	// Hold pauses or resumes log replay on a standby.
 	Hold(ctx context.Context, req HoldRequest, emit func(Event)) (HoldResult, error)
 	// Salvage reapplies quarantined records, or reports what reapplying them would do.
@@ -20,28 +20,28 @@ type Copies interface {
 	Reseed(ctx context.Context, req ReseedRequest, emit func(Event)) (ReseedResult, error)
 }
 
-func serveCopies(mux *http.ServeMux, s *service, handler Handler) {
-	h, ok := handler.(Copies)
+func serveRecovery(mux *http.ServeMux, s *service, handler Handler) {
+	h, ok := handler.(RecoveryHandler)
 	if !ok {
 		return
 	}
-	mux.HandleFunc(PathHold, work(s, true, func(ctx context.Context, r HoldRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathHold, streamHandler(s, true, func(ctx context.Context, r HoldRequest, emit func(Event)) (Event, error) {
 		out, err := h.Hold(ctx, r, emit)
 		return Event{Hold: &out}, err
 	}))
-	mux.HandleFunc(PathSalvage, work(s, false, func(ctx context.Context, r SalvageRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathSalvage, streamHandler(s, false, func(ctx context.Context, r SalvageRequest, emit func(Event)) (Event, error) {
 		out, err := h.Salvage(ctx, r, emit)
 		return Event{Salvage: &out}, err
 	}))
-	mux.HandleFunc(PathBackup, work(s, false, func(ctx context.Context, r BackupRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathBackup, streamHandler(s, false, func(ctx context.Context, r BackupRequest, emit func(Event)) (Event, error) {
 		out, err := h.Backup(ctx, r, emit)
 		return Event{Backup: &out}, err
 	}))
-	mux.HandleFunc(PathCheckpoints, work(s, false, func(ctx context.Context, r CheckpointsRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathCheckpoints, streamHandler(s, false, func(ctx context.Context, r CheckpointsRequest, emit func(Event)) (Event, error) {
 		out, err := h.Checkpoints(ctx, r, emit)
 		return Event{Checkpoints: &out}, err
 	}))
-	mux.HandleFunc(PathReseed, work(s, true, func(ctx context.Context, r ReseedRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathReseed, streamHandler(s, true, func(ctx context.Context, r ReseedRequest, emit func(Event)) (Event, error) {
 		out, err := h.Reseed(ctx, r, emit)
 		return Event{Reseed: &out}, err
 	}))

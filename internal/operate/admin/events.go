@@ -61,7 +61,7 @@ func newEventWriter(w http.ResponseWriter) *eventWriter {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.WriteHeader(http.StatusOK)
 	e := &eventWriter{w: w, flush: http.NewResponseController(w)}
-	e.sent(e.flush.Flush()) // send the headers now, before the client's header timeout
+	e.recordResult(e.flush.Flush()) // send the headers now, before the client's header timeout
 	return e
 }
 
@@ -76,10 +76,10 @@ func (e *eventWriter) emit(ev Event) {
 	if err == nil {
 		err = e.flush.Flush()
 	}
-	e.sent(err)
+	e.recordResult(err)
 }
 
-func (e *eventWriter) sent(err error) {
+func (e *eventWriter) recordResult(err error) {
 	e.failed = err != nil && !errors.Is(err, http.ErrNotSupported)
 }
 

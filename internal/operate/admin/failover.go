@@ -21,8 +21,8 @@ type PauseResult struct {
 	Paused *Pause `json:"paused,omitempty"`
 	// Confirmed lists the nodes that persisted the change. Unconfirmed lists those that did not
 	// confirm in time; they receive the change once they are reachable.
-	Knows  []string `json:"knows"`
-	Silent []string `json:"silent,omitempty"`
+	Confirmed   []string `json:"knows"`
+	Unconfirmed []string `json:"silent,omitempty"`
 }
 
 // Pause records when and why automatic failover was paused.
@@ -41,11 +41,11 @@ type FailoverStatus struct {
 	Waiting  string   `json:"waiting,omitempty"`  // why there is no failover although there is no active
 	Sick     string   `json:"sick,omitempty"`     // why the application's probe fails
 	// Scheduled is the switchover that this node will start if it is still the active at that time.
-	Scheduled *Scheduled `json:"scheduled,omitempty"`
+	Scheduled *ScheduledSwitchover `json:"scheduled,omitempty"`
 }
 
 // ScheduledSwitchover is a future switchover. The node that will hand over persists it.
-type Scheduled struct {
+type ScheduledSwitchover struct {
 	At     time.Time `json:"at"`
 	From   string    `json:"from,omitempty"`
 	To     string    `json:"to,omitempty"` // empty selects the best standby at that time
@@ -53,7 +53,7 @@ type Scheduled struct {
 }
 
 // TargetText returns the target of the switchover for display.
-func (s Scheduled) Whom() string {
+func (s ScheduledSwitchover) TargetText() string {
 	if s.To == "" {
 		return "the best standby"
 	}
@@ -62,13 +62,13 @@ func (s Scheduled) Whom() string {
 
 // MaintenanceHandler is an optional extension of Handler that pauses automatic failover. NewHandler
 // serves it if the Handler implements it.
-type Maintenance interface {
+type MaintenanceHandler interface {
 	Pause(ctx context.Context, req PauseRequest, emit func(Event)) (PauseResult, error)
 }
 
 func serveMaintenance(mux *http.ServeMux, s *service, handler Handler) {
-	if h, ok := handler.(Maintenance); ok {
-		mux.HandleFunc(PathPause, work(s, true, func(ctx context.Context, r PauseRequest, emit func(Event)) (Event, error) {
+	if h, ok := handler.(MaintenanceHandler); ok {
+		mux.HandleFunc(PathPause, streamHandler(s, true, func(ctx context.Context, r PauseRequest, emit func(Event)) (Event, error) {
 			out, err := h.Pause(ctx, r, emit)
 			return Event{Pause: &out}, err
 		}))

@@ -24,6 +24,6 @@ func (c *Client) Groups(ctx context.Context) (names []string, err error) {
 }
 
 // ForGroup returns a client for one group. It shares the connections of c.
-func (c *Client) Of(group string) *Client {
+func (c *Client) ForGroup(group string) *Client {
 	return &Client{http: c.http, name: c.name, prefix: GroupPrefix + url.PathEscape(group)}
 }

@@ -31,28 +31,28 @@ type Journal interface {
 
 // Epoch describes one grant of the token that was, or may have been, used.
 type Epoch struct {
-	Epoch    wal.Epoch    `json:"epoch"`
-	Holder   string       `json:"holder"`
-	Time     time.Time    `json:"time,omitzero"` // time of the epoch's first record
-	Reason   string       `json:"reason,omitempty"`
-	From     wal.Position `json:"from"`            // end of the log when the epoch began
-	Start    wal.LSN      `json:"start,omitempty"` // LSN of the first record; 0 if no inspected log has a record of the epoch
-	Records  uint64       `json:"records"`         // records up to the next epoch or the end of the log
-	Sync     wal.SyncSet  `json:"sync"`
-	LostFrom wal.LSN      `json:"lost_from,omitempty"` // start of the range that was discarded with consent
-	LostTo   wal.LSN      `json:"lost_to,omitempty"`
-	Millis   float64      `json:"took_ms,omitempty"` // time from candidate to active; 0 if unknown
-	Source   string       `json:"source"`            // source of this entry: log, tenure or journal
-	Unheard  []string     `json:"unheard,omitempty"` // nodes that did not respond; they may know more about this and other epochs
+	Epoch       wal.Epoch    `json:"epoch"`
+	Holder      string       `json:"holder"`
+	Time        time.Time    `json:"time,omitzero"` // time of the epoch's first record
+	Reason      string       `json:"reason,omitempty"`
+	From        wal.Position `json:"from"`            // end of the log when the epoch began
+	Start       wal.LSN      `json:"start,omitempty"` // LSN of the first record; 0 if no inspected log has a record of the epoch
+	Records     uint64       `json:"records"`         // records up to the next epoch or the end of the log
+	Sync        wal.SyncSet  `json:"sync"`
+	LostFrom    wal.LSN      `json:"lost_from,omitempty"` // start of the range that was discarded with consent
+	LostTo      wal.LSN      `json:"lost_to,omitempty"`
+	Millis      float64      `json:"took_ms,omitempty"` // time from candidate to active; 0 if unknown
+	Source      string       `json:"source"`            // source of this entry: log, tenure or journal
+	Unreachable []string     `json:"unheard,omitempty"` // nodes that did not respond; they may know more about this and other epochs
 }
 
 // serveJournal registers the journal endpoints if the handler implements Journal.
-func (s *service) remembers(mux *http.ServeMux) {
+func (s *service) serveJournal(mux *http.ServeMux) {
 	j, ok := s.h.(Journal)
 	if !ok {
 		return
 	}
-	mux.HandleFunc(PathHistory, s.question(func(r *http.Request) (any, error) {
+	mux.HandleFunc(PathHistory, s.getHandler(func(r *http.Request) (any, error) {
 		local, err := flagParam(r, "local")
 		if err != nil {
 			return nil, err
@@ -64,7 +64,7 @@ func (s *service) remembers(mux *http.ServeMux) {
 		return out, err
 	}))
 	mux.HandleFunc(PathEvents, func(w http.ResponseWriter, r *http.Request) {
-		if !allow(w, r, http.MethodGet) {
+		if !requireMethod(w, r, http.MethodGet) {
 			return
 		}
 		if err := streamEvents(w, r, j); err != nil {

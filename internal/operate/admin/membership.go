@@ -21,16 +21,16 @@ type RemoveRequest struct {
 
 // RemoveResult describes a removal or its dry run.
 type RemoveResult struct {
-	Node    string      `json:"node"`
-	Plan    bool        `json:"plan,omitempty"`
-	Allowed bool        `json:"allowed"`
-	Already bool        `json:"already,omitempty"` // the node had already been removed
-	Reasons []string    `json:"reasons,omitempty"` // why it is refused
-	Stay    []string    `json:"stay"`              // members after the removal
-	Sync    wal.SyncSet `json:"sync"`              // sync set after the removal
-	SyncWas wal.SyncSet `json:"sync_was"`
-	Heirs   []string    `json:"heirs,omitempty"` // nodes that could take over after the removal, automatically or by manual promotion
-	Told    bool        `json:"told"`            // the removed node was reachable and was notified
+	Node         string      `json:"node"`
+	Plan         bool        `json:"plan,omitempty"`
+	Allowed      bool        `json:"allowed"`
+	Already      bool        `json:"already,omitempty"` // the node had already been removed
+	Reasons      []string    `json:"reasons,omitempty"` // why it is refused
+	Remaining    []string    `json:"stay"`              // members after the removal
+	Sync         wal.SyncSet `json:"sync"`              // sync set after the removal
+	PreviousSync wal.SyncSet `json:"sync_was"`
+	Successors   []string    `json:"heirs,omitempty"` // nodes that could take over after the removal, automatically or by manual promotion
+	Notified     bool        `json:"told"`            // the removed node was reachable and was notified
 }
 
 // PathAdd adds a node to the cluster: POST AddRequest → Events; Result is an AddResult.
@@ -38,12 +38,12 @@ const PathAdd = "/v1/nodes/add"
 
 // AddRequest adds Node, which starts with an empty data directory.
 type AddRequest struct {
-	Node       string   `json:"node"`
-	Addrs      []string `json:"addrs,omitempty"` // peer addresses; if empty, those the node had before it was removed
-	Witness    bool     `json:"witness,omitempty"`
-	Everywhere bool     `json:"everywhere,omitempty"` // the node is added to all groups, as a witness in those that list their data nodes
-	Replaces   string   `json:"replaces,omitempty"`   // the node to remove in exchange; a witness is replaced by a witness
-	Plan       bool     `json:"plan,omitempty"`
+	Node      string   `json:"node"`
+	Addrs     []string `json:"addrs,omitempty"` // peer addresses; if empty, those the node had before it was removed
+	Witness   bool     `json:"witness,omitempty"`
+	AllGroups bool     `json:"everywhere,omitempty"` // the node is added to all groups, as a witness in those that list their data nodes
+	Replaces  string   `json:"replaces,omitempty"`   // the node to remove in exchange; a witness is replaced by a witness
+	Plan      bool     `json:"plan,omitempty"`
 }
 
 // AddResult describes the addition of a node, or its dry run.
@@ -72,13 +72,13 @@ type AddressRequest struct {
 
 // AddressResult describes an address change or its dry run.
 type AddressResult struct {
-	Node    string   `json:"node"`
-	Plan    bool     `json:"plan,omitempty"`
-	Allowed bool     `json:"allowed"`
-	Already bool     `json:"already,omitempty"`
-	Reasons []string `json:"reasons,omitempty"` // why it is refused
-	Was     []string `json:"was"`
-	Addrs   []string `json:"addrs"`
+	Node     string   `json:"node"`
+	Plan     bool     `json:"plan,omitempty"`
+	Allowed  bool     `json:"allowed"`
+	Already  bool     `json:"already,omitempty"`
+	Reasons  []string `json:"reasons,omitempty"` // why it is refused
+	Previous []string `json:"was"`
+	Addrs    []string `json:"addrs"`
 }
 
 // Stages of a Member.
@@ -91,32 +91,32 @@ const (
 
 // Member is a node's entry in the cluster membership.
 type Member struct {
-	Node  string `json:"node"`
-	Addr  string `json:"addr,omitempty"`
-	Stage string `json:"stage"`           // one of the Stage… values
-	Vote  bool   `json:"vote"`            // the node votes in elections
-	Waits string `json:"waits,omitempty"` // what the pending membership change is waiting for
+	Node       string `json:"node"`
+	Addr       string `json:"addr,omitempty"`
+	Stage      string `json:"stage"`           // one of the Stage… values
+	Vote       bool   `json:"vote"`            // the node votes in elections
+	WaitingFor string `json:"waits,omitempty"` // what the pending membership change is waiting for
 }
 
 // MembershipHandler is an optional extension of Handler that changes the cluster membership.
 // NewHandler serves it if the Handler implements it.
-type Membership interface {
+type MembershipHandler interface {
 	Remove(ctx context.Context, req RemoveRequest, emit func(Event)) (RemoveResult, error)
 	Add(ctx context.Context, req AddRequest, emit func(Event)) (AddResult, error)
 	SetAddress(ctx context.Context, req AddressRequest, emit func(Event)) (AddressResult, error)
 }
 
 func serveMembership(mux *http.ServeMux, s *service, handler Handler) {
-	if h, ok := handler.(Membership); ok {
-		mux.HandleFunc(PathRemove, work(s, true, func(ctx context.Context, r RemoveRequest, emit func(Event)) (Event, error) {
+	if h, ok := handler.(MembershipHandler); ok {
+		mux.HandleFunc(PathRemove, streamHandler(s, true, func(ctx context.Context, r RemoveRequest, emit func(Event)) (Event, error) {
 			out, err := h.Remove(ctx, r, emit)
 			return Event{Remove: &out}, err
 		}))
-		mux.HandleFunc(PathAdd, work(s, true, func(ctx context.Context, r AddRequest, emit func(Event)) (Event, error) {
+		mux.HandleFunc(PathAdd, streamHandler(s, true, func(ctx context.Context, r AddRequest, emit func(Event)) (Event, error) {
 			out, err := h.Add(ctx, r, emit)
 			return Event{Add: &out}, err
 		}))
-		mux.HandleFunc(PathAddress, work(s, true, func(ctx context.Context, r AddressRequest, emit func(Event)) (Event, error) {
+		mux.HandleFunc(PathAddress, streamHandler(s, true, func(ctx context.Context, r AddressRequest, emit func(Event)) (Event, error) {
 			out, err := h.SetAddress(ctx, r, emit)
 			return Event{Address: &out}, err
 		}))

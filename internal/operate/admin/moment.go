@@ -14,22 +14,22 @@ const (
 
 // RecoveryTarget is the point in a node's own log at which a point-in-time promotion ends the
 // history.
-type Moment struct {
+type RecoveryTarget struct {
 	At             wal.Position   `json:"at"`      // end of the last frame that is kept whole
 	LSN            wal.LSN        `json:"lsn"`     // the last record kept
 	Time           time.Time      `json:"time"`    // time of that record's frame
 	Why            string         `json:"why"`     // the target as the operator specified it
 	Carried        uint64         `json:"carried"` // records after At that are rewritten in the new epoch
-	Aside          uint64         `json:"aside"`   // number of quarantined records
+	Quarantined    uint64         `json:"aside"`   // number of quarantined records
 	Matched        uint64         `json:"matched,omitempty"`
 	MatchedEffects uint64         `json:"matched_effects,omitempty"` // effects after the target that match the predicate
 	Applied        wal.Position   `json:"applied"`                   // applied position of the state being promoted
 	Held           bool           `json:"held"`
-	Around         []MomentRecord `json:"around,omitempty"`
+	Around         []NearbyRecord `json:"around,omitempty"`
 }
 
 // NearbyRecord is a record just before or after the recovery target.
-type MomentRecord struct {
+type NearbyRecord struct {
 	LSN     wal.LSN   `json:"lsn"`
 	Time    time.Time `json:"time"`
 	Kind    string    `json:"kind"`
@@ -38,7 +38,9 @@ type MomentRecord struct {
 }
 
 // IsPointInTime reports whether the request is for a point-in-time promotion.
-func (r PromoteRequest) ToMoment() bool { return r.ToLSN != 0 || r.ToTime != nil || r.Before != "" }
+func (r PromoteRequest) IsPointInTime() bool {
+	return r.ToLSN != 0 || r.ToTime != nil || r.Before != ""
+}
 
 // Hold records when and why log replay was paused on a standby.
 type Hold struct {

@@ -43,7 +43,7 @@ type ImportResult struct {
 
 // ExportRequest asks a node for its state as an RDB file.
 type ExportRequest struct {
-	Times bool `json:"times,omitempty"` // keep hash field TTLs; needs Redis 7.4 or later
+	FieldTTLs bool `json:"times,omitempty"` // keep hash field TTLs; needs Redis 7.4 or later
 }
 
 // ExportResult describes an exported file.
@@ -102,7 +102,7 @@ type FollowResult struct {
 
 // ImportExportHandler is an optional extension of Handler that migrates data from and to Redis.
 // NewHandler serves it if the Handler implements it.
-type Moves interface {
+type ImportExportHandler interface {
 	// Import loads a whole RDB file into the state.
 	Import(ctx context.Context, req ImportRequest, file io.Reader) (ImportResult, error)
 	// Follow starts, reports on or ends a live import from a running Redis.
@@ -111,16 +111,16 @@ type Moves interface {
 	Export(ctx context.Context, req ExportRequest, file io.Writer) (ExportResult, error)
 }
 
-func serveMoves(mux *http.ServeMux, s *service, handler Handler) {
-	h, ok := handler.(Moves)
+func serveImportExport(mux *http.ServeMux, s *service, handler Handler) {
+	h, ok := handler.(ImportExportHandler)
 	if !ok {
 		return
 	}
 	mux.HandleFunc(PathImport, func(w http.ResponseWriter, r *http.Request) {
-		if !allow(w, r, http.MethodPost) {
+		if !requireMethod(w, r, http.MethodPost) {
 			return
 		}
-		req, err := importOf(r.URL.Query())
+		req, err := parseImportQuery(r.URL.Query())
 		if err == nil {
 			err = http.NewResponseController(w).EnableFullDuplex()
 		}
@@ -139,12 +139,12 @@ func serveMoves(mux *http.ServeMux, s *service, handler Handler) {
 		events.finish(Event{Import: &out}, err)
 		_, _ = io.Copy(io.Discard, r.Body) // drain the upload, so that the sender can read the response
 	})
-	mux.HandleFunc(PathFollow, work(s, true, func(ctx context.Context, r FollowRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathFollow, streamHandler(s, true, func(ctx context.Context, r FollowRequest, emit func(Event)) (Event, error) {
 		out, err := h.Follow(ctx, r, emit)
 		return Event{Follow: &out}, err
 	}))
 	mux.HandleFunc(PathExport, func(w http.ResponseWriter, r *http.Request) {
-		if !allow(w, r, http.MethodGet) {
+		if !requireMethod(w, r, http.MethodGet) {
 			return
 		}
 		times, err := flagParam(r, "times")
@@ -154,7 +154,7 @@ func serveMoves(mux *http.ServeMux, s *service, handler Handler) {
 		}
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Trailer", trailerExport)
-		out, err := h.Export(r.Context(), ExportRequest{Times: times}, w)
+		out, err := h.Export(r.Context(), ExportRequest{FieldTTLs: times}, w)
 		if err != nil {
 			out.Error = err.Error()
 		}
@@ -176,7 +176,7 @@ func (r ImportRequest) query() string {
 // Path returns the URL path and query of the request, for use when forwarding it.
 func (r ImportRequest) Path() string { return PathImport + "?" + r.query() }
 
-func importOf(q url.Values) (r ImportRequest, err error) {
+func parseImportQuery(q url.Values) (r ImportRequest, err error) {
 	for name := range q {
 		switch name {
 		case "name":
@@ -225,7 +225,7 @@ func (c *Client) Follow(ctx context.Context, req FollowRequest, on func(Event)) 
 // Export copies the node's state into file.
 func (c *Client) Export(ctx context.Context, req ExportRequest, file io.Writer) (out ExportResult, err error) {
 	path := PathExport
-	if req.Times {
+	if req.FieldTTLs {
 		path += "?times=1"
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+path, nil)

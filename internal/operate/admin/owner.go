@@ -13,7 +13,7 @@ import (
 )
 
 // errNotLocal means that a TCP connection comes from another host or is already closed.
-var errNotHere = errors.New("the peer is not a process on this host")
+var errNotLocal = errors.New("the peer is not a process on this host")
 
 // tcpOwner returns the user and primary group of the local process at the other end of a TCP
 // connection.
@@ -21,7 +21,7 @@ func tcpOwner(c net.Conn) (uid, gid int, err error) {
 	theirs, ok := c.RemoteAddr().(*net.TCPAddr)
 	ours, ok2 := c.LocalAddr().(*net.TCPAddr)
 	if !ok || !ok2 {
-		return -1, -1, errNotHere
+		return -1, -1, errNotLocal
 	}
 	for table, kernel := range map[string]func(*net.TCPAddr) string{"/proc/net/tcp": kernelAddr4, "/proc/net/tcp6": kernelAddr6} {
 		uid, err := ownerIn(table, kernel(theirs), kernel(ours))
@@ -35,7 +35,7 @@ func tcpOwner(c net.Conn) (uid, gid int, err error) {
 		gid, err := strconv.Atoi(u.Gid)
 		return uid, gid, err
 	}
-	return -1, -1, errNotHere
+	return -1, -1, errNotLocal
 }
 
 // ownerIn returns the uid of a socket from a kernel table with the columns "sl local rem st queues
@@ -51,7 +51,7 @@ func ownerIn(table, local, remote string) (int, error) {
 			return strconv.Atoi(w[7])
 		}
 	}
-	return -1, errNotHere
+	return -1, errNotLocal
 }
 
 // kernelAddr4 formats an address as /proc/net/tcp does: hexadecimal words in native byte order.

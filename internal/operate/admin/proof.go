@@ -78,7 +78,7 @@ type ReceiptResult struct {
 
 // ProofHandler is an optional extension of Handler that checks receipts and runs drills. NewHandler
 // serves it if the Handler implements it.
-type Proof interface {
+type ProofHandler interface {
 	// Receipt reports for each node whether a receipt is part of its history.
 	Receipt(ctx context.Context, req ReceiptRequest, emit func(Event)) (ReceiptResult, error)
 	// Drill promotes a fork of a standby and measures how long that takes. Objectives that are missed are a result with OK false, not an error.
@@ -86,15 +86,15 @@ type Proof interface {
 }
 
 func serveProof(mux *http.ServeMux, s *service, handler Handler) {
-	h, ok := handler.(Proof)
+	h, ok := handler.(ProofHandler)
 	if !ok {
 		return
 	}
-	mux.HandleFunc(PathReceipt, work(s, false, func(ctx context.Context, r ReceiptRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathReceipt, streamHandler(s, false, func(ctx context.Context, r ReceiptRequest, emit func(Event)) (Event, error) {
 		out, err := h.Receipt(ctx, r, emit)
 		return Event{Receipt: &out}, err
 	}))
-	mux.HandleFunc(PathDrill, work(s, false, func(ctx context.Context, r DrillRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathDrill, streamHandler(s, false, func(ctx context.Context, r DrillRequest, emit func(Event)) (Event, error) {
 		out, err := h.Drill(ctx, r, emit)
 		return Event{Drill: &out}, err
 	}))

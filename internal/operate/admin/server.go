@@ -31,31 +31,31 @@ func NewHandler(h Handler, logger *slog.Logger) http.Handler {
 	}
 	s := &service{h: h, logger: logger}
 	mux := http.NewServeMux()
-	mux.HandleFunc(PathStatus, s.question(s.status))
-	mux.HandleFunc(PathDiverged, s.question(s.diverged))
-	mux.HandleFunc(PathLog, s.question(s.logFrames))
-	mux.HandleFunc(PathReady, s.question(s.ready))
-	mux.HandleFunc(PathPromote, work(s, true, func(ctx context.Context, r PromoteRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathStatus, s.getHandler(s.status))
+	mux.HandleFunc(PathDiverged, s.getHandler(s.diverged))
+	mux.HandleFunc(PathLog, s.getHandler(s.logFrames))
+	mux.HandleFunc(PathReady, s.getHandler(s.ready))
+	mux.HandleFunc(PathPromote, streamHandler(s, true, func(ctx context.Context, r PromoteRequest, emit func(Event)) (Event, error) {
 		out, err := h.Promote(ctx, r, emit)
 		return Event{Promote: &out}, err
 	}))
-	mux.HandleFunc(PathSwitchover, work(s, true, func(ctx context.Context, r SwitchoverRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathSwitchover, streamHandler(s, true, func(ctx context.Context, r SwitchoverRequest, emit func(Event)) (Event, error) {
 		out, err := h.Switchover(ctx, r, emit)
 		return Event{Promote: &out}, err
 	}))
-	mux.HandleFunc(PathDemote, work(s, true, func(ctx context.Context, r DemoteRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathDemote, streamHandler(s, true, func(ctx context.Context, r DemoteRequest, emit func(Event)) (Event, error) {
 		return Event{}, h.Demote(ctx, r, emit)
 	}))
-	mux.HandleFunc(PathVerify, work(s, false, func(ctx context.Context, r VerifyRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathVerify, streamHandler(s, false, func(ctx context.Context, r VerifyRequest, emit func(Event)) (Event, error) {
 		out, err := h.Verify(ctx, r, emit)
 		return Event{Verify: &out}, err
 	}))
-	serveCopies(mux, s, h)
+	serveRecovery(mux, s, h)
 	serveProof(mux, s, h)
-	serveMoves(mux, s, h)
-	s.remembers(mux)
+	serveImportExport(mux, s, h)
+	s.serveJournal(mux)
 	serveMaintenance(mux, s, h)
-	serveCheckup(mux, s, h)
+	serveDiagnostics(mux, s, h)
 	serveMembership(mux, s, h)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusNotFound, &Error{Code: CodeUsage, Message: "no such path: " + r.URL.Path})
@@ -108,9 +108,9 @@ func (s *service) ready(r *http.Request) (any, error) {
 }
 
 // getHandler returns a handler that responds to a GET with one JSON document.
-func (s *service) question(ask func(r *http.Request) (any, error)) http.HandlerFunc {
+func (s *service) getHandler(ask func(r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !allow(w, r, http.MethodGet) {
+		if !requireMethod(w, r, http.MethodGet) {
 			return
 		}
 		out, err := ask(r)
@@ -125,9 +125,9 @@ func (s *service) question(ask func(r *http.Request) (any, error)) http.HandlerF
 
 // streamHandler returns a handler that responds to a POST with a stream of events. If detach is
 // set, the operation continues after the client disconnects.
-func work[R any](s *service, detach bool, do func(ctx context.Context, req R, emit func(Event)) (Event, error)) http.HandlerFunc {
+func streamHandler[R any](s *service, detach bool, do func(ctx context.Context, req R, emit func(Event)) (Event, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !allow(w, r, http.MethodPost) {
+		if !requireMethod(w, r, http.MethodPost) {
 			return
 		}
 		var req R
@@ -168,7 +168,7 @@ func requestText(req any) string {
 	return string(text)
 }
 
-func allow(w http.ResponseWriter, r *http.Request, method string) bool {
+func requireMethod(w http.ResponseWriter, r *http.Request, method string) bool {
 	if r.Method == method || (method == http.MethodGet && r.Method == http.MethodHead) {
 		return true
 	}

@@ -30,34 +30,34 @@ const (
 
 // ClusterStatus is one node's view of the whole cluster at Time.
 type ClusterStatus struct {
-	Cluster string       `json:"cluster"`
-	Group   string       `json:"group,omitempty"` // empty for the default group
-	Asked   string       `json:"asked"`           // the node that answered
-	Time    time.Time    `json:"time"`
-	Epoch   wal.Epoch    `json:"epoch"`            // the highest epoch among the nodes that answered
-	Active  string       `json:"active,omitempty"` // the active of Epoch; empty if no responding node is active in that epoch
-	Sync    wal.SyncSet  `json:"sync"`
-	Nodes   []NodeStatus `json:"nodes"`
-	Members []Member     `json:"members,omitempty"` // membership as known to the reporting node, including removed nodes
-	AtRisk  AtRisk       `json:"at_risk"`
+	Cluster    string       `json:"cluster"`
+	Group      string       `json:"group,omitempty"` // empty for the default group
+	ReportedBy string       `json:"asked"`           // the node that answered
+	Time       time.Time    `json:"time"`
+	Epoch      wal.Epoch    `json:"epoch"`            // the highest epoch among the nodes that answered
+	Active     string       `json:"active,omitempty"` // the active of Epoch; empty if no responding node is active in that epoch
+	Sync       wal.SyncSet  `json:"sync"`
+	Nodes      []NodeStatus `json:"nodes"`
+	Members    []Member     `json:"members,omitempty"` // membership as known to the reporting node, including removed nodes
+	AtRisk     AtRisk       `json:"at_risk"`
 	// TakeOver is nil in a local status.
-	TakeOver *TakeOver `json:"take_over,omitempty"`
-	Alarms   []string  `json:"alarms,omitempty"`
-	Named    []Alarm   `json:"-"` // Alarms with their names; see Raise
+	TakeOver    *TakeOver `json:"take_over,omitempty"`
+	Alarms      []string  `json:"alarms,omitempty"`
+	NamedAlarms []Alarm   `json:"-"` // Alarms with their names; see Raise
 }
 
 // ShipSource returns the cluster whose archive this one replays, or "" if it is not a log-shipping
 // standby. A log-shipping standby is always a single node.
-func (c *ClusterStatus) Ships() string {
+func (c *ClusterStatus) ShipSource() string {
 	if len(c.Nodes) != 1 {
 		return ""
 	}
-	return c.Nodes[0].Ships
+	return c.Nodes[0].ShipSource
 }
 
 // LacksActive reports whether the cluster should have an active but has none. A log-shipping
 // standby is healthy without one.
-func (c *ClusterStatus) LacksActive() bool { return c.Active == "" && c.Ships() == "" }
+func (c *ClusterStatus) LacksActive() bool { return c.Active == "" && c.ShipSource() == "" }
 
 // Alarm is a cluster-wide alarm.
 type Alarm struct {
@@ -68,22 +68,22 @@ type Alarm struct {
 // Raise adds a cluster-wide alarm. If it persists, it is reported in the journal, to on_alarm and
 // in the metrics.
 func (c *ClusterStatus) Raise(name, text string) {
-	c.Named = append(c.Named, Alarm{Name: name, Text: text})
+	c.NamedAlarms = append(c.NamedAlarms, Alarm{Name: name, Text: text})
 	c.Alarms = append(c.Alarms, text)
 }
 
 // TakeOver forecasts whether a node would take over automatically if the active failed now.
 type TakeOver struct {
-	Meant bool     `json:"meant"`           // failover is automatic and not paused
-	Heirs []string `json:"heirs,omitempty"` // nodes that would take over
-	Why   []string `json:"why,omitempty"`   // why no node would take over, and how to fix it
+	Enabled    bool     `json:"meant"`           // failover is automatic and not paused
+	Successors []string `json:"heirs,omitempty"` // nodes that would take over
+	Why        []string `json:"why,omitempty"`   // why no node would take over, and how to fix it
 
 	// Mismatches describes nodes that differ in client port, TLS, password, users or archive.
 	Mismatches []string `json:"mismatches,omitempty"`
 }
 
 // Blocked reports whether automatic failover is enabled but no node would take over.
-func (t *TakeOver) Stuck() bool { return t != nil && t.Meant && len(t.Heirs) == 0 }
+func (t *TakeOver) Blocked() bool { return t != nil && t.Enabled && len(t.Successors) == 0 }
 
 // AtRisk describes what would be lost if the active and its disk failed now.
 type AtRisk struct {
@@ -123,7 +123,7 @@ type NodeStatus struct {
 	Applied     wal.Position  `json:"applied"`
 	Source      string        `json:"source,omitempty"` // the node that it replicates from
 	Link        string        `json:"link,omitempty"`   // connecting, probe, stream, snapshot
-	Ships       string        `json:"ships,omitempty"`  // the cluster whose archive it replays until it is promoted
+	ShipSource  string        `json:"ships,omitempty"`  // the cluster whose archive it replays until it is promoted
 	Lag         Lag           `json:"lag"`
 	Hold        *Hold         `json:"hold,omitempty"`     // set while an operator has paused replay
 	Standbys    []Standby     `json:"standbys,omitempty"` // the active's view of each standby
@@ -137,12 +137,12 @@ type NodeStatus struct {
 	Alarms      []string      `json:"alarms,omitempty"`
 	AlarmNames  []string      `json:"alarm_names,omitempty"` // the name of each entry in Alarms
 
-	CertificateEnd time.Time `json:"certificate_not_after,omitzero"` // expiry of the node's certificate; zero without TLS between nodes
+	CertificateExpiry time.Time `json:"certificate_not_after,omitzero"` // expiry of the node's certificate; zero without TLS between nodes
 	// Monitor is this node's state in reporting cluster-wide alarms. It is nil without peers and on
 	// older versions.
-	Watch *Watch `json:"watch,omitempty"`
+	Monitor *MonitorStatus `json:"watch,omitempty"`
 	// PendingRestart lists the reloaded settings that take effect at the next start.
-	Waiting []string `json:"waiting_for_restart,omitempty"`
+	PendingRestart []string `json:"waiting_for_restart,omitempty"`
 	// Failover is nil on a node without peers.
 	Failover *FailoverStatus `json:"failover,omitempty"`
 
@@ -159,18 +159,18 @@ type NodeStatus struct {
 }
 
 // MonitorStatus is a node's state in reporting cluster-wide alarms.
-type Watch struct {
-	Hook bool     `json:"hook,omitempty"` // the node has an on_alarm hook
-	Told []string `json:"told,omitempty"` // alarms that it reported and that have not cleared
+type MonitorStatus struct {
+	Hook     bool     `json:"hook,omitempty"` // the node has an on_alarm hook
+	Reported []string `json:"told,omitempty"` // alarms that it reported and that have not cleared
 }
 
 // TokenVoter is a node's view of the Raft log that holds the token.
 type TokenVoter struct {
-	Started bool     `json:"started"`          // the voter participates
-	Waits   string   `json:"waits,omitempty"`  // why it does not participate yet
-	Leader  string   `json:"leader,omitempty"` // empty if unknown
-	Voters  []string `json:"voters,omitempty"`
-	Rev     uint64   `json:"rev"` // token revision on this node
+	Started    bool     `json:"started"`          // the voter participates
+	WaitingFor string   `json:"waits,omitempty"`  // why it does not participate yet
+	Leader     string   `json:"leader,omitempty"` // empty if unknown
+	Voters     []string `json:"voters,omitempty"`
+	Rev        uint64   `json:"rev"` // token revision on this node
 }
 
 // Lag is how far a standby's log and state are behind the active, as the standby knows it.
@@ -231,31 +231,31 @@ type SwitchoverRequest struct {
 
 // PromoteResult is the outcome of a promotion, a switchover, or a dry run of either.
 type PromoteResult struct {
-	Node      string       `json:"node"`
-	Allowed   bool         `json:"allowed"`
-	Plan      bool         `json:"plan,omitempty"`
-	Already   bool         `json:"already,omitempty"` // the node was already the active
-	Epoch     wal.Epoch    `json:"epoch"`
-	Previous  wal.Epoch    `json:"previous_epoch"`
-	From      wal.Position `json:"from"` // end of the log that the new epoch continues
-	Source    string       `json:"source,omitempty"`
-	Sync      wal.SyncSet  `json:"sync"`
-	SyncWas   *wal.SyncSet `json:"sync_before,omitempty"` // set if the node was already active and only the sync set changed
-	GivenUp   []string     `json:"given_up,omitempty"`    // voters excluded from the token's quorum until they return
-	Replay    uint64       `json:"replay_records"`
-	ReplaySec float64      `json:"replay_seconds"` // measured, or estimated in a plan
-	LostFrom  wal.LSN      `json:"lost_from,omitempty"`
-	LostTo    wal.LSN      `json:"lost_to,omitempty"`
-	LossSaid  string       `json:"loss,omitempty"` // one sentence on what is or may be lost
-	Have      []string     `json:"have,omitempty"`
-	Missing   []string     `json:"missing,omitempty"`
-	Reasons   []string     `json:"reasons,omitempty"`
-	Millis    float64      `json:"millis"` // from the request to the first accepted client
-	Moment    *Moment      `json:"moment,omitempty"`
+	Node           string          `json:"node"`
+	Allowed        bool            `json:"allowed"`
+	Plan           bool            `json:"plan,omitempty"`
+	Already        bool            `json:"already,omitempty"` // the node was already the active
+	Epoch          wal.Epoch       `json:"epoch"`
+	Previous       wal.Epoch       `json:"previous_epoch"`
+	From           wal.Position    `json:"from"` // end of the log that the new epoch continues
+	Source         string          `json:"source,omitempty"`
+	Sync           wal.SyncSet     `json:"sync"`
+	PreviousSync   *wal.SyncSet    `json:"sync_before,omitempty"` // set if the node was already active and only the sync set changed
+	ExcludedVoters []string        `json:"given_up,omitempty"`    // voters excluded from the token's quorum until they return
+	Replay         uint64          `json:"replay_records"`
+	ReplaySec      float64         `json:"replay_seconds"` // measured, or estimated in a plan
+	LostFrom       wal.LSN         `json:"lost_from,omitempty"`
+	LostTo         wal.LSN         `json:"lost_to,omitempty"`
+	LossSummary    string          `json:"loss,omitempty"` // one sentence on what is or may be lost
+	Have           []string        `json:"have,omitempty"`
+	Missing        []string        `json:"missing,omitempty"`
+	Reasons        []string        `json:"reasons,omitempty"`
+	Millis         float64         `json:"millis"` // from the request to the first accepted client
+	Moment         *RecoveryTarget `json:"moment,omitempty"`
 	// WithoutActive explains why an allowed dry run would be refused if the active were
 	// unreachable.
-	WithoutActive string     `json:"without_active,omitempty"`
-	Scheduled     *Scheduled `json:"scheduled,omitempty"` // the switchover that was scheduled or canceled
+	WithoutActive string               `json:"without_active,omitempty"`
+	Scheduled     *ScheduledSwitchover `json:"scheduled,omitempty"` // the switchover that was scheduled or canceled
 }
 
 // VerifyRequest asks for a consistency check of all nodes.

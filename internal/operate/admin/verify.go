@@ -35,18 +35,18 @@ type KeyDifference struct {
 
 // Verification is the outcome of a consistency check of all nodes.
 type Verification struct {
-	At    time.Time    `json:"at"`   // when it ended
-	Took  float64      `json:"took"` // seconds
-	By    string       `json:"by"`   // the node that asked for it
-	Self  bool         `json:"self"` // scheduled, not requested by an operator
-	OK    bool         `json:"ok"`
-	Mark  wal.Position `json:"mark"`
-	Nodes []string     `json:"nodes"` // nodes that returned a digest
-	Odd   []string     `json:"odd,omitempty"`
-	Said  string       `json:"said"` // one sentence
+	At         time.Time    `json:"at"`   // when it ended
+	Took       float64      `json:"took"` // seconds
+	By         string       `json:"by"`   // the node that asked for it
+	Automatic  bool         `json:"self"` // scheduled, not requested by an operator
+	OK         bool         `json:"ok"`
+	Mark       wal.Position `json:"mark"`
+	Nodes      []string     `json:"nodes"` // nodes that returned a digest
+	Mismatched []string     `json:"odd,omitempty"`
+	Summary    string       `json:"said"` // one sentence
 
 	Inconsistent int `json:"inconsistent,omitempty"` // number of findings; see NodeDigest
 }
 
 // HasMismatch reports whether the check found differing data, as opposed to being incomplete.
-func (v Verification) Difference() bool { return len(v.Odd) > 0 }
+func (v Verification) HasMismatch() bool { return len(v.Mismatched) > 0 }

@@ -3,13 +3,13 @@ package admin
 import "sync/atomic"
 
 // PendingRestart holds the keys of changed settings that take effect at the next start.
-type Waiting struct{ keys atomic.Pointer[[]string] }
+type PendingRestart struct{ keys atomic.Pointer[[]string] }
 
 // Set replaces the keys.
-func (w *Waiting) Set(keys []string) { w.keys.Store(&keys) }
+func (w *PendingRestart) Set(keys []string) { w.keys.Store(&keys) }
 
 // Get returns the keys. A nil receiver has none.
-func (w *Waiting) Get() []string {
+func (w *PendingRestart) Get() []string {
 	if w == nil {
 		return nil
 	}

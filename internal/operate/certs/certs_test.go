@@ -16,7 +16,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // newTestCA creates a CA and node certificates in a new directory.
-func authority(t *testing.T, cluster, algorithm string, nodes ...string) string {
+func newTestCA(t *testing.T, cluster, algorithm string, nodes ...string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "tls")
 	if _, err := InitCA(Request{Dir: dir, Cluster: cluster, Algorithm: algorithm, Now: time.Now().Add(-24 * time.Hour)}); err != nil {
@@ -45,9 +45,9 @@ func load(t *testing.T, dir, node string) *Identity {
 
 // Files are created with mode 0600 in a directory with mode 0700, and existing files are not
 // overwritten.
-func TestMade(t *testing.T) {
+func TestCreatedFiles(t *testing.T) {
 	for _, algorithm := range []string{Ed25519, P256} {
-		dir := authority(t, "shop", algorithm, "a")
+		dir := newTestCA(t, "shop", algorithm, "a")
 		for _, name := range []string{CACert, CAKey, "a.crt", "a.key"} {
 			info, err := os.Stat(filepath.Join(dir, name))
 			if err != nil || info.Mode().Perm() != 0o600 {
@@ -75,7 +75,7 @@ func TestMade(t *testing.T) {
 }
 
 func TestIssueRefuses(t *testing.T) {
-	dir := authority(t, "shop", Ed25519)
+	dir := newTestCA(t, "shop", Ed25519)
 	for _, name := range []string{"", "ca", "A", "../x", "a/b", "..", ".a", "a.", "a..b", strings.Repeat("a", 64)} {
 		if _, err := Issue(Request{Dir: dir, Node: name}); err == nil {
 			t.Errorf("issued for %q", name)
@@ -87,10 +87,10 @@ func TestIssueRefuses(t *testing.T) {
 	if _, err := Issue(Request{Dir: dir, Node: "a", Algorithm: "rsa512"}); err == nil {
 		t.Error("issued with an unknown algorithm")
 	}
-	if _, err := Issue(Request{Dir: dir, Node: "late", Now: time.Now().Add(2 * CAValid)}); err == nil || !strings.Contains(err.Error(), "expired") {
+	if _, err := Issue(Request{Dir: dir, Node: "late", Now: time.Now().Add(2 * CALifetime)}); err == nil || !strings.Contains(err.Error(), "expired") {
 		t.Errorf("an expired authority signs: %v", err)
 	}
-	c, err := Issue(Request{Dir: dir, Node: "long", Valid: 2 * CAValid})
+	c, err := Issue(Request{Dir: dir, Node: "long", Lifetime: 2 * CALifetime})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestIssueRefuses(t *testing.T) {
 
 // Load rejects invalid files and names the file in the error.
 func TestLoadRefuses(t *testing.T) {
-	dir, other := authority(t, "shop", Ed25519, "a", "b"), authority(t, "shop", P256, "a")
+	dir, other := newTestCA(t, "shop", Ed25519, "a", "b"), newTestCA(t, "shop", P256, "a")
 	mixed := files(dir, "a")
 	mixed.Key = filepath.Join(dir, "b.key")
 	foreign := files(dir, "a")
@@ -153,8 +153,8 @@ func TestNames(t *testing.T) {
 // A running node loads a renewed certificate, keeps the old one if the new one is damaged, and
 // warns before expiry.
 func TestReload(t *testing.T) {
-	dir := authority(t, "shop", Ed25519)
-	if _, err := Issue(Request{Dir: dir, Node: "a", Valid: time.Hour}); err != nil {
+	dir := newTestCA(t, "shop", Ed25519)
+	if _, err := Issue(Request{Dir: dir, Node: "a", Lifetime: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	id := load(t, dir, "a")
@@ -168,15 +168,15 @@ func TestReload(t *testing.T) {
 	if _, err := Renew(Request{Dir: dir, Node: "a"}); err != nil {
 		t.Fatal(err)
 	}
-	id.look()
-	if p := id.Problem(now); p != "" || id.NotAfter().Before(now.Add(NodeValid-time.Hour)) {
+	id.reloadIfChanged()
+	if p := id.Problem(now); p != "" || id.NotAfter().Before(now.Add(NodeLifetime-time.Hour)) {
 		t.Errorf("after the renewal: %q, ends %v", p, id.NotAfter())
 	}
 	end := id.NotAfter()
 	if err := os.WriteFile(filepath.Join(dir, "a.crt"), []byte("rubbish"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	id.look()
+	id.reloadIfChanged()
 	if p := id.Problem(now); !strings.Contains(p, "remain in use") || !id.NotAfter().Equal(end) {
 		t.Errorf("after damage: %q, ends %v", p, id.NotAfter())
 	}

@@ -43,7 +43,7 @@ func Verify(c net.Conn, node string) error {
 // WrapServer runs the server side of the handshake. The peer's name is not known yet, so the caller
 // must Verify the name that the peer claims later.
 func (i *Identity) WrapServer(ctx context.Context, c net.Conn) (net.Conn, error) {
-	return i.shake(ctx, tls.Server(c, i.config()))
+	return i.handshake(ctx, tls.Server(c, i.config()))
 }
 
 // WrapClient runs the client side of the handshake and checks that the server is peer. If peer is
@@ -58,10 +58,10 @@ func (i *Identity) WrapClient(ctx context.Context, c net.Conn, peer string) (net
 		}
 		return checkName(s.PeerCertificates[0], i.o.Cluster, peer)
 	}
-	return i.shake(ctx, tls.Client(c, cfg))
+	return i.handshake(ctx, tls.Client(c, cfg))
 }
 
-func (i *Identity) shake(ctx context.Context, c *tls.Conn) (net.Conn, error) {
+func (i *Identity) handshake(ctx context.Context, c *tls.Conn) (net.Conn, error) {
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("tls: %w", err)
 	}
@@ -83,7 +83,7 @@ func (i *Identity) config() *tls.Config {
 				return errors.New("the peer presented no certificate")
 			}
 			if err := verify(m.roots, s.PeerCertificates, time.Now()); err != nil {
-				return explain(err, s.PeerCertificates[0])
+				return wrapVerifyError(err, s.PeerCertificates[0])
 			}
 			return nil
 		},
@@ -92,6 +92,6 @@ func (i *Identity) config() *tls.Config {
 
 // wrapVerifyError adds the names and serial number of the rejected certificate, so that it can be
 // identified from the logs.
-func explain(err error, c *x509.Certificate) error {
+func wrapVerifyError(err error, c *x509.Certificate) error {
 	return fmt.Errorf("certificate of %v (serial %x) is refused: %w", Names(c), c.SerialNumber, err)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // maxFileBytes is the size limit of a certificate or key file.
-const maxFile = 1 << 20
+const maxFileBytes = 1 << 20
 
 const (
 	pemCert = "CERTIFICATE"
@@ -27,7 +27,7 @@ func certPEM(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: pemCert, Bytes: der})
 }
 
-func makeFolder(dir string) error {
+func makeDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create certificate directory: %w", err)
 	}
@@ -49,7 +49,7 @@ func createPair(keyPath string, key crypto.Signer, certPath string, der []byte) 
 	if err := createFile(certPath, certPEM(der)); err != nil {
 		return errors.Join(err, os.Remove(keyPath))
 	}
-	return syncFolder(filepath.Dir(certPath))
+	return syncDir(filepath.Dir(certPath))
 }
 
 // createFile writes a new file, 0600, and syncs it.
@@ -80,10 +80,10 @@ func replaceFile(path string, content []byte) error {
 	if err := os.Rename(tmp, path); err != nil {
 		return errors.Join(err, os.Remove(tmp))
 	}
-	return syncFolder(filepath.Dir(path))
+	return syncDir(filepath.Dir(path))
 }
 
-func syncFolder(dir string) error {
+func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
@@ -104,11 +104,11 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 	if !info.Mode().IsRegular() {
 		return nil, nil, fmt.Errorf("%s is not a regular file (type %v)", path, info.Mode().Type())
 	}
-	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if err == nil && len(b) > maxFile {
-		err = fmt.Errorf("%s has more than %d bytes", path, maxFile)
+	b, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
+	if err == nil && len(b) > maxFileBytes {
+		err = fmt.Errorf("%s has more than %d bytes", path, maxFileBytes)
 	}
-	return saved.Text(b), info, err
+	return saved.Decode(b), info, err
 }
 
 // ReadCerts reads all certificates of a PEM file; there is at least one.
@@ -145,7 +145,7 @@ func readKey(path string) (crypto.Signer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read key: %w", err)
 	}
-	if err := secret.Private(path, info); err != nil {
+	if err := secret.CheckPrivate(path, info); err != nil {
 		return nil, fmt.Errorf("key %w", err)
 	}
 	for {

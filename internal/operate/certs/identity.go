@@ -26,9 +26,9 @@ type Options struct {
 	Files
 	Cluster, Node string
 	// ExpiryWarning is how long before expiry Problem starts to warn. Default 30 days.
-	Soon time.Duration
+	ExpiryWarning time.Duration
 	// PollInterval is how often the files are checked for changes. Default 10 s.
-	Every time.Duration
+	PollInterval time.Duration
 	// OnReload, if set, is called after each manual or automatic reload. err is nil if the new
 	// files are in use.
 	OnReload func(err error)
@@ -37,11 +37,11 @@ type Options struct {
 
 // EnsureDefaults fills in the fields that are zero.
 func (o *Options) EnsureDefaults() {
-	if o.Soon == 0 {
-		o.Soon = 30 * 24 * time.Hour
+	if o.ExpiryWarning == 0 {
+		o.ExpiryWarning = 30 * 24 * time.Hour
 	}
-	if o.Every == 0 {
-		o.Every = 10 * time.Second
+	if o.PollInterval == 0 {
+		o.PollInterval = 10 * time.Second
 	}
 	if o.OnReload == nil {
 		o.OnReload = func(error) {}
@@ -57,14 +57,14 @@ type Identity struct {
 
 	mu struct {
 		sync.Mutex
-		now   material
-		tried stamps // file versions at the last load attempt
-		err   error  // why the current files could not be loaded
+		now   loadedCerts
+		tried fileVersions // file versions at the last load attempt
+		err   error        // why the current files could not be loaded
 	}
 }
 
 // loadedCerts is the immutable result of reading the files once.
-type material struct {
+type loadedCerts struct {
 	cert  tls.Certificate
 	leaf  *x509.Certificate
 	roots *x509.CertPool
@@ -77,7 +77,7 @@ type material struct {
 func Load(o Options) (*Identity, error) {
 	o.EnsureDefaults()
 	i := &Identity{o: o}
-	i.mu.tried = stamp(o.Files)
+	i.mu.tried = statFiles(o.Files)
 	m, err := read(o)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func Load(o Options) (*Identity, error) {
 	return i, nil
 }
 
-func read(o Options) (m material, err error) {
+func read(o Options) (m loadedCerts, err error) {
 	m.cas, err = ReadCerts(o.CA)
 	if err != nil {
 		return m, err
@@ -108,7 +108,7 @@ func read(o Options) (m material, err error) {
 	for _, c := range chain {
 		m.cert.Certificate = append(m.cert.Certificate, c.Raw)
 	}
-	if err := belongs(key, m.leaf); err != nil {
+	if err := checkKeyPair(key, m.leaf); err != nil {
 		return m, fmt.Errorf("key %s and certificate %s: %w", o.Key, o.Cert, err)
 	}
 	if err := checkName(m.leaf, o.Cluster, o.Node); err != nil {
@@ -129,7 +129,7 @@ func read(o Options) (m material, err error) {
 }
 
 // checkKeyPair returns an error unless key matches the certificate.
-func belongs(key crypto.Signer, c *x509.Certificate) error {
+func checkKeyPair(key crypto.Signer, c *x509.Certificate) error {
 	if p, ok := key.Public().(interface{ Equal(x crypto.PublicKey) bool }); !ok || !p.Equal(c.PublicKey) {
 		return errors.New("the key does not match the certificate")
 	}
@@ -139,19 +139,19 @@ func belongs(key crypto.Signer, c *x509.Certificate) error {
 // verify checks that chain leads to a root at the given time, for both client and server
 // authentication.
 func verify(roots *x509.CertPool, chain []*x509.Certificate, now time.Time) error {
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, c := range chain[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
-		if _, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
+		if _, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (i *Identity) current() material {
+func (i *Identity) current() loadedCerts {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.mu.now
@@ -160,7 +160,7 @@ func (i *Identity) current() material {
 // Reload rereads the files for use by new connections. If they are invalid, the previous
 // certificates remain in use.
 func (i *Identity) Reload() error {
-	at := stamp(i.o.Files) // stat first, so that a concurrent change triggers another reload
+	at := statFiles(i.o.Files) // stat first, so that a concurrent change triggers another reload
 	m, err := read(i.o)
 	i.mu.Lock()
 	i.mu.tried, i.mu.err = at, err
@@ -179,12 +179,12 @@ func (i *Identity) Reload() error {
 
 // Run reloads the files when they change, until ctx ends.
 func (i *Identity) Run(ctx context.Context) error {
-	t := time.NewTicker(i.o.Every)
+	t := time.NewTicker(i.o.PollInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
-			i.look()
+			i.reloadIfChanged()
 		case <-ctx.Done():
 			return nil
 		}
@@ -192,9 +192,9 @@ func (i *Identity) Run(ctx context.Context) error {
 }
 
 // reloadIfChanged reloads if a file has changed since the last attempt.
-func (i *Identity) look() {
+func (i *Identity) reloadIfChanged() {
 	i.mu.Lock()
-	same := i.mu.tried == stamp(i.o.Files)
+	same := i.mu.tried == statFiles(i.o.Files)
 	i.mu.Unlock()
 	if !same {
 		_ = i.Reload() // Reload logs the error
@@ -227,7 +227,7 @@ func (i *Identity) Problem(now time.Time) string {
 	switch {
 	case !now.Before(end):
 		return fmt.Sprintf("the certificate of this node expired at %s, so other nodes reject new connections; renew it", at)
-	case end.Sub(now) < i.o.Soon:
+	case end.Sub(now) < i.o.ExpiryWarning:
 		return fmt.Sprintf("the certificate of this node expires at %s, in %.1f days: renew it", at, end.Sub(now).Hours()/24)
 	case err != nil:
 		return fmt.Sprintf("the changed certificate files are invalid, so the previous ones remain in use: %v", err)
@@ -237,14 +237,14 @@ func (i *Identity) Problem(now time.Time) string {
 
 // fileVersions detects changes to the files. It includes the inode because two files of the same
 // size may be written within one tick of the file system's clock.
-type stamps [3]struct {
+type fileVersions [3]struct {
 	mod  int64
 	size int64
 	ino  uint64
 	gone bool
 }
 
-func stamp(f Files) (s stamps) {
+func statFiles(f Files) (s fileVersions) {
 	for i, path := range []string{f.CA, f.Cert, f.Key} {
 		info, err := os.Stat(path)
 		if err != nil {

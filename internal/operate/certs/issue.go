@@ -32,14 +32,14 @@ const (
 
 // Default lifetimes.
 const (
-	CAValid   = 10 * 365 * 24 * time.Hour
-	NodeValid = 365 * 24 * time.Hour
+	CALifetime   = 10 * 365 * 24 * time.Hour
+	NodeLifetime = 365 * 24 * time.Hour
 )
 
 // Paths in the URI of a CA certificate.
 const (
-	ofNodes   = "/ca"
-	ofClients = "/client-ca"
+	nodeCAPath   = "/ca"
+	clientCAPath = "/client-ca"
 )
 
 // backdate moves the start of validity into the past, to tolerate clock skew.
@@ -53,7 +53,7 @@ type Request struct {
 	Node      string        // name of the node or client
 	Hosts     []string      // additional host names and addresses that clients use; Renew keeps them
 	Algorithm string        // key algorithm; default ed25519
-	Valid     time.Duration // default CALifetime or NodeLifetime
+	Lifetime  time.Duration // default CALifetime or NodeLifetime
 	Now       time.Time     // default now
 	Rand      io.Reader     // default crypto/rand
 }
@@ -62,8 +62,8 @@ func (r *Request) defaults(valid time.Duration) {
 	if r.Algorithm == "" {
 		r.Algorithm = Ed25519
 	}
-	if r.Valid == 0 {
-		r.Valid = valid
+	if r.Lifetime == 0 {
+		r.Lifetime = valid
 	}
 	if r.Now.IsZero() {
 		r.Now = time.Now()
@@ -76,20 +76,20 @@ func (r *Request) defaults(valid time.Duration) {
 var clusterPattern = regexp.MustCompile(`^[a-z0-9-]{1,32}$`)
 
 // NodeNameRule describes valid node names in error messages.
-const NodeNames = "a-z, 0-9, -, _ and . between them, at most 63 characters"
+const NodeNameRule = "a-z, 0-9, -, _ and . between them, at most 63 characters"
 
 var nodePattern = regexp.MustCompile(`^[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
 
 // ValidNodeName reports whether name is a valid node name. Node names are used in file names.
-func NodeName(name string) bool { return len(name) <= 63 && nodePattern.MatchString(name) }
+func ValidNodeName(name string) bool { return len(name) <= 63 && nodePattern.MatchString(name) }
 
 // InitCA makes a certificate authority: ca.crt and ca.key in r.Dir. It refuses to replace files.
 func InitCA(r Request) (*x509.Certificate, error) {
-	r.defaults(CAValid)
+	r.defaults(CALifetime)
 	if !clusterPattern.MatchString(r.Cluster) {
 		return nil, fmt.Errorf("%q is not a valid cluster name (a-z, 0-9 and -, at most 32 characters)", r.Cluster)
 	}
-	if err := makeFolder(r.Dir); err != nil {
+	if err := makeDir(r.Dir); err != nil {
 		return nil, err
 	}
 	key, err := newKey(r)
@@ -100,9 +100,9 @@ func InitCA(r Request) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, path := "repld CA of ", ofNodes
+	name, path := "repld CA of ", nodeCAPath
 	if r.Clients {
-		name, path = "repld CA of the clients of ", ofClients
+		name, path = "repld CA of the clients of ", clientCAPath
 	}
 	t.Subject = pkix.Name{CommonName: name + r.Cluster}
 	t.URIs = []*url.URL{{Scheme: scheme, Host: r.Cluster, Path: path}}
@@ -121,8 +121,8 @@ func InitCA(r Request) (*x509.Certificate, error) {
 // Issue creates NAME.key and NAME.crt in r.Dir, signed by the CA there. The certificate is for a
 // node, or for a client if the CA is a client CA. Issue does not overwrite files.
 func Issue(r Request) (*x509.Certificate, error) {
-	r.defaults(NodeValid)
-	ca, caKey, err := r.authority()
+	r.defaults(NodeLifetime)
+	ca, caKey, err := r.loadCA()
 	if err != nil {
 		return nil, err
 	}
@@ -143,8 +143,8 @@ func Issue(r Request) (*x509.Certificate, error) {
 // Renew issues a new certificate for a node's existing key. It replaces the file atomically, so a
 // reader sees either the old or the new certificate, and both match the key.
 func Renew(r Request) (*x509.Certificate, error) {
-	r.defaults(NodeValid)
-	ca, caKey, err := r.authority()
+	r.defaults(NodeLifetime)
+	ca, caKey, err := r.loadCA()
 	if err != nil {
 		return nil, err
 	}
@@ -178,9 +178,9 @@ func hostsOf(path string) (hosts []string) {
 }
 
 // loadCA reads the signing CA and takes the cluster name from it.
-func (r *Request) authority() (*x509.Certificate, crypto.Signer, error) {
-	if !NodeName(r.Node) || r.Node == "ca" {
-		return nil, nil, fmt.Errorf("%q is not a valid node name (%s, not ca)", r.Node, NodeNames)
+func (r *Request) loadCA() (*x509.Certificate, crypto.Signer, error) {
+	if !ValidNodeName(r.Node) || r.Node == "ca" {
+		return nil, nil, fmt.Errorf("%q is not a valid node name (%s, not ca)", r.Node, NodeNameRule)
 	}
 	all, err := ReadCerts(filepath.Join(r.Dir, CACert))
 	if err != nil {
@@ -196,16 +196,16 @@ func (r *Request) authority() (*x509.Certificate, crypto.Signer, error) {
 	}
 	for _, u := range ca.URIs {
 		if u.Scheme == scheme {
-			r.Cluster, r.Clients = u.Host, u.Path == ofClients
+			r.Cluster, r.Clients = u.Host, u.Path == clientCAPath
 		}
 	}
 	if r.Cluster == "" {
 		return nil, nil, fmt.Errorf("%s does not name a cluster: it was not created by replctl certs init", CACert)
 	}
-	if end := r.Now.Add(r.Valid); end.After(ca.NotAfter) {
-		r.Valid = ca.NotAfter.Sub(r.Now) // a certificate must not outlive its CA
+	if end := r.Now.Add(r.Lifetime); end.After(ca.NotAfter) {
+		r.Lifetime = ca.NotAfter.Sub(r.Now) // a certificate must not outlive its CA
 	}
-	if r.Valid <= 0 {
+	if r.Lifetime <= 0 {
 		return nil, nil, fmt.Errorf("the CA in %s expired at %s", r.Dir, ca.NotAfter.UTC().Format(time.RFC3339))
 	}
 	return ca, key, nil
@@ -220,7 +220,7 @@ func (r Request) sign(ca *x509.Certificate, caKey crypto.Signer, pub crypto.Publ
 	t.KeyUsage = x509.KeyUsageDigitalSignature
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if !r.Clients {
-		r.nameNode(t)
+		r.setNodeIdentity(t)
 	}
 	der, err := x509.CreateCertificate(r.Rand, t, ca, pub, caKey)
 	if err != nil {
@@ -231,7 +231,7 @@ func (r Request) sign(ca *x509.Certificate, caKey crypto.Signer, pub crypto.Publ
 
 // setNodeIdentity adds the node's names to t and makes it valid for both server and client
 // authentication.
-func (r Request) nameNode(t *x509.Certificate) {
+func (r Request) setNodeIdentity(t *x509.Certificate) {
 	t.URIs, t.DNSNames = []*url.URL{nodeURI(r.Cluster, r.Node)}, []string{r.Node}
 	for _, host := range r.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
@@ -248,7 +248,7 @@ func template(r Request) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("generate serial number: %w", err)
 	}
-	return &x509.Certificate{SerialNumber: serial, NotBefore: r.Now.Add(-backdate), NotAfter: r.Now.Add(r.Valid), BasicConstraintsValid: true}, nil
+	return &x509.Certificate{SerialNumber: serial, NotBefore: r.Now.Add(-backdate), NotAfter: r.Now.Add(r.Lifetime), BasicConstraintsValid: true}, nil
 }
 
 func newKey(r Request) (crypto.Signer, error) {

@@ -21,27 +21,27 @@ import (
 const patience = 20 * time.Second
 
 // testNode is one node of the mesh, on the loopback interface. Node b listens and node a dials.
-type half struct {
+type testNode struct {
 	*replicate.Mesh
 	addr    string
 	mu      sync.Mutex
 	refused []string
 }
 
-func (h *half) said() string {
+func (h *testNode) said() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return strings.Join(h.refused, "\n")
 }
 
 // run starts a node. If id is nil, the node uses plain text.
-func run(t *testing.T, name, peer, peerAddr string, id *Identity, tune func(*replicate.MeshOptions)) *half {
+func run(t *testing.T, name, peer, peerAddr string, id *Identity, tune func(*replicate.MeshOptions)) *testNode {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &half{addr: l.Addr().String()}
+	h := &testNode{addr: l.Addr().String()}
 	o := replicate.MeshOptions{
 		Cluster: "shop", Node: name, Incarnation: [16]byte{name[0]}, Peers: []replicate.Peer{{Name: peer, Addr: peerAddr}},
 		Listen: func() (net.Listener, error) { return l, nil },
@@ -72,7 +72,7 @@ func run(t *testing.T, name, peer, peerAddr string, id *Identity, tune func(*rep
 	return h
 }
 
-func until(t *testing.T, what string, ok func() bool) {
+func waitUntil(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
@@ -87,15 +87,15 @@ func until(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-func (h *half) connected() bool { return h.Peers()[0].Connected }
+func (h *testNode) connected() bool { return h.Peers()[0].Connected }
 
 // Two nodes with the same CA connect, with either key algorithm.
-func TestMeet(t *testing.T) {
+func TestConnect(t *testing.T) {
 	for _, algorithm := range []string{Ed25519, P256} {
-		dir := authority(t, "shop", algorithm, "a", "b")
+		dir := newTestCA(t, "shop", algorithm, "a", "b")
 		b := run(t, "b", "a", "nowhere", load(t, dir, "b"), nil)
 		a := run(t, "a", "b", b.addr, load(t, dir, "a"), nil)
-		until(t, "a session over TLS", func() bool { return a.connected() && b.connected() })
+		waitUntil(t, "a session over TLS", func() bool { return a.connected() && b.connected() })
 	}
 }
 
@@ -104,8 +104,8 @@ func TestMeet(t *testing.T) {
 //
 // Faults: W10 (certificate of another authority, expired, of another node, none, plain text, TLS 1.2)
 func TestRefused(t *testing.T) {
-	good, foreign := authority(t, "shop", Ed25519, "a", "b", "c"), authority(t, "shop", Ed25519, "a")
-	if _, err := Issue(Request{Dir: good, Node: "old", Valid: time.Hour, Now: time.Now().Add(-2 * time.Hour)}); err != nil {
+	good, foreign := newTestCA(t, "shop", Ed25519, "a", "b", "c"), newTestCA(t, "shop", Ed25519, "a")
+	if _, err := Issue(Request{Dir: good, Node: "old", Lifetime: time.Hour, Now: time.Now().Add(-2 * time.Hour)}); err != nil {
 		t.Fatal(err)
 	}
 	expired := load(t, good, "a")
@@ -147,7 +147,7 @@ func TestRefused(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			b := run(t, "b", "a", "nowhere", load(t, good, "b"), nil)
 			a := run(t, "a", "b", b.addr, nil, tc.tune)
-			until(t, "b says: "+tc.says, func() bool { return strings.Contains(b.said(), tc.says) })
+			waitUntil(t, "b says: "+tc.says, func() bool { return strings.Contains(b.said(), tc.says) })
 			if a.connected() || b.connected() {
 				t.Error("they met")
 			}
@@ -160,11 +160,11 @@ func TestRefused(t *testing.T) {
 //
 // Faults: W10 (an impostor at a peer's address), H1 (certificate of another node)
 func TestDialerRefuses(t *testing.T) {
-	good, foreign := authority(t, "shop", Ed25519, "a", "b", "c"), authority(t, "shop", Ed25519, "b")
+	good, foreign := newTestCA(t, "shop", Ed25519, "a", "b", "c"), newTestCA(t, "shop", Ed25519, "b")
 	for says, id := range map[string]*Identity{"certificate belongs to another node": load(t, good, "c"), "unknown authority": load(t, foreign, "b")} {
 		b := run(t, "b", "a", "nowhere", id, nil)
 		a := run(t, "a", "b", b.addr, load(t, good, "a"), nil)
-		until(t, "a says: "+says, func() bool { return strings.Contains(a.Peers()[0].LastError, says) })
+		waitUntil(t, "a says: "+says, func() bool { return strings.Contains(a.Peers()[0].LastError, says) })
 		if a.connected() || b.connected() {
 			t.Error("they met")
 		}
@@ -173,10 +173,10 @@ func TestDialerRefuses(t *testing.T) {
 
 // A node that talks TLS does not fall back to plain text with one that does not.
 func TestPlainServer(t *testing.T) {
-	dir := authority(t, "shop", Ed25519, "a")
+	dir := newTestCA(t, "shop", Ed25519, "a")
 	b := run(t, "b", "a", "nowhere", nil, nil)
 	a := run(t, "a", "b", b.addr, load(t, dir, "a"), nil)
-	until(t, "a gives up", func() bool { return a.Peers()[0].LastError != "" })
+	waitUntil(t, "a gives up", func() bool { return a.Peers()[0].LastError != "" })
 	if a.connected() || b.connected() {
 		t.Error("they met")
 	}
@@ -187,7 +187,7 @@ func TestPlainServer(t *testing.T) {
 //
 // Faults: R5 (handshake flood at the peer port)
 func TestFlood(t *testing.T) {
-	dir := authority(t, "shop", Ed25519, "a", "b")
+	dir := newTestCA(t, "shop", Ed25519, "a", "b")
 	b := run(t, "b", "a", "nowhere", load(t, dir, "b"), func(o *replicate.MeshOptions) { o.MaxHandshakes = 8 })
 	ctx, cancel := context.WithCancel(t.Context())
 	var strangers sync.WaitGroup
@@ -225,18 +225,18 @@ func TestFlood(t *testing.T) {
 		})
 	}
 	<-flooding
-	until(t, "the flood is noticed", func() bool { return strings.Contains(b.said(), errFloodText) })
+	waitUntil(t, "the flood is noticed", func() bool { return strings.Contains(b.said(), errFloodText) })
 	a := run(t, "a", "b", b.addr, load(t, dir, "a"), nil)
-	until(t, "a good peer gets in", func() bool { return a.connected() && b.connected() })
+	waitUntil(t, "a good peer gets in", func() bool { return a.connected() && b.connected() })
 }
 
 const errFloodText = "too many unauthenticated"
 
 // A CA is rotated without downtime: trust both CAs, replace the certificates, then remove the old
 // CA.
-func TestNewAuthority(t *testing.T) {
-	first, second := authority(t, "shop", Ed25519, "a", "b"), authority(t, "shop", Ed25519, "a", "b")
-	both := authority(t, "shop", Ed25519) // only the directory is used
+func TestCARotation(t *testing.T) {
+	first, second := newTestCA(t, "shop", Ed25519, "a", "b"), newTestCA(t, "shop", Ed25519, "a", "b")
+	both := newTestCA(t, "shop", Ed25519) // only the directory is used
 	var bundle []byte
 	for _, d := range []string{first, second} {
 		b, _, err := readFile(filepath.Join(d, CACert))
@@ -260,12 +260,12 @@ func TestNewAuthority(t *testing.T) {
 	}
 	b := run(t, "b", "a", "nowhere", with(first, "b"), nil)
 	a := run(t, "a", "b", b.addr, with(second, "a"), nil)
-	until(t, "old and new meet", func() bool { return a.connected() && b.connected() })
+	waitUntil(t, "old and new meet", func() bool { return a.connected() && b.connected() })
 }
 
 // Verify accepts only the name in the certificate, and rejects a connection without TLS.
 func TestVerify(t *testing.T) {
-	dir := authority(t, "shop", Ed25519, "a", "b")
+	dir := newTestCA(t, "shop", Ed25519, "a", "b")
 	x, y := net.Pipe()
 	defer x.Close()
 	defer y.Close()

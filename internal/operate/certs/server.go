@@ -16,13 +16,13 @@ import (
 
 // ServerOptions configure a listener for clients. The zero value of a field means its default.
 type ServerOptions struct {
-	Cert, Key string        // PEM files, required
-	ClientCA  string        // CA of the required client certificates; if empty, none is required
-	Timeout   time.Duration // handshake timeout. Default 10 s
-	Max       int           // limit on concurrent handshakes; when it is reached, the oldest one of the host with the most is closed. Default 64
-	Logger    *slog.Logger  // default: discards
-	Files     *admit.Files  // connection budget shared by all listeners of the process; if nil, only Max applies
-	Notes     *admit.Notes  // logs floods and failed handshakes. Default: writes to Logger
+	Cert, Key  string            // PEM files, required
+	ClientCA   string            // CA of the required client certificates; if empty, none is required
+	Timeout    time.Duration     // handshake timeout. Default 10 s
+	Max        int               // limit on concurrent handshakes; when it is reached, the oldest one of the host with the most is closed. Default 64
+	Logger     *slog.Logger      // default: discards
+	Files      *admit.FDBudget   // connection budget shared by all listeners of the process; if nil, only Max applies
+	LogLimiter *admit.LogLimiter // logs floods and failed handshakes. Default: writes to Logger
 }
 
 // Check reads the files as NewServer does.
@@ -36,19 +36,19 @@ func (o ServerOptions) Check() error {
 // number and duration.
 type Server struct {
 	net.Listener
-	o     ServerOptions
-	ready chan net.Conn
-	door  *admit.Gate
-	ctx   context.Context // canceled by Close
-	stop  context.CancelFunc
-	err   error // why accepting ended; set before ended is closed
-	ended chan struct{}
-	wg    sync.WaitGroup
+	o       ServerOptions
+	ready   chan net.Conn
+	limiter *admit.Limiter
+	ctx     context.Context // canceled by Close
+	stop    context.CancelFunc
+	err     error // why accepting ended; set before ended is closed
+	ended   chan struct{}
+	wg      sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
 		config *tls.Config
-		tried  stamps
+		tried  fileVersions
 	}
 }
 
@@ -63,14 +63,14 @@ func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Notes == nil {
-		o.Notes = admit.NewNotes(o.Logger, nil)
+	if o.LogLimiter == nil {
+		o.LogLimiter = admit.NewLogLimiter(o.Logger, nil)
 	}
 	s := &Server{Listener: l, o: o, ready: make(chan net.Conn), ended: make(chan struct{})}
-	s.door = admit.New(admit.Options{Max: o.Max, Brief: true, Files: o.Files, Keep: 1, TurnedOut: func(c net.Conn, why error) {
-		o.Notes.Say(admit.Host(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	s.limiter = admit.New(admit.Options{Max: o.Max, WaitWhenFull: true, Files: o.Files, ReservedPercent: 1, OnEvict: func(c net.Conn, why error) {
+		o.LogLimiter.Log(admit.Host(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
-	s.mu.tried = stamp(s.files())
+	s.mu.tried = statFiles(s.files())
 	config, err := s.read()
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (s *Server) read() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := belongs(key, chain[0]); err != nil {
+	if err := checkKeyPair(key, chain[0]); err != nil {
 		return nil, fmt.Errorf("key %s and certificate %s: %w", s.o.Key, s.o.Cert, err)
 	}
 	cert := tls.Certificate{PrivateKey: key, Leaf: chain[0]}
@@ -118,7 +118,7 @@ func (s *Server) read() (*tls.Config, error) {
 func (s *Server) current() *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := stamp(s.files()); now != s.mu.tried {
+	if now := statFiles(s.files()); now != s.mu.tried {
 		s.mu.tried = now
 		config, err := s.read()
 		if err != nil {
@@ -150,24 +150,24 @@ func (s *Server) accept() {
 			s.err = err
 			return
 		}
-		if s.door.Enter(s.ctx, c, nil) != nil { // a flood of connections must not become a flood of goroutines
+		if s.limiter.Enter(s.ctx, c, nil) != nil { // a flood of connections must not become a flood of goroutines
 			_ = c.Close()
 			continue
 		}
-		s.wg.Go(func() { s.shake(c) })
+		s.wg.Go(func() { s.handshake(c) })
 	}
 }
 
-func (s *Server) shake(c net.Conn) {
+func (s *Server) handshake(c net.Conn) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.Timeout)
 	defer cancel()
 	t := tls.Server(c, s.current())
 	err := t.HandshakeContext(ctx)
-	defer s.door.Leave(c)
-	stays := s.door.Known(c)
+	defer s.limiter.Leave(c)
+	stays := s.limiter.MarkAuthenticated(c)
 	if err != nil {
 		if stays { // otherwise the eviction was already logged
-			s.o.Notes.Say(admit.Host(c), "tls handshake of a client failed", slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
+			s.o.LogLimiter.Log(admit.Host(c), "tls handshake of a client failed", slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
 		}
 		_ = c.Close()
 		return

@@ -50,7 +50,7 @@ func echo(t *testing.T, o ServerOptions) string {
 	return l.Addr().String()
 }
 
-func say(addr string, c *tls.Config) error {
+func echoRoundTrip(addr string, c *tls.Config) error {
 	conn, err := tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", addr, c)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func say(addr string, c *tls.Config) error {
 //
 // Faults: R3 (half-open TLS handshakes), R5 (handshake flood at the client port)
 func TestServer(t *testing.T) {
-	dir, other := authority(t, "shop", P256, "a", "cli"), authority(t, "shop", P256, "cli")
+	dir, other := newTestCA(t, "shop", P256, "a", "cli"), newTestCA(t, "shop", P256, "cli")
 	pool := x509.NewCertPool()
 	ca, err := ReadCerts(filepath.Join(dir, CACert))
 	if err != nil {
@@ -88,14 +88,14 @@ func TestServer(t *testing.T) {
 		}
 		strangers = append(strangers, c)
 	}
-	until(t, "a client gets in although all places are taken by those who say nothing", func() bool { return say(addr, good()) == nil })
+	waitUntil(t, "a client gets in although all places are taken by those who say nothing", func() bool { return echoRoundTrip(addr, good()) == nil })
 	for _, c := range strangers {
 		_ = c.Close()
 	}
 	old := good()
 	old.MaxVersion = tls.VersionTLS11
 	old.MinVersion = tls.VersionTLS10
-	if err := say(addr, old); err == nil {
+	if err := echoRoundTrip(addr, old); err == nil {
 		t.Error("TLS 1.1 gets in")
 	}
 	c, err := Renew(Request{Dir: dir, Node: "a"})
@@ -109,12 +109,12 @@ func TestServer(t *testing.T) {
 		}
 		return nil
 	}
-	if err := say(addr, seen); err != nil {
+	if err := echoRoundTrip(addr, seen); err != nil {
 		t.Error(err)
 	}
 
 	asks := echo(t, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key"), ClientCA: filepath.Join(dir, CACert)})
-	if err := say(asks, good()); err == nil {
+	if err := echoRoundTrip(asks, good()); err == nil {
 		t.Error("a client without a certificate gets in")
 	}
 	for from, ok := range map[string]bool{dir: true, other: false} {
@@ -124,7 +124,7 @@ func TestServer(t *testing.T) {
 			t.Fatal(err)
 		}
 		cfg.Certificates = []tls.Certificate{pair}
-		if err := say(asks, cfg); (err == nil) != ok {
+		if err := echoRoundTrip(asks, cfg); (err == nil) != ok {
 			t.Errorf("certificate of %s: %v", from, err)
 		}
 	}

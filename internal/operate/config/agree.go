@@ -13,7 +13,7 @@ import (
 
 // clusterWideKeys lists the settings that must match on all nodes, so that a failover changes only
 // which node is active.
-var agree = []string{
+var clusterWideKeys = []string{
 	"insecure", "sync.k", "sync.members", "sync.policy", "token.store", "token.shared", "token.etcd.endpoints", "token.etcd.prefix",
 	"client.insecure", "client.max_bulk", "client.reads", "client.events", "sentinel.name", "limits.commit_timeout",
 	"heartbeat.interval", "heartbeat.suspect", "failover.mode", "failover.lease", "failover.preferred", "failover.take_back",
@@ -22,10 +22,10 @@ var agree = []string{
 
 // ClusterWideSettings returns, by key, the settings that must match on all nodes. Secrets are
 // replaced by fingerprints. Settings that are unused on this node are omitted.
-func (c *Config) ToAgree() map[string]string {
+func (c *Config) ClusterWideSettings() map[string]string {
 	out := map[string]string{}
 	for _, f := range fields(c) {
-		if !slices.Contains(agree, f.key) || c.whyIdle(f.key) != "" || f.key == "sync.members" && c.sources[f.key].kind == "default" {
+		if !slices.Contains(clusterWideKeys, f.key) || c.unusedReason(f.key) != "" || f.key == "sync.members" && c.sources[f.key].kind == "default" {
 			continue
 		}
 		n := f.node()
@@ -61,7 +61,7 @@ func (c *Config) ToAgree() map[string]string {
 // LoginFingerprints returns the fingerprints of the client password and the users, "" for none.
 func (c *Config) LoginFingerprints() (password, users string) {
 	return c.fingerprint("client.password_file", string(c.Client.Password)),
-		c.fingerprint("client.acl_file", usersOf(string(c.Client.ACL)))
+		c.fingerprint("client.acl_file", normalizeACL(string(c.Client.ACL)))
 }
 
 // fingerprint returns a hash for comparing secrets. It has only 16 bits, too few to be useful for
@@ -76,7 +76,7 @@ func (c *Config) fingerprint(key, secret string) string {
 }
 
 // normalizeACL returns the sorted lines of an ACL file without comments and extra white space.
-func usersOf(text string) string {
+func normalizeACL(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {
 		if line = strings.Join(strings.Fields(line), " "); line != "" && !strings.HasPrefix(line, "#") {

@@ -30,7 +30,7 @@ const (
 var clusterPattern = regexp.MustCompile(`^[a-z0-9-]{1,32}$`)
 
 // deriveDefaults fills in the defaults that depend on other settings.
-func (c *Config) complete() {
+func (c *Config) deriveDefaults() {
 	if c.Listen == "" {
 		c.Listen = defaultListen
 		if own := c.Self(); own.Addr != "" {
@@ -61,7 +61,7 @@ func (c *Config) complete() {
 	}
 	if c.Sync.Policy == "" {
 		c.Sync.Policy = PolicyBlock
-		if len(c.DataNodes()) == 2 && c.Token.EveryNodeSees() {
+		if len(c.DataNodes()) == 2 && c.Token.IsShared() {
 			c.Sync.Policy = PolicyShrink // after a failover, no standby is left to acknowledge writes
 		}
 	}
@@ -94,7 +94,7 @@ func (c *Config) check(p *problems) {
 	c.checkFailover(p)
 	c.checkShip(p)
 	c.checkSizes(p)
-	c.checkIdle(p)
+	c.checkUnused(p)
 	c.checkTakeOver(p)
 	c.checkSafety(p)
 }
@@ -102,13 +102,13 @@ func (c *Config) check(p *problems) {
 // checkSizes rejects sizes that the log or the state store would reject.
 func (c *Config) checkSizes(p *problems) {
 	if c.WAL.SegmentSize < minSegment {
-		c.wrong(p, "wal.segment_size", "%v is less than %v", c.WAL.SegmentSize, minSegment)
+		c.reportError(p, "wal.segment_size", "%v is less than %v", c.WAL.SegmentSize, minSegment)
 	}
 	if m := c.State.Memtable; m < minMemtable || m > maxMemtable {
-		c.wrong(p, "state.memtable", "%v is not between %v and %v", m, minMemtable, maxMemtable)
+		c.reportError(p, "state.memtable", "%v is not between %v and %v", m, minMemtable, maxMemtable)
 	}
 	if c.Checkpoints.Count < 1 {
-		c.wrong(p, "checkpoints.count", "%d has to be at least 1", c.Checkpoints.Count)
+		c.reportError(p, "checkpoints.count", "%d has to be at least 1", c.Checkpoints.Count)
 	}
 }
 
@@ -117,21 +117,21 @@ func (c *Config) checkSizes(p *problems) {
 func (c *Config) checkShip(p *problems) {
 	switch {
 	case c.Ship.URL == "" && c.Ship.Of != "":
-		c.wrong(p, "ship.of", "has no effect without ship.url")
+		c.reportError(p, "ship.of", "has no effect without ship.url")
 	case c.Ship.URL == "":
 	case c.Ship.Of == "":
-		c.wrong(p, "ship.of", "has to be set to the name of the cluster that writes the archive")
+		c.reportError(p, "ship.of", "has to be set to the name of the cluster that writes the archive")
 	case c.Ship.Of == c.Cluster:
-		c.wrong(p, "ship.of", "is this node's own cluster, %s: a log-shipping standby needs a different cluster name, so that the two cannot be confused", c.Cluster)
+		c.reportError(p, "ship.of", "is this node's own cluster, %s: a log-shipping standby needs a different cluster name, so that the two cannot be confused", c.Cluster)
 	case len(c.Peers) > 0:
-		c.wrong(p, "ship.url", "cannot be used on a node with peers")
+		c.reportError(p, "ship.url", "cannot be used on a node with peers")
 	}
 }
 
 // reportError records an invalid setting, unless the value has already failed to parse or comes
 // from the invitation.
-func (c *Config) wrong(p *problems, key, format string, args ...any) {
-	if p.unread[key] || c.told(key) {
+func (c *Config) reportError(p *problems, key, format string, args ...any) {
+	if p.unparsed[key] || c.fromInvitation(key) {
 		return
 	}
 	p.add(key, c.sources[key], format, args...)
@@ -139,38 +139,38 @@ func (c *Config) wrong(p *problems, key, format string, args ...any) {
 
 // reportWarning records a setting that has no effect or cannot serve its purpose. For
 // compatibility, a node still starts, with a warning. A strict check rejects it.
-func (c *Config) unwise(p *problems, key, format string, args ...any) {
-	if !p.unread[key] && !c.told(key) {
+func (c *Config) reportWarning(p *problems, key, format string, args ...any) {
+	if !p.unparsed[key] && !c.fromInvitation(key) {
 		from := c.sources[key]
-		p.unwise = append(p.unwise, Problem{Key: key, Place: from.String(), Message: fmt.Sprintf(format, args...), line: from.line})
+		p.warnings = append(p.warnings, Problem{Key: key, Place: from.String(), Message: fmt.Sprintf(format, args...), line: from.line})
 	}
 }
 
 // reportMissing records a required setting that is absent or empty. An unset template variable
 // produces an empty value.
-func (c *Config) missing(p *problems, key string) {
+func (c *Config) reportMissing(p *problems, key string) {
 	if c.sources[key].kind == "default" {
-		c.wrong(p, key, "has to be set")
+		c.reportError(p, key, "has to be set")
 	} else {
-		c.wrong(p, key, "is empty, and has to be set")
+		c.reportError(p, key, "is empty, and has to be set")
 	}
 }
 
 func (c *Config) checkNames(p *problems) {
 	switch {
 	case c.Cluster == "":
-		c.missing(p, "cluster")
+		c.reportMissing(p, "cluster")
 	case !clusterPattern.MatchString(c.Cluster):
-		c.wrong(p, "cluster", "%q is not a valid name (a-z, 0-9 and -, at most 32 characters)", c.Cluster)
+		c.reportError(p, "cluster", "%q is not a valid name (a-z, 0-9 and -, at most 32 characters)", c.Cluster)
 	}
 	switch {
 	case c.Node == "":
-		c.missing(p, "node")
-	case !certs.NodeName(c.Node):
-		c.wrong(p, "node", "%q is not a valid name (%s)", c.Node, certs.NodeNames)
+		c.reportMissing(p, "node")
+	case !certs.ValidNodeName(c.Node):
+		c.reportError(p, "node", "%q is not a valid name (%s)", c.Node, certs.NodeNameRule)
 	}
 	if c.Data == "" {
-		c.missing(p, "data")
+		c.reportMissing(p, "data")
 	}
 }
 
@@ -181,7 +181,7 @@ func (c *Config) checkAddresses(p *problems) {
 			continue
 		}
 		if err := checkAddr(x.addr); err != nil {
-			c.wrong(p, x.key, "%v", err)
+			c.reportError(p, x.key, "%v", err)
 		}
 	}
 }
@@ -204,64 +204,64 @@ func (c *Config) checkPeers(p *problems) {
 	names, addrs := map[string]int{}, map[string]string{}
 	for i, peer := range c.Peers {
 		switch {
-		case !certs.NodeName(peer.Name):
-			c.wrong(p, "peers", "entry %d: name %q is not a valid name (%s)", i+1, peer.Name, certs.NodeNames)
+		case !certs.ValidNodeName(peer.Name):
+			c.reportError(p, "peers", "entry %d: name %q is not a valid name (%s)", i+1, peer.Name, certs.NodeNameRule)
 		case names[peer.Name] > 0:
-			c.wrong(p, "peers", "entries %d and %d have the same name %s", names[peer.Name], i+1, peer.Name)
+			c.reportError(p, "peers", "entries %d and %d have the same name %s", names[peer.Name], i+1, peer.Name)
 		default:
 			names[peer.Name] = i + 1
 		}
 		for _, addr := range peer.addrs() {
 			if err := checkAddr(addr); err != nil {
-				c.wrong(p, "peers", "entry %d: addr %v", i+1, err)
+				c.reportError(p, "peers", "entry %d: addr %v", i+1, err)
 			} else if other, twice := addrs[addr]; twice {
-				c.wrong(p, "peers", "%s and %s have the same address %s", other, peer.Name, addr)
+				c.reportError(p, "peers", "%s and %s have the same address %s", other, peer.Name, addr)
 			} else {
 				addrs[addr] = peer.Name
 			}
 		}
 		if len(peer.More) > 0 && peer.Heartbeat != "" {
-			c.wrong(p, "peers", "%s has several addresses, which all carry heartbeats: remove its heartbeat key", peer.Name)
+			c.reportError(p, "peers", "%s has several addresses, which all carry heartbeats: remove its heartbeat key", peer.Name)
 		}
 	}
 	if c.Node != "" && names[c.Node] == 0 {
-		c.wrong(p, "peers", "this node, %s, is missing: list every node, so that the list is the same on all of them", c.Node)
+		c.reportError(p, "peers", "this node, %s, is missing: list every node, so that the list is the same on all of them", c.Node)
 	}
 	if own := c.Self(); names[c.Node] > 0 && (own.Role == RoleWitness) != (c.Role == RoleWitness) {
-		c.wrong(p, "peers", "says that the role of %s is %s, but role is %s", c.Node, cmp.Or(own.Role, RoleData), c.Role)
+		c.reportError(p, "peers", "says that the role of %s is %s, but role is %s", c.Node, cmp.Or(own.Role, RoleData), c.Role)
 	}
-	if len(c.Self().More) > 0 && !anyHost(c.Listen) {
-		c.wrong(p, "listen", "this node has several addresses in peers, but would listen only on %s: set listen: \":PORT\"", c.Listen)
+	if len(c.Self().More) > 0 && !isWildcardAddr(c.Listen) {
+		c.reportError(p, "listen", "this node has several addresses in peers, but would listen only on %s: set listen: \":PORT\"", c.Listen)
 	}
 	if len(c.DataNodes()) == 0 {
-		c.wrong(p, "peers", "all nodes are witnesses: at least one must hold data")
+		c.reportError(p, "peers", "all nodes are witnesses: at least one must hold data")
 	}
 	if own := c.Self(); names[c.Node] > 0 && own.Mode != "" && own.Mode != c.Mode {
-		c.wrong(p, "peers", "says that %s is %s, but mode is %s", c.Node, own.Mode, c.Mode)
+		c.reportError(p, "peers", "says that %s is %s, but mode is %s", c.Node, own.Mode, c.Mode)
 	}
 }
 
 // checkTLS requires a node with peers to set exactly one of tls and insecure.
 func (c *Config) checkTLS(p *problems) {
 	for _, x := range []struct{ key, path string }{{"tls.ca", c.TLS.CA}, {"tls.cert", c.TLS.Cert}, {"tls.key", c.TLS.Key}} {
-		if c.TLS.Set() && x.path == "" {
-			c.wrong(p, x.key, "has to be set: TLS between nodes needs ca, cert and key")
+		if c.TLS.Enabled() && x.path == "" {
+			c.reportError(p, x.key, "has to be set: TLS between nodes needs ca, cert and key")
 		}
 	}
 	switch {
-	case c.TLS.Set() && c.Insecure:
-		c.wrong(p, "insecure", "contradicts tls: traffic between nodes is either encrypted or in plain text")
-	case len(c.Peers)+len(c.Join) > 0 && !c.TLS.Set() && !c.Insecure && !p.unread["insecure"]:
-		c.wrong(p, "tls", "has to be set: nodes authenticate each other with certificates (see replctl certs); or set `insecure: true` to use plain text on a trusted network")
+	case c.TLS.Enabled() && c.Insecure:
+		c.reportError(p, "insecure", "contradicts tls: traffic between nodes is either encrypted or in plain text")
+	case len(c.Peers)+len(c.Join) > 0 && !c.TLS.Enabled() && !c.Insecure && !p.unparsed["insecure"]:
+		c.reportError(p, "tls", "has to be set: nodes authenticate each other with certificates (see replctl certs); or set `insecure: true` to use plain text on a trusted network")
 	}
 }
 
 func (c *Config) checkMode(p *problems) {
-	if c.Mode == ModeLagged && c.ApplyDelay == 0 && !p.unread["apply_delay"] {
-		c.wrong(p, "mode", "lagged needs apply_delay greater than zero")
+	if c.Mode == ModeLagged && c.ApplyDelay == 0 && !p.unparsed["apply_delay"] {
+		c.reportError(p, "mode", "lagged needs apply_delay greater than zero")
 	}
 	if c.Mode == ModeHot && c.ApplyDelay > 0 {
-		c.wrong(p, "apply_delay", "%v contradicts mode hot, which applies writes immediately: set mode: lagged", c.ApplyDelay)
+		c.reportError(p, "apply_delay", "%v contradicts mode hot, which applies writes immediately: set mode: lagged", c.ApplyDelay)
 	}
 }
 
@@ -275,39 +275,39 @@ func (c *Config) checkSync(p *problems) {
 	members := map[string]bool{}
 	for _, m := range c.Sync.Members {
 		if !known(m) && c.sources["sync.members"].kind != "default" {
-			c.wrong(p, "sync.members", "%q is not among the peers that hold data", m)
+			c.reportError(p, "sync.members", "%q is not among the peers that hold data", m)
 		}
 		if members[m] && c.sources["sync.members"].kind != "default" {
-			c.wrong(p, "sync.members", "%q is listed twice", m)
+			c.reportError(p, "sync.members", "%q is listed twice", m)
 		}
 		members[m] = true
 	}
-	most := len(members)
-	if members[c.Node] || (most > 0 && most == len(data)) {
-		most-- // exclude the active: this node or, on a witness, one of the data nodes
+	maxK := len(members)
+	if members[c.Node] || (maxK > 0 && maxK == len(data)) {
+		maxK-- // exclude the active: this node or, on a witness, one of the data nodes
 	}
 	switch {
 	case c.Sync.K < 0:
-		c.wrong(p, "sync.k", "%d is negative", c.Sync.K)
-	case c.Sync.K > most:
-		c.wrong(p, "sync.k", "%d standbys can never acknowledge a write: the active does not count, which leaves %d of the %d members", c.Sync.K, most, len(members))
+		c.reportError(p, "sync.k", "%d is negative", c.Sync.K)
+	case c.Sync.K > maxK:
+		c.reportError(p, "sync.k", "%d standbys can never acknowledge a write: the active does not count, which leaves %d of the %d members", c.Sync.K, maxK, len(members))
 	}
-	if c.Sync.Policy == PolicyShrink && !c.Token.EveryNodeSees() {
-		c.wrong(p, "sync.policy", "shrink needs token.store raft or etcd, or token.shared: true: without a shared token store, a node being promoted cannot know that the sync set was reduced (R6)")
+	if c.Sync.Policy == PolicyShrink && !c.Token.IsShared() {
+		c.reportError(p, "sync.policy", "shrink needs token.store raft or etcd, or token.shared: true: without a shared token store, a node being promoted cannot know that the sync set was reduced (R6)")
 	}
 	if c.SyncPolicy() == PolicyBlock && c.sources["sync.shrink_after"].kind != "default" {
-		c.wrong(p, "sync.shrink_after", "has no effect with sync.policy block")
+		c.reportError(p, "sync.shrink_after", "has no effect with sync.policy block")
 	}
 }
 
 func (c *Config) checkSockets(p *problems) {
 	for _, x := range []struct{ key, path string }{{"client.socket", c.Client.Socket}, {"admin.socket", c.Admin.Socket}} {
 		if len(x.path) > maxSocketPath {
-			c.wrong(p, x.key, "%s has %d bytes; Linux allows %d for a socket: choose a shorter path", x.path, len(x.path), maxSocketPath)
+			c.reportError(p, x.key, "%s has %d bytes; Linux allows %d for a socket: choose a shorter path", x.path, len(x.path), maxSocketPath)
 		}
 	}
 	if c.Client.Socket != "" && c.Client.Socket == c.Admin.Socket {
-		c.wrong(p, "admin.socket", "is the same path as client.socket, %s", c.Client.Socket)
+		c.reportError(p, "admin.socket", "is the same path as client.socket, %s", c.Client.Socket)
 	}
 	listeners := map[string]string{}
 	for _, x := range []struct{ key, addr string }{{"listen", c.Listen}, {"heartbeat.listen", c.Heartbeat.Listen}, {"client.tcp", c.Client.TCP}, {"admin.http", c.Admin.HTTP}, {"sentinel.listen", c.Sentinel.Listen}} {
@@ -315,7 +315,7 @@ func (c *Config) checkSockets(p *problems) {
 			continue
 		}
 		if other, taken := listeners[x.addr]; taken {
-			c.wrong(p, x.key, "is the same address as %s, %s", other, x.addr)
+			c.reportError(p, x.key, "is the same address as %s, %s", other, x.addr)
 		}
 		listeners[x.addr] = x.key
 	}
@@ -323,19 +323,19 @@ func (c *Config) checkSockets(p *problems) {
 
 func (c *Config) checkClient(p *problems) {
 	if strings.Trim(c.Client.Events, "KEg$lshzxetdnmA") != "" {
-		c.wrong(p, "client.events", "%q may contain only the letters KEg$lshzxetdnmA", c.Client.Events)
+		c.reportError(p, "client.events", "%q may contain only the letters KEg$lshzxetdnmA", c.Client.Events)
 	}
 	if c.Client.MaxClients <= 0 {
-		c.wrong(p, "client.max_clients", "%d has to be more than zero", c.Client.MaxClients)
+		c.reportError(p, "client.max_clients", "%d has to be more than zero", c.Client.MaxClients)
 	}
 	if c.Client.MaxBulk > maxBulk || c.Client.MaxBulk < minBulk {
-		c.wrong(p, "client.max_bulk", "%v is not between %v and %v", c.Client.MaxBulk, minBulk, maxBulk)
+		c.reportError(p, "client.max_bulk", "%v is not between %v and %v", c.Client.MaxBulk, minBulk, maxBulk)
 	}
 	if c.Client.OutputLimit < c.Client.MaxBulk {
-		c.wrong(p, "client.output_limit", "%v is less than client.max_bulk %v: a client that reads such a value would be disconnected", c.Client.OutputLimit, c.Client.MaxBulk)
+		c.reportError(p, "client.output_limit", "%v is less than client.max_bulk %v: a client that reads such a value would be disconnected", c.Client.OutputLimit, c.Client.MaxBulk)
 	}
 	if c.Client.TCP != "" && c.Client.PasswordFile == "" && c.Client.ACLFile == "" && !loopback(c.Client.TCP) {
-		c.wrong(p, "client.tcp", "%s can be reached from other hosts: set client.password_file or client.acl_file, or listen on 127.0.0.1", c.Client.TCP)
+		c.reportError(p, "client.tcp", "%s can be reached from other hosts: set client.password_file or client.acl_file, or listen on 127.0.0.1", c.Client.TCP)
 	}
 }
 
@@ -344,17 +344,17 @@ func (c *Config) checkAccess(p *problems) {
 	cl := c.Client
 	checkServerTLS(c, p, "client", cl.TLSCert, cl.TLSKey, cl.TLSCA)
 	if cl.TLSCert != "" && cl.TCP == "" {
-		c.wrong(p, "client.tls_cert", "has no effect without client.tcp")
+		c.reportError(p, "client.tls_cert", "has no effect without client.tcp")
 	}
 	if cl.TLSCert != "" && cl.Insecure {
-		c.wrong(p, "client.insecure", "contradicts client.tls_cert: clients over TCP are either encrypted or in plain text")
+		c.reportError(p, "client.insecure", "contradicts client.tls_cert: clients over TCP are either encrypted or in plain text")
 	}
 	if cl.TCP != "" && cl.TLSCert == "" && !cl.Insecure && !loopback(cl.TCP) {
-		c.wrong(p, "client.tcp", "%s can be reached from other hosts: set client.tls_cert and client.tls_key, or set `insecure: true` in client to send passwords and data in plain text on a trusted network", cl.TCP)
+		c.reportError(p, "client.tcp", "%s can be reached from other hosts: set client.tls_cert and client.tls_key, or set `insecure: true` in client to send passwords and data in plain text on a trusted network", cl.TCP)
 	}
 	for _, x := range c.Programs() {
 		if !filepath.IsAbs(x.Path) {
-			c.wrong(p, x.Key, "%q is not an absolute path", x.Path)
+			c.reportError(p, x.Key, "%q is not an absolute path", x.Path)
 		}
 	}
 }
@@ -386,7 +386,7 @@ func (c *Config) checkPrograms(p *problems) {
 			continue // already reported
 		}
 		if _, err := exec.LookPath(x.Path); err != nil {
-			c.unwise(p, x.Key, "%s cannot be run: %v", x.Path, errors.Unwrap(err))
+			c.reportWarning(p, x.Key, "%s cannot be run: %v", x.Path, errors.Unwrap(err))
 		}
 	}
 }
@@ -394,10 +394,10 @@ func (c *Config) checkPrograms(p *problems) {
 // checkServerTLS validates tls_cert, tls_key and tls_ca in the section of a client listener.
 func checkServerTLS(c *Config, p *problems, section, cert, key, ca string) {
 	if (cert == "") != (key == "") {
-		c.wrong(p, section+".tls_cert", "%s.tls_cert and %[1]s.tls_key must be set together", section)
+		c.reportError(p, section+".tls_cert", "%s.tls_cert and %[1]s.tls_key must be set together", section)
 	}
 	if ca != "" && cert == "" {
-		c.wrong(p, section+".tls_ca", "has no effect without %s.tls_cert", section)
+		c.reportError(p, section+".tls_ca", "has no effect without %s.tls_cert", section)
 	}
 }
 

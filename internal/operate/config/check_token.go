@@ -18,11 +18,11 @@ func (c *Config) checkToken(p *problems) {
 	set := func(key string) bool { return c.sources[key].kind != "default" }
 	for key, on := range map[string]bool{"token.path": c.Token.Path != "", "token.shared": c.Token.Shared} {
 		if set(key) && on && c.Token.Store != StoreFile {
-			c.wrong(p, key, "requires token.store file, but the store is %s", c.Token.Store)
+			c.reportError(p, key, "requires token.store file, but the store is %s", c.Token.Store)
 		}
 	}
 	if c.Token.Store == StoreFile && c.Token.Shared && c.Token.Path == "" {
-		c.wrong(p, "token.shared", "needs token.path, the directory that all nodes share")
+		c.reportError(p, "token.shared", "needs token.path, the directory that all nodes share")
 	}
 	c.checkEtcd(p)
 	if c.Token.Store != StoreRaft {
@@ -30,11 +30,11 @@ func (c *Config) checkToken(p *problems) {
 	}
 	switch n := len(c.Voters()); {
 	case len(c.Peers) == 0:
-		c.wrong(p, "token.store", "raft needs peers: a single node uses store file")
+		c.reportError(p, "token.store", "raft needs peers: a single node uses store file")
 	case n < 3:
-		c.wrong(p, "token.store", "raft with %d voters cannot tolerate a node failure: add a witness, or use file and promote manually", n)
+		c.reportError(p, "token.store", "raft with %d voters cannot tolerate a node failure: add a witness, or use file and promote manually", n)
 	case c.Token.Election < minElection:
-		c.wrong(p, "token.election", "%v is less than %v: any brief delay would trigger a leader election", c.Token.Election, minElection)
+		c.reportError(p, "token.election", "%v is less than %v: any brief delay would trigger a leader election", c.Token.Election, minElection)
 	}
 }
 
@@ -44,12 +44,12 @@ func (c *Config) checkEtcd(p *problems) {
 	e := &c.Token.Etcd
 	if c.Token.Store != StoreEtcd {
 		if len(e.Endpoints) > 0 {
-			c.wrong(p, "token.etcd.endpoints", "requires token.store etcd, but the store is %s", c.Token.Store)
+			c.reportError(p, "token.etcd.endpoints", "requires token.store etcd, but the store is %s", c.Token.Store)
 		}
 		return
 	}
-	if len(e.Endpoints) == 0 && !p.unread["token.etcd.endpoints"] {
-		c.wrong(p, "token.store", "etcd needs token.etcd.endpoints")
+	if len(e.Endpoints) == 0 && !p.unparsed["token.etcd.endpoints"] {
+		c.reportError(p, "token.store", "etcd needs token.etcd.endpoints")
 	}
 	secure := false
 	for _, u := range e.Endpoints {
@@ -58,22 +58,22 @@ func (c *Config) checkEtcd(p *problems) {
 			secure = true
 		case strings.HasPrefix(u, "http://"):
 			if host := strings.TrimPrefix(u, "http://"); !loopback(host) && e.User != "" {
-				c.wrong(p, "token.etcd.endpoints", "%s would send the password in plain text: use https://", secret.URL(u))
+				c.reportError(p, "token.etcd.endpoints", "%s would send the password in plain text: use https://", secret.RedactURL(u))
 			} else if !loopback(host) {
-				c.Warnings = append(c.Warnings, fmt.Sprintf("token.etcd.endpoints: %s is in plain text: anyone who can reach it can reassign the leader lock", secret.URL(u)))
+				c.Warnings = append(c.Warnings, fmt.Sprintf("token.etcd.endpoints: %s is in plain text: anyone who can reach it can reassign the leader lock", secret.RedactURL(u)))
 			}
 		default:
-			c.wrong(p, "token.etcd.endpoints", "%q begins with neither http:// nor https://", secret.URL(u))
+			c.reportError(p, "token.etcd.endpoints", "%q begins with neither http:// nor https://", secret.RedactURL(u))
 		}
 	}
 	if (e.Cert == "") != (e.Key == "") {
-		c.wrong(p, "token.etcd.cert", "cert and key must be set together")
+		c.reportError(p, "token.etcd.cert", "cert and key must be set together")
 	}
 	if (e.CA != "" || e.Cert != "") && !secure && len(e.Endpoints) > 0 {
-		c.wrong(p, "token.etcd.ca", "has no effect: none of the endpoints is https://")
+		c.reportError(p, "token.etcd.ca", "has no effect: none of the endpoints is https://")
 	}
 	if (e.User == "") != (e.PasswordFile == "") {
-		c.wrong(p, "token.etcd.user", "user and password_file must be set together")
+		c.reportError(p, "token.etcd.user", "user and password_file must be set together")
 	}
 }
 
@@ -83,18 +83,18 @@ func (c *Config) checkRole(p *problems) {
 		return
 	}
 	if len(c.Peers) == 0 {
-		c.wrong(p, "role", "a witness needs peers")
+		c.reportError(p, "role", "a witness needs peers")
 	}
 	if c.Token.Store == StoreFile {
-		c.wrong(p, "role", "a witness needs token.store raft or etcd; with store file it has nothing to vote on")
+		c.reportError(p, "role", "a witness needs token.store raft or etcd; with store file it has nothing to vote on")
 	}
 	for _, key := range []string{"client.socket", "client.tcp", "client.password_file", "client.acl_file", "apply_delay"} {
 		if c.sources[key].kind != "default" {
-			c.wrong(p, key, "has no effect on a witness, which serves no clients and holds no data")
+			c.reportError(p, key, "has no effect on a witness, which serves no clients and holds no data")
 		}
 	}
 	if c.Mode == ModeLagged {
-		c.wrong(p, "mode", "lagged has no effect on a witness, which holds no data")
+		c.reportError(p, "mode", "lagged has no effect on a witness, which holds no data")
 	}
 }
 

@@ -86,17 +86,17 @@ type Config struct {
 	// Group is the name of the group that these settings apply to.
 	Group string `key:"-"`
 	// HasNodeList reports whether the group's entry lists its data nodes.
-	Placed bool `key:"-"`
+	HasNodeList bool `key:"-"`
 	// Groups holds the settings of each entry in the groups list, if there is one.
 	Groups []*Config `key:"-"`
 
 	// Warnings lists non-fatal problems to log.
 	Warnings []string `key:"-"`
 	// SecurityWarnings lists the warnings about unauthorized access. They raise an alarm.
-	Dangers []string `key:"-"`
+	SecurityWarnings []string `key:"-"`
 
-	listed  *yaml.Node        // the groups list as written in the file
-	sources map[string]source // key → where its value came from
+	groupsYAML *yaml.Node        // the groups list as written in the file
+	sources    map[string]source // key → where its value came from
 }
 
 // Peer is one node of the cluster.
@@ -123,7 +123,7 @@ type TLS struct {
 }
 
 // Enabled reports whether nodes use TLS.
-func (t TLS) Set() bool { return t != TLS{} }
+func (t TLS) Enabled() bool { return t != TLS{} }
 
 // Sync is the sync set and what happens when it cannot be met.
 type Sync struct {
@@ -137,7 +137,7 @@ type Sync struct {
 // case Sync.Policy reflects only the peers in the file, and the node derives the policy from the
 // current membership.
 func (c *Config) SyncPolicy() string {
-	if c.sources["sync.policy"].kind == "default" && c.Token.EveryNodeSees() {
+	if c.sources["sync.policy"].kind == "default" && c.Token.IsShared() {
 		return PolicyAuto
 	}
 	return c.Sync.Policy
@@ -168,7 +168,7 @@ type Etcd struct {
 
 // IsShared reports whether all nodes see the same token, so that a node being promoted knows of any
 // change to the sync set.
-func (t *Token) EveryNodeSees() bool { return t.Store != StoreFile || t.Shared }
+func (t *Token) IsShared() bool { return t.Store != StoreFile || t.Shared }
 
 // Client configures the Redis protocol server.
 type Client struct {

@@ -324,7 +324,7 @@ func TestSpellings(t *testing.T) {
 
 // Password and ACL files mean the same however an editor saved them. White space around a password
 // may be intended, so it is kept, with a warning.
-func TestSavedSecrets(t *testing.T) {
+func TestSecretFileEncodings(t *testing.T) {
 	for saved, want := range map[string]string{
 		"secret": "secret", "secret\n": "secret", "secret\r\n": "secret", "\ufeffsecret\r\n": "secret", "\xff\xfes\x00e\x00c\x00\r\x00\n\x00": "sec", "secret \n": "secret ",
 	} {
@@ -399,7 +399,7 @@ func TestSafety(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if said := strings.Join(c.Dangers, "\n"); len(c.Dangers) != 2 || !strings.Contains(said, "archive.key_file") || !strings.Contains(said, "sentinel.failover") {
+	if said := strings.Join(c.SecurityWarnings, "\n"); len(c.SecurityWarnings) != 2 || !strings.Contains(said, "archive.key_file") || !strings.Contains(said, "sentinel.failover") {
 		t.Errorf("dangers: %s", said)
 	}
 	if out, err := c.Print(); err != nil || strings.Contains(string(out), "cret") || !strings.Contains(string(out), "s3://KEY:***@bucket/p") {

@@ -15,7 +15,7 @@ import (
 
 // setText decodes the text of a flag, a variable, a default or a scalar of the file.
 func (f field) setText(text string) error {
-	if text = f.choice(text); len(f.oneOf) > 0 && !slices.Contains(f.oneOf, text) {
+	if text = f.normalizeChoice(text); len(f.oneOf) > 0 && !slices.Contains(f.oneOf, text) {
 		return fmt.Errorf("%q is not one of: %s", text, strings.Join(f.oneOf, ", "))
 	}
 	switch f.value.Type() {
@@ -33,7 +33,7 @@ func (f field) setText(text string) error {
 	}
 	switch f.value.Kind() {
 	case reflect.Bool:
-		yes, ok := truth[strings.ToLower(text)]
+		yes, ok := boolWords[strings.ToLower(text)]
 		if !ok {
 			return fmt.Errorf("%q is not true or false", text)
 		}
@@ -51,17 +51,17 @@ func (f field) setText(text string) error {
 }
 
 // boolWords maps the accepted spellings of true and false.
-var truth = map[string]bool{"true": true, "yes": true, "on": true, "1": true, "false": false, "no": false, "off": false, "0": false}
+var boolWords = map[string]bool{"true": true, "yes": true, "on": true, "1": true, "false": false, "no": false, "off": false, "0": false}
 
 // normalizeChoice returns the entry of f.oneOf that text denotes, or text if there is none.
-func (f field) choice(text string) string {
-	small := strings.ToLower(text)
-	yes, isBool := truth[small]
+func (f field) normalizeChoice(text string) string {
+	lower := strings.ToLower(text)
+	yes, isBool := boolWords[lower]
 	switch {
 	case len(f.oneOf) == 0 || slices.Contains(f.oneOf, text):
-	case slices.Contains(f.oneOf, small):
-		return small
-	case small == "warning" && slices.Contains(f.oneOf, "warn"):
+	case slices.Contains(f.oneOf, lower):
+		return lower
+	case lower == "warning" && slices.Contains(f.oneOf, "warn"):
 		return "warn"
 	case f.onOff() && isBool:
 		return map[bool]string{true: "on", false: "off"}[yes]
@@ -75,11 +75,11 @@ func (f field) onOff() bool {
 }
 
 // dayWeekPattern matches days and weeks, which time.ParseDuration does not support.
-var longTimes = regexp.MustCompile(`([0-9]+(?:\.[0-9]+)?)([dw])`)
+var dayWeekPattern = regexp.MustCompile(`([0-9]+(?:\.[0-9]+)?)([dw])`)
 
 // parseDuration reads 200ms, 5 s, 1d12h.
 func parseDuration(text string) (time.Duration, error) {
-	return time.ParseDuration(longTimes.ReplaceAllStringFunc(strings.Join(strings.Fields(text), ""), func(s string) string {
+	return time.ParseDuration(dayWeekPattern.ReplaceAllStringFunc(strings.Join(strings.Fields(text), ""), func(s string) string {
 		n, err := strconv.ParseFloat(s[:len(s)-1], 64)
 		if err != nil {
 			return s

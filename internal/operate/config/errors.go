@@ -45,9 +45,9 @@ func (e *Error) Error() string {
 
 // problems collects what is wrong while loading.
 type problems struct {
-	list   []Problem
-	unwise []Problem       // problems that do not prevent startup
-	unread map[string]bool // keys whose value has the wrong type or text
+	list     []Problem
+	warnings []Problem       // problems that do not prevent startup
+	unparsed map[string]bool // keys whose value has the wrong type or text
 }
 
 func (p *problems) add(key string, from source, format string, args ...any) {

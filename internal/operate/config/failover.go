@@ -10,16 +10,16 @@ func (c *Config) checkFailover(p *problems) {
 	f := &c.Failover
 	beats := func(key string, d, least int64) {
 		if d < least*int64(c.Heartbeat.Interval) {
-			c.wrong(p, key, "is less than %d heartbeats of %v: one lost packet could cause a timeout", least, c.Heartbeat.Interval)
+			c.reportError(p, key, "is less than %d heartbeats of %v: one lost packet could cause a timeout", least, c.Heartbeat.Interval)
 		}
 	}
 	beats("heartbeat.suspect", int64(c.Heartbeat.Suspect), 3)
 	beats("failover.lease", int64(f.Lease), 3)
 	if f.Lease > c.Heartbeat.Suspect {
-		c.wrong(p, "failover.lease", "%v is longer than heartbeat.suspect %v: the other nodes could not vote yet when an election starts", f.Lease, c.Heartbeat.Suspect)
+		c.reportError(p, "failover.lease", "%v is longer than heartbeat.suspect %v: the other nodes could not vote yet when an election starts", f.Lease, c.Heartbeat.Suspect)
 	}
 	if d := c.Heartbeat.Doze; d != 0 && d < 2*time.Second {
-		c.wrong(p, "heartbeat.doze", "%v is too short for a group's periodic checks to run once more: use 2s or more, or 0 for never", d)
+		c.reportError(p, "heartbeat.doze", "%v is too short for a group's periodic checks to run once more: use 2s or more, or 0 for never", d)
 	}
 	c.checkPreferred(p)
 	c.checkProbe(p)
@@ -28,25 +28,25 @@ func (c *Config) checkFailover(p *problems) {
 			continue
 		}
 		if err := checkAddr(peer.Heartbeat); err != nil {
-			c.wrong(p, "peers", "entry %d: heartbeat %v", i+1, err)
+			c.reportError(p, "peers", "entry %d: heartbeat %v", i+1, err)
 		}
 	}
 	if own := c.Self(); own.Heartbeat != "" && c.Heartbeat.Listen == "" {
-		c.wrong(p, "peers", "says that %s receives heartbeats at %s, but heartbeat.listen is not set", c.Node, own.Heartbeat)
+		c.reportError(p, "peers", "says that %s receives heartbeats at %s, but heartbeat.listen is not set", c.Node, own.Heartbeat)
 	}
 	if f.MaxLossRecords < 0 {
-		c.wrong(p, "failover.max_loss_records", "%d is negative", f.MaxLossRecords)
+		c.reportError(p, "failover.max_loss_records", "%d is negative", f.MaxLossRecords)
 	}
 	if f.Mode != "automatic" {
 		return
 	}
 	switch n := len(c.Peers); {
 	case n == 0:
-		c.wrong(p, "failover.mode", "automatic needs peers: a single node has no standby to fail over to")
+		c.reportError(p, "failover.mode", "automatic needs peers: a single node has no standby to fail over to")
 	case n == 2:
-		c.wrong(p, "failover.mode", "automatic with two voters cannot fail over, because the surviving node is not a majority; add a witness or a third node, or use manual")
-	case !c.Token.EveryNodeSees():
-		c.wrong(p, "failover.mode", "automatic needs a shared token store (token.store raft, or token.shared: true): otherwise two nodes could take over at once")
+		c.reportError(p, "failover.mode", "automatic with two voters cannot fail over, because the surviving node is not a majority; add a witness or a third node, or use manual")
+	case !c.Token.IsShared():
+		c.reportError(p, "failover.mode", "automatic needs a shared token store (token.store raft, or token.shared: true): otherwise two nodes could take over at once")
 	}
 }
 
@@ -55,9 +55,9 @@ func (c *Config) checkPreferred(p *problems) {
 	known := slices.ContainsFunc(c.DataNodes(), func(x Peer) bool { return x.Name == f.Preferred })
 	switch {
 	case f.Preferred != "" && !known:
-		c.wrong(p, "failover.preferred", "%q is not among the peers that hold data", f.Preferred)
+		c.reportError(p, "failover.preferred", "%q is not among the peers that hold data", f.Preferred)
 	case f.Preferred == "" && f.TakeBack > 0:
-		c.wrong(p, "failover.take_back", "has no effect without failover.preferred")
+		c.reportError(p, "failover.take_back", "has no effect without failover.preferred")
 	}
 }
 
@@ -71,13 +71,13 @@ func (c *Config) checkProbe(p *problems) {
 	}
 	switch {
 	case kinds > 1:
-		c.wrong(p, "probe.resp", "only one of probe.resp, probe.command and probe.http can be set")
+		c.reportError(p, "probe.resp", "only one of probe.resp, probe.command and probe.http can be set")
 	case b.RESP != "" && b.Addr == "":
-		c.wrong(p, "probe.resp", "needs probe.addr, where the application listens")
+		c.reportError(p, "probe.resp", "needs probe.addr, where the application listens")
 	case b.RESP == "" && b.Addr != "":
-		c.wrong(p, "probe.addr", "has no effect without probe.resp")
+		c.reportError(p, "probe.addr", "has no effect without probe.resp")
 	}
 	if b.Failures < 1 {
-		c.wrong(p, "probe.failures", "%d has to be at least 1", b.Failures)
+		c.reportError(p, "probe.failures", "%d has to be at least 1", b.Failures)
 	}
 }

@@ -24,31 +24,31 @@ const maxGroups = 64
 
 var (
 	// processWideKeys lists the settings that all groups share.
-	ofProcess = []string{
+	processWideKeys = []string{
 		"cluster", "node", "listen", "announce", "peers", "join", "insecure", "role", "tls.", "admin.", "log.", "stop.", "heartbeat.listen", "limits.processors", "client.allow_shutdown",
 		"sentinel.listen", "sentinel.announce", "sentinel.password_file", "sentinel.tls_",
 	}
 	// uniquePerGroupKeys lists the settings that must differ between groups. At the top level of
 	// the file they apply to the default group.
-	ofOneGroup = []string{"data", "client.socket", "client.tcp", "client.address_from", "sentinel.name", "token.path"}
+	uniquePerGroupKeys = []string{"data", "client.socket", "client.tcp", "client.address_from", "sentinel.name", "token.path"}
 	// sharedBudgets maps the sizes and rates that are divided equally among groups to the minimum
 	// share of a group.
-	divided = map[string]Size{
+	sharedBudgets = map[string]Size{
 		"state.cache": 1 << 20, "state.memtable": 4 << 20, "wal.segment_size": 4 << 20, "wal.retain": 32 << 20, "wal.memory_tail": 1 << 20, "disk.reserve": 16 << 20, "limits.queue_bytes": 8 << 20,
 		"limits.bulk_rate": 1, "limits.digest_rate": 1, "scrub.rate": 1, "verify.rate": 1, "archive.rate": 1, "ship.rate": 1, "checkpoints.bytes": 1,
 	}
 )
 
 // groupEntry is one entry of the groups list.
-type entry struct {
+type groupEntry struct {
 	Name  string   `key:"name"`
 	Nodes []string `key:"nodes"` // data nodes; all other nodes are witnesses of the group
 	file  *file
 }
 
 // GroupConfigs returns the settings of each group of the process.
-func (c *Config) Each() []*Config {
-	if c.listed == nil {
+func (c *Config) GroupConfigs() []*Config {
+	if c.groupsYAML == nil {
 		return []*Config{c}
 	}
 	return c.Groups
@@ -56,15 +56,15 @@ func (c *Config) Each() []*Config {
 
 // GroupNames returns the names of all groups.
 func (c *Config) GroupNames() (names []string) {
-	for _, g := range c.Each() {
+	for _, g := range c.GroupConfigs() {
 		names = append(names, g.Group)
 	}
 	return names
 }
 
 // ForGroup returns the settings of a group. "" selects the only group or the default group.
-func (c *Config) Of(group string) (*Config, error) {
-	all := c.Each()
+func (c *Config) ForGroup(group string) (*Config, error) {
+	all := c.GroupConfigs()
 	for _, g := range all {
 		if g.Group == cmp.Or(group, DefaultGroup) || group == "" && len(all) == 1 {
 			return g, nil
@@ -75,17 +75,17 @@ func (c *Config) Of(group string) (*Config, error) {
 
 // loadGroups builds each group's settings by applying its entry on top of c.
 func (c *Config) loadGroups(in *file, o LoadOptions, p *problems) {
-	c.listed = in.groups
+	c.groupsYAML = in.groups
 	entries := readEntries(in, p)
 	for _, e := range entries {
-		own := &problems{unread: maps.Clone(p.unread)}
+		own := &problems{unparsed: maps.Clone(p.unparsed)}
 		g := c.group(e, len(entries), o, own)
 		g.finish(o, own)
 		c.Groups = append(c.Groups, g)
-		p.list, p.unwise, c.Warnings = union(p.list, own.list), union(p.unwise, own.unwise), union(c.Warnings, g.Warnings)
+		p.list, p.warnings, c.Warnings = union(p.list, own.list), union(p.warnings, own.warnings), union(c.Warnings, g.Warnings)
 		c.Sentinel.Password = g.Sentinel.Password
 	}
-	c.complete()
+	c.deriveDefaults()
 	c.checkGroups(in.at(in.groups), p)
 }
 
@@ -100,14 +100,14 @@ func union[T comparable](all, more []T) []T {
 	return all
 }
 
-func readEntries(in *file, p *problems) (all []entry) {
+func readEntries(in *file, p *problems) (all []groupEntry) {
 	list := in.groups
 	if list.Kind != yaml.SequenceNode || len(list.Content) == 0 || len(list.Content) > maxGroups {
 		p.add("groups", in.at(list), "has to be a list of 1 to %d entries like {name: orders}", maxGroups)
 		return nil
 	}
 	for _, item := range list.Content {
-		e := entry{file: newFile(in.name)}
+		e := groupEntry{file: newFile(in.name)}
 		own := appendFields(nil, "", reflect.ValueOf(&e).Elem())
 		e.file.walk(item, "", append(fields(&Config{}), own...), p)
 		for _, f := range own {
@@ -116,7 +116,7 @@ func readEntries(in *file, p *problems) (all []entry) {
 			}
 		}
 		for key, n := range e.file.nodes {
-			if among(key, ofProcess) {
+			if matchesKey(key, processWideKeys) {
 				p.add(key, in.at(n), "is the same for all groups: set it outside of groups")
 			}
 		}
@@ -125,7 +125,7 @@ func readEntries(in *file, p *problems) (all []entry) {
 			p.add("groups", in.at(item), "groups cannot be nested")
 		case !clusterPattern.MatchString(e.Name):
 			p.add("groups", in.at(item), "name %q is not a valid name (a-z, 0-9 and -, at most 32 characters)", e.Name)
-		case slices.ContainsFunc(all, func(x entry) bool { return x.Name == e.Name }):
+		case slices.ContainsFunc(all, func(x groupEntry) bool { return x.Name == e.Name }):
 			p.add("groups", in.at(item), "%s is listed twice", e.Name)
 		default:
 			all = append(all, e)
@@ -135,46 +135,46 @@ func readEntries(in *file, p *problems) (all []entry) {
 }
 
 // group returns the settings for entry e. groups is the total number of groups.
-func (c *Config) group(e entry, groups int, o LoadOptions, p *problems) *Config {
+func (c *Config) group(e groupEntry, groups int, o LoadOptions, p *problems) *Config {
 	g := new(*c)
-	g.Group, g.Groups, g.listed, g.Warnings, g.sources, g.Peers = e.Name, nil, nil, nil, maps.Clone(c.sources), slices.Clone(c.Peers)
+	g.Group, g.Groups, g.groupsYAML, g.Warnings, g.sources, g.Peers = e.Name, nil, nil, nil, maps.Clone(c.sources), slices.Clone(c.Peers)
 	g.Admin.Socket = orPath(c.Admin.Socket, c.Data, "admin.sock")
 	for _, f := range fields(g) {
-		if least, is := divided[f.key]; is {
+		if least, is := sharedBudgets[f.key]; is {
 			all := f.value.Int()
 			f.value.SetInt(min(all, max(all/int64(groups), int64(least))))
 		}
 	}
 	if e.Name != DefaultGroup && c.Data != "" {
-		g.forget(ofOneGroup)
-		g.Data = filepath.Join(c.Data, datadir.Other+e.Name)
+		g.resetToDefaults(uniquePerGroupKeys)
+		g.Data = filepath.Join(c.Data, datadir.GroupDirPrefix+e.Name)
 		g.Client.Socket = filepath.Join(filepath.Dir(orPath(c.Client.Socket, c.Data, "client.sock")), e.Name+".sock")
 	}
-	g.take(e.file, func(string) bool { return true }, p)
-	g.place(e, p)
-	g.Placed = e.Nodes != nil
+	g.overlay(e.file, func(string) bool { return true }, p)
+	g.assignRoles(e, p)
+	g.HasNodeList = e.Nodes != nil
 	g.readJoined(o, p)
 	if g.Role == RoleWitness { // lets all nodes use the same groups list
-		g.forget(append([]string{"mode", "apply_delay"}, ofData...))
+		g.resetToDefaults(append([]string{"mode", "apply_delay"}, dataNodeKeys...))
 	} else if g.Client.TCP == "" { // these settings are meant for other groups' ports
-		g.forget([]string{"client.tls_", "client.insecure"})
+		g.resetToDefaults([]string{"client.tls_", "client.insecure"})
 	}
 	return g
 }
 
 // resetToDefaults resets the given settings to their defaults.
-func (c *Config) forget(keys []string) {
+func (c *Config) resetToDefaults(keys []string) {
 	for _, f := range fields(c) {
-		if among(f.key, keys) {
+		if matchesKey(f.key, keys) {
 			f.value.SetZero()
 			c.sources[f.key] = source{kind: "default"}
-			c.set(f, f.def, c.sources[f.key], nil, &problems{unread: map[string]bool{}})
+			c.set(f, f.def, c.sources[f.key], nil, &problems{unparsed: map[string]bool{}})
 		}
 	}
 }
 
 // assignRoles sets each peer's role and client address for a group.
-func (c *Config) place(e entry, p *problems) {
+func (c *Config) assignRoles(e groupEntry, p *problems) {
 	for _, name := range e.Nodes {
 		if !hasPeer(c.DataNodes(), name) && len(c.Join) == 0 {
 			p.add("nodes", e.file.at(e.file.nodes["nodes"]), "%q is not among the peers that hold data", name)
@@ -189,13 +189,13 @@ func (c *Config) place(e entry, p *problems) {
 			}
 		}
 		if e.Name != DefaultGroup {
-			peer.Client = atPortOf(peer.Client, c.Client.TCP)
+			peer.Client = withPortOf(peer.Client, c.Client.TCP)
 		}
 	}
 }
 
 // withPortOf returns the host of addr with the port of other, or "" if either is missing.
-func atPortOf(addr, other string) string {
+func withPortOf(addr, other string) string {
 	host, _, _ := net.SplitHostPort(addr)
 	_, port, _ := net.SplitHostPort(other)
 	if host == "" || port == "" {
@@ -214,7 +214,7 @@ func (c *Config) checkGroups(at source, p *problems) {
 			if f.key == "sentinel.name" && g.Sentinel.Listen != "" {
 				what[1] = g.SentinelName()
 			}
-			if other, taken := owners[what]; taken && what[1] != "" && among(f.key, ofOneGroup) {
+			if other, taken := owners[what]; taken && what[1] != "" && matchesKey(f.key, uniquePerGroupKeys) {
 				p.add(f.key, at, "groups %s and %s both have %s", other, g.Group, what[1])
 			}
 			owners[what] = g.Group
@@ -228,7 +228,7 @@ func (c *Config) checkGroups(at source, p *problems) {
 	}
 	for _, key := range []string{"client.tcp", "client.address_from", "sentinel.name", "token.path"} {
 		if c.sources[key].kind != "default" {
-			c.wrong(p, key, "applies to a single group: move it into that group's entry")
+			c.reportError(p, key, "applies to a single group: move it into that group's entry")
 		}
 	}
 }

@@ -18,7 +18,7 @@ failover: {mode: automatic}
 peers: [{name: a, addr: "ha:1", client: "ha:6379"}, {name: b, addr: "hb:1"}, {name: s, addr: "hs:1"}]
 `
 
-func strictly(t *testing.T, file string) *config.Config {
+func loadStrict(t *testing.T, file string) *config.Config {
 	t.Helper()
 	c, err := config.Load(config.LoadOptions{File: file, Strict: true})
 	if err != nil {
@@ -28,7 +28,7 @@ func strictly(t *testing.T, file string) *config.Config {
 }
 
 func TestGroups(t *testing.T) {
-	c := strictly(t, write(t, threeNodes+`state: {cache: 90MiB}
+	c := loadStrict(t, write(t, threeNodes+`state: {cache: 90MiB}
 groups:
 - name: default
 - {name: orders, nodes: [a, s], state: {cache: 1GiB}, client: {tcp: "127.0.0.1:6380"}}
@@ -38,10 +38,10 @@ groups:
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []*config.Config{c, strictly(t, write(t, string(printed)))} {
+	for _, c := range []*config.Config{c, loadStrict(t, write(t, string(printed)))} {
 		for i, want := range []string{"data d client.sock 30MiB block shop ha:6379", "data group-orders orders.sock 1GiB shrink orders ha:6380", "witness group-carts"} {
 			g := c.Groups[i]
-			if got := fmt.Sprintln(g.Role, filepath.Base(g.Data), filepath.Base(g.Client.Socket), g.State.Cache, g.Sync.Policy, g.SentinelName(), g.Reach()); !strings.HasPrefix(got, want) {
+			if got := fmt.Sprintln(g.Role, filepath.Base(g.Data), filepath.Base(g.Client.Socket), g.State.Cache, g.Sync.Policy, g.SentinelName(), g.ClientAddr()); !strings.HasPrefix(got, want) {
 				t.Errorf("%s has %s, want %s", g.Group, got, want)
 			}
 		}
@@ -75,9 +75,9 @@ func TestGroupsRefused(t *testing.T) {
 // A joining node inherits the cluster-wide settings, with lower precedence than its own. It
 // inherits no setting that runs a program.
 func TestInvitation(t *testing.T) {
-	host := strictly(t, write(t, threeNodes+"heartbeat: {suspect: 2s}"))
+	host := loadStrict(t, write(t, threeNodes+"heartbeat: {suspect: 2s}"))
 	file := write(t, "{cluster: shop, node: d, data: ., insecure: true, join: ['ha:1'], failover: {lease: 1s}}")
-	c := strictly(t, file)
+	c := loadStrict(t, file)
 	text, err := host.Invitation("d", []config.Peer{host.Self(), {Name: "d", Addr: "hd:1"}}) // two voters, which a configuration file may not have
 	if err != nil || !c.HasToJoin() {
 		t.Fatal(err, c.HasToJoin())
@@ -85,15 +85,15 @@ func TestInvitation(t *testing.T) {
 	if err := os.WriteFile(c.JoinedFile(), append(text, "hooks.on_alarm: [/bin/true]\nof_a_later_program: 1\n"...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c = strictly(t, file)
+	c = loadStrict(t, file)
 	if got, want := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect, c.Failover.Lease, c.Sync.Members, c.SyncPolicy(), c.Hooks.OnAlarm), "hd:1 raft automatic 2s 1s [a d] auto []\n"; got != want {
 		t.Errorf("%swant %s", got, want)
 	}
-	later := strictly(t, write(t, "{cluster: shop, node: d, data: "+c.Data+", insecure: true, peers: [{name: d, addr: 'hd:2'}, {name: e, addr: 'he:2'}, {name: f, addr: 'hf:2'}]}"))
+	later := loadStrict(t, write(t, "{cluster: shop, node: d, data: "+c.Data+", insecure: true, peers: [{name: d, addr: 'hd:2'}, {name: e, addr: 'he:2'}, {name: f, addr: 'hf:2'}]}"))
 	if later.Token.Store != config.StoreRaft || later.Listen != "hd:2" || len(later.Sync.Members) != 3 {
 		t.Errorf("with peers in the place of join: token in %s, at %s, members %v", later.Token.Store, later.Listen, later.Sync.Members)
 	}
-	if err := os.WriteFile(c.JoinedFile(), text[:len(text)/8], 0o600); err != nil || !strictly(t, file).HasToJoin() {
+	if err := os.WriteFile(c.JoinedFile(), text[:len(text)/8], 0o600); err != nil || !loadStrict(t, file).HasToJoin() {
 		t.Errorf("a damaged file is not asked for anew: %v", err)
 	}
 }

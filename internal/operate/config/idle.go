@@ -9,12 +9,12 @@ import (
 // unusedRules lists the conditions under which settings have no effect, which would mislead an
 // operator who sets them. A key that ends with a dot or an underscore is a prefix. Unused settings
 // that prevent startup are handled by the checks of their section.
-var ineffective = []struct {
+var unusedRules = []struct {
 	when func(*Config) bool
 	why  string
 	keys []string
 }{
-	{func(c *Config) bool { return c.Role == RoleWitness }, "a witness holds no data and serves no clients", ofData},
+	{func(c *Config) bool { return c.Role == RoleWitness }, "a witness holds no data and serves no clients", dataNodeKeys},
 	{func(c *Config) bool { return len(c.Peers) == 0 }, "this node has no peers", []string{
 		"tls.", "sync.policy", "sync.members", "failover.", "heartbeat.listen", "heartbeat.suspect", "client.forward",
 	}},
@@ -36,14 +36,14 @@ var ineffective = []struct {
 }
 
 // dataNodeKeys lists the settings that apply only to data nodes.
-var ofData = []string{
+var dataNodeKeys = []string{
 	"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "disk.", "scrub.", "verify.",
 	"objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
 }
 
 // unusedSettings maps each unused setting to the reason. It ignores settings that have their
 // default value, because print-config writes those out.
-func (c *Config) idle() map[string]string {
+func (c *Config) unusedSettings() map[string]string {
 	out, declared := map[string]string{}, fields(&Config{})
 	for i, f := range fields(c) {
 		d := declared[i]
@@ -51,15 +51,15 @@ func (c *Config) idle() map[string]string {
 			_ = d.setText(d.def) // as Load does
 		}
 		if !reflect.DeepEqual(d.value.Interface(), f.value.Interface()) {
-			out[f.key] = c.whyIdle(f.key)
+			out[f.key] = c.unusedReason(f.key)
 		}
 	}
 	return out
 }
 
-func (c *Config) whyIdle(key string) string {
-	for _, x := range ineffective {
-		if among(key, x.keys) && x.when(c) {
+func (c *Config) unusedReason(key string) string {
+	for _, x := range unusedRules {
+		if matchesKey(key, x.keys) && x.when(c) {
 			return x.why
 		}
 	}
@@ -67,15 +67,15 @@ func (c *Config) whyIdle(key string) string {
 }
 
 // checkUnused warns about settings that have no effect, unless they already have an error.
-func (c *Config) checkIdle(p *problems) {
-	said := map[string]bool{}
+func (c *Config) checkUnused(p *problems) {
+	reported := map[string]bool{}
 	for _, x := range p.list {
-		said[x.Key] = true
+		reported[x.Key] = true
 	}
-	idle := c.idle()
+	idle := c.unusedSettings()
 	for _, key := range slices.Sorted(maps.Keys(idle)) {
-		if why := idle[key]; why != "" && !said[key] && c.sources[key].kind != "default" {
-			c.unwise(p, key, "has no effect: %s", why)
+		if why := idle[key]; why != "" && !reported[key] && c.sources[key].kind != "default" {
+			c.reportWarning(p, key, "has no effect: %s", why)
 		}
 	}
 }

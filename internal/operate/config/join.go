@@ -13,7 +13,7 @@ import (
 
 // invitationKeys lists the settings that a joining node inherits from the cluster unless it sets
 // them itself. None of them is a secret, names a program or grants access.
-var invited = []string{
+var invitationKeys = []string{
 	"peers", "role", "sync.k", "sync.members", "sync.policy", "token.store", "token.path", "token.shared", "token.election", "token.etcd.endpoints", "token.etcd.prefix",
 	"client.max_bulk", "client.reads", "client.events", "limits.commit_timeout", "heartbeat.interval", "heartbeat.suspect", "heartbeat.epochs",
 	"failover.mode", "failover.lease", "failover.step_down", "failover.startup", "failover.backoff", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
@@ -23,12 +23,12 @@ var invited = []string{
 func (c *Config) JoinedFile() string { return filepath.Join(c.Data, "joined.yml") }
 
 // HasToJoin reports whether this node has to ask for its Invitation before it can start.
-func (c *Config) HasToJoin() bool { return len(c.Join) > 0 && len(c.Peers) == 0 && c.listed == nil }
+func (c *Config) HasToJoin() bool { return len(c.Join) > 0 && len(c.Peers) == 0 && c.groupsYAML == nil }
 
 // fromInvitation reports whether a setting came from the Invitation. Such settings are not
 // validated: the cluster runs with them, even if node removals made them unusual, and the operator
 // could not fix them on this node.
-func (c *Config) told(key string) bool { return c.sources[key].name == c.JoinedFile() }
+func (c *Config) fromInvitation(key string) bool { return c.sources[key].name == c.JoinedFile() }
 
 // Invitation returns the settings for a joining node as YAML. peers is the current membership,
 // including that node.
@@ -46,7 +46,7 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 		if f.key == "sync.policy" && c.SyncPolicy() == PolicyAuto {
 			continue // the joining node also derives it from the membership
 		}
-		if n := f.node(); n != nil && among(f.key, invited) {
+		if n := f.node(); n != nil && matchesKey(f.key, invitationKeys) {
 			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.key}, n)
 		}
 	}
@@ -62,11 +62,11 @@ func hasPeer(peers []Peer, name string) bool {
 func (c *Config) readJoined(o LoadOptions, p *problems) {
 	for _, addr := range c.Join {
 		if err := checkAddr(addr); err != nil {
-			c.wrong(p, "join", "%v", err)
+			c.reportError(p, "join", "%v", err)
 		}
 	}
 	if len(c.Peers) > 0 && len(c.Join) > 0 {
-		c.wrong(p, "join", "cannot be combined with peers: remove one of them")
+		c.reportError(p, "join", "cannot be combined with peers: remove one of them")
 		return
 	}
 	in, err := readFile(c.JoinedFile(), fields(c), &problems{}) // ignore unknown keys from a newer version
@@ -74,7 +74,7 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 	case errors.Is(err, fs.ErrNotExist), err != nil && (o.WithoutSecrets || len(c.Join) == 0):
 		return
 	case err != nil:
-		c.wrong(p, "join", "%v", err)
+		c.reportError(p, "join", "%v", err)
 		return
 	}
 	joined, ok := c.withInvitation(in)
@@ -85,7 +85,7 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 		c.Warnings = append(c.Warnings, c.JoinedFile()+" is damaged or belongs to another node; it is fetched again if join is set")
 		return
 	default: // the defaults could give this node another role or token store than its cluster has
-		c.wrong(p, "join", "%s is damaged or belongs to another node: set join instead of peers, "+
+		c.reportError(p, "join", "%s is damaged or belongs to another node: set join instead of peers, "+
 			"or write the cluster's settings into the configuration and remove the file", c.JoinedFile())
 		return
 	}
@@ -98,11 +98,11 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 // formed and name this node and at least one other.
 func (c *Config) withInvitation(in *file) (Config, bool) {
 	wanted := func(key string) bool {
-		return among(key, invited) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0) // sync.members is inherited only together with peers
+		return matchesKey(key, invitationKeys) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0) // sync.members is inherited only together with peers
 	}
-	try, damage := *c, &problems{unread: map[string]bool{}}
+	try, damage := *c, &problems{unparsed: map[string]bool{}}
 	try.sources = maps.Clone(c.sources)
-	try.take(in, wanted, damage)
+	try.overlay(in, wanted, damage)
 	return try, len(damage.list) == 0 && len(try.Others()) > 0 && hasPeer(try.Peers, c.Node)
 }
 

@@ -49,7 +49,7 @@ func Flags(set *pflag.FlagSet) {
 func Load(o LoadOptions) (*Config, error) {
 	c := &Config{Group: DefaultGroup, sources: map[string]source{}}
 	all := fields(c)
-	p := &problems{unread: map[string]bool{}}
+	p := &problems{unparsed: map[string]bool{}}
 	var in *file
 	if o.File != "" {
 		var err error
@@ -60,7 +60,7 @@ func Load(o LoadOptions) (*Config, error) {
 			return nil, p.err()
 		}
 	}
-	v, err := merged(all, in, o.Flags)
+	v, err := mergeSources(all, in, o.Flags)
 	if err != nil {
 		return nil, err
 	}
@@ -76,9 +76,9 @@ func Load(o LoadOptions) (*Config, error) {
 		c.finish(o, p)
 	}
 	if o.Strict {
-		p.list = append(p.list, p.unwise...)
+		p.list = append(p.list, p.warnings...)
 	} else {
-		for _, x := range p.unwise {
+		for _, x := range p.warnings {
 			c.Warnings = append(c.Warnings, x.String())
 		}
 	}
@@ -88,7 +88,7 @@ func Load(o LoadOptions) (*Config, error) {
 
 // finish completes and checks what was read.
 func (c *Config) finish(o LoadOptions, p *problems) {
-	c.complete()
+	c.deriveDefaults()
 	c.check(p)
 	if !o.WithoutSecrets {
 		c.readSecrets(p)
@@ -98,7 +98,7 @@ func (c *Config) finish(o LoadOptions, p *problems) {
 }
 
 // mergeSources uses viper to merge flags, environment, file and defaults in order of precedence.
-func merged(all []field, in *file, flags *pflag.FlagSet) (*viper.Viper, error) {
+func mergeSources(all []field, in *file, flags *pflag.FlagSet) (*viper.Viper, error) {
 	v := viper.New()
 	v.SetEnvPrefix(envPrefix)
 	v.SetEnvKeyReplacer(strings.NewReplacer(".", "_"))
@@ -143,7 +143,7 @@ func origin(f field, in *file, flags *pflag.FlagSet) source {
 // its location and exact text.
 func (c *Config) set(f field, text string, from source, in *file, p *problems) {
 	before := len(p.list)
-	defer func() { p.unread[f.key] = len(p.list) > before }()
+	defer func() { p.unparsed[f.key] = len(p.list) > before }()
 	switch from.kind {
 	case "file":
 		f.setNode(in.nodes[f.key], in, p)
@@ -163,14 +163,14 @@ func (c *Config) set(f field, text string, from source, in *file, p *problems) {
 	}
 	if f.path && f.value.String() != "" {
 		if s := f.value.String(); strings.HasPrefix(s, "~") || strings.Contains(s, "$") {
-			c.unwise(p, f.key, "%s is used literally, because ~ and $ are not expanded: use the full path", s)
+			c.reportWarning(p, f.key, "%s is used literally, because ~ and $ are not expanded: use the full path", s)
 		}
 		f.value.SetString(c.absolute(f.value.String(), from))
 	}
 }
 
 // overlay applies the settings of another file whose keys are accepted by wanted.
-func (c *Config) take(in *file, wanted func(key string) bool, p *problems) {
+func (c *Config) overlay(in *file, wanted func(key string) bool, p *problems) {
 	for _, f := range fields(c) {
 		if n := in.nodes[f.key]; n != nil && wanted(f.key) {
 			c.sources[f.key] = in.at(n)
@@ -183,7 +183,7 @@ func (c *Config) take(in *file, wanted func(key string) bool, p *problems) {
 func (c *Config) checkUnit(f field, text string, from source, p *problems) {
 	usual, err := ParseSize(f.def)
 	if n, bare := strconv.Atoi(text); from.kind != "default" && bare == nil && err == nil && usual >= 1<<20 && n > 0 && n < 64<<10 {
-		c.unwise(p, f.key, "%s has no unit and means bytes; did you mean %sMiB?", text, text)
+		c.reportWarning(p, f.key, "%s has no unit and means bytes; did you mean %sMiB?", text, text)
 	}
 }
 

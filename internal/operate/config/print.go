@@ -31,10 +31,10 @@ func (c *Config) Redacted() *Config {
 // Print returns the effective settings as YAML that Load accepts, each with a comment that names
 // its source. Passwords are stored in separate files and are never included.
 func (c *Config) Print() ([]byte, error) {
-	root, idle := &yaml.Node{Kind: yaml.MappingNode}, c.idle()
+	root, idle := &yaml.Node{Kind: yaml.MappingNode}, c.unusedSettings()
 	for _, f := range fields(c) {
 		n := f.node()
-		if c.told(f.key) || (c.listed != nil || len(c.Join) > 0) && c.sources[f.key].kind == "default" {
+		if c.fromInvitation(f.key) || (c.groupsYAML != nil || len(c.Join) > 0) && c.sources[f.key].kind == "default" {
 			continue // an explicit value would override the one derived from the cluster or for a group
 		}
 		if n == nil || (f.key == "sync.shrink_after" && c.Sync.Policy == PolicyBlock) || (idle[f.key] != "" && c.sources[f.key].kind == "default") {
@@ -60,8 +60,8 @@ func (c *Config) Print() ([]byte, error) {
 		}
 		into.Content = append(into.Content, key, n)
 	}
-	if c.listed != nil {
-		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "groups"}, withoutSecrets(c.listed))
+	if c.groupsYAML != nil {
+		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "groups"}, withoutSecrets(c.groupsYAML))
 	}
 	text, err := yaml.Marshal(root)
 	if err != nil {
@@ -72,7 +72,7 @@ func (c *Config) Print() ([]byte, error) {
 
 // withoutSecrets returns a copy of n without comments and without passwords in URLs.
 func withoutSecrets(n *yaml.Node) *yaml.Node {
-	out := &yaml.Node{Kind: n.Kind, Style: n.Style, Tag: n.Tag, Value: secret.URL(n.Value)}
+	out := &yaml.Node{Kind: n.Kind, Style: n.Style, Tag: n.Tag, Value: secret.RedactURL(n.Value)}
 	for _, inner := range n.Content {
 		out.Content = append(out.Content, withoutSecrets(inner))
 	}
@@ -109,7 +109,7 @@ func (f field) node() *yaml.Node {
 		}
 		list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 		for _, s := range v {
-			list.Content = append(list.Content, scalar(secret.URL(s), "!!str"))
+			list.Content = append(list.Content, scalar(secret.RedactURL(s), "!!str"))
 		}
 		return list
 	case []Peer:
@@ -124,7 +124,7 @@ func (f field) node() *yaml.Node {
 	if f.value.String() == "" {
 		return nil
 	}
-	return scalar(secret.URL(f.value.String()), "!!str")
+	return scalar(secret.RedactURL(f.value.String()), "!!str")
 }
 
 func peersNode(peers []Peer) *yaml.Node {

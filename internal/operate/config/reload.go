@@ -8,7 +8,7 @@ import (
 
 // reloadableKeys lists the settings that can change without a restart. A key that ends with a dot
 // is a prefix.
-var live = []string{"log.level", "hooks.", "client.max_clients", "client.idle_timeout", "limits.bulk_rate", "limits.script", "limits.processors", "client.password_file", "client.acl_file", "sentinel.password_file", "token.etcd.password_file"}
+var reloadableKeys = []string{"log.level", "hooks.", "client.max_clients", "client.idle_timeout", "limits.bulk_rate", "limits.script", "limits.processors", "client.password_file", "client.acl_file", "sentinel.password_file", "token.etcd.password_file"}
 
 // Reload returns c updated with the reloadable settings of next, and the keys of changed settings
 // that need a restart.
@@ -29,7 +29,7 @@ func (c *Config) Reload(next *Config) (now *Config, waiting []string) {
 		if reflect.DeepEqual(f.value.Interface(), n.value.Interface()) || !chosen {
 			continue
 		}
-		if among(f.key, live) && (!strings.HasSuffix(f.key, "_file") || (f.value.String() == "") == (n.value.String() == "")) {
+		if matchesKey(f.key, reloadableKeys) && (!strings.HasSuffix(f.key, "_file") || (f.value.String() == "") == (n.value.String() == "")) {
 			f.value.Set(n.value)
 			now.sources[f.key] = next.sources[f.key]
 			continue

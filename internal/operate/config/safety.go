@@ -8,10 +8,10 @@ import (
 
 // reportUnsafe records a setting that allows unintended access. A strict check rejects it. For
 // compatibility, a node still starts, with an alarm.
-func (c *Config) unsafe(p *problems, key, format string, args ...any) {
-	n := len(p.unwise)
-	if c.unwise(p, key, format, args...); len(p.unwise) > n {
-		c.Dangers = append(c.Dangers, p.unwise[n].String())
+func (c *Config) reportUnsafe(p *problems, key, format string, args ...any) {
+	n := len(p.warnings)
+	if c.reportWarning(p, key, format, args...); len(p.warnings) > n {
+		c.SecurityWarnings = append(c.SecurityWarnings, p.warnings[n].String())
 	}
 }
 
@@ -21,12 +21,12 @@ func (c *Config) checkSafety(p *problems) {
 	if cl.TCP != "" && cl.PasswordFile == "" && cl.ACLFile == "" && cl.TLSCA == "" {
 		for key, list := range map[string][]string{"client.users": cl.Users, "client.groups": cl.Groups} {
 			if len(list) > 0 {
-				c.unwise(p, key, "restricts only the unix socket, and client.tcp %s requires no login: also set client.password_file or client.acl_file", cl.TCP)
+				c.reportWarning(p, key, "restricts only the unix socket, and client.tcp %s requires no login: also set client.password_file or client.acl_file", cl.TCP)
 			}
 		}
 	}
 	if s.Listen != "" && !loopback(s.Listen) && s.Failover && s.PasswordFile == "" && s.TLSCA == "" {
-		c.unsafe(p, "sentinel.failover", "lets anyone who can reach sentinel.listen %s start a switchover: set sentinel.password_file or sentinel.tls_ca, or remove sentinel.failover", s.Listen)
+		c.reportUnsafe(p, "sentinel.failover", "lets anyone who can reach sentinel.listen %s start a switchover: set sentinel.password_file or sentinel.tls_ca, or remove sentinel.failover", s.Listen)
 	}
 }
 
@@ -38,8 +38,8 @@ func (c *Config) checkKeys(p *problems) {
 		}
 		if info, err := os.Stat(path); err != nil {
 			continue // reported where the file is read
-		} else if err := secret.Private(path, info); err != nil {
-			c.unsafe(p, key, "%v", err)
+		} else if err := secret.CheckPrivate(path, info); err != nil {
+			c.reportUnsafe(p, key, "%v", err)
 		}
 	}
 }

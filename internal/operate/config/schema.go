@@ -82,7 +82,7 @@ func (f field) envName() string {
 
 // matchesKey reports whether key is in keys. An entry that ends with a dot or an underscore is a
 // prefix.
-func among(key string, keys []string) bool {
+func matchesKey(key string, keys []string) bool {
 	return slices.ContainsFunc(keys, func(k string) bool {
 		return k == key || (strings.HasSuffix(k, ".") || strings.HasSuffix(k, "_")) && strings.HasPrefix(key, k)
 	})

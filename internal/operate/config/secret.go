@@ -35,7 +35,7 @@ func (c *Config) readSecrets(p *problems) {
 		}
 		text, err := readPassword(path)
 		if err != nil {
-			c.wrong(p, key, "%v", err)
+			c.reportError(p, key, "%v", err)
 		}
 		if strings.TrimSpace(text) != text {
 			c.Warnings = append(c.Warnings, key+": the password in "+path+" begins or ends with white space, which clients must also send")
@@ -50,7 +50,7 @@ func (c *Config) readSecrets(p *problems) {
 	if c.Client.ACLFile != "" {
 		text, err := readSecret(c.Client.ACLFile, maxACLFile)
 		if err != nil {
-			c.wrong(p, "client.acl_file", "%v", err)
+			c.reportError(p, "client.acl_file", "%v", err)
 		}
 		c.Client.ACL = Secret(text)
 	}
@@ -80,7 +80,7 @@ func readSecret(path string, limit int64) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot be read: %w", err)
 	}
-	if err := secret.Private(path, info); err != nil {
+	if err := secret.CheckPrivate(path, info); err != nil {
 		return "", err
 	}
 	text, err := io.ReadAll(io.LimitReader(f, limit+1))
@@ -90,5 +90,5 @@ func readSecret(path string, limit int64) (string, error) {
 	if int64(len(text)) > limit {
 		return "", fmt.Errorf("%s has more than %d bytes", path, limit)
 	}
-	return string(saved.Text(text)), nil
+	return string(saved.Decode(text)), nil
 }

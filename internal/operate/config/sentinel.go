@@ -15,32 +15,32 @@ func (c *Config) checkSentinel(p *problems) {
 	if s.Listen == "" {
 		for _, x := range []struct{ key, value string }{{"sentinel.name", s.Name}, {"sentinel.announce", s.Announce}, {"sentinel.password_file", s.PasswordFile}, {"sentinel.tls_cert", s.TLSCert}} {
 			if x.value != "" {
-				c.wrong(p, x.key, "has no effect without sentinel.listen")
+				c.reportError(p, x.key, "has no effect without sentinel.listen")
 			}
 		}
 		return
 	}
 	if strings.ContainsAny(s.Name, " \t\r\n") {
-		c.wrong(p, "sentinel.name", "%q contains white space, at which clients would split the name", s.Name)
+		c.reportError(p, "sentinel.name", "%q contains white space, at which clients would split the name", s.Name)
 	}
-	if anyHost(s.Listen) && s.Announce == "" {
-		c.wrong(p, "sentinel.announce", "has to be set, because sentinel.listen %s names no host", s.Listen)
+	if isWildcardAddr(s.Listen) && s.Announce == "" {
+		c.reportError(p, "sentinel.announce", "has to be set, because sentinel.listen %s names no host", s.Listen)
 	}
-	if c.Role != RoleWitness && c.Reach() == "" && (c.Group == DefaultGroup || c.Client.TCP != "") {
-		c.wrong(p, "sentinel.listen", "needs an address that clients can be sent to: set client.tcp, and client: host:port in this node's entry of peers if client.tcp names no host")
+	if c.Role != RoleWitness && c.ClientAddr() == "" && (c.Group == DefaultGroup || c.Client.TCP != "") {
+		c.reportError(p, "sentinel.listen", "needs an address that clients can be sent to: set client.tcp, and client: host:port in this node's entry of peers if client.tcp names no host")
 	}
 }
 
 // ClientAddr returns the host:port at which TCP clients reach this node, from its entry in peers or
 // else from client.tcp. It returns "" if there is none.
-func (c *Config) Reach() string {
+func (c *Config) ClientAddr() string {
 	if own := c.Self().Client; own != "" && checkAddr(own) == nil {
 		return own
 	}
-	if len(c.Join) > 0 && c.Client.TCP != "" && anyHost(c.Client.TCP) {
-		return atPortOf(c.Self().Addr, c.Client.TCP) // a node that uses join has no peers list in which to name its host
+	if len(c.Join) > 0 && c.Client.TCP != "" && isWildcardAddr(c.Client.TCP) {
+		return withPortOf(c.Self().Addr, c.Client.TCP) // a node that uses join has no peers list in which to name its host
 	}
-	if c.Client.TCP == "" || anyHost(c.Client.TCP) {
+	if c.Client.TCP == "" || isWildcardAddr(c.Client.TCP) {
 		return ""
 	}
 	return c.Client.TCP
@@ -55,7 +55,7 @@ func (c *Config) SentinelAddr() string {
 }
 
 // isWildcardAddr reports whether addr listens on all interfaces.
-func anyHost(addr string) bool {
+func isWildcardAddr(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "" || ip != nil && ip.IsUnspecified())

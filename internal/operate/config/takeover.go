@@ -12,15 +12,15 @@ func (c *Config) checkTakeOver(p *problems) {
 		return
 	}
 	if len(c.DataNodes()) == 1 {
-		c.unwise(p, "failover.mode", "automatic with a single data node has no standby to fail over to: add a data node, or use manual")
+		c.reportWarning(p, "failover.mode", "automatic with a single data node has no standby to fail over to: add a data node, or use manual")
 		return
 	}
 	f := &c.Failover
 	if c.Sync.K == 0 && f.MaxLossRecords == 0 && f.MaxLossBytes == 0 && f.MaxLossTime == 0 {
-		c.unwise(p, "sync.k", "0 prevents automatic failover, because only the active is sure to have every write: set k: 1, or allow some loss with failover.max_loss_records")
+		c.reportWarning(p, "sync.k", "0 prevents automatic failover, because only the active is sure to have every write: set k: 1, or allow some loss with failover.max_loss_records")
 	}
 	if f.MaxLossTime > 0 && f.MaxLossTime <= c.Heartbeat.Suspect {
-		c.unwise(p, "failover.max_loss_time", "%v elapses before a failure of the active is detected (heartbeat.suspect is %v): use a longer time, such as 1s", f.MaxLossTime, c.Heartbeat.Suspect)
+		c.reportWarning(p, "failover.max_loss_time", "%v elapses before a failure of the active is detected (heartbeat.suspect is %v): use a longer time, such as 1s", f.MaxLossTime, c.Heartbeat.Suspect)
 	}
 	if c.Sync.Policy == PolicyShrink {
 		return
@@ -34,7 +34,7 @@ func (c *Config) checkTakeOver(p *problems) {
 		if c.sources[key].kind == "default" {
 			key = "sync.k"
 		}
-		c.unwise(p, key, "%s could not take over from %s: its writes would wait for %d standbys, and %d would be left; set policy: shrink", c.Node, gone.Name, c.Sync.K, len(left))
+		c.reportWarning(p, key, "%s could not take over from %s: its writes would wait for %d standbys, and %d would be left; set policy: shrink", c.Node, gone.Name, c.Sync.K, len(left))
 		return
 	}
 }

@@ -4,12 +4,12 @@ import "strings"
 
 // AlarmKind is a generic description of one kind of alarm. It is shown to readers who must not see
 // the alarm's own text, which may quote keys and reasons.
-type Kind struct {
-	Prefix     string // prefix of the alarm's name
-	Says, Cure string
+type AlarmKind struct {
+	Prefix       string // prefix of the alarm's name
+	Message, Fix string
 }
 
-var kinds = []Kind{
+var kinds = []AlarmKind{
 	{"archive", "Log archiving is failing.", "Check that the archive is writable; replctl status shows the error."},
 	{"certificate", "A certificate has expired or expires soon.", "Issue a new one and reload the node."},
 	{"clocks-differ", "The clocks of the nodes differ.", "Synchronize them: timedatectl set-ntp true."},
@@ -36,11 +36,11 @@ var kinds = []Kind{
 }
 
 // KindOf returns the kind of the alarm called name.
-func KindOf(name string) Kind {
+func KindOf(name string) AlarmKind {
 	for _, k := range kinds {
 		if strings.HasPrefix(name, k.Prefix) {
 			return k
 		}
 	}
-	return Kind{Prefix: name, Says: "An alarm was raised: " + name + ".", Cure: "replctl status shows the details."}
+	return AlarmKind{Prefix: name, Message: "An alarm was raised: " + name + ".", Fix: "replctl status shows the details."}
 }

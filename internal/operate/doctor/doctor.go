@@ -14,62 +14,62 @@ import (
 
 // Thresholds for findings.
 const (
-	clockSlack  = time.Second // key expiry depends on clocks (R19)
-	syncSlow    = 100.0       // mean fsync latency of the log
-	syncsEnough = 50          // fsyncs needed before the mean is judged
-	lossPercent = 3
-	lossEnough  = 500 // TCP segments needed before loss is judged
+	maxClockSkew   = time.Second // key expiry depends on clocks (R19)
+	slowSyncMillis = 100.0       // mean fsync latency of the log
+	minSyncSamples = 50          // fsyncs needed before the mean is judged
+	maxLossPercent = 3
+	minLossSamples = 500 // TCP segments needed before loss is judged
 )
 
 // Diagnose derives findings from the status and the diagnostics of all nodes.
-func Examine(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
-	e := &exam{st: st, all: slices.Clone(all), rows: map[string]admin.NodeStatus{}, found: []admin.Finding{}}
+func Diagnose(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
+	e := &diagnosis{st: st, all: slices.Clone(all), rows: map[string]admin.NodeStatus{}, findings: []admin.Finding{}}
 	slices.SortFunc(e.all, func(a, b admin.Checkup) int { return strings.Compare(a.Node, b.Node) })
 	for _, n := range st.Nodes {
 		e.rows[n.Node] = n
 	}
-	e.silence()
-	e.versions()
-	e.settings()
-	e.ways()
-	e.clocks()
+	e.checkReachability()
+	e.checkVersions()
+	e.checkSettings()
+	e.checkPaths()
+	e.checkClocks()
 	for _, c := range e.all {
-		e.found = append(e.found, c.Findings...)
-		e.disk(c)
+		e.findings = append(e.findings, c.Findings...)
+		e.checkDisk(c)
 	}
-	e.alarms()
+	e.reportAlarms()
 	for _, n := range st.Nodes {
-		if len(n.Waiting) > 0 {
-			e.add(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings need a restart: %s", strings.Join(n.Waiting, ", "))
+		if len(n.PendingRestart) > 0 {
+			e.add(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings need a restart: %s", strings.Join(n.PendingRestart, ", "))
 		}
 	}
-	e.takeOver()
-	return e.found
+	e.checkTakeOver()
+	return e.findings
 }
 
-type exam struct {
-	st    admin.ClusterStatus
-	all   []admin.Checkup
-	rows  map[string]admin.NodeStatus
-	found []admin.Finding
+type diagnosis struct {
+	st       admin.ClusterStatus
+	all      []admin.Checkup
+	rows     map[string]admin.NodeStatus
+	findings []admin.Finding
 }
 
-func (e *exam) add(node, about, cure, format string, args ...any) {
-	e.found = append(e.found, admin.Finding{Node: node, About: about, Says: fmt.Sprintf(format, args...), Cure: cure})
+func (e *diagnosis) add(node, subject, fix, format string, args ...any) {
+	e.findings = append(e.findings, admin.Finding{Node: node, Subject: subject, Message: fmt.Sprintf(format, args...), Fix: fix})
 }
 
-func (e *exam) silent(node string) bool { return e.rows[node].Error != "" }
+func (e *diagnosis) unreachable(node string) bool { return e.rows[node].Error != "" }
 
 // checkReachability reports unreachable nodes, with the connection errors that other nodes saw.
-func (e *exam) silence() {
+func (e *diagnosis) checkReachability() {
 	for _, n := range e.st.Nodes {
 		if n.Error == "" {
 			continue
 		}
 		const start = "start it: systemctl start repld; if it exits again: journalctl -u repld -n 30"
-		why, cure := n.Error, start
+		why, fix := n.Error, start
 		for _, c := range e.all {
-			for _, w := range c.Ways {
+			for _, w := range c.Paths {
 				if w.To != n.Node || len(w.Blocked) == 0 {
 					continue
 				}
@@ -77,31 +77,31 @@ func (e *exam) silence() {
 				switch b.How {
 				case admin.HowRefused:
 					why = fmt.Sprintf("nothing is listening at %s", b.Address)
-					cure = start + "; if it is running, correct its addr in peers or its listen setting"
+					fix = start + "; if it is running, correct its addr in peers or its listen setting"
 				case admin.HowSilent:
 					why = fmt.Sprintf("no response from %s: the host is down, or a firewall drops the packets", b.Address)
-					cure = LetThrough(n.Node, b.Address)
+					fix = FirewallFix(n.Node, b.Address)
 				default:
-					why, cure = b.Error, "check the logs of both nodes: journalctl -u repld -n 30"
+					why, fix = b.Error, "check the logs of both nodes: journalctl -u repld -n 30"
 				}
 			}
 		}
-		e.add(n.Node, "silent", cure, "node is unreachable: %s", why)
+		e.add(n.Node, "silent", fix, "node is unreachable: %s", why)
 	}
 	for _, c := range e.all {
-		if c.Error != "" && !e.silent(c.Node) {
+		if c.Error != "" && !e.unreachable(c.Node) {
 			e.add(c.Node, "not-examined", "install the same version as on the other nodes", "diagnostics could not be collected: %s", c.Error)
 		}
 	}
 }
 
 // FirewallFix returns the commands that open the port of addr in the firewall of node.
-func LetThrough(node, addr string) string {
+func FirewallFix(node, addr string) string {
 	_, port, _ := net.SplitHostPort(addr)
 	return fmt.Sprintf("on %s: ufw allow %s/tcp, or: firewall-cmd --permanent --add-port=%[2]s/tcp && firewall-cmd --reload", node, port)
 }
 
-func (e *exam) versions() {
+func (e *diagnosis) checkVersions() {
 	by := map[string][]string{}
 	for _, n := range e.st.Nodes {
 		if version, _, _ := strings.Cut(n.Version, " "); version != "" {
@@ -109,15 +109,15 @@ func (e *exam) versions() {
 		}
 	}
 	if len(by) > 1 {
-		e.add("", "version", "upgrade all nodes, standbys first: docs/operating/upgrade.md", "the versions differ: %s", spread(by))
+		e.add("", "version", "upgrade all nodes, standbys first: docs/operating/upgrade.md", "the versions differ: %s", describeValues(by))
 	}
 }
 
 // describeValues lists which nodes have which value, the most common first.
-func spread(by map[string][]string) string {
+func describeValues(by map[string][]string) string {
 	var parts []string
 	for _, v := range byCount(by) {
-		parts = append(parts, fmt.Sprintf("%s on %s", cmp.Or(v, "not set"), names(by[v])))
+		parts = append(parts, fmt.Sprintf("%s on %s", cmp.Or(v, "not set"), joinNames(by[v])))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -128,7 +128,7 @@ func byCount(by map[string][]string) []string {
 	return values
 }
 
-func names(all []string) string {
+func joinNames(all []string) string {
 	slices.Sort(all)
 	all = slices.Compact(all)
 	if n := len(all); n > 1 {
@@ -146,7 +146,7 @@ const (
 
 // checkSettings reports settings that differ between nodes. A setting that a node lacks, such as a
 // client setting on a witness, is not a difference. A missing entry in peers is.
-func (e *exam) settings() {
+func (e *diagnosis) checkSettings() {
 	by := map[string]map[string][]string{}
 	for _, c := range e.all {
 		for key := range c.Settings {
@@ -166,91 +166,91 @@ func (e *exam) settings() {
 			continue
 		}
 		order := byCount(values)
-		most, odd := order[0], []string{}
+		common, outliers := order[0], []string{}
 		for _, v := range order[1:] {
-			odd = append(odd, values[v]...)
+			outliers = append(outliers, values[v]...)
 		}
 		tie := len(values[order[0]]) == len(values[order[1]])
 		peer, isPeer := strings.CutPrefix(key, PeerSetting)
 		switch {
 		case isPeer:
-			e.add("", "settings", "use the same list of peers on every node, then on each changed node: systemctl restart repld", "the entry of %s in peers differs: %s", peer, spread(values))
-		case strings.HasPrefix(most, SecretSetting) || strings.HasPrefix(order[1], SecretSetting):
-			e.add("", "settings", fmt.Sprintf("copy the file from %s to %s, then: systemctl reload repld", values[most][0], names(odd)),
-				"%s: the file on %s differs from %s: logins or archive access may fail after a failover", key, names(odd), names(values[most]))
+			e.add("", "settings", "use the same list of peers on every node, then on each changed node: systemctl restart repld", "the entry of %s in peers differs: %s", peer, describeValues(values))
+		case strings.HasPrefix(common, SecretSetting) || strings.HasPrefix(order[1], SecretSetting):
+			e.add("", "settings", fmt.Sprintf("copy the file from %s to %s, then: systemctl reload repld", values[common][0], joinNames(outliers)),
+				"%s: the file on %s differs from %s: logins or archive access may fail after a failover", key, joinNames(outliers), joinNames(values[common]))
 		case tie:
-			e.add("", "settings", fmt.Sprintf("set the same %s on all nodes, then: systemctl restart repld", key), "%s differs: %s", key, spread(values))
+			e.add("", "settings", fmt.Sprintf("set the same %s on all nodes, then: systemctl restart repld", key), "%s differs: %s", key, describeValues(values))
 		default:
-			e.add("", "settings", fmt.Sprintf("set %s on %s, then: systemctl restart repld", line(key, most), names(odd)), "%s differs: %s", key, spread(values))
+			e.add("", "settings", fmt.Sprintf("set %s on %s, then: systemctl restart repld", settingYAML(key, common), joinNames(outliers)), "%s differs: %s", key, describeValues(values))
 		}
 	}
 }
 
 // settingYAML formats a setting as one line of YAML.
-func line(key, value string) string {
+func settingYAML(key, value string) string {
 	section, name, nested := strings.Cut(key, ".")
 	if !nested {
 		return fmt.Sprintf("%s: %s", key, value)
 	}
-	return fmt.Sprintf("%s: {%s}", section, line(name, value))
+	return fmt.Sprintf("%s: {%s}", section, settingYAML(name, value))
 }
 
 // checkPaths reports blocked, slow or lossy links between reachable nodes.
-func (e *exam) ways() {
-	said := map[[2]string]bool{}
+func (e *diagnosis) checkPaths() {
+	reported := map[[2]string]bool{}
 	for _, c := range e.all {
-		for _, w := range c.Ways {
-			if e.silent(w.To) {
+		for _, w := range c.Paths {
+			if e.unreachable(w.To) {
 				continue
 			}
 			for _, b := range w.Blocked {
-				e.blocked(c.Node, w.To, b)
+				e.reportBlocked(c.Node, w.To, b)
 			}
 			pair := [2]string{min(c.Node, w.To), max(c.Node, w.To)}
-			if !w.Connected && len(w.Blocked) == 0 && !said[pair] {
-				said[pair] = true
-				e.add("", "way", "check the logs of both nodes: journalctl -u repld -n 30", "%s and %s are not connected: %s", c.Node, w.To, cmp.Or(w.Session, "the connection has just closed"))
+			if !w.Connected && len(w.Blocked) == 0 && !reported[pair] {
+				reported[pair] = true
+				e.add("", "way", "check the logs of both nodes: journalctl -u repld -n 30", "%s and %s are not connected: %s", c.Node, w.To, cmp.Or(w.SessionError, "the connection has just closed"))
 			}
-			if w.Connected && !said[pair] {
-				said[pair] = true
-				e.quality(c, w)
+			if w.Connected && !reported[pair] {
+				reported[pair] = true
+				e.checkPathQuality(c, w)
 			}
 		}
 	}
 }
 
-func (e *exam) blocked(from, to string, b admin.Blocked) {
-	cure := ""
+func (e *diagnosis) reportBlocked(from, to string, b admin.BlockedAddress) {
+	fix := ""
 	switch b.How {
 	case admin.HowRefused:
-		cure = fmt.Sprintf("correct the addr of %s in peers on %s, or its listen setting: %s", to, from, b.Address)
+		fix = fmt.Sprintf("correct the addr of %s in peers on %s, or its listen setting: %s", to, from, b.Address)
 	case admin.HowSilent:
-		cure = LetThrough(to, b.Address)
+		fix = FirewallFix(to, b.Address)
 	default:
-		cure = "check the logs of both nodes: journalctl -u repld -n 30"
+		fix = "check the logs of both nodes: journalctl -u repld -n 30"
 	}
 	says := map[string]string{admin.HowRefused: "nothing is listening there", admin.HowSilent: "no response; a firewall may be dropping the packets"}[b.How]
-	e.add("", "way", cure, "%s cannot connect to %s at %s: %s", from, to, b.Address, cmp.Or(says, b.Error))
+	e.add("", "way", fix, "%s cannot connect to %s at %s: %s", from, to, b.Address, cmp.Or(says, b.Error))
 }
 
-func (e *exam) quality(c admin.Checkup, w admin.Way) {
+func (e *diagnosis) checkPathQuality(c admin.Checkup, w admin.PeerPath) {
 	if suspect, err := time.ParseDuration(c.Settings["heartbeat.suspect"]); err == nil && w.RTTMillis*3 > float64(suspect.Milliseconds()) {
 		longer := (time.Duration(w.RTTMillis*5) * time.Millisecond).Round(100 * time.Millisecond)
 		e.add("", "round-trip", fmt.Sprintf("set heartbeat: {suspect: %v} and failover: {lease: %[1]v} on every node", longer),
 			"a round trip between %s and %s takes %.0f ms, too close to the failure detection timeout of %v", c.Node, w.To, w.RTTMillis, suspect)
 	}
-	if w.Sent >= lossEnough && float64(w.Resent)*100 > lossPercent*float64(w.Sent) {
+	if w.Sent >= minLossSamples && float64(w.Resent)*100 > maxLossPercent*float64(w.Sent) {
 		e.add("", "loss", fmt.Sprintf("locate the loss with mtr -T -P PORT %s, and check cables, duplex and MTU", w.To), "between %s and %s, %.1f %% of the packets were lost or delayed", c.Node, w.To, float64(w.Resent)*100/float64(w.Sent))
 	}
 }
 
 // checkClocks reports nodes whose clocks differ from the median.
-func (e *exam) clocks() {
+func (e *diagnosis) checkClocks() {
 	ahead := map[string]time.Duration{}
 	for _, c := range e.all { // use the node that measured the most peers
 		seen := map[string]time.Duration{c.Node: 0}
-		for _, w := range c.Ways {
-			if w.Clocked {
+		for _, w := range c.Paths {
+			if w.ClockKnown {
 				seen[w.To] = time.Duration(w.ClockAhead * float64(time.Second))
 			}
 		}
@@ -265,7 +265,7 @@ func (e *exam) clocks() {
 	middle := sorted[(len(sorted)-1)/2]
 	for _, node := range slices.Sorted(maps.Keys(ahead)) {
 		d := ahead[node] - middle
-		if d.Abs() <= clockSlack {
+		if d.Abs() <= maxClockSkew {
 			continue
 		}
 		way := "ahead of"
@@ -276,42 +276,42 @@ func (e *exam) clocks() {
 	}
 }
 
-func (e *exam) disk(c admin.Checkup) {
-	if c.Syncs >= syncsEnough && c.SyncMillis > syncSlow {
+func (e *diagnosis) checkDisk(c admin.Checkup) {
+	if c.Syncs >= minSyncSamples && c.SyncMillis > slowSyncMillis {
 		e.add(c.Node, "sync-time", "move the data directory to an SSD, preferably one with power-loss protection", "an fsync of the log takes %.0f ms on average, and every write waits for one", c.SyncMillis)
 	}
 }
 
 // alarmSubjects maps an alarm to the subject of the finding that already covers it.
-var covered = map[string]string{"certificate": "certificate", "archive": "archive", "clocks-differ": "clock"}
+var alarmSubjects = map[string]string{"certificate": "certificate", "archive": "archive", "clocks-differ": "clock"}
 
-func (e *exam) alarms() {
+func (e *diagnosis) reportAlarms() {
 	missing := slices.ContainsFunc(e.st.Nodes, func(n admin.NodeStatus) bool { return n.Error != "" })
 	for _, n := range e.st.Nodes {
 		for i, name := range n.AlarmNames {
-			told := name == "degraded" && missing || slices.ContainsFunc(e.found, func(f admin.Finding) bool {
-				return f.About == covered[name] && (f.Node == n.Node || f.About == "clock")
+			reported := name == "degraded" && missing || slices.ContainsFunc(e.findings, func(f admin.Finding) bool {
+				return f.Subject == alarmSubjects[name] && (f.Node == n.Node || f.Subject == "clock")
 			})
-			if !told && i < len(n.Alarms) {
-				e.add(n.Node, "alarm "+name, KindOf(name).Cure, "%s", n.Alarms[i])
+			if !reported && i < len(n.Alarms) {
+				e.add(n.Node, "alarm "+name, KindOf(name).Fix, "%s", n.Alarms[i])
 			}
 		}
 	}
 }
 
 // checkTakeOver reports the failover forecast of the status (R18).
-func (e *exam) takeOver() {
+func (e *diagnosis) checkTakeOver() {
 	t := e.st.TakeOver
 	switch {
 	case len(e.st.Nodes) < 2 && e.st.Active != "" || t == nil:
 	case e.st.Active == "" && len(e.st.AtRisk.Promotable) > 0:
 		e.add("", "no-active", "replctl promote "+e.st.AtRisk.Promotable[0], "there is no active node, so writes are refused")
 	case e.st.Active == "":
-		e.because("no-active", "there is no active node, so writes are refused", t.Why)
-	case t.Stuck():
-		e.because("take-over", fmt.Sprintf("if %s failed now, no node would take over", e.st.Active), t.Why)
-	case !t.Meant && len(e.st.AtRisk.Promotable) == 0:
-		e.because("take-over", fmt.Sprintf("if %s failed now, no node could be promoted without data loss", e.st.Active), t.Why)
+		e.addWithReasons("no-active", "there is no active node, so writes are refused", t.Why)
+	case t.Blocked():
+		e.addWithReasons("take-over", fmt.Sprintf("if %s failed now, no node would take over", e.st.Active), t.Why)
+	case !t.Enabled && len(e.st.AtRisk.Promotable) == 0:
+		e.addWithReasons("take-over", fmt.Sprintf("if %s failed now, no node could be promoted without data loss", e.st.Active), t.Why)
 	}
 	for _, mismatch := range admin.Value(t).Mismatches {
 		e.add("", "service-differs", "use the same settings on all data nodes, then: systemctl restart repld",
@@ -326,12 +326,12 @@ func (e *exam) takeOver() {
 }
 
 // addWithReasons adds a finding. The text after the last "; " of the first reason becomes its fix.
-func (e *exam) because(about, says string, why []string) {
-	cure := "replctl status"
+func (e *diagnosis) addWithReasons(about, message string, why []string) {
+	fix := "replctl status"
 	for i, w := range why {
 		if at := strings.LastIndex(w, "; "); at > 0 && i == 0 {
-			why, cure = append([]string{w[:at]}, why[1:]...), w[at+2:]
+			why, fix = append([]string{w[:at]}, why[1:]...), w[at+2:]
 		}
 	}
-	e.add("", about, cure, "%s: %s", says, strings.Join(why, "; "))
+	e.add("", about, fix, "%s: %s", message, strings.Join(why, "; "))
 }

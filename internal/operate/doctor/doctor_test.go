@@ -9,14 +9,14 @@ import (
 
 // healthy returns a three-node cluster without problems.
 func healthy() (admin.ClusterStatus, []admin.Checkup) {
-	st := admin.ClusterStatus{Cluster: "shop", Active: "a", TakeOver: &admin.TakeOver{Meant: true, Heirs: []string{"b"}}}
+	st := admin.ClusterStatus{Cluster: "shop", Active: "a", TakeOver: &admin.TakeOver{Enabled: true, Successors: []string{"b"}}}
 	var all []admin.Checkup
 	for _, name := range []string{"a", "b", "c"} {
 		st.Nodes = append(st.Nodes, admin.NodeStatus{Node: name, Version: "1.2 go1.26"})
 		c := admin.Checkup{Node: name, Syncs: 1000, SyncMillis: 2, Settings: map[string]string{"sync.k": "1", "heartbeat.suspect": "500ms", "peers.a": "192.0.2.1:7600", "client.acl_file": "fingerprint aaaa"}}
 		for _, to := range []string{"a", "b", "c"} {
 			if to != name {
-				c.Ways = append(c.Ways, admin.Way{To: to, Connected: true, RTTMillis: 1, Sent: 1000, Clocked: true})
+				c.Paths = append(c.Paths, admin.PeerPath{To: to, Connected: true, RTTMillis: 1, Sent: 1000, ClockKnown: true})
 			}
 		}
 		all = append(all, c)
@@ -25,7 +25,7 @@ func healthy() (admin.ClusterStatus, []admin.Checkup) {
 }
 
 // Each misconfiguration produces exactly one finding, with its fix.
-func TestExamine(t *testing.T) {
+func TestDiagnose(t *testing.T) {
 	const b = 1
 	for name, x := range map[string]struct {
 		plant             func(*admin.ClusterStatus, []admin.Checkup)
@@ -44,24 +44,24 @@ func TestExamine(t *testing.T) {
 			all[b].Settings["client.acl_file"] = "fingerprint bbbb"
 		}, "", "settings", "client.acl_file: the file on b differs from a and c", "copy the file from a to b"},
 		"clock": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
-			all[0].Ways[0].ClockAhead, all[2].Ways[1].ClockAhead = -7, -7
-			all[b].Ways[0].ClockAhead, all[b].Ways[1].ClockAhead = 7, 7
+			all[0].Paths[0].ClockAhead, all[2].Paths[1].ClockAhead = -7, -7
+			all[b].Paths[0].ClockAhead, all[b].Paths[1].ClockAhead = 7, 7
 		}, "b", "clock", "its clock is 7s behind the other nodes", "timedatectl set-ntp true"},
-		"far away": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[0].Ways[0].RTTMillis = 210 },
+		"far away": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[0].Paths[0].RTTMillis = 210 },
 			"", "round-trip", "between a and b takes 210 ms", "heartbeat: {suspect: 1.1s}"},
-		"loss": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[0].Ways[0].Resent = 80 },
+		"loss": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[0].Paths[0].Resent = 80 },
 			"", "loss", "between a and b, 8.0 %", "mtr"},
 		"slow disk": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b].SyncMillis = 140 },
 			"b", "sync-time", "140 ms", "SSD"},
 		"dropped one way": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
-			all[b].Ways[0].Blocked = []admin.Blocked{{Address: "192.0.2.1:7600", How: admin.HowSilent}}
+			all[b].Paths[0].Blocked = []admin.BlockedAddress{{Address: "192.0.2.1:7600", How: admin.HowSilent}}
 		}, "", "way", "b cannot connect to a at 192.0.2.1:7600", "on a: ufw allow 7600/tcp"},
 		"no session": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
-			all[0].Ways[0] = admin.Way{To: "b", Session: "refused: another cluster"}
-			all[b].Ways[0] = admin.Way{To: "a"}
+			all[0].Paths[0] = admin.PeerPath{To: "b", SessionError: "refused: another cluster"}
+			all[b].Paths[0] = admin.PeerPath{To: "a"}
 		}, "", "way", "a and b are not connected: refused: another cluster", "journalctl"},
 		"nobody would follow": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
-			st.TakeOver = &admin.TakeOver{Meant: true, Why: []string{"b is blank; wait", "c is blank; wait"}}
+			st.TakeOver = &admin.TakeOver{Enabled: true, Why: []string{"b is blank; wait", "c is blank; wait"}}
 		}, "", "take-over", "if a failed now, no node would take over: b is blank; c is blank; wait", "wait"},
 		"nobody is active": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
 			st.Active, st.AtRisk.Promotable = "", []string{"b"}
@@ -76,16 +76,16 @@ func TestExamine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			st, all := healthy()
 			x.plant(&st, all)
-			found := Examine(st, all)
+			found := Diagnose(st, all)
 			if len(found) != 1 {
 				t.Fatalf("%d findings: %+v", len(found), found)
 			}
-			if f := found[0]; f.Node != x.node || f.About != x.about || !strings.Contains(f.Says, x.says) || !strings.Contains(f.Cure, x.cure) {
+			if f := found[0]; f.Node != x.node || f.Subject != x.about || !strings.Contains(f.Message, x.says) || !strings.Contains(f.Fix, x.cure) {
 				t.Errorf("%+v", f)
 			}
 		})
 	}
-	if found := Examine(healthy()); len(found) > 0 {
+	if found := Diagnose(healthy()); len(found) > 0 {
 		t.Errorf("healthy: %+v", found)
 	}
 }

@@ -10,11 +10,11 @@ import (
 )
 
 // isUnsafe reports whether r must be escaped before it reaches a terminal.
-func unsafe(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
+func isUnsafe(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
 
 // Line escapes line breaks and terminal control characters in s.
 func Line(s string) string {
-	if !strings.ContainsFunc(s, unsafe) {
+	if !strings.ContainsFunc(s, isUnsafe) {
 		return s
 	}
 	var b strings.Builder
@@ -27,7 +27,7 @@ func Line(s string) string {
 		case r == utf8.RuneError:
 			b.WriteRune(r) // an invalid byte, or U+FFFD itself
 		default:
-			put(&b, r)
+			writeRune(&b, r)
 		}
 	}
 	return b.String()
@@ -35,9 +35,9 @@ func Line(s string) string {
 
 // writeRune writes r, as a \u escape if it is unsafe. Runes above U+FFFF are escaped as a surrogate
 // pair, as in JSON.
-func put(b *strings.Builder, r rune) {
+func writeRune(b *strings.Builder, r rune) {
 	switch {
-	case !unsafe(r):
+	case !isUnsafe(r):
 		b.WriteRune(r)
 	case r > 0xffff:
 		high, low := utf16.EncodeRune(r)
@@ -50,21 +50,21 @@ func put(b *strings.Builder, r rune) {
 // JSON escapes a JSON document for display on a terminal. Its meaning does not change, because
 // unsafe runes occur only in strings.
 func JSON(text []byte) []byte {
-	if !strings.ContainsFunc(string(text), func(r rune) bool { return r != '\n' && unsafe(r) }) {
+	if !strings.ContainsFunc(string(text), func(r rune) bool { return r != '\n' && isUnsafe(r) }) {
 		return text
 	}
-	return []byte(lines(string(text)))
+	return []byte(escapeMultiline(string(text)))
 }
 
 // escapeMultiline escapes all unsafe runes except newlines and tabs.
-func lines(s string) string {
+func escapeMultiline(s string) string {
 	var b strings.Builder
 	for _, r := range s {
 		if r == '\n' || r == '\t' || r == utf8.RuneError {
 			b.WriteRune(r)
 			continue
 		}
-		put(&b, r)
+		writeRune(&b, r)
 	}
 	return b.String()
 }
@@ -77,7 +77,7 @@ type writer struct{ w io.Writer }
 
 // Write implements io.Writer.
 func (w writer) Write(b []byte) (int, error) {
-	if _, err := io.WriteString(w.w, lines(string(b))); err != nil {
+	if _, err := io.WriteString(w.w, escapeMultiline(string(b))); err != nil {
 		return 0, err
 	}
 	return len(b), nil

@@ -22,7 +22,7 @@ var nasty = []string{
 }
 
 // randomText returns a random string of runes that are relevant to escaping.
-func some(r *rand.Rand) string {
+func randomText(r *rand.Rand) string {
 	if r.IntN(3) == 0 {
 		return nasty[r.IntN(len(nasty))]
 	}
@@ -44,25 +44,25 @@ func some(r *rand.Rand) string {
 	return b.String()
 }
 
-func quiet(s string) bool {
-	return !strings.ContainsFunc(s, func(r rune) bool { return r != '\n' && r != utf8.RuneError && unsafe(r) })
+func isTerminalSafe(s string) bool {
+	return !strings.ContainsFunc(s, func(r rune) bool { return r != '\n' && r != utf8.RuneError && isUnsafe(r) })
 }
 
 // For any input, the output has no terminal control characters, Line returns a single line, and
 // documents decode to the original text.
-func TestTextStaysText(t *testing.T) {
+func TestEscapingIsSafeAndReversible(t *testing.T) {
 	seed := chance.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for i := range 3000 {
-		s := some(r)
+		s := randomText(r)
 		if i < len(nasty) {
 			s = nasty[i]
 		}
-		if got := Line(s); !quiet(got) || strings.Contains(got, "\n") {
+		if got := Line(s); !isTerminalSafe(got) || strings.Contains(got, "\n") {
 			t.Fatalf("seed %d: Line(%q) = %q", seed, s, got)
 		}
 		var out bytes.Buffer
-		if n, err := Writer(&out).Write([]byte(s)); err != nil || n != len(s) || !quiet(strings.ReplaceAll(out.String(), "\t", "")) {
+		if n, err := Writer(&out).Write([]byte(s)); err != nil || n != len(s) || !isTerminalSafe(strings.ReplaceAll(out.String(), "\t", "")) {
 			t.Fatalf("seed %d: Writer of %q: %q, %d, %v", seed, s, out.String(), n, err)
 		}
 		doc, err := json.MarshalIndent(map[string]any{"a": s, "k" + s: []string{s, "x"}, "n": 1.5, "z": nil, "b": true}, "", "  ")
@@ -71,7 +71,7 @@ func TestTextStaysText(t *testing.T) {
 		}
 		check := func(what string, text []byte, decode func([]byte, any) error) {
 			var back map[string]any
-			if err := decode(text, &back); err != nil || back["a"] != s || len(back) != 5 && s != "" || !quiet(string(text)) {
+			if err := decode(text, &back); err != nil || back["a"] != s || len(back) != 5 && s != "" || !isTerminalSafe(string(text)) {
 				t.Fatalf("seed %d: %s of %q: %v, %v\n%s", seed, what, s, err, back, text)
 			}
 			if list, ok := back["k"+s].([]any); !ok || len(list) != 2 || list[0] != s || back["n"] != 1.5 || back["b"] != true {
@@ -88,7 +88,7 @@ func TestTextStaysText(t *testing.T) {
 }
 
 // YAML 1.1 parsers read these as non-strings unless they are quoted.
-func TestOldYAML(t *testing.T) {
+func TestYAML11Quoting(t *testing.T) {
 	for _, s := range []string{"no", "yes", "on", "off", "y", "N", "null", "~", "0x1F", "0o17", "017", "1e3", "1:30", "12:30:45", "2026-01-01", "1_000", ".inf", "=", "<<", "", "+1", "0b1"} {
 		doc, err := json.Marshal(s)
 		if err != nil {

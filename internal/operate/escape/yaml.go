@@ -23,7 +23,7 @@ func YAML(text []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode result: %w", err)
 	}
-	return inYAML(out), nil
+	return escapeYAML(out), nil
 }
 
 // node reads the next value.
@@ -53,7 +53,7 @@ func node(d *json.Decoder) (*yaml.Node, error) {
 		return n, nil
 	case string:
 		n.Kind, n.Tag, n.Value = yaml.ScalarNode, "!!str", v
-		if strings.ContainsFunc(v, unsafe) || old(v) {
+		if strings.ContainsFunc(v, isUnsafe) || ambiguousInYAML11(v) {
 			n.Style = yaml.DoubleQuotedStyle
 		}
 		return n, nil
@@ -67,7 +67,7 @@ func node(d *json.Decoder) (*yaml.Node, error) {
 
 // ambiguousInYAML11 reports whether a YAML 1.1 parser might read s as a non-string, such as a
 // boolean or one of its additional number formats.
-func old(s string) bool {
+func ambiguousInYAML11(s string) bool {
 	switch strings.ToLower(s) {
 	case "", "y", "n", "yes", "no", "on", "off", "=", "<<":
 		return true
@@ -77,11 +77,11 @@ func old(s string) bool {
 
 // escapeYAML escapes the unsafe runes that the encoder leaves in double-quoted strings. YAML uses
 // \U for runes above U+FFFF.
-func inYAML(text []byte) []byte {
+func escapeYAML(text []byte) []byte {
 	var b strings.Builder
 	for _, r := range string(text) {
 		switch {
-		case r == '\n' || !unsafe(r):
+		case r == '\n' || !isUnsafe(r):
 			b.WriteRune(r)
 		case r > 0xffff:
 			fmt.Fprintf(&b, `\U%08X`, r)

@@ -46,7 +46,7 @@ type Event struct {
 }
 
 // journalIndex returns the index in Log.j of the journal that stores e.
-func (e Event) journal() int {
+func (e Event) journalIndex() int {
 	if e.Kind == Audit {
 		return 0
 	}
@@ -57,7 +57,7 @@ func (e Event) journal() int {
 // of hooks.
 const maxText = 2 << 10
 
-func clip(s string) string {
+func truncate(s string) string {
 	if len(s) > maxText {
 		return s[:maxText] + "…"
 	}
@@ -68,7 +68,7 @@ func clip(s string) string {
 const maxAttrs = 64
 
 // addAttr adds an attribute to into, flattening groups to dotted names.
-func add(into map[string]any, prefix string, a slog.Attr) {
+func addAttr(into map[string]any, prefix string, a slog.Attr) {
 	v := a.Value.Resolve() // resolving a LogValuer redacts secrets
 	if a.Equal(slog.Attr{}) || len(into) >= maxAttrs {
 		return
@@ -78,16 +78,16 @@ func add(into map[string]any, prefix string, a slog.Attr) {
 			prefix += a.Key + "."
 		}
 		for _, inner := range v.Group() {
-			add(into, prefix, inner)
+			addAttr(into, prefix, inner)
 		}
 		return
 	}
-	into[prefix+a.Key] = plain(v)
+	into[prefix+a.Key] = jsonValue(v)
 }
 
 // jsonValue converts v for JSON encoding. Numbers and booleans keep their type; all other values
 // become strings.
-func plain(v slog.Value) any {
+func jsonValue(v slog.Value) any {
 	switch v.Kind() {
 	case slog.KindInt64:
 		return v.Int64()
@@ -104,11 +104,11 @@ func plain(v slog.Value) any {
 		return v.Time().UTC().Format(time.RFC3339Nano)
 	case slog.KindAny:
 		if err, ok := v.Any().(error); ok {
-			return clip(err.Error())
+			return truncate(err.Error())
 		}
-		return clip(fmt.Sprint(v.Any()))
+		return truncate(fmt.Sprint(v.Any()))
 	}
-	return clip(v.String())
+	return truncate(v.String())
 }
 
 // Text returns an attribute as text, "" if it is not there.

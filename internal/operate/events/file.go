@@ -12,23 +12,23 @@ import (
 )
 
 // fileNames names the current and the previous file of a journal.
-type names struct{ now, old string }
+type fileNames struct{ current, old string }
 
 // Audit events have their own files, so that other events cannot displace them.
 var (
-	others = names{"events.jsonl", "events.old.jsonl"}
-	audits = names{"audit.jsonl", "audit.old.jsonl"}
+	eventFiles = fileNames{"events.jsonl", "events.old.jsonl"}
+	auditFiles = fileNames{"audit.jsonl", "audit.old.jsonl"}
 )
 
 // journal is a pair of rotating files. Only the goroutine of Run uses it.
 type journal struct {
-	names
-	fs    vfs.FS
-	dir   string
-	limit int64
-	file  vfs.File // nil until something is written
-	at    int64    // offset of the next write
-	fresh bool     // offset is at the start of a line
+	fileNames
+	fs          vfs.FS
+	dir         string
+	limit       int64
+	file        vfs.File // nil until something is written
+	offset      int64    // offset of the next write
+	atLineStart bool     // offset is at the start of a line
 }
 
 func (j *journal) path(name string) string { return j.fs.PathJoin(j.dir, name) }
@@ -36,20 +36,20 @@ func (j *journal) path(name string) string { return j.fs.PathJoin(j.dir, name) }
 // open positions the journal after the existing content. It writes nothing, so that a node that
 // fails to start leaves its files unchanged.
 func (j *journal) open(content []byte) {
-	j.at = int64(len(content))
-	j.fresh = len(content) == 0 || content[len(content)-1] == '\n'
+	j.offset = int64(len(content))
+	j.atLineStart = len(content) == 0 || content[len(content)-1] == '\n'
 }
 
 // write appends lines and syncs them. After an error, the next call starts a new line after any
 // partial write.
 func (j *journal) write(lines []byte) error {
-	if j.at > 0 && j.at+int64(len(lines)) > j.limit {
+	if j.offset > 0 && j.offset+int64(len(lines)) > j.limit {
 		if err := j.rotate(); err != nil {
 			return err
 		}
 	}
 	if j.file == nil {
-		f, err := j.fs.OpenReadWrite(j.path(j.now), vfs.WriteCategoryUnspecified)
+		f, err := j.fs.OpenReadWrite(j.path(j.current), vfs.WriteCategoryUnspecified)
 		if err != nil {
 			return fmt.Errorf("open event journal: %w", err)
 		}
@@ -58,16 +58,16 @@ func (j *journal) write(lines []byte) error {
 		}
 		j.file = f
 	}
-	if !j.fresh {
+	if !j.atLineStart {
 		lines = slices.Concat([]byte("\n"), lines)
 	}
-	j.fresh = false
-	if n, err := j.file.WriteAt(lines, j.at); err != nil {
-		j.at += int64(n)
+	j.atLineStart = false
+	if n, err := j.file.WriteAt(lines, j.offset); err != nil {
+		j.offset += int64(n)
 		return fmt.Errorf("write event journal: %w", err)
 	}
-	j.at += int64(len(lines))
-	j.fresh = true
+	j.offset += int64(len(lines))
+	j.atLineStart = true
 	if err := j.file.SyncData(); err != nil {
 		return fmt.Errorf("sync event journal: %w", err)
 	}
@@ -80,10 +80,10 @@ func (j *journal) rotate() error {
 	if err := j.close(); err != nil {
 		return err
 	}
-	if err := j.fs.Rename(j.path(j.now), j.path(j.old)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := j.fs.Rename(j.path(j.current), j.path(j.old)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("rotate event journal: %w", err)
 	}
-	j.at, j.fresh = 0, true
+	j.offset, j.atLineStart = 0, true
 	return nil
 }
 
@@ -121,19 +121,19 @@ func (j *journal) read(name string) ([]byte, error) {
 // it for a stopped node; a running node serves events from its Log.
 func Read(fs vfs.FS, dir string) (all []Event, damaged int, err error) {
 	j := &journal{fs: fs, dir: dir, limit: DefaultMaxBytes}
-	for _, name := range []string{others.old, others.now, audits.old, audits.now} {
+	for _, name := range []string{eventFiles.old, eventFiles.current, auditFiles.old, auditFiles.current} {
 		content, rerr := j.read(name)
 		err = errors.Join(err, rerr)
 		some, bad := parse(content)
 		all, damaged = append(all, some...), damaged+bad
 	}
-	return ordered(all), damaged, err
+	return sortAndDedup(all), damaged, err
 }
 
 // sortAndDedup sorts events by sequence number and removes duplicates, which a crash during
 // rotation can leave. It keeps different events with the same number: an older version knows only
 // one journal and may have reused numbers of the other.
-func ordered(all []Event) []Event {
+func sortAndDedup(all []Event) []Event {
 	slices.SortStableFunc(all, func(a, b Event) int {
 		switch {
 		case a.Seq < b.Seq:

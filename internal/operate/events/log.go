@@ -25,8 +25,8 @@ type Options struct {
 	Now      func() time.Time // default time.Now
 	// OnWriteError, if set, is called on Run's goroutine with the error when writes start to fail,
 	// and with nil when they succeed again.
-	OnTrouble func(error)
-	Logger    *slog.Logger // default: discards
+	OnWriteError func(error)
+	Logger       *slog.Logger // default: discards
 }
 
 // EnsureDefaults fills in the fields that are zero.
@@ -43,8 +43,8 @@ func (o *Options) EnsureDefaults() {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.OnTrouble == nil {
-		o.OnTrouble = func(error) {}
+	if o.OnWriteError == nil {
+		o.OnWriteError = func(error) {}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -91,17 +91,17 @@ func Open(o Options) (*Log, error) {
 	l.mu.changed = make(chan struct{})
 	var all []Event
 	var damaged int
-	for i, n := range []names{audits, others} {
+	for i, n := range []fileNames{auditFiles, eventFiles} {
 		j := &l.j[i]
-		*j = journal{names: n, fs: o.FS, dir: o.Dir, limit: o.MaxBytes}
-		for _, name := range []string{j.old, j.now} {
+		*j = journal{fileNames: n, fs: o.FS, dir: o.Dir, limit: o.MaxBytes}
+		for _, name := range []string{j.old, j.current} {
 			content, err := j.read(name)
 			if err != nil {
 				o.Logger.Warn("cannot read the event journal", "error", err)
 			}
 			some, bad := parse(content)
 			all, damaged = append(all, some...), damaged+bad
-			if name == j.now {
+			if name == j.current {
 				j.open(content)
 			}
 		}
@@ -109,13 +109,13 @@ func Open(o Options) (*Log, error) {
 	if damaged > 0 {
 		o.Logger.Warn("event journal has damaged lines, they are skipped", "lines", damaged)
 	}
-	all = ordered(all)
+	all = sortAndDedup(all)
 	l.mu.next = 1
 	if n := len(all); n > 0 {
 		l.mu.next = all[n-1].Seq + 1
 	}
 	for _, e := range all {
-		l.mu.recent[e.journal()] = append(l.mu.recent[e.journal()], e)
+		l.mu.recent[e.journalIndex()] = append(l.mu.recent[e.journalIndex()], e)
 	}
 	for i, some := range l.mu.recent {
 		l.mu.recent[i] = some[max(0, len(some)-o.Keep):]
@@ -130,18 +130,18 @@ func (l *Log) Record(kind Kind, msg string, attrs ...slog.Attr) {
 	if l == nil {
 		return
 	}
-	e := Event{Time: l.o.Now().UTC(), Kind: kind, Msg: clip(msg)}
+	e := Event{Time: l.o.Now().UTC(), Kind: kind, Msg: truncate(msg)}
 	if len(attrs) > 0 {
 		e.Attrs = make(map[string]any, len(attrs))
 		for _, a := range attrs {
-			add(e.Attrs, "", a)
+			addAttr(e.Attrs, "", a)
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.Seq = l.mu.next
 	l.mu.next++
-	l.keep(e)
+	l.addRecent(e)
 	if l.mu.over || len(l.mu.queue) >= l.o.Queue && (e.Kind != Audit || len(l.mu.queue) >= 2*l.o.Queue) { // audit events may use twice the queue limit
 		l.mu.lost++
 		l.mu.dropped++
@@ -155,8 +155,8 @@ func (l *Log) Record(kind Kind, msg string, attrs ...slog.Attr) {
 }
 
 // addRecent stores e for Since and wakes its callers. The caller must hold l.mu.
-func (l *Log) keep(e Event) {
-	recent := &l.mu.recent[e.journal()]
+func (l *Log) addRecent(e Event) {
+	recent := &l.mu.recent[e.journalIndex()]
 	if len(*recent) >= 2*l.o.Keep { // trim in batches to amortize the copy
 		*recent = append([]Event(nil), (*recent)[len(*recent)-l.o.Keep:]...)
 	}
@@ -221,15 +221,15 @@ func (l *Log) Run(ctx context.Context) error {
 		switch {
 		case err != nil && trouble == nil:
 			l.o.Logger.Error("event journal cannot be written, events are kept in memory only", "error", err)
-			l.o.OnTrouble(err)
+			l.o.OnWriteError(err)
 		case err == nil && trouble != nil:
 			l.o.Logger.Info("event journal is writable again")
-			l.o.OnTrouble(nil)
+			l.o.OnWriteError(nil)
 		}
 		trouble = err
 		select {
 		case <-ctx.Done():
-			return l.end()
+			return l.shutdown()
 		case <-l.wake:
 		}
 	}
@@ -237,7 +237,7 @@ func (l *Log) Run(ctx context.Context) error {
 
 // shutdown flushes and closes the journal. It only logs errors, so that they do not make the node's
 // shutdown unclean.
-func (l *Log) end() error {
+func (l *Log) shutdown() error {
 	err := errors.Join(l.flush(), l.j[0].close(), l.j[1].close())
 	if err != nil {
 		l.o.Logger.Warn("event journal not closed cleanly", "error", err)
@@ -250,7 +250,7 @@ func (l *Log) end() error {
 
 // flush writes all that is queued. What could not be written is counted as dropped.
 func (l *Log) flush() error {
-	batch := l.take()
+	batch := l.drainQueue()
 	if len(batch) == 0 {
 		return nil
 	}
@@ -266,7 +266,7 @@ func (l *Log) write(journal int, batch []Event) error {
 	var lines []byte
 	n := uint64(0)
 	for _, e := range batch {
-		if e.journal() != journal {
+		if e.journalIndex() != journal {
 			continue
 		}
 		var err error
@@ -290,7 +290,7 @@ func (l *Log) write(journal int, batch []Event) error {
 
 // drainQueue empties the queue and returns its events. If events were dropped, it appends a Dropped
 // event with the count.
-func (l *Log) take() []Event {
+func (l *Log) drainQueue() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	batch := l.mu.queue
@@ -300,7 +300,7 @@ func (l *Log) take() []Event {
 		l.mu.next++
 		l.mu.lost = 0
 		batch = append(batch, e)
-		l.keep(e)
+		l.addRecent(e)
 	}
 	return batch
 }

@@ -28,7 +28,7 @@ type secret string
 func (secret) LogValue() slog.Value { return slog.StringValue("***") }
 
 // runOnce opens the journal, records n events while it runs, and stops it.
-func life(t *testing.T, o Options, n int) *Log {
+func runOnce(t *testing.T, o Options, n int) *Log {
 	t.Helper()
 	l, err := Open(o)
 	if err != nil {
@@ -47,7 +47,7 @@ func life(t *testing.T, o Options, n int) *Log {
 	return l
 }
 
-func folder(t *testing.T) vfs.FS {
+func newTestFS(t *testing.T) vfs.FS {
 	t.Helper()
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("j", 0o700); err != nil {
@@ -65,9 +65,9 @@ func TestNil(t *testing.T) {
 }
 
 func TestReopen(t *testing.T) {
-	fs := folder(t)
-	life(t, Options{FS: fs, Dir: "j"}, 3)
-	l := life(t, Options{FS: fs, Dir: "j"}, 2)
+	fs := newTestFS(t)
+	runOnce(t, Options{FS: fs, Dir: "j"}, 3)
+	l := runOnce(t, Options{FS: fs, Dir: "j"}, 2)
 	all, _ := l.Since(0, 0)
 	if len(all) != 5 {
 		t.Fatalf("%d events: %+v", len(all), all)
@@ -87,7 +87,7 @@ func TestReopen(t *testing.T) {
 }
 
 func TestAttrs(t *testing.T) {
-	l, err := Open(Options{FS: folder(t), Dir: "j"})
+	l, err := Open(Options{FS: newTestFS(t), Dir: "j"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,13 +110,13 @@ func TestAttrs(t *testing.T) {
 
 // Two files of bounded size hold the newest events, whatever is recorded.
 func TestBounded(t *testing.T) {
-	fs := folder(t)
+	fs := newTestFS(t)
 	const limit = 8 << 10
 	var last uint64
 	for range 20 {
-		last = life(t, Options{FS: fs, Dir: "j", MaxBytes: limit}, 30).Last()
+		last = runOnce(t, Options{FS: fs, Dir: "j", MaxBytes: limit}, 30).Last()
 	}
-	for _, name := range []string{others.now, others.old} {
+	for _, name := range []string{eventFiles.current, eventFiles.old} {
 		if st, err := fs.Stat("j/" + name); err != nil || st.Size() > limit {
 			t.Errorf("%s: %v, %v", name, st, err)
 		}
@@ -129,7 +129,7 @@ func TestBounded(t *testing.T) {
 
 // Audit events remain in memory and across restarts, however many other events follow.
 func TestAuditIsNotPushedOut(t *testing.T) {
-	o := Options{FS: folder(t), Dir: "j", MaxBytes: 8 << 10, Keep: 20}
+	o := Options{FS: newTestFS(t), Dir: "j", MaxBytes: 8 << 10, Keep: 20}
 	check := func(all []Event, want ...string) {
 		t.Helper()
 		var who []string
@@ -165,7 +165,7 @@ func TestAuditIsNotPushedOut(t *testing.T) {
 	}
 	act("uid 1", "uid 1")
 	for range 20 {
-		life(t, o, 30)
+		runOnce(t, o, 30)
 	}
 	l := act("uid 2", "uid 1", "uid 2")
 	all, _ := l.Since(0, 0)
@@ -183,9 +183,9 @@ func TestAuditIsNotPushedOut(t *testing.T) {
 // Truncating the newest file or flipping a bit in it loses only the affected lines, and later
 // events are intact.
 func TestDamage(t *testing.T) {
-	fs := folder(t)
-	life(t, Options{FS: fs, Dir: "j"}, 4)
-	f, err := fs.Open("j/" + others.now)
+	fs := newTestFS(t)
+	runOnce(t, Options{FS: fs, Dir: "j"}, 4)
+	f, err := fs.Open("j/" + eventFiles.current)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,8 +195,8 @@ func TestDamage(t *testing.T) {
 	}
 	try := func(what string, content []byte, least int) {
 		t.Helper()
-		fs := folder(t)
-		f, err := fs.Create("j/"+others.now, vfs.WriteCategoryUnspecified)
+		fs := newTestFS(t)
+		f, err := fs.Create("j/"+eventFiles.current, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -206,7 +206,7 @@ func TestDamage(t *testing.T) {
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
-		life(t, Options{FS: fs, Dir: "j"}, 1)
+		runOnce(t, Options{FS: fs, Dir: "j"}, 1)
 		all, _, err := Read(fs, "j")
 		if err != nil || len(all) < least+1 {
 			t.Fatalf("%s: %d events, want %d and a new one, %v", what, len(all), least, err)
@@ -225,8 +225,8 @@ func TestDamage(t *testing.T) {
 
 // A write error is reported and blocks no caller. The journal later records how many events are
 // missing.
-func TestTrouble(t *testing.T) {
-	mem := folder(t)
+func TestWriteError(t *testing.T) {
+	mem := newTestFS(t)
 	var broken atomic.Bool
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if broken.Load() && (op.Kind == errorfs.OpFileWriteAt || op.Kind == errorfs.OpFileSyncData) {
@@ -235,7 +235,7 @@ func TestTrouble(t *testing.T) {
 		return nil
 	}))
 	told := make(chan error, 10)
-	l, err := Open(Options{FS: fs, Dir: "j", OnTrouble: func(err error) { told <- err }})
+	l, err := Open(Options{FS: fs, Dir: "j", OnWriteError: func(err error) { told <- err }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -267,7 +267,7 @@ func TestTrouble(t *testing.T) {
 
 // Record does not wait for a stalled writer. It counts the events that it drops.
 func TestFull(t *testing.T) {
-	l, err := Open(Options{FS: folder(t), Dir: "j", Queue: 8, Keep: 4})
+	l, err := Open(Options{FS: newTestFS(t), Dir: "j", Queue: 8, Keep: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -283,7 +283,7 @@ func TestFull(t *testing.T) {
 }
 
 func TestFollow(t *testing.T) {
-	l, err := Open(Options{FS: folder(t), Dir: "j"})
+	l, err := Open(Options{FS: newTestFS(t), Dir: "j"})
 	if err != nil {
 		t.Fatal(err)
 	}

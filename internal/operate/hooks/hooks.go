@@ -18,10 +18,10 @@ import (
 const MaxOutput = 1 << 10
 
 // waitDelay is how long child processes may keep a hook's output open after the hook exits.
-const grace = 500 * time.Millisecond
+const waitDelay = 500 * time.Millisecond
 
 // pathEnv is the PATH of a hook.
-const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+const pathEnv = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // Hook is one program to run.
 type Hook struct {
@@ -33,7 +33,7 @@ type Hook struct {
 }
 
 // Configured reports whether the hook has a command.
-func (h Hook) Set() bool { return len(h.Command) > 0 }
+func (h Hook) Configured() bool { return len(h.Command) > 0 }
 
 // Result is the outcome of running a hook.
 type Result struct {
@@ -54,11 +54,11 @@ func (h Hook) Run(ctx context.Context, input any) (Result, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, h.Timeout, ErrTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, h.Command[0], h.Command[1:]...)
-	var out limited
+	var out limitedBuffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(append(escape.JSON(text), '\n')), &out, &out
-	cmd.Dir, cmd.Env = "/", []string{path, "REPLD_HOOK=" + h.Name, "REPLD_CLUSTER=" + h.Cluster, "REPLD_NODE=" + h.Node}
+	cmd.Dir, cmd.Env = "/", []string{pathEnv, "REPLD_HOOK=" + h.Name, "REPLD_CLUSTER=" + h.Cluster, "REPLD_NODE=" + h.Node}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.WaitDelay = grace
+	cmd.WaitDelay = waitDelay
 	killGroup := func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.Cancel = killGroup
 	began := time.Now()
@@ -79,10 +79,10 @@ func (h Hook) Run(ctx context.Context, input any) (Result, error) {
 }
 
 // limitedBuffer keeps the first MaxOutput bytes and discards the rest.
-type limited struct{ b []byte }
+type limitedBuffer struct{ b []byte }
 
 // Write implements io.Writer.
-func (l *limited) Write(b []byte) (int, error) {
+func (l *limitedBuffer) Write(b []byte) (int, error) {
 	l.b = append(l.b, b[:min(len(b), MaxOutput-len(l.b))]...)
 	return len(b), nil
 }

@@ -54,15 +54,15 @@ func TestHang(t *testing.T) {
 			break
 		}
 	}
-	gone(t, pid)
+	waitForExit(t, pid)
 	if _, err := shell(`sleep 1000 & echo $! > `+pid, time.Minute).Run(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
-	gone(t, pid)
+	waitForExit(t, pid)
 }
 
 // waitForExit waits until the process whose pid is in file has exited.
-func gone(t *testing.T, file string) {
+func waitForExit(t *testing.T, file string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -28,25 +28,25 @@ type Input struct {
 	Event   *events.Event `json:"event,omitempty"` // for on_role_change and on_alarm
 
 	// For pre_promote.
-	Epoch    wal.Epoch `json:"epoch,omitempty"`  // the current epoch
-	Holder   string    `json:"holder,omitempty"` // the holder of Epoch
-	Reason   string    `json:"reason,omitempty"`
-	MayLose  bool      `json:"allow_data_loss,omitempty"`
-	Position string    `json:"position,omitempty"` // this node's log position
+	Epoch         wal.Epoch `json:"epoch,omitempty"`  // the current epoch
+	Holder        string    `json:"holder,omitempty"` // the holder of Epoch
+	Reason        string    `json:"reason,omitempty"`
+	AllowDataLoss bool      `json:"allow_data_loss,omitempty"`
+	Position      string    `json:"position,omitempty"` // this node's log position
 }
 
 // Runner runs the operator's programs for a node.
 type Runner struct {
-	o      atomic.Pointer[Options]
-	who    Input // cluster, group and node
-	events *events.Log
-	from   uint64 // last event before this process started
-	logger *slog.Logger
+	o        atomic.Pointer[Options]
+	identity Input // cluster, group and node
+	events   *events.Log
+	startSeq uint64 // last event before this process started
+	logger   *slog.Logger
 }
 
 // NewRunner makes the runner of a node. who names the cluster, the group and the node.
 func NewRunner(o Options, who Input, journal *events.Log, logger *slog.Logger) *Runner {
-	r := &Runner{who: who, events: journal, from: journal.Last(), logger: logger}
+	r := &Runner{identity: who, events: journal, startSeq: journal.Last(), logger: logger}
 	r.Set(o)
 	return r
 }
@@ -58,9 +58,9 @@ func (r *Runner) Set(o Options) { r.o.Store(&o) }
 func (r *Runner) Options() Options { return *r.o.Load() }
 
 // runHook runs a hook and records the outcome in the journal.
-func (r *Runner) one(ctx context.Context, name string, command []string, in Input) error {
-	h := Hook{Name: name, Command: command, Timeout: cmp.Or(r.Options().Timeout, 10*time.Second), Cluster: r.who.Cluster, Node: r.who.Node}
-	in.Hook, in.Cluster, in.Group, in.Node = name, r.who.Cluster, r.who.Group, r.who.Node
+func (r *Runner) runHook(ctx context.Context, name string, command []string, in Input) error {
+	h := Hook{Name: name, Command: command, Timeout: cmp.Or(r.Options().Timeout, 10*time.Second), Cluster: r.identity.Cluster, Node: r.identity.Node}
+	in.Hook, in.Cluster, in.Group, in.Node = name, r.identity.Cluster, r.identity.Group, r.identity.Node
 	res, err := h.Run(ctx, in)
 	attrs := []slog.Attr{slog.String("hook", name), slog.Bool("ok", err == nil), slog.Float64("took_ms", float64(res.Took.Microseconds())/1000), slog.String("output", res.Output)}
 	if err != nil {
@@ -72,17 +72,17 @@ func (r *Runner) one(ctx context.Context, name string, command []string, in Inpu
 }
 
 // HasPrePromote reports whether promotions need the approval of a pre_promote hook.
-func (r *Runner) Asks() bool { return len(r.Options().PrePromote) > 0 }
+func (r *Runner) HasPrePromote() bool { return len(r.Options().PrePromote) > 0 }
 
 // RunPrePromote runs the pre_promote hook. An error vetoes the promotion.
-func (r *Runner) Ask(ctx context.Context, in Input) error {
-	return r.one(ctx, "pre_promote", r.Options().PrePromote, in)
+func (r *Runner) RunPrePromote(ctx context.Context, in Input) error {
+	return r.runHook(ctx, "pre_promote", r.Options().PrePromote, in)
 }
 
 // Run runs the hooks for journal events, one at a time and in order, until ctx is done. A slow hook
 // delays only later hooks.
 func (r *Runner) Run(ctx context.Context) error {
-	at := r.from
+	at := r.startSeq
 	for {
 		all, more := r.events.Since(at, 0)
 		for _, e := range all {
@@ -96,7 +96,7 @@ func (r *Runner) Run(ctx context.Context) error {
 				continue
 			}
 			if len(command) > 0 && ctx.Err() == nil {
-				_ = r.one(ctx, name, command, Input{Event: &e}) // the error is already recorded
+				_ = r.runHook(ctx, name, command, Input{Event: &e}) // the error is already recorded
 			}
 		}
 		select {

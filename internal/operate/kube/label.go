@@ -28,13 +28,13 @@ type Pod struct {
 }
 
 // CurrentPod returns the pod of this process.
-func Here() (Pod, error) {
+func CurrentPod() (Pod, error) {
 	name, err := os.Hostname()
 	return Pod{API: "https://kubernetes.default.svc", Account: "/var/run/secrets/kubernetes.io/serviceaccount", Name: name}, err
 }
 
 // requestTimeout is below the default hook timeout of ten seconds.
-const patience = 8 * time.Second
+const requestTimeout = 8 * time.Second
 
 // SetRole sets the label. It needs permission to patch the pod.
 func (p Pod) SetRole(ctx context.Context, role string) error {
@@ -50,7 +50,7 @@ func (p Pod) SetRole(ctx context.Context, role string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPatch, fmt.Sprintf("%s/api/v1/namespaces/%s/pods/%s", p.API, account["namespace"], p.Name), bytes.NewReader(body))
 	if err != nil {

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	limit    = 1 << 20
-	patience = 2 * time.Second // how long Close waits for the queue to drain
+	maxQueuedBytes = 1 << 20
+	closeTimeout   = 2 * time.Second // how long Close waits for the queue to drain
 )
 
 // Pipe is an io.Writer that never blocks and never fails. One call writes one line.
 type Pipe struct {
-	w        io.Writer
-	stopped  chan struct{} // closed when everything was written after Close
-	reported func(lines uint64)
+	w       io.Writer
+	stopped chan struct{} // closed when everything was written after Close
+	onLost  func(lines uint64)
 
 	mu struct {
 		sync.Mutex
@@ -36,7 +36,7 @@ type Pipe struct {
 
 // New returns a pipe to w. The caller must Close it.
 func New(w io.Writer) *Pipe {
-	p := &Pipe{w: w, stopped: make(chan struct{}), reported: func(uint64) {}}
+	p := &Pipe{w: w, stopped: make(chan struct{}), onLost: func(uint64) {}}
 	p.mu.wake.L = &p.mu
 	go p.run()
 	return p
@@ -44,13 +44,13 @@ func New(w io.Writer) *Pipe {
 
 // OnLost sets a function that is called with the number of dropped lines when the reader resumes.
 // fn may write to the pipe. OnLost must be called before the first Write.
-func (p *Pipe) OnLost(fn func(lines uint64)) { p.reported = fn }
+func (p *Pipe) OnLost(fn func(lines uint64)) { p.onLost = fn }
 
 // Write implements io.Writer.
 func (p *Pipe) Write(line []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.bytes+len(line) > limit || p.mu.ended {
+	if p.mu.bytes+len(line) > maxQueuedBytes || p.mu.ended {
 		p.mu.lost++
 		return len(line), nil
 	}
@@ -73,7 +73,7 @@ func (p *Pipe) Close() {
 	p.mu.closing = true
 	p.mu.wake.Signal()
 	p.mu.Unlock()
-	late := time.NewTimer(patience)
+	late := time.NewTimer(closeTimeout)
 	defer late.Stop()
 	select {
 	case <-p.stopped:
@@ -86,7 +86,7 @@ func (p *Pipe) run() {
 	for {
 		line, lost, ok := p.next()
 		if lost > 0 {
-			p.reported(lost)
+			p.onLost(lost)
 		}
 		if !ok {
 			return
@@ -115,7 +115,7 @@ func (p *Pipe) next() (line []byte, lost uint64, ok bool) {
 	p.mu.lines[0] = nil
 	p.mu.lines = p.mu.lines[1:]
 	p.mu.bytes -= len(line)
-	if p.mu.bytes < limit/2 {
+	if p.mu.bytes < maxQueuedBytes/2 {
 		lost, p.mu.told = p.mu.lost-p.mu.told, p.mu.lost
 	}
 	return line, lost, true

@@ -31,9 +31,9 @@ func (r *reader) Write(b []byte) (int, error) {
 // A stalled reader blocks no writer. When it resumes, it gets the oldest lines in order, and the
 // number of dropped lines is reported.
 // Faults: P9 (a reader that takes nothing)
-func TestReaderStandsStill(t *testing.T) { synctest.Test(t, readerStandsStill) }
+func TestStalledReader(t *testing.T) { synctest.Test(t, testStalledReader) }
 
-func readerStandsStill(t *testing.T) {
+func testStalledReader(t *testing.T) {
 	r := &reader{gate: make(chan struct{})}
 	p := New(r)
 	p.OnLost(func(n uint64) { fmt.Fprintf(p, "lost %d\n", n) })

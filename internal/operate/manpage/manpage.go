@@ -21,26 +21,26 @@ func Command(root *cobra.Command) *cobra.Command {
 // administration).
 func Write(w io.Writer, root *cobra.Command) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, ".TH %s 8 \"\" \"repld %s\"\n.SH NAME\n%s \\- %s\n", strings.ToUpper(root.Name()), text(root.Version), root.Name(), text(root.Short))
-	fmt.Fprintf(&b, ".SH SYNOPSIS\n.nf\n%s\n.fi\n", text(root.UseLine()))
+	fmt.Fprintf(&b, ".TH %s 8 \"\" \"repld %s\"\n.SH NAME\n%s \\- %s\n", strings.ToUpper(root.Name()), escapeRoff(root.Version), root.Name(), escapeRoff(root.Short))
+	fmt.Fprintf(&b, ".SH SYNOPSIS\n.nf\n%s\n.fi\n", escapeRoff(root.UseLine()))
 	describe(&b, ".SH DESCRIPTION", root)
-	flags(&b, ".SH OPTIONS", root.PersistentFlags())
-	flags(&b, ".SH SETTINGS", root.LocalNonPersistentFlags())
+	writeFlags(&b, ".SH OPTIONS", root.PersistentFlags())
+	writeFlags(&b, ".SH SETTINGS", root.LocalNonPersistentFlags())
 	fmt.Fprint(&b, ".SH COMMANDS\n")
-	verbs(&b, root)
+	writeSubcommands(&b, root)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func verbs(b *strings.Builder, parent *cobra.Command) {
+func writeSubcommands(b *strings.Builder, parent *cobra.Command) {
 	for _, cmd := range parent.Commands() {
 		if !cmd.IsAvailableCommand() || cmd.Name() == "completion" {
 			continue
 		}
-		fmt.Fprintf(b, ".SS %s\n", text(strings.TrimPrefix(cmd.UseLine(), cmd.Root().Name()+" ")))
+		fmt.Fprintf(b, ".SS %s\n", escapeRoff(strings.TrimPrefix(cmd.UseLine(), cmd.Root().Name()+" ")))
 		describe(b, "", cmd)
-		flags(b, ".PP", cmd.LocalFlags())
-		verbs(b, cmd)
+		writeFlags(b, ".PP", cmd.LocalFlags())
+		writeSubcommands(b, cmd)
 	}
 }
 
@@ -52,13 +52,13 @@ func describe(b *strings.Builder, head string, cmd *cobra.Command) {
 	if head != "" {
 		fmt.Fprintln(b, head)
 	}
-	fmt.Fprintf(b, ".nf\n%s\n.fi\n", text(long))
+	fmt.Fprintf(b, ".nf\n%s\n.fi\n", escapeRoff(long))
 	if cmd.Example != "" {
-		fmt.Fprintf(b, ".PP\n.nf\n%s\n.fi\n", text(cmd.Example))
+		fmt.Fprintf(b, ".PP\n.nf\n%s\n.fi\n", escapeRoff(cmd.Example))
 	}
 }
 
-func flags(b *strings.Builder, head string, set *pflag.FlagSet) {
+func writeFlags(b *strings.Builder, head string, set *pflag.FlagSet) {
 	set.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || f.Name == "help" || f.Name == "version" {
 			return
@@ -68,16 +68,16 @@ func flags(b *strings.Builder, head string, set *pflag.FlagSet) {
 			head = ""
 		}
 		name, usage := pflag.UnquoteUsage(f)
-		fmt.Fprintf(b, ".TP\n.B %s\n%s", text(strings.TrimSpace("--"+f.Name+" "+name)), text(usage))
+		fmt.Fprintf(b, ".TP\n.B %s\n%s", escapeRoff(strings.TrimSpace("--"+f.Name+" "+name)), escapeRoff(usage))
 		if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "[]" && f.DefValue != "0" && f.DefValue != "0s" {
-			fmt.Fprintf(b, " (default %s)", text(f.DefValue))
+			fmt.Fprintf(b, " (default %s)", escapeRoff(f.DefValue))
 		}
 		fmt.Fprintln(b)
 	})
 }
 
 // escapeRoff escapes s so that roff does not interpret it.
-func text(s string) string {
+func escapeRoff(s string) string {
 	s = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(strings.TrimRight(s, "\n"))
 	lines := strings.Split(s, "\n")
 	for i, l := range lines {

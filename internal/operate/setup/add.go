@@ -19,7 +19,7 @@ import (
 )
 
 // AddResult describes the folder that Add wrote.
-type Added struct {
+type AddResult struct {
 	Cluster *Cluster // the settings that were read back
 	Model   string   // configuration file of the data node that they come from
 	Edited  bool     // Model was changed by hand, so it may have settings that the new node lacks
@@ -28,20 +28,20 @@ type Added struct {
 // Add writes the folder of a node that joins the cluster whose folders Write put into dir. The node
 // gets the ports, password, users, shared address and archive of an existing data node. Add can be
 // repeated; it replaces no node's folder.
-func Add(cluster, dir string, n Node) (Added, error) {
+func Add(cluster, dir string, n Node) (AddResult, error) {
 	if err := checkName(n.Name); err != nil {
-		return Added{}, err
+		return AddResult{}, err
 	}
 	all, err := readFolders(cluster, dir)
 	if err != nil {
-		return Added{}, err
+		return AddResult{}, err
 	}
 	var data []folder
 	written := false
 	for _, f := range all {
 		switch other := f.node(); {
 		case other.Name == n.Name && (other.Host != n.Host || other.Witness != n.Witness):
-			return Added{}, fmt.Errorf("%s exists with another host or role: choose another name, or move that folder away", f.dir)
+			return AddResult{}, fmt.Errorf("%s exists with another host or role: choose another name, or move that folder away", f.dir)
 		case other.Name == n.Name:
 			written = true
 		case !other.Witness && other.Host != "" && other.Host != n.Host:
@@ -49,15 +49,15 @@ func Add(cluster, dir string, n Node) (Added, error) {
 		}
 	}
 	if len(data) == 0 {
-		return Added{}, fmt.Errorf("%s holds no data node with peers: set --dir to the folder that replctl init wrote for a cluster of several nodes", dir)
+		return AddResult{}, fmt.Errorf("%s holds no data node with peers: set --dir to the folder that replctl init wrote for a cluster of several nodes", dir)
 	}
 	model := data[0]
 	c, err := model.cluster()
 	if err != nil {
-		return Added{}, err
+		return AddResult{}, err
 	}
 	generated, err := c.Config(model.node())
-	added := Added{Cluster: c, Model: filepath.Join(model.dir, ConfigFile), Edited: !bytes.Equal(generated, model.text)}
+	added := AddResult{Cluster: c, Model: filepath.Join(model.dir, ConfigFile), Edited: !bytes.Equal(generated, model.text)}
 	if err != nil || written {
 		return added, err
 	}
@@ -147,7 +147,7 @@ func (f folder) cluster() (*Cluster, error) {
 			c.Address = address
 		}
 	}
-	c.Also, err = f.sharedNames(c.Address)
+	c.ExtraNames, err = f.sharedNames(c.Address)
 	return c, err
 }
 

@@ -43,7 +43,7 @@ func loadJoined(t *testing.T, c *Cluster, active *config.Config, n Node) *config
 func TestAdd(t *testing.T) {
 	for _, address := range []string{"", "192.0.2.50/24"} {
 		c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
-		c.Address, c.Archive, c.Also, c.ClientPort = address, "file://"+t.TempDir(), []string{"shop.example.com"}, 6400
+		c.Address, c.Archive, c.ExtraNames, c.ClientPort = address, "file://"+t.TempDir(), []string{"shop.example.com"}, 6400
 		noError(t, c.Write())
 		a, err := config.Load(config.LoadOptions{File: filepath.Join(c.Dir, "a", ConfigFile)})
 		noError(t, err)
@@ -58,9 +58,9 @@ func TestAdd(t *testing.T) {
 				}
 				continue
 			}
-			if got.Reach() != n.Host+":6400" || got.Client.Password != a.Client.Password || got.Client.ACL != a.Client.ACL ||
+			if got.ClientAddr() != n.Host+":6400" || got.Client.Password != a.Client.Password || got.Client.ACL != a.Client.ACL ||
 				got.Archive.URL != c.Archive || got.Client.AddressFrom != a.Client.AddressFrom {
-				t.Errorf("%s is reached at %q with %+v and %+v", n.Name, got.Reach(), got.Client, got.Archive)
+				t.Errorf("%s is reached at %q with %+v and %+v", n.Name, got.ClientAddr(), got.Client, got.Archive)
 			}
 			chain, err := certs.ReadCerts(got.Client.TLSCert)
 			noError(t, err)
@@ -77,7 +77,7 @@ func TestAdd(t *testing.T) {
 func TestAddRepeated(t *testing.T) {
 	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
 	noError(t, c.Write())
-	_, err := certs.Issue(c.request(AuthorityDir, "c")) // simulate an interrupted run
+	_, err := certs.Issue(c.request(CADir, "c")) // simulate an interrupted run
 	noError(t, err)
 	for range 2 {
 		_, err := Add("shop", c.Dir, Node{Name: "c", Host: "192.0.2.14"})

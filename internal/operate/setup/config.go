@@ -10,7 +10,7 @@ import (
 // Config returns the configuration file of a node. Its paths are relative to the node's folder.
 func (c *Cluster) Config(n Node) ([]byte, error) {
 	var b bytes.Buffer
-	err := configText.Execute(&b, struct {
+	err := configTemplate.Execute(&b, struct {
 		*Cluster
 		Node
 		Alone bool
@@ -18,23 +18,23 @@ func (c *Cluster) Config(n Node) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-func at(host string, port int) string {
+func quotedAddr(host string, port int) string {
 	return strconv.Quote(net.JoinHostPort(host, strconv.Itoa(port)))
 }
 
-func named(host string) bool { return net.ParseIP(host) == nil }
+func isHostname(host string) bool { return net.ParseIP(host) == nil }
 
-var configText = template.Must(template.New("config").Funcs(template.FuncMap{
-	"at": at,
+var configTemplate = template.Must(template.New("config").Funcs(template.FuncMap{
+	"at": quotedAddr,
 	// A host often resolves its own name to a loopback address, so for a host name only the port is
 	// given.
 	"here": func(host string, port int) string {
-		if named(host) {
+		if isHostname(host) {
 			host = ""
 		}
-		return at(host, port)
+		return quotedAddr(host, port)
 	},
-	"named": named,
+	"named": isHostname,
 }).Parse(`# Node {{.Node.Name}} of the cluster {{.Cluster.Name}}. ` + "`repld print-config` shows every setting that is in force." + `
 cluster: {{.Cluster.Name}}
 node: {{.Node.Name}}

@@ -36,7 +36,7 @@ type Cluster struct {
 	Port, ClientPort, SentinelPort int
 	Address                        string    // virtual IP of the active, with prefix length; "" for none
 	Archive                        string    // URL that backups and the log go to; "" for none
-	Also                           []string  // further names under which clients reach the active
+	ExtraNames                     []string  // further names under which clients reach the active
 	Rand                           io.Reader // default crypto/rand
 }
 
@@ -51,9 +51,9 @@ const (
 
 // Names of the folders beside those of the nodes.
 const (
-	AuthorityDir       = "ca"
-	ClientAuthorityDir = "client-ca"
-	UsersDir           = "users"
+	CADir       = "ca"
+	ClientCADir = "client-ca"
+	UsersDir    = "users"
 )
 
 // ParseNode parses NAME=HOST or NAME=HOST:witness. An IPv6 address needs brackets if a role
@@ -72,9 +72,9 @@ func ParseNode(s string) (n Node, err error) {
 
 func checkName(name string) error {
 	switch {
-	case !certs.NodeName(name):
-		return fmt.Errorf("%q is not a valid node name (%s)", name, certs.NodeNames)
-	case name == AuthorityDir || name == ClientAuthorityDir || name == UsersDir:
+	case !certs.ValidNodeName(name):
+		return fmt.Errorf("%q is not a valid node name (%s)", name, certs.NodeNameRule)
+	case name == CADir || name == ClientCADir || name == UsersDir:
 		return fmt.Errorf("no node can be named %s: the name is reserved for another folder", name)
 	}
 	return nil
@@ -123,7 +123,7 @@ func (c *Cluster) Write() error {
 	if c.Rand == nil {
 		c.Rand = rand.Reader
 	}
-	if _, err := certs.InitCA(c.request(AuthorityDir, "")); err != nil {
+	if _, err := certs.InitCA(c.request(CADir, "")); err != nil {
 		return err
 	}
 	access, err := c.writeUsers()
@@ -152,8 +152,8 @@ func (c *Cluster) writeNode(n Node, access files) error {
 	if !n.Witness {
 		maps.Copy(own, access)
 	}
-	r := c.request(AuthorityDir, n.Name)
-	r.Hosts = append([]string{n.Host}, c.Also...)
+	r := c.request(CADir, n.Name)
+	r.Hosts = append([]string{n.Host}, c.ExtraNames...)
 	if shared, _, err := net.ParseCIDR(c.Address); err == nil {
 		r.Hosts = append(r.Hosts, shared.String())
 		if !n.Witness {
@@ -166,7 +166,7 @@ func (c *Cluster) writeNode(n Node, access files) error {
 // request returns a certificate request for the CA in the given folder. It uses P-256, which
 // clients in all languages support.
 func (c *Cluster) request(authority, name string) certs.Request {
-	return certs.Request{Dir: filepath.Join(c.Dir, authority), Cluster: c.Name, Clients: authority == ClientAuthorityDir, Node: name, Algorithm: certs.P256, Rand: c.Rand}
+	return certs.Request{Dir: filepath.Join(c.Dir, authority), Cluster: c.Name, Clients: authority == ClientCADir, Node: name, Algorithm: certs.P256, Rand: c.Rand}
 }
 
 // writeFolder creates a folder with the files in own, the key and certificate requested by r, and
@@ -179,7 +179,7 @@ func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err erro
 	if _, err := issue(r); err != nil {
 		return err
 	}
-	for _, path := range []string{filepath.Join(r.Dir, r.Node+".key"), filepath.Join(r.Dir, r.Node+".crt"), filepath.Join(c.Dir, AuthorityDir, certs.CACert)} {
+	for _, path := range []string{filepath.Join(r.Dir, r.Node+".key"), filepath.Join(r.Dir, r.Node+".crt"), filepath.Join(c.Dir, CADir, certs.CACert)} {
 		if own[filepath.Base(path)], err = os.ReadFile(path); err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func TestWrite(t *testing.T) {
 		{"alone=192.0.2.11"},
 	} {
 		c := cluster(t, nodes...)
-		c.Address, c.Archive, c.Also = "192.0.2.50/24", "file://"+t.TempDir(), []string{"shop.example.com"}
+		c.Address, c.Archive, c.ExtraNames = "192.0.2.50/24", "file://"+t.TempDir(), []string{"shop.example.com"}
 		if err := c.Write(); err != nil {
 			t.Fatal(nodes, err)
 		}
@@ -65,7 +65,7 @@ func TestWrite(t *testing.T) {
 
 // A node gets only its own key and no user's password. A user's certificate is not valid for a
 // node.
-func TestSecretsStayApart(t *testing.T) {
+func TestSecretsAreIsolated(t *testing.T) {
 	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
 	if err := c.Write(); err != nil {
 		t.Fatal(err)

@@ -36,8 +36,8 @@ func checkUsers(users []User) error {
 	names := map[string]bool{}
 	for _, u := range users {
 		switch {
-		case !certs.NodeName(u.Name) || u.Name == "ca" || u.Name == "default":
-			return fmt.Errorf("user %q: want NAME or NAME:read (%s; not ca or default)", u.Name, certs.NodeNames)
+		case !certs.ValidNodeName(u.Name) || u.Name == "ca" || u.Name == "default":
+			return fmt.Errorf("user %q: want NAME or NAME:read (%s; not ca or default)", u.Name, certs.NodeNameRule)
 		case names[u.Name]:
 			return fmt.Errorf("two users are named %s", u.Name)
 		}
@@ -49,7 +49,7 @@ func checkUsers(users []User) error {
 // writeUsers creates the client CA and a folder for each user. It returns the files with which a
 // node authenticates those users and the operator.
 func (c *Cluster) writeUsers() (files, error) {
-	authority := c.request(ClientAuthorityDir, "")
+	authority := c.request(ClientCADir, "")
 	if _, err := certs.InitCA(authority); err != nil {
 		return nil, err
 	}
@@ -59,22 +59,22 @@ func (c *Cluster) writeUsers() (files, error) {
 	}
 	list := []byte("# Users and permissions. Keep this file the same on every node; after a change, run systemctl reload repld. The value after # is the SHA-256 of a password.\n")
 	for _, u := range c.Users {
-		password, err := c.drawPassword()
+		password, err := c.generatePassword()
 		if err != nil {
 			return nil, err
 		}
 		list = fmt.Appendf(list, "user %s on #%x %s\n", u.Name, sha256.Sum256([]byte(password)), u.rules())
-		r := c.request(ClientAuthorityDir, u.Name)
-		r.Valid = certs.CAValid // nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user
+		r := c.request(ClientCADir, u.Name)
+		r.Lifetime = certs.CALifetime // nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user
 		if err := c.writeFolder(filepath.Join(UsersDir, u.Name), r, files{PasswordFile: []byte(password + "\n")}); err != nil {
 			return nil, fmt.Errorf("user %s: %w", u.Name, err)
 		}
 	}
-	password, err := c.drawPassword()
+	password, err := c.generatePassword()
 	return files{ClientCAFile: ca, UsersFile: list, PasswordFile: []byte(password + "\n")}, err
 }
 
-func (c *Cluster) drawPassword() (string, error) {
+func (c *Cluster) generatePassword() (string, error) {
 	b := make([]byte, 16)
 	if _, err := io.ReadFull(c.Rand, b); err != nil {
 		return "", fmt.Errorf("generate password: %w", err)

@@ -19,9 +19,9 @@ import (
 )
 
 // advancingSource is a cluster that advances by two seconds and thousands of writes on each query.
-type alive struct{ *fixed }
+type advancingSource struct{ *staticSource }
 
-func living() alive {
+func newAdvancingSource() advancingSource {
 	began := time.Date(2027, 1, 5, 9, 30, 0, 0, time.UTC)
 	node := func(name, role string) admin.NodeStatus {
 		return admin.NodeStatus{Node: name, Role: role, Mode: "hot", Epoch: 4, Voter: true, Link: "stream", Keys: 1_204_331}
@@ -32,17 +32,17 @@ func living() alive {
 	a.Archive = &admin.ArchiveStatus{Archives: true, LagSeconds: 2, Backup: admin.LastBackup{Node: "b", Created: began.Add(-7 * time.Hour)}}
 	b.Drill = &admin.DrillResult{Node: "b", OK: true, RTO: 0.61, At: began.Add(-9 * time.Hour)}
 	c.AlarmNames = []string{"certificate"}
-	return alive{&fixed{
+	return advancingSource{&staticSource{
 		status: admin.ClusterStatus{
-			Cluster: "shop", Asked: "a", Time: began, Epoch: 4, Active: "a", Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1}, AtRisk: admin.AtRisk{Promotable: []string{"b", "c"}},
+			Cluster: "shop", ReportedBy: "a", Time: began, Epoch: 4, Active: "a", Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1}, AtRisk: admin.AtRisk{Promotable: []string{"b", "c"}},
 			Nodes: []admin.NodeStatus{a, b, c},
 		},
 		epochs: []admin.Epoch{{Epoch: 3, Holder: "b", Time: began.Add(-80 * time.Hour), Millis: 73}, {Epoch: 4, Holder: "a", Time: began.Add(-79 * time.Hour), Millis: 15}},
 	}}
 }
 
-func (a alive) Status(ctx context.Context) admin.ClusterStatus {
-	s := a.fixed.Status(ctx)
+func (a advancingSource) Status(ctx context.Context) admin.ClusterStatus {
+	s := a.staticSource.Status(ctx)
 	looks := int(a.asked.Load())
 	s.Time = s.Time.Add(time.Duration(2*looks) * time.Second)
 	s.Nodes = append([]admin.NodeStatus(nil), s.Nodes...)
@@ -76,7 +76,7 @@ func chromium(t *testing.T, args ...string) *exec.Cmd {
 // the manual.
 func TestBrowser(t *testing.T) {
 	t.Parallel()
-	srv := httptest.NewServer(Handler(Options{Source: living(), Every: time.Nanosecond}))
+	srv := httptest.NewServer(Handler(Options{Source: newAdvancingSource(), CacheTTL: time.Nanosecond}))
 	defer srv.Close()
 	open := func(args ...string) (page, said string) {
 		t.Helper()

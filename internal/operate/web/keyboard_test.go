@@ -25,7 +25,7 @@ type tab struct {
 }
 
 // devtoolsResult holds the result fields of the calls that these tests make.
-type answer struct {
+type devtoolsResult struct {
 	TargetID, SessionID string
 	Result              struct{ Value any }
 }
@@ -49,7 +49,7 @@ func newTab(t *testing.T, url string) *tab {
 }
 
 // try makes a call and waits for its answer.
-func (p *tab) try(method string, params object) (answer, error) {
+func (p *tab) try(method string, params object) (devtoolsResult, error) {
 	p.calls++
 	request := object{"id": p.calls, "method": method, "params": params}
 	if p.session != "" {
@@ -60,7 +60,7 @@ func (p *tab) try(method string, params object) (answer, error) {
 	for {
 		var reply struct {
 			ID     int
-			Result answer
+			Result devtoolsResult
 			Error  *struct{ Message string }
 		}
 		text, err := p.from.ReadBytes(0)
@@ -70,14 +70,14 @@ func (p *tab) try(method string, params object) (answer, error) {
 		switch {
 		case reply.ID != p.calls:
 		case reply.Error != nil:
-			return answer{}, errors.New(reply.Error.Message)
+			return devtoolsResult{}, errors.New(reply.Error.Message)
 		default:
 			return reply.Result, nil
 		}
 	}
 }
 
-func (p *tab) call(method string, params object) answer {
+func (p *tab) call(method string, params object) devtoolsResult {
 	p.t.Helper()
 	a, err := p.try(method, params)
 	if err != nil {
@@ -87,7 +87,7 @@ func (p *tab) call(method string, params object) answer {
 }
 
 // waitUntil waits for an expression to be true in the page, which may still be loading.
-func (p *tab) until(expression string) {
+func (p *tab) waitUntil(expression string) {
 	p.t.Helper()
 	for end, tick := time.Now().Add(time.Minute), time.Tick(20*time.Millisecond); ; <-tick {
 		a, err := p.try("Runtime.evaluate", object{"expression": expression, "awaitPromise": true})
@@ -110,21 +110,21 @@ func (p *tab) press(key string, code int, text string) {
 // it and the state of the page.
 func TestKeyboard(t *testing.T) {
 	t.Parallel()
-	srv := httptest.NewServer(Handler(Options{Source: living(), Every: time.Nanosecond}))
+	srv := httptest.NewServer(Handler(Options{Source: newAdvancingSource(), CacheTTL: time.Nanosecond}))
 	t.Cleanup(srv.Close)
 	p := newTab(t, srv.URL)
 	at := func(selector string) {
 		t.Helper()
-		p.until(`(e => e.matches("` + selector + `:focus-visible") && getComputedStyle(e).outlineStyle !== "none" && e.getBoundingClientRect().left >= 0)(document.activeElement)`)
+		p.waitUntil(`(e => e.matches("` + selector + `:focus-visible") && getComputedStyle(e).outlineStyle !== "none" && e.getBoundingClientRect().left >= 0)(document.activeElement)`)
 	}
-	p.until(`typeof look === "function" && document.readyState === "complete"`)
+	p.waitUntil(`typeof look === "function" && document.readyState === "complete"`)
 	p.press("Tab", 9, "")
 	at(".skip")
 	p.press("Enter", 13, "\r")
-	p.until(`document.querySelector("#nodes:target") !== null`)
+	p.waitUntil(`document.querySelector("#nodes:target") !== null`)
 	p.press("Tab", 9, "")
 	at("summary")
 	p.press("Enter", 13, "\r")
-	p.until(`look().then(() => document.querySelector("details").open)`)
+	p.waitUntil(`look().then(() => document.querySelector("details").open)`)
 	at("summary")
 }

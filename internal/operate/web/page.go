@@ -35,7 +35,7 @@ type Options struct {
 	// name. Other names are rejected to prevent DNS rebinding.
 	Hosts []string
 	// CacheTTL is the minimum interval between queries of the cluster. Default 1 s.
-	Every time.Duration
+	CacheTTL time.Duration
 }
 
 // page serves the status page and its data.
@@ -52,18 +52,18 @@ type page struct {
 }
 
 // historyInterval is how often the epoch history is refreshed. A refresh reads the log.
-const historyEvery = 30 * time.Second
+const historyInterval = 30 * time.Second
 
 // Handler serves the page at / and what it shows as JSON at /view.json. It answers GET and HEAD only.
 func Handler(o Options) http.Handler {
-	if o.Every == 0 {
-		o.Every = time.Second
+	if o.CacheTTL == 0 {
+		o.CacheTTL = time.Second
 	}
 	p := &page{o: o}
 	p.mu.Mutex = turn.New()
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", p.guarded(p.html))
-	mux.HandleFunc("GET /view.json", p.guarded(p.json))
+	mux.HandleFunc("GET /{$}", p.secure(p.html))
+	mux.HandleFunc("GET /view.json", p.secure(p.json))
 	return mux
 }
 
@@ -77,17 +77,17 @@ var style string
 var script string
 
 var (
-	tmpl   = template.Must(template.New("page").Funcs(template.FuncMap{"clock": clock, "css": func() template.CSS { return template.CSS(style) }, "js": func() template.JS { return template.JS(script) }}).Parse(source))
-	policy = fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'", hashOf(style), hashOf(script))
+	tmpl   = template.Must(template.New("page").Funcs(template.FuncMap{"clock": formatTime, "css": func() template.CSS { return template.CSS(style) }, "js": func() template.JS { return template.JS(script) }}).Parse(source))
+	policy = fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'", cspHash(style), cspHash(script))
 )
 
 // cspHash returns the hash by which the Content Security Policy allows an inline script or style.
-func hashOf(text string) string {
+func cspHash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return "sha256-" + base64.StdEncoding.EncodeToString(sum[:])
 }
 
-func clock(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return "–"
 	}
@@ -95,9 +95,9 @@ func clock(t time.Time) string {
 }
 
 // secure rejects unknown Host headers and sets the security headers.
-func (p *page) guarded(next http.HandlerFunc) http.HandlerFunc {
+func (p *page) secure(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !p.known(r.Host) {
+		if !p.allowedHost(r.Host) {
 			http.Error(w, "Unknown host name. Open this page by the node's address.", http.StatusMisdirectedRequest)
 			return
 		}
@@ -110,7 +110,7 @@ func (p *page) guarded(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-func (p *page) known(host string) bool {
+func (p *page) allowedHost(host string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		name = h
@@ -124,7 +124,7 @@ func (p *page) known(host string) bool {
 
 func (p *page) html(w http.ResponseWriter, r *http.Request) {
 	var b bytes.Buffer
-	if err := tmpl.Execute(&b, p.look(r.Context())); err != nil {
+	if err := tmpl.Execute(&b, p.currentView(r.Context())); err != nil {
 		http.Error(w, "The page could not be rendered.", http.StatusInternalServerError)
 		return
 	}
@@ -134,24 +134,24 @@ func (p *page) html(w http.ResponseWriter, r *http.Request) {
 
 func (p *page) json(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(p.look(r.Context())) // the browser may have disconnected
+	_ = json.NewEncoder(w).Encode(p.currentView(r.Context())) // the browser may have disconnected
 }
 
 // currentView returns the cached view, or queries the cluster if it is stale.
-func (p *page) look(ctx context.Context) View {
+func (p *page) currentView(ctx context.Context) View {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.mu.at.IsZero() && time.Since(p.mu.at) < p.o.Every {
+	if !p.mu.at.IsZero() && time.Since(p.mu.at) < p.o.CacheTTL {
 		return p.mu.view
 	}
 	ctx = context.WithoutCancel(ctx) // other requests share this result
 	s := p.o.Source.Status(ctx)
-	if n := len(p.mu.epochs); p.mu.history.IsZero() || time.Since(p.mu.history) > historyEvery || n > 0 && p.mu.epochs[n-1].Epoch != s.Epoch {
+	if n := len(p.mu.epochs); p.mu.history.IsZero() || time.Since(p.mu.history) > historyInterval || n > 0 && p.mu.epochs[n-1].Epoch != s.Epoch {
 		if epochs, err := p.o.Source.History(ctx); err == nil {
 			p.mu.epochs = epochs
 		}
 		p.mu.history = time.Now()
 	}
-	p.mu.view, p.mu.at = look(s, p.mu.epochs, p.o.Source.Events(10*mostEvents)), time.Now()
+	p.mu.view, p.mu.at = buildView(s, p.mu.epochs, p.o.Source.Events(10*maxEvents)), time.Now()
 	return p.mu.view
 }

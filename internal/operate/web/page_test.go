@@ -17,35 +17,35 @@ import (
 )
 
 // staticSource returns a fixed status and counts the queries.
-type fixed struct {
+type staticSource struct {
 	status admin.ClusterStatus
 	epochs []admin.Epoch
 	events []events.Event
 	asked  atomic.Int32
 }
 
-func (f *fixed) Status(context.Context) admin.ClusterStatus { f.asked.Add(1); return f.status }
+func (f *staticSource) Status(context.Context) admin.ClusterStatus { f.asked.Add(1); return f.status }
 
-func (f *fixed) History(context.Context) ([]admin.Epoch, error) { return f.epochs, nil }
+func (f *staticSource) History(context.Context) ([]admin.Epoch, error) { return f.epochs, nil }
 
-func (f *fixed) Events(int) []events.Event { return f.events }
+func (f *staticSource) Events(int) []events.Event { return f.events }
 
 // secret represents all free text: keys, reasons, errors and addresses.
 const secret = `S3CRET<script>alert(1)</script>`
 
-func three() *fixed {
+func threeNodeSource() *staticSource {
 	node := func(name, role string, behind uint64) admin.NodeStatus {
 		return admin.NodeStatus{
 			Node: name, Role: role, Mode: "hot", Epoch: 3, Voter: true, Committed: 1000, Link: "stream", Address: secret, Alarms: []string{secret}, AlarmNames: []string{"copies-differ"},
 			Lag: admin.Lag{Records: behind, Seconds: float64(behind)}, Keys: 7, Clients: 2, Hold: nil, Degraded: secret,
 			Failover: &admin.FailoverStatus{Waiting: secret, Sick: secret, Paused: &admin.Pause{Reason: secret}},
 			Archive:  &admin.ArchiveStatus{URL: secret, Archives: true, Error: secret}, Drill: &admin.DrillResult{Node: name, Error: secret, Missed: []string{secret}},
-			Verified: &admin.Verification{Said: secret},
+			Verified: &admin.Verification{Summary: secret},
 		}
 	}
-	return &fixed{
+	return &staticSource{
 		status: admin.ClusterStatus{
-			Cluster: "shop", Asked: "a", Time: time.Unix(1000, 0), Epoch: 3, Active: "a", Alarms: []string{secret}, Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1},
+			Cluster: "shop", ReportedBy: "a", Time: time.Unix(1000, 0), Epoch: 3, Active: "a", Alarms: []string{secret}, Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1},
 			AtRisk: admin.AtRisk{Promotable: []string{"b", "c"}, Statement: secret},
 			Nodes:  []admin.NodeStatus{node("a", admin.RoleActive, 0), node("b", admin.RoleStandby, 0), node("c", admin.RoleStandby, 12)},
 		},
@@ -68,9 +68,9 @@ func get(o Options, method, host, path string) *httptest.ResponseRecorder {
 }
 
 // Neither the page nor its JSON contains free text, because they need no login.
-func TestPageTellsNoSecrets(t *testing.T) {
+func TestPageLeaksNoSecrets(t *testing.T) {
 	for _, path := range []string{"/", "/view.json"} {
-		w := get(Options{Source: three()}, "GET", "192.0.2.1:7680", path)
+		w := get(Options{Source: threeNodeSource()}, "GET", "192.0.2.1:7680", path)
 		text := w.Body.String()
 		if w.Code != 200 || strings.Contains(text, "S3CRET") {
 			t.Errorf("%s answers %d:\n%s", path, w.Code, text)
@@ -86,7 +86,7 @@ func TestPageTellsNoSecrets(t *testing.T) {
 // The page is read-only and is served only for known hosts. Its policy allows exactly its own
 // script and style.
 func TestPageIsRestricted(t *testing.T) {
-	o := Options{Source: three(), Hosts: []string{"db1.example.com"}}
+	o := Options{Source: threeNodeSource(), Hosts: []string{"db1.example.com"}}
 	for host, want := range map[string]int{"127.0.0.1:7680": 200, "[::1]:7680": 200, "localhost": 200, "DB1.example.com:7680": 200, "rebound.example.net:7680": 421, "": 421} {
 		for _, path := range []string{"/", "/view.json"} {
 			if w := get(o, "GET", host, path); w.Code != want {
@@ -108,16 +108,16 @@ func TestPageIsRestricted(t *testing.T) {
 	}
 	for tag, directive := range map[string]string{"style": "style-src", "script": "script-src"} {
 		inside := regexp.MustCompile("(?s)<"+tag+">(.*?)</"+tag+">").FindAllStringSubmatch(w.Body.String(), -1)
-		if len(inside) != 1 || !strings.Contains(policy, directive+" '"+hashOf(inside[0][1])+"'") {
+		if len(inside) != 1 || !strings.Contains(policy, directive+" '"+cspHash(inside[0][1])+"'") {
 			t.Errorf("%d elements %s, and the policy does not name what is in it: %s", len(inside), tag, policy)
 		}
 	}
 }
 
 // Many requests share one query of the cluster.
-func TestPageAsksSeldom(t *testing.T) {
-	f := three()
-	h := Handler(Options{Source: f, Every: time.Hour})
+func TestPageCachesStatus(t *testing.T) {
+	f := threeNodeSource()
+	h := Handler(Options{Source: f, CacheTTL: time.Hour})
 	for range 50 {
 		h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "http://localhost/view.json", nil))
 	}
@@ -135,18 +135,18 @@ func TestVerdict(t *testing.T) {
 		"well":              {func(s *admin.ClusterStatus) {}, OK, "b or c would have every acknowledged write"},
 		"nobody":            {func(s *admin.ClusterStatus) { s.Active = "" }, Bad, "writes are refused"},
 		"no heir":           {func(s *admin.ClusterStatus) { s.AtRisk.Promotable = nil }, Bad, "no node would take over"},
-		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeOver{Meant: true} }, Bad, "no node would take over"},
+		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeOver{Enabled: true} }, Bad, "no node would take over"},
 		"one silent":        {func(s *admin.ClusterStatus) { s.Nodes[2].Error = secret }, Warn, "1 node does not answer"},
 		"an alarm":          {func(s *admin.ClusterStatus) { s.Nodes[1].AlarmNames = []string{"disk-full"} }, Warn, "1 alarm needs attention"},
-		"log shipping":      {func(s *admin.ClusterStatus) { s.Active, s.Nodes = "", []admin.NodeStatus{{Ships: "shop"}} }, OK, "follows the archive"},
+		"log shipping":      {func(s *admin.ClusterStatus) { s.Active, s.Nodes = "", []admin.NodeStatus{{ShipSource: "shop"}} }, OK, "follows the archive"},
 		"a node only":       {func(s *admin.ClusterStatus) { s.Nodes, s.AtRisk.Promotable = s.Nodes[:1], nil }, OK, "the data is not replicated"},
 	} {
-		s := three().status
+		s := threeNodeSource().status
 		for i := range s.Nodes {
 			s.Nodes[i].AlarmNames = nil
 		}
 		c.change(&s)
-		if v := look(s, nil, nil); v.Level != c.level || !strings.Contains(v.Title+" "+v.Text, c.says) {
+		if v := buildView(s, nil, nil); v.Level != c.level || !strings.Contains(v.Title+" "+v.Text, c.says) {
 			t.Errorf("%s: %s, %s %s", name, v.Level, v.Title, v.Text)
 		}
 	}
@@ -155,9 +155,9 @@ func TestVerdict(t *testing.T) {
 // The page shows the newest backup known to any node, and warns if the log is archived but there is
 // no backup.
 func TestNewestBackup(t *testing.T) {
-	s := three().status
+	s := threeNodeSource().status
 	shown := func() Check {
-		all := look(s, nil, nil).Checks
+		all := buildView(s, nil, nil).Checks
 		if i := slices.IndexFunc(all, func(c Check) bool { return c.Name == "Backup" }); i >= 0 {
 			return all[i]
 		}
@@ -178,8 +178,8 @@ func TestNewestBackup(t *testing.T) {
 }
 
 // The script needs empty lists instead of null.
-func TestViewIsWhole(t *testing.T) {
-	b, err := json.Marshal(look(admin.ClusterStatus{}, nil, nil))
+func TestViewHasNoNullLists(t *testing.T) {
+	b, err := json.Marshal(buildView(admin.ClusterStatus{}, nil, nil))
 	if err != nil || strings.Contains(string(b), "null") {
 		t.Errorf("%s, %v", b, err)
 	}

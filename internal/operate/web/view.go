@@ -88,18 +88,18 @@ type Event struct {
 
 // Limits on the lists that the page shows.
 const (
-	mostEpochs = 10
-	mostEvents = 30
+	maxEpochs = 10
+	maxEvents = 30
 )
 
 // buildView builds a View from the status, the epoch history and the journal.
-func look(s admin.ClusterStatus, epochs []admin.Epoch, happened []events.Event) View {
-	v := View{Cluster: s.Cluster, Asked: s.Asked, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
+func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Event) View {
+	v := View{Cluster: s.Cluster, Asked: s.ReportedBy, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
 	for _, n := range s.Nodes {
 		v.Nodes = append(v.Nodes, row(s, n))
 		for _, kind := range n.AlarmNames {
 			k := doctor.KindOf(kind)
-			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Says: k.Says, Cure: k.Cure})
+			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Says: k.Message, Cure: k.Fix})
 		}
 		v.Checks = append(v.Checks, checks(n)...)
 	}
@@ -107,12 +107,12 @@ func look(s admin.ClusterStatus, epochs []admin.Epoch, happened []events.Event) 
 	slices.SortStableFunc(v.Checks, func(a, b Check) int { return cmp.Compare(a.Name, b.Name) })
 	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name }) // several nodes report the same check
 	for _, e := range slices.Backward(epochs) {
-		if len(v.Epochs) < mostEpochs {
+		if len(v.Epochs) < maxEpochs {
 			v.Epochs = append(v.Epochs, Epoch{Epoch: uint64(e.Epoch), Holder: e.Holder, Time: e.Time, Took: e.Millis, Lost: e.LostFrom > 0})
 		}
 	}
-	for _, e := range slices.Backward(happened) {
-		if text := said(e); text != "" && len(v.Events) < mostEvents {
+	for _, e := range slices.Backward(journal) {
+		if text := eventText(e); text != "" && len(v.Events) < maxEvents {
 			v.Events = append(v.Events, Event{Time: e.Time, Kind: string(e.Kind), Text: text})
 		}
 	}
@@ -136,16 +136,16 @@ func verdict(s admin.ClusterStatus, v View) (Level, string, string) {
 		return Warn, "This is a log-shipping standby. " + count(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
 	case s.Active == "":
 		return OK, "Healthy.", "This node follows the archive of another cluster and accepts no writes."
-	case others && (len(who) == 0 || s.TakeOver.Stuck()):
+	case others && (len(who) == 0 || s.TakeOver.Blocked()):
 		return Bad, "Writes work. If " + s.Active + " failed now, no node would take over.", "Run replctl status on a node to see the cause and the fix."
 	case silent > 0:
-		return Warn, "Writes work, but " + count(silent, "node does", "nodes do") + " not answer.", "If " + s.Active + " failed now, " + either(who) + " would have every acknowledged write."
+		return Warn, "Writes work, but " + count(silent, "node does", "nodes do") + " not answer.", "If " + s.Active + " failed now, " + joinWithOr(who) + " would have every acknowledged write."
 	case len(v.Alarms) > 0:
 		return Warn, "Writes work. " + count(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
 	case !others:
 		return OK, "Healthy.", "This cluster has one node, so the data is not replicated."
 	default:
-		return OK, "Healthy.", "If " + s.Active + " failed now, " + either(who) + " would have every acknowledged write."
+		return OK, "Healthy.", "If " + s.Active + " failed now, " + joinWithOr(who) + " would have every acknowledged write."
 	}
 }
 
@@ -156,7 +156,7 @@ func count(n int, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-func either(names []string) string { return strings.Join(names, " or ") }
+func joinWithOr(names []string) string { return strings.Join(names, " or ") }
 
 // roleSilent is the role shown for an unreachable node.
 const roleSilent = "silent"
@@ -201,7 +201,7 @@ func checks(n admin.NodeStatus) (all []Check) {
 		if !v.OK {
 			c.Level, c.Text = Bad, "data differs between nodes; run replctl verify --keys 100"
 		}
-		if v.Inconsistent > 0 && !v.Difference() {
+		if v.Inconsistent > 0 && !v.HasMismatch() {
 			c.Text = "inconsistent keys: replctl verify --repair-keys"
 		}
 		all = append(all, c)
@@ -237,14 +237,14 @@ func backup(s admin.ClusterStatus) []Check {
 
 // eventText describes an event without free text, using only its constant message and node names.
 // It returns "" for events that would only clutter the page.
-func said(e events.Event) string {
+func eventText(e events.Event) string {
 	switch e.Kind {
 	case events.Role:
 		return e.Text("old") + " → " + e.Text("new")
 	case events.Alarm:
-		return "raised: " + doctor.KindOf(e.Text("alarm")).Says
+		return "raised: " + doctor.KindOf(e.Text("alarm")).Message
 	case events.Cleared:
-		return "cleared: " + doctor.KindOf(e.Text("alarm")).Says
+		return "cleared: " + doctor.KindOf(e.Text("alarm")).Message
 	case events.Start, events.Stop, events.Epoch, events.SyncSet, events.Promotion, events.Repair, events.Diverged, events.Snapshot, events.Verified, events.Drill, events.Suspicion:
 		text := e.Msg
 		for _, name := range []string{"epoch", "holder", "peer", "to"} {

@@ -25,15 +25,15 @@ type List struct {
 
 // User is an ACL user. It is immutable once the file has been parsed.
 type User struct {
-	Name      string
-	Rules     string // as written, passwords hidden
-	On        bool
-	Passwords [][sha256.Size]byte
-	Commands  map[string]bool // by full name
-	keys      []aclPattern
-	channels  [][]byte // patterns
-	nopass    bool
-	open      bool // see isOpenDefault
+	Name        string
+	Rules       string // as written, passwords hidden
+	On          bool
+	Passwords   [][sha256.Size]byte
+	Commands    map[string]bool // by full name
+	keys        []aclPattern
+	channels    [][]byte // patterns
+	nopass      bool
+	openDefault bool // see isOpenDefault
 
 	rights            string // see Rights
 	scriptsRestricted bool   // see ScriptsRestricted
@@ -48,7 +48,7 @@ type aclPattern struct {
 // ErrFile is wrapped by all errors about an invalid ACL file.
 var ErrFile = errors.New("acl")
 
-const longestUser = 64
+const maxUserNameLen = 64
 
 // Parse parses an ACL file, skipping empty lines and lines that begin with '#'. An unknown rule is
 // an error, because ignoring it could allow something that the file forbids.
@@ -67,7 +67,7 @@ func Parse(t *commands.Table, text string) (*List, error) {
 			return nil, fmt.Errorf("%w: line %d: %w", ErrFile, i+1, err)
 		}
 		seen[u.Name] = true
-		if u.open {
+		if u.openDefault {
 			continue
 		}
 		a.Users[u.Name] = u
@@ -80,11 +80,11 @@ func Parse(t *commands.Table, text string) (*List, error) {
 }
 
 func parseUser(t *commands.Table, words []string) (*User, error) {
-	if words[0] != "user" || len(words) < 2 || !commands.NameOK([]byte(words[1])) || len(words[1]) > longestUser {
-		return nil, fmt.Errorf("expected: user NAME RULE..., where NAME has at most %d characters", longestUser)
+	if words[0] != "user" || len(words) < 2 || !commands.NameOK([]byte(words[1])) || len(words[1]) > maxUserNameLen {
+		return nil, fmt.Errorf("expected: user NAME RULE..., where NAME has at most %d characters", maxUserNameLen)
 	}
 	u := &User{Name: words[1], Commands: map[string]bool{}}
-	said := []string{"user", u.Name}
+	redacted := []string{"user", u.Name}
 	for i, rule := range words[2:] {
 		if err := u.apply(t, rule); err != nil {
 			return nil, fmt.Errorf("user %s: rule %d: %w", u.Name, i+1, err) // omit the rule's text, which may be a password
@@ -92,15 +92,15 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 		if rule[0] == '>' || rule[0] == '#' {
 			rule = rule[:1] + "***"
 		}
-		said = append(said, rule)
+		redacted = append(redacted, rule)
 	}
-	if u.open = u.isOpen(t); u.On && u.nopass && !u.open {
+	if u.openDefault = u.isOpenDefault(t); u.On && u.nopass && !u.openDefault {
 		return nil, fmt.Errorf("user %s: nopass is only allowed for a default user with all permissions; set a password, or use the unix socket's file permissions for access without one", u.Name)
 	}
 	if u.On && len(u.Passwords) == 0 && !u.nopass {
 		return nil, fmt.Errorf("user %s is enabled but has no password; add one with >PASSWORD", u.Name)
 	}
-	u.Rules = strings.Join(said, " ")
+	u.Rules = strings.Join(redacted, " ")
 	u.rights, u.scriptsRestricted = rightsOf(words), u.restrictsScripts(t)
 	return u, nil
 }
@@ -118,9 +118,9 @@ func (u *User) apply(t *commands.Table, rule string) error {
 		u.keys = nil
 		return nil
 	case "allcommands":
-		return u.allow(t, "@all", true)
+		return u.setAllowed(t, "@all", true)
 	case "nocommands":
-		return u.allow(t, "@all", false)
+		return u.setAllowed(t, "@all", false)
 	case "allchannels":
 		u.channels = [][]byte{[]byte("*")}
 		return nil
@@ -134,7 +134,7 @@ func (u *User) apply(t *commands.Table, rule string) error {
 		*u = User{Name: u.Name, Commands: map[string]bool{}}
 		return nil
 	}
-	if slices.Contains(idle, strings.ToLower(rule)) {
+	if slices.Contains(ignoredRules, strings.ToLower(rule)) {
 		return nil
 	}
 	switch rule[0] {
@@ -159,7 +159,7 @@ func (u *User) apply(t *commands.Table, rule string) error {
 		}
 		u.addKeys(aclPattern{glob: []byte(glob), read: strings.Contains(mode, "R"), write: strings.Contains(mode, "W")})
 	case '+', '-':
-		return u.allow(t, strings.ToLower(rest), rule[0] == '+')
+		return u.setAllowed(t, strings.ToLower(rest), rule[0] == '+')
 	case '&':
 		u.channels = append(u.channels, []byte(rest))
 	case '(':
@@ -183,7 +183,7 @@ func (u *User) addKeys(p aclPattern) {
 }
 
 // setAllowed allows or denies a command, a subcommand or a category.
-func (u *User) allow(t *commands.Table, what string, yes bool) error {
+func (u *User) setAllowed(t *commands.Table, what string, yes bool) error {
 	found := false
 	t.Each(func(c *commands.Command) {
 		container, _, _ := strings.Cut(c.Full, "|")
@@ -191,7 +191,7 @@ func (u *User) allow(t *commands.Table, what string, yes bool) error {
 			u.Commands[c.Full], found = yes, true
 		}
 	})
-	if !found && !slices.Contains(foreign, what) {
+	if !found && !slices.Contains(unsupportedCommands, what) {
 		return errors.New("unknown command or category")
 	}
 	return nil
@@ -206,7 +206,7 @@ const (
 // MayAccessChannel reports whether the user may publish or subscribe to a channel. Unless the user
 // may access all channels, a subscription pattern must equal one of the user's patterns literally,
 // because the sets of names that two patterns match cannot be compared.
-func (u *User) MayChannel(name []byte, pattern bool) bool {
+func (u *User) MayAccessChannel(name []byte, pattern bool) bool {
 	return slices.ContainsFunc(u.channels, func(p []byte) bool {
 		return string(p) == "*" || pattern && string(p) == string(name) || !pattern && glob.Match(p, name, false)
 	})
@@ -215,15 +215,15 @@ func (u *User) MayChannel(name []byte, pattern bool) bool {
 // DenyReason returns the error reply if the user may not execute a command, or "" if the user may.
 // Authentication commands are always allowed. Commands wrapped in REPLD.ONCE and REPLD.RECEIPT are
 // checked too.
-func (u *User) Refuses(t *commands.Table, cmd *commands.Command, args [][]byte) string {
+func (u *User) DenyReason(t *commands.Table, cmd *commands.Command, args [][]byte) string {
 	for cmd != nil && cmd.ArityOK(len(args)) {
 		if !cmd.Has(commands.NoAuth) && !u.Commands[cmd.Full] {
 			return fmt.Sprintf(errNoPermCommand, cmd.Full)
 		}
-		if !u.mayKeys(cmd, args) {
+		if !u.mayAccessKeys(cmd, args) {
 			return errNoPermKeys
 		}
-		if !u.mayChannels(cmd, args) {
+		if !u.mayAccessChannels(cmd, args) {
 			return errNoPermChannel
 		}
 		switch cmd.Name {
@@ -240,7 +240,7 @@ func (u *User) Refuses(t *commands.Table, cmd *commands.Command, args [][]byte) 
 }
 
 // mayAccessChannels reports whether the user may publish or subscribe to all channels in args.
-func (u *User) mayChannels(cmd *commands.Command, args [][]byte) bool {
+func (u *User) mayAccessChannels(cmd *commands.Command, args [][]byte) bool {
 	switch cmd.Name {
 	case "publish", "spublish":
 		args = args[:2]
@@ -248,18 +248,18 @@ func (u *User) mayChannels(cmd *commands.Command, args [][]byte) bool {
 	default:
 		return true
 	}
-	return !slices.ContainsFunc(args[1:], func(name []byte) bool { return !u.MayChannel(name, cmd.Name == "psubscribe") })
+	return !slices.ContainsFunc(args[1:], func(name []byte) bool { return !u.MayAccessChannel(name, cmd.Name == "psubscribe") })
 }
 
 // mayAccessKeys reports whether the user has the access that the command needs to all keys in args.
 // KV.RANGE can return the value of any key, so it requires read access to all keys.
-func (u *User) mayKeys(cmd *commands.Command, args [][]byte) bool {
+func (u *User) mayAccessKeys(cmd *commands.Command, args [][]byte) bool {
 	if cmd.Name == "kv.range" {
 		return slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && string(p.glob) == "*" })
 	}
 	may := true
 	ok := cmd.EachKey(args, func(i int, a commands.Access) bool {
-		may = may && u.MayKey(args[i], a.Read, a.Write)
+		may = may && u.MayAccessKey(args[i], a.Read, a.Write)
 		return true
 	})
 	switch cmd.Name {
@@ -295,7 +295,7 @@ func (u *User) maySort(args [][]byte) bool {
 }
 
 // MayAccessKey reports whether a single pattern of the user grants the given access to key.
-func (u *User) MayKey(key []byte, read, write bool) bool {
+func (u *User) MayAccessKey(key []byte, read, write bool) bool {
 	return slices.ContainsFunc(u.keys, func(p aclPattern) bool {
 		return (!read || p.read) && (!write || p.write) && glob.Match(p.glob, key, false)
 	})
@@ -303,7 +303,7 @@ func (u *User) MayKey(key []byte, read, write bool) bool {
 
 // Equal reports whether u and v have the same rules and passwords. Nil stands for a user that is
 // not in the file.
-func (u *User) Same(v *User) bool {
+func (u *User) Equal(v *User) bool {
 	if u == nil || v == nil {
 		return u == v
 	}

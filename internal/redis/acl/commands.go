@@ -18,7 +18,7 @@ func Commands() []*commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: admin, Doc: "Not supported: edit the ACL file instead.", Do: cmdACLRefused}
 	}
 	return commands.InGroup("server", []*commands.Command{
-		{Name: "acl", Arity: -2, Flags: commands.NoCats, Since: "6.0.0", Doc: "Inspects users and their permissions.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "acl", Arity: -2, Flags: commands.NoCategories, Since: "6.0.0", Doc: "Inspects users and their permissions.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "whoami", Arity: 2, Flags: base, Doc: "Returns the user of the connection.", Do: cmdACLWhoAmI},
 			{Name: "users", Arity: 2, Flags: admin, Doc: "Lists the users.", Do: cmdACLUsers},
 			{Name: "list", Arity: 2, Flags: admin, Doc: "Returns the rules of each user, passwords hidden.", Do: cmdACLList},
@@ -63,17 +63,17 @@ func allRules(c *commands.Call) (names, rules []string) {
 
 func cmdACLUsers(c *commands.Call) error {
 	names, _ := allRules(c)
-	bulks(c, names)
+	writeStrings(c, names)
 	return nil
 }
 
 func cmdACLList(c *commands.Call) error {
 	_, rules := allRules(c)
-	bulks(c, rules)
+	writeStrings(c, rules)
 	return nil
 }
 
-func bulks(c *commands.Call, all []string) {
+func writeStrings(c *commands.Call, all []string) {
 	c.W.Array(len(all))
 	for _, s := range all {
 		c.W.BulkString(s)
@@ -85,7 +85,7 @@ func cmdACLCat(c *commands.Call) error {
 		return c.FailArity()
 	}
 	var out []string
-	c.Home.Table.Each(func(cmd *commands.Command) {
+	c.Shared.Table.Each(func(cmd *commands.Command) {
 		for _, cat := range cmd.Categories() {
 			switch {
 			case len(c.Args) == 2 && !slices.Contains(out, cat[1:]):
@@ -96,15 +96,15 @@ func cmdACLCat(c *commands.Call) error {
 		}
 	})
 	if len(out) == 0 {
-		return c.Fail("ERR Unknown category '" + commands.Short(c.Args[2]) + "'")
+		return c.Fail("ERR Unknown category '" + commands.TruncateArg(c.Args[2]) + "'")
 	}
-	bulks(c, out)
+	writeStrings(c, out)
 	return nil
 }
 
 // lookupUser finds a user by name. The result all is true for a "default" user that is not in the
 // file, and therefore has all permissions.
-func userOf(c *commands.Call, name []byte) (u *User, all bool) {
+func lookupUser(c *commands.Call, name []byte) (u *User, all bool) {
 	if a, _ := c.Host.(Host).Users(); a != nil {
 		u = a.Users[string(name)]
 	}
@@ -112,7 +112,7 @@ func userOf(c *commands.Call, name []byte) (u *User, all bool) {
 }
 
 func cmdACLGetUser(c *commands.Call) error {
-	u, all := userOf(c, c.Args[2])
+	u, all := lookupUser(c, c.Args[2])
 	d := Description{Flags: []string{"on", "nopass"}, Commands: "+@all", Keys: "~*", Channels: "&*"}
 	switch _, password := c.Host.(Host).Users(); {
 	case u != nil:
@@ -130,7 +130,7 @@ func cmdACLGetUser(c *commands.Call) error {
 		c.W.BulkString(f)
 	}
 	c.W.BulkString("passwords")
-	bulks(c, d.Passwords)
+	writeStrings(c, d.Passwords)
 	for _, part := range [][2]string{{"commands", d.Commands}, {"keys", d.Keys}, {"channels", d.Channels}} {
 		c.W.BulkString(part[0])
 		c.W.BulkString(part[1])
@@ -142,19 +142,19 @@ func cmdACLGetUser(c *commands.Call) error {
 
 // cmdACLDryRun implements ACL DRYRUN user command [arg ...]. It does not execute the command.
 func cmdACLDryRun(c *commands.Call) error {
-	u, all := userOf(c, c.Args[2])
+	u, all := lookupUser(c, c.Args[2])
 	args := c.Args[3:]
-	cmd, _ := c.Home.Table.Lookup(args)
+	cmd, _ := c.Shared.Table.Lookup(args)
 	switch {
 	case u == nil && !all:
-		return c.Fail("ERR User '" + commands.Short(c.Args[2]) + "' not found")
+		return c.Fail("ERR User '" + commands.TruncateArg(c.Args[2]) + "' not found")
 	case cmd == nil:
-		return c.Fail("ERR Command '" + commands.Short(args[0]) + "' not found")
+		return c.Fail("ERR Command '" + commands.TruncateArg(args[0]) + "' not found")
 	case !cmd.ArityOK(len(args)):
 		return c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
 	}
 	if u != nil {
-		if text := u.Refuses(c.Home.Table, cmd, args); text != "" {
+		if text := u.DenyReason(c.Shared.Table, cmd, args); text != "" {
 			c.W.BulkString("T" + strings.TrimPrefix(text, "NOPERM t"))
 			return nil
 		}

@@ -64,7 +64,7 @@ func (c *RightsCache) User(t *commands.Table, rights string) (*User, error) {
 func (u *User) ScriptsRestricted() bool { return u != nil && u.scriptsRestricted }
 
 func (u *User) restrictsScripts(t *commands.Table) bool {
-	runs, all := false, u.mayAllKeysAndChannels()
+	runs, all := false, u.mayAccessAllKeysAndChannels()
 	t.Each(func(c *commands.Command) {
 		runs = runs || c.RunsScript() && u.Commands[c.Full]
 		all = all && (u.Commands[c.Full] || c.Has(commands.NoScript))
@@ -72,9 +72,9 @@ func (u *User) restrictsScripts(t *commands.Table) bool {
 	return runs && !all
 }
 
-func (u *User) mayAllKeysAndChannels() bool {
+func (u *User) mayAccessAllKeysAndChannels() bool {
 	all := func(p aclPattern) bool { return p.read && p.write && string(p.glob) == "*" }
-	return slices.ContainsFunc(u.keys, all) && u.MayChannel([]byte("*"), true)
+	return slices.ContainsFunc(u.keys, all) && u.MayAccessChannel([]byte("*"), true)
 }
 
 // MayMonitor reports whether MONITOR shows the user a command sent by author. The user must be
@@ -83,7 +83,7 @@ func (u *User) MayMonitor(t *commands.Table, author *User, cmd *commands.Command
 	switch {
 	case u == nil:
 		return true
-	case u.Refuses(t, cmd, args) != "":
+	case u.DenyReason(t, cmd, args) != "":
 		return false
 	case author != nil && author.Name == u.Name, u.MayReadAll():
 		return true
@@ -95,17 +95,17 @@ func (u *User) MayMonitor(t *commands.Table, author *User, cmd *commands.Command
 	keys, readable := 0, true
 	valid := cmd.EachKey(args, func(i int, _ commands.Access) bool {
 		keys++
-		readable = u.MayKey(args[i], true, false)
+		readable = u.MayAccessKey(args[i], true, false)
 		return readable
 	})
 	return valid && readable && keys > 0
 }
 
-// MaySeeSlow reports whether SLOWLOG shows the user the arguments of a command of the named user.
+// MaySeeSlowlogArgs reports whether SLOWLOG shows the user the arguments of a command of the named user.
 // The slow log shortens arguments, so they cannot be checked one by one.
-func (u *User) MaySeeSlow(author string, cmd *commands.Command) bool {
+func (u *User) MaySeeSlowlogArgs(author string, cmd *commands.Command) bool {
 	if u == nil || u.Name == author {
 		return true
 	}
-	return u.MayReadAll() && (!cmd.Has(commands.PubSub) || u.MayChannel([]byte("*"), true))
+	return u.MayReadAll() && (!cmd.Has(commands.PubSub) || u.MayAccessChannel([]byte("*"), true))
 }

@@ -15,7 +15,7 @@ user shop on #2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b ~
 
 // A file saved by Redis is accepted unchanged. Its "default" line is treated as absent, so services
 // on the unix socket do not have to authenticate.
-func TestSavedByRedis(t *testing.T) {
+func TestParseFileSavedByRedis(t *testing.T) {
 	a, err := server.ParseACL(saved)
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func TestSavedByRedis(t *testing.T) {
 			t.Errorf("%s %s: %t", x.user, x.cmd, !x.may)
 		}
 	}
-	if u := a.Users["shop"]; !u.MayKey([]byte("cart:1"), true, true) || u.MayKey([]byte("x"), true, false) || !u.MayChannel([]byte("news"), false) {
+	if u := a.Users["shop"]; !u.MayAccessKey([]byte("cart:1"), true, true) || u.MayAccessKey([]byte("x"), true, false) || !u.MayAccessChannel([]byte("news"), false) {
 		t.Error("keys and channels of shop")
 	}
 }

@@ -36,11 +36,11 @@ type Backend interface {
 	//
 	// The replies follow well under a millisecond later. If the process stalls in that gap, the
 	// writes that they acknowledge were still committed.
-	Release() bool
+	ConfirmActive() bool
 
 	// TryConfirmActive is a non-blocking ConfirmActive. It also returns false if ConfirmActive
 	// would have to ask other nodes.
-	Released() bool
+	TryConfirmActive() bool
 
 	// Ready is a cheap estimate of whether View, Submit and ConfirmActive would return now without
 	// waiting, for example for a lease or for write capacity.
@@ -183,7 +183,7 @@ type StandbyStatus struct {
 type Importer interface {
 	// SentinelUpstream returns the Redis server that this node replicates from, if the operator
 	// allows its Sentinels to trigger the cut-over.
-	Watched() (s Upstream, ok bool)
+	SentinelUpstream() (s Upstream, ok bool)
 	// BeginCutOver starts the cut-over in the background.
 	BeginCutOver()
 }

@@ -1,7 +1,7 @@
 package backend
 
 // ContactReporter is a Backend that can lose contact with the other nodes of its group.
-type Member interface {
+type ContactReporter interface {
 	// Contact returns the node's connectivity. It is cheap and does not wake a quiesced group.
 	Contact() Contact
 }

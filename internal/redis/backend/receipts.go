@@ -13,7 +13,7 @@ const (
 )
 
 // ReceiptChecker is a Backend that issues and checks durability receipts.
-type Historian interface {
+type ReceiptChecker interface {
 	// Receipt returns the position of the frame that holds a committed record, with the record's LSN.
 	Receipt(lsn wal.LSN) (wal.Position, error)
 	// InHistory reports whether a receipt belongs to this node's history, and gives the reason.

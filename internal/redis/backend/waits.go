@@ -27,17 +27,17 @@ type Waiter struct {
 }
 
 // ErrWaitCanceled is passed to a Waiter whose session canceled the wait.
-var ErrLeft = errors.New("wait canceled")
+var ErrWaitCanceled = errors.New("wait canceled")
 
 // ErrNoLongerActive is passed to a Waiter when the node stops being the active. The command was not
 // executed.
-var ErrMoved = errors.New("the node is no longer the active")
+var ErrNoLongerActive = errors.New("the node is no longer the active")
 
 // WaitTable tracks the commands that are blocked on keys. A Backend calls Add from Sequence.Wait,
 // calls Touch for each key that kv.Sequencer reports as changed, and calls Serve after each record.
 // All calls are made under the sequencer lock. Checking a key and blocking on it are therefore
 // atomic, and no wake-up is lost.
-type Waits struct {
+type WaitTable struct {
 	keys  map[string][]*Waiter // waiters in arrival order
 	ready []string             // keys that were touched, in that order
 	count int
@@ -49,7 +49,7 @@ func appendName(b []byte, db int, key []byte) []byte { return append(append(b, b
 
 // Add queues w on keys in database db, after the existing waiters. If w is already blocked, it
 // keeps its position.
-func (t *Waits) Add(w *Waiter, db int, keys [][]byte) {
+func (t *WaitTable) Add(w *Waiter, db int, keys [][]byte) {
 	if w.keys != nil {
 		return
 	}
@@ -67,7 +67,7 @@ func (t *Waits) Add(w *Waiter, db int, keys [][]byte) {
 }
 
 // Remove removes w from all queues. It returns false if w was not blocked.
-func (t *Waits) Remove(w *Waiter) bool {
+func (t *WaitTable) Remove(w *Waiter) bool {
 	if w.keys == nil {
 		return false
 	}
@@ -92,7 +92,7 @@ func (t *Waits) Remove(w *Waiter) bool {
 
 // Touch records that a key, or a whole database, has changed. In the second case all keys with
 // waiters become ready, because some commands must also notice that their key is gone.
-func (t *Waits) Touch(db int, key []byte, how kv.Touch) {
+func (t *WaitTable) Touch(db int, key []byte, how kv.Touch) {
 	switch {
 	case t.count == 0:
 	case how == kv.TouchedKey || how == kv.TouchedStale:
@@ -109,21 +109,21 @@ func (t *Waits) Touch(db int, key []byte, how kv.Touch) {
 }
 
 // Ready reports whether Serve has something to do.
-func (t *Waits) Ready() bool { return len(t.ready) > 0 }
+func (t *WaitTable) Ready() bool { return len(t.ready) > 0 }
 
 // Count returns the number of blocked commands.
-func (t *Waits) Count() int { return t.count }
+func (t *WaitTable) Count() int { return t.count }
 
 // Serve retries the commands whose keys were touched, ordered by when the key was touched and then
 // by arrival. It calls served for each one that completes. Their writes may unblock other commands,
 // so it continues until no more can be served.
-func (t *Waits) Serve(seq Sequence, served func(w *Waiter)) {
+func (t *WaitTable) Serve(seq Sequence, served func(w *Waiter)) {
 	for len(t.ready) > 0 {
 		name := t.ready[0]
 		t.ready = t.ready[1:]
-		nothing := map[byte]bool{}
+		exhausted := map[byte]bool{}
 		for _, w := range t.keys[name] {
-			if w.keys == nil || w.Kind != 0 && nothing[w.Kind] {
+			if w.keys == nil || w.Kind != 0 && exhausted[w.Kind] {
 				continue
 			}
 			w.Woken = name[1:]
@@ -131,7 +131,7 @@ func (t *Waits) Serve(seq Sequence, served func(w *Waiter)) {
 				t.Remove(w)
 				served(w)
 			} else {
-				nothing[w.Kind] = true
+				exhausted[w.Kind] = true
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func (t *Waits) Serve(seq Sequence, served func(w *Waiter)) {
 }
 
 // Clear removes all waiters and returns them.
-func (t *Waits) Clear() (all []*Waiter) {
+func (t *WaitTable) Clear() (all []*Waiter) {
 	for _, list := range t.keys {
 		for _, w := range list {
 			if w.keys != nil {
@@ -148,6 +148,6 @@ func (t *Waits) Clear() (all []*Waiter) {
 			}
 		}
 	}
-	*t = Waits{}
+	*t = WaitTable{}
 	return all
 }

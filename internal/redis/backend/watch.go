@@ -20,20 +20,20 @@ type Watcher struct {
 }
 
 // WatchedKeyOverhead is the approximate memory in bytes that a watched key uses beyond its name.
-const WatchedKey = 128
+const WatchedKeyOverhead = 128
 
 // Dirty reports whether a watched key was touched.
 func (w *Watcher) Dirty() bool { return w.dirty.Load() }
 
 // MarkExisting makes a flush mark w dirty, as if one of its keys existed. Call it before Watch.
-func (w *Watcher) Expect() { w.Existing.Store(true) }
+func (w *Watcher) MarkExisting() { w.Existing.Store(true) }
 
 // WatchTable tracks the watched keys of one group. A Backend calls Add from Sequence.Watch, Remove
 // from Backend.Unwatch, and Touch for each key that kv.Sequencer reports as changed. The table has
 // its own lock, which is last in the lock order.
-type Watches struct {
-	any atomic.Int64 // number of watchers; lets Touch skip the lock if there are none
-	mu  struct {
+type WatchTable struct {
+	count atomic.Int64 // number of watchers; lets Touch skip the lock if there are none
+	mu    struct {
 		sync.Mutex
 		keys map[string]map[*Watcher]struct{} // by appendName
 		name []byte                           // scratch
@@ -43,7 +43,7 @@ type Watches struct {
 
 // Add registers w to become dirty when one of keys in database db is touched. The caller must hold
 // the sequencer lock, which orders the call with writes.
-func (t *Watches) Add(db int, keys [][]byte, w *Watcher) {
+func (t *WatchTable) Add(db int, keys [][]byte, w *Watcher) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.keys == nil {
@@ -62,14 +62,14 @@ func (t *Watches) Add(db int, keys [][]byte, w *Watcher) {
 		}
 		set[w] = struct{}{}
 		w.keys = append(w.keys, name)
-		w.Bytes += len(name) + WatchedKey
+		w.Bytes += len(name) + WatchedKeyOverhead
 	}
 	t.mu.all[w] = struct{}{}
-	t.any.Store(int64(len(t.mu.all)))
+	t.count.Store(int64(len(t.mu.all)))
 }
 
 // Remove forgets w. It may be called for a watcher that was never added, and more than once.
-func (t *Watches) Remove(w *Watcher) {
+func (t *WatchTable) Remove(w *Watcher) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, k := range w.keys {
@@ -81,12 +81,12 @@ func (t *Watches) Remove(w *Watcher) {
 	}
 	w.keys = nil
 	delete(t.mu.all, w)
-	t.any.Store(int64(len(t.mu.all)))
+	t.count.Store(int64(len(t.mu.all)))
 }
 
 // Invalidate marks every watcher dirty. It is called when the node stops being the active, because
 // the table does not see writes made on other nodes.
-func (t *Watches) Invalidate() {
+func (t *WatchTable) Invalidate() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for w := range t.mu.all {
@@ -96,8 +96,8 @@ func (t *Watches) Invalidate() {
 
 // Touch marks the watchers of a key dirty. If a whole database changed, a watcher becomes dirty if
 // one of its keys existed before or, according to q, exists after a SWAPDB.
-func (t *Watches) Touch(db int, key []byte, how kv.Touch, q *kv.Sequencer) {
-	if t.any.Load() == 0 {
+func (t *WatchTable) Touch(db int, key []byte, how kv.Touch, q *kv.Sequencer) {
+	if t.count.Load() == 0 {
 		return
 	}
 	t.mu.Lock()

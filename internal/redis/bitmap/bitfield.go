@@ -13,7 +13,7 @@ type bitOp struct {
 	name     byte // 'g'et, 's'et, 'i'ncrby
 	signed   bool
 	width    int
-	at       int64
+	offset   int64
 	operand  int64
 	overflow byte // 'w'rap, 's'at, 'f'ail
 }
@@ -48,7 +48,7 @@ func fieldAccess(args [][]byte) commands.Access {
 	return fieldReads
 }
 
-func bitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
+func parseBitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
 	overflow := byte('w')
 	for i := 2; i < len(c.Args); i++ {
 		left := len(c.Args) - i - 1
@@ -75,7 +75,7 @@ func bitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
 		if op.signed, op.width, err = bitType(c, i+1); err != nil {
 			return nil, 0, err
 		}
-		if op.at, err = bitArg(c, i+2, op.width); err != nil {
+		if op.offset, err = bitOffsetArg(c, i+2, op.width); err != nil {
 			return nil, 0, err
 		}
 		i += 2
@@ -84,7 +84,7 @@ func bitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
 			if op.operand, err = c.IntArg(i); err != nil {
 				return nil, 0, err
 			}
-			end = max(end, op.at+int64(op.width))
+			end = max(end, op.offset+int64(op.width))
 		}
 		ops = append(ops, op)
 	}
@@ -93,24 +93,24 @@ func bitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
 
 // cmdBitField implements BITFIELD and BITFIELD_RO.
 func cmdBitField(c *commands.Call) error {
-	ops, end, err := bitOps(c)
+	ops, end, err := parseBitOps(c)
 	if err != nil {
 		return err
 	}
 	if end > 0 && c.Cmd.Name == "bitfield_ro" {
 		return c.Fail("ERR BITFIELD_RO only supports the GET subcommand")
 	}
-	e, ok, err := c.Str(c.Args[1])
+	e, ok, err := c.GetString(c.Args[1])
 	if err != nil {
 		return err
 	}
-	c.Hit(ok)
+	c.CountLookup(ok)
 	value := e.Value
 	if end > 0 {
-		if (end+7)/8 > int64(c.Home.MaxString) {
+		if (end+7)/8 > int64(c.Shared.MaxString) {
 			return c.Fail("ERR bit offset is not an integer or out of range")
 		}
-		value = grown(value, (end+7)/8)
+		value = paddedCopy(value, (end+7)/8)
 	}
 	c.W.Array(len(ops))
 	for _, op := range ops {
@@ -124,7 +124,7 @@ func cmdBitField(c *commands.Call) error {
 			c.W.Null()
 			continue
 		}
-		writeBits(value, op.at, op.width, uint64(v))
+		writeBits(value, op.offset, op.width, uint64(v))
 		if op.name == 's' {
 			v = old
 		}
@@ -136,7 +136,7 @@ func cmdBitField(c *commands.Call) error {
 	return c.Txn.Set(c.Args[1], value, e.ExpireAt)
 }
 
-func (op *bitOp) read(b []byte) int64 { return op.extend(readBits(b, op.at, op.width)) }
+func (op *bitOp) read(b []byte) int64 { return op.extend(readBits(b, op.offset, op.width)) }
 
 // extend sign-extends or zero-extends the low op.width bits of v.
 func (op *bitOp) extend(v uint64) int64 {

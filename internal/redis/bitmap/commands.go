@@ -24,7 +24,7 @@ func Commands() []*commands.Command {
 }
 
 // bitOffsetArg parses argument i as a bit offset. If width is positive, "#n" means n times width.
-func bitArg(c *commands.Call, i, width int) (int64, error) {
+func bitOffsetArg(c *commands.Call, i, width int) (int64, error) {
 	const wrong = "ERR bit offset is not an integer or out of range"
 	b := c.Args[i]
 	times := int64(1)
@@ -32,14 +32,14 @@ func bitArg(c *commands.Call, i, width int) (int64, error) {
 		b, times = b[1:], int64(width)
 	}
 	v, ok := resp.ParseInt(b)
-	if !ok || v < 0 || v > int64(c.Home.MaxString)*8 || v*times>>3 >= int64(c.Home.MaxString) {
+	if !ok || v < 0 || v > int64(c.Shared.MaxString)*8 || v*times>>3 >= int64(c.Shared.MaxString) {
 		return 0, c.Fail(wrong)
 	}
 	return v * times, nil
 }
 
 // paddedCopy returns a copy of value, padded with zeros to at least size bytes.
-func grown(value []byte, size int64) []byte {
+func paddedCopy(value []byte, size int64) []byte {
 	b := make([]byte, max(int64(len(value)), size))
 	copy(b, value)
 	return b
@@ -47,22 +47,22 @@ func grown(value []byte, size int64) []byte {
 
 func cmdSetBit(c *commands.Call) error {
 	const wrong = "ERR bit is not an integer or out of range"
-	at, err := bitArg(c, 2, 0)
+	at, err := bitOffsetArg(c, 2, 0)
 	if err != nil {
 		return err
 	}
-	on, err := c.IntOr(3, wrong)
+	on, err := c.IntArgOrFail(3, wrong)
 	if err != nil {
 		return err
 	}
 	if on != 0 && on != 1 {
 		return c.Fail(wrong)
 	}
-	e, _, err := c.Str(c.Args[1])
+	e, _, err := c.GetString(c.Args[1])
 	if err != nil {
 		return err
 	}
-	value, mask := grown(e.Value, at>>3+1), byte(0x80)>>(at&7)
+	value, mask := paddedCopy(e.Value, at>>3+1), byte(0x80)>>(at&7)
 	if value[at>>3]&mask != 0 {
 		c.W.Int(1)
 	} else {
@@ -75,15 +75,15 @@ func cmdSetBit(c *commands.Call) error {
 }
 
 func cmdGetBit(c *commands.Call) error {
-	at, err := bitArg(c, 2, 0)
+	at, err := bitOffsetArg(c, 2, 0)
 	if err != nil {
 		return err
 	}
-	e, ok, err := c.Str(c.Args[1])
+	e, ok, err := c.GetString(c.Args[1])
 	if err != nil {
 		return err
 	}
-	c.Hit(ok)
+	c.CountLookup(ok)
 	c.W.Int(int64(readBits(e.Value, at, 1)))
 	return nil
 }
@@ -157,11 +157,11 @@ func bitRange(c *commands.Call, i, size int) (from, to int64, err error) {
 }
 
 func cmdBitCount(c *commands.Call) error {
-	e, ok, err := c.Str(c.Args[1])
+	e, ok, err := c.GetString(c.Args[1])
 	if err != nil {
 		return err
 	}
-	if c.Hit(ok); !ok {
+	if c.CountLookup(ok); !ok {
 		c.W.Int(0)
 		return nil
 	}
@@ -197,11 +197,11 @@ func cmdBitPos(c *commands.Call) error {
 	if bit != 0 && bit != 1 {
 		return c.Fail("ERR The bit argument must be 1 or 0.")
 	}
-	e, ok, err := c.Str(c.Args[1])
+	e, ok, err := c.GetString(c.Args[1])
 	if err != nil {
 		return err
 	}
-	if c.Hit(ok); !ok {
+	if c.CountLookup(ok); !ok {
 		c.W.Int(-bit)
 		return nil
 	}
@@ -252,15 +252,15 @@ func cmdBitOp(c *commands.Call) error {
 	}
 	var result []byte
 	for i, key := range c.Args[3:] {
-		e, _, err := c.Str(key)
+		e, _, err := c.GetString(key)
 		if err != nil {
 			return err
 		}
 		if i == 0 {
-			result = grown(e.Value, 0)
+			result = paddedCopy(e.Value, 0)
 			continue
 		}
-		result = grown(result, int64(len(e.Value)))
+		result = paddedCopy(result, int64(len(e.Value)))
 		for j := range result {
 			b := byte(0)
 			if j < len(e.Value) {

@@ -10,10 +10,10 @@ import (
 // Categories returns the ACL categories of the command.
 func (c *Command) Categories() []string {
 	var list []string
-	if c.Has(Write) && !c.Has(Unsaid) {
+	if c.Has(Write) && !c.Has(HideAccess) {
 		list = append(list, "@write")
 	}
-	if c.Has(Read) && !c.Has(Unsaid|SkipMonitor) {
+	if c.Has(Read) && !c.Has(HideAccess|SkipMonitor) {
 		list = append(list, "@read")
 	}
 	if c.Has(Admin) {
@@ -27,10 +27,10 @@ func (c *Command) Categories() []string {
 	} else {
 		list = append(list, "@slow")
 	}
-	if c.Cats != "" {
-		return append(list, strings.Fields(c.Cats)...)
+	if c.ACLCategories != "" {
+		return append(list, strings.Fields(c.ACLCategories)...)
 	}
-	if c.Has(NoCats) {
+	if c.Has(NoCategories) {
 		return list
 	}
 	switch c.Group {
@@ -44,7 +44,7 @@ func (c *Command) Categories() []string {
 	default:
 		list = append(list, "@"+c.Group)
 	}
-	if c.Has(Waits) {
+	if c.Has(WaitsForKey) {
 		list = append(list, "@blocking")
 	}
 	return list
@@ -52,13 +52,13 @@ func (c *Command) Categories() []string {
 
 // writeCommandInfo writes one element of the COMMAND reply: name, arity, flags, first key, last
 // key, key step, categories, tips, key specifications and subcommands.
-func (c *Call) describe(cmd *Command) {
+func (c *Call) writeCommandInfo(cmd *Command) {
 	w := c.W
 	w.Array(10)
 	w.BulkString(cmd.Full)
 	w.Int(int64(cmd.Arity))
 	flags := uint32(cmd.Flags) & (1<<len(wireFlags) - 1)
-	if cmd.Has(Unsaid) {
+	if cmd.Has(HideAccess) {
 		flags &^= uint32(Write | Read)
 	}
 	w.Set(bits.OnesCount32(flags))
@@ -86,21 +86,21 @@ func (c *Call) describe(cmd *Command) {
 	}
 	w.Set(len(cmd.Subs))
 	for _, sub := range cmd.Subs {
-		c.describe(sub)
+		c.writeCommandInfo(sub)
 	}
 }
 
 func cmdCommand(c *Call) error {
-	list := c.Home.Table.list
+	list := c.Shared.Table.list
 	c.W.Array(len(list))
 	for _, cmd := range list {
-		c.describe(cmd)
+		c.writeCommandInfo(cmd)
 	}
 	return nil
 }
 
 func cmdCommandCount(c *Call) error {
-	c.W.Int(int64(len(c.Home.Table.list)))
+	c.W.Int(int64(len(c.Shared.Table.list)))
 	return nil
 }
 
@@ -110,8 +110,8 @@ func cmdCommandInfo(c *Call) error {
 	}
 	c.W.Array(len(c.Args) - 2)
 	for _, name := range c.Args[2:] {
-		if cmd := c.Home.Table.find(name); cmd != nil {
-			c.describe(cmd)
+		if cmd := c.Shared.Table.find(name); cmd != nil {
+			c.writeCommandInfo(cmd)
 		} else {
 			c.W.NullArray()
 		}
@@ -122,21 +122,21 @@ func cmdCommandInfo(c *Call) error {
 func cmdCommandDocs(c *Call) error {
 	var list []*Command
 	if len(c.Args) == 2 {
-		list = c.Home.Table.list
+		list = c.Shared.Table.list
 	}
 	for _, name := range c.Args[2:] {
-		if cmd := c.Home.Table.find(name); cmd != nil {
+		if cmd := c.Shared.Table.find(name); cmd != nil {
 			list = append(list, cmd)
 		}
 	}
 	c.W.Map(len(list))
 	for _, cmd := range list {
-		c.document(cmd)
+		c.writeCommandDocs(cmd)
 	}
 	return nil
 }
 
-func (c *Call) document(cmd *Command) {
+func (c *Call) writeCommandDocs(cmd *Command) {
 	w := c.W
 	w.BulkString(cmd.Full)
 	arguments := syntaxes()[cmd.Full]
@@ -159,7 +159,7 @@ func (c *Call) document(cmd *Command) {
 		w.BulkString("subcommands")
 		w.Map(len(cmd.Subs))
 		for _, sub := range cmd.Subs {
-			c.document(sub)
+			c.writeCommandDocs(sub)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func cmdCommandList(c *Call) error {
 			n++
 		}
 	}
-	c.Home.Table.Each(add)
+	c.Shared.Table.Each(add)
 	c.W.InsertArray(at, n)
 	return nil
 }
@@ -199,7 +199,7 @@ func cmdCommandList(c *Call) error {
 // cmdCommandGetKeys implements COMMAND GETKEYS and COMMAND GETKEYSANDFLAGS.
 func cmdCommandGetKeys(c *Call) error {
 	args, flags := c.Args[2:], c.Cmd.Name == "getkeysandflags"
-	cmd, _ := c.Home.Table.Lookup(args)
+	cmd, _ := c.Shared.Table.Lookup(args)
 	switch {
 	case cmd == nil:
 		return c.Fail("ERR Invalid command specified")
@@ -236,7 +236,7 @@ func Container(c *Call) error { return c.FailArity() }
 
 // cmdHelp lists the subcommands of the container that was called.
 func cmdHelp(c *Call) error {
-	container := c.Home.Table.ByName[strings.TrimSuffix(c.Cmd.Full, "|help")]
+	container := c.Shared.Table.ByName[strings.TrimSuffix(c.Cmd.Full, "|help")]
 	lines := []string{strings.ToUpper(container.Name) + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"}
 	for _, sub := range container.Subs {
 		lines = append(lines, strings.ToUpper(sub.Name), "    "+sub.Doc)

@@ -15,24 +15,24 @@ import (
 
 // Call holds the state of one command execution. Each session has one Call and reuses it.
 type Call struct {
-	W       *resp.Writer
-	Cmd     *Command
-	Args    [][]byte // owned by the reader; valid only while the command runs
-	Now     time.Time
-	NowMs   int64
-	View    kv.View // set for Read and Write commands
-	Txn     *kv.Txn // set for Write commands
-	DB      int     // the selected database; see Use
-	InExec  bool
-	Script  bool   // the command was called from a script
-	Again   bool   // the command is blocked and is being retried because a key changed
-	Woken   string // the key that changed, if Blocked is set
-	Scratch []byte // reusable buffer for building a value
+	W        *resp.Writer
+	Cmd      *Command
+	Args     [][]byte // owned by the reader; valid only while the command runs
+	Now      time.Time
+	NowMs    int64
+	View     kv.View // set for Read and Write commands
+	Txn      *kv.Txn // set for Write commands
+	DB       int     // the selected database; see Use
+	InExec   bool
+	Script   bool   // the command was called from a script
+	Blocked  bool   // the command is blocked and is being retried because a key changed
+	ReadyKey string // the key that changed, if Blocked is set
+	Scratch  []byte // reusable buffer for building a value
 	// MultiRow is set by a command that has read a collection stored in multiple rows. All of those
 	// rows must come from the same snapshot.
-	Scattered bool
-	Home      *Home
-	Host      Host
+	MultiRow bool
+	Shared   *Shared
+	Host     Host
 
 	hash   collection.Hash
 	set    collection.Set
@@ -42,9 +42,9 @@ type Call struct {
 }
 
 // Shared holds the state that all commands of a server share.
-type Home struct {
+type Shared struct {
 	Table        *Table
-	Cursors      cursors
+	Cursors      cursorTable
 	MaxString    int // the longest string that a key may hold
 	Hits, Misses atomic.Uint64
 	Scripts      *Scripts
@@ -57,16 +57,16 @@ type Host interface {
 	OpenView(pin bool) error
 	// StreamReply arranges for the rest of a reply to be written in chunks after the command
 	// returns. It returns false if the caller must write the reply now.
-	GoOn(l *Listing) bool
+	StreamReply(l *StreamedArray) bool
 	// Refuses returns the reason why the session's user may not execute the command, or "" if it is
 	// allowed.
 	Refuses(cmd *Command, args [][]byte) string
 	// ScriptBudget returns how long a script may block the calling goroutine; 0 means the full
 	// script timeout. A script that exceeds the budget fails with ErrOverrun.
-	Patience() time.Duration
+	ScriptBudget() time.Duration
 	// Wait blocks the command and retries it when one of its keys may have data. It returns false
 	// if blocking is not allowed.
-	Wait(w Waiting) bool
+	Wait(w BlockRequest) bool
 }
 
 const (
@@ -94,7 +94,7 @@ func (c *Call) FailArity() error {
 // FailSubArity writes the arity error for subcommands that check their own argument count.
 func (c *Call) FailSubArity() error {
 	container, _, _ := strings.Cut(strings.ToUpper(c.Cmd.Full), "|")
-	return c.Fail("ERR unknown subcommand or wrong number of arguments for '" + Short(c.Args[1]) + "'. Try " + container + " HELP.")
+	return c.Fail("ERR unknown subcommand or wrong number of arguments for '" + TruncateArg(c.Args[1]) + "'. Try " + container + " HELP.")
 }
 
 // IntArg parses argument i as an integer.
@@ -107,7 +107,7 @@ func (c *Call) IntArg(i int) (int64, error) {
 }
 
 // IntArgOrFail parses argument i as an integer. If it is not one, it replies with the error text.
-func (c *Call) IntOr(i int, text string) (int64, error) {
+func (c *Call) IntArgOrFail(i int, text string) (int64, error) {
 	v, ok := resp.ParseInt(c.Args[i])
 	if !ok {
 		return 0, c.Fail(text)
@@ -131,7 +131,7 @@ func (c *Call) LowerArg(i int) string { return strings.ToLower(string(c.Args[i])
 
 // GetString returns the string stored at key. The entry's Value is valid until the view is used
 // again.
-func (c *Call) Str(key []byte) (e kv.Entry, ok bool, err error) {
+func (c *Call) GetString(key []byte) (e kv.Entry, ok bool, err error) {
 	e, ok, err = c.View.Get(key)
 	if err != nil {
 		return e, false, err
@@ -143,12 +143,12 @@ func (c *Call) Str(key []byte) (e kv.Entry, ok bool, err error) {
 }
 
 // CountLookup counts a keyspace hit or miss of a read command.
-func (c *Call) Hit(ok bool) {
+func (c *Call) CountLookup(ok bool) {
 	if ok {
-		c.Home.Hits.Add(1)
+		c.Shared.Hits.Add(1)
 		return
 	}
-	c.Home.Misses.Add(1)
+	c.Shared.Misses.Add(1)
 }
 
 // put stores a string. If expireAt has passed, it deletes the key instead, so that no record
@@ -186,7 +186,7 @@ func (c *Call) failExpire() error {
 }
 
 // CString returns b up to its first zero byte, which is how Redis prints arguments.
-func Text(b []byte) string {
+func CString(b []byte) string {
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		b = b[:i]
 	}
@@ -194,12 +194,12 @@ func Text(b []byte) string {
 }
 
 // TruncateArg shortens an argument for use in an error reply.
-func Short(b []byte) string {
-	s := Text(b)
-	return s[:min(len(s), MaxShown)]
+func TruncateArg(b []byte) string {
+	s := CString(b)
+	return s[:min(len(s), MaxEchoedArgLen)]
 }
 
-const MaxShown = 128
+const MaxEchoedArgLen = 128
 
 // NameOK reports whether b is printable ASCII without spaces, which CLIENT LIST uses as separators.
 func NameOK(b []byte) bool {

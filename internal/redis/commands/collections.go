@@ -11,11 +11,11 @@ import (
 
 // openSource opens a key that the command may block on. Once the command is blocked, a value of
 // another type is treated as missing, so the command stays blocked.
-func (c *Call) openSource(o Opener, typ kv.Type, key []byte) error {
-	if !c.MayTake(key) {
+func (c *Call) openSource(o Collection, typ kv.Type, key []byte) error {
+	if !c.MayConsume(key) {
 		return o.Open(c.View, key, kv.Entry{}, false)
 	}
-	if c.Again {
+	if c.Blocked {
 		if e, ok, err := c.View.Get(key); err != nil || ok && e.Type != typ {
 			return errors.Join(err, o.Open(c.View, key, kv.Entry{}, false))
 		}
@@ -24,7 +24,7 @@ func (c *Call) openSource(o Opener, typ kv.Type, key []byte) error {
 }
 
 // getTyped returns the entry stored at key. It replies WRONGTYPE if the entry is not of type typ.
-func (c *Call) typed(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
+func (c *Call) getTyped(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
 	e, ok, err = c.View.Get(key)
 	if err != nil {
 		return e, false, err
@@ -32,22 +32,22 @@ func (c *Call) typed(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
 	if ok && e.Type != typ {
 		return e, false, c.Fail(WrongType)
 	}
-	c.Scattered = c.Scattered || e.Rows != 0
+	c.MultiRow = c.MultiRow || e.Rows != 0
 	return e, ok, nil
 }
 
 // Collection is the interface that all collection types implement.
-type Opener interface {
+type Collection interface {
 	Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error
 	Save() error
 	Len() int
-	Keep()
+	Detach()
 }
 
 // open loads the collection at key into o, which is empty if the key does not exist. Unless Keep is
 // called, o is valid only until another key is read.
-func (c *Call) open(o Opener, typ kv.Type, key []byte) error {
-	e, ok, err := c.typed(key, typ)
+func (c *Call) open(o Collection, typ kv.Type, key []byte) error {
+	e, ok, err := c.getTyped(key, typ)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (c *Call) OpenZSetSource(key []byte) (*collection.ZSet, error) {
 
 // MapWriteError converts a write error that the command's arguments caused into a client error. It
 // does not use Fail, because the command's earlier changes must be rolled back.
-func (c *Call) Changed(err error) error {
+func (c *Call) MapWriteError(err error) error {
 	if errors.Is(err, collection.ErrTooLong) {
 		return resp.Errorf("ERR", "%v. Nothing was done", err)
 	}
@@ -101,10 +101,10 @@ func (c *Call) Changed(err error) error {
 
 // ScanOptions holds the arguments of HSCAN, SSCAN and ZSCAN.
 type ScanOptions struct {
-	Cursor  uint64
-	Pattern []byte
-	Count   int
-	names   bool // NOVALUES was given
+	Cursor   uint64
+	Pattern  []byte
+	Count    int
+	noValues bool // NOVALUES was given
 }
 
 // scanArgs parses the options after the cursor, which is argument 2.
@@ -125,7 +125,7 @@ func (c *Call) scanArgs() (o ScanOptions, err error) {
 		case c.Is(i, "match") && more:
 			o.Pattern = c.Args[i+1]
 		case c.Is(i, "novalues") && c.Cmd.Name == "hscan":
-			o.names = true
+			o.noValues = true
 			i--
 		default:
 			return o, c.Fail(SyntaxError)
@@ -136,7 +136,7 @@ func (c *Call) scanArgs() (o ScanOptions, err error) {
 
 // ScanCollection implements HSCAN, SSCAN and ZSCAN. scan writes the elements and returns the next
 // cursor and the number of reply items it wrote.
-func (c *Call) ScanCollection(o Opener, typ kv.Type, scan func(ScanOptions) (next uint64, parts int, err error)) error {
+func (c *Call) ScanCollection(o Collection, typ kv.Type, scan func(ScanOptions) (next uint64, parts int, err error)) error {
 	cursor, ok := parseCursor(c.Args[2])
 	if !ok {
 		return c.Fail("ERR invalid cursor")
@@ -188,7 +188,7 @@ func (c *Call) copyTo(key []byte, e kv.Entry) error {
 // encodingOf returns the encoding that OBJECT ENCODING reports for e.
 func encodingOf(e kv.Entry) string {
 	var o interface {
-		Opener
+		Collection
 		Encoding() string
 	}
 	switch e.Type {
@@ -203,7 +203,7 @@ func encodingOf(e kv.Entry) string {
 	case kv.TypeStream:
 		return "stream"
 	default:
-		return encoding(e.Value)
+		return stringEncoding(e.Value)
 	}
 	if err := o.Open(nil, nil, e, true); err != nil {
 		return "unknown"

@@ -21,15 +21,15 @@ import (
 // restarted, or another node issued it. The scan then resumes at the first two bytes of the key. It
 // repeats some keys but misses none, which meets the guarantee of SCAN: a key that exists during
 // the whole scan is returned at least once.
-type cursors struct {
+type cursorTable struct {
 	mu struct {
 		sync.Mutex
-		slots []position
+		slots []cursorSlot
 		next  int
 	}
 }
 
-type position struct {
+type cursorSlot struct {
 	cursor uint64
 	key    []byte
 }
@@ -42,29 +42,29 @@ const (
 )
 
 // issue returns a new cursor for the position just before key.
-func (t *cursors) remember(key []byte) uint64 {
+func (t *cursorTable) issue(key []byte) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.slots == nil {
-		t.mu.slots = make([]position, cursorSlots)
+		t.mu.slots = make([]cursorSlot, cursorSlots)
 	}
 	slot := t.mu.next
 	t.mu.next = (slot + 1) % cursorSlots
 	random := 1 + rand.Uint64N(1<<randomBits-1)
-	cursor := word(key)>>48<<(randomBits+slotBits) | random<<slotBits | uint64(slot)
-	t.mu.slots[slot] = position{cursor, bytes.Clone(key[:min(len(key), maxCursorKey)])}
+	cursor := prefixUint64(key)>>48<<(randomBits+slotBits) | random<<slotBits | uint64(slot)
+	t.mu.slots[slot] = cursorSlot{cursor, bytes.Clone(key[:min(len(key), maxCursorKey)])}
 	return cursor
 }
 
 // Forget drops all stored positions, as if the scan continued on another node.
-func (t *cursors) Forget() {
+func (t *cursorTable) Forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.slots = nil
 }
 
 // resumeKey returns the key at which a cursor resumes; nil means the start of the keyspace.
-func (t *cursors) position(cursor uint64) []byte {
+func (t *cursorTable) resumeKey(cursor uint64) []byte {
 	if cursor == 0 {
 		return nil
 	}

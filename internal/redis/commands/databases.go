@@ -11,7 +11,7 @@ const (
 )
 
 // ParseDatabase parses a database number and reports whether that database exists.
-func Database(arg []byte) (db int, ok bool) {
+func ParseDatabase(arg []byte) (db int, ok bool) {
 	v, ok := resp.ParseInt(arg)
 	return int(v), ok && v >= 0 && v < kv.Databases
 }
@@ -21,7 +21,7 @@ func (c *Call) databaseArg(i int) (int, error) {
 	if _, err := c.RangeArg(i, -1<<31, 1<<31-1); err != nil {
 		return 0, err
 	}
-	db, ok := Database(c.Args[i])
+	db, ok := ParseDatabase(c.Args[i])
 	if !ok {
 		return 0, c.Fail(errNoDatabase)
 	}
@@ -50,7 +50,7 @@ func CmdSelect(c *Call) error {
 func cmdSwapDB(c *Call) error {
 	var dbs [2]int
 	for i, which := range []string{"first", "second"} {
-		if v, err := c.IntOr(i+1, "ERR invalid "+which+" DB index"); err != nil {
+		if v, err := c.IntArgOrFail(i+1, "ERR invalid "+which+" DB index"); err != nil {
 			return err
 		} else if v != int64(int32(v)) {
 			return c.Fail("ERR invalid " + which + " DB index")
@@ -58,7 +58,7 @@ func cmdSwapDB(c *Call) error {
 	}
 	for i := range dbs {
 		var ok bool
-		if dbs[i], ok = Database(c.Args[i+1]); !ok {
+		if dbs[i], ok = ParseDatabase(c.Args[i+1]); !ok {
 			return c.Fail(errNoDatabase)
 		}
 	}
@@ -98,7 +98,7 @@ func (c *Call) existsIn(db int, key []byte) (bool, error) {
 }
 
 // cmdFlushDB implements FLUSHDB.
-func cmdFlushDB(c *Call) error { return c.flush((*kv.Txn).Empty) }
+func cmdFlushDB(c *Call) error { return c.flush((*kv.Txn).FlushDB) }
 
 // cmdFlushAll implements FLUSHALL.
 func cmdFlushAll(c *Call) error { return c.flush((*kv.Txn).Clear) }

@@ -15,7 +15,7 @@ import (
 )
 
 // harness executes commands on an in-memory state, with a clock that the test controls.
-type desk struct {
+type harness struct {
 	testing.TB
 	table *Table
 	call  Call
@@ -26,26 +26,26 @@ type desk struct {
 }
 
 // NewHarness is exported to test the commands of packages that import this one.
-var NewDesk = newDesk
+var NewHarness = newHarness
 
-func (d *desk) Do(args ...string) string { return d.do(args...) }
-func (d *desk) Reply() []byte            { return d.call.W.Bytes() }
-func (d *desk) Pass(span time.Duration)  { d.now = d.now.Add(span) }
+func (d *harness) Do(args ...string) string   { return d.do(args...) }
+func (d *harness) Reply() []byte              { return d.call.W.Bytes() }
+func (d *harness) Advance(span time.Duration) { d.now = d.now.Add(span) }
 
-func newDesk(t testing.TB, more ...*Command) *desk {
+func newHarness(t testing.TB, more ...*Command) *harness {
 	t.Helper()
 	store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	d := &desk{TB: t, table: NewTable(Hashes(), Keys(), Expiry(), Sorting(), Lists(), more), now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
-	d.call = Call{W: resp.NewWriter(1 << 20), Home: &Home{Table: d.table, MaxString: 1 << 20}}
+	d := &harness{TB: t, table: NewTable(Hashes(), Keys(), Expiry(), SortCommands(), Lists(), more), now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
+	d.call = Call{W: resp.NewWriter(1 << 20), Shared: &Shared{Table: d.table, MaxString: 1 << 20}}
 	return d
 }
 
 // do executes a command and returns its RESP reply, with line endings replaced by spaces.
-func (d *desk) do(args ...string) string {
+func (d *harness) do(args ...string) string {
 	d.Helper()
 	c := &d.call
 	c.W.Reset(1 << 10)
@@ -63,7 +63,7 @@ func (d *desk) do(args ...string) string {
 }
 
 // write evaluates fn as one record, and applies it.
-func (d *desk) write(fn func(x *kv.Txn) error) {
+func (d *harness) write(fn func(x *kv.Txn) error) {
 	d.Helper()
 	d.call.Now, d.call.NowMs = d.now, d.now.UnixMilli()
 	x := d.seq.Begin(d.now)

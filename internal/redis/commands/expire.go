@@ -15,7 +15,7 @@ func (c *Call) parseExpireOptions() (o expireOptions, err error) {
 		case "lt":
 			o.lt = true
 		default:
-			return o, c.Fail("ERR Unsupported option " + Text(c.Args[i]))
+			return o, c.Fail("ERR Unsupported option " + CString(c.Args[i]))
 		}
 	}
 	if o.nx && (o.xx || o.gt || o.lt) {
@@ -46,7 +46,7 @@ func cmdExpire(c *Call) error {
 	if err != nil {
 		return err
 	}
-	when, err := c.expiryWhen()
+	when, err := c.parseExpireTime()
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func cmdTTL(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(ok)
+	c.CountLookup(ok)
 	if !ok {
 		c.W.Int(-2)
 		return nil

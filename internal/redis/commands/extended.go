@@ -11,23 +11,23 @@ import (
 // longDouble is the number type of INCRBYFLOAT. It emulates x87 extended precision, the "long
 // double" that Redis uses on amd64, so that sums match to the last digit. It is a binary float with
 // a 64-bit mantissa and is never NaN.
-type extended struct {
+type longDouble struct {
 	f   big.Float // valid only if inf is 0
 	inf int       // +1 or -1 for an infinity, otherwise 0
 }
 
 const (
-	mantissa    = 64
-	maxExponent = 16384  // 2^16384 is the first number beyond the range
-	minExponent = -16445 // 2^-16445 is the smallest positive number
-	maxText     = 5 << 10
+	mantissaBits    = 64
+	maxExponent     = 16384  // 2^16384 is the first number beyond the range
+	minExponent     = -16445 // 2^-16445 is the smallest positive number
+	maxFloatTextLen = 5 << 10
 )
 
 // parseLongDouble parses a number as strtold does (decimal, hexadecimal, "inf" or "infinity"), but
 // rejects trailing characters.
-func parseExtended(b []byte) (extended, bool) {
-	var x extended
-	if len(b) == 0 || len(b) >= maxText {
+func parseLongDouble(b []byte) (longDouble, bool) {
+	var x longDouble
+	if len(b) == 0 || len(b) >= maxFloatTextLen {
 		return x, false
 	}
 	digits := b
@@ -45,7 +45,7 @@ func parseExtended(b []byte) (extended, bool) {
 		return x, false
 	}
 	text := strings.ToLower(string(b))
-	if _, _, err := x.f.SetPrec(mantissa).Parse(text, 0); err != nil {
+	if _, _, err := x.f.SetPrec(mantissaBits).Parse(text, 0); err != nil {
 		return x, false
 	}
 	return x, x.inRange()
@@ -84,7 +84,7 @@ func isNumber(b []byte) bool {
 }
 
 // inRange reports whether x fits in a long double without overflow or underflow.
-func (x *extended) inRange() bool {
+func (x *longDouble) inRange() bool {
 	if x.f.IsInf() {
 		return false
 	}
@@ -93,17 +93,17 @@ func (x *extended) inRange() bool {
 }
 
 // add returns x+y, or false if the sum is infinite or NaN.
-func (x extended) add(y extended) (extended, bool) {
+func (x longDouble) add(y longDouble) (longDouble, bool) {
 	if x.inf != 0 || y.inf != 0 {
-		return extended{}, false
+		return longDouble{}, false
 	}
-	var sum extended
-	sum.f.SetPrec(mantissa).Add(x.f.SetPrec(mantissa), y.f.SetPrec(mantissa))
+	var sum longDouble
+	sum.f.SetPrec(mantissaBits).Add(x.f.SetPrec(mantissaBits), y.f.SetPrec(mantissaBits))
 	return sum, sum.f.Sign() == 0 || sum.f.MantExp(nil) <= maxExponent
 }
 
 // format formats x like "%.17Lf" and removes trailing zeros.
-func (x extended) format() []byte {
+func (x longDouble) format() []byte {
 	b := x.f.Append(nil, 'f', 17)
 	if bytes.IndexByte(b, '.') >= 0 {
 		b = bytes.TrimRight(b, "0")
@@ -117,8 +117,8 @@ func (x extended) format() []byte {
 
 // HumanFloat formats v with at most 17 decimal places.
 func HumanFloat(v float64) []byte {
-	var x extended
-	x.f.SetPrec(mantissa).SetFloat64(v)
+	var x longDouble
+	x.f.SetPrec(mantissaBits).SetFloat64(v)
 	return x.format()
 }
 

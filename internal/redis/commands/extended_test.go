@@ -12,12 +12,12 @@ func FuzzExtended(f *testing.F) {
 		chance.Add(f, []byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		x, ok := parseExtended(b)
+		x, ok := parseLongDouble(b)
 		if !ok || x.inf != 0 {
 			return
 		}
 		text := x.format()
-		if _, ok := parseExtended(text); !ok {
+		if _, ok := parseLongDouble(text); !ok {
 			t.Fatalf("%q became %q, which is no number", b, text)
 		}
 	})

@@ -16,19 +16,19 @@ import (
 // Functions returns the FUNCTION and FCALL commands. Libraries are replicated like keys, so they
 // survive a failover, and a standby that serves reads can run their read-only functions.
 func Functions() []*Command {
-	const call = NoScript | Stale | SkipMonitor | NoKeys | Movable
+	const call = NoScript | Stale | SkipMonitor | NoKeys | MovableKeys
 	const all, tip = "request_policy:all_shards response_policy:all_succeeded", "nondeterministic_output"
 	return InGroup("scripting", []*Command{
-		{Name: "fcall", Arity: -3, Flags: call | Write | Unsaid, Specs: "RW access update @2#", Since: "7.0.0", Doc: "Calls a function.", Do: cmdFCall},
+		{Name: "fcall", Arity: -3, Flags: call | Write | HideAccess, Specs: "RW access update @2#", Since: "7.0.0", Doc: "Calls a function.", Do: cmdFCall},
 		{Name: "fcall_ro", Arity: -3, Flags: call | Read, Specs: "RO access @2#", Since: "7.0.0", Doc: "Calls a function that only reads.", Do: cmdFCall},
-		{Name: "function", Arity: -2, Flags: NoCats, Since: "7.0.0", Doc: "Libraries of functions.", Do: Container, Subs: []*Command{
+		{Name: "function", Arity: -2, Flags: NoCategories, Since: "7.0.0", Doc: "Libraries of functions.", Do: Container, Subs: []*Command{
 			{Name: "load", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Loads a library. REPLACE overwrites a library of the same name.", Do: cmdFunctionLoad},
 			{Name: "delete", Arity: 3, Flags: NoScript | Write, Tips: all, Doc: "Deletes a library.", Do: cmdFunctionDelete},
 			{Name: "flush", Arity: -2, Flags: NoScript | Write, Tips: all, Doc: "Deletes all libraries.", Do: cmdFunctionFlush},
-			{Name: "list", Arity: -2, Flags: NoScript | Read | Unsaid, Tips: "nondeterministic_output_order", Doc: "Lists libraries. LIBRARYNAME filters by pattern, and WITHCODE includes the source code.", Do: cmdFunctionList},
-			{Name: "dump", Arity: 2, Flags: NoScript | Read | Unsaid, Doc: "Returns all libraries in the RDB format.", Do: cmdFunctionDump},
+			{Name: "list", Arity: -2, Flags: NoScript | Read | HideAccess, Tips: "nondeterministic_output_order", Doc: "Lists libraries. LIBRARYNAME filters by pattern, and WITHCODE includes the source code.", Do: cmdFunctionList},
+			{Name: "dump", Arity: 2, Flags: NoScript | Read | HideAccess, Doc: "Returns all libraries in the RDB format.", Do: cmdFunctionDump},
 			{Name: "restore", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Restores libraries from a FUNCTION DUMP payload of repld or Redis. APPEND (the default) adds them, REPLACE overwrites libraries of the same name, and FLUSH deletes all libraries first.", Do: cmdFunctionRestore},
-			{Name: "stats", Arity: 2, Flags: NoScript | AllowBusy | Read | Unsaid, Tips: tip + " request_policy:all_shards response_policy:special", Doc: "Returns the running function and the number of libraries and functions.", Do: cmdFunctionStats},
+			{Name: "stats", Arity: 2, Flags: NoScript | AllowBusy | Read | HideAccess, Tips: tip + " request_policy:all_shards response_policy:special", Doc: "Returns the running function and the number of libraries and functions.", Do: cmdFunctionStats},
 			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running function and discards its writes.", Do: cmdFunctionKill},
 			Help(""),
 		}},
@@ -38,7 +38,7 @@ func Functions() []*Command {
 // cmdFCall implements FCALL and FCALL_RO.
 func cmdFCall(c *Call) error {
 	name := strings.ToLower(string(c.Args[1]))
-	c.Scattered = true // the rows read below must come from the same snapshot
+	c.MultiRow = true // the rows read below must come from the same snapshot
 	library, sha, ok, err := c.View.Function(name)
 	if err != nil {
 		return err
@@ -58,14 +58,14 @@ func cmdFCall(c *Call) error {
 	if err != nil {
 		return err
 	}
-	return c.run(f.Name, f.Flags, func(ctx context.Context, e *script.Engine, host script.Host) {
+	return c.runScript(f.Name, f.Flags, func(ctx context.Context, e *script.Engine, host script.Host) {
 		e.Call(ctx, b, f.Name, keys, args, host, c.W)
 	})
 }
 
 // loadLibrary returns the compiled form of a stored library.
 func (c *Call) loadLibrary(name string, sha [sha1.Size]byte) (*script.Library, error) {
-	b, err := c.Home.Scripts.loadLibrary(sha, func() ([]byte, error) {
+	b, err := c.Shared.Scripts.loadLibrary(sha, func() ([]byte, error) {
 		source, ok, err := c.View.Library(name)
 		if err == nil && (!ok || sha1.Sum(source) != sha) {
 			err = fmt.Errorf("library %s: %w: its source is missing or does not match the recorded SHA-1", name, kv.ErrCorrupt)
@@ -81,7 +81,7 @@ func (c *Call) loadLibrary(name string, sha [sha1.Size]byte) (*script.Library, e
 // eachLibrary calls fn for each stored library.
 func (c *Call) eachLibrary(fn func(b *script.Library, source []byte)) error {
 	return c.View.EachLibrary(func(name, source []byte) error {
-		b, err := c.Home.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
+		b, err := c.Shared.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
 		if err != nil {
 			return fmt.Errorf("library %s: %w", name, err)
 		}
@@ -91,9 +91,9 @@ func (c *Call) eachLibrary(fn func(b *script.Library, source []byte)) error {
 }
 
 // compileLibrary compiles a library that a client has sent.
-func (c *Call) load(source []byte) (*script.Library, error) {
-	b, err := c.Home.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
-	var wrong *rejected
+func (c *Call) compileLibrary(source []byte) (*script.Library, error) {
+	b, err := c.Shared.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
+	var wrong *compileError
 	if errors.As(err, &wrong) {
 		return nil, c.Fail("ERR " + wrong.Error())
 	}
@@ -104,7 +104,7 @@ func cmdFunctionLoad(c *Call) error {
 	last := len(c.Args) - 1
 	for i := 2; i < last; i++ {
 		if !c.Is(i, "replace") {
-			return c.Fail("ERR Unknown option given: " + Text(c.Args[i]))
+			return c.Fail("ERR Unknown option given: " + CString(c.Args[i]))
 		}
 	}
 	source := c.Args[last]
@@ -119,20 +119,20 @@ func cmdFunctionLoad(c *Call) error {
 			return c.Fail("ERR Library '" + name + "' already exists")
 		}
 	}
-	b, err := c.load(source)
+	b, err := c.compileLibrary(source)
 	if err != nil {
 		return err
 	}
-	if err := c.noneTaken([]*script.Library{b}); err != nil {
+	if err := c.checkFunctionNames([]*script.Library{b}); err != nil {
 		return err
 	}
 	c.W.BulkString(name)
-	return c.keepLibrary(b, source)
+	return c.storeLibrary(b, source)
 }
 
 // checkFunctionNames fails if a function in list is already defined by a stored library that list
 // does not replace.
-func (c *Call) noneTaken(list []*script.Library) error {
+func (c *Call) checkFunctionNames(list []*script.Library) error {
 	replaced := map[string]bool{}
 	for _, b := range list {
 		replaced[b.Name] = true
@@ -151,7 +151,7 @@ func (c *Call) noneTaken(list []*script.Library) error {
 	return nil
 }
 
-func (c *Call) keepLibrary(b *script.Library, source []byte) error {
+func (c *Call) storeLibrary(b *script.Library, source []byte) error {
 	names := make([]string, len(b.Functions))
 	for i, f := range b.Functions {
 		names[i] = strings.ToLower(f.Name)
@@ -196,7 +196,7 @@ func cmdFunctionList(c *Call) error {
 			pattern = c.Args[i]
 		default:
 			// Unlike other error texts, Redis does not trim this one; line breaks become spaces.
-			return c.Fail("ERR Unknown argument " + strings.NewReplacer("\r", " ", "\n", " ").Replace(Text(c.Args[i])))
+			return c.Fail("ERR Unknown argument " + strings.NewReplacer("\r", " ", "\n", " ").Replace(CString(c.Args[i])))
 		}
 	}
 	at, n := c.W.Len(), 0
@@ -207,14 +207,14 @@ func cmdFunctionList(c *Call) error {
 		if n++; !code {
 			source = nil
 		}
-		c.tellLibrary(b, source)
+		c.writeLibraryInfo(b, source)
 	})
 	c.W.InsertArray(at, n)
 	return err
 }
 
 // writeLibraryInfo writes one entry of FUNCTION LIST. It includes source unless that is nil.
-func (c *Call) tellLibrary(b *script.Library, source []byte) {
+func (c *Call) writeLibraryInfo(b *script.Library, source []byte) {
 	w := c.W
 	if source == nil {
 		w.Map(3)
@@ -261,7 +261,7 @@ func cmdFunctionStats(c *Call) error {
 	w := c.W
 	w.Map(2)
 	w.BulkString("running_script")
-	c.Home.Scripts.tellRunning(w)
+	c.Shared.Scripts.writeRunningFunction(w)
 	w.BulkString("engines")
 	w.Map(1)
 	w.BulkString("LUA")
@@ -274,7 +274,7 @@ func cmdFunctionStats(c *Call) error {
 }
 
 func cmdFunctionKill(c *Call) error {
-	if problem := c.Home.Scripts.kill(true); problem != "" {
+	if problem := c.Shared.Scripts.kill(true); problem != "" {
 		return c.Fail(problem)
 	}
 	c.W.OK()
@@ -310,7 +310,7 @@ func cmdFunctionRestore(c *Call) error {
 	case err != nil:
 		return c.Fail("ERR failed loading the given functions payload")
 	}
-	list, err := c.restored(sources, policy == "append")
+	list, err := c.compileDumpedLibraries(sources, policy == "append")
 	if err != nil {
 		return err
 	}
@@ -318,11 +318,11 @@ func cmdFunctionRestore(c *Call) error {
 		if err := c.Txn.DropLibraries(); err != nil {
 			return err
 		}
-	} else if err := c.noneTaken(list); err != nil {
+	} else if err := c.checkFunctionNames(list); err != nil {
 		return err
 	}
 	for i, b := range list {
-		if err := c.keepLibrary(b, sources[i]); err != nil {
+		if err := c.storeLibrary(b, sources[i]); err != nil {
 			return err
 		}
 	}
@@ -332,15 +332,15 @@ func cmdFunctionRestore(c *Call) error {
 
 // compileDumpedLibraries compiles the libraries of a dump and rejects duplicate library and
 // function names. If mustBeNew is set, it also rejects libraries that are already stored.
-func (c *Call) restored(sources [][]byte, fresh bool) ([]*script.Library, error) {
+func (c *Call) compileDumpedLibraries(sources [][]byte, mustBeNew bool) ([]*script.Library, error) {
 	list, taken := make([]*script.Library, len(sources)), map[string]bool{}
 	for i, source := range sources {
-		b, err := c.load(source)
+		b, err := c.compileLibrary(source)
 		if err != nil {
 			return nil, err
 		}
 		exists := taken["library "+b.Name]
-		if fresh && !exists {
+		if mustBeNew && !exists {
 			if _, exists, err = c.Txn.Library(b.Name); err != nil {
 				return nil, err
 			}

@@ -16,7 +16,7 @@ func BenchmarkFunction(b *testing.B) {
 		fmt.Fprintf(&source, "redis.register_function('release%d', function(keys, args) if mine(keys[1], args[1]) then return redis.call('del', keys[1]) else return 0 end end)\n", i)
 	}
 	w, h := resp.NewWriter(1<<20), echoHost{resp.NewWriter(1 << 20)}
-	s, r := &Scripts{Limit: 1 << 40}, &scriptRun{outer: &Call{Host: anyHost{}}}
+	s, r := &Scripts{Limit: 1 << 40}, &scriptRun{outer: &Call{Host: noBudgetHost{}}}
 	library, err := s.loadLibrary([20]byte{}, func() ([]byte, error) { return []byte(source.String()), nil })
 	if err != nil {
 		b.Fatal(err)

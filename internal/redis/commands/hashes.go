@@ -31,7 +31,7 @@ func Hashes() []*Command {
 		{Name: "hgetall", Arity: 2, Flags: Read, Keys: Key1, Specs: "RO access", Tips: order, Since: "2.0.0", Doc: "Returns all fields and values.", Do: cmdHGetAll},
 		{Name: "hscan", Arity: -3, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.8.0", Doc: "Iterates over the fields of a hash.", Do: cmdHScan},
 		{Name: "hrandfield", Arity: -2, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "6.2.0", Doc: "Returns random fields.", Do: cmdHRandField},
-	}, fieldExpiry()...))
+	}, fieldExpiryCommands()...))
 }
 
 // cmdHSet implements HSET and HMSET, which differ only in their reply.
@@ -47,7 +47,7 @@ func cmdHSet(c *Call) error {
 	for i := 2; i < len(c.Args); i += 2 {
 		added, err := h.Set(c.Args[i], c.Args[i+1])
 		if err != nil {
-			return c.Changed(err)
+			return c.MapWriteError(err)
 		}
 		if added {
 			n++
@@ -71,14 +71,14 @@ func cmdHSetNX(c *Call) error {
 		return err
 	}
 	if _, err := h.Set(c.Args[2], c.Args[3]); err != nil {
-		return c.Changed(err)
+		return c.MapWriteError(err)
 	}
 	c.W.Int(1)
 	return h.Save()
 }
 
 // getField returns the field named by argument i from the hash named by argument 1.
-func (c *Call) field(i int) (value []byte, ok bool, err error) {
+func (c *Call) getField(i int) (value []byte, ok bool, err error) {
 	h, err := c.openHash(c.Args[1])
 	if err != nil || h.Len() == 0 {
 		return nil, false, err
@@ -87,11 +87,11 @@ func (c *Call) field(i int) (value []byte, ok bool, err error) {
 }
 
 func cmdHGet(c *Call) error {
-	value, ok, err := c.field(2)
+	value, ok, err := c.getField(2)
 	if err != nil {
 		return err
 	}
-	c.Hit(c.hash.Len() > 0)
+	c.CountLookup(c.hash.Len() > 0)
 	c.bulkOrNull(value, ok)
 	return nil
 }
@@ -109,7 +109,7 @@ func cmdHMGet(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(h.Len() > 0)
+	c.CountLookup(h.Len() > 0)
 	c.W.Array(len(c.Args) - 2)
 	for _, f := range c.Args[2:] {
 		value, ok, err := h.Get(f)
@@ -145,15 +145,15 @@ func cmdHIncrBy(c *Call) error {
 	}
 	v += by
 	var digits [20]byte
-	if _, err := h.SetUntil(c.Args[2], strconv.AppendInt(digits[:0], v, 10), expireAt); err != nil {
-		return c.Changed(err)
+	if _, err := h.SetWithExpiry(c.Args[2], strconv.AppendInt(digits[:0], v, 10), expireAt); err != nil {
+		return c.MapWriteError(err)
 	}
 	c.W.Int(v)
 	return h.Save()
 }
 
 func cmdHIncrByFloat(c *Call) error {
-	by, ok := parseExtended(c.Args[3])
+	by, ok := parseLongDouble(c.Args[3])
 	if !ok {
 		return c.Fail(NotFloat)
 	}
@@ -168,9 +168,9 @@ func cmdHIncrByFloat(c *Call) error {
 	if err != nil {
 		return err
 	}
-	var v extended
+	var v longDouble
 	if ok {
-		if v, ok = parseExtended(value); !ok {
+		if v, ok = parseLongDouble(value); !ok {
 			return c.Fail("ERR hash value is not a float")
 		}
 	}
@@ -179,8 +179,8 @@ func cmdHIncrByFloat(c *Call) error {
 		return c.Fail("ERR increment would produce NaN or Infinity")
 	}
 	text := sum.format()
-	if _, err := h.SetUntil(c.Args[2], text, expireAt); err != nil {
-		return c.Changed(err)
+	if _, err := h.SetWithExpiry(c.Args[2], text, expireAt); err != nil {
+		return c.MapWriteError(err)
 	}
 	c.W.Bulk(text)
 	return h.Save()
@@ -213,13 +213,13 @@ func cmdHLen(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(h.Len() > 0)
+	c.CountLookup(h.Len() > 0)
 	c.W.Int(int64(h.Len()))
 	return nil
 }
 
 func cmdHStrLen(c *Call) error {
-	value, _, err := c.field(2)
+	value, _, err := c.getField(2)
 	if err == nil {
 		c.W.Int(int64(len(value)))
 	}
@@ -227,11 +227,11 @@ func cmdHStrLen(c *Call) error {
 }
 
 func cmdHExists(c *Call) error {
-	_, ok, err := c.field(2)
+	_, ok, err := c.getField(2)
 	if err != nil {
 		return err
 	}
-	c.Hit(c.hash.Len() > 0)
+	c.CountLookup(c.hash.Len() > 0)
 	if ok {
 		c.W.Int(1)
 	} else {
@@ -246,8 +246,8 @@ func cmdHGetAll(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(h.Len() > 0)
-	n, err := h.Living()
+	c.CountLookup(h.Len() > 0)
+	n, err := h.LiveLen()
 	if err != nil {
 		return err
 	}
@@ -257,7 +257,7 @@ func cmdHGetAll(c *Call) error {
 	} else {
 		c.W.Array(n)
 	}
-	return h.EachUntil(func(field, value []byte, _ int64) bool {
+	return h.EachWithExpiry(func(field, value []byte, _ int64) bool {
 		if fields {
 			c.W.Bulk(field)
 		}
@@ -274,7 +274,7 @@ func cmdHScan(c *Call) error {
 		next, err := c.hash.Scan(o.Cursor, o.Count, func(field, value []byte) {
 			if o.Pattern == nil || glob.Match(o.Pattern, field, false) {
 				c.W.Bulk(field)
-				if n++; !o.names {
+				if n++; !o.noValues {
 					c.W.Bulk(value)
 					n++
 				}
@@ -286,7 +286,7 @@ func cmdHScan(c *Call) error {
 
 // RandomCount parses the count argument of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. A positive
 // count requests distinct elements, and a negative count allows repeats.
-func (c *Call) RandomCount(i int) (n int, again bool, err error) {
+func (c *Call) RandomCount(i int) (n int, repeats bool, err error) {
 	v, err := c.RangeArg(i, -math.MaxInt64, math.MaxInt64)
 	if err != nil {
 		return 0, false, err
@@ -299,9 +299,9 @@ func (c *Call) RandomCount(i int) (n int, again bool, err error) {
 
 // Sample picks count random indexes in [0, n) and returns how often each was picked. Without
 // repeats, it picks at most n.
-func (c *Call) Draw(n, count int, again bool) map[int]int {
+func (c *Call) Sample(n, count int, repeats bool) map[int]int {
 	drawn := map[int]int{}
-	if again {
+	if repeats {
 		for range count {
 			drawn[rand.IntN(n)]++
 		}
@@ -318,7 +318,7 @@ func (c *Call) Draw(n, count int, again bool) map[int]int {
 }
 
 // maxSampleSize limits the size of a sample with repeats.
-const maxDraw = 1 << 24
+const maxSampleSize = 1 << 24
 
 func cmdHRandField(c *Call) error {
 	if len(c.Args) == 2 {
@@ -326,7 +326,7 @@ func cmdHRandField(c *Call) error {
 		if err != nil {
 			return err
 		}
-		n, err := h.Living()
+		n, err := h.LiveLen()
 		if err != nil {
 			return err
 		}
@@ -340,7 +340,7 @@ func cmdHRandField(c *Call) error {
 		}
 		return err
 	}
-	n, again, err := c.RandomCount(2)
+	n, repeats, err := c.RandomCount(2)
 	if err != nil {
 		return err
 	}
@@ -355,7 +355,7 @@ func cmdHRandField(c *Call) error {
 	if err != nil {
 		return err
 	}
-	living, err := h.Living()
+	living, err := h.LiveLen()
 	if err != nil {
 		return err
 	}
@@ -363,7 +363,7 @@ func cmdHRandField(c *Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.AnswerDrawn(living, n, again, values, func(fn func(member []byte, value func()) bool) error {
+	return c.ReplySample(living, n, repeats, values, func(fn func(member []byte, value func()) bool) error {
 		return h.Each(func(field, value []byte) bool { return fn(field, func() { c.W.Bulk(value) }) })
 	})
 }
@@ -384,11 +384,11 @@ func randomField(h *collection.Hash, n int) (field []byte, err error) {
 
 // ReplySample picks count of n elements with Sample and writes them as the reply. If values is set,
 // it includes their values, as pairs in RESP3.
-func (c *Call) AnswerDrawn(n, count int, again, values bool, each func(fn func(member []byte, value func()) bool) error) error {
-	if again && count > maxDraw {
+func (c *Call) ReplySample(n, count int, repeats, values bool, each func(fn func(member []byte, value func()) bool) error) error {
+	if repeats && count > maxSampleSize {
 		return c.Fail("ERR value is out of range: a negative count draws at most 16777216 elements")
 	}
-	drawn, total := c.Draw(n, count, again), 0
+	drawn, total := c.Sample(n, count, repeats), 0
 	for _, times := range drawn {
 		total += times
 	}

@@ -29,7 +29,7 @@ type modelHash struct {
 }
 
 // randomFields returns a few random field names.
-func (m *modelHash) some(names int) []string {
+func (m *modelHash) randomFields(names int) []string {
 	list := make([]string, 1+m.IntN(3))
 	for i := range list {
 		list[i] = "f" + strconv.Itoa(m.IntN(names))
@@ -56,7 +56,7 @@ func bulkOf(s string, ok bool) string {
 
 // command returns a random command and the model's reply to it.
 func (m *modelHash) command(names int) (args []string, reply string) {
-	fields := m.some(names)
+	fields := m.randomFields(names)
 	counted := append([]string{"FIELDS", strconv.Itoa(len(fields))}, fields...)
 	ttl := int64(m.IntN(20_000))
 	until := func(name string, f modelField, at int64) {
@@ -146,10 +146,10 @@ func (m *modelHash) command(names int) (args []string, reply string) {
 
 // TestHashMatchesModel compares the replies to random commands with a model that is independent of
 // the storage format. Like the active, it periodically removes expired fields.
-func TestHashLikeModel(t *testing.T) {
+func TestHashMatchesModel(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			d := newDesk(t)
+			d := newHarness(t)
 			m := &modelHash{rand.New(rand.NewPCG(seed, 9)), map[string]modelField{}, 0}
 			names := []int{5, 400}[seed%2]
 			for range 1500 {
@@ -158,7 +158,7 @@ func TestHashLikeModel(t *testing.T) {
 				maps.DeleteFunc(m.fields, func(_ string, f modelField) bool { return f.at != 0 && f.at <= m.now })
 				if m.IntN(20) == 0 {
 					d.write(func(x *kv.Txn) error {
-						_, err := collection.RemoveDue(x, kv.DueHash{Key: []byte("h")}, 1000)
+						_, err := collection.RemoveExpiredFields(x, kv.ExpiringHash{Key: []byte("h")}, 1000)
 						return err
 					})
 					if got := d.do("HLEN", "h"); got != ":"+strconv.Itoa(len(m.fields)) {

@@ -8,7 +8,7 @@ import (
 )
 
 // fieldExpiryCommands returns the commands for the expiry of hash fields.
-func fieldExpiry() []*Command {
+func fieldExpiryCommands() []*Command {
 	set := func(name, doc string) *Command {
 		return &Command{Name: name, Arity: -6, Flags: Write | Fast, Keys: Key1, Specs: "RW update", Since: "7.4.0", Doc: doc, Do: cmdHExpire}
 	}
@@ -32,13 +32,13 @@ func fieldExpiry() []*Command {
 }
 
 // maxFieldExpireAt is the latest field expiry that Redis accepts, in Unix milliseconds.
-const maxFieldTime = 1<<46 - 1
+const maxFieldExpireAt = 1<<46 - 1
 
-const noFieldCount = "ERR Number of fields must be a positive integer"
+const errFieldCount = "ERR Number of fields must be a positive integer"
 
 // fieldExpireArg parses argument i as a field expiry and returns it in Unix milliseconds. unit is
 // the argument's unit in milliseconds. If relative is set, the time counts from now.
-func (c *Call) fieldTime(i int, unit int64, relative bool) (int64, error) {
+func (c *Call) fieldExpireArg(i int, unit int64, relative bool) (int64, error) {
 	v, err := c.IntArg(i)
 	if err != nil {
 		return 0, err
@@ -50,7 +50,7 @@ func (c *Call) fieldTime(i int, unit int64, relative bool) (int64, error) {
 	if relative {
 		from = c.NowMs
 	}
-	if v > (maxFieldTime-from)/unit {
+	if v > (maxFieldExpireAt-from)/unit {
 		return 0, c.failExpire()
 	}
 	return max(from+v*unit, 1), nil // 0 would mean no expiry
@@ -109,7 +109,7 @@ func cmdHExpire(c *Call) error {
 	if name == "hpexpire" {
 		unit = 1
 	}
-	when, err := c.fieldTime(2, unit, !absolute)
+	when, err := c.fieldExpireArg(2, unit, !absolute)
 	if err != nil {
 		return err
 	}
@@ -146,11 +146,11 @@ func cmdHTTL(c *Call) error {
 	if err != nil {
 		return err
 	}
-	fields, err := c.fieldArgs(2, noFieldCount)
+	fields, err := c.fieldArgs(2, errFieldCount)
 	if err != nil {
 		return err
 	}
-	c.Hit(h.Len() > 0)
+	c.CountLookup(h.Len() > 0)
 	now := c.View.Now().UnixMilli()
 	return c.eachField(h, fields, func(_, _ []byte, expireAt int64, ok bool) error {
 		switch {
@@ -176,7 +176,7 @@ func cmdHPersist(c *Call) error {
 	if err != nil {
 		return err
 	}
-	fields, err := c.fieldArgs(2, noFieldCount)
+	fields, err := c.fieldArgs(2, errFieldCount)
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func cmdHGetDel(c *Call) error {
 	if err != nil {
 		return err
 	}
-	fields, err := c.fieldArgs(2, noFieldCount)
+	fields, err := c.fieldArgs(2, errFieldCount)
 	if err != nil {
 		return err
 	}
@@ -219,13 +219,13 @@ func (c *Call) expiryOption(i int) (at int64, ok bool, err error) {
 	}
 	switch c.LowerArg(i) {
 	case "ex":
-		at, err = c.fieldTime(i+1, 1000, true)
+		at, err = c.fieldExpireArg(i+1, 1000, true)
 	case "px":
-		at, err = c.fieldTime(i+1, 1, true)
+		at, err = c.fieldExpireArg(i+1, 1, true)
 	case "exat":
-		at, err = c.fieldTime(i+1, 1000, false)
+		at, err = c.fieldExpireArg(i+1, 1000, false)
 	case "pxat":
-		at, err = c.fieldTime(i+1, 1, false)
+		at, err = c.fieldExpireArg(i+1, 1, false)
 	default:
 		return 0, false, nil
 	}
@@ -247,7 +247,7 @@ func cmdHGetEX(c *Call) error {
 	} else if c.Is(2, "persist") {
 		change, from = true, 3
 	}
-	fields, err := c.fieldArgs(from, noFieldCount)
+	fields, err := c.fieldArgs(from, errFieldCount)
 	if err != nil {
 		return err
 	}
@@ -260,13 +260,13 @@ func cmdHGetEX(c *Call) error {
 }
 
 // hsetexArgs holds the parsed arguments of HSETEX.
-type fieldSetting struct {
+type hsetexArgs struct {
 	fnx, fxx, keepTTL bool
-	at                int64    // 0 means no expiry
+	expireAt          int64    // 0 means no expiry
 	pairs             [][]byte // field, value, field, value …
 }
 
-func (c *Call) fieldSetting() (o fieldSetting, err error) {
+func (c *Call) parseHSetEX() (o hsetexArgs, err error) {
 	for i := 2; i < len(c.Args); i++ {
 		at, expires, err := c.expiryOption(i)
 		if err != nil {
@@ -282,14 +282,14 @@ func (c *Call) fieldSetting() (o fieldSetting, err error) {
 			}
 			o.fnx, o.fxx = name == "fnx", name == "fxx"
 		case name == "keepttl" || expires:
-			if o.keepTTL || o.at != 0 {
+			if o.keepTTL || o.expireAt != 0 {
 				return o, c.Fail("ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified")
 			}
-			if o.keepTTL, o.at = !expires, at; expires {
+			if o.keepTTL, o.expireAt = !expires, at; expires {
 				i++
 			}
 		default:
-			return o, c.Fail("ERR unknown argument: " + Short(c.Args[i]))
+			return o, c.Fail("ERR unknown argument: " + TruncateArg(c.Args[i]))
 		}
 	}
 	return o, c.Fail("ERR missing FIELDS argument")
@@ -317,7 +317,7 @@ func cmdHSetEX(c *Call) error {
 	if err != nil {
 		return err
 	}
-	o, err := c.fieldSetting()
+	o, err := c.parseHSetEX()
 	if err != nil {
 		return err
 	}
@@ -340,16 +340,16 @@ func cmdHSetEX(c *Call) error {
 	return h.Save()
 }
 
-func (c *Call) setField(h *collection.Hash, field, value []byte, o fieldSetting) (err error) {
-	if o.at != 0 && o.at <= c.NowMs {
+func (c *Call) setField(h *collection.Hash, field, value []byte, o hsetexArgs) (err error) {
+	if o.expireAt != 0 && o.expireAt <= c.NowMs {
 		_, err = h.Delete(field)
 		return err
 	}
 	if o.keepTTL {
-		if _, o.at, _, err = h.Lookup(field); err != nil {
+		if _, o.expireAt, _, err = h.Lookup(field); err != nil {
 			return err
 		}
 	}
-	_, err = h.SetUntil(field, value, o.at)
-	return c.Changed(err)
+	_, err = h.SetWithExpiry(field, value, o.expireAt)
+	return c.MapWriteError(err)
 }

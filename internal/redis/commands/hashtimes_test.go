@@ -137,7 +137,7 @@ HSET new m 1                                            => :1
 TTL new                                                 => :90`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newDesk(t)
+			d := newHarness(t)
 			for _, row := range strings.Split(strings.TrimSpace(rows), "\n") {
 				line, want, ok := strings.Cut(row, "=>")
 				if !ok {

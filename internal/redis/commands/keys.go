@@ -28,7 +28,7 @@ func cmdExists(c *Call) error {
 		if err != nil {
 			return err
 		}
-		c.Hit(ok)
+		c.CountLookup(ok)
 		if ok {
 			n++
 		}

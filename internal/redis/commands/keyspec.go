@@ -54,27 +54,27 @@ func parseSpecs(c *Command) []keySpec {
 	}
 	var list []keySpec
 	for i, text := range strings.Split(c.Specs, "|") {
-		flags, place, own := strings.Cut(text, "@")
+		flags, pos, explicit := strings.Cut(text, "@")
 		s := keySpec{Access: AccessOf(flags), index: c.Keys.First + i, step: max(c.Keys.Step, 1)}
 		if c.Keys.Last < 0 {
 			s.last = c.Keys.Last
 		}
 		s.notKey = slices.Contains(s.flags, "not_key")
-		if own {
+		if explicit {
 			s.last, s.step = 0, 1
-			s.at(place)
+			s.parsePosition(pos)
 		}
 		list = append(list, s)
 	}
 	return list
 }
 
-func (s *keySpec) at(place string) {
-	if place == "?" {
+func (s *keySpec) parsePosition(pos string) {
+	if pos == "?" {
 		s.unknown = true
 		return
 	}
-	first, rest, _ := strings.Cut(place, ":")
+	first, rest, _ := strings.Cut(pos, ":")
 	if n, ok := strings.CutSuffix(first, "#"); ok {
 		first, s.counted = n, true
 	}
@@ -196,10 +196,10 @@ func (s *keySpec) describe(w *resp.Writer) {
 		w.Map(0)
 	case s.keyword != "":
 		w.BulkString("keyword")
-		pairs(w, "keyword", s.keyword, "startfrom", s.index)
+		writeSpecMap(w, "keyword", s.keyword, "startfrom", s.index)
 	default:
 		w.BulkString("index")
-		pairs(w, "index", s.index)
+		writeSpecMap(w, "index", s.index)
 	}
 	w.BulkString("find_keys")
 	w.Map(2)
@@ -211,15 +211,15 @@ func (s *keySpec) describe(w *resp.Writer) {
 		w.Map(0)
 	case s.counted:
 		w.BulkString("keynum")
-		pairs(w, "keynumidx", 0, "firstkey", 1, "keystep", 1)
+		writeSpecMap(w, "keynumidx", 0, "firstkey", 1, "keystep", 1)
 	default:
 		w.BulkString("range")
-		pairs(w, "lastkey", s.last, "keystep", s.step, "limit", s.limit)
+		writeSpecMap(w, "lastkey", s.last, "keystep", s.step, "limit", s.limit)
 	}
 }
 
 // writeSpecMap writes the "spec" key, followed by a map of the alternating keys and values in list.
-func pairs(w *resp.Writer, list ...any) {
+func writeSpecMap(w *resp.Writer, list ...any) {
 	w.BulkString("spec")
 	w.Map(len(list) / 2)
 	for _, x := range list {

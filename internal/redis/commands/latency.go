@@ -32,15 +32,15 @@ func (l *latencies) reset() {
 func LatencyHistogram(c *Call) error {
 	at, n := c.W.Len(), 0
 	answer := func(cmd *Command) {
-		if cmd.Stats.Nanos.answer(c, cmd.Full) {
+		if cmd.Stats.Nanos.writeHistogram(c, cmd.Full) {
 			n++
 		}
 	}
 	if len(c.Args) == 2 {
-		c.Home.Table.Each(answer)
+		c.Shared.Table.Each(answer)
 	}
 	for _, name := range c.Args[2:] {
-		cmd := c.Home.Table.find(name)
+		cmd := c.Shared.Table.find(name)
 		if cmd == nil {
 			continue
 		}
@@ -58,7 +58,7 @@ func LatencyHistogram(c *Call) error {
 }
 
 // writeHistogram writes the histogram of one command. It returns false if there are no samples.
-func (l *latencies) answer(c *Call, name string) bool {
+func (l *latencies) writeHistogram(c *Call, name string) bool {
 	var counts [len(l.buckets)]int64
 	total, n := int64(0), 0
 	for i := range l.buckets {

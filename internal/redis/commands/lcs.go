@@ -8,7 +8,7 @@ import (
 
 // errLCSTooLong is the Redis error text. Redis uses four bytes for each pair of input bytes and
 // limits that table to the maximum string size.
-const errCommonTooLong = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
+const errLCSTooLong = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
 
 // cmdLCS implements LCS a b [LEN] [IDX [MINMATCHLEN length] [WITHMATCHLEN]].
 func cmdLCS(c *Call) error {
@@ -25,7 +25,7 @@ func cmdLCS(c *Call) error {
 	}
 	a, b := texts[0], texts[1]
 	var length, index, lengths bool
-	var least int64
+	var minLen int64
 	for i := 3; i < len(c.Args); i++ {
 		switch {
 		case c.Is(i, "len"):
@@ -37,7 +37,7 @@ func cmdLCS(c *Call) error {
 		case c.Is(i, "minmatchlen") && i+1 < len(c.Args):
 			i++
 			var err error
-			if least, err = c.IntArg(i); err != nil {
+			if minLen, err = c.IntArg(i); err != nil {
 				return err
 			}
 		default:
@@ -47,15 +47,15 @@ func cmdLCS(c *Call) error {
 	switch {
 	case length && index:
 		return c.Fail("ERR If you want both the length and indexes, please just use IDX.")
-	case (len(a)+1)*(len(b)+1) > c.Home.MaxString/4:
-		return c.Fail(errCommonTooLong)
+	case (len(a)+1)*(len(b)+1) > c.Shared.MaxString/4:
+		return c.Fail(errLCSTooLong)
 	}
-	runs, n := common(a, b)
+	runs, n := longestCommonSubsequence(a, b)
 	switch {
 	case length:
 		c.W.Int(int64(n))
 	case index:
-		c.answerRuns(runs, n, least, lengths)
+		c.writeMatches(runs, n, minLen, lengths)
 	default:
 		text := make([]byte, 0, n)
 		for _, r := range slices.Backward(runs) {
@@ -67,9 +67,9 @@ func cmdLCS(c *Call) error {
 }
 
 // lcsMatch is a run of n equal bytes at offset a in the first string and offset b in the second.
-type run struct{ a, b, n int }
+type lcsMatch struct{ a, b, n int }
 
-func (c *Call) answerRuns(runs []run, total int, least int64, lengths bool) {
+func (c *Call) writeMatches(runs []lcsMatch, total int, minLen int64, lengths bool) {
 	c.W.Map(2)
 	c.W.BulkString("matches")
 	at, n := c.W.Len(), 0
@@ -79,7 +79,7 @@ func (c *Call) answerRuns(runs []run, total int, least int64, lengths bool) {
 		c.W.Int(int64(from + n - 1))
 	}
 	for _, r := range runs {
-		if int64(r.n) < least {
+		if int64(r.n) < minLen {
 			continue
 		}
 		n++
@@ -101,7 +101,7 @@ func (c *Call) answerRuns(runs []run, total int, least int64, lengths bool) {
 
 // longestCommonSubsequence returns the matching runs of a and b, last run first, and their total
 // length. It breaks ties as Redis does.
-func common(a, b []byte) (runs []run, length int) {
+func longestCommonSubsequence(a, b []byte) (runs []lcsMatch, length int) {
 	best := make([]uint32, len(b)+1)         // LCS length of the current prefix of a and each prefix of b
 	up := make([]uint64, len(a)*len(b)/64+1) // one bit per pair of differing bytes, set if it is best to skip the byte of a
 	at := func(i, j int) int { return i*len(b) + j }
@@ -120,7 +120,7 @@ func common(a, b []byte) (runs []run, length int) {
 			corner = above
 		}
 	}
-	var r run
+	var r lcsMatch
 	end := func() {
 		if r.n > 0 {
 			runs = append(runs, r)
@@ -130,7 +130,7 @@ func common(a, b []byte) (runs []run, length int) {
 	for i, j := len(a)-1, len(b)-1; i >= 0 && j >= 0; {
 		switch {
 		case a[i] == b[j]:
-			r = run{i, j, r.n + 1}
+			r = lcsMatch{i, j, r.n + 1}
 			i, j = i-1, j-1
 		case up[at(i, j)/64]>>(at(i, j)%64)&1 == 1:
 			end()

@@ -24,7 +24,7 @@ func Lists() []*Command {
 		{Name: "linsert", Arity: 5, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW insert", Since: "2.2.0", Doc: "Inserts an element before or after another element.", Do: cmdLInsert},
 		pop("rpop", "Removes the last elements and returns them."),
 		pop("lpop", "Removes the first elements and returns them."),
-		{Name: "lmpop", Arity: -4, Flags: Write | Movable, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several lists that has elements.", Do: cmdLMPop},
+		{Name: "lmpop", Arity: -4, Flags: Write | MovableKeys, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several lists that has elements.", Do: cmdLMPop},
 		{Name: "llen", Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Counts the elements.", Do: cmdLLen},
 		{Name: "lindex", Arity: 3, Flags: Read, Keys: Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the element at an index.", Do: cmdLIndex},
 		{Name: "lset", Arity: 4, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW update", Since: "1.0.0", Doc: "Replaces the element at an index.", Do: cmdLSet},
@@ -102,7 +102,7 @@ func (c *Call) pop(l *collection.List, count int64, left bool) (err error) {
 }
 
 // listEndArg parses argument i as LEFT or RIGHT.
-func (c *Call) end(i int) (left bool, err error) {
+func (c *Call) listEndArg(i int) (left bool, err error) {
 	if i < len(c.Args) && (c.Is(i, "left") || c.Is(i, "right")) {
 		return c.Is(i, "left"), nil
 	}
@@ -125,7 +125,7 @@ func (c *Call) MPopArgs(from int, end func(c *Call, i int) (bool, error)) (keys 
 			return nil, false, 0, c.Fail(SyntaxError)
 		}
 		const text = "ERR count should be greater than 0"
-		if count, err = c.IntOr(i+1, text); err != nil {
+		if count, err = c.IntArgOrFail(i+1, text); err != nil {
 			return nil, false, 0, err
 		}
 		if count <= 0 {
@@ -136,7 +136,7 @@ func (c *Call) MPopArgs(from int, end func(c *Call, i int) (bool, error)) (keys 
 }
 
 func cmdLMPop(c *Call) error {
-	keys, left, count, err := c.MPopArgs(1, (*Call).end)
+	keys, left, count, err := c.MPopArgs(1, (*Call).listEndArg)
 	if err != nil {
 		return err
 	}
@@ -167,14 +167,14 @@ func cmdLLen(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(l.Len() > 0)
+	c.CountLookup(l.Len() > 0)
 	c.W.Int(int64(l.Len()))
 	return nil
 }
 
 // indexArg parses argument i as an index into n elements. Negative indexes count from the end. ok
 // is false if the index is out of range.
-func (c *Call) index(i, n int) (at int, ok bool, err error) {
+func (c *Call) indexArg(i, n int) (at int, ok bool, err error) {
 	v, err := c.IntArg(i)
 	if err != nil {
 		return 0, false, err
@@ -190,12 +190,12 @@ func cmdLIndex(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(l.Len() > 0)
+	c.CountLookup(l.Len() > 0)
 	if l.Len() == 0 {
 		c.W.Null()
 		return nil
 	}
-	at, ok, err := c.index(2, l.Len())
+	at, ok, err := c.indexArg(2, l.Len())
 	if err != nil {
 		return err
 	}
@@ -210,9 +210,9 @@ func cmdLIndex(c *Call) error {
 }
 
 // listPosAt returns the position of the element with index at.
-func placeOf(l *collection.List, at int) (place collection.Place, err error) {
-	err = l.Each(at, at > l.Len()/2, func(p collection.Place, _ []byte) bool { place = p.Keep(); return false })
-	return place, err
+func listPosAt(l *collection.List, at int) (pos collection.ListPos, err error) {
+	err = l.Each(at, at > l.Len()/2, func(p collection.ListPos, _ []byte) bool { pos = p.Clone(); return false })
+	return pos, err
 }
 
 func cmdLSet(c *Call) error {
@@ -223,18 +223,18 @@ func cmdLSet(c *Call) error {
 	if l.Len() == 0 {
 		return c.Fail(ErrNoKey)
 	}
-	at, ok, err := c.index(2, l.Len())
+	at, ok, err := c.indexArg(2, l.Len())
 	if err != nil {
 		return err
 	}
 	if !ok {
 		return c.Fail("ERR index out of range")
 	}
-	place, err := placeOf(l, at)
+	pos, err := listPosAt(l, at)
 	if err != nil {
 		return err
 	}
-	if err := l.Replace(place, c.Args[3]); err != nil {
+	if err := l.Replace(pos, c.Args[3]); err != nil {
 		return err
 	}
 	c.W.OK()
@@ -243,7 +243,7 @@ func cmdLSet(c *Call) error {
 
 // indexRangeArgs parses arguments i and i+1 as an inclusive range of indexes into n elements. It
 // returns from > to for an empty range.
-func (c *Call) between(i, n int) (from, to int, err error) {
+func (c *Call) indexRangeArgs(i, n int) (from, to int, err error) {
 	a, err := c.IntArg(i)
 	if err != nil {
 		return 0, 0, err
@@ -280,8 +280,8 @@ func cmdLRange(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(l.Len() > 0)
-	from, to, err := c.between(2, l.Len())
+	c.CountLookup(l.Len() > 0)
+	from, to, err := c.indexRangeArgs(2, l.Len())
 	if err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ func cmdLRange(c *Call) error {
 	if left <= 0 {
 		return nil
 	}
-	return l.Each(from, false, func(_ collection.Place, e []byte) bool {
+	return l.Each(from, false, func(_ collection.ListPos, e []byte) bool {
 		c.W.Bulk(e)
 		left--
 		return left > 0 && !c.W.Overflow()
@@ -312,7 +312,7 @@ func cmdLTrim(c *Call) error {
 	if l.Len() == 0 {
 		return nil
 	}
-	from, to, err := c.between(2, l.Len())
+	from, to, err := c.indexRangeArgs(2, l.Len())
 	if err != nil {
 		return err
 	}
@@ -338,11 +338,11 @@ func cmdLInsert(c *Call) error {
 		c.W.Int(0)
 		return nil
 	}
-	var place collection.Place
+	var pos collection.ListPos
 	found := false
-	if err := l.Each(0, false, func(p collection.Place, e []byte) bool {
+	if err := l.Each(0, false, func(p collection.ListPos, e []byte) bool {
 		if found = string(e) == string(c.Args[3]); found {
-			place = p.Keep()
+			pos = p.Clone()
 		}
 		return !found
 	}); err != nil {
@@ -352,7 +352,7 @@ func cmdLInsert(c *Call) error {
 		c.W.Int(-1)
 		return nil
 	}
-	if err := l.Insert(place, c.Args[4], before); err != nil {
+	if err := l.Insert(pos, c.Args[4], before); err != nil {
 		return err
 	}
 	c.W.Int(int64(l.Len()))
@@ -376,29 +376,29 @@ func cmdLRem(c *Call) error {
 	if reverse {
 		count, from = -count, l.Len()-1
 	}
-	var places []collection.Place
-	if err := l.Each(from, reverse, func(p collection.Place, e []byte) bool {
+	var positions []collection.ListPos
+	if err := l.Each(from, reverse, func(p collection.ListPos, e []byte) bool {
 		if string(e) == string(c.Args[3]) {
-			places = append(places, p.Keep())
+			positions = append(positions, p.Clone())
 		}
-		return count == 0 || int64(len(places)) < count
+		return count == 0 || int64(len(positions)) < count
 	}); err != nil {
 		return err
 	}
 	if reverse {
-		for i, j := 0, len(places)-1; i < j; i, j = i+1, j-1 {
-			places[i], places[j] = places[j], places[i]
+		for i, j := 0, len(positions)-1; i < j; i, j = i+1, j-1 {
+			positions[i], positions[j] = positions[j], positions[i]
 		}
 	}
-	c.W.Int(int64(len(places)))
-	if err := l.Remove(places); err != nil || len(places) == 0 {
+	c.W.Int(int64(len(positions)))
+	if err := l.Remove(positions); err != nil || len(positions) == 0 {
 		return err
 	}
 	return l.Save()
 }
 
 // lposOptions parses the RANK, COUNT and MAXLEN options.
-func (c *Call) lposOptions() (rank, count, longest int64, err error) {
+func (c *Call) lposOptions() (rank, count, maxLen int64, err error) {
 	rank, count = 1, -1
 	for i := 3; i < len(c.Args); i += 2 {
 		if i+1 == len(c.Args) {
@@ -412,12 +412,12 @@ func (c *Call) lposOptions() (rank, count, longest int64, err error) {
 			}
 		case c.Is(i, "count"):
 			const text = "ERR COUNT can't be negative"
-			if count, err = c.IntOr(i+1, text); err == nil && count < 0 {
+			if count, err = c.IntArgOrFail(i+1, text); err == nil && count < 0 {
 				err = c.Fail(text)
 			}
 		case c.Is(i, "maxlen"):
 			const text = "ERR MAXLEN can't be negative"
-			if longest, err = c.IntOr(i+1, text); err == nil && longest < 0 {
+			if maxLen, err = c.IntArgOrFail(i+1, text); err == nil && maxLen < 0 {
 				err = c.Fail(text)
 			}
 		default:
@@ -427,11 +427,11 @@ func (c *Call) lposOptions() (rank, count, longest int64, err error) {
 			return 0, 0, 0, err
 		}
 	}
-	return rank, count, longest, nil
+	return rank, count, maxLen, nil
 }
 
 func cmdLPos(c *Call) error {
-	rank, count, longest, err := c.lposOptions()
+	rank, count, maxLen, err := c.lposOptions()
 	if err != nil {
 		return err
 	}
@@ -439,7 +439,7 @@ func cmdLPos(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(l.Len() > 0)
+	c.CountLookup(l.Len() > 0)
 	if l.Len() == 0 {
 		if count >= 0 {
 			c.W.Array(0)
@@ -454,7 +454,7 @@ func cmdLPos(c *Call) error {
 	}
 	var found []int
 	looked := int64(0)
-	if err := l.Each(at, reverse, func(_ collection.Place, e []byte) bool {
+	if err := l.Each(at, reverse, func(_ collection.ListPos, e []byte) bool {
 		if string(e) == string(c.Args[2]) {
 			if rank--; rank <= 0 {
 				found = append(found, at)
@@ -462,7 +462,7 @@ func cmdLPos(c *Call) error {
 		}
 		at += step
 		looked++
-		return looked != longest && (count == 0 || int64(len(found)) < max(count, 1))
+		return looked != maxLen && (count == 0 || int64(len(found)) < max(count, 1))
 	}); err != nil {
 		return err
 	}
@@ -485,14 +485,14 @@ func cmdLMove(c *Call) error {
 	fromLeft, toLeft := false, true
 	if c.Cmd.Name == "lmove" {
 		var err error
-		if fromLeft, err = c.end(3); err != nil {
+		if fromLeft, err = c.listEndArg(3); err != nil {
 			return err
 		}
-		if toLeft, err = c.end(4); err != nil {
+		if toLeft, err = c.listEndArg(4); err != nil {
 			return err
 		}
 	}
-	moved, err := c.move(c.Args[1], c.Args[2], fromLeft, toLeft)
+	moved, err := c.moveElement(c.Args[1], c.Args[2], fromLeft, toLeft)
 	if err == nil && !moved {
 		c.W.Null()
 	}
@@ -501,19 +501,19 @@ func cmdLMove(c *Call) error {
 
 // moveElement moves one element from source to target, which may be the same list, and replies with
 // it. It returns false if source is empty.
-func (c *Call) move(source, target []byte, fromLeft, toLeft bool) (bool, error) {
+func (c *Call) moveElement(source, target []byte, fromLeft, toLeft bool) (bool, error) {
 	from := &c.list
 	if err := c.openSource(from, kv.TypeList, source); err != nil || from.Len() == 0 {
 		return false, err
 	}
 	to := from
 	if string(source) != string(target) {
-		from.Keep()
+		from.Detach()
 		to = new(collection.List)
 		if err := c.open(to, kv.TypeList, target); err != nil {
 			return false, err
 		}
-		to.Keep()
+		to.Detach()
 	}
 	var err error
 	if c.Scratch, err = from.Pop(fromLeft, c.Scratch[:0]); err != nil {

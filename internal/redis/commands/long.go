@@ -10,45 +10,45 @@ import (
 // memory.
 
 // replyLargeValue replies with a large string that View.Lookup has found.
-func (c *Call) replyLong(key []byte, e kv.Entry) error {
+func (c *Call) replyLargeValue(key []byte, e kv.Entry) error {
 	if !c.InExec && c.Txn == nil { // otherwise the view is already consistent
 		if err := c.Host.OpenView(true); err != nil {
 			return err
 		}
 		var ok bool
 		var err error
-		if e, ok, err = c.View.Look(key); err != nil || !ok || e.Type != kv.TypeLong {
-			return c.replyFound(e, ok, err)
+		if e, ok, err = c.View.Lookup(key); err != nil || !ok || e.Type != kv.TypeLargeString {
+			return c.replyEntry(e, ok, err)
 		}
 	}
-	n, err := kv.LongLen(e.Value)
+	n, err := kv.LargeStringLen(e.Value)
 	if err != nil {
 		return err
 	}
 	if n > c.W.Limit() {
-		return c.TooLong()
+		return c.OutputLimitError()
 	}
 	if err := kv.CheckLastChunk(c.View, e); err != nil {
 		return err
 	}
 	c.W.BulkHead(n)
 	left := n
-	l := &Listing{it: kv.Chunks(c.View, e), Left: 1, Until: time.Now().Add(listWait)}
+	l := &StreamedArray{it: kv.Chunks(c.View, e), Remaining: 1, Deadline: time.Now().Add(streamReplyTimeout)}
 	l.each = func(it kv.Iterator) bool {
-		piece := it.Entry().Value
-		c.W.Raw(piece)
-		if left -= len(piece); left == 0 {
-			c.W.Raw(lineEnd)
+		chunk := it.Entry().Value
+		c.W.Raw(chunk)
+		if left -= len(chunk); left == 0 {
+			c.W.Raw(crlf)
 		}
 		return left == 0
 	}
-	return c.goOn(l)
+	return c.streamOrWrite(l)
 }
 
-var lineEnd = []byte("\r\n")
+var crlf = []byte("\r\n")
 
 // replyEntry replies with the result of a string lookup.
-func (c *Call) replyFound(e kv.Entry, ok bool, err error) error {
+func (c *Call) replyEntry(e kv.Entry, ok bool, err error) error {
 	switch {
 	case err != nil:
 		return err

@@ -4,12 +4,12 @@ import "time"
 
 // SaveCommands returns SAVE, BGSAVE and LASTSAVE, for scripts that ask Redis to write its dump file
 // before they continue. They do no work, because every acknowledged write is already on disk.
-func Saving() []*Command {
+func SaveCommands() []*Command {
 	const flags = Admin | NoScript | NoAsync
 	return InGroup("server", []*Command{
 		{Name: "save", Arity: 1, Flags: flags | NoMulti, Since: "1.0.0", Doc: "Replies OK, because every acknowledged write is already on disk. To create a file, use replctl export or replctl backup.", Do: OK},
 		{Name: "bgsave", Arity: -1, Flags: flags, Since: "1.0.0", Doc: "Does nothing, like SAVE.", Do: cmdBgSave},
-		{Name: "lastsave", Arity: 1, Flags: Loading | Stale | Fast, Cats: "@admin @dangerous", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Returns the current time, because every acknowledged write is already on disk.", Do: cmdLastSave},
+		{Name: "lastsave", Arity: 1, Flags: Loading | Stale | Fast, ACLCategories: "@admin @dangerous", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Returns the current time, because every acknowledged write is already on disk.", Do: cmdLastSave},
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // stringEncoding returns the encoding that Redis chooses for a string written by SET.
-func encoding(value []byte) string {
+func stringEncoding(value []byte) string {
 	switch _, isInt := resp.ParseInt(value); {
 	case isInt:
 		return "int"
@@ -22,7 +22,7 @@ func encoding(value []byte) string {
 }
 
 // iterate calls fn for each key in a range until fn returns false.
-func (c *Call) walk(o kv.RangeOptions, fn func(it kv.Iterator) bool) error {
+func (c *Call) iterate(o kv.RangeOptions, fn func(it kv.Iterator) bool) error {
 	it, err := c.View.Iter(o)
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func cmdKeys(c *Call) error {
 	pattern := c.Args[1]
 	o := kv.RangeOptions{KeysOnly: true}
 	if prefix := glob.Prefix(pattern); len(prefix) > 0 {
-		o.Lower, o.Upper = prefix, successor(prefix)
+		o.Lower, o.Upper = prefix, prefixEnd(prefix)
 	}
 	return c.listKeys(o, -1, 1, func(it kv.Iterator) bool {
 		if !glob.Match(pattern, it.Key(), false) {
@@ -53,7 +53,7 @@ func cmdKeys(c *Call) error {
 
 // prefixEnd returns the smallest key that is greater than every key with the prefix, or nil if
 // there is none.
-func successor(prefix []byte) []byte {
+func prefixEnd(prefix []byte) []byte {
 	next := bytes.Clone(prefix)
 	for i := len(next) - 1; i >= 0; i-- {
 		if next[i] < 0xff {
@@ -68,11 +68,11 @@ func successor(prefix []byte) []byte {
 // forward or backward. Any key can be returned, but the distribution is not uniform, because the
 // keys are sorted rather than hashed.
 func cmdRandomKey(c *Call) error {
-	first, any, err := c.keyAfter(kv.RangeOptions{}, 0)
+	first, found, err := c.keyAfter(kv.RangeOptions{}, 0)
 	if err != nil {
 		return err
 	}
-	if !any {
+	if !found {
 		c.W.Null()
 		return nil
 	}
@@ -88,15 +88,15 @@ func cmdRandomKey(c *Call) error {
 	if n <= randomSteps {
 		steps = rand.IntN(int(max(n, 1)))
 	} else if rand.IntN(2) == 0 {
-		o.Lower = between(first, last)
+		o.Lower = randomKeyBetween(first, last)
 	} else {
-		o.Upper, o.Reverse = between(first, last), true
+		o.Upper, o.Reverse = randomKeyBetween(first, last), true
 	}
-	key, any, err := c.keyAfter(o, steps)
+	key, found, err := c.keyAfter(o, steps)
 	if err != nil {
 		return err
 	}
-	if !any {
+	if !found {
 		key = last
 	}
 	c.W.Bulk(key)
@@ -107,24 +107,24 @@ func cmdRandomKey(c *Call) error {
 const randomSteps = 32
 
 // keyAfter returns the key at offset steps in a range, or the last key if the range is shorter.
-func (c *Call) keyAfter(o kv.RangeOptions, steps int) (key []byte, any bool, err error) {
+func (c *Call) keyAfter(o kv.RangeOptions, steps int) (key []byte, found bool, err error) {
 	o.KeysOnly = true
-	err = c.walk(o, func(it kv.Iterator) bool {
-		key, any = append(key[:0], it.Key()...), true
+	err = c.iterate(o, func(it kv.Iterator) bool {
+		key, found = append(key[:0], it.Key()...), true
 		steps--
 		return steps >= 0
 	})
-	return key, any, err
+	return key, found, err
 }
 
 // randomKeyBetween returns a random string between first and last. It considers only the 8 bytes
 // after their common prefix.
-func between(first, last []byte) []byte {
+func randomKeyBetween(first, last []byte) []byte {
 	n := 0
 	for n < len(first) && n < len(last) && first[n] == last[n] {
 		n++
 	}
-	lo, hi := word(first[n:]), word(last[n:])
+	lo, hi := prefixUint64(first[n:]), prefixUint64(last[n:])
 	v := lo
 	if hi > lo {
 		v += rand.Uint64N(hi - lo)
@@ -137,7 +137,7 @@ func between(first, last []byte) []byte {
 }
 
 // prefixUint64 returns the first 8 bytes of b, padded with zeros, as a big-endian number.
-func word(b []byte) uint64 {
+func prefixUint64(b []byte) uint64 {
 	var v uint64
 	for i := range 8 {
 		v <<= 8
@@ -183,9 +183,9 @@ func cmdScan(c *Call) error {
 
 // scan examines up to count keys starting at the cursor and replies with those that match.
 func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
-	o := kv.RangeOptions{KeysOnly: true, Lower: c.Home.Cursors.position(cursor)}
+	o := kv.RangeOptions{KeysOnly: true, Lower: c.Shared.Cursors.resumeKey(cursor)}
 	if prefix := glob.Prefix(pattern); len(prefix) > 0 {
-		o.Upper = successor(prefix)
+		o.Upper = prefixEnd(prefix)
 		if bytes.Compare(prefix, o.Lower) > 0 {
 			o.Lower = prefix
 		}
@@ -198,10 +198,10 @@ func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
 	}
 	start := c.W.Len()
 	found, next := 0, uint64(0)
-	err := c.walk(o, func(it kv.Iterator) bool {
+	err := c.iterate(o, func(it kv.Iterator) bool {
 		key := it.Key()
 		if count == 0 {
-			next = c.Home.Cursors.remember(key)
+			next = c.Shared.Cursors.issue(key)
 			return false
 		}
 		count--

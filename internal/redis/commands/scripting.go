@@ -12,20 +12,20 @@ import (
 // Scripting returns the commands that run scripts. Like a transaction, a script puts all of its
 // writes in one record. A script that is declared read-only (EVAL_RO) does not wait for writes.
 func Scripting() []*Command {
-	const base = NoScript | Stale | SkipMonitor | NoKeys | Movable
+	const base = NoScript | Stale | SkipMonitor | NoKeys | MovableKeys
 	eval := func(name, since string, flags Flag, spec, doc string) *Command {
 		return &Command{Name: name, Arity: -3, Flags: base | flags, Specs: spec + " @2#", Since: since, Doc: doc, Do: cmdEval}
 	}
 	const writes, reads = "RW access update", "RO access"
 	return InGroup("scripting", []*Command{
-		eval("eval", "2.6.0", Write|Unsaid, writes, "Runs a script."),
-		eval("evalsha", "2.6.0", Write|Unsaid, writes, "Runs a loaded script by its SHA-1."),
+		eval("eval", "2.6.0", Write|HideAccess, writes, "Runs a script."),
+		eval("evalsha", "2.6.0", Write|HideAccess, writes, "Runs a loaded script by its SHA-1."),
 		eval("eval_ro", "7.0.0", Read, reads, "Runs a script that only reads."),
 		eval("evalsha_ro", "7.0.0", Read, reads, "Runs a loaded read-only script by its SHA-1."),
-		{Name: "script", Arity: -2, Flags: NoCats, Since: "2.6.0", Doc: "Manages loaded scripts.", Do: Container, Subs: []*Command{
-			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | Unsaid, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Loads a script and stores it permanently.", Do: cmdScriptLoad},
-			{Name: "exists", Arity: -3, Flags: NoScript | Read | Unsaid, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Returns whether each script is loaded.", Do: cmdScriptExists},
-			{Name: "flush", Arity: -2, Flags: NoScript | Write | Unsaid, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush},
+		{Name: "script", Arity: -2, Flags: NoCategories, Since: "2.6.0", Doc: "Manages loaded scripts.", Do: Container, Subs: []*Command{
+			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Loads a script and stores it permanently.", Do: cmdScriptLoad},
+			{Name: "exists", Arity: -3, Flags: NoScript | Read | HideAccess, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Returns whether each script is loaded.", Do: cmdScriptExists},
+			{Name: "flush", Arity: -2, Flags: NoScript | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush},
 			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running script and discards its writes.", Do: cmdScriptKill},
 			Help(""),
 		}},
@@ -42,7 +42,7 @@ func cmdEval(c *Call) error {
 	if err != nil {
 		return err
 	}
-	return c.run("", p.Flags, func(ctx context.Context, e *script.Engine, host script.Host) { e.Run(ctx, p, keys, args, host, c.W) })
+	return c.runScript("", p.Flags, func(ctx context.Context, e *script.Engine, host script.Host) { e.Run(ctx, p, keys, args, host, c.W) })
 }
 
 // program returns the compiled script for argument 1, which is either its source or its SHA-1.
@@ -52,7 +52,7 @@ func (c *Call) program() (*script.Program, error) {
 	if !named {
 		sha = script.SHA(c.Args[1])
 	}
-	p, err := c.Home.Scripts.program(c.View, sha, func() ([]byte, error) {
+	p, err := c.Shared.Scripts.program(c.View, sha, func() ([]byte, error) {
 		if !named {
 			return c.Args[1], nil
 		}
@@ -66,7 +66,7 @@ func (c *Call) program() (*script.Program, error) {
 		}
 		return source, err
 	})
-	var wrong *rejected
+	var wrong *compileError
 	switch {
 	case errors.As(err, &wrong):
 		return nil, c.Fail("ERR " + wrong.Error())
@@ -76,7 +76,7 @@ func (c *Call) program() (*script.Program, error) {
 		return nil, c.Fail("NOSCRIPT No matching script. Please use EVAL.")
 	}
 	if !named && c.Txn != nil {
-		return p, c.keepScript(p.SHA, c.Args[1], false)
+		return p, c.storeScript(p.SHA, c.Args[1], false)
 	}
 	return p, nil
 }
@@ -91,10 +91,10 @@ func parseSHA(text string) (sha [20]byte, ok bool) {
 
 // storeScript adds a script to the replicated state, if it is not there yet, so that it survives a
 // failover.
-func (c *Call) keepScript(sha string, source []byte, forGood bool) error {
-	s := c.Home.Scripts
+func (c *Call) storeScript(sha string, source []byte, permanent bool) error {
+	s := c.Shared.Scripts
 	k, current := s.lookup(c.View, sha)
-	if current && k.stored && !forGood || !c.Txn.MayKeepScripts() {
+	if current && k.stored && !permanent || !c.Txn.CanStoreScripts() {
 		return nil
 	}
 	name, _ := parseSHA(sha)
@@ -102,23 +102,23 @@ func (c *Call) keepScript(sha string, source []byte, forGood bool) error {
 	if err != nil {
 		return err
 	}
-	if ok && !forGood {
+	if ok && !permanent {
 		if current {
 			k.stored = true
-			s.remember(k)
+			s.addToCache(k)
 		}
 		return nil
 	}
-	return c.Txn.KeepScript(name, source, forGood)
+	return c.Txn.StoreScript(name, source, permanent)
 }
 
 func cmdScriptLoad(c *Call) error {
-	p, err := c.Home.Scripts.program(c.View, script.SHA(c.Args[2]), func() ([]byte, error) { return c.Args[2], nil })
+	p, err := c.Shared.Scripts.program(c.View, script.SHA(c.Args[2]), func() ([]byte, error) { return c.Args[2], nil })
 	if err != nil {
 		return c.Fail("ERR " + err.Error())
 	}
 	c.W.BulkString(p.SHA)
-	return c.keepScript(p.SHA, c.Args[2], true)
+	return c.storeScript(p.SHA, c.Args[2], true)
 }
 
 func cmdScriptExists(c *Call) error {
@@ -131,7 +131,7 @@ func cmdScriptExists(c *Call) error {
 				return err
 			}
 			if !ok {
-				_, ok = c.Home.Scripts.lookup(c.View, strings.ToLower(string(a)))
+				_, ok = c.Shared.Scripts.lookup(c.View, strings.ToLower(string(a)))
 			}
 		}
 		if ok {
@@ -147,16 +147,16 @@ func cmdScriptFlush(c *Call) error {
 	if len(c.Args) > 3 || len(c.Args) == 3 && !c.Is(2, "sync") && !c.Is(2, "async") {
 		return c.Fail("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 	}
-	s := c.Home.Scripts
+	s := c.Shared.Scripts
 	s.mu.Lock()
-	s.known = nil
+	s.cache = nil
 	s.mu.Unlock()
 	c.W.OK()
 	return c.Txn.DropScripts()
 }
 
 func cmdScriptKill(c *Call) error {
-	if problem := c.Home.Scripts.kill(false); problem != "" {
+	if problem := c.Shared.Scripts.kill(false); problem != "" {
 		return c.Fail(problem)
 	}
 	c.W.OK()
@@ -165,7 +165,7 @@ func cmdScriptKill(c *Call) error {
 
 // ReadOnlyVariant returns the *_RO variant of the current command if the command runs a script or
 // function with the no-writes flag. Otherwise it returns nil. It reads from c.View.
-func (c *Call) Reading() *Command {
+func (c *Call) ReadOnlyVariant() *Command {
 	reads := map[string]string{"eval": "eval_ro", "evalsha": "evalsha_ro", "fcall": "fcall_ro"}[c.Cmd.Name]
 	if reads == "" || !c.Cmd.ArityOK(len(c.Args)) {
 		return nil
@@ -187,5 +187,5 @@ func (c *Call) Reading() *Command {
 			return nil
 		}
 	}
-	return c.Home.Table.ByName[reads]
+	return c.Shared.Table.ByName[reads]
 }

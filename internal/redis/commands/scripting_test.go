@@ -19,14 +19,14 @@ func (h echoHost) Call([][]byte) []byte {
 
 func (h echoHost) Log(int, string) {}
 
-func (h echoHost) Speak(int) {}
+func (h echoHost) SetProtocol(int) {}
 
 func (h echoHost) Allows([][]byte) (yes, known bool) { return true, true }
 
 // noBudgetHost is a Host that sets no script time budget.
-type anyHost struct{ Host }
+type noBudgetHost struct{ Host }
 
-func (anyHost) Patience() time.Duration { return 0 }
+func (noBudgetHost) ScriptBudget() time.Duration { return 0 }
 
 // BenchmarkScript measures a lock-release script, excluding the cost of the commands it calls.
 func BenchmarkScript(b *testing.B) {
@@ -35,7 +35,7 @@ func BenchmarkScript(b *testing.B) {
 		b.Fatal(err)
 	}
 	w, h := resp.NewWriter(1<<20), echoHost{resp.NewWriter(1 << 20)}
-	s, r := &Scripts{Limit: 1 << 40}, &scriptRun{outer: &Call{Host: anyHost{}}}
+	s, r := &Scripts{Limit: 1 << 40}, &scriptRun{outer: &Call{Host: noBudgetHost{}}}
 	keys, args := [][]byte{[]byte("lock")}, [][]byte{[]byte("token")}
 	b.ReportAllocs()
 	for b.Loop() {

@@ -11,10 +11,10 @@ import (
 
 const (
 	// limitCheckInterval is how often a running script is checked against its limits.
-	lookEvery = 10 * time.Millisecond
+	limitCheckInterval = 10 * time.Millisecond
 	// defaultScriptMemory is far more than normal scripts need, but too little to crash a node.
 	// Without a limit, a script could exhaust memory by doubling a string 40 times.
-	scriptMemory = 512 << 20
+	defaultScriptMemory = 512 << 20
 )
 
 // SetLimit changes Limit. The new value also applies to running scripts.
@@ -26,28 +26,28 @@ func (s *Scripts) SetLimit(d time.Duration) {
 
 // checkLimits cancels a run that has exceeded its time or memory limit. The interpreter does not
 // track memory, so all heap growth of the process is attributed to the script.
-func (s *Scripts) look(r *scriptRun) {
+func (s *Scripts) checkLimits(r *scriptRun) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	left := s.Limit - time.Since(r.begun)
-	switch held := heldMemory(); {
+	left := s.Limit - time.Since(r.started)
+	switch held := liveHeapBytes(); {
 	case !s.running[r]:
 		return
 	case left <= 0:
 		r.cancel(context.DeadlineExceeded)
 		return
-	case r.heap == 0, held < r.heap:
-		r.heap = held
-	case held > r.heap+cmp.Or(s.Memory, scriptMemory):
-		r.swollen = true
+	case r.baseHeap == 0, held < r.baseHeap:
+		r.baseHeap = held
+	case held > r.baseHeap+cmp.Or(s.Memory, defaultScriptMemory):
+		r.outOfMemory = true
 		r.cancel(script.ErrMemory)
 		return
 	}
-	r.timer.Reset(min(left, lookEvery))
+	r.timer.Reset(min(left, limitCheckInterval))
 }
 
 // liveHeapBytes returns the size of the live heap after the last garbage collection.
-func heldMemory() uint64 {
+func liveHeapBytes() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()

@@ -15,16 +15,16 @@ func TestScriptMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, before := &Scripts{Limit: time.Minute, Memory: 32 << 20}, heldMemory()
+	s, before := &Scripts{Limit: time.Minute, Memory: 32 << 20}, liveHeapBytes()
 	for range 3 {
-		r := &scriptRun{outer: &Call{Host: anyHost{}}}
+		r := &scriptRun{outer: &Call{Host: noBudgetHost{}}}
 		w, e := resp.NewWriter(1<<20), s.engine()
 		e.Run(s.begin(r), p, nil, nil, r, w)
 		s.end(r, e)
 		if got := string(w.Bytes()); !strings.HasPrefix(got, "-ERR the script took too much memory") {
 			t.Error(got)
 		}
-		if held := heldMemory(); held > before+s.Memory {
+		if held := liveHeapBytes(); held > before+s.Memory {
 			t.Fatalf("%d bytes are held after the script, %d before", held, before)
 		}
 	}

@@ -20,21 +20,21 @@ type scriptRun struct {
 	log      func(level int, line string)
 
 	// Other goroutines access the fields below while holding Scripts.mu.
-	function string // "" for a script
-	begun    time.Time
-	heap     uint64 // smallest live heap seen during the run; 0 before the first check
-	swollen  bool   // the run was canceled for exceeding the memory limit
-	cancel   context.CancelCauseFunc
-	timer    *time.Timer
+	function    string // "" for a script
+	started     time.Time
+	baseHeap    uint64 // smallest live heap seen during the run; 0 before the first check
+	outOfMemory bool   // the run was canceled for exceeding the memory limit
+	cancel      context.CancelCauseFunc
+	timer       *time.Timer
 }
 
-const keepReply = 64 << 10
+const retainedReplyBytes = 64 << 10
 
 // Call implements script.Host.
 func (r *scriptRun) Call(args [][]byte) []byte {
 	w := r.inner.W
-	w.Reset(keepReply)
-	cmd, _ := r.outer.Home.Table.Lookup(args)
+	w.Reset(retainedReplyBytes)
+	cmd, _ := r.outer.Shared.Table.Lookup(args)
 	if text := r.refuses(cmd, args); text != "" {
 		w.Error(text)
 		return w.Bytes()
@@ -47,11 +47,11 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 			coded = resp.Errorf("ERR", "%v", err)
 		}
 		r.failure = err
-		w.Reset(keepReply)
+		w.Reset(retainedReplyBytes)
 		w.Error(coded.Error())
 	}
 	if w.Overflow() {
-		r.failure = r.outer.TooLong()
+		r.failure = r.outer.OutputLimitError()
 	}
 	return w.Bytes()
 }
@@ -64,22 +64,22 @@ func (r *scriptRun) refuses(cmd *Command, args [][]byte) string {
 		return "ERR Unknown Redis command called from script"
 	case !cmd.ArityOK(len(args)):
 		return "ERR Wrong number of args calling Redis command from script"
-	case cmd.Has(NoScript|Blocking|Own|Control) || cmd.Has(Alone) && !cmd.Has(Read) || cmd.Do == nil:
+	case cmd.Has(NoScript|Blocking|ChangesConn|Control) || cmd.Has(Unbatched) && !cmd.Has(Read) || cmd.Do == nil:
 		return "ERR This Redis command is not allowed from script"
-	case cmd.TimeoutWord != "" && cmd.TimeoutAt(args) > 0:
+	case cmd.TimeoutKeyword != "" && cmd.TimeoutIndex(args) > 0:
 		return "ERR " + cmd.Name + " command is not allowed with BLOCK option from scripts"
-	case r.readOnly && cmd.Has(Write|NotTwice):
+	case r.readOnly && cmd.Has(Write|NoRetry):
 		return "ERR Write commands are not allowed from read-only scripts."
 	}
 	return r.outer.Host.Refuses(cmd, args)
 }
 
 // SetProtocol implements script.Host.
-func (r *scriptRun) Speak(version int) { r.inner.W.SetProto(version) }
+func (r *scriptRun) SetProtocol(version int) { r.inner.W.SetProto(version) }
 
 // Allows implements script.Host.
 func (r *scriptRun) Allows(args [][]byte) (yes, known bool) {
-	cmd, _ := r.outer.Home.Table.Lookup(args)
+	cmd, _ := r.outer.Shared.Table.Lookup(args)
 	return cmd != nil && r.outer.Host.Refuses(cmd, args) == "", cmd != nil
 }
 
@@ -92,7 +92,7 @@ func (r *scriptRun) Log(level int, line string) {
 
 // keysAndArgs splits the arguments after numkeys into KEYS and ARGV.
 func (c *Call) keysAndArgs(notInt string) (keys, args [][]byte, err error) {
-	n, err := c.IntOr(2, notInt)
+	n, err := c.IntArgOrFail(2, notInt)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,40 +110,40 @@ func (c *Call) keysAndArgs(notInt string) (keys, args [][]byte, err error) {
 var ErrOverrun = errors.New("the script exceeded its time budget")
 
 // enterScript prepares c to execute the commands of the script that outer runs.
-func (c *Call) within(outer *Call) {
+func (c *Call) enterScript(outer *Call) {
 	if c.W == nil || c.W.Limit() != outer.W.Limit() {
 		c.W = resp.NewWriter(outer.W.Limit())
 	}
 	c.W.SetProto(2)
-	c.Now, c.NowMs, c.View, c.Txn, c.DB, c.Home, c.Host = outer.Now, outer.NowMs, outer.View, outer.Txn, outer.DB, outer.Home, outer.Host
-	c.InExec, c.Script, c.Scattered = true, true, false
+	c.Now, c.NowMs, c.View, c.Txn, c.DB, c.Shared, c.Host = outer.Now, outer.NowMs, outer.View, outer.Txn, outer.DB, outer.Shared, outer.Host
+	c.InExec, c.Script, c.MultiRow = true, true, false
 }
 
 // leaveScript releases the references and buffers that the script used.
-func (c *Call) leave() {
+func (c *Call) leaveScript() {
 	c.W.Truncate(0) // clears the overflow state
-	c.W.Reset(keepReply)
+	c.W.Reset(retainedReplyBytes)
 	c.Args, c.View, c.Txn, c.Host, c.Scratch = nil, nil, nil, nil, nil
 }
 
 // runScript calls start to run a script or function with the given flags. function is the
 // function's name, or "" for a script.
-func (c *Call) run(function string, flags script.Flags, start func(context.Context, *script.Engine, script.Host)) error {
+func (c *Call) runScript(function string, flags script.Flags, start func(context.Context, *script.Engine, script.Host)) error {
 	reads := !c.Cmd.Has(Write)
-	if reads && flags&(script.Plain|script.NoWrites) == 0 {
+	if reads && flags&(script.NoShebang|script.NoWrites) == 0 {
 		return c.Fail("ERR Can not execute a script with write flag using *_ro command.")
 	}
-	s := c.Home.Scripts
+	s := c.Shared.Scripts
 	e := s.engine()
-	e.call.within(c)
+	e.call.enterScript(c)
 	r := &scriptRun{outer: c, function: function, readOnly: reads || flags&script.NoWrites != 0, log: s.Log, inner: &e.call}
 	ctx := s.begin(r)
 	from := c.W.Len()
 	start(ctx, e.Engine, r)
 	c.View.Use(c.DB) // SELECT in a script does not affect the caller
 	ended := context.Cause(ctx)
-	c.Scattered = c.Scattered || r.inner.Scattered || c.Txn == nil
-	e.call.leave()
+	c.MultiRow = c.MultiRow || r.inner.MultiRow || c.Txn == nil
+	e.call.leaveScript()
 	s.end(r, e)
 	if ended == ErrOverrun {
 		return ErrOverrun

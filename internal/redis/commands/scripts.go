@@ -26,43 +26,43 @@ type Scripts struct {
 	// BusyAfter is how long, in nanoseconds, a script may block writes before new writes are
 	// rejected with BUSY. 0 means that they are never rejected.
 	BusyAfter atomic.Int64
-	holder    atomic.Pointer[scriptRun] // the run that currently blocks writes
+	writer    atomic.Pointer[scriptRun] // the run that currently blocks writes
 
 	mu        sync.Mutex
-	known     map[string]knownScript // by SHA-1
+	cache     map[string]cachedScript // by SHA-1
 	libraries map[[20]byte]*script.Library
 	running   map[*scriptRun]bool
 	engines   []*engine // idle interpreters
 }
 
 const (
-	keptPrograms = 1000
-	keptEngines  = 4
+	maxCachedPrograms = 1000
+	maxIdleEngines    = 4
 )
 
 // cachedScript is a compiled script. It counts as loaded only while the state has the same
 // ScriptsVersion, because another active may have flushed it since.
-type knownScript struct {
+type cachedScript struct {
 	program *script.Program
 	version wal.Position
 	stored  bool // the script is known to be in the replicated state
 }
 
 // lookup returns the cache entry of a script and reports whether it is still valid for v.
-func (s *Scripts) lookup(v kv.View, sha string) (k knownScript, current bool) {
+func (s *Scripts) lookup(v kv.View, sha string) (k cachedScript, current bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k, ok := s.known[sha]
+	k, ok := s.cache[sha]
 	return k, ok && k.version == v.ScriptsVersion()
 }
 
-func (s *Scripts) remember(k knownScript) {
+func (s *Scripts) addToCache(k cachedScript) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.known[k.program.SHA]; s.known == nil || !ok && len(s.known) >= keptPrograms {
-		s.known = map[string]knownScript{}
+	if _, ok := s.cache[k.program.SHA]; s.cache == nil || !ok && len(s.cache) >= maxCachedPrograms {
+		s.cache = map[string]cachedScript{}
 	}
-	s.known[k.program.SHA] = k
+	s.cache[k.program.SHA] = k
 }
 
 // program returns a compiled script. source is called unless the script is known to be loaded, and
@@ -79,18 +79,18 @@ func (s *Scripts) program(v kv.View, sha string, source func() ([]byte, error)) 
 	}
 	if k.program == nil {
 		if k.program, err = script.Compile(text); err != nil {
-			return nil, &rejected{err}
+			return nil, &compileError{err}
 		}
 	}
-	s.remember(k)
+	s.addToCache(k)
 	return k.program, nil
 }
 
 // compileError reports invalid source code. Its text is sent to the client.
-type rejected struct{ error }
+type compileError struct{ error }
 
-// loadLimit is how long a library may take to register its functions.
-const loadLimit = 500 * time.Millisecond
+// libraryLoadTimeout is how long a library may take to register its functions.
+const libraryLoadTimeout = 500 * time.Millisecond
 
 // loadLibrary returns a compiled library. It calls source only if the library is not cached.
 func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*script.Library, error) {
@@ -104,16 +104,16 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), loadLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), libraryLoadTimeout)
 	defer cancel()
 	e := s.engine()
 	defer s.release(e)
 	if b, err = e.Load(ctx, text, &scriptRun{log: s.Log}); err != nil {
-		return nil, &rejected{err}
+		return nil, &compileError{err}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.libraries == nil || len(s.libraries) >= keptPrograms {
+	if s.libraries == nil || len(s.libraries) >= maxCachedPrograms {
 		s.libraries = map[[20]byte]*script.Library{}
 	}
 	s.libraries[b.SHA] = b
@@ -124,7 +124,7 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 func (s *Scripts) Cached() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.known)
+	return len(s.cache)
 }
 
 // engine is an interpreter plus the Call through which its scripts execute commands. Both reuse
@@ -148,20 +148,20 @@ func (s *Scripts) engine() *engine {
 func (s *Scripts) release(e *engine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.keep(e)
+	s.releaseLocked(e)
 }
 
-func (s *Scripts) keep(e *engine) {
-	if len(s.engines) < keptEngines {
+func (s *Scripts) releaseLocked(e *engine) {
+	if len(s.engines) < maxIdleEngines {
 		s.engines = append(s.engines, e)
 	}
 }
 
 func (s *Scripts) begin(r *scriptRun) context.Context {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	r.cancel, r.begun = cancel, time.Now()
+	r.cancel, r.started = cancel, time.Now()
 	if r.outer.Txn != nil {
-		s.holder.Store(r)
+		s.writer.Store(r)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,25 +169,25 @@ func (s *Scripts) begin(r *scriptRun) context.Context {
 		s.running = map[*scriptRun]bool{}
 	}
 	s.running[r] = true
-	if p := r.outer.Host.Patience(); p > 0 && p < s.Limit {
+	if p := r.outer.Host.ScriptBudget(); p > 0 && p < s.Limit {
 		r.timer = time.AfterFunc(p, func() { cancel(ErrOverrun) })
 	} else {
-		r.timer = time.AfterFunc(min(lookEvery, s.Limit), func() { s.look(r) })
+		r.timer = time.AfterFunc(min(limitCheckInterval, s.Limit), func() { s.checkLimits(r) })
 	}
 	return ctx
 }
 
 func (s *Scripts) end(r *scriptRun, e *engine) {
 	r.cancel(nil)
-	s.holder.CompareAndSwap(r, nil)
+	s.writer.CompareAndSwap(r, nil)
 	s.mu.Lock()
 	delete(s.running, r)
 	r.timer.Stop()
-	if !r.swollen {
-		s.keep(e)
+	if !r.outOfMemory {
+		s.releaseLocked(e)
 	}
 	s.mu.Unlock()
-	if r.swollen {
+	if r.outOfMemory {
 		runtime.GC() // otherwise this script's garbage would raise the next script's baseline
 	}
 }
@@ -195,22 +195,22 @@ func (s *Scripts) end(r *scriptRun, e *engine) {
 // Busy returns a BUSY error if a script has blocked writes for at least BusyAfter, and nil
 // otherwise.
 func (s *Scripts) Busy() error {
-	r, after := s.holder.Load(), time.Duration(s.BusyAfter.Load())
-	if r == nil || after == 0 || time.Since(r.begun) < after {
+	r, after := s.writer.Load(), time.Duration(s.BusyAfter.Load())
+	if r == nil || after == 0 || time.Since(r.started) < after {
 		return nil
 	}
-	return resp.Errorf("BUSY", "%s", busy[r.function != ""])
+	return resp.Errorf("BUSY", "%s", busyMessages[r.function != ""])
 }
 
 // busyMessages holds the BUSY texts for a script (false) and a function (true).
-var busy = map[bool]string{
+var busyMessages = map[bool]string{
 	false: "Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
 	true:  "Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
 }
 
 // minKillAge is how long a script must run before it can be killed. A shorter script cannot be the
 // one that the client meant to kill.
-const slowScript = 100 * time.Millisecond
+const minKillAge = 100 * time.Millisecond
 
 // kill cancels the long-running scripts, or the long-running functions if functions is set. It
 // returns an error reply, or "" if it canceled at least one.
@@ -220,24 +220,24 @@ func (s *Scripts) kill(functions bool) string {
 	problem := "NOTBUSY No scripts in execution right now."
 	for r := range s.running {
 		switch {
-		case time.Since(r.begun) < slowScript:
+		case time.Since(r.started) < minKillAge:
 		case functions == (r.function != ""):
 			r.cancel(script.ErrKilled)
 			problem = ""
 		case problem != "":
-			problem = "BUSY " + busy[r.function != ""]
+			problem = "BUSY " + busyMessages[r.function != ""]
 		}
 	}
 	return problem
 }
 
 // writeRunningFunction describes the longest-running function, or writes null if none is running.
-func (s *Scripts) tellRunning(w *resp.Writer) {
+func (s *Scripts) writeRunningFunction(w *resp.Writer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var oldest *scriptRun
 	for r := range s.running {
-		if r.function != "" && (oldest == nil || r.begun.Before(oldest.begun)) {
+		if r.function != "" && (oldest == nil || r.started.Before(oldest.started)) {
 			oldest = r
 		}
 	}
@@ -254,5 +254,5 @@ func (s *Scripts) tellRunning(w *resp.Writer) {
 		w.Bulk(a)
 	}
 	w.BulkString("duration_ms")
-	w.Int(time.Since(oldest.begun).Milliseconds())
+	w.Int(time.Since(oldest.started).Milliseconds())
 }

@@ -9,7 +9,7 @@ import (
 type setOptions struct {
 	nx, xx, get, keepTTL, persist bool
 	expire                        string // "ex", "px", "exat" or "pxat"; "" if none
-	at                            int    // index of the expiry's argument
+	expireIndex                   int    // index of the expiry's argument
 }
 
 // parseSetOptions parses the options of SET (if set is true) or GETEX, starting at argument i.
@@ -31,7 +31,7 @@ func (c *Call) parseSetOptions(i int, set bool) (setOptions, error) {
 			o.persist = true
 		case (name == "ex" || name == "px" || name == "exat" || name == "pxat") && !o.keepTTL && !o.persist &&
 			(o.expire == "" || o.expire == name) && i+1 < len(c.Args):
-			o.expire, o.at = name, i+1
+			o.expire, o.expireIndex = name, i+1
 			i++
 		default:
 			return o, c.Fail(SyntaxError)
@@ -44,13 +44,13 @@ func (c *Call) parseSetOptions(i int, set bool) (setOptions, error) {
 func (c *Call) expireAt(o setOptions) (int64, error) {
 	switch o.expire {
 	case "ex":
-		return c.expireArg(o.at, 1000, true)
+		return c.expireArg(o.expireIndex, 1000, true)
 	case "px":
-		return c.expireArg(o.at, 1, true)
+		return c.expireArg(o.expireIndex, 1, true)
 	case "exat":
-		return c.expireArg(o.at, 1000, false)
+		return c.expireArg(o.expireIndex, 1000, false)
 	case "pxat":
-		return c.expireArg(o.at, 1, false)
+		return c.expireArg(o.expireIndex, 1, false)
 	}
 	return 0, nil
 }
@@ -101,7 +101,7 @@ func cmdGetEX(c *Call) error {
 	if err != nil {
 		return err
 	}
-	e, ok, err := c.Str(key)
+	e, ok, err := c.GetString(key)
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (c *Call) setExpire(key []byte, at int64) error {
 
 // parseExpireTime parses argument 2 of the EXPIRE family and returns it in Unix milliseconds.
 // Negative times are allowed and delete the key.
-func (c *Call) expiryWhen() (int64, error) {
+func (c *Call) parseExpireTime() (int64, error) {
 	when, err := c.IntArg(2)
 	if err != nil {
 		return 0, err

@@ -28,7 +28,7 @@ func Sets() []*Command {
 		{Name: "spop", Arity: -2, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Removes random members and returns them.", Do: cmdSPop},
 		{Name: "srandmember", Arity: -2, Flags: Read, Keys: Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "1.0.0", Doc: "Returns random members.", Do: cmdSRandMember},
 		combine("sinter", "Returns the intersection of sets.", cmdSInter),
-		{Name: "sintercard", Arity: -3, Flags: Read | Pin | Movable, Specs: "RO access @1#", Since: "7.0.0", Doc: "Counts the members of the intersection of sets.", Do: cmdSInterCard},
+		{Name: "sintercard", Arity: -3, Flags: Read | Pin | MovableKeys, Specs: "RO access @1#", Since: "7.0.0", Doc: "Counts the members of the intersection of sets.", Do: cmdSInterCard},
 		store("sinterstore", "RW", "Stores the intersection of sets.", cmdSInter),
 		combine("sunion", "Returns the union of sets.", cmdSUnion),
 		store("sunionstore", "OW", "Stores the union of sets.", cmdSUnion),
@@ -46,7 +46,7 @@ func (c *Call) CountChanges(change func([]byte) (bool, error)) error {
 	for _, m := range c.Args[2:] {
 		did, err := change(m)
 		if err != nil {
-			return c.Changed(err)
+			return c.MapWriteError(err)
 		}
 		if did {
 			n++
@@ -87,13 +87,13 @@ func cmdSMove(c *Call) error {
 		c.W.Int(0)
 		return nil
 	}
-	from.Keep()
+	from.Detach()
 	var to collection.Set
 	if err := c.open(&to, kv.TypeSet, c.Args[2]); err != nil {
 		return err
 	}
 	if string(c.Args[1]) == string(c.Args[2]) {
-		return c.answerHas(from, c.Args[3])
+		return c.replyIsMember(from, c.Args[3])
 	}
 	removed, err := from.Remove(c.Args[3])
 	if err != nil {
@@ -103,7 +103,7 @@ func cmdSMove(c *Call) error {
 		c.W.Int(0)
 		return nil
 	}
-	to.Keep()
+	to.Detach()
 	if _, err := to.Add(c.Args[3]); err != nil {
 		return err
 	}
@@ -119,11 +119,11 @@ func cmdSIsMember(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(s.Len() > 0)
-	return c.answerHas(s, c.Args[2])
+	c.CountLookup(s.Len() > 0)
+	return c.replyIsMember(s, c.Args[2])
 }
 
-func (c *Call) answerHas(s *collection.Set, member []byte) error {
+func (c *Call) replyIsMember(s *collection.Set, member []byte) error {
 	ok, err := s.Has(member)
 	if err != nil {
 		return err
@@ -141,10 +141,10 @@ func cmdSMIsMember(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(s.Len() > 0)
+	c.CountLookup(s.Len() > 0)
 	c.W.Array(len(c.Args) - 2)
 	for _, m := range c.Args[2:] {
-		if err := c.answerHas(s, m); err != nil {
+		if err := c.replyIsMember(s, m); err != nil {
 			return err
 		}
 	}
@@ -156,14 +156,14 @@ func cmdSCard(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(s.Len() > 0)
+	c.CountLookup(s.Len() > 0)
 	c.W.Int(int64(s.Len()))
 	return nil
 }
 
 // PositiveArg parses argument i as a non-negative count.
 func (c *Call) PositiveArg(i int) (int64, error) {
-	v, err := c.IntOr(i, "ERR value is out of range, must be positive")
+	v, err := c.IntArgOrFail(i, "ERR value is out of range, must be positive")
 	if err == nil && v < 0 {
 		return 0, c.Fail("ERR value is out of range, must be positive")
 	}
@@ -228,7 +228,7 @@ func cmdSRandMember(c *Call) error {
 		}
 		return err
 	}
-	n, again, err := c.RandomCount(2)
+	n, repeats, err := c.RandomCount(2)
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func cmdSRandMember(c *Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.AnswerDrawn(s.Len(), n, again, false, func(fn func([]byte, func()) bool) error {
+	return c.ReplySample(s.Len(), n, repeats, false, func(fn func([]byte, func()) bool) error {
 		return s.Each(func(m []byte) bool { return fn(m, nil) })
 	})
 }
@@ -250,7 +250,7 @@ func cmdSMembers(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(s.Len() > 0)
+	c.CountLookup(s.Len() > 0)
 	c.W.Set(s.Len())
 	return s.Each(func(m []byte) bool {
 		c.W.Bulk(m)
@@ -285,7 +285,7 @@ func (c *Call) openSets(keys [][]byte) ([]*collection.Set, error) {
 		if err := c.open(s, kv.TypeSet, key); err != nil {
 			return nil, err
 		}
-		s.Keep()
+		s.Detach()
 		list = append(list, s)
 	}
 	return list, nil
@@ -293,7 +293,7 @@ func (c *Call) openSets(keys [][]byte) ([]*collection.Set, error) {
 
 // runSetOperation replies with a union, intersection or difference. A write command stores it in
 // the key named by argument 1 instead. combine calls add for each member of the result.
-func (c *Call) combined(combine func(sets []*collection.Set, add func([]byte) bool) error) error {
+func (c *Call) runSetOperation(combine func(sets []*collection.Set, add func([]byte) bool) error) error {
 	keys, store := c.Args[1:], c.Cmd.Has(Write)
 	if store {
 		keys = c.Args[2:]
@@ -328,14 +328,14 @@ func (c *Call) combined(combine func(sets []*collection.Set, add func([]byte) bo
 	}
 	for _, m := range members {
 		if _, err := target.Add(m); err != nil {
-			return c.Changed(err)
+			return c.MapWriteError(err)
 		}
 	}
 	c.W.Int(int64(len(members)))
 	return target.Save()
 }
 
-func cmdSInter(c *Call) error { return c.combined(intersect) }
+func cmdSInter(c *Call) error { return c.runSetOperation(intersect) }
 
 // intersect iterates over the smallest set and looks up each member in the others.
 func intersect(sets []*collection.Set, add func([]byte) bool) error {
@@ -363,20 +363,20 @@ const errNumKeys = "ERR numkeys should be greater than 0"
 
 // NumKeys parses argument i as numkeys and returns the keys after it. At least trailing arguments
 // must follow the keys. tooFew and tooMany are the error replies for an invalid count.
-func (c *Call) NumKeys(i, behind int, least, most string) (keys [][]byte, err error) {
-	notInt := least
-	if least != errNumKeys {
+func (c *Call) NumKeys(i, trailing int, tooFew, tooMany string) (keys [][]byte, err error) {
+	notInt := tooFew
+	if tooFew != errNumKeys {
 		notInt = errNotInt
 	}
-	n, err := c.IntOr(i, notInt)
+	n, err := c.IntArgOrFail(i, notInt)
 	if err != nil {
 		return nil, err
 	}
 	if n <= 0 {
-		return nil, c.Fail(least)
+		return nil, c.Fail(tooFew)
 	}
-	if n > int64(len(c.Args)-i-1-behind) {
-		return nil, c.Fail(most)
+	if n > int64(len(c.Args)-i-1-trailing) {
+		return nil, c.Fail(tooMany)
 	}
 	return c.Args[i+1 : i+1+int(n)], nil
 }
@@ -389,7 +389,7 @@ func (c *Call) LimitArg(from int) (limit int64, err error) {
 		}
 		i++
 		const text = "ERR LIMIT can't be negative"
-		if limit, err = c.IntOr(i, text); err != nil {
+		if limit, err = c.IntArgOrFail(i, text); err != nil {
 			return 0, err
 		}
 		if limit < 0 {
@@ -419,7 +419,7 @@ func cmdSInterCard(c *Call) error {
 }
 
 func cmdSUnion(c *Call) error {
-	return c.combined(func(sets []*collection.Set, add func([]byte) bool) error {
+	return c.runSetOperation(func(sets []*collection.Set, add func([]byte) bool) error {
 		seen := map[string]bool{}
 		for i, s := range sets {
 			over := false
@@ -441,7 +441,7 @@ func cmdSUnion(c *Call) error {
 }
 
 func cmdSDiff(c *Call) error {
-	return c.combined(func(sets []*collection.Set, add func([]byte) bool) error {
+	return c.runSetOperation(func(sets []*collection.Set, add func([]byte) bool) error {
 		var failed error
 		err := sets[0].Each(func(m []byte) bool {
 			for _, other := range sets[1:] {

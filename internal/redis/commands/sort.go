@@ -11,24 +11,24 @@ import (
 )
 
 // SortCommands returns SORT and SORT_RO.
-func Sorting() []*Command {
+func SortCommands() []*Command {
 	const cats = "@set @sortedset @list @dangerous"
 	return InGroup("generic", []*Command{
-		{Name: "sort", Arity: -2, Flags: Write | DenyOOM | Movable, Cats: cats, Keys: Key1, Specs: "RO access|RO access @?|OW update @?", Since: "1.0.0", Doc: "Returns or stores the elements of a list, a set or a sorted set in order.", Do: cmdSort},
-		{Name: "sort_ro", Arity: -2, Flags: Read | Pin | Movable, Cats: cats, Keys: Key1, Specs: "RO access|RO access @?", Since: "7.0.0", Doc: "Returns the elements of a list, a set or a sorted set in order.", Do: cmdSort},
+		{Name: "sort", Arity: -2, Flags: Write | DenyOOM | MovableKeys, ACLCategories: cats, Keys: Key1, Specs: "RO access|RO access @?|OW update @?", Since: "1.0.0", Doc: "Returns or stores the elements of a list, a set or a sorted set in order.", Do: cmdSort},
+		{Name: "sort_ro", Arity: -2, Flags: Read | Pin | MovableKeys, ACLCategories: cats, Keys: Key1, Specs: "RO access|RO access @?", Since: "7.0.0", Doc: "Returns the elements of a list, a set or a sorted set in order.", Do: cmdSort},
 	})
 }
 
-type sorting struct {
+type sortArgs struct {
 	by            []byte   // BY pattern for the keys that hold the weights
 	get           [][]byte // GET patterns
 	offset, count int64
 	desc, alpha   bool
-	native        bool // keep the collection's own order
+	noSort        bool // keep the collection's own order
 	store         []byte
 }
 
-func (c *Call) sortOptions() (o sorting, err error) {
+func (c *Call) sortOptions() (o sortArgs, err error) {
 	o.count = -1
 	for i := 2; i < len(c.Args); i++ {
 		left := len(c.Args) - i - 1
@@ -53,7 +53,7 @@ func (c *Call) sortOptions() (o sorting, err error) {
 		case c.Is(i, "by") && left >= 1:
 			i++
 			o.by = c.Args[i]
-			o.native = o.native || !bytes.ContainsRune(o.by, '*')
+			o.noSort = o.noSort || !bytes.ContainsRune(o.by, '*')
 		case c.Is(i, "get") && left >= 1:
 			i++
 			o.get = append(o.get, c.Args[i])
@@ -81,37 +81,37 @@ func sortTarget(args [][]byte) (at int) {
 }
 
 // sortItem is an element and its sort key.
-type sorted struct {
+type sortItem struct {
 	element []byte
 	weight  float64
 	text    []byte // sort key for ALPHA; nil if missing
 }
 
-func (c *Call) sortElements(o *sorting) (list []sorted, err error) {
+func (c *Call) sortElements(o *sortArgs) (list []sortItem, err error) {
 	e, ok, err := c.View.Get(c.Args[1])
 	if err != nil || !ok {
 		return nil, err
 	}
-	c.Scattered = c.Scattered || e.Rows != 0
+	c.MultiRow = c.MultiRow || e.Rows != 0
 	add := func(element []byte) bool {
-		list = append(list, sorted{element: bytes.Clone(element)})
+		list = append(list, sortItem{element: bytes.Clone(element)})
 		return true
 	}
 	switch e.Type {
 	case kv.TypeList:
 		if err = c.list.Open(c.View, c.Args[1], e, ok); err == nil {
-			err = c.list.Each(0, false, func(_ collection.Place, element []byte) bool { return add(element) })
+			err = c.list.Each(0, false, func(_ collection.ListPos, element []byte) bool { return add(element) })
 		}
 	case kv.TypeSet:
-		if o.native && (o.store != nil || c.Script) { // sets are unordered, but stored results and scripts need a deterministic order
-			o.native, o.alpha, o.by = false, true, nil
+		if o.noSort && (o.store != nil || c.Script) { // sets are unordered, but stored results and scripts need a deterministic order
+			o.noSort, o.alpha, o.by = false, true, nil
 		}
 		if err = c.set.Open(c.View, c.Args[1], e, ok); err == nil {
 			err = c.set.Each(add)
 		}
 	case kv.TypeZSet:
 		if err = c.zset.Open(c.View, c.Args[1], e, ok); err == nil {
-			err = c.zset.Each(collection.Start, collection.End, o.native && o.desc, func(e collection.Scored) bool { return add(e.Member) })
+			err = c.zset.Each(collection.Start, collection.End, o.noSort && o.desc, func(e collection.ScoredMember) bool { return add(e.Member) })
 		}
 	default:
 		err = c.Fail(WrongType)
@@ -121,19 +121,19 @@ func (c *Call) sortElements(o *sorting) (list []sorted, err error) {
 
 // lookupPattern replaces * in pattern with element and returns the string at that key, or the hash
 // field for "key->field". It returns nil if there is no such value.
-func (c *Call) lookup(pattern, element []byte) ([]byte, error) {
+func (c *Call) lookupPattern(pattern, element []byte) ([]byte, error) {
 	if string(pattern) == "#" {
 		return element, nil
 	}
-	before, behind, ok := bytes.Cut(pattern, []byte{'*'})
+	before, after, ok := bytes.Cut(pattern, []byte{'*'})
 	if !ok {
 		return nil, nil
 	}
 	var field []byte
-	if tail, f, ok := bytes.Cut(behind, []byte("->")); ok && len(f) > 0 {
-		behind, field = tail, f
+	if tail, f, ok := bytes.Cut(after, []byte("->")); ok && len(f) > 0 {
+		after, field = tail, f
 	}
-	key := slices.Concat(before, element, behind)
+	key := slices.Concat(before, element, after)
 	e, ok, err := c.View.Get(key)
 	if err != nil || !ok || field == nil && e.Type != kv.TypeString || field != nil && e.Type != kv.TypeHash {
 		return nil, err
@@ -141,7 +141,7 @@ func (c *Call) lookup(pattern, element []byte) ([]byte, error) {
 	if field == nil {
 		return append([]byte{}, e.Value...), nil
 	}
-	c.Scattered = c.Scattered || e.Rows != 0
+	c.MultiRow = c.MultiRow || e.Rows != 0
 	if err := c.hash.Open(c.View, key, e, true); err != nil {
 		return nil, err
 	}
@@ -152,13 +152,13 @@ func (c *Call) lookup(pattern, element []byte) ([]byte, error) {
 	return append([]byte{}, value...), nil
 }
 
-// longWeight is the length above which equal elements share one copy of their weight.
-const longWeight = 64
+// sharedWeightLen is the length above which equal elements share one copy of their weight.
+const sharedWeightLen = 64
 
 // loadWeights fills in the sort key of each element.
-func (c *Call) weigh(o *sorting, list []sorted) error {
+func (c *Call) loadWeights(o *sortArgs, list []sortItem) error {
 	wrong, budget := false, c.NewBudget()
-	weighed := map[string]*sorted{} // elements with a long weight, which a list may repeat
+	weighed := map[string]*sortItem{} // elements with a long weight, which a list may repeat
 	for i := range list {
 		s := &list[i]
 		if same := weighed[string(s.element)]; same != nil {
@@ -168,10 +168,10 @@ func (c *Call) weigh(o *sorting, list []sorted) error {
 		s.text = s.element
 		if o.by != nil {
 			var err error
-			if s.text, err = c.lookup(o.by, s.element); err != nil {
+			if s.text, err = c.lookupPattern(o.by, s.element); err != nil {
 				return err
 			}
-			if len(s.text) > longWeight {
+			if len(s.text) > sharedWeightLen {
 				weighed[string(s.element)] = s
 			}
 		}
@@ -193,7 +193,7 @@ func (c *Call) weigh(o *sorting, list []sorted) error {
 	return nil
 }
 
-func (o *sorting) compare(a, b sorted) int {
+func (o *sortArgs) compare(a, b sortItem) int {
 	n := 0
 	switch {
 	case !o.alpha:
@@ -223,8 +223,8 @@ func cmdSort(c *Call) error {
 	if err != nil {
 		return err
 	}
-	if !o.native {
-		if err := c.weigh(&o, list); err != nil {
+	if !o.noSort {
+		if err := c.loadWeights(&o, list); err != nil {
 			return err
 		}
 		slices.SortStableFunc(list, o.compare)
@@ -242,7 +242,7 @@ func cmdSort(c *Call) error {
 	c.W.Array(len(list) * len(o.get))
 	for _, s := range list {
 		for _, pattern := range o.get {
-			v, err := c.lookup(pattern, s.element)
+			v, err := c.lookupPattern(pattern, s.element)
 			if err != nil {
 				return err
 			}
@@ -252,19 +252,19 @@ func cmdSort(c *Call) error {
 				c.W.Bulk(v)
 			}
 			if c.W.Overflow() {
-				return c.TooLong()
+				return c.OutputLimitError()
 			}
 		}
 	}
 	return nil
 }
 
-func (c *Call) storeSorted(o *sorting, list []sorted) error {
+func (c *Call) storeSorted(o *sortArgs, list []sortItem) error {
 	var values [][]byte
 	budget := c.NewBudget()
 	for _, s := range list {
 		for _, pattern := range o.get {
-			v, err := c.lookup(pattern, s.element)
+			v, err := c.lookupPattern(pattern, s.element)
 			if err != nil {
 				return err
 			}

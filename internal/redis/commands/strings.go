@@ -10,7 +10,7 @@ import (
 
 // replyString replies with the string at key, or null, and returns its entry.
 func (c *Call) replyString(key []byte) (kv.Entry, bool, error) {
-	e, ok, err := c.Str(key)
+	e, ok, err := c.GetString(key)
 	if err != nil {
 		return e, false, err
 	}
@@ -23,14 +23,14 @@ func (c *Call) replyString(key []byte) (kv.Entry, bool, error) {
 }
 
 func cmdGet(c *Call) error {
-	e, ok, err := c.View.Look(c.Args[1])
+	e, ok, err := c.View.Lookup(c.Args[1])
 	if err == nil {
-		c.Hit(ok)
+		c.CountLookup(ok)
 	}
-	if e.Type == kv.TypeLong {
-		return c.replyLong(c.Args[1], e)
+	if e.Type == kv.TypeLargeString {
+		return c.replyLargeValue(c.Args[1], e)
 	}
-	return c.replyFound(e, ok, err)
+	return c.replyEntry(e, ok, err)
 }
 
 func cmdGetSet(c *Call) error {
@@ -84,7 +84,7 @@ func cmdMGet(c *Call) error {
 			return err
 		}
 		ok = ok && e.Type == kv.TypeString
-		c.Hit(ok)
+		c.CountLookup(ok)
 		if ok {
 			c.W.Bulk(e.Value)
 		} else {
@@ -130,18 +130,18 @@ func cmdMSetNX(c *Call) error {
 }
 
 func cmdStrLen(c *Call) error {
-	e, ok, err := c.Str(c.Args[1])
+	e, ok, err := c.GetString(c.Args[1])
 	if err != nil {
 		return err
 	}
-	c.Hit(ok)
+	c.CountLookup(ok)
 	c.W.Int(int64(len(e.Value)))
 	return nil
 }
 
 func cmdAppend(c *Call) error {
 	key, tail := c.Args[1], c.Args[2]
-	e, ok, err := c.Str(key)
+	e, ok, err := c.GetString(key)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func cmdAppend(c *Call) error {
 		c.W.Int(int64(len(tail)))
 		return c.Txn.Set(key, tail, 0)
 	}
-	if len(e.Value)+len(tail) > c.Home.MaxString {
+	if len(e.Value)+len(tail) > c.Shared.MaxString {
 		return c.Fail(errTooLong)
 	}
 	c.Scratch = append(append(c.Scratch[:0], e.Value...), tail...)
@@ -166,7 +166,7 @@ func cmdSetRange(c *Call) error {
 	if offset < 0 {
 		return c.Fail("ERR offset is out of range")
 	}
-	e, ok, err := c.Str(key)
+	e, ok, err := c.GetString(key)
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func cmdSetRange(c *Call) error {
 		c.W.Int(int64(len(e.Value)))
 		return nil
 	}
-	if offset > int64(c.Home.MaxString-len(piece)) {
+	if offset > int64(c.Shared.MaxString-len(piece)) {
 		return c.Fail(errTooLong)
 	}
 	end := int(offset) + len(piece)
@@ -199,11 +199,11 @@ func cmdGetRange(c *Call) error {
 	if err != nil {
 		return err
 	}
-	e, ok, err := c.Str(c.Args[1])
+	e, ok, err := c.GetString(c.Args[1])
 	if err != nil {
 		return err
 	}
-	c.Hit(ok)
+	c.CountLookup(ok)
 	n := int64(len(e.Value))
 	if n == 0 || from < 0 && to < 0 && from > to {
 		c.W.Bulk(nil)
@@ -224,15 +224,15 @@ func cmdGetRange(c *Call) error {
 	return nil
 }
 
-func cmdIncr(c *Call) error { return c.add(1) }
-func cmdDecr(c *Call) error { return c.add(-1) }
+func cmdIncr(c *Call) error { return c.incrBy(1) }
+func cmdDecr(c *Call) error { return c.incrBy(-1) }
 
 func cmdIncrBy(c *Call) error {
 	by, err := c.IntArg(2)
 	if err != nil {
 		return err
 	}
-	return c.add(by)
+	return c.incrBy(by)
 }
 
 func cmdDecrBy(c *Call) error {
@@ -243,12 +243,12 @@ func cmdDecrBy(c *Call) error {
 	if by == math.MinInt64 {
 		return c.Fail("ERR decrement would overflow")
 	}
-	return c.add(-by)
+	return c.incrBy(-by)
 }
 
-func (c *Call) add(by int64) error {
+func (c *Call) incrBy(by int64) error {
 	key := c.Args[1]
-	e, ok, err := c.Str(key)
+	e, ok, err := c.GetString(key)
 	if err != nil {
 		return err
 	}
@@ -269,17 +269,17 @@ func (c *Call) add(by int64) error {
 
 func cmdIncrByFloat(c *Call) error {
 	key := c.Args[1]
-	e, ok, err := c.Str(key)
+	e, ok, err := c.GetString(key)
 	if err != nil {
 		return err
 	}
-	var v extended
+	var v longDouble
 	if ok {
-		if v, ok = parseExtended(e.Value); !ok {
+		if v, ok = parseLongDouble(e.Value); !ok {
 			return c.Fail(NotFloat)
 		}
 	}
-	by, ok := parseExtended(c.Args[2])
+	by, ok := parseLongDouble(c.Args[2])
 	if !ok {
 		return c.Fail(NotFloat)
 	}

@@ -45,7 +45,7 @@ var brackets = strings.NewReplacer("[", " [ ", "]", " ] ", "<", " < ", ">", " > 
 
 type syntaxParser struct{ words []string }
 
-func (p *syntaxParser) next() string {
+func (p *syntaxParser) peek() string {
 	if len(p.words) == 0 {
 		return ""
 	}
@@ -55,7 +55,7 @@ func (p *syntaxParser) next() string {
 // sequence parses parts up to a "|", a closing bracket or the end of the line.
 func (p *syntaxParser) sequence() (parts []argument) {
 	for {
-		switch word := p.next(); {
+		switch word := p.peek(); {
 		case word == "" || word == "|" || word == "]" || word == ">":
 			return parts
 		case word == "[" || word == "<":
@@ -72,7 +72,7 @@ func (p *syntaxParser) sequence() (parts []argument) {
 // group parses the contents of a pair of brackets: alternatives or a block.
 func (p *syntaxParser) group() argument {
 	var choices []argument
-	for p.next() != "]" && p.next() != ">" {
+	for p.peek() != "]" && p.peek() != ">" {
 		p.words = p.words[1:] // skip the opening bracket or "|"
 		parts := p.sequence()
 		if len(parts) == 1 {
@@ -94,7 +94,7 @@ func (p *syntaxParser) single(word string) argument {
 		return argument{name: word, kind: kindOfValue(word)}
 	}
 	a := argument{name: strings.ToLower(word), kind: "pure-token"}
-	switch next := p.next(); {
+	switch next := p.peek(); {
 	case next == "<":
 		a = p.group()
 	case next != "" && !strings.Contains("[]>|", next) && !isToken(next):
@@ -106,7 +106,7 @@ func (p *syntaxParser) single(word string) argument {
 }
 
 func (p *syntaxParser) repeated(a argument) argument {
-	if next := p.next(); next == "..." || next == ",,," {
+	if next := p.peek(); next == "..." || next == ",,," {
 		p.words = p.words[1:]
 		a.repeats = next
 	}

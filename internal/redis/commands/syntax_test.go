@@ -6,7 +6,7 @@ import (
 )
 
 // formatSyntax formats parts in the notation of syntax.txt.
-func text(parts []argument, between string) string {
+func formatSyntax(parts []argument, between string) string {
 	var all []string
 	for _, a := range parts {
 		s := a.name
@@ -14,9 +14,9 @@ func text(parts []argument, between string) string {
 		case "pure-token":
 			s = a.token
 		case "oneof":
-			s = "<" + text(a.parts, " | ") + ">"
+			s = "<" + formatSyntax(a.parts, " | ") + ">"
 		case "block":
-			s = "<" + text(a.parts, " ") + ">"
+			s = "<" + formatSyntax(a.parts, " ") + ">"
 		}
 		if a.token != "" && a.kind != "pure-token" {
 			s = a.token + " " + s
@@ -40,7 +40,7 @@ func TestSyntax(t *testing.T) {
 	plain := strings.NewReplacer("<", "", ">", "", "[", "", "]", "")
 	for line := range strings.Lines(syntaxText) {
 		name, want, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
-		if got := text(syntaxes()[strings.ReplaceAll(name, " ", "|")], " "); plain.Replace(got) != plain.Replace(want) {
+		if got := formatSyntax(syntaxes()[strings.ReplaceAll(name, " ", "|")], " "); plain.Replace(got) != plain.Replace(want) {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, want)
 		}
 	}

@@ -22,25 +22,25 @@ const (
 	NoAuth                       // allowed before authentication
 	AllowBusy                    // allowed while a script is running
 	NoMulti                      // refused inside MULTI
-	Waits                        // may block until a key has data
-	Movable                      // key positions depend on the arguments
+	WaitsForKey                  // may block until a key has data
+	MovableKeys                  // key positions depend on the arguments
 	PubSub                       // a Pub/Sub command
 	SkipMonitor                  // omitted from MONITOR
 	NoKeys                       // may be called without keys
 	NoAsync                      // Redis rejects it during asynchronous loading
 
 	// The remaining flags are internal; COMMAND does not report them.
-	Control   // transaction control: executed, not queued, inside MULTI
-	Sequence  // needs the sequencer without writing: WATCH
-	Pin       // reads several keys, which must come from one snapshot
-	Alone     // runs as its own batch: unsafe or too slow under the sequencer lock
-	Blocking  // may block, so it runs outside Step; implies Unbatched
-	Dangerous // is in the @dangerous ACL category even without Admin
-	NoCats    // has no ACL category except @fast or @slow (containers)
-	Unsaid    // hides Read and Write from COMMAND and ACLs, to match Redis
-	NotTwice  // writes nothing, but must not be resent if its reply is lost
-	ByActive  // uses no key, but must run on the active
-	Own       // changes connection state, so a transaction with it cannot be forwarded
+	Control      // transaction control: executed, not queued, inside MULTI
+	Sequence     // needs the sequencer without writing: WATCH
+	Pin          // reads several keys, which must come from one snapshot
+	Unbatched    // runs as its own batch: unsafe or too slow under the sequencer lock
+	Blocking     // may block, so it runs outside Step; implies Unbatched
+	Dangerous    // is in the @dangerous ACL category even without Admin
+	NoCategories // has no ACL category except @fast or @slow (containers)
+	HideAccess   // hides Read and Write from COMMAND and ACLs, to match Redis
+	NoRetry      // writes nothing, but must not be resent if its reply is lost
+	ActiveOnly   // uses no key, but must run on the active
+	ChangesConn  // changes connection state, so a transaction with it cannot be forwarded
 )
 
 // wireFlags holds the flag names that COMMAND reports, indexed by bit.
@@ -58,20 +58,20 @@ type Command struct {
 	Specs string // key specifications separated by '|'; see keySpec
 	// Access returns how the keys are accessed for the given arguments. It is set if Specs contains
 	// variable_flags.
-	Access func(args [][]byte) Access
-	Tips   string // separated by spaces
-	Group  string
-	Cats   string // overrides the ACL categories derived from Group
-	Since  string
-	Doc    string
-	Subs   []*Command
-	Do     func(*Call) error
+	Access        func(args [][]byte) Access
+	Tips          string // separated by spaces
+	Group         string
+	ACLCategories string // overrides the ACL categories derived from Group
+	Since         string
+	Doc           string
+	Subs          []*Command
+	Do            func(*Call) error
 	// Timeout is the index of the timeout argument of a WaitsForKey command. A negative index
 	// counts from the end.
 	Timeout int
 	// TimeoutKeyword, if set, is the option that precedes the timeout, which is then in
 	// milliseconds. The command blocks only if the option is present.
-	TimeoutWord string
+	TimeoutKeyword string
 
 	specs []keySpec
 	Stats commandStats
@@ -148,14 +148,14 @@ func (t *Table) Add(c *Command) {
 	}
 }
 
-const longestName = 32
+const maxNameLen = 32
 
 // Lookup returns the command or subcommand that args invoke. For an unknown subcommand, it returns
 // nil and the container command.
 func (t *Table) Lookup(args [][]byte) (cmd, container *Command) {
-	var lower [longestName]byte
+	var lower [maxNameLen]byte
 	name := args[0]
-	if len(name) > longestName {
+	if len(name) > maxNameLen {
 		return nil, nil
 	}
 	for i, c := range name {

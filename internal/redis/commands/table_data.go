@@ -49,16 +49,16 @@ func Keys() []*Command {
 		{Name: "rename", Arity: 3, Flags: Write, Keys: KeyPair, Specs: "RW access delete|OW update", Since: "1.0.0", Doc: "Renames a key, replacing the target.", Do: cmdRename},
 		{Name: "renamenx", Arity: 3, Flags: Write | Fast, Keys: KeyPair, Specs: "RW access delete|OW insert", Since: "1.0.0", Doc: "Renames a key if the target does not exist.", Do: cmdRenameNX},
 		{Name: "copy", Arity: -3, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RO access|OW update", Since: "6.2.0", Doc: "Copies a key.", Do: cmdCopy},
-		{Name: "keys", Arity: 2, Flags: Read | Dangerous | Alone, Tips: "request_policy:all_shards nondeterministic_output_order", Since: "1.0.0", Doc: "Returns the keys that match a pattern.", Do: cmdKeys},
-		{Name: "randomkey", Arity: 1, Flags: Read | Pin | Alone, Tips: "request_policy:all_shards nondeterministic_output", Since: "1.0.0", Doc: "Returns a random key.", Do: cmdRandomKey},
-		{Name: "scan", Arity: -2, Flags: Read | Alone, Tips: "nondeterministic_output request_policy:special", Since: "2.8.0", Doc: "Iterates over the keys of the database.", Do: cmdScan},
+		{Name: "keys", Arity: 2, Flags: Read | Dangerous | Unbatched, Tips: "request_policy:all_shards nondeterministic_output_order", Since: "1.0.0", Doc: "Returns the keys that match a pattern.", Do: cmdKeys},
+		{Name: "randomkey", Arity: 1, Flags: Read | Pin | Unbatched, Tips: "request_policy:all_shards nondeterministic_output", Since: "1.0.0", Doc: "Returns a random key.", Do: cmdRandomKey},
+		{Name: "scan", Arity: -2, Flags: Read | Unbatched, Tips: "nondeterministic_output request_policy:special", Since: "2.8.0", Doc: "Iterates over the keys of the database.", Do: cmdScan},
 		{Name: "flushdb", Arity: -1, Flags: Write | Dangerous, Tips: all, Since: "1.0.0", Doc: "Deletes all keys of the database.", Do: cmdFlushDB},
 		{Name: "flushall", Arity: -1, Flags: Write | Dangerous, Tips: all, Since: "1.0.0", Doc: "Deletes all keys of all databases.", Do: cmdFlushAll},
 		{Name: "move", Arity: 3, Flags: Write | Fast, Keys: Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Moves a key to another database.", Do: cmdMove},
 		{Name: "swapdb", Arity: 3, Flags: Write | Fast | Dangerous, Since: "4.0.0", Doc: "Swaps two databases.", Do: cmdSwapDB},
 		{Name: "dbsize", Arity: 1, Flags: Read | Fast, Tips: "request_policy:all_shards response_policy:agg_sum", Since: "1.0.0", Doc: "Counts the keys of the database.", Do: cmdDBSize},
-		{Name: "kv.range", Arity: -3, Flags: Read | Alone, Since: "1.0.0", Doc: "Returns string keys and their values in byte order of the keys: KV.RANGE start end [LIMIT n] [REV]. The start is inclusive and the end is exclusive; - and + mean unbounded.", Do: cmdKVRange},
-		{Name: "object", Arity: -2, Flags: NoCats, Since: "2.2.3", Doc: "Describes how values are stored.", Do: Container, Subs: []*Command{
+		{Name: "kv.range", Arity: -3, Flags: Read | Unbatched, Since: "1.0.0", Doc: "Returns string keys and their values in byte order of the keys: KV.RANGE start end [LIMIT n] [REV]. The start is inclusive and the end is exclusive; - and + mean unbounded.", Do: cmdKVRange},
+		{Name: "object", Arity: -2, Flags: NoCategories, Since: "2.2.3", Doc: "Describes how values are stored.", Do: Container, Subs: []*Command{
 			object("encoding", "Returns the encoding that Redis would use.", cmdObjectEncoding),
 			object("freq", "Refused: there is no LFU policy.", cmdObjectFreq),
 			object("idletime", "Returns 0 for a key that exists.", cmdObjectIdleTime),
@@ -106,7 +106,7 @@ func Help(group string) *Command {
 }
 
 // Introspection returns COMMAND and its subcommands.
-func About() *Command {
+func Introspection() *Command {
 	const quiet, order = Loading | Stale, "nondeterministic_output_order"
 	return &Command{Name: "command", Arity: -1, Flags: quiet, Tips: order, Group: "connection", Since: "2.8.13", Doc: "Describes all commands.", Do: cmdCommand, Subs: []*Command{
 		{Name: "count", Arity: 2, Flags: quiet, Doc: "Counts the commands.", Do: cmdCommandCount},

@@ -9,29 +9,29 @@ import (
 )
 
 // BlockRequest asks the Host to block a command whose keys have no data yet.
-type Waiting struct {
-	Keys    [][]byte
-	Timeout time.Duration // 0 means no timeout
-	Kind    byte          // the kind of data to wait for; see backend.Waiter
-	Null    func()        // writes the reply when the timeout expires
+type BlockRequest struct {
+	Keys      [][]byte
+	Timeout   time.Duration // 0 means no timeout
+	Kind      byte          // the kind of data to wait for; see backend.Waiter
+	OnTimeout func()        // writes the reply when the timeout expires
 }
 
 // Wait blocks the command and retries it when one of its keys may have data. Inside a transaction
 // or script, it times out immediately.
-func (c *Call) Wait(w Waiting) error {
+func (c *Call) Wait(w BlockRequest) error {
 	if c.InExec || !c.Host.Wait(w) {
-		w.Null()
+		w.OnTimeout()
 	}
 	return ErrReplied
 }
 
 // MayConsume reports whether the command may take data from key. A blocked command may use only the
 // key that woke it, because other clients may have waited longer on its other keys.
-func (c *Call) MayTake(key []byte) bool { return !c.Again || c.Woken == string(key) }
+func (c *Call) MayConsume(key []byte) bool { return !c.Blocked || c.ReadyKey == string(key) }
 
 // SecondsArg parses argument i as a timeout in seconds.
 func (c *Call) SecondsArg(i int) (time.Duration, error) {
-	x, ok := parseExtended(c.Args[i])
+	x, ok := parseLongDouble(c.Args[i])
 	if !ok {
 		return 0, c.Fail("ERR timeout is not a float or out of range")
 	}
@@ -44,25 +44,25 @@ func (c *Call) SecondsArg(i int) (time.Duration, error) {
 	case seconds == 0:
 		return 0, nil
 	}
-	return time.Duration(min(math.Ceil(seconds*1000), float64(LongestWait))) * time.Millisecond, nil
+	return time.Duration(min(math.Ceil(seconds*1000), float64(MaxTimeoutMs))) * time.Millisecond, nil
 }
 
 // MaxTimeoutMs caps timeouts, in milliseconds, so that they fit in a time.Duration.
-const LongestWait = math.MaxInt64 / 2 / int64(time.Millisecond)
+const MaxTimeoutMs = math.MaxInt64 / 2 / int64(time.Millisecond)
 
 // TimeoutIndex returns the index of the timeout in args, or 0 if the command does not block.
-func (c *Command) TimeoutAt(args [][]byte) int {
+func (c *Command) TimeoutIndex(args [][]byte) int {
 	switch {
-	case !c.Has(Waits):
+	case !c.Has(WaitsForKey):
 		return 0
-	case c.TimeoutWord == "" && c.Timeout < 0:
+	case c.TimeoutKeyword == "" && c.Timeout < 0:
 		return len(args) + c.Timeout
-	case c.TimeoutWord == "":
+	case c.TimeoutKeyword == "":
 		return c.Timeout
 	}
 	for i := 1; i+1 < len(args) && !EqualFold(args[i], "streams"); i++ {
 		switch {
-		case EqualFold(args[i], c.TimeoutWord):
+		case EqualFold(args[i], c.TimeoutKeyword):
 			return i + 1
 		case EqualFold(args[i], "group"):
 			i += 2
@@ -75,12 +75,12 @@ func (c *Command) TimeoutAt(args [][]byte) int {
 
 // ReduceTimeout returns args with the timeout reduced by the time that the command has already
 // waited elsewhere. If no time remains, expired is true and the timeout is one millisecond.
-func (c *Command) Shorten(args [][]byte, waited time.Duration) (shorter [][]byte, over bool) {
-	i, unit := c.TimeoutAt(args), time.Second
-	if c.TimeoutWord != "" {
+func (c *Command) ReduceTimeout(args [][]byte, waited time.Duration) (shorter [][]byte, expired bool) {
+	i, unit := c.TimeoutIndex(args), time.Second
+	if c.TimeoutKeyword != "" {
 		unit = time.Millisecond
 	}
-	x, ok := parseExtended(args[i])
+	x, ok := parseLongDouble(args[i])
 	timeout, _ := x.f.Float64()
 	if !ok || timeout <= 0 {
 		return args, false
@@ -96,20 +96,20 @@ func (c *Command) Shorten(args [][]byte, waited time.Duration) (shorter [][]byte
 }
 
 // BlockingCommands returns the blocking list commands.
-func Blockers() []*Command {
-	const list = Write | NoScript | Waits
+func BlockingCommands() []*Command {
+	const list = Write | NoScript | WaitsForKey
 	many := KeyRange{1, -2, 1}
 	return InGroup("list", []*Command{
 		{Name: "blpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the first element of a list. Blocks until one is available.", Do: cmdBPop},
 		{Name: "brpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the last element of a list. Blocks until one is available.", Do: cmdBPop},
-		{Name: "blmpop", Arity: -5, Flags: Write | Waits | Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty list. Blocks until an element is available.", Do: cmdBLMPop},
+		{Name: "blmpop", Arity: -5, Flags: Write | WaitsForKey | MovableKeys, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty list. Blocks until an element is available.", Do: cmdBLMPop},
 		{Name: "brpoplpush", Arity: 4, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "2.2.0", Doc: "Moves the last element of a list to the front of another list. Blocks until one is available.", Do: cmdBLMove},
 		{Name: "blmove", Arity: 6, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "6.2.0", Doc: "Pops an element from one list and pushes it to another. Blocks until one is available.", Do: cmdBLMove},
 	})
 }
 
 // waitKindList is the BlockRequest.Kind for lists.
-const forList = 'l'
+const waitKindList = 'l'
 
 // cmdBPop implements BLPOP and BRPOP.
 func cmdBPop(c *Call) error {
@@ -129,7 +129,7 @@ func cmdBPop(c *Call) error {
 			return c.pop(l, 1, c.Cmd.Name == "blpop")
 		}
 	}
-	return c.Wait(Waiting{keys, timeout, forList, c.W.NullArray})
+	return c.Wait(BlockRequest{keys, timeout, waitKindList, c.W.NullArray})
 }
 
 func cmdBLMPop(c *Call) error {
@@ -137,7 +137,7 @@ func cmdBLMPop(c *Call) error {
 	if err != nil {
 		return err
 	}
-	keys, left, count, err := c.MPopArgs(2, (*Call).end)
+	keys, left, count, err := c.MPopArgs(2, (*Call).listEndArg)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func cmdBLMPop(c *Call) error {
 			return c.popFrom(l, key, count, left)
 		}
 	}
-	return c.Wait(Waiting{keys, timeout, forList, c.W.NullArray})
+	return c.Wait(BlockRequest{keys, timeout, waitKindList, c.W.NullArray})
 }
 
 // cmdBLMove implements BLMOVE and BRPOPLPUSH.
@@ -158,10 +158,10 @@ func cmdBLMove(c *Call) error {
 	fromLeft, toLeft := false, true
 	if c.Cmd.Name == "blmove" {
 		var err error
-		if fromLeft, err = c.end(3); err != nil {
+		if fromLeft, err = c.listEndArg(3); err != nil {
 			return err
 		}
-		if toLeft, err = c.end(4); err != nil {
+		if toLeft, err = c.listEndArg(4); err != nil {
 			return err
 		}
 	}
@@ -169,7 +169,7 @@ func cmdBLMove(c *Call) error {
 	if err != nil {
 		return err
 	}
-	moved, err := c.move(c.Args[1], c.Args[2], fromLeft, toLeft)
+	moved, err := c.moveElement(c.Args[1], c.Args[2], fromLeft, toLeft)
 	if moved || err != nil {
 		return err
 	}
@@ -177,17 +177,17 @@ func cmdBLMove(c *Call) error {
 	if c.InExec {
 		null = c.W.Null // the same reply as LMOVE
 	}
-	return c.Wait(Waiting{c.Args[1:2], timeout, forList, null})
+	return c.Wait(BlockRequest{c.Args[1:2], timeout, waitKindList, null})
 }
 
 // MillisArg parses argument i as a timeout in milliseconds. 0 means no timeout.
 func (c *Call) MillisArg(i int) (time.Duration, error) {
-	ms, err := c.IntOr(i, "ERR timeout is not an integer or out of range")
+	ms, err := c.IntArgOrFail(i, "ERR timeout is not an integer or out of range")
 	if err != nil {
 		return 0, err
 	}
 	if ms < 0 {
 		return 0, c.Fail("ERR timeout is negative")
 	}
-	return time.Duration(min(ms, LongestWait)) * time.Millisecond, nil
+	return time.Duration(min(ms, MaxTimeoutMs)) * time.Millisecond, nil
 }

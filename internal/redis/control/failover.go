@@ -25,7 +25,7 @@ func parseFailover(c *commands.Call) (o failoverOptions, err error) {
 			if err != nil {
 				return o, err
 			}
-			if ms <= 0 || ms > commands.LongestWait {
+			if ms <= 0 || ms > commands.MaxTimeoutMs {
 				return o, c.Fail("ERR FAILOVER timeout must be greater than 0")
 			}
 			o.timeout = time.Duration(ms) * time.Millisecond
@@ -61,7 +61,7 @@ func Failover(ctx context.Context, c *commands.Call, b backend.Backend) error {
 	case len(st.Standbys) == 0:
 		return c.Fail("ERR FAILOVER requires connected replicas.")
 	}
-	name, ok := standbyAt(&st, o.host, o.port)
+	name, ok := findStandby(&st, o.host, o.port)
 	if !ok {
 		return c.Fail("ERR FAILOVER target HOST and PORT is not a replica.")
 	}
@@ -79,7 +79,7 @@ func Failover(ctx context.Context, c *commands.Call, b backend.Backend) error {
 
 // findStandby returns the standby that has the given address, or whose name equals host. An empty
 // host selects any standby.
-func standbyAt(st *backend.Status, host, port string) (name string, ok bool) {
+func findStandby(st *backend.Status, host, port string) (name string, ok bool) {
 	if host == "" {
 		return "", true
 	}

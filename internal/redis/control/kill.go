@@ -34,12 +34,12 @@ type killFilter struct {
 	ofType      func(*info.Client) bool
 	age         int64     // minimum connection age in seconds
 	now         time.Time // time at which the age is measured
-	keepMe      bool
+	skipMe      bool
 }
 
 // Match reports whether the filter selects client s. me is the client that sent CLIENT KILL.
 func (f *killFilter) Match(s *info.Client, me *info.Client) bool {
-	return !(f.keepMe && s == me) && (f.id == 0 || f.id == s.ID) && (f.addr == nil || *f.addr == s.Addr) &&
+	return !(f.skipMe && s == me) && (f.id == 0 || f.id == s.ID) && (f.addr == nil || *f.addr == s.Addr) &&
 		(f.laddr == nil || *f.laddr == s.Laddr) && (f.user == nil || *f.user == s.User()) && (f.ofType == nil || f.ofType(s)) &&
 		(f.age == 0 || s.Age(f.now) >= f.age)
 }
@@ -49,7 +49,7 @@ func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
 	if len(c.Args) == 3 { // the old form
 		return killFilter{addr: new(string(c.Args[2]))}, nil
 	}
-	f := killFilter{keepMe: true, now: c.Now}
+	f := killFilter{skipMe: true, now: c.Now}
 	for i := 2; i < len(c.Args); i += 2 {
 		if i+1 == len(c.Args) {
 			return f, c.Fail(commands.SyntaxError)
@@ -64,7 +64,7 @@ func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
 			f.id = id
 		case "maxage":
 			var err error
-			if f.age, err = c.IntOr(i+1, "ERR maxage is not an integer or out of range"); err != nil {
+			if f.age, err = c.IntArgOrFail(i+1, "ERR maxage is not an integer or out of range"); err != nil {
 				return f, err
 			}
 			if f.age < 1 {
@@ -73,7 +73,7 @@ func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
 		case "type":
 			f.ofType = ClientType(strings.ToLower(value))
 			if f.ofType == nil {
-				return f, c.Fail("ERR Unknown client type '" + commands.Text(c.Args[i+1]) + "'")
+				return f, c.Fail("ERR Unknown client type '" + commands.CString(c.Args[i+1]) + "'")
 			}
 		case "addr":
 			f.addr = &value
@@ -81,15 +81,15 @@ func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
 			f.laddr = &value
 		case "user":
 			if value != "default" && (a == nil || a.Users[value] == nil) {
-				return f, c.Fail("ERR No such user '" + commands.Text(c.Args[i+1]) + "'")
+				return f, c.Fail("ERR No such user '" + commands.CString(c.Args[i+1]) + "'")
 			}
 			f.user = &value
 		case "skipme":
 			switch strings.ToLower(value) {
 			case "yes":
-				f.keepMe = true
+				f.skipMe = true
 			case "no":
-				f.keepMe = false
+				f.skipMe = false
 			default:
 				return f, c.Fail(commands.SyntaxError)
 			}

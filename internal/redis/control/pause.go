@@ -11,15 +11,15 @@ import (
 // Pause is the state of CLIENT PAUSE, which temporarily suspends the commands of this node's
 // clients.
 type Pause struct {
-	until atomic.Int64 // unix ns; 0 if not paused
-	all   atomic.Bool  // reads are paused too
-	mu    sync.Mutex
-	over  chan struct{} // closed by CLIENT UNPAUSE, and by another pause
+	until   atomic.Int64 // unix ns; 0 if not paused
+	all     atomic.Bool  // reads are paused too
+	mu      sync.Mutex
+	changed chan struct{} // closed by CLIENT UNPAUSE, and by another pause
 }
 
 // maxPause caps the duration of a pause, so that a forgotten pause cannot stop a service forever
 // (R12).
-const longestPause = time.Hour
+const maxPause = time.Hour
 
 // Begin implements CLIENT PAUSE timeout [WRITE | ALL]. A pause in progress can be extended but not
 // shortened, and takes on the new mode.
@@ -36,7 +36,7 @@ func (p *Pause) Begin(c *commands.Call) error {
 		return err
 	}
 	p.mu.Lock()
-	p.until.Store(max(p.until.Load(), time.Now().Add(min(timeout, longestPause)).UnixNano()))
+	p.until.Store(max(p.until.Load(), time.Now().Add(min(timeout, maxPause)).UnixNano()))
 	p.all.Store(all)
 	p.wakeLocked()
 	p.mu.Unlock()
@@ -53,14 +53,14 @@ func (p *Pause) End() {
 }
 
 func (p *Pause) wakeLocked() {
-	if p.over != nil {
-		close(p.over)
+	if p.changed != nil {
+		close(p.changed)
 	}
-	p.over = make(chan struct{})
+	p.changed = make(chan struct{})
 }
 
 // Paused reports whether writes and reads are paused.
-func (p *Pause) On() (writes, reads bool) {
+func (p *Pause) Paused() (writes, reads bool) {
 	until := p.until.Load()
 	if until == 0 {
 		return false, false
@@ -74,8 +74,8 @@ func (p *Pause) On() (writes, reads bool) {
 
 // Remaining returns the time until the pause ends, and a channel that is closed if the pause
 // changes before then.
-func (p *Pause) Left() (time.Duration, <-chan struct{}) {
+func (p *Pause) Remaining() (time.Duration, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return time.Until(time.Unix(0, p.until.Load())), p.over
+	return time.Until(time.Unix(0, p.until.Load())), p.changed
 }

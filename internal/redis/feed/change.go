@@ -47,7 +47,7 @@ type Element struct {
 }
 
 // HasValue reports whether the change includes a Value.
-func (c *Change) Tells() bool { return c.Type == kv.TypeString && c.Omitted == "" }
+func (c *Change) HasValue() bool { return c.Type == kv.TypeString && c.Omitted == "" }
 
 // size estimates the bytes that the change takes in a reply.
 func (c *Change) size() int {
@@ -62,7 +62,7 @@ const (
 	omittedValue    = "value"
 	omittedElements = "elements"
 	// maxReportedBytes is the size at which a value, or the list of elements, is omitted.
-	longest = 1 << 20
+	maxReportedBytes = 1 << 20
 )
 
 // changesOf decodes the changes in a frame.
@@ -109,36 +109,36 @@ func changeOf(k *keychange.Key) Change {
 	switch {
 	case k.Deleted:
 		c.Op, c.ExpireAt, c.Expires = OpDel, k.OldExpireAt, k.OldExpireAt != 0
-	case e.Type == kv.TypeLong, e.Type == kv.TypeString && len(e.Value) >= longest:
+	case e.Type == kv.TypeLargeString, e.Type == kv.TypeString && len(e.Value) >= maxReportedBytes:
 		c.Type, c.Omitted = kv.TypeString, omittedValue
 	case e.Type == kv.TypeString:
 		c.Value = e.Value
 	case e.Rows == 0:
-		c.packed(e.Value)
-	case k.Whole():
-		c.elements(k.Elements)
+		c.addPackedElements(e.Value)
+	case k.HasFullValue():
+		c.addRowElements(k.Elements)
 	case k.Assigned: // the elements came from another key and are not in the record
 		c.Omitted = omittedElements
 	default:
 		c.Op = OpChange
-		c.elements(k.Elements)
+		c.addRowElements(k.Elements)
 	}
 	return c
 }
 
 // addPackedElements adds the elements of a small collection, which is stored as one value.
-func (c *Change) packed(body []byte) {
+func (c *Change) addPackedElements(body []byte) {
 	for i, e := range collection.Elements(c.Type, body) {
 		if c.Type == kv.TypeList {
 			e.Name = strconv.AppendInt(nil, int64(i), 10)
 		}
-		c.Elements = append(c.Elements, Element{Name: e.Name, Value: e.Value, Until: e.Until})
+		c.Elements = append(c.Elements, Element{Name: e.Name, Value: e.Value, Until: e.ExpireAt})
 	}
 }
 
 // addRowElements adds the changed rows of a large collection. The indexes of list elements are
 // known only if the record contains the whole list.
-func (c *Change) elements(rows []layout.Effect) {
+func (c *Change) addRowElements(rows []layout.Effect) {
 	size := 0
 	for _, r := range rows {
 		e, ok := collection.ElementOf(r.Name, r.Value)
@@ -154,9 +154,9 @@ func (c *Change) elements(rows []layout.Effect) {
 			e.Value = nil
 		default:
 		}
-		c.Elements = append(c.Elements, Element{Gone: gone, Name: e.Name, Value: e.Value, Until: e.Until})
+		c.Elements = append(c.Elements, Element{Gone: gone, Name: e.Name, Value: e.Value, Until: e.ExpireAt})
 	}
-	if c.Type == kv.TypeList && c.Op == OpChange || size >= longest {
+	if c.Type == kv.TypeList && c.Op == OpChange || size >= maxReportedBytes {
 		c.Elements, c.Omitted = nil, omittedElements
 	}
 }

@@ -19,9 +19,9 @@ type Source interface {
 type Feed struct {
 	source Source
 
-	used    atomic.Int64 // time of the last Read, in Unix seconds
-	waiting atomic.Int64 // number of readers waiting for changes
-	waking  atomic.Bool  // a call to notifyWaiters is scheduled
+	lastRead atomic.Int64 // time of the last Read, in Unix seconds
+	waiting  atomic.Int64 // number of readers waiting for changes
+	waking   atomic.Bool  // a call to notifyWaiters is scheduled
 	// slots is a semaphore that limits how many readers read from the log.
 	slots chan struct{}
 
@@ -54,17 +54,17 @@ func (p *page) read() ([]Change, error) {
 }
 
 const (
-	keepPages    = 4096
-	keepBytes    = 16 << 20
-	keepFor      = 60                    // caching stops this long after the last Read
-	fromLog      = 8                     // limit on concurrent readers of the log
-	lookEach     = 2 * time.Microsecond  // delay before notifyWaiters, per waiting reader
-	longestPause = 50 * time.Millisecond // upper bound on that delay
+	maxCachedPages     = 4096
+	maxCachedBytes     = 16 << 20
+	cacheIdleSeconds   = 60                    // caching stops this long after the last Read
+	maxLogReaders      = 8                     // limit on concurrent readers of the log
+	wakeDelayPerWaiter = 2 * time.Microsecond  // delay before notifyWaiters, per waiting reader
+	maxWakeDelay       = 50 * time.Millisecond // upper bound on that delay
 )
 
 // New returns the feed of a source.
 func New(source Source) *Feed {
-	f := &Feed{source: source, slots: make(chan struct{}, fromLog)}
+	f := &Feed{source: source, slots: make(chan struct{}, maxLogReaders)}
 	f.waits.all = map[*waiter]struct{}{}
 	return f
 }
@@ -72,8 +72,8 @@ func New(source Source) *Feed {
 // Applied must be called with newly visible frames, in log order. It does not decode them, so that
 // writers never wait for readers.
 func (f *Feed) Applied(frames []*wal.Frame) {
-	if f.waiting.Load() > 0 || time.Now().Unix()-f.used.Load() <= keepFor {
-		f.keep(frames)
+	if f.waiting.Load() > 0 || time.Now().Unix()-f.lastRead.Load() <= cacheIdleSeconds {
+		f.cacheFrames(frames)
 	}
 	f.wake()
 }
@@ -86,7 +86,7 @@ func (f *Feed) Replaced() {
 	f.wake()
 }
 
-func (f *Feed) keep(frames []*wal.Frame) {
+func (f *Feed) cacheFrames(frames []*wal.Frame) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, frame := range frames {
@@ -96,7 +96,7 @@ func (f *Feed) keep(frames []*wal.Frame) {
 		f.mu.recent = append(f.mu.recent, &page{Frame: frame})
 		f.mu.bytes += int64(frame.Raw)
 	}
-	for len(f.mu.recent) > keepPages || f.mu.bytes > keepBytes {
+	for len(f.mu.recent) > maxCachedPages || f.mu.bytes > maxCachedBytes {
 		f.mu.bytes -= int64(f.mu.recent[0].Raw)
 		f.mu.recent[0] = nil
 		f.mu.recent = f.mu.recent[1:]
@@ -109,14 +109,14 @@ func (f *Feed) wake() {
 	if n == 0 || f.waking.Swap(true) {
 		return
 	}
-	time.AfterFunc(min(time.Duration(n)*lookEach, longestPause), func() {
+	time.AfterFunc(min(time.Duration(n)*wakeDelayPerWaiter, maxWakeDelay), func() {
 		f.waking.Store(false)
-		f.look()
+		f.notifyWaiters()
 	})
 }
 
 // cachedPage returns the cached page that contains lsn, or nil.
-func (f *Feed) held(lsn wal.LSN) *page {
+func (f *Feed) cachedPage(lsn wal.LSN) *page {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	low, high := 0, len(f.mu.recent)

@@ -14,20 +14,20 @@ type Query struct {
 	Now      bool   // ignore After and start at the current position
 	Database int    // a database number or AllDatabases
 	Pattern  []byte // glob pattern for keys; nil matches all
-	May      func(key []byte) bool
+	Allowed  func(key []byte) bool
 	Count    int           // approximate limit on changes; 0 means as many as fit
 	Block    bool          // wait if there are no changes
 	Timeout  time.Duration // limit for Block; 0 means none
-	Begun    func()        // optional; called once the start position is fixed
+	OnStart  func()        // optional; called once the start position is fixed
 }
 
 // AllDatabases is the value of Query.Database that matches every database.
 const AllDatabases = -1
 
 const (
-	answerBytes = 1 << 20         // exceeded only to keep a record's changes together
-	scanBytes   = 64 << 20        // log bytes scanned for one reply
-	markAfter   = 5 * time.Second // a blocked reader then gets an OpMark if other keys changed
+	maxReplyBytes = 1 << 20         // exceeded only to keep a record's changes together
+	maxScanBytes  = 64 << 20        // log bytes scanned for one reply
+	markAfter     = 5 * time.Second // a blocked reader then gets an OpMark if other keys changed
 )
 
 // ErrLoading is returned while this node has no usable state.
@@ -37,10 +37,10 @@ var ErrLoading = errors.New("the node is loading its state")
 // single OpMark entry. If the timeout expires without any change, the result is empty. The error is
 // a *LostError, ErrLoading, or an error from the log or ctx.
 func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
-	f.used.Store(time.Now().Unix())
-	waits := f.enter(&q)
-	defer f.leave(waits)
-	w := &walk{feed: f, at: q.After}
+	f.lastRead.Store(time.Now().Unix())
+	waits := f.addWaiter(&q)
+	defer f.removeWaiter(waits)
+	w := &cursor{feed: f, at: q.After}
 	if q.Now {
 		log, visible := f.source.Changes()
 		if visible.LSN < log.Start().LSN {
@@ -49,8 +49,8 @@ func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 		w.at = After(visible)
 	}
 	defer w.close()
-	if q.Begun != nil {
-		q.Begun()
+	if q.OnStart != nil {
+		q.OnStart()
 	}
 	from := w.at
 	mark := time.NewTimer(markAfter)
@@ -89,9 +89,9 @@ func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 
 // collect returns the matching changes after the cursor, up to the size limits. all is false if
 // more may be visible. It never splits a record.
-func (w *walk) collect(ctx context.Context, q *Query) (list []Change, all bool, err error) {
+func (w *cursor) collect(ctx context.Context, q *Query) (list []Change, all bool, err error) {
 	size, scanned := 0, 0
-	for scanned < scanBytes {
+	for scanned < maxScanBytes {
 		p, changes, err := w.next(ctx)
 		if err != nil || p == nil {
 			if len(list) > 0 {
@@ -102,10 +102,10 @@ func (w *walk) collect(ctx context.Context, q *Query) (list []Change, all bool, 
 		scanned += int(p.Raw)
 		for i := range changes {
 			c := &changes[i]
-			if len(list) > 0 && c.ID.LSN != list[len(list)-1].ID.LSN && (q.Count > 0 && len(list) >= q.Count || size >= answerBytes) {
+			if len(list) > 0 && c.ID.LSN != list[len(list)-1].ID.LSN && (q.Count > 0 && len(list) >= q.Count || size >= maxReplyBytes) {
 				return list, false, nil
 			}
-			if q.wants(c) {
+			if q.matches(c) {
 				list = append(list, *c)
 				size += c.size()
 			}
@@ -115,12 +115,12 @@ func (w *walk) collect(ctx context.Context, q *Query) (list []Change, all bool, 
 	return list, false, nil
 }
 
-func (q *Query) wants(c *Change) bool {
+func (q *Query) matches(c *Change) bool {
 	switch {
 	case q.Database != AllDatabases && c.Database != q.Database && (c.Op != OpSwap || c.With != q.Database):
 		return false
 	case c.Key == nil:
 		return true
 	}
-	return (q.Pattern == nil || glob.Match(q.Pattern, c.Key, false)) && (q.May == nil || q.May(c.Key))
+	return (q.Pattern == nil || glob.Match(q.Pattern, c.Key, false)) && (q.Allowed == nil || q.Allowed(c.Key))
 }

@@ -9,25 +9,25 @@ import (
 // waiter is a reader that is waiting for changes. Most changes do not match its filter, so
 // notifyWaiters wakes it only for those that do, and otherwise records how far it can skip.
 type waiter struct {
-	interest
+	filter
 	wake chan struct{} // capacity 1
 
 	// Guarded by Feed.waits.
 	from   wal.LSN      // how far notifyWaiters had checked at the last call to arm
-	passed wal.Position // nothing matched between from and here; zero if unknown
+	skipTo wal.Position // nothing matched between from and here; zero if unknown
 	woken  bool         // woken since the last call to arm
 }
 
 // filter is the part of a query that is evaluated once for all waiters that share it.
-type interest struct {
+type filter struct {
 	database int
-	all      bool // there is no pattern
+	allKeys  bool // there is no pattern
 	pattern  string
 }
 
 // addWaiter registers a reader for wakeups. The caller must call removeWaiter.
-func (f *Feed) enter(q *Query) *waiter {
-	w := &waiter{interest: interest{q.Database, q.Pattern == nil, string(q.Pattern)}, wake: make(chan struct{}, 1)}
+func (f *Feed) addWaiter(q *Query) *waiter {
+	w := &waiter{filter: filter{q.Database, q.Pattern == nil, string(q.Pattern)}, wake: make(chan struct{}, 1)}
 	f.waits.Lock()
 	defer f.waits.Unlock()
 	f.waits.all[w] = struct{}{}
@@ -35,7 +35,7 @@ func (f *Feed) enter(q *Query) *waiter {
 	return w
 }
 
-func (f *Feed) leave(w *waiter) {
+func (f *Feed) removeWaiter(w *waiter) {
 	f.waits.Lock()
 	defer f.waits.Unlock()
 	delete(f.waits.all, w)
@@ -45,39 +45,39 @@ func (f *Feed) leave(w *waiter) {
 // arm must be called before a reader checks the log, so that it is woken for changes that become
 // visible afterwards. read is the last LSN that the reader has read. arm returns the position that
 // the reader can skip to, or zero if that is unknown.
-func (f *Feed) arm(w *waiter, read wal.LSN) (passed wal.Position) {
+func (f *Feed) arm(w *waiter, read wal.LSN) (skipTo wal.Position) {
 	f.waits.Lock()
 	defer f.waits.Unlock()
 	if !w.woken && read >= w.from {
-		passed = w.passed
+		skipTo = w.skipTo
 	}
-	w.from, w.passed, w.woken = f.waits.looked.LSN, wal.Position{}, false
-	return passed
+	w.from, w.skipTo, w.woken = f.waits.looked.LSN, wal.Position{}, false
+	return skipTo
 }
 
 // notifyWaiters wakes the readers whose filter matches a change that became visible since the last
 // call. It wakes all readers if those changes are not cached.
-func (f *Feed) look() {
+func (f *Feed) notifyWaiters() {
 	f.waits.Lock()
 	defer f.waits.Unlock()
-	pages, end := f.since(f.waits.looked)
+	pages, end := f.pagesAfter(f.waits.looked)
 	if end == f.waits.looked && end.LSN > 0 {
 		return
 	}
 	known := len(pages) > 0 && pages[0].Prev == f.waits.looked.Hash
 	f.waits.looked = end
-	wanted := map[interest]bool{}
+	wanted := map[filter]bool{}
 	for w := range f.waits.all {
 		if w.woken {
 			continue
 		}
-		is, judged := wanted[w.interest]
+		is, judged := wanted[w.filter]
 		if !judged {
-			is = !known || w.in(pages)
-			wanted[w.interest] = is
+			is = !known || w.matchesAny(pages)
+			wanted[w.filter] = is
 		}
 		if !is {
-			w.passed = end
+			w.skipTo = end
 			continue
 		}
 		w.woken = true
@@ -89,7 +89,7 @@ func (f *Feed) look() {
 }
 
 // pagesAfter returns the cached pages after p and the position at which the cache ends.
-func (f *Feed) since(p wal.Position) (pages []*page, end wal.Position) {
+func (f *Feed) pagesAfter(p wal.Position) (pages []*page, end wal.Position) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := len(f.mu.recent)
@@ -105,9 +105,9 @@ func (f *Feed) since(p wal.Position) (pages []*page, end wal.Position) {
 
 // matchesAny reports whether any of the pages has a matching change. It also returns true for a
 // decoding error, so that the reader reports it.
-func (i interest) in(pages []*page) bool {
+func (i filter) matchesAny(pages []*page) bool {
 	q := Query{Database: i.database}
-	if !i.all {
+	if !i.allKeys {
 		q.Pattern = []byte(i.pattern)
 	}
 	for _, p := range pages {
@@ -116,7 +116,7 @@ func (i interest) in(pages []*page) bool {
 			return true
 		}
 		for j := range changes {
-			if q.wants(&changes[j]) {
+			if q.matches(&changes[j]) {
 				return true
 			}
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // IsFeedRead reports whether the arguments of XREAD name the change feed.
-func Named(args [][]byte) bool {
+func IsFeedRead(args [][]byte) bool {
 	i := slices.IndexFunc(args, func(a []byte) bool { return commands.EqualFold(a, "streams") })
 	return i > 0 && slices.ContainsFunc(args[i:], commands.IsFeed)
 }
@@ -43,7 +43,7 @@ func ParseQuery(c *commands.Call, q *Query) ([]byte, error) {
 		return nil, c.Fail(errFeedAlone)
 	}
 	name, id := c.Args[i+1], c.Args[i+2]
-	if !feedName(q, name) {
+	if !parseFeedName(q, name) {
 		return nil, c.Fail("ERR no such database: " + commands.FeedName + "@0 to @15, or @* for all")
 	}
 	if q.Now = string(id) == "$"; !q.Now {
@@ -56,7 +56,7 @@ func ParseQuery(c *commands.Call, q *Query) ([]byte, error) {
 }
 
 // parseFeedName parses the database and key pattern that follow "repld:log" in name.
-func feedName(q *Query, name []byte) bool {
+func parseFeedName(q *Query, name []byte) bool {
 	db, pattern, some := bytes.Cut(name[len(commands.FeedName):], []byte{':'})
 	if some {
 		q.Pattern = pattern
@@ -69,7 +69,7 @@ func feedName(q *Query, name []byte) bool {
 		return true
 	}
 	var ok bool
-	q.Database, ok = commands.Database(db[1:])
+	q.Database, ok = commands.ParseDatabase(db[1:])
 	return ok
 }
 
@@ -84,13 +84,13 @@ func Reply(w *resp.Writer, name []byte, changes []Change) {
 	w.Bulk(name)
 	w.Array(len(changes))
 	for i := range changes {
-		answerChange(w, &changes[i])
+		writeChange(w, &changes[i])
 	}
 }
 
 // writeChange writes one stream entry. Its field names are unique, because most clients convert an
 // entry to a map.
-func answerChange(w *resp.Writer, c *Change) {
+func writeChange(w *resp.Writer, c *Change) {
 	w.Array(2)
 	w.BulkString(c.ID.String())
 	at, n := w.Len(), 0
@@ -123,7 +123,7 @@ func answerChange(w *resp.Writer, c *Change) {
 	if c.Type != 0 {
 		text("type", c.Type.String())
 	}
-	if c.Tells() {
+	if c.HasValue() {
 		w.BulkString("value")
 		w.Bulk(c.Value)
 		n += 2

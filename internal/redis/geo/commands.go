@@ -19,7 +19,7 @@ func Commands() []*commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: since, Doc: doc, Do: do}
 	}
 	radius := func(name string, arity int, from, doc string) *commands.Command {
-		return &commands.Command{Name: name, Arity: arity, Flags: commands.Write | commands.DenyOOM | commands.Movable, Keys: commands.Key1, Since: "3.2.0", Doc: doc, Do: cmdGeoSearch,
+		return &commands.Command{Name: name, Arity: arity, Flags: commands.Write | commands.DenyOOM | commands.MovableKeys, Keys: commands.Key1, Since: "3.2.0", Doc: doc, Do: cmdGeoSearch,
 			Specs: "RO access|OW update @STORE:0:" + from + "|OW update @STOREDIST:0:" + from}
 	}
 	return commands.InGroup("geo", []*commands.Command{
@@ -104,11 +104,11 @@ func pointOf(z *collection.ZSet, member []byte) (p Point, ok bool, err error) {
 	return Decode(uint64(score)), ok, err
 }
 
-func answerDistance(c *commands.Call, metres float64) {
+func replyDistance(c *commands.Call, metres float64) {
 	c.W.BulkString(strconv.FormatFloat(metres, 'f', 4, 64))
 }
 
-func answerPoint(c *commands.Call, p Point) {
+func replyPoint(c *commands.Call, p Point) {
 	c.W.Array(2)
 	for _, v := range [...]float64{p.Lon, p.Lat} {
 		if text := commands.HumanFloat(v); c.W.Proto() == 3 {
@@ -133,7 +133,7 @@ func cmdGeoDist(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(z.Len() > 0)
+	c.CountLookup(z.Len() > 0)
 	a, ok1, err := pointOf(z, c.Args[2])
 	if err != nil {
 		return err
@@ -146,17 +146,17 @@ func cmdGeoDist(c *commands.Call) error {
 		c.W.Null()
 		return nil
 	}
-	answerDistance(c, Distance(a, b)/unit)
+	replyDistance(c, Distance(a, b)/unit)
 	return nil
 }
 
 // eachMemberPoint writes an array reply by calling answer or missing for each member argument.
-func eachPlace(c *commands.Call, answer func(p Point), missing func()) error {
+func eachMemberPoint(c *commands.Call, answer func(p Point), missing func()) error {
 	z, err := c.OpenZSet(c.Args[1])
 	if err != nil {
 		return err
 	}
-	c.Hit(z.Len() > 0)
+	c.CountLookup(z.Len() > 0)
 	c.W.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
 		p, ok, err := pointOf(z, member)
@@ -173,31 +173,31 @@ func eachPlace(c *commands.Call, answer func(p Point), missing func()) error {
 }
 
 func cmdGeoHash(c *commands.Call) error {
-	return eachPlace(c, func(p Point) { c.W.BulkString(p.Hash()) }, c.W.Null)
+	return eachMemberPoint(c, func(p Point) { c.W.BulkString(p.Hash()) }, c.W.Null)
 }
 
 func cmdGeoPos(c *commands.Call) error {
-	return eachPlace(c, func(p Point) { answerPoint(c, p) }, c.W.NullArray)
+	return eachMemberPoint(c, func(p Point) { replyPoint(c, p) }, c.W.NullArray)
 }
 
 // geoSearch holds the parsed arguments of GEOSEARCH, GEORADIUS and their variants.
 type geoSearch struct {
-	area                  Area
-	unit                  float64
-	order                 int // 1: nearest first, -1: farthest first
-	count                 int64
-	any                   bool
-	dist, hash, coords    bool
-	store                 []byte
-	storeDist             bool
-	from, by              byte // from is 'm' (member) or 'p' (point); by is 'r' (radius) or 'b' (box)
-	first                 int  // index of the first option
-	search, withoutSource bool
+	area               Area
+	unit               float64
+	order              int // 1: nearest first, -1: farthest first
+	count              int64
+	any                bool
+	dist, hash, coords bool
+	store              []byte
+	storeDist          bool
+	from, by           byte // from is 'm' (member) or 'p' (point); by is 'r' (radius) or 'b' (box)
+	first              int  // index of the first option
+	search, keyMissing bool
 }
 
 // centerOnMember sets the center of the search to the location of a member.
-func geoCenter(c *commands.Call, o *geoSearch, z *collection.ZSet, member []byte) error {
-	if o.from = 'm'; o.withoutSource {
+func centerOnMember(c *commands.Call, o *geoSearch, z *collection.ZSet, member []byte) error {
+	if o.from = 'm'; o.keyMissing {
 		return nil
 	}
 	p, ok, err := pointOf(z, member)
@@ -208,7 +208,7 @@ func geoCenter(c *commands.Call, o *geoSearch, z *collection.ZSet, member []byte
 	return err
 }
 
-func geoRadius(c *commands.Call, o *geoSearch, i int) (err error) {
+func parseRadius(c *commands.Call, o *geoSearch, i int) (err error) {
 	o.by = 'r'
 	if o.area.Radius, err = lengthArg(c, i, "ERR need numeric radius", "ERR radius cannot be negative"); err == nil {
 		o.unit, err = unitArg(c, i+1)
@@ -218,7 +218,7 @@ func geoRadius(c *commands.Call, o *geoSearch, i int) (err error) {
 	return err
 }
 
-func geoBox(c *commands.Call, o *geoSearch, i int) (err error) {
+func parseBox(c *commands.Call, o *geoSearch, i int) (err error) {
 	const negative = "ERR height or width cannot be negative"
 	o.by = 'b'
 	width, ok1 := zsets.ParseScore(c.Args[i])
@@ -237,8 +237,8 @@ func geoBox(c *commands.Call, o *geoSearch, i int) (err error) {
 }
 
 // parsePositionalArgs parses the arguments that precede the options.
-func geoStart(c *commands.Call, z *collection.ZSet) (o geoSearch, err error) {
-	o.unit, o.withoutSource = 1, z.Len() == 0
+func parsePositionalArgs(c *commands.Call, z *collection.ZSet) (o geoSearch, err error) {
+	o.unit, o.keyMissing = 1, z.Len() == 0
 	switch c.Cmd.Name {
 	case "geosearch":
 		o.search, o.first = true, 2
@@ -247,20 +247,20 @@ func geoStart(c *commands.Call, z *collection.ZSet) (o geoSearch, err error) {
 	case "georadius", "georadius_ro":
 		o.first = 6
 		if o.area.Center, err = pointArg(c, 2); err == nil {
-			err = geoRadius(c, &o, 4)
+			err = parseRadius(c, &o, 4)
 		}
 	default:
 		o.first = 5
-		if !o.withoutSource {
-			if err = geoCenter(c, &o, z, c.Args[2]); err == nil {
-				err = geoRadius(c, &o, 3)
+		if !o.keyMissing {
+			if err = centerOnMember(c, &o, z, c.Args[2]); err == nil {
+				err = parseRadius(c, &o, 3)
 			}
 		}
 	}
 	return o, err
 }
 
-func geoOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err error) {
+func parseSearchOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err error) {
 	stores := c.Cmd.Name == "georadius" || c.Cmd.Name == "georadiusbymember"
 	for i := o.first; i < len(c.Args) && err == nil; i++ {
 		left := len(c.Args) - i - 1
@@ -288,16 +288,16 @@ func geoOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err error) 
 			o.store = c.Args[i]
 		case o.search && o.from != 'p' && c.Is(i, "frommember") && left > 0:
 			i++
-			err = geoCenter(c, o, z, c.Args[i])
+			err = centerOnMember(c, o, z, c.Args[i])
 		case o.search && o.from != 'm' && c.Is(i, "fromlonlat") && left > 1:
 			o.from = 'p'
 			o.area.Center, err = pointArg(c, i+1)
 			i += 2
 		case o.search && o.by != 'b' && c.Is(i, "byradius") && left > 1:
-			err = geoRadius(c, o, i+1)
+			err = parseRadius(c, o, i+1)
 			i += 2
 		case o.search && o.by != 'r' && c.Is(i, "bybox") && left > 2:
-			err = geoBox(c, o, i+1)
+			err = parseBox(c, o, i+1)
 			i += 3
 		case c.Cmd.Name == "geosearchstore" && c.Is(i, "storedist"):
 			o.storeDist = true
@@ -305,7 +305,7 @@ func geoOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err error) 
 			err = c.Fail(commands.SyntaxError)
 		}
 	}
-	name := commands.Text(c.Args[0])
+	name := commands.CString(c.Args[0])
 	switch {
 	case err != nil:
 	case o.store != nil && (o.dist || o.hash || o.coords):
@@ -328,8 +328,8 @@ func geoOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err error) 
 }
 
 // match is a member inside the search area.
-type found struct {
-	collection.Scored
+type match struct {
+	collection.ScoredMember
 	distance float64
 	point    Point
 }
@@ -345,42 +345,42 @@ func cmdGeoSearch(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	o, err := geoStart(c, z)
+	o, err := parsePositionalArgs(c, z)
 	if err != nil {
 		return err
 	}
-	if err := geoOptions(c, &o, z); err != nil {
+	if err := parseSearchOptions(c, &o, z); err != nil {
 		return err
 	}
-	var list []found
+	var list []match
 	if z.Len() > 0 {
 		if list, err = o.find(z); err != nil {
 			return err
 		}
 	}
 	if o.order != 0 {
-		slices.SortStableFunc(list, func(a, b found) int { return o.order * cmp.Compare(a.distance, b.distance) })
+		slices.SortStableFunc(list, func(a, b match) int { return o.order * cmp.Compare(a.distance, b.distance) })
 	}
 	if o.count > 0 && int64(len(list)) > o.count {
 		list = list[:o.count]
 	}
 	if o.store != nil {
-		return storePlaces(c, &o, list)
+		return storeMatches(c, &o, list)
 	}
 	c.W.Array(len(list))
 	for i := range list {
-		answerPlace(c, &o, &list[i])
+		replyMatch(c, &o, &list[i])
 	}
 	return nil
 }
 
-func (o *geoSearch) find(z *collection.ZSet) (list []found, err error) {
+func (o *geoSearch) find(z *collection.ZSet) (list []match, err error) {
 	enough := false
 	for _, r := range o.area.Cover() {
-		err = z.Each(collection.Before(float64(r.From), nil), collection.Before(float64(r.To), nil), false, func(e collection.Scored) bool {
+		err = z.Each(collection.Before(float64(r.From), nil), collection.Before(float64(r.To), nil), false, func(e collection.ScoredMember) bool {
 			p := Decode(uint64(e.Score))
 			if distance, ok := o.area.Contains(p); ok {
-				list = append(list, found{collection.Scored{Member: slices.Clone(e.Member), Score: e.Score}, distance, p})
+				list = append(list, match{collection.ScoredMember{Member: slices.Clone(e.Member), Score: e.Score}, distance, p})
 			}
 			enough = o.any && int64(len(list)) == o.count
 			return !enough
@@ -392,7 +392,7 @@ func (o *geoSearch) find(z *collection.ZSet) (list []found, err error) {
 	return list, err
 }
 
-func answerPlace(c *commands.Call, o *geoSearch, f *found) {
+func replyMatch(c *commands.Call, o *geoSearch, f *match) {
 	parts := 1
 	for _, with := range [...]bool{o.dist, o.hash, o.coords} {
 		if with {
@@ -404,20 +404,20 @@ func answerPlace(c *commands.Call, o *geoSearch, f *found) {
 	}
 	c.W.Bulk(f.Member)
 	if o.dist {
-		answerDistance(c, f.distance/o.unit)
+		replyDistance(c, f.distance/o.unit)
 	}
 	if o.hash {
 		c.W.Int(int64(f.Score))
 	}
 	if o.coords {
-		answerPoint(c, f.point)
+		replyPoint(c, f.point)
 	}
 }
 
-func storePlaces(c *commands.Call, o *geoSearch, list []found) error {
-	scored := make([]collection.Scored, len(list))
+func storeMatches(c *commands.Call, o *geoSearch, list []match) error {
+	scored := make([]collection.ScoredMember, len(list))
 	for i, f := range list {
-		if scored[i] = f.Scored; o.storeDist {
+		if scored[i] = f.ScoredMember; o.storeDist {
 			scored[i].Score = f.distance / o.unit
 		}
 	}

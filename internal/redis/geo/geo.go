@@ -31,7 +31,7 @@ func (p Point) Encode() uint64 { return p.encode(MaxLat) }
 func (p Point) encode(maxLat float64) uint64 {
 	lat := (p.Lat + maxLat) / (2 * maxLat) * (1 << steps)
 	lon := (p.Lon + MaxLon) / (2 * MaxLon) * (1 << steps)
-	return spread(uint32(lat)) | spread(uint32(lon))<<1
+	return spreadBits(uint32(lat)) | spreadBits(uint32(lon))<<1
 }
 
 // Decode returns the center of the cell that a geohash identifies.
@@ -41,11 +41,11 @@ func Decode(v uint64) Point {
 		high := -most + float64(uint64(i)+1)/(1<<steps)*(2*most)
 		return min(max((low+high)/2, -most), most)
 	}
-	return Point{middle(gather(v>>1), MaxLon), middle(gather(v), MaxLat)}
+	return Point{middle(compactBits(v>>1), MaxLon), middle(compactBits(v), MaxLat)}
 }
 
 // spreadBits inserts a zero bit before each bit of v.
-func spread(v uint32) uint64 {
+func spreadBits(v uint32) uint64 {
 	x := uint64(v)
 	x = (x | x<<16) & 0x0000ffff0000ffff
 	x = (x | x<<8) & 0x00ff00ff00ff00ff
@@ -55,7 +55,7 @@ func spread(v uint32) uint64 {
 }
 
 // compactBits extracts every other bit of x. It is the inverse of spreadBits.
-func gather(x uint64) uint32 {
+func compactBits(x uint64) uint32 {
 	x &= 0x5555555555555555
 	x = (x | x>>1) & 0x3333333333333333
 	x = (x | x>>2) & 0x0f0f0f0f0f0f0f0f
@@ -120,7 +120,7 @@ const coverCells = 12
 // Cover returns geohash ranges that include every point of the area, in the order in which Redis
 // searches them.
 func (a *Area) Cover() []Range {
-	height, width := a.halves()
+	height, width := a.halfSize()
 	const margin = 1e-9
 	latDelta := height/earthRadius*(180/math.Pi) + margin
 	south, north := a.Center.Lat-latDelta, a.Center.Lat+latDelta
@@ -157,7 +157,7 @@ func (a *Area) Cover() []Range {
 	for _, s := range spans {
 		for x := cell(s[0], MaxLon, step); x <= cell(s[1], MaxLon, step); x++ {
 			for y := cell(south, MaxLat, step); y <= cell(north, MaxLat, step); y++ {
-				v := spread(uint32(y)) | spread(uint32(x))<<1
+				v := spreadBits(uint32(y)) | spreadBits(uint32(x))<<1
 				list = append(list, Range{v << shift, (v + 1) << shift})
 			}
 		}

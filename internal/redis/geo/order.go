@@ -34,18 +34,18 @@ type grid struct {
 
 func (p Point) grid(step int) grid {
 	v := p.Encode() >> (2 * (steps - step))
-	return grid{step, gather(v >> 1), gather(v)}
+	return grid{step, compactBits(v >> 1), compactBits(v)}
 }
 
 // neighbor returns the cell x columns and y rows away, wrapping around at the edges.
-func (g grid) beside(x, y int) (column, row uint32) {
+func (g grid) neighbor(x, y int) (column, row uint32) {
 	last := uint32(1)<<g.step - 1
 	return (g.x + uint32(x)) & last, (g.y + uint32(y)) & last
 }
 
 // edge returns where column or row i starts, in degrees.
-func (g grid) edge(i uint32, most float64) float64 {
-	return -most + float64(i)/float64(uint64(1)<<g.step)*2*most
+func (g grid) edge(i uint32, limit float64) float64 {
+	return -limit + float64(i)/float64(uint64(1)<<g.step)*2*limit
 }
 
 // cells returns the cells that Redis searches, in order: the center cell and its eight neighbors.
@@ -55,15 +55,15 @@ func (a *Area) cells() (list [9]Range) {
 		g = a.Center.grid(g.step - 1)
 	}
 	for i, d := range [...][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}} {
-		x, y := g.beside(d[0], d[1])
-		v, shift := spread(y)|spread(x)<<1, 2*(steps-g.step)
+		x, y := g.neighbor(d[0], d[1])
+		v, shift := spreadBits(y)|spreadBits(x)<<1, 2*(steps-g.step)
 		list[i] = Range{v << shift, (v + 1) << shift}
 	}
 	return list
 }
 
 // halfSize returns half the height and half the width of the area.
-func (a *Area) halves() (height, width float64) {
+func (a *Area) halfSize() (height, width float64) {
 	if a.Box {
 		return a.Height / 2, a.Width / 2
 	}
@@ -94,12 +94,12 @@ func (a *Area) step() int {
 
 // within reports whether the area fits in the center cell and its neighbors.
 func (a *Area) within(g grid) bool {
-	height, width := a.halves()
+	height, width := a.halfSize()
 	lat := height / earthRadius * (180 / math.Pi)
 	far := a.Center.Lat + math.Copysign(lat, a.Center.Lat)
 	lon := width / earthRadius / math.Cos(radians(far)) * (180 / math.Pi)
-	east, north := g.beside(1, 1)
-	west, south := g.beside(-1, -1)
+	east, north := g.neighbor(1, 1)
+	west, south := g.neighbor(-1, -1)
 	return g.edge(north+1, MaxLat) >= a.Center.Lat+lat && g.edge(south, MaxLat) <= a.Center.Lat-lat &&
 		g.edge(east+1, MaxLon) >= a.Center.Lon+lon && g.edge(west, MaxLon) <= a.Center.Lon-lon
 }

@@ -15,8 +15,8 @@ func Commands() []*commands.Command {
 	})
 }
 
-func sketch(c *commands.Call, key []byte, s *Sketch) (expireAt int64, exists bool, err error) {
-	e, ok, err := c.Str(key)
+func loadSketch(c *commands.Call, key []byte, s *Sketch) (expireAt int64, exists bool, err error) {
+	e, ok, err := c.GetString(key)
 	if err != nil || !ok {
 		*s = Sketch{}
 		return 0, ok, err
@@ -32,7 +32,7 @@ func sketch(c *commands.Call, key []byte, s *Sketch) (expireAt int64, exists boo
 
 func cmdPFAdd(c *commands.Call) error {
 	var s Sketch
-	expireAt, exists, err := sketch(c, c.Args[1], &s)
+	expireAt, exists, err := loadSketch(c, c.Args[1], &s)
 	if err != nil {
 		return err
 	}
@@ -49,15 +49,15 @@ func cmdPFAdd(c *commands.Call) error {
 }
 
 // mergeKeys merges the sketches of the keys in c.Args[i:] into all.
-func merged(c *commands.Call, i int, all *Sketch) error {
+func mergeKeys(c *commands.Call, i int, all *Sketch) error {
 	for ; i < len(c.Args); i++ {
 		var s Sketch
-		_, ok, err := sketch(c, c.Args[i], &s)
+		_, ok, err := loadSketch(c, c.Args[i], &s)
 		if err != nil {
 			return err
 		}
 		if c.Txn == nil {
-			c.Hit(ok)
+			c.CountLookup(ok)
 		}
 		all.Merge(&s)
 	}
@@ -66,7 +66,7 @@ func merged(c *commands.Call, i int, all *Sketch) error {
 
 func cmdPFCount(c *commands.Call) error {
 	var all Sketch
-	if err := merged(c, 1, &all); err != nil {
+	if err := mergeKeys(c, 1, &all); err != nil {
 		return err
 	}
 	c.W.Int(all.Count())
@@ -75,11 +75,11 @@ func cmdPFCount(c *commands.Call) error {
 
 func cmdPFMerge(c *commands.Call) error {
 	var all Sketch
-	expireAt, _, err := sketch(c, c.Args[1], &all)
+	expireAt, _, err := loadSketch(c, c.Args[1], &all)
 	if err != nil {
 		return err
 	}
-	if err := merged(c, 2, &all); err != nil {
+	if err := mergeKeys(c, 2, &all); err != nil {
 		return err
 	}
 	c.W.OK()

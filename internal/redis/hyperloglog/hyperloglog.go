@@ -15,9 +15,9 @@ const (
 	indexBits = 14
 	restBits  = 64 - indexBits
 	width     = 6 // bits per register
-	headLen   = 16
-	denseLen  = headLen + registers*width/8
-	sparseMax = headLen + 3000 // larger sketches use the dense encoding
+	headerLen = 16
+	denseLen  = headerLen + registers*width/8
+	sparseMax = headerLen + 3000 // larger sketches use the dense encoding
 
 	dense, sparse = 0, 1 // values of the encoding byte, which follows the magic
 	stale         = 0x80 // flag in the last header byte: the cardinality that Redis caches there is out of date
@@ -41,11 +41,11 @@ type Sketch struct {
 func (s *Sketch) Decode(b []byte) error {
 	*s = Sketch{}
 	switch {
-	case len(b) < headLen || !bytes.HasPrefix(b, magic) || b[4] > sparse || b[4] == dense && len(b) != denseLen:
+	case len(b) < headerLen || !bytes.HasPrefix(b, magic) || b[4] > sparse || b[4] == dense && len(b) != denseLen:
 		return ErrFormat
 	case b[4] == dense:
 		s.dense = true
-		b = b[headLen:]
+		b = b[headerLen:]
 		for i := range s.registers {
 			bit := i * width
 			v := uint16(b[bit/8])
@@ -57,7 +57,7 @@ func (s *Sketch) Decode(b []byte) error {
 		return nil
 	}
 	at := 0
-	for b = b[headLen:]; len(b) > 0; b = b[1:] {
+	for b = b[headerLen:]; len(b) > 0; b = b[1:] {
 		n, value := 0, uint8(0)
 		switch op := b[0]; {
 		case op&0x80 != 0:
@@ -87,9 +87,9 @@ func (s *Sketch) Decode(b []byte) error {
 
 // Encode returns the sketch in the Redis format.
 func (s *Sketch) Encode() []byte {
-	b := make([]byte, headLen, sparseMax+2)
+	b := make([]byte, headerLen, sparseMax+2)
 	copy(b, magic)
-	b[4], b[headLen-1] = sparse, stale
+	b[4], b[headerLen-1] = sparse, stale
 	for i := 0; i < registers && !s.dense; {
 		v, n := s.registers[i], 1
 		for i+n < registers && s.registers[i+n] == v {
@@ -115,10 +115,10 @@ func (s *Sketch) Encode() []byte {
 	}
 	b = make([]byte, denseLen+1)
 	copy(b, magic)
-	b[headLen-1] = stale
+	b[headerLen-1] = stale
 	for i, v := range s.registers {
 		bit := i * width
-		word := b[headLen+bit/8:]
+		word := b[headerLen+bit/8:]
 		binary.LittleEndian.PutUint16(word, binary.LittleEndian.Uint16(word)|uint16(v)<<(bit%8))
 	}
 	return b[:denseLen]

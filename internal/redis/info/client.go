@@ -21,26 +21,26 @@ type Client struct {
 	Blocked     func() bool // reports whether a command is blocked on a key
 
 	// Set by the session, read by all.
-	LastActive atomic.Int64 // unix ns
-	lastCmd    atomic.Pointer[commands.Command]
-	multi      atomic.Int64 // queued commands, -1 outside MULTI
-	input      atomic.Int64 // bytes received of an incomplete request
-	Proto      atomic.Int64
-	db         atomic.Int64
-	Listens    [3]atomic.Int64 // counts, indexed by pubsub.Kind
-	Monitors   atomic.Bool
-	Replica    atomic.Bool
-	Tracks     func() (flags string, redirect int64) // see trackingState.describe in package server
-	Names      struct {
+	LastActive    atomic.Int64 // unix ns
+	lastCmd       atomic.Pointer[commands.Command]
+	multi         atomic.Int64 // queued commands, -1 outside MULTI
+	input         atomic.Int64 // bytes received of an incomplete request
+	Proto         atomic.Int64
+	db            atomic.Int64
+	Subscriptions [3]atomic.Int64 // counts, indexed by pubsub.Kind
+	Monitoring    atomic.Bool
+	Replica       atomic.Bool
+	TrackingInfo  func() (flags string, redirect int64) // see trackingState.describe in package server
+	Names         struct {
 		sync.Mutex
 		name, LibName, LibVer, user string
 	}
 
 	// Used by other goroutines to signal the session.
-	Kick   atomic.Bool     // close when the running batch is done
-	Nudge  func()          // makes the session recheck its state; set before the session is registered
-	Wake   func()          // interrupts a read and cancels CloseCtx; set before the session is registered
-	Kicked context.Context // canceled on close, which ends a blocking command
+	CloseRequested atomic.Bool     // close when the running batch is done
+	Notify         func()          // makes the session recheck its state; set before the session is registered
+	Interrupt      func()          // interrupts a read and cancels CloseCtx; set before the session is registered
+	CloseCtx       context.Context // canceled on close, which ends a blocking command
 }
 
 func (c *Client) Init(id int64, addr, laddr string) {
@@ -51,26 +51,26 @@ func (c *Client) Init(id int64, addr, laddr string) {
 	c.Proto.Store(2)
 	c.Names.user = "default"
 	c.Blocked = func() bool { return false }
-	c.Tracks = func() (string, int64) { return "", -1 }
-	c.Nudge = func() {}
-	c.Wake, c.Kicked = func() {}, context.Background()
+	c.TrackingInfo = func() (string, int64) { return "", -1 }
+	c.Notify = func() {}
+	c.Interrupt, c.CloseCtx = func() {}, context.Background()
 }
 
-func (c *Client) Command(cmd *commands.Command) {
+func (c *Client) SetLastCommand(cmd *commands.Command) {
 	if c.lastCmd.Load() != cmd {
 		c.lastCmd.Store(cmd)
 	}
 }
 
 // SetDB records the database that the session has selected.
-func (c *Client) Use(db int) {
+func (c *Client) SetDB(db int) {
 	if c.db.Load() != int64(db) {
 		c.db.Store(int64(db))
 	}
 }
 
 // RecordActivity is called at the end of each batch. queued is -1 outside a transaction.
-func (c *Client) Active(now time.Time, buffered, queued int) {
+func (c *Client) RecordActivity(now time.Time, buffered, queued int) {
 	c.LastActive.Store(now.UnixNano())
 	c.input.Store(int64(buffered))
 	c.multi.Store(int64(queued))
@@ -79,8 +79,8 @@ func (c *Client) Active(now time.Time, buffered, queued int) {
 // Close asks the session to end after its current batch. It returns false if that was already
 // requested.
 func (c *Client) Close() bool {
-	first := !c.Kick.Swap(true)
-	c.Wake()
+	first := !c.CloseRequested.Swap(true)
+	c.Interrupt()
 	return first
 }
 
@@ -121,11 +121,11 @@ func (c *Client) Line(now time.Time) string {
 		cmd = last.Full
 	}
 	multi := c.multi.Load()
-	tracks, redirect := c.Tracks()
+	tracks, redirect := c.TrackingInfo()
 	idle := now.Sub(time.Unix(0, c.LastActive.Load()))
 	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d qbuf=%d qbuf-free=0"+
 		" argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
-		c.ID, c.Addr, c.Laddr, -1, name, c.Age(now), int64(max(idle, 0)/time.Second), c.flags(multi >= 0, tracks), c.db.Load(), c.Listens[0].Load(), c.Listens[1].Load(), c.Listens[2].Load(), multi,
+		c.ID, c.Addr, c.Laddr, -1, name, c.Age(now), int64(max(idle, 0)/time.Second), c.flags(multi >= 0, tracks), c.db.Load(), c.Subscriptions[0].Load(), c.Subscriptions[1].Load(), c.Subscriptions[2].Load(), multi,
 		c.input.Load(), cmd, user, redirect, c.Proto.Load(), libName, libVer)
 }
 
@@ -136,7 +136,7 @@ func (c *Client) flags(inMulti bool, more string) string {
 		letter string
 		set    bool
 	}{
-		{"O", c.Monitors.Load()},
+		{"O", c.Monitoring.Load()},
 		{"S", c.Replica.Load()},
 		{"P", c.Subscribed()},
 		{"x", inMulti},
@@ -152,5 +152,5 @@ func (c *Client) flags(inMulti bool, more string) string {
 
 // Subscribed reports whether the client has any subscription.
 func (c *Client) Subscribed() bool {
-	return c.Listens[0].Load()+c.Listens[1].Load()+c.Listens[2].Load() > 0
+	return c.Subscriptions[0].Load()+c.Subscriptions[1].Load()+c.Subscriptions[2].Load() > 0
 }

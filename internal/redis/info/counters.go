@@ -25,7 +25,7 @@ type Stats struct {
 type Counters struct {
 	Connections, Rejected, Commands, Errors, NetInput, NetOutput             atomic.Uint64
 	ProtocolErrors, Panics, Unknown, Idle, Partial, overflows, WriteTimeouts atomic.Uint64
-	Kinds                                                                    errorKinds
+	ErrorKinds                                                               errorKinds
 	rates                                                                    rates
 }
 
@@ -34,11 +34,11 @@ func (c *Counters) Reset() {
 	for _, n := range []*atomic.Uint64{&c.Connections, &c.Rejected, &c.Commands, &c.Errors, &c.NetInput, &c.NetOutput} {
 		n.Store(0)
 	}
-	c.Kinds.reset()
+	c.ErrorKinds.reset()
 }
 
 // Read returns the current values.
-func (c *Counters) Read(home *commands.Home, clients, blocked int) Stats {
+func (c *Counters) Read(home *commands.Shared, clients, blocked int) Stats {
 	return Stats{
 		Clients: clients, Blocked: blocked, Connections: c.Connections.Load(), Rejected: c.Rejected.Load(), Commands: c.Commands.Load(),
 		Errors: c.Errors.Load(), NetInput: c.NetInput.Load(), NetOutput: c.NetOutput.Load(), KeyspaceHits: home.Hits.Load(),

@@ -15,7 +15,7 @@ const (
 )
 
 // MonitorLine formats one of the client's commands for MONITOR.
-func (c *Client) Monitored(args [][]byte, db int) []byte {
+func (c *Client) MonitorLine(args [][]byte, db int) []byte {
 	from := c.Addr
 	if c.Unix {
 		from = "unix:" + strings.TrimSuffix(from, ":0")
@@ -28,7 +28,7 @@ func (c *Client) Monitored(args [][]byte, db int) []byte {
 			break
 		}
 		switch {
-		case secret(args, i):
+		case isSecretArg(args, i):
 			line = append(line, ` "(redacted)"`...)
 		case len(a) > monitorArgLen:
 			line = fmt.Appendf(line, " %s... (%d more bytes)", quoted(a[:monitorArgLen]), len(a)-monitorArgLen)
@@ -39,8 +39,8 @@ func (c *Client) Monitored(args [][]byte, db int) []byte {
 	return append(line, "\r\n"...)
 }
 
-// secret reports whether an argument is, or may be, a password.
-func secret(args [][]byte, i int) bool {
+// isSecretArg reports whether an argument is, or may be, a password.
+func isSecretArg(args [][]byte, i int) bool {
 	return i > 0 && (commands.EqualFold(args[0], "auth") || commands.EqualFold(args[0], "hello"))
 }
 

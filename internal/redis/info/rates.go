@@ -18,13 +18,13 @@ type rates struct {
 
 type rate struct{ ops, input, output float64 }
 
-const rateTime = time.Second
+const minRateInterval = time.Second
 
-func (r *rates) now(s Stats, now time.Time) rate {
+func (r *rates) sample(s Stats, now time.Time) rate {
 	r.Lock()
 	defer r.Unlock()
 	elapsed := now.Sub(r.at).Seconds()
-	if elapsed < rateTime.Seconds() {
+	if elapsed < minRateInterval.Seconds() {
 		return r.last
 	}
 	per := func(now, before uint64) float64 { return max(float64(now)-float64(before), 0) / elapsed } // the difference can be negative after CONFIG RESETSTAT

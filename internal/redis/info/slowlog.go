@@ -36,7 +36,7 @@ const (
 	slowArgLen = 128 // maximum bytes kept per argument
 )
 
-func (l *Slowlog) Slow(took time.Duration) bool {
+func (l *Slowlog) IsSlow(took time.Duration) bool {
 	t := l.Threshold.Load()
 	return t >= 0 && int64(took) >= t
 }
@@ -66,7 +66,7 @@ func slowArguments(args [][]byte) []string {
 			return append(list, fmt.Sprintf("... (%d more arguments)", len(args)-i))
 		}
 		switch {
-		case secret(args, i):
+		case isSecretArg(args, i):
 			list = append(list, "(redacted)")
 		case len(a) > slowArgLen:
 			list = append(list, fmt.Sprintf("%s... (%d more bytes)", a[:slowArgLen], len(a)-slowArgLen))
@@ -106,7 +106,7 @@ func (l *Slowlog) Get(c *commands.Call, maySee func(user string, cmd *commands.C
 	n := int64(10)
 	if len(c.Args) == 3 {
 		const text = "ERR count should be greater than or equal to -1"
-		v, err := c.IntOr(2, text)
+		v, err := c.IntArgOrFail(2, text)
 		if err != nil {
 			return err
 		}

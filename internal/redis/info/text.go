@@ -26,54 +26,54 @@ import (
 var sections = []struct {
 	name  string
 	extra bool
-	write func(*text)
+	write func(*replyBuilder)
 }{
-	{"server", false, (*text).server},
-	{"clients", false, (*text).clients},
-	{"memory", false, (*text).memory},
-	{"persistence", false, (*text).persistence},
-	{"stats", false, (*text).stats},
-	{"replication", false, (*text).replication},
-	{"cpu", false, (*text).cpu},
-	{"modules", false, (*text).modules},
-	{"errorstats", false, (*text).errorstats},
-	{"cluster", false, (*text).cluster},
-	{"keyspace", false, (*text).keyspace},
-	{"repld", false, (*text).repld},
-	{"commandstats", true, (*text).commandstats},
-	{"latencystats", true, (*text).latencystats},
+	{"server", false, (*replyBuilder).server},
+	{"clients", false, (*replyBuilder).clients},
+	{"memory", false, (*replyBuilder).memory},
+	{"persistence", false, (*replyBuilder).persistence},
+	{"stats", false, (*replyBuilder).stats},
+	{"replication", false, (*replyBuilder).replication},
+	{"cpu", false, (*replyBuilder).cpu},
+	{"modules", false, (*replyBuilder).modules},
+	{"errorstats", false, (*replyBuilder).errorstats},
+	{"cluster", false, (*replyBuilder).cluster},
+	{"keyspace", false, (*replyBuilder).keyspace},
+	{"repld", false, (*replyBuilder).repld},
+	{"commandstats", true, (*replyBuilder).commandstats},
+	{"latencystats", true, (*replyBuilder).latencystats},
 }
 
 // Sources holds the server components from which INFO gets its data.
-type Facts struct {
-	Version    string // of Redis
-	Started    time.Time
-	Port       int
-	MaxClients int64
-	Status     *backend.Status
-	Watched    func() (backend.Upstream, bool)
-	Stats      func() Stats
-	Counters   *Counters
-	Messages   *pubsub.Hub
-	Tracking   *tracking.Table
-	Replicas   *replica.Hub
-	Census     *keyspace.Census
+type Sources struct {
+	Version          string // of Redis
+	Started          time.Time
+	Port             int
+	MaxClients       int64
+	Status           *backend.Status
+	SentinelUpstream func() (backend.Upstream, bool)
+	Stats            func() Stats
+	Counters         *Counters
+	Messages         *pubsub.Hub
+	Tracking         *tracking.Table
+	Replicas         *replica.Hub
+	TTLStats         *keyspace.TTLStats
 }
 
 // replyBuilder builds the reply to INFO.
-type text struct {
+type replyBuilder struct {
 	strings.Builder
-	Facts
+	Sources
 	c   *commands.Call
 	st  *backend.Status
 	now time.Time
 }
 
-func (t *text) f(format string, args ...any) { fmt.Fprintf(t, format+"\r\n", args...) }
+func (t *replyBuilder) f(format string, args ...any) { fmt.Fprintf(t, format+"\r\n", args...) }
 
 // WriteReply implements INFO [section ...]. It writes the fields that clients, redis_exporter and
 // its dashboards read. Redis fields that have no meaning here are omitted rather than invented.
-func Answer(c *commands.Call, f Facts) error {
+func WriteReply(c *commands.Call, f Sources) error {
 	all, def := false, len(c.Args) == 1
 	var names []string
 	for i := 1; i < len(c.Args); i++ {
@@ -86,7 +86,7 @@ func Answer(c *commands.Call, f Facts) error {
 			names = append(names, name)
 		}
 	}
-	t := &text{c: c, Facts: f, st: f.Status, now: c.Now}
+	t := &replyBuilder{c: c, Sources: f, st: f.Status, now: c.Now}
 	for _, section := range sections {
 		if all || def && !section.extra || slices.Contains(names, section.name) {
 			if t.Len() > 0 {
@@ -99,7 +99,7 @@ func Answer(c *commands.Call, f Facts) error {
 	return nil
 }
 
-func (t *text) server() {
+func (t *replyBuilder) server() {
 	up := int64(t.now.Sub(t.Started) / time.Second)
 	t.f("# Server")
 	t.f("redis_version:%s", t.Version)
@@ -120,12 +120,12 @@ func (t *text) server() {
 
 // runID returns 40 hex digits, as clients expect. The value is stable as long as the node keeps its
 // data directory.
-func (t *text) runID() string {
+func (t *replyBuilder) runID() string {
 	return hex40(t.st.Cluster, t.st.Group, t.st.Node, t.st.Incarnation)
 }
 
 // replID returns the replication ID, which changes with every promotion.
-func (t *text) replID() string {
+func (t *replyBuilder) replID() string {
 	return hex40(t.st.Cluster, t.st.Group, fmt.Sprint(t.st.Epoch))
 }
 
@@ -135,19 +135,19 @@ func hex40(parts ...string) string {
 	return fmt.Sprintf("%016x%016x%08x", h("a"), h("b"), uint32(h("c")))
 }
 
-func (t *text) clients() {
+func (t *replyBuilder) clients() {
 	t.f("# Clients")
 	t.f("connected_clients:%d", t.Stats().Clients)
 	t.f("cluster_connections:0")
 	t.f("maxclients:%d", t.MaxClients)
 	t.f("blocked_clients:%d", t.Stats().Blocked)
-	t.f("tracking_clients:%d", t.trackers())
+	t.f("tracking_clients:%d", t.trackingClients())
 	t.f("clients_in_timeout_table:0")
 }
 
 // residentMemory returns the current and peak resident set size in bytes, of which the Go heap is
 // the smaller part. It returns 0 if /proc is unavailable.
-func resident() (now, peak uint64) {
+func residentMemory() (now, peak uint64) {
 	p, err := procfs.Self()
 	if err != nil {
 		return 0, 0
@@ -159,8 +159,8 @@ func resident() (now, peak uint64) {
 	return s.VmRSS, s.VmHWM
 }
 
-func (t *text) memory() {
-	used, peak := resident()
+func (t *replyBuilder) memory() {
+	used, peak := residentMemory()
 	t.f("# Memory")
 	t.f("used_memory:%d", used)
 	t.f("used_memory_human:%.2fM", float64(used)/(1<<20))
@@ -172,7 +172,7 @@ func (t *text) memory() {
 	t.f("total_system_memory:%d", totalMemory())
 	t.f("used_memory_lua:0") // Lua shares the Go heap
 	t.f("used_memory_scripts:0")
-	t.f("number_of_cached_scripts:%d", t.c.Home.Scripts.Cached())
+	t.f("number_of_cached_scripts:%d", t.c.Shared.Scripts.Cached())
 	t.f("maxmemory:0")
 	t.f("maxmemory_human:0B")
 	t.f("maxmemory_policy:noeviction")
@@ -180,7 +180,7 @@ func (t *text) memory() {
 	t.f("mem_allocator:go")
 }
 
-func (t *text) persistence() {
+func (t *replyBuilder) persistence() {
 	loading := 0
 	if t.st.Loading {
 		loading = 1
@@ -201,12 +201,12 @@ func (t *text) persistence() {
 	t.f("aof_current_size:%d", t.st.LogBytes)
 }
 
-func (t *text) stats() {
+func (t *replyBuilder) stats() {
 	n := t.Stats()
 	t.f("# Stats")
 	t.f("total_connections_received:%d", n.Connections)
 	t.f("total_commands_processed:%d", n.Commands)
-	now := t.Counters.rates.now(n, t.now)
+	now := t.Counters.rates.sample(n, t.now)
 	t.f("instantaneous_ops_per_sec:%.0f", now.ops)
 	t.f("total_net_input_bytes:%d", n.NetInput)
 	t.f("total_net_output_bytes:%d", n.NetOutput)
@@ -229,9 +229,9 @@ func (t *text) stats() {
 	t.f("total_error_replies:%d", n.Errors)
 }
 
-func (t *text) replication() {
+func (t *replyBuilder) replication() {
 	t.f("# Replication")
-	if up, ok := t.Watched(); ok {
+	if up, ok := t.SentinelUpstream(); ok {
 		t.upstream(up)
 	} else if t.st.Role == backend.RoleActive {
 		t.f("role:master")
@@ -241,7 +241,7 @@ func (t *text) replication() {
 			if b.State != backend.LinkConnected {
 				state = "wait_bgsave"
 			}
-			t.f("slave%d:ip=%s,port=%d,state=%s,offset=%d,lag=%d", i, b.Host, b.Port, state, b.Durable, t.seconds(b.LastAck))
+			t.f("slave%d:ip=%s,port=%d,state=%s,offset=%d,lag=%d", i, b.Host, b.Port, state, b.Durable, t.secondsSince(b.LastAck))
 		}
 	} else {
 		t.standby()
@@ -260,18 +260,18 @@ func (t *text) replication() {
 	t.f("repl_backlog_histlen:%d", t.st.LogBytes)
 }
 
-func (t *text) standby() {
+func (t *replyBuilder) standby() {
 	up := t.st.Link == backend.LinkConnected
 	t.f("role:slave")
 	t.f("master_host:%s", t.st.ActiveHost)
 	t.f("master_port:%d", t.st.ActivePort)
 	t.f("master_link_status:%s", map[bool]string{false: "down", true: "up"}[up])
-	t.f("master_last_io_seconds_ago:%d", t.seconds(t.st.LastHeard))
+	t.f("master_last_io_seconds_ago:%d", t.secondsSince(t.st.LastHeard))
 	t.f("master_sync_in_progress:%d", map[bool]int{true: 1}[t.st.Link == backend.LinkSync])
 	t.f("slave_read_repl_offset:%d", t.st.Durable)
 	t.f("slave_repl_offset:%d", t.st.Applied)
 	if !up {
-		t.f("master_link_down_since_seconds:%d", t.seconds(t.st.LinkSince))
+		t.f("master_link_down_since_seconds:%d", t.secondsSince(t.st.LinkSince))
 	}
 	t.f("slave_priority:100")
 	t.f("slave_read_only:1")
@@ -281,7 +281,7 @@ func (t *text) standby() {
 
 // upstream writes the fields that a Sentinel reads from a replica. A Sentinel promotes the replica
 // with the lowest priority above 0.
-func (t *text) upstream(up backend.Upstream) {
+func (t *replyBuilder) upstream(up backend.Upstream) {
 	host, port, _ := net.SplitHostPort(up.Addr) // checked when the import began
 	link, priority := "down", 0                 // a cut-over needs the source
 	if up.Linked {
@@ -298,14 +298,14 @@ func (t *text) upstream(up backend.Upstream) {
 }
 
 // secondsSince returns the seconds elapsed since at, or -1 if at is zero.
-func (t *text) seconds(at time.Time) int64 {
+func (t *replyBuilder) secondsSince(at time.Time) int64 {
 	if at.IsZero() {
 		return -1
 	}
 	return max(int64(t.now.Sub(at)/time.Second), 0)
 }
 
-func (t *text) cpu() {
+func (t *replyBuilder) cpu() {
 	user, system := cpuTimes()
 	t.f("# CPU")
 	t.f("used_cpu_sys:%.6f", system.Seconds())
@@ -314,21 +314,21 @@ func (t *text) cpu() {
 	t.f("used_cpu_user_children:0.000000")
 }
 
-func (t *text) modules() { t.f("# Modules") }
+func (t *replyBuilder) modules() { t.f("# Modules") }
 
-func (t *text) errorstats() {
+func (t *replyBuilder) errorstats() {
 	t.f("# Errorstats")
-	t.Counters.Kinds.each(func(code string, count uint64) { t.f("errorstat_%s:count=%d", code, count) })
+	t.Counters.ErrorKinds.each(func(code string, count uint64) { t.f("errorstat_%s:count=%d", code, count) })
 }
 
-func (t *text) cluster() {
+func (t *replyBuilder) cluster() {
 	t.f("# Cluster")
 	t.f("cluster_enabled:0")
 }
 
 // keyspace writes the key count of each database. If the state is unavailable, the section is
 // empty, as in an empty Redis.
-func (t *text) keyspace() {
+func (t *replyBuilder) keyspace() {
 	t.f("# Keyspace")
 	if t.c.View == nil {
 		if t.c.Host.OpenView(false) != nil {
@@ -337,7 +337,7 @@ func (t *text) keyspace() {
 		defer func() { t.c.View = nil }()
 	}
 	defer t.c.View.Use(t.c.DB)
-	expiring := t.Census.Get()
+	expiring := t.TTLStats.Get()
 	for db := range kv.Databases {
 		t.c.View.Use(db)
 		if n, err := t.c.View.Len(); err == nil && n > 0 {
@@ -346,7 +346,7 @@ func (t *text) keyspace() {
 	}
 }
 
-func (t *text) repld() {
+func (t *replyBuilder) repld() {
 	t.f("# Repld")
 	t.f("repld_version:%s", t.st.Version)
 	t.f("cluster:%s", t.st.Cluster)
@@ -371,9 +371,9 @@ func (t *text) repld() {
 	}
 }
 
-func (t *text) commandstats() {
+func (t *replyBuilder) commandstats() {
 	t.f("# Commandstats")
-	t.c.Home.Table.Each(func(c *commands.Command) {
+	t.c.Shared.Table.Each(func(c *commands.Command) {
 		calls, rejected := c.Stats.Calls.Load(), c.Stats.Rejected.Load()
 		if calls+rejected == 0 {
 			return
@@ -384,9 +384,9 @@ func (t *text) commandstats() {
 	})
 }
 
-func (t *text) latencystats() {
+func (t *replyBuilder) latencystats() {
 	t.f("# Latencystats")
-	t.c.Home.Table.Each(func(c *commands.Command) {
+	t.c.Shared.Table.Each(func(c *commands.Command) {
 		if c.Stats.Calls.Load() > 0 {
 			n := &c.Stats.Nanos
 			t.f("latency_percentiles_usec_%s:p50=%.3f,p99=%.3f,p99.9=%.3f", c.Full, n.Quantile(0.5), n.Quantile(0.99), n.Quantile(0.999))
@@ -395,7 +395,7 @@ func (t *text) latencystats() {
 }
 
 // trackingClients returns the number of clients with CLIENT TRACKING enabled.
-func (t *text) trackers() int {
+func (t *replyBuilder) trackingClients() int {
 	_, _, _, clients := t.Tracking.Stats()
 	return clients
 }

@@ -9,22 +9,22 @@ import (
 
 // TTLStats reports how many keys have a TTL. The state has no such counter, because every write
 // would pay for it. The keys are counted on demand instead, using at most 1% of the time.
-type Census struct {
-	Count func() ([kv.Databases]kv.Expiring, error)
+type TTLStats struct {
+	Count func() ([kv.Databases]kv.ExpiryStats, error)
 
-	mu       sync.Mutex
-	last     [kv.Databases]kv.Expiring
-	counting bool
-	due      time.Time
+	mu        sync.Mutex
+	last      [kv.Databases]kv.ExpiryStats
+	counting  bool
+	nextCount time.Time
 }
 
 // countWait is how long Get waits for a new count before it returns the previous one.
-const censusWait = 20 * time.Millisecond
+const countWait = 20 * time.Millisecond
 
 // Get returns the latest count, and starts a new one if it is due.
-func (c *Census) Get() [kv.Databases]kv.Expiring {
+func (c *TTLStats) Get() [kv.Databases]kv.ExpiryStats {
 	c.mu.Lock()
-	begin := !c.counting && !time.Now().Before(c.due)
+	begin := !c.counting && !time.Now().Before(c.nextCount)
 	c.counting = c.counting || begin
 	c.mu.Unlock()
 	if begin {
@@ -32,7 +32,7 @@ func (c *Census) Get() [kv.Databases]kv.Expiring {
 		go func() { c.count(); close(done) }()
 		select {
 		case <-done:
-		case <-time.After(censusWait):
+		case <-time.After(countWait):
 		}
 	}
 	c.mu.Lock()
@@ -40,12 +40,12 @@ func (c *Census) Get() [kv.Databases]kv.Expiring {
 	return c.last
 }
 
-func (c *Census) count() {
+func (c *TTLStats) count() {
 	began := time.Now()
 	all, err := c.Count()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.counting, c.due = false, began.Add(100*time.Since(began))
+	c.counting, c.nextCount = false, began.Add(100*time.Since(began))
 	if err == nil {
 		c.last = all
 	}

@@ -22,8 +22,8 @@ const (
 	ByEvent // publish on __keyevent@0__:event
 	Missed  // a read command did not find its key
 
-	all     = Generic | String | List | Set | Hash | ZSet | Expired | Evicted | Stream | Module
-	letters = "g$lshzxetdnKEm"
+	allClasses = Generic | String | List | Set | Hash | ZSet | Expired | Evicted | Stream | Module
+	letters    = "g$lshzxetdnKEm"
 )
 
 // Parse parses a value of notify-keyspace-events.
@@ -32,7 +32,7 @@ func Parse(text string) (c Class, ok bool) {
 		i := strings.IndexByte(letters, letter)
 		switch {
 		case letter == 'A':
-			c |= all
+			c |= allClasses
 		case i < 0:
 			return 0, false
 		default:
@@ -45,9 +45,9 @@ func Parse(text string) (c Class, ok bool) {
 // String returns the shortest text that parses to c.
 func (c Class) String() string {
 	var b strings.Builder
-	if c&all == all {
+	if c&allClasses == allClasses {
 		b.WriteByte('A')
-		c &^= all
+		c &^= allClasses
 	}
 	for i := range len(letters) {
 		if c&(1<<i) != 0 {

@@ -15,39 +15,39 @@ type Events struct {
 	Publish func([]Event)
 	// OnReadEvents receives the events of a command that ran outside a record. They are to be
 	// published after its batch.
-	Read func(c *commands.Call, list []Event)
+	OnReadEvents func(c *commands.Call, list []Event)
 
-	wanted atomic.Uint32 // the enabled Class bits
-	row    row
-	does   map[string]func(*commands.Call) error // the original, unwrapped handlers
+	classes  atomic.Uint32 // the enabled Class bits
+	queue    eventQueue
+	handlers map[string]func(*commands.Call) error // the original, unwrapped handlers
 }
 
 // SetClasses selects the classes of events that are published.
-func (e *Events) Want(c Class) {
+func (e *Events) SetClasses(c Class) {
 	if c&(ByKey|ByEvent) == 0 {
 		c = 0
 	}
-	e.wanted.Store(uint32(c))
+	e.classes.Store(uint32(c))
 }
 
 // enabled reports whether any class in c is published.
-func (e *Events) wants(c Class) bool { return Class(e.wanted.Load())&c != 0 }
+func (e *Events) enabled(c Class) bool { return Class(e.classes.Load())&c != 0 }
 
 // ChannelTypes returns the enabled channel types: ByKey, ByEvent or both.
-func (e *Events) Ways() Class { return Class(e.wanted.Load()) & (ByKey | ByEvent) }
+func (e *Events) ChannelTypes() Class { return Class(e.classes.Load()) & (ByKey | ByEvent) }
 
 // Watch wraps the handlers in t so that they emit events.
 func (e *Events) Watch(t *commands.Table) {
-	e.does = map[string]func(*commands.Call) error{}
+	e.handlers = map[string]func(*commands.Call) error{}
 	table := rules()
 	t.Each(func(cmd *commands.Command) {
 		do := cmd.Do
-		e.does[cmd.Full] = do
+		e.handlers[cmd.Full] = do
 		r := table[cmd.Full]
 		switch {
 		case r != nil:
 			cmd.Do = func(c *commands.Call) error {
-				if e.wanted.Load() == 0 || c.Txn == nil {
+				if e.classes.Load() == 0 || c.Txn == nil {
 					return do(c)
 				}
 				return e.watch(c, r, do)
@@ -55,8 +55,8 @@ func (e *Events) Watch(t *commands.Table) {
 		case cmd.Has(commands.Read) && do != nil:
 			cmd.Do = func(c *commands.Call) error {
 				err := do(c)
-				if e.wants(Missed) {
-					e.look(c)
+				if e.enabled(Missed) {
+					e.emitKeyMisses(c)
 				}
 				return err
 			}
@@ -65,7 +65,7 @@ func (e *Events) Watch(t *commands.Table) {
 }
 
 // emitKeyMisses emits a keymiss event for each key that a read command did not find.
-func (e *Events) look(c *commands.Call) {
+func (e *Events) emitKeyMisses(c *commands.Call) {
 	var list []Event
 	database := c.View.Use(0)
 	c.View.Use(database)
@@ -76,29 +76,29 @@ func (e *Events) look(c *commands.Call) {
 		return true
 	})
 	if c.Txn != nil {
-		e.then(c.Txn, list)
+		e.queueOnAppend(c.Txn, list)
 	} else if len(list) > 0 {
-		e.Read(c, list)
+		e.OnReadEvents(c, list)
 	}
 }
 
 // Applied publishes the events of the records up to lsn, which must now be visible.
-func (e *Events) Applied(lsn wal.LSN) { e.row.reached(lsn, e.Publish) }
+func (e *Events) Applied(lsn wal.LSN) { e.queue.advance(lsn, e.Publish) }
 
 // Forget drops the events of unapplied records. It is called when their outcome becomes unknown.
-func (e *Events) Forget() { e.row.forget() }
+func (e *Events) Forget() { e.queue.forget() }
 
 // Expired emits an expired event for the key of a meta row that t has removed.
 func (e *Events) Expired(t *kv.Txn, row []byte) {
-	if database, key := t.KeyOf(row); e.wants(Expired) && database != kv.NoDatabase {
-		e.then(t, []Event{{Expired, "expired", database, string(key)}})
+	if database, key := t.KeyOf(row); e.enabled(Expired) && database != kv.NoDatabase {
+		e.queueOnAppend(t, []Event{{Expired, "expired", database, string(key)}})
 	}
 }
 
 // FieldsExpired emits hexpired for a hash whose expired fields t has removed, and del if no field
 // remains.
-func (e *Events) FieldsExpired(t *kv.Txn, hash kv.DueHash) {
-	if !e.wants(Hash | Generic) {
+func (e *Events) FieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {
+	if !e.enabled(Hash | Generic) {
 		return
 	}
 	key := string(hash.Key)
@@ -107,12 +107,12 @@ func (e *Events) FieldsExpired(t *kv.Txn, hash kv.DueHash) {
 	if there, err := t.Exists(hash.Key); !there && err == nil {
 		list = append(list, Event{Generic, "del", hash.Database, key})
 	}
-	e.then(t, slices.DeleteFunc(list, func(x Event) bool { return !e.wants(x.Class) }))
+	e.queueOnAppend(t, slices.DeleteFunc(list, func(x Event) bool { return !e.enabled(x.Class) }))
 }
 
 // queueOnAppend queues events when the record of t is appended to the log.
-func (e *Events) then(t *kv.Txn, list []Event) {
+func (e *Events) queueOnAppend(t *kv.Txn, list []Event) {
 	if len(list) > 0 {
-		t.Then(func(lsn wal.LSN) { e.row.add(lsn, list, e.Publish) })
+		t.OnAppend(func(lsn wal.LSN) { e.queue.add(lsn, list, e.Publish) })
 	}
 }

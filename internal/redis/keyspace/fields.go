@@ -4,9 +4,9 @@ package keyspace
 // and is reported as a deletion.
 func fieldRules(table map[string]*rule) {
 	for _, cmd := range []string{"hexpire", "hpexpire", "hexpireat", "hpexpireat", "hgetex"} {
-		table[cmd] = &rule{tell: (*execution).fieldsExpire, measure: length("hlen")}
+		table[cmd] = &rule{emit: (*execution).fieldsExpire, measure: measureLength("hlen")}
 	}
-	table["hsetex"] = &rule{tell: (*execution).hsetex}
+	table["hsetex"] = &rule{emit: (*execution).hsetex}
 }
 
 func (x *execution) fieldsExpire() {
@@ -19,7 +19,7 @@ func (x *execution) fieldsExpire() {
 	case x.c.Is(2, "persist"):
 		event = "hpersist"
 	}
-	x.happened(Hash, event, t)
+	x.emit(Hash, event, t)
 }
 
 func (x *execution) hsetex() {
@@ -27,12 +27,12 @@ func (x *execution) hsetex() {
 		return
 	}
 	t := x.keys[0]
-	x.came(t)
-	x.tell(Hash, "hset", t)
+	x.emitIfNew(t)
+	x.addEvent(Hash, "hset", t)
 	for i := 2; i < len(x.c.Args) && !x.c.Is(i, "fields"); i++ {
 		if x.c.Is(i, "ex") || x.c.Is(i, "px") || x.c.Is(i, "exat") || x.c.Is(i, "pxat") {
-			x.tell(Hash, "hexpire", t)
+			x.addEvent(Hash, "hexpire", t)
 		}
 	}
-	x.gone(t)
+	x.emitIfDeleted(t)
 }

@@ -15,21 +15,21 @@ type Event struct {
 }
 
 // eventQueue holds the events of appended records, in log order, until those records are visible.
-type row struct {
+type eventQueue struct {
 	sync.Mutex
 	applied wal.LSN
 	last    wal.LSN // LSN of the latest record with events
-	waiting []told
+	waiting []recordEvents
 }
 
-type told struct {
+type recordEvents struct {
 	lsn    wal.LSN
 	events []Event
 }
 
 // add appends the events of a record. lsn is 0 if the record changed nothing; its events are then
 // published with those of the previous record.
-func (r *row) add(lsn wal.LSN, events []Event, publish func([]Event)) {
+func (r *eventQueue) add(lsn wal.LSN, events []Event, publish func([]Event)) {
 	r.Lock()
 	defer r.Unlock()
 	if lsn == 0 {
@@ -39,19 +39,19 @@ func (r *row) add(lsn wal.LSN, events []Event, publish func([]Event)) {
 		r.waiting = nil // the log's history has changed
 	}
 	r.last = lsn
-	r.waiting = append(r.waiting, told{lsn, events})
+	r.waiting = append(r.waiting, recordEvents{lsn, events})
 	r.publish(publish)
 }
 
 // advance publishes the events of the records up to lsn.
-func (r *row) reached(lsn wal.LSN, publish func([]Event)) {
+func (r *eventQueue) advance(lsn wal.LSN, publish func([]Event)) {
 	r.Lock()
 	defer r.Unlock()
 	r.applied = lsn
 	r.publish(publish)
 }
 
-func (r *row) publish(publish func([]Event)) {
+func (r *eventQueue) publish(publish func([]Event)) {
 	n := 0
 	for ; n < len(r.waiting) && r.waiting[n].lsn <= r.applied; n++ {
 		publish(r.waiting[n].events)
@@ -62,7 +62,7 @@ func (r *row) publish(publish func([]Event)) {
 }
 
 // forget drops the events of records whose outcome is unknown.
-func (r *row) forget() {
+func (r *eventQueue) forget() {
 	r.Lock()
 	defer r.Unlock()
 	r.waiting = nil

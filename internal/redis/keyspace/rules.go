@@ -13,7 +13,7 @@ import (
 // rule defines the events that a command emits.
 type rule struct {
 	// emit is called after the command, unless its reply is an error.
-	tell func(x *execution)
+	emit func(x *execution)
 	// measure is optional. It returns a number that is compared before and after the command, to
 	// detect a change that the reply does not show.
 	measure func(x *execution, key []byte) int
@@ -21,7 +21,7 @@ type rule struct {
 
 // eventsOnWrite lists the commands that emit one event for their first key if they changed
 // anything. Each item is COMMAND, or COMMAND:EVENT if the names differ.
-var plain = map[Class]string{
+var eventsOnWrite = map[Class]string{
 	Generic: "persist",
 	String:  "append setrange incr:incrby decr:incrby incrby decrby:incrby incrbyfloat getset:set setnx:set pfadd pfmerge:pfadd",
 	List:    "lpush rpush lpushx:lpush rpushx:rpush lpop rpop linsert lset lrem",
@@ -33,13 +33,13 @@ var plain = map[Class]string{
 
 // eventsIfExists lists the commands that emit their event whenever the key exists, even if it is
 // unchanged.
-var steady = map[Class]string{
+var eventsIfExists = map[Class]string{
 	List: "ltrim",
 }
 
 // eventsOnStore lists the commands that store a result. They emit their event unless the result is
 // empty, which deletes the key.
-var results = map[Class]string{
+var eventsOnStore = map[Class]string{
 	Generic: "restore",
 	String:  "bitop:set",
 	List:    "sort:sortstore",
@@ -50,45 +50,47 @@ var results = map[Class]string{
 // rules returns all rules, keyed by full command name.
 func rules() map[string]*rule {
 	table := map[string]*rule{
-		"setbit": {tell: (*execution).bits, measure: hash}, "bitfield": {tell: (*execution).bits, measure: hash}, "mset": {tell: (*execution).setAll}, "msetnx": {tell: (*execution).setAll},
-		"set": {tell: (*execution).set}, "setex": {tell: (*execution).set}, "psetex": {tell: (*execution).set}, "getex": {tell: (*execution).getex},
-		"del": {tell: (*execution).removed}, "unlink": {tell: (*execution).removed}, "getdel": {tell: (*execution).removed},
-		"expire": {tell: (*execution).expire}, "pexpire": {tell: (*execution).expire}, "expireat": {tell: (*execution).expire}, "pexpireat": {tell: (*execution).expire},
-		"rename": {tell: (*execution).rename}, "renamenx": {tell: (*execution).rename}, "copy": {tell: (*execution).copied}, "move": {tell: (*execution).transferred},
-		"rpoplpush": {tell: (*execution).moved}, "brpoplpush": {tell: (*execution).moved}, "lmove": {tell: (*execution).moved}, "blmove": {tell: (*execution).moved},
-		"smove": {tell: (*execution).smove, measure: length("scard")}, "zadd": {tell: (*execution).zadd}, "xadd": {tell: (*execution).xadd, measure: length("xlen")},
-		"blpop": popped(List, "lpop"), "brpop": popped(List, "rpop"), "bzpopmin": popped(ZSet, "zpopmin"), "bzpopmax": popped(ZSet, "zpopmax"),
-		"lmpop": popped(List, ""), "blmpop": popped(List, ""), "zmpop": popped(ZSet, ""), "bzmpop": popped(ZSet, ""),
+		"setbit": {emit: (*execution).bits, measure: measureValueHash}, "bitfield": {emit: (*execution).bits, measure: measureValueHash}, "mset": {emit: (*execution).setAll}, "msetnx": {emit: (*execution).setAll},
+		"set": {emit: (*execution).set}, "setex": {emit: (*execution).set}, "psetex": {emit: (*execution).set}, "getex": {emit: (*execution).getex},
+		"del": {emit: (*execution).del}, "unlink": {emit: (*execution).del}, "getdel": {emit: (*execution).del},
+		"expire": {emit: (*execution).expire}, "pexpire": {emit: (*execution).expire}, "expireat": {emit: (*execution).expire}, "pexpireat": {emit: (*execution).expire},
+		"rename": {emit: (*execution).rename}, "renamenx": {emit: (*execution).rename}, "copy": {emit: (*execution).copyKey}, "move": {emit: (*execution).moveKey},
+		"rpoplpush": {emit: (*execution).lmove}, "brpoplpush": {emit: (*execution).lmove}, "lmove": {emit: (*execution).lmove}, "blmove": {emit: (*execution).lmove},
+		"smove": {emit: (*execution).smove, measure: measureLength("scard")}, "zadd": {emit: (*execution).zadd}, "xadd": {emit: (*execution).xadd, measure: measureLength("xlen")},
+		"blpop": popRule(List, "lpop"), "brpop": popRule(List, "rpop"), "bzpopmin": popRule(ZSet, "zpopmin"), "bzpopmax": popRule(ZSet, "zpopmax"),
+		"lmpop": popRule(List, ""), "blmpop": popRule(List, ""), "zmpop": popRule(ZSet, ""), "bzmpop": popRule(ZSet, ""),
 	}
-	each(plain, func(class Class, cmd, event string) {
-		table[cmd] = &rule{tell: func(x *execution) {
+	eachCommandEvent(eventsOnWrite, func(class Class, cmd, event string) {
+		table[cmd] = &rule{emit: func(x *execution) {
 			if x.wrote {
-				x.happened(class, event, x.keys[0])
+				x.emit(class, event, x.keys[0])
 			}
 		}}
 	})
-	each(steady, func(class Class, cmd, event string) {
-		table[cmd] = &rule{tell: func(x *execution) {
-			if x.keys[0].was {
-				x.happened(class, event, x.keys[0])
+	eachCommandEvent(eventsIfExists, func(class Class, cmd, event string) {
+		table[cmd] = &rule{emit: func(x *execution) {
+			if x.keys[0].existed {
+				x.emit(class, event, x.keys[0])
 			}
 		}}
 	})
-	each(results, func(class Class, cmd, event string) {
-		table[cmd] = &rule{tell: func(x *execution) {
+	eachCommandEvent(eventsOnStore, func(class Class, cmd, event string) {
+		table[cmd] = &rule{emit: func(x *execution) {
 			if x.wrote {
-				x.result(class, event, x.keys[0])
+				x.emitOrDel(class, event, x.keys[0])
 			}
 		}}
 	})
 	fieldRules(table)
 	for _, cmd := range []string{"xreadgroup", "xclaim", "xautoclaim"} {
-		table[cmd] = &rule{tell: (*execution).consumers, measure: func(x *execution, key []byte) int { return x.ask("xinfo", []byte("consumers"), key, x.c.Args[2]) }}
+		table[cmd] = &rule{emit: (*execution).consumers, measure: func(x *execution, key []byte) int {
+			return x.queryCount("xinfo", []byte("consumers"), key, x.c.Args[2])
+		}}
 	}
 	return table
 }
 
-func each(list map[Class]string, fn func(class Class, cmd, event string)) {
+func eachCommandEvent(list map[Class]string, fn func(class Class, cmd, event string)) {
 	for class, names := range list {
 		for _, name := range strings.Fields(names) {
 			cmd, event, named := strings.Cut(name, ":")
@@ -100,11 +102,11 @@ func each(list map[Class]string, fn func(class Class, cmd, event string)) {
 	}
 }
 
-func length(cmd string) func(x *execution, key []byte) int {
-	return func(x *execution, key []byte) int { return x.ask(cmd, key) }
+func measureLength(cmd string) func(x *execution, key []byte) int {
+	return func(x *execution, key []byte) int { return x.queryCount(cmd, key) }
 }
 
-func hash(x *execution, key []byte) int {
+func measureValueHash(x *execution, key []byte) int {
 	e, _, err := x.c.Txn.Get(key)
 	if err != nil {
 		return 0 // the record will be discarded
@@ -114,7 +116,7 @@ func hash(x *execution, key []byte) int {
 
 // eachWrittenKey calls fn for each key that the command may change. That includes the keys of
 // XREADGROUP, which are declared read-only.
-func eachKey(c *commands.Call, fn func(key []byte)) {
+func eachWrittenKey(c *commands.Call, fn func(key []byte)) {
 	c.Cmd.EachKey(c.Args, func(i int, a commands.Access) bool {
 		if a.Write || c.Cmd.Name == "xreadgroup" {
 			fn(c.Args[i])
@@ -124,18 +126,18 @@ func eachKey(c *commands.Call, fn func(key []byte)) {
 }
 
 // emitOrDel emits event if the key exists after the command, or del if the command deleted it.
-func (x *execution) result(class Class, event string, t *target) {
+func (x *execution) emitOrDel(class Class, event string, t *keyState) {
 	if x.exists(t) {
-		x.happened(class, event, t)
+		x.emit(class, event, t)
 	} else {
-		x.gone(t)
+		x.emitIfDeleted(t)
 	}
 }
 
 func (x *execution) setAll() {
 	if x.wrote {
 		for _, t := range x.keys {
-			x.happened(String, "set", t)
+			x.emit(String, "set", t)
 		}
 	}
 }
@@ -143,35 +145,35 @@ func (x *execution) setAll() {
 // bits emits the events of SETBIT and BITFIELD. The key is created even if every write overflowed.
 func (x *execution) bits() {
 	t := x.keys[0]
-	x.came(t)
+	x.emitIfNew(t)
 	if bytes.IndexByte(x.reply, ':') >= 0 && x.changed(t) {
-		x.tell(String, "setbit", t)
+		x.addEvent(String, "setbit", t)
 	}
 }
 
-func (x *execution) removed() {
+func (x *execution) del() {
 	for _, t := range x.keys {
-		x.gone(t)
+		x.emitIfDeleted(t)
 	}
 }
 
 // set emits the events of SET, SETEX and PSETEX, whose expiry may already be in the past.
 func (x *execution) set() {
 	t := x.keys[0]
-	if !x.wrote && x.reply[0] != '+' && (t.was || slices.ContainsFunc(x.c.Args[3:], func(option []byte) bool { return commands.EqualFold(option, "xx") })) {
+	if !x.wrote && x.reply[0] != '+' && (t.existed || slices.ContainsFunc(x.c.Args[3:], func(option []byte) bool { return commands.EqualFold(option, "xx") })) {
 		return // NX or XX prevented the write; with GET, the reply does not show that
 	}
 	over := !x.exists(t)
-	if over && !t.was {
-		x.tell(New, "new", t)
+	if over && !t.existed {
+		x.addEvent(New, "new", t)
 	}
-	t.was = t.was && !over
-	x.happened(String, "set", t)
+	t.existed = t.existed && !over
+	x.emit(String, "set", t)
 	if x.c.Cmd.Name != "set" || slices.ContainsFunc(x.c.Args[3:], isExpiry) {
-		x.tell(Generic, "expire", t)
+		x.addEvent(Generic, "expire", t)
 	}
 	if over {
-		x.tell(Expired, "expired", t)
+		x.addEvent(Expired, "expired", t)
 	}
 }
 
@@ -182,17 +184,17 @@ func isExpiry(option []byte) bool {
 func (x *execution) getex() {
 	t := x.keys[0]
 	switch {
-	case !t.was || len(x.c.Args) == 2:
+	case !t.existed || len(x.c.Args) == 2:
 	case !x.c.Is(2, "persist"):
-		x.result(Generic, "expire", t)
+		x.emitOrDel(Generic, "expire", t)
 	case x.wrote:
-		x.tell(Generic, "persist", t)
+		x.addEvent(Generic, "persist", t)
 	}
 }
 
 func (x *execution) expire() {
-	if number(x.reply) == 1 {
-		x.result(Generic, "expire", x.keys[0])
+	if leadingNumber(x.reply) == 1 {
+		x.emitOrDel(Generic, "expire", x.keys[0])
 	}
 }
 
@@ -200,24 +202,24 @@ func (x *execution) expire() {
 // key.
 func (x *execution) rename() {
 	if x.wrote {
-		x.tell(New, "new", x.keys[1])
-		x.tell(Generic, "rename_from", x.keys[0])
-		x.tell(Generic, "rename_to", x.keys[1])
+		x.addEvent(New, "new", x.keys[1])
+		x.addEvent(Generic, "rename_from", x.keys[0])
+		x.addEvent(Generic, "rename_to", x.keys[1])
 	}
 }
 
 // listEnd returns "l" or "r" for argument i, which is LEFT or RIGHT.
-func (x *execution) side(i int) string { return string(x.c.Args[i][0] | 0x20) }
+func (x *execution) listEnd(i int) string { return string(x.c.Args[i][0] | 0x20) }
 
 // lmove emits the events of LMOVE, RPOPLPUSH and their blocking variants.
-func (x *execution) moved() {
+func (x *execution) lmove() {
 	from, to := "r", "l"
 	if strings.HasSuffix(x.c.Cmd.Name, "move") {
-		from, to = x.side(3), x.side(4)
+		from, to = x.listEnd(3), x.listEnd(4)
 	}
-	if x.keys[0].was && x.reply[0] == '$' {
-		x.happened(List, to+"push", x.keys[1])
-		x.happened(List, from+"pop", x.keys[0])
+	if x.keys[0].existed && x.reply[0] == '$' {
+		x.emit(List, to+"push", x.keys[1])
+		x.emit(List, from+"pop", x.keys[0])
 	}
 }
 
@@ -225,9 +227,9 @@ func (x *execution) smove() {
 	if !x.wrote || x.keys[0] == x.keys[1] {
 		return
 	}
-	x.happened(Set, "srem", x.keys[0])
+	x.emit(Set, "srem", x.keys[0])
 	if x.changed(x.keys[1]) {
-		x.happened(Set, "sadd", x.keys[1])
+		x.emit(Set, "sadd", x.keys[1])
 	}
 }
 
@@ -239,16 +241,16 @@ func (x *execution) zadd() {
 		}
 	}
 	if x.wrote {
-		x.happened(ZSet, event, x.keys[0])
+		x.emit(ZSet, event, x.keys[0])
 	}
 }
 
 // xadd emits xadd, and also xtrim if the command removed old entries.
 func (x *execution) xadd() {
 	if t := x.keys[0]; x.wrote {
-		x.happened(Stream, "xadd", t)
+		x.emit(Stream, "xadd", t)
 		if x.measure(t) <= t.measured {
-			x.tell(Stream, "xtrim", t)
+			x.addEvent(Stream, "xtrim", t)
 		}
 	}
 }
@@ -257,15 +259,15 @@ func (x *execution) xadd() {
 func (x *execution) consumers() {
 	for _, t := range x.keys {
 		if x.changed(t) {
-			x.tell(Stream, "xgroup-createconsumer", t)
+			x.addEvent(Stream, "xgroup-createconsumer", t)
 		}
 	}
 }
 
 // popRule returns the rule for a command that pops from the first non-empty of several keys and
 // names that key in its reply.
-func popped(class Class, event string) *rule {
-	return &rule{tell: func(x *execution) {
+func popRule(class Class, event string) *rule {
+	return &rule{emit: func(x *execution) {
 		name := event
 		if name == "" {
 			name = x.popEvent(class)
@@ -274,7 +276,7 @@ func popped(class Class, event string) *rule {
 		_, rest, _ = bytes.Cut(rest, []byte("\r\n"))
 		for _, t := range x.keys {
 			if x.wrote && bytes.HasPrefix(rest, append(t.key[:len(t.key):len(t.key)], "\r\n"...)) {
-				x.happened(class, name, t)
+				x.emit(class, name, t)
 				return
 			}
 		}
@@ -289,7 +291,7 @@ func (x *execution) popEvent(class Class) string {
 		at++
 	}
 	if class == List {
-		return x.side(at) + "pop"
+		return x.listEnd(at) + "pop"
 	}
 	return "zpop" + strings.ToLower(string(x.c.Args[at]))
 }

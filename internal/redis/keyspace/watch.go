@@ -10,42 +10,42 @@ type execution struct {
 	e     *Events
 	c     *commands.Call
 	rule  *rule
-	keys  []*target // a repeated key shares one keyState
+	keys  []*keyState // a repeated key shares one keyState
 	reply []byte
 	wrote bool // the command added effects to the record
 	list  []Event
 }
 
 // keyState tracks one of the command's keys.
-type target struct {
+type keyState struct {
 	key      []byte
 	seen     bool
-	was      bool // the key existed before the command, or at its last event
+	existed  bool // the key existed before the command, or at its last event
 	measured int  // see rule.measure
 }
 
 func (e *Events) watch(c *commands.Call, r *rule, do func(*commands.Call) error) error {
 	x := &execution{e: e, c: c, rule: r}
-	if err := x.look(); err != nil {
+	if err := x.inspectKeys(); err != nil {
 		return err
 	}
 	from, size := c.W.Len(), c.Txn.Size()
 	err := do(c)
 	x.reply, x.wrote = c.W.Bytes()[from:], c.Txn.Size() > size
 	if len(x.keys) > 0 && len(x.reply) > 0 && x.reply[0] != '-' {
-		r.tell(x)
+		r.emit(x)
 	}
-	e.then(c.Txn, x.list)
+	e.queueOnAppend(c.Txn, x.list)
 	return err
 }
 
 // inspectKeys records the state of the command's keys before it runs. It first deletes those that
 // have expired.
-func (x *execution) look() error {
-	known := map[string]*target{}
-	eachKey(x.c, func(key []byte) {
+func (x *execution) inspectKeys() error {
+	known := map[string]*keyState{}
+	eachWrittenKey(x.c, func(key []byte) {
 		if known[string(key)] == nil {
-			known[string(key)] = &target{key: key}
+			known[string(key)] = &keyState{key: key}
 		}
 		x.keys = append(x.keys, known[string(key)])
 	})
@@ -53,14 +53,14 @@ func (x *execution) look() error {
 		if t.seen {
 			continue
 		}
-		gone, err := x.c.Txn.DropDue(t.key)
+		gone, err := x.c.Txn.DeleteIfExpired(t.key)
 		if err != nil {
 			return err
 		}
 		if gone {
-			x.tell(Expired, "expired", t)
+			x.addEvent(Expired, "expired", t)
 		}
-		if t.was, err = x.c.Txn.Exists(t.key); err != nil {
+		if t.existed, err = x.c.Txn.Exists(t.key); err != nil {
 			return err
 		}
 		t.seen, t.measured = true, x.measure(t)
@@ -69,43 +69,43 @@ func (x *execution) look() error {
 }
 
 // addEvent records an event if its class is enabled.
-func (x *execution) tell(class Class, name string, t *target) {
-	if x.e.wants(class) {
+func (x *execution) addEvent(class Class, name string, t *keyState) {
+	if x.e.enabled(class) {
 		x.list = append(x.list, Event{class, name, x.c.Txn.Database(), string(t.key)})
 	}
 }
 
 // emit records an event, preceded by "new" if the key was created and followed by "del" if it was
 // deleted.
-func (x *execution) happened(class Class, name string, t *target) {
-	x.came(t)
-	x.tell(class, name, t)
-	x.gone(t)
+func (x *execution) emit(class Class, name string, t *keyState) {
+	x.emitIfNew(t)
+	x.addEvent(class, name, t)
+	x.emitIfDeleted(t)
 }
 
 // emitIfNew records a "new" event if the key was created.
-func (x *execution) came(t *target) {
-	if !t.was && x.exists(t) {
-		x.tell(New, "new", t)
-		t.was = true
+func (x *execution) emitIfNew(t *keyState) {
+	if !t.existed && x.exists(t) {
+		x.addEvent(New, "new", t)
+		t.existed = true
 	}
 }
 
 // emitIfDeleted records a "del" event if the key was deleted.
-func (x *execution) gone(t *target) {
+func (x *execution) emitIfDeleted(t *keyState) {
 	is := x.exists(t)
-	if t.was && !is {
-		x.tell(Generic, "del", t)
+	if t.existed && !is {
+		x.addEvent(Generic, "del", t)
 	}
-	t.was = is
+	t.existed = is
 }
 
-func (x *execution) exists(t *target) bool {
+func (x *execution) exists(t *keyState) bool {
 	ok, err := x.c.Txn.Exists(t.key)
 	return ok && err == nil // on error, the record is discarded anyway
 }
 
-func (x *execution) measure(t *target) int {
+func (x *execution) measure(t *keyState) int {
 	if x.rule.measure == nil {
 		return 0
 	}
@@ -113,21 +113,21 @@ func (x *execution) measure(t *target) int {
 }
 
 // changed reports whether the command has changed what the rule measures.
-func (x *execution) changed(t *target) bool { return x.measure(t) != t.measured }
+func (x *execution) changed(t *keyState) bool { return x.measure(t) != t.measured }
 
 // queryCount runs a read command and returns the leadingNumber of its reply.
-func (x *execution) ask(name string, args ...[]byte) int {
+func (x *execution) queryCount(name string, args ...[]byte) int {
 	inner := *x.c
 	inner.W, inner.Args = resp.NewWriter(1<<30), append([][]byte{[]byte(name)}, args...)
-	inner.Cmd, _ = x.c.Home.Table.Lookup(inner.Args)
-	if err := x.e.does[inner.Cmd.Full](&inner); err != nil {
+	inner.Cmd, _ = x.c.Shared.Table.Lookup(inner.Args)
+	if err := x.e.handlers[inner.Cmd.Full](&inner); err != nil {
 		return 0
 	}
-	return number(inner.W.Bytes())
+	return leadingNumber(inner.W.Bytes())
 }
 
 // leadingNumber returns the number in the first line of a reply: an integer or an array length.
-func number(reply []byte) int {
+func leadingNumber(reply []byte) int {
 	n := 0
 	for _, c := range reply[min(1, len(reply)):] {
 		if c < '0' || c > '9' {

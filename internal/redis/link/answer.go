@@ -17,7 +17,7 @@ const (
 
 // Answer is the header of the active's response to a request or query.
 type Answer struct {
-	Last    Place
+	Last    WritePos
 	Written wal.LSN  // the last record that the request itself wrote; 0: none, or not known
 	Lengths []uint32 // reply length of each executed command
 	Refusal string   // why the remaining commands were not executed
@@ -25,12 +25,12 @@ type Answer struct {
 
 // Append encodes a for a link of version v. The replies follow it.
 func (a Answer) Append(b []byte, v Version) []byte {
-	if v >= Outcomes {
+	if v >= VersionOutcomes {
 		b = binary.BigEndian.AppendUint64(append(b, kindAnswer), uint64(a.Written))
 	}
 	b = binary.BigEndian.AppendUint64(b, uint64(a.Last.LSN))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(a.Lengths)))
-	if v >= Epochs {
+	if v >= VersionEpochs {
 		b = binary.BigEndian.AppendUint64(b, uint64(a.Last.Epoch))
 	}
 	for _, n := range a.Lengths {
@@ -49,7 +49,7 @@ func Progress(stamp wal.LSN) []byte {
 // ReceiveHead reads the header of an answer. The replies follow it.
 func (l *Link) ReceiveHead() (a Answer, err error) {
 	d := decoder{r: l.r}
-	if l.Version >= Outcomes {
+	if l.Version >= VersionOutcomes {
 		kind := d.uint(1)
 		for ; kind == kindProgress; kind = d.uint(1) {
 			l.stamp = max(l.stamp, wal.LSN(d.uint(8)))
@@ -64,7 +64,7 @@ func (l *Link) ReceiveHead() (a Answer, err error) {
 	if n > MaxForwarded {
 		return a, fmt.Errorf("answer has too many replies: %d", n)
 	}
-	if l.Version >= Epochs {
+	if l.Version >= VersionEpochs {
 		a.Last.Epoch = wal.Epoch(d.uint(8))
 	}
 	for ; n > 0 && d.err == nil; n-- {

@@ -14,7 +14,7 @@ type Forwarder interface {
 	// certain not to receive all of the data.
 	Open(ctx context.Context) (net.Conn, Version, error)
 	// IsStaleLink reports whether the active is known to be a node other than the link's peer.
-	Former(link net.Conn) bool
+	IsStaleLink(link net.Conn) bool
 	// Changed returns a channel that is closed when it may be worth calling Open again.
 	Changed() <-chan struct{}
 }

@@ -21,11 +21,11 @@ type Version uint8
 
 const (
 	// VersionPlain has no epochs and supports only database 0.
-	Plain Version = iota + 1
+	VersionPlain Version = iota + 1
 	// VersionEpochs adds epochs and database selection.
-	Epochs
-	// Outcomes adds the user's rights, saved replies and queries.
-	Outcomes
+	VersionEpochs
+	// VersionOutcomes adds the user's rights, saved replies and queries.
+	VersionOutcomes
 )
 
 // ID is the random identifier that an active assigns to a link.
@@ -55,11 +55,11 @@ type Link struct {
 	Version  Version
 	Identity Identity // set from VersionOutcomes on
 
-	r       *bufio.Reader
-	buf     []byte
-	numbers uint64  // last value returned by NextNumber
-	number  uint64  // of the last request
-	stamp   wal.LSN // stamp of the last request; raised by progress messages
+	r          *bufio.Reader
+	buf        []byte
+	lastIssued uint64  // last value returned by NextNumber
+	number     uint64  // of the last request
+	stamp      wal.LSN // stamp of the last request; raised by progress messages
 }
 
 // Open opens a link to the active.
@@ -74,17 +74,17 @@ func Open(ctx context.Context, from Forwarder) (*Link, error) {
 // New wraps conn in a Link and waits for the greeting. It closes conn on failure.
 func New(ctx context.Context, conn net.Conn, v Version) (*Link, error) {
 	l := &Link{Conn: conn, Version: v, r: bufio.NewReader(conn)}
-	if v < Outcomes {
+	if v < VersionOutcomes {
 		return l, nil
 	}
-	stop := context.AfterFunc(ctx, l.Cut)
+	stop := context.AfterFunc(ctx, l.Abort)
 	d := decoder{r: l.r}
 	l.Identity = d.identity()
 	if !stop() {
 		d.err = context.Cause(ctx)
 	}
 	if d.err != nil {
-		l.Cut()
+		l.Abort()
 		return nil, fmt.Errorf("read the active's greeting: %w", d.err)
 	}
 	return l, nil
@@ -92,20 +92,20 @@ func New(ctx context.Context, conn net.Conn, v Version) (*Link, error) {
 
 // NextNumber returns an unused Request.Number.
 func (l *Link) NextNumber() uint64 {
-	l.numbers++
-	return l.numbers
+	l.lastIssued++
+	return l.lastIssued
 }
 
 // Abort closes the link and interrupts a blocked read. Closing the stream alone would not wake the
 // reader.
-func (l *Link) Cut() {
+func (l *Link) Abort() {
 	_ = l.Conn.SetDeadline(time.Unix(1, 0)) // fails only if already closed
 	_ = l.Conn.Close()
 }
 
 // Call executes an internal command on the active and returns its reply, an array of strings.
-func (l *Link) Ask(ctx context.Context, limits resp.Limits, args ...string) ([][]byte, error) {
-	defer context.AfterFunc(ctx, l.Cut)()
+func (l *Link) Call(ctx context.Context, limits resp.Limits, args ...string) ([][]byte, error) {
+	defer context.AfterFunc(ctx, l.Abort)()
 	command := make([][]byte, len(args))
 	for i, a := range args {
 		command[i] = []byte(a)
@@ -151,7 +151,7 @@ func AppendCommand(b []byte, args [][]byte) []byte {
 
 // WritePos is the log position of a connection's last write. WAIT counts the copies of exactly that
 // record, not of a different record with the same LSN.
-type Place struct {
+type WritePos struct {
 	Epoch wal.Epoch // 0: not known
 	LSN   wal.LSN
 }

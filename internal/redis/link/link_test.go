@@ -12,14 +12,14 @@ import (
 
 // playbackConn is a connection that plays back the active's bytes and records what is written to
 // it.
-type recorded struct {
+type playbackConn struct {
 	net.Conn
 	from io.Reader
 	sent bytes.Buffer
 }
 
-func (c *recorded) Read(b []byte) (int, error)  { return c.from.Read(b) }
-func (c *recorded) Write(b []byte) (int, error) { return c.sent.Write(b) }
+func (c *playbackConn) Read(b []byte) (int, error)  { return c.from.Read(b) }
+func (c *playbackConn) Write(b []byte) (int, error) { return c.sent.Write(b) }
 
 func unhex(t testing.TB, text string) []byte {
 	b, err := hex.DecodeString(strings.ReplaceAll(text, " ", ""))
@@ -46,23 +46,23 @@ func TestWireFormat(t *testing.T) {
 			t.Fatalf("got %+v, %v; want %+v", got, err, want)
 		}
 	}
-	conn := &recorded{from: bytes.NewReader(unhex(t, goldenGreeting+goldenProgress+goldenAnswer+goldenAnswer))}
-	l, err := New(t.Context(), conn, Outcomes)
+	conn := &playbackConn{from: bytes.NewReader(unhex(t, goldenGreeting+goldenProgress+goldenAnswer+goldenAnswer))}
+	l, err := New(t.Context(), conn, VersionOutcomes)
 	same(l.Identity, Identity{ID{0xaa}, 7}, err)
 
-	request := Request{Proto: 2, Last: Place{6, 9}, DB: 4, Commands: 1, Number: 5, Stamp: 8, Rights: "u"}
+	request := Request{Proto: 2, Last: WritePos{6, 9}, DB: 4, Commands: 1, Number: 5, Stamp: 8, Rights: "u"}
 	err = l.Send(request, func(b []byte) []byte { return append(b, '*') })
 	same(conn.sent.Bytes(), unhex(t, goldenRequest), err)
-	read, size, err := ReadRequest(&conn.sent, Outcomes)
+	read, size, err := ReadRequest(&conn.sent, VersionOutcomes)
 	same(read, request, err)
 	same(conn.sent.Next(int(size)), []byte("*"), nil)
 
 	answer, err := l.ReceiveHead()
-	same(answer, Answer{Last: Place{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
-	same(answer.Append(Progress(11), Outcomes), unhex(t, goldenProgress+goldenAnswer), nil)
+	same(answer, Answer{Last: WritePos{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
+	same(answer.Append(Progress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
 
 	outcome, err := l.Query(t.Context(), l.QueryLast(2, 3), 100)
-	same(outcome, Outcome{Replies: [][]byte{{}}, Last: Place{7, 13}}, err)
+	same(outcome, Outcome{Replies: [][]byte{{}}, Last: WritePos{7, 13}}, err)
 	same(conn.sent.Bytes(), unhex(t, goldenQuery), nil)
 	query, err := ReadQuery(&conn.sent)
 	same(query, l.QueryLast(2, 3), err)
@@ -74,14 +74,14 @@ func FuzzDecode(f *testing.F) {
 		f.Add(unhex(f, seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if r, _, err := ReadRequest(bytes.NewReader(b), Outcomes); err == nil && r.Commands > MaxForwarded {
+		if r, _, err := ReadRequest(bytes.NewReader(b), VersionOutcomes); err == nil && r.Commands > MaxForwarded {
 			t.Errorf("request of %d commands", r.Commands)
 		}
 		if q, err := ReadQuery(bytes.NewReader(b)); err == nil && q.First+q.Count > MaxForwarded {
 			t.Errorf("query %+v", q)
 		}
-		conn := &recorded{from: bytes.NewReader(append(unhex(t, goldenGreeting), b...))}
-		l, err := New(t.Context(), conn, Outcomes)
+		conn := &playbackConn{from: bytes.NewReader(append(unhex(t, goldenGreeting), b...))}
+		l, err := New(t.Context(), conn, VersionOutcomes)
 		if err != nil {
 			t.Fatal(err)
 		}

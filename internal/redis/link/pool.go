@@ -69,7 +69,7 @@ func (p *Pool) Put(l *Link) {
 	}
 	p.mu.Unlock()
 	if !keep {
-		l.Cut()
+		l.Abort()
 	}
 }
 
@@ -80,7 +80,7 @@ func (p *Pool) DropIdle() {
 	p.mu.idle = nil
 	p.mu.Unlock()
 	for _, l := range idle {
-		l.Cut()
+		l.Abort()
 	}
 }
 

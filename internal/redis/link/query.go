@@ -28,7 +28,7 @@ type Outcome struct {
 	// one means that the reply is not known. Later commands had no effect and never will.
 	Replies [][]byte
 	// Last is at or after all writes of the request.
-	Last Place
+	Last WritePos
 }
 
 // QueryLast returns the query for count commands of the last request that was sent on l.
@@ -38,7 +38,7 @@ func (l *Link) QueryLast(first, count int) Query {
 
 // Query sends q and returns the answer. limit is passed to ReceiveReplies.
 func (l *Link) Query(ctx context.Context, q Query, limit int) (Outcome, error) {
-	defer context.AfterFunc(ctx, l.Cut)()
+	defer context.AfterFunc(ctx, l.Abort)()
 	b := q.Link.Append([]byte{QueryByte})
 	b = binary.BigEndian.AppendUint64(b, q.Number)
 	b = binary.BigEndian.AppendUint64(b, uint64(q.Stamp))

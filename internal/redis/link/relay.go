@@ -25,9 +25,9 @@ type Relay struct {
 	limits resp.Limits
 	logger *slog.Logger
 
-	begin sync.Once
-	done  sync.WaitGroup
-	place pubsub.Place // owned by fetch
+	startOnce sync.Once
+	done      sync.WaitGroup
+	cursor    pubsub.Cursor // owned by fetch
 
 	mu struct {
 		sync.Mutex
@@ -37,9 +37,9 @@ type Relay struct {
 }
 
 const (
-	relayRetry = 100 * time.Millisecond
-	relayOlder = 10 * time.Second // retry interval if the active does not know the command
-	relayLook  = time.Second      // how often an active rechecks its role
+	relayRetry            = 100 * time.Millisecond
+	relayUnsupportedRetry = 10 * time.Second // retry interval if the active does not know the command
+	relayRoleCheck        = time.Second      // how often an active rechecks its role
 )
 
 // NewRelay returns a Relay that starts at the first call to WaitLive and stops when ctx is done.
@@ -48,14 +48,14 @@ func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, limits resp.L
 }
 
 // WaitStopped waits for the relay's goroutines to exit.
-func (r *Relay) Ended() { r.done.Wait() }
+func (r *Relay) WaitStopped() { r.done.Wait() }
 
 // WaitLive starts the relay if necessary, and waits until it can receive messages or ctx is done.
-func (r *Relay) Wait(ctx context.Context) {
+func (r *Relay) WaitLive(ctx context.Context) {
 	if r.from == nil {
 		return
 	}
-	r.begin.Do(func() { r.done.Go(r.run) })
+	r.startOnce.Do(func() { r.done.Go(r.run) })
 	if r.from.Active() {
 		return
 	}
@@ -91,15 +91,15 @@ func (r *Relay) run() {
 		changed := r.from.Changed()
 		pause := relayRetry
 		if r.from.Active() {
-			r.place = pubsub.Place{Name: "own"} // fetch all messages of the next active
+			r.cursor = pubsub.Cursor{Name: "own"} // fetch all messages of the next active
 			r.setLive(true)
-			pause = relayLook
+			pause = relayRoleCheck
 		} else {
 			err := r.follow()
 			var unknown *resp.Error
 			older := errors.As(err, &unknown)
 			if r.setLive(older); older { // subscribers need not wait for an older active
-				pause = relayOlder
+				pause = relayUnsupportedRetry
 			}
 			r.logger.Debug("pub/sub relay from the active interrupted", "error", err)
 		}
@@ -120,8 +120,8 @@ func (r *Relay) follow() error {
 	all, ctx := errgroup.WithContext(r.ctx)
 	for _, over := range []func(context.Context, *Link) error{r.fetch, r.report} {
 		all.Go(func() error {
-			return r.Open(ctx, func(ctx context.Context, l *Link) error {
-				all.Go(func() error { return r.outdated(ctx, l) })
+			return r.WithLink(ctx, func(ctx context.Context, l *Link) error {
+				all.Go(func() error { return r.waitStale(ctx, l) })
 				return over(ctx, l)
 			})
 		})
@@ -130,10 +130,10 @@ func (r *Relay) follow() error {
 }
 
 // waitStale returns an error once l no longer leads to the active, or ctx is done.
-func (r *Relay) outdated(ctx context.Context, l *Link) error {
+func (r *Relay) waitStale(ctx context.Context, l *Link) error {
 	for {
 		changed := r.from.Changed()
-		if r.from.Former(l.Conn) {
+		if r.from.IsStaleLink(l.Conn) {
 			return errors.New("another node is the active")
 		}
 		select {
@@ -145,21 +145,21 @@ func (r *Relay) outdated(ctx context.Context, l *Link) error {
 }
 
 // WithLink opens a link to the active, calls over with it, and closes it.
-func (r *Relay) Open(ctx context.Context, over func(ctx context.Context, l *Link) error) error {
+func (r *Relay) WithLink(ctx context.Context, over func(ctx context.Context, l *Link) error) error {
 	l, err := Open(ctx, r.from)
 	if err != nil {
 		return err
 	}
-	defer l.Cut()
+	defer l.Abort()
 	return over(ctx, l)
 }
 
 // fetch receives messages from the active. The cursor survives reconnects, so messages published in
 // between are not lost if the active is the same.
 func (r *Relay) fetch(ctx context.Context, l *Link) error {
-	r.setLive(r.place.Name != "") // with a cursor nothing is missed, however late the first reply arrives
+	r.setLive(r.cursor.Name != "") // with a cursor nothing is missed, however late the first reply arrives
 	for {
-		reply, err := l.Ask(ctx, r.limits, "repld.messages", r.place.Name, strconv.FormatUint(r.place.Next, 10))
+		reply, err := l.Call(ctx, r.limits, "repld.messages", r.cursor.Name, strconv.FormatUint(r.cursor.Next, 10))
 		if err != nil {
 			return err
 		}
@@ -179,7 +179,7 @@ func (r *Relay) fetch(ctx context.Context, l *Link) error {
 			}
 			list = append(list, m)
 		}
-		r.place = pubsub.Place{Name: string(reply[0]), Next: next}
+		r.cursor = pubsub.Cursor{Name: string(reply[0]), Next: next}
 		r.to.Deliver(list)
 		r.setLive(true)
 	}
@@ -189,19 +189,19 @@ func (r *Relay) fetch(ctx context.Context, l *Link) error {
 const ShardMark = "s"
 
 // minReportInterval is the minimum time between two subscription reports.
-const reportPause = 10 * time.Millisecond
+const minReportInterval = 10 * time.Millisecond
 
 // report sends this node's subscription counts to the active whenever they change.
 func (r *Relay) report(ctx context.Context, l *Link) error {
 	for {
-		table, changed := r.to.Listening()
+		table, changed := r.to.LocalSubscriptions()
 		args := []string{"repld.listeners"}
 		for kind, names := range table {
 			for name, n := range names {
 				args = append(args, strconv.Itoa(kind), name, strconv.Itoa(n))
 			}
 		}
-		if _, err := l.Ask(ctx, r.limits, args...); err != nil {
+		if _, err := l.Call(ctx, r.limits, args...); err != nil {
 			return err
 		}
 		select {
@@ -209,6 +209,6 @@ func (r *Relay) report(ctx context.Context, l *Link) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		time.Sleep(reportPause)
+		time.Sleep(minReportInterval)
 	}
 }

@@ -19,8 +19,8 @@ const (
 
 // Request describes the commands that follow it on a link.
 type Request struct {
-	Proto    int   // RESP version of the replies
-	Last     Place // of the connection's last write
+	Proto    int      // RESP version of the replies
+	Last     WritePos // of the connection's last write
 	DB       int
 	Commands int
 
@@ -42,10 +42,10 @@ func (l *Link) Send(r Request, appendCommands func([]byte) []byte) error {
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Last.LSN))
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Commands))
 	b = binary.BigEndian.AppendUint64(b, 0) // length of the commands, filled in below
-	if l.Version >= Epochs {
+	if l.Version >= VersionEpochs {
 		b = append(binary.BigEndian.AppendUint64(b, uint64(r.Last.Epoch)), byte(r.DB))
 	}
-	if l.Version >= Outcomes {
+	if l.Version >= VersionOutcomes {
 		b = binary.BigEndian.AppendUint64(b, r.Number)
 		b = binary.BigEndian.AppendUint64(b, uint64(r.Stamp))
 		b = append(binary.BigEndian.AppendUint32(b, uint32(len(r.Rights))), r.Rights...)
@@ -76,11 +76,11 @@ func ReadRequest(from io.Reader, v Version) (r Request, size uint64, err error) 
 		return r, 0, fmt.Errorf("forwarded request: version %d, protocol %d, %d commands",
 			version, r.Proto, r.Commands)
 	}
-	if v >= Epochs {
+	if v >= VersionEpochs {
 		r.Last.Epoch = wal.Epoch(d.uint(8))
 		r.DB = int(d.uint(1))
 	}
-	if v >= Outcomes {
+	if v >= VersionOutcomes {
 		r.Number = d.uint(8)
 		r.Stamp = wal.LSN(d.uint(8))
 		r.Rights = d.text(d.uint(4), maxRightsBytes)

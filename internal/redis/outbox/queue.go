@@ -18,14 +18,14 @@ import (
 // for a client that keeps sending and reads nothing. A client that neither reads nor sends for
 // WriteTimeout is disconnected.
 type Queue struct {
-	conn    net.Conn
-	limit   int           // MaxOutputBytes
-	timeout time.Duration // WriteTimeout
-	sent    func(n int)
-	late    func(unsent int) // called when a slow client is disconnected
-	Heard   atomic.Int64     // when the client last sent data, unix ns
-	sender  sync.WaitGroup   // the sending goroutine, which runs while replies are queued
-	moved   chan struct{}    // capacity 1: something was sent, or nothing more will be
+	conn       net.Conn
+	limit      int           // MaxOutputBytes
+	timeout    time.Duration // WriteTimeout
+	onSent     func(n int)
+	onDrop     func(unsent int) // called when a slow client is disconnected
+	LastInput  atomic.Int64     // when the client last sent data, unix ns
+	sender     sync.WaitGroup   // the sending goroutine, which runs while replies are queued
+	progressed chan struct{}    // capacity 1: something was sent, or nothing more will be
 
 	mu struct {
 		sync.Mutex
@@ -41,20 +41,20 @@ type Queue struct {
 }
 
 const (
-	keptAhead = 16 << 20               // bytes that any client may leave unread without backpressure
-	lull      = 250 * time.Millisecond // the buffer limit doubles after this long without progress
-	OwnPiece  = 64 << 10               // replies of at least this length are not copied
+	initialBufferLimit = 16 << 20               // bytes that any client may leave unread without backpressure
+	stallInterval      = 250 * time.Millisecond // the buffer limit doubles after this long without progress
+	NoCopyThreshold    = 64 << 10               // replies of at least this length are not copied
 )
 
 func New(conn net.Conn, limit int, timeout time.Duration, sent, late func(n int)) *Queue {
-	u := &Queue{conn: conn, limit: limit, timeout: timeout, sent: sent, late: late, moved: make(chan struct{}, 1)}
-	u.mu.ahead = min(keptAhead, limit)
+	u := &Queue{conn: conn, limit: limit, timeout: timeout, onSent: sent, onDrop: late, progressed: make(chan struct{}, 1)}
+	u.mu.ahead = min(initialBufferLimit, limit)
 	return u
 }
 
 // Empty reports whether everything has been sent, so that the caller may write to the connection
 // directly. u may be nil.
-func (u *Queue) None() bool {
+func (u *Queue) Empty() bool {
 	if u == nil {
 		return true
 	}
@@ -85,7 +85,7 @@ func (u *Queue) Add(b []byte, own bool) {
 	if !u.mu.sending && !u.mu.failed {
 		u.mu.sending, u.mu.since = true, time.Now()
 		if u.mu.watch == nil {
-			u.mu.watch = time.AfterFunc(u.timeout, u.overdue)
+			u.mu.watch = time.AfterFunc(u.timeout, u.closeIfOverdue)
 		} else {
 			u.mu.watch.Reset(u.timeout)
 		}
@@ -95,15 +95,15 @@ func (u *Queue) Add(b []byte, own bool) {
 
 // maxPushBacklog is the maximum number of unsent bytes for a subscriber. Publishers do not wait for
 // subscribers.
-const maxBehind = 32 << 20
+const maxPushBacklog = 32 << 20
 
 // Push queues an unsolicited message. It disconnects a client that is too far behind.
 func (u *Queue) Push(b []byte) {
 	u.mu.Lock()
-	behind := u.mu.bytes+len(b) > min(maxBehind, u.limit) && !u.mu.failed
+	behind := u.mu.bytes+len(b) > min(maxPushBacklog, u.limit) && !u.mu.failed
 	if behind {
 		u.mu.failed = true
-		u.late(u.mu.bytes)
+		u.onDrop(u.mu.bytes)
 	}
 	u.mu.Unlock()
 	if behind {
@@ -130,7 +130,7 @@ func (u *Queue) send() {
 		u.mu.Unlock()
 		end := bulk.Begin(len(b))
 		for rest := b; len(rest) > 0; {
-			n, err := u.conn.Write(rest[:min(len(rest), commands.PieceBytes)]) // write in chunks so that progress is visible
+			n, err := u.conn.Write(rest[:min(len(rest), commands.ChunkBytes)]) // write in chunks so that progress is visible
 			rest = rest[n:]
 			u.progress(n, err)
 			if err != nil {
@@ -139,7 +139,7 @@ func (u *Queue) send() {
 		}
 		end()
 		u.mu.Lock()
-		if cap(b) <= OwnPiece {
+		if cap(b) <= NoCopyThreshold {
 			u.mu.spare = b
 		}
 		u.mu.Unlock()
@@ -147,11 +147,11 @@ func (u *Queue) send() {
 }
 
 func (u *Queue) progress(n int, err error) {
-	u.sent(n)
+	u.onSent(n)
 	u.mu.Lock()
 	u.mu.bytes -= n
 	u.mu.since = time.Now()
-	u.mu.ahead = min(keptAhead, u.limit)
+	u.mu.ahead = min(initialBufferLimit, u.limit)
 	u.mu.failed = u.mu.failed || err != nil
 	u.mu.Unlock()
 	if err != nil {
@@ -162,13 +162,13 @@ func (u *Queue) progress(n int, err error) {
 
 func (u *Queue) signal() {
 	select {
-	case u.moved <- struct{}{}:
+	case u.progressed <- struct{}{}:
 	default:
 	}
 }
 
 // closeIfOverdue disconnects a client that has neither read nor sent anything within the timeout.
-func (u *Queue) overdue() {
+func (u *Queue) closeIfOverdue() {
 	if u.isOverdue() {
 		_ = u.conn.Close()
 	}
@@ -181,7 +181,7 @@ func (u *Queue) isOverdue() bool {
 		return false
 	}
 	since := u.mu.since
-	if heard := time.Unix(0, u.Heard.Load()); heard.After(since) {
+	if heard := time.Unix(0, u.LastInput.Load()); heard.After(since) {
 		since = heard
 	}
 	if left := u.timeout - time.Since(since); left > 0 {
@@ -189,13 +189,13 @@ func (u *Queue) isOverdue() bool {
 		return false
 	}
 	u.mu.failed = true
-	u.late(u.mu.bytes)
+	u.onDrop(u.mu.bytes)
 	return true
 }
 
 // WaitForCapacity waits until more replies may be queued, or until the given time if it is not
 // zero. It returns false if the connection is broken.
-func (u *Queue) Pace(until time.Time) bool {
+func (u *Queue) WaitForCapacity(until time.Time) bool {
 	for {
 		u.mu.Lock()
 		ready, failed := u.mu.bytes <= u.mu.ahead, u.mu.failed
@@ -203,9 +203,9 @@ func (u *Queue) Pace(until time.Time) bool {
 		if ready || failed || !until.IsZero() && time.Now().After(until) {
 			return !failed
 		}
-		quiet := time.NewTimer(lull)
+		quiet := time.NewTimer(stallInterval)
 		select {
-		case <-u.moved:
+		case <-u.progressed:
 		case <-quiet.C:
 			u.mu.Lock()
 			u.mu.ahead = min(2*u.mu.ahead, u.limit)

@@ -25,8 +25,8 @@ type Table struct {
 		sync.Mutex
 		values map[string]string
 	}
-	params map[string]Param
-	common func(name string) (string, bool)
+	params     map[string]Param
+	groupValue func(name string) (string, bool)
 }
 
 type paramKind uint8
@@ -35,43 +35,43 @@ const (
 	paramText paramKind = iota
 	paramInt
 	paramBool
-	paramBytes // a number with b, k, kb, m, mb, g or gb
-	paramShare // the same, or a percentage of the memory
+	paramBytes          // a number with b, k, kb, m, mb, g or gb
+	paramBytesOrPercent // the same, or a percentage of the memory
 	paramEvents
 	paramLimits // client classes, each with three numbers
 )
 
 type Param struct {
-	kind   paramKind
-	fixed  bool
-	never  string // if set, why only the initial value is accepted
-	stays  bool   // other values are accepted but ignored, because they ask for weaker guarantees; CONFIG GET still reports the real one
-	hidden bool   // not matched by glob patterns
-	shared bool   // applies to the whole group
-	value  string
-	lo, hi int64
-	apply  func(v int64) // not for paramText and paramBool
+	kind         paramKind
+	fixed        bool
+	rejectReason string // if set, why only the initial value is accepted
+	ignoreSet    bool   // other values are accepted but ignored, because they ask for weaker guarantees; CONFIG GET still reports the real one
+	hidden       bool   // not matched by glob patterns
+	replicated   bool   // applies to the whole group
+	value        string
+	lo, hi       int64
+	apply        func(v int64) // not for paramText and paramBool
 }
 
 // Why values are refused, and what to do instead.
 const (
-	noEviction = "eviction is not supported, because data is stored on disk: set a TTL on keys instead"
-	noDumps    = "RDB snapshots are not supported, because every write is on disk before it is acknowledged: use replctl backup or replctl export"
-	noMonitor  = "the latency monitor is not supported: use LATENCY HISTOGRAM, SLOWLOG or the metrics"
-	bySync     = "set the number of synchronous standbys with sync.k in the configuration file"
-	byOutput   = "set the output buffer limit with client.output_limit in the configuration file"
-	byPriority = "set the failover priority with failover.priority in the configuration file"
-	byReads    = "allow or forbid reads on standbys with client.standby_reads in the configuration file"
-	readOnly   = "standbys are always read-only: set client.forward in the configuration file to forward writes to the active"
+	noEviction      = "eviction is not supported, because data is stored on disk: set a TTL on keys instead"
+	noDumps         = "RDB snapshots are not supported, because every write is on disk before it is acknowledged: use replctl backup or replctl export"
+	noMonitor       = "the latency monitor is not supported: use LATENCY HISTOGRAM, SLOWLOG or the metrics"
+	useSyncK        = "set the number of synchronous standbys with sync.k in the configuration file"
+	useOutputLimit  = "set the output buffer limit with client.output_limit in the configuration file"
+	usePriority     = "set the failover priority with failover.priority in the configuration file"
+	useStandbyReads = "allow or forbid reads on standbys with client.standby_reads in the configuration file"
+	readOnly        = "standbys are always read-only: set client.forward in the configuration file to forward writes to the active"
 )
 
 // rejectChanges returns a copy of p that accepts only its initial value.
-func (p Param) only(why string) Param {
-	p.never = why
+func (p Param) rejectChanges(why string) Param {
+	p.rejectReason = why
 	return p
 }
 
-const many = 1<<63 - 1
+const noMax = 1<<63 - 1
 
 // Number returns an integer parameter with bounds. apply, if not nil, is called with each new
 // value.
@@ -84,7 +84,7 @@ func Fixed(v string) Param { return Param{value: v, fixed: true} }
 
 // Events returns the notify-keyspace-events parameter, which applies to the whole group.
 func Events(want func(keyspace.Class)) Param {
-	return Param{kind: paramEvents, shared: true, apply: func(v int64) { want(keyspace.Class(v)) }}
+	return Param{kind: paramEvents, replicated: true, apply: func(v int64) { want(keyspace.Class(v)) }}
 }
 
 // New returns a table of the built-in parameters plus the server-specific ones in own. common
@@ -94,20 +94,20 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 	delay := Param{kind: paramInt, value: "0", lo: -1 << 31, hi: 1<<31 - 1, hidden: true}
 	yes, no := Param{kind: paramBool, value: "yes"}, Param{kind: paramBool, value: "no"}
 	none := Number(0, 0, 1<<31-1, nil)
-	size := func(v string) Param { return Param{kind: paramBytes, value: v, hi: many} }
-	c := &Table{common: common, params: map[string]Param{
+	size := func(v string) Param { return Param{kind: paramBytes, value: v, hi: noMax} }
+	c := &Table{groupValue: common, params: map[string]Param{
 		// Read-only parameters.
 		"databases": Fixed(strconv.Itoa(kv.Databases)), "cluster-enabled": Fixed("no"),
 		"port": Fixed("0"), "bind": Fixed(""), "unixsocket": Fixed(""), "dir": Fixed(""), "daemonize": Fixed("no"),
 		"enable-debug-command": Fixed("no"), "io-threads": Fixed("1"), "dbfilename": Fixed(""), "replicaof": Fixed(""), "slaveof": Fixed(""),
 		// Changing these would promise behavior that repld does not provide.
-		"maxmemory": size("0").only(noEviction), "maxmemory-policy": text("noeviction").only(noEviction), "save": text("").only(noDumps),
-		"min-replicas-to-write": none.only(bySync), "min-slaves-to-write": none.only(bySync), "latency-monitor-threshold": Number(0, 0, many, nil).only(noMonitor),
-		"client-output-buffer-limit": {kind: paramLimits, value: noLimits, never: byOutput}, "maxmemory-clients": {kind: paramShare, value: "0", hi: many, never: byOutput},
-		"replica-priority": Number(100, 0, 1<<31-1, nil).only(byPriority), "replica-serve-stale-data": yes.only(byReads),
-		"replica-read-only": yes.only(readOnly), "slave-read-only": yes.only(readOnly),
+		"maxmemory": size("0").rejectChanges(noEviction), "maxmemory-policy": text("noeviction").rejectChanges(noEviction), "save": text("").rejectChanges(noDumps),
+		"min-replicas-to-write": none.rejectChanges(useSyncK), "min-slaves-to-write": none.rejectChanges(useSyncK), "latency-monitor-threshold": Number(0, 0, noMax, nil).rejectChanges(noMonitor),
+		"client-output-buffer-limit": {kind: paramLimits, value: noLimits, rejectReason: useOutputLimit}, "maxmemory-clients": {kind: paramBytesOrPercent, value: "0", hi: noMax, rejectReason: useOutputLimit},
+		"replica-priority": Number(100, 0, 1<<31-1, nil).rejectChanges(usePriority), "replica-serve-stale-data": yes.rejectChanges(useStandbyReads),
+		"replica-read-only": yes.rejectChanges(readOnly), "slave-read-only": yes.rejectChanges(readOnly),
 		// Changing these can only ask for weaker guarantees than repld gives.
-		"appendonly": {kind: paramBool, value: "yes", stays: true}, "appendfsync": {value: "always", stays: true},
+		"appendonly": {kind: paramBool, value: "yes", ignoreSet: true}, "appendfsync": {value: "always", ignoreSet: true},
 		// These are stored but have no effect, because they tune Redis internals.
 		"maxmemory-samples": Number(5, 1, 1<<31-1, nil), "client-query-buffer-limit": size("1073741824"),
 		"tcp-keepalive": Number(300, 0, 1<<31-1, nil), "loglevel": text("notice"), "hz": Number(10, 0, 1<<31-1, nil), "dynamic-hz": yes,
@@ -118,7 +118,7 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 		"list-compress-depth": Number(0, 0, 1<<31-1, nil), "set-max-intset-entries": size("512"), "set-max-listpack-entries": size("128"),
 		"set-max-listpack-value": size("64"), "zset-max-listpack-entries": size("128"), "zset-max-listpack-value": size("64"),
 		"zset-max-ziplist-entries": size("128"), "zset-max-ziplist-value": size("64"), "hll-sparse-max-bytes": size("3000"),
-		"stream-node-max-bytes": size("4096"), "stream-node-max-entries": Number(100, 0, many, nil),
+		"stream-node-max-bytes": size("4096"), "stream-node-max-entries": Number(100, 0, noMax, nil),
 		"activedefrag": no, "active-expire-effort": Number(1, 1, 10, nil), "lazyfree-lazy-expire": no, "lazyfree-lazy-eviction": no,
 		"lazyfree-lazy-server-del": no, "lazyfree-lazy-user-del": no, "lazyfree-lazy-user-flush": no, "close-on-replica-write": yes,
 		"min-replicas-max-lag": Number(10, 0, 1<<31-1, nil),
@@ -137,7 +137,7 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 }
 
 // SetInitial sets and applies the initial value of a parameter.
-func (cfg *Table) Begin(name, text string) error {
+func (cfg *Table) SetInitial(name, text string) error {
 	p := cfg.params[name]
 	value, n, problem := p.parse(text)
 	if problem != "" {
@@ -149,16 +149,16 @@ func (cfg *Table) Begin(name, text string) error {
 }
 
 // parseSet parses a value given to CONFIG SET, and also enforces rejectReason.
-func (p Param) take(text string) (value string, n int64, problem string) {
+func (p Param) parseSet(text string) (value string, n int64, problem string) {
 	if value, n, problem = p.parse(text); problem == "" && !strings.EqualFold(value, p.value) {
-		problem = p.never
+		problem = p.rejectReason
 	}
 	return value, n, problem
 }
 
 // parse checks a value and normalizes it.
 func (p Param) parse(text string) (value string, n int64, problem string) {
-	if share, ok := strings.CutSuffix(text, "%"); ok && p.kind == paramShare {
+	if share, ok := strings.CutSuffix(text, "%"); ok && p.kind == paramBytesOrPercent {
 		if v, ok := resp.ParseInt([]byte(share)); !ok || v < 0 || v > 100 {
 			return "", 0, "percentage argument must be less or equal to 100"
 		}
@@ -171,7 +171,7 @@ func (p Param) parse(text string) (value string, n int64, problem string) {
 			return "", 0, "argument must be 'yes' or 'no'"
 		}
 		return v, 0, ""
-	case paramInt, paramBytes, paramShare:
+	case paramInt, paramBytes, paramBytesOrPercent:
 		v, ok := int64(0), false
 		if p.kind == paramInt {
 			v, ok = resp.ParseInt([]byte(text))
@@ -194,7 +194,7 @@ func (p Param) parse(text string) (value string, n int64, problem string) {
 		}
 		return c.String(), int64(c), ""
 	case paramLimits:
-		if zeros.MatchString(text) {
+		if zeroLimitsPattern.MatchString(text) {
 			return noLimits, 0, ""
 		}
 	}
@@ -205,7 +205,7 @@ func (p Param) parse(text string) (value string, n int64, problem string) {
 // equivalent spellings for any subset of the client classes.
 const noLimits = "normal 0 0 0 slave 0 0 0 pubsub 0 0 0"
 
-var zeros = regexp.MustCompile(`(?i)^( *(normal|slave|replica|pubsub)( +0[kmgb]*){3})+ *$`)
+var zeroLimitsPattern = regexp.MustCompile(`(?i)^( *(normal|slave|replica|pubsub)( +0[kmgb]*){3})+ *$`)
 
 // parseBytes reads a number with Redis' units: k, m and g are powers of 1000, kb, mb and gb of 1024.
 func parseBytes(text string) (int64, bool) {
@@ -236,8 +236,8 @@ func (cfg *Table) Get(c *commands.Call) error {
 	c.W.Map(len(names))
 	for _, name := range names {
 		value := cfg.mu.values[name]
-		if cfg.params[name].shared {
-			if common, ok := cfg.common(name); ok {
+		if cfg.params[name].replicated {
+			if common, ok := cfg.groupValue(name); ok {
 				value = common
 			}
 		}
@@ -257,12 +257,12 @@ type setParam struct {
 // Set implements CONFIG SET. It sets all parameters or none. It calls share to store a replicated
 // parameter through the active.
 func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) error {
-	changes, err := cfg.changes(c)
+	changes, err := cfg.parseChanges(c)
 	if err != nil {
 		return err
 	}
 	for _, ch := range changes {
-		if ch.shared {
+		if ch.replicated {
 			if err := share(ch.name, ch.value); err != nil {
 				return c.Fail(commands.SingleLine("ERR CONFIG SET failed (possibly related to argument '" + ch.name + "') - " + err.Error()))
 			}
@@ -271,7 +271,7 @@ func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) er
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
 	for _, ch := range changes {
-		if !ch.stays {
+		if !ch.ignoreSet {
 			cfg.mu.values[ch.name] = ch.value
 		}
 		if ch.apply != nil {
@@ -282,7 +282,7 @@ func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) er
 	return nil
 }
 
-func (cfg *Table) changes(c *commands.Call) (changes []setParam, err error) {
+func (cfg *Table) parseChanges(c *commands.Call) (changes []setParam, err error) {
 	if len(c.Args)%2 != 0 {
 		return nil, c.Fail(commands.SyntaxError)
 	}
@@ -291,7 +291,7 @@ func (cfg *Table) changes(c *commands.Call) (changes []setParam, err error) {
 	}
 	seen := make(map[string]bool)
 	for i := 2; i < len(c.Args); i += 2 {
-		given, name := commands.Text(c.Args[i]), c.LowerArg(i)
+		given, name := commands.CString(c.Args[i]), c.LowerArg(i)
 		p, ok := cfg.params[name]
 		switch {
 		case !ok:
@@ -302,7 +302,7 @@ func (cfg *Table) changes(c *commands.Call) (changes []setParam, err error) {
 			return failed(given, "duplicate parameter")
 		}
 		seen[name] = true
-		value, n, problem := p.take(string(c.Args[i+1]))
+		value, n, problem := p.parseSet(string(c.Args[i+1]))
 		if problem != "" {
 			return failed(given, problem)
 		}
@@ -329,14 +329,14 @@ func (cfg *Table) Configure(values map[string]int64) error {
 }
 
 // ApplyReplicated applies the group's values of the replicated parameters.
-func (cfg *Table) Adopt() {
+func (cfg *Table) ApplyReplicated() {
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
 	for name, p := range cfg.params {
-		if !p.shared {
+		if !p.replicated {
 			continue
 		}
-		value, ok := cfg.common(name)
+		value, ok := cfg.groupValue(name)
 		if value, n, problem := p.parse(value); ok && problem == "" {
 			cfg.mu.values[name] = value
 			p.apply(n)

@@ -4,7 +4,7 @@ import "testing"
 
 // A value is rejected if it promises unsupported behavior. A value that describes the actual
 // behavior is accepted in any spelling.
-func TestPromises(t *testing.T) {
+func TestUnsupportedValuesAreRejected(t *testing.T) {
 	all := New(nil, nil).params
 	for _, x := range []struct{ name, holds, promises string }{
 		{"save", "", "60 1"},
@@ -17,15 +17,15 @@ func TestPromises(t *testing.T) {
 		{"replica-read-only", "YES", "no"},
 		{"replica-serve-stale-data", "yes", "no"},
 	} {
-		if _, _, problem := all[x.name].take(x.holds); problem != "" {
+		if _, _, problem := all[x.name].parseSet(x.holds); problem != "" {
 			t.Errorf("%s %q: %s", x.name, x.holds, problem)
 		}
-		if _, _, problem := all[x.name].take(x.promises); problem == "" {
+		if _, _, problem := all[x.name].parseSet(x.promises); problem == "" {
 			t.Errorf("%s %q is taken", x.name, x.promises)
 		}
 	}
 	for name, p := range all { // tools write back the values that they have read
-		if _, _, problem := p.take(p.value); problem != "" {
+		if _, _, problem := p.parseSet(p.value); problem != "" {
 			t.Errorf("%s %q: %s", name, p.value, problem)
 		}
 	}

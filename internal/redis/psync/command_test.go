@@ -11,7 +11,7 @@ func TestCommandLimits(t *testing.T) {
 	const words = 1<<20 + 1
 	many := fmt.Sprintf("*%d\r\n", words) + strings.Repeat("$1\r\na\r\n", words)
 	c := &Conn{}
-	c.read(strings.NewReader(many + "*1\r\n$536870913\r\n"))
+	c.setReader(strings.NewReader(many + "*1\r\n$536870913\r\n"))
 	if args, size, err := c.Command(); err != nil || len(args) != words || size != int64(len(many)) {
 		t.Fatalf("got %d words, %d bytes, error %v", len(args), size, err)
 	}

@@ -17,23 +17,23 @@ import (
 
 // Conn is a connection to a source. One goroutine reads; Ack may be called by another.
 type Conn struct {
-	raw     net.Conn
-	r       *bufio.Reader
-	left    func() bool
-	spool   *spool
-	writing sync.Mutex
-	mark    string // delimiter that follows a diskless snapshot
-	failed  error  // error of an earlier Do whose reply may still arrive
+	raw          net.Conn
+	r            *bufio.Reader
+	stopOnCancel func() bool
+	spool        *spool
+	writeMu      sync.Mutex
+	eofMark      string // delimiter that follows a diskless snapshot
+	failed       error  // error of an earlier Do whose reply may still arrive
 }
 
-func (c *Conn) read(from io.Reader) { c.r = bufio.NewReaderSize(from, 64<<10) }
+func (c *Conn) setReader(from io.Reader) { c.r = bufio.NewReaderSize(from, 64<<10) }
 
 // Close ends the connection.
 func (c *Conn) Close() error {
-	c.left()
+	c.stopOnCancel()
 	err := c.raw.Close()
 	if c.spool != nil {
-		c.spool.end()
+		c.spool.close()
 	}
 	return err
 }
@@ -49,9 +49,9 @@ func (c *Conn) send(words ...string) error {
 	for _, w := range words {
 		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
 	}
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	if err := c.raw.SetWriteDeadline(time.Now().Add(askTime)); err != nil {
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	if err := c.raw.SetWriteDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return err
 	}
 	_, err := io.WriteString(c.raw, b.String())
@@ -60,19 +60,19 @@ func (c *Conn) send(words ...string) error {
 
 // Do sends a command whose reply is a single string or integer. After a failure other than an
 // Error, all later calls fail too, because they could read the reply to the earlier command.
-func (c *Conn) Ask(words ...string) (string, error) {
+func (c *Conn) Do(words ...string) (string, error) {
 	if c.failed != nil {
 		return "", c.failed
 	}
-	reply, err := c.ask(words...)
+	reply, err := c.roundTrip(words...)
 	if !errors.As(err, new(Error)) {
 		c.failed = err
 	}
 	return reply, err
 }
 
-func (c *Conn) ask(words ...string) (string, error) {
-	if err := c.raw.SetReadDeadline(time.Now().Add(askTime)); err != nil {
+func (c *Conn) roundTrip(words ...string) (string, error) {
+	if err := c.raw.SetReadDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return "", err
 	}
 	if err := c.send(words...); err != nil {
@@ -83,13 +83,13 @@ func (c *Conn) ask(words ...string) (string, error) {
 	case err != nil:
 		return "", err
 	case line == "":
-		return "", errReply
+		return "", errProtocol
 	case line[0] == '-':
 		return "", Error(line[1:])
 	case line[0] == '$':
 		n, err := strconv.Atoi(line[1:])
 		if err != nil || n < 0 || n > 1<<20 {
-			return "", errReply
+			return "", errProtocol
 		}
 		b := make([]byte, n+2)
 		_, err = io.ReadFull(c.r, b)
@@ -98,18 +98,18 @@ func (c *Conn) ask(words ...string) (string, error) {
 	return line[1:], nil
 }
 
-var errReply = errors.New("the source sent an invalid reply")
+var errProtocol = errors.New("the source sent an invalid reply")
 
 func (c *Conn) line() (string, error) {
 	b, err := c.r.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
-		err = errReply
+		err = errProtocol
 	}
 	return strings.TrimRight(string(b), "\r\n"), err
 }
 
 // ReplOffset is a position in the replication stream of a source.
-type Place struct {
+type ReplOffset struct {
 	ID     string `json:"id,omitempty"` // the source's replication ID
 	Offset int64  `json:"offset,omitempty"`
 }
@@ -118,23 +118,23 @@ type Place struct {
 // fullSync is true, a snapshot comes first (see File), and the commands after it start at from.
 // Unread data is spooled to a file in dir. checkSpace is called with the size of that file and
 // returns an error if it must not grow.
-func (c *Conn) Follow(at Place, dir string, room func(int64) error) (from Place, whole bool, err error) {
-	if _, err := c.Ask("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
+func (c *Conn) Follow(at ReplOffset, dir string, checkSpace func(int64) error) (from ReplOffset, fullSync bool, err error) {
+	if _, err := c.Do("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
 		return from, false, err
 	}
 	// Valkey 9 sends hash field expiry only to replicas that report version 9. Redis rejects this
 	// option.
-	if _, err := c.Ask("REPLCONF", "version", "9.0.0"); err != nil && !errors.As(err, new(Error)) {
+	if _, err := c.Do("REPLCONF", "version", "9.0.0"); err != nil && !errors.As(err, new(Error)) {
 		return from, false, err
 	}
 	id, next := "?", "-1"
 	if at.ID != "" {
 		id, next = at.ID, strconv.FormatInt(at.Offset+1, 10)
 	}
-	if c.spool, err = newSpool(c.raw, dir, room); err != nil {
+	if c.spool, err = newSpool(c.raw, dir, checkSpace); err != nil {
 		return from, false, err
 	}
-	c.read(c.spool)
+	c.setReader(c.spool)
 	if err := c.send("PSYNC", id, next); err != nil {
 		return from, false, err
 	}
@@ -158,7 +158,7 @@ func (c *Conn) Follow(at Place, dir string, room func(int64) error) (from Place,
 	case line[0] == '-':
 		return from, false, Error(line[1:])
 	}
-	return from, false, errReply
+	return from, false, errProtocol
 }
 
 // File returns the RDB snapshot and its size, which is 0 if the source does not report it.
@@ -172,9 +172,9 @@ func (c *Conn) File() (*rdb.File, int64, error) {
 	}
 	size := int64(0)
 	if mark, ok := strings.CutPrefix(line, "$EOF:"); ok {
-		c.mark = mark
+		c.eofMark = mark
 	} else if size, err = strconv.ParseInt(strings.TrimPrefix(line, "$"), 10, 64); err != nil || line[0] != '$' {
-		return nil, 0, errReply
+		return nil, 0, errProtocol
 	}
 	f, err := rdb.Open(c.r)
 	return f, size, err
@@ -182,13 +182,13 @@ func (c *Conn) File() (*rdb.File, int64, error) {
 
 // Stream switches to the command stream that follows f. f must have been read to its end.
 func (c *Conn) Stream(f *rdb.File) error {
-	c.read(f.Rest())
-	b := make([]byte, len(c.mark))
+	c.setReader(f.Rest())
+	b := make([]byte, len(c.eofMark))
 	if _, err := io.ReadFull(c.r, b); err != nil {
 		return err
 	}
-	if string(b) != c.mark {
-		return errReply
+	if string(b) != c.eofMark {
+		return errProtocol
 	}
 	return nil
 }
@@ -205,11 +205,11 @@ func (c *Conn) Command() (args [][]byte, size int64, err error) {
 			return 0, err
 		}
 		if len(b) < 4 || b[0] != kind {
-			return 0, errReply
+			return 0, errProtocol
 		}
 		n, err := strconv.Atoi(string(b[1 : len(b)-2]))
 		if err != nil || n < 0 {
-			return 0, errReply
+			return 0, errProtocol
 		}
 		return n, nil
 	}
@@ -226,13 +226,13 @@ func (c *Conn) Command() (args [][]byte, size int64, err error) {
 	}
 	n, err := number('*')
 	if err != nil || n == 0 {
-		return nil, 0, errors.Join(err, errReply)
+		return nil, 0, errors.Join(err, errProtocol)
 	}
 	args = make([][]byte, 0, min(n, 1024))
 	for range n {
 		length, err := number('$')
 		if err != nil {
-			return nil, 0, errors.Join(err, errReply)
+			return nil, 0, errors.Join(err, errProtocol)
 		}
 		if length > 512<<20 {
 			return nil, 0, ErrTooLong
@@ -248,7 +248,7 @@ func (c *Conn) Command() (args [][]byte, size int64, err error) {
 }
 
 // WouldBlock reports whether no data is buffered, so that Command would have to wait.
-func (c *Conn) Waits() bool { return c.r.Buffered() == 0 && c.spool.empty() }
+func (c *Conn) WouldBlock() bool { return c.r.Buffered() == 0 && c.spool.empty() }
 
 // Ack reports to the source that everything up to offset has been stored.
 func (c *Conn) Ack(offset int64) error {
@@ -271,7 +271,7 @@ func (c *Conn) Offset(id string) (int64, error) {
 
 // Keys returns the number of keys in each non-empty database of the source.
 func (c *Conn) Keys() (map[int]int64, error) {
-	text, err := c.Ask("INFO", "keyspace")
+	text, err := c.Do("INFO", "keyspace")
 	if err != nil {
 		return nil, err
 	}
@@ -288,7 +288,7 @@ func (c *Conn) Keys() (map[int]int64, error) {
 
 // Info returns the fields of a section of the source's INFO.
 func (c *Conn) Info(section string) (map[string]string, error) {
-	text, err := c.Ask("INFO", section)
+	text, err := c.Do("INFO", section)
 	fields := map[string]string{}
 	for line := range strings.Lines(text) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
@@ -306,13 +306,13 @@ func (c *Conn) Announce(addr string) error {
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err == nil {
-		_, err = c.Ask("REPLCONF", "ip-address", host, "listening-port", port)
+		_, err = c.Do("REPLCONF", "ip-address", host, "listening-port", port)
 	}
 	return err
 }
 
 // WithConn opens a new connection to the source, calls do, and closes the connection.
-func Once(ctx context.Context, s Source, do func(*Conn) error) error {
+func WithConn(ctx context.Context, s Source, do func(*Conn) error) error {
 	c, err := Dial(ctx, s)
 	if err != nil {
 		return err

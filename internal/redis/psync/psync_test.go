@@ -51,30 +51,30 @@ func TestSpool(t *testing.T) {
 	if err != nil || !bytes.Equal(got, sent.Bytes()) {
 		t.Errorf("%d of %d bytes, %v", len(got), sent.Len(), err)
 	}
-	s.end()
+	s.close()
 }
 
 // closedConn is a closed connection that returns its remaining bytes together with EOF.
-type ended struct {
+type closedConn struct {
 	net.Conn
 	left io.Reader
 }
 
-func (e ended) Read(b []byte) (int, error)    { return e.left.Read(b) }
-func (ended) SetReadDeadline(time.Time) error { return io.ErrClosedPipe }
+func (e closedConn) Read(b []byte) (int, error)    { return e.left.Read(b) }
+func (closedConn) SetReadDeadline(time.Time) error { return io.ErrClosedPipe }
 
 func TestSpoolKeepsTheLastBytes(t *testing.T) {
-	s, err := newSpool(ended{left: iotest.DataErrReader(strings.NewReader("last"))}, t.TempDir(), nil)
+	s, err := newSpool(closedConn{left: iotest.DataErrReader(strings.NewReader("last"))}, t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.end()
+	defer s.close()
 	if got, err := io.ReadAll(s); string(got) != "last" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
 }
 
-func TestSpoolWithoutRoom(t *testing.T) {
+func TestSpoolWithoutDiskSpace(t *testing.T) {
 	here, there := net.Pipe()
 	full := errors.New("no room")
 	s, err := newSpool(here, t.TempDir(), func(int64) error { return full })
@@ -92,7 +92,7 @@ func TestSpoolWithoutRoom(t *testing.T) {
 		t.Errorf("%v, want that there is no room", err)
 	}
 	_ = here.Close()
-	s.end()
+	s.close()
 }
 
 // FuzzCommand checks that any input yields a command or an error, and that the reported size equals
@@ -104,7 +104,7 @@ func FuzzCommand(f *testing.F) {
 	chance.Add(f, []byte("*-1\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c := &Conn{}
-		c.read(bytes.NewReader(b))
+		c.setReader(bytes.NewReader(b))
 		total := int64(0)
 		for {
 			args, size, err := c.Command()

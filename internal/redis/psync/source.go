@@ -57,29 +57,29 @@ func (s Source) String() string {
 }
 
 const (
-	dialTime = 10 * time.Second
-	askTime  = 30 * time.Second
+	dialTimeout    = 10 * time.Second
+	requestTimeout = 30 * time.Second
 	// IdleTimeout is how long a source may send nothing. A healthy source sends data every 10
 	// seconds.
-	Silence = 60 * time.Second
+	IdleTimeout = 60 * time.Second
 )
 
 // Dial connects and logs in. The connection is closed when ctx ends.
 func Dial(ctx context.Context, s Source) (*Conn, error) {
-	dialer := net.Dialer{Timeout: dialTime}
+	dialer := net.Dialer{Timeout: dialTimeout}
 	raw, err := dialer.DialContext(ctx, "tcp", s.Addr)
 	if err != nil {
 		return nil, err
 	}
 	c := &Conn{raw: raw}
 	if s.TLS {
-		if c.raw, err = s.secure(ctx, raw); err != nil {
+		if c.raw, err = s.startTLS(ctx, raw); err != nil {
 			_ = raw.Close()
 			return nil, err
 		}
 	}
-	c.read(c.raw)
-	c.left = context.AfterFunc(ctx, func() { _ = raw.Close() })
+	c.setReader(c.raw)
+	c.stopOnCancel = context.AfterFunc(ctx, func() { _ = raw.Close() })
 	if err := c.login(s); err != nil {
 		_ = c.Close()
 		return nil, err
@@ -87,7 +87,7 @@ func Dial(ctx context.Context, s Source) (*Conn, error) {
 	return c, nil
 }
 
-func (s Source) secure(ctx context.Context, raw net.Conn) (net.Conn, error) {
+func (s Source) startTLS(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(s.Addr)
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (s Source) secure(ctx context.Context, raw net.Conn) (net.Conn, error) {
 			return nil, fmt.Errorf("%s holds no certificate", s.CA)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	c := tls.Client(raw, o)
 	return c, c.HandshakeContext(ctx)
@@ -112,7 +112,7 @@ func (c *Conn) login(s Source) error {
 	if s.PasswordFile != "" {
 		info, err := os.Stat(s.PasswordFile)
 		if err == nil {
-			err = secret.Private(s.PasswordFile, info)
+			err = secret.CheckPrivate(s.PasswordFile, info)
 		}
 		if err != nil {
 			return err
@@ -125,10 +125,10 @@ func (c *Conn) login(s Source) error {
 		if s.User != "" {
 			words = []string{"AUTH", s.User, words[1]}
 		}
-		if _, err := c.Ask(words...); err != nil {
+		if _, err := c.Do(words...); err != nil {
 			return fmt.Errorf("log in: %w", err)
 		}
 	}
-	_, err := c.Ask("PING")
+	_, err := c.Do("PING")
 	return err
 }

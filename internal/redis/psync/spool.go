@@ -22,9 +22,9 @@ type spool struct {
 	done chan struct{}
 }
 
-const spoolPiece = 256 << 10
+const spoolChunkBytes = 256 << 10
 
-func newSpool(from net.Conn, dir string, room func(int64) error) (*spool, error) {
+func newSpool(from net.Conn, dir string, checkSpace func(int64) error) (*spool, error) {
 	f, err := os.CreateTemp(dir, "from-redis-*")
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func newSpool(from net.Conn, dir string, room func(int64) error) (*spool, error)
 	s.mu.come.L = &s.mu
 	go func() {
 		defer close(s.done)
-		err := s.take(from, room)
+		err := s.receive(from, checkSpace)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.mu.err = err
@@ -47,13 +47,13 @@ func newSpool(from net.Conn, dir string, room func(int64) error) (*spool, error)
 }
 
 // receive stores incoming data until an error occurs, and returns that error.
-func (s *spool) take(from net.Conn, room func(int64) error) error {
-	buf := make([]byte, spoolPiece)
+func (s *spool) receive(from net.Conn, checkSpace func(int64) error) error {
+	buf := make([]byte, spoolChunkBytes)
 	for {
-		_ = from.SetReadDeadline(time.Now().Add(Silence)) // fails on a closed connection, which Read then reports
+		_ = from.SetReadDeadline(time.Now().Add(IdleTimeout)) // fails on a closed connection, which Read then reports
 		n, ended := from.Read(buf)
 		if n > 0 { // TLS can return the last bytes together with EOF
-			if err := s.keep(buf[:n], room); err != nil {
+			if err := s.store(buf[:n], checkSpace); err != nil {
 				return err
 			}
 		}
@@ -64,18 +64,18 @@ func (s *spool) take(from net.Conn, room func(int64) error) error {
 }
 
 // store appends b to the unread data.
-func (s *spool) keep(b []byte, room func(int64) error) (err error) {
+func (s *spool) store(b []byte, checkSpace func(int64) error) (err error) {
 	s.mu.Lock()
 	if s.mu.at == s.mu.to { // everything has been read, so reuse the file from the start
 		s.mu.at, s.mu.to = 0, 0
-		if s.mu.largest > 64*spoolPiece {
+		if s.mu.largest > 64*spoolChunkBytes {
 			err, s.mu.largest = s.f.Truncate(0), 0
 		}
 	}
 	to, grows := s.mu.to, s.mu.to > 0 && s.mu.to+int64(len(b)) > s.mu.largest
 	s.mu.Unlock()
-	if err == nil && grows && room != nil {
-		err = room(to)
+	if err == nil && grows && checkSpace != nil {
+		err = checkSpace(to)
 	}
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (s *spool) empty() bool {
 }
 
 // close releases the file. The connection must already be closed.
-func (s *spool) end() {
+func (s *spool) close() {
 	<-s.done
 	_ = s.f.Close() // the contents are no longer needed
 }

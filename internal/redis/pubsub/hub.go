@@ -15,11 +15,11 @@ const (
 	Channel Kind = iota
 	Pattern      // glob pattern over channel names
 	Shard        // separate channel namespace, for clients that expect Redis Cluster
-	kinds
+	numKinds
 )
 
 // Subscriber receives messages. Message must not block or call the Hub.
-type Listener interface {
+type Subscriber interface {
 	Message(m *Message, pattern *string)
 }
 
@@ -27,45 +27,45 @@ type Listener interface {
 type Hub struct {
 	mu struct {
 		sync.Mutex
-		listeners [kinds]map[string]map[Listener]struct{}
+		listeners [numKinds]map[string]map[Subscriber]struct{}
 		changed   chan struct{} // closed at the next change of listeners
 		// elsewhere holds the subscription counts that other nodes have reported.
 		elsewhere map[string]Table
-		recent    recent
+		recent    backlog
 	}
 }
 
 // Subscribe subscribes l to a channel or pattern. It returns false if l is already subscribed.
-func (h *Hub) Subscribe(l Listener, kind Kind, name string) bool {
+func (h *Hub) Subscribe(l Subscriber, kind Kind, name string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.listeners[kind] == nil {
-		h.mu.listeners[kind] = map[string]map[Listener]struct{}{}
+		h.mu.listeners[kind] = map[string]map[Subscriber]struct{}{}
 	}
 	all := h.mu.listeners[kind]
 	if _, ok := all[name][l]; ok {
 		return false
 	}
 	if all[name] == nil {
-		all[name] = map[Listener]struct{}{}
+		all[name] = map[Subscriber]struct{}{}
 	}
 	all[name][l] = struct{}{}
-	h.touch()
+	h.notifyChanged()
 	return true
 }
 
 // Unsubscribe removes a subscription of l.
-func (h *Hub) Unsubscribe(l Listener, kind Kind, name string) {
+func (h *Hub) Unsubscribe(l Subscriber, kind Kind, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := h.mu.listeners[kind]
 	if delete(all[name], l); len(all[name]) == 0 {
 		delete(all, name)
 	}
-	h.touch()
+	h.notifyChanged()
 }
 
-func (h *Hub) touch() {
+func (h *Hub) notifyChanged() {
 	if h.mu.changed != nil {
 		close(h.mu.changed)
 		h.mu.changed = nil
@@ -77,22 +77,22 @@ func (h *Hub) touch() {
 func (h *Hub) Publish(tenure string, m *Message) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.recent.begin(tenure)
+	h.mu.recent.setTenure(tenure)
 	h.mu.recent.add(m)
 	n := h.deliver(m)
 	for _, t := range h.mu.elsewhere {
-		n += t.listeners(m)
+		n += t.countReceivers(m)
 	}
 	return n
 }
 
 // CountReceivers returns the number of subscribers on all nodes that would receive m.
-func (h *Hub) Audience(m *Message) int {
+func (h *Hub) CountReceivers(m *Message) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n := h.table().listeners(m)
+	n := h.table().countReceivers(m)
 	for _, t := range h.mu.elsewhere {
-		n += t.listeners(m)
+		n += t.countReceivers(m)
 	}
 	return n
 }
@@ -128,9 +128,9 @@ func (h *Hub) deliver(m *Message) int {
 }
 
 // Table holds the number of subscribers of each channel or pattern, indexed by Kind.
-type Table [kinds]map[string]int
+type Table [numKinds]map[string]int
 
-func (t Table) listeners(m *Message) int {
+func (t Table) countReceivers(m *Message) int {
 	n := t[m.Kind][string(m.Channel)]
 	if m.Kind == Channel {
 		for pattern, count := range t[Pattern] {
@@ -155,7 +155,7 @@ func (h *Hub) table() Table {
 
 // LocalSubscriptions returns this node's subscription counts, and a channel that is closed when
 // they change.
-func (h *Hub) Listening() (t Table, changed <-chan struct{}) {
+func (h *Hub) LocalSubscriptions() (t Table, changed <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.changed == nil {
@@ -166,7 +166,7 @@ func (h *Hub) Listening() (t Table, changed <-chan struct{}) {
 
 // SetRemoteSubscriptions stores another node's subscription counts. An empty table removes the
 // node.
-func (h *Hub) Elsewhere(node string, t Table) {
+func (h *Hub) SetRemoteSubscriptions(node string, t Table) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.elsewhere == nil {

@@ -10,7 +10,7 @@ import (
 func text(s string) *Message { return &Message{Channel: []byte("c"), Payload: []byte(s)} }
 
 // poll returns the messages that are available after a cursor.
-func ask(t *testing.T, h *Hub, tenure string, at Place) (got []string, next Place) {
+func poll(t *testing.T, h *Hub, tenure string, at Cursor) (got []string, next Cursor) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // do not block
@@ -26,23 +26,23 @@ func ask(t *testing.T, h *Hub, tenure string, at Place) (got []string, next Plac
 func TestAfter(t *testing.T) {
 	var a, b Hub
 	a.Publish("1", text("before"))
-	got, at := ask(t, &a, "1", Place{})
+	got, at := poll(t, &a, "1", Cursor{})
 	if len(got) > 0 {
 		t.Errorf("who begins gets %q", got)
 	}
-	for _, s := range []string{"x", "y", string(make([]byte, recentBytes+1))} {
+	for _, s := range []string{"x", "y", string(make([]byte, maxBacklogBytes+1))} {
 		a.Publish("1", text(s))
 	}
-	if got, at = ask(t, &a, "1", at); len(got) != 1 { // the large message has evicted the others
+	if got, at = poll(t, &a, "1", at); len(got) != 1 { // the large message has evicted the others
 		t.Errorf("after a message larger than all that is kept: %q", got)
 	}
-	if got, next := ask(t, &a, "1", at); len(got) > 0 || next != at {
+	if got, next := poll(t, &a, "1", at); len(got) > 0 || next != at {
 		t.Errorf("again: %q, %v", got, next)
 	}
 	b.Publish("1", text("of a former tenure"))
 	b.Publish("2", text("first"))
 	b.Publish("2", text("second"))
-	if got, _ = ask(t, &b, "2", at); fmt.Sprint(got) != "[first second]" {
+	if got, _ = poll(t, &b, "2", at); fmt.Sprint(got) != "[first second]" {
 		t.Errorf("from the next active: %q", got)
 	}
 }
@@ -52,7 +52,7 @@ func TestAfter(t *testing.T) {
 func TestAfterWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h Hub
-		_, at := ask(t, &h, "1", Place{})
+		_, at := poll(t, &h, "1", Cursor{})
 		got := make(chan []*Message)
 		go func() {
 			list, _ := h.After(t.Context(), "1", at)

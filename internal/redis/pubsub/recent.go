@@ -8,27 +8,27 @@ import (
 
 // backlog holds the newest messages of one tenure of an active. It fills before any standby polls,
 // so that a standby coming from the former active gets all messages since the tenure began.
-type recent struct {
-	process string // random ID of this process, because an epoch can outlive it
-	tenure  string
-	first   uint64 // sequence number of list[0]
-	list    []*Message
-	bytes   int
-	asked   time.Time
-	arrived chan struct{} // closed at the next message
+type backlog struct {
+	process  string // random ID of this process, because an epoch can outlive it
+	tenure   string
+	first    uint64 // sequence number of list[0]
+	list     []*Message
+	bytes    int
+	lastPoll time.Time
+	arrived  chan struct{} // closed at the next message
 }
 
 const (
-	recentBytes = 32 << 20
-	recentCount = 1 << 16
+	maxBacklogBytes    = 32 << 20
+	maxBacklogMessages = 1 << 16
 	// idleBacklogBytes is the size limit when no standby has polled for backlogIdleAfter.
-	quietBytes = 1 << 20
-	quietAfter = 30 * time.Second
+	idleBacklogBytes = 1 << 20
+	backlogIdleAfter = 30 * time.Second
 	// messageOverhead is the memory that a message uses beyond its channel name and payload.
-	messageCost = 128
+	messageOverhead = 128
 )
 
-func (r *recent) begin(tenure string) {
+func (r *backlog) setTenure(tenure string) {
 	if r.process == "" {
 		r.process = rand.Text()
 	}
@@ -37,16 +37,16 @@ func (r *recent) begin(tenure string) {
 	}
 }
 
-func (r *recent) name() string { return r.tenure + "-" + r.process }
+func (r *backlog) name() string { return r.tenure + "-" + r.process }
 
-func (r *recent) add(m *Message) {
+func (r *backlog) add(m *Message) {
 	r.list = append(r.list, m)
 	r.bytes += m.cost()
-	most := recentBytes
-	if time.Since(r.asked) > quietAfter {
-		most = quietBytes
+	limit := maxBacklogBytes
+	if time.Since(r.lastPoll) > backlogIdleAfter {
+		limit = idleBacklogBytes
 	}
-	for len(r.list) > 1 && (r.bytes > most || len(r.list) > recentCount) {
+	for len(r.list) > 1 && (r.bytes > limit || len(r.list) > maxBacklogMessages) {
 		r.bytes -= r.list[0].cost()
 		r.list[0] = nil
 		r.list = r.list[1:]
@@ -58,23 +58,23 @@ func (r *recent) add(m *Message) {
 	}
 }
 
-func (m *Message) cost() int { return len(m.Channel) + len(m.Payload) + messageCost }
+func (m *Message) cost() int { return len(m.Channel) + len(m.Payload) + messageOverhead }
 
 // Cursor is a node's position in the active's message sequence. A node that has not polled yet uses
 // the zero value.
-type Place struct {
+type Cursor struct {
 	Name string
 	Next uint64
 }
 
 // maxPollBytes is the approximate maximum size of the messages that one call to After returns.
-const answerBytes = 1 << 20
+const maxPollBytes = 1 << 20
 
 // After returns the messages after a cursor, and the cursor that follows them. If there are none,
 // it waits for some until ctx is done. For the zero cursor it returns only a cursor after the
 // newest message. A cursor from another active or another tenure restarts at the oldest retained
 // message of this tenure.
-func (h *Hub) After(ctx context.Context, tenure string, at Place) ([]*Message, Place) {
+func (h *Hub) After(ctx context.Context, tenure string, at Cursor) ([]*Message, Cursor) {
 	for {
 		list, next, arrived := h.after(tenure, at)
 		if len(list) > 0 || next != at {
@@ -88,23 +88,23 @@ func (h *Hub) After(ctx context.Context, tenure string, at Place) ([]*Message, P
 	}
 }
 
-func (h *Hub) after(tenure string, at Place) (list []*Message, next Place, arrived <-chan struct{}) {
+func (h *Hub) after(tenure string, at Cursor) (list []*Message, next Cursor, arrived <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r := &h.mu.recent
-	r.begin(tenure)
-	r.asked = time.Now()
+	r.setTenure(tenure)
+	r.lastPoll = time.Now()
 	end := r.first + uint64(len(r.list))
 	switch {
 	case at.Name == "":
-		return nil, Place{r.name(), end}, nil
+		return nil, Cursor{r.name(), end}, nil
 	case at.Name != r.name() || at.Next > end:
-		at = Place{r.name(), r.first}
+		at = Cursor{r.name(), r.first}
 	}
 	from := max(at.Next, r.first)
 	size := 0
 	for _, m := range r.list[from-r.first:] {
-		if size > answerBytes {
+		if size > maxPollBytes {
 			break
 		}
 		size += m.cost()
@@ -113,5 +113,5 @@ func (h *Hub) after(tenure string, at Place) (list []*Message, next Place, arriv
 	if r.arrived == nil {
 		r.arrived = make(chan struct{})
 	}
-	return list, Place{r.name(), from + uint64(len(list))}, r.arrived
+	return list, Cursor{r.name(), from + uint64(len(list))}, r.arrived
 }

@@ -73,11 +73,11 @@ func beginsAOF(head string) bool {
 func otherFormat(head string) error {
 	switch {
 	case beginsAOF(head) || strings.HasPrefix(head, "file "): // the latter is a manifest
-		return fmt.Errorf("%w: %w", ErrNoFile, ErrAppendOnly)
+		return fmt.Errorf("%w: %w", ErrNotRDB, ErrAppendOnly)
 	case strings.HasPrefix(head, "\x1f\x8b"):
-		return fmt.Errorf("%w: it is compressed; run gunzip <FILE >dump.rdb first", ErrNoFile)
+		return fmt.Errorf("%w: it is compressed; run gunzip <FILE >dump.rdb first", ErrNotRDB)
 	case strings.HasPrefix(head, "\x28\xb5\x2f\xfd"):
-		return fmt.Errorf("%w: it is compressed; run unzstd <FILE >dump.rdb first", ErrNoFile)
+		return fmt.Errorf("%w: it is compressed; run unzstd <FILE >dump.rdb first", ErrNotRDB)
 	}
-	return ErrNoFile
+	return ErrNotRDB
 }

@@ -10,7 +10,7 @@ import (
 func TestEachOfDataset(t *testing.T) {
 	const command = "*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n"
 	snapshot := func(field, value string) string {
-		return string(file("REDIS0010", opAbout, field, value, typeString, "k", "v"))
+		return string(buildFile("REDIS0010", opAux, field, value, typeString, "k", "v"))
 	}
 	dump, preamble := snapshot("aof-base", "0"), snapshot("aof-preamble", "1")
 	for name, test := range map[string]struct {
@@ -23,7 +23,7 @@ func TestEachOfDataset(t *testing.T) {
 		"AOF after a rewrite": {preamble, nil},
 		"AOF with commands":   {preamble + command, ErrAppendOnly},
 		"base file":           {snapshot("aof-base", "1"), ErrAppendOnly},
-		"empty base file":     {string(file("REDIS0010", opAbout, "aof-base", "1")), ErrAppendOnly},
+		"empty base file":     {string(buildFile("REDIS0010", opAux, "aof-base", "1")), ErrAppendOnly},
 		"incremental file":    {command, ErrAppendOnly},
 		"with timestamps":     {"#TS:1\r\n" + command, ErrAppendOnly},
 	} {
@@ -40,7 +40,7 @@ func TestEachOfDataset(t *testing.T) {
 func TestCompressedFileIsNamed(t *testing.T) {
 	for magic, want := range map[string]string{"\x1f\x8b": "gunzip", "\x28\xb5\x2f\xfd": "unzstd"} {
 		_, err := Open(strings.NewReader(magic + "compressed"))
-		if !errors.Is(err, ErrNoFile) || !strings.Contains(err.Error(), want) {
+		if !errors.Is(err, ErrNotRDB) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want a hint to use %s", err, want)
 		}
 	}

@@ -10,18 +10,18 @@ import (
 
 // Opcodes that appear between the values of a file.
 const (
-	opSlotImport   = 243 // Valkey: a cluster slot import; Redis: module metadata for the next key
-	opSlotInfo     = 244
-	opLibraryEarly = 246
-	opModule       = 247
-	opIdle         = 248
-	opFrequency    = 249
-	opAbout        = 250
-	opSizes        = 251
-	opExpireMs     = 252
-	opExpire       = 253
-	opDatabase     = 254
-	opEnd          = 255
+	opSlotImport    = 243 // Valkey: a cluster slot import; Redis: module metadata for the next key
+	opSlotInfo      = 244
+	opFunctionPreGA = 246
+	opModule        = 247
+	opIdle          = 248
+	opFrequency     = 249
+	opAux           = 250
+	opResizeDB      = 251
+	opExpireMs      = 252
+	opExpire        = 253
+	opDatabase      = 254
+	opEnd           = 255
 
 	typeModuleOld = 6
 	typeModule    = 7
@@ -58,13 +58,13 @@ type File struct {
 
 	aofBase bool // the file is the base of a multi-part AOF
 
-	part Part
-	each func(*Part) error
-	left error // error from each, or for an unsupported value type
+	part    Part
+	each    func(*Part) error
+	stopErr error // error from each, or for an unsupported value type
 }
 
 // ErrNotRDB is returned if the input does not start with an RDB header of Redis or Valkey.
-var ErrNoFile = errors.New("not an RDB file of Redis or Valkey")
+var ErrNotRDB = errors.New("not an RDB file of Redis or Valkey")
 
 // Open reads the header of an RDB file.
 func Open(r io.Reader) (*File, error) {
@@ -81,7 +81,7 @@ func Open(r io.Reader) (*File, error) {
 		return nil, otherFormat(f.Format)
 	}
 	if _, err := strconv.ParseUint(f.Format[9-digits:], 10, 16); err != nil {
-		return nil, ErrNoFile
+		return nil, ErrNotRDB
 	}
 	return f, nil
 }
@@ -92,14 +92,14 @@ func (f *File) Position() int64 { return f.src.position() }
 // Rest returns the input that follows the end of the RDB data. It is valid after Each has returned
 // nil.
 func (f *File) Rest() io.Reader {
-	return io.MultiReader(&tail{f.src}, f.src.r)
+	return io.MultiReader(&unreadBuffer{f.src}, f.src.r)
 }
 
 // unreadBuffer reads the bytes that a source has buffered but not consumed.
-type tail struct{ *source }
+type unreadBuffer struct{ *source }
 
 // Read implements io.Reader.
-func (t *tail) Read(b []byte) (int, error) {
+func (t *unreadBuffer) Read(b []byte) (int, error) {
 	if t.at == t.end {
 		return 0, io.EOF
 	}
@@ -117,17 +117,17 @@ func (f *File) Each(fn func(*Part) error) error {
 	for f.err == nil {
 		switch op := f.u8(); op {
 		case opEnd:
-			return f.end()
+			return f.verifyChecksum()
 		case opDatabase:
-			f.part.DB = int(min(f.plain(), 1<<30))
-		case opSizes:
-			f.plain()
-			f.plain()
+			f.part.DB = int(min(f.plainLength(), 1<<30))
+		case opResizeDB:
+			f.plainLength()
+			f.plainLength()
 		case opSlotInfo:
-			f.plain()
-			f.plain()
-			f.plain()
-		case opAbout:
+			f.plainLength()
+			f.plainLength()
+			f.plainLength()
+		case opAux:
 			f.auxField()
 		case opExpireMs:
 			f.part.ExpireAt = int64(f.u64())
@@ -136,47 +136,47 @@ func (f *File) Each(fn func(*Part) error) error {
 				f.part.ExpireAt = int64(int32(binary.LittleEndian.Uint32(b))) * 1000
 			}
 		case opIdle:
-			f.plain()
+			f.plainLength()
 		case opFrequency:
 			f.u8()
 		case opModule:
-			f.plain()
-			f.module()
+			f.plainLength()
+			f.skipModule()
 		case typeLibrary:
 			if source := f.text(); f.err == nil {
-				f.give(&Part{Library: source, First: true, Last: true})
+				f.deliver(&Part{Library: source, First: true, Last: true})
 			}
 		case opSlotImport:
-			return f.wrong("the file contains a cluster slot migration or module metadata for keys; save it again without them")
-		case opLibraryEarly:
-			return f.wrong("the file contains functions in the format of a Redis 7.0 pre-release")
+			return f.formatError("the file contains a cluster slot migration or module metadata for keys; save it again without them")
+		case opFunctionPreGA:
+			return f.formatError("the file contains functions in the format of a Redis 7.0 pre-release")
 		default:
 			if f.err == nil {
-				f.value(op)
+				f.readKey(op)
 			}
 		}
 	}
-	return f.problem()
+	return f.readError()
 }
 
-func (f *File) end() error {
+func (f *File) verifyChecksum() error {
 	if f.err == nil && (f.valkey || f.Format >= "REDIS0005") {
 		sum := f.src.sum()
 		if written := f.u64(); f.err == nil && written != 0 && written != sum { // 0 means that the writer had checksums disabled
 			return fmt.Errorf("the file is damaged: %w", ErrChecksum)
 		}
 	}
-	return f.problem()
+	return f.readError()
 }
 
-func (f *File) wrong(why string) error {
+func (f *File) formatError(why string) error {
 	return fmt.Errorf("%s at byte %d: %w: %s", f.Format, f.Position(), ErrFormat, why)
 }
 
-func (f *File) problem() error {
+func (f *File) readError() error {
 	switch {
-	case f.left != nil:
-		return f.left
+	case f.stopErr != nil:
+		return f.stopErr
 	case errors.Is(f.err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("the file is truncated: it ends at byte %d: %w", f.Position(), f.err)
 	case f.err != nil:
@@ -186,22 +186,22 @@ func (f *File) problem() error {
 }
 
 // readKey reads a key and its value.
-func (f *File) value(kind byte) {
+func (f *File) readKey(kind byte) {
 	f.part.Key, f.part.First = f.text(), true
-	f.from = f.src.position()
+	f.partStart = f.src.position()
 	switch kind {
 	case typeModule:
-		name := moduleName(f.plain())
-		if f.module(); f.err == nil {
+		name := moduleName(f.plainLength())
+		if f.skipModule(); f.err == nil {
 			f.part.Unknown = "value of the module " + name
 			f.emit(nil, true)
 		}
 	case typeModuleOld:
-		f.left = f.wrong(fmt.Sprintf("key %.100q holds a module value in an old format that cannot be skipped", f.part.Key))
+		f.stopErr = f.formatError(fmt.Sprintf("key %.100q holds a module value in an old format that cannot be skipped", f.part.Key))
 		f.fail()
 	default:
-		if !f.knows(kind) {
-			f.left = f.wrong(fmt.Sprintf("key %.100q holds a value of type %d, which this version does not know", f.part.Key, kind))
+		if !f.supportsType(kind) {
+			f.stopErr = f.formatError(fmt.Sprintf("key %.100q holds a value of type %d, which this version does not know", f.part.Key, kind))
 			f.fail()
 			return
 		}
@@ -212,52 +212,52 @@ func (f *File) value(kind byte) {
 	f.part.ExpireAt, f.part.Unknown = 0, ""
 }
 
-func (f *File) knows(kind byte) bool {
+func (f *File) supportsType(kind byte) bool {
 	switch kind {
 	case 8, 9, 23:
 		return false
 	case typeHashValkey:
 		return f.valkey
 	}
-	return kind <= typeHashTimesPack || kind == typeStream4 || kind == typeStream5
+	return kind <= typeHashTTLListpack || kind == typeStream4 || kind == typeStream5
 }
 
 func (f *File) emit(o *Object, last bool) {
 	f.part.Object, f.part.Last = o, last
-	f.give(&f.part)
+	f.deliver(&f.part)
 	f.part.First = false
 }
 
-func (f *File) give(p *Part) {
+func (f *File) deliver(p *Part) {
 	if f.err != nil {
 		return
 	}
-	if f.left = f.each(p); f.left != nil {
+	if f.stopErr = f.each(p); f.stopErr != nil {
 		f.fail()
 	}
 }
 
 // flushIfFull passes the elements collected in o to r.parts, if that is set, once they fill a part.
-func (r *reader) filled(o *Object) {
-	if r.parts == nil || r.err != nil || len(o.Items) < partItems && r.src.position()-r.from < partBytes {
+func (r *reader) flushIfFull(o *Object) {
+	if r.parts == nil || r.err != nil || len(o.Items) < partItems && r.src.position()-r.partStart < partBytes {
 		return
 	}
 	r.parts(o)
-	r.from = r.src.position()
-	o.Items, o.Scores, o.Times = nil, nil, nil
+	r.partStart = r.src.position()
+	o.Items, o.Scores, o.FieldExpiries = nil, nil, nil
 	if o.Stream != nil {
 		o.Stream.Entries = nil
 	}
 }
 
 // skipModule skips module data: a sequence of opcodes with one value each, terminated by opcode 0.
-func (r *reader) module() {
+func (r *reader) skipModule() {
 	for r.err == nil {
-		switch r.plain() {
+		switch r.plainLength() {
 		case 0:
 			return
 		case 1, 2:
-			r.plain()
+			r.plainLength()
 		case 3:
 			r.take(4)
 		case 4:

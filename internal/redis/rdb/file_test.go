@@ -15,7 +15,7 @@ import (
 )
 
 // buildFile returns an RDB file of the given version with a correct checksum.
-func file(version string, body ...any) []byte {
+func buildFile(version string, body ...any) []byte {
 	b := []byte(version)
 	for _, part := range body {
 		switch part := part.(type) {
@@ -28,32 +28,32 @@ func file(version string, body ...any) []byte {
 		}
 	}
 	b = append(b, opEnd)
-	return binary.LittleEndian.AppendUint64(b, sum(b))
+	return binary.LittleEndian.AppendUint64(b, crcSum(b))
 }
 
 func u64(v uint64) []byte { return binary.LittleEndian.AppendUint64(nil, v) }
 
 // moduleValue is a serialized module value.
-var module = append(appendLength(nil, 0x45e25238df912c03), 1, 7, 2, 9, 3, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 5, 2, 'a', 'b', 0)
+var moduleValue = append(appendLength(nil, 0x45e25238df912c03), 1, 7, 2, 9, 3, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 5, 2, 'a', 'b', 0)
 
 // syntheticFiles use features that a typical local redis-server does not write.
-var made = map[string]struct {
+var syntheticFiles = map[string]struct {
 	file []byte
 	want string
 }{
 	"valkey 9: a hash of which fields expire": {
-		file("VALKEY080", opAbout, "valkey-ver", "9.0.0", opDatabase, 2, opSizes, 1, 0, typeHashValkey, "h", 2, "f", "v", u64(1<<64-1), "g", "w", u64(5000)), `2 "h" hash [f v g w] [0 5000]`},
+		buildFile("VALKEY080", opAux, "valkey-ver", "9.0.0", opDatabase, 2, opResizeDB, 1, 0, typeHashValkey, "h", 2, "f", "v", u64(1<<64-1), "g", "w", u64(5000)), `2 "h" hash [f v g w] [0 5000]`},
 	"redis 8.6: a stream with producers": {
-		file("REDIS0013", opSlotInfo, 1, 2, 3, typeStream4, "x", 0, 0, 7, 0, 0, 0, 0, 0, 9, 0, 50, 60, 1, "p", 1, "n", 5, 1, 1, 0), `0 "x" stream [] [] last 7-0`},
+		buildFile("REDIS0013", opSlotInfo, 1, 2, 3, typeStream4, "x", 0, 0, 7, 0, 0, 0, 0, 0, 9, 0, 50, 60, 1, "p", 1, "n", 5, 1, 1, 0), `0 "x" stream [] [] last 7-0`},
 	"a module": {
-		file("REDIS0011", opModule, module, opExpireMs, u64(17), typeModule, "m", module, typeString, "s", "v"), `0 "m" value of the module ReJSON-RL at 17|0 "s" string v`},
+		buildFile("REDIS0011", opModule, moduleValue, opExpireMs, u64(17), typeModule, "m", moduleValue, typeString, "s", "v"), `0 "m" value of the module ReJSON-RL at 17|0 "s" string v`},
 	"times in seconds, use": {
-		file("REDIS0009", opExpire, []byte{9, 0, 0, 0}, opIdle, 4, opFrequency, 200, typeString, "s", []byte{0xc1, 0xff, 0xff}), `0 "s" string -1 at 9000`},
+		buildFile("REDIS0009", opExpire, []byte{9, 0, 0, 0}, opIdle, 4, opFrequency, 200, typeString, "s", []byte{0xc1, 0xff, 0xff}), `0 "s" string -1 at 9000`},
 	"without a checksum": {
-		append(bytes.TrimSuffix(file("REDIS0009", typeString, "s", "v"), u64(sum(append([]byte("REDIS0009"), 0, 1, 's', 1, 'v', opEnd)))), make([]byte, 8)...), `0 "s" string v`},
+		append(bytes.TrimSuffix(buildFile("REDIS0009", typeString, "s", "v"), u64(crcSum(append([]byte("REDIS0009"), 0, 1, 's', 1, 'v', opEnd)))), make([]byte, 8)...), `0 "s" string v`},
 }
 
-func tell(p *Part) string {
+func describePart(p *Part) string {
 	if p.Library != nil {
 		return "library " + string(p.Library)
 	}
@@ -64,7 +64,7 @@ func tell(p *Part) string {
 	case p.Type == String:
 		said += "string " + string(p.Text)
 	default:
-		said += fmt.Sprintf("%v %s %v", p.Type, p.Items, p.Times)
+		said += fmt.Sprintf("%v %s %v", p.Type, p.Items, p.FieldExpiries)
 	}
 	if p.Object != nil && p.Stream != nil {
 		said += " last " + p.Stream.Last.String()
@@ -75,22 +75,22 @@ func tell(p *Part) string {
 	return said
 }
 
-func TestFileOfOthers(t *testing.T) {
-	for name, c := range made {
+func TestFilesFromOtherServers(t *testing.T) {
+	for name, c := range syntheticFiles {
 		f, err := Open(bytes.NewReader(c.file))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
 		var got []string
-		if err = f.Each(func(p *Part) error { got = append(got, tell(p)); return nil }); err != nil || strings.Join(got, "|") != c.want {
+		if err = f.Each(func(p *Part) error { got = append(got, describePart(p)); return nil }); err != nil || strings.Join(got, "|") != c.want {
 			t.Errorf("%s: %v\n got  %s\n want %s", name, err, strings.Join(got, "|"), c.want)
 		}
 	}
 }
 
 // buildLargeFile returns a file whose collections are large enough to be read in several parts.
-func large(n int) (b []byte, want []*Object) {
+func buildLargeFile(n int) (b []byte, want []*Object) {
 	var buf bytes.Buffer
 	f := NewWriter(&buf, true)
 	f.Library([]byte("#!lua name=x"))
@@ -100,7 +100,7 @@ func large(n int) (b []byte, want []*Object) {
 	stream := &Stream{Groups: []Group{{Name: []byte("g"), Read: -1}}}
 	for i := range n {
 		list.Items, set.Items, zset.Items, zset.Scores = append(list.Items, text(i)), append(set.Items, text(i)), append(zset.Items, text(i)), append(zset.Scores, float64(i))
-		hash.Items, timed.Items, timed.Times = append(hash.Items, text(i), text(i)), append(timed.Items, text(i), text(i)), append(timed.Times, int64(i%3*1000))
+		hash.Items, timed.Items, timed.FieldExpiries = append(hash.Items, text(i), text(i)), append(timed.Items, text(i), text(i)), append(timed.FieldExpiries, int64(i%3*1000))
 		stream.Entries = append(stream.Entries, Entry{collection.StreamID{Ms: uint64(i + 1)}, [][]byte{text(i), bytes.Repeat(text(i), 20)}})
 	}
 	stream.First, stream.Last, stream.Added = stream.Entries[0].ID, stream.Entries[n-1].ID, uint64(n)
@@ -114,13 +114,13 @@ func large(n int) (b []byte, want []*Object) {
 	for i, item := range zset.Items {
 		f.Scored(item, zset.Scores[i])
 	}
-	f.TimedHash([]byte("timed"), 0, n, 1000)
+	f.HashWithTTL([]byte("timed"), 0, n, 1000)
 	for i := range n {
-		f.Timed(timed.Items[2*i], timed.Items[2*i+1], timed.Times[i], 1000)
+		f.FieldWithTTL(timed.Items[2*i], timed.Items[2*i+1], timed.FieldExpiries[i], 1000)
 	}
 	f.Stream([]byte("stream"), 0, n)
-	for rest := stream.Entries; len(rest) > 0; rest = rest[min(len(rest), EntriesAtOnce):] {
-		f.Entries(rest[:min(len(rest), EntriesAtOnce)])
+	for rest := stream.Entries; len(rest) > 0; rest = rest[min(len(rest), EntriesPerNode):] {
+		f.Entries(rest[:min(len(rest), EntriesPerNode)])
 	}
 	f.Groups(stream, n)
 	if _, err := f.End(); err != nil {
@@ -132,7 +132,7 @@ func large(n int) (b []byte, want []*Object) {
 // TestFileInParts checks that a large value is delivered in small parts that add up to the
 // original.
 func TestFileInParts(t *testing.T) {
-	b, want := large(9000)
+	b, want := buildLargeFile(9000)
 	f, err := Open(io.MultiReader(bytes.NewReader(b), strings.NewReader("what follows")))
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +151,7 @@ func TestFileInParts(t *testing.T) {
 			got = append(got, &Object{Type: p.Type})
 		}
 		o := got[len(got)-1]
-		o.Items, o.Scores, o.Times = append(o.Items, p.Items...), append(o.Scores, p.Scores...), append(o.Times, p.Times...)
+		o.Items, o.Scores, o.FieldExpiries = append(o.Items, p.Items...), append(o.Scores, p.Scores...), append(o.FieldExpiries, p.FieldExpiries...)
 		if p.Stream != nil {
 			s := *p.Stream
 			if o.Stream != nil {
@@ -178,7 +178,7 @@ func TestFileInParts(t *testing.T) {
 
 // TestFileDamaged checks that a truncated file or a changed byte is always detected.
 func TestFileDamaged(t *testing.T) {
-	whole, _ := large(3)
+	whole, _ := buildLargeFile(3)
 	read := func(b []byte) error {
 		f, err := Open(bytes.NewReader(b))
 		if err == nil {
@@ -212,7 +212,7 @@ func TestFileDamaged(t *testing.T) {
 // A length near 2^64 overflows when it is added to a position.
 func TestFileWithALengthBeyondItsEnd(t *testing.T) {
 	for _, length := range []uint64{100, 1 << 32, 1<<63 - 1, 1 << 63, 1<<64 - 9, 1<<64 - 1} {
-		f, err := Open(bytes.NewReader(file("REDIS0009", typeString, "s", 0x81, binary.BigEndian.AppendUint64(nil, length), "v")))
+		f, err := Open(bytes.NewReader(buildFile("REDIS0009", typeString, "s", 0x81, binary.BigEndian.AppendUint64(nil, length), "v")))
 		if err == nil {
 			err = f.Each(func(*Part) error { return nil })
 		}
@@ -225,14 +225,14 @@ func TestFileWithALengthBeyondItsEnd(t *testing.T) {
 // FuzzFile checks that any input is either read to its end or rejected, and that a length field
 // alone cannot cause a large allocation.
 func FuzzFile(f *testing.F) {
-	for _, c := range made {
+	for _, c := range syntheticFiles {
 		chance.Add(f, c.file)
 	}
-	b, _ := large(5)
+	b, _ := buildLargeFile(5)
 	chance.Add(f, b)
 	for _, o := range objects {
 		b := Encode(o)
-		chance.Add(f, file("REDIS0012", int(b[0]), "key", b[1:len(b)-footLen]))
+		chance.Add(f, buildFile("REDIS0012", int(b[0]), "key", b[1:len(b)-footerLen]))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := Open(bytes.NewReader(b))

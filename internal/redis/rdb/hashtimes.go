@@ -18,35 +18,35 @@ import (
 //
 //	22   field count · per field: field · value · expiry in 8 bytes (-1 for none)
 const (
-	typeHashTimes     = 24
-	typeHashTimesPack = 25
-	versionTimes      = 12
+	typeHashTTL         = 24
+	typeHashTTLListpack = 25
+	versionHashTTL      = 12
 
-	lastTime = 1<<48 - 1 // the latest expiry that Redis accepts, in Unix milliseconds
+	maxFieldExpireAt = 1<<48 - 1 // the latest expiry that Redis accepts, in Unix milliseconds
 )
 
 // FieldExpiry returns the expiry of field i, or 0 if it has none.
-func (o *Object) Time(i int) int64 {
-	if i < len(o.Times) {
-		return o.Times[i]
+func (o *Object) FieldExpiry(i int) int64 {
+	if i < len(o.FieldExpiries) {
+		return o.FieldExpiries[i]
 	}
 	return 0
 }
 
-func (o *Object) expires() bool {
-	return slices.ContainsFunc(o.Times, func(at int64) bool { return at != 0 })
+func (o *Object) hasFieldExpiry() bool {
+	return slices.ContainsFunc(o.FieldExpiries, func(at int64) bool { return at != 0 })
 }
 
-func appendHashTimes(b []byte, o *Object) []byte {
+func appendHashTTL(b []byte, o *Object) []byte {
 	first := int64(math.MaxInt64)
-	for _, at := range o.Times {
+	for _, at := range o.FieldExpiries {
 		if at != 0 {
 			first = min(first, at)
 		}
 	}
-	b = binary.LittleEndian.AppendUint64(append(b, typeHashTimes), uint64(first))
-	b = appendLength(b, uint64(len(o.Times)))
-	for i, at := range o.Times {
+	b = binary.LittleEndian.AppendUint64(append(b, typeHashTTL), uint64(first))
+	b = appendLength(b, uint64(len(o.FieldExpiries)))
+	for i, at := range o.FieldExpiries {
 		if at != 0 {
 			at -= first - 1
 		}
@@ -55,23 +55,23 @@ func appendHashTimes(b []byte, o *Object) []byte {
 	return b
 }
 
-func (r *reader) hashTimes(packed bool) *Object {
+func (r *reader) hashWithTTL(packed bool) *Object {
 	o := &Object{Type: Hash}
 	add := func(field, value []byte, at int64) {
-		if at < 0 || at > lastTime {
+		if at < 0 || at > maxFieldExpireAt {
 			r.fail()
 		}
-		o.Items, o.Times = append(o.Items, field, value), append(o.Times, at)
+		o.Items, o.FieldExpiries = append(o.Items, field, value), append(o.FieldExpiries, at)
 	}
 	first := int64(r.u64())
 	if !packed {
 		for i := r.count(3); i > 0 && r.err == nil; i-- {
-			at := int64(r.plain())
+			at := int64(r.plainLength())
 			if at != 0 {
 				at += first - 1
 			}
 			add(r.text(), r.text(), at)
-			r.filled(o)
+			r.flushIfFull(o)
 		}
 		return o
 	}
@@ -95,11 +95,11 @@ func (r *reader) hashValkey() *Object {
 	for i := r.count(10); i > 0 && r.err == nil; i-- {
 		o.Items = append(o.Items, r.text(), r.text())
 		at := int64(r.u64())
-		if at < -1 || at > lastTime {
+		if at < -1 || at > maxFieldExpireAt {
 			r.fail()
 		}
-		o.Times = append(o.Times, max(at, 0))
-		r.filled(o)
+		o.FieldExpiries = append(o.FieldExpiries, max(at, 0))
+		r.flushIfFull(o)
 	}
 	return o
 }

@@ -12,13 +12,13 @@ func EncodeLibraries(sources [][]byte) []byte {
 	for _, source := range sources {
 		b = appendText(append(b, typeLibrary), source)
 	}
-	b = binary.LittleEndian.AppendUint16(b, version2)
-	return binary.LittleEndian.AppendUint64(b, sum(b))
+	b = binary.LittleEndian.AppendUint16(b, versionRedis7)
+	return binary.LittleEndian.AppendUint64(b, crcSum(b))
 }
 
 // DecodeLibraries decodes a FUNCTION DUMP payload from repld or Redis.
 func DecodeLibraries(b []byte) (sources [][]byte, err error) {
-	b, err = checked(b)
+	b, err = stripFooter(b)
 	r := &reader{b: b}
 	for err == nil && len(r.b) > 0 {
 		if r.u8() != typeLibrary {
@@ -30,13 +30,13 @@ func DecodeLibraries(b []byte) (sources [][]byte, err error) {
 }
 
 // stripFooter verifies the version and checksum at the end of b and returns b without them.
-func checked(b []byte) ([]byte, error) {
-	if len(b) < footLen {
+func stripFooter(b []byte) ([]byte, error) {
+	if len(b) < footerLen {
 		return nil, ErrChecksum
 	}
-	foot := b[len(b)-footLen:]
-	if !known(foot) || binary.LittleEndian.Uint64(foot[2:]) != sum(b[:len(b)-8]) {
+	foot := b[len(b)-footerLen:]
+	if !supportedVersion(foot) || binary.LittleEndian.Uint64(foot[2:]) != crcSum(b[:len(b)-8]) {
 		return nil, ErrChecksum
 	}
-	return b[:len(b)-footLen], nil
+	return b[:len(b)-footerLen], nil
 }

@@ -35,9 +35,9 @@ func TestLibraries(t *testing.T) {
 // FuzzDecodeLibraries checks that any payload is either decoded within its bounds or rejected.
 func FuzzDecodeLibraries(f *testing.F) {
 	b := EncodeLibraries([][]byte{[]byte("#!lua name=a\n")})
-	chance.Add(f, b[:len(b)-footLen])
+	chance.Add(f, b[:len(b)-footerLen])
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		b = binary.LittleEndian.AppendUint16(b, version)
-		_, _ = DecodeLibraries(binary.LittleEndian.AppendUint64(b, sum(b))) // must not panic or hang
+		_, _ = DecodeLibraries(binary.LittleEndian.AppendUint64(b, crcSum(b))) // must not panic or hang
 	})
 }

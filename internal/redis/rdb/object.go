@@ -4,12 +4,12 @@ import "repld/internal/collection"
 
 // Object is a value of any type.
 type Object struct {
-	Type   Type
-	Text   []byte    // the value of a string
-	Items  [][]byte  // list elements, set members, or alternating hash fields and values
-	Scores []float64 // for a sorted set, one per item
-	Times  []int64   // for a hash with field expiry, one per field in Unix milliseconds; 0 means none
-	Stream *Stream
+	Type          Type
+	Text          []byte    // the value of a string
+	Items         [][]byte  // list elements, set members, or alternating hash fields and values
+	Scores        []float64 // for a sorted set, one per item
+	FieldExpiries []int64   // for a hash with field expiry, one per field in Unix milliseconds; 0 means none
+	Stream        *Stream
 }
 
 // Type is the Redis data type of an Object.
@@ -31,21 +31,21 @@ type Stream struct {
 	Last, First, Deleted collection.StreamID
 	Added                uint64
 	Groups               []Group
-	Old                  bool // the old format has no entries-read counters for groups
+	PreRedis7            bool // the old format has no entries-read counters for groups
 }
 
 // Entry is a stream entry. Fields holds alternating names and values.
 type Entry struct {
-	ID    collection.StreamID
-	Texts [][]byte
+	ID     collection.StreamID
+	Fields [][]byte
 }
 
 // Group is a consumer group.
 type Group struct {
 	Name      []byte
 	Last      collection.StreamID
-	Read      int64                // entries read; -1 if unknown
-	Pending   []collection.Pending // Consumer is an index into Consumers
+	Read      int64                     // entries read; -1 if unknown
+	Pending   []collection.PendingEntry // Consumer is an index into Consumers
 	Consumers []Consumer
 }
 

@@ -26,7 +26,7 @@ func (r *reader) listpack(b []byte) (items [][]byte) {
 		}
 		items = append(items, p.element(first))
 		size := before - len(p.b)
-		if disputed(size) && len(p.b) > 0 && p.b[0] == 0 {
+		if ambiguousBackLength(size) && len(p.b) > 0 && p.b[0] == 0 {
 			p.take(1)
 		}
 		p.take(uint64(backLength(size)))
@@ -48,11 +48,11 @@ func backLength(size int) int {
 // ambiguousBackLength reports whether servers disagree on the backLength of a size. Redis 7.4 and
 // earlier write an extra leading zero byte, Redis 8.8 and Valkey 9.1 do not, and each assumes its
 // own encoding.
-func disputed(size int) bool { return size > 127 && backLength(size+1) > backLength(size) }
+func ambiguousBackLength(size int) bool { return size > 127 && backLength(size+1) > backLength(size) }
 
 // NonPortable reports whether a field or value of a stream entry has no encoding that all servers
 // can read. Such a string is written in the Redis 7 encoding.
-func Disputed(text []byte) bool { return len(text) >= 1<<12 && disputed(5+len(text)) }
+func NonPortable(text []byte) bool { return len(text) >= 1<<12 && ambiguousBackLength(5+len(text)) }
 
 func (r *reader) element(first byte) []byte {
 	number := func(v int64) []byte { return strconv.AppendInt(nil, v, 10) }
@@ -77,7 +77,7 @@ func (r *reader) element(first byte) []byte {
 		r.fail()
 		return nil
 	}
-	return number(little(r.take(widths[first])))
+	return number(littleEndianInt(r.take(widths[first])))
 }
 
 // ziplist returns the elements of a ziplist, which Redis wrote before 7.0.
@@ -110,7 +110,7 @@ func (r *reader) ziplist(b []byte) (items [][]byte) {
 				item = p.take(uint64(binary.BigEndian.Uint32(n)))
 			}
 		case widths[first] > 0:
-			item = number(little(p.take(widths[first])))
+			item = number(littleEndianInt(p.take(widths[first])))
 		case first > 0xf0 && first < 0xfe:
 			item = number(int64(first&0x0f) - 1)
 		default:
@@ -123,39 +123,39 @@ func (r *reader) ziplist(b []byte) (items [][]byte) {
 }
 
 func (r *reader) stream(kind byte) *Stream {
-	s := &Stream{Old: kind < typeStream2}
+	s := &Stream{PreRedis7: kind < typeStream2}
 	o := &Object{Type: StreamType, Stream: s}
 	found := uint64(0)
 	for i := r.count(2); i > 0 && r.err == nil; i-- {
 		had := len(s.Entries)
-		r.entries(s, r.text(), r.text())
+		r.streamNode(s, r.text(), r.text())
 		if found == 0 && len(s.Entries) > 0 {
 			s.First = s.Entries[0].ID
 		}
 		found += uint64(len(s.Entries) - had)
-		r.filled(o)
+		r.flushIfFull(o)
 	}
-	if n := r.plain(); n != found {
+	if n := r.plainLength(); n != found {
 		r.fail()
 	}
 	s.Last, s.Added = r.id(), found
 	if kind >= typeStream2 {
-		s.First, s.Deleted, s.Added = r.id(), r.id(), r.plain()
+		s.First, s.Deleted, s.Added = r.id(), r.id(), r.plainLength()
 	}
 	for i := r.count(4); i > 0 && r.err == nil; i-- {
 		s.Groups = append(s.Groups, r.group(kind))
 	}
 	if kind >= typeStream4 {
-		r.producers()
+		r.skipProducers()
 	}
 	return s
 }
 
 // skipProducers skips the idempotent producer state of a Redis 8.6 stream, which repld does not
 // keep.
-func (r *reader) producers() {
-	r.plain() // retention time
-	r.plain() // maximum number of IDs
+func (r *reader) skipProducers() {
+	r.plainLength() // retention time
+	r.plainLength() // maximum number of IDs
 	for i := r.count(2); i > 0 && r.err == nil; i-- {
 		r.text()
 		for n := r.count(3); n > 0 && r.err == nil; n-- {
@@ -163,12 +163,12 @@ func (r *reader) producers() {
 			r.id()
 		}
 	}
-	r.plain() // IDs seen
-	r.plain() // duplicates seen
+	r.plainLength() // IDs seen
+	r.plainLength() // duplicates seen
 }
 
 // streamNode reads one listpack of a stream. Its entry IDs are relative to the ID in key.
-func (r *reader) entries(s *Stream, key, pack []byte) {
+func (r *reader) streamNode(s *Stream, key, pack []byte) {
 	k := &reader{b: key}
 	first := k.rawID()
 	parts := r.listpack(pack)
@@ -205,10 +205,10 @@ func (r *reader) entries(s *Stream, key, pack []byte) {
 		e := Entry{ID: collection.StreamID{Ms: first.Ms + number(), Seq: first.Seq + number()}}
 		if flags&sameFields != 0 {
 			for i, v := range several(uint64(len(fields))) {
-				e.Texts = append(e.Texts, fields[i], v)
+				e.Fields = append(e.Fields, fields[i], v)
 			}
 		} else if n := number(); n <= uint64(len(parts)) {
-			e.Texts = several(2 * n)
+			e.Fields = several(2 * n)
 		} else {
 			r.fail()
 		}
@@ -225,11 +225,11 @@ func (r *reader) entries(s *Stream, key, pack []byte) {
 func (r *reader) group(kind byte) Group {
 	g := Group{Name: r.text(), Last: r.id(), Read: -1}
 	if kind >= typeStream2 {
-		g.Read = int64(r.plain())
+		g.Read = int64(r.plainLength())
 	}
 	given := map[collection.StreamID]int{}
 	for i := r.count(25); i > 0 && r.err == nil; i-- {
-		p := collection.Pending{ID: r.rawID(), At: int64(r.u64()), Times: r.plain()}
+		p := collection.PendingEntry{ID: r.rawID(), DeliveredAt: int64(r.u64()), Deliveries: r.plainLength()}
 		given[p.ID] = len(g.Pending)
 		g.Pending = append(g.Pending, p)
 	}
@@ -253,11 +253,11 @@ func (r *reader) group(kind byte) Group {
 		own(i)
 	}
 	if kind >= typeStream5 { // entries released with XNACK go to an unnamed consumer, from which others can claim them
-		nobody := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
-		if nobody < 0 && owned < len(g.Pending) {
-			nobody, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{})
+		unnamed := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
+		if unnamed < 0 && owned < len(g.Pending) {
+			unnamed, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{})
 		}
-		own(nobody)
+		own(unnamed)
 	}
 	if owned != len(g.Pending) {
 		r.fail()

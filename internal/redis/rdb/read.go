@@ -20,10 +20,10 @@ type reader struct {
 	b   []byte
 	err error
 
-	src    *source       // if set, input comes from this file instead of b
-	valkey bool          // the input is from Valkey, where type 22 has its own meaning
-	parts  func(*Object) // receives large values in parts; if nil, they are read whole
-	from   int64         // file offset at which the current part starts
+	src       *source       // if set, input comes from this file instead of b
+	valkey    bool          // the input is from Valkey, where type 22 has its own meaning
+	parts     func(*Object) // receives large values in parts; if nil, they are read whole
+	partStart int64         // file offset at which the current part starts
 }
 
 func (r *reader) fail() {
@@ -90,7 +90,7 @@ func (r *reader) length() (n uint64, encoded bool) {
 	return 0, false
 }
 
-func (r *reader) plain() uint64 {
+func (r *reader) plainLength() uint64 {
 	n, encoded := r.length()
 	if encoded {
 		r.fail()
@@ -101,7 +101,7 @@ func (r *reader) plain() uint64 {
 // count reads an element count and checks it against the remaining input. Each element takes at
 // least size bytes.
 func (r *reader) count(size int) int {
-	n := r.plain()
+	n := r.plainLength()
 	if r.src != nil && n <= math.MaxInt/2 {
 		return int(n) // a wrong count fails at the end of the file
 	}
@@ -130,8 +130,8 @@ func (r *reader) text() []byte {
 			return number(int64(int32(binary.LittleEndian.Uint32(b))))
 		}
 	case 3:
-		packed, size := r.plain(), r.plain()
-		return r.unpack(r.take(packed), size)
+		packed, size := r.plainLength(), r.plainLength()
+		return r.decompressLZF(r.take(packed), size)
 	default:
 		r.fail()
 	}
@@ -140,11 +140,11 @@ func (r *reader) text() []byte {
 
 // maxDecompressedBytes limits the size of a decompressed string, because the input comes from a
 // client.
-const maxUnpacked = 512 << 20
+const maxDecompressedBytes = 512 << 20
 
 // decompressLZF decodes LZF data, which consists of literal runs and back references.
-func (r *reader) unpack(b []byte, size uint64) []byte {
-	if size > maxUnpacked || size > uint64(len(b))*300 {
+func (r *reader) decompressLZF(b []byte, size uint64) []byte {
+	if size > maxDecompressedBytes || size > uint64(len(b))*300 {
 		r.fail()
 		return nil
 	}
@@ -184,7 +184,9 @@ func (r *reader) unpack(b []byte, size uint64) []byte {
 	return out
 }
 
-func (r *reader) id() collection.StreamID { return collection.StreamID{Ms: r.plain(), Seq: r.plain()} }
+func (r *reader) id() collection.StreamID {
+	return collection.StreamID{Ms: r.plainLength(), Seq: r.plainLength()}
+}
 
 func (r *reader) rawID() collection.StreamID {
 	b := r.take(16)
@@ -196,14 +198,14 @@ func (r *reader) rawID() collection.StreamID {
 
 // Decode decodes a DUMP payload from repld or Redis.
 func Decode(b []byte) (*Object, error) {
-	if len(b) < footLen+1 {
+	if len(b) < footerLen+1 {
 		return nil, ErrChecksum
 	}
-	foot := b[len(b)-footLen:]
-	if !known(foot) || binary.LittleEndian.Uint64(foot[2:]) != sum(b[:len(b)-8]) {
+	foot := b[len(b)-footerLen:]
+	if !supportedVersion(foot) || binary.LittleEndian.Uint64(foot[2:]) != crcSum(b[:len(b)-8]) {
 		return nil, ErrChecksum
 	}
-	r := &reader{b: b[:len(b)-footLen], valkey: binary.LittleEndian.Uint16(foot) == versionValkey}
+	r := &reader{b: b[:len(b)-footerLen], valkey: binary.LittleEndian.Uint16(foot) == versionValkey}
 	o := r.object(r.u8())
 	if len(r.b) > 0 {
 		r.fail()
@@ -212,9 +214,9 @@ func Decode(b []byte) (*Object, error) {
 }
 
 // supportedVersion reports whether the version in a payload's footer can be read.
-func known(foot []byte) bool {
+func supportedVersion(foot []byte) bool {
 	v := binary.LittleEndian.Uint16(foot)
-	return v <= newest || v == versionValkey
+	return v <= maxVersion || v == versionValkey
 }
 
 func (r *reader) object(kind byte) *Object {
@@ -230,7 +232,7 @@ func (r *reader) object(kind byte) *Object {
 		for i := 0; i < n && r.err == nil; i++ {
 			o.Items = append(o.Items, r.text())
 			if kind != typeHash || i%2 == 1 {
-				r.filled(o)
+				r.flushIfFull(o)
 			}
 		}
 		return o
@@ -243,19 +245,19 @@ func (r *reader) object(kind byte) *Object {
 			} else {
 				o.Scores = append(o.Scores, r.scoreText())
 			}
-			r.filled(o)
+			r.flushIfFull(o)
 		}
 		return o
 	case typeSetIntegers:
-		return &Object{Type: Set, Items: r.integers()}
+		return &Object{Type: Set, Items: r.intset()}
 	case typeSetPack:
 		return &Object{Type: Set, Items: r.listpack(r.text())}
 	case typeHashPack, typeHashZip:
-		return r.paired(&Object{Type: Hash, Items: r.packed(kind == typeHashPack)})
-	case typeHashTimes, typeHashTimesPack:
-		return r.hashTimes(kind == typeHashTimesPack)
+		return r.checkPairs(&Object{Type: Hash, Items: r.packed(kind == typeHashPack)})
+	case typeHashTTL, typeHashTTLListpack:
+		return r.hashWithTTL(kind == typeHashTTLListpack)
 	case typeZSetPack, typeZSetZip:
-		return r.scored(r.packed(kind == typeZSetPack))
+		return r.zsetFromPairs(r.packed(kind == typeZSetPack))
 	case typeHashValkey:
 		if r.valkey {
 			return r.hashValkey()
@@ -271,7 +273,7 @@ func (r *reader) object(kind byte) *Object {
 	return nil
 }
 
-func (r *reader) paired(o *Object) *Object {
+func (r *reader) checkPairs(o *Object) *Object {
 	if len(o.Items)%2 != 0 {
 		r.fail()
 	}
@@ -279,7 +281,7 @@ func (r *reader) paired(o *Object) *Object {
 }
 
 // zsetFromPairs builds a sorted set from alternating members and scores.
-func (r *reader) scored(items [][]byte) *Object {
+func (r *reader) zsetFromPairs(items [][]byte) *Object {
 	o := &Object{Type: ZSet}
 	if len(items)%2 != 0 {
 		r.fail()
@@ -313,7 +315,7 @@ func (r *reader) scoreText() float64 {
 	}
 }
 
-func (r *reader) integers() (items [][]byte) {
+func (r *reader) intset() (items [][]byte) {
 	b := r.text()
 	if len(b) < 8 {
 		r.fail()
@@ -325,13 +327,13 @@ func (r *reader) integers() (items [][]byte) {
 		return nil
 	}
 	for ; len(b) > 0; b = b[width:] {
-		items = append(items, strconv.AppendInt(nil, little(b[:width]), 10))
+		items = append(items, strconv.AppendInt(nil, littleEndianInt(b[:width]), 10))
 	}
 	return items
 }
 
 // littleEndianInt decodes a signed little-endian integer of 1 to 8 bytes.
-func little(b []byte) int64 {
+func littleEndianInt(b []byte) int64 {
 	v := uint64(0)
 	for i, c := range b {
 		v |= uint64(c) << (8 * i)
@@ -351,12 +353,12 @@ func (r *reader) quicklist(listpacks bool) *Object {
 	o := &Object{Type: List}
 	for i := r.count(1); i > 0 && r.err == nil; i-- {
 		const plainNode = 1
-		if listpacks && r.plain() == plainNode {
+		if listpacks && r.plainLength() == plainNode {
 			o.Items = append(o.Items, r.text())
 		} else {
 			o.Items = append(o.Items, r.packed(listpacks)...)
 		}
-		r.filled(o)
+		r.flushIfFull(o)
 	}
 	return o
 }

@@ -11,7 +11,7 @@ import (
 // nothing more, and End returns that error.
 type Writer struct {
 	// FieldTTLs preserves the expiry of hash fields. The file then requires Redis 7.4 or later.
-	Times bool
+	FieldTTLs bool
 
 	w    io.Writer
 	b    []byte
@@ -21,26 +21,26 @@ type Writer struct {
 }
 
 // NewWriter starts a file that Redis 7.0 can load, or Redis 7.4 if fieldTTLs is set.
-func NewWriter(w io.Writer, times bool) *Writer {
-	f := &Writer{Times: times, w: w, crc: math.MaxUint64}
+func NewWriter(w io.Writer, fieldTTLs bool) *Writer {
+	f := &Writer{FieldTTLs: fieldTTLs, w: w, crc: math.MaxUint64}
 	f.b = append(f.b, "REDIS0010"...)
-	if times {
+	if fieldTTLs {
 		f.b = append(f.b[:0], "REDIS0012"...)
 	}
 	for _, note := range [...]string{"redis-ver", "7.0.0", "redis-bits", "64"} {
 		if note[0] == 'r' {
-			f.b = append(f.b, opAbout)
+			f.b = append(f.b, opAux)
 		}
 		f.b = appendText(f.b, []byte(note))
 	}
 	return f
 }
 
-func (f *Writer) flush(least int) {
-	if len(f.b) < least || f.err != nil {
+func (f *Writer) flush(minBytes int) {
+	if len(f.b) < minBytes || f.err != nil {
 		return
 	}
-	f.crc = crc64.Update(f.crc, table, f.b)
+	f.crc = crc64.Update(f.crc, crcTable, f.b)
 	f.size += int64(len(f.b))
 	_, f.err = f.w.Write(f.b)
 	f.b = f.b[:0]
@@ -52,7 +52,7 @@ func (f *Writer) Library(source []byte) { f.b = appendText(append(f.b, typeLibra
 // Database starts a database with the given number of keys.
 func (f *Writer) Database(db int, keys int64) {
 	f.b = appendLength(append(f.b, opDatabase), uint64(db))
-	f.b = append(appendLength(append(f.b, opSizes), uint64(keys)), 0)
+	f.b = append(appendLength(append(f.b, opResizeDB), uint64(keys)), 0)
 }
 
 func (f *Writer) key(kind byte, key []byte, expireAt int64) {
@@ -77,19 +77,19 @@ func (f *Writer) Collection(t Type, key []byte, expireAt int64, n int) {
 
 // HashWithTTL starts a hash with n fields whose earliest expiry is first. The caller then calls
 // FieldWithTTL for each field.
-func (f *Writer) TimedHash(key []byte, expireAt int64, n int, first int64) {
-	f.key(typeHashTimes, key, expireAt)
+func (f *Writer) HashWithTTL(key []byte, expireAt int64, n int, first int64) {
+	f.key(typeHashTTL, key, expireAt)
 	f.b = appendLength(binary.LittleEndian.AppendUint64(f.b, uint64(first)), uint64(n))
 }
 
 // Text writes an element, or a value.
 func (f *Writer) Text(s []byte) {
 	f.b = appendText(f.b, s)
-	f.flush(sourceBytes)
+	f.flush(bufferBytes)
 }
 
 // FieldWithTTL writes one field of a hash started with HashWithTTL.
-func (f *Writer) Timed(field, value []byte, expireAt, first int64) {
+func (f *Writer) FieldWithTTL(field, value []byte, expireAt, first int64) {
 	if expireAt != 0 {
 		expireAt -= first - 1
 	}
@@ -100,29 +100,29 @@ func (f *Writer) Timed(field, value []byte, expireAt, first int64) {
 // Scored writes a member of a sorted set.
 func (f *Writer) Scored(member []byte, score float64) {
 	f.b = binary.LittleEndian.AppendUint64(appendText(f.b, member), math.Float64bits(score))
-	f.flush(sourceBytes)
+	f.flush(bufferBytes)
 }
 
 // Stream starts a stream with n entries. The caller then calls Entries until all are written, and
 // finally Groups.
 func (f *Writer) Stream(key []byte, expireAt int64, n int) {
 	f.key(typeStream2, key, expireAt)
-	f.b = appendLength(f.b, nodes(n))
+	f.b = appendLength(f.b, nodeCount(n))
 }
 
 // Entries writes the next EntriesPerNode entries of a stream. Only the last call may pass fewer.
 func (f *Writer) Entries(list []Entry) {
 	f.b = appendNode(f.b, list)
-	f.flush(sourceBytes)
+	f.flush(bufferBytes)
 }
 
-// EntriesAtOnce is how many entries of a stream are written together.
-const EntriesAtOnce = nodeLength
+// EntriesPerNode is how many entries of a stream are written together.
+const EntriesPerNode = nodeLength
 
 // Groups finishes a stream of n entries by writing its metadata and consumer groups.
 func (f *Writer) Groups(s *Stream, n int) {
 	f.b = appendGroups(f.b, s, n)
-	f.flush(sourceBytes)
+	f.flush(bufferBytes)
 }
 
 // End writes the end marker and checksum and returns the size of the file.

@@ -8,27 +8,27 @@ import (
 
 // source is a buffered sequential reader that computes the checksum of the bytes it consumes.
 type source struct {
-	r      io.Reader
-	buf    []byte
-	at     int // index of the next unread byte in buf
-	end    int
-	summed int    // crc includes buf[:summed]
-	crc    uint64 // in the inverted form that crc64.Update uses
-	before int64  // file offset of buf[0]
+	r         io.Reader
+	buf       []byte
+	at        int // index of the next unread byte in buf
+	end       int
+	summed    int    // crc includes buf[:summed]
+	crc       uint64 // in the inverted form that crc64.Update uses
+	bufOffset int64  // file offset of buf[0]
 }
 
-const sourceBytes = 64 << 10
+const bufferBytes = 64 << 10
 
 func newSource(r io.Reader) *source {
-	return &source{r: r, buf: make([]byte, sourceBytes), crc: math.MaxUint64}
+	return &source{r: r, buf: make([]byte, bufferBytes), crc: math.MaxUint64}
 }
 
 // position returns the number of bytes consumed.
-func (s *source) position() int64 { return s.before + int64(s.at) }
+func (s *source) position() int64 { return s.bufOffset + int64(s.at) }
 
 // sum returns the checksum of the bytes consumed.
 func (s *source) sum() uint64 {
-	s.crc = crc64.Update(s.crc, table, s.buf[s.summed:s.at])
+	s.crc = crc64.Update(s.crc, crcTable, s.buf[s.summed:s.at])
 	s.summed = s.at
 	return ^s.crc
 }
@@ -36,7 +36,7 @@ func (s *source) sum() uint64 {
 // fill refills buf after it has been fully consumed.
 func (s *source) fill() error {
 	s.sum()
-	s.before += int64(s.at)
+	s.bufOffset += int64(s.at)
 	s.at, s.end, s.summed = 0, 0, 0
 	for range 100 {
 		n, err := s.r.Read(s.buf)

@@ -36,19 +36,19 @@ const (
 
 const (
 	version       = 9  // written by default; Redis 5.0 and later can read it
-	version2      = 10 // written for streams and functions
-	newest        = 14 // the newest version that can be read (Redis 8.8)
+	versionRedis7 = 10 // written for streams and functions
+	maxVersion    = 14 // the newest version that can be read (Redis 8.8)
 	versionValkey = 80 // written by Valkey 9
-	footLen       = 2 + 8
+	footerLen     = 2 + 8
 	nodeLength    = 100 // stream entries per listpack
 )
 
 // crcTable is the CRC-64 table for the Jones polynomial.
-var table = crc64.MakeTable(0x95ac9329ac4bc9b5)
+var crcTable = crc64.MakeTable(0x95ac9329ac4bc9b5)
 
 // crcSum returns the CRC-64 that Redis uses. It undoes the inversions that Go applies before and
 // after.
-func sum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) }
+func crcSum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, crcTable, b) }
 
 // Encode returns the DUMP payload for o.
 func Encode(o *Object) []byte {
@@ -58,8 +58,8 @@ func Encode(o *Object) []byte {
 	case String:
 		b = appendText([]byte{typeString}, o.Text)
 	case List, Set, Hash:
-		if o.expires() {
-			known, b = versionTimes, appendHashTimes(nil, o)
+		if o.hasFieldExpiry() {
+			known, b = versionHashTTL, appendHashTTL(nil, o)
 			break
 		}
 		kind := map[Type]byte{List: typeList, Set: typeSet, Hash: typeHash}[o.Type]
@@ -77,11 +77,11 @@ func Encode(o *Object) []byte {
 			b = binary.LittleEndian.AppendUint64(appendText(b, item), math.Float64bits(o.Scores[i]))
 		}
 	case StreamType:
-		known = version2
+		known = versionRedis7
 		b = appendStream([]byte{typeStream2}, o.Stream)
 	}
 	b = binary.LittleEndian.AppendUint16(b, known)
-	return binary.LittleEndian.AppendUint64(b, sum(b))
+	return binary.LittleEndian.AppendUint64(b, crcSum(b))
 }
 
 func appendLength(b []byte, n uint64) []byte {
@@ -103,12 +103,12 @@ func appendID(b []byte, id collection.StreamID) []byte {
 }
 
 // appendRawID appends id in the 16-byte form that Redis uses for radix tree keys.
-func rawID(b []byte, id collection.StreamID) []byte {
+func appendRawID(b []byte, id collection.StreamID) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, id.Ms), id.Seq)
 }
 
 func appendStream(b []byte, s *Stream) []byte {
-	b = appendLength(b, nodes(len(s.Entries)))
+	b = appendLength(b, nodeCount(len(s.Entries)))
 	for rest := s.Entries; len(rest) > 0; {
 		n := min(len(rest), nodeLength)
 		b = appendNode(b, rest[:n])
@@ -118,10 +118,10 @@ func appendStream(b []byte, s *Stream) []byte {
 }
 
 // nodeCount returns the number of listpacks needed for the given number of entries.
-func nodes(entries int) uint64 { return uint64((entries + nodeLength - 1) / nodeLength) }
+func nodeCount(entries int) uint64 { return uint64((entries + nodeLength - 1) / nodeLength) }
 
 func appendNode(b []byte, entries []Entry) []byte {
-	return appendText(appendText(b, rawID(nil, entries[0].ID)), pack(entries))
+	return appendText(appendText(b, appendRawID(nil, entries[0].ID)), encodeStreamNode(entries))
 }
 
 // appendGroups appends the metadata and consumer groups that follow the entries of a stream.
@@ -133,8 +133,8 @@ func appendGroups(b []byte, s *Stream, entries int) []byte {
 		b = appendLength(appendID(appendText(b, g.Name), g.Last), uint64(g.Read))
 		b = appendLength(b, uint64(len(g.Pending)))
 		for _, p := range g.Pending {
-			b = binary.LittleEndian.AppendUint64(rawID(b, p.ID), uint64(p.At))
-			b = appendLength(b, p.Times)
+			b = binary.LittleEndian.AppendUint64(appendRawID(b, p.ID), uint64(p.DeliveredAt))
+			b = appendLength(b, p.Deliveries)
 		}
 		b = appendLength(b, uint64(len(g.Consumers)))
 		for i, c := range g.Consumers {
@@ -143,7 +143,7 @@ func appendGroups(b []byte, s *Stream, entries int) []byte {
 			n := uint64(0)
 			for _, p := range g.Pending {
 				if p.Consumer == uint32(i) {
-					own = rawID(own, p.ID)
+					own = appendRawID(own, p.ID)
 					n++
 				}
 			}
@@ -154,8 +154,8 @@ func appendGroups(b []byte, s *Stream, entries int) []byte {
 }
 
 // encodeStreamNode encodes entries as a listpack, with IDs stored as deltas from the first.
-func pack(list []Entry) []byte {
-	w := listpack{b: make([]byte, 6)}
+func encodeStreamNode(list []Entry) []byte {
+	w := listpackWriter{b: make([]byte, 6)}
 	w.number(uint64(len(list)))
 	w.number(0) // deleted
 	w.number(0) // number of shared fields
@@ -164,11 +164,11 @@ func pack(list []Entry) []byte {
 		w.number(0) // flags
 		w.number(e.ID.Ms - list[0].ID.Ms)
 		w.number(e.ID.Seq - list[0].ID.Seq)
-		w.number(uint64(len(e.Texts) / 2))
-		for _, t := range e.Texts {
+		w.number(uint64(len(e.Fields) / 2))
+		for _, t := range e.Fields {
 			w.text(t)
 		}
-		w.number(uint64(len(e.Texts) + 4)) // number of preceding elements in this entry
+		w.number(uint64(len(e.Fields) + 4)) // number of preceding elements in this entry
 	}
 	b := append(w.b, 0xff)
 	binary.LittleEndian.PutUint32(b, uint32(len(b)))
@@ -177,7 +177,7 @@ func pack(list []Entry) []byte {
 }
 
 // listpackWriter builds a listpack.
-type listpack struct {
+type listpackWriter struct {
 	b []byte
 	n int
 }
@@ -185,7 +185,7 @@ type listpack struct {
 // number appends an integer. Small integers must take one byte, because XTRIM overwrites an entry's
 // flags in place and corrupts the listpack if their length changes. Redis accepts all other numbers
 // as strings.
-func (w *listpack) number(v uint64) {
+func (w *listpackWriter) number(v uint64) {
 	if v >= 0x80 {
 		w.text(strconv.AppendInt(nil, int64(v), 10))
 		return
@@ -194,7 +194,7 @@ func (w *listpack) number(v uint64) {
 	w.n++
 }
 
-func (w *listpack) text(s []byte) {
+func (w *listpackWriter) text(s []byte) {
 	from := len(w.b)
 	switch n := len(s); {
 	case n < 1<<6:
@@ -207,7 +207,7 @@ func (w *listpack) text(s []byte) {
 	w.b = append(w.b, s...)
 	size := len(w.b) - from
 	back := backLength(size)
-	if disputed(size) {
+	if ambiguousBackLength(size) {
 		back++
 	}
 	for i := back - 1; i >= 0; i-- { // most significant bits first; every byte but the first has its top bit set

@@ -97,11 +97,11 @@ func (p *pass) omitMoves(keys []*keychange.Key) {
 	for _, k := range keys {
 		switch {
 		case !k.Assigned:
-		case k.Entry.Type == kv.TypeLong:
-			if n, err := kv.LongLen(k.Entry.Value); err != nil || n != len(p.chunks[k.Entry.Rows]) {
+		case k.Entry.Type == kv.TypeLargeString:
+			if n, err := kv.LargeStringLen(k.Entry.Value); err != nil || n != len(p.chunks[k.Entry.Rows]) {
 				reason = errChunks
 			}
-		case !k.Whole():
+		case !k.HasFullValue():
 			reason = errMoved
 		case k.Entry.Type == kv.TypeStream && slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Deleted }):
 			reason = errMoved // the stream may have had consumer groups
@@ -128,7 +128,7 @@ func (p *pass) key(k *keychange.Key) error {
 		return nil
 	case e.Type == kv.TypeString:
 		p.command("SET", key, e.Value)
-	case e.Type != kv.TypeLong:
+	case e.Type != kv.TypeLargeString:
 		if err := p.collection(k); err != nil {
 			return err
 		}

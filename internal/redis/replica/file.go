@@ -15,34 +15,34 @@ import (
 // sendFile sends v as an RDB file. fieldTTLs reports whether v has hash fields with an expiry. If
 // the replica needs the size in advance, the file is generated twice, so that it need not be
 // buffered in memory or on disk.
-func (l *link) sendFile(v kv.View, times bool) error {
+func (l *link) sendFile(v kv.View, fieldTTLs bool) error {
 	mark := newID()
 	head := "$EOF:" + mark + "\r\n"
-	if !l.Marks {
-		size, err := l.file(&measuring{out: l.out, said: time.Now()}, v, times)
+	if !l.EOFMark {
+		size, err := l.writeRDB(&sizeCounter{out: l.out, lastKeepalive: time.Now()}, v, fieldTTLs)
 		if err != nil {
 			return err
 		}
 		head, mark = fmt.Sprintf("$%d\r\n", size), ""
 	}
-	if err := l.out.say(head); err != nil {
+	if err := l.out.sendRaw(head); err != nil {
 		return err
 	}
-	if _, err := l.file(l.out.w, v, times); err != nil {
+	if _, err := l.writeRDB(l.out.w, v, fieldTTLs); err != nil {
 		return err
 	}
-	return l.out.say(mark)
+	return l.out.sendRaw(mark)
 }
 
-func (l *link) file(w io.Writer, v kv.View, times bool) (size int64, err error) {
-	f := rdb.NewWriter(w, times && l.FileOnly)
+func (l *link) writeRDB(w io.Writer, v kv.View, fieldTTLs bool) (size int64, err error) {
+	f := rdb.NewWriter(w, fieldTTLs && l.RDBOnly)
 	switch {
-	case l.NoKeys:
+	case l.FunctionsOnly:
 		err = v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil })
-	case l.FileOnly:
+	case l.RDBOnly:
 		_, err = transfer.Save(v, f, nil)
 	default:
-		_, err = transfer.Save(v, f, l.leftOut.lacks)
+		_, err = transfer.Save(v, f, l.deferredKeys.addMissingKey)
 	}
 	if err != nil {
 		return 0, err
@@ -52,21 +52,21 @@ func (l *link) file(w io.Writer, v kv.View, times bool) (size int64, err error) 
 
 // sizeCounter discards an RDB file that is generated only to measure its size. Meanwhile it sends
 // empty lines to the replica as keepalives.
-type measuring struct {
-	out  *wire
-	said time.Time
+type sizeCounter struct {
+	out           *commandWriter
+	lastKeepalive time.Time
 }
 
-func (m *measuring) Write(b []byte) (int, error) {
-	if time.Since(m.said) < lookEvery {
+func (m *sizeCounter) Write(b []byte) (int, error) {
+	if time.Since(m.lastKeepalive) < pollInterval {
 		return len(b), nil
 	}
-	m.said = time.Now()
-	return len(b), m.out.say("\n")
+	m.lastKeepalive = time.Now()
+	return len(b), m.out.sendRaw("\n")
 }
 
 // sendFieldTTLs sends the expiry of every hash field in v that has one.
-func (l *link) sendTimes(v kv.View) error {
+func (l *link) sendFieldTTLs(v kv.View) error {
 	var h collection.Hash
 	for db := range kv.Databases {
 		v.Use(db)
@@ -75,11 +75,11 @@ func (l *link) sendTimes(v kv.View) error {
 			return err
 		}
 		for err == nil && it.Next() {
-			if e := it.Entry(); e.Fields == 0 {
+			if e := it.Entry(); e.FieldExpireAt == 0 {
 				err = l.ping()
 			} else if err = h.Open(v, it.Key(), e, true); err == nil {
-				err = h.EachUntil(func(field, _ []byte, at int64) bool {
-					return at == 0 || l.out.expire(timedField{db, it.Key(), field, at})
+				err = h.EachWithExpiry(func(field, _ []byte, at int64) bool {
+					return at == 0 || l.out.expire(fieldTTL{db, it.Key(), field, at})
 				})
 				err = errors.Join(err, l.out.err)
 			}

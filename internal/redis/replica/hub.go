@@ -25,34 +25,34 @@ type Source interface {
 	feed.Source
 	// UnexpiredView returns a view that ignores expiry, because a replica deletes a key only when
 	// its master says so. It returns an error if the node does not serve reads.
-	Whole() (View, error)
+	UnexpiredView() (View, error)
 	// CheckReplicasAllowed returns an error if the node does not currently accept new replicas.
-	Leads() error
+	CheckReplicasAllowed() error
 }
 
 // View is a backend.View that also reports its log position and expiry statistics.
 type View interface {
 	backend.View
 	Position() (wal.Position, error)
-	FieldsExpire() (bool, error)
-	Expiring(stop func() error) ([kv.Databases]kv.Expiring, error)
+	HasFieldTTLs() (bool, error)
+	ExpiryStats(stop func() error) ([kv.Databases]kv.ExpiryStats, error)
 }
 
 // pinnedState is a snapshot of the committed state and its log position.
-type state struct {
+type pinnedState struct {
 	View
 	at wal.Position
 }
 
-func pin(source Source) (s state, err error) {
-	if s.View, err = source.Whole(); err != nil {
+func pin(source Source) (s pinnedState, err error) {
+	if s.View, err = source.UnexpiredView(); err != nil {
 		return s, err
 	}
 	if err = s.Pin(); err == nil {
 		s.at, err = s.Position()
 	}
 	if err != nil {
-		return state{}, errors.Join(err, s.Close())
+		return pinnedState{}, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
@@ -73,32 +73,32 @@ const maxLinks = 8
 
 // Serve replicates to conn until ctx is canceled or the connection fails, and then closes it. If it
 // rejects the replica, it returns an error and leaves conn untouched.
-func (h *Hub) Serve(ctx context.Context, conn net.Conn, w Wish) error {
+func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 	if h.Source == nil {
 		return resp.Errorf("ERR", "this server has no log")
 	}
-	if err := h.Source.Leads(); err != nil && !w.FileOnly {
+	if err := h.Source.CheckReplicasAllowed(); err != nil && !w.RDBOnly {
 		return err
 	}
-	l := &link{Wish: w, id: newID(), source: h.Source, conn: conn, out: newWire(conn), loaded: make(chan struct{})}
-	if !h.enter(l) {
+	l := &link{ReplConf: w, id: newID(), source: h.Source, conn: conn, out: newCommandWriter(conn), loaded: make(chan struct{})}
+	if !h.addLink(l) {
 		return resp.Errorf("ERR", "%d replicas follow this node already: follow one of them, or a standby", maxLinks)
 	}
-	defer h.leave(l)
+	defer h.removeLink(l)
 	var err error
-	if l.holds, err = pin(h.Source); err != nil {
+	if l.sentState, err = pin(h.Source); err != nil {
 		return err
 	}
-	l.log.to, l.log.touched = l.holds.at, newTouched()
+	l.log.to, l.log.touched = l.sentState.at, newChangeSet()
 	h.Syncs.Add(1)
-	h.Logger.Info("full sync to a Redis replica started", "addr", w.Addr, "lsn", l.holds.at.LSN, "follows", !w.FileOnly)
+	h.Logger.Info("full sync to a Redis replica started", "addr", w.Addr, "lsn", l.sentState.at.LSN, "follows", !w.RDBOnly)
 	_ = conn.SetDeadline(time.Time{}) // clear the deadlines of a normal client
 	err = l.run(ctx)
-	h.Logger.Info("Redis replica disconnected", "addr", w.Addr, "reason", errors.Join(err, l.holds.Close()))
+	h.Logger.Info("Redis replica disconnected", "addr", w.Addr, "reason", errors.Join(err, l.sentState.Close()))
 	return nil
 }
 
-func (h *Hub) enter(l *link) bool {
+func (h *Hub) addLink(l *link) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.links) == maxLinks {
@@ -108,7 +108,7 @@ func (h *Hub) enter(l *link) bool {
 	return true
 }
 
-func (h *Hub) leave(l *link) {
+func (h *Hub) removeLink(l *link) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.links = slices.DeleteFunc(h.links, func(other *link) bool { return other == l })
@@ -137,7 +137,7 @@ var ErrNoLink = errors.New("it is not a replica of this node")
 // visible now.
 func (h *Hub) Drain(ctx context.Context, id string) error {
 	_, visible := h.Source.Changes()
-	tick := time.NewTicker(stepEvery)
+	tick := time.NewTicker(deltaInterval)
 	defer tick.Stop()
 	for {
 		l := h.find(id)
@@ -147,7 +147,7 @@ func (h *Hub) Drain(ctx context.Context, id string) error {
 		if l.acked(0) >= visible.LSN {
 			return nil
 		}
-		l.asked.Store(true)
+		l.ackRequested.Store(true)
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -16,45 +16,45 @@ import (
 )
 
 const (
-	stepEvery = 10 * time.Millisecond // each delta pins a snapshot, which costs the writers a Pebble batch
-	lookEvery = 100 * time.Millisecond
-	pingEvery = time.Second
-	silence   = time.Minute // for a replica that is expected to read or reply
-	keptSteps = 1024        // deltas tracked until they are acknowledged
+	deltaInterval    = 10 * time.Millisecond // each delta pins a snapshot, which costs the writers a Pebble batch
+	pollInterval     = 100 * time.Millisecond
+	pingInterval     = time.Second
+	replicaTimeout   = time.Minute // for a replica that is expected to read or reply
+	maxUnackedDeltas = 1024        // deltas tracked until they are acknowledged
 )
 
 // link is the connection to one replica. Three goroutines serve it: sendLoop writes to the replica,
 // ackLoop reads from it, and pollLoop reads the log, even while sendLoop is blocked.
 type link struct {
-	Wish
-	id     string
-	source Source
-	conn   net.Conn
-	loaded chan struct{} // closed at the first acknowledgement
-	asked  atomic.Bool   // Drain is waiting for an acknowledgement
+	ReplConf
+	id           string
+	source       Source
+	conn         net.Conn
+	loaded       chan struct{} // closed at the first acknowledgement
+	ackRequested atomic.Bool   // Drain is waiting for an acknowledgement
 
 	// Owned by sendLoop.
-	out     *wire
-	holds   state   // the replica's state once it has applied everything sent
-	leftOut touched // keys omitted from the RDB file
-	pinged  time.Time
+	out          *commandWriter
+	sentState    pinnedState // the replica's state once it has applied everything sent
+	deferredKeys changeSet   // keys omitted from the RDB file
+	lastPing     time.Time
 
 	log struct {
 		sync.Mutex
 		to      wal.Position // the log has been read up to here
-		touched *touched     // changes since sentState
+		touched *changeSet   // changes since sentState
 		err     error        // if set, touched is incomplete
 	}
 	acks struct {
 		sync.Mutex
 		offset int64
-		steps  []sent
+		steps  []sentDelta
 		lsn    wal.LSN
 	}
 }
 
 // sentDelta records that a replica that has reached offset holds the state at lsn.
-type sent struct {
+type sentDelta struct {
 	offset int64
 	lsn    wal.LSN
 }
@@ -66,9 +66,9 @@ func (l *link) run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { _ = l.conn.Close() })()
 	var others sync.WaitGroup
 	defer others.Wait()
-	others.Go(func() { end(guarded(l.listen)) })
-	others.Go(func() { end(guarded(func() error { return l.watch(ctx) })) })
-	err := guarded(func() error { return l.lead(ctx) })
+	others.Go(func() { end(recoverPanic(l.ackLoop)) })
+	others.Go(func() { end(recoverPanic(func() error { return l.pollLoop(ctx) })) })
+	err := recoverPanic(func() error { return l.sendLoop(ctx) })
 	end(err)
 	if err == nil {
 		return nil
@@ -78,7 +78,7 @@ func (l *link) run(ctx context.Context) error {
 
 // recoverPanic converts a panic in work to an error, so that it ends only this link, just as a
 // panic in a command ends only its connection.
-func guarded(work func() error) (err error) {
+func recoverPanic(work func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
@@ -87,19 +87,19 @@ func guarded(work func() error) (err error) {
 	return work()
 }
 
-func (l *link) lead(ctx context.Context) error {
-	if err := l.begin(ctx); err != nil || l.FileOnly {
+func (l *link) sendLoop(ctx context.Context) error {
+	if err := l.fullSync(ctx); err != nil || l.RDBOnly {
 		return err
 	}
-	tick := time.NewTicker(stepEvery)
+	tick := time.NewTicker(deltaInterval)
 	defer tick.Stop()
 	for {
-		if _, visible := l.source.Changes(); visible != l.holds.at {
-			if err := l.step(); err != nil {
+		if _, visible := l.source.Changes(); visible != l.sentState.at {
+			if err := l.sendChanges(); err != nil {
 				return err
 			}
 		}
-		if l.asked.Swap(false) {
+		if l.ackRequested.Swap(false) {
 			l.out.command([]byte("REPLCONF"), []byte("GETACK"), []byte("*"))
 		}
 		if err := errors.Join(l.ping(), l.out.w.Flush()); err != nil {
@@ -114,20 +114,20 @@ func (l *link) lead(ctx context.Context) error {
 }
 
 // fullSync sends the initial snapshot.
-func (l *link) begin(ctx context.Context) error {
-	times, err := l.holds.FieldsExpire()
-	times = times && !l.NoKeys
-	if err == nil && l.Offsets {
-		err = l.out.say("+FULLRESYNC " + l.id + " 0\r\n")
+func (l *link) fullSync(ctx context.Context) error {
+	fieldTTLs, err := l.sentState.HasFieldTTLs()
+	fieldTTLs = fieldTTLs && !l.FunctionsOnly
+	if err == nil && l.PSync {
+		err = l.out.sendRaw("+FULLRESYNC " + l.id + " 0\r\n")
 	}
 	if err == nil {
-		err = l.sendFile(l.holds, times)
+		err = l.sendFile(l.sentState, fieldTTLs)
 	}
-	if err != nil || l.FileOnly {
+	if err != nil || l.RDBOnly {
 		return err
 	}
-	if l.Marks { // the replica detects the EOF mark only if no data follows it yet
-		_ = l.conn.SetReadDeadline(time.Now().Add(silence))
+	if l.EOFMark { // the replica detects the EOF mark only if no data follows it yet
+		_ = l.conn.SetReadDeadline(time.Now().Add(replicaTimeout))
 		select {
 		case <-l.loaded:
 		case <-ctx.Done():
@@ -135,56 +135,56 @@ func (l *link) begin(ctx context.Context) error {
 		}
 		_ = l.conn.SetReadDeadline(time.Time{})
 	}
-	if err := sendStep(l.out, l.holds, l.holds, &l.leftOut); err != nil {
+	if err := sendDelta(l.out, l.sentState, l.sentState, &l.deferredKeys); err != nil {
 		return err
 	}
-	if times {
-		if err := l.sendTimes(l.holds); err != nil {
+	if fieldTTLs {
+		if err := l.sendFieldTTLs(l.sentState); err != nil {
 			return err
 		}
 	}
-	l.out.use(0) // some tools acknowledge offset 0 while they load
-	l.sent()
+	l.out.selectDB(0) // some tools acknowledge offset 0 while they load
+	l.recordSent()
 	return nil
 }
 
 func (l *link) ping() error {
-	if time.Since(l.pinged) < pingEvery {
+	if time.Since(l.lastPing) < pingInterval {
 		return nil
 	}
-	l.pinged = time.Now()
+	l.lastPing = time.Now()
 	l.out.command([]byte("PING"))
 	return l.out.w.Flush()
 }
 
 // sendChanges sends the delta from sentState to the current state.
-func (l *link) step() error {
+func (l *link) sendChanges() error {
 	next, touched, err := l.next()
 	if err != nil {
 		return err
 	}
-	was := l.holds
+	was := l.sentState
 	defer was.Close()
-	l.holds = next
-	if err = sendStep(l.out, was, next, touched); err == nil {
-		l.sent()
+	l.sentState = next
+	if err = sendDelta(l.out, was, next, touched); err == nil {
+		l.recordSent()
 	}
 	return err
 }
 
 // next pins the current state and returns it with the change set up to that state, which it resets.
-func (l *link) next() (state, *touched, error) {
+func (l *link) next() (pinnedState, *changeSet, error) {
 	l.log.Lock()
 	defer l.log.Unlock()
 	next, err := pin(l.source)
 	if err != nil {
-		return state{}, nil, err
+		return pinnedState{}, nil, err
 	}
 	if err := l.readLocked(next.at); err != nil {
-		return state{}, nil, errors.Join(err, next.Close())
+		return pinnedState{}, nil, errors.Join(err, next.Close())
 	}
 	t := l.log.touched
-	l.log.touched = newTouched()
+	l.log.touched = newChangeSet()
 	return next, t, nil
 }
 
@@ -199,8 +199,8 @@ func (l *link) readLocked(to wal.Position) error {
 
 // pollLoop reads the log before it can be trimmed, and ends the link when the node stops serving
 // reads.
-func (l *link) watch(ctx context.Context) error {
-	tick := time.NewTicker(lookEvery)
+func (l *link) pollLoop(ctx context.Context) error {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -208,27 +208,27 @@ func (l *link) watch(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if err := l.look(); err != nil {
+		if err := l.pollLog(); err != nil {
 			return err
 		}
 	}
 }
 
-func (l *link) look() error {
+func (l *link) pollLog() error {
 	l.log.Lock()
 	defer l.log.Unlock()
-	v, err := l.source.Whole()
+	v, err := l.source.UnexpiredView()
 	if err != nil {
 		return err
 	}
-	if _, visible := l.source.Changes(); !l.FileOnly && visible.LSN > l.log.to.LSN { // a pinned state may be ahead for a moment
+	if _, visible := l.source.Changes(); !l.RDBOnly && visible.LSN > l.log.to.LSN { // a pinned state may be ahead for a moment
 		err = l.readLocked(visible)
 	}
 	return errors.Join(err, v.Close())
 }
 
 // ackLoop reads acknowledgements from the replica and ignores all other input.
-func (l *link) listen() error {
+func (l *link) ackLoop() error {
 	var limits resp.Limits
 	limits.EnsureDefaults()
 	in := resp.NewReader(limits)
@@ -243,8 +243,8 @@ func (l *link) listen() error {
 				return err
 			}
 			in.Advance(n)
-			if !loaded && l.Marks { // the replica sends empty lines while it loads the file
-				_ = l.conn.SetReadDeadline(time.Now().Add(silence))
+			if !loaded && l.EOFMark { // the replica sends empty lines while it loads the file
+				_ = l.conn.SetReadDeadline(time.Now().Add(replicaTimeout))
 			}
 		case len(args) >= 3 && commands.EqualFold(args[0], "replconf") && commands.EqualFold(args[1], "ack"):
 			offset, _ := resp.ParseInt(args[2])
@@ -259,9 +259,9 @@ func (l *link) listen() error {
 }
 
 // recordSent records the stream offset at which the replica will hold sentState.
-func (l *link) sent() {
+func (l *link) recordSent() {
 	l.acks.Lock()
-	l.acks.steps = append(l.acks.steps[:min(len(l.acks.steps), keptSteps)], sent{l.out.offset, l.holds.at.LSN})
+	l.acks.steps = append(l.acks.steps[:min(len(l.acks.steps), maxUnackedDeltas)], sentDelta{l.out.offset, l.sentState.at.LSN})
 	l.acks.Unlock()
 	l.acked(0) // an empty delta may already be acknowledged
 }

@@ -11,17 +11,17 @@ import (
 )
 
 // delta generates the transaction that takes a replica from one state to a later one.
-type step struct {
-	out     *wire
-	was, is kv.View
-	patch   collection.Patch
-	db      int  // database of the current key
-	begun   bool // MULTI was sent
-	timed   []timedField
+type delta struct {
+	out        *commandWriter
+	prev, next kv.View
+	patch      collection.Patch
+	db         int  // database of the current key
+	inMulti    bool // MULTI was sent
+	fieldTTLs  []fieldTTL
 }
 
 // fieldTTL is the expiry of one hash field.
-type timedField struct {
+type fieldTTL struct {
 	db         int
 	key, field []byte
 	at         int64
@@ -29,49 +29,49 @@ type timedField struct {
 
 // sendDelta sends the difference between two states, or nothing if they look the same to clients.
 // After an error the transaction stays open, so the replica discards it when the connection closes.
-func sendStep(out *wire, was, is kv.View, t *touched) error {
-	s := &step{out: out, was: was, is: is}
-	s.patch = collection.Patch{Was: was, Is: is, Touched: t.rows, Send: s.send, Expire: func(key, field []byte, at int64) {
-		s.timed = append(s.timed, timedField{s.db, key, bytes.Clone(field), at})
+func sendDelta(out *commandWriter, was, is kv.View, t *changeSet) error {
+	s := &delta{out: out, prev: was, next: is}
+	s.patch = collection.Patch{Before: was, After: is, Changed: t.rows, Send: s.send, Expire: func(key, field []byte, at int64) {
+		s.fieldTTLs = append(s.fieldTTLs, fieldTTL{s.db, key, bytes.Clone(field), at})
 	}}
-	for _, m := range t.moves {
-		s.move(m)
+	for _, m := range t.databaseOps {
+		s.sendDatabaseOp(m)
 	}
 	if t.libraries {
-		if err := s.libraries(); err != nil {
+		if err := s.sendLibraries(); err != nil {
 			return err
 		}
 	}
 	for db, d := range t.databases {
 		s.db = db
 		for key := range d.keys {
-			if err := errors.Join(s.key([]byte(key), d.was), out.err); err != nil {
+			if err := errors.Join(s.sendKey([]byte(key), d.prevDB), out.err); err != nil {
 				return err
 			}
 		}
 	}
-	if s.begun {
+	if s.inMulti {
 		out.command([]byte("EXEC"))
 	}
-	for _, f := range s.timed {
+	for _, f := range s.fieldTTLs {
 		out.expire(f)
 	}
 	return out.err
 }
 
-func (s *step) send(words ...[]byte) bool {
-	if !s.begun {
-		s.begun = true
+func (s *delta) send(words ...[]byte) bool {
+	if !s.inMulti {
+		s.inMulti = true
 		s.out.command([]byte("MULTI"))
 	}
-	s.out.use(s.db)
+	s.out.selectDB(s.db)
 	return s.out.command(words...)
 }
 
-func (s *step) move(m layout.Effect) {
+func (s *delta) sendDatabaseOp(m layout.Effect) {
 	switch {
 	case m.Op == layout.OpSwap:
-		s.send([]byte("SWAPDB"), number(m.Database), number(m.Other))
+		s.send([]byte("SWAPDB"), formatInt(m.Database), formatInt(m.Other))
 	case m.Database == kv.NoDatabase:
 		s.send([]byte("FLUSHALL"))
 	default:
@@ -82,9 +82,9 @@ func (s *step) move(m layout.Effect) {
 
 // sendLibraries resends all libraries if any has changed, because a function may have moved between
 // them.
-func (s *step) libraries() error {
-	was, err1 := sources(s.was)
-	is, err2 := sources(s.is)
+func (s *delta) sendLibraries() error {
+	was, err1 := librarySources(s.prev)
+	is, err2 := librarySources(s.next)
 	if err := errors.Join(err1, err2); err != nil || slices.Equal(was, is) {
 		return err
 	}
@@ -95,26 +95,26 @@ func (s *step) libraries() error {
 	return nil
 }
 
-func sources(v kv.View) (list []string, err error) {
+func librarySources(v kv.View) (list []string, err error) {
 	err = v.EachLibrary(func(_, source []byte) error { list = append(list, string(source)); return nil })
 	return list, err
 }
 
 // sendKey sends the changes to one key. prevDB is the number that its database had in the earlier
 // state.
-func (s *step) key(key []byte, before int) error {
-	was, err1 := look(s.was, before, key)
-	is, err2 := look(s.is, s.db, key)
+func (s *delta) sendKey(key []byte, prevDB int) error {
+	was, err1 := lookupEntry(s.prev, prevDB, key)
+	is, err2 := lookupEntry(s.next, s.db, key)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
-	switch same := was.Type == is.Type && bytes.Equal(was.Value, is.Value) && len(s.patch.Touched[is.Rows]) == 0; {
+	switch same := was.Type == is.Type && bytes.Equal(was.Value, is.Value) && len(s.patch.Changed[is.Rows]) == 0; {
 	case same && is.Type != kv.TypeStream: // streams are excluded because their consumer groups are in separate rows
 	case is.Type == 0:
 		s.send([]byte("DEL"), key)
 		return nil
-	case is.Type == kv.TypeString, is.Type == kv.TypeLong:
-		return s.text(key, is)
+	case is.Type == kv.TypeString, is.Type == kv.TypeLargeString:
+		return s.sendString(key, is)
 	default:
 		anew, err := s.patch.Collection(key, was, is)
 		if err != nil {
@@ -129,32 +129,32 @@ func (s *step) key(key []byte, before int) error {
 	case 0:
 		s.send([]byte("PERSIST"), key)
 	default:
-		s.send([]byte("PEXPIREAT"), key, number(is.ExpireAt))
+		s.send([]byte("PEXPIREAT"), key, formatInt(is.ExpireAt))
 	}
 	return nil
 }
 
-func (s *step) text(key []byte, e kv.Entry) (err error) {
-	if e.Type == kv.TypeLong {
-		if e, _, err = s.is.Get(key); err != nil {
+func (s *delta) sendString(key []byte, e kv.Entry) (err error) {
+	if e.Type == kv.TypeLargeString {
+		if e, _, err = s.next.Get(key); err != nil {
 			return err
 		}
 	}
 	words := [][]byte{[]byte("SET"), key, e.Value}
 	if e.ExpireAt != 0 {
-		words = append(words, []byte("PXAT"), number(e.ExpireAt))
+		words = append(words, []byte("PXAT"), formatInt(e.ExpireAt))
 	}
 	s.send(words...)
 	return nil
 }
 
 // lookupEntry returns a copy of a key's meta row, or the zero Entry if the key does not exist.
-func look(v kv.View, db int, key []byte) (kv.Entry, error) {
+func lookupEntry(v kv.View, db int, key []byte) (kv.Entry, error) {
 	if db == kv.NoDatabase {
 		return kv.Entry{}, nil
 	}
 	v.Use(db)
-	e, _, err := v.Look(key)
+	e, _, err := v.Lookup(key)
 	e.Value = bytes.Clone(e.Value)
 	return e, err
 }

@@ -12,39 +12,39 @@ import (
 )
 
 // changeSet identifies everything that the records between two states modified.
-type touched struct {
-	databases [kv.Databases]database // indexed by database number in the later state
-	moves     []layout.Effect        // swaps and flushes, in log order
-	rows      collection.Touched
-	libraries bool
-	bytes     int // approximate memory use
+type changeSet struct {
+	databases   [kv.Databases]databaseChanges // indexed by database number in the later state
+	databaseOps []layout.Effect               // swaps and flushes, in log order
+	rows        collection.ChangedRows
+	libraries   bool
+	bytes       int // approximate memory use
 }
 
-type database struct {
-	was  int // number in the earlier state, or kv.NoDatabase if flushed since
-	keys map[string]struct{}
+type databaseChanges struct {
+	prevDB int // number in the earlier state, or kv.NoDatabase if flushed since
+	keys   map[string]struct{}
 }
 
 const (
-	behindBytes = 256 << 20
-	nameBytes   = 64 // bytes per map entry in addition to its name
+	maxChangeSetBytes = 256 << 20
+	mapEntryOverhead  = 64 // bytes per map entry in addition to its name
 )
 
 var (
-	errBehind  = fmt.Errorf("the replica is too far behind: its list of pending changes exceeds %d MiB", behindBytes>>20)
+	errBehind  = fmt.Errorf("the replica is too far behind: its list of pending changes exceeds %d MiB", maxChangeSetBytes>>20)
 	errHistory = errors.New("the log history of this node has changed")
 )
 
-func newTouched() *touched {
-	t := &touched{rows: collection.Touched{}}
+func newChangeSet() *changeSet {
+	t := &changeSet{rows: collection.ChangedRows{}}
 	for db := range t.databases {
-		t.databases[db].was = db
+		t.databases[db].prevDB = db
 	}
 	return t
 }
 
 // read adds the records of a log between two positions.
-func (t *touched) read(log *wal.Log, from, to wal.Position) error {
+func (t *changeSet) read(log *wal.Log, from, to wal.Position) error {
 	if from == to {
 		return nil
 	}
@@ -72,51 +72,51 @@ func (t *touched) read(log *wal.Log, from, to wal.Position) error {
 	return nil
 }
 
-func (t *touched) add(r wal.Record) error {
+func (t *changeSet) add(r wal.Record) error {
 	record, err := keychange.Decode(r)
 	if err != nil {
 		return err
 	}
 	for _, e := range record.Databases {
-		t.move(e)
+		t.addDatabaseOp(e)
 	}
 	for _, k := range record.Keys {
-		t.key(k.Name)
+		t.addKey(k.Name)
 	}
 	for _, e := range record.Rows {
 		if t.rows.Add(e.ID, e.Name) {
-			t.bytes += nameBytes + len(e.Name)
+			t.bytes += mapEntryOverhead + len(e.Name)
 		}
 	}
 	t.libraries = t.libraries || len(record.Libraries) > 0
-	if t.bytes > behindBytes {
+	if t.bytes > maxChangeSetBytes {
 		return errBehind
 	}
 	return nil
 }
 
 // addMissingKey adds a key that the replica does not have, so that it is sent in full.
-func (t *touched) lacks(db int, key []byte) {
-	t.databases[db].was = kv.NoDatabase
-	t.key(keychange.Name{Database: db, Key: string(key)})
+func (t *changeSet) addMissingKey(db int, key []byte) {
+	t.databases[db].prevDB = kv.NoDatabase
+	t.addKey(keychange.Name{Database: db, Key: string(key)})
 }
 
-func (t *touched) move(e layout.Effect) {
+func (t *changeSet) addDatabaseOp(e layout.Effect) {
 	switch {
 	case e.Op == layout.OpSwap:
 		t.databases[e.Database], t.databases[e.Other] = t.databases[e.Other], t.databases[e.Database]
 	case e.Database == kv.NoDatabase:
 		for db := range t.databases {
-			t.databases[db] = database{was: kv.NoDatabase}
+			t.databases[db] = databaseChanges{prevDB: kv.NoDatabase}
 		}
 	default:
-		t.databases[e.Database] = database{was: kv.NoDatabase}
+		t.databases[e.Database] = databaseChanges{prevDB: kv.NoDatabase}
 	}
-	t.moves = append(t.moves, e)
-	t.bytes += 2 * nameBytes
+	t.databaseOps = append(t.databaseOps, e)
+	t.bytes += 2 * mapEntryOverhead
 }
 
-func (t *touched) key(name keychange.Name) {
+func (t *changeSet) addKey(name keychange.Name) {
 	d := &t.databases[name.Database]
 	if _, known := d.keys[name.Key]; known {
 		return
@@ -125,5 +125,5 @@ func (t *touched) key(name keychange.Name) {
 		d.keys = map[string]struct{}{}
 	}
 	d.keys[name.Key] = struct{}{}
-	t.bytes += nameBytes + len(name.Key)
+	t.bytes += mapEntryOverhead + len(name.Key)
 }

@@ -5,30 +5,30 @@ import (
 )
 
 // ReplConf holds the options that a replica has requested.
-type Wish struct {
-	Addr     string // remote address of the connection
-	Offsets  bool   // the replica sent PSYNC rather than SYNC, so it tracks offsets
-	Marks    bool   // the replica accepts an EOF mark instead of the file size
-	FileOnly bool   // send the RDB file but no later changes
-	NoKeys   bool   // the RDB file contains only function libraries
+type ReplConf struct {
+	Addr          string // remote address of the connection
+	PSync         bool   // the replica sent PSYNC rather than SYNC, so it tracks offsets
+	EOFMark       bool   // the replica accepts an EOF mark instead of the file size
+	RDBOnly       bool   // send the RDB file but no later changes
+	FunctionsOnly bool   // the RDB file contains only function libraries
 }
 
 // Configure implements REPLCONF.
-func (w *Wish) Configure(c *commands.Call) error {
+func (w *ReplConf) Configure(c *commands.Call) error {
 	if len(c.Args)%2 == 0 {
 		return c.Fail(commands.SyntaxError)
 	}
 	for i := 1; i < len(c.Args); i += 2 {
 		switch c.LowerArg(i) {
 		case "capa":
-			w.Marks = w.Marks || c.Is(i+1, "eof")
+			w.EOFMark = w.EOFMark || c.Is(i+1, "eof")
 		case "rdb-only":
-			w.FileOnly = !c.Is(i+1, "0")
+			w.RDBOnly = !c.Is(i+1, "0")
 		case "rdb-filter-only":
-			w.NoKeys = true
+			w.FunctionsOnly = true
 		case "listening-port", "ip-address", "version", "rdb-no-compress", "rdb-no-checksum":
 		default:
-			return c.Fail("ERR Unrecognized REPLCONF option: " + commands.Short(c.Args[i]))
+			return c.Fail("ERR Unrecognized REPLCONF option: " + commands.TruncateArg(c.Args[i]))
 		}
 	}
 	c.W.OK()

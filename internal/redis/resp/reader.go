@@ -17,8 +17,8 @@ type ProtocolError struct {
 func (e *ProtocolError) Error() string { return "Protocol error: " + e.Text }
 
 const (
-	firstBuffer = 4 << 10  // buffer size of an idle connection
-	readBuffer  = 64 << 10 // size reached when reads keep filling the buffer; much larger buffers are freed
+	initialBufferSize = 4 << 10  // buffer size of an idle connection
+	readBuffer        = 64 << 10 // size reached when reads keep filling the buffer; much larger buffers are freed
 )
 
 // span locates an argument of the request in progress. The offsets are relative to the start of the
@@ -31,23 +31,23 @@ type Reader struct {
 	authed bool
 	err    error
 
-	buf   []byte
-	start int // of the request in progress
-	pos   int // first byte that is not parsed
-	scan  int // where the search for a line ending resumes
-	want  int // free space to offer to the next read
+	buf      []byte
+	start    int // of the request in progress
+	pos      int // first byte that is not parsed
+	scan     int // where the search for a line ending resumes
+	readSize int // free space to offer to the next read
 
-	need  int // arguments still to come in the request in progress; 0: none in progress
-	bulk  int // length of the argument being received; -1: its length line is still to come
-	spans []span
-	args  [][]byte // arguments of the batch
+	argsLeft int // arguments still to come in the request in progress; 0: none in progress
+	bulk     int // length of the argument being received; -1: its length line is still to come
+	spans    []span
+	args     [][]byte // arguments of the batch
 }
 
 // NewReader returns a Reader. The limits for unauthenticated clients apply until SetAuthenticated
 // is called.
 func NewReader(l Limits) *Reader {
 	l.EnsureDefaults()
-	return &Reader{limits: l, bulk: -1, want: firstBuffer}
+	return &Reader{limits: l, bulk: -1, readSize: initialBufferSize}
 }
 
 // SetAuthenticated sets whether the limits for authenticated clients apply to requests that are not
@@ -65,7 +65,7 @@ func (r *Reader) Partial() bool { return len(r.buf) > r.start }
 func (r *Reader) Space() []byte {
 	r.Release()
 	free := cap(r.buf) - len(r.buf)
-	if free < min(r.want, r.missing()) || free == 0 {
+	if free < min(r.readSize, r.missing()) || free == 0 {
 		r.grow()
 	}
 	return r.buf[len(r.buf):cap(r.buf)]
@@ -74,10 +74,10 @@ func (r *Reader) Space() []byte {
 // missing returns how many bytes the argument in progress still needs, which bounds the space worth
 // offering. The result is at least initialBufferSize, because a smaller read is no cheaper.
 func (r *Reader) missing() int {
-	if r.need == 0 || r.bulk < 0 {
-		return r.want
+	if r.argsLeft == 0 || r.bulk < 0 {
+		return r.readSize
 	}
-	return max(r.bulk+2-(len(r.buf)-r.pos), firstBuffer)
+	return max(r.bulk+2-(len(r.buf)-r.pos), initialBufferSize)
 }
 
 // grow enlarges the buffer by about as much as has been received. It allocates no more, because the
@@ -85,18 +85,18 @@ func (r *Reader) missing() int {
 // would then be copied repeatedly. The exception is the last argument, where the end of the request
 // is known.
 func (r *Reader) grow() {
-	room := len(r.buf)
-	if r.need == 1 {
-		room = min(room, r.missing())
+	extra := len(r.buf)
+	if r.argsLeft == 1 {
+		extra = min(extra, r.missing())
 	}
-	room = max(r.want, room)
-	r.buf = bulk.Append(make([]byte, 0, len(r.buf)+room), r.buf)
+	extra = max(r.readSize, extra)
+	r.buf = bulk.Append(make([]byte, 0, len(r.buf)+extra), r.buf)
 }
 
 // Advance records that n bytes were read into the memory that Space returned.
 func (r *Reader) Advance(n int) {
 	if n == cap(r.buf)-len(r.buf) {
-		r.want = min(r.want*2, readBuffer)
+		r.readSize = min(r.readSize*2, readBuffer)
 	}
 	r.buf = r.buf[:len(r.buf)+n]
 }
@@ -125,7 +125,7 @@ func (r *Reader) Release() {
 	r.scan -= r.start
 	r.start = 0
 	if n == 0 && cap(r.buf) > 2*readBuffer {
-		r.buf, r.args, r.want = nil, nil, firstBuffer // args points into buf
+		r.buf, r.args, r.readSize = nil, nil, initialBufferSize // args points into buf
 	}
 }
 
@@ -134,7 +134,7 @@ func (r *Reader) Release() {
 // valid until Release, Space or Feed. They may be modified in place but not extended.
 func (r *Reader) Next() ([][]byte, error) {
 	for r.err == nil && r.pos < len(r.buf) {
-		if r.need > 0 {
+		if r.argsLeft > 0 {
 			return r.multibulk()
 		}
 		var (
@@ -201,13 +201,13 @@ func (r *Reader) header() bool {
 		r.start = r.pos
 		return true
 	}
-	r.need, r.bulk, r.spans = int(n), -1, r.spans[:0]
+	r.argsLeft, r.bulk, r.spans = int(n), -1, r.spans[:0]
 	return true
 }
 
 // multibulk parses the arguments of the request in progress that have arrived so far.
 func (r *Reader) multibulk() ([][]byte, error) {
-	for r.need > 0 {
+	for r.argsLeft > 0 {
 		if r.bulk < 0 && !r.bulkHeader() {
 			return nil, r.err
 		}
@@ -217,7 +217,7 @@ func (r *Reader) multibulk() ([][]byte, error) {
 		}
 		r.spans = append(r.spans, span{uint32(r.pos - r.start), uint32(end - r.start)})
 		r.pos, r.bulk = end+2, -1
-		r.need--
+		r.argsLeft--
 	}
 	first := len(r.args)
 	request := r.buf[r.start:r.pos]

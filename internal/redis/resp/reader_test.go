@@ -183,7 +183,7 @@ func TestReaderGrowsByDoubling(t *testing.T) {
 	}
 }
 
-func TestReaderGivesLargeBuffersBack(t *testing.T) {
+func TestReaderFreesLargeBuffers(t *testing.T) {
 	r := authenticated()
 	if _, err := read(r, "*1\r\n$1000000\r\n"+strings.Repeat("x", 1000000)+"\r\n"); err != nil {
 		t.Fatal(err)
@@ -193,7 +193,7 @@ func TestReaderGivesLargeBuffersBack(t *testing.T) {
 	}
 }
 
-func TestReaderAllocates(t *testing.T) {
+func TestReaderAllocations(t *testing.T) {
 	r := authenticated()
 	in := []byte(strings.Repeat("*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nvalue\r\n", 16))
 	n := testing.AllocsPerRun(100, func() {
@@ -241,7 +241,7 @@ func FuzzReader(f *testing.F) {
 			t.Fatalf("split every %d bytes: %v, %v; whole: %v, %v", step, got, gotErr, want, wantErr)
 		}
 		for _, r := range []*Reader{whole, parts} {
-			if cap(r.buf) > 2*len(in)+readBuffer+firstBuffer {
+			if cap(r.buf) > 2*len(in)+readBuffer+initialBufferSize {
 				t.Fatalf("%d bytes held for %d received", cap(r.buf), len(in))
 			}
 			if cap(r.args)+cap(r.spans) > 4*len(in)+1024 {

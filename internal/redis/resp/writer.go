@@ -73,7 +73,7 @@ func (w *Writer) Take() []byte {
 }
 
 // fits reports whether n more bytes fit in the current reply, and records an overflow if not.
-func (w *Writer) room(n int) bool {
+func (w *Writer) fits(n int) bool {
 	if w.overflow || len(w.buf)-w.begin+n > w.limit {
 		w.overflow = true
 		return false
@@ -81,10 +81,10 @@ func (w *Writer) room(n int) bool {
 	return true
 }
 
-const lineRoom = 32 // more than any type byte, number and line end
+const maxLineOverhead = 32 // more than any type byte, number and line end
 
 func (w *Writer) number(kind byte, n int64) {
-	if !w.room(lineRoom) {
+	if !w.fits(maxLineOverhead) {
 		return
 	}
 	w.buf = append(w.buf, kind)
@@ -93,7 +93,7 @@ func (w *Writer) number(kind byte, n int64) {
 }
 
 func (w *Writer) line(kind byte, s string) {
-	if !w.room(len(s) + lineRoom) {
+	if !w.fits(len(s) + maxLineOverhead) {
 		return
 	}
 	w.buf = append(w.buf, kind)
@@ -103,7 +103,7 @@ func (w *Writer) line(kind byte, s string) {
 
 // Raw appends encoded replies as they are.
 func (w *Writer) Raw(b []byte) {
-	if w.room(len(b)) {
+	if w.fits(len(b)) {
 		w.buf = bulk.Append(w.buf, b)
 	}
 }
@@ -113,7 +113,7 @@ func (w *Writer) Simple(s string) { w.line('+', s) }
 
 // OK writes the status OK.
 func (w *Writer) OK() {
-	if w.room(5) {
+	if w.fits(5) {
 		w.buf = append(w.buf, "+OK\r\n"...)
 	}
 }
@@ -138,7 +138,7 @@ func (w *Writer) Int(n int64) { w.number(':', n) }
 
 // Bulk writes a bulk string.
 func (w *Writer) Bulk(b []byte) {
-	if !w.room(len(b) + lineRoom) {
+	if !w.fits(len(b) + maxLineOverhead) {
 		return
 	}
 	w.number('$', int64(len(b)))
@@ -152,7 +152,7 @@ func (w *Writer) BulkHead(n int) { w.number('$', int64(n)) }
 
 // BulkString writes s as a bulk string.
 func (w *Writer) BulkString(s string) {
-	if !w.room(len(s) + lineRoom) {
+	if !w.fits(len(s) + maxLineOverhead) {
 		return
 	}
 	w.number('$', int64(len(s)))
@@ -259,7 +259,7 @@ func (w *Writer) Verbatim(format, s string) {
 		w.BulkString(s)
 		return
 	}
-	if !w.room(len(s) + lineRoom) {
+	if !w.fits(len(s) + maxLineOverhead) {
 		return
 	}
 	w.number('=', int64(len(s)+4))
@@ -272,7 +272,7 @@ func (w *Writer) Verbatim(format, s string) {
 // InsertArray inserts the header of an array of n elements at offset at. Use it when the count is
 // known only after the elements have been written.
 func (w *Writer) InsertArray(at, n int) {
-	var head [lineRoom]byte
+	var head [maxLineOverhead]byte
 	w.insert(at, arrayHeader(head[:0], n))
 }
 
@@ -280,7 +280,7 @@ func (w *Writer) InsertArray(at, n int) {
 func (w *Writer) InsertScan(at int, cursor uint64, n int) {
 	var digits [20]byte
 	d := strconv.AppendUint(digits[:0], cursor, 10)
-	var a [3 * lineRoom]byte
+	var a [3 * maxLineOverhead]byte
 	head := append(arrayHeader(a[:0], 2), '$')
 	head = strconv.AppendInt(head, int64(len(d)), 10)
 	head = append(append(append(head, '\r', '\n'), d...), '\r', '\n')
@@ -293,7 +293,7 @@ func arrayHeader(b []byte, n int) []byte {
 }
 
 func (w *Writer) insert(at int, head []byte) {
-	if w.room(len(head)) {
+	if w.fits(len(head)) {
 		w.buf = slices.Insert(w.buf, at, head...)
 	}
 }
@@ -301,7 +301,7 @@ func (w *Writer) insert(at int, head []byte) {
 // InsertMap is like InsertArray for a map of n pairs. In RESP2 it inserts an array header, and the
 // caller writes each pair as an array.
 func (w *Writer) InsertMap(at, n int) {
-	var a [lineRoom]byte
+	var a [maxLineOverhead]byte
 	head := arrayHeader(a[:0], n)
 	if w.proto == 3 {
 		head[0] = '%'
@@ -311,7 +311,7 @@ func (w *Writer) InsertMap(at, n int) {
 
 // InsertSet is InsertArray for a set.
 func (w *Writer) InsertSet(at, n int) {
-	var a [lineRoom]byte
+	var a [maxLineOverhead]byte
 	head := arrayHeader(a[:0], n)
 	if w.proto == 3 {
 		head[0] = '~'

@@ -36,7 +36,7 @@ func (c *cjson) open(l *lua.Thread) *lua.Table {
 		return func(l *lua.Thread) int { return l.Return(setNumber(l, 1, setting, 1, hi)) }
 	}
 	word := func(setting *string, others ...string) lua.Native {
-		return func(l *lua.Thread) int { return l.Return(setWord(l, 1, setting, others...)) }
+		return func(l *lua.Thread) int { return l.Return(setEnum(l, 1, setting, others...)) }
 	}
 	t := l.NewLibrary(map[string]lua.Native{
 		"encode":                  c.encode,
@@ -48,7 +48,7 @@ func (c *cjson) open(l *lua.Thread) *lua.Table {
 		"decode_invalid_numbers":  word(&c.decodeInvalid),
 		"encode_keep_buffer":      word(&c.keepBuffer),
 		"encode_sparse_array": func(l *lua.Thread) int {
-			return l.Return(setWord(l, 1, &c.convert),
+			return l.Return(setEnum(l, 1, &c.convert),
 				setNumber(l, 2, &c.ratio, 0, math.MaxInt32), setNumber(l, 3, &c.safe, 0, math.MaxInt32))
 		},
 		"new": func(l *lua.Thread) int {
@@ -72,7 +72,7 @@ func setNumber(l *lua.Thread, i int, setting *int, lo, hi int) lua.Value {
 
 // setEnum is like setNumber for a setting that is "on", "off" or one of others. Booleans are
 // accepted for "on" and "off".
-func setWord(l *lua.Thread, i int, setting *string, others ...string) lua.Value {
+func setEnum(l *lua.Thread, i int, setting *string, others ...string) lua.Value {
 	switch v := l.Arg(i); v.Type() {
 	case lua.TypeNil:
 	case lua.TypeBoolean:

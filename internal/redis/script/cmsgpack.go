@@ -65,7 +65,7 @@ func (p *packer) value(v lua.Value, depth int) {
 	switch kind := v.Type(); {
 	case kind == lua.TypeString:
 		s, _ := v.AsString()
-		p.out.AddBytes(packHead(p.scratch[:0], len(s), 0xa0, 32, 0xd9)...)
+		p.out.AddBytes(packHeader(p.scratch[:0], len(s), 0xa0, 32, 0xd9)...)
 		p.out.Add(s)
 	case kind == lua.TypeNumber:
 		n, _ := v.AsNumber()
@@ -84,13 +84,13 @@ func (p *packer) value(v lua.Value, depth int) {
 
 func (p *packer) table(t *lua.Table, depth int) {
 	if longest, n := arrayLength(p.l, t); longest == n {
-		p.out.AddBytes(packHead(p.scratch[:0], n, 0x90, 16, 0xdc-1)...)
+		p.out.AddBytes(packHeader(p.scratch[:0], n, 0x90, 16, 0xdc-1)...)
 		for i := range n {
 			p.value(t.Item(i+1), depth)
 		}
 		return
 	}
-	p.out.AddBytes(packHead(p.scratch[:0], entries(p.l, t), 0x80, 16, 0xde-1)...)
+	p.out.AddBytes(packHeader(p.scratch[:0], countEntries(p.l, t), 0x80, 16, 0xde-1)...)
 	for k, v := range p.l.Pairs(t) {
 		p.value(k, depth)
 		p.value(v, depth)
@@ -100,7 +100,7 @@ func (p *packer) table(t *lua.Table, depth int) {
 // packHeader appends a type and the length n. A length below limit is stored in the type byte
 // small. Larger lengths take 1, 2 or 4 bytes after code, code+1 or code+2. Arrays and maps have no
 // 1-byte form.
-func packHead(b []byte, n int, small byte, limit int, code byte) []byte {
+func packHeader(b []byte, n int, small byte, limit int, code byte) []byte {
 	switch {
 	case n < limit:
 		return append(b, small|byte(n))

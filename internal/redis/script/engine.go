@@ -19,7 +19,7 @@ type Host interface {
 	Call(args [][]byte) []byte
 	// SetProtocol sets the RESP version of the replies from Call. Each script starts with version
 	// 2.
-	Speak(version int)
+	SetProtocol(version int)
 	// Allows reports whether the script's user may execute a command. known is false if the command
 	// does not exist.
 	Allows(args [][]byte) (yes, known bool)
@@ -44,17 +44,17 @@ type Engine struct {
 	host       Host
 	version    int         // RESP version
 	registered *[]Function // functions of the library being loaded
-	chance     *rand.Rand  // nil until first used
+	rng        *rand.Rand  // nil until first used
 	json       cjson
 }
 
 // maxRetainedArgBytes is the size of the largest argument buffer that is kept for reuse.
-const keptText = 64 << 10
+const maxRetainedArgBytes = 64 << 10
 
 // NewEngine makes an interpreter with its libraries.
 func NewEngine() *Engine {
 	e := &Engine{l: lua.New(), created: time.Now()}
-	e.open()
+	e.initGlobals()
 	return e
 }
 
@@ -78,7 +78,7 @@ func (e *Engine) setArguments(keys, args lua.Value) {
 
 // run calls f with default settings. See lua.Thread.Run for allowance and the errors.
 func (e *Engine) run(ctx context.Context, host Host, allowance int64, f func()) error {
-	e.host, e.version, e.chance, e.json = host, 2, nil, jsonDefaults
+	e.host, e.version, e.rng, e.json = host, 2, nil, jsonDefaults
 	defer func() { e.host = nil }()
 	return e.l.Run(ctx, allowance, f)
 }
@@ -90,7 +90,7 @@ func (e *Engine) reply(
 	start, overflowed := w.Len(), w.Overflow()
 	// Total allocation is not limited. The owner of ctx monitors the live heap; see ErrMemory.
 	err := e.run(ctx, host, lua.Unlimited, func() {
-		e.answer(w, f(), 0)
+		e.writeValue(w, f(), 0)
 		e.l.Poll()
 	})
 	if err == nil || overflowed { // Truncate would clear an overflow of the enclosing transaction
@@ -98,10 +98,10 @@ func (e *Engine) reply(
 	}
 	w.Truncate(start)
 	if ctx.Err() != nil {
-		w.Error(ended(ctx))
+		w.Error(canceledReply(ctx))
 		return
 	}
-	text, line := describe(err)
+	text, line := describeError(err)
 	w.Error(fmt.Sprintf("%s script: %s, on @%s:%d.", text, name, chunk, line))
 }
 
@@ -111,7 +111,7 @@ var (
 	ErrMemory = errors.New("too much memory")
 )
 
-func ended(ctx context.Context) string {
+func canceledReply(ctx context.Context) string {
 	switch context.Cause(ctx) {
 	case ErrKilled:
 		return "ERR Error running script: Script killed by user with SCRIPT KILL. Nothing of it was written."
@@ -122,7 +122,7 @@ func ended(ctx context.Context) string {
 }
 
 // describeError returns the reply text and source line for the error that ended a run.
-func describe(err error) (text string, line int) {
+func describeError(err error) (text string, line int) {
 	var raised *lua.Error
 	if !errors.As(err, &raised) {
 		return "ERR " + oneLine(err.Error()), 0

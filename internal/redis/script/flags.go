@@ -15,7 +15,7 @@ const (
 	AllowCrossSlotKeys
 	// NoShebang marks a script without a shebang line. The command that runs it determines whether
 	// it may write.
-	Plain
+	NoShebang
 )
 
 var flagNames = [...]string{"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"}

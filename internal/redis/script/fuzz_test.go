@@ -25,11 +25,11 @@ func runCapped(t *testing.T, text string, args ...lua.Value) error {
 		err = e.run(&pollLimit{context.Background(), polls}, &echoHost{}, allowance, func() {
 			e.setArguments(stringList(e.l, [][]byte{{'k'}}), stringList(e.l, [][]byte{{'3'}, {'1'}, {'2'}}))
 			e.l.SetGlobals(e.scriptGlobals)
-			e.answer(w, e.l.Call(chunk.Value(), args...), 0)
+			e.writeValue(w, e.l.Call(chunk.Value(), args...), 0)
 			if w.Overflow() {
 				return
 			}
-			if _, rest := value(e.l, w.Bytes()); len(rest) > 0 {
+			if _, rest := replyToLua(e.l, w.Bytes()); len(rest) > 0 {
 				t.Errorf("more than one reply: %q", w.Bytes())
 			}
 		})

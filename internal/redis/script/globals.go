@@ -7,7 +7,7 @@ import (
 )
 
 // initGlobals builds the global tables for scripts, for functions and for loading libraries.
-func (e *Engine) open() {
+func (e *Engine) initGlobals() {
 	l, common := e.l, e.l.Globals()
 	numbers, _ := common.Field("math").AsTable()
 	l.SetField(numbers, "random", lua.Native(e.random).Value())
@@ -18,7 +18,7 @@ func (e *Engine) open() {
 	l.SetField(common, "cmsgpack", msgpackLibrary(l).Value())
 	l.SetField(common, "struct", structLibrary(l).Value())
 	l.SetField(common, "bit", bitLibrary(l).Value())
-	e.setAPI(common, e.redis())
+	e.setAPI(common, e.redisAPI())
 	e.functionGlobals = common
 
 	e.scriptGlobals = l.NewTable(0, 0)
@@ -29,7 +29,7 @@ func (e *Engine) open() {
 	// With these keys present, a run never resizes the table, which an interruption could damage.
 	e.setArguments(lua.Bool(false), lua.Bool(false))
 
-	loadAPI := e.registers()
+	loadAPI := e.registrationAPI()
 	e.loadGlobals = l.NewTable(0, 0)
 	e.setAPI(e.loadGlobals, loadAPI)
 

@@ -77,7 +77,7 @@ func TestBeyondRedis70(t *testing.T) {
 // The iterator has state that no Lua variable shows, so the library must be loaded for each call.
 func TestLibraryWithIterator(t *testing.T) {
 	e := NewEngine()
-	b := loaded(t, e, source("#!lua name=lib", "server.register_function('f', ('ab'):gmatch('.'))"))
+	b := mustLoad(t, e, source("#!lua name=lib", "server.register_function('f', ('ab'):gmatch('.'))"))
 	for range 2 {
 		w := resp.NewWriter(1 << 20)
 		e.Call(t.Context(), b, "f", nil, nil, &pingHost{}, w)

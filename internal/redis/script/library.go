@@ -26,9 +26,9 @@ type Function struct {
 }
 
 // Function returns the function with the given name, ignoring case, or nil if there is none.
-func (b *Library) Function(name string) *Function { return named(b.Functions, name) }
+func (b *Library) Function(name string) *Function { return findFunction(b.Functions, name) }
 
-func named(list []Function, name string) *Function {
+func findFunction(list []Function, name string) *Function {
 	for i := range list {
 		if strings.EqualFold(list[i].Name, name) {
 			return &list[i]
@@ -37,7 +37,7 @@ func named(list []Function, name string) *Function {
 	return nil
 }
 
-const badName = problem("Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
+const errBadName = clientError("Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
 
 func nameOK(name string) bool {
 	for _, c := range []byte(name) {
@@ -51,30 +51,30 @@ func nameOK(name string) bool {
 // LibraryName returns the name from a library's shebang line, "#!lua name=…".
 func LibraryName(source []byte) (string, error) {
 	if len(source) < 2 || source[0] != '#' || source[1] != '!' {
-		return "", problem("Missing library metadata")
+		return "", clientError("Missing library metadata")
 	}
 	line, _, ended := strings.Cut(string(source), "\n")
 	words, ok := resp.Words(line)
 	if !ended || !ok {
-		return "", problem("Invalid library metadata")
+		return "", clientError("Invalid library metadata")
 	}
 	name, given := "", false
 	for _, word := range words[1:] {
 		if len(word) < 5 || !strings.EqualFold(word[:5], "name=") {
-			return "", problemf("Invalid metadata value given: %s", word)
+			return "", clientErrorf("Invalid metadata value given: %s", word)
 		}
 		if given {
-			return "", problem("Invalid metadata value, name argument was given multiple times")
+			return "", clientError("Invalid metadata value, name argument was given multiple times")
 		}
 		name, given = word[5:], true
 	}
 	switch engine := words[0][2:]; {
 	case !given:
-		return "", problem("Library name was not given")
+		return "", clientError("Library name was not given")
 	case !nameOK(name):
-		return "", badName
+		return "", errBadName
 	case !strings.EqualFold(engine, "lua"):
-		return "", problemf("Engine '%s' not found", engine)
+		return "", clientErrorf("Engine '%s' not found", engine)
 	}
 	return name, nil
 }
@@ -91,18 +91,18 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 	b := &Library{Name: name, SHA: sha1.Sum(source)}
 	_, text, _ := strings.Cut(string(source), "\n")
 	if b.chunk, err = lua.Compile("\n"+text, libraryChunk); err != nil {
-		return nil, problemf("Error compiling function: %v", err)
+		return nil, clientErrorf("Error compiling function: %v", err)
 	}
 	var list []Function
 	err = e.run(ctx, host, loadAllowance, func() { list = e.register(b) })
 	switch {
 	case ctx.Err() != nil:
-		return nil, problem("Error registering functions: ERR FUNCTION LOAD timeout")
+		return nil, clientError("Error registering functions: ERR FUNCTION LOAD timeout")
 	case err != nil:
-		text, _ := describe(err)
-		return nil, problemf("Error registering functions: %s", text)
+		text, _ := describeError(err)
+		return nil, clientErrorf("Error registering functions: %s", text)
 	case len(list) == 0:
-		return nil, problem("No functions registered")
+		return nil, clientError("No functions registered")
 	}
 	for _, f := range list {
 		f.callback = nil
@@ -114,7 +114,7 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 // Call runs a function of a library and writes its result, or its error, as the reply.
 func (e *Engine) Call(ctx context.Context, b *Library, name string, keys, args [][]byte, host Host, w *resp.Writer) {
 	e.reply(ctx, name, libraryChunk, host, w, func() lua.Value {
-		f := named(e.functions(b), name)
+		f := findFunction(e.functions(b), name)
 		e.l.SetGlobals(e.functionGlobals)
 		return e.l.Call(f.callback.Value(), stringList(e.l, keys), stringList(e.l, args))
 	})
@@ -140,18 +140,18 @@ func (e *Engine) registerFunction(l *lua.Thread) int {
 	var err error
 	switch l.NumArgs() {
 	case 1:
-		f, err = byName(l, l.Arg(1))
+		f, err = parseNamedArgs(l, l.Arg(1))
 	case 2:
-		f, err = positional(l.Arg(1), l.Arg(2))
+		f, err = parsePositionalArgs(l.Arg(1), l.Arg(2))
 	default:
-		err = problem("wrong number of arguments to redis.register_function")
+		err = clientError("wrong number of arguments to redis.register_function")
 	}
 	switch {
 	case err != nil:
 	case !nameOK(f.Name):
-		err = badName
-	case named(*e.registered, f.Name) != nil: // function names are case-insensitive
-		err = problem("Function already exists in the library")
+		err = errBadName
+	case findFunction(*e.registered, f.Name) != nil: // function names are case-insensitive
+		err = clientError("Function already exists in the library")
 	}
 	if err != nil {
 		raise(l, err.Error())
@@ -160,69 +160,69 @@ func (e *Engine) registerFunction(l *lua.Thread) int {
 	return 0
 }
 
-func positional(name, callback lua.Value) (f Function, err error) {
+func parsePositionalArgs(name, callback lua.Value) (f Function, err error) {
 	var ok bool
 	if f.Name, ok = name.ToString(); !ok {
-		return f, problem("first argument to redis.register_function must be a string")
+		return f, clientError("first argument to redis.register_function must be a string")
 	}
 	if f.callback, ok = callback.AsFunction(); !ok {
-		return f, problem("second argument to redis.register_function must be a function")
+		return f, clientError("second argument to redis.register_function must be a function")
 	}
 	return f, nil
 }
 
 // parseNamedArgs parses {function_name=…, callback=…, description=…, flags={…}}.
-func byName(l *lua.Thread, v lua.Value) (f Function, err error) {
+func parseNamedArgs(l *lua.Thread, v lua.Value) (f Function, err error) {
 	t, ok := v.AsTable()
 	if !ok {
-		return f, problem("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
+		return f, clientError("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
 	}
 	given := false
 	for key, v := range l.Pairs(t) {
 		name, ok := key.ToString()
 		if !ok {
-			return f, problem("named argument key given to redis.register_function is not a string")
+			return f, clientError("named argument key given to redis.register_function is not a string")
 		}
 		switch strings.ToLower(name) {
 		case "function_name":
 			if f.Name, given = v.ToString(); !given {
-				return f, problem("function_name argument given to redis.register_function must be a string")
+				return f, clientError("function_name argument given to redis.register_function must be a string")
 			}
 		case "description":
 			if f.Description, ok = v.ToString(); !ok {
-				return f, problem("description argument given to redis.register_function must be a string")
+				return f, clientError("description argument given to redis.register_function must be a string")
 			}
 		case "callback":
 			if f.callback, ok = v.AsFunction(); !ok {
-				return f, problem("callback argument given to redis.register_function must be a function")
+				return f, clientError("callback argument given to redis.register_function must be a function")
 			}
 		case "flags":
-			if f.Flags, err = listedFlags(v); err != nil {
+			if f.Flags, err = parseFlagList(v); err != nil {
 				return f, err
 			}
 		default:
-			return f, problem("unknown argument given to redis.register_function")
+			return f, clientError("unknown argument given to redis.register_function")
 		}
 	}
 	switch {
 	case !given:
-		return f, problem("redis.register_function must get a function name argument")
+		return f, clientError("redis.register_function must get a function name argument")
 	case f.callback == nil:
-		return f, problem("redis.register_function must get a callback argument")
+		return f, clientError("redis.register_function must get a callback argument")
 	}
 	return f, nil
 }
 
-func listedFlags(v lua.Value) (flags Flags, err error) {
+func parseFlagList(v lua.Value) (flags Flags, err error) {
 	t, ok := v.AsTable()
 	if !ok {
-		return 0, problem("flags argument to redis.register_function must be a table representing function flags")
+		return 0, clientError("flags argument to redis.register_function must be a table representing function flags")
 	}
 	for i := 1; !t.Item(i).IsNil(); i++ {
 		name, _ := t.Item(i).ToString()
 		f, ok := flagNamed(strings.ToLower(name))
 		if !ok {
-			return 0, problem("unknown flag given")
+			return 0, clientError("unknown flag given")
 		}
 		flags |= f
 	}

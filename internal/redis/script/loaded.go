@@ -2,8 +2,8 @@ package script
 
 import "repld/internal/lua"
 
-// keptLibraries is how many libraries an engine keeps loaded.
-const keptLibraries = 64
+// maxCachedLibraries is how many libraries an engine keeps loaded.
+const maxCachedLibraries = 64
 
 // functions returns the callable functions of a library. It reruns the library for every call, so
 // that no call sees variables changed by an earlier one. Stateless libraries are cached instead.
@@ -19,7 +19,7 @@ func (e *Engine) functions(b *Library) []Function {
 	if !e.l.Stateless(callbacks) {
 		return list
 	}
-	if e.loaded == nil || len(e.loaded) >= keptLibraries {
+	if e.loaded == nil || len(e.loaded) >= maxCachedLibraries {
 		e.loaded = map[*Library][]Function{}
 	}
 	e.loaded[b] = list

@@ -30,50 +30,50 @@ const (
 )
 
 // clientError is an error whose text is sent to the client unchanged.
-type problem string
+type clientError string
 
-func (p problem) Error() string { return string(p) }
+func (p clientError) Error() string { return string(p) }
 
-func problemf(format string, args ...any) error {
-	return problem(oneLine(fmt.Sprintf(format, args...)))
+func clientErrorf(format string, args ...any) error {
+	return clientError(oneLine(fmt.Sprintf(format, args...)))
 }
 
 // Compile compiles a script, which may start with a shebang line, "#!lua flags=…".
 func Compile(source []byte) (*Program, error) {
-	p := &Program{SHA: SHA(source), Flags: Plain}
+	p := &Program{SHA: SHA(source), Flags: NoShebang}
 	text := string(source)
 	if strings.HasPrefix(text, "#!") {
 		line, _, ok := strings.Cut(text, "\n")
 		if !ok {
-			return nil, problem("Invalid script shebang")
+			return nil, clientError("Invalid script shebang")
 		}
 		var err error
-		if p.Flags, err = headFlags(line); err != nil {
+		if p.Flags, err = parseShebang(line); err != nil {
 			return nil, err
 		}
 		text = text[len(line):] // keep the newline so that line numbers do not change
 	}
 	chunk, err := lua.Compile(text, scriptChunk)
 	if err != nil {
-		return nil, problemf("Error compiling script (new function): %v", err)
+		return nil, clientErrorf("Error compiling script (new function): %v", err)
 	}
 	p.main = chunk.Value()
 	return p, nil
 }
 
 // parseShebang returns the flags in a script's shebang line.
-func headFlags(line string) (flags Flags, err error) {
+func parseShebang(line string) (flags Flags, err error) {
 	words, ok := resp.Words(line)
 	if !ok {
-		return 0, problem("Invalid engine in script shebang")
+		return 0, clientError("Invalid engine in script shebang")
 	}
 	if words[0] != "#!lua" {
-		return 0, problemf("Unexpected engine in script shebang: %s", words[0])
+		return 0, clientErrorf("Unexpected engine in script shebang: %s", words[0])
 	}
 	for _, word := range words[1:] {
 		names, ok := strings.CutPrefix(word, "flags=")
 		if !ok {
-			return 0, problemf("Unknown lua shebang option: %s", word)
+			return 0, clientErrorf("Unknown lua shebang option: %s", word)
 		}
 		if names == "" {
 			continue
@@ -81,7 +81,7 @@ func headFlags(line string) (flags Flags, err error) {
 		for name := range strings.SplitSeq(names, ",") {
 			f, ok := flagNamed(name)
 			if !ok {
-				return 0, problemf("Unexpected flag in script shebang: %s", name)
+				return 0, clientErrorf("Unexpected flag in script shebang: %s", name)
 			}
 			flags |= f
 		}

@@ -9,13 +9,13 @@ import (
 
 // random implements math.random. Each run gets a new random seed unless the script sets one.
 func (e *Engine) random(l *lua.Thread) int {
-	if e.chance == nil {
-		e.chance = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
+	if e.rng == nil {
+		e.rng = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	}
 	lo, hi := 1.0, 0.0
 	switch l.NumArgs() {
 	case 0:
-		return l.Return(lua.Number(e.chance.Float64()))
+		return l.Return(lua.Number(e.rng.Float64()))
 	case 1:
 		hi = math.Trunc(l.CheckNumber(1))
 	case 2:
@@ -26,11 +26,11 @@ func (e *Engine) random(l *lua.Thread) int {
 	if lo > hi {
 		panic(l.ArgError(l.NumArgs(), "interval is empty"))
 	}
-	return l.Return(lua.Number(math.Floor(e.chance.Float64()*(hi-lo+1)) + lo))
+	return l.Return(lua.Number(math.Floor(e.rng.Float64()*(hi-lo+1)) + lo))
 }
 
 // seed implements math.randomseed. The seed applies until the script ends.
 func (e *Engine) seed(l *lua.Thread) int {
-	e.chance = rand.New(rand.NewPCG(uint64(lua.ToInt64(l.CheckNumber(1))), 0))
+	e.rng = rand.New(rand.NewPCG(uint64(lua.ToInt64(l.CheckNumber(1))), 0))
 	return 0
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // redisAPI builds the "redis" table for scripts and functions.
-func (e *Engine) redis() *lua.Table {
+func (e *Engine) redisAPI() *lua.Table {
 	t := e.l.NewLibrary(map[string]lua.Native{
 		"call":         func(l *lua.Thread) int { return e.call(l, true) },
 		"pcall":        func(l *lua.Thread) int { return e.call(l, false) },
@@ -36,7 +36,7 @@ func (e *Engine) redis() *lua.Table {
 
 // registrationAPI builds the restricted "redis" table that a library uses while it registers its
 // functions.
-func (e *Engine) registers() *lua.Table {
+func (e *Engine) registrationAPI() *lua.Table {
 	t := e.l.NewLibrary(map[string]lua.Native{"register_function": e.registerFunction, "log": e.log})
 	e.setConstants(t)
 	return t
@@ -55,7 +55,7 @@ func (e *Engine) setInts(t *lua.Table, fields map[string]int) {
 }
 
 // raise raises a Lua error in the same form as a command error.
-func raise(l *lua.Thread, text string) { panic(l.NewError(field(l, "err", "ERR "+text))) }
+func raise(l *lua.Thread, text string) { panic(l.NewError(stringFieldTable(l, "err", "ERR "+text))) }
 
 func sha1Hex(l *lua.Thread) int {
 	if l.NumArgs() != 1 {
@@ -69,10 +69,12 @@ func sha1Hex(l *lua.Thread) int {
 	return l.Return(lua.String(hex.EncodeToString(hash.Sum(nil))))
 }
 
-func statusReply(l *lua.Thread) int { return single(l, "ok", func(text string) string { return text }) }
+func statusReply(l *lua.Thread) int {
+	return replyTable(l, "ok", func(text string) string { return text })
+}
 
 func errorReply(l *lua.Thread) int {
-	return single(l, "err", func(text string) string {
+	return replyTable(l, "err", func(text string) string {
 		text = strings.TrimPrefix(text, "-")
 		if !strings.Contains(text, " ") {
 			text = "ERR " + text
@@ -83,14 +85,14 @@ func errorReply(l *lua.Thread) int {
 
 // replyTable returns a table whose only field is derived from the single string argument. For
 // invalid arguments, it returns an error table instead of raising an error.
-func single(l *lua.Thread, name string, of func(string) string) int {
+func replyTable(l *lua.Thread, name string, of func(string) string) int {
 	text, ok := l.Arg(1).AsString()
 	if l.NumArgs() != 1 || !ok {
-		return l.Return(field(l, "err", "ERR wrong number or type of arguments"))
+		return l.Return(stringFieldTable(l, "err", "ERR wrong number or type of arguments"))
 	}
 	text = text[:min(len(text), maxLine)]
 	l.Alloc(len(text))
-	return l.Return(field(l, name, of(text)))
+	return l.Return(stringFieldTable(l, name, of(text)))
 }
 
 func (e *Engine) log(l *lua.Thread) int {
@@ -104,15 +106,15 @@ func (e *Engine) log(l *lua.Thread) int {
 	if level < 0 || level > 3 {
 		raise(l, "Invalid debug level.")
 	}
-	var said []string
-	for i, room := 2, maxLine; i <= l.NumArgs() && room > 0; i++ {
+	var parts []string
+	for i, remaining := 2, maxLine; i <= l.NumArgs() && remaining > 0; i++ {
 		if word, ok := l.Arg(i).ToString(); ok {
-			said = append(said, word[:min(len(word), room)])
-			room -= len(word) + 1
+			parts = append(parts, word[:min(len(word), remaining)])
+			remaining -= len(word) + 1
 		}
 	}
 	l.Poll()
-	e.host.Log(int(level), strings.Join(said, " "))
+	e.host.Log(int(level), strings.Join(parts, " "))
 	return 0
 }
 
@@ -135,13 +137,13 @@ func (e *Engine) setResp(l *lua.Thread) int {
 		raise(l, "RESP version must be 2 or 3.")
 	}
 	e.version = int(v)
-	e.host.Speak(e.version)
+	e.host.SetProtocol(e.version)
 	return 0
 }
 
 // checkCommand implements redis.acl_check_cmd.
 func (e *Engine) checkCommand(l *lua.Thread) int {
-	args, problem := e.words(l)
+	args, problem := e.commandArgs(l)
 	if problem != "" {
 		raise(l, problem)
 	}
@@ -156,7 +158,7 @@ func (e *Engine) checkCommand(l *lua.Thread) int {
 const maxCommandBytes = 513 << 20
 
 // commandArgs converts the Lua arguments to command arguments, which are valid until the next call.
-func (e *Engine) words(l *lua.Thread) (args [][]byte, problem string) {
+func (e *Engine) commandArgs(l *lua.Thread) (args [][]byte, problem string) {
 	if l.NumArgs() == 0 {
 		return nil, "Please specify at least one argument for this redis lib call"
 	}
@@ -182,17 +184,17 @@ func (e *Engine) words(l *lua.Thread) (args [][]byte, problem string) {
 	}
 	for i := 1; i <= l.NumArgs(); i++ {
 		from := len(text)
-		text = appendWord(l, text, l.Arg(i))
+		text = appendArg(l, text, l.Arg(i))
 		args = append(args, text[from:len(text):len(text)])
 	}
-	if cap(text) <= keptText {
+	if cap(text) <= maxRetainedArgBytes {
 		e.args, e.text = args, text
 	}
 	return args, ""
 }
 
 // appendArg appends a string, or a number with full precision.
-func appendWord(l *lua.Thread, b []byte, v lua.Value) []byte {
+func appendArg(l *lua.Thread, b []byte, v lua.Value) []byte {
 	if n, ok := v.AsNumber(); ok {
 		l.Charge(1)
 		return lua.AppendNumber(b, n, 17)
@@ -206,20 +208,20 @@ func appendWord(l *lua.Thread, b []byte, v lua.Value) []byte {
 
 // call implements redis.call, which raises errors, and redis.pcall, which returns them.
 func (e *Engine) call(l *lua.Thread, raises bool) int {
-	args, problem := e.words(l)
+	args, problem := e.commandArgs(l)
 	if problem != "" {
-		return e.failed(l, "ERR "+problem, raises)
+		return e.raiseOrReturn(l, "ERR "+problem, raises)
 	}
 	reply := e.host.Call(args)
 	if len(reply) > 0 && reply[0] == '-' {
-		return e.failed(l, strings.TrimSuffix(string(reply[1:]), "\r\n"), raises)
+		return e.raiseOrReturn(l, strings.TrimSuffix(string(reply[1:]), "\r\n"), raises)
 	}
-	v, _ := value(l, reply)
+	v, _ := replyToLua(l, reply)
 	return l.Return(v)
 }
 
-func (e *Engine) failed(l *lua.Thread, text string, raises bool) int {
-	t := field(l, "err", text)
+func (e *Engine) raiseOrReturn(l *lua.Thread, text string, raises bool) int {
+	t := stringFieldTable(l, "err", text)
 	if raises {
 		panic(l.NewError(t))
 	}

@@ -10,15 +10,15 @@ import (
 )
 
 // pingHost answers each command with PONG.
-type pingHost struct{ said []string }
+type pingHost struct{ logged []string }
 
 func (h *pingHost) Call([][]byte) []byte              { return []byte("+PONG\r\n") }
-func (h *pingHost) Speak(int)                         {}
+func (h *pingHost) SetProtocol(int)                   {}
 func (h *pingHost) Allows([][]byte) (yes, known bool) { return true, true }
-func (h *pingHost) Log(_ int, line string)            { h.said = append(h.said, line) }
+func (h *pingHost) Log(_ int, line string)            { h.logged = append(h.logged, line) }
 func source(lines ...string) []byte                   { return []byte(strings.Join(lines, "\n")) }
 func reply(w *resp.Writer) string                     { return strings.ReplaceAll(string(w.Bytes()), "\r\n", " ") }
-func loaded(t *testing.T, e *Engine, text []byte) *Library {
+func mustLoad(t *testing.T, e *Engine, text []byte) *Library {
 	t.Helper()
 	return must(e.Load(t.Context(), text, &pingHost{}))(t)
 }
@@ -37,7 +37,7 @@ func must[T any](v T, err error) func(t *testing.T) T {
 // scripts, and that no state survives between calls.
 func TestLibrary(t *testing.T) {
 	e := NewEngine()
-	b := loaded(t, e, source("#!lua name=lib", "local n = 0", "redis.register_function('Count', function(keys, args) n = n + 1; return {n, #keys, args[1], redis.call('ping').ok} end)",
+	b := mustLoad(t, e, source("#!lua name=lib", "local n = 0", "redis.register_function('Count', function(keys, args) n = n + 1; return {n, #keys, args[1], redis.call('ping').ok} end)",
 		"redis.register_function{function_name='second', callback=function() return KEYS end, description='d', flags={'no-writes', 'allow-oom'}}"))
 	if len(b.Functions) != 2 || b.Functions[1].Flags != NoWrites|AllowOOM || b.Functions[1].Description != "d" || b.Function("COUNT") == nil || b.Function("none") != nil {
 		t.Fatalf("%+v", b)
@@ -58,7 +58,7 @@ func TestLibrary(t *testing.T) {
 
 // TestOnlyStatelessLibrariesAreCached checks that a library stays loaded only if no call can
 // observe the difference.
-func TestWhatIsKept(t *testing.T) {
+func TestOnlyStatelessLibrariesAreCached(t *testing.T) {
 	for body, kept := range map[string]bool{
 		"local a, b = 1, 'x' local function g() return a end redis.register_function('f', function() return g() .. b end)":             true,
 		"local r = redis redis.register_function('f', function() return r.REDIS_VERSION end)":                                          true,
@@ -69,7 +69,7 @@ func TestWhatIsKept(t *testing.T) {
 		"local n = 0 redis.register_function('f', function() local function g() n = n + 1 end g() return n end)":                       false,
 	} {
 		e := NewEngine()
-		b := loaded(t, e, source("#!lua name=lib", body))
+		b := mustLoad(t, e, source("#!lua name=lib", body))
 		var first string
 		for i := range 3 {
 			w := resp.NewWriter(1 << 20)
@@ -88,7 +88,7 @@ func TestWhatIsKept(t *testing.T) {
 
 // TestLibraryLoadIsRestricted checks that a library body can use only the registration API and must
 // terminate.
-func TestRegistering(t *testing.T) {
+func TestLibraryLoadIsRestricted(t *testing.T) {
 	e, h := NewEngine(), &pingHost{}
 	for line, want := range map[string]string{
 		"redis.call('ping')":     "nonexistent global variable 'call'",
@@ -108,13 +108,13 @@ func TestRegistering(t *testing.T) {
 		}
 		cancel()
 	}
-	if len(h.said) != 1 || h.said[0] != "loaded" {
-		t.Error(h.said)
+	if len(h.logged) != 1 || h.logged[0] != "loaded" {
+		t.Error(h.logged)
 	}
 }
 
 // TestScriptsAreIsolated checks that a script cannot change the environment of the next script.
-func TestNothingStays(t *testing.T) {
+func TestScriptsAreIsolated(t *testing.T) {
 	e := NewEngine()
 	run := func(text string) string {
 		w := resp.NewWriter(1 << 20)
@@ -136,7 +136,7 @@ func TestNothingStays(t *testing.T) {
 }
 
 // TestSingleStepsAreBounded checks that a single interpreter step is fast, whatever its arguments.
-func TestBounds(t *testing.T) {
+func TestSingleStepsAreBounded(t *testing.T) {
 	e := NewEngine()
 	for text, want := range map[string]string{
 		"return unpack({}, 1, 1e8)":                                                  "too many results to unpack",

@@ -8,16 +8,16 @@ import (
 )
 
 // formatParser parses a format string of the struct library, one option at a time.
-type layout struct {
-	l     *lua.Thread
-	rest  string
-	big   bool
-	align int
+type formatParser struct {
+	l         *lua.Thread
+	rest      string
+	bigEndian bool
+	align     int
 }
 
 // item returns the next data option and its size. It applies any byte order and alignment options
 // that precede it.
-func (f *layout) item() (kind byte, size int, ok bool) {
+func (f *formatParser) item() (kind byte, size int, ok bool) {
 	for len(f.rest) > 0 {
 		f.l.Charge(1)
 		c := f.rest[0]
@@ -25,7 +25,7 @@ func (f *layout) item() (kind byte, size int, ok bool) {
 		switch c {
 		case ' ':
 		case '>', '<', '=':
-			f.big = c == '>'
+			f.bigEndian = c == '>'
 		case '!':
 			if f.align = f.number(8); f.align&(f.align-1) != 0 || f.align == 0 {
 				panic(f.l.Errorf("alignment %d is not a power of 2", f.align))
@@ -56,7 +56,7 @@ func (f *layout) item() (kind byte, size int, ok bool) {
 }
 
 // number parses the decimal number that follows, or returns fallback if there is none.
-func (f *layout) number(other int) int {
+func (f *formatParser) number(fallback int) int {
 	n, digits := 0, 0
 	for len(f.rest) > 0 && f.rest[0] >= '0' && f.rest[0] <= '9' {
 		if n = 10*n + int(f.rest[0]-'0'); n > 1<<30 {
@@ -67,13 +67,13 @@ func (f *layout) number(other int) int {
 		digits++
 	}
 	if digits == 0 {
-		return other
+		return fallback
 	}
 	return n
 }
 
 // padding returns the number of alignment bytes that an item at offset at needs.
-func (f *layout) padding(kind byte, size, at int) int {
+func (f *formatParser) padding(kind byte, size, at int) int {
 	if size == 0 || kind == 'c' || kind == 'x' {
 		return 0
 	}
@@ -106,7 +106,7 @@ func takeInt(b string, big bool) (v uint64) {
 // structLibrary builds the struct library, which packs and unpacks binary records.
 func structLibrary(l *lua.Thread) *lua.Table {
 	return l.NewLibrary(map[string]lua.Native{"pack": structPack, "unpack": structUnpack, "size": func(l *lua.Thread) int {
-		f := layout{l: l, rest: l.CheckString(1), align: 1}
+		f := formatParser{l: l, rest: l.CheckString(1), align: 1}
 		total := 0
 		for kind, size, ok := f.item(); ok; kind, size, ok = f.item() {
 			if kind == 's' {
@@ -122,12 +122,12 @@ func structLibrary(l *lua.Thread) *lua.Table {
 }
 
 func structPack(l *lua.Thread) int {
-	f := layout{l: l, rest: l.CheckString(1), align: 1}
+	f := formatParser{l: l, rest: l.CheckString(1), align: 1}
 	l.Push(lua.Nil()) // Redis reports a missing argument as nil
 	b := l.NewBuffer(0)
 	arg := 2
 	for kind, size, ok := f.item(); ok; kind, size, ok = f.item() {
-		putInt(&b, 0, f.padding(kind, size, b.Len()), f.big)
+		putInt(&b, 0, f.padding(kind, size, b.Len()), f.bigEndian)
 		switch kind {
 		case 'x':
 			b.AddBytes(0)
@@ -145,11 +145,11 @@ func structPack(l *lua.Thread) int {
 			}
 			b.Add(s[:size])
 		case 'f':
-			putInt(&b, uint64(math.Float32bits(float32(l.CheckNumber(arg)))), size, f.big)
+			putInt(&b, uint64(math.Float32bits(float32(l.CheckNumber(arg)))), size, f.bigEndian)
 		case 'd':
-			putInt(&b, math.Float64bits(l.CheckNumber(arg)), size, f.big)
+			putInt(&b, math.Float64bits(l.CheckNumber(arg)), size, f.bigEndian)
 		default:
-			putInt(&b, lua.ToUint64(l.CheckNumber(arg)), size, f.big)
+			putInt(&b, lua.ToUint64(l.CheckNumber(arg)), size, f.bigEndian)
 		}
 		arg++
 	}
@@ -157,7 +157,7 @@ func structPack(l *lua.Thread) int {
 }
 
 func structUnpack(l *lua.Thread) int {
-	f := layout{l: l, rest: l.CheckString(1), align: 1}
+	f := formatParser{l: l, rest: l.CheckString(1), align: 1}
 	b, at := l.CheckString(2), l.OptInt(3, 1)-1
 	if at < 0 {
 		panic(l.ArgError(3, "offset must be 1 or greater"))
@@ -192,14 +192,14 @@ func structUnpack(l *lua.Thread) int {
 		case 'c':
 			v = lua.String(piece)
 		case 'f':
-			v = lua.Number(float64(math.Float32frombits(uint32(takeInt(piece, f.big)))))
+			v = lua.Number(float64(math.Float32frombits(uint32(takeInt(piece, f.bigEndian)))))
 		case 'd':
-			v = lua.Number(math.Float64frombits(takeInt(piece, f.big)))
+			v = lua.Number(math.Float64frombits(takeInt(piece, f.bigEndian)))
 		case 'b', 'h', 'l', 'i':
 			shift := 64 - 8*min(size, 8)
-			v = lua.Number(float64(int64(takeInt(piece, f.big)<<shift) >> shift))
+			v = lua.Number(float64(int64(takeInt(piece, f.bigEndian)<<shift) >> shift))
 		default:
-			v = lua.Number(float64(takeInt(piece, f.big)))
+			v = lua.Number(float64(takeInt(piece, f.bigEndian)))
 		}
 		l.Push(v)
 		at += size

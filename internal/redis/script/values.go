@@ -15,7 +15,7 @@ const maxNesting = 100
 
 // writeValue converts a Lua value to a reply by the Redis rules: numbers are truncated to integers,
 // and an array ends at its first nil.
-func (e *Engine) answer(w *resp.Writer, v lua.Value, depth int) {
+func (e *Engine) writeValue(w *resp.Writer, v lua.Value, depth int) {
 	if w.Overflow() { // the reply will be dropped, and a cyclic table could take forever
 		return
 	}
@@ -23,7 +23,7 @@ func (e *Engine) answer(w *resp.Writer, v lua.Value, depth int) {
 	switch v.Type() {
 	case lua.TypeString:
 		s, _ := v.AsString()
-		e.answerString(w, s)
+		e.writeString(w, s)
 	case lua.TypeNumber:
 		n, _ := v.AsNumber()
 		w.Int(lua.ToInt64(n))
@@ -38,14 +38,14 @@ func (e *Engine) answer(w *resp.Writer, v lua.Value, depth int) {
 		}
 	case lua.TypeTable:
 		t, _ := v.AsTable()
-		e.answerTable(w, t, depth)
+		e.writeTable(w, t, depth)
 	default:
 		w.Null()
 	}
 }
 
-func (e *Engine) answerString(w *resp.Writer, s string) {
-	if len(s) < bulk.Large || len(s) > w.Limit() {
+func (e *Engine) writeString(w *resp.Writer, s string) {
+	if len(s) < bulk.Threshold || len(s) > w.Limit() {
 		e.l.Charge(len(s))
 		w.BulkString(s)
 		return
@@ -58,27 +58,27 @@ func (e *Engine) answerString(w *resp.Writer, s string) {
 	w.Raw([]byte("\r\n"))
 }
 
-func (e *Engine) answerTable(w *resp.Writer, t *lua.Table, depth int) {
+func (e *Engine) writeTable(w *resp.Writer, t *lua.Table, depth int) {
 	if depth > maxNesting {
 		w.Error("ERR reached lua stack limit")
 		return
 	}
-	if start := w.Len(); answerTyped(w, t) {
+	if start := w.Len(); writeTypedScalar(w, t) {
 		e.l.Charge(w.Len() - start)
 		return
 	}
 	if m, ok := t.Field("map").AsTable(); ok {
-		w.Map(entries(e.l, m))
+		w.Map(countEntries(e.l, m))
 		for k, v := range e.l.Pairs(m) {
-			e.answer(w, k, depth+1)
-			e.answer(w, v, depth+1)
+			e.writeValue(w, k, depth+1)
+			e.writeValue(w, v, depth+1)
 		}
 		return
 	}
 	if m, ok := t.Field("set").AsTable(); ok {
-		w.Set(entries(e.l, m))
+		w.Set(countEntries(e.l, m))
 		for k := range e.l.Pairs(m) {
-			e.answer(w, k, depth+1)
+			e.writeValue(w, k, depth+1)
 		}
 		return
 	}
@@ -89,13 +89,13 @@ func (e *Engine) answerTable(w *resp.Writer, t *lua.Table, depth int) {
 	}
 	w.Array(n)
 	for i := 0; i < n && !w.Overflow(); i++ {
-		e.answer(w, t.Item(i+1), depth+1)
+		e.writeValue(w, t.Item(i+1), depth+1)
 	}
 }
 
 // writeTypedScalar writes a table that represents a scalar reply, such as {ok=…} or {double=…}. It
 // returns false for other tables.
-func answerTyped(w *resp.Writer, t *lua.Table) bool {
+func writeTypedScalar(w *resp.Writer, t *lua.Table) bool {
 	if text, ok := t.Field("err").AsString(); ok {
 		w.Error(oneLine(strings.TrimPrefix(text, "-")))
 		return true
@@ -127,7 +127,7 @@ func answerTyped(w *resp.Writer, t *lua.Table) bool {
 	return false
 }
 
-func entries(l *lua.Thread, t *lua.Table) (n int) {
+func countEntries(l *lua.Thread, t *lua.Table) (n int) {
 	for range l.Pairs(t) {
 		n++
 	}
@@ -145,7 +145,7 @@ func stringList(l *lua.Thread, list [][]byte) lua.Value {
 // replyToLua converts the first RESP value in reply to a Lua value. A RESP2 null becomes false, and
 // a status or error becomes a table with one field. Most RESP3 types become a table whose field
 // names the type.
-func value(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
+func replyToLua(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
 	line, rest, _ := bytes.Cut(reply, []byte("\r\n"))
 	if len(line) == 0 {
 		return lua.Nil(), nil
@@ -153,18 +153,18 @@ func value(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
 	body := line[1:]
 	switch line[0] {
 	case '+':
-		return field(l, "ok", string(body)), rest
+		return stringFieldTable(l, "ok", string(body)), rest
 	case '-':
-		return field(l, "err", string(body)), rest
+		return stringFieldTable(l, "err", string(body)), rest
 	case '(':
-		return field(l, "big_number", string(body)), rest
+		return stringFieldTable(l, "big_number", string(body)), rest
 	case '_':
 		return lua.Nil(), rest
 	case '#':
 		return lua.Bool(string(body) == "t"), rest
 	case ',':
 		n, _ := strconv.ParseFloat(string(body), 64) // the reply comes from this server, so it is well-formed
-		return table(l, "double", lua.Number(n)), rest
+		return singleFieldTable(l, "double", lua.Number(n)), rest
 	case ':':
 		n, _ := resp.ParseInt(body)
 		return lua.Number(float64(n)), rest
@@ -179,43 +179,45 @@ func value(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
 		t := l.NewTable(0, 2)
 		l.SetField(t, "format", l.NewString(rest[:3]))
 		l.SetField(t, "string", l.NewString(rest[4:n]))
-		return table(l, "verbatim_string", t.Value()), rest[n+2:]
+		return singleFieldTable(l, "verbatim_string", t.Value()), rest[n+2:]
 	case line[0] == '%':
-		return pairs(l, n, rest)
+		return mapToLua(l, n, rest)
 	}
-	return elements(l, n, rest, line[0] == '~')
+	return arrayToLua(l, n, rest, line[0] == '~')
 }
 
-func pairs(l *lua.Thread, n int, rest []byte) (lua.Value, []byte) {
+func mapToLua(l *lua.Thread, n int, rest []byte) (lua.Value, []byte) {
 	t := l.NewTable(0, n)
 	for range n {
 		var k, v lua.Value
-		k, rest = value(l, rest)
-		v, rest = value(l, rest)
+		k, rest = replyToLua(l, rest)
+		v, rest = replyToLua(l, rest)
 		l.Set(t, k, v)
 	}
-	return table(l, "map", t.Value()), rest
+	return singleFieldTable(l, "map", t.Value()), rest
 }
 
-func elements(l *lua.Thread, n int, rest []byte, set bool) (v lua.Value, _ []byte) {
+func arrayToLua(l *lua.Thread, n int, rest []byte, set bool) (v lua.Value, _ []byte) {
 	t := l.NewTable(n, 0)
 	for i := range n {
-		if v, rest = value(l, rest); set {
+		if v, rest = replyToLua(l, rest); set {
 			l.Set(t, v, lua.Bool(true))
 		} else {
 			l.Set(t, lua.Int(i+1), v)
 		}
 	}
 	if set {
-		return table(l, "set", t.Value()), rest
+		return singleFieldTable(l, "set", t.Value()), rest
 	}
 	return t.Value(), rest
 }
 
-func field(l *lua.Thread, name, text string) lua.Value { return table(l, name, lua.String(text)) }
+func stringFieldTable(l *lua.Thread, name, text string) lua.Value {
+	return singleFieldTable(l, name, lua.String(text))
+}
 
 // singleFieldTable returns the table {[name] = v}.
-func table(l *lua.Thread, name string, v lua.Value) lua.Value {
+func singleFieldTable(l *lua.Thread, name string, v lua.Value) lua.Value {
 	t := l.NewTable(0, 1)
 	l.SetField(t, name, v)
 	return t.Value()

@@ -12,17 +12,17 @@ import (
 // execute runs one command and queues its reply.
 func (c *conn) execute(args [][]byte) {
 	name := strings.ToLower(string(args[0]))
-	if resp.FromHTTP(args[0]) {
-		c.last = true // close without a reply
+	if resp.LooksLikeHTTP(args[0]) {
+		c.closing = true // close without a reply
 		return
 	}
-	c.introduced()       // before replying, so that a client with a reply is never evicted
-	defer c.introduced() // the command may authenticate the client
+	c.markAuthenticated()       // before replying, so that a client with a reply is never evicted
+	defer c.markAuthenticated() // the command may authenticate the client
 	if !c.authed && name != "auth" && name != "hello" && name != "quit" && name != "reset" {
 		c.fail("NOAUTH Authentication required.")
 		return
 	}
-	if c.subscriberOnly(name) {
+	if c.forbiddenWhileSubscribed(name) {
 		c.fail("ERR Can't execute '" + name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 		return
 	}
@@ -30,7 +30,7 @@ func (c *conn) execute(args [][]byte) {
 	switch {
 	case !known:
 		c.fail("ERR unknown command '" + printable(args[0]) + "'. This is the Sentinel port of repld: no data is served here.")
-	case len(args) < do.least:
+	case len(args) < do.minArgs:
 		c.fail("ERR wrong number of arguments for '" + name + "' command")
 	default:
 		do.run(c, args)
@@ -39,16 +39,16 @@ func (c *conn) execute(args [][]byte) {
 
 // markAuthenticated exempts c from eviction by the connection limiter once it has sent a command
 // and, if required, a password.
-func (c *conn) introduced() {
-	if c.authed && !c.known {
-		c.known = true
-		c.s.door.Known(c.nc)
+func (c *conn) markAuthenticated() {
+	if c.authed && !c.limiterNotified {
+		c.limiterNotified = true
+		c.s.limiter.MarkAuthenticated(c.nc)
 	}
 }
 
 // forbiddenWhileSubscribed reports whether the command must be rejected because c is a RESP2
 // subscriber. In RESP2, replies and messages cannot be told apart.
-func (c *conn) subscriberOnly(name string) bool {
+func (c *conn) forbiddenWhileSubscribed(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.proto != 2 || c.subscriptions() == 0 {
@@ -62,8 +62,8 @@ func (c *conn) subscriberOnly(name string) bool {
 }
 
 type handler struct {
-	least int // including the command name
-	run   func(c *conn, args [][]byte)
+	minArgs int // including the command name
+	run     func(c *conn, args [][]byte)
 }
 
 var commands = map[string]handler{
@@ -71,7 +71,7 @@ var commands = map[string]handler{
 	"echo":         {2, func(c *conn, args [][]byte) { c.reply(func(w *resp.Writer) { w.Bulk(args[1]) }) }},
 	"hello":        {1, cmdHello},
 	"auth":         {2, cmdAuth},
-	"quit":         {1, func(c *conn, _ [][]byte) { c.ok(); c.last = true }},
+	"quit":         {1, func(c *conn, _ [][]byte) { c.ok(); c.closing = true }},
 	"reset":        {1, cmdReset},
 	"client":       {2, cmdClient},
 	"command":      {1, func(c *conn, _ [][]byte) { c.reply(func(w *resp.Writer) { w.Array(0) }) }},
@@ -232,7 +232,7 @@ func cmdClient(c *conn, args [][]byte) {
 		c.reply(func(w *resp.Writer) { w.Verbatim("txt", line) })
 	case sub == "list":
 		var b strings.Builder
-		for _, other := range c.s.all() {
+		for _, other := range c.s.allConns() {
 			b.WriteString(other.line())
 		}
 		c.reply(func(w *resp.Writer) { w.Verbatim("txt", b.String()) })
@@ -246,15 +246,15 @@ func (c *conn) line() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return fmt.Sprintf("id=%d addr=%s laddr=%s age=%d sub=%d psub=%d resp=%d\n", c.id, c.nc.RemoteAddr(), c.nc.LocalAddr(),
-		int64(time.Since(c.born)/time.Second), len(c.mu.channels), len(c.mu.patterns), c.mu.proto)
+		int64(time.Since(c.created)/time.Second), len(c.mu.channels), len(c.mu.patterns), c.mu.proto)
 }
 
 // subscribe implements SUBSCRIBE and PSUBSCRIBE. It sends one confirmation per name.
 func (c *conn) subscribe(kind string, names [][]byte) {
 	c.reply(func(w *resp.Writer) {
 		for _, n := range names {
-			set := c.set(kind)
-			if !set[string(n)] && (len(set) >= maxSubscriptions || c.subscribed()+len(n) > maxSubscriptionBytes) {
+			set := c.subscriptionSet(kind)
+			if !set[string(n)] && (len(set) >= maxSubscriptions || c.subscriptionBytes()+len(n) > maxSubscriptionBytes) {
 				w.Error("ERR too many subscriptions")
 				continue
 			}
@@ -272,7 +272,7 @@ const (
 )
 
 // subscriptionBytes returns the total length of the subscribed names. The caller must hold c.mu.
-func (c *conn) subscribed() (n int) {
+func (c *conn) subscriptionBytes() (n int) {
 	for _, set := range []map[string]bool{c.mu.channels, c.mu.patterns} {
 		for name := range set {
 			n += len(name)
@@ -285,7 +285,7 @@ func (c *conn) subscribed() (n int) {
 // of that kind.
 func (c *conn) unsubscribe(kind string, names [][]byte) {
 	c.reply(func(w *resp.Writer) {
-		set := c.set(kind)
+		set := c.subscriptionSet(kind)
 		if len(names) == 0 {
 			for n := range set {
 				names = append(names, []byte(n))
@@ -302,7 +302,7 @@ func (c *conn) unsubscribe(kind string, names [][]byte) {
 }
 
 // subscriptionSet returns the subscribed channels or patterns. The caller must hold c.mu.
-func (c *conn) set(kind string) map[string]bool {
+func (c *conn) subscriptionSet(kind string) map[string]bool {
 	if strings.HasPrefix(kind, "p") {
 		return c.mu.patterns
 	}

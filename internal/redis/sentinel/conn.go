@@ -12,17 +12,17 @@ import (
 // conn is a client connection. readLoop owns the input and the handshake state. The output and the
 // subscriptions are shared with publishers.
 type conn struct {
-	s    *Server
-	nc   net.Conn
-	id   int64
-	born time.Time
-	in   *resp.Reader
+	s       *Server
+	nc      net.Conn
+	id      int64
+	created time.Time
+	in      *resp.Reader
 
 	// Owned by readLoop.
-	authed bool
-	known  bool // see markAuthenticated
-	last   bool // close after the reply
-	name   string
+	authed          bool
+	limiterNotified bool // see markAuthenticated
+	closing         bool // close after the reply
+	name            string
 
 	mu struct {
 		sync.Mutex
@@ -36,7 +36,7 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn, id int64) *conn {
-	c := &conn{s: s, nc: nc, id: id, born: time.Now(), in: resp.NewReader(s.limits), wake: make(chan struct{}, 1)}
+	c := &conn{s: s, nc: nc, id: id, created: time.Now(), in: resp.NewReader(s.limits), wake: make(chan struct{}, 1)}
 	c.mu.proto = 2
 	c.mu.channels, c.mu.patterns = map[string]bool{}, map[string]bool{}
 	c.authed = s.password() == ""
@@ -53,7 +53,7 @@ func (c *conn) readLoop() {
 			return
 		case args != nil:
 			c.execute(args)
-			if c.last {
+			if c.closing {
 				return
 			}
 			continue
@@ -120,10 +120,10 @@ func (c *conn) queueLocked(b []byte) {
 		return
 	}
 	c.mu.out = append(c.mu.out, b...)
-	c.kick()
+	c.wakeWriter()
 }
 
-func (c *conn) kick() {
+func (c *conn) wakeWriter() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -135,7 +135,7 @@ func (c *conn) end() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.ended = true
-	c.kick()
+	c.wakeWriter()
 }
 
 func (c *conn) writeLoop() {

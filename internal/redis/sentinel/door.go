@@ -13,14 +13,14 @@ import (
 
 // initLimiter creates the connection limiter. If no password is required, a connection counts as
 // unauthenticated until its first command, and may stay until its slot is needed.
-func (s *Server) openDoor() {
-	o := admit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, Keep: 2, TurnedOut: func(c net.Conn, why error) {
-		s.opts.Notes.Say(admit.Host(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+func (s *Server) initLimiter() {
+	o := admit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
+		s.opts.LogLimiter.Log(admit.Host(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}}
 	if s.opts.Password != "" {
-		o.Login = s.opts.LoginTimeout
+		o.LoginTimeout = s.opts.LoginTimeout
 	}
-	s.door = admit.New(o)
+	s.limiter = admit.New(o)
 }
 
 // password returns the current password.
@@ -46,8 +46,8 @@ func (c *conn) login(user, password []byte) bool {
 // repeated failures.
 func (c *conn) failLogin() {
 	host := admit.Host(c.nc)
-	c.s.opts.Notes.Say(host, "wrong password for the sentinel api", slog.String("from", host))
-	if wait := c.s.guesses.Wrong(host); wait > 0 {
+	c.s.opts.LogLimiter.Log(host, "wrong password for the sentinel api", slog.String("from", host))
+	if wait := c.s.authThrottle.RecordFailure(host); wait > 0 {
 		t := time.NewTimer(wait)
 		defer t.Stop()
 		select {

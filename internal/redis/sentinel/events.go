@@ -25,39 +25,39 @@ func newPublisher(name string) *publisher {
 
 // seedMaster sets the initial master to the one reported to a client, if the publisher has not seen
 // one yet. A client that was given an address is thus notified when it changes.
-func (p *publisher) begin(named *Instance) {
-	if named != nil && !p.master.known() {
+func (p *publisher) seedMaster(named *Instance) {
+	if named != nil && !p.master.hasAddr() {
 		p.master = *named
 	}
 }
 
 // next compares a topology with the earlier ones and returns the resulting events.
-func (p *publisher) next(now Picture) (out []message) {
-	say := func(channel, format string, args ...any) {
+func (p *publisher) next(now Topology) (out []message) {
+	emit := func(channel, format string, args ...any) {
 		out = append(out, message{channel, fmt.Sprintf(format, args...)})
 	}
-	if !now.Live {
+	if !now.HasQuorum {
 		return nil // a partitioned node publishes nothing
 	}
 	if m, ok := now.master(); ok && m.Addr != p.master.Addr {
-		if p.master.known() {
-			oldHost, oldPort := p.master.split()
-			host, port := m.split()
-			say("+switch-master", "%s %s %s %s %s", p.name, oldHost, oldPort, host, port)
+		if p.master.hasAddr() {
+			oldHost, oldPort := p.master.hostPort()
+			host, port := m.hostPort()
+			emit("+switch-master", "%s %s %s %s %s", p.name, oldHost, oldPort, host, port)
 		}
 		p.master = m
 	}
-	if !p.master.known() {
+	if !p.master.hasAddr() {
 		p.master = now.Active // not writable yet; remembered so that a switch away from it is announced
 	}
-	p.reachable("master", p.master.Node, p.describe("master", p.master), !now.Open, say)
+	p.announceReachability("master", p.master.Node, p.describe("master", p.master), !now.Writable, emit)
 	seen := map[string]bool{}
-	for kind, list := range map[string][]Instance{"slave": now.Reads, "sentinel": now.Peers} {
+	for kind, list := range map[string][]Instance{"slave": now.ReadReplicas, "sentinel": now.Peers} {
 		for _, i := range list {
 			key := kind + " " + i.Node
 			seen[key] = true
-			p.appeared(kind, key, i, say)
-			p.reachable(kind, i.Node, p.describe(kind, i), i.Down, say)
+			p.announceInstance(kind, key, i, emit)
+			p.announceReachability(kind, i.Node, p.describe(kind, i), i.Down, emit)
 		}
 	}
 	for key := range p.known {
@@ -81,24 +81,24 @@ func rank(m message) int {
 
 // announceInstance emits events for a standby or Sentinel that is new, has a new address or has a
 // new run ID.
-func (p *publisher) appeared(kind, key string, i Instance, say func(string, string, ...any)) {
+func (p *publisher) announceInstance(kind, key string, i Instance, emit func(string, string, ...any)) {
 	old, was := p.known[key]
 	p.known[key] = i
 	switch {
 	case p.first:
 	case !was && kind == "slave":
-		say("+slave", "%s", p.describe(kind, i))
-		say("+slave-reconf-done", "%s", p.describe(kind, i))
+		emit("+slave", "%s", p.describe(kind, i))
+		emit("+slave-reconf-done", "%s", p.describe(kind, i))
 	case !was || old.Addr != i.Addr:
-		say("+"+kind, "%s", p.describe(kind, i))
+		emit("+"+kind, "%s", p.describe(kind, i))
 	case old.RunID != i.RunID && i.RunID != "":
-		say("+reboot", "%s", p.describe(kind, i))
+		emit("+reboot", "%s", p.describe(kind, i))
 	}
 }
 
 // announceReachability emits events for an instance that went down or came back. This node is in
 // contact with a majority, so a master that is down for it is also objectively down (odown).
-func (p *publisher) reachable(kind, node, text string, down bool, say func(string, string, ...any)) {
+func (p *publisher) announceReachability(kind, node, text string, down bool, emit func(string, string, ...any)) {
 	key := kind + " " + node
 	if node == "" || p.down[key] == down {
 		return
@@ -108,18 +108,18 @@ func (p *publisher) reachable(kind, node, text string, down bool, say func(strin
 	if down {
 		sign = "+"
 	}
-	say(sign+"sdown", "%s", text)
+	emit(sign+"sdown", "%s", text)
 	if kind == "master" {
-		say(sign+"odown", "%s", text)
+		emit(sign+"odown", "%s", text)
 	}
 }
 
 // describe formats an instance as in Redis Sentinel events.
 func (p *publisher) describe(kind string, i Instance) string {
-	host, port := i.split()
+	host, port := i.hostPort()
 	if kind == "master" {
 		return fmt.Sprintf("master %s %s %s", p.name, host, port)
 	}
-	masterHost, masterPort := p.master.split()
+	masterHost, masterPort := p.master.hostPort()
 	return fmt.Sprintf("%s %s:%s %s %s @ %s %s %s", kind, host, port, host, port, p.name, masterHost, masterPort)
 }

@@ -20,11 +20,11 @@ type Group struct {
 	Failover func(context.Context) error
 	// Activity signals when the group is quiesced, so that View can be polled less often. If it is
 	// nil, the group never quiesces.
-	Bell *doze.Bell
+	Activity *doze.Signal
 	// Refresh, if not nil, is called before View is read for a client. It may block briefly.
-	Renew func()
+	Refresh func()
 
-	named atomic.Pointer[Instance] // the master last reported to a client
+	reportedMaster atomic.Pointer[Instance] // the master last reported to a client
 }
 
 // Watch registers g with the server. The caller must run publish, which publishes the group's
@@ -35,11 +35,11 @@ func (s *Server) Watch(g *Group) (publish func(context.Context) error) {
 	s.mu.groups = append(s.withoutLocked(g), g)
 	slices.SortFunc(s.mu.groups, func(a, b *Group) int { return strings.Compare(a.Name, b.Name) })
 	return func(ctx context.Context) error {
-		s.follow(ctx, g)
+		s.publishChanges(ctx, g)
 		s.mu.Lock()
 		s.mu.groups = s.withoutLocked(g)
 		s.mu.Unlock()
-		for _, c := range s.all() {
+		for _, c := range s.allConns() {
 			c.end() // subscribers would get no more events for g; make them ask again and find another node
 		}
 		return nil
@@ -50,19 +50,19 @@ func (s *Server) withoutLocked(g *Group) []*Group {
 	return slices.DeleteFunc(slices.Clone(s.mu.groups), func(x *Group) bool { return x.Name == g.Name })
 }
 
-func (s *Server) follow(ctx context.Context, g *Group) {
+func (s *Server) publishChanges(ctx context.Context, g *Group) {
 	select {
 	case <-s.serving:
 	case <-ctx.Done():
 		return
 	}
 	p := newPublisher(g.Name)
-	t := g.Bell.Ticker(s.opts.Tick, doze.Seldom)
+	t := g.Activity.Ticker(s.opts.Tick, doze.QuiescedInterval)
 	defer t.Stop()
 	for {
 		changed := g.View.Changed()
-		now := g.View.Picture()
-		p.begin(g.named.Load())
+		now := g.View.Topology()
+		p.seedMaster(g.reportedMaster.Load())
 		for _, m := range p.next(now) {
 			s.opts.Logger.Info("sentinel event", "channel", m.channel, "event", m.payload)
 			s.publish(m)
@@ -84,13 +84,13 @@ func (s *Server) groups() []*Group {
 
 // topology returns the current topology of the named group. Its group field is nil if there is no
 // such group.
-func (s *Server) picture(name string) (p Picture) {
+func (s *Server) topology(name string) (p Topology) {
 	for _, g := range s.groups() {
 		if g.Name == name {
-			if g.Renew != nil {
-				g.Renew()
+			if g.Refresh != nil {
+				g.Refresh()
 			}
-			p = g.View.Picture()
+			p = g.View.Topology()
 			p.group = g
 		}
 	}
@@ -99,10 +99,10 @@ func (s *Server) picture(name string) (p Picture) {
 
 // listTopologies returns the groups that have a quorum and a known active, and this node's own
 // endpoint.
-func (s *Server) listed() (all []Picture, self Instance) {
+func (s *Server) listTopologies() (all []Topology, self Instance) {
 	for _, g := range s.groups() {
-		p := s.picture(g.Name)
-		if self = p.Self; p.Live && p.Active.known() {
+		p := s.topology(g.Name)
+		if self = p.Self; p.HasQuorum && p.Active.hasAddr() {
 			all = append(all, p)
 		}
 	}

@@ -32,9 +32,9 @@ type Options struct {
 	LoginTimeout time.Duration
 	// Files is the file descriptor budget shared by all listeners of the process. If it is nil,
 	// only MaxClients applies.
-	Files *admit.Files
+	Files *admit.FDBudget
 	// LogLimiter rate-limits log lines about misbehaving clients. By default it writes to Logger.
-	Notes *admit.Notes
+	LogLimiter *admit.LogLimiter
 	// MaxOutputBytes is the amount of unread output above which a connection is closed. Default 1
 	// MiB.
 	MaxOutputBytes int
@@ -72,8 +72,8 @@ func (o *Options) EnsureDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Notes == nil {
-		o.Notes = admit.NewNotes(o.Logger, nil)
+	if o.LogLimiter == nil {
+		o.LogLimiter = admit.NewLogLimiter(o.Logger, nil)
 	}
 }
 
@@ -90,16 +90,16 @@ var ErrClosed = errors.New("sentinel server closed")
 
 // Server serves the Sentinel API. Call Watch to register a group, and Serve to accept connections.
 type Server struct {
-	opts    Options
-	limits  resp.Limits
-	started time.Time
-	wg      sync.WaitGroup
-	door    *admit.Gate
-	guesses admit.Guesses
-	secret  atomic.Pointer[server.Secret]
-	ctx     context.Context // canceled by Close
-	stop    context.CancelFunc
-	serving chan struct{} // closed by the first Serve; nothing is published before that
+	opts         Options
+	limits       resp.Limits
+	started      time.Time
+	wg           sync.WaitGroup
+	limiter      *admit.Limiter
+	authThrottle admit.AuthThrottle
+	secret       atomic.Pointer[server.Secret]
+	ctx          context.Context // canceled by Close
+	stop         context.CancelFunc
+	serving      chan struct{} // closed by the first Serve; nothing is published before that
 
 	mu struct {
 		sync.Mutex
@@ -122,7 +122,7 @@ func New(o Options) (*Server, error) {
 	s.limits.EnsureDefaults()
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.secret.Store(&s.opts.Password)
-	s.openDoor()
+	s.initLimiter()
 	s.mu.conns, s.mu.listeners = map[*conn]struct{}{}, map[net.Listener]struct{}{}
 	return s, nil
 }
@@ -165,7 +165,7 @@ func (s *Server) Serve(l net.Listener) error {
 const acceptRetry = 50 * time.Millisecond
 
 func (s *Server) start(nc net.Conn) {
-	if err := s.door.Enter(s.ctx, nc, nil); err != nil {
+	if err := s.limiter.Enter(s.ctx, nc, nil); err != nil {
 		if errors.Is(err, admit.ErrFull) {
 			_ = nc.SetWriteDeadline(time.Now().Add(time.Second))
 			_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n")) // best effort: the connection ends anyhow
@@ -177,7 +177,7 @@ func (s *Server) start(nc net.Conn) {
 	if s.mu.closed {
 		s.mu.Unlock()
 		_ = nc.Close()
-		s.door.Leave(nc)
+		s.limiter.Leave(nc)
 		return
 	}
 	s.mu.lastID++
@@ -188,7 +188,7 @@ func (s *Server) start(nc net.Conn) {
 	go func() {
 		defer s.wg.Done()
 		c.writeLoop() // closes the connection
-		s.door.Leave(nc)
+		s.limiter.Leave(nc)
 	}()
 	go func() {
 		defer s.wg.Done()
@@ -200,7 +200,7 @@ func (s *Server) start(nc net.Conn) {
 	}()
 }
 
-func (s *Server) all() []*conn {
+func (s *Server) allConns() []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := make([]*conn, 0, len(s.mu.conns))
@@ -211,7 +211,7 @@ func (s *Server) all() []*conn {
 }
 
 func (s *Server) publish(m message) {
-	for _, c := range s.all() {
+	for _, c := range s.allConns() {
 		c.deliver(m)
 	}
 }
@@ -225,7 +225,7 @@ func (s *Server) Close() error {
 		_ = l.Close() // Serve closes it again
 	}
 	s.mu.Unlock()
-	for _, c := range s.all() {
+	for _, c := range s.allConns() {
 		_ = c.nc.Close()
 		c.end()
 	}

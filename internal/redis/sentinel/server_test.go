@@ -19,16 +19,16 @@ import (
 // fakeView is a View whose topology the test sets.
 type fakeView struct {
 	mu      sync.Mutex
-	p       Picture
+	p       Topology
 	changed chan struct{}
-	looked  chan struct{} // signaled, without blocking, on each call to Topology
+	polled  chan struct{} // signaled, without blocking, on each call to Topology
 }
 
-func (v *fakeView) Picture() Picture {
+func (v *fakeView) Topology() Topology {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	select {
-	case v.looked <- struct{}{}:
+	case v.polled <- struct{}{}:
 	default:
 	}
 	return v.p
@@ -40,7 +40,7 @@ func (v *fakeView) Changed() <-chan struct{} {
 	return v.changed
 }
 
-func (v *fakeView) set(p Picture) {
+func (v *fakeView) set(p Topology) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.p = p
@@ -48,13 +48,13 @@ func (v *fakeView) set(p Picture) {
 	v.changed = make(chan struct{})
 }
 
-func healthy() Picture {
-	return Picture{
-		Live: true, Voters: 3, Heard: 3, Epoch: 7, Open: true,
-		Active: Instance{Node: "a", Addr: "10.0.0.1:6379", RunID: "aa"},
-		Reads:  []Instance{{Node: "b", Addr: "10.0.0.2:6379", RunID: "bb", LSN: 42}},
-		Peers:  []Instance{{Node: "a", Addr: "10.0.0.1:26379", RunID: "aa"}, {Node: "b", Addr: "10.0.0.2:26379", RunID: "bb", Down: true}},
-		Self:   Instance{Node: "c", Addr: "10.0.0.3:26379", RunID: "cc"},
+func healthy() Topology {
+	return Topology{
+		HasQuorum: true, Voters: 3, ReachableVoters: 3, Epoch: 7, Writable: true,
+		Active:       Instance{Node: "a", Addr: "10.0.0.1:6379", RunID: "aa"},
+		ReadReplicas: []Instance{{Node: "b", Addr: "10.0.0.2:6379", RunID: "bb", LSN: 42}},
+		Peers:        []Instance{{Node: "a", Addr: "10.0.0.1:26379", RunID: "aa"}, {Node: "b", Addr: "10.0.0.2:26379", RunID: "bb", Down: true}},
+		Self:         Instance{Node: "c", Addr: "10.0.0.3:26379", RunID: "cc"},
 	}
 }
 
@@ -63,7 +63,7 @@ func serve(t *testing.T, o Options) (*fakeView, string) { return serveWith(t, o,
 
 func serveWith(t *testing.T, o Options, failover func(context.Context) error) (*fakeView, string) {
 	t.Helper()
-	v := &fakeView{p: healthy(), changed: make(chan struct{}), looked: make(chan struct{}, 1)}
+	v := &fakeView{p: healthy(), changed: make(chan struct{}), polled: make(chan struct{}, 1)}
 	s, err := New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -85,18 +85,18 @@ func serveWith(t *testing.T, o Options, failover func(context.Context) error) (*
 			}
 		}
 	})
-	<-v.looked // events are changes relative to the first topology
+	<-v.polled // events are changes relative to the first topology
 	return v, l.Addr().String()
 }
 
 // testClient is a connection that formats each reply as one line.
-type talker struct {
+type testClient struct {
 	t    *testing.T
 	conn net.Conn
 	r    *bufio.Reader
 }
 
-func dial(t *testing.T, addr string) *talker {
+func dial(t *testing.T, addr string) *testClient {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -104,10 +104,10 @@ func dial(t *testing.T, addr string) *talker {
 	}
 	t.Cleanup(func() { _ = c.Close() })
 	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
-	return &talker{t, c, bufio.NewReader(c)}
+	return &testClient{t, c, bufio.NewReader(c)}
 }
 
-func (k *talker) do(line string) string {
+func (k *testClient) do(line string) string {
 	k.t.Helper()
 	if _, err := io.WriteString(k.conn, line+"\r\n"); err != nil { // an inline command
 		k.t.Fatal(err)
@@ -115,7 +115,7 @@ func (k *talker) do(line string) string {
 	return k.reply()
 }
 
-func (k *talker) reply() string {
+func (k *testClient) reply() string {
 	k.t.Helper()
 	line, err := k.r.ReadString('\n')
 	if err != nil {
@@ -144,7 +144,7 @@ func (k *talker) reply() string {
 	return line
 }
 
-func (k *talker) items(kind string, n int) string {
+func (k *testClient) items(kind string, n int) string {
 	parts := make([]string, n)
 	for i := range parts {
 		parts[i] = k.reply()
@@ -159,15 +159,15 @@ func TestFailover(t *testing.T) {
 	v, addr := serveWith(t, Options{}, func(context.Context) error { asked++; return why })
 	k := dial(t, addr)
 	for i, step := range []struct {
-		picture func(*Picture)
+		picture func(*Topology)
 		why     error
 		want    string
 		asked   int
 	}{
-		{func(*Picture) {}, refused, "-NOGOODSLAVE " + refused.Error(), 1},
-		{func(*Picture) {}, nil, "+OK", 2},
-		{func(p *Picture) { p.Open = false }, nil, "-INPROG Failover already in progress", 2},
-		{func(p *Picture) { p.Live = false }, nil, "-" + errCutOff, 2},
+		{func(*Topology) {}, refused, "-NOGOODSLAVE " + refused.Error(), 1},
+		{func(*Topology) {}, nil, "+OK", 2},
+		{func(p *Topology) { p.Writable = false }, nil, "-INPROG Failover already in progress", 2},
+		{func(p *Topology) { p.HasQuorum = false }, nil, "-" + errNoQuorum, 2},
 	} {
 		p := healthy()
 		step.picture(&p)
@@ -242,12 +242,12 @@ func TestContract(t *testing.T) {
 
 	// A partitioned node reports no active, even if it believes that there is one.
 	p := healthy()
-	p.Live, p.Heard = false, 1
+	p.HasQuorum, p.ReachableVoters = false, 1
 	v.set(p)
 	for _, x := range []struct{ send, want string }{
 		{"SENTINEL get-master-addr-by-name shop", "_"},
-		{"SENTINEL master shop", "-" + errCutOff},
-		{"SENTINEL replicas shop", "-" + errCutOff},
+		{"SENTINEL master shop", "-" + errNoQuorum},
+		{"SENTINEL replicas shop", "-" + errNoQuorum},
 		{"SENTINEL masters", "*[]"},
 		{"SENTINEL ckquorum shop", "-NOQUORUM 1 usable Sentinels. Not enough available Sentinels to reach the majority (2 of 3)"},
 	} {
@@ -257,12 +257,12 @@ func TestContract(t *testing.T) {
 	}
 	// A majority is not enough if no standby would take over (R18).
 	p = healthy()
-	p.Stuck = "b lags"
+	p.FailoverBlocker = "b lags"
 	v.set(p)
 	has("SENTINEL ckquorum shop", "-NOQUORUM 3 usable Sentinels", "Not enough for a failover: b lags")
 	// With a majority but no active, the master is flagged so that clients skip it.
 	p = healthy()
-	p.Open = false
+	p.Writable = false
 	v.set(p)
 	if got := k.do("SENTINEL get-master-addr-by-name shop"); got != "_" {
 		t.Errorf("no active: %s", got)
@@ -298,7 +298,7 @@ func TestPublications(t *testing.T) {
 	}
 	p := healthy()
 	p.Epoch, p.Active = 8, Instance{Node: "b", Addr: "10.0.0.2:6379"}
-	p.Reads, p.Peers[1].Down = nil, false
+	p.ReadReplicas, p.Peers[1].Down = nil, false
 	v.set(p)
 	if got := two.reply(); got != "*[message +switch-master shop 10.0.0.1 6379 10.0.0.2 6379]" {
 		t.Error(got)
@@ -318,7 +318,7 @@ func TestPublications(t *testing.T) {
 // partitioned.
 func TestPublisher(t *testing.T) {
 	p := newPublisher("shop")
-	said := func(now Picture) string {
+	said := func(now Topology) string {
 		var s []string
 		for _, m := range p.next(now) {
 			s = append(s, m.channel)
@@ -328,13 +328,13 @@ func TestPublisher(t *testing.T) {
 	before := healthy()
 	before.Peers = nil
 	during, cut, after := before, before, before
-	during.Open, during.Active.Down = false, true
+	during.Writable, during.Active.Down = false, true
 	after.Epoch, after.Active = 8, Instance{Node: "b", Addr: "10.0.0.2:6379"}
-	after.Reads = []Instance{{Node: "a", Addr: "10.0.0.1:6379"}}
+	after.ReadReplicas = []Instance{{Node: "a", Addr: "10.0.0.1:6379"}}
 	cut = after
-	cut.Live = false
+	cut.HasQuorum = false
 	for i, x := range []struct {
-		p    Picture
+		p    Topology
 		want string
 	}{
 		{before, ""}, {during, "+odown +sdown"}, {during, ""}, {cut, ""}, {after, "+switch-master +slave +slave-reconf-done"}, {after, ""},
@@ -344,7 +344,7 @@ func TestPublisher(t *testing.T) {
 		}
 	}
 	p = newPublisher("shop") // the publisher never sees the first active, but a client was given its address
-	p.begin(&before.Active)
+	p.seedMaster(&before.Active)
 	if got := said(after); got != "+switch-master" {
 		t.Errorf("a client that knows the former active hears %q", got)
 	}
@@ -353,7 +353,7 @@ func TestPublisher(t *testing.T) {
 // A subscriber that does not read is disconnected, and so is a client over the connection limit.
 //
 // Faults: R4 (subscriber that reads nothing), R5 (more connections than allowed)
-func TestBounds(t *testing.T) {
+func TestConnectionLimits(t *testing.T) {
 	_, addr := serve(t, Options{MaxClients: 2, MaxOutputBytes: 4 << 10})
 	flood, other := dial(t, addr), dial(t, addr)
 	flood.do("PING") // a connection that has sent nothing would be evicted
@@ -389,7 +389,7 @@ func TestPassword(t *testing.T) {
 }
 
 // The subscriptions of a connection are limited, and an HTTP request gets no reply.
-func TestSubscriptionsAreSmall(t *testing.T) {
+func TestSubscriptionLimits(t *testing.T) {
 	_, addr := serve(t, Options{})
 	k := dial(t, addr)
 	name, refused := strings.Repeat("x", 15<<10), 0

@@ -13,7 +13,7 @@ import (
 
 const (
 	errNoSuchMaster = "ERR No such master with that name"
-	errCutOff       = "ERR No such master with that name is known at this node: it cannot reach enough nodes to confirm the active. Try another node."
+	errNoQuorum     = "ERR No such master with that name is known at this node: it cannot reach enough nodes to confirm the active. Try another node."
 )
 
 // field is a name-value pair that describes an instance. All values are strings, because clients
@@ -38,17 +38,17 @@ func cmdSentinel(c *conn, args [][]byte) {
 		c.fail("ERR wrong number of arguments for 'sentinel|" + sub + "' command")
 		return
 	}
-	p := c.s.picture(string(args[len(args)-1]))
+	p := c.s.topology(string(args[len(args)-1]))
 	switch sub {
 	case "masters":
 		c.masters()
 		return
 	case "myid":
-		_, self := c.s.listed()
+		_, self := c.s.listTopologies()
 		c.reply(func(w *resp.Writer) { w.BulkString(runID(self)) })
 		return
 	case "get-master-addr-by-name":
-		c.addr(&p)
+		c.masterAddr(&p)
 		return
 	case "set", "remove", "monitor", "reset", "config", "flushconfig", "simulate-failure", "is-master-down-by-addr", "pending-scripts", "info-cache", "debug":
 		c.fail("NOPERM the configuration cannot be changed through the Sentinel port: use replctl on the node's admin socket")
@@ -67,28 +67,28 @@ func cmdSentinel(c *conn, args [][]byte) {
 		c.failover(&p)
 	case sub == "master":
 		if _, ok := p.master(); !ok {
-			c.fail(errCutOff)
+			c.fail(errNoQuorum)
 			return
 		}
 		c.reply(func(w *resp.Writer) { writeFields(w, c.s.masterFields(&p)) })
 	default: // replicas, slaves
-		if !p.Live {
-			c.fail(errCutOff)
+		if !p.HasQuorum {
+			c.fail(errNoQuorum)
 			return
 		}
-		c.list(&p, p.Reads, c.s.replicaFields)
+		c.list(&p, p.ReadReplicas, c.s.replicaFields)
 	}
 }
 
-func (c *conn) addr(p *Picture) {
+func (c *conn) masterAddr(p *Topology) {
 	m, ok := p.master()
 	c.reply(func(w *resp.Writer) {
 		if !ok {
 			w.NullArray()
 			return
 		}
-		p.group.named.Store(&m)
-		host, port := m.split()
+		p.group.reportedMaster.Store(&m)
+		host, port := m.hostPort()
 		w.Array(2)
 		w.BulkString(host)
 		w.BulkString(port)
@@ -98,7 +98,7 @@ func (c *conn) addr(p *Picture) {
 // masters implements SENTINEL MASTERS. A group without a writable active is flagged as down, so
 // clients skip it and monitoring shows it. A partitioned node lists nothing.
 func (c *conn) masters() {
-	all, _ := c.s.listed()
+	all, _ := c.s.listTopologies()
 	c.reply(func(w *resp.Writer) {
 		w.Array(len(all))
 		for _, p := range all {
@@ -107,7 +107,7 @@ func (c *conn) masters() {
 	})
 }
 
-func (c *conn) list(p *Picture, all []Instance, fields func(*Picture, Instance) []field) {
+func (c *conn) list(p *Topology, all []Instance, fields func(*Topology, Instance) []field) {
 	c.reply(func(w *resp.Writer) {
 		w.Array(len(all))
 		for _, i := range all {
@@ -116,38 +116,38 @@ func (c *conn) list(p *Picture, all []Instance, fields func(*Picture, Instance) 
 	})
 }
 
-func (c *conn) checkQuorum(p *Picture) {
+func (c *conn) checkQuorum(p *Topology) {
 	need := p.Voters/2 + 1
-	if !p.Live {
-		c.fail(fmt.Sprintf("NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority (%d of %d)", p.Heard, need, p.Voters))
+	if !p.HasQuorum {
+		c.fail(fmt.Sprintf("NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority (%d of %d)", p.ReachableVoters, need, p.Voters))
 		return
 	}
-	if p.Stuck != "" {
-		c.fail(fmt.Sprintf("NOQUORUM %d usable Sentinels. Not enough for a failover: %s", p.Heard, p.Stuck))
+	if p.FailoverBlocker != "" {
+		c.fail(fmt.Sprintf("NOQUORUM %d usable Sentinels. Not enough for a failover: %s", p.ReachableVoters, p.FailoverBlocker))
 		return
 	}
 	c.reply(func(w *resp.Writer) {
-		w.Simple(fmt.Sprintf("OK %d usable Sentinels. Quorum and failover authorization can be reached", p.Heard))
+		w.Simple(fmt.Sprintf("OK %d usable Sentinels. Quorum and failover authorization can be reached", p.ReachableVoters))
 	})
 }
 
 // failoverTimeout bounds a switchover. A switchover waits for writes in flight, and the active
 // rolls it back long before this timeout.
-const failoverTime = time.Minute
+const failoverTimeout = time.Minute
 
 // failover implements SENTINEL FAILOVER as a switchover. It replies when the switchover is
 // complete, whereas Redis replies when it has started.
-func (c *conn) failover(p *Picture) {
+func (c *conn) failover(p *Topology) {
 	_, open := p.master()
 	switch do := p.group.Failover; {
-	case !p.Live:
-		c.fail(errCutOff)
+	case !p.HasQuorum:
+		c.fail(errNoQuorum)
 	case !open:
 		c.fail("INPROG Failover already in progress")
 	case do == nil:
 		c.fail("NOPERM SENTINEL FAILOVER is disabled: run replctl switchover on a node's admin socket, or set sentinel.failover: true")
 	default:
-		ctx, cancel := context.WithTimeout(context.Background(), failoverTime)
+		ctx, cancel := context.WithTimeout(context.Background(), failoverTimeout)
 		defer cancel()
 		if err := do(ctx); err != nil {
 			c.fail("NOGOODSLAVE " + err.Error())
@@ -161,15 +161,15 @@ func (c *conn) failover(p *Picture) {
 func runID(i Instance) string { return (i.RunID + strings.Repeat("0", 40))[:40] }
 
 // commonFields returns the fields with which every instance description begins.
-func base(name string, i Instance, flags string) []field {
-	host, port := i.split()
+func commonFields(name string, i Instance, flags string) []field {
+	host, port := i.hostPort()
 	ms := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 	f := []field{
 		{"name", name}, {"ip", host}, {"port", port}, {"runid", runID(i)}, {"flags", flags},
-		{"link-pending-commands", "0"}, {"link-refcount", "1"}, {"last-ping-sent", "0"}, {"last-ok-ping-reply", ms(i.Silent)}, {"last-ping-reply", ms(i.Silent)},
+		{"link-pending-commands", "0"}, {"link-refcount", "1"}, {"last-ping-sent", "0"}, {"last-ok-ping-reply", ms(i.SinceLastSeen)}, {"last-ping-reply", ms(i.SinceLastSeen)},
 	}
 	if i.Down {
-		f = append(f, field{"s-down-time", ms(i.Silent)})
+		f = append(f, field{"s-down-time", ms(i.SinceLastSeen)})
 	}
 	return f
 }
@@ -178,18 +178,18 @@ func (s *Server) downAfter() string {
 	return strconv.FormatInt(s.opts.DownAfter.Milliseconds(), 10)
 }
 
-func (s *Server) masterFields(p *Picture) []field {
+func (s *Server) masterFields(p *Topology) []field {
 	flags := "master"
 	if _, ok := p.master(); !ok {
 		flags = "master,s_down,o_down"
 	}
-	return append(base(p.group.Name, p.Active, flags), []field{
+	return append(commonFields(p.group.Name, p.Active, flags), []field{
 		{"down-after-milliseconds", s.downAfter()},
 		{"info-refresh", "0"},
 		{"role-reported", "master"},
 		{"role-reported-time", "0"},
 		{"config-epoch", strconv.FormatUint(p.Epoch, 10)},
-		{"num-slaves", strconv.Itoa(len(p.Reads))},
+		{"num-slaves", strconv.Itoa(len(p.ReadReplicas))},
 		{"num-other-sentinels", strconv.Itoa(len(p.Peers))},
 		{"quorum", strconv.Itoa(p.Voters/2 + 1)},
 		{"failover-timeout", "180000"},
@@ -197,14 +197,14 @@ func (s *Server) masterFields(p *Picture) []field {
 	}...)
 }
 
-func (s *Server) replicaFields(p *Picture, i Instance) []field {
+func (s *Server) replicaFields(p *Topology, i Instance) []field {
 	flags, link := "slave", "ok"
 	if i.Down {
 		flags, link = "slave,s_down,disconnected", "err"
 	}
-	host, port := i.split()
-	masterHost, masterPort := p.Active.split()
-	return append(base(host+":"+port, i, flags), []field{
+	host, port := i.hostPort()
+	masterHost, masterPort := p.Active.hostPort()
+	return append(commonFields(host+":"+port, i, flags), []field{
 		{"down-after-milliseconds", s.downAfter()},
 		{"info-refresh", "0"},
 		{"role-reported", "slave"},
@@ -219,14 +219,14 @@ func (s *Server) replicaFields(p *Picture, i Instance) []field {
 	}...)
 }
 
-func (s *Server) sentinelFields(p *Picture, i Instance) []field {
+func (s *Server) sentinelFields(p *Topology, i Instance) []field {
 	flags := "sentinel"
 	if i.Down {
 		flags = "sentinel,s_down,disconnected"
 	}
-	return append(base(runID(i), i, flags), []field{
+	return append(commonFields(runID(i), i, flags), []field{
 		{"down-after-milliseconds", s.downAfter()},
-		{"last-hello-message", strconv.FormatInt(i.Silent.Milliseconds(), 10)},
+		{"last-hello-message", strconv.FormatInt(i.SinceLastSeen.Milliseconds(), 10)},
 		{"voted-leader", "?"},
 		{"voted-leader-epoch", "0"},
 	}...)
@@ -245,7 +245,7 @@ func cmdRole(c *conn, _ [][]byte) {
 }
 
 func cmdInfo(c *conn, _ [][]byte) {
-	all, self := c.s.listed()
+	all, self := c.s.listTopologies()
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\r\n", args...) }
 	line("# Server")
@@ -256,7 +256,7 @@ func cmdInfo(c *conn, _ [][]byte) {
 	line("uptime_in_seconds:%d", int64(time.Since(c.s.started)/time.Second))
 	line("")
 	line("# Clients")
-	line("connected_clients:%d", len(c.s.all()))
+	line("connected_clients:%d", len(c.s.allConns()))
 	line("")
 	line("# Sentinel")
 	line("sentinel_masters:%d", len(all))
@@ -266,10 +266,10 @@ func cmdInfo(c *conn, _ [][]byte) {
 	line("sentinel_simulate_failure_flags:0")
 	for i, p := range all {
 		status := "ok"
-		if !p.Open {
+		if !p.Writable {
 			status = "odown"
 		}
-		line("master%d:name=%s,status=%s,address=%s,slaves=%d,sentinels=%d", i, p.group.Name, status, p.Active.Addr, len(p.Reads), len(p.Peers)+1)
+		line("master%d:name=%s,status=%s,address=%s,slaves=%d,sentinels=%d", i, p.group.Name, status, p.Active.Addr, len(p.ReadReplicas), len(p.Peers)+1)
 	}
 	c.reply(func(w *resp.Writer) { w.Verbatim("txt", b.String()) })
 }

@@ -10,43 +10,43 @@ import (
 // nodes exchange; a lease may make it stricter.
 type View interface {
 	// Topology returns the group as this node currently sees it.
-	Picture() Picture
+	Topology() Topology
 	// Changed returns a channel that is closed when the topology may have changed after the call.
 	// It is not closed when a node merely stops responding.
 	Changed() <-chan struct{}
 }
 
-// Picture is the group as one node sees it.
-type Picture struct {
-	Live   bool   // a majority of the voters, including this node, was seen recently
-	Voters int    // total number of voters
-	Heard  int    // voters seen recently, including this node
-	Epoch  uint64 // highest known epoch
-	Active Instance
-	Open   bool       // Active was seen recently and accepts writes in Epoch
-	Stuck  string     // why automatic failover would not happen; "" if it would, or if failover is manual
-	Reads  []Instance // standbys that clients may read from
-	Peers  []Instance // Sentinel endpoints of the other nodes
-	Self   Instance   // this node's own endpoint
+// Topology is the group as one node sees it.
+type Topology struct {
+	HasQuorum       bool   // a majority of the voters, including this node, was seen recently
+	Voters          int    // total number of voters
+	ReachableVoters int    // voters seen recently, including this node
+	Epoch           uint64 // highest known epoch
+	Active          Instance
+	Writable        bool       // Active was seen recently and accepts writes in Epoch
+	FailoverBlocker string     // why automatic failover would not happen; "" if it would, or if failover is manual
+	ReadReplicas    []Instance // standbys that clients may read from
+	Peers           []Instance // Sentinel endpoints of the other nodes
+	Self            Instance   // this node's own endpoint
 
 	group *Group
 }
 
 // Instance describes a node's client-facing endpoint.
 type Instance struct {
-	Node   string
-	Addr   string // host:port, "" if clients cannot reach it
-	RunID  string // changes when the node's data directory is wiped
-	Down   bool   // not seen recently
-	Silent time.Duration
-	LSN    uint64 // durable
+	Node          string
+	Addr          string // host:port, "" if clients cannot reach it
+	RunID         string // changes when the node's data directory is wiped
+	Down          bool   // not seen recently
+	SinceLastSeen time.Duration
+	LSN           uint64 // durable
 }
 
-// known reports whether clients can be sent to i.
-func (i Instance) known() bool { return i.Addr != "" }
+// hasAddr reports whether clients can be sent to i.
+func (i Instance) hasAddr() bool { return i.Addr != "" }
 
 // hostPort returns the host and port separately, as the protocol requires.
-func (i Instance) split() (host, port string) {
+func (i Instance) hostPort() (host, port string) {
 	host, port, err := net.SplitHostPort(i.Addr)
 	if err != nil {
 		return "", "0"
@@ -59,6 +59,6 @@ func (i Instance) split() (host, port string) {
 
 // master returns the active and reports whether clients may be directed to it, which requires a
 // quorum.
-func (p *Picture) master() (Instance, bool) {
-	return p.Active, p.Live && p.Open && p.Active.known()
+func (p *Topology) master() (Instance, bool) {
+	return p.Active, p.HasQuorum && p.Writable && p.Active.hasAddr()
 }

@@ -96,7 +96,7 @@ func TestACLLikeRedis(t *testing.T) {
 				raw[i] = []byte(a)
 			}
 			cmd, _ := table.Lookup(raw)
-			if judged++; (u.Refuses(table, cmd, raw) == "") != want {
+			if judged++; (u.DenyReason(table, cmd, raw) == "") != want {
 				t.Errorf("seed %d: %q: %q: redis says %v", seed, rules, args, want)
 			}
 		}
@@ -109,7 +109,7 @@ func TestACLLikeRedis(t *testing.T) {
 				if verb == "PUBLISH" {
 					args = append(args, "text")
 				}
-				if want, known := redis.may(name, args); !known || u.MayChannel([]byte(channel), pattern) != want {
+				if want, known := redis.may(name, args); !known || u.MayAccessChannel([]byte(channel), pattern) != want {
 					t.Errorf("seed %d: %q: %q: redis says %v", seed, rules, args, want)
 				}
 			}

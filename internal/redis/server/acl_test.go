@@ -86,7 +86,7 @@ func TestMultiRefusedInPipeline(t *testing.T) {
 
 // With its password, "default" is unrestricted. It can list rules without passwords and find
 // connections by user, but cannot change users.
-func TestACLBesideDefault(t *testing.T) {
+func TestACLWithDefaultPassword(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), Password: "d", ACL: readACL(t, aclText)})
 	p, shop := dial(t, path), dial(t, path)
 	if got := shop.do("AUTH shop s1"); got != "+OK" {
@@ -101,7 +101,7 @@ func TestACLBesideDefault(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", x.send, got, x.want)
 		}
 	}
-	shop.ended()
+	shop.expectClosed()
 	if got := p.do("ACL LIST"); strings.Contains(got, "s1") || strings.Contains(got, hex.EncodeToString(hashed[:])) || !strings.Contains(got, "user shop on >*** >*** ~cart:* %R~price:*") {
 		t.Error(got)
 	}
@@ -109,7 +109,7 @@ func TestACLBesideDefault(t *testing.T) {
 
 // A reloaded file applies immediately. Removed or changed users are disconnected, unchanged users
 // stay, and new users can log in.
-func TestACLReadAgain(t *testing.T) {
+func TestACLReload(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "d", ACL: readACL(t, "user keeps on >k ~* +@all\nuser goes on >g ~* +@all\nuser less on >l ~* +@all")})
 	login := func(name, password string) *peer {
 		t.Helper()
@@ -123,8 +123,8 @@ func TestACLReadAgain(t *testing.T) {
 	if n := s.SetACL(readACL(t, "user keeps on >k ~* +@all\nuser less on >l ~* +@read\nuser new on >n ~* +@all")); n != 2 {
 		t.Errorf("%d connections closed, want two", n)
 	}
-	goes.ended()
-	less.ended()
+	goes.expectClosed()
+	less.expectClosed()
 	for _, p := range []*peer{keeps, root, login("new", "n")} {
 		if got := p.do("SET a 1"); got != "+OK" {
 			t.Error(got)
@@ -172,7 +172,7 @@ func TestParseACL(t *testing.T) {
 			t.Errorf("%s %s: %t", x.user, x.cmd, !x.may)
 		}
 	}
-	if u := a.Users["b"]; u.MayKey([]byte("a"), true, false) || !u.MayKey([]byte("b"), true, true) {
+	if u := a.Users["b"]; u.MayAccessKey([]byte("a"), true, false) || !u.MayAccessKey([]byte("b"), true, true) {
 		t.Error("resetkeys")
 	}
 }
@@ -181,9 +181,9 @@ var longName = strings.Repeat("n", 65)
 
 // Forwarded commands are subject to the ACL rules of the node to which the client is connected.
 func TestForwardObeysACL(t *testing.T) {
-	f := &fakeForwarder{changed: make(chan struct{}), open: nobody}
+	f := &fakeForwarder{changed: make(chan struct{}), open: dialNoActive}
 	b := newFake(t)
-	away(b)
+	makeStandby(b)
 	_, path := startServer(t, Options{Backend: b, Forward: f, ForwardWait: 30 * time.Second, ACL: readACL(t, aclText)})
 	_, open := activeNode(t)
 	f.set(false, func() (net.Conn, error) { return open() })

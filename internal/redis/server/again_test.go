@@ -15,12 +15,12 @@ import (
 )
 
 // standbyBackend is a node that has the same state as the active and can be promoted.
-type copyOf struct {
+type standbyBackend struct {
 	*fakeBackend
 	active atomic.Bool
 }
 
-func (c *copyOf) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+func (c *standbyBackend) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	if !c.active.Load() {
 		done(0, backend.ReadOnly(8, "b"))
 		return
@@ -28,7 +28,7 @@ func (c *copyOf) Submit(ctx context.Context, fn func(backend.Sequence) error, do
 	c.fakeBackend.Submit(ctx, fn, done)
 }
 
-func (c *copyOf) View(now time.Time) (backend.View, error) {
+func (c *standbyBackend) View(now time.Time) (backend.View, error) {
 	if !c.active.Load() {
 		return nil, backend.MasterDown()
 	}
@@ -36,7 +36,7 @@ func (c *copyOf) View(now time.Time) (backend.View, error) {
 }
 
 // dieBeforeReply returns a link to an active that executes a request and dies before it answers.
-func mute(conn net.Conn, died func()) net.Conn {
+func dieBeforeReply(conn net.Conn, died func()) net.Conn {
 	return faultyLink{conn, func(active net.Conn, request []byte) {
 		deliver(active, request)
 		_ = active.Close()
@@ -48,7 +48,7 @@ func mute(conn net.Conn, died func()) net.Conn {
 // dies after executing them. This holds whether the forwarding node or another one takes over.
 //
 // Faults: P1 (the active dies between a forwarded write and its answer)
-func TestDoneOnceOverFailover(t *testing.T) {
+func TestExecutedOnceAcrossFailover(t *testing.T) {
 	for _, here := range []bool{false, true} {
 		for _, x := range []struct{ send, want, look, left string }{
 			{"BRPOP jobs 0", `["jobs" "1"]`, "LLEN jobs", ":2"},
@@ -59,11 +59,11 @@ func TestDoneOnceOverFailover(t *testing.T) {
 		} {
 			state := newFake(t)
 			open := activeNodeOf(t, Options{Backend: state})
-			own := &copyOf{fakeBackend: state}
+			own := &standbyBackend{fakeBackend: state}
 			f := &fakeForwarder{changed: make(chan struct{})}
 			f.set(false, func() (net.Conn, error) {
 				conn, err := open()
-				return mute(conn, func() {
+				return dieBeforeReply(conn, func() {
 					own.active.Store(here)
 					f.set(here, open)
 				}), err

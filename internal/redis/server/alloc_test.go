@@ -28,9 +28,9 @@ func (v *hotView) Use(int) int { return 0 }
 func (v *hotView) Get([]byte) (kv.Entry, bool, error) {
 	return kv.Entry{Type: kv.TypeString, Value: v.value}, true, nil
 }
-func (v *hotView) Look(key []byte) (kv.Entry, bool, error) { return v.Get(key) }
-func (v *hotView) Row(kv.ID, []byte) ([]byte, bool, error) { panic("not used") }
-func (v *hotView) Script([20]byte) ([]byte, bool, error)   { panic("not used") }
+func (v *hotView) Lookup(key []byte) (kv.Entry, bool, error) { return v.Get(key) }
+func (v *hotView) Row(kv.ID, []byte) ([]byte, bool, error)   { panic("not used") }
+func (v *hotView) Script([20]byte) ([]byte, bool, error)     { panic("not used") }
 func (v *hotView) ScanRows(kv.ID, []byte, []byte, bool) *kv.RowIterator {
 	panic("not used")
 }
@@ -61,7 +61,7 @@ func (b *hotBackend) Submit(_ context.Context, fn func(backend.Sequence) error, 
 }
 
 // allocsPerBatch returns the number of allocations for one batch, from parsing to encoded replies.
-func perBatch(tb testing.TB, request string) float64 {
+func allocsPerBatch(tb testing.TB, request string) float64 {
 	fake := newFake(tb)
 	backend := &hotBackend{fakeBackend: fake, view: hotView{value: make([]byte, 100)}, seq: hotSequence{fake}}
 	s, err := New(Options{Backend: backend})
@@ -109,10 +109,10 @@ func BenchmarkSession(b *testing.B) {
 
 func TestHotPathAllocations(t *testing.T) {
 	value := string(make([]byte, 100))
-	if n := perBatch(t, encode("GET", "key:000001")); n > 0 {
+	if n := allocsPerBatch(t, encode("GET", "key:000001")); n > 0 {
 		t.Errorf("GET: %v allocations, want none", n)
 	}
-	one := perBatch(t, encode("SET", "key:000001", value))
+	one := allocsPerBatch(t, encode("SET", "key:000001", value))
 	if one > 2 {
 		t.Errorf("SET: %v allocations, want at most 2", one)
 	}
@@ -120,7 +120,7 @@ func TestHotPathAllocations(t *testing.T) {
 	for range 16 {
 		many += encode("SET", "key:000001", value)
 	}
-	if n := perBatch(t, many); n > 16*one {
+	if n := allocsPerBatch(t, many); n > 16*one {
 		t.Errorf("16 SETs: %v allocations, want no more than 16 single ones (%v)", n, 16*one)
 	}
 	t.Logf("SET: %v allocations, those of the state included", one)

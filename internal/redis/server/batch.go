@@ -12,8 +12,8 @@ import (
 
 // collectBatch builds the next batch and decides how it is executed. It takes complete commands
 // from the reader until it reaches a limit or a command that must run alone.
-func (s *Session) collect() {
-	s.trim()
+func (s *Session) collectBatch() {
+	s.resetBatch()
 	limit, size := s.srv.opts.MaxBatch, 0
 	if !s.authed {
 		limit = 1 // the result of AUTH decides which limits apply to the next request
@@ -25,13 +25,13 @@ func (s *Session) collect() {
 		if !ok {
 			return
 		}
-		if e.cmd != nil && (e.waits || e.cmd.Has(commands.Alone)) && (!open || e.cmd.Has(commands.Control)) {
+		if e.cmd != nil && (e.mayBlock || e.cmd.Has(commands.Unbatched)) && (!open || e.cmd.Has(commands.Control)) {
 			if len(s.batch) > 0 {
-				s.held = slices.Insert(s.held, 0, e)
+				s.deferred = slices.Insert(s.deferred, 0, e)
 				return
 			}
 			s.batch = append(s.batch, e)
-			s.sequencer = e.waits
+			s.needsSequencer = e.mayBlock
 			s.blocking = e.cmd.Has(commands.Blocking) && e.cmd.ArityOK(len(e.args)) && s.authed
 			return
 		}
@@ -47,19 +47,19 @@ func (s *Session) collect() {
 		case e.cmd.Has(commands.Control):
 			switch e.cmd.Name {
 			case "multi":
-				open = open || s.reject(&e) == ""
+				open = open || s.rejectReason(&e) == ""
 			case "exec":
-				s.sequencer = s.sequencer || open && (writes || s.tx.watching)
+				s.needsSequencer = s.needsSequencer || open && (writes || s.tx.watching)
 				open, writes = false, false
 			case "discard":
 				open, writes = false, false
 			case "watch":
-				s.sequencer = s.sequencer || !open
+				s.needsSequencer = s.needsSequencer || !open
 			}
 		case open:
 			writes = writes || e.cmd.Has(commands.Write)
 		default:
-			s.sequencer = s.sequencer || e.cmd.Has(commands.Write)
+			s.needsSequencer = s.needsSequencer || e.cmd.Has(commands.Write)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func (s *Session) collect() {
 // execute them.
 func (s *Session) endBatch() {
 	if s.next < len(s.batch) {
-		s.held = append(slices.Clone(s.batch[s.next:]), s.held...)
+		s.deferred = append(slices.Clone(s.batch[s.next:]), s.deferred...)
 		s.batch = s.batch[:s.next]
 	}
 }
@@ -76,9 +76,9 @@ func (s *Session) endBatch() {
 // nextEntry returns the next command left over from a previous batch, or else the next one from the
 // reader.
 func (s *Session) nextEntry() (entry, bool) {
-	if len(s.held) > 0 {
-		e := s.held[0]
-		s.held = s.held[1:]
+	if len(s.deferred) > 0 {
+		e := s.deferred[0]
+		s.deferred = s.deferred[1:]
 		return e, true
 	}
 	if s.protoErr != nil {
@@ -97,12 +97,12 @@ func (s *Session) nextEntry() (entry, bool) {
 		args, id = cutID(args)
 	}
 	cmd, container := s.lookup(args)
-	if cmd == nil && resp.FromHTTP(args[0]) {
+	if cmd == nil && resp.LooksLikeHTTP(args[0]) {
 		s.protoErr = errHTTP
 		return entry{}, false
 	}
-	if cmd == s.srv.xread && cmd != nil && feed.Named(args) {
-		cmd = &s.srv.follow
+	if cmd == s.srv.xread && cmd != nil && feed.IsFeedRead(args) {
+		cmd = &s.srv.feedCmd
 	}
 	e := entry{cmd: cmd, container: container, args: args, id: id}
 	if s.served != nil {
@@ -112,18 +112,18 @@ func (s *Session) nextEntry() (entry, bool) {
 	for _, a := range args {
 		e.size += len(a)
 	}
-	e.waits = s.mayWait(cmd, args)
+	e.mayBlock = s.mayWait(cmd, args)
 	return e, true
 }
 
 // lookup is Table.Lookup with a one-entry cache, because most clients repeat the same command.
 func (s *Session) lookup(args [][]byte) (cmd, container *commands.Command) {
-	if s.usual != nil && commands.EqualFold(args[0], s.usual.Name) {
-		return s.usual, nil
+	if s.cachedCmd != nil && commands.EqualFold(args[0], s.cachedCmd.Name) {
+		return s.cachedCmd, nil
 	}
-	cmd, container = s.srv.home.Table.Lookup(args)
+	cmd, container = s.srv.shared.Table.Lookup(args)
 	if cmd != nil && cmd.Full == cmd.Name && len(cmd.Subs) == 0 {
-		s.usual = cmd
+		s.cachedCmd = cmd
 	}
 	return cmd, container
 }
@@ -134,20 +134,20 @@ func (s *Session) mayWait(cmd *commands.Command, args [][]byte) bool {
 		return false
 	}
 	if cmd.Name == "repld.once" {
-		inner, _ := s.srv.home.Table.Lookup(args[3:])
-		return inner != nil && inner.TimeoutAt(args[3:]) > 0
+		inner, _ := s.srv.shared.Table.Lookup(args[3:])
+		return inner != nil && inner.TimeoutIndex(args[3:]) > 0
 	}
-	return cmd.TimeoutAt(args) > 0
+	return cmd.TimeoutIndex(args) > 0
 }
 
 // errHTTP closes a connection without a reply.
 var errHTTP = errors.New("an HTTP request")
 
 // protocolError reports s.protoErr and marks the connection for closing.
-func (s *Session) spoilt() State {
+func (s *Session) protocolError() State {
 	s.srv.stats.ProtocolErrors.Add(1)
 	if s.protoErr == errHTTP {
-		s.srv.opts.Notes.Say(s.host(), "client disconnected: it sent an HTTP request, possibly a cross-protocol attack from a web page", slog.String("from", s.host()))
+		s.srv.opts.LogLimiter.Log(s.host(), "client disconnected: it sent an HTTP request, possibly a cross-protocol attack from a web page", slog.String("from", s.host()))
 	} else {
 		s.out.Error("ERR " + s.protoErr.Error())
 	}
@@ -156,24 +156,24 @@ func (s *Session) spoilt() State {
 }
 
 // resetBatch clears the previous batch and frees oversized buffers.
-func (s *Session) trim() {
+func (s *Session) resetBatch() {
 	if cap(s.batch) > keepBatchLen {
 		s.batch = nil
 	}
 	if cap(s.call.Scratch) > keepScratch {
 		s.call.Scratch = nil
 	}
-	if len(s.held) == 0 {
-		s.held = nil
+	if len(s.deferred) == 0 {
+		s.deferred = nil
 	}
-	if s.heavy && len(s.held) == 0 {
+	if s.hasLargeData && len(s.deferred) == 0 {
 		clear(s.batch[:cap(s.batch)]) // free large arguments now rather than at the next command
-		s.call.Args, s.current, s.heavy = nil, nil, false
+		s.call.Args, s.current, s.hasLargeData = nil, nil, false
 		s.in.Release()
 	}
 	s.batch = s.batch[:0]
 	s.next = 0
-	s.sequencer, s.blocking = false, false
+	s.needsSequencer, s.blocking = false, false
 }
 
 // rewriteRefused replaces the replies of a batch that wrote nothing to the log. Writes get the
@@ -181,8 +181,8 @@ func (s *Session) trim() {
 // kept.
 func (s *Session) rewriteRefused(refusal *resp.Error) {
 	s.mode, s.refusal = modeRefused, refusal
-	s.rewrite(func(e *entry) {
-		if e.cmd.Has(commands.Read) && !e.waits || s.reading(e) != nil { // bypass process, which would queue the command if the batch later began a transaction
+	s.rewriteReplies(func(e *entry) {
+		if e.cmd.Has(commands.Read) && !e.mayBlock || s.readOnlyVariant(e) != nil { // bypass process, which would queue the command if the batch later began a transaction
 			s.call.Cmd, s.call.Args = e.cmd, e.args
 			s.execute(e)
 			return
@@ -194,13 +194,13 @@ func (s *Session) rewriteRefused(refusal *resp.Error) {
 
 // readOnlyVariant returns the read-only command that can run e, if e is a script that declares that
 // it does not write. Otherwise it returns nil.
-func (s *Session) reading(e *entry) *commands.Command {
+func (s *Session) readOnlyVariant(e *entry) *commands.Command {
 	if e.cmd.Group != "scripting" || !e.cmd.Has(commands.Write) || s.OpenView(false) != nil {
 		return nil
 	}
 	s.call.Cmd, s.call.Args = e.cmd, e.args
 	defer func() { s.call.View = nil }()
-	return s.call.Reading()
+	return s.call.ReadOnlyVariant()
 }
 
 // Replies for an unknown outcome (R13). They must not begin with a code that clients retry
@@ -216,10 +216,10 @@ func (s *Session) rewriteUnknown() {
 	if s.served != nil {
 		s.served.written = 0 // the next active may give this LSN to another record
 	}
-	if k := s.listening.keeper; k != nil {
+	if k := s.pushes.subscriber; k != nil {
 		s.srv.tracking.Disown(k)
 	}
-	s.rewrite(func(e *entry) {
+	s.rewriteReplies(func(e *entry) {
 		if e.effects {
 			s.out.Error(unknownWrite)
 			return
@@ -230,7 +230,7 @@ func (s *Session) rewriteUnknown() {
 
 // rewriteReplies regenerates the replies of the batch. It calls again for each executed command
 // whose reply is no longer valid, and then executes the commands that have not run.
-func (s *Session) rewrite(again func(*entry)) {
+func (s *Session) rewriteReplies(again func(*entry)) {
 	s.published = nil // do not announce uncommitted writes
 	replies := append([]byte(nil), s.out.Bytes()[s.base:]...)
 	s.out.Truncate(s.base)
@@ -254,7 +254,7 @@ func (s *Session) rewrite(again func(*entry)) {
 			again(e)
 		}
 		e.from, e.to = from, s.out.Len()
-		s.bar(e)
+		s.blockWrites(e)
 	}
 	s.call.DB = db
 	for s.next = evaluated; s.next < len(s.batch) && !s.closing; {

@@ -43,7 +43,7 @@ func cmdClientGetName(c *call) error {
 func cmdClientSetInfo(c *call) error {
 	attribute := c.LowerArg(2)
 	if attribute != "lib-name" && attribute != "lib-ver" {
-		return c.Fail("ERR Unrecognized option '" + commands.Text(c.Args[2]) + "'")
+		return c.Fail("ERR Unrecognized option '" + commands.CString(c.Args[2]) + "'")
 	}
 	if !commands.NameOK(c.Args[3]) {
 		return c.Fail("ERR " + attribute + " cannot contain spaces, newlines or special characters.")
@@ -92,7 +92,7 @@ func cmdClientList(c *call) error {
 	switch {
 	case len(c.Args) == 4 && c.Is(2, "type"):
 		if want = control.ClientType(c.LowerArg(3)); want == nil {
-			return c.Fail("ERR Unknown client type '" + commands.Text(c.Args[3]) + "'")
+			return c.Fail("ERR Unknown client type '" + commands.CString(c.Args[3]) + "'")
 		}
 	case len(c.Args) > 3 && c.Is(2, "id"):
 		ids := make(map[int64]bool)

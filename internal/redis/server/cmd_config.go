@@ -11,8 +11,8 @@ import (
 )
 
 // serverParams returns the CONFIG parameters that affect or describe this server.
-func (s *Server) ownParams() map[string]params.Param {
-	o, busy := &s.opts, params.Number(busyAfter, 0, math.MaxInt64/1000000, s.setBusyAfter)
+func (s *Server) serverParams() map[string]params.Param {
+	o, busy := &s.opts, params.Number(defaultBusyAfterMillis, 0, math.MaxInt64/1000000, s.setBusyAfter)
 	return map[string]params.Param{
 		"maxclients": params.Number(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
 		"timeout":    params.Number(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.idleTimeout.Store(v * int64(time.Second)) }),
@@ -20,8 +20,8 @@ func (s *Server) ownParams() map[string]params.Param {
 			s.slowlog.Threshold.Store(v * int64(time.Microsecond))
 		}),
 		"slowlog-max-len":         params.Number(int64(o.SlowlogEntries), 0, 1<<20, func(v int64) { s.slowlog.SetLimit(int(v)) }),
-		"tracking-table-max-keys": params.Number(tracking.DefaultLimit, 0, math.MaxInt64, func(v int64) { s.tracking.Limit(int(v)) }),
-		"notify-keyspace-events":  params.Events(s.events.Want),
+		"tracking-table-max-keys": params.Number(tracking.DefaultLimit, 0, math.MaxInt64, func(v int64) { s.tracking.SetLimit(int(v)) }),
+		"notify-keyspace-events":  params.Events(s.events.SetClasses),
 		"lua-time-limit":          busy,
 		"busy-reply-threshold":    busy,
 		"proto-max-bulk-len":      params.Fixed(strconv.Itoa(o.Limits.MaxBulk)),
@@ -33,14 +33,14 @@ func (s *Server) ownParams() map[string]params.Param {
 func (s *Server) Configure(values map[string]int64) error { return s.config.Configure(values) }
 
 // SetScriptLimit changes Options.ScriptLimit at run time.
-func (s *Server) SetScriptLimit(d time.Duration) { s.home.Scripts.SetLimit(d) }
+func (s *Server) SetScriptLimit(d time.Duration) { s.shared.Scripts.SetLimit(d) }
 
 func cmdConfigGet(c *call) error { return c.s.srv.config.Get(&c.Call) }
-func cmdConfigSet(c *call) error { return c.s.srv.config.Set(&c.Call, c.share) }
+func cmdConfigSet(c *call) error { return c.s.srv.config.Set(&c.Call, c.replicateSetting) }
 
 func cmdConfigResetStat(c *call) error {
 	c.s.srv.stats.Reset()
-	c.s.srv.home.Table.Each(func(cmd *commands.Command) { cmd.Stats.Reset() })
+	c.s.srv.shared.Table.Each(func(cmd *commands.Command) { cmd.Stats.Reset() })
 	c.W.OK()
 	return nil
 }

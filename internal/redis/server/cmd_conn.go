@@ -39,7 +39,7 @@ func cmdQuit(c *call) error {
 func cmdReset(c *call) error {
 	s := c.s
 	s.tx.discard(s)
-	s.unlistenAll()
+	s.stopPushes()
 	s.replyOff, s.skipOne, s.receipts = false, false, false
 	c.Use(0)
 	s.info.SetName("")
@@ -95,7 +95,7 @@ func cmdHello(c *call) error {
 				return c.Fail(errBadName)
 			}
 		default:
-			return c.Fail("ERR Syntax error in HELLO option '" + commands.Text(c.Args[i]) + "'")
+			return c.Fail("ERR Syntax error in HELLO option '" + commands.CString(c.Args[i]) + "'")
 		}
 	}
 	s := c.s
@@ -116,7 +116,7 @@ func cmdHello(c *call) error {
 }
 
 func (c *call) protoArg() (int64, error) {
-	v, err := c.IntOr(1, "ERR Protocol version is not an integer or out of range")
+	v, err := c.IntArgOrFail(1, "ERR Protocol version is not an integer or out of range")
 	if err == nil && (v < 2 || v > 3) {
 		return 0, c.Fail("NOPROTO unsupported protocol version")
 	}

@@ -13,7 +13,7 @@ import (
 const maxSleep = time.Minute
 
 // debugSubcommand describes a subcommand of DEBUG: its usage, argument counts and handler.
-type debugging struct {
+type debugSubcommand struct {
 	usage    string
 	min, max int
 	do       func(*commands.Call) error
@@ -22,12 +22,12 @@ type debugging struct {
 // debugCommands returns the supported DEBUG subcommands, none of which affects other clients. Some
 // only reply OK, because client test suites send them. They ask for something that a node does
 // anyway, or for a feature that it does not have.
-func debugCommands() map[string]debugging {
-	return map[string]debugging{
-		"sleep":                      {"SLEEP <seconds>", 1, 1, own(debugSleep)},
-		"log":                        {"LOG <message>", 1, 1, own(debugLog)},
-		"lastlsn":                    {"LASTLSN", 0, 0, own(debugLastLSN)},
-		"object":                     {"OBJECT <key>", 1, 2, own(debugObject)},
+func debugCommands() map[string]debugSubcommand {
+	return map[string]debugSubcommand{
+		"sleep":                      {"SLEEP <seconds>", 1, 1, withSession(debugSleep)},
+		"log":                        {"LOG <message>", 1, 1, withSession(debugLog)},
+		"lastlsn":                    {"LASTLSN", 0, 0, withSession(debugLastLSN)},
+		"object":                     {"OBJECT <key>", 1, 2, withSession(debugObject)},
 		"protocol":                   {"PROTOCOL <type>", 1, 1, commands.DebugProtocol},
 		"reload":                     {"RELOAD [option ...]", 0, 3, commands.OK},
 		"loadaof":                    {"LOADAOF", 0, 0, commands.OK},
@@ -63,14 +63,14 @@ func debugSleep(c *call) error {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-c.s.info.Kicked.Done():
+	case <-c.s.info.CloseCtx.Done():
 	}
 	c.W.OK()
 	return nil
 }
 
 func debugLog(c *call) error {
-	c.s.srv.opts.Logger.Info("debug log", "client", c.s.info.ID, "message", commands.Short(c.Args[2]))
+	c.s.srv.opts.Logger.Info("debug log", "client", c.s.info.ID, "message", commands.TruncateArg(c.Args[2]))
 	c.W.OK()
 	return nil
 }

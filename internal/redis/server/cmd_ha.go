@@ -56,30 +56,30 @@ func cmdWaitAOF(c *call) error {
 
 // unknownLSN stands for the LSN of a forwarded write that got no reply. No standby is counted as
 // holding it.
-const unknownPlace = wal.LSN(math.MaxUint64)
+const unknownLSN = wal.LSN(math.MaxUint64)
 
 // waitAcked returns the number of standbys that hold this connection's last write. It does not wait
 // inside a transaction, which holds the lock that writes need. A wait without a timeout returns the
 // current count after maxWait (R12), because a client disconnect is not detected meanwhile.
 func (c *call) waitAcked(want int, timeout time.Duration) int {
-	last, n := c.s.last, 0
+	last, n := c.s.lastWrite, 0
 	if st := c.status(); last.Epoch == 0 || last.Epoch == st.Epoch {
-		n = ackedAt(st, last.LSN)
+		n = countAcked(st, last.LSN)
 	}
-	if n >= want || c.InExec || last.LSN == unknownPlace {
+	if n >= want || c.InExec || last.LSN == unknownLSN {
 		return n
 	}
 	if timeout == 0 {
 		timeout = maxWait
 	}
-	ctx, cancel := context.WithTimeout(c.s.info.Kicked, min(timeout, maxWait))
+	ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, min(timeout, maxWait))
 	defer cancel()
 	return c.s.srv.opts.Backend.WaitAcked(ctx, last.Epoch, last.LSN, want)
 }
 
 const maxWait = time.Hour
 
-func ackedAt(st *backend.Status, lsn wal.LSN) int {
+func countAcked(st *backend.Status, lsn wal.LSN) int {
 	n := 0
 	for _, b := range st.Standbys {
 		if b.Durable >= lsn {

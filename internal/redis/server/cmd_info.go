@@ -10,15 +10,15 @@ import (
 
 func cmdInfo(c *call) error {
 	s := c.s.srv
-	return info.Answer(&c.Call, info.Facts{
-		Version: s.opts.RedisVersion, Started: s.started, Port: s.port(), MaxClients: s.maxClients.Load(), Status: c.status(), Watched: s.watched,
-		Stats: s.Stats, Counters: &s.stats, Messages: &s.messages, Tracking: &s.tracking, Replicas: &s.replicas, Census: &s.census,
+	return info.WriteReply(&c.Call, info.Sources{
+		Version: s.opts.RedisVersion, Started: s.started, Port: s.port(), MaxClients: s.maxClients.Load(), Status: c.status(), SentinelUpstream: s.sentinelUpstream,
+		Stats: s.Stats, Counters: &s.stats, Messages: &s.messages, Tracking: &s.tracking, Replicas: &s.replicas, TTLStats: &s.ttlStats,
 	})
 }
 
 func cmdRole(c *call) error { return info.Role(c.W, c.status()) }
 
-func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call, c.s.user.MaySeeSlow) }
+func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call, c.s.user.MaySeeSlowlogArgs) }
 func cmdSlowlogLen(c *call) error   { return c.s.srv.slowlog.Len(&c.Call) }
 func cmdSlowlogReset(c *call) error { return c.s.srv.slowlog.Reset(&c.Call) }
 
@@ -36,18 +36,18 @@ func (s *Server) port() int {
 
 // countExpiring counts the keys with a TTL for keyspace.TTLStats. It stops when the server closes
 // or the state is about to be replaced.
-func (s *Server) countExpiring() (all [kv.Databases]kv.Expiring, err error) {
+func (s *Server) countExpiring() (all [kv.Databases]kv.ExpiryStats, err error) {
 	source := s.replicas.Source
 	if source == nil {
 		return all, nil
 	}
-	v, err := source.Whole()
+	v, err := source.UnexpiredView()
 	if err != nil {
 		return all, err
 	}
 	defer v.Close()
-	return v.Expiring(func() error {
-		still, err := source.Whole()
+	return v.ExpiryStats(func() error {
+		still, err := source.UnexpiredView()
 		if err != nil {
 			return err
 		}

@@ -13,11 +13,11 @@ import (
 )
 
 // pubSubCommands returns the pub/sub commands.
-func messageCommands() []*commands.Command {
+func pubSubCommands() []*commands.Command {
 	const quiet = commands.PubSub | commands.Loading | commands.Stale
-	const listen = quiet | commands.NoScript | commands.Alone
+	const listen = quiet | commands.NoScript | commands.Unbatched
 	channels := func(name string, arity int, since, specs, doc string, do func(*call) error) *commands.Command {
-		c := &commands.Command{Name: name, Arity: arity, Flags: listen, Specs: specs, Since: since, Doc: doc, Do: own(do)}
+		c := &commands.Command{Name: name, Arity: arity, Flags: listen, Specs: specs, Since: since, Doc: doc, Do: withSession(do)}
 		if specs != "" {
 			c.Keys = commands.KeysAll
 		}
@@ -26,8 +26,8 @@ func messageCommands() []*commands.Command {
 		}
 		return c
 	}
-	tell := func(name string, arity int, doc string, do func(*call) error) *commands.Command {
-		return &commands.Command{Name: name, Arity: arity, Flags: quiet | commands.ByActive, Doc: doc, Do: own(do)}
+	inspect := func(name string, arity int, doc string, do func(*call) error) *commands.Command {
+		return &commands.Command{Name: name, Arity: arity, Flags: quiet | commands.ActiveOnly, Doc: doc, Do: withSession(do)}
 	}
 	return commands.InGroup("pubsub", []*commands.Command{
 		channels("subscribe", -2, "2.0.0", "", "Subscribes to channels.", cmdSubscribe),
@@ -36,14 +36,14 @@ func messageCommands() []*commands.Command {
 		channels("punsubscribe", -1, "2.0.0", "", "Unsubscribes from patterns.", cmdUnsubscribe),
 		channels("ssubscribe", -2, "7.0.0", "not_key", "Subscribes to shard channels.", cmdSubscribe),
 		channels("sunsubscribe", -1, "7.0.0", "not_key", "Unsubscribes from shard channels.", cmdUnsubscribe),
-		{Name: "publish", Arity: 3, Flags: quiet | commands.Fast | commands.ByActive | commands.NotTwice, Since: "2.0.0", Doc: "Sends a message to a channel's subscribers on all nodes.", Do: own(cmdPublish)},
-		{Name: "spublish", Arity: 3, Flags: quiet | commands.Fast | commands.ByActive | commands.NotTwice, Keys: commands.Key1, Specs: "not_key", Since: "7.0.0", Doc: "Sends a message to a shard channel.", Do: own(cmdPublish)},
-		{Name: "pubsub", Arity: -2, Flags: commands.NoCats, Since: "2.8.0", Doc: "Inspects subscriptions.", Do: commands.Container, Subs: []*commands.Command{
-			tell("channels", -2, "Lists the channels that have subscribers.", cmdPubSubChannels),
-			tell("numsub", -2, "Counts the subscribers of channels.", cmdPubSubNumSub),
-			tell("numpat", 2, "Counts the patterns that have subscribers.", cmdPubSubNumPat),
-			tell("shardchannels", -2, "Lists the shard channels that have subscribers.", cmdPubSubChannels),
-			tell("shardnumsub", -2, "Counts the subscribers of shard channels.", cmdPubSubNumSub),
+		{Name: "publish", Arity: 3, Flags: quiet | commands.Fast | commands.ActiveOnly | commands.NoRetry, Since: "2.0.0", Doc: "Sends a message to a channel's subscribers on all nodes.", Do: withSession(cmdPublish)},
+		{Name: "spublish", Arity: 3, Flags: quiet | commands.Fast | commands.ActiveOnly | commands.NoRetry, Keys: commands.Key1, Specs: "not_key", Since: "7.0.0", Doc: "Sends a message to a shard channel.", Do: withSession(cmdPublish)},
+		{Name: "pubsub", Arity: -2, Flags: commands.NoCategories, Since: "2.8.0", Doc: "Inspects subscriptions.", Do: commands.Container, Subs: []*commands.Command{
+			inspect("channels", -2, "Lists the channels that have subscribers.", cmdPubSubChannels),
+			inspect("numsub", -2, "Counts the subscribers of channels.", cmdPubSubNumSub),
+			inspect("numpat", 2, "Counts the patterns that have subscribers.", cmdPubSubNumPat),
+			inspect("shardchannels", -2, "Lists the shard channels that have subscribers.", cmdPubSubChannels),
+			inspect("shardnumsub", -2, "Counts the subscribers of shard channels.", cmdPubSubNumSub),
 			commands.Help("server"),
 		}},
 	})
@@ -51,7 +51,7 @@ func messageCommands() []*commands.Command {
 
 // subscriptionKind derives the kind from a command's prefix, as in PSUBSCRIBE, SSUBSCRIBE or
 // SUBSCRIBE.
-func kindOf(name string) pubsub.Kind {
+func subscriptionKind(name string) pubsub.Kind {
 	switch {
 	case name[0] == 'p' && name != "publish":
 		return pubsub.Pattern
@@ -63,8 +63,8 @@ func kindOf(name string) pubsub.Kind {
 
 // confirmSubscription writes the confirmation of a subscribe or unsubscribe, with the new number of
 // subscriptions.
-func (c *call) answerListening(kind pubsub.Kind, name []byte) {
-	l := &c.s.listening
+func (c *call) confirmSubscription(kind pubsub.Kind, name []byte) {
+	l := &c.s.pushes
 	c.W.Push(3)
 	c.W.BulkString(c.Cmd.Name)
 	if name == nil {
@@ -73,60 +73,60 @@ func (c *call) answerListening(kind pubsub.Kind, name []byte) {
 		c.W.Bulk(name)
 	}
 	if kind == pubsub.Shard {
-		c.W.Int(int64(len(l.names[pubsub.Shard])))
+		c.W.Int(int64(len(l.subscriptions[pubsub.Shard])))
 	} else {
-		c.W.Int(int64(len(l.names[pubsub.Channel]) + len(l.names[pubsub.Pattern])))
+		c.W.Int(int64(len(l.subscriptions[pubsub.Channel]) + len(l.subscriptions[pubsub.Pattern])))
 	}
 }
 
 // subscribeTimeout is how long SUBSCRIBE on a standby waits for the relay from the active. After
 // that it subscribes anyway.
-const listenWait = time.Second
+const subscribeTimeout = time.Second
 
 func cmdSubscribe(c *call) error {
 	if c.InExec || c.s.pusher == nil {
 		return c.Fail("ERR " + strings.ToUpper(c.Cmd.Name) + " is not allowed inside a transaction")
 	}
 	if c.ctx != nil {
-		ctx, cancel := context.WithTimeout(c.s.info.Kicked, listenWait)
-		c.s.srv.relay.Wait(ctx)
+		ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, subscribeTimeout)
+		c.s.srv.relay.WaitLive(ctx)
 		cancel()
 	}
-	kind := kindOf(c.Cmd.Name)
+	kind := subscriptionKind(c.Cmd.Name)
 	for _, name := range c.Args[1:] {
-		c.s.listen(kind, name)
-		c.answerListening(kind, name)
+		c.s.subscribe(kind, name)
+		c.confirmSubscription(kind, name)
 	}
 	return nil
 }
 
 func cmdUnsubscribe(c *call) error {
-	kind := kindOf(c.Cmd.Name)
+	kind := subscriptionKind(c.Cmd.Name)
 	if c.Cmd.Name == "unsubscribe" {
 		kind = pubsub.Channel
 	}
 	names := c.Args[1:]
 	if len(names) == 0 {
-		for _, name := range slices.Sorted(maps.Keys(c.s.listening.names[kind])) {
+		for _, name := range slices.Sorted(maps.Keys(c.s.pushes.subscriptions[kind])) {
 			names = append(names, []byte(name))
 		}
 		if len(names) == 0 {
-			c.answerListening(kind, nil)
+			c.confirmSubscription(kind, nil)
 		}
 	}
 	for _, name := range names {
-		c.s.unlisten(kind, string(name))
-		c.answerListening(kind, name)
+		c.s.unsubscribe(kind, string(name))
+		c.confirmSubscription(kind, name)
 	}
 	return nil
 }
 
 func cmdPublish(c *call) error {
-	c.W.Int(int64(c.s.publish(kindOf(c.Cmd.Name), c.Args[1], c.Args[2])))
+	c.W.Int(int64(c.s.publish(subscriptionKind(c.Cmd.Name), c.Args[1], c.Args[2])))
 	return nil
 }
 
-func shardOr(name string) pubsub.Kind {
+func channelKind(name string) pubsub.Kind {
 	if strings.HasPrefix(name, "shard") {
 		return pubsub.Shard
 	}
@@ -138,7 +138,7 @@ func cmdPubSubChannels(c *call) error {
 		return c.FailSubArity()
 	}
 	at, n := c.W.Len(), 0
-	for _, name := range c.s.srv.messages.Names(shardOr(c.Cmd.Name)) {
+	for _, name := range c.s.srv.messages.Names(channelKind(c.Cmd.Name)) {
 		if len(c.Args) == 2 || glob.Match(c.Args[2], []byte(name), false) {
 			c.W.BulkString(name)
 			n++
@@ -152,7 +152,7 @@ func cmdPubSubNumSub(c *call) error {
 	c.W.Array(2 * (len(c.Args) - 2))
 	for _, name := range c.Args[2:] {
 		c.W.Bulk(name)
-		c.W.Int(int64(c.s.srv.messages.Count(shardOr(c.Cmd.Name), string(name))))
+		c.W.Int(int64(c.s.srv.messages.Count(channelKind(c.Cmd.Name), string(name))))
 	}
 	return nil
 }

@@ -23,8 +23,8 @@ import (
 // cmdReceipt implements REPLD.RECEIPT command [argument ...].
 func cmdReceipt(c *call) error {
 	args := c.Args[1:]
-	cmd, _ := c.s.srv.home.Table.Lookup(args)
-	_, can := c.s.srv.opts.Backend.(backend.Historian)
+	cmd, _ := c.s.srv.shared.Table.Lookup(args)
+	_, can := c.s.srv.opts.Backend.(backend.ReceiptChecker)
 	switch {
 	case !can:
 		return c.Fail("ERR this server does not support receipts")
@@ -32,7 +32,7 @@ func cmdReceipt(c *call) error {
 		return c.Fail(unknownCommand(args))
 	case !cmd.ArityOK(len(args)):
 		return c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
-	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Alone|commands.Blocking|commands.Waits) || cmd.Do == nil || cmd.Name == "repld.receipt" || (cmd.Has(commands.NoMulti) && cmd.Name != "repld.once"):
+	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Unbatched|commands.Blocking|commands.WaitsForKey) || cmd.Do == nil || cmd.Name == "repld.receipt" || (cmd.Has(commands.NoMulti) && cmd.Name != "repld.once"):
 		return c.Fail("ERR REPLD.RECEIPT requires a write command and does not support '" + cmd.Full + "'")
 	}
 	c.s.current.receipt = true
@@ -45,7 +45,7 @@ func cmdReceipt(c *call) error {
 
 // cmdReceipts implements REPLD.RECEIPTS ON | OFF.
 func cmdReceipts(c *call) error {
-	_, can := c.s.srv.opts.Backend.(backend.Historian)
+	_, can := c.s.srv.opts.Backend.(backend.ReceiptChecker)
 	on := c.Is(1, "on")
 	switch {
 	case !can:
@@ -62,7 +62,7 @@ func cmdReceipts(c *call) error {
 
 // cmdHistory implements REPLD.HISTORY receipt.
 func cmdHistory(c *call) error {
-	h, can := c.s.srv.opts.Backend.(backend.Historian)
+	h, can := c.s.srv.opts.Backend.(backend.ReceiptChecker)
 	if !can {
 		return c.Fail("ERR this server does not support receipts")
 	}
@@ -83,7 +83,7 @@ func (s *Session) addReceipts() {
 	for i := range s.batch[:s.next] {
 		any = any || s.batch[i].receipt
 	}
-	h, can := s.srv.opts.Backend.(backend.Historian)
+	h, can := s.srv.opts.Backend.(backend.ReceiptChecker)
 	if !any || !can {
 		return
 	}

@@ -30,7 +30,7 @@ func cmdEpoch(c *call) error {
 	}
 	c.W.Map(5)
 	c.W.BulkString("forwards") // whether this connection's commands go to the active
-	c.W.Bool(c.s.forwards())
+	c.W.Bool(c.s.mayForward())
 	c.W.BulkString("epoch")
 	c.W.Int(int64(st.Epoch))
 	c.W.BulkString("role")
@@ -44,7 +44,7 @@ func cmdEpoch(c *call) error {
 
 // maxOnceTTLMillis limits how long a REPLD.ONCE result is kept, because results are stored in the
 // state.
-const longestOnce = 7 * 24 * 3600 * 1000
+const maxOnceTTLMillis = 7 * 24 * 3600 * 1000
 
 // cmdOnce implements REPLD.ONCE id ttl-ms command [argument ...].
 func cmdOnce(c *call) error {
@@ -55,7 +55,7 @@ func cmdOnce(c *call) error {
 	if kv.ReservedID(id) {
 		return c.Fail("ERR this id is reserved for the server")
 	}
-	ttl, err := c.RangeArg(2, 1, longestOnce)
+	ttl, err := c.RangeArg(2, 1, maxOnceTTLMillis)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func cmdOnce(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.once(id, ttl, cmd, args, func() error {
+	return c.executeOnce(id, ttl, cmd, args, func() error {
 		outer, outerArgs := c.Cmd, c.Args
 		c.Cmd, c.Args = cmd, args
 		defer func() { c.Cmd, c.Args = outer, outerArgs }()
@@ -74,13 +74,13 @@ func cmdOnce(c *call) error {
 // onceCommand returns the command wrapped in REPLD.ONCE, or an error if it is not allowed there.
 func (c *call) onceCommand() (*commands.Command, [][]byte, error) {
 	args := c.Args[3:]
-	cmd, _ := c.s.srv.home.Table.Lookup(args)
+	cmd, _ := c.s.srv.shared.Table.Lookup(args)
 	switch {
 	case cmd == nil:
 		return nil, nil, c.Fail(unknownCommand(args))
 	case !cmd.ArityOK(len(args)):
 		return nil, nil, c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
-	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Alone|commands.Blocking|commands.NoMulti) || cmd.Do == nil:
+	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Unbatched|commands.Blocking|commands.NoMulti) || cmd.Do == nil:
 		return nil, nil, c.Fail("ERR REPLD.ONCE requires a write command and does not support '" + cmd.Full + "'")
 	}
 	return cmd, args, nil
@@ -90,7 +90,7 @@ func (c *call) onceCommand() (*commands.Command, [][]byte, error) {
 // boundaries are unambiguous. The timeout of a blocking command is excluded, because a client that
 // retries has already used part of it.
 func onceHash(cmd *commands.Command, args [][]byte) uint64 {
-	d, timeout := xxhash.New(), cmd.TimeoutAt(args)
+	d, timeout := xxhash.New(), cmd.TimeoutIndex(args)
 	var n [8]byte
 	for i, a := range args {
 		if i == timeout && i > 0 {

@@ -13,47 +13,47 @@ import (
 // Sentinel makes this node take over.
 func replicaCommands() []*commands.Command {
 	const admin = commands.Admin | commands.NoScript
-	const sync = admin | commands.NoAsync | commands.NoMulti | commands.Blocking | commands.Alone
+	const sync = admin | commands.NoAsync | commands.NoMulti | commands.Blocking | commands.Unbatched
 	const of = admin | commands.NoAsync | commands.Stale
 	return commands.InGroup("server", []*commands.Command{
-		{Name: "replconf", Arity: -1, Flags: admin | commands.Loading | commands.Stale | commands.AllowBusy, Since: "3.0.0", Doc: "Configures the replication stream of a Redis replica.", Do: own(cmdReplconf)},
-		{Name: "psync", Arity: -3, Flags: sync, Since: "2.8.0", Doc: "Sends a Redis replica the whole state, then its changes.", Do: own(cmdSync)},
-		{Name: "sync", Arity: 1, Flags: sync, Since: "1.0.0", Doc: "Like PSYNC, without offsets.", Do: own(cmdSync)},
-		{Name: "replicaof", Arity: 3, Flags: of, Since: "5.0.0", Doc: "NO ONE cuts over an import that was started with --sentinel. Only replctl import can set a source.", Do: own(cmdReplicaOf)},
-		{Name: "slaveof", Arity: 3, Flags: of, Since: "1.0.0", Doc: "Same as REPLICAOF.", Do: own(cmdReplicaOf)},
+		{Name: "replconf", Arity: -1, Flags: admin | commands.Loading | commands.Stale | commands.AllowBusy, Since: "3.0.0", Doc: "Configures the replication stream of a Redis replica.", Do: withSession(cmdReplconf)},
+		{Name: "psync", Arity: -3, Flags: sync, Since: "2.8.0", Doc: "Sends a Redis replica the whole state, then its changes.", Do: withSession(cmdSync)},
+		{Name: "sync", Arity: 1, Flags: sync, Since: "1.0.0", Doc: "Like PSYNC, without offsets.", Do: withSession(cmdSync)},
+		{Name: "replicaof", Arity: 3, Flags: of, Since: "5.0.0", Doc: "NO ONE cuts over an import that was started with --sentinel. Only replctl import can set a source.", Do: withSession(cmdReplicaOf)},
+		{Name: "slaveof", Arity: 3, Flags: of, Since: "1.0.0", Doc: "Same as REPLICAOF.", Do: withSession(cmdReplicaOf)},
 	})
 }
 
 // Loader returns a loader that writes imported data by using this server's commands.
-func (s *Server) Loader() *transfer.Loader { return transfer.NewLoader(&s.home) }
+func (s *Server) Loader() *transfer.Loader { return transfer.NewLoader(&s.shared) }
 
 // Replicas returns the hub of the Redis servers that replicate from this node.
 func (s *Server) Replicas() *replica.Hub { return &s.replicas }
 
-func cmdReplconf(c *call) error { return c.s.wish.Configure(&c.Call) }
+func cmdReplconf(c *call) error { return c.s.replConf.Configure(&c.Call) }
 
 func cmdSync(c *call) error {
 	s := c.s
 	switch {
 	case s.user != nil && !s.user.MayReadAll():
 		return c.Fail("NOPERM a replica receives all keys, so its user needs %R~*")
-	case s.surrender == nil || s.listens():
+	case s.hijack == nil || s.acceptsPush():
 		return c.Fail("ERR a replica needs a dedicated connection")
 	case len(c.Args) > 3:
 		return c.Fail("ERR PSYNC FAILOVER is not supported: see replctl import --cut-over")
 	}
-	s.wish.Addr, s.wish.Offsets = s.info.Addr, c.Cmd.Name == "psync"
+	s.replConf.Addr, s.replConf.PSync = s.info.Addr, c.Cmd.Name == "psync"
 	s.info.Replica.Store(true)
 	defer s.info.Replica.Store(false)
-	err := s.srv.replicas.Serve(s.info.Kicked, s.surrender(), s.wish)
+	err := s.srv.replicas.Serve(s.info.CloseCtx, s.hijack(), s.replConf)
 	s.closing = err == nil
 	return err
 }
 
 // sentinelUpstream calls SentinelUpstream if the Backend is a backend.Importer.
-func (s *Server) watched() (up backend.Upstream, ok bool) {
+func (s *Server) sentinelUpstream() (up backend.Upstream, ok bool) {
 	if i, ok := s.opts.Backend.(backend.Importer); ok {
-		return i.Watched()
+		return i.SentinelUpstream()
 	}
 	return up, false
 }
@@ -61,7 +61,7 @@ func (s *Server) watched() (up backend.Upstream, ok bool) {
 // cmdReplicaOf implements REPLICAOF. It never makes the node connect anywhere and never changes the
 // active; only the operator may do that.
 func cmdReplicaOf(c *call) error {
-	up, watched := c.s.srv.watched()
+	up, watched := c.s.srv.sentinelUpstream()
 	switch nobody := c.Is(1, "no") && c.Is(2, "one"); {
 	case nobody && watched:
 		c.s.srv.opts.Backend.(backend.Importer).BeginCutOver()

@@ -9,25 +9,25 @@ import (
 )
 
 // trackingOptions holds the arguments of CLIENT TRACKING.
-type wanted struct {
+type trackingOptions struct {
 	mode          tracking.Mode
 	optIn, optOut bool
-	to            int64
+	redirectID    int64
 }
 
-func (c *call) parseTracking() (w wanted, err error) {
+func (c *call) parseTracking() (w trackingOptions, err error) {
 	for i := 3; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch {
 		case c.Is(i, "redirect") && more:
 			i++
-			if w.to != 0 {
+			if w.redirectID != 0 {
 				return w, c.Fail("ERR A client can only redirect to a single other client")
 			}
-			if w.to, err = c.IntArg(i); err != nil {
+			if w.redirectID, err = c.IntArg(i); err != nil {
 				return w, err
 			}
-			if c.s.srv.session(w.to) == nil {
+			if c.s.srv.session(w.redirectID) == nil {
 				return w, c.Fail("ERR The client ID you want redirect to does not exist")
 			}
 		case c.Is(i, "prefix") && more:
@@ -52,8 +52,8 @@ const errOtherMode = "before disabling tracking for this client, and then re-ena
 
 // check returns an error text if the options conflict with each other or with the session's current
 // tracking mode, and "" otherwise.
-func (w *wanted) check(t *tracks) string {
-	on, m := t.keeper != nil, &w.mode
+func (w *trackingOptions) check(t *trackingState) string {
+	on, m := t.subscriber != nil, &w.mode
 	switch {
 	case !m.Broadcast && len(m.Prefixes) > 0:
 		return "PREFIX option requires BCAST mode to be enabled"
@@ -88,7 +88,7 @@ func cmdClientTracking(c *call) error {
 	if err != nil {
 		return err
 	}
-	t := &c.s.listening.tracks
+	t := &c.s.pushes.trackingState
 	switch {
 	case c.Is(2, "off"):
 		c.s.untrack()
@@ -104,9 +104,9 @@ func cmdClientTracking(c *call) error {
 			w.mode.Prefixes = []string{""}
 		}
 		w.mode.Prefixes = slices.Sorted(slices.Values(append(w.mode.Prefixes, t.mode.Prefixes...)))
-		t.optIn, t.optOut, t.excepted = w.optIn, w.optOut, false
-		t.to.Store(w.to)
-		t.broken.Store(false)
+		t.optIn, t.optOut, t.cachingOverride = w.optIn, w.optOut, false
+		t.redirectID.Store(w.redirectID)
+		t.redirectBroken.Store(false)
 		c.s.track(w.mode)
 	}
 	c.W.OK()
@@ -115,9 +115,9 @@ func cmdClientTracking(c *call) error {
 
 // cmdClientCaching implements CLIENT CACHING YES | NO.
 func cmdClientCaching(c *call) error {
-	t, yes := &c.s.listening.tracks, c.Is(2, "yes")
+	t, yes := &c.s.pushes.trackingState, c.Is(2, "yes")
 	switch {
-	case t.keeper == nil:
+	case t.subscriber == nil:
 		return c.Fail("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
 	case !yes && !c.Is(2, "no"):
 		return c.Fail(commands.SyntaxError)
@@ -126,40 +126,40 @@ func cmdClientCaching(c *call) error {
 	case !yes && !t.optOut:
 		return c.Fail("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
 	}
-	t.excepted = true
+	t.cachingOverride = true
 	c.W.OK()
 	return nil
 }
 
 // redirection returns the ID of the client that receives the invalidations. As in Redis, 0 means
 // this client and -1 means that tracking is off.
-func (t *tracks) redirection() int64 {
-	if t.keeper == nil {
+func (t *trackingState) redirection() int64 {
+	if t.subscriber == nil {
 		return -1
 	}
-	return t.to.Load()
+	return t.redirectID.Load()
 }
 
 func cmdClientGetRedir(c *call) error {
-	c.W.Int(c.s.listening.tracks.redirection())
+	c.W.Int(c.s.pushes.trackingState.redirection())
 	return nil
 }
 
 func cmdClientTrackingInfo(c *call) error {
-	t := &c.s.listening.tracks
+	t := &c.s.pushes.trackingState
 	flags := []string{"on"}
 	for _, f := range []struct {
 		name string
 		set  bool
 	}{
-		{"bcast", t.mode.Broadcast}, {"optin", t.optIn}, {"caching-yes", t.optIn && t.excepted}, {"optout", t.optOut}, {"caching-no", t.optOut && t.excepted},
-		{"noloop", t.mode.NoLoop}, {"broken_redirect", t.broken.Load()},
+		{"bcast", t.mode.Broadcast}, {"optin", t.optIn}, {"caching-yes", t.optIn && t.cachingOverride}, {"optout", t.optOut}, {"caching-no", t.optOut && t.cachingOverride},
+		{"noloop", t.mode.NoLoop}, {"broken_redirect", t.redirectBroken.Load()},
 	} {
 		if f.set {
 			flags = append(flags, f.name)
 		}
 	}
-	if t.keeper == nil {
+	if t.subscriber == nil {
 		flags = []string{"off"}
 	}
 	c.W.Map(3)

@@ -48,7 +48,7 @@ func documentTable(t *commands.Table) []byte {
 	var groups []string
 	rows := map[string][]string{}
 	t.Each(func(c *commands.Command) {
-		if c.Do == nil && c.Name != "exec" || c.Name == "help" || len(c.Subs) > 0 && c.Has(commands.NoCats) {
+		if c.Do == nil && c.Name != "exec" || c.Name == "help" || len(c.Subs) > 0 && c.Has(commands.NoCategories) {
 			return // a container is documented through its subcommands
 		}
 		if rows[c.Group] == nil {

@@ -11,8 +11,8 @@ import (
 
 // comparisonExemptions lists the commands that neither the random nor the fixed differential tests
 // cover. The key is the test that compares them with Redis, or the reason why none can.
-var elsewhere = map[string]string{
-	"TestFunctionsEqualRedis, TestLibrariesMove":                             "fcall fcall_ro function|load function|delete function|dump function|restore function|stats function|kill",
+var comparisonExemptions = map[string]string{
+	"TestFunctionsEqualRedis, TestLibraryDumpAndRestore":                     "fcall fcall_ro function|load function|delete function|dump function|restore function|stats function|kill",
 	"TestTrackingAsRedis":                                                    "client|tracking",
 	"TestDumpsLikeRedis":                                                     "dump restore",
 	"TestCommandTableEqualsRedis":                                            "command|info",
@@ -24,14 +24,14 @@ var elsewhere = map[string]string{
 }
 
 // Every command is compared with Redis or has a documented exemption.
-func TestAllAreCompared(t *testing.T) {
+func TestAllCommandsAreCompared(t *testing.T) {
 	table, compared := allCommands(), map[string]bool{}
 	note := func(args [][]byte) {
 		if c, _ := table.Lookup(args); c != nil && c.ArityOK(len(args)) {
 			compared[c.Full] = true
 		}
 	}
-	for _, words := range difftest.Drawn(30_000) {
+	for _, words := range difftest.SampleCommands(30_000) {
 		var args [][]byte
 		for _, w := range words {
 			args = append(args, []byte(w))
@@ -39,10 +39,10 @@ func TestAllAreCompared(t *testing.T) {
 		note(args)
 	}
 	written := ""
-	for _, x := range seldom {
+	for _, x := range rareCases {
 		written += x.lines
 	}
-	for _, x := range newer {
+	for _, x := range newerExamples {
 		written += x.rows
 	}
 	for row := range strings.Lines(written) {
@@ -51,7 +51,7 @@ func TestAllAreCompared(t *testing.T) {
 		}
 	}
 	excused := map[string]bool{}
-	for _, names := range elsewhere {
+	for _, names := range comparisonExemptions {
 		for _, name := range strings.Fields(names) {
 			excused[name] = true
 		}

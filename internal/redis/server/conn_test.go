@@ -24,7 +24,7 @@ import (
 func addCommand(s *Server, c *commands.Command) {
 	s.mu.Lock() // sessions are registered under this lock, so they will see the command
 	defer s.mu.Unlock()
-	s.home.Table.Add(c)
+	s.shared.Table.Add(c)
 }
 
 // TestPanicClosesOneSession (P8): wherever a command panics, its record is aborted, the sequencer stays usable, and only
@@ -77,9 +77,9 @@ func TestMaxClients(t *testing.T) { // docs/faults.md R5
 	if got := c.reply(); got != "-ERR max number of clients reached" {
 		t.Errorf("got %s", got)
 	}
-	c.ended()
+	c.expectClosed()
 	_ = a.conn.Close()
-	eventually(t, "a place is free", func() bool { return s.doors.socket.Len() == 1 })
+	eventually(t, "a place is free", func() bool { return s.limiters.socket.Len() == 1 })
 	if got := dial(t, path).do("PING"); got != "+PONG" {
 		t.Errorf("got %s", got)
 	}
@@ -92,7 +92,7 @@ func TestIdleTimeout(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), IdleTimeout: 2 * time.Second})
 	p := dial(t, path)
 	p.do("PING")
-	p.ended()
+	p.expectClosed()
 	if n := s.Stats().IdleTimeouts; n != 1 {
 		t.Errorf("%d idle timeouts counted, want 1", n)
 	}
@@ -106,7 +106,7 @@ func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md R3
 	if got := p.reply(); got != "+PONG" {
 		t.Errorf("got %s", got)
 	}
-	p.ended()
+	p.expectClosed()
 	if n := s.Stats().PartialTimeouts; n != 1 {
 		t.Errorf("%d partial timeouts counted, want 1", n)
 	}
@@ -140,7 +140,7 @@ func TestProtocolErrorEndsConnection(t *testing.T) { // docs/faults.md R1
 	p := dial(t, path)
 	p.send(encode("SET", "a", "1") + encode("GET", "a") + "*x\r\n" + encode("PING"))
 	expect(t, []string{p.reply(), p.reply(), p.reply()}, "+OK", `"1"`, "-ERR Protocol error: invalid multibulk length")
-	p.ended()
+	p.expectClosed()
 	if n := s.Stats().ProtocolErrors; n != 1 {
 		t.Errorf("%d protocol errors counted, want 1", n)
 	}
@@ -165,7 +165,7 @@ func TestAuth(t *testing.T) {
 	if got := r.reply(); got != "-ERR Protocol error: unauthenticated multibulk length" {
 		t.Errorf("got %s", got)
 	}
-	r.ended()
+	r.expectClosed()
 	u := dial(t, path)
 	u.send(encode("AUTH", "secret") + encode("SET", "a", strings.Repeat("x", 20000)))
 	expect(t, []string{u.reply(), u.reply()}, "+OK", "+OK") // AUTH lifts the limits for unauthenticated clients, even within a pipeline
@@ -184,11 +184,11 @@ func TestClientKillAndList(t *testing.T) {
 		}
 	}
 	expect(t, []string{a.do("CLIENT KILL ID " + id), a.do("CLIENT KILL ID " + id + " TYPE pubsub")}, ":1", ":0")
-	b.ended()
+	b.expectClosed()
 	expect(t, []string{a.do("CLIENT KILL TYPE normal SKIPME yes")}, ":1")
-	c.ended()
+	c.expectClosed()
 	expect(t, []string{a.do("CLIENT KILL TYPE normal SKIPME no")}, ":1")
-	a.ended()
+	a.expectClosed()
 	eventually(t, "all are gone", func() bool { return s.Stats().Clients == 0 })
 }
 
@@ -205,8 +205,8 @@ func TestDisconnectClients(t *testing.T) {
 	if got := b.reply(); got != "+OK" {
 		t.Errorf("the running command was answered with %s", got)
 	}
-	a.ended()
-	b.ended()
+	a.expectClosed()
+	b.expectClosed()
 	if got := dial(t, path).do("PING"); got != "+PONG" {
 		t.Errorf("a new connection gets %s", got)
 	}
@@ -249,7 +249,7 @@ func TestShutdownDrains(t *testing.T) {
 	<-held.held
 	stopped := make(chan error, 1)
 	go func() { stopped <- s.Shutdown(context.Background()) }()
-	idle.ended()
+	idle.expectClosed()
 	if err := <-served; !errors.Is(err, backend.ErrClosed) {
 		t.Errorf("Serve: %v", err)
 	}
@@ -260,7 +260,7 @@ func TestShutdownDrains(t *testing.T) {
 	if got := busy.reply(); got != "+OK" {
 		t.Errorf("the running write was answered with %s", got)
 	}
-	busy.ended()
+	busy.expectClosed()
 	if err := <-stopped; err != nil {
 		t.Errorf("Shutdown: %v", err)
 	}
@@ -287,7 +287,7 @@ func TestCloseDoesNotWaitForResults(t *testing.T) {
 	if got := p.reply(); got != "-"+unknownWrite {
 		t.Errorf("got %s", got)
 	}
-	p.ended()
+	p.expectClosed()
 }
 
 func TestShutdownCommand(t *testing.T) {
@@ -295,7 +295,7 @@ func TestShutdownCommand(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), OnShutdown: func() { close(asked) }})
 	p := dial(t, path)
 	p.send(encode("SHUTDOWN", "NOSAVE"))
-	p.ended()
+	p.expectClosed()
 	<-asked
 }
 

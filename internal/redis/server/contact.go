@@ -31,14 +31,14 @@ var errCutOff = resp.Errorf("MASTERDOWN",
 
 // watchContact starts the contactWatch when the first client needs it.
 func (s *Server) watchContact() {
-	if node, ok := s.opts.Backend.(backend.Member); ok {
+	if node, ok := s.opts.Backend.(backend.ContactReporter); ok {
 		s.contact.start.Do(func() {
 			s.contact.done.Go(func() { s.runContactWatch(node) })
 		})
 	}
 }
 
-func (s *Server) runContactWatch(node backend.Member) {
+func (s *Server) runContactWatch(node backend.ContactReporter) {
 	tick := time.NewTicker(contactInterval)
 	defer tick.Stop()
 	s.contact.lastActive, s.contact.lastLog = time.Now(), time.Now()
@@ -76,19 +76,19 @@ func (s *Server) checkContact(c backend.Contact, now time.Time) {
 // invalidateCaches has tracking clients drop all cached values. An invalidation normally follows
 // the reply in progress. That reply may now take long, so one more is sent ahead of it.
 func (s *Server) invalidateCaches() {
-	s.tracking.Forget()
-	all := tracking.NewNotice().Encode(3)
+	s.tracking.InvalidateAll()
+	all := tracking.NewInvalidation().Encode(3)
 	for _, session := range s.sessions() {
-		t := &session.listening.tracks
-		if t.shown.Load() != 0 && t.to.Load() == 0 && session.info.Proto.Load() == 3 {
-			session.listening.pushAhead(all)
+		t := &session.pushes.trackingState
+		if t.visibleMode.Load() != 0 && t.redirectID.Load() == 0 && session.info.Proto.Load() == 3 {
+			session.pushes.pushAhead(all)
 		}
 	}
 }
 
 func (s *Server) endFeedReads() {
 	for _, session := range s.sessions() {
-		if end := session.parked.follows.Swap(nil); end != nil {
+		if end := session.blockState.cancelFeedRead.Swap(nil); end != nil {
 			(*end)(errCutOff)
 		}
 	}

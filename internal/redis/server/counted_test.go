@@ -8,7 +8,7 @@ import (
 )
 
 // Commands are counted when they are executed, and errors are counted by code.
-func TestCounted(t *testing.T) {
+func TestCommandAndErrorStats(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
 	for _, line := range strings.Split("SET a b;MULTI;SET a b;DISCARD;SET a;INCR a;LPUSH a b;LPUSH a b", ";") {

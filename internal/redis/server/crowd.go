@@ -9,7 +9,7 @@ import (
 // ioBatch is a set of connections of one event loop that are read or written with a single system
 // call (see sockio.Batch for the benefit). The batch has exclusive use of them until then, and
 // their phase is phaseBatched.
-type crowd struct {
+type ioBatch struct {
 	calls   *sockio.Batch
 	drivers []*driver
 	bytes   int
@@ -17,19 +17,19 @@ type crowd struct {
 }
 
 const (
-	crowdBytes = 64 << 10
+	maxIOBatchBytes = 64 << 10
 	// maxIOBatchDelay is how long a reply waits for later replies to join its batch. The execution
 	// time of the last of them adds to this.
-	crowdWait = 200 * time.Microsecond
+	maxIOBatchDelay = 200 * time.Microsecond
 )
 
-func newCrowd(calls *sockio.Batch) *crowd {
-	return &crowd{calls: calls, drivers: make([]*driver, 0, sockio.MaxBatch)}
+func newIOBatch(calls *sockio.Batch) *ioBatch {
+	return &ioBatch{calls: calls, drivers: make([]*driver, 0, sockio.MaxBatch)}
 }
 
 // addRead adds a read for d. The caller must hold d.mu.
-func (c *crowd) receive(d *driver) {
-	d.phase = crowded
+func (c *ioBatch) addRead(d *driver) {
+	d.phase = phaseBatched
 	c.drivers = append(c.drivers, d)
 	d.buf = d.session.Input().Space()
 	c.calls.Recv(d.fd, d.buf)
@@ -37,33 +37,33 @@ func (c *crowd) receive(d *driver) {
 
 // addWrite adds a write of d's output. It returns false if there is no output or it must be sent
 // separately. The caller must hold d.mu.
-func (c *crowd) send(d *driver) bool {
-	if c == nil || d.isCut { // a closed descriptor may have been reused
+func (c *ioBatch) addWrite(d *driver) bool {
+	if c == nil || d.forceClosed { // a closed descriptor may have been reused
 		return false
 	}
 	out := d.session.Output()[d.sent:]
-	if len(out) == 0 || len(out) > crowdBytes || c.full() {
+	if len(out) == 0 || len(out) > maxIOBatchBytes || c.full() {
 		return false
 	}
 	if len(c.drivers) == 0 {
 		c.since = time.Now()
 	}
-	d.phase = crowded
+	d.phase = phaseBatched
 	c.drivers = append(c.drivers, d)
 	c.bytes += len(out)
 	c.calls.Send(d.fd, out)
 	return true
 }
 
-func (c *crowd) full() bool { return len(c.drivers) == sockio.MaxBatch || c.bytes > crowdBytes }
+func (c *ioBatch) full() bool { return len(c.drivers) == sockio.MaxBatch || c.bytes > maxIOBatchBytes }
 
 // due reports whether the batch should be sent, because it is full or has waited long enough.
-func (c *crowd) due() bool {
-	return c.full() || len(c.drivers) > 0 && time.Since(c.since) > crowdWait
+func (c *ioBatch) due() bool {
+	return c.full() || len(c.drivers) > 0 && time.Since(c.since) > maxIOBatchDelay
 }
 
 // run performs the reads or writes, and then calls next for each connection.
-func (c *crowd) move(next func(d *driver)) {
+func (c *ioBatch) run(next func(d *driver)) {
 	c.calls.Do(func(i, n int, err error) { c.drivers[i].n, c.drivers[i].err = n, err })
 	for i, d := range c.drivers {
 		next(d)
@@ -73,36 +73,36 @@ func (c *crowd) move(next func(d *driver)) {
 }
 
 // afterRead resumes a connection after a batched read. Its replies are added to out.
-func (d *driver) arrived(out *crowd) {
-	d.turn.Lock()
-	defer d.turn.Unlock()
-	defer d.contain()
-	if d.took() {
+func (d *driver) afterRead(out *ioBatch) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	defer d.recoverPanic()
+	if d.finishRead() {
 		d.proceed(false, out)
 	}
-	d.missed()
+	d.finishDeferredClose()
 }
 
 // afterWrite resumes a connection after a batched write. Any remaining output is sent separately.
-func (d *driver) answered() {
-	d.turn.Lock()
-	defer d.turn.Unlock()
-	defer d.contain()
+func (d *driver) afterWrite() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	defer d.recoverPanic()
 	if d.err == nil {
-		d.wrote()
+		d.recordWrite()
 	}
 	if d.send() {
 		d.proceed(false, nil)
 	}
-	d.missed()
+	d.finishDeferredClose()
 }
 
 // finishDeferredClose does the work that abandon and forceClose had to skip during phaseBatched.
-func (d *driver) missed() {
+func (d *driver) finishDeferredClose() {
 	if d.srv.ctx.Err() != nil {
-		d.stop()
+		d.abandonLocked()
 	}
-	if d.isCut {
+	if d.forceClosed {
 		_ = d.conn.Close()
 	}
 }

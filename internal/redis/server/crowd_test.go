@@ -25,7 +25,7 @@ import (
 // With batched I/O, each connection gets its own replies, complete and in order, however large they
 // are and however slowly it reads. Some connections are killed, and finally the server closes while
 // all are busy. Until then, every other connection is answered.
-func TestCrowd(t *testing.T) {
+func TestIOBatch(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t)})
 	const clients = 200 // more than sockio.MaxBatch
 	stop, began := make(chan struct{}), make(chan struct{}, clients)
@@ -38,7 +38,7 @@ func TestCrowd(t *testing.T) {
 		}
 		defer conn.Close()
 		all.Go(func() {
-			ended := crowdClient(conn, i, stop, began)
+			ended := ioBatchClient(conn, i, stop, began)
 			if ended != nil && i%10 != 9 && !closing.Load() {
 				t.Errorf("client %d: %v", i, ended)
 			}
@@ -64,7 +64,7 @@ func TestCrowd(t *testing.T) {
 
 // ioBatchClient writes values and reads them back until stop is closed. It returns an error if it
 // ends earlier.
-func crowdClient(conn net.Conn, i int, stop <-chan struct{}, began chan<- struct{}) error {
+func ioBatchClient(conn net.Conn, i int, stop <-chan struct{}, began chan<- struct{}) error {
 	rng := rand.New(rand.NewPCG(uint64(i), 1))
 	r := bufio.NewReader(conn)
 	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
@@ -114,7 +114,7 @@ func (g *gatedBackend) Submit(context.Context, func(backend.Sequence) error, fun
 
 // The server closes while it executes one connection of a read batch. The remaining connections are
 // abandoned too, although the Backend never answers.
-func TestCloseMeetsCrowd(t *testing.T) {
+func TestCloseDuringIOBatch(t *testing.T) {
 	g := &gatedBackend{newFake(t), make(chan struct{}, 100), make(chan struct{})}
 	s, path := startServer(t, Options{Backend: g})
 	first := dial(t, path)

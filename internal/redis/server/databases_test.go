@@ -35,7 +35,7 @@ func TestDatabases(t *testing.T) {
 }
 
 // A blocked client is served when SWAPDB brings its key into its database.
-func TestWaitingIsForADatabase(t *testing.T) {
+func TestWaiterIsServedBySwapDB(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p, other := dial(t, path), dial(t, path)
 	p.do("SELECT 3")
@@ -45,7 +45,7 @@ func TestWaitingIsForADatabase(t *testing.T) {
 }
 
 // CLIENT and INFO report databases, and RESET selects database 0.
-func TestDatabasesAreTold(t *testing.T) {
+func TestDatabasesAreReported(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
 	p.pipeline("SET k 0", "SELECT 7", "SET k 7", "SET l 7")
@@ -61,7 +61,7 @@ func TestDatabasesAreTold(t *testing.T) {
 // An active that supports only database 0 gets no commands for other databases.
 func TestOldActiveKnowsOneDatabase(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
-	f.set(false, activeOfVersion(t, newFake(t), link.Plain))
+	f.set(false, activeOfVersion(t, newFake(t), link.VersionPlain))
 	const no = "-" + errOldActive
 	p := dial(t, path)
 	expect(t, p.pipeline("SET k 0", "SELECT 1", "GET k", "FLUSHDB", "SELECT 0", "GET k"), "+OK", "+OK", no, no, "+OK", `"0"`)
@@ -69,7 +69,7 @@ func TestOldActiveKnowsOneDatabase(t *testing.T) {
 }
 
 // The reads of a refused batch are repeated in their original databases.
-func TestRefusedBatchReadsWhereItDid(t *testing.T) {
+func TestRefusedBatchRereadsSameDatabase(t *testing.T) {
 	b := newFake(t)
 	_, path := startServer(t, Options{Backend: b})
 	p := dial(t, path)

@@ -22,12 +22,12 @@ func TestDifferential(t *testing.T) {
 func TestBlockingAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
 	_, path := startServer(t, Options{Backend: newFake(t)})
-	difftest.RunWaits(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 5000, Time: time.Minute})
+	difftest.RunBlocking(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 5000, Time: time.Minute})
 }
 
 // TestPubSubAsRedis compares what the subscribers of channels and patterns receive.
-func TestListeningAsRedis(t *testing.T) {
+func TestPubSubAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
 	_, path := startServer(t, Options{Backend: newFake(t)})
-	difftest.RunMessages(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 2000, Time: time.Minute})
+	difftest.RunPubSub(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 2000, Time: time.Minute})
 }

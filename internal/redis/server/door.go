@@ -12,26 +12,26 @@ import (
 
 // connLimiters holds a server's connection limiters. The unix socket has its own, so that TCP
 // clients cannot lock out local services.
-type doors struct{ socket, tcp *admit.Gate }
+type connLimiters struct{ socket, tcp *admit.Limiter }
 
 // socketReservedPercent is the share of connection file descriptors that is reserved for unix
 // socket clients.
-const socketKeeps = 20
+const socketReservedPercent = 20
 
-func (s *Server) openDoors() {
-	door := func(keep int) *admit.Gate {
-		return admit.New(admit.Options{Max: s.opts.MaxClients, Login: s.opts.LoginTimeout, Files: s.opts.Files, Keep: keep, TurnedOut: s.turnedOut})
+func (s *Server) initLimiters() {
+	newLimiter := func(keep int) *admit.Limiter {
+		return admit.New(admit.Options{Max: s.opts.MaxClients, LoginTimeout: s.opts.LoginTimeout, Files: s.opts.Files, ReservedPercent: keep, OnEvict: s.onConnRejected})
 	}
-	s.doors = doors{socket: door(socketKeeps), tcp: door(0)}
+	s.limiters = connLimiters{socket: newLimiter(socketReservedPercent), tcp: newLimiter(0)}
 }
 
 func (s *Server) setMaxClients(n int64) {
 	s.maxClients.Store(n)
-	s.doors.socket.SetMax(int(n))
-	s.doors.tcp.SetMax(int(n))
+	s.limiters.socket.SetMax(int(n))
+	s.limiters.tcp.SetMax(int(n))
 }
 
-func (d *doors) of(c net.Conn) *admit.Gate {
+func (d *connLimiters) forConn(c net.Conn) *admit.Limiter {
 	if c.RemoteAddr().Network() == "unix" {
 		return d.socket
 	}
@@ -39,9 +39,9 @@ func (d *doors) of(c net.Conn) *admit.Gate {
 }
 
 // onConnRejected counts and logs a connection that was refused, or closed before it authenticated.
-func (s *Server) turnedOut(c net.Conn, why error) {
+func (s *Server) onConnRejected(c net.Conn, why error) {
 	s.stats.Rejected.Add(1)
-	s.opts.Notes.Say(admit.Host(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	s.opts.LogLimiter.Log(admit.Host(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 }
 
 // refuse closes a rejected connection, with an error reply if the limit was reached. The socket
@@ -56,18 +56,18 @@ func (s *Server) refuse(conn net.Conn, why error) {
 
 // admitConn registers a connection with its limiter. If no login is required, the connection counts
 // as authenticated immediately.
-func (s *Server) enter(ctx context.Context, d *driver) error {
-	door, session := s.doors.of(d.conn), d.session
-	err := door.Enter(ctx, d.conn, func() {
+func (s *Server) admitConn(ctx context.Context, d *driver) error {
+	limiter, session := s.limiters.forConn(d.conn), d.session
+	err := limiter.Enter(ctx, d.conn, func() {
 		session.info.Close()
-		go d.cut() // may block on a client that does not read its replies
+		go d.forceClose() // may block on a client that does not read its replies
 	})
 	if err != nil {
 		return err
 	}
-	session.known = func() { door.Known(d.conn) }
+	session.markAuthenticated = func() { limiter.MarkAuthenticated(d.conn) }
 	if session.authed {
-		session.known()
+		session.markAuthenticated()
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func (l *lockedBuffer) String() string {
 // rate-limited.
 //
 // Faults: R5 (strangers take all places)
-func TestStrangersShutNobodyOut(t *testing.T) {
+func TestUnauthenticatedFloodDoesNotLockOutClients(t *testing.T) {
 	var log lockedBuffer
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", MaxClients: 20, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	tcp := serveTCP(t, s, true)
@@ -89,7 +89,7 @@ func TestStrangersShutNobodyOut(t *testing.T) {
 	if got := first.do("PING"); got != "+PONG" {
 		t.Errorf("who was there before is answered %s", got)
 	}
-	strangers[0].ended()
+	strangers[0].expectClosed()
 	if n := strings.Count(log.String(), "\n"); n > 3 {
 		t.Errorf("%d log lines:\n%s", n, log.String())
 	}
@@ -101,8 +101,8 @@ func TestLoginTimeout(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", LoginTimeout: 2 * time.Second})
 	silent, slow, free := dial(t, path), dial(t, path), serveTCP(t, s, false)()
 	slow.send("*3\r\n$3\r\nSE")
-	silent.ended()
-	slow.ended()
+	silent.expectClosed()
+	slow.expectClosed()
 	if got := free.do("PING"); got != "+PONG" {
 		t.Error(got)
 	}
@@ -132,7 +132,7 @@ func TestHTTPRequestExecutesNothing(t *testing.T) {
 }
 
 // Before authentication, a connection can make the node buffer only one small request.
-func TestLittleMemoryBeforeLogin(t *testing.T) {
+func TestRequestLimitsBeforeLogin(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), Password: "p"})
 	long := strings.Repeat("x", 16<<10)
 	p := dial(t, path)
@@ -150,10 +150,10 @@ func TestLittleMemoryBeforeLogin(t *testing.T) {
 
 // Repeated wrong passwords are answered with a growing delay and logged once. Other clients are not
 // delayed, nor is the same client with the right password.
-func TestGuessingIsSlow(t *testing.T) {
+func TestWrongPasswordsAreThrottled(t *testing.T) {
 	var log lockedBuffer
-	notes := admit.NewNotes(slog.New(slog.NewTextHandler(&log, nil)), nil)
-	_, path := startServer(t, Options{Backend: newFake(t), Password: "p", Notes: notes})
+	notes := admit.NewLogLimiter(slog.New(slog.NewTextHandler(&log, nil)), nil)
+	_, path := startServer(t, Options{Backend: newFake(t), Password: "p", LogLimiter: notes})
 	p := dial(t, path)
 	const guesses = 12
 	began := time.Now()
@@ -179,7 +179,7 @@ func TestGuessingIsSlow(t *testing.T) {
 }
 
 // A reloaded password applies immediately, and clients that used the old one must reconnect.
-func TestPasswordReadAgain(t *testing.T) {
+func TestPasswordReload(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "old"})
 	p := dial(t, path)
 	p.do("AUTH old")
@@ -189,13 +189,13 @@ func TestPasswordReadAgain(t *testing.T) {
 	if n := s.SetPassword("new"); n != 1 {
 		t.Errorf("%d connections closed", n)
 	}
-	p.ended()
+	p.expectClosed()
 	q := dial(t, path)
 	expect(t, []string{q.do("AUTH old"), q.do("AUTH new")}, "-"+errWrongPass, "+OK")
 }
 
 // A "default" user in the ACL file also applies to listeners that require no login.
-func TestDefaultUserOfFile(t *testing.T) {
+func TestDefaultUserFromACLFile(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t), ACL: readACL(t, "user default on >d ~a* +@read +@connection\nuser shop on >s ~* +@all")})
 	p := serveTCP(t, s, false)()
 	const noAuth = "-NOAUTH Authentication required."
@@ -204,12 +204,12 @@ func TestDefaultUserOfFile(t *testing.T) {
 	if n := s.SetACL(readACL(t, "user default off\nuser shop on >s ~* +@all")); n != 1 {
 		t.Errorf("%d connections closed", n)
 	}
-	p.ended()
+	p.expectClosed()
 }
 
 // Channel permissions work as in Redis 7. A user starts with none, and may subscribe to a pattern
 // only if it is one of the user's own.
-func TestChannels(t *testing.T) {
+func TestChannelPermissions(t *testing.T) {
 	a := readACL(t, "user none on >x +@all\nuser some on >x &news.* &log\nuser all on >x allchannels\nuser gone on >x &a resetchannels")
 	for _, x := range []struct {
 		user, name string
@@ -219,7 +219,7 @@ func TestChannels(t *testing.T) {
 		{"none", "news.x", false, false}, {"some", "news.x", false, true}, {"some", "log", false, true}, {"some", "logs", false, false},
 		{"some", "news.*", true, true}, {"some", "news.x*", true, false}, {"some", "*", true, false}, {"all", "*", true, true}, {"all", "x", false, true}, {"gone", "a", false, false},
 	} {
-		if got := a.Users[x.user].MayChannel([]byte(x.name), x.pattern); got != x.ok {
+		if got := a.Users[x.user].MayAccessChannel([]byte(x.name), x.pattern); got != x.ok {
 			t.Errorf("%s, %s (pattern %v): %v", x.user, x.name, x.pattern, got)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // loseFirstAnswer returns a dialer whose first link breaks some time after its first answer
 // arrives. Later links are opened by calling then.
-func firstDeaf(open, then func() (net.Conn, error), after time.Duration) func() (net.Conn, error) {
+func loseFirstAnswer(open, then func() (net.Conn, error), after time.Duration) func() (net.Conn, error) {
 	first := true
 	return func() (net.Conn, error) {
 		if !first {
@@ -21,19 +21,19 @@ func firstDeaf(open, then func() (net.Conn, error), after time.Duration) func() 
 		}
 		first = false
 		conn, err := open()
-		return mute(conn, func() { <-time.After(after) }), err
+		return dieBeforeReply(conn, func() { <-time.After(after) }), err
 	}
 }
 
 // R1: the reply with a popped job is recovered, even if the command's timeout has expired when the
 // link breaks.
-func TestLostPopIsAskedFor(t *testing.T) {
+func TestLostPopIsRecovered(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	b := newFake(t)
 	_, theirs := startServer(t, Options{Backend: b})
 	dial(t, theirs).do("RPUSH jobs one")
 	open := activeNodeOf(t, Options{Backend: b})
-	f.set(false, firstDeaf(open, open, 2*time.Millisecond))
+	f.set(false, loseFirstAnswer(open, open, 2*time.Millisecond))
 	if got := dial(t, path).do("BLPOP jobs 0.001"); got != `["jobs" "one"]` {
 		t.Errorf("got %s", got)
 	}
@@ -45,9 +45,9 @@ func TestLostAnswerIsNoRefusal(t *testing.T) {
 	for _, here := range []bool{false, true} {
 		f, _, path := standby(t, 300*time.Millisecond)
 		_, open := activeNode(t)
-		f.set(false, firstDeaf(open, func() (net.Conn, error) {
-			f.set(here, nobody)
-			return nobody()
+		f.set(false, loseFirstAnswer(open, func() (net.Conn, error) {
+			f.set(here, dialNoActive)
+			return dialNoActive()
 		}, 0))
 		p := dial(t, path)
 		p.send(encode("EVAL", "return redis.call('incr', 'n')", "0"))
@@ -62,6 +62,6 @@ func TestLostAnswerIsNoRefusal(t *testing.T) {
 func TestLostAnswerAndAnOldActive(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	b, open := activeNode(t)
-	f.set(false, firstDeaf(open, activeOfVersion(t, b, link.Epochs), 0))
+	f.set(false, loseFirstAnswer(open, activeOfVersion(t, b, link.VersionEpochs), 0))
 	expect(t, dial(t, path).pipeline("MULTI", "INCR n", "EXEC", "GET n"), "+OK", "+QUEUED", "-"+unknownWrite, `"1"`)
 }

@@ -26,57 +26,57 @@ import (
 // deadline is renewed after an eighth of it has passed, and the partial-request deadline is set
 // only while a request is incomplete.
 type driver struct {
-	srv     *Server
-	session *Session
-	conn    net.Conn
-	left    func() // called once, when the connection has ended
-	shared         // used if the connection is on an event loop
+	srv       *Server
+	session   *Session
+	conn      net.Conn
+	onClose   func() // called once, when the connection has ended
+	loopState        // used if the connection is on an event loop
 
-	sent     int           // bytes of the session's output that were sent
-	kept     *outbox.Queue // output that the client has not read; nil until needed
-	readSet  time.Time     // zero if no idle deadline is set
-	begun    time.Time     // start of the incomplete request; zero if none
-	received int           // bytes received since partialSince
+	sent              int           // bytes of the session's output that were sent
+	outQueue          *outbox.Queue // output that the client has not read; nil until needed
+	idleDeadlineSetAt time.Time     // zero if no idle deadline is set
+	partialSince      time.Time     // start of the incomplete request; zero if none
+	received          int           // bytes received since partialSince
 }
 
 func newDriver(srv *Server, session *Session, conn net.Conn) *driver {
 	d := &driver{srv: srv, session: session, conn: conn}
-	session.pusher, session.surrender = d.pusher, d.surrender
+	session.pusher, session.hijack = d.pusher, d.hijack
 	return d
 }
 
 // run serves the connection until it ends.
 func (d *driver) run(ctx context.Context) {
 	d.serve(ctx, false)
-	d.session.unlistenAll() // stop push messages
-	d.kept.Drain()
+	d.session.stopPushes() // stop push messages
+	d.outQueue.Drain()
 	d.end()
 }
 
 // end closes the connection and its session. On an event loop, the caller must hold d.mu.
 func (d *driver) end() {
-	if d.phase == ended {
+	if d.phase == phaseClosed {
 		return
 	}
-	d.phase = ended
+	d.phase = phaseClosed
 	d.session.Close()
 	_ = d.conn.Close()
 	if d.loop != nil {
-		d.loop.forget(d.session.info.ID)
+		d.loop.remove(d.session.info.ID)
 	}
-	d.left()
+	d.onClose()
 }
 
 // forceClose closes the connection even if it is in use, so that pending I/O fails. If the
 // connection is in an ioBatch, it is closed when the batch is done.
-func (d *driver) cut() {
+func (d *driver) forceClose() {
 	if d.loop == nil {
 		_ = d.conn.Close()
 		return
 	}
-	d.turn.Lock()
-	defer d.turn.Unlock()
-	if d.isCut = true; d.phase != crowded {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.forceClosed = true; d.phase != phaseBatched {
 		_ = d.conn.Close()
 	}
 }
@@ -87,7 +87,7 @@ func (d *driver) cut() {
 func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 	defer func() {
 		if v := recover(); v != nil {
-			d.panicked(v)
+			d.reportPanic(v)
 			over = true
 		}
 	}()
@@ -97,7 +97,7 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 	for {
 		st := d.session.Step(ctx)
 		if st != NeedInput {
-			d.completed()
+			d.restartPartialTimer()
 		}
 		switch st {
 		case Waiting:
@@ -113,7 +113,7 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 			d.block(ctx)
 		case Flush:
 			// Short replies wait for those of the next batch, if there is one.
-			if len(d.session.Output()) > commands.PieceBytes && !d.flush() {
+			if len(d.session.Output()) > commands.ChunkBytes && !d.flush() {
 				return true
 			}
 		case Deliver:
@@ -124,7 +124,7 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 			if !d.flush() {
 				return true
 			}
-			if d.loop != nil && !d.session.Input().Partial() && d.kept.None() && !d.session.listens() {
+			if d.loop != nil && !d.session.Input().Partial() && d.outQueue.Empty() && !d.session.acceptsPush() {
 				return false
 			}
 			if !d.read() {
@@ -142,7 +142,7 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 // block executes a command that may block. A change feed read can block forever, so it is canceled
 // if the client disconnects.
 func (d *driver) block(ctx context.Context) {
-	if d.session.follows() {
+	if d.session.isFeedRead() {
 		defer outbox.WatchHangup(d.conn, func() { d.session.info.Close() })()
 	}
 	d.session.Block(ctx)
@@ -151,11 +151,11 @@ func (d *driver) block(ctx context.Context) {
 // await waits for the Backend's result and passes it to the session. It returns false if ctx is
 // done first.
 func (d *driver) await(ctx context.Context) bool {
-	kicked := d.session.info.Kicked.Done()
-	if !d.session.parked.waits.Load() {
+	kicked := d.session.info.CloseCtx.Done()
+	if !d.session.blockState.waiting.Load() {
 		kicked = nil
 	} else if d.loop == nil { // an event loop detects hangups itself
-		defer outbox.WatchHangup(d.conn, d.session.leave)()
+		defer outbox.WatchHangup(d.conn, d.session.cancelBlocked)()
 	}
 	for {
 		select {
@@ -163,7 +163,7 @@ func (d *driver) await(ctx context.Context) bool {
 			d.session.Settle()
 			return true
 		case <-kicked:
-			d.session.leave()
+			d.session.cancelBlocked()
 			kicked = nil
 		case <-ctx.Done():
 			return false
@@ -171,7 +171,7 @@ func (d *driver) await(ctx context.Context) bool {
 	}
 }
 
-func (d *driver) panicked(v any) {
+func (d *driver) reportPanic(v any) {
 	d.srv.stats.Panics.Add(1)
 	d.srv.opts.Logger.Error("session panicked", "client", d.session.info.ID, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
 	if f := d.srv.opts.OnPanic; f != nil {
@@ -182,37 +182,37 @@ func (d *driver) panicked(v any) {
 // flush sends as much of the session's output as the socket accepts, and queues the rest. It blocks
 // only if too much is queued. It returns false if the connection is broken.
 func (d *driver) flush() bool {
-	if d.loop != nil && d.kept.None() && !d.session.listens() {
-		if err := d.offer(); err != nil && err != unix.EAGAIN {
+	if d.loop != nil && d.outQueue.Empty() && !d.session.acceptsPush() {
+		if err := d.tryWrite(); err != nil && err != unix.EAGAIN {
 			return false
 		}
 	}
 	if d.sent < len(d.session.Output()) {
-		d.keep()
+		d.queueOutput()
 	}
 	d.clearOutput()
-	if d.session.listing == nil { // otherwise a push message would land inside the reply
-		d.session.listening.release()
+	if d.session.streamed == nil { // otherwise a push message would land inside the reply
+		d.session.pushes.release()
 	}
-	return d.kept == nil || d.kept.Pace(d.session.patience())
+	return d.outQueue == nil || d.outQueue.WaitForCapacity(d.session.streamDeadline())
 }
 
 // pusher returns the function with which other goroutines send push messages to the client. From
 // now on, these share the output queue with replies.
 func (d *driver) pusher() func(b []byte) {
-	d.makeKept()
-	return d.kept.Push
+	d.ensureOutQueue()
+	return d.outQueue.Push
 }
 
 // hijack waits until all replies are sent and returns the connection for direct use.
-func (d *driver) surrender() net.Conn {
-	d.kept.Drain()
+func (d *driver) hijack() net.Conn {
+	d.outQueue.Drain()
 	return d.conn
 }
 
-func (d *driver) makeKept() {
-	if d.kept == nil {
-		d.kept = outbox.New(d.conn, d.srv.opts.MaxOutputBytes, d.srv.opts.WriteTimeout, func(n int) { d.srv.stats.NetOutput.Add(uint64(n)) }, func(left int) {
+func (d *driver) ensureOutQueue() {
+	if d.outQueue == nil {
+		d.outQueue = outbox.New(d.conn, d.srv.opts.MaxOutputBytes, d.srv.opts.WriteTimeout, func(n int) { d.srv.stats.NetOutput.Add(uint64(n)) }, func(left int) {
 			d.srv.stats.WriteTimeouts.Add(1)
 			d.srv.opts.Logger.Warn("client disconnected: it is not reading its replies", "client", d.session.info.ID, "unsent", left, "limit", d.srv.opts.MaxOutputBytes)
 		})
@@ -220,12 +220,12 @@ func (d *driver) makeKept() {
 }
 
 // queueOutput queues the unsent output for sending in the background.
-func (d *driver) keep() {
-	d.makeKept()
-	if out := d.session.Output()[d.sent:]; len(out) < outbox.OwnPiece {
-		d.kept.Add(out, false)
+func (d *driver) queueOutput() {
+	d.ensureOutQueue()
+	if out := d.session.Output()[d.sent:]; len(out) < outbox.NoCopyThreshold {
+		d.outQueue.Add(out, false)
 	} else {
-		d.kept.Add(d.session.takeOutput()[d.sent:], true)
+		d.outQueue.Add(d.session.takeOutput()[d.sent:], true)
 	}
 	d.sent = 1 // makes clearOutput reset the session's output
 }
@@ -247,92 +247,92 @@ func (d *driver) read() bool {
 	}
 	// Check after setting the deadline, which may have overwritten the one that Close set to wake
 	// us.
-	if d.session.info.Kick.Load() {
+	if d.session.info.CloseRequested.Load() {
 		return false
 	}
-	if d.session.summonedNow() {
-		return d.undisturbed()
+	if d.session.hasPushRequest() {
+		return d.clearWakeDeadline()
 	}
 	n, err := d.conn.Read(space)
 	if n > 0 {
-		if d.kept != nil {
-			d.kept.Heard.Store(time.Now().UnixNano())
+		if d.outQueue != nil {
+			d.outQueue.LastInput.Store(time.Now().UnixNano())
 		}
 		in.Advance(n)
 		d.received += n
 		d.srv.stats.NetInput.Add(uint64(n))
 	}
-	if err == nil || n > 0 && !d.session.info.Kick.Load() {
+	if err == nil || n > 0 && !d.session.info.CloseRequested.Load() {
 		return true
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) && !d.session.info.Kick.Load() {
-		if d.session.summonedNow() {
-			return d.undisturbed()
+	if errors.Is(err, os.ErrDeadlineExceeded) && !d.session.info.CloseRequested.Load() {
+		if d.session.hasPushRequest() {
+			return d.clearWakeDeadline()
 		}
-		if d.begun.IsZero() && !d.kept.None() {
+		if d.partialSince.IsZero() && !d.outQueue.Empty() {
 			return true // not idle: the client is still reading replies
 		}
-		d.timedOut()
+		d.reportTimeout()
 	}
 	return false
 }
 
 // clearWakeDeadline clears the deadline that was set to wake the driver.
-func (d *driver) undisturbed() bool {
-	d.readSet = time.Time{}
+func (d *driver) clearWakeDeadline() bool {
+	d.idleDeadlineSetAt = time.Time{}
 	return d.conn.SetReadDeadline(time.Time{}) == nil
 }
 
 // restartPartialTimer is called when a request is complete, so that a partly received next request
 // gets its own timeout.
-func (d *driver) completed() {
-	if !d.begun.IsZero() {
-		d.begun, d.received = time.Now(), 0
+func (d *driver) restartPartialTimer() {
+	if !d.partialSince.IsZero() {
+		d.partialSince, d.received = time.Now(), 0
 	}
 }
 
 // setReadDeadline chooses how long to wait for the next bytes.
 func (d *driver) setReadDeadline() bool {
 	idle := time.Duration(d.srv.idleTimeout.Load())
-	if d.session.listens() {
+	if d.session.acceptsPush() {
 		idle = 0 // a client that waits for push messages need not send anything
 	}
 	if !d.session.Input().Partial() {
-		wasPartial := !d.begun.IsZero()
-		d.begun, d.received = time.Time{}, 0
+		wasPartial := !d.partialSince.IsZero()
+		d.partialSince, d.received = time.Time{}, 0
 		if idle == 0 {
-			if !wasPartial && d.readSet.IsZero() {
+			if !wasPartial && d.idleDeadlineSetAt.IsZero() {
 				return true
 			}
-			d.readSet = time.Time{}
+			d.idleDeadlineSetAt = time.Time{}
 			return d.conn.SetReadDeadline(time.Time{}) == nil
 		}
 		now := time.Now()
-		if !wasPartial && now.Sub(d.readSet) < idle/8 {
+		if !wasPartial && now.Sub(d.idleDeadlineSetAt) < idle/8 {
 			return true
 		}
-		d.readSet = now
+		d.idleDeadlineSetAt = now
 		return d.conn.SetReadDeadline(now.Add(idle)) == nil
 	}
-	if d.begun.IsZero() {
-		d.begun = time.Now()
+	if d.partialSince.IsZero() {
+		d.partialSince = time.Now()
 	}
-	return d.conn.SetReadDeadline(d.partialDue()) == nil
+	return d.conn.SetReadDeadline(d.partialDeadline()) == nil
 }
 
 // partialDeadline returns when the incomplete request must be complete. It is allowed
 // PartialTimeout, plus the time that the bytes received so far take at MinBytesPerSecond.
-func (d *driver) partialDue() time.Time {
-	honest := time.Duration(float64(d.received) / float64(d.srv.opts.MinBytesPerSecond) * float64(time.Second))
-	return d.begun.Add(d.srv.opts.PartialTimeout + honest)
+func (d *driver) partialDeadline() time.Time {
+	transferTime := time.Duration(float64(d.received) / float64(d.srv.opts.MinBytesPerSecond) * float64(time.Second))
+	return d.partialSince.Add(d.srv.opts.PartialTimeout + transferTime)
 }
 
-func (d *driver) timedOut() {
-	if d.begun.IsZero() {
+func (d *driver) reportTimeout() {
+	if d.partialSince.IsZero() {
 		d.srv.stats.Idle.Add(1)
 		d.srv.opts.Logger.Debug("client disconnected: idle timeout", "client", d.session.info.ID)
 		return
 	}
 	d.srv.stats.Partial.Add(1)
-	d.srv.opts.Notes.Say(admit.Host(d.conn), "client disconnected: timed out waiting for the rest of a request", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
+	d.srv.opts.LogLimiter.Log(admit.Host(d.conn), "client disconnected: timed out waiting for the rest of a request", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
 }

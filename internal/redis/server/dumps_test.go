@@ -16,7 +16,7 @@ import (
 
 // dumpFixtures returns commands that create keys in all Redis encodings, and for each key the
 // commands that read its full contents.
-func dumped() (makes [][]string, shows map[string][]string) {
+func dumpFixtures() (makes [][]string, shows map[string][]string) {
 	long := strings.Repeat("long text ", 200)
 	add := func(args ...string) { makes = append(makes, args) }
 	add("SET", "text", "a\x00b")
@@ -52,7 +52,7 @@ func dumped() (makes [][]string, shows map[string][]string) {
 }
 
 // keyContents returns the contents of a key in an order that does not depend on the server.
-func show(p *peer, key string, commands []string) string {
+func keyContents(p *peer, key string, commands []string) string {
 	var all []string
 	for _, command := range commands {
 		words := strings.Fields(command)
@@ -89,14 +89,14 @@ func TestDumpsLikeRedis(t *testing.T) {
 	defer conn.Close()
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	here, redis := dial(t, path), &peer{t, conn, bufio.NewReader(conn)}
-	makes, shows := dumped()
+	makes, shows := dumpFixtures()
 	for _, args := range makes {
 		if got, want := here.args(args...), redis.args(args...); got != want {
 			t.Fatalf("%.100q: %.200s, redis %.200s", args, got, want)
 		}
 	}
 	for key, commands := range shows {
-		want := show(redis, key, commands)
+		want := keyContents(redis, key, commands)
 		for _, x := range []struct {
 			what     string
 			from, to *peer
@@ -109,12 +109,12 @@ func TestDumpsLikeRedis(t *testing.T) {
 				t.Errorf("%s %s: %s", key, x.what, got)
 				continue
 			}
-			if got := show(x.to, "copy", commands); got != want {
+			if got := keyContents(x.to, "copy", commands); got != want {
 				t.Errorf("%s %s:\n got  %.400s\n want %.400s", key, x.what, got, want)
 			}
 			if x.to == here { // a corrupt payload is rejected
-				spoilt := payload[:len(payload)/2] + "\xee" + payload[len(payload)/2+1:]
-				if got := here.args("RESTORE", "spoilt", "0", spoilt); got != "-ERR DUMP payload version or checksum are wrong" && spoilt != payload {
+				corrupt := payload[:len(payload)/2] + "\xee" + payload[len(payload)/2+1:]
+				if got := here.args("RESTORE", "spoilt", "0", corrupt); got != "-ERR DUMP payload version or checksum are wrong" && corrupt != payload {
 					t.Errorf("%s, damaged: %s", key, got)
 				}
 			}

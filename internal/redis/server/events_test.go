@@ -14,7 +14,7 @@ import (
 
 // startNotifiedServer is like startServer, with a Backend that notifies the server of applied
 // frames.
-func watchedServer(t testing.TB, o Options) (f *fakeBackend, path string) {
+func startNotifiedServer(t testing.TB, o Options) (f *fakeBackend, path string) {
 	f = newFake(t)
 	o.Backend = f
 	s, path := startServer(t, o)
@@ -27,12 +27,12 @@ func watchedServer(t testing.TB, o Options) (f *fakeBackend, path string) {
 // TestEventsAsRedis compares the events of random commands with those of a real redis-server.
 func TestEventsAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
-	_, path := watchedServer(t, Options{})
+	_, path := startNotifiedServer(t, Options{})
 	difftest.RunEvents(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 10_000, Time: 20 * time.Second})
 }
 
 // receivedMessages returns the messages that a RESP2 subscriber has received so far.
-func (p *peer) hears() (list []string) {
+func (p *peer) receivedMessages() (list []string) {
 	p.t.Helper()
 	for p.send(encode("PING")); ; {
 		m := p.reply()
@@ -46,12 +46,12 @@ func (p *peer) hears() (list []string) {
 // The events of a transaction, a script and an unblocked command are published in log order, and
 // before the client gets its reply.
 func TestEvents(t *testing.T) {
-	f, path := watchedServer(t, Options{})
+	f, path := startNotifiedServer(t, Options{})
 	listener, writer, waiter := dial(t, path), dial(t, path), dial(t, path)
 	listener.do("PSUBSCRIBE __keyevent@0__:*")
 	expect := func(what, want string) {
 		t.Helper()
-		if got := fmt.Sprint(listener.hears()); got != want {
+		if got := fmt.Sprint(listener.receivedMessages()); got != want {
 			t.Errorf("%s: %s, want %s", what, got, want)
 		}
 	}
@@ -79,7 +79,7 @@ func TestEvents(t *testing.T) {
 
 	writer.do("SET k 1 PX 1")
 	eventually(t, "it expires", func() bool { return writer.do("EXISTS k") == ":0" })
-	listener.hears()
+	listener.receivedMessages()
 	writer.do("INCR k")
 	expect("in the place of one whose time was over", "[expired k new k incrby k]")
 	f.set(func(f *fakeBackend) { f.knobs.result = backend.ErrUnknown })

@@ -21,27 +21,27 @@ func (s *Session) run(e *entry) {
 	from := s.out.Begin()
 	e.quiet = s.replyOff || s.skipOne
 	s.skipOne, s.muted = false, false
-	s.info.Command(e.cmd)
+	s.info.SetLastCommand(e.cmd)
 	executed := s.process(e)
 	failed := s.countError(from)
 	if e.size+s.out.Len()-from > largeValue && e.cmd != nil {
 		s.srv.large.learn(e, s.out.Len()-from)
-		s.heavy = true
+		s.hasLargeData = true
 	}
 	e.quiet = s.muted || e.quiet && !s.wantsReply(e)
 	if e.quiet {
 		s.out.Truncate(from)
-		s.endListing()
+		s.abortStreamedReply()
 	}
 	e.from, e.to, e.db = from, s.out.Len(), s.call.DB
-	s.info.Use(e.db)
+	s.info.SetDB(e.db)
 	s.account(e, executed, failed)
 }
 
 // wantsReply reports whether e is answered even though replies were off. This applies to CLIENT
 // REPLY ON, and to the subscription commands, whose confirmations are push messages.
 func (s *Session) wantsReply(e *entry) bool {
-	return e.cmd != nil && (e.cmd.Full == "client|reply" && !s.replyOff && !s.skipOne || e.cmd.Has(commands.PubSub) && e.cmd.Has(commands.Alone))
+	return e.cmd != nil && (e.cmd.Full == "client|reply" && !s.replyOff && !s.skipOne || e.cmd.Has(commands.PubSub) && e.cmd.Has(commands.Unbatched))
 }
 
 // account updates the statistics for a command. A rejected or queued command does not count as
@@ -50,22 +50,22 @@ func (s *Session) account(e *entry, executed, failed bool) {
 	end := time.Since(s.srv.started) // reads only the monotonic clock, which is cheaper
 	took := end - s.clock
 	s.clock = end
-	s.tracked(e)
+	s.updateTracking(e)
 	s.srv.stats.Commands.Add(1)
 	if failed {
 		s.srv.stats.Errors.Add(1)
-		s.bar(e)
+		s.blockWrites(e)
 	}
-	if !executed || s.parked.goesOn() {
+	if !executed || s.blockState.stillBlocked() {
 		return
 	}
-	s.show(e.cmd, e.args, e.db)
+	s.feedMonitors(e.cmd, e.args, e.db)
 	if failed {
 		e.cmd.Stats.Failed.Add(1)
 	}
 	e.cmd.Stats.Calls.Add(1)
 	e.cmd.Stats.Nanos.Add(uint64(took))
-	if s.srv.slowlog.Slow(took) && !e.cmd.Has(commands.SkipSlowlog) {
+	if s.srv.slowlog.IsSlow(took) && !e.cmd.Has(commands.SkipSlowlog) {
 		user := "" // not "default", which may be a restricted user's name
 		if s.user != nil {
 			user = s.user.Name
@@ -79,9 +79,9 @@ func (s *Session) account(e *entry, executed, failed bool) {
 func (s *Session) process(e *entry) (executed bool) {
 	c := &s.call
 	c.Cmd, c.Args = e.cmd, e.args
-	if text := s.reject(e); text != "" {
+	if text := s.rejectReason(e); text != "" {
 		e.local = true
-		s.srv.rejected(e.cmd)
+		s.srv.countRejected(e.cmd)
 		if e.cmd != nil && e.cmd.Name == "exec" {
 			s.tx.discard(s)
 			text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
@@ -96,7 +96,7 @@ func (s *Session) process(e *entry) (executed bool) {
 		s.queue(e)
 		return false
 	}
-	if e.cmd.Has(commands.Alone) && len(s.batch) > 1 {
+	if e.cmd.Has(commands.Unbatched) && len(s.batch) > 1 {
 		panic("command " + e.cmd.Full + " in a batch with others") // collectBatch must prevent this: the command could block under the lock
 	}
 	s.execute(e)
@@ -105,24 +105,24 @@ func (s *Session) process(e *entry) (executed bool) {
 
 // rejectReason returns the error reply that prevents a command from being executed or queued, or ""
 // if there is none.
-func (s *Session) reject(e *entry) string {
+func (s *Session) rejectReason(e *entry) string {
 	switch {
 	case e.cmd == nil && e.container != nil:
-		return commands.SingleLine("ERR unknown subcommand '" + commands.Short(e.args[1]) + "'. Try " + strings.ToUpper(commands.Text(e.args[0])) + " HELP.")
+		return commands.SingleLine("ERR unknown subcommand '" + commands.TruncateArg(e.args[1]) + "'. Try " + strings.ToUpper(commands.CString(e.args[0])) + " HELP.")
 	case e.cmd == nil:
 		return unknownCommand(e.args)
 	case !e.cmd.ArityOK(len(e.args)):
 		return "ERR wrong number of arguments for '" + e.cmd.Full + "' command"
 	case !s.authed && !e.cmd.Has(commands.NoAuth):
 		return "NOAUTH Authentication required."
-	case s.tx.open && (e.cmd.Has(commands.NoMulti) || e.cmd.Has(commands.Own) && s.forwards()):
+	case s.tx.open && (e.cmd.Has(commands.NoMulti) || e.cmd.Has(commands.ChangesConn) && s.mayForward()):
 		return "ERR Command not allowed inside a transaction"
-	case e.size > largeRecord && e.cmd.Has(commands.Write):
+	case e.size > maxRecordBytes && e.cmd.Has(commands.Write):
 		return errLargeRecord
-	case s.subscribed() && s.out.Proto() == 2 && !mayWhileListening(e.cmd):
+	case s.subscribed() && s.out.Proto() == 2 && !allowedWhileSubscribed(e.cmd):
 		return "ERR Can't execute '" + e.cmd.Full + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	case s.user != nil:
-		return s.user.Refuses(s.srv.home.Table, e.cmd, e.args)
+		return s.user.DenyReason(s.srv.shared.Table, e.cmd, e.args)
 	}
 	return ""
 }
@@ -132,13 +132,13 @@ func (s *Session) reject(e *entry) string {
 func unknownCommand(args [][]byte) string {
 	var b strings.Builder
 	for _, a := range args[1:] {
-		if b.Len() >= commands.MaxShown {
+		if b.Len() >= commands.MaxEchoedArgLen {
 			break
 		}
-		text := commands.Text(a)
-		fmt.Fprintf(&b, "'%s' ", text[:min(len(text), commands.MaxShown-b.Len())])
+		text := commands.CString(a)
+		fmt.Fprintf(&b, "'%s' ", text[:min(len(text), commands.MaxEchoedArgLen-b.Len())])
 	}
-	return commands.SingleLine("ERR unknown command '" + commands.Short(args[0]) + "', with args beginning with: " + b.String())
+	return commands.SingleLine("ERR unknown command '" + commands.TruncateArg(args[0]) + "', with args beginning with: " + b.String())
 }
 
 // execute calls the command's handler with the view or transaction that it needs.
@@ -154,9 +154,9 @@ func (s *Session) execute(e *entry) {
 		e.local = true
 		err = cmdWatch(c)
 	case e.cmd.Has(commands.Write|commands.Read|commands.Sequence) && s.mode == modeSubmit:
-		err = s.inRecord(e)
+		err = s.runAsRecord(e)
 	case e.cmd.Has(commands.Write | commands.Sequence):
-		cmd := s.reading(e)
+		cmd := s.readOnlyVariant(e)
 		if cmd == nil {
 			s.out.Error(s.refusal.Error())
 			break
@@ -169,24 +169,24 @@ func (s *Session) execute(e *entry) {
 		err = s.read(e)
 		c.View = nil
 	default:
-		e.local = !e.cmd.Has(commands.ByActive)
+		e.local = !e.cmd.Has(commands.ActiveOnly)
 		err = e.cmd.Do(&c.Call)
 	}
-	s.reply(from, err)
+	s.replyIfError(from, err)
 }
 
 // replyIfError replaces the output from offset from with an error reply if the state or the Backend
 // returned an error.
-func (s *Session) reply(from int, err error) {
+func (s *Session) replyIfError(from int, err error) {
 	if s.out.Overflow() {
-		err = s.call.TooLong()
+		err = s.call.OutputLimitError()
 	}
 	if err == nil || errors.Is(err, commands.ErrReplied) {
 		return
 	}
 	s.out.Truncate(from)
 	if err == commands.ErrOverrun {
-		s.again()
+		s.restartOffLoop()
 		return
 	}
 	var coded *resp.Error
@@ -208,9 +208,9 @@ func (s *Session) read(e *entry) error {
 	}
 	for from := s.out.Len(); ; s.out.Truncate(from) {
 		before := s.view.Changes()
-		c.Scattered = false
+		c.MultiRow = false
 		err := e.cmd.Do(c)
-		if !several && !c.Scattered || before%2 == 0 && s.view.Changes() == before {
+		if !several && !c.MultiRow || before%2 == 0 && s.view.Changes() == before {
 			return err
 		}
 		if err := s.view.Pin(); err != nil {
@@ -240,8 +240,8 @@ func (s *Session) OpenView(pin bool) error {
 	return nil
 }
 
-// inRecord evaluates e, under the sequencer lock, as one atomic write.
-func (s *Session) inRecord(e *entry) error {
+// runAsRecord evaluates e, under the sequencer lock, as one atomic write.
+func (s *Session) runAsRecord(e *entry) error {
 	s.current = e
 	db := s.call.DB
 	err := s.seq.Record(s.wall, s.recordFn)
@@ -275,8 +275,8 @@ func (s *Session) record(t *kv.Txn) (err error) {
 			s.published = s.published[:published]
 		}
 	}()
-	for _, u := range s.uploading.list {
-		t.Uploaded(u)
+	for _, u := range s.uploads.list {
+		t.AttachUpload(u)
 	}
 	failpoint.Hit(failpoint.Command)
 	if e := s.current; e.id == nil {
@@ -285,7 +285,7 @@ func (s *Session) record(t *kv.Txn) (err error) {
 		err = s.performOnce(e)
 	}
 	if c.W.Overflow() {
-		return c.TooLong() // abort, because the client could not learn the result
+		return c.OutputLimitError() // abort, because the client could not learn the result
 	}
 	if err != nil && !errors.Is(err, commands.ErrReplied) {
 		return err
@@ -297,6 +297,6 @@ func (s *Session) record(t *kv.Txn) (err error) {
 	}
 	n := t.Size()
 	s.current.effects = n > 0
-	s.recorded += n
+	s.recordedBytes += n
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 // returns, and done comes in order from another goroutine.
 type fakeBackend struct {
 	store   *kv.Store
-	watches backend.Watches
+	watches backend.WatchTable
 	done    chan func()
 	stale   atomic.Bool // makes ConfirmActive return false
 	refused atomic.Int64
@@ -31,7 +31,7 @@ type fakeBackend struct {
 		seq     *kv.Sequencer
 		end     wal.Position
 		records []wal.Record
-		waits   backend.Waits
+		waits   backend.WaitTable
 		waited  bool // the submission blocked, and completes through its waiter
 		serving bool
 		served  []*backend.Waiter
@@ -56,7 +56,7 @@ func newFake(t testing.TB) *fakeBackend {
 	}
 	f := &fakeBackend{store: store, done: make(chan func(), 4096)}
 	f.mu.seq = store.NewSequencer()
-	f.mu.seq.Touched(func(db int, key []byte, how kv.Touch) {
+	f.mu.seq.OnTouch(func(db int, key []byte, how kv.Touch) {
 		f.watches.Touch(db, key, how, f.mu.seq)
 		f.mu.waits.Touch(db, key, how)
 	})
@@ -168,11 +168,11 @@ func (f *fakeBackend) applyLocked() error {
 	return nil
 }
 
-// Release implements Backend.
-func (f *fakeBackend) Release() bool { return !f.stale.Load() }
+// ConfirmActive implements Backend.
+func (f *fakeBackend) ConfirmActive() bool { return !f.stale.Load() }
 
-// Released implements backend.Backend.
-func (f *fakeBackend) Released() bool { return f.Release() }
+// TryConfirmActive implements backend.Backend.
+func (f *fakeBackend) TryConfirmActive() bool { return f.ConfirmActive() }
 
 // Ready implements Backend.
 func (f *fakeBackend) Ready() bool { return true }

@@ -15,16 +15,16 @@ import (
 
 // initFeed sets up the change feed if the Backend has a log. Feed reads use their own Command,
 // because they neither read the state nor block on a key.
-func (s *Server) tellChanges() {
+func (s *Server) initFeed() {
 	source, ok := s.opts.Backend.(feed.Source)
 	if !ok {
 		return
 	}
 	s.feed = feed.New(source)
-	s.xread = s.home.Table.ByName["xread"]
-	s.follow = commands.Command{
-		Name: "xread", Full: "xread", Arity: -4, Group: "stream", Do: own(cmdFollow),
-		Flags: commands.NoScript | commands.NoMulti | commands.Stale | commands.SkipSlowlog | commands.Blocking | commands.Alone,
+	s.xread = s.shared.Table.ByName["xread"]
+	s.feedCmd = commands.Command{
+		Name: "xread", Full: "xread", Arity: -4, Group: "stream", Do: withSession(cmdReadFeed),
+		Flags: commands.NoScript | commands.NoMulti | commands.Stale | commands.SkipSlowlog | commands.Blocking | commands.Unbatched,
 	}
 }
 
@@ -32,38 +32,38 @@ func (s *Server) tellChanges() {
 func (s *Server) Feed() *feed.Feed { return s.feed }
 
 // isFeedRead reports whether the current batch is a read of the change feed.
-func (s *Session) follows() bool { return len(s.batch) == 1 && s.batch[0].cmd == &s.srv.follow }
+func (s *Session) isFeedRead() bool { return len(s.batch) == 1 && s.batch[0].cmd == &s.srv.feedCmd }
 
 // cmdReadFeed implements XREAD on the change feed.
-func cmdFollow(c *call) error {
+func cmdReadFeed(c *call) error {
 	q := feed.Query{Database: c.DB}
 	if u := c.s.user; u != nil {
-		q.May = func(key []byte) bool { return u.MayKey(key, true, false) }
+		q.Allowed = func(key []byte) bool { return u.MayAccessKey(key, true, false) }
 	}
 	name, err := feed.ParseQuery(&c.Call, &q)
 	if err != nil {
 		return err
 	}
 	c.s.srv.watchContact()
-	ctx, cancel := context.WithCancelCause(c.s.info.Kicked)
+	ctx, cancel := context.WithCancelCause(c.s.info.CloseCtx)
 	defer cancel(nil)
 	if q.Block {
-		q.Begun = func() { c.s.parked.follows.Store(&cancel) } // not earlier: a write made after the reader shows as blocked must reach it
-		defer c.s.parked.follows.Store(nil)
+		q.OnStart = func() { c.s.blockState.cancelFeedRead.Store(&cancel) } // not earlier: a write made after the reader shows as blocked must reach it
+		defer c.s.blockState.cancelFeedRead.Store(nil)
 	}
 	changes, err := c.s.srv.feed.Read(ctx, q)
 	switch context.Cause(ctx) {
 	case errUnblocked:
-		return c.Fail(unblocked)
+		return c.Fail(unblockedReply)
 	case errCutOff:
 		return errCutOff
-	case errTimeOver:
+	case errBlockTimeout:
 		err = nil
 	}
-	return c.answerChanges(name, changes, err)
+	return c.replyChanges(name, changes, err)
 }
 
-func (c *call) answerChanges(name []byte, changes []feed.Change, err error) error {
+func (c *call) replyChanges(name []byte, changes []feed.Change, err error) error {
 	var lost *feed.LostError
 	switch {
 	case errors.As(err, &lost):

@@ -17,21 +17,21 @@ import (
 	"repld/wal"
 )
 
-// logged is a fake group with a log.
-type logged struct {
+// logBackend is a fake group with a log.
+type logBackend struct {
 	*fakeBackend
-	log   *wal.Log
-	asked atomic.Pointer[func()] // is called once, by the next Changes
+	log       *wal.Log
+	onChanges atomic.Pointer[func()] // is called once, by the next Changes
 }
 
-func (b *logged) Changes() (*wal.Log, wal.Position) {
-	if f := b.asked.Swap(nil); f != nil {
+func (b *logBackend) Changes() (*wal.Log, wal.Position) {
+	if f := b.onChanges.Swap(nil); f != nil {
 		(*f)()
 	}
 	return b.log, b.log.Durable()
 }
 
-func startLogged(t testing.TB, o Options) (*Server, *logged, string) {
+func startServerWithLog(t testing.TB, o Options) (*Server, *logBackend, string) {
 	t.Helper()
 	log, _, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "wal", Identity: wal.Identity{Cluster: "c", Group: "default"}, SegmentBytes: 1 << 20, MemoryBytes: 1 << 16})
 	if err != nil {
@@ -42,7 +42,7 @@ func startLogged(t testing.TB, o Options) (*Server, *logged, string) {
 			t.Errorf("close log: %v", err)
 		}
 	})
-	b := &logged{fakeBackend: newFake(t), log: log}
+	b := &logBackend{fakeBackend: newFake(t), log: log}
 	o.Backend = b
 	s, path := startServer(t, o)
 	b.mu.Lock() // clients may be served already
@@ -57,7 +57,7 @@ func startLogged(t testing.TB, o Options) (*Server, *logged, string) {
 }
 
 // feedEntries returns the entries after id, one per line and without timestamps, and the last ID.
-func told(t *testing.T, c *redis.Client, stream, id string) (text, last string) {
+func feedEntries(t *testing.T, c *redis.Client, stream, id string) (text, last string) {
 	t.Helper()
 	answer, err := c.Do(t.Context(), "XREAD", "STREAMS", stream, id).Result()
 	if err == redis.Nil {
@@ -92,7 +92,7 @@ func told(t *testing.T, c *redis.Client, stream, id string) (text, last string) 
 // This test fixes the feed format of each command. It is a public interface: changing a line here
 // breaks users' programs.
 func TestFeedEntries(t *testing.T) {
-	_, _, path := startLogged(t, Options{})
+	_, _, path := startServerWithLog(t, Options{})
 	c := redis.NewClient(&redis.Options{Network: "unix", Addr: path, PoolSize: 1})
 	defer c.Close()
 	big := strings.Repeat("x", 200)
@@ -152,7 +152,7 @@ func TestFeedEntries(t *testing.T) {
 			t.Fatalf("%.60v: %v", step.cmd, err)
 		}
 		var got string
-		got, id = told(t, c, "repld:log@*", id)
+		got, id = feedEntries(t, c, "repld:log@*", id)
 		for mark := "op=mark\n"; strings.HasPrefix(got, mark); {
 			got = got[len(mark):]
 		}
@@ -169,10 +169,10 @@ func TestFeedEntries(t *testing.T) {
 	if err := c.Do(t.Context(), "FLUSHALL").Err(); err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := told(t, c, "repld:log:nothing", id); got != "op=flush db=0\n" {
+	if got, _ := feedEntries(t, c, "repld:log:nothing", id); got != "op=flush db=0\n" {
 		t.Errorf("FLUSHALL is told as %s", got)
 	}
-	if got, _ := told(t, c, "repld:log@*", id); strings.Count(got, "op=flush") != 16 {
+	if got, _ := feedEntries(t, c, "repld:log@*", id); strings.Count(got, "op=flush") != 16 {
 		t.Errorf("FLUSHALL is told as %s", got)
 	}
 }
@@ -180,7 +180,7 @@ func TestFeedEntries(t *testing.T) {
 // A reader that polls repeatedly gets each change once and in order, with any COUNT, and
 // transactions are not split.
 func TestFeedResumes(t *testing.T) {
-	_, b, path := startLogged(t, Options{})
+	_, b, path := startServerWithLog(t, Options{})
 	c := redis.NewClient(&redis.Options{Network: "unix", Addr: path})
 	defer c.Close()
 	const writes = 2000
@@ -230,14 +230,14 @@ func must(n int, err error) int {
 }
 
 func TestFeedWaits(t *testing.T) {
-	s, b, path := startLogged(t, Options{})
+	s, b, path := startServerWithLog(t, Options{})
 	reader, writer := dial(t, path), dial(t, path)
 	early := func() {
 		if s.Stats().Blocked > 0 {
 			t.Error("the reader counts as blocked before $ has a place: it would miss what is written now")
 		}
 	}
-	b.asked.Store(&early)
+	b.onChanges.Store(&early)
 	reader.send(encode("XREAD", "BLOCK", "0", "STREAMS", "repld:log:cart:*", "$"))
 	eventually(t, "the reader is blocked", func() bool { return s.Stats().Blocked == 1 })
 	writer.do("SET other 1")
@@ -261,7 +261,7 @@ func TestFeedWaits(t *testing.T) {
 }
 
 func TestFeedRefuses(t *testing.T) {
-	_, b, path := startLogged(t, Options{})
+	_, b, path := startServerWithLog(t, Options{})
 	p := dial(t, path)
 	for _, line := range []string{
 		"XADD repld:log * a b", "XRANGE repld:log - +", "XGROUP CREATE repld:log g $ MKSTREAM", "XREAD STREAMS repld:log other 0 0", "XREAD STREAMS repld:log x", "XREAD STREAMS repld:log@16 0",
@@ -307,7 +307,7 @@ func TestFeedRefuses(t *testing.T) {
 // Inside a transaction, the position matches the state that is read. The feed after it has exactly
 // the changes that the copy lacks.
 func TestCopyThenFollow(t *testing.T) {
-	_, _, path := startLogged(t, Options{})
+	_, _, path := startServerWithLog(t, Options{})
 	c := redis.NewClient(&redis.Options{Network: "unix", Addr: path})
 	defer c.Close()
 	stop, done := make(chan struct{}), make(chan error, 1)
@@ -357,7 +357,7 @@ func TestCopyThenFollow(t *testing.T) {
 
 // A user sees only changes to keys that it may read.
 func TestFeedACL(t *testing.T) {
-	_, _, path := startLogged(t, Options{ACL: readACL(t, "user shop on >s ~cart:* %W~drop:* +xread\nuser mute on >m ~* +get\nuser root on >r ~* +@all")})
+	_, _, path := startServerWithLog(t, Options{ACL: readACL(t, "user shop on >s ~cart:* %W~drop:* +xread\nuser mute on >m ~* +get\nuser root on >r ~* +@all")})
 	root, shop, mute := dial(t, path), dial(t, path), dial(t, path)
 	root.do("AUTH root r")
 	shop.do("AUTH shop s")
@@ -376,7 +376,7 @@ func TestFeedACL(t *testing.T) {
 // Many blocked readers cost a writer little, because they are woken periodically rather than for
 // every record.
 func TestFeedManyReaders(t *testing.T) {
-	s, _, path := startLogged(t, Options{})
+	s, _, path := startServerWithLog(t, Options{})
 	writer := dial(t, path)
 	const readers = 200
 	all := make([]*peer, readers)

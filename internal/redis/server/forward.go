@@ -24,10 +24,10 @@ var ErrNotSent = errors.New("the link closed before the whole request was sent")
 // only whole commands, whole transactions and the keys of WATCH.
 //
 // A command is sent again only if it is known to have had no effect: see recoverAnswer.
-type forwarding struct {
-	link    *link.Link // held over several batches while keys are watched there
-	watches bool       // keys are watched on link
-	lost    bool       // a link with watched keys was lost, so the next EXEC aborts
+type forwardState struct {
+	link      *link.Link // held over several batches while keys are watched there
+	watching  bool       // keys are watched on link
+	watchLost bool       // a link with watched keys was lost, so the next EXEC aborts
 
 	unfenced *link.Identity // a link whose lost request may still be executed
 	written  wal.LSN        // Answer.Written of the last answer
@@ -35,40 +35,40 @@ type forwarding struct {
 
 // forwardRetryInterval is how often a session retries to reach an active. It also retries when
 // roles change.
-const parkRetry = 5 * time.Millisecond
+const forwardRetryInterval = 5 * time.Millisecond
 
 // mayForward reports whether the session forwards its commands while this node is a standby. Such a
 // connection can stay open when roles change.
-func (s *Session) forwards() bool { return s.srv.opts.Forward != nil && s.info.Unix }
+func (s *Session) mayForward() bool { return s.srv.opts.Forward != nil && s.info.Unix }
 
 // mustForward reports whether the batch in progress has to be executed by another node.
 func (s *Session) mustForward() bool {
-	if !s.forwards() || s.srv.opts.Forward.Active() {
+	if !s.mayForward() || s.srv.opts.Forward.Active() {
 		return false
 	}
 	for i := range s.batch[s.next:] {
-		if e := &s.batch[s.next+i]; e.cmd != nil && (e.cmd.Has(commands.Read|commands.Write|commands.Sequence|commands.ByActive) || e.cmd.Name == "exec" || e.cmd.IsWait()) {
+		if e := &s.batch[s.next+i]; e.cmd != nil && (e.cmd.Has(commands.Read|commands.Write|commands.Sequence|commands.ActiveOnly) || e.cmd.Name == "exec" || e.cmd.IsWait()) {
 			return true
 		}
 	}
 	return false
 }
 
-// remote reports whether e is executed by the active, given the session's state before it.
-func (s *Session) remote(e *entry) bool {
-	if e.cmd == nil || s.reject(e) != "" {
+// runsOnActive reports whether e is executed by the active, given the session's state before it.
+func (s *Session) runsOnActive(e *entry) bool {
+	if e.cmd == nil || s.rejectReason(e) != "" {
 		return false
 	}
 	if e.cmd.Name == "exec" {
-		return s.tx.open && !s.tx.dirty && !s.tx.watching && !s.fwd.lost
+		return s.tx.open && !s.tx.dirty && !s.tx.watching && !s.fwd.watchLost
 	}
-	return !s.tx.open && (e.cmd.Has(commands.Read|commands.Write|commands.Sequence|commands.ByActive) || e.cmd.IsWait())
+	return !s.tx.open && (e.cmd.Has(commands.Read|commands.Write|commands.Sequence|commands.ActiveOnly) || e.cmd.IsWait())
 }
 
 // canReadLocally opens the view for a read-only batch that could be forwarded. It returns false if
 // that fails because this node has just stopped being the active.
-func (s *Session) readable() bool {
-	if !s.forwards() || s.next > 0 {
+func (s *Session) canReadLocally() bool {
+	if !s.mayForward() || s.next > 0 {
 		return true
 	}
 	for i := range s.batch {
@@ -85,8 +85,8 @@ func (s *Session) readable() bool {
 
 // retainForForwarding reports whether a refused batch should be forwarded instead. None of its
 // commands may have been executed here.
-func (s *Session) park(refusal *resp.Error) bool {
-	if !s.forwards() || s.evaluated || refusal.Code != "READONLY" || s.srv.opts.Forward.Active() {
+func (s *Session) retainForForwarding(refusal *resp.Error) bool {
+	if !s.mayForward() || s.evaluated || refusal.Code != "READONLY" || s.srv.opts.Forward.Active() {
 		return false
 	}
 	s.call.statusValid = false
@@ -98,21 +98,21 @@ func (s *Session) park(refusal *resp.Error) bool {
 func (s *Session) runRemote(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.info.Kicked, cancel)()
+	defer context.AfterFunc(s.info.CloseCtx, cancel)()
 	s.mode = modeView
 	s.begin()
 	for s.next < len(s.batch) && !s.closing {
 		e := &s.batch[s.next]
-		if !s.remote(e) {
+		if !s.runsOnActive(e) {
 			s.next++
 			s.runLocal(e)
 			continue
 		}
-		if s.forwardRun(ctx, s.runEnd()) {
-			s.handBack()
+		if s.forwardRun(ctx, s.requestEnd()) {
+			s.resumeLocally()
 			return
 		}
-		if s.out.Len() > commands.PieceBytes {
+		if s.out.Len() > commands.ChunkBytes {
 			s.endBatch() // send these replies first
 		}
 	}
@@ -121,21 +121,21 @@ func (s *Session) runRemote(ctx context.Context) {
 
 // requestEnd returns the end index of the commands, starting at s.next, that are forwarded in one
 // request.
-func (s *Session) runEnd() int {
+func (s *Session) requestEnd() int {
 	first := &s.batch[s.next]
 	if first.cmd.Name == "exec" {
 		return s.next + 1
 	}
 	saves, publishes := false, false
 	return s.find(len(s.batch), func(e *entry) bool {
-		if !s.remote(e) || e.cmd.Name == "exec" {
+		if !s.runsOnActive(e) || e.cmd.Name == "exec" {
 			return true
 		}
-		if s.barred != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
+		if s.writeBlock != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
 			return true // reads are still allowed
 		}
 		// PUBLISH leaves no record, so no query could tell whether it was executed.
-		saves, publishes = saves || s.wantsSavedReply(e), publishes || e.cmd.Has(commands.NotTwice)
+		saves, publishes = saves || s.wantsSavedReply(e), publishes || e.cmd.Has(commands.NoRetry)
 		return saves && publishes
 	})
 }
@@ -153,7 +153,7 @@ func (s *Session) find(end int, match func(*entry) bool) int {
 // runLocal executes a command that is not forwarded, because it only concerns the connection, is
 // queued for EXEC, or ends a transaction.
 func (s *Session) runLocal(e *entry) {
-	if e.cmd != nil && e.cmd.Name == "exec" && s.tx.open && !s.tx.dirty && s.reject(e) == "" {
+	if e.cmd != nil && e.cmd.Name == "exec" && s.tx.open && !s.tx.dirty && s.rejectReason(e) == "" {
 		// Keys were watched on a node that is no longer the active, so EXEC aborts as if one had
 		// changed.
 		s.answer(e, nil, func() { s.out.NullArray() })
@@ -164,7 +164,7 @@ func (s *Session) runLocal(e *entry) {
 }
 
 // resumeLocally leaves the rest of the batch to be executed on this node.
-func (s *Session) handBack() {
+func (s *Session) resumeLocally() {
 	s.endBatch()
 	s.dropLink()
 }
@@ -176,31 +176,31 @@ func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 	wait, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
 	began := time.Now()
-	s.parked.remote.Store(s.pops())
-	defer s.parked.remote.Store(false)
+	s.blockState.remote.Store(s.mayBlockOnKey())
+	defer s.blockState.remote.Store(false)
 	var last *resp.Error
-	for s.next < end && s.out.Len() <= commands.PieceBytes {
+	for s.next < end && s.out.Len() <= commands.ChunkBytes {
 		changed := s.srv.opts.Forward.Changed()
 		if s.srv.opts.Forward.Active() {
 			return true
 		}
 		l, err := s.linkFor(wait, end)
 		if err == nil {
-			refusal, ok := s.attempt(ctx, l, end)
+			refusal, ok := s.tryForward(ctx, l, end)
 			if ok || s.next == end {
 				continue
 			}
 			last = cmp.Or(refusal, last)
 		}
-		if s.lostWatch() {
+		if s.abortIfWatchLost() {
 			return false
 		}
-		if err == nil && s.pops() {
-			s.popAgain(ctx, began, changed, last != nil)
+		if err == nil && s.mayBlockOnKey() {
+			s.prepareBlockingRetry(ctx, began, changed, last != nil)
 			return false
 		}
 		if !awaitRetry(wait, changed) {
-			s.giveUp(end, last)
+			s.refuseRest(end, last)
 		}
 	}
 	return false
@@ -216,26 +216,26 @@ func (s *Session) linkFor(ctx context.Context, end int) (*link.Link, error) {
 
 // tryForward sends one request with some of the commands up to end, and releases l. Commands that
 // it leaves unanswered had no effect. ok is false if the active refused or did not answer.
-func (s *Session) attempt(ctx context.Context, l *link.Link, end int) (refusal *resp.Error, ok bool) {
-	if s.barred != nil && !s.onlyReads(end) {
-		s.keepOrReturn(l)
-		s.answerRest(end, s.barred.Error(), s.barred.Error())
+func (s *Session) tryForward(ctx context.Context, l *link.Link, end int) (refusal *resp.Error, ok bool) {
+	if s.writeBlock != nil && !s.onlyReads(end) {
+		s.releaseLink(l)
+		s.answerRest(end, s.writeBlock.Error(), s.writeBlock.Error())
 		s.closing = true
 		return nil, true
 	}
 	first := s.next
 	if text := s.unsupported(l, &s.batch[first]); text != "" {
-		s.keepOrReturn(l)
+		s.releaseLink(l)
 		s.answerRest(first+1, text, text)
 		return nil, true
 	}
 	end = s.find(end, func(e *entry) bool { return s.unsupported(l, e) != "" })
 	refusal, err := s.exchange(ctx, l, end)
 	if err == nil && refusal == nil {
-		s.keepOrReturn(l)
+		s.releaseLink(l)
 		return nil, true
 	}
-	s.breakLink(l)
+	s.closeFailedLink(l)
 	if err != nil && !errors.Is(err, ErrNotSent) {
 		s.recoverAnswer(ctx, l, first, end, err)
 	}
@@ -244,7 +244,7 @@ func (s *Session) attempt(ctx context.Context, l *link.Link, end int) (refusal *
 
 // awaitRetry waits until the active should be tried again. It returns false if ctx ends first.
 func awaitRetry(ctx context.Context, changed <-chan struct{}) bool {
-	retry := time.NewTimer(parkRetry)
+	retry := time.NewTimer(forwardRetryInterval)
 	defer retry.Stop()
 	select {
 	case <-changed:
@@ -254,12 +254,12 @@ func awaitRetry(ctx context.Context, changed <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// popAgain prepares a blocking command that had no effect to wait for the rest of its time. A pop
+// prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its time. A pop
 // whose request was lost may never have seen its keys, so it gets one more try after its timeout.
-func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan struct{}, refused bool) {
+func (s *Session) prepareBlockingRetry(ctx context.Context, began time.Time, changed <-chan struct{}, refused bool) {
 	e := &s.batch[s.next]
 	var over bool
-	e.args, over = s.shorten(e, time.Since(began))
+	e.args, over = s.reduceTimeout(e, time.Since(began))
 	if over && (refused || e.overdue || !s.hasEffects(e)) {
 		s.answer(e, nil, s.out.NullArray)
 		s.next++
@@ -271,8 +271,8 @@ func (s *Session) popAgain(ctx context.Context, began time.Time, changed <-chan 
 
 // abortIfWatchLost aborts the next command if it is an EXEC whose keys were watched on a lost link,
 // and reports whether it did. No part of the transaction was executed.
-func (s *Session) lostWatch() bool {
-	if !s.fwd.lost || s.batch[s.next].cmd.Name != "exec" {
+func (s *Session) abortIfWatchLost() bool {
+	if !s.fwd.watchLost || s.batch[s.next].cmd.Name != "exec" {
 		return false
 	}
 	s.answer(&s.batch[s.next], nil, func() { s.out.NullArray() })
@@ -292,7 +292,7 @@ func (s *Session) onlyReads(end int) bool {
 }
 
 // refuseRest refuses the unexecuted commands up to end, because no active was found in time.
-func (s *Session) giveUp(end int, last *resp.Error) {
+func (s *Session) refuseRest(end int, last *resp.Error) {
 	if last == nil {
 		st := s.call.status()
 		last = backend.ReadOnly(st.Epoch, st.Active)
@@ -306,15 +306,15 @@ func (s *Session) giveUp(end int, last *resp.Error) {
 
 // answerRestUnknown answers the commands up to end, whose outcome cannot be determined (R13). For a
 // blocking command it closes the connection instead; see finishBlocked.
-func (s *Session) unknownRest(end int, why error) {
-	s.last = link.Place{LSN: unknownPlace}
+func (s *Session) answerRestUnknown(end int, why error) {
+	s.lastWrite = link.WritePos{LSN: unknownLSN}
 	s.srv.stats.Unknown.Add(1)
 	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
-	if s.pops() {
+	if s.mayBlockOnKey() {
 		s.next, s.closing = end, true
 		return
 	}
-	if _, selects := s.tx.chosen(); selects {
+	if _, selects := s.tx.selectedDB(); selects {
 		s.closing = true // the selected database is now unknown
 	}
 	s.answerRest(end, unknownWrite, unknownRead)
@@ -325,11 +325,11 @@ func (s *Session) answerRest(end int, write, read string) {
 	for ; s.next < end; s.next++ {
 		e := &s.batch[s.next]
 		text := read
-		if e.cmd.Has(commands.Write|commands.NotTwice) || e.cmd.Name == "exec" {
+		if e.cmd.Has(commands.Write|commands.NoRetry) || e.cmd.Name == "exec" {
 			text = write
 		}
 		s.answer(e, nil, func() {
-			if text == unknownWrite && e.cmd.Has(commands.NotTwice) {
+			if text == unknownWrite && e.cmd.Has(commands.NoRetry) {
 				s.out.Int(0) // report no receivers: publishers expect no delivery guarantee, and some exit on an error
 				return
 			}
@@ -339,7 +339,7 @@ func (s *Session) answerRest(end int, write, read string) {
 			s.tx.discard(s)
 		}
 		if e.cmd.Has(commands.Sequence) && text == unknownRead {
-			s.fwd.lost = true // a pipelined EXEC must not run without its WATCH
+			s.fwd.watchLost = true // a pipelined EXEC must not run without its WATCH
 		}
 	}
 }
@@ -350,7 +350,7 @@ func (s *Session) answer(e *entry, reply []byte, write func()) {
 	from := s.out.Begin()
 	e.quiet = s.replyOff || s.skipOne
 	s.skipOne = false
-	s.info.Command(e.cmd)
+	s.info.SetLastCommand(e.cmd)
 	if write != nil {
 		write()
 	} else {
@@ -367,8 +367,8 @@ func (s *Session) answer(e *entry, reply []byte, write func()) {
 // exchange sends the commands from s.next to end and receives the replies of those that were
 // executed. refusal gives the reason why the others were not.
 func (s *Session) exchange(ctx context.Context, l *link.Link, end int) (refusal *resp.Error, err error) {
-	defer context.AfterFunc(ctx, l.Cut)()
-	s.rememberRemote(end)
+	defer context.AfterFunc(ctx, l.Abort)()
+	s.trackForwardedReads(end)
 	if err := s.send(l, end); err != nil {
 		return nil, err
 	}
@@ -376,7 +376,7 @@ func (s *Session) exchange(ctx context.Context, l *link.Link, end int) (refusal 
 	if err != nil {
 		return nil, err
 	}
-	s.tookPlace(head.Last)
+	s.updateWritePos(head.Last)
 	s.fwd.written = head.Written
 	at := 0
 	for s.next < end {
@@ -412,13 +412,13 @@ func (s *Session) takeReply(reply []byte) {
 	s.answer(e, reply, nil)
 	switch {
 	case e.cmd.Name == "exec":
-		if db, ok := s.tx.chosen(); ok && reply[0] == '*' && string(reply[:2]) != "*-" {
+		if db, ok := s.tx.selectedDB(); ok && reply[0] == '*' && string(reply[:2]) != "*-" {
 			s.call.DB = db
 		}
-		s.fwd.link, s.fwd.watches = nil, false // EXEC has unwatched the keys on the active
+		s.fwd.link, s.fwd.watching = nil, false // EXEC has unwatched the keys on the active
 		s.tx.discard(s)
 	case e.cmd.Has(commands.Sequence) && len(reply) > 0 && reply[0] == '+':
-		s.fwd.watches = true
+		s.fwd.watching = true
 	}
 	s.next++
 }

@@ -41,7 +41,7 @@ func (f *fakeForwarder) Open(context.Context) (net.Conn, link.Version, error) {
 	if old, ok := conn.(oldLink); ok {
 		return conn, old.version, err
 	}
-	return conn, link.Outcomes, err
+	return conn, link.VersionOutcomes, err
 }
 
 // oldLink leads to an active of an earlier release.
@@ -50,7 +50,7 @@ type oldLink struct {
 	version link.Version
 }
 
-func (f *fakeForwarder) Former(net.Conn) bool { return f.Active() }
+func (f *fakeForwarder) IsStaleLink(net.Conn) bool { return f.Active() }
 
 func (f *fakeForwarder) Changed() <-chan struct{} {
 	f.mu.Lock()
@@ -66,27 +66,27 @@ func (f *fakeForwarder) set(active bool, open func() (net.Conn, error)) {
 	f.changed = make(chan struct{})
 }
 
-func nobody() (net.Conn, error) { return nil, errors.New("no active") }
+func dialNoActive() (net.Conn, error) { return nil, errors.New("no active") }
 
 // standby starts a forwarding server whose Backend refuses writes.
 func standby(t *testing.T, wait time.Duration) (*fakeForwarder, *fakeBackend, string) {
 	t.Helper()
-	f := &fakeForwarder{changed: make(chan struct{}), open: nobody}
+	f := &fakeForwarder{changed: make(chan struct{}), open: dialNoActive}
 	b := newFake(t)
-	away(b)
+	makeStandby(b)
 	_, path := startServer(t, Options{Backend: b, Forward: f, ForwardWait: wait})
 	return f, b, path
 }
 
 // makeStandby turns a node into a standby; makeActive reverses that.
-func away(b *fakeBackend) {
+func makeStandby(b *fakeBackend) {
 	b.knobs.Lock()
 	defer b.knobs.Unlock()
 	b.knobs.refuse, b.knobs.viewErr = backend.ReadOnly(8, "b"), backend.MasterDown()
 	b.knobs.status.Role, b.knobs.status.Epoch, b.knobs.status.Active = backend.RoleStandby, 8, "b"
 }
 
-func back(b *fakeBackend) {
+func makeActive(b *fakeBackend) {
 	b.knobs.Lock()
 	defer b.knobs.Unlock()
 	b.knobs.refuse, b.knobs.viewErr = nil, nil
@@ -103,7 +103,7 @@ func activeNode(t *testing.T) (*fakeBackend, func() (net.Conn, error)) {
 func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
 	t.Helper()
 	s, _ := startServer(t, o)
-	return linksTo(t, s, link.Outcomes)
+	return linksTo(t, s, link.VersionOutcomes)
 }
 
 // activeOfVersion starts an active that speaks the given link version.
@@ -124,7 +124,7 @@ func linksTo(t *testing.T, s *Server, v link.Version) (open func() (net.Conn, er
 				t.Errorf("link ended: %v", err)
 			}
 		})
-		if v < link.Outcomes {
+		if v < link.VersionOutcomes {
 			return oldLink{near, v}, nil
 		}
 		return near, nil
@@ -132,7 +132,7 @@ func linksTo(t *testing.T, s *Server, v link.Version) (open func() (net.Conn, er
 }
 
 // dialDyingActive connects to an active that reads a request and dies.
-func broken() (net.Conn, error) {
+func dialDyingActive() (net.Conn, error) {
 	near, far := net.Pipe()
 	go func() {
 		_, _ = far.Write(link.Identity{}.Append(nil))
@@ -172,8 +172,8 @@ func TestForward(t *testing.T) {
 	// This node becomes the active. The connection stays open, and keys watched on the other node
 	// count as changed.
 	p.do("WATCH k")
-	back(own)
-	f.set(true, nobody)
+	makeActive(own)
+	f.set(true, dialNoActive)
 	if got := p.do("SET here 1") + p.do("MULTI") + p.do("SET here 2"); got != "+OK+OK+QUEUED" {
 		t.Error(got)
 	}
@@ -210,16 +210,16 @@ func TestForwardOutcomes(t *testing.T) {
 	var tries atomic.Int64
 	once := func() (net.Conn, error) {
 		if tries.Add(1) == 1 {
-			return broken()
+			return dialDyingActive()
 		}
 		return open()
 	}
 	q := dial(t, path)
 	drop := func() { // links that are idle lead to the old active
-		away(theirs)
-		f.set(false, nobody)
+		makeStandby(theirs)
+		f.set(false, dialNoActive)
 		p.send(encode("GET", "k"))
-		back(theirs)
+		makeActive(theirs)
 		tries.Store(0)
 		f.set(false, once)
 		if got := p.reply(); got != `"1"` {
@@ -228,10 +228,10 @@ func TestForwardOutcomes(t *testing.T) {
 	}
 	drop()
 	tries.Store(0)
-	away(theirs)
+	makeStandby(theirs)
 	q.send(encode("SET", "k", "2") + encode("GET", "k"))
 	f.set(false, once)
-	back(theirs)
+	makeActive(theirs)
 	a, b := q.reply(), q.reply()
 	unknown := a == "-"+unknownWrite && b == "-"+unknownRead
 	if !unknown && !(a == "+OK" && b == `"2"`) {
@@ -240,7 +240,7 @@ func TestForwardOutcomes(t *testing.T) {
 	// If the link breaks after a request was sent, the outcome is unknown and the connection stays
 	// open.
 	f2, _, path2 := standby(t, 30*time.Second)
-	f2.set(false, broken)
+	f2.set(false, dialDyingActive)
 	r := dial(t, path2)
 	if got := r.do("SET k 3"); got != "-"+unknownWrite {
 		t.Errorf("broken link: %s", got)
@@ -250,24 +250,24 @@ func TestForwardOutcomes(t *testing.T) {
 		t.Errorf("after it: %s", got)
 	}
 	// The node itself becomes the active while commands wait.
-	f.set(false, nobody)
-	away(theirs)
+	f.set(false, dialNoActive)
+	makeStandby(theirs)
 	q.send(encode("SET", "mine", "1") + encode("GET", "mine"))
-	back(own)
-	f.set(true, nobody)
+	makeActive(own)
+	f.set(true, dialNoActive)
 	if a, b := q.reply(), q.reply(); a != "+OK" || b != `"1"` {
 		t.Errorf("executed here: %s %s", a, b)
 	}
-	back(theirs)
+	makeActive(theirs)
 }
 
 // failingLink is a link whose writes fail once err is set.
-type brittleLink struct {
+type failingLink struct {
 	net.Conn
 	err atomic.Pointer[error]
 }
 
-func (l *brittleLink) Write(b []byte) (int, error) {
+func (l *failingLink) Write(b []byte) (int, error) {
 	if err := l.err.Load(); err != nil {
 		return 0, *err
 	}
@@ -279,10 +279,10 @@ func (l *brittleLink) Write(b []byte) (int, error) {
 func TestForwardNotSent(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	_, open := activeNode(t)
-	var newest atomic.Pointer[brittleLink]
+	var newest atomic.Pointer[failingLink]
 	f.set(false, func() (net.Conn, error) {
 		conn, err := open()
-		l := &brittleLink{Conn: conn}
+		l := &failingLink{Conn: conn}
 		newest.Store(l)
 		return l, err
 	})
@@ -322,7 +322,7 @@ func TestForwardedRequestLimits(t *testing.T) {
 	} {
 		near, far := net.Pipe()
 		done := make(chan error, 1)
-		go func() { done <- s.ServeForwarded(far, "a", link.Plain) }()
+		go func() { done <- s.ServeForwarded(far, "a", link.VersionPlain) }()
 		if _, err := near.Write(head); err != nil {
 			t.Fatal(err)
 		}
@@ -335,16 +335,16 @@ func TestForwardedRequestLimits(t *testing.T) {
 
 // A link that closes during a request must not report that nothing was executed, because the
 // standby would send the write again.
-func TestForwardedFarewellIsTrue(t *testing.T) {
+func TestNoFinalRefusalAfterExecution(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	near, far := net.Pipe()
 	done := make(chan error, 1)
-	go func() { done <- s.ServeForwarded(far, "a", link.Plain); _ = far.Close() }()
+	go func() { done <- s.ServeForwarded(far, "a", link.VersionPlain); _ = far.Close() }()
 	eventually(t, "a session", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, session := range s.mu.sessions {
-			session.info.Kick.Store(true) // it is noticed after the request
+			session.info.CloseRequested.Store(true) // it is noticed after the request
 		}
 		return len(s.mu.sessions) == 1
 	})
@@ -363,8 +363,8 @@ func TestForwardedFarewellIsTrue(t *testing.T) {
 
 // If a link ends before its first request, or reaches a closed server, the standby gets a
 // well-formed refusal that says that nothing was executed.
-func TestFarewellBeforeAnyRequest(t *testing.T) {
-	for _, version := range []link.Version{link.Plain, link.Epochs, link.Outcomes} {
+func TestFinalRefusalBeforeAnyRequest(t *testing.T) {
+	for _, version := range []link.Version{link.VersionPlain, link.VersionEpochs, link.VersionOutcomes} {
 		s, _ := startServer(t, Options{Backend: newFake(t)})
 		open := func() *link.Link {
 			near, far := net.Pipe()
@@ -395,7 +395,7 @@ func TestFarewellBeforeAnyRequest(t *testing.T) {
 // An active of the previous release gets requests without epochs, and WAIT works with the
 // information that remains.
 func TestForwardToAnOldActive(t *testing.T) {
-	for _, version := range []link.Version{link.Plain, link.Epochs, link.Outcomes} {
+	for _, version := range []link.Version{link.VersionPlain, link.VersionEpochs, link.VersionOutcomes} {
 		f, _, path := standby(t, 30*time.Second)
 		b := newFake(t)
 		open := activeOfVersion(t, b, version)

@@ -26,12 +26,12 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version
 	session.setAuthed(true) // the standby has authenticated the client
 	kicked, kick := context.WithCancel(s.ctx)
 	defer kick()
-	session.info.Kicked = kicked
-	f := &forwarded{s: session, conn: conn, r: bufio.NewReader(conn), version: version}
-	if version >= link.Outcomes {
+	session.info.CloseCtx = kicked
+	f := &linkHandler{s: session, conn: conn, r: bufio.NewReader(conn), version: version}
+	if version >= link.VersionOutcomes {
 		session.served = newServedLink(s.opts.Backend.Status().Epoch)
 	}
-	session.info.Wake = func() {
+	session.info.Interrupt = func() {
 		kick()
 		f.wake()
 	}
@@ -40,7 +40,7 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version
 		s.mu.Unlock()
 		_ = conn.SetWriteDeadline(time.Now().Add(s.grace)) // nothing else would close this link; fails only if already closed
 		if f.greet() == nil {
-			f.farewell()
+			f.sendFinalRefusal()
 		}
 		return backend.ErrClosed
 	}
@@ -52,20 +52,20 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version
 	s.wg.Add(1)
 	s.mu.Unlock()
 	defer s.wg.Done()
-	defer s.forget(session)
+	defer s.unregister(session)
 	defer session.Close()
 	defer func() {
 		if v := recover(); v != nil {
-			(&driver{srv: s, session: session}).panicked(v)
+			(&driver{srv: s, session: session}).reportPanic(v)
 		}
 	}()
 	if err := f.greet(); err != nil { // after registering, so that a query finds the link
 		return err
 	}
 	for {
-		if err := f.request(s.ctx); err != nil {
-			if session.info.Kick.Load() && !f.begun {
-				f.farewell()
+		if err := f.serveRequest(s.ctx); err != nil {
+			if session.info.CloseRequested.Load() && !f.mayHaveExecuted {
+				f.sendFinalRefusal()
 				return nil
 			}
 			if errors.Is(err, io.EOF) {
@@ -77,22 +77,22 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version
 }
 
 // maxAnswerBytes limits the size of an answer, not counting its last reply.
-const answerBytes = 4 << 20
+const maxAnswerBytes = 4 << 20
 
 // linkHandler serves one forwarding link on the active.
-type forwarded struct {
+type linkHandler struct {
 	s    *Session
 	conn net.Conn
 	r    *bufio.Reader
 
-	version link.Version
-	begun   bool // some of the last request may have been executed
-	lengths []uint32
-	refusal string
+	version         link.Version
+	mayHaveExecuted bool // some of the last request may have been executed
+	lengths         []uint32
+	refusal         string
 }
 
 // greet tells the standby the identity of the link, if its version has one.
-func (f *forwarded) greet() error {
+func (f *linkHandler) greet() error {
 	if f.s.served == nil {
 		return nil
 	}
@@ -101,34 +101,34 @@ func (f *forwarded) greet() error {
 }
 
 // wake interrupts the wait for a request. A request that is being executed is answered first.
-func (f *forwarded) wake() {
+func (f *linkHandler) wake() {
 	if c, ok := f.conn.(interface{ CloseRead() error }); ok {
 		_ = c.CloseRead() // fails only if already closed, which also wakes the reader
 		return
 	}
-	_ = f.conn.SetReadDeadline(longAgo)
+	_ = f.conn.SetReadDeadline(expiredDeadline)
 }
 
 // sendFinalRefusal refuses any request that is still in transit. No part of it was or will be
 // executed, because only complete requests are.
-func (f *forwarded) farewell() {
+func (f *linkHandler) sendFinalRefusal() {
 	f.lengths, f.refusal = f.lengths[:0], "READONLY this link is closed"
-	if refusal := f.away(); refusal != nil {
+	if refusal := f.refusalIfNotActive(); refusal != nil {
 		f.refusal = refusal.Error()
 	}
 	f.s.Sent()
 	_ = f.answer() // if this fails, the standby sees the link close
 }
 
-// request reads, executes and answers one request or query.
-func (f *forwarded) request(ctx context.Context) error {
-	f.begun, f.lengths, f.refusal = false, f.lengths[:0], ""
+// serveRequest reads, executes and answers one request or query.
+func (f *linkHandler) serveRequest(ctx context.Context) error {
+	f.mayHaveExecuted, f.lengths, f.refusal = false, f.lengths[:0], ""
 	kind, err := f.r.Peek(1)
 	if err != nil {
 		return err
 	}
-	if kind[0] == link.QueryByte && f.version >= link.Outcomes {
-		return f.query()
+	if kind[0] == link.QueryByte && f.version >= link.VersionOutcomes {
+		return f.serveQuery()
 	}
 	r, size, err := link.ReadRequest(f.r, f.version)
 	if err != nil {
@@ -146,8 +146,8 @@ func (f *forwarded) request(ctx context.Context) error {
 			return err
 		}
 	}
-	f.begun = true
-	if err := f.adopt(r); err != nil {
+	f.mayHaveExecuted = true
+	if err := f.loadClientState(r); err != nil {
 		f.refusal = "NOPERM the active cannot read this user's ACL rules: " + err.Error()
 	} else if err := f.execute(ctx, r.Commands); err != nil {
 		return err
@@ -157,24 +157,24 @@ func (f *forwarded) request(ctx context.Context) error {
 
 // loadClientState gives the session the state of the client that sent a request. The previous
 // request may have come from another client.
-func (f *forwarded) adopt(r link.Request) (err error) {
+func (f *linkHandler) loadClientState(r link.Request) (err error) {
 	s := f.s
 	s.setProto(r.Proto)
-	s.barred, s.last, s.call.DB = nil, r.Last, r.DB
+	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
 	if s.served != nil {
 		s.served.begin(r)
 	}
-	s.user, err = s.srv.rights.User(s.srv.home.Table, r.Rights)
+	s.user, err = s.srv.rights.User(s.srv.shared.Table, r.Rights)
 	return err
 }
 
 // serveQuery reads and answers a forward.Query.
-func (f *forwarded) query() error {
+func (f *linkHandler) serveQuery() error {
 	q, err := link.ReadQuery(f.r)
 	if err != nil {
 		return err
 	}
-	o, err := f.s.srv.outcome(f.s.info.Kicked, q)
+	o, err := f.s.srv.outcome(f.s.info.CloseCtx, q)
 	if err != nil {
 		f.refusal = err.Error()
 		return f.answer()
@@ -187,18 +187,18 @@ func (f *forwarded) query() error {
 }
 
 // execute runs the request's commands until one batch is refused.
-func (f *forwarded) execute(ctx context.Context, count int) error {
+func (f *linkHandler) execute(ctx context.Context, count int) error {
 	s := f.s
 	for len(f.lengths) < count {
 		from := s.out.Len()
-		if refusal := f.away(); refusal != nil {
+		if refusal := f.refusalIfNotActive(); refusal != nil {
 			f.refusal = refusal.Error()
 			return nil
 		}
 		if s.served != nil && s.served.fenced.Load() {
 			return io.EOF // the standby no longer waits for the answer
 		}
-		if from > answerBytes && !s.busy() {
+		if from > maxAnswerBytes && !s.busy() {
 			f.refusal = "TRYAGAIN the replies so far are enough for one answer" // the standby sends the rest again
 			return nil
 		}
@@ -220,7 +220,7 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 		}
 		refusal := s.refused
 		if refusal == nil && s.mode == modeView && f.readsFailed() {
-			refusal = f.away()
+			refusal = f.refusalIfNotActive()
 		}
 		if refusal != nil {
 			s.out.Truncate(from)
@@ -241,28 +241,28 @@ func (f *forwarded) execute(ctx context.Context, count int) error {
 // progressInterval is how often a blocked request gets a new stamp. If it kept its first stamp, the
 // expiry of other requests' replies would make its outcome unknown once it had blocked for
 // replyMargin.
-const progressEvery = replyMargin / 6
+const progressInterval = replyMargin / 6
 
 // await waits for the Backend's result and passes it to the session. It also watches the link,
 // which the standby closes if the client of a blocked command disconnects.
-func (f *forwarded) await(ctx context.Context) {
+func (f *linkHandler) await(ctx context.Context) {
 	var progress <-chan time.Time
-	if f.s.parked.waits.Load() {
-		if f.s.served.saves() {
-			progress = time.Tick(progressEvery)
+	if f.s.blockState.waiting.Load() {
+		if f.s.served.savesReplies() {
+			progress = time.Tick(progressInterval)
 		}
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
 			if _, err := f.r.Peek(1); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && !isTimeout(err) {
-				f.s.leave()
+				f.s.cancelBlocked()
 			}
 		}()
 		defer func() {
-			_ = f.conn.SetReadDeadline(longAgo) // fails only if already closed, which also wakes the reader
+			_ = f.conn.SetReadDeadline(expiredDeadline) // fails only if already closed, which also wakes the reader
 			<-ended
 			_ = f.conn.SetReadDeadline(time.Time{})
-			if f.s.info.Kick.Load() {
+			if f.s.info.CloseRequested.Load() {
 				f.wake() // its deadline was just cleared
 			}
 		}()
@@ -279,7 +279,7 @@ func (f *forwarded) await(ctx context.Context) {
 			if stamp := f.s.srv.opts.Backend.Status().Committed; f.s.served.raiseStamp(stamp) {
 				if _, err := f.conn.Write(link.Progress(stamp)); err != nil {
 					_ = f.conn.Close() // no answer may follow a partly written message
-					f.s.leave()
+					f.s.cancelBlocked()
 				}
 			}
 		}
@@ -292,7 +292,7 @@ func isTimeout(err error) bool {
 }
 
 // refusalIfNotActive returns a READONLY error, or nil if this node is the active.
-func (f *forwarded) away() *resp.Error {
+func (f *linkHandler) refusalIfNotActive() *resp.Error {
 	st := f.s.srv.opts.Backend.Status()
 	if st.Role == backend.RoleActive {
 		return nil
@@ -302,7 +302,7 @@ func (f *forwarded) away() *resp.Error {
 
 // readsFailed reports whether a read in the batch failed because of the node's state (MASTERDOWN or
 // LOADING).
-func (f *forwarded) readsFailed() bool {
+func (f *linkHandler) readsFailed() bool {
 	out := f.s.out.Bytes()
 	for i := range f.s.batch {
 		e := &f.s.batch[i]
@@ -313,9 +313,9 @@ func (f *forwarded) readsFailed() bool {
 	return false
 }
 
-func (f *forwarded) answer() error {
+func (f *linkHandler) answer() error {
 	s := f.s
-	head := link.Answer{Last: s.last, Lengths: f.lengths, Refusal: f.refusal}
+	head := link.Answer{Last: s.lastWrite, Lengths: f.lengths, Refusal: f.refusal}
 	if s.served != nil {
 		head.Written, s.served.unsaved = s.served.written, nil
 	}
@@ -327,9 +327,9 @@ func (f *forwarded) answer() error {
 	return err
 }
 
-func (f *forwarded) write(head link.Answer, replies []byte) error {
+func (f *linkHandler) write(head link.Answer, replies []byte) error {
 	b := head.Append(make([]byte, 0, 64), f.version)
-	if len(replies) < outbox.OwnPiece { // longer ones are not copied
+	if len(replies) < outbox.NoCopyThreshold { // longer ones are not copied
 		b, replies = append(b, replies...), nil
 	}
 	_, err := f.conn.Write(b)

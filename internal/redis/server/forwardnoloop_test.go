@@ -13,7 +13,7 @@ import (
 func noLoopClient(t *testing.T, active *fakeBackend) (*Server, *peer) {
 	t.Helper()
 	own := newFake(t)
-	away(own)
+	makeStandby(own)
 	f := &fakeForwarder{changed: make(chan struct{}), open: activeNodeOf(t, Options{Backend: active})}
 	s, path := startServer(t, Options{Backend: own, Forward: f})
 	client := dial(t, path)
@@ -33,7 +33,7 @@ func TestNoLoopTracksReadAfterForwardedWrite(t *testing.T) {
 	s.Applied(<-frames)
 	expect(t, dial(t, path).pipeline("SET k theirs"), "+OK")
 	s.Applied(<-frames)
-	expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
+	expect(t, []string{strings.Join(client.pushedMessages(), " ")}, `["invalidate" ["k"]]`)
 }
 
 // The next active may give the LSN of a write that was answered -UNKNOWN to another client's write.
@@ -48,7 +48,7 @@ func TestNoLoopAfterUnknownForwardedWrite(t *testing.T) {
 	successor.applied = s.Applied
 	_, path := startServer(t, Options{Backend: successor})
 	expect(t, dial(t, path).pipeline("SET k theirs"), "+OK")
-	expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
+	expect(t, []string{strings.Join(client.pushedMessages(), " ")}, `["invalidate" ["k"]]`)
 }
 
 // On a direct connection too, a key that is read after a write of the same batch stays tracked.
@@ -65,7 +65,7 @@ func TestNoLoopTracksReadInSameBatch(t *testing.T) {
 	} {
 		client.pipeline(lines...)
 		other.do("SET k theirs")
-		expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
+		expect(t, []string{strings.Join(client.pushedMessages(), " ")}, `["invalidate" ["k"]]`)
 	}
 }
 
@@ -79,5 +79,5 @@ func TestNoLoopAfterUnknownDirectWrite(t *testing.T) {
 	b.stale.Store(true)
 	expect(t, client.pipeline("SET k mine"), "-"+unknownWrite)
 	s.Applied(<-frames)
-	expect(t, []string{strings.Join(client.unasked(), " ")}, `["invalidate" ["k"]]`)
+	expect(t, []string{strings.Join(client.pushedMessages(), " ")}, `["invalidate" ["k"]]`)
 }

@@ -71,7 +71,7 @@ func TestFunctionsEqualRedis(t *testing.T) {
 }
 
 // Redis can restore this server's FUNCTION DUMP and vice versa. A restore is atomic.
-func TestLibrariesMove(t *testing.T) {
+func TestLibraryDumpAndRestore(t *testing.T) {
 	conn, err := difftest.Redis(t)()
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func TestLibrariesMove(t *testing.T) {
 
 // Another server with the same state has the libraries, as after a restart or failover. A read-only
 // server can call read-only functions.
-func TestLibrariesAreKept(t *testing.T) {
+func TestLibrariesArePersistent(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	if got := dial(t, path).args("FUNCTION", "LOAD", library("lib", "redis.register_function('set', function(keys, args) return redis.call('set', keys[1], args[1]) end)",

@@ -73,7 +73,7 @@ func TestClientPause(t *testing.T) {
 	}
 }
 
-func TestACLQuestions(t *testing.T) {
+func TestACLIntrospection(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), ACL: readACL(t, "user u on >p ~a* %R~b* +get +set &ch*\nuser root on >r +@all")})
 	p := dial(t, path)
 	p.do("AUTH root r")
@@ -100,7 +100,7 @@ func TestACLQuestions(t *testing.T) {
 }
 
 // A script that declares that it does not write can run on a standby.
-func TestReadingScriptsOnStandby(t *testing.T) {
+func TestReadOnlyScriptsOnStandby(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	p := dial(t, path)
@@ -138,7 +138,7 @@ func TestSortInScripts(t *testing.T) {
 }
 
 // A RESP3 connection receives redirected invalidations even if it neither subscribes nor tracks.
-func TestTrackingToAnybody(t *testing.T) {
+func TestTrackingRedirectToPlainConnection(t *testing.T) {
 	f := newFake(t)
 	s, path := startServer(t, Options{Backend: f})
 	f.applied = s.Applied

@@ -8,7 +8,7 @@ import (
 )
 
 // A command that fails midway, on a name that is too long, leaves no partial effects.
-func TestNothingByHalves(t *testing.T) {
+func TestFailedCommandIsAtomic(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	c := dial(t, path)
 	long, big := strings.Repeat("n", 65537), strings.Repeat("x", 2000)

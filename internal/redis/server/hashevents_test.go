@@ -9,7 +9,7 @@ import (
 
 // Commands that change the TTL of hash fields emit keyspace events for the hash.
 func TestFieldEvents(t *testing.T) {
-	_, path := watchedServer(t, Options{})
+	_, path := startNotifiedServer(t, Options{})
 	listener, writer := dial(t, path), dial(t, path)
 	listener.do("PSUBSCRIBE __keyevent@0__:*")
 	writer.do("CONFIG SET notify-keyspace-events EA")
@@ -26,7 +26,7 @@ func TestFieldEvents(t *testing.T) {
 		{"HGETEX h PX 0 FIELDS 1 c", "[hdel h del h]"},
 	} {
 		writer.do(x.line)
-		if got := fmt.Sprint(listener.hears()); got != x.want {
+		if got := fmt.Sprint(listener.receivedMessages()); got != x.want {
 			t.Errorf("%s: %s, want %s", x.line, got, x.want)
 		}
 	}

@@ -70,12 +70,12 @@ func dial(t testing.TB, path string) *peer {
 func peerOf(t testing.TB, conn net.Conn) *peer {
 	t.Helper()
 	p := &peer{t: t, conn: conn, r: bufio.NewReader(conn)}
-	p.patience()
+	p.resetDeadline()
 	return p
 }
 
 // resetDeadline sets the timeout for the next reply.
-func (p *peer) patience() {
+func (p *peer) resetDeadline() {
 	p.t.Helper()
 	if err := p.conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		p.t.Fatal(err)
@@ -84,7 +84,7 @@ func (p *peer) patience() {
 
 func (p *peer) send(raw string) {
 	p.t.Helper()
-	p.patience()
+	p.resetDeadline()
 	if _, err := io.WriteString(p.conn, raw); err != nil {
 		p.t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func (p *peer) reply() string {
 }
 
 // expectClosed checks that the server closes the connection without sending anything more.
-func (p *peer) ended() {
+func (p *peer) expectClosed() {
 	p.t.Helper()
 	if b, err := p.r.ReadByte(); !errors.Is(err, io.EOF) {
 		p.t.Fatalf("got byte %q and error %v, want the connection closed", b, err)

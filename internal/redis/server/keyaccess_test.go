@@ -68,9 +68,9 @@ func dryRun(t *testing.T, s *Session, now time.Time, args [][]byte, without []st
 			t.Fatal(err)
 		}
 	}
-	c := &commands.Call{W: resp.NewWriter(1 << 20), Home: &s.srv.home, Host: s, Args: args,
+	c := &commands.Call{W: resp.NewWriter(1 << 20), Shared: &s.srv.shared, Host: s, Args: args,
 		View: txn, Txn: txn, Now: now, NowMs: now.UnixMilli(), InExec: true}
-	c.Cmd, _ = c.Home.Table.Lookup(args)
+	c.Cmd, _ = c.Shared.Table.Lookup(args)
 	if err := c.Cmd.Do(c); err != nil && !errors.Is(err, commands.ErrReplied) {
 		return "-" + err.Error(), nil
 	}
@@ -103,7 +103,7 @@ func TestACLSeesEveryTouchedKey(t *testing.T) {
 	// checked.
 	whole := strings.Fields("keys scan randomkey dbsize kv.range flushall flushdb swapdb debug")
 	s, now, valid := newSession(srv, 0, "", "", false), time.Now(), 0
-	srv.home.Table.Each(func(cmd *commands.Command) {
+	srv.shared.Table.Each(func(cmd *commands.Command) {
 		if !cmd.Has(commands.Read|commands.Write) || cmd.Group == "scripting" || cmd.Group == "repld" ||
 			slices.Contains(whole, strings.Split(cmd.Full, "|")[0]) {
 			return

@@ -18,7 +18,7 @@ const (
 	largeValue   = 512 << 10
 	// maxRecordBytes is the largest record that the log accepts. A larger write is refused before
 	// anything is copied.
-	largeRecord = wal.DefaultMaxFrameBytes
+	maxRecordBytes = wal.DefaultMaxFrameBytes
 )
 
 const errLargeRecord = "ERR this write exceeds the maximum record size of 513 MiB. Nothing was done: split it into smaller writes"
@@ -26,12 +26,12 @@ const errLargeRecord = "ERR this write exceeds the maximum record size of 513 Mi
 // largeKeys is a direct-mapped cache of the hashes of keys with large values. Each slot keeps the
 // newest hash.
 type largeKeys struct {
-	seed  maphash.Seed
-	any   atomic.Bool
-	known [1024]atomic.Uint64
+	seed     maphash.Seed
+	nonEmpty atomic.Bool
+	known    [1024]atomic.Uint64
 }
 
-func (l *largeKeys) place(key []byte) (*atomic.Uint64, uint64) {
+func (l *largeKeys) slot(key []byte) (*atomic.Uint64, uint64) {
 	h := maphash.Bytes(l.seed, key)
 	return &l.known[h%uint64(len(l.known))], h
 }
@@ -46,20 +46,20 @@ func (l *largeKeys) learn(e *entry, reply int) {
 		return
 	}
 	for i := 1; i < len(e.args); i += step {
-		at, h := l.place(e.args[i])
+		at, h := l.slot(e.args[i])
 		at.Store(h)
 	}
-	l.any.Store(true)
+	l.nonEmpty.Store(true)
 }
 
 // has reports whether a command in the batch names a key with a large value.
 func (l *largeKeys) has(batch []entry) bool {
-	if !l.any.Load() {
+	if !l.nonEmpty.Load() {
 		return false
 	}
 	for i := range batch {
 		for _, a := range batch[i].args[1:] {
-			if at, h := l.place(a); at.Load() == h {
+			if at, h := l.slot(a); at.Load() == h {
 				return true
 			}
 		}

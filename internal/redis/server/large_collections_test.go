@@ -14,7 +14,7 @@ import (
 )
 
 // sendElements sends a command with the elements from 0 to n, in batches of size lot.
-func (p *peer) each(n, lot int, command ...string) {
+func (p *peer) sendElements(n, lot int, command ...string) {
 	p.t.Helper()
 	for from := 0; from < n; from += lot {
 		args := command[:len(command):len(command)]
@@ -36,7 +36,7 @@ func TestPushToLargeListIsShort(t *testing.T) {
 	if testing.Short() {
 		n = 10_000
 	}
-	p.each(n, 10_000, "RPUSH", "queue:default")
+	p.sendElements(n, 10_000, "RPUSH", "queue:default")
 	var logged int
 	f.mu.Lock()
 	f.applied = func(frames []*wal.Frame) { logged = len(frames[0].Bytes) }
@@ -54,7 +54,7 @@ func TestPushToLargeListIsShort(t *testing.T) {
 // million elements have passed (set ELEMENTS to change that). Both stay at a thousand elements. The
 // first thousand operations run before the state reclaims space, which a node triggers every few
 // seconds.
-func BenchmarkUsed(b *testing.B) {
+func BenchmarkAfterChurn(b *testing.B) {
 	const left, lot = 1000, 1000
 	gone, err := strconv.Atoi(cmp.Or(os.Getenv("ELEMENTS"), "1000000"))
 	if err != nil {
@@ -65,7 +65,7 @@ func BenchmarkUsed(b *testing.B) {
 			p.do("LPOP k " + strconv.Itoa(lot))
 		}
 	}
-	remove := func(p *peer, n int) { p.each(n, lot, "SREM", "k") }
+	remove := func(p *peer, n int) { p.sendElements(n, lot, "SREM", "k") }
 	for _, x := range []struct {
 		name, put string
 		take      func(p *peer, n int)
@@ -81,14 +81,14 @@ func BenchmarkUsed(b *testing.B) {
 				f := newFake(b)
 				_, path := startServer(b, Options{Backend: f})
 				p := dial(b, path)
-				p.each(n+left, lot, x.put, "k")
+				p.sendElements(n+left, lot, x.put, "k")
 				x.take(p, n)
 				began := time.Now()
 				for range lot {
 					p.pipeline(x.next...)
 				}
 				first := time.Since(began) / lot
-				if err := f.store.GiveBack(b.Context()); err != nil {
+				if err := f.store.Shrink(b.Context()); err != nil {
 					b.Fatal(err)
 				}
 				for b.Loop() {

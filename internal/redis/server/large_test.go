@@ -15,25 +15,25 @@ func TestLargeValuesLeaveTheLoop(t *testing.T) {
 	s, path := startServer(t, Options{Backend: b})
 	phases := func(p phase) (n int) {
 		for _, d := range s.loops[0].all() {
-			if d.turn.TryLock() {
+			if d.mu.TryLock() {
 				if d.phase == p {
 					n++
 				}
-				d.turn.Unlock()
+				d.mu.Unlock()
 			}
 		}
 		return n
 	}
 	p := dial(t, path)
 	expect(t, []string{p.do("PING")}, "+PONG")
-	s.loopsBegin.Do(func() {}) // synchronize with the start of the loops
+	s.loopsOnce.Do(func() {}) // synchronize with the start of the loops
 	value := strings.Repeat("v", 4<<20)
 	request := encode("SET", "large", value)
 	p.send(request[:3<<20])
-	eventually(t, "a goroutine receives the request", func() bool { return phases(visited) == 1 })
+	eventually(t, "a goroutine receives the request", func() bool { return phases(phaseDetached) == 1 })
 	p.send(request[3<<20:])
 	expect(t, []string{p.reply(), p.do("STRLEN large")}, "+OK", ":4194304")
-	eventually(t, "the connection is in its loop", func() bool { return phases(idle) == 1 })
+	eventually(t, "the connection is in its loop", func() bool { return phases(phaseIdle) == 1 })
 	if e := []entry{{args: [][]byte{[]byte("GET"), []byte("large")}}}; !s.large.has(e) {
 		t.Error("the key is not known to have a large value")
 	}

@@ -13,12 +13,12 @@ func TestWriteLargerThanARecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	session := newSession(s, 1, "here", "there", false)
-	cmd, _ := s.home.Table.Lookup([][]byte{[]byte("MSET")})
-	e := &entry{cmd: cmd, args: [][]byte{[]byte("MSET"), []byte("k"), []byte("v")}, size: largeRecord + 1}
-	if got := session.reject(e); got != errLargeRecord {
+	cmd, _ := s.shared.Table.Lookup([][]byte{[]byte("MSET")})
+	e := &entry{cmd: cmd, args: [][]byte{[]byte("MSET"), []byte("k"), []byte("v")}, size: maxRecordBytes + 1}
+	if got := session.rejectReason(e); got != errLargeRecord {
 		t.Errorf("got %q", got)
 	}
-	if e.size = largeRecord; session.reject(e) != "" {
+	if e.size = maxRecordBytes; session.rejectReason(e) != "" {
 		t.Error("a write that fits is refused")
 	}
 }

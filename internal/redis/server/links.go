@@ -17,8 +17,8 @@ func (s *Session) getLink(ctx context.Context) (*link.Link, error) {
 
 // releaseLink returns the link to the pool, unless keys are watched on it. In that case the session
 // keeps it.
-func (s *Session) keepOrReturn(l *link.Link) {
-	if s.fwd.watches {
+func (s *Session) releaseLink(l *link.Link) {
+	if s.fwd.watching {
 		s.fwd.link = l
 		return
 	}
@@ -29,15 +29,15 @@ func (s *Session) keepOrReturn(l *link.Link) {
 // closeLink closes the session's link. Keys that are watched on it count as changed.
 func (s *Session) closeLink(l *link.Link) {
 	_ = l.Conn.Close()
-	s.fwd.lost = s.fwd.lost || s.fwd.watches
-	s.fwd.link, s.fwd.watches = nil, false
+	s.fwd.watchLost = s.fwd.watchLost || s.fwd.watching
+	s.fwd.link, s.fwd.watching = nil, false
 }
 
 // closeFailedLink closes a link that returned a refusal or no answer. It also closes the idle
 // links, which lead to the same node, unless the cause was that this session's client disconnected.
-func (s *Session) breakLink(l *link.Link) {
+func (s *Session) closeFailedLink(l *link.Link) {
 	s.closeLink(l)
-	if !s.info.Kick.Load() {
+	if !s.info.CloseRequested.Load() {
 		s.srv.links.DropIdle()
 	}
 }
@@ -53,16 +53,16 @@ func (s *Session) dropLink() {
 // DISCARD, and after EXEC.
 func (s *Session) dropWatch() {
 	s.dropLink()
-	s.fwd.lost = false
+	s.fwd.watchLost = false
 }
 
 // send writes the commands from next to end.
 func (s *Session) send(l *link.Link, end int) error {
-	r := link.Request{Proto: s.out.Proto(), Last: s.lastFor(end), DB: s.call.DB, Rights: s.user.Rights()}
+	r := link.Request{Proto: s.out.Proto(), Last: s.writePosFor(end), DB: s.call.DB, Rights: s.user.Rights()}
 	for i := s.next; i < end; i++ {
 		r.Commands += s.wireCommands(&s.batch[i])
 	}
-	if l.Version >= link.Outcomes && s.find(end, s.wantsSavedReply) < end {
+	if l.Version >= link.VersionOutcomes && s.find(end, s.wantsSavedReply) < end {
 		r.Number, r.Stamp = l.NextNumber(), s.srv.opts.Backend.Status().Committed
 	}
 	return l.Send(r, func(b []byte) []byte {
@@ -84,25 +84,25 @@ func (s *Session) send(l *link.Link, end int) error {
 // is unknown, a WAIT must count no standbys, so unknownLSN is sent. If a write comes first, zero is
 // sent instead, because an older active reports a write's position only if it is after the one that
 // it was given.
-func (s *Session) lastFor(end int) link.Place {
-	if s.last.LSN != unknownPlace {
-		return s.last
+func (s *Session) writePosFor(end int) link.WritePos {
+	if s.lastWrite.LSN != unknownLSN {
+		return s.lastWrite
 	}
 	for i := s.next; i < end; i++ {
 		if s.batch[i].cmd.IsWait() {
-			return s.last
+			return s.lastWrite
 		}
 		if s.batch[i].cmd.Has(commands.Write) || s.batch[i].cmd.Name == "exec" {
 			break
 		}
 	}
-	return link.Place{}
+	return link.WritePos{}
 }
 
 // updateWritePos stores the last-write position from an answer, unless the answer only echoes the
 // one that was sent.
-func (s *Session) tookPlace(at link.Place) {
-	if at.LSN != 0 && (at.LSN != s.last.LSN || at.Epoch != 0) {
-		s.last = at
+func (s *Session) updateWritePos(at link.WritePos) {
+	if at.LSN != 0 && (at.LSN != s.lastWrite.LSN || at.Epoch != 0) {
+		s.lastWrite = at
 	}
 }

@@ -46,7 +46,7 @@ func TestReplyOverTheLimit(t *testing.T) { // docs/faults.md R4
 
 // A long array is streamed in chunks and behaves like a short one: on any kind of connection, when
 // forwarded, in a transaction, and with replies turned off.
-func TestLongListing(t *testing.T) {
+func TestStreamedReply(t *testing.T) {
 	b := newFake(t)
 	_, kinds := dialers(t, Options{Backend: b})
 	f, _, remote := standby(t, 30*time.Second)

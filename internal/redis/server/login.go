@@ -59,7 +59,7 @@ func (s *Session) authenticate(list *acl.List, secret Secret, name, password []b
 }
 
 // delayedAuthReply is a reply to a wrong password that is delayed to slow down guessing.
-type late struct {
+type delayedAuthReply struct {
 	wait  time.Duration // 0 if no reply is pending
 	quiet bool          // the client wants no reply
 }
@@ -73,13 +73,13 @@ func (c *call) failLogin(user []byte) error {
 	if list := s.srv.acl.Load(); string(user) == "default" || list != nil && list.Users[string(user)] != nil {
 		name = string(user)
 	}
-	s.srv.opts.Notes.Say(host+" "+name, "wrong password", slog.String("user", name), slog.String("from", host))
-	s.late.wait = s.srv.guesses.Wrong(host)
-	if s.late.wait == 0 || c.InExec {
-		s.late.wait = 0
+	s.srv.opts.LogLimiter.Log(host+" "+name, "wrong password", slog.String("user", name), slog.String("from", host))
+	s.delayedAuth.wait = s.srv.authThrottle.RecordFailure(host)
+	if s.delayedAuth.wait == 0 || c.InExec {
+		s.delayedAuth.wait = 0
 		return c.Fail(errWrongPass)
 	}
-	s.late.quiet = s.next > 0 && s.batch[s.next-1].quiet
+	s.delayedAuth.quiet = s.next > 0 && s.batch[s.next-1].quiet
 	s.endBatch()
 	return commands.ErrReplied
 }
@@ -94,18 +94,18 @@ func (s *Session) host() string {
 }
 
 // sendDelayedAuthReply waits for the delay and then writes the WRONGPASS reply.
-func (s *Session) answerLate(ctx context.Context) {
-	t := time.NewTimer(s.late.wait)
+func (s *Session) sendDelayedAuthReply(ctx context.Context) {
+	t := time.NewTimer(s.delayedAuth.wait)
 	defer t.Stop()
 	select {
 	case <-t.C:
 	case <-ctx.Done():
-	case <-s.info.Kicked.Done():
+	case <-s.info.CloseCtx.Done():
 	}
-	if !s.late.quiet {
+	if !s.delayedAuth.quiet {
 		s.out.Error(errWrongPass)
 	}
-	s.late = late{}
+	s.delayedAuth = delayedAuthReply{}
 }
 
 // password returns the password most recently read from client.password_file.
@@ -131,7 +131,7 @@ func (s *Server) SetACL(next *acl.List) (closed int) {
 	old := s.acl.Swap(next)
 	for _, session := range s.sessions() {
 		name := session.info.User()
-		if !old.Users[name].Same(next.Users[name]) && session.info.Close() {
+		if !old.Users[name].Equal(next.Users[name]) && session.info.Close() {
 			closed++
 		}
 	}

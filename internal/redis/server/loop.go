@@ -16,10 +16,10 @@ import (
 // connection costs no goroutine, no wake-up and no empty read. A connection that must block, or
 // whose client does not read its replies, temporarily gets its own goroutine (see
 // driver.serveDedicated).
-type loop struct {
+type eventLoop struct {
 	srv  *Server
 	poll *sockio.Poller
-	news chan struct{} // capacity 1: something was posted
+	wake chan struct{} // capacity 1: something was posted
 
 	mu struct {
 		sync.Mutex
@@ -37,18 +37,18 @@ func (s *Server) startLoops() {
 			s.opts.Logger.Warn("cannot start an event loop; without one, each client is served by its own goroutine", "error", err)
 			break
 		}
-		l := &loop{srv: s, poll: p, news: make(chan struct{}, 1)}
+		l := &eventLoop{srv: s, poll: p, wake: make(chan struct{}, 1)}
 		l.mu.drivers = make(map[int64]*driver)
 		s.loops = append(s.loops, l)
-		s.loopsDone.Go(l.read)
-		s.loopsDone.Go(l.answer)
+		s.loopsDone.Go(l.readLoop)
+		s.loopsDone.Go(l.replyLoop)
 	}
 }
 
 // stopLoops stops the event loops. Call it only when no session is left and none can start. It may
 // be called more than once.
 func (s *Server) stopLoops() {
-	s.loopsBegin.Do(func() {}) // prevent a later start
+	s.loopsOnce.Do(func() {}) // prevent a later start
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
@@ -67,7 +67,7 @@ func (s *Server) stopLoops() {
 
 // assignLoop assigns d to an event loop. It returns false if the connection needs its own goroutine
 // instead.
-func (s *Server) intoLoop(d *driver) bool {
+func (s *Server) assignLoop(d *driver) bool {
 	var raw syscall.RawConn
 	var err error
 	switch c := d.conn.(type) {
@@ -81,18 +81,18 @@ func (s *Server) intoLoop(d *driver) bool {
 	if err != nil {
 		return false
 	}
-	s.loopsBegin.Do(s.startLoops)
+	s.loopsOnce.Do(s.startLoops)
 	if len(s.loops) == 0 {
 		return false
 	}
-	return d.join(s.loops[d.session.info.ID%int64(len(s.loops))], raw) == nil
+	return d.attach(s.loops[d.session.info.ID%int64(len(s.loops))], raw) == nil
 }
 
 // add starts serving d, unless it has already been closed.
-func (l *loop) add(d *driver) {
-	d.turn.Lock()
-	defer d.turn.Unlock()
-	if d.phase == ended {
+func (l *eventLoop) add(d *driver) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.phase == phaseClosed {
 		return
 	}
 	id := d.session.info.ID
@@ -107,7 +107,7 @@ func (l *loop) add(d *driver) {
 
 // timeoutCheckInterval returns how often connections are checked for idle and partial-request
 // timeouts.
-func (s *Server) tickEvery() time.Duration {
+func (s *Server) timeoutCheckInterval() time.Duration {
 	least := s.opts.PartialTimeout
 	if s.opts.IdleTimeout > 0 {
 		least = min(least, s.opts.IdleTimeout)
@@ -116,27 +116,27 @@ func (s *Server) tickEvery() time.Duration {
 }
 
 // readLoop is the goroutine that handles poller events.
-func (l *loop) read() {
+func (l *eventLoop) readLoop() {
 	calls := sockio.NewBatch()
 	defer calls.Close()
-	in, out := newCrowd(calls), newCrowd(calls) // they share calls: one fills only after the other has run
-	hear := func(id int64, hangup bool) {
+	in, out := newIOBatch(calls), newIOBatch(calls) // they share calls: one fills only after the other has run
+	onEvent := func(id int64, hangup bool) {
 		l.mu.Lock()
 		d := l.mu.drivers[id]
 		l.mu.Unlock()
 		if d != nil {
-			d.readable(hangup, in)
+			d.onReadable(hangup, in)
 		}
 	}
 	execute := func(d *driver) {
-		if d.arrived(out); out.due() {
-			out.move((*driver).answered)
+		if d.afterRead(out); out.due() {
+			out.run((*driver).afterWrite)
 		}
 	}
 	for {
-		err := l.poll.Wait(hear)
-		in.move(execute)
-		out.move((*driver).answered)
+		err := l.poll.Wait(onEvent)
+		in.run(execute)
+		out.run((*driver).afterWrite)
 		if err != nil {
 			select {
 			case <-l.srv.loopsEnd:
@@ -149,30 +149,30 @@ func (l *loop) read() {
 }
 
 // replyLoop is the goroutine that handles Backend results, close requests and timeouts.
-func (l *loop) answer() {
+func (l *eventLoop) replyLoop() {
 	closing := l.srv.ctx.Done()
-	tick := grid.NewTicker(l.srv.tickEvery())
+	tick := grid.NewTicker(l.srv.timeoutCheckInterval())
 	defer tick.Stop()
 	calls := sockio.NewBatch()
 	defer calls.Close()
-	out := newCrowd(calls)
+	out := newIOBatch(calls)
 	var list []*driver
 	for {
 		select {
-		case <-l.news:
+		case <-l.wake:
 			l.mu.Lock()
 			list, l.mu.posted = l.mu.posted, list[:0]
 			l.mu.Unlock()
 			for i, d := range list {
-				if d.posted(out); out.due() {
-					out.move((*driver).answered)
+				if d.onPosted(out); out.due() {
+					out.run((*driver).afterWrite)
 				}
 				list[i] = nil
 			}
-			out.move((*driver).answered)
+			out.run((*driver).afterWrite)
 		case now := <-tick.C:
 			for _, d := range l.all() {
-				d.overdue(now)
+				d.checkTimeouts(now)
 			}
 		case <-closing:
 			closing = nil
@@ -186,17 +186,17 @@ func (l *loop) answer() {
 }
 
 // post schedules d to be handled by replyLoop.
-func (l *loop) post(d *driver) {
+func (l *eventLoop) post(d *driver) {
 	l.mu.Lock()
 	l.mu.posted = append(l.mu.posted, d)
 	l.mu.Unlock()
 	select {
-	case l.news <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (l *loop) all() []*driver {
+func (l *eventLoop) all() []*driver {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := make([]*driver, 0, len(l.mu.drivers))
@@ -206,7 +206,7 @@ func (l *loop) all() []*driver {
 	return all
 }
 
-func (l *loop) forget(id int64) {
+func (l *eventLoop) remove(id int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.mu.drivers, id)

@@ -23,12 +23,12 @@ func (s *Session) wantsSavedReply(e *entry) bool {
 	if e.cmd.Name == "exec" {
 		return s.tx.writes
 	}
-	return e.cmd.Has(commands.Write) && (e.waits || e.cmd.Group == "scripting")
+	return e.cmd.Has(commands.Write) && (e.mayBlock || e.cmd.Group == "scripting")
 }
 
 // hasEffects reports whether e may write or publish.
 func (s *Session) hasEffects(e *entry) bool {
-	const effects = commands.Write | commands.NotTwice
+	const effects = commands.Write | commands.NoRetry
 	if e.cmd.Name == "exec" {
 		return slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(effects) })
 	}
@@ -52,10 +52,10 @@ func (s *Session) recoverAnswer(ctx context.Context, l *link.Link, first, end in
 		}
 		cause = errors.Join(cause, err)
 	}
-	if l.Version >= link.Outcomes {
+	if l.Version >= link.VersionOutcomes {
 		s.fwd.unfenced = &l.Identity
 	}
-	s.unknownRest(end, cause)
+	s.answerRestUnknown(end, cause)
 }
 
 // awaitOutcome repeats a query until an active answers it, for at most Options.ForwardWait.
@@ -80,16 +80,16 @@ func (s *Session) query(ctx context.Context, q link.Query) (link.Outcome, error)
 	if err != nil {
 		return link.Outcome{}, err
 	}
-	if l.Version < link.Outcomes {
-		s.keepOrReturn(l)
+	if l.Version < link.VersionOutcomes {
+		s.releaseLink(l)
 		return link.Outcome{}, errNoQueries
 	}
 	o, err := l.Query(ctx, q, s.srv.opts.MaxOutputBytes)
 	if err != nil {
-		s.breakLink(l)
+		s.closeFailedLink(l)
 		return o, err
 	}
-	s.keepOrReturn(l)
+	s.releaseLink(l)
 	return o, nil
 }
 
@@ -99,7 +99,7 @@ func (s *Session) answerSaved(o link.Outcome) {
 	for rest := o.Replies; len(rest) > 0; {
 		unknown := slices.IndexFunc(rest, func(reply []byte) bool { return len(reply) > 0 })
 		if unknown == 0 {
-			s.last = o.Last
+			s.lastWrite = o.Last
 			s.takeReply(rest[0])
 			rest = rest[1:]
 			continue
@@ -107,7 +107,7 @@ func (s *Session) answerSaved(o link.Outcome) {
 		if unknown < 0 {
 			unknown = len(rest)
 		}
-		s.unknownRest(s.next+unknown, errNoSavedReply)
+		s.answerRestUnknown(s.next+unknown, errNoSavedReply)
 		rest = rest[unknown:]
 	}
 }

@@ -51,10 +51,10 @@ func newForwardingPair(t *testing.T, o Options) *forwardingPair {
 	p := &forwardingPair{state: newFake(t)}
 	var path string
 	p.active, path = startServer(t, Options{Backend: p.state})
-	p.direct, p.open = dial(t, path), linksTo(t, p.active, link.Outcomes)
+	p.direct, p.open = dial(t, path), linksTo(t, p.active, link.VersionOutcomes)
 	p.forwarder = &fakeForwarder{changed: make(chan struct{}), open: p.open}
 	own := newFake(t)
-	away(own)
+	makeStandby(own)
 	o.Backend, o.Forward = own, p.forwarder
 	_, path = startServer(t, o)
 	p.client = dial(t, path)
@@ -123,16 +123,16 @@ func TestLostAnswerToWatchedTransaction(t *testing.T) {
 	p.forwarder.set(false, func() (net.Conn, error) {
 		p.forwarder.set(false, p.open)
 		conn, err := p.open()
-		return execFails{conn}, err
+		return execLosingLink{conn}, err
 	})
 	expect(t, p.client.pipeline("WATCH k", "MULTI", "INCR k", "EXEC", "GET k"),
 		"+OK", "+OK", "+QUEUED", "[:1]", `"1"`)
 }
 
-// execFails is a link that loses the answer to a transaction.
-type execFails struct{ net.Conn }
+// execLosingLink is a link that loses the answer to a transaction.
+type execLosingLink struct{ net.Conn }
 
-func (l execFails) Write(request []byte) (int, error) {
+func (l execLosingLink) Write(request []byte) (int, error) {
 	if strings.Contains(string(request), "EXEC") {
 		return faultyLink{l.Conn, deliver}.Write(request)
 	}
@@ -152,7 +152,7 @@ func TestLostAnswerWithoutSavedReply(t *testing.T) {
 				_ = active.Close()
 			})
 			p.client.send(encode("BLPOP", "jobs", "0"))
-			p.client.ended()
+			p.client.expectClosed()
 			expect(t, p.direct.pipeline("LRANGE jobs 0 -1"), `["2"]`)
 		})
 	}
@@ -221,7 +221,7 @@ func TestLinkIsBoundToItsEpoch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Cut()
+	defer l.Abort()
 	p.state.set(func(b *fakeBackend) { b.knobs.status.Epoch++ })
 	err = l.Send(link.Request{Proto: 2, Commands: 2}, func(b []byte) []byte {
 		return append(b, encode("SET", "k", "1")+encode("PUBLISH", "c", "refused")...)

@@ -34,38 +34,38 @@ func (s *Session) monitor() {
 	if m.all == nil {
 		m.all = map[*Session]struct{}{}
 	}
-	s.beginListening()
+	s.addPushSource()
 	m.all[s] = struct{}{}
-	s.info.Monitors.Store(true)
+	s.info.Monitoring.Store(true)
 	m.count.Add(1)
 }
 
 func (s *Session) unmonitor() {
 	m := &s.srv.monitors
-	if !s.info.Monitors.Load() {
+	if !s.info.Monitoring.Load() {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.all, s)
 	m.count.Add(-1)
-	s.info.Monitors.Store(false)
-	s.listening.end()
+	s.info.Monitoring.Store(false)
+	s.pushes.removeSource()
 }
 
 // feedMonitors sends a command that s has executed to the monitors whose users may see it. As in
 // Redis, administrative commands and passwords are not shown.
-func (s *Session) show(cmd *commands.Command, args [][]byte, db int) {
+func (s *Session) feedMonitors(cmd *commands.Command, args [][]byte, db int) {
 	m := &s.srv.monitors
 	if m.count.Load() == 0 || cmd.Has(commands.Admin|commands.SkipMonitor) && cmd.Group != "scripting" {
 		return
 	}
-	line := s.info.Monitored(args, db)
+	line := s.info.MonitorLine(args, db)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for to := range m.all {
-		if to.user.MayMonitor(s.srv.home.Table, s.user, cmd, args) {
-			to.listening.push(line)
+		if to.user.MayMonitor(s.srv.shared.Table, s.user, cmd, args) {
+			to.pushes.push(line)
 		}
 	}
 }

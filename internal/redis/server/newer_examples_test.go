@@ -2,7 +2,7 @@ package server
 
 // newerExamples holds command lines and replies for features added after Redis 7.0, grouped by
 // version.
-var newer = []struct{ name, rows string }{
+var newerExamples = []struct{ name, rows string }{
 	{"7.4/ranks with scores", `
 ZADD z 1.5 a 2 b inf c                   => :3
 ZRANK z a WITHSCORE                      => [:0 "1.5"]

@@ -18,7 +18,7 @@ func TestNewer(t *testing.T) {
 	if program := os.Getenv("NEWER"); program != "" {
 		servers["redis"] = difftest.Start(t, program)
 	}
-	for _, x := range newer {
+	for _, x := range newerExamples {
 		t.Run(x.name, func(t *testing.T) {
 			var lines strings.Builder
 			for name, dial := range servers {
@@ -39,7 +39,7 @@ func TestNewer(t *testing.T) {
 				}
 			}
 			if redis := servers["redis"]; redis != nil {
-				difftest.Same(t, servers["repld"], redis, lines.String())
+				difftest.RunLines(t, servers["repld"], redis, lines.String())
 			}
 		})
 	}
@@ -52,7 +52,7 @@ func TestWaitForLastEntry(t *testing.T) {
 	_, path := startServer(t, Options{Backend: f})
 	reader := dial(t, path)
 	reader.send(encode(strings.Fields("XREAD BLOCK 0 STREAMS s +")...))
-	f.waiting(1)
+	f.awaitBlocked(1)
 	dial(t, path).pipeline("MULTI", "XADD s 1-0 a 1", "XADD s 2-0 a 2", "EXEC")
 	expect(t, []string{reader.reply()}, `[["s" [["2-0" ["a" "2"]]]]]`)
 }

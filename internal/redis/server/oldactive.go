@@ -17,12 +17,12 @@ const (
 
 // unsupported returns the error for a command that the active at l would execute wrongly, or "".
 func (s *Session) unsupported(l *link.Link, e *entry) string {
-	if l.Version >= link.Outcomes {
+	if l.Version >= link.VersionOutcomes {
 		return ""
 	}
-	_, selects := s.tx.chosen()
+	_, selects := s.tx.selectedDB()
 	switch {
-	case l.Version < link.Epochs && (s.call.DB != 0 || selects):
+	case l.Version < link.VersionEpochs && (s.call.DB != 0 || selects):
 		return errOldActive
 	case s.user.ScriptsRestricted() && s.runsScript(e.cmd, e.args):
 		return errUncheckedScript
@@ -45,7 +45,7 @@ func (s *Session) runsScript(cmd *commands.Command, args [][]byte) bool {
 	default:
 		return cmd.RunsScript()
 	}
-	inner, _ := s.srv.home.Table.Lookup(args)
+	inner, _ := s.srv.shared.Table.Lookup(args)
 	return s.runsScript(inner, args)
 }
 

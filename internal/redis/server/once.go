@@ -18,14 +18,14 @@ import (
 // forwardedIDPrefix is the prefix of the IDs that older standbys supply, and forwardedTTLMillis is
 // how long their replies are kept.
 const (
-	forwardedID   = "forwarded-"
-	forwardedKept = 60000
+	forwardedIDPrefix  = "forwarded-"
+	forwardedTTLMillis = 60000
 )
 
 // cutID strips the REPLD.ONCE wrapper that an older standby has added to a command, and returns its
 // ID.
 func cutID(args [][]byte) (command [][]byte, id []byte) {
-	if len(args) < 4 || !bytes.HasPrefix(args[1], []byte(forwardedID)) || !strings.EqualFold(string(args[0]), "repld.once") {
+	if len(args) < 4 || !bytes.HasPrefix(args[1], []byte(forwardedIDPrefix)) || !strings.EqualFold(string(args[0]), "repld.once") {
 		return args, nil
 	}
 	return args[3:], args[1]
@@ -33,8 +33,8 @@ func cutID(args [][]byte) (command [][]byte, id []byte) {
 
 // performOnce executes a command that an older standby has forwarded with an id.
 func (s *Session) performOnce(e *entry) error {
-	err := s.call.once(e.id, forwardedKept, e.cmd, e.args, s.perform)
-	if db, ok := s.tx.chosen(); ok && err == nil {
+	err := s.call.executeOnce(e.id, forwardedTTLMillis, e.cmd, e.args, s.perform)
+	if db, ok := s.tx.selectedDB(); ok && err == nil {
 		s.call.DB = db // apply the transaction's SELECT even if only its reply was replayed
 	}
 	return err
@@ -42,7 +42,7 @@ func (s *Session) performOnce(e *entry) error {
 
 // executeOnce calls do and stores its reply under id. If id already has a stored reply, it repeats
 // that reply instead.
-func (c *call) once(id []byte, ttl int64, cmd *commands.Command, args [][]byte, do func() error) error {
+func (c *call) executeOnce(id []byte, ttl int64, cmd *commands.Command, args [][]byte, do func() error) error {
 	hash := onceHash(cmd, args) + uint64(c.DB) // the same arguments in another database are a different command
 	kept, ok, err := c.Txn.Result(id)
 	if err != nil {
@@ -58,13 +58,13 @@ func (c *call) once(id []byte, ttl int64, cmd *commands.Command, args [][]byte, 
 	reply, forwarded := c.W.Bytes()[from:], c.s.current.id != nil
 	switch {
 	case c.W.Overflow():
-		return c.TooLong()
+		return c.OutputLimitError()
 	case len(reply) == 0:
 		return err // the command is blocked
 	case (reply[0] == '-' || forwarded) && !c.Txn.Changed() && len(c.s.published) == published:
 		return err // no effect, so a retry may execute it again
 	case len(reply)+1 <= kv.MaxReplyBytes:
-	case forwarded, cmd.Has(commands.Waits): // if this were refused, a large job would stay in its queue forever
+	case forwarded, cmd.Has(commands.WaitsForKey): // if this were refused, a large job would stay in its queue forever
 		reply = nil // a retry gets -UNKNOWN
 	default:
 		return resp.Errorf("ERR", "a reply of %d bytes is too large to store for an id: the limit is %d. Nothing was written", len(reply), kv.MaxReplyBytes-1)

@@ -71,5 +71,5 @@ func TestEpochCommand(t *testing.T) {
 	if got := p.do("REPLD.EPOCH 8"); got != "-STALE node a knows epoch 7, the client has seen 8" {
 		t.Error(got)
 	}
-	p.ended()
+	p.expectClosed()
 }

@@ -47,9 +47,9 @@ type Options struct {
 	LoginTimeout time.Duration
 	// Files is the file descriptor budget shared by all listeners of the process. If it is nil,
 	// only MaxClients applies.
-	Files *admit.Files
+	Files *admit.FDBudget
 	// LogLimiter rate-limits log lines about misbehaving clients. By default it writes to Logger.
-	Notes *admit.Notes
+	LogLimiter *admit.LogLimiter
 	// IdleTimeout is how long a client may send nothing before it is disconnected. The default, 0,
 	// means no limit.
 	IdleTimeout time.Duration
@@ -72,7 +72,7 @@ type Options struct {
 	MaxTransactionBytes int
 	// ClockCorrection returns the offset to add to this host's wall clock for key expiry, because
 	// the other nodes may show that the clock is wrong. Default 0.
-	Correct func() time.Duration
+	ClockCorrection func() time.Duration
 	// Forward connects to the active. While this node is a standby, sessions on unix sockets
 	// forward their commands through it. If it is nil, commands that need the active are refused.
 	Forward link.Forwarder
@@ -118,8 +118,8 @@ func (o *Options) EnsureDefaults() {
 		}
 	}
 	o.Limits.EnsureDefaults()
-	if o.Correct == nil {
-		o.Correct = func() time.Duration { return 0 }
+	if o.ClockCorrection == nil {
+		o.ClockCorrection = func() time.Duration { return 0 }
 	}
 	if o.SocketMode == 0 {
 		o.SocketMode = 0o660
@@ -154,8 +154,8 @@ func (o *Options) EnsureDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Notes == nil {
-		o.Notes = admit.NewNotes(o.Logger, nil)
+	if o.LogLimiter == nil {
+		o.LogLimiter = admit.NewLogLimiter(o.Logger, nil)
 	}
 }
 

@@ -11,21 +11,21 @@ import (
 // effects are discarded and it is restarted on its own goroutine with the full script timeout.
 // Short scripts thus cost nothing extra, and an endless script can be killed.
 
-const patience = 10 * time.Millisecond
+const loopScriptBudget = 10 * time.Millisecond
 
-// Patience implements commands.Host.
-func (s *Session) Patience() time.Duration {
+// ScriptBudget implements commands.Host.
+func (s *Session) ScriptBudget() time.Duration {
 	if s.inLoop && s.mode != modeRefused { // modeRefused executes commands out of order
-		return patience
+		return loopScriptBudget
 	}
 	return 0
 }
 
 // restartOffLoop schedules the current command to run again, as the first command of a batch that
 // leaves the event loop.
-func (s *Session) again() {
+func (s *Session) restartOffLoop() {
 	e := &s.batch[s.next-1]
-	e.long = true
+	e.slowScript = true
 	s.skipOne = e.quiet && !s.replyOff
 	if e.cmd.Name == "exec" {
 		s.tx.open = true
@@ -46,8 +46,8 @@ func (s *Session) endTransaction(err error, db int) {
 
 // defaultBusyAfterMillis is how long a script may block writes before further writes are refused.
 // CONFIG SET can change it.
-const busyAfter = 5000
+const defaultBusyAfterMillis = 5000
 
 func (s *Server) setBusyAfter(ms int64) {
-	s.home.Scripts.BusyAfter.Store(ms * int64(time.Millisecond))
+	s.shared.Scripts.BusyAfter.Store(ms * int64(time.Millisecond))
 }

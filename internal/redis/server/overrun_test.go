@@ -47,7 +47,7 @@ const spin = "local function now() local t = redis.call('time') return t[1] + t[
 
 // A script that exceeds its budget on the event loop takes effect once, and so does a transaction
 // that contains one.
-func TestBegunAnew(t *testing.T) {
+func TestRestartedScriptTakesEffectOnce(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
 	const long = "local n = redis.call('incr', KEYS[1]) " + spin + "return n"
@@ -63,7 +63,7 @@ func TestBegunAnew(t *testing.T) {
 }
 
 // A restarted read-only transaction starts in its original database.
-func TestBegunAnewWhereItWas(t *testing.T) {
+func TestRestartedTransactionKeepsDatabase(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
 	p.send(encode("SET", "k", "0") + encode("MULTI") + encode("GET", "k") + encode("SELECT", "1") + encode("EVAL_RO", spin+"return redis.call('get', KEYS[1])", "1", "k") + encode("EXEC"))

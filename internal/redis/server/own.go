@@ -18,7 +18,7 @@ type call struct {
 }
 
 // withSession adapts a handler that needs the session for use in the command table.
-func own(do func(*call) error) func(*commands.Call) error {
+func withSession(do func(*call) error) func(*commands.Call) error {
 	return func(c *commands.Call) error {
 		s := c.Host.(*Session)
 		if c == &s.call.Call {
@@ -37,7 +37,7 @@ func (c *call) status() *backend.Status {
 	return &c.statusCache
 }
 
-// invalidateStatus drops the cached status, because it may have changed.
+// StatusOver drops the cached status, because it may have changed.
 func (c *call) StatusOver() { c.statusValid = false }
 
 // Refuses implements commands.Host.
@@ -45,5 +45,5 @@ func (s *Session) Refuses(cmd *commands.Command, args [][]byte) string {
 	if s.user == nil {
 		return ""
 	}
-	return s.user.Refuses(s.srv.home.Table, cmd, args)
+	return s.user.DenyReason(s.srv.shared.Table, cmd, args)
 }

@@ -13,31 +13,31 @@ import (
 // This cannot be determined over TCP.
 
 const (
-	firstPardon = time.Millisecond
-	lastPardon  = 256 * time.Millisecond
+	minUnblockDelay = time.Millisecond
+	maxUnblockDelay = 256 * time.Millisecond
 )
 
 // scheduleUnblock schedules a check of whether the idle client has read its refusal. The caller
 // must hold d.mu.
-func (d *driver) pardonIn(wait time.Duration) {
-	if d.session.info.Unix && d.pardoning == 0 {
-		d.pardoning = wait
+func (d *driver) scheduleUnblock(wait time.Duration) {
+	if d.session.info.Unix && d.unblockDelay == 0 {
+		d.unblockDelay = wait
 		time.AfterFunc(wait, func() { d.loop.post(d) })
 	}
 }
 
 // unblockWrites allows writes again if the client has read the retryable error that blocked them.
 // The caller must hold d.mu, and the connection must be idle.
-func (d *driver) pardon() {
-	waited := d.pardoning
-	if d.pardoning = 0; waited == 0 || d.session.barred == nil {
+func (d *driver) unblockWrites() {
+	waited := d.unblockDelay
+	if d.unblockDelay = 0; waited == 0 || d.session.writeBlock == nil {
 		return
 	}
-	knows := false
-	err := d.raw.Control(func(fd uintptr) { knows = sockio.Quiet(fd) && d.session.in.Buffered() == 0 })
-	if err != nil || !knows {
-		d.pardonIn(min(2*waited, lastPardon))
+	sawRefusal := false
+	err := d.raw.Control(func(fd uintptr) { sawRefusal = sockio.Quiet(fd) && d.session.in.Buffered() == 0 })
+	if err != nil || !sawRefusal {
+		d.scheduleUnblock(min(2*waited, maxUnblockDelay))
 		return
 	}
-	d.session.barred = nil
+	d.session.writeBlock = nil
 }

@@ -18,120 +18,120 @@ import (
 //
 // A timeout, CLIENT UNBLOCK or a disconnect takes the sequencer lock to unblock the command, so
 // nothing is popped for a client that no longer waits.
-type parked struct {
-	waits   atomic.Bool // set while the sequencer may own the session
-	waiter  backend.Waiter
-	again   bool // the latest attempt found no data
-	null    func()
-	timer   *time.Timer
-	since   time.Time
-	remote  atomic.Bool                             // the command was forwarded and blocks on the active
-	follows atomic.Pointer[context.CancelCauseFunc] // nil unless a change feed read is blocked
+type blockedState struct {
+	waiting           atomic.Bool // set while the sequencer may own the session
+	waiter            backend.Waiter
+	foundNothing      bool // the latest attempt found no data
+	writeTimeoutReply func()
+	timer             *time.Timer
+	since             time.Time
+	remote            atomic.Bool                             // the command was forwarded and blocks on the active
+	cancelFeedRead    atomic.Pointer[context.CancelCauseFunc] // nil unless a change feed read is blocked
 }
 
 // Reasons why a Waiter is unblocked.
 var (
-	errTimeOver  = errors.New("blocking command timed out")
-	errUnblocked = errors.New("unblocked by another client")
+	errBlockTimeout = errors.New("blocking command timed out")
+	errUnblocked    = errors.New("unblocked by another client")
 )
 
-const unblocked = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
+const unblockedReply = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
 
 // Wait implements commands.Host. It is called under the sequencer lock.
-func (s *Session) Wait(w commands.Waiting) bool {
+func (s *Session) Wait(w commands.BlockRequest) bool {
 	if s.mode != modeSubmit {
 		return false
 	}
-	p := &s.parked
-	p.again = true
-	if p.waits.Load() {
+	p := &s.blockState
+	p.foundNothing = true
+	if p.waiting.Load() {
 		return true // the command keeps its queue position and its timer
 	}
-	p.null, p.since = w.Null, s.now
+	p.writeTimeoutReply, p.since = w.OnTimeout, s.now
 	p.waiter = backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kind: w.Kind}
 	s.seq.Wait(s.call.DB, w.Keys, &p.waiter)
-	p.waits.Store(true)
+	p.waiting.Store(true)
 	if w.Timeout > 0 {
-		p.timer = time.AfterFunc(w.Timeout, func() { s.srv.opts.Backend.EndWait(&p.waiter, errTimeOver) })
+		p.timer = time.AfterFunc(w.Timeout, func() { s.srv.opts.Backend.EndWait(&p.waiter, errBlockTimeout) })
 	}
 	return true
 }
 
 // retryBlocked executes the blocked command again. The sequencer calls it when one of its keys may
 // have data.
-func (s *Session) try(seq backend.Sequence) (served bool) {
-	s.seq, s.epoch, s.call.Again, s.call.Woken = seq, seq.Epoch(), true, s.parked.waiter.Woken
+func (s *Session) retryBlocked(seq backend.Sequence) (served bool) {
+	s.seq, s.epoch, s.call.Blocked, s.call.ReadyKey = seq, seq.Epoch(), true, s.blockState.waiter.Woken
 	defer func() {
-		s.seq, s.call.Again = nil, false
+		s.seq, s.call.Blocked = nil, false
 		if v := recover(); v != nil {
 			s.panicked, served = v, true
 		}
 	}()
 	s.begin()
-	s.parked.again = false
+	s.blockState.foundNothing = false
 	s.out.Truncate(s.base)
 	s.run(&s.batch[0])
-	return !s.parked.again || s.panicked != nil
+	return !s.blockState.foundNothing || s.panicked != nil
 }
 
 // blocked reports whether the session's command is blocked, on this node or on the active.
 func (s *Session) blocked() bool {
-	return s.parked.waits.Load() || s.parked.remote.Load() || s.parked.follows.Load() != nil
+	return s.blockState.waiting.Load() || s.blockState.remote.Load() || s.blockState.cancelFeedRead.Load() != nil
 }
 
 // unblock unblocks a command that is blocked on this node, and reports whether there was one.
 func (s *Session) unblock(why error) bool {
-	if end := s.parked.follows.Swap(nil); end != nil {
+	if end := s.blockState.cancelFeedRead.Swap(nil); end != nil {
 		(*end)(why)
 		return true
 	}
-	return s.parked.waits.Load() && s.srv.opts.Backend.EndWait(&s.parked.waiter, why)
+	return s.blockState.waiting.Load() && s.srv.opts.Backend.EndWait(&s.blockState.waiter, why)
 }
 
 // stillBlocked reports whether the command that has just run found no data and is blocked.
-func (p *parked) goesOn() bool { return p.waits.Load() && p.again }
+func (p *blockedState) stillBlocked() bool { return p.waiting.Load() && p.foundNothing }
 
 // cancelBlocked cancels the blocked command of a client that has disconnected. It does not wait for
 // the sequencer.
-func (s *Session) leave() {
-	if s.parked.waits.Load() {
-		go s.srv.opts.Backend.EndWait(&s.parked.waiter, backend.ErrLeft)
+func (s *Session) cancelBlocked() {
+	if s.blockState.waiting.Load() {
+		go s.srv.opts.Backend.EndWait(&s.blockState.waiter, backend.ErrWaitCanceled)
 	}
-	if s.parked.remote.Load() || s.parked.follows.Load() != nil {
+	if s.blockState.remote.Load() || s.blockState.cancelFeedRead.Load() != nil {
 		s.info.Close()
 	}
 }
 
 // finishBlocked clears the blocked state and handles err, the reason why the command was unblocked.
 // It returns false if the caller should complete the batch normally.
-func (s *Session) unpark(err error) (over bool) {
-	p := &s.parked
-	if !p.waits.Load() {
+func (s *Session) finishBlocked(err error) (over bool) {
+	p := &s.blockState
+	if !p.waiting.Load() {
 		return false
 	}
-	p.waits.Store(false)
+	p.waiting.Store(false)
 	if p.timer != nil {
 		p.timer.Stop()
 		p.timer = nil
 	}
 	e := &s.batch[0]
 	switch {
-	case errors.Is(err, errTimeOver):
-		s.answerParked(e, p.null)
+	case errors.Is(err, errBlockTimeout):
+		s.answerBlocked(e, p.writeTimeoutReply)
 	case errors.Is(err, errUnblocked):
-		s.answerParked(e, func() { s.out.Error(unblocked) })
-	case errors.Is(err, backend.ErrMoved) && s.forwards():
-		if shorter, over := s.shorten(e, time.Since(p.since)); over {
-			s.answerParked(e, p.null)
+		s.answerBlocked(e, func() { s.out.Error(unblockedReply) })
+	case errors.Is(err, backend.ErrNoLongerActive) && s.mayForward():
+		if shorter, over := s.reduceTimeout(e, time.Since(p.since)); over {
+			s.answerBlocked(e, p.writeTimeoutReply)
 		} else {
 			e.args, s.next, s.evaluated = shorter, 0, false // the next Step forwards it to the new active
 			s.call.StatusOver()
 			return true
 		}
-	case errors.Is(err, backend.ErrMoved) && s.relayed:
+	case errors.Is(err, backend.ErrNoLongerActive) && s.relayed:
 		st := s.srv.opts.Backend.Status()
 		s.refused = backend.ReadOnly(st.Epoch, st.Active)
-	case errors.Is(err, backend.ErrLeft), errors.Is(err, backend.ErrMoved):
+	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive):
 		// Close without a reply. The workers of some job queues exit on an error reply, but none
 		// exit on a closed connection.
 		s.closing = true
@@ -144,17 +144,17 @@ func (s *Session) unpark(err error) (over bool) {
 
 // reduceTimeout subtracts waited from the timeout of a blocking command, also inside REPLD.ONCE.
 // over reports whether the timeout has expired.
-func (s *Session) shorten(e *entry, waited time.Duration) (args [][]byte, over bool) {
+func (s *Session) reduceTimeout(e *entry, waited time.Duration) (args [][]byte, over bool) {
 	if e.cmd.Name != "repld.once" {
-		return e.cmd.Shorten(e.args, waited)
+		return e.cmd.ReduceTimeout(e.args, waited)
 	}
 	// Never report a timeout, because only the active knows whether the ID already has a result.
-	inner, _ := s.srv.home.Table.Lookup(e.args[3:])
-	args, _ = inner.Shorten(e.args[3:], waited)
+	inner, _ := s.srv.shared.Table.Lookup(e.args[3:])
+	args, _ = inner.ReduceTimeout(e.args[3:], waited)
 	return slices.Concat(e.args[:3], args), false
 }
 
-func (s *Session) answerParked(e *entry, write func()) {
+func (s *Session) answerBlocked(e *entry, write func()) {
 	s.out.Truncate(s.base)
 	e.from = s.out.Len()
 	write()
@@ -170,13 +170,13 @@ func (s *Session) answerParked(e *entry, write func()) {
 
 // mayBlockOnKey reports whether the batch is a single command that may block on a key. If its
 // outcome is unknown, the connection is closed without a reply; see finishBlocked.
-func (s *Session) pops() bool {
-	return len(s.batch) == 1 && s.batch[0].waits
+func (s *Session) mayBlockOnKey() bool {
+	return len(s.batch) == 1 && s.batch[0].mayBlock
 }
 
 // cmdClientUnblock implements CLIENT UNBLOCK id [TIMEOUT | ERROR].
 func cmdClientUnblock(c *call) error {
-	why := errTimeOver
+	why := errBlockTimeout
 	if len(c.Args) == 4 {
 		switch {
 		case c.Is(3, "timeout"):

@@ -17,8 +17,8 @@ func cmdClientUnpause(c *call) error {
 
 // isPaused reports whether the batch must wait for a CLIENT PAUSE to end. A batch that ends or
 // changes the pause does not wait.
-func (s *Session) heldUp() bool {
-	on, all := s.srv.paused.On()
+func (s *Session) isPaused() bool {
+	on, all := s.srv.paused.Paused()
 	if !on {
 		return false
 	}
@@ -28,11 +28,11 @@ func (s *Session) heldUp() bool {
 			return false
 		}
 	}
-	if all || s.sequencer {
+	if all || s.needsSequencer {
 		return true
 	}
 	for i := range s.batch[s.next:] {
-		if cmd := s.batch[s.next+i].cmd; cmd != nil && cmd.Has(commands.Write|commands.NotTwice) {
+		if cmd := s.batch[s.next+i].cmd; cmd != nil && cmd.Has(commands.Write|commands.NoRetry) {
 			return true
 		}
 	}
@@ -41,14 +41,14 @@ func (s *Session) heldUp() bool {
 
 // waitForPause returns when the pause is over, or has changed.
 func (s *Session) waitForPause(ctx context.Context) {
-	left, over := s.srv.paused.Left()
+	left, over := s.srv.paused.Remaining()
 	t := time.NewTimer(max(left, 0))
 	defer t.Stop()
 	select {
 	case <-t.C:
 	case <-over:
 	case <-ctx.Done():
-	case <-s.info.Kicked.Done():
+	case <-s.info.CloseCtx.Done():
 		s.closing = true
 	}
 }

@@ -7,51 +7,51 @@ import (
 )
 
 // StreamReply implements commands.Host. Later commands wait until the streamed reply is complete.
-func (s *Session) GoOn(l *commands.Listing) bool {
+func (s *Session) StreamReply(l *commands.StreamedArray) bool {
 	if s.mode != modeView {
 		return false // replies are being rewritten
 	}
-	s.listing = l
-	s.listening.holdAll()
+	s.streamed = l
+	s.pushes.holdAll()
 	s.endBatch()
 	return true
 }
 
 // writeNextChunk writes the next chunk of a streamed reply.
-func (s *Session) list() State {
-	l, from := s.listing, s.out.Len()
-	for l.Left > 0 && s.out.Len()-from <= commands.PieceBytes {
+func (s *Session) writeNextChunk() State {
+	l, from := s.streamed, s.out.Len()
+	for l.Remaining > 0 && s.out.Len()-from <= commands.ChunkBytes {
 		s.out.Begin() // the total size has already been checked
 		if !l.Next() {
 			break
 		}
 	}
-	if l.Left > 0 && s.out.Len()-from > commands.PieceBytes {
+	if l.Remaining > 0 && s.out.Len()-from > commands.ChunkBytes {
 		return Flush
 	}
-	s.listing = nil
-	if err := l.End(); err != nil || l.Left > 0 {
-		s.srv.opts.Logger.Error("client disconnected: failed to read the data for the rest of its reply", "client", s.info.ID, "missing", l.Left, "error", err)
+	s.streamed = nil
+	if err := l.End(); err != nil || l.Remaining > 0 {
+		s.srv.opts.Logger.Error("client disconnected: failed to read the data for the rest of its reply", "client", s.info.ID, "missing", l.Remaining, "error", err)
 		s.closing = true
 	}
 	s.batch[len(s.batch)-1].to = s.out.Len()
 	s.finish()
-	return s.after(Flush)
+	return s.stateOrClosing(Flush)
 }
 
 // abortStreamedReply discards the streamed reply in progress, if any.
-func (s *Session) endListing() {
-	if s.listing != nil {
-		_ = s.listing.End() // no client is waiting for the error
-		s.listing = nil
+func (s *Session) abortStreamedReply() {
+	if s.streamed != nil {
+		_ = s.streamed.End() // no client is waiting for the error
+		s.streamed = nil
 	}
 }
 
 // streamDeadline returns until when the driver may wait for a client that reads slowly. Zero means
 // as long as the client makes progress.
-func (s *Session) patience() time.Time {
-	if s.listing != nil {
-		return s.listing.Until
+func (s *Session) streamDeadline() time.Time {
+	if s.streamed != nil {
+		return s.streamed.Deadline
 	}
 	return time.Time{}
 }

@@ -106,7 +106,7 @@ func TestMessagesFollowWrites(t *testing.T) {
 }
 
 // A subscriber that does not read is disconnected and does not block other clients.
-func TestSlowListener(t *testing.T) {
+func TestSlowSubscriber(t *testing.T) {
 	f := newFake(t)
 	s, path := startServer(t, Options{Backend: f})
 	slow, writer := dial(t, path), dial(t, path)
@@ -156,13 +156,13 @@ func TestManyMessages(t *testing.T) {
 	}
 }
 
-// deafLink loses an answer of the active.
-type deafLink struct {
+// answerLosingLink loses an answer of the active.
+type answerLosingLink struct {
 	net.Conn
 	lose *atomic.Bool
 }
 
-func (l deafLink) Read(b []byte) (int, error) {
+func (l answerLosingLink) Read(b []byte) (int, error) {
 	n, err := l.Conn.Read(b)
 	if l.lose.CompareAndSwap(true, false) {
 		return 0, errors.New("the link broke")
@@ -180,9 +180,9 @@ func TestPublishedOnce(t *testing.T) {
 		near, far := net.Pipe()
 		go func() {
 			defer far.Close()
-			_ = active.ServeForwarded(far, "a", link.Outcomes)
+			_ = active.ServeForwarded(far, "a", link.VersionOutcomes)
 		}()
-		return deafLink{near, &lose}, nil
+		return answerLosingLink{near, &lose}, nil
 	})
 	listener, writer := dial(t, activePath), dial(t, path)
 	listener.do("SUBSCRIBE c")

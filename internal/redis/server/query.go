@@ -22,7 +22,7 @@ func (s *Server) outcome(ctx context.Context, q link.Query) (link.Outcome, error
 			return backend.ReadOnly(q.Link.Epoch, "")
 		}
 		return seq.Record(time.Now(), func(t *kv.Txn) (err error) {
-			o.Replies, err = savedReplies(t, q, s.continues(seq.Epoch(), q.Link.Epoch))
+			o.Replies, err = savedReplies(t, q, s.isContinuous(seq.Epoch(), q.Link.Epoch))
 			return err
 		})
 	}, func(lsn wal.LSN, err error) {
@@ -31,7 +31,7 @@ func (s *Server) outcome(ctx context.Context, q link.Query) (link.Outcome, error
 	})
 	select {
 	case err := <-done:
-		if err == nil && !s.opts.Backend.Release() {
+		if err == nil && !s.opts.Backend.ConfirmActive() {
 			err = backend.ErrUnknown
 		}
 		return o, err
@@ -51,13 +51,13 @@ func (s *Server) fence(id link.ID) {
 	}
 	session.served.fenced.Store(true)
 	// EndWait takes the sequencer lock, so an evaluation that missed the flag is over by then.
-	s.opts.Backend.EndWait(&session.parked.waiter, backend.ErrLeft)
+	s.opts.Backend.EndWait(&session.blockState.waiter, backend.ErrWaitCanceled)
 	session.info.Close()
 }
 
 // recordEpochStart stores the epoch-start record of the newest epoch in the applied frames. If the
 // record cannot be read, isContinuous does not link that epoch to an earlier one.
-func (s *Server) noteEpochStart(frames []*wal.Frame) {
+func (s *Server) recordEpochStart(frames []*wal.Frame) {
 	for _, f := range frames {
 		if known := s.epochStart.Load(); known != nil && known.Epoch == f.Epoch {
 			continue
@@ -79,7 +79,7 @@ func (s *Server) noteEpochStart(frames []*wal.Frame) {
 // isContinuous reports whether the current epoch is the earlier one, or follows it directly and
 // without data loss. An epoch in between may have had an active of an older version, which lets
 // saved replies expire without a trace.
-func (s *Server) continues(current, earlier wal.Epoch) bool {
+func (s *Server) isContinuous(current, earlier wal.Epoch) bool {
 	if current == earlier {
 		return true
 	}

@@ -12,16 +12,16 @@ import (
 )
 
 // receiptBackend is a fake Backend that issues receipts.
-type historian struct {
+type receiptBackend struct {
 	*fakeBackend
 	err error
 }
 
-func (h historian) Receipt(lsn wal.LSN) (wal.Position, error) {
+func (h receiptBackend) Receipt(lsn wal.LSN) (wal.Position, error) {
 	return wal.Position{Epoch: 7, LSN: lsn, Hash: 0xabc}, h.err
 }
 
-func (h historian) InHistory(p wal.Position) (backend.Verdict, string) {
+func (h receiptBackend) InHistory(p wal.Position) (backend.Verdict, string) {
 	if p.Hash == 0xabc {
 		return backend.VerdictIn, "here"
 	}
@@ -31,7 +31,7 @@ func (h historian) InHistory(p wal.Position) (backend.Verdict, string) {
 // A write that requests a receipt returns [reply, receipt], also in pipelines, in transactions and
 // with REPLD.ONCE. Errors, reads and other connections get normal replies.
 func TestReceipt(t *testing.T) {
-	_, path := startServer(t, Options{Backend: historian{fakeBackend: newFake(t)}})
+	_, path := startServer(t, Options{Backend: receiptBackend{fakeBackend: newFake(t)}})
 	p := dial(t, path)
 	for _, x := range []struct{ send, want string }{
 		{"SET k v", "+OK"},
@@ -76,7 +76,7 @@ func TestReceipt(t *testing.T) {
 
 // If the log cannot be read, the receipt is null and the write still succeeds.
 func TestReceiptFails(t *testing.T) {
-	_, path := startServer(t, Options{Backend: historian{newFake(t), errors.New("no log")}})
+	_, path := startServer(t, Options{Backend: receiptBackend{newFake(t), errors.New("no log")}})
 	p := dial(t, path)
 	if got := p.do("REPLD.RECEIPT SET k v"); !strings.HasPrefix(got, "[+OK ") || strings.Contains(got, "7/") {
 		t.Error(got)

@@ -17,7 +17,7 @@ import (
 
 // retryableCode returns the code of an error reply after which clients retry the command and those
 // sent after it. ok is false for any other reply.
-func repeatable(reply []byte) (code string, ok bool) {
+func retryableCode(reply []byte) (code string, ok bool) {
 	if len(reply) == 0 || reply[0] != '-' {
 		return "", false
 	}
@@ -31,11 +31,11 @@ func repeatable(reply []byte) (code string, ok bool) {
 
 // blockWrites blocks further writes if e got a retryable error, because the client may resend the
 // commands after it.
-func (s *Session) bar(e *entry) {
-	if s.barred != nil {
+func (s *Session) blockWrites(e *entry) {
+	if s.writeBlock != nil {
 		return
 	}
-	if code, ok := repeatable(s.out.Bytes()[e.from:e.to]); ok {
-		s.barred = resp.Errorf(code, "This command was refused because an earlier one on this connection was refused. Nothing was done: send it again, on a new connection.")
+	if code, ok := retryableCode(s.out.Bytes()[e.from:e.to]); ok {
+		s.writeBlock = resp.Errorf(code, "This command was refused because an earlier one on this connection was refused. Nothing was done: send it again, on a new connection.")
 	}
 }

@@ -19,7 +19,7 @@ import (
 // Writes sent after a retryable refusal are refused too, however late they arrive (R17). The first
 // write that would be executed closes the connection.
 // Faults: R8 (the refusal ends in the middle of a pipeline)
-func TestNothingIsWrittenBehindARefusal(t *testing.T) {
+func TestWritesAreBlockedAfterRefusal(t *testing.T) {
 	lease := func(b *fakeBackend, refusal *resp.Error) {
 		b.set(func(f *fakeBackend) {
 			f.knobs.viewErr, f.knobs.refuse = nil, nil
@@ -63,7 +63,7 @@ func TestNothingIsWrittenBehindARefusal(t *testing.T) {
 						t.Errorf("%s: INCR behind %s is answered %s", name, refusal.Code, got)
 					}
 				}
-				p.ended()
+				p.expectClosed()
 				if got := other.do("GET k"); got != `"1"` {
 					t.Errorf("%s: behind %s something was written: %s", name, refusal.Code, got)
 				}
@@ -89,13 +89,13 @@ func TestWritesAfterARefusalWasRead(t *testing.T) {
 }
 
 // splitPipelineConn delays the second half of a client's first pipeline.
-type inPieces struct {
+type splitPipelineConn struct {
 	net.Conn
 	once *sync.Once
 	held func()
 }
 
-func (c inPieces) Write(b []byte) (int, error) {
+func (c splitPipelineConn) Write(b []byte) (int, error) {
 	at := strings.Index(string(b), "*2\r\n$4\r\nincr")
 	if at <= 0 {
 		return c.Conn.Write(b)
@@ -118,8 +118,8 @@ func TestGoRedisRepeatsARefusedPipeline(t *testing.T) {
 	var once sync.Once
 	client := redis.NewClient(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
 		conn, err := net.Dial("unix", path)
-		return inPieces{conn, &once, func() {
-			eventually(t, "the beginning is refused", func() bool { return s.home.Table.ByName["get"].Stats.Failed.Load() > 0 })
+		return splitPipelineConn{conn, &once, func() {
+			eventually(t, "the beginning is refused", func() bool { return s.shared.Table.ByName["get"].Stats.Failed.Load() > 0 })
 			b.set(func(f *fakeBackend) { f.knobs.viewErr = nil })
 		}}, err
 	}})

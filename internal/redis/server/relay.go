@@ -14,26 +14,26 @@ import (
 // relayCommands returns the internal commands of a standby's pub/sub relay. Clients may not use
 // them.
 func relayCommands() []*commands.Command {
-	const flags = commands.Admin | commands.NoScript | commands.NoMulti | commands.Alone
+	const flags = commands.Admin | commands.NoScript | commands.NoMulti | commands.Unbatched
 	return commands.InGroup("repld", []*commands.Command{
-		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking, Since: "1.1.0", Doc: "Internal, for standbys: returns the messages published after a cursor.", Do: own(cmdMessages)},
-		{Name: "repld.listeners", Arity: -1, Flags: flags, Since: "1.1.0", Doc: "Internal, for standbys: reports their subscription counts.", Do: own(cmdListeners)},
+		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking, Since: "1.1.0", Doc: "Internal, for standbys: returns the messages published after a cursor.", Do: withSession(cmdMessages)},
+		{Name: "repld.listeners", Arity: -1, Flags: flags, Since: "1.1.0", Doc: "Internal, for standbys: reports their subscription counts.", Do: withSession(cmdListeners)},
 	})
 }
 
 // relayPollTimeout is how long the active waits for messages before it returns an empty result.
-const relayPoll = 10 * time.Second
+const relayPollTimeout = 10 * time.Second
 
-const errForStandbys = "ERR only standbys of the group may use this command"
+const errStandbysOnly = "ERR only standbys of the group may use this command"
 
 func cmdMessages(c *call) error {
 	next, ok := resp.ParseInt(c.Args[2])
 	if !c.s.relayed || !ok || next < 0 {
-		return c.Fail(errForStandbys)
+		return c.Fail(errStandbysOnly)
 	}
-	ctx, cancel := context.WithTimeout(c.s.info.Kicked, relayPoll)
+	ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, relayPollTimeout)
 	defer cancel()
-	list, place := c.s.srv.messages.After(ctx, c.s.srv.tenure(), pubsub.Place{Name: string(c.Args[1]), Next: uint64(next)})
+	list, place := c.s.srv.messages.After(ctx, c.s.srv.tenure(), pubsub.Cursor{Name: string(c.Args[1]), Next: uint64(next)})
 	c.W.Array(2 + 3*len(list))
 	c.W.BulkString(place.Name)
 	c.W.BulkInt(int64(place.Next))
@@ -51,25 +51,25 @@ func cmdMessages(c *call) error {
 
 func cmdListeners(c *call) error {
 	if !c.s.relayed || len(c.Args)%3 != 1 {
-		return c.Fail(errForStandbys)
+		return c.Fail(errStandbysOnly)
 	}
 	var t pubsub.Table
 	for part := c.Args[1:]; len(part) > 0; part = part[3:] {
 		kind, ok1 := resp.ParseInt(part[0])
 		n, ok2 := resp.ParseInt(part[2])
 		if !ok1 || !ok2 || kind < 0 || int(kind) >= len(t) {
-			return c.Fail(errForStandbys)
+			return c.Fail(errStandbysOnly)
 		}
 		if t[kind] == nil {
 			t[kind] = map[string]int{}
 		}
 		t[kind][string(part[1])] = int(n)
 	}
-	c.s.tells = true
-	c.s.srv.messages.Elsewhere(c.s.source(), t)
+	c.s.reportsSubscriptions = true
+	c.s.srv.messages.SetRemoteSubscriptions(c.s.relaySourceID(), t)
 	c.W.Array(0)
 	return nil
 }
 
 // relaySourceID identifies the link over which a standby reports its subscriptions.
-func (s *Session) source() string { return strconv.FormatInt(s.info.ID, 10) }
+func (s *Session) relaySourceID() string { return strconv.FormatInt(s.info.ID, 10) }

@@ -9,7 +9,7 @@ import (
 
 // R2, R13: if the node stalls and is replaced between the commit and the reply, the client is told
 // that the outcome is unknown.
-func TestReleaseRefused(t *testing.T) {
+func TestUnknownOutcomeIfDeposedBeforeReply(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	p := dial(t, path)

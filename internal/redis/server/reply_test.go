@@ -152,7 +152,7 @@ QUIT                          => +OK`},
 
 func TestKeysExpire(t *testing.T) {
 	var ahead atomic.Int64
-	_, path := startServer(t, Options{Backend: newFake(t), Correct: func() time.Duration { return time.Duration(ahead.Load()) }})
+	_, path := startServer(t, Options{Backend: newFake(t), ClockCorrection: func() time.Duration { return time.Duration(ahead.Load()) }})
 	p := dial(t, path)
 	p.do("SET k v EX 600")
 	p.do("WATCH k")
@@ -236,7 +236,7 @@ func TestScanSeesEveryKeyThatStays(t *testing.T) {
 		p.args("SET", fmt.Sprintf("common-%04d", calls), "v")
 		p.args("DEL", fmt.Sprintf("common-%04d", calls-3))
 		if calls == 20 { // as after a restart or a failover
-			s.home.Cursors.Forget()
+			s.shared.Cursors.Forget()
 		}
 		if calls > 1000 {
 			t.Fatal("the scan does not end")

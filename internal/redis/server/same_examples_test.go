@@ -1,7 +1,7 @@
 package server
 
 // rareCases holds cases that random commands hardly ever reach.
-var seldom = []struct{ name, lines string }{
+var rareCases = []struct{ name, lines string }{
 	{"ranges of names among several scores", `
 			ZADD z 1 c 2 a 3 d 4 b 5 e
 			ZRANGEBYLEX z [b [d

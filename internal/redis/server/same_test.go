@@ -11,7 +11,7 @@ import (
 func TestSameAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
 	_, path := startServer(t, Options{Backend: newFake(t)})
-	for _, x := range seldom {
-		t.Run(x.name, func(t *testing.T) { difftest.Same(t, dialer(path), redis, x.lines) })
+	for _, x := range rareCases {
+		t.Run(x.name, func(t *testing.T) { difftest.RunLines(t, dialer(path), redis, x.lines) })
 	}
 }

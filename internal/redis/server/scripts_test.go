@@ -59,7 +59,7 @@ func TestScriptsEqualRedis(t *testing.T) {
 }
 
 // An endless script is aborted and its writes are discarded. Other clients continue.
-func TestScriptEnds(t *testing.T) {
+func TestScriptTimeout(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), ScriptLimit: 100 * time.Millisecond})
 	p := dial(t, path)
 	for _, s := range []string{
@@ -86,7 +86,7 @@ func TestScriptEnds(t *testing.T) {
 }
 
 // Another server with the same state finds a script by its SHA-1, as after a failover.
-func TestScriptsAreKept(t *testing.T) {
+func TestScriptsArePersistent(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	p := dial(t, path)

@@ -62,8 +62,8 @@ func (l *servedLink) begin(r link.Request) {
 	l.mu.stamp, l.mu.used = r.Stamp, false
 }
 
-// saves reports whether the replies of the request in progress are saved. l may be nil.
-func (l *servedLink) saves() bool { return l != nil && l.number != 0 }
+// savesReplies reports whether the replies of the request in progress are saved. l may be nil.
+func (l *servedLink) savesReplies() bool { return l != nil && l.number != 0 }
 
 // mayWrite reports whether the link may write in epoch. The caller holds the sequencer lock.
 func (l *servedLink) mayWrite(epoch wal.Epoch) bool { return epoch == l.Epoch && !l.fenced.Load() }
@@ -97,9 +97,9 @@ func replyName(id link.ID, number uint64, index int) string {
 // goes into the record of that later write. Polling an empty queue thus writes nothing.
 func (s *Session) recordForwarded(t *kv.Txn, reply []byte, published bool) error {
 	l, e := s.served, s.current
-	t.Then(l.writtenFn)
+	t.OnAppend(l.writtenFn)
 	blocked := len(reply) == 0
-	if !l.saves() || blocked || !e.cmd.Has(commands.Write) && e.cmd.Name != "exec" {
+	if !l.savesReplies() || blocked || !e.cmd.Has(commands.Write) && e.cmd.Name != "exec" {
 		return nil
 	}
 	if e.receipt || len(reply) > kv.MaxReplyBytes {
@@ -115,6 +115,6 @@ func (s *Session) recordForwarded(t *kv.Txn, reply []byte, published bool) error
 			return err
 		}
 	}
-	t.Then(func(wal.LSN) { l.unsaved = nil })
+	t.OnAppend(func(wal.LSN) { l.unsaved = nil })
 	return nil
 }

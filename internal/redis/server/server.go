@@ -31,26 +31,26 @@ import (
 // Server accepts connections and runs a session on each.
 type Server struct {
 	opts    Options
-	home    commands.Home
+	shared  commands.Shared
 	config  *params.Table
 	started time.Time
 	grace   time.Duration // how long Close waits for final replies
 
 	// These fields have their own locks or are atomic.
-	stats       info.Counters
-	slowlog     info.Slowlog
-	large       largeKeys
-	acl         atomic.Pointer[acl.List] // nil: there are no named users
-	links       *link.Pool
-	rights      acl.RightsCache                // of the users of forwarded commands
-	epochStart  atomic.Pointer[wal.EpochStart] // of the latest applied epoch
-	contact     contactWatch
-	secret      atomic.Pointer[Secret]
-	doors       doors
-	guesses     admit.Guesses
-	maxClients  atomic.Int64
-	idleTimeout atomic.Int64 // ns
-	lastID      atomic.Int64
+	stats        info.Counters
+	slowlog      info.Slowlog
+	large        largeKeys
+	acl          atomic.Pointer[acl.List] // nil: there are no named users
+	links        *link.Pool
+	rights       acl.RightsCache                // of the users of forwarded commands
+	epochStart   atomic.Pointer[wal.EpochStart] // of the latest applied epoch
+	contact      contactWatch
+	secret       atomic.Pointer[Secret]
+	limiters     connLimiters
+	authThrottle admit.AuthThrottle
+	maxClients   atomic.Int64
+	idleTimeout  atomic.Int64 // ns
+	lastID       atomic.Int64
 
 	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
 	ctx  context.Context
@@ -62,16 +62,16 @@ type Server struct {
 	tracking tracking.Table
 	monitors monitors
 	replicas replica.Hub
-	census   keyspace.Census
+	ttlStats keyspace.TTLStats
 	paused   control.Pause
 	feed     *feed.Feed        // nil if the Backend has no log
 	xread    *commands.Command // XREAD, which clients also use to read the feed
-	follow   commands.Command  // replaces xread for feed reads
+	feedCmd  commands.Command  // replaces xread for feed reads
 
-	loops      []*loop // started for the first connection that can use one
-	loopsBegin sync.Once
-	loopsEnd   chan struct{}
-	loopsDone  sync.WaitGroup // the goroutines of the loops
+	loops     []*eventLoop // started for the first connection that can use one
+	loopsOnce sync.Once
+	loopsEnd  chan struct{}
+	loopsDone sync.WaitGroup // the goroutines of the loops
 
 	mu struct {
 		sync.Mutex
@@ -90,17 +90,17 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{opts: o, started: time.Now(), grace: closeGrace}
-	s.home.Table, s.home.MaxString = allCommands(), o.Limits.MaxBulk
-	s.watchKeys()
-	s.trackKeys()
-	s.tellChanges()
+	s.shared.Table, s.shared.MaxString = allCommands(), o.Limits.MaxBulk
+	s.initKeyspaceEvents()
+	s.initTracking()
+	s.initFeed()
 	s.replicas.Source, _ = o.Backend.(replica.Source)
 	s.replicas.Logger = o.Logger
-	s.census.Count = s.countExpiring
-	s.home.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog}
-	s.config = params.New(s.ownParams(), s.setting)
-	s.setBusyAfter(busyAfter)
-	if err := s.config.Begin("notify-keyspace-events", o.Events); err != nil {
+	s.ttlStats.Count = s.countExpiring
+	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog}
+	s.config = params.New(s.serverParams(), s.setting)
+	s.setBusyAfter(defaultBusyAfterMillis)
+	if err := s.config.SetInitial("notify-keyspace-events", o.Events); err != nil {
 		return nil, err
 	}
 	s.large.seed = maphash.MakeSeed()
@@ -108,7 +108,7 @@ func New(o Options) (*Server, error) {
 	s.slowlog.Threshold.Store(int64(o.SlowlogThreshold))
 	s.slowlog.SetLimit(o.SlowlogEntries)
 	s.secret.Store(&s.opts.Password)
-	s.openDoors()
+	s.initLimiters()
 	s.maxClients.Store(int64(o.MaxClients))
 	s.idleTimeout.Store(int64(o.IdleTimeout))
 	s.ctx, s.stop = context.WithCancel(context.Background())
@@ -125,7 +125,7 @@ func New(o Options) (*Server, error) {
 // scriptLog logs a message that a script passed to redis.log.
 func (s *Server) scriptLog(level int, line string) {
 	levels := [...]slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInfo, slog.LevelWarn}
-	s.opts.Logger.Log(s.ctx, levels[min(max(level, 0), len(levels)-1)], "script log message", "text", commands.Short([]byte(line)))
+	s.opts.Logger.Log(s.ctx, levels[min(max(level, 0), len(levels)-1)], "script log message", "text", commands.TruncateArg([]byte(line)))
 }
 
 // Serve accepts connections from l until Shutdown or Close, and then returns ErrClosed. Any other
@@ -183,30 +183,30 @@ func (s *Server) start(conn net.Conn, auth bool) {
 	session := newSession(s, s.lastID.Add(1), address(conn.RemoteAddr(), conn.LocalAddr()), address(conn.LocalAddr(), nil), auth)
 	session.info.Unix = conn.RemoteAddr().Network() == "unix"
 	kicked, kick := context.WithCancel(s.ctx)
-	session.info.Kicked, session.info.Blocked, session.info.Tracks = kicked, session.blocked, session.listening.tracks.describe
+	session.info.CloseCtx, session.info.Blocked, session.info.TrackingInfo = kicked, session.blocked, session.pushes.trackingState.describe
 	d := newDriver(s, session, conn)
-	looped := s.intoLoop(d)
-	session.info.Wake = func() {
+	looped := s.assignLoop(d)
+	session.info.Interrupt = func() {
 		kick()
-		_ = conn.SetReadDeadline(longAgo) // fails only if already closed, which also wakes the reader
+		_ = conn.SetReadDeadline(expiredDeadline) // fails only if already closed, which also wakes the reader
 		if looped {
 			d.loop.post(d)
 		}
 	}
-	session.info.Nudge = func() {
+	session.info.Notify = func() {
 		if looped {
 			d.loop.post(d)
 		} else {
-			_ = conn.SetReadDeadline(longAgo) // fails only if already closed
+			_ = conn.SetReadDeadline(expiredDeadline) // fails only if already closed
 		}
 	}
-	d.left = func() {
+	d.onClose = func() {
 		kick()
-		s.forget(session)
-		s.doors.of(conn).Leave(conn)
+		s.unregister(session)
+		s.limiters.forConn(conn).Leave(conn)
 		s.wg.Done()
 	}
-	if err := s.enter(s.ctx, d); err != nil {
+	if err := s.admitConn(s.ctx, d); err != nil {
 		kick()
 		s.refuse(conn, err)
 		return
@@ -216,11 +216,11 @@ func (s *Server) start(conn net.Conn, auth bool) {
 		s.mu.Unlock()
 		kick()
 		_ = conn.Close()
-		s.doors.of(conn).Leave(conn)
+		s.limiters.forConn(conn).Leave(conn)
 		return
 	}
 	s.mu.sessions[session.info.ID] = session
-	s.mu.cuts[session.info.ID] = d.cut
+	s.mu.cuts[session.info.ID] = d.forceClose
 	s.wg.Add(1)
 	s.mu.Unlock()
 	if looped {
@@ -231,7 +231,7 @@ func (s *Server) start(conn net.Conn, auth bool) {
 }
 
 // expiredDeadline is a deadline in the past. Setting it interrupts a blocked read.
-var longAgo = time.Unix(1, 0)
+var expiredDeadline = time.Unix(1, 0)
 
 // address formats one end of a connection. The client end of a unix socket has no name, so the
 // server's address is used for it.
@@ -245,7 +245,7 @@ func address(a, or net.Addr) string {
 	return a.String()
 }
 
-func (s *Server) forget(session *Session) {
+func (s *Server) unregister(session *Session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.sessions, session.info.ID)
@@ -261,7 +261,7 @@ func (s *Server) forget(session *Session) {
 func (s *Server) DisconnectClients(reason string) int {
 	n := 0
 	for _, session := range s.sessions() {
-		if !session.forwards() && session.info.Close() {
+		if !session.mayForward() && session.info.Close() {
 			n++
 		}
 	}
@@ -295,7 +295,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	select {
 	case <-done:
 		s.stop()
-		s.relay.Ended()
+		s.relay.WaitStopped()
 		s.contact.done.Wait()
 		s.stopLoops()
 		return nil
@@ -333,7 +333,7 @@ func (s *Server) Close() error {
 		go cut() // may block; the resulting I/O error ends the session
 	}
 	<-done
-	s.relay.Ended()
+	s.relay.WaitStopped()
 	s.contact.done.Wait()
 	s.stopLoops()
 	return nil

@@ -49,21 +49,21 @@ const (
 
 // entry is one command of a batch.
 type entry struct {
-	cmd       *commands.Command // nil: unknown
-	container *commands.Command // parent of an unknown subcommand
-	args      [][]byte
-	size      int    // total bytes of the arguments
-	from, to  int    // offsets of the reply in the output
-	db        int    // database selected after the command
-	quiet     bool   // the client wants no reply
-	local     bool   // executed without accessing the state
-	effects   bool   // put effects into the log
-	receipt   bool   // is answered with a receipt
-	waits     bool   // may block on a key
-	long      bool   // runs a script that is known to be slow
-	overdue   bool   // is forwarded once more after its timeout: see popAgain
-	index     int    // position in its forwarded request
-	id        []byte // ID from an older standby; see executeOnce
+	cmd        *commands.Command // nil: unknown
+	container  *commands.Command // parent of an unknown subcommand
+	args       [][]byte
+	size       int    // total bytes of the arguments
+	from, to   int    // offsets of the reply in the output
+	db         int    // database selected after the command
+	quiet      bool   // the client wants no reply
+	local      bool   // executed without accessing the state
+	effects    bool   // put effects into the log
+	receipt    bool   // is answered with a receipt
+	mayBlock   bool   // may block on a key
+	slowScript bool   // runs a script that is known to be slow
+	overdue    bool   // is forwarded once more after its timeout: see prepareBlockingRetry
+	index      int    // position in its forwarded request
+	id         []byte // ID from an older standby; see executeOnce
 }
 
 // Session is the protocol state of one connection, independent of its socket. It turns received
@@ -75,72 +75,72 @@ type Session struct {
 	info info.Client // read by other sessions
 
 	// Connection state.
-	auth, authed      bool   // the listener requires authentication; the client has authenticated or need not
-	known             func() // notifies the connection limiter
-	late              late
-	user              *acl.User // nil for the unrestricted default user
-	replyOff, skipOne bool      // CLIENT REPLY
-	muted             bool      // the current command sends no reply
-	receipts          bool      // writes are answered with a receipt
-	closing           bool
-	tx                transaction
-	fwd               forwarding
-	uploading         uploading
-	relayed           bool        // the session serves commands forwarded by a standby
-	served            *servedLink // set if relayed, unless the standby runs an older version
-	parked            parked
-	listening         listening
-	pusher            func() func(b []byte) // see driver.pusher; nil on a forwarding link
-	surrender         func() net.Conn       // returns the connection to a command that uses it directly; nil on a forwarding link
-	wish              replica.Wish
-	published         []*pubsub.Message
-	tells             bool        // a standby reports its subscriptions over this link
-	refused           *resp.Error // why the newest submission was refused, for ServeForwarded
-	barred            *resp.Error // if set, the reply to all writes; see blockWrites
-	last              link.Place  // for WAIT
-	lastBatch         struct {    // for DEBUG LASTLSN
+	auth, authed         bool   // the listener requires authentication; the client has authenticated or need not
+	markAuthenticated    func() // notifies the connection limiter
+	delayedAuth          delayedAuthReply
+	user                 *acl.User // nil for the unrestricted default user
+	replyOff, skipOne    bool      // CLIENT REPLY
+	muted                bool      // the current command sends no reply
+	receipts             bool      // writes are answered with a receipt
+	closing              bool
+	tx                   transaction
+	fwd                  forwardState
+	uploads              uploadState
+	relayed              bool        // the session serves commands forwarded by a standby
+	served               *servedLink // set if relayed, unless the standby runs an older version
+	blockState           blockedState
+	pushes               pushState
+	pusher               func() func(b []byte) // see driver.pusher; nil on a forwarding link
+	hijack               func() net.Conn       // returns the connection to a command that uses it directly; nil on a forwarding link
+	replConf             replica.ReplConf
+	published            []*pubsub.Message
+	reportsSubscriptions bool          // a standby reports its subscriptions over this link
+	refused              *resp.Error   // why the newest submission was refused, for ServeForwarded
+	writeBlock           *resp.Error   // if set, the reply to all writes; see blockWrites
+	lastWrite            link.WritePos // for WAIT
+	lastBatch            struct {      // for DEBUG LASTLSN
 		LSN   wal.LSN // the last record that the last submission wrote or saw
 		wrote bool
 	}
 
 	// The batch in progress. Its arguments point into the buffer of s.in.
-	batch     []entry
-	next      int               // first entry that is not executed
-	held      []entry           // parsed commands left for later batches
-	usual     *commands.Command // last looked-up command without subcommands
-	protoErr  error
-	sequencer bool // the batch must run under the sequencer lock
-	heavy     bool // the batch has large arguments or replies
-	blocking  bool // the batch is one command that may wait
-	mode      mode
-	refusal   *resp.Error
-	view      backend.View
-	viewErr   error
-	listing   *commands.Listing // the streamed reply in progress
-	now       time.Time
-	wall      time.Time     // now on the corrected clock used for expiry
-	clock     time.Duration // end of the previous command, since the server's start
-	call      call
+	batch          []entry
+	next           int               // first entry that is not executed
+	deferred       []entry           // parsed commands left for later batches
+	cachedCmd      *commands.Command // last looked-up command without subcommands
+	protoErr       error
+	needsSequencer bool // the batch must run under the sequencer lock
+	hasLargeData   bool // the batch has large arguments or replies
+	blocking       bool // the batch is one command that may wait
+	mode           mode
+	refusal        *resp.Error
+	view           backend.View
+	viewErr        error
+	streamed       *commands.StreamedArray // the streamed reply in progress
+	now            time.Time
+	wall           time.Time     // now on the corrected clock used for expiry
+	clock          time.Duration // end of the previous command, since the server's start
+	call           call
 
 	// The submission in progress. The callbacks are created once, so that a batch does not
 	// allocate.
-	base      int // output length before the batch
-	db        int // database selected before the batch
-	waiting   bool
-	evaluated bool // the callback ran
-	epoch     wal.Epoch
-	recorded  int // total size of the submission's records
-	seq       backend.Sequence
-	current   *entry
-	panicked  any
-	doneCh    chan struct{}
-	result    struct { // written by done, read after doneCh
+	base          int // output length before the batch
+	db            int // database selected before the batch
+	waiting       bool
+	evaluated     bool // the callback ran
+	epoch         wal.Epoch
+	recordedBytes int // total size of the submission's records
+	seq           backend.Sequence
+	current       *entry
+	panicked      any
+	doneCh        chan struct{}
+	result        struct { // written by done, read after doneCh
 		LSN wal.LSN
 		err error
 		at  time.Duration // since the server's start
 	}
-	settled    time.Duration // when the result for the unsent output arrived; zero if there is none or OnReply is nil
-	answered   func()        // notifies the event loop that a submission has a result
+	resultTime time.Duration // when the result for the unsent output arrived; zero if there is none or OnReply is nil
+	onResult   func()        // notifies the event loop that a submission has a result
 	inLoop     bool          // Step runs on an event loop and must not block
 	evaluateFn func(backend.Sequence) error
 	doneFn     func(wal.LSN, error)
@@ -161,16 +161,16 @@ const (
 // client must authenticate.
 func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s := &Session{
-		srv:    srv,
-		in:     resp.NewReader(srv.opts.Limits),
-		out:    resp.NewWriter(srv.opts.MaxOutputBytes),
-		auth:   auth,
-		known:  func() {},
-		doneCh: make(chan struct{}, 1),
+		srv:               srv,
+		in:                resp.NewReader(srv.opts.Limits),
+		out:               resp.NewWriter(srv.opts.MaxOutputBytes),
+		auth:              auth,
+		markAuthenticated: func() {},
+		doneCh:            make(chan struct{}, 1),
 	}
 	s.info.Init(id, addr, laddr)
-	s.call = call{s: s, Call: commands.Call{W: s.out, Home: &srv.home, Host: s}}
-	s.evaluateFn, s.doneFn, s.recordFn, s.tryFn = s.evaluate, s.done, s.record, s.try
+	s.call = call{s: s, Call: commands.Call{W: s.out, Shared: &srv.shared, Host: s}}
+	s.evaluateFn, s.doneFn, s.recordFn, s.tryFn = s.evaluate, s.done, s.record, s.retryBlocked
 	s.setAuthed(!s.mustLogin())
 	return s
 }
@@ -179,8 +179,8 @@ func (s *Session) setUser(u *acl.User) {
 	s.endBatch() // the batch was built with the previous user's permissions
 	s.user = u
 	s.info.SetUser(s.UserName())
-	if s.listening.keeper != nil {
-		s.track(s.listening.mode) // restrict tracking to the keys that this user may read
+	if s.pushes.subscriber != nil {
+		s.track(s.pushes.mode) // restrict tracking to the keys that this user may read
 	}
 }
 
@@ -188,22 +188,22 @@ func (s *Session) setAuthed(ok bool) {
 	s.authed = ok
 	s.in.SetAuthenticated(ok)
 	if ok {
-		s.known()
+		s.markAuthenticated()
 	}
 }
 
 // attachToLoop prepares the session for a driver that must not block. answered is called when a
 // submission has a result, and Step returns Blocking for work that may wait.
-func (s *Session) share(answered func()) {
-	s.answered, s.inLoop = answered, true
+func (s *Session) attachToLoop(answered func()) {
+	s.onResult, s.inLoop = answered, true
 }
 
 // setDedicated sets whether the session currently has its own goroutine and may therefore block.
-func (s *Session) alone(yes bool) { s.inLoop = !yes }
+func (s *Session) setDedicated(yes bool) { s.inLoop = !yes }
 
 // mayStallLoop reports whether the batch may block or run long enough to delay other connections.
-func (s *Session) slow() bool {
-	return len(s.batch) == 1 && s.batch[0].cmd != nil && s.batch[0].cmd.Has(commands.Alone) || s.batch[0].long || s.srv.large.has(s.batch) || !s.srv.opts.Backend.Ready()
+func (s *Session) mayStallLoop() bool {
+	return len(s.batch) == 1 && s.batch[0].cmd != nil && s.batch[0].cmd.Has(commands.Unbatched) || s.batch[0].slowScript || s.srv.large.has(s.batch) || !s.srv.opts.Backend.Ready()
 }
 
 // Input returns the reader that takes received bytes when the state is NeedInput.
@@ -218,9 +218,9 @@ func (s *Session) takeOutput() []byte { return s.out.Take() }
 // Sent drops the output.
 func (s *Session) Sent() {
 	s.out.Reset(keepOutput)
-	if s.settled != 0 {
-		s.srv.opts.OnReply(time.Since(s.srv.started) - s.settled)
-		s.settled = 0
+	if s.resultTime != 0 {
+		s.srv.opts.OnReply(time.Since(s.srv.started) - s.resultTime)
+		s.resultTime = 0
 	}
 }
 
@@ -229,15 +229,15 @@ func (s *Session) Done() <-chan struct{} { return s.doneCh }
 
 // Step executes the next batch: all complete commands that were received, within limits.
 func (s *Session) Step(ctx context.Context) State {
-	s.join()
-	if s.listing != nil {
-		return s.list()
+	s.acceptPushRequest()
+	if s.streamed != nil {
+		return s.writeNextChunk()
 	}
-	if s.late.wait > 0 {
+	if s.delayedAuth.wait > 0 {
 		return Blocking
 	}
 	if s.next >= len(s.batch) && !s.closing {
-		s.collect()
+		s.collectBatch()
 	}
 	if s.fwd.link != nil && s.srv.opts.Forward.Active() {
 		s.dropLink() // keys watched on the link count as changed
@@ -246,20 +246,20 @@ func (s *Session) Step(ctx context.Context) State {
 	case s.closing:
 		return Closing
 	case len(s.batch) == 0 && s.protoErr != nil:
-		return s.spoilt()
+		return s.protocolError()
 	case len(s.batch) == 0:
 		return NeedInput
-	case s.heldUp():
+	case s.isPaused():
 		return Blocking
-	case s.inLoop && s.slow():
+	case s.inLoop && s.mayStallLoop():
 		return Blocking
 	case s.blocking, s.mustForward():
 		return Blocking
-	case s.sequencer && s.batch[0].waits && s.out.Len() > 0 && !s.relayed:
+	case s.needsSequencer && s.batch[0].mayBlock && s.out.Len() > 0 && !s.relayed:
 		return Deliver
-	case s.sequencer && s.mustUpload():
+	case s.needsSequencer && s.mustUpload():
 		return s.upload(ctx)
-	case s.sequencer:
+	case s.needsSequencer:
 		return s.submit(ctx)
 	}
 	return s.runView()
@@ -267,11 +267,11 @@ func (s *Session) Step(ctx context.Context) State {
 
 // Block executes a batch of one command that may wait, or forwards a batch to the active.
 func (s *Session) Block(ctx context.Context) {
-	if s.late.wait > 0 {
-		s.answerLate(ctx)
+	if s.delayedAuth.wait > 0 {
+		s.sendDelayedAuthReply(ctx)
 		return
 	}
-	if s.heldUp() {
+	if s.isPaused() {
 		s.waitForPause(ctx)
 		return
 	}
@@ -285,7 +285,7 @@ func (s *Session) Block(ctx context.Context) {
 	s.begin()
 	s.next = 1
 	s.run(&s.batch[0])
-	if s.listing == nil {
+	if s.streamed == nil {
 		s.finish()
 	}
 }
@@ -294,34 +294,34 @@ func (s *Session) Block(ctx context.Context) {
 func (s *Session) runView() State {
 	s.mode = modeView
 	s.begin()
-	if !s.readable() {
+	if !s.canReadLocally() {
 		return Blocking
 	}
 	for s.next < len(s.batch) && !s.closing {
 		e := &s.batch[s.next]
 		s.next++
 		s.run(e)
-		if s.out.Len() > commands.PieceBytes && s.next < len(s.batch) {
+		if s.out.Len() > commands.ChunkBytes && s.next < len(s.batch) {
 			// Do not hold the view while sending, because replacing the state waits for open views.
 			s.closeView() // the client may take its time
-			return s.after(Flush)
+			return s.stateOrClosing(Flush)
 		}
 	}
-	if s.listing == nil { // a streamed reply still needs the view
+	if s.streamed == nil { // a streamed reply still needs the view
 		s.finish()
 	}
-	return s.after(Flush)
+	return s.stateOrClosing(Flush)
 }
 
 // submit gives the batch to the sequencer.
 func (s *Session) submit(ctx context.Context) State {
 	s.mode = modeSubmit
 	s.base, s.db = s.out.Len(), s.call.DB
-	s.waiting, s.evaluated, s.recorded = true, false, 0
+	s.waiting, s.evaluated, s.recordedBytes = true, false, 0
 	if s.tx.needStatus {
 		s.call.status() // must not be fetched under the sequencer lock
 	}
-	if busy := s.srv.home.Scripts.Busy(); busy != nil {
+	if busy := s.srv.shared.Scripts.Busy(); busy != nil {
 		s.doneFn(0, busy)
 	} else {
 		s.srv.opts.Backend.Submit(ctx, s.evaluateFn, s.doneFn)
@@ -329,7 +329,7 @@ func (s *Session) submit(ctx context.Context) State {
 	select {
 	case <-s.doneCh:
 		s.Settle()
-		return s.after(Flush)
+		return s.stateOrClosing(Flush)
 	default:
 		return Waiting
 	}
@@ -339,8 +339,8 @@ func (s *Session) submit(ctx context.Context) State {
 // it is saved and raised again by Settle.
 func (s *Session) evaluate(seq backend.Sequence) error {
 	s.evaluated = true
-	if s.barred != nil {
-		return s.barred
+	if s.writeBlock != nil {
+		return s.writeBlock
 	}
 	if s.served != nil && !s.served.mayWrite(seq.Epoch()) {
 		return errFenced
@@ -357,7 +357,7 @@ func (s *Session) evaluate(seq backend.Sequence) error {
 		e := &s.batch[s.next]
 		s.next++
 		s.run(e)
-		if s.recorded > recordBytes || s.out.Len()-s.base > replyBytes {
+		if s.recordedBytes > recordBytes || s.out.Len()-s.base > replyBytes {
 			s.endBatch() // the Backend checks capacity between batches, and replies are held until the whole batch is committed
 		}
 	}
@@ -371,8 +371,8 @@ func (s *Session) done(lsn wal.LSN, err error) {
 		s.result.at = time.Since(s.srv.started)
 	}
 	s.doneCh <- struct{}{}
-	if s.answered != nil {
-		s.answered()
+	if s.onResult != nil {
+		s.onResult()
 	}
 }
 
@@ -381,39 +381,39 @@ func (s *Session) done(lsn wal.LSN, err error) {
 func (s *Session) Settle() { s.settle(false) }
 
 // trySettle is like Settle, but does nothing and returns false if it might block.
-func (s *Session) settleNow() bool {
-	released := s.result.err == nil && len(s.uploading.list) == 0 && !s.uploading.part && s.srv.opts.Backend.Released()
-	if !released && !s.srv.opts.Backend.Ready() {
+func (s *Session) trySettle() bool {
+	confirmed := s.result.err == nil && len(s.uploads.list) == 0 && !s.uploads.inFlight && s.srv.opts.Backend.TryConfirmActive()
+	if !confirmed && !s.srv.opts.Backend.Ready() {
 		return false
 	}
-	s.settle(released)
+	s.settle(confirmed)
 	return true
 }
 
-func (s *Session) settle(released bool) {
+func (s *Session) settle(confirmed bool) {
 	s.waiting = false
-	if s.uploading.part {
-		s.uploaded(s.result.err)
+	if s.uploads.inFlight {
+		s.finishUploadPart(s.result.err)
 		return
 	}
-	s.settled = s.result.at
+	s.resultTime = s.result.at
 	if v := s.panicked; v != nil {
 		s.panicked = nil
 		panic(v)
 	}
 	err := s.result.err
-	if s.unpark(err) {
+	if s.finishBlocked(err) {
 		return
 	}
-	if err == nil && !released && !s.srv.opts.Backend.Release() {
+	if err == nil && !confirmed && !s.srv.opts.Backend.ConfirmActive() {
 		err = backend.ErrUnknown
 	}
 	if err != nil {
-		if !s.failed(err) {
+		if !s.handleFailure(err) {
 			return // the next Step forwards it
 		}
 	} else {
-		s.last = link.Place{Epoch: s.epoch, LSN: s.result.LSN}
+		s.lastWrite = link.WritePos{Epoch: s.epoch, LSN: s.result.LSN}
 		s.lastBatch.LSN, s.lastBatch.wrote = s.result.LSN, s.wrote()
 		s.addReceipts()
 	}
@@ -422,15 +422,15 @@ func (s *Session) settle(released bool) {
 
 // handleFailure rewrites the replies of an unsuccessful submission. It returns false if the batch
 // should be forwarded instead.
-func (s *Session) failed(err error) bool {
+func (s *Session) handleFailure(err error) bool {
 	var refusal *resp.Error // escapes to the heap, so it is kept out of settle
 	switch {
-	case errors.As(err, &refusal) && s.park(refusal):
+	case errors.As(err, &refusal) && s.retainForForwarding(refusal):
 		return false
 	case errors.As(err, &refusal):
 		s.refused = refusal
 		s.rewriteRefused(refusal)
-		s.closing = s.closing || refusal == s.barred
+		s.closing = s.closing || refusal == s.writeBlock
 	case !s.evaluated: // nothing ran, so nothing is unknown
 		s.rewriteRefused(resp.Errorf("ERR", "%v", err))
 	case s.closesIfUnknown():
@@ -438,7 +438,7 @@ func (s *Session) failed(err error) bool {
 		s.out.Truncate(s.base)
 		s.closing = true
 	default:
-		s.last = link.Place{Epoch: s.epoch, LSN: s.result.LSN}
+		s.lastWrite = link.WritePos{Epoch: s.epoch, LSN: s.result.LSN}
 		s.srv.stats.Unknown.Add(1)
 		s.srv.opts.Logger.Warn("write outcome unknown", "client", s.info.ID, "error", err)
 		s.rewriteUnknown()
@@ -450,11 +450,11 @@ func (s *Session) failed(err error) bool {
 // blocking command (see unpark), and for a standby that can ask the next active for the outcome.
 // The messages of such a batch are dropped, so its saved replies would wrongly report them as sent.
 func (s *Session) closesIfUnknown() bool {
-	return s.pops() || s.served.saves() && len(s.published) == 0
+	return s.mayBlockOnKey() || s.served.savesReplies() && len(s.published) == 0
 }
 
 // busy reports whether the batch is unfinished.
-func (s *Session) busy() bool { return s.next < len(s.batch) || s.listing != nil }
+func (s *Session) busy() bool { return s.next < len(s.batch) || s.streamed != nil }
 
 // wrote reports whether the batch wrote a record.
 func (s *Session) wrote() bool {
@@ -470,8 +470,8 @@ func (s *Session) wrote() bool {
 // than just closing the connection, after which many clients retry the write. A later call to done
 // is ignored.
 func (s *Session) Abandon() {
-	if s.parked.waits.Load() { // first take the session back from the sequencer
-		s.srv.opts.Backend.EndWait(&s.parked.waiter, backend.ErrLeft)
+	if s.blockState.waiting.Load() { // first take the session back from the sequencer
+		s.srv.opts.Backend.EndWait(&s.blockState.waiter, backend.ErrWaitCanceled)
 	}
 	s.waiting, s.closing = false, true
 	switch {
@@ -488,7 +488,7 @@ func (s *Session) Abandon() {
 func (s *Session) begin() {
 	s.now = time.Now()
 	s.clock = s.now.Sub(s.srv.started)
-	s.wall = s.now.Add(s.srv.opts.Correct())
+	s.wall = s.now.Add(s.srv.opts.ClockCorrection())
 	s.call.Now, s.call.NowMs = s.now, s.wall.UnixMilli()
 }
 
@@ -502,12 +502,12 @@ func (s *Session) finish() {
 	s.call.statusValid = false
 	s.next = len(s.batch)
 	s.current = nil
-	s.info.Use(s.call.DB)
+	s.info.SetDB(s.call.DB)
 	queued := -1
 	if s.tx.open {
 		queued = len(s.tx.queued)
 	}
-	s.info.Active(s.now, s.in.Buffered(), queued)
+	s.info.RecordActivity(s.now, s.in.Buffered(), queued)
 }
 
 // closeView closes the current view. The next read opens a new one.
@@ -521,7 +521,7 @@ func (s *Session) closeView() {
 }
 
 // stateOrClosing returns Closing if the session is closing, and st otherwise.
-func (s *Session) after(st State) State {
+func (s *Session) stateOrClosing(st State) State {
 	if s.closing {
 		return Closing
 	}
@@ -531,10 +531,10 @@ func (s *Session) after(st State) State {
 // Close releases the session's resources in the Backend. A submission in flight may still call
 // done.
 func (s *Session) Close() {
-	s.endListing()
-	s.unlistenAll()
-	if s.tells {
-		s.srv.messages.Elsewhere(s.source(), pubsub.Table{})
+	s.abortStreamedReply()
+	s.stopPushes()
+	if s.reportsSubscriptions {
+		s.srv.messages.SetRemoteSubscriptions(s.relaySourceID(), pubsub.Table{})
 	}
 	if s.view != nil {
 		_ = s.view.Close() // no client is left to report the error to

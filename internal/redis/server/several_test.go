@@ -10,13 +10,13 @@ import (
 )
 
 // changingView simulates a commit after each read, until it is pinned.
-type movingView struct {
+type changingView struct {
 	hotView
 	moved  int
 	pinned bool
 }
 
-func (v *movingView) Get([]byte) (kv.Entry, bool, error) {
+func (v *changingView) Get([]byte) (kv.Entry, bool, error) {
 	e := kv.Entry{Type: kv.TypeString, Value: strconv.AppendInt(nil, int64(v.moved), 10)}
 	if !v.pinned {
 		v.moved++
@@ -24,29 +24,29 @@ func (v *movingView) Get([]byte) (kv.Entry, bool, error) {
 	return e, true, nil
 }
 
-func (v *movingView) Pin() error {
+func (v *changingView) Pin() error {
 	v.pinned = true
 	return nil
 }
 
-func (v *movingView) Changes() uint64 {
+func (v *changingView) Changes() uint64 {
 	if v.pinned {
 		return 0
 	}
 	return uint64(2 * v.moved)
 }
 
-type movingBackend struct {
+type changingBackend struct {
 	*fakeBackend
-	view movingView
+	view changingView
 }
 
-func (b *movingBackend) View(time.Time) (backend.View, error) { return &b.view, nil }
+func (b *changingBackend) View(time.Time) (backend.View, error) { return &b.view, nil }
 
 // A multi-key read sees a consistent state even if a commit occurs between any two reads. A
 // single-key read does not pin the view.
 func TestSeveralKeys(t *testing.T) {
-	backend := &movingBackend{fakeBackend: newFake(t)}
+	backend := &changingBackend{fakeBackend: newFake(t)}
 	s, err := New(Options{Backend: backend})
 	if err != nil {
 		t.Fatal(err)

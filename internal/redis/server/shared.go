@@ -23,22 +23,22 @@ func (s *Server) setting(name string) (value string, ok bool) {
 }
 
 // Opened is called when this node is about to become the active.
-func (s *Server) Opened() { s.config.Adopt() }
+func (s *Server) Opened() { s.config.ApplyReplicated() }
 
 // replicateSetting stores a parameter in the replicated state through the active.
-func (c *call) share(name, value string) error {
+func (c *call) replicateSetting(name, value string) error {
 	s := c.s.srv
 	switch {
 	case c.Txn != nil: // inside EXEC
-		return c.Txn.KeepSetting(name, value)
+		return c.Txn.StoreSetting(name, value)
 	case c.ctx == nil:
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, s.opts.ForwardWait)
 	defer cancel()
 	if from := s.opts.Messages; from != nil && !from.Active() {
-		return s.relay.Open(ctx, func(ctx context.Context, l *link.Link) error {
-			_, err := l.Ask(ctx, s.opts.Limits, "config", "set", name, value)
+		return s.relay.WithLink(ctx, func(ctx context.Context, l *link.Link) error {
+			_, err := l.Call(ctx, s.opts.Limits, "config", "set", name, value)
 			return err
 		})
 	}
@@ -48,10 +48,10 @@ func (c *call) share(name, value string) error {
 	done := make(chan error, 1)
 	s.opts.Backend.Submit(ctx, func(seq backend.Sequence) error {
 		return seq.Record(time.Now(), func(t *kv.Txn) error {
-			if !t.MayKeepScripts() { // some node could not read the record, so the value stays local until the next restart
+			if !t.CanStoreScripts() { // some node could not read the record, so the value stays local until the next restart
 				return nil
 			}
-			return t.KeepSetting(name, value)
+			return t.StoreSetting(name, value)
 		})
 	}, func(_ wal.LSN, err error) { done <- err })
 	select {

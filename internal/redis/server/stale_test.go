@@ -10,9 +10,9 @@ import (
 
 // A key that had already expired at WATCH counts as missing, so its later deletion does not abort
 // EXEC. The loss of a key that was live does.
-func TestWatchStale(t *testing.T) {
+func TestWatchExpiredKey(t *testing.T) {
 	var ahead atomic.Int64
-	_, path := startServer(t, Options{Backend: newFake(t), Correct: func() time.Duration { return time.Duration(ahead.Load()) }})
+	_, path := startServer(t, Options{Backend: newFake(t), ClockCorrection: func() time.Duration { return time.Duration(ahead.Load()) }})
 	p, other := dial(t, path), dial(t, path)
 	over := func() {
 		t.Helper()

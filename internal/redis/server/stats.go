@@ -15,11 +15,11 @@ func (s *Server) Stats() info.Stats {
 		}
 	}
 	s.mu.Unlock()
-	return s.stats.Read(&s.home, clients, blocked)
+	return s.stats.Read(&s.shared, clients, blocked)
 }
 
-// rejected counts a command that was not executed.
-func (s *Server) rejected(c *commands.Command) {
+// countRejected counts a command that was not executed.
+func (s *Server) countRejected(c *commands.Command) {
 	if c != nil {
 		c.Stats.Rejected.Add(1)
 	}
@@ -30,6 +30,6 @@ func (s *Session) countError(from int) bool {
 	if s.out.Len() == from || s.out.Bytes()[from] != '-' {
 		return false
 	}
-	s.srv.stats.Kinds.Add(s.out.Bytes()[from:])
+	s.srv.stats.ErrorKinds.Add(s.out.Bytes()[from:])
 	return true
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // With ~ a stream keeps at least as many entries as asked for, and a bounded number more.
-func TestTrimAbout(t *testing.T) {
+func TestApproximateTrim(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	c := dial(t, path)
 	for keep, most := range map[int]int{5: 5, 200: 219, 1500: 1599} {

@@ -17,19 +17,19 @@ import (
 // allCommands builds a server's command table.
 func allCommands() *commands.Table {
 	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), commands.Strings(), commands.Keys(), commands.Expiry(),
-		commands.Hashes(), commands.Lists(), commands.Sets(), zsets.Commands(), streams.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.Sorting(), transfer.Commands(), replicaCommands(), commands.Blockers(), zsets.Blockers(), commands.Scripting(), commands.Functions(),
-		serverCommands(), commands.Saving(), clusterCommands(), diagnosticCommands(), acl.Commands(), messageCommands(), relayCommands(), repldCommands())
+		commands.Hashes(), commands.Lists(), commands.Sets(), zsets.Commands(), streams.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), transfer.Commands(), replicaCommands(), commands.BlockingCommands(), zsets.BlockingCommands(), commands.Scripting(), commands.Functions(),
+		serverCommands(), commands.SaveCommands(), clusterCommands(), diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
 }
 
 func connectionCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale | commands.Fast | commands.NoAuth | commands.AllowBusy
 	return commands.InGroup("connection", []*commands.Command{
-		{Name: "hello", Arity: -1, Flags: base | commands.Alone | commands.Own, Since: "6.0.0", Doc: "Selects the protocol version, and optionally authenticates and names the connection.", Do: own(cmdHello)},
-		{Name: "auth", Arity: -2, Flags: base | commands.Own, Since: "1.0.0", Doc: "Authenticates.", Do: own(cmdAuth)},
-		{Name: "ping", Arity: -1, Flags: commands.Fast, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Doc: "Returns PONG.", Do: own(cmdPing)},
-		{Name: "echo", Arity: 2, Flags: commands.Loading | commands.Stale | commands.Fast, Since: "1.0.0", Doc: "Returns its argument.", Do: own(cmdEcho)},
-		{Name: "quit", Arity: -1, Flags: base | commands.Control | commands.Alone, Since: "1.0.0", Doc: "Closes the connection.", Do: own(cmdQuit)},
-		{Name: "reset", Arity: 1, Flags: base | commands.Control | commands.Alone, Since: "6.2.0", Doc: "Resets the connection to its initial state.", Do: own(cmdReset)},
+		{Name: "hello", Arity: -1, Flags: base | commands.Unbatched | commands.ChangesConn, Since: "6.0.0", Doc: "Selects the protocol version, and optionally authenticates and names the connection.", Do: withSession(cmdHello)},
+		{Name: "auth", Arity: -2, Flags: base | commands.ChangesConn, Since: "1.0.0", Doc: "Authenticates.", Do: withSession(cmdAuth)},
+		{Name: "ping", Arity: -1, Flags: commands.Fast, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Doc: "Returns PONG.", Do: withSession(cmdPing)},
+		{Name: "echo", Arity: 2, Flags: commands.Loading | commands.Stale | commands.Fast, Since: "1.0.0", Doc: "Returns its argument.", Do: withSession(cmdEcho)},
+		{Name: "quit", Arity: -1, Flags: base | commands.Control | commands.Unbatched, Since: "1.0.0", Doc: "Closes the connection.", Do: withSession(cmdQuit)},
+		{Name: "reset", Arity: 1, Flags: base | commands.Control | commands.Unbatched, Since: "6.2.0", Doc: "Resets the connection to its initial state.", Do: withSession(cmdReset)},
 		{Name: "select", Arity: 2, Flags: commands.Loading | commands.Stale | commands.Fast, Since: "1.0.0", Doc: "Selects one of 16 databases.", Do: commands.CmdSelect},
 	})
 }
@@ -38,24 +38,24 @@ func clientCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	const admin = base | commands.Admin
 	return commands.InGroup("connection", []*commands.Command{
-		{Name: "client", Arity: -2, Flags: commands.NoCats, Since: "2.4.0", Doc: "Client connections.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "id", Arity: 2, Flags: base, Doc: "Returns the connection's ID.", Do: own(cmdClientID)},
-			{Name: "info", Arity: 2, Flags: base, Tips: "nondeterministic_output", Doc: "Describes the connection.", Do: own(cmdClientInfo)},
-			{Name: "list", Arity: -2, Flags: admin, Tips: "nondeterministic_output", Doc: "Describes all connections.", Do: own(cmdClientList)},
-			{Name: "kill", Arity: -3, Flags: admin | commands.Own, Doc: "Closes connections.", Do: own(cmdClientKill)},
-			{Name: "unblock", Arity: -3, Flags: admin, Doc: "Unblocks a blocked connection.", Do: own(cmdClientUnblock)},
-			{Name: "pause", Arity: -3, Flags: admin, Doc: "Suspends the writes or all commands of this node's clients for a number of milliseconds.", Do: own(cmdClientPause)},
-			{Name: "unpause", Arity: 2, Flags: admin, Doc: "Ends CLIENT PAUSE.", Do: own(cmdClientUnpause)},
-			{Name: "setname", Arity: 3, Flags: base | commands.Own, Doc: "Names the connection.", Do: own(cmdClientSetName)},
-			{Name: "getname", Arity: 2, Flags: base, Doc: "Returns the connection's name.", Do: own(cmdClientGetName)},
-			{Name: "setinfo", Arity: 4, Flags: base | commands.Own, Since: "7.2.0", Doc: "Sets the client library's name or version.", Do: own(cmdClientSetInfo)},
-			{Name: "reply", Arity: 3, Flags: base | commands.Own, Doc: "Turns replies off, on, or skips one.", Do: own(cmdClientReply)},
-			{Name: "tracking", Arity: -3, Flags: base | commands.Own | commands.Alone, Since: "6.0.0", Doc: "Turns invalidation messages for client-side caching on or off.", Do: own(cmdClientTracking)},
-			{Name: "caching", Arity: 3, Flags: base | commands.Own, Since: "6.0.0", Doc: "Sets whether the keys that the next command reads are tracked.", Do: own(cmdClientCaching)},
-			{Name: "trackinginfo", Arity: 2, Flags: base, Since: "6.2.0", Doc: "Returns the connection's tracking settings.", Do: own(cmdClientTrackingInfo)},
-			{Name: "getredir", Arity: 2, Flags: base, Since: "6.0.0", Doc: "Returns the ID of the connection that receives this one's invalidation messages.", Do: own(cmdClientGetRedir)},
-			{Name: "no-evict", Arity: 3, Flags: admin, Doc: "Accepted; nothing is evicted.", Do: own(cmdClientNoEvict)},
-			{Name: "no-touch", Arity: 3, Flags: base, Since: "7.2.0", Doc: "Accepted; nothing is evicted.", Do: own(cmdClientNoTouch)},
+		{Name: "client", Arity: -2, Flags: commands.NoCategories, Since: "2.4.0", Doc: "Client connections.", Do: commands.Container, Subs: []*commands.Command{
+			{Name: "id", Arity: 2, Flags: base, Doc: "Returns the connection's ID.", Do: withSession(cmdClientID)},
+			{Name: "info", Arity: 2, Flags: base, Tips: "nondeterministic_output", Doc: "Describes the connection.", Do: withSession(cmdClientInfo)},
+			{Name: "list", Arity: -2, Flags: admin, Tips: "nondeterministic_output", Doc: "Describes all connections.", Do: withSession(cmdClientList)},
+			{Name: "kill", Arity: -3, Flags: admin | commands.ChangesConn, Doc: "Closes connections.", Do: withSession(cmdClientKill)},
+			{Name: "unblock", Arity: -3, Flags: admin, Doc: "Unblocks a blocked connection.", Do: withSession(cmdClientUnblock)},
+			{Name: "pause", Arity: -3, Flags: admin, Doc: "Suspends the writes or all commands of this node's clients for a number of milliseconds.", Do: withSession(cmdClientPause)},
+			{Name: "unpause", Arity: 2, Flags: admin, Doc: "Ends CLIENT PAUSE.", Do: withSession(cmdClientUnpause)},
+			{Name: "setname", Arity: 3, Flags: base | commands.ChangesConn, Doc: "Names the connection.", Do: withSession(cmdClientSetName)},
+			{Name: "getname", Arity: 2, Flags: base, Doc: "Returns the connection's name.", Do: withSession(cmdClientGetName)},
+			{Name: "setinfo", Arity: 4, Flags: base | commands.ChangesConn, Since: "7.2.0", Doc: "Sets the client library's name or version.", Do: withSession(cmdClientSetInfo)},
+			{Name: "reply", Arity: 3, Flags: base | commands.ChangesConn, Doc: "Turns replies off, on, or skips one.", Do: withSession(cmdClientReply)},
+			{Name: "tracking", Arity: -3, Flags: base | commands.ChangesConn | commands.Unbatched, Since: "6.0.0", Doc: "Turns invalidation messages for client-side caching on or off.", Do: withSession(cmdClientTracking)},
+			{Name: "caching", Arity: 3, Flags: base | commands.ChangesConn, Since: "6.0.0", Doc: "Sets whether the keys that the next command reads are tracked.", Do: withSession(cmdClientCaching)},
+			{Name: "trackinginfo", Arity: 2, Flags: base, Since: "6.2.0", Doc: "Returns the connection's tracking settings.", Do: withSession(cmdClientTrackingInfo)},
+			{Name: "getredir", Arity: 2, Flags: base, Since: "6.0.0", Doc: "Returns the ID of the connection that receives this one's invalidation messages.", Do: withSession(cmdClientGetRedir)},
+			{Name: "no-evict", Arity: 3, Flags: admin, Doc: "Accepted; nothing is evicted.", Do: withSession(cmdClientNoEvict)},
+			{Name: "no-touch", Arity: 3, Flags: base, Since: "7.2.0", Doc: "Accepted; nothing is evicted.", Do: withSession(cmdClientNoTouch)},
 			commands.Help(""),
 		}},
 	})
@@ -65,18 +65,18 @@ func serverCommands() []*commands.Command {
 	const quiet = commands.Loading | commands.Stale
 	const admin = commands.Admin | commands.NoScript | quiet
 	return commands.InGroup("server", []*commands.Command{
-		commands.About(),
-		{Name: "info", Arity: -1, Flags: quiet | commands.Dangerous | commands.Alone, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Doc: "Describes the server.", Do: own(cmdInfo)},
-		{Name: "config", Arity: -2, Flags: commands.NoCats, Since: "2.0.0", Doc: "Settings.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "get", Arity: -3, Flags: admin, Doc: "Returns settings.", Do: own(cmdConfigGet)},
-			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Alone, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events is persistent and applies to all nodes.", Do: own(cmdConfigSet)},
-			{Name: "resetstat", Arity: 2, Flags: admin, Doc: "Sets counters to zero.", Do: own(cmdConfigResetStat)},
+		commands.Introspection(),
+		{Name: "info", Arity: -1, Flags: quiet | commands.Dangerous | commands.Unbatched, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Doc: "Describes the server.", Do: withSession(cmdInfo)},
+		{Name: "config", Arity: -2, Flags: commands.NoCategories, Since: "2.0.0", Doc: "Settings.", Do: commands.Container, Subs: []*commands.Command{
+			{Name: "get", Arity: -3, Flags: admin, Doc: "Returns settings.", Do: withSession(cmdConfigGet)},
+			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Unbatched, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events is persistent and applies to all nodes.", Do: withSession(cmdConfigSet)},
+			{Name: "resetstat", Arity: 2, Flags: admin, Doc: "Sets counters to zero.", Do: withSession(cmdConfigResetStat)},
 			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Not supported: edit the configuration file instead.", Do: cmdConfigRewrite},
 			commands.Help("server"),
 		}},
 		{Name: "time", Arity: 1, Flags: quiet | commands.Fast, Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the server time.", Do: commands.Time},
-		{Name: "shutdown", Arity: -1, Flags: admin | commands.NoMulti | commands.AllowBusy | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "Stops the node.", Do: own(cmdShutdown)},
-		{Name: "memory", Arity: -2, Flags: commands.NoCats, Since: "4.0.0", Doc: "Memory use.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "shutdown", Arity: -1, Flags: admin | commands.NoMulti | commands.AllowBusy | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "Stops the node.", Do: withSession(cmdShutdown)},
+		{Name: "memory", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Memory use.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "usage", Arity: -3, Flags: commands.Read, Keys: commands.Key2, Specs: "RO", Doc: "Estimates the size of a key in bytes.", Do: commands.MemoryUsage},
 			{Name: "purge", Arity: 2, Doc: "Accepted; the Go runtime releases memory automatically.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: commands.OK},
 			commands.Help("server"),
@@ -91,13 +91,13 @@ func clusterCommands() []*commands.Command {
 	}
 	const tip = "nondeterministic_output"
 	return commands.InGroup("cluster", []*commands.Command{
-		{Name: "role", Arity: 1, Flags: base | commands.Fast | commands.Alone, Group: "server", Cats: "@admin @dangerous", Since: "2.8.12", Doc: "Returns the node's role in the group.", Do: own(cmdRole)},
-		{Name: "wait", Arity: 3, Flags: commands.NoScript | commands.Blocking | commands.Alone, Group: "generic", Cats: "@connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Doc: "Waits until standbys hold this connection's writes durably.", Do: own(cmdWait)},
-		{Name: "waitaof", Arity: 4, Flags: commands.NoScript | commands.Blocking | commands.Alone, Group: "generic", Cats: "@connection", Since: "7.2.0", Doc: "Waits until this node and standbys hold this connection's writes durably.", Do: own(cmdWaitAOF)},
-		{Name: "failover", Arity: -1, Flags: commands.Admin | commands.NoScript | commands.Stale | commands.NoMulti | commands.Blocking | commands.Alone, Group: "server", Since: "6.2.0", Doc: "Performs a switchover to a standby.", Do: own(cmdFailover)},
-		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster},
-		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, Cats: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster},
-		{Name: "cluster", Arity: -2, Flags: commands.NoCats, Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "role", Arity: 1, Flags: base | commands.Fast | commands.Unbatched, Group: "server", ACLCategories: "@admin @dangerous", Since: "2.8.12", Doc: "Returns the node's role in the group.", Do: withSession(cmdRole)},
+		{Name: "wait", Arity: 3, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Doc: "Waits until standbys hold this connection's writes durably.", Do: withSession(cmdWait)},
+		{Name: "waitaof", Arity: 4, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Since: "7.2.0", Doc: "Waits until this node and standbys hold this connection's writes durably.", Do: withSession(cmdWaitAOF)},
+		{Name: "failover", Arity: -1, Flags: commands.Admin | commands.NoScript | commands.Stale | commands.NoMulti | commands.Blocking | commands.Unbatched, Group: "server", Since: "6.2.0", Doc: "Performs a switchover to a standby.", Do: withSession(cmdFailover)},
+		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, ACLCategories: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster},
+		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, ACLCategories: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster},
+		{Name: "cluster", Arity: -2, Flags: commands.NoCategories, Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.Container, Subs: []*commands.Command{
 			refused("info", 2, tip), refused("nodes", 2, tip), refused("slots", 2, tip), refused("shards", 2, tip),
 			refused("myid", 2, ""), refused("keyslot", 3, ""), refused("links", 2, tip), refused("countkeysinslot", 3, ""),
 			commands.Help(""),
@@ -111,19 +111,19 @@ func diagnosticCommands() []*commands.Command {
 	const nodes, tip = "request_policy:all_nodes", "nondeterministic_output"
 	const special = tip + " " + nodes + " response_policy:special"
 	return commands.InGroup("server", []*commands.Command{
-		{Name: "monitor", Arity: 1, Flags: admin | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "Shows the commands that this node executes for clients.", Do: own(cmdMonitor)},
-		{Name: "module", Arity: -2, Flags: commands.NoCats, Since: "4.0.0", Doc: "Modules; there are none.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "monitor", Arity: 1, Flags: admin | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "Shows the commands that this node executes for clients.", Do: withSession(cmdMonitor)},
+		{Name: "module", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Modules; there are none.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "list", Arity: 2, Flags: commands.Admin | commands.NoScript, Tips: "nondeterministic_output_order", Doc: "Returns no modules.", Do: commands.EmptyArray},
 			commands.Help("server"),
 		}},
-		{Name: "debug", Arity: -2, Flags: admin | commands.NoMulti | commands.Blocking | commands.Alone, Since: "1.0.0", Doc: "For tests. DEBUG HELP lists the supported subcommands.", Do: own(cmdDebug)},
-		{Name: "slowlog", Arity: -2, Flags: commands.NoCats, Since: "2.2.12", Doc: "Slow commands.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "get", Arity: -2, Flags: slow, Tips: nodes + " " + tip, Doc: "Returns the latest slow commands.", Do: own(cmdSlowlogGet)},
-			{Name: "len", Arity: 2, Flags: slow, Tips: nodes + " response_policy:agg_sum " + tip, Doc: "Returns the number of slow log entries.", Do: own(cmdSlowlogLen)},
-			{Name: "reset", Arity: 2, Flags: slow, Tips: nodes + " response_policy:all_succeeded", Doc: "Clears the slow log.", Do: own(cmdSlowlogReset)},
+		{Name: "debug", Arity: -2, Flags: admin | commands.NoMulti | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "For tests. DEBUG HELP lists the supported subcommands.", Do: withSession(cmdDebug)},
+		{Name: "slowlog", Arity: -2, Flags: commands.NoCategories, Since: "2.2.12", Doc: "Slow commands.", Do: commands.Container, Subs: []*commands.Command{
+			{Name: "get", Arity: -2, Flags: slow, Tips: nodes + " " + tip, Doc: "Returns the latest slow commands.", Do: withSession(cmdSlowlogGet)},
+			{Name: "len", Arity: 2, Flags: slow, Tips: nodes + " response_policy:agg_sum " + tip, Doc: "Returns the number of slow log entries.", Do: withSession(cmdSlowlogLen)},
+			{Name: "reset", Arity: 2, Flags: slow, Tips: nodes + " response_policy:all_succeeded", Doc: "Clears the slow log.", Do: withSession(cmdSlowlogReset)},
 			commands.Help("server"),
 		}},
-		{Name: "latency", Arity: -2, Flags: commands.NoCats, Since: "2.8.13", Doc: "Latency events; none are kept.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "latency", Arity: -2, Flags: commands.NoCategories, Since: "2.8.13", Doc: "Latency events; none are kept.", Do: commands.Container, Subs: []*commands.Command{
 			{Name: "latest", Arity: 2, Flags: admin, Tips: special, Doc: "Returns no events.", Do: commands.EmptyArray},
 			{Name: "history", Arity: 3, Flags: admin, Tips: special, Doc: "Returns no samples.", Do: commands.EmptyArray},
 			{Name: "reset", Arity: -2, Flags: admin, Tips: nodes + " response_policy:all_succeeded", Doc: "Returns 0.", Do: commands.Zero},
@@ -136,10 +136,10 @@ func diagnosticCommands() []*commands.Command {
 func transactionCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	return commands.InGroup("transactions", []*commands.Command{
-		{Name: "multi", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "1.2.0", Doc: "Begins a transaction.", Do: own(cmdMulti)},
+		{Name: "multi", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "1.2.0", Doc: "Begins a transaction.", Do: withSession(cmdMulti)},
 		{Name: "exec", Arity: 1, Flags: base | commands.SkipSlowlog | commands.Control, Since: "1.2.0", Doc: "Executes the transaction as one record.", Do: nil}, // EXEC is handled by Session.exec
-		{Name: "discard", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "2.0.0", Doc: "Discards the transaction.", Do: own(cmdDiscard)},
-		{Name: "watch", Arity: -2, Flags: base | commands.Fast | commands.AllowBusy | commands.Control | commands.Sequence, Keys: commands.KeysAll, Specs: "RO", Since: "2.2.0", Doc: "Makes EXEC fail if a key changes before it.", Do: own(cmdWatch)},
-		{Name: "unwatch", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy, Since: "2.2.0", Doc: "Forgets the watched keys.", Do: own(cmdUnwatch)},
+		{Name: "discard", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "2.0.0", Doc: "Discards the transaction.", Do: withSession(cmdDiscard)},
+		{Name: "watch", Arity: -2, Flags: base | commands.Fast | commands.AllowBusy | commands.Control | commands.Sequence, Keys: commands.KeysAll, Specs: "RO", Since: "2.2.0", Doc: "Makes EXEC fail if a key changes before it.", Do: withSession(cmdWatch)},
+		{Name: "unwatch", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy, Since: "2.2.0", Doc: "Forgets the watched keys.", Do: withSession(cmdUnwatch)},
 	})
 }

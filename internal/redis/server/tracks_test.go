@@ -140,8 +140,8 @@ a CLIENT TRACKINGINFO
 // TestTrackingAsRedis compares the content and timing of invalidations with a real redis-server.
 func TestTrackingAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
-	_, path := watchedServer(t, Options{})
-	here, there := speakersTo(t, func() (net.Conn, error) { return net.Dial("unix", path) }), speakersTo(t, redis)
+	_, path := startNotifiedServer(t, Options{})
+	here, there := dialTrackingClients(t, func() (net.Conn, error) { return net.Dial("unix", path) }), dialTrackingClients(t, redis)
 	for i, line := range strings.Split(strings.TrimSpace(trackingSteps), "\n") {
 		if got, want := here.step(line), there.step(line); got != want {
 			t.Errorf("line %d, %s\n  here:  %s\n  redis: %s", i+1, line, got, want)
@@ -149,14 +149,14 @@ func TestTrackingAsRedis(t *testing.T) {
 	}
 }
 
-// speakers are connections to one server.
-type speakers struct {
+// trackingClients are connections to one server.
+type trackingClients struct {
 	by map[string]*peer
 	id string // ID of connection d
 }
 
-func speakersTo(t *testing.T, dial difftest.Dial) speakers {
-	all := speakers{by: map[string]*peer{}}
+func dialTrackingClients(t *testing.T, dial difftest.Dial) trackingClients {
+	all := trackingClients{by: map[string]*peer{}}
 	for _, name := range []string{"a", "b", "c", "d"} {
 		conn, err := dial()
 		if err != nil {
@@ -170,7 +170,7 @@ func speakersTo(t *testing.T, dial difftest.Dial) speakers {
 }
 
 // step returns the reply to a command and the push messages that it causes.
-func (all speakers) step(line string) string {
+func (all trackingClients) step(line string) string {
 	name, command, _ := strings.Cut(line, " ")
 	said := all.by[name].do(strings.ReplaceAll(command, "ID", all.id))
 	if strings.HasPrefix(command, "HELLO") {
@@ -184,7 +184,7 @@ func (all speakers) step(line string) string {
 		return said // PING would be queued too
 	}
 	for _, name := range slices.Sorted(maps.Keys(all.by)) {
-		if heard := all.by[name].unasked(); len(heard) > 0 {
+		if heard := all.by[name].pushedMessages(); len(heard) > 0 {
 			said += " " + name + " hears " + strings.Join(heard, " ")
 		}
 	}
@@ -192,7 +192,7 @@ func (all speakers) step(line string) string {
 }
 
 // pushedMessages returns the push messages that p has received.
-func (p *peer) unasked() (list []string) {
+func (p *peer) pushedMessages() (list []string) {
 	p.t.Helper()
 	for p.send(encode("PING")); ; {
 		m := p.reply()
@@ -206,7 +206,7 @@ func (p *peer) unasked() (list []string) {
 // A client that reads a value while it changes either gets an invalidation after the reply or reads
 // the new value.
 func TestNoStaleValue(t *testing.T) {
-	_, path := watchedServer(t, Options{})
+	_, path := startNotifiedServer(t, Options{})
 	reader, writer := dial(t, path), dial(t, path)
 	reader.do("HELLO 3")
 	for _, mode := range []string{"ON", "ON OPTIN", "ON BCAST"} {
@@ -222,7 +222,7 @@ func TestNoStaleValue(t *testing.T) {
 			}
 			writer.reply()
 			kept := ""
-			for _, m := range append(reader.unasked(), reader.unasked()...) { // the first PING may share a batch with the read and be answered with it
+			for _, m := range append(reader.pushedMessages(), reader.pushedMessages()...) { // the first PING may share a batch with the read and be answered with it
 				switch {
 				case strings.HasPrefix(m, `["invalidate"`):
 					kept = ""
@@ -242,7 +242,7 @@ func TestNoStaleValue(t *testing.T) {
 // executed the read.
 func TestTrackingWhereCommandsAreForwarded(t *testing.T) {
 	b := newFake(t)
-	away(b)
+	makeStandby(b)
 	active, open := activeNode(t)
 	s, path := startServer(t, Options{Backend: b, Forward: &fakeForwarder{changed: make(chan struct{}), open: open}})
 	active.mu.Lock()
@@ -252,7 +252,7 @@ func TestTrackingWhereCommandsAreForwarded(t *testing.T) {
 	reader.do("HELLO 3")
 	expect := func(what, want string) {
 		t.Helper()
-		if got := strings.Join(reader.unasked(), " "); got != want {
+		if got := strings.Join(reader.pushedMessages(), " "); got != want {
 			t.Errorf("%s: %s, want %s", what, got, want)
 		}
 	}

@@ -17,11 +17,11 @@ func TestScriptServesWaiters(t *testing.T) {
 	_, path := startServer(t, Options{Backend: f})
 	worker, writer := dial(t, path), dial(t, path)
 	worker.send(encode("BRPOPLPUSH", "jobs", "taken", "0"))
-	f.waiting(1)
+	f.awaitBlocked(1)
 	if got := writer.args("EVAL", "return redis.call('LPUSH', 'jobs', 'x')", "0"); got != ":1" {
 		t.Errorf("script: %s", got)
 	}
-	f.waiting(0)
+	f.awaitBlocked(0)
 	if got := worker.reply(); got != `"x"` {
 		t.Errorf("worker: %s", got)
 	}
@@ -44,13 +44,13 @@ func TestErrorsReachScripts(t *testing.T) {
 }
 
 // An unblocked consumer gets at most COUNT entries, even if more were added together.
-func TestCountOfWhoWaited(t *testing.T) {
+func TestWaitingConsumerRespectsCount(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	worker, writer := dial(t, path), dial(t, path)
 	writer.do("XGROUP CREATE s g 0 MKSTREAM")
 	worker.send(encode(strings.Fields("XREADGROUP GROUP g ann COUNT 2 BLOCK 0 STREAMS s >")...))
-	f.waiting(1)
+	f.awaitBlocked(1)
 	writer.args("EVAL", "for i = 1, 3 do redis.call('XADD', 's', i .. '-1', 'job', i) end", "0")
 	if got, want := worker.reply(), `[["s" [["1-1" ["job" "1"]] ["2-1" ["job" "2"]]]]]`; got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -58,7 +58,7 @@ func TestCountOfWhoWaited(t *testing.T) {
 }
 
 // If one of several streams lacks the consumer group, no entries are delivered from the others.
-func TestSeveralStreamsOrNone(t *testing.T) {
+func TestMultiStreamReadIsAtomic(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	c := dial(t, path)
@@ -78,32 +78,32 @@ func TestSeveralStreamsOrNone(t *testing.T) {
 
 // When the active is demoted, blocked clients are disconnected without a reply, because the workers
 // of some job queues exit on an error.
-func TestMovedWithoutAWord(t *testing.T) {
+func TestDemotionClosesBlockedClientsSilently(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	worker := dial(t, path)
 	worker.send(encode("BLPOP", "jobs", "0"))
-	f.waiting(1)
+	f.awaitBlocked(1)
 	f.mu.Lock()
 	moved := f.mu.waits.Clear()
 	f.mu.Unlock()
 	for _, w := range moved {
-		w.Done(0, backend.ErrMoved)
+		w.Done(0, backend.ErrNoLongerActive)
 	}
-	worker.ended()
+	worker.expectClosed()
 }
 
 // An expiry time in the past deletes the key and notifies subscribers.
-func TestExpiryInThePastIsTold(t *testing.T) {
-	_, path := watchedServer(t, Options{})
+func TestExpiryInThePastEmitsEvent(t *testing.T) {
+	_, path := startNotifiedServer(t, Options{})
 	listener, writer := dial(t, path), dial(t, path)
 	listener.do("PSUBSCRIBE __keyevent@0__:*")
 	writer.do("CONFIG SET notify-keyspace-events EA")
 	for line, want := range map[string]string{"EXPIRE k -1": "del k", "PEXPIREAT k 1": "del k", "GETEX k EXAT 1": "del k", "SET k v PXAT 1": "set k, expire k, expired k"} {
 		writer.do("SET k v")
-		listener.hears()
+		listener.receivedMessages()
 		writer.do(line)
-		if got := strings.Join(listener.hears(), ", "); got != want {
+		if got := strings.Join(listener.receivedMessages(), ", "); got != want {
 			t.Errorf("%s: told %q, want %q", line, got, want)
 		}
 	}

@@ -15,25 +15,25 @@ import (
 type phase uint8
 
 const (
-	idle    phase = iota // no owner; waiting for input
-	waiting              // the Backend, which is processing a batch
-	visited              // a dedicated goroutine; see serveDedicated
-	crowded              // an ioBatch
-	ended
+	phaseIdle     phase = iota // no owner; waiting for input
+	phaseWaiting               // the Backend, which is processing a batch
+	phaseDetached              // a dedicated goroutine; see serveDedicated
+	phaseBatched               // an ioBatch
+	phaseClosed
 )
 
 // loopState is the part of a driver that is used on an event loop.
-type shared struct {
-	loop *loop
+type loopState struct {
+	loop *eventLoop
 	raw  syscall.RawConn
 	fd   uintptr // for an ioBatch; never closed during phaseBatched
 
-	turn      sync.Mutex // held while the loop advances the connection
-	phase     phase
-	ready     bool          // there may be something to read
-	hangup    bool          // EOF follows the readable data
-	pardoning time.Duration // see scheduleUnblock; 0 if no check is scheduled
-	isCut     bool          // closed, or to be closed by its ioBatch; see forceClose
+	mu           sync.Mutex // held while the loop advances the connection
+	phase        phase
+	ready        bool          // there may be something to read
+	hangup       bool          // EOF follows the readable data
+	unblockDelay time.Duration // see scheduleUnblock; 0 if no check is scheduled
+	forceClosed  bool          // closed, or to be closed by its ioBatch; see forceClose
 
 	// The read or write in progress. The functions are created once, so that I/O does not allocate.
 	buf           []byte
@@ -45,8 +45,8 @@ type shared struct {
 // maxReads is the number of consecutive reads after which a connection yields the event loop.
 const maxReads = 32
 
-// join prepares d for l. It fails only if the connection is closed.
-func (d *driver) join(l *loop, raw syscall.RawConn) error {
+// attach prepares d for l. It fails only if the connection is closed.
+func (d *driver) attach(l *eventLoop, raw syscall.RawConn) error {
 	if err := raw.Control(func(fd uintptr) { d.fd = fd }); err != nil {
 		return err
 	}
@@ -59,85 +59,85 @@ func (d *driver) join(l *loop, raw syscall.RawConn) error {
 		d.n, d.err = sockio.Send(fd, d.buf)
 		return true
 	}
-	d.session.share(func() { l.post(d) })
+	d.session.attachToLoop(func() { l.post(d) })
 	return nil
 }
 
 // onReadable is called for a poller event. If the connection is idle, it adds a read to the batch
 // in.
-func (d *driver) readable(hangup bool, in *crowd) {
-	d.turn.Lock()
-	defer d.turn.Unlock()
+func (d *driver) onReadable(hangup bool, in *ioBatch) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	d.ready = true
 	d.hangup = d.hangup || hangup
-	if hangup && d.phase != idle {
-		d.session.leave()
+	if hangup && d.phase != phaseIdle {
+		d.session.cancelBlocked()
 	}
-	if d.phase == idle && d.expects() {
-		in.receive(d)
+	if d.phase == phaseIdle && d.prepareRead() {
+		in.addRead(d)
 	}
 }
 
 // onPosted handles a connection that was posted to the loop, for example for a Backend result or a
 // close request. Its replies are added to out.
-func (d *driver) posted(out *crowd) {
-	d.turn.Lock()
-	defer d.turn.Unlock()
+func (d *driver) onPosted(out *ioBatch) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	switch d.phase {
-	case waiting:
+	case phaseWaiting:
 		select {
 		case <-d.session.Done():
 			d.proceed(true, out)
 		default:
-			if d.session.info.Kick.Load() {
-				d.session.leave()
+			if d.session.info.CloseRequested.Load() {
+				d.session.cancelBlocked()
 			}
 		}
-	case idle:
-		if d.session.info.Kick.Load() {
+	case phaseIdle:
+		if d.session.info.CloseRequested.Load() {
 			d.end()
 			return
 		}
-		if d.session.summonedNow() {
+		if d.session.hasPushRequest() {
 			d.proceed(false, out)
 			return
 		}
-		d.pardon()
+		d.unblockWrites()
 	}
 }
 
 // checkTimeouts closes the connection if its idle or partial-request deadline has passed.
-func (d *driver) overdue(now time.Time) {
-	if !d.turn.TryLock() {
+func (d *driver) checkTimeouts(now time.Time) {
+	if !d.mu.TryLock() {
 		return // busy
 	}
-	defer d.turn.Unlock()
-	if d.phase != idle {
+	defer d.mu.Unlock()
+	if d.phase != phaseIdle {
 		return
 	}
-	due := d.partialDue()
-	if limit := time.Duration(d.srv.idleTimeout.Load()); d.begun.IsZero() {
+	due := d.partialDeadline()
+	if limit := time.Duration(d.srv.idleTimeout.Load()); d.partialSince.IsZero() {
 		if limit == 0 {
 			return
 		}
 		due = time.Unix(0, d.session.info.LastActive.Load()).Add(limit)
 	}
 	if now.After(due) {
-		d.timedOut()
+		d.reportTimeout()
 		d.end()
 	}
 }
 
 // abandon ends the connection when the server closes, without waiting for the Backend.
 func (d *driver) abandon() {
-	d.turn.Lock()
-	defer d.turn.Unlock()
-	d.stop()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.abandonLocked()
 }
 
-func (d *driver) stop() {
+func (d *driver) abandonLocked() {
 	switch d.phase {
-	case waiting:
+	case phaseWaiting:
 		select {
 		case <-d.session.Done():
 			d.proceed(true, nil)
@@ -145,7 +145,7 @@ func (d *driver) stop() {
 			d.session.Abandon()
 			d.proceed(false, nil)
 		}
-	case idle:
+	case phaseIdle:
 		d.end()
 	}
 }
@@ -153,28 +153,28 @@ func (d *driver) stop() {
 // proceed advances the connection until it must wait. The caller must hold d.mu and own the
 // connection. If settle is true, a result from the Backend is ready. Replies are added to out, or
 // sent immediately if out is nil. A panic closes only this connection.
-func (d *driver) proceed(settle bool, out *crowd) {
-	defer d.contain()
-	if settle && !d.session.settleNow() {
-		d.leave(true)
+func (d *driver) proceed(settle bool, out *ioBatch) {
+	defer d.recoverPanic()
+	if settle && !d.session.trySettle() {
+		d.detach(true)
 		return
 	}
 	for reads := 0; ; {
 		st := d.session.Step(d.srv.ctx)
 		if st != NeedInput {
-			d.completed()
+			d.restartPartialTimer()
 		}
 		switch st {
 		case Waiting:
-			if d.phase = waiting; d.hangup || d.session.info.Kick.Load() {
-				d.session.leave()
+			if d.phase = phaseWaiting; d.hangup || d.session.info.CloseRequested.Load() {
+				d.session.cancelBlocked()
 			}
 			return
 		case Blocking:
-			d.leave(false)
+			d.detach(false)
 			return
 		case Flush:
-			if len(d.session.Output()) > commands.PieceBytes && !d.send() {
+			if len(d.session.Output()) > commands.ChunkBytes && !d.send() {
 				return
 			}
 		case Deliver:
@@ -187,19 +187,19 @@ func (d *driver) proceed(settle bool, out *crowd) {
 			}
 			return
 		case NeedInput:
-			if d.session.listens() {
-				d.leave(false) // other goroutines may now push messages
+			if d.session.acceptsPush() {
+				d.detach(false) // other goroutines may now push messages
 				return
 			}
-			if out.send(d) || !d.send() {
+			if out.addWrite(d) || !d.send() {
 				return
 			}
 			if d.session.Input().Buffered() > largeRequest {
-				d.leave(false) // a large buffer is copied as it grows
+				d.detach(false) // a large buffer is copied as it grows
 				return
 			}
 			if reads++; reads > maxReads {
-				d.leave(false) // leave fairness to the Go scheduler
+				d.detach(false) // leave fairness to the Go scheduler
 				return
 			}
 			if !d.receive() {
@@ -211,21 +211,21 @@ func (d *driver) proceed(settle bool, out *crowd) {
 
 // recoverPanic closes the connection after a panic. Functions that advance a connection on an event
 // loop defer it.
-func (d *driver) contain() {
+func (d *driver) recoverPanic() {
 	if v := recover(); v != nil {
-		d.panicked(v)
+		d.reportPanic(v)
 		d.end()
 	}
 }
 
 // send writes the session's output. It returns false if the connection was detached or closed.
 func (d *driver) send() bool {
-	switch d.offer() {
+	switch d.tryWrite() {
 	case nil:
 		d.clearOutput()
 		return true
 	case unix.EAGAIN:
-		d.leave(false) // a goroutine queues the rest and keeps reading requests
+		d.detach(false) // a goroutine queues the rest and keeps reading requests
 	default:
 		d.end()
 	}
@@ -234,7 +234,7 @@ func (d *driver) send() bool {
 
 // tryWrite writes as much of the session's output as the socket accepts without blocking. It
 // returns unix.EAGAIN if output remains.
-func (d *driver) offer() error {
+func (d *driver) tryWrite() error {
 	for d.sent < len(d.session.Output()) {
 		d.buf = d.session.Output()[d.sent:]
 		if err := d.raw.Write(d.output); err != nil {
@@ -243,33 +243,33 @@ func (d *driver) offer() error {
 		if d.err != nil {
 			return d.err
 		}
-		d.wrote()
+		d.recordWrite()
 	}
 	return nil
 }
 
-func (d *driver) wrote() {
+func (d *driver) recordWrite() {
 	d.sent += d.n
 	d.srv.stats.NetOutput.Add(uint64(d.n))
 }
 
 // prepareRead reports whether input may be available. If not, the connection is now idle or closed.
-func (d *driver) expects() bool {
-	if d.session.info.Kick.Load() {
+func (d *driver) prepareRead() bool {
+	if d.session.info.CloseRequested.Load() {
 		d.end()
 		return false
 	}
 	in := d.session.Input()
 	switch {
 	case !in.Partial():
-		d.begun, d.received = time.Time{}, 0
-	case d.begun.IsZero():
-		d.begun = time.Now()
+		d.partialSince, d.received = time.Time{}, 0
+	case d.partialSince.IsZero():
+		d.partialSince = time.Now()
 	}
 	if !d.ready {
-		d.phase = idle
-		if d.session.barred != nil {
-			d.pardonIn(firstPardon)
+		d.phase = phaseIdle
+		if d.session.writeBlock != nil {
+			d.scheduleUnblock(minUnblockDelay)
 		}
 	}
 	return d.ready
@@ -278,22 +278,22 @@ func (d *driver) expects() bool {
 // receive reads the available input. It returns false if there is none or the connection has
 // closed.
 func (d *driver) receive() bool {
-	if !d.expects() {
+	if !d.prepareRead() {
 		return false
 	}
 	d.buf = d.session.Input().Space()
 	if err := d.raw.Read(d.input); err != nil {
 		d.err = err
 	}
-	return d.took()
+	return d.finishRead()
 }
 
 // finishRead processes the result of a read. Its result has the same meaning as that of receive.
-func (d *driver) took() bool {
+func (d *driver) finishRead() bool {
 	switch {
 	case d.err == unix.EAGAIN:
 		d.ready = false
-		return d.expects()
+		return d.prepareRead()
 	case d.err != nil || d.n == 0:
 		d.end()
 		return false
@@ -309,26 +309,26 @@ func (d *driver) took() bool {
 
 // detach moves the connection to a dedicated goroutine, which returns it to the event loop once it
 // no longer needs to block.
-func (d *driver) leave(settle bool) {
-	d.phase = visited
-	go d.visit(settle)
+func (d *driver) detach(settle bool) {
+	d.phase = phaseDetached
+	go d.serveDedicated(settle)
 }
 
 // serveDedicated serves a detached connection until it closes or can return to the event loop.
-func (d *driver) visit(settle bool) {
-	d.session.alone(true)
+func (d *driver) serveDedicated(settle bool) {
+	d.session.setDedicated(true)
 	over := d.serve(d.srv.ctx, settle)
 	if over {
-		d.session.unlistenAll() // stop push messages
+		d.session.stopPushes() // stop push messages
 	}
-	d.kept.Drain()
-	d.turn.Lock()
-	defer d.turn.Unlock()
+	d.outQueue.Drain()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if over || !d.clearDeadlines() {
 		d.end()
 		return
 	}
-	d.session.alone(false)
+	d.session.setDedicated(false)
 	d.ready = true
 	d.proceed(false, nil)
 }
@@ -336,9 +336,9 @@ func (d *driver) visit(settle bool) {
 // clearDeadlines clears the read deadline, because checkTimeouts enforces timeouts on an event
 // loop.
 func (d *driver) clearDeadlines() bool {
-	if d.readSet.IsZero() && d.begun.IsZero() {
+	if d.idleDeadlineSetAt.IsZero() && d.partialSince.IsZero() {
 		return true
 	}
-	d.readSet, d.begun, d.received = time.Time{}, time.Time{}, 0
+	d.idleDeadlineSetAt, d.partialSince, d.received = time.Time{}, time.Time{}, 0
 	return d.conn.SetReadDeadline(time.Time{}) == nil
 }

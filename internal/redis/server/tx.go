@@ -33,7 +33,7 @@ func (s *Session) queue(e *entry) {
 	for _, a := range e.args {
 		size += len(a) + 24
 	}
-	if tx.bytes+size > min(s.srv.opts.MaxTransactionBytes, largeRecord) {
+	if tx.bytes+size > min(s.srv.opts.MaxTransactionBytes, maxRecordBytes) {
 		tx.dirty = true
 		s.out.Error("ERR Transaction is larger than the server allows")
 		return
@@ -49,14 +49,14 @@ func (s *Session) queue(e *entry) {
 	tx.queued = append(tx.queued, queuedCommand{e.cmd, args})
 	tx.writes = tx.writes || e.cmd.Has(commands.Write)
 	tx.reads = tx.reads || e.cmd.Has(commands.Read)
-	tx.needStatus = tx.needStatus || e.cmd.Has(commands.Alone) && !e.cmd.Has(commands.Read)
+	tx.needStatus = tx.needStatus || e.cmd.Has(commands.Unbatched) && !e.cmd.Has(commands.Read)
 	s.out.Simple("QUEUED")
 }
 
 // selectedDB returns the database chosen by the last queued SELECT, if there is one.
-func (tx *transaction) chosen() (db int, ok bool) {
+func (tx *transaction) selectedDB() (db int, ok bool) {
 	for _, q := range tx.queued {
-		if n, is := commands.Database(q.args[len(q.args)-1]); is && q.cmd.Name == "select" {
+		if n, is := commands.ParseDatabase(q.args[len(q.args)-1]); is && q.cmd.Name == "select" {
 			db, ok = n, true
 		}
 	}
@@ -115,7 +115,7 @@ func cmdWatch(c *call) error {
 	}
 	size := tx.watcher.Bytes
 	for _, key := range c.Args[1:] {
-		size += len(key) + backend.WatchedKey
+		size += len(key) + backend.WatchedKeyOverhead
 	}
 	if size > c.s.srv.opts.MaxTransactionBytes {
 		return c.Fail("ERR More keys are watched than the server allows")
@@ -158,7 +158,7 @@ func (s *Session) exec(e *entry) (err error) {
 	case tx.dirty:
 		e.local = true
 		return s.call.Fail("EXECABORT Transaction discarded because of previous errors.")
-	case s.fwd.lost:
+	case s.fwd.watchLost:
 		e.local = true // keys were watched on a node that is not the active any more
 		s.out.NullArray()
 		return nil
@@ -166,7 +166,7 @@ func (s *Session) exec(e *entry) (err error) {
 		s.out.NullArray()
 		return nil
 	case s.mode == modeSubmit:
-		return s.inRecord(e)
+		return s.runAsRecord(e)
 	case s.mode == modeRefused && (tx.writes || tx.watching):
 		s.out.Error(s.refusal.Error())
 		return nil
@@ -197,7 +197,7 @@ func (s *Session) runTransaction() error {
 		c.Cmd, c.Args = q.cmd, q.args
 		from := c.W.Len()
 		q.cmd.Stats.Calls.Add(1)
-		s.show(q.cmd, q.args, c.DB)
+		s.feedMonitors(q.cmd, q.args, c.DB)
 		if err := q.cmd.Do(&c.Call); err != nil && err != commands.ErrReplied {
 			return err
 		}

@@ -16,9 +16,9 @@ import (
 
 // opaqueListener hides the concrete type of its connections, as TLS does, so that each gets its own
 // goroutine.
-type apart struct{ net.Listener }
+type opaqueListener struct{ net.Listener }
 
-func (l apart) Accept() (net.Conn, error) {
+func (l opaqueListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	return struct{ net.Conn }{c}, err
 }
@@ -38,7 +38,7 @@ func dialers(t *testing.T, o Options) (*Server, map[string]func() *peer) {
 		}
 		served := l
 		if name == "apart" {
-			served = apart{l}
+			served = opaqueListener{l}
 		}
 		go func() { _ = s.Serve(served, false) }() // until the server is shut down
 		kinds[name] = func() *peer {
@@ -138,5 +138,5 @@ func TestRepliesAfterTheLastRequest(t *testing.T) {
 			t.Fatalf("got %.100s", got)
 		}
 	}
-	p.ended()
+	p.expectClosed()
 }

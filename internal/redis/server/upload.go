@@ -12,27 +12,27 @@ import (
 // Other clients' writes can proceed between chunks, and the record of a SET stays small whatever it
 // stores. If an upload fails, the commands write their values themselves, or are refused as they
 // would have been anyway.
-type uploading struct {
-	looked bool // findUploads has run for the current batch
-	list   []*kv.Upload
-	part   bool // a chunk has been submitted to the Backend
+type uploadState struct {
+	scanned  bool // findUploads has run for the current batch
+	list     []*kv.Upload
+	inFlight bool // a chunk has been submitted to the Backend
 }
 
 // valueArgs locates the arguments that each command stores unchanged as string values: the index of
 // the first, and the distance to the next.
-var storedWhole = map[string]struct{ first, step int }{
+var valueArgs = map[string]struct{ first, step int }{
 	"set": {2, 1 << 30}, "setnx": {2, 1 << 30}, "getset": {2, 1 << 30}, "setex": {3, 1 << 30}, "psetex": {3, 1 << 30}, "mset": {2, 2}, "msetnx": {2, 2},
 }
 
 // mustUpload reports whether a chunk of a large string must be written next.
 func (s *Session) mustUpload() bool {
-	up := &s.uploading
-	if !up.looked && s.next == 0 {
-		up.looked = true
+	up := &s.uploads
+	if !up.scanned && s.next == 0 {
+		up.scanned = true
 		s.findUploads()
 	}
 	for _, u := range up.list {
-		if u.Left() > 0 {
+		if u.Remaining() > 0 {
 			return true
 		}
 	}
@@ -47,20 +47,20 @@ func (s *Session) findUploads() {
 	}
 	for i := range s.batch {
 		e := &s.batch[i]
-		if e.size < kv.LongString {
+		if e.size < kv.LargeStringBytes {
 			if e.cmd != nil && e.cmd.Has(commands.Control) {
 				return
 			}
 			continue
 		}
-		if e.cmd == nil || s.reject(e) != "" {
+		if e.cmd == nil || s.rejectReason(e) != "" {
 			continue
 		}
-		where, ok := storedWhole[e.cmd.Name]
+		where, ok := valueArgs[e.cmd.Name]
 		key := 1
 		for at := where.first; ok && at < len(e.args); key, at = key+where.step, at+where.step {
-			if len(e.args[at]) >= kv.LongString {
-				s.uploading.list = append(s.uploading.list, kv.NewUpload(e.args[key], e.args[at]))
+			if len(e.args[at]) >= kv.LargeStringBytes {
+				s.uploads.list = append(s.uploads.list, kv.NewUpload(e.args[key], e.args[at]))
 			}
 		}
 	}
@@ -70,12 +70,12 @@ func (s *Session) findUploads() {
 func (s *Session) upload(ctx context.Context) State {
 	s.begin()
 	s.base = s.out.Len()
-	s.waiting, s.evaluated, s.uploading.part = true, false, true
+	s.waiting, s.evaluated, s.uploads.inFlight = true, false, true
 	s.srv.opts.Backend.Submit(ctx, s.uploadPart, s.doneFn)
 	select {
 	case <-s.doneCh:
 		s.Settle()
-		return s.after(Flush)
+		return s.stateOrClosing(Flush)
 	default:
 		return Waiting
 	}
@@ -83,8 +83,8 @@ func (s *Session) upload(ctx context.Context) State {
 
 // uploadPart writes one chunk. It runs under the sequencer lock.
 func (s *Session) uploadPart(seq backend.Sequence) error {
-	for _, u := range s.uploading.list {
-		if u.Left() > 0 {
+	for _, u := range s.uploads.list {
+		if u.Remaining() > 0 {
 			return seq.Record(s.wall, func(t *kv.Txn) error { t.Use(s.call.DB); return t.Upload(u) })
 		}
 	}
@@ -92,18 +92,18 @@ func (s *Session) uploadPart(seq backend.Sequence) error {
 }
 
 // finishUploadPart processes the result of upload.
-func (s *Session) uploaded(err error) {
-	s.uploading.part = false
+func (s *Session) finishUploadPart(err error) {
+	s.uploads.inFlight = false
 	if err != nil {
 		s.endUploads()
-		s.uploading.looked = true // do not retry for this batch
+		s.uploads.scanned = true // do not retry for this batch
 	}
 }
 
 // endUploads releases the uploads when the batch no longer needs them.
 func (s *Session) endUploads() {
-	for _, u := range s.uploading.list {
+	for _, u := range s.uploads.list {
 		u.End()
 	}
-	s.uploading = uploading{}
+	s.uploads = uploadState{}
 }

@@ -22,7 +22,7 @@ func TestLongStrings(t *testing.T) {
 		defer b.mu.Unlock()
 		return uint64(b.mu.end.LSN)
 	}
-	long := func(c string) string { return strings.Repeat(c, 3*kv.LongString+5) }
+	long := func(c string) string { return strings.Repeat(c, 3*kv.LargeStringBytes+5) }
 	const parts = 4
 	bulk := func(s string) string { return strconv.Quote(s) }
 	for _, tc := range []struct {

@@ -38,7 +38,7 @@ func TestWaitingIsCheap(t *testing.T) {
 	for i, w := range workers {
 		w.send(encode("BLPOP", fmt.Sprint("queue:", i%100), "3600"))
 	}
-	f.waiting(n)
+	f.awaitBlocked(n)
 	cost := each() - idle
 	t.Logf("%d connections, both ends: %d B each when idle, %d B more while it waits", n, idle-empty, cost)
 	if cost > most {

@@ -13,7 +13,7 @@ import (
 )
 
 // awaitBlocked waits until n connections are blocked on keys.
-func (f *fakeBackend) waiting(n int) {
+func (f *fakeBackend) awaitBlocked(n int) {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		f.mu.Lock()
 		now := f.mu.waits.Count()
@@ -34,12 +34,12 @@ func TestWaits(t *testing.T) {
 	for i := range 4 {
 		c := dial(t, path)
 		c.send(encode("BLPOP", "empty", "jobs", "0"))
-		f.waiting(i + 1)
+		f.awaitBlocked(i + 1)
 		clients = append(clients, c)
 	}
 	gone, other := clients[1], dial(t, path)
 	_ = gone.conn.Close() // a job must not be popped for it
-	f.waiting(3)
+	f.awaitBlocked(3)
 	if got := other.do("RPUSH jobs 1 2"); got != ":2" {
 		t.Fatalf("push: %s", got)
 	}
@@ -48,7 +48,7 @@ func TestWaits(t *testing.T) {
 			t.Errorf("waiter %d got %s, want %s", i, got, want)
 		}
 	}
-	f.waiting(1)
+	f.awaitBlocked(1)
 	// A transaction completes before any blocked client is served.
 	other.send(encode("MULTI") + encode("RPUSH", "jobs", "a") + encode("LPOP", "jobs") + encode("RPUSH", "jobs", "b") + encode("EXEC"))
 	for range 4 {
@@ -78,7 +78,7 @@ func TestWaitEnds(t *testing.T) {
 	} {
 		a.send(encode(strings.Fields(x.send)...) + encode("PING"))
 		if x.unblock != "" {
-			f.waiting(1)
+			f.awaitBlocked(1)
 			if got := b.do(x.unblock); got != ":1" {
 				t.Errorf("%s: %s", x.unblock, got)
 			}
@@ -98,25 +98,25 @@ func TestWaitEnds(t *testing.T) {
 		t.Errorf("in a transaction: %s", got)
 	}
 	a.send(encode("BLPOP", "q", "0"))
-	f.waiting(1)
+	f.awaitBlocked(1)
 	if got := b.do("CLIENT LIST ID " + id); !strings.Contains(got, " flags=bU ") {
 		t.Errorf("who waits is listed as %s", got)
 	}
 	if got := b.do("CLIENT KILL ID " + id); got != ":1" {
 		t.Errorf("kill: %s", got)
 	}
-	f.waiting(0)
+	f.awaitBlocked(0)
 }
 
 // An element that is moved to a list serves the clients blocked on that list.
-func TestWaitOfChain(t *testing.T) {
+func TestWaitersAreServedTransitively(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	a, b, c := dial(t, path), dial(t, path), dial(t, path)
 	a.send(encode("BLMOVE", "one", "two", "LEFT", "RIGHT", "0"))
-	f.waiting(1)
+	f.awaitBlocked(1)
 	b.send(encode("BLPOP", "two", "0"))
-	f.waiting(2)
+	f.awaitBlocked(2)
 	c.do("LPUSH one x")
 	if x, y := a.reply(), b.reply(); x != `"x"` || y != `["two" "x"]` {
 		t.Errorf("%s, %s", x, y)
@@ -172,7 +172,7 @@ func TestStreamWaits(t *testing.T) {
 		c := dial(t, path)
 		c.send(encode(strings.Fields(cmd)...))
 		readers = append(readers, c)
-		f.waiting(min(i+1, 3))
+		f.awaitBlocked(min(i+1, 3))
 	}
 	if got := readers[3].reply(); got != "nil" {
 		t.Errorf("after its time: %s", got)
@@ -190,7 +190,7 @@ func TestStreamWaits(t *testing.T) {
 }
 
 // The reply to an unblocked command is sent even if the next pipelined command blocks.
-func TestWaitsInARow(t *testing.T) {
+func TestPipelinedWaits(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	worker, writer := dial(t, path), dial(t, path)
@@ -199,7 +199,7 @@ func TestWaitsInARow(t *testing.T) {
 		t.Fatal(got)
 	}
 	for _, job := range []string{"1", "2"} {
-		f.waiting(1)
+		f.awaitBlocked(1)
 		writer.do("RPUSH q " + job)
 		if got, want := worker.reply(), fmt.Sprintf(`["q" "%s"]`, job); got != want {
 			t.Errorf("got %s, want %s", got, want)
@@ -212,7 +212,7 @@ func TestWaitsInARow(t *testing.T) {
 
 // A change of a key's type does not unblock its waiters, except for consumer group readers, whose
 // group is gone.
-func TestWaitForType(t *testing.T) {
+func TestWaitAcrossTypeChange(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})
 	other := dial(t, path)
@@ -230,7 +230,7 @@ func TestWaitForType(t *testing.T) {
 		other.do(x.before)
 		a := dial(t, path)
 		a.send(encode(strings.Fields(x.wait)...))
-		f.waiting(1)
+		f.awaitBlocked(1)
 		other.do(x.change)
 		if x.want[0] != '-' {
 			other.do("DEL k")
@@ -249,9 +249,9 @@ func TestWaitForTwoKeys(t *testing.T) {
 	_, path := startServer(t, Options{Backend: f})
 	first, both, writer := dial(t, path), dial(t, path), dial(t, path)
 	first.send(encode("BLPOP", "a", "0"))
-	f.waiting(1)
+	f.awaitBlocked(1)
 	both.send(encode("BLPOP", "a", "b", "0"))
-	f.waiting(2)
+	f.awaitBlocked(2)
 	writer.pipeline("MULTI", "RPUSH b 1", "RPUSH a 2", "EXEC")
 	if got := both.reply(); got != `["b" "1"]` {
 		t.Fatalf("who waits for both got %s", got)

@@ -14,7 +14,7 @@ import (
 // times alike.
 func TestCorrectedClock(t *testing.T) {
 	var correct atomic.Int64
-	_, path := startServer(t, Options{Backend: newFake(t), Correct: func() time.Duration { return time.Duration(correct.Load()) }})
+	_, path := startServer(t, Options{Backend: newFake(t), ClockCorrection: func() time.Duration { return time.Duration(correct.Load()) }})
 	p := dial(t, path)
 	expect := func(line, want string) {
 		t.Helper()

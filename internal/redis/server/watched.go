@@ -13,22 +13,22 @@ import (
 // This file connects the server to keyspace notifications, which the active publishes.
 
 // initKeyspaceEvents makes the server's commands emit keyspace events.
-func (s *Server) watchKeys() {
+func (s *Server) initKeyspaceEvents() {
 	s.events.Publish = func(list []keyspace.Event) {
 		tenure := s.tenure()
 		for _, m := range s.eventMessages(list) {
 			s.messages.Publish(tenure, m)
 		}
 	}
-	s.events.Read = func(c *commands.Call, list []keyspace.Event) {
+	s.events.OnReadEvents = func(c *commands.Call, list []keyspace.Event) {
 		session := c.Host.(*Session)
 		session.published = append(session.published, s.eventMessages(list)...)
 	}
-	s.events.Watch(s.home.Table)
+	s.events.Watch(s.shared.Table)
 }
 
 func (s *Server) eventMessages(events []keyspace.Event) (list []*pubsub.Message) {
-	ways := s.events.Ways()
+	ways := s.events.ChannelTypes()
 	for _, e := range events {
 		database := strconv.Itoa(e.Database)
 		if ways&keyspace.ByKey != 0 {
@@ -44,7 +44,7 @@ func (s *Server) eventMessages(events []keyspace.Event) (list []*pubsub.Message)
 // Applied is called in log order with the frames that have become visible, before any client that
 // waits for them gets its reply.
 func (s *Server) Applied(frames []*wal.Frame) {
-	s.noteEpochStart(frames)
+	s.recordEpochStart(frames)
 	s.tracking.Applied(frames)
 	s.events.Applied(frames[len(frames)-1].Last())
 	if s.feed != nil {
@@ -54,7 +54,7 @@ func (s *Server) Applied(frames []*wal.Frame) {
 
 // Replaced is called when the state that clients have read from has been replaced.
 func (s *Server) Replaced() {
-	s.tracking.Forget()
+	s.tracking.InvalidateAll()
 	if s.feed != nil {
 		s.feed.Replaced()
 	}
@@ -65,7 +65,7 @@ func (s *Server) Replaced() {
 func (s *Server) Resigned() { s.events.Forget() }
 
 // FieldsExpired is called when a record deletes expired fields of a hash.
-func (s *Server) FieldsExpired(t *kv.Txn, hash kv.DueHash) { s.events.FieldsExpired(t, hash) }
+func (s *Server) FieldsExpired(t *kv.Txn, hash kv.ExpiringHash) { s.events.FieldsExpired(t, hash) }
 
 // Expired is called when a record deletes an expired key, given by its meta row.
 func (s *Server) Expired(t *kv.Txn, row []byte) { s.events.Expired(t, row) }

@@ -11,13 +11,13 @@ import (
 )
 
 // claimArgs holds the options of XCLAIM and XAUTOCLAIM.
-type claim struct {
-	idle   int64 // entries delivered within this many milliseconds are not claimed
-	at     int64 // the delivery time to record
-	times  int64 // the delivery count to record; -1 increments it
-	force  bool  // also claim entries that are not pending
-	justID bool
-	last   collection.StreamID
+type claimArgs struct {
+	minIdle       int64 // entries delivered within this many milliseconds are not claimed
+	deliveryTime  int64 // the delivery time to record
+	deliveryCount int64 // the delivery count to record; -1 increments it
+	force         bool  // also claim entries that are not pending
+	justID        bool
+	last          collection.StreamID
 }
 
 // idleArg parses argument 4, min-idle-time.
@@ -34,8 +34,8 @@ func idleArg(c *commands.Call) (int64, error) {
 }
 
 // claimOptions parses the options after the IDs of XCLAIM.
-func claimOptions(c *commands.Call, from int) (o claim, err error) {
-	o.at, o.times = c.NowMs, -1
+func claimOptions(c *commands.Call, from int) (o claimArgs, err error) {
+	o.deliveryTime, o.deliveryCount = c.NowMs, -1
 	for i := from; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch {
@@ -46,32 +46,32 @@ func claimOptions(c *commands.Call, from int) (o claim, err error) {
 		case c.Is(i, "idle") && more:
 			i++
 			var idle int64
-			idle, err = c.IntOr(i, "ERR Invalid IDLE option argument for XCLAIM")
-			o.at = c.NowMs - idle
+			idle, err = c.IntArgOrFail(i, "ERR Invalid IDLE option argument for XCLAIM")
+			o.deliveryTime = c.NowMs - idle
 		case c.Is(i, "time") && more:
 			i++
-			o.at, err = c.IntOr(i, "ERR Invalid TIME option argument for XCLAIM")
+			o.deliveryTime, err = c.IntArgOrFail(i, "ERR Invalid TIME option argument for XCLAIM")
 		case c.Is(i, "retrycount") && more:
 			i++
-			o.times, err = c.IntOr(i, "ERR Invalid RETRYCOUNT option argument for XCLAIM")
+			o.deliveryCount, err = c.IntArgOrFail(i, "ERR Invalid RETRYCOUNT option argument for XCLAIM")
 		case c.Is(i, "lastid") && more:
 			i++
 			o.last, err = streamID(c, i, 0)
 		default:
-			err = c.Fail("ERR Unrecognized XCLAIM option '" + commands.Text(c.Args[i]) + "'")
+			err = c.Fail("ERR Unrecognized XCLAIM option '" + commands.CString(c.Args[i]) + "'")
 		}
 		if err != nil {
 			return o, err
 		}
 	}
-	if o.at < 0 || o.at > c.NowMs {
-		o.at = c.NowMs
+	if o.deliveryTime < 0 || o.deliveryTime > c.NowMs {
+		o.deliveryTime = c.NowMs
 	}
 	return o, nil
 }
 
 func cmdXClaim(c *commands.Call) error {
-	s, g, err := streamGroup(c, c.Args[1], c.Args[2])
+	s, g, err := openGroup(c, c.Args[1], c.Args[2])
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func cmdXClaim(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	o.idle = idle
+	o.minIdle = idle
 	if o.last.Compare(g.Last) > 0 {
 		g.Advance(o.last, g.Read)
 	}
@@ -121,38 +121,38 @@ func cmdXClaim(c *commands.Call) error {
 
 // claimOne assigns one entry to the consumer named by argument 3 and writes it to the reply. If the
 // entry was deleted from the stream, it is removed from the pending list instead.
-func claimOne(c *commands.Call, s *collection.Stream, g *collection.Group, id collection.StreamID, p collection.Pending, pending bool, o *claim) (claimed, gone bool, err error) {
+func claimOne(c *commands.Call, s *collection.Stream, g *collection.Group, id collection.StreamID, p collection.PendingEntry, pending bool, o *claimArgs) (claimed, gone bool, err error) {
 	entry, ok, err := s.Entry(id)
 	if err != nil {
 		return false, false, err
 	}
 	entry = slices.Clone(entry) // the reads below would invalidate it
 	if !ok {
-		gone, err = g.Confirm(id)
+		gone, err = g.Ack(id)
 		return false, gone, err
 	}
-	if pending && o.idle > 0 && c.NowMs-p.At < o.idle {
+	if pending && o.minIdle > 0 && c.NowMs-p.DeliveredAt < o.minIdle {
 		return false, false, nil
 	}
-	consumer, err := consumer(c, g, c.Args[3])
+	consumer, err := touchConsumer(c, g, c.Args[3])
 	if err != nil {
 		return false, false, err
 	}
 	if !pending {
-		p = collection.Pending{ID: id, Times: 1}
+		p = collection.PendingEntry{ID: id, Deliveries: 1}
 	}
-	p.At = o.at
-	if o.times >= 0 {
-		p.Times = uint64(o.times)
+	p.DeliveredAt = o.deliveryTime
+	if o.deliveryCount >= 0 {
+		p.Deliveries = uint64(o.deliveryCount)
 	} else if !o.justID {
-		p.Times++
+		p.Deliveries++
 	}
 	if o.justID {
-		answerID(c, id)
+		replyID(c, id)
 	} else {
-		answerEntry(c, id, entry)
+		replyEntry(c, id, entry)
 	}
-	return true, false, g.Give(consumer, p)
+	return true, false, g.Deliver(consumer, p)
 }
 
 // claimAttempts is how many entries XAUTOCLAIM examines for each entry that it may return.
@@ -167,12 +167,12 @@ func cmdXAutoClaim(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	o, count := claim{idle: idle, at: c.NowMs, times: -1}, int64(100)
+	o, count := claimArgs{minIdle: idle, deliveryTime: c.NowMs, deliveryCount: -1}, int64(100)
 	for i := 6; i < len(c.Args); i++ {
 		switch {
 		case c.Is(i, "count") && i+1 < len(c.Args):
 			i++
-			if count, err = c.IntOr(i, "ERR COUNT must be > 0"); err != nil {
+			if count, err = c.IntArgOrFail(i, "ERR COUNT must be > 0"); err != nil {
 				return err
 			}
 			if count < 1 || count > math.MaxInt64/16 {
@@ -184,23 +184,23 @@ func cmdXAutoClaim(c *commands.Call) error {
 			return c.Fail(commands.SyntaxError)
 		}
 	}
-	s, g, err := streamGroup(c, c.Args[1], c.Args[2])
+	s, g, err := openGroup(c, c.Args[1], c.Args[2])
 	if err != nil {
 		return err
 	}
 	if g == nil {
 		return failNoGroup(c, c.Args[1], c.Args[2])
 	}
-	var list []collection.Pending
+	var list []collection.PendingEntry
 	var next collection.StreamID
 	looked, found := int64(0), int64(0)
-	if err := g.Each(nil, from, collection.LastStreamID, func(p collection.Pending) bool {
+	if err := g.Each(nil, from, collection.LastStreamID, func(p collection.PendingEntry) bool {
 		if found == count || looked/claimAttempts == count {
 			next = p.ID
 			return false
 		}
 		looked++
-		if idle == 0 || c.NowMs-p.At >= idle {
+		if idle == 0 || c.NowMs-p.DeliveredAt >= idle {
 			found++
 			list = append(list, p)
 			return true
@@ -218,7 +218,7 @@ func cmdXAutoClaim(c *commands.Call) error {
 		return err
 	}
 	c.W.Array(3)
-	answerID(c, next)
+	replyID(c, next)
 	at, n := c.W.Len(), 0
 	var deleted []collection.StreamID
 	for _, p := range list {
@@ -236,7 +236,7 @@ func cmdXAutoClaim(c *commands.Call) error {
 	c.W.InsertArray(at, n)
 	c.W.Array(len(deleted))
 	for _, id := range deleted {
-		answerID(c, id)
+		replyID(c, id)
 	}
 	return g.Save()
 }

@@ -18,18 +18,18 @@ func Commands() []*commands.Command {
 		{Name: "xrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids.", Do: cmdXRange},
 		{Name: "xrevrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids, in reverse order.", Do: cmdXRange},
 		{Name: "xlen", Arity: 2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO", Since: "5.0.0", Doc: "Counts the entries.", Do: cmdXLen},
-		{Name: "xread", Arity: -4, Flags: commands.Read | commands.Waits | commands.Movable, Specs: "RO access @STREAMS:2", TimeoutWord: "block", Since: "5.0.0", Doc: "Returns the entries after given ids from several streams. Can block until one is available.", Do: cmdXRead},
+		{Name: "xread", Arity: -4, Flags: commands.Read | commands.WaitsForKey | commands.MovableKeys, Specs: "RO access @STREAMS:2", TimeoutKeyword: "block", Since: "5.0.0", Doc: "Returns the entries after given ids from several streams. Can block until one is available.", Do: cmdXRead},
 		{Name: "xsetid", Arity: -3, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "5.0.0", Doc: "Sets the last id of a stream.", Do: cmdXSetID},
 		{Name: "xdel", Arity: -3, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Since: "5.0.0", Doc: "Deletes entries.", Do: cmdXDel},
 		{Name: "xtrim", Arity: -4, Flags: commands.Write, Keys: commands.Key1, Specs: "RW delete", Tips: "nondeterministic_output", Since: "5.0.0", Doc: "Deletes the oldest entries, by maximum length or minimum id.", Do: cmdXTrim},
-	}, streamGroups()...))
+	}, groupCommands()...))
 }
 
 const errStreamID = "ERR Invalid stream ID specified as stream command argument"
 
 // parseStreamID parses a stream ID. An ID without a sequence number gets defaultSeq. seq is false
 // for the form "ms-*".
-func parseStreamID(b []byte, missing uint64) (id collection.StreamID, seq, ok bool) {
+func parseStreamID(b []byte, defaultSeq uint64) (id collection.StreamID, seq, ok bool) {
 	if len(b) > 127 {
 		return id, true, false
 	}
@@ -40,7 +40,7 @@ func parseStreamID(b []byte, missing uint64) (id collection.StreamID, seq, ok bo
 	}
 	switch {
 	case !more:
-		id.Seq = missing
+		id.Seq = defaultSeq
 	case string(rest) == "*":
 		return id, false, true
 	default:
@@ -57,8 +57,8 @@ func parseUnsigned(b []byte) (uint64, bool) {
 }
 
 // streamID parses argument i as a stream ID.
-func streamID(c *commands.Call, i int, missing uint64) (collection.StreamID, error) {
-	id, seq, ok := parseStreamID(c.Args[i], missing)
+func streamID(c *commands.Call, i int, defaultSeq uint64) (collection.StreamID, error) {
+	id, seq, ok := parseStreamID(c.Args[i], defaultSeq)
 	if !ok || !seq {
 		return id, c.Fail(errStreamID)
 	}
@@ -81,14 +81,14 @@ func streamIDs(c *commands.Call, from int) ([]collection.StreamID, error) {
 // rangeStart and rangeEnd parse argument i as a range bound: an ID, an exclusive ID prefixed with
 // "(", "-" or "+".
 func rangeStart(c *commands.Call, i int) (collection.StreamID, error) {
-	return rangeEdge(c, i, 0, "ERR invalid start ID for the interval", collection.StreamID.Next)
+	return rangeBound(c, i, 0, "ERR invalid start ID for the interval", collection.StreamID.Next)
 }
 
 func rangeEnd(c *commands.Call, i int) (collection.StreamID, error) {
-	return rangeEdge(c, i, math.MaxUint64, "ERR invalid end ID for the interval", collection.StreamID.Previous)
+	return rangeBound(c, i, math.MaxUint64, "ERR invalid end ID for the interval", collection.StreamID.Previous)
 }
 
-func rangeEdge(c *commands.Call, i int, missing uint64, wrong string, beside func(collection.StreamID) (collection.StreamID, bool)) (id collection.StreamID, err error) {
+func rangeBound(c *commands.Call, i int, defaultSeq uint64, errText string, adjacent func(collection.StreamID) (collection.StreamID, bool)) (id collection.StreamID, err error) {
 	b := c.Args[i]
 	switch {
 	case string(b) == "-":
@@ -96,69 +96,69 @@ func rangeEdge(c *commands.Call, i int, missing uint64, wrong string, beside fun
 	case string(b) == "+":
 		return collection.LastStreamID, nil
 	case len(b) < 2 || b[0] != '(':
-		return streamID(c, i, missing)
+		return streamID(c, i, defaultSeq)
 	}
-	id, seq, ok := parseStreamID(b[1:], missing)
+	id, seq, ok := parseStreamID(b[1:], defaultSeq)
 	if !ok || !seq {
 		return id, c.Fail(errStreamID)
 	}
-	if id, ok = beside(id); !ok {
-		return id, c.Fail(wrong)
+	if id, ok = adjacent(id); !ok {
+		return id, c.Fail(errText)
 	}
 	return id, nil
 }
 
 // trimOptions holds the trimming options of XADD and XTRIM.
-type trimming struct {
-	by     byte // 0 for no trimming, 'l' for MAXLEN, 'i' for MINID
-	about  bool
-	length int64
-	before collection.StreamID
-	limit  int64 // maximum number of entries to remove; 0 means no limit
+type trimOptions struct {
+	by          byte // 0 for no trimming, 'l' for MAXLEN, 'i' for MINID
+	approximate bool
+	maxLen      int64
+	minID       collection.StreamID
+	limit       int64 // maximum number of entries to remove; 0 means no limit
 }
 
 // defaultTrimLimit is the most entries that approximate trimming (~) removes if LIMIT is not given.
-const trimAbout = 10000
+const defaultTrimLimit = 10000
 
 // As in Redis, approximate trimming lets a stream exceed MAXLEN, here by a tenth and by at most 100
 // entries. Finding the first entry costs more than adding one, so it is done once per batch.
-const slackShare, slackMost = 10, 100
+const trimSlackDivisor, maxTrimSlack = 10, 100
 
 // xaddArgs holds the parsed arguments of XADD.
-type addition struct {
-	trimming
-	keep     bool // do not create the stream
-	id       collection.StreamID
-	given    bool // the client supplied the ID
-	givenSeq bool // the ID includes a sequence number
+type xaddArgs struct {
+	trimOptions
+	noMkStream bool // do not create the stream
+	id         collection.StreamID
+	hasID      bool // the client supplied the ID
+	hasSeq     bool // the ID includes a sequence number
 }
 
 // trimArgs parses the options of XADD and XTRIM. For XADD, i is the index of the ID.
-func trimArgs(c *commands.Call) (a addition, i int, err error) {
+func trimArgs(c *commands.Call) (a xaddArgs, i int, err error) {
 	add, limited := c.Cmd.Name == "xadd", false
 	for i = 2; i < len(c.Args); i++ {
 		more := len(c.Args) - 1 - i
 		switch {
 		case add && string(c.Args[i]) == "*":
-			return a, i, checkTrimming(c, &a.trimming, limited)
+			return a, i, checkTrimOptions(c, &a.trimOptions, limited)
 		case (c.Is(i, "maxlen") || c.Is(i, "minid")) && more > 0:
 			if a.by != 0 {
 				return a, 0, c.Fail("ERR syntax error, MAXLEN and MINID options at the same time are not compatible")
 			}
 			length := c.Is(i, "maxlen")
-			a.about = string(c.Args[i+1]) == "~"
-			if more >= 2 && (a.about || string(c.Args[i+1]) == "=") {
+			a.approximate = string(c.Args[i+1]) == "~"
+			if more >= 2 && (a.approximate || string(c.Args[i+1]) == "=") {
 				i++
 			}
 			i++
 			if length {
 				a.by = 'l'
-				if a.length, err = c.IntArg(i); err == nil && a.length < 0 {
+				if a.maxLen, err = c.IntArg(i); err == nil && a.maxLen < 0 {
 					err = c.Fail("ERR The MAXLEN argument must be >= 0.")
 				}
 			} else {
 				a.by = 'i'
-				a.before, err = streamID(c, i, 0)
+				a.minID, err = streamID(c, i, 0)
 			}
 			if err != nil {
 				return a, 0, err
@@ -173,46 +173,46 @@ func trimArgs(c *commands.Call) (a addition, i int, err error) {
 			}
 			limited = true
 		case add && c.Is(i, "nomkstream"):
-			a.keep = true
+			a.noMkStream = true
 		case add:
 			var ok bool
-			if a.id, a.givenSeq, ok = parseStreamID(c.Args[i], 0); !ok {
+			if a.id, a.hasSeq, ok = parseStreamID(c.Args[i], 0); !ok {
 				return a, 0, c.Fail(errStreamID)
 			}
-			a.given = true
-			return a, i, checkTrimming(c, &a.trimming, limited)
+			a.hasID = true
+			return a, i, checkTrimOptions(c, &a.trimOptions, limited)
 		default:
 			return a, 0, c.Fail(commands.SyntaxError)
 		}
 	}
-	return a, i, checkTrimming(c, &a.trimming, limited)
+	return a, i, checkTrimOptions(c, &a.trimOptions, limited)
 }
 
-func checkTrimming(c *commands.Call, t *trimming, limited bool) error {
+func checkTrimOptions(c *commands.Call, t *trimOptions, limited bool) error {
 	switch {
 	case t.limit > 0 && t.by == 0:
 		return c.Fail("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")
 	case t.by == 0 && c.Cmd.Name == "xtrim":
 		return c.Fail("ERR syntax error, XTRIM must be called with a trimming strategy")
-	case limited && !t.about:
+	case limited && !t.approximate:
 		return c.Fail("ERR syntax error, LIMIT cannot be used without the special ~ option")
-	case !limited && t.about:
-		t.limit = trimAbout
+	case !limited && t.approximate:
+		t.limit = defaultTrimLimit
 	}
 	return nil
 }
 
-func (t *trimming) cut(s *collection.Stream) (int, error) {
-	if t.about && t.by == 'l' && int64(s.Len())-t.length < min(t.length/slackShare, slackMost) {
+func (t *trimOptions) trim(s *collection.Stream) (int, error) {
+	if t.approximate && t.by == 'l' && int64(s.Len())-t.maxLen < min(t.maxLen/trimSlackDivisor, maxTrimSlack) {
 		return 0, nil
 	}
 	n := int64(0)
-	return s.Cut(func(id collection.StreamID) bool {
+	return s.TrimWhile(func(id collection.StreamID) bool {
 		if t.limit > 0 && n >= t.limit {
 			return false
 		}
 		n++
-		return t.by == 'l' && int64(s.Len()) > t.length || t.by == 'i' && id.Compare(t.before) < 0
+		return t.by == 'l' && int64(s.Len()) > t.maxLen || t.by == 'i' && id.Compare(t.minID) < 0
 	})
 }
 
@@ -224,14 +224,14 @@ func cmdXAdd(c *commands.Call) error {
 	if n := len(c.Args) - at - 1; n < 2 || n%2 != 0 {
 		return c.FailArity()
 	}
-	if a.given && a.givenSeq && a.id.IsZero() {
+	if a.hasID && a.hasSeq && a.id.IsZero() {
 		return c.Fail("ERR The ID specified in XADD must be greater than 0-0")
 	}
 	s, err := c.OpenStream(c.Args[1])
 	if err != nil {
 		return err
 	}
-	if !s.Exists() && a.keep {
+	if !s.Exists() && a.noMkStream {
 		c.W.Null()
 		return nil
 	}
@@ -239,30 +239,30 @@ func cmdXAdd(c *commands.Call) error {
 	switch {
 	case !ok:
 		return c.Fail("ERR The stream has exhausted the last possible ID, unable to add more items")
-	case a.given && (a.givenSeq || a.id.Ms != s.Last.Ms):
+	case a.hasID && (a.hasSeq || a.id.Ms != s.Last.Ms):
 		id = a.id
-	case !a.given && uint64(c.NowMs) > s.Last.Ms:
+	case !a.hasID && uint64(c.NowMs) > s.Last.Ms:
 		id = collection.StreamID{Ms: uint64(c.NowMs)}
 	}
-	if id.Compare(s.Last) <= 0 || a.given && id.Ms != a.id.Ms {
+	if id.Compare(s.Last) <= 0 || a.hasID && id.Ms != a.id.Ms {
 		return c.Fail("ERR The ID specified in XADD is equal or smaller than the target stream top item")
 	}
 	if !s.Exists() {
-		if err := s.Make(); err != nil {
+		if err := s.Create(); err != nil {
 			return err
 		}
 	}
 	if err := s.Add(id, c.Args[at+1:]); err != nil {
 		return err
 	}
-	if _, err := a.cut(s); err != nil {
+	if _, err := a.trim(s); err != nil {
 		return err
 	}
-	answerID(c, id)
+	replyID(c, id)
 	return s.Save()
 }
 
-func answerID(c *commands.Call, id collection.StreamID) {
+func replyID(c *commands.Call, id collection.StreamID) {
 	var b [41]byte
 	c.W.Bulk(id.AppendText(b[:0]))
 }
@@ -276,7 +276,7 @@ func cmdXTrim(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	n, err := a.cut(s)
+	n, err := a.trim(s)
 	if err != nil {
 		return err
 	}
@@ -289,7 +289,7 @@ func cmdXLen(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(s.Exists())
+	c.CountLookup(s.Exists())
 	c.W.Int(int64(s.Len()))
 	return nil
 }
@@ -322,18 +322,18 @@ func cmdXDel(c *commands.Call) error {
 }
 
 // replyEntry writes the ID, fields and values of an entry.
-func answerEntry(c *commands.Call, id collection.StreamID, entry []byte) {
+func replyEntry(c *commands.Call, id collection.StreamID, entry []byte) {
 	c.W.Array(2)
-	answerID(c, id)
-	collection.Texts(entry, c.W.Array, c.W.Bulk)
+	replyID(c, id)
+	collection.DecodeEntry(entry, c.W.Array, c.W.Bulk)
 }
 
 // replyEntries writes up to count entries of a range. A count of 0 means no limit.
-func answerEntries(c *commands.Call, s *collection.Stream, from, to collection.StreamID, reverse bool, count int64) (n int, err error) {
+func replyEntries(c *commands.Call, s *collection.Stream, from, to collection.StreamID, reverse bool, count int64) (n int, err error) {
 	at := c.W.Len()
 	err = s.Range(from, to, reverse, func(id collection.StreamID, entry []byte) bool {
 		n++
-		answerEntry(c, id, entry)
+		replyEntry(c, id, entry)
 		return int64(n) != count && !c.W.Overflow()
 	})
 	c.W.InsertArray(at, n)
@@ -369,12 +369,12 @@ func cmdXRange(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(s.Exists())
+	c.CountLookup(s.Exists())
 	if count == 0 && s.Exists() {
 		c.W.NullArray()
 		return nil
 	}
-	_, err = answerEntries(c, s, from, to, reverse, max(count, 0))
+	_, err = replyEntries(c, s, from, to, reverse, max(count, 0))
 	return err
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 // groupCommands returns the consumer group commands.
-func streamGroups() []*commands.Command {
+func groupCommands() []*commands.Command {
 	sub := func(name string, arity int, flags commands.Flag, specs, doc string, do func(*commands.Call) error) *commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: flags, Keys: commands.Key2, Specs: specs, Doc: doc, Do: do}
 	}
@@ -14,8 +14,8 @@ func streamGroups() []*commands.Command {
 	consumers := sub("consumers", 4, commands.Read, "RO access", "Lists the consumers of a group.", cmdXInfoConsumers)
 	consumers.Tips = tip
 	return []*commands.Command{
-		{Name: "xreadgroup", Arity: -7, Flags: commands.Write | commands.Waits | commands.Movable, Specs: "RO access @STREAMS:2:4", TimeoutWord: "block", Since: "5.0.0", Doc: "Delivers entries to a consumer of a group. Can block until one is available.", Do: cmdXReadGroup},
-		{Name: "xgroup", Arity: -2, Flags: commands.NoCats, Since: "5.0.0", Doc: "Manages consumer groups.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "xreadgroup", Arity: -7, Flags: commands.Write | commands.WaitsForKey | commands.MovableKeys, Specs: "RO access @STREAMS:2:4", TimeoutKeyword: "block", Since: "5.0.0", Doc: "Delivers entries to a consumer of a group. Can block until one is available.", Do: cmdXReadGroup},
+		{Name: "xgroup", Arity: -2, Flags: commands.NoCategories, Since: "5.0.0", Doc: "Manages consumer groups.", Do: commands.Container, Subs: []*commands.Command{
 			sub("create", -5, commands.Write|commands.DenyOOM, "RW insert", "Creates a group.", cmdXGroupCreate),
 			sub("setid", -5, commands.Write, "RW update", "Sets the last delivered id of a group.", cmdXGroupSetID),
 			sub("destroy", 4, commands.Write, "RW delete", "Removes a group.", cmdXGroupDestroy),
@@ -27,7 +27,7 @@ func streamGroups() []*commands.Command {
 		{Name: "xpending", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: tip, Since: "5.0.0", Doc: "Lists the entries that were delivered to a group but not acknowledged.", Do: cmdXPending},
 		{Name: "xclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Tips: tip, Since: "5.0.0", Doc: "Transfers pending entries to another consumer.", Do: cmdXClaim},
 		{Name: "xautoclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Tips: tip, Since: "6.2.0", Doc: "Transfers pending entries that have been idle too long to another consumer.", Do: cmdXAutoClaim},
-		{Name: "xinfo", Arity: -2, Flags: commands.NoCats, Since: "5.0.0", Doc: "Describes streams.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "xinfo", Arity: -2, Flags: commands.NoCategories, Since: "5.0.0", Doc: "Describes streams.", Do: commands.Container, Subs: []*commands.Command{
 			sub("stream", -3, commands.Read, "RO access", "Describes a stream.", cmdXInfoStream),
 			sub("groups", 3, commands.Read, "RO access", "Lists the consumer groups of a stream.", cmdXInfoGroups),
 			consumers,
@@ -38,7 +38,7 @@ func streamGroups() []*commands.Command {
 
 // openGroup opens the stream at key and its named consumer group. The group is nil if it does not
 // exist.
-func streamGroup(c *commands.Call, key, name []byte) (*collection.Stream, *collection.Group, error) {
+func openGroup(c *commands.Call, key, name []byte) (*collection.Stream, *collection.Group, error) {
 	s, err := c.OpenStream(key)
 	if err != nil {
 		return nil, nil, err
@@ -48,23 +48,23 @@ func streamGroup(c *commands.Call, key, name []byte) (*collection.Stream, *colle
 }
 
 func failNoGroup(c *commands.Call, key, name []byte) error {
-	return c.Fail("NOGROUP No such key '" + commands.Text(key) + "' or consumer group '" + commands.Text(name) + "'")
+	return c.Fail("NOGROUP No such key '" + commands.CString(key) + "' or consumer group '" + commands.CString(name) + "'")
 }
 
 func failNoGroupOf(c *commands.Call, key, name []byte) error {
-	return c.Fail("NOGROUP No such consumer group '" + commands.Text(name) + "' for key name '" + commands.Text(key) + "'")
+	return c.Fail("NOGROUP No such consumer group '" + commands.CString(name) + "' for key name '" + commands.CString(key) + "'")
 }
 
-const noStream = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."
+const errNoStream = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."
 
 // openXGroupTarget opens the group that an XGROUP subcommand names. Argument 2 is the key and
 // argument 3 is the group.
-func xgroup(c *commands.Call) (*collection.Stream, *collection.Group, error) {
-	s, g, err := streamGroup(c, c.Args[2], c.Args[3])
+func openXGroupTarget(c *commands.Call) (*collection.Stream, *collection.Group, error) {
+	s, g, err := openGroup(c, c.Args[2], c.Args[3])
 	switch {
 	case err != nil:
 	case !s.Exists():
-		err = c.Fail(noStream)
+		err = c.Fail(errNoStream)
 	case g == nil:
 		err = failNoGroupOf(c, c.Args[2], c.Args[3])
 	}
@@ -106,12 +106,12 @@ func cmdXGroupCreate(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	s, g, err := streamGroup(c, c.Args[2], c.Args[3])
+	s, g, err := openGroup(c, c.Args[2], c.Args[3])
 	if err != nil {
 		return err
 	}
 	if !s.Exists() && !makeStream {
-		return c.Fail(noStream)
+		return c.Fail(errNoStream)
 	}
 	if len(c.Args) > 8 { // options may repeat, but the argument count is limited
 		return c.FailSubArity()
@@ -124,10 +124,10 @@ func cmdXGroupCreate(c *commands.Call) error {
 		return c.Fail("BUSYGROUP Consumer Group name already exists")
 	}
 	if len(c.Args[3]) > collection.MaxMember {
-		return c.Changed(collection.ErrTooLong)
+		return c.MapWriteError(collection.ErrTooLong)
 	}
 	if !s.Exists() {
-		if err := s.Make(); err != nil {
+		if err := s.Create(); err != nil {
 			return err
 		}
 	}
@@ -147,7 +147,7 @@ func cmdXGroupSetID(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	s, g, err := xgroup(c)
+	s, g, err := openXGroupTarget(c)
 	if err != nil {
 		return err
 	}
@@ -170,12 +170,12 @@ func cmdXGroupSetID(c *commands.Call) error {
 }
 
 func cmdXGroupDestroy(c *commands.Call) error {
-	s, g, err := streamGroup(c, c.Args[2], c.Args[3])
+	s, g, err := openGroup(c, c.Args[2], c.Args[3])
 	if err != nil {
 		return err
 	}
 	if !s.Exists() {
-		return c.Fail(noStream)
+		return c.Fail(errNoStream)
 	}
 	if g == nil {
 		c.W.Int(0)
@@ -190,7 +190,7 @@ func cmdXGroupDestroy(c *commands.Call) error {
 }
 
 func cmdXGroupCreateConsumer(c *commands.Call) error {
-	_, g, err := xgroup(c)
+	_, g, err := openXGroupTarget(c)
 	if err != nil {
 		return err
 	}
@@ -200,14 +200,14 @@ func cmdXGroupCreateConsumer(c *commands.Call) error {
 		return err
 	}
 	if _, err := g.NewConsumer(c.Args[4], c.NowMs); err != nil {
-		return c.Changed(err)
+		return c.MapWriteError(err)
 	}
 	c.W.Int(1)
 	return g.Save()
 }
 
 func cmdXGroupDelConsumer(c *commands.Call) error {
-	_, g, err := xgroup(c)
+	_, g, err := openXGroupTarget(c)
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func cmdXGroupDelConsumer(c *commands.Call) error {
 }
 
 func cmdXAck(c *commands.Call) error {
-	_, g, err := streamGroup(c, c.Args[1], c.Args[2])
+	_, g, err := openGroup(c, c.Args[1], c.Args[2])
 	if err != nil {
 		return err
 	}
@@ -238,7 +238,7 @@ func cmdXAck(c *commands.Call) error {
 	}
 	n := int64(0)
 	for _, id := range ids {
-		ok, err := g.Confirm(id)
+		ok, err := g.Ack(id)
 		if err != nil {
 			return err
 		}
@@ -280,7 +280,7 @@ func cmdXPending(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	_, g, err := streamGroup(c, c.Args[1], c.Args[2])
+	_, g, err := openGroup(c, c.Args[1], c.Args[2])
 	if err != nil {
 		return err
 	}
@@ -297,10 +297,10 @@ func cmdXPending(c *commands.Call) error {
 			return nil
 		}
 	}
-	var list []collection.Pending
+	var list []collection.PendingEntry
 	if count > 0 {
-		if err := g.Each(consumer, from, to, func(p collection.Pending) bool {
-			if idle == 0 || c.NowMs-p.At >= idle {
+		if err := g.Each(consumer, from, to, func(p collection.PendingEntry) bool {
+			if idle == 0 || c.NowMs-p.DeliveredAt >= idle {
 				list = append(list, p)
 			}
 			return int64(len(list)) != count
@@ -310,22 +310,22 @@ func cmdXPending(c *commands.Call) error {
 	}
 	c.W.Array(len(list))
 	for _, p := range list {
-		owner, err := g.Owner(p.Consumer)
+		owner, err := g.ConsumerByNumber(p.Consumer)
 		if err != nil {
 			return err
 		}
 		c.W.Array(4)
-		answerID(c, p.ID)
+		replyID(c, p.ID)
 		c.W.Bulk(owner.Name)
-		c.W.Int(max(c.NowMs-p.At, 0))
-		c.W.Int(int64(p.Times))
+		c.W.Int(max(c.NowMs-p.DeliveredAt, 0))
+		c.W.Int(int64(p.Deliveries))
 	}
 	return nil
 }
 
 // pendingSummary implements XPENDING without a range.
 func pendingSummary(c *commands.Call) error {
-	_, g, err := streamGroup(c, c.Args[1], c.Args[2])
+	_, g, err := openGroup(c, c.Args[1], c.Args[2])
 	if err != nil {
 		return err
 	}
@@ -344,8 +344,8 @@ func pendingSummary(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	answerID(c, first)
-	answerID(c, last)
+	replyID(c, first)
+	replyID(c, last)
 	at, n := c.W.Len(), 0
 	err = g.Consumers(func(consumer *collection.Consumer) error {
 		if consumer.Pending > 0 {

@@ -5,13 +5,13 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// xinfo opens the stream that a subcommand of XINFO describes.
-func xinfo(c *commands.Call) (*collection.Stream, error) {
+// openXInfoTarget opens the stream that a subcommand of XINFO describes.
+func openXInfoTarget(c *commands.Call) (*collection.Stream, error) {
 	s, err := c.OpenStream(c.Args[2])
 	if err != nil {
 		return nil, err
 	}
-	c.Hit(s.Exists())
+	c.CountLookup(s.Exists())
 	if !s.Exists() {
 		return nil, c.Fail(commands.ErrNoKey)
 	}
@@ -19,10 +19,10 @@ func xinfo(c *commands.Call) (*collection.Stream, error) {
 }
 
 // entriesPerNode is how many entries Redis stores in one node of its radix tree.
-const streamNode = 100
+const entriesPerNode = 100
 
 func cmdXInfoStream(c *commands.Call) error {
-	s, err := xinfo(c)
+	s, err := openXInfoTarget(c)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func cmdXInfoStream(c *commands.Call) error {
 		fields = 9
 	}
 	c.W.Map(fields)
-	nodes := int64(s.Len()+streamNode-1) / streamNode
+	nodes := int64(s.Len()+entriesPerNode-1) / entriesPerNode
 	intField(c, "length", int64(s.Len()))
 	intField(c, "radix-tree-keys", nodes)
 	intField(c, "radix-tree-nodes", nodes+1)
@@ -55,7 +55,7 @@ func cmdXInfoStream(c *commands.Call) error {
 	intField(c, "entries-added", int64(s.Added))
 	idField(c, "recorded-first-entry-id", s.First)
 	if full {
-		return streamInFull(c, s, count)
+		return writeFullInfo(c, s, count)
 	}
 	groups := int64(0)
 	if err := s.Groups(func(*collection.Group) error { groups++; return nil }); err != nil {
@@ -71,7 +71,7 @@ func cmdXInfoStream(c *commands.Call) error {
 			c.W.Null()
 			continue
 		}
-		if err := s.Range(collection.StreamID{}, collection.LastStreamID, end.reverse, func(id collection.StreamID, entry []byte) bool { answerEntry(c, id, entry); return false }); err != nil {
+		if err := s.Range(collection.StreamID{}, collection.LastStreamID, end.reverse, func(id collection.StreamID, entry []byte) bool { replyEntry(c, id, entry); return false }); err != nil {
 			return err
 		}
 	}
@@ -85,18 +85,18 @@ func intField(c *commands.Call, name string, v int64) {
 
 func idField(c *commands.Call, name string, id collection.StreamID) {
 	c.W.BulkString(name)
-	answerID(c, id)
+	replyID(c, id)
 }
 
 // writeGroupLag writes the entries-read and lag fields of a consumer group.
-func progress(c *commands.Call, s *collection.Stream, g *collection.Group) {
+func writeGroupLag(c *commands.Call, s *collection.Stream, g *collection.Group) {
 	c.W.BulkString("entries-read")
-	orNull(c, g.Read)
+	intOrNull(c, g.Read)
 	read := g.Read
 	switch {
 	case s.Added == 0:
 		read = 0
-	case read < 0 || s.Gaps(g.Last):
+	case read < 0 || s.MayHaveGaps(g.Last):
 		read = s.Position(g.Last)
 	}
 	c.W.BulkString("lag")
@@ -107,7 +107,7 @@ func progress(c *commands.Call, s *collection.Stream, g *collection.Group) {
 	c.W.Int(int64(s.Added) - read)
 }
 
-func orNull(c *commands.Call, v int64) {
+func intOrNull(c *commands.Call, v int64) {
 	if v < 0 {
 		c.W.Null()
 		return
@@ -116,7 +116,7 @@ func orNull(c *commands.Call, v int64) {
 }
 
 func cmdXInfoGroups(c *commands.Call) error {
-	s, err := xinfo(c)
+	s, err := openXInfoTarget(c)
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func cmdXInfoGroups(c *commands.Call) error {
 		intField(c, "consumers", consumers)
 		intField(c, "pending", int64(g.Pending))
 		idField(c, "last-delivered-id", g.Last)
-		progress(c, s, g)
+		writeGroupLag(c, s, g)
 		return nil
 	})
 	c.W.InsertArray(at, n)
@@ -141,7 +141,7 @@ func cmdXInfoGroups(c *commands.Call) error {
 }
 
 func cmdXInfoConsumers(c *commands.Call) error {
-	s, err := xinfo(c)
+	s, err := openXInfoTarget(c)
 	if err != nil {
 		return err
 	}
@@ -168,9 +168,9 @@ func cmdXInfoConsumers(c *commands.Call) error {
 
 // writeFullInfo writes the rest of the XINFO STREAM FULL reply, with at most count entries in each
 // list. A count of 0 means no limit.
-func streamInFull(c *commands.Call, s *collection.Stream, count int64) error {
+func writeFullInfo(c *commands.Call, s *collection.Stream, count int64) error {
 	c.W.BulkString("entries")
-	if _, err := answerEntries(c, s, collection.StreamID{}, collection.LastStreamID, false, count); err != nil {
+	if _, err := replyEntries(c, s, collection.StreamID{}, collection.LastStreamID, false, count); err != nil {
 		return err
 	}
 	c.W.BulkString("groups")
@@ -181,9 +181,9 @@ func streamInFull(c *commands.Call, s *collection.Stream, count int64) error {
 		c.W.BulkString("name")
 		c.W.Bulk(g.Name)
 		idField(c, "last-delivered-id", g.Last)
-		progress(c, s, g)
+		writeGroupLag(c, s, g)
 		intField(c, "pel-count", int64(g.Pending))
-		if err := pendingList(c, g, nil, count); err != nil {
+		if err := writePendingList(c, g, nil, count); err != nil {
 			return err
 		}
 		c.W.BulkString("consumers")
@@ -195,7 +195,7 @@ func streamInFull(c *commands.Call, s *collection.Stream, count int64) error {
 			c.W.Bulk(consumer.Name)
 			intField(c, "seen-time", consumer.Seen)
 			intField(c, "pel-count", int64(consumer.Pending))
-			return pendingList(c, g, consumer, count)
+			return writePendingList(c, g, consumer, count)
 		})
 		c.W.InsertArray(at, n)
 		return err
@@ -206,9 +206,9 @@ func streamInFull(c *commands.Call, s *collection.Stream, count int64) error {
 
 // writePendingList writes the pending entries of a consumer. If consumer is nil, it writes those of
 // the whole group, each with its owner.
-func pendingList(c *commands.Call, g *collection.Group, consumer *collection.Consumer, count int64) error {
-	var list []collection.Pending
-	if err := g.Each(consumer, collection.StreamID{}, collection.LastStreamID, func(p collection.Pending) bool {
+func writePendingList(c *commands.Call, g *collection.Group, consumer *collection.Consumer, count int64) error {
+	var list []collection.PendingEntry
+	if err := g.Each(consumer, collection.StreamID{}, collection.LastStreamID, func(p collection.PendingEntry) bool {
 		list = append(list, p)
 		return int64(len(list)) != count
 	}); err != nil {
@@ -219,18 +219,18 @@ func pendingList(c *commands.Call, g *collection.Group, consumer *collection.Con
 	for _, p := range list {
 		if consumer != nil {
 			c.W.Array(3)
-			answerID(c, p.ID)
+			replyID(c, p.ID)
 		} else {
-			owner, err := g.Owner(p.Consumer)
+			owner, err := g.ConsumerByNumber(p.Consumer)
 			if err != nil {
 				return err
 			}
 			c.W.Array(4)
-			answerID(c, p.ID)
+			replyID(c, p.ID)
 			c.W.Bulk(owner.Name)
 		}
-		c.W.Int(p.At)
-		c.W.Int(int64(p.Times))
+		c.W.Int(p.DeliveredAt)
+		c.W.Int(int64(p.Deliveries))
 	}
 	return nil
 }

@@ -10,19 +10,19 @@ import (
 )
 
 // readArgs holds the parsed arguments of XREAD and XREADGROUP.
-type reading struct {
+type readArgs struct {
 	group, consumer []byte
 	count           int64 // 0 means no limit
 	block           bool
 	timeout         time.Duration
 	noAck           bool
-	keys            int // index of the first key; the keys are followed by one ID each
+	firstKey        int // index of the first key; the keys are followed by one ID each
 	streams         int
 }
 
-func readingArgs(c *commands.Call) (r reading, err error) {
+func parseReadArgs(c *commands.Call) (r readArgs, err error) {
 	inGroup := c.Cmd.Name == "xreadgroup"
-	for i := 1; i < len(c.Args) && r.keys == 0; i++ {
+	for i := 1; i < len(c.Args) && r.firstKey == 0; i++ {
 		more := len(c.Args) - 1 - i
 		switch {
 		case c.Is(i, "block") && more > 0:
@@ -38,7 +38,7 @@ func readingArgs(c *commands.Call) (r reading, err error) {
 			}
 			r.count = max(r.count, 0)
 		case c.Is(i, "streams") && more > 0:
-			r.keys, r.streams = i+1, more/2
+			r.firstKey, r.streams = i+1, more/2
 			if more%2 != 0 {
 				return r, c.Fail("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")
 			}
@@ -58,7 +58,7 @@ func readingArgs(c *commands.Call) (r reading, err error) {
 		}
 	}
 	switch {
-	case r.keys == 0:
+	case r.firstKey == 0:
 		return r, c.Fail(commands.SyntaxError)
 	case inGroup && r.group == nil:
 		return r, c.Fail("ERR Missing GROUP option for XREADGROUP")
@@ -68,17 +68,17 @@ func readingArgs(c *commands.Call) (r reading, err error) {
 
 // replyStreams writes the key of each stream, followed by the entries that read finds in it. If
 // there are none at all and BLOCK was given, the command blocks.
-func answerStreams(c *commands.Call, r *reading, read func(i int) (bool, error)) error {
+func replyStreams(c *commands.Call, r *readArgs, read func(i int) (bool, error)) error {
 	at, n := c.W.Len(), 0
 	for i := range r.streams {
-		if !c.MayTake(c.Args[r.keys+i]) {
+		if !c.MayConsume(c.Args[r.firstKey+i]) {
 			continue
 		}
 		from := c.W.Len()
 		if c.W.Proto() == 2 {
 			c.W.Array(2)
 		}
-		c.W.Bulk(c.Args[r.keys+i])
+		c.W.Bulk(c.Args[r.firstKey+i])
 		found, err := read(i)
 		if err != nil {
 			return err
@@ -97,17 +97,17 @@ func answerStreams(c *commands.Call, r *reading, read func(i int) (bool, error))
 		c.W.NullArray()
 		return nil
 	}
-	return c.Wait(commands.Waiting{Keys: c.Args[r.keys : r.keys+r.streams], Timeout: r.timeout, Null: c.W.NullArray})
+	return c.Wait(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, OnTimeout: c.W.NullArray})
 }
 
 func cmdXRead(c *commands.Call) error {
-	r, err := readingArgs(c)
+	r, err := parseReadArgs(c)
 	if err != nil {
 		return err
 	}
 	after := make([]collection.StreamID, r.streams)
 	for i := range after {
-		arg := r.keys + r.streams + i
+		arg := r.firstKey + r.streams + i
 		s, err := c.OpenStreamSource(c.Args[arg-r.streams])
 		if err != nil {
 			return err
@@ -128,8 +128,8 @@ func cmdXRead(c *commands.Call) error {
 			}
 		}
 	}
-	return answerStreams(c, &r, func(i int) (bool, error) {
-		s, err := c.OpenStreamSource(c.Args[r.keys+i])
+	return replyStreams(c, &r, func(i int) (bool, error) {
+		s, err := c.OpenStreamSource(c.Args[r.firstKey+i])
 		if err != nil {
 			return false, err
 		}
@@ -137,7 +137,7 @@ func cmdXRead(c *commands.Call) error {
 		if !ok {
 			return false, nil
 		}
-		n, err := answerEntries(c, s, from, collection.LastStreamID, false, r.count)
+		n, err := replyEntries(c, s, from, collection.LastStreamID, false, r.count)
 		return n > 0, err
 	})
 }
@@ -153,21 +153,21 @@ func beforeLast(s *collection.Stream) (before collection.StreamID, err error) {
 
 // groupReadStart is a parsed ID argument of XREADGROUP. ">" requests new entries. Any other ID
 // requests the consumer's pending entries after that ID.
-type groupReading struct {
+type groupReadStart struct {
 	after   collection.StreamID
 	history bool
 }
 
 func cmdXReadGroup(c *commands.Call) error {
-	r, err := readingArgs(c)
+	r, err := parseReadArgs(c)
 	if err != nil {
 		return err
 	}
-	reads := make([]groupReading, r.streams)
+	reads := make([]groupReadStart, r.streams)
 	for i := range reads { // validate all arguments before changing anything
-		arg := r.keys + r.streams + i
+		arg := r.firstKey + r.streams + i
 		key := c.Args[arg-r.streams]
-		if !c.MayTake(key) {
+		if !c.MayConsume(key) {
 			continue
 		}
 		s, err := c.OpenStreamSource(key)
@@ -179,7 +179,7 @@ func cmdXReadGroup(c *commands.Call) error {
 			return err
 		}
 		if g == nil {
-			return c.Fail(noGroup(c, s, key, r.group))
+			return c.Fail(noGroupError(c, s, key, r.group))
 		}
 		switch id := string(c.Args[arg]); id {
 		case "$", "+":
@@ -192,8 +192,8 @@ func cmdXReadGroup(c *commands.Call) error {
 			}
 		}
 	}
-	return answerStreams(c, &r, func(i int) (bool, error) {
-		s, err := c.OpenStreamSource(c.Args[r.keys+i])
+	return replyStreams(c, &r, func(i int) (bool, error) {
+		s, err := c.OpenStreamSource(c.Args[r.firstKey+i])
 		if err != nil {
 			return false, err
 		}
@@ -203,9 +203,9 @@ func cmdXReadGroup(c *commands.Call) error {
 		}
 		found := reads[i].history
 		if found {
-			err = answerHistory(c, s, g, &r, reads[i].after)
+			err = redeliverPending(c, s, g, &r, reads[i].after)
 		} else {
-			found, err = answerNew(c, s, g, &r)
+			found, err = deliverNew(c, s, g, &r)
 		}
 		if err != nil {
 			return false, err
@@ -216,10 +216,10 @@ func cmdXReadGroup(c *commands.Call) error {
 
 // noGroupError returns the error text for a group that does not exist or was deleted while the
 // command was blocked.
-func noGroup(c *commands.Call, s *collection.Stream, key, group []byte) string {
+func noGroupError(c *commands.Call, s *collection.Stream, key, group []byte) string {
 	switch {
-	case !c.Again:
-		return "NOGROUP No such key '" + commands.Text(key) + "' or consumer group '" + commands.Text(group) + "' in XREADGROUP with GROUP option"
+	case !c.Blocked:
+		return "NOGROUP No such key '" + commands.CString(key) + "' or consumer group '" + commands.CString(group) + "' in XREADGROUP with GROUP option"
 	case s.Exists():
 		return "NOGROUP the consumer group this client was blocked on no longer exists"
 	}
@@ -228,23 +228,23 @@ func noGroup(c *commands.Call, s *collection.Stream, key, group []byte) string {
 
 // touchConsumer returns the named consumer, creating it if necessary, and updates its last-seen
 // time.
-func consumer(c *commands.Call, g *collection.Group, name []byte) (*collection.Consumer, error) {
+func touchConsumer(c *commands.Call, g *collection.Group, name []byte) (*collection.Consumer, error) {
 	consumer, err := g.Consumer(name)
 	if err != nil {
 		return nil, err
 	}
 	if consumer == nil {
 		consumer, err = g.NewConsumer(name, c.NowMs)
-		return consumer, c.Changed(err)
+		return consumer, c.MapWriteError(err)
 	}
-	consumer.See(c.NowMs)
+	consumer.MarkSeen(c.NowMs)
 	return consumer, nil
 }
 
 // redeliverPending replies with the consumer's pending entries and counts another delivery of each.
 // A deleted entry has null in place of its fields.
-func answerHistory(c *commands.Call, s *collection.Stream, g *collection.Group, r *reading, after collection.StreamID) error {
-	consumer, err := consumer(c, g, r.consumer)
+func redeliverPending(c *commands.Call, s *collection.Stream, g *collection.Group, r *readArgs, after collection.StreamID) error {
+	consumer, err := touchConsumer(c, g, r.consumer)
 	if err != nil {
 		return err
 	}
@@ -253,8 +253,8 @@ func answerHistory(c *commands.Call, s *collection.Stream, g *collection.Group, 
 		c.W.Array(0)
 		return nil
 	}
-	var list []collection.Pending
-	if err := g.Each(consumer, from, collection.LastStreamID, func(p collection.Pending) bool {
+	var list []collection.PendingEntry
+	if err := g.Each(consumer, from, collection.LastStreamID, func(p collection.PendingEntry) bool {
 		list = append(list, p)
 		return int64(len(list)) != r.count
 	}); err != nil {
@@ -268,14 +268,14 @@ func answerHistory(c *commands.Call, s *collection.Stream, g *collection.Group, 
 		}
 		if !ok {
 			c.W.Array(2)
-			answerID(c, p.ID)
+			replyID(c, p.ID)
 			c.W.NullArray()
 			continue
 		}
-		answerEntry(c, p.ID, entry)
-		p.At = c.NowMs
-		p.Times++
-		if err := g.Give(consumer, p); err != nil {
+		replyEntry(c, p.ID, entry)
+		p.DeliveredAt = c.NowMs
+		p.Deliveries++
+		if err := g.Deliver(consumer, p); err != nil {
 			return err
 		}
 	}
@@ -284,7 +284,7 @@ func answerHistory(c *commands.Call, s *collection.Stream, g *collection.Group, 
 
 // deliverNew assigns the group's undelivered entries to the consumer and replies with them. If
 // there are none, it changes no state, because many clients poll.
-func answerNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *reading) (bool, error) {
+func deliverNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *readArgs) (bool, error) {
 	from, ok := g.Last.Next()
 	if !ok {
 		return false, nil
@@ -292,20 +292,20 @@ func answerNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *r
 	var given []collection.StreamID
 	at := c.W.Len()
 	if err := s.Range(from, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
-		answerEntry(c, id, entry)
+		replyEntry(c, id, entry)
 		given = append(given, id)
 		return int64(len(given)) != r.count && !c.W.Overflow()
 	}); err != nil || len(given) == 0 {
 		return false, err
 	}
 	c.W.InsertArray(at, len(given))
-	consumer, err := consumer(c, g, r.consumer)
+	consumer, err := touchConsumer(c, g, r.consumer)
 	if err != nil {
 		return false, err
 	}
 	for _, id := range given {
 		read := s.Position(id)
-		if g.Read >= 0 && !s.Gaps(id) {
+		if g.Read >= 0 && !s.MayHaveGaps(id) {
 			read = g.Read + 1
 		} else if s.Added == 0 {
 			read = g.Read
@@ -314,7 +314,7 @@ func answerNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *r
 		if r.noAck {
 			continue
 		}
-		if err := g.Give(consumer, collection.Pending{ID: id, At: c.NowMs, Times: 1}); err != nil {
+		if err := g.Deliver(consumer, collection.PendingEntry{ID: id, DeliveredAt: c.NowMs, Deliveries: 1}); err != nil {
 			return false, err
 		}
 	}
@@ -323,7 +323,7 @@ func answerNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *r
 
 // millisArg parses argument i as a timeout in milliseconds.
 func millisArg(c *commands.Call, i int) (time.Duration, error) {
-	v, err := c.IntOr(i, "ERR timeout is not an integer or out of range")
+	v, err := c.IntArgOrFail(i, "ERR timeout is not an integer or out of range")
 	switch {
 	case err != nil:
 		return 0, err

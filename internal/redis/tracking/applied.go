@@ -12,26 +12,26 @@ import (
 // because the state was replaced, the changes are unknown and all keys are invalidated.
 func (t *Table) Applied(frames []*wal.Frame) {
 	next := t.next.Swap(uint64(frames[len(frames)-1].Last() + 1))
-	if !t.Used() {
+	if !t.InUse() {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if next != 0 && next != uint64(frames[0].First) {
-		t.forget()
+		t.invalidateAllLocked()
 	}
-	changed := map[string]*Keeper{} // writer of each key, for broadcasts; nil if there are several or it does not use NOLOOP
+	changed := map[string]*Subscriber{} // writer of each key, for broadcasts; nil if there are several or it does not use NOLOOP
 	for _, f := range frames {
 		err := f.EachIn(&t.mu.buf, func(r wal.Record) error {
 			author := t.mu.authors[r.LSN]
 			delete(t.mu.authors, r.LSN)
 			return layout.WalkEffects(r, func(e layout.Effect) error {
-				t.changed(e, author, changed)
+				t.applyEffect(e, author, changed)
 				return nil
 			})
 		})
 		if err != nil {
-			t.forget() // should not happen, because the state has applied the frame
+			t.invalidateAllLocked() // should not happen, because the state has applied the frame
 		}
 	}
 	if cap(t.mu.buf) > keepBuffer {
@@ -43,13 +43,13 @@ func (t *Table) Applied(frames []*wal.Frame) {
 // keepBuffer is the largest buffer that is kept for the next frames.
 const keepBuffer = 1 << 20
 
-func (t *Table) changed(e layout.Effect, author *Keeper, changed map[string]*Keeper) {
+func (t *Table) applyEffect(e layout.Effect, author *Subscriber, changed map[string]*Subscriber) {
 	switch {
 	case e.Op == layout.OpClear || e.Op == layout.OpSwap:
 		clear(changed)
-		t.forget()
+		t.invalidateAllLocked()
 	case e.Key != nil && (e.Row == layout.RowKey || e.Row == layout.RowCollection):
-		t.old(e.Key, author)
+		t.invalidateKey(e.Key, author)
 		if by, again := changed[string(e.Key)]; again && by != author {
 			author = nil
 		}
@@ -58,14 +58,14 @@ func (t *Table) changed(e layout.Effect, author *Keeper, changed map[string]*Kee
 }
 
 // broadcast sends invalidations to the subscribers in broadcast mode.
-func (t *Table) broadcast(changed map[string]*Keeper) {
-	notices := map[string]*Notice{} // by prefix
+func (t *Table) broadcast(changed map[string]*Subscriber) {
+	notices := map[string]*Invalidation{} // by prefix
 	for k := range t.mu.keepers {
 		shared := !k.mode.NoLoop && k.mode.MayRead == nil
 		for _, prefix := range k.mode.Prefixes {
 			n := notices[prefix]
 			if n == nil || !shared {
-				n = noticeOf(changed, prefix, k)
+				n = invalidationFor(changed, prefix, k)
 			}
 			if shared {
 				notices[prefix] = n
@@ -79,7 +79,7 @@ func (t *Table) broadcast(changed map[string]*Keeper) {
 
 // invalidationFor returns an invalidation of the keys with the prefix that k may read and did not
 // change itself.
-func noticeOf(changed map[string]*Keeper, prefix string, k *Keeper) *Notice {
+func invalidationFor(changed map[string]*Subscriber, prefix string, k *Subscriber) *Invalidation {
 	var keys [][]byte
 	for key, author := range changed {
 		if strings.HasPrefix(key, prefix) && author != k {
@@ -90,5 +90,5 @@ func noticeOf(changed map[string]*Keeper, prefix string, k *Keeper) *Notice {
 		keys = slices.DeleteFunc(keys, func(key []byte) bool { return !may(key) })
 	}
 	slices.SortFunc(keys, slices.Compare)
-	return NewNotice(keys...)
+	return NewInvalidation(keys...)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Invalidation lists keys whose cached values are stale. It is immutable.
-type Notice struct {
+type Invalidation struct {
 	Keys [][]byte // empty means all keys
 
 	once    [2]sync.Once // by protocol: most clients get the same bytes
@@ -15,13 +15,13 @@ type Notice struct {
 }
 
 // NewInvalidation returns an invalidation of keys, or of all keys if none are given.
-func NewNotice(keys ...[]byte) *Notice { return &Notice{Keys: keys} }
+func NewInvalidation(keys ...[]byte) *Invalidation { return &Invalidation{Keys: keys} }
 
 // Channel is the channel on which RESP2 clients receive invalidations.
 const Channel = "__redis__:invalidate"
 
 // Encode returns the invalidation as a push message in RESP3, or as a message on Channel in RESP2.
-func (n *Notice) Encode(proto int) []byte {
+func (n *Invalidation) Encode(proto int) []byte {
 	i := proto - 2
 	n.once[i].Do(func() {
 		w := resp.NewWriter(1 << 40)

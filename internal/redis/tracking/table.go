@@ -12,7 +12,7 @@ import (
 
 // Client receives invalidations. Invalidate must not block or call the Table.
 type Client interface {
-	Invalidate(n *Notice)
+	Invalidate(n *Invalidation)
 }
 
 // Mode selects the invalidations that a client receives.
@@ -31,7 +31,7 @@ func (m *Mode) Wants(key []byte) bool {
 }
 
 // Subscriber is a caching client's registration in the Table.
-type Keeper struct {
+type Subscriber struct {
 	client Client // nil after Unsubscribe
 	mode   Mode
 
@@ -45,10 +45,10 @@ type Table struct {
 
 	mu struct {
 		sync.Mutex
-		keepers map[*Keeper]struct{}
-		keys    map[string][]*Keeper // readers of each key, until it is invalidated
+		keepers map[*Subscriber]struct{}
+		keys    map[string][]*Subscriber // readers of each key, until it is invalidated
 		limit   int
-		authors map[wal.LSN]*Keeper // NOLOOP writers of records in flight
+		authors map[wal.LSN]*Subscriber // NOLOOP writers of records in flight
 		buf     []byte
 	}
 }
@@ -57,26 +57,26 @@ type Table struct {
 const DefaultLimit = 1_000_000
 
 // InUse reports whether any client has tracking enabled.
-func (t *Table) Used() bool { return t.count.Load() > 0 }
+func (t *Table) InUse() bool { return t.count.Load() > 0 }
 
 // Next returns the LSN of the next frame. It changes whenever writes become visible.
 func (t *Table) Next() uint64 { return t.next.Load() }
 
 // Subscribe registers c for invalidations.
-func (t *Table) Begin(c Client, m Mode) *Keeper {
+func (t *Table) Subscribe(c Client, m Mode) *Subscriber {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.keepers == nil {
-		t.mu.keepers, t.mu.keys, t.mu.authors = map[*Keeper]struct{}{}, map[string][]*Keeper{}, map[wal.LSN]*Keeper{}
+		t.mu.keepers, t.mu.keys, t.mu.authors = map[*Subscriber]struct{}{}, map[string][]*Subscriber{}, map[wal.LSN]*Subscriber{}
 	}
-	k := &Keeper{client: c, mode: m}
+	k := &Subscriber{client: c, mode: m}
 	t.mu.keepers[k] = struct{}{}
 	t.count.Add(1)
 	return k
 }
 
 // SetMode changes the mode of k.
-func (t *Table) Change(k *Keeper, m Mode) {
+func (t *Table) SetMode(k *Subscriber, m Mode) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k.mode = m
@@ -84,7 +84,7 @@ func (t *Table) Change(k *Keeper, m Mode) {
 
 // Unsubscribe removes k. Its tracked keys are dropped when they next change, or when the last
 // subscriber leaves.
-func (t *Table) End(k *Keeper) {
+func (t *Table) Unsubscribe(k *Subscriber) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k.client = nil
@@ -97,14 +97,14 @@ func (t *Table) End(k *Keeper) {
 
 // SetLimit sets the maximum number of tracked keys; 0 means no limit. At the limit, tracking a new
 // key invalidates another.
-func (t *Table) Limit(n int) {
+func (t *Table) SetLimit(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.limit = n
 }
 
 // Track records that k is about to read key.
-func (t *Table) Remember(k *Keeper, key []byte) {
+func (t *Table) Track(k *Subscriber, key []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	readers, known := t.mu.keys[string(key)]
@@ -117,15 +117,15 @@ func (t *Table) Remember(k *Keeper, key []byte) {
 	}
 	for other := range t.mu.keys {
 		if other != string(key) {
-			t.old([]byte(other), nil)
+			t.invalidateKey([]byte(other), nil)
 			return
 		}
 	}
 }
 
-// Wrote notes that k has written a record, which is on its way. readsAhead says that k may read
+// RecordWriter notes that k has written a record, which is on its way. readsAhead says that k may read
 // what it wrote before this node applies it: then the record does not end the tracking of its keys.
-func (t *Table) Wrote(k *Keeper, lsn wal.LSN, readsAhead bool) {
+func (t *Table) RecordWriter(k *Subscriber, lsn wal.LSN, readsAhead bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k.readsAhead = readsAhead
@@ -136,43 +136,43 @@ func (t *Table) Wrote(k *Keeper, lsn wal.LSN, readsAhead bool) {
 
 // Disown has k told of its own records in flight after all. Their outcome is unknown: they may be
 // applied after k's next read, or be replaced by records of others.
-func (t *Table) Disown(k *Keeper) {
+func (t *Table) Disown(k *Subscriber) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.mu.authors, func(_ wal.LSN, author *Keeper) bool { return author == k })
+	maps.DeleteFunc(t.mu.authors, func(_ wal.LSN, author *Subscriber) bool { return author == k })
 }
 
 // invalidateKey notifies the readers of key, except for author, who changed it.
-func (t *Table) old(key []byte, author *Keeper) {
+func (t *Table) invalidateKey(key []byte, author *Subscriber) {
 	readers := t.mu.keys[string(key)]
 	if readers == nil {
 		return
 	}
 	delete(t.mu.keys, string(key))
-	n := NewNotice(key)
+	n := NewInvalidation(key)
 	for _, k := range readers {
 		if k.client != nil && !k.mode.Broadcast && k != author {
 			k.client.Invalidate(n)
 		}
 		if k == author && k.readsAhead {
-			t.mu.keys[string(key)] = []*Keeper{k}
+			t.mu.keys[string(key)] = []*Subscriber{k}
 		}
 	}
 }
 
 // InvalidateAll makes all clients drop their caches. It is used when the changed keys are unknown.
-func (t *Table) Forget() {
-	if !t.Used() {
+func (t *Table) InvalidateAll() {
+	if !t.InUse() {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.forget()
+	t.invalidateAllLocked()
 }
 
-func (t *Table) forget() {
+func (t *Table) invalidateAllLocked() {
 	clear(t.mu.keys)
-	n := NewNotice()
+	n := NewInvalidation()
 	for k := range t.mu.keepers {
 		k.client.Invalidate(n)
 	}

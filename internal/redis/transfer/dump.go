@@ -15,23 +15,23 @@ import (
 // Commands returns DUMP and RESTORE.
 func Commands() []*commands.Command {
 	return commands.InGroup("generic", []*commands.Command{
-		{Name: "dump", Arity: 2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the value of a key in the RDB format.", Do: with(cmdDump)},
-		{Name: "restore", Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.Dangerous, Keys: commands.Key1, Specs: "OW update", Since: "2.6.0", Doc: "Creates a key from a DUMP payload of repld or Redis.", Do: with(cmdRestore)},
+		{Name: "dump", Arity: 2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the value of a key in the RDB format.", Do: asHandler(cmdDump)},
+		{Name: "restore", Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.Dangerous, Keys: commands.Key1, Specs: "OW update", Since: "2.6.0", Doc: "Creates a key from a DUMP payload of repld or Redis.", Do: asHandler(cmdRestore)},
 	})
 }
 
 // call extends commands.Call with a reusable collection of each type.
 type call struct {
 	*commands.Call
-	hash   collection.Hash
-	set    collection.Set
-	list   collection.List
-	zset   collection.ZSet
-	stream collection.Stream
-	later  func(db int, key []byte) // see Save
+	hash     collection.Hash
+	set      collection.Set
+	list     collection.List
+	zset     collection.ZSet
+	stream   collection.Stream
+	deferKey func(db int, key []byte) // see Save
 }
 
-func with(do func(*call) error) func(*commands.Call) error {
+func asHandler(do func(*call) error) func(*commands.Call) error {
 	return func(c *commands.Call) error { return do(&call{Call: c}) }
 }
 
@@ -41,12 +41,12 @@ func cmdDump(c *call) error {
 	if err != nil {
 		return err
 	}
-	if c.Hit(ok); !ok {
+	if c.CountLookup(ok); !ok {
 		c.W.Null()
 		return nil
 	}
-	c.Scattered = c.Scattered || e.Rows != 0
-	o, err := c.dumped(key, e)
+	c.MultiRow = c.MultiRow || e.Rows != 0
+	o, err := c.dumpValue(key, e)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func cmdDump(c *call) error {
 }
 
 // dumpValue reads the whole value of a key into an rdb.Object.
-func (c *call) dumped(key []byte, e kv.Entry) (*rdb.Object, error) {
+func (c *call) dumpValue(key []byte, e kv.Entry) (*rdb.Object, error) {
 	o := &rdb.Object{}
 	add := func(items ...[]byte) bool {
 		for _, item := range items {
@@ -73,7 +73,7 @@ func (c *call) dumped(key []byte, e kv.Entry) (*rdb.Object, error) {
 		if err := c.list.Open(c.View, key, e, true); err != nil {
 			return nil, err
 		}
-		return o, c.list.Each(0, false, func(_ collection.Place, element []byte) bool { return add(element) })
+		return o, c.list.Each(0, false, func(_ collection.ListPos, element []byte) bool { return add(element) })
 	case kv.TypeSet:
 		o.Type = rdb.Set
 		if err := c.set.Open(c.View, key, e, true); err != nil {
@@ -85,8 +85,8 @@ func (c *call) dumped(key []byte, e kv.Entry) (*rdb.Object, error) {
 		if err := c.hash.Open(c.View, key, e, true); err != nil {
 			return nil, err
 		}
-		return o, c.hash.EachUntil(func(field, value []byte, expireAt int64) bool {
-			o.Times = append(o.Times, expireAt)
+		return o, c.hash.EachWithExpiry(func(field, value []byte, expireAt int64) bool {
+			o.FieldExpiries = append(o.FieldExpiries, expireAt)
 			return add(field, value)
 		})
 	case kv.TypeZSet:
@@ -94,7 +94,7 @@ func (c *call) dumped(key []byte, e kv.Entry) (*rdb.Object, error) {
 		if err := c.zset.Open(c.View, key, e, true); err != nil {
 			return nil, err
 		}
-		return o, c.zset.All(func(e collection.Scored) bool {
+		return o, c.zset.All(func(e collection.ScoredMember) bool {
 			o.Scores = append(o.Scores, e.Score)
 			return add(e.Member)
 		})
@@ -104,22 +104,22 @@ func (c *call) dumped(key []byte, e kv.Entry) (*rdb.Object, error) {
 			return nil, err
 		}
 		var err error
-		o.Stream, err = dumpedStream(&c.stream)
+		o.Stream, err = dumpStream(&c.stream)
 		return o, err
 	}
 	o.Text = e.Value
 	return o, nil
 }
 
-func dumpedStream(s *collection.Stream) (*rdb.Stream, error) {
+func dumpStream(s *collection.Stream) (*rdb.Stream, error) {
 	var entries []rdb.Entry
 	if err := s.Range(collection.StreamID{}, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
-		entries = append(entries, dumpedEntry(id, entry))
+		entries = append(entries, dumpEntry(id, entry))
 		return true
 	}); err != nil {
 		return nil, err
 	}
-	out, err := dumpedGroups(s)
+	out, err := dumpGroups(s)
 	if err == nil {
 		out.Entries = entries
 	}
@@ -127,30 +127,30 @@ func dumpedStream(s *collection.Stream) (*rdb.Stream, error) {
 }
 
 // dumpGroups returns the metadata and consumer groups of a stream, without its entries.
-func dumpedGroups(s *collection.Stream) (*rdb.Stream, error) {
+func dumpGroups(s *collection.Stream) (*rdb.Stream, error) {
 	out := &rdb.Stream{Last: s.Last, First: s.First, Deleted: s.Deleted, Added: s.Added}
 	return out, s.Groups(func(g *collection.Group) error {
 		to := rdb.Group{Name: g.Name, Last: g.Last, Read: g.Read}
-		places := map[string]uint32{}
+		indexes := map[string]uint32{}
 		if err := g.Consumers(func(consumer *collection.Consumer) error {
-			places[string(consumer.Name)] = uint32(len(to.Consumers))
+			indexes[string(consumer.Name)] = uint32(len(to.Consumers))
 			to.Consumers = append(to.Consumers, rdb.Consumer{Name: consumer.Name, Seen: consumer.Seen})
 			return nil
 		}); err != nil {
 			return err
 		}
-		if err := g.Each(nil, collection.StreamID{}, collection.LastStreamID, func(p collection.Pending) bool {
+		if err := g.Each(nil, collection.StreamID{}, collection.LastStreamID, func(p collection.PendingEntry) bool {
 			to.Pending = append(to.Pending, p)
 			return true
 		}); err != nil {
 			return err
 		}
 		for i, p := range to.Pending {
-			owner, err := g.Owner(p.Consumer)
+			owner, err := g.ConsumerByNumber(p.Consumer)
 			if err != nil {
 				return err
 			}
-			to.Pending[i].Consumer = places[string(owner.Name)]
+			to.Pending[i].Consumer = indexes[string(owner.Name)]
 		}
 		out.Groups = append(out.Groups, to)
 		return nil
@@ -161,9 +161,9 @@ func dumpedGroups(s *collection.Stream) (*rdb.Stream, error) {
 var errBadData = resp.Errorf("ERR", "Bad data format")
 
 // restoreArgs holds the options of RESTORE.
-type restoring struct{ replace, absolute bool }
+type restoreArgs struct{ replace, absolute bool }
 
-func (c *call) restoreOptions() (o restoring, err error) {
+func (c *call) restoreOptions() (o restoreArgs, err error) {
 	idle, frequency := false, false
 	for i := 4; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
@@ -257,7 +257,7 @@ func (c *call) restore(p *rdb.Part) error {
 
 func (c *call) restoreValue(p *rdb.Part, had kv.Entry) error {
 	key, o := p.Key, p.Object
-	var target commands.Opener
+	var target commands.Collection
 	var add func(i int) (bool, error)
 	step := 1
 	switch o.Type {
@@ -270,14 +270,14 @@ func (c *call) restoreValue(p *rdb.Part, had kv.Entry) error {
 	case rdb.Set:
 		target, add = &c.set, func(i int) (bool, error) { return c.set.Add(o.Items[i]) }
 	case rdb.Hash:
-		target, add, step = &c.hash, func(i int) (bool, error) { return c.hash.SetUntil(o.Items[i], o.Items[i+1], o.Time(i/2)) }, 2
+		target, add, step = &c.hash, func(i int) (bool, error) { return c.hash.SetWithExpiry(o.Items[i], o.Items[i+1], o.FieldExpiry(i/2)) }, 2
 	case rdb.ZSet:
 		target, add = &c.zset, func(i int) (bool, error) {
 			_, had, err := c.zset.Score(o.Items[i])
 			if had || err != nil || math.IsNaN(o.Scores[i]) {
 				return false, err
 			}
-			return true, c.zset.Set(collection.Scored{Member: o.Items[i], Score: o.Scores[i]}, 0, false)
+			return true, c.zset.Set(collection.ScoredMember{Member: o.Items[i], Score: o.Scores[i]}, 0, false)
 		}
 	}
 	if err := target.Open(c.Txn, key, had, !p.First); err != nil {
@@ -285,7 +285,7 @@ func (c *call) restoreValue(p *rdb.Part, had kv.Entry) error {
 	}
 	for i := 0; i < len(o.Items); i += step {
 		if fresh, err := add(i); err != nil {
-			return c.Changed(err)
+			return c.MapWriteError(err)
 		} else if !fresh {
 			return errBadData
 		}
@@ -299,15 +299,15 @@ func (c *call) restoreStream(p *rdb.Part, had kv.Entry) error {
 		return err
 	}
 	if p.First {
-		if err := s.Make(); err != nil {
+		if err := s.Create(); err != nil {
 			return err
 		}
 	}
 	for _, e := range o.Entries {
-		if e.ID.Compare(s.Last) <= 0 || len(e.Texts) == 0 {
+		if e.ID.Compare(s.Last) <= 0 || len(e.Fields) == 0 {
 			return errBadData
 		}
-		if err := s.Add(e.ID, e.Texts); err != nil {
+		if err := s.Add(e.ID, e.Fields); err != nil {
 			return err
 		}
 	}
@@ -320,7 +320,7 @@ func (c *call) restoreStream(p *rdb.Part, had kv.Entry) error {
 	s.Last, s.Deleted, s.Added = o.Last, o.Deleted, o.Added
 	s.Touch()
 	for _, from := range o.Groups {
-		if o.Old {
+		if o.PreRedis7 {
 			from.Read = s.Position(from.Last)
 		}
 		g, err := s.Group(from.Name)
@@ -334,7 +334,7 @@ func (c *call) restoreStream(p *rdb.Part, had kv.Entry) error {
 			err = restoreGroup(g, &from)
 		}
 		if err != nil {
-			return c.Changed(err)
+			return c.MapWriteError(err)
 		}
 	}
 	return s.Save()
@@ -350,7 +350,7 @@ func restoreGroup(g *collection.Group, from *rdb.Group) error {
 		}
 	}
 	for _, p := range from.Pending {
-		if err := g.Give(consumers[p.Consumer], p); err != nil {
+		if err := g.Deliver(consumers[p.Consumer], p); err != nil {
 			return err
 		}
 	}

@@ -17,31 +17,31 @@ import (
 type Loader struct{ call call }
 
 // maxReplyBytes limits the replies that a Loader buffers. It reads only error replies.
-const keepReply = 64 << 10
+const maxReplyBytes = 64 << 10
 
 // NewLoader returns a Loader that uses the command table of a server.
-func NewLoader(home *commands.Home) *Loader {
+func NewLoader(shared *commands.Shared) *Loader {
 	// Replies are unlimited, because a command such as LPOP stops writing when its reply overflows.
 	w := resp.NewWriter(math.MaxInt)
-	return &Loader{call{Call: &commands.Call{W: w, Home: home, Host: operator{}}}}
+	return &Loader{call{Call: &commands.Call{W: w, Shared: shared, Host: loaderHost{}}}}
 }
 
 // loaderHost is the commands.Host of a Loader. It allows every command and never blocks.
-type operator struct{}
+type loaderHost struct{}
 
-func (operator) OpenView(bool) error                        { return nil }
-func (operator) GoOn(*commands.Listing) bool                { return false }
-func (operator) Refuses(*commands.Command, [][]byte) string { return "" }
-func (operator) Patience() time.Duration                    { return 0 }
-func (operator) Wait(commands.Waiting) bool                 { return false }
+func (loaderHost) OpenView(bool) error                        { return nil }
+func (loaderHost) StreamReply(*commands.StreamedArray) bool   { return false }
+func (loaderHost) Refuses(*commands.Command, [][]byte) string { return "" }
+func (loaderHost) ScriptBudget() time.Duration                { return 0 }
+func (loaderHost) Wait(commands.BlockRequest) bool            { return false }
 
 // LoadTime is the clock value that a Loader uses. It is so early that no key has expired.
-var Timeless = time.UnixMilli(1)
+var LoadTime = time.UnixMilli(1)
 
 func (l *Loader) begin(t *kv.Txn, db int) *call {
 	c := &l.call
-	c.Txn, c.View, c.Now, c.NowMs = t, t, time.Now(), Timeless.UnixMilli()
-	c.W.Reset(keepReply)
+	c.Txn, c.View, c.Now, c.NowMs = t, t, time.Now(), LoadTime.UnixMilli()
+	c.W.Reset(maxReplyBytes)
 	c.Use(db)
 	return c
 }
@@ -67,7 +67,7 @@ func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
 // Do executes a write command. An error reply is returned as an error.
 func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
 	c := l.begin(t, db)
-	cmd, _ := c.Home.Table.Lookup(args)
+	cmd, _ := c.Shared.Table.Lookup(args)
 	if cmd == nil || !cmd.Has(commands.Write) || cmd.Do == nil || !cmd.ArityOK(len(args)) {
 		return fmt.Errorf("command %.100q with %d arguments is unknown or is not a write command", args[0], len(args)-1)
 	}
@@ -82,7 +82,7 @@ func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
 }
 
 // RejectReason returns why repld cannot store a part, or "" if it can.
-func Misfit(p *rdb.Part) string {
+func RejectReason(p *rdb.Part) string {
 	switch {
 	case p.Library != nil:
 		return ""

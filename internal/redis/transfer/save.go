@@ -16,11 +16,11 @@ import (
 // If deferKey is not nil, every server from Redis 7.0 on can read the file. It then omits the
 // expiry of hash fields and the streams without a portable encoding (see rdb.NonPortable). Save
 // calls deferKey for each omitted stream.
-func Save(v kv.View, f *rdb.Writer, later func(db int, key []byte)) (keys int64, err error) {
+func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int64, err error) {
 	if err := v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil }); err != nil {
 		return 0, err
 	}
-	c := &call{Call: &commands.Call{View: v}, later: later}
+	c := &call{Call: &commands.Call{View: v}, deferKey: deferKey}
 	for db := range kv.Databases {
 		c.DB = db
 		v.Use(db)
@@ -59,7 +59,7 @@ func (c *call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
 			return err
 		}
 		f.Collection(rdb.List, key, e.ExpireAt, c.list.Len())
-		return c.list.Each(0, false, func(_ collection.Place, element []byte) bool { f.Text(element); return true })
+		return c.list.Each(0, false, func(_ collection.ListPos, element []byte) bool { f.Text(element); return true })
 	case kv.TypeSet:
 		if err := c.set.Open(c.View, key, e, true); err != nil {
 			return err
@@ -71,7 +71,7 @@ func (c *call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
 			return err
 		}
 		f.Collection(rdb.ZSet, key, e.ExpireAt, c.zset.Len())
-		return c.zset.All(func(e collection.Scored) bool { f.Scored(e.Member, e.Score); return true })
+		return c.zset.All(func(e collection.ScoredMember) bool { f.Scored(e.Member, e.Score); return true })
 	case kv.TypeHash:
 		return c.saveHash(f, key, e)
 	case kv.TypeStream:
@@ -86,9 +86,9 @@ func (c *call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
 		return err
 	}
 	n, first := c.hash.Len(), int64(0)
-	if e.Fields != 0 {
+	if e.FieldExpireAt != 0 {
 		n = 0
-		if err := c.hash.EachUntil(func(_, _ []byte, at int64) bool {
+		if err := c.hash.EachWithExpiry(func(_, _ []byte, at int64) bool {
 			if n++; at != 0 && (first == 0 || at < first) {
 				first = at
 			}
@@ -97,29 +97,29 @@ func (c *call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
 			return err
 		}
 	}
-	if first == 0 || c.later != nil {
+	if first == 0 || c.deferKey != nil {
 		f.Collection(rdb.Hash, key, e.ExpireAt, n)
 		return c.hash.Each(func(field, value []byte) bool { f.Text(field); f.Text(value); return true })
 	}
-	if !f.Times {
-		return ErrTimes
+	if !f.FieldTTLs {
+		return ErrFieldTTL
 	}
-	f.TimedHash(key, e.ExpireAt, n, first)
-	return c.hash.EachUntil(func(field, value []byte, at int64) bool { f.Timed(field, value, at, first); return true })
+	f.HashWithTTL(key, e.ExpireAt, n, first)
+	return c.hash.EachWithExpiry(func(field, value []byte, at int64) bool { f.FieldWithTTL(field, value, at, first); return true })
 }
 
 // ErrFieldTTL is returned for a hash with field expiry if the file's RDB version does not support
 // it.
-var ErrTimes = fmt.Errorf("this hash has expiring fields, which require Redis 7.4 or later")
+var ErrFieldTTL = fmt.Errorf("this hash has expiring fields, which require Redis 7.4 or later")
 
 func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
 	s := &c.stream
 	if err := s.Open(c.View, key, e, true); err != nil {
 		return err
 	}
-	if c.later != nil {
-		if is, err := disputed(s); is || err != nil {
-			c.later(c.DB, key)
+	if c.deferKey != nil {
+		if is, err := hasNonPortableEntry(s); is || err != nil {
+			c.deferKey(c.DB, key)
 			return err
 		}
 	}
@@ -127,8 +127,8 @@ func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
 	f.Stream(key, e.ExpireAt, n)
 	var list []rdb.Entry
 	if err := s.Range(collection.StreamID{}, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
-		list = append(list, dumpedEntry(id, entry))
-		if len(list) == rdb.EntriesAtOnce {
+		list = append(list, dumpEntry(id, entry))
+		if len(list) == rdb.EntriesPerNode {
 			f.Entries(list)
 			list = list[:0]
 		}
@@ -139,23 +139,23 @@ func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
 	if len(list) > 0 {
 		f.Entries(list)
 	}
-	groups, err := dumpedGroups(s)
+	groups, err := dumpGroups(s)
 	if err == nil {
 		f.Groups(groups, n)
 	}
 	return err
 }
 
-func disputed(s *collection.Stream) (is bool, err error) {
+func hasNonPortableEntry(s *collection.Stream) (is bool, err error) {
 	err = s.Range(collection.StreamID{}, collection.LastStreamID, false, func(_ collection.StreamID, entry []byte) bool {
-		collection.Texts(entry, func(int) {}, func(text []byte) { is = is || rdb.Disputed(text) })
+		collection.DecodeEntry(entry, func(int) {}, func(text []byte) { is = is || rdb.NonPortable(text) })
 		return !is
 	})
 	return is, err
 }
 
-func dumpedEntry(id collection.StreamID, entry []byte) rdb.Entry {
+func dumpEntry(id collection.StreamID, entry []byte) rdb.Entry {
 	e := rdb.Entry{ID: id}
-	collection.Texts(entry, func(int) {}, func(t []byte) { e.Texts = append(e.Texts, slices.Clone(t)) })
+	collection.DecodeEntry(entry, func(int) {}, func(t []byte) { e.Fields = append(e.Fields, slices.Clone(t)) })
 	return e
 }

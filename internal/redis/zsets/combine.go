@@ -11,11 +11,11 @@ import (
 )
 
 // storeScored stores list as a sorted set at the key named by argument 1 and replies with its size.
-func storeScored(c *commands.Call, list []collection.Scored) error {
+func storeScored(c *commands.Call, list []collection.ScoredMember) error {
 	return StoreScoredAt(c, c.Args[1], list)
 }
 
-func StoreScoredAt(c *commands.Call, key []byte, list []collection.Scored) error {
+func StoreScoredAt(c *commands.Call, key []byte, list []collection.ScoredMember) error {
 	if _, err := c.Txn.Delete(key); err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func StoreScoredAt(c *commands.Call, key []byte, list []collection.Scored) error
 	}
 	for _, e := range list {
 		if err := target.Set(e, 0, false); err != nil {
-			return c.Changed(err)
+			return c.MapWriteError(err)
 		}
 	}
 	c.W.Int(int64(len(list)))
@@ -64,18 +64,18 @@ func (s *source) weighted(score float64) float64 {
 	return 0
 }
 
-func (s *source) each(fn func(collection.Scored) bool) error {
+func (s *source) each(fn func(collection.ScoredMember) bool) error {
 	if s.set != nil {
-		return s.set.Each(func(m []byte) bool { return fn(collection.Scored{Member: m, Score: s.weighted(1)}) })
+		return s.set.Each(func(m []byte) bool { return fn(collection.ScoredMember{Member: m, Score: s.weighted(1)}) })
 	}
-	return s.zset.All(func(e collection.Scored) bool {
+	return s.zset.All(func(e collection.ScoredMember) bool {
 		e.Score = s.weighted(e.Score)
 		return fn(e)
 	})
 }
 
 // openSources opens the sets and sorted sets stored at keys.
-func sources(c *commands.Call, keys [][]byte) ([]*source, error) {
+func openSources(c *commands.Call, keys [][]byte) ([]*source, error) {
 	list, budget := make([]*source, len(keys)), c.NewBudget()
 	for i, key := range keys {
 		e, ok, err := c.View.Get(key)
@@ -85,19 +85,19 @@ func sources(c *commands.Call, keys [][]byte) ([]*source, error) {
 		if err := budget.Take(e.Value); err != nil {
 			return nil, err
 		}
-		c.Scattered = c.Scattered || e.Rows != 0
+		c.MultiRow = c.MultiRow || e.Rows != 0
 		s := &source{weight: 1}
 		switch {
 		case ok && e.Type == kv.TypeSet:
 			s.set = new(collection.Set)
 			err = s.set.Open(c.View, key, e, ok)
-			s.set.Keep()
+			s.set.Detach()
 		case ok && e.Type != kv.TypeZSet:
 			return nil, c.Fail(commands.WrongType)
 		default:
 			s.zset = new(collection.ZSet)
 			err = s.zset.Open(c.View, key, e, ok)
-			s.zset.Keep()
+			s.zset.Detach()
 		}
 		if err != nil {
 			return nil, err
@@ -119,13 +119,13 @@ func sumScores(a, b float64) float64 {
 
 // parseSetOperation parses the arguments of ZUNION, ZINTER, ZDIFF and their STORE variants. from is
 // the index of numkeys.
-func zcombineArgs(c *commands.Call, from int) (list []*source, scores bool, how aggregate, err error) {
+func parseSetOperation(c *commands.Call, from int) (list []*source, scores bool, how aggregate, err error) {
 	store, diff := c.Cmd.Has(commands.Write), c.Cmd.Name[:5] == "zdiff"
 	keys, err := c.NumKeys(from, 0, "ERR at least 1 input key is needed for '"+c.Cmd.Full+"' command", commands.SyntaxError)
 	if err != nil {
 		return nil, false, nil, err
 	}
-	if list, err = sources(c, keys); err != nil {
+	if list, err = openSources(c, keys); err != nil {
 		return nil, false, nil, err
 	}
 	how = sumScores
@@ -163,12 +163,12 @@ func zcombineArgs(c *commands.Call, from int) (list []*source, scores bool, how 
 
 // runSetOperation replies with the result of combine. A write command stores it in the key named by
 // argument 1 instead.
-func zcombined(c *commands.Call, combine func(list []*source, how aggregate) (map[string]float64, error)) error {
+func runSetOperation(c *commands.Call, combine func(list []*source, how aggregate) (map[string]float64, error)) error {
 	from := 1
 	if c.Cmd.Has(commands.Write) {
 		from = 2
 	}
-	list, scores, how, err := zcombineArgs(c, from)
+	list, scores, how, err := parseSetOperation(c, from)
 	if err != nil {
 		return err
 	}
@@ -176,11 +176,11 @@ func zcombined(c *commands.Call, combine func(list []*source, how aggregate) (ma
 	if err != nil {
 		return err
 	}
-	sorted := make([]collection.Scored, 0, len(all))
+	sorted := make([]collection.ScoredMember, 0, len(all))
 	for member, score := range all {
-		sorted = append(sorted, collection.Scored{Member: []byte(member), Score: score})
+		sorted = append(sorted, collection.ScoredMember{Member: []byte(member), Score: score})
 	}
-	slices.SortFunc(sorted, func(a, b collection.Scored) int {
+	slices.SortFunc(sorted, func(a, b collection.ScoredMember) int {
 		switch {
 		case a.Score < b.Score:
 			return -1
@@ -194,7 +194,7 @@ func zcombined(c *commands.Call, combine func(list []*source, how aggregate) (ma
 	}
 	at, n := c.W.Len(), 0
 	for _, e := range sorted {
-		if n += answerScored(c, e, scores); c.W.Overflow() {
+		if n += replyScored(c, e, scores); c.W.Overflow() {
 			return nil
 		}
 	}
@@ -203,10 +203,10 @@ func zcombined(c *commands.Call, combine func(list []*source, how aggregate) (ma
 }
 
 func cmdZUnion(c *commands.Call) error {
-	return zcombined(c, func(list []*source, how aggregate) (map[string]float64, error) {
+	return runSetOperation(c, func(list []*source, how aggregate) (map[string]float64, error) {
 		all := map[string]float64{}
 		for _, s := range list {
-			if err := s.each(func(e collection.Scored) bool {
+			if err := s.each(func(e collection.ScoredMember) bool {
 				if old, ok := all[string(e.Member)]; ok {
 					e.Score = how(old, e.Score)
 				}
@@ -221,21 +221,21 @@ func cmdZUnion(c *commands.Call) error {
 }
 
 func cmdZInter(c *commands.Call) error {
-	return zcombined(c, func(list []*source, how aggregate) (map[string]float64, error) {
+	return runSetOperation(c, func(list []*source, how aggregate) (map[string]float64, error) {
 		all := map[string]float64{}
-		err := zintersect(list, how, func(e collection.Scored) bool { all[string(e.Member)] = e.Score; return true })
+		err := zintersect(list, how, func(e collection.ScoredMember) bool { all[string(e.Member)] = e.Score; return true })
 		return all, err
 	})
 }
 
 // zintersect iterates over the smallest source and looks up each member in the others.
-func zintersect(list []*source, how aggregate, add func(collection.Scored) bool) error {
+func zintersect(list []*source, how aggregate, add func(collection.ScoredMember) bool) error {
 	slices.SortStableFunc(list, func(a, b *source) int { return a.len() - b.len() })
 	if list[0].len() == 0 {
 		return nil
 	}
 	var failed error
-	err := list[0].each(func(e collection.Scored) bool {
+	err := list[0].each(func(e collection.ScoredMember) bool {
 		for _, other := range list[1:] {
 			score, ok, err := other.score(e.Member)
 			if failed = err; !ok || err != nil {
@@ -256,7 +256,7 @@ func cmdZInterCard(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	list, err := sources(c, keys)
+	list, err := openSources(c, keys)
 	if err != nil {
 		return err
 	}
@@ -265,16 +265,16 @@ func cmdZInterCard(c *commands.Call) error {
 		return err
 	}
 	n := int64(0)
-	err = zintersect(list, sumScores, func(collection.Scored) bool { n++; return n != limit })
+	err = zintersect(list, sumScores, func(collection.ScoredMember) bool { n++; return n != limit })
 	c.W.Int(n)
 	return err
 }
 
 func cmdZDiff(c *commands.Call) error {
-	return zcombined(c, func(list []*source, _ aggregate) (map[string]float64, error) {
+	return runSetOperation(c, func(list []*source, _ aggregate) (map[string]float64, error) {
 		all := map[string]float64{}
 		var failed error
-		err := list[0].each(func(e collection.Scored) bool {
+		err := list[0].each(func(e collection.ScoredMember) bool {
 			for _, other := range list[1:] {
 				_, ok, err := other.score(e.Member)
 				if failed = err; ok || err != nil {

@@ -28,10 +28,10 @@ func Commands() []*commands.Command {
 		return &commands.Command{Name: name, Arity: -2, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW access delete", Since: "5.0.0", Doc: doc, Do: cmdZPop}
 	}
 	combine := func(name string, do func(*commands.Call) error, doc string) *commands.Command {
-		return &commands.Command{Name: name, Arity: -3, Flags: commands.Read | commands.Pin | commands.Movable, Specs: "RO access @1#", Since: "6.2.0", Doc: doc, Do: do}
+		return &commands.Command{Name: name, Arity: -3, Flags: commands.Read | commands.Pin | commands.MovableKeys, Specs: "RO access @1#", Since: "6.2.0", Doc: doc, Do: do}
 	}
 	store := func(name, since string, do func(*commands.Call) error, doc string) *commands.Command {
-		return &commands.Command{Name: name, Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.Movable, Keys: commands.Key1, Specs: "OW update @1|RO access @2#", Since: since, Doc: doc, Do: do}
+		return &commands.Command{Name: name, Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.MovableKeys, Keys: commands.Key1, Specs: "OW update @1|RO access @2#", Since: since, Doc: doc, Do: do}
 	}
 	card, random := fast("zcard", 2, "1.2.0", "Counts the members.", cmdZCard), read("zrandmember", -2, "6.2.0", "Returns random members.", cmdZRandMember)
 	card.Specs, random.Tips = "RO", "nondeterministic_output"
@@ -69,7 +69,7 @@ func Commands() []*commands.Command {
 		fast("zrevrank", -3, "2.0.0", "Returns the rank of a member, counted from the highest score.", cmdZRank),
 		pop("zpopmin", "Removes the members with the lowest scores and returns them."),
 		pop("zpopmax", "Removes the members with the highest scores and returns them."),
-		{Name: "zmpop", Arity: -4, Flags: commands.Write | commands.Movable, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several sorted sets that has members.", Do: cmdZMPop},
+		{Name: "zmpop", Arity: -4, Flags: commands.Write | commands.MovableKeys, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several sorted sets that has members.", Do: cmdZMPop},
 		random, scan,
 	})
 }
@@ -151,7 +151,7 @@ func Add(c *commands.Call) error {
 	}
 	added, updated := int64(0), int64(0)
 	for i, score := range scores {
-		e := collection.Scored{Member: c.Args[at+2*i+1], Score: score}
+		e := collection.ScoredMember{Member: c.Args[at+2*i+1], Score: score}
 		old, had, err := z.Score(e.Member)
 		if err != nil {
 			return err
@@ -175,7 +175,7 @@ func Add(c *commands.Call) error {
 		}
 		if !had || e.Score != old {
 			if err := z.Set(e, old, had); err != nil {
-				return c.Changed(err)
+				return c.MapWriteError(err)
 			}
 			if had {
 				updated++
@@ -206,7 +206,7 @@ func cmdZRem(c *commands.Call) error {
 		if !ok || err != nil {
 			return false, err
 		}
-		return true, z.Remove(collection.Scored{Member: member, Score: score})
+		return true, z.Remove(collection.ScoredMember{Member: member, Score: score})
 	}); err != nil {
 		return err
 	}
@@ -218,12 +218,12 @@ func cmdZCard(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(z.Len() > 0)
+	c.CountLookup(z.Len() > 0)
 	c.W.Int(int64(z.Len()))
 	return nil
 }
 
-func answerScore(c *commands.Call, z *collection.ZSet, member []byte) error {
+func replyScore(c *commands.Call, z *collection.ZSet, member []byte) error {
 	score, ok, err := z.Score(member)
 	if err != nil {
 		return err
@@ -241,8 +241,8 @@ func cmdZScore(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(z.Len() > 0)
-	return answerScore(c, z, c.Args[2])
+	c.CountLookup(z.Len() > 0)
+	return replyScore(c, z, c.Args[2])
 }
 
 func cmdZMScore(c *commands.Call) error {
@@ -250,10 +250,10 @@ func cmdZMScore(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(z.Len() > 0)
+	c.CountLookup(z.Len() > 0)
 	c.W.Array(len(c.Args) - 2)
 	for _, m := range c.Args[2:] {
-		if err := answerScore(c, z, m); err != nil {
+		if err := replyScore(c, z, m); err != nil {
 			return err
 		}
 	}
@@ -273,7 +273,7 @@ func cmdZRank(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(z.Len() > 0)
+	c.CountLookup(z.Len() > 0)
 	score, ok, err := z.Score(c.Args[2])
 	if err != nil {
 		return err
@@ -286,7 +286,7 @@ func cmdZRank(c *commands.Call) error {
 		c.W.Null()
 		return nil
 	}
-	rank, err := z.Rank(collection.Scored{Member: c.Args[2], Score: score}, c.Cmd.Name == "zrevrank")
+	rank, err := z.Rank(collection.ScoredMember{Member: c.Args[2], Score: score}, c.Cmd.Name == "zrevrank")
 	if !withScore {
 		c.W.Int(int64(rank))
 		return err
@@ -298,11 +298,11 @@ func cmdZRank(c *commands.Call) error {
 }
 
 // popScored removes up to count elements from one end of z and calls each for every one.
-func popScored(z *collection.ZSet, count int, highest bool, each func(collection.Scored)) error {
-	var cut []collection.Scored
+func popScored(z *collection.ZSet, count int, highest bool, each func(collection.ScoredMember)) error {
+	var cut []collection.ScoredMember
 	if count > 0 {
-		if err := z.Range(0, highest, func(e collection.Scored) bool {
-			cut = append(cut, collection.Scored{Member: append([]byte(nil), e.Member...), Score: e.Score})
+		if err := z.Range(0, highest, func(e collection.ScoredMember) bool {
+			cut = append(cut, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
 			return len(cut) < count
 		}); err != nil {
 			return err
@@ -316,7 +316,7 @@ func popScored(z *collection.ZSet, count int, highest bool, each func(collection
 			cut[i], cut[j] = cut[j], cut[i]
 		}
 	}
-	if err := z.Cut(cut, !highest, highest); err != nil {
+	if err := z.RemoveRun(cut, !highest, highest); err != nil {
 		return err
 	}
 	return z.Save()
@@ -345,7 +345,7 @@ func cmdZPop(c *commands.Call) error {
 	} else {
 		c.W.Array(2 * n)
 	}
-	return popScored(z, n, c.Cmd.Name == "zpopmax", func(e collection.Scored) {
+	return popScored(z, n, c.Cmd.Name == "zpopmax", func(e collection.ScoredMember) {
 		if pairs {
 			c.W.Array(2)
 		}
@@ -355,7 +355,7 @@ func cmdZPop(c *commands.Call) error {
 }
 
 // minMaxArg parses argument i as MIN or MAX and returns true for MIN.
-func lowest(c *commands.Call, i int) (bool, error) {
+func minMaxArg(c *commands.Call, i int) (bool, error) {
 	if i < len(c.Args) && (c.Is(i, "min") || c.Is(i, "max")) {
 		return c.Is(i, "min"), nil
 	}
@@ -363,7 +363,7 @@ func lowest(c *commands.Call, i int) (bool, error) {
 }
 
 func cmdZMPop(c *commands.Call) error {
-	keys, low, count, err := c.MPopArgs(1, lowest)
+	keys, low, count, err := c.MPopArgs(1, minMaxArg)
 	if err != nil {
 		return err
 	}
@@ -386,7 +386,7 @@ func zpopFrom(c *commands.Call, z *collection.ZSet, key []byte, count int64, hig
 	c.W.Array(2)
 	c.W.Bulk(key)
 	c.W.Array(n)
-	return popScored(z, n, highest, func(e collection.Scored) {
+	return popScored(z, n, highest, func(e collection.ScoredMember) {
 		c.W.Array(2)
 		c.W.Bulk(e.Member)
 		c.W.Double(e.Score)
@@ -403,12 +403,12 @@ func cmdZRandMember(c *commands.Call) error {
 			c.W.Null()
 			return nil
 		}
-		for at := range c.Draw(z.Len(), 1, false) {
-			err = z.Range(at, false, func(e collection.Scored) bool { c.W.Bulk(e.Member); return false })
+		for at := range c.Sample(z.Len(), 1, false) {
+			err = z.Range(at, false, func(e collection.ScoredMember) bool { c.W.Bulk(e.Member); return false })
 		}
 		return err
 	}
-	n, again, err := c.RandomCount(2)
+	n, repeats, err := c.RandomCount(2)
 	if err != nil {
 		return err
 	}
@@ -427,8 +427,8 @@ func cmdZRandMember(c *commands.Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.AnswerDrawn(z.Len(), n, again, values, func(fn func([]byte, func()) bool) error {
-		return z.All(func(e collection.Scored) bool { return fn(e.Member, func() { c.W.Double(e.Score) }) })
+	return c.ReplySample(z.Len(), n, repeats, values, func(fn func([]byte, func()) bool) error {
+		return z.All(func(e collection.ScoredMember) bool { return fn(e.Member, func() { c.W.Double(e.Score) }) })
 	})
 }
 
@@ -436,10 +436,10 @@ func cmdZScan(c *commands.Call) error {
 	var z collection.ZSet
 	return c.ScanCollection(&z, kv.TypeZSet, func(o commands.ScanOptions) (uint64, int, error) {
 		n, small := 0, z.Encoding() == "listpack"
-		next, err := z.Scan(o.Cursor, o.Count, func(e collection.Scored) {
+		next, err := z.Scan(o.Cursor, o.Count, func(e collection.ScoredMember) {
 			if o.Pattern == nil || glob.Match(o.Pattern, e.Member, false) {
 				c.W.Bulk(e.Member)
-				c.W.BulkString(scoreText(e.Score, small))
+				c.W.BulkString(formatScore(e.Score, small))
 				n += 2
 			}
 		})
@@ -449,7 +449,7 @@ func cmdZScan(c *commands.Call) error {
 
 // formatScore formats a score for replies in which Redis uses a string even in RESP3. In small
 // sets, Redis stores integral scores as integers.
-func scoreText(v float64, small bool) string {
+func formatScore(v float64, small bool) string {
 	switch {
 	case math.IsInf(v, 1):
 		return "inf"

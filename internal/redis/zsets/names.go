@@ -10,12 +10,12 @@ import (
 
 // lexBounds is a lexicographical range of members. The kind of a bound is '-' or '+' (unbounded),
 // '[' (inclusive) or '(' (exclusive).
-type names struct {
+type lexBounds struct {
 	low, high         []byte
 	lowKind, highKind byte
 }
 
-func namesArg(c *commands.Call, i, j int) (n names, err error) {
+func parseLexBounds(c *commands.Call, i, j int) (n lexBounds, err error) {
 	if n.low, n.lowKind, err = lexBound(c, i); err == nil {
 		n.high, n.highKind, err = lexBound(c, j)
 	}
@@ -33,12 +33,12 @@ func lexBound(c *commands.Call, i int) (name []byte, kind byte, err error) {
 	return nil, 0, c.Fail(errLexRange)
 }
 
-func (n *names) below(member []byte) bool {
+func (n *lexBounds) below(member []byte) bool {
 	order := bytes.Compare(member, n.low)
 	return n.lowKind != '-' && (order < 0 || order == 0 && n.lowKind == '(')
 }
 
-func (n *names) above(member []byte) bool {
+func (n *lexBounds) above(member []byte) bool {
 	order := bytes.Compare(member, n.high)
 	return n.highKind != '+' && (order > 0 || order == 0 && n.highKind == '(')
 }
@@ -46,7 +46,7 @@ func (n *names) above(member []byte) bool {
 // lexRange returns the lexicographical range from argument i to argument j; reverse commands pass i
 // > j. Except in small sets, it assumes that all members have the score of the first.
 func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err error) {
-	n, err := namesArg(c, i, j)
+	n, err := parseLexBounds(c, i, j)
 	if err != nil || z == nil || z.Len() == 0 {
 		return r, err
 	}
@@ -58,10 +58,10 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 	if err != nil {
 		return r, err
 	}
-	if z.Len() <= fewMembers {
+	if z.Len() <= maxListpackMembers {
 		if other, err := scoreAtEnd(z, true); err != nil || other != score {
 			few, err := members(z)
-			return n.walk(few, i > j), err
+			return n.linearSearch(few, i > j), err
 		}
 	}
 	r.from, r.to = collection.Start, collection.End
@@ -69,11 +69,11 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 	case '[':
 		r.from = collection.Before(score, n.low)
 	case '(':
-		r.from = collection.Behind(score, n.low)
+		r.from = collection.After(score, n.low)
 	}
 	switch n.highKind {
 	case '[':
-		r.to = collection.Behind(score, n.high)
+		r.to = collection.After(score, n.high)
 	case '(':
 		r.to = collection.Before(score, n.high)
 	}
@@ -82,16 +82,16 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 }
 
 // maxListpackMembers is the largest sorted set that Redis stores as a listpack.
-const fewMembers = 128
+const maxListpackMembers = 128
 
 func scoreAtEnd(z *collection.ZSet, high bool) (score float64, err error) {
-	err = z.Range(0, high, func(e collection.Scored) bool { score = e.Score; return false })
+	err = z.Range(0, high, func(e collection.ScoredMember) bool { score = e.Score; return false })
 	return score, err
 }
 
-func members(z *collection.ZSet) (list []collection.Scored, err error) {
-	err = z.All(func(e collection.Scored) bool {
-		list = append(list, collection.Scored{Member: bytes.Clone(e.Member), Score: e.Score})
+func members(z *collection.ZSet) (list []collection.ScoredMember, err error) {
+	err = z.All(func(e collection.ScoredMember) bool {
+		list = append(list, collection.ScoredMember{Member: bytes.Clone(e.Member), Score: e.Score})
 		return true
 	})
 	return list, err
@@ -100,17 +100,17 @@ func members(z *collection.ZSet) (list []collection.Scored, err error) {
 // linearSearch finds the range among members with different scores. Redis leaves this case
 // unspecified, but clients rely on its behavior for small sets: it skips from one end to the first
 // member that is not before the range, and stops at the first member after the range.
-func (n *names) walk(list []collection.Scored, reverse bool) (r zrange) {
+func (n *lexBounds) linearSearch(list []collection.ScoredMember, reverse bool) (r zrange) {
 	if len(list) == 0 || n.below(list[len(list)-1].Member) || n.above(list[0].Member) {
 		return zrange{empty: true}
 	}
-	before, behind := n.below, n.above
+	before, after := n.below, n.above
 	if reverse {
 		slices.Reverse(list)
-		before, behind = behind, before
+		before, after = after, before
 	}
-	list = list[slices.IndexFunc(list, func(e collection.Scored) bool { return !before(e.Member) }):]
-	if end := slices.IndexFunc(list, func(e collection.Scored) bool { return behind(e.Member) }); end >= 0 {
+	list = list[slices.IndexFunc(list, func(e collection.ScoredMember) bool { return !before(e.Member) }):]
+	if end := slices.IndexFunc(list, func(e collection.ScoredMember) bool { return after(e.Member) }); end >= 0 {
 		list = list[:end]
 	}
 	if len(list) == 0 {
@@ -120,5 +120,5 @@ func (n *names) walk(list []collection.Scored, reverse bool) (r zrange) {
 	if reverse {
 		first, last = last, first
 	}
-	return zrange{from: collection.Before(first.Score, first.Member), to: collection.Behind(last.Score, last.Member)}
+	return zrange{from: collection.Before(first.Score, first.Member), to: collection.After(last.Score, last.Member)}
 }

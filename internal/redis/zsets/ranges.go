@@ -10,7 +10,7 @@ import (
 
 // zrange is a range of a sorted set, given by two bounds in sort order or by two ranks.
 type zrange struct {
-	from, to collection.Edge
+	from, to collection.Bound
 	empty    bool
 	ranks    bool
 	a, b     int64 // the ranks as given; they may be negative
@@ -51,9 +51,9 @@ func scoreRange(c *commands.Call, i, j int) (r zrange, err error) {
 		return r, err
 	}
 	r.empty = low > high || low == high && (lowOpen || highOpen)
-	r.from, r.to = collection.Before(low, nil), collection.BehindScore(high)
+	r.from, r.to = collection.Before(low, nil), collection.AfterScore(high)
 	if lowOpen {
-		r.from = collection.BehindScore(low)
+		r.from = collection.AfterScore(low)
 	}
 	if highOpen {
 		r.to = collection.Before(high, nil)
@@ -64,19 +64,19 @@ func scoreRange(c *commands.Call, i, j int) (r zrange, err error) {
 
 // each calls fn for up to count elements of the range after skipping offset elements. A negative
 // count means no limit.
-func (r *zrange) each(z *collection.ZSet, reverse bool, offset, count int64, fn func(collection.Scored) bool) error {
+func (r *zrange) each(z *collection.ZSet, reverse bool, offset, count int64, fn func(collection.ScoredMember) bool) error {
 	if r.ranks {
 		from, to := commands.ClampIndexes(r.a, r.b, z.Len())
 		if from > to {
 			return nil
 		}
 		left := to - from + 1
-		return z.Range(from, reverse, func(e collection.Scored) bool { left--; return fn(e) && left > 0 })
+		return z.Range(from, reverse, func(e collection.ScoredMember) bool { left--; return fn(e) && left > 0 })
 	}
 	if r.empty || count == 0 || offset < 0 {
 		return nil
 	}
-	return z.Each(r.from, r.to, reverse, func(e collection.Scored) bool {
+	return z.Each(r.from, r.to, reverse, func(e collection.ScoredMember) bool {
 		if offset > 0 {
 			offset--
 			return true
@@ -105,9 +105,9 @@ func cmdZRemRange(c *commands.Call) error {
 		c.W.Int(0)
 		return nil
 	}
-	var cut []collection.Scored
-	if err := r.each(z, false, 0, -1, func(e collection.Scored) bool {
-		cut = append(cut, collection.Scored{Member: append([]byte(nil), e.Member...), Score: e.Score})
+	var cut []collection.ScoredMember
+	if err := r.each(z, false, 0, -1, func(e collection.ScoredMember) bool {
+		cut = append(cut, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
 		return true
 	}); err != nil {
 		return err
@@ -117,7 +117,7 @@ func cmdZRemRange(c *commands.Call) error {
 		r.atStart, r.atEnd = from == 0, to == z.Len()-1
 	}
 	c.W.Int(int64(len(cut)))
-	if err := z.Cut(cut, r.atStart, r.atEnd); err != nil || len(cut) == 0 {
+	if err := z.RemoveRun(cut, r.atStart, r.atEnd); err != nil || len(cut) == 0 {
 		return err
 	}
 	return z.Save()
@@ -149,7 +149,7 @@ func cmdZCount(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.Hit(z.Len() > 0)
+	c.CountLookup(z.Len() > 0)
 	if c.Cmd.Name == "zlexcount" {
 		if r, err = lexRange(c, z, 2, 3); err != nil {
 			return err
@@ -157,7 +157,7 @@ func cmdZCount(c *commands.Call) error {
 	}
 	n := int64(0)
 	if z.Len() > 0 {
-		err = r.each(z, false, 0, -1, func(collection.Scored) bool { n++; return true })
+		err = r.each(z, false, 0, -1, func(collection.ScoredMember) bool { n++; return true })
 	}
 	c.W.Int(n)
 	return err
@@ -253,11 +253,11 @@ func cmdZRange(c *commands.Call) error {
 	if key == 2 {
 		return storeRange(c, z, &r, o)
 	}
-	c.Hit(z.Len() > 0)
+	c.CountLookup(z.Len() > 0)
 	at, n := c.W.Len(), 0
 	if z.Len() > 0 {
-		err = r.each(z, o.reverse, o.offset, o.count, func(e collection.Scored) bool {
-			n += answerScored(c, e, o.scores)
+		err = r.each(z, o.reverse, o.offset, o.count, func(e collection.ScoredMember) bool {
+			n += replyScored(c, e, o.scores)
 			return !c.W.Overflow()
 		})
 	}
@@ -267,7 +267,7 @@ func cmdZRange(c *commands.Call) error {
 
 // replyScored writes a member and, if scores is set, its score (as a pair in RESP3). It returns the
 // number of array items written.
-func answerScored(c *commands.Call, e collection.Scored, scores bool) int {
+func replyScored(c *commands.Call, e collection.ScoredMember, scores bool) int {
 	if !scores {
 		c.W.Bulk(e.Member)
 		return 1
@@ -283,10 +283,10 @@ func answerScored(c *commands.Call, e collection.Scored, scores bool) int {
 }
 
 func storeRange(c *commands.Call, z *collection.ZSet, r *zrange, o zrangeOptions) error {
-	var list []collection.Scored
+	var list []collection.ScoredMember
 	if z.Len() > 0 {
-		if err := r.each(z, o.reverse, o.offset, o.count, func(e collection.Scored) bool {
-			list = append(list, collection.Scored{Member: append([]byte(nil), e.Member...), Score: e.Score})
+		if err := r.each(z, o.reverse, o.offset, o.count, func(e collection.ScoredMember) bool {
+			list = append(list, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
 			return true
 		}); err != nil {
 			return err

@@ -6,18 +6,18 @@ import (
 )
 
 // BlockingCommands returns the blocking sorted set commands.
-func Blockers() []*commands.Command {
-	const flags = commands.Write | commands.NoScript | commands.Waits | commands.Fast
+func BlockingCommands() []*commands.Command {
+	const flags = commands.Write | commands.NoScript | commands.WaitsForKey | commands.Fast
 	many := commands.KeyRange{First: 1, Last: -2, Step: 1}
 	return commands.InGroup("sorted-set", []*commands.Command{
 		{Name: "bzpopmin", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the lowest score. Blocks until one is available.", Do: cmdBZPop},
 		{Name: "bzpopmax", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the highest score. Blocks until one is available.", Do: cmdBZPop},
-		{Name: "bzmpop", Arity: -5, Flags: commands.Write | commands.Waits | commands.Movable, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty sorted set. Blocks until a member is available.", Do: cmdBZMPop},
+		{Name: "bzmpop", Arity: -5, Flags: commands.Write | commands.WaitsForKey | commands.MovableKeys, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty sorted set. Blocks until a member is available.", Do: cmdBZMPop},
 	})
 }
 
 // waitKindZSet is the BlockRequest.Kind for sorted sets.
-const forZSet = 'z'
+const waitKindZSet = 'z'
 
 // cmdBZPop implements BZPOPMIN and BZPOPMAX.
 func cmdBZPop(c *commands.Call) error {
@@ -34,13 +34,13 @@ func cmdBZPop(c *commands.Call) error {
 		if z.Len() > 0 {
 			c.W.Array(3)
 			c.W.Bulk(key)
-			return popScored(z, 1, c.Cmd.Name == "bzpopmax", func(e collection.Scored) {
+			return popScored(z, 1, c.Cmd.Name == "bzpopmax", func(e collection.ScoredMember) {
 				c.W.Bulk(e.Member)
 				c.W.Double(e.Score)
 			})
 		}
 	}
-	return c.Wait(commands.Waiting{Keys: keys, Timeout: timeout, Kind: forZSet, Null: c.W.NullArray})
+	return c.Wait(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindZSet, OnTimeout: c.W.NullArray})
 }
 
 func cmdBZMPop(c *commands.Call) error {
@@ -48,7 +48,7 @@ func cmdBZMPop(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	keys, low, count, err := c.MPopArgs(2, lowest)
+	keys, low, count, err := c.MPopArgs(2, minMaxArg)
 	if err != nil {
 		return err
 	}
@@ -61,5 +61,5 @@ func cmdBZMPop(c *commands.Call) error {
 			return zpopFrom(c, z, key, count, !low)
 		}
 	}
-	return c.Wait(commands.Waiting{Keys: keys, Timeout: timeout, Kind: forZSet, Null: c.W.NullArray})
+	return c.Wait(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindZSet, OnTimeout: c.W.NullArray})
 }

@@ -32,11 +32,11 @@ func (d *Disk) Unsynced(n int) []Op {
 
 // unsynced reports whether a crash just before operation n may either keep or lose the effect.
 func (e *effect) unsynced(n int) bool {
-	return e.Kind != OpSync && e.Kind != OpDrop && !e.void(n) && !e.durable(n)
+	return e.Kind != OpSync && e.Kind != OpDrop && !e.dropped(n) && !e.durable(n)
 }
 
 // dropped reports whether a failed sync discarded this write before operation n.
-func (e *effect) void(n int) bool { return e.gone > 0 && e.gone < n }
+func (e *effect) dropped(n int) bool { return e.droppedAt > 0 && e.droppedAt < n }
 
 // Crash returns the disk as a power loss just before operation n would leave it. The policy decides
 // which unsynced changes survive. The new disk has its own clock and trace, and all its content is
@@ -51,7 +51,7 @@ func (d *Disk) CrashOn(clock *Clock, n int, p Policy) *Disk {
 	c := &copier{to: map[*inode]*inode{}}
 	root := c.of(d.mu.root)
 	decide := p.decide()
-	fates := make([]fate, 0, len(d.mu.effects))
+	fates := make([]outcome, 0, len(d.mu.effects))
 	broken := map[*inode]bool{}
 	open := 0
 	for i := range d.mu.effects {
@@ -66,12 +66,12 @@ func (d *Disk) CrashOn(clock *Clock, n int, p Policy) *Disk {
 		}
 		fates = append(fates, f)
 		if f.keep {
-			c.rename(e)
+			c.applyDirChange(e)
 		}
 	}
-	c.reach(root)
+	c.countLinks(root)
 	for i, f := range fates {
-		if e := &d.mu.effects[i]; e.Kind == OpWrite && !e.void(n) {
+		if e := &d.mu.effects[i]; e.Kind == OpWrite && !e.dropped(n) {
 			if to := c.to[e.node]; to != nil && to.links > 0 {
 				f.apply(to, e)
 			}
@@ -80,7 +80,7 @@ func (d *Disk) CrashOn(clock *Clock, n int, p Policy) *Disk {
 	disk := NewDiskOn(clock)
 	disk.mu.root = root
 	for _, n := range c.to {
-		if n.settle(); !n.dir && n.links > 0 {
+		if n.setBaseline(); !n.dir && n.links > 0 {
 			disk.mu.used += int64(len(n.data))
 		}
 	}
@@ -102,13 +102,13 @@ func (d *Disk) Copy() *Disk {
 		m := &inode{dir: n.dir, base: n.base, data: bytes.Clone(n.data), links: n.links, writes: slices.Clone(n.writes), synced: slices.Clone(n.synced)}
 		to[n] = m
 		if n.dir {
-			m.names, m.begin = map[string]*inode{}, map[string]*inode{}
+			m.names, m.baseNames = map[string]*inode{}, map[string]*inode{}
 		}
 		for name, child := range n.names {
 			m.names[name] = of(child)
 		}
-		for name, child := range n.begin {
-			m.begin[name] = of(child)
+		for name, child := range n.baseNames {
+			m.baseNames[name] = of(child)
 		}
 		return m
 	}
@@ -132,7 +132,7 @@ func (c *copier) of(n *inode) *inode {
 	m := newInode(n.dir)
 	c.to[n] = m
 	m.data, m.shared = n.base, true
-	for name, child := range n.begin {
+	for name, child := range n.baseNames {
 		m.names[name] = c.of(child)
 	}
 	return m
@@ -140,7 +140,7 @@ func (c *copier) of(n *inode) *inode {
 
 // applyDirChange applies an effect to the directory entries, as far as possible if an earlier
 // effect was lost.
-func (c *copier) rename(e *effect) {
+func (c *copier) applyDirChange(e *effect) {
 	switch e.Kind {
 	case OpCreate, OpMkdir, OpLink:
 		c.of(e.from).names[e.old] = c.of(e.node)
@@ -159,13 +159,13 @@ func (c *copier) drop(e *effect) {
 }
 
 // countLinks counts the links to each reachable inode. Writes to unlinked inodes are not replayed.
-func (c *copier) reach(n *inode) {
+func (c *copier) countLinks(n *inode) {
 	n.links++
 	if n.links > 1 {
 		return
 	}
 	for child := range maps.Values(n.names) {
-		c.reach(child)
+		c.countLinks(child)
 	}
 }
 

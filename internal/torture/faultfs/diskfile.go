@@ -131,7 +131,7 @@ func (f *diskFile) DropUnsynced() {
 		if e := &d.mu.effects[w]; e.durable(drop) {
 			still = append(still, w)
 		} else {
-			e.gone = drop
+			e.droppedAt = drop
 		}
 	}
 	f.node.writes = still

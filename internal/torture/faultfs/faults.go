@@ -26,7 +26,7 @@ func (c *Call) Do() (int, error) { return c.do(c.Data) }
 type Fault func(c *Call) (int, error)
 
 // errUnsupported means that the underlying file system cannot simulate the fault.
-var errUnable = errors.New("faultfs: the file system below cannot do this fault")
+var errUnsupported = errors.New("faultfs: the file system below cannot do this fault")
 
 // Fail skips the operation and returns err (D6, D7, D18).
 func Fail(err error) Fault { return func(*Call) (int, error) { return 0, err } }
@@ -63,7 +63,7 @@ func MisdirectTo(name string) Fault {
 	return func(c *Call) (int, error) {
 		f, err := c.fs.base.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
 		if err != nil {
-			return 0, fmt.Errorf("%w: %w", errUnable, err)
+			return 0, fmt.Errorf("%w: %w", errUnsupported, err)
 		}
 		n, err := f.WriteAt(c.Data, c.Op.Offset)
 		return n, errors.Join(err, f.Close())
@@ -98,7 +98,7 @@ func Stale() Fault {
 			ReadStale(p []byte, off int64) (int, error)
 		})
 		if !ok {
-			return 0, errUnable
+			return 0, errUnsupported
 		}
 		return f.ReadStale(c.Data, c.Op.Offset)
 	}
@@ -110,7 +110,7 @@ func DropPages(err error) Fault {
 	return func(c *Call) (int, error) {
 		f, ok := c.file.(interface{ DropUnsynced() })
 		if !ok {
-			return 0, errUnable
+			return 0, errUnsupported
 		}
 		f.DropUnsynced()
 		return 0, err

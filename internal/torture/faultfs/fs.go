@@ -16,7 +16,7 @@ type FS struct {
 	mu struct {
 		sync.Mutex
 		rng   *rand.Rand
-		rules []*Active
+		rules []*ActiveRule
 		next  int  // index of the next operation
 		trace []Op // while tracing, all operations
 		keep  bool
@@ -34,11 +34,11 @@ func New(base vfs.FS, seed uint64) *FS {
 }
 
 // Add installs a rule. The first rule that fires for an operation applies.
-func (f *FS) Add(r Rule) *Active {
+func (f *FS) Add(r Rule) *ActiveRule {
 	if r.Fault == nil {
 		panic("faultfs: a rule without a fault")
 	}
-	a := &Active{rule: r, fs: f}
+	a := &ActiveRule{rule: r, fs: f}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.rules = append(f.mu.rules, a)
@@ -68,7 +68,7 @@ func (f *FS) Hits() []Op {
 
 // call runs an operation, or the fault that replaces it.
 func (f *FS) call(o Op, c *Call) (int, error) {
-	fault := f.meet(&o)
+	fault := f.matchFault(&o)
 	c.Op = o
 	if fault == nil {
 		return c.do(c.Data)
@@ -76,7 +76,7 @@ func (f *FS) call(o Op, c *Call) (int, error) {
 	return fault(c)
 }
 
-func (f *FS) meet(o *Op) Fault {
+func (f *FS) matchFault(o *Op) Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	o.Index = f.mu.next
@@ -85,7 +85,7 @@ func (f *FS) meet(o *Op) Fault {
 		f.mu.trace = append(f.mu.trace, *o)
 	}
 	for _, r := range f.mu.rules {
-		if r.meets(*o, f.mu.rng) {
+		if r.fires(*o, f.mu.rng) {
 			f.mu.hits = append(f.mu.hits, *o)
 			return r.rule.Fault
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // faulty is a file of ten bytes, "0123456789", synced, behind an FS with one rule.
-func faulty(t *testing.T, r Rule) (*Disk, *FS, vfs.File, *Active) {
+func faulty(t *testing.T, r Rule) (*Disk, *FS, vfs.File, *ActiveRule) {
 	t.Helper()
 	d := NewDisk()
 	script(t, d, "create f 0123456789", "create g ..........", "sync f", "sync g", "sync /")
@@ -194,7 +194,7 @@ func TestReal(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := f.Sync(); !errors.Is(err, errUnable) {
+	if err := f.Sync(); !errors.Is(err, errUnsupported) {
 		t.Errorf("sync: %v", err)
 	}
 	if err := f.Close(); err != nil {

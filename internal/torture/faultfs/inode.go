@@ -8,21 +8,21 @@ import (
 
 // inode is a file or directory, independent of its names.
 type inode struct {
-	dir    bool
-	base   []byte            // content before the trace began; never changed
-	data   []byte            // current content
-	shared bool              // data aliases base and is copied on write
-	names  map[string]*inode // current directory entries
-	begin  map[string]*inode // directory entries before the trace began
-	links  int               // current link count
-	writes []int             // indexes into Disk.effects
-	synced []int             // indexes of its sync operations, ascending
+	dir       bool
+	base      []byte            // content before the trace began; never changed
+	data      []byte            // current content
+	shared    bool              // data aliases base and is copied on write
+	names     map[string]*inode // current directory entries
+	baseNames map[string]*inode // directory entries before the trace began
+	links     int               // current link count
+	writes    []int             // indexes into Disk.effects
+	synced    []int             // indexes of its sync operations, ascending
 }
 
 func newInode(dir bool) *inode {
 	n := &inode{dir: dir}
 	if dir {
-		n.names, n.begin = map[string]*inode{}, map[string]*inode{}
+		n.names, n.baseNames = map[string]*inode{}, map[string]*inode{}
 	}
 	return n
 }
@@ -45,9 +45,9 @@ func (n *inode) write(off int64, b []byte) {
 }
 
 // setBaseline makes the current content the starting point of the trace.
-func (n *inode) settle() {
+func (n *inode) setBaseline() {
 	if n.dir {
-		n.begin = maps.Clone(n.names)
+		n.baseNames = maps.Clone(n.names)
 		return
 	}
 	n.base, n.shared = n.data, true
@@ -56,12 +56,12 @@ func (n *inode) settle() {
 // effect is a change of the disk, as it was recorded.
 type effect struct {
 	Op
-	node     *inode // the inode written, linked or unlinked
-	from, to *inode // parent directories; to is set only for OpRename
-	old, new string // entry names in from and to
-	data     []byte // data of an OpWrite
-	gone     int    // index of the failed sync that dropped this write; 0 = none
-	forced   bool   // durable at once: bit rot
+	node      *inode // the inode written, linked or unlinked
+	from, to  *inode // parent directories; to is set only for OpRename
+	old, new  string // entry names in from and to
+	data      []byte // data of an OpWrite
+	droppedAt int    // index of the failed sync that dropped this write; 0 = none
+	forced    bool   // durable at once: bit rot
 }
 
 // durable reports whether the effect had surely reached the disk when operation n was about to happen.

@@ -74,12 +74,12 @@ func (d *Disk) removeTree(dir *inode, last, name string) {
 func (d *Disk) unlink(dir *inode, last, name string) {
 	n := dir.names[last]
 	delete(dir.names, last)
-	d.forget(n)
+	d.dropLink(n)
 	d.record(effect{Op: Op{Kind: OpRemove, Path: name}, node: n, from: dir, old: last})
 }
 
 // dropLink decrements the link count and frees the space when it reaches zero.
-func (d *Disk) forget(n *inode) {
+func (d *Disk) dropLink(n *inode) {
 	if n.links--; n.links == 0 && !n.dir {
 		d.mu.used -= int64(len(n.data))
 	}
@@ -113,7 +113,7 @@ func (d *Disk) rename(oldname, newname string) (*inode, error) {
 	case target != nil && len(target.names) > 0:
 		return nil, pathError("rename", newname, syscall.ENOTEMPTY)
 	case target != nil:
-		d.forget(target)
+		d.dropLink(target)
 	}
 	delete(from.names, old)
 	to.names[last] = n

@@ -12,8 +12,8 @@ const sector = 512
 // Policy decides which unsynced changes survive a power loss.
 type Policy struct {
 	name    string
-	decide  func() func(i int, e *effect) fate // returns a new decider for each crash; i indexes the unsynced changes
-	ordered func(dir string) bool              // selects directories whose changes persist in order; nil = none
+	decide  func() func(i int, e *effect) outcome // returns a new decider for each crash; i indexes the unsynced changes
+	ordered func(dir string) bool                 // selects directories whose changes persist in order; nil = none
 }
 
 // String describes the policy, with the seed and parameters needed to reproduce it.
@@ -28,7 +28,7 @@ func (p Policy) InOrder(match func(dir string) bool) Policy {
 }
 
 // inOrder drops a directory change if an earlier change in the same ordered directory was lost.
-func (p Policy) inOrder(e *effect, f fate, broken map[*inode]bool) fate {
+func (p Policy) inOrder(e *effect, f outcome, broken map[*inode]bool) outcome {
 	if p.ordered == nil || e.Kind == OpWrite {
 		return f
 	}
@@ -50,7 +50,7 @@ func (p Policy) inOrder(e *effect, f fate, broken map[*inode]bool) fate {
 }
 
 // outcome describes what a crash does to one unsynced change.
-type fate struct {
+type outcome struct {
 	keep    bool
 	sectors *rand.Rand // if set, keeps each sector of a write at random
 	prefix  int        // number of leading bytes kept; -1 = all
@@ -58,23 +58,23 @@ type fate struct {
 }
 
 var (
-	kept = fate{keep: true, prefix: -1}
-	lost = fate{}
+	kept = outcome{keep: true, prefix: -1}
+	lost = outcome{}
 )
 
-func simple(name string, f func(i int) fate) Policy {
-	return Policy{name: name, decide: func() func(int, *effect) fate { return func(i int, _ *effect) fate { return f(i) } }}
+func simple(name string, f func(i int) outcome) Policy {
+	return Policy{name: name, decide: func() func(int, *effect) outcome { return func(i int, _ *effect) outcome { return f(i) } }}
 }
 
 // Nothing loses all unsynced changes.
-func Nothing() Policy { return simple("nothing unsynced", func(int) fate { return lost }) }
+func Nothing() Policy { return simple("nothing unsynced", func(int) outcome { return lost }) }
 
 // Everything keeps all changes, as after a process crash.
-func Everything() Policy { return simple("everything", func(int) fate { return kept }) }
+func Everything() Policy { return simple("everything", func(int) outcome { return kept }) }
 
 // Lose loses the i-th of the unsynced changes (see Disk.Unsynced) and keeps the others, later ones too.
 func Lose(i int) Policy {
-	return simple(fmt.Sprintf("unsynced %d lost", i), func(j int) fate {
+	return simple(fmt.Sprintf("unsynced %d lost", i), func(j int) outcome {
 		if i == j {
 			return lost
 		}
@@ -84,7 +84,7 @@ func Lose(i int) Policy {
 
 // Keep keeps only the i-th of the unsynced changes.
 func Keep(i int) Policy {
-	return simple(fmt.Sprintf("only unsynced %d kept", i), func(j int) fate {
+	return simple(fmt.Sprintf("only unsynced %d kept", i), func(j int) outcome {
 		if i == j {
 			return kept
 		}
@@ -95,9 +95,9 @@ func Keep(i int) Policy {
 // Torn keeps all changes, but truncates the i-th unsynced change to the given length if it is a
 // write.
 func Torn(i, bytes int) Policy {
-	return simple(fmt.Sprintf("unsynced %d torn after %d bytes", i, bytes), func(j int) fate {
+	return simple(fmt.Sprintf("unsynced %d torn after %d bytes", i, bytes), func(j int) outcome {
 		if i == j {
-			return fate{keep: true, prefix: bytes}
+			return outcome{keep: true, prefix: bytes}
 		}
 		return kept
 	})
@@ -107,30 +107,30 @@ func Torn(i, bytes int) Policy {
 // sectors, as random sectors, or as zeros that extend the file. Unlike Torn, it treats sectors as
 // atomic.
 func Random(seed uint64) Policy {
-	return Policy{name: fmt.Sprintf("random %d", seed), decide: func() func(int, *effect) fate {
+	return Policy{name: fmt.Sprintf("random %d", seed), decide: func() func(int, *effect) outcome {
 		rng := rand.New(rand.NewPCG(seed, 0xfa17))
 		share := []int{20, 50, 80, 95}[rng.IntN(4)] // percent
-		return func(_ int, e *effect) fate {
+		return func(_ int, e *effect) outcome {
 			keep := rng.IntN(100) < share
 			if e.Kind != OpWrite {
-				return fate{keep: keep, prefix: -1}
+				return outcome{keep: keep, prefix: -1}
 			}
 			switch rng.IntN(6) {
 			case 0: // a whole number of sectors
 				bytes := rng.IntN(len(e.data)/sector + 1)
-				return fate{keep: true, prefix: max(0, bytes*sector-int(e.Offset%sector))}
+				return outcome{keep: true, prefix: max(0, bytes*sector-int(e.Offset%sector))}
 			case 1:
-				return fate{keep: true, prefix: -1, sectors: rng}
+				return outcome{keep: true, prefix: -1, sectors: rng}
 			case 2:
-				return fate{keep: keep, prefix: -1, zeros: true}
+				return outcome{keep: keep, prefix: -1, zeros: true}
 			}
-			return fate{keep: keep, prefix: -1}
+			return outcome{keep: keep, prefix: -1}
 		}
 	}}
 }
 
 // apply writes the surviving part of a write to a file.
-func (f fate) apply(n *inode, e *effect) {
+func (f outcome) apply(n *inode, e *effect) {
 	switch {
 	case !f.keep && f.zeros:
 		if grow := int(e.Offset) + len(e.data) - len(n.data); grow > 0 {

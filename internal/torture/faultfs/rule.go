@@ -20,10 +20,10 @@ type Rule struct {
 
 // matches reports whether the operation's kind and path match the rule.
 func (r *Rule) matches(o Op) bool {
-	return (len(r.Ops) == 0 || slices.Contains(r.Ops, o.Kind)) && (r.Path == "" || fits(r.Path, o.Path) || o.To != "" && fits(r.Path, o.To))
+	return (len(r.Ops) == 0 || slices.Contains(r.Ops, o.Kind)) && (r.Path == "" || matchesPath(r.Path, o.Path) || o.To != "" && matchesPath(r.Path, o.To))
 }
 
-func fits(pattern, name string) bool {
+func matchesPath(pattern, name string) bool {
 	want, have := strings.Split(pattern, "/"), strings.Split(path.Clean(name), "/")
 	if len(have) < len(want) {
 		return false
@@ -33,7 +33,7 @@ func fits(pattern, name string) bool {
 }
 
 // ActiveRule is a rule that is installed in an FS.
-type Active struct {
+type ActiveRule struct {
 	rule Rule
 	fs   *FS
 
@@ -46,21 +46,21 @@ type Active struct {
 }
 
 // Stop disables the rule. Operations that are already blocked stay blocked.
-func (a *Active) Stop() {
+func (a *ActiveRule) Stop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.off = true
 }
 
 // Hits returns how many operations triggered the fault.
-func (a *Active) Hits() int {
+func (a *ActiveRule) Hits() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.mu.hits
 }
 
 // fires counts an operation and reports whether it triggers the fault.
-func (a *Active) meets(o Op, rng *rand.Rand) bool {
+func (a *ActiveRule) fires(o Op, rng *rand.Rand) bool {
 	if !a.rule.matches(o) {
 		return false
 	}

@@ -171,7 +171,7 @@ func (p *Proxy) pump(from, to net.Conn, up bool, rnd *rand.Rand) {
 	buf := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buf)
-		if n > 0 && !p.pass(buf[:n], to, up, rnd) {
+		if n > 0 && !p.forward(buf[:n], to, up, rnd) {
 			return
 		}
 		if err != nil {
@@ -181,7 +181,7 @@ func (p *Proxy) pump(from, to net.Conn, up bool, rnd *rand.Rand) {
 }
 
 // forward sends a chunk according to the current rule.
-func (p *Proxy) pass(b []byte, to io.Writer, up bool, rnd *rand.Rand) bool {
+func (p *Proxy) forward(b []byte, to io.Writer, up bool, rnd *rand.Rand) bool {
 	for {
 		r, changed, closed := p.rule(up)
 		if closed {

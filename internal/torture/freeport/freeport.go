@@ -18,7 +18,7 @@ const (
 
 // reservations holds an abstract Unix socket for each allocated port until this process exits. They
 // stop other processes from allocating a port while it is briefly unbound.
-var marks struct {
+var reservations struct {
 	sync.Mutex
 	kept []net.Listener
 }
@@ -44,8 +44,8 @@ func listen(port int) (net.Listener, error) {
 		_ = mark.Close()
 		return nil, err
 	}
-	marks.Lock()
-	defer marks.Unlock()
-	marks.kept = append(marks.kept, mark)
+	reservations.Lock()
+	defer reservations.Unlock()
+	reservations.kept = append(reservations.kept, mark)
 	return l, nil
 }

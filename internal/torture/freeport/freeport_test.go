@@ -8,7 +8,7 @@ import (
 )
 
 // TestPortIsReserved checks that a port is not allocated twice, even while it is unbound.
-func TestFoundOnce(t *testing.T) {
+func TestPortIsReserved(t *testing.T) {
 	l, err := Listen()
 	if err != nil {
 		t.Fatal(err)

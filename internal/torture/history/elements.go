@@ -11,29 +11,29 @@ import (
 // such a collection, from which any worker may remove elements. It is safe for concurrent use.
 type Elements struct {
 	mu  sync.Mutex
-	all map[string]*shelf
+	all map[string]*collectionState
 	put int
 }
 
 // collectionState tracks one collection.
-type shelf struct {
-	elements map[string]*element
-	pops     int // unanswered pops; each may have removed any one element
+type collectionState struct {
+	elements    map[string]*element
+	unknownPops int // unanswered pops; each may have removed any one element
 }
 
 type element struct {
 	put          Outcome
 	taken, maybe int // number of certain and possible removals
-	where        string
+	node         string
 	call, answer int64
 }
 
-func (x *Elements) of(in string) *shelf {
+func (x *Elements) of(in string) *collectionState {
 	if x.all == nil {
-		x.all = map[string]*shelf{}
+		x.all = map[string]*collectionState{}
 	}
 	if x.all[in] == nil {
-		x.all[in] = &shelf{elements: map[string]*element{}}
+		x.all[in] = &collectionState{elements: map[string]*element{}}
 	}
 	return x.all[in]
 }
@@ -43,14 +43,14 @@ func (x *Elements) of(in string) *shelf {
 func (x *Elements) Put(in, it, where string, o Outcome, call, answer int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	e := x.of(in).named(it)
-	e.put, e.where, e.call, e.answer = o, where, call, answer
+	e := x.of(in).get(it)
+	e.put, e.node, e.call, e.answer = o, where, call, answer
 	x.put++
 }
 
 // get returns an element's record, creating it if necessary. A worker may pop an element before its
 // producer gets a reply.
-func (s *shelf) named(it string) *element {
+func (s *collectionState) get(it string) *element {
 	if s.elements[it] == nil {
 		s.elements[it] = &element{put: Unknown}
 	}
@@ -65,12 +65,12 @@ func (x *Elements) Take(in, it string, o Outcome) {
 	switch {
 	case o == Refused:
 	case it == "" && o == Unknown:
-		s.pops++
+		s.unknownPops++
 	case it == "":
 	case o == OK:
-		s.named(it).taken++
+		s.get(it).taken++
 	default:
-		s.named(it).maybe++
+		s.get(it).maybe++
 	}
 }
 
@@ -108,46 +108,46 @@ func (x *Elements) Check(read func(in string) (found []string, ordered bool, err
 		if err != nil {
 			return loss, fmt.Errorf("read back %s: %w", in, err)
 		}
-		x.all[in].judge(&loss, in, found)
+		x.all[in].check(&loss, in, found)
 		if ordered {
-			x.all[in].order(&loss, in, found)
+			x.all[in].checkOrder(&loss, in, found)
 		}
 	}
 	return loss, nil
 }
 
 // CheckOne is like Check for a single collection that is not being modified.
-func (x *Elements) Judge(in string, found []string) (loss Loss) {
+func (x *Elements) CheckOne(in string, found []string) (loss Loss) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.of(in).judge(&loss, in, found)
+	x.of(in).check(&loss, in, found)
 	return loss
 }
 
-func (s *shelf) judge(loss *Loss, in string, found []string) {
+func (s *collectionState) check(loss *Loss, in string, found []string) {
 	count := map[string]int{}
 	for _, it := range found {
 		if count[it]++; s.elements[it] == nil {
-			loss.Ghosts = append(loss.Ghosts, fmt.Sprintf("%s in %s (never added)", it, in))
+			loss.Unexpected = append(loss.Unexpected, fmt.Sprintf("%s in %s (never added)", it, in))
 		}
 	}
 	var missing []string
 	for _, it := range slices.Sorted(maps.Keys(s.elements)) {
 		e, n := s.elements[it], count[it]
 		loss.count(e.put)
-		name := fmt.Sprintf("%s in %s (%s by %s)", it, in, e.put, e.where)
+		name := fmt.Sprintf("%s in %s (%s by %s)", it, in, e.put, e.node)
 		switch {
 		case n+e.taken > 1:
-			loss.Twice = append(loss.Twice, fmt.Sprintf("%s: removed %d times and present %d times", name, e.taken, n))
+			loss.Duplicates = append(loss.Duplicates, fmt.Sprintf("%s: removed %d times and present %d times", name, e.taken, n))
 		case e.put == Refused && n+e.taken > 0:
-			loss.Ghosts = append(loss.Ghosts, name)
+			loss.Unexpected = append(loss.Unexpected, name)
 		case e.put == OK && n+e.taken+e.maybe == 0:
 			missing = append(missing, name)
 		case e.put == Unknown && n+e.taken > 0:
 			loss.Survived++
 		}
 	}
-	if len(missing) > s.pops {
+	if len(missing) > s.unknownPops {
 		loss.Lost = append(loss.Lost, missing...)
 	} else {
 		loss.Unseen += len(missing)
@@ -155,7 +155,7 @@ func (s *shelf) judge(loss *Loss, in string, found []string) {
 }
 
 // checkOrder checks that an element added after another was acked also comes after it.
-func (s *shelf) order(loss *Loss, in string, found []string) {
+func (s *collectionState) checkOrder(loss *Loss, in string, found []string) {
 	var first *element // the earliest-acked of the later elements
 	var name string
 	for _, it := range slices.Backward(found) {

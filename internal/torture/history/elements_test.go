@@ -52,7 +52,7 @@ func TestElements(t *testing.T) {
 		}
 		loss, err := x.Check(func(string) ([]string, bool, error) { return strings.Fields(c.found), false, nil })
 		if c.does == nil {
-			loss = x.Judge("q", strings.Fields(c.found))
+			loss = x.CheckOne("q", strings.Fields(c.found))
 		}
 		if bad := loss.Err(); err != nil || (bad == nil) != (c.want == "") || bad != nil && !strings.Contains(bad.Error(), c.want) {
 			t.Errorf("%s: %v, %v", c.name, bad, err)
@@ -75,17 +75,17 @@ func TestElementsOrder(t *testing.T) {
 	}
 }
 
-func TestWhole(t *testing.T) {
-	all := Parts("v", 3)
+func TestDecodeValue(t *testing.T) {
+	all := EncodeValue("v", 3)
 	for _, c := range []struct {
 		elements []string
 		value    string
 		found    bool
 	}{
-		{nil, "", false}, {all, "v", true}, {Parts("v/w", 1), "v/w", true}, {all[:2], "torn", true}, {append(slices.Clone(all[:2]), all[0]), "torn", true},
-		{append(slices.Clone(all[:2]), Parts("w", 3)[2]), "torn", true},
+		{nil, "", false}, {all, "v", true}, {EncodeValue("v/w", 1), "v/w", true}, {all[:2], "torn", true}, {append(slices.Clone(all[:2]), all[0]), "torn", true},
+		{append(slices.Clone(all[:2]), EncodeValue("w", 3)[2]), "torn", true},
 	} {
-		if value, found := Whole(c.elements); found != c.found || !strings.HasPrefix(value, c.value) || c.value == "" && value != "" {
+		if value, found := DecodeValue(c.elements); found != c.found || !strings.HasPrefix(value, c.value) || c.value == "" && value != "" {
 			t.Errorf("%q: %q, %t", c.elements, value, found)
 		}
 	}

@@ -52,7 +52,7 @@ func TestLedger(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(loss.Lost) != 2 || len(loss.Ghosts) != 1 || loss.Survived != 1 || loss.Acked != 3 {
+	if len(loss.Lost) != 2 || len(loss.Unexpected) != 1 || loss.Survived != 1 || loss.Acked != 3 {
 		t.Errorf("%+v", loss)
 	}
 }

@@ -40,8 +40,8 @@ func (l *Ledger) Count(o Outcome) int {
 // elements.
 type Loss struct {
 	Acked, Unknown, Refused int
-	Lost, Ghosts            []string // acked but missing; refused but present
-	Twice                   []string // present more than once, or after removal
+	Lost, Unexpected        []string // acked but missing; refused but present
+	Duplicates              []string // present more than once, or after removal
 	Survived                int      // present after an unknown outcome
 	Unseen                  int      // acked elements removed by pops whose replies were lost
 }
@@ -55,7 +55,7 @@ func (x *Loss) Err() error {
 		what string
 		list []string
 	}{
-		{fmt.Sprintf("of %d acked writes are lost (R1)", x.Acked), x.Lost}, {"refused writes were applied (R13)", x.Ghosts}, {"elements are duplicated (R1)", x.Twice},
+		{fmt.Sprintf("of %d acked writes are lost (R1)", x.Acked), x.Lost}, {"refused writes were applied (R13)", x.Unexpected}, {"elements are duplicated (R1)", x.Duplicates},
 	} {
 		if n := len(bad.list); n > 0 {
 			errs = append(errs, fmt.Errorf("%d %s: %s", n, bad.what, strings.Join(bad.list[:min(5, n)], "; ")))
@@ -87,13 +87,13 @@ func (l *Ledger) Check(read func(keys []string) ([]any, error)) (Loss, error) {
 			return loss, fmt.Errorf("read back %d keys, got %d values", len(keys), len(values))
 		}
 		for i, e := range batch {
-			loss.judge(e, values[i])
+			loss.checkEntry(e, values[i])
 		}
 	}
 	return loss, nil
 }
 
-func (x *Loss) judge(e entry, value any) {
+func (x *Loss) checkEntry(e entry, value any) {
 	there := value == e.key
 	switch {
 	case value != nil && !there:
@@ -101,7 +101,7 @@ func (x *Loss) judge(e entry, value any) {
 	case e.outcome == OK && !there:
 		x.Lost = append(x.Lost, fmt.Sprintf("%s (acked by %s)", e.key, e.where))
 	case e.outcome == Refused && there:
-		x.Ghosts = append(x.Ghosts, fmt.Sprintf("%s (refused by %s)", e.key, e.where))
+		x.Unexpected = append(x.Unexpected, fmt.Sprintf("%s (refused by %s)", e.key, e.where))
 	case e.outcome == Unknown && there:
 		x.Survived++
 	}

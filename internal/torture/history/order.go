@@ -89,7 +89,7 @@ func (r *OrderResult) bad(format string, args ...any) {
 
 // Check replays the log and compares every reply and every effect.
 func (o *Order) Check(l *Log) OrderResult {
-	c := &orderCheck{state: map[string]string{}, own: map[wal.LSN]*Tx{}, seeing: map[wal.LSN][]*Tx{}, byToken: map[string]*Tx{}, found: map[*Tx]bool{}}
+	c := &orderCheck{state: map[string]string{}, own: map[wal.LSN]*Tx{}, readersAt: map[wal.LSN][]*Tx{}, byToken: map[string]*Tx{}, found: map[*Tx]bool{}}
 	all := o.All()
 	for _, t := range all {
 		c.index(t)
@@ -100,20 +100,20 @@ func (o *Order) Check(l *Log) OrderResult {
 	}
 	c.replay(l)
 	for _, t := range all {
-		c.settle(t, l)
+		c.checkPresent(t, l)
 	}
-	c.realTime(all)
+	c.checkRealTimeOrder(all)
 	return c.r
 }
 
 type orderCheck struct {
-	r       OrderResult
-	state   map[string]string
-	own     map[wal.LSN]*Tx
-	seeing  map[wal.LSN][]*Tx // read-only transactions by the LSN that they observed
-	byToken map[string]*Tx
-	found   map[*Tx]bool // its record is in the log
-	partial bool
+	r         OrderResult
+	state     map[string]string
+	own       map[wal.LSN]*Tx
+	readersAt map[wal.LSN][]*Tx // read-only transactions by the LSN that they observed
+	byToken   map[string]*Tx
+	found     map[*Tx]bool // its record is in the log
+	partial   bool
 }
 
 func (c *orderCheck) index(t *Tx) {
@@ -122,7 +122,7 @@ func (c *orderCheck) index(t *Tx) {
 		return
 	}
 	if !t.Own {
-		c.seeing[t.LSN] = append(c.seeing[t.LSN], t)
+		c.readersAt[t.LSN] = append(c.readersAt[t.LSN], t)
 		return
 	}
 	if other := c.own[t.LSN]; other != nil {
@@ -149,7 +149,7 @@ func (c *orderCheck) replay(l *Log) {
 				delete(c.state, e.Key)
 			}
 		}
-		for _, t := range c.seeing[rec.LSN] {
+		for _, t := range c.readersAt[rec.LSN] {
 			c.compare(t, rec, false)
 		}
 	}
@@ -293,7 +293,7 @@ func evaluate(state map[string]string, changes map[string]*string, cmd []string)
 }
 
 // checkPresent reports an acked transaction that is missing from the log.
-func (c *orderCheck) settle(t *Tx, l *Log) {
+func (c *orderCheck) checkPresent(t *Tx, l *Log) {
 	if t.Outcome != OK {
 		return
 	}
@@ -319,7 +319,7 @@ func (c *orderCheck) settle(t *Tx, l *Log) {
 
 // checkRealTimeOrder checks that a transaction that started after another one finished also follows
 // it in the log.
-func (c *orderCheck) realTime(all []*Tx) {
+func (c *orderCheck) checkRealTimeOrder(all []*Tx) {
 	var acked []*Tx
 	for _, t := range all {
 		if t.Outcome == OK && t.LSN != 0 {

@@ -11,10 +11,10 @@ import (
 // Rare describes uncommon effects of a record. Tests use it to confirm that such records occurred
 // in a truncated log suffix or before a crash.
 type Rare struct {
-	Spread bool    // a packed collection becomes rows
-	Served bool    // a Worker is given a job
-	Left   []kv.ID // deleted collections whose rows still exist
-	Swept  []kv.ID // collections whose rows are removed
+	Unpacked bool    // a packed collection becomes rows
+	Served   bool    // a Worker is given a job
+	Orphaned []kv.ID // deleted collections whose rows still exist
+	Swept    []kv.ID // collections whose rows are removed
 }
 
 // RareIn returns the uncommon effects of a record. Streams are never packed.
@@ -23,11 +23,11 @@ func RareIn(r wal.Record) (x Rare) {
 		set := e.Op == layout.OpSet
 		switch {
 		case e.Row == layout.RowCollection && set && e.Name[0] == layout.NameOwner:
-			x.Spread = x.Spread || !strings.Contains(string(e.Key), "stream")
-		case e.Row == layout.RowCollection && set && e.Name[0] == layout.NamePending, e.Row == layout.RowKey && set && strings.HasSuffix(string(e.Key), taken):
+			x.Unpacked = x.Unpacked || !strings.Contains(string(e.Key), "stream")
+		case e.Row == layout.RowCollection && set && e.Name[0] == layout.NamePending, e.Row == layout.RowKey && set && strings.HasSuffix(string(e.Key), takenSuffix):
 			x.Served = true
 		case e.Row == layout.RowGarbage && set:
-			x.Left = append(x.Left, e.ID)
+			x.Orphaned = append(x.Orphaned, e.ID)
 		case e.Row == layout.RowGarbage && e.Op == layout.OpDelete:
 			x.Swept = append(x.Swept, e.ID)
 		}

@@ -139,8 +139,8 @@ func operations(ops []Op) []porcupine.Operation {
 
 // value is a key's content.
 type value struct {
-	is   bool
-	text string
+	exists bool
+	text   string
 }
 
 // register models a single Redis key.
@@ -160,14 +160,14 @@ func (s value) step(o Op) (reply string, found bool, next value) {
 	case Set:
 		return "", false, value{true, o.Arg}
 	case GetSet:
-		return s.text, s.is, value{true, o.Arg}
+		return s.text, s.exists, value{true, o.Arg}
 	case SetNX:
-		if s.is {
+		if s.exists {
 			return "0", false, s
 		}
 		return "1", false, value{true, o.Arg}
 	case Del:
-		if s.is {
+		if s.exists {
 			return "1", false, value{}
 		}
 		return "0", false, s
@@ -176,5 +176,5 @@ func (s value) step(o Op) (reply string, found bool, next value) {
 		text := strconv.FormatInt(n+1, 10)
 		return text, false, value{true, text}
 	}
-	return s.text, s.is, s
+	return s.text, s.exists, s
 }

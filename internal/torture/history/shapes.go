@@ -36,14 +36,14 @@ func ShapeOf(name string) Shape {
 }
 
 // Command expands a command template with a key and an element.
-func Command(words, key, it string) []string {
-	args := strings.Fields(words)
+func Command(template, key, elem string) []string {
+	args := strings.Fields(template)
 	for i, w := range args {
 		switch w {
 		case "KEY":
 			args[i] = key
 		case "IT":
-			args[i] = it
+			args[i] = elem
 		}
 	}
 	return args
@@ -98,7 +98,7 @@ return all`, lua(s.All, ""), lua(s.Put, "ARGV[i + 1]"))
 }
 
 // EncodeValue encodes a value as the n elements of a collection.
-func Parts(value string, n int) []string {
+func EncodeValue(value string, n int) []string {
 	list := make([]string, n)
 	for i := range list {
 		list[i] = fmt.Sprintf("%d/%d/%s", i, n, value)
@@ -108,7 +108,7 @@ func Parts(value string, n int) []string {
 
 // DecodeValue is the inverse of EncodeValue; found is false if there are no elements. An incomplete
 // or mixed collection decodes to a value that no client wrote.
-func Whole(elements []string) (value string, found bool) {
+func DecodeValue(elements []string) (value string, found bool) {
 	seen := map[string]bool{}
 	for _, e := range elements {
 		i, rest, _ := strings.Cut(e, "/")

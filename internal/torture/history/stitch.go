@@ -100,7 +100,7 @@ func (l *Log) add(f *wal.Frame) error {
 // MergeLogs reads one group's log from each node and checks that they form one history (R2): frames
 // that end at the same LSN must have the same hash. Logs that start later, after seeding or
 // trimming, contribute what they have. The result is the combined history after the last gap.
-func Stitch(dirs map[string]string) (*Log, error) {
+func MergeLogs(dirs map[string]string) (*Log, error) {
 	names := make([]string, 0, len(dirs))
 	for n := range dirs {
 		names = append(names, n)

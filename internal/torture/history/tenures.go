@@ -14,11 +14,11 @@ import (
 // ones. It is safe for concurrent use.
 type Tenures struct {
 	mu  sync.Mutex
-	all []acked
+	all []ackedWrite
 }
 
 // ackedWrite is a client's view of an acked write to a key that no other client writes.
-type acked struct {
+type ackedWrite struct {
 	key, where   string
 	call, answer int64
 }
@@ -28,7 +28,7 @@ type acked struct {
 func (t *Tenures) Add(key, where string, call, answer int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.all = append(t.all, acked{key, where, call, answer})
+	t.all = append(t.all, ackedWrite{key, where, call, answer})
 }
 
 // TenuresResult is what Check found.
@@ -42,7 +42,7 @@ type TenuresResult struct {
 // tenure holds the writes of one epoch with the latest call and the earliest reply.
 type tenure struct {
 	epoch                 wal.Epoch
-	lastCall, firstAnswer acked
+	lastCall, firstAnswer ackedWrite
 }
 
 // Check locates all writes and writing transactions in the log and checks their epochs.
@@ -61,21 +61,21 @@ func (t *Tenures) Check(l *Log, txs []*Tx) TenuresResult {
 	var res TenuresResult
 	by := map[wal.Epoch]*tenure{}
 	for _, w := range all {
-		res.place(l, by, w, at[w.key])
+		res.assign(l, by, w, at[w.key])
 	}
 	for _, x := range txs {
 		if x.Outcome == OK && x.Own {
-			res.place(l, by, acked{x.Token, x.Where, x.Call, x.Return}, x.LSN)
+			res.assign(l, by, ackedWrite{x.Token, x.Where, x.Call, x.Return}, x.LSN)
 		}
 	}
 	res.Epochs = len(by)
-	res.overlaps(by)
+	res.checkOverlaps(by)
 	return res
 }
 
 // assign adds a write to the tenure of its epoch. A write that is not in the log is either lost or
 // older than the log, which other checks distinguish.
-func (r *TenuresResult) place(l *Log, by map[wal.Epoch]*tenure, w acked, lsn wal.LSN) {
+func (r *TenuresResult) assign(l *Log, by map[wal.Epoch]*tenure, w ackedWrite, lsn wal.LSN) {
 	e := l.EpochOf(lsn)
 	if e == 0 {
 		r.Before++
@@ -100,7 +100,7 @@ func (r *TenuresResult) place(l *Log, by map[wal.Epoch]*tenure, w acked, lsn wal
 
 // checkOverlaps finds writes that were acked in an older epoch although they started after a newer
 // epoch had acked a write.
-func (r *TenuresResult) overlaps(by map[wal.Epoch]*tenure) {
+func (r *TenuresResult) checkOverlaps(by map[wal.Epoch]*tenure) {
 	var all []*tenure
 	for _, x := range by {
 		all = append(all, x)

@@ -19,19 +19,19 @@ func TestTenures(t *testing.T) {
 	}}
 	for _, x := range []struct {
 		name   string
-		writes []acked
+		writes []ackedWrite
 		txs    []*Tx
 		want   string
 		before int
 	}{
-		{"one after the other", []acked{{"k1", "a", 1, 2}, {"k2", "a", 1, 9}, {"k3", "b", 3, 4}, {"k4", "a", 5, 6}}, nil, "", 0},
-		{"an old answer that was late", []acked{{"k2", "a", 3, 100}, {"k3", "b", 4, 5}}, nil, "", 0},
-		{"another node's epoch", []acked{{"k3", "a", 1, 2}}, nil, "acked by a and is at LSN 9, in epoch 2 of b", 0},
-		{"begun after a newer one acked", []acked{{"k3", "b", 3, 4}, {"k2", "a", 5, 6}}, nil, "k2 was begun and acked by a in epoch 1 after b had acked k3 in epoch 2", 0},
-		{"over an epoch in between", []acked{{"k4", "a", 3, 4}, {"k3", "b", 1, 2}, {"k1", "a", 5, 6}}, nil, "in epoch 1 after", 0},
-		{"a transaction", []acked{{"k3", "b", 3, 4}}, []*Tx{{Token: "x", Where: "a", Outcome: OK, Own: true, LSN: 7, Call: 5, Return: 6}}, "x was begun and acked by a", 0},
-		{"an unknown one proves nothing", []acked{{"k3", "b", 3, 4}}, []*Tx{{Token: "x", Where: "a", Outcome: Unknown, Own: true, LSN: 7, Call: 5, Return: 6}}, "", 0},
-		{"before the log", []acked{{"old", "c", 1, 2}}, nil, "", 1},
+		{"one after the other", []ackedWrite{{"k1", "a", 1, 2}, {"k2", "a", 1, 9}, {"k3", "b", 3, 4}, {"k4", "a", 5, 6}}, nil, "", 0},
+		{"an old answer that was late", []ackedWrite{{"k2", "a", 3, 100}, {"k3", "b", 4, 5}}, nil, "", 0},
+		{"another node's epoch", []ackedWrite{{"k3", "a", 1, 2}}, nil, "acked by a and is at LSN 9, in epoch 2 of b", 0},
+		{"begun after a newer one acked", []ackedWrite{{"k3", "b", 3, 4}, {"k2", "a", 5, 6}}, nil, "k2 was begun and acked by a in epoch 1 after b had acked k3 in epoch 2", 0},
+		{"over an epoch in between", []ackedWrite{{"k4", "a", 3, 4}, {"k3", "b", 1, 2}, {"k1", "a", 5, 6}}, nil, "in epoch 1 after", 0},
+		{"a transaction", []ackedWrite{{"k3", "b", 3, 4}}, []*Tx{{Token: "x", Where: "a", Outcome: OK, Own: true, LSN: 7, Call: 5, Return: 6}}, "x was begun and acked by a", 0},
+		{"an unknown one proves nothing", []ackedWrite{{"k3", "b", 3, 4}}, []*Tx{{Token: "x", Where: "a", Outcome: Unknown, Own: true, LSN: 7, Call: 5, Return: 6}}, "", 0},
+		{"before the log", []ackedWrite{{"old", "c", 1, 2}}, nil, "", 1},
 	} {
 		var tn Tenures
 		for _, w := range x.writes {

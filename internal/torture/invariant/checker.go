@@ -55,22 +55,22 @@ type Checker struct {
 	newest    wal.Epoch // highest epoch that committed anything
 	rebased   wal.Epoch // highest epoch that allowed data loss and has committed
 	consents  map[wal.Epoch]bool
-	givenUp   map[wal.Hash]bool // frames discarded by a promotion with data loss
-	unsaved   []unsaved
+	discarded map[wal.Hash]bool // frames discarded by a promotion with data loss
+	unsaved   []unsavedFrame
 
-	acked    uint64
-	ackedTo  wal.LSN // highest acked LSN
-	forgiven uint64
+	acked       uint64
+	ackedTo     wal.LSN // highest acked LSN
+	excusedAcks uint64
 
-	promises map[string]promise
-	debts    map[string]wal.Position // position that each wiped node must reach before it counts
+	promises       map[string]promise
+	catchUpTargets map[string]wal.Position // position that each wiped node must reach before it counts
 }
 
 // New returns a checker of a new group.
 func New() *Checker {
 	return &Checker{
-		committer: map[wal.Epoch]string{}, consents: map[wal.Epoch]bool{}, givenUp: map[wal.Hash]bool{},
-		promises: map[string]promise{}, debts: map[string]wal.Position{},
+		committer: map[wal.Epoch]string{}, consents: map[wal.Epoch]bool{}, discarded: map[wal.Hash]bool{},
+		promises: map[string]promise{}, catchUpTargets: map[string]wal.Position{},
 	}
 }
 
@@ -99,7 +99,7 @@ func (c *Checker) End() wal.Position {
 
 // Acks returns how many writes were acked, and how many of them were excused because data loss was
 // allowed.
-func (c *Checker) Acks() (acked, forgiven uint64) { return c.acked, c.forgiven }
+func (c *Checker) Acks() (acked, forgiven uint64) { return c.acked, c.excusedAcks }
 
 // has reports whether the committed history has a frame that ends at p; known is false where it cannot tell.
 func (c *Checker) has(p wal.Position) (yes, known bool) {

@@ -7,14 +7,14 @@ func (c *Checker) Consented(epoch wal.Epoch) { c.consents[epoch] = true }
 
 // Superseded reports whether a promotion with data loss has replaced epoch's history. Further
 // commits in it count as discarded.
-func (c *Checker) Over(epoch wal.Epoch) bool { return epoch < c.rebased }
+func (c *Checker) Superseded(epoch wal.Epoch) bool { return epoch < c.rebased }
 
 // Committed records that node, the holder of epoch, has committed its log up to lsn (R1, R2, R5).
 func (c *Checker) Committed(node string, epoch wal.Epoch, log History, from, lsn wal.LSN) {
 	if epoch < c.rebased {
 		for _, f := range log.Frames(from, lsn) {
 			if yes, _ := c.has(f.End); !yes {
-				c.givenUp[f.End.Hash] = true
+				c.discarded[f.End.Hash] = true
 			}
 		}
 		return
@@ -33,13 +33,13 @@ func (c *Checker) Committed(node string, epoch wal.Epoch, log History, from, lsn
 	for _, f := range log.Frames(min(from, wal.LSN(len(c.committed))), lsn) {
 		c.commit(node, epoch, f)
 	}
-	c.settle()
+	c.checkUnsaved()
 }
 
 // consentedIn returns the newest epoch, either epoch or one in log, that allowed data loss and for
 // which rebase has not run. It returns 0 if there is none.
 func (c *Checker) consentedIn(epoch wal.Epoch, log History) (newest wal.Epoch) {
-	if !c.consenting() {
+	if !c.rebasePending() {
 		return 0
 	}
 	if c.consents[epoch] && epoch > c.rebased {
@@ -85,7 +85,7 @@ func (c *Checker) rebase(epoch wal.Epoch, log History, lsn wal.LSN) {
 		}
 	}
 	for _, e := range c.committed[keep:] {
-		c.givenUp[e.end.Hash] = true
+		c.discarded[e.end.Hash] = true
 	}
 	c.committed = c.committed[:keep:keep]
 	for wal.LSN(len(c.committed)) < start {
@@ -100,9 +100,9 @@ func (c *Checker) rebase(epoch wal.Epoch, log History, lsn wal.LSN) {
 			c.newest = e
 		}
 	}
-	for n, owed := range c.debts {
+	for n, owed := range c.catchUpTargets {
 		if int(owed.LSN) > len(c.committed) {
-			c.debts[n] = c.End()
+			c.catchUpTargets[n] = c.End()
 		}
 	}
 }
@@ -111,7 +111,7 @@ func (c *Checker) rebase(epoch wal.Epoch, log History, lsn wal.LSN) {
 func (c *Checker) Acked(node string, epoch wal.Epoch, lsn wal.LSN, record uint64) {
 	c.acked++
 	if epoch < c.rebased {
-		c.forgiven++
+		c.excusedAcks++
 		return
 	}
 	c.ackedTo = max(c.ackedTo, lsn)

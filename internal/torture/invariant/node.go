@@ -9,7 +9,7 @@ func (c *Checker) Applied(node string, from wal.Position, frames []Frame) {
 			c.Fail("R7", "%s applied LSN %d to %d to a state at %v", node, f.First, f.End.LSN, from)
 		}
 		from = f.End
-		if yes, _ := c.has(f.End); !yes && !c.givenUp[f.End.Hash] {
+		if yes, _ := c.has(f.End); !yes && !c.discarded[f.End.Hash] {
 			c.Fail("R7", "%s applied %v, committed is %v", node, f.End, c.End())
 		}
 	}
@@ -40,24 +40,24 @@ func (c *Checker) Restarted(node string, incarnation uint64, epoch wal.Epoch, ho
 
 // RolledBack records that node's disk was restored from an older copy. Its earlier promises are no
 // longer checked.
-func (c *Checker) Replaced(node string) { delete(c.promises, node) }
+func (c *Checker) RolledBack(node string) { delete(c.promises, node) }
 
 // Wiped records that node lost its disk. It must recover everything committed so far before it
 // counts (R11).
-func (c *Checker) Wiped(node string) { c.debts[node] = c.End() }
+func (c *Checker) Wiped(node string) { c.catchUpTargets[node] = c.End() }
 
 // Counted checks a node whose durable log counted toward a commit or a promotion without data loss
 // (R11).
 func (c *Checker) Counted(node, why string, log History) {
-	owed, ok := c.debts[node]
-	if !ok || c.consenting() {
+	owed, ok := c.catchUpTargets[node]
+	if !ok || c.rebasePending() {
 		return // the target is unknown until the epoch with data loss has committed
 	}
 	at, err := log.PositionAt(owed.LSN)
-	if err == nil && at != owed && !c.givenUp[owed.Hash] {
+	if err == nil && at != owed && !c.discarded[owed.Hash] {
 		c.Fail("R11", "%s was wiped when %v was committed, and is counted for %s with %v there", node, owed, why, at)
 	}
-	delete(c.debts, node)
+	delete(c.catchUpTargets, node)
 }
 
 // Removed checks frames that node removed from its log (R9). saved is how many of the last ones it
@@ -69,10 +69,10 @@ func (c *Checker) Removed(node string, cut []Frame, saved int, by wal.Position) 
 		yes, _ := c.has(f.End)
 		kept, replaced := i >= len(cut)-saved, by != wal.Position{}
 		switch {
-		case yes && c.consenting():
-			c.givenUp[f.End.Hash] = true
+		case yes && c.rebasePending():
+			c.discarded[f.End.Hash] = true
 			if !kept && by.Epoch > c.rebased && c.consents[by.Epoch] {
-				c.unsaved = append(c.unsaved, unsaved{node, f.End})
+				c.unsaved = append(c.unsaved, unsavedFrame{node, f.End})
 			}
 		case yes && !replaced:
 			c.Fail("R9", "%s cut %v, which is committed", node, f.End)
@@ -83,14 +83,14 @@ func (c *Checker) Removed(node string, cut []Frame, saved int, by wal.Position) 
 }
 
 // unsavedFrame is a frame that a node removed without a copy before the new history was known.
-type unsaved struct {
+type unsavedFrame struct {
 	node string
 	end  wal.Position
 }
 
 // checkUnsaved checks that frames removed without a copy are in the committed history (R9).
-func (c *Checker) settle() {
-	if len(c.unsaved) == 0 || c.consenting() {
+func (c *Checker) checkUnsaved() {
+	if len(c.unsaved) == 0 || c.rebasePending() {
 		return
 	}
 	for _, u := range c.unsaved {
@@ -103,7 +103,7 @@ func (c *Checker) settle() {
 
 // rebasePending reports whether an epoch that allows data loss has started but not yet committed.
 // Nodes may already truncate the records that it discards.
-func (c *Checker) consenting() bool {
+func (c *Checker) rebasePending() bool {
 	for e := range c.consents {
 		if e > c.rebased {
 			return true
@@ -113,14 +113,14 @@ func (c *Checker) consenting() bool {
 }
 
 // StandbyAcked checks that node acked no more than was really durable in its log (R1, R10).
-func (c *Checker) Vouched(node string, epoch wal.Epoch, acked, durable wal.LSN) {
+func (c *Checker) StandbyAcked(node string, epoch wal.Epoch, acked, durable wal.LSN) {
 	if acked > durable {
 		c.Fail("R1", "%s acked LSN %d in epoch %d with its log durable up to %d", node, acked, epoch, durable)
 	}
 }
 
 // NeedsCatchUp reports whether node was wiped and has not been counted since.
-func (c *Checker) Owes(node string) bool {
-	_, ok := c.debts[node]
+func (c *Checker) NeedsCatchUp(node string) bool {
+	_, ok := c.catchUpTargets[node]
 	return ok
 }

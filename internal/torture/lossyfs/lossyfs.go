@@ -15,8 +15,8 @@ import (
 
 // FS is one mounted file system.
 type FS struct {
-	Below string // the directory that represents the disk
-	Mount string
+	Backing string // the directory that represents the disk
+	Mount   string
 
 	server *fuse.Server
 
@@ -44,18 +44,18 @@ type write struct {
 }
 
 // New mounts a file system.
-func New(below, mount string) (*FS, error) {
-	f := &FS{Below: below, Mount: mount, files: map[uint64]*file{}}
-	for _, d := range []string{below, mount} {
+func New(backing, mount string) (*FS, error) {
+	f := &FS{Backing: backing, Mount: mount, files: map[uint64]*file{}}
+	for _, d := range []string{backing, mount} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			return nil, err
 		}
 	}
 	var st syscall.Stat_t
-	if err := syscall.Stat(below, &st); err != nil {
+	if err := syscall.Stat(backing, &st); err != nil {
 		return nil, err
 	}
-	root := &fs.LoopbackRoot{Path: below, Dev: uint64(st.Dev)}
+	root := &fs.LoopbackRoot{Path: backing, Dev: uint64(st.Dev)}
 	first := &node{LoopbackNode: &fs.LoopbackNode{RootData: root}, f: f}
 	root.RootNode = first
 	var now time.Duration
@@ -86,7 +86,7 @@ func (f *FS) Close() (err error) {
 }
 
 // SkipReason returns why this machine cannot mount the file system, or "". It probes only once.
-var Available = sync.OnceValue(func() string {
+var SkipReason = sync.OnceValue(func() string {
 	if os.Geteuid() != 0 {
 		return "requires root"
 	}
@@ -159,7 +159,7 @@ func (f *FS) Stats() Stats {
 
 // openFile returns the state of the backing file at path, opening it if necessary. fresh means that
 // the file was just created, so any state for its inode number belongs to a deleted file.
-func (f *FS) of(path string, fresh bool) (*file, error) {
+func (f *FS) openFile(path string, fresh bool) (*file, error) {
 	fd, err := syscall.Open(path, syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 
 func mounted(t *testing.T) *FS {
 	t.Helper()
-	if why := Available(); why != "" {
+	if why := SkipReason(); why != "" {
 		testenv.Missing(t, "fuse", "%s", why)
 	}
 	dir := t.TempDir()
@@ -89,7 +89,7 @@ func TestFailSync(t *testing.T) {
 		t.Fatalf("sync: %v", err)
 	}
 	must(t, x.Sync())
-	below, err := os.ReadFile(filepath.Join(f.Below, "file"))
+	below, err := os.ReadFile(filepath.Join(f.Backing, "file"))
 	must(t, err)
 	if string(below) != "one" {
 		t.Fatalf("on the disk: %q", below)

@@ -53,7 +53,7 @@ func (n *node) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs
 
 // Open implements fs.NodeOpener.
 func (n *node) Open(_ context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
-	x, err := n.f.of(n.path(), false)
+	x, err := n.f.openFile(n.path(), false)
 	if err != nil {
 		return nil, 0, fs.ToErrno(err)
 	}
@@ -80,7 +80,7 @@ func (n *node) Create(ctx context.Context, name string, flags, mode uint32, out 
 		r.Release(ctx)
 	}
 	path := n.path() + "/" + name
-	x, err := n.f.of(path, true)
+	x, err := n.f.openFile(path, true)
 	if err != nil {
 		return nil, nil, 0, fs.ToErrno(err)
 	}

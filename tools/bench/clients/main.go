@@ -14,10 +14,10 @@ import (
 
 // counters maps each library to a constructor. The resulting function increments the counter and
 // reports the new value once it is confirmed.
-var counting = map[string]func(addrs []string) (func(tell func(int64)) error, error){
-	"redis_rate": allowances,
-	"redsync":    locked,
-	"rueidis":    increments,
+var counters = map[string]func(addrs []string) (func(tell func(int64)) error, error){
+	"redis_rate": rateLimitCounter,
+	"redsync":    lockedCounter,
+	"rueidis":    cachedCounter,
 }
 
 func main() {
@@ -36,7 +36,7 @@ func main() {
 		}
 		return
 	}
-	count, err := counting[library](addrs)
+	count, err := counters[library](addrs)
 	if err != nil {
 		panic(err)
 	}

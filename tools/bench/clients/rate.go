@@ -11,7 +11,7 @@ import (
 
 // rateLimitCounter counts the requests that redis_rate allows, through the socket of one node. The
 // limit does not refill during the test.
-func allowances(addrs []string) (func(tell func(int64)) error, error) {
+func rateLimitCounter(addrs []string) (func(tell func(int64)) error, error) {
 	const most = 1_000_000
 	limiter := redis_rate.NewLimiter(redis.NewClient(&redis.Options{Network: "unix", Addr: addrs[0]}))
 	return func(tell func(int64)) error {

@@ -11,7 +11,7 @@ import (
 
 // lockedCounter increments with a GET and a SET under a redsync lock, through the socket of one
 // node. Without the lock, two workers would report the same number.
-func locked(addrs []string) (func(tell func(int64)) error, error) {
+func lockedCounter(addrs []string) (func(tell func(int64)) error, error) {
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: addrs[0]})
 	locks := redsync.New(goredis.NewPool(client))
 	return func(tell func(int64)) (err error) {

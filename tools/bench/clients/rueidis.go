@@ -9,7 +9,7 @@ import (
 
 // cachedCounter increments with rueidis, through Sentinel. Its arguments are the group, the key and
 // the Sentinel addresses. It reports each value once the client-side cache returns it too.
-func increments(addrs []string) (func(tell func(int64)) error, error) {
+func cachedCounter(addrs []string) (func(tell func(int64)) error, error) {
 	client, err := rueidis.NewClient(rueidis.ClientOption{Sentinel: rueidis.SentinelOption{MasterSet: addrs[0]}, InitAddress: addrs[2:]})
 	if err != nil {
 		return nil, err

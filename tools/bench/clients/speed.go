@@ -19,7 +19,7 @@ func asynqSpeed(socket string, jobs int, wait bool) error {
 	const workers = 64
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket, PoolSize: 2 * workers})
 	if wait {
-		client.AddHook(confirmed{client})
+		client.AddHook(waitHook{client})
 	}
 	began := time.Now()
 	adder, payload := asynq.NewClientFromRedisClient(client), bytes.Repeat([]byte("x"), 100)
@@ -61,15 +61,15 @@ func asynqSpeed(socket string, jobs int, wait bool) error {
 }
 
 // waitHook sends WAIT after each script, so that a replica acknowledges its writes.
-type confirmed struct{ client *redis.Client }
+type waitHook struct{ client *redis.Client }
 
-func (confirmed) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (waitHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (confirmed) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (waitHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
 
-func (c confirmed) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (c waitHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if !strings.HasPrefix(cmd.Name(), "eval") {
 			return next(ctx, cmd)

@@ -45,7 +45,7 @@ func Parse(text string) (Effects, error) {
 }
 
 // Matches reports whether the predicate matches e.
-func (p Effects) Has(e layout.Effect) bool {
+func (p Effects) Matches(e layout.Effect) bool {
 	switch {
 	case e.Row == layout.RowCollection: // removing an element does not delete a key
 		return (p.op == 0 || p.op == layout.OpSet && e.Op == layout.OpSet) && e.Key != nil && glob.Match(p.pattern, e.Key, false)
@@ -61,12 +61,12 @@ func (p Effects) Has(e layout.Effect) bool {
 
 // MatchesKey reports whether the predicate matches the change of a key, with all of its rows. Every
 // change that leaves the key in existence counts as SET.
-func (p Effects) HasKey(k *keychange.Key) bool {
+func (p Effects) MatchesKey(k *keychange.Key) bool {
 	e := layout.Effect{Op: layout.OpSet, Row: layout.RowKey, Key: []byte(k.Key)}
 	if k.Deleted {
 		e.Op = layout.OpDelete
 	}
-	return p.Has(e)
+	return p.Matches(e)
 }
 
 // Count returns the number of matching effects in a record.
@@ -75,7 +75,7 @@ func (p Effects) Count(r wal.Record) (n uint64, err error) {
 		return 0, nil
 	}
 	err = layout.WalkEffects(r, func(e layout.Effect) error {
-		if p.Has(e) {
+		if p.Matches(e) {
 			n++
 		}
 		return nil

@@ -21,7 +21,7 @@ import (
 )
 
 // expiryWarning is how long before expiry a certificate should be renewed.
-const soon = 30 * 24 * time.Hour
+const expiryWarning = 30 * 24 * time.Hour
 
 // Options lists the resources that a node depends on.
 type Options struct {
@@ -40,16 +40,16 @@ type File struct{ Key, Path string }
 
 // Archive is an archive that the node writes to when it is the active.
 type Archive struct {
-	Key, URL string
-	Try      func(ctx context.Context) error // writes a small test object
+	Key, URL   string
+	CheckWrite func(ctx context.Context) error // writes a small test object
 }
 
 // Check returns the findings and measurements for this host.
-func Look(ctx context.Context, o Options) (c admin.Checkup) {
+func Check(ctx context.Context, o Options) (c admin.Checkup) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	l := &looker{o: o}
+	l := &checker{o: o}
 	var wg sync.WaitGroup
 	found := make([]admin.Finding, len(o.Archives))
 	for i, a := range o.Archives {
@@ -61,24 +61,24 @@ func Look(ctx context.Context, o Options) (c admin.Checkup) {
 	l.certificates()
 	wg.Wait()
 	for _, f := range found {
-		if f.About != "" {
-			l.found = append(l.found, f)
+		if f.Subject != "" {
+			l.findings = append(l.findings, f)
 		}
 	}
-	c.Findings = l.found
+	c.Findings = l.findings
 	return c
 }
 
-type looker struct {
-	o     Options
-	found []admin.Finding
+type checker struct {
+	o        Options
+	findings []admin.Finding
 }
 
-func (l *looker) add(about, cure, format string, args ...any) {
-	l.found = append(l.found, admin.Finding{Node: l.o.Node, About: about, Says: fmt.Sprintf(format, args...), Cure: cure})
+func (l *checker) add(subject, fix, format string, args ...any) {
+	l.findings = append(l.findings, admin.Finding{Node: l.o.Node, Subject: subject, Message: fmt.Sprintf(format, args...), Fix: fix})
 }
 
-func (l *looker) disk(c *admin.Checkup) {
+func (l *checker) disk(c *admin.Checkup) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(l.o.Data, &st); err != nil {
 		l.add("file-system", "mount the disk that "+l.o.Data+" is on", "cannot inspect the data directory %s: %v", l.o.Data, err)
@@ -94,33 +94,33 @@ func (l *looker) disk(c *admin.Checkup) {
 }
 
 // files compares the open file limit with the configured number of clients.
-func (l *looker) files(c *admin.Checkup) {
+func (l *checker) files(c *admin.Checkup) {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
 		return
 	}
-	c.Files = limit.Cur
+	c.MaxOpenFiles = limit.Cur
 	if need := l.o.Clients + l.o.Reserved; l.o.Clients > 0 && limit.Cur < uint64(need) {
 		l.add("descriptors", fmt.Sprintf("set LimitNOFILE=%d in the [Service] section of its unit, or client: {max_clients: %d}", max(65536, need), max(int(limit.Cur)-l.o.Reserved, 1)),
 			"the open file limit is %d, but client.max_clients %d needs %d: excess clients will be rejected", limit.Cur, l.o.Clients, need)
 	}
 }
 
-func (l *looker) programs() {
+func (l *checker) programs() {
 	for _, p := range l.o.Programs {
 		_, err := exec.LookPath(p.Path)
 		if err == nil {
 			continue
 		}
-		cure := fmt.Sprintf("install the program, or remove %s from the configuration", p.Key)
+		fix := fmt.Sprintf("install the program, or remove %s from the configuration", p.Key)
 		if errors.Is(err, fs.ErrPermission) {
-			cure = "chmod 755 " + p.Path
+			fix = "chmod 755 " + p.Path
 		}
-		l.add("hook", cure, "%s cannot be run: %v", p.Key, err)
+		l.add("hook", fix, "%s cannot be run: %v", p.Key, err)
 	}
 }
 
-func (l *looker) certificates() {
+func (l *checker) certificates() {
 	seen := map[string]bool{}
 	for _, f := range l.o.Certificates {
 		if f.Path == "" || seen[f.Path] {
@@ -139,32 +139,32 @@ func (l *looker) certificates() {
 			}
 		}
 		left := end.Sub(l.o.Now())
-		if left >= soon {
+		if left >= expiryWarning {
 			continue
 		}
-		cure := fmt.Sprintf("replctl certs renew %s --dir CA_DIRECTORY, then copy %s.crt to %s; no restart is needed", l.o.Node, l.o.Node, f.Path)
+		fix := fmt.Sprintf("replctl certs renew %s --dir CA_DIRECTORY, then copy %s.crt to %s; no restart is needed", l.o.Node, l.o.Node, f.Path)
 		if all[0].IsCA {
-			cure = "rotate the CA: docs/operating/security.md, Renew"
+			fix = "rotate the CA: docs/operating/security.md, Renew"
 		}
 		when := fmt.Sprintf("expires in %.0f days", left.Hours()/24)
 		if left <= 0 {
 			when = "expired at " + end.UTC().Format(time.RFC3339)
 		}
-		l.add("certificate", cure, "the certificate %s (%s) %s", f.Path, f.Key, when)
+		l.add("certificate", fix, "the certificate %s (%s) %s", f.Path, f.Key, when)
 	}
 }
 
-func (l *looker) archive(ctx context.Context, a Archive) admin.Finding {
-	err := a.Try(ctx)
+func (l *checker) archive(ctx context.Context, a Archive) admin.Finding {
+	err := a.CheckWrite(ctx)
 	if err == nil {
 		return admin.Finding{}
 	}
-	cure := "grant its credentials permission to write objects there; repld reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+	fix := "grant its credentials permission to write objects there; repld reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
 	if dir, ok := strings.CutPrefix(a.URL, "file://"); ok {
-		cure = fmt.Sprintf("mount the shared storage at %s, owned by the user that runs repld; under systemd, add it to ReadWritePaths=", dir)
+		fix = fmt.Sprintf("mount the shared storage at %s, owned by the user that runs repld; under systemd, add it to ReadWritePaths=", dir)
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			cure = fmt.Sprintf("mount the shared storage, then: install -d -o repld -g repld -m 700 %s", dir)
+			fix = fmt.Sprintf("mount the shared storage, then: install -d -o repld -g repld -m 700 %s", dir)
 		}
 	}
-	return admin.Finding{Node: l.o.Node, About: "archive", Says: fmt.Sprintf("%s cannot be written: %v", a.Key, err), Cure: cure}
+	return admin.Finding{Node: l.o.Node, Subject: "archive", Message: fmt.Sprintf("%s cannot be written: %v", a.Key, err), Fix: fix}
 }

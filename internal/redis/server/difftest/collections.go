@@ -25,15 +25,15 @@ func (g generator) element() string {
 	case 2:
 		return g.integer()
 	}
-	return pick(g, "a", "b", "c", "d", "e", "f") + strconv.Itoa(g.IntN(g.many()))
+	return pick(g, "a", "b", "c", "d", "e", "f") + strconv.Itoa(g.IntN(g.cardinality()))
 }
 
 // cardinality returns how many distinct elements to choose from, usually few.
-func (g generator) many() int { return pick(g, 2, 2, 5, 60) }
+func (g generator) cardinality() int { return pick(g, 2, 2, 5, 60) }
 
-func (g generator) elements(most int) []string {
+func (g generator) elements(limit int) []string {
 	var list []string
-	for range 1 + g.IntN(most) {
+	for range 1 + g.IntN(limit) {
 		list = append(list, g.element())
 	}
 	return list
@@ -41,7 +41,7 @@ func (g generator) elements(most int) []string {
 
 // maxElements returns the maximum number of elements for one command. It is occasionally large, so
 // that collections grow.
-func (g generator) lot() int {
+func (g generator) maxElements() int {
 	if g.IntN(15) == 0 {
 		return 150
 	}
@@ -72,7 +72,7 @@ func (g generator) hashCommand() []string {
 	switch g.IntN(16) {
 	case 0, 1, 2, 3:
 		args := []string{pick(g, "hset", "hset", "hmset"), key}
-		for range 1 + g.IntN(g.lot()) {
+		for range 1 + g.IntN(g.maxElements()) {
 			args = append(args, g.element(), g.element())
 		}
 		return args
@@ -83,7 +83,7 @@ func (g generator) hashCommand() []string {
 	case 6:
 		return join([]string{"hmget", key}, g.elements(4))
 	case 7, 8:
-		return join([]string{"hdel", key}, g.elements(g.lot()))
+		return join([]string{"hdel", key}, g.elements(g.maxElements()))
 	case 9:
 		return []string{"hincrby", key, g.element(), g.integer()}
 	case 10:
@@ -107,7 +107,7 @@ func (g generator) listCommand() []string {
 	end := func() string { return pick(g, "left", "right", "LEFT", "foo", "left", "right") }
 	switch g.IntN(18) {
 	case 0, 1, 2, 3:
-		return join([]string{pick(g, "lpush", "rpush", "rpush", "lpushx", "rpushx"), key}, g.elements(g.lot()))
+		return join([]string{pick(g, "lpush", "rpush", "rpush", "lpushx", "rpushx"), key}, g.elements(g.maxElements()))
 	case 4, 5:
 		return append([]string{pick(g, "lpop", "rpop"), key}, g.options([]string{g.count()})...)
 	case 6:
@@ -142,20 +142,20 @@ func (g generator) setKeys() []string {
 	return keys
 }
 
-func (g generator) memberCommand() []string {
+func (g generator) setTypeCommand() []string {
 	key := g.typedKey("s")
 	switch g.IntN(16) {
 	case 0, 1, 2, 3:
 		if g.IntN(3) == 0 {
 			args := []string{"sadd", key}
-			for range 1 + g.IntN(g.lot()) {
+			for range 1 + g.IntN(g.maxElements()) {
 				args = append(args, strconv.Itoa(g.IntN(300)))
 			}
 			return args
 		}
-		return join([]string{"sadd", key}, g.elements(g.lot()))
+		return join([]string{"sadd", key}, g.elements(g.maxElements()))
 	case 4, 5:
-		return join([]string{"srem", key}, g.elements(g.lot()))
+		return join([]string{"srem", key}, g.elements(g.maxElements()))
 	case 6:
 		return join([]string{pick(g, "sismember", "smismember"), key}, g.elements(2))
 	case 7:
@@ -191,18 +191,18 @@ func (g generator) score() string {
 }
 
 // collectionCommand returns a command on a collection's elements or on its key as a whole.
-func (g generator) typedCommand() []string {
+func (g generator) collectionCommand() []string {
 	switch g.IntN(23) {
 	case 18, 19, 20, 21, 22:
 		return g.streamCommand()
 	case 14, 15, 16, 17:
-		return g.scoredCommand()
+		return g.sortedSetCommand()
 	case 0, 1, 2, 3:
 		return g.hashCommand()
 	case 4, 5, 6, 7:
 		return g.listCommand()
 	case 8, 9, 10, 11:
-		return g.memberCommand()
+		return g.setTypeCommand()
 	}
 	kind := pick(g, "h", "l", "s", "z", "x")
 	switch g.IntN(6) {
@@ -220,7 +220,7 @@ func (g generator) typedCommand() []string {
 	return []string{"set", g.typedKey(kind), "text"}
 }
 
-func (g generator) scoredCommand() []string {
+func (g generator) sortedSetCommand() []string {
 	key := g.typedKey("z")
 	lex := func() string {
 		return pick(g, "-", "+", "[a", "(b1", "[c", "(c", "[zz", "x", "", "["+g.element())
@@ -235,7 +235,7 @@ func (g generator) scoredCommand() []string {
 	switch g.IntN(25) {
 	case 24:
 		args := []string{"zadd", equal}
-		for range 1 + g.IntN(g.lot()) {
+		for range 1 + g.IntN(g.maxElements()) {
 			args = append(args, "0", g.element())
 		}
 		return args
@@ -244,14 +244,14 @@ func (g generator) scoredCommand() []string {
 		if g.IntN(4) == 0 {
 			args = append(args, g.options([]string{"nx"}, []string{"xx"}, []string{"gt"}, []string{"lt"}, []string{"ch"}, []string{"incr"})...)
 		}
-		for range 1 + g.IntN(g.lot()) {
+		for range 1 + g.IntN(g.maxElements()) {
 			args = append(args, g.score(), g.element())
 		}
 		return args
 	case 5:
 		return []string{"zincrby", key, g.score(), g.element()}
 	case 6:
-		return join([]string{"zrem", key}, g.elements(g.lot()))
+		return join([]string{"zrem", key}, g.elements(g.maxElements()))
 	case 7:
 		return append([]string{pick(g, "zpopmin", "zpopmax"), key}, g.options([]string{g.count()})...)
 	case 8:

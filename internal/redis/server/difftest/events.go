@@ -22,7 +22,7 @@ func RunEvents(t testing.TB, subject, redis Dial, o Options) {
 		var steps []step
 		for range roundSteps {
 			s := g.step()
-			s.commands = slices.DeleteFunc(s.commands, changesBack)
+			s.commands = slices.DeleteFunc(s.commands, mayRevertItself)
 			steps = append(steps, s)
 			sent += len(s.commands)
 		}
@@ -48,33 +48,35 @@ func RunEvents(t testing.TB, subject, redis Dial, o Options) {
 
 // mayRevertItself reports whether a command may change a value twice. Redis emits an event even if
 // the value ends up unchanged.
-func changesBack(args []string) bool { return strings.EqualFold(args[0], "bitfield") && len(args) > 6 }
+func mayRevertItself(args []string) bool {
+	return strings.EqualFold(args[0], "bitfield") && len(args) > 6
+}
 
 // eventObserver holds connections that send commands to a server, and one that is subscribed to its
 // events.
-type ear struct {
-	speaks [connections]*client
-	hears  *client
+type eventObserver struct {
+	writers    [connections]*client
+	subscriber *client
 }
 
-func listen(dial Dial) (e ear, err error) {
-	for i := range e.speaks {
-		if e.speaks[i], err = open(dial); err != nil {
+func newEventObserver(dial Dial) (e eventObserver, err error) {
+	for i := range e.writers {
+		if e.writers[i], err = open(dial); err != nil {
 			return e, err
 		}
 	}
-	if e.hears, err = open(dial); err != nil {
+	if e.subscriber, err = open(dial); err != nil {
 		return e, err
 	}
-	if _, err = e.speaks[0].send(step{commands: [][]string{{"flushall"}, {"config", "set", "notify-keyspace-events", "AnE"}}}); err != nil {
+	if _, err = e.writers[0].send(step{commands: [][]string{{"flushall"}, {"config", "set", "notify-keyspace-events", "AnE"}}}); err != nil {
 		return e, err
 	}
-	_, err = e.hears.send(step{commands: [][]string{{"psubscribe", "__keyevent*"}}})
+	_, err = e.subscriber.send(step{commands: [][]string{{"psubscribe", "__keyevent*"}}})
 	return e, err
 }
 
-func (e ear) close() {
-	for _, c := range append(e.speaks[:], e.hears) {
+func (e eventObserver) close() {
+	for _, c := range append(e.writers[:], e.subscriber) {
 		if c != nil {
 			_ = c.conn.Close()
 		}
@@ -82,25 +84,25 @@ func (e ear) close() {
 }
 
 // step runs a step and returns its events, all of which are sent before its replies.
-func (e ear) step(s step) (events []string, err error) {
-	if _, err := e.speaks[s.conn].send(s); err != nil {
+func (e eventObserver) step(s step) (events []string, err error) {
+	if _, err := e.writers[s.conn].send(s); err != nil {
 		return nil, err
 	}
-	heard, err := e.hears.send(step{commands: [][]string{{"ping"}}})
+	heard, err := e.subscriber.send(step{commands: [][]string{{"ping"}}})
 	for err == nil && text(heard[0].items[0]) != "pong\r\n" {
 		event, key := strings.TrimSpace(text(heard[0].items[2])), text(heard[0].items[3])
 		if _, event, _ = strings.Cut(event, ":"); event != "expired" {
 			events = append(events, fmt.Sprintf("%s %q", event, strings.TrimSuffix(key, "\r\n")))
 		}
-		heard[0], err = readReply(e.hears.r)
+		heard[0], err = readReply(e.subscriber.r)
 	}
 	return events, err
 }
 
 func compareEvents(subject, redis Dial, steps []step) (at int, what string, err error) {
-	here, err1 := listen(subject)
+	here, err1 := newEventObserver(subject)
 	defer here.close()
-	there, err2 := listen(redis)
+	there, err2 := newEventObserver(redis)
 	defer there.close()
 	if err := errors.Join(err1, err2); err != nil {
 		return 0, "", err

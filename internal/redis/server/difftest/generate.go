@@ -29,13 +29,13 @@ func (g generator) step() step {
 	for len(s.commands) < n {
 		s.commands = append(s.commands, g.command()...)
 	}
-	s.inline = g.IntN(20) == 0 && len(fmt.Sprint(s.commands)) < longestLine
+	s.inline = g.IntN(20) == 0 && len(fmt.Sprint(s.commands)) < maxInlineLen
 	return s
 }
 
 // maxInlineLen is well below the servers' limit for inline requests, because each byte is escaped
 // as four.
-const longestLine = 8 << 10
+const maxInlineLen = 8 << 10
 
 func (g generator) key() string {
 	if g.IntN(30) == 0 {
@@ -158,9 +158,9 @@ func (g generator) command() [][]string {
 	case 24, 25:
 		args = g.bitCommand()
 	case 26:
-		args = g.sketchCommand()
+		args = g.hyperLogLogCommand()
 	case 27, 28:
-		args = g.placeCommand()
+		args = g.geoCommand()
 	case 29:
 		args = g.sortCommand()
 	case 0, 1, 2, 3:
@@ -176,7 +176,7 @@ func (g generator) command() [][]string {
 	case 11:
 		args = g.otherCommand()
 	default:
-		args = g.typedCommand()
+		args = g.collectionCommand()
 	}
 	return [][]string{g.mangle(args)}
 }
@@ -235,7 +235,7 @@ func (g generator) stringCommand() []string {
 		}
 		return []string{pick(g, "getrange", "substr"), g.key(), g.integer(), g.integer()}
 	case 11:
-		return []string{"setrange", g.key(), pick(g, "0", "1", "5", "30", "-1", "536870911", "536870912", "9223372036854775807", "x"), g.short()}
+		return []string{"setrange", g.key(), pick(g, "0", "1", "5", "30", "-1", "536870911", "536870912", "9223372036854775807", "x"), g.setRangeValue()}
 	case 12, 13:
 		return []string{pick(g, "incr", "decr"), g.key()}
 	case 14, 15:
@@ -248,7 +248,7 @@ func (g generator) stringCommand() []string {
 
 // setRangeValue never returns a single byte, so that SETRANGE at the last valid offset fails
 // instead of creating a huge value.
-func (g generator) short() string { return pick(g, "", "ab", "xyz", "\x00\x01") }
+func (g generator) setRangeValue() string { return pick(g, "", "ab", "xyz", "\x00\x01") }
 
 func (g generator) keyCommand() []string {
 	switch g.IntN(10) {

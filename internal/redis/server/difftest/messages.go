@@ -9,48 +9,48 @@ import (
 	"testing"
 )
 
-// listeners is how many connections subscribe. Connection 0 publishes.
-const listeners = 2
+// subscribers is how many connections subscribe. Connection 0 publishes.
+const subscribers = 2
 
 // RunPubSub subscribes and unsubscribes some connections while another one publishes, and compares
 // everything that each receives.
-func RunMessages(t testing.TB, subject, redis Dial, o Options) {
+func RunPubSub(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
-	rounds(t, o, generator.messageStep, func(protos [connections]int, steps []step) (*difference, error) {
-		all, err := connect(subject, redis, protos, 1+listeners)
+	runRounds(t, o, generator.messageStep, func(protos [connections]int, steps []step) (*difference, error) {
+		all, err := connect(subject, redis, protos, 1+subscribers)
 		defer all.close()
 		if err != nil {
 			return nil, err
 		}
 		defer all.reset()
-		return firstDifference(steps, all.hear)
+		return firstDifference(steps, all.compareReceived)
 	})
 }
 
 // reset removes all subscriptions immediately, because a server notices a closed connection only
 // later.
-func (all party) reset() {
+func (all connPairs) reset() {
 	for _, p := range all {
 		for _, c := range []*client{p.subject, p.redis} {
-			_, _ = c.heard([]string{"reset"}) // the connection is closed next anyway
+			_, _ = c.sendAndDrain([]string{"reset"}) // the connection is closed next anyway
 		}
 	}
 }
 
 // compareReceived runs a step and compares what each connection receives. It starts with the
 // sender, so that messages to the others have been sent when they are checked.
-func (all party) hear(s step) (*difference, error) {
+func (all connPairs) compareReceived(s step) (*difference, error) {
 	for i := range all {
 		p, commands := all[(s.conn+i)%len(all)], s.commands
 		if i > 0 {
 			commands = nil
 		}
-		got, err1 := p.subject.heard(commands...)
-		want, err2 := p.redis.heard(commands...)
+		got, err1 := p.subject.sendAndDrain(commands...)
+		want, err2 := p.redis.sendAndDrain(commands...)
 		if err := errors.Join(err1, err2); err != nil {
 			return nil, err
 		}
-		if here, there := heardText(s.commands[0], got), heardText(s.commands[0], want); here != there {
+		if here, there := normalizeReceived(s.commands[0], got), normalizeReceived(s.commands[0], want); here != there {
 			return &difference{command: s.commands[0], subject: here, redis: there}, nil
 		}
 	}
@@ -59,7 +59,7 @@ func (all party) hear(s step) (*difference, error) {
 
 // sendAndDrain sends commands followed by a PING, and returns everything received up to the reply
 // to the PING.
-func (c *client) heard(commands ...[]string) (list []reply, err error) {
+func (c *client) sendAndDrain(commands ...[]string) (list []reply, err error) {
 	const mark = "that is all"
 	if err := c.write(step{commands: append(slices.Clip(commands), []string{"ping", mark})}); err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func (c *client) heard(commands ...[]string) (list []reply, err error) {
 // normalizeReceived formats what was received for a command. It sorts the parts that Redis returns
 // in hash table order: matching patterns, listed channels, and channels that are unsubscribed all
 // at once.
-func heardText(command []string, list []reply) string {
+func normalizeReceived(command []string, list []reply) string {
 	var lines, loose []string
 	for _, r := range list {
 		switch {
@@ -116,10 +116,10 @@ func (g generator) messageStep() step {
 	case 5: // what a subscriber may send depends on its protocol
 		args = pick(g, []string{"ping"}, []string{"get", "k0"}, []string{"reset"}, []string{"publish", channel(), "own"})
 	case 6, 7:
-		return only(pick(g, join([]string{"pubsub", pick(g, "numsub", "shardnumsub")}, some(channel)), []string{"pubsub", "numpat"},
+		return singleStep(pick(g, join([]string{"pubsub", pick(g, "numsub", "shardnumsub")}, some(channel)), []string{"pubsub", "numpat"},
 			join([]string{"pubsub", pick(g, "channels", "shardchannels")}, pick(g, nil, []string{pattern()})))...)
 	default:
-		return only(pick(g, "publish", "publish", "spublish"), channel(), g.value())
+		return singleStep(pick(g, "publish", "publish", "spublish"), channel(), g.value())
 	}
-	return step{conn: 1 + g.IntN(listeners), commands: [][]string{args}}
+	return step{conn: 1 + g.IntN(subscribers), commands: [][]string{args}}
 }

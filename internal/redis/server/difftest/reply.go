@@ -57,7 +57,7 @@ func readReply(r *bufio.Reader) (reply, error) {
 }
 
 // equivalent reports whether two replies to a command match, ignoring expected differences.
-func same(command string, a, b reply) bool {
+func equivalent(command string, a, b reply) bool {
 	switch command {
 	case "ttl", "expiretime":
 		return near(a, b, 2)
@@ -66,7 +66,7 @@ func same(command string, a, b reply) bool {
 	case "randomkey", "hello":
 		return a.kind == b.kind && (a.line == "-1") == (b.line == "-1")
 	case "object":
-		if isString(text(a)) && isString(text(b)) || isSorted(text(a)) && isSorted(text(b)) { // ENCODING depends on how the value was built, and on SORT
+		if isStringEncoding(text(a)) && isStringEncoding(text(b)) || isSortedSetEncoding(text(a)) && isSortedSetEncoding(text(b)) { // ENCODING depends on how the value was built, and on SORT
 			return true
 		}
 		return near(a, b, 100) // IDLETIME
@@ -82,7 +82,7 @@ func same(command string, a, b reply) bool {
 		const refused = "ERR One or more scores can't be converted into double"
 		return bytes.Equal(a.raw, b.raw) || (a.kind == '*' || a.kind == ':') && b.line == refused
 	case "xinfo":
-		return sameButTimes(a, b)
+		return sameIgnoringTimes(a, b)
 	case "xpending":
 		return samePending(a, b)
 	case "memory": // USAGE
@@ -118,12 +118,12 @@ func text(r reply) string {
 	return strings.TrimPrefix(string(body), "txt:")
 }
 
-func isString(encoding string) bool {
+func isStringEncoding(encoding string) bool {
 	encoding = strings.TrimSpace(encoding)
 	return encoding == "int" || encoding == "embstr" || encoding == "raw"
 }
 
-func isSorted(encoding string) bool {
+func isSortedSetEncoding(encoding string) bool {
 	encoding = strings.TrimSpace(encoding)
 	return encoding == "listpack" || encoding == "skiplist"
 }
@@ -166,7 +166,7 @@ func sameExec(queued []string, a, b reply) bool {
 		return bytes.Equal(a.raw, b.raw)
 	}
 	for i := range a.items {
-		if !same(queued[i], a.items[i], b.items[i]) {
+		if !equivalent(queued[i], a.items[i], b.items[i]) {
 			return false
 		}
 	}

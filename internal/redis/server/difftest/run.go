@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	connections = 2
-	roundSteps  = 250
-	replyLimit  = 10 * time.Second
-	shrinkLimit = 10 * time.Second
+	connections   = 2
+	roundSteps    = 250
+	replyTimeout  = 10 * time.Second
+	shrinkTimeout = 10 * time.Second
 )
 
 // Options bound a run. The environment overrides them: REPLD_DIFF_SEED, REPLD_DIFF_COMMANDS, REPLD_DIFF_TIME.
@@ -57,7 +57,7 @@ func (o *Options) fromEnvironment(t testing.TB) {
 // difference. It flushes both servers.
 func Run(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
-	rounds(t, o, generator.step, func(protos [connections]int, steps []step) (*difference, error) {
+	runRounds(t, o, generator.step, func(protos [connections]int, steps []step) (*difference, error) {
 		return compare(subject, redis, protos, steps)
 	})
 }
@@ -66,7 +66,7 @@ func Run(t testing.TB, subject, redis Dial, o Options) {
 type trial func(protos [connections]int, steps []step) (*difference, error)
 
 // runRounds generates and runs rounds of steps until a limit in o is reached.
-func rounds(t testing.TB, o Options, draw func(generator) step, try trial) {
+func runRounds(t testing.TB, o Options, draw func(generator) step, try trial) {
 	t.Helper()
 	o.fromEnvironment(t)
 	end := time.Now().Add(o.Time)
@@ -121,7 +121,7 @@ func transcript(steps []step) string {
 // shrink minimizes a failing sequence by dropping ever smaller runs of steps, for at most
 // shrinkTimeout.
 func shrink(try trial, protos [connections]int, steps []step, d *difference) ([]step, *difference) {
-	end := time.Now().Add(shrinkLimit)
+	end := time.Now().Add(shrinkTimeout)
 	for size := len(steps) / 2; size > 0; size /= 2 {
 		for from := 0; from+size < len(steps) && time.Now().Before(end); {
 			fewer := append(append([]step(nil), steps[:from]...), steps[from+size:]...)
@@ -167,17 +167,17 @@ func (c *client) send(s step) ([]reply, error) {
 
 // ask sends one command and reads its reply.
 func (c *client) ask(args ...string) (reply, error) {
-	if err := c.write(only(args...)); err != nil {
+	if err := c.write(singleStep(args...)); err != nil {
 		return reply{}, err
 	}
 	return c.read()
 }
 
 // singleStep returns a step with one command.
-func only(args ...string) step { return step{commands: [][]string{args}} }
+func singleStep(args ...string) step { return step{commands: [][]string{args}} }
 
 func (c *client) read() (reply, error) {
-	if err := c.conn.SetReadDeadline(time.Now().Add(replyLimit)); err != nil {
+	if err := c.conn.SetReadDeadline(time.Now().Add(replyTimeout)); err != nil {
 		return reply{}, err
 	}
 	return readReply(c.r)
@@ -195,7 +195,7 @@ func (c *client) write(s step) error {
 			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
 		}
 	}
-	if err := c.conn.SetWriteDeadline(time.Now().Add(replyLimit)); err != nil {
+	if err := c.conn.SetWriteDeadline(time.Now().Add(replyTimeout)); err != nil {
 		return err
 	}
 	_, err := io.WriteString(c.conn, b.String())
@@ -222,11 +222,11 @@ type pair struct {
 }
 
 // connPairs holds all connections of a trial.
-type party []pair
+type connPairs []pair
 
 // connect opens n connections to each server, alternating between the protocols, and flushes both
 // servers. The caller must close the result even if there is an error.
-func connect(subject, redis Dial, protos [connections]int, n int) (all party, err error) {
+func connect(subject, redis Dial, protos [connections]int, n int) (all connPairs, err error) {
 	for i := range n {
 		var p pair
 		var err1, err2 error
@@ -244,7 +244,7 @@ func connect(subject, redis Dial, protos [connections]int, n int) (all party, er
 	return all, nil
 }
 
-func (all party) close() {
+func (all connPairs) close() {
 	for _, p := range all {
 		for _, c := range []*client{p.subject, p.redis} {
 			if c != nil {
@@ -307,7 +307,7 @@ func (p *pair) same(name string, got, want reply) bool {
 		p.queued = nil
 		return sameExec(queued, got, want)
 	}
-	return same(name, got, want)
+	return equivalent(name, got, want)
 }
 
 // Commands returns random commands of all kinds for one connection, including invalid ones.
@@ -315,7 +315,7 @@ func Commands(r *rand.Rand) [][]string { return generator{r}.step().commands }
 
 // SampleCommands returns the commands that Run, RunBlocking and RunPubSub generate in the given
 // number of steps each.
-func Drawn(steps int) (all [][]string) {
+func SampleCommands(steps int) (all [][]string) {
 	g := generator{rand.New(rand.NewPCG(1, 0))}
 	for range steps {
 		for _, s := range []step{g.step(), g.waitStep(), g.messageStep()} {

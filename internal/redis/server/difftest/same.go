@@ -8,7 +8,7 @@ import (
 // RunLines sends command lines in order to both servers, in both protocols, and fails t at the
 // first difference. Arguments are separated by spaces, and "" is an empty argument. It flushes both
 // servers.
-func Same(t testing.TB, subject, redis Dial, lines string) {
+func RunLines(t testing.TB, subject, redis Dial, lines string) {
 	t.Helper()
 	var steps []step
 	for line := range strings.Lines(lines) {

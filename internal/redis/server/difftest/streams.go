@@ -25,7 +25,7 @@ func (g generator) ids() []string {
 }
 
 // rangeBound returns the start or end of a range of entries.
-func (g generator) edge() string {
+func (g generator) rangeBound() string {
 	return pick(g, "-", "+", "-", "+", "", "(") + pick(g, "", "", g.id())
 }
 
@@ -54,7 +54,7 @@ func (g generator) streamCommand() []string {
 	case 9:
 		return join([]string{"xdel", key}, g.ids())
 	case 10, 11:
-		return join([]string{pick(g, "xrange", "xrevrange"), key, g.edge(), g.edge()}, g.options(count, []string{"foo"}))
+		return join([]string{pick(g, "xrange", "xrevrange"), key, g.rangeBound(), g.rangeBound()}, g.options(count, []string{"foo"}))
 	case 12:
 		return join([]string{"xsetid", key, g.id()}, g.options([]string{"entriesadded", pick(g, "0", "5", "100", "-1", "x")}, []string{"maxdeletedid", g.id()}))
 	case 13:
@@ -69,7 +69,7 @@ func (g generator) streamCommand() []string {
 	case 21, 22:
 		return join([]string{"xack", key, group}, g.ids())
 	case 23:
-		return pick(g, []string{"xpending", key, group}, join([]string{"xpending", key, group, g.edge(), g.edge(), "10"}, g.options([]string{consumer})),
+		return pick(g, []string{"xpending", key, group}, join([]string{"xpending", key, group, g.rangeBound(), g.rangeBound(), "10"}, g.options([]string{consumer})),
 			[]string{"xpending", key, group, "idle", pick(g, "0", "1000000", "x"), "-", "+", "10"})
 	case 24:
 		return join([]string{"xclaim", key, group, consumer, pick(g, "0", "0", "1000000", "x")}, g.ids(),
@@ -83,7 +83,7 @@ func (g generator) streamCommand() []string {
 }
 
 // sameIgnoringTimes compares XINFO replies, ignoring times and storage details.
-func sameButTimes(a, b reply) bool {
+func sameIgnoringTimes(a, b reply) bool {
 	if a.kind != b.kind || len(a.items) != len(b.items) {
 		return false
 	}
@@ -99,7 +99,7 @@ func sameButTimes(a, b reply) bool {
 				continue
 			}
 		}
-		if !sameButTimes(a.items[i], b.items[i]) {
+		if !sameIgnoringTimes(a.items[i], b.items[i]) {
 			return false
 		}
 	}

@@ -10,7 +10,7 @@ func (g generator) bitCommand() []string {
 	bit := func() string {
 		return pick(g, strconv.Itoa(g.IntN(300)), strconv.Itoa(g.IntN(40)), "-1", "x", "4294967296")
 	}
-	place := func() string { return pick(g, "", "", "", "#") + strconv.Itoa(g.IntN(40)) }
+	offset := func() string { return pick(g, "", "", "", "#") + strconv.Itoa(g.IntN(40)) }
 	key := pick(g, g.key(), g.typedKey("b"), g.typedKey("b"), g.typedKey("b"))
 	ends := join([]string{g.index()}, g.options([]string{pick(g, g.index(), "-1")}, []string{pick(g, "bit", "byte", "BIT", "foo")}))
 	switch g.IntN(12) {
@@ -28,13 +28,13 @@ func (g generator) bitCommand() []string {
 	args := []string{pick(g, "bitfield", "bitfield", "bitfield", "bitfield_ro"), key}
 	for range 1 + g.IntN(4) {
 		kind := pick(g, "i", "u") + pick(g, "1", "2", "5", "8", "16", "63", "64", "65")
-		args = append(args, pick(g, []string{"get", kind, place()}, []string{"set", kind, place(), g.operand()}, []string{"incrby", kind, place(), g.operand()},
-			[]string{"incrby", kind, place(), g.operand()}, []string{"overflow", pick(g, "wrap", "sat", "fail", "SAT", "foo")})...)
+		args = append(args, pick(g, []string{"get", kind, offset()}, []string{"set", kind, offset(), g.operand()}, []string{"incrby", kind, offset(), g.operand()},
+			[]string{"incrby", kind, offset(), g.operand()}, []string{"overflow", pick(g, "wrap", "sat", "fail", "SAT", "foo")})...)
 	}
 	return args
 }
 
-func (g generator) sketchCommand() []string {
+func (g generator) hyperLogLogCommand() []string {
 	keys := []string{g.typedKey("p")}
 	for g.IntN(2) == 0 {
 		keys = append(keys, g.typedKey("p"))
@@ -46,13 +46,13 @@ func (g generator) sketchCommand() []string {
 		return join([]string{"pfmerge"}, keys)
 	}
 	args := []string{"pfadd", keys[0]}
-	for range g.IntN(g.lot()*3 + 1) {
+	for range g.IntN(g.maxElements()*3 + 1) {
 		args = append(args, strconv.Itoa(g.IntN(100_000)))
 	}
 	return args
 }
 
-func (g generator) placeCommand() []string {
+func (g generator) geoCommand() []string {
 	key, member := g.typedKey("g"), func() string { return "m" + strconv.Itoa(g.IntN(12)) }
 	point := func() []string {
 		if g.IntN(15) == 0 {

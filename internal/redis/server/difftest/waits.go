@@ -17,23 +17,23 @@ const waiters = 4
 // all replies. After each step, every connection that is no longer blocked in Redis must have the
 // same reply from the subject. A connection that is still blocked at its next step, or at the end,
 // is unblocked, which shows that the subject did not serve it either.
-func RunWaits(t testing.TB, subject, redis Dial, o Options) {
+func RunBlocking(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
-	rounds(t, o, generator.waitStep, func(protos [connections]int, steps []step) (*difference, error) {
+	runRounds(t, o, generator.waitStep, func(protos [connections]int, steps []step) (*difference, error) {
 		all, err := connect(subject, redis, protos, 1+waiters)
 		defer all.close()
 		if err != nil {
 			return nil, err
 		}
-		room, err := newWaitingRoom(all)
+		bt, err := newBlockingTrial(all)
 		if err != nil {
 			return nil, err
 		}
-		if d, err := firstDifference(steps, room.step); d != nil || err != nil {
+		if d, err := firstDifference(steps, bt.step); d != nil || err != nil {
 			return d, err
 		}
-		for i := range room.waiters {
-			d, err := room.unblock(&room.waiters[i])
+		for i := range bt.waiters {
+			d, err := bt.unblock(&bt.waiters[i])
 			if err != nil {
 				return nil, err
 			}
@@ -47,7 +47,7 @@ func RunWaits(t testing.TB, subject, redis Dial, o Options) {
 }
 
 // blockingTrial holds the writing connection and the connections that may block.
-type waitingRoom struct {
+type blockingTrial struct {
 	writer  *pair
 	waiters []waiter
 }
@@ -58,8 +58,8 @@ type waiter struct {
 	command            []string // the unanswered command, or nil
 }
 
-func newWaitingRoom(all party) (*waitingRoom, error) {
-	r := &waitingRoom{writer: &all[0]}
+func newBlockingTrial(all connPairs) (*blockingTrial, error) {
+	r := &blockingTrial{writer: &all[0]}
 	for i := 1; i < len(all); i++ {
 		here, err1 := all[i].subject.ask("client", "id")
 		there, err2 := all[i].redis.ask("client", "id")
@@ -71,35 +71,35 @@ func newWaitingRoom(all party) (*waitingRoom, error) {
 	return r, nil
 }
 
-func (r *waitingRoom) step(s step) (d *difference, err error) {
+func (r *blockingTrial) step(s step) (d *difference, err error) {
 	if s.conn == 0 {
 		d, err = r.writer.run(s)
 	} else {
 		d, err = r.begin(&r.waiters[s.conn-1], s.commands[0])
 	}
 	for i := 0; i < len(r.waiters) && d == nil && err == nil; i++ {
-		d, err = r.settle(&r.waiters[i])
+		d, err = r.compareIfUnblocked(&r.waiters[i])
 	}
 	return d, err
 }
 
 // begin sends a blocking command. When it returns, Redis has executed the command. If it blocked in
 // Redis, the subject has executed it too.
-func (r *waitingRoom) begin(w *waiter, command []string) (*difference, error) {
+func (r *blockingTrial) begin(w *waiter, command []string) (*difference, error) {
 	if d, err := r.unblock(w); d != nil || err != nil {
 		return d, err
 	}
 	w.command = command
-	if err := errors.Join(w.subject.write(only(command...)), w.redis.write(step{commands: [][]string{{"ping"}, command}})); err != nil {
+	if err := errors.Join(w.subject.write(singleStep(command...)), w.redis.write(step{commands: [][]string{{"ping"}, command}})); err != nil {
 		return nil, err
 	}
 	if _, err := w.redis.read(); err != nil { // Redis executes all that it has read before it answers any of it
 		return nil, err
 	}
 	if waits, err := blocked(r.writer.redis, w.redisID); !waits || err != nil {
-		return w.answered()
+		return w.compareReplies()
 	}
-	for end := time.Now().Add(replyLimit); time.Now().Before(end); {
+	for end := time.Now().Add(replyTimeout); time.Now().Before(end); {
 		if waits, err := blocked(r.writer.subject, w.subjectID); waits || err != nil {
 			return nil, err
 		}
@@ -110,18 +110,18 @@ func (r *waitingRoom) begin(w *waiter, command []string) (*difference, error) {
 
 // compareIfUnblocked compares the replies to the waiter's command if it is no longer blocked in
 // Redis.
-func (r *waitingRoom) settle(w *waiter) (*difference, error) {
+func (r *blockingTrial) compareIfUnblocked(w *waiter) (*difference, error) {
 	if w.command == nil {
 		return nil, nil
 	}
 	if waits, err := blocked(r.writer.redis, w.redisID); waits || err != nil {
 		return nil, err
 	}
-	return w.answered()
+	return w.compareReplies()
 }
 
 // unblock unblocks the waiter as a timeout would, and compares the replies.
-func (r *waitingRoom) unblock(w *waiter) (*difference, error) {
+func (r *blockingTrial) unblock(w *waiter) (*difference, error) {
 	if w.command == nil {
 		return nil, nil
 	}
@@ -130,11 +130,11 @@ func (r *waitingRoom) unblock(w *waiter) (*difference, error) {
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	return w.answered()
+	return w.compareReplies()
 }
 
-// answered compares the replies to the waiter's command.
-func (w *waiter) answered() (*difference, error) {
+// compareReplies compares the replies to the waiter's command.
+func (w *waiter) compareReplies() (*difference, error) {
 	command := w.command
 	w.command = nil
 	want, err := w.redis.read()
@@ -172,7 +172,7 @@ func (g generator) waitStep() step {
 		z, l := g.waitKey("z"), g.waitKey("l")
 		return step{commands: [][]string{{"del", z, l}, pick(g, []string{"zunionstore", z, "1", g.waitKey("z")}, []string{"sort", g.waitKey("l"), "alpha", "store", l})}}
 	}
-	return only(g.wakeCommand()...)
+	return singleStep(g.wakeCommand()...)
 }
 
 // waitKey returns one of two keys of the given type or, rarely, a key of another type.

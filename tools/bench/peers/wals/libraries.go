@@ -56,11 +56,11 @@ func openRepld(dir string) (func([]byte) error, func() error, error) {
 }
 
 // batcher lets many callers share a single writer.
-type gatherer struct {
-	mu    sync.Mutex
-	more  *sync.Cond
-	batch *batch
-	over  bool
+type batcher struct {
+	mu     sync.Mutex
+	more   *sync.Cond
+	batch  *batch
+	closed bool
 }
 
 type batch struct {
@@ -71,17 +71,17 @@ type batch struct {
 
 // withGroupCommit calls write from one goroutine, with all payloads that arrived during the
 // previous call.
-func gather(write func([][]byte) error, end func() error) (func([]byte) error, func() error, error) {
-	g := &gatherer{batch: &batch{done: make(chan struct{})}}
+func withGroupCommit(write func([][]byte) error, end func() error) (func([]byte) error, func() error, error) {
+	g := &batcher{batch: &batch{done: make(chan struct{})}}
 	g.more = sync.NewCond(&g.mu)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
 			g.mu.Lock()
-			for len(g.batch.payloads) == 0 && !g.over {
+			for len(g.batch.payloads) == 0 && !g.closed {
 				g.more.Wait()
 			}
-			b, over := g.batch, g.over
+			b, over := g.batch, g.closed
 			g.batch = &batch{done: make(chan struct{})}
 			g.mu.Unlock()
 			if len(b.payloads) == 0 && over {
@@ -104,7 +104,7 @@ func gather(write func([][]byte) error, end func() error) (func([]byte) error, f
 	}
 	return one, func() error {
 		g.mu.Lock()
-		g.over = true
+		g.closed = true
 		g.mu.Unlock()
 		g.more.Signal()
 		wg.Wait()
@@ -121,7 +121,7 @@ func openRaftWAL(dir string) (func([]byte) error, func() error, error) {
 		return nil, nil, err
 	}
 	index := uint64(0)
-	return gather(func(all [][]byte) error {
+	return withGroupCommit(func(all [][]byte) error {
 		logs := make([]*raft.Log, len(all))
 		for i, p := range all {
 			index++
@@ -138,7 +138,7 @@ func openTidwall(dir string) (func([]byte) error, func() error, error) {
 	}
 	index := uint64(0)
 	b := new(tidwall.Batch)
-	return gather(func(all [][]byte) error {
+	return withGroupCommit(func(all [][]byte) error {
 		b.Clear()
 		for _, p := range all {
 			index++
@@ -154,7 +154,7 @@ func openEtcd(dir string) (func([]byte) error, func() error, error) {
 		return nil, nil, err
 	}
 	index := uint64(0)
-	return gather(func(all [][]byte) error {
+	return withGroupCommit(func(all [][]byte) error {
 		entries := make([]*raftpb.Entry, len(all))
 		for i, p := range all {
 			index++
@@ -165,7 +165,7 @@ func openEtcd(dir string) (func([]byte) error, func() error, error) {
 }
 
 func openPebble(dir string) (func([]byte) error, func() error, error) {
-	db, err := pebble.Open(dir, &pebble.Options{Logger: quiet{}})
+	db, err := pebble.Open(dir, &pebble.Options{Logger: nopLogger{}})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -206,10 +206,10 @@ func openDisk(dir string) (func([]byte) error, func() error, error) {
 }
 
 // nopLogger discards Pebble's log messages.
-type quiet struct{}
+type nopLogger struct{}
 
-func (quiet) Infof(string, ...any)  {}
-func (quiet) Errorf(string, ...any) {}
-func (quiet) Fatalf(format string, args ...any) {
+func (nopLogger) Infof(string, ...any)  {}
+func (nopLogger) Errorf(string, ...any) {}
+func (nopLogger) Fatalf(format string, args ...any) {
 	panic(format)
 }
