@@ -1,16 +1,16 @@
 package mutants
 
 var failoverMutants = []Mutant{
-	{Name: "statefile-no-fsync", Rule: "R3", Critical: true, File: "failover/slotcodec.go",
+	{Name: "statefile-no-fsync", Rule: "R3", Critical: true, File: "failover/statefile_codec.go",
 		Find:    "if err := f.SyncData(); err != nil {",
 		Replace: "if err := error(nil); err != nil {", Layers: layers(failoverTests.only("Slots"), coreTests)},
-	{Name: "statefile-one-slot", Rule: "R3", Critical: true, File: "failover/slots.go",
+	{Name: "statefile-one-slot", Rule: "R3", Critical: true, File: "failover/statefile.go",
 		Find:    "for i := range 2 {",
 		Replace: "for i := range 1 {", Layers: layers(failoverTests.only("Slots"), coreTests)},
-	{Name: "statefile-dir-unsynced", Rule: "D22", Critical: true, File: "failover/slots.go",
+	{Name: "statefile-dir-unsynced", Rule: "D22", Critical: true, File: "failover/statefile.go",
 		Find:    "return durable.SyncDir(o.FS, o.Dir)",
 		Replace: "_ = durable.SyncDir\n\treturn nil", Layers: layers(failoverTests.only("Slots"), crashTests)},
-	{Name: "statefile-older-slot-wins", Rule: "D11", Critical: false, File: "failover/slots.go",
+	{Name: "statefile-older-slot-wins", Rule: "D11", Critical: false, File: "failover/statefile.go",
 		Find:    "case s[0].Generation > s[1].Generation:\n		return s[0], 1",
 		Replace: "case s[0].Generation > s[1].Generation:\n		return s[1], 0", Layers: layers(failoverTests.only("Slots"), coreTests)},
 	{Name: "fence-not-persisted", Rule: "R3", Critical: true, File: "failover/fence.go",

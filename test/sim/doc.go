@@ -17,7 +17,7 @@
 // which it may only for a disk error that was injected; R12 and R15 by the second phase. In the end every
 // key is what the committed history makes of it, on all nodes.
 //
-// Beside the writers of strings a gatherer has collections of all types, and workers wait for jobs (gather.go): no element that was acked is missing, none is there twice, every job is done. What is
+// Beside the writers of strings a gatherer has collections of all types, and workers wait for jobs (collections.go): no element that was acked is missing, none is there twice, every job is done. What is
 // rare among that is counted (rare.go), and a run of some hundred seeds fails if it did not happen.
 //
 // # What is not the same as in a real cluster
