@@ -82,16 +82,16 @@ demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone
 
 .PHONY: demo-groups bench-groups
 demo-groups: ## two groups active on two machines; one is killed, returns, and takes its group back
-	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/whole.test ./test
-	@cd test && ../bin/whole.test -test.run 'TestActiveActive$$' -test.v >../bin/demo-groups.txt || { cat ../bin/demo-groups.txt; exit 1; }
+	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/whole.test ./test/e2e
+	@cd test/e2e && ../../bin/whole.test -test.run 'TestActiveActive$$' -test.v >../../bin/demo-groups.txt || { cat ../bin/demo-groups.txt; exit 1; }
 	@sed -E '/^(=== |--- |PASS)/d; s/[a-z_]+\.go:[0-9]+: //' bin/demo-groups.txt
 
 bench-groups: ## what 20 groups cost beside one, 50 clusters at one witness, and writes while members change
-	go test $(ALL_TIERS) ./test -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m
+	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m
 
 .PHONY: demo-move
 demo-move: ## a Redis with 1 M keys moves in and out again while 16 clients write (needs redis-server)
-	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/moving.test ./test/moving
+	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/moving.test ./test/migration
 	@CI=true KEYS=$(or $(KEYS),1000000) bin/moving.test -test.run 'TestMove$$' -test.v -test.timeout 30m
 
 # The three tiers of tests: see CONTRIBUTING.md. tools/bench is a module of its own, so that the
@@ -112,7 +112,7 @@ test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race 
 	$(MAKE) fuzz-seeded
 
 test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
-	$(TESTRUN) -tier e2e -alone repld/internal/torture ./test ./... -- -timeout 30m
+	$(TESTRUN) -tier e2e -alone repld/internal/torture ./test/e2e ./... -- -timeout 30m
 	$(MAKE) -j1 demo redis-suite torture
 
 race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)
@@ -126,14 +126,14 @@ $(OTHER_SERVERS):
 .PHONY: test-others
 test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commander, which micromamba and npm install below bin/
 	npm install --prefix bin/others --ignore-scripts --no-audit --no-fund redis-commander@0.9.0
-	COMMANDER=1 PATH="$(CURDIR)/bin/others/node_modules/.bin:$$PATH" go test $(ALL_TIERS) -count 1 ./test/moving -run TestCommander
-	OTHERS='$(addsuffix /bin,$^)' go test $(ALL_TIERS) -count 1 -timeout 20m ./test/moving -run TestOtherServers
+	COMMANDER=1 PATH="$(CURDIR)/bin/others/node_modules/.bin:$$PATH" go test $(ALL_TIERS) -count 1 ./test/migration -run TestCommander
+	OTHERS='$(addsuffix /bin,$^)' go test $(ALL_TIERS) -count 1 -timeout 20m ./test/migration -run TestOtherServers
 	NEWER=$(CURDIR)/bin/others/redis-server@7.4/bin/redis-server go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestNewer/7.4
 	NEWER=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestNewer
 
 .PHONY: redis-suite
 redis-suite: build ## the tests that Redis has for itself, against a node (UNITS='unit/type/list')
-	@go run ./test/suite -bin bin $(UNITS)
+	@go run ./test/redissuite -bin bin $(UNITS)
 
 sim: ## SEEDS (2000) lives of whole clusters in simulated time, from seed FROM (1) on, in two processes
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/sim.test ./test/sim
@@ -179,7 +179,7 @@ FUZZED = $(shell git ls-files '*_test.go' | xargs grep -l '^func Fuzz' | xargs -
 
 .PHONY: fuzz-seeded
 fuzz-seeded: ## every fuzz target with VARIANTS (300) damaged copies of each example, the same ones for the same REPLD_SEED (1)
-	@! git grep -nw 'f\.Add' -- '*_test.go' || { echo 'give examples by chance.Add, or they get no variants'; exit 1; }
+	@! git grep -nw 'f\.Add' -- '*_test.go' || { echo 'give examples by seed.Add, or they get no variants'; exit 1; }
 	REPLD_SEED=$(or $(REPLD_SEED),1) REPLD_VARIANTS=$(or $(VARIANTS),300) go test $(ALL_TIERS) -vet=off -run '^Fuzz' $(FUZZED:%=./%)
 
 # Go reports an input that is under way when the time is over as a failure, with "context deadline exceeded". That is none.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"repld/internal/torture/faultfs"
+	"repld/internal/testutil/faultfs"
 	"repld/wal"
 )
 

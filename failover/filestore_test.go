@@ -12,7 +12,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 	"repld/wal"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 	"repld/wal"
 )
 
@@ -252,8 +252,8 @@ func FuzzDecodeMembers(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	chance.Add(f, b[:1000])
-	chance.Add(f, encodeEnvelope(membersMagic, 1, []byte(`{"epoch":1,"future":1}`)))
+	seed.Add(f, b[:1000])
+	seed.Add(f, encodeEnvelope(membersMagic, 1, []byte(`{"epoch":1,"future":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMembers(b)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 )
 
 // MembersFile is the name of the membership file in a group's directory. It holds two copies of one
@@ -74,7 +74,7 @@ func decodeMembers(b []byte) (*Members, error) {
 		return nil, err
 	}
 	var m Members
-	if err := strict.Decode(doc, &m); err != nil {
+	if err := strictjson.Decode(doc, &m); err != nil {
 		return nil, fmt.Errorf("%w: %w", errBadEnvelope, err)
 	}
 	return &m, nil

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/wal"
 )
 
@@ -24,7 +24,7 @@ type RunnerOptions struct {
 	Next   func() wal.SyncSet // Next returns the sync set with which this node starts an epoch. Its Version is ignored, as is this node if it is listed.
 	Bounds StepTimeouts       // timeout of each step
 	Tick   time.Duration      // resolution of the timeouts, default 100 ms
-	Bell   *doze.Signal       // the group's activity signal; nil never quiesces
+	Bell   *quiesce.Signal    // the group's activity signal; nil never quiesces
 	Now    func() time.Time   // timestamps the token for display; default time.Now
 	Logger *slog.Logger       // default discards
 }

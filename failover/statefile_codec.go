@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 )
 
 // encodeState encodes s. It rejects a state that decodeState would reject or that does not fit in a
@@ -32,7 +32,7 @@ func decodeState(b []byte) (State, error) {
 		return State{}, err
 	}
 	var s State
-	if err := strict.Decode(doc, &s); err != nil {
+	if err := strictjson.Decode(doc, &s); err != nil {
 		return State{}, fmt.Errorf("%w: %w", errBadEnvelope, err)
 	}
 	if s.Generation != gen || gen == 0 {

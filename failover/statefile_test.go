@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/torture/faultfs"
-	"repld/test/chance"
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
+	"repld/internal/testutil/faultfs"
+	"repld/internal/testutil/seed"
 	"repld/wal"
 )
 
@@ -218,9 +218,9 @@ func FuzzDecodeState(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		chance.Add(f, b)
+		seed.Add(f, b)
 	}
-	chance.Add(f, encodeEnvelope(slotMagic, 1, []byte(`{"generation":1,"voter":false,"future":1}`)))
+	seed.Add(f, encodeEnvelope(slotMagic, 1, []byte(`{"generation":1,"voter":false,"future":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := decodeState(b)
 		if err != nil {
@@ -238,7 +238,7 @@ func FuzzDecodeState(f *testing.F) {
 }
 
 func FuzzDecodeRecord(f *testing.F) {
-	chance.Add(f, encodeEnvelope(tokenMagic, 1, []byte(`{"epoch":1,"holder":"a","sync":{"version":1,"members":["b"],"k":1},"reason":"","time":"0001-01-01T00:00:00Z","rev":1}`)))
+	seed.Add(f, encodeEnvelope(tokenMagic, 1, []byte(`{"epoch":1,"holder":"a","sync":{"version":1,"members":["b"],"k":1},"reason":"","time":"0001-01-01T00:00:00Z","rev":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		rec, err := decodeRecord(b)
 		if err == nil && (rec.Rev == 0 || rec.Epoch == 0 || rec.Holder == "") {

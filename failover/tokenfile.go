@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/base/strict"
-	"repld/internal/base/system"
+	"repld/internal/base/platform"
+	"repld/internal/base/strictjson"
 )
 
 // link stores rec under its revision's name, and returns false if the name is taken. The content is
@@ -54,14 +54,14 @@ func (s *FileStore) link(rec Record) (bool, error) {
 // sameFile reports whether two names refer to the same file. NFS can report that a name exists when
 // the server has just created it and the reply was lost; see BUGS in link(2).
 func (s *FileStore) sameFile(a, b string) bool {
-	var files [2]system.File
+	var files [2]platform.File
 	for i, name := range []string{a, b} {
 		info, err := s.o.FS.Stat(name)
 		if err != nil {
 			return false
 		}
 		var known bool
-		if files[i], known = system.FileOf(info); !known {
+		if files[i], known = platform.FileOf(info); !known {
 			return false
 		}
 	}
@@ -141,7 +141,7 @@ func decodeRecord(b []byte) (Record, error) {
 		return Record{}, fmt.Errorf("%w: %d bytes after the record", errBadEnvelope, extra)
 	}
 	var rec Record
-	if err := strict.Decode(doc, &rec); err != nil {
+	if err := strictjson.Decode(doc, &rec); err != nil {
 		return Record{}, fmt.Errorf("%w: %w", errBadEnvelope, err)
 	}
 	if rec.Rev != rev || rev == 0 || rec.Epoch == 0 || rec.Holder == "" {

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // memConn writes to a buffer and reads from one.
@@ -147,8 +147,8 @@ func FuzzSealedConn(f *testing.F) {
 	m := &memConn{}
 	c := newChecksumConn(m)
 	_, _ = c.Write([]byte("hello"))
-	chance.Add(f, m.out.Bytes())
-	chance.Add(f, []byte{0xff, 0xff, 0xff, 0xff})
+	seed.Add(f, m.out.Bytes())
+	seed.Add(f, []byte{0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s := newChecksumConn(&memConn{in: bytes.NewReader(b)})
 		_, _ = io.Copy(io.Discard, s)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 )
 
 // keepConnected dials p whenever there is no session with it.
@@ -104,9 +104,9 @@ func (m *Mesh) pause(ctx context.Context, d time.Duration) bool {
 
 // accept accepts inbound connections until ctx is done.
 func (m *Mesh) accept(ctx context.Context, l net.Listener) {
-	g := admit.New(admit.Options{Max: m.o.MaxHandshakes, WaitWhenFull: true, OnEvict: func(out net.Conn, err error) {
-		if m.logFilter.allowEvery("\x00flood", admit.Host(out), unknownHostLogInterval) {
-			m.log.Warn("too many unauthenticated peer connections, closing the oldest", "limit", m.o.MaxHandshakes, "host", admit.Host(out))
+	g := connlimit.New(connlimit.Options{Max: m.o.MaxHandshakes, WaitWhenFull: true, OnEvict: func(out net.Conn, err error) {
+		if m.logFilter.allowEvery("\x00flood", connlimit.Host(out), unknownHostLogInterval) {
+			m.log.Warn("too many unauthenticated peer connections, closing the oldest", "limit", m.o.MaxHandshakes, "host", connlimit.Host(out))
 			m.o.OnRefused("", remote(out), err)
 		}
 	}})
@@ -167,7 +167,7 @@ func errorWithoutAddr(err error) string {
 var errUnauthenticated = errors.New("peer authentication failed")
 
 // handleInbound turns a connection into a session, or closes it.
-func (m *Mesh) handleInbound(ctx context.Context, g *admit.Limiter, c net.Conn) *session {
+func (m *Mesh) handleInbound(ctx context.Context, g *connlimit.Limiter, c net.Conn) *session {
 	info, s, err := m.acceptConn(ctx, g, c)
 	if err == nil {
 		return s // nil for a link, which has its own goroutine
@@ -179,7 +179,7 @@ func (m *Mesh) handleInbound(ctx context.Context, g *admit.Limiter, c net.Conn) 
 			m.probePeerAddress(ctx, p)
 		}
 	} else {
-		about, every = m.logFilter.unknownHostKey(admit.Host(c)), unknownHostLogInterval
+		about, every = m.logFilter.unknownHostKey(connlimit.Host(c)), unknownHostLogInterval
 	}
 	if (errors.Is(err, ErrRefused) || errors.Is(err, errUnauthenticated)) && ctx.Err() == nil && m.logFilter.allowEvery(about, errorWithoutAddr(err), every) {
 		m.log.Warn("inbound peer handshake failed", "peer", info.Node, "addr", remote(c), "err", err)
@@ -188,7 +188,7 @@ func (m *Mesh) handleInbound(ctx context.Context, g *admit.Limiter, c net.Conn) 
 	return nil
 }
 
-func (m *Mesh) acceptConn(ctx context.Context, g *admit.Limiter, c net.Conn) (PeerInfo, *session, error) {
+func (m *Mesh) acceptConn(ctx context.Context, g *connlimit.Limiter, c net.Conn) (PeerInfo, *session, error) {
 	raw := c // c is wrapped below
 	defer context.AfterFunc(ctx, func() { _ = raw.SetDeadline(expiredDeadline()) })()
 	if m.o.WrapServer != nil {
@@ -199,7 +199,7 @@ func (m *Mesh) acceptConn(ctx context.Context, g *admit.Limiter, c net.Conn) (Pe
 			return PeerInfo{}, nil, fmt.Errorf("%w: %w", errUnauthenticated, err)
 		}
 		if !g.MarkAuthenticated(c) {
-			return PeerInfo{}, nil, admit.ErrFlood
+			return PeerInfo{}, nil, connlimit.ErrFlood
 		}
 		c = wrapped
 	}

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/crew"
+	"repld/internal/base/workers"
 )
 
 // Mesh maintains one session with each peer, and opens and accepts streams on these sessions. Of
@@ -223,7 +223,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 		defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 		m.running.Go(func() { m.accept(ctx, l) })
 	}
-	m.running.Go(func() { crew.Run(ctx, m.peersToDial, m.keepConnected) })
+	m.running.Go(func() { workers.Run(ctx, m.peersToDial, m.keepConnected) })
 	<-ctx.Done()
 	m.closeSessions()
 	m.running.Wait()

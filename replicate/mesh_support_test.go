@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

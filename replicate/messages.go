@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 	"repld/wal"
 )
 
@@ -96,7 +96,7 @@ func encodeJSON(v any) ([]byte, error) {
 // b was checked before it was read.
 func decodeJSON[T any](b []byte) (T, error) {
 	var v T
-	if err := strict.Decode(b, &v); err != nil {
+	if err := strictjson.Decode(b, &v); err != nil {
 		return v, fmt.Errorf("%w: %T: %w", ErrProtocol, v, err)
 	}
 	return v, nil

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/base/procs"
+	"repld/internal/base/maxprocs"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -135,7 +135,7 @@ func (f *receiverStream) handleManifest(ctx context.Context, b []byte) error {
 	if f.snap != nil {
 		f.endBusy()
 	}
-	f.snap, f.manifest, f.endBusy = snapshot.NewReceiver(f.o.FS, f.o.IncomingDir), m, procs.Busy()
+	f.snap, f.manifest, f.endBusy = snapshot.NewReceiver(f.o.FS, f.o.IncomingDir), m, maxprocs.Busy()
 	have, err := f.snap.Begin(m)
 	if err != nil {
 		return fmt.Errorf("begin snapshot %s: %w", m.ID, err)

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/aligntick"
 	"repld/wal"
 )
 
@@ -36,7 +36,7 @@ type senderStream struct {
 	sentCommitted    wal.LSN // highest committed LSN sent in a frame or heartbeat
 	sentSyncVersion  uint64
 	avgRecordBytes   float64 // moving average of frame bytes per record
-	heartbeatTicker  grid.Ticker
+	heartbeatTicker  aligntick.Ticker
 	scratch          [heartbeatSize]byte
 	pauseStart       time.Time // start of the last pause in bulk traffic
 	pauseEnd         time.Time // end of that pause

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 	"repld/wal"
 )
 
@@ -187,7 +187,7 @@ func (r *msgReader) payload(t msgType, n int) ([]byte, error) {
 		_, _ = r.br.Discard(len(b))
 		return b, err
 	}
-	defer bulk.Begin(n)()
+	defer largevalue.Begin(n)()
 	whole := n
 	if t == msgFrame {
 		whole += wal.HeaderSize // see wal.DecodePadded
@@ -195,7 +195,7 @@ func (r *msgReader) payload(t msgType, n int) ([]byte, error) {
 	b := make([]byte, 0, min(whole, initialAllocBytes))
 	for len(b) < n {
 		if len(b) == cap(b) {
-			b = bulk.Append(make([]byte, 0, min(whole, 2*cap(b))), b)
+			b = largevalue.Append(make([]byte, 0, min(whole, 2*cap(b))), b)
 		}
 		at := len(b)
 		b = b[:min(n, cap(b))]

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 	"repld/wal"
 )
 
@@ -131,7 +131,7 @@ func TestThrottle(t *testing.T) {
 // FuzzMessages feeds bytes to the reader and to every decoder of what it yields.
 func FuzzMessages(f *testing.F) {
 	seed := func(t msgType, b []byte) {
-		chance.Add(f, append(binary.LittleEndian.AppendUint32([]byte{byte(t)}, uint32(len(b))), b...))
+		seed.Add(f, append(binary.LittleEndian.AppendUint32([]byte{byte(t)}, uint32(len(b))), b...))
 	}
 	for t, v := range map[msgType]any{
 		msgHello: hello{Group: "g", Node: "n", Purpose: Follow}, msgWelcome: welcome{Node: "a"}, msgReject: reject{Code: CodeStale},
@@ -196,9 +196,9 @@ func decodeAny(t msgType, p []byte) {
 func FuzzPreface(f *testing.F) {
 	var b bytes.Buffer
 	_ = writePreface(&b, preface{Version: 1, MinVersion: 1, Cluster: "c", Node: "a", To: "b", Incarnation: "00112233445566778899aabbccddeeff"})
-	chance.Add(f, b.Bytes())
-	chance.Add(f, withoutSum(f, wholePreface)) // mutations of this seed are not stopped by the checksum
-	chance.Add(f, []byte(prefaceMagic+"\x02\x00{}"))
+	seed.Add(f, b.Bytes())
+	seed.Add(f, withoutSum(f, wholePreface)) // mutations of this seed are not stopped by the checksum
+	seed.Add(f, []byte(prefaceMagic+"\x02\x00{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := readPreface(bytes.NewReader(b))
 		if err != nil {
@@ -215,7 +215,7 @@ func FuzzPreface(f *testing.F) {
 }
 
 func FuzzStreamPreface(f *testing.F) {
-	chance.Add(f, []byte("S\x03log\x07default"))
+	seed.Add(f, []byte("S\x03log\x07default"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		kind, group, err := readStreamPreface(bytes.NewReader(b))
 		if err != nil {

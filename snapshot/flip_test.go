@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // writeSnapshotDir creates a directory with files and a manifest, as Complete would.
@@ -49,7 +49,7 @@ func verifySnapshotDir(fs vfs.FS) error {
 // covers every byte of a small checkpoint and a sample of a large one.
 func TestEveryFlippedByteIsFound(t *testing.T) {
 	t.Parallel()
-	seed := chance.Seed(t)
+	seed := seed.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	large := fileContents{}
 	for _, name := range []string{"000001.sst", "000002.sst", "MANIFEST-000003", "OPTIONS-000004"} {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 	"repld/wal"
 )
 
@@ -128,10 +128,10 @@ func FuzzDecodeManifest(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	chance.Add(f, b, false)
+	seed.Add(f, b, false)
 	inner, _ := json.Marshal(sample())
-	chance.Add(f, inner, true)
-	chance.Add(f, []byte(`{"files":[{"name":"../x"}]}`), true)
+	seed.Add(f, inner, true)
+	seed.Add(f, []byte(`{"files":[{"name":"../x"}]}`), true)
 	f.Fuzz(func(t *testing.T, b []byte, sealed bool) {
 		if sealed && json.Valid(b) {
 			b = withChecksum(string(b))

@@ -11,8 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/chanmutex"
 	"repld/internal/base/durable"
-	"repld/internal/base/turn"
 	"repld/wal"
 )
 
@@ -35,7 +35,7 @@ type Ring struct {
 	o        RingOptions
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
-	createMu turn.Mutex // serializes Take
+	createMu chanmutex.Mutex // serializes Take
 
 	mu struct {
 		sync.Mutex
@@ -66,7 +66,7 @@ func OpenRing(o RingOptions) (*Ring, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &Ring{o: o, createMu: turn.New()}
+	r := &Ring{o: o, createMu: chanmutex.New()}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if err := o.FS.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open checkpoints: %w", err)

@@ -7,7 +7,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // Codec identifies the compression of a frame's payload.
@@ -79,7 +79,7 @@ func (c *compressor) compress(raw []byte) (Codec, []byte) {
 	switch {
 	case c.codec == CodecZstd:
 		out = c.zstd.EncodeAll(raw, c.scratch[:0])
-	case len(raw) >= bulk.Threshold:
+	case len(raw) >= largevalue.Threshold:
 		out = encodeLarge(raw)
 	default:
 		out = s2.Encode(c.scratch[:cap(c.scratch)], raw)
@@ -126,7 +126,7 @@ func decompress(h Header, stored []byte, d *decoderPool, buf []byte) ([]byte, er
 		if n, err := s2.DecodedLen(stored); err != nil || n != int(h.Raw) {
 			return nil, fmt.Errorf("%w: s2 payload of frame at LSN %d declares %d raw bytes: want %d", ErrCorrupt, h.First, n, h.Raw)
 		}
-		if h.Raw >= bulk.Threshold {
+		if h.Raw >= largevalue.Threshold {
 			return decodeLarge(h, stored, rawBuffer(buf, h))
 		}
 		raw, err := s2.Decode(rawBuffer(buf, h), stored)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // Package s2 processes a payload in one call that the Go runtime cannot preempt, so a 400 MB
@@ -82,7 +82,7 @@ func decodeOperations(dst, src []byte) bool {
 			if !ok || length > len(src) || length > len(dst)-at {
 				return false
 			}
-			bulk.Append(dst[:at], src[:length])
+			largevalue.Append(dst[:at], src[:length])
 			at, src = at+length, src[length:]
 			continue
 		case 1:

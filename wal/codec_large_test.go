@@ -7,8 +7,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"repld/internal/base/bulk"
-	"repld/test/chance"
+	"repld/internal/base/largevalue"
+	"repld/internal/testutil/seed"
 )
 
 // mixedPayload returns alternating runs of compressible text, random bytes and long repetitions.
@@ -40,7 +40,7 @@ func mixedPayload(seed uint64, n int) []byte {
 // that was compressed in a single call.
 func TestLargePayloadIsS2Compatible(t *testing.T) {
 	for seed := range uint64(6) {
-		raw := mixedPayload(seed, bulk.Threshold+int(seed)*2_700_001)
+		raw := mixedPayload(seed, largevalue.Threshold+int(seed)*2_700_001)
 		out := encodeLarge(raw)
 		if out == nil {
 			t.Fatal("does not shrink")
@@ -63,8 +63,8 @@ func TestLargePayloadIsS2Compatible(t *testing.T) {
 // FuzzDecodeOperations checks that both decoders accept the same inputs and produce the same
 // output.
 func FuzzDecodeOperations(f *testing.F) {
-	for seed := range uint64(8) {
-		chance.Add(f, s2.Encode(nil, mixedPayload(seed, 3000)))
+	for n := range uint64(8) {
+		seed.Add(f, s2.Encode(nil, mixedPayload(n, 3000)))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := s2.DecodedLen(b)

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 )
 
 // crasher simulates a power failure before every operation that changes the disk, and checks
@@ -32,7 +32,7 @@ type crasher struct {
 }
 
 func newCrasher(t *testing.T) *crasher {
-	c := &crasher{t: t, fs: crashmem.New(), rng: seed(t), history: map[LSN]*Frame{}}
+	c := &crasher{t: t, fs: crashmem.New(), rng: seededRand(t), history: map[LSN]*Frame{}}
 	c.o = testOptions(errorfs.Wrap(c.fs, errorfs.InjectorFunc(c.before)))
 	if c.rng.IntN(2) == 0 {
 		c.o.FS = blockFS{c.o.FS}
@@ -216,7 +216,7 @@ func TestCrashUnderWriter(t *testing.T) {
 	fs := crashmem.New()
 	o := testOptions(fs)
 	o.SegmentBytes = 32 << 10
-	rng := seed(t)
+	rng := seededRand(t)
 	l, _ := testOpen(t, o)
 	var mu sync.Mutex
 	var durable Position

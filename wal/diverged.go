@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"repld/internal/base/durable"
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 )
 
 // A saved suffix is a directory with a file of concatenated frames and a metadata file. It is
@@ -55,7 +55,7 @@ func (d Diverged) validate() error {
 // decodeDiverged decodes the metadata of a saved suffix. Errors wrap ErrCorrupt or ErrVersion.
 func decodeDiverged(b []byte) (Diverged, error) {
 	var d Diverged
-	if err := strict.Decode(b, &d); err != nil {
+	if err := strictjson.Decode(b, &d); err != nil {
 		return Diverged{}, fmt.Errorf("%w: diverged suffix: %w", ErrCorrupt, err)
 	}
 	return d, d.validate()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 )
 
 // smallLog returns a log of a few frames that was not closed cleanly. One of its writes has several

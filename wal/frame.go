@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // Frame holds one or more records that are compressed and checksummed together. It has the same
@@ -58,7 +58,7 @@ func EncodeFrame(prev Position, o FrameOptions, records []Record) (*Frame, error
 func appendRecord(b []byte, kind Kind, payload []byte) []byte {
 	b = append(b, byte(kind))
 	b = binary.AppendUvarint(b, uint64(len(payload)))
-	return bulk.Append(b, payload)
+	return largevalue.Append(b, payload)
 }
 
 // recordSize returns an upper bound on the encoded size of a record.
@@ -79,7 +79,7 @@ func buildFrame(h Header, buf []byte, c *compressor) (f *Frame, kept bool) {
 	if kept = codec == CodecNone; kept {
 		padded = append(buf, make([]byte, HeaderSize)...)
 	} else {
-		padded = bulk.Append(make([]byte, HeaderSize, HeaderSize+len(stored)+HeaderSize), stored)
+		padded = largevalue.Append(make([]byte, HeaderSize, HeaderSize+len(stored)+HeaderSize), stored)
 		padded = padded[:cap(padded)]
 	}
 	h.encode(padded)

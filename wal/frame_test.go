@@ -36,7 +36,7 @@ func TestFrameGolden(t *testing.T) {
 }
 
 func TestFrameRoundTrip(t *testing.T) {
-	rng := seed(t)
+	rng := seededRand(t)
 	payloads := map[string][]byte{
 		"empty":        {},
 		"small":        []byte("x"),

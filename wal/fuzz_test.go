@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 func fuzzFrames(f *testing.F) [][]byte {
@@ -25,7 +25,7 @@ func fuzzFrames(f *testing.F) [][]byte {
 // FuzzDecodeFrame checks that an accepted frame is complete, is within the limit, and round-trips.
 func FuzzDecodeFrame(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
-		chance.Add(f, b)
+		seed.Add(f, b)
 	}
 	const limit = 1 << 20
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -47,9 +47,9 @@ func FuzzDecodeFrame(f *testing.F) {
 // frame.
 func FuzzReadFrame(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
-		chance.Add(f, b)
-		chance.Add(f, append(bytes.Clone(b), b...))
-		chance.Add(f, b[:len(b)-1])
+		seed.Add(f, b)
+		seed.Add(f, append(bytes.Clone(b), b...))
+		seed.Add(f, b[:len(b)-1])
 	}
 	const limit = 1 << 20
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -68,8 +68,8 @@ func FuzzReadFrame(f *testing.F) {
 
 // FuzzSegmentHead checks that an accepted header encodes to the same bytes.
 func FuzzSegmentHead(f *testing.F) {
-	chance.Add(f, segmentHead{Identity: Identity{Cluster: "c", Group: "g"}, Seq: 1, Created: time.Unix(0, 1)}.encode())
-	chance.Add(f, make([]byte, segmentHeaderSize))
+	seed.Add(f, segmentHead{Identity: Identity{Cluster: "c", Group: "g"}, Seq: 1, Created: time.Unix(0, 1)}.encode())
+	seed.Add(f, make([]byte, segmentHeaderSize))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := decodeSegmentHead(b)
 		if err != nil {
@@ -88,7 +88,7 @@ func FuzzDiverged(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	chance.Add(f, b)
+	seed.Add(f, b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d, err := decodeDiverged(b)
 		if err == nil && (d.Records == 0 || d.From.LSN >= d.To.LSN || d.Bytes <= 0) {
@@ -99,7 +99,7 @@ func FuzzDiverged(f *testing.F) {
 
 // FuzzNote fuzzes the decoder of marker files.
 func FuzzNote(f *testing.F) {
-	chance.Add(f, []byte("repld-wal-note 1 0000000000000000\n{}\n"))
+	seed.Add(f, []byte("repld-wal-note 1 0000000000000000\n{}\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var n intentMarker
 		_ = decodeMarker(b, &n) // must not panic
@@ -109,10 +109,10 @@ func FuzzNote(f *testing.F) {
 // FuzzWalk checks that the walker and the search for later frames terminate on any input.
 func FuzzWalk(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
-		chance.Add(f, append(bytes.Clone(b), make([]byte, 200)...))
+		seed.Add(f, append(bytes.Clone(b), make([]byte, 200)...))
 	}
 	j := joinMark{size: 64, begin: 1, next: 4}
-	chance.Add(f, append(j.append(nil), fuzzFrames(f)[0]...))
+	seed.Add(f, append(j.append(nil), fuzzFrames(f)[0]...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		w := newWalker(bytes.NewReader(b), int64(len(b)), 0, Position{Epoch: 1, LSN: 3, Hash: 4}, 1<<20)
 		for {

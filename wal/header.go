@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // HeaderSize is the length of a frame header, and of the zero terminator after the last frame.
@@ -161,8 +161,8 @@ func chainHash(prev Hash, head, stored []byte) Hash {
 	var d xxhash.Digest
 	d.ResetWithSeed(uint64(prev))
 	_, _ = d.Write(head[:offHash]) // a Digest's Write never fails
-	for ; len(stored) > bulk.ChunkSize; stored = stored[bulk.ChunkSize:] {
-		_, _ = d.Write(stored[:bulk.ChunkSize])
+	for ; len(stored) > largevalue.ChunkSize; stored = stored[largevalue.ChunkSize:] {
+		_, _ = d.Write(stored[:largevalue.ChunkSize])
 	}
 	_, _ = d.Write(stored)
 	return Hash(d.Sum64())

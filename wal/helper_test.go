@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"repld/internal/base/durable"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -168,9 +168,9 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// seed returns a seed that a failing test prints; WAL_SEED replays one.
-func seed(t testing.TB) *rand.Rand {
-	s := chance.Seed(t)
+// seededRand returns a seed that a failing test prints; WAL_SEED replays one.
+func seededRand(t testing.TB) *rand.Rand {
+	s := seed.Seed(t)
 	if v := os.Getenv("WAL_SEED"); v != "" {
 		if _, err := fmt.Sscan(v, &s); err != nil {
 			t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"repld/internal/base/durable"
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 )
 
 // intactLog returns a closed log of several segments. Some of its writes have several frames, and
@@ -87,7 +87,7 @@ func fillFrom(t *testing.T, o Options, h Hole, frames []*Frame, fill func(Hole, 
 // Faults: D8, D12 (bits flipped, bytes overwritten, zeroed, and moved in a closed log); D13, D14 (a frame over another, a write that never happened); D19 (segments removed)
 func TestFill(t *testing.T) {
 	mem, o, frames, segments := intactLog(t)
-	rng := seed(t)
+	rng := seededRand(t)
 	n := 400
 	if testing.Short() {
 		n = 80
@@ -163,7 +163,7 @@ func TestFillKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := readRaw(t, mem, last.Path)
-	copy(b[segmentHeaderSize:last.Bytes], randomBytes(seed(t), int(last.Bytes-segmentHeaderSize)))
+	copy(b[segmentHeaderSize:last.Bytes], randomBytes(seededRand(t), int(last.Bytes-segmentHeaderSize)))
 	writeRaw(t, mem, last.Path, b)
 	known := frames[len(frames)-2].End()
 	l, rec, n := openAndRepair(t, o, known, frames)
@@ -192,7 +192,7 @@ func TestFillForeign(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := chain(t, h.From, int(h.To.LSN-h.From.LSN), 1, 300, FrameOptions{Epoch: 9})
-	for name, r := range map[string]io.Reader{"other history": peerFrames(other, h), "nothing": &bytes.Buffer{}, "garbage": bytes.NewReader(randomBytes(seed(t), 500))} {
+	for name, r := range map[string]io.Reader{"other history": peerFrames(other, h), "nothing": &bytes.Buffer{}, "garbage": bytes.NewReader(randomBytes(seededRand(t), 500))} {
 		if err := Fill(o, h, r, "diverged"); err == nil {
 			t.Fatalf("%s was taken", name)
 		}
@@ -211,7 +211,7 @@ func TestFillForeign(t *testing.T) {
 // Faults: D8, D19 (bytes overwritten, a segment removed), P2 (a power cut before each operation of the repair)
 func TestFillCrash(t *testing.T) {
 	mem, o, frames, segments := intactLog(t)
-	rng := seed(t)
+	rng := seededRand(t)
 	for _, kind := range []string{"middle", "missing", "header", "tail"} {
 		t.Run(kind, func(t *testing.T) {
 			fs := mem.CrashClone(vfs.CrashCloneCfg{})
@@ -319,7 +319,7 @@ func syncAll(t *testing.T, fs vfs.FS, dir string) {
 // Faults: D25 (bytes changed under an open log)
 func TestScrub(t *testing.T) {
 	mem, o, written, segments := intactLog(t)
-	rng := seed(t)
+	rng := seededRand(t)
 	for i := range 120 {
 		fs := mem.CrashClone(vfs.CrashCloneCfg{})
 		o.FS, o.MemoryBytes = fs, 1
@@ -476,7 +476,7 @@ func scrubAll(t *testing.T, l *Log, frames []*Frame) (holes int) {
 // TestDistributeJoinMarks checks that space formerly used by join marks can be divided into join
 // marks again.
 func TestDistributeJoinMarks(t *testing.T) {
-	rng := seed(t)
+	rng := seededRand(t)
 	for range 20000 {
 		slots := make([]int64, 1+rng.IntN(6))
 		room := int64(0)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/chanmutex"
 	"repld/internal/base/failpoint"
-	"repld/internal/base/turn"
 )
 
 // Log is the write-ahead log of one group, stored in one directory. All methods are safe for
@@ -27,19 +27,19 @@ type Log struct {
 	// app serializes changes to the end of the log: AppendFrames, the writer goroutine,
 	// TruncateTail, Reset and Close. It is held during writes and syncs.
 	app struct {
-		turn.Mutex
+		chanmutex.Mutex
 		appendState
 	}
 
 	// head serializes changes to the start of the log.
 	head struct {
-		turn.Mutex
+		chanmutex.Mutex
 		leaving *segment // leaving is a trimmed segment whose file may still exist. It must be removed before any later segment.
 	}
 
 	// fills serializes calls to Fill, which uses a staging file and waits for a peer before it
 	// acquires head.
-	fills turn.Mutex
+	fills chanmutex.Mutex
 
 	// mu guards the state that readers see. It is only held briefly.
 	mu struct {
@@ -79,8 +79,8 @@ func Open(o Options) (*Log, Recovery, error) {
 	}
 	failpoint.Hit(failpoint.RecoverLog)
 	r := &recoverer{o: o, dir: dir}
-	l := &Log{o: o, dir: dir, fills: turn.New()}
-	l.app.Mutex, l.head.Mutex = turn.New(), turn.New()
+	l := &Log{o: o, dir: dir, fills: chanmutex.New()}
+	l.app.Mutex, l.head.Mutex = chanmutex.New(), chanmutex.New()
 	err = r.run()
 	if err == nil {
 		err = l.start(r)

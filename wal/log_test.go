@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 )
 
 func TestAppendReopenRead(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"repld/internal/base/durable"
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 )
 
 // Markers are small files next to the segments. Each has one line with a magic string and a
@@ -90,5 +90,5 @@ func decodeMarker(b []byte, v any) error {
 	if want := fmt.Sprintf("%s%016x", markerMagic, xxhash.Sum64(body)); string(line) != want {
 		return fmt.Errorf("first line %q, not %q", line, want)
 	}
-	return strict.Decode(body, v)
+	return strictjson.Decode(body, v)
 }

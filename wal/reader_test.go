@@ -78,7 +78,7 @@ func testReadersFollowWriter(t *testing.T, fs vfs.FS, memory int64) {
 		t.Fatal(err)
 	}
 	const records = 3000
-	payload := randomBytes(seed(t), 200)
+	payload := randomBytes(seededRand(t), 200)
 	var wg sync.WaitGroup
 	for range 3 {
 		wg.Go(func() { follow(t, l, 0, records) })

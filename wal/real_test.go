@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 )
 
 // TestRealFiles exercises the full lifecycle of a log on the real file system.
@@ -96,7 +96,7 @@ func TestFrameInsideAValue(t *testing.T) {
 func TestZerosInsideAValue(t *testing.T) {
 	fs, o, frames, end := smallLog(t)
 	log := readRaw(t, fs, o.Dir+"/"+segmentName(1))[:end]
-	rng := seed(t)
+	rng := seededRand(t)
 	for _, codec := range []Codec{CodecS2, CodecZstd} {
 		for _, zeros := range []int{100, 600, 3000} {
 			for _, behind := range []int{0, 30} {
@@ -124,7 +124,7 @@ func TestFrameInsideARecycledValue(t *testing.T) {
 	o := testOptions(fs)
 	l, _ := testOpen(t, o)
 	forged := chain(t, Position{Epoch: 1, LSN: 1 << 40, Hash: 5}, 1, 1, 30, FrameOptions{})[0].Bytes
-	value := append(randomBytes(seed(t), 3000), forged...)
+	value := append(randomBytes(seededRand(t), 3000), forged...)
 	for range 30 {
 		f, err := EncodeFrame(l.End(), FrameOptions{Epoch: 1}, []Record{{Kind: KindEffects, Payload: value}})
 		if err != nil {

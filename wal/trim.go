@@ -3,7 +3,7 @@ package wal
 import (
 	"fmt"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // TruncateHead removes the oldest segments whose records are all durable and at or below keepAfter,
@@ -45,7 +45,7 @@ func (l *Log) Shed() {
 		bytes = l.mu.tail.evictOversized()
 	}
 	l.mu.Unlock()
-	bulk.Begin(int(bytes))()
+	largevalue.Begin(int(bytes))()
 }
 
 // trimmableSegments returns how many of the oldest segments can be removed. The caller must hold

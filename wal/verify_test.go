@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 )
 
 func TestVerify(t *testing.T) {
@@ -125,7 +125,7 @@ func TestVerifyLive(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop := make(chan struct{})
-	payload := randomBytes(seed(t), 300)
+	payload := randomBytes(seededRand(t), 300)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // verifyDetectsChange reports whether Verify detects that the log was modified.
@@ -82,7 +82,7 @@ func TestVerifyFindsFlipsInLargeLog(t *testing.T) {
 	if testing.Short() {
 		rounds = 10
 	}
-	seed := chance.Seed(t)
+	seed := seed.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	for range rounds {
 		name := segmentName(uint64(1 + rnd.IntN(len(segments))))

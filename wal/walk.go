@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // readAhead is how much of a segment is read at once.
@@ -181,7 +181,7 @@ func (w *walker) advance(s step) {
 // copyFrame returns a copy of the step's frame, with space for a terminator.
 func (s step) copyFrame(d *decoderPool) *Frame {
 	n := len(s.bytes)
-	padded := bulk.Append(make([]byte, 0, n+HeaderSize), s.bytes)[:n+HeaderSize]
+	padded := largevalue.Append(make([]byte, 0, n+HeaderSize), s.bytes)[:n+HeaderSize]
 	return &Frame{Header: s.head, Bytes: padded[:n:n], padded: padded, dec: d, checked: true}
 }
 

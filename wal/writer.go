@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // Writer implements group commit on the active. Callers append records under a short lock, and a
@@ -165,7 +165,7 @@ func (w *Writer) appendLocked(kind Kind, payload []byte, size int) (lsn LSN, fre
 	before := len(c.buf)
 	c.buf = appendRecord(c.buf, kind, payload)
 	c.count++
-	room := bulk.QueueCost(len(c.buf)-before, w.o.QueueBytes)
+	room := largevalue.QueueCost(len(c.buf)-before, w.o.QueueBytes)
 	c.queueBytes += room
 	if w.mu.queued += room; w.mu.queued > w.o.QueueBytes {
 		w.fullOrStopped.Store(true)

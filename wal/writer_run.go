@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"time"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // run is the writer goroutine.
@@ -82,7 +82,7 @@ func (w *Writer) dequeue() (c *chunk, end bool) {
 // commit makes one frame durable. It reports whether the writer can continue.
 func (w *Writer) commit(c *chunk) bool {
 	taken, end := time.Now(), w.l.End()
-	defer bulk.Begin(len(c.buf))()
+	defer largevalue.Begin(len(c.buf))()
 	f, kept := buildFrame(Header{Count: c.count, Epoch: w.o.Epoch, First: c.first, Committed: w.o.Committed(), Time: w.o.Now(), Prev: end.Hash}, c.buf, w.comp)
 	f.dec = &w.l.dec
 	w.last, w.began, w.count = f.Last(), time.Now(), f.Count

@@ -15,7 +15,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/redis/rdb"
-	"repld/internal/redis/transfer"
+	"repld/internal/redis/rdbconv"
 )
 
 func (a *app) importCmd() *cobra.Command {
@@ -248,7 +248,7 @@ func scanRDB(r io.Reader, now time.Time) (*rdbSummary, error) {
 		if skip {
 			return nil
 		}
-		if why := transfer.RejectReason(p); why != "" {
+		if why := rdbconv.RejectReason(p); why != "" {
 			skip = true
 			out.addRejected(why, p)
 		}

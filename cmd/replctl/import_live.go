@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/redis/psync"
+	"repld/internal/redis/psyncclient"
 )
 
 // followRedis starts a live import and shows its progress until the active has nearly caught up.
@@ -17,7 +17,7 @@ func (a *app) followRedis(ctx context.Context, address string, o importOptions) 
 	if o.merge || o.leaveOut || o.check {
 		return usageError("--check, --merge and --leave-out apply only to files: create one with redis-cli SAVE, and check that")
 	}
-	s, err := psync.Parse(address)
+	s, err := psyncclient.Parse(address)
 	if err != nil {
 		return usageError("%v", err)
 	}

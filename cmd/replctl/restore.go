@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/archive/restore"
-	"repld/internal/base/system"
+	"repld/internal/base/platform"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -68,7 +68,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 			}
 			o.Progress = func(message string, percent float64) { a.progress(admin.Event{Message: message, Percent: percent}) }
 			o.Logger = slog.New(slog.DiscardHandler)
-			defer system.Umask(system.Umask(0o077)) // keep the data private in any target directory
+			defer platform.Umask(platform.Umask(0o077)) // keep the data private in any target directory
 			out, err := restore.Run(ctx, o)
 			if errors.Is(err, restore.ErrNotEmpty) {
 				return &codeError{code: exitRefused, err: err}

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
+	"repld/internal/testutil/seed"
 	"repld/snapshot"
-	"repld/test/chance"
 	"repld/wal"
 )
 
@@ -80,7 +80,7 @@ func TestVerifyFindsFlips(t *testing.T) {
 	if os.Getenv("NIGHTLY") != "" {
 		step = 1
 	}
-	seed := chance.Seed(t)
+	seed := seed.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 3))
 	damaged := func(int) bool {
 		r := verifyGroup(t.Context(), g.path, false)

@@ -16,9 +16,9 @@ import (
 	"strconv"
 	"syscall"
 
-	"repld/internal/base/system"
+	"repld/internal/base/platform"
 	"repld/internal/base/unixsocket"
-	"repld/internal/operate/address"
+	"repld/internal/operate/vip"
 )
 
 var version = "dev"
@@ -75,14 +75,14 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 		return 1
 	}
 	allowed := func(c net.Conn) error {
-		cred, err := system.PeerOf(c)
+		cred, err := platform.PeerOf(c)
 		if err == nil && cred.UID != int(uid) {
 			err = fmt.Errorf("process %d of user %d is not the node", cred.PID, cred.UID)
 		}
 		return err
 	}
 	logger.Info("waiting for the node", "address", *cidr, "interface", held.link, "socket", *socket)
-	if err := address.Serve(ctx, l, held, allowed, logger); err != nil {
+	if err := vip.Serve(ctx, l, held, allowed, logger); err != nil {
 		logger.Error("stopped after an error", "error", err)
 		return 1
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"repld/internal/operate/address"
+	"repld/internal/operate/vip"
 )
 
 // virtualIP is the address and its interface. The kernel removes the address unless it is renewed.
@@ -25,7 +25,7 @@ type virtualIP struct {
 	quit context.CancelFunc // stops the announcements; nil while the address is not held
 }
 
-var _ address.Interface = (*virtualIP)(nil)
+var _ vip.Interface = (*virtualIP)(nil)
 
 func newVirtualIP(cidr, link string, logger *slog.Logger) (*virtualIP, error) {
 	ip, network, err := net.ParseCIDR(cidr)
@@ -41,7 +41,7 @@ func newVirtualIP(cidr, link string, logger *slog.Logger) (*virtualIP, error) {
 		return nil, fmt.Errorf("interface %s: %w", link, err)
 	}
 	h := &virtualIP{link: link, logger: logger}
-	seconds := int(address.Lifetime / time.Second)
+	seconds := int(vip.Lifetime / time.Second)
 	h.addr.IPNet, h.addr.ValidLft, h.addr.PreferedLft = &net.IPNet{IP: ip, Mask: network.Mask}, seconds, seconds
 	if ip.To4() == nil {
 		h.addr.Flags = unix.IFA_F_NODAD // skip duplicate address detection: the old active may still have the address briefly

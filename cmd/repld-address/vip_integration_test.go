@@ -15,7 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 // TestHeld runs itself again in a new network namespace, so that it changes no address of the host.

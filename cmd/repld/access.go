@@ -8,7 +8,7 @@ import (
 	"os/user"
 	"strconv"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/certs"
@@ -62,14 +62,14 @@ func (d *daemon) restrict(l net.Listener, socket, text string, users, groups []s
 // budgetFileDescriptors divides the process's file descriptors between connections and the node's
 // own files.
 func (d *daemon) budgetFileDescriptors(o *node.Options) {
-	_, reserved := admit.SplitFDLimit()
+	_, reserved := connlimit.SplitFDLimit()
 	o.Files, o.OpenFiles = d.files, min(reserved/2, maxStateFiles)
 	o.Client.MaxClients = d.maxClients(d.config)
 }
 
 // maxClients returns client.max_clients, capped by the available file descriptors.
 func (d *daemon) maxClients(c *config.Config) int {
-	connections, reserved := admit.SplitFDLimit()
+	connections, reserved := connlimit.SplitFDLimit()
 	if c.Client.MaxClients <= connections {
 		return c.Client.MaxClients
 	}

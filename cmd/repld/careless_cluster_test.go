@@ -23,9 +23,9 @@ import (
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
-	"repld/test/bubble"
-	"repld/test/crashmem"
-	"repld/test/memnet"
+	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/crashmem"
+	"repld/internal/testutil/memnet"
 )
 
 // simSettings are the parts of a configuration file that the operator gets wrong.

@@ -16,8 +16,8 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
-	"repld/test/crashmem"
+	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/crashmem"
 	"repld/wal"
 )
 

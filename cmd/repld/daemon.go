@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
@@ -48,7 +48,7 @@ type daemon struct {
 type nodeServer interface {
 	Run(ctx context.Context) error
 	Close() error
-	LogLimiter() *admit.LogLimiter
+	LogLimiter() *connlimit.LogLimiter
 	Ready() <-chan struct{}
 	Handler() http.Handler
 	Web() http.Handler

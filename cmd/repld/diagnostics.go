@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"repld/internal/archive"
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/doctor/host"
@@ -19,7 +19,7 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 		o.Certificates = append(o.Certificates, host.File{Key: x[0], Path: x[1]})
 	}
 	if c.Role != config.RoleWitness {
-		_, o.Reserved = admit.SplitFDLimit()
+		_, o.Reserved = connlimit.SplitFDLimit()
 		o.Clients = c.Client.MaxClients
 		for _, p := range c.Programs() {
 			o.Programs = append(o.Programs, host.File{Key: p.Key, Path: p.Path})

@@ -9,9 +9,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/aligntick"
+	"repld/internal/base/connlimit"
 	"repld/internal/base/durable"
-	"repld/internal/base/grid"
 	"repld/internal/node"
 	"repld/internal/operate/config"
 	"repld/internal/redis/sentinel"
@@ -22,16 +22,16 @@ import (
 type groupSupervisor struct {
 	*node.Groups
 	parent     *daemon
-	logLimiter *admit.LogLimiter
+	logLimiter *connlimit.LogLimiter
 	ready      chan struct{}
 }
 
 func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 	c := d.config
 	if len(c.Groups) > 1 {
-		grid.Align()
+		aligntick.Align()
 	}
-	g = &groupSupervisor{parent: d, logLimiter: admit.NewLogLimiter(d.logger, nil), ready: make(chan struct{})}
+	g = &groupSupervisor{parent: d, logLimiter: connlimit.NewLogLimiter(d.logger, nil), ready: make(chan struct{})}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
 		Cluster: c.Cluster, Node: c.Node, Names: c.GroupNames(),
 		Sentinel: sentinel.Options{Password: server.Secret(c.Sentinel.Password), Files: d.files, LogLimiter: g.logLimiter, Logger: d.logger},
@@ -39,7 +39,7 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 	return g, errors.Join(err, durable.MakeDir(vfs.Default, c.Data))
 }
 
-func (g *groupSupervisor) LogLimiter() *admit.LogLimiter { return g.logLimiter }
+func (g *groupSupervisor) LogLimiter() *connlimit.LogLimiter { return g.logLimiter }
 
 // Ready returns a channel that is closed once every group has started or failed.
 func (g *groupSupervisor) Ready() <-chan struct{} { return g.ready }

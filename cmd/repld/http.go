@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/operate/admin"
 )
 
@@ -18,8 +18,8 @@ const webTimeout = 30 * time.Second
 // httpService serves h on at most maxConns connections. timeout limits each response; 0 disables
 // the limit, for streaming responses.
 func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxConns int, timeout time.Duration) service {
-	limiter := admit.New(admit.Options{Max: maxConns, Files: d.files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
-		d.node.LogLimiter().Log(name+admit.Host(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	limiter := connlimit.New(connlimit.Options{Max: maxConns, Files: d.files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
+		d.node.LogLimiter().Log(name+connlimit.Host(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	ctx, stop := context.WithCancel(context.Background())
 	s := &http.Server{Handler: h, ConnContext: admin.WithCaller, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, WriteTimeout: timeout, MaxHeaderBytes: 64 << 10,

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 )
 
 // A client that requests metrics and does not read them holds its connection only for a limited
 // time.
 func TestWebClientThatDoesNotRead(t *testing.T) {
-	d := &daemon{logger: slog.New(slog.DiscardHandler), program: &program{files: admit.NewFDBudget(100)}}
+	d := &daemon{logger: slog.New(slog.DiscardHandler), program: &program{files: connlimit.NewFDBudget(100)}}
 	gone := make(chan struct{})
 	endless := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		defer close(gone)

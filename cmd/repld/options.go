@@ -11,13 +11,13 @@ import (
 	"repld/failover"
 	"repld/internal/base/unixsocket"
 	"repld/internal/group"
-	"repld/internal/group/copies"
-	"repld/internal/group/probe"
+	"repld/internal/group/archiving"
+	"repld/internal/group/healthcheck"
 	"repld/internal/group/store"
 	"repld/internal/node"
-	"repld/internal/operate/address"
 	"repld/internal/operate/certs"
 	"repld/internal/operate/config"
+	"repld/internal/operate/vip"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
 	"repld/wal"
@@ -42,9 +42,9 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 			Drill:    group.DrillOptions{Every: c.Drill.Every, Command: c.Drill.Command, Timeout: c.Drill.Timeout, RTO: c.Objectives.RTO, RPO: c.Objectives.RPO},
 			BulkRate: int64(c.Limits.BulkRate), DigestRate: int64(c.Limits.DigestRate),
 			Heartbeat: c.Heartbeat.Interval, Gossip: c.Heartbeat.Epochs, PauseLimit: c.Heartbeat.Pause, QuiesceAfter: zeroAsDisabled(c.Heartbeat.Doze),
-			Archive:     copies.ArchiveOptions{URL: c.Archive.URL, KeyFile: c.Archive.KeyFile, Interval: c.Archive.Interval, Role: c.Archive.Role, Rate: int64(c.Archive.Rate), Seed: c.Archive.Seed},
+			Archive:     archiving.ArchiveOptions{URL: c.Archive.URL, KeyFile: c.Archive.KeyFile, Interval: c.Archive.Interval, Role: c.Archive.Role, Rate: int64(c.Archive.Rate), Seed: c.Archive.Seed},
 			Checkpoints: store.CheckpointOptions{Every: c.Checkpoints.Every, Count: c.Checkpoints.Count, Age: c.Checkpoints.Age, Bytes: int64(c.Checkpoints.Bytes)},
-			Ship:        copies.ShipOptions{URL: c.Ship.URL, KeyFile: c.Ship.KeyFile, SourceCluster: c.Ship.Of, Every: c.Ship.Every, Rate: int64(c.Ship.Rate)},
+			Ship:        archiving.ShipOptions{URL: c.Ship.URL, KeyFile: c.Ship.KeyFile, SourceCluster: c.Ship.Of, Every: c.Ship.Every, Rate: int64(c.Ship.Rate)},
 			Logger:      logger,
 		},
 		Client:         clientOptions(c),
@@ -56,7 +56,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	}
 	failoverOptions(c, &o)
 	if c.Client.AddressFrom != "" {
-		o.Resource = address.NewClient(c.Client.AddressFrom)
+		o.Resource = vip.NewClient(c.Client.AddressFrom)
 	}
 	acl, err := accessList(c)
 	if err != nil {
@@ -114,7 +114,7 @@ func failoverOptions(c *config.Config, o *node.Options) {
 	if f.Backoff == 0 {
 		o.Failover.Backoff = -1 // disabled; 0 would select the default
 	}
-	o.Probe = probe.Options{
+	o.Probe = healthcheck.Options{
 		RESP: c.Probe.RESP, Addr: c.Probe.Addr, Command: c.Probe.Command, HTTP: c.Probe.HTTP,
 		Interval: c.Probe.Interval, Timeout: c.Probe.Timeout, Failures: c.Probe.Failures,
 	}

@@ -21,7 +21,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
-	"repld/internal/torture/freeport"
+	"repld/internal/testutil/freeport"
 )
 
 func TestNotify(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/base/admit"
-	"repld/internal/base/procs"
+	"repld/internal/base/connlimit"
+	"repld/internal/base/maxprocs"
 	"repld/internal/operate/config"
 	"repld/internal/operate/logpipe"
 )
@@ -43,7 +43,7 @@ type program struct {
 	log    *slog.Logger
 	level  slog.LevelVar
 	pipe   *logpipe.Pipe
-	files  *admit.FDBudget
+	files  *connlimit.FDBudget
 	stop   context.CancelFunc
 	hangUp atomic.Pointer[chan struct{}]
 }
@@ -54,7 +54,7 @@ func (p *program) nextSIGHUP() <-chan struct{} { return *p.hangUp.Load() }
 // limitProcessors applies limits.processors, unless GOMAXPROCS is set.
 func (p *program) limitProcessors(c *config.Config) {
 	if os.Getenv("GOMAXPROCS") == "" {
-		p.log.Info("processors", "in_use", procs.Limit(c.Limits.Processors), "of", runtime.NumCPU())
+		p.log.Info("processors", "in_use", maxprocs.Limit(c.Limits.Processors), "of", runtime.NumCPU())
 	}
 }
 
@@ -73,8 +73,8 @@ func (a *app) runProcess(c *config.Config, work func(context.Context, *program) 
 func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work func(context.Context, *program) error) error {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	connections, _ := admit.SplitFDLimit()
-	p := &program{files: admit.NewFDBudget(connections), stop: stop}
+	connections, _ := connlimit.SplitFDLimit()
+	p := &program{files: connlimit.NewFDBudget(connections), stop: stop}
 	p.hangUp.Store(new(make(chan struct{})))
 	p.log, p.pipe = newLogger(a.err, c.Log, &p.level)
 	defer p.pipe.Close()

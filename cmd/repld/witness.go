@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/base/crew"
-	"repld/internal/base/grid"
+	"repld/internal/base/aligntick"
+	"repld/internal/base/workers"
 	"repld/internal/operate/config"
 )
 
@@ -38,9 +38,9 @@ those that were removed from their clusters.`,
 				return err
 			}
 			return a.runProcess(own, func(ctx context.Context, p *program) error {
-				grid.Align()
+				aligntick.Align()
 				newNotifier(p.log).send("READY=1")
-				crew.Run(ctx, func() ([]string, <-chan struct{}) {
+				workers.Run(ctx, func() ([]string, <-chan struct{}) {
 					again := p.nextSIGHUP()
 					if now, err := witnessFiles(args[0]); err != nil {
 						p.log.Error("could not read the configuration directory; keeping the current witnesses", "error", err)

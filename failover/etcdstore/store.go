@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"repld/failover"
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 )
 
 // Store is a failover.Store backed by etcd.
@@ -196,7 +196,7 @@ func (s *Store) waitForChange(ctx context.Context, rev int64) {
 // decode parses a stored value. It rejects unknown fields, because they may carry guarantees that
 // this version would not honor.
 func decode(b []byte) (v storedValue, err error) {
-	if err := strict.Decode(b, &v); err != nil {
+	if err := strictjson.Decode(b, &v); err != nil {
 		if json.Unmarshal(b, &struct {
 			Version *int `json:"version"`
 		}{&v.Version}) == nil && v.Version > formatVersion {

@@ -17,7 +17,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 // TestMain runs more tests in parallel, because they mostly wait.

@@ -11,7 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 )
 
 // world is a cluster of voters.

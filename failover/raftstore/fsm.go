@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 )
 
 // command is a CompareAndSet in the Raft log. The nonce identifies a retry by a sender that did not
@@ -63,7 +63,7 @@ func (t *tokenFSM) Apply(l *raft.Log) any {
 		return applyResult{Err: t.mu.failed}
 	}
 	var c command
-	if err := strict.Decode(l.Data, &c); err != nil {
+	if err := strictjson.Decode(l.Data, &c); err != nil {
 		// A newer version wrote this entry. Skipping it would make this voter's token diverge.
 		t.mu.failed = fmt.Errorf("token log entry %d: %w: %w", l.Index, failover.ErrVersion, err)
 		t.fatal(t.mu.failed)
@@ -125,7 +125,7 @@ func (t *tokenFSM) Restore(r io.ReadCloser) error {
 		return err
 	}
 	var st tokenState
-	if err := strict.Decode(doc, &st); err != nil {
+	if err := strictjson.Decode(doc, &st); err != nil {
 		return fmt.Errorf("token snapshot: %w: %w", failover.ErrVersion, err)
 	}
 	t.mu.Lock()

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"repld/internal/base/doze"
-	"repld/internal/base/grid"
+	"repld/internal/base/aligntick"
+	"repld/internal/base/quiesce"
 )
 
 // isHeartbeat reports whether a request only asserts its sender's leadership.
@@ -22,11 +22,11 @@ func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 func (s *Store) sendDelay(heartbeat bool) time.Duration {
 	switch quiesced := s.o.Bell.Quiesced(); {
 	case quiesced && heartbeat:
-		return cmp.Or(grid.Until(s.o.Election/2), s.o.Election/3)
+		return cmp.Or(aligntick.Until(s.o.Election/2), s.o.Election/3)
 	case quiesced:
 		return 20 * s.o.Election
 	case heartbeat:
-		return grid.Until(s.o.Election / 12)
+		return aligntick.Until(s.o.Election / 12)
 	}
 	return 0
 }
@@ -36,7 +36,7 @@ func (s *Store) sendDelay(heartbeat bool) time.Duration {
 // ends. Raft sees only a slower network. Nothing is delayed while a caller waits for the replies.
 type heartbeatAligner struct {
 	delay        func(heartbeat bool) time.Duration
-	signal       *doze.Signal
+	signal       *quiesce.Signal
 	maxRoundTrip time.Duration // above this, a quiesced leader's next heartbeat misses its tick
 
 	mu struct {

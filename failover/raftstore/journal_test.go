@@ -14,8 +14,8 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/durable"
-	"repld/internal/torture/faultfs"
-	"repld/test/chance"
+	"repld/internal/testutil/faultfs"
+	"repld/internal/testutil/seed"
 )
 
 // journalDisk returns a disk with a durable journal directory.
@@ -284,8 +284,8 @@ func FuzzRecord(f *testing.F) {
 	st.ID = "0123456789abcdef"
 	first, at, _ := encodeRecord(chainPos{}, change{State: &st})
 	next, _, _ := encodeRecord(at, change{Values: map[string][]byte{"CurrentTerm": {1}}})
-	chance.Add(f, first, uint64(0), uint64(0))
-	chance.Add(f, next, at.seq, at.hash)
+	seed.Add(f, first, uint64(0), uint64(0))
+	seed.Add(f, next, at.seq, at.hash)
 	f.Fuzz(func(t *testing.T, b []byte, seq, hash uint64) {
 		n, after, c, err := decodeRecord(b, chainPos{seq, hash})
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"repld/failover"
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 )
 
 const (
@@ -76,7 +76,7 @@ func decodeRecord(b []byte, prev chainPos) (int, chainPos, change, error) {
 	}
 	next := chainPos{seq: binary.LittleEndian.Uint64(b[8:]), hash: binary.LittleEndian.Uint64(b[16:])}
 	var c change
-	if err := strict.Decode(b[recordHeader:], &c); err != nil {
+	if err := strictjson.Decode(b[recordHeader:], &c); err != nil {
 		return bad("document: %v", err)
 	}
 	if prev == (chainPos{}) {

@@ -13,7 +13,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/torture/faultfs"
+	"repld/internal/testutil/faultfs"
 )
 
 func TestConformance(t *testing.T) {

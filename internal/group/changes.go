@@ -2,22 +2,22 @@ package group
 
 import (
 	"repld/internal/redis/backend"
-	"repld/internal/redis/replica"
-	"repld/internal/redis/transfer"
+	"repld/internal/redis/psyncserver"
+	"repld/internal/redis/rdbconv"
 	"repld/wal"
 )
 
 var (
-	_ replica.Source   = (*clientBackend)(nil)
-	_ backend.Importer = (*clientBackend)(nil)
+	_ psyncserver.Source = (*clientBackend)(nil)
+	_ backend.Importer   = (*clientBackend)(nil)
 )
 
 // Changes implements feed.Source.
 func (g *Group) Changes() (log *wal.Log, visible wal.Position) { return g.Log, g.State.Applied() }
 
-// UnexpiredView implements replica.Source.
-func (b *clientBackend) UnexpiredView() (replica.View, error) {
-	v, err := b.View(transfer.LoadTime)
+// UnexpiredView implements psyncserver.Source.
+func (b *clientBackend) UnexpiredView() (psyncserver.View, error) {
+	v, err := b.View(rdbconv.LoadTime)
 	if err != nil {
 		return nil, err
 	}
@@ -32,5 +32,5 @@ func (b *clientBackend) SentinelUpstream() (backend.Upstream, bool) {
 // BeginCutOver implements backend.Importer.
 func (b *clientBackend) BeginCutOver() { b.Importer.BeginCutOver() }
 
-// CheckReplicasAllowed implements replica.Source.
+// CheckReplicasAllowed implements psyncserver.Source.
 func (b *clientBackend) CheckReplicasAllowed() error { return b.Importer.Leads() }

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 
 	"repld/internal/kv"
-	"repld/internal/redis/replica"
+	"repld/internal/redis/psyncserver"
+	"repld/internal/redis/rdbconv"
 	"repld/internal/redis/server"
-	"repld/internal/redis/transfer"
 	"repld/wal"
 )
 
@@ -33,7 +33,7 @@ func (a *clientNotifier) expire(t *kv.Txn, row []byte) (bool, error) {
 
 // loader returns a loader that writes imported data through the server's commands, or nil if there
 // is no server yet.
-func (a *clientNotifier) loader() *transfer.Loader {
+func (a *clientNotifier) loader() *rdbconv.Loader {
 	if s := a.Load(); s != nil {
 		return s.Loader()
 	}
@@ -73,5 +73,5 @@ func (a *clientNotifier) drain(ctx context.Context, id string) error {
 	if s := a.Load(); s != nil {
 		return s.Replicas().Drain(ctx, id)
 	}
-	return replica.ErrNoLink
+	return psyncserver.ErrNoLink
 }

@@ -8,9 +8,9 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/election"
+	"repld/internal/group/healthcheck"
 	"repld/internal/group/heartbeat"
 	"repld/internal/group/peers"
-	"repld/internal/group/probe"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/replicate"
@@ -21,7 +21,7 @@ import (
 func (g *Group) initFailover(mesh *replicate.Mesh) error {
 	o, f := g.o, &g.o.Failover
 	clock := o.Clock
-	g.probe = probe.New(o.Probe, g.logger)
+	g.probe = healthcheck.New(o.Probe, g.logger)
 	g.Maintenance = &maintenance{node: o.Name, changed: g.maintenanceChanged, logger: g.logger}
 	if err := g.Maintenance.Open(o.FS, g.dir); err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/doze"
-	"repld/internal/base/turn"
+	"repld/internal/base/chanmutex"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/clocks"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
@@ -30,8 +30,8 @@ type gossip struct {
 	majorityLease func() bool                          // reports whether the lease needs a majority of the voters
 	observe       func(from string, s peers.NodeState) // records an epoch
 
-	peerConnected chan struct{} // capacity 1
-	confirming    turn.Mutex    // serializes Confirm
+	peerConnected chan struct{}   // capacity 1
+	confirming    chanmutex.Mutex // serializes Confirm
 }
 
 // onPeerConnected is called when a session with a peer is established.
@@ -59,7 +59,7 @@ func (g *gossip) epochState() peers.NodeState {
 
 // run exchanges epochs with the peers, so that a node that was away learns of a newer one (R15).
 func (g *gossip) run(ctx context.Context) error {
-	t := g.o.activity.Ticker(g.o.Gossip, doze.QuiescedInterval)
+	t := g.o.activity.Ticker(g.o.Gossip, quiesce.QuiescedInterval)
 	defer t.Stop()
 	for n := 0; ; n++ {
 		select {

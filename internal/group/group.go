@@ -8,23 +8,23 @@ import (
 	"repld/failover"
 	"repld/failover/raftstore"
 	"repld/internal/group/alarms"
+	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
-	"repld/internal/group/copies"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
 	"repld/internal/group/expiry"
+	"repld/internal/group/healthcheck"
 	"repld/internal/group/history"
-	"repld/internal/group/intake"
 	"repld/internal/group/membership"
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
-	"repld/internal/group/probe"
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
+	"repld/internal/migrate"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
 	"repld/replicate"
@@ -67,7 +67,7 @@ type Group struct {
 	phases   *writes.Phases
 	notifier clientNotifier
 	expirer  *expiry.Expirer
-	Importer *intake.Importer
+	Importer *migrate.Importer
 
 	// Peers and log replication.
 	Peers     *peers.Client // data nodes only
@@ -105,16 +105,16 @@ type Group struct {
 	leases         *leasePolicy
 	Guard          *clocks.PauseGuard
 	clocks         *clocks.SkewMonitor
-	probe          *probe.Probe
+	probe          *healthcheck.Probe
 	autoPromoter   *autoPromoter
 	blockers       *promotionBlockers
 	forecast       atomic.Pointer[failover.TakeoverForecast] // failover forecast from the last status request
 	stopping       atomic.Bool                               // this node is shutting down
 
 	// Archiving and consistency checks.
-	Archiver *copies.Archiver
-	seeder   *copies.Seeder
-	ship     *copies.Shipper // nil unless log shipping is configured
+	Archiver *archiving.Archiver
+	seeder   *archiving.Seeder
+	ship     *archiving.Shipper // nil unless log shipping is configured
 	digests  *verify.Digests
 	verifier *verify.Verifier
 	History  *history.History

@@ -12,8 +12,8 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/operate/events"
+	"repld/internal/testutil/memnet"
 	"repld/replicate"
-	"repld/test/memnet"
 )
 
 // openStoppedGroup opens node a of a cluster of a, b and c without running it, so only the test

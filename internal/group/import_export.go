@@ -7,12 +7,12 @@ import (
 	"io"
 	"time"
 
-	"repld/internal/group/intake"
 	"repld/internal/kv"
+	"repld/internal/migrate"
 	"repld/internal/operate/admin"
-	"repld/internal/redis/psync"
+	"repld/internal/redis/psyncclient"
 	"repld/internal/redis/rdb"
-	"repld/internal/redis/transfer"
+	"repld/internal/redis/rdbconv"
 )
 
 var _ admin.ImportExportHandler = API{}
@@ -28,9 +28,9 @@ func (a API) Import(ctx context.Context, req admin.ImportRequest, file io.Reader
 		return admin.Value(end.Import), err
 	}
 	began := time.Now()
-	done, err := a.Importer.Load(ctx, file, intake.FileOptions{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
+	done, err := a.Importer.Load(ctx, file, migrate.FileOptions{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
 	out := admin.ImportResult{Keys: done.Keys, Libraries: done.Libraries, Expired: done.Expired, LeftOut: done.LeftOut, Seconds: time.Since(began).Seconds()}
-	if errors.Is(err, intake.ErrBusy) || errors.Is(err, intake.ErrNotEmpty) {
+	if errors.Is(err, migrate.ErrBusy) || errors.Is(err, migrate.ErrNotEmpty) {
 		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
 	}
 	return out, err
@@ -46,7 +46,7 @@ func (a API) Export(_ context.Context, req admin.ExportRequest, file io.Writer) 
 	out.LSN = a.State.Applied().LSN
 	if err = v.Pin(); err == nil {
 		f := rdb.NewWriter(file, req.FieldTTLs)
-		out.Keys, err = transfer.Save(v, f, nil)
+		out.Keys, err = rdbconv.Save(v, f, nil)
 		if err == nil {
 			out.Bytes, err = f.End()
 		}
@@ -99,7 +99,7 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 		end, err := a.forward(ctx, active, admin.PathFollow, req, emit)
 		return admin.Value(end.Follow), err
 	}
-	source := psync.Source{Addr: req.Addr, User: req.User, PasswordFile: req.PasswordFile, TLS: req.TLS, CA: req.CA, Announce: req.Announce}
+	source := psyncclient.Source{Addr: req.Addr, User: req.User, PasswordFile: req.PasswordFile, TLS: req.TLS, CA: req.CA, Announce: req.Announce}
 	say := func(line string) { emit(admin.Event{Message: line}) }
 	if host, port := HostPort(req.Announce); req.Announce != "" && (host == "" || port <= 0 || port > 65535) {
 		return out, admin.Usage("%q: want the HOST:PORT at which the Redis reaches the active's client.tcp", req.Announce)
@@ -114,7 +114,7 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 			return admin.FollowResult{Done: true}, nil
 		}
 	case admin.FollowAbort, admin.FollowForceAbort:
-		o := intake.AbortOptions{Force: req.Do == admin.FollowForceAbort}
+		o := migrate.AbortOptions{Force: req.Do == admin.FollowForceAbort}
 		if out.HandedBack, err = a.Importer.Abort(ctx, o, say); err == nil {
 			out.Done = true
 			return out, nil
@@ -124,11 +124,11 @@ func (a API) Follow(ctx context.Context, req admin.FollowRequest, emit func(admi
 		return out, admin.Usage("unknown action %q: want begin, status, cut-over, hand-back, abort or force-abort", req.Do)
 	}
 	if err == nil {
-		var s intake.SourceStatus
+		var s migrate.SourceStatus
 		s, err = a.Importer.Status(ctx)
 		out = admin.FollowResult{Source: s.Source, Loading: s.Loading, Linked: s.Linked, Read: s.Read, Size: s.Size, Since: s.Since, Offset: s.Offset, Behind: s.Behind, Problem: s.Problem, HandedBack: s.HandedBack}
 	}
-	if errors.Is(err, intake.ErrBusy) || errors.Is(err, intake.ErrNotEmpty) || errors.Is(err, intake.ErrNoImport) {
+	if errors.Is(err, migrate.ErrBusy) || errors.Is(err, migrate.ErrNotEmpty) || errors.Is(err, migrate.ErrNoImport) {
 		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
 	}
 	return out, err

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"repld/internal/group/intake"
 	"repld/internal/kv"
+	"repld/internal/migrate"
 	"repld/internal/redis/backend"
 )
 
@@ -20,8 +20,8 @@ type importCheck struct {
 }
 
 // refusePartial returns -LOADING for a state that holds an incomplete import.
-func refusePartial(state intake.Settings) error {
-	partial, err := intake.Partial(state)
+func refusePartial(state migrate.Settings) error {
+	partial, err := migrate.Partial(state)
 	if err == nil && partial {
 		return backend.Loading()
 	}

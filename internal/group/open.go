@@ -13,12 +13,11 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/alarms"
+	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
-	"repld/internal/group/copies"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
 	"repld/internal/group/history"
-	"repld/internal/group/intake"
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
@@ -26,6 +25,7 @@ import (
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
 	"repld/internal/kv"
+	"repld/internal/migrate"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
 	"repld/internal/redis/backend"
@@ -183,16 +183,16 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 
 // openArchiving creates the components that use an archive.
 func (g *Group) openArchiving() {
-	o := copies.Options{
+	o := archiving.Options{
 		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, ApplyDelay: g.o.ApplyDelay,
 		Store: g.Store, Committed: g.Commit, Fence: g.Fence, Host: g, Peers: g.Peers, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 		HistoryID: func() string { return g.Members.Get().HistoryID() },
 	}
-	g.Archiver, g.seeder = copies.NewArchiver(o), copies.NewSeeder(o)
+	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
 	g.Store.RetainFor(g.Archiver.Needs)
 	g.Store.RetainFor(g.seeder.Needs)
 	if g.o.Ship.Enabled() {
-		g.ship = copies.NewShipper(o, g.o.Ship)
+		g.ship = archiving.NewShipper(o, g.o.Ship)
 	}
 }
 
@@ -223,7 +223,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	}
 	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.StreamEnded, g.logger)
 	g.Follower.beforeStream = g.beforeFollowing
-	g.Importer = intake.New(g.importerOptions())
+	g.Importer = migrate.New(g.importerOptions())
 	g.expirer = g.newExpirer()
 	g.Fence.OnRise(g.onEpochAdvanced)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{

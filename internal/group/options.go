@@ -10,12 +10,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
+	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
-	"repld/internal/group/copies"
 	"repld/internal/group/election"
+	"repld/internal/group/healthcheck"
 	"repld/internal/group/heartbeat"
-	"repld/internal/group/probe"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
@@ -67,7 +67,7 @@ type Options struct {
 	ExplicitPlacement bool            // an operator chose which nodes hold this group's data
 	Joined            bool            // Peers came from the cluster, so their number is not validated
 	Failover          FailoverOptions
-	Probe             probe.Options
+	Probe             healthcheck.Options
 	Clock             func() failover.Mono // lease clock. Default CLOCK_BOOTTIME
 	Skew              time.Duration        // added to the wall clock; simulations set it per node
 
@@ -79,9 +79,9 @@ type Options struct {
 	CloseToken   func() error   // closes Token; may be nil
 	Raft         *RaftOptions   // Raft, if Token is nil, stores the token in a Raft log on which all data nodes and witnesses vote. If both are nil, a file store in Dir is used.
 
-	Archive copies.ArchiveOptions
+	Archive archiving.ArchiveOptions
 	// Ship makes a node without peers a log-shipping standby, which is fed only by an archive.
-	Ship copies.ShipOptions
+	Ship archiving.ShipOptions
 	// Checkpoints configures the local state checkpoints that are used for rewinding.
 	Checkpoints    store.CheckpointOptions
 	Hooks          hooks.Options
@@ -130,7 +130,7 @@ type Options struct {
 	Observer     Observer // for tests; default: none
 
 	members    *election.Members // see SetMembers
-	activity   *doze.Signal      // see EnableQuiescing
+	activity   *quiesce.Signal   // see EnableQuiescing
 	roundRobin *heartbeat.RoundRobin
 
 	// Announce is the host:port of this node's Sentinel API, or "" if it has none. Other nodes

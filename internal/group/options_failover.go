@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/election"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -109,12 +109,12 @@ func (o *Options) Detector() failover.DetectorOptions {
 // expires before the rotation's next heartbeat refreshes it.
 func (o *Options) EnableQuiescing(roundRobin *heartbeat.RoundRobin) {
 	if o.QuiesceAfter > 0 && len(o.Peers) > 0 && o.Detector().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
-		o.activity, o.roundRobin = doze.NewSignal(), roundRobin
+		o.activity, o.roundRobin = quiesce.NewSignal(), roundRobin
 	}
 }
 
 // Activity returns the signal that wakes the group, or nil if the group never quiesces.
-func (o *Options) Activity() *doze.Signal { return o.activity }
+func (o *Options) Activity() *quiesce.Signal { return o.activity }
 
 // Voter returns the voter options that data nodes and witnesses have in common.
 func (o *Options) Voter(mesh *replicate.Mesh, node election.Node, logger *slog.Logger) election.Options {

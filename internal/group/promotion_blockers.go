@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/doze"
-	"repld/internal/base/grid"
+	"repld/internal/base/aligntick"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
@@ -28,7 +28,7 @@ const (
 type promotionBlockers struct {
 	hooks    *hooks.Runner
 	token    failover.Store
-	activity *doze.Signal
+	activity *quiesce.Signal
 
 	checkOwner func(context.Context) error
 
@@ -84,7 +84,7 @@ func (o *promotionBlockers) checkNow(ctx context.Context) string {
 
 // run refreshes the cached results until ctx is done.
 func (o *promotionBlockers) run(ctx context.Context) error {
-	t := grid.NewTicker(blockerCheckInterval)
+	t := aligntick.NewTicker(blockerCheckInterval)
 	defer t.Stop()
 	for round := 0; ; round++ {
 		o.checkHook()

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"repld/internal/group/copies"
+	"repld/internal/group/archiving"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -41,7 +41,7 @@ func (g *Group) replaceFromSnapshot(m snapshot.Manifest, known wal.LSN) error {
 // onSnapshotInstalled is called after a snapshot has replaced the state.
 func (g *Group) onSnapshotInstalled(m snapshot.Manifest) {
 	g.Alarms.Clear(store.AlarmState)
-	from := copies.SeedArchive
+	from := archiving.SeedArchive
 	if r := g.Receiver.Status(); r.Running {
 		from = r.Source
 	}

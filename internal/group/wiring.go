@@ -3,13 +3,13 @@ package group
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"repld/internal/base/turn"
+	"repld/internal/base/chanmutex"
+	"repld/internal/group/diskspace"
 	"repld/internal/group/drill"
 	"repld/internal/group/expiry"
-	"repld/internal/group/intake"
-	"repld/internal/group/space"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
+	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -17,8 +17,8 @@ import (
 // Each function in this file creates one component and passes it only the dependencies that it
 // needs. None of them starts a goroutine.
 
-func (g *Group) newDiskWatcher() *space.Watcher {
-	return space.New(space.Options{
+func (g *Group) newDiskWatcher() *diskspace.Watcher {
+	return diskspace.New(diskspace.Options{
 		FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, Store: g.Store, Seq: g.Seq, HoldStream: g.Follower.Hold, Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
 		ActiveFull: func() bool {
 			active, heard := g.Voter.Last(g.OtherHolder())
@@ -73,7 +73,7 @@ func (g *Group) newGate() *writeGate {
 func (g *Group) newGossip() *gossip {
 	return &gossip{
 		o: g.o, peers: g.Peers, fence: g.Fence, runner: g.Runner, voter: g.Voter, guard: g.Guard, sender: g.Sender, receiver: g.Receiver, follower: g.Follower,
-		active: g.Active, majorityLease: g.majorityLease, observe: g.observeEpoch, peerConnected: make(chan struct{}, 1), confirming: turn.New(),
+		active: g.Active, majorityLease: g.majorityLease, observe: g.observeEpoch, peerConnected: make(chan struct{}, 1), confirming: chanmutex.New(),
 	}
 }
 
@@ -98,8 +98,8 @@ func (g *Group) newDrillRunner() *drill.Runner {
 	return drill.New(o)
 }
 
-func (g *Group) importerOptions() intake.Options {
-	return intake.Options{
+func (g *Group) importerOptions() migrate.Options {
+	return migrate.Options{
 		Submit: g.Seq.Submit, BlockClients: g.Seq.BlockClients, Active: g.Active, Setting: g.setting, Loader: g.notifier.loader, Keys: g.keyCounts, Dir: g.o.Dir, CheckSpace: g.checkSpoolSpace, Cluster: g.o.Cluster, Logger: g.logger,
 		Drain: g.notifier.drain, Sandbox: g.o.Sandbox,
 		Audit: func(what string) func(error) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/base/bulk"
-	"repld/internal/base/procs"
+	"repld/internal/base/largevalue"
+	"repld/internal/base/maxprocs"
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
@@ -111,7 +111,7 @@ func checkSequence(at wal.Position, f *wal.Frame) (skip bool, err error) {
 
 // addToBatch appends f's operations to the batch.
 func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
-	defer bulk.Begin(int(f.Raw))()
+	defer largevalue.Begin(int(f.Raw))()
 	err := f.EachIn(&s.apply.raw, func(r wal.Record) error {
 		g.recs++
 		switch r.Kind {
@@ -120,7 +120,7 @@ func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 			if err != nil {
 				return fmt.Errorf("record %d: %w", r.LSN, err)
 			}
-			s.apply.buf = bulk.Append(s.apply.buf, p.Ops)
+			s.apply.buf = largevalue.Append(s.apply.buf, p.Ops)
 			g.n += p.N
 			g.clears = g.clears || p.Clears
 			g.swept = append(g.swept, p.Swept...)
@@ -237,7 +237,7 @@ func (s *Store) drainAsync(st *stage) {
 	}
 	go func() {
 		defer s.refs.release()
-		defer procs.Busy()()
+		defer maxprocs.Busy()()
 		s.drain(st)
 	}()
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 func wholeFile(t testing.TB, fs vfs.FS, path string) []byte {
@@ -133,7 +133,7 @@ func TestVerifyFindsFlipsInLargeState(t *testing.T) {
 	if testing.Short() {
 		rounds = 10
 	}
-	seed := chance.Seed(t)
+	seed := seed.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	for range rounds {
 		n := names[rnd.IntN(len(names))]

@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/base/procs"
+	"repld/internal/base/maxprocs"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 )
@@ -29,7 +29,7 @@ func (q *Sequencer) maintainBloom() {
 
 // walkKeys calls found for every applied key. Writes continue meanwhile.
 func (q *Sequencer) walkKeys(found func(cache.Hash)) (err error) {
-	defer procs.Busy()()
+	defer maxprocs.Busy()()
 	err = q.s.drainBuffer()
 	for _, class := range []layout.Row{layout.RowKey, layout.RowOtherKey} {
 		for from := []byte{byte(class)}; from != nil && err == nil; {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"repld/internal/base/turn"
+	"repld/internal/base/chanmutex"
 )
 
 // compactionQueue runs manual compactions one at a time.
@@ -15,8 +15,8 @@ import (
 // request can also wait forever for an automatic compaction that lacks disk space. Each request
 // therefore runs on its own goroutine, and no caller depends on its completion.
 type compactionQueue struct {
-	running turn.Mutex    // held while a request is in Pebble
-	noSpace chan struct{} // capacity 1; signals that a compaction ran out of disk space
+	running chanmutex.Mutex // held while a request is in Pebble
+	noSpace chan struct{}   // capacity 1; signals that a compaction ran out of disk space
 	ctx     context.Context
 	cancel  context.CancelFunc // called only after the scheduler has stopped granting
 }
@@ -24,7 +24,7 @@ type compactionQueue struct {
 var errNoSpace = errors.New("not enough disk space for a compaction")
 
 func newCompactionQueue() *compactionQueue {
-	o := &compactionQueue{running: turn.New(), noSpace: make(chan struct{}, 1)}
+	o := &compactionQueue{running: chanmutex.New(), noSpace: make(chan struct{}, 1)}
 	o.ctx, o.cancel = context.WithCancel(context.Background())
 	return o
 }

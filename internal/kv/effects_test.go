@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"repld/internal/kv/layout"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 	"repld/wal"
 )
 
@@ -104,10 +104,10 @@ func TestWalkEffects(t *testing.T) {
 // panics, and that applied data can be read by scan and by key.
 func FuzzEffects(f *testing.F) {
 	for _, p := range badPayloads {
-		chance.Add(f, p)
+		seed.Add(f, p)
 	}
-	chance.Add(f, encode(set("\x01k", "\x01\x05v"), set("\x03\x00\x00\x00\x00\x00\x00\x00\x05k", ""), set("\x00n", "\x00\x00\x00\x00\x00\x00\x00\x01")))
-	chance.Add(f, encode(rdel("\x01", "\x04"), del("\x01k"), del("\x03\x00\x00\x00\x00\x00\x00\x00\x05k")))
+	seed.Add(f, encode(set("\x01k", "\x01\x05v"), set("\x03\x00\x00\x00\x00\x00\x00\x00\x05k", ""), set("\x00n", "\x00\x00\x00\x00\x00\x00\x00\x01")))
+	seed.Add(f, encode(rdel("\x01", "\x04"), del("\x01k"), del("\x03\x00\x00\x00\x00\x00\x00\x00\x05k")))
 	s := openTest(f, Options{})
 	c := &frameBuilder{t: f}
 	f.Fuzz(func(t *testing.T, payload []byte) {
@@ -143,8 +143,8 @@ func FuzzEffects(f *testing.F) {
 }
 
 func FuzzMeta(f *testing.F) {
-	chance.Add(f, []byte("\x01\x00v"))
-	chance.Add(f, []byte("\x01\x80\x01"))
+	seed.Add(f, []byte("\x01\x00v"))
+	seed.Add(f, []byte("\x01\x80\x01"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := layout.DecodeMeta(b)
 		if err != nil {

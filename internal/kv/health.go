@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/failpoint"
-	"repld/internal/base/procs"
+	"repld/internal/base/maxprocs"
 )
 
 // health detects the failures that Pebble does not return as errors, and reports them with a single
@@ -258,7 +258,7 @@ func (h *health) listener() *pebble.EventListener {
 			h.fatal(fmt.Errorf("%w: file %s: %w", ErrCorrupt, i.Path, i.Details))
 		},
 		FlushBegin: func(pebble.FlushInfo) {
-			flushed = procs.Busy()
+			flushed = maxprocs.Busy()
 			failpoint.Hit(failpoint.FlushBegin)
 		},
 		FlushEnd: func(i pebble.FlushInfo) {

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv/layout"
-	"repld/test/crashmem"
+	"repld/internal/testutil/crashmem"
 	"repld/wal"
 )
 

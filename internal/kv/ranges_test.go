@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/kv/layout"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // rangesOf divides rows as a snapshot would.
@@ -36,7 +36,7 @@ func sortedKeys(rows map[string]string) []string {
 // For any two states, repeated comparison of ranges finds exactly the rows that differ, within the
 // limits.
 func TestRangesNarrowDown(t *testing.T) {
-	seed := chance.Seed(t)
+	seed := seed.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	for round := range 30 {
 		a := map[string]string{}
@@ -177,7 +177,7 @@ func TestSnapshotRanges(t *testing.T) {
 }
 
 func FuzzCompareRanges(f *testing.F) {
-	chance.Add(f, []byte("abc"), []byte("abd"), 0, 0)
+	seed.Add(f, []byte("abc"), []byte("abd"), 0, 0)
 	f.Fuzz(func(t *testing.T, a, b []byte, la, lb int) {
 		make := func(text []byte, level int) Ranges {
 			r := Ranges{Level: level & 63, List: []Range{{}}}

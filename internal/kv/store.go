@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/base/turn"
+	"repld/internal/base/chanmutex"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/compactions"
 	"repld/internal/kv/layout"
@@ -48,7 +48,7 @@ type Store struct {
 	scripts     atomic.Pointer[wal.Position] // see View.ScriptsVersion
 
 	apply struct { // held to write to Pebble or to start a drain
-		turn.Mutex
+		chanmutex.Mutex
 		raw               []byte        // decoding buffer for the current frame
 		buf               []byte        // the batch being built
 		requestCompaction layout.Sorter // used by the goroutine that writes to Pebble
@@ -80,7 +80,7 @@ func Open(o Options) (*Store, error) {
 	}
 	s := &Store{o: o, db: db, diskChecks: watch, compactions: c, manualCompactions: orders, refs: newRefGuard(), health: h, readCache: cache.NewReadCache(o.readCacheBytes()), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor))}
 	s.views.New = func() any { return &ReadView{s: s} }
-	s.apply.Mutex = turn.New()
+	s.apply.Mutex = chanmutex.New()
 	if err := s.load(); err != nil {
 		err = fmt.Errorf("open state %s: %w", o.Dir, err)
 		if !h.isParked() {

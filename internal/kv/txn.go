@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 	"repld/wal"
@@ -233,7 +233,7 @@ func (t *Txn) readApplied(row []byte, h cache.Hash, value bool) (Entry, bool, er
 		return Entry{}, false, nil
 	}
 	if value {
-		t.value = bulk.Append(t.value[:0], e.Value)
+		t.value = largevalue.Append(t.value[:0], e.Value)
 		e.Value = slices.Clip(t.value)
 		t.q.s.readCache.Put(in, key, e, version)
 	} else {

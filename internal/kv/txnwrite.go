@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 )
@@ -51,8 +51,8 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 	if present && was.ExpireAt != 0 && was.ExpireAt != expireAt {
 		t.payload.DeleteExpiry(was.ExpireAt, row)
 	}
-	if len(value) >= bulk.Threshold {
-		defer bulk.Begin(len(value))()
+	if len(value) >= largevalue.Threshold {
+		defer largevalue.Begin(len(value))()
 	}
 	k, v := t.payload.SetMeta(typ, row, value, expireAt)
 	e.Value = v

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
@@ -153,7 +153,7 @@ func (v *ReadView) get(in layout.KeyspaceID, key []byte) (Entry, bool, error) {
 	if closer == nil {
 		return Entry{}, false, err
 	}
-	e.Value = bulk.Append(v.value[:0], e.Value) // the value may already be in this buffer, after its header
+	e.Value = largevalue.Append(v.value[:0], e.Value) // the value may already be in this buffer, after its header
 	if err := closeRead(closer); err != nil {
 		return Entry{}, false, err
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/group/copies"
+	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 
@@ -55,7 +55,7 @@ func testShippingReportsExpiredLog(t *testing.T) {
 	source := archivingNode(t, &dir, 1)
 	dr := newCluster(t, 0, func(_ string, o *Options) {
 		o.Cluster = "shop-dr"
-		o.Ship = copies.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: time.Second}
+		o.Ship = archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: time.Second}
 	}, "z")
 	dr.start()
 	until(t, func() error {

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/group/copies"
+	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // archivingNode runs a new single node up to an epoch. It archives into the folder that dir names
@@ -18,7 +18,7 @@ import (
 func archivingNode(t *testing.T, dir *string, epoch int) *cluster {
 	t.Helper()
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = copies.ArchiveOptions{URL: "file://" + *dir, Interval: 10 * time.Millisecond}
+		o.Archive = archiving.ArchiveOptions{URL: "file://" + *dir, Interval: 10 * time.Millisecond}
 	}, "a")
 	for range epoch {
 		c.stop("a")
@@ -43,7 +43,7 @@ func testRebuiltClusterAndOldCopies(t *testing.T) {
 	old.stop("a")
 	source, target := oldDir, newDir
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + source, SourceCluster: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + source, SourceCluster: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	until(t, func() error {

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group/copies"
+	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // A log-shipping standby is seeded from a backup and follows the archive, across a restart, without
@@ -30,7 +30,7 @@ func testLogShipping(t *testing.T) {
 	veto := filepath.Join(t.TempDir(), "veto")
 	dr := newCluster(t, 0, func(_ string, o *Options) {
 		o.Hooks.PrePromote = []string{"/bin/sh", "-c", "echo asked; test ! -e " + veto}
-		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	same := func() {
@@ -131,7 +131,7 @@ func testShippedPromotionInterrupted(t *testing.T) {
 	a.mustSet("k")
 	a.backup(t)
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	z := dr.nodes["z"]
@@ -141,8 +141,8 @@ func testShippedPromotionInterrupted(t *testing.T) {
 		}
 		return nil
 	})
-	z.group.Alarms.Raise(copies.AlarmShip, "a promotion was broken off") // see TestInterruptedEndRaisesAlarm of the shipper
-	if _, err := z.promote(admin.PromoteRequest{AllowDataLoss: true}); err != nil || z.alarm(copies.AlarmShip) != "" {
-		t.Errorf("%v, alarm %q", err, z.alarm(copies.AlarmShip))
+	z.group.Alarms.Raise(archiving.AlarmShip, "a promotion was broken off") // see TestInterruptedEndRaisesAlarm of the shipper
+	if _, err := z.promote(admin.PromoteRequest{AllowDataLoss: true}); err != nil || z.alarm(archiving.AlarmShip) != "" {
+		t.Errorf("%v, alarm %q", err, z.alarm(archiving.AlarmShip))
 	}
 }

@@ -18,9 +18,9 @@ import (
 	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
 	"repld/internal/group"
-	"repld/internal/group/copies"
+	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 
@@ -29,7 +29,7 @@ func newArchivingCluster(t *testing.T, more func(name string, o *Options)) (*clu
 	t.Helper()
 	dir := t.TempDir()
 	c := startThreeNodes(t, func(name string, o *Options) {
-		o.Archive = copies.ArchiveOptions{URL: "file://" + dir, Interval: 20 * time.Millisecond}
+		o.Archive = archiving.ArchiveOptions{URL: "file://" + dir, Interval: 20 * time.Millisecond}
 		if more != nil {
 			more(name, o)
 		}
@@ -186,7 +186,7 @@ func testArchiveOutage(t *testing.T) {
 	}
 	f := &faultyStore{Store: store}
 	c := startThreeNodes(t, func(_ string, o *Options) {
-		o.Archive = copies.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
+		o.Archive = archiving.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
 	})
 	a := c.nodes["a"]
 	a.backup(t)
@@ -195,7 +195,7 @@ func testArchiveOutage(t *testing.T) {
 	f.down.Store(true)
 	a.mustSet("two")
 	until(t, func() error {
-		if a.alarm(copies.AlarmArchive) == "" {
+		if a.alarm(archiving.AlarmArchive) == "" {
 			return errors.New("no alarm while the archive is out of order")
 		}
 		return nil
@@ -207,7 +207,7 @@ func testArchiveOutage(t *testing.T) {
 	f.down.Store(false)
 	a.waitArchived(t, a.logEnd().LSN)
 	until(t, func() error {
-		if text := a.alarm(copies.AlarmArchive); text != "" {
+		if text := a.alarm(archiving.AlarmArchive); text != "" {
 			return fmt.Errorf("the alarm stays: %s", text)
 		}
 		return nil
@@ -233,7 +233,7 @@ func testArchiveGap(t *testing.T) {
 	}
 	f := &faultyStore{Store: store}
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = copies.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
+		o.Archive = archiving.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
 		o.SegmentBytes, o.LogBudget, o.Trim, o.Codec = 64<<10, 64<<10, 10*time.Millisecond, wal.CodecNone
 	}, "a")
 	c.start()
@@ -251,7 +251,7 @@ func testArchiveGap(t *testing.T) {
 		}
 		return nil
 	})
-	if alarm := a.alarm(copies.AlarmArchive); !strings.Contains(alarm, "archiving has been failing since") {
+	if alarm := a.alarm(archiving.AlarmArchive); !strings.Contains(alarm, "archiving has been failing since") {
 		t.Errorf("no alarm while the archive is out of order: %q", alarm)
 	}
 	until(t, func() error {
@@ -263,8 +263,8 @@ func testArchiveGap(t *testing.T) {
 	gone := a.logStart().LSN
 	f.down.Store(false)
 	until(t, func() error {
-		if !strings.Contains(a.alarm(copies.AlarmArchive), "is missing records") {
-			return fmt.Errorf("no alarm of the gap: %q", a.alarm(copies.AlarmArchive))
+		if !strings.Contains(a.alarm(archiving.AlarmArchive), "is missing records") {
+			return fmt.Errorf("no alarm of the gap: %q", a.alarm(archiving.AlarmArchive))
 		}
 		return nil
 	})
@@ -287,14 +287,14 @@ func testArchiveGap(t *testing.T) {
 	c.start("a")
 	a = c.nodes["a"]
 	until(t, func() error {
-		if s := a.group.Archiver.Status(); s.Gap < gone || !strings.Contains(a.alarm(copies.AlarmArchive), "is missing records") {
+		if s := a.group.Archiver.Status(); s.Gap < gone || !strings.Contains(a.alarm(archiving.AlarmArchive), "is missing records") {
 			return fmt.Errorf("the gap is forgotten after a restart: %+v", s)
 		}
 		return nil
 	})
 	a.backup(t)
 	until(t, func() error {
-		if text := a.alarm(copies.AlarmArchive); text != "" {
+		if text := a.alarm(archiving.AlarmArchive); text != "" {
 			return fmt.Errorf("the alarm stays after a backup: %s", text)
 		}
 		return nil
@@ -403,7 +403,7 @@ func testRestoreAfterCut(t *testing.T) {
 		}
 	}
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", copies.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
+		o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
 	}, "z")
 	dr.start()
 	until(t, func() error {
@@ -445,7 +445,7 @@ func testArchiveBackfilled(t *testing.T) {
 		}
 		return err
 	})
-	if alarm := c.nodes["b"].alarm(copies.AlarmArchive); alarm != "" {
+	if alarm := c.nodes["b"].alarm(archiving.AlarmArchive); alarm != "" {
 		t.Error(alarm)
 	}
 }
@@ -459,7 +459,7 @@ func testArchiveOfAnotherCluster(t *testing.T) {
 	}
 	old.nodes["a"].waitArchived(t, old.nodes["a"].logEnd().LSN)
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = copies.ArchiveOptions{URL: "file://" + dir, Interval: 10 * time.Millisecond}
+		o.Archive = archiving.ArchiveOptions{URL: "file://" + dir, Interval: 10 * time.Millisecond}
 	}, "a", "b")
 	c.start()
 	until(t, func() error {
@@ -472,7 +472,7 @@ func testArchiveOfAnotherCluster(t *testing.T) {
 		m.mustSet("new")
 		c.waitSettled(active)
 		until(t, func() error {
-			if text := m.alarm(copies.AlarmArchive); !strings.Contains(text, "another history") {
+			if text := m.alarm(archiving.AlarmArchive); !strings.Contains(text, "another history") {
 				return fmt.Errorf("alarm %q", text)
 			}
 			return nil

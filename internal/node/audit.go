@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/group/alarms"
 	"repld/internal/operate/events"
 	"repld/internal/redis/server"
@@ -12,15 +12,15 @@ import (
 
 // newLogLimiter returns the rate limiter that reports rejected connections to the log and the event
 // journal.
-func newLogLimiter(logger *slog.Logger, journal *events.Log) *admit.LogLimiter {
-	return admit.NewLogLimiter(logger, func(msg string, attrs ...slog.Attr) { journal.Record(events.Refused, msg, attrs...) })
+func newLogLimiter(logger *slog.Logger, journal *events.Log) *connlimit.LogLimiter {
+	return connlimit.NewLogLimiter(logger, func(msg string, attrs ...slog.Attr) { journal.Record(events.Refused, msg, attrs...) })
 }
 
 // LogLimiter returns the node's log limiter, for listeners that the node does not own.
-func (n *Node) LogLimiter() *admit.LogLimiter { return n.logLimiter }
+func (n *Node) LogLimiter() *connlimit.LogLimiter { return n.logLimiter }
 
 // LogLimiter returns the witness's log limiter, for listeners that the witness does not own.
-func (w *Witness) LogLimiter() *admit.LogLimiter { return w.logLimiter }
+func (w *Witness) LogLimiter() *connlimit.LogLimiter { return w.logLimiter }
 
 // alarmOnUnsafeSettings raises the alarm for settings that allow unauthenticated access.
 func alarmOnUnsafeSettings(a *alarms.Registry, dangers []string) {

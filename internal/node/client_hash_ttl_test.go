@@ -9,7 +9,7 @@ import (
 	"repld/internal/collection"
 	"repld/internal/group"
 	"repld/internal/kv"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // hsetWithExpiry sets fields that expire.

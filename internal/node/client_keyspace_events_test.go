@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // skip reads up to and including text.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/base/bulk"
-	"repld/test/bubble"
+	"repld/internal/base/largevalue"
+	"repld/internal/testutil/bubble"
 )
 
 // A value larger than the write queue does not block other writes. They are appended after it
@@ -14,13 +14,13 @@ import (
 // Faults: R7 (a value larger than the queue, while the standby is down)
 func TestLargeValueDoesNotBlockWrites(t *testing.T) { bubble.Test(t, testLargeValueDoesNotBlockWrites) }
 func testLargeValueDoesNotBlockWrites(t *testing.T) {
-	c := newCluster(t, 1, func(_ string, o *Options) { o.QueueBytes, o.CommitTimeout = bulk.Threshold/2, waitTimeout }, "a", "b")
+	c := newCluster(t, 1, func(_ string, o *Options) { o.QueueBytes, o.CommitTimeout = largevalue.Threshold/2, waitTimeout }, "a", "b")
 	c.start()
 	c.promote("a")
 	c.waitSettled("a")
 	c.stop("b")
 	a := c.nodes["a"]
-	large := strings.Repeat("value ", bulk.Threshold/3)
+	large := strings.Repeat("value ", largevalue.Threshold/3)
 	begin, done := a.logEnd().LSN, make(chan error, 2)
 	for _, value := range []string{large, "small"} {
 		go func() { done <- a.set(value[:5], value) }()

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // These tests run in simulated time.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // WAIT refers to the connection's last write, not to a record that another active wrote at the same

@@ -15,8 +15,8 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/test/bubble"
-	"repld/test/testenv"
+	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/testenv"
 	"repld/wal"
 )
 

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group/space"
+	"repld/internal/group/diskspace"
 	"repld/internal/kv"
-	"repld/internal/torture/faultfs"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/faultfs"
 )
 
 // The disks of both nodes are full of keys. Deletes are allowed while other writes are rejected,
@@ -40,7 +40,7 @@ func testDeleteOnFullDisk(t *testing.T) {
 	}
 	until(t, func() error {
 		for _, m := range c.nodes {
-			if m.alarm(space.Alarm) == "" {
+			if m.alarm(diskspace.Alarm) == "" {
 				return errors.New("no alarm")
 			}
 		}
@@ -50,8 +50,8 @@ func testDeleteOnFullDisk(t *testing.T) {
 		t.Fatalf("a write on a full disk: %v", err)
 	}
 	var free, wanted int
-	if _, err := fmt.Sscanf(a.alarm(space.Alarm), "the disk is nearly full (%d MiB free of %d MiB", &free, &wanted); err != nil || free >= wanted {
-		t.Errorf("%d MiB are too little and %d are wanted, %v: %s", free, wanted, err, a.alarm(space.Alarm))
+	if _, err := fmt.Sscanf(a.alarm(diskspace.Alarm), "the disk is nearly full (%d MiB free of %d MiB", &free, &wanted); err != nil || free >= wanted {
+		t.Errorf("%d MiB are too little and %d are wanted, %v: %s", free, wanted, err, a.alarm(diskspace.Alarm))
 	}
 	full := disks["a"].Used()
 	until(t, func() error { // the standby goes on once it knows that the active is full, too

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/internal/base/datadir"
-	"repld/internal/group/space"
+	"repld/internal/group/diskspace"
 	"repld/internal/redis/resp"
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 // fillableDisk is a disk that the test can fill and empty, as another program would.
@@ -87,7 +87,7 @@ func TestDiskFull(t *testing.T) {
 	if got := a.get("before"); got != "before" {
 		t.Fatalf("read %q", got)
 	}
-	if a.alarm(space.Alarm) == "" {
+	if a.alarm(diskspace.Alarm) == "" {
 		t.Error("no alarm")
 	}
 	c.stop("a") // stops cleanly, because the reserve was released
@@ -102,7 +102,7 @@ func TestDiskFull(t *testing.T) {
 	r.release(t)
 	a.mustSet("after")
 	until(t, func() error {
-		if text := a.alarm(space.Alarm); text != "" {
+		if text := a.alarm(diskspace.Alarm); text != "" {
 			return fmt.Errorf("the alarm stays: %s", text) // it clears just after writes resume
 		}
 		return nil

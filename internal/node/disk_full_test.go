@@ -7,9 +7,9 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
-	"repld/internal/group/space"
-	"repld/internal/torture/faultfs"
-	"repld/test/bubble"
+	"repld/internal/group/diskspace"
+	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/faultfs"
 )
 
 // A standby with a nearly full disk stops receiving the log, reports that, and catches up once
@@ -32,7 +32,7 @@ func testDiskFullStandby(t *testing.T) {
 	disk.SetCapacity(disk.Used() + 100<<10)
 	b := c.nodes["b"].group
 	until(t, func() error {
-		if b.Alarms.Get(space.Alarm) == "" || b.Receiver.Status().Running {
+		if b.Alarms.Get(diskspace.Alarm) == "" || b.Receiver.Status().Running {
 			return errors.New("b takes the log")
 		}
 		return nil

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // If its data directory is deleted, the active exits with the cause, so that another node can take

@@ -20,7 +20,7 @@ import (
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/crashmem"
 	"repld/replicate"
-	"repld/test/bubble"
-	"repld/test/crashmem"
 	"repld/wal"
 )
 

@@ -13,7 +13,7 @@ import (
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // corruptFile overwrites bytes of a file that a node has open.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"repld/test/bubble"
-	"repld/test/memnet"
+	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/memnet"
 )
 
 // fabric is a simulated network that can silently drop packets in one direction, and can stall

@@ -15,9 +15,9 @@ import (
 
 	"repld/failover"
 	"repld/internal/group"
-	"repld/internal/group/probe"
+	"repld/internal/group/healthcheck"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // newAutoCluster returns a cluster of a, b and c with automatic failover, on a simulated network.
@@ -434,7 +434,7 @@ func TestUnhealthyApplication(t *testing.T) { bubble.Test(t, testUnhealthyApplic
 func testUnhealthyApplication(t *testing.T) {
 	dir := t.TempDir()
 	c, _ := newAutoCluster(t, func(name string, o *Options) { // A node's health check fails while a file with its name exists.
-		o.Probe = probe.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
+		o.Probe = healthcheck.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
 	})
 	c.start()
 	active := c.waitElected(0)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // twoNetworks is like newAutoCluster, with separate networks for heartbeats and data.

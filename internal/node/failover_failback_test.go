@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // The preferred node becomes active again after it has been healthy for take_back, by an automatic

@@ -12,7 +12,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // withAutoFailover enables automatic failover.

@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/group/history"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // With sync 0 no standby can prove that it is complete, so there is no automatic failover unless

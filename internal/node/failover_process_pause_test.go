@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // A process that was paused as a standby does not reconfirm its epoch after a later promotion,

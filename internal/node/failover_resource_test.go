@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // resource is an exclusive resource, such as a virtual IP.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // narrowLink is a shared FIFO link with limited bandwidth. Like a router, it has a long queue that

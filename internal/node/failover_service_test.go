@@ -11,7 +11,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // R18: status, doctor and Sentinel report a standby without the active's client port. Neither a

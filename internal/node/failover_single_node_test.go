@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // unavailableStore is a token store that does not answer for a while.

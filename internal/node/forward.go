@@ -12,7 +12,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/group/peers"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/server"
 	"repld/replicate"
 )
@@ -28,14 +28,14 @@ const (
 const maxOldLinks = 240
 
 // linkVersion returns the forwarding version to use with a peer of the given protocol version.
-func linkVersion(protocol int) link.Version {
+func linkVersion(protocol int) forward.Version {
 	switch {
 	case protocol >= outcomesSince:
-		return link.VersionOutcomes
+		return forward.VersionOutcomes
 	case protocol >= epochsSince:
-		return link.VersionEpochs
+		return forward.VersionEpochs
 	}
-	return link.VersionPlain
+	return forward.VersionPlain
 }
 
 // forwarder connects this node's client sessions to the active while this node is a standby.
@@ -45,7 +45,7 @@ type forwarder struct {
 	links      forwardLinks
 }
 
-var _ link.Forwarder = (*forwarder)(nil)
+var _ forward.Forwarder = (*forwarder)(nil)
 
 // forwardLinks is the set of open forwarding links.
 type forwardLinks struct {
@@ -107,11 +107,11 @@ func (f *forwardLinks) closeExcept(active string, keep func(node string) bool) (
 	return left
 }
 
-// Active implements link.Forwarder.
+// Active implements forward.Forwarder.
 func (f *forwarder) Active() bool { return f.Group.Active() }
 
-// Open implements link.Forwarder.
-func (f *forwarder) Open(ctx context.Context) (net.Conn, link.Version, error) {
+// Open implements forward.Forwarder.
+func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error) {
 	m, ok := f.Roster.Active()
 	switch {
 	case !ok:
@@ -140,13 +140,13 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, link.Version, error) {
 	return l, linkVersion(c.(*replicate.Stream).Peer().Version), nil
 }
 
-// IsStaleLink implements link.Forwarder.
+// IsStaleLink implements forward.Forwarder.
 func (f *forwarder) IsStaleLink(l net.Conn) bool {
 	m, ok := f.Roster.Active()
 	return ok && m.Node != l.(*forwardLink).to
 }
 
-// Changed implements link.Forwarder.
+// Changed implements forward.Forwarder.
 func (f *forwarder) Changed() <-chan struct{} { return f.Roster.Changed() }
 
 // formerActiveGrace is how long a former active that is not suspected may take to answer the

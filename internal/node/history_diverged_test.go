@@ -10,7 +10,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // R23: promoting a node that refuses the active's log fails before the active is fenced.

@@ -14,7 +14,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 const defaultGroupDir = "data/groups/default"

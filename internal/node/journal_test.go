@@ -8,7 +8,7 @@ import (
 	"repld/internal/group/history"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // kinds counts a node's events by kind.

@@ -10,7 +10,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // The last survivor removes the lost voters and adds a node, and accepts writes after each step.

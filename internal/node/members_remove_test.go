@@ -13,7 +13,7 @@ import (
 
 	"repld/internal/group/election"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // remove runs `replctl node remove` on m.

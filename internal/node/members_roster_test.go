@@ -10,7 +10,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // withWitness runs data nodes and the witness w, with a as the active.

@@ -13,7 +13,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // expectWaitReason waits until the node's reason for not taking over contains words.

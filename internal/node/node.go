@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"repld/internal/archive/restore"
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group"
@@ -45,7 +45,7 @@ type Node struct {
 	admin      http.Handler
 	events     *events.Log
 	alarms     *alarms.Registry
-	logLimiter *admit.LogLimiter
+	logLimiter *connlimit.LogLimiter
 
 	sentinelService
 

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // Only the owning node and cluster can open a data directory, one process at a time. A rejected

@@ -6,7 +6,7 @@ import (
 	"net"
 
 	"repld/failover"
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/group"
 	"repld/internal/operate/certs"
 	"repld/internal/redis/server"
@@ -29,7 +29,7 @@ type Options struct {
 	Forward         bool // as a standby, forward Unix socket clients' commands to the active
 	// Files limits the total connections of the process's listeners, except the peer listeners. If
 	// it is nil, only each listener's own limit applies.
-	Files *admit.FDBudget
+	Files *connlimit.FDBudget
 	// Invitation returns the text to send to a joining node, given the current nodes. If it is nil,
 	// nothing is sent and the joining node asks another node.
 	Invitation func(node string, all failover.Roster) ([]byte, error)

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // A point-in-time promotion with an invalid target does not put the standby on hold.

@@ -13,7 +13,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 

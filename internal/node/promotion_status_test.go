@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // Every node's status lists the nodes that can be promoted without data loss, both while the

@@ -13,8 +13,8 @@ import (
 	"repld/failover"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
-	"repld/test/crashmem"
+	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/crashmem"
 	"repld/wal"
 )
 

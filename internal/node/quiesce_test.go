@@ -12,7 +12,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/heartbeat"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // These tests run in simulated time, so a sleep is instant and reaches an exact point of the

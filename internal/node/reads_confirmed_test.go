@@ -7,7 +7,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/clocks"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // R14: a hypervisor pauses a VM together with its clocks, so the active's lease appears valid after

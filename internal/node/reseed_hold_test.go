@@ -8,7 +8,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // R23: an operator reseeds the lagged standby by mistake, interrupts the command and holds the

@@ -10,7 +10,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // hset sets fields, each with its own name as the value.

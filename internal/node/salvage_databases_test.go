@@ -7,7 +7,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // getInDB reads a key of a database from the applied state of a node.

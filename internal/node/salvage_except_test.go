@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // checkExceptedSalvage runs suffix, promotes the lagged standby to the moment before it, and

@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // salvageLines runs lines such as "hset KEY PREFIX COUNT", "rename FROM TO", "del KEY" and "flush".

@@ -18,9 +18,9 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/durable"
-	"repld/internal/group/copies"
+	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // newSeedingCluster returns an archiving cluster with short logs, a backup and later writes. Node c
@@ -29,7 +29,7 @@ func newSeedingCluster(t *testing.T, store archive.Store, more func(name string,
 	t.Helper()
 	c := startThreeNodes(t, func(name string, o *Options) {
 		withSmallLog(128<<10)(name, o)
-		o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
 		if more != nil {
 			more(name, o)
 		}
@@ -259,7 +259,7 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 			store, _ := newDirStore(t)
 			c := newCluster(t, 0, func(name string, o *Options) {
 				if name != "b" {
-					o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+					o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
 				}
 			}, "a", "b", "c")
 			c.start()
@@ -332,7 +332,7 @@ func TestReseedFromArchive(t *testing.T) {
 			store, _ := newDirStore(t)
 			c := startThreeNodes(t, func(name string, o *Options) {
 				withSmallLog(tc.budget)(name, o)
-				o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
+				o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
 			})
 			a := c.nodes["a"]
 			a.load(t, 2000)
@@ -386,7 +386,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	store, dir := newDirStore(t)
 	c := startThreeNodes(t, func(name string, o *Options) {
 		if name != "c" {
-			o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
+			o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
 		}
 	})
 	a, b := c.nodes["a"], c.nodes["b"]
@@ -450,7 +450,7 @@ func testReseedOfLagged(t *testing.T) {
 	store, _ := newDirStore(t)
 	c := startThreeNodes(t, func(name string, o *Options) {
 		laggedC(name, o)
-		o.Archive = copies.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
 	})
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 100)

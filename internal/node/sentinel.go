@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/group"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
@@ -158,7 +158,7 @@ type sentinelService struct {
 
 // open registers the group with a Sentinel server: the shared one if the process hosts several
 // groups, or else a new one.
-func (g *sentinelService) open(o *Options, roster *peers.Roster, renew func(), api admin.Handler, limiter *admit.LogLimiter, logger *slog.Logger) (err error) {
+func (g *sentinelService) open(o *Options, roster *peers.Roster, renew func(), api admin.Handler, limiter *connlimit.LogLimiter, logger *slog.Logger) (err error) {
 	s := o.Sentinel
 	if o.Groups != nil {
 		g.sentinel = o.Groups.sentinel

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // R14: an isolated active names itself only while its lease is valid, and no node names it once

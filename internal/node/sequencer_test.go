@@ -11,7 +11,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/internal/group"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // withApplyDelay makes b a lagged standby.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // A state that still has readers is not replaced, and the node keeps running (R12).

@@ -15,7 +15,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 func (m *member) switchover(req admin.SwitchoverRequest) (admin.PromoteResult, error) {

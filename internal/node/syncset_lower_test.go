@@ -10,7 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // Writes block on the dead standby of a pair. An operator lowers k on the current active, and the

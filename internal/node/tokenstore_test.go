@@ -10,7 +10,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/redis/backend"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // onRaft selects the embedded Raft token store.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 

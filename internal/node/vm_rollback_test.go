@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 	"repld/wal"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/raftstore"
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group"
@@ -50,7 +50,7 @@ type Witness struct {
 	alarms     *alarms.Registry
 	events     *events.Log
 	hooks      *hooks.Runner
-	logLimiter *admit.LogLimiter
+	logLimiter *connlimit.LogLimiter
 	sentinelService
 	admin http.Handler
 

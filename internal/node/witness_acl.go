@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"repld/failover/raftstore"
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/replicate"
@@ -32,7 +32,7 @@ func (o *Options) holdsData(peer string) bool { return slices.Contains(o.DataPee
 
 // restrictStreamsByRole makes a mesh reject streams that the peer's role does not allow, whichever
 // side opens them. A witness that claims an epoch is therefore never followed.
-func restrictStreamsByRole(m *replicate.MeshOptions, o *Options, limiter *admit.LogLimiter) {
+func restrictStreamsByRole(m *replicate.MeshOptions, o *Options, limiter *connlimit.LogLimiter) {
 	may := func(peer, kind string) error {
 		if slices.Contains(witnessStreams, kind) || o.holdsData(peer) {
 			return nil

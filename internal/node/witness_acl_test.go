@@ -15,7 +15,7 @@ import (
 	"repld/internal/group/history"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // A witness's certificate gives no access to data. Streams and calls that carry data are rejected

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 // A failed disk must be usable after attach, even if another mount namespace keeps the failed mount

@@ -15,7 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/torture/freeport"
+	"repld/internal/testutil/freeport"
 )
 
 // fleetSpec describes the nodes of a scenario.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/torture/frozen"
+	"repld/internal/testutil/frozen"
 )
 
 // process is a child process whose output is appended to a file.

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/failpoint"
-	"repld/internal/torture/frozen"
+	"repld/internal/testutil/frozen"
 	"repld/wal"
 )
 

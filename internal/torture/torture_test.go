@@ -19,7 +19,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 var built struct {

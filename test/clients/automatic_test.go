@@ -24,7 +24,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/client"
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 // serverCertificate creates a certificate for 127.0.0.1 in dir and returns a pool that trusts it.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 // counter tracks the replies to one client's sequential increments.

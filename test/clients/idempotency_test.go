@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"repld/client"
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 // TestIdempotentWritesSurviveKill checks that a write with an idempotency key executes exactly once

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 func TestMain(m *testing.M) {

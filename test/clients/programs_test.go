@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/cluster"
-	"repld/test/testenv"
+	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/testenv"
 )
 
 // interpreter is Debian's Python, which has Debian's packages.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 // jobQueue tracks one library's job queue. Its programs print "added N" when the library acks job

@@ -17,7 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 const limit = 60 * time.Second

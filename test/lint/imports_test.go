@@ -40,37 +40,37 @@ var layers = map[string][]string{
 }
 
 // nonProduct lists the layers that the product must not import.
-var nonProduct = []string{"test", "tools"}
+var nonProduct = []string{"test", "tools", "internal/testutil"}
 
 func layerOf(pkg string) string {
-	room := ""
+	layer := ""
 	for _, name := range append(slices.Collect(maps.Keys(layers)), nonProduct...) {
-		if (pkg == name || strings.HasPrefix(pkg, name+"/")) && len(name) > len(room) {
-			room = name
+		if (pkg == name || strings.HasPrefix(pkg, name+"/")) && len(name) > len(layer) {
+			layer = name
 		}
 	}
-	return room
+	return layer
 }
 
 // TestImportDirection enforces the import rules in layers. Every package must belong to a layer.
 func TestImportDirection(t *testing.T) {
 	eachFile(t, func(path, pkg string, imports []string) {
-		room := layerOf(pkg)
-		if room == "" {
-			t.Errorf("%s: package %s is in no room: give it a place, or the house a room", path, pkg)
+		layer := layerOf(pkg)
+		if layer == "" {
+			t.Errorf("%s: package %s is in no layer: move it, or add a layer", path, pkg)
 		}
-		if slices.Contains(nonProduct, room) || strings.HasSuffix(path, "_test.go") {
+		if slices.Contains(nonProduct, layer) || strings.HasSuffix(path, "_test.go") {
 			return
 		}
 		for _, imp := range imports {
 			inner, ours := strings.CutPrefix(imp, "repld/")
-			if inner == "test/testenv" && pkg == "internal/redis/server/difftest" {
-				continue // only tests import difftest
+			if layer == "internal/torture" && layerOf(inner) == "internal/testutil" {
+				continue // the torture is a test tool
 			}
-			if to := layerOf(inner); ours && to != room && !slices.Contains(layers[room], to) {
+			if to := layerOf(inner); ours && to != layer && !slices.Contains(layers[layer], to) {
 				t.Errorf("%s: package %s must not import %s", path, pkg, inner)
 			}
-			if inner == "internal/operate/config" && room != "cmd" {
+			if inner == "internal/operate/config" && layer != "cmd" {
 				t.Errorf("%s: settings are read by the commands, which hand on options", path)
 			}
 		}
@@ -108,7 +108,7 @@ func TestCrashableDisks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(string(text), "vfs."+"NewCrashableMem(") && filepath.Dir(path) != "test/crashmem" {
+		if strings.Contains(string(text), "vfs."+"NewCrashableMem(") && filepath.Dir(path) != "internal/testutil/crashmem" {
 			t.Errorf("%s: take crashmem.New, or the test hangs now and then", path)
 		}
 	})

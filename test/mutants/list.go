@@ -40,8 +40,9 @@ var (
 	sessionTests   = Layer{Name: "server", Package: "./internal/redis/server", Run: "TestSeveralKeys"}
 	waitTests      = Layer{Name: "server", Package: "./internal/redis/server", Run: "Wait|Message|Publish|TestFailedCommandIsAtomic"}
 	groupTests     = Layer{Name: "group", Package: "./internal/group"}
+	migrateTests   = Layer{Name: "migrate", Package: "./internal/migrate"}
 	nodeTests      = Layer{Name: "node", Package: "./internal/node"}
-	crashTests     = Layer{Name: "crashlife", Package: "./test/crashlife"}
+	crashTests     = Layer{Name: "crashlife", Package: "./test/crash"}
 	coreTests      = Layer{Name: "coresim", Package: "./test/coresim", Run: "TestSeeds|TestCareless"}
 	simTests       = Layer{Name: "sim", Package: "./test/sim", Run: "TestSeeds"}
 )

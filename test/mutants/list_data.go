@@ -8,7 +8,7 @@ var dataMutants = []Mutant{
 	{Name: "list-position-overflows", Rule: "R1", Critical: true, File: "internal/collection/list.go",
 		Find:    "byte((int(low[i])+0x100)/2)",
 		Replace: "low[i]+(0xff-low[i]+1)/2", Layers: layers(collectionTests.only("TestListPositionsBetween"))},
-	{Name: "open-infinite-bound-is-the-end", Rule: "R1", Critical: true, File: "internal/redis/zsets/ranges.go",
+	{Name: "open-infinite-bound-is-the-end", Rule: "R1", Critical: true, File: "internal/redis/commands/zset/ranges.go",
 		Find:    " && !highOpen",
 		Replace: "", Layers: layers(scoreTests.only("TestScoreBounds"))},
 	{Name: "negative-zero-sorts-first", Rule: "R1", Critical: true, File: "internal/collection/zset.go",

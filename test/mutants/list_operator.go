@@ -19,7 +19,7 @@ var operatorMutants = []Mutant{
 	{Name: "expire-trusts-newest-backup", Rule: "R23", Critical: true, File: "internal/archive/expire.go",
 		Find:    "if len(expired) > 0 {",
 		Replace: "if false {", Layers: layers(archiveTests.only("TestExpireReadsNewestBackup"))},
-	{Name: "reseed-drops-state-first", Rule: "R23", Critical: true, File: "internal/group/copies/reseed_active.go",
+	{Name: "reseed-drops-state-first", Rule: "R23", Critical: true, File: "internal/group/archiving/reseed_active.go",
 		Find:    "s.request.Store(r)",
 		Replace: "s.request.Store(r)\n_ = s.o.Store.SetAside(errors.New(reason))", Layers: layers(nodeTests.only("TestReseedKeepsLastCopy"))},
 	{Name: "change-waits-for-lost-voters", Rule: "R16", Critical: false, File: "failover/membership_change.go",
@@ -40,7 +40,7 @@ var operatorMutants = []Mutant{
 	{Name: "archive-of-any-history", Rule: "R23", Critical: true, File: "internal/archive/history.go",
 		Find:    "have != id {",
 		Replace: "false {", Layers: layers(nodeTests.only("TestRebuiltClusterAndOldCopies"))},
-	{Name: "unlabeled-archive-always-accepted", Rule: "R23", Critical: true, File: "internal/group/copies/ownership.go",
+	{Name: "unlabeled-archive-always-accepted", Rule: "R23", Critical: true, File: "internal/group/archiving/ownership.go",
 		Find:    " || !a.mayPrecedeLog(all)",
 		Replace: "", Layers: layers(nodeTests.only("TestUnlabeledArchive"))},
 }

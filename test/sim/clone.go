@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"repld/internal/node"
-	"repld/internal/torture/faultfs"
+	"repld/internal/testutil/faultfs"
 	"repld/wal"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/torture/faultfs"
+	"repld/internal/testutil/faultfs"
 )
 
 // Parameters of a healthy disk.

@@ -19,8 +19,8 @@ import (
 	"repld/internal/group"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
-	"repld/internal/torture/faultfs"
-	"repld/test/memnet"
+	"repld/internal/testutil/faultfs"
+	"repld/internal/testutil/memnet"
 )
 
 // host is a machine with a disk, on which one process runs at a time.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"repld/test/memnet"
+	"repld/internal/testutil/memnet"
 )
 
 // network connects nodes in memory. Each direction between two nodes can be cut separately.

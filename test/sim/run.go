@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/torture/faultfs"
+	"repld/internal/testutil/faultfs"
 	"repld/internal/torture/history"
 )
 

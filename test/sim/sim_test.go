@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/bubble"
+	"repld/internal/testutil/bubble"
 )
 
 // runInBubble runs one simulation in its own bubble.

@@ -10,7 +10,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
-	"repld/internal/torture/faultfs"
+	"repld/internal/testutil/faultfs"
 )
 
 // witnessName is the witness' name in the network.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 // contents is all that clients can read from a server.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/chance"
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/seed"
 )
 
 func TestMain(m *testing.M) {
@@ -26,13 +26,13 @@ func eachSeed(t *testing.T, fixed uint64, fn func(seed uint64)) {
 	case span != "":
 		d, err := time.ParseDuration(span)
 		check(t, err)
-		n, first := uint64(0), chance.Seed(t)
+		n, first := uint64(0), seed.Seed(t)
 		for end := time.Now().Add(d); time.Now().Before(end) && !t.Failed(); n++ {
 			fn(first + n)
 		}
 		t.Logf("ran %d seeds", n)
 	case os.Getenv("REPLD_SEED") != "":
-		fn(chance.Seed(t))
+		fn(seed.Seed(t))
 	default:
 		for seed := range fixed {
 			fn(seed + 1)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 // TestAgainstRedis runs each workload on two nodes and on Redis. Some workloads are interrupted by a

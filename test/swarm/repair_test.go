@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/test/cluster"
+	"repld/internal/testutil/cluster"
 )
 
 // Keys that release c37610b has damaged open, are reported by name, and can be repaired. That release

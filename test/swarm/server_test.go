@@ -16,8 +16,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/test/cluster"
-	"repld/test/testenv"
+	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/testenv"
 )
 
 // server is a connection to repld or Redis.

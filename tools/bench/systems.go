@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/torture/freeport"
+	"repld/internal/testutil/freeport"
 )
 
 // system is a system under test.

@@ -16,7 +16,7 @@ import (
 	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/certs"
-	"repld/internal/torture/freeport"
+	"repld/internal/testutil/freeport"
 	"repld/wal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/torture/frozen"
+	"repld/internal/testutil/frozen"
 	"repld/wal"
 )
 

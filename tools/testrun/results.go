@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 // result is the outcome of a package, a test or a subtest.

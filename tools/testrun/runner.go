@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 var errFailed = errors.New("tests failed")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // TestWriteSync checks the file contents for any alignment and order of writes, including a mix
@@ -41,7 +41,7 @@ func TestWriteSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	seed := chance.Seed(t)
+	seed := seed.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	want, off, direct := make([]byte, size), int64(r.IntN(5000)), 0
 	for i := 0; off < size; i++ {

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"repld/internal/base/grid"
-	"repld/internal/base/system"
+	"repld/internal/base/aligntick"
+	"repld/internal/base/platform"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -43,7 +43,7 @@ func ExplainOwner(err error, dir string) error {
 	if statErr != nil {
 		return err
 	}
-	st, ok := system.FileOf(info)
+	st, ok := platform.FileOf(info)
 	if own := os.Geteuid(); ok && st.UID != own {
 		return fmt.Errorf("%w: the file belongs to %s but this process runs as %s; the node was probably started as another user before; run chown -R %s %s", err, userName(st.UID), userName(own), userName(own), dir)
 	}
@@ -62,7 +62,7 @@ func userName(uid int) string {
 // for example through a cleanup job or an unmount. The node would otherwise keep writing to deleted
 // files, and have no data at its next start.
 func WatchForRemoval(ctx context.Context, disk vfs.FS, dir string) error {
-	t := grid.NewTicker(time.Second)
+	t := aligntick.NewTicker(time.Second)
 	defer t.Stop()
 	for {
 		select {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // The identity file survives corruption of one copy, and another node's directory is rejected (D11,
@@ -50,7 +50,7 @@ func FuzzIdentity(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	chance.Add(f, raw)
+	seed.Add(f, raw)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if id, err := decodeIdentity(b); err == nil {
 			id.Bytes() // panics if it was not validated

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"repld/internal/base/system"
+	"repld/internal/base/platform"
 )
 
 // CheckPrivate returns an error if other users can access a file. As an exception, a file owned by
@@ -18,9 +18,9 @@ func CheckPrivate(path string, info fs.FileInfo) error {
 		return fmt.Errorf("%s has to be a file with mode 0600, found %v", path, info.Mode())
 	}
 	open := info.Mode().Perm() & 0o077
-	st, ok := system.FileOf(info)
+	st, ok := platform.FileOf(info)
 	switch {
-	case !system.Modes, open == 0, ok && st.UID == 0 && open == 0o040 && (st.GID != 0 || os.Geteuid() != 0):
+	case !platform.Modes, open == 0, ok && st.UID == 0 && open == 0o040 && (st.GID != 0 || os.Geteuid() != 0):
 		return nil
 	}
 	return fmt.Errorf("%s has to be a file with mode 0600 (or 0640 if root owns it), found %v: others can read it", path, info.Mode())

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/failover"
-	"repld/internal/base/system"
+	"repld/internal/base/platform"
 )
 
 // Boot is the lease clock. It reads CLOCK_BOOTTIME, which keeps running while the machine is
@@ -49,7 +49,7 @@ func (b *Boot) Now() failover.Mono {
 		}
 	}
 	var ts unix.Timespec
-	if err := unix.ClockGettime(system.BootClock, &ts); err != nil {
+	if err := unix.ClockGettime(platform.BootClock, &ts); err != nil {
 		panic("node: CLOCK_BOOTTIME: " + err.Error()) // Linux has had it since 2.6.39
 	}
 	boot := failover.Mono(ts.Nano())

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/crew"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
+	"repld/internal/base/workers"
 	"repld/internal/group/alarms"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -74,7 +74,7 @@ func (v *Voter) dial(ctx context.Context, to heartbeat.Path) (net.Conn, error) {
 
 // Route keeps each session on the best path that works, and raises an alarm for each that does not.
 func (v *Voter) Route(ctx context.Context, registry *alarms.Registry) error {
-	crew.Run(ctx, func() (several []*replicate.Peer, changed <-chan struct{}) {
+	workers.Run(ctx, func() (several []*replicate.Peer, changed <-chan struct{}) {
 		named, changed := v.o.Mesh.Named()
 		for _, p := range named {
 			if len(p.Paths()) > 1 {
@@ -89,7 +89,7 @@ func (v *Voter) Route(ctx context.Context, registry *alarms.Registry) error {
 func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.Registry) {
 	addrs := peer.Paths()
 	r := route{paths: make([]path, len(addrs))}
-	t := v.o.Activity.Ticker(v.o.Interval, doze.QuiescedInterval)
+	t := v.o.Activity.Ticker(v.o.Interval, quiesce.QuiescedInterval)
 	defer t.Stop()
 	for now := failover.Mono(0); ctx.Err() == nil; {
 		select {

@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/aligntick"
 	"repld/internal/base/durable"
-	"repld/internal/base/grid"
 )
 
 // PeerPositions stores the highest log position that each peer has reported in a heartbeat. A peer
@@ -112,7 +112,7 @@ func (s *PeerPositions) All() map[string]failover.ObservedPosition {
 // Run saves changes periodically, and once more when ctx is done. A failed write is retried at the
 // next interval.
 func (s *PeerPositions) Run(ctx context.Context) error {
-	t := grid.NewTicker(seenSaveInterval)
+	t := aligntick.NewTicker(seenSaveInterval)
 	defer t.Stop()
 	for {
 		select {

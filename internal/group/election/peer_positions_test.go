@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/torture/faultfs"
+	"repld/internal/testutil/faultfs"
 	"repld/wal"
 )
 

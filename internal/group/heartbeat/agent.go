@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/crew"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
+	"repld/internal/base/workers"
 )
 
 // Options configure an Agent. All except Interval, Timeout, Logger, Activity and RoundRobin are
@@ -31,7 +31,7 @@ type Options struct {
 	Lost       func(peer string)                                            // called when the peer closes or resets a connection
 	Refused    func(peer string)                                            // called when the peer's host refuses the connection
 	Logger     *slog.Logger                                                 // default: discard
-	Activity   *doze.Signal                                                 // the group's signal; nil: it never quiesces
+	Activity   *quiesce.Signal                                              // the group's signal; nil: it never quiesces
 	RoundRobin *RoundRobin                                                  // shared by the process; required with Activity
 }
 
@@ -97,7 +97,7 @@ func NewAgent(o Options) (*Agent, error) {
 
 // Run sends until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
-	crew.Run(ctx, a.relink, func(ctx context.Context, l *link) { l.run(ctx) })
+	workers.Run(ctx, a.relink, func(ctx context.Context, l *link) { l.run(ctx) })
 	return nil
 }
 
@@ -252,7 +252,7 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 		}
 		return err
 	}
-	t := o.Activity.Ticker(o.Interval, doze.QuiescedInterval) // while quiesced, the rotation triggers heartbeats
+	t := o.Activity.Ticker(o.Interval, quiesce.QuiescedInterval) // while quiesced, the rotation triggers heartbeats
 	defer t.Stop()
 	var seq uint64
 	var out deltaState

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // testNode is an agent together with the callbacks that it has received.
@@ -157,8 +157,8 @@ func TestAgent(t *testing.T) {
 // FuzzRead checks that invalid input from a peer ends the connection and allocates no more than was
 // received.
 func FuzzRead(f *testing.F) {
-	chance.Add(f, []byte("\x02\x00\x00\x00{}"))
-	chance.Add(f, []byte("\xff\xff\xff\xff{}"))
+	seed.Add(f, []byte("\x02\x00\x00\x00{}"))
+	seed.Add(f, []byte("\xff\xff\xff\xff{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if _, err := new(requests).read(&fuzzReader{b}); err == nil && len(b) < 6 {
 			t.Errorf("%q was read", b)

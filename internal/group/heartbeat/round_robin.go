@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/grid"
+	"repld/internal/base/aligntick"
 )
 
 const (
@@ -110,7 +110,7 @@ func (t *RoundRobin) leave(l *link) {
 
 // run advances the rotation until it is empty.
 func (t *RoundRobin) run(c *rotation, interval time.Duration) {
-	tick := grid.NewTicker(interval)
+	tick := aligntick.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		select {

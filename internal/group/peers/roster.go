@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/base/crew"
-	"repld/internal/base/doze"
-	"repld/internal/base/grid"
+	"repld/internal/base/aligntick"
+	"repld/internal/base/quiesce"
+	"repld/internal/base/workers"
 	"repld/wal"
 )
 
@@ -57,7 +57,7 @@ type Roster struct {
 	names       func() ([]string, <-chan struct{}) // returns the peer names
 	redirectsTo func(peer string) bool
 	interval    time.Duration
-	activity    *doze.Signal
+	activity    *quiesce.Signal
 	lastAlive   func(peer string) time.Time // see EnableQuiescing
 
 	mu struct {
@@ -85,7 +85,7 @@ func NewRoster(self func() Profile, p *Client, redirectsTo func(peer string) boo
 
 // EnableQuiescing stops polling while the group is quiesced. A peer whose role changes wakes the
 // group, so its last profile is considered current as of the time that lastAlive returns.
-func (r *Roster) EnableQuiescing(activity *doze.Signal, lastAlive func(peer string) time.Time) {
+func (r *Roster) EnableQuiescing(activity *quiesce.Signal, lastAlive func(peer string) time.Time) {
 	r.activity, r.lastAlive = activity, lastAlive
 }
 
@@ -121,7 +121,7 @@ func (r *Roster) HandlePoll(ctx context.Context, req rosterRequest) (Profile, er
 	own, same := r.mu.own, r.mu.version == req.Seen
 	r.mu.Unlock()
 	if same {
-		late := grid.NewTicker(r.interval)
+		late := aligntick.NewTicker(r.interval)
 		defer late.Stop()
 		select {
 		case <-own:
@@ -145,7 +145,7 @@ func (r *Roster) Local() Profile {
 
 // Run polls the peers until ctx is done.
 func (r *Roster) Run(ctx context.Context) error {
-	crew.Run(ctx, r.names, r.pollPeer)
+	workers.Run(ctx, r.names, r.pollPeer)
 	return nil
 }
 
@@ -214,7 +214,7 @@ func (r *Roster) needs(peer string) bool {
 // waitUntilNeeded waits until a peer's profile is needed. On an active that happens before its
 // successor opens, because the successor fences it first.
 func (r *Roster) waitUntilNeeded(ctx context.Context, peer string) {
-	t := r.activity.Ticker(r.interval, doze.QuiescedInterval) // there is no notification when a witness becomes a data node
+	t := r.activity.Ticker(r.interval, quiesce.QuiescedInterval) // there is no notification when a witness becomes a data node
 	defer t.Stop()
 	for {
 		r.mu.Lock()

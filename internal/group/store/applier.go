@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/chanmutex"
 	"repld/internal/base/failpoint"
-	"repld/internal/base/turn"
 	"repld/wal"
 )
 
@@ -25,11 +25,11 @@ type Applier struct {
 	beforeApply func(wal.Position, []*wal.Frame) // called before each step, on the applier's goroutine
 	afterApply  func(wal.Position, []*wal.Frame) // called after each step
 
-	step         turn.Mutex    // held from reading limit to the end of the step
-	skipDelay    atomic.Bool   // ignore the delay
-	held         atomic.Bool   // apply nothing unless skipDelay is set
-	stateSwapped atomic.Bool   // the state was replaced, so the reader must be reopened
-	kicked       chan struct{} // capacity 1: limit or skipDelay changed, or frames arrived
+	step         chanmutex.Mutex // held from reading limit to the end of the step
+	skipDelay    atomic.Bool     // ignore the delay
+	held         atomic.Bool     // apply nothing unless skipDelay is set
+	stateSwapped atomic.Bool     // the state was replaced, so the reader must be reopened
+	kicked       chan struct{}   // capacity 1: limit or skipDelay changed, or frames arrived
 
 	reader   *wal.Reader
 	next     *wal.Frame // read but not yet due
@@ -55,7 +55,7 @@ const (
 )
 
 func newApplier(log *wal.Log, st *State, delay time.Duration, now func() time.Time) *Applier {
-	return &Applier{log: log, state: st, delay: delay, arrivals: newArrivals(delay, now), kicked: make(chan struct{}, 1), step: turn.New()}
+	return &Applier{log: log, state: st, delay: delay, arrivals: newArrivals(delay, now), kicked: make(chan struct{}, 1), step: chanmutex.New()}
 }
 
 func (a *Applier) Kick() {

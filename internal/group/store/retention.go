@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"repld/internal/base/turn"
+	"repld/internal/base/chanmutex"
 	"repld/wal"
 )
 
@@ -20,7 +20,7 @@ type retention struct {
 	state      *State
 	budget     int64                  // bytes
 	needed     func() (wal.LSN, bool) // the first LSN that standbys need, if any does
-	truncateMu turn.Mutex             // held while the log is trimmed or the state is rewound
+	truncateMu chanmutex.Mutex        // held while the log is trimmed or the state is rewound
 	every      time.Duration
 	reportSize func(stateBytes int64)
 	logger     *slog.Logger

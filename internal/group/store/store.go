@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/base/turn"
+	"repld/internal/base/chanmutex"
 	"repld/internal/group/alarms"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
@@ -88,9 +88,9 @@ type Store struct {
 	needs     []func() (wal.LSN, bool) // see RetainFor
 	retention *retention
 
-	truncateMu turn.Mutex   // held while the log is trimmed, or the state is replaced by a possibly older one
-	diskLow    atomic.Bool  // no checkpoints are taken while it is set
-	onDisk     atomic.Int64 // bytes of the state, as of the last trimming round
+	truncateMu chanmutex.Mutex // held while the log is trimmed, or the state is replaced by a possibly older one
+	diskLow    atomic.Bool     // no checkpoints are taken while it is set
+	onDisk     atomic.Int64    // bytes of the state, as of the last trimming round
 	snapshots  struct {
 		sync.Mutex
 		m *snapshot.Manager
@@ -102,7 +102,7 @@ const DivergedDir = "diverged"
 
 // Open opens the state and the log and makes them consistent. It applies nothing.
 func Open(o Options) (_ *Store, err error) {
-	s := &Store{o: o, truncateMu: turn.New()}
+	s := &Store{o: o, truncateMu: chanmutex.New()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())

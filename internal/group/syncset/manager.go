@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/doze"
-	"repld/internal/base/turn"
+	"repld/internal/base/chanmutex"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/writes"
@@ -41,7 +41,7 @@ type Options struct {
 	Token    failover.Store
 	Lease    *election.Lease
 	Members  *election.Members
-	Activity *doze.Signal
+	Activity *quiesce.Signal
 
 	Active        func() bool
 	MajorityLease func() bool // reports whether the lease needs a majority of the voters
@@ -57,7 +57,7 @@ type Options struct {
 // Manager shrinks and restores the sync set of the epoch that this node holds.
 type Manager struct {
 	o        Options
-	changing turn.Mutex // one change at a time
+	changing chanmutex.Mutex // one change at a time
 
 	// Owned by the goroutine of Run.
 	stuckAt wal.LSN   // committed LSN at which the stall was first seen
@@ -65,11 +65,11 @@ type Manager struct {
 }
 
 // New returns a Manager. Call Run to start it.
-func New(o Options) *Manager { return &Manager{o: o, changing: turn.New()} }
+func New(o Options) *Manager { return &Manager{o: o, changing: chanmutex.New()} }
 
 // Run manages the sync set while this node is active.
 func (s *Manager) Run(ctx context.Context) error {
-	t := s.o.Activity.Ticker(min(s.o.ShrinkAfter/10, time.Second), doze.QuiescedInterval)
+	t := s.o.Activity.Ticker(min(s.o.ShrinkAfter/10, time.Second), quiesce.QuiescedInterval)
 	defer t.Stop()
 	for {
 		select {

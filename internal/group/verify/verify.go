@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
@@ -37,7 +37,7 @@ type Options struct {
 	Peers      *peers.Client
 	Group      Group
 	Head       func(peer string) (wal.Position, bool) // returns the log position in a peer's latest heartbeat
-	Activity   *doze.Signal
+	Activity   *quiesce.Signal
 	Alarms     *alarms.Registry
 	Events     *events.Log
 	Logger     *slog.Logger

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -114,8 +114,8 @@ func (a *replyQueue) empty() bool {
 const sweepInterval = 100 * time.Millisecond
 
 // sweep implements Sequencer.Sweep.
-func (a *replyQueue) sweep(ctx context.Context, limit time.Duration, activity *doze.Signal) {
-	t := activity.Ticker(sweepInterval, doze.QuiescedInterval)
+func (a *replyQueue) sweep(ctx context.Context, limit time.Duration, activity *quiesce.Signal) {
+	t := activity.Ticker(sweepInterval, quiesce.QuiescedInterval)
 	defer t.Stop()
 	bound := uint64(limit/sweepInterval) + 1
 	var late []waiter

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/bulk"
-	"repld/internal/base/doze"
+	"repld/internal/base/largevalue"
+	"repld/internal/base/quiesce"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
@@ -24,7 +24,7 @@ import (
 type Sequencer struct {
 	replies         replyQueue
 	capacityTimeout time.Duration // how long a submission waits for capacity
-	activity        *doze.Signal
+	activity        *quiesce.Signal
 	watches         backend.WatchTable
 	diskFull        atomic.Pointer[resp.Error] // error for each record; nil while there is disk space
 	allowDeletes    atomic.Bool                // accept deletions while the disk is full
@@ -53,7 +53,7 @@ const (
 	gateOpen
 )
 
-func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, activity *doze.Signal) *Sequencer {
+func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, activity *quiesce.Signal) *Sequencer {
 	s := &Sequencer{replies: replyQueue{applied: applied, limit: limit}, capacityTimeout: wait, activity: activity}
 	s.mu.refusal = refusal
 	s.mu.batch.s = s
@@ -195,7 +195,7 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 	last := s.mu.last
 	var wrote inflightWrite
 	if b.wrote {
-		wrote = inflightWrite{lsn: last, bytes: int64(bulk.QueueCost(int(b.bytes), int(s.replies.limit)))}
+		wrote = inflightWrite{lsn: last, bytes: int64(largevalue.QueueCost(int(b.bytes), int(s.replies.limit)))}
 	}
 	switch {
 	case b.blocked:

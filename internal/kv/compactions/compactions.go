@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/base/procs"
+	"repld/internal/base/maxprocs"
 )
 
 // Scheduler grants Pebble's compactions, up to Pebble's current concurrency limit and only once
@@ -168,7 +168,7 @@ func (c *Scheduler) addRunningLocked(change int) {
 	c.Mu.Running += change
 	switch {
 	case before <= 0 && c.Mu.Running > 0:
-		c.Mu.busy = procs.Busy()
+		c.Mu.busy = maxprocs.Busy()
 	case before > 0 && c.Mu.Running <= 0:
 		c.Mu.busy()
 	}

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 	"repld/wal"
 )
 
@@ -120,7 +120,7 @@ func metaLen(value []byte, expireAt int64) int {
 func AppendMeta(b []byte, typ Type, value []byte, expireAt int64) []byte {
 	b = append(b, byte(typ))
 	b = binary.AppendUvarint(b, uint64(expireAt))
-	return bulk.Append(b, value)
+	return largevalue.Append(b, value)
 }
 
 // DecodeMeta decodes the value of a meta row. Entry.Value aliases b, with its capacity clipped so

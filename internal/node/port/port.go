@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 )
 
 const (
@@ -62,7 +62,7 @@ func (p *Port) Listen(group string, open func() (net.Listener, error)) (_ net.Li
 }
 
 func (p *Port) accept(l net.Listener) {
-	limiter := admit.New(admit.Options{Max: maxUnrouted, WaitWhenFull: true})
+	limiter := connlimit.New(connlimit.Options{Max: maxUnrouted, WaitWhenFull: true})
 	for {
 		c, err := l.Accept()
 		switch {

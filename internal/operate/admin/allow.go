@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/base/system"
+	"repld/internal/base/platform"
 )
 
 // PeerAllowlist lists the users and groups that may connect to a unix socket, or to a TCP port from
@@ -50,7 +50,7 @@ func (r *restrictedListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		who := Caller{UID: -1, GID: -1}
-		if cred, err := system.PeerOf(c); err == nil {
+		if cred, err := platform.PeerOf(c); err == nil {
 			who = Caller{UID: cred.UID, GID: cred.GID, PID: cred.PID, Known: true}
 		} else if uid, gid, err := tcpOwner(c); err == nil {
 			who = Caller{UID: uid, GID: gid, Known: true}

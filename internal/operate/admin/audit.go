@@ -6,7 +6,7 @@ import (
 	"net"
 	"net/http"
 
-	"repld/internal/base/system"
+	"repld/internal/base/platform"
 )
 
 // Auditor is an optional extension of Handler that keeps an audit trail.
@@ -45,7 +45,7 @@ type callerKey struct{}
 // http.Server.ConnContext.
 func WithCaller(ctx context.Context, c net.Conn) context.Context {
 	who := Caller{}
-	if cred, err := system.PeerOf(c); err == nil {
+	if cred, err := platform.PeerOf(c); err == nil {
 		who = Caller{UID: cred.UID, GID: cred.GID, PID: cred.PID, Known: true}
 	} else if p, ok := c.(interface{ PeerNode() string }); ok {
 		who.Node = p.PeerNode()

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"testing"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // FuzzEvents: whatever a node sends, the client ends with a Done event or an *Error, and never takes an early end for success (R13).
 func FuzzEvents(f *testing.F) {
-	chance.Add(f, []byte(`{"message":"x"}`+"\n"+`{"done":true,"promote":{"node":"b","allowed":true}}`+"\n"))
-	chance.Add(f, []byte(`{"done":true,"code":"refused","error":"no"}`))
-	chance.Add(f, []byte("\n\n{"))
+	seed.Add(f, []byte(`{"message":"x"}`+"\n"+`{"done":true,"promote":{"node":"b","allowed":true}}`+"\n"))
+	seed.Add(f, []byte(`{"done":true,"code":"refused","error":"no"}`))
+	seed.Add(f, []byte("\n\n{"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		end, err := readEvents(bytes.NewReader(b), func(e Event) {
 			if e.Done {

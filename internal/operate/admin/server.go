@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"repld/internal/base/strict"
+	"repld/internal/base/strictjson"
 	"repld/wal"
 )
 
@@ -187,7 +187,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, into any) error {
 	if len(body) == 0 {
 		return nil
 	}
-	if err := strict.Decode(body, into); err != nil {
+	if err := strictjson.Decode(body, into); err != nil {
 		return fmt.Errorf("decode request: %w", err)
 	}
 	var given struct{ Reason string }

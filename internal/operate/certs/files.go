@@ -11,8 +11,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"repld/internal/base/saved"
 	"repld/internal/base/secret"
+	"repld/internal/base/textfile"
 )
 
 // maxFileBytes is the size limit of a certificate or key file.
@@ -108,7 +108,7 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 	if err == nil && len(b) > maxFileBytes {
 		err = fmt.Errorf("%s has more than %d bytes", path, maxFileBytes)
 	}
-	return saved.Decode(b), info, err
+	return textfile.Decode(b), info, err
 }
 
 // ReadCerts reads all certificates of a PEM file; there is at least one.

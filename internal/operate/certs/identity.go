@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/base/system"
+	"repld/internal/base/platform"
 )
 
 // Files holds the paths of a node's certificate, its key and the CAs that it trusts.
@@ -252,7 +252,7 @@ func statFiles(f Files) (s fileVersions) {
 			continue
 		}
 		s[i].mod, s[i].size = info.ModTime().UnixNano(), info.Size()
-		if st, ok := system.FileOf(info); ok {
+		if st, ok := platform.FileOf(info); ok {
 			s[i].ino = st.Inode
 		}
 	}

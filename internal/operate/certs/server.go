@@ -11,18 +11,18 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 )
 
 // ServerOptions configure a listener for clients. The zero value of a field means its default.
 type ServerOptions struct {
-	Cert, Key  string            // PEM files, required
-	ClientCA   string            // CA of the required client certificates; if empty, none is required
-	Timeout    time.Duration     // handshake timeout. Default 10 s
-	Max        int               // limit on concurrent handshakes; when it is reached, the oldest one of the host with the most is closed. Default 64
-	Logger     *slog.Logger      // default: discards
-	Files      *admit.FDBudget   // connection budget shared by all listeners of the process; if nil, only Max applies
-	LogLimiter *admit.LogLimiter // logs floods and failed handshakes. Default: writes to Logger
+	Cert, Key  string                // PEM files, required
+	ClientCA   string                // CA of the required client certificates; if empty, none is required
+	Timeout    time.Duration         // handshake timeout. Default 10 s
+	Max        int                   // limit on concurrent handshakes; when it is reached, the oldest one of the host with the most is closed. Default 64
+	Logger     *slog.Logger          // default: discards
+	Files      *connlimit.FDBudget   // connection budget shared by all listeners of the process; if nil, only Max applies
+	LogLimiter *connlimit.LogLimiter // logs floods and failed handshakes. Default: writes to Logger
 }
 
 // Check reads the files as NewServer does.
@@ -38,7 +38,7 @@ type Server struct {
 	net.Listener
 	o       ServerOptions
 	ready   chan net.Conn
-	limiter *admit.Limiter
+	limiter *connlimit.Limiter
 	ctx     context.Context // canceled by Close
 	stop    context.CancelFunc
 	err     error // why accepting ended; set before ended is closed
@@ -64,11 +64,11 @@ func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.LogLimiter == nil {
-		o.LogLimiter = admit.NewLogLimiter(o.Logger, nil)
+		o.LogLimiter = connlimit.NewLogLimiter(o.Logger, nil)
 	}
 	s := &Server{Listener: l, o: o, ready: make(chan net.Conn), ended: make(chan struct{})}
-	s.limiter = admit.New(admit.Options{Max: o.Max, WaitWhenFull: true, Files: o.Files, ReservedPercent: 1, OnEvict: func(c net.Conn, why error) {
-		o.LogLimiter.Log(admit.Host(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	s.limiter = connlimit.New(connlimit.Options{Max: o.Max, WaitWhenFull: true, Files: o.Files, ReservedPercent: 1, OnEvict: func(c net.Conn, why error) {
+		o.LogLimiter.Log(connlimit.Host(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	s.mu.tried = statFiles(s.files())
 	config, err := s.read()
@@ -167,7 +167,7 @@ func (s *Server) handshake(c net.Conn) {
 	stays := s.limiter.MarkAuthenticated(c)
 	if err != nil {
 		if stays { // otherwise the eviction was already logged
-			s.o.LogLimiter.Log(admit.Host(c), "tls handshake of a client failed", slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
+			s.o.LogLimiter.Log(connlimit.Host(c), "tls handshake of a client failed", slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
 		}
 		_ = c.Close()
 		return

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"repld/internal/operate/config"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 func write(t *testing.T, text string) string {
@@ -363,9 +363,9 @@ func TestEmptyRequiredSettings(t *testing.T) {
 
 // FuzzLoad: no file makes Load panic, and what it accepts is complete.
 func FuzzLoad(f *testing.F) {
-	chance.Add(f, "cluster: shop\nnode: a\ndata: /d\n")
-	chance.Add(f, "a: &x [*x]\npeers: [{name: [1]}]\nsync: {k: 99999999999999999999}")
-	chance.Add(f, "<<: {node: a}\n? [a]\n: b\n")
+	seed.Add(f, "cluster: shop\nnode: a\ndata: /d\n")
+	seed.Add(f, "a: &x [*x]\npeers: [{name: [1]}]\nsync: {k: 99999999999999999999}")
+	seed.Add(f, "<<: {node: a}\n? [a]\n: b\n")
 	path := filepath.Join(f.TempDir(), "f.yml")
 	f.Fuzz(func(t *testing.T, text string) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

@@ -12,7 +12,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"repld/internal/base/saved"
+	"repld/internal/base/textfile"
 )
 
 // maxFileBytes is the size limit of the configuration file.
@@ -53,7 +53,7 @@ func parseFile(name string, text []byte, known []field, p *problems) *file {
 		p.add("", source{kind: "file", name: name}, "larger than %d bytes", maxFileBytes)
 		return f
 	}
-	text = saved.Decode(text)
+	text = textfile.Decode(text)
 	if !utf8.Valid(text) {
 		at := source{kind: "file", name: name, line: 1}
 		for line := range bytes.Lines(text) {

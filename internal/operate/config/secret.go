@@ -8,8 +8,8 @@ import (
 	"os"
 	"strings"
 
-	"repld/internal/base/saved"
 	"repld/internal/base/secret"
+	"repld/internal/base/textfile"
 )
 
 // Secret is a password that logs and dumps print as ***.
@@ -90,5 +90,5 @@ func readSecret(path string, limit int64) (string, error) {
 	if int64(len(text)) > limit {
 		return "", fmt.Errorf("%s has more than %d bytes", path, limit)
 	}
-	return string(saved.Decode(text)), nil
+	return string(textfile.Decode(text)), nil
 }

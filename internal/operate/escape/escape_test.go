@@ -10,7 +10,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // nasty holds strings that have a special meaning to terminals, YAML 1.1 parsers, spreadsheets or
@@ -51,7 +51,7 @@ func isTerminalSafe(s string) bool {
 // For any input, the output has no terminal control characters, Line returns a single line, and
 // documents decode to the original text.
 func TestEscapingIsSafeAndReversible(t *testing.T) {
-	seed := chance.Seed(t)
+	seed := seed.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for i := range 3000 {
 		s := randomText(r)

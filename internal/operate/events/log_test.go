@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -297,7 +297,7 @@ func TestFollow(t *testing.T) {
 
 func FuzzLine(f *testing.F) {
 	line, _ := appendLine(nil, Event{Seq: 1, Kind: Role, Msg: "m"})
-	chance.Add(f, line[:len(line)-1])
+	seed.Add(f, line[:len(line)-1])
 	f.Fuzz(func(t *testing.T, in []byte) {
 		e, ok := parseLine(in)
 		if !ok {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 	"repld/wal"
 )
 

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/base/turn"
+	"repld/internal/base/chanmutex"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 )
@@ -43,11 +43,11 @@ type page struct {
 	o Options
 
 	mu struct {
-		turn.Mutex // held during a query, so that concurrent requests share its result
-		view       View
-		at         time.Time
-		epochs     []admin.Epoch
-		history    time.Time
+		chanmutex.Mutex // held during a query, so that concurrent requests share its result
+		view            View
+		at              time.Time
+		epochs          []admin.Epoch
+		history         time.Time
 	}
 }
 
@@ -60,7 +60,7 @@ func Handler(o Options) http.Handler {
 		o.CacheTTL = time.Second
 	}
 	p := &page{o: o}
-	p.mu.Mutex = turn.New()
+	p.mu.Mutex = chanmutex.New()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", p.secure(p.html))
 	mux.HandleFunc("GET /view.json", p.secure(p.json))

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/transfer"
+	"repld/internal/redis/rdbconv"
 )
 
 // TestDumpFieldExpiry checks that DUMP and RESTORE preserve the expiry of hash fields.
 func TestDumpFieldExpiry(t *testing.T) {
-	d := commands.NewDesk(t, transfer.Commands()...)
+	d := commands.NewDesk(t, rdbconv.Commands()...)
 	d.Do("HSET", "h", "a", "1", "b", "2", "c", "3")
 	d.Do("HEXPIREAT", "h", "2524600800", "FIELDS", "1", "a")
 	d.Do("HPEXPIRE", "h", "5", "FIELDS", "1", "c")

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/zsets"
+	"repld/internal/redis/commands/zset"
 )
 
 // ZREMRANGEBYSCORE keeps exactly the members outside of open, infinite and negative-zero bounds.
@@ -15,7 +15,7 @@ func TestScoreBounds(t *testing.T) {
 		{"(-inf", "+inf", "*1 $3 low"},
 		{"(-0", "+inf", "*2 $3 low $4 zero"},
 	} {
-		d := commands.NewDesk(t, zsets.Commands()...)
+		d := commands.NewDesk(t, zset.Commands()...)
 		fill := []string{"ZADD", "z", "-inf", "low", "0", "zero", "+inf", "high"}
 		for i := range 200 {
 			fill = append(fill, "1", strconv.Itoa(i))

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // referenceMatch is the recursive algorithm that Redis uses.
@@ -53,7 +53,7 @@ func referenceMatch(p, s []byte) bool {
 // FuzzGlob checks that Match agrees with referenceMatch.
 func FuzzGlob(f *testing.F) {
 	for _, s := range [][2]string{{"a*b?[c-e]*", "aXXbZdYY"}, {"*a*a*a", "aaaaaaaab"}, {"[^a]\\*", "b*"}, {"[a", "a"}, {"**", ""}, {"*[", "x["}, {"a\\", "a\\"}} {
-		chance.Add(f, []byte(s[0]), []byte(s[1]))
+		seed.Add(f, []byte(s[0]), []byte(s[1]))
 	}
 	f.Fuzz(func(t *testing.T, pattern, s []byte) {
 		if len(pattern) > 24 || len(s) > 24 {

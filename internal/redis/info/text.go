@@ -16,8 +16,8 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/keyspace"
+	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/pubsub"
-	"repld/internal/redis/replica"
 	"repld/internal/redis/tracking"
 )
 
@@ -56,7 +56,7 @@ type Sources struct {
 	Counters         *Counters
 	Messages         *pubsub.Hub
 	Tracking         *tracking.Table
-	Replicas         *replica.Hub
+	Replicas         *psyncserver.Hub
 	TTLStats         *keyspace.TTLStats
 }
 

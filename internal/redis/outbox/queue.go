@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 	"repld/internal/redis/commands"
 )
 
@@ -128,7 +128,7 @@ func (u *Queue) send() {
 		u.mu.queue[0] = nil // do not keep a possibly large chunk alive
 		u.mu.queue = u.mu.queue[1:]
 		u.mu.Unlock()
-		end := bulk.Begin(len(b))
+		end := largevalue.Begin(len(b))
 		for rest := b; len(rest) > 0; {
 			n, err := u.conn.Write(rest[:min(len(rest), commands.ChunkBytes)]) // write in chunks so that progress is visible
 			rest = rest[n:]

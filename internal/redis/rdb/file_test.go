@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"repld/internal/collection"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // buildFile returns an RDB file of the given version with a correct checksum.
@@ -226,13 +226,13 @@ func TestFileWithALengthBeyondItsEnd(t *testing.T) {
 // alone cannot cause a large allocation.
 func FuzzFile(f *testing.F) {
 	for _, c := range syntheticFiles {
-		chance.Add(f, c.file)
+		seed.Add(f, c.file)
 	}
 	b, _ := buildLargeFile(5)
-	chance.Add(f, b)
+	seed.Add(f, b)
 	for _, o := range objects {
 		b := Encode(o)
-		chance.Add(f, buildFile("REDIS0012", int(b[0]), "key", b[1:len(b)-footerLen]))
+		seed.Add(f, buildFile("REDIS0012", int(b[0]), "key", b[1:len(b)-footerLen]))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := Open(bytes.NewReader(b))

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 func TestLibraries(t *testing.T) {
@@ -35,7 +35,7 @@ func TestLibraries(t *testing.T) {
 // FuzzDecodeLibraries checks that any payload is either decoded within its bounds or rejected.
 func FuzzDecodeLibraries(f *testing.F) {
 	b := EncodeLibraries([][]byte{[]byte("#!lua name=a\n")})
-	chance.Add(f, b[:len(b)-footerLen])
+	seed.Add(f, b[:len(b)-footerLen])
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		b = binary.LittleEndian.AppendUint16(b, version)
 		_, _ = DecodeLibraries(binary.LittleEndian.AppendUint64(b, crcSum(b))) // must not panic or hang

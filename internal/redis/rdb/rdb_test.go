@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"repld/internal/collection"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 var objects = []*Object{
@@ -32,7 +32,7 @@ func TestEncode(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	for _, o := range objects {
 		b := Encode(o)
-		chance.Add(f, b[:len(b)-footerLen])
+		seed.Add(f, b[:len(b)-footerLen])
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		b = binary.LittleEndian.AppendUint16(b, version)

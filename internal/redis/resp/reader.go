@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // ProtocolError reports a malformed request after which parsing cannot continue. Its text is sent
@@ -90,7 +90,7 @@ func (r *Reader) grow() {
 		extra = min(extra, r.missing())
 	}
 	extra = max(r.readSize, extra)
-	r.buf = bulk.Append(make([]byte, 0, len(r.buf)+extra), r.buf)
+	r.buf = largevalue.Append(make([]byte, 0, len(r.buf)+extra), r.buf)
 }
 
 // Advance records that n bytes were read into the memory that Space returned.

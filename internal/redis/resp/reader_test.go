@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // read feeds the pieces and returns every command as a quoted line, and the error that ended the stream, if any.
@@ -221,7 +221,7 @@ func FuzzReader(f *testing.F) {
 		"*1\r\n$9223372036854775807\r\n..", "*9000000000000000000\r\n", "$\x00", "*2\r\n$1\r\na\r\n:1\r\n", "'a\\'b' \"\\xfg\\n\"x\n",
 		"*3\r\r$1\r\r\r\r\r", strings.Repeat("a ", 300) + "\n",
 	} {
-		chance.Add(f, []byte(s), uint16(3), true)
+		seed.Add(f, []byte(s), uint16(3), true)
 	}
 	limits := Limits{MaxBulk: 4096, MaxArgs: 64, MaxInline: 256, MaxRequest: 8192}
 	f.Fuzz(func(t *testing.T, in []byte, split uint16, authed bool) {
@@ -255,7 +255,7 @@ func len2(b []byte) int { return max(len(b), 1) }
 
 // FuzzInline checks that a word round-trips when it is quoted as the Redis tools quote it.
 func FuzzInline(f *testing.F) {
-	chance.Add(f, []byte("a\x00\"'\\ \n"))
+	seed.Add(f, []byte("a\x00\"'\\ \n"))
 	f.Fuzz(func(t *testing.T, word []byte) {
 		var line bytes.Buffer
 		line.WriteString(`X "`)

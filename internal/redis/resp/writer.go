@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 )
 
 // Writer encodes replies into a growing buffer. It is used by one goroutine at a time.
@@ -104,7 +104,7 @@ func (w *Writer) line(kind byte, s string) {
 // Raw appends encoded replies as they are.
 func (w *Writer) Raw(b []byte) {
 	if w.fits(len(b)) {
-		w.buf = bulk.Append(w.buf, b)
+		w.buf = largevalue.Append(w.buf, b)
 	}
 }
 
@@ -142,7 +142,7 @@ func (w *Writer) Bulk(b []byte) {
 		return
 	}
 	w.number('$', int64(len(b)))
-	w.buf = bulk.Append(w.buf, b)
+	w.buf = largevalue.Append(w.buf, b)
 	w.buf = append(w.buf, '\r', '\n')
 }
 

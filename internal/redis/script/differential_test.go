@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"repld/internal/redis/resp"
-	"repld/internal/redis/server/difftest"
-	"repld/test/testenv"
+	"repld/internal/testutil/difftest"
+	"repld/internal/testutil/testenv"
 )
 
 // TestGeneratedProgramsEqualRedis compares the replies to random programs byte for byte.

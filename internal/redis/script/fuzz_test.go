@@ -9,7 +9,7 @@ import (
 
 	"repld/internal/lua"
 	"repld/internal/redis/resp"
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 // runCapped compiles and runs text, converts its result to a reply, and converts that back. It fails
@@ -54,19 +54,19 @@ func FuzzScript(f *testing.F) {
 	for _, r := range recordedReplies(f) {
 		f.Add(r.script)
 	}
-	chance.Add(f, "return {{map = {a = {set = {1}}}}, {double = 1.5}, {big_number = '1'}, {ok = 'a'}}")
-	chance.Add(f, "local s = 'x' ::again:: s = s .. s goto again")
+	seed.Add(f, "return {{map = {a = {set = {1}}}}, {double = 1.5}, {big_number = '1'}, {ok = 'a'}}")
+	seed.Add(f, "local s = 'x' ::again:: s = s .. s goto again")
 	g := readGrammar()
-	for seed := range uint64(5) {
-		chance.Add(f, prelude+strings.Join(g.program(seed), "\n"))
+	for n := range uint64(5) {
+		seed.Add(f, prelude+strings.Join(g.program(n), "\n"))
 	}
 	f.Fuzz(func(t *testing.T, text string) { _ = runCapped(t, text) })
 }
 
 func FuzzConverters(f *testing.F) {
-	chance.Add(f, `{"a": [1.5e3, null, true, "\ud83d\ude00\n"]}`, `(%b[])%f[}]()[^%d-]*%1?`)
-	chance.Add(f, "\x82\xa1a\x92\x01\xcb12345678\x02\xdc\x00\x01\xc3", ">!4Bi3xdsbc0")
-	chance.Add(f, "-0x1.8p3", "%-+8.3f %#x %q")
+	seed.Add(f, `{"a": [1.5e3, null, true, "\ud83d\ude00\n"]}`, `(%b[])%f[}]()[^%d-]*%1?`)
+	seed.Add(f, "\x82\xa1a\x92\x01\xcb12345678\x02\xdc\x00\x01\xc3", ">!4Bi3xdsbc0")
+	seed.Add(f, "-0x1.8p3", "%-+8.3f %#x %q")
 	f.Fuzz(func(t *testing.T, data, format string) {
 		for _, call := range []string{
 			"cjson.encode(cjson.decode(data))", "cmsgpack.pack(cmsgpack.unpack(data))",

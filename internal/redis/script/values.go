@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 	"repld/internal/lua"
 	"repld/internal/redis/resp"
 )
@@ -45,7 +45,7 @@ func (e *Engine) writeValue(w *resp.Writer, v lua.Value, depth int) {
 }
 
 func (e *Engine) writeString(w *resp.Writer, s string) {
-	if len(s) < bulk.Threshold || len(s) > w.Limit() {
+	if len(s) < largevalue.Threshold || len(s) > w.Limit() {
 		e.l.Charge(len(s))
 		w.BulkString(s)
 		return

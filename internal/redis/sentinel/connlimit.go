@@ -7,20 +7,20 @@ import (
 	"net"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/redis/server"
 )
 
 // initLimiter creates the connection limiter. If no password is required, a connection counts as
 // unauthenticated until its first command, and may stay until its slot is needed.
 func (s *Server) initLimiter() {
-	o := admit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
-		s.opts.LogLimiter.Log(admit.Host(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	o := connlimit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
+		s.opts.LogLimiter.Log(connlimit.Host(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}}
 	if s.opts.Password != "" {
 		o.LoginTimeout = s.opts.LoginTimeout
 	}
-	s.limiter = admit.New(o)
+	s.limiter = connlimit.New(o)
 }
 
 // password returns the current password.
@@ -45,7 +45,7 @@ func (c *conn) login(user, password []byte) bool {
 // failLogin logs a wrong password and replies with an error. The delay of the reply grows with
 // repeated failures.
 func (c *conn) failLogin() {
-	host := admit.Host(c.nc)
+	host := connlimit.Host(c.nc)
 	c.s.opts.LogLimiter.Log(host, "wrong password for the sentinel api", slog.String("from", host))
 	if wait := c.s.authThrottle.RecordFailure(host); wait > 0 {
 		t := time.NewTimer(wait)

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
 )
@@ -32,9 +32,9 @@ type Options struct {
 	LoginTimeout time.Duration
 	// Files is the file descriptor budget shared by all listeners of the process. If it is nil,
 	// only MaxClients applies.
-	Files *admit.FDBudget
+	Files *connlimit.FDBudget
 	// LogLimiter rate-limits log lines about misbehaving clients. By default it writes to Logger.
-	LogLimiter *admit.LogLimiter
+	LogLimiter *connlimit.LogLimiter
 	// MaxOutputBytes is the amount of unread output above which a connection is closed. Default 1
 	// MiB.
 	MaxOutputBytes int
@@ -73,7 +73,7 @@ func (o *Options) EnsureDefaults() {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.LogLimiter == nil {
-		o.LogLimiter = admit.NewLogLimiter(o.Logger, nil)
+		o.LogLimiter = connlimit.NewLogLimiter(o.Logger, nil)
 	}
 }
 
@@ -94,8 +94,8 @@ type Server struct {
 	limits       resp.Limits
 	started      time.Time
 	wg           sync.WaitGroup
-	limiter      *admit.Limiter
-	authThrottle admit.AuthThrottle
+	limiter      *connlimit.Limiter
+	authThrottle connlimit.AuthThrottle
 	secret       atomic.Pointer[server.Secret]
 	ctx          context.Context // canceled by Close
 	stop         context.CancelFunc
@@ -166,7 +166,7 @@ const acceptRetry = 50 * time.Millisecond
 
 func (s *Server) start(nc net.Conn) {
 	if err := s.limiter.Enter(s.ctx, nc, nil); err != nil {
-		if errors.Is(err, admit.ErrFull) {
+		if errors.Is(err, connlimit.ErrFull) {
 			_ = nc.SetWriteDeadline(time.Now().Add(time.Second))
 			_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n")) // best effort: the connection ends anyhow
 		}

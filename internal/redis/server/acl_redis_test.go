@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/server/difftest"
-	"repld/test/chance"
+	"repld/internal/testutil/difftest"
+	"repld/internal/testutil/seed"
 )
 
 // aclRedis queries the permissions of a user on a real redis-server.
@@ -32,7 +32,7 @@ func TestACLLikeRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	redis, seed := aclRedis{peerOf(t, conn)}, chance.Seed(t)
+	redis, seed := aclRedis{peerOf(t, conn)}, seed.Seed(t)
 	r, table := rand.New(rand.NewPCG(seed, 0)), allCommands()
 
 	var list [][]string

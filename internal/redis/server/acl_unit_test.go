@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"testing"
 
-	"repld/test/chance"
+	"repld/internal/testutil/seed"
 )
 
 var hashed = sha256.Sum256([]byte("r"))
@@ -19,8 +19,8 @@ user gone off >g ~* +@all
 `
 
 func FuzzParseACL(f *testing.F) {
-	chance.Add(f, aclText)
-	chance.Add(f, "user a on >x %RW~a allkeys +@all -get")
+	seed.Add(f, aclText)
+	seed.Add(f, "user a on >x %RW~a allkeys +@all -get")
 	f.Fuzz(func(t *testing.T, text string) {
 		a, err := ParseACL(text)
 		if err != nil {

@@ -5,8 +5,8 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
-	"repld/internal/redis/replica"
-	"repld/internal/redis/transfer"
+	"repld/internal/redis/psyncserver"
+	"repld/internal/redis/rdbconv"
 )
 
 // replicaCommands returns the commands with which a Redis server replicates from this node, or its
@@ -25,10 +25,10 @@ func replicaCommands() []*commands.Command {
 }
 
 // Loader returns a loader that writes imported data by using this server's commands.
-func (s *Server) Loader() *transfer.Loader { return transfer.NewLoader(&s.shared) }
+func (s *Server) Loader() *rdbconv.Loader { return rdbconv.NewLoader(&s.shared) }
 
 // Replicas returns the hub of the Redis servers that replicate from this node.
-func (s *Server) Replicas() *replica.Hub { return &s.replicas }
+func (s *Server) Replicas() *psyncserver.Hub { return &s.replicas }
 
 func cmdReplconf(c *call) error { return c.s.replConf.Configure(&c.Call) }
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 // words returns the sorted flags, categories or tips of a description, so that they compare as

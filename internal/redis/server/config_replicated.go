@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/wal"
 )
 
@@ -37,7 +37,7 @@ func (c *call) replicateSetting(name, value string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, s.opts.ForwardWait)
 	defer cancel()
 	if from := s.opts.Messages; from != nil && !from.Active() {
-		return s.relay.WithLink(ctx, func(ctx context.Context, l *link.Link) error {
+		return s.relay.WithLink(ctx, func(ctx context.Context, l *forward.Link) error {
 			_, err := l.Call(ctx, s.opts.Limits, "config", "set", name, value)
 			return err
 		})

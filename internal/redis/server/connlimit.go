@@ -7,20 +7,20 @@ import (
 	"net"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 )
 
 // connLimiters holds a server's connection limiters. The unix socket has its own, so that TCP
 // clients cannot lock out local services.
-type connLimiters struct{ socket, tcp *admit.Limiter }
+type connLimiters struct{ socket, tcp *connlimit.Limiter }
 
 // socketReservedPercent is the share of connection file descriptors that is reserved for unix
 // socket clients.
 const socketReservedPercent = 20
 
 func (s *Server) initLimiters() {
-	newLimiter := func(keep int) *admit.Limiter {
-		return admit.New(admit.Options{Max: s.opts.MaxClients, LoginTimeout: s.opts.LoginTimeout, Files: s.opts.Files, ReservedPercent: keep, OnEvict: s.onConnRejected})
+	newLimiter := func(keep int) *connlimit.Limiter {
+		return connlimit.New(connlimit.Options{Max: s.opts.MaxClients, LoginTimeout: s.opts.LoginTimeout, Files: s.opts.Files, ReservedPercent: keep, OnEvict: s.onConnRejected})
 	}
 	s.limiters = connLimiters{socket: newLimiter(socketReservedPercent), tcp: newLimiter(0)}
 }
@@ -31,7 +31,7 @@ func (s *Server) setMaxClients(n int64) {
 	s.limiters.tcp.SetMax(int(n))
 }
 
-func (d *connLimiters) forConn(c net.Conn) *admit.Limiter {
+func (d *connLimiters) forConn(c net.Conn) *connlimit.Limiter {
 	if c.RemoteAddr().Network() == "unix" {
 		return d.socket
 	}
@@ -41,13 +41,13 @@ func (d *connLimiters) forConn(c net.Conn) *admit.Limiter {
 // onConnRejected counts and logs a connection that was refused, or closed before it authenticated.
 func (s *Server) onConnRejected(c net.Conn, why error) {
 	s.stats.Rejected.Add(1)
-	s.opts.LogLimiter.Log(admit.Host(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	s.opts.LogLimiter.Log(connlimit.Host(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 }
 
 // refuse closes a rejected connection, with an error reply if the limit was reached. The socket
 // buffer is empty, so the write does not block.
 func (s *Server) refuse(conn net.Conn, why error) {
-	if errors.Is(why, admit.ErrFull) {
+	if errors.Is(why, connlimit.ErrFull) {
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n")) // best effort: the connection ends anyhow
 	}

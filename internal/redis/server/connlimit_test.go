@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/redis/backend"
 )
 
@@ -152,7 +152,7 @@ func TestRequestLimitsBeforeLogin(t *testing.T) {
 // delayed, nor is the same client with the right password.
 func TestWrongPasswordsAreThrottled(t *testing.T) {
 	var log lockedBuffer
-	notes := admit.NewLogLimiter(slog.New(slog.NewTextHandler(&log, nil)), nil)
+	notes := connlimit.NewLogLimiter(slog.New(slog.NewTextHandler(&log, nil)), nil)
 	_, path := startServer(t, Options{Backend: newFake(t), Password: "p", LogLimiter: notes})
 	p := dial(t, path)
 	const guesses = 12

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 
 	"repld/internal/redis/resp"
 )
@@ -61,7 +61,7 @@ func TestDatabasesAreReported(t *testing.T) {
 // An active that supports only database 0 gets no commands for other databases.
 func TestOldActiveKnowsOneDatabase(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
-	f.set(false, activeOfVersion(t, newFake(t), link.VersionPlain))
+	f.set(false, activeOfVersion(t, newFake(t), forward.VersionPlain))
 	const no = "-" + errOldActive
 	p := dial(t, path)
 	expect(t, p.pipeline("SET k 0", "SELECT 1", "GET k", "FLUSHDB", "SELECT 0", "GET k"), "+OK", "+OK", no, no, "+OK", `"0"`)

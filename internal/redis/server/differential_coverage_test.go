@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 // comparisonExemptions lists the commands that neither the random nor the fixed differential tests
@@ -16,7 +16,7 @@ var comparisonExemptions = map[string]string{
 	"TestTrackingAsRedis":                                                    "client|tracking",
 	"TestDumpsLikeRedis":                                                     "dump restore",
 	"TestCommandTableEqualsRedis":                                            "command|info",
-	"real replicas and Sentinels send them in test/moving":                   "replconf psync sync replicaof slaveof",
+	"real replicas and Sentinels send them in test/migration":                "replconf psync sync replicaof slaveof",
 	"each server tells of itself":                                            "client|id client|info command|count command|docs command|list info time lastsave monitor slowlog|len acl|users acl|list acl|cat acl|getuser acl|genpass",
 	"not answered, or the last answer: a comparison of replies cannot go on": "client|reply quit",
 	"different by design: docs/commands.md":                                  "save bgsave waitaof failover debug config|rewrite acl|setuser acl|deluser acl|load acl|save",

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 // TestDifferential compares every reply with a real redis-server, byte for byte. The seed is fixed;

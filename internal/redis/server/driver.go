@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/outbox"
 )
@@ -334,5 +334,5 @@ func (d *driver) reportTimeout() {
 		return
 	}
 	d.srv.stats.Partial.Add(1)
-	d.srv.opts.LogLimiter.Log(admit.Host(d.conn), "client disconnected: timed out waiting for the rest of a request", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
+	d.srv.opts.LogLimiter.Log(connlimit.Host(d.conn), "client disconnected: timed out waiting for the rest of a request", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 // dumpFixtures returns commands that create keys in all Redis encodings, and for each key the

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/base/grid"
+	"repld/internal/base/aligntick"
 	"repld/internal/base/sockio"
 )
 
@@ -151,7 +151,7 @@ func (l *eventLoop) readLoop() {
 // replyLoop is the goroutine that handles Backend results, close requests and timeouts.
 func (l *eventLoop) replyLoop() {
 	closing := l.srv.ctx.Done()
-	tick := grid.NewTicker(l.srv.timeoutCheckInterval())
+	tick := aligntick.NewTicker(l.srv.timeoutCheckInterval())
 	defer tick.Stop()
 	calls := sockio.NewBatch()
 	defer calls.Close()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"repld/internal/redis/backend"
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 // startNotifiedServer is like startServer, with a Backend that notifies the server of applied

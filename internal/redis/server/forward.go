@@ -9,7 +9,7 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 	"repld/wal"
 )
@@ -25,12 +25,12 @@ var ErrNotSent = errors.New("the link closed before the whole request was sent")
 //
 // A command is sent again only if it is known to have had no effect: see recoverAnswer.
 type forwardState struct {
-	link      *link.Link // held over several batches while keys are watched there
-	watching  bool       // keys are watched on link
-	watchLost bool       // a link with watched keys was lost, so the next EXEC aborts
+	link      *forward.Link // held over several batches while keys are watched there
+	watching  bool          // keys are watched on link
+	watchLost bool          // a link with watched keys was lost, so the next EXEC aborts
 
-	unfenced *link.Identity // a link whose lost request may still be executed
-	written  wal.LSN        // Answer.Written of the last answer
+	unfenced *forward.Identity // a link whose lost request may still be executed
+	written  wal.LSN           // Answer.Written of the last answer
 }
 
 // forwardRetryInterval is how often a session retries to reach an active. It also retries when
@@ -207,7 +207,7 @@ func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 }
 
 // linkFor returns a link on which the commands up to end can be sent.
-func (s *Session) linkFor(ctx context.Context, end int) (*link.Link, error) {
+func (s *Session) linkFor(ctx context.Context, end int) (*forward.Link, error) {
 	if err := s.fenceLost(ctx, end); err != nil {
 		return nil, err
 	}
@@ -216,7 +216,7 @@ func (s *Session) linkFor(ctx context.Context, end int) (*link.Link, error) {
 
 // tryForward sends one request with some of the commands up to end, and releases l. Commands that
 // it leaves unanswered had no effect. ok is false if the active refused or did not answer.
-func (s *Session) tryForward(ctx context.Context, l *link.Link, end int) (refusal *resp.Error, ok bool) {
+func (s *Session) tryForward(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, ok bool) {
 	if s.writeBlock != nil && !s.onlyReads(end) {
 		s.releaseLink(l)
 		s.answerRest(end, s.writeBlock.Error(), s.writeBlock.Error())
@@ -307,7 +307,7 @@ func (s *Session) refuseRest(end int, last *resp.Error) {
 // answerRestUnknown answers the commands up to end, whose outcome cannot be determined (R13). For a
 // blocking command it closes the connection instead; see finishBlocked.
 func (s *Session) answerRestUnknown(end int, why error) {
-	s.lastWrite = link.WritePos{LSN: unknownLSN}
+	s.lastWrite = forward.WritePos{LSN: unknownLSN}
 	s.srv.stats.Unknown.Add(1)
 	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
 	if s.mayBlockOnKey() {
@@ -366,7 +366,7 @@ func (s *Session) answer(e *entry, reply []byte, write func()) {
 
 // exchange sends the commands from s.next to end and receives the replies of those that were
 // executed. refusal gives the reason why the others were not.
-func (s *Session) exchange(ctx context.Context, l *link.Link, end int) (refusal *resp.Error, err error) {
+func (s *Session) exchange(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, err error) {
 	defer context.AfterFunc(ctx, l.Abort)()
 	s.trackForwardedReads(end)
 	if err := s.send(l, end); err != nil {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"repld/internal/redis/backend"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/wal"
 )
 
@@ -33,7 +33,7 @@ func (f *fakeForwarder) Active() bool {
 	return f.active
 }
 
-func (f *fakeForwarder) Open(context.Context) (net.Conn, link.Version, error) {
+func (f *fakeForwarder) Open(context.Context) (net.Conn, forward.Version, error) {
 	f.mu.Lock()
 	open := f.open
 	f.mu.Unlock()
@@ -41,13 +41,13 @@ func (f *fakeForwarder) Open(context.Context) (net.Conn, link.Version, error) {
 	if old, ok := conn.(oldLink); ok {
 		return conn, old.version, err
 	}
-	return conn, link.VersionOutcomes, err
+	return conn, forward.VersionOutcomes, err
 }
 
 // oldLink leads to an active of an earlier release.
 type oldLink struct {
 	net.Conn
-	version link.Version
+	version forward.Version
 }
 
 func (f *fakeForwarder) IsStaleLink(net.Conn) bool { return f.Active() }
@@ -103,17 +103,17 @@ func activeNode(t *testing.T) (*fakeBackend, func() (net.Conn, error)) {
 func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
 	t.Helper()
 	s, _ := startServer(t, o)
-	return linksTo(t, s, link.VersionOutcomes)
+	return linksTo(t, s, forward.VersionOutcomes)
 }
 
 // activeOfVersion starts an active that speaks the given link version.
-func activeOfVersion(t *testing.T, b *fakeBackend, v link.Version) (open func() (net.Conn, error)) {
+func activeOfVersion(t *testing.T, b *fakeBackend, v forward.Version) (open func() (net.Conn, error)) {
 	t.Helper()
 	s, _ := startServer(t, Options{Backend: b})
 	return linksTo(t, s, v)
 }
 
-func linksTo(t *testing.T, s *Server, v link.Version) (open func() (net.Conn, error)) {
+func linksTo(t *testing.T, s *Server, v forward.Version) (open func() (net.Conn, error)) {
 	var all sync.WaitGroup
 	t.Cleanup(func() { _ = s.Close(); all.Wait() })
 	return func() (net.Conn, error) {
@@ -124,7 +124,7 @@ func linksTo(t *testing.T, s *Server, v link.Version) (open func() (net.Conn, er
 				t.Errorf("link ended: %v", err)
 			}
 		})
-		if v < link.VersionOutcomes {
+		if v < forward.VersionOutcomes {
 			return oldLink{near, v}, nil
 		}
 		return near, nil
@@ -135,8 +135,8 @@ func linksTo(t *testing.T, s *Server, v link.Version) (open func() (net.Conn, er
 func dialDyingActive() (net.Conn, error) {
 	near, far := net.Pipe()
 	go func() {
-		_, _ = far.Write(link.Identity{}.Append(nil))
-		_, _ = io.ReadFull(far, make([]byte, link.RequestHead+4))
+		_, _ = far.Write(forward.Identity{}.Append(nil))
+		_, _ = io.ReadFull(far, make([]byte, forward.RequestHead+4))
 		_ = far.Close()
 	}()
 	return near, nil
@@ -315,14 +315,14 @@ func TestForwardedTransactionLeavesNoTrace(t *testing.T) {
 func TestForwardedRequestLimits(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	for name, head := range map[string][]byte{
-		"version":  append([]byte{9, 2}, make([]byte, link.RequestHead-2)...),
-		"protocol": append([]byte{1, 7}, make([]byte, link.RequestHead-2)...),
-		"none":     append([]byte{1, 2}, make([]byte, link.RequestHead-2)...),
+		"version":  append([]byte{9, 2}, make([]byte, forward.RequestHead-2)...),
+		"protocol": append([]byte{1, 7}, make([]byte, forward.RequestHead-2)...),
+		"none":     append([]byte{1, 2}, make([]byte, forward.RequestHead-2)...),
 		"many":     {1, 2, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0, 0, 0, 0, 1},
 	} {
 		near, far := net.Pipe()
 		done := make(chan error, 1)
-		go func() { done <- s.ServeForwarded(far, "a", link.VersionPlain) }()
+		go func() { done <- s.ServeForwarded(far, "a", forward.VersionPlain) }()
 		if _, err := near.Write(head); err != nil {
 			t.Fatal(err)
 		}
@@ -339,7 +339,7 @@ func TestNoFinalRefusalAfterExecution(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	near, far := net.Pipe()
 	done := make(chan error, 1)
-	go func() { done <- s.ServeForwarded(far, "a", link.VersionPlain); _ = far.Close() }()
+	go func() { done <- s.ServeForwarded(far, "a", forward.VersionPlain); _ = far.Close() }()
 	eventually(t, "a session", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -364,22 +364,22 @@ func TestNoFinalRefusalAfterExecution(t *testing.T) {
 // If a link ends before its first request, or reaches a closed server, the standby gets a
 // well-formed refusal that says that nothing was executed.
 func TestFinalRefusalBeforeAnyRequest(t *testing.T) {
-	for _, version := range []link.Version{link.VersionPlain, link.VersionEpochs, link.VersionOutcomes} {
+	for _, version := range []forward.Version{forward.VersionPlain, forward.VersionEpochs, forward.VersionOutcomes} {
 		s, _ := startServer(t, Options{Backend: newFake(t)})
-		open := func() *link.Link {
+		open := func() *forward.Link {
 			near, far := net.Pipe()
 			t.Cleanup(func() { _ = near.Close() })
 			go func() {
 				defer far.Close()
 				_ = s.ServeForwarded(far, "a", version) // only what the standby reads matters
 			}()
-			l, err := link.New(t.Context(), near, version)
+			l, err := forward.New(t.Context(), near, version)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return l
 		}
-		refused := func(when string, l *link.Link) {
+		refused := func(when string, l *forward.Link) {
 			if head, err := l.ReceiveHead(); err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
 				t.Errorf("%s, version %d: %+v, %v", when, version, head, err)
 			}
@@ -395,7 +395,7 @@ func TestFinalRefusalBeforeAnyRequest(t *testing.T) {
 // An active of the previous release gets requests without epochs, and WAIT works with the
 // information that remains.
 func TestForwardToAnOldActive(t *testing.T) {
-	for _, version := range []link.Version{link.VersionPlain, link.VersionEpochs, link.VersionOutcomes} {
+	for _, version := range []forward.Version{forward.VersionPlain, forward.VersionEpochs, forward.VersionOutcomes} {
 		f, _, path := standby(t, 30*time.Second)
 		b := newFake(t)
 		open := activeOfVersion(t, b, version)

@@ -13,14 +13,14 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/outbox"
 	"repld/internal/redis/resp"
 )
 
 // ServeForwarded executes the commands that a standby forwards over conn (see package forward). It
 // returns when conn or the server closes, or when this node is no longer the active.
-func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version) error {
+func (s *Server) ServeForwarded(conn net.Conn, peer string, version forward.Version) error {
 	session := newSession(s, s.lastID.Add(1), "forwarded:"+peer, "forwarded", false)
 	session.relayed = true
 	session.setAuthed(true) // the standby has authenticated the client
@@ -28,7 +28,7 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version link.Version
 	defer kick()
 	session.info.CloseCtx = kicked
 	f := &linkHandler{s: session, conn: conn, r: bufio.NewReader(conn), version: version}
-	if version >= link.VersionOutcomes {
+	if version >= forward.VersionOutcomes {
 		session.served = newServedLink(s.opts.Backend.Status().Epoch)
 	}
 	session.info.Interrupt = func() {
@@ -85,7 +85,7 @@ type linkHandler struct {
 	conn net.Conn
 	r    *bufio.Reader
 
-	version         link.Version
+	version         forward.Version
 	mayHaveExecuted bool // some of the last request may have been executed
 	lengths         []uint32
 	refusal         string
@@ -127,10 +127,10 @@ func (f *linkHandler) serveRequest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if kind[0] == link.QueryByte && f.version >= link.VersionOutcomes {
+	if kind[0] == forward.QueryByte && f.version >= forward.VersionOutcomes {
 		return f.serveQuery()
 	}
-	r, size, err := link.ReadRequest(f.r, f.version)
+	r, size, err := forward.ReadRequest(f.r, f.version)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (f *linkHandler) serveRequest(ctx context.Context) error {
 
 // loadClientState gives the session the state of the client that sent a request. The previous
 // request may have come from another client.
-func (f *linkHandler) loadClientState(r link.Request) (err error) {
+func (f *linkHandler) loadClientState(r forward.Request) (err error) {
 	s := f.s
 	s.setProto(r.Proto)
 	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
@@ -170,7 +170,7 @@ func (f *linkHandler) loadClientState(r link.Request) (err error) {
 
 // serveQuery reads and answers a forward.Query.
 func (f *linkHandler) serveQuery() error {
-	q, err := link.ReadQuery(f.r)
+	q, err := forward.ReadQuery(f.r)
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (f *linkHandler) serveQuery() error {
 		f.refusal = err.Error()
 		return f.answer()
 	}
-	head := link.Answer{Last: o.Last}
+	head := forward.Answer{Last: o.Last}
 	for _, reply := range o.Replies {
 		head.Lengths = append(head.Lengths, uint32(len(reply)))
 	}
@@ -277,7 +277,7 @@ func (f *linkHandler) await(ctx context.Context) {
 			return
 		case <-progress:
 			if stamp := f.s.srv.opts.Backend.Status().Committed; f.s.served.raiseStamp(stamp) {
-				if _, err := f.conn.Write(link.Progress(stamp)); err != nil {
+				if _, err := f.conn.Write(forward.Progress(stamp)); err != nil {
 					_ = f.conn.Close() // no answer may follow a partly written message
 					f.s.cancelBlocked()
 				}
@@ -315,7 +315,7 @@ func (f *linkHandler) readsFailed() bool {
 
 func (f *linkHandler) answer() error {
 	s := f.s
-	head := link.Answer{Last: s.lastWrite, Lengths: f.lengths, Refusal: f.refusal}
+	head := forward.Answer{Last: s.lastWrite, Lengths: f.lengths, Refusal: f.refusal}
 	if s.served != nil {
 		head.Written, s.served.unsaved = s.served.written, nil
 	}
@@ -327,7 +327,7 @@ func (f *linkHandler) answer() error {
 	return err
 }
 
-func (f *linkHandler) write(head link.Answer, replies []byte) error {
+func (f *linkHandler) write(head forward.Answer, replies []byte) error {
 	b := head.Append(make([]byte, 0, 64), f.version)
 	if len(replies) < outbox.NoCopyThreshold { // longer ones are not copied
 		b, replies = append(b, replies...), nil

@@ -13,7 +13,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 	"repld/wal"
 )
 

@@ -4,11 +4,11 @@ import (
 	"context"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 )
 
 // getLink returns the link that the session holds, or one from the pool.
-func (s *Session) getLink(ctx context.Context) (*link.Link, error) {
+func (s *Session) getLink(ctx context.Context) (*forward.Link, error) {
 	if s.fwd.link != nil {
 		return s.fwd.link, nil
 	}
@@ -17,7 +17,7 @@ func (s *Session) getLink(ctx context.Context) (*link.Link, error) {
 
 // releaseLink returns the link to the pool, unless keys are watched on it. In that case the session
 // keeps it.
-func (s *Session) releaseLink(l *link.Link) {
+func (s *Session) releaseLink(l *forward.Link) {
 	if s.fwd.watching {
 		s.fwd.link = l
 		return
@@ -27,7 +27,7 @@ func (s *Session) releaseLink(l *link.Link) {
 }
 
 // closeLink closes the session's link. Keys that are watched on it count as changed.
-func (s *Session) closeLink(l *link.Link) {
+func (s *Session) closeLink(l *forward.Link) {
 	_ = l.Conn.Close()
 	s.fwd.watchLost = s.fwd.watchLost || s.fwd.watching
 	s.fwd.link, s.fwd.watching = nil, false
@@ -35,7 +35,7 @@ func (s *Session) closeLink(l *link.Link) {
 
 // closeFailedLink closes a link that returned a refusal or no answer. It also closes the idle
 // links, which lead to the same node, unless the cause was that this session's client disconnected.
-func (s *Session) closeFailedLink(l *link.Link) {
+func (s *Session) closeFailedLink(l *forward.Link) {
 	s.closeLink(l)
 	if !s.info.CloseRequested.Load() {
 		s.srv.links.DropIdle()
@@ -57,24 +57,24 @@ func (s *Session) dropWatch() {
 }
 
 // send writes the commands from next to end.
-func (s *Session) send(l *link.Link, end int) error {
-	r := link.Request{Proto: s.out.Proto(), Last: s.writePosFor(end), DB: s.call.DB, Rights: s.user.Rights()}
+func (s *Session) send(l *forward.Link, end int) error {
+	r := forward.Request{Proto: s.out.Proto(), Last: s.writePosFor(end), DB: s.call.DB, Rights: s.user.Rights()}
 	for i := s.next; i < end; i++ {
 		r.Commands += s.wireCommands(&s.batch[i])
 	}
-	if l.Version >= link.VersionOutcomes && s.find(end, s.wantsSavedReply) < end {
+	if l.Version >= forward.VersionOutcomes && s.find(end, s.wantsSavedReply) < end {
 		r.Number, r.Stamp = l.NextNumber(), s.srv.opts.Backend.Status().Committed
 	}
 	return l.Send(r, func(b []byte) []byte {
 		for i := s.next; i < end; i++ {
 			e := &s.batch[i]
 			if e.cmd.Name == "exec" {
-				b = link.AppendCommand(b, [][]byte{[]byte("MULTI")})
+				b = forward.AppendCommand(b, [][]byte{[]byte("MULTI")})
 				for _, q := range s.tx.queued {
-					b = link.AppendCommand(b, q.args)
+					b = forward.AppendCommand(b, q.args)
 				}
 			}
-			b = link.AppendCommand(b, e.args)
+			b = forward.AppendCommand(b, e.args)
 		}
 		return b
 	})
@@ -84,7 +84,7 @@ func (s *Session) send(l *link.Link, end int) error {
 // is unknown, a WAIT must count no standbys, so unknownLSN is sent. If a write comes first, zero is
 // sent instead, because an older active reports a write's position only if it is after the one that
 // it was given.
-func (s *Session) writePosFor(end int) link.WritePos {
+func (s *Session) writePosFor(end int) forward.WritePos {
 	if s.lastWrite.LSN != unknownLSN {
 		return s.lastWrite
 	}
@@ -96,12 +96,12 @@ func (s *Session) writePosFor(end int) link.WritePos {
 			break
 		}
 	}
-	return link.WritePos{}
+	return forward.WritePos{}
 }
 
 // updateWritePos stores the last-write position from an answer, unless the answer only echoes the
 // one that was sent.
-func (s *Session) updateWritePos(at link.WritePos) {
+func (s *Session) updateWritePos(at forward.WritePos) {
 	if at.LSN != 0 && (at.LSN != s.lastWrite.LSN || at.Epoch != 0) {
 		s.lastWrite = at
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 )
 
 // This file implements a standby's recovery from a lost answer to a forwarded request (R13, R21).
@@ -38,7 +38,7 @@ func (s *Session) hasEffects(e *entry) bool {
 // recoverAnswer is called when the commands from first to end were sent on l, and those from s.next
 // on got no reply. It answers all commands that must not run again. Any remaining commands had no
 // effect.
-func (s *Session) recoverAnswer(ctx context.Context, l *link.Link, first, end int, cause error) {
+func (s *Session) recoverAnswer(ctx context.Context, l *forward.Link, first, end int, cause error) {
 	if s.find(end, s.hasEffects) == end {
 		return
 	}
@@ -52,14 +52,14 @@ func (s *Session) recoverAnswer(ctx context.Context, l *link.Link, first, end in
 		}
 		cause = errors.Join(cause, err)
 	}
-	if l.Version >= link.VersionOutcomes {
+	if l.Version >= forward.VersionOutcomes {
 		s.fwd.unfenced = &l.Identity
 	}
 	s.answerRestUnknown(end, cause)
 }
 
 // awaitOutcome repeats a query until an active answers it, for at most Options.ForwardWait.
-func (s *Session) awaitOutcome(ctx context.Context, q link.Query) (link.Outcome, error) {
+func (s *Session) awaitOutcome(ctx context.Context, q forward.Query) (forward.Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
 	for {
@@ -72,17 +72,17 @@ func (s *Session) awaitOutcome(ctx context.Context, q link.Query) (link.Outcome,
 }
 
 // query asks the active, which may be this node by now.
-func (s *Session) query(ctx context.Context, q link.Query) (link.Outcome, error) {
+func (s *Session) query(ctx context.Context, q forward.Query) (forward.Outcome, error) {
 	if s.srv.opts.Forward.Active() {
 		return s.srv.outcome(ctx, q)
 	}
 	l, err := s.getLink(ctx)
 	if err != nil {
-		return link.Outcome{}, err
+		return forward.Outcome{}, err
 	}
-	if l.Version < link.VersionOutcomes {
+	if l.Version < forward.VersionOutcomes {
 		s.releaseLink(l)
-		return link.Outcome{}, errNoQueries
+		return forward.Outcome{}, errNoQueries
 	}
 	o, err := l.Query(ctx, q, s.srv.opts.MaxOutputBytes)
 	if err != nil {
@@ -94,7 +94,7 @@ func (s *Session) query(ctx context.Context, q link.Query) (link.Outcome, error)
 }
 
 // answerSaved answers the commands that an outcome has replies for.
-func (s *Session) answerSaved(o link.Outcome) {
+func (s *Session) answerSaved(o forward.Outcome) {
 	s.fwd.written = 0
 	for rest := o.Replies; len(rest) > 0; {
 		unknown := slices.IndexFunc(rest, func(reply []byte) bool { return len(reply) > 0 })
@@ -118,7 +118,7 @@ func (s *Session) fenceLost(ctx context.Context, end int) error {
 	if s.fwd.unfenced == nil || s.find(end, s.hasEffects) == end {
 		return nil
 	}
-	_, err := s.query(ctx, link.Query{Link: *s.fwd.unfenced})
+	_, err := s.query(ctx, forward.Query{Link: *s.fwd.unfenced})
 	if err != nil && !errors.Is(err, errNoQueries) { // an older active has another epoch
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 )
 
 // loseFirstAnswer returns a dialer whose first link breaks some time after its first answer
@@ -62,6 +62,6 @@ func TestLostAnswerIsNoRefusal(t *testing.T) {
 func TestLostAnswerAndAnOldActive(t *testing.T) {
 	f, _, path := standby(t, 30*time.Second)
 	b, open := activeNode(t)
-	f.set(false, loseFirstAnswer(open, activeOfVersion(t, b, link.VersionEpochs), 0))
+	f.set(false, loseFirstAnswer(open, activeOfVersion(t, b, forward.VersionEpochs), 0))
 	expect(t, dial(t, path).pipeline("MULTI", "INCR n", "EXEC", "GET n"), "+OK", "+QUEUED", "-"+unknownWrite, `"1"`)
 }

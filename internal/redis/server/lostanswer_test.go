@@ -12,7 +12,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/wal"
 )
 
@@ -51,7 +51,7 @@ func newForwardingPair(t *testing.T, o Options) *forwardingPair {
 	p := &forwardingPair{state: newFake(t)}
 	var path string
 	p.active, path = startServer(t, Options{Backend: p.state})
-	p.direct, p.open = dial(t, path), linksTo(t, p.active, link.VersionOutcomes)
+	p.direct, p.open = dial(t, path), linksTo(t, p.active, forward.VersionOutcomes)
 	p.forwarder = &fakeForwarder{changed: make(chan struct{}), open: p.open}
 	own := newFake(t)
 	makeStandby(own)
@@ -217,13 +217,13 @@ func TestLinkIsBoundToItsEpoch(t *testing.T) {
 	p := newForwardingPair(t, Options{})
 	p.direct.do("SUBSCRIBE c")
 	p.state.set(func(b *fakeBackend) { b.knobs.status.Epoch-- })
-	l, err := link.Open(t.Context(), p.forwarder)
+	l, err := forward.Open(t.Context(), p.forwarder)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Abort()
 	p.state.set(func(b *fakeBackend) { b.knobs.status.Epoch++ })
-	err = l.Send(link.Request{Proto: 2, Commands: 2}, func(b []byte) []byte {
+	err = l.Send(forward.Request{Proto: 2, Commands: 2}, func(b []byte) []byte {
 		return append(b, encode("SET", "k", "1")+encode("PUBLISH", "c", "refused")...)
 	})
 	if err != nil {
@@ -253,12 +253,12 @@ func TestQueryAcrossEpochs(t *testing.T) {
 		"rollback":         {5, wal.EpochStart{Epoch: 7, Previous: after5, CutAt: 3}, 1},
 	} {
 		s.epochStart.Store(&x.start)
-		o, err := s.outcome(t.Context(), link.Query{Link: link.Identity{Epoch: x.link}, Count: 1})
+		o, err := s.outcome(t.Context(), forward.Query{Link: forward.Identity{Epoch: x.link}, Count: 1})
 		if err != nil || len(o.Replies) != x.unknown {
 			t.Errorf("%s: %d unknown, %v; want %d", name, len(o.Replies), err, x.unknown)
 		}
 	}
-	if _, err := s.outcome(t.Context(), link.Query{Link: link.Identity{Epoch: 8}}); err == nil {
+	if _, err := s.outcome(t.Context(), forward.Query{Link: forward.Identity{Epoch: 8}}); err == nil {
 		t.Error("a stale active answered a query")
 	}
 }

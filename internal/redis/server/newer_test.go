@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 // TestNewer checks newerExamples. If NEWER names a redis-server, as in make test-others, the

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 )
 
 // This file handles commands that cannot be forwarded between versions during a rolling upgrade.
@@ -16,13 +16,13 @@ const (
 )
 
 // unsupported returns the error for a command that the active at l would execute wrongly, or "".
-func (s *Session) unsupported(l *link.Link, e *entry) string {
-	if l.Version >= link.VersionOutcomes {
+func (s *Session) unsupported(l *forward.Link, e *entry) string {
+	if l.Version >= forward.VersionOutcomes {
 		return ""
 	}
 	_, selects := s.tx.selectedDB()
 	switch {
-	case l.Version < link.VersionEpochs && (s.call.DB != 0 || selects):
+	case l.Version < forward.VersionEpochs && (s.call.DB != 0 || selects):
 		return errOldActive
 	case s.user.ScriptsRestricted() && s.runsScript(e.cmd, e.args):
 		return errUncheckedScript

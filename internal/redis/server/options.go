@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
 
@@ -47,9 +47,9 @@ type Options struct {
 	LoginTimeout time.Duration
 	// Files is the file descriptor budget shared by all listeners of the process. If it is nil,
 	// only MaxClients applies.
-	Files *admit.FDBudget
+	Files *connlimit.FDBudget
 	// LogLimiter rate-limits log lines about misbehaving clients. By default it writes to Logger.
-	LogLimiter *admit.LogLimiter
+	LogLimiter *connlimit.LogLimiter
 	// IdleTimeout is how long a client may send nothing before it is disconnected. The default, 0,
 	// means no limit.
 	IdleTimeout time.Duration
@@ -75,10 +75,10 @@ type Options struct {
 	ClockCorrection func() time.Duration
 	// Forward connects to the active. While this node is a standby, sessions on unix sockets
 	// forward their commands through it. If it is nil, commands that need the active are refused.
-	Forward link.Forwarder
+	Forward forward.Forwarder
 	// Messages connects to the active to relay its pub/sub messages to the clients of a standby. If
 	// it is nil, clients receive only messages published on this node.
-	Messages link.Forwarder
+	Messages forward.Forwarder
 	// Setting returns a group-wide parameter set with CONFIG SET, as applied on this node. If it is
 	// nil, all parameters are local to this node.
 	Setting func(name string) (value string, ok bool)
@@ -155,7 +155,7 @@ func (o *Options) EnsureDefaults() {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.LogLimiter == nil {
-		o.LogLimiter = admit.NewLogLimiter(o.Logger, nil)
+		o.LogLimiter = connlimit.NewLogLimiter(o.Logger, nil)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 
 	"repld/internal/redis/backend"
 )
@@ -180,7 +180,7 @@ func TestPublishedOnce(t *testing.T) {
 		near, far := net.Pipe()
 		go func() {
 			defer far.Close()
-			_ = active.ServeForwarded(far, "a", link.VersionOutcomes)
+			_ = active.ServeForwarded(far, "a", forward.VersionOutcomes)
 		}()
 		return answerLosingLink{near, &lose}, nil
 	})

@@ -7,15 +7,15 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/wal"
 )
 
 // outcome answers a query about a forwarded request whose answer was lost (R21). It fails unless
 // this node is the active.
-func (s *Server) outcome(ctx context.Context, q link.Query) (link.Outcome, error) {
+func (s *Server) outcome(ctx context.Context, q forward.Query) (forward.Outcome, error) {
 	s.fence(q.Link.ID)
-	var o link.Outcome
+	var o forward.Outcome
 	done := make(chan error, 1)
 	s.opts.Backend.Submit(ctx, func(seq backend.Sequence) error {
 		if o.Last.Epoch = seq.Epoch(); o.Last.Epoch < q.Link.Epoch {
@@ -36,13 +36,13 @@ func (s *Server) outcome(ctx context.Context, q link.Query) (link.Outcome, error
 		}
 		return o, err
 	case <-ctx.Done():
-		return link.Outcome{}, context.Cause(ctx)
+		return forward.Outcome{}, context.Cause(ctx)
 	}
 }
 
 // fence makes sure that a link writes nothing more. A link that is not found has ended, or was
 // made in another epoch, which is the only one that it may write in.
-func (s *Server) fence(id link.ID) {
+func (s *Server) fence(id forward.ID) {
 	s.mu.Lock()
 	session := s.mu.served[id]
 	s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *Server) isContinuous(current, earlier wal.Epoch) bool {
 }
 
 // savedReplies computes forward.Outcome.Replies. continuous is the result of Server.isContinuous.
-func savedReplies(t *kv.Txn, q link.Query, continuous bool) ([][]byte, error) {
+func savedReplies(t *kv.Txn, q forward.Query, continuous bool) ([][]byte, error) {
 	replies, executed := make([][]byte, q.Count), 0
 	for i := range replies {
 		reply, ok, err := t.SavedReply(replyName(q.Link.ID, q.Number, q.First+i))

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 // redis-py sends a whole pipeline before it reads the first reply, and takes LOADING for a lost connection.

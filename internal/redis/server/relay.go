@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/pubsub"
 	"repld/internal/redis/resp"
 )
@@ -40,7 +40,7 @@ func cmdMessages(c *call) error {
 	for _, m := range list {
 		mark := ""
 		if m.Kind == pubsub.Shard {
-			mark = link.ShardMark
+			mark = forward.ShardMark
 		}
 		c.W.BulkString(mark)
 		c.W.Bulk(m.Channel)

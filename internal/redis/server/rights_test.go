@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 )
 
 const shopAndRoot = "user shop on >s ~cart:* %W~inbox &orders +@all -flushall\n" +
@@ -34,7 +34,7 @@ func TestForwardedScriptObeysACL(t *testing.T) {
 // R21: a restricted user's scripts are not forwarded to an active that cannot check them.
 func TestRestrictedScriptAndOldActive(t *testing.T) {
 	p := newForwardingPair(t, Options{ACL: readACL(t, shopAndRoot)})
-	p.forwarder.set(false, linksTo(t, p.active, link.VersionEpochs))
+	p.forwarder.set(false, linksTo(t, p.active, forward.VersionEpochs))
 	script, refused := viaScript("INCR cart:1"), "-"+errUncheckedScript
 	expect(t, p.client.pipeline("AUTH shop s", "INCR cart:1", script, "INCR cart:1"),
 		"+OK", ":1", refused, ":2")

@@ -5,7 +5,7 @@ package server
 import (
 	"testing"
 
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 func TestSameAsRedis(t *testing.T) {

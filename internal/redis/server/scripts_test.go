@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 // scripts are run here and by Redis, one after the other on the same keys.

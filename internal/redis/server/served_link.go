@@ -10,7 +10,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
-	"repld/internal/redis/link"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 	"repld/wal"
 )
@@ -18,7 +18,7 @@ import (
 // servedLink is the active's state for a link of forward.VersionOutcomes. It saves what
 // Server.outcome needs if an answer is lost.
 type servedLink struct {
-	link.Identity
+	forward.Identity
 	fenced atomic.Bool
 
 	// The request in progress. These fields belong to the goroutine that owns the session.
@@ -48,14 +48,14 @@ const replyMargin = time.Minute
 var errFenced = resp.Errorf("READONLY", "this link to the active is no longer valid")
 
 func newServedLink(epoch wal.Epoch) *servedLink {
-	l := &servedLink{Identity: link.Identity{Epoch: epoch}}
+	l := &servedLink{Identity: forward.Identity{Epoch: epoch}}
 	_, _ = rand.Read(l.ID[:]) // never fails
 	l.writtenFn = func(lsn wal.LSN) { l.written = max(l.written, lsn) }
 	return l
 }
 
 // begin starts a request.
-func (l *servedLink) begin(r link.Request) {
+func (l *servedLink) begin(r forward.Request) {
 	l.number, l.parsed, l.unsaved, l.written = r.Number, 0, nil, 0
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -88,7 +88,7 @@ func (l *servedLink) useStamp() wal.LSN {
 }
 
 // replyName is the name under which the reply to a command of a request is saved.
-func replyName(id link.ID, number uint64, index int) string {
+func replyName(id forward.ID, number uint64, index int) string {
 	return fmt.Sprintf("%x.%x.%x", id[:], number, index)
 }
 

@@ -12,18 +12,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/admit"
+	"repld/internal/base/connlimit"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/control"
 	"repld/internal/redis/feed"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/info"
 	"repld/internal/redis/keyspace"
-	"repld/internal/redis/link"
 	"repld/internal/redis/params"
+	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/pubsub"
-	"repld/internal/redis/replica"
 	"repld/internal/redis/tracking"
 	"repld/wal"
 )
@@ -41,13 +41,13 @@ type Server struct {
 	slowlog      info.Slowlog
 	large        largeKeys
 	acl          atomic.Pointer[acl.List] // nil: there are no named users
-	links        *link.Pool
+	links        *forward.Pool
 	rights       acl.RightsCache                // of the users of forwarded commands
 	epochStart   atomic.Pointer[wal.EpochStart] // of the latest applied epoch
 	contact      contactWatch
 	secret       atomic.Pointer[Secret]
 	limiters     connLimiters
-	authThrottle admit.AuthThrottle
+	authThrottle connlimit.AuthThrottle
 	maxClients   atomic.Int64
 	idleTimeout  atomic.Int64 // ns
 	lastID       atomic.Int64
@@ -57,11 +57,11 @@ type Server struct {
 	wg   sync.WaitGroup // sessions
 
 	messages pubsub.Hub
-	relay    *link.Relay
+	relay    *forward.Relay
 	events   keyspace.Events
 	tracking tracking.Table
 	monitors monitors
-	replicas replica.Hub
+	replicas psyncserver.Hub
 	ttlStats keyspace.TTLStats
 	paused   control.Pause
 	feed     *feed.Feed        // nil if the Backend has no log
@@ -78,8 +78,8 @@ type Server struct {
 		closed    bool
 		listeners map[net.Listener]struct{}
 		sessions  map[int64]*Session
-		served    map[link.ID]*Session // sessions that have a servedLink
-		cuts      map[int64]func()     // force-closes each connection, by session ID
+		served    map[forward.ID]*Session // sessions that have a servedLink
+		cuts      map[int64]func()        // force-closes each connection, by session ID
 	}
 }
 
@@ -94,7 +94,7 @@ func New(o Options) (*Server, error) {
 	s.initKeyspaceEvents()
 	s.initTracking()
 	s.initFeed()
-	s.replicas.Source, _ = o.Backend.(replica.Source)
+	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
 	s.replicas.Logger = o.Logger
 	s.ttlStats.Count = s.countExpiring
 	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog}
@@ -112,11 +112,11 @@ func New(o Options) (*Server, error) {
 	s.maxClients.Store(int64(o.MaxClients))
 	s.idleTimeout.Store(int64(o.IdleTimeout))
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.links = link.NewPool(o.Forward)
-	s.relay = link.NewRelay(s.ctx, o.Messages, &s.messages, o.Limits, o.Logger)
+	s.links = forward.NewPool(o.Forward)
+	s.relay = forward.NewRelay(s.ctx, o.Messages, &s.messages, o.Limits, o.Logger)
 	s.mu.listeners = make(map[net.Listener]struct{})
 	s.mu.sessions = make(map[int64]*Session)
-	s.mu.served = make(map[link.ID]*Session)
+	s.mu.served = make(map[forward.ID]*Session)
 	s.mu.cuts = make(map[int64]func())
 	s.loopsEnd = make(chan struct{})
 	return s, nil

@@ -10,10 +10,10 @@ import (
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/info"
-	"repld/internal/redis/link"
+	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/pubsub"
-	"repld/internal/redis/replica"
 	"repld/internal/redis/resp"
 	"repld/wal"
 )
@@ -92,13 +92,13 @@ type Session struct {
 	pushes               pushState
 	pusher               func() func(b []byte) // see driver.pusher; nil on a forwarding link
 	hijack               func() net.Conn       // returns the connection to a command that uses it directly; nil on a forwarding link
-	replConf             replica.ReplConf
+	replConf             psyncserver.ReplConf
 	published            []*pubsub.Message
-	reportsSubscriptions bool          // a standby reports its subscriptions over this link
-	refused              *resp.Error   // why the newest submission was refused, for ServeForwarded
-	writeBlock           *resp.Error   // if set, the reply to all writes; see blockWrites
-	lastWrite            link.WritePos // for WAIT
-	lastBatch            struct {      // for DEBUG LASTLSN
+	reportsSubscriptions bool             // a standby reports its subscriptions over this link
+	refused              *resp.Error      // why the newest submission was refused, for ServeForwarded
+	writeBlock           *resp.Error      // if set, the reply to all writes; see blockWrites
+	lastWrite            forward.WritePos // for WAIT
+	lastBatch            struct {         // for DEBUG LASTLSN
 		LSN   wal.LSN // the last record that the last submission wrote or saw
 		wrote bool
 	}
@@ -413,7 +413,7 @@ func (s *Session) settle(confirmed bool) {
 			return // the next Step forwards it
 		}
 	} else {
-		s.lastWrite = link.WritePos{Epoch: s.epoch, LSN: s.result.LSN}
+		s.lastWrite = forward.WritePos{Epoch: s.epoch, LSN: s.result.LSN}
 		s.lastBatch.LSN, s.lastBatch.wrote = s.result.LSN, s.wrote()
 		s.addReceipts()
 	}
@@ -438,7 +438,7 @@ func (s *Session) handleFailure(err error) bool {
 		s.out.Truncate(s.base)
 		s.closing = true
 	default:
-		s.lastWrite = link.WritePos{Epoch: s.epoch, LSN: s.result.LSN}
+		s.lastWrite = forward.WritePos{Epoch: s.epoch, LSN: s.result.LSN}
 		s.srv.stats.Unknown.Add(1)
 		s.srv.opts.Logger.Warn("write outcome unknown", "client", s.info.ID, "error", err)
 		s.rewriteUnknown()

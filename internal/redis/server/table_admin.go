@@ -2,13 +2,13 @@ package server
 
 import (
 	"repld/internal/redis/acl"
-	"repld/internal/redis/bitmap"
 	"repld/internal/redis/commands"
-	"repld/internal/redis/geo"
-	"repld/internal/redis/hyperloglog"
-	"repld/internal/redis/streams"
-	"repld/internal/redis/transfer"
-	"repld/internal/redis/zsets"
+	"repld/internal/redis/commands/bitmap"
+	"repld/internal/redis/commands/geo"
+	"repld/internal/redis/commands/hyperloglog"
+	"repld/internal/redis/commands/stream"
+	"repld/internal/redis/commands/zset"
+	"repld/internal/redis/rdbconv"
 )
 
 // This file declares the commands that concern the connection, the server and its role in the
@@ -17,7 +17,7 @@ import (
 // allCommands builds a server's command table.
 func allCommands() *commands.Table {
 	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), commands.Strings(), commands.Keys(), commands.Expiry(),
-		commands.Hashes(), commands.Lists(), commands.Sets(), zsets.Commands(), streams.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), transfer.Commands(), replicaCommands(), commands.BlockingCommands(), zsets.BlockingCommands(), commands.Scripting(), commands.Functions(),
+		commands.Hashes(), commands.Lists(), commands.Sets(), zset.Commands(), stream.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), rdbconv.Commands(), replicaCommands(), commands.BlockingCommands(), zset.BlockingCommands(), commands.Scripting(), commands.Functions(),
 		serverCommands(), commands.SaveCommands(), clusterCommands(), diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/redis/server/difftest"
+	"repld/internal/testutil/difftest"
 )
 
 // trackingSteps run against both servers. Each line has a connection and a command; ID stands for

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"repld/internal/base/bulk"
+	"repld/internal/base/largevalue"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 )
@@ -42,7 +42,7 @@ func (s *Session) queue(e *entry) {
 	args := make([][]byte, len(e.args))
 	for i, a := range e.args {
 		at := len(memory)
-		memory = bulk.Append(memory, a)
+		memory = largevalue.Append(memory, a)
 		args[i] = memory[at:len(memory):len(memory)]
 	}
 	tx.bytes += size

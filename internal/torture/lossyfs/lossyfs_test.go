@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 func mounted(t *testing.T) *FS {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/torture/freeport"
+	"repld/internal/testutil/freeport"
 )
 
 func check(t *testing.T, err error) {

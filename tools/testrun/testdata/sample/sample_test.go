@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"repld/test/testenv"
+	"repld/internal/testutil/testenv"
 )
 
 // TestSample fails in the way that FAILURE names. Its second run passes, unless that is "twice".

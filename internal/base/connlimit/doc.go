@@ -1,0 +1,22 @@
+// Package connlimit prevents unauthenticated connections from exhausting file descriptors.
+//
+// Each listener has a [Limiter]. A connection starts as unauthenticated and becomes authenticated
+// after a login or a TLS client certificate. When the limiter is full, it evicts the oldest
+// unauthenticated connection of the host that has the most. It also evicts connections that do not
+// authenticate in time.
+//
+// [LogLimiter] logs a repeated message once per interval, with a count. [AuthThrottle] increasingly
+// delays the replies to wrong passwords.
+//
+// # Guarantees
+//
+//   - A Limiter admits at most Max connections. Together, the limiters of a process stay within
+//     their [FDBudget], which leaves descriptors for the log, the state and the peers.
+//   - An authenticated connection is never evicted. A flood from one host evicts its own
+//     connections, oldest first, and not those of other hosts.
+//   - The descriptors reserved for a limiter are available regardless of the load on the others.
+//
+// # Assumptions
+//
+// The owner of an evicted connection promptly notices that it is closed, and calls Leave.
+package connlimit

@@ -1,0 +1,272 @@
+package connlimit
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+)
+
+// ErrFull means that the limiter is full and has no connection to evict.
+var ErrFull = errors.New("too many connections")
+
+// Reasons for evicting an unauthenticated connection.
+var (
+	ErrFlood        = errors.New("too many unauthenticated connections")
+	ErrLoginTimeout = errors.New("no login in time")
+)
+
+// Options configure a Limiter. The zero value of a field selects its default.
+type Options struct {
+	// Max is the maximum number of connections. Required.
+	Max int
+	// LoginTimeout is how long a connection may stay unauthenticated. With the default, 0, it stays
+	// until its slot is needed.
+	LoginTimeout time.Duration
+	// WaitWhenFull makes Enter wait instead of failing if no connection can be evicted. Set it if
+	// authenticated connections leave soon too.
+	WaitWhenFull bool
+	// Files is the descriptor budget shared with the other limiters of the process. ReservedPercent
+	// of it is reserved for this limiter. If Files is nil, only Max applies.
+	Files           *FDBudget
+	ReservedPercent int
+	// OnEvict, if set, is called with each evicted connection and the reason, and with ErrFull for
+	// each rejected one. It must not block.
+	OnEvict func(c net.Conn, why error)
+}
+
+// Limiter limits the connections of one listener, or of several that share a limit.
+type Limiter struct {
+	o        Options
+	reserved int // descriptors reserved in Options.Files
+
+	mu struct {
+		sync.Mutex
+		max    int
+		inside map[net.Conn]*conn
+		left   chan struct{} // closed and replaced by each Leave
+		on     int           // number of evicted connections that have not left yet
+		hosts  map[string]*host
+		levels map[int]*list.List // hosts by their number of unauthenticated connections, in the order in which they reached it
+		most   int                // highest key in levels
+	}
+}
+
+// conn is the state of one admitted connection.
+type conn struct {
+	c          net.Conn
+	evict      func()
+	loginTimer *time.Timer   // nil: no deadline
+	host       *host         // nil once authenticated or evicted
+	elem       *list.Element // in host.conns
+	evicted    bool
+}
+
+// host holds the unauthenticated connections from one remote host.
+type host struct {
+	name  string
+	conns list.List     // oldest first
+	elem  *list.Element // in its level
+}
+
+// New returns a Limiter.
+func New(o Options) *Limiter {
+	if o.OnEvict == nil {
+		o.OnEvict = func(net.Conn, error) {}
+	}
+	g := &Limiter{o: o}
+	if o.Files != nil {
+		g.reserved = o.Files.reserve(o.ReservedPercent)
+	}
+	g.mu.max = o.Max
+	g.mu.inside, g.mu.hosts, g.mu.levels, g.mu.left = map[net.Conn]*conn{}, map[string]*host{}, map[int]*list.List{}, make(chan struct{})
+	return g
+}
+
+// SetMax changes the connection limit. It does not evict existing connections.
+func (g *Limiter) SetMax(n int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.mu.max = n
+}
+
+// Enter admits c as an unauthenticated connection. If the limiter is full, it evicts another
+// unauthenticated connection and waits until that has left or ctx is done. After a successful
+// Enter, the caller must call Leave.
+//
+// evict is called if c is later evicted. It must interrupt the connection's user without blocking.
+// If it is nil, c.Close is used.
+func (g *Limiter) Enter(ctx context.Context, c net.Conn, evict func()) error {
+	if evict == nil {
+		evict = func() { _ = c.Close() }
+	}
+	for {
+		g.mu.Lock()
+		if g.acquireSlot() {
+			g.admit(&conn{c: c, evict: evict})
+			g.mu.Unlock()
+			return nil
+		}
+		var victim *conn
+		if g.mu.on == 0 {
+			victim = g.chooseVictim()
+		}
+		left, wait := g.mu.left, victim != nil || g.mu.on > 0 || g.o.WaitWhenFull
+		g.mu.Unlock()
+		if !wait {
+			g.o.OnEvict(c, ErrFull)
+			return ErrFull
+		}
+		if victim != nil {
+			g.o.OnEvict(victim.c, ErrFlood)
+			victim.evict()
+		}
+		select {
+		case <-left:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// acquireSlot reports whether one more connection fits. The first connections use the reserved
+// descriptors, and each further one takes a descriptor from the shared budget. The caller must hold
+// g.mu.
+func (g *Limiter) acquireSlot() bool {
+	n := len(g.mu.inside)
+	return n < g.mu.max && (g.o.Files == nil || n < g.reserved || g.o.Files.acquire())
+}
+
+// admit registers v as an unauthenticated connection. The caller must hold g.mu.
+func (g *Limiter) admit(v *conn) {
+	g.mu.inside[v.c] = v
+	name := Host(v.c)
+	h := g.mu.hosts[name]
+	if h == nil {
+		h = &host{name: name}
+		g.mu.hosts[name] = h
+	}
+	v.host, v.elem = h, h.conns.PushBack(v)
+	g.updateLevel(h, h.conns.Len()-1)
+	if g.o.LoginTimeout > 0 {
+		v.loginTimer = time.AfterFunc(g.o.LoginTimeout, func() { g.expire(v) })
+	}
+}
+
+// updateLevel moves h to the right level after its connection count has changed by one. was is the
+// previous count. The caller must hold g.mu.
+func (g *Limiter) updateLevel(h *host, was int) {
+	if h.elem != nil {
+		g.mu.levels[was].Remove(h.elem)
+		if g.mu.levels[was].Len() == 0 {
+			delete(g.mu.levels, was)
+		}
+		h.elem = nil
+	}
+	now := h.conns.Len()
+	if now == 0 {
+		delete(g.mu.hosts, h.name)
+	} else {
+		if g.mu.levels[now] == nil {
+			g.mu.levels[now] = list.New()
+		}
+		h.elem = g.mu.levels[now].PushBack(h)
+	}
+	if now > g.mu.most || was == g.mu.most && g.mu.levels[was] == nil {
+		g.mu.most = now
+	}
+}
+
+// removeUnauthenticated removes v from the candidates for eviction, and reports whether it was one.
+// The caller must hold g.mu.
+func (g *Limiter) removeUnauthenticated(v *conn) bool {
+	if v == nil || v.host == nil {
+		return false
+	}
+	h := v.host
+	h.conns.Remove(v.elem)
+	v.host = nil
+	g.updateLevel(h, h.conns.Len()+1)
+	if v.loginTimer != nil {
+		v.loginTimer.Stop()
+	}
+	return true
+}
+
+// chooseVictim marks as evicted the oldest unauthenticated connection of the host that has the
+// most. It returns that connection, or nil if there is none. The caller must hold g.mu.
+func (g *Limiter) chooseVictim() *conn {
+	if g.mu.most == 0 {
+		return nil
+	}
+	v := g.mu.levels[g.mu.most].Front().Value.(*host).conns.Front().Value.(*conn)
+	g.removeUnauthenticated(v)
+	v.evicted = true
+	g.mu.on++
+	return v
+}
+
+// expire evicts v if it is still unauthenticated.
+func (g *Limiter) expire(v *conn) {
+	g.mu.Lock()
+	late := g.removeUnauthenticated(v)
+	if late {
+		v.evicted = true
+		g.mu.on++
+	}
+	g.mu.Unlock()
+	if late {
+		g.o.OnEvict(v.c, ErrLoginTimeout)
+		v.evict()
+	}
+}
+
+// MarkAuthenticated protects c from eviction. It returns false if c has already been evicted.
+func (g *Limiter) MarkAuthenticated(c net.Conn) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	v := g.mu.inside[c]
+	return g.removeUnauthenticated(v) || v != nil && !v.evicted
+}
+
+// Leave releases the slot of c.
+func (g *Limiter) Leave(c net.Conn) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	v := g.mu.inside[c]
+	if v == nil {
+		return
+	}
+	g.removeUnauthenticated(v)
+	delete(g.mu.inside, c)
+	if v.evicted {
+		g.mu.on--
+	}
+	if g.o.Files != nil && len(g.mu.inside) >= g.reserved {
+		g.o.Files.release()
+	}
+	close(g.mu.left)
+	g.mu.left = make(chan struct{})
+}
+
+// Len returns the number of admitted connections.
+func (g *Limiter) Len() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.mu.inside)
+}
+
+// Host returns the remote address of c without the port, which differs for each connection.
+func Host(c net.Conn) string {
+	a := c.RemoteAddr()
+	if a == nil {
+		return ""
+	}
+	h, _, err := net.SplitHostPort(a.String())
+	if err != nil {
+		return a.String()
+	}
+	return h
+}

@@ -1,0 +1,45 @@
+package maxprocs
+
+import (
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestLimit checks that the limit applies except during busy periods and shortly after them.
+func TestLimit(t *testing.T) { synctest.Test(t, testLimit) }
+
+func testLimit(t *testing.T) {
+	all := runtime.GOMAXPROCS(4)
+	usage.Lock()
+	usage.calm, usage.later = 0, nil // the timer belongs to this synctest bubble
+	usage.Unlock()
+	defer runtime.GOMAXPROCS(all)
+	now := func() int { return runtime.GOMAXPROCS(0) }
+	Busy()() // no effect before Limit
+	if got := now(); got != 4 {
+		t.Fatalf("%d processors before anything was said", got)
+	}
+	for _, x := range []struct{ n, want int }{{0, 2}, {9, 4}, {-1, 2}, {1, 1}} {
+		if got := Limit(x.n); got != x.want || now() != x.want {
+			t.Fatalf("Share(%d) is %d, in use are %d; want %d", x.n, got, now(), x.want)
+		}
+	}
+	first, second := Busy(), Busy()
+	first()
+	first() // a second call has no effect
+	if got := now(); got != 4 {
+		t.Fatalf("%d processors while busy", got)
+	}
+	second()
+	Busy()() // before linger has elapsed
+	if got := now(); got != 4 {
+		t.Fatalf("%d processors just after", got)
+	}
+	time.Sleep(linger)
+	synctest.Wait()
+	if got := now(); got != 1 {
+		t.Fatalf("%d processors when the moment was over", got)
+	}
+}

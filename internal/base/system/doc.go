@@ -1,2 +1,0 @@
-// Package platform wraps operating system calls that differ between Linux, macOS and Windows.
-package system

@@ -1,0 +1,19 @@
+package textfile
+
+import "testing"
+
+func TestDecode(t *testing.T) {
+	for in, want := range map[string]string{
+		"":                                      "",
+		"secret \r\n":                           "secret \r\n",
+		"\xef\xbb\xbfsecret":                    "secret",
+		"\xff\xfes\x00\xe4\x00\r\x00\n\x00":     "sä\r\n",
+		"\xfe\xff\x00s\x00\xe4\xd8\x3d\xde\x00": "sä😀",
+		"\xff\xfes\x00\x01":                     "s",
+		"a\xef\xbb\xbf":                         "a\xef\xbb\xbf",
+	} {
+		if got := string(Decode([]byte(in))); got != want {
+			t.Errorf("%q: %q, want %q", in, got, want)
+		}
+	}
+}

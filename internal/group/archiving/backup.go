@@ -1,0 +1,74 @@
+package archiving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/base/secret"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+)
+
+// Backup uploads a checkpoint of this node's state to the archive without blocking writes.
+func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
+	began := time.Now()
+	ar, err := a.ensureOpen(ctx)
+	if err != nil {
+		return admin.BackupResult{}, err
+	}
+	if _, _, err := a.inspect(ctx, ar); err != nil {
+		return admin.BackupResult{}, err
+	}
+	if err := a.claim(ctx, ar); err != nil {
+		return admin.BackupResult{}, err
+	}
+	snap, err := a.o.Store.Snapshot(ctx)
+	if err != nil {
+		return admin.BackupResult{}, err
+	}
+	defer snap.Release()
+	m := snap.Manifest()
+	emit(admin.Event{Message: fmt.Sprintf("checkpoint at LSN %d: %d files, %d bytes", m.Position.LSN, len(m.Files), m.Bytes())})
+	// Reading the checkpoint verifies it before the upload, and yields the digest that a restore
+	// must reproduce.
+	known, err := ar.Known(ctx)
+	if err != nil {
+		return admin.BackupResult{}, err
+	}
+	files := map[string]archive.File{}
+	for _, f := range m.Files {
+		files[f.Name] = archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash}
+	}
+	rep, err := kv.VerifyIncremental(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
+	if errors.Is(err, kv.ErrInconsistent) { // one inconsistent key must not prevent a backup of the others
+		emit(admin.Event{Message: "warning: the backup contains inconsistent keys; run replctl verify: " + rep.Problems[0]})
+	} else if err != nil {
+		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
+	}
+	src := archive.Source{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
+	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil { // fails if the log starts at this position
+		src.Written = t.UTC()
+	}
+	for _, f := range m.Files {
+		src.Files = append(src.Files, files[f.Name])
+	}
+	last := time.Now()
+	b, err := ar.Create(ctx, src, func(p archive.Progress) {
+		if time.Since(last) < 200*time.Millisecond && p.Files < p.FilesTotal {
+			return
+		}
+		last = time.Now()
+		emit(admin.Event{Message: fmt.Sprintf("file %d of %d, %d bytes sent", p.Files, p.FilesTotal, p.Sent), Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1))})
+	})
+	if err != nil {
+		return admin.BackupResult{}, err
+	}
+	a.recordBackups(b)
+	a.closeGap(b.Position)
+	a.o.Logger.Info("backup made", "id", b.ID, "position", b.Position, "files", len(b.Files), "bytes", b.Bytes(), "sent", b.Sent, "duration", time.Since(began))
+	return admin.BackupResult{ID: b.ID, Node: a.o.Node, URL: secret.RedactURL(a.o.Archive.URL), Position: b.Position, Digest: b.Digest, Keys: b.Keys, Files: len(b.Files), Bytes: b.Bytes(), Sent: b.Sent,
+		Seconds: time.Since(began).Seconds()}, nil
+}

@@ -1,0 +1,28 @@
+package archiving
+
+import (
+	"context"
+	"errors"
+
+	"repld/internal/archive"
+)
+
+// HasHistory reports whether the archive holds backups or log of this group. A group whose nodes
+// are all blank is then not new: its volumes are missing (R11).
+func (a *Archiver) HasHistory(ctx context.Context) (bool, error) {
+	if !a.o.Archive.Enabled() {
+		return false, nil
+	}
+	ar, err := a.o.openArchive(ctx)
+	if errors.Is(err, archive.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if chunks, err := ar.Chunks(ctx); err != nil || len(chunks) > 0 {
+		return len(chunks) > 0, err
+	}
+	backups, err := ar.Backups(ctx)
+	return len(backups) > 0, err
+}

@@ -1,0 +1,63 @@
+package archiving
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/group/alarms"
+	"repld/internal/group/peers"
+	"repld/internal/group/store"
+	"repld/internal/operate/events"
+	"repld/snapshot"
+	"repld/wal"
+)
+
+// Options hold the dependencies of Archiver, Seeder and Shipper.
+type Options struct {
+	Archive ArchiveOptions
+	Node    string
+	Cluster string
+	Group   string
+	FS      vfs.FS
+	Dir     string // data directory
+	Reserve int64  // bytes of disk space to keep free
+
+	// HistoryID returns the id of this node's history, "" while it is not known.
+	HistoryID func() string
+
+	ApplyDelay time.Duration // of this node
+	Store      *store.Store
+	Committed  CommitTracker
+	Fence      *failover.Fence
+	Host       Group
+	Peers      *peers.Client
+	Alarms     *alarms.Registry
+	Events     *events.Log
+	Logger     *slog.Logger
+}
+
+// CommitTracker tracks the committed LSN.
+type CommitTracker interface {
+	LSN() wal.LSN
+	// Learned advances the committed LSN to a value learned from another source.
+	Learned(wal.LSN)
+}
+
+// Group is the part of the local group that this package uses.
+type Group interface {
+	Active() bool
+	OtherHolder() string
+	Role() failover.Role
+	// Held reports whether an operator has put this node on hold.
+	Held() bool
+	// Install replaces the log and the state with a received snapshot.
+	Install(m snapshot.Manifest, dir string, known wal.LSN) error
+	SetVoter(bool) error
+	// StreamEnded handles the error that ended a log stream.
+	StreamEnded(error)
+	// RestartStream ends the log stream from the active and opens a new one.
+	RestartStream()
+}

@@ -1,0 +1,291 @@
+package archiving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/archive"
+	"repld/internal/group/store"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+// A standby that has a log is reseeded from the archive without changing the log. The new state is
+// built from a backup and from archived frames up to the start of the local log, which supplies the
+// rest. The node therefore keeps acknowledging and voting (R1, R11), and serves its old state until
+// the new one is complete.
+//
+//	incoming.backup/     backup files being downloaded
+//	state.back.archive/  the complete backup; archived frames are applied here
+//	state.back/          the finished state, at a position in the local log; it replaces the
+//	                     state, at the next start if the node crashes first (store/ring.go)
+
+// Reseed replaces this standby's state. It uses the archive if that is requested and possible, and
+// otherwise the active.
+func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admin.Event)) (admin.ReseedResult, error) {
+	refused := func(format string, args ...any) (admin.ReseedResult, error) {
+		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeRefused, Message: "nothing was changed: " + fmt.Sprintf(format, args...)}
+	}
+	if req.Reason == "" {
+		req.Reason = "by hand"
+	}
+	if !s.reseedMu.TryLock() {
+		return refused("node %s is being reseeded already", s.o.Node)
+	}
+	defer s.reseedMu.Unlock()
+	active := s.o.Host.OtherHolder()
+	switch {
+	case s.o.Host.Active() || s.o.Host.Role() != failover.RoleStandby:
+		return refused("node %s is %s, and only a standby can be reseeded; run replctl switchover first", s.o.Node, s.o.Host.Role())
+	case s.o.Host.Held():
+		return refused("node %s is held, and reseeding would discard the held state; run replctl release first", s.o.Node)
+	case s.o.Store.Blank():
+		return refused("node %s has no data and will be seeded automatically", s.o.Node)
+	case req.Archive && !s.o.Archive.Enabled():
+		return admin.ReseedResult{Node: s.o.Node}, admin.Usage("node %s has no archive: set archive.url in its configuration", s.o.Node)
+	case active == "":
+		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeNoActive, Message: "nothing was changed: there is no active to follow"}
+	}
+	began := time.Now()
+	out := admin.ReseedResult{Node: s.o.Node, From: active}
+	if req.Archive {
+		b, at, err := s.stateFromArchive(ctx, emit)
+		switch {
+		case err == nil:
+			out.From, out.Backup, out.Position = SeedArchive, b.ID, at
+		case errors.Is(err, store.ErrRewind), ctx.Err() != nil:
+			return out, err
+		case req.Only:
+			return refused("the archive cannot be used: %v", err)
+		default:
+			out.Note = fmt.Sprintf("the archive cannot be used: %v", err)
+			emit(admin.Event{Message: out.Note + "; copying the state from " + active})
+		}
+	}
+	if out.From != SeedArchive {
+		if err := s.stateFromActive(ctx, active, req.Reason, emit); err != nil {
+			return out, err
+		}
+		s.updateStatus(func(x *admin.SeedStatus) { out.Position, x.Note, x.Running = x.Position, out.Note, false })
+	}
+	err := s.awaitApplied(ctx, emit)
+	out.Applied, out.Seconds = s.o.Store.State.Applied(), time.Since(began).Seconds()
+	return out, err
+}
+
+// awaitApplied waits until the new state reaches the LSN that was committed when it was installed.
+// It does not wait on a lagged standby.
+func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceTimeout, fmt.Errorf("log replay did not finish within %s", store.ReplaceTimeout))
+	defer cancel()
+	end := s.o.Committed.LSN()
+	if s.o.ApplyDelay > 0 {
+		return nil // records older than the delay are applied at once; do not wait for the rest
+	}
+	lastReport := time.Now()
+	for s.o.Store.State.Applied().LSN < end {
+		if time.Since(lastReport) > 500*time.Millisecond {
+			lastReport = time.Now()
+			emit(admin.Event{Message: fmt.Sprintf("replay: lsn %d of %d", s.o.Store.State.Applied().LSN, end)})
+		}
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			return fmt.Errorf("waiting for the replay: %w", context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
+// stateFromArchive replaces the state with one built from the newest backup that matches this
+// node's log. After any error other than store.ErrRewind, nothing has changed.
+func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (archive.Backup, wal.Position, error) {
+	ctx, alive, stop := withStallTimeout(ctx)
+	defer stop()
+	limit, err := s.reseedLimit()
+	if err != nil {
+		return archive.Backup{}, wal.Position{}, err
+	}
+	s.retainLog(max(s.o.Store.Log.Start().LSN, 1)) // the new state continues from the start of the log
+	defer s.retainLog(0)
+	ar, err := s.o.openArchive(ctx)
+	if err != nil {
+		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
+	}
+	all, bad := ar.Backups(ctx)
+	if _, err := ar.MatchHistory(ctx, s.o.HistoryID(), all...); err != nil {
+		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
+	}
+	chunks, err := ar.Chunks(ctx)
+	if err != nil {
+		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
+	}
+	why := []error{bad}
+	for _, b := range s.newestFirst(all) {
+		at, err := s.stateFromBackup(ctx, ar, b, chunks, limit, alive, emit)
+		if err == nil || errors.Is(err, store.ErrRewind) || ctx.Err() != nil {
+			return b, at, stallCause(ctx, err)
+		}
+		why = append(why, fmt.Errorf("backup %s: %w", b.ID, err))
+	}
+	if len(all) == 0 {
+		why = append(why, fmt.Errorf("there is no backup of %s", s.o.Cluster))
+	}
+	return archive.Backup{}, wal.Position{}, fmt.Errorf("%w: %w", errNoSeed, errors.Join(why...))
+}
+
+// reseedLimit returns the highest LSN that a new state may have. That is the committed LSN (R7) or,
+// on a lagged standby, the applied LSN, so that the delay is preserved.
+func (s *Seeder) reseedLimit() (wal.LSN, error) {
+	switch {
+	case s.o.ApplyDelay == 0:
+		return s.o.Committed.LSN(), nil
+	case s.o.Store.State.MissingReason() != "":
+		return 0, errors.New("this lagged standby has no state, so the LSN that its delay allows is unknown")
+	}
+	return s.o.Store.State.Applied().LSN, nil
+}
+
+// retainLog prevents trimming of the log from lsn on. Zero ends the retention.
+func (s *Seeder) retainLog(lsn wal.LSN) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.held = lsn
+}
+
+// stateFromBackup builds a state from one backup and replaces the current state with it. It returns
+// the position of the new state.
+func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, limit wal.LSN, alive func(), emit func(admin.Event)) (at wal.Position, err error) {
+	path, err := s.reseedPath(b, chunks, limit)
+	if err != nil {
+		return at, err
+	}
+	if err := s.checkDiskSpace(b.Bytes()); err != nil {
+		return at, err
+	}
+	part := s.o.Store.Path(store.ArchiveStagingDir)
+	defer func() {
+		err = errors.Join(err, s.o.FS.RemoveAll(part), s.o.FS.RemoveAll(s.o.Store.Path(store.IncomingBackup)))
+	}()
+	emit(admin.Event{Message: fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.Bytes())})
+	done, last := int64(0), time.Now()
+	r, _, err := s.o.fetchBackup(ctx, ar, b, store.IncomingBackup, func(n int64) {
+		alive()
+		if done += n; time.Since(last) > 200*time.Millisecond || done == b.Bytes() {
+			last = time.Now()
+			emit(admin.Event{Message: fmt.Sprintf("%d of %d bytes", done, b.Bytes()), Percent: 100 * float64(done) / float64(max(b.Bytes(), 1))})
+		}
+	})
+	if err != nil {
+		return at, err
+	}
+	if err := r.Complete(part); err != nil {
+		return at, err
+	}
+	if at, err = s.rollForward(ctx, ar, b, path, part, alive); err != nil {
+		return at, err
+	}
+	before := s.o.Store.State.Applied()
+	err = s.o.Store.SwapState(part, func() error {
+		switch { // A truncation lowers the committed LSN before it waits for this section, so either this check or the truncation notices a state beyond the new end of the log.
+		case !s.o.Store.OnLocalLog(at) || at.LSN > s.o.Committed.LSN():
+			return fmt.Errorf("the restored state at %s is not in this node's log, which starts after LSN %d and ends at %s", at, s.o.Store.Log.Start().LSN, s.o.Store.Log.End())
+		case s.o.Host.Role() != failover.RoleStandby || s.o.Host.Held():
+			return fmt.Errorf("node %s changed its role (now %s) or was put on hold during the reseed", s.o.Node, s.o.Host.Role())
+		}
+		return nil
+	})
+	if err != nil {
+		return at, err
+	}
+	s.o.Store.Ring.Forget(0) // checkpoints of an untrusted state are not trusted either
+	s.o.Alarms.Clear(store.AlarmState)
+	s.Installed(admin.SeedStatus{From: SeedArchive, Snapshot: b.ID, Position: at, At: time.Now()})
+	s.o.Logger.Info("state replaced by one from the archive", "backup", b.ID, "position", at.String(), "before", before.String())
+	s.o.Events.Record(events.Snapshot, "state replaced by one from the archive", slog.String("backup", b.ID), slog.Any("position", at), slog.Any("before", before))
+	s.o.Store.Applier.Kick()
+	return at, nil
+}
+
+// reseedPath returns the archived log between a backup and the start of this node's log. The path
+// is empty if the log reaches back to the backup.
+func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.LSN) ([]archive.Step, error) {
+	start := s.o.Store.Log.Start()
+	switch {
+	case b.Position.LSN > limit:
+		return nil, fmt.Errorf("it is at LSN %d, but this node's state must not be past LSN %d", b.Position.LSN, limit)
+	case b.Position.LSN >= start.LSN:
+		if !s.o.Store.OnLocalLog(b.Position) {
+			return nil, fmt.Errorf("it is at %s, which is not in this node's history", b.Position)
+		}
+		return nil, nil
+	}
+	path, err := archive.Path(chunks, b.Position, s.o.Fence.Epoch())
+	if err != nil {
+		return nil, err
+	}
+	if n := len(path); n == 0 || path[n-1].End.LSN < start.LSN {
+		return nil, fmt.Errorf("the archived log does not reach to LSN %d, where this node's log begins", start.LSN)
+	}
+	return path, nil
+}
+
+// Limits of the roll-forward: the frames per commit, and how long the disk may stall. The stall
+// limit is generous because no client is waiting.
+const (
+	batchFrames           = 1024
+	rollForwardStallLimit = 2 * time.Minute
+)
+
+// rollForward applies archived frames to the state in dir until it reaches the start of this node's
+// log.
+func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive.Backup, path []archive.Step, dir string, alive func()) (at wal.Position, err error) {
+	if at, err = kv.ReadPosition(s.o.FS, dir); err != nil || at != b.Position {
+		return at, errors.Join(fmt.Errorf("%w: the files hold %s, not %s", archive.ErrDamaged, at, b.Position), err)
+	}
+	if len(path) == 0 {
+		return at, nil
+	}
+	st, err := kv.Open(kv.Options{FS: s.o.FS, Dir: dir, CacheBytes: 16 << 20, MemTableBytes: 16 << 20, StallLimit: rollForwardStallLimit, Logger: s.o.Logger,
+		OnFatal: func(err error) { s.o.Logger.Error("failed to build the state from the archive", "error", err) }})
+	if err != nil {
+		return at, err
+	}
+	start := s.o.Store.Log.Start().LSN
+	batches := wal.Batches{MaxBytes: batchBytes, MaxFrames: batchFrames, Take: st.Apply}
+	err = ar.Walk(ctx, path, at, func(f *wal.Frame) error {
+		alive()
+		if f.First > start {
+			return archive.ErrStop
+		}
+		return batches.Add(f)
+	})
+	if err = errors.Join(err, batches.Flush()); err == nil {
+		err = st.Flush()
+	}
+	at = st.Applied()
+	return at, errors.Join(err, st.Close())
+}
+
+// checkDiskSpace returns an error if a second state of the given size would fill the disk.
+func (s *Seeder) checkDiskSpace(bytes int64) error {
+	u, err := s.o.FS.GetDiskUsage(s.o.Dir)
+	if errors.Is(err, vfs.ErrUnsupported) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if free := int64(u.AvailBytes); s.o.Store.DiskLow() || free < bytes+bytes/4+s.o.Reserve {
+		return fmt.Errorf("not enough disk space: %d MiB free, and the new state needs %d MiB in addition to the current one", free>>20, bytes>>20)
+	}
+	return nil
+}

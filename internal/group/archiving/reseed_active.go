@@ -1,0 +1,138 @@
+package archiving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"repld/internal/group/peers"
+	"repld/internal/group/store"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+// snapshotRequest makes the log stream ask the active for a snapshot. The present state stays in
+// use until that snapshot is complete and verified (R23), so the node can still be promoted if the
+// active fails. The request outlives the command, but not the epoch or the process.
+type snapshotRequest struct {
+	reason    string
+	epoch     wal.Epoch
+	keepFrom  wal.LSN       // the log is not trimmed, so that it reaches back to the snapshot
+	installed chan struct{} // closed when the state has been replaced
+	canceled  chan struct{} // closed by CancelForHold
+}
+
+const (
+	activePollInterval = time.Second
+	// activeSilenceLimit is how long the active may fail to answer before a reseed is canceled.
+	activeSilenceLimit = 10 * time.Second
+)
+
+var errHeld = errors.New("the node was put on hold during the transfer")
+
+// SnapshotReason returns why this node needs a snapshot although its log is intact, or "" if it
+// needs none.
+func (s *Seeder) SnapshotReason() string {
+	if r := s.pending(); r != nil && !s.o.Host.Held() {
+		return "reseed: " + r.reason
+	}
+	return s.o.Store.State.MissingReason()
+}
+
+// pending returns the request of the current epoch, or nil.
+func (s *Seeder) pending() *snapshotRequest {
+	if r := s.request.Load(); r != nil && r.epoch == s.o.Fence.Epoch() {
+		return r
+	}
+	return nil
+}
+
+// completeRequest is called after the state was replaced.
+func (s *Seeder) completeRequest() {
+	if r := s.request.Swap(nil); r != nil {
+		s.o.Store.Ring.Forget(0) // checkpoints may share the faults of the old state
+		close(r.installed)
+	}
+}
+
+// CancelForHold withdraws the request, if there is one, and tells its log stream to end.
+func (s *Seeder) CancelForHold() {
+	if r := s.request.Swap(nil); r != nil {
+		close(r.canceled)
+		s.o.Host.RestartStream()
+	}
+}
+
+// stateFromActive replaces the state by a snapshot of the active. A repeated command waits for the
+// transfer that is in progress.
+func (s *Seeder) stateFromActive(ctx context.Context, active, reason string, emit func(admin.Event)) error {
+	if err := s.checkActive(ctx, active); err != nil {
+		return &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf(
+			"nothing was changed: %v; start it, or choose a new active with replctl promote", err)}
+	}
+	r := s.pending()
+	if r == nil {
+		r = &snapshotRequest{
+			reason: reason, epoch: s.o.Fence.Epoch(), keepFrom: max(s.o.Store.Log.Start().LSN, 1),
+			installed: make(chan struct{}), canceled: make(chan struct{}),
+		}
+		s.request.Store(r)
+		s.o.Events.Record(events.Repair, "snapshot requested from the active", slog.String("reason", reason))
+		s.o.Host.RestartStream()
+	}
+	emit(admin.Event{Message: fmt.Sprintf("receiving a snapshot from %s; the present state stays until it is complete", active)})
+	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceTimeout,
+		fmt.Errorf("the snapshot is still in transfer after %s: repeat replctl reseed to wait for it", store.ReplaceTimeout))
+	defer cancel()
+	err := s.awaitSnapshot(ctx, active, r)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if s.request.CompareAndSwap(r, nil) {
+		s.o.Host.RestartStream()
+	}
+	return fmt.Errorf("reseed of %s canceled: %w; see replctl status, then repeat replctl reseed", s.o.Node, err)
+}
+
+// awaitSnapshot waits until r is installed or can no longer succeed.
+func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRequest) error {
+	answered := time.Now()
+	for {
+		select {
+		case <-r.installed:
+			return nil
+		case <-r.canceled:
+			return errHeld
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(activePollInterval):
+		}
+		if epoch := s.o.Fence.Epoch(); epoch != r.epoch {
+			return fmt.Errorf("epoch %d began during the transfer", epoch)
+		}
+		if s.o.Host.Held() {
+			return errHeld
+		}
+		if err := s.checkActive(ctx, active); err == nil {
+			answered = time.Now()
+		} else if time.Since(answered) >= activeSilenceLimit {
+			return err
+		}
+	}
+}
+
+// checkActive asks the holder of the epoch whether it is running and active.
+func (s *Seeder) checkActive(ctx context.Context, active string) error {
+	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+	defer cancel()
+	switch st := s.o.Peers.Status(ctx, active); {
+	case st.Error != "":
+		return fmt.Errorf("the last active, %s, does not answer (%s)", active, st.Error)
+	case st.Role != admin.RoleActive:
+		return fmt.Errorf("%s is no longer active", active)
+	}
+	return nil
+}

@@ -1,0 +1,233 @@
+package archiving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/base/durable"
+	"repld/internal/base/secret"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// ShipOptions make a node without peers a log-shipping standby: its log and state come from another cluster's archive, and from nowhere else.
+type ShipOptions struct {
+	URL           string // archive URL; empty disables log shipping
+	KeyFile       string
+	SourceCluster string        // cluster that wrote the archive; must differ from this node's (R11)
+	Every         time.Duration // poll interval; default 5 s
+	Rate          int64         // bytes/s, 0 = unlimited
+	Store         archive.Store // instead of URL, for tests
+}
+
+// Enabled reports whether log shipping is configured.
+func (o ShipOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
+
+// shipEndedMarker is a file that records that an operator has promoted this node, which has had its
+// own history since.
+const shipEndedMarker = "ship.ended"
+
+// AlarmShip is raised while the archive cannot be followed.
+const AlarmShip = "log-shipping"
+
+// Shipper implements log shipping. It seeds a blank node from the newest backup and then keeps
+// appending the archived log. The archive holds only committed frames, so everything appended is
+// committed.
+//
+// The node has no contact with the source cluster. It is in no sync set, has no vote, and does not
+// count toward durability (R1). Its promotion therefore cannot fence the source's active (R2). Like
+// a restored node, it becomes the active of a cluster with its own name, and the operator must
+// accept that writes after the end of the archive may be lost.
+type Shipper struct {
+	o    Options
+	from ShipOptions
+
+	mu struct {
+		sync.Mutex
+		cancel context.CancelFunc
+		done   chan struct{} // closed when Run returns; nil before it starts
+		newest wal.Position  // end of the archive at the last poll
+		failed error
+		looked time.Time
+	}
+}
+
+func NewShipper(o Options, from ShipOptions) *Shipper { return &Shipper{o: o, from: from} }
+
+// Shipping reports whether this node is a log-shipping standby that has not been promoted.
+func (s *Shipper) Shipping() bool {
+	return s != nil && !durable.Exists(s.o.FS, s.o.Store.Path(shipEndedMarker))
+}
+
+// Source returns the name of the source cluster and the URL of its archive.
+func (s *Shipper) Source() (cluster, url string) { return s.from.SourceCluster, s.from.URL }
+
+// Run follows the archive until ctx ends or the node is promoted.
+func (s *Shipper) Run(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	s.mu.Lock()
+	s.mu.cancel, s.mu.done = cancel, done
+	s.mu.Unlock()
+	s.follow(ctx)
+	cancel()
+	close(done)
+}
+
+func (s *Shipper) follow(ctx context.Context) {
+	s.o.Committed.Learned(s.o.Store.Log.End().LSN) // all of it came from the archive
+	t := time.NewTicker(s.from.Every)
+	defer t.Stop()
+	for {
+		err := s.poll(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		s.recordResult(err)
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Shipper) recordResult(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.failed = err; err == nil {
+		s.mu.looked = time.Now()
+		s.o.Alarms.Clear(AlarmShip)
+		return
+	}
+	s.o.Logger.Warn("log shipping failed", "error", err)
+	text := fmt.Sprintf("log shipping from the archive of %s is failing: %v", s.from.SourceCluster, err)
+	if errors.Is(err, archive.ErrGap) {
+		text += " (empty the data directory to have this node seeded from the newest backup)"
+	}
+	if errors.Is(err, archive.ErrForeign) {
+		text += " (correct ship.url; or, to follow this archive, move the data directory away and restart)"
+	}
+	s.o.Alarms.Raise(AlarmShip, text)
+}
+
+// poll appends the frames that were archived since the last poll.
+func (s *Shipper) poll(ctx context.Context) error {
+	ar, err := archive.Open(ctx, archive.Options{URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.SourceCluster, Group: s.o.Group, Rate: s.from.Rate, Store: s.from.Store})
+	if err != nil {
+		return err
+	}
+	if s.o.Store.Blank() {
+		if err := s.seedFrom(ctx, ar); err != nil {
+			return fmt.Errorf("seed from the archive: %w", err)
+		}
+	}
+	chunks, err := ar.Chunks(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.checkSource(ctx, ar, chunks); err != nil {
+		return err
+	}
+	from := s.o.Store.Log.End()
+	path, err := archive.Path(chunks, from, 0)
+	if err != nil {
+		return err
+	}
+	if n := len(path); n > 0 {
+		s.mu.Lock()
+		s.mu.newest = path[n-1].End
+		s.mu.Unlock()
+	}
+	batches := wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
+		end, err := s.o.Store.Log.AppendFrames(b)
+		if err == nil {
+			s.o.Committed.Learned(end.LSN)
+		}
+		return err
+	}}
+	err = ar.Walk(ctx, path, from, batches.Add)
+	return errors.Join(err, batches.Flush()) // frames read before an error are valid
+}
+
+// seedFrom installs the newest backup of the newest history as this node's state. It verifies the
+// hashes of every file and resumes an interrupted download.
+func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
+	all, why := ar.Backups(ctx)
+	id, err := ar.History(ctx, all...)
+	if err != nil {
+		return err
+	}
+	chunks, err := ar.Chunks(ctx)
+	if err != nil {
+		return err
+	}
+	for _, b := range slices.Backward(all) {
+		if _, err := ar.Follow(ctx, chunks, b.Position, 0, 0); errors.Is(err, archive.ErrHistory) {
+			why = errors.Join(why, fmt.Errorf("backup %s: %w", b.ID, err))
+			continue
+		}
+		r, m, err := s.o.fetchBackup(ctx, ar, b, "incoming", nil)
+		if err != nil {
+			return err
+		}
+		if err := s.recordSource(id); err != nil {
+			return err
+		}
+		if err := r.Complete(s.o.Store.Path("state.new")); err != nil {
+			return err
+		}
+		return s.o.Host.Install(m, s.o.Store.Path("state.new"), 0)
+	}
+	return errors.Join(fmt.Errorf("%w: there is no backup of %s in its newest history", archive.ErrNotFound, s.from.SourceCluster), why)
+}
+
+// Status adds the log shipping status to out.
+func (s *Shipper) Status(out *admin.NodeStatus) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out.Source, out.Link, out.ShipSource = secret.RedactURL(s.from.URL), "archive", s.from.SourceCluster
+	if s.mu.failed != nil {
+		out.Link = "archive: not followed"
+	}
+	if s.mu.newest.LSN > out.Durable.LSN {
+		out.Lag.Records = uint64(s.mu.newest.LSN - out.Durable.LSN)
+	}
+}
+
+// End stops log shipping permanently, so that this node can append its own records to the log.
+func (s *Shipper) End(ctx context.Context, epoch wal.Epoch) (err error) {
+	defer func() {
+		if err != nil {
+			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("log shipping from the archive of %s has stopped because a promotion was interrupted; promote this node again, or restart it to resume log shipping (%v)", s.from.SourceCluster, err))
+		} else {
+			s.o.Alarms.Clear(AlarmShip)
+		}
+	}()
+	s.mu.Lock()
+	cancel, done := s.mu.cancel, s.mu.done
+	s.mu.Unlock()
+	if done != nil {
+		cancel()
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	epoch = max(epoch, s.o.Store.Log.End().Epoch)
+	if s.o.Fence.Epoch() < epoch { // the new cluster's epochs must be above those in the archive
+		if err := s.o.Fence.Grant(epoch, s.o.Node, wal.SyncSet{Version: 1}); err != nil {
+			return err
+		}
+	}
+	if err := s.o.Fence.SetVoter(true); err != nil {
+		return err
+	}
+	return durable.ReplaceFile(s.o.FS, s.o.Store.Path(shipEndedMarker), []byte("promoted at "+time.Now().UTC().Format(time.RFC3339)+"\n"))
+}

@@ -1,0 +1,10 @@
+// Package diskspace prevents the disk of the data directory from filling up (fault D5).
+//
+// When the disk is nearly full, writes are refused with -OOM, which clients do not retry blindly,
+// and a standby stops receiving the log. A reserve file is deleted, so that the node can flush its
+// memory and stop cleanly.
+//
+// Reads continue, and so do writes that only delete. These use the released reserve, down to half
+// of the minimum free space, and let operators free up a volume that holds nothing else. When there
+// is enough space again, the reserve is recreated and writes resume.
+package diskspace

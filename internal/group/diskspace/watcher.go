@@ -1,0 +1,252 @@
+package diskspace
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/base/quiesce"
+	"repld/internal/group/alarms"
+	"repld/internal/group/store"
+	"repld/internal/group/writes"
+	"repld/internal/redis/resp"
+	"repld/wal"
+)
+
+// Options configure a Watcher.
+type Options struct {
+	FS      vfs.FS
+	Dir     string // the data directory
+	Reserve int64  // size of the reserve file; 0 disables the Watcher
+	Store   *store.Store
+	Seq     *writes.Sequencer
+	// HoldStream suspends or resumes replication on a standby.
+	HoldStream func(on bool)
+	// ActiveFull reports whether another node is the active and reports a full disk. That node then
+	// writes only deletions.
+	ActiveFull func() bool
+	Activity   *quiesce.Signal
+	Alarms     *alarms.Registry
+	Logger     *slog.Logger
+}
+
+// Watcher watches one disk.
+type Watcher struct {
+	o   Options
+	low bool // space is low; like reclaimed, owned by the Run goroutine
+
+	reclaimed wal.LSN       // space has been reclaimed for deletions up to this LSN
+	work      chan struct{} // capacity 1; a semaphore held while space is reclaimed
+}
+
+// New returns a Watcher. Call Run to start it.
+func New(o Options) *Watcher { return &Watcher{o: o} }
+
+// Alarm is raised while writes are refused for lack of disk space.
+const Alarm = "disk-full"
+
+const (
+	checkInterval = 100 * time.Millisecond
+	minFreeInodes = 64 // a node creates a few files every minute
+)
+
+// minFree returns the free space that is required in addition to the reserve.
+func (w *Watcher) minFree() int64 { return w.o.Reserve / 4 }
+
+// requiredFree returns the free space needed to create the reserve and accept writes. It is higher
+// after a shortage, to avoid flapping.
+func (w *Watcher) requiredFree() int64 {
+	if w.low {
+		return w.o.Reserve + w.minFree() + w.minFree()/2
+	}
+	return w.o.Reserve + w.minFree()
+}
+
+func (w *Watcher) path() string { return w.o.FS.PathJoin(w.o.Dir, datadir.Reserve) }
+
+// Run watches until ctx ends.
+func (w *Watcher) Run(ctx context.Context) error {
+	if w.o.Reserve <= 0 {
+		return nil
+	}
+	w.work = make(chan struct{}, 1)
+	defer func() { w.work <- struct{}{} }() // wait for reclamation to finish
+	t := w.o.Activity.Ticker(checkInterval, 10*checkInterval)
+	defer t.Stop()
+	lastErr := "" // avoids logging the same error on every check
+	for first := true; ; first = false {
+		err := w.check(ctx, first)
+		if errors.Is(err, vfs.ErrUnsupported) {
+			return nil
+		}
+		if err != nil && err.Error() != lastErr {
+			lastErr = err.Error()
+			w.o.Logger.Warn("disk space check failed", "error", err)
+		}
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// check compares the free space with the thresholds and blocks or unblocks writes.
+func (w *Watcher) check(ctx context.Context, first bool) error {
+	u, err := w.o.FS.GetDiskUsage(w.o.Dir)
+	if err != nil {
+		return err
+	}
+	free := int64(u.AvailBytes)
+	if w.o.Store.SetDiskLow(free < w.o.Reserve); free < w.o.Reserve {
+		if n := w.o.Store.Ring.Clear(); n > 0 { // drop checkpoints before anything essential
+			w.o.Logger.Warn("checkpoints deleted because disk space is low", "checkpoints", n, "free", free)
+			return nil // measure again on the next tick
+		}
+	}
+	held, inodes := durable.Exists(w.o.FS, w.path()), w.freeInodes()
+	enough := inodes >= minFreeInodes
+	switch {
+	case held && (free < w.minFree() || !enough):
+		return w.blockWrites(free+w.o.Reserve, inodes)
+	case held && !w.low:
+		return nil
+	case enough && (held || free >= w.requiredFree()):
+		return w.unblockWrites()
+	case first || !w.low:
+		return w.blockWrites(free, inodes)
+	}
+	w.report(free, inodes)
+	w.reclaim(ctx, free)
+	return nil
+}
+
+// freeInodes returns the number of free inodes, or minFreeInodes if the file system reports no
+// limit.
+func (w *Watcher) freeInodes() uint64 {
+	var st unix.Statfs_t
+	if unix.Statfs(w.o.Dir, &st) != nil || st.Files == 0 {
+		return minFreeInodes
+	}
+	return st.Ffree
+}
+
+// blockWrites stops everything that needs more space and deletes the reserve file.
+func (w *Watcher) blockWrites(free int64, inodes uint64) error {
+	w.low = true
+	w.o.Logger.Error("disk nearly full", "free", free, "wanted", w.requiredFree(), "inodes_free", inodes)
+	w.report(free, inodes)
+	w.o.Seq.AllowDeletes(true)
+	w.o.HoldStream(true)
+	if err := w.o.FS.Remove(w.path()); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// report updates the alarm and the error that clients receive.
+func (w *Watcher) report(free int64, inodes uint64) {
+	what := fmt.Sprintf("%d MiB free, %d MiB required", free>>20, w.requiredFree()>>20)
+	if inodes < minFreeInodes {
+		what = fmt.Sprintf("%d inodes free, %d required", inodes, minFreeInodes)
+	}
+	text := fmt.Sprintf("the disk is nearly full (%s): only reads and deletions such as DEL and FLUSHALL are accepted; free up disk space, and writes resume automatically", what)
+	if w.o.Alarms.Get(Alarm) != text {
+		w.o.Alarms.Raise(Alarm, text)
+		w.o.Seq.SetDiskFull(resp.Errorf("OOM", "command not allowed: %s", text))
+	}
+}
+
+// reclaim allows deletions while there is space for them, and shrinks the state's files
+// accordingly. A standby keeps replicating only if the active's disk is full too.
+func (w *Watcher) reclaim(ctx context.Context, free int64) {
+	hasSpace := free >= w.minFree()/2
+	w.o.Seq.AllowDeletes(hasSpace)
+	w.o.HoldStream(!hasSpace || !w.o.ActiveFull())
+	applied := w.o.Store.State.Applied().LSN
+	if applied == w.reclaimed {
+		return
+	}
+	select {
+	case w.work <- struct{}{}:
+	default:
+		return
+	}
+	w.reclaimed = applied
+	go func() {
+		defer func() { <-w.work }()
+		st, err := w.o.Store.State.Acquire()
+		if err != nil {
+			return // it is being replaced
+		}
+		defer w.o.Store.State.Release()
+		if err := st.Reclaim(ctx, free/2); err != nil && ctx.Err() == nil {
+			w.o.Logger.Warn("failed to reclaim the disk space of deleted keys", "error", err)
+		}
+	}()
+}
+
+// unblockWrites creates the reserve and resumes writes and replication.
+func (w *Watcher) unblockWrites() error {
+	if err := w.createReserve(); err != nil {
+		return errors.Join(err, w.o.FS.Remove(w.path()))
+	}
+	w.o.Seq.SetDiskFull(nil)
+	w.o.HoldStream(false)
+	if w.low {
+		w.o.Logger.Info("disk space recovered; writes resume")
+	}
+	w.low = false
+	w.o.Alarms.Clear(Alarm)
+	return nil
+}
+
+// createReserve creates the reserve file. It only preallocates the blocks if that is enough to
+// reserve them, and otherwise writes them.
+func (w *Watcher) createReserve() error {
+	if durable.Exists(w.o.FS, w.path()) {
+		return nil
+	}
+	f, err := w.o.FS.Create(w.path(), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	err = f.Preallocate(0, w.o.Reserve)
+	if errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) {
+		err = nil
+	}
+	if err = errors.Join(err, f.Sync()); err == nil && !w.reserveAllocated() {
+		err = w.fillReserve(f)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// reserveAllocated reports whether the reserve file occupies its blocks. A copy-on-write file
+// system such as ZFS may only check for free space on preallocation.
+func (w *Watcher) reserveAllocated() bool {
+	var st unix.Stat_t
+	return unix.Stat(w.path(), &st) != nil || st.Blocks*512 >= w.o.Reserve/2
+}
+
+// fillReserve fills the reserve file with incompressible data.
+func (w *Watcher) fillReserve(f vfs.File) error {
+	w.o.Logger.Info("the file system does not support preallocation; writing the disk reserve file", "bytes", w.o.Reserve)
+	noise, buf := rand.NewChaCha8([32]byte{1}), make([]byte, 1<<20)
+	for left := w.o.Reserve; left > 0; left -= int64(len(buf)) {
+		_, _ = noise.Read(buf) // never fails
+		if _, err := f.Write(buf[:min(left, int64(len(buf)))]); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
+}

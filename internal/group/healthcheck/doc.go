@@ -1,0 +1,2 @@
+// Package healthcheck checks the health of the application that a node serves.
+package healthcheck

@@ -1,2 +1,0 @@
-// Package healthcheck checks the health of the application that a node serves.
-package probe

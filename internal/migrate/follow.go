@@ -1,0 +1,448 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/psyncclient"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/rdbconv"
+	"repld/internal/redis/resp"
+)
+
+// progress tracks a live import.
+type progress struct {
+	read      atomic.Int64 // bytes of the RDB file read
+	size      atomic.Int64 // 0: not known
+	committed atomic.Int64 // offset up to which everything is in the state
+	began     atomic.Int64 // start of the RDB transfer, in Unix milliseconds
+	linked    atomic.Bool
+	problem   atomic.Pointer[string]
+	broken    atomic.Bool // a permanent error needs an operator's action
+}
+
+// SourceStatus is the status of a live import.
+type SourceStatus struct {
+	Source     string
+	Loading    bool
+	Linked     bool
+	Read       int64 // bytes of the RDB file read
+	Size       int64 // 0: not known
+	Since      time.Time
+	Offset     int64
+	Behind     int64 // replication lag in bytes; -1 if unknown
+	HandedBack bool
+	Problem    string
+}
+
+// ErrNoImport is returned when no live import is running.
+var ErrNoImport = errors.New("no live import is running; start one with replctl import redis://HOST:PORT")
+
+// Follow starts a live import from a source. The state must be empty. If an import from that source
+// exists, Follow resumes it.
+func (i *Importer) Follow(ctx context.Context, s psyncclient.Source) error {
+	if m, ok := i.mark(); ok {
+		if m.Source == nil || m.Source.Addr != s.Addr {
+			return ErrBusy
+		}
+		if m.Source.Announce != s.Announce {
+			return fmt.Errorf("%w: it was started with --sentinel %q. To change that, run replctl import --abort and start over", ErrBusy, m.Source.Announce)
+		}
+		i.state.broken.Store(false)
+		i.wake()
+		return nil
+	}
+	if err := psyncclient.WithConn(ctx, s, func(c *psyncclient.Conn) error { return checkSource(c, s) }); err != nil {
+		return fmt.Errorf("%s: %w", s, err)
+	}
+	tm, ctx, leave := i.enter(ctx)
+	defer leave()
+	if !i.lockWithTimeout(ctx) {
+		return ErrBusy
+	}
+	defer i.busy.Unlock()
+	if err := tm.begin(ctx, i.newOperation(mark{Source: &s})); err != nil {
+		return err
+	}
+	i.state.broken.Store(false)
+	i.state.problem.Store(nil)
+	i.wake()
+	return nil
+}
+
+// checkSource refuses a server whose replication stream does not carry all of the data.
+func checkSource(c *psyncclient.Conn, s psyncclient.Source) error {
+	info, err := c.Info("default")
+	switch {
+	case err != nil:
+		return err
+	case info["cluster_enabled"] == "1":
+		return errors.New("it is a shard of a Redis Cluster, which holds only the keys of its slots " +
+			"and cannot be cut over. Stop the writers, save each shard with redis-cli --rdb FILE, " +
+			"and load each file with replctl import --merge FILE")
+	case info["slave_read_only"] == "0":
+		return errors.New("it is a writable replica, which does not pass on its own writes. " +
+			"Import its master, or run CONFIG SET replica-read-only yes there")
+	}
+	return checkCanReplicate(c, s.Announce)
+}
+
+func (i *Importer) wake() {
+	select {
+	case i.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+// follow runs one replication link to the source until it fails.
+func (tm *term) follow(ctx context.Context, m mark) {
+	if _, rollback := tm.o.Setting(fencedSetting); tm.state.broken.Load() && !rollback {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	tm.link.Lock()
+	held := tm.link.held
+	if !held {
+		tm.link.end = cancel
+	}
+	tm.link.Unlock()
+	if held {
+		return
+	}
+	err := tm.followOnce(ctx, m)
+	tm.link.Lock()
+	tm.link.end = nil
+	tm.link.Unlock()
+	tm.state.linked.Store(false)
+	if err == nil || ctx.Err() != nil || !tm.o.Active() {
+		return
+	}
+	text := fmt.Sprintf("live import from %s failed: %v", m.Source, err)
+	var refused *resp.Error
+	var final *permanentError
+	if errors.As(err, &final) && !errors.As(err, &refused) && !errors.Is(err, backend.ErrUnknown) {
+		tm.state.broken.Store(true)
+		text += ". It will not be retried: fix the cause and repeat the import, or cancel it with replctl import --abort"
+	}
+	tm.state.problem.Store(&text)
+	tm.o.Alarm(text)
+	tm.o.Logger.Warn("live import failed", "source", m.Source.Addr, "error", err)
+}
+
+// permanentError wraps an error that a retry would not fix.
+type permanentError struct{ error }
+
+func (e *permanentError) Unwrap() error { return e.error }
+
+func (tm *term) followOnce(ctx context.Context, m mark) error {
+	if err := tm.unfence(ctx, m); err != nil {
+		return err
+	}
+	c, err := psyncclient.Dial(ctx, *m.Source)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := c.Announce(m.Source.Announce); err != nil {
+		return err
+	}
+	from, whole, err := c.Follow(m.ReplOffset, tm.o.Dir, tm.o.CheckSpace)
+	if err != nil {
+		return err
+	}
+	if whole {
+		if m, err = tm.fullSync(ctx, c, m, from); err != nil {
+			return err
+		}
+	} else {
+		known := m.ID == from.ID
+		m.ReplOffset = from
+		if !known { // the source was promoted and has a new replication ID
+			if err := tm.update(ctx, m); err != nil {
+				return err
+			}
+		}
+	}
+	tm.restrictClients(true, m)
+	tm.state.committed.Store(m.Offset)
+	tm.state.linked.Store(true)
+	tm.state.problem.Store(nil)
+	tm.o.Alarm("")
+	tm.o.Logger.Info("replicating from the import source", "source", m.Source.Addr, "offset", m.Offset)
+	acks := make(chan struct{})
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer close(acks)
+		tm.acknowledge(ctx, c)
+	}()
+	defer func() { cancel(); <-acks }()
+	f := &commandApplier{stream: tm.newStream(ctx, m), c: c, loader: tm.o.Loader(), m: m, submitted: m}
+	return errors.Join(f.run(), f.wait())
+}
+
+const ackInterval = 200 * time.Millisecond
+
+func (i *Importer) acknowledge(ctx context.Context, c *psyncclient.Conn) {
+	t := time.NewTicker(ackInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+			if c.Ack(i.state.committed.Load()) != nil {
+				return // the reader sees the failure too
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// fullSync replaces the state with the source's RDB file.
+func (tm *term) fullSync(ctx context.Context, c *psyncclient.Conn, m mark, from psyncclient.ReplOffset) (mark, error) {
+	m.ReplOffset, m.DB = psyncclient.ReplOffset{}, 0
+	tm.restrictClients(true, m)
+	if err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
+		if err := m.removeData(t); err != nil {
+			return err
+		}
+		return storeMark(t, m)
+	})); err != nil {
+		return m, err
+	}
+	tm.state.began.Store(time.Now().UnixMilli())
+	tm.state.read.Store(0)
+	f, size, err := c.File()
+	if err != nil {
+		return m, err
+	}
+	tm.state.size.Store(size)
+	l := fileLoader{stream: tm.newStream(ctx, m), loader: tm.o.Loader(), file: f, read: &tm.state.read}
+	if err = f.Each(l.addPart); err == nil {
+		err = l.flush()
+	}
+	if waited := l.wait(); err != nil || waited != nil {
+		if l.unsupported || errors.Is(err, rdb.ErrFormat) {
+			err = &permanentError{err}
+		}
+		return m, errors.Join(err, waited)
+	}
+	if err := c.Stream(f); err != nil {
+		return m, err
+	}
+	m.ReplOffset, m.DB = from, f.StreamDB
+	return m, l.finish(func(t *kv.Txn) error { return storeMark(t, m) })
+}
+
+// commandApplier executes the commands of a replication stream. It writes them in batches, each as
+// one record that includes the resulting offset.
+type commandApplier struct {
+	*stream
+	c         *psyncclient.Conn
+	loader    *rdbconv.Loader
+	m         mark // mark after the last command read
+	submitted mark // mark in the state once all submitted records commit
+	batch     []command
+	bytes     int64
+	multi     bool
+	size      int64 // size of the last command
+}
+
+type command struct {
+	db   int
+	args [][]byte
+}
+
+const (
+	batchCommands = 500
+	batchRead     = 1 << 20
+)
+
+func (f *commandApplier) run() error {
+	for {
+		if !f.multi && (f.c.WouldBlock() || len(f.batch) >= batchCommands || f.bytes >= batchRead) {
+			if err := f.flush(); err != nil {
+				return err
+			}
+		}
+		args, size, err := f.c.Command()
+		if errors.Is(err, psyncclient.ErrTooLong) {
+			return &permanentError{err}
+		}
+		if err != nil {
+			return err
+		}
+		f.m.Offset, f.size = f.m.Offset+size, size
+		f.bytes += size
+		if err := f.addCommand(args); err != nil {
+			return err
+		}
+	}
+}
+
+func (f *commandApplier) addCommand(args [][]byte) error {
+	switch name := strings.ToLower(string(args[0])); name {
+	case "select":
+		db, ok := commands.ParseDatabase(args[len(args)-1])
+		if !ok {
+			return &permanentError{fmt.Errorf("the source uses database %.20q, but only %d databases are supported", args[len(args)-1], kv.Databases)}
+		}
+		f.m.DB = db
+	case "multi":
+		f.multi = true
+	case "exec":
+		f.multi = false
+	case "ping", "replconf", "publish", "spublish", "pfcount": // these modify no data
+	default:
+		if f.m.DB >= kv.Databases { // selected by the snapshot
+			return &permanentError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.m.DB, kv.Databases)}
+		}
+		args = withAbsoluteExpiry(name, args, time.Now())
+		name = strings.ToLower(string(args[0]))
+		if (name == "set" || name == "mset") && !f.multi {
+			for at := 2; at < len(args); at += 2 {
+				if len(args[at]) >= kv.LargeStringBytes && (at == 2 || name == "mset") {
+					return f.writeLargeValue(command{f.m.DB, args}, at)
+				}
+			}
+		}
+		f.batch = append(f.batch, command{f.m.DB, args})
+	}
+	return nil
+}
+
+func (f *commandApplier) flush() error { return f.write(f.batch, nil) }
+
+// write atomically writes a batch of commands and the offset after them.
+func (f *commandApplier) write(batch []command, uploaded *kv.Upload) error {
+	was, is := f.submitted, f.m
+	if len(batch) == 0 && was.ReplOffset == is.ReplOffset && was.DB == is.DB {
+		return nil
+	}
+	err := f.writeThen(func(t *kv.Txn) error {
+		if len(batch) == 0 {
+			return nil // An offset alone needs no record, because replaying this range changes nothing.
+		}
+		now, _, err := markOf(t)
+		if err != nil {
+			return err
+		}
+		if now.ID != was.ID || now.Offset > was.Offset {
+			return errors.New("another link to the source has advanced the import concurrently")
+		}
+		if uploaded != nil {
+			t.AttachUpload(uploaded)
+		}
+		for _, c := range batch {
+			if err := f.loader.Do(t, c.db, c.args); err != nil {
+				return &permanentError{fmt.Errorf("cannot execute a command from the source: %w", err)}
+			}
+		}
+		return storeMark(t, is)
+	}, func() { f.state.committed.Store(is.Offset) })
+	f.submitted, f.bytes = is, 0
+	clear(f.batch)
+	f.batch = f.batch[:0]
+	return err
+}
+
+// writeLargeValue writes a command that contains a large string. The string is written first, in
+// separate records.
+func (f *commandApplier) writeLargeValue(c command, at int) error {
+	here := f.m
+	f.m.Offset -= f.size
+	if err := f.flush(); err != nil { // write the earlier commands first
+		return err
+	}
+	f.m = here
+	u := kv.NewUpload(c.args[at-1], c.args[at])
+	defer u.End()
+	for u.Remaining() > 0 {
+		before := u.Remaining()
+		if err := f.stream.write(func(t *kv.Txn) error { t.Use(c.db); return t.Upload(u) }); err != nil {
+			return err
+		}
+		if u.Remaining() == before {
+			return errors.Join(errors.New("failed to write a large value"), f.wait())
+		}
+	}
+	return f.write([]command{c}, u)
+}
+
+// withAbsoluteExpiry converts a relative TTL in a command to an absolute time. Redis before 7.0
+// replicates some commands as its clients sent them.
+func withAbsoluteExpiry(name string, args [][]byte, now time.Time) [][]byte {
+	at := func(arg []byte, unit int64) []byte {
+		v, ok := resp.ParseInt(arg)
+		if !ok {
+			return arg
+		}
+		return []byte(resp.FormatInt(now.UnixMilli() + v*unit))
+	}
+	units := map[string]int64{"expire": 1000, "pexpire": 1, "setex": 1000, "psetex": 1, "ex": 1000, "px": 1}
+	switch {
+	case (name == "expire" || name == "pexpire") && len(args) >= 3:
+		args[0], args[2] = []byte("pexpireat"), at(args[2], units[name])
+	case (name == "setex" || name == "psetex") && len(args) == 4:
+		return [][]byte{[]byte("set"), args[1], args[3], []byte("pxat"), at(args[2], units[name])}
+	case name == "set":
+		for i := 3; i+1 < len(args); i++ {
+			if unit := units[strings.ToLower(string(args[i]))]; unit != 0 {
+				args[i], args[i+1] = []byte("pxat"), at(args[i+1], unit)
+				break
+			}
+		}
+	case name == "restore" && len(args) >= 4 && string(args[2]) != "0":
+		for _, a := range args[4:] {
+			if commands.EqualFold(a, "absttl") {
+				return args
+			}
+		}
+		args[2] = at(args[2], 1)
+		return append(args, []byte("absttl"))
+	}
+	return args
+}
+
+// Status returns the status of the live import.
+func (i *Importer) Status(ctx context.Context) (s SourceStatus, err error) {
+	m, ok := i.mark()
+	if ok && m.Back != nil {
+		return SourceStatus{Source: m.Back.String(), HandedBack: true, Problem: m.handBackProblem()}, nil
+	}
+	if !ok || m.Source == nil {
+		return s, ErrNoImport
+	}
+	s = SourceStatus{Source: m.Source.String(), Loading: i.loading.Load(), Linked: i.state.linked.Load(), Read: i.state.read.Load(), Size: i.state.size.Load(), Since: time.UnixMilli(i.state.began.Load()),
+		Offset: i.state.committed.Load(), Behind: -1}
+	if text := i.state.problem.Load(); text != nil {
+		s.Problem = *text
+	}
+	if !s.Linked {
+		return s, nil
+	}
+	_ = psyncclient.WithConn(ctx, *m.Source, func(c *psyncclient.Conn) error { // on error, the lag is reported as unknown
+		end, err := c.Offset(m.ID)
+		if err == nil {
+			s.Behind = max(0, end-i.state.committed.Load())
+		}
+		return err
+	})
+	return s, nil
+}
+
+// keyCountDiff describes how the key counts of two servers differ, or returns "" if they are equal.
+func keyCountDiff(there, here map[int]int64) string {
+	if maps.Equal(there, here) {
+		return ""
+	}
+	return fmt.Sprintf("keys by database: %v in Redis, %v in this cluster", there, here)
+}

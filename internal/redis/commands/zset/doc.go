@@ -1,0 +1,2 @@
+// Package zset implements the Redis sorted set commands.
+package zset

@@ -1,0 +1,94 @@
+package forward
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+
+	"repld/wal"
+)
+
+// From VersionOutcomes on, each message after the active's greeting begins with one of these bytes.
+const (
+	kindAnswer   = 0
+	kindProgress = 1
+)
+
+// Answer is the header of the active's response to a request or query.
+type Answer struct {
+	Last    WritePos
+	Written wal.LSN  // the last record that the request itself wrote; 0: none, or not known
+	Lengths []uint32 // reply length of each executed command
+	Refusal string   // why the remaining commands were not executed
+}
+
+// Append encodes a for a link of version v. The replies follow it.
+func (a Answer) Append(b []byte, v Version) []byte {
+	if v >= VersionOutcomes {
+		b = binary.BigEndian.AppendUint64(append(b, kindAnswer), uint64(a.Written))
+	}
+	b = binary.BigEndian.AppendUint64(b, uint64(a.Last.LSN))
+	b = binary.BigEndian.AppendUint32(b, uint32(len(a.Lengths)))
+	if v >= VersionEpochs {
+		b = binary.BigEndian.AppendUint64(b, uint64(a.Last.Epoch))
+	}
+	for _, n := range a.Lengths {
+		b = binary.BigEndian.AppendUint32(b, n)
+	}
+	b = binary.BigEndian.AppendUint16(b, uint16(len(a.Refusal)))
+	return append(b, a.Refusal...)
+}
+
+// Progress encodes a message that gives a new stamp to a blocked request that has not saved a reply
+// yet.
+func Progress(stamp wal.LSN) []byte {
+	return binary.BigEndian.AppendUint64([]byte{kindProgress}, uint64(stamp))
+}
+
+// ReceiveHead reads the header of an answer. The replies follow it.
+func (l *Link) ReceiveHead() (a Answer, err error) {
+	d := decoder{r: l.r}
+	if l.Version >= VersionOutcomes {
+		kind := d.uint(1)
+		for ; kind == kindProgress; kind = d.uint(1) {
+			l.stamp = max(l.stamp, wal.LSN(d.uint(8)))
+		}
+		if kind != kindAnswer {
+			return a, fmt.Errorf("answer has unknown kind %d", kind)
+		}
+		a.Written = wal.LSN(d.uint(8))
+	}
+	a.Last.LSN = wal.LSN(d.uint(8))
+	n := d.uint(4)
+	if n > MaxForwarded {
+		return a, fmt.Errorf("answer has too many replies: %d", n)
+	}
+	if l.Version >= VersionEpochs {
+		a.Last.Epoch = wal.Epoch(d.uint(8))
+	}
+	for ; n > 0 && d.err == nil; n-- {
+		a.Lengths = append(a.Lengths, uint32(d.uint(4)))
+	}
+	a.Refusal = d.text(d.uint(2), math.MaxUint16)
+	return a, d.err
+}
+
+// ReceiveReplies reads replies of the given lengths and returns the last one. A reply longer than
+// limit is replaced by an error reply.
+func (l *Link) ReceiveReplies(lengths []uint32, limit int) (last []byte, err error) {
+	for _, n := range lengths {
+		if int64(n) > int64(limit) {
+			if _, err := io.CopyN(io.Discard, l.r, int64(n)); err != nil {
+				return nil, err
+			}
+			last = fmt.Appendf(nil, "-ERR the reply has %d bytes, and client.output_limit of this node is %d\r\n", n, limit)
+			continue
+		}
+		last = make([]byte, n)
+		if _, err := io.ReadFull(l.r, last); err != nil {
+			return nil, err
+		}
+	}
+	return last, nil
+}

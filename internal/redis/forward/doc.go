@@ -1,0 +1,21 @@
+// Package forward implements the protocol with which a standby forwards commands to the active.
+//
+// A link is one connection to the active. It carries one request or query at a time, followed by
+// its answer. Numbers are big endian. Fields marked ² were added in version 2 (VersionEpochs), and
+// fields marked ³ in version 3 (VersionOutcomes).
+//
+//	greeting³  link id [16] · epoch u64                          (from the active, once)
+//	request    version u8 · RESP version u8 · LSN u64 · commands u32 · bytes u64 ·
+//	           epoch² u64 · database² u8 ·
+//	           number³ u64 · stamp³ u64 · length³ u32 · ACL rules³ · commands as RESP arrays
+//	query³     0x80 · link id [16] · epoch u64 · number u64 · stamp u64 · first u32 · count u32
+//	progress³  0x01 · stamp u64                                  (any number, before an answer)
+//	answer     0x00³ · written LSN³ u64 · LSN u64 · replies u32 · epoch² u64 ·
+//	           reply lengths, u32 each · length u16 · refusal · replies
+//
+// LSN and epoch identify the client connection's last write, for WAIT. Commands without a reply
+// were not executed, and the refusal gives the reason.
+//
+// A request that may have written is never sent twice. If its answer is lost, the standby sends a
+// Query on another link. docs/decisions/clients.md explains why that is safe (R21).
+package forward

@@ -1,0 +1,157 @@
+package forward
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"repld/internal/base/largevalue"
+	"repld/internal/redis/resp"
+	"repld/wal"
+)
+
+// Version is the protocol version of a link. It is derived from the version of the peer protocol.
+type Version uint8
+
+const (
+	// VersionPlain has no epochs and supports only database 0.
+	VersionPlain Version = iota + 1
+	// VersionEpochs adds epochs and database selection.
+	VersionEpochs
+	// VersionOutcomes adds the user's rights, saved replies and queries.
+	VersionOutcomes
+)
+
+// ID is the random identifier that an active assigns to a link.
+type ID [16]byte
+
+// Identity is the active's greeting. It holds the link's ID and the only epoch in which the link
+// may write.
+type Identity struct {
+	ID    ID
+	Epoch wal.Epoch
+}
+
+// Append encodes i.
+func (i Identity) Append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(append(b, i.ID[:]...), uint64(i.Epoch))
+}
+
+func (d *decoder) identity() (i Identity) {
+	d.fill(i.ID[:])
+	i.Epoch = wal.Epoch(d.uint(8))
+	return i
+}
+
+// Link is one connection to the active.
+type Link struct {
+	Conn     net.Conn
+	Version  Version
+	Identity Identity // set from VersionOutcomes on
+
+	r          *bufio.Reader
+	buf        []byte
+	lastIssued uint64  // last value returned by NextNumber
+	number     uint64  // of the last request
+	stamp      wal.LSN // stamp of the last request; raised by progress messages
+}
+
+// Open opens a link to the active.
+func Open(ctx context.Context, from Forwarder) (*Link, error) {
+	conn, version, err := from.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return New(ctx, conn, version)
+}
+
+// New wraps conn in a Link and waits for the greeting. It closes conn on failure.
+func New(ctx context.Context, conn net.Conn, v Version) (*Link, error) {
+	l := &Link{Conn: conn, Version: v, r: bufio.NewReader(conn)}
+	if v < VersionOutcomes {
+		return l, nil
+	}
+	stop := context.AfterFunc(ctx, l.Abort)
+	d := decoder{r: l.r}
+	l.Identity = d.identity()
+	if !stop() {
+		d.err = context.Cause(ctx)
+	}
+	if d.err != nil {
+		l.Abort()
+		return nil, fmt.Errorf("read the active's greeting: %w", d.err)
+	}
+	return l, nil
+}
+
+// NextNumber returns an unused Request.Number.
+func (l *Link) NextNumber() uint64 {
+	l.lastIssued++
+	return l.lastIssued
+}
+
+// Abort closes the link and interrupts a blocked read. Closing the stream alone would not wake the
+// reader.
+func (l *Link) Abort() {
+	_ = l.Conn.SetDeadline(time.Unix(1, 0)) // fails only if already closed
+	_ = l.Conn.Close()
+}
+
+// Call executes an internal command on the active and returns its reply, an array of strings.
+func (l *Link) Call(ctx context.Context, limits resp.Limits, args ...string) ([][]byte, error) {
+	defer context.AfterFunc(ctx, l.Abort)()
+	command := make([][]byte, len(args))
+	for i, a := range args {
+		command[i] = []byte(a)
+	}
+	appendCommand := func(b []byte) []byte { return AppendCommand(b, command) }
+	if err := l.Send(Request{Proto: 2, Commands: 1}, appendCommand); err != nil {
+		return nil, err
+	}
+	head, err := l.ReceiveHead()
+	if err != nil {
+		return nil, err
+	}
+	reply, err := l.ReceiveReplies(head.Lengths, limits.MaxRequest)
+	switch {
+	case err != nil:
+		return nil, err
+	case head.Refusal != "":
+		return nil, errors.New(head.Refusal)
+	case len(reply) > 0 && reply[0] == '-':
+		return nil, resp.Errorf("ERR", "%s", bytes.TrimSpace(reply[1:]))
+	case string(reply) == "*0\r\n":
+		return nil, nil
+	}
+	r := resp.NewReader(limits)
+	r.SetAuthenticated(true)
+	r.Feed(reply)
+	return r.Next()
+}
+
+func AppendCommand(b []byte, args [][]byte) []byte {
+	b = append(b, '*')
+	b = strconv.AppendInt(b, int64(len(args)), 10)
+	b = append(b, '\r', '\n')
+	for _, a := range args {
+		b = append(b, '$')
+		b = strconv.AppendInt(b, int64(len(a)), 10)
+		b = append(b, '\r', '\n')
+		b = largevalue.Append(b, a)
+		b = append(b, '\r', '\n')
+	}
+	return b
+}
+
+// WritePos is the log position of a connection's last write. WAIT counts the copies of exactly that
+// record, not of a different record with the same LSN.
+type WritePos struct {
+	Epoch wal.Epoch // 0: not known
+	LSN   wal.LSN
+}

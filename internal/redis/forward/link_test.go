@@ -1,0 +1,92 @@
+package forward
+
+import (
+	"bytes"
+	"encoding/hex"
+	"io"
+	"net"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// playbackConn is a connection that plays back the active's bytes and records what is written to
+// it.
+type playbackConn struct {
+	net.Conn
+	from io.Reader
+	sent bytes.Buffer
+}
+
+func (c *playbackConn) Read(b []byte) (int, error)  { return c.from.Read(b) }
+func (c *playbackConn) Write(b []byte) (int, error) { return c.sent.Write(b) }
+
+func unhex(t testing.TB, text string) []byte {
+	b, err := hex.DecodeString(strings.ReplaceAll(text, " ", ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+const (
+	goldenGreeting = "aa000000000000000000000000000000 0000000000000007"
+	goldenRequest  = "03 02 0000000000000009 00000001 0000000000000001 0000000000000006 04" +
+		"0000000000000005 0000000000000008 00000001 75 2a"
+	goldenProgress = "01 000000000000000b"
+	goldenAnswer   = "00 000000000000000c 000000000000000d 00000001 0000000000000007 00000000 0000"
+	goldenQuery    = "80" + goldenGreeting + "0000000000000005 000000000000000b 00000002 00000003"
+)
+
+// The encoding of VersionOutcomes matches the package comment.
+func TestWireFormat(t *testing.T) {
+	same := func(got, want any, err error) {
+		t.Helper()
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("got %+v, %v; want %+v", got, err, want)
+		}
+	}
+	conn := &playbackConn{from: bytes.NewReader(unhex(t, goldenGreeting+goldenProgress+goldenAnswer+goldenAnswer))}
+	l, err := New(t.Context(), conn, VersionOutcomes)
+	same(l.Identity, Identity{ID{0xaa}, 7}, err)
+
+	request := Request{Proto: 2, Last: WritePos{6, 9}, DB: 4, Commands: 1, Number: 5, Stamp: 8, Rights: "u"}
+	err = l.Send(request, func(b []byte) []byte { return append(b, '*') })
+	same(conn.sent.Bytes(), unhex(t, goldenRequest), err)
+	read, size, err := ReadRequest(&conn.sent, VersionOutcomes)
+	same(read, request, err)
+	same(conn.sent.Next(int(size)), []byte("*"), nil)
+
+	answer, err := l.ReceiveHead()
+	same(answer, Answer{Last: WritePos{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
+	same(answer.Append(Progress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
+
+	outcome, err := l.Query(t.Context(), l.QueryLast(2, 3), 100)
+	same(outcome, Outcome{Replies: [][]byte{{}}, Last: WritePos{7, 13}}, err)
+	same(conn.sent.Bytes(), unhex(t, goldenQuery), nil)
+	query, err := ReadQuery(&conn.sent)
+	same(query, l.QueryLast(2, 3), err)
+}
+
+// No decoder accepts more commands than a request may have.
+func FuzzDecode(f *testing.F) {
+	for _, seed := range []string{goldenRequest, goldenQuery, goldenProgress + goldenAnswer} {
+		f.Add(unhex(f, seed))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if r, _, err := ReadRequest(bytes.NewReader(b), VersionOutcomes); err == nil && r.Commands > MaxForwarded {
+			t.Errorf("request of %d commands", r.Commands)
+		}
+		if q, err := ReadQuery(bytes.NewReader(b)); err == nil && q.First+q.Count > MaxForwarded {
+			t.Errorf("query %+v", q)
+		}
+		conn := &playbackConn{from: bytes.NewReader(append(unhex(t, goldenGreeting), b...))}
+		l, err := New(t.Context(), conn, VersionOutcomes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if a, err := l.ReceiveHead(); err == nil && len(a.Lengths) > MaxForwarded {
+			t.Errorf("answer of %d replies", len(a.Lengths))
+		}
+	})
+}

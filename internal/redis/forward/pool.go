@@ -1,0 +1,93 @@
+package forward
+
+import (
+	"context"
+	"sync"
+)
+
+const (
+	// maxIdle is how many links are kept for reuse.
+	maxIdle = 1024
+	// maxOpening is how many links are opened at a time. Until the active has greeted, a link counts
+	// against the limit of streams between the nodes, which replication needs too.
+	maxOpening = 32
+)
+
+// Pool reuses links to the active. The number of links in use is not limited, because clients that
+// block or watch keys could exhaust any limit. Each client connection holds at most one link.
+type Pool struct {
+	from    Forwarder
+	opening chan struct{} // one token for each link that is being opened
+
+	mu struct {
+		sync.Mutex
+		idle   []*Link
+		closed bool
+	}
+}
+
+// NewPool returns an empty pool.
+func NewPool(from Forwarder) *Pool {
+	return &Pool{from: from, opening: make(chan struct{}, maxOpening)}
+}
+
+// Get returns an idle link or a new one. The caller closes it, or returns it with Put.
+func (p *Pool) Get(ctx context.Context) (*Link, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if l := p.takeIdle(); l != nil {
+		return l, nil
+	}
+	select {
+	case p.opening <- struct{}{}:
+		defer func() { <-p.opening }()
+		return Open(ctx, p.from)
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (p *Pool) takeIdle() *Link {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := len(p.mu.idle)
+	if n == 0 {
+		return nil
+	}
+	l := p.mu.idle[n-1]
+	p.mu.idle = p.mu.idle[:n-1]
+	return l
+}
+
+// Put takes back a link whose last answer was read completely.
+func (p *Pool) Put(l *Link) {
+	p.mu.Lock()
+	keep := !p.mu.closed && len(p.mu.idle) < maxIdle
+	if keep {
+		p.mu.idle = append(p.mu.idle, l)
+	}
+	p.mu.Unlock()
+	if !keep {
+		l.Abort()
+	}
+}
+
+// DropIdle closes the links that are not in use.
+func (p *Pool) DropIdle() {
+	p.mu.Lock()
+	idle := p.mu.idle
+	p.mu.idle = nil
+	p.mu.Unlock()
+	for _, l := range idle {
+		l.Abort()
+	}
+}
+
+// Close closes the idle links, and each of the others when it is returned.
+func (p *Pool) Close() {
+	p.mu.Lock()
+	p.mu.closed = true
+	p.mu.Unlock()
+	p.DropIdle()
+}

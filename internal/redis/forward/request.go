@@ -1,0 +1,89 @@
+package forward
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+
+	"repld/wal"
+)
+
+const (
+	// RequestHead is the length of the fields that requests of all versions begin with.
+	RequestHead = 1 + 1 + 8 + 4 + 8
+	// MaxForwarded is the largest number of commands in one request.
+	MaxForwarded = 1 << 20
+
+	maxRightsBytes = 16 << 20
+)
+
+// Request describes the commands that follow it on a link.
+type Request struct {
+	Proto    int      // RESP version of the replies
+	Last     WritePos // of the connection's last write
+	DB       int
+	Commands int
+
+	// Number is unique on the link. If it is not 0, the active saves the replies to writes.
+	Number uint64
+	// Stamp is stored with each saved reply: see kv.Txn.RepliesKept.
+	Stamp wal.LSN
+	// Rights are the ACL rules of the client's user; "" allows everything.
+	Rights string
+}
+
+// Send writes a request. appendCommands appends its r.Commands commands with AppendCommand.
+func (l *Link) Send(r Request, appendCommands func([]byte) []byte) error {
+	l.number = 0
+	if r.Commands > MaxForwarded {
+		return fmt.Errorf("%d commands in one request, at most %d", r.Commands, MaxForwarded)
+	}
+	b := append(l.buf[:0], byte(l.Version), byte(r.Proto))
+	b = binary.BigEndian.AppendUint64(b, uint64(r.Last.LSN))
+	b = binary.BigEndian.AppendUint32(b, uint32(r.Commands))
+	b = binary.BigEndian.AppendUint64(b, 0) // length of the commands, filled in below
+	if l.Version >= VersionEpochs {
+		b = append(binary.BigEndian.AppendUint64(b, uint64(r.Last.Epoch)), byte(r.DB))
+	}
+	if l.Version >= VersionOutcomes {
+		b = binary.BigEndian.AppendUint64(b, r.Number)
+		b = binary.BigEndian.AppendUint64(b, uint64(r.Stamp))
+		b = append(binary.BigEndian.AppendUint32(b, uint32(len(r.Rights))), r.Rights...)
+	}
+	head := len(b)
+	b = appendCommands(b)
+	binary.BigEndian.PutUint64(b[RequestHead-8:], uint64(len(b)-head))
+	l.number, l.stamp = r.Number, r.Stamp
+	_, err := l.Conn.Write(b)
+	if l.buf = b; cap(b) > 64<<10 {
+		l.buf = nil
+	}
+	return err
+}
+
+// ReadRequest reads the header of a request of version v. It is followed by size bytes of commands.
+func ReadRequest(from io.Reader, v Version) (r Request, size uint64, err error) {
+	d := decoder{r: from}
+	version := Version(d.uint(1))
+	r.Proto = int(d.uint(1))
+	r.Last.LSN = wal.LSN(d.uint(8))
+	r.Commands = int(d.uint(4))
+	size = d.uint(8)
+	if d.err != nil {
+		return r, 0, d.err
+	}
+	if version != v || r.Proto < 2 || r.Proto > 3 || r.Commands <= 0 || r.Commands > MaxForwarded {
+		return r, 0, fmt.Errorf("forwarded request: version %d, protocol %d, %d commands",
+			version, r.Proto, r.Commands)
+	}
+	if v >= VersionEpochs {
+		r.Last.Epoch = wal.Epoch(d.uint(8))
+		r.DB = int(d.uint(1))
+	}
+	if v >= VersionOutcomes {
+		r.Number = d.uint(8)
+		r.Stamp = wal.LSN(d.uint(8))
+		r.Rights = d.text(d.uint(4), maxRightsBytes)
+	}
+	return r, size, d.err
+}

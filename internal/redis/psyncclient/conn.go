@@ -1,0 +1,321 @@
+package psyncclient
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"repld/internal/redis/rdb"
+)
+
+// Conn is a connection to a source. One goroutine reads; Ack may be called by another.
+type Conn struct {
+	raw          net.Conn
+	r            *bufio.Reader
+	stopOnCancel func() bool
+	spool        *spool
+	writeMu      sync.Mutex
+	eofMark      string // delimiter that follows a diskless snapshot
+	failed       error  // error of an earlier Do whose reply may still arrive
+}
+
+func (c *Conn) setReader(from io.Reader) { c.r = bufio.NewReaderSize(from, 64<<10) }
+
+// Close ends the connection.
+func (c *Conn) Close() error {
+	c.stopOnCancel()
+	err := c.raw.Close()
+	if c.spool != nil {
+		c.spool.close()
+	}
+	return err
+}
+
+// Error is an error reply.
+type Error string
+
+func (e Error) Error() string { return string(e) }
+
+func (c *Conn) send(words ...string) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "*%d\r\n", len(words))
+	for _, w := range words {
+		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
+	}
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	if err := c.raw.SetWriteDeadline(time.Now().Add(requestTimeout)); err != nil {
+		return err
+	}
+	_, err := io.WriteString(c.raw, b.String())
+	return err
+}
+
+// Do sends a command whose reply is a single string or integer. After a failure other than an
+// Error, all later calls fail too, because they could read the reply to the earlier command.
+func (c *Conn) Do(words ...string) (string, error) {
+	if c.failed != nil {
+		return "", c.failed
+	}
+	reply, err := c.roundTrip(words...)
+	if !errors.As(err, new(Error)) {
+		c.failed = err
+	}
+	return reply, err
+}
+
+func (c *Conn) roundTrip(words ...string) (string, error) {
+	if err := c.raw.SetReadDeadline(time.Now().Add(requestTimeout)); err != nil {
+		return "", err
+	}
+	if err := c.send(words...); err != nil {
+		return "", err
+	}
+	line, err := c.line()
+	switch {
+	case err != nil:
+		return "", err
+	case line == "":
+		return "", errProtocol
+	case line[0] == '-':
+		return "", Error(line[1:])
+	case line[0] == '$':
+		n, err := strconv.Atoi(line[1:])
+		if err != nil || n < 0 || n > 1<<20 {
+			return "", errProtocol
+		}
+		b := make([]byte, n+2)
+		_, err = io.ReadFull(c.r, b)
+		return string(b[:n]), err
+	}
+	return line[1:], nil
+}
+
+var errProtocol = errors.New("the source sent an invalid reply")
+
+func (c *Conn) line() (string, error) {
+	b, err := c.r.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		err = errProtocol
+	}
+	return strings.TrimRight(string(b), "\r\n"), err
+}
+
+// ReplOffset is a position in the replication stream of a source.
+type ReplOffset struct {
+	ID     string `json:"id,omitempty"` // the source's replication ID
+	Offset int64  `json:"offset,omitempty"`
+}
+
+// Follow sends PSYNC to request the stream after at; the zero value requests everything. If
+// fullSync is true, a snapshot comes first (see File), and the commands after it start at from.
+// Unread data is spooled to a file in dir. checkSpace is called with the size of that file and
+// returns an error if it must not grow.
+func (c *Conn) Follow(at ReplOffset, dir string, checkSpace func(int64) error) (from ReplOffset, fullSync bool, err error) {
+	if _, err := c.Do("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
+		return from, false, err
+	}
+	// Valkey 9 sends hash field expiry only to replicas that report version 9. Redis rejects this
+	// option.
+	if _, err := c.Do("REPLCONF", "version", "9.0.0"); err != nil && !errors.As(err, new(Error)) {
+		return from, false, err
+	}
+	id, next := "?", "-1"
+	if at.ID != "" {
+		id, next = at.ID, strconv.FormatInt(at.Offset+1, 10)
+	}
+	if c.spool, err = newSpool(c.raw, dir, checkSpace); err != nil {
+		return from, false, err
+	}
+	c.setReader(c.spool)
+	if err := c.send("PSYNC", id, next); err != nil {
+		return from, false, err
+	}
+	line := ""
+	for line == "" && err == nil { // the source sends empty lines as keepalives
+		line, err = c.line()
+	}
+	words := strings.Fields(line)
+	switch {
+	case err != nil:
+		return from, false, err
+	case len(words) == 3 && words[0] == "+FULLRESYNC":
+		from.ID = words[1]
+		from.Offset, err = strconv.ParseInt(words[2], 10, 64)
+		return from, true, err
+	case len(words) > 0 && words[0] == "+CONTINUE":
+		if len(words) > 1 {
+			at.ID = words[1]
+		}
+		return at, false, nil
+	case line[0] == '-':
+		return from, false, Error(line[1:])
+	}
+	return from, false, errProtocol
+}
+
+// File returns the RDB snapshot and its size, which is 0 if the source does not report it.
+func (c *Conn) File() (*rdb.File, int64, error) {
+	line, err := "", error(nil)
+	for line == "" && err == nil {
+		line, err = c.line()
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	size := int64(0)
+	if mark, ok := strings.CutPrefix(line, "$EOF:"); ok {
+		c.eofMark = mark
+	} else if size, err = strconv.ParseInt(strings.TrimPrefix(line, "$"), 10, 64); err != nil || line[0] != '$' {
+		return nil, 0, errProtocol
+	}
+	f, err := rdb.Open(c.r)
+	return f, size, err
+}
+
+// Stream switches to the command stream that follows f. f must have been read to its end.
+func (c *Conn) Stream(f *rdb.File) error {
+	c.setReader(f.Rest())
+	b := make([]byte, len(c.eofMark))
+	if _, err := io.ReadFull(c.r, b); err != nil {
+		return err
+	}
+	if string(b) != c.eofMark {
+		return errProtocol
+	}
+	return nil
+}
+
+// ErrTooLong is returned by Command. A new connection would deliver the same command again.
+var ErrTooLong = errors.New("the source has sent an argument of more than 512 MiB")
+
+// Command reads the next command and returns it with its size in the stream, in bytes.
+func (c *Conn) Command() (args [][]byte, size int64, err error) {
+	number := func(kind byte) (int, error) {
+		b, err := c.r.ReadSlice('\n')
+		size += int64(len(b))
+		if err != nil {
+			return 0, err
+		}
+		if len(b) < 4 || b[0] != kind {
+			return 0, errProtocol
+		}
+		n, err := strconv.Atoi(string(b[1 : len(b)-2]))
+		if err != nil || n < 0 {
+			return 0, errProtocol
+		}
+		return n, nil
+	}
+	for {
+		b, err := c.r.Peek(1)
+		if err != nil {
+			return nil, 0, err
+		}
+		if b[0] != '\n' {
+			break
+		}
+		_, _ = c.r.Discard(1) // cannot fail after Peek
+		size++
+	}
+	n, err := number('*')
+	if err != nil || n == 0 {
+		return nil, 0, errors.Join(err, errProtocol)
+	}
+	args = make([][]byte, 0, min(n, 1024))
+	for range n {
+		length, err := number('$')
+		if err != nil {
+			return nil, 0, errors.Join(err, errProtocol)
+		}
+		if length > 512<<20 {
+			return nil, 0, ErrTooLong
+		}
+		arg := make([]byte, length+2)
+		if _, err := io.ReadFull(c.r, arg); err != nil {
+			return nil, 0, err
+		}
+		size += int64(len(arg))
+		args = append(args, arg[:length:length])
+	}
+	return args, size, nil
+}
+
+// WouldBlock reports whether no data is buffered, so that Command would have to wait.
+func (c *Conn) WouldBlock() bool { return c.r.Buffered() == 0 && c.spool.empty() }
+
+// Ack reports to the source that everything up to offset has been stored.
+func (c *Conn) Ack(offset int64) error {
+	return c.send("REPLCONF", "ACK", strconv.FormatInt(offset, 10))
+}
+
+// Offset returns the source's current offset in the stream with replication ID id. It fails if the
+// source has switched to another ID: an open connection may still deliver the old stream, and
+// offsets of different streams are not comparable.
+func (c *Conn) Offset(id string) (int64, error) {
+	r, err := c.Info("replication")
+	if err != nil {
+		return 0, err
+	}
+	if now := r["master_replid"]; now != "" && now != id {
+		return 0, errors.New("the source has a new replication ID, as after a restart, and the import has not resynchronized yet: see replctl import --status")
+	}
+	return strconv.ParseInt(r["master_repl_offset"], 10, 64)
+}
+
+// Keys returns the number of keys in each non-empty database of the source.
+func (c *Conn) Keys() (map[int]int64, error) {
+	text, err := c.Do("INFO", "keyspace")
+	if err != nil {
+		return nil, err
+	}
+	out := map[int]int64{}
+	for line := range strings.Lines(text) {
+		var db int
+		var keys int64
+		if _, err := fmt.Sscanf(line, "db%d:keys=%d,", &db, &keys); err == nil {
+			out[db] = keys
+		}
+	}
+	return out, nil
+}
+
+// Info returns the fields of a section of the source's INFO.
+func (c *Conn) Info(section string) (map[string]string, error) {
+	text, err := c.Do("INFO", section)
+	fields := map[string]string{}
+	for line := range strings.Lines(text) {
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
+			fields[name] = value
+		}
+	}
+	return fields, err
+}
+
+// Announce asks the source to list this replica under addr, which is where its Sentinels will
+// connect. It does nothing if addr is empty.
+func (c *Conn) Announce(addr string) error {
+	if addr == "" {
+		return nil
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err == nil {
+		_, err = c.Do("REPLCONF", "ip-address", host, "listening-port", port)
+	}
+	return err
+}
+
+// WithConn opens a new connection to the source, calls do, and closes the connection.
+func WithConn(ctx context.Context, s Source, do func(*Conn) error) error {
+	c, err := Dial(ctx, s)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(c), c.Close())
+}

@@ -1,0 +1,173 @@
+package psyncserver
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/feed"
+	"repld/internal/redis/resp"
+	"repld/wal"
+)
+
+// Source provides the state and the log that replicas follow.
+type Source interface {
+	feed.Source
+	// UnexpiredView returns a view that ignores expiry, because a replica deletes a key only when
+	// its master says so. It returns an error if the node does not serve reads.
+	UnexpiredView() (View, error)
+	// CheckReplicasAllowed returns an error if the node does not currently accept new replicas.
+	CheckReplicasAllowed() error
+}
+
+// View is a backend.View that also reports its log position and expiry statistics.
+type View interface {
+	backend.View
+	Position() (wal.Position, error)
+	HasFieldTTLs() (bool, error)
+	ExpiryStats(stop func() error) ([kv.Databases]kv.ExpiryStats, error)
+}
+
+// pinnedState is a snapshot of the committed state and its log position.
+type pinnedState struct {
+	View
+	at wal.Position
+}
+
+func pin(source Source) (s pinnedState, err error) {
+	if s.View, err = source.UnexpiredView(); err != nil {
+		return s, err
+	}
+	if err = s.Pin(); err == nil {
+		s.at, err = s.Position()
+	}
+	if err != nil {
+		return pinnedState{}, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// Hub manages the Redis replicas of a node.
+type Hub struct {
+	Source Source // nil if the server has no log
+	Logger *slog.Logger
+	Syncs  atomic.Uint64 // number of full syncs started
+
+	mu    sync.Mutex
+	links []*link
+}
+
+// maxLinks limits the concurrent replicas of a node, because each one reads the log and pins
+// snapshots separately.
+const maxLinks = 8
+
+// Serve replicates to conn until ctx is canceled or the connection fails, and then closes it. If it
+// rejects the replica, it returns an error and leaves conn untouched.
+func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
+	if h.Source == nil {
+		return resp.Errorf("ERR", "this server has no log")
+	}
+	if err := h.Source.CheckReplicasAllowed(); err != nil && !w.RDBOnly {
+		return err
+	}
+	l := &link{ReplConf: w, id: newID(), source: h.Source, conn: conn, out: newCommandWriter(conn), loaded: make(chan struct{})}
+	if !h.addLink(l) {
+		return resp.Errorf("ERR", "%d replicas follow this node already: follow one of them, or a standby", maxLinks)
+	}
+	defer h.removeLink(l)
+	var err error
+	if l.sentState, err = pin(h.Source); err != nil {
+		return err
+	}
+	l.log.to, l.log.touched = l.sentState.at, newChangeSet()
+	h.Syncs.Add(1)
+	h.Logger.Info("full sync to a Redis replica started", "addr", w.Addr, "lsn", l.sentState.at.LSN, "follows", !w.RDBOnly)
+	_ = conn.SetDeadline(time.Time{}) // clear the deadlines of a normal client
+	err = l.run(ctx)
+	h.Logger.Info("Redis replica disconnected", "addr", w.Addr, "reason", errors.Join(err, l.sentState.Close()))
+	return nil
+}
+
+func (h *Hub) addLink(l *link) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.links) == maxLinks {
+		return false
+	}
+	h.links = append(h.links, l)
+	return true
+}
+
+func (h *Hub) removeLink(l *link) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.links = slices.DeleteFunc(h.links, func(other *link) bool { return other == l })
+}
+
+// Status is the progress of one replica.
+type Status struct {
+	Addr string
+	LSN  wal.LSN // the latest acknowledged LSN; 0 if there is none yet
+}
+
+// List returns the status of all replicas, oldest connection first.
+func (h *Hub) List() (list []Status) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, l := range h.links {
+		list = append(list, Status{l.Addr, l.acked(0)})
+	}
+	return list
+}
+
+// ErrNoLink is returned for a server that is not replicating from this node.
+var ErrNoLink = errors.New("it is not a replica of this node")
+
+// Drain waits until the replica whose master_replid is id has acknowledged all writes that are
+// visible now.
+func (h *Hub) Drain(ctx context.Context, id string) error {
+	_, visible := h.Source.Changes()
+	tick := time.NewTicker(deltaInterval)
+	defer tick.Stop()
+	for {
+		l := h.find(id)
+		if l == nil {
+			return ErrNoLink
+		}
+		if l.acked(0) >= visible.LSN {
+			return nil
+		}
+		l.ackRequested.Store(true)
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return fmt.Errorf("it holds LSN %d of %d: %w", l.acked(0), visible.LSN, context.Cause(ctx))
+		}
+	}
+}
+
+func (h *Hub) find(id string) *link {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if i := slices.IndexFunc(h.links, func(l *link) bool { return l.id == id }); i >= 0 {
+		return h.links[i]
+	}
+	return nil
+}
+
+// newID returns 40 random hexadecimal digits.
+func newID() string {
+	var b [20]byte
+	rand.Read(b[:])
+	return hex.EncodeToString(b[:])
+}

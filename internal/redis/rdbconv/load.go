@@ -1,0 +1,116 @@
+package rdbconv
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/resp"
+)
+
+// Loader writes the contents of an RDB file to the state. It is not safe for concurrent use.
+type Loader struct{ call call }
+
+// maxReplyBytes limits the replies that a Loader buffers. It reads only error replies.
+const maxReplyBytes = 64 << 10
+
+// NewLoader returns a Loader that uses the command table of a server.
+func NewLoader(shared *commands.Shared) *Loader {
+	// Replies are unlimited, because a command such as LPOP stops writing when its reply overflows.
+	w := resp.NewWriter(math.MaxInt)
+	return &Loader{call{Call: &commands.Call{W: w, Shared: shared, Host: loaderHost{}}}}
+}
+
+// loaderHost is the commands.Host of a Loader. It allows every command and never blocks.
+type loaderHost struct{}
+
+func (loaderHost) OpenView(bool) error                        { return nil }
+func (loaderHost) StreamReply(*commands.StreamedArray) bool   { return false }
+func (loaderHost) Refuses(*commands.Command, [][]byte) string { return "" }
+func (loaderHost) ScriptBudget() time.Duration                { return 0 }
+func (loaderHost) Wait(commands.BlockRequest) bool            { return false }
+
+// LoadTime is the clock value that a Loader uses. It is so early that no key has expired.
+var LoadTime = time.UnixMilli(1)
+
+func (l *Loader) begin(t *kv.Txn, db int) *call {
+	c := &l.call
+	c.Txn, c.View, c.Now, c.NowMs = t, t, time.Now(), LoadTime.UnixMilli()
+	c.W.Reset(maxReplyBytes)
+	c.Use(db)
+	return c
+}
+
+// Load writes a part, for which RejectReason must have returned "". The first part of a key
+// replaces any existing value.
+func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
+	c := l.begin(t, p.DB)
+	if p.Library != nil {
+		return l.Do(t, 0, [][]byte{[]byte("function"), []byte("load"), []byte("replace"), p.Library})
+	}
+	if p.First {
+		if _, err := t.Delete(p.Key); err != nil {
+			return err
+		}
+	}
+	if err := c.restore(p); err != nil {
+		return fmt.Errorf("key %.100q of database %d: %w", p.Key, p.DB, err)
+	}
+	return nil
+}
+
+// Do executes a write command. An error reply is returned as an error.
+func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
+	c := l.begin(t, db)
+	cmd, _ := c.Shared.Table.Lookup(args)
+	if cmd == nil || !cmd.Has(commands.Write) || cmd.Do == nil || !cmd.ArityOK(len(args)) {
+		return fmt.Errorf("command %.100q with %d arguments is unknown or is not a write command", args[0], len(args)-1)
+	}
+	c.Cmd, c.Args = cmd, args
+	if err := cmd.Do(c.Call); err != nil && !errors.Is(err, commands.ErrReplied) {
+		return fmt.Errorf("%s: %w", cmd.Full, err)
+	}
+	if b := c.W.Bytes(); len(b) > 0 && b[0] == '-' {
+		return fmt.Errorf("%s: %.200q", cmd.Full, b[1:])
+	}
+	return nil
+}
+
+// RejectReason returns why repld cannot store a part, or "" if it can.
+func RejectReason(p *rdb.Part) string {
+	switch {
+	case p.Library != nil:
+		return ""
+	case p.Unknown != "":
+		return p.Unknown
+	case p.DB >= kv.Databases:
+		return fmt.Sprintf("database %d: only %d databases exist", p.DB, kv.Databases)
+	case len(p.Key) > kv.MaxKeyBytes:
+		return fmt.Sprintf("key of %d bytes: the limit is %d", len(p.Key), kv.MaxKeyBytes)
+	case len(p.Text) > kv.MaxValueBytes:
+		return fmt.Sprintf("string of %d bytes: the limit is %d", len(p.Text), kv.MaxValueBytes)
+	}
+	step := 1
+	switch p.Type {
+	case rdb.List, rdb.String, rdb.StreamType:
+		return ""
+	case rdb.Hash:
+		step = 2
+	}
+	for i := 0; i < len(p.Items); i += step {
+		if n := len(p.Items[i]); n > collection.MaxMember {
+			return fmt.Sprintf("field or member of %d bytes: the limit is %d", n, collection.MaxMember)
+		}
+	}
+	for _, score := range p.Scores {
+		if math.IsNaN(score) {
+			return "score that is not a number"
+		}
+	}
+	return ""
+}

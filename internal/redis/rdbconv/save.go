@@ -1,0 +1,161 @@
+package rdbconv
+
+import (
+	"fmt"
+	"slices"
+
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/rdb"
+)
+
+// Save writes the contents of v to an RDB file and returns the number of keys. v must be a
+// consistent snapshot.
+//
+// If deferKey is not nil, every server from Redis 7.0 on can read the file. It then omits the
+// expiry of hash fields and the streams without a portable encoding (see rdb.NonPortable). Save
+// calls deferKey for each omitted stream.
+func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int64, err error) {
+	if err := v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil }); err != nil {
+		return 0, err
+	}
+	c := &call{Call: &commands.Call{View: v}, deferKey: deferKey}
+	for db := range kv.Databases {
+		c.DB = db
+		v.Use(db)
+		n, err := v.Len()
+		if err != nil {
+			return 0, err
+		}
+		if n == 0 {
+			continue
+		}
+		f.Database(db, n)
+		it, err := v.Iter(kv.RangeOptions{})
+		if err != nil {
+			return 0, err
+		}
+		for err == nil && f.Err() == nil && it.Next() {
+			keys++
+			if err = c.save(f, it.Key(), it.Entry()); err != nil {
+				err = fmt.Errorf("key %.100q of database %d: %w", it.Key(), db, err)
+			}
+		}
+		if closed := it.Close(); err == nil {
+			err = closed
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return keys, f.Err()
+}
+
+func (c *call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
+	switch e.Type {
+	case kv.TypeList:
+		if err := c.list.Open(c.View, key, e, true); err != nil {
+			return err
+		}
+		f.Collection(rdb.List, key, e.ExpireAt, c.list.Len())
+		return c.list.Each(0, false, func(_ collection.ListPos, element []byte) bool { f.Text(element); return true })
+	case kv.TypeSet:
+		if err := c.set.Open(c.View, key, e, true); err != nil {
+			return err
+		}
+		f.Collection(rdb.Set, key, e.ExpireAt, c.set.Len())
+		return c.set.Each(func(member []byte) bool { f.Text(member); return true })
+	case kv.TypeZSet:
+		if err := c.zset.Open(c.View, key, e, true); err != nil {
+			return err
+		}
+		f.Collection(rdb.ZSet, key, e.ExpireAt, c.zset.Len())
+		return c.zset.All(func(e collection.ScoredMember) bool { f.Scored(e.Member, e.Score); return true })
+	case kv.TypeHash:
+		return c.saveHash(f, key, e)
+	case kv.TypeStream:
+		return c.saveStream(f, key, e)
+	}
+	f.String(key, e.Value, e.ExpireAt)
+	return nil
+}
+
+func (c *call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
+	if err := c.hash.Open(c.View, key, e, true); err != nil {
+		return err
+	}
+	n, first := c.hash.Len(), int64(0)
+	if e.FieldExpireAt != 0 {
+		n = 0
+		if err := c.hash.EachWithExpiry(func(_, _ []byte, at int64) bool {
+			if n++; at != 0 && (first == 0 || at < first) {
+				first = at
+			}
+			return true
+		}); err != nil || n == 0 {
+			return err
+		}
+	}
+	if first == 0 || c.deferKey != nil {
+		f.Collection(rdb.Hash, key, e.ExpireAt, n)
+		return c.hash.Each(func(field, value []byte) bool { f.Text(field); f.Text(value); return true })
+	}
+	if !f.FieldTTLs {
+		return ErrFieldTTL
+	}
+	f.HashWithTTL(key, e.ExpireAt, n, first)
+	return c.hash.EachWithExpiry(func(field, value []byte, at int64) bool { f.FieldWithTTL(field, value, at, first); return true })
+}
+
+// ErrFieldTTL is returned for a hash with field expiry if the file's RDB version does not support
+// it.
+var ErrFieldTTL = fmt.Errorf("this hash has expiring fields, which require Redis 7.4 or later")
+
+func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
+	s := &c.stream
+	if err := s.Open(c.View, key, e, true); err != nil {
+		return err
+	}
+	if c.deferKey != nil {
+		if is, err := hasNonPortableEntry(s); is || err != nil {
+			c.deferKey(c.DB, key)
+			return err
+		}
+	}
+	n := s.Len()
+	f.Stream(key, e.ExpireAt, n)
+	var list []rdb.Entry
+	if err := s.Range(collection.StreamID{}, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
+		list = append(list, dumpEntry(id, entry))
+		if len(list) == rdb.EntriesPerNode {
+			f.Entries(list)
+			list = list[:0]
+		}
+		return true
+	}); err != nil {
+		return err
+	}
+	if len(list) > 0 {
+		f.Entries(list)
+	}
+	groups, err := dumpGroups(s)
+	if err == nil {
+		f.Groups(groups, n)
+	}
+	return err
+}
+
+func hasNonPortableEntry(s *collection.Stream) (is bool, err error) {
+	err = s.Range(collection.StreamID{}, collection.LastStreamID, false, func(_ collection.StreamID, entry []byte) bool {
+		collection.DecodeEntry(entry, func(int) {}, func(text []byte) { is = is || rdb.NonPortable(text) })
+		return !is
+	})
+	return is, err
+}
+
+func dumpEntry(id collection.StreamID, entry []byte) rdb.Entry {
+	e := rdb.Entry{ID: id}
+	collection.DecodeEntry(entry, func(int) {}, func(t []byte) { e.Fields = append(e.Fields, slices.Clone(t)) })
+	return e
+}

@@ -1,2 +1,0 @@
-// Package streams implements the Redis commands for streams and consumer groups.
-package streams

@@ -1,2 +1,0 @@
-// Package zsets implements the Redis sorted set commands.
-package zsets

@@ -1,0 +1,137 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/testutil/cluster"
+)
+
+// A cluster of c37610b is upgraded node by node while clients write through the sockets of old and
+// new standbys. They see no error, and each write is executed once and in order (R21).
+func TestUpgradeUnderForwardedWrites(t *testing.T) {
+	old, current := releasedBinary(t, "c37610b"), cluster.Binary(t, "repld")
+	users := filepath.Join(t.TempDir(), "users.acl")
+	if err := os.WriteFile(users, []byte("user shop on >secret ~cart:* +@all\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := cluster.Processes(t, cluster.Spec{
+		Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Token: "{store: raft}",
+		Failover: "  startup: 1s\n  backoff: 0s", Client: "  acl_file: " + users + "\n",
+	})
+	for _, n := range c.Nodes() {
+		n.Kill()
+	}
+	for _, n := range c.Nodes() {
+		n.Wipe()
+		n.Upgrade(old)
+		if err := n.TryStart(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	active, _ := c.WaitActive(0, time.Minute)
+	first, second, last := c.Others(active.Name)[0], c.Others(active.Name)[1], active
+	first.WaitCaughtUp(active, time.Minute)
+	second.WaitCaughtUp(active, time.Minute)
+	replace := func(n *cluster.Node, bin string) {
+		whileCounting(t, c.Others(n.Name), func() {
+			n.Stop()
+			n.Upgrade(bin)
+			n.Start()
+			n.WaitCaughtUp(active, time.Minute)
+		})
+	}
+	switchTo := func(n *cluster.Node) {
+		whileCounting(t, c.Nodes(), func() { active.MustSwitchover(n.Name) })
+		active = n
+	}
+
+	replace(first, current)
+	restrictedScriptFails(t, first, "replctl switchover")
+	switchTo(first)
+	awaitOldStandbyAlarm(t, active, true)
+	replace(second, current)
+	restrictedScriptFails(t, second, "no permissions")
+	switchTo(last) // a step back: the old version takes over a state with saved replies
+	switchTo(first)
+	replace(last, current)
+	awaitOldStandbyAlarm(t, active, false)
+	active.Verify()
+}
+
+// whileCounting runs step while a client at each node increments a counter of its own.
+func whileCounting(t *testing.T, nodes []*cluster.Node, step func()) {
+	t.Helper()
+	var stop atomic.Bool
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop.Store(true)
+	for _, n := range nodes {
+		started := make(chan struct{})
+		clients.Go(func() {
+			client := redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, MaxRetries: -1, ReadTimeout: waitLong})
+			defer func() { _ = client.Close() }()
+			count, err := client.Incr(t.Context(), n.Name).Result()
+			close(started)
+			for last := false; err == nil && !last; count += 3 {
+				last = stop.Load() // one more round after the step
+				err = countThree(t.Context(), client, n.Name, count)
+			}
+			if err != nil {
+				t.Errorf("client of %s: %v", n.Name, err)
+			}
+		})
+		<-started
+	}
+	step()
+}
+
+// countThree increments a counter with one pipeline: directly, in a script and in a transaction.
+func countThree(ctx context.Context, client *redis.Client, key string, count int64) error {
+	pipe := client.Pipeline()
+	plain := pipe.Incr(ctx, key)
+	script := pipe.Eval(ctx, "return redis.call('INCR', KEYS[1])", []string{key})
+	pipe.Do(ctx, "MULTI")
+	pipe.Do(ctx, "INCR", key)
+	exec := pipe.Do(ctx, "EXEC")
+	if _, err := pipe.Exec(ctx); err != nil {
+		return err
+	}
+	got := fmt.Sprint(plain.Val(), script.Val(), exec.Val())
+	if want := fmt.Sprint(count+1, count+2, []int64{count + 3}); got != want {
+		return fmt.Errorf("replies %s, want %s", got, want)
+	}
+	return nil
+}
+
+func restrictedScriptFails(t *testing.T, n *cluster.Node, want string) {
+	t.Helper()
+	shop := redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, Username: "shop", Password: "secret", ReadTimeout: waitLong})
+	defer func() { _ = shop.Close() }()
+	err := shop.Eval(t.Context(), "return redis.call('SET', 'salary', 0)", nil).Err()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("restricted script at %s: %v, want an error with %q", n.Name, err, want)
+	}
+}
+
+func awaitOldStandbyAlarm(t *testing.T, active *cluster.Node, raised bool) {
+	t.Helper()
+	cluster.Until(t, time.Minute, func() error {
+		status, err := active.Status()
+		if err == nil && strings.Contains(fmt.Sprint(status.Alarms), "ACL rules do not apply") != raised {
+			err = fmt.Errorf("alarms are %q", status.Alarms)
+		}
+		return err
+	})
+}

@@ -1,0 +1,111 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"repld/internal/testutil/cluster"
+)
+
+// TestGoldenCluster starts this version on the directories and configuration files of a cluster of
+// c37610b, and restores its archive. Every copy must answer as that version did.
+func TestGoldenCluster(t *testing.T) {
+	need(t, "redis-cli", "redis-tools")
+	g := goldenCluster{t, t.TempDir()}
+	if out, err := exec.Command("tar", "-xzf", goldenDir+"cluster.tar.gz", "--no-same-owner", "-C", g.dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	sockets := map[string]string{"default": "client.sock", "orders": "orders.sock"}
+	for group := range sockets {
+		dir := "restored-" + group
+		g.replctl("restore " + dir + " --config a.yml --as copy --latest --group " + group)
+		config := fmt.Sprintf("{cluster: copy, node: a, data: %[1]s-home, groups: [{name: %[2]s, data: %[1]s}]}", dir, group)
+		if group == "default" {
+			config = "{cluster: copy, node: a, data: " + dir + "}"
+		}
+		if err := os.WriteFile(filepath.Join(g.dir, dir+".yml"), []byte(config), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		g.start(dir)
+	}
+	g.checkReplies("default", "restored-default/client.sock")
+	g.checkReplies("orders", "restored-orders-home/orders.sock")
+
+	for _, node := range []string{"a", "b", "c", "w"} {
+		g.start(node)
+	}
+	for group, socket := range sockets {
+		g.checkReplies(group, "c/"+socket) // only the stored membership names c
+		g.replctl("--config c.yml verify --group " + group)
+		g.replctl("--config c.yml backup create --group " + group)
+		g.replctl("--config c.yml status --group " + group)
+	}
+}
+
+const goldenDir = "../golden/c37610b/"
+
+type goldenCluster struct {
+	t   *testing.T
+	dir string
+}
+
+func (g goldenCluster) command(program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(g.t.Context(), program, args...)
+	cmd.Dir = g.dir
+	cmd.Env = append(os.Environ(), "REPLD_ARCHIVE_URL=file://"+g.dir+"/archive")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd
+}
+
+func (g goldenCluster) start(name string) {
+	cmd := g.command(cluster.Binary(g.t, "repld"), "--config", name+".yml")
+	var log bytes.Buffer
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		g.t.Fatal(err)
+	}
+	g.t.Cleanup(func() {
+		_ = cmd.Wait() // it was killed when the test ended
+		if g.t.Failed() {
+			g.t.Logf("log of %s:\n%s", name, &log)
+		}
+	})
+}
+
+// replctl repeats a command until it succeeds.
+func (g goldenCluster) replctl(line string) {
+	g.t.Helper()
+	program := cluster.Binary(g.t, "replctl")
+	cluster.MustConverge(g.t, waitLong, func() error {
+		if out, err := g.command(program, strings.Fields(line)...).CombinedOutput(); err != nil {
+			return fmt.Errorf("replctl %s: %w\n%s", line, err, out)
+		}
+		return nil
+	})
+}
+
+func (g goldenCluster) checkReplies(group, socket string) {
+	g.t.Helper()
+	queries, queriesErr := os.ReadFile(goldenDir + "queries.txt")
+	want, err := os.ReadFile(filepath.Join(g.dir, group+".replies"))
+	if err := errors.Join(queriesErr, err); err != nil {
+		g.t.Fatal(err)
+	}
+	cluster.MustConverge(g.t, waitLong, func() error {
+		cli := g.command("redis-cli", "-s", socket)
+		cli.Stdin = bytes.NewReader(queries)
+		if got, err := cli.CombinedOutput(); err != nil || !bytes.Equal(got, want) {
+			return fmt.Errorf("%s replies otherwise than c37610b (%v):\n%.2000q", socket, err, got)
+		}
+		return nil
+	})
+}

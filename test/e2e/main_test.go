@@ -1,0 +1,20 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"os"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
+	"repld/internal/testutil/cluster"
+)
+
+func TestMain(m *testing.M) {
+	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log a lot
+	code := m.Run()
+	cluster.Cleanup()
+	os.Exit(code)
+}

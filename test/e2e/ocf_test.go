@@ -1,0 +1,159 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/testenv"
+)
+
+// Exit codes of an OCF agent.
+const (
+	ocfSuccess         = 0
+	ocfNotRunning      = 7
+	ocfRunningPromoted = 8
+)
+
+// agent is Pacemaker's view of a node.
+type agent struct {
+	t          *testing.T
+	dir        string
+	name       string
+	promotable bool
+}
+
+func newAgent(t *testing.T, name, config string, promotable bool) *agent {
+	t.Helper()
+	if _, err := os.Stat("/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs"); err != nil {
+		testenv.Missing(t, "resource-agents", "%v", err)
+	}
+	a := &agent{t: t, dir: t.TempDir(), name: name, promotable: promotable}
+	if err := os.WriteFile(a.file("repld.yml"), []byte(strings.ReplaceAll(config, "DIR", a.dir)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		a.expect("stop", ocfSuccess)
+		if log, _ := os.ReadFile(a.file("log")); t.Failed() {
+			t.Logf("node %s:\n%s", name, log)
+		}
+	})
+	return a
+}
+
+func (a *agent) file(name string) string { return filepath.Join(a.dir, name) }
+
+// environment returns the variables through which Pacemaker describes the resource to the agent.
+func (a *agent) environment() []string {
+	a.t.Helper()
+	me, err := user.Current()
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return append(os.Environ(), "OCF_ROOT=/usr/lib/ocf", "OCF_RESOURCE_INSTANCE="+a.name, "OCF_RESOURCE_TYPE=repld", "HA_RSCTMP="+a.dir, "HA_LOGFILE="+a.file("agent"),
+		"OCF_RESKEY_CRM_meta_promotable="+fmt.Sprint(a.promotable), "OCF_RESKEY_CRM_meta_timeout=60000",
+		"OCF_RESKEY_config="+a.file("repld.yml"), "OCF_RESKEY_user="+me.Username, "OCF_RESKEY_log="+a.file("log"), "OCF_RESKEY_path="+filepath.Dir(cluster.Binary(a.t, "repld")))
+}
+
+func (a *agent) expect(action string, want int) {
+	a.t.Helper()
+	cmd := exec.Command("../../deploy/ocf/repld", action)
+	cmd.Env = a.environment()
+	out, err := cmd.CombinedOutput()
+	var ended *exec.ExitError
+	if err != nil && !errors.As(err, &ended) {
+		a.t.Fatal(err)
+	}
+	if got := cmd.ProcessState.ExitCode(); got != want {
+		a.t.Errorf("%s of %s ends with %d, want %d:\n%s", action, a.name, got, want, out)
+	}
+}
+
+// TestPacemakerMovesANode tests a single node whose data directory moves between hosts.
+func TestPacemakerMovesANode(t *testing.T) {
+	a := newAgent(t, "shop", "cluster: shop\nnode: a\ndata: DIR/data\nclient: {socket: DIR/client}\nadmin: {socket: DIR/admin}\n", false)
+	client := redis.NewClient(&redis.Options{Network: "unix", Addr: a.file("client")})
+	defer client.Close()
+	a.expect("monitor", ocfNotRunning)
+	a.expect("stop", ocfSuccess) // already stopped
+	a.expect("start", ocfSuccess)
+	a.expect("start", ocfSuccess)
+	a.expect("monitor", ocfSuccess)
+	if err := client.Set(t.Context(), "key", "kept", 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	a.expect("stop", ocfSuccess)
+	a.expect("monitor", ocfNotRunning)
+	a.expect("start", ocfSuccess)
+	if got, err := client.Get(t.Context(), "key").Result(); got != "kept" {
+		t.Errorf("after a move: %q, %v", got, err)
+	}
+}
+
+// newPair returns the two agents of a promotable resource.
+func newPair(t *testing.T) (a, b *agent) {
+	addrs := fmt.Sprintf("peers:\n  - {name: a, addr: %q}\n  - {name: b, addr: %q}\n", cluster.FreeAddr(t), cluster.FreeAddr(t))
+	config := func(name string) string {
+		return "cluster: shop\nnode: " + name + "\ndata: DIR/data\nclient: {socket: DIR/client}\nadmin: {socket: DIR/admin}\nfailover: {mode: manual}\ninsecure: true\n" + addrs
+	}
+	return newAgent(t, "a", config("a"), true), newAgent(t, "b", config("b"), true)
+}
+
+// TestPacemakerChoosesTheActive runs one node per host and lets Pacemaker choose the active.
+func TestPacemakerChoosesTheActive(t *testing.T) {
+	a, b := newPair(t)
+	a.expect("start", ocfSuccess)
+	b.expect("start", ocfSuccess)
+	a.expect("monitor", ocfSuccess)
+	a.expect("promote", ocfSuccess)
+	a.expect("promote", ocfSuccess)
+	a.expect("monitor", ocfRunningPromoted)
+	b.expect("monitor", ocfSuccess)
+	write := func(at *agent, key string) {
+		t.Helper()
+		client := redis.NewClient(&redis.Options{Network: "unix", Addr: at.file("client")})
+		defer client.Close()
+		if err := client.Set(t.Context(), key, key, 0).Err(); err != nil {
+			t.Error(err)
+		}
+	}
+	write(a, "before")
+	a.expect("demote", ocfSuccess)
+	a.expect("demote", ocfSuccess)
+	a.expect("monitor", ocfSuccess)
+	b.expect("promote", ocfSuccess)
+	b.expect("monitor", ocfRunningPromoted)
+	write(b, "after")
+}
+
+// TestPacemakerTester checks that the agent passes the OCF conformance test as a promotable
+// resource.
+func TestPacemakerTester(t *testing.T) {
+	t.Parallel()
+	need(t, "ocf-tester", "resource-agents")
+	need(t, "xmllint", "libxml2-utils")
+	a, b := newPair(t)
+	b.expect("start", ocfSuccess)
+	public, err := os.MkdirTemp("", "ocf") // the tester also runs the agent as user "nobody"
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(public)
+	run(t, "chmod", "755", public)
+	run(t, "install", "../../deploy/ocf/repld", public)
+	cmd := exec.Command("ocf-tester", "-n", a.name, filepath.Join(public, "repld"))
+	cmd.Env = a.environment()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

@@ -1,0 +1,98 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/testutil/cluster"
+)
+
+// TestUpgradeFromRelease performs a rolling upgrade from the latest release under writes, with
+// automatic failovers from old to new, new to old and new to new nodes. An old node never receives
+// anything that it cannot understand, so a node can also be downgraded.
+func TestUpgradeFromRelease(t *testing.T) {
+	old, now := releasedBinary(t, "c9e2632"), cluster.Binary(t, "repld")
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
+	for _, n := range c.Nodes() {
+		n.Kill()
+	}
+	for _, n := range c.Nodes() {
+		n.Wipe()
+		n.Upgrade(old)
+		if err := n.TryStart(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	active, s := c.WaitActive(0, time.Minute)
+	writers := cluster.StartWriters(t, c, 8, active)
+	writers.WaitAcked(200, time.Minute)
+	caughtUp := func() {
+		t.Helper()
+		for _, n := range c.Others(active.Name) {
+			n.WaitCaughtUp(active, time.Minute)
+		}
+		writers.WaitAcked(50, time.Minute)
+	}
+	replace := func(n *cluster.Node, bin string) {
+		t.Helper()
+		n.Stop()
+		n.Upgrade(bin)
+		n.Start()
+		caughtUp()
+	}
+	// killed kills the active, waits for an election and restarts the old active with bin.
+	killed := func(bin string) {
+		t.Helper()
+		caughtUp()
+		was := active
+		was.Kill()
+		active, s = c.WaitActive(s.Epoch, time.Minute, was.Name)
+		writers.Move(active)
+		was.Upgrade(bin)
+		was.Start()
+		caughtUp()
+	}
+	replace(c.Others(active.Name)[0], now) // the active and the other standby stay old
+	killed(now)                            // one old and one new node survive
+	for _, n := range c.Nodes() {
+		if n != active {
+			replace(n, now)
+		}
+	}
+	killed(now) // perhaps the last old one
+	killed(now)
+	back := c.Others(active.Name)[0]
+	replace(back, old) // downgrade
+	push := func() error { return active.Redis().LPush(t.Context(), "queue", "job").Err() }
+	if err := push(); err == nil || !strings.Contains(err.Error(), "node "+back.Name+" ") {
+		t.Fatalf("a list is written while node %s cannot read it, or the refusal does not name it: %v", back.Name, err)
+	}
+	killed(now)
+	if active == back {
+		killed(now)
+	} else {
+		replace(back, now)
+	}
+	if err := push(); err != nil {
+		t.Fatalf("all nodes know lists by now: %v", err)
+	}
+	killed(now)
+	if n, err := active.Redis().LLen(t.Context(), "queue").Result(); n != 1 || err != nil {
+		t.Fatalf("the list has %d elements after a failover, %v", n, err)
+	}
+	writers.Stop()
+	writers.Check(active)
+	for _, n := range c.Others(active.Name) {
+		n.WaitCaughtUp(active, time.Minute)
+	}
+	active.Verify()
+}
+
+// releasedBinary returns the path of repld as built from a released commit.
+func releasedBinary(t *testing.T, commit string) string {
+	t.Helper()
+	return cluster.Released(t, commit)
+}
