@@ -17,8 +17,10 @@ import (
 type Client struct {
 	o Options
 
-	finding        chan struct{} // capacity 1: one search at a time
-	discoveryGrace time.Duration // discoveryGrace is how long find waits for a higher epoch after it has found an active. Healthy nodes reply within that time.
+	finding chan struct{} // capacity 1: one search at a time
+	// discoveryGrace is how long find waits for a higher epoch after it has found an active.
+	// Healthy nodes reply within that time.
+	discoveryGrace time.Duration
 
 	mu struct {
 		sync.Mutex

@@ -80,7 +80,8 @@ func (c *Client) find(ctx context.Context) (target, error) {
 func (c *Client) probe(ctx context.Context, addr string) (target, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Probe)
 	defer cancel()
-	first, err := c.dial(ctx, network(addr), addr) // dial here, as go-redis would log failures to stderr
+	// dial here, as go-redis would log failures to stderr.
+	first, err := c.dial(ctx, network(addr), addr)
 	if err != nil {
 		return target{}, fmt.Errorf("%s: %w", addr, err)
 	}

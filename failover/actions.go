@@ -10,7 +10,8 @@ type Action interface{ action() }
 type (
 	// Survey queries the state of all data nodes. It has no side effects.
 	Survey struct{ Attempt uint64 }
-	// AcquireToken replaces the token if its revision is still Rev, then grants the epoch to this node (R3).
+	// AcquireToken replaces the token if its revision is still Rev, then grants the epoch to this
+	// node (R3).
 	AcquireToken struct {
 		Attempt uint64
 		Rev     uint64

@@ -203,7 +203,8 @@ func (q *ruleEval) planNextSyncSet() {
 	if q.Fenced == 0 || next.Version == 0 {
 		next.Version = version + 1
 	}
-	if q.Shrink && q.Fenced == 0 && !q.allBlank() { // In the fence phase the sync set is already recorded and must not shrink (R6).
+	if q.Shrink && q.Fenced == 0 && !q.allBlank() {
+		// In the fence phase the sync set is already recorded and must not shrink (R6).
 		next.K = min(next.K, q.countCaughtUp(next.Members))
 	}
 	q.plan.Next = next

@@ -45,7 +45,8 @@ type oneEpoch struct {
 func (c oneEpoch) decisionInput(candidate int, shared bool) Situation {
 	s := Situation{Candidate: names[candidate], Nodes: names[:c.n], Shared: shared}
 	if shared {
-		s.Token = Record{Rev: 1, Epoch: 1, Holder: "a"} // An empty store would be treated as not shared.
+		// An empty store would be treated as not shared.
+		s.Token = Record{Rev: 1, Epoch: 1, Holder: "a"}
 	}
 	s.Next = wal.SyncSet{Members: others(c.n, s.Candidate)}
 	set := setOf(1, c.k, others(c.n, "a")...)

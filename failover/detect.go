@@ -49,7 +49,8 @@ type Detector struct {
 	epochChanges  []Mono // times of epoch increases within backoffWindow
 	leaseLostAt   Mono   // when this active lost its lease; 0 while it holds one
 	leased        bool
-	isolatedSince Mono     // isolatedSince is when this active became unable to commit while another node could, or 0.
+	// isolatedSince is when this active became unable to commit while another node could, or 0.
+	isolatedSince Mono
 	supported     struct { // the candidate that this node supported last
 		candidate string
 		until     Mono
@@ -172,7 +173,9 @@ func (d *Detector) advance(now Mono) {
 	if d.clock != 0 && now > d.clock {
 		before, step := d.now, min(now-d.clock, maxStep*d.o.Interval)
 		d.now += step
-		if step < now-d.clock { // A peer seen since the last Clock event is treated as seen after the pause, because its lease began then (R14).
+		if step < now-d.clock {
+			// A peer seen since the last Clock event is treated as seen after the pause, because
+			// its lease began then (R14).
 			for _, p := range d.peers {
 				if p.lastSeen == before {
 					p.lastSeen = d.now

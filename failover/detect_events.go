@@ -14,20 +14,27 @@ type Beat struct {
 	Holder   string       `json:"holder"` // holder of Epoch
 	Sync     wal.SyncSet  `json:"sync,omitzero"`
 	Position wal.Position `json:"position"` // durable end of its log
-	End      wal.LSN      `json:"end"`      // End is set on the active. It is the last LSN that was or is about to be returned to clients.
-	Voter    bool         `json:"voter"`
-	Blank    bool         `json:"blank,omitempty"`
-	Lagged   bool         `json:"lagged,omitempty"`
-	Held     bool         `json:"held,omitempty"`  // an operator has paused applying
-	Unfit    string       `json:"unfit,omitempty"` // why the node cannot be promoted
-	Priority int          `json:"priority,omitempty"`
-	Zone     string       `json:"zone,omitempty"`
-	Sick     string       `json:"sick,omitempty"` // Sick is why the application health check fails. It is empty if the check passes or there is none.
-	Paused   Maintenance  `json:"paused,omitzero"`
-	Full     bool         `json:"full,omitempty"`    // Full is set if the disk is full. The node then writes only records that free space.
-	Linked   []string     `json:"linked,omitzero"`   // Linked lists the peers with which the node has a replication session. It is nil if unknown.
-	Members  *Members     `json:"members,omitempty"` // Members is the persisted membership record. It is nil if the sender's version has none.
-	Doze     bool         `json:"doze,omitempty"`    // Doze is set if the node has been idle for a while. The group quiesces when all nodes set it.
+	// End is set on the active. It is the last LSN that was or is about to be returned to clients.
+	End      wal.LSN `json:"end"`
+	Voter    bool    `json:"voter"`
+	Blank    bool    `json:"blank,omitempty"`
+	Lagged   bool    `json:"lagged,omitempty"`
+	Held     bool    `json:"held,omitempty"`  // an operator has paused applying
+	Unfit    string  `json:"unfit,omitempty"` // why the node cannot be promoted
+	Priority int     `json:"priority,omitempty"`
+	Zone     string  `json:"zone,omitempty"`
+	// Sick is why the application health check fails. It is empty if the check passes or there is
+	// none.
+	Sick   string      `json:"sick,omitempty"`
+	Paused Maintenance `json:"paused,omitzero"`
+	// Full is set if the disk is full. The node then writes only records that free space.
+	Full bool `json:"full,omitempty"`
+	// Linked lists the peers with which the node has a replication session. It is nil if unknown.
+	Linked []string `json:"linked,omitzero"`
+	// Members is the persisted membership record. It is nil if the sender's version has none.
+	Members *Members `json:"members,omitempty"`
+	// Doze is set if the node has been idle for a while. The group quiesces when all nodes set it.
+	Doze bool `json:"doze,omitempty"`
 
 	Service *Service `json:"service,omitempty"` // nil: unknown
 	Limited bool     `json:"limited,omitempty"` // it lacks part of the last active's Service
@@ -79,7 +86,9 @@ type Poll struct {
 type Vote struct {
 	Support bool   `json:"support"`
 	Reason  string `json:"reason,omitempty"`
-	Wait    Mono   `json:"wait,omitempty"` // Wait is the time after which the voter would support the candidate if nothing changes, or 0 if unknown.
+	// Wait is the time after which the voter would support the candidate if nothing changes, or 0
+	// if unknown.
+	Wait Mono `json:"wait,omitempty"`
 }
 
 // Self is the state of the local node, as the detector needs it.

@@ -10,8 +10,9 @@ import (
 	"repld/wal"
 )
 
-// TestDetector replays transcripts: each command is an observation, its output the measures, in order. Lengths are in milliseconds: heartbeats every 100, suspicion
-// after 500, lease 500, an active without lease gives up after 2000, stagger 100, startup 1000.
+// TestDetector replays transcripts: each command is an observation, its output the measures, in
+// order. Lengths are in milliseconds: heartbeats every 100, suspicion after 500, lease 500, an
+// active without lease gives up after 2000, stagger 100, startup 1000.
 //
 //	init node=b nodes=(a,b,c) [witnesses=(w)] [manual] [preferred=a takeback=1000] [backoff=30000] [zone=x]
 //	self [active|candidate] epoch= holder= lsn= [blank] [nonvoter] [lagged] [limited] [hold=reason] [sick=reason] [priority=] [away=(a,w)]
@@ -277,7 +278,8 @@ func TestPromise(t *testing.T) {
 		}
 	}
 	want(1, 1000, "", 0)
-	p.Start("a", 3, 1000) // Just before it crashed, the voter may have granted epoch 3 and supported any node.
+	// Just before it crashed, the voter may have granted epoch 3 and supported any node.
+	p.Start("a", 3, 1000)
 	want(3, 1100, "", 400)
 	want(4, 1100, "", 400)
 	p.Heard("a", 3, 1200)

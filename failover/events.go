@@ -65,7 +65,8 @@ type (
 		Token   Record
 		Err     error
 	}
-	// TokenWon completes AcquireToken: the record is durable, and this node has granted itself the epoch.
+	// TokenWon completes AcquireToken: the record is durable, and this node has granted itself the
+	// epoch.
 	TokenWon struct{ Attempt uint64 }
 	// TokenLost completes an AcquireToken that failed.
 	TokenLost struct {

@@ -14,8 +14,9 @@ import (
 // nothing is accepted from a lower epoch. It is safe for concurrent use, and reads never wait for
 // the disk.
 type Fence struct {
-	state  atomic.Pointer[State] // persisted; replaced under mu, never changed in place
-	failed atomic.Pointer[error] // failed is the state file's error. Once it is set, every update fails with it (R10).
+	state atomic.Pointer[State] // persisted; replaced under mu, never changed in place
+	// failed is the state file's error. Once it is set, every update fails with it (R10).
+	failed atomic.Pointer[error]
 
 	mu struct {
 		sync.Mutex

@@ -22,8 +22,9 @@ const (
 
 // FileStoreOptions configures a FileStore.
 type FileStoreOptions struct {
-	FS     vfs.FS        // default vfs.Default
-	Dir    string        // Dir is required. It must exist and be durable. If Shared is set, all nodes must mount it.
+	FS vfs.FS // default vfs.Default
+	// Dir is required. It must exist and be durable. If Shared is set, all nodes must mount it.
+	Dir    string
 	Shared bool          // all nodes use this same directory
 	Poll   time.Duration // how often Watch checks for external changes, default 500 ms
 	Keep   int           // number of revisions kept for inspection, default 16

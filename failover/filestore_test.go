@@ -127,8 +127,8 @@ func TestFileStoreCrash(t *testing.T) {
 	}
 }
 
-// R10: every operation of CompareAndSet fails once; after it the store refuses to go on, and what is on disk is the
-// old or the new record.
+// R10: every operation of CompareAndSet fails once; after it the store refuses to go on, and what
+// is on disk is the old or the new record.
 func TestFileStoreFailedWrites(t *testing.T) {
 	for n := range int32(40) {
 		fs := newTokenFS(t)

@@ -14,8 +14,8 @@ type Host interface {
 	// Survey queries every configured data node, including this one, without side effects. Nodes
 	// that do not respond are returned with Reachable false.
 	Survey(ctx context.Context) []Answer
-	// StopFollowing ends replication into this node's log. When it returns, nothing but FastForward and StartEpoch
-	// moves the log's end.
+	// StopFollowing ends replication into this node's log. When it returns, nothing but FastForward
+	// and StartEpoch moves the log's end.
 	StopFollowing(ctx context.Context) error
 	// FencePeers asks every other data node to grant epoch to candidate with Fence.Grant. It
 	// returns each node's state after the grant, including that of this node, whose grant is

@@ -37,10 +37,11 @@ type MachineOptions struct {
 // comment. It consumes events and returns actions, without I/O, clocks or goroutines. Only one
 // goroutine, normally the Runner's, may call Step.
 type Machine struct {
-	o       MachineOptions
-	role    Role
-	epoch   wal.Epoch    // epoch won by this node while candidate, active or fenced; otherwise 0
-	attempt uint64       // numbers promotions, switchovers and step-downs; completions of earlier ones are stale
+	o     MachineOptions
+	role  Role
+	epoch wal.Epoch // epoch won by this node while candidate, active or fenced; otherwise 0
+	// Numbers promotions, switchovers and step-downs; completions of earlier ones are stale.
+	attempt uint64
 	wait    pendingStage // stage in progress
 
 	promotion  promotion    // valid while candidate
@@ -242,14 +243,17 @@ func (m *Machine) stepActive(ev Event) {
 }
 
 func (m *Machine) higherEpochAsActive(ev HigherEpochSeen) {
-	if ev.Epoch <= m.epoch { // A higher epoch is not ignored even if it names this node: the VM may have been rolled back with its memory.
+	if ev.Epoch <= m.epoch {
+		// A higher epoch is not ignored even if it names this node: the VM may have been rolled
+		// back with its memory.
 		m.ignore(ev, fmt.Sprintf("epoch %d is ours", m.epoch))
 		return
 	}
 	d := stepDownPlan{follow: ev.Holder, epoch: ev.Epoch}
 	reason := fmt.Sprintf("epoch %d is held by %s", ev.Epoch, ev.Holder)
 	if s := m.switchover; s.wait.stage == stageHandOver && s.to == ev.Holder {
-		reason = fmt.Sprintf("switchover to %s in epoch %d", ev.Holder, ev.Epoch) // The request is answered when the target reports that it is active.
+		// The request is answered when the target reports that it is active.
+		reason = fmt.Sprintf("switchover to %s in epoch %d", ev.Holder, ev.Epoch)
 	} else if s.wait.stage != stageNone {
 		for _, r := range m.endSwitchover() {
 			r.Err = fmt.Errorf("%w: %s", ErrFenced, reason)

@@ -43,7 +43,8 @@ import (
 // many nodes know it that the old one cannot form a majority with the rest. Nodes merge their
 // knowledge of incarnations and of the cluster id.
 type Members struct {
-	Epoch  wal.Epoch     `json:"epoch"`            // epoch of the settings; 0 if none were written yet
+	// Epoch of the settings; 0 if none were written yet.
+	Epoch  wal.Epoch     `json:"epoch"`
 	Change uint64        `json:"change"`           // version within the epoch, from 1
 	Holder string        `json:"holder"`           // holder of Epoch
 	Voters []string      `json:"voters,omitempty"` // data nodes and witnesses, sorted
@@ -51,13 +52,18 @@ type Members struct {
 	Leased bool          `json:"leased"`           // the active needs a majority lease to serve
 	Lease  time.Duration `json:"lease_ns"`         // how long the active relies on an ack
 
-	Roster  Roster   `json:"roster,omitempty"` // all nodes, including removed ones
-	Leaving Leaving  `json:"leaving,omitzero"` // at most one node at a time
-	Joining Joining  `json:"joining,omitzero"` // at most one node at a time
-	Moved   bool     `json:"moved,omitempty"`  // Moved is set once any node has joined or left. The configuration then no longer determines the voters.
-	Left    []string `json:"left,omitempty"`   // Left lists the removed nodes, sorted. They never count, whatever a configuration says.
+	Roster  Roster  `json:"roster,omitempty"` // all nodes, including removed ones
+	Leaving Leaving `json:"leaving,omitzero"` // at most one node at a time
+	Joining Joining `json:"joining,omitzero"` // at most one node at a time
+	// Moved is set once any node has joined or left. The configuration then no longer determines
+	// the voters.
+	Moved bool `json:"moved,omitempty"`
+	// Left lists the removed nodes, sorted. They never count, whatever a configuration says.
+	Left []string `json:"left,omitempty"`
 
-	Hearsay []string `json:"hearsay,omitempty"` // Hearsay lists the nodes whose data role only a witness has reported (see Hear). It is local to each node and not part of the settings.
+	// Hearsay lists the nodes whose data role only a witness has reported (see Hear). It is local
+	// to each node and not part of the settings.
+	Hearsay []string `json:"hearsay,omitempty"`
 
 	Incarnations map[string]Lineage `json:"incarnations,omitempty"` // by name
 	Cluster      ClusterID          `json:"cluster,omitzero"`
@@ -65,10 +71,11 @@ type Members struct {
 
 // Lineage records the incarnations of one node name.
 type Lineage struct {
-	Number   uint64   `json:"number"`             // ordinal of Present, from 1
-	Present  string   `json:"present"`            // current incarnation
-	Replaced []string `json:"replaced,omitempty"` // Replaced lists the last maxReplaced earlier incarnations, oldest first. They are rejected.
-	Votes    bool     `json:"votes,omitempty"`    // enough nodes know Present for it to vote
+	Number  uint64 `json:"number"`  // ordinal of Present, from 1
+	Present string `json:"present"` // current incarnation
+	// Replaced lists the last maxReplaced earlier incarnations, oldest first. They are rejected.
+	Replaced []string `json:"replaced,omitempty"`
+	Votes    bool     `json:"votes,omitempty"` // enough nodes know Present for it to vote
 }
 
 // maxReplaced bounds Lineage.Replaced.

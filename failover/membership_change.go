@@ -35,13 +35,19 @@ type Joining struct {
 
 // Propagation is the active's view of how far its membership settings have propagated.
 type Propagation struct {
-	Knows func(node string) bool // Knows reports whether node has persisted exactly these settings and follows the epoch. It is not called for the active.
-	Sets  []wal.SyncSet          // the recorded sync set and, during a change, the next one
-	Token []string               // voters of the token log; nil when the token is elsewhere
-	Away  []string               // voters declared lost; excluded from majorities, as in an election
+	// Knows reports whether node has persisted exactly these settings and follows the epoch. It is
+	// not called for the active.
+	Knows func(node string) bool
+	Sets  []wal.SyncSet // the recorded sync set and, during a change, the next one
+	Token []string      // voters of the token log; nil when the token is elsewhere
+	// Voters declared lost; excluded from majorities, as in an election.
+	Away []string
 
-	Filled func(node string) bool // Filled reports whether node follows the active with a complete copy. A witness only has to be reachable.
-	Apart  func(node string) bool // Apart reports whether node is excluded from sync sets, as a witness or by configuration.
+	// Filled reports whether node follows the active with a complete copy. A witness only has to be
+	// reachable.
+	Filled func(node string) bool
+	// Apart reports whether node is excluded from sync sets, as a witness or by configuration.
+	Apart func(node string) bool
 }
 
 // IsOut reports whether a node was removed.
@@ -164,7 +170,8 @@ func (m *Members) Unspread(s Propagation) string {
 // read the token earlier cannot acquire it.
 func (m *Members) Advance(s Propagation) (next *Members, waits string) {
 	node := m.Leaving.Node
-	if m.Joining.Node != "" && (node == "" || slices.Equal(m.Voters, []string{node})) { // A join waits for a pending removal, unless the leaving node is the last voter.
+	if m.Joining.Node != "" && (node == "" || slices.Equal(m.Voters, []string{node})) {
+		// A join waits for a pending removal, unless the leaving node is the last voter.
 		return m.advanceJoining(s)
 	}
 	if node == "" {

@@ -144,7 +144,8 @@ func (m *model) promote(c *modelNode) error {
 	return m.write(c)
 }
 
-// write appends one record (the first of an epoch is its epoch start), and commits if enough standbys acked it.
+// write appends one record (the first of an epoch is its epoch start), and commits if enough
+// standbys acked it.
 func (m *model) write(h *modelNode) error {
 	t := h.active
 	if t.Epoch == 0 || h.state.Epoch() != t.Epoch {

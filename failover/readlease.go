@@ -24,9 +24,11 @@ type ReadLease struct {
 type Support struct {
 	Epoch wal.Epoch // the voter's current epoch
 	Sent  Mono      // when the heartbeat was sent, on the active's clock
-	For   Mono      // For is the duration of the voter's promise. Older versions send 0, which means this node's lease length.
-	Of    string    // previous active that still holds a promise; "" if there may be several
-	Left  Mono      // remaining duration of that promise
+	// For is the duration of the voter's promise. Older versions send 0, which means this node's
+	// lease length.
+	For  Mono
+	Of   string // previous active that still holds a promise; "" if there may be several
+	Left Mono   // remaining duration of that promise
 }
 
 // NewReadLease returns the lease of a node that was never active.
@@ -133,7 +135,8 @@ func (l *ReadLease) updateSpan(now Mono) {
 //
 // The zero value has no outstanding leases.
 type OutstandingLeases struct {
-	granted map[string]bool             // nodes that granted the epoch, which ended their own leases
+	// Nodes that granted the epoch, which ended their own leases.
+	granted map[string]bool
 	byVoter map[string]outstandingLease // latest report of each voter
 }
 

@@ -9,12 +9,13 @@ import (
 
 // Peer describes a node of the cluster in a configuration or roster.
 type Peer struct {
-	Name      string   `json:"name"`
-	Addr      string   `json:"addr"`                // host:port of its peer listener
-	More      []string `json:"more,omitempty"`      // peer addresses on additional networks
-	Client    string   `json:"client,omitempty"`    // host:port for clients; "" to use the advertised one
-	Heartbeat string   `json:"heartbeat,omitempty"` // heartbeat address; "" to use Addr
-	Witness   bool     `json:"witness,omitempty"`   // it votes and holds no data
+	Name string   `json:"name"`
+	Addr string   `json:"addr"`           // host:port of its peer listener
+	More []string `json:"more,omitempty"` // peer addresses on additional networks
+	// host:port for clients; "" to use the advertised one.
+	Client    string `json:"client,omitempty"`
+	Heartbeat string `json:"heartbeat,omitempty"` // heartbeat address; "" to use Addr
+	Witness   bool   `json:"witness,omitempty"`   // it votes and holds no data
 }
 
 // Addrs returns Addr followed by More.
@@ -77,7 +78,9 @@ func (m *Members) Enroll(all Roster, p Peer, asked string) (*Members, error) {
 	next.Change, next.Moved = m.Change+1, true
 	next.Roster = append(all.Without(p.Name), p)
 	slices.SortFunc(next.Roster, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
-	if doc, _ := json.Marshal(&next); len(doc) > membersSlotSize*3/4 { // Marshaling strings and numbers cannot fail. A quarter of the slot is reserved for later steps.
+	if doc, _ := json.Marshal(&next); len(doc) > membersSlotSize*3/4 {
+		// Marshaling strings and numbers cannot fail. A quarter of the slot is reserved for later
+		// steps.
 		return nil, fmt.Errorf("%w: the membership record is full with %d names: reuse the name of a removed node", ErrInvalid, len(all))
 	}
 	return &next, nil

@@ -128,8 +128,8 @@ func (q *ruleEval) checkTenures() {
 	}
 }
 
-// interruptedSyncChange returns the holder's own record of t if that has an older sync set. Without a shared
-// store the change was then interrupted, and a promotion must satisfy both sets (R6).
+// interruptedSyncChange returns the holder's own record of t if that has an older sync set. Without
+// a shared store the change was then interrupted, and a promotion must satisfy both sets (R6).
 func (q *ruleEval) interruptedSyncChange(t Tenure) (Tenure, bool) {
 	for _, own := range q.answers[t.Holder].Tenures {
 		if own.Epoch == t.Epoch && own.Holder == t.Holder && own.Sync.Version < t.Sync.Version {

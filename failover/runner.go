@@ -15,18 +15,20 @@ import (
 
 // RunnerOptions configures a Runner. Node, Nodes, Host, Fence, Store and Next are required.
 type RunnerOptions struct {
-	Node   string             // this node's name
-	Nodes  []string           // all configured data nodes, including this one
-	Among  func() []string    // returns the current data nodes; default Nodes
-	Host   Host               // executes the actions
-	Fence  *Fence             // this node's fence
-	Store  Store              // token store
-	Next   func() wal.SyncSet // Next returns the sync set with which this node starts an epoch. Its Version is ignored, as is this node if it is listed.
-	Bounds StepTimeouts       // timeout of each step
-	Tick   time.Duration      // resolution of the timeouts, default 100 ms
-	Bell   *quiesce.Signal    // the group's activity signal; nil never quiesces
-	Now    func() time.Time   // timestamps the token for display; default time.Now
-	Logger *slog.Logger       // default discards
+	Node  string          // this node's name
+	Nodes []string        // all configured data nodes, including this one
+	Among func() []string // returns the current data nodes; default Nodes
+	Host  Host            // executes the actions
+	Fence *Fence          // this node's fence
+	Store Store           // token store
+	// Next returns the sync set with which this node starts an epoch. Its Version is ignored, as is
+	// this node if it is listed.
+	Next   func() wal.SyncSet
+	Bounds StepTimeouts     // timeout of each step
+	Tick   time.Duration    // resolution of the timeouts, default 100 ms
+	Bell   *quiesce.Signal  // the group's activity signal; nil never quiesces
+	Now    func() time.Time // timestamps the token for display; default time.Now
+	Logger *slog.Logger     // default discards
 }
 
 // EnsureDefaults sets unset fields to their defaults.
@@ -59,13 +61,16 @@ func (o *RunnerOptions) Validate() error {
 
 // PromoteOptions are the parameters of a promotion request.
 type PromoteOptions struct {
-	Reason        string `json:"reason"`           // kept in the token and in the epoch-start record
-	AllowDataLoss bool   `json:"allow_data_loss"`  // AllowDataLoss accepts the loss of writes that R5 cannot prove safe.
-	Bootstrap     bool   `json:"bootstrap"`        // this is a new cluster
-	K             *int   `json:"k,omitempty"`      // overrides the configured k for the new epoch
-	Vacant        bool   `json:"vacant,omitempty"` // refuse if the active responds after all
-	Shrink        bool   `json:"shrink,omitempty"` // lower k if too few members can ack soon
-	Cut           *Cut   `json:"cut,omitempty"`    // Cut requests a point-in-time promotion and consents to discarding the later records.
+	// Kept in the token and in the epoch-start record.
+	Reason string `json:"reason"`
+	// AllowDataLoss accepts the loss of writes that R5 cannot prove safe.
+	AllowDataLoss bool `json:"allow_data_loss"`
+	Bootstrap     bool `json:"bootstrap"`        // this is a new cluster
+	K             *int `json:"k,omitempty"`      // overrides the configured k for the new epoch
+	Vacant        bool `json:"vacant,omitempty"` // refuse if the active responds after all
+	Shrink        bool `json:"shrink,omitempty"` // lower k if too few members can ack soon
+	// Cut requests a point-in-time promotion and consents to discarding the later records.
+	Cut *Cut `json:"cut,omitempty"`
 
 	// Surveyed is a result of Prepare, with which the promotion skips its survey. A stale result
 	// can only make the promotion fail, because the token is acquired by compare-and-set on the
@@ -81,7 +86,8 @@ type Result struct {
 	Plan    Plan      `json:"plan"`
 }
 
-// RoleChange is one change of role. Epoch is the one that the node holds or held, 0 for a standby that held none.
+// RoleChange is one change of role. Epoch is the one that the node holds or held, 0 for a standby
+// that held none.
 type RoleChange struct {
 	Old    Role      `json:"old"`
 	New    Role      `json:"new"`

@@ -164,7 +164,8 @@ func wantCalls(t *testing.T, h *fakeHost, want string) {
 
 const callsOfPromotion = `follow "a", survey, stop-following, fence, fast-forward, start, replay, open 2`
 
-// R5, R7: the steps of a promotion in order; promoting again is a success; demotion closes clients before it stops the writer.
+// R5, R7: the steps of a promotion in order; promoting again is a success; demotion closes clients
+// before it stops the writer.
 func TestRunnerPromoteDemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, newFakeHost(), vfs.NewMem())
@@ -261,7 +262,8 @@ func TestRunnerHigherEpochWhileActive(t *testing.T) {
 	})
 }
 
-// R12: each step that does not return in time fails the promotion, although it ignores its context until then.
+// R12: each step that does not return in time fails the promotion, although it ignores its context
+// until then.
 func TestRunnerStepTimeouts(t *testing.T) {
 	var b StepTimeouts
 	b.EnsureDefaults()

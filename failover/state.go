@@ -7,8 +7,8 @@ import (
 	"repld/wal"
 )
 
-// MaxTenures is how many tenures a node remembers. A node whose log is further behind than that cannot take part in
-// a promotion without consent (Answer.Forgotten).
+// MaxTenures is how many tenures a node remembers. A node whose log is further behind than that
+// cannot take part in a promotion without consent (Answer.Forgotten).
 const MaxTenures = 32
 
 // Tenure is one grant of an epoch: the node that may write in it, and its sync set. It is recorded
@@ -29,7 +29,8 @@ func (t Tenure) String() string {
 type State struct {
 	// Tenures is in ascending epoch order. The last one is this node's current epoch.
 	Tenures []Tenure `json:"tenures,omitempty"`
-	// Forgotten is the highest epoch whose tenure was dropped because there were more than MaxTenures, 0 for none.
+	// Forgotten is the highest epoch whose tenure was dropped because there were more than
+	// MaxTenures, 0 for none.
 	Forgotten wal.Epoch `json:"forgotten,omitempty"`
 	// Voter is set if this node's log counts in promotions and its acks count in commits (R11).
 	Voter bool `json:"voter"`

@@ -24,18 +24,20 @@ const (
 // Answer is the state that a data node reports in a survey, or after granting a candidate's epoch.
 // For an unreachable node, Reachable is false and Err is set.
 type Answer struct {
-	Node        string      `json:"node"`
-	Reachable   bool        `json:"reachable"`
-	Err         string      `json:"error,omitempty"`
-	Incarnation string      `json:"incarnation,omitempty"`
-	Role        Role        `json:"role,omitempty"`
-	Epoch       wal.Epoch   `json:"epoch"`  // highest epoch persisted
-	Holder      string      `json:"holder"` // Holder is the holder of Epoch. After a grant it is the candidate.
-	Sync        wal.SyncSet `json:"sync"`   // sync set recorded for Epoch
+	Node        string    `json:"node"`
+	Reachable   bool      `json:"reachable"`
+	Err         string    `json:"error,omitempty"`
+	Incarnation string    `json:"incarnation,omitempty"`
+	Role        Role      `json:"role,omitempty"`
+	Epoch       wal.Epoch `json:"epoch"` // highest epoch persisted
+	// Holder is the holder of Epoch. After a grant it is the candidate.
+	Holder string      `json:"holder"`
+	Sync   wal.SyncSet `json:"sync"` // sync set recorded for Epoch
 	// Tenures and Forgotten are copied from State by State.Answer.
-	Tenures   []Tenure     `json:"tenures,omitempty"`
-	Forgotten wal.Epoch    `json:"forgotten,omitempty"`
-	Position  wal.Position `json:"position"` // Position is the durable end of the log, read after the epoch was persisted.
+	Tenures   []Tenure  `json:"tenures,omitempty"`
+	Forgotten wal.Epoch `json:"forgotten,omitempty"`
+	// Position is the durable end of the log, read after the epoch was persisted.
+	Position wal.Position `json:"position"`
 	// SetAside is where the log ended before a diverged suffix was quarantined (R9). It is zero if
 	// that never happened.
 	SetAside  wal.Position `json:"set_aside,omitzero"`
@@ -99,9 +101,11 @@ type Situation struct {
 // writes that were made by mistake. The records after the target are quarantined (R9), never
 // deleted.
 type Cut struct {
-	At  wal.Position `json:"at"`  // end of the last frame that is kept whole
-	LSN wal.LSN      `json:"lsn"` // LSN is the last record kept. The kept records after At are appended again at the start of the new epoch.
-	Why string       `json:"why"` // the operator's description, such as "before DEL user:*"
+	At wal.Position `json:"at"` // end of the last frame that is kept whole
+	// LSN is the last record kept. The kept records after At are appended again at the start of the
+	// new epoch.
+	LSN wal.LSN `json:"lsn"`
+	Why string  `json:"why"` // the operator's description, such as "before DEL user:*"
 }
 
 // Loss is the inclusive range of LSNs that a promotion discards. The zero value means no loss.
@@ -127,17 +131,20 @@ func (l Loss) String() string {
 // Plan is the result of the promotion rule. It can be shown to an operator before anything is
 // changed.
 type Plan struct {
-	Allowed   bool         `json:"allowed"`
-	Consented bool         `json:"consented"` // allowed only because data loss was consented to
-	Bootstrap bool         `json:"bootstrap"` // the first epoch of a cluster without data
-	Epoch     wal.Epoch    `json:"epoch"`     // epoch that the candidate will start
-	Needed    string       `json:"needed"`    // describes which nodes must respond
-	Have      []string     `json:"have"`      // nodes whose answers count
-	Missing   []string     `json:"missing"`   // nodes that did not answer or do not count, with the reason
-	Source    string       `json:"source"`    // node with the most advanced log among those that count
-	Target    wal.Position `json:"target"`    // durable end of Source's log, where the new epoch starts
-	Sync      wal.SyncSet  `json:"sync"`      // newest recorded sync set
-	Next      wal.SyncSet  `json:"next"`      // sync set of the new epoch
+	Allowed   bool      `json:"allowed"`
+	Consented bool      `json:"consented"` // allowed only because data loss was consented to
+	Bootstrap bool      `json:"bootstrap"` // the first epoch of a cluster without data
+	Epoch     wal.Epoch `json:"epoch"`     // epoch that the candidate will start
+	Needed    string    `json:"needed"`    // describes which nodes must respond
+	Have      []string  `json:"have"`      // nodes whose answers count
+	// Nodes that did not answer or do not count, with the reason.
+	Missing []string `json:"missing"`
+	// Node with the most advanced log among those that count.
+	Source string `json:"source"`
+	// Durable end of Source's log, where the new epoch starts.
+	Target wal.Position `json:"target"`
+	Sync   wal.SyncSet  `json:"sync"` // newest recorded sync set
+	Next   wal.SyncSet  `json:"next"` // sync set of the new epoch
 	// History and Forgotten go into the token record of the new epoch.
 	History   []Tenure  `json:"history,omitempty"`
 	Forgotten wal.Epoch `json:"forgotten,omitempty"`

@@ -13,20 +13,29 @@ import (
 // FailoverStatus is what a node reports about its readiness for a failover, apart from its log: its
 // settings and anything that blocks it.
 type FailoverStatus struct {
-	Automatic bool        `json:"automatic"`           // it takes over and votes without an operator
-	Paused    bool        `json:"paused,omitempty"`    // an operator has paused automatic failover
-	Lagged    bool        `json:"lagged,omitempty"`    // delayed replica; ranks after hot standbys
-	Next      wal.SyncSet `json:"next,omitzero"`       // sync set with which it would start an epoch
-	Shrink    bool        `json:"shrink,omitempty"`    // it lowers k if too few members are left
-	Consents  string      `json:"consents,omitempty"`  // Consents describes the data loss that the configuration currently allows. It is empty if none is allowed.
-	Unfit     string      `json:"unfit,omitempty"`     // why the node cannot be promoted
-	Full      bool        `json:"full,omitempty"`      // its disk is full, so it would reject writes
-	Voteless  string      `json:"voteless,omitempty"`  // Voteless is why the node's vote on the token does not count, if the nodes store the token by majority.
-	Unwritten string      `json:"unwritten,omitempty"` // Unwritten is why the node could not write to an external token store.
+	// It takes over and votes without an operator.
+	Automatic bool `json:"automatic"`
+	Paused    bool `json:"paused,omitempty"` // an operator has paused automatic failover
+	Lagged    bool `json:"lagged,omitempty"` // delayed replica; ranks after hot standbys
+	// Sync set with which it would start an epoch.
+	Next   wal.SyncSet `json:"next,omitzero"`
+	Shrink bool        `json:"shrink,omitempty"` // it lowers k if too few members are left
+	// Consents describes the data loss that the configuration currently allows. It is empty if none
+	// is allowed.
+	Consents string `json:"consents,omitempty"`
+	Unfit    string `json:"unfit,omitempty"` // why the node cannot be promoted
+	// Its disk is full, so it would reject writes.
+	Full bool `json:"full,omitempty"`
+	// Voteless is why the node's vote on the token does not count, if the nodes store the token by
+	// majority.
+	Voteless string `json:"voteless,omitempty"`
+	// Unwritten is why the node could not write to an external token store.
+	Unwritten string `json:"unwritten,omitempty"`
 
 	// Older releases leave these empty.
-	Service   *Service `json:"service,omitempty"`
-	Nodes     []string `json:"nodes,omitempty"`     // the data nodes in its view: it votes for no other
+	Service *Service `json:"service,omitempty"`
+	// The data nodes in its view: it votes for no other.
+	Nodes     []string `json:"nodes,omitempty"`
 	Witnesses []string `json:"witnesses,omitempty"` // the other voters in its view
 }
 

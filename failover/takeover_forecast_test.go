@@ -25,7 +25,8 @@ func TestTakeOverMatchesElection(t *testing.T) {
 			reached["nobody"]++
 		case slices.Contains(o.Heirs, next):
 			reached["an heir"]++
-		case p.Stands[next].Full && !hot: // A full node is better than no active: it serves reads, and writes that free space.
+		case p.Stands[next].Full && !hot:
+			// A full node is better than no active: it serves reads, and writes that free space.
 			reached["a full node"]++
 		default:
 			t.Fatalf("seed %d: %q takes over, foretold was %+v\n%+v\nterms %+v", seed, next, o, p, p.Members)

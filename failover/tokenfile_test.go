@@ -23,7 +23,8 @@ func (f lostReplyFS) Link(old, name string) error {
 	return &os.LinkError{Op: "link", Old: old, New: name, Err: syscall.EEXIST}
 }
 
-// A promotion does not conflict with itself when the answer to its link was lost, and still conflicts with another one.
+// A promotion does not conflict with itself when the answer to its link was lost, and still
+// conflicts with another one.
 func TestLinkWithLostReply(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -42,7 +42,8 @@ func (st *senderStream) handleMessage(t msgType, b []byte) error {
 		}
 		return st.deliverResponse(response{t: t, act: act})
 	case msgProbed, msgRebuild, msgWant, msgResumed:
-		return st.deliverResponse(response{t: t, b: bytes.Clone(b)}) // short payloads alias the reader's buffer
+		// Short payloads alias the reader's buffer.
+		return st.deliverResponse(response{t: t, b: bytes.Clone(b)})
 	case msgReject:
 		rej, err := decodeJSON[reject](b)
 		if err != nil {

@@ -10,7 +10,8 @@ import (
 	"repld/wal"
 )
 
-// BenchmarkStream measures catch-up over loopback TCP: frames of about 64 KiB from one log to another.
+// BenchmarkStream measures catch-up over loopback TCP: frames of about 64 KiB from one log to
+// another.
 func BenchmarkStream(b *testing.B) {
 	_, a, s := pair(b, nil)
 	a.activate(1, set(1, 0))

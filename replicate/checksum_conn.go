@@ -142,7 +142,8 @@ func (s *checksumConn) Write(b []byte) (int, error) {
 	}
 	records := (len(b) + maxRecordBytes - 1) / maxRecordBytes
 	if cap(o.heads) < records*recordHeaderSize {
-		o.heads = make([]byte, 0, records*recordHeaderSize) // allocate once, because o.bufs aliases it
+		// Allocate once, because o.bufs aliases it.
+		o.heads = make([]byte, 0, records*recordHeaderSize)
 	}
 	o.heads, o.bufs = o.heads[:0], o.bufs[:0]
 	for rest := b; len(rest) > 0; {

@@ -75,7 +75,8 @@ func (r *slowReader) Read(b []byte) (int, error) {
 
 // TestChecksumConnEveryBit checks that after any flipped bit, neither that record nor a later one
 // is returned. The same applies to duplicated, dropped and reordered records (W11).
-// Faults: W11 (every bit of the connection below a session without TLS; records repeated, lost and swapped)
+// Faults: W11 (every bit of the connection below a session without TLS; records repeated, lost and
+// swapped)
 func TestChecksumConnEveryBit(t *testing.T) {
 	first, second := []byte("an ack: durable up to 4711"), []byte("a heartbeat: committed up to 4700")
 	whole := wireBytes(t, first, second)

@@ -45,7 +45,8 @@ func (m *Mesh) checkProcessID(info PeerInfo, dialed time.Time) error {
 		p.markSeenAtAddress(info.Run)
 	}
 	if old := p.current(); old != nil && old.peer.Incarnation == info.Incarnation && old.peer.Run != "" && old.peer.Run != info.Run {
-		if old.alive(m.o.HandshakeTimeout * 2 / 3) { // a little less than the peer's handshake timeout
+		if old.alive(m.o.HandshakeTimeout * 2 / 3) {
+			// A little less than the peer's handshake timeout.
 			p.banClone(info.Run, cloneBanDuration)
 			if dialed.After(old.since) && !p.seenAtAddress(old.peer.Run) {
 				p.banClone(old.peer.Run, 2*cloneBanDuration)

@@ -298,7 +298,8 @@ func (n *testNode) keepFollowing(source string, each func(error)) (stop func()) 
 	return stop
 }
 
-// sameLog checks that two logs hold the same history (equal LSN and chain hash) and that b's frames can all be read.
+// sameLog checks that two logs hold the same history (equal LSN and chain hash) and that b's frames
+// can all be read.
 func sameLog(t testing.TB, a, b *wal.Log) {
 	t.Helper()
 	if a.End() != b.End() {

@@ -114,8 +114,8 @@ func (r *CommitRule) SetRule(next wal.SyncSet) error {
 	return nil
 }
 
-// Covered reports whether the pending set alone would have committed all that is committed. Once true it stays true
-// until a member of the set is forgotten.
+// Covered reports whether the pending set alone would have committed all that is committed. Once
+// true it stays true until a member of the set is forgotten.
 func (r *CommitRule) Covered() bool {
 	return r.next != nil && r.quorumLSN(*r.next, 0) >= r.committed
 }

@@ -130,7 +130,8 @@ func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 		}
 		failures = 0
 		c = tuned(c)
-		if g.Enter(ctx, c, nil) != nil { // a flood of connections must not become a flood of goroutines
+		if g.Enter(ctx, c, nil) != nil {
+			// A flood of connections must not become a flood of goroutines.
 			_ = c.Close()
 			return
 		}

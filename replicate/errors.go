@@ -14,7 +14,8 @@ var (
 	ErrUnknownPeer = errors.New("not a known peer")
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("closed")
-	// ErrProtocol is wrapped by every error that a malformed, oversized or unexpected message causes.
+	// ErrProtocol is wrapped by every error that a malformed, oversized or unexpected message
+	// causes.
 	ErrProtocol = errors.New("protocol violation")
 	// ErrRefused is matched by every *RefusedError and *HandshakeError.
 	ErrRefused = errors.New("refused by peer")
@@ -63,14 +64,15 @@ func (e *RefusedError) Is(target error) bool { return target == ErrRefused }
 
 // Codes of a refusal on a log stream.
 const (
-	CodeStale      = "stale-epoch"  // the refused side has an older epoch
-	CodeNotServing = "not-serving"  // MayServe returned an error
-	CodeGroup      = "wrong-group"  // the stream was opened for another group
-	CodeNode       = "wrong-node"   // the name in hello is not the session's
-	CodeSnapshot   = "no-snapshot"  // a snapshot is needed but unavailable
-	CodeProtocol   = "protocol"     // malformed or unexpected message
-	CodeInternal   = "internal"     // the other side failed; see its log
-	CodeStopped    = "stopped"      // the sender is stopping
-	CodeUnfenced   = "not-fenced"   // fast-forward from a node that has not seen the candidate's epoch
-	CodeUnrelated  = "wrong-sender" // the sender claims an epoch that it does not hold
+	CodeStale      = "stale-epoch" // the refused side has an older epoch
+	CodeNotServing = "not-serving" // MayServe returned an error
+	CodeGroup      = "wrong-group" // the stream was opened for another group
+	CodeNode       = "wrong-node"  // the name in hello is not the session's
+	CodeSnapshot   = "no-snapshot" // a snapshot is needed but unavailable
+	CodeProtocol   = "protocol"    // malformed or unexpected message
+	CodeInternal   = "internal"    // the other side failed; see its log
+	CodeStopped    = "stopped"     // the sender is stopping
+	// fast-forward from a node that has not seen the candidate's epoch.
+	CodeUnfenced  = "not-fenced"
+	CodeUnrelated = "wrong-sender" // the sender claims an epoch that it does not hold
 )

@@ -18,7 +18,8 @@ type scriptedSender struct {
 	r *msgReader
 }
 
-func (s *scriptedSender) send(t msgType, v any) { _ = s.w.send(t, v) } // the receiver may have hung up
+// The receiver may have hung up.
+func (s *scriptedSender) send(t msgType, v any) { _ = s.w.send(t, v) }
 
 func (s *scriptedSender) frame(f *wal.Frame) {
 	_ = s.w.put(msgFrame, f.Bytes)

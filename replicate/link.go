@@ -13,8 +13,8 @@ import (
 
 var errNoLinks = errors.New("this node does not accept links of this kind")
 
-// HandleLink registers fn for inbound links of a kind; a later call replaces it. fn runs in its own goroutine; the connection is closed when
-// fn returns, and its reads fail when Run ends.
+// HandleLink registers fn for inbound links of a kind; a later call replaces it. fn runs in its own
+// goroutine; the connection is closed when fn returns, and its reads fail when Run ends.
 func (m *Mesh) HandleLink(kind string, fn func(peer PeerInfo, c net.Conn)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -56,14 +56,16 @@ type peerState struct {
 
 // PeerStatus describes the session with one peer.
 type PeerStatus struct {
-	Name        string        `json:"name"`
-	Addr        string        `json:"addr"`
-	Connected   bool          `json:"connected"`
-	Since       time.Time     `json:"since"` // when the session was established or lost; zero if there never was one
+	Name      string `json:"name"`
+	Addr      string `json:"addr"`
+	Connected bool   `json:"connected"`
+	// When the session was established or lost; zero if there never was one.
+	Since       time.Time     `json:"since"`
 	Incarnation string        `json:"incarnation,omitempty"`
 	LastError   string        `json:"last_error,omitempty"`
-	RTT         time.Duration `json:"rtt_ns"`           // from the last answered ping; 0 if none
-	Refusal     Refusal       `json:"refusal,omitzero"` // the last refusal by either side, including that of another process with the peer's name
+	RTT         time.Duration `json:"rtt_ns"` // from the last answered ping; 0 if none
+	// The last refusal by either side, including that of another process with the peer's name.
+	Refusal Refusal `json:"refusal,omitzero"`
 }
 
 // Refusal describes a refused session or link.
@@ -88,8 +90,8 @@ func NewMesh(o MeshOptions) (*Mesh, error) {
 	return m, nil
 }
 
-// Handle registers fn for inbound streams of a kind; a later call replaces it. fn runs in its own goroutine; s is a
-// *Stream, closed when fn returns.
+// Handle registers fn for inbound streams of a kind; a later call replaces it. fn runs in its own
+// goroutine; s is a *Stream, closed when fn returns.
 func (m *Mesh) Handle(kind string, fn func(peer PeerInfo, group string, s net.Conn)) {
 	m.handle(kind, func(s *Stream) {
 		defer s.Close()

@@ -340,7 +340,8 @@ func dialAs(t testing.TB, n *testNet, to string, incarnation byte, run string) (
 	return m, s, err
 }
 
-// W9: of two sessions of the same incarnation the newest wins. H1: another incarnation is refused while the first lives.
+// W9: of two sessions of the same incarnation the newest wins. H1: another incarnation is refused
+// while the first lives.
 // Faults: W9, H1 (second sessions)
 func TestDuplicateSessions(t *testing.T) {
 	n := newTestNet(t)

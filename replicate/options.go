@@ -86,8 +86,8 @@ type MeshOptions struct {
 	LinkListen func() (net.Listener, error)
 	// Dial connects to a peer's address (default: TCP).
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// WrapServer and WrapClient may put TLS around a connection before the preface. peer is the name that we want to
-	// reach, "" for any. They must honour ctx.
+	// WrapServer and WrapClient may put TLS around a connection before the preface. peer is the
+	// name that we want to reach, "" for any. They must honour ctx.
 	WrapServer func(ctx context.Context, c net.Conn) (net.Conn, error)
 	WrapClient func(ctx context.Context, c net.Conn, peer string) (net.Conn, error)
 	// Authenticate returns an error unless the other end of a wrapped connection is entitled to the
@@ -119,8 +119,8 @@ type MeshOptions struct {
 	Bell *quiesce.Signal
 	// WriteTimeout bounds each write of up to 256 KiB to the connection (default 10 s).
 	WriteTimeout time.Duration
-	// MinBackoff and MaxBackoff bound the wait between attempts to connect; the first retry comes at once, then
-	// MinBackoff doubles up to MaxBackoff with jitter (defaults 50 ms, 2 s).
+	// MinBackoff and MaxBackoff bound the wait between attempts to connect; the first retry comes
+	// at once, then MinBackoff doubles up to MaxBackoff with jitter (defaults 50 ms, 2 s).
 	MinBackoff, MaxBackoff time.Duration
 	// MaxStreams bounds the inbound streams of one session that are open at a time (default 256).
 	MaxStreams int

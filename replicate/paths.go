@@ -23,7 +23,8 @@ func (p Peer) Links() []string {
 
 func (p *peerState) paths() []string { return p.config.Load().Paths() }
 
-// Prefer moves the session with a peer to a path, if this node is the one that dials. Its streams end, as with any session that is replaced.
+// Prefer moves the session with a peer to a path, if this node is the one that dials. Its streams
+// end, as with any session that is replaced.
 func (m *Mesh) Prefer(peer string, path int) {
 	p := m.peer(peer)
 	if p == nil || m.o.Node > peer {

@@ -21,7 +21,8 @@ func TestPrefaceEveryBit(t *testing.T) {
 		var sent bytes.Buffer
 		must(t, writePreface(&sent, p))
 		size := sent.Len()
-		for _, behind := range []string{"", " ", "}"} { // an increased length reads these trailing bytes
+		// An increased length reads these trailing bytes.
+		for _, behind := range []string{"", " ", "}"} {
 			whole := slices.Concat(sent.Bytes(), bytes.Repeat([]byte(behind), prefaceLimit))
 			if got, err := readPreface(bytes.NewReader(whole)); err != nil || got != p {
 				t.Fatalf("read %+v, %v; want %+v", got, err, p)

@@ -113,7 +113,8 @@ func (p *Progress) Join(start, end wal.Position) (Action, error) {
 	switch {
 	case errors.Is(err, wal.ErrTrimmed):
 		return p.snapshot("log was trimmed while joining"), nil
-	case errors.Is(err, wal.ErrCorrupt): // another copy may repair it, but the standby might be the only other one
+	case errors.Is(err, wal.ErrCorrupt):
+		// Another copy may repair it, but the standby might be the only other one.
 		return p.snapshotFrom(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
 	case err != nil:
 		return Action{}, err

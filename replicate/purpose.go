@@ -22,8 +22,8 @@ type Fence interface {
 	Epoch() wal.Epoch
 	// Holder returns the holder of Epoch, "" if not known.
 	Holder() string
-	// Observe persists a higher epoch, or a newer sync set of the same epoch, before it returns (R3). It fails when e
-	// is lower than Epoch, or equal with another holder.
+	// Observe persists a higher epoch, or a newer sync set of the same epoch, before it returns
+	// (R3). It fails when e is lower than Epoch, or equal with another holder.
 	Observe(e wal.Epoch, holder string, sync wal.SyncSet) error
 }
 
@@ -37,8 +37,8 @@ type Ack struct {
 	Sync uint64
 	// Voter is false while the standby's log must not count for commits or promotions (R11).
 	Voter bool
-	// Counts is true when Durable may be given to CommitRule.Acked: the standby follows this epoch, is a voter, shares
-	// our history up to Durable, and has not lost records that it acked before.
+	// Counts is true when Durable may be given to CommitRule.Acked: the standby follows this epoch,
+	// is a voter, shares our history up to Durable, and has not lost records that it acked before.
 	Counts bool
 }
 
@@ -61,12 +61,13 @@ type StandbyStatus struct {
 	Durable     wal.LSN       `json:"durable"`
 	Applied     wal.LSN       `json:"applied"`
 	Sync        uint64        `json:"sync_version"`
-	BytesBehind int64         `json:"bytes_behind"` // estimated from the unacknowledged records and their average size
-	BytesSent   int64         `json:"bytes_sent"`
-	Since       time.Time     `json:"since"`
-	LastAck     time.Time     `json:"last_ack"` // zero before the first ack
-	Regressed   wal.LSN       `json:"regressed,omitempty"`
-	Seeding     *SeedStatus   `json:"seeding,omitempty"`
+	// Estimated from the unacknowledged records and their average size.
+	BytesBehind int64       `json:"bytes_behind"`
+	BytesSent   int64       `json:"bytes_sent"`
+	Since       time.Time   `json:"since"`
+	LastAck     time.Time   `json:"last_ack"` // zero before the first ack
+	Regressed   wal.LSN     `json:"regressed,omitempty"`
+	Seeding     *SeedStatus `json:"seeding,omitempty"`
 }
 
 // SeedStatus is the progress of a snapshot transfer in bytes. It counts only the files that must be
@@ -79,14 +80,15 @@ type SeedStatus struct {
 
 // ReceiverStatus describes the stream that this node receives.
 type ReceiverStatus struct {
-	Running   bool          `json:"running"`
-	Purpose   StreamPurpose `json:"purpose"`
-	Source    string        `json:"source"`
-	State     ProgressState `json:"state"`
-	Epoch     wal.Epoch     `json:"epoch"`
-	Committed wal.LSN       `json:"committed"` // as reported by the source; may exceed the local durable LSN
-	End       wal.LSN       `json:"end"`       // last reported end of the source's log
-	At        time.Time     `json:"at"`        // the source's wall clock in that report
-	Heard     time.Time     `json:"heard"`     // local time of the last message
-	Seeding   *SeedStatus   `json:"seeding,omitempty"`
+	Running bool          `json:"running"`
+	Purpose StreamPurpose `json:"purpose"`
+	Source  string        `json:"source"`
+	State   ProgressState `json:"state"`
+	Epoch   wal.Epoch     `json:"epoch"`
+	// As reported by the source; may exceed the local durable LSN.
+	Committed wal.LSN     `json:"committed"`
+	End       wal.LSN     `json:"end"`   // last reported end of the source's log
+	At        time.Time   `json:"at"`    // the source's wall clock in that report
+	Heard     time.Time   `json:"heard"` // local time of the last message
+	Seeding   *SeedStatus `json:"seeding,omitempty"`
 }

@@ -182,7 +182,8 @@ func (f *receiverStream) rejectStale(e wal.Epoch) error {
 }
 
 func (f *receiverStream) reject(code, message string, e wal.Epoch, holder string) {
-	_ = f.out.send(msgReject, reject{Code: code, Message: message, Epoch: e, Holder: holder}) // best effort: the stream ends
+	// Best effort: the stream ends.
+	_ = f.out.send(msgReject, reject{Code: code, Message: message, Epoch: e, Holder: holder})
 }
 
 func (f *receiverStream) handleMessage(ctx context.Context, t msgType, b []byte) error {

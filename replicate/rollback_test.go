@@ -62,7 +62,8 @@ func TestRollbackDetection(t *testing.T) {
 // epoch. In similar but harmless cases, it does copy the log (R1, R5).
 func TestFastForwardFromRolledBackNode(t *testing.T) {
 	for name, x := range map[string]struct {
-		shared, own int       // records of epoch 2 that both have, and that only the candidate b has
+		// Records of epoch 2 that both have, and that only the candidate b has.
+		shared, own int
 		goesOn      wal.Epoch // epoch of a's additional records
 		active      string    // the active of epoch 2
 		setBack     bool

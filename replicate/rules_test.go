@@ -87,7 +87,8 @@ func TestDurableIsNotCommitted(t *testing.T) {
 	s.expect(msgReady)
 	s.ack()
 	var prev wal.Position
-	for committed := wal.LSN(0); committed < 3; committed++ { // each frame commits the one before it
+	// Each frame commits the one before it.
+	for committed := wal.LSN(0); committed < 3; committed++ {
 		f := singleRecordFrame(t, 1, prev, committed)
 		s.frame(f)
 		s.ack()

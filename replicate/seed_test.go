@@ -78,7 +78,8 @@ func TestSeedWipedStandby(t *testing.T) {
 
 // An interrupted transfer resumes with the missing files.
 func TestSeedResumes(t *testing.T) {
-	const files, size = 24, 400_000 // the remainder must exceed the stream window, which is still read after the disconnect
+	// The remainder must exceed the stream window, which is still read after the disconnect.
+	const files, size = 24, 400_000
 	net, a, b := snapshotPair(t, files, size, nil)
 	trim(t, a)
 	// Observe the progress from the file writes, because polling could miss the whole transfer.
@@ -106,7 +107,8 @@ func TestSeedResumes(t *testing.T) {
 	if first := <-halfway; first.Total != files*size {
 		t.Fatalf("first transfer: %+v", first)
 	}
-	eventually(t, "two files that are kept", func() bool { // files that are unsynced at the disconnect are requested again
+	// Files that are unsynced at the disconnect are requested again.
+	eventually(t, "two files that are kept", func() bool {
 		names, err := b.fs.List(b.receiver.o.IncomingDir)
 		must(t, err)
 		return len(slices.DeleteFunc(names, func(n string) bool { return strings.HasSuffix(n, ".part") })) == 2
@@ -118,7 +120,8 @@ func TestSeedResumes(t *testing.T) {
 		t.Fatalf("first %+v, second %+v", first, second)
 	}
 	b.waitDurable(a.log.Durable().LSN)
-	eventually(t, "one installation", func() bool { return len(b.snapshotInstalls()) == 1 }) // recorded shortly after the log is reset
+	// Recorded shortly after the log is reset.
+	eventually(t, "one installation", func() bool { return len(b.snapshotInstalls()) == 1 })
 	sameLog(t, a.log, b.log)
 }
 
@@ -213,7 +216,8 @@ func TestRebuildOfAppliedSuffix(t *testing.T) {
 	must(t, a.writer.Close())
 	a.activate(2, set(2, 1, "b")) // a different history needs a new epoch
 	b.keepFollowing("a", nil)
-	eventually(t, "installation", func() bool { return len(b.snapshotInstalls())+len(b.stateInstalls()) == 1 }) // Only the state is installed if the snapshot is within the common prefix.
+	// Only the state is installed if the snapshot is within the common prefix.
+	eventually(t, "installation", func() bool { return len(b.snapshotInstalls())+len(b.stateInstalls()) == 1 })
 	last := a.write(5)
 	eventually(t, "b to count", func() bool { return a.commit() == last })
 	sameLog(t, a.log, b.log)

@@ -10,12 +10,14 @@ import (
 	"repld/wal"
 )
 
-// Sender serves the log of one group to the standbys that ask for it. All methods are safe for concurrent use.
+// Sender serves the log of one group to the standbys that ask for it. All methods are safe for
+// concurrent use.
 type Sender struct {
 	o    SenderOptions
 	bulk *throttle
 
-	// streams is replaced as a whole under mu, and read without it by CommittedChanged, which is called for each commit.
+	// streams is replaced as a whole under mu, and read without it by CommittedChanged, which is
+	// called for each commit.
 	streams atomic.Pointer[[]*senderStream]
 
 	// mu is never held while a standby's mutex is taken, so that OnAck may call SetSync.

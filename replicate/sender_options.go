@@ -56,8 +56,8 @@ type SenderOptions struct {
 	// CommitDelay is how long a new committed LSN may wait to be piggybacked on a frame (default 2
 	// ms).
 	CommitDelay time.Duration
-	// WriteTimeout bounds each write of up to 256 KiB (default 10 s). A standby that does not read that long loses
-	// its session.
+	// WriteTimeout bounds each write of up to 256 KiB (default 10 s). A standby that does not read
+	// that long loses its session.
 	WriteTimeout time.Duration
 	// AnswerTimeout limits the wait for a standby's response (default 30 s). InstallTimeout applies
 	// instead while it installs a snapshot (default 30 min).
@@ -67,7 +67,8 @@ type SenderOptions struct {
 	// BulkRate limits snapshot and catch-up traffic across all streams, in bytes per second. With
 	// 0, the rate adapts: it yields to clients, but stays above their write rate.
 	BulkRate int64
-	// BulkBacklog is how far a standby must be behind for its frames to count as bulk, in bytes (default 8 MiB).
+	// BulkBacklog is how far a standby must be behind for its frames to count as bulk, in bytes
+	// (default 8 MiB).
 	BulkBacklog int64
 	// MaxStreams bounds the streams served at a time (default 64).
 	MaxStreams int

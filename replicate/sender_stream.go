@@ -105,7 +105,9 @@ func (st *senderStream) run() error {
 	if err := st.join(r); err != nil {
 		return err
 	}
-	st.l.idle = 0 // the session's keepalive finds a dead peer; a standby may be silent while it installs a snapshot
+	// The session's keepalive finds a dead peer; a standby may be silent while it installs a
+	// snapshot.
+	st.l.idle = 0
 	st.reading.Go(func() { st.readLoop(r) })
 	st.heartbeatTicker = st.o.Bell.Ticker(st.o.Heartbeat, quiescedHeartbeat)
 	defer st.heartbeatTicker.Stop()

@@ -87,7 +87,8 @@ func (s *session) serve(c *yamux.Stream) {
 	_ = c.SetReadDeadline(time.Time{})
 	st.kind, st.group = kind, group
 	if err := s.mesh.o.MayOpen(s.peer, kind); err != nil {
-		s.mesh.log.Debug("stream of a peer was refused", "peer", s.peer.Node, "kind", kind, "err", err) // MayOpen has already reported it
+		// MayOpen has already reported it.
+		s.mesh.log.Debug("stream of a peer was refused", "peer", s.peer.Node, "kind", kind, "err", err)
 		_ = st.Close()
 		return
 	}

@@ -12,7 +12,8 @@ import (
 
 // Built-in stream kinds. Users of the Mesh may add others.
 const (
-	// KindLog carries frames and snapshots: Receiver on the side that opens it, Sender on the other.
+	// KindLog carries frames and snapshots: Receiver on the side that opens it, Sender on the
+	// other.
 	KindLog = "log"
 	// KindAPI carries HTTP between nodes.
 	KindAPI = "api"
@@ -69,7 +70,8 @@ func (s *Stream) Exempt() {
 	})
 }
 
-// Each stream begins with: 'S' | kind length u8 | kind | group length u8 | group. Group may be empty.
+// Each stream begins with: 'S' | kind length u8 | kind | group length u8 | group. Group may be
+// empty.
 const streamMagic = 'S'
 
 func writeStreamPreface(w io.Writer, kind, group string) error {

@@ -75,12 +75,14 @@ func corruptedBytes(t *testing.T, sealed bool) {
 		}
 	})
 	rnd := rand.New(rand.NewPCG(3, 3))
-	for round := 0; round < 30 || !sealed && !noticed.Load() && round < 300; round++ { // which byte is flipped depends on the read boundaries
+	// Which byte is flipped depends on the read boundaries.
+	for round := 0; round < 30 || !sealed && !noticed.Load() && round < 300; round++ {
 		after.Store(rnd.Int64N(20_000))
 		last := a.write(300)
 		b.waitDurable(last)
 	}
-	if !noticed.Load() && !sealed { // with checksums, the session closes before the receiver sees the data
+	if !noticed.Load() && !sealed {
+		// With checksums, the session closes before the receiver sees the data.
 		t.Error("no damage was noticed by the receiver")
 	}
 	if after.Load() > 0 && sealed {
@@ -218,7 +220,8 @@ func TestServingIsRefused(t *testing.T) {
 	}
 }
 
-// R11, H2: a standby that lost records which it acked in this epoch does not count until it has them again.
+// R11, H2: a standby that lost records which it acked in this epoch does not count until it has
+// them again.
 // Faults: H2 (a standby comes back with less than it acked, while the active remembers)
 func TestRetractedAcksDoNotCount(t *testing.T) {
 	_, a, b := pair(t, nil)
@@ -229,12 +232,14 @@ func TestRetractedAcksDoNotCount(t *testing.T) {
 	}
 	eventually(t, "commit", func() bool { return a.commit() == 100 })
 	stop()
-	_, err := b.log.TruncateTail(mustPosition(t, b.log, 50), wal.SaveOptions{Dir: "lost"}) // simulates restoring an older disk
+	// Simulates restoring an older disk.
+	_, err := b.log.TruncateTail(mustPosition(t, b.log, 50), wal.SaveOptions{Dir: "lost"})
 	must(t, err)
 	has := b.log.End().LSN
 	b.keepFollowing("a", nil)
 	b.waitDurable(100)
-	eventually(t, "b's vote", b.votes) // set shortly after the sync; a.acks may still be from the first stream
+	// Set shortly after the sync; a.acks may still be from the first stream.
+	eventually(t, "b's vote", b.votes)
 	eventually(t, "b to count again", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -354,7 +359,8 @@ func TestFastForwardFromAnEmptiedNode(t *testing.T) {
 	wanted.LSN += 20 // the end that a reported earlier
 	must(t, a.fence.Observe(2, "b", wal.SyncSet{}))
 	must(t, b.fence.Observe(2, "b", wal.SyncSet{}))
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // without the check, the receiver would wait forever
+	// Without the check, the receiver would wait forever.
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	err := b.follow(ctx, "a", FastForward, wanted)
 	var refused *RefusedError

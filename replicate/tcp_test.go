@@ -36,7 +36,8 @@ func TestLinearRetransmit(t *testing.T) {
 		if v, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS); err != nil || v != 1 {
 			t.Errorf("linear timeouts: %d, %v", v, err)
 		}
-		if v, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MIN_US); err == nil && (v < int(minRetransmit.Microseconds()) || v >= 200_000) { // rounded to kernel ticks
+		if v, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MIN_US); err == nil && (v < int(minRetransmit.Microseconds()) || v >= 200_000) {
+			// Rounded to kernel ticks.
 			t.Errorf("least time of a retransmission: %d µs", v)
 		} else {
 			t.Logf("least time of a retransmission: %d µs, %v", v, err)

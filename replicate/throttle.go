@@ -58,9 +58,11 @@ func (t *throttle) take(n int, now time.Time) time.Duration {
 }
 
 const (
-	pauseFactor   = 20                    // ratio of pause time to send time while clients write
-	catchUpFactor = 2                     // minimum ratio of the bulk rate to the clients' write rate
-	maxPause      = 50 * time.Millisecond // caps the pause after a chunk that was slow for other reasons
+	pauseFactor = 20 // ratio of pause time to send time while clients write
+	// Minimum ratio of the bulk rate to the clients' write rate.
+	catchUpFactor = 2
+	// Caps the pause after a chunk that was slow for other reasons.
+	maxPause = 50 * time.Millisecond
 )
 
 // throttleBulk pauses after n bytes of bulk traffic, to leave disk and CPU time to clients. It

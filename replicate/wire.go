@@ -54,7 +54,8 @@ const (
 	initialAllocBytes = 1 << 20
 )
 
-// limit returns the largest payload of a message, or -1 for an unknown type. It is checked before anything is allocated.
+// limit returns the largest payload of a message, or -1 for an unknown type. It is checked before
+// anything is allocated.
 func (t msgType) limit(maxFrame uint32) int64 {
 	switch t {
 	case msgHello, msgWelcome, msgReject, msgProbe, msgProbed, msgBegin, msgReady, msgRebuild, msgSync, msgFile, msgResumed:
@@ -77,8 +78,9 @@ func (t msgType) limit(maxFrame uint32) int64 {
 // write; any goroutine may call cancel.
 type deadlineConn struct {
 	net.Conn
-	idle  time.Duration // timeout for each read; 0 means none between messages
-	write time.Duration // timeout for writing a chunk; also the base timeout for receiving a message
+	idle time.Duration // timeout for each read; 0 means none between messages
+	// Timeout for writing a chunk; also the base timeout for receiving a message.
+	write time.Duration
 	// msgDeadline is when the current message must be fully received. The reading goroutine owns
 	// it.
 	msgDeadline time.Time
@@ -222,7 +224,8 @@ func (r *msgReader) peekBuffered() (msgType, int, bool) {
 	return t, n, true
 }
 
-// msgWriter writes messages; nothing is sent before flush, except what does not fit the buffer. One goroutine owns it.
+// msgWriter writes messages; nothing is sent before flush, except what does not fit the buffer. One
+// goroutine owns it.
 type msgWriter struct {
 	l    *deadlineConn
 	bw   *bufio.Writer

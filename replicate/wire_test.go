@@ -197,7 +197,8 @@ func FuzzPreface(f *testing.F) {
 	var b bytes.Buffer
 	_ = writePreface(&b, preface{Version: 1, MinVersion: 1, Cluster: "c", Node: "a", To: "b", Incarnation: "00112233445566778899aabbccddeeff"})
 	seed.Add(f, b.Bytes())
-	seed.Add(f, withoutSum(f, wholePreface)) // mutations of this seed are not stopped by the checksum
+	// Mutations of this seed are not stopped by the checksum.
+	seed.Add(f, withoutSum(f, wholePreface))
 	seed.Add(f, []byte(prefaceMagic+"\x02\x00{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := readPreface(bytes.NewReader(b))

@@ -11,7 +11,8 @@ import (
 	"repld/wal"
 )
 
-// A receiver asks for the files that it does not have, writes them, and gives the directory its final name.
+// A receiver asks for the files that it does not have, writes them, and gives the directory its
+// final name.
 func ExampleReceiver() {
 	content := []byte("the state")
 	m := snapshot.Manifest{

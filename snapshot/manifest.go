@@ -19,7 +19,8 @@ import (
 const (
 	// Format is the manifest format of this version.
 	Format = 1
-	// ManifestName is the file in which the receiver keeps the manifest, beside the files that it lists.
+	// ManifestName is the file in which the receiver keeps the manifest, beside the files that it
+	// lists.
 	ManifestName = "snapshot.json"
 
 	// MaxManifestBytes bounds an encoded manifest.

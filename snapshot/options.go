@@ -14,7 +14,8 @@ import (
 // Source creates checkpoints. A checkpoint is a directory with the state as of one exact position.
 // Package internal/kv implements Source.
 type Source interface {
-	// Checkpoint writes into dir, which does not exist yet, and returns the position of what it wrote.
+	// Checkpoint writes into dir, which does not exist yet, and returns the position of what it
+	// wrote.
 	Checkpoint(dir string) (wal.Position, error)
 }
 
@@ -28,7 +29,8 @@ type Progress struct {
 type ManagerOptions struct {
 	// FS is the file system; default vfs.Default.
 	FS vfs.FS
-	// Dir is the staging directory, on the file system of the state. It belongs to the Manager, which empties it.
+	// Dir is the staging directory, on the file system of the state. It belongs to the Manager,
+	// which empties it.
 	Dir string
 	// Cluster and Group are written into the manifests.
 	Cluster, Group string

@@ -96,7 +96,9 @@ func Discard(fs vfs.FS, dir string) error {
 	gone := NewReceiver(fs, dir).trashDir()
 	err := fs.Rename(dir, gone)
 	go func() { _ = fs.RemoveAll(gone) }()
-	if err == nil || isNotExist(err) || errors.Is(err, iofs.ErrExist) { // ErrExist means that an earlier removal is still running. The next Discard or Begin cleans up dir.
+	if err == nil || isNotExist(err) || errors.Is(err, iofs.ErrExist) {
+		// ErrExist means that an earlier removal is still running. The next Discard or Begin cleans
+		// up dir.
 		return nil
 	}
 	return fmt.Errorf("discard %s: %w", dir, err)

@@ -72,7 +72,8 @@ func sendAll(t *testing.T, r *Receiver, p fileContents, have map[string]int64) {
 
 var abc = fileContents{"a": "first file", "b": "", "c.sst": "third"}
 
-// TestReceive: a transfer resumes by file, in the same snapshot and in a later one, and damaged content is not kept.
+// TestReceive: a transfer resumes by file, in the same snapshot and in a later one, and damaged
+// content is not kept.
 func TestReceive(t *testing.T) {
 	fs := vfs.NewMem()
 	r, have := begin(t, fs, abc.manifest("one"))
@@ -144,7 +145,8 @@ func TestCompleteReadsBack(t *testing.T) {
 	fs := vfs.NewMem()
 	m := abc.manifest("one")
 	r, _ := begin(t, corruptingFS{fs}, m)
-	for _, name := range []string{"b", "c.sst", "a"} { // "a" is last, as no file is accepted after a failure
+	// "a" is last, as no file is accepted after a failure.
+	for _, name := range []string{"b", "c.sst", "a"} {
 		if err := send(r, name, abc[name]); err != nil {
 			t.Fatal(err)
 		}

@@ -97,7 +97,8 @@ func TestRing(t *testing.T) {
 	if d := stateDigest(t, fork); d.Position.LSN != 400 || d.Hash != want[400] {
 		t.Errorf("fork %+v, want %s", d, want[400])
 	}
-	(&history{t: t, s: fork, q: fork.NewSequencer(), end: d400(t, fork)}).write(50) // writes to the fork do not affect the state
+	// Writes to the fork do not affect the state.
+	(&history{t: t, s: fork, q: fork.NewSequencer(), end: d400(t, fork)}).write(50)
 	if d := stateDigest(t, s); d.Position.LSN != 510 {
 		t.Errorf("state %+v", d)
 	}
@@ -227,7 +228,8 @@ func TestRingCrash(t *testing.T) {
 	var clones []*crashmem.FS
 	on := false
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && (strings.HasPrefix(op.Path, "ring") || op.Path == "") && on { // Read on last, because the state's goroutines also get here.
+		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && (strings.HasPrefix(op.Path, "ring") || op.Path == "") && on {
+			// Read on last, because the state's goroutines also get here.
 			clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{}))
 		}
 		return nil

@@ -52,7 +52,8 @@ func (c *crasher) before(op errorfs.Op) error {
 	c.points++
 	percents := []int{0, 100, 50}
 	if c.ends != nil {
-		percents = append(percents, 50, 50, 50, 50, 50, 50, 50) // a truncation or reset is at risk when only some of its operations survive
+		// A truncation or reset is at risk when only some of its operations survive.
+		percents = append(percents, 50, 50, 50, 50, 50, 50, 50)
 	}
 	for _, percent := range percents {
 		c.clones++

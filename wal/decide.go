@@ -26,8 +26,9 @@ func (a action) String() string { return [...]string{"keep", "cut", "refuse"}[a]
 // verdict is recovery's decision.
 type verdict struct {
 	Action action
-	Doubt  bool   // for actionCut: the tail may have been durable, so ask the peers before voting (R8)
-	Proof  string // for actionRefuse: why this cannot be a torn write
+	// For actionCut: the tail may have been durable, so ask the peers before voting (R8).
+	Doubt bool
+	Proof string // for actionRefuse: why this cannot be a torn write
 }
 
 // decide determines what to do with the tail of the log (R8). It is a pure function, so that every

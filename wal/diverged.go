@@ -79,9 +79,11 @@ func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 	}
 	path := fs.PathJoin(o.Dir, fmt.Sprintf("%d-%d-%v", from.LSN+1, to.LSN, to.Hash))
 	all, _ := ListDiverged(fs, o.Dir) // unreadable copies do not count
-	for _, d := range all {           // an earlier copy may be longer if the log has been trimmed since
+	// An earlier copy may be longer if the log has been trimmed since.
+	for _, d := range all {
 		if d.To == to && d.From.LSN <= from.LSN {
-			return d, durable.SyncDir(fs, fs.PathDir(path)) // the earlier attempt may not have synced
+			// The earlier attempt may not have synced.
+			return d, durable.SyncDir(fs, fs.PathDir(path))
 		}
 	}
 	tmp := path + tmpSuffix

@@ -40,8 +40,8 @@ func (f *faultyFS) fail(kind errorfs.OpKind) {
 	f.on.Store(true)
 }
 
-// TestFailedSync: after one failed sync nothing more is acked, the sync is not retried, OnError is called once, and a restart
-// recovers everything that was acked (R10, D4, D18).
+// TestFailedSync: after one failed sync nothing more is acked, the sync is not retried, OnError is
+// called once, and a restart recovers everything that was acked (R10, D4, D18).
 // Faults: D4 (one sync that fails)
 func TestFailedSync(t *testing.T) {
 	for _, kind := range []errorfs.OpKind{errorfs.OpFileSyncData, errorfs.OpFileWriteAt} {

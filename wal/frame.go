@@ -122,8 +122,9 @@ func DecodePadded(b []byte, limit uint32) (*Frame, error) {
 // readChunk limits how much ReadFrame allocates before any of the payload has arrived.
 const readChunk = 1 << 20
 
-// ReadFrame reads one frame from a stream. Sizes are checked before anything is allocated, and memory grows with the
-// bytes that arrive. io.EOF means the stream ended between frames, io.ErrUnexpectedEOF inside one.
+// ReadFrame reads one frame from a stream. Sizes are checked before anything is allocated, and
+// memory grows with the bytes that arrive. io.EOF means the stream ended between frames,
+// io.ErrUnexpectedEOF inside one.
 func ReadFrame(r io.Reader, limit uint32) (*Frame, error) {
 	head := make([]byte, HeaderSize)
 	if _, err := io.ReadFull(r, head); err != nil {

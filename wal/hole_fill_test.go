@@ -84,7 +84,8 @@ func fillFrom(t *testing.T, o Options, h Hole, frames []*Frame, fill func(Hole, 
 
 // TestFill checks that a peer's frames repair any corruption of a closed log. The result has the
 // same bytes, all records, and no Doubt (R8).
-// Faults: D8, D12 (bits flipped, bytes overwritten, zeroed, and moved in a closed log); D13, D14 (a frame over another, a write that never happened); D19 (segments removed)
+// Faults: D8, D12 (bits flipped, bytes overwritten, zeroed, and moved in a closed log); D13, D14 (a
+// frame over another, a write that never happened); D19 (segments removed)
 func TestFill(t *testing.T) {
 	mem, o, frames, segments := intactLog(t)
 	rng := seededRand(t)
@@ -208,7 +209,8 @@ func TestFillForeign(t *testing.T) {
 
 // TestFillCrash simulates a power failure before each operation of a repair. The repeated or
 // resumed repair must produce the same log.
-// Faults: D8, D19 (bytes overwritten, a segment removed), P2 (a power cut before each operation of the repair)
+// Faults: D8, D19 (bytes overwritten, a segment removed), P2 (a power cut before each operation of
+// the repair)
 func TestFillCrash(t *testing.T) {
 	mem, o, frames, segments := intactLog(t)
 	rng := seededRand(t)
@@ -425,7 +427,8 @@ func TestScrubTail(t *testing.T) {
 	if well, bad := look(1<<30, middle); bad || well != l.End().LSN {
 		t.Fatalf("behind the last look: well up to %d of %d, damage %t", well, l.End().LSN, bad)
 	}
-	flip(t, o.FS, path, l.Segments()[0].Bytes-newer[0].Size()*20+1000) // just after the end of the previous scrub
+	// Just after the end of the previous scrub.
+	flip(t, o.FS, path, l.Segments()[0].Bytes-newer[0].Size()*20+1000)
 	if well, bad := look(1<<30, middle); !bad || well != 0 {
 		t.Fatalf("damage behind the last look: well up to %d, %t", well, bad)
 	}

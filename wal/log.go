@@ -34,7 +34,9 @@ type Log struct {
 	// head serializes changes to the start of the log.
 	head struct {
 		chanmutex.Mutex
-		leaving *segment // leaving is a trimmed segment whose file may still exist. It must be removed before any later segment.
+		// leaving is a trimmed segment whose file may still exist. It must be removed before any
+		// later segment.
+		leaving *segment
 	}
 
 	// fills serializes calls to Fill, which uses a staging file and waits for a peer before it

@@ -12,7 +12,8 @@ import (
 const (
 	// MaxFrameBytes is the format's own limit for the stored and for the raw payload of a frame.
 	MaxFrameBytes = 1 << 30
-	// DefaultMaxFrameBytes bounds the stored and the raw payload of a frame unless Options say otherwise.
+	// DefaultMaxFrameBytes bounds the stored and the raw payload of a frame unless Options say
+	// otherwise.
 	DefaultMaxFrameBytes = 512<<20 + 1<<20
 	// DefaultSegmentBytes is the size of a segment file.
 	DefaultSegmentBytes = 64 << 20
@@ -50,9 +51,11 @@ type Options struct {
 	Dir      string   // used only by this log; created if missing
 	Identity Identity // must be the one that the directory was created with
 
-	// SegmentBytes is the size of segment files; default 64 MiB. Use 64 KiB or so on vfs.MemFS, whose sync copies whole files.
+	// SegmentBytes is the size of segment files; default 64 MiB. Use 64 KiB or so on vfs.MemFS,
+	// whose sync copies whole files.
 	SegmentBytes int64
-	// MaxFrameBytes bounds the stored and the raw payload of a frame; default 513 MiB, at most 1 GiB.
+	// MaxFrameBytes bounds the stored and the raw payload of a frame; default 513 MiB, at most 1
+	// GiB.
 	MaxFrameBytes uint32
 	// MemoryBytes limits the cache of recent frames for readers; default 8 MiB.
 	MemoryBytes int64
@@ -122,14 +125,17 @@ type WriterOptions struct {
 	// Codec compresses frames; default CodecS2. A payload that does not shrink is stored
 	// uncompressed.
 	Codec Codec
-	// Committed returns the committed LSN known now; it goes into the frame header. Default: always 0 (unknown).
+	// Committed returns the committed LSN known now; it goes into the frame header. Default: always
+	// 0 (unknown).
 	Committed func() LSN
-	// OnDurable is called after each sync, from the writer goroutine, with the position that is durable now. It must not block.
+	// OnDurable is called after each sync, from the writer goroutine, with the position that is
+	// durable now. It must not block.
 	OnDurable func(Position)
 	// OnFrame is called from the writer goroutine with each frame's timings, before OnDurable. It
 	// must not block.
 	OnFrame func(FrameTimes)
-	// OnError is called once, from the writer goroutine, when a write or sync failed (R10). It must not block.
+	// OnError is called once, from the writer goroutine, when a write or sync failed (R10). It must
+	// not block.
 	OnError func(error)
 	// QueueBytes is how much data may be queued before Admit blocks; default 64 MiB.
 	QueueBytes int
@@ -143,7 +149,8 @@ type WriterOptions struct {
 	// together. Without the delay, the first of them gets its own frame and all the others wait for
 	// its sync. The Writer backs off while the delay does not help. The default, 0, disables it.
 	Gather time.Duration
-	// FrameBytes is the raw size at which a frame is closed; default 1 MiB. A larger record is a frame of its own.
+	// FrameBytes is the raw size at which a frame is closed; default 1 MiB. A larger record is a
+	// frame of its own.
 	FrameBytes int
 	// Now is the wall clock for frame headers; default time.Now.
 	Now func() time.Time

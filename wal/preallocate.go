@@ -201,7 +201,8 @@ func clearSpare(d *directory, spare uint64, size int64) error {
 		err = f.SyncData()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		err = errors.Join(err, d.fs.Remove(path)) // a file whose sync failed is never used again (R10)
+		// A file whose sync failed is never used again (R10).
+		err = errors.Join(err, d.fs.Remove(path))
 	}
 	return err
 }

@@ -38,7 +38,8 @@ func follow(t *testing.T, l *Log, after, until LSN) {
 	}
 }
 
-// TestReadersFollowWriter: readers that start anywhere follow a writer over rotations, from memory and from disk.
+// TestReadersFollowWriter: readers that start anywhere follow a writer over rotations, from memory
+// and from disk.
 func TestReadersFollowWriter(t *testing.T) {
 	t.Run("write, sync", func(t *testing.T) { testReadersFollowWriter(t, vfs.NewMem(), 20<<10) })
 	t.Run("at once", func(t *testing.T) { testReadersFollowWriter(t, blockFS{vfs.NewMem()}, 20<<10) })
@@ -122,7 +123,8 @@ func TestReaderAndTruncation(t *testing.T) {
 			return r
 		}
 		behind, edge, before, old := at(41), at(40), at(30), at(2)
-		for _, r := range []*Reader{edge, before, old} { // open their files and move edge past the truncation point
+		// Open their files and move edge past the truncation point.
+		for _, r := range []*Reader{edge, before, old} {
 			if _, err := r.TryNext(); err != nil {
 				t.Fatal(err)
 			}
@@ -233,7 +235,8 @@ func readWhile(t *testing.T, l *Log) {
 	}
 }
 
-// TestReaderWaits: Next waits without polling until there is a frame, the context ends, the reader or the log is closed.
+// TestReaderWaits: Next waits without polling until there is a frame, the context ends, the reader
+// or the log is closed.
 func TestReaderWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _, err := Open(testOptions(vfs.NewMem()))

@@ -10,15 +10,17 @@ import (
 
 // Recovery describes the state in which Open found the log.
 type Recovery struct {
-	Start    Position      // just before the first frame
-	End      Position      // end of the last frame; durable
-	Segments int           // number of segments in use
-	Bytes    int64         // bytes in use in all segments
-	Clean    bool          // the clean-shutdown marker matched the end of the log
-	Cut      *Cut          // tail truncated now, or earlier and still in doubt; nil if none
-	Doubt    bool          // Doubt is true if Cut may have been durable, so the node must ask its peers before voting (R8). It persists across restarts until SettleDoubt.
-	Redone   string        // the operation that a crash had interrupted: "cut", "reset" or ""
-	Took     time.Duration // duration of the recovery
+	Start    Position // just before the first frame
+	End      Position // end of the last frame; durable
+	Segments int      // number of segments in use
+	Bytes    int64    // bytes in use in all segments
+	Clean    bool     // the clean-shutdown marker matched the end of the log
+	Cut      *Cut     // tail truncated now, or earlier and still in doubt; nil if none
+	// Doubt is true if Cut may have been durable, so the node must ask its peers before voting
+	// (R8). It persists across restarts until SettleDoubt.
+	Doubt  bool
+	Redone string        // the operation that a crash had interrupted: "cut", "reset" or ""
+	Took   time.Duration // duration of the recovery
 }
 
 // Cut describes a tail that recovery dropped.

@@ -104,7 +104,8 @@ func (p *scriptRunner) play(d *datadriven.TestData) string {
 func (p *scriptRunner) open() string {
 	l, rec, err := Open(p.o)
 	if err != nil {
-		sum := regexp.MustCompile(`checksum [0-9a-f]+: want [0-9a-f]+`) // varies, as it covers a timestamp
+		// varies, as it covers a timestamp.
+		sum := regexp.MustCompile(`checksum [0-9a-f]+: want [0-9a-f]+`)
 		return strings.ReplaceAll(sum.ReplaceAllString(err.Error(), "bad checksum"), "; ", ";\n  ") + "\n"
 	}
 	p.l = l

@@ -54,7 +54,8 @@ func Salvage(o Options, e *CorruptError, saveDir string) (savedIn string, err er
 		return savedIn, err
 	}
 	o.Logger.Warn("damaged log truncated for repair from a peer", "file", e.File, "offset", e.Offset, "lsn", uint64(e.Good.LSN), "saved", savedIn)
-	return savedIn, dir.writeMarker(intentFile, intentMarker{Op: intentCut, To: e.Good, Seq: seq}) // Open performs the truncation.
+	// Open performs the truncation.
+	return savedIn, dir.writeMarker(intentFile, intentMarker{Op: intentCut, To: e.Good, Seq: seq})
 }
 
 // segmentBefore returns the last valid segment that begins at or before p.
@@ -90,7 +91,8 @@ func saveFiles(d *directory, segments []uint64, path string) (string, error) {
 			return "", err
 		}
 		if saved {
-			return to, durable.SyncDir(d.fs, d.fs.PathDir(to)) // an earlier attempt may not have synced
+			// An earlier attempt may not have synced.
+			return to, durable.SyncDir(d.fs, d.fs.PathDir(to))
 		}
 		to = fmt.Sprintf("%s-%d", path, n)
 	}
@@ -188,7 +190,8 @@ func Discard(o Options, at Position, why, saveDir string) (savedIn string, err e
 		return savedIn, err
 	}
 	o.Logger.Warn("damaged log quarantined", "lsn", uint64(at.LSN), "saved", savedIn, "why", why)
-	return savedIn, dir.writeMarker(intentFile, intentMarker{Op: intentReset, To: at, Seq: last + 1}) // Open performs the reset.
+	// Open performs the reset.
+	return savedIn, dir.writeMarker(intentFile, intentMarker{Op: intentReset, To: at, Seq: last + 1})
 }
 
 // linkFiles hard-links the segments into the directory to, or copies them if linking fails.

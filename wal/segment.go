@@ -137,7 +137,8 @@ func (s *segment) addIndexEntries(passed []indexEntry) {
 	}
 	s.index = append(s.index, passed...)
 	slices.SortFunc(s.index, func(a, b indexEntry) int { return cmp.Compare(a.off, b.off) })
-	s.index = slices.CompactFunc(s.index, func(a, b indexEntry) bool { return a.off == b.off }) // concurrent scans add duplicates
+	// Concurrent scans add duplicates.
+	s.index = slices.CompactFunc(s.index, func(a, b indexEntry) bool { return a.off == b.off })
 }
 
 // seek returns the last index entry whose frame begins at or before the record after lsn.

@@ -14,8 +14,8 @@ type LSN uint64
 // and only increase. Zero means "no epoch yet".
 type Epoch uint64
 
-// Hash is a frame's chained xxhash64: equal (LSN, Hash) on two nodes means equal history up to that LSN.
-// It is written as 16 hex digits in JSON, because JSON numbers lose bits beyond 2^53.
+// Hash is a frame's chained xxhash64: equal (LSN, Hash) on two nodes means equal history up to that
+// LSN. It is written as 16 hex digits in JSON, because JSON numbers lose bits beyond 2^53.
 type Hash uint64
 
 // String returns the hash as 16 hex digits.
@@ -34,8 +34,8 @@ func (h *Hash) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Position is the end of a frame: its epoch, the LSN of its last record, and its chain hash. The zero
-// Position is the beginning of every log.
+// Position is the end of a frame: its epoch, the LSN of its last record, and its chain hash. The
+// zero Position is the beginning of every log.
 type Position struct {
 	Epoch Epoch `json:"epoch"`
 	LSN   LSN   `json:"lsn"`
@@ -45,8 +45,8 @@ type Position struct {
 // String returns the position as epoch/lsn/hash.
 func (p Position) String() string { return fmt.Sprintf("%d/%d/%s", p.Epoch, p.LSN, p.Hash) }
 
-// Ahead reports whether p's log is more advanced than q's: a later epoch wins, then a higher LSN. It is the order in
-// which promotion chooses the log to adopt (R5).
+// Ahead reports whether p's log is more advanced than q's: a later epoch wins, then a higher LSN.
+// It is the order in which promotion chooses the log to adopt (R5).
 func (p Position) Ahead(q Position) bool {
 	if p.Epoch != q.Epoch {
 		return p.Epoch > q.Epoch
@@ -62,8 +62,8 @@ const (
 	KindEffects Kind = 1
 	// KindEpochStart opens an epoch: the payload is an EpochStart in JSON.
 	KindEpochStart Kind = 2
-	// KindMark asks every node for a digest of its state at the end of the frame that holds it: the payload is
-	// an opaque identifier.
+	// KindMark asks every node for a digest of its state at the end of the frame that holds it: the
+	// payload is an opaque identifier.
 	KindMark Kind = 3
 	// KindEffects2 is like KindEffects, but has row types that versions before 0.2 do not support.
 	KindEffects2 Kind = 4
@@ -124,9 +124,10 @@ type EpochStart struct {
 	Holder   string   `json:"holder"`
 	Sync     SyncSet  `json:"sync"`
 	Reason   string   `json:"reason"`
-	Previous Position `json:"previous"`            // end of the log that the epoch continues
-	LostFrom LSN      `json:"lost_from,omitempty"` // first LSN of an approved data loss; 0 if none known
-	LostTo   LSN      `json:"lost_to,omitempty"`   // last LSN known to be lost
+	Previous Position `json:"previous"` // end of the log that the epoch continues
+	// First LSN of an approved data loss; 0 if none known.
+	LostFrom LSN `json:"lost_from,omitempty"`
+	LostTo   LSN `json:"lost_to,omitempty"` // last LSN known to be lost
 	// CutAt is the LSN at which an operator ended the history in a point-in-time promotion, and Cut
 	// is the target as the operator specified it. The records between Previous, which is a frame
 	// boundary, and CutAt are rewritten right after this record; Carried is their number.

@@ -12,7 +12,9 @@ import (
 type VerifyOptions struct {
 	Identity *Identity               // expected identity; nil means that of the first segment
 	Progress func(done, total int64) // called periodically with byte counts; may be nil
-	OnFrame  func(f *Frame) error    // OnFrame, if set, is called in order for every valid frame, except those that a running daemon trims first. An error aborts Verify.
+	// OnFrame, if set, is called in order for every valid frame, except those that a running daemon
+	// trims first. An error aborts Verify.
+	OnFrame func(f *Frame) error
 }
 
 // Report is the result of Verify.

@@ -36,18 +36,22 @@ type Writer struct {
 	began    time.Time // when that frame's write began; owned by the goroutine
 	groupCommitState
 
-	fullOrStopped atomic.Bool // fullOrStopped is true if mu.err is set or the queue exceeds its limit. It is written with mu held, and saves most writes from locking mu two more times.
+	// fullOrStopped is true if mu.err is set or the queue exceeds its limit. It is written with mu
+	// held, and saves most writes from locking mu two more times.
+	fullOrStopped atomic.Bool
 
 	mu struct {
 		sync.Mutex
-		queue         []*chunk // pending frames; the last one is still filling
-		free          []*chunk
-		next          LSN           // LSN of the next record
-		guess         int           // buffer size hint, taken from the last frame
-		notifyAtCount uint32        // signal pace when the only chunk has this many records; 0 disables
-		queued        int           // bytes of QueueBytes used by records that are not durable yet
-		room          chan struct{} // closed when the queue is back within its limit; nil if no waiters
-		err           error         // ErrClosed or the log's failure; once set, Append fails
+		queue []*chunk // pending frames; the last one is still filling
+		free  []*chunk
+		next  LSN // LSN of the next record
+		guess int // buffer size hint, taken from the last frame
+		// Signal pace when the only chunk has this many records; 0 disables.
+		notifyAtCount uint32
+		queued        int // bytes of QueueBytes used by records that are not durable yet
+		// Closed when the queue is back within its limit; nil if no waiters.
+		room chan struct{}
+		err  error // ErrClosed or the log's failure; once set, Append fails
 	}
 }
 

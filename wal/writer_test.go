@@ -108,7 +108,8 @@ func checkWritten(t *testing.T, l *Log, want map[LSN]string, durable []Position)
 	}
 }
 
-// TestWriterFrames: records share frames up to FrameBytes, a larger record has one of its own, one above the limit is refused.
+// TestWriterFrames: records share frames up to FrameBytes, a larger record has one of its own, one
+// above the limit is refused.
 func TestWriterFrames(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.SegmentBytes = 256 << 10

@@ -128,7 +128,8 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	var nodes []admin.NodeStatus
 	var active string
 	if f.url == "" && f.cluster == "" {
-		nodes, active = a.archivingNodes(ctx) // first, so that the check sees all that they have archived
+		// first, so that the check sees all that they have archived.
+		nodes, active = a.archivingNodes(ctx)
 	}
 	ar, err := a.openArchive(ctx, &f)
 	if err != nil {

@@ -33,7 +33,8 @@ func (a *app) completeNodes(root *cobra.Command) {
 	}
 	for _, flag := range []string{"to", "repair-from"} {
 		if root.Flags().Lookup(flag) != nil {
-			_ = root.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) { // fails only for an unknown flag
+			// Fails only for an unknown flag.
+			_ = root.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 				return a.dataNodes(cmd.Context()), cobra.ShellCompDirectiveNoFileComp
 			})
 		}
@@ -59,7 +60,8 @@ func (a *app) dataNodes(ctx context.Context) (names []string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	_ = a.withClient(ctx, func(ctx context.Context, c *admin.Client) error { // without a node there is nothing to complete
+	// Without a node there is nothing to complete.
+	_ = a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 		st, err := c.Status(ctx, false)
 		for _, n := range st.Nodes {
 			if n.Role != admin.RoleWitness {

@@ -21,8 +21,9 @@ import (
 
 // diagnosis is what doctor prints.
 type diagnosis struct {
-	Cluster    string          `json:"cluster"`
-	ReportedBy string          `json:"asked,omitempty"` // the responding node; empty if the local node is not running
+	Cluster string `json:"cluster"`
+	// The responding node; empty if the local node is not running.
+	ReportedBy string          `json:"asked,omitempty"`
 	Active     string          `json:"active,omitempty"`
 	Successors []string        `json:"would_take_over,omitempty"`
 	Findings   []admin.Finding `json:"findings"`

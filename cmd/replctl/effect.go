@@ -17,18 +17,19 @@ import (
 // effect is a record's change to one user key. Derived rows, such as the expiry index and the key
 // count, are omitted.
 type effect struct {
-	Op        string `json:"op"` // set, del, clear, swap
-	Database  int    `json:"database,omitempty"`
-	Other     int    `json:"other,omitempty"` // the other database of a swap
-	All       bool   `json:"all,omitempty"`   // all databases are cleared
-	Key       string `json:"key,omitempty"`
-	KeyB64    []byte `json:"key_base64,omitempty"`
-	Type      string `json:"type,omitempty"`
-	Element   string `json:"element,omitempty"` // field or member of a collection
-	Value     string `json:"value,omitempty"`
-	ValueB64  []byte `json:"value_base64,omitempty"`
-	Bytes     int    `json:"bytes,omitempty"`      // size of a large value, whose data is in earlier records
-	ExpiresMs int64  `json:"expires_ms,omitempty"` // unix milliseconds
+	Op       string `json:"op"` // set, del, clear, swap
+	Database int    `json:"database,omitempty"`
+	Other    int    `json:"other,omitempty"` // the other database of a swap
+	All      bool   `json:"all,omitempty"`   // all databases are cleared
+	Key      string `json:"key,omitempty"`
+	KeyB64   []byte `json:"key_base64,omitempty"`
+	Type     string `json:"type,omitempty"`
+	Element  string `json:"element,omitempty"` // field or member of a collection
+	Value    string `json:"value,omitempty"`
+	ValueB64 []byte `json:"value_base64,omitempty"`
+	// Size of a large value, whose data is in earlier records.
+	Bytes     int   `json:"bytes,omitempty"`
+	ExpiresMs int64 `json:"expires_ms,omitempty"` // unix milliseconds
 }
 
 func effectOf(e layout.Effect) effect {

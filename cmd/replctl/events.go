@@ -49,7 +49,8 @@ Use --dir to read the files of a stopped node. The exit code is 0, 1 if the node
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				q := admin.EventsRequest{Limit: limit, Follow: follow}
-				if len(kinds) > 0 && limit > 0 { // the limit applies after filtering by kind, which the node cannot do
+				if len(kinds) > 0 && limit > 0 {
+					// The limit applies after filtering by kind, which the node cannot do.
 					all, err := collectEvents(ctx, c, admin.EventsRequest{})
 					if err != nil {
 						return err

@@ -9,10 +9,11 @@ import (
 
 // Exit codes. They are documented in the help and never change their meaning.
 const (
-	exitOK         = 0
-	exitError      = 1 // the operation failed, or the node is unreachable
-	exitUsage      = 2 // the command line or the request is wrong
-	exitDegraded   = 3 // there is an active, but too few synchronous standbys, an alarm, or an unreachable node
+	exitOK    = 0
+	exitError = 1 // the operation failed, or the node is unreachable
+	exitUsage = 2 // the command line or the request is wrong
+	// There is an active, but too few synchronous standbys, an alarm, or an unreachable node.
+	exitDegraded   = 3
 	exitNoActive   = 4 // there is no active, so writes are refused
 	exitRefused    = 5 // a safety check forbids it; nothing was changed
 	exitDifference = 6 // verify found a difference or damage

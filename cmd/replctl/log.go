@@ -189,7 +189,8 @@ func printRecord(w io.Writer, rec logRecord, width int) error {
 	return nil
 }
 
-// logRecord is one record as -o json prints it. Keys and values that are not text are in base64, in key_base64 and value_base64.
+// logRecord is one record as -o json prints it. Keys and values that are not text are in base64, in
+// key_base64 and value_base64.
 type logRecord struct {
 	Epoch   wal.Epoch `json:"epoch"`
 	LSN     wal.LSN   `json:"lsn"`

@@ -68,7 +68,8 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 			}
 			o.Progress = func(message string, percent float64) { a.progress(admin.Event{Message: message, Percent: percent}) }
 			o.Logger = slog.New(slog.DiscardHandler)
-			defer platform.Umask(platform.Umask(0o077)) // keep the data private in any target directory
+			// Keep the data private in any target directory.
+			defer platform.Umask(platform.Umask(0o077))
 			out, err := restore.Run(ctx, o)
 			if errors.Is(err, restore.ErrNotEmpty) {
 				return &codeError{code: exitRefused, err: err}

@@ -150,7 +150,8 @@ func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags,
 	return nil
 }
 
-// verifyCheckpoints checks every copy of the state that the group's directory keeps with a manifest.
+// verifyCheckpoints checks every copy of the state that the group's directory keeps with a
+// manifest.
 func verifyCheckpoints(ctx context.Context, g *groupReport, dir string) {
 	found, err := filepath.Glob(filepath.Join(dir, "*", "*", snapshot.ManifestName))
 	if err != nil {

@@ -90,7 +90,8 @@ func TestVerifyFindsFlips(t *testing.T) {
 	g.must(err)
 	text, err := os.ReadFile(logs[0])
 	g.must(err)
-	end = bytes.LastIndexFunc(text, func(r rune) bool { return r != 0 }) + 1 // trailing zeros are preallocated space
+	// Trailing zeros are preallocated space.
+	end = bytes.LastIndexFunc(text, func(r rune) bool { return r != 0 }) + 1
 	n := forEachBitFlip(t, logs[0], end, rnd.IntN(step), step, damaged)
 	text, err = os.ReadFile(filepath.Join(g.path, "epoch"))
 	g.must(err)

@@ -109,7 +109,8 @@ func groupDirs(dir, only string) ([]string, error) {
 	}
 	var out []string
 	for _, below := range []string{".", datadir.GroupDirPrefix + "*"} {
-		found, _ := fs.Glob(os.DirFS(dir), path.Join(below, datadir.Groups, "*")) // the pattern is valid
+		// The pattern is valid.
+		found, _ := fs.Glob(os.DirFS(dir), path.Join(below, datadir.Groups, "*"))
 		for _, g := range found {
 			g = filepath.Join(dir, g)
 			if info, err := os.Stat(g); err == nil && info.IsDir() && (only == "" || info.Name() == only) {

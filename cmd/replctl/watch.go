@@ -136,19 +136,20 @@ func (a *app) followChanges(ctx context.Context, q *watchOptions) error {
 // change is an entry of the change stream as -o json prints it. Binary data is base64-encoded in
 // separate fields.
 type change struct {
-	ID        string          `json:"id"`
-	Op        string          `json:"op"`
-	Time      time.Time       `json:"time"`
-	DB        int             `json:"db"`
-	With      int             `json:"with,omitempty"`
-	Key       string          `json:"key,omitempty"`
-	KeyB64    []byte          `json:"key_base64,omitempty"`
-	Type      string          `json:"type,omitempty"`
-	Value     *string         `json:"value,omitempty"`
-	ValueB64  []byte          `json:"value_base64,omitempty"`
-	ExpiresMs *int64          `json:"expires_ms,omitempty"` // unix milliseconds, 0: never
-	Omitted   string          `json:"omitted,omitempty"`    // "value" or "elements" if omitted; read the key to get them
-	Elements  []changeElement `json:"elements,omitempty"`
+	ID        string    `json:"id"`
+	Op        string    `json:"op"`
+	Time      time.Time `json:"time"`
+	DB        int       `json:"db"`
+	With      int       `json:"with,omitempty"`
+	Key       string    `json:"key,omitempty"`
+	KeyB64    []byte    `json:"key_base64,omitempty"`
+	Type      string    `json:"type,omitempty"`
+	Value     *string   `json:"value,omitempty"`
+	ValueB64  []byte    `json:"value_base64,omitempty"`
+	ExpiresMs *int64    `json:"expires_ms,omitempty"` // unix milliseconds, 0: never
+	// "value" or "elements" if omitted; read the key to get them.
+	Omitted  string          `json:"omitted,omitempty"`
+	Elements []changeElement `json:"elements,omitempty"`
 }
 
 type changeElement struct {

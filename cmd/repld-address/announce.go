@@ -38,9 +38,10 @@ func broadcastARP(ifi *net.Interface, ip net.IP) error {
 	b := binary.BigEndian.AppendUint16(nil, 1)          // hardware type: Ethernet
 	b = binary.BigEndian.AppendUint16(b, unix.ETH_P_IP) // protocol type: IPv4
 	b = append(b, 6, 4)                                 // address lengths
-	b = binary.BigEndian.AppendUint16(b, 1)             // request; some hosts ignore unsolicited replies
-	b = append(append(b, ifi.HardwareAddr...), ip...)   // sender
-	b = append(append(b, make([]byte, 6)...), ip...)    // target: the same IP
+	// request; some hosts ignore unsolicited replies.
+	b = binary.BigEndian.AppendUint16(b, 1)
+	b = append(append(b, ifi.HardwareAddr...), ip...) // sender
+	b = append(append(b, make([]byte, 6)...), ip...)  // target: the same IP
 	to := unix.SockaddrLinklayer{Protocol: protocol, Ifindex: ifi.Index, Halen: 6}
 	copy(to.Addr[:], broadcastMAC)
 	return unix.Sendto(fd, b, 0, &to)

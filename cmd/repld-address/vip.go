@@ -44,7 +44,8 @@ func newVirtualIP(cidr, link string, logger *slog.Logger) (*virtualIP, error) {
 	seconds := int(vip.Lifetime / time.Second)
 	h.addr.IPNet, h.addr.ValidLft, h.addr.PreferedLft = &net.IPNet{IP: ip, Mask: network.Mask}, seconds, seconds
 	if ip.To4() == nil {
-		h.addr.Flags = unix.IFA_F_NODAD // skip duplicate address detection: the old active may still have the address briefly
+		// Skip duplicate address detection: the old active may still have the address briefly.
+		h.addr.Flags = unix.IFA_F_NODAD
 	}
 	return h, nil
 }

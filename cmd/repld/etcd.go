@@ -50,7 +50,8 @@ func etcdTLS(e *config.Etcd) (*tls.Config, error) {
 		if _, err := tls.LoadX509KeyPair(e.Cert, e.Key); err != nil {
 			return nil, err
 		}
-		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // The certificate may be renewed while the node runs.
+		// The certificate may be renewed while the node runs.
+		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			pair, err := tls.LoadX509KeyPair(e.Cert, e.Key)
 			return &pair, err
 		}

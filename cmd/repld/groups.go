@@ -66,7 +66,8 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 	close(g.ready)
 	all.Wait()
 	if removed := func(err error) bool { return errors.Is(err, node.ErrRemoved) }; slices.ContainsFunc(errs, func(err error) bool { return !removed(err) }) {
-		errs = slices.DeleteFunc(errs, removed) // the node must still be restarted for its other groups
+		// The node must still be restarted for its other groups.
+		errs = slices.DeleteFunc(errs, removed)
 	}
 	return errors.Join(errors.Join(errs...), g.Close())
 }

@@ -40,7 +40,8 @@ func (d *daemon) listen() (out []service, err error) {
 		out = append(out, service{
 			name:  "clients at " + l.Addr().String(),
 			serve: func() error { return d.data.ServeClients(l.Listener, l.auth) },
-			stop:  func() { _ = l.Close() }, // the node has closed it already unless it failed early
+			// The node has closed it already unless it failed early.
+			stop: func() { _ = l.Close() },
 		})
 	}
 	return out, nil

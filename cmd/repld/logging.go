@@ -20,7 +20,8 @@ func newLogger(w io.Writer, c config.Log, level *slog.LevelVar) (*slog.Logger, *
 	pipe := logpipe.New(w)
 	logger := slog.New(slog.NewTextHandler(pipe, o))
 	if c.Format == "json" {
-		logger = slog.New(slog.NewJSONHandler(escape.Writer(pipe), o)) // the text handler does its own escaping
+		// The text handler does its own escaping.
+		logger = slog.New(slog.NewJSONHandler(escape.Writer(pipe), o))
 	}
 	pipe.OnLost(func(lines uint64) {
 		logger.Warn("log lines were dropped because the log's reader is too slow", "lines", lines)

@@ -24,7 +24,8 @@ func newNotifier(logger *slog.Logger) notifier {
 	return notifier{addr: addr, logger: logger}
 }
 
-// toJournal reports whether systemd runs this process and reads f for its journal: JOURNAL_STREAM names the device and inode of that stream (systemd.exec(5)).
+// toJournal reports whether systemd runs this process and reads f for its journal: JOURNAL_STREAM
+// names the device and inode of that stream (systemd.exec(5)).
 func toJournal(f *os.File) bool {
 	var st syscall.Stat_t
 	return syscall.Fstat(int(f.Fd()), &st) == nil && os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", st.Dev, st.Ino)

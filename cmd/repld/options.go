@@ -160,7 +160,8 @@ func codecOf(name string) wal.Codec {
 	return wal.CodecS2
 }
 
-// clientListeners opens the sockets for clients; with auth, a listener's clients have to give the password.
+// clientListeners opens the sockets for clients; with auth, a listener's clients have to give the
+// password.
 func (d *daemon) clientListeners() ([]clientListener, error) {
 	c := d.config
 	l, err := unixsocket.Listen(c.Client.Socket, c.Client.SocketMode)

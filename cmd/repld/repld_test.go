@@ -50,7 +50,8 @@ func TestVerbs(t *testing.T) {
 		{"check-config --config " + bad, 2, "sync.k: 3 standbys can never acknowledge"},
 		{"--config " + bad, 2, "2 problems"},
 		{"check-config --config " + absent, 2, "c.crt: no such file"},
-		{"check-config --sync-k 3 --config " + absent, 2, "sync.k: 3 standbys can never acknowledge"}, // all at once
+		// All at once.
+		{"check-config --sync-k 3 --config " + absent, 2, "sync.k: 3 standbys can never acknowledge"},
 		{"check-config --sync-k 3 --config " + absent, 2, "c.crt: no such file"},
 		{"check-config --config " + absent, 2, "s.crt: no such file"},
 		{"check-config --config " + absent, 2, `user "no-such-user"`},

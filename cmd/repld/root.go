@@ -47,7 +47,8 @@ func execute(args []string, out, errOut io.Writer) int {
 	fmt.Fprintln(last, "repld:", err)
 	last.Close()
 	var failed failure
-	if errors.As(err, &failed) && !errors.Is(err, node.ErrRemoved) { // a restart cannot help a removed node
+	if errors.As(err, &failed) && !errors.Is(err, node.ErrRemoved) {
+		// A restart cannot help a removed node.
 		return exitFailed
 	}
 	return exitUsage

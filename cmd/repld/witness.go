@@ -33,7 +33,8 @@ those that were removed from their clusters.`,
 			if len(files) == 0 {
 				return fmt.Errorf("%s contains no *.yml file", args[0])
 			}
-			own, err := config.Load(config.LoadOptions{Flags: cmd.Flags()}) // Only the log settings are needed, so a missing node name does not matter.
+			// Only the log settings are needed, so a missing node name does not matter.
+			own, err := config.Load(config.LoadOptions{Flags: cmd.Flags()})
 			if own == nil {
 				return err
 			}

@@ -46,7 +46,8 @@ const campaignStagger = 100 * time.Millisecond
 // depends on its rank, if there is still no leader.
 func (s *Store) replaceLeader(ctx context.Context, g Gone) error {
 	r := s.raft.Load()
-	if r == nil || !s.leaderIsGone(r, g) || r.State() == raft.Candidate { // A second candidate would split the vote.
+	if r == nil || !s.leaderIsGone(r, g) || r.State() == raft.Candidate {
+		// A second candidate would split the vote.
 		return nil
 	}
 	order := s.leaderCandidates(r, g.Voter)

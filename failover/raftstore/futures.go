@@ -65,7 +65,8 @@ func waitFuture(ctx context.Context, pending *sync.WaitGroup, answer func() erro
 func (s *Store) drainFutures() {
 	s.lifecycle.Lock()
 	pending := s.lifecycle.asking
-	s.lifecycle.asking = new(sync.WaitGroup) // the next Raft instance must not inherit stuck futures
+	// The next Raft instance must not inherit stuck futures.
+	s.lifecycle.asking = new(sync.WaitGroup)
 	s.lifecycle.Unlock()
 	done := make(chan struct{})
 	go func() {

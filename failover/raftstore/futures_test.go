@@ -29,7 +29,8 @@ func TestCloseAnswersCommittedCommands(t *testing.T) {
 		open.Add(1)
 		go func() {
 			defer open.Add(-1)
-			_, _ = s.setAsLeader(context.Background(), command{Next: tokentest.Next(1, "a")}) // any answer will do
+			// Any answer will do.
+			_, _ = s.setAsLeader(context.Background(), command{Next: tokentest.Next(1, "a")})
 		}()
 		c.until(func() error { // wait until it is queued, or rejected after a leader change
 			if r.AppliedIndex() <= last && open.Load() > i {

@@ -52,8 +52,10 @@ type Options struct {
 	Election   time.Duration // election timeout, default 600 ms
 	Timeout    time.Duration // timeout of Load and CompareAndSet, default 10 s
 	MaxJournal int64         // size at which a journal file is rewritten, default 1 MiB
-	Keep       uint64        // Keep is the number of log entries retained after taking a snapshot, default 64. A snapshot is taken every 2·Keep entries.
-	Logger     *slog.Logger  // default discards
+	// Keep is the number of log entries retained after taking a snapshot, default 64. A snapshot is
+	// taken every 2·Keep entries.
+	Keep   uint64
+	Logger *slog.Logger // default discards
 }
 
 // EnsureDefaults sets unset fields to their defaults.

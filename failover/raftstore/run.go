@@ -64,13 +64,19 @@ func (s *Store) config() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(s.address())
 	c.HeartbeatTimeout, c.ElectionTimeout = s.o.Election, s.o.Election
-	c.LeaderLeaseTimeout = s.o.Election // No guarantee depends on Raft's leader lease, and stepping down after a brief stall would cost an election.
+	// No guarantee depends on Raft's leader lease, and stepping down after a brief stall would cost
+	// an election.
+	c.LeaderLeaseTimeout = s.o.Election
 	c.SnapshotThreshold, c.TrailingLogs = 2*s.o.Keep, s.o.Keep
-	c.CommitTimeout = s.o.Election / 3 // This is how often an idle leader repeats the commit index. Reads go to the leader and do not depend on it.
+	// This is how often an idle leader repeats the commit index. Reads go to the leader and do not
+	// depend on it.
+	c.CommitTimeout = s.o.Election / 3
 	c.SnapshotInterval = 30 * time.Second
 	c.Logger = newLogger(s.o.Logger)
 	c.NoLegacyTelemetry = true
-	c.ShutdownOnRemove = false // A removed leader continues as a non-voter until its node has left, so it can still read the token and close normally.
+	// A removed leader continues as a non-voter until its node has left, so it can still read the
+	// token and close normally.
+	c.ShutdownOnRemove = false
 	return c
 }
 
@@ -333,7 +339,8 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 	if voterName(addr) != name || !slices.Contains(s.voters(), name) || len(addr) > maxName {
 		return fmt.Errorf("voter %q cannot join as %q: %w", name, addr, failover.ErrInvalid)
 	}
-	if !s.admitting.TryLock() { // Raft changes one voter at a time, and waiting for the lock would be unbounded (R12).
+	if !s.admitting.TryLock() {
+		// Raft changes one voter at a time, and waiting for the lock would be unbounded (R12).
 		return fmt.Errorf("%w: another voter is being admitted", errRetry)
 	}
 	defer s.admitting.Unlock()

@@ -29,7 +29,8 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// R2, R3: the token survives the loss of any one voter at any time, the leader included, and a restart of all.
+// R2, R3: the token survives the loss of any one voter at any time, the leader included, and a
+// restart of all.
 func TestLeaderKilled(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")

@@ -13,8 +13,8 @@ import (
 	"repld/wal"
 )
 
-// Factory returns several independent stores over one empty token, as separate processes would open them. It
-// registers their closing with t.Cleanup.
+// Factory returns several independent stores over one empty token, as separate processes would open
+// them. It registers their closing with t.Cleanup.
 type Factory func(t *testing.T, n int) []failover.Store
 
 // waitTimeout limits each wait in the suite.

@@ -183,8 +183,10 @@ func TestPathToBeforeAGap(t *testing.T) {
 	piece := func(f ...*wal.Frame) Chunk {
 		return Chunk{First: f[0].First, Prev: f[0].Prev, End: f[len(f)-1].End()}
 	}
-	gap := []Chunk{piece(log[:2]...), piece(log[2:4]...), piece(log[6:]...)} // to LSN 12, and from 17 on
-	on := append(gap[:3:3], piece(frames(t, log[7].End(), 2, 2)...))         // Another epoch follows the one after the gap.
+	// To LSN 12, and from 17 on.
+	gap := []Chunk{piece(log[:2]...), piece(log[2:4]...), piece(log[6:]...)}
+	// Another epoch follows the one after the gap.
+	on := append(gap[:3:3], piece(frames(t, log[7].End(), 2, 2)...))
 	newer := append(gap[:2:2], piece(frames(t, log[5].End(), 2, 2)...))
 	for _, tc := range []struct {
 		name   string

@@ -34,11 +34,13 @@ type Backup struct {
 	Position wal.Position `json:"position"`
 	Digest   wal.Hash     `json:"digest"` // digest of the state's rows; see kv.Digest
 	Keys     int64        `json:"keys"`
-	Written  time.Time    `json:"written,omitzero"` // Written is when the frame that ends at Position was written, by the active's clock. It is zero if unknown.
-	Created  time.Time    `json:"created"`          // by the clock of Node
-	Note     string       `json:"note,omitempty"`
-	Files    []File       `json:"files"`
-	Sent     int64        `json:"sent"` // bytes that were not in the store before
+	// Written is when the frame that ends at Position was written, by the active's clock. It is
+	// zero if unknown.
+	Written time.Time `json:"written,omitzero"`
+	Created time.Time `json:"created"` // by the clock of Node
+	Note    string    `json:"note,omitempty"`
+	Files   []File    `json:"files"`
+	Sent    int64     `json:"sent"` // bytes that were not in the store before
 }
 
 // File is one file of a state, and the object that holds it.
@@ -205,7 +207,8 @@ func (a *Archive) refreshObject(ctx context.Context, name string) (bool, error) 
 	i, err := a.store.Stat(ctx, a.key(name))
 	if err == nil && i.needsRenewal(time.Now()) {
 		if err := a.store.Renew(ctx, a.key(name)); err != nil {
-			return false, ctx.Err() // upload it again: renewal is unsupported, or the object is gone
+			// Upload it again: renewal is unsupported, or the object is gone.
+			return false, ctx.Err()
 		}
 	}
 	if errors.Is(err, ErrNotFound) {

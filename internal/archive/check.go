@@ -17,14 +17,17 @@ import (
 
 // Report is the result of Check.
 type Report struct {
-	Backups  int          `json:"backups"`
-	Objects  int          `json:"objects"` // objects referenced by backups
-	Bytes    int64        `json:"bytes"`
-	Chunks   int          `json:"chunks"`
-	From     wal.Position `json:"from"`             // From is the position of the oldest backup after the last gap. Any point from From to To can be restored.
-	To       wal.Position `json:"to"`               // latest recovery point
-	Expires  time.Time    `json:"expires,omitzero"` // Expires is when a lifecycle rule will first delete an object that a backup needs.
-	Problems []string     `json:"problems,omitempty"`
+	Backups int   `json:"backups"`
+	Objects int   `json:"objects"` // objects referenced by backups
+	Bytes   int64 `json:"bytes"`
+	Chunks  int   `json:"chunks"`
+	// From is the position of the oldest backup after the last gap. Any point from From to To can
+	// be restored.
+	From wal.Position `json:"from"`
+	To   wal.Position `json:"to"` // latest recovery point
+	// Expires is when a lifecycle rule will first delete an object that a backup needs.
+	Expires  time.Time `json:"expires,omitzero"`
+	Problems []string  `json:"problems,omitempty"`
 }
 
 // maxProblems limits the length of Report.Problems.

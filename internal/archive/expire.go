@@ -13,10 +13,12 @@ import (
 
 // Policy is the retention policy of Expire.
 type Policy struct {
-	Keep  int           // number of newest backups of the current history to keep, at least 1
-	Age   time.Duration // also keep backups younger than this; 0 disables
-	Grace time.Duration // Grace is how long unreferenced objects are kept, because a running backup may need them. The default is 24 h.
-	Plan  bool          // dry run
+	Keep int           // number of newest backups of the current history to keep, at least 1
+	Age  time.Duration // also keep backups younger than this; 0 disables
+	// Grace is how long unreferenced objects are kept, because a running backup may need them. The
+	// default is 24 h.
+	Grace time.Duration
+	Plan  bool // dry run
 }
 
 // Expired describes what Expire removed, or would remove in a dry run.
@@ -158,7 +160,8 @@ func (a *Archive) selectBackups(ctx context.Context, p Policy, all []Backup, chu
 	return kept, expired, nil
 }
 
-// discarded reports whether the log or a later backup shows that a promotion discarded records of b.
+// discarded reports whether the log or a later backup shows that a promotion discarded records of
+// b.
 func (a *Archive) discarded(ctx context.Context, b Backup, later []Backup, chunks []Chunk) (bool, error) {
 	for _, l := range later {
 		if l.Position.Epoch > b.Position.Epoch && l.Position.LSN <= b.Position.LSN {

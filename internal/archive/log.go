@@ -214,7 +214,8 @@ func PathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]S
 // chunk.
 func (a *Archive) Follow(ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]Step, error) {
 	path, err := PathTo(chunks, from, to, epoch)
-	if err != nil || len(path) == 0 || path[0].First > from.LSN || path[0].End.Epoch == from.Epoch { // one epoch has one history (R2)
+	if err != nil || len(path) == 0 || path[0].First > from.LSN || path[0].End.Epoch == from.Epoch {
+		// One epoch has one history (R2).
 		return path, err
 	}
 	var at wal.Position

@@ -78,7 +78,8 @@ func (a *Archive) refreshMetadata(ctx context.Context) error {
 		return nil
 	}
 	if errors.Is(err, ErrNotFound) {
-		_, bucket := a.store.(*s3Store) // a missing bucket fails, but an unmounted directory looks empty
+		// a missing bucket fails, but an unmounted directory looks empty.
+		_, bucket := a.store.(*s3Store)
 		there, leftErr := a.hasObjects(ctx)
 		if leftErr != nil {
 			return leftErr

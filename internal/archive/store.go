@@ -62,7 +62,8 @@ type Store interface {
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
 	// Stat describes an object, or returns ErrNotFound.
 	Stat(ctx context.Context, key string) (Info, error)
-	// List calls fn with each object whose key begins with prefix, in the order of keys, until fn returns an error.
+	// List calls fn with each object whose key begins with prefix, in the order of keys, until fn
+	// returns an error.
 	List(ctx context.Context, prefix string, fn func(Info) error) error
 	// Renew sets an object's modification time to now. If it fails, the object must be uploaded
 	// again.
@@ -79,7 +80,8 @@ type Store interface {
 //	file:///backup/repld
 //	s3://bucket/prefix?endpoint=host:port&region=eu-west-1&insecure=true
 //
-// Credentials of S3 come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), a shared credentials file, or the machine's role.
+// Credentials of S3 come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), a shared
+// credentials file, or the machine's role.
 func OpenStore(text string) (Store, error) {
 	u, err := url.Parse(text)
 	if err != nil {

@@ -244,7 +244,8 @@ func TestForeignNames(t *testing.T) {
 		}
 		foreign := []string{"log/.nfs000000000001", "log/README", "backups/.nfs02", "backups/list.txt", "objects/x", "objects/ab/.nfs03"}
 		if s, ok := a.store.(*s3Store); ok {
-			for _, folder := range []string{"log/", "backups/", "objects/", "objects/ab/"} { // as tools make them
+			// As tools make them.
+			for _, folder := range []string{"log/", "backups/", "objects/", "objects/ab/"} {
 				if err := s.Put(ctx, a.key("")+"/"+folder, strings.NewReader("x"), 1); err != nil {
 					t.Fatal(err)
 				}

@@ -264,7 +264,8 @@ func (h *Hash) Save() error {
 // repack packs the few fields that are left, if they are small.
 func (h *Hash) repack() error {
 	packed := bytes.Clone(h.ttlHeader())
-	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool { // includes expired fields
+	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool {
+		// Includes expired fields.
 		expireAt, value := splitTime(row)
 		packed = h.appendElement(packed, field, value, expireAt)
 		return len(packed) <= repackBytes

@@ -39,7 +39,8 @@ func (p *Patch) stream(before, now kv.Entry) error {
 		return err
 	}
 
-	if !was.Exists() && is.n == 0 && len(placeholders) == 0 { // Redis has no command that just creates an empty stream
+	if !was.Exists() && is.n == 0 && len(placeholders) == 0 {
+		// Redis has no command that just creates an empty stream.
 		p.send("XADD", []byte("MAXLEN"), number(0), []byte("0-1"), nil, nil)
 	}
 	if err := p.newEntries(was.Last, &is, placeholders); err != nil {
@@ -55,7 +56,8 @@ func (p *Patch) stream(before, now kv.Entry) error {
 	}
 	p.dropEntries(&is, append(gone, placeholders...))
 	p.setIDs(&is)
-	for _, g := range groups { // this comes last, because Redis limits ENTRIESREAD to the entries added
+	// This comes last, because Redis limits ENTRIESREAD to the entries added.
+	for _, g := range groups {
 		p.xgroup("SETID", g.Name, g.Last.AppendText(nil), []byte("ENTRIESREAD"), number(g.Read))
 	}
 	return nil

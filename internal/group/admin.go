@@ -69,7 +69,8 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 	}
 	r, err := a.promoteOrPlan(ctx, req.Plan, opts, emit)
 	if failed := (*admin.Error)(nil); errors.As(err, &failed) && failed.Code == admin.CodeFailed {
-		if lost := a.quorum.confirmLoss(ctx); lost != nil { // the quorum was lost after the first check
+		if lost := a.quorum.confirmLoss(ctx); lost != nil {
+			// The quorum was lost after the first check.
 			return a.promoteWithoutQuorum(ctx, lost, req, opts, emit)
 		}
 	}
@@ -130,8 +131,10 @@ func (a API) promoteApproved(ctx context.Context, opts failover.PromoteOptions, 
 }
 
 const (
-	promoteAttempts = 3                // maximum attempts in tryPromote
-	busyTimeout     = 15 * time.Second // busyTimeout limits the wait for another promotion of this node, which may be blocked on a token store that has no quorum.
+	promoteAttempts = 3 // maximum attempts in tryPromote
+	// busyTimeout limits the wait for another promotion of this node, which may be blocked on a
+	// token store that has no quorum.
+	busyTimeout = 15 * time.Second
 )
 
 // tryPromote promotes this node and retries if the fence phase is refused. That happens when

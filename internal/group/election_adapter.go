@@ -54,7 +54,8 @@ func (g *Group) initFailover(mesh *replicate.Mesh) error {
 
 // maintenanceChanged propagates a change of maintenance mode to the lease and the heartbeats.
 func (g *Group) maintenanceChanged(on bool) {
-	g.settingsWriter.retireFormerVoters(on) // in maintenance, the operator ensures that no other node serves
+	// In maintenance, the operator ensures that no other node serves.
+	g.settingsWriter.retireFormerVoters(on)
 	g.Lease.Refresh()
 	g.Voter.Kick()
 }

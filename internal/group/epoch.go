@@ -54,7 +54,8 @@ func (g *Group) observeEpoch(from string, s peers.NodeState) {
 		return
 	}
 	if s.Holder == g.o.Name && s.Epoch == g.Fence.Epoch() && !g.Token.Shared() {
-		s.Sync = wal.SyncSet{} // the holder stores a new sync set only when enough members have it (R6)
+		// The holder stores a new sync set only when enough members have it (R6).
+		s.Sync = wal.SyncSet{}
 	}
 	err := g.Fence.Observe(s.Epoch, s.Holder, s.Sync)
 	conflict := alarmConflict + from
@@ -95,7 +96,9 @@ func (g *Group) onEpochAdvanced(e wal.Epoch, holder string) {
 	g.Follower.follow("") // end the old epoch's stream; the runner picks the next source
 	g.Alarms.ClearAll(alarmConflict)
 	if holder == g.o.Name && g.writer.Load() == nil {
-		return // This is a candidate's own grant. A node that is writing sees such a grant only after a VM rollback that included its memory.
+		// This is a candidate's own grant. A node that is writing sees such a grant only after a VM
+		// rollback that included its memory.
+		return
 	}
 	g.serving.set(0)
 	g.Gate.close() // must happen before Stop wakes the callers that wait for acks
@@ -244,7 +247,8 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	g.serving.set(start.Epoch)
 	g.Voter.Kick()
 	g.Sender.SetSync(start.Sync)
-	go g.Gossip.ExchangeEpochs(ctx, peers.SurveyTimeout, nil) // the nodes that granted the epoch may follow now
+	// The nodes that granted the epoch may follow now.
+	go g.Gossip.ExchangeEpochs(ctx, peers.SurveyTimeout, nil)
 	failpoint.Hit(failpoint.EpochStart)
 	lsn, err := w.AppendAll(append([]wal.Record{{Kind: wal.KindEpochStart, Payload: payload}}, carried...))
 	if err != nil {
@@ -259,7 +263,8 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 					return 0, err
 				}
 			}
-			return lsn, g.SetVoter(true) // this log now defines the history, even if it was in doubt
+			// This log now defines the history, even if it was in doubt.
+			return lsn, g.SetVoter(true)
 		}
 		select {
 		case <-changed:

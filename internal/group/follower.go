@@ -16,12 +16,14 @@ import (
 // other goroutines change the target. The reply to a fence request waits for the follower: after
 // stop returns, no frame of an older epoch is appended or acknowledged (R3).
 type follower struct {
-	self         string
-	group        string
-	mesh         *replicate.Mesh
-	receiver     *replicate.Receiver
-	onStreamEnd  func(error)                                    // called when a stream ends
-	beforeStream func(ctx context.Context, target string) error // beforeStream, if not nil, runs before each stream and is canceled like one. See archiving.Seeder.
+	self        string
+	group       string
+	mesh        *replicate.Mesh
+	receiver    *replicate.Receiver
+	onStreamEnd func(error) // called when a stream ends
+	// beforeStream, if not nil, runs before each stream and is canceled like one. See
+	// archiving.Seeder.
+	beforeStream func(ctx context.Context, target string) error
 	logger       *slog.Logger
 
 	wake chan struct{} // capacity 1: the target changed, or its session came up

@@ -17,17 +17,18 @@ import (
 // gossip exchanges epochs with the peers: periodically, when a peer connects, and after a process
 // pause.
 type gossip struct {
-	o             *Options
-	peers         *peers.Client
-	fence         *failover.Fence
-	runner        *failover.Runner
-	voter         *election.Voter
-	guard         *clocks.PauseGuard
-	sender        *replicate.Sender
-	receiver      *replicate.Receiver
-	follower      *follower
-	active        func() bool
-	majorityLease func() bool                          // reports whether the lease needs a majority of the voters
+	o        *Options
+	peers    *peers.Client
+	fence    *failover.Fence
+	runner   *failover.Runner
+	voter    *election.Voter
+	guard    *clocks.PauseGuard
+	sender   *replicate.Sender
+	receiver *replicate.Receiver
+	follower *follower
+	active   func() bool
+	// Reports whether the lease needs a majority of the voters.
+	majorityLease func() bool
 	observe       func(from string, s peers.NodeState) // records an epoch
 
 	peerConnected chan struct{}   // capacity 1

@@ -80,16 +80,17 @@ type Group struct {
 	Follower  *follower
 
 	// The epoch and the role.
-	Fence          *failover.Fence
-	Token          failover.Store
-	ownToken       *origin.Token // Token, with a check of its owner
-	closeTok       func() error
-	Raft           *raftstore.Store // the token store, when it is raft
-	quorum         quorum
-	Runner         *failover.Runner
-	Gossip         *gossip
-	conceded       atomic.Pointer[peers.NodeState] // an epoch granted here, and the holder that has since conceded it
-	replayDuration atomic.Int64                    // of the last promotion, in nanoseconds
+	Fence    *failover.Fence
+	Token    failover.Store
+	ownToken *origin.Token // Token, with a check of its owner
+	closeTok func() error
+	Raft     *raftstore.Store // the token store, when it is raft
+	quorum   quorum
+	Runner   *failover.Runner
+	Gossip   *gossip
+	// An epoch granted here, and the holder that has since conceded it.
+	conceded       atomic.Pointer[peers.NodeState]
+	replayDuration atomic.Int64 // of the last promotion, in nanoseconds
 	Handover       *switchover.Source
 	Schedule       *switchover.Schedule
 	successor      *switchover.Target
@@ -108,8 +109,9 @@ type Group struct {
 	probe          *healthcheck.Probe
 	autoPromoter   *autoPromoter
 	blockers       *promotionBlockers
-	forecast       atomic.Pointer[failover.TakeoverForecast] // failover forecast from the last status request
-	stopping       atomic.Bool                               // this node is shutting down
+	// failover forecast from the last status request.
+	forecast atomic.Pointer[failover.TakeoverForecast]
+	stopping atomic.Bool // this node is shutting down
 
 	// Archiving and consistency checks.
 	Archiver *archiving.Archiver

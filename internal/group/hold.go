@@ -33,7 +33,9 @@ type hold struct {
 
 	stopReseed func() error // its snapshot would replace the held state
 
-	write sync.Mutex                 // write serializes changes of the file. Readers, such as heartbeats, do not take it and so never wait for the disk.
+	// write serializes changes of the file. Readers, such as heartbeats, do not take it and so
+	// never wait for the disk.
+	write sync.Mutex
 	since atomic.Pointer[admin.Hold] // nil while not held
 }
 

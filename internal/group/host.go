@@ -95,7 +95,9 @@ func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string,
 	h.Members.MergeAnswers(all)
 	for _, a := range all {
 		if h.Sender.Compare(a.Node, a.Position) != nil {
-			return witnessed() // This node is about to stop. Omit its own answer, so that it cannot start the epoch meanwhile, even with data loss allowed.
+			// This node is about to stop. Omit its own answer, so that it cannot start the epoch
+			// meanwhile, even with data loss allowed.
+			return witnessed()
 		}
 	}
 	all = append(all, h.Answer())
@@ -190,7 +192,9 @@ func (h host) OpenClients(epoch wal.Epoch) {
 	h.Gate.open.Store(true)
 	h.Seq.Open()
 	h.Roster.RoleChanged()
-	if h.Fence.Epoch() != epoch { // The epoch advanced after the check above, and onEpochAdvanced may have found the gate still closed.
+	if h.Fence.Epoch() != epoch {
+		// The epoch advanced after the check above, and onEpochAdvanced may have found the gate
+		// still closed.
 		h.RejectWrites(backend.ReadOnly(h.Fence.Epoch(), h.Holder()))
 	}
 }

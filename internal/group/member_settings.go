@@ -67,7 +67,8 @@ func (t *settingsWriter) finalizeClusterID() {
 		return
 	}
 	id.Final = true
-	_ = t.members.Change(func(now *failover.Members) *failover.Members { return now.Merge(&failover.Members{Cluster: id}) }) // an error stops the node
+	// An error stops the node.
+	_ = t.members.Change(func(now *failover.Members) *failover.Members { return now.Merge(&failover.Members{Cluster: id}) })
 }
 
 // retireFormerVoters stops requiring the support of former voter sets. It does nothing unless

@@ -35,8 +35,9 @@ import (
 
 // Node holds the dependencies that a group shares with the rest of its process.
 type Node struct {
-	Identity   datadir.Identity
-	Fresh      bool // the data directory is new: its identity is written once the epoch file is durable
+	Identity datadir.Identity
+	// The data directory is new: its identity is written once the epoch file is durable.
+	Fresh      bool
 	Mesh       *replicate.Mesh
 	RepairMesh func() (*replicate.Mesh, error) // creates a mesh for log repair before Mesh runs
 	Members    *election.Members
@@ -44,9 +45,12 @@ type Node struct {
 	Logger     *slog.Logger // includes the group name
 	Events     *events.Log
 	Alarms     *alarms.Registry
-	Fail       func(error)                                       // stops the node; the first error is kept (R10)
-	Fork       func(*Options, drill.Sandbox) (drill.Fork, error) // opens the sandbox node of a drill
-	Load       func() (clients int, commands uint64)             // returns open connections and total commands executed
+	// Stops the node; the first error is kept (R10).
+	Fail func(error)
+	// Opens the sandbox node of a drill.
+	Fork func(*Options, drill.Sandbox) (drill.Fork, error)
+	// Returns open connections and total commands executed.
+	Load func() (clients int, commands uint64)
 
 	CertificateExpiry func() time.Time // returns zero without certificates
 }

@@ -40,9 +40,11 @@ type SyncPolicy string
 
 // Policies of a degraded sync set.
 const (
-	PolicyBlock  SyncPolicy = "block"  // writes wait until enough standbys acknowledge them
-	PolicyShrink SyncPolicy = "shrink" // PolicyShrink reduces the sync set after ShrinkAfter. The change is first recorded in the token store.
-	PolicyAuto   SyncPolicy = "auto"   // shrink while the roster has a single standby, else block
+	PolicyBlock SyncPolicy = "block" // writes wait until enough standbys acknowledge them
+	// PolicyShrink reduces the sync set after ShrinkAfter. The change is first recorded in the
+	// token store.
+	PolicyShrink SyncPolicy = "shrink"
+	PolicyAuto   SyncPolicy = "auto" // shrink while the roster has a single standby, else block
 )
 
 // SyncOptions configure synchronous replication.
@@ -65,11 +67,12 @@ type Options struct {
 	Peers             failover.Roster // all other nodes, until the cluster has a roster
 	Own               Peer            // this node's entry, with the addresses that peers use
 	ExplicitPlacement bool            // an operator chose which nodes hold this group's data
-	Joined            bool            // Peers came from the cluster, so their number is not validated
-	Failover          FailoverOptions
-	Probe             healthcheck.Options
-	Clock             func() failover.Mono // lease clock. Default CLOCK_BOOTTIME
-	Skew              time.Duration        // added to the wall clock; simulations set it per node
+	// Peers came from the cluster, so their number is not validated.
+	Joined   bool
+	Failover FailoverOptions
+	Probe    healthcheck.Options
+	Clock    func() failover.Mono // lease clock. Default CLOCK_BOOTTIME
+	Skew     time.Duration        // added to the wall clock; simulations set it per node
 
 	Mode         Mode          // default hot
 	ApplyDelay   time.Duration // lagged only
@@ -77,45 +80,62 @@ type Options struct {
 	Sync         SyncOptions
 	Token        failover.Store // default: see Raft
 	CloseToken   func() error   // closes Token; may be nil
-	Raft         *RaftOptions   // Raft, if Token is nil, stores the token in a Raft log on which all data nodes and witnesses vote. If both are nil, a file store in Dir is used.
+	// Raft, if Token is nil, stores the token in a Raft log on which all data nodes and witnesses
+	// vote. If both are nil, a file store in Dir is used.
+	Raft *RaftOptions
 
 	Archive archiving.ArchiveOptions
 	// Ship makes a node without peers a log-shipping standby, which is fed only by an archive.
 	Ship archiving.ShipOptions
 	// Checkpoints configures the local state checkpoints that are used for rewinding.
-	Checkpoints    store.CheckpointOptions
-	Hooks          hooks.Options
-	Resource       Resource // held by this machine while it is the active; may be nil
-	AdvertisedAddr string   // AdvertisedAddr is the host:port at which clients reach this node over TCP, or "" if they cannot. All nodes report it to their clients.
+	Checkpoints store.CheckpointOptions
+	Hooks       hooks.Options
+	Resource    Resource // held by this machine while it is the active; may be nil
+	// AdvertisedAddr is the host:port at which clients reach this node over TCP, or "" if they
+	// cannot. All nodes report it to their clients.
+	AdvertisedAddr string
 
-	Codec         wal.Codec     // compression of new frames; default S2
-	SegmentBytes  int64         // default: wal's
-	MaxFrameBytes uint32        // default: wal's
-	MemoryTail    int64         // bytes of log kept in memory for standbys; default: wal's
-	QueueBytes    int           // QueueBytes limits both the bytes queued for the log writer and the uncommitted bytes in the log. Default 64 MiB.
-	LogBudget     int64         // bytes of log kept on disk; default 1 GiB
-	CacheBytes    int64         // block cache of the state; default: kv's
-	MemTableBytes int64         // default: kv's
-	OpenFiles     int           // open file limit of the state; default: kv's
-	StallLimit    time.Duration // StallLimit is how long I/O on the state or the log may stall before the node stops. Default 5 s.
-	BulkRate      int64         // bytes/s for snapshots and catch-up; 0 = limited only by client load
-	DigestRate    int64         // bytes/s for state digests; 0 = limited only by client load (kv.Snapshot.YieldTo)
+	Codec         wal.Codec // compression of new frames; default S2
+	SegmentBytes  int64     // default: wal's
+	MaxFrameBytes uint32    // default: wal's
+	MemoryTail    int64     // bytes of log kept in memory for standbys; default: wal's
+	// QueueBytes limits both the bytes queued for the log writer and the uncommitted bytes in the
+	// log. Default 64 MiB.
+	QueueBytes    int
+	LogBudget     int64 // bytes of log kept on disk; default 1 GiB
+	CacheBytes    int64 // block cache of the state; default: kv's
+	MemTableBytes int64 // default: kv's
+	OpenFiles     int   // open file limit of the state; default: kv's
+	// StallLimit is how long I/O on the state or the log may stall before the node stops. Default 5
+	// s.
+	StallLimit time.Duration
+	// bytes/s for snapshots and catch-up; 0 = limited only by client load.
+	BulkRate int64
+	// bytes/s for state digests; 0 = limited only by client load (kv.Snapshot.YieldTo).
+	DigestRate int64
 
-	Heartbeat     time.Duration // heartbeat interval. Default 100 ms
-	Gossip        time.Duration // interval of epoch exchanges. Default 200 ms
-	PauseLimit    time.Duration // PauseLimit is the longest process pause after which an active may acknowledge writes without checking with its peers. Default 400 ms.
-	QuiesceAfter  time.Duration // idle time before quiescing; see EnableQuiescing. Default 5 s; negative: never
-	CommitTimeout time.Duration // how long a write waits for its acks before its client is told -UNKNOWN. Default 10 s
+	Heartbeat time.Duration // heartbeat interval. Default 100 ms
+	Gossip    time.Duration // interval of epoch exchanges. Default 200 ms
+	// PauseLimit is the longest process pause after which an active may acknowledge writes without
+	// checking with its peers. Default 400 ms.
+	PauseLimit time.Duration
+	// Idle time before quiescing; see EnableQuiescing. Default 5 s; negative: never.
+	QuiesceAfter time.Duration
+	// How long a write waits for its acks before its client is told -UNKNOWN. Default 10 s.
+	CommitTimeout time.Duration
 	Trim          time.Duration // interval of log trimming. Default 5 s
 
 	// DiskReserve is the number of bytes of disk space kept in reserve. Writes are refused before
 	// the disk is full, and the reserve lets the node stop cleanly. Default 0: none.
 	DiskReserve int64
-	ScrubRate   int64         // bytes/s that the scrub of log and state reads; negative: unlimited. Default 8 MiB/s
-	ScrubEvery  time.Duration // scrub interval. Default 6 h
-	Verify      VerifyOptions
-	Drill       DrillOptions
-	RepairWait  time.Duration // how long a node whose log is damaged looks for a peer that can repair it before it refuses to start. Default 30 s
+	// bytes/s that the scrub of log and state reads; negative: unlimited. Default 8 MiB/s.
+	ScrubRate  int64
+	ScrubEvery time.Duration // scrub interval. Default 6 h
+	Verify     VerifyOptions
+	Drill      DrillOptions
+	// How long a node whose log is damaged looks for a peer that can repair it before it refuses to
+	// start. Default 30 s.
+	RepairWait time.Duration
 
 	Logger *slog.Logger // default: discard
 	// PendingRestart lists the reloaded settings that need a restart, for the status. It may be
@@ -242,8 +262,10 @@ func (o *VerifyOptions) ensureDefaults() {
 
 // DrillOptions configure failover drills on a standby.
 type DrillOptions struct {
-	Every   time.Duration // interval. Default 0: only on request
-	Command []string      // Command is a program, with arguments, that runs after the fork has answered SET and GET. It receives {"socket": …} on standard input.
+	Every time.Duration // interval. Default 0: only on request
+	// Command is a program, with arguments, that runs after the fork has answered SET and GET. It
+	// receives {"socket": …} on standard input.
+	Command []string
 	Timeout time.Duration // of Command. Default 10 s
 	RTO     time.Duration // maximum time from losing the active to the first reply; 0: no objective
 	RPO     time.Duration // maximum period of lost writes; negative: no objective

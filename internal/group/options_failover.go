@@ -24,26 +24,36 @@ const (
 // MaxLoss is the data loss that an automatic failover may cause when rule R5 is not met, as with
 // asynchronous replication. Every limit that is set must hold. If none is set, no loss is allowed.
 type MaxLoss struct {
-	Records uint64        // records that only the old active is known to have had
-	Bytes   int64         // log bytes, estimated from the number of records
-	Time    time.Duration // Time limits the time since this node was last known to be caught up. That time grows until the promotion, so a value below Suspect allows a loss only if the active's process is proven dead.
+	Records uint64 // records that only the old active is known to have had
+	Bytes   int64  // log bytes, estimated from the number of records
+	// Time limits the time since this node was last known to be caught up. That time grows until
+	// the promotion, so a value below Suspect allows a loss only if the active's process is proven
+	// dead.
+	Time time.Duration
 }
 
 func (m MaxLoss) isSet() bool { return m != MaxLoss{} }
 
 // FailoverOptions configure failure detection and failover.
 type FailoverOptions struct {
-	Mode       FailoverMode  // default manual
-	Suspect    time.Duration // heartbeat timeout. Default 500 ms
-	Lease      time.Duration // how long a voter supports the active after a heartbeat. Default 500 ms
-	StepDown   time.Duration // time without a lease until the active steps down (automatic mode). Default 5 s
-	Startup    time.Duration // how long a node that started waits for the others before it takes over without them. Default 2 s
-	Backoff    time.Duration // Backoff is the maximum delay between failovers when there are more than five per minute. Default 30 s; negative: none.
-	Priority   int           // breaks ties between standbys; the highest wins
-	Zone       string        // of this node
-	PreferZone string        // candidates in this zone are preferred
-	Preferred  string        // node that the active role fails back to
-	TakeBack   time.Duration // how long Preferred must be healthy before failback; 0: no automatic failback
+	Mode    FailoverMode  // default manual
+	Suspect time.Duration // heartbeat timeout. Default 500 ms
+	// How long a voter supports the active after a heartbeat. Default 500 ms.
+	Lease time.Duration
+	// time without a lease until the active steps down (automatic mode). Default 5 s.
+	StepDown time.Duration
+	// How long a node that started waits for the others before it takes over without them. Default
+	// 2 s.
+	Startup time.Duration
+	// Backoff is the maximum delay between failovers when there are more than five per minute.
+	// Default 30 s; negative: none.
+	Backoff    time.Duration
+	Priority   int    // breaks ties between standbys; the highest wins
+	Zone       string // of this node
+	PreferZone string // candidates in this zone are preferred
+	Preferred  string // node that the active role fails back to
+	// How long Preferred must be healthy before failback; 0: no automatic failback.
+	TakeBack   time.Duration
 	MaxLoss    MaxLoss
 	LocalReads bool // the active answers reads without a lease
 	// ConfirmedReads delays each reply until a majority has acknowledged a heartbeat that was sent

@@ -65,7 +65,8 @@ func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, 
 		id := m.Cluster.Next(epoch)
 		silent := func(peer string) bool { return !peers.Connected(g.Peers.Mesh, peer) }
 		if blank && slices.ContainsFunc(g.o.DataPeers(), silent) {
-			id.Final = true // With --bootstrap, the ID of an unreachable node would replace a provisional one.
+			// With --bootstrap, the ID of an unreachable node would replace a provisional one.
+			id.Final = true
 		}
 		if err := guard.Adopt(id); err != nil {
 			return false, err
@@ -164,7 +165,9 @@ func (g *Group) mayDiscard(ctx context.Context, source string, common wal.LSN) e
 	committed := min(g.Commit.LSN(), g.Log.End().LSN)
 	if committed <= common || g.Peers.Mesh.Spoke(source) < historyProtocolVersion {
 		g.Alarms.Clear(alarmHistory)
-		return nil // An older version cannot show that data loss was allowed. The records are quarantined (R9).
+		// An older version cannot show that data loss was allowed. The records are quarantined
+		// (R9).
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, epochsTimeout)
 	defer cancel()

@@ -27,7 +27,8 @@ func (a API) promotePointInTime(ctx context.Context, req admin.PromoteRequest, o
 		return admin.PromoteResult{}, admin.Usage("node %s is the active and has already applied every acknowledged write; promote a lagged standby or restore a backup", a.o.Name)
 	}
 	if req.Before != "" {
-		if _, err := predicate.Parse(req.Before); err != nil { // reject a typo before putting the node on hold
+		if _, err := predicate.Parse(req.Before); err != nil {
+			// Reject a typo before putting the node on hold.
 			return admin.PromoteResult{}, err
 		}
 	}
@@ -44,7 +45,8 @@ func (a API) promotePointInTime(ctx context.Context, req admin.PromoteRequest, o
 	m.Held = a.Group.Hold.Since() != nil
 	opts.Cut = &m.Cut
 	if opts.K == nil {
-		opts.K = new(int) // The other nodes cannot ack until they are rebuilt. Package syncset then raises k again.
+		// The other nodes cannot ack until they are rebuilt. Package syncset then raises k again.
+		opts.K = new(int)
 	}
 	plan, err := a.Runner.Plan(ctx, opts)
 	r := a.promoteResult(plan)

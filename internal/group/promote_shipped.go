@@ -34,7 +34,8 @@ func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts 
 		return r, &admin.Error{Code: admin.CodeRefused, Message: warning + "; then repeat the command with --allow-data-loss"}
 	}
 	emit(admin.Event{Message: warning})
-	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil { // nothing has been changed yet
+	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
+		// Nothing has been changed yet.
 		r.Allowed = false
 		return r, err
 	}

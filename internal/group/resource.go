@@ -15,16 +15,17 @@ import (
 // accepting writes. A brief overlap between two machines is inconvenient but safe, because a node
 // that is not the active never replies as if it were.
 type Resource interface {
-	// Acquire acquires or renews the resource. The resource expires unless Take is called about once
-	// per resourceRenewInterval.
+	// Acquire acquires or renews the resource. The resource expires unless Take is called about
+	// once per resourceRenewInterval.
 	Acquire(ctx context.Context) error
 	Release(ctx context.Context) error
 }
 
 const (
 	resourceRenewInterval = time.Second
-	resourceTimeout       = 500 * time.Millisecond // per call; a promotion then proceeds without the resource
-	alarmResource         = "active-address"
+	// Per call; a promotion then proceeds without the resource.
+	resourceTimeout = 500 * time.Millisecond
+	alarmResource   = "active-address"
 )
 
 // resourceState tracks and renews the group's Resource.
@@ -34,8 +35,10 @@ type resourceState struct {
 	alarms   *alarms.Registry
 	logger   *slog.Logger
 
-	held       atomic.Bool
-	until      atomic.Int64  // until is the time, in Unix nanoseconds, up to which a candidate that is about to admit clients may hold the resource.
+	held atomic.Bool
+	// until is the time, in Unix nanoseconds, up to which a candidate that is about to admit
+	// clients may hold the resource.
+	until      atomic.Int64
 	gateClosed chan struct{} // capacity 1
 }
 

@@ -122,7 +122,8 @@ func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStat
 	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
 	if !local && c.ShipSource() == "" { // there is no failover from another cluster
 		o := AddForecast(&c, g.takeoverInput(ctx, c.Active))
-		if was := g.forecast.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") { // The cluster monitor gets here every few seconds.
+		if was := g.forecast.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") {
+			// The cluster monitor gets here every few seconds.
 			g.o.activity.Wake() // so that the peers' rosters poll again
 		}
 	}

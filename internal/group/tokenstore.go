@@ -35,7 +35,8 @@ func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog
 		Dial: func(ctx context.Context, voter, kind string) (net.Conn, error) {
 			return mesh.Open(ctx, voter, kind, o.Group)
 		},
-		Connected: func(voter string) bool { return peers.Connected(mesh, voter) && !gone(voter) }, // A session stays open long after its host has stopped responding.
+		// A session stays open long after its host has stopped responding.
+		Connected: func(voter string) bool { return peers.Connected(mesh, voter) && !gone(voter) },
 		OnFatal:   func(err error) { fatal(err) },
 		Logger:    logger,
 	}

@@ -19,7 +19,9 @@ type writeGate struct {
 
 	open        atomic.Bool
 	openedEpoch atomic.Uint64 // epoch in which the gate was last opened
-	closedEpoch atomic.Uint64 // closedEpoch is the epoch in which this node was active. It is reset to 0 once its clients have been disconnected.
+	// closedEpoch is the epoch in which this node was active. It is reset to 0 once its clients
+	// have been disconnected.
+	closedEpoch atomic.Uint64
 }
 
 // close marks this node as not accepting writes, and records that its clients must move to the next
@@ -45,7 +47,8 @@ func (g *writeGate) DisconnectAfterFailover(ctx context.Context, clients *server
 			switch {
 			case !ok:
 			case m.Node == g.node:
-				g.closedEpoch.CompareAndSwap(left, 0) // this node is active again, so clients can stay
+				// This node is active again, so clients can stay.
+				g.closedEpoch.CompareAndSwap(left, 0)
 			case uint64(m.Epoch) > left && g.closedEpoch.CompareAndSwap(left, 0):
 				clients.DisconnectClients(fmt.Sprintf("node %s is active in epoch %d", m.Node, m.Epoch))
 			}

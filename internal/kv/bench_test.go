@@ -15,7 +15,8 @@ import (
 
 const benchValue = 100
 
-// benchFrames makes frames of perFrame records that each set one of n keys, as a sequencer would have written them.
+// benchFrames makes frames of perFrame records that each set one of n keys, as a sequencer would
+// have written them.
 func benchFrames(b *testing.B, n, frames, perFrame int) []*wal.Frame {
 	b.Helper()
 	c := &frameBuilder{t: b}

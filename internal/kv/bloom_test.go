@@ -16,7 +16,8 @@ import (
 func TestBloomFilter(t *testing.T) {
 	s := openTest(t, Options{})
 	q, log, rng := s.NewSequencer(), frameBuilder{t: t}, rand.New(rand.NewPCG(1, 2))
-	q.bloom.MinKeys, q.metaCache = 64, cache.NewMetaCache(0) // a normal MetaCache would answer for all keys
+	// A normal MetaCache would answer for all keys.
+	q.bloom.MinKeys, q.metaCache = 64, cache.NewMetaCache(0)
 	type name struct{ db, n int }
 	there, flying, asked, spared := map[name]bool{}, []*wal.Frame(nil), 0, 0
 	for step := range 20_000 {

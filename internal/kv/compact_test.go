@@ -93,7 +93,8 @@ func TestFlushSurvivesBrieflyFullDisk(t *testing.T) {
 			if err := s.Flush(); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(4 * time.Second) // simulated time; the next failure is within the same StallLimit
+			// Simulated time; the next failure is within the same StallLimit.
+			time.Sleep(4 * time.Second)
 		}
 	})
 }

@@ -29,7 +29,8 @@ type expiryClock struct {
 }
 
 // maxClockStep is the largest backward step of the wall clock, in milliseconds, that the expiry
-// clock waits out. It follows a larger one, so that a clock once set far ahead does not stop expiry.
+// clock waits out. It follows a larger one, so that a clock once set far ahead does not stop
+// expiry.
 const maxClockStep = 60_000
 
 // renewal records that a write may have extended the TTL of a key or of one of its fields.

@@ -179,7 +179,8 @@ func TestDirSync(t *testing.T) {
 // Pebble retries after a single failed table sync, and the state does not fail.
 func TestTransient(t *testing.T) {
 	var once atomic.Bool
-	const stallLimit = 3 * time.Second // the second try has to succeed within it, on a busy machine too
+	// The second try has to succeed within it, on a busy machine too.
+	const stallLimit = 3 * time.Second
 	f := newFaultyStore(t, stallLimit, func(op errorfs.Op) bool {
 		return op.Kind != errorfs.OpCreate && op.Kind != errorfs.OpFileWrite && isWrite(op, ".sst") && once.CompareAndSwap(false, true)
 	}, syscall.EIO)
@@ -192,7 +193,8 @@ func TestTransient(t *testing.T) {
 		t.Errorf("injected %v, background errors %d", once.Load(), f.s.Metrics().BackgroundErrors)
 	}
 	deadline := time.Now().Add(10 * time.Second)
-	for healing := true; healing && time.Now().Before(deadline); { // until checkPersistentErrors has run
+	// Until checkPersistentErrors has run.
+	for healing := true; healing && time.Now().Before(deadline); {
 		f.s.health.mu.Lock()
 		healing = f.s.health.mu.window != nil
 		f.s.health.mu.Unlock()

@@ -290,9 +290,9 @@ func (l pebbleLogger) Errorf(format string, args ...interface{}) {
 	l.h.logger.Error("pebble", "text", fmt.Sprintf(format, args...))
 }
 
-// Fatalf implements pebble.Logger. Pebble relies on it not to return: a failed write of the MANIFEST leaves its state in
-// memory ahead of the disk. The goroutine is parked, with the locks it holds, so nothing more is written (R10);
-// unwinding it would release them.
+// Fatalf implements pebble.Logger. Pebble relies on it not to return: a failed write of the
+// MANIFEST leaves its state in memory ahead of the disk. The goroutine is parked, with the locks it
+// holds, so nothing more is written (R10); unwinding it would release them.
 func (l pebbleLogger) Fatalf(format string, args ...interface{}) {
 	l.h.park(fmt.Errorf("pebble: "+format, args...))
 }

@@ -62,7 +62,8 @@ func TestResults(t *testing.T) {
 	if ids, err := q.q.ExpiredResults(t0, 10); err != nil || len(ids) != 0 {
 		t.Errorf("expired too early: %q %v", ids, err)
 	}
-	q.record(later, func(x *Txn) { put(x, ":2\r\n", ms(time.Hour)) }) // replaces the previous result
+	// Replaces the previous result.
+	q.record(later, func(x *Txn) { put(x, ":2\r\n", ms(time.Hour)) })
 	if ids, err := q.q.ExpiredResults(later, 10); err != nil || len(ids) != 0 {
 		t.Errorf("one in flight is a candidate: %q %v", ids, err)
 	}

@@ -141,7 +141,8 @@ func benchmarkRemoveLarge(b *testing.B, members int, remove func(c *directWriter
 			b.Fatal(err)
 		}
 		for s.Metrics().DiskBytes > full/100 && full > 2*minShrinkBytes && time.Since(began) < time.Minute {
-			time.Sleep(time.Millisecond) // Pebble removes files in the background without notification
+			// Pebble removes files in the background without notification.
+			time.Sleep(time.Millisecond)
 		}
 		report("space", time.Since(began))
 		b.ReportMetric(float64(full)/1e6, "MB-before")

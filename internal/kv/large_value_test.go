@@ -146,7 +146,8 @@ func TestLargeString(t *testing.T) {
 		if err := it.Close(); err != nil {
 			t.Fatal(err)
 		}
-		l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("k"), value, 0) }) // too late
+		// Too late.
+		l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("k"), value, 0) })
 		u = l.upload(value)
 		l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("again"), value, 0) })
 		l.upload(value)

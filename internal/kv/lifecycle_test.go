@@ -47,7 +47,8 @@ func TestFlushOnFullDisk(t *testing.T) {
 		if err := s.Flush(); !errors.Is(err, ErrFailed) || !errors.Is(err, ErrStalled) {
 			t.Errorf("Flush: %v", err)
 		}
-		if err := <-failed; !errors.Is(err, ErrStalled) || !errors.Is(err, syscall.ENOSPC) { // both the stall and its cause
+		if err := <-failed; !errors.Is(err, ErrStalled) || !errors.Is(err, syscall.ENOSPC) {
+			// Both the stall and its cause.
 			t.Errorf("OnFatal(%v)", err)
 		}
 		if err := s.Close(); err != nil {

@@ -4,8 +4,9 @@ import "repld/wal"
 
 // Metrics holds statistics for status and monitoring. Counters start at zero on Open.
 type Metrics struct {
-	Applied          wal.Position
-	Keys             int64  // in all databases, including expired or flushed keys that await removal
+	Applied wal.Position
+	// In all databases, including expired or flushed keys that await removal.
+	Keys             int64
 	Records          uint64 // records applied
 	Commits          uint64 // Pebble commits that applied them
 	BackgroundErrors uint64

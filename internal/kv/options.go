@@ -30,7 +30,8 @@ type Options struct {
 	// OpenFiles is the maximum number of open files, at least 74. The default, 2048, is more than
 	// level 0 ever holds.
 	OpenFiles int
-	// MemTableBytes is the size of one memtable; default 16 MiB. Two are resident from the first flush on.
+	// MemTableBytes is the size of one memtable; default 16 MiB. Two are resident from the first
+	// flush on.
 	MemTableBytes int64
 	// MemTables is the number of memtables, including those queued for a flush, at which commits
 	// block; default 4.
@@ -38,16 +39,17 @@ type Options struct {
 	// MaxRecordBytes limits the size of a record's effects while it is being built. The default is
 	// the log's limit, wal.DefaultMaxFrameBytes.
 	MaxRecordBytes int
-	// StallLimit is how long a commit, a flush or repeated background errors may last before OnFatal; default 5 s.
-	// Checkpoint and Close get four times as much, because they wait for work whose size grows with the state.
+	// StallLimit is how long a commit, a flush or repeated background errors may last before
+	// OnFatal; default 5 s. Checkpoint and Close get four times as much, because they wait for work
+	// whose size grows with the state.
 	StallLimit time.Duration
 	// OnFatal is called once, when the state cannot safely continue. The node must then stop
 	// serving the group (R10). The error wraps ErrCorrupt if the files are damaged and must be
 	// replaced, or ErrStalled if Pebble is unresponsive. OnFatal must not block or call into the
 	// Store, except for calling Close from another goroutine.
 	OnFatal func(error)
-	// OnMark receives a snapshot at the end of each frame that holds a wal.KindMark record. It must not block; the
-	// receiver closes the snapshot. Nil: marks are skipped.
+	// OnMark receives a snapshot at the end of each frame that holds a wal.KindMark record. It must
+	// not block; the receiver closes the snapshot. Nil: marks are skipped.
 	OnMark func(Mark)
 	// Logger receives Pebble's messages too; default: discard.
 	Logger *slog.Logger

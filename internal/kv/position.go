@@ -45,7 +45,8 @@ func (s *Store) DurablyApplied() (wal.Position, error) {
 	return layout.DecodePosition(v)
 }
 
-// Flush makes everything applied so far durable. It fails, rather than waits, once the state has failed.
+// Flush makes everything applied so far durable. It fails, rather than waits, once the state has
+// failed.
 func (s *Store) Flush() error {
 	if err := s.acquire(); err != nil {
 		return fmt.Errorf("flush: %w", err)
@@ -139,7 +140,8 @@ func openReadOnly(fsys vfs.FS, dir string) (*pebble.DB, func() error, error) {
 		}
 		return err
 	}
-	o := Options{FS: fsys, Dir: dir, CacheBytes: 8 << 20, MemTableBytes: 1 << 20} // both sizes only determine Pebble's cache size, since nothing is written
+	// Both sizes only determine Pebble's cache size, since nothing is written.
+	o := Options{FS: fsys, Dir: dir, CacheBytes: 8 << 20, MemTableBytes: 1 << 20}
 	o.EnsureDefaults()
 	h := newHealth(o)
 	p := pebbleOptions(o, h)

@@ -150,7 +150,8 @@ func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree)
 	}
 	it.release = s.refs.release
 	if r == nil {
-		r, over = s.db, append(over, s.buffer.trees()...) // capture the write buffer first, so that a concurrent drain cannot hide rows
+		// Capture the write buffer first, so that a concurrent drain cannot hide rows.
+		r, over = s.db, append(over, s.buffer.trees()...)
 	}
 	for _, tree := range over {
 		if tree != nil && tree.Len() > 0 {

@@ -43,8 +43,9 @@ const (
 	maxMetaCacheBytes = 14 << 20
 )
 
-// NewSequencer starts evaluating writes. The whole log must have been applied, and from now on nothing may be applied
-// that did not pass through the Sequencer (epoch starts and marks excepted, which change no keys).
+// NewSequencer starts evaluating writes. The whole log must have been applied, and from now on
+// nothing may be applied that did not pass through the Sequencer (epoch starts and marks excepted,
+// which change no keys).
 func (s *Store) NewSequencer() *Sequencer {
 	q := &Sequencer{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), mayHaveGarbage: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes,
 		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowResultExpiry}}
@@ -63,7 +64,8 @@ func (q *Sequencer) OnTouch(fn func(db int, key []byte, how Touch)) { q.onTouch 
 // the state or the log.
 func (q *Sequencer) SetFormatGate(fn func() error) { q.formatGate = fn }
 
-// Begin starts the evaluation of one record at time now. Commit or Abort must end it before the next Begin.
+// Begin starts the evaluation of one record at time now. Commit or Abort must end it before the
+// next Begin.
 func (q *Sequencer) Begin(now time.Time) *Txn {
 	t := &q.txn
 	if t.open {

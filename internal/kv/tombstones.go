@@ -22,10 +22,11 @@ type tombstoneStats struct {
 }
 
 const (
-	ignoredSkips    = 32                    // scans that skip no more rows are ignored
-	skipCost        = 100 * time.Nanosecond // approximate time to skip one row
-	minSkipTime     = 20 * time.Millisecond // minimum time lost before compacting
-	maxCompactBytes = 128 << 20             // larger collections are left to Pebble, because Close waits for a running compaction
+	ignoredSkips = 32                    // scans that skip no more rows are ignored
+	skipCost     = 100 * time.Nanosecond // approximate time to skip one row
+	minSkipTime  = 20 * time.Millisecond // minimum time lost before compacting
+	// Larger collections are left to Pebble, because Close waits for a running compaction.
+	maxCompactBytes = 128 << 20
 )
 
 // add records the number of rows skipped by a scan that started at row.

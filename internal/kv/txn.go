@@ -218,7 +218,8 @@ func (t *Txn) readApplied(row []byte, h cache.Hash, value bool) (Entry, bool, er
 			e.Value = slices.Clip(e.Value)
 			return e, true, nil
 		}
-		if present, _, known := t.q.metaCache.Get(h); known && !present { // job queue scripts read the same missing keys for every job
+		if present, _, known := t.q.metaCache.Get(h); known && !present {
+			// Job queue scripts read the same missing keys for every job.
 			return Entry{}, false, nil
 		}
 	}

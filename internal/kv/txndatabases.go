@@ -133,7 +133,8 @@ func (t *Txn) Move(key []byte, db int) error {
 	if err := t.put(layout.AppendKeyRow(nil, t.mapping[db], key), e.Type, e.Value, e.ExpireAt); err != nil {
 		return err
 	}
-	if e.Rows != 0 { // the row does not change, but shows readers of the log that the rows have moved
+	if e.Rows != 0 {
+		// The row does not change, but shows readers of the log that the rows have moved.
 		defer t.Use(t.Use(db))
 		if err := t.SetRow(key, e.Rows, []byte{layout.NameOwner}, key); err != nil {
 			return err

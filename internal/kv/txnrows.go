@@ -239,7 +239,8 @@ func (q *Sequencer) Garbage(_ time.Time, limit int) ([]ID, error) {
 // memtable again.
 const maxSweepPointDeletes = 1000
 
-// Sweep removes the rows of a collection that Garbage has returned. Consumer groups of a stream have rows of their own, which become garbage in turn.
+// Sweep removes the rows of a collection that Garbage has returned. Consumer groups of a stream
+// have rows of their own, which become garbage in turn.
 func (t *Txn) Sweep(id ID) (bool, error) {
 	if err := t.requireFormatV2(); err != nil {
 		return false, err

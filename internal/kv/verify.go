@@ -25,8 +25,10 @@ type VerifyReport struct {
 	Expiring   int64        `json:"expiring"` // keys with a TTL
 	Tables     int          `json:"tables"`   // files whose blocks were all checked
 	TableBytes int64        `json:"table_bytes"`
-	Ignored    []string     `json:"ignored,omitempty"`  // skipped files that are not part of the state
-	Problems   []string     `json:"problems,omitempty"` // up to maxProblems file problems, then each Inconsistency
+	// Skipped files that are not part of the state.
+	Ignored []string `json:"ignored,omitempty"`
+	// Up to maxProblems file problems, then each Inconsistency.
+	Problems []string `json:"problems,omitempty"`
 }
 
 // maxProblems limits the size of the report for a badly damaged state.

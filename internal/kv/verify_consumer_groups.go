@@ -9,10 +9,13 @@ import (
 // consumerGroupChecker checks the pending entries of one consumer group. If the rows are
 // consistent, both of its sums end at 0.
 type consumerGroupChecker struct {
-	stream     ID // 0 if the rows do not belong to a consumer group
-	entries    uint64
-	counters   uint64 // sum of the consumer's hash per pending entry, minus each consumer's hash times its stored count
-	deliveries uint64 // hashes of (consumer, entry) in the pending rows, minus those in the per-consumer index
+	stream  ID // 0 if the rows do not belong to a consumer group
+	entries uint64
+	// Sum of the consumer's hash per pending entry, minus each consumer's hash times its stored
+	// count.
+	counters uint64
+	// Hashes of (consumer, entry) in the pending rows, minus those in the per-consumer index.
+	deliveries uint64
 }
 
 // consumerHead is the length of a name that begins with a consumer's number.

@@ -126,7 +126,8 @@ func TestDigestCancelledAndLimited(t *testing.T) {
 	defer sn.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()
-	if _, err := sn.Digest(ctx, 1000); !errors.Is(err, context.DeadlineExceeded) { // would take 300 s
+	if _, err := sn.Digest(ctx, 1000); !errors.Is(err, context.DeadlineExceeded) {
+		// Would take 300 s.
 		t.Fatalf("limited digest: %v", err)
 	}
 	a, err := sn.Digest(context.Background(), 1<<40)

@@ -35,10 +35,12 @@ const MaxInconsistencies = 1000
 type rowChecker struct {
 	r       pebble.Reader
 	sys     systemState
-	garbage map[ID]bool          // collections that await Sweep
-	unowned map[ID]bool          // collections that a key holds although their owner row does not name it
-	groups  map[ID]expectedGroup // referenced by a stream (which has a lower ID) but not reached yet
-	found   []Inconsistency
+	garbage map[ID]bool // collections that await Sweep
+	// Collections that a key holds although their owner row does not name it.
+	unowned map[ID]bool
+	// Referenced by a stream (which has a lower ID) but not reached yet.
+	groups map[ID]expectedGroup
+	found  []Inconsistency
 
 	// The following fields describe the current collection.
 	id       ID

@@ -153,7 +153,8 @@ func (v *ReadView) get(in layout.KeyspaceID, key []byte) (Entry, bool, error) {
 	if closer == nil {
 		return Entry{}, false, err
 	}
-	e.Value = largevalue.Append(v.value[:0], e.Value) // the value may already be in this buffer, after its header
+	// The value may already be in this buffer, after its header.
+	e.Value = largevalue.Append(v.value[:0], e.Value)
 	if err := closeRead(closer); err != nil {
 		return Entry{}, false, err
 	}

@@ -92,7 +92,8 @@ func (g *writeBuffer) add(ops []byte, after *applyBatch) {
 	st.buf = append(st.buf, ops...)
 	for rest := st.buf[at:]; len(rest) > 0; {
 		op, next, _ := layout.NextOperation(rest) // validated by addToBatch
-		if op.Kind == layout.KindRangeDelete {    // deletes a collection that is already unreachable
+		if op.Kind == layout.KindRangeDelete {
+			// Deletes a collection that is already unreachable.
 			rest = next
 			continue
 		}

@@ -167,7 +167,8 @@ type breakStmt struct{}
 
 func (breakStmt) exec(*Thread) flow { return flowBreak }
 
-// gotoStmt is from Lua 5.2. Redis rejects it, but scripts stored by earlier releases may contain it.
+// gotoStmt is from Lua 5.2. Redis rejects it, but scripts stored by earlier releases may contain
+// it.
 type gotoStmt struct{ label string }
 
 func (s *gotoStmt) exec(t *Thread) flow {

@@ -10,8 +10,8 @@ import (
 // Table is a Lua table. The keys 1 to len(array) are in the array part. All other keys are in the
 // hash part, in the order of their insertion, so traversal does not depend on the hash seed.
 //
-// Assigning nil leaves the entry in place, which lets a traversal continue from it. Such entries are
-// dropped when a new key finds the hash part full.
+// Assigning nil leaves the entry in place, which lets a traversal continue from it. Such entries
+// are dropped when a new key finds the hash part full.
 type Table struct {
 	Meta     *Table // the metatable, or nil
 	ReadOnly bool   // any change raises an error
@@ -154,8 +154,9 @@ func (tab *Table) insert(key, v Value, hash uint32) {
 	tab.entries = append(tab.entries, e)
 }
 
-// grow makes room for newKey. The array part becomes the largest power of two that is more than half
-// full. Lua has the same rule, so the length of a table with holes is usually the same as in Redis.
+// grow makes room for newKey. The array part becomes the largest power of two that is more than
+// half full. Lua has the same rule, so the length of a table with holes is usually the same as in
+// Redis.
 func (t *Thread) grow(tab *Table, newKey Value) {
 	var byBits [32]int // the number of array indexes of each bit length
 	total := 0

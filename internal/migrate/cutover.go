@@ -12,8 +12,8 @@ import (
 	"repld/internal/redis/psyncclient"
 )
 
-// fencedSetting is a setting that exists from before a cut-over pauses the source until clients may write
-// here. An active that finds it rolls the cut-over back.
+// fencedSetting is a setting that exists from before a cut-over pauses the source until clients may
+// write here. An active that finds it rolls the cut-over back.
 const fencedSetting = "import-fenced"
 
 const (

@@ -144,7 +144,8 @@ func (l *fileLoader) addPart(p *rdb.Part) error {
 		return err
 	}
 	if p.First {
-		l.skip = p.ExpireAt != 0 && p.ExpireAt <= l.now // In a live import l.now is 0, because the source controls expiry.
+		// In a live import l.now is 0, because the source controls expiry.
+		l.skip = p.ExpireAt != 0 && p.ExpireAt <= l.now
 		if l.skip {
 			l.done.Expired++
 		}

@@ -329,7 +329,8 @@ func (f *commandApplier) write(batch []command, uploaded *kv.Upload) error {
 	}
 	err := f.writeThen(func(t *kv.Txn) error {
 		if len(batch) == 0 {
-			return nil // An offset alone needs no record, because replaying this range changes nothing.
+			// An offset alone needs no record, because replaying this range changes nothing.
+			return nil
 		}
 		now, _, err := markOf(t)
 		if err != nil {
@@ -429,7 +430,8 @@ func (i *Importer) Status(ctx context.Context) (s SourceStatus, err error) {
 	if !s.Linked {
 		return s, nil
 	}
-	_ = psyncclient.WithConn(ctx, *m.Source, func(c *psyncclient.Conn) error { // on error, the lag is reported as unknown
+	// On error, the lag is reported as unknown.
+	_ = psyncclient.WithConn(ctx, *m.Source, func(c *psyncclient.Conn) error {
 		end, err := c.Offset(m.ID)
 		if err == nil {
 			s.Behind = max(0, end-i.state.committed.Load())

@@ -51,18 +51,22 @@ type Options struct {
 
 // Importer runs the imports, cut-overs and hand-backs of a group.
 type Importer struct {
-	o               Options
-	loading         atomic.Bool
-	source          atomic.Pointer[psyncclient.Source] // source of the live import; nil: none
-	handedBack      atomic.Bool                        // writes were handed back
-	cutOverRequests chan struct{}                      // capacity 1; a Sentinel has requested the cut-over
-	busy            sync.Mutex                         // held while writing the records of an operation
-	wakeup          chan struct{}                      // capacity 1; tells Run that a mark may need work
-	state           progress
-	cutOverMu       sync.Mutex // serializes CutOver, HandBack and Abort
-	role            struct {
-		sync.Mutex // also held by restrictClients, so that an ended term cannot open or close the group
-		current    *term
+	o          Options
+	loading    atomic.Bool
+	source     atomic.Pointer[psyncclient.Source] // source of the live import; nil: none
+	handedBack atomic.Bool                        // writes were handed back
+	// Capacity 1; a Sentinel has requested the cut-over.
+	cutOverRequests chan struct{}
+	// Held while writing the records of an operation.
+	busy sync.Mutex
+	// Capacity 1; tells Run that a mark may need work.
+	wakeup    chan struct{}
+	state     progress
+	cutOverMu sync.Mutex // serializes CutOver, HandBack and Abort
+	role      struct {
+		// Also held by restrictClients, so that an ended term cannot open or close the group.
+		sync.Mutex
+		current *term
 	}
 	link struct {
 		sync.Mutex

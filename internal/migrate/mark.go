@@ -25,8 +25,9 @@ type mark struct {
 	DB int `json:"db,omitempty"` // database selected in the source's stream
 
 	// Back is the target of a hand-back. The keys stay (Merge), and ID names its replication link.
-	Back      *psyncclient.Source `json:"back,omitempty"`
-	Confirmed bool                `json:"confirmed,omitempty"` // Back is known to have become a master
+	Back *psyncclient.Source `json:"back,omitempty"`
+	// Back is known to have become a master.
+	Confirmed bool `json:"confirmed,omitempty"`
 }
 
 // newOperation returns m with this cluster's name and a new id.
@@ -35,7 +36,8 @@ func (i *Importer) newOperation(m mark) mark {
 	return m
 }
 
-// sameOperation reports whether two marks belong to one operation. Marks without an id are compared by kind.
+// sameOperation reports whether two marks belong to one operation. Marks without an id are compared
+// by kind.
 func (m mark) sameOperation(o mark) bool {
 	return m.Op == o.Op && m.File == o.File && m.Merge == o.Merge &&
 		(m.Source == nil) == (o.Source == nil) && (m.Back == nil) == (o.Back == nil)

@@ -13,9 +13,10 @@ import (
 	"repld/wal"
 )
 
-// R23: under an earlier release, a rebuilt cluster added a backup to the archive of its predecessor,
-// whose backup has the higher position. Expire keeps the backup of the running cluster, and the
-// active refuses the archive, because a restore would return the predecessor's data.
+// R23: under an earlier release, a rebuilt cluster added a backup to the archive of its
+// predecessor, whose backup has the higher position. Expire keeps the backup of the running
+// cluster, and the active refuses the archive, because a restore would return the predecessor's
+// data.
 func TestArchiveMixedByEarlierRelease(t *testing.T) { bubble.Test(t, testArchiveMixedByEarlierRelease) }
 func testArchiveMixedByEarlierRelease(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()

@@ -34,7 +34,8 @@ func archivingNode(t *testing.T, dir *string, epoch int) *cluster {
 }
 
 // R23: a cluster that was rebuilt under its name does not write to the old archive, and a
-// log-shipping copy of the old cluster does not accept the new archive. Both name the two histories.
+// log-shipping copy of the old cluster does not accept the new archive. Both name the two
+// histories.
 func TestRebuiltClusterAndOldCopies(t *testing.T) { bubble.Test(t, testRebuiltClusterAndOldCopies) }
 func testRebuiltClusterAndOldCopies(t *testing.T) {
 	oldDir, newDir := t.TempDir(), t.TempDir()

@@ -141,7 +141,8 @@ func testShippedPromotionInterrupted(t *testing.T) {
 		}
 		return nil
 	})
-	z.group.Alarms.Raise(archiving.AlarmShip, "a promotion was broken off") // see TestInterruptedEndRaisesAlarm of the shipper
+	// See TestInterruptedEndRaisesAlarm of the shipper.
+	z.group.Alarms.Raise(archiving.AlarmShip, "a promotion was broken off")
 	if _, err := z.promote(admin.PromoteRequest{AllowDataLoss: true}); err != nil || z.alarm(archiving.AlarmShip) != "" {
 		t.Errorf("%v, alarm %q", err, z.alarm(archiving.AlarmShip))
 	}

@@ -48,7 +48,9 @@ func newCrashRecorder() *crashRecorder {
 }
 
 func (c *crashRecorder) takeLocked(before string) {
-	for _, percent := range []int{0, 100} { // All or nothing: a real file system that keeps only a part preserves the order of directory changes.
+	// All or nothing: a real file system that keeps only a part preserves the order of directory
+	// changes.
+	for _, percent := range []int{0, 100} {
 		c.all = append(c.all, crashImage{fmt.Sprintf("%s, %d%% of what was not synced is left", before, percent), c.mem.CrashClone(crash(percent, uint64(len(c.all))))})
 	}
 }

@@ -36,7 +36,9 @@ func testDeleteOnFullDisk(t *testing.T) {
 	requireNoError(t, a.write(func(x *kv.Txn) error { return x.Set([]byte("brief"), []byte("x"), expires.UnixMilli()) }))
 	c.waitSettled("a")
 	for _, d := range disks {
-		d.SetCapacity(d.Used() + 3<<19) // This is below the minimum free space, a quarter of the reserve. This disk frees no reserve.
+		// This is below the minimum free space, a quarter of the reserve. This disk frees no
+		// reserve.
+		d.SetCapacity(d.Used() + 3<<19)
 	}
 	until(t, func() error {
 		for _, m := range c.nodes {

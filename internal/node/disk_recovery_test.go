@@ -50,7 +50,8 @@ func testDoubtfulLogDoesNotVote(t *testing.T) {
 	c.waitSettled("a")
 	segments := c.nodes["b"].group.Log.Segments()
 	last := segments[len(segments)-1]
-	left := disk.CrashClone(crash(100, 1)) // killed: no clean-stop mark, and the state has flushed nothing
+	// killed: no clean-stop mark, and the state has flushed nothing.
+	left := disk.CrashClone(crash(100, 1))
 	c.stop("b")
 	editFile(t, left, last.Path, func(b []byte) []byte { b[last.Bytes-1-frameTail] ^= 1; return b })
 	c.disks["b"] = left

@@ -91,7 +91,8 @@ func (c *cluster) expectSameState(active string) {
 
 // A standby whose log was damaged while it was stopped fetches the missing frames from a peer,
 // reports the repair, and remains a voter (R1, R8).
-// Faults: D8, D9, D12 (bytes overwritten in the log of a stopped node: middle, end, header); D19 (a segment removed)
+// Faults: D8, D9, D12 (bytes overwritten in the log of a stopped node: middle, end, header); D19 (a
+// segment removed)
 func TestRepairFromPeer(t *testing.T) {
 	var c *cluster
 	noise := bytes.Repeat([]byte("not a frame, whatever one may think. "), 30)
@@ -210,7 +211,8 @@ func testUnrepairableLogIsQuarantined(t *testing.T) {
 // A damaged state is rebuilt from the node's own log if that is complete, or else from a peer's
 // snapshot. The node remains a voter because its log is intact, but cannot be promoted without a
 // state.
-// Faults: D10 (a table overwritten, found when it is read or checked); D7 (a MANIFEST damaged, removed, or cut so that it opens as an empty state)
+// Faults: D10 (a table overwritten, found when it is read or checked); D7 (a MANIFEST damaged,
+// removed, or cut so that it opens as an empty state)
 func TestStateRebuilt(t *testing.T) {
 	harms := map[string]func(fs vfs.FS) error{
 		"manifest overwritten": func(fs vfs.FS) error {

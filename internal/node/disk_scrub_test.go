@@ -23,7 +23,8 @@ func corruptFile(t *testing.T, fs vfs.FS, path string, off int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = f.WriteAt(bytes.Repeat([]byte("bit rot "), 90), off) // longer than any padding between frames
+	// Longer than any padding between frames.
+	_, err = f.WriteAt(bytes.Repeat([]byte("bit rot "), 90), off)
 	requireNoError(t, errors.Join(err, f.Sync(), f.Close()))
 }
 
@@ -86,7 +87,8 @@ func testScrubState(t *testing.T) {
 	c.start("b")
 	c.waitSettled("a")
 	c.expectSameState("a")
-	if g := c.nodes["b"].group; g.Alarms.Get(store.AlarmState) == "" && g.NodeStatus().Seed == nil { // A rebuild from the log leaves the alarm. One from a snapshot shows in the status.
+	if g := c.nodes["b"].group; g.Alarms.Get(store.AlarmState) == "" && g.NodeStatus().Seed == nil {
+		// A rebuild from the log leaves the alarm. One from a snapshot shows in the status.
 		t.Error("nothing says that the state was built anew")
 	}
 }

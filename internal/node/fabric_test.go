@@ -141,8 +141,10 @@ type fabricConn struct {
 	lost     atomic.Bool
 	link     atomic.Bool // it carries heartbeats
 
-	mu   sync.Mutex
-	held []byte // held buffers writes during a stall. The writer must not block, because it may hold locks and would stop simulated time.
+	mu sync.Mutex
+	// held buffers writes during a stall. The writer must not block, because it may hold locks and
+	// would stop simulated time.
+	held []byte
 }
 
 // Write implements net.Conn.
@@ -160,7 +162,8 @@ func (c *fabricConn) Write(b []byte) (int, error) {
 		c.lost.Store(true)
 		return len(b), nil
 	}
-	return c.writeOrHold(b, !c.link.Load() && !bytes.HasPrefix(b, []byte("RPL"))) // The kind of a connection is known only after the handshake.
+	// The kind of a connection is known only after the handshake.
+	return c.writeOrHold(b, !c.link.Load() && !bytes.HasPrefix(b, []byte("RPL")))
 }
 
 // writeOrHold writes b after any buffered data, or buffers it too.

@@ -286,14 +286,16 @@ func testConsentDuringMaintenance(t *testing.T) {
 	})
 	c.nodes[old].mustSet("still")
 	f.heal()
-	until(t, func() error { // A failover may already have been under way when the active became reachable again.
+	// A failover may already have been under way when the active became reachable again.
+	until(t, func() error {
 		for _, n := range c.names {
 			switch g := c.nodes[n].group; {
 			case g.Runner.Role() != failover.RoleStandby && g.Runner.Role() != failover.RoleActive:
 				return fmt.Errorf("%s is %s", n, g.Runner.Role())
 			case g.Maintenance.Paused() != nil:
 				return fmt.Errorf("%s does not learn that maintenance is over", n)
-			case g.Voter.PausedActive() != "": // Isolating the active before it has confirmed this would disable max_loss.
+			case g.Voter.PausedActive() != "":
+				// Isolating the active before it has confirmed this would disable max_loss.
 				return fmt.Errorf("%s has not heard from the active that maintenance is over", n)
 			}
 		}
@@ -433,7 +435,8 @@ func testSwitchoverRollsBack(t *testing.T) {
 func TestUnhealthyApplication(t *testing.T) { bubble.Test(t, testUnhealthyApplication) }
 func testUnhealthyApplication(t *testing.T) {
 	dir := t.TempDir()
-	c, _ := newAutoCluster(t, func(name string, o *Options) { // A node's health check fails while a file with its name exists.
+	// A node's health check fails while a file with its name exists.
+	c, _ := newAutoCluster(t, func(name string, o *Options) {
 		o.Probe = healthcheck.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
 	})
 	c.start()

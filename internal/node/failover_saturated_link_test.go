@@ -68,7 +68,8 @@ func testHeartbeatsBesideASaturatedLink(t *testing.T) {
 	for i := range 8 {
 		writers.Go(func() {
 			for n := 0; !over.Load(); n++ {
-				_ = c.nodes[active].set(fmt.Sprintf("w%d", i), incompressible(64<<10, uint64(i)<<32|uint64(n))) // may be unknown: its acks wait too
+				// May be unknown: its acks wait too.
+				_ = c.nodes[active].set(fmt.Sprintf("w%d", i), incompressible(64<<10, uint64(i)<<32|uint64(n)))
 			}
 		})
 	}

@@ -133,7 +133,8 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error)
 	}
 	f.links.open[l] = true
 	f.links.Unlock()
-	if now, ok := f.Roster.Active(); ok && now.Node != m.Node { // run may have closed the old links before this one was registered.
+	if now, ok := f.Roster.Active(); ok && now.Node != m.Node {
+		// Run may have closed the old links before this one was registered.
 		_ = l.Close()
 		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", now.Epoch, now.Node)
 	}

@@ -152,7 +152,8 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 	dir := t.TempDir()
 	gate, asked, ended := filepath.Join(dir, "gate"), filepath.Join(dir, "asked"), filepath.Join(dir, "ended")
 	c, f := newAutoCluster(t, func(_ string, o *Options) {
-		o.Failover.StepDown, o.Failover.Suspect, o.Failover.Lease = waitTimeout, 2*time.Second, 2*time.Second // Long timeouts keep a busy machine from causing a failover.
+		// Long timeouts keep a busy machine from causing a failover.
+		o.Failover.StepDown, o.Failover.Suspect, o.Failover.Lease = waitTimeout, 2*time.Second, 2*time.Second
 		o.Hooks = hooks.Options{Timeout: waitTimeout, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
 	})
 	c.start()
@@ -180,7 +181,8 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 	}
 	requireNoError(t, errors.Join(os.WriteFile(gate, nil, 0o600), os.Remove(asked)))
 	f.isolate(old, c.others(old)...)
-	until(t, func() error { _, err := os.Stat(asked); return err }) // the hook runs again for the new failover
+	// The hook runs again for the new failover.
+	until(t, func() error { _, err := os.Stat(asked); return err })
 	requireNoError(t, os.Remove(gate))
 	c.waitElected(epoch, old)
 }

@@ -27,7 +27,8 @@ func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 	if n.o.Invitation == nil || slices.Contains(m.Hearsay, peer.Node) {
 		return
 	}
-	roster := n.o.AllNodes().Without(m.Left...).Without(m.Hearsay...) // The joining node would trust unverified roles, so leave those nodes out.
+	// The joining node would trust unverified roles, so leave those nodes out.
+	roster := n.o.AllNodes().Without(m.Left...).Without(m.Hearsay...)
 	// The membership may have changed since the handshake, or be that of an epoch that has ended.
 	_, member := roster.Find(peer.Node)
 	if !member || m.Epoch != n.group.Fence.Epoch() || !n.group.Active() && !n.group.Follows() {

@@ -59,7 +59,8 @@ type Node struct {
 	ready   chan struct{} // closed once everything runs
 }
 
-// Open locks the data directory and recovers log, state and epoch. The caller calls Run next, or Close.
+// Open locks the data directory and recovers log, state and epoch. The caller calls Run next, or
+// Close.
 func Open(o Options) (_ *Node, err error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -203,7 +204,8 @@ func adminMux(api http.Handler) http.Handler {
 // Ready returns a channel that is closed once all tasks have started.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
-// ServeClients serves the Redis protocol on l until the node stops; with auth, clients must give the password first.
+// ServeClients serves the Redis protocol on l until the node stops; with auth, clients must give
+// the password first.
 func (n *Node) ServeClients(l net.Listener, auth bool) error {
 	err := n.server.Serve(l, auth)
 	if errors.Is(err, backend.ErrClosed) {

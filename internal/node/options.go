@@ -16,10 +16,13 @@ import (
 type Options struct {
 	group.Options
 
-	LogLost func() uint64                                            // LogLost returns the number of dropped log lines, for metrics. It is optional.
-	TLS     *certs.Identity                                          // TLS secures the connections between nodes. If it is nil, they use plain text.
-	Listen  func() (net.Listener, error)                             // Listen opens the peer listener. It is required if there are peers.
-	Dial    func(ctx context.Context, addr string) (net.Conn, error) // default TCP
+	// LogLost returns the number of dropped log lines, for metrics. It is optional.
+	LogLost func() uint64
+	// TLS secures the connections between nodes. If it is nil, they use plain text.
+	TLS *certs.Identity
+	// Listen opens the peer listener. It is required if there are peers.
+	Listen func() (net.Listener, error)
+	Dial   func(ctx context.Context, addr string) (net.Conn, error) // default TCP
 
 	// ListenHeartbeat, if set, opens a separate listener for heartbeats.
 	ListenHeartbeat func() (net.Listener, error)

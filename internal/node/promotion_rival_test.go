@@ -19,7 +19,8 @@ func testGrantedToALoser(t *testing.T) {
 	c.waitSettled("a")
 	epoch := c.nodes["a"].fenceEpoch()
 	c.stop("a")
-	for _, name := range []string{"b", "c"} { // c requests the next epoch and stops before a replies
+	// C requests the next epoch and stops before a replies.
+	for _, name := range []string{"b", "c"} {
 		if err := c.nodes[name].group.Fence.Grant(epoch+1, "c", wal.SyncSet{Version: 1}); err != nil {
 			t.Fatal(err)
 		}

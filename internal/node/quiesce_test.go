@@ -56,7 +56,8 @@ func startIdleGroups(t *testing.T, n int, tune func(name string, o *Options)) (a
 			o.Heartbeat, o.Gossip, o.Raft.Election, o.QuiesceAfter = 0, 0, 0, quiesceAfter
 			o.Clock = func() failover.Mono { return failover.Mono(time.Since(began)) }
 			o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, StepDown: time.Second}
-			if o.Sync.Policy, o.Forward = group.PolicyShrink, true; i == 1 { // this group renews its lease every second
+			if o.Sync.Policy, o.Forward = group.PolicyShrink, true; i == 1 {
+				// This group renews its lease every second.
 				o.Resource = nodeResource{g.address, name}
 			}
 			o.AdvertisedAddr, o.Sentinel.Announce = name+":6379", name+":26379"

@@ -115,7 +115,8 @@ func testSeedFromArchive(t *testing.T) {
 func TestSeedFallsBack(t *testing.T) {
 	remove := func(folder string) func(t *testing.T, dir string, f *faultyStore) {
 		return func(t *testing.T, dir string, _ *faultyStore) {
-			until(t, func() error { return os.RemoveAll(filepath.Join(dir, "shop", "default", folder)) }) // the archiver may be writing there
+			// The archiver may be writing there.
+			until(t, func() error { return os.RemoveAll(filepath.Join(dir, "shop", "default", folder)) })
 		}
 	}
 	each := func(folder string, change func(b []byte) []byte) func(t *testing.T, dir string, f *faultyStore) {
@@ -348,7 +349,9 @@ func TestReseedFromArchive(t *testing.T) {
 			b := c.nodes["b"]
 			end := b.logEnd()
 			r := b.reseed(t, admin.ReseedRequest{Archive: true, Only: true})
-			if r.From != "archive" || r.Applied.LSN < r.Position.LSN || r.Note != "" { // The node applies only what it knows to be committed. The comparison below waits for the rest.
+			if r.From != "archive" || r.Applied.LSN < r.Position.LSN || r.Note != "" {
+				// The node applies only what it knows to be committed. The comparison below waits
+				// for the rest.
 				t.Fatalf("%+v", r)
 			}
 			if tc.budget < 1<<30 && b.logStart().LSN <= r.Position.LSN-1 && b.logStart().LSN == 0 {
@@ -418,7 +421,8 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	if err := try(a, admin.ReseedRequest{Node: "b", Archive: true, Only: true}); !refused(err) || !strings.Contains(err.Error(), "damaged") {
 		t.Fatalf("a damaged archive: %v", err)
 	}
-	if lacks, now := b.stateMissingReason(), b.applied(); lacks != "" || now.LSN < before.LSN { // it goes on applying
+	if lacks, now := b.stateMissingReason(), b.applied(); lacks != "" || now.LSN < before.LSN {
+		// It goes on applying.
 		t.Errorf("a refused reseed changed the state: applied %s, was %s, lacks %q", now, before, lacks)
 	}
 	if durable.Exists(c.disks["b"], "data/groups/default/"+"incoming.backup") {

@@ -155,7 +155,8 @@ func testRewindDuringTrim(t *testing.T) {
 	a.mustSet("two")
 }
 
-// A checkpoint that is damaged, or that the log does not reach back to, is not used: the node is seeded by its peer as before.
+// A checkpoint that is damaged, or that the log does not reach back to, is not used: the node is
+// seeded by its peer as before.
 func TestRewindImpossible(t *testing.T) { bubble.Test(t, testRewindImpossible) }
 func testRewindImpossible(t *testing.T) {
 	c := divergedPair(t, nil)

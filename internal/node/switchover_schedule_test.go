@@ -41,7 +41,8 @@ func (m *member) outcome(since uint64) (text string) {
 func TestScheduledSwitchover(t *testing.T) { bubble.Test(t, testScheduledSwitchover) }
 func testScheduledSwitchover(t *testing.T) {
 	c := startThreeNodes(t, nil)
-	c.nodes["b"].mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour), Reason: "kernel"}) // Any node forwards the request to the active.
+	// Any node forwards the request to the active.
+	c.nodes["b"].mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour), Reason: "kernel"})
 	old := c.nodes["a"]
 	planned := *old.group.Schedule.Get()
 	c.stop("a")

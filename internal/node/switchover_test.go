@@ -44,7 +44,8 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 		until(t, func() error {
 			select {
 			case err := <-done:
-				if err == nil || !strings.Contains(err.Error(), "not ready") { // its acks count a moment after it has caught up
+				if err == nil || !strings.Contains(err.Error(), "not ready") {
+					// Its acks count a moment after it has caught up.
 					t.Fatalf("over before the hook was asked: %v", err)
 				}
 				go begin()

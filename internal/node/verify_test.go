@@ -154,7 +154,8 @@ func testVerifyKinds(t *testing.T) {
 	}
 }
 
-// A standby whose state is being replaced is not promotable, and its active refuses to have its own replaced (R11).
+// A standby whose state is being replaced is not promotable, and its active refuses to have its own
+// replaced (R11).
 func TestReplaceStateBlocksPromotion(t *testing.T) { bubble.Test(t, testReplaceStateBlocksPromotion) }
 func testReplaceStateBlocksPromotion(t *testing.T) {
 	c := startThreeNodes(t, nil)

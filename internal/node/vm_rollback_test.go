@@ -42,7 +42,8 @@ func testActiveVMRollback(t *testing.T) {
 	}
 }
 
-// repeatLast appends the records of a log's last frame once more, in the same epoch, and returns the new end.
+// repeatLast appends the records of a log's last frame once more, in the same epoch, and returns
+// the new end.
 func repeatLast(t *testing.T, l *wal.Log) wal.Position {
 	t.Helper()
 	last, err := l.FrameAt(l.End().LSN)

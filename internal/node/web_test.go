@@ -14,7 +14,8 @@ import (
 	"repld/internal/testutil/bubble"
 )
 
-// startSingleNode runs a node without peers on a file system in memory until the test ends, and returns it once it is active.
+// startSingleNode runs a node without peers on a file system in memory until the test ends, and
+// returns it once it is active.
 func startSingleNode(t *testing.T, fs vfs.FS) *Node {
 	t.Helper()
 	n, err := Open(Options{Options: group.Options{Cluster: "shop", Name: "a", Dir: "data", FS: fs, SegmentBytes: 256 << 10}})

@@ -64,7 +64,8 @@ type Witness struct {
 	ready   chan struct{} // closed once everything runs
 }
 
-// OpenWitness locks the data directory and recovers epoch and token log. The caller calls Run next, or Close.
+// OpenWitness locks the data directory and recovers epoch and token log. The caller calls Run next,
+// or Close.
 func OpenWitness(o Options) (_ *Witness, err error) {
 	o.EnsureDefaults()
 	o.Own.Witness = true
@@ -275,7 +276,8 @@ func (w *Witness) adoptMaintenance(next failover.Maintenance) {
 		return
 	}
 	if _, err := w.maintenance.Set(next); err != nil {
-		w.logger.Warn("could not record the maintenance setting", "error", err) // the next heartbeat retries
+		// The next heartbeat retries.
+		w.logger.Warn("could not record the maintenance setting", "error", err)
 	}
 }
 

@@ -50,7 +50,8 @@ const remountTimeout = 3 * time.Minute
 // namespace ends.
 func (d *disk) attach() error {
 	probe := filepath.Join(d.mount, ".writable")
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // there is no notification when a namespace ends
+	// There is no notification when a namespace ends.
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		if err := runTool("mount", "-o", "loop", d.image, d.mount); err != nil {
 			return err
 		}
@@ -81,7 +82,8 @@ func (d *disk) detach() (err error) {
 	return err
 }
 
-// ioctl numbers and flags of linux/fs.h and ext4: shut down without flushing the journal, as a power cut does.
+// ioctl numbers and flags of linux/fs.h and ext4: shut down without flushing the journal, as a
+// power cut does.
 const (
 	fsIocShutdown = 0x8004587d // _IOR('X', 125, __u32)
 	noLogFlush    = 2

@@ -1,5 +1,6 @@
-// Package torture hurts real repld processes below one folder, with the tools that this machine offers, and holds that no acknowledged write is lost. `tools/torture` and
-// `replctl torture` are its two faces; the runbook is docs/operating/torture.md.
+// Package torture hurts real repld processes below one folder, with the tools that this machine
+// offers, and holds that no acknowledged write is lost. `tools/torture` and `replctl torture` are
+// its two faces; the runbook is docs/operating/torture.md.
 //
 // # A run
 //
@@ -9,11 +10,13 @@
 //	                   load: clients that write, read and remember (internal/torture/history)
 //	                   one fault after another
 //
-// Each scenario is one file, scenario_NAME.go, and says which rows of the fault catalogue it asserts. What this machine cannot do is reported as skipped, with
-// the reason, and its rows are not called covered.
+// Each scenario is one file, scenario_NAME.go, and says which rows of the fault catalogue it
+// asserts. What this machine cannot do is reported as skipped, with the reason, and its rows are
+// not called covered.
 //
 // The serial scenarios judge only what clients observe. They have their own cluster and rounds
-// (serial_*.go), network (package peernet), clients (package workload) and checker (package serial).
+// (serial_*.go), network (package peernet), clients (package workload) and checker (package
+// serial).
 //
 // # What every other scenario asserts at its end
 //
@@ -27,6 +30,7 @@
 //
 // # What it touches
 //
-// Processes that it started, by their pid; files below its folder and sockets in a temporary one; with root, loop devices, mounts below its folder and network namespaces with names
-// of its own. It leaves none of it behind unless it is killed.
+// Processes that it started, by their pid; files below its folder and sockets in a temporary one;
+// with root, loop devices, mounts below its folder and network namespaces with names of its own. It
+// leaves none of it behind unless it is killed.
 package torture

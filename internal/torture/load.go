@@ -27,8 +27,9 @@ const (
 
 // load is a set of concurrent clients that use one node at a time and record their results.
 type load struct {
-	tag    string // part of every key name
-	reads  bool   // issue linearizable reads; false if the node may be isolated without a lease (R14)
+	tag string // part of every key name
+	// Issue linearizable reads; false if the node may be isolated without a lease (R14).
+	reads  bool
 	pace   time.Duration
 	began  time.Time // start of the scenario; the time base of all loads
 	target atomic.Pointer[node]
@@ -41,9 +42,10 @@ type load struct {
 	elements  history.Elements
 	workers   []*history.Worker
 	replace   map[string]*redis.Script // scripts that replace a whole collection, by shape
-	tenures   *history.Tenures         // shared by all loads, including those pinned to an old active
-	acked     atomic.Int64             // commands of all kinds
-	groupOps  [clients/clientsPerKey + 1]atomic.Int64
+	// Shared by all loads, including those pinned to an old active.
+	tenures  *history.Tenures
+	acked    atomic.Int64 // commands of all kinds
+	groupOps [clients/clientsPerKey + 1]atomic.Int64
 
 	mu      sync.Mutex
 	moved   chan struct{}      // closed at the next move

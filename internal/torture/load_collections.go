@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	pageElements = 400 // elements per collection before clients switch keys; exceeds the packed encoding
+	// Elements per collection before clients switch keys; exceeds the packed encoding.
+	pageElements = 400
 	largeParts   = 150 // enough elements to be stored as separate rows
 )
 

@@ -15,13 +15,15 @@ type Options struct {
 	// Failpoints is the path of a repld built with the failpoints tag. It defaults to Repld if that
 	// has the tag. Without such a binary, the failpoints scenario is skipped.
 	Failpoints string
-	Dir        string        // work directory (required); each run creates a subdirectory and touches nothing else
-	Budget     time.Duration // for all scenarios together, default 2m
+	// Work directory (required); each run creates a subdirectory and touches nothing else.
+	Dir    string
+	Budget time.Duration // for all scenarios together, default 2m
 	// MinKills and MinCuts are minimum totals of kills and power cuts. To reach them, scenarios may
 	// run for up to three times their share of the budget.
 	MinKills, MinCuts int
 	Scenarios         []string // names; default: all
-	Seed              uint64   // selects the faults, but not process scheduling; default: from the clock
+	// Selects the faults, but not process scheduling; default: from the clock.
+	Seed uint64
 	// Pace is each client's pause between commands (default 1ms). Without it, the clients would
 	// leave a small machine no CPU for the faults.
 	Pace   time.Duration

@@ -17,7 +17,8 @@ type process struct {
 	done chan struct{} // closed when it has ended
 }
 
-// launch starts a program. It dies with this process (Pdeathsig), so that a killed run leaves nothing running.
+// launch starts a program. It dies with this process (Pdeathsig), so that a killed run leaves
+// nothing running.
 func launch(logPath string, env []string, args ...string) (*process, error) {
 	out, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {

@@ -17,13 +17,15 @@ const (
 
 // Report is the result of a run.
 type Report struct {
-	Version    string        `json:"version"` // repld version
-	Seed       uint64        `json:"seed"`
-	Took       time.Duration `json:"took_ns"`
-	Rows       []Row         `json:"scenarios"`
-	Total      Row           `json:"total"`
-	Covered    []string      `json:"covered"`     // rows of docs/faults.md covered by a passed scenario
-	NotCovered []string      `json:"not_covered"` // rows of scenarios that were skipped, failed, or did not reach them
+	Version string        `json:"version"` // repld version
+	Seed    uint64        `json:"seed"`
+	Took    time.Duration `json:"took_ns"`
+	Rows    []Row         `json:"scenarios"`
+	Total   Row           `json:"total"`
+	// Rows of docs/faults.md covered by a passed scenario.
+	Covered []string `json:"covered"`
+	// Rows of scenarios that were skipped, failed, or did not reach them.
+	NotCovered []string `json:"not_covered"`
 }
 
 // Row is the result of one scenario.

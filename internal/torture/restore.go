@@ -140,7 +140,8 @@ func (c *restoreRun) restore(dir string, args []string) (r restoreResult, err er
 			c.took = time.Since(began)
 			return r, json.Unmarshal(out.Bytes(), &r)
 		}
-		if strings.Contains(said.String(), notEmpty) { // the previous attempt was killed after it had finished
+		if strings.Contains(said.String(), notEmpty) {
+			// The previous attempt was killed after it had finished.
 			if err := os.RemoveAll(dir); err != nil {
 				return r, err
 			}

@@ -217,7 +217,8 @@ func (p *scenarioRun) awaitWritable(n *node) error {
 	})
 }
 
-// awaitCaughtUp waits until every node follows the active, votes, and has applied what was committed when this began.
+// awaitCaughtUp waits until every node follows the active, votes, and has applied what was
+// committed when this began.
 func (p *scenarioRun) awaitCaughtUp() error {
 	var target admin.NodeStatus
 	err := p.awaitProgress(60*time.Second, "the active reports its status", func() (err error) {

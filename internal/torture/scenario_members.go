@@ -33,7 +33,8 @@ func runMembers(_ context.Context, p *scenarioRun) error {
 	if err := side.awaitStable(); err != nil {
 		return sideGroupError(err)
 	}
-	for _, g := range []*scenarioRun{p, side} { // split the usual number of clients between the groups
+	// Split the usual number of clients between the groups.
+	for _, g := range []*scenarioRun{p, side} {
 		g.load = g.startLoad("0", clients/2, true, g.active)
 	}
 	for p.nextRound() {
@@ -103,7 +104,8 @@ func (p *scenarioRun) retryReplace(group string, old, spare *node) error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		if st, _ := at.Status(ctx, false); st.Active == old.name {
-			_, _ = at.Switchover(ctx, admin.SwitchoverRequest{}, nil) // if this fails, the next command is refused
+			// If this fails, the next command is refused.
+			_, _ = at.Switchover(ctx, admin.SwitchoverRequest{}, nil)
 		}
 		_, err := at.Add(ctx, admin.AddRequest{Node: spare.name, Addrs: []string{spare.addr}, Replaces: old.name}, nil)
 		return err

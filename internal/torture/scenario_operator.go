@@ -160,7 +160,8 @@ func (p *scenarioRun) expectStartFailure(config, want string) error {
 	return nil
 }
 
-// startSecondDaemon starts a second daemon on the directory of a running one, with sockets of its own.
+// startSecondDaemon starts a second daemon on the directory of a running one, with sockets of its
+// own.
 func (p *scenarioRun) startSecondDaemon() error {
 	n := p.fleet.nodes[p.fleet.order[p.rnd.IntN(3)]]
 	config, err := p.otherConfig(n, n.data, n.name)

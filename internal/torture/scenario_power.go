@@ -216,7 +216,8 @@ func (c *powerCutter) arm() string {
 	return name
 }
 
-// cutOnce stops all threads, cuts the power, kills the process, mounts again, and compares the disk with what the node had promised.
+// cutOnce stops all threads, cuts the power, kills the process, mounts again, and compares the disk
+// with what the node had promised.
 func (c *powerCutter) cutOnce() error {
 	p, n := c.p, c.node
 	if err := n.proc.freeze(); err != nil {

@@ -73,7 +73,8 @@ func keptOnFailure(t *testing.T) string {
 	return dir
 }
 
-// runShort runs the short form of a scenario: one round of each of its faults. NIGHTLY=1 gives each a minute.
+// runShort runs the short form of a scenario: one round of each of its faults. NIGHTLY=1 gives each
+// a minute.
 func runShort(t *testing.T, name string, inShort bool) {
 	t.Parallel() // mostly waiting
 	if testing.Short() && !inShort {
@@ -120,7 +121,8 @@ func runShort(t *testing.T, name string, inShort bool) {
 func TestKill(t *testing.T) { runShort(t, "kill", true) }
 
 // TestFailpoints checks the same rules as TestKill, with kills at failpoints.
-// Faults: P1 (SIGKILL of real processes at named steps of write, sync, send, ack, apply, flush, manifest, promotion)
+// Faults: P1 (SIGKILL of real processes at named steps of write, sync, send, ack, apply, flush,
+// manifest, promotion)
 func TestFailpoints(t *testing.T) { runShort(t, "failpoints", false) }
 
 // TestRestartLoop checks that a crash loop consumes no epochs and no disk space.
@@ -128,11 +130,13 @@ func TestFailpoints(t *testing.T) { runShort(t, "failpoints", false) }
 func TestRestartLoop(t *testing.T) { runShort(t, "restart-loop", false) }
 
 // TestFreeze checks R2, R3, R9 and R15 for a frozen active.
-// Faults: P3 (SIGSTOP and SIGCONT of the active, promotion in between); H9 (its suffix is set aside)
+// Faults: P3 (SIGSTOP and SIGCONT of the active, promotion in between); H9 (its suffix is set
+// aside)
 func TestFreeze(t *testing.T) { runShort(t, "freeze", true) }
 
 // TestAutomatic checks R1, R2, R5, R14 and R15 with automatic failover.
-// Faults: P1 (SIGKILL of the active, automatic failover); P3 (SIGSTOP and SIGCONT of the active, automatic failover, reads linearizable)
+// Faults: P1 (SIGKILL of the active, automatic failover); P3 (SIGSTOP and SIGCONT of the active,
+// automatic failover, reads linearizable)
 func TestAutomatic(t *testing.T) { runShort(t, "automatic", false) }
 
 // TestAutomaticFile is TestAutomatic with the token in a shared directory. No two actives may
@@ -145,7 +149,8 @@ func TestAutomaticFile(t *testing.T) { runShort(t, "automatic-file", false) }
 func TestAutomaticEtcd(t *testing.T) { runShort(t, "automatic-etcd", false) }
 
 // TestSaturation checks that overload and packet loss cause no failover with the default settings.
-// Faults: P4 (CPU and disk saturated: no false failover); W5 (20 % of all packets lost, automatic failover: none happens)
+// Faults: P4 (CPU and disk saturated: no false failover); W5 (20 % of all packets lost, automatic
+// failover: none happens)
 func TestSaturation(t *testing.T) { runShort(t, "saturation", false) }
 
 // TestPowerAlone checks R1 and R8 on a real ext4 file system.
@@ -153,20 +158,24 @@ func TestSaturation(t *testing.T) { runShort(t, "saturation", false) }
 func TestPowerAlone(t *testing.T) { runShort(t, "power-alone", true) }
 
 // TestPower checks R1, R3 and R8 on a real ext4 file system, including during promotions.
-// Faults: D2, D21 (power cuts of one node of three, also at failpoints); D22 (of a candidate: its epoch file is not older than what it was granted)
+// Faults: D2, D21 (power cuts of one node of three, also at failpoints); D22 (of a candidate: its
+// epoch file is not older than what it was granted)
 func TestPower(t *testing.T) { runShort(t, "power", false) }
 
 // TestLossy checks R1 and R10 on a disk that reorders unsynced writes or drops data when a sync
 // fails.
-// Faults: D2 (FUSE: power cuts that keep any of the unsynced writes); D4 (FUSE: a failed sync that drops its pages); D16 (FUSE: slow syncs)
+// Faults: D2 (FUSE: power cuts that keep any of the unsynced writes); D4 (FUSE: a failed sync that
+// drops its pages); D16 (FUSE: slow syncs)
 func TestLossy(t *testing.T) { runShort(t, "lossy", false) }
 
 // TestWire checks R1, R2, R4 and R12 over faulty links.
-// Faults: W1, W2 (links held by a proxy); W4 (reset and refused at random); W6 (delay); W7 (20 bytes a second); W8 (both directions held); W11 (bits flipped)
+// Faults: W1, W2 (links held by a proxy); W4 (reset and refused at random); W6 (delay); W7 (20
+// bytes a second); W8 (both directions held); W11 (bits flipped)
 func TestWire(t *testing.T) { runShort(t, "wire", false) }
 
 // TestPartition checks R2 and R5 in network namespaces.
-// Faults: W1, W2 (nftables, both ways and one way); W5 (1 to 20 % of packets dropped); H8 (promotion on both sides)
+// Faults: W1, W2 (nftables, both ways and one way); W5 (1 to 20 % of packets dropped); H8
+// (promotion on both sides)
 func TestPartition(t *testing.T) { runShort(t, "partition", false) }
 
 // TestMembers checks R1, R2 and R16 while nodes are replaced.
@@ -178,12 +187,14 @@ func TestMembers(t *testing.T) { runShort(t, "members", false) }
 func TestStrace(t *testing.T) { runShort(t, "strace", false) }
 
 // TestFullDisk checks R10 and R12 on full and read-only disks.
-// Faults: D3, D5, D6 (tmpfs that is full, its last write cut short); D18 (ext4 remounted with abort)
+// Faults: D3, D5, D6 (tmpfs that is full, its last write cut short); D18 (ext4 remounted with
+// abort)
 func TestFullDisk(t *testing.T) { runShort(t, "full-disk", false) }
 
 // TestOperator checks R5 and R11 under operator mistakes.
-// Faults: H2 (an old copy of the node's directory put back); D23 (directory removed); H10 (a second process); H3 (another node's directory); P7 (descriptors taken);
-// P8 (a command of a real process panics under the sequencer's lock)
+// Faults: H2 (an old copy of the node's directory put back); D23 (directory removed); H10 (a second
+// process); H3 (another node's directory); P7 (descriptors taken); P8 (a command of a real process
+// panics under the sequencer's lock)
 func TestOperator(t *testing.T) { runShort(t, "operator", false) }
 
 // TestReport checks that skipped and failed scenarios add no coverage.

@@ -140,7 +140,8 @@ func TestClientFollowsAutomatic(t *testing.T) {
 	if _, err := reader.Write(ctx, "SET", "n0", "1"); !errors.As(err, &refused) || refused.Code != "NOPERM" {
 		t.Errorf("a user who only reads: %v", err)
 	}
-	follower := redis.NewFailoverClient(&redis.FailoverOptions{ // one TLSConfig, for Sentinels and nodes
+	// One TLSConfig, for Sentinels and nodes.
+	follower := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: "test", SentinelAddrs: []string{c.Node("a").SentinelAddr, c.Node("b").SentinelAddr}, Username: "reader", Password: "r3ad", TLSConfig: &tls.Config{RootCAs: authority},
 	})
 	defer follower.Close()

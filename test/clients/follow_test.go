@@ -173,7 +173,8 @@ func goRedis(_ *testing.T, c *cluster.Cluster, key string, n *counter) func() {
 	}
 }
 
-// program is a client that prints "ok N" or "err REASON" for each increment, until its standard input ends.
+// program is a client that prints "ok N" or "err REASON" for each increment, until its standard
+// input ends.
 func program(argv []string) clientStarter {
 	return func(t *testing.T, c *cluster.Cluster, key string, n *counter) func() {
 		argv := append(append(slices.Clip(argv), "test", key), sentinels(c)...)

@@ -24,7 +24,8 @@ import (
 // the worst moment. Across switchovers and a kill, no increment may be lost, and none may be
 // duplicated unless its reply was lost (R1, R13, R17).
 //
-// Faults: R8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL of the active under go-redis with its default retries)
+// Faults: R8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL
+// of the active under go-redis with its default retries)
 func TestRepeatedPipelines(t *testing.T) {
 	c := startSentinelCluster(t, cluster.Spec{})
 	a, b, x := c.Node("a"), c.Node("b"), c.Node("c")
@@ -83,7 +84,8 @@ type retryingClient struct {
 }
 
 func (r *retryingClient) run(t *testing.T) {
-	rdb := redis.NewClient(&redis.Options{Addr: r.node.TCP, Dialer: r.dial, ReadTimeout: time.Minute}) // a timed-out INCR could execute among later ones
+	// A timed-out INCR could execute among later ones.
+	rdb := redis.NewClient(&redis.Options{Addr: r.node.TCP, Dialer: r.dial, ReadTimeout: time.Minute})
 	defer rdb.Close()
 	for r.ctx.Err() == nil {
 		p := rdb.Pipeline()

@@ -35,7 +35,8 @@ type buildOnce struct {
 	err error
 }
 
-// reportMissing reports a client that is not installed in a subtest, so that the other clients still run.
+// reportMissing reports a client that is not installed in a subtest, so that the other clients
+// still run.
 func reportMissing(t *testing.T, format string, args ...any) {
 	t.Helper()
 	t.Run("missing client", func(t *testing.T) { testenv.Missing(t, "clients", format, args...) })

@@ -166,7 +166,8 @@ func TestJobQueues(t *testing.T) {
 		q.stop()
 	}
 	for name, q := range queues {
-		cluster.MustConverge(t, 3*time.Minute, func() error { // asynq retries an abandoned job after two minutes
+		// Asynq retries an abandoned job after two minutes.
+		cluster.MustConverge(t, 3*time.Minute, func() error {
 			if err := q.checkDrained(); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}

@@ -89,7 +89,8 @@ func switchover(t *testing.T, from, to *cluster.Node) {
 // majority, and not when its node is isolated or was frozen during a promotion. The old active
 // disconnects its clients once it learns of the promotion.
 //
-// Faults: P3 (SIGSTOP of the active over a promotion), W1 (SIGSTOP of both standbys leaves the active alone)
+// Faults: P3 (SIGSTOP of the active over a promotion), W1 (SIGSTOP of both standbys leaves the
+// active alone)
 func TestSentinelView(t *testing.T) {
 	c := startSentinelCluster(t, cluster.Spec{})
 	a, b := c.Node("a"), c.Node("b")

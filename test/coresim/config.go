@@ -17,19 +17,20 @@ const (
 
 // Config is everything that a run depends on.
 type Config struct {
-	Seed              uint64
-	Nodes             int    // data nodes, 1 to 4
-	K                 int    // acks that a commit needs
-	Shared            bool   // one token store for all nodes
-	Shrink            bool   // the sync set is made smaller when members do not ack
-	Lagged            int    // node that applies late, -1 none
-	Slow              bool   // disks take up to 30 ms instead of 3
-	Loss              int    // messages dropped per 1000
-	WriteInterval     Time   // mean time between client writes
-	TimeoutDivisor    int    // divides the role machine's production timeouts
-	Drift             int    // maximum clock drift, in parts per 1000
-	Length            Time   // duration of the fault phase
-	Leases            bool   // nodes exchange heartbeats, and the active answers reads under a lease (R14)
+	Seed           uint64
+	Nodes          int  // data nodes, 1 to 4
+	K              int  // acks that a commit needs
+	Shared         bool // one token store for all nodes
+	Shrink         bool // the sync set is made smaller when members do not ack
+	Lagged         int  // node that applies late, -1 none
+	Slow           bool // disks take up to 30 ms instead of 3
+	Loss           int  // messages dropped per 1000
+	WriteInterval  Time // mean time between client writes
+	TimeoutDivisor int  // divides the role machine's production timeouts
+	Drift          int  // maximum clock drift, in parts per 1000
+	Length         Time // duration of the fault phase
+	// Nodes exchange heartbeats, and the active answers reads under a lease (R14).
+	Leases            bool
 	Elections         bool   // automatic failover; requires Leases
 	Preferred         string // preferred active, "" for none
 	Confirmed         bool   // a majority confirms each read
@@ -49,28 +50,35 @@ type Kind string
 
 // Faults and operator commands.
 const (
-	Crash               Kind = "crash"       // power loss, with a restart after For; Arg selects how much unsynced data is lost
-	CrashWrite          Kind = "crash-write" // power fails at the Arg-th operation on its epoch file
-	FailSync            Kind = "fail-sync"   // the next sync of its log fails (R10)
-	Pause               Kind = "pause"       // the process is paused for For
-	Cut                 Kind = "cut"         // the link between node and peer is cut one way for For, or both ways if Arg is 1
-	Isolate             Kind = "isolate"     // node is cut off from its peers for For, and from the token store if Arg is 1
-	CutStore            Kind = "cut-store"   // node does not reach the shared token store for For
-	StoreDown           Kind = "store-down"  // no node reaches the token store
-	Resets              Kind = "resets"      // node's heartbeat connections are reset
-	Maintain            Kind = "maintain"    // an operator pauses failover, or resumes it if Arg is 1 or 2
-	PacketLoss          Kind = "noise"       // 1 of 8 messages is lost for For
-	CorruptTail         Kind = "rot"         // crash, and the last frame of the log is damaged (R8)
-	Wipe                Kind = "wipe"        // crash, and the disk is lost (R11)
-	Copy                Kind = "copy"        // a copy of the node's disk is made
-	OldCopy             Kind = "old-copy"    // crash, and the last disk copy is restored
-	Trim                Kind = "trim"        // the log is trimmed even if a standby needs it
-	Promote             Kind = "promote"     // Arg is 0, or 1 + the requested k
-	PromoteTwo          Kind = "promote-two" // node and peer are promoted concurrently
-	Force               Kind = "force"       // promote with consent to data loss; Arg as for promote
-	PartitionAndPromote Kind = "coup"        // node is cut off from the actives only, for For, and is promoted
-	Switchover          Kind = "switchover"  // from the current active to node
-	Demote              Kind = "demote"      // demotes the current active
+	// Power loss, with a restart after For; Arg selects how much unsynced data is lost.
+	Crash Kind = "crash"
+	// Power fails at the Arg-th operation on its epoch file.
+	CrashWrite Kind = "crash-write"
+	FailSync   Kind = "fail-sync" // the next sync of its log fails (R10)
+	Pause      Kind = "pause"     // the process is paused for For
+	// The link between node and peer is cut one way for For, or both ways if Arg is 1.
+	Cut Kind = "cut"
+	// Node is cut off from its peers for For, and from the token store if Arg is 1.
+	Isolate   Kind = "isolate"
+	CutStore  Kind = "cut-store"  // node does not reach the shared token store for For
+	StoreDown Kind = "store-down" // no node reaches the token store
+	Resets    Kind = "resets"     // node's heartbeat connections are reset
+	// An operator pauses failover, or resumes it if Arg is 1 or 2.
+	Maintain    Kind = "maintain"
+	PacketLoss  Kind = "noise"       // 1 of 8 messages is lost for For
+	CorruptTail Kind = "rot"         // crash, and the last frame of the log is damaged (R8)
+	Wipe        Kind = "wipe"        // crash, and the disk is lost (R11)
+	Copy        Kind = "copy"        // a copy of the node's disk is made
+	OldCopy     Kind = "old-copy"    // crash, and the last disk copy is restored
+	Trim        Kind = "trim"        // the log is trimmed even if a standby needs it
+	Promote     Kind = "promote"     // Arg is 0, or 1 + the requested k
+	PromoteTwo  Kind = "promote-two" // node and peer are promoted concurrently
+	// Promote with consent to data loss; Arg as for promote.
+	Force Kind = "force"
+	// Node is cut off from the actives only, for For, and is promoted.
+	PartitionAndPromote Kind = "coup"
+	Switchover          Kind = "switchover" // from the current active to node
+	Demote              Kind = "demote"     // demotes the current active
 )
 
 // Event is a fault or an operator command. Events are independent, so any subset of them is a valid

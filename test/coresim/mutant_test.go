@@ -105,7 +105,8 @@ func TestCareless(t *testing.T) {
 			{At: 1050 * ms, Kind: Promote, Node: 1, Peer: 0}, // epoch 2, granted by c
 			{At: 2400 * ms, Kind: Cut, Node: 1, Peer: 2, For: 3 * sc, Arg: 1},
 			{At: 2400 * ms, Kind: Cut, Node: 1, Peer: 0, For: 3 * sc, Arg: 1},
-			{At: 2410 * ms, Kind: Wipe, Node: 2, Peer: 0, For: 100 * ms}, // reaches a, which is still active in epoch 1
+			// Reaches a, which is still active in epoch 1.
+			{At: 2410 * ms, Kind: Wipe, Node: 2, Peer: 0, For: 100 * ms},
 		},
 	}
 	for _, shared := range []bool{false, true} {

@@ -12,12 +12,14 @@ func forgottenPromiseConfig(seed uint64) Config {
 	killed, next := 1, 2
 	if seed%2 == 0 {
 		killed, next = 2, 1
-		c.Events = append(c.Events, Event{At: 700 * ms, Kind: Cut, Node: 0, Peer: 1, For: 3 * sc, Arg: 1}) // a's lease depends on c alone
+		// a's lease depends on c alone.
+		c.Events = append(c.Events, Event{At: 700 * ms, Kind: Cut, Node: 0, Peer: 1, For: 3 * sc, Arg: 1})
 	}
 	c.Events = append(c.Events,
 		Event{At: 1000 * ms, Kind: Isolate, Node: 0, Peer: 1, For: 2 * sc},
 		Event{At: 1005 * ms, Kind: Promote, Node: 2},
-		Event{At: 1006*ms + Time(seed/4)*500*us, Kind: Crash, Node: killed, For: 20 * ms}) // between the grant and opening to clients
+		// Between the grant and opening to clients.
+		Event{At: 1006*ms + Time(seed/4)*500*us, Kind: Crash, Node: killed, For: 20 * ms})
 	for i := range Time(8) {
 		c.Events = append(c.Events, Event{At: 1080*ms + i*40*ms, Kind: Promote, Node: next})
 	}

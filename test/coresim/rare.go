@@ -10,7 +10,8 @@ import (
 // Rare faults that leave a node with a false view of time or of its peers.
 const (
 	Freeze Kind = "freeze" // the machine and its clocks stop for For, like a suspended VM
-	Reject Kind = "reject" // a firewall resets and refuses node's heartbeat connections, so it looks dead
+	// A firewall resets and refuses node's heartbeat connections, so it looks dead.
+	Reject Kind = "reject"
 )
 
 // addRareFaults adds these faults to one in five runs with leases.
@@ -54,7 +55,8 @@ func (s *Sim) reject(n *node) {
 		return
 	}
 	s.stats.Rejected++
-	s.leaseUnsafe = true // given proof of death, the successor does not wait for the lease to expire
+	// Given proof of death, the successor does not wait for the lease to expire.
+	s.leaseUnsafe = true
 	for _, o := range s.nodes {
 		if p := o.proc; o != n && p != nil && p.voter != nil {
 			s.after(s.delay(), p, func() {

@@ -95,7 +95,8 @@ func (f *receiver) seed(m seed) error {
 			return
 		}
 		at := m.at
-		if f.known > 0 && at.LSN <= f.known && p.log().has(at) { // replace only the state; keep the log and the vote
+		if f.known > 0 && at.LSN <= f.known && p.log().has(at) {
+			// Replace only the state; keep the log and the vote.
 			p.n.disk.state, p.applied = at, at
 			p.s.traceEvent(p.n, "state", uint64(at.LSN))
 			f.resume()

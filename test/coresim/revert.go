@@ -19,8 +19,10 @@ import (
 //     to a node that has none of the forgotten records.
 //   - BrokenPromises: a node acks in an epoch below one that it had promised.
 const (
-	Snapshot Kind = "snapshot" // saves memory and disk, unless a promotion or sync set change is in progress
-	Revert   Kind = "revert"   // restores the snapshot; the machine resumes after For with its old clocks and no connections
+	// Saves memory and disk, unless a promotion or sync set change is in progress.
+	Snapshot Kind = "snapshot"
+	// Restores the snapshot; the machine resumes after For with its old clocks and no connections.
+	Revert Kind = "revert"
 )
 
 var errOutsideGuarantees = errors.New("beyond what is promised")

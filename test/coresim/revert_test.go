@@ -58,9 +58,12 @@ func TestRevertedPromise(t *testing.T) {
 // TestPinnedReverts replays seeds that once failed (R9, R12).
 func TestPinnedReverts(t *testing.T) {
 	for seed, reached := range map[uint64]func(Stats) int{
-		9000000295: func(s Stats) int { return s.ForgotWrites },      // the active learns of a later epoch that it held
-		9000000275: func(s Stats) int { return s.Unsaved },           // it is seeded after rewriting part of its epoch
-		9000004443: func(s Stats) int { return s.RollbacksDetected }, // its log outgrows a candidate's, which would copy it
+		// The active learns of a later epoch that it held.
+		9000000295: func(s Stats) int { return s.ForgotWrites },
+		// It is seeded after rewriting part of its epoch.
+		9000000275: func(s Stats) int { return s.Unsaved },
+		// Its log outgrows a candidate's, which would copy it.
+		9000004443: func(s Stats) int { return s.RollbacksDetected },
 		9000004552: func(s Stats) int { return s.RollbacksDetected },
 	} {
 		if r := Run(configForSeed(seed), 0); r.Err != nil {

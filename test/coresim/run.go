@@ -21,7 +21,8 @@ type Result struct {
 // operator's help (R12, R15). It allows for several promotions to time out.
 const healthyWithin = 150 * sc
 
-// Run runs a configuration. lines is how many lines of trace to keep, 0 for none, which is much faster.
+// Run runs a configuration. lines is how many lines of trace to keep, 0 for none, which is much
+// faster.
 func Run(c Config, lines int) Result {
 	s := &Sim{c: c, rng: rand.New(rand.NewPCG(c.Seed, 0x51)), check: invariant.New(), trace: trace{on: lines > 0, limit: lines}}
 	if c.Shared {

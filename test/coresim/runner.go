@@ -202,7 +202,8 @@ func (p *proc) startLogJob(attempt uint64, fn func(j *job, done func(failover.Ev
 				}
 				done(ev)
 				if q := p.runner.queue; len(q) > 0 && p.runner.log == nil {
-					p.runner.queue, p.runner.log = q[1:], &job{} // reserve the log; the next job runs as a separate step
+					// Reserve the log; the next job runs as a separate step.
+					p.runner.queue, p.runner.log = q[1:], &job{}
 					p.s.after(0, p, q[0])
 				}
 			})

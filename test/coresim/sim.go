@@ -10,7 +10,8 @@ import (
 	"repld/wal"
 )
 
-// Sim is one run: a cluster, its scheduler and its checker. Everything happens on one goroutine, in the order of (time, sequence).
+// Sim is one run: a cluster, its scheduler and its checker. Everything happens on one goroutine, in
+// the order of (time, sequence).
 type Sim struct {
 	c             Config
 	now           Time
@@ -25,13 +26,14 @@ type Sim struct {
 	stats         Stats
 	faultsStopped bool // the cluster must now become healthy
 
-	records           uint64            // counter that makes record contents unique
-	reducedK          bool              // k was below its configured value at some point
-	restoredOldCopy   bool              // a disk was restored from an older copy at some point
-	lossPossible      bool              // a disk lost data, or an operator allowed data loss
-	leaseUnsafe       bool              // a lease assumption was broken, so reads are not checked
-	acked             wal.LSN           // highest LSN acked to a client
-	propagatedMembers *failover.Members // newest membership known to enough nodes when a removal advanced
+	records         uint64  // counter that makes record contents unique
+	reducedK        bool    // k was below its configured value at some point
+	restoredOldCopy bool    // a disk was restored from an older copy at some point
+	lossPossible    bool    // a disk lost data, or an operator allowed data loss
+	leaseUnsafe     bool    // a lease assumption was broken, so reads are not checked
+	acked           wal.LSN // highest LSN acked to a client
+	// Newest membership known to enough nodes when a removal advanced.
+	propagatedMembers *failover.Members
 	clients           clients
 	operator          operator
 	stopped           error // ends the run
@@ -39,44 +41,46 @@ type Sim struct {
 
 // Stats counts what a run did.
 type Stats struct {
-	Steps               uint64
-	Time                Time
-	Faults              int
-	Promotions          int // successful promotions
-	Refused             int
-	Elections           int // automatic promotions started
-	SteppedDown         int // actives that stepped down without a lease
-	Read                int // linearizable reads answered
-	Consented           int
-	Switchover          int
-	Written             int
-	Acked               int
-	Unknown             int
-	Restarts            int
-	Seeded              int // snapshots installed
-	Cut                 int // frames cut and saved
-	SetChanges          int
-	Stuck               int       // promotion required allowing data loss although no disk lost data
-	Nudged              int       // an operator had to start a new epoch for a standby to rejoin
-	Excused             int       // promotions that counted an undetectable old copy of a disk
-	ReorderedBeats      int       // heartbeats that came after a newer one
-	Frozen              int       // machines frozen together with their clocks
-	Rejected            int       // live nodes that were considered dead
-	Reconfigured        int       // nodes that were given another configuration
-	Leaving             int       // removals started
-	Left                int       // removals completed
-	Rejoined            int       // removed nodes that were added back
-	RestoredDisks       int       // disks restored from an older copy
-	StaleAnswers        int       // fence answers ignored because peers had seen a higher position
-	VotesAgainstRemoved int       // votes against a removed active within its lease
-	Reverted            int       // VM rollbacks
-	ForgotWrites        int       // rollbacks of actives that had written since the snapshot
-	RollbacksDetected   int       // actives that learned of their rollback from a standby
-	Unsaved             int       // snapshots that replaced frames possibly written after a rollback
-	Forked              int       // runs ended by a forked history (revert.go)
-	BrokenPromises      int       // runs ended by an ack below a promised epoch (revert.go)
-	Epoch               wal.Epoch // highest
-	Healed              Time      // time from the last fault until healthy
+	Steps       uint64
+	Time        Time
+	Faults      int
+	Promotions  int // successful promotions
+	Refused     int
+	Elections   int // automatic promotions started
+	SteppedDown int // actives that stepped down without a lease
+	Read        int // linearizable reads answered
+	Consented   int
+	Switchover  int
+	Written     int
+	Acked       int
+	Unknown     int
+	Restarts    int
+	Seeded      int // snapshots installed
+	Cut         int // frames cut and saved
+	SetChanges  int
+	// Promotion required allowing data loss although no disk lost data.
+	Stuck               int
+	Nudged              int // an operator had to start a new epoch for a standby to rejoin
+	Excused             int // promotions that counted an undetectable old copy of a disk
+	ReorderedBeats      int // heartbeats that came after a newer one
+	Frozen              int // machines frozen together with their clocks
+	Rejected            int // live nodes that were considered dead
+	Reconfigured        int // nodes that were given another configuration
+	Leaving             int // removals started
+	Left                int // removals completed
+	Rejoined            int // removed nodes that were added back
+	RestoredDisks       int // disks restored from an older copy
+	StaleAnswers        int // fence answers ignored because peers had seen a higher position
+	VotesAgainstRemoved int // votes against a removed active within its lease
+	Reverted            int // VM rollbacks
+	ForgotWrites        int // rollbacks of actives that had written since the snapshot
+	RollbacksDetected   int // actives that learned of their rollback from a standby
+	// Snapshots that replaced frames possibly written after a rollback.
+	Unsaved        int
+	Forked         int       // runs ended by a forked history (revert.go)
+	BrokenPromises int       // runs ended by an ack below a promised epoch (revert.go)
+	Epoch          wal.Epoch // highest
+	Healed         Time      // time from the last fault until healthy
 }
 
 func (s *Stats) add(o Stats) {

@@ -112,8 +112,10 @@ func TestPinnedSeeds(t *testing.T) {
 	for seed, reached := range map[uint64]func(Stats) int{
 		7000003075: overtaken, // a heartbeat comes after a newer one
 		7000000507: overtaken,
-		7000012444: func(s Stats) int { return s.Cut },                 // a node that quarantined its tail looks like an older copy
-		7000017027: func(s Stats) int { return s.VotesAgainstRemoved }, // a node takes the token while it is being removed
+		// A node that quarantined its tail looks like an older copy.
+		7000012444: func(s Stats) int { return s.Cut },
+		// A node takes the token while it is being removed.
+		7000017027: func(s Stats) int { return s.VotesAgainstRemoved },
 	} {
 		if r := Run(configForSeed(seed), 0); r.Err != nil {
 			t.Error(Shrink(r, 200, 60).Report())

@@ -102,7 +102,8 @@ type client struct {
 
 func newClient(c net.Conn) *client { return &client{c, bufio.NewReader(c)} }
 
-// do sends one command and returns its answer: a string, or a list of strings. An absent value is "".
+// do sends one command and returns its answer: a string, or a list of strings. An absent value is
+// "".
 func (c *client) do(args ...string) ([]string, error) {
 	_ = c.conn.SetDeadline(time.Now().Add(waitTimeout))
 	sent := make(chan error, 1)

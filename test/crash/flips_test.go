@@ -44,7 +44,8 @@ func flips(d *faultfs.Disk, per int) []bitFlip {
 		for at := int64(0); at < info.Size(); at += step {
 			all = append(all, bitFlip{name, at*8 + at%8})
 		}
-		for at := int64(0); path.Base(name) == "epoch" && at < 320; at += 8 { // the used part of the two slots
+		// The used part of the two slots.
+		for at := int64(0); path.Base(name) == "epoch" && at < 320; at += 8 {
 			all = append(all, bitFlip{name, at*8 + at%7}, bitFlip{name, (info.Size()/2+at)*8 + at%7})
 		}
 	}

@@ -134,7 +134,8 @@ func (h *host) waitActive() error {
 			}
 			return fmt.Errorf("node %s is %s in epoch %d: %v", h.name, s.Role, s.Epoch, s.Alarms)
 		}
-		_, err := h.client.do("DEL", "no such key") // probe with a write: the role changes just before writes are accepted
+		// Probe with a write: the role changes just before writes are accepted.
+		_, err := h.client.do("DEL", "no such key")
 		return err
 	})
 }

@@ -175,7 +175,8 @@ func (s *solo) checkRecoveryOn(n int, fs vfs.FS) error {
 		}
 		return nil
 	}()
-	return errors.Join(err, h.stop()) // the node reports why it stopped; the client saw only a disconnect
+	// The node reports why it stopped; the client saw only a disconnect.
+	return errors.Join(err, h.stop())
 }
 
 // wrongDataError means that the node kept running with incorrect data.

@@ -97,7 +97,8 @@ func (h *host) readAll() ([]string, error) {
 	return append(found, strings.Join(slices.Concat(read("LRANGE", jobs, "0", "-1"), read("LRANGE", takenJobs, "0", "-1")), " ")), errs
 }
 
-// checkJobs compares the jobs that are found after a crash at operation n with those that were sent and acked.
+// checkJobs compares the jobs that are found after a crash at operation n with those that were sent
+// and acked.
 func (m *model) checkJobs(n int, found []string) error {
 	count := map[string]int{}
 	for _, job := range found {

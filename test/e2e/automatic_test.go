@@ -15,7 +15,8 @@ import (
 // be lost, and the old active must rejoin. A new cluster and a fully restarted cluster must also
 // elect an active.
 //
-// Faults: P1, W1 (kill -9 of the active with automatic failover: acked present, one epoch a failover)
+// Faults: P1, W1 (kill -9 of the active with automatic failover: acked present, one epoch a
+// failover)
 func TestAutomaticKill(t *testing.T) {
 	rnd := seededRand(t)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Failover: "  backoff: 0s\n"})
@@ -30,7 +31,8 @@ func TestAutomaticKill(t *testing.T) {
 		active.Kill()
 		next, s := c.WaitActive(epoch, 60*time.Second, active.Name)
 		if s.Epoch != epoch+1 {
-			t.Logf("the failover from %s to %s took %d epochs", active.Name, next.Name, s.Epoch-epoch) // a busy machine may cost an attempt
+			// A busy machine may cost an attempt.
+			t.Logf("the failover from %s to %s took %d epochs", active.Name, next.Name, s.Epoch-epoch)
 		}
 		epoch = s.Epoch
 		writers.Move(next)

@@ -70,7 +70,8 @@ func TestUnitsVerified(t *testing.T) {
 	t.Parallel()
 	need(t, "systemd-analyze", "systemd")
 	for _, name := range []string{"repld", "repld-address"} {
-		unit := copyDeployFile(t, name+".service", "/usr/local/bin/"+name, "/bin/true") // the binary must exist
+		// The binary must exist.
+		unit := copyDeployFile(t, name+".service", "/usr/local/bin/"+name, "/bin/true")
 		for line := range strings.Lines(run(t, "systemd-analyze", "verify", unit)) {
 			if strings.Contains(line, "repld") { // ignore the test machine's own units
 				t.Error(line)
@@ -108,7 +109,8 @@ func TestHAProxy(t *testing.T) {
 	defer client.Close()
 	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "before", 1, 0).Err() })
 	var idle net.Conn
-	cluster.Until(t, time.Minute, func() (err error) { // both backends count as up until the first health check
+	// Both backends count as up until the first health check.
+	cluster.Until(t, time.Minute, func() (err error) {
 		if idle, err = net.Dial("tcp", addr); err != nil {
 			return err
 		}
@@ -161,7 +163,8 @@ func TestPointHere(t *testing.T) {
 		t.Fatal("no files for the hook: ", err)
 	}
 	path := "PATH=" + filepath.Dir(cluster.Binary(t, "replctl")) + ":" + os.Getenv("PATH")
-	hook := func(n *cluster.Node) []string { // env imitates an installation, where replctl finds its node without flags
+	// Env imitates an installation, where replctl finds its node without flags.
+	hook := func(n *cluster.Node) []string {
 		return []string{"/usr/bin/env", path, "REPLD_ADMIN_SOCKET=" + n.AdminSocket(), script, provider.URL, "of-" + n.Name, header}
 	}
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, ExtraConfig: func(n *cluster.Node) string {

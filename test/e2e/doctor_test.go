@@ -81,15 +81,19 @@ func TestDoctorFindsMistakes(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(inMemory) })
 	s.edit("a", "data: /var/lib/repld\n", "data: "+inMemory+"\n", "hooks: {on_alarm: ["+hook+"]}\n")
-	s.edit("a", addr("b")+`",`, addr("b")+`", heartbeat: "`+blackholeAddr(t)+`",`, "") // 3. heartbeats to b are dropped
-	s.edit("b", "{mode: automatic}", "{mode: manual}",                                 // 4. manual failover on b
+	// 3. heartbeats to b are dropped.
+	s.edit("a", addr("b")+`",`, addr("b")+`", heartbeat: "`+blackholeAddr(t)+`",`, "")
+	// 4. manual failover on b.
+	s.edit("b", "{mode: automatic}", "{mode: manual}",
 		"archive: {url: \"file://"+hook+"/archive\"}\n") // 5. archive not writable
-	write(s.file("b", "password"), "another one\n", 0o600) // 6. clients are refused after a failover
-	s.edit("w", addr("a"), cluster.FreeAddr(t), "")        // 7. wrong peer address
-	s.renew("w", "240h")                                   // 8. certificate expires in ten days
+	// 6. clients are refused after a failover.
+	write(s.file("b", "password"), "another one\n", 0o600)
+	s.edit("w", addr("a"), cluster.FreeAddr(t), "") // 7. wrong peer address
+	s.renew("w", "240h")                            // 8. certificate expires in ten days
 	s.start("a")
-	s.start("b", "sh", "-c", `ulimit -n 4096; exec "$@"`, "sh") // 9. descriptor limit below the client limit
-	s.start("w")                                                // 10. c is never started
+	// 9. descriptor limit below the client limit.
+	s.start("b", "sh", "-c", `ulimit -n 4096; exec "$@"`, "sh")
+	s.start("w") // 10. c is never started
 
 	want := map[string]func(admin.Finding) bool{
 		"hook":   func(f admin.Finding) bool { return f.Node == "a" && f.Subject == "hook" && f.Fix == "chmod 755 "+hook },

@@ -186,7 +186,8 @@ func TestDivergedSuffix(t *testing.T) {
 		}
 		exportSuffix(t, a, saved[0].Name)
 	}
-	cluster.Until(t, time.Minute, func() error { // verify writes a record, which can time out on a slow disk
+	// Verify writes a record, which can time out on a slow disk.
+	cluster.Until(t, time.Minute, func() error {
 		v, err := adm.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
 		if err == nil && !v.OK {
 			t.Fatalf("copies differ: %v %+v", v.Notes, v.Nodes)

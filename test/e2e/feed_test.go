@@ -28,8 +28,9 @@ import (
 // connection breaks.
 type feedReader struct {
 	id      string
-	counter int                          // the last value of the key "n"
-	keys    map[string]map[string]string // elements by key (a string is element ""); nil if the feed omitted them
+	counter int // the last value of the key "n"
+	// Elements by key (a string is element ""); nil if the feed omitted them.
+	keys    map[string]map[string]string
 	entries int
 	moves   int
 }
@@ -222,7 +223,8 @@ func TestFeedOverFailovers(t *testing.T) {
 	default:
 	}
 	for i, f := range followers {
-		maps.DeleteFunc(f.keys, func(_ string, holds map[string]string) bool { return holds[""] == soonGone }) // some readers may not have seen the expiry yet
+		// Some readers may not have seen the expiry yet.
+		maps.DeleteFunc(f.keys, func(_ string, holds map[string]string) bool { return holds[""] == soonGone })
 		if f.counter != int(n) {
 			t.Errorf("reader %d has counted to %d of %d", i, f.counter, n)
 		}

@@ -120,7 +120,8 @@ func setRate(b *testing.B, sockets []string, clients, depth int) float64 {
 func BenchmarkSharedWitness(b *testing.B) {
 	w := newSharedWitness(b)
 	spec := pairAndWitness()
-	spec.Token, spec.Failover = "{store: raft, election: 5s}", "  lease: 3s" // 100 other processes compete for the CPU
+	// 100 other processes compete for the CPU.
+	spec.Token, spec.Failover = "{store: raft, election: 5s}", "  lease: 3s"
 	spec.ExtraConfig = func(*cluster.Node) string {
 		return "heartbeat: {interval: 1s, suspect: 3s, epochs: 2s, pause: 3s}\ndisk: {reserve: 0}\nwal: {segment_size: 1MiB}"
 	}

@@ -71,7 +71,8 @@ func TestGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectReplctl(t, s, "", "restore", filepath.Dir(other), "--config", s.Config(), "--group", "orders", "--latest", "--as", "copy")
-	if out, _ := replctl(t, s, "drill", "--group", "carts", "-o", "json"); !strings.Contains(out, `"node": "s"`) { // the drill's timing depends on the machine
+	if out, _ := replctl(t, s, "drill", "--group", "carts", "-o", "json"); !strings.Contains(out, `"node": "s"`) {
+		// The drill's timing depends on the machine.
 		t.Error("no drill")
 	}
 
@@ -135,8 +136,8 @@ func httpGet(t testing.TB, n *cluster.Node, path string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
-// withGroups returns a Spec.ExtraConfig function that configures this many groups, including the default
-// group.
+// withGroups returns a Spec.ExtraConfig function that configures this many groups, including the
+// default group.
 func withGroups(groups int) func(*cluster.Node) string {
 	return func(n *cluster.Node) string {
 		text := "groups:\n- name: default\n"

@@ -75,7 +75,8 @@ func manifest(t *testing.T, dir string) map[string][]string {
 	}
 	environments := map[string][]string{}
 	for _, pod := range podNames {
-		here := strings.NewReplacer("$(REPLD_NODE)", pod, "/secret", filepath.Join(dir, "shop", pod), "/data", filepath.Join(dir, pod), "/usr/local/bin/replctl", "/bin/true") // there is no API server to label the pod
+		// There is no API server to label the pod.
+		here := strings.NewReplacer("$(REPLD_NODE)", pod, "/secret", filepath.Join(dir, "shop", pod), "/data", filepath.Join(dir, pod), "/usr/local/bin/replctl", "/bin/true")
 		if err := os.WriteFile(filepath.Join(dir, pod+".yml"), []byte(here.Replace(config)), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +116,8 @@ func (p *pods) start(pod string) {
 	p.t.Helper()
 	p.on[pod] = p.machines.Host(strconv.Itoa(p.starts))
 	p.starts++
-	const own = `mount --bind "$0/hosts" /etc/hosts && mount --bind /dev/null /etc/resolv.conf && exec "$@"` // private name resolution for the pod
+	// Private name resolution for the pod.
+	const own = `mount --bind "$0/hosts" /etc/hosts && mount --bind /dev/null /etc/resolv.conf && exec "$@"`
 	cmd := p.on[pod].Command("unshare", "--mount", "sh", "-c", own, p.dir, cluster.Binary(p.t, "repld"), "--config", filepath.Join(p.dir, pod+".yml"))
 	cmd.Env, cmd.Stderr = p.env[pod], &strings.Builder{}
 	if err := cmd.Start(); err != nil {

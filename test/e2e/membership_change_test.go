@@ -32,7 +32,8 @@ func expectReplctl(t testing.TB, n *cluster.Node, want string, args ...string) {
 		if args[0] != "status" && (refusal || !errors.As(err, &exit) || exit.ExitCode() != refused) {
 			t.Fatal(wrong)
 		}
-		time.Sleep(100 * time.Millisecond) // back off: each attempt starts a process and takes CPU from the nodes
+		// Back off: each attempt starts a process and takes CPU from the nodes.
+		time.Sleep(100 * time.Millisecond)
 		return wrong
 	})
 }

@@ -68,13 +68,16 @@ func TestRedisTools(t *testing.T) {
 			t.Errorf("redis-cli %s prints\n%.2000s\nwant %s", x.args, got, x.want)
 		}
 	}
-	if got := run("", time.Minute, "redis-cli", "--latency", "-i", "1"); len(strings.Fields(got)) != 4 { // raw output: min, max, average, count
+	if got := run("", time.Minute, "redis-cli", "--latency", "-i", "1"); len(strings.Fields(got)) != 4 {
+		// Raw output: min, max, average, count.
 		t.Errorf("redis-cli --latency prints %q", got)
 	}
 	for args, want := range map[string]string{
-		"--stat -i 0.05":                     `(?m)^200\d +[\d.]+[KMG] +\d+ +0 +\d+ \(\+\d+\) +\d+`, // keys, memory, clients, blocked, requests, connections
+		// keys, memory, clients, blocked, requests, connections.
+		"--stat -i 0.05":                     `(?m)^200\d +[\d.]+[KMG] +\d+ +0 +\d+ \(\+\d+\) +\d+`,
 		"--latency-history -i 0.05 --no-raw": `samples\) -- [\d.]+ seconds range`,
-		"--hotkeys":                          "An LFU maxmemory policy is not selected", // same as Redis without eviction
+		// Same as Redis without eviction.
+		"--hotkeys": "An LFU maxmemory policy is not selected",
 	} {
 		waitForOutput(t, want, "redis-cli", append([]string{"-s", a.Socket}, strings.Fields(args)...)...)
 	}

@@ -62,7 +62,8 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Until(t, time.Minute, func() error { return after.Get(t.Context(), "k").Err() })
-	cluster.MustConverge(t, time.Minute, func() error { // the connection closes only after the new password takes effect
+	// The connection closes only after the new password takes effect.
+	cluster.MustConverge(t, time.Minute, func() error {
 		if err := before.Get(t.Context(), "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 			return fmt.Errorf("with the old password: %v", err)
 		}

@@ -118,7 +118,8 @@ hooks: {on_role_change: [/bin/cat]}
 		t.Fatal(err)
 	}
 	_ = node.Process.Signal(syscall.SIGHUP)
-	cluster.MustConverge(t, 40*time.Second, func() error { // the connection is closed and cannot log in again
+	// The connection is closed and cannot log in again.
+	cluster.MustConverge(t, 40*time.Second, func() error {
 		if err := reader.Get(ctx, "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 			return fmt.Errorf("a user that was switched off: %v", err)
 		}

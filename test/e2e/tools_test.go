@@ -13,7 +13,8 @@ import (
 // waitLong is the timeout for operations that are normally quick.
 const waitLong = 60 * time.Second
 
-// needTool skips a test whose tool is not installed. In CI, which installs it, its absence is a failure.
+// needTool skips a test whose tool is not installed. In CI, which installs it, its absence is a
+// failure.
 func needTool(t *testing.T, tool, install string) {
 	t.Helper()
 	testenv.Missing(t, tool, "%s", install)

@@ -83,7 +83,8 @@ func run(t *testing.T, dir string, do func(ask func(line string) string)) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !strings.HasPrefix(text, "-READONLY") && !strings.HasPrefix(text, "-LOADING") && !strings.HasPrefix(text, "-MASTERDOWN") || time.Now().After(end) { // retry until it is active
+			if !strings.HasPrefix(text, "-READONLY") && !strings.HasPrefix(text, "-LOADING") && !strings.HasPrefix(text, "-MASTERDOWN") || time.Now().After(end) {
+				// Retry until it is active.
 				return strings.TrimSpace(text)
 			}
 		}
@@ -264,7 +265,8 @@ func TestNewerIsRefused(t *testing.T) {
 		{"epoch", "node", func(t *testing.T, dir string) {
 			patch(t, dir+"/groups/default/epoch", func(b []byte) []byte { return bumpEnvelopeVersions(t, b, "RPE1") })
 		}, open, failover.ErrVersion, "RPE2"},
-		{"one epoch slot", "node", func(t *testing.T, dir string) { // falling back to the older slot could forget a promise
+		// Falling back to the older slot could forget a promise.
+		{"one epoch slot", "node", func(t *testing.T, dir string) {
 			patch(t, dir+"/groups/default/epoch", func(b []byte) []byte {
 				half := len(b) / 2
 				return append(bumpEnvelopeVersions(t, b[:half], "RPE1"), b[half:]...)

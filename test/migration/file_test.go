@@ -66,7 +66,8 @@ func TestFiles(t *testing.T) {
 	}
 	old.start()
 	requireEqual(t, "exported", content(t, old.Client), want)
-	for _, c := range []*redis.Client{old.Client, a.Redis()} { // Redis modifies the loaded structures in place
+	// Redis modifies the loaded structures in place.
+	for _, c := range []*redis.Client{old.Client, a.Redis()} {
 		if err := errors.Join(c.XTrimMaxLen(ctx, "stream", 2850).Err(), c.XDel(ctx, "stream", "777-1").Err(), c.Do(ctx, "XADD", "stream", "5000-1", "n", "1").Err()); err != nil {
 			t.Fatal(err)
 		}

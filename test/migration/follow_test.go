@@ -119,7 +119,8 @@ func TestFollow(t *testing.T) {
 	}
 	active, other := a, b
 	for round := range rounds() {
-		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond) // randomizes the time of the kill
+		// Randomizes the time of the kill.
+		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond)
 		switch round % 3 {
 		case 0: // the active comes back
 			active.Kill()
@@ -187,7 +188,8 @@ func TestCutOverKilled(t *testing.T) {
 			_, err := client.Follow(ctx, admin.FollowRequest{Do: admin.FollowCutOver}, nil)
 			asked <- err
 		}()
-		time.Sleep(time.Duration(rand.IntN(25)) * time.Millisecond) // randomizes the time of the kill
+		// Randomizes the time of the kill.
+		time.Sleep(time.Duration(rand.IntN(25)) * time.Millisecond)
 		a.Kill()
 		said := <-asked
 		a.Start()
@@ -262,7 +264,8 @@ func TestAbort(t *testing.T) {
 	if err := a.Redis().Del(t.Context(), "mine").Err(); err != nil {
 		t.Fatal(err)
 	}
-	if err := old.ConfigSet(t.Context(), "requirepass", "secret").Err(); err != nil { // existing connections stay open
+	if err := old.ConfigSet(t.Context(), "requirepass", "secret").Err(); err != nil {
+		// Existing connections stay open.
 		t.Fatal(err)
 	}
 	if _, err := replctl(t, a, "import", "redis://"+old.addr); err == nil || !strings.Contains(err.Error(), "NOAUTH") {

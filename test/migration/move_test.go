@@ -124,7 +124,8 @@ func TestMove(t *testing.T) {
 		})
 	}, url, "--hand-back")
 	back, left := content(t, old.Client), content(t, here)
-	for _, all := range []map[string]string{back, left} { // these clients continued on the old server, where stage checked them
+	// These clients continued on the old server, where stage checked them.
+	for _, all := range []map[string]string{back, left} {
 		maps.DeleteFunc(all, func(key, _ string) bool { return strings.HasPrefix(key, "0 client:3:") })
 	}
 	requireEqual(t, "handed back", back, left)

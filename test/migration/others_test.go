@@ -19,7 +19,8 @@ import (
 	"repld/internal/testutil/testenv"
 )
 
-// TestOtherServers repeats the tests with other versions of Redis and Valkey. OTHERS names folders that each have a redis-server; `make test-others` installs some.
+// TestOtherServers repeats the tests with other versions of Redis and Valkey. OTHERS names folders
+// that each have a redis-server; `make test-others` installs some.
 func TestOtherServers(t *testing.T) {
 	testenv.OptIn(t, "OTHERS", "test other servers, as make test-others does")
 	for _, dir := range strings.Fields(os.Getenv("OTHERS")) {
@@ -49,7 +50,8 @@ func TestFollowOverTLS(t *testing.T) {
 	dir, addr, ctx := filepath.Join(t.TempDir(), "old"), cluster.FreeAddr(t), t.Context()
 	host, port, _ := net.SplitHostPort(addr)
 	a := startActive(t)
-	if out, err := replctl(t, a, "init", "old", "--dir", dir, "a="+host); err != nil { // for its certificates
+	if out, err := replctl(t, a, "init", "old", "--dir", dir, "a="+host); err != nil {
+		// For its certificates.
 		t.Fatal(out, err)
 	}
 	old := newServer(t, "--tls-port", port, "--tls-cert-file", dir+"/a/a.crt", "--tls-key-file", dir+"/a/a.key", "--tls-auth-clients", "no")

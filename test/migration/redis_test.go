@@ -108,7 +108,8 @@ func fill(t testing.TB, c *redis.Client, n int) {
 	add("SETBIT", "bits", 40000, 1)
 	add("PFADD", "sketch", "a", "b", "c")
 	add("RPUSH", "list", "a", "1", "-300", long, "70000", "-9000000000", "")
-	for size := 16376; size < 16381; size++ { // where a listpack needs a third byte for an element's size
+	// Where a listpack needs a third byte for an element's size.
+	for size := 16376; size < 16381; size++ {
 		add("RPUSH", "edge", strings.Repeat("e", size))
 		add("XADD", "edges", size, "f", strings.Repeat("e", size), "behind", "it")
 	}

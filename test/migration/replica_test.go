@@ -48,7 +48,8 @@ func (s *server) follow(n *cluster.Node) {
 func (s *server) waitCaughtUp(n *cluster.Node) {
 	s.t.Helper()
 	s.replicateMarker(n)
-	s.replicateMarker(n) // the first marker may have arrived in the RDB file, ahead of later commands
+	// The first marker may have arrived in the RDB file, ahead of later commands.
+	s.replicateMarker(n)
 }
 
 // replicateMarker writes to a node and waits until the write reaches the server.

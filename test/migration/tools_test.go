@@ -74,7 +74,8 @@ func TestCommander(t *testing.T) {
 	waitPageContains(t, api+"server"+server+"info", "7.0.15")
 }
 
-// TestCliAsReplica: redis-cli --replica prints changes, and --functions-rdb fetches libraries without keys.
+// TestCliAsReplica: redis-cli --replica prints changes, and --functions-rdb fetches libraries
+// without keys.
 func TestCliAsReplica(t *testing.T) {
 	needRedis(t)
 	a, file := startActive(t), filepath.Join(t.TempDir(), "out")

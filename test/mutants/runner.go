@@ -46,7 +46,8 @@ func (m Mutant) Apply(root string) ([]byte, error) {
 	return bytes.Replace(src, []byte(m.Find), []byte(m.Replace), 1), nil
 }
 
-// overlay writes the changed file and the description for `go test -overlay`, and returns the latter's path.
+// overlay writes the changed file and the description for `go test -overlay`, and returns the
+// latter's path.
 func (b *Runner) overlay(m Mutant) (string, error) {
 	src, err := m.Apply(b.Root)
 	if err != nil {
@@ -223,7 +224,8 @@ type result struct {
 // run runs tests from a binary. It returns an error only if ctx is done.
 func (b *Runner) run(ctx context.Context, l Layer, bin, only string, limit time.Duration) (result, error) {
 	args := []string{"-test.short", "-test.failfast", "-test.timeout", limit.String(), "-test.run", only}
-	runCtx, cancel := context.WithTimeout(ctx, limit+10*time.Second) // in case the binary's own timeout fails
+	// In case the binary's own timeout fails.
+	runCtx, cancel := context.WithTimeout(ctx, limit+10*time.Second)
 	defer cancel()
 	run := exec.CommandContext(runCtx, bin, args...)
 	run.Dir = filepath.Join(b.Root, l.Package)

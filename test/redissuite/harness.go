@@ -32,7 +32,8 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	if err != nil {
 		return nil, errors.Join(err, errors.New(stop()))
 	}
-	args := []string{"tests/test_helper.tcl", "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--baseport", fmt.Sprint(base + 32), // the harness uses the port 32 below this one
+	// The harness uses the port 32 below this one.
+	args := []string{"tests/test_helper.tcl", "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--baseport", fmt.Sprint(base + 32),
 		"--ignore-encoding", "--ignore-digest", "--clients", "1", "--durable", "--dont-clean", "--tags", l.denied(unit), "--single", unit}
 	if o.only != "" {
 		args = append(args, "--only", o.only)

@@ -102,7 +102,8 @@ func run(ctx context.Context, o options, parallel int) error {
 			for unit := range next {
 				began := time.Now()
 				r, err := runAndCheck(ctx, o, sources, unit, skips)
-				if ctx.Err() == nil && (err != nil || r.failed > 0) { // many tests are timing-sensitive, so retry once
+				if ctx.Err() == nil && (err != nil || r.failed > 0) {
+					// Many tests are timing-sensitive, so retry once.
 					r, err = runAndCheck(ctx, o, sources, unit, skips)
 				}
 				mu.Lock()

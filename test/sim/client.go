@@ -109,7 +109,8 @@ func (w *writer) burst(all []command) (refused bool) {
 		return true
 	}
 	target, lost := w.target, w.send(c, all)
-	move, again := lost != nil, false // again: a reply would make client libraries resend the pipeline
+	// again: a reply would make client libraries resend the pipeline.
+	move, again := lost != nil, false
 	for i, x := range all {
 		var got []string
 		err := lost
@@ -228,7 +229,8 @@ func (e replyError) retryable() bool {
 	return code == "READONLY" || code == "LOADING" || code == "MASTERDOWN" || code == "TRYAGAIN"
 }
 
-// do sends one command and returns its answer: a string, or a list of strings. An absent value is "".
+// do sends one command and returns its answer: a string, or a list of strings. An absent value is
+// "".
 func (s *session) do(args ...string) ([]string, error) {
 	if err := s.write(request(nil, args...)); err != nil {
 		return nil, err
@@ -236,7 +238,8 @@ func (s *session) do(args ...string) ([]string, error) {
 	return s.reply()
 }
 
-// send sends commands at once, or in two pieces: a large pipeline reaches the node as several batches, and its role may change between them.
+// send sends commands at once, or in two pieces: a large pipeline reaches the node as several
+// batches, and its role may change between them.
 func (w *writer) send(s *session, all []command) error {
 	var b []byte
 	for _, x := range all {

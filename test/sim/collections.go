@@ -102,7 +102,8 @@ func (g *collectionClient) step() history.Outcome {
 		g.last[i], g.size[i] = "", 0
 		_, out := g.do("DEL", in)
 		g.l.elements.Clear(in, out)
-		if out == history.Unknown { // the DEL may still execute and remove later elements, so switch keys
+		if out == history.Unknown {
+			// The DEL may still execute and remove later elements, so switch keys.
 			g.abandoned[i]++
 		}
 		return out

@@ -13,32 +13,35 @@ import (
 
 // Config holds the parameters of a run.
 type Config struct {
-	LateNodes int // how many of the last nodes are missing from the others' configurations until a Join or Reconfigure event
+	// How many of the last nodes are missing from the others' configurations until a Join or
+	// Reconfigure event.
+	LateNodes int
 
-	Seed          uint64
-	Nodes         int
-	K             int             // acks that a commit needs
-	Shared        bool            // one token store for all nodes
-	Raft          bool            // the shared token store is the embedded Raft log
-	Witness       bool            // the cluster has a witness
-	Scrub         bool            // scrub the log and state every few seconds
-	Auto          bool            // automatic failover
-	Drift         int             // maximum drift of lease clocks, in parts per 1000
-	Skews         []time.Duration // wall clock offsets, by node
-	Shrink        bool            // the sync set is made smaller when members do not ack
-	LocalReads    bool            // the active answers reads without a lease
-	Forward       bool            // standbys forward commands to the active
-	Wait          bool            // writers send WAIT
-	Hook          bool            // a pre-promote hook is configured
-	MaxLoss       bool            // automatic failover may lose data (max_loss)
-	Lagged        int             // node that applies late, -1 none
-	Lag           time.Duration   // that node's apply delay
-	Segment       int64           // bytes of a log segment
-	Retain        int64           // log budget, bytes
-	MemTable      int64           // memtable size in bytes
-	Memory        int64           // bytes of log kept in memory; older frames are read from disk
-	Codec         wal.Codec
-	Heartbeat     time.Duration // heartbeat interval on log streams; the gossip interval is a multiple of it
+	Seed       uint64
+	Nodes      int
+	K          int             // acks that a commit needs
+	Shared     bool            // one token store for all nodes
+	Raft       bool            // the shared token store is the embedded Raft log
+	Witness    bool            // the cluster has a witness
+	Scrub      bool            // scrub the log and state every few seconds
+	Auto       bool            // automatic failover
+	Drift      int             // maximum drift of lease clocks, in parts per 1000
+	Skews      []time.Duration // wall clock offsets, by node
+	Shrink     bool            // the sync set is made smaller when members do not ack
+	LocalReads bool            // the active answers reads without a lease
+	Forward    bool            // standbys forward commands to the active
+	Wait       bool            // writers send WAIT
+	Hook       bool            // a pre-promote hook is configured
+	MaxLoss    bool            // automatic failover may lose data (max_loss)
+	Lagged     int             // node that applies late, -1 none
+	Lag        time.Duration   // that node's apply delay
+	Segment    int64           // bytes of a log segment
+	Retain     int64           // log budget, bytes
+	MemTable   int64           // memtable size in bytes
+	Memory     int64           // bytes of log kept in memory; older frames are read from disk
+	Codec      wal.Codec
+	// Heartbeat interval on log streams; the gossip interval is a multiple of it.
+	Heartbeat     time.Duration
 	Delay         time.Duration // one-way latency of each link
 	Jitter        time.Duration
 	Slow          time.Duration // maximum duration of a log sync, 0 = instant
@@ -68,38 +71,51 @@ type Kind string
 
 // Faults and operator commands.
 const (
-	Crash               Kind = "crash"       // node loses power and random unsynced data, and restarts after For
-	Blackout            Kind = "blackout"    // all nodes lose power at once
-	Kill                Kind = "kill"        // the process ends, the disk keeps everything
-	Stop                Kind = "stop"        // a clean stop, and a start after For
-	Cut                 Kind = "cut"         // traffic from peer to node is blocked for For; both ways if Arg is 1
-	Isolate             Kind = "isolate"     // node is cut off from all others for For; Arg 1: from the shared token store as well
-	CutInbound          Kind = "deaf"        // node can send but not receive for For
-	CutStore            Kind = "cut-store"   // node does not reach the shared token store for For
-	Reset               Kind = "reset"       // all connections of node break
-	Noise               Kind = "noise"       // node's traffic has random delays and resets for For
-	SlowSync            Kind = "slow-sync"   // for For, syncs of node's log take up to 2 s
-	Freeze              Kind = "freeze"      // for For, nothing leaves or reaches node, and its disk is slow
-	FailSync            Kind = "fail-sync"   // a sync of node's log fails and forgets what was written (R10); node is started again after For
-	FailWrite           Kind = "fail-write"  // a write to node's log is done in part and fails
-	FailEpoch           Kind = "fail-epoch"  // a write or sync of node's epoch file fails
-	StallSync           Kind = "stick"       // syncs of node's log do not return for For
-	FillDisk            Kind = "fill"        // node's disk is full for For
-	BitFlip             Kind = "rot"         // flips a bit in node's log or state, while it is down for For or, if Arg > 0, while it runs
-	Wipe                Kind = "wipe"        // node loses its disk (R11), if the others have its data
-	Clone               Kind = "clone"       // a clone of node runs for For if the cluster is healthy; this delays later events
-	Promote             Kind = "promote"     // an operator promotes node
-	PromoteTwo          Kind = "promote-two" // node and peer are promoted concurrently
-	Force               Kind = "force"       // a promotion that allows data loss
-	PartitionAndPromote Kind = "coup"        // the active is cut off from all others for For, and node is promoted
-	Switchover          Kind = "switchover"  // from the current active to node
-	Demote              Kind = "demote"      // demotes the current active
-	NoWitness           Kind = "no-witness"  // the witness loses power, and is started again after For
-	CutWitness          Kind = "cut-witness" // traffic to the witness is blocked for For; both ways if Arg is 1
-	Reconfigure         Kind = "renew"       // a clean stop of node, and a start after For with other settings
-	Join                Kind = "join"        // an operator adds node, replacing peer if Arg is 1
-	Remove              Kind = "remove"      // an operator removes node permanently
-	Pause               Kind = "pause"       // an operator pauses automatic failover for For
+	// Node loses power and random unsynced data, and restarts after For.
+	Crash    Kind = "crash"
+	Blackout Kind = "blackout" // all nodes lose power at once
+	Kill     Kind = "kill"     // the process ends, the disk keeps everything
+	Stop     Kind = "stop"     // a clean stop, and a start after For
+	// Traffic from peer to node is blocked for For; both ways if Arg is 1.
+	Cut Kind = "cut"
+	// Node is cut off from all others for For; Arg 1: from the shared token store as well.
+	Isolate    Kind = "isolate"
+	CutInbound Kind = "deaf"      // node can send but not receive for For
+	CutStore   Kind = "cut-store" // node does not reach the shared token store for For
+	Reset      Kind = "reset"     // all connections of node break
+	Noise      Kind = "noise"     // node's traffic has random delays and resets for For
+	SlowSync   Kind = "slow-sync" // for For, syncs of node's log take up to 2 s
+	// For For, nothing leaves or reaches node, and its disk is slow.
+	Freeze Kind = "freeze"
+	// A sync of node's log fails and forgets what was written (R10); node is started again after
+	// For.
+	FailSync  Kind = "fail-sync"
+	FailWrite Kind = "fail-write" // a write to node's log is done in part and fails
+	FailEpoch Kind = "fail-epoch" // a write or sync of node's epoch file fails
+	StallSync Kind = "stick"      // syncs of node's log do not return for For
+	FillDisk  Kind = "fill"       // node's disk is full for For
+	// Flips a bit in node's log or state, while it is down for For or, if Arg > 0, while it runs.
+	BitFlip Kind = "rot"
+	// Node loses its disk (R11), if the others have its data.
+	Wipe Kind = "wipe"
+	// A clone of node runs for For if the cluster is healthy; this delays later events.
+	Clone      Kind = "clone"
+	Promote    Kind = "promote"     // an operator promotes node
+	PromoteTwo Kind = "promote-two" // node and peer are promoted concurrently
+	Force      Kind = "force"       // a promotion that allows data loss
+	// The active is cut off from all others for For, and node is promoted.
+	PartitionAndPromote Kind = "coup"
+	Switchover          Kind = "switchover" // from the current active to node
+	Demote              Kind = "demote"     // demotes the current active
+	// The witness loses power, and is started again after For.
+	NoWitness Kind = "no-witness"
+	// Traffic to the witness is blocked for For; both ways if Arg is 1.
+	CutWitness Kind = "cut-witness"
+	// A clean stop of node, and a start after For with other settings.
+	Reconfigure Kind = "renew"
+	Join        Kind = "join"   // an operator adds node, replacing peer if Arg is 1
+	Remove      Kind = "remove" // an operator removes node permanently
+	Pause       Kind = "pause"  // an operator pauses automatic failover for For
 )
 
 // fault reports whether k is a fault rather than an operator command.
@@ -129,7 +145,8 @@ func (e Event) String() string {
 
 func name(i int) string { return string(rune('a' + i)) }
 
-// Draw makes the configuration of a seed: its own sizes, policies and mix of faults (swarm testing).
+// Draw makes the configuration of a seed: its own sizes, policies and mix of faults (swarm
+// testing).
 func Draw(seed uint64) Config {
 	r := rand.New(rand.NewPCG(seed, 0x51a))
 	c := Config{
@@ -141,7 +158,8 @@ func Draw(seed uint64) Config {
 	c.Memory = []int64{4 << 10, 64 << 10, 1 << 20}[r.IntN(3)]
 	c.Retain = c.Segment * int64(3+r.IntN(6))
 	c.Burst = []int{1, 4, 8, 16, 16, 32}[r.IntN(6)]
-	c.WriteInterval = time.Duration(c.Writers*c.Burst) * 10 * time.Millisecond // about 50 writes/s, reads, refusals and outages included
+	// About 50 writes/s, reads, refusals and outages included.
+	c.WriteInterval = time.Duration(c.Writers*c.Burst) * 10 * time.Millisecond
 	c.K = min(1+r.IntN(2), c.Nodes-1)
 	if r.IntN(6) == 0 {
 		c.K = 0

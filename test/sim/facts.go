@@ -100,7 +100,8 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 	}
 	frames, err := p.committedLocked(log, lsn)
 	if end := p.check.End().LSN; errors.Is(err, wal.ErrCorrupt) && p.reportedLSN < end && end <= lsn {
-		p.reportedLSN = end // skip corruption in known frames; the next chain hash shows that they matched
+		// Skip corruption in known frames; the next chain hash shows that they matched.
+		p.reportedLSN = end
 		frames, err = p.committedLocked(log, lsn)
 	}
 	if err != nil {
@@ -118,7 +119,8 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 		}
 		return
 	}
-	if end := p.check.End().LSN; int(end) < len(p.writes) { // a promotion with data loss shortened the history
+	if end := p.check.End().LSN; int(end) < len(p.writes) {
+		// A promotion with data loss shortened the history.
 		p.discarded = append(p.discarded, p.writes[end:]...)
 		p.writes = p.writes[:end]
 	}
@@ -392,7 +394,8 @@ func (h realLog) Frames(after, to wal.LSN) []invariant.Frame {
 	return out
 }
 
-// framesOf returns the frames with first LSN above after and last LSN up to to, as far back as the log reaches.
+// framesOf returns the frames with first LSN above after and last LSN up to to, as far back as the
+// log reaches.
 func framesOf(log *wal.Log, after, to wal.LSN) ([]*wal.Frame, error) {
 	for tries := 0; ; tries++ {
 		all, err := readFrames(log, after, to)

@@ -34,14 +34,15 @@ type host struct {
 	disk         *faultfs.Disk
 	incarnation  uint64      // incremented when the disk is replaced
 	reconfigured atomic.Bool // it has new settings from its next start on
-	invited      atomic.Bool // a late node may start: a peer knows its name, or an operator started it
-	proc         *process
-	starting     bool
-	downCount    int // faults that keep it down
-	full         int // faults that keep its disk full
-	capacity     int64
-	corrupted    bool // a bit was flipped on its current disk
-	removed      bool // its node was removed from the cluster, and knows it
+	// A late node may start: a peer knows its name, or an operator started it.
+	invited   atomic.Bool
+	proc      *process
+	starting  bool
+	downCount int // faults that keep it down
+	full      int // faults that keep its disk full
+	capacity  int64
+	corrupted bool // a bit was flipped on its current disk
+	removed   bool // its node was removed from the cluster, and knows it
 }
 
 // process is one run of a node. Goroutines cannot be killed, so a killed process is disconnected

@@ -73,7 +73,8 @@ func (l *simulation) join(h, old *host, replace bool) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		if a.name == req.Replaces {
-			_, _ = p.post(ctx, admin.PathSwitchover, admin.SwitchoverRequest{}) // if this fails, the next command is refused
+			// If this fails, the next command is refused.
+			_, _ = p.post(ctx, admin.PathSwitchover, admin.SwitchoverRequest{})
 		}
 		_, err := p.post(ctx, admin.PathAdd, req)
 		cancel()

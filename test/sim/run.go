@@ -48,18 +48,19 @@ type Stats struct {
 	Swept         int // collections swept in a later epoch than they were deleted in
 	Committed     int
 	Epochs        int
-	Replaced      int           // disks replaced because the node did not start
-	Clones        int           // clones detected and rejected
-	Skewed        int           // runs in which a node reported clock skew
-	Reconfigured  int           // nodes restarted with new settings
-	Consented     int           // epochs started with data loss allowed by an operator or max_loss
-	Left          int           // nodes removed
-	Paused        int           // maintenance pauses
-	Stuck         int           // promotions that had to allow data loss although nothing was lost
-	Discarded     int           // committed writes discarded by a promotion and quarantined
-	Dozed         int           // nodes that dozed while clients were idle
-	Recovered     int           // scripts that were answered although the read before them lost its reply
-	Healed        time.Duration // longest time from the last fault to health
+	Replaced      int // disks replaced because the node did not start
+	Clones        int // clones detected and rejected
+	Skewed        int // runs in which a node reported clock skew
+	Reconfigured  int // nodes restarted with new settings
+	Consented     int // epochs started with data loss allowed by an operator or max_loss
+	Left          int // nodes removed
+	Paused        int // maintenance pauses
+	Stuck         int // promotions that had to allow data loss although nothing was lost
+	Discarded     int // committed writes discarded by a promotion and quarantined
+	Dozed         int // nodes that dozed while clients were idle
+	// Scripts that were answered although the read before them lost its reply.
+	Recovered int
+	Healed    time.Duration // longest time from the last fault to health
 }
 
 // Result is the outcome of a run.
@@ -212,7 +213,8 @@ func (l *simulation) heal(writers *sync.WaitGroup) {
 	l.checkDiverged()
 }
 
-// awaitRecovery waits until the cluster is healthy and has taken a write, and reports whether that was within the bound.
+// awaitRecovery waits until the cluster is healthy and has taken a write, and reports whether that
+// was within the bound.
 func (l *simulation) awaitRecovery() bool {
 	began := time.Now()
 	why := "not looked at"
@@ -432,5 +434,6 @@ func (j *journal) Write(b []byte) (int, error) {
 }
 
 func (j *journal) logf(format string, args ...any) {
-	_, _ = fmt.Fprintf(j, "%s %s\n", time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...)) // never fails
+	// Never fails.
+	_, _ = fmt.Fprintf(j, "%s %s\n", time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...))
 }

@@ -12,8 +12,8 @@ import (
 	"repld/internal/testutil/cluster"
 )
 
-// TestAgainstRedis runs each workload on two nodes and on Redis. Some workloads are interrupted by a
-// restart or by a change of the active.
+// TestAgainstRedis runs each workload on two nodes and on Redis. Some workloads are interrupted by
+// a restart or by a change of the active.
 func TestAgainstRedis(t *testing.T) {
 	c := newComparison(t)
 	eachSeed(t, 60, func(seed uint64) {

@@ -12,8 +12,8 @@ import (
 	"repld/internal/testutil/cluster"
 )
 
-// Keys that release c37610b has damaged open, are reported by name, and can be repaired. That release
-// still opens the repaired data.
+// Keys that release c37610b has damaged open, are reported by name, and can be repaired. That
+// release still opens the repaired data.
 func TestRepairAfterRelease(t *testing.T) {
 	release := cluster.Released(t, "c37610b")
 	a := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a")}).Node("a")

@@ -20,8 +20,8 @@ import (
 	"repld/internal/testutil/testenv"
 )
 
-// TestRoundTrip checks that every way in which data travels gives the contents of the active. A tool
-// that cannot carry a change must name the key, leave it alone, and not report success.
+// TestRoundTrip checks that every way in which data travels gives the contents of the active. A
+// tool that cannot carry a change must name the key, leave it alone, and not report success.
 func TestRoundTrip(t *testing.T) {
 	eachSeed(t, 2, func(seed uint64) {
 		t.Run(fmt.Sprint("REPLD_SEED=", seed), func(t *testing.T) {

@@ -52,7 +52,8 @@ var families = []family{
 	{"stream", []string{"XADD $key $id f $word", "XADD $key MAXLEN $count $id f $new", "XDEL $key $oldid", "XTRIM $key MINID $oldid",
 		"XGROUP CREATE $key g 0 MKSTREAM", "XREADGROUP GROUP g $word COUNT 2 STREAMS $key >", "XACK $key g $oldid",
 		"XREVRANGE $key + $oldid COUNT 3"}},
-	// Redis defines ranges of names only for equal scores, so this family is never mixed with another.
+	// Redis defines ranges of names only for equal scores, so this family is never mixed with
+	// another.
 	{"lex", []string{"ZADD $key $zeros", "ZADD $key 0 $word", "ZREMRANGEBYLEX $key $name $name", "ZLEXCOUNT $key $name $name",
 		"ZREVRANGEBYLEX $key $name $name LIMIT 0 5", "ZPOPMAX $key $count"}},
 }

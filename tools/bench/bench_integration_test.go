@@ -44,7 +44,8 @@ func startReference(t *testing.T) *deployment {
 
 func TestReference(t *testing.T) {
 	run := startReference(t)
-	o := options{seconds: 0.05, keys: 5000, value: 400, dir: t.TempDir()} // more than the ring holds
+	// More than the ring holds.
+	o := options{seconds: 0.05, keys: 5000, value: 400, dir: t.TempDir()}
 	if _, err := load(t.Context(), run, row{requestGet, 1, 1, o.value}, o); err == nil || !strings.Contains(err.Error(), "missing") {
 		t.Fatalf("GET of keys that nobody wrote: %v", err)
 	}

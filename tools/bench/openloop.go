@@ -20,11 +20,13 @@ type phase struct {
 // regardless of the server's progress. Latency is measured from each request's scheduled time, so a
 // stall counts against every request that it delays.
 type openLoad struct {
-	conns       int
-	phases      []phase
-	maxInFlight int           // per connection; at this limit the sender blocks, as on a full socket
-	sendTimeout time.Duration // a request is dropped if it cannot be sent in this time; 0 means never
-	keys        int           // per connection; connections do not share keys
+	conns  int
+	phases []phase
+	// Per connection; at this limit the sender blocks, as on a full socket.
+	maxInFlight int
+	// A request is dropped if it cannot be sent in this time; 0 means never.
+	sendTimeout time.Duration
+	keys        int // per connection; connections do not share keys
 	value       int
 }
 

@@ -16,16 +16,18 @@ import (
 
 // overloadResult is the result of loading a system at half, twice and again half its capacity.
 type overloadResult struct {
-	System      string           `json:"system"`
-	Conns       int              `json:"connections"`
-	Capacity    float64          `json:"capacity_per_second"` // in a closed loop with a pipeline of 16
-	SendTimeout time.Duration    `json:"patience_ns"`
-	Phases      []overloadPhase  `json:"phases"`
-	Refused     map[string]int   `json:"refused"`
-	Lost        int              `json:"lost"` // keys that lack their last accepted write
-	Checked     int              `json:"checked"`
-	Recovery    time.Duration    `json:"recovery_ns"` // time until p99 is normal after the overload; -1 if it did not recover
-	Memory      map[string][]int `json:"memory_mib"`  // per process, sampled every memoryTick
+	System string `json:"system"`
+	Conns  int    `json:"connections"`
+	// In a closed loop with a pipeline of 16.
+	Capacity    float64         `json:"capacity_per_second"`
+	SendTimeout time.Duration   `json:"patience_ns"`
+	Phases      []overloadPhase `json:"phases"`
+	Refused     map[string]int  `json:"refused"`
+	Lost        int             `json:"lost"` // keys that lack their last accepted write
+	Checked     int             `json:"checked"`
+	// time until p99 is normal after the overload; -1 if it did not recover.
+	Recovery time.Duration    `json:"recovery_ns"`
+	Memory   map[string][]int `json:"memory_mib"` // per process, sampled every memoryTick
 }
 
 type overloadPhase struct {

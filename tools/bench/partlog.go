@@ -45,7 +45,8 @@ const chunk = 1000
 // logSize holds the size statistics of a log.
 type logSize struct{ bytes, effects, frames float64 }
 
-// buildLog evaluates, logs and applies SETs as an active does, without waiting for each, and leaves the log for replayLog.
+// buildLog evaluates, logs and applies SETs as an active does, without waiting for each, and leaves
+// the log for replayLog.
 func buildLog(ctx context.Context, o options, records int) (perSecond float64, size logSize, err error) {
 	store, err := kv.Open(kv.Options{Dir: filepath.Join(o.dir, "built")})
 	if err != nil {

@@ -15,7 +15,8 @@ type curveLine struct {
 	x, y   []float64
 }
 
-// plotCurves draws throughput against latency as SVG: p99 as lines, p50 dashed, both axes logarithmic.
+// plotCurves draws throughput against latency as SVG: p99 as lines, p50 dashed, both axes
+// logarithmic.
 func (r *results) plotCurves(w io.Writer) error {
 	var lines []curveLine
 	at := map[string]int{}

@@ -12,7 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// natsStream keeps the newest value of each subject on three servers, as a key-value bucket of NATS does.
+// natsStream keeps the newest value of each subject on three servers, as a key-value bucket of NATS
+// does.
 const natsStream = "bench"
 
 // startNats starts three servers whose streams are fsynced before they answer.

@@ -14,9 +14,10 @@ import (
 
 // cost is the resource usage of a measurement. Values that the kernel does not report are negative.
 type cost struct {
-	CPU       []processCost `json:"processes"`
-	Generator float64       `json:"generator_cpu_seconds"` // CPU time of this program, which runs the clients
-	PerOp     float64       `json:"servers_cpu_us_per_operation"`
+	CPU []processCost `json:"processes"`
+	// CPU time of this program, which runs the clients.
+	Generator float64 `json:"generator_cpu_seconds"`
+	PerOp     float64 `json:"servers_cpu_us_per_operation"`
 	// These cover the whole device, including other users. The per-process counter (written_bytes)
 	// counts dirtied pages instead, and a page may be large.
 	Flushes float64 `json:"device_flushes_per_second"`
@@ -106,7 +107,8 @@ func diskOf(dir string) (d disk) {
 	}
 	major, minor := fmt.Sprint(unix.Major(st.Dev)), fmt.Sprint(unix.Minor(st.Dev))
 	for line := range strings.SplitSeq(string(text), "\n") {
-		// Documentation/admin-guide/iostats.rst: after major, minor and name, field 7 counts sectors of 512 bytes written, field 16 flush requests completed.
+		// Documentation/admin-guide/iostats.rst: after major, minor and name, field 7 counts
+		// sectors of 512 bytes written, field 16 flush requests completed.
 		if f := strings.Fields(line); len(f) >= 19 && f[0] == major && f[1] == minor {
 			d.written, _ = strconv.ParseInt(f[9], 10, 64)
 			d.flushes, _ = strconv.ParseInt(f[18], 10, 64)

@@ -47,7 +47,8 @@ func verifyRun(ctx context.Context, o options) error {
 		var done int64
 		for turn := range 2 {
 			var err error
-			if (round+turn)%2 == 0 { // alternate the order, because the growing state slows the second run
+			if (round+turn)%2 == 0 {
+				// Alternate the order, because the growing state slows the second run.
 				plain, err = load(ctx, run, x, o)
 			} else {
 				verified, done, err = loadDuringVerify(ctx, c, int64(size), run, x, o)

@@ -98,7 +98,8 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 	if r.verifyPeak, _, err = b.ctl(ctx, "verify", filepath.Join(b.dir, "data")); err != nil {
 		return r, err
 	}
-	return r, b.measureReplay(ctx, &r, loaded-1) // just before the full backup, so that the restore starts from the empty one
+	// Just before the full backup, so that the restore starts from the empty one.
+	return r, b.measureReplay(ctx, &r, loaded-1)
 }
 
 // measureReplay restores the data from the archived log alone, and then replays the same log from

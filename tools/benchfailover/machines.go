@@ -117,7 +117,8 @@ func (m *machines) start(name string, machine int, args ...string) error {
 	defer out.Close()
 	full := p.args
 	if m.namespaces() {
-		full = append([]string{"ip", "netns", "exec", m.ns(p.machine)}, full...) // ip execs the program, so the PID is kept
+		// Ip execs the program, so the PID is kept.
+		full = append([]string{"ip", "netns", "exec", m.ns(p.machine)}, full...)
 	}
 	p.cmd = exec.Command(full[0], full[1:]...)
 	p.cmd.Stdout, p.cmd.Stderr = out, out

@@ -138,7 +138,8 @@ func (c *repldCluster) healthy() error {
 		return err
 	}
 	if active.Sync.K < 1 {
-		return fmt.Errorf("the sync set has not grown back: %s", active.Sync) // a failover now could lose writes, so none would happen (R5)
+		// A failover now could lose writes, so none would happen (R5).
+		return fmt.Errorf("the sync set has not grown back: %s", active.Sync)
 	}
 	following := 0
 	for _, s := range active.Standbys {

@@ -101,7 +101,9 @@ func (w *writers) writeOnce(x *writer) error {
 	if err != nil {
 		var refused *replyError
 		if asReplyError(err, &refused) {
-			if !strings.HasPrefix(refused.text, "UNKNOWN") { // a node that replies UNKNOWN, however late, is alive and will accept or forward the next write
+			if !strings.HasPrefix(refused.text, "UNKNOWN") {
+				// A node that replies UNKNOWN, however late, is alive and will accept or forward
+				// the next write.
 				w.switchNode(x)
 			}
 			return err
@@ -207,7 +209,8 @@ func (w *writers) check(node int) (lost int, err error) {
 		for len(keys) > 0 {
 			some := keys[:min(len(keys), checkBatchSize)]
 			var have []int
-			err := until(settleLimit, func() (err error) { // retry, because a busy machine may exceed the writers' timeout
+			// retry, because a busy machine may exceed the writers' timeout.
+			err := until(settleLimit, func() (err error) {
 				if have, err = c.get(some); err != nil {
 					c.close()
 					if again, e := w.dial(node); e == nil {

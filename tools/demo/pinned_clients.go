@@ -31,7 +31,8 @@ type pinnedClients struct {
 	wg   sync.WaitGroup
 }
 
-// startPinnedClients connects to n and writes on each connection, one write at a time, until the connection ends.
+// startPinnedClients connects to n and writes on each connection, one write at a time, until the
+// connection ends.
 func startPinnedClients(ctx context.Context, n *node) (*pinnedClients, error) {
 	l := &pinnedClients{}
 	dialer := net.Dialer{Timeout: 2 * time.Second}
@@ -88,7 +89,8 @@ func (l *pinnedClients) mark() {
 
 func pinnedKey(id, seq int) string { return fmt.Sprintf("loyal%d:%d", id, seq) }
 
-// missing returns the keys of acknowledged writes that n does not have: those from just before the freeze are the ones at risk.
+// missing returns the keys of acknowledged writes that n does not have: those from just before the
+// freeze are the ones at risk.
 func (l *pinnedClients) missing(ctx context.Context, n *node) (total int, lost []string, err error) {
 	c := dial(n)
 	defer c.Close()

@@ -15,7 +15,8 @@ type process struct {
 	done chan struct{} // closed when it has ended
 }
 
-// start runs a program with its output appended to logPath. Pdeathsig kills the child should the demo itself be killed.
+// start runs a program with its output appended to logPath. Pdeathsig kills the child should the
+// demo itself be killed.
 func start(logPath, name string, args ...string) (*process, error) {
 	out, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {

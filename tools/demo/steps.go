@@ -359,7 +359,8 @@ func (d *demo) progress(ctx context.Context, duration time.Duration) error {
 	return nil
 }
 
-// showStatus prints replctl status. Its exit code may be 3 (degraded) while nodes are missing, which is not what is checked here.
+// showStatus prints replctl status. Its exit code may be 3 (degraded) while nodes are missing,
+// which is not what is checked here.
 func (d *demo) showStatus(ctx context.Context, name string) error {
 	text, err := d.replctl(ctx, "--config", d.nodes[name].config, "status")
 	if err != nil && text == "" {

@@ -254,7 +254,8 @@ func (d *demo) salvage(ctx context.Context, name string) (admin.SalvageResult, e
 	}
 	text, err := d.replctl(ctx, "--config", d.nodes["c"].config, "-o", "json", "salvage", "apply", all[len(all)-1].Name, "--node", name, "--except", "DEL user:*", "--limit", "1")
 	var exit *exec.ExitError
-	if err != nil && !(errors.As(err, &exit) && exit.ExitCode() == 3) { // exit code 3 means that conflicts remain
+	if err != nil && !(errors.As(err, &exit) && exit.ExitCode() == 3) {
+		// exit code 3 means that conflicts remain.
 		return r, err
 	}
 	if err := json.Unmarshal([]byte(text), &r); err != nil {

@@ -139,7 +139,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// missing reads every acknowledged write from n and returns the keys that are not there or hold something else.
+// missing reads every acknowledged write from n and returns the keys that are not there or hold
+// something else.
 func (w *writers) missing(ctx context.Context, n *node) (total int, lost []string, err error) {
 	c := dial(n)
 	defer c.Close()

@@ -12,7 +12,9 @@ import (
 
 // result is the outcome of a test.
 type result struct {
-	outcome    string // "pass", "fail", "skip"; "" if the test was not run at all (build tag, or the package does not build)
+	// "pass", "fail", "skip"; "" if the test was not run at all (build tag, or the package does not
+	// build).
+	outcome    string
 	skipReason string // last message of a skipped test
 	took       time.Duration
 }

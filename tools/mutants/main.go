@@ -137,9 +137,10 @@ func run(ctx context.Context, o options) (code int, err error) {
 // tally counts outcomes.
 type tally struct {
 	tested, caught, critical, criticalCaught, stale, timedOut int
-	survived                                                  int // critical mutants that passed all tests without a timeout
-	byLayer                                                   map[string]int
-	sample                                                    bool
+	// Critical mutants that passed all tests without a timeout.
+	survived int
+	byLayer  map[string]int
+	sample   bool
 }
 
 func (t *tally) add(o mutants.Outcome, err error) {

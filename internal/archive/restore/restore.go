@@ -53,7 +53,9 @@ type Result struct {
 	Keys     int64        `json:"keys"`
 	Seconds  float64      `json:"seconds"`
 	Aside    string       `json:"aside,omitempty"` // where Force moved the existing data
-	Ends     time.Time    `json:"ends,omitzero"`   // Ends is the time of the last archived record if that is before the target time. Later writes are missing.
+	// Ends is the time of the last archived record if that is before the target time. Later writes
+	// are missing.
+	Ends time.Time `json:"ends,omitzero"`
 }
 
 // Run creates a data directory from the newest backup at or before the recovery target and the

@@ -89,7 +89,8 @@ func (r *restorer) existing() (names []string, err error) {
 	}
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case strings.HasPrefix(name, datadir.GroupDirPrefix), e.Type() == os.ModeSocket: // belongs to other groups
+		case strings.HasPrefix(name, datadir.GroupDirPrefix), e.Type() == os.ModeSocket:
+			// Belongs to other groups.
 		case name == datadir.Restoring, name == datadir.Staging, strings.HasPrefix(name, asidePrefix):
 		case name == "LOCK", name == "lost+found":
 		default:

@@ -169,7 +169,8 @@ func TestWriteSyncWhileRead(t *testing.T) {
 	over = true
 	mu.Unlock()
 	readers.Wait()
-	if err := f.Sync(); err != nil { // a page that could not be dropped from the cache would be reported here
+	if err := f.Sync(); err != nil {
+		// A page that could not be dropped from the cache would be reported here.
 		t.Error(err)
 	}
 }

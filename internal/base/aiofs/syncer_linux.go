@@ -14,12 +14,14 @@ import (
 
 // syncer performs one asynchronous sync or synced write at a time.
 type syncer struct {
-	ctx      *aio.Context
-	raw      syscall.RawConn
-	request  [1]*aio.Request
-	event    [1]aio.Event
-	buf      []byte   // keeps the data of the current write alive
-	err      error    // err is set if waiting for completion failed. The request may still be running, so neither the syncer nor buf is reused.
+	ctx     *aio.Context
+	raw     syscall.RawConn
+	request [1]*aio.Request
+	event   [1]aio.Event
+	buf     []byte // keeps the data of the current write alive
+	// err is set if waiting for completion failed. The request may still be running, so neither the
+	// syncer nor buf is reused.
+	err      error
 	wake     *os.File // the eventfd
 	pollFunc func(fd uintptr) bool
 }
@@ -79,7 +81,9 @@ func (s *syncer) sync(fd uintptr) (done bool, err error) {
 // write writes and syncs b, which must be aligned for O_DIRECT. With unix.RWF_NOWAIT in flags, it
 // returns unix.EAGAIN if it would have to wait for anything other than the disk.
 func (s *syncer) write(fd int, b []byte, off int64, flags uint32) (int, error) {
-	submit := aio.Call(unix.Syscall) // The scheduler must know about a call that may block. Using Syscall for every call would cost a fifth of the write throughput with few clients.
+	// The scheduler must know about a call that may block. Using Syscall for every call would cost
+	// a fifth of the write throughput with few clients.
+	submit := aio.Call(unix.Syscall)
 	if flags&unix.RWF_NOWAIT != 0 {
 		submit = unix.RawSyscall
 	}

@@ -37,8 +37,10 @@ func Until(period time.Duration) time.Duration { return process.until(period) }
 
 type scheduler struct {
 	sync.Mutex
-	origin   time.Time
-	byPeriod map[time.Duration][]chan time.Time // byPeriod is nil until align is called. Each entry has a goroutine, which removes the entry when it is empty.
+	origin time.Time
+	// byPeriod is nil until align is called. Each entry has a goroutine, which removes the entry
+	// when it is empty.
+	byPeriod map[time.Duration][]chan time.Time
 }
 
 func (g *scheduler) align() {

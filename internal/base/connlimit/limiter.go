@@ -49,8 +49,10 @@ type Limiter struct {
 		left   chan struct{} // closed and replaced by each Leave
 		on     int           // number of evicted connections that have not left yet
 		hosts  map[string]*host
-		levels map[int]*list.List // hosts by their number of unauthenticated connections, in the order in which they reached it
-		most   int                // highest key in levels
+		// Hosts by their number of unauthenticated connections, in the order in which they reached
+		// it.
+		levels map[int]*list.List
+		most   int // highest key in levels
 	}
 }
 

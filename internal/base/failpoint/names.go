@@ -34,7 +34,8 @@ const (
 	TokenTaken  = "failover.token-taken"  // the token is updated, the epoch file is not
 	SlotBetween = "failover.slot-between" // one slot of the epoch file is new, one old
 	SlotWritten = "failover.slot-written" // the epoch is persisted, no reply is sent yet
-	EpochStart  = "node.epoch-start"      // fenced and fast-forwarded, no record of the new epoch yet
+	// Fenced and fast-forwarded, no record of the new epoch yet.
+	EpochStart = "node.epoch-start"
 
 	RecoverLog   = "wal.recover"  // before the log's directory is read
 	RecoverCut   = "wal.cut"      // a torn tail is about to be truncated

@@ -82,7 +82,9 @@ func (b *Signal) wakeSlow() {
 	if was == stateQuiesced {
 		b.resetTickersLocked(false)
 	}
-	b.state.Store(stateWoken) // Store after resetting the tickers, because a concurrent Wake returns as soon as it sees this state. Store before calling the listeners, which notify the peers.
+	// Store after resetting the tickers, because a concurrent Wake returns as soon as it sees this
+	// state. Store before calling the listeners, which notify the peers.
+	b.state.Store(stateWoken)
 	if was >= stateIdle {
 		b.notifyLocked(false)
 	}

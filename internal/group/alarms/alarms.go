@@ -27,7 +27,8 @@ func New(journal *events.Log) *Registry {
 func (a *Registry) Raise(name, text string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if _, raised := a.texts[name]; !raised { // a changed text, such as a new number, is not a new alarm
+	if _, raised := a.texts[name]; !raised {
+		// a changed text, such as a new number, is not a new alarm.
 		a.recordRaised(name, text)
 	}
 	a.texts[name] = text

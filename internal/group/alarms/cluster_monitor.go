@@ -33,7 +33,9 @@ type ClusterMonitor struct {
 
 const (
 	checkInterval = 5 * time.Second // or every second while something is changing
-	alarmDelay    = 3 * time.Second // alarmDelay is how long a condition must last to raise an alarm, so that a restart or a failover raises none.
+	// alarmDelay is how long a condition must last to raise an alarm, so that a restart or a
+	// failover raises none.
+	alarmDelay = 3 * time.Second
 )
 
 // Run monitors the cluster until ctx is done.
@@ -43,7 +45,8 @@ func (w *ClusterMonitor) Run(ctx context.Context) error {
 	defer t.Stop()
 	var last time.Time
 	var suspects []string
-	var lookedIn <-chan struct{} // This identifies the quiesced period of the last check. Any later change wakes the group.
+	// This identifies the quiesced period of the last check. Any later change wakes the group.
+	var lookedIn <-chan struct{}
 	for {
 		select {
 		case <-t.C:

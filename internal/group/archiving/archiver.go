@@ -23,8 +23,9 @@ type ArchiveOptions struct {
 	Interval time.Duration // maximum age of a record before it is archived. Default 10 s
 	Role     string        // which nodes archive the log: active (default), standby, any
 	Rate     int64         // bytes/s of backups and archiving, 0 = unlimited
-	Seed     string        // where a blank node takes its first state from: active (default), archive
-	Store    archive.Store // instead of URL, for tests
+	// Where a blank node takes its first state from: active (default), archive.
+	Seed  string
+	Store archive.Store // instead of URL, for tests
 
 	// CandidateWait is how long a blank node waits for a candidate to become active. After that, it
 	// replicates from the candidate instead of seeding from the archive. Default 1 s.
@@ -220,7 +221,9 @@ func (a *Archiver) setPosition(to wal.Position) {
 func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.Frame) ([]*wal.Frame, error) {
 	var frames []*wal.Frame
 	size := int64(0)
-	var began time.Time // The start of collecting is tracked too, because the clock may have been set back since the frames were stamped.
+	// The start of collecting is tracked too, because the clock may have been set back since the
+	// frames were stamped.
+	var began time.Time
 	t := time.NewTicker(max(a.o.Archive.Interval/10, 10*time.Millisecond))
 	defer t.Stop()
 	for size < archive.ChunkBytes {

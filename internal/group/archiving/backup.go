@@ -43,13 +43,15 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 		files[f.Name] = archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash}
 	}
 	rep, err := kv.VerifyIncremental(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
-	if errors.Is(err, kv.ErrInconsistent) { // one inconsistent key must not prevent a backup of the others
+	if errors.Is(err, kv.ErrInconsistent) {
+		// One inconsistent key must not prevent a backup of the others.
 		emit(admin.Event{Message: "warning: the backup contains inconsistent keys; run replctl verify: " + rep.Problems[0]})
 	} else if err != nil {
 		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
 	}
 	src := archive.Source{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
-	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil { // fails if the log starts at this position
+	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil {
+		// Fails if the log starts at this position.
 		src.Written = t.UTC()
 	}
 	for _, f := range m.Files {

@@ -114,7 +114,8 @@ func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (
 	if err != nil {
 		return archive.Backup{}, wal.Position{}, err
 	}
-	s.retainLog(max(s.o.Store.Log.Start().LSN, 1)) // the new state continues from the start of the log
+	// The new state continues from the start of the log.
+	s.retainLog(max(s.o.Store.Log.Start().LSN, 1))
 	defer s.retainLog(0)
 	ar, err := s.o.openArchive(ctx)
 	if err != nil {
@@ -195,7 +196,9 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 	}
 	before := s.o.Store.State.Applied()
 	err = s.o.Store.SwapState(part, func() error {
-		switch { // A truncation lowers the committed LSN before it waits for this section, so either this check or the truncation notices a state beyond the new end of the log.
+		// A truncation lowers the committed LSN before it waits for this section, so either this
+		// check or the truncation notices a state beyond the new end of the log.
+		switch {
 		case !s.o.Store.OnLocalLog(at) || at.LSN > s.o.Committed.LSN():
 			return fmt.Errorf("the restored state at %s is not in this node's log, which starts after LSN %d and ends at %s", at, s.o.Store.Log.Start().LSN, s.o.Store.Log.End())
 		case s.o.Host.Role() != failover.RoleStandby || s.o.Host.Held():

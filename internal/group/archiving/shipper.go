@@ -15,11 +15,13 @@ import (
 	"repld/wal"
 )
 
-// ShipOptions make a node without peers a log-shipping standby: its log and state come from another cluster's archive, and from nowhere else.
+// ShipOptions make a node without peers a log-shipping standby: its log and state come from another
+// cluster's archive, and from nowhere else.
 type ShipOptions struct {
-	URL           string // archive URL; empty disables log shipping
-	KeyFile       string
-	SourceCluster string        // cluster that wrote the archive; must differ from this node's (R11)
+	URL     string // archive URL; empty disables log shipping
+	KeyFile string
+	// Cluster that wrote the archive; must differ from this node's (R11).
+	SourceCluster string
 	Every         time.Duration // poll interval; default 5 s
 	Rate          int64         // bytes/s, 0 = unlimited
 	Store         archive.Store // instead of URL, for tests

@@ -24,8 +24,8 @@ func (s *Shipper) recordSource(id string) error {
 	return durable.ReplaceFile(s.o.FS, s.o.Store.Path(shipHistory), []byte(id+"\n"))
 }
 
-// checkSource refuses an archive of another history than this copy's (R23), and one that ends before
-// the copy does. Either could otherwise pass for the archive of an idle cluster.
+// checkSource refuses an archive of another history than this copy's (R23), and one that ends
+// before the copy does. Either could otherwise pass for the archive of an idle cluster.
 func (s *Shipper) checkSource(ctx context.Context, ar *archive.Archive, chunks []archive.Chunk) error {
 	line, err := durable.ReadFile(s.o.FS, s.o.Store.Path(shipHistory), shipHistoryBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

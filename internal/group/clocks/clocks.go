@@ -25,7 +25,9 @@ type SkewMonitor struct {
 	skew  time.Duration // offset included in wall
 	nodes func() int    // returns the number of nodes, including this one
 
-	correction atomic.Int64 // correction is the offset, in nanoseconds, from this node's clock to the majority's. It is 0 unless a majority disagrees with this node.
+	// correction is the offset, in nanoseconds, from this node's clock to the majority's. It is 0
+	// unless a majority disagrees with this node.
+	correction atomic.Int64
 
 	mu struct {
 		sync.Mutex

@@ -43,8 +43,10 @@ func TestClocksDiffer(t *testing.T) {
 		clocks.wall = func() time.Time { return now }
 		for peer, d := range c.ahead {
 			clocks.Observe(peer, now.Add(d).UnixNano(), lease)
-			clocks.Observe(peer, 0, lease)                                                        // an older version
-			clocks.Observe(peer, now.Add(time.Hour).UnixNano(), lease-failover.Mono(time.Second)) // a slow response is ignored
+			// An older version.
+			clocks.Observe(peer, 0, lease)
+			// A slow response is ignored.
+			clocks.Observe(peer, now.Add(time.Hour).UnixNano(), lease-failover.Mono(time.Second))
 		}
 		clocks.UpdateAlarm(alarms, "a")
 		if text := alarms.Get(alarmClocks); !strings.HasPrefix(text, c.want) || (text == "") != (c.want == "") {
@@ -93,7 +95,8 @@ func TestFrameClock(t *testing.T) {
 // clock is ahead of the clock that set their expiry.
 func TestResultExpiryClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		frame := time.Now().Add(-24 * time.Hour) // this node's clock is a day ahead of the previous active's
+		// This node's clock is a day ahead of the previous active's.
+		frame := time.Now().Add(-24 * time.Hour)
 		r := &ResultExpiryClock{From: frame, Began: time.Now()}
 		time.Sleep(time.Minute)
 		if got := r.At(time.Now()); !got.Equal(frame.Add(time.Minute)) {

@@ -32,7 +32,8 @@ func (g *PauseGuard) Run(ctx context.Context, activity *quiesce.Signal) error {
 	for {
 		select {
 		case <-t.C:
-			// Mark the pause before the tick is renewed, so that no reader sees a fresh tick without the mark.
+			// Mark the pause before the tick is renewed, so that no reader sees a fresh tick
+			// without the mark.
 			if g.late() {
 				g.Suspect()
 			}

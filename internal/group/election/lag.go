@@ -16,8 +16,10 @@ type KnownLag struct {
 
 	mu struct {
 		sync.Mutex
-		at       failover.Mono // this node has every record that the active had at this time
-		awaited  wal.LSN       // awaited is the active's LSN at awaitsAt. When this node reaches it, at advances to awaitsAt.
+		at failover.Mono // this node has every record that the active had at this time
+		// awaited is the active's LSN at awaitsAt. When this node reaches it, at advances to
+		// awaitsAt.
+		awaited  wal.LSN
 		awaitsAt failover.Mono
 	}
 }

@@ -18,9 +18,11 @@ import (
 // suspended. The setting is persisted in the file `maintenance` and propagated by heartbeats. The
 // highest version wins.
 type Maintenance struct {
-	fs    vfs.FS
-	dir   string
-	write sync.Mutex // write serializes writes of the file. Readers, such as heartbeats, do not take it and so never wait for the disk.
+	fs  vfs.FS
+	dir string
+	// write serializes writes of the file. Readers, such as heartbeats, do not take it and so never
+	// wait for the disk.
+	write sync.Mutex
 	value atomic.Pointer[failover.Maintenance]
 }
 

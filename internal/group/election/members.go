@@ -28,8 +28,10 @@ type Members struct {
 	incarnation string
 	runID       string // identifies this run of the process
 	logger      *slog.Logger
-	fail        func(error)     // fail stops the node if the record cannot be written, because it must then make no further promises (R10).
-	configured  failover.Roster // see DistrustWitnesses; nil on a witness
+	// fail stops the node if the record cannot be written, because it must then make no further
+	// promises (R10).
+	fail       func(error)
+	configured failover.Roster // see DistrustWitnesses; nil on a witness
 
 	record  atomic.Pointer[failover.Members] // on disk; replaced, never changed in place
 	write   sync.Mutex
@@ -60,7 +62,8 @@ func (m *Members) errRemoved() error {
 
 // MarkRemoved records that a peer has reported this node as removed, and stops the node.
 func (m *Members) MarkRemoved() {
-	_ = m.Change(func(now *failover.Members) *failover.Members { return now.Without(m.node) }) // errors are passed to m.fail
+	// Errors are passed to m.fail.
+	_ = m.Change(func(now *failover.Members) *failover.Members { return now.Without(m.node) })
 }
 
 func (m *Members) Get() *failover.Members { return m.record.Load() }
@@ -148,7 +151,8 @@ func (m *Members) Bind(node, incarnation string) error {
 // starts. They may know of a removal that this node missed.
 func (m *Members) MergeAnswers(answers []failover.Answer) {
 	for _, a := range answers {
-		_ = m.Change(func(now *failover.Members) *failover.Members { return m.merge(now, a.Node, a.Members) }) // errors are passed to m.fail
+		// Errors are passed to m.fail.
+		_ = m.Change(func(now *failover.Members) *failover.Members { return m.merge(now, a.Node, a.Members) })
 	}
 }
 
@@ -235,7 +239,9 @@ const alarmUnknownNode = "stranger "
 // replacement. It calls onClone when this node is refused as a clone, and onCheck after every
 // check.
 func (m *Members) WatchIdentities(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Registry, activity *quiesce.Signal, onClone, onCheck func()) error {
-	var before []string // Remember the unverified roles of the previous check, because a witness may be one heartbeat ahead of the active.
+	// Remember the unverified roles of the previous check, because a witness may be one heartbeat
+	// ahead of the active.
+	var before []string
 	for {
 		unverified := m.Get().Hearsay
 		for _, p := range mesh.Peers() {

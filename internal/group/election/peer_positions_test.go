@@ -96,7 +96,8 @@ func TestPeerPositionsDamaged(t *testing.T) {
 	for i := range 8 * len(whole) {
 		b := append([]byte{}, whole...)
 		b[i/8] ^= 1 << (i % 8)
-		if got := write(b).All(); len(got) > 0 && got["b"] != want["b"] { // A damaged JSON field name is harmless: the result is then empty or unchanged.
+		if got := write(b).All(); len(got) > 0 && got["b"] != want["b"] {
+			// A damaged JSON field name is harmless: the result is then empty or unchanged.
 			t.Errorf("bit %d: %+v", i, got)
 		}
 	}

@@ -37,8 +37,9 @@ type peerStates struct {
 }
 
 type peerState struct {
-	sync.Mutex                               // held while a heartbeat is handled, which may wait for the disk
-	beat       atomic.Pointer[failover.Beat] // nil: none
+	// Held while a heartbeat is handled, which may wait for the disk.
+	sync.Mutex
+	beat atomic.Pointer[failover.Beat] // nil: none
 }
 
 // update passes b to handle unless a newer heartbeat has already arrived. Calls for one peer are

@@ -115,7 +115,8 @@ func New(o Options) (v *Voter, err error) {
 		v.o.Candidate = noCandidate{}
 	}
 	if epoch, holder := o.Node.CurrentEpoch(); epoch > 0 && len(named) > 0 {
-		v.promise.Length = failover.Mono(max(o.Lease, o.Members.Get().Lease)) // the lease may have been longer before the restart
+		// The lease may have been longer before the restart.
+		v.promise.Length = failover.Mono(max(o.Lease, o.Members.Get().Lease))
 		v.promise.Start(holder, epoch, o.Clock())
 	}
 	v.promise.Length = failover.Mono(o.Lease)

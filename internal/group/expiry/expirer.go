@@ -23,8 +23,9 @@ const (
 	yieldFactor    = 3
 	yieldDecayTime = 2 * time.Minute // sweep duration after which expiry no longer yields
 
-	garbageTicks       = 10 // expiry ticks per check for unreferenced collections
-	garbageCollections = 4  // collections per record; each has up to 1000 rows to delete individually
+	garbageTicks = 10 // expiry ticks per check for unreferenced collections
+	// Collections per record; each has up to 1000 rows to delete individually.
+	garbageCollections = 4
 )
 
 // Options hold the dependencies of an Expirer.
@@ -103,7 +104,8 @@ func (e *Expirer) sweep(ctx context.Context, batch func(context.Context) (n int,
 		if e.o.Seq.Submitted() == submitted+1 {
 			continue // no other writes were submitted, so do not yield
 		}
-		pause := time.NewTimer(yieldTime(held, start.Sub(began)) - (time.Since(start) - held)) // The wait for the commit counts toward the pause.
+		// The wait for the commit counts toward the pause.
+		pause := time.NewTimer(yieldTime(held, start.Sub(began)) - (time.Since(start) - held))
 		select {
 		case <-pause.C:
 		case <-ctx.Done():

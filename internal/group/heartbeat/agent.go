@@ -20,19 +20,31 @@ import (
 // Options configure an Agent. All except Interval, Timeout, Logger, Activity and RoundRobin are
 // required.
 type Options struct {
-	Peers      func() ([]Path, <-chan struct{})                             // the channel is closed when the paths change
-	Interval   time.Duration                                                // between heartbeats to a peer, default 100 ms
-	Timeout    time.Duration                                                // limits a dial, a write, and the wait for a response; default ten intervals
-	Dial       func(ctx context.Context, to Path) (net.Conn, error)         // includes the node handshake
-	Beat       func() failover.Beat                                         // returns this node's current state
-	Clock      func() failover.Mono                                         // the lease clock
-	OnRequest  func(peer string, r Request) Response                        // OnRequest returns the response to a peer's request. The Agent fills in Seq. It must not block for long.
-	OnResponse func(peer string, r Response, sent failover.Mono, poll bool) // OnResponse receives a peer's response to the request that was sent at sent.
-	Lost       func(peer string)                                            // called when the peer closes or resets a connection
-	Refused    func(peer string)                                            // called when the peer's host refuses the connection
-	Logger     *slog.Logger                                                 // default: discard
-	Activity   *quiesce.Signal                                              // the group's signal; nil: it never quiesces
-	RoundRobin *RoundRobin                                                  // shared by the process; required with Activity
+	// The channel is closed when the paths change.
+	Peers func() ([]Path, <-chan struct{})
+	// Between heartbeats to a peer, default 100 ms.
+	Interval time.Duration
+	// Limits a dial, a write, and the wait for a response; default ten intervals.
+	Timeout time.Duration
+	// Includes the node handshake.
+	Dial func(ctx context.Context, to Path) (net.Conn, error)
+	// Returns this node's current state.
+	Beat  func() failover.Beat
+	Clock func() failover.Mono // the lease clock
+	// OnRequest returns the response to a peer's request. The Agent fills in Seq. It must not block
+	// for long.
+	OnRequest func(peer string, r Request) Response
+	// OnResponse receives a peer's response to the request that was sent at sent.
+	OnResponse func(peer string, r Response, sent failover.Mono, poll bool)
+	// Called when the peer closes or resets a connection.
+	Lost func(peer string)
+	// Called when the peer's host refuses the connection.
+	Refused func(peer string)
+	Logger  *slog.Logger // default: discard
+	// The group's signal; nil: it never quiesces.
+	Activity *quiesce.Signal
+	// Shared by the process; required with Activity.
+	RoundRobin *RoundRobin
 }
 
 // EnsureDefaults sets the fields that are zero to their defaults.
@@ -252,7 +264,8 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 		}
 		return err
 	}
-	t := o.Activity.Ticker(o.Interval, quiesce.QuiescedInterval) // while quiesced, the rotation triggers heartbeats
+	// While quiesced, the rotation triggers heartbeats.
+	t := o.Activity.Ticker(o.Interval, quiesce.QuiescedInterval)
 	defer t.Stop()
 	var seq uint64
 	var out deltaState
@@ -269,7 +282,8 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 		if len(p.sent) == 0 {
 			_ = c.SetReadDeadline(time.Now().Add(o.Timeout))
 		}
-		p.sent[seq] = sentRequest{at: o.Clock(), poll: poll} // Take the time before sending, because the lease is measured from it.
+		// Take the time before sending, because the lease is measured from it.
+		p.sent[seq] = sentRequest{at: o.Clock(), poll: poll}
 		p.Unlock()
 		_ = c.SetWriteDeadline(time.Now().Add(o.Timeout))
 		if err := to.write(c, q); err != nil {
@@ -308,7 +322,9 @@ func (l *link) receiveLoop(c net.Conn, p *pendingRequests) error {
 			return fmt.Errorf("answer to heartbeat %d, which was not sent", r.Seq)
 		}
 		l.lastResponse.Store(int64(o.Clock()))
-		l.slot.recordResponse(min(l.lastResponse.Load(), int64(s.at)+int64(maxMissedTicks*o.Interval))) // Cap the time: a response that was buffered during a process pause does not show that the peer is alive now.
+		// Cap the time: a response that was buffered during a process pause does not show that the
+		// peer is alive now.
+		l.slot.recordResponse(min(l.lastResponse.Load(), int64(s.at)+int64(maxMissedTicks*o.Interval)))
 		o.OnResponse(l.peer, r, s.at, s.poll != nil)
 		if s.poll != nil {
 			s.poll.done(r.Vote)
@@ -323,7 +339,8 @@ func (l *link) receiveLoop(c net.Conn, p *pendingRequests) error {
 	}
 }
 
-// closedByPeer reports whether the other end closed or reset the connection, as the kernel does for a process that died.
+// closedByPeer reports whether the other end closed or reset the connection, as the kernel does for
+// a process that died.
 func closedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrUnexpectedEOF)
 }
@@ -343,6 +360,7 @@ func setLowDelay(c net.Conn) {
 	}
 	_ = raw.Control(func(fd uintptr) {
 		const ipTOSLowDelay = 0x10
-		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_TOS, ipTOSLowDelay) // best effort; IPv6 sockets, for example, reject it
+		// Best effort; IPv6 sockets, for example, reject it.
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_TOS, ipTOSLowDelay)
 	})
 }

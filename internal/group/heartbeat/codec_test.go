@@ -15,7 +15,8 @@ func TestCodec(t *testing.T) {
 	var out, in responses
 	var m Response
 	for i, change := range []func(){
-		func() { m.Beat.Paused = failover.Maintenance{On: true, At: 7} }, // a version without heartbeat numbers
+		// A version without heartbeat numbers.
+		func() { m.Beat.Paused = failover.Maintenance{On: true, At: 7} },
 		func() { m.Beat.No = 9 },
 		func() { m.Beat.At = 7 },
 		func() { m.Beat.At = 1 << 62 },

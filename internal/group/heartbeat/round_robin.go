@@ -47,7 +47,8 @@ type rotation struct {
 type rotationSlot struct {
 	rotation     atomic.Pointer[rotation] // nil while its group is awake
 	lastResponse atomic.Int64             // the rotation's lastResponse when the link left it
-	waited       atomic.Int64             // ticks since a heartbeat was triggered; 0 after the response
+	// Ticks since a heartbeat was triggered; 0 after the response.
+	waited atomic.Int64
 }
 
 // recordResponse records the response to a heartbeat.

@@ -189,7 +189,8 @@ func (h *History) loggedEpochs() ([]admin.Epoch, error) {
 		out = append(out, e)
 		end = o.After.LSN
 	}
-	if start := h.o.Log.Start(); end > start.LSN { // the log starts inside an epoch whose boundary is not recorded
+	if start := h.o.Log.Start(); end > start.LSN {
+		// The log starts inside an epoch whose boundary is not recorded.
 		f, err := h.o.Log.FrameAt(end)
 		if errors.Is(err, wal.ErrTrimmed) {
 			return out, nil // trimmed concurrently

@@ -16,7 +16,8 @@ const (
 	maxLogRecords = 4096
 )
 
-// Frames describes the frames of the log that hold records in [from, to], as many as fit one answer.
+// Frames describes the frames of the log that hold records in [from, to], as many as fit one
+// answer.
 func (h *History) Frames(from, to wal.LSN) ([]admin.LogFrame, error) {
 	from = max(from, h.o.Log.Start().LSN+1)
 	if end := h.o.Log.Durable().LSN; to == 0 || to > end {

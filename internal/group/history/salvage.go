@@ -265,7 +265,9 @@ type conflictScanner struct {
 	from      wal.Position
 	keys      netEffects
 	libraries map[string]*netLibrary
-	carried   uint64 // carried is the number of upcoming records that a point-in-time promotion rewrote. They belong to the old history.
+	// carried is the number of upcoming records that a point-in-time promotion rewrote. They belong
+	// to the old history.
+	carried uint64
 }
 
 // scanTo reads the log up to lsn.

@@ -128,7 +128,8 @@ func (s *salvage) units(keys netEffects) (units []unit) {
 	linked := map[*netEffect][]*netEffect{}
 	for _, m := range s.moves {
 		source, target := keys[m.source], keys[m.target]
-		// A source that the new history has changed is never written, and its id may be a reused one.
+		// A source that the new history has changed is never written, and its id may be a reused
+		// one.
 		if source == nil || source.touched || target == nil || target.entry.Rows == m.id && target.complete {
 			continue
 		}

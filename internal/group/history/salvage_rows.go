@@ -20,8 +20,9 @@ import (
 // netEffect is the value that the suffix leaves in a key, and what salvage has found out about it.
 type netEffect struct {
 	keychange.Name
-	lsn      wal.LSN              // of the last change that is not excepted; 0 if there is none
-	meta     bool                 // the suffix writes the meta row; otherwise entry has only Type and Rows
+	lsn wal.LSN // of the last change that is not excepted; 0 if there is none
+	// The suffix writes the meta row; otherwise entry has only Type and Rows.
+	meta     bool
 	entry    kv.Entry             // zero: deleted
 	rows     map[string]rowEffect // of entry.Rows up to lsn, under whichever key they were written
 	complete bool                 // the value needs no row from before the suffix
@@ -62,8 +63,8 @@ func (k *netEffect) bytes() int {
 	return n
 }
 
-// except notes that record lsn has an excepted change of the key. Of equal exceptions only the first
-// one matters.
+// except notes that record lsn has an excepted change of the key. Of equal exceptions only the
+// first one matters.
 func (k *netEffect) except(lsn wal.LSN) {
 	x := exception{lsn: lsn, written: k.lsn != 0, held: k.entry.Type}
 	if !slices.ContainsFunc(k.exceptions, func(y exception) bool { return x.written == y.written && x.held == y.held }) {
@@ -103,7 +104,8 @@ type collector struct {
 	flushed [kv.Databases]wal.LSN // the first excepted flush
 }
 
-// collect reads the suffix twice: for the id that each key ends with, then for the rows of these ids.
+// collect reads the suffix twice: for the id that each key ends with, then for the rows of these
+// ids.
 func (s *salvage) collect(ctx context.Context, part uint64) (netEffects, error) {
 	c := collector{salvage: s, part: part, moved: map[keychange.Name]bool{}, keys: netEffects{}}
 	for _, m := range s.moves {

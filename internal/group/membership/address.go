@@ -32,7 +32,8 @@ func (c *Manager) SetAddress(ctx context.Context, req admin.AddressRequest, emit
 	checkAddressFree(&reasons, all.Without(m.Left...).Without(p.Name), p)
 	switch {
 	case slices.Equal(r.Previous, r.Addrs):
-		r.Already, p = true, was // Write it anyway, because the address may be only in this node's configuration file.
+		// Write it anyway, because the address may be only in this node's configuration file.
+		r.Already, p = true, was
 	case p.Name == c.Node:
 		reasons.add("%s is the active; run replctl switchover first", p.Name)
 	case c.reachable(p.Name):

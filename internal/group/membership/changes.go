@@ -37,13 +37,16 @@ type Options struct {
 	Timeout  time.Duration // limits a write of the token
 	Logger   *slog.Logger
 
-	Active           func() bool
-	SyncSets         func() []wal.SyncSet                    // returns the sync sets in effect
-	NextSync         func() wal.SyncSet                      // returns the configured sync set
-	ExcludedFromSync func(node string) bool                  // reports whether the configuration omits a data node from the sync set
-	Shrinks          func(without string) bool               // Shrinks reports whether the policy is shrink after the given node has left, or now if the name is empty.
-	TakeoverInput    func(context.Context) failover.Prospect // assumes that this node has failed
-	HandOver         func(ctx context.Context, reason string) error
+	Active   func() bool
+	SyncSets func() []wal.SyncSet // returns the sync sets in effect
+	NextSync func() wal.SyncSet   // returns the configured sync set
+	// Reports whether the configuration omits a data node from the sync set.
+	ExcludedFromSync func(node string) bool
+	// Shrinks reports whether the policy is shrink after the given node has left, or now if the
+	// name is empty.
+	Shrinks       func(without string) bool
+	TakeoverInput func(context.Context) failover.Prospect // assumes that this node has failed
+	HandOver      func(ctx context.Context, reason string) error
 }
 
 // Manager runs the membership changes of one group. Its commands must be called on the active.
@@ -172,7 +175,8 @@ func (c *Manager) hasLatest(node string) bool {
 		return false
 	}
 	if ok && b.Members == nil {
-		return m.Told() == nil // An older version is assumed to have the same configuration, until a node is removed.
+		// An older version is assumed to have the same configuration, until a node is removed.
+		return m.Told() == nil
 	}
 	return ok && b.Epoch == m.Epoch && b.Members.Epoch == m.Epoch && b.Members.Holder == m.Holder && b.Members.Change >= m.Change
 }

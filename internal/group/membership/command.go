@@ -92,7 +92,8 @@ func (c *Manager) watch(ctx context.Context, node string, emit func(admin.Event)
 		}
 		if why := cmp.Or(c.seedProgress(node), admin.Value(c.waitReason.Load())); why != last {
 			last, polls = why, 0
-		} else if why != "" && !reported[why] && polls >= 3 { // most waits are too short to be worth reporting
+		} else if why != "" && !reported[why] && polls >= 3 {
+			// Most waits are too short to be worth reporting.
 			reported[why] = true
 			quiet.Reset(stallTimeout)
 			emit(admin.Event{Message: "waiting: " + why})

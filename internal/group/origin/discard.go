@@ -58,8 +58,8 @@ func commonInFirstEpoch(own, next wal.Epochs) wal.LSN {
 	return 0
 }
 
-// allowedLossAfter reports whether the promotion that took h past epoch had consent to data loss. A later
-// consent was about other records, and counts only if h no longer lists that promotion.
+// allowedLossAfter reports whether the promotion that took h past epoch had consent to data loss. A
+// later consent was about other records, and counts only if h no longer lists that promotion.
 func (h History) allowedLossAfter(epoch wal.Epoch) bool {
 	for _, opening := range h.Epochs.List {
 		if opening.After.Epoch <= epoch && epoch < opening.First.Epoch {

@@ -50,7 +50,8 @@ func ServeFrames(log *wal.Log, logger *slog.Logger) http.HandlerFunc {
 			}
 			for b := f.Bytes; len(b) > 0; {
 				n := min(len(b), FramesChunk)
-				_ = out.SetWriteDeadline(time.Now().Add(FramesIdle)) // the underlying session has its own timeout
+				// The underlying session has its own timeout.
+				_ = out.SetWriteDeadline(time.Now().Add(FramesIdle))
 				if _, err := w.Write(b[:n]); err != nil {
 					return
 				}

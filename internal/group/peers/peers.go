@@ -170,7 +170,8 @@ func (p *Client) do(ctx context.Context, method, peer, path string, body io.Read
 	}
 	defer resp.Body.Close()
 	e := &Error{Peer: peer, Status: resp.StatusCode, Message: resp.Status}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, maxPeerBody)).Decode(e) // on error, the HTTP status is the message
+	// On error, the HTTP status is the message.
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxPeerBody)).Decode(e)
 	return nil, e
 }
 
@@ -238,8 +239,10 @@ const suspectGrace = 20 * time.Millisecond
 // SurveyOptions specify the peers that a survey need not wait for. The zero value waits for all
 // peers.
 type SurveyOptions struct {
-	Suspected func(peer string) bool               // reports whether a peer is believed to have failed
-	Enough    func(answers []failover.Answer) bool // reports whether the unsuspected peers' answers suffice
+	// Reports whether a peer is believed to have failed.
+	Suspected func(peer string) bool
+	// Reports whether the unsuspected peers' answers suffice.
+	Enough func(answers []failover.Answer) bool
 }
 
 // Survey calls ask for all data peers concurrently. A peer that does not respond within

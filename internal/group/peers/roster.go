@@ -16,22 +16,26 @@ import (
 // Profile is the state that a node publishes to its peers, so that any node can direct clients to
 // the active.
 type Profile struct {
-	Node            string    `json:"node"`
-	Incarnation     string    `json:"incarnation"`
-	Epoch           wal.Epoch `json:"epoch"`
-	Holder          string    `json:"holder"`
-	Open            bool      `json:"open"`     // accepts client writes in Epoch
-	Lapsed          bool      `json:"lapsed"`   // Open, but the lease has expired, so another node may be active
-	Client          string    `json:"client"`   // host:port where clients reach it over TCP, "" if they cannot
-	Sentinel        string    `json:"sentinel"` // host:port of its Sentinel API, "" if it has none
-	Mode            string    `json:"mode"`
-	Voter           bool      `json:"voter"`
-	Linked          bool      `json:"linked"` // receives the log of Holder
-	Reads           bool      `json:"reads"`  // serves reads as a standby
-	Durable         wal.LSN   `json:"durable"`
-	Applied         wal.LSN   `json:"applied"`
-	FailoverBlocker string    `json:"stuck,omitempty"` // on the active: why no automatic failover would happen
-	Version         uint64    `json:"version"`         // changes with Epoch, Holder or Open; long polls wait for that
+	Node        string    `json:"node"`
+	Incarnation string    `json:"incarnation"`
+	Epoch       wal.Epoch `json:"epoch"`
+	Holder      string    `json:"holder"`
+	Open        bool      `json:"open"` // accepts client writes in Epoch
+	// Open, but the lease has expired, so another node may be active.
+	Lapsed bool `json:"lapsed"`
+	// host:port where clients reach it over TCP, "" if they cannot.
+	Client   string  `json:"client"`
+	Sentinel string  `json:"sentinel"` // host:port of its Sentinel API, "" if it has none
+	Mode     string  `json:"mode"`
+	Voter    bool    `json:"voter"`
+	Linked   bool    `json:"linked"` // receives the log of Holder
+	Reads    bool    `json:"reads"`  // serves reads as a standby
+	Durable  wal.LSN `json:"durable"`
+	Applied  wal.LSN `json:"applied"`
+	// On the active: why no automatic failover would happen.
+	FailoverBlocker string `json:"stuck,omitempty"`
+	// Changes with Epoch, Holder or Open; long polls wait for that.
+	Version uint64 `json:"version"`
 }
 
 // rosterRequest is a long poll for a node's profile. The node responds as soon as its version
@@ -214,7 +218,8 @@ func (r *Roster) needs(peer string) bool {
 // waitUntilNeeded waits until a peer's profile is needed. On an active that happens before its
 // successor opens, because the successor fences it first.
 func (r *Roster) waitUntilNeeded(ctx context.Context, peer string) {
-	t := r.activity.Ticker(r.interval, quiesce.QuiescedInterval) // there is no notification when a witness becomes a data node
+	// There is no notification when a witness becomes a data node.
+	t := r.activity.Ticker(r.interval, quiesce.QuiescedInterval)
 	defer t.Stop()
 	for {
 		r.mu.Lock()

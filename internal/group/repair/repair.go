@@ -46,10 +46,11 @@ const (
 
 // Options configure a Repairer.
 type Options struct {
-	Node        string
-	Others      []string                        // the other data nodes
-	Mesh        func() (*replicate.Mesh, error) // creates a separate mesh, as the node's is not running yet
-	Wait        time.Duration                   // how long to wait for a peer that can help
+	Node   string
+	Others []string // the other data nodes
+	// Creates a separate mesh, as the node's is not running yet.
+	Mesh        func() (*replicate.Mesh, error)
+	Wait        time.Duration // how long to wait for a peer that can help
 	Fence       Fence
 	DivergedDir string // directory for quarantined files
 	Counter     *Counter

@@ -18,11 +18,12 @@ import (
 // clients. On a hot standby, it applies what the active reports as committed. A lagged standby does
 // so apply_delay after each frame's commit time, until a promotion lifts the delay.
 type Applier struct {
-	log         *wal.Log
-	state       *State
-	limit       func() wal.LSN // returns the committed LSN known to this node
-	delay       time.Duration
-	beforeApply func(wal.Position, []*wal.Frame) // called before each step, on the applier's goroutine
+	log   *wal.Log
+	state *State
+	limit func() wal.LSN // returns the committed LSN known to this node
+	delay time.Duration
+	// Called before each step, on the applier's goroutine.
+	beforeApply func(wal.Position, []*wal.Frame)
 	afterApply  func(wal.Position, []*wal.Frame) // called after each step
 
 	step         chanmutex.Mutex // held from reading limit to the end of the step
@@ -131,7 +132,8 @@ func (a *Applier) notifyWaiters(lsn wal.LSN) {
 	a.mu.waiting = keep
 }
 
-// run applies until ctx ends. It returns an error only when the state can no longer follow the log: then the node must stop (R10).
+// run applies until ctx ends. It returns an error only when the state can no longer follow the log:
+// then the node must stop (R10).
 func (a *Applier) run(ctx context.Context) error {
 	defer a.closeReader()
 	frames := make([]*wal.Frame, 0, applyFrames)

@@ -115,7 +115,8 @@ func frameOf(t *testing.T, prev wal.Position, at time.Time, count int) *wal.Fram
 	return f
 }
 
-// R7: a frame is due when its last record is committed, and, on a lagged standby, when its delay has passed; a promotion lifts the delay only.
+// R7: a frame is due when its last record is committed, and, on a lagged standby, when its delay
+// has passed; a promotion lifts the delay only.
 func TestDueFrames(t *testing.T) {
 	t.Parallel()
 	log, st := logAndState(t)

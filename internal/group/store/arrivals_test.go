@@ -68,7 +68,9 @@ func TestApplyDelayWithFastClock(t *testing.T) {
 		time.Sleep(delay / 2)
 		applied(2)
 		write(24 * time.Hour)
-		write(0) // The clock was corrected. Earlier frames are older than this one, even though no sample was taken since.
+		// The clock was corrected. Earlier frames are older than this one, even though no sample
+		// was taken since.
+		write(0)
 		time.Sleep(delay)
 		applied(4)
 	})

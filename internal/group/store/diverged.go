@@ -24,7 +24,8 @@ const divergedStateDir = "state"
 func (s *Store) resetLog(at wal.Position, known wal.LSN) error {
 	save := wal.SaveOptions{Dir: s.Path(DivergedDir), Reason: fmt.Sprintf("replaced by a snapshot at %s", at), Known: known}
 	d, err := s.Log.Save(at, save)
-	if err == nil && d.From != at && known < d.From.LSN { // the records in between were already trimmed
+	if err == nil && d.From != at && known < d.From.LSN {
+		// The records in between were already trimmed.
 		err = s.saveDivergedState(d)
 	}
 	if err == nil {

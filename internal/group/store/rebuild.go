@@ -37,7 +37,8 @@ func (s *Store) openState(prepare func(wal.Position) error) error {
 	if !isStateDamaged(err) {
 		return err
 	}
-	if durable.Exists(s.o.FS, s.Path("state.new")) { // the snapshot is damaged, but the old state may be valid
+	if durable.Exists(s.o.FS, s.Path("state.new")) {
+		// The snapshot is damaged, but the old state may be valid.
 		if err := quarantineDir(s.o.FS, s.Path("state.new")); err != nil {
 			return err
 		}
@@ -152,7 +153,8 @@ func (s *Store) checkSuspect() error {
 	if durable.Exists(fs, s.Path("state")) {
 		_, err := kv.VerifyDir(context.Background(), fs, s.Path("state"), nil)
 		switch {
-		case err == nil, errors.Is(err, kv.ErrInconsistent): // a rebuilt state would have the same rows
+		case err == nil, errors.Is(err, kv.ErrInconsistent):
+			// A rebuilt state would have the same rows.
 		case !isStateDamaged(err):
 			return err
 		case s.o.Alone && !s.logIsComplete():
@@ -174,7 +176,8 @@ func (s *Store) checkSuspect() error {
 
 // logIsComplete reports whether the log, which is not open yet, starts at LSN 1.
 func (s *Store) logIsComplete() (whole bool) {
-	_, _ = wal.Verify(s.o.FS, s.Path("wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { // Log damage is detected later, when the log is opened.
+	// Log damage is detected later, when the log is opened.
+	_, _ = wal.Verify(s.o.FS, s.Path("wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
 		whole = f.First == 1
 		return io.EOF // only the first frame is needed
 	}})

@@ -32,7 +32,8 @@ type State struct {
 	drainTimeout time.Duration // how long replacing and closing wait for users
 	onReplaced   func()        // called after Replace; may be nil
 
-	current atomic.Pointer[kv.Store] // lets Applied run without a lock; stays set while the store is closed
+	// Lets Applied run without a lock; stays set while the store is closed.
+	current atomic.Pointer[kv.Store]
 
 	mu struct {
 		sync.Mutex

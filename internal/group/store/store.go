@@ -41,8 +41,9 @@ type Options struct {
 	Marks       Marks
 	Opener      LogOpener
 	BeforeApply func(from wal.Position, frames []*wal.Frame) // called before frames are applied
-	AfterApply  func(at wal.Position, frames []*wal.Frame)   // called afterwards, on the applier's goroutine
-	OnReplaced  func()                                       // called after the state was replaced
+	// Called afterwards, on the applier's goroutine.
+	AfterApply func(at wal.Position, frames []*wal.Frame)
+	OnReplaced func() // called after the state was replaced
 
 	Alarms *alarms.Registry
 	Events *events.Log
@@ -88,9 +89,10 @@ type Store struct {
 	needs     []func() (wal.LSN, bool) // see RetainFor
 	retention *retention
 
-	truncateMu chanmutex.Mutex // held while the log is trimmed, or the state is replaced by a possibly older one
-	diskLow    atomic.Bool     // no checkpoints are taken while it is set
-	onDisk     atomic.Int64    // bytes of the state, as of the last trimming round
+	// Held while the log is trimmed, or the state is replaced by a possibly older one.
+	truncateMu chanmutex.Mutex
+	diskLow    atomic.Bool  // no checkpoints are taken while it is set
+	onDisk     atomic.Int64 // bytes of the state, as of the last trimming round
 	snapshots  struct {
 		sync.Mutex
 		m *snapshot.Manager

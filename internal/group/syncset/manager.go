@@ -95,7 +95,8 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	current, pending := s.rule()
 	if pending != nil {
 		s.o.Activity.Wake()
-		return s.finishChange(ctx, *pending, (*replicate.CommitRule).Recorded) // an earlier attempt failed
+		// An earlier attempt failed.
+		return s.finishChange(ctx, *pending, (*replicate.CommitRule).Recorded)
 	}
 	if current.Version == 0 {
 		return nil
@@ -128,7 +129,8 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	if sameSet(next, current) {
 		return nil
 	}
-	if _, err := s.o.Token.Load(ctx); err != nil { // without the token, the change would remain half done
+	if _, err := s.o.Token.Load(ctx); err != nil {
+		// Without the token, the change would remain half done.
 		return fmt.Errorf("too few members ack, and the token cannot be read: %w", err)
 	}
 	return s.change(ctx, next, (*replicate.CommitRule).Recorded)
@@ -249,7 +251,8 @@ func needsFewer(next, current wal.SyncSet) bool {
 	return max(next.K-len(added), 0) < current.K
 }
 
-// rule returns the sync set in force, which is zero if this node is not active, and the pending one.
+// rule returns the sync set in force, which is zero if this node is not active, and the pending
+// one.
 func (s *Manager) rule() (current wal.SyncSet, pending *wal.SyncSet) {
 	s.o.Commit.Inspect(func(r *replicate.CommitRule) { current, pending = r.Rule() })
 	return current, pending

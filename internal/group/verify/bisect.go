@@ -33,7 +33,8 @@ func (v *Verifier) keepSnapshotsAlive(ctx context.Context, id string) {
 		v.o.Digests.touch(id)
 		for _, peer := range v.o.Others() {
 			var r kv.Ranges
-			_ = v.o.Peers.Call(ctx, peer, peerRanges, rangesRequest{ID: id, Whole: true}, &r) // the request itself renews the snapshot
+			// The request itself renews the snapshot.
+			_ = v.o.Peers.Call(ctx, peer, peerRanges, rangesRequest{ID: id, Whole: true}, &r)
 		}
 	}
 }

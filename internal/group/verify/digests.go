@@ -15,8 +15,9 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// Digests computes the digest of the state at each mark of the log, in the background, and keeps the latest. Every node applies the same
-// marks at the same position, so the answers of all nodes can be compared.
+// Digests computes the digest of the state at each mark of the log, in the background, and keeps
+// the latest. Every node applies the same marks at the same position, so the answers of all nodes
+// can be compared.
 type Digests struct {
 	node   string
 	rate   int64       // bytes per second, 0 = unlimited

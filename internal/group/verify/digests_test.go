@@ -70,7 +70,8 @@ func TestDigestsCancel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := NewDigests("a", 1, slog.New(slog.DiscardHandler)) // at one byte per second, a digest takes hours
+		// At one byte per second, a digest takes hours.
+		d := NewDigests("a", 1, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- d.Run(ctx) }()

@@ -44,7 +44,8 @@ func (v *Verifier) repairKeys(ctx context.Context, req admin.VerifyRequest, befo
 	if len(inconsistencies(before)) == 0 {
 		return before, nil
 	}
-	if len(mismatchedNodes(before)) > 0 { // another copy may still have the rows that this one lacks
+	if len(mismatchedNodes(before)) > 0 {
+		// Another copy may still have the rows that this one lacks.
 		return before, &admin.Error{Code: admin.CodeRefused,
 			Message: "no key was repaired because the copies differ: run replctl verify --repair-from NODE first"}
 	}

@@ -36,11 +36,12 @@ type Options struct {
 	Digests    *Digests
 	Peers      *peers.Client
 	Group      Group
-	Head       func(peer string) (wal.Position, bool) // returns the log position in a peer's latest heartbeat
-	Activity   *quiesce.Signal
-	Alarms     *alarms.Registry
-	Events     *events.Log
-	Logger     *slog.Logger
+	// Returns the log position in a peer's latest heartbeat.
+	Head     func(peer string) (wal.Position, bool)
+	Activity *quiesce.Signal
+	Alarms   *alarms.Registry
+	Events   *events.Log
+	Logger   *slog.Logger
 }
 
 // Group is the part of the local group that a Verifier uses.

@@ -12,8 +12,10 @@ import (
 // durable locally and acknowledged in this epoch by k members of the sync set. A standby learns it
 // from the active.
 type Commit struct {
-	kick     func()                   // wakes the applier
-	onCommit func(wal.Epoch, wal.LSN) // onCommit is called when the rule commits an LSN, with the lock held and before the LSN is published.
+	kick func() // wakes the applier
+	// onCommit is called when the rule commits an LSN, with the lock held and before the LSN is
+	// published.
+	onCommit func(wal.Epoch, wal.LSN)
 
 	committed atomic.Uint64
 

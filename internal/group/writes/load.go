@@ -18,9 +18,10 @@ type LoadSignal struct {
 }
 
 const (
-	busyRate          = 200                    // operations per second
-	minSampleInterval = 20 * time.Millisecond  // a sample is reused for this long
-	busyHoldTime      = 500 * time.Millisecond // a short pause between batches does not count as idle
+	busyRate          = 200                   // operations per second
+	minSampleInterval = 20 * time.Millisecond // a sample is reused for this long
+	// A short pause between batches does not count as idle.
+	busyHoldTime = 500 * time.Millisecond
 )
 
 func NewLoadSignal(ops func() uint64) *LoadSignal { return &LoadSignal{ops: ops} }

@@ -16,12 +16,14 @@ import (
 type phase int
 
 const (
-	phaseQueue     phase = iota // waiting for the previous frame or the group-commit delay
-	phaseEncode                 // checksum and compression
-	phaseSync                   // write and fsync of the local log
-	phaseReplicate              // until committed: 0 without sync standbys, short if they are equally fast
-	phaseApply                  // until applied to the state
-	phaseReply                  // until the reply is passed to the kernel; once per batch of a connection
+	phaseQueue  phase = iota // waiting for the previous frame or the group-commit delay
+	phaseEncode              // checksum and compression
+	phaseSync                // write and fsync of the local log
+	// Until committed: 0 without sync standbys, short if they are equally fast.
+	phaseReplicate
+	phaseApply // until applied to the state
+	// Until the reply is passed to the kernel; once per batch of a connection.
+	phaseReply
 	phaseCount
 )
 
@@ -48,7 +50,8 @@ func NewPhases() *Phases {
 	for i := range p.histograms {
 		p.histograms[i] = prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "repld_write_phase_seconds", Help: "duration of each write phase on the active: queue, encode, fsync, replicate and apply per frame, reply per batch of a connection",
-			ConstLabels: prometheus.Labels{"phase": phaseNames[i]}, Buckets: prometheus.ExponentialBuckets(10e-6, 2, 20), // to 5 s
+			// To 5 s.
+			ConstLabels: prometheus.Labels{"phase": phaseNames[i]}, Buckets: prometheus.ExponentialBuckets(10e-6, 2, 20),
 		})
 	}
 	return p
@@ -132,7 +135,8 @@ func (p *Phases) List() []backend.Phase {
 	return out
 }
 
-// quantile interpolates within the bucket, as Prometheus' histogram_quantile does; 0 while nothing was observed.
+// quantile interpolates within the bucket, as Prometheus' histogram_quantile does; 0 while nothing
+// was observed.
 func quantile(h *dto.Histogram, q float64) time.Duration {
 	if h.GetSampleCount() == 0 {
 		return 0

@@ -24,10 +24,11 @@ type replyQueue struct {
 
 	mu struct {
 		sync.Mutex
-		waiting      []waiter        // in LSN order
-		flight       []inflightWrite // submissions that are not applied, in LSN order
-		capacityChan chan struct{}   // closed and cleared when bytes falls to limit; nil without waiters
-		sweeps       uint64          // timeout clock; advances once per sweepInterval
+		waiting []waiter        // in LSN order
+		flight  []inflightWrite // submissions that are not applied, in LSN order
+		// Closed and cleared when bytes falls to limit; nil without waiters.
+		capacityChan chan struct{}
+		sweeps       uint64 // timeout clock; advances once per sweepInterval
 	}
 	done []waiter // scratch buffer of finish; owned by the applier
 }

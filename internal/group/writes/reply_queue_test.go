@@ -129,7 +129,8 @@ func TestCommitTimeoutIsUnknown(t *testing.T) {
 	})
 }
 
-// R13: a batch that fails after a part of it went into the log is unknown; one that wrote nothing is refused with its own error.
+// R13: a batch that fails after a part of it went into the log is unknown; one that wrote nothing
+// is refused with its own error.
 func TestPartialBatchIsUnknown(t *testing.T) {
 	failed := errors.New("no")
 	for _, wrote := range []bool{false, true} {
@@ -149,7 +150,8 @@ func TestPartialBatchIsUnknown(t *testing.T) {
 	}
 }
 
-// R1: a node is idle, and may hand over, when all that was appended is applied here, whether or not a client waits for it.
+// R1: a node is idle, and may hand over, when all that was appended is applied here, whether or not
+// a client waits for it.
 func TestIdle(t *testing.T) {
 	s := newTestSequencer(5)
 	s.replies.applied = func() wal.LSN { return 4 }

@@ -26,9 +26,10 @@ type Sequencer struct {
 	capacityTimeout time.Duration // how long a submission waits for capacity
 	activity        *quiesce.Signal
 	watches         backend.WatchTable
-	diskFull        atomic.Pointer[resp.Error] // error for each record; nil while there is disk space
-	allowDeletes    atomic.Bool                // accept deletions while the disk is full
-	writer          atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
+	// Error for each record; nil while there is disk space.
+	diskFull     atomic.Pointer[resp.Error]
+	allowDeletes atomic.Bool                // accept deletions while the disk is full
+	writer       atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
 
 	mu struct {
 		sync.Mutex
@@ -113,8 +114,9 @@ func (s *Sequencer) Pause() {
 	}
 }
 
-// Stop closes the gate and tells every submission in flight that its outcome is unknown (R13). It returns the writer, which the
-// caller closes, or nil if the gate was closed already (then only the refusal changes).
+// Stop closes the gate and tells every submission in flight that its outcome is unknown (R13). It
+// returns the writer, which the caller closes, or nil if the gate was closed already (then only the
+// refusal changes).
 func (s *Sequencer) Stop(refusal error) *wal.Writer {
 	s.mu.Lock()
 	s.mu.refusal = refusal
@@ -263,8 +265,8 @@ func (s *Sequencer) Finish(lsn wal.LSN) {
 	}
 }
 
-// Sweep tells submissions that have waited for longer than limit that their outcome is unknown (R12, R13), until ctx ends. Their records stay in the log and
-// may still be committed.
+// Sweep tells submissions that have waited for longer than limit that their outcome is unknown
+// (R12, R13), until ctx ends. Their records stay in the log and may still be committed.
 func (s *Sequencer) Sweep(ctx context.Context, limit time.Duration) error {
 	s.replies.sweep(ctx, limit, s.activity)
 	return nil

@@ -18,8 +18,9 @@ import (
 // likely than an undetected memory error.
 type MetaCache struct {
 	bucketSeed, tagSeed maphash.Seed
-	buckets             []metaBucket // starts at initialMetaBuckets and grows to its capacity when needed
-	evicted             int          // number of evicted entries
+	// Starts at initialMetaBuckets and grows to its capacity when needed.
+	buckets []metaBucket
+	evicted int // number of evicted entries
 }
 
 // metaBucket fills two adjacent cache lines with entries, newest first and followed by zeros. An

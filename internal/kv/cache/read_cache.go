@@ -27,8 +27,9 @@ import (
 type ReadCache struct {
 	seed    maphash.Seed
 	version atomic.Uint64 // incremented by Begin and End, so odd during a commit
-	used    atomic.Bool   // false if the cache is empty; Put sets it before checking version, so Begin can rely on it
-	shards  [readCacheShards]readCacheShard
+	// False if the cache is empty; Put sets it before checking version, so Begin can rely on it.
+	used   atomic.Bool
+	shards [readCacheShards]readCacheShard
 }
 
 const (
@@ -44,7 +45,8 @@ type readCacheShard struct {
 	sync.Mutex
 	index []readCacheBucket
 	ring  []byte
-	head  uint64 // offset of the next entry, not wrapped; starts at len(ring), so that 0 is never valid
+	// Offset of the next entry, not wrapped; starts at len(ring), so that 0 is never valid.
+	head uint64
 }
 
 // readCacheBucket fills two adjacent cache lines. At 75% load, one key in a hundred finds its
@@ -277,7 +279,8 @@ func (c *ReadCache) Begin(ops []byte, sure bool) {
 	for len(ops) > 0 && c.used.Load() {
 		op, rest, err := layout.NextOperation(ops)
 		switch {
-		case err == nil && op.Kind == layout.KindRangeDelete && layout.Row(op.Key[0]) == layout.RowCollection: // these rows are already unreachable
+		case err == nil && op.Kind == layout.KindRangeDelete && layout.Row(op.Key[0]) == layout.RowCollection:
+			// These rows are already unreachable.
 		case err != nil || op.Kind == layout.KindRangeDelete:
 			c.invalidateAll()
 			return

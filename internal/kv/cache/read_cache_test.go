@@ -15,7 +15,8 @@ func TestReadCacheModel(t *testing.T) {
 	c := NewReadCache(readCacheShards * (64 << 10))
 	for i := range c.shards {
 		s := &c.shards[i]
-		s.head = readCacheOffsets - uint64(i+2)*uint64(len(s.ring)) // make the offset overflow at a different time in each shard
+		// Make the offset overflow at a different time in each shard.
+		s.head = readCacheOffsets - uint64(i+2)*uint64(len(s.ring))
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	model := map[string]layout.Entry{}

@@ -41,13 +41,14 @@ type Scheduler struct {
 	readCost   atomic.Int64 // sublevels searched by reads since the last compaction began
 
 	Mu struct {
-		sync.Mutex            // taken under Pebble's DB.mu; never hold it across a call that takes DB.mu
-		idle       *sync.Cond // signaled when grant finishes
-		Running    int
-		busy       func() // ends the busy period that the first running compaction began
-		granting   bool
-		asked      bool // a goroutine is about to grant
-		over       bool
+		// Taken under Pebble's DB.mu; never hold it across a call that takes DB.mu.
+		sync.Mutex
+		idle     *sync.Cond // signaled when grant finishes
+		Running  int
+		busy     func() // ends the busy period that the first running compaction began
+		granting bool
+		asked    bool // a goroutine is about to grant
+		over     bool
 	}
 }
 
@@ -91,7 +92,8 @@ func (c *Scheduler) Register(_ int, db pebble.DBForCompaction) {
 	})
 }
 
-// Unregister implements pebble.CompactionScheduler: once it has returned, Pebble is not called any more. It may be called again.
+// Unregister implements pebble.CompactionScheduler: once it has returned, Pebble is not called any
+// more. It may be called again.
 func (c *Scheduler) Unregister() {
 	c.timer.Stop()
 	c.Mu.Lock()
@@ -122,7 +124,8 @@ func (c *Scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	return false, nil
 }
 
-// UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. Pebble calls it after each flush, with DB.mu held.
+// UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. Pebble calls it after
+// each flush, with DB.mu held.
 func (c *Scheduler) UpdateGetAllowedWithoutPermission() { c.GrantAsync() }
 
 // Flushed records a successful flush. Failed flushes must not defer compactions: Pebble retries

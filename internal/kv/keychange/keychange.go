@@ -77,7 +77,8 @@ func Decode(r wal.Record) (Record, error) {
 	if err := layout.WalkEffects(r, func(e layout.Effect) error { d.add(e); return nil }); err != nil {
 		return Record{}, fmt.Errorf("record %d: %w", r.LSN, err)
 	}
-	for _, e := range d.Rows { // second pass, because meta rows outside database 0 follow the elements
+	// Second pass, because meta rows outside database 0 follow the elements.
+	for _, e := range d.Rows {
 		if k := d.byName[Name{e.Database, string(e.Key)}]; k != nil && e.Key != nil {
 			k.addRow(e)
 		}

@@ -42,7 +42,8 @@ func NextOperation(b []byte) (op Operation, rest []byte, err error) {
 	return op, nil, badEffects("operation of unknown kind")
 }
 
-// nextString reads a length (at most 32 bits in at most 5 bytes, as Pebble reads it) and that many bytes.
+// nextString reads a length (at most 32 bits in at most 5 bytes, as Pebble reads it) and that many
+// bytes.
 func nextString(b []byte) (s, rest []byte, ok bool) {
 	var n uint64
 	size := 1

@@ -63,11 +63,13 @@ func (t Type) String() string {
 
 // Entry is the value and metadata of a user key.
 type Entry struct {
-	Type          Type
-	Value         []byte // the string, or a collection's meta row; its capacity equals its length, so append copies
-	ExpireAt      int64  // unix milliseconds, 0 = never
-	Rows          ID     // ID of the collection's rows; 0 if it has none
-	FieldExpireAt int64  // no hash field expires before this time (Unix milliseconds); 0 if none has a TTL
+	Type Type
+	// The string, or a collection's meta row; its capacity equals its length, so append copies.
+	Value    []byte
+	ExpireAt int64 // unix milliseconds, 0 = never
+	Rows     ID    // ID of the collection's rows; 0 if it has none
+	// No hash field expires before this time (Unix milliseconds); 0 if none has a TTL.
+	FieldExpireAt int64
 }
 
 // Expired reports whether the entry is hidden at now (unix milliseconds).

@@ -69,7 +69,8 @@ func ScriptSource(value []byte) []byte {
 	return value[max(n, 0):]
 }
 
-// Settings that clients make for the whole group are part of the state, so that the next active has them as well:
+// Settings that clients make for the whole group are part of the state, so that the next active has
+// them as well:
 //
 //	07 'o' name -> uvarint 0 · value
 

@@ -45,9 +45,11 @@ func (o Op) String() string {
 type Effect struct {
 	Op       Op
 	Row      Row
-	Database int    // the key's database, or the cleared one (NoDatabase for all)
-	Other    int    // the second database of an OpSwap
-	Key      []byte // Key is the user key for RowKey, RowExpiry and RowCollection (nil if the record does not name it), or the write ID for RowResult and RowResultExpiry.
+	Database int // the key's database, or the cleared one (NoDatabase for all)
+	Other    int // the second database of an OpSwap
+	// Key is the user key for RowKey, RowExpiry and RowCollection (nil if the record does not name
+	// it), or the write ID for RowResult and RowResultExpiry.
+	Key      []byte
 	Type     Type   // for an OpSet of a RowKey
 	Value    []byte // for an OpSet of a RowKey or RowCollection
 	ExpireAt int64  // Unix milliseconds, for a RowExpiry or an OpSet of a RowKey; 0 means never

@@ -59,7 +59,8 @@ func (r *restrictedListener) Accept() (net.Conn, error) {
 			return c, nil
 		}
 		r.refused(who)
-		_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // the socket buffer is empty, so the write does not block
+		// The socket buffer is empty, so the write does not block.
+		_ = c.SetWriteDeadline(time.Now().Add(time.Second))
 		_, _ = c.Write([]byte(r.text))
 		_ = c.Close()
 	}

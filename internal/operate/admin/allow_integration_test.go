@@ -76,7 +76,8 @@ func TestRestrict(t *testing.T) {
 	}
 }
 
-// dialAs connects as another user: the thread becomes that user, and ends with its goroutine because it is never unlocked.
+// dialAs connects as another user: the thread becomes that user, and ends with its goroutine
+// because it is never unlocked.
 func dialAs(uid int, path string) (net.Conn, error) {
 	type result struct {
 		c   net.Conn

@@ -36,11 +36,12 @@ type ArchiveStatus struct {
 	Archives   bool         `json:"archives"` // this node is the current archiver
 	Archived   wal.Position `json:"archived"`
 	LagRecords uint64       `json:"lag_records"`
-	LagSeconds float64      `json:"lag_seconds"` // age of the oldest committed record that is not archived
-	Gap        wal.LSN      `json:"gap,omitempty"`
-	Error      string       `json:"error,omitempty"`
-	Since      time.Time    `json:"since,omitzero"` // when Error first occurred
-	Backup     LastBackup   `json:"backup,omitzero"`
+	// Age of the oldest committed record that is not archived.
+	LagSeconds float64    `json:"lag_seconds"`
+	Gap        wal.LSN    `json:"gap,omitempty"`
+	Error      string     `json:"error,omitempty"`
+	Since      time.Time  `json:"since,omitzero"` // when Error first occurred
+	Backup     LastBackup `json:"backup,omitzero"`
 }
 
 // LastBackup is the newest backup that a node has made, or has seen in the archive.

@@ -7,7 +7,8 @@ import (
 	"repld/wal"
 )
 
-// PathCheckpoints lists the checkpoints that a node keeps: POST CheckpointsRequest → Events; Result is a CheckpointsResult.
+// PathCheckpoints lists the checkpoints that a node keeps: POST CheckpointsRequest → Events; Result
+// is a CheckpointsResult.
 const PathCheckpoints = "/v1/checkpoints"
 
 // CheckpointsRequest asks Node (by default, the receiving node) to list its checkpoints. If Create

@@ -62,8 +62,8 @@ func (c *Client) Status(ctx context.Context, local bool) (ClusterStatus, error) 
 	return out, c.get(ctx, path, &out)
 }
 
-// Promote makes a node the active. on, which may be nil, is called for each line of progress. A refusal is an *Error of CodeRefused, and the
-// result then carries the reasons.
+// Promote makes a node the active. on, which may be nil, is called for each line of progress. A
+// refusal is an *Error of CodeRefused, and the result then carries the reasons.
 func (c *Client) Promote(ctx context.Context, req PromoteRequest, on func(Event)) (PromoteResult, error) {
 	return promoteResult(c.stream(ctx, PathPromote, req, on))
 }

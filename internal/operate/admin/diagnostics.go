@@ -22,8 +22,9 @@ type Checkup struct {
 	Settings map[string]string `json:"settings,omitempty"`
 	Findings []Finding         `json:"findings,omitempty"` // problems local to this node
 
-	FileSystem   string  `json:"file_system,omitempty"`    // file system type of the data directory
-	SyncMillis   float64 `json:"sync_ms,omitempty"`        // mean fsync latency of the log since startup
+	FileSystem string `json:"file_system,omitempty"` // file system type of the data directory
+	// Mean fsync latency of the log since startup.
+	SyncMillis   float64 `json:"sync_ms,omitempty"`
 	Syncs        uint64  `json:"syncs,omitempty"`          // number of fsyncs in that mean
 	MaxOpenFiles uint64  `json:"open_files_max,omitempty"` // the process's open file limit
 
@@ -32,13 +33,16 @@ type Checkup struct {
 
 // PeerPath describes the network path from this node to another.
 type PeerPath struct {
-	To           string           `json:"to"`
-	Connected    bool             `json:"connected"`
-	RTTMillis    float64          `json:"rtt_ms,omitempty"`
-	Sent         uint32           `json:"sent,omitempty"`            // TCP segments sent on the current connection
-	Resent       uint32           `json:"resent,omitempty"`          // TCP segments retransmitted
-	ClockAhead   float64          `json:"clock_ahead_seconds"`       // seconds by which the peer's clock is ahead
-	Blocked      []BlockedAddress `json:"blocked,omitempty"`         // addresses that this node cannot connect to
+	To        string  `json:"to"`
+	Connected bool    `json:"connected"`
+	RTTMillis float64 `json:"rtt_ms,omitempty"`
+	// TCP segments sent on the current connection.
+	Sent   uint32 `json:"sent,omitempty"`
+	Resent uint32 `json:"resent,omitempty"` // TCP segments retransmitted
+	// Seconds by which the peer's clock is ahead.
+	ClockAhead float64 `json:"clock_ahead_seconds"`
+	// Addresses that this node cannot connect to.
+	Blocked      []BlockedAddress `json:"blocked,omitempty"`
 	ClockKnown   bool             `json:"clock_known,omitempty"`     // ClockAhead was measured
 	SessionError string           `json:"session_trouble,omitempty"` // why there is no session
 }

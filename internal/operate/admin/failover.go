@@ -34,12 +34,14 @@ type Pause struct {
 
 // FailoverStatus is the state of a node's failure detection and automatic failover.
 type FailoverStatus struct {
-	Mode     string   `json:"mode"`
-	Paused   *Pause   `json:"paused,omitempty"`
-	Lease    string   `json:"lease,omitempty"`    // the active's lease: live, dozing, lost, or "not asked for"
+	Mode   string `json:"mode"`
+	Paused *Pause `json:"paused,omitempty"`
+	// The active's lease: live, dozing, lost, or "not asked for".
+	Lease    string   `json:"lease,omitempty"`
 	Suspects []string `json:"suspects,omitempty"` // nodes suspected to have failed
-	Waiting  string   `json:"waiting,omitempty"`  // why there is no failover although there is no active
-	Sick     string   `json:"sick,omitempty"`     // why the application's probe fails
+	// Why there is no failover although there is no active.
+	Waiting string `json:"waiting,omitempty"`
+	Sick    string `json:"sick,omitempty"` // why the application's probe fails
 	// Scheduled is the switchover that this node will start if it is still the active at that time.
 	Scheduled *ScheduledSwitchover `json:"scheduled,omitempty"`
 }

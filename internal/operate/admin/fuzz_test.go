@@ -8,7 +8,8 @@ import (
 	"repld/internal/testutil/seed"
 )
 
-// FuzzEvents: whatever a node sends, the client ends with a Done event or an *Error, and never takes an early end for success (R13).
+// FuzzEvents: whatever a node sends, the client ends with a Done event or an *Error, and never
+// takes an early end for success (R13).
 func FuzzEvents(f *testing.F) {
 	seed.Add(f, []byte(`{"message":"x"}`+"\n"+`{"done":true,"promote":{"node":"b","allowed":true}}`+"\n"))
 	seed.Add(f, []byte(`{"done":true,"code":"refused","error":"no"}`))

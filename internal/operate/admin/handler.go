@@ -7,8 +7,9 @@ import (
 	"repld/wal"
 )
 
-// Handler does the work of the admin API. A node implements it. Each method may return an *Error to choose the code that the caller sees;
-// any other error becomes CodeFailed. emit may be called from one goroutine only, and not after the method returned.
+// Handler does the work of the admin API. A node implements it. Each method may return an *Error to
+// choose the code that the caller sees; any other error becomes CodeFailed. emit may be called from
+// one goroutine only, and not after the method returned.
 type Handler interface {
 	// Status describes the cluster; with local set only this node, without asking peers.
 	Status(ctx context.Context, local bool) (ClusterStatus, error)
@@ -19,7 +20,8 @@ type Handler interface {
 	Demote(ctx context.Context, req DemoteRequest, emit func(Event)) error
 	// Switchover transfers the active role with the cooperation of the current active.
 	Switchover(ctx context.Context, req SwitchoverRequest, emit func(Event)) (PromoteResult, error)
-	// Verify compares chain heads and state digests of all nodes. A difference is a result with OK false, not an error.
+	// Verify compares chain heads and state digests of all nodes. A difference is a result with OK
+	// false, not an error.
 	Verify(ctx context.Context, req VerifyRequest, emit func(Event)) (VerifyResult, error)
 	// Diverged lists the quarantined log suffixes (R9).
 	Diverged(ctx context.Context) ([]Diverged, error)

@@ -16,9 +16,12 @@ import (
 )
 
 const (
-	PathImport = "/v1/import" // POST an RDB file, with an ImportRequest in the query → Events; Result is an ImportResult
+	// POST an RDB file, with an ImportRequest in the query → Events; Result is an ImportResult.
+	PathImport = "/v1/import"
 	PathFollow = "/v1/follow" // POST FollowRequest → Events; Result is a FollowResult
-	PathExport = "/v1/export" // GET, with an ExportRequest in the query → an RDB file; the trailer trailerExport is an ExportResult
+	// GET, with an ExportRequest in the query → an RDB file; the trailer trailerExport is an
+	// ExportResult.
+	PathExport = "/v1/export"
 )
 
 // trailerExport is the HTTP trailer that follows an exported file. If it is missing, the file is
@@ -27,9 +30,10 @@ const trailerExport = "Repld-Export"
 
 // ImportRequest asks the active to import an RDB file.
 type ImportRequest struct {
-	Name     string `json:"name"`
-	Merge    bool   `json:"merge,omitempty"`     // allow importing into a non-empty state
-	LeaveOut bool   `json:"leave_out,omitempty"` // skip unsupported data instead of rejecting the file
+	Name  string `json:"name"`
+	Merge bool   `json:"merge,omitempty"` // allow importing into a non-empty state
+	// Skip unsupported data instead of rejecting the file.
+	LeaveOut bool `json:"leave_out,omitempty"`
 }
 
 // ImportResult describes a completed import.
@@ -87,17 +91,18 @@ func (r FollowRequest) asks() bool { return r.Do == FollowStatus }
 
 // FollowResult reports the progress of a live import.
 type FollowResult struct {
-	Done       bool      `json:"done,omitempty"` // the import was cut over or aborted
-	Source     string    `json:"source,omitempty"`
-	HandedBack bool      `json:"handed_back,omitempty"` // writes were handed back to Source
-	Loading    bool      `json:"loading"`               // the RDB file is loading; clients cannot read yet
-	Linked     bool      `json:"linked"`                // the replication stream is connected
-	Read       int64     `json:"read"`                  // bytes of the RDB file read so far
-	Size       int64     `json:"size"`                  // size of the RDB file; 0 if unknown
-	Since      time.Time `json:"since,omitzero"`
-	Offset     int64     `json:"offset"` // committed replication offset
-	Behind     int64     `json:"behind"` // replication lag in bytes; -1 if unknown
-	Problem    string    `json:"problem,omitempty"`
+	Done       bool   `json:"done,omitempty"` // the import was cut over or aborted
+	Source     string `json:"source,omitempty"`
+	HandedBack bool   `json:"handed_back,omitempty"` // writes were handed back to Source
+	// The RDB file is loading; clients cannot read yet.
+	Loading bool      `json:"loading"`
+	Linked  bool      `json:"linked"` // the replication stream is connected
+	Read    int64     `json:"read"`   // bytes of the RDB file read so far
+	Size    int64     `json:"size"`   // size of the RDB file; 0 if unknown
+	Since   time.Time `json:"since,omitzero"`
+	Offset  int64     `json:"offset"` // committed replication offset
+	Behind  int64     `json:"behind"` // replication lag in bytes; -1 if unknown
+	Problem string    `json:"problem,omitempty"`
 }
 
 // ImportExportHandler is an optional extension of Handler that migrates data from and to Redis.
@@ -137,7 +142,8 @@ func serveImportExport(mux *http.ServeMux, s *service, handler Handler) {
 		audited(err)
 		s.logger.Info("admin request done", "path", r.URL.Path, "request", requestText(req), "err", err)
 		events.finish(Event{Import: &out}, err)
-		_, _ = io.Copy(io.Discard, r.Body) // drain the upload, so that the sender can read the response
+		// Drain the upload, so that the sender can read the response.
+		_, _ = io.Copy(io.Discard, r.Body)
 	})
 	mux.HandleFunc(PathFollow, streamHandler(s, true, func(ctx context.Context, r FollowRequest, emit func(Event)) (Event, error) {
 		out, err := h.Follow(ctx, r, emit)

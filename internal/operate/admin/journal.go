@@ -31,19 +31,25 @@ type Journal interface {
 
 // Epoch describes one grant of the token that was, or may have been, used.
 type Epoch struct {
-	Epoch       wal.Epoch    `json:"epoch"`
-	Holder      string       `json:"holder"`
-	Time        time.Time    `json:"time,omitzero"` // time of the epoch's first record
-	Reason      string       `json:"reason,omitempty"`
-	From        wal.Position `json:"from"`            // end of the log when the epoch began
-	Start       wal.LSN      `json:"start,omitempty"` // LSN of the first record; 0 if no inspected log has a record of the epoch
-	Records     uint64       `json:"records"`         // records up to the next epoch or the end of the log
-	Sync        wal.SyncSet  `json:"sync"`
-	LostFrom    wal.LSN      `json:"lost_from,omitempty"` // start of the range that was discarded with consent
-	LostTo      wal.LSN      `json:"lost_to,omitempty"`
-	Millis      float64      `json:"took_ms,omitempty"` // time from candidate to active; 0 if unknown
-	Source      string       `json:"source"`            // source of this entry: log, tenure or journal
-	Unreachable []string     `json:"unheard,omitempty"` // nodes that did not respond; they may know more about this and other epochs
+	Epoch  wal.Epoch    `json:"epoch"`
+	Holder string       `json:"holder"`
+	Time   time.Time    `json:"time,omitzero"` // time of the epoch's first record
+	Reason string       `json:"reason,omitempty"`
+	From   wal.Position `json:"from"` // end of the log when the epoch began
+	// LSN of the first record; 0 if no inspected log has a record of the epoch.
+	Start wal.LSN `json:"start,omitempty"`
+	// Records up to the next epoch or the end of the log.
+	Records uint64      `json:"records"`
+	Sync    wal.SyncSet `json:"sync"`
+	// Start of the range that was discarded with consent.
+	LostFrom wal.LSN `json:"lost_from,omitempty"`
+	LostTo   wal.LSN `json:"lost_to,omitempty"`
+	// Time from candidate to active; 0 if unknown.
+	Millis float64 `json:"took_ms,omitempty"`
+	// Source of this entry: log, tenure or journal.
+	Source string `json:"source"`
+	// Nodes that did not respond; they may know more about this and other epochs.
+	Unreachable []string `json:"unheard,omitempty"`
 }
 
 // serveJournal registers the journal endpoints if the handler implements Journal.

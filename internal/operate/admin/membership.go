@@ -29,8 +29,10 @@ type RemoveResult struct {
 	Remaining    []string    `json:"stay"`              // members after the removal
 	Sync         wal.SyncSet `json:"sync"`              // sync set after the removal
 	PreviousSync wal.SyncSet `json:"sync_was"`
-	Successors   []string    `json:"heirs,omitempty"` // nodes that could take over after the removal, automatically or by manual promotion
-	Notified     bool        `json:"told"`            // the removed node was reachable and was notified
+	// Nodes that could take over after the removal, automatically or by manual promotion.
+	Successors []string `json:"heirs,omitempty"`
+	// The removed node was reachable and was notified.
+	Notified bool `json:"told"`
 }
 
 // PathAdd adds a node to the cluster: POST AddRequest → Events; Result is an AddResult.
@@ -38,12 +40,15 @@ const PathAdd = "/v1/nodes/add"
 
 // AddRequest adds Node, which starts with an empty data directory.
 type AddRequest struct {
-	Node      string   `json:"node"`
-	Addrs     []string `json:"addrs,omitempty"` // peer addresses; if empty, those the node had before it was removed
-	Witness   bool     `json:"witness,omitempty"`
-	AllGroups bool     `json:"everywhere,omitempty"` // the node is added to all groups, as a witness in those that list their data nodes
-	Replaces  string   `json:"replaces,omitempty"`   // the node to remove in exchange; a witness is replaced by a witness
-	Plan      bool     `json:"plan,omitempty"`
+	Node string `json:"node"`
+	// Peer addresses; if empty, those the node had before it was removed.
+	Addrs   []string `json:"addrs,omitempty"`
+	Witness bool     `json:"witness,omitempty"`
+	// The node is added to all groups, as a witness in those that list their data nodes.
+	AllGroups bool `json:"everywhere,omitempty"`
+	// The node to remove in exchange; a witness is replaced by a witness.
+	Replaces string `json:"replaces,omitempty"`
+	Plan     bool   `json:"plan,omitempty"`
 }
 
 // AddResult describes the addition of a node, or its dry run.

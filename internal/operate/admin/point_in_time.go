@@ -15,17 +15,20 @@ const (
 // RecoveryTarget is the point in a node's own log at which a point-in-time promotion ends the
 // history.
 type RecoveryTarget struct {
-	At             wal.Position   `json:"at"`      // end of the last frame that is kept whole
-	LSN            wal.LSN        `json:"lsn"`     // the last record kept
-	Time           time.Time      `json:"time"`    // time of that record's frame
-	Why            string         `json:"why"`     // the target as the operator specified it
-	Carried        uint64         `json:"carried"` // records after At that are rewritten in the new epoch
-	Quarantined    uint64         `json:"aside"`   // number of quarantined records
-	Matched        uint64         `json:"matched,omitempty"`
-	MatchedEffects uint64         `json:"matched_effects,omitempty"` // effects after the target that match the predicate
-	Applied        wal.Position   `json:"applied"`                   // applied position of the state being promoted
-	Held           bool           `json:"held"`
-	Around         []NearbyRecord `json:"around,omitempty"`
+	At   wal.Position `json:"at"`   // end of the last frame that is kept whole
+	LSN  wal.LSN      `json:"lsn"`  // the last record kept
+	Time time.Time    `json:"time"` // time of that record's frame
+	Why  string       `json:"why"`  // the target as the operator specified it
+	// Records after At that are rewritten in the new epoch.
+	Carried     uint64 `json:"carried"`
+	Quarantined uint64 `json:"aside"` // number of quarantined records
+	Matched     uint64 `json:"matched,omitempty"`
+	// Effects after the target that match the predicate.
+	MatchedEffects uint64 `json:"matched_effects,omitempty"`
+	// Applied position of the state being promoted.
+	Applied wal.Position   `json:"applied"`
+	Held    bool           `json:"held"`
+	Around  []NearbyRecord `json:"around,omitempty"`
 }
 
 // NearbyRecord is a record just before or after the recovery target.
@@ -67,7 +70,8 @@ type HoldResult struct {
 // SalvageRequest asks the active what reapplying quarantined records would do. If Apply is set, the
 // active reapplies them.
 type SalvageRequest struct {
-	Node   string `json:"node,omitempty"`   // the node that has the records; by default, the receiving node
+	// The node that has the records; by default, the receiving node.
+	Node   string `json:"node,omitempty"`
 	Name   string `json:"name"`             // name of the quarantined suffix
 	Keys   string `json:"keys,omitempty"`   // include only keys that match this pattern
 	Except string `json:"except,omitempty"` // effects to exclude, such as 'DEL user:*'
@@ -96,15 +100,16 @@ type SalvageItem struct {
 
 // SalvageResult counts keys by outcome.
 type SalvageResult struct {
-	Node      string        `json:"node"`
-	Name      string        `json:"name"`
-	From      wal.Position  `json:"from"`
-	To        wal.Position  `json:"to"`
-	Applied   bool          `json:"applied"` // false for a dry run
-	Records   uint64        `json:"records"` // records in the suffix
-	Effects   uint64        `json:"effects"` // effects on the selected keys
-	Excepted  uint64        `json:"excepted"`
-	Clears    uint64        `json:"clears"`          // effects that delete all keys; never reapplied
+	Node     string       `json:"node"`
+	Name     string       `json:"name"`
+	From     wal.Position `json:"from"`
+	To       wal.Position `json:"to"`
+	Applied  bool         `json:"applied"` // false for a dry run
+	Records  uint64       `json:"records"` // records in the suffix
+	Effects  uint64       `json:"effects"` // effects on the selected keys
+	Excepted uint64       `json:"excepted"`
+	// Effects that delete all keys; never reapplied.
+	Clears    uint64        `json:"clears"`
 	Swaps     uint64        `json:"swaps,omitempty"` // of databases: never written again
 	Keys      uint64        `json:"keys"`            // keys with a net effect
 	Apply     uint64        `json:"apply"`           // keys that were, or would be, written again

@@ -36,16 +36,21 @@ type DrillResult struct {
 	ForkSeconds   float64      `json:"fork_seconds"`
 	OpenSeconds   float64      `json:"open_seconds"`
 	ReplaySeconds float64      `json:"replay_seconds"`
-	ReplayRate    float64      `json:"replay_rate"`    // records per second; 0 if there was nothing to replay
-	ServeSeconds  float64      `json:"serve_seconds"`  // from opening the fork's files to the first answered SET and GET
-	DetectSeconds float64      `json:"detect_seconds"` // configured failure detection time; 0 in manual mode, where the operator's reaction time is not counted
-	RTO           float64      `json:"rto"`            // DetectSeconds + ServeSeconds
-	RPO           float64      `json:"rpo"`            // age of the committed data that was not yet durable on this node
-	RPORecords    uint64       `json:"rpo_records"`
-	ObjectiveRTO  float64      `json:"objective_rto"` // 0: none
-	ObjectiveRPO  float64      `json:"objective_rpo"` // negative: none
-	Probe         string       `json:"probe"`
-	Took          float64      `json:"took"`
+	// Records per second; 0 if there was nothing to replay.
+	ReplayRate float64 `json:"replay_rate"`
+	// From opening the fork's files to the first answered SET and GET.
+	ServeSeconds float64 `json:"serve_seconds"`
+	// Configured failure detection time; 0 in manual mode, where the operator's reaction time is
+	// not counted.
+	DetectSeconds float64 `json:"detect_seconds"`
+	RTO           float64 `json:"rto"` // DetectSeconds + ServeSeconds
+	// Age of the committed data that was not yet durable on this node.
+	RPO          float64 `json:"rpo"`
+	RPORecords   uint64  `json:"rpo_records"`
+	ObjectiveRTO float64 `json:"objective_rto"` // 0: none
+	ObjectiveRPO float64 `json:"objective_rpo"` // negative: none
+	Probe        string  `json:"probe"`
+	Took         float64 `json:"took"`
 }
 
 // Drill asks a standby to promote a fork of itself. on, which may be nil, is called for each line
@@ -81,7 +86,8 @@ type ReceiptResult struct {
 type ProofHandler interface {
 	// Receipt reports for each node whether a receipt is part of its history.
 	Receipt(ctx context.Context, req ReceiptRequest, emit func(Event)) (ReceiptResult, error)
-	// Drill promotes a fork of a standby and measures how long that takes. Objectives that are missed are a result with OK false, not an error.
+	// Drill promotes a fork of a standby and measures how long that takes. Objectives that are
+	// missed are a result with OK false, not an error.
 	Drill(ctx context.Context, req DrillRequest, emit func(Event)) (DrillResult, error)
 }
 

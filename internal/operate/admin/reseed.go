@@ -15,16 +15,18 @@ const PathReseed = "/v1/reseed"
 type ReseedRequest struct {
 	Node    string `json:"node,omitempty"`
 	Archive bool   `json:"archive,omitempty"` // use the archive, and fall back to the active
-	Only    bool   `json:"only,omitempty"`    // with Archive: change nothing instead of falling back
-	Reason  string `json:"reason,omitempty"`
+	// With Archive: change nothing instead of falling back.
+	Only   bool   `json:"only,omitempty"`
+	Reason string `json:"reason,omitempty"`
 }
 
 // ReseedResult describes a completed reseed.
 type ReseedResult struct {
-	Node     string       `json:"node"`
-	From     string       `json:"from"` // "archive", or the active's name
-	Backup   string       `json:"backup,omitempty"`
-	Position wal.Position `json:"position"` // initial position of the new state; later records were replayed from the log
+	Node   string `json:"node"`
+	From   string `json:"from"` // "archive", or the active's name
+	Backup string `json:"backup,omitempty"`
+	// Initial position of the new state; later records were replayed from the log.
+	Position wal.Position `json:"position"`
 	Applied  wal.Position `json:"applied"`
 	Note     string       `json:"note,omitempty"` // why it did not come from the archive
 	Seconds  float64      `json:"seconds"`
@@ -32,7 +34,8 @@ type ReseedResult struct {
 
 // SeedStatus describes a running seed, or the last one since the process started.
 type SeedStatus struct {
-	From     string       `json:"from"`               // "archive", or the name of the node that sent it
+	// "archive", or the name of the node that sent it.
+	From     string       `json:"from"`
 	Snapshot string       `json:"snapshot,omitempty"` // id of the backup or snapshot
 	Position wal.Position `json:"position"`           // position of the seeded state
 	Archived wal.LSN      `json:"archived,omitempty"` // last LSN of the log read from the archive

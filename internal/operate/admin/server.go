@@ -17,7 +17,8 @@ import (
 
 const (
 	maxRequestBytes = 64 << 10
-	maxReasonBytes  = 1 << 10 // a reason is stored in small files and in the token, and sent in heartbeats
+	// A reason is stored in small files and in the token, and sent in heartbeats.
+	maxReasonBytes = 1 << 10
 )
 
 // NewHandler serves the admin API from h. It logs each mutating request with its outcome.
@@ -142,7 +143,9 @@ func streamHandler[R any](s *service, detach bool, do func(ctx context.Context, 
 		events := newEventWriter(w)
 		if detach && (events.failed || r.Context().Err() != nil) {
 			s.logger.Warn("admin request not executed: the client has disconnected", "path", r.URL.Path, "request", requestText(req))
-			return // the request may be stale: this process may have been frozen while the client retried on another node
+			// The request may be stale: this process may have been frozen while the client retried
+			// on another node.
+			return
 		}
 		if q, ok := any(req).(interface{ asks() bool }); ok && q.asks() {
 			end, err := do(ctx, req, events.emit)

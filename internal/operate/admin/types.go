@@ -9,14 +9,16 @@ import (
 // Paths of the admin API. Requests and responses are JSON. A long-running operation responds with a
 // stream of Events, one per line, the last of which has Done set.
 const (
-	PathStatus     = "/v1/status"     // GET  → ClusterStatus (?local=1: only this node, no peers asked)
+	// GET  → ClusterStatus (?local=1: only this node, no peers asked).
+	PathStatus     = "/v1/status"
 	PathPromote    = "/v1/promote"    // POST PromoteRequest → Events; Result is a PromoteResult
 	PathDemote     = "/v1/demote"     // POST DemoteRequest → Events
 	PathSwitchover = "/v1/switchover" // POST SwitchoverRequest → Events; Result is a PromoteResult
 	PathVerify     = "/v1/verify"     // POST VerifyRequest → Events; Result is a VerifyResult
 	PathDiverged   = "/v1/diverged"   // GET → []Diverged
 	PathLog        = "/v1/log"        // GET ?from=LSN&to=LSN → []LogFrame, bounded
-	PathReady      = "/readyz"        // GET → 200 if the node is an active that serves clients, or an in-sync standby
+	// GET → 200 if the node is an active that serves clients, or an in-sync standby.
+	PathReady = "/readyz"
 )
 
 // Role names as they appear in JSON, logs and tables.
@@ -30,16 +32,19 @@ const (
 
 // ClusterStatus is one node's view of the whole cluster at Time.
 type ClusterStatus struct {
-	Cluster    string       `json:"cluster"`
-	Group      string       `json:"group,omitempty"` // empty for the default group
-	ReportedBy string       `json:"asked"`           // the node that answered
-	Time       time.Time    `json:"time"`
-	Epoch      wal.Epoch    `json:"epoch"`            // the highest epoch among the nodes that answered
-	Active     string       `json:"active,omitempty"` // the active of Epoch; empty if no responding node is active in that epoch
-	Sync       wal.SyncSet  `json:"sync"`
-	Nodes      []NodeStatus `json:"nodes"`
-	Members    []Member     `json:"members,omitempty"` // membership as known to the reporting node, including removed nodes
-	AtRisk     AtRisk       `json:"at_risk"`
+	Cluster    string    `json:"cluster"`
+	Group      string    `json:"group,omitempty"` // empty for the default group
+	ReportedBy string    `json:"asked"`           // the node that answered
+	Time       time.Time `json:"time"`
+	// The highest epoch among the nodes that answered.
+	Epoch wal.Epoch `json:"epoch"`
+	// The active of Epoch; empty if no responding node is active in that epoch.
+	Active string       `json:"active,omitempty"`
+	Sync   wal.SyncSet  `json:"sync"`
+	Nodes  []NodeStatus `json:"nodes"`
+	// Membership as known to the reporting node, including removed nodes.
+	Members []Member `json:"members,omitempty"`
+	AtRisk  AtRisk   `json:"at_risk"`
 	// TakeOver is nil in a local status.
 	TakeOver    *TakeOver `json:"take_over,omitempty"`
 	Alarms      []string  `json:"alarms,omitempty"`
@@ -92,10 +97,12 @@ type AtRisk struct {
 	// at the time of the status, and is absent in a local status.
 	Promotable []string `json:"promotable,omitempty"`
 
-	Lossless  []string `json:"lossless"`  // standbys that can be promoted without losing an acked write
+	// Standbys that can be promoted without losing an acked write.
+	Lossless  []string `json:"lossless"`
 	Records   uint64   `json:"records"`   // acked records that the best standby lacks
 	Statement string   `json:"statement"` // summary for the operator
-	Known     bool     `json:"known"`     // false if the active did not respond; Records is then based on what the standbys know
+	// False if the active did not respond; Records is then based on what the standbys know.
+	Known bool `json:"known"`
 }
 
 // NodeStatus is the status that one node of the group reports. Error is set if the node could not
@@ -112,32 +119,38 @@ type NodeStatus struct {
 	PID         int           `json:"pid,omitempty"`
 	Started     time.Time     `json:"started,omitzero"`
 	Epoch       wal.Epoch     `json:"epoch"`
-	Holder      string        `json:"holder,omitempty"` // the holder of Epoch, as far as this node knows
-	Sync        wal.SyncSet   `json:"sync"`
-	Voter       bool          `json:"voter"`
-	Blank       bool          `json:"blank,omitempty"`
-	Start       wal.Position  `json:"start"`   // just before the first record that the log still has
-	Durable     wal.Position  `json:"durable"` // end of the fsynced log
-	End         wal.Position  `json:"end"`     // end of the log
-	Committed   wal.LSN       `json:"committed"`
-	Applied     wal.Position  `json:"applied"`
-	Source      string        `json:"source,omitempty"` // the node that it replicates from
-	Link        string        `json:"link,omitempty"`   // connecting, probe, stream, snapshot
-	ShipSource  string        `json:"ships,omitempty"`  // the cluster whose archive it replays until it is promoted
-	Lag         Lag           `json:"lag"`
-	Hold        *Hold         `json:"hold,omitempty"`     // set while an operator has paused replay
-	Standbys    []Standby     `json:"standbys,omitempty"` // the active's view of each standby
-	LogBytes    int64         `json:"log_bytes"`
-	StateBytes  int64         `json:"state_bytes"`
-	Keys        int64         `json:"keys"`
-	Clients     int           `json:"clients"`
-	Diverged    int           `json:"diverged,omitempty"` // number of quarantined suffixes in diverged/
-	Token       *TokenVoter   `json:"token,omitempty"`    // voter state, if the token store is raft
-	Degraded    string        `json:"degraded,omitempty"` // set if writes need fewer synchronous standbys than configured
-	Alarms      []string      `json:"alarms,omitempty"`
-	AlarmNames  []string      `json:"alarm_names,omitempty"` // the name of each entry in Alarms
+	// The holder of Epoch, as far as this node knows.
+	Holder string      `json:"holder,omitempty"`
+	Sync   wal.SyncSet `json:"sync"`
+	Voter  bool        `json:"voter"`
+	Blank  bool        `json:"blank,omitempty"`
+	// Just before the first record that the log still has.
+	Start     wal.Position `json:"start"`
+	Durable   wal.Position `json:"durable"` // end of the fsynced log
+	End       wal.Position `json:"end"`     // end of the log
+	Committed wal.LSN      `json:"committed"`
+	Applied   wal.Position `json:"applied"`
+	Source    string       `json:"source,omitempty"` // the node that it replicates from
+	Link      string       `json:"link,omitempty"`   // connecting, probe, stream, snapshot
+	// The cluster whose archive it replays until it is promoted.
+	ShipSource string    `json:"ships,omitempty"`
+	Lag        Lag       `json:"lag"`
+	Hold       *Hold     `json:"hold,omitempty"`     // set while an operator has paused replay
+	Standbys   []Standby `json:"standbys,omitempty"` // the active's view of each standby
+	LogBytes   int64     `json:"log_bytes"`
+	StateBytes int64     `json:"state_bytes"`
+	Keys       int64     `json:"keys"`
+	Clients    int       `json:"clients"`
+	// Number of quarantined suffixes in diverged/.
+	Diverged int         `json:"diverged,omitempty"`
+	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
+	// Set if writes need fewer synchronous standbys than configured.
+	Degraded   string   `json:"degraded,omitempty"`
+	Alarms     []string `json:"alarms,omitempty"`
+	AlarmNames []string `json:"alarm_names,omitempty"` // the name of each entry in Alarms
 
-	CertificateExpiry time.Time `json:"certificate_not_after,omitzero"` // expiry of the node's certificate; zero without TLS between nodes
+	// Expiry of the node's certificate; zero without TLS between nodes.
+	CertificateExpiry time.Time `json:"certificate_not_after,omitzero"`
 	// Monitor is this node's state in reporting cluster-wide alarms. It is nil without peers and on
 	// older versions.
 	Monitor *MonitorStatus `json:"watch,omitempty"`
@@ -175,9 +188,11 @@ type TokenVoter struct {
 
 // Lag is how far a standby's log and state are behind the active, as the standby knows it.
 type Lag struct {
-	Records      uint64  `json:"records"`       // records of the active's log that are not durable here
-	Bytes        int64   `json:"bytes"`         // log bytes not durable here, as far as known
-	Seconds      float64 `json:"seconds"`       // age of the newest durable record while records are missing, else 0
+	// Records of the active's log that are not durable here.
+	Records uint64 `json:"records"`
+	Bytes   int64  `json:"bytes"` // log bytes not durable here, as far as known
+	// Age of the newest durable record while records are missing, else 0.
+	Seconds      float64 `json:"seconds"`
 	ApplyRecords uint64  `json:"apply_records"` // durable here, not applied
 	ApplySeconds float64 `json:"apply_seconds"` // age of the oldest record that is not applied
 }
@@ -199,18 +214,22 @@ type PromoteRequest struct {
 	Node          string `json:"node,omitempty"`
 	Plan          bool   `json:"plan,omitempty"` // dry run
 	AllowDataLoss bool   `json:"allow_data_loss,omitempty"`
-	Bootstrap     bool   `json:"bootstrap,omitempty"` // start a new cluster even if some nodes are unreachable
-	Sync          *int   `json:"sync,omitempty"`      // k of the new epoch, default: as configured
-	Reason        string `json:"reason,omitempty"`
+	// Start a new cluster even if some nodes are unreachable.
+	Bootstrap bool   `json:"bootstrap,omitempty"`
+	Sync      *int   `json:"sync,omitempty"` // k of the new epoch, default: as configured
+	Reason    string `json:"reason,omitempty"`
 
 	// For a point-in-time promotion, one of ToLSN, ToTime and Before sets where the history ends.
-	ToLSN     wal.LSN    `json:"to_lsn,omitempty"`     // after this record
-	ToTime    *time.Time `json:"to_time,omitempty"`    // after the last frame written by this time
-	Before    string     `json:"before,omitempty"`     // before the first record with a matching effect, such as 'DEL user:*'
+	ToLSN  wal.LSN    `json:"to_lsn,omitempty"`  // after this record
+	ToTime *time.Time `json:"to_time,omitempty"` // after the last frame written by this time
+	// Before the first record with a matching effect, such as 'DEL user:*'.
+	Before    string     `json:"before,omitempty"`
 	After     wal.LSN    `json:"after,omitempty"`      // Before searches only after this LSN
 	AfterTime *time.Time `json:"after_time,omitempty"` // Before searches only from this time
-	CutWhy    string     `json:"cut_why,omitempty"`    // the operator's original target, if ToLSN was derived from it
-	AcceptCut bool       `json:"accept_cut,omitempty"` // consent to quarantine all records after the target
+	// The operator's original target, if ToLSN was derived from it.
+	CutWhy string `json:"cut_why,omitempty"`
+	// Consent to quarantine all records after the target.
+	AcceptCut bool `json:"accept_cut,omitempty"`
 }
 
 // DemoteRequest asks Node (by default, the receiving node) to step down. The cluster then has no
@@ -231,17 +250,19 @@ type SwitchoverRequest struct {
 
 // PromoteResult is the outcome of a promotion, a switchover, or a dry run of either.
 type PromoteResult struct {
-	Node           string          `json:"node"`
-	Allowed        bool            `json:"allowed"`
-	Plan           bool            `json:"plan,omitempty"`
-	Already        bool            `json:"already,omitempty"` // the node was already the active
-	Epoch          wal.Epoch       `json:"epoch"`
-	Previous       wal.Epoch       `json:"previous_epoch"`
-	From           wal.Position    `json:"from"` // end of the log that the new epoch continues
-	Source         string          `json:"source,omitempty"`
-	Sync           wal.SyncSet     `json:"sync"`
-	PreviousSync   *wal.SyncSet    `json:"sync_before,omitempty"` // set if the node was already active and only the sync set changed
-	ExcludedVoters []string        `json:"given_up,omitempty"`    // voters excluded from the token's quorum until they return
+	Node     string       `json:"node"`
+	Allowed  bool         `json:"allowed"`
+	Plan     bool         `json:"plan,omitempty"`
+	Already  bool         `json:"already,omitempty"` // the node was already the active
+	Epoch    wal.Epoch    `json:"epoch"`
+	Previous wal.Epoch    `json:"previous_epoch"`
+	From     wal.Position `json:"from"` // end of the log that the new epoch continues
+	Source   string       `json:"source,omitempty"`
+	Sync     wal.SyncSet  `json:"sync"`
+	// Set if the node was already active and only the sync set changed.
+	PreviousSync *wal.SyncSet `json:"sync_before,omitempty"`
+	// Voters excluded from the token's quorum until they return.
+	ExcludedVoters []string        `json:"given_up,omitempty"`
 	Replay         uint64          `json:"replay_records"`
 	ReplaySec      float64         `json:"replay_seconds"` // measured, or estimated in a plan
 	LostFrom       wal.LSN         `json:"lost_from,omitempty"`
@@ -254,17 +275,22 @@ type PromoteResult struct {
 	Moment         *RecoveryTarget `json:"moment,omitempty"`
 	// WithoutActive explains why an allowed dry run would be refused if the active were
 	// unreachable.
-	WithoutActive string               `json:"without_active,omitempty"`
-	Scheduled     *ScheduledSwitchover `json:"scheduled,omitempty"` // the switchover that was scheduled or canceled
+	WithoutActive string `json:"without_active,omitempty"`
+	// The switchover that was scheduled or canceled.
+	Scheduled *ScheduledSwitchover `json:"scheduled,omitempty"`
 }
 
 // VerifyRequest asks for a consistency check of all nodes.
 type VerifyRequest struct {
-	WaitSeconds float64 `json:"wait_seconds,omitempty"` // time for lagged standbys to reach the mark; default: their delay + 30 s
+	// Time for lagged standbys to reach the mark; default: their delay + 30 s.
+	WaitSeconds float64 `json:"wait_seconds,omitempty"`
 	BytesPerSec int64   `json:"bytes_per_second,omitempty"`
-	Keys        int     `json:"keys,omitempty"`        // number of differing keys to list, at most MaxVerifyKeys
-	RepairFrom  string  `json:"repair_from,omitempty"` // reseed the standbys that differ from this node
-	RepairKeys  bool    `json:"repair_keys,omitempty"` // repair inconsistent keys; the active must be asked
+	// Number of differing keys to list, at most MaxVerifyKeys.
+	Keys int `json:"keys,omitempty"`
+	// Reseed the standbys that differ from this node.
+	RepairFrom string `json:"repair_from,omitempty"`
+	// Repair inconsistent keys; the active must be asked.
+	RepairKeys bool `json:"repair_keys,omitempty"`
 }
 
 // VerifyResult says whether chain heads and digests agree.
@@ -274,11 +300,14 @@ type VerifyResult struct {
 	Nodes []NodeDigest `json:"nodes"`
 	Notes []string     `json:"notes,omitempty"`
 
-	Reference   string       `json:"reference,omitempty"` // the node that the others are compared with: the active, if it answered
+	// The node that the others are compared with: the active, if it answered.
+	Reference   string       `json:"reference,omitempty"`
 	Differences []Difference `json:"differences,omitempty"`
-	Repaired    []string     `json:"repaired,omitempty"` // standbys that were reseeded; the other fields describe the state after the repair
+	// Standbys that were reseeded; the other fields describe the state after the repair.
+	Repaired []string `json:"repaired,omitempty"`
 
-	RepairedKeys []string `json:"repaired_keys,omitempty"` // inconsistencies that RepairKeys has removed
+	// Inconsistencies that RepairKeys has removed.
+	RepairedKeys []string `json:"repaired_keys,omitempty"`
 }
 
 // NodeDigest is one node's digest of its state at Position.
@@ -290,7 +319,8 @@ type NodeDigest struct {
 	Bytes    uint64       `json:"bytes"`
 	Error    string       `json:"error,omitempty"`
 
-	Inconsistent []string `json:"inconsistent,omitempty"` // keys whose rows contradict each other, and rows of no key
+	// Keys whose rows contradict each other, and rows of no key.
+	Inconsistent []string `json:"inconsistent,omitempty"`
 }
 
 // Diverged is one suffix that was cut from the log and saved (R9).

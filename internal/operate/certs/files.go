@@ -34,7 +34,8 @@ func makeDir(dir string) error {
 	return nil
 }
 
-// createPair writes key and certificate, both new. If the certificate cannot be written the key is removed again, so that the call can be repeated.
+// createPair writes key and certificate, both new. If the certificate cannot be written the key is
+// removed again, so that the call can be repeated.
 func createPair(keyPath string, key crypto.Signer, certPath string, der []byte) error {
 	if _, err := os.Lstat(certPath); err == nil {
 		return fmt.Errorf("%s: %w, and is not replaced", certPath, fs.ErrExist)
@@ -71,7 +72,8 @@ func createFile(path string, content []byte) error {
 // replaceFile atomically replaces the contents of path.
 func replaceFile(path string, content []byte) error {
 	tmp := path + ".new"
-	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) { // left over by a crash
+	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// Left over by a crash.
 		return err
 	}
 	if err := createFile(tmp, content); err != nil {

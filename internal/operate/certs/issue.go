@@ -47,11 +47,12 @@ const backdate = 5 * time.Minute
 
 // Request describes a CA or certificate to create.
 type Request struct {
-	Dir       string        // directory of the CA's files and of the new files
-	Cluster   string        // required for a CA; other certificates inherit it
-	Clients   bool          // the CA issues only client certificates
-	Node      string        // name of the node or client
-	Hosts     []string      // additional host names and addresses that clients use; Renew keeps them
+	Dir     string // directory of the CA's files and of the new files
+	Cluster string // required for a CA; other certificates inherit it
+	Clients bool   // the CA issues only client certificates
+	Node    string // name of the node or client
+	// Additional host names and addresses that clients use; Renew keeps them.
+	Hosts     []string
 	Algorithm string        // key algorithm; default ed25519
 	Lifetime  time.Duration // default CALifetime or NodeLifetime
 	Now       time.Time     // default now

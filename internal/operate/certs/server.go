@@ -16,12 +16,16 @@ import (
 
 // ServerOptions configure a listener for clients. The zero value of a field means its default.
 type ServerOptions struct {
-	Cert, Key  string                // PEM files, required
-	ClientCA   string                // CA of the required client certificates; if empty, none is required
-	Timeout    time.Duration         // handshake timeout. Default 10 s
-	Max        int                   // limit on concurrent handshakes; when it is reached, the oldest one of the host with the most is closed. Default 64
-	Logger     *slog.Logger          // default: discards
-	Files      *connlimit.FDBudget   // connection budget shared by all listeners of the process; if nil, only Max applies
+	Cert, Key string // PEM files, required
+	// CA of the required client certificates; if empty, none is required.
+	ClientCA string
+	Timeout  time.Duration // handshake timeout. Default 10 s
+	// Limit on concurrent handshakes; when it is reached, the oldest one of the host with the most
+	// is closed. Default 64.
+	Max    int
+	Logger *slog.Logger // default: discards
+	// Connection budget shared by all listeners of the process; if nil, only Max applies.
+	Files      *connlimit.FDBudget
 	LogLimiter *connlimit.LogLimiter // logs floods and failed handshakes. Default: writes to Logger
 }
 
@@ -150,7 +154,8 @@ func (s *Server) accept() {
 			s.err = err
 			return
 		}
-		if s.limiter.Enter(s.ctx, c, nil) != nil { // a flood of connections must not become a flood of goroutines
+		if s.limiter.Enter(s.ctx, c, nil) != nil {
+			// A flood of connections must not become a flood of goroutines.
 			_ = c.Close()
 			continue
 		}

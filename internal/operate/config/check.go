@@ -62,7 +62,8 @@ func (c *Config) deriveDefaults() {
 	if c.Sync.Policy == "" {
 		c.Sync.Policy = PolicyBlock
 		if len(c.DataNodes()) == 2 && c.Token.IsShared() {
-			c.Sync.Policy = PolicyShrink // after a failover, no standby is left to acknowledge writes
+			// After a failover, no standby is left to acknowledge writes.
+			c.Sync.Policy = PolicyShrink
 		}
 	}
 }
@@ -401,7 +402,8 @@ func checkServerTLS(c *Config, p *problems, section, cert, key, ca string) {
 	}
 }
 
-// loopback reports whether only this host can connect to addr. A name is not resolved: only localhost is known.
+// loopback reports whether only this host can connect to addr. A name is not resolved: only
+// localhost is known.
 func loopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -39,7 +39,8 @@ func (c *Config) ClusterWideSettings() map[string]string {
 		}
 	}
 	if _, read := out["sync.policy"]; read {
-		out["sync.policy"] = c.SyncPolicy() // files with different peer lists still agree if both leave the policy to the membership
+		// Files with different peer lists still agree if both leave the policy to the membership.
+		out["sync.policy"] = c.SyncPolicy()
 	}
 	for _, p := range c.Peers {
 		text := strings.Join(p.addrs(), ", ")

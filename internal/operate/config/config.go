@@ -101,10 +101,11 @@ type Config struct {
 
 // Peer is one node of the cluster.
 type Peer struct {
-	Name   string   // matches the peer's `node` setting
-	Addr   string   // host:port that the other nodes connect to
-	More   []string // addresses on other networks, if addr is a list
-	Client string   // client host:port or socket path, to which other nodes refer clients; may be empty
+	Name string   // matches the peer's `node` setting
+	Addr string   // host:port that the other nodes connect to
+	More []string // addresses on other networks, if addr is a list
+	// Client host:port or socket path, to which other nodes refer clients; may be empty.
+	Client string
 	// Heartbeat is the host:port of the peer's heartbeat.listen. If it is empty, Addr is used.
 	Heartbeat string
 	Mode      Mode // the peer's `mode`, displayed until the peer is reached; may be empty
@@ -399,7 +400,8 @@ func (c *Config) DataNodes() []Peer {
 	return out
 }
 
-// Self returns this node's own entry in Peers, or one made of Node and Announce when there are no peers.
+// Self returns this node's own entry in Peers, or one made of Node and Announce when there are no
+// peers.
 func (c *Config) Self() Peer {
 	for _, p := range c.Peers {
 		if p.Name == c.Node {

@@ -436,7 +436,8 @@ func TestReloadSettings(t *testing.T) {
 		{"client: {password_file: p}", "client: {}", "client.password_file", "one"},
 		{"client: {}", "client: {password_file: p}", "client.password_file", ""},
 		{"wal: {retain: 2G}", "limits: {stall: 9s}", "wal.retain limits.stall", ""},
-		{"client: {max_bulk: 1M}", "client: {max_bulk: 2M}", "client.max_bulk", ""}, // not output_limit, which is derived from it
+		// Not output_limit, which is derived from it.
+		{"client: {max_bulk: 1M}", "client: {max_bulk: 2M}", "client.max_bulk", ""},
 	} {
 		was, is := load(x.was), load(x.is)
 		now, waiting := was.Reload(is)

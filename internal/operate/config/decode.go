@@ -119,7 +119,8 @@ func (f field) setSize(text string) error {
 
 func (f field) setMode(text string) error {
 	n, err := strconv.ParseUint(strings.TrimPrefix(text, "0o"), 8, 32)
-	if err != nil || n > 0o777 || !strings.HasPrefix(text, "0") && len(text) != 3 { // same syntax as chmod
+	if err != nil || n > 0o777 || !strings.HasPrefix(text, "0") && len(text) != 3 {
+		// Same syntax as chmod.
 		return fmt.Errorf("%q is not octal permissions like 0660", text)
 	}
 	f.value.Set(reflect.ValueOf(fs.FileMode(n)))
@@ -236,7 +237,8 @@ func (f field) peer(n *yaml.Node, file *file, p *problems) Peer {
 		case unset(v):
 		case seen[k.Value]:
 			p.add(key, file.at(k), "set twice in one peer")
-		case into == &peer.Addr && v.Kind == yaml.SequenceNode && len(v.Content) > 0: // invalid addresses are reported by checkPeers
+		case into == &peer.Addr && v.Kind == yaml.SequenceNode && len(v.Content) > 0:
+			// Invalid addresses are reported by checkPeers.
 			peer.Addr = v.Content[0].Value
 			for _, more := range v.Content[1:] {
 				peer.More = append(peer.More, more.Value)

@@ -33,7 +33,8 @@ func newFile(name string) *file {
 	return &file{name: name, nodes: map[string]*yaml.Node{}, keys: map[string]int{}}
 }
 
-// readFile parses the file at path and reports unknown and repeated keys to p. An unreadable file is an error of its own.
+// readFile parses the file at path and reports unknown and repeated keys to p. An unreadable file
+// is an error of its own.
 func readFile(path string, known []field, p *problems) (*file, error) {
 	r, err := os.Open(path)
 	if err != nil {

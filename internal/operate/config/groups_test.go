@@ -78,7 +78,8 @@ func TestInvitation(t *testing.T) {
 	host := loadStrict(t, write(t, threeNodes+"heartbeat: {suspect: 2s}"))
 	file := write(t, "{cluster: shop, node: d, data: ., insecure: true, join: ['ha:1'], failover: {lease: 1s}}")
 	c := loadStrict(t, file)
-	text, err := host.Invitation("d", []config.Peer{host.Self(), {Name: "d", Addr: "hd:1"}}) // two voters, which a configuration file may not have
+	// Two voters, which a configuration file may not have.
+	text, err := host.Invitation("d", []config.Peer{host.Self(), {Name: "d", Addr: "hd:1"}})
 	if err != nil || !c.HasToJoin() {
 		t.Fatal(err, c.HasToJoin())
 	}

@@ -69,7 +69,8 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 		c.reportError(p, "join", "cannot be combined with peers: remove one of them")
 		return
 	}
-	in, err := readFile(c.JoinedFile(), fields(c), &problems{}) // ignore unknown keys from a newer version
+	// Ignore unknown keys from a newer version.
+	in, err := readFile(c.JoinedFile(), fields(c), &problems{})
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err != nil && (o.WithoutSecrets || len(c.Join) == 0):
 		return
@@ -98,7 +99,8 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 // formed and name this node and at least one other.
 func (c *Config) withInvitation(in *file) (Config, bool) {
 	wanted := func(key string) bool {
-		return matchesKey(key, invitationKeys) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0) // sync.members is inherited only together with peers
+		// sync.members is inherited only together with peers.
+		return matchesKey(key, invitationKeys) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0)
 	}
 	try, damage := *c, &problems{unparsed: map[string]bool{}}
 	try.sources = maps.Clone(c.sources)

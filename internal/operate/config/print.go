@@ -35,7 +35,8 @@ func (c *Config) Print() ([]byte, error) {
 	for _, f := range fields(c) {
 		n := f.node()
 		if c.fromInvitation(f.key) || (c.groupsYAML != nil || len(c.Join) > 0) && c.sources[f.key].kind == "default" {
-			continue // an explicit value would override the one derived from the cluster or for a group
+			// An explicit value would override the one derived from the cluster or for a group.
+			continue
 		}
 		if n == nil || (f.key == "sync.shrink_after" && c.Sync.Policy == PolicyBlock) || (idle[f.key] != "" && c.sources[f.key].kind == "default") {
 			continue // Load would reject an explicit value

@@ -18,14 +18,16 @@ func (c *Config) Reload(next *Config) (now *Config, waiting []string) {
 	now.sources = maps.Clone(c.sources)
 	secrets := now.secrets()
 	for i, s := range next.secrets() {
-		if (*s == "") == (*secrets[i] == "") { // whether a secret is required is fixed when the listener opens
+		if (*s == "") == (*secrets[i] == "") {
+			// Whether a secret is required is fixed when the listener opens.
 			*secrets[i] = *s
 		}
 	}
 	later := fields(next)
 	for i, f := range fields(now) {
 		n := later[i]
-		chosen := c.sources[f.key].kind != "default" || next.sources[f.key].kind != "default" // a derived default changes with the settings that it depends on
+		// A derived default changes with the settings that it depends on.
+		chosen := c.sources[f.key].kind != "default" || next.sources[f.key].kind != "default"
 		if reflect.DeepEqual(f.value.Interface(), n.value.Interface()) || !chosen {
 			continue
 		}

@@ -38,7 +38,8 @@ func (c *Config) ClientAddr() string {
 		return own
 	}
 	if len(c.Join) > 0 && c.Client.TCP != "" && isWildcardAddr(c.Client.TCP) {
-		return withPortOf(c.Self().Addr, c.Client.TCP) // a node that uses join has no peers list in which to name its host
+		// A node that uses join has no peers list in which to name its host.
+		return withPortOf(c.Self().Addr, c.Client.TCP)
 	}
 	if c.Client.TCP == "" || isWildcardAddr(c.Client.TCP) {
 		return ""

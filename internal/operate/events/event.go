@@ -13,11 +13,12 @@ type Kind string
 
 // Kinds of events.
 const (
-	Start     Kind = "start"         // the node started; includes how its previous run ended
-	Stop      Kind = "stop"          // the node is stopping; includes the reason
-	Role      Kind = "role"          // this node's role changed
-	Epoch     Kind = "epoch"         // this node accepted a higher epoch
-	Suspicion Kind = "suspicion"     // a node is suspected to have failed (with the evidence), or no longer is
+	Start Kind = "start" // the node started; includes how its previous run ended
+	Stop  Kind = "stop"  // the node is stopping; includes the reason
+	Role  Kind = "role"  // this node's role changed
+	Epoch Kind = "epoch" // this node accepted a higher epoch
+	// A node is suspected to have failed (with the evidence), or no longer is.
+	Suspicion Kind = "suspicion"
 	Vote      Kind = "vote"          // this node supported or refused a candidate
 	Promotion Kind = "promotion"     // a promotion or switchover succeeded or failed
 	SyncSet   Kind = "sync-set"      // the set of standbys that count for a commit changed
@@ -38,7 +39,8 @@ const (
 
 // Event is one entry of the journal.
 type Event struct {
-	Seq   uint64         `json:"seq"` // starts at 1 and increases across restarts; a gap means a dropped or damaged event
+	// Starts at 1 and increases across restarts; a gap means a dropped or damaged event.
+	Seq   uint64         `json:"seq"`
 	Time  time.Time      `json:"time"`
 	Kind  Kind           `json:"kind"`
 	Msg   string         `json:"msg"`

@@ -142,7 +142,8 @@ func (l *Log) Record(kind Kind, msg string, attrs ...slog.Attr) {
 	e.Seq = l.mu.next
 	l.mu.next++
 	l.addRecent(e)
-	if l.mu.over || len(l.mu.queue) >= l.o.Queue && (e.Kind != Audit || len(l.mu.queue) >= 2*l.o.Queue) { // audit events may use twice the queue limit
+	if l.mu.over || len(l.mu.queue) >= l.o.Queue && (e.Kind != Audit || len(l.mu.queue) >= 2*l.o.Queue) {
+		// Audit events may use twice the queue limit.
 		l.mu.lost++
 		l.mu.dropped++
 		return

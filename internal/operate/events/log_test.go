@@ -200,7 +200,8 @@ func TestDamage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.Write(bytes.Clone(content)); err != nil { // under the race detector, MemFS overwrites the caller's buffer
+		if _, err := f.Write(bytes.Clone(content)); err != nil {
+			// Under the race detector, MemFS overwrites the caller's buffer.
 			t.Fatal(err)
 		}
 		if err := f.Close(); err != nil {

@@ -46,7 +46,8 @@ func TestRun(t *testing.T) {
 // outlives its hook.
 func TestHang(t *testing.T) {
 	pid := filepath.Join(t.TempDir(), "pid")
-	for limit := 300 * time.Millisecond; limit < time.Minute; limit *= 2 { // the timeout may fire before the hook starts its child
+	// The timeout may fire before the hook starts its child.
+	for limit := 300 * time.Millisecond; limit < time.Minute; limit *= 2 {
 		if _, err := shell(`sleep 1000 & echo $! > `+pid+`; wait`, limit).Run(t.Context(), nil); !errors.Is(err, ErrTimeout) {
 			t.Fatal(err)
 		}

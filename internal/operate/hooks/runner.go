@@ -13,10 +13,11 @@ import (
 
 // Options are programs to run, each with its arguments.
 type Options struct {
-	OnRoleChange []string      // after each change of this node's role
-	OnAlarm      []string      // after an alarm is raised or cleared on this node
-	PrePromote   []string      // before this node is promoted; a failure aborts the promotion
-	Timeout      time.Duration // time after which a hook is killed and counts as failed. Default 10 s
+	OnRoleChange []string // after each change of this node's role
+	OnAlarm      []string // after an alarm is raised or cleared on this node
+	PrePromote   []string // before this node is promoted; a failure aborts the promotion
+	// time after which a hook is killed and counts as failed. Default 10 s.
+	Timeout time.Duration
 }
 
 // Input is the JSON object that a hook receives.

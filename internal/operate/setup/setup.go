@@ -34,10 +34,11 @@ type Cluster struct {
 	Users                          []User
 	Dir                            string // output directory
 	Port, ClientPort, SentinelPort int
-	Address                        string    // virtual IP of the active, with prefix length; "" for none
-	Archive                        string    // URL that backups and the log go to; "" for none
-	ExtraNames                     []string  // further names under which clients reach the active
-	Rand                           io.Reader // default crypto/rand
+	// Virtual IP of the active, with prefix length; "" for none.
+	Address    string
+	Archive    string    // URL that backups and the log go to; "" for none
+	ExtraNames []string  // further names under which clients reach the active
+	Rand       io.Reader // default crypto/rand
 }
 
 // Names of the files in a node's folder, beside NAME.crt and NAME.key.
@@ -185,7 +186,8 @@ func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err erro
 		}
 	}
 	dir := filepath.Join(c.Dir, name)
-	partial := filepath.Join(filepath.Dir(dir), ".partial-"+r.Node) // renamed later, so that dir appears atomically
+	// Renamed later, so that dir appears atomically.
+	partial := filepath.Join(filepath.Dir(dir), ".partial-"+r.Node)
 	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(partial, 0o700)); err != nil {
 		return err
 	}

@@ -65,7 +65,8 @@ func (c *Cluster) writeUsers() (files, error) {
 		}
 		list = fmt.Appendf(list, "user %s on #%x %s\n", u.Name, sha256.Sum256([]byte(password)), u.rules())
 		r := c.request(ClientCADir, u.Name)
-		r.Lifetime = certs.CALifetime // nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user
+		// Nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user.
+		r.Lifetime = certs.CALifetime
 		if err := c.writeFolder(filepath.Join(UsersDir, u.Name), r, files{PasswordFile: []byte(password + "\n")}); err != nil {
 			return nil, fmt.Errorf("user %s: %w", u.Name, err)
 		}

@@ -48,7 +48,8 @@ func (a advancingSource) Status(ctx context.Context) admin.ClusterStatus {
 	s.Nodes = append([]admin.NodeStatus(nil), s.Nodes...)
 	for i := range s.Nodes {
 		for n := range looks {
-			s.Nodes[i].Committed += 60_000 + 2_500*[]wal.LSN{0, 1, 3, 2, 4, 2, 1}[n*n%7] // not a straight line
+			// Not a straight line.
+			s.Nodes[i].Committed += 60_000 + 2_500*[]wal.LSN{0, 1, 3, 2, 4, 2, 1}[n*n%7]
 		}
 	}
 	s.Nodes[2].Lag.Records = uint64(looks * looks % 9 * 40)
@@ -90,7 +91,8 @@ func TestBrowser(t *testing.T) {
 	}
 	page, said := open("--dump-dom")
 	for _, line := range strings.Split(said, "\n") {
-		if strings.Contains(line, "CONSOLE") && strings.Contains(line, srv.URL) { // ignore the browser's own messages
+		if strings.Contains(line, "CONSOLE") && strings.Contains(line, srv.URL) {
+			// Ignore the browser's own messages.
 			t.Error(line)
 		}
 	}

@@ -34,7 +34,8 @@ func newTab(t *testing.T, url string) *tab {
 	cmd := chromium(t, "--remote-debugging-pipe")
 	reads, to, err1 := os.Pipe()
 	from, writes, err2 := os.Pipe()
-	cmd.ExtraFiles, cmd.Stderr = []*os.File{reads, writes}, io.Discard // so Wait waits for its children, too
+	// So Wait waits for its children, too.
+	cmd.ExtraFiles, cmd.Stderr = []*os.File{reads, writes}, io.Discard
 	if err := errors.Join(err1, err2, cmd.Start(), reads.Close(), writes.Close()); err != nil {
 		t.Fatal(err)
 	}

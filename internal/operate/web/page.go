@@ -54,7 +54,8 @@ type page struct {
 // historyInterval is how often the epoch history is refreshed. A refresh reads the log.
 const historyInterval = 30 * time.Second
 
-// Handler serves the page at / and what it shows as JSON at /view.json. It answers GET and HEAD only.
+// Handler serves the page at / and what it shows as JSON at /view.json. It answers GET and HEAD
+// only.
 func Handler(o Options) http.Handler {
 	if o.CacheTTL == 0 {
 		o.CacheTTL = time.Second

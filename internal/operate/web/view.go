@@ -105,7 +105,8 @@ func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Eve
 	}
 	v.Checks = append(v.Checks, backup(s)...)
 	slices.SortStableFunc(v.Checks, func(a, b Check) int { return cmp.Compare(a.Name, b.Name) })
-	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name }) // several nodes report the same check
+	// Several nodes report the same check.
+	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name })
 	for _, e := range slices.Backward(epochs) {
 		if len(v.Epochs) < maxEpochs {
 			v.Epochs = append(v.Epochs, Epoch{Epoch: uint64(e.Epoch), Holder: e.Holder, Time: e.Time, Took: e.Millis, Lost: e.LostFrom > 0})

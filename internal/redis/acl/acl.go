@@ -87,7 +87,8 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 	redacted := []string{"user", u.Name}
 	for i, rule := range words[2:] {
 		if err := u.apply(t, rule); err != nil {
-			return nil, fmt.Errorf("user %s: rule %d: %w", u.Name, i+1, err) // omit the rule's text, which may be a password
+			// Omit the rule's text, which may be a password.
+			return nil, fmt.Errorf("user %s: rule %d: %w", u.Name, i+1, err)
 		}
 		if rule[0] == '>' || rule[0] == '#' {
 			rule = rule[:1] + "***"

@@ -101,8 +101,8 @@ func (u *User) MayMonitor(t *commands.Table, author *User, cmd *commands.Command
 	return valid && readable && keys > 0
 }
 
-// MaySeeSlowlogArgs reports whether SLOWLOG shows the user the arguments of a command of the named user.
-// The slow log shortens arguments, so they cannot be checked one by one.
+// MaySeeSlowlogArgs reports whether SLOWLOG shows the user the arguments of a command of the named
+// user. The slow log shortens arguments, so they cannot be checked one by one.
 func (u *User) MaySeeSlowlogArgs(author string, cmd *commands.Command) bool {
 	if u == nil || u.Name == author {
 		return true

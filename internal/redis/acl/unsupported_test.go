@@ -6,7 +6,8 @@ import (
 	"repld/internal/redis/server"
 )
 
-// saved is what ACL SAVE of Redis 7.0 wrote for "shop on >secret ~cart:* &news +@read +@write +@connection -@dangerous" and others.
+// saved is what ACL SAVE of Redis 7.0 wrote for "shop on >secret ~cart:* &news +@read +@write
+// +@connection -@dangerous" and others.
 const saved = `user bob off resetchannels -@all
 user default on nopass sanitize-payload ~* &* +@all
 user ops on #2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881 ~* &* +@all -@admin -cluster|info -flushall

@@ -11,8 +11,8 @@ import (
 // Backend is the interface through which sessions use a group. Package group implements it. All
 // methods are safe for concurrent use.
 type Backend interface {
-	// View returns committed and applied state for reading, or an *Error (LOADING, MASTERDOWN …) when reads may not be
-	// served here. The caller closes it.
+	// View returns committed and applied state for reading, or an *Error (LOADING, MASTERDOWN …)
+	// when reads may not be served here. The caller closes it.
 	View(now time.Time) (View, error)
 
 	// Submit runs fn under the sequencer lock on the calling goroutine. fn must not block or panic,

@@ -12,7 +12,8 @@ import (
 // Waiter is a command such as BLPOP that is blocked until one of its keys has data. While it is
 // blocked, the sequencer has exclusive use of its session.
 type Waiter struct {
-	// Try executes the command again, under the sequencer lock, and reports whether it was served. It writes a record of its own.
+	// Try executes the command again, under the sequencer lock, and reports whether it was served.
+	// It writes a record of its own.
 	Try func(seq Sequence) bool
 	// Done is called once, like the done callback of Submit: after the record that served the
 	// command is committed, or with the reason why it was unblocked.
@@ -59,7 +60,8 @@ func (t *WaitTable) Add(w *Waiter, db int, keys [][]byte) {
 	for _, k := range keys {
 		name := string(appendName(nil, db, k))
 		w.keys = append(w.keys, name)
-		if list := t.keys[name]; len(list) == 0 || list[len(list)-1] != w { // a key may be named twice
+		if list := t.keys[name]; len(list) == 0 || list[len(list)-1] != w {
+			// A key may be named twice.
 			t.keys[name] = append(list, w)
 		}
 	}
@@ -77,7 +79,8 @@ func (t *WaitTable) Remove(w *Waiter) bool {
 		case i == 0: // usually the first waiter is the one served
 			list = list[1:]
 		case i > 0:
-			list = append(list[:i:i], list[i+1:]...) // copy, because Serve may be iterating over the old slice
+			// copy, because Serve may be iterating over the old slice.
+			list = append(list[:i:i], list[i+1:]...)
 		}
 		if len(list) == 0 {
 			delete(t.keys, name)

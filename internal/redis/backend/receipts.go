@@ -7,14 +7,17 @@ type Verdict string
 
 // Verdicts.
 const (
-	VerdictIn      Verdict = "in"
-	VerdictNotIn   Verdict = "not-in"  // the history has another record there: the write was lost or discarded
-	VerdictUnknown Verdict = "unknown" // this node's log was trimmed past the position, or has not reached it
+	VerdictIn Verdict = "in"
+	// The history has another record there: the write was lost or discarded.
+	VerdictNotIn Verdict = "not-in"
+	// This node's log was trimmed past the position, or has not reached it.
+	VerdictUnknown Verdict = "unknown"
 )
 
 // ReceiptChecker is a Backend that issues and checks durability receipts.
 type ReceiptChecker interface {
-	// Receipt returns the position of the frame that holds a committed record, with the record's LSN.
+	// Receipt returns the position of the frame that holds a committed record, with the record's
+	// LSN.
 	Receipt(lsn wal.LSN) (wal.Position, error)
 	// InHistory reports whether a receipt belongs to this node's history, and gives the reason.
 	InHistory(p wal.Position) (Verdict, string)

@@ -7,8 +7,8 @@ import (
 	"repld/internal/kv"
 )
 
-// Watcher is one session's set of watched keys. It becomes dirty when an evaluation touches one of them, and stays so
-// until the session starts a new one.
+// Watcher is one session's set of watched keys. It becomes dirty when an evaluation touches one of
+// them, and stays so until the session starts a new one.
 type Watcher struct {
 	dirty atomic.Bool
 	// Existing is set by the session, under the sequencer lock and before Watch, if one of the keys

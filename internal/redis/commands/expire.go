@@ -83,7 +83,8 @@ func cmdTTL(c *Call) error {
 		c.W.Int(-1)
 		return nil
 	}
-	left := max(e.ExpireAt-c.View.Now().UnixMilli(), 1) // a key can be past its expiry while a renewal is waiting to be applied
+	// A key can be past its expiry while a renewal is waiting to be applied.
+	left := max(e.ExpireAt-c.View.Now().UnixMilli(), 1)
 	switch c.Cmd.Name {
 	case "ttl":
 		c.W.Int(roundSeconds(left))

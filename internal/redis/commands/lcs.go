@@ -102,8 +102,10 @@ func (c *Call) writeMatches(runs []lcsMatch, total int, minLen int64, lengths bo
 // longestCommonSubsequence returns the matching runs of a and b, last run first, and their total
 // length. It breaks ties as Redis does.
 func longestCommonSubsequence(a, b []byte) (runs []lcsMatch, length int) {
-	best := make([]uint32, len(b)+1)         // LCS length of the current prefix of a and each prefix of b
-	up := make([]uint64, len(a)*len(b)/64+1) // one bit per pair of differing bytes, set if it is best to skip the byte of a
+	// LCS length of the current prefix of a and each prefix of b.
+	best := make([]uint32, len(b)+1)
+	// One bit per pair of differing bytes, set if it is best to skip the byte of a.
+	up := make([]uint64, len(a)*len(b)/64+1)
 	at := func(i, j int) int { return i*len(b) + j }
 	for i, x := range a {
 		corner := uint32(0)

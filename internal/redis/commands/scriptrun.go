@@ -148,7 +148,8 @@ func (c *Call) runScript(function string, flags script.Flags, start func(context
 	if ended == ErrOverrun {
 		return ErrOverrun
 	}
-	if r.failure == nil && ended != nil { // return the reply as an error so that the record is discarded
+	if r.failure == nil && ended != nil {
+		// Return the reply as an error so that the record is discarded.
 		text, isError := strings.CutPrefix(string(c.W.Bytes()[from:]), "-")
 		if !isError { // the script finished before it noticed the cancellation
 			return resp.Errorf("ERR", "the script was stopped and its writes were discarded: %v", ended)

@@ -103,7 +103,8 @@ func (c *Call) sortElements(o *sortArgs) (list []sortItem, err error) {
 			err = c.list.Each(0, false, func(_ collection.ListPos, element []byte) bool { return add(element) })
 		}
 	case kv.TypeSet:
-		if o.noSort && (o.store != nil || c.Script) { // sets are unordered, but stored results and scripts need a deterministic order
+		if o.noSort && (o.store != nil || c.Script) {
+			// Sets are unordered, but stored results and scripts need a deterministic order.
 			o.noSort, o.alpha, o.by = false, true, nil
 		}
 		if err = c.set.Open(c.View, c.Args[1], e, ok); err == nil {

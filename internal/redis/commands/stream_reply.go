@@ -15,8 +15,9 @@ import (
 type StreamedArray struct {
 	it        kv.Iterator
 	each      func(it kv.Iterator) bool
-	Remaining int64     // keys not yet written
-	Deadline  time.Time // when to stop waiting for the client; until then, the state being read cannot be replaced
+	Remaining int64 // keys not yet written
+	// When to stop waiting for the client; until then, the state being read cannot be replaced.
+	Deadline time.Time
 }
 
 // ChunkBytes is the approximate size of the chunks in which replies are sent.

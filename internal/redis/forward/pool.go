@@ -8,8 +8,8 @@ import (
 const (
 	// maxIdle is how many links are kept for reuse.
 	maxIdle = 1024
-	// maxOpening is how many links are opened at a time. Until the active has greeted, a link counts
-	// against the limit of streams between the nodes, which replication needs too.
+	// maxOpening is how many links are opened at a time. Until the active has greeted, a link
+	// counts against the limit of streams between the nodes, which replication needs too.
 	maxOpening = 32
 )
 

@@ -37,9 +37,10 @@ type Relay struct {
 }
 
 const (
-	relayRetry            = 100 * time.Millisecond
-	relayUnsupportedRetry = 10 * time.Second // retry interval if the active does not know the command
-	relayRoleCheck        = time.Second      // how often an active rechecks its role
+	relayRetry = 100 * time.Millisecond
+	// Retry interval if the active does not know the command.
+	relayUnsupportedRetry = 10 * time.Second
+	relayRoleCheck        = time.Second // how often an active rechecks its role
 )
 
 // NewRelay returns a Relay that starts at the first call to WaitLive and stops when ctx is done.
@@ -157,7 +158,8 @@ func (r *Relay) WithLink(ctx context.Context, over func(ctx context.Context, l *
 // fetch receives messages from the active. The cursor survives reconnects, so messages published in
 // between are not lost if the active is the same.
 func (r *Relay) fetch(ctx context.Context, l *Link) error {
-	r.setLive(r.cursor.Name != "") // with a cursor nothing is missed, however late the first reply arrives
+	// With a cursor nothing is missed, however late the first reply arrives.
+	r.setLive(r.cursor.Name != "")
 	for {
 		reply, err := l.Call(ctx, r.limits, "repld.messages", r.cursor.Name, strconv.FormatUint(r.cursor.Next, 10))
 		if err != nil {

@@ -40,7 +40,8 @@ func Match(pattern, s []byte, fold bool) bool {
 	}
 }
 
-// matchOne matches c with the element at pattern[p], which is not '*', and returns the index after that element.
+// matchOne matches c with the element at pattern[p], which is not '*', and returns the index after
+// that element.
 func matchOne(pattern []byte, p int, c byte, fold bool) (int, bool) {
 	switch pattern[p] {
 	case '?':

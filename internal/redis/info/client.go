@@ -30,17 +30,20 @@ type Client struct {
 	Subscriptions [3]atomic.Int64 // counts, indexed by pubsub.Kind
 	Monitoring    atomic.Bool
 	Replica       atomic.Bool
-	TrackingInfo  func() (flags string, redirect int64) // see trackingState.describe in package server
-	Names         struct {
+	// See trackingState.describe in package server.
+	TrackingInfo func() (flags string, redirect int64)
+	Names        struct {
 		sync.Mutex
 		name, LibName, LibVer, user string
 	}
 
 	// Used by other goroutines to signal the session.
-	CloseRequested atomic.Bool     // close when the running batch is done
-	Notify         func()          // makes the session recheck its state; set before the session is registered
-	Interrupt      func()          // interrupts a read and cancels CloseCtx; set before the session is registered
-	CloseCtx       context.Context // canceled on close, which ends a blocking command
+	CloseRequested atomic.Bool // close when the running batch is done
+	// Makes the session recheck its state; set before the session is registered.
+	Notify func()
+	// Interrupts a read and cancels CloseCtx; set before the session is registered.
+	Interrupt func()
+	CloseCtx  context.Context // canceled on close, which ends a blocking command
 }
 
 func (c *Client) Init(id int64, addr, laddr string) {

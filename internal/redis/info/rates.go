@@ -27,7 +27,8 @@ func (r *rates) sample(s Stats, now time.Time) rate {
 	if elapsed < minRateInterval.Seconds() {
 		return r.last
 	}
-	per := func(now, before uint64) float64 { return max(float64(now)-float64(before), 0) / elapsed } // the difference can be negative after CONFIG RESETSTAT
+	// The difference can be negative after CONFIG RESETSTAT.
+	per := func(now, before uint64) float64 { return max(float64(now)-float64(before), 0) / elapsed }
 	if r.last = (rate{per(s.Commands, r.before.Commands), per(s.NetInput, r.before.NetInput), per(s.NetOutput, r.before.NetOutput)}); r.at.IsZero() {
 		r.last = rate{}
 	}

@@ -246,7 +246,8 @@ func (t *replyBuilder) replication() {
 	} else {
 		t.standby()
 	}
-	for i, r := range t.Replicas.List() { // not listed as slaves: they do not count as copies and must not be promoted
+	// Not listed as slaves: they do not count as copies and must not be promoted.
+	for i, r := range t.Replicas.List() {
 		t.f("redis_replica%d:addr=%s,offset=%d", i, r.Addr, r.LSN)
 	}
 	t.f("master_failover_state:%s", map[bool]string{false: "no-failover", true: "failover-in-progress"}[t.st.SwitchingOver])

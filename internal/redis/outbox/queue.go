@@ -41,9 +41,11 @@ type Queue struct {
 }
 
 const (
-	initialBufferLimit = 16 << 20               // bytes that any client may leave unread without backpressure
-	stallInterval      = 250 * time.Millisecond // the buffer limit doubles after this long without progress
-	NoCopyThreshold    = 64 << 10               // replies of at least this length are not copied
+	// Bytes that any client may leave unread without backpressure.
+	initialBufferLimit = 16 << 20
+	// The buffer limit doubles after this long without progress.
+	stallInterval   = 250 * time.Millisecond
+	NoCopyThreshold = 64 << 10 // replies of at least this length are not copied
 )
 
 func New(conn net.Conn, limit int, timeout time.Duration, sent, late func(n int)) *Queue {
@@ -130,7 +132,8 @@ func (u *Queue) send() {
 		u.mu.Unlock()
 		end := largevalue.Begin(len(b))
 		for rest := b; len(rest) > 0; {
-			n, err := u.conn.Write(rest[:min(len(rest), commands.ChunkBytes)]) // write in chunks so that progress is visible
+			// Write in chunks so that progress is visible.
+			n, err := u.conn.Write(rest[:min(len(rest), commands.ChunkBytes)])
 			rest = rest[n:]
 			u.progress(n, err)
 			if err != nil {

@@ -45,12 +45,14 @@ type Param struct {
 	kind         paramKind
 	fixed        bool
 	rejectReason string // if set, why only the initial value is accepted
-	ignoreSet    bool   // other values are accepted but ignored, because they ask for weaker guarantees; CONFIG GET still reports the real one
-	hidden       bool   // not matched by glob patterns
-	replicated   bool   // applies to the whole group
-	value        string
-	lo, hi       int64
-	apply        func(v int64) // not for paramText and paramBool
+	// Other values are accepted but ignored, because they ask for weaker guarantees; CONFIG GET
+	// still reports the real one.
+	ignoreSet  bool
+	hidden     bool // not matched by glob patterns
+	replicated bool // applies to the whole group
+	value      string
+	lo, hi     int64
+	apply      func(v int64) // not for paramText and paramBool
 }
 
 // Why values are refused, and what to do instead.
@@ -207,7 +209,8 @@ const noLimits = "normal 0 0 0 slave 0 0 0 pubsub 0 0 0"
 
 var zeroLimitsPattern = regexp.MustCompile(`(?i)^( *(normal|slave|replica|pubsub)( +0[kmgb]*){3})+ *$`)
 
-// parseBytes reads a number with Redis' units: k, m and g are powers of 1000, kb, mb and gb of 1024.
+// parseBytes reads a number with Redis' units: k, m and g are powers of 1000, kb, mb and gb of
+// 1024.
 func parseBytes(text string) (int64, bool) {
 	lower := strings.ToLower(text)
 	number := strings.TrimRight(lower, "bkmg")

@@ -22,8 +22,10 @@ type Source struct {
 	User         string `json:"user,omitempty"`
 	PasswordFile string `json:"password_file,omitempty"`
 	TLS          bool   `json:"tls,omitempty"`
-	CA           string `json:"ca,omitempty"`       // file with CA certificates; the default is the system pool
-	Announce     string `json:"announce,omitempty"` // optional address at which the source and its Sentinels reach this cluster
+	// File with CA certificates; the default is the system pool.
+	CA string `json:"ca,omitempty"`
+	// Optional address at which the source and its Sentinels reach this cluster.
+	Announce string `json:"announce,omitempty"`
 }
 
 // Parse parses redis://[USER@]HOST[:PORT], or rediss:// for TLS.

@@ -50,7 +50,8 @@ func newSpool(from net.Conn, dir string, checkSpace func(int64) error) (*spool, 
 func (s *spool) receive(from net.Conn, checkSpace func(int64) error) error {
 	buf := make([]byte, spoolChunkBytes)
 	for {
-		_ = from.SetReadDeadline(time.Now().Add(IdleTimeout)) // fails on a closed connection, which Read then reports
+		// Fails on a closed connection, which Read then reports.
+		_ = from.SetReadDeadline(time.Now().Add(IdleTimeout))
 		n, ended := from.Read(buf)
 		if n > 0 { // TLS can return the last bytes together with EOF
 			if err := s.store(buf[:n], checkSpace); err != nil {

@@ -109,7 +109,8 @@ func (s *delta) sendKey(key []byte, prevDB int) error {
 		return err
 	}
 	switch same := was.Type == is.Type && bytes.Equal(was.Value, is.Value) && len(s.patch.Changed[is.Rows]) == 0; {
-	case same && is.Type != kv.TypeStream: // streams are excluded because their consumer groups are in separate rows
+	case same && is.Type != kv.TypeStream:
+		// Streams are excluded because their consumer groups are in separate rows.
 	case is.Type == 0:
 		s.send([]byte("DEL"), key)
 		return nil

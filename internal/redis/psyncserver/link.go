@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	deltaInterval    = 10 * time.Millisecond // each delta pins a snapshot, which costs the writers a Pebble batch
+	// Each delta pins a snapshot, which costs the writers a Pebble batch.
+	deltaInterval    = 10 * time.Millisecond
 	pollInterval     = 100 * time.Millisecond
 	pingInterval     = time.Second
 	replicaTimeout   = time.Minute // for a replica that is expected to read or reply
@@ -221,7 +222,8 @@ func (l *link) pollLog() error {
 	if err != nil {
 		return err
 	}
-	if _, visible := l.source.Changes(); !l.RDBOnly && visible.LSN > l.log.to.LSN { // a pinned state may be ahead for a moment
+	if _, visible := l.source.Changes(); !l.RDBOnly && visible.LSN > l.log.to.LSN {
+		// A pinned state may be ahead for a moment.
 		err = l.readLocked(visible)
 	}
 	return errors.Join(err, v.Close())

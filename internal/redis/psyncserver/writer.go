@@ -29,7 +29,8 @@ type deadlineWriter struct{ conn net.Conn }
 
 func (p deadlineWriter) Write(b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
-		_ = p.conn.SetWriteDeadline(time.Now().Add(replicaTimeout)) // fails on a closed connection, which Write then reports
+		// Fails on a closed connection, which Write then reports.
+		_ = p.conn.SetWriteDeadline(time.Now().Add(replicaTimeout))
 		var more int
 		more, err = p.conn.Write(b[n:min(len(b), n+chunkBytes)])
 		n += more

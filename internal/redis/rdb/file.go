@@ -162,7 +162,8 @@ func (f *File) Each(fn func(*Part) error) error {
 func (f *File) verifyChecksum() error {
 	if f.err == nil && (f.valkey || f.Format >= "REDIS0005") {
 		sum := f.src.sum()
-		if written := f.u64(); f.err == nil && written != 0 && written != sum { // 0 means that the writer had checksums disabled
+		if written := f.u64(); f.err == nil && written != 0 && written != sum {
+			// 0 means that the writer had checksums disabled.
 			return fmt.Errorf("the file is damaged: %w", ErrChecksum)
 		}
 	}

@@ -38,6 +38,7 @@ func FuzzDecodeLibraries(f *testing.F) {
 	seed.Add(f, b[:len(b)-footerLen])
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		b = binary.LittleEndian.AppendUint16(b, version)
-		_, _ = DecodeLibraries(binary.LittleEndian.AppendUint64(b, crcSum(b))) // must not panic or hang
+		// Must not panic or hang.
+		_, _ = DecodeLibraries(binary.LittleEndian.AppendUint64(b, crcSum(b)))
 	})
 }

@@ -252,7 +252,8 @@ func (r *reader) group(kind byte) Group {
 		}
 		own(i)
 	}
-	if kind >= typeStream5 { // entries released with XNACK go to an unnamed consumer, from which others can claim them
+	if kind >= typeStream5 {
+		// Entries released with XNACK go to an unnamed consumer, from which others can claim them.
 		unnamed := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
 		if unnamed < 0 && owned < len(g.Pending) {
 			unnamed, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{})

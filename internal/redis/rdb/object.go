@@ -4,11 +4,12 @@ import "repld/internal/collection"
 
 // Object is a value of any type.
 type Object struct {
-	Type          Type
-	Text          []byte    // the value of a string
-	Items         [][]byte  // list elements, set members, or alternating hash fields and values
-	Scores        []float64 // for a sorted set, one per item
-	FieldExpiries []int64   // for a hash with field expiry, one per field in Unix milliseconds; 0 means none
+	Type   Type
+	Text   []byte    // the value of a string
+	Items  [][]byte  // list elements, set members, or alternating hash fields and values
+	Scores []float64 // for a sorted set, one per item
+	// For a hash with field expiry, one per field in Unix milliseconds; 0 means none.
+	FieldExpiries []int64
 	Stream        *Stream
 }
 

@@ -210,7 +210,8 @@ func (w *listpackWriter) text(s []byte) {
 	if ambiguousBackLength(size) {
 		back++
 	}
-	for i := back - 1; i >= 0; i-- { // most significant bits first; every byte but the first has its top bit set
+	// Most significant bits first; every byte but the first has its top bit set.
+	for i := back - 1; i >= 0; i-- {
 		part := byte(size>>(7*i)) & 0x7f
 		if i < back-1 {
 			part |= 0x80

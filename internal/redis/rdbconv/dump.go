@@ -172,7 +172,8 @@ func (c *call) restoreOptions() (o restoreArgs, err error) {
 			o.replace = true
 		case c.Is(i, "absttl"):
 			o.absolute = true
-		case c.Is(i, "idletime") && more && !frequency: // IDLETIME and FREQ are validated but ignored, because repld does not evict
+		case c.Is(i, "idletime") && more && !frequency:
+			// IDLETIME and FREQ are validated but ignored, because repld does not evict.
 			i++
 			idle = true
 			if v, err := c.IntArg(i); err != nil {

@@ -19,10 +19,11 @@ import (
 // Report says what the commands leave out.
 type Report struct {
 	Flushes uint64
-	// Omitted gives the reason for each key whose changes are missing. A key's name is omitted in all
-	// databases, because MOVE and SWAPDB carry values between them.
+	// Omitted gives the reason for each key whose changes are missing. A key's name is omitted in
+	// all databases, because MOVE and SWAPDB carry values between them.
 	Omitted map[string]error
-	// Groups are the streams whose entries are written, but not the changes of their consumer groups.
+	// Groups are the streams whose entries are written, but not the changes of their consumer
+	// groups.
 	Groups map[string]bool
 }
 

@@ -55,7 +55,8 @@ func (r *Reader) split(line []byte) bool {
 	}
 }
 
-// unquote reads one word at line[i:]. A word may have quoted parts; a closing quote must end the word.
+// unquote reads one word at line[i:]. A word may have quoted parts; a closing quote must end the
+// word.
 func unquote(line []byte, i int) (word []byte, next int, ok bool) {
 	out := i // the word is written to line[start:out], which never overtakes i
 	start := i
@@ -85,8 +86,8 @@ func unquote(line []byte, i int) (word []byte, next int, ok bool) {
 	return line[start:out:out], i, quote == 0
 }
 
-// escape reads the escape at line[i], a backslash that is not the last byte, and returns the byte that it stands for and
-// the index of its last byte.
+// escape reads the escape at line[i], a backslash that is not the last byte, and returns the byte
+// that it stands for and the index of its last byte.
 func escape(line []byte, i int) (byte, int) {
 	if line[i+1] == 'x' && i+3 < len(line) {
 		hi, ok1 := hexDigit(line[i+2])

@@ -2,7 +2,8 @@ package resp
 
 import "math"
 
-// ParseInt reads a decimal 64-bit integer as strictly as Redis does: no sign but one '-', no leading zeros, no spaces.
+// ParseInt reads a decimal 64-bit integer as strictly as Redis does: no sign but one '-', no
+// leading zeros, no spaces.
 func ParseInt(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 20 {
 		return 0, false

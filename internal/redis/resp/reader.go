@@ -17,8 +17,9 @@ type ProtocolError struct {
 func (e *ProtocolError) Error() string { return "Protocol error: " + e.Text }
 
 const (
-	initialBufferSize = 4 << 10  // buffer size of an idle connection
-	readBuffer        = 64 << 10 // size reached when reads keep filling the buffer; much larger buffers are freed
+	initialBufferSize = 4 << 10 // buffer size of an idle connection
+	// Size reached when reads keep filling the buffer; much larger buffers are freed.
+	readBuffer = 64 << 10
 )
 
 // span locates an argument of the request in progress. The offsets are relative to the start of the

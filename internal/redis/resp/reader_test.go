@@ -9,7 +9,8 @@ import (
 	"repld/internal/testutil/seed"
 )
 
-// read feeds the pieces and returns every command as a quoted line, and the error that ended the stream, if any.
+// read feeds the pieces and returns every command as a quoted line, and the error that ended the
+// stream, if any.
 func read(r *Reader, pieces ...string) (commands []string, err error) {
 	for _, p := range pieces {
 		for len(p) > 0 {
@@ -47,7 +48,8 @@ func TestReaderCommands(t *testing.T) {
 		{`SET k "a \"b\" \x41\n\r\t\b\a\z\xg1"` + "\r\n", `["SET" "k" "a \"b\" A\n\r\t\b\azxg1"]`},
 		{`SET 'it\'s \n' "" ''` + "\r\n", `["SET" "it's \\n" "" ""]`},
 		{`SET foo"bar" x` + "\r\n", `["SET" "foobar" "x"]`},
-		{"*1\r\n$2\r\nabXX*1\r\n$1\r\nc\r\n", `["ab"];["c"]`}, // as in Redis, the terminator of an argument is not checked
+		// As in Redis, the terminator of an argument is not checked.
+		{"*1\r\n$2\r\nabXX*1\r\n$1\r\nc\r\n", `["ab"];["c"]`},
 	} {
 		got, err := read(authenticated(), c.in)
 		if err != nil || strings.Join(got, ";") != c.want {

@@ -118,7 +118,8 @@ func (w *Writer) OK() {
 	}
 }
 
-// Error writes an error reply; s begins with its code. Line ends around it are dropped, those inside become spaces.
+// Error writes an error reply; s begins with its code. Line ends around it are dropped, those
+// inside become spaces.
 func (w *Writer) Error(s string) {
 	s = strings.Trim(s, "\r\n")
 	at := len(w.buf)

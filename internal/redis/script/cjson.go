@@ -13,8 +13,8 @@ type cjson struct {
 	encodeDepth, decodeDepth int
 	digits                   int // precision of encoded numbers
 
-	// An array is too sparse if it is longer than safe, and longer than ratio times the number of its
-	// elements. It is then written as an object if convert is "on", and refused otherwise.
+	// An array is too sparse if it is longer than safe, and longer than ratio times the number of
+	// its elements. It is then written as an object if convert is "on", and refused otherwise.
 	safe, ratio int
 	convert     string
 

@@ -12,8 +12,8 @@ import (
 	"repld/internal/testutil/seed"
 )
 
-// runCapped compiles and runs text, converts its result to a reply, and converts that back. It fails
-// if Go code panics, or if much more is allocated than the interpreter has accounted for.
+// runCapped compiles and runs text, converts its result to a reply, and converts that back. It
+// fails if Go code panics, or if much more is allocated than the interpreter has accounted for.
 func runCapped(t *testing.T, text string, args ...lua.Value) error {
 	const allowance, memoryCap, polls = 8 << 20, 256 << 20, 200
 	var before, after runtime.MemStats

@@ -163,7 +163,8 @@ func replyToLua(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
 	case '#':
 		return lua.Bool(string(body) == "t"), rest
 	case ',':
-		n, _ := strconv.ParseFloat(string(body), 64) // the reply comes from this server, so it is well-formed
+		// The reply comes from this server, so it is well-formed.
+		n, _ := strconv.ParseFloat(string(body), 64)
 		return singleFieldTable(l, "double", lua.Number(n)), rest
 	case ':':
 		n, _ := resp.ParseInt(body)

@@ -58,7 +58,8 @@ func (c *conn) readLoop() {
 			}
 			continue
 		}
-		deadline := time.Time{} // subscribers can be silent indefinitely; TCP keep-alive detects dead ones
+		// Subscribers can be silent indefinitely; TCP keep-alive detects dead ones.
+		deadline := time.Time{}
 		if c.in.Partial() {
 			deadline = time.Now().Add(c.s.opts.PartialTimeout)
 		}

@@ -48,7 +48,8 @@ func (p *publisher) next(now Topology) (out []message) {
 		p.master = m
 	}
 	if !p.master.hasAddr() {
-		p.master = now.Active // not writable yet; remembered so that a switch away from it is announced
+		// Not writable yet; remembered so that a switch away from it is announced.
+		p.master = now.Active
 	}
 	p.announceReachability("master", p.master.Node, p.describe("master", p.master), !now.Writable, emit)
 	seen := map[string]bool{}
@@ -66,7 +67,8 @@ func (p *publisher) next(now Topology) (out []message) {
 		}
 	}
 	p.first = false
-	slices.SortStableFunc(out, func(a, b message) int { // map order is random; events that redirect clients go first
+	// Map order is random; events that redirect clients go first.
+	slices.SortStableFunc(out, func(a, b message) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.channel, b.channel), cmp.Compare(a.payload, b.payload))
 	})
 	return out

@@ -40,7 +40,9 @@ func (s *Server) Watch(g *Group) (publish func(context.Context) error) {
 		s.mu.groups = s.withoutLocked(g)
 		s.mu.Unlock()
 		for _, c := range s.allConns() {
-			c.end() // subscribers would get no more events for g; make them ask again and find another node
+			// Subscribers would get no more events for g; make them ask again and find another
+			// node.
+			c.end()
 		}
 		return nil
 	}

@@ -168,7 +168,8 @@ func (s *Server) start(nc net.Conn) {
 	if err := s.limiter.Enter(s.ctx, nc, nil); err != nil {
 		if errors.Is(err, connlimit.ErrFull) {
 			_ = nc.SetWriteDeadline(time.Now().Add(time.Second))
-			_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n")) // best effort: the connection ends anyhow
+			// Best effort: the connection ends anyhow.
+			_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n"))
 		}
 		_ = nc.Close()
 		return

@@ -343,7 +343,8 @@ func TestPublisher(t *testing.T) {
 			t.Errorf("step %d: said %q, want %q", i, got, x.want)
 		}
 	}
-	p = newPublisher("shop") // the publisher never sees the first active, but a client was given its address
+	// The publisher never sees the first active, but a client was given its address.
+	p = newPublisher("shop")
 	p.seedMaster(&before.Active)
 	if got := said(after); got != "+switch-master" {
 		t.Errorf("a client that knows the former active hears %q", got)

@@ -23,8 +23,9 @@ type Topology struct {
 	ReachableVoters int    // voters seen recently, including this node
 	Epoch           uint64 // highest known epoch
 	Active          Instance
-	Writable        bool       // Active was seen recently and accepts writes in Epoch
-	FailoverBlocker string     // why automatic failover would not happen; "" if it would, or if failover is manual
+	Writable        bool // Active was seen recently and accepts writes in Epoch
+	// Why automatic failover would not happen; "" if it would, or if failover is manual.
+	FailoverBlocker string
 	ReadReplicas    []Instance // standbys that clients may read from
 	Peers           []Instance // Sentinel endpoints of the other nodes
 	Self            Instance   // this node's own endpoint

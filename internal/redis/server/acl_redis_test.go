@@ -84,7 +84,8 @@ func TestACLLikeRedis(t *testing.T) {
 		u := readACL(t, "user "+name+" on >pw "+strings.Join(rules, " ")).Users[name]
 		for _, args := range list {
 			asked := args
-			if args[0] == "pfmerge" && len(args) == 2 { // Redis 7.0 checks no key if there is no source
+			if args[0] == "pfmerge" && len(args) == 2 {
+				// Redis 7.0 checks no key if there is no source.
 				asked = []string{"pfmerge", args[1], args[1]}
 			}
 			want, known := redis.may(name, asked)

@@ -12,7 +12,8 @@ import (
 	"repld/wal"
 )
 
-// hotBackend evaluates over a state in memory and keeps nothing, so that only the session's own work is measured.
+// hotBackend evaluates over a state in memory and keeps nothing, so that only the session's own
+// work is measured.
 type hotBackend struct {
 	*fakeBackend
 	view hotView

@@ -182,7 +182,8 @@ func (s *Session) resetBatch() {
 func (s *Session) rewriteRefused(refusal *resp.Error) {
 	s.mode, s.refusal = modeRefused, refusal
 	s.rewriteReplies(func(e *entry) {
-		if e.cmd.Has(commands.Read) && !e.mayBlock || s.readOnlyVariant(e) != nil { // bypass process, which would queue the command if the batch later began a transaction
+		if e.cmd.Has(commands.Read) && !e.mayBlock || s.readOnlyVariant(e) != nil {
+			// Bypass process, which would queue the command if the batch later began a transaction.
 			s.call.Cmd, s.call.Args = e.cmd, e.args
 			s.execute(e)
 			return

@@ -25,8 +25,10 @@ type blockedState struct {
 	writeTimeoutReply func()
 	timer             *time.Timer
 	since             time.Time
-	remote            atomic.Bool                             // the command was forwarded and blocks on the active
-	cancelFeedRead    atomic.Pointer[context.CancelCauseFunc] // nil unless a change feed read is blocked
+	// The command was forwarded and blocks on the active.
+	remote atomic.Bool
+	// Nil unless a change feed read is blocked.
+	cancelFeedRead atomic.Pointer[context.CancelCauseFunc]
 }
 
 // Reasons why a Waiter is unblocked.
@@ -124,7 +126,8 @@ func (s *Session) finishBlocked(err error) (over bool) {
 		if shorter, over := s.reduceTimeout(e, time.Since(p.since)); over {
 			s.answerBlocked(e, p.writeTimeoutReply)
 		} else {
-			e.args, s.next, s.evaluated = shorter, 0, false // the next Step forwards it to the new active
+			// The next Step forwards it to the new active.
+			e.args, s.next, s.evaluated = shorter, 0, false
 			s.call.StatusOver()
 			return true
 		}

@@ -48,7 +48,8 @@ func cmdReadFeed(c *call) error {
 	ctx, cancel := context.WithCancelCause(c.s.info.CloseCtx)
 	defer cancel(nil)
 	if q.Block {
-		q.OnStart = func() { c.s.blockState.cancelFeedRead.Store(&cancel) } // not earlier: a write made after the reader shows as blocked must reach it
+		// Not earlier: a write made after the reader shows as blocked must reach it.
+		q.OnStart = func() { c.s.blockState.cancelFeedRead.Store(&cancel) }
 		defer c.s.blockState.cancelFeedRead.Store(nil)
 	}
 	changes, err := c.s.srv.feed.Read(ctx, q)

@@ -210,7 +210,8 @@ func TestFeedResumes(t *testing.T) {
 			next++
 			id = m.ID
 		}
-		if lsn, _, _ := strings.Cut(id, "-"); next < writes && random.IntN(4) == 0 { // a reader that stopped within a transaction gets the rest
+		if lsn, _, _ := strings.Cut(id, "-"); next < writes && random.IntN(4) == 0 {
+			// A reader that stopped within a transaction gets the rest.
 			first := res[0].Messages[0]
 			if f, _, _ := strings.Cut(first.ID, "-"); f == lsn {
 				id, next = first.ID, must(strconv.Atoi(first.Values["value"].(string)))+1
@@ -331,7 +332,8 @@ func TestCopyThenFollow(t *testing.T) {
 		fill := func(p redis.Pipeliner) error {
 			position, n = p.Do(t.Context(), "REPLD.POSITION"), p.Get(t.Context(), "n")
 			if round%2 == 1 {
-				p.Set(t.Context(), "own", round, 0) // makes the transaction run under the sequencer lock
+				// Makes the transaction run under the sequencer lock.
+				p.Set(t.Context(), "own", round, 0)
 			}
 			return nil
 		}

@@ -22,8 +22,8 @@ func words(s string) []string {
 	return list
 }
 
-// TestCommandTableEqualsRedis compares what COMMAND INFO says of every command that Redis has too: arity, flags, keys,
-// categories, tips, key specifications.
+// TestCommandTableEqualsRedis compares what COMMAND INFO says of every command that Redis has too:
+// arity, flags, keys, categories, tips, key specifications.
 func TestCommandTableEqualsRedis(t *testing.T) {
 	dialRedis := difftest.Redis(t)
 	conn, err := dialRedis()
@@ -36,8 +36,10 @@ func TestCommandTableEqualsRedis(t *testing.T) {
 	p := dial(t, path)
 
 	ownOnly := map[string]bool{"repld.epoch": true, "repld.receipt": true, "repld.receipts": true, "repld.messages": true, "repld.listeners": true, "repld.history": true, "repld.position": true, "repld.once": true, "kv.range": true}
-	mustNotWait := map[string]bool{"failover": true, "debug": true} // refused inside MULTI, where Redis queues them
-	notes := regexp.MustCompile(`"notes" "[^"]*" `)                 // free text in some key specifications
+	// Refused inside MULTI, where Redis queues them.
+	mustNotWait := map[string]bool{"failover": true, "debug": true}
+	// Free text in some key specifications.
+	notes := regexp.MustCompile(`"notes" "[^"]*" `)
 	table := allCommands()
 	table.Each(func(c *commands.Command) {
 		if ownOnly[c.Full] || c.Since > "7.1" { // the reference server is Redis 7.0

@@ -32,7 +32,8 @@ func TestMonitor(t *testing.T) {
 			t.Errorf("shown %s, want %s", got, want)
 		}
 	}
-	for _, want := range []string{`"AUTH"`, `"cart:1"`, `"MULTI"`, `"EXEC"`, `"cart:2"`} { // others' keys are not shown
+	// others' keys are not shown.
+	for _, want := range []string{`"AUTH"`, `"cart:1"`, `"MULTI"`, `"EXEC"`, `"cart:2"`} {
 		if got := shop.reply(); !strings.Contains(got, want) {
 			t.Errorf("shop is shown %s, want %s", got, want)
 		}

@@ -48,7 +48,9 @@ func (c *call) replicateSetting(name, value string) error {
 	done := make(chan error, 1)
 	s.opts.Backend.Submit(ctx, func(seq backend.Sequence) error {
 		return seq.Record(time.Now(), func(t *kv.Txn) error {
-			if !t.CanStoreScripts() { // some node could not read the record, so the value stays local until the next restart
+			if !t.CanStoreScripts() {
+				// Some node could not read the record, so the value stays local until the next
+				// restart.
 				return nil
 			}
 			return t.StoreSetting(name, value)

@@ -27,8 +27,8 @@ func addCommand(s *Server, c *commands.Command) {
 	s.shared.Table.Add(c)
 }
 
-// TestPanicClosesOneSession (P8): wherever a command panics, its record is aborted, the sequencer stays usable, and only
-// that connection ends.
+// TestPanicClosesOneSession (P8): wherever a command panics, its record is aborted, the sequencer
+// stays usable, and only that connection ends.
 // Faults: P8 (a panic in a command)
 func TestPanicClosesOneSession(t *testing.T) {
 	panics := make(chan any, 3)
@@ -130,7 +130,8 @@ func TestClientThatDoesNotRead(t *testing.T) { // docs/faults.md R4
 	s, path := startServer(t, Options{Backend: newFake(t), WriteTimeout: 50 * time.Millisecond})
 	p := dial(t, path)
 	p.args("SET", "big", strings.Repeat("x", 1<<20))
-	p.send(strings.Repeat(encode("GET", "big"), 8)) // one write, because a second might find the connection closed
+	// One write, because a second might find the connection closed.
+	p.send(strings.Repeat(encode("GET", "big"), 8))
 	eventually(t, "the connection is closed", func() bool { return s.Stats().WriteTimeouts == 1 && s.Stats().Clients == 0 })
 }
 
@@ -168,7 +169,8 @@ func TestAuth(t *testing.T) {
 	r.expectClosed()
 	u := dial(t, path)
 	u.send(encode("AUTH", "secret") + encode("SET", "a", strings.Repeat("x", 20000)))
-	expect(t, []string{u.reply(), u.reply()}, "+OK", "+OK") // AUTH lifts the limits for unauthenticated clients, even within a pipeline
+	// AUTH lifts the limits for unauthenticated clients, even within a pipeline.
+	expect(t, []string{u.reply(), u.reply()}, "+OK", "+OK")
 }
 
 func TestClientKillAndList(t *testing.T) {

@@ -49,7 +49,8 @@ func (s *Server) onConnRejected(c net.Conn, why error) {
 func (s *Server) refuse(conn net.Conn, why error) {
 	if errors.Is(why, connlimit.ErrFull) {
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
-		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n")) // best effort: the connection ends anyhow
+		// Best effort: the connection ends anyhow.
+		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n"))
 	}
 	_ = conn.Close()
 }

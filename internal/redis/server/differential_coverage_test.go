@@ -58,7 +58,9 @@ func TestAllCommandsAreCompared(t *testing.T) {
 	}
 	table.Each(func(c *commands.Command) {
 		switch {
-		case len(c.Subs) > 0 || c.Name == "help" || c.Group == "repld": // containers are covered by their subcommands, help texts differ, and Redis has no REPLD.* commands
+		case len(c.Subs) > 0 || c.Name == "help" || c.Group == "repld":
+			// Containers are covered by their subcommands, help texts differ, and Redis has no
+			// REPLD.* commands.
 		case compared[c.Full] && excused[c.Full]:
 			t.Errorf("%s is compared: take it off the list", c.Full)
 		case !compared[c.Full] && !excused[c.Full]:

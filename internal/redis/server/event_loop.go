@@ -119,7 +119,8 @@ func (s *Server) timeoutCheckInterval() time.Duration {
 func (l *eventLoop) readLoop() {
 	calls := sockio.NewBatch()
 	defer calls.Close()
-	in, out := newIOBatch(calls), newIOBatch(calls) // they share calls: one fills only after the other has run
+	// They share calls: one fills only after the other has run.
+	in, out := newIOBatch(calls), newIOBatch(calls)
 	onEvent := func(id int64, hangup bool) {
 		l.mu.Lock()
 		d := l.mu.drivers[id]

@@ -13,7 +13,8 @@ import (
 )
 
 var (
-	errPanicked = errors.New("the command's code panicked") // aborts the record; Settle raises the panic
+	// Aborts the record; Settle raises the panic.
+	errPanicked = errors.New("the command's code panicked")
 )
 
 // run executes one command of the batch and accounts for it.
@@ -97,7 +98,8 @@ func (s *Session) process(e *entry) (executed bool) {
 		return false
 	}
 	if e.cmd.Has(commands.Unbatched) && len(s.batch) > 1 {
-		panic("command " + e.cmd.Full + " in a batch with others") // collectBatch must prevent this: the command could block under the lock
+		// collectBatch must prevent this: the command could block under the lock.
+		panic("command " + e.cmd.Full + " in a batch with others")
 	}
 	s.execute(e)
 	return true

@@ -16,8 +16,8 @@ import (
 	"repld/wal"
 )
 
-// fakeBackend is a group of one node without a log: a submission is applied to a real state in memory before Submit
-// returns, and done comes in order from another goroutine.
+// fakeBackend is a group of one node without a log: a submission is applied to a real state in
+// memory before Submit returns, and done comes in order from another goroutine.
 type fakeBackend struct {
 	store   *kv.Store
 	watches backend.WatchTable

@@ -254,8 +254,9 @@ func awaitRetry(ctx context.Context, changed <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its time. A pop
-// whose request was lost may never have seen its keys, so it gets one more try after its timeout.
+// prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its
+// time. A pop whose request was lost may never have seen its keys, so it gets one more try after
+// its timeout.
 func (s *Session) prepareBlockingRetry(ctx context.Context, began time.Time, changed <-chan struct{}, refused bool) {
 	e := &s.batch[s.next]
 	var over bool
@@ -330,7 +331,9 @@ func (s *Session) answerRest(end int, write, read string) {
 		}
 		s.answer(e, nil, func() {
 			if text == unknownWrite && e.cmd.Has(commands.NoRetry) {
-				s.out.Int(0) // report no receivers: publishers expect no delivery guarantee, and some exit on an error
+				// Report no receivers: publishers expect no delivery guarantee, and some exit on an
+				// error.
+				s.out.Int(0)
 				return
 			}
 			s.out.Error(text)

@@ -349,7 +349,8 @@ func TestNoFinalRefusalAfterExecution(t *testing.T) {
 		return len(s.mu.sessions) == 1
 	})
 	body := encode("SET", "k", strings.Repeat("x", 128<<10)) + encode("GET", "k")
-	head := binary.BigEndian.AppendUint64(append([]byte{1, 2}, make([]byte, 8)...), 3<<32|uint64(len(body)>>32)) // count, one too many, and size: 4 and 8 bytes
+	// count, one too many, and size: 4 and 8 bytes.
+	head := binary.BigEndian.AppendUint64(append([]byte{1, 2}, make([]byte, 8)...), 3<<32|uint64(len(body)>>32))
 	head = binary.BigEndian.AppendUint32(head, uint32(len(body)))
 	if _, err := io.WriteString(near, string(head)+body); err != nil {
 		t.Fatal(err)

@@ -38,7 +38,8 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version forward.Vers
 	s.mu.Lock()
 	if s.mu.closed {
 		s.mu.Unlock()
-		_ = conn.SetWriteDeadline(time.Now().Add(s.grace)) // nothing else would close this link; fails only if already closed
+		// Nothing else would close this link; fails only if already closed.
+		_ = conn.SetWriteDeadline(time.Now().Add(s.grace))
 		if f.greet() == nil {
 			f.sendFinalRefusal()
 		}
@@ -137,7 +138,8 @@ func (f *linkHandler) serveRequest(ctx context.Context) error {
 	if r.DB >= kv.Databases {
 		return fmt.Errorf("forwarded request: database %d", r.DB)
 	}
-	for size > 0 { // read the whole request first, so that a network failure cannot split a transaction
+	// Read the whole request first, so that a network failure cannot split a transaction.
+	for size > 0 {
 		space := f.s.in.Space()
 		n, err := f.r.Read(space[:min(uint64(len(space)), size)])
 		f.s.in.Advance(n)
@@ -199,7 +201,8 @@ func (f *linkHandler) execute(ctx context.Context, count int) error {
 			return io.EOF // the standby no longer waits for the answer
 		}
 		if from > maxAnswerBytes && !s.busy() {
-			f.refusal = "TRYAGAIN the replies so far are enough for one answer" // the standby sends the rest again
+			// The standby sends the rest again.
+			f.refusal = "TRYAGAIN the replies so far are enough for one answer"
 			return nil
 		}
 		s.refused = nil
@@ -259,7 +262,8 @@ func (f *linkHandler) await(ctx context.Context) {
 			}
 		}()
 		defer func() {
-			_ = f.conn.SetReadDeadline(expiredDeadline) // fails only if already closed, which also wakes the reader
+			// Fails only if already closed, which also wakes the reader.
+			_ = f.conn.SetReadDeadline(expiredDeadline)
 			<-ended
 			_ = f.conn.SetReadDeadline(time.Time{})
 			if f.s.info.CloseRequested.Load() {

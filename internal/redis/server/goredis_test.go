@@ -75,7 +75,8 @@ func TestGoRedis(t *testing.T) {
 	}
 }
 
-// TestGoRedisDoesNotRetryUnknown: the code of an unknown outcome makes the client give up, not repeat the write (R13).
+// TestGoRedisDoesNotRetryUnknown: the code of an unknown outcome makes the client give up, not
+// repeat the write (R13).
 func TestGoRedisDoesNotRetryUnknown(t *testing.T) {
 	fake := newFake(t)
 	s, path := startServer(t, Options{Backend: fake})

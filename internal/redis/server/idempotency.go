@@ -43,7 +43,8 @@ func (s *Session) performOnce(e *entry) error {
 // executeOnce calls do and stores its reply under id. If id already has a stored reply, it repeats
 // that reply instead.
 func (c *call) executeOnce(id []byte, ttl int64, cmd *commands.Command, args [][]byte, do func() error) error {
-	hash := onceHash(cmd, args) + uint64(c.DB) // the same arguments in another database are a different command
+	// The same arguments in another database are a different command.
+	hash := onceHash(cmd, args) + uint64(c.DB)
 	kept, ok, err := c.Txn.Result(id)
 	if err != nil {
 		return err
@@ -64,7 +65,8 @@ func (c *call) executeOnce(id []byte, ttl int64, cmd *commands.Command, args [][
 	case (reply[0] == '-' || forwarded) && !c.Txn.Changed() && len(c.s.published) == published:
 		return err // no effect, so a retry may execute it again
 	case len(reply)+1 <= kv.MaxReplyBytes:
-	case forwarded, cmd.Has(commands.WaitsForKey): // if this were refused, a large job would stay in its queue forever
+	case forwarded, cmd.Has(commands.WaitsForKey):
+		// If this were refused, a large job would stay in its queue forever.
 		reply = nil // a retry gets -UNKNOWN
 	default:
 		return resp.Errorf("ERR", "a reply of %d bytes is too large to store for an id: the limit is %d. Nothing was written", len(reply), kv.MaxReplyBytes-1)

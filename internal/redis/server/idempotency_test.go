@@ -31,7 +31,8 @@ func TestOnce(t *testing.T) {
 		{"DEL k", ":1"},
 		{"REPLD.ONCE t 60000 SETNX k w", ":0"},
 		{"SET word x", "+OK"},
-		{"REPLD.ONCE e 60000 INCR word", "-ERR value is not an integer or out of range"}, // nothing happened: it may be tried again
+		// Nothing happened: it may be tried again.
+		{"REPLD.ONCE e 60000 INCR word", "-ERR value is not an integer or out of range"},
 		{"SET word 7", "+OK"},
 		{"REPLD.ONCE e 60000 INCR word", ":8"},
 		{"REPLD.ONCE x 60000 GET word", "-ERR REPLD.ONCE requires a write command and does not support 'get'"},

@@ -137,7 +137,8 @@ func TestCloseDuringIOBatch(t *testing.T) {
 	}
 	for _, p := range append(others, first) {
 		got, err := io.ReadAll(p.conn)
-		if err != nil && !errors.Is(err, syscall.ECONNRESET) || len(got) > 0 && string(got) != "-"+unknownWrite+"\r\n" { // nothing if the request was not executed
+		if err != nil && !errors.Is(err, syscall.ECONNRESET) || len(got) > 0 && string(got) != "-"+unknownWrite+"\r\n" {
+			// Nothing if the request was not executed.
 			t.Errorf("got %q, %v", got, err)
 		}
 	}

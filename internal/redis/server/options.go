@@ -89,7 +89,8 @@ type Options struct {
 	ForwardWait time.Duration
 	// Limits bound requests.
 	Limits resp.Limits
-	// RedisVersion is what HELLO and INFO call redis_version; clients choose features by it. Default "7.0.15".
+	// RedisVersion is what HELLO and INFO call redis_version; clients choose features by it.
+	// Default "7.0.15".
 	RedisVersion string
 	// ScriptLimit is the maximum run time of a script, during which all writes wait. A script that
 	// exceeds it is aborted and its writes are discarded. Default 10 s.
@@ -99,7 +100,8 @@ type Options struct {
 	SlowlogThreshold time.Duration
 	// SlowlogEntries is how many entries SLOWLOG keeps. Default 128.
 	SlowlogEntries int
-	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the command.
+	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the
+	// command.
 	OnShutdown func()
 	// OnReply is called with the time between the Backend's result for a batch and the handoff of
 	// its replies to the kernel. It must not block, and may be nil.

@@ -41,8 +41,8 @@ func TestPipelineReadsItsWrites(t *testing.T) {
 		"+OK", ":2", `"2"`, `"x"`, "+OK", "+QUEUED", "+QUEUED", `[:3 "3"]`, ":1", "nil", "-ERR unknown command 'NOSUCH', with args beginning with: ")
 }
 
-// TestUnknownOutcome: a write with an unknown outcome is never answered with success nor with "failed" (R13), and no code
-// is used that clients retry by themselves.
+// TestUnknownOutcome: a write with an unknown outcome is never answered with success nor with
+// "failed" (R13), and no code is used that clients retry by themselves.
 func TestUnknownOutcome(t *testing.T) {
 	fake := newFake(t)
 	s, path := startServer(t, Options{Backend: fake})
@@ -168,16 +168,19 @@ func TestWatch(t *testing.T) {
 	a.do("DEL nokey")
 	a.do("WATCH nokey")
 	b.do("FLUSHALL")
-	expect(t, a.pipeline("MULTI", "PING", "EXEC")[2:], "[+PONG]") // a flush does not touch a key that did not exist
+	// a flush does not touch a key that did not exist.
+	expect(t, a.pipeline("MULTI", "PING", "EXEC")[2:], "[+PONG]")
 	a.do("WATCH k")
 	b.do("SET k 1")
 	expect(t, a.pipeline("UNWATCH", "MULTI", "GET k", "EXEC"), "+OK", "+OK", "+QUEUED", `["1"]`)
 	a.do("WATCH k")
 	b.do("SET k 2")
-	expect(t, a.pipeline("MULTI", "GET k", "EXEC")[2:], "nil") // read-only transactions are aborted too
+	// read-only transactions are aborted too.
+	expect(t, a.pipeline("MULTI", "GET k", "EXEC")[2:], "nil")
 }
 
-// TestExecIsOneRecord: one EXEC is one record, and a command that answers an error does not undo the others.
+// TestExecIsOneRecord: one EXEC is one record, and a command that answers an error does not undo
+// the others.
 func TestExecIsOneRecord(t *testing.T) {
 	fake := newFake(t)
 	_, path := startServer(t, Options{Backend: fake})

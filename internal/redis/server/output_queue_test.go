@@ -114,7 +114,8 @@ func TestSlowReaderIsServed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := dial()
 			p.args("SET", "k", value)
-			go func() { _, _ = io.WriteString(p.conn, strings.Repeat(encode("GET", "k"), 40)) }() // a failure shows up as missing replies below
+			// A failure shows up as missing replies below.
+			go func() { _, _ = io.WriteString(p.conn, strings.Repeat(encode("GET", "k"), 40)) }()
 			for range 40 {
 				if got := p.reply(); len(got) != len(value)+2 {
 					t.Fatalf("got %.100s", got)

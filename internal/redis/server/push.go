@@ -14,8 +14,9 @@ import (
 // dedicated goroutine serves the connection and all output goes through its queue.
 type pushState struct {
 	subscriptions [3]map[string]struct{} // by pubsub.Kind
-	count         atomic.Int64           // number of push sources, such as subscriptions and tracking
-	send          func(b []byte)         // set when the first source is added
+	// Number of push sources, such as subscriptions and tracking.
+	count atomic.Int64
+	send  func(b []byte) // set when the first source is added
 	// pushRequested is set if another connection redirects its invalidations to this one, which has
 	// no push source of its own. See requestPush.
 	pushRequested atomic.Bool

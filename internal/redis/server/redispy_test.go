@@ -11,7 +11,8 @@ import (
 	"repld/internal/testutil/testenv"
 )
 
-// redis-py sends a whole pipeline before it reads the first reply, and takes LOADING for a lost connection.
+// redis-py sends a whole pipeline before it reads the first reply, and takes LOADING for a lost
+// connection.
 func TestRedisPy(t *testing.T) {
 	const interpreter = "/usr/bin/python3"
 	if out, err := exec.Command(interpreter, "-c", "import redis").CombinedOutput(); err != nil {

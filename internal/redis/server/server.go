@@ -188,7 +188,8 @@ func (s *Server) start(conn net.Conn, auth bool) {
 	looped := s.assignLoop(d)
 	session.info.Interrupt = func() {
 		kick()
-		_ = conn.SetReadDeadline(expiredDeadline) // fails only if already closed, which also wakes the reader
+		// Fails only if already closed, which also wakes the reader.
+		_ = conn.SetReadDeadline(expiredDeadline)
 		if looped {
 			d.loop.post(d)
 		}

@@ -75,30 +75,33 @@ type Session struct {
 	info info.Client // read by other sessions
 
 	// Connection state.
-	auth, authed         bool   // the listener requires authentication; the client has authenticated or need not
-	markAuthenticated    func() // notifies the connection limiter
-	delayedAuth          delayedAuthReply
-	user                 *acl.User // nil for the unrestricted default user
-	replyOff, skipOne    bool      // CLIENT REPLY
-	muted                bool      // the current command sends no reply
-	receipts             bool      // writes are answered with a receipt
-	closing              bool
-	tx                   transaction
-	fwd                  forwardState
-	uploads              uploadState
-	relayed              bool        // the session serves commands forwarded by a standby
-	served               *servedLink // set if relayed, unless the standby runs an older version
-	blockState           blockedState
-	pushes               pushState
-	pusher               func() func(b []byte) // see driver.pusher; nil on a forwarding link
-	hijack               func() net.Conn       // returns the connection to a command that uses it directly; nil on a forwarding link
+	// The listener requires authentication; the client has authenticated or need not.
+	auth, authed      bool
+	markAuthenticated func() // notifies the connection limiter
+	delayedAuth       delayedAuthReply
+	user              *acl.User // nil for the unrestricted default user
+	replyOff, skipOne bool      // CLIENT REPLY
+	muted             bool      // the current command sends no reply
+	receipts          bool      // writes are answered with a receipt
+	closing           bool
+	tx                transaction
+	fwd               forwardState
+	uploads           uploadState
+	relayed           bool        // the session serves commands forwarded by a standby
+	served            *servedLink // set if relayed, unless the standby runs an older version
+	blockState        blockedState
+	pushes            pushState
+	pusher            func() func(b []byte) // see driver.pusher; nil on a forwarding link
+	// Returns the connection to a command that uses it directly; nil on a forwarding link.
+	hijack               func() net.Conn
 	replConf             psyncserver.ReplConf
 	published            []*pubsub.Message
-	reportsSubscriptions bool             // a standby reports its subscriptions over this link
-	refused              *resp.Error      // why the newest submission was refused, for ServeForwarded
-	writeBlock           *resp.Error      // if set, the reply to all writes; see blockWrites
-	lastWrite            forward.WritePos // for WAIT
-	lastBatch            struct {         // for DEBUG LASTLSN
+	reportsSubscriptions bool // a standby reports its subscriptions over this link
+	// Why the newest submission was refused, for ServeForwarded.
+	refused    *resp.Error
+	writeBlock *resp.Error      // if set, the reply to all writes; see blockWrites
+	lastWrite  forward.WritePos // for WAIT
+	lastBatch  struct {         // for DEBUG LASTLSN
 		LSN   wal.LSN // the last record that the last submission wrote or saw
 		wrote bool
 	}
@@ -139,9 +142,10 @@ type Session struct {
 		err error
 		at  time.Duration // since the server's start
 	}
-	resultTime time.Duration // when the result for the unsent output arrived; zero if there is none or OnReply is nil
-	onResult   func()        // notifies the event loop that a submission has a result
-	inLoop     bool          // Step runs on an event loop and must not block
+	// When the result for the unsent output arrived; zero if there is none or OnReply is nil.
+	resultTime time.Duration
+	onResult   func() // notifies the event loop that a submission has a result
+	inLoop     bool   // Step runs on an event loop and must not block
 	evaluateFn func(backend.Sequence) error
 	doneFn     func(wal.LSN, error)
 	recordFn   func(*kv.Txn) error
@@ -149,9 +153,11 @@ type Session struct {
 }
 
 const (
-	batchBytes   = 1 << 20 // argument bytes after which a batch ends
-	replyBytes   = 4 << 20 // reply bytes after which a submission ends
-	recordBytes  = 4 << 20 // record bytes after which a submission ends; a 20-byte APPEND can write a record as large as the value
+	batchBytes = 1 << 20 // argument bytes after which a batch ends
+	replyBytes = 4 << 20 // reply bytes after which a submission ends
+	// Record bytes after which a submission ends; a 20-byte APPEND can write a record as large as
+	// the value.
+	recordBytes  = 4 << 20
 	keepOutput   = 64 << 10
 	keepBatchLen = 4096
 	keepScratch  = 64 << 10
@@ -358,7 +364,9 @@ func (s *Session) evaluate(seq backend.Sequence) error {
 		s.next++
 		s.run(e)
 		if s.recordedBytes > recordBytes || s.out.Len()-s.base > replyBytes {
-			s.endBatch() // the Backend checks capacity between batches, and replies are held until the whole batch is committed
+			// The Backend checks capacity between batches, and replies are held until the whole
+			// batch is committed.
+			s.endBatch()
 		}
 	}
 	return nil

@@ -35,7 +35,8 @@ func TestReplyOverTheLimit(t *testing.T) { // docs/faults.md R4
 				t.Errorf("EXEC is answered %.100s", got)
 			}
 			expect(t, p.pipeline("EXISTS new", "DBSIZE"), ":0", ":20")
-			for _, got := range p.pipeline(slices.Repeat([]string{"GET k00", "SETNX k00 0"}, 40)...) { // any number of shorter replies is allowed
+			// Any number of shorter replies is allowed.
+			for _, got := range p.pipeline(slices.Repeat([]string{"GET k00", "SETNX k00 0"}, 40)...) {
 				if len(got) != 40<<10+2 && got != ":0" {
 					t.Errorf("in a pipeline: %.100s", got)
 				}

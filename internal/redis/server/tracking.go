@@ -12,10 +12,11 @@ import (
 
 // trackingState is the session state for client-side caching (CLIENT TRACKING).
 type trackingState struct {
-	subscriber      *tracking.Subscriber // nil if tracking is off
-	mode            tracking.Mode
-	optIn, optOut   bool
-	cachingOverride bool         // CLIENT CACHING overrides optIn or optOut for the next command or transaction
+	subscriber    *tracking.Subscriber // nil if tracking is off
+	mode          tracking.Mode
+	optIn, optOut bool
+	// CLIENT CACHING overrides optIn or optOut for the next command or transaction.
+	cachingOverride bool
 	redirectID      atomic.Int64 // client that receives the invalidations; 0 for this one
 	redirectBroken  atomic.Bool  // that client has disconnected
 	visibleMode     atomic.Int32 // for other sessions: 0, trackRead or trackBroadcast
@@ -80,7 +81,8 @@ func (s *Session) trackReads(cmd *commands.Command, args [][]byte, lagged bool) 
 	if t.subscriber == nil || !lagged && !t.mode.Broadcast && t.cachingOverride != t.optIn {
 		return
 	}
-	s.pushes.hold() // in broadcast mode too: an invalidation before the reply would leave a stale value cached
+	// In broadcast mode too: an invalidation before the reply would leave a stale value cached.
+	s.pushes.hold()
 	cmd.EachKey(args, func(i int, _ commands.Access) bool {
 		if !t.mode.Broadcast {
 			s.srv.tracking.Track(t.subscriber, args[i])
@@ -134,7 +136,8 @@ func (s *Session) updateTracking(e *entry) {
 		t.seenLSN = s.srv.tracking.Next()
 	}
 	t.cachingOverride = t.cachingOverride && (e.cmd.Full == "client|caching" || s.tx.open && e.cmd.Name != "exec")
-	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView { // the write was forwarded to the active
+	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView {
+		// The write was forwarded to the active.
 		s.srv.tracking.RecordWriter(t.subscriber, s.fwd.written, true)
 	}
 }

@@ -222,7 +222,8 @@ func TestNoStaleValue(t *testing.T) {
 			}
 			writer.reply()
 			kept := ""
-			for _, m := range append(reader.pushedMessages(), reader.pushedMessages()...) { // the first PING may share a batch with the read and be answered with it
+			// The first PING may share a batch with the read and be answered with it.
+			for _, m := range append(reader.pushedMessages(), reader.pushedMessages()...) {
 				switch {
 				case strings.HasPrefix(m, `["invalidate"`):
 					kept = ""

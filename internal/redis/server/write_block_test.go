@@ -49,7 +49,8 @@ func TestWritesAreBlockedAfterRefusal(t *testing.T) {
 				lease(b, refusal)
 				before := b.refused.Load()
 				p.send(encode(strings.Fields(first)...))
-				eventually(t, first+" is refused", func() bool { return b.refused.Load() > before }) // the client does not read the reply
+				// The client does not read the reply.
+				eventually(t, first+" is refused", func() bool { return b.refused.Load() > before })
 				lease(b, nil)
 				p.send(encode("GET", "k") + encode("INCR", "k") + encode("INCR", "k"))
 				if got := p.reply(); got != "-"+refusal.Error() {

@@ -20,7 +20,8 @@ func (t *Table) Applied(frames []*wal.Frame) {
 	if next != 0 && next != uint64(frames[0].First) {
 		t.invalidateAllLocked()
 	}
-	changed := map[string]*Subscriber{} // writer of each key, for broadcasts; nil if there are several or it does not use NOLOOP
+	// Writer of each key, for broadcasts; nil if there are several or it does not use NOLOOP.
+	changed := map[string]*Subscriber{}
 	for _, f := range frames {
 		err := f.EachIn(&t.mu.buf, func(r wal.Record) error {
 			author := t.mu.authors[r.LSN]

@@ -17,7 +17,8 @@ type Client interface {
 
 // Mode selects the invalidations that a client receives.
 type Mode struct {
-	Broadcast bool     // report all keys with one of the prefixes, whether or not the client read them
+	// Report all keys with one of the prefixes, whether or not the client read them.
+	Broadcast bool
 	Prefixes  []string // "": all keys
 	NoLoop    bool     // omit the client's own changes
 
@@ -123,8 +124,9 @@ func (t *Table) Track(k *Subscriber, key []byte) {
 	}
 }
 
-// RecordWriter notes that k has written a record, which is on its way. readsAhead says that k may read
-// what it wrote before this node applies it: then the record does not end the tracking of its keys.
+// RecordWriter notes that k has written a record, which is on its way. readsAhead says that k may
+// read what it wrote before this node applies it: then the record does not end the tracking of its
+// keys.
 func (t *Table) RecordWriter(k *Subscriber, lsn wal.LSN, readsAhead bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -23,26 +23,42 @@ import (
 
 // Spec declares a cluster.
 type Spec struct {
-	Nodes        []NodeSpec
-	K            int                // sync k of every node
-	Automatic    bool               // failover.mode automatic, with a token store that the nodes share
-	Token        string             // the token section in YAML flow style, such as {store: raft}; the default depends on Automatic (processes only)
-	Shrink       time.Duration      // sync.shrink_after, 0 = default; needs a shared token store (processes only)
-	Failover     string             // extra YAML lines for the failover section, indented by two spaces (processes only)
-	Suspect      time.Duration      // heartbeat.suspect with Automatic; 0 = LenientSuspect, or the default in benchmarks (processes only)
-	Client       string             // extra YAML lines for the client section, indented by two spaces (processes only)
-	StandbyReads bool               // standbys serve reads
-	SentinelTLS  string             // path of the Sentinel API's certificate, FILE.crt; the key must be in FILE.key
-	Sentinel     bool               // clients reach each node over TCP too, and each node serves the Sentinel API for the group "test"
-	Web          bool               // each node serves health and metrics over HTTP; only for processes
-	Forward      bool               // standbys forward the commands of clients on their sockets to the active
-	Segment      int64              // log segment size in bytes; 0 = 4 MiB, or the default in benchmarks
-	Retain       int64              // log budget in bytes, 0 = default
-	Commit       time.Duration      // commit timeout, 0 = default
-	Stall        time.Duration      // stall limit, 0 = default
-	ExtraConfig  func(*Node) string // returns extra lines for a node's configuration (processes only)
-	Group        string             // the group to address if ExtraConfig lists no default group
-	Plain        bool               // disables TLS between nodes, for proxies that inspect the traffic
+	Nodes []NodeSpec
+	K     int // sync k of every node
+	// failover.mode automatic, with a token store that the nodes share.
+	Automatic bool
+	// The token section in YAML flow style, such as {store: raft}; the default depends on Automatic
+	// (processes only).
+	Token string
+	// sync.shrink_after, 0 = default; needs a shared token store (processes only).
+	Shrink time.Duration
+	// Extra YAML lines for the failover section, indented by two spaces (processes only).
+	Failover string
+	// heartbeat.suspect with Automatic; 0 = LenientSuspect, or the default in benchmarks (processes
+	// only).
+	Suspect time.Duration
+	// Extra YAML lines for the client section, indented by two spaces (processes only).
+	Client       string
+	StandbyReads bool // standbys serve reads
+	// Path of the Sentinel API's certificate, FILE.crt; the key must be in FILE.key.
+	SentinelTLS string
+	// Clients reach each node over TCP too, and each node serves the Sentinel API for the group
+	// "test".
+	Sentinel bool
+	// Each node serves health and metrics over HTTP; only for processes.
+	Web bool
+	// Standbys forward the commands of clients on their sockets to the active.
+	Forward bool
+	// Log segment size in bytes; 0 = 4 MiB, or the default in benchmarks.
+	Segment int64
+	Retain  int64         // log budget in bytes, 0 = default
+	Commit  time.Duration // commit timeout, 0 = default
+	Stall   time.Duration // stall limit, 0 = default
+	// Returns extra lines for a node's configuration (processes only).
+	ExtraConfig func(*Node) string
+	Group       string // the group to address if ExtraConfig lists no default group
+	// Disables TLS between nodes, for proxies that inspect the traffic.
+	Plain bool
 }
 
 // LenientSuspect is a heartbeat timeout that a busy machine does not trigger. A node that is killed
@@ -93,20 +109,21 @@ type Cluster struct {
 // Node is one node of a Cluster.
 type Node struct {
 	Name         string
-	Dir          string   // its data directory
-	Addr         string   // peers
-	Socket       string   // clients
-	TCP          string   // clients, with Spec.Sentinel
-	SentinelAddr string   // its Sentinel API, with Spec.Sentinel
-	Web          string   // health and metrics, with Spec.Web
-	Listen       string   // replaces Addr from the next start; other nodes' configurations do not list it
-	join         []string // addresses to join, for a node that no other configuration lists
-	group        string   // see Cluster.Group
-	admin        string
-	c            *Cluster
-	spec         NodeSpec
-	runner       runner
-	client       *redis.Client
+	Dir          string // its data directory
+	Addr         string // peers
+	Socket       string // clients
+	TCP          string // clients, with Spec.Sentinel
+	SentinelAddr string // its Sentinel API, with Spec.Sentinel
+	Web          string // health and metrics, with Spec.Web
+	// Replaces Addr from the next start; other nodes' configurations do not list it.
+	Listen string
+	join   []string // addresses to join, for a node that no other configuration lists
+	group  string   // see Cluster.Group
+	admin  string
+	c      *Cluster
+	spec   NodeSpec
+	runner runner
+	client *redis.Client
 }
 
 // Processes starts each node as a process of the repld binary. All nodes start as standbys.
@@ -129,7 +146,8 @@ func start(t testing.TB, spec Spec, make func(*Node) runner) *Cluster {
 	}
 	if _, test := t.(*testing.T); test {
 		spec.Suspect = cmp.Or(spec.Suspect, LenientSuspect)
-		spec.Segment = cmp.Or(spec.Segment, 4<<20) // each node zero-fills two segments at startup, which delays the syncs of all other tests
+		// Each node zero-fills two segments at startup, which delays the syncs of all other tests.
+		spec.Segment = cmp.Or(spec.Segment, 4<<20)
 	}
 	c := &Cluster{t: t, Spec: spec, Dir: dir, nodes: map[string]*Node{}}
 	t.Cleanup(c.close)
@@ -178,7 +196,8 @@ func (n *Node) dial() *redis.Client {
 // tokenDir returns the directory of the shared token store used with Spec.Automatic.
 func (c *Cluster) tokenDir() string { return filepath.Join(c.Dir, "token") }
 
-// WaitActive waits until one node, not among those given, is active at an epoch above epoch, and returns it.
+// WaitActive waits until one node, not among those given, is active at an epoch above epoch, and
+// returns it.
 func (c *Cluster) WaitActive(epoch wal.Epoch, limit time.Duration, not ...string) (*Node, admin.NodeStatus) {
 	c.t.Helper()
 	var found *Node
@@ -416,7 +435,8 @@ func (n *Node) WaitSync(k int) {
 	})
 }
 
-// WaitCaughtUp waits until the node follows, votes, and has applied all that was committed when it is called.
+// WaitCaughtUp waits until the node follows, votes, and has applied all that was committed when it
+// is called.
 func (n *Node) WaitCaughtUp(active *Node, limit time.Duration) {
 	n.c.t.Helper()
 	target, err := active.Status()

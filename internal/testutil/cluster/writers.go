@@ -177,7 +177,8 @@ func Refused(err error) bool {
 
 func key(writer, n int) string { return fmt.Sprintf("w:%d:%d", writer, n) }
 
-// Check reads every acked write on node and fails the test for each one that is missing (R1). It may be called once the writers are stopped.
+// Check reads every acked write on node and fails the test for each one that is missing (R1). It
+// may be called once the writers are stopped.
 func (w *Writers) Check(node *Node) {
 	w.t.Helper()
 	lost, unknown := 0, 0
@@ -190,7 +191,8 @@ func (w *Writers) Check(node *Node) {
 				keys[i] = key(x.id, n)
 			}
 			var values []any
-			Until(w.t, time.Minute, func() (err error) { // reads are refused while a lease has lapsed
+			// Reads are refused while a lease has lapsed.
+			Until(w.t, time.Minute, func() (err error) {
 				if values, err = node.Redis().MGet(context.Background(), keys...).Result(); err != nil && !Refused(err) {
 					w.t.Fatalf("read back from %s: %v", node.Name, err)
 				}

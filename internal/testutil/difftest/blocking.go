@@ -93,7 +93,8 @@ func (r *blockingTrial) begin(w *waiter, command []string) (*difference, error) 
 	if err := errors.Join(w.subject.write(singleStep(command...)), w.redis.write(step{commands: [][]string{{"ping"}, command}})); err != nil {
 		return nil, err
 	}
-	if _, err := w.redis.read(); err != nil { // Redis executes all that it has read before it answers any of it
+	if _, err := w.redis.read(); err != nil {
+		// Redis executes all that it has read before it answers any of it.
 		return nil, err
 	}
 	if waits, err := blocked(r.writer.redis, w.redisID); !waits || err != nil {

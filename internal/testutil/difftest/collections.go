@@ -181,7 +181,8 @@ func (g generator) setTypeCommand() []string {
 func (g generator) score() string {
 	switch g.IntN(12) {
 	case 0:
-		if f := g.float(); strings.Trim(f, "-0.") != "" { // whether -0 becomes 0 depends on the set's encoding in Redis
+		if f := g.float(); strings.Trim(f, "-0.") != "" {
+			// Whether -0 becomes 0 depends on the set's encoding in Redis.
 			return f
 		}
 	case 1:
@@ -231,7 +232,8 @@ func (g generator) sortedSetCommand() []string {
 		args := []string{pick(g, "1", "2", "2", "2", "0", "x", "9"), g.typedKey("z"), pick(g, g.typedKey("z"), g.typedKey("s"))}
 		return join(args, g.options([]string{"weights", g.score(), g.score()}, []string{"aggregate", pick(g, "sum", "min", "max", "foo")}, []string{"withscores"}, []string{"foo"}))
 	}
-	equal := "y" + strconv.Itoa(g.IntN(2)) // all members have the same score; otherwise lexical ranges are undefined
+	// All members have the same score; otherwise lexical ranges are undefined.
+	equal := "y" + strconv.Itoa(g.IntN(2))
 	switch g.IntN(25) {
 	case 24:
 		args := []string{"zadd", equal}

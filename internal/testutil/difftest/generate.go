@@ -119,7 +119,9 @@ func (g generator) mangle(args []string) []string {
 		args[0] = strings.ToUpper(name)
 	}
 	switch name {
-	case "scan", "hscan", "sscan", "zscan", "setrange", "shutdown", "wait", "slowlog", "spop", "srandmember", "hrandfield", "zrandmember", "sort", "sort_ro": // mangling could produce cursors, huge values, a shutdown, an endless wait or a random result
+	case "scan", "hscan", "sscan", "zscan", "setrange", "shutdown", "wait", "slowlog", "spop", "srandmember", "hrandfield", "zrandmember", "sort", "sort_ro":
+		// Mangling could produce cursors, huge values, a shutdown, an endless wait or a random
+		// result.
 		return args
 	}
 	if name == "zadd" && strings.HasPrefix(args[1], "y") {
@@ -130,7 +132,8 @@ func (g generator) mangle(args []string) []string {
 		return args[:max(1, len(args)-1)]
 	case 1, 2:
 		switch name {
-		case "set", "getex", "setex", "psetex", "expire", "pexpire": // could make keys expire during the comparison
+		case "set", "getex", "setex", "psetex", "expire", "pexpire":
+			// Could make keys expire during the comparison.
 			return args
 		case "zrank", "zrevrank": // these accept an extra argument since 7.2
 			return args
@@ -147,7 +150,8 @@ func (g generator) mangle(args []string) []string {
 
 // command returns one command or, rarely, several that belong together.
 func (g generator) command() [][]string {
-	if g.IntN(100) == 0 { // access all keys first, because Redis may count expired keys until they are accessed
+	if g.IntN(100) == 0 {
+		// Access all keys first, because Redis may count expired keys until they are accessed.
 		return [][]string{{"exists", "k0", "k1", "k2", "k3", "k4", "k5", "", "bin\x00\r\n\xff", "*", "k[1]", strings.Repeat("long", 40),
 			"h0", "h1", "h2", "l0", "l1", "l2", "s0", "s1", "s2", "z0", "z1", "z2", "y0", "y1", "x0", "x1", "x2", "b0", "b1", "b2", "g0", "g1", "g2", "p0", "p1", "p2", "n0", "n1", "n2", "w0", "none"}, {"dbsize"}}
 	}

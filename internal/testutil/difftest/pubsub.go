@@ -100,7 +100,8 @@ func normalizeReceived(command []string, list []reply) string {
 
 func (g generator) messageStep() step {
 	channel := func() string { return pick(g, "k0", "k1", "k2", "", "k*") }
-	pattern := func() string { return pick(g, "k*", "k?", "k[0-1]", "k\\*", "x*", "") } // not *: in Redis that does not match the empty name
+	// Not *: in Redis that does not match the empty name.
+	pattern := func() string { return pick(g, "k*", "k?", "k[0-1]", "k\\*", "x*", "") }
 	some := func(name func() string) (list []string) {
 		for range g.IntN(4) {
 			list = append(list, name())

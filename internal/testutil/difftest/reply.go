@@ -66,7 +66,8 @@ func equivalent(command string, a, b reply) bool {
 	case "randomkey", "hello":
 		return a.kind == b.kind && (a.line == "-1") == (b.line == "-1")
 	case "object":
-		if isStringEncoding(text(a)) && isStringEncoding(text(b)) || isSortedSetEncoding(text(a)) && isSortedSetEncoding(text(b)) { // ENCODING depends on how the value was built, and on SORT
+		if isStringEncoding(text(a)) && isStringEncoding(text(b)) || isSortedSetEncoding(text(a)) && isSortedSetEncoding(text(b)) {
+			// ENCODING depends on how the value was built, and on SORT.
 			return true
 		}
 		return near(a, b, 100) // IDLETIME
@@ -78,7 +79,8 @@ func equivalent(command string, a, b reply) bool {
 		if len(a.items) > 50 && len(b.items) > 50 {
 			return a.kind == b.kind
 		}
-	case "sort", "sort_ro": // Redis may reject valid numbers after another command saw one that was out of range
+	case "sort", "sort_ro":
+		// Redis may reject valid numbers after another command saw one that was out of range.
 		const refused = "ERR One or more scores can't be converted into double"
 		return bytes.Equal(a.raw, b.raw) || (a.kind == '*' || a.kind == ':') && b.line == refused
 	case "xinfo":

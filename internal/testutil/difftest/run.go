@@ -21,7 +21,8 @@ const (
 	shrinkTimeout = 10 * time.Second
 )
 
-// Options bound a run. The environment overrides them: REPLD_DIFF_SEED, REPLD_DIFF_COMMANDS, REPLD_DIFF_TIME.
+// Options bound a run. The environment overrides them: REPLD_DIFF_SEED, REPLD_DIFF_COMMANDS,
+// REPLD_DIFF_TIME.
 type Options struct {
 	// Seed seeds the command generator; 0 picks a random seed.
 	Seed uint64

@@ -92,7 +92,8 @@ func (g generator) sortCommand() []string {
 	key := pick(g, "l0", "l1", "w0", "s0", "s1", "n0", "n1")
 	switch g.IntN(6) {
 	case 0:
-		return []string{"zadd", "w0", g.score(), g.integer()} // SORT changes the encoding of this key in Redis
+		// SORT changes the encoding of this key in Redis.
+		return []string{"zadd", "w0", g.score(), g.integer()}
 	case 1, 2:
 		return []string{pick(g, "rpush", "sadd"), "n" + strconv.Itoa(g.IntN(2)), g.integer(), strconv.Itoa(g.IntN(6)), g.float()}
 	}

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// Trace returns the operations that changed the disk, in order. Each of their indexes is a crash point, and so is the clock's Now.
+// Trace returns the operations that changed the disk, in order. Each of their indexes is a crash
+// point, and so is the clock's Now.
 func (d *Disk) Trace() []Op {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -169,7 +170,8 @@ func (c *copier) countLinks(n *inode) {
 	}
 }
 
-// Flip inverts one bit of a file, on the disk and for readers alike: bit rot. It panics if there is no such bit.
+// Flip inverts one bit of a file, on the disk and for readers alike: bit rot. It panics if there is
+// no such bit.
 func (d *Disk) Flip(name string, bit int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

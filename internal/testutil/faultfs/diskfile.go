@@ -159,7 +159,8 @@ func (f *diskFile) ReadStale(p []byte, off int64) (int, error) {
 	return readAt(old, p, off)
 }
 
-// content builds a file's content from those of its writes that are kept. The caller holds the lock.
+// content builds a file's content from those of its writes that are kept. The caller holds the
+// lock.
 func (d *Disk) content(n *inode, keep func(*effect) bool) []byte {
 	tmp := inode{data: n.base, shared: true}
 	for _, w := range n.writes {

@@ -64,7 +64,8 @@ type effect struct {
 	forced    bool   // durable at once: bit rot
 }
 
-// durable reports whether the effect had surely reached the disk when operation n was about to happen.
+// durable reports whether the effect had surely reached the disk when operation n was about to
+// happen.
 func (e *effect) durable(n int) bool {
 	switch {
 	case e.forced:

@@ -8,7 +8,8 @@ import (
 // Kind is what an operation does.
 type Kind uint8
 
-// Kinds of operations. Those up to OpDrop change a Disk and are crash points; the others only pass through an FS.
+// Kinds of operations. Those up to OpDrop change a Disk and are crash points; the others only pass
+// through an FS.
 const (
 	OpCreate    Kind = iota + 1 // creates a file and its directory entry
 	OpMkdir                     // one directory

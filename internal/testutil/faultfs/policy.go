@@ -11,9 +11,11 @@ const sector = 512
 
 // Policy decides which unsynced changes survive a power loss.
 type Policy struct {
-	name    string
-	decide  func() func(i int, e *effect) outcome // returns a new decider for each crash; i indexes the unsynced changes
-	ordered func(dir string) bool                 // selects directories whose changes persist in order; nil = none
+	name string
+	// Returns a new decider for each crash; i indexes the unsynced changes.
+	decide func() func(i int, e *effect) outcome
+	// Selects directories whose changes persist in order; nil = none.
+	ordered func(dir string) bool
 }
 
 // String describes the policy, with the seed and parameters needed to reproduce it.
@@ -72,7 +74,8 @@ func Nothing() Policy { return simple("nothing unsynced", func(int) outcome { re
 // Everything keeps all changes, as after a process crash.
 func Everything() Policy { return simple("everything", func(int) outcome { return kept }) }
 
-// Lose loses the i-th of the unsynced changes (see Disk.Unsynced) and keeps the others, later ones too.
+// Lose loses the i-th of the unsynced changes (see Disk.Unsynced) and keeps the others, later ones
+// too.
 func Lose(i int) Policy {
 	return simple(fmt.Sprintf("unsynced %d lost", i), func(j int) outcome {
 		if i == j {

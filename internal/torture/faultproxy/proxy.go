@@ -15,7 +15,8 @@ type Rule struct {
 	Delay       time.Duration // added to each chunk
 	BytesPerSec int           // rate limit; 0 = none
 	FlipEvery   int           // mean number of bytes between bit flips; 0 = none
-	Hold        bool          // holds data back, without closing the connection, until the rule changes
+	// Holds data back, without closing the connection, until the rule changes.
+	Hold bool
 }
 
 // Proxy forwards connections to one address.

@@ -183,7 +183,8 @@ func (c *orderCheck) record(t *Tx, rec Record) {
 	}
 }
 
-// compare evaluates t on the state and compares its replies, unless they are unknown, and its effects.
+// compare evaluates t on the state and compares its replies, unless they are unknown, and its
+// effects.
 func (c *orderCheck) compare(t *Tx, rec Record, own bool) {
 	if c.partial {
 		return

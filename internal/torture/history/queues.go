@@ -84,7 +84,8 @@ func (w *Worker) Work(do Do) (n int, out Outcome) {
 	words := w.take
 	if !w.nonePending {
 		if w.Name == "stream" {
-			do("XGROUP", "CREATE", w.Key(w.Tag), "workers", "0", "MKSTREAM") // usually exists already; a real failure shows in the next command
+			// Usually exists already; a real failure shows in the next command.
+			do("XGROUP", "CREATE", w.Key(w.Tag), "workers", "0", "MKSTREAM")
 		}
 		words = w.listPending
 	}

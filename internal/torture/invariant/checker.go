@@ -62,8 +62,9 @@ type Checker struct {
 	ackedTo     wal.LSN // highest acked LSN
 	excusedAcks uint64
 
-	promises       map[string]promise
-	catchUpTargets map[string]wal.Position // position that each wiped node must reach before it counts
+	promises map[string]promise
+	// Position that each wiped node must reach before it counts.
+	catchUpTargets map[string]wal.Position
 }
 
 // New returns a checker of a new group.
@@ -101,7 +102,8 @@ func (c *Checker) End() wal.Position {
 // allowed.
 func (c *Checker) Acks() (acked, forgiven uint64) { return c.acked, c.excusedAcks }
 
-// has reports whether the committed history has a frame that ends at p; known is false where it cannot tell.
+// has reports whether the committed history has a frame that ends at p; known is false where it
+// cannot tell.
 func (c *Checker) has(p wal.Position) (yes, known bool) {
 	if p.LSN == 0 || int(p.LSN) > len(c.committed) {
 		return p == wal.Position{}, true

@@ -26,7 +26,8 @@ func (c *Checker) Committed(node string, epoch wal.Epoch, log History, from, lsn
 		c.Fail("R2", "%s committed LSN %d in epoch %d, in which %s committed before", node, lsn, epoch, who)
 	}
 	c.committer[epoch] = node
-	if epoch < c.newest && int(lsn) > len(c.committed) { // an old epoch may still commit records that the new history contains
+	if epoch < c.newest && int(lsn) > len(c.committed) {
+		// An old epoch may still commit records that the new history contains.
 		c.Fail("R2", "%s committed LSN %d in epoch %d after a commit in epoch %d of %s", node, lsn, epoch, c.newest, c.committer[c.newest])
 	}
 	c.newest = max(c.newest, epoch)

@@ -17,7 +17,8 @@ func cachedCounter(addrs []string) (func(tell func(int64)) error, error) {
 	ctx, key := context.Background(), addrs[1]
 	return func(tell func(int64)) error {
 		n, err := client.Do(ctx, client.B().Incr().Key(key).Build()).AsInt64()
-		for kept := int64(0); err == nil && kept < n; time.Sleep(time.Millisecond) { // wait for the server's invalidation
+		// Wait for the server's invalidation.
+		for kept := int64(0); err == nil && kept < n; time.Sleep(time.Millisecond) {
 			kept, err = client.DoCache(ctx, client.B().Get().Key(key).Cache(), time.Hour).AsInt64()
 		}
 		if err == nil {

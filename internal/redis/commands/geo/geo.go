@@ -125,7 +125,8 @@ func (a *Area) Cover() []Range {
 	latDelta := height/earthRadius*(180/math.Pi) + margin
 	south, north := a.Center.Lat-latDelta, a.Center.Lat+latDelta
 	lonDelta := 180.0
-	if far := max(math.Abs(south), math.Abs(north)); far < 90 { // sin(d/2) is at least cos(far) · sin(lon/2)
+	if far := max(math.Abs(south), math.Abs(north)); far < 90 {
+		// sin(d/2) is at least cos(far) · sin(lon/2).
 		if ratio := math.Sin(min(width/(2*earthRadius), math.Pi/2)) / math.Cos(radians(far)); ratio < 1 {
 			lonDelta = 2*math.Asin(ratio)*(180/math.Pi) + margin
 		}

@@ -20,7 +20,8 @@ const (
 	sparseMax = headerLen + 3000 // larger sketches use the dense encoding
 
 	dense, sparse = 0, 1 // values of the encoding byte, which follows the magic
-	stale         = 0x80 // flag in the last header byte: the cardinality that Redis caches there is out of date
+	// Flag in the last header byte: the cardinality that Redis caches there is out of date.
+	stale = 0x80
 )
 
 var magic = []byte("HYLL")
@@ -144,7 +145,8 @@ func (s *Sketch) Merge(o *Sketch) {
 	}
 }
 
-// Count estimates the number of elements, by Ertl's "New cardinality estimation algorithms for HyperLogLog sketches".
+// Count estimates the number of elements, by Ertl's "New cardinality estimation algorithms for
+// HyperLogLog sketches".
 func (s *Sketch) Count() int64 {
 	var histogram [64]float64
 	for _, v := range s.registers {

@@ -115,7 +115,8 @@ func cmdXRead(c *commands.Call) error {
 		switch string(c.Args[arg]) {
 		case "$":
 			after[i] = s.Last
-			c.Args[arg] = s.Last.AppendText(nil) // resolve $ once, so that retries while blocked use the same ID
+			// Resolve $ once, so that retries while blocked use the same ID.
+			c.Args[arg] = s.Last.AppendText(nil)
 		case "+": // resolved again on each retry while blocked
 			if after[i], err = beforeLast(s); err != nil {
 				return err

@@ -186,7 +186,8 @@ func openDisk(dir string) (func([]byte) error, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	b, err := unix.Mmap(-1, 0, 1<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // page-aligned, as O_DIRECT requires
+	// page-aligned, as O_DIRECT requires.
+	b, err := unix.Mmap(-1, 0, 1<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
