@@ -112,7 +112,11 @@ func testClientsCannotExhaustLinks(t *testing.T) {
 	c, _, _, standby := forwardingCluster(t)
 	m := c.nodes[standby]
 	for range 300 {
-		m.client(t).ask("WATCH k", "+OK")
+		if m.client(t).ask("WATCH k", "+OK"); t.Failed() {
+			return
+		}
+	}
+	for range 300 {
 		m.client(t).send("BLPOP jobs 0")
 	}
 	time.Sleep(time.Second)

@@ -45,7 +45,7 @@ func TestSerial(t *testing.T) {
 			switch row := report.Rows[0]; {
 			case row.Result != Passed:
 				t.Errorf("%s, after these steps:\n%s", row.Result, log.String())
-			case row.Acked == 0 || row.Jobs == 0 || row.Faults == 0:
+			case row.Acked == 0 || row.Jobs == 0 || row.Faults+row.Kills == 0:
 				t.Errorf("the run lacks writes, jobs or faults: %+v", row)
 			}
 		})

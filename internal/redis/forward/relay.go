@@ -165,9 +165,12 @@ func (r *Relay) fetch(ctx context.Context, l *Link) error {
 		if err != nil {
 			return err
 		}
+		if len(reply)%3 != 2 {
+			return fmt.Errorf("invalid message list from the active: %d elements", len(reply))
+		}
 		next, err := strconv.ParseUint(string(reply[1]), 10, 64)
-		if err != nil || len(reply)%3 != 2 {
-			return fmt.Errorf("pub/sub relay: malformed reply with %d elements: %w", len(reply), err)
+		if err != nil {
+			return fmt.Errorf("invalid message list from the active: %w", err)
 		}
 		var list []*pubsub.Message
 		for part := reply[2:]; len(part) > 0; part = part[3:] {

@@ -183,7 +183,10 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 
 func (s *Session) setUser(u *acl.User) {
 	s.endBatch() // the batch was built with the previous user's permissions
+	// Other sessions read the user of a MONITOR connection.
+	s.srv.monitors.mu.Lock()
 	s.user = u
+	s.srv.monitors.mu.Unlock()
 	s.info.SetUser(s.UserName())
 	if s.pushes.subscriber != nil {
 		s.track(s.pushes.mode) // restrict tracking to the keys that this user may read
