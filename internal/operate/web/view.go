@@ -14,19 +14,19 @@ import (
 
 // View holds everything that the page shows. page.html refers to its fields by name.
 type View struct {
-	Cluster string    `json:"cluster"`
-	Asked   string    `json:"asked"` // the node that serves the page
-	Time    time.Time `json:"time"`
-	Level   Level     `json:"level"`
-	Title   string    `json:"title"` // one-sentence summary
-	Text    string    `json:"text"`  // the consequence or next step
-	Active  string    `json:"active"`
-	Epoch   uint64    `json:"epoch"`
-	Nodes   []Node    `json:"nodes"`
-	Alarms  []Alarm   `json:"alarms"`
-	Checks  []Check   `json:"checks"`
-	Epochs  []Epoch   `json:"epochs"` // the newest first
-	Events  []Event   `json:"events"` // events of the serving node, newest first
+	Cluster    string    `json:"cluster"`
+	ReportedBy string    `json:"asked"` // the node that serves the page
+	Time       time.Time `json:"time"`
+	Level      Level     `json:"level"`
+	Title      string    `json:"title"` // one-sentence summary
+	Text       string    `json:"text"`  // the consequence or next step
+	Active     string    `json:"active"`
+	Epoch      uint64    `json:"epoch"`
+	Nodes      []Node    `json:"nodes"`
+	Alarms     []Alarm   `json:"alarms"`
+	Checks     []Check   `json:"checks"`
+	Epochs     []Epoch   `json:"epochs"` // the newest first
+	Events     []Event   `json:"events"` // events of the serving node, newest first
 }
 
 // Level is a health rating.
@@ -56,10 +56,10 @@ type Node struct {
 
 // Alarm is the generic description of a node's alarm, with its fix.
 type Alarm struct {
-	Node string `json:"node"`
-	Kind string `json:"kind"`
-	Says string `json:"says"`
-	Cure string `json:"cure"`
+	Node    string `json:"node"`
+	Kind    string `json:"kind"`
+	Message string `json:"says"`
+	Fix     string `json:"cure"`
 }
 
 // Check is the result of a consistency check, a drill, archiving or a backup.
@@ -94,12 +94,12 @@ const (
 
 // buildView builds a View from the status, the epoch history and the journal.
 func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Event) View {
-	v := View{Cluster: s.Cluster, Asked: s.ReportedBy, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
+	v := View{Cluster: s.Cluster, ReportedBy: s.ReportedBy, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
 	for _, n := range s.Nodes {
 		v.Nodes = append(v.Nodes, row(s, n))
 		for _, kind := range n.AlarmNames {
 			k := doctor.KindOf(kind)
-			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Says: k.Message, Cure: k.Fix})
+			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Message: k.Message, Fix: k.Fix})
 		}
 		v.Checks = append(v.Checks, checks(n)...)
 	}
