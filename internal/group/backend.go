@@ -12,28 +12,28 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/resp"
 	"repld/replicate"
 	"repld/wal"
 )
 
-// clientBackend is the backend.Backend through which client sessions use the group.
-type clientBackend struct {
+// Backend is the backend.Backend through which client sessions use the group.
+type Backend struct {
 	*Group
-	views sync.Pool // of *readView
+	views sync.Pool // of *View
 }
 
 var (
-	_ backend.Backend        = (*clientBackend)(nil)
-	_ backend.ReceiptChecker = (*clientBackend)(nil)
+	_ backend.Backend        = (*Backend)(nil)
+	_ backend.ReceiptChecker = (*Backend)(nil)
 )
 
-func NewBackend(g *Group) *clientBackend { return &clientBackend{Group: g} }
+// NewBackend returns a Backend for g.
+func NewBackend(g *Group) *Backend { return &Backend{Group: g} }
 
-// readView is a kv.ReadView that releases its reference to the state when it is closed.
-type readView struct {
+// View is a kv.ReadView that releases its reference to the state when it is closed.
+type View struct {
 	*kv.ReadView
-	b *clientBackend
+	b *Backend
 
 	store   *kv.Store
 	pinned  bool
@@ -41,7 +41,7 @@ type readView struct {
 }
 
 // Close implements backend.View.
-func (v *readView) Close() error {
+func (v *View) Close() error {
 	err := v.ReadView.Close()
 	b := v.b
 	v.ReadView, v.b = nil, nil
@@ -51,7 +51,7 @@ func (v *readView) Close() error {
 }
 
 // View implements backend.Backend.
-func (b *clientBackend) View(now time.Time) (backend.View, error) {
+func (b *Backend) View(now time.Time) (backend.View, error) {
 	if err := b.checkReadable(); err != nil {
 		return nil, err
 	}
@@ -59,9 +59,9 @@ func (b *clientBackend) View(now time.Time) (backend.View, error) {
 	if err != nil {
 		return nil, backend.Loading()
 	}
-	v, _ := b.views.Get().(*readView)
+	v, _ := b.views.Get().(*View)
 	if v == nil {
-		v = new(readView)
+		v = new(View)
 	}
 	v.ReadView, v.b = st.View(now), b
 	v.store, v.pinned = st, false
@@ -73,7 +73,7 @@ func (b *clientBackend) View(now time.Time) (backend.View, error) {
 }
 
 // checkReadable returns an error if this node cannot serve reads now.
-func (b *clientBackend) checkReadable() error {
+func (b *Backend) checkReadable() error {
 	if b.Active() {
 		b.o.activity.Wake()
 		if b.Guard.Paused() && !b.Gossip.Confirm() {
@@ -85,7 +85,7 @@ func (b *clientBackend) checkReadable() error {
 		return nil
 	}
 	if !b.o.StandbyReads {
-		return resp.Errorf("MASTERDOWN", "This node is a standby that serves no reads (standby_reads is off). (epoch %d, active %s)", b.Fence.Epoch(), b.OtherHolder())
+		return backend.Errorf("MASTERDOWN", "This node is a standby that serves no reads (standby_reads is off). (epoch %d, active %s)", b.Fence.Epoch(), b.OtherHolder())
 	}
 	return nil
 }
@@ -98,18 +98,18 @@ func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, don
 // ConfirmActive implements backend.Backend.
 //
 // It waits for the lease as long as a write waits for its acks.
-func (b *clientBackend) ConfirmActive() bool {
+func (b *Backend) ConfirmActive() bool {
 	b.o.activity.Wake()
 	return (!b.Guard.Paused() || b.Gossip.Confirm()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
 }
 
 // TryConfirmActive implements backend.Backend.
-func (b *clientBackend) TryConfirmActive() bool {
+func (b *Backend) TryConfirmActive() bool {
 	return !b.Guard.Paused() && (!b.o.Failover.ConfirmedReads && b.Lease.Live() || b.leases.leaseOptional())
 }
 
 // Ready implements backend.Backend.
-func (b *clientBackend) Ready() bool {
+func (b *Backend) Ready() bool {
 	if !b.Active() {
 		return true // a standby replies or refuses without blocking
 	}
@@ -123,7 +123,7 @@ func (g *Group) EndWait(w *backend.Waiter, why error) bool { return g.Seq.EndWai
 func (g *Group) Unwatch(w *backend.Watcher) { g.Seq.Unwatch(w) }
 
 // WaitAcked implements backend.Backend.
-func (b *clientBackend) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int {
+func (b *Backend) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int {
 	for {
 		changed := b.Commit.Wait()
 		if !b.historyContains(epoch, lsn) {
@@ -143,7 +143,7 @@ func (b *clientBackend) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.
 
 // historyContains reports whether the record that was written at lsn in epoch is still part of the
 // history.
-func (b *clientBackend) historyContains(epoch wal.Epoch, lsn wal.LSN) bool {
+func (b *Backend) historyContains(epoch wal.Epoch, lsn wal.LSN) bool {
 	if epoch == 0 || epoch == b.Fence.Epoch() {
 		return true
 	}
@@ -160,7 +160,7 @@ func (b *clientBackend) historyContains(epoch wal.Epoch, lsn wal.LSN) bool {
 }
 
 // countAcks returns the number of connected standbys on which lsn is durable.
-func (b *clientBackend) countAcks(lsn wal.LSN) int {
+func (b *Backend) countAcks(lsn wal.LSN) int {
 	n := 0
 	for _, s := range b.Sender.Standbys() {
 		if countsForWait(s) && s.Durable >= lsn {
@@ -176,7 +176,7 @@ func countsForWait(s replicate.StandbyStatus) bool { return s.Purpose == replica
 
 // Switchover implements backend.Backend. It writes an audit entry, as an operator's switchover
 // does.
-func (b *clientBackend) Switchover(ctx context.Context, to string) error {
+func (b *Backend) Switchover(ctx context.Context, to string) error {
 	done := API{b.Group}.Audit(admin.Caller{Node: b.o.Name, For: "a client"}, "switchover", "FAILOVER command, to "+cmp.Or(to, "any standby"))
 	_, err := b.Handover.Run(ctx, to, "FAILOVER command", nil)
 	done(err)
@@ -184,7 +184,7 @@ func (b *clientBackend) Switchover(ctx context.Context, to string) error {
 }
 
 // Status implements backend.Backend.
-func (b *clientBackend) Status() backend.Status {
+func (b *Backend) Status() backend.Status {
 	st := b.Fence.State()
 	s := backend.Status{
 		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.node.Identity.Incarnation, Version: b.o.Version,
@@ -245,15 +245,15 @@ func HostPort(addr string) (string, int) {
 }
 
 // Receipt implements backend.ReceiptChecker.
-func (b *clientBackend) Receipt(lsn wal.LSN) (wal.Position, error) { return b.History.Receipt(lsn) }
+func (b *Backend) Receipt(lsn wal.LSN) (wal.Position, error) { return b.History.Receipt(lsn) }
 
 // InHistory implements backend.ReceiptChecker.
-func (b *clientBackend) InHistory(p wal.Position) (backend.Verdict, string) {
+func (b *Backend) InHistory(p wal.Position) (backend.Verdict, string) {
 	return b.History.InHistory(p)
 }
 
-// setting implements server.Options.Setting.
-func (g *Group) setting(name string) (value string, ok bool) {
+// Setting implements server.Options.Setting.
+func (g *Group) Setting(name string) (value string, ok bool) {
 	st, err := g.State.Acquire()
 	if err != nil {
 		return "", false
@@ -265,4 +265,26 @@ func (g *Group) setting(name string) (value string, ok bool) {
 		g.logger.Warn("failed to read a replicated setting", "name", name, "error", err)
 	}
 	return value, ok && err == nil
+}
+
+// Changes implements feed.Source.
+func (g *Group) Changes() (log *wal.Log, visible wal.Position) { return g.Log, g.State.Applied() }
+
+// KeyCounts returns the number of keys in each non-empty database.
+func (g *Group) KeyCounts() (map[int]int64, error) {
+	st, err := g.State.Acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer g.State.Release()
+	v := st.View(time.Now())
+	all := map[int]int64{}
+	for db := range kv.Databases {
+		v.Use(db)
+		n, failed := v.Len()
+		if err = errors.Join(err, failed); n > 0 {
+			all[db] = n
+		}
+	}
+	return all, errors.Join(err, v.Close())
 }

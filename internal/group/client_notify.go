@@ -1,23 +1,45 @@
 package group
 
 import (
-	"context"
 	"sync/atomic"
 
 	"repld/internal/kv"
-	"repld/internal/redis/psyncserver"
-	"repld/internal/redis/rdbconv"
-	"repld/internal/redis/server"
 	"repld/wal"
 )
 
+// Server is the Redis server, as the group uses it.
+type Server interface {
+	// Applied reports frames that have become visible to clients.
+	Applied(frames []*wal.Frame)
+	// Expired reports that t deletes an expired key.
+	Expired(t *kv.Txn, row []byte)
+	// FieldsExpired reports that t removes expired fields of a hash.
+	FieldsExpired(t *kv.Txn, hash kv.ExpiringHash)
+	// Replaced reports that the whole state was replaced.
+	Replaced()
+	// Opened reports that this node now accepts writes.
+	Opened()
+	// Resigned reports that this node is no longer the active.
+	Resigned()
+	// DisconnectClients closes the client connections and returns their number.
+	DisconnectClients(reason string) int
+}
+
 // clientNotifier reports applied changes to the Redis server. It does nothing until SetServer has
 // been called.
-type clientNotifier struct{ atomic.Pointer[server.Server] }
+type clientNotifier struct{ server atomic.Pointer[Server] }
+
+// load returns the server, or nil if there is none yet.
+func (a *clientNotifier) load() Server {
+	if s := a.server.Load(); s != nil {
+		return *s
+	}
+	return nil
+}
 
 // applied reports frames that have become visible to clients.
 func (a *clientNotifier) applied(frames []*wal.Frame) {
-	if s := a.Load(); s != nil {
+	if s := a.load(); s != nil {
 		s.Applied(frames)
 	}
 }
@@ -25,53 +47,36 @@ func (a *clientNotifier) applied(frames []*wal.Frame) {
 // expire deletes a key if it has expired, and notifies the server.
 func (a *clientNotifier) expire(t *kv.Txn, row []byte) (bool, error) {
 	gone, err := t.DeleteExpired(row)
-	if s := a.Load(); gone && s != nil {
+	if s := a.load(); gone && s != nil {
 		s.Expired(t, row)
 	}
 	return gone, err
 }
 
-// loader returns a loader that writes imported data through the server's commands, or nil if there
-// is no server yet.
-func (a *clientNotifier) loader() *rdbconv.Loader {
-	if s := a.Load(); s != nil {
-		return s.Loader()
-	}
-	return nil
-}
-
 // fieldsExpired reports that expired fields of a hash were removed.
 func (a *clientNotifier) fieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {
-	if s := a.Load(); s != nil {
+	if s := a.load(); s != nil {
 		s.FieldsExpired(t, hash)
 	}
 }
 
 // stateReplaced reports that the whole state was replaced.
 func (a *clientNotifier) stateReplaced() {
-	if s := a.Load(); s != nil {
+	if s := a.load(); s != nil {
 		s.Replaced()
 	}
 }
 
 // opened reports that this node now accepts writes.
 func (a *clientNotifier) opened() {
-	if s := a.Load(); s != nil {
+	if s := a.load(); s != nil {
 		s.Opened()
 	}
 }
 
 // steppedDown reports that this node is no longer the active.
 func (a *clientNotifier) steppedDown() {
-	if s := a.Load(); s != nil {
+	if s := a.load(); s != nil {
 		s.Resigned()
 	}
-}
-
-// drain implements migrate.Options.Drain.
-func (a *clientNotifier) drain(ctx context.Context, id string) error {
-	if s := a.Load(); s != nil {
-		return s.Replicas().Drain(ctx, id)
-	}
-	return psyncserver.ErrNoLink
 }

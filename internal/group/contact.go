@@ -7,10 +7,10 @@ import (
 	"repld/replicate"
 )
 
-var _ backend.ContactReporter = (*clientBackend)(nil)
+var _ backend.ContactReporter = (*Backend)(nil)
 
 // Contact implements backend.ContactReporter.
-func (b *clientBackend) Contact() backend.Contact {
+func (b *Backend) Contact() backend.Contact {
 	if b.Active() {
 		serves := b.leases.leaseOptional() || b.leases.healthy()
 		return backend.Contact{Active: serves, Log: serves}

@@ -3,7 +3,7 @@ package group
 import (
 	"repld/internal/group/peers"
 	"repld/internal/kv"
-	"repld/internal/redis/resp"
+	"repld/internal/redis/backend"
 )
 
 // Versions before 0.2 cannot read the record format that collections need (wal.KindEffects2). The
@@ -29,7 +29,7 @@ func (r formatGate) allowNewRecords() error {
 		if spoke > 0 {
 			why = "runs an older version and must be upgraded"
 		}
-		return resp.Errorf("ERR", "lists, hashes, sets, sorted sets and databases other than 0 can be written only when all data nodes support them, but node %s %s. Nothing was done", peer, why)
+		return backend.Errorf("ERR", "lists, hashes, sets, sorted sets and databases other than 0 can be written only when all data nodes support them, but node %s %s. Nothing was done", peer, why)
 	}
 	r.requireNewRecords()
 	return nil

@@ -24,7 +24,6 @@ import (
 	"repld/internal/group/syncset"
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
-	"repld/internal/migrate"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
 	"repld/replicate"
@@ -36,7 +35,7 @@ import (
 // only its own dependencies (open.go, wiring.go, election_adapter.go).
 //
 // Four adapters expose the group: host to the role state machine, electionAdapter to the voter,
-// clientBackend to client sessions, and API to operators.
+// Backend to client sessions, and API to operators.
 type Group struct {
 	o       *Options
 	node    Node
@@ -67,7 +66,7 @@ type Group struct {
 	phases   *writes.Phases
 	notifier clientNotifier
 	expirer  *expiry.Expirer
-	Importer *migrate.Importer
+	importer Importer
 
 	// Peers and log replication.
 	Peers     *peers.Client // data nodes only

@@ -187,7 +187,7 @@ func (h host) OpenClients(epoch wal.Epoch) {
 	h.Seq.Start(w, epoch, overlay, h.Log.End().LSN)
 	h.Gate.openedEpoch.Store(uint64(epoch))
 	h.notifier.opened()
-	h.Importer.Opened()
+	h.importer.Opened()
 	h.o.Observer.Opened(epoch, h.Log)
 	h.Gate.open.Store(true)
 	h.Seq.Open()

@@ -1,13 +1,27 @@
 package group
 
 import (
+	"context"
 	"errors"
 	"time"
 
 	"repld/internal/kv"
-	"repld/internal/migrate"
 	"repld/internal/redis/backend"
 )
+
+// Importer loads data from Redis into the group. Package migrate implements it.
+type Importer interface {
+	// Run is the importer's task. It returns when ctx ends.
+	Run(ctx context.Context) error
+	// Opened is called before the sequencer admits a record of a new epoch.
+	Opened()
+	// ExpirySuspended reports whether expired keys must be left in place.
+	ExpirySuspended() bool
+	// Loading reports, on the active, whether the state holds an incomplete import.
+	Loading() bool
+	// Partial reports, on any node, whether state holds an incomplete import.
+	Partial(state *kv.ReadView) (bool, error)
+}
 
 // A client never reads an incomplete import (R24). An import can begin while a view is open, so an
 // unpinned view checks after each lookup of a key, and a pinned view checks its snapshot once.
@@ -20,8 +34,8 @@ type importCheck struct {
 }
 
 // refusePartial returns -LOADING for a state that holds an incomplete import.
-func refusePartial(state migrate.Settings) error {
-	partial, err := migrate.Partial(state)
+func (g *Group) refusePartial(state *kv.ReadView) error {
+	partial, err := g.importer.Partial(state)
 	if err == nil && partial {
 		return backend.Loading()
 	}
@@ -29,7 +43,7 @@ func refusePartial(state migrate.Settings) error {
 }
 
 // checkImport returns readErr, or else -LOADING if the view sees an incomplete import.
-func (v *readView) checkImport(readErr error) error {
+func (v *View) checkImport(readErr error) error {
 	switch {
 	case readErr != nil:
 		return readErr
@@ -37,18 +51,18 @@ func (v *readView) checkImport(readErr error) error {
 		return v.checked.err
 	case !v.b.Active():
 		return v.checkStandby()
-	case v.b.Importer.Loading():
+	case v.b.importer.Loading():
 		return backend.Loading()
 	}
 	return nil
 }
 
 // checkStandby reads the import mark, unless the state has not changed since the last check.
-func (v *readView) checkStandby() error {
+func (v *View) checkStandby() error {
 	changes := v.Changes()
 	if changes%2 != 0 || changes != v.checked.changes || v.store != v.checked.store {
 		other := v.store.View(time.Time{}) // the caller may still use the buffers of v
-		err := refusePartial(other)
+		err := v.b.refusePartial(other)
 		if closeErr := other.Close(); closeErr != nil {
 			err = errors.Join(err, closeErr)
 		}
@@ -58,42 +72,42 @@ func (v *readView) checkStandby() error {
 }
 
 // Pin implements backend.View.
-func (v *readView) Pin() error {
+func (v *View) Pin() error {
 	if err := v.ReadView.Pin(); err != nil {
 		return err
 	}
 	if !v.pinned {
-		v.pinned, v.checked = true, importCheck{err: refusePartial(v.ReadView)}
+		v.pinned, v.checked = true, importCheck{err: v.b.refusePartial(v.ReadView)}
 	}
 	return v.checked.err
 }
 
 // Get implements backend.View.
-func (v *readView) Get(key []byte) (kv.Entry, bool, error) {
+func (v *View) Get(key []byte) (kv.Entry, bool, error) {
 	e, ok, err := v.ReadView.Get(key)
 	return e, ok, v.checkImport(err)
 }
 
 // Lookup implements backend.View.
-func (v *readView) Lookup(key []byte) (kv.Entry, bool, error) {
+func (v *View) Lookup(key []byte) (kv.Entry, bool, error) {
 	e, ok, err := v.ReadView.Lookup(key)
 	return e, ok, v.checkImport(err)
 }
 
 // Exists implements backend.View.
-func (v *readView) Exists(key []byte) (bool, error) {
+func (v *View) Exists(key []byte) (bool, error) {
 	ok, err := v.ReadView.Exists(key)
 	return ok, v.checkImport(err)
 }
 
 // Len implements backend.View.
-func (v *readView) Len() (int64, error) {
+func (v *View) Len() (int64, error) {
 	n, err := v.ReadView.Len()
 	return n, v.checkImport(err)
 }
 
 // Iter implements backend.View.
-func (v *readView) Iter(o kv.RangeOptions) (kv.Iterator, error) {
+func (v *View) Iter(o kv.RangeOptions) (kv.Iterator, error) {
 	it, err := v.ReadView.Iter(o)
 	if err != nil {
 		return nil, err

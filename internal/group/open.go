@@ -25,7 +25,6 @@ import (
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
 	"repld/internal/kv"
-	"repld/internal/migrate"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
 	"repld/internal/redis/backend"
@@ -49,6 +48,8 @@ type Node struct {
 	Fail func(error)
 	// Opens the sandbox node of a drill.
 	Fork func(*Options, drill.Sandbox) (drill.Fork, error)
+	// Creates the group's importer. Open calls it once the state and the sequencer exist.
+	NewImporter func(*Group) Importer
 	// Returns open connections and total commands executed.
 	Load func() (clients int, commands uint64)
 
@@ -227,7 +228,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	}
 	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.StreamEnded, g.logger)
 	g.Follower.beforeStream = g.beforeFollowing
-	g.Importer = migrate.New(g.importerOptions())
+	g.importer = g.node.NewImporter(g)
 	g.expirer = g.newExpirer()
 	g.Fence.OnRise(g.onEpochAdvanced)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{

@@ -10,7 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/election"
-	"repld/internal/redis/resp"
+	"repld/internal/redis/backend"
 )
 
 // leasePolicy decides whether the active may reply to clients, based on its own lease and those of
@@ -99,5 +99,5 @@ func (g *Group) Renew() {
 
 // errNoLease returns the error for a read on an active that may have been deposed.
 func (l *leasePolicy) errNoLease() error {
-	return resp.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because too few voters confirmed it. Another node may be active now. (reads: linearizable)", l.fence.Epoch())
+	return backend.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because too few voters confirmed it. Another node may be active now. (reads: linearizable)", l.fence.Epoch())
 }

@@ -3,13 +3,13 @@ package group
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"repld/failover"
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
-	"repld/internal/redis/server"
 )
 
 // Task is a long-running goroutine of a node or a group.
@@ -35,7 +35,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "gossip", Run: g.Gossip.run},
 		{Name: "roster", Run: g.Roster.Run},
 		{Name: "expiry", Run: g.expirer.Run},
-		{Name: "import", Run: g.Importer.Run},
+		{Name: "import", Run: g.importer.Run},
 		{Name: "disk space reclamation", Run: disk.Shrink},
 		{Name: "log trimming", Run: g.Store.Trim},
 		{Name: "scrub", Run: g.Scrub.Run},
@@ -81,10 +81,8 @@ func (g *Group) Tasks() (role, services []Task) {
 // PeerConnected notifies the group that a session with a peer was established.
 func (g *Group) PeerConnected() { g.Gossip.onPeerConnected() }
 
-// ConfigureServer sets the options through which the Redis server uses the group.
-func (g *Group) ConfigureServer(o *server.Options) {
-	o.Backend, o.OnReply, o.ClockCorrection, o.Setting = NewBackend(g), g.phases.Replied, g.Voter.Clocks.Correction, g.setting
-}
+// Replied records the duration of a write's reply phase. It implements server.Options.OnReply.
+func (g *Group) Replied(d time.Duration) { g.phases.Replied(d) }
 
 // Leave marks this node as shutting down. It will not accept writes again.
 func (g *Group) Leave() { g.stopping.Store(true) }
@@ -119,7 +117,7 @@ func (g *Group) runToken(ctx context.Context) error {
 func (g *Group) SetHooks(o hooks.Options) { g.hooks.Set(o) }
 
 // SetServer sets the Redis server that is notified of changes.
-func (g *Group) SetServer(clients *server.Server) { g.notifier.Store(clients) }
+func (g *Group) SetServer(clients Server) { g.notifier.server.Store(&clients) }
 
 // watchPeerIdentities monitors handshakes that fail because of a node's identity. A standby that is
 // refused as a clone cannot know what the other process acknowledged in its name, so it ceases to

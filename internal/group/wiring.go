@@ -9,8 +9,6 @@ import (
 	"repld/internal/group/expiry"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
-	"repld/internal/migrate"
-	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
@@ -29,7 +27,7 @@ func (g *Group) newDiskWatcher() *diskspace.Watcher {
 
 func (g *Group) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
-		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Suspended: g.Importer.ExpirySuspended, Remove: g.notifier.expire, FieldsRemoved: g.notifier.fieldsExpired, Activity: g.o.activity, Logger: g.logger,
+		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Suspended: g.importer.ExpirySuspended, Remove: g.notifier.expire, FieldsRemoved: g.notifier.fieldsExpired, Activity: g.o.activity, Logger: g.logger,
 	})
 }
 
@@ -96,21 +94,4 @@ func (g *Group) newDrillRunner() *drill.Runner {
 		o.Detect = g.o.Failover.Suspect
 	}
 	return drill.New(o)
-}
-
-func (g *Group) importerOptions() migrate.Options {
-	return migrate.Options{
-		Submit: g.Seq.Submit, BlockClients: g.Seq.BlockClients, Active: g.Active, Setting: g.setting, Loader: g.notifier.loader, Keys: g.keyCounts, Dir: g.o.Dir, CheckSpace: g.checkSpoolSpace, Cluster: g.o.Cluster, Logger: g.logger,
-		Drain: g.notifier.drain, Sandbox: g.o.Sandbox,
-		Audit: func(what string) func(error) {
-			return API{g}.Audit(admin.Caller{Node: g.o.Name, For: "a client"}, "import", what)
-		},
-		Alarm: func(text string) {
-			if text == "" {
-				g.Alarms.Clear(alarmImport)
-			} else {
-				g.Alarms.Raise(alarmImport, text)
-			}
-		},
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"repld/internal/group/peers"
-	"repld/internal/redis/server"
 )
 
 // writeGate records whether this node accepts client writes, and notifies other components when it
@@ -39,7 +38,7 @@ func (g *writeGate) close() {
 // node accepts writes, because many clients look for the new active only after a disconnect.
 // Connections opened after the step-down are closed too. Writes in flight already got an unknown
 // outcome at the step-down (R13).
-func (g *writeGate) DisconnectAfterFailover(ctx context.Context, clients *server.Server) error {
+func (g *writeGate) DisconnectAfterFailover(ctx context.Context, clients Server) error {
 	for {
 		news := g.roster.Changed()
 		if left := g.closedEpoch.Load(); left != 0 {

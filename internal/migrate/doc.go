@@ -1,4 +1,4 @@
-// Package migrate brings into a group what a Redis or Valkey holds.
+// Package migrate imports data from Redis or Valkey into a group, and exports it as an RDB file.
 //
 // # Guarantees
 //

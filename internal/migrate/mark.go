@@ -63,6 +63,9 @@ func Partial(state Settings) (bool, error) {
 	return ok && m.partial(), err
 }
 
+// Partial implements group.Importer.
+func (*Importer) Partial(state *kv.ReadView) (bool, error) { return Partial(state) }
+
 func markOf(state Settings) (mark, bool, error) {
 	text, ok, err := state.Setting(markSetting)
 	if err != nil || !ok {

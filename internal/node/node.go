@@ -22,6 +22,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
+	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/redis/acl"
@@ -41,6 +42,7 @@ type Node struct {
 	origin     *origin.Guard
 	mesh       *replicate.Mesh
 	group      *group.Group
+	importer   *migrate.Importer
 	server     *server.Server
 	admin      http.Handler
 	events     *events.Log
@@ -113,6 +115,10 @@ func Open(o Options) (_ *Node, err error) {
 	n.group, err = group.Open(&n.o.Options, group.Node{
 		Identity: n.id, Fresh: fresh, Mesh: n.mesh, RepairMesh: func() (*replicate.Mesh, error) { return replicate.NewMesh(n.meshOptions(nil)) },
 		Logger: logger, Members: n.members, Origin: n.origin, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.clientLoad, CertificateExpiry: n.o.certificateExpiry,
+		NewImporter: func(g *group.Group) group.Importer {
+			n.importer = n.newImporter(g, logger)
+			return n.importer
+		},
 	})
 	if err != nil {
 		return nil, err
@@ -142,7 +148,9 @@ func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 
 func (n *Node) newServers() (err error) {
 	opts := n.o.Client
-	n.group.ConfigureServer(&opts)
+	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer}
+	opts.OnReply, opts.Setting = n.group.Replied, n.group.Setting
+	opts.ClockCorrection = n.group.Voter.Clocks.Correction
 	opts.Logger = n.logger
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
 	n.forwarder = &forwarder{Group: n.group, node: n.o.Name, name: n.o.Group}
@@ -156,7 +164,7 @@ func (n *Node) newServers() (err error) {
 	}
 	n.group.SetServer(n.server)
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
-	n.admin = admin.NewHandler(n.group.API(), n.logger)
+	n.admin = admin.NewHandler(n.newAdminAPI(), n.logger)
 	n.mesh.HandleLink(replicate.LinkJoin, n.invite)
 	return n.sentinelService.open(&n.o, n.group.Roster, n.group.Renew, n.group.API(), n.logLimiter, n.logger)
 }

@@ -16,9 +16,9 @@ import (
 // root is the repository's root, relative to this package.
 const root = "../.."
 
-// layers maps each layer of the repository to the layers that it may import. A package belongs to
-// the layer with the longest matching path prefix. Within a layer, Go's ban on import cycles is the
-// only rule.
+// layers maps each layer of the repository to the layers and single packages that it may import. A
+// package belongs to the layer with the longest matching path prefix. Within a layer, Go's ban on
+// import cycles is the only rule.
 var layers = map[string][]string{
 	"internal/base":       {},
 	"client":              {},
@@ -32,8 +32,9 @@ var layers = map[string][]string{
 	"internal/redis":      {"internal/lua", "internal/base", "wal", "internal/kv", "internal/collection"},
 	"internal/operate":    {"internal/base", "wal"},
 	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv"},
-	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive"},
-	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group"},
+	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive"},
+	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
+	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/migrate"},
 	"internal/torture":    {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
 		"internal/torture"},
@@ -52,6 +53,11 @@ func layerOf(pkg string) string {
 	return layer
 }
 
+func mayImport(layer, pkg string) bool {
+	to := layerOf(pkg)
+	return to == layer || slices.Contains(layers[layer], to) || slices.Contains(layers[layer], pkg)
+}
+
 // TestImportDirection enforces the import rules in layers. Every package must belong to a layer.
 func TestImportDirection(t *testing.T) {
 	eachFile(t, func(path, pkg string, imports []string) {
@@ -67,7 +73,7 @@ func TestImportDirection(t *testing.T) {
 			if layer == "internal/torture" && layerOf(inner) == "internal/testutil" {
 				continue // the torture is a test tool
 			}
-			if to := layerOf(inner); ours && to != layer && !slices.Contains(layers[layer], to) {
+			if ours && !mayImport(layer, inner) {
 				t.Errorf("%s: package %s must not import %s", path, pkg, inner)
 			}
 			if inner == "internal/operate/config" && layer != "cmd" {

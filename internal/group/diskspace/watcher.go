@@ -19,7 +19,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
-	"repld/internal/redis/resp"
+	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
@@ -163,7 +163,7 @@ func (w *Watcher) report(free int64, inodes uint64) {
 	text := fmt.Sprintf("the disk is nearly full (%s): only reads and deletions such as DEL and FLUSHALL are accepted; free up disk space, and writes resume automatically", what)
 	if w.o.Alarms.Get(Alarm) != text {
 		w.o.Alarms.Raise(Alarm, text)
-		w.o.Seq.SetDiskFull(resp.Errorf("OOM", "command not allowed: %s", text))
+		w.o.Seq.SetDiskFull(backend.Errorf("OOM", "command not allowed: %s", text))
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"repld/internal/redis/resp"
+	"repld/internal/redis/backend"
 )
 
 // admit returns with s.mu locked and the gate open, or with an error and s.mu unlocked.
@@ -35,7 +35,7 @@ func (s *Sequencer) admit(ctx context.Context) error {
 		select {
 		case <-resumed:
 		case <-ctx.Done():
-			return resp.Errorf("TRYAGAIN", "writes are paused for a switchover, nothing was written: %v", context.Cause(ctx))
+			return backend.Errorf("TRYAGAIN", "writes are paused for a switchover, nothing was written: %v", context.Cause(ctx))
 		}
 	}
 }
@@ -81,12 +81,12 @@ func (s *Sequencer) awaitCapacity(ctx context.Context) error {
 	case <-late.C:
 	case <-ctx.Done():
 	}
-	return resp.Errorf("NOREPLICAS", "Not enough good replicas to write. (%d bytes of earlier writes are not committed yet; nothing was written)", bytes)
+	return backend.Errorf("NOREPLICAS", "Not enough good replicas to write. (%d bytes of earlier writes are not committed yet; nothing was written)", bytes)
 }
 
 func admissionError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return resp.Errorf("TRYAGAIN", "the log's queue is full, nothing was written: %v", context.Cause(ctx))
+		return backend.Errorf("TRYAGAIN", "the log's queue is full, nothing was written: %v", context.Cause(ctx))
 	}
-	return resp.Errorf("MASTERDOWN", "the log is not accepting writes: %v", err)
+	return backend.Errorf("MASTERDOWN", "the log is not accepting writes: %v", err)
 }

@@ -7,7 +7,6 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/resp"
 	"repld/wal"
 )
 
@@ -68,9 +67,9 @@ func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
 	lsn, err := b.s.writer.Load().Append(kind, payload)
 	switch {
 	case errors.Is(err, wal.ErrTooLarge):
-		return 0, resp.Errorf("ERR", "%v", err)
+		return 0, backend.Errorf("ERR", "%v", err)
 	case err != nil:
-		b.err = resp.Errorf("MASTERDOWN", "the log is not accepting writes: %v", err)
+		b.err = backend.Errorf("MASTERDOWN", "the log is not accepting writes: %v", err)
 		return 0, b.err
 	case lsn != b.s.mu.last+1:
 		panic(fmt.Sprintf("node: record got lsn %d after %d", lsn, b.s.mu.last))

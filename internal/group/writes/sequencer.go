@@ -11,7 +11,6 @@ import (
 	"repld/internal/base/quiesce"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/resp"
 	"repld/wal"
 )
 
@@ -27,7 +26,7 @@ type Sequencer struct {
 	activity        *quiesce.Signal
 	watches         backend.WatchTable
 	// Error for each record; nil while there is disk space.
-	diskFull     atomic.Pointer[resp.Error]
+	diskFull     atomic.Pointer[backend.Error]
 	allowDeletes atomic.Bool                // accept deletions while the disk is full
 	writer       atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
 
@@ -292,7 +291,7 @@ func (s *Sequencer) Uncommitted() int64 { return s.replies.bytes.Load() }
 
 // SetDiskFull rejects records with why because the disk is nearly full. A nil error accepts them
 // again.
-func (s *Sequencer) SetDiskFull(why *resp.Error) { s.diskFull.Store(why) }
+func (s *Sequencer) SetDiskFull(why *backend.Error) { s.diskFull.Store(why) }
 
 // DiskFull reports whether records are rejected for lack of disk space.
 func (s *Sequencer) DiskFull() bool { return s.diskFull.Load() != nil }

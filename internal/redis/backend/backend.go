@@ -22,7 +22,7 @@ type Backend interface {
 	//
 	//   - nil: everything that fn read and wrote is committed and applied. lsn is the last record
 	//     that the submission depends on.
-	//   - *resp.Error: the submission was refused. fn did not run, or none of its writes reached
+	//   - *Error: the submission was refused. fn did not run, or none of its writes reached
 	//     the log.
 	//   - any other error, usually ErrUnknown: the outcome is unknown (R13).
 	//

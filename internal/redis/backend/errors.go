@@ -7,6 +7,12 @@ import (
 	"repld/wal"
 )
 
+// Error is an error that a client receives as a reply with the given code.
+type Error = resp.Error
+
+// Errorf returns an Error with a code such as MASTERDOWN and a formatted message.
+func Errorf(code, format string, args ...any) *Error { return resp.Errorf(code, format, args...) }
+
 // ErrUnknown is passed to the done callback of a submission that may or may not be committed (R13).
 var ErrUnknown = errors.New("the outcome of this write is unknown")
 
@@ -15,21 +21,21 @@ var ErrClosed = errors.New("server closed")
 
 // ReadOnly returns the error for a write on a node that is not the active. The text begins like
 // that of Redis, because clients match it, and adds the epoch and the active ("" if unknown).
-func ReadOnly(epoch wal.Epoch, active string) *resp.Error {
+func ReadOnly(epoch wal.Epoch, active string) *Error {
 	if active == "" {
-		return resp.Errorf("READONLY", "You can't write against a read only replica. (epoch %d, the active is not known)", epoch)
+		return Errorf("READONLY", "You can't write against a read only replica. (epoch %d, the active is not known)", epoch)
 	}
-	return resp.Errorf("READONLY", "You can't write against a read only replica. (epoch %d, active %s)", epoch, active)
+	return Errorf("READONLY", "You can't write against a read only replica. (epoch %d, active %s)", epoch, active)
 }
 
 // Loading returns the error for commands that need the state while the node is recovering.
-func Loading() *resp.Error { return resp.Errorf("LOADING", "Redis is loading the dataset in memory") }
+func Loading() *Error { return Errorf("LOADING", "Redis is loading the dataset in memory") }
 
 // MasterDown returns the error for a read on a standby that may not serve stale state.
-func MasterDown() *resp.Error {
-	return resp.Errorf("MASTERDOWN", "Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
+func MasterDown() *Error {
+	return Errorf("MASTERDOWN", "Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
 }
 
 // NoReplicas returns the error for a write that was not applied because too few standbys are
 // available.
-func NoReplicas() *resp.Error { return resp.Errorf("NOREPLICAS", "Not enough good replicas to write.") }
+func NoReplicas() *Error { return Errorf("NOREPLICAS", "Not enough good replicas to write.") }

@@ -1,0 +1,83 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"repld/internal/group"
+	"repld/internal/migrate"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/psyncserver"
+	"repld/internal/redis/rdbconv"
+)
+
+// adminAPI is the group's admin API, extended with import and export.
+type adminAPI struct {
+	group.API
+	admin.ImportExportHandler
+}
+
+// admin.NewHandler discovers this optional interface at run time.
+var _ admin.ImportExportHandler = adminAPI{}
+
+func (n *Node) newAdminAPI() adminAPI {
+	g := n.group
+	return adminAPI{g.API(), &migrate.Handler{
+		Node: n.o.Name, Importer: n.importer, Group: group.NewBackend(g), Peers: g.Peers,
+		Applied: g.State.Applied,
+	}}
+}
+
+// alarmImport is raised while a live import cannot replicate from its Redis source.
+const alarmImport = "import"
+
+// newImporter creates the importer of g. It runs during group.Open, before n.group and n.server are
+// set.
+func (n *Node) newImporter(g *group.Group, logger *slog.Logger) *migrate.Importer {
+	return migrate.New(migrate.Options{
+		Submit: g.Seq.Submit, BlockClients: g.Seq.BlockClients, Active: g.Active,
+		Setting: g.Setting, Keys: g.KeyCounts,
+		Loader: n.importLoader, Drain: n.drainReplica, CheckSpace: n.checkSpoolSpace,
+		Dir: n.o.Dir, Cluster: n.o.Cluster, Sandbox: n.o.Sandbox, Logger: logger,
+		Audit: func(what string) func(error) {
+			return g.API().Audit(admin.Caller{Node: n.o.Name, For: "a client"}, "import", what)
+		},
+		Alarm: func(text string) {
+			if text == "" {
+				g.Alarms.Clear(alarmImport)
+			} else {
+				g.Alarms.Raise(alarmImport, text)
+			}
+		},
+	})
+}
+
+// importLoader implements migrate.Options.Loader.
+func (n *Node) importLoader() *rdbconv.Loader {
+	if n.server == nil {
+		return nil
+	}
+	return n.server.Loader()
+}
+
+// drainReplica implements migrate.Options.Drain.
+func (n *Node) drainReplica(ctx context.Context, id string) error {
+	if n.server == nil {
+		return psyncserver.ErrNoLink
+	}
+	return n.server.Replicas().Drain(ctx, id)
+}
+
+// checkSpoolSpace returns an error if a spool file of the given size must not grow further, because
+// the log and the state need the remaining disk space.
+func (n *Node) checkSpoolSpace(bytes int64) error {
+	free, err := n.o.FS.GetDiskUsage(n.o.Dir)
+	if err != nil {
+		return err
+	}
+	if least := uint64(2*n.o.DiskReserve + 64<<20); free.AvailBytes < least {
+		return fmt.Errorf("only %d MiB of disk space is free, with %d MiB of data from the source buffered on disk; free up disk space", free.AvailBytes>>20, bytes>>20)
+	}
+	return nil
+}
