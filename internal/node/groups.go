@@ -15,7 +15,6 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/heartbeat"
 	"repld/internal/group/peers"
-	"repld/internal/node/port"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/sentinel"
 	"repld/replicate"
@@ -36,7 +35,7 @@ type Hosted interface {
 type Groups struct {
 	sentinelService
 	o                 GroupsOptions
-	peers, heartbeats port.Port
+	peers, heartbeats sharedPort
 	roundRobin        heartbeat.RoundRobin
 	entries           map[string]*atomic.Pointer[groupEntry]
 }
@@ -134,7 +133,7 @@ func (o *Options) bindMeshToGroup(m *replicate.MeshOptions) {
 			if err != nil {
 				return nil, err
 			}
-			if err := port.WriteGroupHeader(c, name); err != nil {
+			if err := writeGroupHeader(c, name); err != nil {
 				return nil, errors.Join(err, c.Close())
 			}
 			return c, nil
@@ -143,7 +142,7 @@ func (o *Options) bindMeshToGroup(m *replicate.MeshOptions) {
 	if o.Groups == nil {
 		return
 	}
-	for listen, p := range map[*func() (net.Listener, error)]*port.Port{&m.Listen: &o.Groups.peers, &m.LinkListen: &o.Groups.heartbeats} {
+	for listen, p := range map[*func() (net.Listener, error)]*sharedPort{&m.Listen: &o.Groups.peers, &m.LinkListen: &o.Groups.heartbeats} {
 		if open := *listen; open != nil {
 			*listen = func() (net.Listener, error) { return p.Listen(name, open) }
 		}

@@ -1,12 +1,4 @@
-// Package port multiplexes the peer connections of a process's groups on one address.
-//
-// A connection for a named group begins, before TLS, with
-//
-//	"GRP1" | length u8 | name
-//
-// Any other connection belongs to the group "", for compatibility with versions without groups. The
-// name is used only for routing. The handshake verifies the group.
-package port
+package node
 
 import (
 	"context"
@@ -21,7 +13,7 @@ import (
 )
 
 const (
-	magic = "GRP1"
+	groupHeaderMagic = "GRP1"
 	// maxUnrouted limits the connections that have not sent their group yet. Each has routeTimeout
 	// to do so.
 	maxUnrouted  = 256
@@ -29,39 +21,46 @@ const (
 	acceptRetry  = 50 * time.Millisecond
 )
 
-// WriteGroupHeader writes the header that routes c to the named group.
-func WriteGroupHeader(c net.Conn, group string) error {
-	_, err := c.Write(append(append([]byte(magic), byte(len(group))), group...))
+// writeGroupHeader writes the header that routes c to the named group.
+func writeGroupHeader(c net.Conn, group string) error {
+	_, err := c.Write(append(append([]byte(groupHeaderMagic), byte(len(group))), group...))
 	return err
 }
 
-// Port is a TCP port shared by several groups. It stays open while any group listens, because peers
-// treat a refused connection as proof that all groups are dead (R14). The zero value is ready to
-// use.
-type Port struct {
+// sharedPort multiplexes the peer connections of a process's groups on one TCP port. It stays open
+// while any group listens, because peers treat a refused connection as proof that all groups are
+// dead (R14). The zero value is ready to use.
+//
+// A connection for a named group begins, before TLS, with
+//
+//	"GRP1" | length u8 | name
+//
+// Any other connection belongs to the group "", for compatibility with versions without groups. The
+// name is used only for routing. The handshake verifies the group.
+type sharedPort struct {
 	mu     sync.Mutex
 	shared net.Listener
-	groups map[string]*listener
+	groups map[string]*groupListener
 }
 
 // Listen returns a group's listener. The first call opens the port with open, which must return a
 // TCP listener.
-func (p *Port) Listen(group string, open func() (net.Listener, error)) (_ net.Listener, err error) {
+func (p *sharedPort) Listen(group string, open func() (net.Listener, error)) (_ net.Listener, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.groups) == 0 {
 		if p.shared, err = open(); err != nil {
 			return nil, err
 		}
-		p.groups = map[string]*listener{}
+		p.groups = map[string]*groupListener{}
 		go p.accept(p.shared)
 	}
-	l := &listener{Listener: p.shared, port: p, group: group, conns: make(chan net.Conn), closed: make(chan struct{})}
+	l := &groupListener{Listener: p.shared, port: p, group: group, conns: make(chan net.Conn), closed: make(chan struct{})}
 	p.groups[group] = l
 	return l, nil
 }
 
-func (p *Port) accept(l net.Listener) {
+func (p *sharedPort) accept(l net.Listener) {
 	limiter := connlimit.New(connlimit.Options{Max: maxUnrouted, WaitWhenFull: true})
 	for {
 		c, err := l.Accept()
@@ -84,9 +83,9 @@ func (p *Port) accept(l net.Listener) {
 }
 
 // routeConn passes c to its group and reports whether the group accepted it.
-func (p *Port) routeConn(c net.Conn) bool {
+func (p *sharedPort) routeConn(c net.Conn) bool {
 	_ = c.SetReadDeadline(time.Now().Add(routeTimeout))
-	group, err := readGroup(c)
+	group, err := readGroupHeader(c)
 	_ = c.SetReadDeadline(time.Time{})
 	p.mu.Lock()
 	l := p.groups[group]
@@ -103,22 +102,22 @@ func (p *Port) routeConn(c net.Conn) bool {
 	return false
 }
 
-func readGroup(c net.Conn) (string, error) {
-	if first, err := peek(c); err != nil || first != magic[0] {
+func readGroupHeader(c net.Conn) (string, error) {
+	if first, err := peekByte(c); err != nil || first != groupHeaderMagic[0] {
 		return "", err
 	}
-	var head [len(magic) + 1]byte
-	if _, err := io.ReadFull(c, head[:]); err != nil || string(head[:len(magic)]) != magic {
+	var head [len(groupHeaderMagic) + 1]byte
+	if _, err := io.ReadFull(c, head[:]); err != nil || string(head[:len(groupHeaderMagic)]) != groupHeaderMagic {
 		return "", errors.New("not a repld peer")
 	}
-	name := make([]byte, head[len(magic)])
+	name := make([]byte, head[len(groupHeaderMagic)])
 	_, err := io.ReadFull(c, name)
 	return string(name), err
 }
 
-// peek returns the next byte without consuming it, so c needs no wrapper that would hide its fast
-// paths.
-func peek(c net.Conn) (byte, error) {
+// peekByte returns the next byte without consuming it, so c needs no wrapper that would hide its
+// fast paths.
+func peekByte(c net.Conn) (byte, error) {
 	raw, err := c.(syscall.Conn).SyscallConn()
 	if err != nil {
 		return 0, err
@@ -131,16 +130,17 @@ func peek(c net.Conn) (byte, error) {
 	return b[0], err
 }
 
-type listener struct {
+// groupListener accepts the connections that a sharedPort routes to one group.
+type groupListener struct {
 	net.Listener // for its address
-	port         *Port
+	port         *sharedPort
 	group        string
 	conns        chan net.Conn
 	closed       chan struct{}
 	once         sync.Once
 }
 
-func (l *listener) Accept() (net.Conn, error) {
+func (l *groupListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -149,7 +149,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *listener) Close() (err error) {
+func (l *groupListener) Close() (err error) {
 	l.once.Do(func() {
 		p := l.port
 		p.mu.Lock()
