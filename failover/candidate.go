@@ -65,9 +65,9 @@ func (m *Machine) surveyDone(ev SurveyDone) {
 			History: p.plan.History, Forgotten: p.plan.Forgotten}})
 }
 
-func (m *Machine) decisionInput(answers []Answer, fenced wal.Epoch, next wal.SyncSet) Situation {
+func (m *Machine) decisionInput(answers []Answer, fenced wal.Epoch, next wal.SyncSet) DecisionInput {
 	o := m.promotion.options
-	return Situation{Candidate: m.o.Node, Nodes: m.promotion.nodes, Answers: answers, Token: m.promotion.token, Shared: m.o.Shared,
+	return DecisionInput{Candidate: m.o.Node, Nodes: m.promotion.nodes, Answers: answers, Token: m.promotion.token, Shared: m.o.Shared,
 		Next: next, Vacant: o.Vacant, Shrink: o.Shrink, Fenced: fenced, AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}
 }
 

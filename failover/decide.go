@@ -33,7 +33,7 @@ import (
 // Blank nodes and non-voters never count (R11). Neither does a node whose log is behind a position
 // that a peer has observed for it. If all data nodes respond and are blank, the cluster bootstraps
 // without consent.
-func Decide(s Situation) Plan { return rule{}.decide(s) }
+func Decide(s DecisionInput) Plan { return rule{}.decide(s) }
 
 // rule lets tests disable one clause of the promotion rule at a time, to show that each is needed.
 // The zero value is R5.
@@ -49,7 +49,7 @@ type rule struct {
 // ruleEval holds the state of one evaluation of the promotion rule.
 type ruleEval struct {
 	rule
-	Situation
+	DecisionInput
 	plan     Plan
 	answers  map[string]Answer
 	tenures  []Tenure // by descending epoch, excluding the one being granted
@@ -59,8 +59,8 @@ type ruleEval struct {
 	otherStoreUntil wal.Epoch // up to this epoch, sync sets may have changed in another token store
 }
 
-func (r rule) decide(s Situation) Plan {
-	q := &ruleEval{rule: r, Situation: s, answers: make(map[string]Answer, len(s.Answers))}
+func (r rule) decide(s DecisionInput) Plan {
+	q := &ruleEval{rule: r, DecisionInput: s, answers: make(map[string]Answer, len(s.Answers))}
 	for _, a := range s.Answers {
 		q.answers[a.Node] = a
 	}

@@ -42,8 +42,8 @@ type oneEpoch struct {
 	blank                   int
 }
 
-func (c oneEpoch) decisionInput(candidate int, shared bool) Situation {
-	s := Situation{Candidate: names[candidate], Nodes: names[:c.n], Shared: shared}
+func (c oneEpoch) decisionInput(candidate int, shared bool) DecisionInput {
+	s := DecisionInput{Candidate: names[candidate], Nodes: names[:c.n], Shared: shared}
 	if shared {
 		// An empty store would be treated as not shared.
 		s.Token = Record{Rev: 1, Epoch: 1, Holder: "a"}
@@ -169,11 +169,11 @@ func TestDecideAllows(t *testing.T) {
 	}
 }
 
-func threeNodes(k int) Situation {
+func threeNodes(k int) DecisionInput {
 	return oneEpoch{n: 3, k: k, acked: 6, answers: 7}.decisionInput(1, false)
 }
 
-func withUnreachable(s Situation, nodes ...string) Situation {
+func withUnreachable(s DecisionInput, nodes ...string) DecisionInput {
 	s.Answers = slices.Clone(s.Answers)
 	for i, a := range s.Answers {
 		if slices.Contains(nodes, a.Node) {
@@ -187,8 +187,8 @@ func TestDecideTable(t *testing.T) {
 	two := 2
 	for _, c := range []struct {
 		name    string
-		s       Situation
-		change  func(*Situation)
+		s       DecisionInput
+		change  func(*DecisionInput)
 		allowed bool
 		want    string // part of a reason, or of the loss with consent
 	}{
@@ -196,13 +196,13 @@ func TestDecideTable(t *testing.T) {
 		{name: "holder and one standby gone", s: withUnreachable(threeNodes(1), "a", "c"), want: "or 2 of [b c]"},
 		{name: "k = 0 and the holder gone", s: withUnreachable(threeNodes(0), "a"), want: "epoch 1: its active a"},
 		{name: "k = 0 and the holder there", s: withUnreachable(threeNodes(0), "c"), allowed: true},
-		{name: "consent", s: withUnreachable(threeNodes(0), "a"), change: func(s *Situation) { s.AllowDataLoss = true }, allowed: true, want: "consented to data loss: unknown beyond LSN 2"},
-		{name: "consent, committed is known", s: withUnreachable(threeNodes(1), "a", "c"), change: func(s *Situation) {
+		{name: "consent", s: withUnreachable(threeNodes(0), "a"), change: func(s *DecisionInput) { s.AllowDataLoss = true }, allowed: true, want: "consented to data loss: unknown beyond LSN 2"},
+		{name: "consent, committed is known", s: withUnreachable(threeNodes(1), "a", "c"), change: func(s *DecisionInput) {
 			s.AllowDataLoss = true
 			s.Answers[1].Committed = 9
 		}, allowed: true, want: "LSN 3 to 9, unknown beyond"},
-		{name: "committed beyond every log", s: threeNodes(1), change: func(s *Situation) { s.Answers[2].Committed = 9 }, want: "LSN 9 was committed"},
-		{name: "two histories", s: withUnreachable(threeNodes(1), "a"), change: func(s *Situation) { s.Answers[2].Position.Hash = 77 }, want: "two histories of epoch 1"},
+		{name: "committed beyond every log", s: threeNodes(1), change: func(s *DecisionInput) { s.Answers[2].Committed = 9 }, want: "LSN 9 was committed"},
+		{name: "two histories", s: withUnreachable(threeNodes(1), "a"), change: func(s *DecisionInput) { s.Answers[2].Position.Hash = 77 }, want: "two histories of epoch 1"},
 		// b and c were promoted concurrently, and each granted epoch 2 to itself. Both grants
 		// count, as does a's. After a power cut of all machines, the log tails are in doubt. Grants
 		// stay valid, and the logs count once every node responds (R8).
@@ -212,18 +212,18 @@ func TestDecideTable(t *testing.T) {
 		{name: "epoch granted twice, all there", s: threeNodes(1), change: withContestedEpoch, allowed: true},
 		{name: "epoch granted twice, the old holder gone", s: withUnreachable(threeNodes(1), "a"), change: withContestedEpoch, allowed: true},
 		{name: "epoch granted twice, a rival gone", s: withUnreachable(threeNodes(1), "a", "c"), change: withContestedEpoch, want: "epoch 2: its active b, and 1 of [a c]"},
-		{name: "next set cannot commit", s: withUnreachable(threeNodes(1), "a"), change: func(s *Situation) { s.Next.K = two }, want: "nothing could be committed"},
-		{name: "blank candidate", s: threeNodes(1), change: func(s *Situation) {
+		{name: "next set cannot commit", s: withUnreachable(threeNodes(1), "a"), change: func(s *DecisionInput) { s.Next.K = two }, want: "nothing could be committed"},
+		{name: "blank candidate", s: threeNodes(1), change: func(s *DecisionInput) {
 			s.Answers[1].Blank, s.Answers[1].Voter, s.AllowDataLoss = true, false, true
 		}, want: "b is blank"},
-		{name: "candidate that does not vote", s: threeNodes(1), change: func(s *Situation) { s.Answers[1].Voter = false }, want: "b is not a voter"},
-		{name: "candidate that does not vote, consent", s: threeNodes(1), change: func(s *Situation) {
+		{name: "candidate that does not vote", s: threeNodes(1), change: func(s *DecisionInput) { s.Answers[1].Voter = false }, want: "b is not a voter"},
+		{name: "candidate that does not vote, consent", s: threeNodes(1), change: func(s *DecisionInput) {
 			s.Answers[1].Voter, s.AllowDataLoss = false, true
 		}, allowed: true, want: "b is not a voter"},
 		{name: "candidate silent", s: withUnreachable(threeNodes(1), "b"), want: "the candidate b did not answer"},
-		{name: "healthy active", s: threeNodes(1), change: func(s *Situation) { s.Answers[0].Role = RoleActive }, allowed: true, want: "a is active in epoch 1 and will be fenced"},
-		{name: "forgotten sets", s: threeNodes(1), change: func(s *Situation) { s.Answers[0].Forgotten = 1 }, want: "no longer has a record"},
-		{name: "unknown set", s: withUnreachable(threeNodes(1), "a"), change: func(s *Situation) {
+		{name: "healthy active", s: threeNodes(1), change: func(s *DecisionInput) { s.Answers[0].Role = RoleActive }, allowed: true, want: "a is active in epoch 1 and will be fenced"},
+		{name: "forgotten sets", s: threeNodes(1), change: func(s *DecisionInput) { s.Answers[0].Forgotten = 1 }, want: "no longer has a record"},
+		{name: "unknown set", s: withUnreachable(threeNodes(1), "a"), change: func(s *DecisionInput) {
 			for i := range s.Answers {
 				s.Answers[i].Tenures = append([]Tenure(nil), Tenure{Epoch: 1, Holder: "a"})
 			}
@@ -250,8 +250,8 @@ func TestDecideTable(t *testing.T) {
 }
 
 // withUnfinishedPromotion records on every reachable node that holder was granted epoch 2.
-func withUnfinishedPromotion(holder string, k int) func(*Situation) {
-	return func(s *Situation) {
+func withUnfinishedPromotion(holder string, k int) func(*DecisionInput) {
+	return func(s *DecisionInput) {
 		set := setOf(2, k, others(3, holder)...)
 		for i, a := range s.Answers {
 			if a.Reachable {
@@ -263,8 +263,8 @@ func withUnfinishedPromotion(holder string, k int) func(*Situation) {
 }
 
 // withDoubt marks the log tails of nodes as in doubt (R8).
-func withDoubt(nodes ...string) func(*Situation) {
-	return func(s *Situation) {
+func withDoubt(nodes ...string) func(*DecisionInput) {
+	return func(s *DecisionInput) {
 		for i, a := range s.Answers {
 			if slices.Contains(nodes, a.Node) {
 				s.Answers[i].Voter, s.Answers[i].Doubt = false, true
@@ -304,7 +304,7 @@ func TestDecideReservedEpochs(t *testing.T) {
 }
 
 // withContestedEpoch makes b and c each record epoch 2 as its own.
-func withContestedEpoch(s *Situation) {
+func withContestedEpoch(s *DecisionInput) {
 	for i, a := range s.Answers {
 		if a.Reachable && a.Node != "a" {
 			set := setOf(2, 1, others(3, a.Node)...)
@@ -314,8 +314,8 @@ func withContestedEpoch(s *Situation) {
 	}
 }
 
-func blankCluster(n int, answers int) Situation {
-	s := Situation{Candidate: "a", Nodes: names[:n], Next: wal.SyncSet{Members: others(n, "a"), K: min(1, n-1)}}
+func blankCluster(n int, answers int) DecisionInput {
+	s := DecisionInput{Candidate: "a", Nodes: names[:n], Next: wal.SyncSet{Members: others(n, "a"), K: min(1, n-1)}}
 	for i := range n {
 		s.Answers = append(s.Answers, Answer{Node: names[i], Reachable: in(answers, i), Blank: in(answers, i)})
 	}
@@ -425,7 +425,7 @@ func TestDecideIgnoresDiscardedRecords(t *testing.T) {
 		{"heard of the new one", answer("a", 1, 9, 10), false, 10},
 		{"of the same history", answer("a", 2, 4, 9), false, 9},
 	} {
-		s := Situation{Candidate: "c", Nodes: names[:3], Shared: true, Token: Record{Rev: 2, Epoch: 2, Holder: "b", Sync: set}, Next: wal.SyncSet{Members: []string{"a", "b"}},
+		s := DecisionInput{Candidate: "c", Nodes: names[:3], Shared: true, Token: Record{Rev: 2, Epoch: 2, Holder: "b", Sync: set}, Next: wal.SyncSet{Members: []string{"a", "b"}},
 			Answers: []Answer{c.a, {Node: "b"}, answer("c", 2, 4, 4)}}
 		if p := Decide(s); p.Allowed != c.allowed {
 			t.Errorf("%s: allowed %v, want %v: %q", c.name, p.Allowed, c.allowed, p.Reasons)
@@ -441,7 +441,7 @@ func TestDecideIgnoresDiscardedRecords(t *testing.T) {
 func TestDecideOlderCopy(t *testing.T) {
 	at := func(lsn wal.LSN) wal.Position { return wal.Position{Epoch: 1, LSN: lsn, Hash: wal.Hash(lsn)} }
 	// The holder a is gone, k = 1 of b and c, which both answer: both count.
-	situation := func(by ObservedPosition, from string) Situation {
+	situation := func(by ObservedPosition, from string) DecisionInput {
 		s := oneEpoch{n: 3, k: 1, acked: 0, answers: 6}.decisionInput(2, true)
 		for i := range s.Answers {
 			if s.Answers[i].Reachable {

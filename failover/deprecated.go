@@ -54,3 +54,20 @@ type Stand = FailoverStatus
 //
 // Deprecated: Use [TakeoverForecast].
 type Outlook = TakeoverForecast
+
+// Prospect is the former name of [TakeoverInput].
+//
+// Deprecated: Use [TakeoverInput].
+type Prospect = TakeoverInput
+
+// Situation is the former name of [DecisionInput].
+//
+// Deprecated: Use [DecisionInput].
+type Situation = DecisionInput
+
+// Hear is the former name of [Members.MergeFrom].
+//
+// Deprecated: Use [Members.MergeFrom].
+func (m *Members) Hear(o *Members, from, self string, configured Roster) *Members {
+	return m.MergeFrom(o, from, self, configured)
+}

@@ -61,8 +61,8 @@ type Members struct {
 	// Left lists the removed nodes, sorted. They never count, whatever a configuration says.
 	Left []string `json:"left,omitempty"`
 
-	// Hearsay lists the nodes whose data role only a witness has reported (see Hear). It is local
-	// to each node and not part of the settings.
+	// Hearsay lists the nodes whose data role only a witness has reported (see MergeFrom). It is
+	// local to each node and not part of the settings.
 	Hearsay []string `json:"hearsay,omitempty"`
 
 	Incarnations map[string]Lineage `json:"incarnations,omitempty"` // by name

@@ -78,8 +78,8 @@ func (n *modelNode) answer() Answer {
 	return a
 }
 
-func (m *model) decisionInput(c *modelNode, reach []*modelNode, next wal.SyncSet, fenced wal.Epoch, token Record) Situation {
-	s := Situation{Candidate: c.name, Shared: m.shared, Next: next, Fenced: fenced}
+func (m *model) decisionInput(c *modelNode, reach []*modelNode, next wal.SyncSet, fenced wal.Epoch, token Record) DecisionInput {
+	s := DecisionInput{Candidate: c.name, Shared: m.shared, Next: next, Fenced: fenced}
 	if m.shared {
 		s.Token = token
 	}

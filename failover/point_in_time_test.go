@@ -9,7 +9,7 @@ import (
 
 // pointInTimeInput describes three nodes whose logs end at LSN 100 of a's epoch 1. Node c has
 // applied up to LSN 40, and the target is LSN 60.
-func pointInTimeInput() Situation {
+func pointInTimeInput() DecisionInput {
 	s := oneEpoch{n: 3, k: 1, acked: 7, answers: 7}.decisionInput(2, false)
 	for i := range s.Answers {
 		a := &s.Answers[i]
@@ -27,16 +27,16 @@ func pointInTimeInput() Situation {
 func TestDecideCut(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
-		change  func(*Situation)
+		change  func(*DecisionInput)
 		refused string // "" = allowed
 	}{
-		{"allowed", func(*Situation) {}, ""},
-		{"applied too far", func(s *Situation) { s.Answers[2].Applied = 56 }, "has already applied LSN 56"},
-		{"log too short", func(s *Situation) { s.Answers[2].Position.LSN = 59 }, "ends at LSN 59, before LSN 60"},
-		{"of an older epoch", func(s *Situation) { s.Answers[1].Position.Epoch = 2 }, "common prefix is not known"},
-		{"too few to fence", func(s *Situation) { s.Answers[0] = Answer{Node: "a"}; s.Answers[1] = Answer{Node: "b"} }, "needed for epoch 1"},
-		{"held is no obstacle", func(s *Situation) { s.Answers[2].Held = true }, ""},
-		{"held without a cut", func(s *Situation) { s.Answers[2].Held, s.Cut = true, nil }, "c is held"},
+		{"allowed", func(*DecisionInput) {}, ""},
+		{"applied too far", func(s *DecisionInput) { s.Answers[2].Applied = 56 }, "has already applied LSN 56"},
+		{"log too short", func(s *DecisionInput) { s.Answers[2].Position.LSN = 59 }, "ends at LSN 59, before LSN 60"},
+		{"of an older epoch", func(s *DecisionInput) { s.Answers[1].Position.Epoch = 2 }, "common prefix is not known"},
+		{"too few to fence", func(s *DecisionInput) { s.Answers[0] = Answer{Node: "a"}; s.Answers[1] = Answer{Node: "b"} }, "needed for epoch 1"},
+		{"held is no obstacle", func(s *DecisionInput) { s.Answers[2].Held = true }, ""},
+		{"held without a cut", func(s *DecisionInput) { s.Answers[2].Held, s.Cut = true, nil }, "c is held"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := pointInTimeInput()

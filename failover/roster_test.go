@@ -26,7 +26,7 @@ func TestRosterOfTheAnswers(t *testing.T) {
 		m := withJoiningNode(t)
 		m.Joining.Filled = filled
 		a, b := Answer{Node: "a", Reachable: true, Members: m.Told()}, Answer{Node: "b", Reachable: true}
-		q := ruleEval{Situation: Situation{Candidate: "b", Nodes: []string{"a", "b"}, Answers: []Answer{a, b}}, answers: map[string]Answer{"a": a, "b": b}}
+		q := ruleEval{DecisionInput: DecisionInput{Candidate: "b", Nodes: []string{"a", "b"}, Answers: []Answer{a, b}}, answers: map[string]Answer{"a": a, "b": b}}
 		if q.allAnswered() != want {
 			t.Errorf("d is filled: %t, all have answered: %t", filled, !want)
 		}

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/quiesce"
 	"repld/wal"
 )
 
@@ -26,7 +25,7 @@ type RunnerOptions struct {
 	Next   func() wal.SyncSet
 	Bounds StepTimeouts     // timeout of each step
 	Tick   time.Duration    // resolution of the timeouts, default 100 ms
-	Bell   *quiesce.Signal  // the group's activity signal; nil never quiesces
+	Bell   *ActivitySignal  // the group's activity signal; nil never quiesces
 	Now    func() time.Time // timestamps the token for display; default time.Now
 	Logger *slog.Logger     // default discards
 }
@@ -231,7 +230,7 @@ func (r *Runner) surveyAndDecide(ctx context.Context, o PromoteOptions) (Plan, S
 	if seen.Err != nil {
 		return Plan{}, seen, seen.Err
 	}
-	return Decide(Situation{Candidate: r.o.Node, Nodes: r.o.Among(), Answers: seen.Answers, Token: seen.Token,
+	return Decide(DecisionInput{Candidate: r.o.Node, Nodes: r.o.Among(), Answers: seen.Answers, Token: seen.Token,
 		Shared: r.o.Store.Shared(), Next: r.nextSyncSet(o), AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
 }
 

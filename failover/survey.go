@@ -79,8 +79,8 @@ type ObservedPosition struct {
 	Position    wal.Position `json:"position"`
 }
 
-// Situation is the complete input of the promotion rule.
-type Situation struct {
+// DecisionInput is the complete input of the promotion rule.
+type DecisionInput struct {
 	Candidate string
 	Nodes     []string // all configured data nodes, including the candidate
 	Answers   []Answer // includes the candidate's own answer

@@ -13,7 +13,7 @@ func TestOvertaken(t *testing.T) {
 	at := func(lsn wal.LSN) wal.Position { return wal.Position{Epoch: 1, LSN: lsn, Hash: wal.Hash(lsn)} }
 	// The holder a is gone, and k = 1 of b and c, whose logs end at lsn. knows sets what c has
 	// observed.
-	survey := func(lsn wal.LSN, knows func(*Answer)) Situation {
+	survey := func(lsn wal.LSN, knows func(*Answer)) DecisionInput {
 		s := oneEpoch{n: 3, k: 1, answers: 6}.decisionInput(2, true)
 		for i := range s.Answers {
 			if a := &s.Answers[i]; a.Reachable {

@@ -45,9 +45,9 @@ func (s FailoverStatus) acceptsCandidate(candidate string) bool {
 	return len(s.Nodes) == 0 || slices.Contains(s.Nodes, candidate)
 }
 
-// Prospect holds everything that determines what happens if the active fails. The caller
+// TakeoverInput holds everything that determines what happens if the active fails. The caller
 // collects it.
-type Prospect struct {
+type TakeoverInput struct {
 	Without   string                    // the active that is assumed to fail, or ""
 	Nodes     []string                  // data nodes
 	Witnesses []string                  // voters without data
@@ -77,7 +77,7 @@ func (o *TakeoverForecast) Stuck() bool { return o != nil && o.Meant && len(o.He
 
 // TakeOver forecasts whether a node would take over automatically if the active failed now, and if
 // not, why (R18). It grants nothing; a real failover repeats every check.
-func TakeOver(p Prospect) TakeoverForecast {
+func TakeOver(p TakeoverInput) TakeoverForecast {
 	q := newTakeoverEval(p)
 	o := TakeoverForecast{Meant: p.Meant(), Mismatches: p.mismatches()}
 	if why := q.tokenBlocker(); why != "" {
@@ -114,7 +114,7 @@ func TakeOver(p Prospect) TakeoverForecast {
 
 // mismatches compares the Service of each standby with the active's. It looks both ways, because
 // the node with the lesser one may have become the active already.
-func (p *Prospect) mismatches() (all []string) {
+func (p *TakeoverInput) mismatches() (all []string) {
 	for _, n := range p.Nodes {
 		if text := cmp.Or(p.lacks(n, p.Without), p.lacks(p.Without, n)); text != "" {
 			all = append(all, text)
@@ -124,7 +124,7 @@ func (p *Prospect) mismatches() (all []string) {
 }
 
 // lacks describes what node lacks of the Service of other, "" if nothing.
-func (p *Prospect) lacks(node, other string) string {
+func (p *TakeoverInput) lacks(node, other string) string {
 	parts := p.Stands[node].Service.Lacks(p.Stands[other].Service)
 	if len(parts) == 0 {
 		return ""
@@ -133,25 +133,27 @@ func (p *Prospect) lacks(node, other string) string {
 }
 
 // Meant reports whether automatic failover is enabled and not paused.
-func (p *Prospect) Meant() bool {
+func (p *TakeoverInput) Meant() bool {
 	return !p.paused() && p.anyStatus(func(s FailoverStatus) bool { return s.Automatic })
 }
 
-func (p *Prospect) paused() bool { return p.anyStatus(func(s FailoverStatus) bool { return s.Paused }) }
+func (p *TakeoverInput) paused() bool {
+	return p.anyStatus(func(s FailoverStatus) bool { return s.Paused })
+}
 
-func (p *Prospect) anyStatus(is func(FailoverStatus) bool) bool {
+func (p *TakeoverInput) anyStatus(is func(FailoverStatus) bool) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(p.Stands)), is)
 }
 
 // Unable returns the reason why an operator could not promote node without consent to data loss if
 // the active failed now, or "" if there is none.
-func Unable(p Prospect, node string) string {
+func Unable(p TakeoverInput, node string) string {
 	q := newTakeoverEval(p)
 	return cmp.Or(q.tokenBlocker(), q.promotionBlocker(node))
 }
 
-func newTakeoverEval(p Prospect) *takeoverEval {
-	q := &takeoverEval{Prospect: p, answers: map[string]Answer{}}
+func newTakeoverEval(p TakeoverInput) *takeoverEval {
+	q := &takeoverEval{TakeoverInput: p, answers: map[string]Answer{}}
 	for _, a := range p.Answers {
 		if a.Reachable && a.Node != p.Without {
 			q.answers[a.Node] = a
@@ -162,7 +164,7 @@ func newTakeoverEval(p Prospect) *takeoverEval {
 
 // takeoverEval holds the state of one forecast.
 type takeoverEval struct {
-	Prospect
+	TakeoverInput
 	answers map[string]Answer // answers of the surviving nodes
 }
 
@@ -230,8 +232,8 @@ func (q *takeoverEval) promotionBlocker(node string) string {
 }
 
 // decisionInput returns the input that the promotion rule (R5) would receive.
-func (q *takeoverEval) decisionInput(node string, next wal.SyncSet) Situation {
-	s := Situation{Candidate: node, Nodes: q.Nodes, Token: q.Token, Shared: q.Shared, Next: next}
+func (q *takeoverEval) decisionInput(node string, next wal.SyncSet) DecisionInput {
+	s := DecisionInput{Candidate: node, Nodes: q.Nodes, Token: q.Token, Shared: q.Shared, Next: next}
 	for _, n := range q.Nodes {
 		a, here := q.answers[n]
 		if !here {

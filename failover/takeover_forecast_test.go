@@ -45,7 +45,7 @@ func TestTakeOverMatchesElection(t *testing.T) {
 }
 
 // randomTakeoverInput generates a cluster in which a is active in epoch 3.
-func randomTakeoverInput(seed uint64) Prospect {
+func randomTakeoverInput(seed uint64) TakeoverInput {
 	r := rand.New(rand.NewPCG(seed, 18))
 	rare := func() bool { return r.IntN(16) == 0 }
 	text := func() string {
@@ -54,7 +54,7 @@ func randomTakeoverInput(seed uint64) Prospect {
 		}
 		return ""
 	}
-	p := Prospect{Without: "a", Nodes: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], Shared: true, Voted: r.IntN(2) == 0, Stands: map[string]FailoverStatus{}}
+	p := TakeoverInput{Without: "a", Nodes: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], Shared: true, Voted: r.IntN(2) == 0, Stands: map[string]FailoverStatus{}}
 	if len(p.Nodes) == 2 || r.IntN(2) == 0 {
 		p.Witnesses = []string{"w"}
 	}
@@ -99,7 +99,7 @@ func randomTakeoverInput(seed uint64) Prospect {
 
 // runElection delivers the active's heartbeats to the nodes of p for one second and then stops. It
 // returns the node that is promoted within 5 s, or "".
-func runElection(p Prospect) (active string) {
+func runElection(p TakeoverInput) (active string) {
 	const interval Mono = 100e6
 	beats := []Beat{{Node: "a", Role: RoleActive, Epoch: 3, Holder: "a", Voter: true}}
 	detectors := map[string]*Detector{}
@@ -146,7 +146,7 @@ func runElection(p Prospect) (active string) {
 }
 
 // afterElection models the rest of a failover: writing the token and applying the promotion rule.
-func afterElection(p Prospect, node string) error {
+func afterElection(p TakeoverInput, node string) error {
 	s, votes := p.Stands[node], 0
 	for _, o := range p.Stands {
 		if o.Voteless == "" {
@@ -156,7 +156,7 @@ func afterElection(p Prospect, node string) error {
 	if s.Unwritten != "" || p.Voted && 2*votes <= len(p.Nodes)+len(p.Witnesses)-len(p.Away) {
 		return errors.New("the token is not written")
 	}
-	plan := Decide(Situation{Candidate: node, Nodes: p.Nodes, Answers: p.Answers, Token: p.Token, Shared: true, Next: s.Next, Vacant: true, Shrink: s.Shrink, AllowDataLoss: s.Consents != ""})
+	plan := Decide(DecisionInput{Candidate: node, Nodes: p.Nodes, Answers: p.Answers, Token: p.Token, Shared: true, Next: s.Next, Vacant: true, Shrink: s.Shrink, AllowDataLoss: s.Consents != ""})
 	if !plan.Allowed {
 		return fmt.Errorf("%v", plan.Reasons)
 	}

@@ -25,10 +25,10 @@ func (m *Members) dataNodes(configured Roster) []string {
 	return m.Present(data)
 }
 
-// Hear merges the record o, received from the node from, on the data node self. It is like Merge,
-// except that a new data role stays unverified until a verified data node with equally new settings
-// confirms it.
-func (m *Members) Hear(o *Members, from, self string, configured Roster) *Members {
+// MergeFrom merges the record o, received from the node from, on the data node self. It is like
+// Merge, except that a new data role stays unverified until a verified data node with equally new
+// settings confirms it.
+func (m *Members) MergeFrom(o *Members, from, self string, configured Roster) *Members {
 	next := m.Merge(o)
 	if o == nil || next == m && len(m.Hearsay) == 0 {
 		return m

@@ -25,19 +25,19 @@ func TestUnverifiedRoles(t *testing.T) {
 		}
 	}
 	for name, told := range map[string]*Members{"w": enroll("w"), "d": enroll("d"), "c": first.Join("c", "")} {
-		b := first.Hear(told, "w", "b", file)
+		b := first.MergeFrom(told, "w", "b", file)
 		if told.Newer(b) || b.MayCount(name) {
 			t.Errorf("%s: b has %+v", name, b)
 		}
 		knows(name+" by the witness", b, "ab")
-		knows(name+" by itself", b.Hear(told, name, "b", file), "ab")
-		knows(name+" at second hand", first.Hear(b, "b", "a", file), "ab")
-		knows(name+" by older terms", b.Hear(new(Members), "a", "b", file), "ab")
-		knows(name+" by other terms of that number", b.Hear(enroll("e"), "a", "b", file), "ab")
-		knows(name+" by a data node", first.Hear(told, "a", "b", file), "ab"+name)
-		knows(name+" by a data node, later", b.Hear(told, "a", "b", file), "ab"+name)
+		knows(name+" by itself", b.MergeFrom(told, name, "b", file), "ab")
+		knows(name+" at second hand", first.MergeFrom(b, "b", "a", file), "ab")
+		knows(name+" by older terms", b.MergeFrom(new(Members), "a", "b", file), "ab")
+		knows(name+" by other terms of that number", b.MergeFrom(enroll("e"), "a", "b", file), "ab")
+		knows(name+" by a data node", first.MergeFrom(told, "a", "b", file), "ab"+name)
+		knows(name+" by a data node, later", b.MergeFrom(told, "a", "b", file), "ab"+name)
 		knows(name+" by a person", b.Vouch(name), "ab"+name)
-		if b.Hear(told, "w", "b", file) != b {
+		if b.MergeFrom(told, "w", "b", file) != b {
 			t.Errorf("%s: each heartbeat is written to disk", name)
 		}
 	}

@@ -1,5 +1,10 @@
 package replicate
 
+import (
+	"context"
+	"net"
+)
+
 // Purpose is the former name of [StreamPurpose].
 //
 // Deprecated: Use [StreamPurpose].
@@ -19,3 +24,10 @@ type Reached = DialResult
 //
 // Deprecated: Use [TCPStats].
 type Wire = TCPStats
+
+// Knock is the former name of [Mesh.DialJoin].
+//
+// Deprecated: Use [Mesh.DialJoin].
+func (m *Mesh) Knock(ctx context.Context, addr string) (net.Conn, error) {
+	return m.DialJoin(ctx, addr)
+}

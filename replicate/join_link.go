@@ -9,9 +9,9 @@ import (
 // has no incarnation yet, so the handshake consists of two prefaces and checks only names.
 const LinkJoin = "join"
 
-// Knock dials a LinkJoin link to whichever node listens at addr. That node accepts it if this node
-// is in its peer list.
-func (m *Mesh) Knock(ctx context.Context, addr string) (net.Conn, error) {
+// DialJoin dials a LinkJoin link to whichever node listens at addr. That node accepts it if this
+// node is in its peer list.
+func (m *Mesh) DialJoin(ctx context.Context, addr string) (net.Conn, error) {
 	return m.DialAt(ctx, "", LinkJoin, addr)
 }
 

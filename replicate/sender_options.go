@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"repld/internal/base/quiesce"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -52,7 +51,7 @@ type SenderOptions struct {
 	Heartbeat time.Duration
 	// Bell is the group's activity signal. Heartbeats are 2 s apart while the group is quiesced
 	// (default: never quiesced).
-	Bell *quiesce.Signal
+	Bell *ActivitySignal
 	// CommitDelay is how long a new committed LSN may wait to be piggybacked on a frame (default 2
 	// ms).
 	CommitDelay time.Duration

@@ -70,7 +70,7 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 // applies.
 func (h host) surveyOptions(fenced wal.Epoch, next wal.SyncSet) peers.SurveyOptions {
 	return peers.SurveyOptions{Suspected: h.Voter.Suspected, Enough: func(answers []failover.Answer) bool {
-		return failover.Decide(failover.Situation{
+		return failover.Decide(failover.DecisionInput{
 			Candidate: h.o.Name, Nodes: h.nodes(), Answers: append(answers, h.Answer()), Next: next, Fenced: fenced,
 		}).Allowed
 	}}

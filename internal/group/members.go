@@ -12,7 +12,7 @@ func (g *Group) newChanges() *membership.Manager {
 	return &membership.Manager{Options: membership.Options{
 		Node: g.o.Name, AllNodes: g.o.AllNodes, Members: g.Members, Lease: g.Lease, Voter: g.Voter, Fence: g.Fence, Token: g.Token, Raft: g.Raft, Mesh: g.Peers.Mesh, Sender: g.Sender,
 		K: g.o.Sync.K, Timeout: g.o.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextSync, ExcludedFromSync: g.o.excludedFromSync, Shrinks: g.o.shrinks,
-		TakeoverInput: func(ctx context.Context) failover.Prospect {
+		TakeoverInput: func(ctx context.Context) failover.TakeoverInput {
 			return g.takeoverInput(ctx, g.o.Name)
 		},
 		HandOver: func(ctx context.Context, reason string) error {

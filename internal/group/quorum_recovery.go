@@ -35,7 +35,7 @@ func (a API) planQuorumRecovery(ctx context.Context, m *quorumLoss, opts failove
 	}
 	token := a.recoveryToken(opts)
 	token.Rev = 1
-	r := a.promoteResult(failover.Decide(failover.Situation{
+	r := a.promoteResult(failover.Decide(failover.DecisionInput{
 		Candidate: a.o.Name, Nodes: a.nodes(), Answers: host(a).Survey(ctx), Token: token, Shared: true, Next: next, AllowDataLoss: true, Bootstrap: opts.Bootstrap,
 	}))
 	r.Plan, r.ExcludedVoters = true, m.missing

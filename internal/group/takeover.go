@@ -91,9 +91,9 @@ func NonVotingReason(t *admin.TokenVoter) string {
 
 // GatherTakeoverInput collects the input of a failover forecast (R18): the token, and a promotion
 // survey that includes the witnesses. answer returns this node's own response.
-func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyResponse, all *peers.Client, token failover.Store, m *election.Members, without string) failover.Prospect {
+func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyResponse, all *peers.Client, token failover.Store, m *election.Members, without string) failover.TakeoverInput {
 	own := answer()
-	p := failover.Prospect{Without: without, Members: m.Get(), Shared: token.Shared(), Voted: o.Raft != nil && o.Token == nil, Stands: map[string]failover.FailoverStatus{own.Node: *own.Stand}}
+	p := failover.TakeoverInput{Without: without, Members: m.Get(), Shared: token.Shared(), Voted: o.Raft != nil && o.Token == nil, Stands: map[string]failover.FailoverStatus{own.Node: *own.Stand}}
 	if s, ok := token.(interface{ Away() []string }); ok {
 		p.Away = s.Away()
 	}
@@ -149,7 +149,7 @@ func (g *Group) surveyResponse() SurveyResponse {
 
 // AddForecast adds to a status which nodes would take over from the active and which can be
 // promoted.
-func AddForecast(c *admin.ClusterStatus, p failover.Prospect) failover.TakeoverForecast {
+func AddForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failover.TakeoverForecast {
 	if p.Unread != "" {
 		c.Raise("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
 	}
@@ -174,7 +174,7 @@ func noSuccessorMessage(active string, o failover.TakeoverForecast) string {
 
 // takeoverInput collects the input of a failover forecast, assuming that the node named by without
 // has failed.
-func (g *Group) takeoverInput(ctx context.Context, without string) failover.Prospect {
+func (g *Group) takeoverInput(ctx context.Context, without string) failover.TakeoverInput {
 	return GatherTakeoverInput(ctx, g.o, g.surveyResponse, g.Peers, g.Token, g.Members, without)
 }
 

@@ -77,7 +77,7 @@ func Join(ctx context.Context, o Options, addrs []string, check func([]byte) err
 }
 
 func requestInvitation(ctx context.Context, mesh *replicate.Mesh, addr string) (text string, err error) {
-	c, err := mesh.Knock(ctx, addr)
+	c, err := mesh.DialJoin(ctx, addr)
 	if err != nil {
 		return "", err
 	}

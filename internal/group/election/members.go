@@ -106,7 +106,7 @@ func (m *Members) merge(now *failover.Members, peer string, theirs *failover.Mem
 	if m.configured == nil {
 		return now.Merge(theirs)
 	}
-	return now.Hear(theirs, peer, m.node, m.configured)
+	return now.MergeFrom(theirs, peer, m.node, m.configured)
 }
 
 // ConfirmDataRole records an operator's confirmation that node is a data node.

@@ -45,7 +45,7 @@ type Options struct {
 	// Shrinks reports whether the policy is shrink after the given node has left, or now if the
 	// name is empty.
 	Shrinks       func(without string) bool
-	TakeoverInput func(context.Context) failover.Prospect // assumes that this node has failed
+	TakeoverInput func(context.Context) failover.TakeoverInput // assumes that this node has failed
 	HandOver      func(ctx context.Context, reason string) error
 }
 

@@ -71,7 +71,7 @@ func (c *Manager) planRemoval(ctx context.Context, m *failover.Members, req admi
 // removal (R18). If the removal would leave none, the operator must allow that explicitly.
 func (c *Manager) checkFailoverAfterRemoval(ctx context.Context, req admin.RemoveRequest, r *admin.RemoveResult, refuse func(string, ...any)) {
 	p := c.TakeoverInput(ctx)
-	successors := func(p failover.Prospect) ([]string, []string) {
+	successors := func(p failover.TakeoverInput) ([]string, []string) {
 		o := failover.TakeOver(p)
 		if o.Meant {
 			return o.Heirs, o.Why
