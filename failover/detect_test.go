@@ -14,9 +14,12 @@ import (
 // order. Lengths are in milliseconds: heartbeats every 100, suspicion after 500, lease 500, an
 // active without lease gives up after 2000, stagger 100, startup 1000.
 //
-//	init node=b nodes=(a,b,c) [witnesses=(w)] [manual] [preferred=a takeback=1000] [backoff=30000] [zone=x]
-//	self [active|candidate] epoch= holder= lsn= [blank] [nonvoter] [lagged] [limited] [hold=reason] [sick=reason] [priority=] [away=(a,w)]
-//	beat NAME, with the same arguments and [inc= run= no=] [sync=k linked=(a,b)] / traffic NAME epoch= / lost NAME / refused NAME
+//	init node=b nodes=(a,b,c) [witnesses=(w)] [manual] [preferred=a takeback=1000]
+//	     [backoff=30000] [zone=x]
+//	self [active|candidate] epoch= holder= lsn= [blank] [nonvoter] [lagged] [limited]
+//	     [hold=reason] [sick=reason] [priority=] [away=(a,w)]
+//	beat NAME, with the same arguments and [inc= run= no=] [sync=k linked=(a,b)]
+//	traffic NAME epoch= / lost NAME / refused NAME
 //	tick [ms=100] [n=1]                   n ticks of ms; what comes out is written with the time
 //	freeze ms=                            one tick after a standstill
 //	vote NAME yes|no=reason [round=]      / lease held|lost / tried [err=] / handed [err=]

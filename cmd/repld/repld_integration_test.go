@@ -161,7 +161,7 @@ func TestListenerFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr := l.Addr().(*net.TCPAddr)
-	l.Close()
+	_ = l.Close()
 	c, err := config.Load(config.LoadOptions{File: file(t, fmt.Sprintf("cluster: shop\nnode: a\ndata: d\nadmin: {http: %q}\n", addr))})
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,8 @@
 package kv
 
-import "repld/internal/kv/layout"
+import (
+	"repld/internal/kv/layout"
+)
 
 // Setting returns the value of a setting, or false if it is not set.
 func (v *ReadView) Setting(name string) (value string, ok bool, err error) {
@@ -19,7 +21,7 @@ func (t *Txn) StoreSetting(name, value string) error {
 	return t.setRaw(layout.SettingRow(name), append([]byte{0}, value...))
 }
 
-// DropSetting has the state forget a setting. That counts for Frees, so an import can end on a
+// DropSetting deletes a setting. That counts for DeletesOnly, so an import can end on a
 // full disk.
 func (t *Txn) DropSetting(name string) error {
 	t.sweeps = true

@@ -24,8 +24,8 @@
 //
 // Abort leads from each of these states back to the first.
 //
-//	             Follow                     all is loaded                       CutOver
-//	empty state ────────▶ loading: -LOADING ──────────────▶ following: -READONLY ────────▶ the clients'
-//	                              ▲                                  │
-//	                              └── the source forgot the place ───┘
+//	       Follow                    load complete                     CutOver
+//	empty ───────▶ loading (-LOADING) ───────────▶ following (-READONLY) ─────▶ writable
+//	                       ▲                                 │
+//	                       └───── full resynchronization ────┘
 package migrate

@@ -1,36 +1,37 @@
-// Package torture hurts real repld processes below one folder, with the tools that this machine
-// offers, and holds that no acknowledged write is lost. `tools/torture` and `replctl torture` are
-// its two faces; the runbook is docs/operating/torture.md.
+// Package torture injects faults into real repld processes and checks that no acknowledged write is
+// lost. It works inside one directory and uses whichever fault-injection tools the machine has.
+// Operators run it with `replctl torture`; see docs/operating/torture.md.
 //
-// # A run
+// # Structure of a run
 //
-//	Run ─▶ scenario ─▶ round ─▶ round … until its share of the budget is used ─▶ judge ─▶ row of the report
-//	                   │
-//	                   fleet: 3 (or 1) processes, configuration, sockets
-//	                   load: clients that write, read and remember (internal/torture/history)
-//	                   one fault after another
+// [Run] executes the scenarios in order. A scenario starts a cluster, usually of three nodes, and
+// clients that record what they write and read (package history). It injects one fault per round
+// until its share of the time budget is used, checks the results, and adds a row to the report.
 //
-// Each scenario is one file, scenario_NAME.go, and says which rows of the fault catalogue it
-// asserts. What this machine cannot do is reported as skipped, with the reason, and its rows are
-// not called covered.
+// Each scenario is defined in a scenario_NAME.go file and lists the rows of docs/faults.md that it
+// covers. A scenario that the machine cannot run is reported as skipped, with the reason, and its
+// rows do not count as covered.
+//
+// # Checks at the end of a scenario
+//
+//   - R1: every acked write is present, and is in the log that all nodes share.
+//   - R2: all logs form one history. Every acked LSN is in an epoch of the node that acked it, and
+//     no LSN was acked twice.
+//   - R7: transaction replies match a replay of the log up to their LSN.
+//   - R13: no refused write is present. A write with an unknown outcome may or may not be.
+//   - Single-key operations are linearizable.
+//   - All nodes rejoin automatically, and `verify` finds that their digests match.
+//   - All nodes shut down cleanly.
+//
+// # Effects on the machine
+//
+// A run signals only the processes that it started. It creates files in its directory and sockets
+// in a temporary directory. As root, it also creates loop devices, mounts under its directory, and
+// uniquely named network namespaces. It cleans these up unless it is killed.
+//
+// # Black-box scenarios
 //
 // The serial scenarios judge only what clients observe. They have their own cluster and rounds
 // (serial_*.go), network (package peernet), clients (package workload) and checker (package
 // serial).
-//
-// # What every other scenario asserts at its end
-//
-//	R1   every acked write is there; what a node acked while it was the active is in the log that all of them share
-//	R2   the logs of all nodes are one history; every acked LSN lies in an epoch of the node that acked it; no LSN was acked twice
-//	R7   replies of transactions are what the log, replayed to their LSN, gives
-//	R13  nothing that was refused is there; an unknown outcome is either
-//	     operations on single keys are linearizable
-//	     all nodes follow again by themselves and `verify` finds their digests equal
-//	     all nodes stop cleanly
-//
-// # What it touches
-//
-// Processes that it started, by their pid; files below its folder and sockets in a temporary one;
-// with root, loop devices, mounts below its folder and network namespaces with names of its own. It
-// leaves none of it behind unless it is killed.
 package torture

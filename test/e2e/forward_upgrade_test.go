@@ -21,7 +21,7 @@ import (
 // A cluster of c37610b is upgraded node by node while clients write through the sockets of old and
 // new standbys. They see no error, and each write is executed once and in order (R21).
 func TestUpgradeUnderForwardedWrites(t *testing.T) {
-	old, current := releasedBinary(t, "c37610b"), cluster.Binary(t, "repld")
+	old, current := cluster.Released(t, "c37610b"), cluster.Binary(t, "repld")
 	users := filepath.Join(t.TempDir(), "users.acl")
 	if err := os.WriteFile(users, []byte("user shop on >secret ~cart:* +@all\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -10,11 +10,17 @@ import (
 	"repld/internal/testutil/cluster"
 )
 
-// TestUpgradeFromRelease performs a rolling upgrade from the latest release under writes, with
+// TestUpgradeFromRelease performs a rolling upgrade from each release under writes, with
 // automatic failovers from old to new, new to old and new to new nodes. An old node never receives
 // anything that it cannot understand, so a node can also be downgraded.
 func TestUpgradeFromRelease(t *testing.T) {
-	old, now := releasedBinary(t, "c9e2632"), cluster.Binary(t, "repld")
+	for _, release := range []string{"c9e2632", "c37610b"} {
+		t.Run(release, func(t *testing.T) { testUpgradeFrom(t, release) })
+	}
+}
+
+func testUpgradeFrom(t *testing.T, release string) {
+	old, now := cluster.Released(t, release), cluster.Binary(t, "repld")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
 	for _, n := range c.Nodes() {
 		n.Kill()
@@ -67,8 +73,10 @@ func TestUpgradeFromRelease(t *testing.T) {
 	back := c.Others(active.Name)[0]
 	replace(back, old) // downgrade
 	push := func() error { return active.Redis().LPush(t.Context(), "queue", "job").Err() }
-	if err := push(); err == nil || !strings.Contains(err.Error(), "node "+back.Name+" ") {
-		t.Fatalf("a list is written while node %s cannot read it, or the refusal does not name it: %v", back.Name, err)
+	if release == "c9e2632" { // it has no lists
+		if err := push(); err == nil || !strings.Contains(err.Error(), "node "+back.Name+" ") {
+			t.Fatalf("a list is written while node %s cannot read it, or the refusal does not name it: %v", back.Name, err)
+		}
 	}
 	killed(now)
 	if active == back {
@@ -89,10 +97,4 @@ func TestUpgradeFromRelease(t *testing.T) {
 		n.WaitCaughtUp(active, time.Minute)
 	}
 	active.Verify()
-}
-
-// releasedBinary returns the path of repld as built from a released commit.
-func releasedBinary(t *testing.T, commit string) string {
-	t.Helper()
-	return cluster.Released(t, commit)
 }

@@ -1,61 +1,72 @@
-// Package sim lives whole clusters of real nodes in simulated time: internal/node with its log,
-// Pebble, yamux, role runner and servers, inside a testing/synctest bubble, on faultfs disks and a
-// network in memory. A minute of a cluster takes a fraction of a second, and nothing in it waits
-// for a real clock.
+// Package sim runs clusters of real nodes in simulated time. It runs internal/node with its log,
+// Pebble, yamux, role runner and servers inside a testing/synctest bubble, on faultfs disks and an
+// in-memory network. Nothing waits for a real clock, so a simulated minute takes a fraction of a
+// second.
 //
-//	go test -tags integration ./test/sim                              a fixed number of seeds
-//	make sim SEEDS=2000                             so many, in two processes
-//	NIGHTLY=1 go test -tags integration -timeout 2h ./test/sim        2,000 of them
-//	REPLD_SEED=17 REPLD_TIMES=20 REPLD_LOG=1 go test -tags integration ./test/sim -run 'TestSeed$' -v
+//	go test -tags integration ./test/sim                        # a fixed number of seeds
+//	make sim SEEDS=2000                                         # in two processes
+//	NIGHTLY=1 go test -tags integration -timeout 2h ./test/sim  # 2,000 seeds
+//	REPLD_SEED=17 REPLD_TIMES=20 REPLD_LOG=1 \
+//	    go test -tags integration ./test/sim -run 'TestSeed$' -v
 //
-// Each seed draws its own cluster (swarm testing): how many nodes, k, policies, sizes, delays,
-// which kinds of faults and how often. A life has a phase with faults and with persons who promote,
-// hand over and demote, at times twice at once; then the faults end and the cluster must become
-// healthy within a bound, take a write, and all copies must be the same, by their digests and key
-// by key.
+// Each seed generates its own cluster (swarm testing): the number of nodes, k, policies, sizes,
+// delays, and the kinds and frequency of faults. A run starts with a fault phase, in which
+// operators also promote, switch over and demote nodes, sometimes concurrently. Then the faults
+// stop. The cluster must become healthy within a time limit and accept a write, and all replicas
+// must match, by digest and key by key.
 //
-// # What watches
+// # What is checked
 //
-// A node.Observer in every process tells package invariant of each commit, each opening to clients
-// and each step of a state, before anything follows from it; clients tell of each ack; epochs are
-// read from running nodes and compared after restarts. So R1, R2, R3, R5 and R7 are held all the
-// time, R14 by every read; R8 by every start; R10 by every process that ends by itself, which it
-// may only for a disk error that was injected; R12 and R15 by the second phase. In the end every
-// key is what the committed history makes of it, on all nodes.
+// A node.Observer in each process reports every commit, opening to clients and apply step to
+// package invariant before it takes effect. Clients report every ack. Epochs are sampled from
+// running nodes and compared after restarts. This checks R1, R2, R3, R5 and R7 continuously, R14 on
+// every read, R8 on every start, and R12 and R15 in the second phase. For R10, a process may exit
+// by itself only because of an injected disk error. At the end, every key on every node must match
+// the committed history.
 //
-// Beside the writers of strings a gatherer has collections of all types, and workers wait for jobs
-// (collections.go): no element that was acked is missing, none is there twice, every job is done.
-// What is rare among that is counted (rare.go), and a run of some hundred seeds fails if it did not
-// happen.
+// Besides the string writers, one client uses collections of all types, and workers block for jobs
+// (collections.go). No acked element may be lost or duplicated, and every job must run. Rare cases
+// are counted (rare.go), and a sweep of a few hundred seeds fails if one never occurs.
 //
-// # What is not the same as in a real cluster
+// # Differences from a real cluster
 //
-// A process cannot be killed inside this one: it is cut off from network, clients and probe at one
-// moment, its disk is cloned as the power cut left it, and then it ends by itself, unseen. Time
-// passes only when all goroutines of all nodes wait, and it is one clock: those of leases drift,
-// wall clocks are off by a fixed time, and a process that stands still is only frozen outside (its
-// network, its clients, its disk), not inside: coresim has both. Lives are not the same twice: the
-// scheduler and select are random. A seed repeats its cluster and its faults; REPLD_TIMES repeats
-// the seed.
+// A simulated process cannot be killed. Instead it is disconnected from the network, its clients
+// and its observer at one instant, its disk is cloned as the power loss left it, and it then shuts
+// down unobserved.
 //
-// No machine is set back together with its memory: goroutines cannot be copied. coresim does that.
+// All nodes share one clock, which advances only when all goroutines are blocked. Lease clocks
+// drift, and wall clocks have fixed offsets. A frozen process keeps running internally; only its
+// network, clients and disk stall. Package coresim models real pauses and separate clocks. It also
+// covers VM rollbacks, which are impossible here because goroutines cannot be copied.
 //
-// Two groups (groups.go) are two lives with the same faults, whose nodes share their heartbeat
-// turns and so can doze. They do not share a port, which needs real sockets, and cmd/repld does not
-// supervise them or ask to join. The torture scenarios cover that with real processes.
+// Runs are not deterministic, because the Go scheduler and select are random. A seed reproduces the
+// cluster and its faults, and REPLD_TIMES repeats the seed.
 //
-// # Traps
+// Each node has one group. What groups share in a process needs real sockets: the peer port peeks
+// at the kernel's buffer, and cmd/repld opens and supervises the groups. Everything else is per
+// group, so two groups here would be two independent runs. TestGroups in package test and the
+// torture scenario "members" cover multiple groups with real processes.
 //
-//   - Those of package bubble. Because of them yamux messages arrive whole (package memnet), only
-//     the log's syncs are slow, and a process that ends does not wait for slow ones.
-//   - A state whose MANIFEST cannot be written stops with Pebble's locks held, on purpose: there is
-//     always room for that (disks.go).
+// # Pitfalls
 //
-// # Who promotes
+//   - The restrictions of package bubble apply. Because of them, yamux messages arrive whole
+//     (package memnet), only log syncs are slowed, and an exiting process does not wait for slow
+//     syncs.
+//   - If the MANIFEST cannot be written, the state deliberately stops with Pebble's locks held. The
+//     simulated disk therefore always has space for it (disks.go).
 //
-// Two data nodes have a witness in two of three seeds (witness.go): it loses power and is cut off
-// as they are, and R3 is held for it, too.
+// # Promotions
 //
-// In some seeds the nodes themselves do (automatic failover, leases on clocks that drift); in the
-// others a person does when nobody has been active for a while. In both, persons interfere.
+// Two in three clusters of two data nodes have a witness (witness.go). It loses power and is
+// partitioned like the data nodes, and R3 is checked for it too.
+//
+// Some seeds use automatic failover, with leases on drifting clocks. In the others, an operator
+// promotes a node when there has been no active for a while. In both cases operators also issue
+// random commands.
+//
+// # Several groups
+//
+// Two groups (groups.go) are two runs with the same faults, whose nodes share their heartbeat
+// rotation and can quiesce. They do not share a port, which needs real sockets, and cmd/repld does
+// not supervise them or ask to join. The torture scenarios cover that with real processes.
 package sim
