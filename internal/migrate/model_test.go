@@ -12,6 +12,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/commands/str"
 	"repld/internal/redis/rdbconv"
 	"repld/wal"
 )
@@ -54,7 +55,7 @@ func newModel(t *testing.T) *model {
 
 func (g *model) newNode(cluster string) *node {
 	n := &node{}
-	home := &commands.Shared{Table: commands.NewTable(commands.Strings(), commands.Keys()), MaxString: kv.MaxValueBytes}
+	home := &commands.Shared{Table: commands.NewTable(str.Commands(), commands.Keys()), MaxString: kv.MaxValueBytes}
 	n.Importer = New(Options{
 		Cluster: cluster, Dir: g.t.TempDir(), Logger: slog.New(slog.DiscardHandler),
 		Submit: func(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {

@@ -2,7 +2,7 @@ package mutants
 
 // Mistakes that make a value wrong on every copy, or in a tool that copies it.
 
-var scoreTests = Layer{Name: "commands", Package: "./internal/redis/commands"}
+var scoreTests = Layer{Name: "commands", Package: "./internal/redis/commands/zset"}
 
 var dataMutants = []Mutant{
 	{Name: "list-position-overflows", Rule: "R1", Critical: true, File: "internal/collection/list.go",

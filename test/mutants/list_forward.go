@@ -65,7 +65,7 @@ var forwardMutants = []Mutant{
 	{Name: "sort-copies-each-weight", Rule: "R12", File: "internal/redis/commands/sort.go",
 		Find:    "len(s.text) > sharedWeightLen",
 		Replace: "false", Layers: layers(sessionTests.only("TestRepeatedValuesAreBounded"))},
-	{Name: "random-count-is-cut", Rule: "R12", File: "internal/redis/commands/hashes.go",
+	{Name: "random-count-is-cut", Rule: "R12", File: "internal/redis/commands/sample.go",
 		Find:    "if repeats && count > maxSampleSize {",
 		Replace: "if count = min(count, maxSampleSize); false {", Layers: layers(sessionTests.only("TestRepeatedValuesAreBounded"))},
 	{Name: "blocked-request-keeps-its-stamp", Rule: "R12", File: "internal/redis/server/served_link.go",

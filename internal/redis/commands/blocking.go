@@ -4,8 +4,6 @@ import (
 	"math"
 	"strconv"
 	"time"
-
-	"repld/internal/kv"
 )
 
 // BlockRequest asks the Host to block a command whose keys have no data yet.
@@ -31,7 +29,7 @@ func (c *Call) MayConsume(key []byte) bool { return !c.Blocked || c.ReadyKey == 
 
 // SecondsArg parses argument i as a timeout in seconds.
 func (c *Call) SecondsArg(i int) (time.Duration, error) {
-	x, ok := parseLongDouble(c.Args[i])
+	x, ok := ParseLongDouble(c.Args[i])
 	if !ok {
 		return 0, c.Fail("ERR timeout is not a float or out of range")
 	}
@@ -80,7 +78,7 @@ func (c *Command) ReduceTimeout(args [][]byte, waited time.Duration) (shorter []
 	if c.TimeoutKeyword != "" {
 		unit = time.Millisecond
 	}
-	x, ok := parseLongDouble(args[i])
+	x, ok := ParseLongDouble(args[i])
 	timeout, _ := x.f.Float64()
 	if !ok || timeout <= 0 {
 		return args, false
@@ -93,91 +91,6 @@ func (c *Command) ReduceTimeout(args [][]byte, waited time.Duration) (shorter []
 	}
 	shorter[i] = strconv.AppendInt(nil, int64(max(left, 1)), 10)
 	return shorter, left < 1
-}
-
-// BlockingCommands returns the blocking list commands.
-func BlockingCommands() []*Command {
-	const list = Write | NoScript | WaitsForKey
-	many := KeyRange{1, -2, 1}
-	return InGroup("list", []*Command{
-		{Name: "blpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the first element of a list. Blocks until one is available.", Do: cmdBPop},
-		{Name: "brpop", Arity: -3, Flags: list, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the last element of a list. Blocks until one is available.", Do: cmdBPop},
-		{Name: "blmpop", Arity: -5, Flags: Write | WaitsForKey | MovableKeys, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty list. Blocks until an element is available.", Do: cmdBLMPop},
-		{Name: "brpoplpush", Arity: 4, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "2.2.0", Doc: "Moves the last element of a list to the front of another list. Blocks until one is available.", Do: cmdBLMove},
-		{Name: "blmove", Arity: 6, Flags: list | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Timeout: -1, Since: "6.2.0", Doc: "Pops an element from one list and pushes it to another. Blocks until one is available.", Do: cmdBLMove},
-	})
-}
-
-// waitKindList is the BlockRequest.Kind for lists.
-const waitKindList = 'l'
-
-// cmdBPop implements BLPOP and BRPOP.
-func cmdBPop(c *Call) error {
-	timeout, err := c.SecondsArg(len(c.Args) - 1)
-	if err != nil {
-		return err
-	}
-	keys := c.Args[1 : len(c.Args)-1]
-	for _, key := range keys {
-		l := &c.list
-		if err := c.openSource(l, kv.TypeList, key); err != nil {
-			return err
-		}
-		if l.Len() > 0 {
-			c.W.Array(2)
-			c.W.Bulk(key)
-			return c.pop(l, 1, c.Cmd.Name == "blpop")
-		}
-	}
-	return c.Wait(BlockRequest{keys, timeout, waitKindList, c.W.NullArray})
-}
-
-func cmdBLMPop(c *Call) error {
-	timeout, err := c.SecondsArg(1)
-	if err != nil {
-		return err
-	}
-	keys, left, count, err := c.MPopArgs(2, (*Call).listEndArg)
-	if err != nil {
-		return err
-	}
-	for _, key := range keys {
-		l := &c.list
-		if err := c.openSource(l, kv.TypeList, key); err != nil {
-			return err
-		}
-		if l.Len() > 0 {
-			return c.popFrom(l, key, count, left)
-		}
-	}
-	return c.Wait(BlockRequest{keys, timeout, waitKindList, c.W.NullArray})
-}
-
-// cmdBLMove implements BLMOVE and BRPOPLPUSH.
-func cmdBLMove(c *Call) error {
-	fromLeft, toLeft := false, true
-	if c.Cmd.Name == "blmove" {
-		var err error
-		if fromLeft, err = c.listEndArg(3); err != nil {
-			return err
-		}
-		if toLeft, err = c.listEndArg(4); err != nil {
-			return err
-		}
-	}
-	timeout, err := c.SecondsArg(len(c.Args) - 1)
-	if err != nil {
-		return err
-	}
-	moved, err := c.moveElement(c.Args[1], c.Args[2], fromLeft, toLeft)
-	if moved || err != nil {
-		return err
-	}
-	null := c.W.NullArray
-	if c.InExec {
-		null = c.W.Null // the same reply as LMOVE
-	}
-	return c.Wait(BlockRequest{c.Args[1:2], timeout, waitKindList, null})
 }
 
 // MillisArg parses argument i as a timeout in milliseconds. 0 means no timeout.

@@ -3,7 +3,6 @@ package commands
 import (
 	"bytes"
 	"errors"
-	"math"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -34,9 +33,10 @@ type Call struct {
 	Shared   *Shared
 	Host     Host
 
-	hash   collection.Hash
-	set    collection.Set
-	list   collection.List
+	// Hash, Set and List are reused by each command that opens a key of that type.
+	Hash   collection.Hash
+	Set    collection.Set
+	List   collection.List
 	zset   collection.ZSet
 	stream collection.Stream
 }
@@ -71,10 +71,9 @@ type Host interface {
 
 const (
 	SyntaxError = "ERR syntax error"
-	errNotInt   = "ERR value is not an integer or out of range"
+	NotInt      = "ERR value is not an integer or out of range"
 	NotFloat    = "ERR value is not a valid float"
 	WrongType   = "WRONGTYPE Operation against a key holding the wrong kind of value"
-	errTooLong  = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
 	ErrNoKey    = "ERR no such key"
 )
 
@@ -101,7 +100,7 @@ func (c *Call) FailSubArity() error {
 func (c *Call) IntArg(i int) (int64, error) {
 	v, ok := resp.ParseInt(c.Args[i])
 	if !ok {
-		return 0, c.Fail(errNotInt)
+		return 0, c.Fail(NotInt)
 	}
 	return v, nil
 }
@@ -151,37 +150,8 @@ func (c *Call) CountLookup(ok bool) {
 	c.Shared.Misses.Add(1)
 }
 
-// put stores a string. If expireAt has passed, it deletes the key instead, so that no record
-// contains a key that is never visible.
-func (c *Call) put(key, value []byte, expireAt int64) error {
-	if expireAt != 0 && expireAt <= c.NowMs {
-		_, err := c.Txn.Delete(key)
-		return err
-	}
-	return c.Txn.Set(key, value, expireAt)
-}
-
-// expireArg parses argument i as an expiry time and returns it in Unix milliseconds. unit is the
-// argument's unit in milliseconds. If relative is set, the time counts from now.
-func (c *Call) expireArg(i int, unit int64, relative bool) (int64, error) {
-	v, err := c.IntArg(i)
-	if err != nil {
-		return 0, err
-	}
-	if v <= 0 || v > math.MaxInt64/unit {
-		return 0, c.failExpire()
-	}
-	v *= unit
-	if relative {
-		if v > math.MaxInt64-c.NowMs {
-			return 0, c.failExpire()
-		}
-		v += c.NowMs
-	}
-	return v, nil
-}
-
-func (c *Call) failExpire() error {
+// FailExpire replies that the expiry time is invalid.
+func (c *Call) FailExpire() error {
 	return c.Fail("ERR invalid expire time in '" + c.Cmd.Full + "' command")
 }
 

@@ -9,9 +9,9 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// openSource opens a key that the command may block on. Once the command is blocked, a value of
+// OpenSource opens a key that the command may block on. Once the command is blocked, a value of
 // another type is treated as missing, so the command stays blocked.
-func (c *Call) openSource(o Collection, typ kv.Type, key []byte) error {
+func (c *Call) OpenSource(o Collection, typ kv.Type, key []byte) error {
 	if !c.MayConsume(key) {
 		return o.Open(c.View, key, kv.Entry{}, false)
 	}
@@ -20,7 +20,7 @@ func (c *Call) openSource(o Collection, typ kv.Type, key []byte) error {
 			return errors.Join(err, o.Open(c.View, key, kv.Entry{}, false))
 		}
 	}
-	return c.open(o, typ, key)
+	return c.Open(o, typ, key)
 }
 
 // getTyped returns the entry stored at key. It replies WRONGTYPE if the entry is not of type typ.
@@ -44,9 +44,9 @@ type Collection interface {
 	Detach()
 }
 
-// open loads the collection at key into o, which is empty if the key does not exist. Unless Keep is
+// Open loads the collection at key into o, which is empty if the key does not exist. Unless Keep is
 // called, o is valid only until another key is read.
-func (c *Call) open(o Collection, typ kv.Type, key []byte) error {
+func (c *Call) Open(o Collection, typ kv.Type, key []byte) error {
 	e, ok, err := c.getTyped(key, typ)
 	if err != nil {
 		return err
@@ -54,23 +54,26 @@ func (c *Call) open(o Collection, typ kv.Type, key []byte) error {
 	return o.Open(c.View, key, e, ok)
 }
 
-func (c *Call) openHash(key []byte) (*collection.Hash, error) {
-	return &c.hash, c.open(&c.hash, kv.TypeHash, key)
+// OpenHash opens the hash at key in c.Hash.
+func (c *Call) OpenHash(key []byte) (*collection.Hash, error) {
+	return &c.Hash, c.Open(&c.Hash, kv.TypeHash, key)
 }
 
-func (c *Call) openSet(key []byte) (*collection.Set, error) {
-	return &c.set, c.open(&c.set, kv.TypeSet, key)
+// OpenSet opens the set at key in c.Set.
+func (c *Call) OpenSet(key []byte) (*collection.Set, error) {
+	return &c.Set, c.Open(&c.Set, kv.TypeSet, key)
 }
 
-func (c *Call) openList(key []byte) (*collection.List, error) {
-	return &c.list, c.open(&c.list, kv.TypeList, key)
+// OpenList opens the list at key in c.List.
+func (c *Call) OpenList(key []byte) (*collection.List, error) {
+	return &c.List, c.Open(&c.List, kv.TypeList, key)
 }
 
 func (c *Call) OpenStream(key []byte) (*collection.Stream, error) {
 	if IsFeed(key) {
 		return nil, c.Fail(errFeed)
 	}
-	return &c.stream, c.open(&c.stream, kv.TypeStream, key)
+	return &c.stream, c.Open(&c.stream, kv.TypeStream, key)
 }
 
 // OpenStreamSource opens a stream that the command may block on.
@@ -78,16 +81,16 @@ func (c *Call) OpenStreamSource(key []byte) (*collection.Stream, error) {
 	if IsFeed(key) {
 		return nil, c.Fail(errFeed)
 	}
-	return &c.stream, c.openSource(&c.stream, kv.TypeStream, key)
+	return &c.stream, c.OpenSource(&c.stream, kv.TypeStream, key)
 }
 
 func (c *Call) OpenZSet(key []byte) (*collection.ZSet, error) {
-	return &c.zset, c.open(&c.zset, kv.TypeZSet, key)
+	return &c.zset, c.Open(&c.zset, kv.TypeZSet, key)
 }
 
 // OpenZSetSource opens a sorted set that the command may block on.
 func (c *Call) OpenZSetSource(key []byte) (*collection.ZSet, error) {
-	return &c.zset, c.openSource(&c.zset, kv.TypeZSet, key)
+	return &c.zset, c.OpenSource(&c.zset, kv.TypeZSet, key)
 }
 
 // MapWriteError converts a write error that the command's arguments caused into a client error. It
@@ -104,7 +107,7 @@ type ScanOptions struct {
 	Cursor   uint64
 	Pattern  []byte
 	Count    int
-	noValues bool // NOVALUES was given
+	NoValues bool // NOVALUES was given
 }
 
 // scanArgs parses the options after the cursor, which is argument 2.
@@ -125,7 +128,7 @@ func (c *Call) scanArgs() (o ScanOptions, err error) {
 		case c.Is(i, "match") && more:
 			o.Pattern = c.Args[i+1]
 		case c.Is(i, "novalues") && c.Cmd.Name == "hscan":
-			o.noValues = true
+			o.NoValues = true
 			i--
 		default:
 			return o, c.Fail(SyntaxError)
@@ -141,7 +144,7 @@ func (c *Call) ScanCollection(o Collection, typ kv.Type, scan func(ScanOptions) 
 	if !ok {
 		return c.Fail("ERR invalid cursor")
 	}
-	if err := c.open(o, typ, c.Args[1]); err != nil {
+	if err := c.Open(o, typ, c.Args[1]); err != nil {
 		return err
 	}
 	if o.Len() == 0 {
@@ -209,4 +212,21 @@ func encodingOf(e kv.Entry) string {
 		return "unknown"
 	}
 	return o.Encoding()
+}
+
+// CountChanges calls change for each argument after the key and replies with the number of calls
+// that returned true.
+func (c *Call) CountChanges(change func([]byte) (bool, error)) error {
+	n := int64(0)
+	for _, m := range c.Args[2:] {
+		did, err := change(m)
+		if err != nil {
+			return c.MapWriteError(err)
+		}
+		if did {
+			n++
+		}
+	}
+	c.W.Int(n)
+	return nil
 }

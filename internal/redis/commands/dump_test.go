@@ -6,19 +6,20 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/commands"
+	"repld/internal/redis/commands/hash"
 	"repld/internal/redis/rdbconv"
+	"repld/internal/testutil/commandtest"
 )
 
 // TestDumpFieldExpiry checks that DUMP and RESTORE preserve the expiry of hash fields.
 func TestDumpFieldExpiry(t *testing.T) {
-	d := commands.NewDesk(t, rdbconv.Commands()...)
+	d := commandtest.New(t, hash.Commands(), rdbconv.Commands())
 	d.Do("HSET", "h", "a", "1", "b", "2", "c", "3")
 	d.Do("HEXPIREAT", "h", "2524600800", "FIELDS", "1", "a")
 	d.Do("HPEXPIRE", "h", "5", "FIELDS", "1", "c")
 	d.Do("DUMP", "h")
 	_, dump, _ := bytes.Cut(bytes.Clone(d.Reply()), []byte("\r\n"))
-	d.Pass(time.Second)
+	d.Advance(time.Second)
 	if got := d.Do("RESTORE", "copy", "0", strings.TrimSuffix(string(dump), "\r\n")); got != "+OK" {
 		t.Fatal(got)
 	}
@@ -26,7 +27,7 @@ func TestDumpFieldExpiry(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	d.Do("HPEXPIRE", "h", "5", "FIELDS", "2", "a", "b")
-	d.Pass(time.Second)
+	d.Advance(time.Second)
 	if got := d.Do("DUMP", "h"); got != "$-1" {
 		t.Errorf("DUMP of a hash whose fields have expired: %q", got)
 	}

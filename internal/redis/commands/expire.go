@@ -1,40 +1,42 @@
 package commands
 
-// expireOptions are the conditions of the EXPIRE family.
-type expireOptions struct{ nx, xx, gt, lt bool }
+import "math"
 
-func (c *Call) parseExpireOptions() (o expireOptions, err error) {
+// ExpireOptions are the conditions of the EXPIRE family.
+type ExpireOptions struct{ NX, XX, GT, LT bool }
+
+func (c *Call) parseExpireOptions() (o ExpireOptions, err error) {
 	for i := 3; i < len(c.Args); i++ {
 		switch c.LowerArg(i) {
 		case "nx":
-			o.nx = true
+			o.NX = true
 		case "xx":
-			o.xx = true
+			o.XX = true
 		case "gt":
-			o.gt = true
+			o.GT = true
 		case "lt":
-			o.lt = true
+			o.LT = true
 		default:
 			return o, c.Fail("ERR Unsupported option " + CString(c.Args[i]))
 		}
 	}
-	if o.nx && (o.xx || o.gt || o.lt) {
+	if o.NX && (o.XX || o.GT || o.LT) {
 		return o, c.Fail("ERR NX and XX, GT or LT options at the same time are not compatible")
 	}
-	if o.gt && o.lt {
+	if o.GT && o.LT {
 		return o, c.Fail("ERR GT and LT options at the same time are not compatible")
 	}
 	return o, nil
 }
 
-// allow reports whether the options permit changing an expiry from old (0 for none) to when.
-func (o expireOptions) allow(old, when int64) bool {
+// Allow reports whether the options permit changing an expiry from old (0 for none) to when.
+func (o ExpireOptions) Allow(old, when int64) bool {
 	switch {
-	case o.nx && old != 0, o.xx && old == 0:
+	case o.NX && old != 0, o.XX && old == 0:
 		return false
-	case o.gt && (old == 0 || when <= old):
+	case o.GT && (old == 0 || when <= old):
 		return false
-	case o.lt && old != 0 && when >= old:
+	case o.LT && old != 0 && when >= old:
 		return false
 	}
 	return true
@@ -55,7 +57,7 @@ func cmdExpire(c *Call) error {
 	if err != nil {
 		return err
 	}
-	if !ok || !o.allow(e.ExpireAt, when) {
+	if !ok || !o.Allow(e.ExpireAt, when) {
 		c.W.Int(0)
 		return nil
 	}
@@ -64,7 +66,7 @@ func cmdExpire(c *Call) error {
 		_, err := c.Txn.Delete(key)
 		return err
 	}
-	return c.setExpire(key, when)
+	return c.SetExpire(key, when)
 }
 
 // cmdTTL implements TTL, PTTL, EXPIRETIME and PEXPIRETIME. It replies -2 for a missing key and -1
@@ -111,5 +113,38 @@ func cmdPersist(c *Call) error {
 		return nil
 	}
 	c.W.Int(1)
-	return c.setExpire(c.Args[1], 0)
+	return c.SetExpire(c.Args[1], 0)
+}
+
+// SetExpire sets the expiry of an existing key. A time of 0 removes the expiry, and a time in the
+// past deletes the key.
+func (c *Call) SetExpire(key []byte, at int64) error {
+	if at != 0 && at <= c.NowMs {
+		_, err := c.Txn.Delete(key)
+		return err
+	}
+	_, err := c.Txn.SetExpire(key, at)
+	return err
+}
+
+// parseExpireTime parses argument 2 of the EXPIRE family and returns it in Unix milliseconds.
+// Negative times are allowed and delete the key.
+func (c *Call) parseExpireTime() (int64, error) {
+	when, err := c.IntArg(2)
+	if err != nil {
+		return 0, err
+	}
+	if c.Cmd.Name == "expire" || c.Cmd.Name == "expireat" {
+		if when > math.MaxInt64/1000 || when < math.MinInt64/1000 {
+			return 0, c.FailExpire()
+		}
+		when *= 1000
+	}
+	if c.Cmd.Name == "expire" || c.Cmd.Name == "pexpire" {
+		if when > math.MaxInt64-c.NowMs {
+			return 0, c.FailExpire()
+		}
+		when += c.NowMs
+	}
+	return when, nil
 }

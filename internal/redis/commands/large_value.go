@@ -9,8 +9,8 @@ import (
 // A large string is streamed in chunks as the client reads it, so the whole value is never in
 // memory.
 
-// replyLargeValue replies with a large string that View.Lookup has found.
-func (c *Call) replyLargeValue(key []byte, e kv.Entry) error {
+// ReplyLargeValue replies with a large string that View.Lookup has found.
+func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 	if !c.InExec && c.Txn == nil { // otherwise the view is already consistent
 		if err := c.Host.OpenView(true); err != nil {
 			return err
@@ -18,7 +18,7 @@ func (c *Call) replyLargeValue(key []byte, e kv.Entry) error {
 		var ok bool
 		var err error
 		if e, ok, err = c.View.Lookup(key); err != nil || !ok || e.Type != kv.TypeLargeString {
-			return c.replyEntry(e, ok, err)
+			return c.ReplyEntry(e, ok, err)
 		}
 	}
 	n, err := kv.LargeStringLen(e.Value)
@@ -47,8 +47,8 @@ func (c *Call) replyLargeValue(key []byte, e kv.Entry) error {
 
 var crlf = []byte("\r\n")
 
-// replyEntry replies with the result of a string lookup.
-func (c *Call) replyEntry(e kv.Entry, ok bool, err error) error {
+// ReplyEntry replies with the result of a string lookup.
+func (c *Call) ReplyEntry(e kv.Entry, ok bool, err error) error {
 	switch {
 	case err != nil:
 		return err

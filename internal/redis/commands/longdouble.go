@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// longDouble is the number type of INCRBYFLOAT. It emulates x87 extended precision, the "long
+// LongDouble is the number type of INCRBYFLOAT. It emulates x87 extended precision, the "long
 // double" that Redis uses on amd64, so that sums match to the last digit. It is a binary float with
 // a 64-bit mantissa and is never NaN.
-type longDouble struct {
+type LongDouble struct {
 	f   big.Float // valid only if inf is 0
 	inf int       // +1 or -1 for an infinity, otherwise 0
 }
@@ -23,10 +23,10 @@ const (
 	maxFloatTextLen = 5 << 10
 )
 
-// parseLongDouble parses a number as strtold does (decimal, hexadecimal, "inf" or "infinity"), but
+// ParseLongDouble parses a number as strtold does (decimal, hexadecimal, "inf" or "infinity"), but
 // rejects trailing characters.
-func parseLongDouble(b []byte) (longDouble, bool) {
-	var x longDouble
+func ParseLongDouble(b []byte) (LongDouble, bool) {
+	var x LongDouble
 	if len(b) == 0 || len(b) >= maxFloatTextLen {
 		return x, false
 	}
@@ -84,7 +84,7 @@ func isNumber(b []byte) bool {
 }
 
 // inRange reports whether x fits in a long double without overflow or underflow.
-func (x *longDouble) inRange() bool {
+func (x *LongDouble) inRange() bool {
 	if x.f.IsInf() {
 		return false
 	}
@@ -92,18 +92,21 @@ func (x *longDouble) inRange() bool {
 	return x.f.Sign() == 0 || e <= maxExponent && e > minExponent
 }
 
-// add returns x+y, or false if the sum is infinite or NaN.
-func (x longDouble) add(y longDouble) (longDouble, bool) {
+// IsInf reports whether x is infinite.
+func (x LongDouble) IsInf() bool { return x.inf != 0 }
+
+// Add returns x+y, or false if the sum is infinite or NaN.
+func (x LongDouble) Add(y LongDouble) (LongDouble, bool) {
 	if x.inf != 0 || y.inf != 0 {
-		return longDouble{}, false
+		return LongDouble{}, false
 	}
-	var sum longDouble
+	var sum LongDouble
 	sum.f.SetPrec(mantissaBits).Add(x.f.SetPrec(mantissaBits), y.f.SetPrec(mantissaBits))
 	return sum, sum.f.Sign() == 0 || sum.f.MantExp(nil) <= maxExponent
 }
 
-// format formats x like "%.17Lf" and removes trailing zeros.
-func (x longDouble) format() []byte {
+// Format formats x like "%.17Lf" and removes trailing zeros.
+func (x LongDouble) Format() []byte {
 	b := x.f.Append(nil, 'f', 17)
 	if bytes.IndexByte(b, '.') >= 0 {
 		b = bytes.TrimRight(b, "0")
@@ -117,9 +120,9 @@ func (x longDouble) format() []byte {
 
 // HumanFloat formats v with at most 17 decimal places.
 func HumanFloat(v float64) []byte {
-	var x longDouble
+	var x LongDouble
 	x.f.SetPrec(mantissaBits).SetFloat64(v)
-	return x.format()
+	return x.Format()
 }
 
 // ParseDouble parses a number as strtod does, but rejects trailing characters.

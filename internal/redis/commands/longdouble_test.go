@@ -12,12 +12,12 @@ func FuzzExtended(f *testing.F) {
 		seed.Add(f, []byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		x, ok := parseLongDouble(b)
+		x, ok := ParseLongDouble(b)
 		if !ok || x.inf != 0 {
 			return
 		}
-		text := x.format()
-		if _, ok := parseLongDouble(text); !ok {
+		text := x.Format()
+		if _, ok := ParseLongDouble(text); !ok {
 			t.Fatalf("%q became %q, which is no number", b, text)
 		}
 	})

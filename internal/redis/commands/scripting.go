@@ -34,7 +34,7 @@ func Scripting() []*Command {
 
 // cmdEval implements EVAL, EVALSHA and their read-only variants.
 func cmdEval(c *Call) error {
-	keys, args, err := c.keysAndArgs(errNotInt)
+	keys, args, err := c.keysAndArgs(NotInt)
 	if err != nil {
 		return err
 	}

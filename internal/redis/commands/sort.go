@@ -99,16 +99,16 @@ func (c *Call) sortElements(o *sortArgs) (list []sortItem, err error) {
 	}
 	switch e.Type {
 	case kv.TypeList:
-		if err = c.list.Open(c.View, c.Args[1], e, ok); err == nil {
-			err = c.list.Each(0, false, func(_ collection.ListPos, element []byte) bool { return add(element) })
+		if err = c.List.Open(c.View, c.Args[1], e, ok); err == nil {
+			err = c.List.Each(0, false, func(_ collection.ListPos, element []byte) bool { return add(element) })
 		}
 	case kv.TypeSet:
 		if o.noSort && (o.store != nil || c.Script) {
 			// Sets are unordered, but stored results and scripts need a deterministic order.
 			o.noSort, o.alpha, o.by = false, true, nil
 		}
-		if err = c.set.Open(c.View, c.Args[1], e, ok); err == nil {
-			err = c.set.Each(add)
+		if err = c.Set.Open(c.View, c.Args[1], e, ok); err == nil {
+			err = c.Set.Each(add)
 		}
 	case kv.TypeZSet:
 		if err = c.zset.Open(c.View, c.Args[1], e, ok); err == nil {
@@ -143,10 +143,10 @@ func (c *Call) lookupPattern(pattern, element []byte) ([]byte, error) {
 		return append([]byte{}, e.Value...), nil
 	}
 	c.MultiRow = c.MultiRow || e.Rows != 0
-	if err := c.hash.Open(c.View, key, e, true); err != nil {
+	if err := c.Hash.Open(c.View, key, e, true); err != nil {
 		return nil, err
 	}
-	value, ok, err := c.hash.Get(field)
+	value, ok, err := c.Hash.Get(field)
 	if err != nil || !ok {
 		return nil, err
 	}

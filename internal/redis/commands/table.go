@@ -86,7 +86,6 @@ var (
 	Key2    = KeyRange{2, 2, 1}
 	KeyPair = KeyRange{1, 2, 1}
 	KeysAll = KeyRange{1, -1, 1}
-	keysKV  = KeyRange{1, -1, 2}
 )
 
 // commandStats are counters since start or CONFIG RESETSTAT.

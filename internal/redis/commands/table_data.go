@@ -2,36 +2,7 @@ package commands
 
 import "cmp"
 
-// Commands on keys and strings.
-
-func Strings() []*Command {
-	const multi, incr = "request_policy:multi_shard", Write | DenyOOM | Fast
-	group := []*Command{
-		{Name: "get", Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the string of a key.", Do: cmdGet},
-		{Name: "set", Arity: -3, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW access update variable_flags", Access: setAccess, Since: "1.0.0", Doc: "Sets the string of a key, with conditions and expiry.", Do: cmdSet},
-		{Name: "setnx", Arity: 3, Flags: incr, Keys: Key1, Specs: "OW insert", Since: "1.0.0", Doc: "Sets the string of a key that does not exist.", Do: cmdSetNX},
-		{Name: "setex", Arity: 4, Flags: Write | DenyOOM, Keys: Key1, Specs: "OW update", Since: "2.0.0", Doc: "Sets the string and expiry in seconds of a key.", Do: cmdSetEX},
-		{Name: "psetex", Arity: 4, Flags: Write | DenyOOM, Keys: Key1, Specs: "OW update", Since: "2.6.0", Doc: "Sets the string and expiry in milliseconds of a key.", Do: cmdSetEX},
-		{Name: "getset", Arity: 3, Flags: incr, Keys: Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Sets the string of a key and returns the previous value.", Do: cmdGetSet},
-		{Name: "getdel", Arity: 2, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Since: "6.2.0", Doc: "Returns the string of a key and deletes the key.", Do: cmdGetDel},
-		{Name: "getex", Arity: -2, Flags: Write | Fast, Keys: Key1, Specs: "RW access update", Since: "6.2.0", Doc: "Returns the string of a key and changes its expiry.", Do: cmdGetEX},
-		{Name: "mget", Arity: -2, Flags: Read | Fast | Pin, Keys: KeysAll, Specs: "RO access", Tips: multi, Since: "1.0.0", Doc: "Atomically returns the strings of several keys.", Do: cmdMGet},
-		{Name: "mset", Arity: -3, Flags: Write | DenyOOM, Keys: keysKV, Specs: "OW update", Tips: multi + " response_policy:all_succeeded", Since: "1.0.1", Doc: "Sets the strings of several keys, atomically.", Do: cmdMSet},
-		{Name: "msetnx", Arity: -3, Flags: Write | DenyOOM, Keys: keysKV, Specs: "OW insert", Tips: multi + " response_policy:agg_min", Since: "1.0.1", Doc: "Sets the strings of several keys if none exists.", Do: cmdMSetNX},
-		{Name: "append", Arity: 3, Flags: incr, Keys: Key1, Specs: "RW insert", Since: "2.0.0", Doc: "Appends to the string of a key.", Do: cmdAppend},
-		{Name: "strlen", Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "2.2.0", Doc: "Returns the length of the string of a key.", Do: cmdStrLen},
-		{Name: "getrange", Arity: 4, Flags: Read, Keys: Key1, Specs: "RO access", Since: "2.4.0", Doc: "Returns part of the string of a key.", Do: cmdGetRange},
-		{Name: "substr", Arity: 4, Flags: Read, Keys: Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns part of the string of a key (old name of GETRANGE).", Do: cmdGetRange},
-		{Name: "lcs", Arity: -3, Flags: Read | Pin, Keys: KeyPair, Specs: "RO access @1:1", Since: "7.0.0", Doc: "Returns the longest common subsequence of two strings.", Do: cmdLCS},
-		{Name: "setrange", Arity: 4, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW update", Since: "2.2.0", Doc: "Overwrites part of the string of a key.", Do: cmdSetRange},
-		{Name: "incr", Arity: 2, Flags: incr, Keys: Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Increments the integer value of a key by 1.", Do: cmdIncr},
-		{Name: "decr", Arity: 2, Flags: incr, Keys: Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Decrements the integer value of a key by 1.", Do: cmdDecr},
-		{Name: "incrby", Arity: 3, Flags: incr, Keys: Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Increments the integer value of a key by a number.", Do: cmdIncrBy},
-		{Name: "decrby", Arity: 3, Flags: incr, Keys: Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Decrements the integer value of a key by a number.", Do: cmdDecrBy},
-		{Name: "incrbyfloat", Arity: 3, Flags: incr, Keys: Key1, Specs: "RW access update", Since: "2.6.0", Doc: "Increments the floating-point value of a key by a number.", Do: cmdIncrByFloat},
-	}
-	return InGroup("string", group)
-}
+// Commands on keys of any type.
 
 func Keys() []*Command {
 	const multi = "request_policy:multi_shard response_policy:agg_sum"

@@ -5,7 +5,11 @@ import (
 	"repld/internal/redis/commands"
 	"repld/internal/redis/commands/bitmap"
 	"repld/internal/redis/commands/geo"
+	"repld/internal/redis/commands/hash"
 	"repld/internal/redis/commands/hyperloglog"
+	"repld/internal/redis/commands/list"
+	"repld/internal/redis/commands/set"
+	"repld/internal/redis/commands/str"
 	"repld/internal/redis/commands/stream"
 	"repld/internal/redis/commands/zset"
 	"repld/internal/redis/rdbconv"
@@ -16,8 +20,8 @@ import (
 
 // allCommands builds a server's command table.
 func allCommands() *commands.Table {
-	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), commands.Strings(), commands.Keys(), commands.Expiry(),
-		commands.Hashes(), commands.Lists(), commands.Sets(), zset.Commands(), stream.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), rdbconv.Commands(), replicaCommands(), commands.BlockingCommands(), zset.BlockingCommands(), commands.Scripting(), commands.Functions(),
+	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), str.Commands(), commands.Keys(), commands.Expiry(),
+		hash.Commands(), list.Commands(), set.Commands(), zset.Commands(), stream.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), rdbconv.Commands(), replicaCommands(), list.BlockingCommands(), zset.BlockingCommands(), commands.Scripting(), commands.Functions(),
 		serverCommands(), commands.SaveCommands(), clusterCommands(), diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
 }
 

@@ -1,11 +1,10 @@
-package commands_test
+package zset
 
 import (
 	"strconv"
 	"testing"
 
-	"repld/internal/redis/commands"
-	"repld/internal/redis/commands/zset"
+	"repld/internal/testutil/commandtest"
 )
 
 // ZREMRANGEBYSCORE keeps exactly the members outside of open, infinite and negative-zero bounds.
@@ -15,7 +14,7 @@ func TestScoreBounds(t *testing.T) {
 		{"(-inf", "+inf", "*1 $3 low"},
 		{"(-0", "+inf", "*2 $3 low $4 zero"},
 	} {
-		d := commands.NewDesk(t, zset.Commands()...)
+		d := commandtest.New(t, Commands())
 		fill := []string{"ZADD", "z", "-inf", "low", "0", "zero", "+inf", "high"}
 		for i := range 200 {
 			fill = append(fill, "1", strconv.Itoa(i))

@@ -1,9 +1,10 @@
-package commands
+package str
 
 import (
 	"slices"
 
 	"repld/internal/kv"
+	"repld/internal/redis/commands"
 )
 
 // errLCSTooLong is the Redis error text. Redis uses four bytes for each pair of input bytes and
@@ -11,7 +12,7 @@ import (
 const errLCSTooLong = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
 
 // cmdLCS implements LCS a b [LEN] [IDX [MINMATCHLEN length] [WITHMATCHLEN]].
-func cmdLCS(c *Call) error {
+func cmdLCS(c *commands.Call) error {
 	var texts [2][]byte
 	for i := range texts {
 		e, ok, err := c.View.Get(c.Args[1+i])
@@ -41,7 +42,7 @@ func cmdLCS(c *Call) error {
 				return err
 			}
 		default:
-			return c.Fail(SyntaxError)
+			return c.Fail(commands.SyntaxError)
 		}
 	}
 	switch {
@@ -55,7 +56,7 @@ func cmdLCS(c *Call) error {
 	case length:
 		c.W.Int(int64(n))
 	case index:
-		c.writeMatches(runs, n, minLen, lengths)
+		writeMatches(c, runs, n, minLen, lengths)
 	default:
 		text := make([]byte, 0, n)
 		for _, r := range slices.Backward(runs) {
@@ -69,7 +70,7 @@ func cmdLCS(c *Call) error {
 // lcsMatch is a run of n equal bytes at offset a in the first string and offset b in the second.
 type lcsMatch struct{ a, b, n int }
 
-func (c *Call) writeMatches(runs []lcsMatch, total int, minLen int64, lengths bool) {
+func writeMatches(c *commands.Call, runs []lcsMatch, total int, minLen int64, lengths bool) {
 	c.W.Map(2)
 	c.W.BulkString("matches")
 	at, n := c.W.Len(), 0

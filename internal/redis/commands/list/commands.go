@@ -1,45 +1,46 @@
-package commands
+package list
 
 import (
 	"math"
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/redis/commands"
 )
 
-// Lists returns the list commands.
-func Lists() []*Command {
-	const add = Write | DenyOOM | Fast
-	push := func(name, since, doc string) *Command {
-		return &Command{Name: name, Arity: -3, Flags: add, Keys: Key1, Specs: "RW insert", Since: since, Doc: doc, Do: cmdPush}
+// Commands returns the list commands.
+func Commands() []*commands.Command {
+	const add = commands.Write | commands.DenyOOM | commands.Fast
+	push := func(name, since, doc string) *commands.Command {
+		return &commands.Command{Name: name, Arity: -3, Flags: add, Keys: commands.Key1, Specs: "RW insert", Since: since, Doc: doc, Do: cmdPush}
 	}
-	pop := func(name, doc string) *Command {
-		return &Command{Name: name, Arity: -2, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Since: "1.0.0", Doc: doc, Do: cmdPop}
+	pop := func(name, doc string) *commands.Command {
+		return &commands.Command{Name: name, Arity: -2, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW access delete", Since: "1.0.0", Doc: doc, Do: cmdPop}
 	}
-	return InGroup("list", []*Command{
+	return commands.InGroup("list", []*commands.Command{
 		push("rpush", "1.0.0", "Appends elements to a list."),
 		push("lpush", "1.0.0", "Prepends elements to a list."),
 		push("rpushx", "2.2.0", "Appends elements to a list if it exists."),
 		push("lpushx", "2.2.0", "Prepends elements to a list if it exists."),
-		{Name: "linsert", Arity: 5, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW insert", Since: "2.2.0", Doc: "Inserts an element before or after another element.", Do: cmdLInsert},
+		{Name: "linsert", Arity: 5, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW insert", Since: "2.2.0", Doc: "Inserts an element before or after another element.", Do: cmdLInsert},
 		pop("rpop", "Removes the last elements and returns them."),
 		pop("lpop", "Removes the first elements and returns them."),
-		{Name: "lmpop", Arity: -4, Flags: Write | MovableKeys, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several lists that has elements.", Do: cmdLMPop},
-		{Name: "llen", Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Counts the elements.", Do: cmdLLen},
-		{Name: "lindex", Arity: 3, Flags: Read, Keys: Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the element at an index.", Do: cmdLIndex},
-		{Name: "lset", Arity: 4, Flags: Write | DenyOOM, Keys: Key1, Specs: "RW update", Since: "1.0.0", Doc: "Replaces the element at an index.", Do: cmdLSet},
-		{Name: "lrange", Arity: 4, Flags: Read, Keys: Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the elements between two indexes.", Do: cmdLRange},
-		{Name: "ltrim", Arity: 4, Flags: Write, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Keeps the elements between two indexes.", Do: cmdLTrim},
-		{Name: "lpos", Arity: -3, Flags: Read, Keys: Key1, Specs: "RO access", Since: "6.0.6", Doc: "Returns the indexes of matching elements.", Do: cmdLPos},
-		{Name: "lrem", Arity: 4, Flags: Write, Keys: Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes elements that are equal to a value.", Do: cmdLRem},
-		{Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "1.2.0", Doc: "Moves the last element of a list to the front of another list.", Do: cmdLMove},
-		{Name: "lmove", Arity: 5, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RW access delete|RW insert", Since: "6.2.0", Doc: "Pops an element from one list and pushes it to another.", Do: cmdLMove},
+		{Name: "lmpop", Arity: -4, Flags: commands.Write | commands.MovableKeys, Specs: "RW access delete @1#", Since: "7.0.0", Doc: "Pops from the first of several lists that has elements.", Do: cmdLMPop},
+		{Name: "llen", Arity: 2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO", Since: "1.0.0", Doc: "Counts the elements.", Do: cmdLLen},
+		{Name: "lindex", Arity: 3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the element at an index.", Do: cmdLIndex},
+		{Name: "lset", Arity: 4, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW update", Since: "1.0.0", Doc: "Replaces the element at an index.", Do: cmdLSet},
+		{Name: "lrange", Arity: 4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the elements between two indexes.", Do: cmdLRange},
+		{Name: "ltrim", Arity: 4, Flags: commands.Write, Keys: commands.Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Keeps the elements between two indexes.", Do: cmdLTrim},
+		{Name: "lpos", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "6.0.6", Doc: "Returns the indexes of matching elements.", Do: cmdLPos},
+		{Name: "lrem", Arity: 4, Flags: commands.Write, Keys: commands.Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes elements that are equal to a value.", Do: cmdLRem},
+		{Name: "rpoplpush", Arity: 3, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyPair, Specs: "RW access delete|RW insert", Since: "1.2.0", Doc: "Moves the last element of a list to the front of another list.", Do: cmdLMove},
+		{Name: "lmove", Arity: 5, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyPair, Specs: "RW access delete|RW insert", Since: "6.2.0", Doc: "Pops an element from one list and pushes it to another.", Do: cmdLMove},
 	})
 }
 
 // cmdPush implements LPUSH, RPUSH, LPUSHX and RPUSHX.
-func cmdPush(c *Call) error {
-	l, err := c.openList(c.Args[1])
+func cmdPush(c *commands.Call) error {
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -57,7 +58,7 @@ func cmdPush(c *Call) error {
 }
 
 // cmdPop implements LPOP and RPOP.
-func cmdPop(c *Call) error {
+func cmdPop(c *commands.Call) error {
 	if len(c.Args) > 3 {
 		return c.FailArity()
 	}
@@ -68,7 +69,7 @@ func cmdPop(c *Call) error {
 			return err
 		}
 	}
-	l, err := c.openList(c.Args[1])
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -85,11 +86,11 @@ func cmdPop(c *Call) error {
 		count = min(count, int64(l.Len()))
 		c.W.Array(int(count))
 	}
-	return c.pop(l, count, c.Cmd.Name[0] == 'l')
+	return pop(c, l, count, c.Cmd.Name[0] == 'l')
 }
 
 // pop removes count elements from one end of l and writes each to the reply.
-func (c *Call) pop(l *collection.List, count int64, left bool) (err error) {
+func pop(c *commands.Call, l *collection.List, count int64, left bool) (err error) {
 	for range count {
 		if c.Scratch, err = l.Pop(left, c.Scratch[:0]); err != nil {
 			return err
@@ -102,51 +103,25 @@ func (c *Call) pop(l *collection.List, count int64, left bool) (err error) {
 }
 
 // listEndArg parses argument i as LEFT or RIGHT.
-func (c *Call) listEndArg(i int) (left bool, err error) {
+func listEndArg(c *commands.Call, i int) (left bool, err error) {
 	if i < len(c.Args) && (c.Is(i, "left") || c.Is(i, "right")) {
 		return c.Is(i, "left"), nil
 	}
-	return false, c.Fail(SyntaxError)
+	return false, c.Fail(commands.SyntaxError)
 }
 
-// MPopArgs parses the arguments of LMPOP, ZMPOP and their blocking variants. from is the index of
-// numkeys.
-func (c *Call) MPopArgs(from int, end func(c *Call, i int) (bool, error)) (keys [][]byte, first bool, count int64, err error) {
-	if keys, err = c.NumKeys(from, 1, errNumKeys, SyntaxError); err != nil {
-		return nil, false, 0, err
-	}
-	i := from + 1 + len(keys)
-	if first, err = end(c, i); err != nil {
-		return nil, false, 0, err
-	}
-	count = -1
-	for i++; i < len(c.Args); i += 2 {
-		if !c.Is(i, "count") || i+1 == len(c.Args) || count >= 0 {
-			return nil, false, 0, c.Fail(SyntaxError)
-		}
-		const text = "ERR count should be greater than 0"
-		if count, err = c.IntArgOrFail(i+1, text); err != nil {
-			return nil, false, 0, err
-		}
-		if count <= 0 {
-			return nil, false, 0, c.Fail(text)
-		}
-	}
-	return keys, first, max(count, 1), nil
-}
-
-func cmdLMPop(c *Call) error {
-	keys, left, count, err := c.MPopArgs(1, (*Call).listEndArg)
+func cmdLMPop(c *commands.Call) error {
+	keys, left, count, err := c.MPopArgs(1, listEndArg)
 	if err != nil {
 		return err
 	}
 	for _, key := range keys {
-		l, err := c.openList(key)
+		l, err := c.OpenList(key)
 		if err != nil {
 			return err
 		}
 		if l.Len() > 0 {
-			return c.popFrom(l, key, count, left)
+			return popFrom(c, l, key, count, left)
 		}
 	}
 	c.W.NullArray()
@@ -154,16 +129,16 @@ func cmdLMPop(c *Call) error {
 }
 
 // popFrom pops up to count elements and replies with the key and the elements.
-func (c *Call) popFrom(l *collection.List, key []byte, count int64, left bool) error {
+func popFrom(c *commands.Call, l *collection.List, key []byte, count int64, left bool) error {
 	count = min(count, int64(l.Len()))
 	c.W.Array(2)
 	c.W.Bulk(key)
 	c.W.Array(int(count))
-	return c.pop(l, count, left)
+	return pop(c, l, count, left)
 }
 
-func cmdLLen(c *Call) error {
-	l, err := c.openList(c.Args[1])
+func cmdLLen(c *commands.Call) error {
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -174,7 +149,7 @@ func cmdLLen(c *Call) error {
 
 // indexArg parses argument i as an index into n elements. Negative indexes count from the end. ok
 // is false if the index is out of range.
-func (c *Call) indexArg(i, n int) (at int, ok bool, err error) {
+func indexArg(c *commands.Call, i, n int) (at int, ok bool, err error) {
 	v, err := c.IntArg(i)
 	if err != nil {
 		return 0, false, err
@@ -185,8 +160,8 @@ func (c *Call) indexArg(i, n int) (at int, ok bool, err error) {
 	return int(v), v >= 0 && v < int64(n), nil
 }
 
-func cmdLIndex(c *Call) error {
-	l, err := c.openList(c.Args[1])
+func cmdLIndex(c *commands.Call) error {
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -195,7 +170,7 @@ func cmdLIndex(c *Call) error {
 		c.W.Null()
 		return nil
 	}
-	at, ok, err := c.indexArg(2, l.Len())
+	at, ok, err := indexArg(c, 2, l.Len())
 	if err != nil {
 		return err
 	}
@@ -215,15 +190,15 @@ func listPosAt(l *collection.List, at int) (pos collection.ListPos, err error) {
 	return pos, err
 }
 
-func cmdLSet(c *Call) error {
-	l, err := c.openList(c.Args[1])
+func cmdLSet(c *commands.Call) error {
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
 	if l.Len() == 0 {
-		return c.Fail(ErrNoKey)
+		return c.Fail(commands.ErrNoKey)
 	}
-	at, ok, err := c.indexArg(2, l.Len())
+	at, ok, err := indexArg(c, 2, l.Len())
 	if err != nil {
 		return err
 	}
@@ -243,7 +218,7 @@ func cmdLSet(c *Call) error {
 
 // indexRangeArgs parses arguments i and i+1 as an inclusive range of indexes into n elements. It
 // returns from > to for an empty range.
-func (c *Call) indexRangeArgs(i, n int) (from, to int, err error) {
+func indexRangeArgs(c *commands.Call, i, n int) (from, to int, err error) {
 	a, err := c.IntArg(i)
 	if err != nil {
 		return 0, 0, err
@@ -252,36 +227,23 @@ func (c *Call) indexRangeArgs(i, n int) (from, to int, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	from, to = ClampIndexes(a, b, n)
+	from, to = commands.ClampIndexes(a, b, n)
 	return from, to, nil
 }
 
-func ClampIndexes(a, b int64, n int) (from, to int) {
-	if a < 0 {
-		a = max(a+int64(n), 0)
-	}
-	if b < 0 {
-		b += int64(n)
-	}
-	if a > b || a >= int64(n) {
-		return 0, -1
-	}
-	return int(a), int(min(b, int64(n)-1))
-}
-
-func cmdLRange(c *Call) error {
+func cmdLRange(c *commands.Call) error {
 	if _, err := c.IntArg(2); err != nil {
 		return err
 	}
 	if _, err := c.IntArg(3); err != nil {
 		return err
 	}
-	l, err := c.openList(c.Args[1])
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
 	c.CountLookup(l.Len() > 0)
-	from, to, err := c.indexRangeArgs(2, l.Len())
+	from, to, err := indexRangeArgs(c, 2, l.Len())
 	if err != nil {
 		return err
 	}
@@ -297,14 +259,14 @@ func cmdLRange(c *Call) error {
 	})
 }
 
-func cmdLTrim(c *Call) error {
+func cmdLTrim(c *commands.Call) error {
 	if _, err := c.IntArg(2); err != nil {
 		return err
 	}
 	if _, err := c.IntArg(3); err != nil {
 		return err
 	}
-	l, err := c.openList(c.Args[1])
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -312,7 +274,7 @@ func cmdLTrim(c *Call) error {
 	if l.Len() == 0 {
 		return nil
 	}
-	from, to, err := c.indexRangeArgs(2, l.Len())
+	from, to, err := indexRangeArgs(c, 2, l.Len())
 	if err != nil {
 		return err
 	}
@@ -325,12 +287,12 @@ func cmdLTrim(c *Call) error {
 	return l.Save()
 }
 
-func cmdLInsert(c *Call) error {
+func cmdLInsert(c *commands.Call) error {
 	before := c.Is(2, "before")
 	if !before && !c.Is(2, "after") {
-		return c.Fail(SyntaxError)
+		return c.Fail(commands.SyntaxError)
 	}
-	l, err := c.openList(c.Args[1])
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -359,12 +321,12 @@ func cmdLInsert(c *Call) error {
 	return l.Save()
 }
 
-func cmdLRem(c *Call) error {
+func cmdLRem(c *commands.Call) error {
 	count, err := c.IntArg(2)
 	if err != nil {
 		return err
 	}
-	l, err := c.openList(c.Args[1])
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -398,11 +360,11 @@ func cmdLRem(c *Call) error {
 }
 
 // lposOptions parses the RANK, COUNT and MAXLEN options.
-func (c *Call) lposOptions() (rank, count, maxLen int64, err error) {
+func lposOptions(c *commands.Call) (rank, count, maxLen int64, err error) {
 	rank, count = 1, -1
 	for i := 3; i < len(c.Args); i += 2 {
 		if i+1 == len(c.Args) {
-			return 0, 0, 0, c.Fail(SyntaxError)
+			return 0, 0, 0, c.Fail(commands.SyntaxError)
 		}
 		switch {
 		case c.Is(i, "rank"):
@@ -421,7 +383,7 @@ func (c *Call) lposOptions() (rank, count, maxLen int64, err error) {
 				err = c.Fail(text)
 			}
 		default:
-			err = c.Fail(SyntaxError)
+			err = c.Fail(commands.SyntaxError)
 		}
 		if err != nil {
 			return 0, 0, 0, err
@@ -430,12 +392,12 @@ func (c *Call) lposOptions() (rank, count, maxLen int64, err error) {
 	return rank, count, maxLen, nil
 }
 
-func cmdLPos(c *Call) error {
-	rank, count, maxLen, err := c.lposOptions()
+func cmdLPos(c *commands.Call) error {
+	rank, count, maxLen, err := lposOptions(c)
 	if err != nil {
 		return err
 	}
-	l, err := c.openList(c.Args[1])
+	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -481,18 +443,18 @@ func cmdLPos(c *Call) error {
 }
 
 // cmdLMove implements LMOVE and RPOPLPUSH.
-func cmdLMove(c *Call) error {
+func cmdLMove(c *commands.Call) error {
 	fromLeft, toLeft := false, true
 	if c.Cmd.Name == "lmove" {
 		var err error
-		if fromLeft, err = c.listEndArg(3); err != nil {
+		if fromLeft, err = listEndArg(c, 3); err != nil {
 			return err
 		}
-		if toLeft, err = c.listEndArg(4); err != nil {
+		if toLeft, err = listEndArg(c, 4); err != nil {
 			return err
 		}
 	}
-	moved, err := c.moveElement(c.Args[1], c.Args[2], fromLeft, toLeft)
+	moved, err := moveElement(c, c.Args[1], c.Args[2], fromLeft, toLeft)
 	if err == nil && !moved {
 		c.W.Null()
 	}
@@ -501,16 +463,16 @@ func cmdLMove(c *Call) error {
 
 // moveElement moves one element from source to target, which may be the same list, and replies with
 // it. It returns false if source is empty.
-func (c *Call) moveElement(source, target []byte, fromLeft, toLeft bool) (bool, error) {
-	from := &c.list
-	if err := c.openSource(from, kv.TypeList, source); err != nil || from.Len() == 0 {
+func moveElement(c *commands.Call, source, target []byte, fromLeft, toLeft bool) (bool, error) {
+	from := &c.List
+	if err := c.OpenSource(from, kv.TypeList, source); err != nil || from.Len() == 0 {
 		return false, err
 	}
 	to := from
 	if string(source) != string(target) {
 		from.Detach()
 		to = new(collection.List)
-		if err := c.open(to, kv.TypeList, target); err != nil {
+		if err := c.Open(to, kv.TypeList, target); err != nil {
 			return false, err
 		}
 		to.Detach()

@@ -1,21 +1,22 @@
-package commands
+package hash
 
 import (
 	"strings"
 
 	"repld/internal/collection"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
 )
 
 // fieldExpiryCommands returns the commands for the expiry of hash fields.
-func fieldExpiryCommands() []*Command {
-	set := func(name, doc string) *Command {
-		return &Command{Name: name, Arity: -6, Flags: Write | Fast, Keys: Key1, Specs: "RW update", Since: "7.4.0", Doc: doc, Do: cmdHExpire}
+func fieldExpiryCommands() []*commands.Command {
+	set := func(name, doc string) *commands.Command {
+		return &commands.Command{Name: name, Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Since: "7.4.0", Doc: doc, Do: cmdHExpire}
 	}
-	get := func(name, doc string) *Command {
-		return &Command{Name: name, Arity: -5, Flags: Read | Fast, Keys: Key1, Specs: "RO access", Since: "7.4.0", Doc: doc, Do: cmdHTTL}
+	get := func(name, doc string) *commands.Command {
+		return &commands.Command{Name: name, Arity: -5, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "7.4.0", Doc: doc, Do: cmdHTTL}
 	}
-	return []*Command{
+	return []*commands.Command{
 		set("hexpire", "Sets the expiry of fields, seconds from now."),
 		set("hpexpire", "Sets the expiry of fields, milliseconds from now."),
 		set("hexpireat", "Sets the expiry of fields, unix seconds."),
@@ -24,10 +25,10 @@ func fieldExpiryCommands() []*Command {
 		get("hpttl", "Returns the milliseconds until fields expire."),
 		get("hexpiretime", "Returns the unix seconds at which fields expire."),
 		get("hpexpiretime", "Returns the unix milliseconds at which fields expire."),
-		{Name: "hpersist", Arity: -5, Flags: Write | Fast, Keys: Key1, Specs: "RW update", Since: "7.4.0", Doc: "Removes the expiry of fields.", Do: cmdHPersist},
-		{Name: "hgetex", Arity: -5, Flags: Write | Fast, Keys: Key1, Specs: "RW access update", Since: "8.0.0", Doc: "Returns the values of fields and may set or remove their expiry.", Do: cmdHGetEX},
-		{Name: "hsetex", Arity: -6, Flags: Write | DenyOOM | Fast, Keys: Key1, Specs: "RW update", Since: "8.0.0", Doc: "Sets fields of a hash with their expiry.", Do: cmdHSetEX},
-		{Name: "hgetdel", Arity: -5, Flags: Write | Fast, Keys: Key1, Specs: "RW access delete", Since: "8.0.0", Doc: "Returns the values of fields and deletes them.", Do: cmdHGetDel},
+		{Name: "hpersist", Arity: -5, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Since: "7.4.0", Doc: "Removes the expiry of fields.", Do: cmdHPersist},
+		{Name: "hgetex", Arity: -5, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW access update", Since: "8.0.0", Doc: "Returns the values of fields and may set or remove their expiry.", Do: cmdHGetEX},
+		{Name: "hsetex", Arity: -6, Flags: commands.Write | commands.DenyOOM | commands.Fast, Keys: commands.Key1, Specs: "RW update", Since: "8.0.0", Doc: "Sets fields of a hash with their expiry.", Do: cmdHSetEX},
+		{Name: "hgetdel", Arity: -5, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW access delete", Since: "8.0.0", Doc: "Returns the values of fields and deletes them.", Do: cmdHGetDel},
 	}
 }
 
@@ -38,7 +39,7 @@ const errFieldCount = "ERR Number of fields must be a positive integer"
 
 // fieldExpireArg parses argument i as a field expiry and returns it in Unix milliseconds. unit is
 // the argument's unit in milliseconds. If relative is set, the time counts from now.
-func (c *Call) fieldExpireArg(i int, unit int64, relative bool) (int64, error) {
+func fieldExpireArg(c *commands.Call, i int, unit int64, relative bool) (int64, error) {
 	v, err := c.IntArg(i)
 	if err != nil {
 		return 0, err
@@ -51,13 +52,13 @@ func (c *Call) fieldExpireArg(i int, unit int64, relative bool) (int64, error) {
 		from = c.NowMs
 	}
 	if v > (maxFieldExpireAt-from)/unit {
-		return 0, c.failExpire()
+		return 0, c.FailExpire()
 	}
 	return max(from+v*unit, 1), nil // 0 would mean no expiry
 }
 
 // fieldArgs parses "FIELDS numfields field ..." starting at argument i and returns the fields.
-func (c *Call) fieldArgs(i int, noCount string) ([][]byte, error) {
+func fieldArgs(c *commands.Call, i int, noCount string) ([][]byte, error) {
 	if !c.Is(i, "fields") {
 		return nil, c.Fail("ERR Mandatory argument FIELDS is missing or not at the right position")
 	}
@@ -74,7 +75,7 @@ func (c *Call) fieldArgs(i int, noCount string) ([][]byte, error) {
 
 // eachField writes an array reply by calling fn for each of fields, including missing ones. It then
 // saves the hash if it changed.
-func (c *Call) eachField(h *collection.Hash, fields [][]byte, fn func(field, value []byte, expireAt int64, ok bool) error) error {
+func eachField(c *commands.Call, h *collection.Hash, fields [][]byte, fn func(field, value []byte, expireAt int64, ok bool) error) error {
 	c.W.Array(len(fields))
 	for _, f := range fields {
 		value, expireAt, ok, err := h.Lookup(f)
@@ -90,7 +91,7 @@ func (c *Call) eachField(h *collection.Hash, fields [][]byte, fn func(field, val
 
 // expireField sets the expiry of a field. A time of 0 removes the expiry, and a time in the past
 // deletes the field.
-func (c *Call) expireField(h *collection.Hash, field []byte, at int64) error {
+func expireField(c *commands.Call, h *collection.Hash, field []byte, at int64) error {
 	if at != 0 && at <= c.NowMs {
 		_, err := h.Delete(field)
 		return err
@@ -99,8 +100,8 @@ func (c *Call) expireField(h *collection.Hash, field []byte, at int64) error {
 }
 
 // cmdHExpire implements HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT.
-func cmdHExpire(c *Call) error {
-	h, err := c.openHash(c.Args[1])
+func cmdHExpire(c *commands.Call) error {
+	h, err := c.OpenHash(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -109,25 +110,25 @@ func cmdHExpire(c *Call) error {
 	if name == "hpexpire" {
 		unit = 1
 	}
-	when, err := c.fieldExpireArg(2, unit, !absolute)
+	when, err := fieldExpireArg(c, 2, unit, !absolute)
 	if err != nil {
 		return err
 	}
-	o := expireOptions{nx: c.Is(3, "nx"), xx: c.Is(3, "xx"), gt: c.Is(3, "gt"), lt: c.Is(3, "lt")}
+	o := commands.ExpireOptions{NX: c.Is(3, "nx"), XX: c.Is(3, "xx"), GT: c.Is(3, "gt"), LT: c.Is(3, "lt")}
 	at := 3
-	if o != (expireOptions{}) {
+	if o != (commands.ExpireOptions{}) {
 		at++
 	}
-	fields, err := c.fieldArgs(at, "ERR Parameter `numFields` should be greater than 0")
+	fields, err := fieldArgs(c, at, "ERR Parameter `numFields` should be greater than 0")
 	if err != nil {
 		return err
 	}
-	return c.eachField(h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
+	return eachField(c, h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
 		switch {
 		case !ok:
 			c.W.Int(-2)
 			return nil
-		case !o.allow(expireAt, when):
+		case !o.Allow(expireAt, when):
 			c.W.Int(0)
 			return nil
 		case when <= c.NowMs:
@@ -135,24 +136,24 @@ func cmdHExpire(c *Call) error {
 		default:
 			c.W.Int(1)
 		}
-		return c.expireField(h, field, when)
+		return expireField(c, h, field, when)
 	})
 }
 
 // cmdHTTL implements HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. It replies -2 for a missing field
 // and -1 for a field without expiry. Seconds are rounded up.
-func cmdHTTL(c *Call) error {
-	h, err := c.openHash(c.Args[1])
+func cmdHTTL(c *commands.Call) error {
+	h, err := c.OpenHash(c.Args[1])
 	if err != nil {
 		return err
 	}
-	fields, err := c.fieldArgs(2, errFieldCount)
+	fields, err := fieldArgs(c, 2, errFieldCount)
 	if err != nil {
 		return err
 	}
 	c.CountLookup(h.Len() > 0)
 	now := c.View.Now().UnixMilli()
-	return c.eachField(h, fields, func(_, _ []byte, expireAt int64, ok bool) error {
+	return eachField(c, h, fields, func(_, _ []byte, expireAt int64, ok bool) error {
 		switch {
 		case !ok:
 			c.W.Int(-2)
@@ -171,16 +172,16 @@ func cmdHTTL(c *Call) error {
 	})
 }
 
-func cmdHPersist(c *Call) error {
-	h, err := c.openHash(c.Args[1])
+func cmdHPersist(c *commands.Call) error {
+	h, err := c.OpenHash(c.Args[1])
 	if err != nil {
 		return err
 	}
-	fields, err := c.fieldArgs(2, errFieldCount)
+	fields, err := fieldArgs(c, 2, errFieldCount)
 	if err != nil {
 		return err
 	}
-	return c.eachField(h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
+	return eachField(c, h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
 		switch {
 		case !ok:
 			c.W.Int(-2)
@@ -194,17 +195,17 @@ func cmdHPersist(c *Call) error {
 	})
 }
 
-func cmdHGetDel(c *Call) error {
-	h, err := c.openHash(c.Args[1])
+func cmdHGetDel(c *commands.Call) error {
+	h, err := c.OpenHash(c.Args[1])
 	if err != nil {
 		return err
 	}
-	fields, err := c.fieldArgs(2, errFieldCount)
+	fields, err := fieldArgs(c, 2, errFieldCount)
 	if err != nil {
 		return err
 	}
-	return c.eachField(h, fields, func(field, value []byte, _ int64, ok bool) error {
-		if c.bulkOrNull(value, ok); !ok {
+	return eachField(c, h, fields, func(field, value []byte, _ int64, ok bool) error {
+		if bulkOrNull(c, value, ok); !ok {
 			return nil
 		}
 		_, err := h.Delete(field)
@@ -213,31 +214,31 @@ func cmdHGetDel(c *Call) error {
 }
 
 // expiryOption parses an EX, PX, EXAT or PXAT option at argument i. ok is false if there is none.
-func (c *Call) expiryOption(i int) (at int64, ok bool, err error) {
+func expiryOption(c *commands.Call, i int) (at int64, ok bool, err error) {
 	if i+1 >= len(c.Args) {
 		return 0, false, nil
 	}
 	switch c.LowerArg(i) {
 	case "ex":
-		at, err = c.fieldExpireArg(i+1, 1000, true)
+		at, err = fieldExpireArg(c, i+1, 1000, true)
 	case "px":
-		at, err = c.fieldExpireArg(i+1, 1, true)
+		at, err = fieldExpireArg(c, i+1, 1, true)
 	case "exat":
-		at, err = c.fieldExpireArg(i+1, 1000, false)
+		at, err = fieldExpireArg(c, i+1, 1000, false)
 	case "pxat":
-		at, err = c.fieldExpireArg(i+1, 1, false)
+		at, err = fieldExpireArg(c, i+1, 1, false)
 	default:
 		return 0, false, nil
 	}
 	return at, true, err
 }
 
-func cmdHGetEX(c *Call) error {
-	h, err := c.openHash(c.Args[1])
+func cmdHGetEX(c *commands.Call) error {
+	h, err := c.OpenHash(c.Args[1])
 	if err != nil {
 		return err
 	}
-	at, change, err := c.expiryOption(2)
+	at, change, err := expiryOption(c, 2)
 	if err != nil {
 		return err
 	}
@@ -247,15 +248,15 @@ func cmdHGetEX(c *Call) error {
 	} else if c.Is(2, "persist") {
 		change, from = true, 3
 	}
-	fields, err := c.fieldArgs(from, errFieldCount)
+	fields, err := fieldArgs(c, from, errFieldCount)
 	if err != nil {
 		return err
 	}
-	return c.eachField(h, fields, func(field, value []byte, _ int64, ok bool) error {
-		if c.bulkOrNull(value, ok); !ok || !change {
+	return eachField(c, h, fields, func(field, value []byte, _ int64, ok bool) error {
+		if bulkOrNull(c, value, ok); !ok || !change {
 			return nil
 		}
-		return c.expireField(h, field, at)
+		return expireField(c, h, field, at)
 	})
 }
 
@@ -266,15 +267,15 @@ type hsetexArgs struct {
 	pairs             [][]byte // field, value, field, value …
 }
 
-func (c *Call) parseHSetEX() (o hsetexArgs, err error) {
+func parseHSetEX(c *commands.Call) (o hsetexArgs, err error) {
 	for i := 2; i < len(c.Args); i++ {
-		at, expires, err := c.expiryOption(i)
+		at, expires, err := expiryOption(c, i)
 		if err != nil {
 			return o, err
 		}
 		switch name := c.LowerArg(i); {
 		case name == "fields":
-			o.pairs, err = c.pairArgs(i)
+			o.pairs, err = pairArgs(c, i)
 			return o, err
 		case name == "fnx" || name == "fxx":
 			if o.fnx || o.fxx {
@@ -289,7 +290,7 @@ func (c *Call) parseHSetEX() (o hsetexArgs, err error) {
 				i++
 			}
 		default:
-			return o, c.Fail("ERR unknown argument: " + TruncateArg(c.Args[i]))
+			return o, c.Fail("ERR unknown argument: " + commands.TruncateArg(c.Args[i]))
 		}
 	}
 	return o, c.Fail("ERR missing FIELDS argument")
@@ -297,7 +298,7 @@ func (c *Call) parseHSetEX() (o hsetexArgs, err error) {
 
 // pairArgs parses "FIELDS numfields field value ..." starting at argument i and returns the fields
 // and values.
-func (c *Call) pairArgs(i int) ([][]byte, error) {
+func pairArgs(c *commands.Call, i int) ([][]byte, error) {
 	if i+1 >= len(c.Args) {
 		return nil, c.FailArity()
 	}
@@ -312,12 +313,12 @@ func (c *Call) pairArgs(i int) ([][]byte, error) {
 	return pairs, nil
 }
 
-func cmdHSetEX(c *Call) error {
-	h, err := c.openHash(c.Args[1])
+func cmdHSetEX(c *commands.Call) error {
+	h, err := c.OpenHash(c.Args[1])
 	if err != nil {
 		return err
 	}
-	o, err := c.parseHSetEX()
+	o, err := parseHSetEX(c)
 	if err != nil {
 		return err
 	}
@@ -333,14 +334,14 @@ func cmdHSetEX(c *Call) error {
 	}
 	c.W.Int(1)
 	for i := 0; i < len(o.pairs); i += 2 {
-		if err := c.setField(h, o.pairs[i], o.pairs[i+1], o); err != nil {
+		if err := setField(c, h, o.pairs[i], o.pairs[i+1], o); err != nil {
 			return err
 		}
 	}
 	return h.Save()
 }
 
-func (c *Call) setField(h *collection.Hash, field, value []byte, o hsetexArgs) (err error) {
+func setField(c *commands.Call, h *collection.Hash, field, value []byte, o hsetexArgs) (err error) {
 	if o.expireAt != 0 && o.expireAt <= c.NowMs {
 		_, err = h.Delete(field)
 		return err

@@ -1,9 +1,13 @@
-package commands
+package hash
 
 import (
 	"strings"
 	"testing"
 	"time"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/commands/list"
+	"repld/internal/testutil/commandtest"
 )
 
 // TestFieldExpiry checks the field expiry commands against the Redis documentation, including
@@ -137,7 +141,7 @@ HSET new m 1                                            => :1
 TTL new                                                 => :90`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newHarness(t)
+			d := commandtest.New(t, Commands(), commands.SortCommands(), list.Commands())
 			for _, row := range strings.Split(strings.TrimSpace(rows), "\n") {
 				line, want, ok := strings.Cut(row, "=>")
 				if !ok {
@@ -145,10 +149,10 @@ TTL new                                                 => :90`,
 					if err != nil {
 						t.Fatal(err)
 					}
-					d.now = d.now.Add(passed)
+					d.Advance(passed)
 					continue
 				}
-				got := strings.ReplaceAll(d.do(strings.Fields(line)...), "`", "'")
+				got := strings.ReplaceAll(d.Do(strings.Fields(line)...), "`", "'")
 				if got != strings.TrimSpace(want) {
 					t.Errorf("%s: got %s, want %s", strings.TrimSpace(line), got, strings.TrimSpace(want))
 				}

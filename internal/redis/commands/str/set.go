@@ -1,8 +1,10 @@
-package commands
+package str
 
 import (
 	"math"
 	"slices"
+
+	"repld/internal/redis/commands"
 )
 
 // setOptions holds the options of SET and GETEX.
@@ -15,7 +17,7 @@ type setOptions struct {
 // parseSetOptions parses the options of SET (if set is true) or GETEX, starting at argument i.
 // Conflicts are handled as in parseExtendedStringArgumentsOrReply of Redis. For example, an expiry
 // may be repeated, and the last one wins.
-func (c *Call) parseSetOptions(i int, set bool) (setOptions, error) {
+func parseSetOptions(c *commands.Call, i int, set bool) (setOptions, error) {
 	var o setOptions
 	for ; i < len(c.Args); i++ {
 		switch name := c.LowerArg(i); {
@@ -34,43 +36,43 @@ func (c *Call) parseSetOptions(i int, set bool) (setOptions, error) {
 			o.expire, o.expireIndex = name, i+1
 			i++
 		default:
-			return o, c.Fail(SyntaxError)
+			return o, c.Fail(commands.SyntaxError)
 		}
 	}
 	return o, nil
 }
 
 // expireAt returns the expiry that the options specify in Unix milliseconds, or 0 if there is none.
-func (c *Call) expireAt(o setOptions) (int64, error) {
+func expireAt(c *commands.Call, o setOptions) (int64, error) {
 	switch o.expire {
 	case "ex":
-		return c.expireArg(o.expireIndex, 1000, true)
+		return expireArg(c, o.expireIndex, 1000, true)
 	case "px":
-		return c.expireArg(o.expireIndex, 1, true)
+		return expireArg(c, o.expireIndex, 1, true)
 	case "exat":
-		return c.expireArg(o.expireIndex, 1000, false)
+		return expireArg(c, o.expireIndex, 1000, false)
 	case "pxat":
-		return c.expireArg(o.expireIndex, 1, false)
+		return expireArg(c, o.expireIndex, 1, false)
 	}
 	return 0, nil
 }
 
-func cmdSet(c *Call) error {
+func cmdSet(c *commands.Call) error {
 	key, value := c.Args[1], c.Args[2]
 	if len(c.Args) == 3 {
 		c.W.OK()
 		return c.Txn.Set(key, value, 0)
 	}
-	o, err := c.parseSetOptions(3, true)
+	o, err := parseSetOptions(c, 3, true)
 	if err != nil {
 		return err
 	}
-	at, err := c.expireAt(o)
+	at, err := expireAt(c, o)
 	if err != nil {
 		return err
 	}
 	if o.get {
-		if _, _, err := c.replyString(key); err != nil {
+		if _, _, err := replyString(c, key); err != nil {
 			return err
 		}
 	}
@@ -92,12 +94,12 @@ func cmdSet(c *Call) error {
 	if !o.get {
 		c.W.OK()
 	}
-	return c.put(key, value, at)
+	return put(c, key, value, at)
 }
 
-func cmdGetEX(c *Call) error {
+func cmdGetEX(c *commands.Call) error {
 	key := c.Args[1]
-	o, err := c.parseSetOptions(2, false)
+	o, err := parseSetOptions(c, 2, false)
 	if err != nil {
 		return err
 	}
@@ -109,7 +111,7 @@ func cmdGetEX(c *Call) error {
 		c.W.Null()
 		return nil
 	}
-	at, err := c.expireAt(o)
+	at, err := expireAt(c, o)
 	if err != nil {
 		return err
 	}
@@ -117,48 +119,45 @@ func cmdGetEX(c *Call) error {
 	if o.expire == "" && !(o.persist && e.ExpireAt != 0) {
 		return nil
 	}
-	return c.setExpire(key, at)
+	return c.SetExpire(key, at)
 }
 
-// setExpire sets the expiry of an existing key. A time of 0 removes the expiry, and a time in the
-// past deletes the key.
-func (c *Call) setExpire(key []byte, at int64) error {
-	if at != 0 && at <= c.NowMs {
-		_, err := c.Txn.Delete(key)
-		return err
-	}
-	_, err := c.Txn.SetExpire(key, at)
-	return err
-}
-
-// parseExpireTime parses argument 2 of the EXPIRE family and returns it in Unix milliseconds.
-// Negative times are allowed and delete the key.
-func (c *Call) parseExpireTime() (int64, error) {
-	when, err := c.IntArg(2)
-	if err != nil {
-		return 0, err
-	}
-	if c.Cmd.Name == "expire" || c.Cmd.Name == "expireat" {
-		if when > math.MaxInt64/1000 || when < math.MinInt64/1000 {
-			return 0, c.failExpire()
-		}
-		when *= 1000
-	}
-	if c.Cmd.Name == "expire" || c.Cmd.Name == "pexpire" {
-		if when > math.MaxInt64-c.NowMs {
-			return 0, c.failExpire()
-		}
-		when += c.NowMs
-	}
-	return when, nil
-}
-
-var setsOnly, setsAndGets = AccessOf("OW update"), AccessOf("RW access update")
+var setsOnly, setsAndGets = commands.AccessOf("OW update"), commands.AccessOf("RW access update")
 
 // setAccess returns how SET accesses its key, which depends on the GET option.
-func setAccess(args [][]byte) Access {
-	if len(args) > 3 && slices.ContainsFunc(args[3:], func(a []byte) bool { return EqualFold(a, "get") }) {
+func setAccess(args [][]byte) commands.Access {
+	if len(args) > 3 && slices.ContainsFunc(args[3:], func(a []byte) bool { return commands.EqualFold(a, "get") }) {
 		return setsAndGets
 	}
 	return setsOnly
+}
+
+// put stores a string. If expireAt has passed, it deletes the key instead, so that no record
+// contains a key that is never visible.
+func put(c *commands.Call, key, value []byte, expireAt int64) error {
+	if expireAt != 0 && expireAt <= c.NowMs {
+		_, err := c.Txn.Delete(key)
+		return err
+	}
+	return c.Txn.Set(key, value, expireAt)
+}
+
+// expireArg parses argument i as an expiry time and returns it in Unix milliseconds. unit is the
+// argument's unit in milliseconds. If relative is set, the time counts from now.
+func expireArg(c *commands.Call, i int, unit int64, relative bool) (int64, error) {
+	v, err := c.IntArg(i)
+	if err != nil {
+		return 0, err
+	}
+	if v <= 0 || v > math.MaxInt64/unit {
+		return 0, c.FailExpire()
+	}
+	v *= unit
+	if relative {
+		if v > math.MaxInt64-c.NowMs {
+			return 0, c.FailExpire()
+		}
+		v += c.NowMs
+	}
+	return v, nil
 }

@@ -1,4 +1,4 @@
-package commands
+package hash
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/testutil/commandtest"
 )
 
 // modelField is a hash field as a client sees it.
@@ -149,27 +150,27 @@ func (m *modelHash) command(names int) (args []string, reply string) {
 func TestHashMatchesModel(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			d := newHarness(t)
+			d := commandtest.New(t, Commands())
 			m := &modelHash{rand.New(rand.NewPCG(seed, 9)), map[string]modelField{}, 0}
 			names := []int{5, 400}[seed%2]
 			for range 1500 {
-				d.now = d.now.Add(time.Duration(m.IntN(500)) * time.Millisecond)
-				m.now = d.now.UnixMilli()
+				d.Advance(time.Duration(m.IntN(500)) * time.Millisecond)
+				m.now = d.Now().UnixMilli()
 				maps.DeleteFunc(m.fields, func(_ string, f modelField) bool { return f.at != 0 && f.at <= m.now })
 				if m.IntN(20) == 0 {
-					d.write(func(x *kv.Txn) error {
+					d.Update(func(x *kv.Txn) error {
 						_, err := collection.RemoveExpiredFields(x, kv.ExpiringHash{Key: []byte("h")}, 1000)
 						return err
 					})
-					if got := d.do("HLEN", "h"); got != ":"+strconv.Itoa(len(m.fields)) {
+					if got := d.Do("HLEN", "h"); got != ":"+strconv.Itoa(len(m.fields)) {
 						t.Fatalf("HLEN: %s, want %d", got, len(m.fields))
 					}
 				}
 				args, want := m.command(names)
-				if got := d.do(args...); got != want {
+				if got := d.Do(args...); got != want {
 					t.Fatalf("%v: got %s, want %s", args, got, want)
 				}
-				all := strings.Fields(d.do("HGETALL", "h"))
+				all := strings.Fields(d.Do("HGETALL", "h"))
 				wanted := []string{"*" + strconv.Itoa(2*len(m.fields))}
 				for name, f := range m.fields {
 					wanted = append(wanted, strings.Fields(bulkOf(name, true)+" "+bulkOf(f.value, true))...)

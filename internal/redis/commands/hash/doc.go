@@ -1,0 +1,2 @@
+// Package hash implements the Redis hash commands.
+package hash

@@ -1,0 +1,2 @@
+// Package list implements the Redis list commands.
+package list

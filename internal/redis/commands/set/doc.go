@@ -1,0 +1,2 @@
+// Package set implements the Redis set commands.
+package set

@@ -1,0 +1,2 @@
+// Package str implements the Redis string commands.
+package str
