@@ -23,8 +23,8 @@ export GOFLAGS := -trimpath -buildvcs=false -tags=$(TAGS) $(NO_DWARF)
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-17s %s\n", $$1, $$2}'
 
-build: ## bin/repld, bin/replctl and bin/repld-address
-	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address
+build: ## bin/repld, bin/replctl, bin/repld-address and bin/repld-torture
+	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address ./cmd/repld-torture
 
 .PHONY: cross
 cross: ## bin/SYSTEM-PROCESSOR/: all for Linux on arm64, repld and replctl for macOS, replctl for Windows
@@ -38,7 +38,7 @@ PREFIX ?= /usr/local
 
 .PHONY: install
 install: build ## binaries, manual pages, completion and the systemd units (PREFIX=/usr/local, DESTDIR=)
-	install -D -t $(DESTDIR)$(PREFIX)/bin bin/repld bin/replctl bin/repld-address
+	install -D -t $(DESTDIR)$(PREFIX)/bin bin/repld bin/replctl bin/repld-address bin/repld-torture
 	install -d $(addprefix $(DESTDIR)$(PREFIX)/, lib/systemd/system share/man/man8 share/bash-completion/completions share/zsh/site-functions share/fish/vendor_completions.d)
 	@for unit in repld repld-address; do sed 's,/usr/local/bin,$(PREFIX)/bin,g' deploy/$$unit.service > $(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit.service; done
 	@set -e; cd $(DESTDIR)$(PREFIX)/share; for b in repld replctl; do \
@@ -68,8 +68,8 @@ TORTURE_BUDGET := $(if $(NIGHTLY),12m,2m)
 TORTURE_LEAST  := $(if $(NIGHTLY),-min-kills 300 -min-cuts 150,-min-kills 60 -min-cuts 30)
 
 torture: build ## kill, freeze, cut the power of, cut off and starve real nodes: nothing acknowledged is lost (TORTURE='-scenarios kill')
-	@$(BUILD) -tags $(TAGS),failpoints -ldflags '$(LDFLAGS)' -o bin/repld-failpoints ./cmd/repld && $(BUILD) -o bin/ ./tools/torture ./tools/s3store
-	@bin/torture -bin bin -failpoints bin/repld-failpoints $(or $(TORTURE),-budget $(TORTURE_BUDGET) $(TORTURE_LEAST))
+	@$(BUILD) -tags $(TAGS),failpoints -ldflags '$(LDFLAGS)' -o bin/repld-failpoints ./cmd/repld && $(BUILD) -o bin/ ./tools/s3store
+	@bin/repld-torture -bin bin -failpoints bin/repld-failpoints $(or $(TORTURE),-budget $(TORTURE_BUDGET) $(TORTURE_LEAST))
 
 .PHONY: torture-jobs
 torture-jobs: ## asynq, BullMQ, Celery and Sidekiq over kill -9 and switchovers: no acknowledged job is lost (ROUNDS=5)
@@ -272,8 +272,8 @@ bench-copies: build ## what copies cost: an incremental backup, the replay of a 
 
 # Each round takes some 15 s, most of it waiting.
 torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a time, the end, with kill -9 of backups, the object store and restores
-	@$(BUILD) -o bin/ ./tools/torture ./tools/s3store
-	@bin/torture -bin bin -scenarios restore $(or $(TORTURE),-budget 10m -min-kills 300)
+	@$(BUILD) -o bin/ ./tools/s3store
+	@bin/repld-torture -bin bin -scenarios restore $(or $(TORTURE),-budget 10m -min-kills 300)
 
 bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections beside redis-server with a replica that is waited for
 	$(BENCHRUN) -systems repld1,redis1 -rows queue:64,sadd:64,hset:64,xadd:64,lock:64,zadd:64,hsetlarge:64 -together -rounds 8 -seconds 0.5 -keys 100000 $(BENCH)

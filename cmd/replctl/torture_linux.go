@@ -1,22 +1,30 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
 	"github.com/spf13/cobra"
-
-	"repld/internal/torture"
 )
 
 func (a *app) tortureCmd() *cobra.Command {
-	var o torture.Options
-	var list, verbose bool
+	var (
+		repld, failpoints   string
+		scenarios           []string
+		budget              time.Duration
+		seed                uint64
+		keep, list, verbose bool
+	)
 	cmd := &cobra.Command{
 		Use:   "torture DIR",
 		Short: "Run fault-injection tests on a temporary cluster in DIR",
@@ -35,47 +43,48 @@ and 1 or 2 if the tests could not run.`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if list {
-				return a.tortureList()
+				return a.tortureList(cmd.Context())
 			}
 			if len(args) == 0 {
 				return usageError("torture: no directory specified: give DIR")
 			}
-			o.Dir = args[0]
-			if o.Repld == "" {
-				o.Repld = siblingBinary("repld")
+			if repld == "" {
+				repld = siblingBinary("repld")
 			}
-			if verbose {
-				o.Logger = slog.New(slog.NewTextHandler(a.err, nil))
-			}
-			redis.SetLogger(&logging.VoidLogger{}) // silence the clients' errors about killed nodes
-			ctx, cancel := a.withTimeout(cmd.Context())
-			defer cancel()
-			r, err := torture.Run(ctx, o)
+			r, err := a.runTorture(cmd.Context(),
+				"-dir="+args[0], "-repld="+repld, "-failpoints="+failpoints,
+				"-scenarios="+strings.Join(scenarios, ","),
+				"-budget="+budget.String(), "-timeout="+a.timeout.String(),
+				fmt.Sprint("-seed=", seed), fmt.Sprint("-keep=", keep), fmt.Sprint("-v=", verbose))
 			if err != nil {
 				return err
 			}
-			if err := a.emit(r, r.Table); err != nil {
+			if err := a.emit(r.Report, func(w io.Writer) { _, _ = io.WriteString(w, r.Table) }); err != nil {
 				return err
 			}
-			if !r.OK() {
+			if !r.OK {
 				return exitSilently(exitDifference)
 			}
 			return nil
 		},
 	}
 	f := cmd.Flags()
-	f.DurationVar(&o.Budget, "budget", 0, "total time for all scenarios, excluding final rounds and checks (default: 2m)")
-	f.StringSliceVar(&o.Scenarios, "scenario", nil, "comma-separated scenarios to run (see --list)")
-	f.StringVar(&o.Repld, "repld", "", "the repld `binary` (default: in the directory of this program)")
-	f.StringVar(&o.Failpoints, "failpoints", "", "a repld `binary` built with -tags failpoints")
-	f.Uint64Var(&o.Seed, "seed", 0, "random seed of the fault schedule (default: from the clock)")
-	f.BoolVar(&o.Keep, "keep", false, "keep the directories of scenarios that passed")
+	f.DurationVar(&budget, "budget", 0, "total time for all scenarios, excluding final rounds and checks (default: 2m)")
+	f.StringSliceVar(&scenarios, "scenario", nil, "comma-separated scenarios to run (see --list)")
+	f.StringVar(&repld, "repld", "", "the repld `binary` (default: in the directory of this program)")
+	f.StringVar(&failpoints, "failpoints", "", "a repld `binary` built with -tags failpoints")
+	f.Uint64Var(&seed, "seed", 0, "random seed of the fault schedule (default: from the clock)")
+	f.BoolVar(&keep, "keep", false, "keep the directories of scenarios that passed")
 	f.BoolVar(&list, "list", false, "list the scenarios")
 	f.BoolVar(&verbose, "verbose", false, "log each step")
 	return cmd
 }
 
-func (a *app) tortureList() error {
+func (a *app) tortureList(ctx context.Context) error {
+	r, err := a.runTorture(ctx, "-list")
+	if err != nil {
+		return err
+	}
 	type row struct {
 		Name  string `json:"name"`
 		About string `json:"about"`
@@ -83,11 +92,51 @@ func (a *app) tortureList() error {
 	}
 	var rows []row
 	var cells [][]string
-	for _, s := range torture.About() {
+	for _, s := range r.Scenarios {
 		rows = append(rows, row{s[0], s[1], s[2]})
 		cells = append(cells, []string{s[0], s[2], s[1]})
 	}
 	return a.emit(rows, func(w io.Writer) { table(w, []string{"SCENARIO", "ROWS", "WHAT IT DOES"}, cells) })
+}
+
+// tortureOutcome is the output of repld-torture -o replctl.
+type tortureOutcome struct {
+	Error     string          `json:"error"`
+	OK        bool            `json:"ok"`
+	Report    json.RawMessage `json:"report"`
+	Table     string          `json:"table"`
+	Scenarios [][3]string     `json:"scenarios"` // name, description, rows of the fault catalogue
+}
+
+// runTorture runs repld-torture. If ctx is canceled, it waits for that program to stop its nodes.
+func (a *app) runTorture(ctx context.Context, args ...string) (r tortureOutcome, err error) {
+	path, err := findTorture()
+	if err != nil {
+		return r, fmt.Errorf("torture: %w; install it beside replctl or in PATH", err)
+	}
+	cmd := exec.CommandContext(ctx, path, append([]string{"-o=replctl"}, args...)...)
+	cmd.Stderr = a.err
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	out, runErr := cmd.Output() // an interrupted run also prints its outcome
+	if err := json.Unmarshal(out, &r); err != nil {
+		return r, fmt.Errorf("torture: run %s: %w", path, cmp.Or(runErr, err))
+	}
+	if r.Error != "" {
+		return r, errors.New(r.Error)
+	}
+	return r, nil
+}
+
+// findTorture looks for repld-torture in the directory of this program, then in PATH.
+func findTorture() (string, error) {
+	const name = "repld-torture"
+	if me, err := os.Executable(); err == nil {
+		if path, err := exec.LookPath(filepath.Join(filepath.Dir(me), name)); err == nil {
+			return path, nil
+		}
+	}
+	return exec.LookPath(name)
 }
 
 // siblingBinary returns the path of a program in the same directory as this one.

@@ -50,6 +50,9 @@ func TestPackage(t *testing.T) {
 	if unit := read(t, in("usr/lib/systemd/system/repld.service")); !strings.Contains(unit, "ExecStart=/usr/bin/repld ") || strings.Contains(unit, "/usr/local/") {
 		t.Errorf("the unit starts another program:\n%s", unit)
 	}
+	if out := run(t, in("usr/bin/replctl"), "torture", "--list"); !strings.Contains(out, "freeze") {
+		t.Errorf("replctl does not list the scenarios of repld-torture:\n%s", out)
+	}
 
 	chroot := func(name string, args ...string) *exec.Cmd {
 		cmd := exec.Command(name, args...)

@@ -1,5 +1,6 @@
-// Command torture injects faults into real repld processes and checks that no acknowledged write is
-// lost. `make torture` runs it; see internal/torture and docs/operating/torture.md.
+// Command repld-torture injects faults into real repld processes and checks that no acknowledged
+// write is lost. `replctl torture` and `make torture` run it; see internal/torture and
+// docs/operating/torture.md.
 //
 // The last line that it prints is
 //
@@ -9,6 +10,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -29,26 +31,31 @@ import (
 
 func main() {
 	bin := flag.String("bin", "bin", "directory with repld")
+	repld := flag.String("repld", "", "path of repld (default: in the directory given by -bin)")
 	failpoints := flag.String("failpoints", "", "path of a repld built with -tags failpoints")
 	dir := flag.String("dir", ".torture", "working directory")
 	budget := flag.Duration("budget", 2*time.Minute, "total time for all scenarios, excluding their final rounds and checks")
+	timeout := flag.Duration("timeout", 0, "abort the run after this time (default: no limit)")
 	kills := flag.Int("min-kills", 0, "continue for up to three times the budget until this many SIGKILLs were sent")
 	cuts := flag.Int("min-cuts", 0, "like -min-kills, for simulated power failures")
 	only := flag.String("scenarios", "", "scenarios to run, separated by commas (default: all)")
 	seed := flag.Uint64("seed", 0, "random seed for the fault schedule (default: from the clock)")
-	format := flag.String("o", "table", "output format: table or json")
+	format := flag.String("o", "table", "output format: table, json, or replctl (internal)")
 	keep := flag.Bool("keep", false, "keep the directories of scenarios that passed")
 	list := flag.Bool("list", false, "list the scenarios and exit")
 	verbose := flag.Bool("v", false, "log each action")
 	flag.Parse()
 	if *list {
+		if *format == "replctl" {
+			os.Exit(outcome{Scenarios: torture.About()}.print())
+		}
 		for _, s := range torture.About() {
 			fmt.Printf("%-14s %s [%s]\n", s[0], s[1], strings.TrimSpace(s[2]))
 		}
 		return
 	}
 	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log many expected errors
-	o := torture.Options{Repld: filepath.Join(*bin, "repld"), Failpoints: *failpoints, Dir: *dir, Budget: *budget, MinKills: *kills, MinCuts: *cuts, Seed: *seed,
+	o := torture.Options{Repld: cmp.Or(*repld, filepath.Join(*bin, "repld")), Failpoints: *failpoints, Dir: *dir, Budget: *budget, MinKills: *kills, MinCuts: *cuts, Seed: *seed,
 		Keep: *keep}
 	if *only != "" {
 		o.Scenarios = strings.Split(*only, ",")
@@ -56,10 +63,23 @@ func main() {
 	if *verbose {
 		o.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	r, err := torture.Run(ctx, o)
-	stop()
+	r, err := run(o, *timeout)
+	if *format == "replctl" {
+		os.Exit(outcomeOf(r, err).print())
+	}
 	os.Exit(report(r, err, *format, *kills, *cuts))
+}
+
+// run runs the scenarios until they finish, a signal arrives, or the timeout (if any) expires.
+func run(o torture.Options, timeout time.Duration) (*torture.Report, error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	return torture.Run(ctx, o)
 }
 
 func report(r *torture.Report, err error, format string, kills, cuts int) int {
