@@ -6,7 +6,6 @@ FUZZTIME ?= 30s
 RACE     ?= ./...
 SEEDS    ?= 2000
 FROM     ?= 1
-BENCH    ?=
 MUTANTS  ?=
 
 # Three settings shorten the build and cost nothing at run time. pebblegozstd leaves out Pebble's C
@@ -18,10 +17,10 @@ NO_DWARF  := $(if $(DEBUG),,-gcflags=all=-dwarf=false -ldflags=-w)
 BUILD     := GOGC=400 go build
 export GOFLAGS := -trimpath -buildvcs=false -tags=$(TAGS) $(NO_DWARF)
 
-.PHONY: help build demo torture test race sim mutants lint fuzz bench bench-failover faults-report clean
+.PHONY: help build demo torture test race sim mutants lint fuzz bench faults-report clean
 
 help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-17s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) tools/bench/Makefile | awk -F ':.*## ' '{printf "  make %-17s %s\n", $$1, $$2}'
 
 build: ## bin/repld, bin/replctl, bin/repld-address and bin/repld-torture
 	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address ./cmd/repld-torture
@@ -80,14 +79,11 @@ demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone
 	@mkdir -p bin && $(BUILD) -o bin/demo ./tools/demo
 	@bin/demo -bin bin -timetravel
 
-.PHONY: demo-groups bench-groups
+.PHONY: demo-groups
 demo-groups: ## two groups active on two machines; one is killed, returns, and takes its group back
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/whole.test ./test/e2e
 	@cd test/e2e && ../../bin/whole.test -test.run 'TestActiveActive$$' -test.v >../../bin/demo-groups.txt || { cat ../bin/demo-groups.txt; exit 1; }
 	@sed -E '/^(=== |--- |PASS)/d; s/[a-z_]+\.go:[0-9]+: //' bin/demo-groups.txt
-
-bench-groups: ## what 20 groups cost beside one, 50 clusters at one witness, and writes while members change
-	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m
 
 .PHONY: demo-move
 demo-move: ## a Redis with 1 M keys moves in and out again while 16 clients write (needs redis-server)
@@ -193,108 +189,22 @@ fuzz: ## every fuzz target for FUZZTIME (30s), guided by coverage: new inputs ea
 	  done; \
 	done
 
-# The whole benchmark is made of pieces that each take less than ten minutes and leave bin/bench-PIECE.json; `make bench-report` makes tables of all. BENCH is added to each.
-BENCHPIECES := writes pipelines reads memory peers open overload parts wals catchup seeding sweep-clients sweep-value sweep-keys sweep-cache sweep-standbys
+# The benchmarks are defined in tools/bench/Makefile.
+BENCHMAKE = --no-print-directory -f tools/bench/Makefile BUILD='$(BUILD)' ALL_TIERS='$(ALL_TIERS)'
 
-bench: $(addprefix bench-,$(BENCHPIECES)) bench-report ## everything that docs/performance.md tells, beside redis-server and others on the same disk: an hour; each piece alone: make bench-writes, …
+bench:
+	@$(MAKE) $(BENCHMAKE) $@
+bench-%:
+	@$(MAKE) $(BENCHMAKE) $@
 
-# All systems run and take short turns: on a machine that is never quiet only neighbours can be compared.
-TURNS := -together -rounds 24 -seconds 0.4
-
-BENCHRUN = @bin/bench -bin bin -dir .bench -piece $(@:bench-%=%) -json bin/$@.json
-
-.PHONY: bench-tool bench-servers bench-report $(addprefix bench-,$(BENCHPIECES))
-bench-tool: build
-	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/bench .
-
-# The versions are pinned in tools/bench/peers/go.mod, so that their dependencies are not ours.
-bench-servers: ## bin/etcd and bin/nats-server, to be measured beside us
-	@cd tools/bench/peers && $(BUILD) -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3 && $(BUILD) -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
-
-bench-writes: bench-tool
-	$(BENCHRUN) -rows set:1,set:16,set:64,set:256 $(TURNS) $(BENCH)
-
-bench-pipelines: bench-tool
-	$(BENCHRUN) -rows set:64x16,set:64:1024 $(TURNS) $(BENCH)
-
-bench-reads: bench-tool
-	$(BENCHRUN) -systems repld,redis,bound -rows get:1,get:64,get:64x16 $(TURNS) $(BENCH)
-
-bench-memory: bench-tool
-	$(BENCHRUN) -systems repldw -rows set:256,set:64x16 -rounds 1 -seconds 10 $(BENCH)
-
-bench-peers: bench-tool bench-servers
-	$(BENCHRUN) -systems repld1,etcd,postgres,nats -rows set:64 $(TURNS) -keys 100000 $(BENCH)
-
-bench-open: bench-tool
-	$(BENCHRUN) -systems repld1,redis1,bound -rate 1000,2000,5000,10000,20000,30000,40000,60000 -clients 64 -rounds 3 -seconds 3 -plot bin/bench-open.svg $(BENCH)
-
-bench-overload: bench-tool
-	$(BENCHRUN) -overload -systems repld1 -clients 64 -seconds 10 $(BENCH)
-
-bench-parts: bench-tool
-	$(BENCHRUN) -parts -seconds 3 -rounds 3 $(BENCH)
-
-bench-wals:
-	@mkdir -p bin && cd tools/bench/peers && $(BUILD) -o $(CURDIR)/bin/ ./wals
-	@bin/wals -dir .bench -json bin/$@.json -seconds 0.5 -rounds 12 $(BENCH)
-
-bench-catchup: bench-tool
-	$(BENCHRUN) -catchup -rounds 3 -seconds 4 -keys 2000000 $(BENCH)
-
-# Larger values, so that the fixed costs of a seeding do not hide its bandwidth.
-bench-seeding: bench-tool
-	$(BENCHRUN) -seeding -rounds 3 -keys 1000000 -value 1024 $(BENCH)
-
-bench-sweep-clients: bench-tool
-	$(BENCHRUN) -sweep clients -rounds 3 -seconds 1.5 -keys 100000 $(BENCH)
-
-bench-sweep-value: bench-tool
-	$(BENCHRUN) -sweep value -rounds 3 -seconds 2 -keys 10000 $(BENCH)
-
-bench-sweep-keys: bench-tool
-	$(BENCHRUN) -sweep keys -systems repld,redis -rounds 1 -seconds 5 -keys 5000000 $(BENCH)
-
-# More than the cache holds.
-bench-sweep-cache: bench-tool
-	$(BENCHRUN) -systems repld -rows set:64,get:64 -rounds 1 -seconds 5 -keys 20000000 $(BENCH)
-
-bench-sweep-standbys: bench-tool
-	$(BENCHRUN) -sweep standbys -rounds 3 -seconds 3 -keys 100000 $(BENCH)
-
-bench-report:
-	@bin/bench -report $(wildcard $(BENCHPIECES:%=bin/bench-%.json)) >bin/bench.md && echo "the tables are in bin/bench.md"
-
-.PHONY: bench-copies torture-restore
-bench-copies: build ## what copies cost: an incremental backup, the replay of a restore, memory (COPIES='-mib 2048')
-	@$(BUILD) -o bin/benchcopies ./tools/benchcopies
-	@bin/benchcopies -bin bin $(COPIES)
-
+.PHONY: torture-restore
 # Each round takes some 15 s, most of it waiting.
 torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a time, the end, with kill -9 of backups, the object store and restores
 	@$(BUILD) -o bin/ ./tools/s3store
 	@bin/repld-torture -bin bin -scenarios restore $(or $(TORTURE),-budget 10m -min-kills 300)
 
-bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections beside redis-server with a replica that is waited for
-	$(BENCHRUN) -systems repld1,redis1 -rows queue:64,sadd:64,hset:64,xadd:64,lock:64,zadd:64,hsetlarge:64 -together -rounds 8 -seconds 0.5 -keys 100000 $(BENCH)
-
-.PHONY: bench-jobs
-bench-jobs: bench-tool ## jobs a second of asynq and BullMQ, from enqueue to done, beside redis-server with a replica that is waited for
-	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/ ./clients
-	@mkdir -p bin/js && cp test/clients/js/* bin/js && cd bin/js && npm ci --ignore-scripts --no-audit --no-fund
-	$(BENCHRUN) -systems repld1,redis1 -jobs 3000 -rounds 6 -keys 1000 $(BENCH)
-
-.PHONY: bench-quick
-bench-quick: build ## the ratios to redis-server at 64 clients, in less than a minute
-	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/bench .
-	@bin/bench -bin bin -systems repld,redis,repld1,redis1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
-
 faults-report: ## run every test that asserts a row of the fault catalogue; writes docs/faults.md
 	go run ./tools/faultsreport
-
-bench-failover: build ## how long writes are away in a failover, beside Redis with Sentinel and etcd (ROUNDS=50; pieces: BENCH='-systems data -modes kill9 -out f.json')
-	@$(BUILD) -o bin/benchfailover ./tools/benchfailover
-	@bin/benchfailover -bin bin -rounds $(or $(ROUNDS),50) $(BENCH)
 
 clean: ## remove what was built and left over
 	rm -rf bin .demo .bench .torture
