@@ -10,6 +10,7 @@ import (
 	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/internal/testutil/bubble"
+	"repld/internal/testutil/crashmem"
 )
 
 // R23: promoting a node that refuses the active's log fails before the active is fenced.
@@ -88,8 +89,8 @@ func TestHistoryInterruptedBootstrap(t *testing.T) {
 		c.stop("b")
 
 		var running atomic.Pointer[member]
-		var crashed atomic.Pointer[vfs.MemFS]
-		disk := vfs.NewCrashableMem()
+		var crashed atomic.Pointer[crashmem.FS]
+		disk := crashmem.New()
 		crashOnceWritten := func() {
 			if a := running.Load(); a != nil && a.group.Log.Durable().LSN > 0 {
 				crashed.CompareAndSwap(nil, disk.CrashClone(vfs.CrashCloneCfg{}))
