@@ -38,7 +38,8 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
 	listen := func() (net.Listener, error) { return memnet.Listen(memnet.Addr{Kind: "tcp"}), nil }
 	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.Bytes(), Peers: o.MeshPeers(), Listen: listen, Logger: o.Logger})
 	check(t, err)
-	g, err := Open(&o, Node{Logger: o.Logger,
+	o.SetMembers(members)
+	g, err := Open(&o, Node{Logger: o.Logger, Origin: o.NewGuard(),
 		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
 		Load: func() (int, uint64) { return 0, 0 }, CertificateExpiry: func() time.Time { return time.Time{} },
 	})

@@ -52,7 +52,7 @@ func testDeleteOnFullDisk(t *testing.T) {
 		t.Fatalf("a write on a full disk: %v", err)
 	}
 	var free, wanted int
-	if _, err := fmt.Sscanf(a.alarm(diskspace.Alarm), "the disk is nearly full (%d MiB free of %d MiB", &free, &wanted); err != nil || free >= wanted {
+	if _, err := fmt.Sscanf(a.alarm(diskspace.Alarm), "the disk is nearly full (%d MiB free, %d MiB", &free, &wanted); err != nil || free >= wanted {
 		t.Errorf("%d MiB are too little and %d are wanted, %v: %s", free, wanted, err, a.alarm(diskspace.Alarm))
 	}
 	full := disks["a"].Used()

@@ -29,13 +29,16 @@ var updateAnswers = flag.Bool("update", false, "rewrite docs/operating/answers.m
 
 const answersDoc = "../../docs/operating/answers.md"
 
-const answersHead = `# Who is answered what
+const answersHead = `# Access by listener
 
-What each listener of a node answers to whom, as a test asks a running cluster: ` + "`go test -tags e2e ./test/e2e -run TestAnswers -update`" + ` writes this page. Settings and reasons: [security](security.md).
+This table shows how each listener of a running node responds to each kind of client.
+` + "`go test -tags e2e ./test/e2e -run TestAnswers -update`" + ` generates it.
+[Security](security.md) explains the settings.
 
-The cluster has TLS between its nodes and for clients over TCP, an ACL file with the user ` + "`shop`" + ` (` + "`~cart:* +@read +@write +@connection -@dangerous`" + `), no password, and a witness.
+The cluster has TLS between its nodes and for clients over TCP, an ACL file with the user
+` + "`shop`" + ` (` + "`~cart:* +@read +@write +@connection -@dangerous`" + `), no password, and a witness.
 
-| listener | who | sends | is answered |
+| Listener | Client | Request | Response |
 |---|---|---|---|
 `
 
@@ -74,17 +77,17 @@ func TestAnswers(t *testing.T) {
 	}
 	guide := func() (net.Conn, error) { return net.Dial("tcp", b.SentinelAddr) }
 	const web = `POST / HTTP/1.1\r\nHost: b\r\n\r\nFLUSHALL`
-	ask("client socket", "a process that its permissions let in", unix, "", "PING", "GET cart:1", "SHUTDOWN", web)
+	ask("client socket", "a process with access to the socket", unix, "", "PING", "GET cart:1", "SHUTDOWN", web)
 	ask("client socket", "the user `shop`", unix, "AUTH shop pw", "GET cart:1", "GET other", "FLUSHALL", "CLIENT LIST")
-	ask("client socket", "whoever tries a password", unix, "", "AUTH shop x", "AUTH default x")
+	ask("client socket", "a client that guesses a password", unix, "", "AUTH shop x", "AUTH default x")
 	ask("`client.tcp`", "plain text", plain, "", "PING")
-	ask("`client.tcp`", "nobody", secure, "", "PING", "GET cart:1", "INFO", "COMMAND COUNT", web)
+	ask("`client.tcp`", "an unauthenticated client", secure, "", "PING", "GET cart:1", "INFO", "COMMAND COUNT", web)
 	ask("`client.tcp`", "the user `shop`", secure, "AUTH shop pw", "GET cart:1", "GET other", "FLUSHALL")
-	ask("`sentinel.listen`", "everybody", guide, "", "PING", "SENTINEL get-master-addr-by-name test", "SENTINEL failover test", "GET cart:1", web)
+	ask("`sentinel.listen`", "any client", guide, "", "PING", "SENTINEL get-master-addr-by-name test", "SENTINEL failover test", "GET cart:1", web)
 	for _, x := range []struct{ method, path string }{
 		{"GET", "/livez"}, {"GET", "/readyz"}, {"GET", "/active"}, {"GET", "/standby"}, {"GET", "/metrics"}, {"GET", "/"}, {"GET", "/debug/pprof/"}, {"GET", "/v1/status"}, {"POST", "/v1/promote"},
 	} {
-		row("`admin.http`", "everybody", "`"+x.method+" "+x.path+"`", webAnswer(t, x.method, "http://"+b.Web+x.path))
+		row("`admin.http`", "any client", "`"+x.method+" "+x.path+"`", webAnswer(t, x.method, "http://"+b.Web+x.path))
 	}
 
 	own := c.TLSDir()
@@ -92,8 +95,8 @@ func TestAnswers(t *testing.T) {
 		who, dir, file, name string
 		says                 string // substring of the expected error
 	}{
-		{"a certificate of another authority, with the same names", in("other"), "a", "a", "unknown authority"},
-		{"the certificate of `c`, who says that it is `a`", own, "c", "a", "certificate"},
+		{"a certificate of another CA, with the same names", in("other"), "a", "a", "unknown authority"},
+		{"the certificate of `c`, claiming to be `a`", own, "c", "a", "certificate"},
 	} {
 		_, err := meshTo(t, b, x.dir, x.file, x.name)
 		if err == nil || !strings.Contains(err.Error(), x.says) {

@@ -188,7 +188,7 @@ func (r *trip) checkReplay(t *testing.T, piece string) {
 			want = r.before[name{databases - 1 - n.db, n.key}]
 		case omitted:
 			want = r.before[n]
-		case want == nil && strings.Contains(notes, "of all keys left out"):
+		case want == nil && strings.Contains(notes, "(FLUSHALL or FLUSHDB) skipped"):
 			continue
 		case got[n]["type"] == "stream" && strings.Contains(notes, fmt.Sprintf("key %q: changes of its consumer groups", n.key)):
 			got[n]["groups"] = want["groups"]
