@@ -26,7 +26,7 @@ build: ## bin/repld, bin/replctl, bin/repld-address and bin/repld-torture
 	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address ./cmd/repld-torture
 
 .PHONY: cross
-cross: ## bin/SYSTEM-PROCESSOR/: all for Linux on arm64, repld and replctl for macOS, replctl for Windows
+cross: ## cross-compile into bin/OS-ARCH/: everything for Linux arm64, repld and replctl for macOS, replctl for Windows
 	GOOS=linux   GOARCH=arm64 $(CROSS) -o bin/linux-arm64/ ./client ./cmd/...
 	GOOS=darwin  GOARCH=arm64 $(CROSS) -o bin/darwin-arm64/ ./client ./cmd/replctl ./cmd/repld
 	GOOS=windows GOARCH=amd64 $(CROSS) -o bin/windows-amd64/ ./client ./cmd/replctl
@@ -47,35 +47,35 @@ install: build ## binaries, manual pages, completion and the systemd units (PREF
 	  $(CURDIR)/bin/$$b completion fish > fish/vendor_completions.d/$$b.fish; \
 	done
 
-# A tool, and no dependency of the product.
+# A build tool, not a dependency of the product.
 NFPM := go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
-# That of the tag; between two releases that of the last one and the commit.
+# The tag's version; between releases, the last tag plus the commit.
 PACKAGE_VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null)),$(shell sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' CHANGELOG.md | head -n 1)+git$(shell git log -1 --format=%cd.%h --date=format:%Y%m%d))
 
 .PHONY: packages
-packages: ## bin/*.deb and bin/*.rpm: static binaries, user, folders, units, manual pages, completion
+packages: ## bin/*.deb and bin/*.rpm: static binaries, user, directories, units, manual pages, completion
 	@rm -rf bin/root bin/*.deb bin/*.rpm
 	CGO_ENABLED=0 $(MAKE) install DESTDIR=$(CURDIR)/bin/root PREFIX=/usr LDFLAGS='-s -w -X main.version=$(PACKAGE_VERSION)'
 	@for kind in deb rpm; do ARCH=$$(go env GOARCH) PACKAGE_VERSION=$(PACKAGE_VERSION) $(NFPM) package --config deploy/package/nfpm.yaml --packager $$kind --target bin/ || exit 1; done
 
-demo: build ## three real nodes, a killed and a frozen active, nothing lost: under a minute
+demo: build ## kill and freeze the active of three real nodes without data loss (under a minute)
 	@mkdir -p bin && $(BUILD) -o bin/demo ./tools/demo
 	@bin/demo -bin bin
 
-# What CI holds at least in about two minutes; NIGHTLY=1 holds five times as much.
+# Minimum fault counts for a two-minute CI run; NIGHTLY=1 requires five times as many.
 TORTURE_BUDGET := $(if $(NIGHTLY),12m,2m)
 TORTURE_LEAST  := $(if $(NIGHTLY),-min-kills 300 -min-cuts 150,-min-kills 60 -min-cuts 30)
 
-torture: build ## kill, freeze, cut the power of, cut off and starve real nodes: nothing acknowledged is lost (TORTURE='-scenarios kill')
+torture: build ## check that kills, freezes, power cuts, partitions and overload lose no acknowledged write (TORTURE='-scenarios kill')
 	@$(BUILD) -tags $(TAGS),failpoints -ldflags '$(LDFLAGS)' -o bin/repld-failpoints ./cmd/repld && $(BUILD) -o bin/ ./tools/s3store
 	@bin/repld-torture -bin bin -failpoints bin/repld-failpoints $(or $(TORTURE),-budget $(TORTURE_BUDGET) $(TORTURE_LEAST))
 
 .PHONY: torture-jobs
-torture-jobs: ## asynq, BullMQ, Celery and Sidekiq over kill -9 and switchovers: no acknowledged job is lost (ROUNDS=5)
+torture-jobs: ## asynq, BullMQ, Celery and Sidekiq across kill -9 and switchovers: no acknowledged job is lost (ROUNDS=5)
 	CI=true go test $(ALL_TIERS) -count $(or $(ROUNDS),5) -timeout 1h -v ./test/clients -run 'TestJobQueues$$'
 
 .PHONY: demo-timetravel
-demo-timetravel: build ## a bad DEL of 10,000 keys of 1 M in mid-traffic, undone: under 90 s
+demo-timetravel: build ## undo an accidental DEL of 10,000 out of 1 M keys under load (under 90 s)
 	@mkdir -p bin && $(BUILD) -o bin/demo ./tools/demo
 	@bin/demo -bin bin -timetravel
 
@@ -86,7 +86,7 @@ demo-groups: ## two groups active on two machines; one is killed, returns, and t
 	@sed -E '/^(=== |--- |PASS)/d; s/[a-z_]+\.go:[0-9]+: //' bin/demo-groups.txt
 
 .PHONY: demo-move
-demo-move: ## a Redis with 1 M keys moves in and out again while 16 clients write (needs redis-server)
+demo-move: ## migrate 1 M keys from Redis and back while 16 clients write (needs redis-server)
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/moving.test ./test/migration
 	@CI=true KEYS=$(or $(KEYS),1000000) bin/moving.test -test.run 'TestMove$$' -test.v -test.timeout 30m
 
@@ -128,17 +128,17 @@ test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commande
 	NEWER=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestNewer
 
 .PHONY: redis-suite
-redis-suite: build ## the tests that Redis has for itself, against a node (UNITS='unit/type/list')
+redis-suite: build ## run Redis' own test suite against a node (UNITS='unit/type/list')
 	@go run ./test/redissuite -bin bin $(UNITS)
 
-sim: ## SEEDS (2000) lives of whole clusters in simulated time, from seed FROM (1) on, in two processes
+sim: ## run SEEDS (2000) cluster simulations, starting at seed FROM (1), in two processes
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/sim.test ./test/sim
 	@cd test/sim && export GODEBUG=adaptivestackstart=1; half=$$(( ($(SEEDS) + 1) / 2 )); \
 	  REPLD_SEEDS=$$half REPLD_FROM=$(FROM) $(CURDIR)/bin/sim.test -test.run 'TestSeeds$$' -test.v -test.timeout 3h & first=$$!; \
 	  REPLD_SEEDS=$$half REPLD_FROM=$$(($(FROM) + half)) $(CURDIR)/bin/sim.test -test.run 'TestSeeds$$' -test.v -test.timeout 3h; second=$$?; \
 	  wait $$first && exit $$second
 
-mutants: ## plant the deliberate mistakes of test/mutants and say who caught each (MUTANTS='-run commit' for some); all of them bring docs/faults.md up to date
+mutants: ## run the mutation tests in test/mutants (MUTANTS='-run commit' for some); a full run updates docs/faults.md
 	go run ./tools/mutants $(or $(MUTANTS),-o docs/faults.md)
 
 # Pinned tools that are not dependencies of the module.
@@ -178,7 +178,8 @@ fuzz-seeded: ## every fuzz target with VARIANTS (300) damaged copies of each exa
 	@! git grep -nw 'f\.Add' -- '*_test.go' || { echo 'give examples by seed.Add, or they get no variants'; exit 1; }
 	REPLD_SEED=$(or $(REPLD_SEED),1) REPLD_VARIANTS=$(or $(VARIANTS),300) go test $(ALL_TIERS) -vet=off -run '^Fuzz' $(FUZZED:%=./%)
 
-# Go reports an input that is under way when the time is over as a failure, with "context deadline exceeded". That is none.
+# Go reports "context deadline exceeded" if an input is still running when time is up. That is not a
+# real failure.
 fuzz: ## every fuzz target for FUZZTIME (30s), guided by coverage: new inputs each time
 	@set -e; mkdir -p bin; for dir in $(FUZZED); do \
 	  go test $(ALL_TIERS) -c -fuzz=Fuzz -o bin/fuzz.test ./$$dir; \
@@ -206,5 +207,5 @@ torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a t
 faults-report: ## run every test that asserts a row of the fault catalogue; writes docs/faults.md
 	go run ./tools/faultsreport
 
-clean: ## remove what was built and left over
+clean: ## remove build output and temporary files
 	rm -rf bin .demo .bench .torture

@@ -8,42 +8,42 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Cluster {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has {{ $value }} active nodes"
-          action: "Run replctl status on a node: it says who could take over, and what to do. 2 for a moment is a stale active that has not heard yet."
+          action: "Run replctl status to see which node can take over and what to do. A brief value of 2 means that the old active has not yet learned of the failover."
       - alert: RepldNobodyWouldTakeOver
         expr: max by (cluster, group) (repld_would_take_over) == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "If the active of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} died now, nobody would take over"
-          action: "replctl status says why, and what to do."
+          summary: "If the active of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} failed now, no node would take over"
+          action: "Run replctl status for the cause and the fix."
       - alert: RepldNodeDown
         expr: up{job="repld"} == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          action: "Look at the node's service and its journal: systemctl status repld."
+          summary: "{{ $labels.instance }} is not responding"
+          action: "Check the node's service and its journal: systemctl status repld."
       - alert: RepldGroupDown
         expr: repld_group_up == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "Group {{ $labels.group }} does not run on {{ $labels.node }}"
-          action: "replctl status on that node says why."
+          summary: "Group {{ $labels.group }} is not running on {{ $labels.node }}"
+          action: "Run replctl status on that node for the cause."
       - alert: RepldFewerCopies
         expr: repld_degraded == 1
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} promises fewer copies than configured"
-          action: "Bring the missing standby back. The sync set grows back by itself."
+          summary: "Cluster {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has fewer synchronous standbys than configured"
+          action: "Restore the missing standby. It rejoins the sync set automatically."
       - alert: RepldAlarm
         expr: repld_alarms > 0
         for: 1m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.node }} raised {{ $value }} alarms"
-          action: "replctl status shows each with its cure."
+          action: "Run replctl status to see each alarm and its fix."
       - alert: RepldWritesUnknown
         expr: increase(repld_unknown_outcomes_total[5m]) > 0
         labels: {severity: ticket}
@@ -56,30 +56,30 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.node }} is {{ $value }} s behind the active"
-          action: "Look at its disk and its network."
+          action: "Check the node's disk and network."
       - alert: RepldDoesNotCount
         expr: repld_voter == 0
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} cannot help in a promotion"
-          action: "replctl status shows what it waits for."
+          summary: "{{ $labels.node }} does not count toward a promotion quorum"
+          action: "Run replctl status to see what the node is waiting for."
       - alert: RepldSetAside
         expr: repld_diverged > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} has set records aside that the history does not contain"
-          action: "replctl diverged list on that node; replctl salvage writes them again."
+          summary: "{{ $labels.node }} has quarantined diverged records"
+          action: "Run replctl diverged list on that node. Use replctl salvage to reapply the records."
       - alert: RepldBackup
         expr: repld_archive_failed == 1 or repld_archive_lag_seconds > 600
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "The log of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} is not archived"
-          action: "replctl status says the error of the archive."
+          action: "Run replctl status to see the archive error."
       - alert: RepldCertificate
         expr: repld_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: ticket}
         annotations:
-          summary: "The certificate of {{ $labels.node }} ends in less than two weeks"
+          summary: "The certificate of {{ $labels.node }} expires in less than two weeks"
           action: "replctl certs issue, then reload the node."

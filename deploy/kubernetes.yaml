@@ -1,4 +1,5 @@
-# A cluster of three data nodes. Read docs/operating/kubernetes.md first: the Secret has to be there before this.
+# A cluster of three data nodes. Read docs/operating/kubernetes.md first: the Secret must already
+# exist.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: repld}
@@ -62,7 +63,7 @@ metadata: {name: repld}
 spec:
   serviceName: repld
   replicas: 3
-  podManagementPolicy: Parallel # a first pod alone has no active, and is never ready
+  podManagementPolicy: Parallel # the first pod alone cannot elect an active, so it would never become ready
   selector: {matchLabels: {app: repld}}
   template:
     metadata: {labels: {app: repld}}
@@ -89,8 +90,8 @@ spec:
             - {name: REPLD_SENTINEL_TLS_KEY, value: /secret/$(REPLD_NODE).key}
             - {name: REPLD_SENTINEL_ANNOUNCE, value: "$(REPLD_NODE).repld:26379"}
           ports: [{containerPort: 7600}, {containerPort: 6379}, {containerPort: 26379}, {containerPort: 7680}]
-          lifecycle: {postStart: {exec: {command: [/usr/local/bin/replctl, pod-role, standby]}}} # what a killed active has left on its pod
-          livenessProbe: {httpGet: {path: /livez, port: 7680}, periodSeconds: 10, failureThreshold: 6} # never /readyz: a standby that is filled is well
+          lifecycle: {postStart: {exec: {command: [/usr/local/bin/replctl, pod-role, standby]}}} # resets the label left by a killed active
+          livenessProbe: {httpGet: {path: /livez, port: 7680}, periodSeconds: 10, failureThreshold: 6} # not /readyz: a standby that is being seeded is healthy
           readinessProbe: {httpGet: {path: /readyz, port: 7680}, periodSeconds: 2}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:

@@ -9,8 +9,7 @@ import (
 // TestLeaseUnderDrift checks that the active's lease expires before the voter's promise for any
 // clock drift within the margin (R14). Each side uses only its own monotonic clock, with a
 // different origin.
-// Faults: C2 (clocks of active and voter that run at different speeds, up to what the margin
-// allows, and beyond it: that shows)
+// Faults: C2 (clock drift between active and voter, within the margin and, detectably, beyond it)
 func TestLeaseUnderDrift(t *testing.T) {
 	const length, margin, second = Mono(1000e6), Mono(100e6), 1e9
 	outlives := func(active, voter, delay float64) bool {

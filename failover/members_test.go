@@ -212,7 +212,7 @@ func (m *membersModel) findSplitBrain() string {
 
 // D11: one damaged copy of the record is tolerated. If both are damaged, the error gives the fix. A
 // missing record reads as empty.
-// Faults: D11 (record of members)
+// Faults: D11 (membership record)
 func TestMembersFile(t *testing.T) {
 	fs := vfs.NewMem()
 	if m, err := ReadMembers(fs, ""); err != nil || !m.equal(&Members{}) {

@@ -132,7 +132,7 @@ func TestSlotsMissing(t *testing.T) {
 
 // R3, D2, D22: after a power cut at any operation, recovery reads the last acknowledged state or
 // the one being written, never an older one.
-// Faults: D2, D22 (a power cut at each operation of a life)
+// Faults: D2, D22 (a power cut at each operation of a run)
 func TestSlotsCrashAtEveryOperation(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	for _, percent := range []int{0, 50, 100} {

@@ -43,7 +43,7 @@ func TestCloneIsRefused(t *testing.T) {
 // Of two clones, the one at the node's address is preferred. A clone that has never answered there
 // loses its session and links. One that has answered there keeps them, or two clones with one
 // address each would evict each other forever (R1, R11).
-// Faults: H1 (the twin at the node's address)
+// Faults: H1 (a clone at the node's address)
 func TestCloneAtPeerAddress(t *testing.T) {
 	for _, firstAtHome := range []bool{false, true} {
 		n := newTestNet(t)

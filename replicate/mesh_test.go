@@ -232,7 +232,7 @@ func TestMeshServesHTTP(t *testing.T) {
 }
 
 // Sessions reconnect automatically, and OnPeer reports each change in order (W4).
-// Faults: W4 (sessions cut again and again)
+// Faults: W4 (sessions cut repeatedly)
 func TestMeshReconnects(t *testing.T) {
 	n := newTestNet(t)
 	var mu sync.Mutex

@@ -17,7 +17,7 @@ import (
 
 // A repeatedly interrupted stream resumes by LSN without gaps or duplicates, and commits continue
 // (W14, R1, R7).
-// Faults: W14 (a stream cut at random places)
+// Faults: W14 (a stream cut at random offsets)
 func TestStreamSurvivesKilledSessions(t *testing.T) {
 	net, a, b := pair(t, nil)
 	a.activate(1, set(1, 1, "b"))
@@ -42,7 +42,8 @@ func TestStreamSurvivesKilledSessions(t *testing.T) {
 }
 
 // Corruption on the wire closes the session and never reaches the log (W11).
-// Faults: W11 (bytes flipped below a session, sealed and, for the frames' own checks, not sealed)
+// Faults: W11 (bytes flipped below a session, with connection checksums and, to test frame
+// checksums, without)
 func TestStreamSurvivesCorruptedBytes(t *testing.T) {
 	t.Run("sealed", func(t *testing.T) { corruptedBytes(t, true) })
 	t.Run("frames", func(t *testing.T) { corruptedBytes(t, false) })
@@ -92,7 +93,7 @@ func corruptedBytes(t *testing.T, sealed bool) {
 }
 
 // A former active with a diverged suffix saves it and rejoins without an operator (R9, R15, H9).
-// Faults: H9 (an old active with a suffix of its own)
+// Faults: H9 (an old active with a diverged suffix)
 func TestDivergedSuffixIsSavedAndCut(t *testing.T) {
 	_, a, b := pair(t, nil)
 	for _, n := range []*testNode{a, b} {

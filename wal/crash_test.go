@@ -147,7 +147,7 @@ func (c *crasher) append(l *Log, frames ...*Frame) {
 
 // TestCrashEverywhere runs a scripted workload with a power failure before each disk operation (P1,
 // P2, D1, D2, D21, D22; R1, R8, R9).
-// Faults: P1, P2, D2, D21, D22 (a power cut before every operation of a scripted life)
+// Faults: P1, P2, D2, D21, D22 (a power cut before every operation of a scripted run)
 func TestCrashEverywhere(t *testing.T) {
 	c := newCrasher(t)
 	l, _ := testOpen(t, c.o)

@@ -52,7 +52,7 @@ func reopen(t *testing.T, b []byte, o Options, frames []*Frame) (Recovery, error
 // TestEveryCut truncates or zeroes the file from every byte offset. Complete frames before the
 // offset must survive, and any loss must be reported. The exception is zeros that start at a frame
 // boundary, which look like a shorter log unless another source proves otherwise (D1, D24; R8).
-// Faults: D1 (the file cut, or zeros, at each byte)
+// Faults: D1 (the file truncated or zeroed at each byte)
 func TestEveryCut(t *testing.T) {
 	fs, o, frames, end := smallLog(t)
 	whole := readRaw(t, fs, o.Dir+"/"+segmentName(1))

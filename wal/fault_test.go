@@ -289,7 +289,7 @@ func (f *shortFile) WriteAt(b []byte, off int64) (int, error) {
 
 // TestShortWrite checks that a short write fails the log, and that the next Open truncates the
 // partial frame (D3).
-// Faults: D3 (a write that wrote less)
+// Faults: D3 (a short write)
 func TestShortWrite(t *testing.T) {
 	fs := &shortFS{FS: vfs.NewMem()}
 	o := testOptions(fs)
@@ -420,7 +420,7 @@ func TestOpenFailsWithIO(t *testing.T) {
 
 // TestLittleSpace checks that the log falls back to smaller segments when a full-size one does not
 // fit, and can be reopened with them.
-// Faults: D5 (no room for a whole segment)
+// Faults: D5 (no space for a whole segment)
 func TestLittleSpace(t *testing.T) {
 	var short atomic.Bool
 	var tries atomic.Int32

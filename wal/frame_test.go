@@ -197,7 +197,7 @@ func TestReadFrame(t *testing.T) {
 
 // TestReadFrameAllocates checks that memory usage follows the bytes received, even if the header
 // declares a gigabyte (W12).
-// Faults: W12 (a header that promises a gigabyte)
+// Faults: W12 (a header that claims a gigabyte)
 func TestReadFrameAllocates(t *testing.T) {
 	h := Header{Codec: CodecNone, Stored: MaxFrameBytes, Raw: MaxFrameBytes, Count: 1, Epoch: 1, First: 1, Time: time.Unix(0, 0)}
 	b := make([]byte, HeaderSize+5000)

@@ -237,7 +237,7 @@ func TestPaceOrder(t *testing.T) {
 
 // TestBusyPreparation checks that a disk stall during preallocation shows in Busy like a stalled
 // write (D17), and that the Writer stops once the log is failed (R12).
-// Faults: D17 (a hanging preparation)
+// Faults: D17 (segment preallocation hangs)
 func TestBusyPreparation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stuck atomic.Bool

@@ -1,4 +1,4 @@
-# What `make packages` puts into the deb and the rpm, from what `make install` laid below bin/root.
+# Contents of the deb and rpm that `make packages` builds from the `make install` tree in bin/root.
 name: repld
 arch: ${ARCH}
 platform: linux
@@ -7,9 +7,9 @@ version_schema: none
 section: database
 maintainer: the repld developers <root@localhost>
 description: |
-  Failover cluster for the state of services, with the Redis protocol.
+  Redis-compatible database with synchronous replication and automatic failover.
   Every write goes to a log that standbys copy. When the active dies another node takes over, and nothing that was
-  acknowledged is lost. /usr/share/doc/repld says how to begin: replctl init.
+  acknowledged is lost. To get started, see /usr/share/doc/repld and run replctl init.
 license: Apache-2.0
 overrides:
   deb:

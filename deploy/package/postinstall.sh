@@ -1,5 +1,6 @@
 #!/bin/sh
-# The user and the folders of a node. An upgrade restarts nothing: nodes are restarted one after the other, by who knows which is the active.
+# Creates the user and directories. An upgrade restarts nothing: the operator, who knows which node
+# is active, does a rolling restart.
 set -e
 getent group repld >/dev/null || groupadd --system repld
 getent passwd repld >/dev/null || useradd --system --gid repld --home-dir /var/lib/repld --no-create-home --shell /usr/sbin/nologin repld

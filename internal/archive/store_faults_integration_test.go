@@ -136,7 +136,7 @@ func TestStoreWithExpiryRule(t *testing.T) {
 
 // If the store reports its lifecycle rule, a backup's objects are renewed daily and Check reports
 // when they expire.
-// Faults: D27 (a store that tells its rule)
+// Faults: D27 (a store that reports its expiry rule)
 func TestExpiryIsReported(t *testing.T) {
 	c := &clock{}
 	goes := time.Now().Add(30 * 24 * time.Hour).UTC().Truncate(time.Second)

@@ -46,7 +46,7 @@ func TestReclaimCanceled(t *testing.T) {
 
 // A manual compaction may never be granted, as when an earlier one lacks disk space. It must block
 // neither Close nor the deletion that would free space (R12).
-// Faults: D5 (files are to be written anew while compactions find no room)
+// Faults: D5 (files need rewriting while compactions have no disk space)
 func TestReclaimOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := Open(Options{FS: vfs.NewMem(), Dir: "state", OnFatal: func(err error) { t.Error(err) }})
@@ -76,7 +76,7 @@ func TestReclaimOnFullDisk(t *testing.T) {
 
 // Compactions can fill the disk briefly. Two such flush failures with a success in between are not
 // a persistent failure.
-// Faults: D5 (ENOSPC in flushes, for moments)
+// Faults: D5 (transient ENOSPC in flushes)
 func TestFlushSurvivesBrieflyFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool

@@ -17,7 +17,7 @@ import (
 const fencedSetting = "import-fenced"
 
 const (
-	pauseTime = 10 * time.Second // the source resumes by itself after this time
+	pauseTime = 10 * time.Second // the source resumes automatically after this time
 	drainTime = 5 * time.Second
 
 	// pingBytes is the size of a PING in the replication stream. Every write is longer.

@@ -106,7 +106,7 @@ func testLogShipping(t *testing.T) {
 	dr.stop("z")
 	dr.start()
 	z = dr.nodes["z"]
-	until(t, func() error { // it takes over by itself from now on
+	until(t, func() error { // it takes over automatically from now on
 		if !z.active() {
 			return errors.New("not active after a restart")
 		}

@@ -11,7 +11,7 @@ import (
 
 // WAIT refers to the connection's last write, not to a record that another active wrote at the same
 // LSN. With client.forward, the connection survives such a failover.
-// Faults: R9 (the write is given up with consent)
+// Faults: R9 (the write is discarded with operator consent)
 func TestWaitAfterDiscardedWrite(t *testing.T) { bubble.Test(t, testWaitAfterDiscardedWrite) }
 func testWaitAfterDiscardedWrite(t *testing.T) {
 	f := newFabric()

@@ -38,7 +38,7 @@ func testStateOfAnotherCopy(t *testing.T) {
 
 // R8, R11: a standby that truncates a damaged last frame, which may have been acked, stops being a
 // voter, even across a restart.
-// Faults: D9 (the last frame of a killed standby changed, nothing but the log knows of it)
+// Faults: D9 (the last frame of a killed standby changed, recorded only in its log)
 func TestDoubtfulLogDoesNotVote(t *testing.T) { bubble.Test(t, testDoubtfulLogDoesNotVote) }
 func testDoubtfulLogDoesNotVote(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b")

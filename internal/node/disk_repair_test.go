@@ -139,7 +139,7 @@ func requireNoError(t *testing.T, err error) {
 
 // A node with a damaged log and no reachable peer refuses to start, names the damage and changes
 // nothing. While it waits, it only reports to peers that it is being repaired (R8, R11, R12).
-// Faults: D8 (bytes overwritten; the peers are away)
+// Faults: D8 (bytes overwritten; the peers are unavailable)
 func TestRepairWithoutPeers(t *testing.T) { bubble.Test(t, testRepairWithoutPeers) }
 func testRepairWithoutPeers(t *testing.T) {
 	c := startThreeNodes(t, withTinyFiles)

@@ -30,7 +30,7 @@ func corruptFile(t *testing.T, fs vfs.FS, path string, off int64) {
 
 // The scrub detects bit rot on a running node and repairs it from a peer without stopping the node
 // (R1, R8).
-// Faults: D25 (bytes changed under a running node; the scrub finds them before anybody reads them)
+// Faults: D25 (bytes changed under a running node; the scrub finds them before they are read)
 func TestScrubRepairs(t *testing.T) { bubble.Test(t, testScrubRepairs) }
 func testScrubRepairs(t *testing.T) {
 	c := startThreeNodes(t, func(name string, o *Options) {

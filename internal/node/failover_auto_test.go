@@ -156,7 +156,7 @@ func testIsolatedActive(t *testing.T) {
 // If only one standby loses contact with the active, its polls keep failing and the epoch does not
 // change (W2).
 //
-// Faults: W2, W3 (the active is not heard by one of two standbys: no failover)
+// Faults: W2, W3 (one of two standbys receives no heartbeats from the active: no failover)
 func TestOneStandbyMissesHeartbeats(t *testing.T) { bubble.Test(t, testOneStandbyMissesHeartbeats) }
 func testOneStandbyMissesHeartbeats(t *testing.T) {
 	c, f := newAutoCluster(t, nil)
@@ -403,7 +403,7 @@ func testHeartbeatsPassBulk(t *testing.T) {
 // A standby that freezes during a switchover blocks writes only until it is suspected. The active
 // then resumes them.
 //
-// Faults: P3 (the target of a switchover stands still between drain and promotion)
+// Faults: P3 (the target of a switchover stalls between drain and promotion)
 func TestSwitchoverRollsBack(t *testing.T) { bubble.Test(t, testSwitchoverRollsBack) }
 func testSwitchoverRollsBack(t *testing.T) {
 	c, f := newAutoCluster(t, nil)

@@ -12,7 +12,7 @@ import (
 // because the answers to its fence are newer. Otherwise all writes would wait for the unreachable
 // former active.
 //
-// Faults: P3 (a standby that stood still is promoted)
+// Faults: P3 (a standby that was paused is promoted)
 func TestOldPauseIsForgotten(t *testing.T) { bubble.Test(t, testOldPauseIsForgotten) }
 func testOldPauseIsForgotten(t *testing.T) {
 	c := startThreeNodes(t, nil)
@@ -28,7 +28,7 @@ func testOldPauseIsForgotten(t *testing.T) {
 // After a pause, an active skips a peer that was already unreachable if a majority responds. It
 // waits for all other peers, and for that one too if there is no majority.
 //
-// Faults: P3 (the active stands still while a peer is gone)
+// Faults: P3 (the active stalls while a peer is gone)
 func TestConfirmSkipsUnreachablePeer(t *testing.T) {
 	bubble.Test(t, testConfirmSkipsUnreachablePeer)
 }

@@ -39,7 +39,7 @@ func (m *member) writeUntilTrimmed(lsn wal.LSN) {
 // After a promotion with data loss, the returning old active quarantines exactly the records that
 // only it had. The epochs show where the histories diverge, however far the logs are trimmed. If
 // its log no longer has those records, its state is kept (R9, R15).
-// Faults: H9 (records given up with consent, also behind a trimmed log)
+// Faults: H9 (records discarded with operator consent, also behind a trimmed log)
 func TestDiscardedRecordsAreQuarantined(t *testing.T) {
 	for name, trims := range map[string]struct{ old, new bool }{
 		"both logs reach back":            {},

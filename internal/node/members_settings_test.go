@@ -30,7 +30,7 @@ func (m *member) expectWaitReason(words string) {
 // R2, R16: nodes switch to automatic failover one by one, the active last. The active is isolated
 // while still in manual mode and keeps serving, so no node may be elected. Elections work once it
 // is back as a standby.
-// Faults: H11 (the mode)
+// Faults: H11 (failover mode)
 func TestModeChangedNodeByNode(t *testing.T) { bubble.Test(t, testModeChangedNodeByNode) }
 func testModeChangedNodeByNode(t *testing.T) {
 	changed := false
@@ -142,7 +142,7 @@ func testPeersChangedNodeByNode(t *testing.T) {
 // R2, R16: one node of an automatic cluster is started alone in manual mode and promoted. The
 // others could hold an election when they return, so it does not serve until a majority has its
 // settings or an operator declares them lost.
-// Faults: H11 (the mode, with a majority gone)
+// Faults: H11 (failover mode, with a majority gone)
 func TestFormerVotersAreAsked(t *testing.T) { bubble.Test(t, testFormerVotersAreAsked) }
 func testFormerVotersAreAsked(t *testing.T) {
 	alone := false

@@ -20,7 +20,7 @@ import (
 // R5, R11: b's directory is restored from an older copy while all nodes are down. The copy looks
 // valid, but c remembers b's position. So b does not count until it has caught up from an active,
 // and no write that it acked is lost without consent.
-// Faults: H2 (put back while no active runs)
+// Faults: H2 (restored while no active runs)
 func TestOlderCopy(t *testing.T) { bubble.Test(t, testOlderCopy) }
 func testOlderCopy(t *testing.T) {
 	c := newCluster(t, 1, nil, "a", "b", "c")
@@ -72,7 +72,7 @@ func testOlderCopy(t *testing.T) {
 
 // This is TestOlderCopy with two data nodes, where only the witness remembers b's position. A
 // promotion with consent succeeds and reports the loss.
-// Faults: H2 (put back while no active runs)
+// Faults: H2 (restored while no active runs)
 func TestOlderCopyBesideAWitness(t *testing.T) { bubble.Test(t, testOlderCopyBesideAWitness) }
 func testOlderCopyBesideAWitness(t *testing.T) {
 	c := newWitnessCluster(t, 1, nil, "a", "b")

@@ -229,7 +229,7 @@ func testCommandWakesQuiescedGroup(t *testing.T) {
 // whichever group was next in the heartbeat rotation. The old active serves no stale reads, and
 // releases its virtual IP and its role (R14).
 //
-// Faults: W1 (the active of dozing groups is isolated silently)
+// Faults: W1 (the active of quiesced groups is isolated silently)
 func TestQuiescedGroupsFailOver(t *testing.T) { bubble.Test(t, testQuiescedGroupsFailOver) }
 func testQuiescedGroupsFailOver(t *testing.T) {
 	all := startIdleGroups(t, heartbeat.QuiescedIntervals+1, nil)

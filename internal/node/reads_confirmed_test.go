@@ -15,7 +15,7 @@ import (
 // confirmed the active since the request arrived. The test stops the lease clock while the node is
 // isolated.
 //
-// Faults: C3 (all clocks of the machine stood still)
+// Faults: C3 (all clocks of the machine paused)
 func TestConfirmedReads(t *testing.T) { bubble.Test(t, testConfirmedReads) }
 func testConfirmedReads(t *testing.T) {
 	still, boot := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}, clocks.NewBoot()

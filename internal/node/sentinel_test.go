@@ -13,7 +13,7 @@ import (
 // another one accepts writes. Every node in contact with a majority then names the new active, as
 // does the old one after it reconnects.
 //
-// Faults: W1 (the active isolated: whom the Sentinel endpoints name)
+// Faults: W1 (the active isolated: which node the Sentinel endpoints report)
 func TestSentinelFollowsTheLease(t *testing.T) { bubble.Test(t, testSentinelFollowsTheLease) }
 func testSentinelFollowsTheLease(t *testing.T) {
 	c, f := newAutoCluster(t, func(name string, o *Options) {

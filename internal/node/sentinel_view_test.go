@@ -33,7 +33,7 @@ func newSentinelView(others map[string]peers.Profile, ago map[string]time.Durati
 
 // A node names an active to Sentinel clients only if it has recent reports from a majority, and
 // uses the highest epoch among them.
-// Faults: W1, W3 (what a node that hears nobody, or only old words, says of the active)
+// Faults: W1, W3 (which active a node reports when its peer state is missing or stale)
 func TestSentinelAnswersWithAMajority(t *testing.T) { bubble.Test(t, testSentinelAnswersWithAMajority) }
 func testSentinelAnswersWithAMajority(t *testing.T) {
 	active := peers.Profile{Epoch: 2, Holder: "b", Open: true, Client: "10.0.0.2:6379"}

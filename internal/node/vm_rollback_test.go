@@ -13,7 +13,7 @@ import (
 // standby that has one, and that standby's log is continued. The test gives the standby a record
 // that the active lacks.
 //
-// Faults: H2 (an active that is set back with its memory)
+// Faults: H2 (an active whose VM is rolled back, including its memory)
 func TestActiveVMRollback(t *testing.T) { bubble.Test(t, testActiveVMRollback) }
 func testActiveVMRollback(t *testing.T) {
 	c := startThreeNodes(t, nil)

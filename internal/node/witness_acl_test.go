@@ -77,7 +77,7 @@ func expectNoDataAccess(t *testing.T, w *Witness) {
 
 // A witness whose record lists itself and a new name as data nodes cannot give either that role,
 // even through another node or across a restart. Only an operator can.
-// Faults: M7 (a wrong record at a witness that runs)
+// Faults: M7 (a false membership record on a running witness)
 func TestWitnessGivesNoDataRole(t *testing.T) { bubble.Test(t, testWitnessGivesNoDataRole) }
 func testWitnessGivesNoDataRole(t *testing.T) {
 	c := newWitnessCluster(t, 1, nil, "a", "b")

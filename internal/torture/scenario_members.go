@@ -46,7 +46,7 @@ func runMembers(_ context.Context, p *scenarioRun) error {
 		if err := p.replaceUnderFaults(side, x, old, spare); err != nil {
 			return err
 		}
-		old.proc.kill() // if it has not ended by itself yet
+		old.proc.kill() // if it has not exited yet
 		p.fleet.order, l.spare = slices.DeleteFunc(p.fleet.order, func(n string) bool { return n == old.name }), []string{old.name}
 		if err := p.awaitStable(); err != nil {
 			return err

@@ -130,8 +130,8 @@ func TestFailpoints(t *testing.T) { runShort(t, "failpoints", false) }
 func TestRestartLoop(t *testing.T) { runShort(t, "restart-loop", false) }
 
 // TestFreeze checks R2, R3, R9 and R15 for a frozen active.
-// Faults: P3 (SIGSTOP and SIGCONT of the active, promotion in between); H9 (its suffix is set
-// aside)
+// Faults: P3 (SIGSTOP and SIGCONT of the active, promotion in between); H9 (its suffix is
+// quarantined)
 func TestFreeze(t *testing.T) { runShort(t, "freeze", true) }
 
 // TestAutomatic checks R1, R2, R5, R14 and R15 with automatic failover.
@@ -192,9 +192,9 @@ func TestStrace(t *testing.T) { runShort(t, "strace", false) }
 func TestFullDisk(t *testing.T) { runShort(t, "full-disk", false) }
 
 // TestOperator checks R5 and R11 under operator mistakes.
-// Faults: H2 (an old copy of the node's directory put back); D23 (directory removed); H10 (a second
-// process); H3 (another node's directory); P7 (descriptors taken); P8 (a command of a real process
-// panics under the sequencer's lock)
+// Faults: H2 (an old copy of the node's directory restored); D23 (directory removed); H10 (a second
+// process); H3 (another node's directory); P7 (file descriptors exhausted); P8 (a command of a real
+// process panics under the sequencer's lock)
 func TestOperator(t *testing.T) { runShort(t, "operator", false) }
 
 // TestReport checks that skipped and failed scenarios add no coverage.

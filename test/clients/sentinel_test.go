@@ -89,7 +89,7 @@ func switchover(t *testing.T, from, to *cluster.Node) {
 // majority, and not when its node is isolated or was frozen during a promotion. The old active
 // disconnects its clients once it learns of the promotion.
 //
-// Faults: P3 (SIGSTOP of the active over a promotion), W1 (SIGSTOP of both standbys leaves the
+// Faults: P3 (SIGSTOP of the active across a promotion), W1 (SIGSTOP of both standbys leaves the
 // active alone)
 func TestSentinelView(t *testing.T) {
 	c := startSentinelCluster(t, cluster.Spec{})
@@ -214,7 +214,8 @@ func TestSwitchMaster(t *testing.T) {
 // publishes +switch-master after a kill that leaves one data node. Clients that know only the
 // witness must find the new active.
 //
-// Faults: P1 (SIGKILL of the active, two data nodes and a witness: what the witness tells clients)
+// Faults: P1 (SIGKILL of the active, two data nodes and a witness: what the witness reports to
+// clients)
 func TestWitnessServesSentinel(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Shrink: time.Second, Sentinel: true, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
 	w := c.Node("w")

@@ -15,7 +15,7 @@ import (
 // be lost, and the old active must rejoin. A new cluster and a fully restarted cluster must also
 // elect an active.
 //
-// Faults: P1, W1 (kill -9 of the active with automatic failover: acked present, one epoch a
+// Faults: P1, W1 (kill -9 of the active with automatic failover: acked present, one epoch per
 // failover)
 func TestAutomaticKill(t *testing.T) {
 	rnd := seededRand(t)

@@ -249,7 +249,7 @@ func TestSwitchover(t *testing.T) {
 
 // TestPromoteRefused checks R5. Without the old active and enough sync set members, a promotion is
 // refused with a reason. If data loss is allowed, it reports what is discarded.
-// Faults: H6 (the active and one of two members killed, the other one told to be promoted)
+// Faults: H6 (the active and one of two members killed, promotion of the other requested)
 func TestPromoteRefused(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	a, b := c.Node("a"), c.Node("b")

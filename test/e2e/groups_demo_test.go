@@ -13,7 +13,7 @@ import (
 
 // TestActiveActive implements make demo-groups. Group orders is active on a, and carts on b. When a
 // is killed, b serves both, and a takes its group back when it returns (R1, R15).
-// Faults: M2 (SIGKILL of a process that is active in one group and stands by in another)
+// Faults: M2 (SIGKILL of a process that is active in one group and standby in another)
 func TestActiveActive(t *testing.T) {
 	say := func(format string, args ...any) {
 		if testing.Verbose() {

@@ -23,7 +23,7 @@ import (
 // TestGroups checks that each group has its own data, Sentinel name and metrics, and fails over
 // independently. Nodes a and b each host one group, s is the standby for both, and all three host
 // the default group.
-// Faults: M3 (moved away under writes)
+// Faults: M3 (directory moved during writes)
 func TestGroups(t *testing.T) {
 	spec, ports := pairAndWitness(), map[string]string{}
 	spec.Nodes, spec.Sentinel, spec.Web = cluster.Hot("a", "b", "s"), true, true

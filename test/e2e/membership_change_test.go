@@ -173,7 +173,7 @@ func TestReplaceAllNodes(t *testing.T) {
 
 // TestOldCopyLearnsMembership restores a node from a copy made before another node joined. It must
 // learn about the new node and follow it (R11, R16).
-// Faults: M4 (a copy of the directory put back)
+// Faults: M4 (a copy of the directory restored)
 func TestOldCopyLearnsMembership(t *testing.T) {
 	c := cluster.Processes(t, pairAndWitness())
 	active, old := activeAndStandby(c)

@@ -17,7 +17,7 @@ import (
 // operator consent, it reports which nodes are missing and what to do. With consent it serves
 // alone, and resumes automatically after a restart. The other nodes rejoin when they return,
 // regardless of what they decided in the meantime (R2, R5, R15).
-// Faults: M6 (of two data nodes and a witness one data node is left)
+// Faults: M6 (one data node survives out of two data nodes and a witness)
 func TestLastSurvivor(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{
 		Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Token: "{store: raft}", Shrink: time.Second, Failover: "  startup: 1s",

@@ -11,12 +11,13 @@ BENCH ?=
 build:
 	@$(MAKE) build
 
-# The whole benchmark is made of pieces that each take less than ten minutes and leave bin/bench-PIECE.json; `make bench-report` makes tables of all. BENCH is added to each.
+# Each part of the benchmark takes under ten minutes and writes bin/bench-PART.json. `make
+# bench-report` builds the tables. BENCH is passed to each part.
 BENCHPIECES := writes pipelines reads memory peers open overload parts wals catchup seeding sweep-clients sweep-value sweep-keys sweep-cache sweep-standbys
 
-bench: $(addprefix bench-,$(BENCHPIECES)) bench-report ## everything that docs/performance.md tells, beside redis-server and others on the same disk: an hour; each piece alone: make bench-writes, …
+bench: $(addprefix bench-,$(BENCHPIECES)) bench-report ## run all benchmarks of docs/performance.md against redis-server and others on the same disk (an hour); for one part: make bench-writes, …
 
-# All systems run and take short turns: on a machine that is never quiet only neighbours can be compared.
+# The systems alternate in short runs, because on a noisy machine only adjacent runs are comparable.
 TURNS := -together -rounds 24 -seconds 0.4
 
 BENCHRUN = @bin/bench -bin bin -dir .bench -piece $(@:bench-%=%) -json bin/$@.json
@@ -26,7 +27,7 @@ bench-tool: build
 	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/bench .
 
 # The versions are pinned in tools/bench/peers/go.mod, so that their dependencies are not ours.
-bench-servers: ## bin/etcd and bin/nats-server, to be measured beside us
+bench-servers: ## build bin/etcd and bin/nats-server for comparison
 	@cd tools/bench/peers && $(BUILD) -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3 && $(BUILD) -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
 
 bench-writes: bench-tool
@@ -84,15 +85,15 @@ bench-report:
 	@bin/bench -report $(wildcard $(BENCHPIECES:%=bin/bench-%.json)) >bin/bench.md && echo "the tables are in bin/bench.md"
 
 .PHONY: bench-copies
-bench-copies: build ## what copies cost: an incremental backup, the replay of a restore, memory (COPIES='-mib 2048')
+bench-copies: build ## measure incremental backup, restore replay and memory use (COPIES='-mib 2048')
 	@$(BUILD) -o bin/benchcopies ./tools/benchcopies
 	@bin/benchcopies -bin bin $(COPIES)
 
-bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections beside redis-server with a replica that is waited for
+bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections, compared with redis-server waiting for a replica
 	$(BENCHRUN) -systems repld1,redis1 -rows queue:64,sadd:64,hset:64,xadd:64,lock:64,zadd:64,hsetlarge:64 -together -rounds 8 -seconds 0.5 -keys 100000 $(BENCH)
 
 .PHONY: bench-jobs
-bench-jobs: bench-tool ## jobs a second of asynq and BullMQ, from enqueue to done, beside redis-server with a replica that is waited for
+bench-jobs: bench-tool ## end-to-end jobs per second of asynq and BullMQ, compared with redis-server waiting for a replica
 	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/ ./clients
 	@mkdir -p bin/js && cp test/clients/js/* bin/js && cd bin/js && npm ci --ignore-scripts --no-audit --no-fund
 	$(BENCHRUN) -systems repld1,redis1 -jobs 3000 -rounds 6 -keys 1000 $(BENCH)
@@ -102,9 +103,9 @@ bench-quick: build ## the ratios to redis-server at 64 clients, in less than a m
 	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/bench .
 	@bin/bench -bin bin -systems repld,redis,repld1,redis1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
 
-bench-failover: build ## how long writes are away in a failover, beside Redis with Sentinel and etcd (ROUNDS=50; pieces: BENCH='-systems data -modes kill9 -out f.json')
+bench-failover: build ## write downtime during failover, compared with Redis with Sentinel and etcd (ROUNDS=50; pieces: BENCH='-systems data -modes kill9 -out f.json')
 	@$(BUILD) -o bin/benchfailover ./tools/benchfailover
 	@bin/benchfailover -bin bin -rounds $(or $(ROUNDS),50) $(BENCH)
 
-bench-groups: ## what 20 groups cost beside one, 50 clusters at one witness, and writes while members change
+bench-groups: ## cost of 20 groups versus one, 50 clusters on one witness, and writes during membership changes
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m

@@ -19,8 +19,7 @@ func newTestLease(now *failover.Mono) *Lease {
 
 // R14: linearizable reads need acks from a majority, given in this epoch for heartbeats sent in it.
 // The acks are valid for the lease duration minus the margin, measured from the send time.
-// Faults: C2 (the active's clock against what the voters promised by theirs: the margin is given
-// away)
+// Faults: C2 (drift between the active's and the voters' clocks: the margin shortens the lease)
 func TestReadLease(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(5000)

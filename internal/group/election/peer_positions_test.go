@@ -25,7 +25,7 @@ func beatOf(inc string, epoch wal.Epoch, lsn wal.LSN) failover.Beat {
 }
 
 // The highest position of an incarnation survives restarts and power failures (R11).
-// Faults: H2 (what others remember of a node)
+// Faults: H2 (a node's position as recorded by its peers)
 func TestPeerPositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.NewDisk()

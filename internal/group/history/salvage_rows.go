@@ -21,7 +21,7 @@ import (
 type netEffect struct {
 	keychange.Name
 	lsn wal.LSN // of the last change that is not excepted; 0 if there is none
-	// The suffix writes the meta row; otherwise entry has only Type and Rows.
+	// meta is set if the diverged records write the meta row. If not, entry has only Type and Rows.
 	meta     bool
 	entry    kv.Entry             // zero: deleted
 	rows     map[string]rowEffect // of entry.Rows up to lsn, under whichever key they were written

@@ -41,7 +41,7 @@ type State struct {
 		left  *kv.Store // a store that refuses new users but is not closed yet
 		lacks string    // why there is no state, until a snapshot is installed; "" if there is one
 		users int
-		idle  chan struct{} // closed when users falls to 0; nil if nobody waits
+		idle  chan struct{} // closed when users falls to 0; nil if there is no waiter
 	}
 }
 

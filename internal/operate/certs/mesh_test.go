@@ -102,8 +102,7 @@ func TestConnect(t *testing.T) {
 // A peer is rejected unless a certificate from the CA proves its claimed name. The rejecting side
 // reports the reason.
 //
-// Faults: W10 (certificate of another authority, expired, of another node, none, plain text, TLS
-// 1.2)
+// Faults: W10 (certificate of another CA, expired, of another node, none, plain text, TLS 1.2)
 func TestRefused(t *testing.T) {
 	good, foreign := newTestCA(t, "shop", Ed25519, "a", "b", "c"), newTestCA(t, "shop", Ed25519, "a")
 	if _, err := Issue(Request{Dir: good, Node: "old", Lifetime: time.Hour, Now: time.Now().Add(-2 * time.Hour)}); err != nil {

@@ -30,7 +30,7 @@ func (r *reader) Write(b []byte) (int, error) {
 
 // A stalled reader blocks no writer. When it resumes, it gets the oldest lines in order, and the
 // number of dropped lines is reported.
-// Faults: P9 (a reader that takes nothing)
+// Faults: P9 (a stalled reader)
 func TestStalledReader(t *testing.T) { synctest.Test(t, testStalledReader) }
 
 func testStalledReader(t *testing.T) {

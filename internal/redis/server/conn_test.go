@@ -67,7 +67,7 @@ func TestPanicClosesOneSession(t *testing.T) {
 	}
 }
 
-// Faults: R5 (more connections than may be)
+// Faults: R5 (more connections than allowed)
 func TestMaxClients(t *testing.T) { // docs/faults.md R5
 	s, path := startServer(t, Options{Backend: newFake(t), MaxClients: 2})
 	a, b := dial(t, path), dial(t, path)

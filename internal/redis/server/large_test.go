@@ -9,7 +9,7 @@ import (
 
 // A connection that writes or reads a large value leaves the event loop and returns to it
 // afterwards.
-// Faults: R7 (a large value is sent and asked for)
+// Faults: R7 (a large value is written and read)
 func TestLargeValuesLeaveTheLoop(t *testing.T) {
 	b := newFake(t)
 	s, path := startServer(t, Options{Backend: b})

@@ -24,7 +24,7 @@ type State uint8
 const (
 	// NeedInput: send Output, read bytes into Input, call Step.
 	NeedInput State = iota
-	// Flush: send Output, now or with what comes next, call Step.
+	// Flush: send Output, either now or batched with later replies, then call Step.
 	Flush
 	// Deliver: send Output now, because the next command may block indefinitely, then call Step.
 	Deliver
