@@ -82,4 +82,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The certificate of {{ $labels.node }} expires in less than two weeks"
-          action: "replctl certs issue, then reload the node."
+          action: "replctl certs renew, then reload the node."
