@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"errors"
 	"net"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
+	"repld/internal/kv"
 	"repld/internal/operate/events"
 	"repld/internal/testutil/memnet"
 	"repld/replicate"
@@ -39,7 +41,7 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
 	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.Bytes(), Peers: o.MeshPeers(), Listen: listen, Logger: o.Logger})
 	check(t, err)
 	o.SetMembers(members)
-	g, err := Open(&o, Node{Logger: o.Logger, Origin: o.NewGuard(),
+	g, err := Open(&o, Node{Logger: o.Logger, Origin: o.NewGuard(), NewImporter: func(*Group) Importer { return noImport{} },
 		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
 		Load: func() (int, uint64) { return 0, 0 }, CertificateExpiry: func() time.Time { return time.Time{} },
 	})
@@ -50,6 +52,15 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
 	})
 	return g
 }
+
+// noImport is the Importer of a group into which nothing is imported.
+type noImport struct{}
+
+func (noImport) Run(context.Context) error          { return nil }
+func (noImport) Opened()                            {}
+func (noImport) ExpirySuspended() bool              { return false }
+func (noImport) Loading() bool                      { return false }
+func (noImport) Partial(*kv.ReadView) (bool, error) { return false, nil }
 
 func check(t *testing.T, err error) {
 	t.Helper()

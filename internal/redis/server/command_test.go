@@ -78,7 +78,7 @@ func TestCommandDocs(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
 	p.do("HELLO 3")
-	if got := p.do("COMMAND DOCS kv.range nosuch"); !strings.HasPrefix(got, `{"kv.range" {"summary" "Returns keys`) {
+	if got := p.do("COMMAND DOCS kv.range nosuch"); !strings.HasPrefix(got, `{"kv.range" {"summary" "Returns string keys`) {
 		t.Errorf("got %s", got)
 	}
 	if got := p.do("COMMAND DOCS"); strings.Count(got, `"summary"`) < 100 {
