@@ -26,7 +26,9 @@ func (g *Group) initFailover(mesh *replicate.Mesh) error {
 	if err := g.Maintenance.Open(o.FS, g.dir); err != nil {
 		return err
 	}
-	g.PeerPositions.Open(o.FS, g.dir, g.logger)
+	if err := g.PeerPositions.Open(o.FS, g.dir, g.logger); err != nil {
+		return err
+	}
 	g.Lease = election.NewLease(failover.LeaseOptions{
 		Voters: o.PeerNames(), Majority: g.majorityLease(), Length: failover.Mono(f.Lease), Margin: election.LeaseMargin(f.Lease),
 	}, clock, func() election.LeaseSettings {

@@ -148,7 +148,9 @@ func (w *Witness) openDisk() error {
 			return err
 		}
 	}
-	w.peerPositions.Open(o.FS, w.dir, w.logger)
+	if err := w.peerPositions.Open(o.FS, w.dir, w.logger); err != nil {
+		return err
+	}
 	if err := w.maintenance.Open(o.FS, w.dir); err != nil {
 		return err
 	}

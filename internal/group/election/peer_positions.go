@@ -26,7 +26,7 @@ import (
 //
 // The file `seen` is replaced every seenSaveInterval while positions change, and at a clean
 // shutdown. A running node knows the positions up to the last heartbeat; after a power loss it
-// knows only those last saved. They are only supporting evidence, so an unreadable file is ignored.
+// knows only those last saved.
 type PeerPositions struct {
 	mu struct {
 		sync.Mutex
@@ -52,18 +52,21 @@ type seenRecord struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Open loads the persisted positions.
-func (s *PeerPositions) Open(files vfs.FS, dir string, logger *slog.Logger) {
+// Open loads the persisted positions. An unreadable file is an error, because it may hold the only
+// evidence that keeps an older copy of a peer from being promoted (R20).
+func (s *PeerPositions) Open(files vfs.FS, dir string, logger *slog.Logger) error {
 	s.fs, s.dir, s.logger = files, dir, logger
 	by, err := readSeen(files, s.path())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		logger.Warn("failed to read the saved peer positions; ignoring them", "error", err)
+		return fmt.Errorf("load peer positions: %w; check that no other node runs on an older copy "+
+			"of its data directory, then remove %s", err, s.path())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.by = by; by == nil {
 		s.mu.by = map[string]failover.ObservedPosition{}
 	}
+	return nil
 }
 
 func (s *PeerPositions) path() string { return s.fs.PathJoin(s.dir, seenFile) }

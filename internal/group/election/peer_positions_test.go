@@ -14,9 +14,12 @@ import (
 	"repld/wal"
 )
 
-func openPeerPositions(files vfs.FS) *PeerPositions {
+func openPeerPositions(t *testing.T, files vfs.FS) *PeerPositions {
+	t.Helper()
 	s := new(PeerPositions)
-	s.Open(files, ".", slog.New(slog.DiscardHandler))
+	if err := s.Open(files, ".", slog.New(slog.DiscardHandler)); err != nil {
+		t.Fatal(err)
+	}
 	return s
 }
 
@@ -29,7 +32,7 @@ func beatOf(inc string, epoch wal.Epoch, lsn wal.LSN) failover.Beat {
 func TestPeerPositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.NewDisk()
-		s := openPeerPositions(faultfs.New(disk, 1))
+		s := openPeerPositions(t, faultfs.New(disk, 1))
 		ctx, stop := context.WithCancel(context.Background())
 		ended := make(chan error)
 		go func() { ended <- s.Run(ctx) }()
@@ -46,7 +49,7 @@ func TestPeerPositions(t *testing.T) {
 		expect("heard", s, "1", 2, 20)
 		time.Sleep(seenSaveInterval + time.Millisecond) // simulated
 		cut := disk.Crash(disk.Clock().Now(), faultfs.Nothing())
-		expect("after a power cut", openPeerPositions(faultfs.New(cut, 1)), "1", 2, 20)
+		expect("after a power cut", openPeerPositions(t, faultfs.New(cut, 1)), "1", 2, 20)
 		s.Observe(beatOf("1", 3, 5))
 		expect("a newer epoch with a shorter log", s, "1", 3, 5)
 		s.Observe(beatOf("2", 1, 1))
@@ -56,14 +59,13 @@ func TestPeerPositions(t *testing.T) {
 			t.Fatal(err)
 		}
 		cut = disk.Crash(disk.Clock().Now(), faultfs.Nothing())
-		expect("after a clean stop", openPeerPositions(faultfs.New(cut, 1)), "2", 1, 1)
+		expect("after a clean stop", openPeerPositions(t, faultfs.New(cut, 1)), "2", 1, 1)
 	})
 }
 
-// An unreadable file is ignored and does not prevent startup. The test flips every bit and tries
-// every length.
+// An unreadable file prevents startup (R20). The test flips every bit and tries every length.
 func TestPeerPositionsDamaged(t *testing.T) {
-	write := func(b []byte) *PeerPositions {
+	write := func(b []byte) (failover.ObservedPosition, error) {
 		files := vfs.NewMem()
 		f, err := files.Create(seenFile, vfs.WriteCategoryUnspecified)
 		if err != nil {
@@ -75,7 +77,9 @@ func TestPeerPositionsDamaged(t *testing.T) {
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
-		return openPeerPositions(files)
+		var s PeerPositions
+		err = s.Open(files, ".", slog.New(slog.DiscardHandler))
+		return s.All()["b"], err
 	}
 	files := vfs.NewMem()
 	want := map[string]failover.ObservedPosition{"b": {Incarnation: "1", Position: wal.Position{Epoch: 2, LSN: 20, Hash: 7}}}
@@ -90,19 +94,19 @@ func TestPeerPositionsDamaged(t *testing.T) {
 	whole := make([]byte, 1000)
 	n, _ := f.Read(whole)
 	whole = whole[:n]
-	if got := write(append([]byte{}, whole...)).All()["b"]; got != want["b"] {
+	if got, err := write(append([]byte{}, whole...)); err != nil || got != want["b"] {
 		t.Fatalf("%q was read as %+v", whole, got)
 	}
 	for i := range 8 * len(whole) {
 		b := append([]byte{}, whole...)
 		b[i/8] ^= 1 << (i % 8)
-		if got := write(b).All(); len(got) > 0 && got["b"] != want["b"] {
-			// A damaged JSON field name is harmless: the result is then empty or unchanged.
+		if got, err := write(b); err == nil && got != want["b"] {
+			// A change of case in a JSON field name leaves the result unchanged.
 			t.Errorf("bit %d: %+v", i, got)
 		}
 	}
 	for i := range whole {
-		if got := write(append([]byte{}, whole[:i]...)).All(); len(got) > 0 {
+		if got, err := write(append([]byte{}, whole[:i]...)); err == nil {
 			t.Errorf("%d bytes: %+v", i, got)
 		}
 	}
