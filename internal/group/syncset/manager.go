@@ -192,6 +192,11 @@ func (s *Manager) stuck(tooFew bool) bool {
 func (s *Manager) change(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
+	if current, _ := s.rule(); current.Version != 0 && !s.o.Token.Shared() {
+		if err := checkSingleChange(current, to); err != nil {
+			return err
+		}
+	}
 	err := errors.New("not active")
 	s.o.Commit.Update(func(r *replicate.CommitRule) { err = r.SetRule(to) })
 	if err != nil {
@@ -241,6 +246,19 @@ func (s *Manager) finishChange(ctx context.Context, to wal.SyncSet, recorded fun
 		s.o.Events.Record(events.SyncSet, "sync set changed", slog.Any("sync", to))
 	}
 	return err
+}
+
+// checkSingleChange returns an error if the sets differ in more than one member. With private token
+// stores, an interruption would then let the new members be promoted by next, and the others by
+// current, without meeting (R2, R6).
+func checkSingleChange(current, next wal.SyncSet) error {
+	added := slices.DeleteFunc(slices.Clone(next.Members), current.Has)
+	removed := slices.DeleteFunc(slices.Clone(current.Members), next.Has)
+	if len(added)+len(removed) <= 1 {
+		return nil
+	}
+	return fmt.Errorf("sync set %s differs from %s in several members, which needs a shared token "+
+		"store or a new epoch: run replctl demote and replctl promote on this node", next, current)
 }
 
 // needsFewer reports whether next can be met with fewer than k members of current. With private
