@@ -39,7 +39,8 @@ func (s *Store) Owner(ctx context.Context) (owner failover.Owner, err error) {
 	return owner, nil
 }
 
-// SetOwner implements failover.OwnedStore.
+// SetOwner implements failover.OwnedStore. It does nothing if etcd denies access to the key, which
+// the caller detects by reading the owner back.
 func (s *Store) SetOwner(ctx context.Context, owner failover.Owner) error {
 	doc, err := json.Marshal(owner)
 	if err != nil {
@@ -53,7 +54,6 @@ func (s *Store) SetOwner(ctx context.Context, owner failover.Owner) error {
 	}
 	if errors.Is(err, rpctypes.ErrPermissionDenied) {
 		// A role written for an earlier release may cover only the token's own key.
-		s.o.Logger.Warn("token owner not recorded: grant readwrite on the key", "key", s.ownerKey())
 		return nil
 	}
 	if err != nil {

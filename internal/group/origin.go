@@ -23,6 +23,9 @@ const (
 // alarmHistory is raised while this node keeps committed records that its source lacks.
 const alarmHistory = "history-conflict"
 
+// alarmTokenOwner is raised on the active while the token store does not show its owner.
+const alarmTokenOwner = "token-unowned"
+
 // NewGuard returns the history guard of a data node or witness. Call SetMembers first.
 func (o *Options) NewGuard() *origin.Guard {
 	return origin.NewGuard(origin.Options{
@@ -99,10 +102,20 @@ const refusalCounts = 15 * time.Second
 // checkOwner checks the owner of the token store. The active records it if it is missing, because
 // the id of an upgraded cluster becomes final in the middle of an epoch.
 func (g *Group) checkOwner(ctx context.Context) error {
-	if err := g.ownToken.Check(ctx); err != nil || !g.Active() || g.Members.Get().HistoryID() == "" {
+	if !g.Active() || g.Members.Get().HistoryID() == "" {
+		g.Alarms.Clear(alarmTokenOwner)
+		return g.ownToken.Check(ctx)
+	}
+	if err := g.ownToken.CheckAndOwn(ctx); err != nil {
 		return err
 	}
-	return g.ownToken.OwnOnce(ctx)
+	if g.ownToken.Unowned() {
+		g.Alarms.Raise(alarmTokenOwner, "the owner of the token store cannot be recorded or read, so "+
+			"another cluster could take the token: grant the etcd user readwrite on the key token.owner")
+	} else {
+		g.Alarms.Clear(alarmTokenOwner)
+	}
+	return nil
 }
 
 // archivedHistory returns why the archive forbids starting with no data, or "" if it does not.

@@ -16,7 +16,6 @@ type Token struct {
 	name  string
 	guard *Guard
 	seen  atomic.Pointer[failover.Owner] // by the last Check
-	done  atomic.Bool                    // OwnOnce has succeeded
 }
 
 // Token wraps the store of the group called name. owned is the same store if it records an owner.
@@ -63,13 +62,20 @@ func (t *Token) Own(ctx context.Context) error {
 	return t.owned.SetOwner(ctx, owner)
 }
 
-// OwnOnce calls Own until it has succeeded once, so that a store that skips the write warns only
-// once.
-func (t *Token) OwnOnce(ctx context.Context) error {
-	if t.done.Load() {
-		return nil
+// CheckAndOwn is Check for the holder of the token. It records a missing owner and reads it back,
+// because a store may skip the write.
+func (t *Token) CheckAndOwn(ctx context.Context) error {
+	if err := t.Check(ctx); err != nil || !t.Unowned() {
+		return err
 	}
-	err := t.Own(ctx)
-	t.done.Store(err == nil)
-	return err
+	if err := t.Own(ctx); err != nil {
+		return err
+	}
+	return t.Check(ctx)
+}
+
+// Unowned reports whether the last Check found no owner in a store that should record one.
+func (t *Token) Unowned() bool {
+	seen := t.seen.Load()
+	return seen != nil && seen.Name == ""
 }

@@ -32,6 +32,7 @@ var kinds = []AlarmKind{
 	{"service-differs", "A failover can lock clients out or stop the archive.", "Give all data nodes the same client and archive settings."},
 	{"state-damaged", "The state is damaged or is being replaced.", "Check the disk; replctl status shows the progress of the repair."},
 	{"token-taken", "The token (leader lock) was taken by a node that never became active.", "Switch over, or demote and promote the active."},
+	{"token-unowned", "The token store does not record which cluster it belongs to.", "Grant the etcd user readwrite on the key token.owner."},
 	{"unsafe-settings", "Some settings allow unauthorized access.", "repld check-config lists them."},
 }
 
