@@ -198,6 +198,11 @@ func (q *ruleEval) checkHistory() {
 		}
 		if a.Disputes && a.Node != q.plan.Source {
 			q.plan.Disputed = append(q.plan.Disputed, a.Node)
+		} else if committed := min(a.Committed, a.Position.LSN); committed > 0 && a.Position.Epoch < target.Epoch {
+			if q.plan.Unverified == nil {
+				q.plan.Unverified = map[string]wal.Position{}
+			}
+			q.plan.Unverified[a.Node] = wal.Position{Epoch: a.Position.Epoch, LSN: committed}
 		}
 		diverged := a.Position.Epoch == target.Epoch && a.Position.LSN == target.LSN && a.Position.Hash != target.Hash
 		if diverged && q.logCounts(a.Node) {
@@ -209,7 +214,7 @@ func (q *ruleEval) checkHistory() {
 // committedBeyondTarget reports whether a node knows of a committed record that the target lacks.
 // Positions are comparable only within one history. Records committed in the log of an older epoch
 // were either adopted or discarded with consent when the target's epoch began. The node verifies
-// that before it discards anything (R23).
+// that before it discards anything (R23); see also Plan.Unverified.
 func (q *ruleEval) committedBeyondTarget(a Answer) bool {
 	target := q.plan.Target
 	over := a.Position.Epoch < target.Epoch && a.Committed <= a.Position.LSN

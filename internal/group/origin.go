@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/failover"
 	"repld/internal/base/datadir"
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
@@ -171,6 +172,22 @@ func (g *Group) adoptHistory(ctx context.Context, holder string) error {
 		return fmt.Errorf("node %s serves history %s, and this node belongs to %s", holder, theirs.ID.ID, own)
 	}
 	return g.node.Origin.NoteConsent(theirs.Consented...)
+}
+
+// disputedBy returns the surveyed nodes with committed records that an earlier promotion left out
+// without consent. A node reports that itself only after it has tried to follow.
+func (g *Group) disputedBy(p failover.Plan) []string {
+	if len(p.Unverified) == 0 {
+		return p.Disputed
+	}
+	nodes, own := slices.Clone(p.Disputed), g.node.Origin.History(g.Log)
+	for node, at := range p.Unverified {
+		if own.Omits(at.Epoch, at.LSN) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
 }
 
 // mayDiscard implements replicate.ReceiverOptions.MayDiscard.

@@ -139,8 +139,8 @@ func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 	}
 	if p.Loss != (failover.Loss{}) {
 		r.LossSummary = p.Loss.String()
-	} else if len(p.Disputed) > 0 {
-		r.LossSummary = fmt.Sprintf("committed records that only %v still have; see replctl status", p.Disputed)
+	} else if disputed := g.disputedBy(p); len(disputed) > 0 {
+		r.LossSummary = fmt.Sprintf("committed records that only %v still have; see replctl status", disputed)
 	}
 	if at := g.State.Applied().LSN; p.Target.LSN > at {
 		r.Replay = uint64(p.Target.LSN - at)

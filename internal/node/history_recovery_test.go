@@ -147,3 +147,36 @@ func TestHistoryBootstrapReportsLoss(t *testing.T) {
 		bootstrap(c)
 	})
 }
+
+// promotedOldCopy returns a pair in which b is active on an old copy. Node a is stopped, and has
+// committed records that b lacks.
+func promotedOldCopy(t *testing.T) *cluster {
+	c := runningPair(t, withTinyFiles)
+	c.stop("b")
+	old := c.copyOfDisk("b")
+	c.start("b")
+	c.nodes["a"].fillKeys(0, 60)
+	c.stop("a")
+	c.stop("b")
+	c.disks["b"] = old
+	c.start("b")
+	c.nodes["b"].mustPromote(admin.PromoteRequest{Sync: new(0)})
+	return c
+}
+
+// R23: a promotion reports omitted records even before their node has noticed the conflict.
+func TestHistoryUnnoticedConflictIsReported(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := promotedOldCopy(t)
+		c.nodes["b"].fillKeys(100, 200) // the newer log is also the longer one
+		c.stop("b")
+		c.start("a", "b")
+		time.Sleep(time.Second)
+		if alarm := c.nodes["a"].group.Alarms.Get("history-conflict"); alarm != "" {
+			t.Fatalf("a has already noticed: %s", alarm)
+		}
+		if r := c.nodes["b"].mustPromote(admin.PromoteRequest{Sync: new(0)}); r.LossSummary == "" {
+			t.Errorf("the promotion reports no loss: %+v", r)
+		}
+	})
+}

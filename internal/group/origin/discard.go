@@ -58,6 +58,13 @@ func commonInFirstEpoch(own, next wal.Epochs) wal.LSN {
 	return 0
 }
 
+// Omits reports whether h went past epoch before it reached committed, without consent to data loss.
+func (h History) Omits(epoch wal.Epoch, committed wal.LSN) bool {
+	return !h.allowedLossAfter(epoch) && slices.ContainsFunc(h.Epochs.List, func(b wal.EpochBoundary) bool {
+		return b.After.Epoch <= epoch && epoch < b.First.Epoch && b.After.LSN < committed
+	})
+}
+
 // allowedLossAfter reports whether the promotion that took h past epoch had consent to data loss. A
 // later consent was about other records, and counts only if h no longer lists that promotion.
 func (h History) allowedLossAfter(epoch wal.Epoch) bool {
