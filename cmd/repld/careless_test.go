@@ -101,7 +101,7 @@ func (o *operator) run() {
 	mistakes := []func(*simHost){
 		o.noMistake, o.missingPeers, o.otherTokenStore, o.promoteBothSides, o.emptyDirectory,
 		o.allVolumesMissing, o.foreignDirectory, o.restoredDirectory, o.oldCopyRanAlone, o.oldCopy,
-		o.oldCopyPromoted,
+		o.oldCopyPromoted, o.standbyMissingPeers,
 	}
 	for _, i := range o.rng.Perm(len(mistakes)) {
 		o.write()
@@ -181,6 +181,9 @@ func (o *operator) order(at *simHost, timeout time.Duration, request any) {
 	case admin.SwitchoverRequest:
 		_, err = client.Switchover(ctx, r, quiet)
 		o.logf("at %s: switchover %s: %v", at.name, r.To, err)
+	case admin.ReseedRequest:
+		_, err = client.Reseed(ctx, r, quiet)
+		o.logf("at %s: reseed %s: %v", at.name, r.Node, err)
 	case admin.DemoteRequest:
 		err = client.Demote(ctx, r, quiet)
 		o.logf("at %s: demote %s: %v", at.name, r.Node, err)
@@ -192,7 +195,8 @@ func (o *operator) randomCommand() {
 	at, target := pick(o.rng, o.hosts...), pick(o.rng, o.data...).name
 	request := pick[any](o.rng,
 		admin.PromoteRequest{Node: target}, admin.PromoteRequest{Node: target, Sync: new(0)},
-		admin.SwitchoverRequest{To: target}, admin.DemoteRequest{Node: target})
+		admin.SwitchoverRequest{To: target}, admin.DemoteRequest{Node: target},
+		admin.ReseedRequest{Node: target})
 	for range 1 + o.rng.IntN(2) {
 		o.order(at, pick(o.rng, commandTimeout, time.Duration(o.rng.IntN(4000))*time.Microsecond), request)
 	}
@@ -274,6 +278,14 @@ func (o *operator) withSettings(h *simHost, wrong simSettings) {
 }
 
 func (o *operator) missingPeers(h *simHost) { o.withSettings(h, simSettings{token: "private"}) }
+
+// standbyMissingPeers covers the standby of a pair, which the promotion rule alone would let serve.
+func (o *operator) standbyMissingPeers(*simHost) {
+	active := o.write()
+	if i := slices.IndexFunc(o.data, func(h *simHost) bool { return h != active }); i >= 0 {
+		o.missingPeers(o.data[i])
+	}
+}
 
 func (o *operator) otherTokenStore(h *simHost) {
 	o.withSettings(h, simSettings{peers: o.correct.peers, token: pick(o.rng, "private", "other")})

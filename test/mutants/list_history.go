@@ -1,7 +1,7 @@
 package mutants
 
-// carelessTests simulate a pair with private token stores.
-var carelessTests = Layer{Name: "careless", Package: "./cmd/repld", Run: "TestCarelessOperator/seed-2$"}
+// carelessTests simulate a pair, with private token stores and with a shared folder.
+var carelessTests = Layer{Name: "careless", Package: "./cmd/repld", Run: "TestCarelessOperator/seed-[23]$"}
 
 // historyMutants remove the defenses against an operator's mistakes (R20, R23).
 var historyMutants = []Mutant{
