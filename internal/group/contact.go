@@ -3,6 +3,7 @@ package group
 import (
 	"time"
 
+	"repld/internal/group/election"
 	"repld/internal/redis/backend"
 	"repld/replicate"
 )
@@ -12,8 +13,12 @@ var _ backend.ContactReporter = (*Backend)(nil)
 // Contact implements backend.ContactReporter.
 func (b *Backend) Contact() backend.Contact {
 	if b.Active() {
+		left := time.Duration(b.Lease.Until() - b.o.Clock())
+		if left <= 0 {
+			left = b.Voter.UntilNextSilence()
+		}
 		serves := b.leases.leaseOptional() || b.leases.healthy()
-		return backend.Contact{Active: serves, Log: serves}
+		return backend.Contact{Active: serves, Log: serves, Recheck: left}
 	}
 	if b.ship != nil { // a log-shipping standby has no active to lose contact with
 		return backend.Contact{Active: true, Log: true}
@@ -24,7 +29,10 @@ func (b *Backend) Contact() backend.Contact {
 	}
 	stream, lease := b.Receiver.Status(), b.o.Failover.Lease
 	follows := stream.Running && stream.State == replicate.StateStream && stream.Epoch == active.Epoch
-	heard := time.Since(stream.Heard) < lease ||
-		b.o.activity != nil && time.Since(b.Voter.LastAlive(active.Node)) < lease
-	return backend.Contact{Active: true, Log: follows && heard}
+	silence := time.Since(stream.Heard)
+	if b.o.activity != nil {
+		silence = min(silence, time.Since(b.Voter.LastAlive(active.Node)))
+	}
+	left := lease - time.Duration(election.LeaseMargin(lease)) - silence
+	return backend.Contact{Active: true, Log: follows && left > 0, Recheck: left}
 }

@@ -74,11 +74,30 @@ func testIsolatedNodeNotifiesClients(t *testing.T, role string) {
 	f.isolate(name, c.others(name)...)
 	defer f.heal()
 	busy.send("GET other\r\nSET other 1") // never answered
-	requireNoError(t, idle.skipTo("invalidate", m.o.Failover.Lease+200*time.Millisecond))
+	requireNoError(t, idle.skipTo("invalidate", m.o.Failover.Lease))
 	requireNoError(t, busy.skipTo("invalidate", 10*time.Millisecond))
 	requireNoError(t, reader.skipTo("-MASTERDOWN", 15*time.Second))
 	if err := subscriber.skipTo("message", 5*time.Second); !errors.Is(err, io.EOF) {
 		t.Errorf("subscriber: %v, want a closed connection", err)
+	}
+}
+
+// R14: caches are invalidated within the lease, however polls and heartbeats are aligned.
+func TestInvalidationWithinLease(t *testing.T) {
+	for offset := time.Duration(0); offset < 100*time.Millisecond; offset += 30 * time.Millisecond {
+		bubble.Run(t, offset.String(), func(t *testing.T) {
+			c, f, active, standby := forwardingCluster(t)
+			time.Sleep(offset)
+			clients := []*client{c.nodes[active].trackingClient(t), c.nodes[standby].trackingClient(t)}
+			time.Sleep(110*time.Millisecond - offset)
+			c.nodes[active].mustSet("other")
+			f.isolate(active, c.others(active)...)
+			defer f.heal()
+			end := time.Now().Add(c.nodes[active].o.Failover.Lease)
+			for _, client := range clients {
+				requireNoError(t, client.skipTo("invalidate", time.Until(end)))
+			}
+		})
 	}
 }
 
@@ -102,7 +121,7 @@ func testQuiescingKeepsCaches(t *testing.T) {
 		g.isolate("b", "a", "w")
 		defer g.fabric.heal()
 	}
-	requireNoError(t, clients[1].skipTo("invalidate", 700*time.Millisecond))
+	requireNoError(t, clients[1].skipTo("invalidate", g.nodes["b"].o.Failover.Lease))
 }
 
 // R21: watching or blocked clients cannot exhaust the forwarding links or the streams between

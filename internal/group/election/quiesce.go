@@ -97,6 +97,19 @@ func (v *Voter) LapseExpected() bool {
 	return heard > 0 && 2*(heard+1) > len(peers)+1
 }
 
+// UntilNextSilence returns the time until LapseExpected stops counting one more peer, or 0 if it
+// counts none.
+func (v *Voter) UntilNextSilence() time.Duration {
+	since := v.o.Clock() - failover.Mono(v.o.Lease) + LeaseMargin(v.o.Lease)
+	var next failover.Mono
+	for _, peer := range v.peers() {
+		if left := v.agent.LastAlive(peer) - since; left > 0 && (next == 0 || left < next) {
+			next = left
+		}
+	}
+	return time.Duration(next)
+}
+
 // Renew reports whether the lease is valid. If it has lapsed only because of quiescing, Renew first
 // sends an extra heartbeat. If that gets no response, Renew wakes the group and waits for as long
 // as the lapse is still expected.

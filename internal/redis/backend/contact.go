@@ -1,5 +1,7 @@
 package backend
 
+import "time"
+
 // ContactReporter is a Backend that can lose contact with the other nodes of its group.
 type ContactReporter interface {
 	// Contact returns the node's connectivity. It is cheap and does not wake a quiesced group.
@@ -14,4 +16,6 @@ type Contact struct {
 	// Log is true if, in addition, the node writes or receives that active's log. Key changes then
 	// reach it.
 	Log bool
+	// Recheck, if positive, is the time after which silence alone may make Log false.
+	Recheck time.Duration
 }

@@ -10,7 +10,7 @@ import (
 	"repld/internal/redis/tracking"
 )
 
-// contactInterval is how often the Backend is asked for its backend.Contact.
+// contactInterval is the longest time between two requests for the backend.Contact.
 const contactInterval = 100 * time.Millisecond
 
 // contactWatch notifies clients that wait for updates when the node is cut off from its group,
@@ -39,11 +39,16 @@ func (s *Server) watchContact() {
 }
 
 func (s *Server) runContactWatch(node backend.ContactReporter) {
-	tick := time.NewTicker(contactInterval)
+	tick := time.NewTimer(contactInterval)
 	defer tick.Stop()
 	s.contact.lastActive, s.contact.lastLog = time.Now(), time.Now()
 	for {
-		s.checkContact(node.Contact(), time.Now())
+		contact, wait := node.Contact(), contactInterval
+		if contact.Recheck > 0 {
+			wait = min(wait, contact.Recheck)
+		}
+		tick.Reset(wait)
+		s.checkContact(contact, time.Now())
 		select {
 		case <-tick.C:
 		case <-s.ctx.Done():
