@@ -165,6 +165,7 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 	g.Repairs = repair.NewCounter(g.Alarms, g.logger)
 	r := repair.New(repair.Options{
 		Node: o.Name, Others: o.DataPeers(), Mesh: g.node.RepairMesh, Wait: o.RepairWait, Fence: g.Fence, DivergedDir: g.Path(store.DivergedDir), Counter: g.Repairs, Logger: g.logger,
+		MayDiscard: g.mayDiscardDamaged,
 	})
 	defer r.End()
 	g.Store, err = store.Open(store.Options{

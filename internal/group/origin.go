@@ -212,3 +212,18 @@ func (g *Group) mayDiscard(ctx context.Context, source string, common wal.LSN) e
 	g.Alarms.Clear(alarmHistory)
 	return g.node.Origin.NoteConsent(next.Consented...)
 }
+
+// mayDiscardDamaged implements repair.Options.MayDiscard. It runs before the log is open.
+func (g *Group) mayDiscardDamaged(ctx context.Context, c *peers.Client, active string, committed wal.Position) error {
+	if c.Mesh.Spoke(active) < historyProtocolVersion {
+		return nil // see mayDiscard
+	}
+	ctx, cancel := context.WithTimeout(ctx, epochsTimeout)
+	defer cancel()
+	var next origin.History
+	if err := c.Call(ctx, active, peerOrigin, nil, &next); err != nil {
+		return fmt.Errorf("ask %s for its history: %w", active, err)
+	}
+	own := origin.History{Node: g.o.Name, ID: g.o.members.Get().Cluster, Epochs: wal.Epochs{End: committed}}
+	return origin.CheckDiscard(own, next, committed.LSN, 0)
+}

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -177,6 +179,28 @@ func TestHistoryUnnoticedConflictIsReported(t *testing.T) {
 		}
 		if r := c.nodes["b"].mustPromote(admin.PromoteRequest{Sync: new(0)}); r.LossSummary == "" {
 			t.Errorf("the promotion reports no loss: %+v", r)
+		}
+	})
+}
+
+// R23: a damaged log is not discarded in favor of an active that lacks its committed records.
+func TestHistoryConflictKeepsDamagedLog(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := promotedOldCopy(t)
+		disk := c.disks["a"]
+		segments := filesOf(t, disk, walDir, ".seg")
+		editFile(t, disk, segments[1], func(b []byte) []byte { clear(b[300:3000]); return b })
+		o := c.options("a")
+		o.RepairWait = 4 * time.Second
+		n, err := Open(o)
+		if err == nil {
+			requireNoError(t, n.Close())
+		}
+		if err == nil || !strings.Contains(err.Error(), "data loss was not allowed") {
+			t.Errorf("Open: %v, want a history conflict", err)
+		}
+		if after := filesOf(t, disk, walDir, ".seg"); !slices.Equal(after, segments) {
+			t.Errorf("segments = %v, want %v", after, segments)
 		}
 	})
 }

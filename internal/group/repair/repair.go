@@ -26,10 +26,10 @@ import (
 //
 //  1. If this node's own records identify both ends of a hole, the hole is filled with a peer's
 //     frames (wal.Fill). No data is lost, no peer has to be trusted, and the node keeps its status.
-//  2. Damage that cannot be filled is discarded only if another node is active, because the history
-//     was then decided without this node. The log is truncated at the damage (wal.Salvage) or, if
-//     the state is ahead of that, restarts at the state's position (wal.Discard). All files are
-//     kept, and the node is not a data voter until it has caught up.
+//  2. Damage that cannot be filled is discarded only if another node is active and its history
+//     passes Options.MayDiscard. The log is truncated at the damage (wal.Salvage) or, if the state
+//     is ahead of that, restarts at the state's position (wal.Discard). All files are kept, and the
+//     node is not a data voter until it has caught up.
 //  3. Otherwise the node refuses to start, and reports the damage and each peer's response.
 type Repairer struct {
 	o Options
@@ -55,6 +55,8 @@ type Options struct {
 	DivergedDir string // directory for quarantined files
 	Counter     *Counter
 	Logger      *slog.Logger
+	// MayDiscard returns an error if active lacks the records up to committed without consent (R23).
+	MayDiscard func(ctx context.Context, c *peers.Client, active string, committed wal.Position) error
 }
 
 // Fence gives access to the node's epoch and its data voter flag.
@@ -126,6 +128,8 @@ func (r *Repairer) repairFromPeers(o wal.Options, damage *wal.CorruptError, hole
 	refusals := map[string]error{}
 	tick := time.NewTicker(repairPoll)
 	defer tick.Stop()
+	committed := sync.OnceValues(func() (wal.Position, error) { return lastCommitted(o, known) })
+	failure := fmt.Errorf("no peer could repair it within %s, and none is active", r.o.Wait)
 	for {
 		r.setStatus("is repairing its log: %s", hole)
 		if holeErr == nil && r.fillFromPeers(ctx, o, hole, refusals) {
@@ -134,15 +138,42 @@ func (r *Repairer) repairFromPeers(o wal.Options, damage *wal.CorruptError, hole
 		// Every peer has refused, or the unreachable ones have had enough time.
 		if len(refusals) == len(r.o.Others) || holeErr != nil || time.Now().After(half) {
 			if active := r.activePeer(ctx); active != "" {
-				return r.discardDamaged(o, damage, known, active, errors.Join(holeErr, joinRefusals(refusals)))
+				at, err := committed()
+				if err != nil {
+					return err
+				}
+				// Reading a long log may have used up the time of ctx.
+				if failure = r.o.MayDiscard(context.WithoutCancel(ctx), r.peers, active, at); failure == nil {
+					return r.discardDamaged(o, damage, known, active, errors.Join(holeErr, joinRefusals(refusals)))
+				}
 			}
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return errors.Join(holeErr, joinRefusals(refusals), fmt.Errorf("no peer could repair it within %s, and none is active", r.o.Wait))
+			return errors.Join(holeErr, joinRefusals(refusals), failure)
 		}
 	}
+}
+
+// lastCommitted returns the last position that the state, which is at known, or the readable frames
+// of a damaged log show to be committed.
+func lastCommitted(o wal.Options, known wal.Position) (wal.Position, error) {
+	o.EnsureDefaults()
+	var pending []wal.Position
+	_, err := wal.Verify(o.FS, o.Dir, wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
+		if f.Last() > known.LSN {
+			pending = append(pending, f.End())
+		}
+		for len(pending) > 0 && pending[0].LSN <= f.Committed {
+			known, pending = pending[0], pending[1:]
+		}
+		return nil
+	}})
+	if errors.Is(err, wal.ErrCorrupt) {
+		err = nil
+	}
+	return known, err
 }
 
 // fillFromPeers tries to fill the hole from each connected peer. It records permanent refusals in
@@ -187,8 +218,8 @@ func (r *Repairer) fill(o wal.Options, hole wal.Hole, peer string, frames func(w
 	}
 }
 
-// discardDamaged drops the part of the log that cannot be repaired. Another node is active, so that
-// node's history is authoritative. Everything is quarantined (R9), and this node durably ceases to
+// discardDamaged drops the part of the log that cannot be repaired. The active's history has
+// passed Options.MayDiscard. Everything is quarantined (R9), and this node durably ceases to
 // be a data voter before anything is changed (R11).
 func (r *Repairer) discardDamaged(o wal.Options, damage *wal.CorruptError, known wal.Position, active string, why error) error {
 	r.o.Logger.Warn("log cannot be repaired in place; this node does not count in commits or promotions until it has caught up with the active", "active", active, "reason", why)
