@@ -111,6 +111,8 @@ func (a *app) followChanges(ctx context.Context, q *watchOptions) error {
 			continue
 		case ctx.Err() != nil:
 			return nil
+		case redis.HasErrorPrefix(err, "MASTERDOWN"):
+			return fmt.Errorf("%s: %w (--from %s)", o.Addr, err, id)
 		case errors.As(err, &refused) && !strings.HasPrefix(err.Error(), "LOADING"):
 			return err
 		case err != nil:

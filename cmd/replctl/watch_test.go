@@ -1,0 +1,37 @@
+//go:build integration
+
+package main
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"strings"
+	"testing"
+)
+
+// A node that is cut off ends the watch with an error that names the id to resume from.
+func TestWatchOnIsolatedNode(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = l.Close() }()
+	replies := map[string]string{"HELLO": "-ERR unknown command\r\n", "XREAD": "-MASTERDOWN cut off\r\n"}
+	go func() {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		defer func() { _ = conn.Close() }()
+		for lines := bufio.NewScanner(conn); lines.Scan(); {
+			_, _ = io.WriteString(conn, replies[strings.ToUpper(lines.Text())])
+		}
+	}()
+	var stderr strings.Builder
+	code := execute(t.Context(), streams{out: io.Discard, err: &stderr},
+		[]string{"watch", "--url", "redis://" + l.Addr().String(), "--from", "7-1", "--timeout", "30s"})
+	if code != 1 || !strings.Contains(stderr.String(), "MASTERDOWN cut off (--from 7-1)") {
+		t.Errorf("exit code %d, stderr %q", code, stderr.String())
+	}
+}
