@@ -21,7 +21,7 @@ var operatorMutants = []Mutant{
 		Replace: "if false {", Layers: layers(archiveTests.only("TestExpireReadsNewestBackup"))},
 	{Name: "reseed-drops-state-first", Rule: "R23", Critical: true, File: "internal/group/archiving/reseed_active.go",
 		Find:    "s.request.Store(r)",
-		Replace: "s.request.Store(r)\n_ = s.o.Store.SetAside(errors.New(reason))", Layers: layers(nodeTests.only("TestReseedKeepsLastCopy"))},
+		Replace: "s.request.Store(r)\n_ = s.o.Store.QuarantineState(errors.New(reason))", Layers: layers(nodeTests.only("TestReseedKeepsLastCopy"))},
 	{Name: "change-waits-for-lost-voters", Rule: "R16", Critical: false, File: "failover/membership_change.go",
 		Find:    "e = without(e, s.Away)",
 		Replace: "", Layers: layers(nodeTests.only("TestSurvivorChangesMembership"))},
