@@ -15,11 +15,11 @@ func TestAdoptOnlyTheNewestEpoch(t *testing.T) {
 	of := func(epoch int64) target {
 		return target{addr: "127.0.0.1:1", epoch: epoch, pool: &pool{client: redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})}}
 	}
-	if _, err := c.adopt(of(1)); !errors.Is(err, ErrNoActive) {
+	if _, err := c.adoptTarget(of(1)); !errors.Is(err, ErrNoActive) {
 		t.Errorf("epoch 1 after 2: %v", err)
 	}
 	for _, epoch := range []int64{2, 3} {
-		if at, err := c.adopt(of(epoch)); err != nil || at.epoch != epoch || c.Epoch() != epoch {
+		if at, err := c.adoptTarget(of(epoch)); err != nil || at.epoch != epoch || c.Epoch() != epoch {
 			t.Errorf("epoch %d: %v, the client is at %d", epoch, err, c.Epoch())
 		}
 	}

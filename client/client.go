@@ -64,7 +64,7 @@ func (p *pool) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.users--
-	p.closeLocked()
+	p.closeIfDrainedLocked()
 }
 
 // drop rejects new commands, and closes the pool once those in flight have finished.
@@ -73,11 +73,11 @@ func (p *pool) drop() {
 	defer p.mu.Unlock()
 	if !p.mu.dropped {
 		p.mu.dropped = true
-		p.closeLocked()
+		p.closeIfDrainedLocked()
 	}
 }
 
-func (p *pool) closeLocked() {
+func (p *pool) closeIfDrainedLocked() {
 	if p.mu.dropped && p.mu.users == 0 {
 		_ = p.client.Close() // no commands are in flight
 	}
@@ -100,7 +100,7 @@ func (c *Client) Close() error {
 	if p := c.mu.at.pool; p != nil {
 		_ = p.client.Close()
 	}
-	c.dropLocked()
+	c.dropTargetLocked()
 	return nil
 }
 
@@ -129,34 +129,34 @@ func (c *Client) Do(ctx context.Context, id string, args ...any) (any, error) {
 		return nil, errors.New("client: Do needs an id and a command")
 	}
 	line := append([]any{"REPLD.ONCE", id, c.o.Retention.Milliseconds()}, args...)
-	return c.call(ctx, line, func(outcome) bool { return true })
+	return c.callWithRetry(ctx, line, func(attemptOutcome) bool { return true })
 }
 
 // Write executes a command that must not be executed twice. It retries only if the command was
 // certainly not executed.
 func (c *Client) Write(ctx context.Context, args ...any) (any, error) {
-	return c.call(ctx, args, func(o outcome) bool { return o == refused })
+	return c.callWithRetry(ctx, args, func(o attemptOutcome) bool { return o == refused })
 }
 
 // Read executes a command that is read-only, or otherwise safe to execute several times.
 func (c *Client) Read(ctx context.Context, args ...any) (any, error) {
-	return c.call(ctx, args, func(outcome) bool { return true })
+	return c.callWithRetry(ctx, args, func(attemptOutcome) bool { return true })
 }
 
-// call retries a command until it gets a final reply, shouldRetry returns false, or the deadline
-// expires.
-func (c *Client) call(ctx context.Context, args []any, shouldRetry func(outcome) bool) (any, error) {
+// callWithRetry retries a command until it gets a final reply, shouldRetry returns false, or the
+// deadline expires.
+func (c *Client) callWithRetry(ctx context.Context, args []any, shouldRetry func(attemptOutcome) bool) (any, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.o.Timeout, fmt.Errorf("client timeout %s", c.o.Timeout))
 	defer cancel()
 	pause := c.o.MinRetry
 	sent := refused // combined outcome of all attempts so far
 	for {
-		value, err := c.try(ctx, args)
-		o := classify(err)
+		value, err := c.sendOnce(ctx, args)
+		o := classifyAttempt(err)
 		if o == unknown {
 			sent = unknown
 		}
-		if o == answered && sent == unknown && rejectedEarly(err) {
+		if o == answered && sent == unknown && rejectedBeforeIDLookup(err) {
 			return nil, fmt.Errorf("%w: %w", ErrUnknown, callerError(err, o, nil))
 		}
 		if o == answered {
@@ -176,9 +176,9 @@ func (c *Client) call(ctx context.Context, args []any, shouldRetry func(outcome)
 	}
 }
 
-// try sends the command to the active once.
-func (c *Client) try(ctx context.Context, args []any) (any, error) {
-	at, err := c.active(ctx)
+// sendOnce sends the command to the active once.
+func (c *Client) sendOnce(ctx context.Context, args []any) (any, error) {
+	at, err := c.activeTarget(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotSent, err)
 	}
@@ -189,14 +189,14 @@ func (c *Client) try(ctx context.Context, args []any) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt)
 	defer cancel()
 	value, err := at.client.Do(ctx, args...).Result()
-	if classify(err) != answered {
-		c.invalidate(at)
+	if classifyAttempt(err) != answered {
+		c.invalidateTarget(at)
 	}
 	return value, err
 }
 
-// active returns the node to send commands to, discovering it if necessary.
-func (c *Client) active(ctx context.Context) (target, error) {
+// activeTarget returns the node to send commands to, discovering it if necessary.
+func (c *Client) activeTarget(ctx context.Context) (target, error) {
 	if at, err := c.cachedTarget(); err != nil || at.pool != nil {
 		return at, err
 	}
@@ -209,7 +209,7 @@ func (c *Client) active(ctx context.Context) (target, error) {
 	if at, err := c.cachedTarget(); err != nil || at.pool != nil {
 		return at, err // another call has found it meanwhile
 	}
-	return c.find(ctx)
+	return c.discoverActive(ctx)
 }
 
 func (c *Client) cachedTarget() (target, error) {
@@ -221,24 +221,24 @@ func (c *Client) cachedTarget() (target, error) {
 	return c.mu.at, nil
 }
 
-// invalidate makes the next call rediscover the active, unless at has already been replaced.
-func (c *Client) invalidate(at target) {
+// invalidateTarget makes the next call rediscover the active, unless at has already been replaced.
+func (c *Client) invalidateTarget(at target) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.at.pool == at.pool {
-		c.dropLocked()
+		c.dropTargetLocked()
 	}
 }
 
-func (c *Client) dropLocked() {
+func (c *Client) dropTargetLocked() {
 	if old := c.mu.at.pool; old != nil {
 		old.drop()
 	}
 	c.mu.at = target{}
 }
 
-// adopt makes t the target for commands, unless a higher epoch has been seen in the meantime.
-func (c *Client) adopt(t target) (target, error) {
+// adoptTarget makes t the target for commands, unless a higher epoch has been seen in the meantime.
+func (c *Client) adoptTarget(t target) (target, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -249,12 +249,12 @@ func (c *Client) adopt(t target) (target, error) {
 		t.drop()
 		return target{}, fmt.Errorf("%w: %s is the active of stale epoch %d; this client has seen epoch %d", ErrNoActive, t.addr, t.epoch, c.mu.epoch)
 	}
-	c.dropLocked()
+	c.dropTargetLocked()
 	c.mu.epoch, c.mu.at = t.epoch, t
 	return t, nil
 }
 
-func network(addr string) string {
+func networkOf(addr string) string {
 	if strings.Contains(addr, "/") {
 		return "unix"
 	}

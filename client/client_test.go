@@ -25,22 +25,22 @@ func newClient(t *testing.T, o Options) *Client {
 }
 
 func TestClassify(t *testing.T) {
-	for text, want := range map[string]outcome{
+	for text, want := range map[string]attemptOutcome{
 		"READONLY x": refused, "LOADING x": refused, "MASTERDOWN x": refused, "TRYAGAIN x": refused, "NOREPLICAS x": refused, "STALE x": refused,
 		"UNKNOWN x": unknown, "WRONGTYPE x": answered, "ERR x": answered, "ERR max number of clients reached": refused, "EXECABORT x": answered,
 	} {
-		if got := classify(fakeReply(text)); got != want {
+		if got := classifyAttempt(fakeReply(text)); got != want {
 			t.Errorf("%s: %d, want %d", text, got, want)
 		}
 	}
 	for _, x := range []struct {
 		err  error
-		want outcome
+		want attemptOutcome
 	}{
 		{nil, answered}, {redis.Nil, answered}, {&net.OpError{Op: "dial"}, refused}, {&net.OpError{Op: "read"}, unknown},
 		{errNotSent, refused}, {context.DeadlineExceeded, unknown}, {errors.New("EOF"), unknown},
 	} {
-		if got := classify(x.err); got != x.want {
+		if got := classifyAttempt(x.err); got != x.want {
 			t.Errorf("%v: %d, want %d", x.err, got, x.want)
 		}
 	}

@@ -103,7 +103,7 @@ func (c *nodeConfig) addrs(in func(string) string) (out []string) {
 		add(firstDialable(c.Client.TCP))
 	}
 	host, port, err := net.SplitHostPort(c.Client.TCP)
-	everywhere := err == nil && (host == "" || !loopback(host))
+	everywhere := err == nil && (host == "" || !isLoopback(host))
 	for _, p := range c.Peers {
 		peer, _, err := net.SplitHostPort(p.Addr)
 		switch {
@@ -118,7 +118,7 @@ func (c *nodeConfig) addrs(in func(string) string) (out []string) {
 	return out
 }
 
-func loopback(host string) bool {
+func isLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }

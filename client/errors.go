@@ -31,17 +31,17 @@ type ServerError struct {
 
 func (e *ServerError) Error() string { return e.Message }
 
-// outcome is what is known about a command after an attempt.
-type outcome uint8
+// attemptOutcome is what is known about a command after an attempt.
+type attemptOutcome uint8
 
 const (
-	answered outcome = iota // executed, or failed permanently
-	refused                 // certainly not executed; safe to retry
-	unknown                 // possibly executed
+	answered attemptOutcome = iota // executed, or failed permanently
+	refused                        // certainly not executed; safe to retry
+	unknown                        // possibly executed
 )
 
-// classify returns the outcome of an attempt that ended with err.
-func classify(err error) outcome {
+// classifyAttempt returns the outcome of an attempt that ended with err.
+func classifyAttempt(err error) attemptOutcome {
 	var reply redis.Error
 	var op *net.OpError
 	switch {
@@ -65,9 +65,9 @@ func classify(err error) outcome {
 	return unknown
 }
 
-// rejectedEarly reports whether a node gave this error before it looked for the result of an id.
-// Such an error says nothing about an earlier try.
-func rejectedEarly(err error) bool {
+// rejectedBeforeIDLookup reports whether a node gave this error before it looked for the result of
+// an id. Such an error says nothing about an earlier try.
+func rejectedBeforeIDLookup(err error) bool {
 	var reply redis.Error
 	if !errors.As(err, &reply) {
 		return false
@@ -80,7 +80,7 @@ func rejectedEarly(err error) bool {
 var errNotSent = errors.New("not sent")
 
 // callerError converts the last attempt's error into the one returned to the caller.
-func callerError(err error, o outcome, why error) error {
+func callerError(err error, o attemptOutcome, why error) error {
 	var reply redis.Error
 	switch {
 	case o == unknown:

@@ -13,11 +13,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// find probes all nodes concurrently and selects the active with the highest epoch. Once a node
-// reports that it is active in the highest epoch seen or a later one, which a known-stale active
-// cannot do, find waits only briefly for the others. If the active is unreachable, it uses a node
-// that forwards commands to it.
-func (c *Client) find(ctx context.Context) (target, error) {
+// discoverActive probes all nodes concurrently and selects the active with the highest epoch. Once
+// a node reports that it is active in the highest epoch seen or a later one, which a known-stale
+// active cannot do, find waits only briefly for the others. If the active is unreachable, it uses a
+// node that forwards commands to it.
+func (c *Client) discoverActive(ctx context.Context) (target, error) {
 	addrs := slices.Clone(c.o.Addrs)
 	errs := []error{ErrNoActive}
 	for _, a := range c.querySentinels(ctx) {
@@ -46,7 +46,7 @@ func (c *Client) find(ctx context.Context) (target, error) {
 				errs = append(errs, a.err)
 				continue
 			}
-			if best.pool != nil && !a.t.better(best) {
+			if best.pool != nil && !a.t.betterThan(best) {
 				a.t.drop()
 				continue
 			}
@@ -73,7 +73,7 @@ func (c *Client) find(ctx context.Context) (target, error) {
 	if best.pool == nil {
 		return target{}, errors.Join(errs...)
 	}
-	return c.adopt(best)
+	return c.adoptTarget(best)
 }
 
 // probe asks one node whether it is the active.
@@ -81,7 +81,7 @@ func (c *Client) probe(ctx context.Context, addr string) (target, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Probe)
 	defer cancel()
 	// dial here, as go-redis would log failures to stderr.
-	first, err := c.dial(ctx, network(addr), addr)
+	first, err := c.dial(ctx, networkOf(addr), addr)
 	if err != nil {
 		return target{}, fmt.Errorf("%s: %w", addr, err)
 	}
@@ -111,9 +111,9 @@ func parseEpoch(addr string, reply any) (target, error) {
 	return target{addr: addr, epoch: epoch, forwards: role != "active"}, nil
 }
 
-// better reports whether t is preferable: it has a higher epoch, or is the active itself rather
+// betterThan reports whether t is preferable: it has a higher epoch, or is the active itself rather
 // than a forwarding node.
-func (t target) better(than target) bool {
+func (t target) betterThan(than target) bool {
 	return t.epoch > than.epoch || t.epoch == than.epoch && than.forwards && !t.forwards
 }
 
@@ -124,7 +124,7 @@ func (c *Client) redisOptions(addr string, first net.Conn) *redis.Options {
 	dialed := make(chan net.Conn, 1)
 	dialed <- first
 	return &redis.Options{
-		Network: network(addr), Addr: addr, Username: c.o.User, Password: c.o.Password, DB: c.o.Database, Protocol: 3, MaxRetries: -1, PoolSize: c.o.PoolSize, DisableIdentity: true,
+		Network: networkOf(addr), Addr: addr, Username: c.o.User, Password: c.o.Password, DB: c.o.Database, Protocol: 3, MaxRetries: -1, PoolSize: c.o.PoolSize, DisableIdentity: true,
 		ContextTimeoutEnabled: true, DialTimeout: c.o.Probe, DialerRetries: 1, ReadTimeout: c.o.Attempt, WriteTimeout: c.o.Attempt,
 		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			select {

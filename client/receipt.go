@@ -28,13 +28,13 @@ func (c *Client) DoReceipt(ctx context.Context, id string, args ...any) (any, Re
 		return nil, "", errors.New("client: DoReceipt needs an id and a command")
 	}
 	line := append([]any{"REPLD.RECEIPT", "REPLD.ONCE", id, c.o.Retention.Milliseconds()}, args...)
-	return splitReceipt(c.call(ctx, line, func(outcome) bool { return true }))
+	return splitReceipt(c.callWithRetry(ctx, line, func(attemptOutcome) bool { return true }))
 }
 
 // WriteReceipt is like Write, but also returns the write's receipt.
 func (c *Client) WriteReceipt(ctx context.Context, args ...any) (any, Receipt, error) {
 	line := append([]any{"REPLD.RECEIPT"}, args...)
-	return splitReceipt(c.call(ctx, line, func(o outcome) bool { return o == refused }))
+	return splitReceipt(c.callWithRetry(ctx, line, func(o attemptOutcome) bool { return o == refused }))
 }
 
 func splitReceipt(value any, err error) (any, Receipt, error) {

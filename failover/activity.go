@@ -7,7 +7,7 @@ import "repld/internal/base/quiesce"
 // can share one signal. A nil signal never quiesces.
 //
 // Any goroutine may call Wake to report activity. To quiesce the group, a single goroutine calls
-// TakeWake, MarkIdle and, once all peers are idle too, SetQuiesced(true).
+// ConsumeWake, MarkIdle and, once all peers are idle too, SetQuiesced(true).
 type ActivitySignal = quiesce.Signal
 
 // NewActivitySignal returns the signal of a group that is awake.

@@ -12,22 +12,22 @@ import (
 func (m *Machine) stepCandidate(ev Event) {
 	switch ev := ev.(type) {
 	case SurveyDone:
-		m.surveyDone(ev)
+		m.onSurveyDone(ev)
 	case TokenWon:
-		m.tokenWon(ev)
+		m.onTokenWon(ev)
 	case TokenLost:
-		if m.expects(m.wait, stageToken, ev.Attempt, ev) {
-			m.waitFor(stageSurvey) // nothing was granted, so fail without side effects
-			m.promotionFailed(fmt.Errorf("could not acquire the token for epoch %d: %w", m.promotion.plan.Epoch, ev.Err))
+		if m.acceptCompletion(m.wait, stageToken, ev.Attempt, ev) {
+			m.setPendingStage(stageSurvey) // nothing was granted, so fail without side effects
+			m.failPromotion(fmt.Errorf("could not acquire the token for epoch %d: %w", m.promotion.plan.Epoch, ev.Err))
 		}
 	case FenceDone:
-		m.fenceDone(ev)
+		m.onFenceDone(ev)
 	case FastForwardDone:
 		m.fastForwardDone(ev)
 	case EpochStarted:
-		m.epochStarted(ev)
+		m.onEpochStarted(ev)
 	case ReplayDone:
-		m.replayDone(ev)
+		m.onReplayDone(ev)
 	case PromoteRequested:
 		m.emit(Report{ID: ev.ID, Err: fmt.Errorf("promotion: %w: another promotion is in stage %s", ErrBusy, m.wait.stage)})
 	case SwitchoverRequested:
@@ -43,22 +43,22 @@ func (m *Machine) stepCandidate(ev Event) {
 	}
 }
 
-func (m *Machine) surveyDone(ev SurveyDone) {
-	if !m.expects(m.wait, stageSurvey, ev.Attempt, ev) {
+func (m *Machine) onSurveyDone(ev SurveyDone) {
+	if !m.acceptCompletion(m.wait, stageSurvey, ev.Attempt, ev) {
 		return
 	}
 	if ev.Err != nil {
-		m.promotionFailed(fmt.Errorf("survey: %w", ev.Err))
+		m.failPromotion(fmt.Errorf("survey: %w", ev.Err))
 		return
 	}
 	p := &m.promotion
 	p.token = ev.Token
 	p.plan = Decide(m.decisionInput(ev.Answers, 0, p.next))
 	if !p.plan.Allowed {
-		m.promotionFailed(&RefusedError{Plan: p.plan, Phase: string(stageSurvey)})
+		m.failPromotion(&RefusedError{Plan: p.plan, Phase: string(stageSurvey)})
 		return
 	}
-	m.waitFor(stageToken)
+	m.setPendingStage(stageToken)
 	m.reportProgress("epoch %d: taking the token", p.plan.Epoch)
 	m.emit(AcquireToken{Attempt: m.attempt, Rev: ev.Token.Rev,
 		Record: Record{Epoch: p.plan.Epoch, Holder: m.o.Node, Sync: p.plan.Next, Reason: p.options.Reason,
@@ -71,24 +71,24 @@ func (m *Machine) decisionInput(answers []Answer, fenced wal.Epoch, next wal.Syn
 		Next: next, Vacant: o.Vacant, Shrink: o.Shrink, Fenced: fenced, AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}
 }
 
-func (m *Machine) tokenWon(ev TokenWon) {
-	if !m.expects(m.wait, stageToken, ev.Attempt, ev) {
+func (m *Machine) onTokenWon(ev TokenWon) {
+	if !m.acceptCompletion(m.wait, stageToken, ev.Attempt, ev) {
 		return
 	}
 	p := &m.promotion
 	m.epoch = p.plan.Epoch
-	m.waitFor(stageFence)
+	m.setPendingStage(stageFence)
 	m.reportProgress("epoch %d: fencing the other nodes", m.epoch)
 	m.emit(FencePeers{Attempt: m.attempt, Epoch: m.epoch, Next: p.plan.Next})
 }
 
-func (m *Machine) fenceDone(ev FenceDone) {
+func (m *Machine) onFenceDone(ev FenceDone) {
 	if m.wait.stage != stageFence || m.wait.attempt != ev.Attempt {
 		m.staleFenceDone(ev)
 		return
 	}
 	if ev.Err != nil {
-		m.promotionFailed(fmt.Errorf("fence: %w", ev.Err))
+		m.failPromotion(fmt.Errorf("fence: %w", ev.Err))
 		return
 	}
 	p := &m.promotion
@@ -98,14 +98,14 @@ func (m *Machine) fenceDone(ev FenceDone) {
 		p.plan.Loss = surveyed.Loss // only the survey shows what the archive and the token knew
 	}
 	if !p.plan.Allowed {
-		m.promotionFailed(&RefusedError{Plan: p.plan, Phase: string(stageFence)})
+		m.failPromotion(&RefusedError{Plan: p.plan, Phase: string(stageFence)})
 		return
 	}
 	if p.plan.Source == m.o.Node {
 		m.startEpoch()
 		return
 	}
-	m.waitFor(stageFastForward)
+	m.setPendingStage(stageFastForward)
 	m.reportProgress("epoch %d: copying the log of %s up to LSN %d", m.epoch, p.plan.Source, p.plan.Target.LSN)
 	m.emit(FastForward{Attempt: m.attempt, From: p.plan.Source, To: p.plan.Target})
 }
@@ -121,11 +121,11 @@ func (m *Machine) staleFenceDone(ev FenceDone) {
 }
 
 func (m *Machine) fastForwardDone(ev FastForwardDone) {
-	if !m.expects(m.wait, stageFastForward, ev.Attempt, ev) {
+	if !m.acceptCompletion(m.wait, stageFastForward, ev.Attempt, ev) {
 		return
 	}
 	if ev.Err != nil {
-		m.promotionFailed(fmt.Errorf("fast-forward from %s: %w", m.promotion.plan.Source, ev.Err))
+		m.failPromotion(fmt.Errorf("fast-forward from %s: %w", m.promotion.plan.Source, ev.Err))
 		return
 	}
 	m.startEpoch()
@@ -133,7 +133,7 @@ func (m *Machine) fastForwardDone(ev FastForwardDone) {
 
 func (m *Machine) startEpoch() {
 	p := &m.promotion
-	m.waitFor(stageEpochStart)
+	m.setPendingStage(stageEpochStart)
 	m.reportProgress("epoch %d: committing its first record", m.epoch)
 	start := wal.EpochStart{Epoch: m.epoch, Holder: m.o.Node, Sync: p.plan.Next,
 		Reason: p.options.Reason, Previous: p.plan.Target, LostFrom: p.plan.Loss.From, LostTo: p.plan.Loss.To}
@@ -143,26 +143,26 @@ func (m *Machine) startEpoch() {
 	m.emit(StartEpoch{Attempt: m.attempt, Start: start})
 }
 
-func (m *Machine) epochStarted(ev EpochStarted) {
-	if !m.expects(m.wait, stageEpochStart, ev.Attempt, ev) {
+func (m *Machine) onEpochStarted(ev EpochStarted) {
+	if !m.acceptCompletion(m.wait, stageEpochStart, ev.Attempt, ev) {
 		return
 	}
 	if ev.Err != nil {
-		m.promotionFailed(fmt.Errorf("start of epoch %d: %w", m.epoch, ev.Err))
+		m.failPromotion(fmt.Errorf("start of epoch %d: %w", m.epoch, ev.Err))
 		return
 	}
 	m.promotion.start = ev.LSN
-	m.waitFor(stageReplay)
+	m.setPendingStage(stageReplay)
 	m.reportProgress("epoch %d: replaying up to LSN %d", m.epoch, ev.LSN)
 	m.emit(Replay{Attempt: m.attempt})
 }
 
-func (m *Machine) replayDone(ev ReplayDone) {
-	if !m.expects(m.wait, stageReplay, ev.Attempt, ev) {
+func (m *Machine) onReplayDone(ev ReplayDone) {
+	if !m.acceptCompletion(m.wait, stageReplay, ev.Attempt, ev) {
 		return
 	}
 	if ev.Err != nil {
-		m.promotionFailed(fmt.Errorf("replay: %w", ev.Err))
+		m.failPromotion(fmt.Errorf("replay: %w", ev.Err))
 		return
 	}
 	m.becomeActive()
@@ -179,7 +179,7 @@ func (m *Machine) higherEpochAsCandidate(ev HigherEpochSeen) {
 	m.abortPromotion(err, stepDownPlan{follow: ev.Holder, epoch: ev.Epoch})
 }
 
-func (m *Machine) promotionFailed(err error) { m.abortPromotion(err, stepDownPlan{epoch: m.epoch}) }
+func (m *Machine) failPromotion(err error) { m.abortPromotion(err, stepDownPlan{epoch: m.epoch}) }
 
 // abortPromotion fails the promotion with err and makes the node a standby again. It passes through
 // the fenced role if a writer may be running. Before winning the token the node has not stopped

@@ -65,7 +65,7 @@ func (r rule) decide(s DecisionInput) Plan {
 		q.answers[a.Node] = a
 	}
 	q.tenures = q.collectTenures()
-	q.checkStore()
+	q.checkTokenStore()
 	q.planEpoch()
 	q.planNextSyncSet()
 	q.planHistory()
@@ -74,9 +74,9 @@ func (r rule) decide(s DecisionInput) Plan {
 		q.decideBootstrap()
 	} else {
 		q.decideWithData()
-		q.decideCut()
+		q.decidePointInTime()
 	}
-	q.conclude()
+	q.setVerdict()
 	return q.plan
 }
 
@@ -115,9 +115,9 @@ func (q *ruleEval) collectTenures() []Tenure {
 	})
 }
 
-// checkStore finds the epochs that another token store granted. A shared store that is empty or
-// behind the nodes was replaced, so it does not make the next holder unique either.
-func (q *ruleEval) checkStore() {
+// checkTokenStore finds the epochs that another token store granted. A shared store that is empty
+// or behind the nodes was replaced, so it does not make the next holder unique either.
+func (q *ruleEval) checkTokenStore() {
 	for _, a := range q.Answers {
 		if !q.Shared {
 			q.otherStoreUntil = max(q.otherStoreUntil, a.SharedUntil)
@@ -228,7 +228,7 @@ func (q *ruleEval) planNextSyncSet() {
 func (q *ruleEval) countCaughtUp(members []string) (n int) {
 	_, target := q.mostAdvanced()
 	for _, m := range members {
-		if q.logCounts(m) && q.answers[m].Position.LSN+maxCandidateLag >= target.LSN {
+		if q.isLogTrusted(m) && q.answers[m].Position.LSN+maxCandidateLag >= target.LSN {
 			n++
 		}
 	}
@@ -268,10 +268,10 @@ func (q *ruleEval) answered(node string) bool {
 	return q.Fenced == 0 || (a.Epoch == q.Fenced && a.Holder == q.Candidate)
 }
 
-// logCounts reports whether node's log counts for R5 (R11). A log in doubt counts if every data
+// isLogTrusted reports whether node's log counts for R5 (R11). A log in doubt counts if every data
 // node responds, because no other node could then know more (R8) and the most advanced log is the
 // best available.
-func (q *ruleEval) logCounts(node string) bool {
+func (q *ruleEval) isLogTrusted(node string) bool {
 	a := q.answers[node]
 	voter := a.Voter || q.countNonVoters || (a.Doubt && q.allAnswered())
 	return q.answered(node) && voter && (!a.Blank || q.countBlank) && (q.countRolledBack || q.rollbackEvidence(node) == "")
@@ -308,7 +308,7 @@ func (q *ruleEval) allAnswered() bool {
 func (q *ruleEval) countGrants(nodes []string) int {
 	n := 0
 	for _, m := range nodes {
-		if q.logCounts(m) || (q.answered(m) && q.answers[m].Doubt && q.rollbackEvidence(m) == "") {
+		if q.isLogTrusted(m) || (q.answered(m) && q.answers[m].Doubt && q.rollbackEvidence(m) == "") {
 			n++
 		}
 	}
@@ -318,7 +318,7 @@ func (q *ruleEval) countGrants(nodes []string) int {
 func (q *ruleEval) countValidLogs(nodes []string) int {
 	n := 0
 	for _, m := range nodes {
-		if q.logCounts(m) {
+		if q.isLogTrusted(m) {
 			n++
 		}
 	}
@@ -334,18 +334,18 @@ func (q *ruleEval) allBlank() bool {
 	return true
 }
 
-// conclude turns the reasons into the verdict.
-func (q *ruleEval) conclude() {
+// setVerdict turns the reasons into the verdict.
+func (q *ruleEval) setVerdict() {
 	p := &q.plan
 	p.Reasons = append(q.blockers, q.unmet...)
 	p.Allowed = len(p.Reasons) == 0
 	if !p.Allowed && len(q.blockers) == 0 && q.AllowDataLoss {
 		p.Allowed, p.Consented = true, true
-		p.Loss = q.loss()
+		p.Loss = q.lossRange()
 		p.Reasons = append(p.Reasons, fmt.Sprintf("consented to data loss: %s", p.Loss))
 	}
 	if p.Allowed && p.Cut != nil {
-		q.concludeCut()
+		q.concludePointInTime()
 	}
 	for _, a := range q.Answers {
 		if p.Allowed && q.Fenced == 0 && a.Reachable && a.Role == RoleActive && a.Node != q.Candidate {
@@ -354,9 +354,9 @@ func (q *ruleEval) conclude() {
 	}
 }
 
-// loss returns the range that is discarded if the rule is not met. Nothing after the target is
+// lossRange returns the range that is discarded if the rule is not met. Nothing after the target is
 // kept, and it is unknown what the unreachable nodes have acknowledged.
-func (q *ruleEval) loss() Loss {
+func (q *ruleEval) lossRange() Loss {
 	l := Loss{From: q.plan.Target.LSN + 1, Unknown: true}
 	for _, a := range q.Answers {
 		if a.Reachable && q.committedBeyondTarget(a) {
@@ -366,13 +366,13 @@ func (q *ruleEval) loss() Loss {
 	return l
 }
 
-// missing lists the configured nodes that do not count, each with the reason.
-func (q *ruleEval) missing() []string {
+// missingNodes lists the configured nodes that do not count, each with the reason.
+func (q *ruleEval) missingNodes() []string {
 	var out []string
 	for _, n := range q.Nodes {
 		a := q.answers[n]
 		switch {
-		case q.logCounts(n):
+		case q.isLogTrusted(n):
 		case !a.Reachable && a.Err != "":
 			out = append(out, fmt.Sprintf("%s (no answer: %s)", n, a.Err))
 		case !a.Reachable:

@@ -128,7 +128,7 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 	d.out = nil
 	switch ob := ob.(type) {
 	case Clock:
-		d.advance(ob.Now)
+		d.advanceClock(ob.Now)
 	case Dozed:
 		d.advanceQuiesced(ob)
 	case BeatHeard:
@@ -146,7 +146,7 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 			p.dead = true
 		}
 	case SelfChanged:
-		d.selfChanged(ob.Self)
+		d.onSelfChanged(ob.Self)
 	case LeaseChanged:
 		d.leased = ob.Held
 	case Voted:
@@ -158,7 +158,7 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 	}
 	d.updateSuspects()
 	if d.eligibility().checkAutomatic() == eligible {
-		d.act()
+		d.runAutoFailover()
 	} else {
 		d.election.polling, d.vacantSince, d.leaseLostAt, d.handOverReadyAt = false, 0, 0, 0
 	}
@@ -167,9 +167,9 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 
 func (d *Detector) emit(m DetectorAction) { d.out = append(d.out, m) }
 
-// advance moves the detector's time forward by at most maxStep intervals. A paused process cannot
-// receive heartbeats, so the pause must not count as silence (P3, P4, C3).
-func (d *Detector) advance(now Mono) {
+// advanceClock moves the detector's time forward by at most maxStep intervals. A paused process
+// cannot receive heartbeats, so the pause must not count as silence (P3, P4, C3).
+func (d *Detector) advanceClock(now Mono) {
 	if d.clock != 0 && now > d.clock {
 		before, step := d.now, min(now-d.clock, maxStep*d.o.Interval)
 		d.now += step
@@ -212,7 +212,7 @@ func (d *Detector) markAlive(node string, p *peerView) {
 	}
 }
 
-func (d *Detector) selfChanged(s Self) {
+func (d *Detector) onSelfChanged(s Self) {
 	if s.Epoch > d.self.Epoch && d.self.Epoch > 0 {
 		d.epochChanges = append(d.epochChanges, d.now)
 		d.election.fails, d.election.retry = 0, 0
@@ -224,8 +224,8 @@ func (d *Detector) selfChanged(s Self) {
 	}
 }
 
-// silent reports whether p is dead or has timed out, and returns the evidence.
-func (d *Detector) silent(p *peerView) (bool, string) {
+// peerUnresponsive reports whether p is dead or has timed out, and returns the evidence.
+func (d *Detector) peerUnresponsive(p *peerView) (bool, string) {
 	switch {
 	case p.dead:
 		return true, "its connection was reset and a new one refused: the process is gone"
@@ -243,24 +243,24 @@ func (d *Detector) updateSuspects() {
 		if p == nil || p.suspected && p.proven == p.dead {
 			continue
 		}
-		if yes, why := d.silent(p); yes {
+		if yes, why := d.peerUnresponsive(p); yes {
 			p.suspected, p.proven = true, p.dead
 			d.emit(Suspected{Node: n, Evidence: why, Proof: p.dead})
 		}
 	}
 }
 
-// act makes the decisions that apply only in automatic mode.
-func (d *Detector) act() {
+// runAutoFailover makes the decisions that apply only in automatic mode.
+func (d *Detector) runAutoFailover() {
 	switch {
 	case d.isWitness():
 	case d.self.Role == RoleActive:
 		d.election = election{round: d.election.round}
 		d.vacantSince = 0
-		d.actActive()
+		d.actAsActive()
 	case d.self.Role == RoleStandby:
 		d.leaseLostAt, d.handOverReadyAt, d.isolatedSince = 0, 0, 0
-		d.actStandby()
+		d.actAsStandby()
 	}
 }
 
@@ -272,8 +272,8 @@ func (d *Detector) eligibility() eligibility {
 
 func (d *Detector) isWitness() bool { return !slices.Contains(d.o.Nodes, d.o.Node) }
 
-// active returns the active as seen by this node, or the reason why there is none.
-func (d *Detector) active() (node string, gone string) {
+// currentActive returns the active as seen by this node, or the reason why there is none.
+func (d *Detector) currentActive() (node string, gone string) {
 	holder := d.self.Holder
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
@@ -282,7 +282,7 @@ func (d *Detector) active() (node string, gone string) {
 		}
 		// A node in an older epoch does not count, unless it is the holder and its latest heartbeat
 		// has not arrived yet.
-		if quiet, _ := d.silent(p); !quiet && (p.beat.Epoch >= d.self.Epoch || n == holder) {
+		if quiet, _ := d.peerUnresponsive(p); !quiet && (p.beat.Epoch >= d.self.Epoch || n == holder) {
 			return n, ""
 		}
 	}
@@ -295,7 +295,7 @@ func (d *Detector) active() (node string, gone string) {
 	case p == nil:
 		return "", fmt.Sprintf("%s was active and is not a node of this cluster any more", holder)
 	}
-	if quiet, why := d.silent(p); quiet {
+	if quiet, why := d.peerUnresponsive(p); quiet {
 		return "", fmt.Sprintf("%s: %s", holder, why)
 	}
 	if !p.everSeen {
@@ -304,9 +304,9 @@ func (d *Detector) active() (node string, gone string) {
 	return "", fmt.Sprintf("%s is %s", holder, p.beat.Role)
 }
 
-func (d *Detector) actStandby() {
+func (d *Detector) actAsStandby() {
 	e := &d.election
-	node, why := d.active()
+	node, why := d.currentActive()
 	if node != "" {
 		if e.polling {
 			e.polling = false
@@ -324,7 +324,7 @@ func (d *Detector) actStandby() {
 	}
 	if e.polling {
 		if d.now-e.polledAt >= 2*d.o.Interval {
-			d.pollFailed(noMajority, 0)
+			d.schedulePollRetry(noMajority, 0)
 		}
 		return
 	}
@@ -333,7 +333,7 @@ func (d *Detector) actStandby() {
 		return
 	}
 	if from := max(d.vacantSince+d.electionDelay(), e.retry); d.now >= from {
-		d.poll()
+		d.requestVotes()
 	}
 }
 
@@ -383,7 +383,7 @@ func (d *Detector) manualModeBlocker(candidate string) string {
 		return ""
 	}
 	if p := d.peers[m.Holder]; p != nil && p.everSeen && p.beat.Role == RoleStandby {
-		if quiet, _ := d.silent(p); !quiet {
+		if quiet, _ := d.peerUnresponsive(p); !quiet {
 			return ""
 		}
 	}
@@ -407,7 +407,7 @@ func (d *Detector) freshCluster() bool {
 		if p == nil {
 			continue
 		}
-		if quiet, _ := d.silent(p); quiet || !p.everSeen || !p.beat.Blank {
+		if quiet, _ := d.peerUnresponsive(p); quiet || !p.everSeen || !p.beat.Blank {
 			return false
 		}
 	}
@@ -427,10 +427,10 @@ func (d *Detector) electionDelay() Mono {
 		if d.self.Blank { // all nodes are blank, or this one would not be a candidate
 			other = other.atBootstrap()
 		}
-		if quiet, _ := d.silent(p); quiet || other.checkCandidacy() != eligible {
+		if quiet, _ := d.peerUnresponsive(p); quiet || other.checkCandidacy() != eligible {
 			continue
 		}
-		if d.better(pollOf(p.beat), own) {
+		if d.isBetterCandidate(pollOf(p.beat), own) {
 			better++
 		}
 	}
@@ -441,9 +441,9 @@ func (d *Detector) electionDelay() Mono {
 	return wait
 }
 
-// actActive steps down if the lease has been lost for too long, and switches over to a better node
-// if there is one.
-func (d *Detector) actActive() {
+// actAsActive steps down if the lease has been lost for too long, and switches over to a better
+// node if there is one.
+func (d *Detector) actAsActive() {
 	if d.leased {
 		d.leaseLostAt = 0
 	} else if d.leaseLostAt == 0 {
@@ -483,13 +483,13 @@ func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 			p.beat.Epoch != d.self.Epoch || p.beat.Position.LSN+maxCandidateLag < d.self.Position.LSN {
 			continue
 		}
-		if quiet, _ := d.silent(p); quiet || p.beat.Linked != nil && !slices.Contains(p.beat.Linked, d.o.Node) {
+		if quiet, _ := d.peerUnresponsive(p); quiet || p.beat.Linked != nil && !slices.Contains(p.beat.Linked, d.o.Node) {
 			continue
 		}
 		if n == d.o.Preferred && d.o.TakeBack > 0 && !p.beat.Limited {
 			return n, n + " is the preferred active", d.o.TakeBack
 		}
-		if c := pollOf(p.beat); d.self.Sick != "" && (best.Candidate == "" || d.better(c, best)) {
+		if c := pollOf(p.beat); d.self.Sick != "" && (best.Candidate == "" || d.isBetterCandidate(c, best)) {
 			best = c
 		}
 	}

@@ -18,7 +18,7 @@ func (d *Detector) betterConnectedPeer() string {
 		if p == nil || !p.everSeen || p.beat.Role == RoleCandidate || !p.beat.Voter || p.beat.Blank || p.beat.Held || p.beat.Epoch != d.self.Epoch {
 			continue
 		}
-		if quiet, _ := d.silent(p); !quiet && d.canCommit(p.beat, d.o.Node) && d.reachesMajority(p.beat, d.o.Node) {
+		if quiet, _ := d.peerUnresponsive(p); !quiet && d.canCommit(p.beat, d.o.Node) && d.reachesMajority(p.beat, d.o.Node) {
 			return n
 		}
 	}

@@ -71,9 +71,9 @@ func (s eligibility) checkCandidacy() ineligibleReason {
 	return eligible
 }
 
-// checkSupport returns the reason, if any, why the node rejects a candidate even if there is no
+// checkVoteSupport returns the reason, if any, why the node rejects a candidate even if there is no
 // active.
-func (s eligibility) checkSupport(lagged bool) ineligibleReason {
+func (s eligibility) checkVoteSupport(lagged bool) ineligibleReason {
 	if lagged && !s.lagged && !s.witness && s.checkCandidacy() == eligible {
 		return cmp.Or(s.checkAutomatic(), reasonHotStandby)
 	}

@@ -64,7 +64,7 @@ func (f *Fence) Observe(e wal.Epoch, holder string, sync wal.SyncSet) error {
 	if s := f.state.Load(); s.Epoch() == e && s.Holder() == holder && sync.Version <= s.Sync().Version {
 		return nil
 	}
-	return f.raise(Tenure{Epoch: e, Holder: holder, Sync: sync})
+	return f.raiseEpoch(Tenure{Epoch: e, Holder: holder, Sync: sync})
 }
 
 // Accept is like Observe, for a claim made by holder itself, which is serving its log in epoch e
@@ -104,7 +104,7 @@ func (f *Fence) Grant(e wal.Epoch, candidate string, next wal.SyncSet) error {
 	if err := f.failed.Load(); err != nil {
 		return *err
 	}
-	return f.raise(Tenure{Epoch: e, Holder: candidate, Sync: next})
+	return f.raiseEpoch(Tenure{Epoch: e, Holder: candidate, Sync: next})
 }
 
 // SetVoter persists whether this node's log counts in promotions and its acks in commits (R11).
@@ -131,7 +131,7 @@ func (f *Fence) Close() error {
 	return f.mu.slots.Close()
 }
 
-func (f *Fence) raise(t Tenure) error {
+func (f *Fence) raiseEpoch(t Tenure) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	cur := f.state.Load()

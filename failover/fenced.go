@@ -8,7 +8,7 @@ func (m *Machine) becomeFenced(reason string, d stepDownPlan) {
 	m.become(RoleFenced, reason)
 	m.stepDown = d
 	m.attempt++
-	m.waitFor(stageStopWriter)
+	m.setPendingStage(stageStopWriter)
 	m.emit(CloseClients{Reason: reason}, StopWriter{Attempt: m.attempt})
 }
 
@@ -28,7 +28,7 @@ func (m *Machine) becomeFailed(err error, reports ...Report) {
 func (m *Machine) stepFenced(ev Event) {
 	switch ev := ev.(type) {
 	case WriterStopped:
-		m.writerStopped(ev)
+		m.onWriterStopped(ev)
 	case PromoteRequested:
 		m.emit(Report{ID: ev.ID, Err: m.fencedError()})
 	case SwitchoverRequested:
@@ -48,7 +48,7 @@ func (m *Machine) stepFenced(ev Event) {
 			m.ignore(ev, "storage failed before")
 			return
 		}
-		m.becomeFailed(ev.Err, append(m.stepDown.reports, m.endSwitchover()...)...)
+		m.becomeFailed(ev.Err, append(m.stepDown.reports, m.cancelSwitchover()...)...)
 	default:
 		m.ignore(ev, "this node is fenced")
 	}
@@ -61,8 +61,8 @@ func (m *Machine) fencedError() error {
 	return fmt.Errorf("stepping down: %w", ErrBusy)
 }
 
-func (m *Machine) writerStopped(ev WriterStopped) {
-	if !m.expects(m.wait, stageStopWriter, ev.Attempt, ev) {
+func (m *Machine) onWriterStopped(ev WriterStopped) {
+	if !m.acceptCompletion(m.wait, stageStopWriter, ev.Attempt, ev) {
 		return
 	}
 	m.wait = pendingStage{}
@@ -70,7 +70,7 @@ func (m *Machine) writerStopped(ev WriterStopped) {
 		return
 	}
 	if ev.Err != nil {
-		m.stopFailed(fmt.Errorf("stop writer: %w", ev.Err))
+		m.onWriterStopFailed(fmt.Errorf("stop writer: %w", ev.Err))
 		return
 	}
 	d := m.stepDown
@@ -81,13 +81,13 @@ func (m *Machine) writerStopped(ev WriterStopped) {
 	}
 }
 
-// stopFailed exits the process, which is the only sure way to end a writer that could not be
-// stopped and may still write.
-func (m *Machine) stopFailed(err error) {
+// onWriterStopFailed exits the process, which is the only sure way to end a writer that could not
+// be stopped and may still write.
+func (m *Machine) onWriterStopFailed(err error) {
 	if m.stepDown.failed != nil {
 		return // already exiting
 	}
-	reports := append(m.stepDown.reports, m.endSwitchover()...)
+	reports := append(m.stepDown.reports, m.cancelSwitchover()...)
 	m.stepDown = stepDownPlan{failed: err}
 	for _, r := range reports {
 		r.Err = fmt.Errorf("%w: %w", ErrFailed, err)

@@ -158,7 +158,7 @@ func (s *FileStore) Load(ctx context.Context) (Record, error) {
 // load reads the newest revision. The caller must hold ioLock.
 func (s *FileStore) load() (Record, error) {
 	for range listRetries {
-		revs, err := s.list()
+		revs, err := s.listRevisions()
 		if err != nil {
 			return Record{}, fmt.Errorf("list token files: %w", err)
 		}
@@ -180,7 +180,7 @@ func (s *FileStore) CompareAndSet(ctx context.Context, rev uint64, next Record) 
 
 // compareAndSet implements CompareAndSet. The caller must hold ioLock.
 func (s *FileStore) compareAndSet(rev uint64, next Record) (Record, error) {
-	if err := s.failed(); err != nil {
+	if err := s.stickyErr(); err != nil {
 		return Record{}, err
 	}
 	cur, err := s.load()
@@ -191,7 +191,7 @@ func (s *FileStore) compareAndSet(rev uint64, next Record) (Record, error) {
 	if err != nil {
 		return cur, err
 	}
-	won, err := s.link(next)
+	won, err := s.createRevision(next)
 	if err != nil {
 		return Record{}, err
 	}
@@ -205,12 +205,12 @@ func (s *FileStore) compareAndSet(rev uint64, next Record) (Record, error) {
 	if !won || newest.Rev != next.Rev {
 		return newest, fmt.Errorf("token revision %d: %w: revision %d, epoch %d is held by %s", next.Rev, ErrConflict, newest.Rev, newest.Epoch, newest.Holder)
 	}
-	s.wake()
+	s.wakeWatchers()
 	s.prune(next.Rev)
 	return newest, nil
 }
 
-func (s *FileStore) failed() error {
+func (s *FileStore) stickyErr() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.err
@@ -224,12 +224,12 @@ func (s *FileStore) fail(err error) error {
 	}
 	err = s.mu.err
 	s.mu.Unlock()
-	s.wake()
+	s.wakeWatchers()
 	return err
 }
 
-// wake makes the watchers reload the token.
-func (s *FileStore) wake() {
+// wakeWatchers makes the watchers reload the token.
+func (s *FileStore) wakeWatchers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	close(s.mu.changed)

@@ -76,7 +76,7 @@ func (j *jobs) start(a Action) {
 	case Survey:
 		j.spawn(a.Attempt, func(ctx context.Context) Event { return j.survey(ctx, a) })
 	case AcquireToken:
-		j.spawn(a.Attempt, func(ctx context.Context) Event { return j.acquire(ctx, a) })
+		j.spawn(a.Attempt, func(ctx context.Context) Event { return j.acquireToken(ctx, a) })
 	case HandOver:
 		j.spawn(a.Attempt, func(ctx context.Context) Event {
 			e, err := h.HandOver(ctx, a.To, a.At, a.Reason)
@@ -96,16 +96,16 @@ func (j *jobs) startLogJob(a Action) {
 	h := j.r.o.Host
 	switch a := a.(type) {
 	case FencePeers:
-		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event { return j.fence(ctx, a) })
+		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event { return j.fencePeers(ctx, a) })
 	case FastForward:
 		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event {
-			return FastForwardDone{Attempt: a.Attempt, Err: h.FastForward(ctx, a.From, a.To, j.progress(a.Attempt))}
+			return FastForwardDone{Attempt: a.Attempt, Err: h.FastForward(ctx, a.From, a.To, j.progressFunc(a.Attempt))}
 		})
 	case StartEpoch:
 		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event { return j.startEpoch(ctx, a) })
 	case Replay:
 		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event {
-			return ReplayDone{Attempt: a.Attempt, Err: h.Replay(ctx, j.progress(a.Attempt))}
+			return ReplayDone{Attempt: a.Attempt, Err: h.Replay(ctx, j.progressFunc(a.Attempt))}
 		})
 	case StopWriter:
 		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event {
@@ -129,7 +129,7 @@ func (j *jobs) spawn(attempt uint64, fn func(ctx context.Context) Event) {
 		delete(j.mu.running, b)
 		j.mu.Unlock()
 		cancel()
-		j.post(ev)
+		j.postEvent(ev)
 	})
 }
 
@@ -144,15 +144,15 @@ func (j *jobs) spawnWithLogLock(attempt uint64, fn func(ctx context.Context) Eve
 	})
 }
 
-func (j *jobs) post(ev Event) {
+func (j *jobs) postEvent(ev Event) {
 	select {
 	case j.r.completions <- ev:
 	case <-j.r.ended:
 	}
 }
 
-func (j *jobs) progress(attempt uint64) func(string) {
-	return func(text string) { j.post(Progressed{Attempt: attempt, Text: text}) }
+func (j *jobs) progressFunc(attempt uint64) func(string) {
+	return func(text string) { j.postEvent(Progressed{Attempt: attempt, Text: text}) }
 }
 
 // survey loads the token and queries the nodes concurrently. The result is only advisory: the token
@@ -182,9 +182,9 @@ func (j *jobs) survey(ctx context.Context, a Survey) SurveyDone {
 	return SurveyDone{Attempt: a.Attempt, Answers: answers, Token: l.token}
 }
 
-// acquire takes the token and grants the epoch locally. From then on this node rejects lower epochs
-// (R3).
-func (j *jobs) acquire(ctx context.Context, a AcquireToken) Event {
+// acquireToken takes the token and grants the epoch locally. From then on this node rejects lower
+// epochs (R3).
+func (j *jobs) acquireToken(ctx context.Context, a AcquireToken) Event {
 	o := j.r.o
 	a.Record.Time = o.Now()
 	_, err := o.Store.CompareAndSet(ctx, a.Rev, a.Record)
@@ -214,7 +214,7 @@ func (j *jobs) startEpoch(ctx context.Context, a StartEpoch) Event {
 	return EpochStarted{Attempt: a.Attempt, LSN: lsn, Err: err}
 }
 
-func (j *jobs) fence(ctx context.Context, a FencePeers) Event {
+func (j *jobs) fencePeers(ctx context.Context, a FencePeers) Event {
 	h := j.r.o.Host
 	if err := h.StopFollowing(ctx); err != nil {
 		return FenceDone{Attempt: a.Attempt, Err: fmt.Errorf("stop following: %w", err)}

@@ -70,14 +70,14 @@ func (l *Lease) Reset(syncs ...wal.SyncSet) {
 // the next one.
 func (l *Lease) SetSync(syncs ...wal.SyncSet) {
 	l.syncs = syncs
-	l.update()
+	l.updateExpiry()
 }
 
 // Ask sets the former voter sets whose majorities are also required until they have the current
 // membership settings (Members.Asked).
 func (l *Lease) Ask(former []VoterSet) {
 	l.formerVoters = former
-	l.update()
+	l.updateExpiry()
 }
 
 // Acked records that voter has acked the heartbeat sent at the given time, with a promise that
@@ -88,7 +88,7 @@ func (l *Lease) Acked(voter string, sent, length Mono) {
 		return
 	}
 	l.acked[voter] = leaseAck{sent, sent + min(length, l.o.Length) - l.o.Margin}
-	l.update()
+	l.updateExpiry()
 }
 
 // Until returns when the lease expires. It returns Forever if no acks are required, and 0 if too
@@ -103,11 +103,11 @@ func (l *Lease) Confirmed() Mono {
 	for voter, s := range l.acked {
 		c.acked[voter] = leaseAck{until: s.sent}
 	}
-	c.update()
+	c.updateExpiry()
 	return c.until
 }
 
-func (l *Lease) update() {
+func (l *Lease) updateExpiry() {
 	l.until = Forever
 	if l.o.Majority {
 		l.until = l.majorityUntil(VoterSet{Others: l.o.Voters, Self: true})
@@ -149,7 +149,7 @@ func (l *Lease) quorumUntil(nodes []string, need int) Mono {
 func (l *Lease) SetMajority(on bool) {
 	if l.o.Majority != on {
 		l.o.Majority = on
-		l.update()
+		l.updateExpiry()
 	}
 }
 
@@ -157,7 +157,7 @@ func (l *Lease) SetMajority(on bool) {
 func (l *Lease) SetVoters(others []string) {
 	if !slices.Equal(l.o.Voters, others) {
 		l.o.Voters = others
-		l.update()
+		l.updateExpiry()
 	}
 }
 
@@ -166,7 +166,7 @@ func (l *Lease) SetVoters(others []string) {
 func (l *Lease) SetAway(names []string) {
 	if !slices.Equal(l.away, names) {
 		l.away = names
-		l.update()
+		l.updateExpiry()
 	}
 }
 

@@ -57,7 +57,7 @@ func (r *Runner) step(ev Event) {
 	if r.machine.Waits() {
 		r.o.Bell.Wake()
 	}
-	r.status.Store(&status{role: r.machine.Role(), epoch: r.machine.Epoch()})
+	r.status.Store(&machineStatus{role: r.machine.Role(), epoch: r.machine.Epoch()})
 	for _, a := range actions {
 		r.execute(a)
 	}
@@ -80,11 +80,11 @@ func (r *Runner) execute(a Action) {
 		r.o.Logger.Error("exiting because storage failed", "err", a.Err)
 		r.o.Host.Exit(a.Err)
 	case Report:
-		r.report(a)
+		r.deliverReport(a)
 	case Tell:
 		r.sendProgress(a)
 	case RoleChanged:
-		r.publish(a.RoleChange)
+		r.publishRoleChange(a.RoleChange)
 	case Ignored:
 		r.o.Logger.Debug("event ignored", "event", fmt.Sprintf("%T", a.Event), "reason", a.Reason)
 	default:
@@ -92,7 +92,7 @@ func (r *Runner) execute(a Action) {
 	}
 }
 
-func (r *Runner) report(a Report) {
+func (r *Runner) deliverReport(a Report) {
 	q, ok := r.waiting[a.ID]
 	if !ok {
 		return
@@ -113,7 +113,7 @@ func (r *Runner) sendProgress(a Tell) {
 	}
 }
 
-func (r *Runner) publish(c RoleChange) {
+func (r *Runner) publishRoleChange(c RoleChange) {
 	r.o.Logger.Info("role changed", "old", c.Old, "new", c.New, "epoch", c.Epoch, "reason", c.Reason)
 	r.subs.Lock()
 	defer r.subs.Unlock()
@@ -137,7 +137,7 @@ func (r *Runner) shutdown() error {
 		err = errors.Join(err, fmt.Errorf("steps still running: %w", ErrTimeout))
 	}
 	for id := range r.waiting {
-		r.report(Report{ID: id, Err: ErrClosed})
+		r.deliverReport(Report{ID: id, Err: ErrClosed})
 	}
 	return err
 }

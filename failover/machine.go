@@ -110,11 +110,11 @@ func (m *Machine) Step(ev Event) []Action {
 	case Tick:
 		m.tick()
 	case Progressed:
-		m.progressed(ev)
+		m.onProgressed(ev)
 	case Drained:
-		m.drained(ev)
+		m.onDrained(ev)
 	case HandedOver:
-		m.handedOver(ev)
+		m.onHandedOver(ev)
 	default:
 		m.stepRole(ev)
 	}
@@ -150,10 +150,11 @@ func (m *Machine) emit(as ...Action) { m.out = append(m.out, as...) }
 
 func (m *Machine) ignore(ev Event, reason string) { m.emit(Ignored{Event: ev, Reason: reason}) }
 
-func (m *Machine) waitFor(s stage) { m.wait = pendingStage{stage: s, attempt: m.attempt} }
+func (m *Machine) setPendingStage(s stage) { m.wait = pendingStage{stage: s, attempt: m.attempt} }
 
-// expects reports whether a completion belongs to the pending stage. If not, it emits Ignored.
-func (m *Machine) expects(w pendingStage, s stage, attempt uint64, ev Event) bool {
+// acceptCompletion reports whether a completion belongs to the pending stage. If not, it emits
+// Ignored.
+func (m *Machine) acceptCompletion(w pendingStage, s stage, attempt uint64, ev Event) bool {
 	if w.stage == s && w.attempt == attempt {
 		return true
 	}
@@ -184,9 +185,9 @@ func (m *Machine) becomeCandidate(ev PromoteRequested) {
 	if ev.Nodes == nil {
 		m.promotion.nodes = m.o.Nodes
 	}
-	m.waitFor(stageSurvey)
+	m.setPendingStage(stageSurvey)
 	if seen := ev.Options.Surveyed; seen != nil {
-		m.surveyDone(SurveyDone{Attempt: m.attempt, Answers: seen.Answers, Token: seen.Token})
+		m.onSurveyDone(SurveyDone{Attempt: m.attempt, Answers: seen.Answers, Token: seen.Token})
 		return
 	}
 	m.emit(Survey{Attempt: m.attempt})
@@ -236,7 +237,7 @@ func (m *Machine) stepActive(ev Event) {
 	case HigherEpochSeen:
 		m.higherEpochAsActive(ev)
 	case StoreFailed:
-		m.becomeFailed(ev.Err, m.endSwitchover()...)
+		m.becomeFailed(ev.Err, m.cancelSwitchover()...)
 	default:
 		m.ignore(ev, "this node is active")
 	}
@@ -255,7 +256,7 @@ func (m *Machine) higherEpochAsActive(ev HigherEpochSeen) {
 		// The request is answered when the target reports that it is active.
 		reason = fmt.Sprintf("switchover to %s in epoch %d", ev.Holder, ev.Epoch)
 	} else if s.wait.stage != stageNone {
-		for _, r := range m.endSwitchover() {
+		for _, r := range m.cancelSwitchover() {
 			r.Err = fmt.Errorf("%w: %s", ErrFenced, reason)
 			m.emit(r)
 		}
@@ -274,23 +275,23 @@ func (m *Machine) follow(holder string, epoch wal.Epoch) {
 
 // tick ages the pending stages and fails those that time out.
 func (m *Machine) tick() {
-	if s := &m.switchover.wait; m.expired(s) {
-		m.switchoverFailed(timeout(s.stage))
+	if s := &m.switchover.wait; m.tickStage(s) {
+		m.failSwitchover(stageTimeoutError(s.stage))
 	}
-	if !m.expired(&m.wait) {
+	if !m.tickStage(&m.wait) {
 		return
 	}
-	err := timeout(m.wait.stage)
+	err := stageTimeoutError(m.wait.stage)
 	if m.wait.stage == stageStopWriter {
 		m.emit(Cancel{Attempt: m.wait.attempt})
 		m.wait = pendingStage{}
-		m.stopFailed(err)
+		m.onWriterStopFailed(err)
 		return
 	}
-	m.promotionFailed(err)
+	m.failPromotion(err)
 }
 
-func (m *Machine) expired(w *pendingStage) bool {
+func (m *Machine) tickStage(w *pendingStage) bool {
 	if w.stage == stageNone {
 		return false
 	}
@@ -298,9 +299,9 @@ func (m *Machine) expired(w *pendingStage) bool {
 	return w.ticks >= m.o.Bound(string(w.stage))
 }
 
-func timeout(s stage) error { return fmt.Errorf("%s: %w", s, ErrTimeout) }
+func stageTimeoutError(s stage) error { return fmt.Errorf("%s: %w", s, ErrTimeout) }
 
-func (m *Machine) progressed(ev Progressed) {
+func (m *Machine) onProgressed(ev Progressed) {
 	if m.wait.attempt != ev.Attempt || !slices.Contains([]stage{stageFastForward, stageReplay}, m.wait.stage) {
 		m.ignore(ev, "nothing to extend")
 		return

@@ -2,10 +2,10 @@ package failover
 
 import "fmt"
 
-// decideCut turns the plan into a point-in-time promotion to the candidate's Cut. Only the starting
-// position changes. The rest of R5 still applies: the same number of nodes must fence the old epoch
-// (R2), or the old active could keep acknowledging writes.
-func (q *ruleEval) decideCut() {
+// decidePointInTime turns the plan into a point-in-time promotion to the candidate's Cut. Only the
+// starting position changes. The rest of R5 still applies: the same number of nodes must fence the
+// old epoch (R2), or the old active could keep acknowledging writes.
+func (q *ruleEval) decidePointInTime() {
 	self := q.answers[q.Candidate]
 	if q.Cut == nil {
 		if self.Held {
@@ -27,9 +27,9 @@ func (q *ruleEval) decideCut() {
 	p.Cut = &c
 }
 
-// concludeCut completes an allowed point-in-time plan. The loss includes the records that other
-// nodes have after the cut. Each node quarantines its own.
-func (q *ruleEval) concludeCut() {
+// concludePointInTime completes an allowed point-in-time plan. The loss includes the records that
+// other nodes have after the cut. Each node quarantines its own.
+func (q *ruleEval) concludePointInTime() {
 	p := &q.plan
 	end := p.Target.LSN
 	for _, a := range q.Answers {

@@ -49,16 +49,16 @@ func (q *ruleEval) decideBootstrap() {
 func (q *ruleEval) decideWithData() {
 	p := &q.plan
 	for _, n := range q.Nodes {
-		if q.logCounts(n) {
+		if q.isLogTrusted(n) {
 			p.Have = append(p.Have, n)
 		}
 	}
-	p.Missing = q.missing()
+	p.Missing = q.missingNodes()
 	p.Source, p.Target = q.mostAdvanced()
 	self := q.answers[q.Candidate]
 	if self.Blank {
 		q.blockers = append(q.blockers, fmt.Sprintf("%s is blank and must be seeded first", q.Candidate))
-	} else if !q.logCounts(q.Candidate) && q.answered(q.Candidate) {
+	} else if !q.isLogTrusted(q.Candidate) && q.answered(q.Candidate) {
 		why := "is not a voter: its log is not known to be complete"
 		if older := q.rollbackEvidence(q.Candidate); older != "" {
 			why = "does not count: " + older
@@ -88,7 +88,7 @@ func (q *ruleEval) mostAdvanced() (string, wal.Position) {
 	var best wal.Position
 	for _, n := range append([]string{q.Candidate}, q.Nodes...) {
 		a := q.answers[n]
-		usable := q.logCounts(n) || (q.AllowDataLoss && q.answered(n) && !a.Blank)
+		usable := q.isLogTrusted(n) || (q.AllowDataLoss && q.answered(n) && !a.Blank)
 		if usable && (source == "" || a.Position.Ahead(best)) {
 			source, best = n, a.Position
 		}
@@ -119,7 +119,7 @@ func (q *ruleEval) checkTenures() {
 		q.unmet = append(q.unmet, fmt.Sprintf("no reachable node knows the holder and sync set of epoch %d", best.Epoch))
 	}
 	for _, a := range q.Answers {
-		if q.logCounts(a.Node) && a.Forgotten > 0 && a.Forgotten >= best.Epoch {
+		if q.isLogTrusted(a.Node) && a.Forgotten > 0 && a.Forgotten >= best.Epoch {
 			q.unmet = append(q.unmet, fmt.Sprintf("%s no longer has a record of the sync sets up to epoch %d", a.Node, a.Forgotten))
 		}
 	}
@@ -133,7 +133,7 @@ func (q *ruleEval) checkTenures() {
 func (q *ruleEval) interruptedSyncChange(t Tenure) (Tenure, bool) {
 	for _, own := range q.answers[t.Holder].Tenures {
 		if own.Epoch == t.Epoch && own.Holder == t.Holder && own.Sync.Version < t.Sync.Version {
-			return own, !q.Shared && q.logCounts(t.Holder)
+			return own, !q.Shared && q.isLogTrusted(t.Holder)
 		}
 	}
 	return Tenure{}, false
@@ -144,7 +144,7 @@ func (q *ruleEval) interruptedSyncChange(t Tenure) (Tenure, bool) {
 func (q *ruleEval) bestValidPosition() wal.Position {
 	var best wal.Position
 	for _, n := range q.Nodes {
-		if a := q.answers[n]; q.logCounts(n) && a.Position.Ahead(best) {
+		if a := q.answers[n]; q.isLogTrusted(n) && a.Position.Ahead(best) {
 			best = a.Position
 		}
 	}
@@ -153,7 +153,7 @@ func (q *ruleEval) bestValidPosition() wal.Position {
 
 // checkTenure reports whether R5 is met for one tenure, and describes the required nodes.
 func (q *ruleEval) checkTenure(t Tenure) (met bool, text string) {
-	holder := q.logCounts(t.Holder)
+	holder := q.isLogTrusted(t.Holder)
 	if t.Sync.Version == 0 {
 		return holder, fmt.Sprintf("epoch %d: its active %s (the sync set is not known)", t.Epoch, t.Holder)
 	}
@@ -205,7 +205,7 @@ func (q *ruleEval) checkHistory() {
 			q.plan.Unverified[a.Node] = wal.Position{Epoch: a.Position.Epoch, LSN: committed}
 		}
 		diverged := a.Position.Epoch == target.Epoch && a.Position.LSN == target.LSN && a.Position.Hash != target.Hash
-		if diverged && q.logCounts(a.Node) {
+		if diverged && q.isLogTrusted(a.Node) {
 			q.unmet = append(q.unmet, fmt.Sprintf("%s and %s hold two histories of epoch %d that both end at LSN %d", a.Node, q.plan.Source, target.Epoch, target.LSN))
 		}
 	}

@@ -98,12 +98,12 @@ type RoleChange struct {
 // for concurrent use. Requests are processed only while Run is running.
 type Runner struct {
 	o      RunnerOptions
-	status atomic.Pointer[status]
+	status atomic.Pointer[machineStatus]
 	lastID atomic.Uint64
 	ended  chan struct{} // closed when Run shuts down
 
-	requests    chan request // to the loop
-	completions chan Event   // from the jobs
+	requests    chan roleRequest // to the loop
+	completions chan Event       // from the jobs
 	urgent      chan struct{}
 
 	inbox struct { // urgent events, posted without blocking
@@ -119,19 +119,19 @@ type Runner struct {
 
 	// owned by the loop
 	machine *Machine
-	waiting map[uint64]request
+	waiting map[uint64]roleRequest
 	jobs    jobs
 }
 
-// status is a snapshot of the machine for other goroutines.
-type status struct {
+// machineStatus is a snapshot of the machine for other goroutines.
+type machineStatus struct {
 	role  Role
 	epoch wal.Epoch
 }
 
-// request is one call of Promote, Demote or Switchover. Its channels are buffered, so the loop
+// roleRequest is one call of Promote, Demote or Switchover. Its channels are buffered, so the loop
 // never waits for a caller.
-type request struct {
+type roleRequest struct {
 	id       uint64
 	event    Event
 	progress chan string
@@ -144,11 +144,11 @@ func NewRunner(o RunnerOptions) (*Runner, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &Runner{o: o, ended: make(chan struct{}), requests: make(chan request), completions: make(chan Event),
-		urgent: make(chan struct{}, 1), waiting: make(map[uint64]request)}
+	r := &Runner{o: o, ended: make(chan struct{}), requests: make(chan roleRequest), completions: make(chan Event),
+		urgent: make(chan struct{}, 1), waiting: make(map[uint64]roleRequest)}
 	r.subs.fns = make(map[int]func(RoleChange))
 	r.machine = NewMachine(MachineOptions{Node: o.Node, Nodes: o.Nodes, Shared: o.Store.Shared(), Bound: r.timeoutTicks})
-	r.status.Store(&status{role: r.machine.Role()})
+	r.status.Store(&machineStatus{role: r.machine.Role()})
 	r.jobs.init(r)
 	o.Fence.OnRise(r.HigherEpoch)
 	return r, nil
@@ -200,7 +200,7 @@ func (r *Runner) Subscribe(fn func(RoleChange)) (cancel func()) {
 // promotion in progress runs to completion.
 func (r *Runner) Promote(ctx context.Context, o PromoteOptions, progress func(string)) (Result, error) {
 	id := r.lastID.Add(1)
-	rep, err := r.submit(ctx, request{id: id, event: PromoteRequested{ID: id, Options: o, Next: r.nextSyncSet(o), Nodes: r.o.Among()}}, progress)
+	rep, err := r.submit(ctx, roleRequest{id: id, event: PromoteRequested{ID: id, Options: o, Next: r.nextSyncSet(o), Nodes: r.o.Among()}}, progress)
 	if err != nil {
 		return Result{}, err
 	}
@@ -239,7 +239,7 @@ func (r *Runner) surveyAndDecide(ctx context.Context, o PromoteOptions) (Plan, S
 // immediately.
 func (r *Runner) Demote(ctx context.Context, reason string) error {
 	id := r.lastID.Add(1)
-	rep, err := r.submit(ctx, request{id: id, event: DemoteRequested{ID: id, Reason: reason}}, nil)
+	rep, err := r.submit(ctx, roleRequest{id: id, event: DemoteRequested{ID: id, Reason: reason}}, nil)
 	if err != nil {
 		return err
 	}
@@ -250,7 +250,7 @@ func (r *Runner) Demote(ctx context.Context, reason string) error {
 // error other than ErrFenced, this node is still active and writes resume.
 func (r *Runner) Switchover(ctx context.Context, to, reason string, progress func(string)) (wal.Epoch, error) {
 	id := r.lastID.Add(1)
-	rep, err := r.submit(ctx, request{id: id, event: SwitchoverRequested{ID: id, To: to, Reason: reason, Nodes: r.o.Among()}}, progress)
+	rep, err := r.submit(ctx, roleRequest{id: id, event: SwitchoverRequested{ID: id, To: to, Reason: reason, Nodes: r.o.Among()}}, progress)
 	if err != nil {
 		return 0, err
 	}
@@ -297,7 +297,7 @@ func (r *Runner) nextSyncSet(o PromoteOptions) wal.SyncSet {
 }
 
 // submit sends a request to the loop and waits for its report.
-func (r *Runner) submit(ctx context.Context, q request, progress func(string)) (Report, error) {
+func (r *Runner) submit(ctx context.Context, q roleRequest, progress func(string)) (Report, error) {
 	q.progress, q.reply = make(chan string, 16), make(chan Report, 1)
 	select {
 	case r.requests <- q:
@@ -313,7 +313,7 @@ func (r *Runner) submit(ctx context.Context, q request, progress func(string)) (
 				progress(text)
 			}
 		case rep := <-q.reply:
-			flushProgress(q.progress, progress)
+			drainProgressMessages(q.progress, progress)
 			return rep, nil
 		case <-ctx.Done():
 			return Report{}, fmt.Errorf("stopped waiting, but the request continues in the background: %w", ctx.Err())
@@ -321,8 +321,8 @@ func (r *Runner) submit(ctx context.Context, q request, progress func(string)) (
 	}
 }
 
-// flushProgress delivers the progress messages that were queued before the report.
-func flushProgress(messages chan string, progress func(string)) {
+// drainProgressMessages delivers the progress messages that were queued before the report.
+func drainProgressMessages(messages chan string, progress func(string)) {
 	for progress != nil {
 		select {
 		case text := <-messages:

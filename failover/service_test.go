@@ -50,7 +50,7 @@ func TestTakeOverUsesEachView(t *testing.T) {
 func TestLimitedCandidateGoesLast(t *testing.T) {
 	d := NewDetector(DetectorOptions{Node: "b", Nodes: []string{"b", "c"}})
 	limited, complete := pollOf(Beat{Node: "b", Priority: 9, Limited: true}), pollOf(Beat{Node: "c"})
-	if d.better(limited, complete) || !d.better(complete, limited) {
+	if d.isBetterCandidate(limited, complete) || !d.isBetterCandidate(complete, limited) {
 		t.Error("the limited candidate does not go last")
 	}
 }

@@ -153,8 +153,9 @@ type Plan struct {
 	Reasons   []string  `json:"reasons"`       // reasons for a refusal, or warnings
 	// Disputed lists the nodes that keep committed records which an earlier promotion left out.
 	Disputed []string `json:"disputed,omitempty"`
-	// Unverified holds the last epoch and committed LSN of each other log that ends in an epoch before
-	// Target's. The answers do not show whether Target contains those records; only its log does.
+	// Unverified holds the last epoch and committed LSN of each other log that ends in an epoch
+	// before Target's. The answers do not show whether Target contains those records; only its log
+	// does.
 	Unverified map[string]wal.Position `json:"-"`
 }
 

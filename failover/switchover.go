@@ -27,13 +27,13 @@ func (m *Machine) beginSwitchover(ev SwitchoverRequested) {
 	m.emit(PauseWrites{}, Tell{ID: s.id, Text: "writes are paused"}, Drain{Attempt: m.attempt, To: s.to})
 }
 
-func (m *Machine) drained(ev Drained) {
+func (m *Machine) onDrained(ev Drained) {
 	s := &m.switchover
-	if !m.expects(s.wait, stageDrain, ev.Attempt, ev) {
+	if !m.acceptCompletion(s.wait, stageDrain, ev.Attempt, ev) {
 		return
 	}
 	if ev.Err != nil {
-		m.switchoverFailed(fmt.Errorf("drain: %w", ev.Err))
+		m.failSwitchover(fmt.Errorf("drain: %w", ev.Err))
 		return
 	}
 	s.wait = pendingStage{stage: stageHandOver, attempt: ev.Attempt}
@@ -41,15 +41,15 @@ func (m *Machine) drained(ev Drained) {
 		HandOver{Attempt: ev.Attempt, To: s.to, At: ev.Position, Reason: s.reason})
 }
 
-// handedOver completes a switchover. It may run in any role, because the higher epoch may have been
-// seen first.
-func (m *Machine) handedOver(ev HandedOver) {
+// onHandedOver completes a switchover. It may run in any role, because the higher epoch may have
+// been seen first.
+func (m *Machine) onHandedOver(ev HandedOver) {
 	s := m.switchover
-	if !m.expects(s.wait, stageHandOver, ev.Attempt, ev) {
+	if !m.acceptCompletion(s.wait, stageHandOver, ev.Attempt, ev) {
 		return
 	}
 	if ev.Err != nil {
-		m.switchoverFailed(fmt.Errorf("hand-over to %s: %w", s.to, ev.Err))
+		m.failSwitchover(fmt.Errorf("hand-over to %s: %w", s.to, ev.Err))
 		return
 	}
 	m.switchover = switchover{}
@@ -64,9 +64,9 @@ func (m *Machine) handedOver(ev HandedOver) {
 	}
 }
 
-// switchoverFailed resumes writes if this node still holds its epoch. The target may still be
+// failSwitchover resumes writes if this node still holds its epoch. The target may still be
 // promoting itself. Like any promotion, that fences this node if it succeeds (R4).
-func (m *Machine) switchoverFailed(err error) {
+func (m *Machine) failSwitchover(err error) {
 	s := m.switchover
 	m.switchover = switchover{}
 	m.emit(Cancel{Attempt: s.wait.attempt})
@@ -78,9 +78,9 @@ func (m *Machine) switchoverFailed(err error) {
 	m.emit(Report{ID: s.id, Err: err})
 }
 
-// endSwitchover cancels any switchover in progress and returns its report for the caller to fill
+// cancelSwitchover cancels any switchover in progress and returns its report for the caller to fill
 // in.
-func (m *Machine) endSwitchover() []Report {
+func (m *Machine) cancelSwitchover() []Report {
 	s := m.switchover
 	if s.wait.stage == stageNone {
 		return nil

@@ -79,7 +79,7 @@ func (o *TakeoverForecast) Stuck() bool { return o != nil && o.Meant && len(o.He
 // not, why (R18). It grants nothing; a real failover repeats every check.
 func TakeOver(p TakeoverInput) TakeoverForecast {
 	q := newTakeoverEval(p)
-	o := TakeoverForecast{Meant: p.Meant(), Mismatches: p.mismatches()}
+	o := TakeoverForecast{Meant: p.Meant(), Mismatches: p.serviceMismatches()}
 	if why := q.tokenBlocker(); why != "" {
 		o.Why = []string{why}
 		return o
@@ -107,24 +107,24 @@ func TakeOver(p TakeoverInput) TakeoverForecast {
 	if len(o.Heirs) > 0 {
 		o.Why = nil
 	}
-	usable := slices.DeleteFunc(slices.Clone(o.Heirs), func(n string) bool { return p.lacks(n, p.Without) != "" })
+	usable := slices.DeleteFunc(slices.Clone(o.Heirs), func(n string) bool { return p.describeServiceGap(n, p.Without) != "" })
 	o.Heirs = slices.Concat(usable, without(o.Heirs, usable))
 	return o
 }
 
-// mismatches compares the Service of each standby with the active's. It looks both ways, because
-// the node with the lesser one may have become the active already.
-func (p *TakeoverInput) mismatches() (all []string) {
+// serviceMismatches compares the Service of each standby with the active's. It looks both ways,
+// because the node with the lesser one may have become the active already.
+func (p *TakeoverInput) serviceMismatches() (all []string) {
 	for _, n := range p.Nodes {
-		if text := cmp.Or(p.lacks(n, p.Without), p.lacks(p.Without, n)); text != "" {
+		if text := cmp.Or(p.describeServiceGap(n, p.Without), p.describeServiceGap(p.Without, n)); text != "" {
 			all = append(all, text)
 		}
 	}
 	return all
 }
 
-// lacks describes what node lacks of the Service of other, "" if nothing.
-func (p *TakeoverInput) lacks(node, other string) string {
+// describeServiceGap describes what node lacks of the Service of other, "" if nothing.
+func (p *TakeoverInput) describeServiceGap(node, other string) string {
 	parts := p.Stands[node].Service.Lacks(p.Stands[other].Service)
 	if len(parts) == 0 {
 		return ""
@@ -288,7 +288,7 @@ func (q *takeoverEval) autoFailoverBlocker(node string) string {
 
 // electionBlocker returns the reason why the other voters would not elect node, or "".
 func (q *takeoverEval) electionBlocker(node string) string {
-	objects := func(v string) ineligibleReason { return q.eligibility(v).checkSupport(q.Stands[node].Lagged) }
+	objects := func(v string) ineligibleReason { return q.eligibility(v).checkVoteSupport(q.Stands[node].Lagged) }
 	voters := q.voters()
 	if s := q.Stands[node]; len(s.Nodes) > 0 { // the candidate counts the votes by its own view
 		voters = slices.Concat(s.Nodes, s.Witnesses)

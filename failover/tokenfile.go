@@ -19,10 +19,10 @@ import (
 	"repld/internal/base/strictjson"
 )
 
-// link stores rec under its revision's name, and returns false if the name is taken. The content is
-// synced before the name appears, and the name before link returns. A failed link or directory
-// sync, or a failed write to the node's own disk, fails the store permanently (R10).
-func (s *FileStore) link(rec Record) (bool, error) {
+// createRevision stores rec under its revision's name, and returns false if the name is taken. The
+// content is synced before the name appears, and the name before link returns. A failed link or
+// directory sync, or a failed write to the node's own disk, fails the store permanently (R10).
+func (s *FileStore) createRevision(rec Record) (bool, error) {
 	doc, err := json.Marshal(rec)
 	if err != nil || len(doc) > maxTokenSize-envelopeHeaderSize {
 		return false, fmt.Errorf("token: %w: record of %d bytes: %w", ErrInvalid, len(doc), err)
@@ -70,7 +70,7 @@ func (s *FileStore) sameFile(a, b string) bool {
 
 // prune removes old revisions. Errors are only logged.
 func (s *FileStore) prune(newest uint64) {
-	revs, err := s.list()
+	revs, err := s.listRevisions()
 	if err != nil {
 		s.o.Logger.Warn("cannot prune token files", "err", err)
 		return
@@ -85,8 +85,8 @@ func (s *FileStore) prune(newest uint64) {
 	}
 }
 
-// list returns the revisions in ascending order. It ignores unrelated files.
-func (s *FileStore) list() ([]uint64, error) {
+// listRevisions returns the revisions in ascending order. It ignores unrelated files.
+func (s *FileStore) listRevisions() ([]uint64, error) {
 	names, err := s.o.FS.List(s.o.Dir)
 	if err != nil {
 		return nil, err

@@ -19,10 +19,10 @@ func (d *Detector) ownPoll() Poll {
 	return c
 }
 
-// better reports whether x is a better candidate than y. The criteria are, in order: hot rather
-// than lagged, free disk space, the last active's Service, a healthy application, not far behind,
-// the preferred zone, higher priority, and name.
-func (d *Detector) better(x, y Poll) bool {
+// isBetterCandidate reports whether x is a better candidate than y. The criteria are, in order: hot
+// rather than lagged, free disk space, the last active's Service, a healthy application, not far
+// behind, the preferred zone, higher priority, and name.
+func (d *Detector) isBetterCandidate(x, y Poll) bool {
 	no := func(b bool) int {
 		if b {
 			return 1
@@ -42,7 +42,7 @@ func (d *Detector) better(x, y Poll) bool {
 	) < 0
 }
 
-func (d *Detector) poll() {
+func (d *Detector) requestVotes() {
 	e := &d.election
 	e.round++
 	e.polling, e.polledAt, e.votes = true, d.now, map[string]Vote{}
@@ -85,15 +85,15 @@ func (d *Detector) countVotes() {
 		d.waitReason = ""
 		d.emit(Promote{Vacant: d.vacantSince, Reason: fmt.Sprintf("automatic, supported by %d of %d voters: %s", t.support, len(t.voters)+1, d.vacancyReason)})
 	case t.support+open < t.quorum(), open == 0:
-		d.pollFailed(cmp.Or(reason, noMajority), wait)
+		d.schedulePollRetry(cmp.Or(reason, noMajority), wait)
 	}
 }
 
 const noMajority = "no majority of the voters answered"
 
-// pollFailed schedules an early retry, because the active may soon time out on the other voters
-// too. A nonzero wait caps the delay.
-func (d *Detector) pollFailed(reason string, wait Mono) {
+// schedulePollRetry schedules an early retry, because the active may soon time out on the other
+// voters too. A nonzero wait caps the delay.
+func (d *Detector) schedulePollRetry(reason string, wait Mono) {
 	e := &d.election
 	e.polling = false
 	e.fails++
@@ -120,7 +120,7 @@ func (d *Detector) onPromotionResult(err error) {
 // Judge returns this node's vote in another node's poll. The vote grants nothing.
 func (d *Detector) Judge(p Poll) Vote {
 	no := func(format string, args ...any) Vote { return Vote{Reason: fmt.Sprintf(format, args...)} }
-	against := d.eligibility().checkSupport(p.Lagged)
+	against := d.eligibility().checkVoteSupport(p.Lagged)
 	switch {
 	case against == reasonPaused:
 		return no("paused for maintenance: %s", d.self.Paused.Reason)
@@ -146,7 +146,7 @@ func (d *Detector) Judge(p Poll) Vote {
 	if against == reasonHotStandby {
 		return no("it is a hot standby, the candidate a lagged one")
 	}
-	if e := d.election; (e.polling || e.promoting) && d.better(d.ownPoll(), p) {
+	if e := d.election; (e.polling || e.promoting) && d.isBetterCandidate(d.ownPoll(), p) {
 		return no("it is a candidate itself")
 	}
 	if s := d.supported; s.candidate != p.Candidate && d.now < s.until {

@@ -32,11 +32,11 @@ func (st *senderStream) handleMessage(t msgType, b []byte) error {
 		return st.handleAck(a)
 	case msgReady:
 		// Handled on this goroutine, because acks may follow immediately.
-		m, err := decodeJSON[ready](b)
+		m, err := decodeJSON[readyResponse](b)
 		if err != nil {
 			return err
 		}
-		act, err := st.advance(func(p *Progress) (Action, error) { return p.Ready(m.At) })
+		act, err := st.applyProgressEvent(func(p *Progress) (Action, error) { return p.Ready(m.At) })
 		if err != nil {
 			return err
 		}

@@ -44,7 +44,7 @@ func (m *Mesh) checkProcessID(info PeerInfo, dialed time.Time) error {
 	if !dialed.IsZero() {
 		p.markSeenAtAddress(info.Run)
 	}
-	if old := p.current(); old != nil && old.peer.Incarnation == info.Incarnation && old.peer.Run != "" && old.peer.Run != info.Run {
+	if old := p.currentSession(); old != nil && old.peer.Incarnation == info.Incarnation && old.peer.Run != "" && old.peer.Run != info.Run {
 		if old.alive(m.o.HandshakeTimeout * 2 / 3) {
 			// A little less than the peer's handshake timeout.
 			p.banClone(info.Run, cloneBanDuration)
@@ -59,13 +59,13 @@ func (m *Mesh) checkProcessID(info PeerInfo, dialed time.Time) error {
 	if !p.isClone(info.Run) {
 		return nil
 	}
-	return refusal(RefuseTwin, "two processes claim to be node %s with incarnation %s: a data directory was copied; stop the wrong one and empty its directory", info.Node, info.Incarnation)
+	return handshakeErrorf(RefuseTwin, "two processes claim to be node %s with incarnation %s: a data directory was copied; stop the wrong one and empty its directory", info.Node, info.Incarnation)
 }
 
 // probePeerAddress checks, once per session, which process answers at the address of a cloned peer.
 // Existing links cannot show that, because they may be older than the session.
 func (m *Mesh) probePeerAddress(ctx context.Context, p *peerState) {
-	if s := p.current(); s != nil && !s.cloneProbed.Swap(true) {
+	if s := p.currentSession(); s != nil && !s.cloneProbed.Swap(true) {
 		m.running.Go(func() { m.ReachAt(ctx, p.Name, p.paths()[:1], m.o.HandshakeTimeout) })
 	}
 }

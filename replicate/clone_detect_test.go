@@ -113,7 +113,7 @@ func TestLateResponseIsNotAClone(t *testing.T) {
 	_, _, err := dialAs(t, n, "b", 1, "started again")
 	must(t, err)
 	waitConnected(t, b, "a")
-	ended := b.peer("a").current().peer
+	ended := b.peer("a").currentSession().peer
 	ended.Run = "ended"
 	checkRefusal(t, b.checkProcessID(ended, asked), RefuseTwin, "two processes claim to be node a")
 	if b.peer("a").isClone("started again") {

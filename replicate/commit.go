@@ -106,7 +106,7 @@ func (r *CommitRule) SetRule(next wal.SyncSet) error {
 	if next.Version <= r.set.Version {
 		return fmt.Errorf("sync set version %d is not above %d", next.Version, r.set.Version)
 	}
-	if next.K < 0 || next.K > r.size(next) {
+	if next.K < 0 || next.K > r.countOtherMembers(next) {
 		return fmt.Errorf("sync set %v can never be met by standbys of %s", next, r.self)
 	}
 	n := cloneSet(next)
@@ -128,7 +128,7 @@ func (r *CommitRule) Recorded() bool {
 		return false
 	}
 	n := 0
-	for _, m := range r.members(r.set) {
+	for _, m := range r.otherMembers(r.set) {
 		if r.acks[m].sync >= r.next.Version {
 			n++
 		}
@@ -182,7 +182,7 @@ func (r *CommitRule) quorumLSN(set wal.SyncSet, version uint64) wal.LSN {
 		return ^wal.LSN(0)
 	}
 	lsns := r.scratch[:0]
-	for _, m := range r.members(set) {
+	for _, m := range r.otherMembers(set) {
 		if a, ok := r.acks[m]; ok && a.sync >= version {
 			lsns = append(lsns, a.lsn)
 		}
@@ -195,8 +195,8 @@ func (r *CommitRule) quorumLSN(set wal.SyncSet, version uint64) wal.LSN {
 	return lsns[len(lsns)-set.K]
 }
 
-// members yields each member of set once, excluding this node.
-func (r *CommitRule) members(set wal.SyncSet) func(func(int, string) bool) {
+// otherMembers yields each member of set once, excluding this node.
+func (r *CommitRule) otherMembers(set wal.SyncSet) func(func(int, string) bool) {
 	return func(yield func(int, string) bool) {
 		for i, m := range set.Members {
 			if m != r.self && !slices.Contains(set.Members[:i], m) && !yield(i, m) {
@@ -206,8 +206,8 @@ func (r *CommitRule) members(set wal.SyncSet) func(func(int, string) bool) {
 	}
 }
 
-func (r *CommitRule) size(set wal.SyncSet) (n int) {
-	for range r.members(set) {
+func (r *CommitRule) countOtherMembers(set wal.SyncSet) (n int) {
+	for range r.otherMembers(set) {
 		n++
 	}
 	return n

@@ -16,7 +16,7 @@ import (
 func (m *Mesh) keepConnected(ctx context.Context, p *peerState) {
 	failures := 0
 	for ctx.Err() == nil {
-		if s := p.current(); s != nil { // it may have dialed us
+		if s := p.currentSession(); s != nil { // it may have dialed us
 			select {
 			case <-s.done:
 			case <-ctx.Done():
@@ -105,9 +105,9 @@ func (m *Mesh) pause(ctx context.Context, d time.Duration) bool {
 // accept accepts inbound connections until ctx is done.
 func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 	g := connlimit.New(connlimit.Options{Max: m.o.MaxHandshakes, WaitWhenFull: true, OnEvict: func(out net.Conn, err error) {
-		if m.logFilter.allowEvery("\x00flood", connlimit.Host(out), unknownHostLogInterval) {
-			m.log.Warn("too many unauthenticated peer connections, closing the oldest", "limit", m.o.MaxHandshakes, "host", connlimit.Host(out))
-			m.o.OnRefused("", remote(out), err)
+		if m.logFilter.allowEvery("\x00flood", connlimit.RemoteHost(out), unknownHostLogInterval) {
+			m.log.Warn("too many unauthenticated peer connections, closing the oldest", "limit", m.o.MaxHandshakes, "host", connlimit.RemoteHost(out))
+			m.o.OnRefused("", remoteAddr(out), err)
 		}
 	}})
 	for failures := 0; ; {
@@ -130,14 +130,14 @@ func (m *Mesh) accept(ctx context.Context, l net.Listener) {
 		}
 		failures = 0
 		c = tuned(c)
-		if g.Enter(ctx, c, nil) != nil {
+		if g.Admit(ctx, c, nil) != nil {
 			// A flood of connections must not become a flood of goroutines.
 			_ = c.Close()
 			return
 		}
 		m.running.Go(func() {
 			s := m.handleInbound(ctx, g, c)
-			g.Leave(c)
+			g.Release(c)
 			if s != nil {
 				_ = m.runSession(ctx, s)
 			}
@@ -180,11 +180,11 @@ func (m *Mesh) handleInbound(ctx context.Context, g *connlimit.Limiter, c net.Co
 			m.probePeerAddress(ctx, p)
 		}
 	} else {
-		about, every = m.logFilter.unknownHostKey(connlimit.Host(c)), unknownHostLogInterval
+		about, every = m.logFilter.unknownHostKey(connlimit.RemoteHost(c)), unknownHostLogInterval
 	}
 	if (errors.Is(err, ErrRefused) || errors.Is(err, errUnauthenticated)) && ctx.Err() == nil && m.logFilter.allowEvery(about, errorWithoutAddr(err), every) {
-		m.log.Warn("inbound peer handshake failed", "peer", info.Node, "addr", remote(c), "err", err)
-		m.o.OnRefused(info.Node, remote(c), err)
+		m.log.Warn("inbound peer handshake failed", "peer", info.Node, "addr", remoteAddr(c), "err", err)
+		m.o.OnRefused(info.Node, remoteAddr(c), err)
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ type TCPStats struct {
 // Wire returns the TCP statistics of the session with peer, or zero if there is no session.
 func (m *Mesh) Wire(peer string) TCPStats {
 	if p := m.peer(peer); p != nil {
-		if s := p.current(); s != nil {
+		if s := p.currentSession(); s != nil {
 			return wireOf(s.conn)
 		}
 	}

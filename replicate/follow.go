@@ -9,9 +9,9 @@ import (
 	"repld/wal"
 )
 
-// hello sends the hello message and handles the response. The sender's epoch is persisted before
-// anything else is sent (R3).
-func (f *receiverStream) hello() error {
+// exchangeHello sends the hello message and handles the response. The sender's epoch is persisted
+// before anything else is sent (R3).
+func (f *receiverStream) exchangeHello() error {
 	log := f.o.Log
 	h := hello{
 		Group: f.o.Group, Node: f.o.Node, Epoch: f.o.Fence.Epoch(), Start: log.Start(), End: log.End(),
@@ -111,18 +111,18 @@ func (f *receiverStream) handleFrame(b []byte) error {
 	if t, n, ok := f.in.peekBuffered(); ok && t == msgFrame && f.batchBytes+n <= f.o.BatchBytes {
 		return nil
 	}
-	return f.append()
+	return f.appendAndAck()
 }
 
-// append makes the batch durable and acks it. The epoch was checked when the last frame was
+// appendAndAck makes the batch durable and acks it. The epoch was checked when the last frame was
 // received (R4), and is checked again before the ack; see Receiver.Run.
-func (f *receiverStream) append() error {
+func (f *receiverStream) appendAndAck() error {
 	last := f.batch[len(f.batch)-1]
 	end, err := f.o.Log.AppendFrames(f.batch)
 	clear(f.batch)
 	f.batch, f.batchBytes = f.batch[:0], 0
 	if err != nil {
-		return f.appendError(err)
+		return f.classifyAppendError(err)
 	}
 	failpoint.Hit(failpoint.BeforeAck)
 	f.known = end.LSN
@@ -133,9 +133,9 @@ func (f *receiverStream) append() error {
 	return f.reportProgress(last.Committed, last.Time)
 }
 
-// appendError distinguishes protocol errors from local failures. A correct sender never sends
-// frames that do not continue our log.
-func (f *receiverStream) appendError(err error) error {
+// classifyAppendError distinguishes protocol errors from local failures. A correct sender never
+// sends frames that do not continue our log.
+func (f *receiverStream) classifyAppendError(err error) error {
 	for _, bad := range []error{wal.ErrGap, wal.ErrDiverged, wal.ErrStaleEpoch, wal.ErrCorrupt, wal.ErrTooLarge} {
 		if errors.Is(err, bad) {
 			return fmt.Errorf("%w: frames from %s: %w", ErrProtocol, f.source, err)
@@ -232,7 +232,7 @@ func (f *receiverStream) handleHeartbeat(b []byte) error {
 
 // handleSyncSet persists a new sync set before the next ack reports its version (R6).
 func (f *receiverStream) handleSyncSet(b []byte) error {
-	n, err := decodeJSON[syncNotice](b)
+	n, err := decodeJSON[syncSetNotice](b)
 	if err != nil {
 		return err
 	}

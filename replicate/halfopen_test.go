@@ -84,7 +84,7 @@ func TestHalfOpenIsNoticed(t *testing.T) {
 
 				time.Sleep(time.Hour) // stay idle, on the fake clock
 				if sa.mux.IsClosed() || sb.mux.IsClosed() {
-					t.Fatalf("the idle session ended: %v, %v", sa.reason(), sb.reason())
+					t.Fatalf("the idle session ended: %v, %v", sa.closeReason(), sb.closeReason())
 				}
 				began := time.Now()
 				cut(ca, cb)

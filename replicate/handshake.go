@@ -11,7 +11,7 @@ import (
 // dialerHandshake performs the dialer's side of the handshake on c. It sets its own deadline and
 // clears it on return. kind is the link kind, or "" for a session.
 func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
-	defer m.deadline(c)()
+	defer m.setHandshakeDeadline(c)()
 	began, first := time.Now(), m.preface(cmp.Or(to, "?"))
 	first.Link = kind
 	if err := writePreface(c, first); err != nil {
@@ -19,7 +19,7 @@ func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 	}
 	p, err := readPreface(c)
 	if err != nil {
-		return PeerInfo{}, m.refuse(c, to, err)
+		return PeerInfo{}, m.refuseHandshake(c, to, err)
 	}
 	if p.Code != "" {
 		return PeerInfo{}, &HandshakeError{Code: p.Code, Message: p.Refuse, Remote: true}
@@ -32,7 +32,7 @@ func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 		err = m.checkIDs(&info, p, began)
 	}
 	if err != nil {
-		return info, m.refuse(c, to, err)
+		return info, m.refuseHandshake(c, to, err)
 	}
 	if err := writePreface(c, m.versionedPreface(to, info.Version)); err != nil || info.Version < 3 {
 		return info, err
@@ -42,10 +42,10 @@ func (m *Mesh) dialerHandshake(c net.Conn, to, kind string) (PeerInfo, error) {
 
 // acceptorHandshake performs the acceptor's side of the handshake on c.
 func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
-	defer m.deadline(c)()
+	defer m.setHandshakeDeadline(c)()
 	p, err := readPreface(c)
 	if err != nil {
-		return PeerInfo{}, m.refuse(c, "?", err)
+		return PeerInfo{}, m.refuseHandshake(c, "?", err)
 	}
 	if p.Code != "" { // a refusal, although we have not sent anything yet
 		return PeerInfo{}, &HandshakeError{Code: p.Code, Message: p.Refuse, Remote: true}
@@ -55,23 +55,23 @@ func (m *Mesh) acceptorHandshake(c net.Conn) (PeerInfo, error) {
 	}
 	info, err := m.checkPeer(p, "", c)
 	if err != nil {
-		return info, m.refuse(c, p.Node, err)
+		return info, m.refuseHandshake(c, p.Node, err)
 	}
 	if err := writePreface(c, m.versionedPreface(p.Node, info.Version)); err != nil {
 		return info, err
 	}
 	agreed, err := readPreface(c)
 	if err != nil {
-		return info, m.refuse(c, p.Node, err)
+		return info, m.refuseHandshake(c, p.Node, err)
 	}
 	if agreed.Code != "" {
 		return info, &HandshakeError{Code: agreed.Code, Message: agreed.Refuse, Remote: true}
 	}
 	if info.Version < 3 {
-		return info, m.judgeHistory(info.Node, agreed)
+		return info, m.checkSameHistory(info.Node, agreed)
 	}
 	if err := m.checkIDs(&info, agreed, time.Time{}); err != nil {
-		return info, m.refuse(c, p.Node, err)
+		return info, m.refuseHandshake(c, p.Node, err)
 	}
 	return info, writePreface(c, m.preface(p.Node))
 }
@@ -85,7 +85,7 @@ func (m *Mesh) readFinalPreface(c net.Conn) error {
 	return err
 }
 
-func (m *Mesh) deadline(c net.Conn) (clear func()) {
+func (m *Mesh) setHandshakeDeadline(c net.Conn) (clear func()) {
 	_ = c.SetDeadline(time.Now().Add(m.o.HandshakeTimeout))
 	return func() { _ = c.SetDeadline(time.Time{}) }
 }
@@ -109,9 +109,9 @@ func (m *Mesh) versionedPreface(to string, version int) preface {
 	return p
 }
 
-// refuse sends the reason for a refusal to the peer, so that both sides log the same message. It
-// returns err.
-func (m *Mesh) refuse(c net.Conn, to string, err error) error {
+// refuseHandshake sends the reason for a refusal to the peer, so that both sides log the same
+// message. It returns err.
+func (m *Mesh) refuseHandshake(c net.Conn, to string, err error) error {
 	var h *HandshakeError
 	if !errors.As(err, &h) {
 		return err
@@ -128,34 +128,34 @@ func (m *Mesh) refuse(c net.Conn, to string, err error) error {
 // checkPeer validates the peer's preface. want is the name that we dialed, or "" for an inbound
 // connection.
 func (m *Mesh) checkPeer(p preface, want string, c net.Conn) (PeerInfo, error) {
-	info := PeerInfo{Node: p.Node, Incarnation: p.Incarnation, Version: min(p.Version, m.o.Version), Remote: remote(c), Link: p.Link}
+	info := PeerInfo{Node: p.Node, Incarnation: p.Incarnation, Version: min(p.Version, m.o.Version), Remote: remoteAddr(c), Link: p.Link}
 	own, known := hex.EncodeToString(m.o.Incarnation[:]), m.peer(p.Node)
 	if err := m.authenticate(c, p); err != nil {
 		return info, err
 	}
 	switch {
 	case info.Version < p.MinVersion || info.Version < m.o.MinVersion:
-		return info, refusal(RefuseVersion, "node %s speaks protocol versions %d to %d, but node %s speaks %d to %d",
+		return info, handshakeErrorf(RefuseVersion, "node %s speaks protocol versions %d to %d, but node %s speaks %d to %d",
 			p.Node, p.MinVersion, p.Version, m.o.Node, m.o.MinVersion, m.o.Version)
 	case info.Version < m.requiredVersion(p.Node):
-		return info, refusal(RefuseVersion, "node %s speaks protocol version %d, but the cluster's data now requires version %d: upgrade repld on that node", p.Node, info.Version, m.requiredVersion(p.Node))
+		return info, handshakeErrorf(RefuseVersion, "node %s speaks protocol version %d, but the cluster's data now requires version %d: upgrade repld on that node", p.Node, info.Version, m.requiredVersion(p.Node))
 	case p.Node == m.o.Node:
-		return info, refusal(RefuseNode, "both nodes are named %s", p.Node)
+		return info, handshakeErrorf(RefuseNode, "both nodes are named %s", p.Node)
 	case want != "" && p.Node != want:
-		return info, refusal(RefuseNode, "node %s answers where node %s was expected", p.Node, want)
+		return info, handshakeErrorf(RefuseNode, "node %s answers where node %s was expected", p.Node, want)
 	case p.To != m.o.Node:
-		return info, refusal(RefuseNode, "node %s tried to connect to node %s, but this is node %s", p.Node, p.To, m.o.Node)
+		return info, handshakeErrorf(RefuseNode, "node %s tried to connect to node %s, but this is node %s", p.Node, p.To, m.o.Node)
 	case known == nil:
 		if err := m.o.Admit(p.Node, p.Incarnation); err != nil { // a former member
 			return info, err
 		}
-		return info, refusal(RefuseNode, "node %s is not in the peer list of node %s", p.Node, m.o.Node)
+		return info, handshakeErrorf(RefuseNode, "node %s is not in the peer list of node %s", p.Node, m.o.Node)
 	case p.Incarnation == own:
-		return info, refusal(RefuseIncarnation, "nodes %s and %s have the same incarnation %s: a data directory was copied", p.Node, m.o.Node, own)
+		return info, handshakeErrorf(RefuseIncarnation, "nodes %s and %s have the same incarnation %s: a data directory was copied", p.Node, m.o.Node, own)
 	}
-	if old := known.current(); old != nil && old.peer.Incarnation != p.Incarnation {
+	if old := known.currentSession(); old != nil && old.peer.Incarnation != p.Incarnation {
 		if old.alive(m.o.HandshakeTimeout / 3) {
-			return info, refusal(RefuseIncarnation, "node %s is connected with incarnation %s already, this is incarnation %s",
+			return info, handshakeErrorf(RefuseIncarnation, "node %s is connected with incarnation %s already, this is incarnation %s",
 				p.Node, old.peer.Incarnation, p.Incarnation)
 		}
 		old.close(errors.New("the session was dead, and the node reconnected with a new incarnation"))
@@ -165,7 +165,7 @@ func (m *Mesh) checkPeer(p preface, want string, c net.Conn) (PeerInfo, error) {
 		if errors.As(err, &own) {
 			return info, own
 		}
-		return info, refusal(RefuseIncarnation, "%v", err)
+		return info, handshakeErrorf(RefuseIncarnation, "%v", err)
 	}
 	return info, nil
 }
@@ -174,11 +174,11 @@ func (m *Mesh) checkPeer(p preface, want string, c net.Conn) (PeerInfo, error) {
 func (m *Mesh) authenticate(c net.Conn, p preface) error {
 	if m.o.Authenticate != nil {
 		if err := m.o.Authenticate(c, p.Node); err != nil {
-			return refusal(RefuseCertificate, "node %s failed to authenticate as node %s: %v", p.Node, p.Node, err)
+			return handshakeErrorf(RefuseCertificate, "node %s failed to authenticate as node %s: %v", p.Node, p.Node, err)
 		}
 	}
 	if p.Cluster != m.o.Cluster {
-		return refusal(RefuseCluster, "node %s belongs to cluster %q, but node %s belongs to cluster %q", p.Node, p.Cluster, m.o.Node, m.o.Cluster)
+		return handshakeErrorf(RefuseCluster, "node %s belongs to cluster %q, but node %s belongs to cluster %q", p.Node, p.Cluster, m.o.Node, m.o.Cluster)
 	}
 	return nil
 }
@@ -186,29 +186,29 @@ func (m *Mesh) authenticate(c net.Conn, p preface) error {
 // checkIDs checks the peer's cluster ID and run ID, which it sends only once it knows that we
 // support them.
 func (m *Mesh) checkIDs(info *PeerInfo, p preface, dialed time.Time) error {
-	if err := m.judgeHistory(info.Node, p); err != nil {
+	if err := m.checkSameHistory(info.Node, p); err != nil {
 		return err
 	}
 	info.Run = p.Run
 	return m.checkProcessID(*info, dialed)
 }
 
-// judgeHistory refuses a node of another history (R23).
-func (m *Mesh) judgeHistory(node string, p preface) error {
+// checkSameHistory refuses a node of another history (R23).
+func (m *Mesh) checkSameHistory(node string, p preface) error {
 	if m.o.AdmitHistory != nil {
 		err := m.o.AdmitHistory(node, p.ClusterID, p.History)
 		if err != nil && !errors.Is(err, ErrRefused) {
-			return refusal(RefuseCluster, "%v", err)
+			return handshakeErrorf(RefuseCluster, "%v", err)
 		}
 		return err
 	}
 	if own := m.o.ClusterID(); own != "" && p.ClusterID != "" && p.ClusterID != own {
-		return refusal(RefuseCluster, "nodes %s and %s belong to two clusters that are both named %s (IDs %s and %s): one of them was initialized again; empty the data directories of the unwanted cluster", p.Node, m.o.Node, m.o.Cluster, p.ClusterID, own)
+		return handshakeErrorf(RefuseCluster, "nodes %s and %s belong to two clusters that are both named %s (IDs %s and %s): one of them was initialized again; empty the data directories of the unwanted cluster", p.Node, m.o.Node, m.o.Cluster, p.ClusterID, own)
 	}
 	return nil
 }
 
-func remote(c net.Conn) string {
+func remoteAddr(c net.Conn) string {
 	if a := c.RemoteAddr(); a != nil {
 		return a.String()
 	}

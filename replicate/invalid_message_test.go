@@ -40,7 +40,7 @@ func (s *scriptedSender) joined() {
 
 func (s *scriptedSender) streaming() {
 	s.joined()
-	s.send(msgBegin, begin{})
+	s.send(msgBegin, beginNotice{})
 	s.expect(msgReady)
 	s.expect(msgAck)
 }
@@ -60,7 +60,7 @@ func TestReceiverRejectsInvalidMessages(t *testing.T) {
 		want error
 		end  wal.LSN
 	}{
-		"no welcome": {func(s *scriptedSender) { s.expect(msgHello); s.send(msgBegin, begin{}) }, ErrProtocol, 0},
+		"no welcome": {func(s *scriptedSender) { s.expect(msgHello); s.send(msgBegin, beginNotice{}) }, ErrProtocol, 0},
 		"not the holder": {func(s *scriptedSender) {
 			s.expect(msgHello)
 			s.send(msgWelcome, welcome{Node: "a", Epoch: 2, Holder: "c"})
@@ -77,16 +77,16 @@ func TestReceiverRejectsInvalidMessages(t *testing.T) {
 			s.expect(msgReject)
 		}, ErrStale, 0},
 		"frame before begin":       {func(s *scriptedSender) { s.joined(); s.frame(good) }, ErrProtocol, 0},
-		"begin at a strange place": {func(s *scriptedSender) { s.joined(); s.send(msgBegin, begin{From: wal.Position{Hash: 3}}) }, ErrProtocol, 0},
-		"begin beyond our end":     {func(s *scriptedSender) { s.joined(); s.send(msgBegin, begin{From: wal.Position{LSN: 7}}) }, ErrProtocol, 0},
+		"begin at a strange place": {func(s *scriptedSender) { s.joined(); s.send(msgBegin, beginNotice{From: wal.Position{Hash: 3}}) }, ErrProtocol, 0},
+		"begin beyond our end":     {func(s *scriptedSender) { s.joined(); s.send(msgBegin, beginNotice{From: wal.Position{LSN: 7}}) }, ErrProtocol, 0},
 		"file without manifest":    {func(s *scriptedSender) { s.joined(); s.send(msgFile, fileHeader{Name: "x"}) }, ErrProtocol, 0},
-		"bad manifest":             {func(s *scriptedSender) { s.joined(); s.send(msgManifest, ready{}) }, ErrProtocol, 0},
+		"bad manifest":             {func(s *scriptedSender) { s.joined(); s.send(msgManifest, readyResponse{}) }, ErrProtocol, 0},
 		"heartbeat of another epoch": {func(s *scriptedSender) {
 			s.streaming()
 			_ = s.w.put(msgHeartbeat, heartbeat{Epoch: 1}.encode(nil))
 			_ = s.w.flush()
 		}, ErrProtocol, 0},
-		"sync set of another epoch": {func(s *scriptedSender) { s.streaming(); s.send(msgSync, syncNotice{Epoch: 3}) }, ErrProtocol, 0},
+		"sync set of another epoch": {func(s *scriptedSender) { s.streaming(); s.send(msgSync, syncSetNotice{Epoch: 3}) }, ErrProtocol, 0},
 		"frame of a newer epoch":    {func(s *scriptedSender) { s.streaming(); s.frame(frame(3, wal.Position{})) }, ErrProtocol, 0},
 		"frame with a gap": {func(s *scriptedSender) {
 			s.streaming()
@@ -159,7 +159,7 @@ func TestCommittedIsIgnoredBeforeBegin(t *testing.T) {
 	if c := b.committed.Load(); c != 0 {
 		t.Fatalf("told that %d is committed", c)
 	}
-	s.send(msgBegin, begin{From: mustPosition(t, b.log, 4)})
+	s.send(msgBegin, beginNotice{From: mustPosition(t, b.log, 4)})
 	s.expect(msgReady)
 	s.expect(msgAck)
 	must(t, s.w.put(msgHeartbeat, heartbeat{Epoch: 2, Committed: 8, End: 9}.encode(nil)))

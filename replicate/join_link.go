@@ -16,13 +16,13 @@ func (m *Mesh) DialJoin(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 func (m *Mesh) acceptJoin(c net.Conn, p preface) (PeerInfo, error) {
-	info := PeerInfo{Node: p.Node, Remote: remote(c), Link: LinkJoin}
+	info := PeerInfo{Node: p.Node, Remote: remoteAddr(c), Link: LinkJoin}
 	err := m.authenticate(c, p)
 	if err == nil && (m.peer(p.Node) == nil || m.o.Admit(p.Node, p.Incarnation) != nil) {
-		err = refusal(RefuseNode, "node %s is not a member of the cluster yet; run replctl node add %[1]s --addr HOST:PORT", p.Node)
+		err = handshakeErrorf(RefuseNode, "node %s is not a member of the cluster yet; run replctl node add %[1]s --addr HOST:PORT", p.Node)
 	}
 	if err != nil {
-		return info, m.refuse(c, p.Node, err)
+		return info, m.refuseHandshake(c, p.Node, err)
 	}
 	return info, writePreface(c, m.preface(p.Node))
 }

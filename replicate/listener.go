@@ -22,7 +22,7 @@ const acceptBacklog = 64
 // exceed the backlog are closed.
 func (m *Mesh) Listener(kind string) net.Listener {
 	l := &streamListener{m: m, kind: kind, ch: make(chan *Stream, acceptBacklog), done: make(chan struct{})}
-	m.handle(kind, l.offer)
+	m.setStreamHandler(kind, l.offer)
 	return l
 }
 

@@ -93,13 +93,13 @@ func NewMesh(o MeshOptions) (*Mesh, error) {
 // Handle registers fn for inbound streams of a kind; a later call replaces it. fn runs in its own
 // goroutine; s is a *Stream, closed when fn returns.
 func (m *Mesh) Handle(kind string, fn func(peer PeerInfo, group string, s net.Conn)) {
-	m.handle(kind, func(s *Stream) {
+	m.setStreamHandler(kind, func(s *Stream) {
 		defer s.Close()
 		fn(s.Peer(), s.Group(), s)
 	})
 }
 
-func (m *Mesh) handle(kind string, fn func(*Stream)) {
+func (m *Mesh) setStreamHandler(kind string, fn func(*Stream)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if fn == nil {
@@ -109,7 +109,7 @@ func (m *Mesh) handle(kind string, fn func(*Stream)) {
 	m.handlers[kind] = fn
 }
 
-func (m *Mesh) handler(kind string) func(*Stream) {
+func (m *Mesh) streamHandler(kind string) func(*Stream) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.handlers[kind]
@@ -124,14 +124,14 @@ func (m *Mesh) Open(ctx context.Context, peer, kind, group string) (net.Conn, er
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	s := p.current()
+	s := p.currentSession()
 	if s == nil {
 		return nil, fmt.Errorf("%w: %s", ErrNotConnected, peer)
 	}
 	if err := m.o.MayAsk(peer, kind); err != nil {
 		return nil, err
 	}
-	st, err := s.open(ctx, kind, group)
+	st, err := s.openStream(ctx, kind, group)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (m *Mesh) Speaks(peer string, version int) bool {
 	if p == nil {
 		return false
 	}
-	s := p.current()
+	s := p.currentSession()
 	return s != nil && s.peer.Version >= version
 }
 
@@ -191,7 +191,7 @@ func (m *Mesh) Peers() []PeerStatus {
 // Drop ends the session with a peer, if there is one.
 func (m *Mesh) Drop(peer string, why error) {
 	if p := m.peer(peer); p != nil {
-		if s := p.current(); s != nil {
+		if s := p.currentSession(); s != nil {
 			s.close(why)
 		}
 	}
@@ -225,7 +225,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 		defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 		m.running.Go(func() { m.accept(ctx, l) })
 	}
-	m.running.Go(func() { workers.Run(ctx, m.peersToDial, m.keepConnected) })
+	m.running.Go(func() { workers.RunPerKey(ctx, m.peersToDial, m.keepConnected) })
 	<-ctx.Done()
 	m.closeSessions()
 	m.running.Wait()
@@ -249,7 +249,7 @@ func (m *Mesh) closeSessions() {
 	var open []*session
 	m.sessionMu.Lock() // runSession has either set its session or will see the cancellation
 	for _, p := range m.peers.Load().all {
-		if s := p.current(); s != nil {
+		if s := p.currentSession(); s != nil {
 			open = append(open, s)
 		}
 	}
@@ -269,7 +269,7 @@ func (m *Mesh) runSession(ctx context.Context, s *session) error {
 		s.close(ErrClosed)
 		return ErrClosed
 	}
-	old := p.set(s)
+	old := p.swapSession(s)
 	m.notifyPeerChange(p.Name, true)
 	m.sessionMu.Unlock()
 	m.logFilter.forget(p.Name)
@@ -279,7 +279,7 @@ func (m *Mesh) runSession(ctx context.Context, s *session) error {
 	}
 	err := s.run()
 	m.sessionMu.Lock()
-	if p.unset(s, err) {
+	if p.clearSession(s, err) {
 		m.notifyPeerChange(p.Name, false)
 		m.log.Warn("peer disconnected", "peer", p.Name, "err", err)
 	}
@@ -294,20 +294,20 @@ func (m *Mesh) notifyPeerChange(name string, up bool) {
 	}
 }
 
-func (p *peerState) current() *session {
+func (p *peerState) currentSession() *session {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.session
 }
 
-func (p *peerState) set(s *session) (old *session) {
+func (p *peerState) swapSession(s *session) (old *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old, p.session, p.since, p.incarnation, p.version, p.lastError = p.session, s, s.since, s.peer.Incarnation, s.peer.Version, ""
 	return old
 }
 
-func (p *peerState) unset(s *session, why error) bool {
+func (p *peerState) clearSession(s *session, why error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.session != s {

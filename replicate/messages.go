@@ -48,23 +48,23 @@ type probeResponse struct {
 	OK bool         `json:"ok"` // false if the LSN has been trimmed
 }
 
-// begin announces the position after which frames will be sent. Revoke means that the standby has
-// lost acknowledged records, and must not be a voter until it reaches Target (R11, H2).
-type begin struct {
+// beginNotice announces the position after which frames will be sent. Revoke means that the standby
+// has lost acknowledged records, and must not be a voter until it reaches Target (R11, H2).
+type beginNotice struct {
 	From   wal.Position `json:"from"`
 	Revoke bool         `json:"revoke"`
 	Target wal.LSN      `json:"target"`
 }
 
-type ready struct {
+type readyResponse struct {
 	At wal.Position `json:"at"`
 }
 
-type rebuild struct {
+type rebuildRequest struct {
 	Reason string `json:"reason"`
 }
 
-type syncNotice struct {
+type syncSetNotice struct {
 	Epoch wal.Epoch   `json:"epoch"`
 	Sync  wal.SyncSet `json:"sync"`
 }

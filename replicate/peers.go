@@ -58,7 +58,7 @@ func (m *Mesh) SetPeers(peers []Peer) {
 	m.peers.Store(next)
 	close(was.changed)
 	for _, p := range was.all {
-		if s := p.current(); s != nil && !slices.Contains(next.all, p) {
+		if s := p.currentSession(); s != nil && !slices.Contains(next.all, p) {
 			s.close(errors.New("the node was removed from the peer list"))
 		}
 	}

@@ -76,7 +76,7 @@ func (e *HandshakeError) Error() string {
 // Is matches ErrRefused.
 func (e *HandshakeError) Is(target error) bool { return target == ErrRefused }
 
-func refusal(code, format string, args ...any) *HandshakeError {
+func handshakeErrorf(code, format string, args ...any) *HandshakeError {
 	return &HandshakeError{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
@@ -108,25 +108,25 @@ func readPreface(r io.Reader) (preface, error) {
 		return preface{}, err
 	}
 	if string(h[:len(prefaceMagic)]) != prefaceMagic {
-		return preface{}, refusal(RefuseMalformed, "not a repld peer: first bytes are %x", h[:len(prefaceMagic)])
+		return preface{}, handshakeErrorf(RefuseMalformed, "not a repld peer: first bytes are %x", h[:len(prefaceMagic)])
 	}
 	n := binary.LittleEndian.Uint16(h[len(prefaceMagic):])
 	if n > prefaceLimit {
-		return preface{}, refusal(RefuseMalformed, "preface of %d bytes is above the limit of %d", n, prefaceLimit)
+		return preface{}, handshakeErrorf(RefuseMalformed, "preface of %d bytes is above the limit of %d", n, prefaceLimit)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return preface{}, err
 	}
 	if end := bytes.LastIndexByte(b, '}') + 1; end < len(b) && !bytes.Equal(b[end:], prefaceSum(b[:end])) {
-		return preface{}, refusal(RefuseMalformed, "preface does not match its checksum: the data was corrupted in transit")
+		return preface{}, handshakeErrorf(RefuseMalformed, "preface does not match its checksum: the data was corrupted in transit")
 	}
 	p, err := decodeJSON[preface](b)
 	if err == nil {
 		err = p.check()
 	}
 	if err != nil {
-		return preface{}, refusal(RefuseMalformed, "%v", err)
+		return preface{}, handshakeErrorf(RefuseMalformed, "%v", err)
 	}
 	return p, nil
 }

@@ -107,26 +107,26 @@ func (p *Progress) Join(start, end wal.Position) (Action, error) {
 	*p = Progress{h: p.h, state: StateProbe, start: start.LSN, end: end.LSN}
 	own := p.h.Start()
 	if end.LSN < own.LSN {
-		return p.snapshot(fmt.Sprintf("log starts after %d, standby ends at %d", own.LSN, end.LSN)), nil
+		return p.requestSnapshot(fmt.Sprintf("log starts after %d, standby ends at %d", own.LSN, end.LSN)), nil
 	}
 	at, err := p.h.PositionAt(end.LSN)
 	switch {
 	case errors.Is(err, wal.ErrTrimmed):
-		return p.snapshot("log was trimmed while joining"), nil
+		return p.requestSnapshot("log was trimmed while joining"), nil
 	case errors.Is(err, wal.ErrCorrupt):
 		// Another copy may repair it, but the standby might be the only other one.
-		return p.snapshotFrom(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
+		return p.requestSnapshotFrom(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
 	case err != nil:
 		return Action{}, err
 	case at == end:
-		return p.begin(end), nil
+		return p.beginStreamAt(end), nil
 	}
 	p.divergedEpoch = end.Epoch
 	p.low, p.high = max(start.LSN, own.LSN), min(end.LSN, p.h.End().LSN)
 	if p.low == 0 { // every log begins at the zero position
 		p.known = true
 	}
-	return p.step()
+	return p.nextSearchAction()
 }
 
 // Forgot reports whether performing next would remove records from the standby that this node wrote
@@ -147,7 +147,7 @@ func (p *Progress) Probed(at wal.Position, ok bool) (Action, error) {
 		return Action{}, fmt.Errorf("%w: probe answered in state %s", ErrProtocol, p.state)
 	}
 	if !ok {
-		return p.snapshot("standby's log was trimmed"), nil
+		return p.requestSnapshot("standby's log was trimmed"), nil
 	}
 	if at.LSN > p.probeLSN {
 		return Action{}, fmt.Errorf("%w: asked for a position up to %d, answered %v", ErrProtocol, p.probeLSN, at)
@@ -155,9 +155,9 @@ func (p *Progress) Probed(at wal.Position, ok bool) (Action, error) {
 	own, err := p.h.PositionAt(at.LSN)
 	switch {
 	case errors.Is(err, wal.ErrTrimmed):
-		return p.snapshot("no common position is retained"), nil
+		return p.requestSnapshot("no common position is retained"), nil
 	case errors.Is(err, wal.ErrCorrupt):
-		return p.snapshotFrom(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
+		return p.requestSnapshotFrom(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
 	case err != nil:
 		return Action{}, err
 	}
@@ -167,26 +167,26 @@ func (p *Progress) Probed(at wal.Position, ok bool) (Action, error) {
 	} else if at.LSN <= p.low {
 		// The logs differ even at the lowest LSN that both retain, or at the frame that spans it.
 		if !p.known {
-			return p.snapshot("no common position is retained"), nil
+			return p.requestSnapshot("no common position is retained"), nil
 		}
 		p.high = p.low
 	} else {
 		p.high = at.LSN - 1
 	}
-	return p.step()
+	return p.nextSearchAction()
 }
 
-func (p *Progress) step() (Action, error) {
+func (p *Progress) nextSearchAction() (Action, error) {
 	switch {
 	case p.low > p.high:
 		if !p.known {
-			return p.snapshot("the logs do not overlap"), nil
+			return p.requestSnapshot("the logs do not overlap"), nil
 		}
-		return p.begin(p.best), nil
+		return p.beginStreamAt(p.best), nil
 	case !p.known:
 		p.probeLSN = p.low // first check the lowest LSN that both retain
 	case p.low == p.high:
-		return p.begin(p.best), nil
+		return p.beginStreamAt(p.best), nil
 	default:
 		p.probeLSN = p.low + (p.high-p.low+1)/2
 	}
@@ -209,12 +209,12 @@ func (p *Progress) Rebuild(reason string) (Action, error) {
 	if p.state != StateProbe || p.beginPos == nil {
 		return Action{}, fmt.Errorf("%w: rebuild in state %s", ErrProtocol, p.state)
 	}
-	return p.snapshotFrom(p.start, reason), nil
+	return p.requestSnapshotFrom(p.start, reason), nil
 }
 
 // Trimmed handles the case that the local log no longer has the frame after Sent.
 func (p *Progress) Trimmed() Action {
-	return p.snapshotFrom(p.sent.LSN+1, "log was trimmed below the stream")
+	return p.requestSnapshotFrom(p.sent.LSN+1, "log was trimmed below the stream")
 }
 
 // SentFrame records a frame as sent. It must follow the previous one.
@@ -235,15 +235,15 @@ func (p *Progress) Acked(lsn wal.LSN) error {
 	return nil
 }
 
-func (p *Progress) begin(at wal.Position) Action {
+func (p *Progress) beginStreamAt(at wal.Position) Action {
 	p.beginPos = &at
 	return Action{Op: OpBegin, From: at}
 }
 
-func (p *Progress) snapshot(reason string) Action { return p.snapshotFrom(0, reason) }
+func (p *Progress) requestSnapshot(reason string) Action { return p.requestSnapshotFrom(0, reason) }
 
-// snapshotFrom requests a snapshot at LSN from or later.
-func (p *Progress) snapshotFrom(from wal.LSN, reason string) Action {
+// requestSnapshotFrom requests a snapshot at LSN from or later.
+func (p *Progress) requestSnapshotFrom(from wal.LSN, reason string) Action {
 	p.state, p.beginPos = StateSnapshot, nil
 	return Action{Op: OpSnapshot, LSN: from, Reason: reason}
 }

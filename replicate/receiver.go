@@ -65,7 +65,7 @@ func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purp
 	defer receiveBuffers.Put(f.in.br)
 	stop := context.AfterFunc(ctx, f.l.cancel)
 	defer stop()
-	r.begin(f)
+	r.markRunning(f)
 	err := f.run(ctx)
 	if ctx.Err() != nil {
 		err = ctx.Err()
@@ -80,7 +80,7 @@ func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purp
 	return err
 }
 
-func (r *Receiver) begin(f *receiverStream) {
+func (r *Receiver) markRunning(f *receiverStream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.status = ReceiverStatus{Running: true, Purpose: f.purpose, Source: f.source, State: StateProbe}
@@ -128,7 +128,7 @@ type receiverStream struct {
 	missing       map[string]int64 // files still to come, with their sizes
 	file          io.WriteCloser
 	fileRemaining int64 // bytes of the current file not yet received
-	// endBusy ends the maxprocs.Busy period of the transfer.
+	// endBusy ends the maxprocs.BeginBusy period of the transfer.
 	endBusy func()
 }
 
@@ -148,7 +148,7 @@ func newReceiverStream(r *Receiver, stream net.Conn, source string, purpose Stre
 
 // run sends hello and handles messages until an error occurs or a fast-forward completes.
 func (f *receiverStream) run(ctx context.Context) error {
-	if err := f.hello(); err != nil {
+	if err := f.exchangeHello(); err != nil {
 		return err
 	}
 	for !f.done {

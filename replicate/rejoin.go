@@ -26,7 +26,7 @@ func (f *receiverStream) handleProbe(b []byte) error {
 // handleBegin makes our log end at the common position. If necessary, it truncates the suffix (R9)
 // or requests a snapshot (R15).
 func (f *receiverStream) handleBegin(ctx context.Context, b []byte) error {
-	m, err := decodeJSON[begin](b)
+	m, err := decodeJSON[beginNotice](b)
 	if err != nil {
 		return err
 	}
@@ -47,14 +47,14 @@ func (f *receiverStream) handleBegin(ctx context.Context, b []byte) error {
 	}
 	f.known = m.From.LSN
 	if reason := f.o.Rebuild(); reason != "" && f.purpose == Follow {
-		return f.out.send(msgRebuild, rebuild{Reason: reason})
+		return f.out.send(msgRebuild, rebuildRequest{Reason: reason})
 	}
 	if f.o.Log.End() != m.From {
 		if again, err := f.truncateDiverged(m.From); again || err != nil {
 			return err
 		}
 	}
-	if err := f.out.send(msgReady, ready{At: m.From}); err != nil {
+	if err := f.out.send(msgReady, readyResponse{At: m.From}); err != nil {
 		return err
 	}
 	f.setState(StateStream)
@@ -80,7 +80,7 @@ func (f *receiverStream) truncateDiverged(to wal.Position) (rebuilding bool, err
 	if applied.LSN > to.LSN {
 		reason := fmt.Sprintf("the logs diverge after LSN %d, but the state has applied up to LSN %d", to.LSN, applied.LSN)
 		f.o.Logger.Warn("state contains writes that are not in the new history, requesting a snapshot", "common", to.String(), "applied", applied.String())
-		return true, f.out.send(msgRebuild, rebuild{Reason: reason})
+		return true, f.out.send(msgRebuild, rebuildRequest{Reason: reason})
 	}
 	end := f.o.Log.End()
 	reason := fmt.Sprintf("not in the history of epoch %d that %s serves", f.epoch, f.source)
@@ -135,7 +135,7 @@ func (f *receiverStream) handleManifest(ctx context.Context, b []byte) error {
 	if f.snap != nil {
 		f.endBusy()
 	}
-	f.snap, f.manifest, f.endBusy = snapshot.NewReceiver(f.o.FS, f.o.IncomingDir), m, maxprocs.Busy()
+	f.snap, f.manifest, f.endBusy = snapshot.NewReceiver(f.o.FS, f.o.IncomingDir), m, maxprocs.BeginBusy()
 	have, err := f.snap.Begin(m)
 	if err != nil {
 		return fmt.Errorf("begin snapshot %s: %w", m.ID, err)
@@ -203,10 +203,10 @@ func (f *receiverStream) maybeFinishFile(ctx context.Context) error {
 	if f.file != nil || len(f.missing) > 0 {
 		return nil
 	}
-	return f.install(ctx)
+	return f.installSnapshot(ctx)
 }
 
-func (f *receiverStream) install(ctx context.Context) error {
+func (f *receiverStream) installSnapshot(ctx context.Context) error {
 	if err := f.snap.Wait(); err != nil {
 		return fmt.Errorf("receive snapshot: %w", err)
 	}
@@ -237,7 +237,7 @@ func (f *receiverStream) install(ctx context.Context) error {
 		f.o.Logger.Warn("cannot save the epoch history", "error", err)
 	}
 	f.known = end.LSN
-	return f.resume()
+	return f.resumeAfterSnapshot()
 }
 
 // inCommonPrefix reports whether the snapshot's position is in the part of our log that the sender
@@ -290,12 +290,12 @@ func (f *receiverStream) replaceState() error {
 	if err := f.o.ReplaceState(m, f.known); err != nil {
 		return fmt.Errorf("replace the state by snapshot %s: %w", m.ID, err)
 	}
-	return f.resume()
+	return f.resumeAfterSnapshot()
 }
 
-// resume asks the sender to restart the search for the common position after a snapshot has been
-// installed.
-func (f *receiverStream) resume() error {
+// resumeAfterSnapshot asks the sender to restart the search for the common position after a
+// snapshot has been installed.
+func (f *receiverStream) resumeAfterSnapshot() error {
 	f.endBusy()
 	f.o.Logger.Info("snapshot is installed", "snapshot", f.manifest.ID, "position", f.manifest.Position.String(), "log_end", f.o.Log.End().String())
 	f.r.updateStatus(func(s *ReceiverStatus) { s.Seeding = nil })

@@ -33,14 +33,14 @@ func Rewritten(h History, end wal.Position) bool {
 // Compare checks the end of a standby's log against the records that this process wrote in an epoch
 // in which that standby acked. If they diverge, it calls OnSetBack and returns an error.
 func (s *Sender) Compare(standby string, end wal.Position) error {
-	if s.ackedIn(standby, end.Epoch) && Rewritten(s.o.Log, end) {
+	if s.ackedInEpoch(standby, end.Epoch) && Rewritten(s.o.Log, end) {
 		return s.reportRollback(standby, end)
 	}
 	return nil
 }
 
-// ackedIn reports whether a standby has acked to this process as the active of epoch.
-func (s *Sender) ackedIn(standby string, epoch wal.Epoch) bool {
+// ackedInEpoch reports whether a standby has acked to this process as the active of epoch.
+func (s *Sender) ackedInEpoch(standby string, epoch wal.Epoch) bool {
 	s.mu.Lock()
 	b := s.standbys[standby]
 	s.mu.Unlock()
@@ -64,7 +64,7 @@ func (s *Sender) reportRollback(standby string, end wal.Position) error {
 // waiting.
 func (st *senderStream) detectRollback(next Action) bool {
 	if end := st.hello.End; st.standby == nil {
-		return st.o.WasActive(end.Epoch) && st.progress.Forgot(next, end.Epoch, st.s.ackedIn(st.peer.Node, end.Epoch)) && Rewritten(st.o.Log, end)
+		return st.o.WasActive(end.Epoch) && st.progress.Forgot(next, end.Epoch, st.s.ackedInEpoch(st.peer.Node, end.Epoch)) && Rewritten(st.o.Log, end)
 	}
 	return st.progress.Forgot(next, st.epoch, st.hadAcked) && st.o.Fence.Epoch() == st.epoch
 }

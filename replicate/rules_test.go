@@ -61,7 +61,7 @@ func TestVoterWithTheLastRecordOnly(t *testing.T) {
 	s, _ := startScripted(t, b)
 	s.expect(msgHello)
 	s.send(msgWelcome, welcome{Node: "a", Epoch: 1, Holder: "a", End: last})
-	s.send(msgBegin, begin{})
+	s.send(msgBegin, beginNotice{})
 	s.expect(msgReady)
 	if a := s.ack(); a.Voter || a.Durable != 0 {
 		t.Fatalf("a blank node acks %+v", a)
@@ -83,7 +83,7 @@ func TestDurableIsNotCommitted(t *testing.T) {
 	s, _ := startScripted(t, b)
 	s.expect(msgHello)
 	s.send(msgWelcome, welcome{Node: "a", Epoch: 1, Holder: "a"})
-	s.send(msgBegin, begin{})
+	s.send(msgBegin, beginNotice{})
 	s.expect(msgReady)
 	s.ack()
 	var prev wal.Position
@@ -113,14 +113,14 @@ func TestOlderEpochIsRefusedWhateverArrives(t *testing.T) {
 			must(s.t, s.w.put(msgHeartbeat, heartbeat{Epoch: 1}.encode(nil)))
 			must(s.t, s.w.flush())
 		},
-		"sync set": func(s *scriptedSender) { s.send(msgSync, syncNotice{Epoch: 1, Sync: set(2, 0)}) },
+		"sync set": func(s *scriptedSender) { s.send(msgSync, syncSetNotice{Epoch: 1, Sync: set(2, 0)}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newTestNode(t, "b", nil)
 			s, end := startScripted(t, b)
 			s.expect(msgHello)
 			s.send(msgWelcome, welcome{Node: "a", Epoch: 1, Holder: "a"})
-			s.send(msgBegin, begin{})
+			s.send(msgBegin, beginNotice{})
 			s.expect(msgReady)
 			s.ack()
 			must(t, b.fence.Observe(2, "c", wal.SyncSet{}))
@@ -150,7 +150,7 @@ func TestNoAckAfterNewerEpoch(t *testing.T) {
 	s, end := startScripted(t, b)
 	s.expect(msgHello)
 	s.send(msgWelcome, welcome{Node: "a", Epoch: 1, Holder: "a"})
-	s.send(msgBegin, begin{})
+	s.send(msgBegin, beginNotice{})
 	s.expect(msgReady)
 	s.ack()
 	s.frame(singleRecordFrame(t, 1, wal.Position{}, 0))
@@ -177,7 +177,7 @@ func TestOneAppliedRecordMustNotBeCut(t *testing.T) {
 			s, _ := startScripted(t, b)
 			s.expect(msgHello)
 			s.send(msgWelcome, welcome{Node: "a", Epoch: 2, Holder: "a", End: 5})
-			s.send(msgBegin, begin{From: mustPosition(t, b.log, 5)})
+			s.send(msgBegin, beginNotice{From: mustPosition(t, b.log, 5)})
 			s.expect(c.want)
 			if at := b.log.End().LSN; at != c.end {
 				t.Fatalf("the log ends at %d, want %d", at, c.end)

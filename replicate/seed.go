@@ -9,10 +9,10 @@ import (
 	"repld/wal"
 )
 
-// seed sends a snapshot at LSN from or later, and then restarts the search with the standby's new
-// log. Writes continue in the meantime and are streamed afterwards; Sender.Needs retains the log
-// from the snapshot's position on.
-func (st *senderStream) seed(from wal.LSN, reason string) (Action, error) {
+// seedStandby sends a snapshot at LSN from or later, and then restarts the search with the
+// standby's new log. Writes continue in the meantime and are streamed afterwards; Sender.Needs
+// retains the log from the snapshot's position on.
+func (st *senderStream) seedStandby(from wal.LSN, reason string) (Action, error) {
 	st.log.Info("standby needs a snapshot", "reason", reason)
 	if st.o.Snapshots == nil {
 		return Action{}, st.refuse(CodeSnapshot, "a snapshot is needed, but this node cannot provide snapshots: "+reason)
@@ -25,12 +25,12 @@ func (st *senderStream) seed(from wal.LSN, reason string) (Action, error) {
 	defer snap.Release()
 	m := snap.Manifest()
 	st.s.lastSnapshotID(st.peer.Node, m.ID)
-	st.setHold(m, true)
-	defer st.setHold(m, false)
+	st.setSeedLogHold(m, true)
+	defer st.setSeedLogHold(m, false)
 	if err := st.sendSnapshot(snap, m); err != nil {
 		return Action{}, err
 	}
-	a, err := st.await(st.o.InstallTimeout, msgResumed)
+	a, err := st.awaitResponse(st.o.InstallTimeout, msgResumed)
 	if err != nil {
 		return Action{}, err
 	}
@@ -39,7 +39,7 @@ func (st *senderStream) seed(from wal.LSN, reason string) (Action, error) {
 		return Action{}, err
 	}
 	st.log.Info("standby installed a snapshot", "snapshot", m.ID, "position", r.End.String())
-	return st.advance(func(p *Progress) (Action, error) { return p.Join(r.Start, r.End) })
+	return st.applyProgressEvent(func(p *Progress) (Action, error) { return p.Join(r.Start, r.End) })
 }
 
 // acquireSnapshot gets the snapshot on a separate goroutine, because that can be slow and
@@ -68,7 +68,7 @@ func (st *senderStream) acquireSnapshot(from wal.LSN) (*snapshot.Snapshot, error
 		case r := <-ch:
 			return r.snap, r.err
 		case <-st.done:
-			return giveUp(st.reason())
+			return giveUp(st.stopReason())
 		case <-st.heartbeatTicker.C:
 			if err := st.heartbeat(); err != nil {
 				return giveUp(err)
@@ -77,7 +77,7 @@ func (st *senderStream) acquireSnapshot(from wal.LSN) (*snapshot.Snapshot, error
 	}
 }
 
-func (st *senderStream) setHold(m snapshot.Manifest, on bool) {
+func (st *senderStream) setSeedLogHold(m snapshot.Manifest, on bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.hold, st.holding = m.Position.LSN, on
@@ -99,7 +99,7 @@ func (st *senderStream) sendSnapshot(snap *snapshot.Snapshot, m snapshot.Manifes
 	if err := st.w.flush(); err != nil {
 		return err
 	}
-	a, err := st.await(st.o.InstallTimeout, msgWant) // the standby checks the files it has
+	a, err := st.awaitResponse(st.o.InstallTimeout, msgWant) // the standby checks the files it has
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (st *senderStream) sendFile(snap *snapshot.Snapshot, f snapshot.File, buf [
 func (st *senderStream) afterChunk(n int) error {
 	select {
 	case <-st.done:
-		return st.reason()
+		return st.stopReason()
 	case <-st.heartbeatTicker.C:
 		if err := st.heartbeat(); err != nil {
 			return err

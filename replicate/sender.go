@@ -22,16 +22,16 @@ type Sender struct {
 
 	// mu is never held while a standby's mutex is taken, so that OnAck may call SetSync.
 	mu       sync.Mutex
-	standbys map[string]*standby // by name; bounded by the peers of the mesh
-	seeds    map[string]string   // last snapshot of each standby, to resume its transfer
+	standbys map[string]*standbyState // by name; bounded by the peers of the mesh
+	seeds    map[string]string        // last snapshot of each standby, to resume its transfer
 	sync     wal.SyncSet
 	closed   bool
 	running  sync.WaitGroup
 }
 
-// standby records what a standby has acked in this epoch. It persists across that standby's streams
-// (H2).
-type standby struct {
+// standbyState records what a standby has acked in this epoch. It persists across that standby's
+// streams (H2).
+type standbyState struct {
 	mu          sync.Mutex // held during OnAck and OnRegress; acquired before senderStream.mu
 	incarnation string
 	epoch       wal.Epoch
@@ -46,7 +46,7 @@ func NewSender(o SenderOptions) (*Sender, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Sender{o: o, bulk: newThrottle(o.BulkRate), standbys: map[string]*standby{}, seeds: map[string]string{}}
+	s := &Sender{o: o, bulk: newThrottle(o.BulkRate), standbys: map[string]*standbyState{}, seeds: map[string]string{}}
 	s.streams.Store(&[]*senderStream{})
 	return s, nil
 }
@@ -55,14 +55,14 @@ func NewSender(o SenderOptions) (*Sender, error) {
 // Mesh.Handle.
 func (s *Sender) Serve(peer PeerInfo, group string, stream net.Conn) {
 	st := newSenderStream(s, peer, group, stream)
-	if !s.add(st) {
-		st.reject(CodeStopped, "the sender is closed or serves too many streams")
+	if !s.addStream(st) {
+		st.sendReject(CodeStopped, "the sender is closed or serves too many streams")
 		_ = stream.Close()
 		return
 	}
 	defer s.running.Done()
 	err := st.run()
-	s.remove(st)
+	s.removeStream(st)
 	st.end(err)
 }
 
@@ -127,14 +127,14 @@ func (s *Sender) Standbys() []StandbyStatus {
 func (s *Sender) Needs() (wal.LSN, bool) {
 	low, any := wal.LSN(0), false
 	for _, st := range *s.streams.Load() {
-		if n, ok := st.needs(); ok && (!any || n < low) {
+		if n, ok := st.retentionLSN(); ok && (!any || n < low) {
 			low, any = n, true
 		}
 	}
 	return low, any
 }
 
-func (s *Sender) add(st *senderStream) bool {
+func (s *Sender) addStream(st *senderStream) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := *s.streams.Load()
@@ -147,7 +147,7 @@ func (s *Sender) add(st *senderStream) bool {
 	return true
 }
 
-func (s *Sender) remove(st *senderStream) {
+func (s *Sender) removeStream(st *senderStream) {
 	s.mu.Lock()
 	streams := slices.Clone(*s.streams.Load())
 	streams = slices.DeleteFunc(streams, func(x *senderStream) bool { return x == st })
@@ -164,11 +164,11 @@ func (s *Sender) remove(st *senderStream) {
 
 // registerFollower makes st the only stream of its standby that may ack, and stops the previous
 // one. It discards acks from another incarnation or epoch.
-func (s *Sender) registerFollower(st *senderStream) *standby {
+func (s *Sender) registerFollower(st *senderStream) *standbyState {
 	s.mu.Lock()
 	b := s.standbys[st.peer.Node]
 	if b == nil {
-		b = &standby{}
+		b = &standbyState{}
 		s.standbys[st.peer.Node] = b
 	}
 	s.mu.Unlock()

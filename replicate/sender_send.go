@@ -11,7 +11,7 @@ import (
 
 // serve drives the Progress state machine until the stream ends.
 func (st *senderStream) serve() error {
-	act, err := st.advance(func(p *Progress) (Action, error) { return p.Join(st.hello.Start, st.hello.End) })
+	act, err := st.applyProgressEvent(func(p *Progress) (Action, error) { return p.Join(st.hello.Start, st.hello.End) })
 	for err == nil {
 		if st.detectRollback(act) {
 			return st.refuse(CodeNotServing, st.s.reportRollback(st.peer.Node, st.hello.End).Error())
@@ -20,18 +20,18 @@ func (st *senderStream) serve() error {
 		case OpProbe:
 			act, err = st.probe(act.LSN)
 		case OpBegin:
-			act, err = st.begin(act.From)
+			act, err = st.sendBegin(act.From)
 		case OpStream:
-			act, err = st.stream(act.From)
+			act, err = st.streamFrames(act.From)
 		case OpSnapshot:
-			act, err = st.seed(act.LSN, act.Reason)
+			act, err = st.seedStandby(act.LSN, act.Reason)
 		}
 	}
 	return err
 }
 
-// advance applies an event to the Progress state machine.
-func (st *senderStream) advance(event func(*Progress) (Action, error)) (Action, error) {
+// applyProgressEvent applies an event to the Progress state machine.
+func (st *senderStream) applyProgressEvent(event func(*Progress) (Action, error)) (Action, error) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	return event(st.progress)
@@ -41,7 +41,7 @@ func (st *senderStream) probe(lsn wal.LSN) (Action, error) {
 	if err := st.w.send(msgProbe, probe{LSN: lsn}); err != nil {
 		return Action{}, err
 	}
-	a, err := st.await(st.o.AnswerTimeout, msgProbed)
+	a, err := st.awaitResponse(st.o.AnswerTimeout, msgProbed)
 	if err != nil {
 		return Action{}, err
 	}
@@ -49,27 +49,27 @@ func (st *senderStream) probe(lsn wal.LSN) (Action, error) {
 	if err != nil {
 		return Action{}, err
 	}
-	return st.advance(func(m *Progress) (Action, error) { return m.Probed(p.At, p.OK) })
+	return st.applyProgressEvent(func(m *Progress) (Action, error) { return m.Probed(p.At, p.OK) })
 }
 
-func (st *senderStream) begin(from wal.Position) (Action, error) {
-	b := begin{From: from}
+func (st *senderStream) sendBegin(from wal.Position) (Action, error) {
+	b := beginNotice{From: from}
 	if b.Revoke = st.retractLostAcks(from.LSN); b.Revoke {
 		b.Target = st.o.Log.End().LSN
 	}
 	if err := st.w.send(msgBegin, b); err != nil {
 		return Action{}, err
 	}
-	a, err := st.await(st.o.AnswerTimeout, msgReady, msgRebuild)
+	a, err := st.awaitResponse(st.o.AnswerTimeout, msgReady, msgRebuild)
 	if err != nil {
 		return Action{}, err
 	}
 	if a.t == msgRebuild {
-		r, err := decodeJSON[rebuild](a.b)
+		r, err := decodeJSON[rebuildRequest](a.b)
 		if err != nil {
 			return Action{}, err
 		}
-		return st.advance(func(m *Progress) (Action, error) { return m.Rebuild(r.Reason) })
+		return st.applyProgressEvent(func(m *Progress) (Action, error) { return m.Rebuild(r.Reason) })
 	}
 	st.log.Info("streaming to standby", "from", from.String(), "epoch", st.epoch)
 	return a.act, nil
@@ -100,12 +100,12 @@ func (st *senderStream) retractAcksLocked(at wal.LSN) {
 	st.o.OnRegress(st.peer.Node, AckRetraction{Had: b.acked, Has: at, Reason: "lost acked records"})
 }
 
-// stream sends heartbeats and the frames after from, until the stream ends or the next frame is
-// unavailable.
-func (st *senderStream) stream(from wal.Position) (Action, error) {
+// streamFrames sends heartbeats and the frames after from, until the stream ends or the next frame
+// is unavailable.
+func (st *senderStream) streamFrames(from wal.Position) (Action, error) {
 	r, err := st.o.Log.NewReader(from.LSN)
 	if st.needsSnapshot(err) {
-		return st.advance(func(m *Progress) (Action, error) { return m.Trimmed(), nil })
+		return st.applyProgressEvent(func(m *Progress) (Action, error) { return m.Trimmed(), nil })
 	}
 	if err != nil {
 		return Action{}, err
@@ -116,7 +116,7 @@ func (st *senderStream) stream(from wal.Position) (Action, error) {
 	for {
 		sent, err := st.sendFrames(r)
 		if st.needsSnapshot(err) {
-			return st.advance(func(m *Progress) (Action, error) { return m.Trimmed(), nil })
+			return st.applyProgressEvent(func(m *Progress) (Action, error) { return m.Trimmed(), nil })
 		}
 		if err != nil {
 			return Action{}, err
@@ -127,7 +127,7 @@ func (st *senderStream) stream(from wal.Position) (Action, error) {
 		}
 		select {
 		case <-st.done:
-			return Action{}, st.reason()
+			return Action{}, st.stopReason()
 		case <-wake:
 		case <-st.commitCh:
 			if due == nil {
@@ -258,7 +258,7 @@ func (st *senderStream) pause(d time.Duration) error {
 		case <-t.C:
 			return nil
 		case <-st.done:
-			return st.reason()
+			return st.stopReason()
 		case <-st.heartbeatTicker.C:
 			if err := st.heartbeat(); err != nil {
 				return err
@@ -267,8 +267,9 @@ func (st *senderStream) pause(d time.Duration) error {
 	}
 }
 
-// await waits up to limit for a response of one of the given types, while sending heartbeats.
-func (st *senderStream) await(limit time.Duration, types ...msgType) (response, error) {
+// awaitResponse waits up to limit for a response of one of the given types, while sending
+// heartbeats.
+func (st *senderStream) awaitResponse(limit time.Duration, types ...msgType) (response, error) {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	for {
@@ -281,7 +282,7 @@ func (st *senderStream) await(limit time.Duration, types ...msgType) (response, 
 			}
 			return a, fmt.Errorf("%w: unexpected message type %d", ErrProtocol, a.t)
 		case <-st.done:
-			return response{}, st.reason()
+			return response{}, st.stopReason()
 		case <-t.C:
 			return response{}, fmt.Errorf("no answer within %v", limit)
 		case <-st.heartbeatTicker.C:
@@ -312,7 +313,7 @@ func (st *senderStream) sendSyncSet() error {
 		return err
 	}
 	st.sentSyncVersion = set.Version
-	return st.w.send(msgSync, syncNotice{Epoch: st.epoch, Sync: set})
+	return st.w.send(msgSync, syncSetNotice{Epoch: st.epoch, Sync: set})
 }
 
 // heartbeat checks that this node may still serve the stream, and sends a heartbeat.

@@ -28,8 +28,8 @@ type senderStream struct {
 	// Set by run before the reading goroutine starts, and immutable afterwards.
 	hello    hello
 	epoch    wal.Epoch
-	standby  *standby // nil when fast-forwarding
-	hadAcked bool     // the standby acked in this epoch on an earlier stream
+	standby  *standbyState // nil when fast-forwarding
+	hadAcked bool          // the standby acked in this epoch on an earlier stream
 
 	// Owned by the writing goroutine.
 	w                *msgWriter
@@ -89,7 +89,7 @@ func (st *senderStream) stop(why error) {
 	st.l.cancel()
 }
 
-func (st *senderStream) reason() error {
+func (st *senderStream) stopReason() error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	return st.stopErr
@@ -102,7 +102,7 @@ const quiescedHeartbeat = 2 * time.Second
 // run serves the stream and returns why it ended.
 func (st *senderStream) run() error {
 	r := newMsgReader(st.l, 8<<10, 0)
-	if err := st.join(r); err != nil {
+	if err := st.acceptHello(r); err != nil {
 		return err
 	}
 	// The session's keepalive finds a dead peer; a standby may be silent while it installs a
@@ -112,14 +112,14 @@ func (st *senderStream) run() error {
 	st.heartbeatTicker = st.o.Bell.Ticker(st.o.Heartbeat, quiescedHeartbeat)
 	defer st.heartbeatTicker.Stop()
 	err := st.serve()
-	if why := st.reason(); why != nil {
+	if why := st.stopReason(); why != nil {
 		return why
 	}
 	return err
 }
 
-// join reads hello, decides whether to serve, and answers.
-func (st *senderStream) join(r *msgReader) error {
+// acceptHello reads hello, decides whether to serve, and answers.
+func (st *senderStream) acceptHello(r *msgReader) error {
 	t, b, err := r.next()
 	if err != nil {
 		return fmt.Errorf("read hello: %w", err)
@@ -181,11 +181,11 @@ func (st *senderStream) checkHello() error {
 
 // refuse sends a rejection to the standby and returns it as an error.
 func (st *senderStream) refuse(code, message string) error {
-	st.reject(code, message)
+	st.sendReject(code, message)
 	return fmt.Errorf("stream was refused: %s: %s", code, message)
 }
 
-func (st *senderStream) reject(code, message string) {
+func (st *senderStream) sendReject(code, message string) {
 	r := reject{Code: code, Message: message, Epoch: st.o.Fence.Epoch(), Holder: st.o.Fence.Holder()}
 	_ = st.w.send(msgReject, r) // best effort: the stream ends anyway
 }
@@ -193,7 +193,7 @@ func (st *senderStream) reject(code, message string) {
 // checkEpoch rejects the stream and returns an error if this node's epoch has changed.
 func (st *senderStream) checkEpoch() error {
 	if e := st.o.Fence.Epoch(); e != st.epoch {
-		st.reject(CodeStale, fmt.Sprintf("the sender is now in epoch %d", e))
+		st.sendReject(CodeStale, fmt.Sprintf("the sender is now in epoch %d", e))
 		return &StaleEpochError{Epoch: e, Holder: st.o.Fence.Holder(), Ours: true}
 	}
 	return nil
@@ -203,7 +203,7 @@ func (st *senderStream) checkEpoch() error {
 // trusted.
 func (st *senderStream) end(err error) {
 	if errors.Is(err, ErrProtocol) {
-		st.reject(CodeProtocol, err.Error())
+		st.sendReject(CodeProtocol, err.Error())
 	}
 	st.l.cancel()
 	st.reading.Wait()
@@ -241,7 +241,7 @@ func (st *senderStream) currentStatus() (StandbyStatus, bool) {
 	return x, st.ready
 }
 
-func (st *senderStream) needs() (wal.LSN, bool) {
+func (st *senderStream) retentionLSN() (wal.LSN, bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.progress.State() == StateStream {

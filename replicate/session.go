@@ -66,17 +66,17 @@ func (s *session) run() error {
 		}
 		select {
 		case s.streams <- struct{}{}:
-			s.mesh.running.Go(func() { s.serve(st) })
+			s.mesh.running.Go(func() { s.serveStream(st) })
 		default:
 			s.mesh.log.Warn("too many streams, one was refused", "peer", s.peer.Node, "limit", cap(s.streams))
 			_ = st.Close()
 		}
 	}
 	s.close(err)
-	return s.reason()
+	return s.closeReason()
 }
 
-func (s *session) serve(c *yamux.Stream) {
+func (s *session) serveStream(c *yamux.Stream) {
 	st := &Stream{Conn: c, session: s, release: func() { <-s.streams }}
 	_ = c.SetReadDeadline(time.Now().Add(s.mesh.o.HandshakeTimeout))
 	kind, group, err := readStreamPreface(c)
@@ -92,7 +92,7 @@ func (s *session) serve(c *yamux.Stream) {
 		_ = st.Close()
 		return
 	}
-	fn := s.mesh.handler(kind)
+	fn := s.mesh.streamHandler(kind)
 	if fn == nil {
 		s.mesh.log.Warn("stream of an unknown kind was refused", "peer", s.peer.Node, "kind", kind)
 		_ = st.Close()
@@ -101,7 +101,7 @@ func (s *session) serve(c *yamux.Stream) {
 	fn(st)
 }
 
-func (s *session) open(ctx context.Context, kind, group string) (*Stream, error) {
+func (s *session) openStream(ctx context.Context, kind, group string) (*Stream, error) {
 	c, err := s.mux.OpenStream()
 	if err != nil {
 		if errors.Is(err, yamux.ErrSessionShutdown) {
@@ -178,7 +178,7 @@ func (s *session) close(why error) {
 	_ = s.mux.Close()
 }
 
-func (s *session) reason() error {
+func (s *session) closeReason() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.closeErr

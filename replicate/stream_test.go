@@ -391,7 +391,7 @@ func TestStuckStandbyIsDisconnected(t *testing.T) {
 				t.Fatalf("message %d, %v; want %d", typ, err, want)
 			}
 		}
-		must(t, newMsgWriter(l, 1024).send(msgReady, ready{}))
+		must(t, newMsgWriter(l, 1024).send(msgReady, readyResponse{}))
 		<-served
 	})
 }

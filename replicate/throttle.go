@@ -17,11 +17,11 @@ type throttle struct {
 
 func newThrottle(rate int64) *throttle {
 	t := &throttle{}
-	t.set(rate)
+	t.setRate(rate)
 	return t
 }
 
-func (t *throttle) set(rate int64) {
+func (t *throttle) setRate(rate int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rate, t.burst = float64(rate), max(float64(rate)/10, writeChunkBytes)
@@ -35,7 +35,7 @@ func (t *throttle) limited() bool {
 
 // SetBulkRate changes SenderOptions.BulkRate. Running transfers use the new rate from their next
 // chunk.
-func (s *Sender) SetBulkRate(rate int64) { s.bulk.set(rate) }
+func (s *Sender) SetBulkRate(rate int64) { s.bulk.setRate(rate) }
 
 // take consumes n bytes at time now, and returns how long to wait before sending more.
 func (t *throttle) take(n int, now time.Time) time.Duration {

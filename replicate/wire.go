@@ -54,9 +54,9 @@ const (
 	initialAllocBytes = 1 << 20
 )
 
-// limit returns the largest payload of a message, or -1 for an unknown type. It is checked before
-// anything is allocated.
-func (t msgType) limit(maxFrame uint32) int64 {
+// maxPayload returns the largest payload of a message, or -1 for an unknown type. It is checked
+// before anything is allocated.
+func (t msgType) maxPayload(maxFrame uint32) int64 {
 	switch t {
 	case msgHello, msgWelcome, msgReject, msgProbe, msgProbed, msgBegin, msgReady, msgRebuild, msgSync, msgFile, msgResumed:
 		return controlLimit
@@ -152,7 +152,7 @@ func (r *msgReader) next() (msgType, []byte, error) {
 		}
 		return 0, nil, err
 	}
-	t, n, err := r.parse(h)
+	t, n, err := r.parseHeader(h)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -167,9 +167,9 @@ func (r *msgReader) next() (msgType, []byte, error) {
 	return t, b, err
 }
 
-func (r *msgReader) parse(h []byte) (msgType, int, error) {
+func (r *msgReader) parseHeader(h []byte) (msgType, int, error) {
 	t, n := msgType(h[0]), int64(binary.LittleEndian.Uint32(h[1:]))
-	switch limit := t.limit(r.maxFrame); {
+	switch limit := t.maxPayload(r.maxFrame); {
 	case limit < 0:
 		return 0, 0, fmt.Errorf("%w: message type %d", ErrProtocol, t)
 	case n > limit:
@@ -189,7 +189,7 @@ func (r *msgReader) payload(t msgType, n int) ([]byte, error) {
 		_, _ = r.br.Discard(len(b))
 		return b, err
 	}
-	defer largevalue.Begin(n)()
+	defer largevalue.BeginProcessing(n)()
 	whole := n
 	if t == msgFrame {
 		whole += wal.HeaderSize // see wal.DecodePadded
@@ -217,7 +217,7 @@ func (r *msgReader) peekBuffered() (msgType, int, bool) {
 		return 0, 0, false
 	}
 	h, _ := r.br.Peek(msgHeader)
-	t, n, err := r.parse(h)
+	t, n, err := r.parseHeader(h)
 	if err != nil || r.br.Buffered() < msgHeader+n {
 		return 0, 0, false
 	}

@@ -135,8 +135,8 @@ func FuzzMessages(f *testing.F) {
 	}
 	for t, v := range map[msgType]any{
 		msgHello: hello{Group: "g", Node: "n", Purpose: Follow}, msgWelcome: welcome{Node: "a"}, msgReject: reject{Code: CodeStale},
-		msgProbe: probe{LSN: 3}, msgProbed: probeResponse{OK: true}, msgBegin: begin{}, msgReady: ready{}, msgRebuild: rebuild{},
-		msgSync: syncNotice{}, msgWant: fileRequest{Files: []string{"x"}}, msgFile: fileHeader{Name: "x", Size: 1}, msgResumed: resumeRequest{},
+		msgProbe: probe{LSN: 3}, msgProbed: probeResponse{OK: true}, msgBegin: beginNotice{}, msgReady: readyResponse{}, msgRebuild: rebuildRequest{},
+		msgSync: syncSetNotice{}, msgWant: fileRequest{Files: []string{"x"}}, msgFile: fileHeader{Name: "x", Size: 1}, msgResumed: resumeRequest{},
 	} {
 		b, _ := encodeJSON(v)
 		seed(t, b)
@@ -172,13 +172,13 @@ func decodeAny(t msgType, p []byte) {
 	case msgProbed:
 		_, _ = decodeJSON[probeResponse](p)
 	case msgBegin:
-		_, _ = decodeJSON[begin](p)
+		_, _ = decodeJSON[beginNotice](p)
 	case msgReady:
-		_, _ = decodeJSON[ready](p)
+		_, _ = decodeJSON[readyResponse](p)
 	case msgRebuild:
-		_, _ = decodeJSON[rebuild](p)
+		_, _ = decodeJSON[rebuildRequest](p)
 	case msgSync:
-		_, _ = decodeJSON[syncNotice](p)
+		_, _ = decodeJSON[syncSetNotice](p)
 	case msgWant:
 		_, _ = decodeJSON[fileRequest](p)
 	case msgFile:

@@ -14,7 +14,7 @@ import (
 )
 
 // build creates a snapshot and wakes all callers that are waiting for it.
-func (m *Manager) build(b *build) {
+func (m *Manager) build(b *pendingBuild) {
 	defer m.work.Done()
 	s, err := m.create(b)
 
@@ -26,13 +26,13 @@ func (m *Manager) build(b *build) {
 		m.mu.kept = append(m.mu.kept, s)
 		s.refs = b.waiters
 		if s.refs == 0 {
-			m.expireLocked(s)
+			m.scheduleExpiryLocked(s)
 		}
 	}
 	close(b.done)
 }
 
-func (m *Manager) create(b *build) (*storedSnapshot, error) {
+func (m *Manager) create(b *pendingBuild) (*storedSnapshot, error) {
 	start := time.Now()
 	if err := m.clearStaging(); err != nil {
 		return nil, err

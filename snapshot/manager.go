@@ -21,7 +21,7 @@ type Manager struct {
 		sync.Mutex
 		err      error // bad options
 		kept     []*storedSnapshot
-		building *build
+		building *pendingBuild
 		changed  chan struct{} // closed and replaced when a snapshot is released or removed
 		swept    bool
 		closed   bool
@@ -36,8 +36,8 @@ type storedSnapshot struct {
 	expires *time.Timer // runs while refs is 0
 }
 
-// build is a snapshot that is being created. Manager.mu guards all fields except done.
-type build struct {
+// pendingBuild is a snapshot that is being created. Manager.mu guards all fields except done.
+type pendingBuild struct {
 	done    chan struct{} // closed when s or err is set
 	waiters int           // each gets a reference to s
 	pos     wal.LSN       // set once the checkpoint exists
@@ -81,7 +81,7 @@ func (m *Manager) acquire(ctx context.Context, choose func() *storedSnapshot) (*
 		case s != nil || err != nil:
 			return s, err
 		case b != nil:
-			return m.await(ctx, b)
+			return m.awaitBuild(ctx, b)
 		}
 		select {
 		case <-room:
@@ -93,7 +93,7 @@ func (m *Manager) acquire(ctx context.Context, choose func() *storedSnapshot) (*
 
 // tryAcquire returns one of three things: a snapshot, a channel that is closed when a slot may have
 // become free, or a new or running build to wait for.
-func (m *Manager) tryAcquire(choose func() *storedSnapshot) (*Snapshot, <-chan struct{}, *build, error) {
+func (m *Manager) tryAcquire(choose func() *storedSnapshot) (*Snapshot, <-chan struct{}, *pendingBuild, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
@@ -111,7 +111,7 @@ func (m *Manager) tryAcquire(choose func() *storedSnapshot) (*Snapshot, <-chan s
 		if !m.freeSlotLocked() {
 			return nil, m.mu.changed, nil, nil
 		}
-		b = &build{done: make(chan struct{})}
+		b = &pendingBuild{done: make(chan struct{})}
 		m.mu.building = b
 		m.work.Add(1)
 		go m.build(b)
@@ -120,8 +120,8 @@ func (m *Manager) tryAcquire(choose func() *storedSnapshot) (*Snapshot, <-chan s
 	return nil, nil, b, nil
 }
 
-// await waits for a build for which tryAcquire has registered the caller.
-func (m *Manager) await(ctx context.Context, b *build) (*Snapshot, error) {
+// awaitBuild waits for a build for which tryAcquire has registered the caller.
+func (m *Manager) awaitBuild(ctx context.Context, b *pendingBuild) (*Snapshot, error) {
 	select {
 	case <-b.done:
 	case <-ctx.Done():
@@ -192,11 +192,11 @@ func (m *Manager) release(s *storedSnapshot) {
 		m.removeLocked(s)
 		return
 	}
-	m.expireLocked(s)
-	m.changedLocked()
+	m.scheduleExpiryLocked(s)
+	m.notifyChangedLocked()
 }
 
-func (m *Manager) expireLocked(s *storedSnapshot) {
+func (m *Manager) scheduleExpiryLocked(s *storedSnapshot) {
 	s.expires = time.AfterFunc(m.o.Keep, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -220,10 +220,10 @@ func (m *Manager) removeLocked(s *storedSnapshot) {
 	if err := m.o.FS.RemoveAll(s.dir); err != nil {
 		m.o.Logger.Warn("cannot remove snapshot", "id", s.m.ID, "error", err)
 	}
-	m.changedLocked()
+	m.notifyChangedLocked()
 }
 
-func (m *Manager) changedLocked() {
+func (m *Manager) notifyChangedLocked() {
 	close(m.mu.changed)
 	m.mu.changed = make(chan struct{})
 }

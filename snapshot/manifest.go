@@ -75,8 +75,8 @@ type Manifest struct {
 	Files []File  `json:"files"` // in name order
 }
 
-// envelope wraps an encoded manifest with the xxhash64 of its exact bytes.
-type envelope struct {
+// manifestEnvelope wraps an encoded manifest with the xxhash64 of its exact bytes.
+type manifestEnvelope struct {
 	Hash     wal.Hash        `json:"hash"`
 	Manifest json.RawMessage `json:"manifest"`
 }
@@ -101,7 +101,7 @@ func (m Manifest) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, badManifest("%v", err)
 	}
-	b, err := json.Marshal(envelope{Hash: wal.Hash(xxhash.Sum64(inner)), Manifest: inner})
+	b, err := json.Marshal(manifestEnvelope{Hash: wal.Hash(xxhash.Sum64(inner)), Manifest: inner})
 	if err != nil {
 		return nil, badManifest("%v", err)
 	}
@@ -118,7 +118,7 @@ func DecodeManifest(b []byte) (Manifest, error) {
 	if len(b) > MaxManifestBytes {
 		return Manifest{}, badManifest("%d bytes, limit %d", len(b), MaxManifestBytes)
 	}
-	var e envelope
+	var e manifestEnvelope
 	if err := json.Unmarshal(b, &e); err != nil {
 		return Manifest{}, badManifest("%v", err)
 	}
@@ -145,7 +145,7 @@ func (m Manifest) validate() error {
 		return badManifest("format %d is not supported: want %d", m.Format, Format)
 	case m.Cluster == "" || m.Group == "":
 		return badManifest("no cluster or group")
-	case !safeName(m.ID, maxIDBytes):
+	case !isSafeName(m.ID, maxIDBytes):
 		return badManifest("id %q", m.ID)
 	case m.Created.IsZero():
 		return badManifest("no creation time")
@@ -187,10 +187,10 @@ func validFileName(name string) bool {
 	if n := len(name) - len(partSuffix); n >= 0 && name[n:] == partSuffix {
 		return false
 	}
-	return safeName(name, maxNameBytes)
+	return isSafeName(name, maxNameBytes)
 }
 
-func safeName(name string, limit int) bool {
+func isSafeName(name string, limit int) bool {
 	if len(name) == 0 || len(name) > limit {
 		return false
 	}

@@ -26,7 +26,7 @@ func sample() Manifest {
 
 // withChecksum wraps a manifest's JSON in an envelope with a valid checksum.
 func withChecksum(inner string) []byte {
-	b, _ := json.Marshal(envelope{Hash: wal.Hash(xxhash.Sum64String(inner)), Manifest: json.RawMessage(inner)})
+	b, _ := json.Marshal(manifestEnvelope{Hash: wal.Hash(xxhash.Sum64String(inner)), Manifest: json.RawMessage(inner)})
 	return b
 }
 

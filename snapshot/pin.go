@@ -13,7 +13,7 @@ import (
 // Release is called.
 type PinnedCheckpoint struct {
 	ring *Ring
-	e    *entry
+	e    *ringEntry
 	m    Manifest
 	done bool
 }

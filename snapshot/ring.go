@@ -39,15 +39,15 @@ type Ring struct {
 
 	mu struct {
 		sync.Mutex
-		kept    []*entry        // oldest first
+		kept    []*ringEntry    // oldest first
 		hashed  map[string]File // known hashes of immutable files; cleared by Forget
 		forgets int
 		above   wal.LSN // argument of the last Forget
 	}
 }
 
-// entry is a checkpoint on disk. Ring.mu guards all fields except dir.
-type entry struct {
+// ringEntry is a checkpoint on disk. Ring.mu guards all fields except dir.
+type ringEntry struct {
 	m       Manifest
 	dir     string
 	refs    int
@@ -78,9 +78,9 @@ func OpenRing(o RingOptions) (*Ring, error) {
 	slices.Sort(names) // by LSN, then by epoch
 	for _, name := range names {
 		dir := o.FS.PathJoin(o.Dir, name)
-		m, err := r.load(name, dir)
+		m, err := r.loadManifest(name, dir)
 		if err == nil {
-			r.mu.kept = append(r.mu.kept, &entry{m: m, dir: dir})
+			r.mu.kept = append(r.mu.kept, &ringEntry{m: m, dir: dir})
 			continue
 		}
 		o.Logger.Warn("removing incomplete checkpoint", "path", dir, "reason", err)
@@ -91,9 +91,9 @@ func OpenRing(o RingOptions) (*Ring, error) {
 	return r, nil
 }
 
-// load reads the manifest of a checkpoint and checks that its files exist with the right sizes.
-// Their contents are verified when they are used.
-func (r *Ring) load(name, dir string) (Manifest, error) {
+// loadManifest reads the manifest of a checkpoint and checks that its files exist with the right
+// sizes. Their contents are verified when they are used.
+func (r *Ring) loadManifest(name, dir string) (Manifest, error) {
 	if name == makingDir || strings.HasPrefix(name, removingPrefix) {
 		return Manifest{}, ErrIncomplete
 	}
@@ -101,8 +101,8 @@ func (r *Ring) load(name, dir string) (Manifest, error) {
 	if err != nil {
 		return m, err
 	}
-	if entryName(m) != name {
-		return m, fmt.Errorf("%w: found the manifest of %s in directory %s", ErrManifest, entryName(m), name)
+	if checkpointDirName(m) != name {
+		return m, fmt.Errorf("%w: found the manifest of %s in directory %s", ErrManifest, checkpointDirName(m), name)
 	}
 	for _, f := range m.Files {
 		info, err := r.o.FS.Stat(r.o.FS.PathJoin(dir, f.Name))
@@ -113,7 +113,7 @@ func (r *Ring) load(name, dir string) (Manifest, error) {
 	return m, nil
 }
 
-func entryName(m Manifest) string {
+func checkpointDirName(m Manifest) string {
 	return fmt.Sprintf("%020d-%010d-%s", m.Position.LSN, m.Position.Epoch, m.ID)
 }
 
@@ -146,7 +146,7 @@ func (r *Ring) Take(ctx context.Context) (Checkpoint, error) {
 }
 
 // create creates a checkpoint, or returns the newest one if that has the same position.
-func (r *Ring) create(ctx context.Context) (*entry, error) {
+func (r *Ring) create(ctx context.Context) (*ringEntry, error) {
 	fs, dir, start := r.o.FS, r.o.FS.PathJoin(r.o.Dir, makingDir), time.Now()
 	r.mu.Lock()
 	forgets, hashed := r.mu.forgets, r.mu.hashed
@@ -168,7 +168,7 @@ func (r *Ring) create(ctx context.Context) (*entry, error) {
 	if err == nil {
 		err = durable.SyncDir(fs, dir)
 	}
-	e := &entry{m: m, dir: fs.PathJoin(r.o.Dir, entryName(m))}
+	e := &ringEntry{m: m, dir: fs.PathJoin(r.o.Dir, checkpointDirName(m))}
 	if err == nil {
 		err = fs.Rename(dir, e.dir)
 	}
@@ -196,7 +196,7 @@ func (r *Ring) create(ctx context.Context) (*entry, error) {
 	return e, nil
 }
 
-func (r *Ring) newest() *entry {
+func (r *Ring) newest() *ringEntry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n := len(r.mu.kept); n > 0 {
@@ -236,7 +236,7 @@ func isImmutable(name string) bool {
 }
 
 // addDigest adds the digest of the rows to a manifest that has none.
-func (r *Ring) addDigest(ctx context.Context, e *entry) error {
+func (r *Ring) addDigest(ctx context.Context, e *ringEntry) error {
 	r.mu.Lock()
 	m := e.m
 	if e.dropped || r.o.Digest == nil || m.Digest != 0 {
@@ -289,10 +289,10 @@ func (r *Ring) List() []Checkpoint {
 func (r *Ring) Extra() (int64, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.extraLocked()
+	return r.extraDiskBytesLocked()
 }
 
-func (r *Ring) extraLocked() (int64, error) {
+func (r *Ring) extraDiskBytesLocked() (int64, error) {
 	if len(r.mu.kept) == 0 {
 		return 0, nil
 	}
@@ -326,7 +326,7 @@ func (r *Ring) Trim(now time.Time) {
 		oldest, over := r.mu.kept[0], len(r.mu.kept) > r.o.Count
 		over = over || (r.o.Age > 0 && len(r.mu.kept) > 1 && now.Sub(oldest.m.Created) > r.o.Age)
 		if !over && r.o.Bytes > 0 {
-			extra, err := r.extraLocked()
+			extra, err := r.extraDiskBytesLocked()
 			if err != nil {
 				r.o.Logger.Warn("cannot trim checkpoints", "error", err)
 				return
@@ -348,16 +348,16 @@ func (r *Ring) Forget(lsn wal.LSN) {
 	r.mu.Lock()
 	r.mu.forgets, r.mu.above, r.mu.hashed = r.mu.forgets+1, lsn, nil
 	r.mu.Unlock()
-	r.drop(func(m Manifest) bool { return m.Position.LSN > lsn })
+	r.dropMatching(func(m Manifest) bool { return m.Position.LSN > lsn })
 }
 
 // Keep drops the checkpoints for which ok is false.
-func (r *Ring) Keep(ok func(Manifest) bool) { r.drop(func(m Manifest) bool { return !ok(m) }) }
+func (r *Ring) Keep(ok func(Manifest) bool) { r.dropMatching(func(m Manifest) bool { return !ok(m) }) }
 
 // Clear drops all checkpoints to free disk space, and returns their number.
-func (r *Ring) Clear() int { return r.drop(func(Manifest) bool { return true }) }
+func (r *Ring) Clear() int { return r.dropMatching(func(Manifest) bool { return true }) }
 
-func (r *Ring) drop(which func(Manifest) bool) (n int) {
+func (r *Ring) dropMatching(which func(Manifest) bool) (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range slices.Clone(r.mu.kept) {
@@ -370,17 +370,17 @@ func (r *Ring) drop(which func(Manifest) bool) (n int) {
 }
 
 // dropLocked removes a checkpoint from the ring, and deletes its files unless it is pinned.
-func (r *Ring) dropLocked(e *entry) {
-	r.mu.kept = slices.DeleteFunc(r.mu.kept, func(x *entry) bool { return x == e })
+func (r *Ring) dropLocked(e *ringEntry) {
+	r.mu.kept = slices.DeleteFunc(r.mu.kept, func(x *ringEntry) bool { return x == e })
 	e.dropped = true
 	if e.refs == 0 {
-		r.removeLocked(e)
+		r.deleteFilesLocked(e)
 	}
 }
 
-// removeLocked deletes a checkpoint. It renames the directory first, so that a partly deleted
+// deleteFilesLocked deletes a checkpoint. It renames the directory first, so that a partly deleted
 // checkpoint does not look complete.
-func (r *Ring) removeLocked(e *entry) {
+func (r *Ring) deleteFilesLocked(e *ringEntry) {
 	fs := r.o.FS
 	gone := fs.PathJoin(r.o.Dir, removingPrefix+fs.PathBase(e.dir))
 	err := fs.Rename(e.dir, gone)
@@ -394,11 +394,11 @@ func (r *Ring) removeLocked(e *entry) {
 	r.o.Logger.Info("checkpoint dropped", "id", e.m.ID, "position", e.m.Position.String())
 }
 
-func (r *Ring) release(e *entry) {
+func (r *Ring) release(e *ringEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if e.refs--; e.refs == 0 && e.dropped {
-		r.removeLocked(e)
+		r.deleteFilesLocked(e)
 	}
 }
 

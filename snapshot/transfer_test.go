@@ -43,7 +43,7 @@ func (h *history) write(n int) []*wal.Frame {
 	if err := h.s.Apply(frames); err != nil {
 		h.t.Fatal(err)
 	}
-	h.q.Applied(h.end.LSN)
+	h.q.MarkApplied(h.end.LSN)
 	return frames
 }
 

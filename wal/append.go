@@ -27,7 +27,7 @@ func (l *Log) AppendFrames(frames []*Frame) (Position, error) {
 	if err := l.checkAppend(frames); err != nil {
 		return Position{}, err
 	}
-	if err := l.put(frames); err != nil {
+	if err := l.writeFrames(frames); err != nil {
 		return Position{}, err
 	}
 	return l.sync()
@@ -53,14 +53,14 @@ func (l *Log) checkAppend(frames []*Frame) error {
 	return nil
 }
 
-// put publishes frames and writes them at the end of the log, ending each write with a zero
+// writeFrames publishes frames and writes them at the end of the log, ending each write with a zero
 // terminator. It syncs only when a segment is full. Readers see a frame before it is in the file;
 // tailCache holds it until the next sync. The caller must hold l.app, and the frames must satisfy
 // checkAppend.
-func (l *Log) put(frames []*Frame) error {
+func (l *Log) writeFrames(frames []*Frame) error {
 	for len(frames) > 0 {
 		failpoint.Hit(failpoint.WALBeforeWrite)
-		n, err := l.putGroup(frames)
+		n, err := l.writeFrameBatch(frames)
 		if err != nil {
 			return l.fail(err)
 		}
@@ -79,11 +79,11 @@ type syncWriter interface {
 	WriteSync(b []byte, off int64) error
 }
 
-// putGroup writes as many frames as fit in the segment and in maxWriteBytes, and returns their
-// number. If they are all the unsynced frames and the file is a syncWriter, the write is deferred
-// and combined with the sync.
-func (l *Log) putGroup(frames []*Frame) (int, error) {
-	if !l.fits(frames[0]) {
+// writeFrameBatch writes as many frames as fit in the segment and in maxWriteBytes, and returns
+// their number. If they are all the unsynced frames and the file is a syncWriter, the write is
+// deferred and combined with the sync.
+func (l *Log) writeFrameBatch(frames []*Frame) (int, error) {
+	if !l.fitsInSegment(frames[0]) {
 		if err := l.rotate(); err != nil {
 			return 0, err
 		}
@@ -122,7 +122,7 @@ func (l *Log) buildWrite(frames []*Frame) (b []byte, n int) {
 		if a.unsynced == 0 {
 			a.unsynced = f.First
 		} else {
-			b = joinMark{size: joinSize(a.off), begin: a.unsynced, next: f.First}.append(b)
+			b = joinMark{size: joinMarkSize(a.off), begin: a.unsynced, next: f.First}.append(b)
 		}
 		b = append(b, f.Bytes...)
 		a.addFrame(f, begin+int64(len(b)))
@@ -134,12 +134,14 @@ func (l *Log) buildWrite(frames []*Frame) (b []byte, n int) {
 	return b, n
 }
 
-// fits reports whether f can start the next write in the current segment. A frame larger than a
-// segment gets its own segment, whose file grows as needed.
-func (l *Log) fits(f *Frame) bool { return l.app.off == segmentHeaderSize || l.fitsAt(f, l.app.off) }
+// fitsInSegment reports whether f can start the next write in the current segment. A frame larger
+// than a segment gets its own segment, whose file grows as needed.
+func (l *Log) fitsInSegment(f *Frame) bool {
+	return l.app.off == segmentHeaderSize || l.fitsAt(f, l.app.off)
+}
 
 func (l *Log) fitsAt(f *Frame, off int64) bool {
-	return off+joinSize(off)+f.Size()+HeaderSize <= l.app.size
+	return off+joinMarkSize(off)+f.Size()+HeaderSize <= l.app.size
 }
 
 // publish makes frames visible to readers. The caller must hold l.app.

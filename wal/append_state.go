@@ -43,7 +43,7 @@ func (t *appendState) flush() error {
 // markSynced adds the flushed frames to the segment's metadata. The caller must hold Log.mu.
 func (t *appendState) markSynced() {
 	for _, p := range t.unsyncedFrames {
-		t.seg.add(p.head, p.off, p.end)
+		t.seg.addFrame(p.head, p.off, p.end)
 	}
 	t.seg.size, t.unsynced, t.unsyncedFrames = t.size, 0, t.unsyncedFrames[:0]
 }

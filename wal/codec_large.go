@@ -41,13 +41,13 @@ func encodeLarge(raw []byte) []byte {
 // raw must have the decoded length.
 func decodeLarge(h Header, stored, raw []byte) ([]byte, error) {
 	_, n := binary.Uvarint(stored) // checked by s2.DecodedLen
-	if !decodeOperations(raw, stored[n:]) {
+	if !decodeS2Ops(raw, stored[n:]) {
 		return nil, fmt.Errorf("%w: frame at LSN %d: %w", ErrCorrupt, h.First, s2.ErrCorrupt)
 	}
 	return raw, nil
 }
 
-// decodeOperations executes the S2 operations in src and reports whether they fill dst exactly. See
+// decodeS2Ops executes the S2 operations in src and reports whether they fill dst exactly. See
 // github.com/klauspost/compress/blob/master/s2/README.md#format. Numbers are little endian. The low
 // two bits of an operation's first byte give its kind:
 //
@@ -57,7 +57,7 @@ func decodeLarge(h Header, stored, raw []byte) ([]byte, error) {
 //	            offset, and then a value v of 5 to 7 means a longer length in v-4 bytes
 //	2  copy     length-1 in the upper six bits, offset in 2 bytes
 //	3  copy     length-1 in the upper six bits, offset in 4 bytes
-func decodeOperations(dst, src []byte) bool {
+func decodeS2Ops(dst, src []byte) bool {
 	number := func(bytes int) (v int, ok bool) {
 		if len(src) < bytes {
 			return 0, false

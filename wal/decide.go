@@ -12,47 +12,47 @@ type tailEvidence struct {
 	Mark         *Position        // clean-shutdown marker, if any
 }
 
-// action is what recovery does with the tail.
-type action uint8
+// tailAction is what recovery does with the tail.
+type tailAction uint8
 
 const (
-	actionKeep   action = iota // the log ends here and nothing is missing
-	actionCut                  // truncate the log after Good
-	actionRefuse               // fail: durable data is corrupt or missing
+	actionKeep   tailAction = iota // the log ends here and nothing is missing
+	actionCut                      // truncate the log after Good
+	actionRefuse                   // fail: durable data is corrupt or missing
 )
 
-func (a action) String() string { return [...]string{"keep", "cut", "refuse"}[a] }
+func (a tailAction) String() string { return [...]string{"keep", "cut", "refuse"}[a] }
 
-// verdict is recovery's decision.
-type verdict struct {
-	Action action
+// tailVerdict is recovery's decision.
+type tailVerdict struct {
+	Action tailAction
 	// For actionCut: the tail may have been durable, so ask the peers before voting (R8).
 	Doubt bool
 	Proof string // for actionRefuse: why this cannot be a torn write
 }
 
-// decide determines what to do with the tail of the log (R8). It is a pure function, so that every
-// case can be tested directly.
-func decide(t tailEvidence) verdict {
+// decideTail determines what to do with the tail of the log (R8). It is a pure function, so that
+// every case can be tested directly.
+func decideTail(t tailEvidence) tailVerdict {
 	if t.Mark != nil && t.Mark.LSN >= t.Good.LSN && *t.Mark != t.Good {
-		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("the clean-shutdown marker proves that the log was durable up to %v", *t.Mark)}
+		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("the clean-shutdown marker proves that the log was durable up to %v", *t.Mark)}
 	}
 	if t.KnownDurable > t.Good.LSN {
-		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("this node's own data proves that LSN %d was durable", t.KnownDurable)}
+		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("this node's own data proves that LSN %d was durable", t.KnownDurable)}
 	}
 	if t.Later != nil && !t.Later.SameWrite {
-		return verdict{Action: actionRefuse, Proof: fmt.Sprintf("a valid frame of LSN %d to %d follows in %s at offset %d, so this is not a torn write",
+		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("a valid frame of LSN %d to %d follows in %s at offset %d, so this is not a torn write",
 			t.Later.First, t.Later.Last, t.Later.File, t.Later.Offset)}
 	}
 	switch {
 	case t.Found == foundZero && t.Later == nil:
-		return verdict{Action: actionKeep}
+		return tailVerdict{Action: actionKeep}
 	case t.Found == foundZero:
 		// The first sectors of a write are missing but later ones exist, so it never completed.
-		return verdict{Action: actionCut}
+		return tailVerdict{Action: actionCut}
 	case t.Mark != nil && *t.Mark == t.Good:
 		// The log was closed cleanly at this position, so nothing was written after it.
-		return verdict{Action: actionCut}
+		return tailVerdict{Action: actionCut}
 	}
-	return verdict{Action: actionCut, Doubt: !t.NeverWhole}
+	return tailVerdict{Action: actionCut, Doubt: !t.NeverWhole}
 }

@@ -37,7 +37,7 @@ func TestDecide(t *testing.T) {
 				d.Fatalf(t, "unknown argument %q", arg.Key)
 			}
 		}
-		v := decide(tl)
+		v := decideTail(tl)
 		out := []string{v.Action.String()}
 		if v.Doubt {
 			out = append(out, "doubt")

@@ -79,9 +79,9 @@ func listDir(fs vfs.FS, path string) (listing, error) {
 	}
 	var l listing
 	for _, name := range names {
-		if seq, ok := parseName(name, segmentSuffix); ok {
+		if seq, ok := parseFileSeq(name, segmentSuffix); ok {
 			l.segments = append(l.segments, seq)
-		} else if seq, ok := parseName(name, spareSuffix); ok {
+		} else if seq, ok := parseFileSeq(name, spareSuffix); ok {
 			l.spares = append(l.spares, seq)
 		} else if strings.HasSuffix(name, tmpSuffix) {
 			l.tmp = append(l.tmp, name)

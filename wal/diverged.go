@@ -61,18 +61,18 @@ func decodeDiverged(b []byte) (Diverged, error) {
 	return d, d.validate()
 }
 
-// save copies the frames after from into o.Dir. The copy is named after its LSN range and last
-// hash, and saving the same suffix again returns the first copy. Errors wrap ErrNotSaved. The
+// saveDiverged copies the frames after from into o.Dir. The copy is named after its LSN range and
+// last hash, and saving the same suffix again returns the first copy. Errors wrap ErrNotSaved. The
 // caller must hold l.app.
-func (l *Log) save(from Position, o SaveOptions) (Diverged, error) {
-	d, err := l.saveFrames(from, o)
+func (l *Log) saveDiverged(from Position, o SaveOptions) (Diverged, error) {
+	d, err := l.saveDivergedFrames(from, o)
 	if err != nil {
 		return Diverged{}, fmt.Errorf("%w: LSN %d to %d: %w", ErrNotSaved, from.LSN+1, l.End().LSN, err)
 	}
 	return d, nil
 }
 
-func (l *Log) saveFrames(from Position, o SaveOptions) (_ Diverged, err error) {
+func (l *Log) saveDivergedFrames(from Position, o SaveOptions) (_ Diverged, err error) {
 	fs, to := l.o.FS, l.End()
 	if err := durable.MakeDir(fs, o.Dir); err != nil {
 		return Diverged{}, err
@@ -170,7 +170,7 @@ func (l *Log) copyFrames(path string, d *Diverged) error {
 	return nil
 }
 
-func readMetadata(fs vfs.FS, path string) (Diverged, error) {
+func readDivergedMetadata(fs vfs.FS, path string) (Diverged, error) {
 	b, err := durable.ReadFile(fs, fs.PathJoin(path, divergedMetadata), maxMetadataBytes)
 	if err != nil {
 		return Diverged{}, err
@@ -199,7 +199,7 @@ func ListDiverged(fs vfs.FS, dir string) ([]Diverged, error) {
 		if strings.HasSuffix(name, tmpSuffix) || strings.HasPrefix(name, damagedPrefix) {
 			continue
 		}
-		d, err := readMetadata(fs, fs.PathJoin(dir, name))
+		d, err := readDivergedMetadata(fs, fs.PathJoin(dir, name))
 		if err != nil {
 			bad = errors.Join(bad, err)
 			continue
@@ -222,7 +222,7 @@ type DivergedReader struct {
 
 // OpenDiverged opens the saved suffix at a path returned by ListDiverged.
 func OpenDiverged(fs vfs.FS, path string) (*DivergedReader, error) {
-	d, err := readMetadata(fs, path)
+	d, err := readDivergedMetadata(fs, path)
 	if err != nil {
 		return nil, err
 	}

@@ -81,7 +81,7 @@ func (l *Log) Epochs() (Epochs, error) {
 func (l *Log) epochsUntil(known Epochs, end Position) (Epochs, error) {
 	at, list := known.End, slices.Clip(known.List)
 	for at.Epoch < end.Epoch {
-		next, err := l.nextBoundary(at)
+		next, err := l.nextEpochBoundary(at)
 		if err != nil {
 			return known, err
 		}
@@ -90,17 +90,17 @@ func (l *Log) epochsUntil(known Epochs, end Position) (Epochs, error) {
 	return Epochs{End: end, List: list}.until(end), nil
 }
 
-// nextBoundary returns the start of the first epoch after at.Epoch. The durable part of the log
-// must contain one.
-func (l *Log) nextBoundary(at Position) (next EpochBoundary, err error) {
+// nextEpochBoundary returns the start of the first epoch after at.Epoch. The durable part of the
+// log must contain one.
+func (l *Log) nextEpochBoundary(at Position) (next EpochBoundary, err error) {
 	l.mu.Lock()
-	next, ok := l.mu.tail.nextBoundary(at)
+	next, ok := l.mu.tail.nextEpochBoundary(at)
 	from := l.lastIndexedInEpoch(at)
 	l.mu.Unlock()
 	if ok {
 		return next, nil
 	}
-	err = l.scan(from.LSN, func(w *walker, st step) bool {
+	err = l.scan(from.LSN, func(w *frameWalker, st peekedFrame) bool {
 		next = EpochBoundary{After: w.pos, First: st.head.End()}
 		return st.found == foundFrame && st.head.Epoch > at.Epoch
 	})
@@ -115,7 +115,7 @@ func (l *Log) lastIndexedInEpoch(at Position) Position {
 	if n == 0 {
 		return at // trimmed meanwhile
 	}
-	known := l.mu.segs[n-1].lastEntry(func(p Position) bool { return p.Epoch <= at.Epoch }).prev
+	known := l.mu.segs[n-1].lastIndexEntryWhere(func(p Position) bool { return p.Epoch <= at.Epoch }).prev
 	if known.LSN < at.LSN {
 		return at
 	}

@@ -82,7 +82,7 @@ func TestEveryCut(t *testing.T) {
 // frameEnds returns the offsets at which the first 0 to n frames end.
 func frameEnds(t *testing.T, b []byte, n int) []int64 {
 	t.Helper()
-	w := newWalker(bytes.NewReader(b), int64(len(b)), segmentHeaderSize, Position{}, MaxFrameBytes)
+	w := newFrameWalker(bytes.NewReader(b), int64(len(b)), segmentHeaderSize, Position{}, MaxFrameBytes)
 	ends := []int64{w.off}
 	for range n {
 		st, err := w.peek()

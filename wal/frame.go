@@ -192,7 +192,7 @@ func (f *Frame) Each(fn func(Record) error) error {
 	if err != nil {
 		return err
 	}
-	return f.each(b, fn)
+	return f.eachRecord(b, fn)
 }
 
 // EachIn is like Each, but decompresses into the reusable buffer *buf, which grows as needed. fn
@@ -206,10 +206,10 @@ func (f *Frame) EachIn(buf *[]byte, fn func(Record) error) error {
 		return err
 	}
 	*buf = b
-	return f.each(b, fn)
+	return f.eachRecord(b, fn)
 }
 
-func (f *Frame) each(b []byte, fn func(Record) error) error {
+func (f *Frame) eachRecord(b []byte, fn func(Record) error) error {
 	for i := range LSN(f.Count) {
 		if len(b) < minRecord {
 			return fmt.Errorf("%w: frame at LSN %d ends after %d of %d records", ErrCorrupt, f.First, i, f.Count)

@@ -116,7 +116,7 @@ func TestDecodeHeaderRefuses(t *testing.T) {
 	change := func(fn func(b []byte)) []byte {
 		b := bytes.Clone(good)
 		fn(b)
-		sum := headerCheck(b)
+		sum := headerChecksum(b)
 		b[offCheck], b[offCheck+1] = byte(sum), byte(sum>>8)
 		return b
 	}
@@ -271,13 +271,13 @@ func TestSegmentHead(t *testing.T) {
 // sector, wherever the mark starts.
 func TestJoinSector(t *testing.T) {
 	for off := int64(segmentHeaderSize); off < segmentHeaderSize+2*sector; off++ {
-		j := joinMark{size: joinSize(off), begin: 5, next: 9}
+		j := joinMark{size: joinMarkSize(off), begin: 5, next: 9}
 		b := j.append(nil)
 		if int64(len(b)) != j.size {
 			t.Fatalf("mark at %d has %d bytes, want %d", off, len(b), j.size)
 		}
-		first, ok1 := decodeJoin(b)
-		second, ok2 := decodeJoin(b[len(b)-HeaderSize:])
+		first, ok1 := decodeJoinMark(b)
+		second, ok2 := decodeJoinMark(b[len(b)-HeaderSize:])
 		if !ok1 || !ok2 || first != j || second != j {
 			t.Fatalf("mark at %d decodes to %+v and %+v", off, first, second)
 		}

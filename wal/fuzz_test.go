@@ -114,7 +114,7 @@ func FuzzWalk(f *testing.F) {
 	j := joinMark{size: 64, begin: 1, next: 4}
 	seed.Add(f, append(j.append(nil), fuzzFrames(f)[0]...))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		w := newWalker(bytes.NewReader(b), int64(len(b)), 0, Position{Epoch: 1, LSN: 3, Hash: 4}, 1<<20)
+		w := newFrameWalker(bytes.NewReader(b), int64(len(b)), 0, Position{Epoch: 1, LSN: 3, Hash: 4}, 1<<20)
 		for {
 			st, err := w.peek()
 			if err != nil {

@@ -75,7 +75,7 @@ func (h Header) encode(b []byte) {
 	binary.LittleEndian.PutUint64(b[offFirst:], uint64(h.First))
 	binary.LittleEndian.PutUint64(b[offTime:], uint64(h.Time.UnixNano()))
 	binary.LittleEndian.PutUint64(b[offPrev:], uint64(h.Prev))
-	binary.LittleEndian.PutUint16(b[offCheck:], headerCheck(b))
+	binary.LittleEndian.PutUint16(b[offCheck:], headerChecksum(b))
 }
 
 // committedDelta encodes the committed LSN relative to the frame's first LSN. A distance that does
@@ -102,7 +102,7 @@ func DecodeHeader(b []byte) (Header, error) {
 	if string(b[:3]) != frameMagic {
 		return Header{}, fmt.Errorf("%w: frame magic %q: want %q", ErrCorrupt, b[:4], frameMagic+string(rune(frameVersion)))
 	}
-	if got, want := binary.LittleEndian.Uint16(b[offCheck:]), headerCheck(b); got != want {
+	if got, want := binary.LittleEndian.Uint16(b[offCheck:]), headerChecksum(b); got != want {
 		return Header{}, fmt.Errorf("%w: frame header check %04x: want %04x", ErrCorrupt, got, want)
 	}
 	if b[3] != frameVersion {
@@ -168,10 +168,10 @@ func chainHash(prev Hash, head, stored []byte) Hash {
 	return Hash(d.Sum64())
 }
 
-// headerCheck computes the header's own checksum. It lets recovery trust the length field of a torn
-// frame, and so find where the frame would have ended. It is a CRC rather than a truncated hash,
-// because a CRC detects all errors of up to three bits and all bursts of up to 16.
-func headerCheck(b []byte) uint16 {
+// headerChecksum computes the header's own checksum. It lets recovery trust the length field of a
+// torn frame, and so find where the frame would have ended. It is a CRC rather than a truncated
+// hash, because a CRC detects all errors of up to three bits and all bursts of up to 16.
+func headerChecksum(b []byte) uint16 {
 	return crc16(crc16(0xffff, b[:offCheck]), b[offCheck+2:offHash])
 }
 

@@ -61,7 +61,7 @@ func FindHole(o Options, known Position) (Hole, error) {
 	}
 	o.KnownDurable = known.LSN
 	s := &holeScanner{recoverer: recoverer{o: o, dir: &directory{fs: o.FS, path: o.Dir}}, known: known, bySeq: map[uint64]segmentFile{}}
-	if err := s.read(); err != nil {
+	if err := s.loadDirectory(); err != nil {
 		return Hole{}, err
 	}
 	return s.find()
@@ -75,7 +75,7 @@ type holeScanner struct {
 	bySeq map[uint64]segmentFile
 }
 
-func (s *holeScanner) read() error {
+func (s *holeScanner) loadDirectory() error {
 	var note intentMarker
 	if ok, err := readMarker(s.o.FS, s.o.Dir, intentFile, &note); ok || err != nil {
 		return errors.Join(fmt.Errorf("%w: a truncation or reset was in progress", ErrNoHole), err)
@@ -108,8 +108,8 @@ func (s *holeScanner) read() error {
 	return nil
 }
 
-// next returns the first segment after seq that has a valid header, or nil.
-func (s *holeScanner) next(seq uint64) *segmentFile {
+// nextValidSegment returns the first segment after seq that has a valid header, or nil.
+func (s *holeScanner) nextValidSegment(seq uint64) *segmentFile {
 	for i := range s.files {
 		if s.files[i].seq > seq && s.files[i].state == headGood {
 			return &s.files[i]
@@ -133,7 +133,7 @@ func (s *holeScanner) find() (Hole, error) {
 		if f.head.Prev != pos {
 			return Hole{}, fmt.Errorf("%w: %s follows %v, and the log before it ends at %v", ErrNoHole, f.path, f.head.Prev, pos)
 		}
-		h, end, err := s.segment(f)
+		h, end, err := s.scanSegment(f)
 		if err != nil || h != nil {
 			if err != nil {
 				return Hole{}, err
@@ -144,10 +144,10 @@ func (s *holeScanner) find() (Hole, error) {
 	}
 }
 
-// segment scans one segment. It returns either a hole or the segment's end position, at which the
-// next segment must begin.
-func (s *holeScanner) segment(f segmentFile) (*Hole, Position, error) {
-	file, w, seg, err := s.open(f)
+// scanSegment scans one segment. It returns either a hole or the segment's end position, at which
+// the next segment must begin.
+func (s *holeScanner) scanSegment(f segmentFile) (*Hole, Position, error) {
+	file, w, seg, err := s.openSegment(f)
 	if err != nil {
 		return nil, Position{}, err
 	}
@@ -160,9 +160,9 @@ func (s *holeScanner) segment(f segmentFile) (*Hole, Position, error) {
 		return nil, Position{}, fmt.Errorf("%w: %w", ErrNoHole, st.unsupported)
 	}
 	h := &Hole{From: w.pos, Seq: f.seq, File: f.path, Found: st.why, off: w.off}
-	next := s.next(f.seq)
+	next := s.nextValidSegment(f.seq)
 	if next == nil {
-		return s.lastHole(h, f, w, st)
+		return s.lastSegmentHole(h, f, w, st)
 	}
 	if next.seq == f.seq+1 && next.head.Prev == w.pos {
 		return nil, w.pos, nil
@@ -171,10 +171,10 @@ func (s *holeScanner) segment(f segmentFile) (*Hole, Position, error) {
 		return nil, Position{}, fmt.Errorf("%w: %s follows %v, and the log before it ends at %v", ErrNoHole, next.path, next.head.Prev, w.pos)
 	}
 	h.last = next.head.Prev
-	if l, err := s.search(f, w, st, nil); err != nil {
+	if l, err := s.searchPastEnd(f, w, st, nil); err != nil {
 		return nil, Position{}, err
 	} else if l != nil {
-		return h, Position{}, h.endAtFrame(&window{f: file, limit: f.size}, l)
+		return h, Position{}, h.endAtFrame(&fileWindow{f: file, limit: f.size}, l)
 	}
 	if next.seq > f.seq+1 && st.found != foundBad {
 		return nil, w.pos, nil // this segment is intact; the hole is between it and next
@@ -198,7 +198,7 @@ func (h Hole) Beyond(o Options) (Hole, error) {
 		return h, fmt.Errorf("open segment %s: %w", h.File, err)
 	}
 	defer f.Close()
-	win := &window{f: f, limit: h.end}
+	win := &fileWindow{f: f, limit: h.end}
 	if h.end == 0 {
 		if win.limit, err = fileSize(f); err != nil {
 			return h, err
@@ -225,7 +225,7 @@ func (h Hole) Beyond(o Options) (Hole, error) {
 }
 
 // endAtFrame ends the hole just before l, a valid frame later in the same file.
-func (h *Hole) endAtFrame(win *window, l *validFrameAfter) error {
+func (h *Hole) endAtFrame(win *fileWindow, l *validFrameAfter) error {
 	b, err := win.bytes(l.Offset, HeaderSize)
 	if err != nil {
 		return err
@@ -239,9 +239,9 @@ func (h *Hole) endAtFrame(win *window, l *validFrameAfter) error {
 	return nil
 }
 
-// lastHole applies recovery's decision to the last segment in use. If recovery would reject the
-// log, it determines how far the log must be restored.
-func (s *holeScanner) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *Hole, end Position, err error) {
+// lastSegmentHole applies recovery's decision to the last segment in use. If recovery would reject
+// the log, it determines how far the log must be restored.
+func (s *holeScanner) lastSegmentHole(h *Hole, f segmentFile, w *frameWalker, st peekedFrame) (_ *Hole, end Position, err error) {
 	var trailing []segmentFile
 	for _, b := range s.files {
 		if b.seq > f.seq {
@@ -252,10 +252,10 @@ func (s *holeScanner) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *H
 	if t.NeverWhole, err = provablyTorn(&w.win, st); err != nil {
 		return nil, end, err
 	}
-	if t.Later, err = s.search(f, w, st, trailing); err != nil {
+	if t.Later, err = s.searchPastEnd(f, w, st, trailing); err != nil {
 		return nil, end, err
 	}
-	v := decide(t)
+	v := decideTail(t)
 	if v.Action == actionKeep && len(trailing) > 0 && trailing[0].seq != f.seq+1 {
 		// The last segment is missing. Rebuild it, and keep the preallocated file after it.
 		h, err := s.headerHole(f.seq+1, segmentFile{}, false, w.pos)
@@ -266,7 +266,7 @@ func (s *holeScanner) lastHole(h *Hole, f segmentFile, w *walker, st step) (_ *H
 	}
 	h.Proof = v.Proof
 	if l := t.Later; l != nil && l.File == f.path {
-		return h, end, h.endAtFrame(&window{f: w.win.f, limit: f.size}, l)
+		return h, end, h.endAtFrame(&fileWindow{f: w.win.f, limit: f.size}, l)
 	} else if l != nil && !l.SameWrite {
 		return nil, w.pos, nil // the frame is in the next file, whose header is corrupt
 	}
@@ -297,19 +297,19 @@ func (s *holeScanner) headerHole(seq uint64, f segmentFile, exists bool, pos Pos
 			return Hole{}, fmt.Errorf("open segment %s: %w", f.path, err)
 		}
 		defer file.Close()
-		win := &window{f: file, limit: f.size}
+		win := &fileWindow{f: file, limit: f.size}
 		l, err := findValidFrameAfter(win, f.path, segmentHeaderSize, pos.LSN+1)
 		if err != nil {
 			return Hole{}, fmt.Errorf("read segment %s: %w", f.path, err)
 		}
 		if l != nil {
-			if next := s.next(seq); next != nil {
+			if next := s.nextValidSegment(seq); next != nil {
 				h.last = next.head.Prev
 			}
 			return h, h.endAtFrame(win, l)
 		}
 	}
-	next := s.next(seq)
+	next := s.nextValidSegment(seq)
 	if next == nil && !exists {
 		h.To, h.Proof = pos, "a preallocated segment follows it" // an empty hole
 		return h, nil

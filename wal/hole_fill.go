@@ -31,9 +31,9 @@ func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 		return err
 	}
 	defer dir.close()
-	staged, err := stage(dir, h, r, o.MaxFrameBytes)
+	staged, err := stageRepair(dir, h, r, o.MaxFrameBytes)
 	if err == nil {
-		err = staged.layOut(h)
+		err = staged.distributePadding(h)
 	}
 	if err != nil {
 		return errors.Join(err, staged.drop(dir))
@@ -52,7 +52,7 @@ func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(staged.fill(dir, f, h), f.Close()); err != nil {
+	if err = errors.Join(staged.fillHole(dir, f, h), f.Close()); err != nil {
 		return fmt.Errorf("repair %s: %w", h.File, err)
 	}
 	o.Logger.Warn("log repaired", "file", h.File, "offset", h.off, "from", uint64(h.From.LSN)+1, "to", uint64(h.To.LSN), "frames", len(staged.sizes), "found", h.Found)
@@ -81,8 +81,8 @@ type stagedRepair struct {
 	joins []int64 // size of the join mark before each frame, plus the one after the last frame
 }
 
-// stage reads and verifies all frames of the hole and writes them to the stagedFrames file.
-func stage(d *directory, h Hole, r io.Reader, limit uint32) (s stagedRepair, err error) {
+// stageRepair reads and verifies all frames of the hole and writes them to the stagedFrames file.
+func stageRepair(d *directory, h Hole, r io.Reader, limit uint32) (s stagedRepair, err error) {
 	if h.Empty() {
 		if h.From.Hash != h.To.Hash {
 			return s, fmt.Errorf("%w: %v does not lead to %v", ErrDiverged, h.From, h.To)
@@ -131,9 +131,9 @@ func (s stagedRepair) drop(d *directory) error {
 	return nil
 }
 
-// layOut distributes the hole's unused space, which join marks originally occupied, between the
-// frames. The data from h.cont on does not move, so that all known offsets stay valid.
-func (s *stagedRepair) layOut(h Hole) error {
+// distributePadding distributes the hole's unused space, which join marks originally occupied,
+// between the frames. The data from h.cont on does not move, so that all known offsets stay valid.
+func (s *stagedRepair) distributePadding(h Hole) error {
 	s.joins = make([]int64, len(s.sizes)+1)
 	slots := len(s.joins)
 	if h.cont == 0 {
@@ -148,9 +148,9 @@ func (s *stagedRepair) layOut(h Hole) error {
 	return nil
 }
 
-// fill writes the frames into the hole and syncs. A rebuilt segment header is written last, because
-// it implies that the preceding writes are complete.
-func (s stagedRepair) fill(d *directory, f vfs.File, h Hole) error {
+// fillHole writes the frames into the hole and syncs. A rebuilt segment header is written last,
+// because it implies that the preceding writes are complete.
+func (s stagedRepair) fillHole(d *directory, f vfs.File, h Hole) error {
 	end, err := s.copyFrames(d, f, h)
 	if err != nil {
 		return err

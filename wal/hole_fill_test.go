@@ -498,7 +498,7 @@ func TestDistributeJoinMarks(t *testing.T) {
 		for _, s := range slots {
 			want -= s
 			if s != 0 {
-				if _, ok := decodeJoin(joinMark{size: s, begin: 1, next: 2}.append(nil)); !ok {
+				if _, ok := decodeJoinMark(joinMark{size: s, begin: 1, next: 2}.append(nil)); !ok {
 					t.Fatalf("a mark of %d bytes", s)
 				}
 			}

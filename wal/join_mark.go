@@ -31,8 +31,8 @@ type joinMark struct {
 	next  LSN   // first LSN of the frame after the mark
 }
 
-// joinSize returns the size of a mark that starts at off.
-func joinSize(off int64) int64 {
+// joinMarkSize returns the size of a mark that starts at off.
+func joinMarkSize(off int64) int64 {
 	if off%sector+2*HeaderSize <= sector {
 		return HeaderSize
 	}
@@ -56,8 +56,8 @@ func (j joinMark) append(b []byte) []byte {
 	return append(b, h[:]...)
 }
 
-// decodeJoin decodes one of the two headers of a mark.
-func decodeJoin(b []byte) (joinMark, bool) {
+// decodeJoinMark decodes one of the two headers of a mark.
+func decodeJoinMark(b []byte) (joinMark, bool) {
 	if len(b) < HeaderSize || string(b[:4]) != joinMagic || binary.LittleEndian.Uint64(b[56:]) != xxhash.Sum64(b[:56]) {
 		return joinMark{}, false
 	}

@@ -31,7 +31,7 @@ func frameWithSizes(t *testing.T, codec Codec, stored, raw uint32, payload []byt
 	b[offCodec] = byte(codec)
 	binary.LittleEndian.PutUint32(b[offStored:], stored)
 	binary.LittleEndian.PutUint32(b[offRaw:], raw)
-	binary.LittleEndian.PutUint16(b[offCheck:], headerCheck(b))
+	binary.LittleEndian.PutUint16(b[offCheck:], headerChecksum(b))
 	binary.LittleEndian.PutUint64(b[offHash:], uint64(chainHash(0, b, payload)))
 	return b
 }

@@ -97,7 +97,7 @@ func Open(o Options) (*Log, Recovery, error) {
 // start initializes the log from the result of recovery and starts the preallocator.
 func (l *Log) start(r *recoverer) error {
 	last := r.segs[len(r.segs)-1]
-	if err := l.openLast(last); err != nil {
+	if err := l.openLastSegment(last); err != nil {
 		return err
 	}
 	l.mu.segs, l.mu.end, l.mu.durable = r.segs, last.last, last.last
@@ -113,8 +113,9 @@ func (l *Log) start(r *recoverer) error {
 	return nil
 }
 
-// openLast opens s for appending. The caller must hold l.app, unless the log is not shared yet.
-func (l *Log) openLast(s *segment) error {
+// openLastSegment opens s for appending. The caller must hold l.app, unless the log is not shared
+// yet.
+func (l *Log) openLastSegment(s *segment) error {
 	f, err := l.o.FS.OpenReadWrite(s.path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("open segment %s: %w", s.path, err)
@@ -123,8 +124,8 @@ func (l *Log) openLast(s *segment) error {
 	return nil
 }
 
-// closeLast closes the current segment's file if it is open. The caller must hold l.app.
-func (l *Log) closeLast() error {
+// closeLastSegment closes the current segment's file if it is open. The caller must hold l.app.
+func (l *Log) closeLastSegment() error {
 	f := l.app.file
 	if l.app.file = nil; f == nil {
 		return nil
@@ -230,7 +231,7 @@ func (l *Log) Close() error {
 	if failed == nil && err == nil {
 		err = l.markClean()
 	}
-	if err = errors.Join(err, l.closeLast(), l.dir.close()); err != nil && failed == nil {
+	if err = errors.Join(err, l.closeLastSegment(), l.dir.close()); err != nil && failed == nil {
 		return fmt.Errorf("close log %s: %w", l.o.Dir, err)
 	}
 	return failed

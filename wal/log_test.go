@@ -203,7 +203,7 @@ func TestTruncateHeadRecycles(t *testing.T) {
 	}
 	for _, s := range l.Segments() {
 		b := readRaw(t, fs, s.Path)
-		if inside, err := hasNestedFrame(&window{f: bytes.NewReader(b), limit: int64(len(b))}); inside || err != nil {
+		if inside, err := hasNestedFrame(&fileWindow{f: bytes.NewReader(b), limit: int64(len(b))}); inside || err != nil {
 			t.Fatalf("%s would not be recycled again: %v", s.Path, err)
 		}
 	}

@@ -39,7 +39,7 @@ func (l *Log) positionAt(lsn LSN) (Position, error) {
 		return synced, nil
 	}
 	pos := start
-	err := l.scan(lsn, func(w *walker, st step) bool {
+	err := l.scan(lsn, func(w *frameWalker, st peekedFrame) bool {
 		if pos = w.pos; st.found != foundFrame {
 			return true // the end of the segment
 		}
@@ -55,7 +55,7 @@ func (l *Log) FrameAt(lsn LSN) (f *Frame, err error) {
 		if f, err = l.cachedFrame(lsn); f != nil || err != nil {
 			return f, err
 		}
-		err = l.scan(lsn-1, func(_ *walker, st step) bool {
+		err = l.scan(lsn-1, func(_ *frameWalker, st peekedFrame) bool {
 			if st.found != foundFrame || st.head.Last() < lsn {
 				return false
 			}
@@ -110,7 +110,7 @@ var errInMemory = errors.New("the record is in memory")
 // until stop returns true. After the segment's last frame, stop gets a step that is not a frame.
 // scan restarts if the log is truncated or trimmed concurrently, and returns errInMemory if the log
 // was truncated and has grown again.
-func (l *Log) scan(lsn LSN, stop func(*walker, step) bool) error {
+func (l *Log) scan(lsn LSN, stop func(*frameWalker, peekedFrame) bool) error {
 	for {
 		l.mu.Lock()
 		if start := l.mu.segs[0].prev; lsn < start.LSN {
@@ -131,7 +131,7 @@ func (l *Log) scan(lsn LSN, stop func(*walker, step) bool) error {
 		l.mu.Unlock()
 		var passed []indexEntry
 		last := e.off
-		err := l.scanSegment(s.path, e, end, func(w *walker, st step) bool {
+		err := l.scanSegment(s.path, e, end, func(w *frameWalker, st peekedFrame) bool {
 			if w.off-last >= indexEvery {
 				last = w.off
 				passed = append(passed, indexEntry{prev: w.pos, off: last})
@@ -151,13 +151,13 @@ func (l *Log) scan(lsn LSN, stop func(*walker, step) bool) error {
 	}
 }
 
-func (l *Log) scanSegment(path string, e indexEntry, end int64, stop func(*walker, step) bool) error {
+func (l *Log) scanSegment(path string, e indexEntry, end int64, stop func(*frameWalker, peekedFrame) bool) error {
 	f, err := l.o.FS.Open(path)
 	if err != nil {
 		return fmt.Errorf("open segment %s: %w", path, err)
 	}
 	defer f.Close()
-	w := newWalker(f, end, e.off, e.prev, MaxFrameBytes)
+	w := newFrameWalker(f, end, e.off, e.prev, MaxFrameBytes)
 	for {
 		st, err := w.peek()
 		if err != nil {

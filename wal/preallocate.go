@@ -190,7 +190,7 @@ func clearSpare(d *directory, spare uint64, size int64) error {
 	}
 	if err == nil {
 		var inside bool
-		if inside, err = hasNestedFrame(&window{f: f, limit: have}); inside {
+		if inside, err = hasNestedFrame(&fileWindow{f: f, limit: have}); inside {
 			err = fmt.Errorf("spare %s has a frame inside a value", path)
 		}
 	}

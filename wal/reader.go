@@ -29,7 +29,7 @@ type Reader struct {
 type diskReader struct {
 	seg  *segment // nil when no file is open; counted in seg.refs
 	file vfs.File
-	walk *walker
+	walk *frameWalker
 	cuts uint64 // Log.mu.cuts when the walk began
 }
 
@@ -171,7 +171,7 @@ func (d *diskReader) seekLocked(l *Log, pos Position) (open bool) {
 	s.refs++
 	e := s.seek(pos.LSN)
 	d.seg, d.cuts = s, l.mu.cuts
-	d.walk = newWalker(nil, s.end, e.off, e.prev, MaxFrameBytes)
+	d.walk = newFrameWalker(nil, s.end, e.off, e.prev, MaxFrameBytes)
 	return true
 }
 

@@ -60,7 +60,7 @@ func TestReadersAheadOfTheDisk(t *testing.T) {
 	frames := chain(t, Position{}, 4, 1, 100, FrameOptions{})
 	l.app.Lock()
 	defer l.app.Unlock()
-	if err := l.put(frames); err != nil {
+	if err := l.writeFrames(frames); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range frames {

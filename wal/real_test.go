@@ -64,7 +64,7 @@ func TestTailOfAnotherVersion(t *testing.T) {
 	next := chain(t, frames[5].End(), 1, 1, 30, FrameOptions{})[0].Bytes
 	copy(b[end:], next)
 	b[end+3] = '2'
-	sum := headerCheck(b[end:])
+	sum := headerChecksum(b[end:])
 	b[end+offCheck], b[end+offCheck+1] = byte(sum), byte(sum>>8)
 	var e *CorruptError
 	if _, err := reopen(t, b, o, frames); !errors.Is(err, ErrVersion) || !errors.As(err, &e) || e.Offset != int64(end) {

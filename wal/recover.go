@@ -50,13 +50,13 @@ type recoverer struct {
 // leftovers until it has decided about the tail, writes the doubt marker before truncating, and
 // removes the clean-shutdown marker last.
 func (r *recoverer) run() error {
-	if err := r.redo(); err != nil {
+	if err := r.redoIntent(); err != nil {
 		return err
 	}
 	if err := r.readCleanMarker(); err != nil {
 		return err
 	}
-	files, err := r.list()
+	files, err := r.listSegments()
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (r *recoverer) run() error {
 	if used == 0 {
 		return files[0].headerError(Position{}, "")
 	}
-	if err := r.walk(files, used); err != nil {
+	if err := r.recoverSegments(files, used); err != nil {
 		return err
 	}
 	return r.finish()
@@ -89,8 +89,8 @@ func (r *recoverer) readCleanMarker() error {
 	return err
 }
 
-// list reads the headers of all segment files and removes temporary files.
-func (r *recoverer) list() ([]segmentFile, error) {
+// listSegments reads the headers of all segment files and removes temporary files.
+func (r *recoverer) listSegments() ([]segmentFile, error) {
 	l, err := listDir(r.o.FS, r.o.Dir)
 	if err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func (r *recoverer) initIfEmpty(files []segmentFile) (bool, error) {
 			return false, err
 		}
 	}
-	if v := decide(tailEvidence{Found: foundZero, KnownDurable: r.o.KnownDurable, Mark: r.mark}); v.Action == actionRefuse {
+	if v := decideTail(tailEvidence{Found: foundZero, KnownDurable: r.o.KnownDurable, Mark: r.mark}); v.Action == actionRefuse {
 		return false, &CorruptError{File: r.dir.join(segmentName(1)), Expected: "segments", Found: "an empty log", Proof: v.Proof, Advice: adviseRepair}
 	}
 	s, err := makeSegment(r.dir, r.o, 1, Position{})
@@ -150,8 +150,8 @@ func makeSegment(d *directory, o Options, seq uint64, prev Position) (*segment, 
 	return s, errors.Join(err, f.Close())
 }
 
-// walk reads every frame of the segments in use and recovers the tail.
-func (r *recoverer) walk(files []segmentFile, used int) error {
+// recoverSegments reads every frame of the segments in use and recovers the tail.
+func (r *recoverer) recoverSegments(files []segmentFile, used int) error {
 	pos := files[0].head.Prev
 	for i, s := range files[:used] {
 		if s.head.Prev != pos {
@@ -172,18 +172,18 @@ func (r *recoverer) walk(files []segmentFile, used int) error {
 	return nil
 }
 
-// open opens a segment and returns a walker at its first frame.
-func (r *recoverer) open(s segmentFile) (vfs.File, *walker, *segment, error) {
+// openSegment opens a segment and returns a walker at its first frame.
+func (r *recoverer) openSegment(s segmentFile) (vfs.File, *frameWalker, *segment, error) {
 	f, err := r.o.FS.OpenReadWrite(s.path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("open segment %s: %w", s.path, err)
 	}
 	seg := &segment{seq: s.seq, path: s.path, prev: s.head.Prev, created: s.head.Created, last: s.head.Prev, end: segmentHeaderSize, size: s.size}
-	return f, newWalker(f, s.size, segmentHeaderSize, s.head.Prev, r.o.MaxFrameBytes), seg, nil
+	return f, newFrameWalker(f, s.size, segmentHeaderSize, s.head.Prev, r.o.MaxFrameBytes), seg, nil
 }
 
 // scanFrames advances past all valid frames and returns what follows them.
-func (r *recoverer) scanFrames(w *walker, seg *segment) (step, error) {
+func (r *recoverer) scanFrames(w *frameWalker, seg *segment) (peekedFrame, error) {
 	for {
 		st, err := w.peek()
 		if err != nil {
@@ -193,7 +193,7 @@ func (r *recoverer) scanFrames(w *walker, seg *segment) (step, error) {
 			r.segs = append(r.segs, seg)
 			return st, nil
 		}
-		seg.add(st.head, w.off, w.off+st.size)
+		seg.addFrame(st.head, w.off, w.off+st.size)
 		w.advance(st)
 	}
 }
@@ -201,7 +201,7 @@ func (r *recoverer) scanFrames(w *walker, seg *segment) (step, error) {
 // scanFullSegment reads a segment other than the last. The header of next determines where it must
 // end.
 func (r *recoverer) scanFullSegment(s, next segmentFile) error {
-	f, w, seg, err := r.open(s)
+	f, w, seg, err := r.openSegment(s)
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (r *recoverer) scanFullSegment(s, next segmentFile) error {
 }
 
 // corruptFrameError returns the error for an offset that must hold a valid frame but does not.
-func corruptFrameError(path string, w *walker, st step, proof string) error {
+func corruptFrameError(path string, w *frameWalker, st peekedFrame, proof string) error {
 	e := &CorruptError{File: path, Offset: w.off, Expected: fmt.Sprintf("a frame from LSN %d that follows %v", w.pos.LSN+1, w.pos),
 		Found: st.why, Good: w.pos, Proof: proof, Advice: adviseRepair}
 	switch {

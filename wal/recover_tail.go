@@ -13,7 +13,7 @@ import (
 // recoverLastSegment reads the last segment in use and keeps, truncates or rejects its tail (R8).
 // trailing holds the later files, which have no valid header.
 func (r *recoverer) recoverLastSegment(s segmentFile, trailing []segmentFile) error {
-	f, w, seg, err := r.open(s)
+	f, w, seg, err := r.openSegment(s)
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (r *recoverer) recoverLastSegment(s segmentFile, trailing []segmentFile) er
 	if t.NeverWhole, err = provablyTorn(&w.win, st); err != nil {
 		return err
 	}
-	if t.Later, err = r.search(s, w, st, trailing); err != nil {
+	if t.Later, err = r.searchPastEnd(s, w, st, trailing); err != nil {
 		return err
 	}
 	for _, b := range trailing {
@@ -38,13 +38,13 @@ func (r *recoverer) recoverLastSegment(s segmentFile, trailing []segmentFile) er
 			st.why += fmt.Sprintf("; %s: %s", b.path, errorDetail(b.err))
 		}
 	}
-	v := decide(t)
+	v := decideTail(t)
 	if v.Action == actionRefuse {
 		return corruptFrameError(seg.path, w, st, v.Proof)
 	}
 	r.rec.Clean = v.Action == actionKeep && r.mark != nil && *r.mark == w.pos
 	if v.Action == actionCut {
-		if err := r.recordCut(seg, w, st, v); err != nil {
+		if err := r.recordTailTruncation(seg, w, st, v); err != nil {
 			return err
 		}
 	}
@@ -54,9 +54,9 @@ func (r *recoverer) recoverLastSegment(s segmentFile, trailing []segmentFile) er
 	return r.removeTrailing(trailing)
 }
 
-// search looks for valid frames after the apparent end of the log. It skips the search after a
-// clean shutdown.
-func (r *recoverer) search(s segmentFile, w *walker, st step, trailing []segmentFile) (*validFrameAfter, error) {
+// searchPastEnd looks for valid frames after the apparent end of the log. It skips the search after
+// a clean shutdown.
+func (r *recoverer) searchPastEnd(s segmentFile, w *frameWalker, st peekedFrame, trailing []segmentFile) (*validFrameAfter, error) {
 	if r.mark != nil && *r.mark == w.pos && st.found == foundZero {
 		return nil, nil
 	}
@@ -64,7 +64,7 @@ func (r *recoverer) search(s segmentFile, w *walker, st step, trailing []segment
 	if st.headOK {
 		from = st.off + st.head.Size() // skip the corrupt frame's payload, which is client data
 	}
-	weak, err := findValidFrameAfter(&window{f: w.win.f, limit: s.size}, s.path, from, w.pos.LSN+1)
+	weak, err := findValidFrameAfter(&fileWindow{f: w.win.f, limit: s.size}, s.path, from, w.pos.LSN+1)
 	if err != nil || weak != nil && !weak.SameWrite {
 		return weak, err
 	}
@@ -85,17 +85,17 @@ func (r *recoverer) searchFile(s segmentFile, from int64, expected LSN) (*validF
 		return nil, fmt.Errorf("open segment %s: %w", s.path, err)
 	}
 	defer f.Close()
-	l, err := findValidFrameAfter(&window{f: f, limit: s.size}, s.path, from, expected)
+	l, err := findValidFrameAfter(&fileWindow{f: f, limit: s.size}, s.path, from, expected)
 	if err != nil {
 		return nil, fmt.Errorf("read segment %s: %w", s.path, err)
 	}
 	return l, nil
 }
 
-// recordCut records the tail that is about to be truncated. If the tail may have been durable, it
-// writes the doubt marker, so that a crash right after the truncation does not look like a clean
-// end.
-func (r *recoverer) recordCut(seg *segment, w *walker, st step, v verdict) error {
+// recordTailTruncation records the tail that is about to be truncated. If the tail may have been
+// durable, it writes the doubt marker, so that a crash right after the truncation does not look
+// like a clean end.
+func (r *recoverer) recordTailTruncation(seg *segment, w *frameWalker, st peekedFrame, v tailVerdict) error {
 	c := &Cut{File: seg.path, Offset: w.off, After: w.pos, Found: st.why, Harmless: !v.Doubt}
 	if st.headOK {
 		c.First, c.Last = st.head.First, st.head.Last()
@@ -112,7 +112,7 @@ func (r *recoverer) recordCut(seg *segment, w *walker, st step, v verdict) error
 // rewriteTail makes the recovered log durable and zeroes what follows it. After a failed or missing
 // sync, the last write may have been read from the page cache, and syncing clean pages has no
 // effect. It is therefore rewritten before the sync (R10).
-func (r *recoverer) rewriteTail(f vfs.File, w *walker, v verdict) error {
+func (r *recoverer) rewriteTail(f vfs.File, w *frameWalker, v tailVerdict) error {
 	if r.rec.Clean {
 		return nil
 	}

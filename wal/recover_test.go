@@ -191,7 +191,7 @@ func frameAt(t *testing.T, fs vfs.FS, path string, n int) int64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWalker(f, size, segmentHeaderSize, head.Prev, MaxFrameBytes)
+	w := newFrameWalker(f, size, segmentHeaderSize, head.Prev, MaxFrameBytes)
 	for i := 0; ; i++ {
 		st, err := w.peek()
 		if err != nil {

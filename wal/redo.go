@@ -7,9 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// redo finishes a truncation or reset that a crash interrupted. Both change several files; the
-// intent marker makes them atomic.
-func (r *recoverer) redo() error {
+// redoIntent finishes a truncation or reset that a crash interrupted. Both change several files;
+// the intent marker makes them atomic.
+func (r *recoverer) redoIntent() error {
 	var note intentMarker
 	ok, err := readMarker(r.o.FS, r.o.Dir, intentFile, &note)
 	if err != nil || !ok {
@@ -17,7 +17,7 @@ func (r *recoverer) redo() error {
 	}
 	switch note.Op {
 	case intentCut:
-		err = redoCut(r.dir, r.o, note)
+		err = redoTruncate(r.dir, r.o, note)
 	case intentReset:
 		_, err = redoReset(r.dir, r.o, note)
 	default:
@@ -31,9 +31,9 @@ func (r *recoverer) redo() error {
 	return r.dir.removeMarker(intentFile)
 }
 
-// redoCut removes everything after note.To. The old end offset is unknown, so it zeroes the entire
-// rest of the segment.
-func redoCut(d *directory, o Options, note intentMarker) error {
+// redoTruncate removes everything after note.To. The old end offset is unknown, so it zeroes the
+// entire rest of the segment.
+func redoTruncate(d *directory, o Options, note intentMarker) error {
 	s, err := readSegmentFile(d.fs, d.path, note.Seq)
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func redoCut(d *directory, o Options, note intentMarker) error {
 	if err != nil {
 		return fmt.Errorf("open segment %s: %w", s.path, err)
 	}
-	w := newWalker(f, s.size, segmentHeaderSize, s.head.Prev, o.MaxFrameBytes)
+	w := newFrameWalker(f, s.size, segmentHeaderSize, s.head.Prev, o.MaxFrameBytes)
 	err = walkTo(s.path, w, note.To)
 	if err == nil {
 		err = truncateFiles(d, f, note.Seq, w.off, max(s.size, w.off+HeaderSize))
@@ -57,7 +57,7 @@ func redoCut(d *directory, o Options, note intentMarker) error {
 }
 
 // walkTo advances w until its position equals to.
-func walkTo(path string, w *walker, to Position) error {
+func walkTo(path string, w *frameWalker, to Position) error {
 	for w.pos != to {
 		st, err := w.peek()
 		if err != nil {

@@ -34,7 +34,7 @@ func (l *Log) ScrubTail(ctx context.Context, bytes int64, since LSN) (LSN, *Hole
 // scrubFrom scrubs a segment and returns the LSN up to which it is intact. It starts at the last
 // indexed frame that begins at or before offset off, or at or before LSN since+1.
 func (l *Log) scrubFrom(ctx context.Context, seq uint64, off int64, since LSN, pace func(context.Context, int) error) (LSN, *Hole, error) {
-	v, ok := l.view(seq)
+	v, ok := l.viewSegment(seq)
 	if !ok {
 		return 0, nil, nil
 	}
@@ -44,7 +44,7 @@ func (l *Log) scrubFrom(ctx context.Context, seq uint64, off int64, since LSN, p
 		}
 	}
 	h, err := l.scrub(ctx, v, pace)
-	now, ok := l.view(seq)
+	now, ok := l.viewSegment(seq)
 	if !ok || now.cuts != v.cuts || now.filled != v.filled {
 		return 0, nil, ctx.Err() // the segment changed during the scrub
 	}
@@ -61,7 +61,7 @@ type segmentView struct {
 	from         indexEntry // where to begin
 }
 
-func (l *Log) view(seq uint64) (segmentView, bool) {
+func (l *Log) viewSegment(seq uint64) (segmentView, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.mu.segs {
@@ -90,14 +90,14 @@ func (l *Log) scrub(ctx context.Context, v segmentView, pace func(context.Contex
 		return nil, fmt.Errorf("open segment %s: %w", v.path, err)
 	}
 	defer f.Close()
-	w := newWalker(f, v.end, v.from.off, v.from.prev, MaxFrameBytes)
+	w := newFrameWalker(f, v.end, v.from.off, v.from.prev, MaxFrameBytes)
 	for w.off < v.end {
 		st, err := w.peek()
 		if err != nil {
 			return nil, fmt.Errorf("read segment %s at offset %d: %w", v.path, w.off, err)
 		}
 		if st.found != foundFrame {
-			return liveHole(v, w, st)
+			return holeInOpenLog(v, w, st)
 		}
 		w.advance(st)
 		if err := pace(ctx, int(st.size)); err != nil {
@@ -107,9 +107,9 @@ func (l *Log) scrub(ctx context.Context, v segmentView, pace func(context.Contex
 	return nil, nil
 }
 
-// liveHole returns the hole at the walker's offset in an open log. It ends at the next valid frame,
-// or else at the known end of the segment.
-func liveHole(v segmentView, w *walker, st step) (*Hole, error) {
+// holeInOpenLog returns the hole at the walker's offset in an open log. It ends at the next valid
+// frame, or else at the known end of the segment.
+func holeInOpenLog(v segmentView, w *frameWalker, st peekedFrame) (*Hole, error) {
 	h := &Hole{From: w.pos, To: v.last, Seq: v.seq, File: v.path, Found: st.why, Proof: fmt.Sprintf("the log was written up to offset %d", v.end), off: w.off,
 		cont: v.end, last: v.last, end: v.end, cuts: v.cuts}
 	if st.found == foundZero {
@@ -119,7 +119,7 @@ func liveHole(v segmentView, w *walker, st step) (*Hole, error) {
 	if st.headOK {
 		from = st.off + st.head.Size()
 	}
-	win := &window{f: w.win.f, limit: v.end}
+	win := &fileWindow{f: w.win.f, limit: v.end}
 	l, err := findValidFrameAfter(win, v.path, from, w.pos.LSN+1)
 	if err != nil || l == nil {
 		return h, err
@@ -136,9 +136,9 @@ func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 	if !l.holeIsCurrent(h) {
 		return nil
 	}
-	staged, err := stage(l.dir, h, r, MaxFrameBytes) // a slow r blocks no other operation
+	staged, err := stageRepair(l.dir, h, r, MaxFrameBytes) // a slow r blocks no other operation
 	if err == nil {
-		err = staged.layOut(h)
+		err = staged.distributePadding(h)
 	}
 	if err != nil {
 		return errors.Join(err, staged.drop(l.dir))
@@ -173,7 +173,7 @@ func (l *Log) Fill(h Hole, r io.Reader, saveDir string) error {
 // holeIsCurrent reports whether h still applies: the log has not been truncated or reset since h
 // was found, and still has its segment.
 func (l *Log) holeIsCurrent(h Hole) bool {
-	v, ok := l.view(h.Seq)
+	v, ok := l.viewSegment(h.Seq)
 	return ok && v.cuts == h.cuts && v.prev.LSN <= h.From.LSN && v.last.LSN >= h.To.LSN && v.path == h.File
 }
 
@@ -206,7 +206,7 @@ func (l *Log) writeRepair(h Hole, s stagedRepair, grows bool) error {
 		}
 		l.busySince.Store(time.Now().UnixNano())
 		defer l.busySince.Store(0)
-		if err := s.fill(l.dir, l.app.file, h); err != nil {
+		if err := s.fillHole(l.dir, l.app.file, h); err != nil {
 			return l.fail(err)
 		}
 		return nil
@@ -215,7 +215,7 @@ func (l *Log) writeRepair(h Hole, s stagedRepair, grows bool) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.fill(l.dir, f, h), f.Close())
+	return errors.Join(s.fillHole(l.dir, f, h), f.Close())
 }
 
 // invalidateIndex drops the index entries inside a hole, because the repair may shift frames by a

@@ -121,8 +121,8 @@ type segment struct {
 	refs  int // number of readers; the file must not be recycled while there are any
 }
 
-// add records a frame that occupies [off, end), including its join mark.
-func (s *segment) add(h Header, off, end int64) {
+// addFrame records a frame that occupies [off, end), including its join mark.
+func (s *segment) addFrame(h Header, off, end int64) {
 	if n := len(s.index); n == 0 || off-s.index[n-1].off >= indexEvery {
 		s.index = append(s.index, indexEntry{prev: s.last, off: off})
 	}
@@ -143,11 +143,12 @@ func (s *segment) addIndexEntries(passed []indexEntry) {
 
 // seek returns the last index entry whose frame begins at or before the record after lsn.
 func (s *segment) seek(lsn LSN) indexEntry {
-	return s.lastEntry(func(p Position) bool { return p.LSN <= lsn })
+	return s.lastIndexEntryWhere(func(p Position) bool { return p.LSN <= lsn })
 }
 
-// lastEntry returns the last index entry that satisfies early, or else the start of the segment.
-func (s *segment) lastEntry(early func(Position) bool) indexEntry {
+// lastIndexEntryWhere returns the last index entry that satisfies early, or else the start of the
+// segment.
+func (s *segment) lastIndexEntryWhere(early func(Position) bool) indexEntry {
 	if n := sort.Search(len(s.index), func(i int) bool { return !early(s.index[i].prev) }); n > 0 {
 		return s.index[n-1]
 	}
@@ -165,8 +166,8 @@ func (s *segment) truncate(to Position, end int64) {
 func segmentName(seq uint64) string { return fmt.Sprintf("%020d%s", seq, segmentSuffix) }
 func spareName(seq uint64) string   { return fmt.Sprintf("%020d%s", seq, spareSuffix) }
 
-// parseName returns the sequence number in a file name with the suffix.
-func parseName(name, suffix string) (uint64, bool) {
+// parseFileSeq returns the sequence number in a file name with the suffix.
+func parseFileSeq(name, suffix string) (uint64, bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(digits) != 20 {
 		return 0, false

@@ -7,12 +7,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// headState classifies the header of a segment file.
-type headState uint8
+// segmentHeaderState classifies the header of a segment file.
+type segmentHeaderState uint8
 
 const (
-	headGood headState = iota
-	headZero           // preallocated, not yet in use
+	headGood segmentHeaderState = iota
+	headZero                    // preallocated, not yet in use
 	headBad
 )
 
@@ -21,7 +21,7 @@ type segmentFile struct {
 	seq   uint64 // sequence number from the file name
 	path  string
 	size  int64
-	state headState
+	state segmentHeaderState
 	head  segmentHead
 	err   error // the cause if state is headBad
 }
@@ -38,7 +38,7 @@ func readSegmentFile(fs vfs.FS, dir string, seq uint64) (segmentFile, error) {
 	if s.size, err = fileSize(f); err != nil {
 		return s, fmt.Errorf("stat segment %s: %w", s.path, err)
 	}
-	win := window{f: f, limit: min(s.size, segmentHeaderSize)}
+	win := fileWindow{f: f, limit: min(s.size, segmentHeaderSize)}
 	b, err := win.bytes(0, segmentHeaderSize)
 	if err != nil {
 		return s, fmt.Errorf("read segment %s: %w", s.path, err)

@@ -55,9 +55,9 @@ func (t *tailCache) frameAt(lsn LSN) *Frame {
 	return live[sort.Search(len(live), func(i int) bool { return live[i].Last() >= lsn })]
 }
 
-// nextBoundary returns the start of the first epoch after at.Epoch, if the cached frames are enough
-// to determine it.
-func (t *tailCache) nextBoundary(at Position) (EpochBoundary, bool) {
+// nextEpochBoundary returns the start of the first epoch after at.Epoch, if the cached frames are
+// enough to determine it.
+func (t *tailCache) nextEpochBoundary(at Position) (EpochBoundary, bool) {
 	live := t.frames[t.head:]
 	i := sort.Search(len(live), func(i int) bool { return live[i].Epoch > at.Epoch })
 	if i > 0 {

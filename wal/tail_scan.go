@@ -19,7 +19,7 @@ type validFrameAfter struct {
 // Frames with lower LSNs are stale data in a recycled segment. They are skipped entirely, so that
 // bytes in a client value are not mistaken for a frame. See hasNestedFrame for stale frames whose
 // start has been overwritten.
-func findValidFrameAfter(win *window, file string, off int64, expected LSN) (*validFrameAfter, error) {
+func findValidFrameAfter(win *fileWindow, file string, off int64, expected LSN) (*validFrameAfter, error) {
 	var weak *validFrameAfter
 	for {
 		h, at, err := nextHeader(win, off)
@@ -49,9 +49,9 @@ func findValidFrameAfter(win *window, file string, off int64, expected LSN) (*va
 
 // nextHeader returns the first valid frame header at or after off, and its offset, which is -1 if
 // there is none. It does not check the payload.
-func nextHeader(win *window, off int64) (h Header, at int64, err error) {
+func nextHeader(win *fileWindow, off int64) (h Header, at int64, err error) {
 	for {
-		b, err := win.ahead(off, HeaderSize)
+		b, err := win.bytesWithReadahead(off, HeaderSize)
 		if err != nil || len(b) < HeaderSize {
 			return h, -1, err
 		}
@@ -73,7 +73,7 @@ func nextHeader(win *window, off int64) (h Header, at int64, err error) {
 
 // isValidFrame reports whether the frame at off is complete and matches the hash in its header h.
 // It does not check that the frame continues the chain.
-func isValidFrame(win *window, off int64, h Header) (bool, error) {
+func isValidFrame(win *fileWindow, off int64, h Header) (bool, error) {
 	if off+h.Size() > win.limit {
 		return false, nil
 	}
@@ -87,7 +87,7 @@ func isValidFrame(win *window, off int64, h Header) (bool, error) {
 // hasNestedFrame reports whether a frame in the segment contains another frame header, which a
 // client can store as a value. Such a segment must not be recycled: once the start of the outer
 // frame is overwritten, the inner one looks like a valid frame after corruption.
-func hasNestedFrame(win *window) (bool, error) {
+func hasNestedFrame(win *fileWindow) (bool, error) {
 	end := int64(0)
 	for off := int64(segmentHeaderSize); ; off++ {
 		h, at, err := nextHeader(win, off)
@@ -103,7 +103,7 @@ func hasNestedFrame(win *window) (bool, error) {
 
 // sameWrite reports whether the frame at off was part of the same write as the record with LSN
 // expected.
-func sameWrite(win *window, off int64, first, expected LSN) (bool, error) {
+func sameWrite(win *fileWindow, off int64, first, expected LSN) (bool, error) {
 	if off < segmentHeaderSize+HeaderSize {
 		return false, nil
 	}
@@ -111,14 +111,14 @@ func sameWrite(win *window, off int64, first, expected LSN) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	j, ok := decodeJoin(b)
+	j, ok := decodeJoinMark(b)
 	return ok && j.next == first && j.begin <= expected, nil
 }
 
 // provablyTorn reports whether the bytes of an invalid frame prove that its write never completely
 // reached the disk, and so was never synced or acknowledged. It relies on two properties of disks:
 // 512-byte sectors are written atomically, and bit rot does not turn a run of bytes into zeros.
-func provablyTorn(win *window, s step) (bool, error) {
+func provablyTorn(win *fileWindow, s peekedFrame) (bool, error) {
 	b, err := win.bytes(s.off, HeaderSize)
 	if err != nil || len(b) < HeaderSize {
 		return false, err
@@ -133,7 +133,7 @@ func provablyTorn(win *window, s step) (bool, error) {
 	if b, err = win.bytes(end, HeaderSize); err != nil {
 		return false, err
 	}
-	if len(b) == HeaderSize && !allZero(b) && !looksWritten(b) {
+	if len(b) == HeaderSize && !allZero(b) && !startsWithFrameOrMark(b) {
 		return true, nil // the write's terminator is missing
 	}
 	if s.head.Codec == CodecNone {
@@ -150,16 +150,17 @@ func tornHeader(a, b []byte) bool {
 	return zeroA && !zeroB && len(a) >= enough || zeroB && !zeroA && len(b) >= enough
 }
 
-// looksWritten reports whether b starts with a frame header or a join mark, as a later write would.
-func looksWritten(b []byte) bool {
+// startsWithFrameOrMark reports whether b starts with a frame header or a join mark, as a later
+// write would.
+func startsWithFrameOrMark(b []byte) bool {
 	_, err := DecodeHeader(b)
-	_, ok := decodeJoin(b)
+	_, ok := decodeJoinMark(b)
 	return err == nil || ok
 }
 
 // hasZeroSector reports whether [off, end) is all zeros within any one sector. It ignores partial
 // sectors that are too short to be conclusive.
-func hasZeroSector(win *window, off, end int64) (bool, error) {
+func hasZeroSector(win *fileWindow, off, end int64) (bool, error) {
 	for off < end {
 		next := min(end, off-off%sector+sector)
 		b, err := win.bytes(off, int(next-off))

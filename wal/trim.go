@@ -23,12 +23,12 @@ func (l *Log) TruncateHead(keepAfter LSN) (removed int, err error) {
 		l.persistEpochs(next)
 	}
 	for {
-		s, busy := l.popHead(keepAfter)
+		s, busy := l.popOldestSegment(keepAfter)
 		if s == nil {
 			return removed, nil
 		}
 		l.head.leaving = s
-		if err := l.discard(s, busy); err != nil {
+		if err := l.recycleOrRemoveSegment(s, busy); err != nil {
 			return removed, fmt.Errorf("trim segment %s: %w", s.path, err)
 		}
 		l.head.leaving = nil
@@ -45,7 +45,7 @@ func (l *Log) Shed() {
 		bytes = l.mu.tail.evictOversized()
 	}
 	l.mu.Unlock()
-	largevalue.Begin(int(bytes))()
+	largevalue.BeginProcessing(int(bytes))()
 }
 
 // trimmableSegments returns how many of the oldest segments can be removed. The caller must hold
@@ -62,9 +62,9 @@ func (l *Log) trimmableSegments(keepAfter LSN) int {
 	return len(l.mu.segs) - 1
 }
 
-// popHead removes the oldest segment from the log if it can be trimmed. busy is true if its file
-// must not be recycled, because it has readers or an earlier attempt to discard it failed.
-func (l *Log) popHead(keepAfter LSN) (s *segment, busy bool) {
+// popOldestSegment removes the oldest segment from the log if it can be trimmed. busy is true if
+// its file must not be recycled, because it has readers or an earlier attempt to discard it failed.
+func (l *Log) popOldestSegment(keepAfter LSN) (s *segment, busy bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s = l.head.leaving; s != nil && !l.mu.closed {
@@ -79,9 +79,9 @@ func (l *Log) popHead(keepAfter LSN) (s *segment, busy bool) {
 	return s, s.refs > 0
 }
 
-// discard recycles or removes the file of a trimmed segment. A file that has readers is always
-// removed, so that its contents stay intact until they close it.
-func (l *Log) discard(s *segment, busy bool) error {
+// recycleOrRemoveSegment recycles or removes the file of a trimmed segment. A file that has readers
+// is always removed, so that its contents stay intact until they close it.
+func (l *Log) recycleOrRemoveSegment(s *segment, busy bool) error {
 	if busy || l.prep.spareCount() >= l.o.Spares {
 		return l.dir.remove(segmentName(s.seq))
 	}

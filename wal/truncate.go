@@ -31,7 +31,7 @@ func (l *Log) TruncateTail(to Position, o SaveOptions) (Diverged, error) {
 	if o.Dir == "" {
 		return Diverged{}, fmt.Errorf("truncate the log to %v: no directory to save the suffix in", to)
 	}
-	d, err := l.save(to, o)
+	d, err := l.saveDiverged(to, o)
 	if err != nil {
 		return Diverged{}, err
 	}
@@ -70,10 +70,10 @@ func (l *Log) truncate(to Position) error {
 		return err
 	}
 	used := l.truncateInMemory(to, seg, off)
-	if err := l.closeLast(); err != nil {
+	if err := l.closeLastSegment(); err != nil {
 		return err
 	}
-	if err := l.openLast(seg); err != nil {
+	if err := l.openLastSegment(seg); err != nil {
 		return err
 	}
 	if err := truncateFiles(l.dir, l.app.file, seg.seq, off, used+HeaderSize); err != nil {
@@ -99,7 +99,7 @@ func (l *Log) offsetOf(to Position) (*segment, int64, error) {
 		return nil, 0, fmt.Errorf("open segment %s: %w", s.path, err)
 	}
 	defer f.Close()
-	w := newWalker(f, end, e.off, e.prev, MaxFrameBytes)
+	w := newFrameWalker(f, end, e.off, e.prev, MaxFrameBytes)
 	if err := walkTo(s.path, w, to); err != nil {
 		return nil, 0, err
 	}
@@ -189,7 +189,7 @@ func (l *Log) saveForReset(to Position, o SaveOptions) (Diverged, error) {
 	if from == l.End() {
 		return Diverged{}, nil
 	}
-	return l.save(from, o)
+	return l.saveDiverged(from, o)
 }
 
 // reset replaces all files with one empty segment. The caller must hold l.app and l.head.
@@ -202,7 +202,7 @@ func (l *Log) reset(to Position) error {
 	if err := l.dir.writeMarker(intentFile, note); err != nil {
 		return err
 	}
-	if err := l.closeLast(); err != nil {
+	if err := l.closeLastSegment(); err != nil {
 		return err
 	}
 	s, err := redoReset(l.dir, l.o, note)
@@ -210,7 +210,7 @@ func (l *Log) reset(to Position) error {
 		return err
 	}
 	l.resetInMemory(s)
-	if err := l.openLast(s); err != nil {
+	if err := l.openLastSegment(s); err != nil {
 		return err
 	}
 	l.requestNextSegment()

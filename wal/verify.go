@@ -110,7 +110,7 @@ func (v *verifier) run() error {
 		v.mark = &note.End
 	}
 	for after := uint64(0); ; {
-		files, used, err := v.files(after)
+		files, used, err := v.listSegmentsWithRetry(after)
 		if err != nil || used == 0 {
 			return err
 		}
@@ -128,7 +128,7 @@ func (v *verifier) verifySegments(files []segmentFile, used int) (trimmed bool, 
 	v.rep.Identity, v.rep.End = files[0].head.Identity, files[0].head.Prev
 	v.rep.Start = v.rep.End
 	for i := 0; i < used; i++ {
-		if err := v.segment(files[i], files, used, i); err != nil {
+		if err := v.verifySegment(files[i], files, used, i); err != nil {
 			return false, err
 		}
 		if v.newSegment != nil {
@@ -151,10 +151,11 @@ func (v *verifier) verifySegments(files []segmentFile, used int) (trimmed bool, 
 
 func (v *verifier) addProblem(err error) { v.rep.Problems = append(v.rep.Problems, err) }
 
-// files lists the segments after the given sequence number. It retries if they change concurrently.
-func (v *verifier) files(after uint64) (files []segmentFile, used int, err error) {
+// listSegmentsWithRetry lists the segments after the given sequence number. It retries if they
+// change concurrently.
+func (v *verifier) listSegmentsWithRetry(after uint64) (files []segmentFile, used int, err error) {
 	for range verifyTries {
-		if files, err = v.list(after); err != nil {
+		if files, err = v.listSegments(after); err != nil {
 			if errors.Is(err, os.ErrNotExist) {
 				continue // trimmed between listing and opening
 			}
@@ -178,7 +179,7 @@ func (v *verifier) files(after uint64) (files []segmentFile, used int, err error
 	return files, used, err
 }
 
-func (v *verifier) list(after uint64) ([]segmentFile, error) {
+func (v *verifier) listSegments(after uint64) ([]segmentFile, error) {
 	l, err := listDir(v.fs, v.dir)
 	if err != nil {
 		return nil, err
@@ -199,8 +200,8 @@ func (v *verifier) list(after uint64) ([]segmentFile, error) {
 	return files, nil
 }
 
-// segment verifies one segment in use, the i-th of files.
-func (v *verifier) segment(s segmentFile, files []segmentFile, used, i int) error {
+// verifySegment verifies one segment in use, the i-th of files.
+func (v *verifier) verifySegment(s segmentFile, files []segmentFile, used, i int) error {
 	row := SegmentReport{File: s.path, Seq: s.seq, First: s.head.Prev.LSN + 1, Last: s.head.Prev.LSN, Bytes: segmentHeaderSize, Size: s.size, State: stateOK}
 	if i > 0 && s.head.Prev != v.rep.End && files[i-1].seq+1 == s.seq && !v.previousDamaged() {
 		v.addProblem(&CorruptError{Kind: ErrForeign, File: s.path, Expected: "a segment that follows " + v.rep.End.String(),
@@ -216,7 +217,7 @@ func (v *verifier) segment(s segmentFile, files []segmentFile, used, i int) erro
 		return fmt.Errorf("open segment %s: %w", s.path, err)
 	}
 	defer f.Close()
-	w := newWalker(f, s.size, segmentHeaderSize, s.head.Prev, MaxFrameBytes)
+	w := newFrameWalker(f, s.size, segmentHeaderSize, s.head.Prev, MaxFrameBytes)
 	err = v.walk(w, s, &row, files, i == used-1)
 	if row.State == stateTrimmed {
 		v.markTrimmed(row, files, used, i)

@@ -9,7 +9,7 @@ import (
 
 // walk reads the frames of a segment. It rereads invalid data before reporting it, because a
 // running daemon may be writing there.
-func (v *verifier) walk(w *walker, s segmentFile, row *SegmentReport, files []segmentFile, last bool) error {
+func (v *verifier) walk(w *frameWalker, s segmentFile, row *SegmentReport, files []segmentFile, last bool) error {
 	base := v.rep.Bytes
 	for tries := 0; ; {
 		st, err := w.peek()
@@ -18,7 +18,7 @@ func (v *verifier) walk(w *walker, s segmentFile, row *SegmentReport, files []se
 		}
 		if st.found == foundFrame {
 			tries = 0
-			if err := v.frame(w, st, row); err != nil {
+			if err := v.verifyFrame(w, st, row); err != nil {
 				return err
 			}
 			v.rep.Bytes = base + row.Bytes
@@ -35,8 +35,8 @@ func (v *verifier) walk(w *walker, s segmentFile, row *SegmentReport, files []se
 	}
 }
 
-// frame checks the records of a valid frame and advances past it.
-func (v *verifier) frame(w *walker, st step, row *SegmentReport) error {
+// verifyFrame checks the records of a valid frame and advances past it.
+func (v *verifier) verifyFrame(w *frameWalker, st peekedFrame, row *SegmentReport) error {
 	f := st.copyFrame(nil)
 	if err := f.Each(func(Record) error { return nil }); err != nil {
 		v.addProblem(&CorruptError{File: row.File, Offset: st.off, Expected: fmt.Sprintf("the records %d to %d", f.First, f.Last()), Found: err.Error(), Good: w.pos, Advice: adviseRepair})
@@ -44,7 +44,7 @@ func (v *verifier) frame(w *walker, st step, row *SegmentReport) error {
 	} else if err := v.o.OnFrame(f); err != nil {
 		return err
 	}
-	if err := v.joinMark(w, st, row); err != nil {
+	if err := v.verifyJoinMark(w, st, row); err != nil {
 		return err
 	}
 	before := w.off
@@ -61,10 +61,10 @@ func (v *verifier) frame(w *walker, st step, row *SegmentReport) error {
 	return nil
 }
 
-// joinMark checks every byte of the join mark before a frame. Following the chain needs only the
-// mark's first header, so recovery ignores corruption in the rest. But recovery relies on the
+// verifyJoinMark checks every byte of the join mark before a frame. Following the chain needs only
+// the mark's first header, so recovery ignores corruption in the rest. But recovery relies on the
 // second header if the first is corrupt, so its loss is reported.
-func (v *verifier) joinMark(w *walker, st step, row *SegmentReport) error {
+func (v *verifier) verifyJoinMark(w *frameWalker, st peekedFrame, row *SegmentReport) error {
 	if !st.joined {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (v *verifier) joinMark(w *walker, st step, row *SegmentReport) error {
 		if err != nil {
 			return fmt.Errorf("read segment %s at offset %d: %w", row.File, w.off, err)
 		}
-		if j, ok := decodeJoin(b); ok && bytes.Equal(b, j.append(nil)) {
+		if j, ok := decodeJoinMark(b); ok && bytes.Equal(b, j.append(nil)) {
 			return nil
 		}
 		if !again {
@@ -89,7 +89,7 @@ func (v *verifier) joinMark(w *walker, st step, row *SegmentReport) error {
 
 // handleChainEnd evaluates an offset at which no frame continues the chain. It returns false if the
 // caller should reread that offset.
-func (v *verifier) handleChainEnd(w *walker, s segmentFile, st step, row *SegmentReport, files []segmentFile, last bool, tries int) (bool, error) {
+func (v *verifier) handleChainEnd(w *frameWalker, s segmentFile, st peekedFrame, row *SegmentReport, files []segmentFile, last bool, tries int) (bool, error) {
 	bad, err := v.checkSegmentEnd(w, s, st, files, last)
 	if err != nil || bad == nil {
 		return true, err
@@ -122,7 +122,7 @@ func (v *verifier) rotatedAt(seq uint64, pos Position) bool {
 
 // checkSegmentEnd returns the problem at the end of a segment, if any. For the last segment, it
 // applies recovery's decision and sets Report.Tail.
-func (v *verifier) checkSegmentEnd(w *walker, s segmentFile, st step, files []segmentFile, last bool) (problem, err error) {
+func (v *verifier) checkSegmentEnd(w *frameWalker, s segmentFile, st peekedFrame, files []segmentFile, last bool) (problem, err error) {
 	if !last {
 		next := files[int(s.seq-files[0].seq)+1]
 		if w.pos.LSN < next.head.Prev.LSN {
@@ -142,10 +142,10 @@ func (v *verifier) checkSegmentEnd(w *walker, s segmentFile, st step, files []se
 		return nil, err
 	}
 	r := recoverer{o: Options{FS: v.fs}, mark: v.mark}
-	if t.Later, err = r.search(s, w, st, files[int(s.seq-files[0].seq)+1:]); err != nil {
+	if t.Later, err = r.searchPastEnd(s, w, st, files[int(s.seq-files[0].seq)+1:]); err != nil {
 		return nil, err
 	}
-	switch d := decide(t); {
+	switch d := decideTail(t); {
 	case d.Action == actionRefuse:
 		return corruptFrameError(s.path, w, st, d.Proof), nil
 	case d.Action == actionCut:

@@ -12,8 +12,8 @@ import (
 // readAhead is how much of a segment is read at once.
 const readAhead = 256 << 10
 
-// window reads a file through a buffer, never beyond limit.
-type window struct {
+// fileWindow reads a file through a buffer, never beyond limit.
+type fileWindow struct {
 	f     io.ReaderAt
 	limit int64 // offset at which reading stops
 	off   int64 // file offset of buf[0]
@@ -22,7 +22,7 @@ type window struct {
 
 // bytes returns the n bytes at off, or fewer at the limit or the end of the file. They are valid
 // until the next call.
-func (w *window) bytes(off int64, n int) ([]byte, error) {
+func (w *fileWindow) bytes(off int64, n int) ([]byte, error) {
 	if n = int(max(0, min(int64(n), w.limit-off))); n == 0 {
 		return nil, nil
 	}
@@ -41,8 +41,8 @@ func (w *window) bytes(off int64, n int) ([]byte, error) {
 	return w.buf[:min(n, got)], nil
 }
 
-// ahead is like bytes, but also returns any buffered bytes that follow.
-func (w *window) ahead(off int64, n int) ([]byte, error) {
+// bytesWithReadahead is like bytes, but also returns any buffered bytes that follow.
+func (w *fileWindow) bytesWithReadahead(off int64, n int) ([]byte, error) {
 	b, err := w.bytes(off, n)
 	if err != nil || len(b) == 0 {
 		return nil, err
@@ -51,7 +51,7 @@ func (w *window) ahead(off int64, n int) ([]byte, error) {
 }
 
 // invalidate discards the buffer. It is called when the file may have changed.
-func (w *window) invalidate() { w.buf = w.buf[:0] }
+func (w *fileWindow) invalidate() { w.buf = w.buf[:0] }
 
 // scanResult classifies the bytes at the offset where the next frame is expected.
 type scanResult uint8
@@ -63,8 +63,8 @@ const (
 	foundBad                     // anything else
 )
 
-// step is the result of walker.peek.
-type step struct {
+// peekedFrame is the result of walker.peek.
+type peekedFrame struct {
 	found       scanResult
 	off         int64  // where the frame itself begins
 	size        int64  // bytes from the walker's offset to the end of the frame
@@ -77,9 +77,9 @@ type step struct {
 	unsupported error  // for foundBad: not corrupt, but of an unknown version or too large
 }
 
-// walker follows the chain of frames through one segment.
-type walker struct {
-	win      window
+// frameWalker follows the chain of frames through one segment.
+type frameWalker struct {
+	win      fileWindow
 	maxFrame uint32
 	off      int64    // where the next frame or join mark is expected
 	pos      Position // end of the last frame
@@ -87,24 +87,24 @@ type walker struct {
 	prev     Position // end of the frame before the last write
 }
 
-func newWalker(f io.ReaderAt, limit int64, off int64, pos Position, maxFrame uint32) *walker {
-	return &walker{win: window{f: f, limit: limit}, maxFrame: maxFrame, off: off, pos: pos, begin: off, prev: pos}
+func newFrameWalker(f io.ReaderAt, limit int64, off int64, pos Position, maxFrame uint32) *frameWalker {
+	return &frameWalker{win: fileWindow{f: f, limit: limit}, maxFrame: maxFrame, off: off, pos: pos, begin: off, prev: pos}
 }
 
 // peek examines the next frame without advancing. It returns only I/O errors.
-func (w *walker) peek() (step, error) {
+func (w *frameWalker) peek() (peekedFrame, error) {
 	at, joined := w.off, false
 	b, err := w.win.bytes(at, HeaderSize)
 	if err != nil {
-		return step{}, err
+		return peekedFrame{}, err
 	}
-	if j, ok := decodeJoin(b); ok && j.next == w.pos.LSN+1 {
+	if j, ok := decodeJoinMark(b); ok && j.next == w.pos.LSN+1 {
 		at, joined = at+j.size, true
 		if b, err = w.win.bytes(at, HeaderSize); err != nil {
-			return step{}, err
+			return peekedFrame{}, err
 		}
 	}
-	s := step{off: at, joined: joined}
+	s := peekedFrame{off: at, joined: joined}
 	switch {
 	case len(b) < HeaderSize:
 		s.found, s.why = foundShort, fmt.Sprintf("the end of the file after %d bytes", len(b))
@@ -113,11 +113,11 @@ func (w *walker) peek() (step, error) {
 		s.found, s.why = foundZero, "zeros"
 		return s, nil
 	}
-	return s, w.frame(&s, b)
+	return s, w.decodeFrame(&s, b)
 }
 
-// frame decodes and checks the frame whose header is b, and stores the result in s.
-func (w *walker) frame(s *step, b []byte) error {
+// decodeFrame decodes and checks the frame whose header is b, and stores the result in s.
+func (w *frameWalker) decodeFrame(s *peekedFrame, b []byte) error {
 	s.found = foundBad
 	h, err := DecodeHeader(b)
 	if err == nil {
@@ -158,7 +158,7 @@ func (w *walker) frame(s *step, b []byte) error {
 }
 
 // chainMismatch describes why h does not continue the chain. It returns "" if it does.
-func (w *walker) chainMismatch(h Header) string {
+func (w *frameWalker) chainMismatch(h Header) string {
 	switch {
 	case h.First != w.pos.LSN+1:
 		return fmt.Sprintf("a frame of LSN %d to %d", h.First, h.Last())
@@ -171,7 +171,7 @@ func (w *walker) chainMismatch(h Header) string {
 }
 
 // advance moves past a frame returned by peek.
-func (w *walker) advance(s step) {
+func (w *frameWalker) advance(s peekedFrame) {
 	if !s.joined {
 		w.begin, w.prev = w.off, w.pos
 	}
@@ -179,7 +179,7 @@ func (w *walker) advance(s step) {
 }
 
 // copyFrame returns a copy of the step's frame, with space for a terminator.
-func (s step) copyFrame(d *decoderPool) *Frame {
+func (s peekedFrame) copyFrame(d *decoderPool) *Frame {
 	n := len(s.bytes)
 	padded := largevalue.Append(make([]byte, 0, n+HeaderSize), s.bytes)[:n+HeaderSize]
 	return &Frame{Header: s.head, Bytes: padded[:n:n], padded: padded, dec: d, checked: true}

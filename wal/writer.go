@@ -42,8 +42,8 @@ type Writer struct {
 
 	mu struct {
 		sync.Mutex
-		queue []*chunk // pending frames; the last one is still filling
-		free  []*chunk
+		queue []*pendingFrame // pending frames; the last one is still filling
+		free  []*pendingFrame
 		next  LSN // LSN of the next record
 		guess int // buffer size hint, taken from the last frame
 		// Signal pace when the only chunk has this many records; 0 disables.
@@ -55,8 +55,8 @@ type Writer struct {
 	}
 }
 
-// chunk is a pending frame. buf holds space for the header, followed by the raw payload.
-type chunk struct {
+// pendingFrame is a pending frame. buf holds space for the header, followed by the raw payload.
+type pendingFrame struct {
 	buf        []byte
 	first      LSN
 	count      uint32
@@ -165,7 +165,7 @@ func (w *Writer) AppendAll(records []Record) (first LSN, err error) {
 
 // appendLocked adds a record to the current chunk. The caller must hold w.mu.
 func (w *Writer) appendLocked(kind Kind, payload []byte, size int) (lsn LSN, fresh, full bool) {
-	c, fresh := w.chunkFor(size)
+	c, fresh := w.pendingFrameFor(size)
 	before := len(c.buf)
 	c.buf = appendRecord(c.buf, kind, payload)
 	c.count++
@@ -190,9 +190,9 @@ func (w *Writer) notifyAppend(fresh, full bool) {
 	}
 }
 
-// chunkFor returns the current chunk, or a new one if size more bytes do not fit. The caller must
-// hold w.mu.
-func (w *Writer) chunkFor(size int) (c *chunk, fresh bool) {
+// pendingFrameFor returns the current chunk, or a new one if size more bytes do not fit. The caller
+// must hold w.mu.
+func (w *Writer) pendingFrameFor(size int) (c *pendingFrame, fresh bool) {
 	if n := len(w.mu.queue); n > 0 {
 		c = w.mu.queue[n-1]
 		if len(c.buf)-HeaderSize+size <= w.o.FrameBytes {
@@ -202,7 +202,7 @@ func (w *Writer) chunkFor(size int) (c *chunk, fresh bool) {
 	if n := len(w.mu.free); n > 0 {
 		c, w.mu.free = w.mu.free[n-1], w.mu.free[:n-1]
 	} else {
-		c = &chunk{buf: make([]byte, HeaderSize, max(w.mu.guess, 2*HeaderSize+size))}
+		c = &pendingFrame{buf: make([]byte, HeaderSize, max(w.mu.guess, 2*HeaderSize+size))}
 	}
 	c.first, c.count, c.since, c.queueBytes = w.mu.next, 0, time.Now(), 0
 	w.mu.queue = append(w.mu.queue, c)

@@ -46,7 +46,7 @@ func (w *Writer) waitForProgress() {
 	}
 	t := time.NewTimer(left)
 	defer t.Stop()
-	for LSN(w.progress.Load()) < w.last && !w.urgent() {
+	for LSN(w.progress.Load()) < w.last && !w.mustFlushNow() {
 		select {
 		case <-w.pace:
 		case <-t.C:
@@ -55,9 +55,9 @@ func (w *Writer) waitForProgress() {
 	}
 }
 
-// urgent reports whether the writer must not wait, because a frame is full or the writer is
+// mustFlushNow reports whether the writer must not wait, because a frame is full or the writer is
 // stopping.
-func (w *Writer) urgent() bool {
+func (w *Writer) mustFlushNow() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.mu.queue) > 1 || w.mu.err != nil
@@ -65,7 +65,7 @@ func (w *Writer) urgent() bool {
 
 // dequeue removes and returns the oldest chunk. end is true if the queue is empty and the writer is
 // stopping.
-func (w *Writer) dequeue() (c *chunk, end bool) {
+func (w *Writer) dequeue() (c *pendingFrame, end bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.mu.queue) == 0 {
@@ -80,9 +80,9 @@ func (w *Writer) dequeue() (c *chunk, end bool) {
 }
 
 // commit makes one frame durable. It reports whether the writer can continue.
-func (w *Writer) commit(c *chunk) bool {
+func (w *Writer) commit(c *pendingFrame) bool {
 	taken, end := time.Now(), w.l.End()
-	defer largevalue.Begin(len(c.buf))()
+	defer largevalue.BeginProcessing(len(c.buf))()
 	f, kept := buildFrame(Header{Count: c.count, Epoch: w.o.Epoch, First: c.first, Committed: w.o.Committed(), Time: w.o.Now(), Prev: end.Hash}, c.buf, w.comp)
 	f.dec = &w.l.dec
 	w.last, w.began, w.count = f.Last(), time.Now(), f.Count
@@ -110,7 +110,7 @@ func (l *Log) commit(f *Frame) (Position, error) {
 		return Position{}, err
 	}
 	one := [1]*Frame{f}
-	if err := l.put(one[:]); err != nil {
+	if err := l.writeFrames(one[:]); err != nil {
 		return Position{}, err
 	}
 	if f.Count <= maxYieldRecords && l.hasReaders() {
@@ -121,7 +121,7 @@ func (l *Log) commit(f *Frame) (Position, error) {
 
 // recycle wakes callers that wait for queue space, and puts c on the free list unless a frame now
 // owns its buffer.
-func (w *Writer) recycle(c *chunk, kept bool) {
+func (w *Writer) recycle(c *pendingFrame, kept bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mu.queued -= c.queueBytes; w.mu.room != nil && w.mu.queued <= w.o.QueueBytes {

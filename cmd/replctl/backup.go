@@ -23,7 +23,7 @@ const noArchiveMessage = "no archive specified: use --config FILE with archive.u
 // archiveFlags selects an archive.
 type archiveFlags struct{ url, cluster, group, keyFile string }
 
-func (f *archiveFlags) add(cmd *cobra.Command) {
+func (f *archiveFlags) register(cmd *cobra.Command) {
 	p := cmd.Flags()
 	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of --config)")
 	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: from --config)")
@@ -91,13 +91,13 @@ an interrupted backup by repeating the command.`,
 				req.Node = args[0]
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Backup(ctx, req, a.progress)
+				out, err := c.Backup(ctx, req, a.showProgress)
 				if err != nil {
 					return err
 				}
 				return a.emit(out, func(w io.Writer) {
 					fmt.Fprintf(w, "backup %s of %s at LSN %d (epoch %d): %d files, %s, of which %s were sent, in %.1f s\n  %d keys, digest %s\n", out.ID, out.Node, out.Position.LSN, out.Position.Epoch,
-						out.Files, bytesText(out.Bytes), bytesText(out.Sent), out.Seconds, out.Keys, out.Digest)
+						out.Files, formatSize(out.Bytes), formatSize(out.Sent), out.Seconds, out.Keys, out.Digest)
 				})
 			})
 		},
@@ -120,21 +120,21 @@ func (a *app) backupListCmd() *cobra.Command {
 			err = a.emit(all, func(w io.Writer) {
 				rows := [][]string{}
 				for _, b := range all {
-					rows = append(rows, []string{b.ID, b.Created.Format(time.RFC3339), b.Node, fmt.Sprint(b.Position.Epoch), fmt.Sprint(b.Position.LSN), fmt.Sprint(b.Keys), bytesText(b.Bytes()), bytesText(b.Sent),
+					rows = append(rows, []string{b.ID, b.Created.Format(time.RFC3339), b.Node, fmt.Sprint(b.Position.Epoch), fmt.Sprint(b.Position.LSN), fmt.Sprint(b.Keys), formatSize(b.TotalSize()), formatSize(b.Sent),
 						b.Digest.String(), b.Note})
 				}
-				table(w, []string{"ID", "CREATED", "NODE", ">EPOCH", ">LSN", ">KEYS", ">BYTES", ">SENT", "DIGEST", "NOTE"}, rows)
+				writeTable(w, []string{"ID", "CREATED", "NODE", ">EPOCH", ">LSN", ">KEYS", ">BYTES", ">SENT", "DIGEST", "NOTE"}, rows)
 			})
 			return errors.Join(err, withDamageCode(bad))
 		},
 	}
-	f.add(cmd)
+	f.register(cmd)
 	return cmd
 }
 
 func (a *app) backupExpireCmd() *cobra.Command {
 	f := &archiveFlags{}
-	var p archive.Policy
+	var p archive.RetentionPolicy
 	cmd := &cobra.Command{
 		Use: "expire", Short: "Delete old backups and the data that only they need",
 		Long: "Delete backups beyond --keep that are older than --older-than, objects that no backup refers to,\nand archived log from before the oldest remaining backup.\n" +
@@ -158,14 +158,14 @@ func (a *app) backupExpireCmd() *cobra.Command {
 				if p.Plan {
 					verb = "would be removed"
 				}
-				fmt.Fprintf(w, "%d backups kept; %s: %d backups, %d objects, %d log chunks, %s\n", out.Kept, verb, len(out.Backups), out.Objects, out.Chunks, bytesText(out.Bytes))
+				fmt.Fprintf(w, "%d backups kept; %s: %d backups, %d objects, %d log chunks, %s\n", out.Kept, verb, len(out.Backups), out.Objects, out.Chunks, formatSize(out.Bytes))
 				if out.Left != "" {
 					fmt.Fprintf(w, "interrupted uploads may still use space: %s\n", out.Left)
 				}
 			})
 		},
 	}
-	f.add(cmd)
+	f.register(cmd)
 	cmd.Flags().IntVar(&p.Keep, "keep", 7, "`number` of newest backups to keep")
 	cmd.Flags().DurationVar(&p.Age, "older-than", 0, "delete only backups older than this")
 	cmd.Flags().DurationVar(&p.Grace, "grace", 24*time.Hour, "keep unreferenced objects for this long, because a backup may be in progress")
@@ -194,7 +194,7 @@ func (a *app) backupKeygenCmd() *cobra.Command {
 // withDamageCode attaches exitDifference to an error that reports a damaged archive.
 func withDamageCode(err error) error {
 	if errors.Is(err, archive.ErrDamaged) {
-		return &codeError{code: exitDifference, err: err}
+		return &exitCodeError{code: exitDifference, err: err}
 	}
 	return err
 }

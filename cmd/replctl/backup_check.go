@@ -30,14 +30,14 @@ archive must also hold that cluster's current history.
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.checkBackups(cmd.Context(), *f, !quick) },
 	}
-	f.add(cmd)
+	f.register(cmd)
 	cmd.Flags().BoolVar(&quick, "quick", false, "check only that all objects exist and have the right size")
 	return cmd
 }
 
-// groupCheck is the result of backup check for one group.
-type groupCheck struct {
-	archive.Report
+// groupBackupCheck is the result of backup check for one group.
+type groupBackupCheck struct {
+	archive.CheckReport
 	Group    string `json:"group"`
 	Compared bool   `json:"compared"` // the archive was compared with the running cluster
 }
@@ -49,8 +49,8 @@ func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error
 		return err
 	}
 	var out struct {
-		archive.Report              // report of the default group, or else of the first
-		Groups         []groupCheck `json:"groups"`
+		archive.CheckReport                    // report of the default group, or else of the first
+		Groups              []groupBackupCheck `json:"groups"`
 	}
 	code := exitOK
 	for _, a.group = range groups {
@@ -65,7 +65,7 @@ func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error
 			code = exitDifference
 		}
 		if len(out.Groups) == 0 || g.Group == config.DefaultGroup {
-			out.Report = g.Report
+			out.CheckReport = g.CheckReport
 		}
 		out.Groups = append(out.Groups, g)
 	}
@@ -111,7 +111,7 @@ func (a *app) archivedGroups(ctx context.Context, f archiveFlags) (groups []stri
 func (a *app) configuredGroups(c *config.Config, f archiveFlags) (groups []string, err error) {
 	for _, g := range c.GroupConfigs() {
 		if cmp.Or(f.url, g.Archive.URL) == "" {
-			a.progress(admin.Event{Message: "group " + g.Group + " is not checked: it has no archive.url on this node"})
+			a.showProgress(admin.Event{Message: "group " + g.Group + " is not checked: it has no archive.url on this node"})
 			continue
 		}
 		groups = append(groups, g.Group)
@@ -123,8 +123,8 @@ func (a *app) configuredGroups(c *config.Config, f archiveFlags) (groups []strin
 }
 
 // checkGroupBackups checks the archive of the group a.group.
-func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) (groupCheck, error) {
-	g := groupCheck{Group: a.group}
+func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) (groupBackupCheck, error) {
+	g := groupBackupCheck{Group: a.group}
 	var nodes []admin.NodeStatus
 	var active string
 	if f.url == "" && f.cluster == "" {
@@ -135,11 +135,11 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	if err != nil {
 		return g, err
 	}
-	if g.Report, err = a.checkArchive(ctx, ar, deep); err != nil {
+	if g.CheckReport, err = a.checkArchive(ctx, ar, deep); err != nil {
 		return g, err
 	}
 	for _, n := range nodes {
-		g.compare(n.Node, *n.Archive)
+		g.compareWithNode(n.Node, *n.Archive)
 	}
 	if active != "" && len(nodes) == 0 {
 		g.Compared = true
@@ -151,12 +151,12 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 
 // checkArchive runs archive.Check with a progress bar. It returns damage in the report, not as an
 // error.
-func (a *app) checkArchive(ctx context.Context, ar *archive.Archive, deep bool) (archive.Report, error) {
+func (a *app) checkArchive(ctx context.Context, ar *archive.Archive, deep bool) (archive.CheckReport, error) {
 	last := a.now()
 	rep, err := ar.Check(ctx, deep, func(p archive.Progress) {
 		if now := a.now(); now.Sub(last) > time.Second {
 			last = now
-			a.progress(admin.Event{
+			a.showProgress(admin.Event{
 				Message: fmt.Sprintf("%d of %d objects", p.Files, p.FilesTotal),
 				Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1)),
 			})
@@ -189,9 +189,9 @@ func (a *app) archivingNodes(ctx context.Context) (nodes []admin.NodeStatus, act
 	return nodes, active
 }
 
-// compare adds the problems that only a running node can know of: an archive that is consistent
-// in itself may be stale, or belong to an earlier cluster.
-func (g *groupCheck) compare(node string, s admin.ArchiveStatus) {
+// compareWithNode adds the problems that only a running node can know of: an archive that is
+// consistent in itself may be stale, or belong to an earlier cluster.
+func (g *groupBackupCheck) compareWithNode(node string, s admin.ArchiveStatus) {
 	g.Compared = true
 	switch {
 	case s.Error != "":
@@ -202,8 +202,8 @@ func (g *groupCheck) compare(node string, s admin.ArchiveStatus) {
 	}
 }
 
-func (g *groupCheck) text() string {
-	s := fmt.Sprintf("%d backups with %d objects, %s; %d log chunks\n", g.Backups, g.Objects, bytesText(g.Bytes), g.Chunks)
+func (g *groupBackupCheck) text() string {
+	s := fmt.Sprintf("%d backups with %d objects, %s; %d log chunks\n", g.Backups, g.Objects, formatSize(g.Bytes), g.Chunks)
 	if len(g.Problems) == 0 {
 		s += fmt.Sprintf("any point from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
 	}

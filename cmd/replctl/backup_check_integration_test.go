@@ -20,7 +20,7 @@ func TestBackupCheckNeedsArchiver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ar.Create(t.Context(), archive.Source{Position: at(1, 4)}, nil); err != nil {
+	if _, err := ar.CreateBackup(t.Context(), archive.BackupSource{Position: at(1, 4)}, nil); err != nil {
 		t.Fatal(err)
 	}
 	file, socket := filepath.Join(dir, "repld.yml"), filepath.Join(dir, "s")

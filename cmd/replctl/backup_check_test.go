@@ -25,8 +25,8 @@ func TestBackupCheckCoversAllGroups(t *testing.T) {
 		backUp *archive.Archive
 		want   int
 	}{{open("shop", "default"), exitDifference}, {open("shop", "orders"), exitOK}} {
-		src := archive.Source{Position: wal.Position{Epoch: 1, LSN: 4, Hash: 4}}
-		if _, err := step.backUp.Create(t.Context(), src, nil); err != nil {
+		src := archive.BackupSource{Position: wal.Position{Epoch: 1, LSN: 4, Hash: 4}}
+		if _, err := step.backUp.CreateBackup(t.Context(), src, nil); err != nil {
 			t.Fatal(err)
 		}
 		for _, args := range [][]string{{"backup", "check", "--from", url, "--of", "shop"}, {"verify", url, "--of", "shop"}} {
@@ -49,8 +49,8 @@ func TestBackupCheckComparesWithCluster(t *testing.T) {
 		{admin.ArchiveStatus{Archived: wal.Position{Epoch: 2, LSN: 10}}, 1},
 		{admin.ArchiveStatus{Error: "another history"}, 1},
 	} {
-		g := groupCheck{Report: archive.Report{To: end}}
-		if g.compare("a", tc.status); len(g.Problems) != tc.problems {
+		g := groupBackupCheck{CheckReport: archive.CheckReport{To: end}}
+		if g.compareWithNode("a", tc.status); len(g.Problems) != tc.problems {
 			t.Errorf("%+v: problems %q, want %d", tc.status, g.Problems, tc.problems)
 		}
 	}

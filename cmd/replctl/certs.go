@@ -39,8 +39,8 @@ node.`,
 	return cmd
 }
 
-// certsFlags adds the flags that init, issue and renew share.
-func certsFlags(cmd *cobra.Command, r *certs.Request, valid time.Duration, key bool) {
+// addCertFlags adds the flags that init, issue and renew share.
+func addCertFlags(cmd *cobra.Command, r *certs.Request, valid time.Duration, key bool) {
 	cmd.Flags().DurationVar(&r.Lifetime, "valid", valid, "lifetime")
 	if key {
 		cmd.Flags().StringVar(&r.Algorithm, "key", certs.Ed25519, "key algorithm: ed25519, or p256 for software that does not support ed25519")
@@ -63,7 +63,7 @@ func (a *app) certsInitCmd(dir *string) *cobra.Command {
 			return a.emitCerts([]certRow{a.newCertRow(filepath.Join(*dir, certs.CACert), c)})
 		},
 	}
-	certsFlags(cmd, &r, certs.CALifetime, true)
+	addCertFlags(cmd, &r, certs.CALifetime, true)
 	cmd.Flags().BoolVar(&r.Clients, "clients", false, "create the CA for clients (client.tls_ca); certs issue then creates client certificates with it")
 	return cmd
 }
@@ -75,9 +75,9 @@ func (a *app) certsIssueCmd(dir *string) *cobra.Command {
 		Long:    "Create a key and a certificate for each NODE, signed by the CA in --dir. Existing files are not\noverwritten; use certs renew to replace a certificate.",
 		Example: "  replctl certs issue a b c --dir ca\n  replctl certs issue d --dir ca --valid 2160h --host db4.example.com --host 192.0.2.14",
 		Args:    cobra.MinimumNArgs(1),
-		RunE:    func(_ *cobra.Command, args []string) error { return a.eachNode(r, *dir, args, certs.Issue) },
+		RunE:    func(_ *cobra.Command, args []string) error { return a.writeNodeCerts(r, *dir, args, certs.Issue) },
 	}
-	certsFlags(cmd, &r, certs.NodeLifetime, true)
+	addCertFlags(cmd, &r, certs.NodeLifetime, true)
 	cmd.Flags().StringSliceVar(&r.Hosts, "host", nil, "host name or `address` at which clients reach the node, for host name verification; repeatable")
 	return cmd
 }
@@ -90,13 +90,13 @@ func (a *app) certsRenewCmd(dir *string) *cobra.Command {
 changed file within seconds, or immediately on SIGHUP. Its connections stay open.`,
 		Example: "  replctl certs renew a --dir ca",
 		Args:    cobra.MinimumNArgs(1),
-		RunE:    func(_ *cobra.Command, args []string) error { return a.eachNode(r, *dir, args, certs.Renew) },
+		RunE:    func(_ *cobra.Command, args []string) error { return a.writeNodeCerts(r, *dir, args, certs.Renew) },
 	}
-	certsFlags(cmd, &r, certs.NodeLifetime, false)
+	addCertFlags(cmd, &r, certs.NodeLifetime, false)
 	return cmd
 }
 
-func (a *app) eachNode(r certs.Request, dir string, nodes []string, do func(certs.Request) (*x509.Certificate, error)) error {
+func (a *app) writeNodeCerts(r certs.Request, dir string, nodes []string, do func(certs.Request) (*x509.Certificate, error)) error {
 	var rows []certRow
 	for _, node := range nodes {
 		r.Dir, r.Node = dir, node
@@ -168,10 +168,10 @@ func (a *app) newCertRow(path string, c *x509.Certificate) certRow {
 	case slices.Equal(c.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}):
 		kind, names = "client", []string{c.Subject.CommonName}
 	}
-	return certRow{File: path, Kind: kind, Names: slices.Compact(names), Key: keyName(c), Serial: fmt.Sprintf("%x", c.SerialNumber), NotAfter: c.NotAfter.UTC(), Left: c.NotAfter.Sub(a.now())}
+	return certRow{File: path, Kind: kind, Names: slices.Compact(names), Key: keyAlgorithmName(c), Serial: fmt.Sprintf("%x", c.SerialNumber), NotAfter: c.NotAfter.UTC(), Left: c.NotAfter.Sub(a.now())}
 }
 
-func keyName(c *x509.Certificate) string {
+func keyAlgorithmName(c *x509.Certificate) string {
 	switch k := c.PublicKey.(type) {
 	case ed25519.PublicKey:
 		return certs.Ed25519
@@ -194,6 +194,6 @@ func (a *app) emitCerts(rows []certRow) error {
 			}
 			cells = append(cells, []string{r.File, r.Kind, strings.Join(r.Names, " "), r.Key, r.NotAfter.Format(time.RFC3339), left})
 		}
-		table(w, []string{"FILE", "KIND", "NAMES", "KEY", "EXPIRES", "REMAINING"}, cells)
+		writeTable(w, []string{"FILE", "KIND", "NAMES", "KEY", "EXPIRES", "REMAINING"}, cells)
 	})
 }

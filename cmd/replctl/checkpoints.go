@@ -30,7 +30,7 @@ configuration sets their interval and number.
 				req.Node = args[0]
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Checkpoints(ctx, req, a.progress)
+				out, err := c.Checkpoints(ctx, req, a.showProgress)
 				if err != nil {
 					return err
 				}
@@ -52,8 +52,8 @@ func checkpointsTable(w io.Writer, out admin.CheckpointsResult) {
 		if c.Rewind {
 			rewind = "yes"
 		}
-		rows = append(rows, []string{c.ID, c.Created.UTC().Format(time.RFC3339), fmt.Sprint(c.Position.Epoch), fmt.Sprint(c.Position.LSN), fmt.Sprint(c.Files), bytesText(c.Bytes), digest, rewind})
+		rows = append(rows, []string{c.ID, c.Created.UTC().Format(time.RFC3339), fmt.Sprint(c.Position.Epoch), fmt.Sprint(c.Position.LSN), fmt.Sprint(c.Files), formatSize(c.Bytes), digest, rewind})
 	}
-	table(w, []string{"ID", "CREATED", ">EPOCH", ">LSN", ">FILES", ">BYTES", "DIGEST", "REWIND"}, rows)
-	fmt.Fprintf(w, "\n%s keeps %s, using %s of additional disk space\n", out.Node, plural(uint64(len(out.Checkpoints)), "checkpoint"), bytesText(out.Extra))
+	writeTable(w, []string{"ID", "CREATED", ">EPOCH", ">LSN", ">FILES", ">BYTES", "DIGEST", "REWIND"}, rows)
+	fmt.Fprintf(w, "\n%s keeps %s, using %s of additional disk space\n", out.Node, plural(uint64(len(out.Checkpoints)), "checkpoint"), formatSize(out.Extra))
 }

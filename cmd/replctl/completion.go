@@ -14,14 +14,14 @@ import (
 // completionTimeout limits how long shell completion waits for a node.
 const completionTimeout = time.Second
 
-// completeNodes makes every command that takes a NODE complete the names of data nodes. It skips
-// certs, whose names are independent of the cluster.
-func (a *app) completeNodes(root *cobra.Command) {
+// registerNodeCompletion makes every command that takes a NODE complete the names of data nodes. It
+// skips certs, whose names are independent of the cluster.
+func (a *app) registerNodeCompletion(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == "certs" {
 			continue
 		}
-		a.completeNodes(cmd)
+		a.registerNodeCompletion(cmd)
 		if strings.Contains(cmd.Use, "[NODE]") {
 			cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 				if len(args) > 0 {

@@ -11,9 +11,9 @@ import (
 func TestLogNamesDatabases(t *testing.T) {
 	g := newGroup(t)
 	in := func(db int, do func(*kv.Txn) error) func(*kv.Txn) error {
-		return func(t *kv.Txn) error { t.Use(db); return do(t) }
+		return func(t *kv.Txn) error { t.SelectDB(db); return do(t) }
 	}
-	g.write(1, set("k", "0"), in(3, set("k", "3")), func(t *kv.Txn) error { return t.Swap(3, 4) }, in(4, del("k")), in(4, set("l", "4")), func(t *kv.Txn) error { return t.Clear() })
+	g.write(1, set("k", "0"), in(3, set("k", "3")), func(t *kv.Txn) error { return t.SwapDB(3, 4) }, in(4, del("k")), in(4, set("l", "4")), func(t *kv.Txn) error { return t.Clear() })
 	g.close()
 	out, errOut, code := replctl(t, "log", "dump", g.dir)
 	at := 0

@@ -62,11 +62,11 @@ files, so run it on the node's host.
 		Example: "  replctl diverged export NAME > lost.ndjson\n  replctl diverged export NAME --format resp | redis-cli -s client.sock --pipe",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			write := a.ndjson
+			write := a.writeDivergedNDJSON
 			switch format {
 			case "ndjson":
 			case "resp":
-				write = a.respPipe
+				write = a.writeDivergedRESP
 			default:
 				return usageError("--format %s: want ndjson or resp", format)
 			}
@@ -87,12 +87,12 @@ files, so run it on the node's host.
 }
 
 // findDiverged asks the node, or reads the directory that is given.
-func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.Diverged, error) {
+func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.DivergedSuffix, error) {
 	if len(args) == 0 {
-		var out []admin.Diverged
+		var out []admin.DivergedSuffix
 		err := a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 			var err error
-			out, err = c.Diverged(ctx)
+			out, err = c.DivergedSuffixes(ctx)
 			return err
 		})
 		return out, err
@@ -101,34 +101,34 @@ func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.Diverged
 	if err != nil {
 		return nil, err
 	}
-	out := []admin.Diverged{}
+	out := []admin.DivergedSuffix{}
 	for _, g := range groups {
 		all, err := wal.ListDiverged(vfs.Default, filepath.Join(g, "diverged"))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 		for _, d := range all {
-			out = append(out, admin.Diverged{Name: filepath.Base(d.Path), Path: d.Path, From: d.From, To: d.To, Records: d.Records, Bytes: d.Bytes, Reason: d.Reason, Time: d.Time})
+			out = append(out, admin.DivergedSuffix{Name: filepath.Base(d.Path), Path: d.Path, From: d.From, To: d.To, Records: d.Records, Bytes: d.Bytes, Reason: d.Reason, Time: d.Time})
 		}
 	}
 	return out, nil
 }
 
-func divergedTable(w io.Writer, all []admin.Diverged) {
+func divergedTable(w io.Writer, all []admin.DivergedSuffix) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no quarantined records")
 		return
 	}
 	rows := make([][]string, 0, len(all))
 	for _, d := range all {
-		rows = append(rows, []string{d.Name, dash(d.Node), fmt.Sprint(d.To.Epoch), fmt.Sprint(d.From.LSN + 1), fmt.Sprint(d.To.LSN), fmt.Sprint(d.Records), bytesText(d.Bytes),
+		rows = append(rows, []string{d.Name, dashIfEmpty(d.Node), fmt.Sprint(d.To.Epoch), fmt.Sprint(d.From.LSN + 1), fmt.Sprint(d.To.LSN), fmt.Sprint(d.Records), formatSize(d.Bytes),
 			d.Time.UTC().Format(time.RFC3339), d.Reason})
 	}
-	table(w, []string{"NAME", "NODE", ">EPOCH", ">FROM", ">TO", ">RECORDS", ">BYTES", "QUARANTINED", "REASON"}, rows)
+	writeTable(w, []string{"NAME", "NODE", ">EPOCH", ">FROM", ">TO", ">RECORDS", ">BYTES", "QUARANTINED", "REASON"}, rows)
 }
 
-// eachDiverged calls fn for each frame of the quarantined suffix at path.
-func eachDiverged(path string, fn func(*wal.Frame) error) error {
+// eachDivergedFrame calls fn for each frame of the quarantined suffix at path.
+func eachDivergedFrame(path string, fn func(*wal.Frame) error) error {
 	r, err := wal.OpenDiverged(vfs.Default, path)
 	if err != nil {
 		return err
@@ -148,11 +148,11 @@ func eachDiverged(path string, fn func(*wal.Frame) error) error {
 	}
 }
 
-func (a *app) ndjson(d admin.Diverged) error {
+func (a *app) writeDivergedNDJSON(d admin.DivergedSuffix) error {
 	a.format = formatJSON
-	return eachDiverged(d.Path, func(f *wal.Frame) error {
+	return eachDivergedFrame(d.Path, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
-			rec, err := describe(f.Header, r, "")
+			rec, err := decodeLogRecord(f.Header, r, "")
 			if err != nil {
 				return err
 			}
@@ -161,14 +161,15 @@ func (a *app) ndjson(d admin.Diverged) error {
 	})
 }
 
-// respPipe writes a piece as Redis commands, and reports on standard error what they leave out.
-func (a *app) respPipe(d admin.Diverged) error {
+// writeDivergedRESP writes a piece as Redis commands, and reports on standard error what they leave
+// out.
+func (a *app) writeDivergedRESP(d admin.DivergedSuffix) error {
 	kept, err := keptByCut(d)
 	if err != nil {
 		fmt.Fprintf(a.err, "warning: cannot read the log to skip records that a promotion has kept: %v\n", err)
 	}
 	report, err := replay.Write(a.rawOut, func(each func(wal.Record) error) error {
-		return eachDiverged(d.Path, func(f *wal.Frame) error {
+		return eachDivergedFrame(d.Path, func(f *wal.Frame) error {
 			return f.Each(func(r wal.Record) error {
 				if r.LSN <= kept {
 					return nil
@@ -197,7 +198,7 @@ func (a *app) respPipe(d admin.Diverged) error {
 
 // keptByCut returns the last record of a piece that is still in the history, 0 if there is none. A
 // promotion to a moment sets whole frames aside, and writes the records before the moment again.
-func keptByCut(d admin.Diverged) (last wal.LSN, err error) {
+func keptByCut(d admin.DivergedSuffix) (last wal.LSN, err error) {
 	errDone := errors.New("done")
 	onFrame := func(f *wal.Frame) error {
 		if f.First <= d.From.LSN {

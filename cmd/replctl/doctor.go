@@ -104,7 +104,7 @@ func (a *app) diagnoseOffline(ctx context.Context) (diagnosis, error) {
 	} else if err != nil {
 		return diagnosis{}, err
 	}
-	for _, p := range c.Others() {
+	for _, p := range c.OtherPeers() {
 		conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", p.Addr)
 		if err == nil {
 			_ = conn.Close()
@@ -153,7 +153,7 @@ func measurementTables(w io.Writer, all []admin.Checkup) {
 		if c.Syncs > 0 {
 			sync = fmt.Sprintf("%.1f ms", c.SyncMillis)
 		}
-		nodes = append(nodes, []string{c.Node, dash(c.FileSystem), sync, fmt.Sprint(c.MaxOpenFiles)})
+		nodes = append(nodes, []string{c.Node, dashIfEmpty(c.FileSystem), sync, fmt.Sprint(c.MaxOpenFiles)})
 		for _, x := range c.Paths {
 			if c.Node < x.To && x.Connected {
 				lost := 0.0
@@ -164,10 +164,10 @@ func measurementTables(w io.Writer, all []admin.Checkup) {
 			}
 		}
 	}
-	table(w, []string{"NODE", "FILE SYSTEM", ">FSYNC", ">FILE LIMIT"}, nodes)
+	writeTable(w, []string{"NODE", "FILE SYSTEM", ">FSYNC", ">FILE LIMIT"}, nodes)
 	fmt.Fprintln(w)
 	if len(links) > 0 {
-		table(w, []string{"LINK", ">ROUND TRIP", ">PACKET LOSS", ">CLOCK SKEW"}, links)
+		writeTable(w, []string{"LINK", ">ROUND TRIP", ">PACKET LOSS", ">CLOCK SKEW"}, links)
 		fmt.Fprintln(w)
 	}
 }

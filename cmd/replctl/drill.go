@@ -33,7 +33,7 @@ The exit code is 0, 3 (an objective was missed) or 1 (the drill did not complete
 				req.Node = args[0]
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Drill(ctx, req, a.progress)
+				out, err := c.Drill(ctx, req, a.showProgress)
 				if err != nil {
 					return err
 				}
@@ -61,7 +61,7 @@ func drillTable(w io.Writer, r admin.DrillResult) {
 		rate = fmt.Sprintf("%d records in %.3f s, %.0f per second", r.Records, r.ReplaySeconds, r.ReplayRate)
 	}
 	rpo := fmt.Sprintf("%.3f s (%s)", r.RPO, plural(r.RPORecords, "record"))
-	table(w, []string{"MEASURED", "VALUE", "OBJECTIVE"}, [][]string{
+	writeTable(w, []string{"MEASURED", "VALUE", "OBJECTIVE"}, [][]string{
 		{"RTO", fmt.Sprintf("%.3f s", r.RTO), objective(r.ObjectiveRTO, r.ObjectiveRTO == 0)},
 		{"  detection", fmt.Sprintf("%.3f s", r.DetectSeconds), ""},
 		{"  takeover", fmt.Sprintf("%.3f s", r.ServeSeconds), ""},

@@ -14,9 +14,9 @@ import (
 	"repld/internal/operate/escape"
 )
 
-// effect is a record's change to one user key. Derived rows, such as the expiry index and the key
-// count, are omitted.
-type effect struct {
+// keyEffect is a record's change to one user key. Derived rows, such as the expiry index and the
+// key count, are omitted.
+type keyEffect struct {
 	Op       string `json:"op"` // set, del, clear, swap
 	Database int    `json:"database,omitempty"`
 	Other    int    `json:"other,omitempty"` // the other database of a swap
@@ -32,12 +32,12 @@ type effect struct {
 	ExpiresMs int64 `json:"expires_ms,omitempty"` // unix milliseconds
 }
 
-func effectOf(e layout.Effect) effect {
-	out := effect{Op: e.Op.String(), Database: max(e.Database, 0), Other: e.Other, All: e.Database == kv.NoDatabase, ExpiresMs: e.ExpireAt}
+func keyEffectOf(e layout.Effect) keyEffect {
+	out := keyEffect{Op: e.Op.String(), Database: max(e.Database, 0), Other: e.Other, All: e.Database == kv.NoDatabase, ExpiresMs: e.ExpireAt}
 	out.Key, out.KeyB64 = textOrBytes(e.Key)
 	switch {
 	case e.Row == layout.RowCollection:
-		element, _ := collection.ElementOf(e.Name, e.Value)
+		element, _ := collection.DecodeElement(e.Name, e.Value)
 		out.Type, out.Element = element.Type.String(), string(element.Name)
 		out.Value, out.ValueB64 = textOrBytes(element.Value)
 	case e.Op == layout.OpSet && e.Type == kv.TypeLargeString:
@@ -46,7 +46,7 @@ func effectOf(e layout.Effect) effect {
 	case e.Op == layout.OpSet && e.Type != kv.TypeString:
 		out.Type = e.Type.String()
 		var words []string
-		for _, element := range collection.Elements(e.Type, e.Value) {
+		for _, element := range collection.DecodePackedElements(e.Type, e.Value) {
 			for _, word := range [][]byte{element.Name, element.Value} {
 				if word != nil {
 					words = append(words, strconv.Quote(string(word)))
@@ -64,7 +64,7 @@ func effectOf(e layout.Effect) effect {
 // isUserVisible reports whether an effect changes user data, as opposed to a derived row.
 func isUserVisible(e layout.Effect) bool {
 	if e.Row == layout.RowCollection && e.Key != nil {
-		_, ok := collection.ElementOf(e.Name, e.Value)
+		_, ok := collection.DecodeElement(e.Name, e.Value)
 		return ok
 	}
 	return e.Row == layout.RowKey
@@ -78,14 +78,14 @@ func textOrBytes(b []byte) (string, []byte) {
 	return "", append([]byte(nil), b...)
 }
 
-func (e effect) key() string {
+func (e keyEffect) key() string {
 	if e.KeyB64 != nil {
 		return string(e.KeyB64)
 	}
 	return e.Key
 }
 
-func (e effect) value() string {
+func (e keyEffect) value() string {
 	if e.ValueB64 != nil {
 		return string(e.ValueB64)
 	}
@@ -101,7 +101,7 @@ func databasePrefix(db int) string {
 }
 
 // text formats the effect as one line, truncating its value to width bytes.
-func (e effect) text(width int) string {
+func (e keyEffect) text(width int) string {
 	switch {
 	case e.Op == layout.OpSwap.String():
 		return fmt.Sprintf("swap: databases %d and %d", e.Database, e.Other)
@@ -113,7 +113,7 @@ func (e effect) text(width int) string {
 	return databasePrefix(e.Database) + e.keyText(width)
 }
 
-func (e effect) keyText(width int) string {
+func (e keyEffect) keyText(width int) string {
 	switch e.Op {
 	case layout.OpDelete.String():
 		if e.Type != "" {
@@ -147,7 +147,7 @@ func (a *app) emitLine(v any) error {
 		return fmt.Errorf("encode record: %w", err)
 	}
 	if a.format == formatYAML {
-		if text, err = escape.YAML(text); err != nil {
+		if text, err = escape.JSONToYAML(text); err != nil {
 			return err
 		}
 		text = append([]byte("---\n"), text[:len(text)-1]...)
@@ -156,9 +156,9 @@ func (a *app) emitLine(v any) error {
 	return err
 }
 
-// glob reports whether s matches pattern: * matches any text, ? matches any byte, and \ escapes the
-// next byte. It takes at most len(pattern)·len(s) steps.
-func glob(pattern, s string) bool {
+// matchGlob reports whether s matches pattern: * matches any text, ? matches any byte, and \
+// escapes the next byte. It takes at most len(pattern)·len(s) steps.
+func matchGlob(pattern, s string) bool {
 	p, i := 0, 0
 	star, mark := -1, 0
 	for i < len(s) {

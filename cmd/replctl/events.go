@@ -83,7 +83,7 @@ func readJournal(dir string, limit int, kinds []string, show func(events.Event) 
 		return err
 	}
 	if damaged > 0 {
-		return &codeError{code: exitDifference, err: fmt.Errorf("%s of the journal cannot be read", plural(uint64(damaged), "damaged line"))}
+		return &exitCodeError{code: exitDifference, err: fmt.Errorf("%s of the journal cannot be read", plural(uint64(damaged), "damaged line"))}
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func (a *app) showEvent(e events.Event) error {
 		return err
 	}
 	if a.format == formatYAML {
-		if text, err = escape.YAML(text); err != nil {
+		if text, err = escape.JSONToYAML(text); err != nil {
 			return err
 		}
 		_, err = fmt.Fprintf(a.out, "---\n%s", text)
@@ -174,7 +174,7 @@ accepted. The exit code is 0, or 1 if the node is unreachable.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var all []admin.Epoch
 			err := a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) (err error) {
-				all, err = c.History(ctx)
+				all, err = c.EpochHistory(ctx)
 				return err
 			})
 			if err != nil {
@@ -192,7 +192,7 @@ func historyTable(w io.Writer, all []admin.Epoch) {
 	}
 	rows := make([][]string, 0, len(all))
 	for _, e := range all {
-		row := []string{fmt.Sprint(e.Epoch), dash(e.Holder), "-", "-", "-", "-", "-", "-", dash(e.Reason)}
+		row := []string{fmt.Sprint(e.Epoch), dashIfEmpty(e.Holder), "-", "-", "-", "-", "-", "-", dashIfEmpty(e.Reason)}
 		if !e.Time.IsZero() {
 			row[2] = e.Time.UTC().Format(time.RFC3339)
 		}
@@ -210,7 +210,7 @@ func historyTable(w io.Writer, all []admin.Epoch) {
 		}
 		rows = append(rows, row)
 	}
-	table(w, []string{">EPOCH", "ACTIVE", "SINCE", ">FROM", ">START", ">RECORDS", ">LOST", ">TOOK", "REASON"}, rows)
+	writeTable(w, []string{">EPOCH", "ACTIVE", "SINCE", ">FROM", ">START", ">RECORDS", ">LOST", ">TOOK", "REASON"}, rows)
 	if unreachable := all[0].Unreachable; len(unreachable) > 0 {
 		fmt.Fprintf(w, "note: no answer from %s: epochs may be missing\n", strings.Join(unreachable, ", "))
 	}

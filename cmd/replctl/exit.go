@@ -28,24 +28,24 @@ const exitHelp = `Exit codes:
   5  refused by a safety check; nothing was changed
   6  verify found a difference or damage`
 
-// codeError carries an exit code. err is nil if the command has already printed the outcome.
-type codeError struct {
+// exitCodeError carries an exit code. err is nil if the command has already printed the outcome.
+type exitCodeError struct {
 	code int
 	err  error
 }
 
 // Error returns the message.
-func (e *codeError) Error() string {
+func (e *exitCodeError) Error() string {
 	if e.err == nil {
 		return fmt.Sprintf("exit code %d", e.code)
 	}
 	return e.err.Error()
 }
 
-func (e *codeError) Unwrap() error { return e.err }
+func (e *exitCodeError) Unwrap() error { return e.err }
 
 func usageError(format string, args ...any) error {
-	return &codeError{code: exitUsage, err: fmt.Errorf(format, args...)}
+	return &exitCodeError{code: exitUsage, err: fmt.Errorf(format, args...)}
 }
 
 // exitSilently returns an error that sets the exit code without printing a message.
@@ -53,12 +53,12 @@ func exitSilently(code int) error {
 	if code == exitOK {
 		return nil
 	}
-	return &codeError{code: code}
+	return &exitCodeError{code: code}
 }
 
 // exitCodeOf returns the exit code for an error of a command.
 func exitCodeOf(err error) int {
-	var coded *codeError
+	var coded *exitCodeError
 	var fault *admin.Error
 	switch {
 	case err == nil:

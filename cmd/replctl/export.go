@@ -65,7 +65,7 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 		return err
 	}
 	return a.emit(out, func(w io.Writer) {
-		fmt.Fprintf(w, "%s: %d keys, %s, the state of %s at LSN %d\n", name, out.Keys, bytesText(out.Bytes), out.Node, out.LSN)
+		fmt.Fprintf(w, "%s: %d keys, %s, the state of %s at LSN %d\n", name, out.Keys, formatSize(out.Bytes), out.Node, out.LSN)
 	})
 }
 
@@ -83,7 +83,7 @@ func (g *progressWriter) Write(b []byte) (int, error) {
 	g.done += int64(n)
 	if now := g.a.now(); now.Sub(g.last) >= time.Second {
 		g.last = now
-		g.a.progress(admin.Event{Message: bytesText(g.done) + " written"})
+		g.a.showProgress(admin.Event{Message: formatSize(g.done) + " written"})
 	}
 	return n, err
 }

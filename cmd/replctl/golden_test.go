@@ -45,7 +45,7 @@ func healthy() admin.ClusterStatus {
 			{Node: "c", Role: "standby", Mode: "lagged", ApplyDelay: time.Minute, Epoch: 2, Durable: at(2, 1190), Committed: 1190, Applied: at(2, 800), Source: "a", Link: "stream",
 				Voter: true, Lag: admin.Lag{Records: 14, Bytes: 3000, Seconds: 0.2, ApplyRecords: 390, ApplySeconds: 60}},
 		},
-		AtRisk: admin.AtRisk{Lossless: []string{"b"}, Known: true, Statement: "none"},
+		AtRisk: admin.DataAtRisk{Lossless: []string{"b"}, Known: true, Statement: "none"},
 	}
 }
 
@@ -58,14 +58,14 @@ func fakeClusters() map[string]*fakeCluster {
 	headless := healthy()
 	headless.Active, headless.Nodes[0].Role = "", "standby"
 	headless.Nodes[0].Standbys = nil
-	headless.AtRisk = admin.AtRisk{}
+	headless.AtRisk = admin.DataAtRisk{}
 	followed := healthy()
-	followed.TakeOver, followed.AtRisk.Promotable = &admin.TakeOver{Enabled: true, Successors: []string{"b", "c"}}, []string{"b", "c"}
+	followed.TakeOver, followed.AtRisk.Promotable = &admin.TakeoverForecast{Enabled: true, Successors: []string{"b", "c"}}, []string{"b", "c"}
 	alone := healthy()
-	alone.TakeOver = &admin.TakeOver{Enabled: true, Why: []string{"b waits for a person: its failover.mode is manual; write automatic there"}}
+	alone.TakeOver = &admin.TakeoverForecast{Enabled: true, Why: []string{"b waits for a person: its failover.mode is manual; write automatic there"}}
 	alone.Alarms = []string{"if a died now, nobody would take over: " + alone.TakeOver.Why[0]}
 	manual := healthy()
-	manual.TakeOver = &admin.TakeOver{Why: []string{"b would refuse: its hook pre_promote cannot be run"}}
+	manual.TakeOver = &admin.TakeoverForecast{Why: []string{"b would refuse: its hook pre_promote cannot be run"}}
 	promoted := admin.PromoteResult{Node: "b", Allowed: true, Epoch: 3, Previous: 2, From: at(2, 1204), Sync: wal.SyncSet{Members: []string{"a", "c"}, K: 1},
 		Replay: 1, ReplaySec: 0.01, Have: []string{"b", "c"}, Missing: []string{"a: no answer"}, Millis: 41.6}
 	refused := promoted
@@ -119,8 +119,8 @@ func (s *fakeCluster) Promote(_ context.Context, r admin.PromoteRequest, emit fu
 	}
 	return out, err
 }
-func (s *fakeCluster) Hold(_ context.Context, r admin.HoldRequest, _ func(admin.Event)) (admin.HoldResult, error) {
-	return admin.HoldResult{Node: r.Node, Hold: &admin.Hold{Reason: r.Reason}}, nil
+func (s *fakeCluster) Hold(_ context.Context, r admin.HoldReplayRequest, _ func(admin.Event)) (admin.HoldReplayResult, error) {
+	return admin.HoldReplayResult{Node: r.Node, Hold: &admin.ReplayHold{Reason: r.Reason}}, nil
 }
 func (s *fakeCluster) Demote(context.Context, admin.DemoteRequest, func(admin.Event)) error {
 	return nil
@@ -144,14 +144,14 @@ func (s *fakeCluster) Switchover(_ context.Context, r admin.SwitchoverRequest, _
 func (s *fakeCluster) Verify(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
 	return s.verify, nil
 }
-func (s *fakeCluster) Diverged(context.Context) ([]admin.Diverged, error) {
+func (s *fakeCluster) DivergedSuffixes(context.Context) ([]admin.DivergedSuffix, error) {
 	if s.status.Nodes[0].Diverged == 0 {
 		return nil, nil
 	}
-	return []admin.Diverged{{Node: "a", Name: "1-1205-1230", Path: "/none", From: at(1, 1204), To: at(1, 1230), Records: 26, Bytes: 4096, Reason: "not in epoch 2 of b",
+	return []admin.DivergedSuffix{{Node: "a", Name: "1-1205-1230", Path: "/none", From: at(1, 1204), To: at(1, 1230), Records: 26, Bytes: 4096, Reason: "not in epoch 2 of b",
 		Time: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}}, nil
 }
-func (s *fakeCluster) Log(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error) {
+func (s *fakeCluster) LogFrames(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error) {
 	return nil, errors.New("not here")
 }
 func (s *fakeCluster) Ready(context.Context) error { return nil }
@@ -202,7 +202,7 @@ func TestGolden(t *testing.T) {
 				args = append(args, "--socket", sockets[where])
 			}
 			var out, errOut bytes.Buffer
-			code := execute(t.Context(), streams{in: strings.NewReader(typed), out: &out, err: &errOut}, append(args, strings.Fields(d.Input)...))
+			code := execute(t.Context(), ioStreams{in: strings.NewReader(typed), out: &out, err: &errOut}, append(args, strings.Fields(d.Input)...))
 			text := out.String()
 			if errOut.Len() > 0 {
 				text += "-- stderr\n" + errOut.String()

@@ -74,9 +74,9 @@ type groupStatus struct {
 	Error string `json:"error,omitempty"` // why the status is unavailable
 }
 
-// overview prints one line per group and returns the worst exit code. In JSON and YAML, the default
-// group also appears at the top level, as it does when it is the only group.
-func (a *app) overview(ctx context.Context, c *admin.Client, names []string, local bool) (code int, err error) {
+// printGroupsOverview prints one line per group and returns the worst exit code. In JSON and YAML,
+// the default group also appears at the top level, as it does when it is the only group.
+func (a *app) printGroupsOverview(ctx context.Context, c *admin.Client, names []string, local bool) (code int, err error) {
 	var out struct {
 		*admin.ClusterStatus
 		Groups []groupStatus `json:"groups"`
@@ -99,7 +99,7 @@ func (a *app) overview(ctx context.Context, c *admin.Client, names []string, loc
 			code = max(code, exitDegraded)
 			continue
 		}
-		if code = max(code, statusCode(g.ClusterStatus)); g.Group == config.DefaultGroup {
+		if code = max(code, statusExitCode(g.ClusterStatus)); g.Group == config.DefaultGroup {
 			out.ClusterStatus = &g.ClusterStatus
 		}
 	}
@@ -124,12 +124,12 @@ func overviewTable(w io.Writer, groups []groupStatus) {
 				standbys = append(standbys, fmt.Sprintf("%s (lag %d)", n.Node, committed-min(committed, n.Durable.LSN)))
 			}
 		}
-		rows = append(rows, []string{g.Group, cmp.Or(g.Active, "none"), fmt.Sprint(g.Epoch), fmt.Sprint(committed), dash(strings.Join(standbys, ", ")), dash(strings.Join(admin.Value(g.TakeOver).Successors, ", "))})
+		rows = append(rows, []string{g.Group, cmp.Or(g.Active, "none"), fmt.Sprint(g.Epoch), fmt.Sprint(committed), dashIfEmpty(strings.Join(standbys, ", ")), dashIfEmpty(strings.Join(admin.ValueOrZero(g.TakeOver).Successors, ", "))})
 		for _, text := range alarms(g.ClusterStatus) {
 			trouble = append(trouble, g.Group+": "+text)
 		}
 	}
-	table(w, []string{"GROUP", "ACTIVE", ">EPOCH", ">COMMITTED", "STANDBYS", "WOULD TAKE OVER"}, rows)
+	writeTable(w, []string{"GROUP", "ACTIVE", ">EPOCH", ">COMMITTED", "STANDBYS", "WOULD TAKE OVER"}, rows)
 	for _, text := range trouble {
 		fmt.Fprintf(w, "ALARM %s\n", escape.Line(text))
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) holdCmd() *cobra.Command {
-	var req admin.HoldRequest
+	var req admin.HoldReplayRequest
 	cmd := &cobra.Command{
 		Use:   "hold [NODE]",
 		Short: "Pause log replay on a standby until it is released or promoted",
@@ -26,7 +26,7 @@ log keeps growing while it is held.`,
 		Example: "  replctl hold c --reason 'bad release at 14:02'\n  replctl promote c --before 'DEL user:*' --plan\n  replctl release c",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.hold(cmd.Context(), req, args)
+			return a.sendHoldRequest(cmd.Context(), req, args)
 		},
 	}
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to show in status and in the log")
@@ -41,17 +41,17 @@ func (a *app) releaseCmd() *cobra.Command {
 		Example: "  replctl release c",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.hold(cmd.Context(), admin.HoldRequest{Release: true}, args)
+			return a.sendHoldRequest(cmd.Context(), admin.HoldReplayRequest{Release: true}, args)
 		},
 	}
 }
 
-func (a *app) hold(ctx context.Context, req admin.HoldRequest, args []string) error {
+func (a *app) sendHoldRequest(ctx context.Context, req admin.HoldReplayRequest, args []string) error {
 	if len(args) > 0 {
 		req.Node = args[0]
 	}
 	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
-		out, err := c.Hold(ctx, req)
+		out, err := c.HoldReplay(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (a *app) hold(ctx context.Context, req admin.HoldRequest, args []string) er
 	})
 }
 
-func holdText(w io.Writer, out admin.HoldResult) {
+func holdText(w io.Writer, out admin.HoldReplayResult) {
 	if out.Hold == nil {
 		fmt.Fprintf(w, "%s has resumed replay; its state is at LSN %d, its log ends at LSN %d\n", out.Node, out.Applied.LSN, out.Durable.LSN)
 		return

@@ -73,7 +73,7 @@ The active reads the --password-file and --ca files, so put them at the same pat
 			case len(args) == 0:
 				return usageError("no source specified: give FILE.rdb or redis://HOST:PORT")
 			case strings.Contains(args[0], "://"):
-				return a.followRedis(cmd.Context(), args[0], o)
+				return a.runLiveImport(cmd.Context(), args[0], o)
 			}
 			o.name = args[0]
 			return a.importFile(cmd.Context(), o)
@@ -143,23 +143,23 @@ func (a *app) importFile(ctx context.Context, o importOptions) error {
 		return usageError("%s is an appendonlydir, and %v", o.name, rdb.ErrAppendOnly)
 	}
 	if slices.Contains(aofFiles(filepath.Dir(o.name)), info.Name()) {
-		return &codeError{exitDifference, fmt.Errorf("%s is one file of an appendonlydir, and %w", o.name, rdb.ErrAppendOnly)}
+		return &exitCodeError{exitDifference, fmt.Errorf("%s is one file of an appendonlydir, and %w", o.name, rdb.ErrAppendOnly)}
 	}
 	if !info.Mode().IsRegular() {
 		return usageError("%s is not a regular file", o.name)
 	}
 	content, err := scanRDB(a.newProgressReader(ctx, file, info.Size(), "checked"), a.now())
 	if err != nil {
-		return &codeError{exitDifference, fmt.Errorf("%s: %w", o.name, err)}
+		return &exitCodeError{exitDifference, fmt.Errorf("%s: %w", o.name, err)}
 	}
 	content.File, content.Bytes = o.name, info.Size()
 	refused := len(content.Rejected) > 0 && !o.leaveOut
 	if o.check || refused {
-		if err := a.emit(content, func(w io.Writer) { contentTable(w, content) }); err != nil {
+		if err := a.emit(content, func(w io.Writer) { printRDBSummary(w, content) }); err != nil {
 			return err
 		}
 		if refused && !o.check {
-			return &codeError{exitRefused, errors.New("nothing was imported: the file contains unsupported data; use --leave-out to skip it")}
+			return &exitCodeError{exitRefused, errors.New("nothing was imported: the file contains unsupported data; use --leave-out to skip it")}
 		}
 		if refused {
 			return exitSilently(exitRefused)
@@ -172,7 +172,7 @@ func (a *app) importFile(ctx context.Context, o importOptions) error {
 	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 		out, err := c.Import(ctx, admin.ImportRequest{Name: o.name, Merge: o.merge, LeaveOut: o.leaveOut}, a.newProgressReader(ctx, file, info.Size(), "imported"))
 		if err != nil {
-			return importHint(err)
+			return withMergeHint(err)
 		}
 		content.Import = &out
 		return a.emit(content, func(w io.Writer) {
@@ -207,8 +207,8 @@ func aofFiles(dir string) (names []string) {
 	return names
 }
 
-// importHint suggests --merge if the import was refused because the state is not empty.
-func importHint(err error) error {
+// withMergeHint suggests --merge if the import was refused because the state is not empty.
+func withMergeHint(err error) error {
 	var fault *admin.Error
 	if errors.As(err, &fault) && fault.Code == admin.CodeRefused && strings.Contains(fault.Message, "not empty") {
 		return fmt.Errorf("%w. Nothing was changed: to import anyway, use --merge", err)
@@ -269,8 +269,8 @@ func (c *rdbSummary) addRejected(why string, p *rdb.Part) {
 	}
 }
 
-func contentTable(w io.Writer, c *rdbSummary) {
-	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, bytesText(c.Bytes), c.Keys)
+func printRDBSummary(w io.Writer, c *rdbSummary) {
+	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, formatSize(c.Bytes), c.Keys)
 	if c.Expiring > 0 {
 		fmt.Fprintf(w, ", %d of them with a TTL (%d already expired)", c.Expiring, c.Expired)
 	}
@@ -297,7 +297,7 @@ func contentTable(w io.Writer, c *rdbSummary) {
 	for _, m := range c.Rejected {
 		rows = append(rows, []string{fmt.Sprint(m.Keys), m.Why, strings.Join(m.Examples, " ")})
 	}
-	table(w, []string{">KEYS", "WHY", "EXAMPLES"}, rows)
+	writeTable(w, []string{">KEYS", "WHY", "EXAMPLES"}, rows)
 }
 
 // newProgressReader wraps r, which has size bytes, and reports the progress of reading it.
@@ -326,7 +326,7 @@ func (m *progressReader) Read(b []byte) (int, error) {
 		m.last = now
 		rate := float64(m.done) / now.Sub(m.began).Seconds()
 		left := time.Duration(float64(m.size-m.done) / rate * float64(time.Second))
-		m.a.progress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s, %v left", bytesText(m.done), bytesText(m.size), m.verb, bytesText(int64(rate)), left.Round(time.Second)),
+		m.a.showProgress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s, %v left", formatSize(m.done), formatSize(m.size), m.verb, formatSize(int64(rate)), left.Round(time.Second)),
 			Percent: 100 * float64(m.done) / float64(max(m.size, 1))})
 	}
 	return n, err

@@ -12,12 +12,12 @@ import (
 	"repld/internal/redis/psyncclient"
 )
 
-// followRedis starts a live import and shows its progress until the active has nearly caught up.
-func (a *app) followRedis(ctx context.Context, address string, o importOptions) error {
+// runLiveImport starts a live import and shows its progress until the active has nearly caught up.
+func (a *app) runLiveImport(ctx context.Context, address string, o importOptions) error {
 	if o.merge || o.leaveOut || o.check {
 		return usageError("--check, --merge and --leave-out apply only to files: create one with redis-cli SAVE, and check that")
 	}
-	s, err := psyncclient.Parse(address)
+	s, err := psyncclient.ParseSource(address)
 	if err != nil {
 		return usageError("%v", err)
 	}
@@ -37,9 +37,9 @@ func (a *app) followRedis(ctx context.Context, address string, o importOptions) 
 		return a.sendFollowRequest(ctx, req)
 	}
 	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
-		r, err := c.Follow(ctx, req, a.progress)
+		r, err := c.Follow(ctx, req, a.showProgress)
 		if err != nil {
-			return importHint(err)
+			return withMergeHint(err)
 		}
 		tick := time.NewTicker(500 * time.Millisecond)
 		defer tick.Stop()
@@ -59,10 +59,10 @@ func (a *app) followRedis(ctx context.Context, address string, o importOptions) 
 			}
 			if r = next; a.now().Sub(last) >= time.Second {
 				last = a.now()
-				a.progress(followEvent(r, last))
+				a.showProgress(liveImportProgress(r, last))
 			}
 		}
-		if err := a.emit(r, func(w io.Writer) { followText(w, r) }); err != nil {
+		if err := a.emit(r, func(w io.Writer) { printLiveImport(w, r) }); err != nil {
 			return err
 		}
 		if r.Problem != "" {
@@ -75,30 +75,30 @@ func (a *app) followRedis(ctx context.Context, address string, o importOptions) 
 // caughtUpBytes is the replication lag below which a live import counts as caught up.
 const caughtUpBytes = 1 << 20
 
-func followEvent(r admin.FollowResult, now time.Time) admin.Event {
+func liveImportProgress(r admin.FollowResult, now time.Time) admin.Event {
 	if !r.Loading {
-		return admin.Event{Message: fmt.Sprintf("replicating from %s, %s behind", r.Source, bytesText(r.Behind))}
+		return admin.Event{Message: fmt.Sprintf("replicating from %s, %s behind", r.Source, formatSize(r.Behind))}
 	}
 	rate := float64(r.Read) / max(now.Sub(r.Since).Seconds(), 0.001)
 	if r.Size == 0 || rate == 0 {
-		return admin.Event{Message: fmt.Sprintf("%s loaded, %s/s", bytesText(r.Read), bytesText(int64(rate)))}
+		return admin.Event{Message: fmt.Sprintf("%s loaded, %s/s", formatSize(r.Read), formatSize(int64(rate)))}
 	}
 	left := time.Duration(float64(r.Size-r.Read) / rate * float64(time.Second)).Round(time.Second)
-	return admin.Event{Message: fmt.Sprintf("%s of %s loaded, %s/s, %v left", bytesText(r.Read), bytesText(r.Size), bytesText(int64(rate)), left), Percent: 100 * float64(r.Read) / float64(r.Size)}
+	return admin.Event{Message: fmt.Sprintf("%s of %s loaded, %s/s, %v left", formatSize(r.Read), formatSize(r.Size), formatSize(int64(rate)), left), Percent: 100 * float64(r.Read) / float64(r.Size)}
 }
 
-func followText(w io.Writer, r admin.FollowResult) {
+func printLiveImport(w io.Writer, r admin.FollowResult) {
 	switch {
 	case r.Problem != "":
 		fmt.Fprintln(w, r.Problem)
 	case r.HandedBack:
 		fmt.Fprintf(w, "this cluster refuses writes: they are handed back to %s\n", r.Source)
 	case r.Linked && r.Behind >= 0:
-		fmt.Fprintf(w, "replicating from %s, %s behind. Clients can read from this cluster. To move writes here, run replctl import --cut-over\n", r.Source, bytesText(r.Behind))
+		fmt.Fprintf(w, "replicating from %s, %s behind. Clients can read from this cluster. To move writes here, run replctl import --cut-over\n", r.Source, formatSize(r.Behind))
 	case r.Linked:
 		fmt.Fprintf(w, "replicating from %s\n", r.Source)
 	case r.Loading:
-		fmt.Fprintf(w, "loading the snapshot of %s: %s so far\n", r.Source, bytesText(r.Read))
+		fmt.Fprintf(w, "loading the snapshot of %s: %s so far\n", r.Source, formatSize(r.Read))
 	default:
 		fmt.Fprintf(w, "connecting to %s\n", r.Source)
 	}
@@ -107,7 +107,7 @@ func followText(w io.Writer, r admin.FollowResult) {
 // sendFollowRequest implements --status, --cut-over, --hand-back and --abort.
 func (a *app) sendFollowRequest(ctx context.Context, req admin.FollowRequest) error {
 	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
-		r, err := c.Follow(ctx, req, a.progress)
+		r, err := c.Follow(ctx, req, a.showProgress)
 		if err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func (a *app) sendFollowRequest(ctx context.Context, req admin.FollowRequest) er
 			case req.Do == admin.FollowAbort:
 				fmt.Fprintln(w, "live import aborted: the imported keys are removed, and the old server is unchanged")
 			default:
-				followText(w, r)
+				printLiveImport(w, r)
 			}
 		})
 	})

@@ -41,7 +41,7 @@ password, users and archive, and joins the running cluster with replctl node add
 		RunE: func(_ *cobra.Command, args []string) error {
 			c.Name, c.Dir = args[0], cmp.Or(c.Dir, args[0])
 			if add != "" {
-				return a.initAdd(c.Name, c.Dir, add)
+				return a.initJoiningNode(c.Name, c.Dir, add)
 			}
 			for _, arg := range args[1:] {
 				n, err := setup.ParseNode(arg)
@@ -53,7 +53,7 @@ password, users and archive, and joins the running cluster with replctl node add
 			for _, u := range users {
 				c.Users = append(c.Users, setup.ParseUser(u))
 			}
-			if err := c.Write(); err != nil {
+			if err := c.WriteFiles(); err != nil {
 				return err
 			}
 			return a.printNextSteps(&c)
@@ -75,13 +75,13 @@ password, users and archive, and joins the running cluster with replctl node add
 	return cmd
 }
 
-// initAdd writes the folder of a node that joins, and prints the remaining steps.
-func (a *app) initAdd(cluster, dir, node string) error {
+// initJoiningNode writes the folder of a node that joins, and prints the remaining steps.
+func (a *app) initJoiningNode(cluster, dir, node string) error {
 	n, err := setup.ParseNode(node)
 	if err != nil {
 		return usageError("--add %v", err)
 	}
-	added, err := setup.Add(cluster, dir, n)
+	added, err := setup.AddNode(cluster, dir, n)
 	if err != nil {
 		return err
 	}

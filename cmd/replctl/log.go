@@ -41,9 +41,9 @@ func (a *app) dumpCmd() *cobra.Command {
 		Use: "dump [DIR]", Short: "Print records", Long: "Print records of the log.\n\n" + logHelp,
 		Example: "  replctl log dump /var/lib/repld --from 1200 --to 1300\n  replctl --config repld.yml log dump --since 10m",
 		Args:    cobra.MaximumNArgs(1),
-		RunE:    func(_ *cobra.Command, args []string) error { return a.readLog(args, q) },
+		RunE:    func(_ *cobra.Command, args []string) error { return a.printLogRecords(args, q) },
 	}
-	q.flags(cmd)
+	q.registerFlags(cmd)
 	cmd.Flags().StringVar(&q.key, "key", "", "only effects on keys matching this `pattern` (* and ?)")
 	return cmd
 }
@@ -57,10 +57,10 @@ func (a *app) grepCmd() *cobra.Command {
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			q.key = args[0]
-			return a.readLog(args[1:], q)
+			return a.printLogRecords(args[1:], q)
 		},
 	}
-	q.flags(cmd)
+	q.registerFlags(cmd)
 	return cmd
 }
 
@@ -75,7 +75,7 @@ type logQuery struct {
 	after, before time.Time
 }
 
-func (q *logQuery) flags(cmd *cobra.Command) {
+func (q *logQuery) registerFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.Uint64Var(&q.from, "from", 0, "first `LSN`")
 	f.Uint64Var(&q.to, "to", 0, "last `LSN` (default: the end)")
@@ -120,8 +120,8 @@ func (q *logQuery) matchesRecord(lsn wal.LSN) bool {
 	return uint64(lsn) >= q.from && (q.to == 0 || uint64(lsn) <= q.to)
 }
 
-// readLog prints the matching records of a group in the directory.
-func (a *app) readLog(args []string, q *logQuery) error {
+// printLogRecords prints the matching records of a group in the directory.
+func (a *app) printLogRecords(args []string, q *logQuery) error {
 	if err := q.parseTimes(a.now()); err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (a *app) readLog(args []string, q *logQuery) error {
 	for _, g := range groups {
 		rep, err := wal.Verify(vfs.Default, filepath.Join(g, "wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { return a.printFrame(f, q) }})
 		if len(rep.Problems) > 0 {
-			return &codeError{code: exitDifference, err: fmt.Errorf("the log is damaged: %w", errors.Join(rep.Problems...))}
+			return &exitCodeError{code: exitDifference, err: fmt.Errorf("the log is damaged: %w", errors.Join(rep.Problems...))}
 		}
 		if err != nil {
 			return err
@@ -161,7 +161,7 @@ func (a *app) printFrame(f *wal.Frame, q *logQuery) error {
 		if !q.matchesRecord(r.LSN) {
 			return nil
 		}
-		rec, err := describe(f.Header, r, q.key)
+		rec, err := decodeLogRecord(f.Header, r, q.key)
 		if err != nil || (q.key != "" && len(rec.Effects) == 0) {
 			return err
 		}
@@ -192,25 +192,25 @@ func printRecord(w io.Writer, rec logRecord, width int) error {
 // logRecord is one record as -o json prints it. Keys and values that are not text are in base64, in
 // key_base64 and value_base64.
 type logRecord struct {
-	Epoch   wal.Epoch `json:"epoch"`
-	LSN     wal.LSN   `json:"lsn"`
-	Time    time.Time `json:"time"`
-	Kind    string    `json:"kind"`
-	Note    string    `json:"note,omitempty"`
-	Effects []effect  `json:"effects,omitempty"`
+	Epoch   wal.Epoch   `json:"epoch"`
+	LSN     wal.LSN     `json:"lsn"`
+	Time    time.Time   `json:"time"`
+	Kind    string      `json:"kind"`
+	Note    string      `json:"note,omitempty"`
+	Effects []keyEffect `json:"effects,omitempty"`
 }
 
-// describe decodes a record. If key is set, it keeps only the effects on keys that match that
-// pattern.
-func describe(h wal.Header, r wal.Record, key string) (logRecord, error) {
+// decodeLogRecord decodes a record. If key is set, it keeps only the effects on keys that match
+// that pattern.
+func decodeLogRecord(h wal.Header, r wal.Record, key string) (logRecord, error) {
 	rec := logRecord{Epoch: h.Epoch, LSN: r.LSN, Time: h.Time, Kind: r.Kind.String()}
 	if !r.Kind.Effects() {
 		rec.Note = string(r.Payload)
 		return rec, nil
 	}
 	err := layout.WalkEffects(r, func(e layout.Effect) error {
-		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || glob(key, string(e.Key))) {
-			rec.Effects = append(rec.Effects, effectOf(e))
+		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || matchGlob(key, string(e.Key))) {
+			rec.Effects = append(rec.Effects, keyEffectOf(e))
 		}
 		return nil
 	})

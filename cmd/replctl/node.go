@@ -81,20 +81,20 @@ func nodeRows(st admin.ClusterStatus) []nodeRow {
 func nodeTable(w io.Writer, nodes []nodeRow) {
 	var rows [][]string
 	for _, n := range nodes {
-		vote, role := "no", dash(n.Role)
+		vote, role := "no", dashIfEmpty(n.Role)
 		if n.Vote {
 			vote = "yes"
 		}
 		if n.Error != "" {
 			role = "? (unreachable)"
 		}
-		rows = append(rows, []string{n.Node, role, vote, dash(n.Address), dash(n.Incarnation), n.State})
+		rows = append(rows, []string{n.Node, role, vote, dashIfEmpty(n.Address), dashIfEmpty(n.Incarnation), n.State})
 	}
-	table(w, []string{"NODE", "ROLE", "VOTE", "ADDRESS", "INCARNATION", "STATE"}, rows)
+	writeTable(w, []string{"NODE", "ROLE", "VOTE", "ADDRESS", "INCARNATION", "STATE"}, rows)
 }
 
 func (a *app) nodeRemoveCmd() *cobra.Command {
-	var req admin.RemoveRequest
+	var req admin.RemoveNodeRequest
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Permanently remove a running or failed node, without downtime",
@@ -113,11 +113,11 @@ are reachable, or the cluster would lose its ability to fail over.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]
 			return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Remove(ctx, req, a.progress)
+				out, err := c.RemoveNode(ctx, req, a.showProgress)
 				if err != nil {
 					return err
 				}
-				return a.emitMembershipChange(out, out.Node+" would not be removed", out.Reasons, func(w io.Writer) { removeText(w, out) })
+				return a.emitMembershipChange(out, out.Node+" would not be removed", out.Reasons, func(w io.Writer) { printRemoveResult(w, out) })
 			})
 		},
 	}
@@ -140,7 +140,7 @@ func (a *app) emitMembershipChange(result any, refusal string, reasons []string,
 	}), exitSilently(exitRefused))
 }
 
-func removeText(w io.Writer, out admin.RemoveResult) {
+func printRemoveResult(w io.Writer, out admin.RemoveNodeResult) {
 	switch {
 	case out.Already:
 		fmt.Fprintf(w, "%s has left already\n", out.Node)

@@ -42,18 +42,18 @@ If the active changes meanwhile, repeat the command.`,
 // configureAddCmd makes cmd add the node named by its last argument. If there are two arguments,
 // that node replaces the first.
 func (a *app) configureAddCmd(cmd *cobra.Command) *cobra.Command {
-	var req admin.AddRequest
+	var req admin.AddNodeRequest
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if req.Node = args[len(args)-1]; len(args) > 1 {
 			req.Replaces = args[0]
 		}
 		req.AllGroups = a.group == ""
 		return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-			out, err := c.Add(ctx, req, a.progress)
+			out, err := c.AddNode(ctx, req, a.showProgress)
 			if err != nil {
 				return err
 			}
-			return a.emitMembershipChange(out, out.Node+" would not be added", out.Reasons, func(w io.Writer) { addText(w, out) })
+			return a.emitMembershipChange(out, out.Node+" would not be added", out.Reasons, func(w io.Writer) { printAddResult(w, out) })
 		})
 	}
 	cmd.Flags().StringSliceVar(&req.Addrs, "addr", nil, "`host:port` where the other nodes reach it; one for each network")
@@ -62,7 +62,7 @@ func (a *app) configureAddCmd(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func addText(w io.Writer, out admin.AddResult) {
+func printAddResult(w io.Writer, out admin.AddNodeResult) {
 	detail := ""
 	if out.Witness {
 		detail = " as a witness"
@@ -88,7 +88,7 @@ func addText(w io.Writer, out admin.AddResult) {
 }
 
 func (a *app) nodeAddressCmd() *cobra.Command {
-	var req admin.AddressRequest
+	var req admin.SetAddressRequest
 	cmd := &cobra.Command{
 		Use:   "set-address NODE HOST:PORT...",
 		Short: "Change the address at which other nodes reach a node",
@@ -102,7 +102,7 @@ the new address.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node, req.Addrs = args[0], args[1:]
 			return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.SetAddress(ctx, req, a.progress)
+				out, err := c.SetAddress(ctx, req, a.showProgress)
 				if err != nil {
 					return err
 				}

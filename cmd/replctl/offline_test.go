@@ -72,7 +72,7 @@ func (g *group) write(epoch wal.Epoch, edits ...func(*kv.Txn) error) {
 		after := g.log.End().LSN
 		t := g.seq.Begin(g.clock)
 		g.must(edit(t))
-		lsn, err := w.Append(t.Kind(), t.Effects())
+		lsn, err := w.Append(t.RecordKind(), t.Effects())
 		g.must(err)
 		t.Commit(lsn)
 		g.must(w.Close())
@@ -82,7 +82,7 @@ func (g *group) write(epoch wal.Epoch, edits ...func(*kv.Txn) error) {
 		g.must(err)
 		g.must(g.store.Apply([]*wal.Frame{f}))
 		r.Close()
-		g.seq.Applied(lsn)
+		g.seq.MarkApplied(lsn)
 		g.clock = g.clock.Add(time.Minute)
 	}
 }
@@ -98,7 +98,7 @@ func del(key string) func(*kv.Txn) error {
 func replctl(t *testing.T, args ...string) (out, errOut string, code int) {
 	t.Helper()
 	var o, e bytes.Buffer
-	code = execute(t.Context(), streams{in: strings.NewReader(""), out: &o, err: &e}, args)
+	code = execute(t.Context(), ioStreams{in: strings.NewReader(""), out: &o, err: &e}, args)
 	return o.String(), e.String(), code
 }
 
@@ -292,7 +292,7 @@ func TestVerifyDirTimeout(t *testing.T) {
 	g.close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if r := verifyGroup(ctx, g.path, true); dirCode(dirReport{Groups: []groupReport{r}}) != exitError {
+	if r := verifyGroup(ctx, g.path, true); dirReportExitCode(dirReport{Groups: []groupReport{r}}) != exitError {
 		t.Fatalf("a verification that was cut short is not a result: %+v", r)
 	}
 }
@@ -318,7 +318,7 @@ func TestGlob(t *testing.T) {
 		{"*:1", "cart:1", true}, {"*a*b*", "xxaxxbxx", true}, {`a\*`, "a*", true}, {`a\*`, "ab", false}, {`\?`, "?", true}, {"a/*", "a/b/c", true},
 		{strings.Repeat("*a", 30), strings.Repeat("a", 2000) + "b", false},
 	} {
-		if got := glob(tc.pattern, tc.s); got != tc.want {
+		if got := matchGlob(tc.pattern, tc.s); got != tc.want {
 			t.Errorf("glob(%q, %q) = %v", tc.pattern, tc.s, got)
 		}
 	}

@@ -22,7 +22,7 @@ func (a *app) emit(v any, table func(w io.Writer)) error {
 		a.byGroup[a.group] = v
 		return nil
 	}
-	a.endBar()
+	a.endProgressBar()
 	if a.format == formatTable {
 		table(a.out)
 		return nil
@@ -32,7 +32,7 @@ func (a *app) emit(v any, table func(w io.Writer)) error {
 		return fmt.Errorf("encode result: %w", err)
 	}
 	if a.format == formatYAML {
-		if text, err = escape.YAML(text); err != nil {
+		if text, err = escape.JSONToYAML(text); err != nil {
 			return err
 		}
 	}
@@ -40,9 +40,9 @@ func (a *app) emit(v any, table func(w io.Writer)) error {
 	return err
 }
 
-// table writes rows in aligned columns, two spaces apart. A column whose heading begins with > is
-// right-aligned.
-func table(w io.Writer, head []string, rows [][]string) {
+// writeTable writes rows in aligned columns, two spaces apart. A column whose heading begins with >
+// is right-aligned.
+func writeTable(w io.Writer, head []string, rows [][]string) {
 	right := make([]bool, len(head))
 	width := make([]int, len(head))
 	for i, h := range head {
@@ -70,8 +70,8 @@ func table(w io.Writer, head []string, rows [][]string) {
 	}
 }
 
-// bytesText formats n as a human-readable size.
-func bytesText(n int64) string {
+// formatSize formats n as a human-readable size.
+func formatSize(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	v, u := float64(n), 0
 	for v >= 1024 && u < len(units)-1 {
@@ -83,7 +83,7 @@ func bytesText(n int64) string {
 	return fmt.Sprintf("%.1f %s", v, units[u])
 }
 
-func dash(s string) string {
+func dashIfEmpty(s string) string {
 	if s == "" {
 		return "-"
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) pauseCmd() *cobra.Command {
-	var req admin.PauseRequest
+	var req admin.PauseFailoverRequest
 	cmd := &cobra.Command{
 		Use:   "pause",
 		Short: "Pause automatic failover for maintenance",
@@ -25,7 +25,7 @@ The exit code is 3 if a node could not be notified. That node still votes until 
 no election can succeed while a majority is paused.`,
 		Example: "  replctl pause --reason 'switch replacement, rack 2'\n  replctl resume",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.pause(cmd.Context(), req) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.sendPauseRequest(cmd.Context(), req) },
 	}
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to show in status and in the log of all nodes")
 	return cmd
@@ -39,14 +39,14 @@ func (a *app) resumeCmd() *cobra.Command {
 		Example: "  replctl resume",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.pause(cmd.Context(), admin.PauseRequest{Resume: true})
+			return a.sendPauseRequest(cmd.Context(), admin.PauseFailoverRequest{Resume: true})
 		},
 	}
 }
 
-func (a *app) pause(ctx context.Context, req admin.PauseRequest) error {
+func (a *app) sendPauseRequest(ctx context.Context, req admin.PauseFailoverRequest) error {
 	return a.forEachGroup(ctx, func(ctx context.Context, c *admin.Client) error {
-		out, err := c.Pause(ctx, req)
+		out, err := c.PauseFailover(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -60,7 +60,7 @@ func (a *app) pause(ctx context.Context, req admin.PauseRequest) error {
 	})
 }
 
-func pauseText(w io.Writer, out admin.PauseResult) {
+func pauseText(w io.Writer, out admin.PauseFailoverResult) {
 	if out.Paused != nil {
 		fmt.Fprintf(w, "automatic failover is paused%s\n", reasonText(out.Paused.Reason))
 	} else {

@@ -39,7 +39,7 @@ needs permission to patch pods. See deploy/kubernetes.yaml.`,
 			if err != nil {
 				return err
 			}
-			return pod.SetRole(cmd.Context(), *role)
+			return pod.SetRoleLabel(cmd.Context(), *role)
 		},
 	}
 }

@@ -12,26 +12,27 @@ import (
 	"repld/internal/operate/escape"
 )
 
-// progress shows the progress of a long-running operation: as a redrawn bar on a terminal, or else
-// as one line per event. It writes to standard error, so that standard output holds only results.
-func (a *app) progress(e admin.Event) {
+// showProgress shows the progress of a long-running operation: as a redrawn bar on a terminal, or
+// else as one line per event. It writes to standard error, so that standard output holds only
+// results.
+func (a *app) showProgress(e admin.Event) {
 	e.Message = escape.Line(e.Message)
 	switch {
 	case e.Percent <= 0:
-		a.endBar()
+		a.endProgressBar()
 		fmt.Fprintf(a.terminal, "  %s\n", e.Message)
 	case terminalWidth(a.terminal) == 0:
 		fmt.Fprintf(a.terminal, "  %s (%.0f %%)\n", e.Message, e.Percent)
 	default:
-		fmt.Fprint(a.terminal, "\r"+barText(e.Message, e.Percent, terminalWidth(a.terminal))+"\x1b[K")
+		fmt.Fprint(a.terminal, "\r"+formatProgressBar(e.Message, e.Percent, terminalWidth(a.terminal))+"\x1b[K")
 		if a.bar = true; e.Percent >= 100 {
-			a.endBar()
+			a.endProgressBar()
 		}
 	}
 }
 
-// endBar begins a new line below a bar.
-func (a *app) endBar() {
+// endProgressBar begins a new line below a bar.
+func (a *app) endProgressBar() {
 	if a.bar {
 		a.bar = false
 		fmt.Fprintln(a.terminal)
@@ -40,9 +41,9 @@ func (a *app) endBar() {
 
 const barCells = 24
 
-// barText formats a progress bar and its message. It truncates them to the terminal width, because
-// a wrapped line cannot be redrawn.
-func barText(message string, percent float64, columns int) string {
+// formatProgressBar formats a progress bar and its message. It truncates them to the terminal
+// width, because a wrapped line cannot be redrawn.
+func formatProgressBar(message string, percent float64, columns int) string {
 	done := int(barCells * min(percent, 100) / 100)
 	text := []rune(fmt.Sprintf("  [%s%s] %3.0f %%  %s", strings.Repeat("#", done), strings.Repeat(".", barCells-done), percent, message))
 	return string(text[:min(len(text), max(columns-1, 0))])

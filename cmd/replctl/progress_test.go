@@ -12,9 +12,9 @@ func TestProgress(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	a := &app{terminal: &out}
-	a.progress(admin.Event{Message: "checkpoint"})
-	a.progress(admin.Event{Message: "file 1 of 2", Percent: 50})
-	a.endBar()
+	a.showProgress(admin.Event{Message: "checkpoint"})
+	a.showProgress(admin.Event{Message: "file 1 of 2", Percent: 50})
+	a.endProgressBar()
 	if got, want := out.String(), "  checkpoint\n  file 1 of 2 (50 %)\n"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -30,7 +30,7 @@ func TestProgress(t *testing.T) {
 		{50, 11, "  [#######"[:10]},
 		{50, 1, ""},
 	} {
-		if got := barText("x", tc.percent, tc.columns); got != tc.want {
+		if got := formatProgressBar("x", tc.percent, tc.columns); got != tc.want {
 			t.Errorf("%v: %q, want %q", tc, got, tc.want)
 		}
 	}

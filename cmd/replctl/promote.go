@@ -57,7 +57,7 @@ also matches deleting all keys).`,
 						return err
 					}
 				}
-				out, err := c.Promote(ctx, req, a.progress)
+				out, err := c.Promote(ctx, req, a.showProgress)
 				return a.emitPromoteResult("promote", out, err)
 			})
 		},
@@ -69,7 +69,7 @@ also matches deleting all keys).`,
 	f.IntVar(&k, "sync", 0, "number of synchronous standbys that the new epoch requires (default: as configured)")
 	f.StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
 	f.BoolVar(&yes, "yes", false, "skip the confirmation for --allow-data-loss or a point-in-time promotion")
-	target.add(f)
+	target.register(f)
 	return cmd
 }
 
@@ -115,12 +115,12 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				if done, err := a.activeIsElsewhere(ctx, c, off); done || err != nil {
 					return err
 				}
-				out, err := c.Switchover(ctx, req, a.progress)
+				out, err := c.Switchover(ctx, req, a.showProgress)
 				if req.Cancel && err == nil {
-					return a.emit(map[string]bool{"cancelled": out.Scheduled != nil}, func(w io.Writer) { cancelText(w, out.Scheduled) })
+					return a.emit(map[string]bool{"cancelled": out.Scheduled != nil}, func(w io.Writer) { printCanceledSwitchover(w, out.Scheduled) })
 				}
 				if err == nil && out.Scheduled != nil {
-					return a.emit(out, func(w io.Writer) { scheduledText(w, out) })
+					return a.emit(out, func(w io.Writer) { printScheduledSwitchover(w, out) })
 				}
 				return a.emitPromoteResult("switchover", out, err)
 			})
@@ -135,7 +135,7 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 	return cmd
 }
 
-func scheduledText(w io.Writer, out admin.PromoteResult) {
+func printScheduledSwitchover(w io.Writer, out admin.PromoteResult) {
 	s, already := out.Scheduled, ""
 	if out.Already {
 		already = " already"
@@ -143,7 +143,7 @@ func scheduledText(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "scheduled%s: %s hands over to %s at %s; see replctl status, or cancel it with --cancel\n", already, s.From, s.TargetText(), s.At.UTC().Format(time.RFC3339))
 }
 
-func cancelText(w io.Writer, old *admin.ScheduledSwitchover) {
+func printCanceledSwitchover(w io.Writer, old *admin.ScheduledSwitchover) {
 	if old == nil {
 		fmt.Fprintln(w, "nothing was scheduled")
 		return
@@ -182,7 +182,7 @@ func (a *app) demoteCmd() *cobra.Command {
 				req.Node = args[0]
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				if err := c.Demote(ctx, req, a.progress); err != nil {
+				if err := c.Demote(ctx, req, a.showProgress); err != nil {
 					return err
 				}
 				return a.emit(map[string]bool{"demoted": true}, func(w io.Writer) {
@@ -200,7 +200,7 @@ func (a *app) demoteCmd() *cobra.Command {
 func (a *app) confirmLoss(ctx context.Context, c *admin.Client, req admin.PromoteRequest) error {
 	plan := req
 	plan.Plan = true
-	out, err := c.Promote(ctx, plan, a.progress)
+	out, err := c.Promote(ctx, plan, a.showProgress)
 	var fault *admin.Error
 	if err != nil && (!errors.As(err, &fault) || fault.Code != admin.CodeRefused) {
 		return err
@@ -209,7 +209,7 @@ func (a *app) confirmLoss(ctx context.Context, c *admin.Client, req admin.Promot
 	if err != nil {
 		return err
 	}
-	planText(a.err, out)
+	printPromotePlan(a.err, out)
 	fmt.Fprintf(a.err, "type the cluster's name, %s, to continue:\n", st.Cluster)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')
 	if strings.TrimSpace(answer) == st.Cluster {
@@ -238,19 +238,19 @@ func (a *app) emitPromoteResult(verb string, out admin.PromoteResult, err error)
 	}
 	switch {
 	case err != nil:
-		refusalText(a.err, verb, out, err)
+		printRefusal(a.err, verb, out, err)
 		return exitSilently(exitRefused)
 	case out.PreviousSync != nil:
 		syncChangeText(a.out, out)
 	case out.Plan:
-		planText(a.out, out)
+		printPromotePlan(a.out, out)
 		if !out.Allowed {
 			return exitSilently(exitRefused)
 		}
 	case out.Already:
 		fmt.Fprintf(a.out, "%s is already the active at epoch %d, nothing was changed\n", out.Node, out.Epoch)
 	default:
-		resultText(a.out, out)
+		printPromoteResult(a.out, out)
 	}
 	return nil
 }
@@ -272,24 +272,24 @@ func excludedVotersText(w io.Writer, out admin.PromoteResult) {
 	}
 }
 
-func resultText(w io.Writer, out admin.PromoteResult) {
+func printPromoteResult(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "%s is active at epoch %d (before: %d), after %.0f ms\n", out.Node, out.Epoch, out.Previous, out.Millis)
 	fmt.Fprintf(w, "  continues at LSN %d%s; replayed %s in %.2f s\n", out.From.LSN, logSourceText(out), plural(out.Replay, "record"), out.ReplaySec)
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
-	lossText(w, out)
+	printDataLoss(w, out)
 	excludedVotersText(w, out)
 	if m := out.Moment; m != nil {
 		fmt.Fprintf(w, "  the history ends at LSN %d (%s); %s quarantined on this node; see replctl salvage list\n", m.LSN, m.Why, plural(m.Quarantined, "record"))
 	}
 }
 
-func planText(w io.Writer, out admin.PromoteResult) {
+func printPromotePlan(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "plan: %s would become active at epoch %d (now: %d)\n", out.Node, out.Epoch, out.Previous)
 	fmt.Fprintf(w, "  continues at LSN %d%s; replays %s, about %.2f s\n", out.From.LSN, logSourceText(out), plural(out.Replay, "record"), out.ReplaySec)
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
 	fmt.Fprintf(w, "  responded: %s; missing: %s\n", joinNames(out.Have), joinNames(out.Missing))
 	recoveryTargetText(w, out.Moment)
-	lossText(w, out)
+	printDataLoss(w, out)
 	excludedVotersText(w, out)
 	if out.WithoutActive != "" {
 		fmt.Fprintf(w, "  %s\n", out.WithoutActive)
@@ -312,7 +312,7 @@ func logSourceText(out admin.PromoteResult) string {
 	return " with the log of " + out.Source
 }
 
-func lossText(w io.Writer, out admin.PromoteResult) {
+func printDataLoss(w io.Writer, out admin.PromoteResult) {
 	switch {
 	case out.LossSummary != "":
 		fmt.Fprintf(w, "  data loss: %s\n", out.LossSummary)
@@ -326,7 +326,7 @@ func lossText(w io.Writer, out admin.PromoteResult) {
 // suggestsSyncFlag reports whether a lower --sync would resolve a refusal reason.
 func suggestsSyncFlag(reason string) bool { return strings.Contains(reason, "--sync") }
 
-func refusalText(w io.Writer, verb string, out admin.PromoteResult, err error) {
+func printRefusal(w io.Writer, verb string, out admin.PromoteResult, err error) {
 	if len(out.Reasons) == 0 {
 		fmt.Fprintf(w, "%s refused, nothing was changed: %v\n", verb, err)
 	} else {

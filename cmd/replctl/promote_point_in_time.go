@@ -26,7 +26,7 @@ type recoveryTargetFlags struct {
 	flags      *pflag.FlagSet
 }
 
-func (m *recoveryTargetFlags) add(f *pflag.FlagSet) {
+func (m *recoveryTargetFlags) register(f *pflag.FlagSet) {
 	m.flags = f
 	f.Uint64Var(&m.lsn, "to-lsn", 0, "roll back to this `LSN`; later records are quarantined")
 	f.StringVar(&m.time, "to-time", "", "roll back to this `time`: RFC 3339, or a duration before now like 10m")
@@ -77,13 +77,13 @@ func (m *recoveryTargetFlags) fillRequest(req *admin.PromoteRequest, now time.Ti
 // decides, and promotes it after confirmation. After any failure the node stays on hold for another
 // attempt. Its log then keeps growing, so a reminder is printed.
 func (a *app) promoteToPointInTime(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) error {
-	held, err := c.Hold(ctx, admin.HoldRequest{Node: req.Node, Reason: "promotion to a moment"})
+	held, err := c.HoldReplay(ctx, admin.HoldReplayRequest{Node: req.Node, Reason: "promotion to a moment"})
 	if err != nil {
 		return err
 	}
 	req, err = a.confirmRollback(ctx, c, req, yes)
 	if err == nil {
-		out, fault := c.Promote(ctx, req, a.progress)
+		out, fault := c.Promote(ctx, req, a.showProgress)
 		err = a.emitPromoteResult("promote", out, fault)
 	}
 	if err != nil {
@@ -97,7 +97,7 @@ func (a *app) promoteToPointInTime(ctx context.Context, c *admin.Client, req adm
 func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) (admin.PromoteRequest, error) {
 	plan := req
 	plan.Plan = true
-	out, err := c.Promote(ctx, plan, a.progress)
+	out, err := c.Promote(ctx, plan, a.showProgress)
 	if err != nil {
 		return req, err
 	}
@@ -105,7 +105,7 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 		return req, fmt.Errorf("the node at %s does not support point-in-time promotion", out.Node)
 	}
 	if !out.Allowed {
-		planText(a.err, out)
+		printPromotePlan(a.err, out)
 		return req, exitSilently(exitRefused)
 	}
 	req.AcceptCut, req.ToLSN, req.CutWhy = true, out.Moment.LSN, out.Moment.Why
@@ -113,7 +113,7 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 	if yes {
 		return req, nil
 	}
-	planText(a.err, out)
+	printPromotePlan(a.err, out)
 	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural(out.Moment.Quarantined, "record"), out.Moment.LSN)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')
 	if strings.TrimSpace(answer) == strconv.FormatUint(uint64(out.Moment.LSN), 10) {

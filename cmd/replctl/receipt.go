@@ -35,14 +35,14 @@ The exit code is 0 if all nodes report in, 6 if any node reports not-in, and 1 o
 				return usageError("%v", err)
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Receipt(ctx, admin.ReceiptRequest{Receipt: args[0]})
+				out, err := c.CheckReceipt(ctx, admin.ReceiptRequest{Receipt: args[0]})
 				if err != nil {
 					return err
 				}
 				if err := a.emit(out, func(w io.Writer) { receiptTable(w, out) }); err != nil {
 					return err
 				}
-				return exitSilently(receiptCode(out))
+				return exitSilently(receiptExitCode(out))
 			})
 		},
 	})
@@ -54,8 +54,8 @@ func receiptTable(w io.Writer, out admin.ReceiptResult) {
 	for _, n := range out.Nodes {
 		rows = append(rows, []string{n.Node, n.Verdict, n.Why})
 	}
-	table(w, []string{"NODE", "VERDICT", "WHY"}, rows)
-	switch receiptCode(out) {
+	writeTable(w, []string{"NODE", "VERDICT", "WHY"}, rows)
+	switch receiptExitCode(out) {
 	case exitOK:
 		fmt.Fprintln(w, "\nreceipt: the write is in the history of every node")
 	case exitDifference:
@@ -63,11 +63,11 @@ func receiptTable(w io.Writer, out admin.ReceiptResult) {
 	}
 }
 
-// receiptCode returns the exit code. not-in takes precedence over unknown.
-func receiptCode(out admin.ReceiptResult) int {
+// receiptExitCode returns the exit code. not-in takes precedence over unknown.
+func receiptExitCode(out admin.ReceiptResult) int {
 	code := exitOK
 	for _, n := range out.Nodes {
-		switch backend.Verdict(n.Verdict) {
+		switch backend.ReceiptVerdict(n.Verdict) {
 		case backend.VerdictIn:
 		case backend.VerdictNotIn:
 			return exitDifference

@@ -39,7 +39,7 @@ itself automatically, from the source set in archive.seed.`,
 				return usageError("--only needs --from-archive")
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Reseed(ctx, req, a.progress)
+				out, err := c.Reseed(ctx, req, a.showProgress)
 				if err != nil {
 					return err
 				}

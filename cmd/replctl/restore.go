@@ -66,13 +66,13 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 			if o.Archive, err = a.openArchive(ctx, f); err != nil {
 				return err
 			}
-			o.Progress = func(message string, percent float64) { a.progress(admin.Event{Message: message, Percent: percent}) }
+			o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
 			o.Logger = slog.New(slog.DiscardHandler)
 			// Keep the data private in any target directory.
 			defer platform.Umask(platform.Umask(0o077))
 			out, err := restore.Run(ctx, o)
 			if errors.Is(err, restore.ErrNotEmpty) {
-				return &codeError{code: exitRefused, err: err}
+				return &exitCodeError{code: exitRefused, err: err}
 			}
 			if err != nil {
 				return withDamageCode(err)
@@ -80,7 +80,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 			return a.emit(out, func(w io.Writer) { restoreText(w, out) })
 		},
 	}
-	f.add(cmd)
+	f.register(cmd)
 	p := cmd.Flags()
 	p.StringVar(&o.Cluster, "as", "", "`name` of the new cluster")
 	p.StringVar(&o.Node, "node", "", "`name` of the new node (default: from --config)")

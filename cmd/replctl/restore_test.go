@@ -29,7 +29,7 @@ func TestRestoredModes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	src := archive.Source{FS: vfs.Default, Dir: state, Node: "a"}
+	src := archive.BackupSource{FS: vfs.Default, Dir: state, Node: "a"}
 	entries, err := os.ReadDir(state)
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestRestoredModes(t *testing.T) {
 		}
 		src.Files = append(src.Files, archive.File{Name: e.Name(), Size: i.Size()})
 	}
-	if _, err := ar.Create(t.Context(), src, nil); err != nil {
+	if _, err := ar.CreateBackup(t.Context(), src, nil); err != nil {
 		t.Fatal(err)
 	}
 	if out, said, code := replctl(t, "restore", dir, "--from", "file://"+store, "--of", "shop", "--as", "shop-2", "--node", "a", "--latest"); code != exitOK {

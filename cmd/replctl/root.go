@@ -18,31 +18,31 @@ import (
 	"repld/internal/operate/manpage"
 )
 
-// streams holds standard input, output and error.
-type streams struct {
+// ioStreams holds standard input, output and error.
+type ioStreams struct {
 	in       io.Reader
 	out, err io.Writer
 }
 
 // app holds the state that all commands share: the streams and the global flags.
 type app struct {
-	streams            // for text; terminal control characters are escaped
-	rawOut   io.Writer // unescaped standard output, for binary data
-	terminal io.Writer // standard error, for progress bars
-	config   string
-	socket   string
-	group    string
-	format   string
-	timeout  time.Duration
-	now      func() time.Time
-	byGroup  map[string]any // JSON or YAML results that forEachGroup collects
-	parsed   bool           // the command line was parsed successfully
-	bar      bool           // the cursor is at the end of a progress bar
+	ioStreams           // for text; terminal control characters are escaped
+	rawOut    io.Writer // unescaped standard output, for binary data
+	terminal  io.Writer // standard error, for progress bars
+	config    string
+	socket    string
+	group     string
+	format    string
+	timeout   time.Duration
+	now       func() time.Time
+	byGroup   map[string]any // JSON or YAML results that forEachGroup collects
+	parsed    bool           // the command line was parsed successfully
+	bar       bool           // the cursor is at the end of a progress bar
 }
 
 // execute runs one command line and returns the exit code.
-func execute(ctx context.Context, s streams, args []string) int {
-	a := &app{streams: streams{in: s.in, out: escape.Writer(s.out), err: escape.Writer(s.err)}, rawOut: s.out, terminal: s.err, now: time.Now}
+func execute(ctx context.Context, s ioStreams, args []string) int {
+	a := &app{ioStreams: ioStreams{in: s.in, out: escape.Writer(s.out), err: escape.Writer(s.err)}, rawOut: s.out, terminal: s.err, now: time.Now}
 	root := newRoot(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
@@ -54,8 +54,8 @@ func execute(ctx context.Context, s streams, args []string) int {
 
 // reportError prints err, if it has a message, and returns its exit code.
 func (a *app) reportError(err error) int {
-	a.endBar()
-	var coded *codeError
+	a.endProgressBar()
+	var coded *exitCodeError
 	if err != nil && (!errors.As(err, &coded) || coded.err != nil) {
 		fmt.Fprintln(a.err, "replctl:", err)
 	}
@@ -85,7 +85,7 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 			if _, err := os.Stat(defaultConfig); err == nil && a.config == "" && a.socket == "" {
 				a.config = defaultConfig
 			}
-			return errors.Join(rejectEmptyFlags(cmd.Flags()), a.checkGlobals())
+			return errors.Join(rejectEmptyFlags(cmd.Flags()), a.checkGlobalFlags())
 		},
 	}
 	root.SetIn(a.in)
@@ -111,7 +111,7 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 	task("Recover data", a.holdCmd(), a.releaseCmd(), a.divergedCmd(), a.salvageCmd(), a.reseedCmd())
 	task("Verify and test", a.verifyCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())
 	root.AddCommand(a.versionCmd(), manpage.Command(root))
-	a.completeNodes(root)
+	a.registerNodeCompletion(root)
 	return root
 }
 
@@ -129,7 +129,7 @@ func rejectEmptyFlags(flags *pflag.FlagSet) (err error) {
 	return err
 }
 
-func (a *app) checkGlobals() error {
+func (a *app) checkGlobalFlags() error {
 	switch a.format {
 	case formatTable, formatJSON, formatYAML:
 	default:

@@ -57,7 +57,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req.Name = args[0]
 		return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-			out, err := c.Salvage(ctx, req, a.progress)
+			out, err := c.Salvage(ctx, req, a.showProgress)
 			if err != nil {
 				return err
 			}
@@ -78,10 +78,10 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 func salvageText(w io.Writer, r admin.SalvageResult) {
 	rows := make([][]string, 0, len(r.Items))
 	for _, i := range r.Items {
-		rows = append(rows, []string{i.Verdict, i.Op, databasePrefix(i.Database) + fmt.Sprintf("%q", i.Key), bytesText(int64(i.Bytes)), fmt.Sprint(i.LSN), i.Reason})
+		rows = append(rows, []string{i.Verdict, i.Op, databasePrefix(i.Database) + fmt.Sprintf("%q", i.Key), formatSize(int64(i.Bytes)), fmt.Sprint(i.LSN), i.Reason})
 	}
 	if len(rows) > 0 {
-		table(w, []string{"VERDICT", "OP", "KEY", ">BYTES", ">LSN", "REASON"}, rows)
+		writeTable(w, []string{"VERDICT", "OP", "KEY", ">BYTES", ">LSN", "REASON"}, rows)
 		if more := r.Keys - uint64(len(rows)); more > 0 {
 			fmt.Fprintf(w, "… and %s more\n", plural(more, "key"))
 		}

@@ -40,9 +40,9 @@ A log-shipping standby needs no active: the exit code is 0 while it follows its 
 			a.group = cmp.Or(append(args, a.group)...)
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if every > 0 {
-					return a.watch(ctx, c, local, time.Duration(every)*time.Second)
+					return a.watchStatus(ctx, c, local, time.Duration(every)*time.Second)
 				}
-				code, err := a.status(ctx, c, local)
+				code, err := a.printStatus(ctx, c, local)
 				return cmp.Or(err, exitSilently(code))
 			})
 		},
@@ -52,31 +52,32 @@ A log-shipping standby needs no active: the exit code is 0 while it follows its 
 	return cmd
 }
 
-// status prints the status once and returns its exit code.
-func (a *app) status(ctx context.Context, c *admin.Client, local bool) (int, error) {
+// printStatus prints the status once and returns its exit code.
+func (a *app) printStatus(ctx context.Context, c *admin.Client, local bool) (int, error) {
 	names, err := a.groupsToVisit(ctx, c)
 	if err != nil {
 		return 0, err
 	}
 	if names != nil {
-		return a.overview(ctx, c, names, local)
+		return a.printGroupsOverview(ctx, c, names, local)
 	}
 	st, err := c.Status(ctx, local)
 	if err != nil {
 		return 0, err
 	}
-	return statusCode(st), a.emit(st, func(w io.Writer) { statusTable(w, st) })
+	return statusExitCode(st), a.emit(st, func(w io.Writer) { statusTable(w, st) })
 }
 
-// watch prints the status repeatedly. If the node is unreachable, it prints the error and retries.
-func (a *app) watch(ctx context.Context, c *admin.Client, local bool, every time.Duration) error {
+// watchStatus prints the status repeatedly. If the node is unreachable, it prints the error and
+// retries.
+func (a *app) watchStatus(ctx context.Context, c *admin.Client, local bool, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
 		if a.format == formatTable {
 			fmt.Fprintf(a.out, "\n%s\n", a.now().Format(time.TimeOnly))
 		}
-		if _, err := a.status(ctx, c, local); err != nil {
+		if _, err := a.printStatus(ctx, c, local); err != nil {
 			fmt.Fprintln(a.err, "replctl:", err)
 		}
 		select {
@@ -88,7 +89,7 @@ func (a *app) watch(ctx context.Context, c *admin.Client, local bool, every time
 }
 
 func statusTable(w io.Writer, st admin.ClusterStatus) {
-	active := dash(st.Active)
+	active := dashIfEmpty(st.Active)
 	switch {
 	case st.LacksActive():
 		active = "none: writes are refused"
@@ -103,7 +104,7 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	for _, n := range st.Nodes {
 		rows = append(rows, statusRow(st, n))
 	}
-	table(w, []string{"NODE", "ROLE", "MODE", ">EPOCH", ">DURABLE", ">COMMITTED", ">APPLIED", "LAG", "LINK", "SYNC"}, rows)
+	writeTable(w, []string{"NODE", "ROLE", "MODE", ">EPOCH", ">DURABLE", ">COMMITTED", ">APPLIED", "LAG", "LINK", "SYNC"}, rows)
 	fmt.Fprintln(w)
 	if len(st.Sync.Members) > 0 || st.Sync.K > 0 {
 		fmt.Fprintf(w, "synchronous standbys: %s (version %d)\n", st.Sync, st.Sync.Version)
@@ -121,7 +122,7 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	for _, text := range alarms(st) {
 		fmt.Fprintf(w, "ALARM %s\n", escape.Line(text))
 	}
-	for _, text := range notes(st) {
+	for _, text := range statusNotes(st) {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
 }
@@ -142,13 +143,13 @@ func takeOverText(w io.Writer, st admin.ClusterStatus) {
 
 func statusRow(st admin.ClusterStatus, n admin.NodeStatus) []string {
 	if n.Error != "" {
-		return []string{n.Node, "?", dash(n.Mode), "?", "?", "?", "?", n.Error, "-", syncText(st, n)}
+		return []string{n.Node, "?", dashIfEmpty(n.Mode), "?", "?", "?", "?", n.Error, "-", syncColumn(st, n)}
 	}
-	mode := dash(n.Mode)
+	mode := dashIfEmpty(n.Mode)
 	if n.ApplyDelay > 0 {
 		mode += " " + n.ApplyDelay.String()
 	}
-	lag, link := lagText(n.Lag), dash(n.Link)
+	lag, link := lagText(n.Lag), dashIfEmpty(n.Link)
 	if n.Role == admin.RoleActive {
 		lag, link = "-", "-"
 	}
@@ -158,13 +159,13 @@ func statusRow(st admin.ClusterStatus, n admin.NodeStatus) []string {
 	}
 	num := func(v uint64) string { return fmt.Sprint(v) }
 	return []string{n.Node, role, mode, num(uint64(n.Epoch)), num(uint64(n.Durable.LSN)), num(uint64(n.Committed)), num(uint64(n.Applied.LSN)),
-		lag, link, syncText(st, n)}
+		lag, link, syncColumn(st, n)}
 }
 
 func lagText(l admin.Lag) string {
 	text := "0"
 	if l.Records > 0 || l.Bytes > 0 {
-		text = fmt.Sprintf("%d rec, %s, %.1f s", l.Records, bytesText(l.Bytes), l.Seconds)
+		text = fmt.Sprintf("%d rec, %s, %.1f s", l.Records, formatSize(l.Bytes), l.Seconds)
 	}
 	if l.ApplyRecords > 0 {
 		text += fmt.Sprintf("; not applied %d rec, %.1f s", l.ApplyRecords, l.ApplySeconds)
@@ -172,8 +173,8 @@ func lagText(l admin.Lag) string {
 	return text
 }
 
-// syncText returns the SYNC column: whether the active counts the node's acknowledgements.
-func syncText(st admin.ClusterStatus, n admin.NodeStatus) string {
+// syncColumn returns the SYNC column: whether the active counts the node's acknowledgements.
+func syncColumn(st admin.ClusterStatus, n admin.NodeStatus) string {
 	if n.Node == st.Active || !st.Sync.Has(n.Node) {
 		return "-"
 	}
@@ -203,8 +204,8 @@ func alarms(st admin.ClusterStatus) []string {
 	return out
 }
 
-// notes returns informational messages that are not alarms.
-func notes(st admin.ClusterStatus) []string {
+// statusNotes returns informational messages that are not alarms.
+func statusNotes(st admin.ClusterStatus) []string {
 	out := failoverNotes(st)
 	for _, n := range st.Nodes {
 		if len(n.PendingRestart) > 0 {
@@ -217,7 +218,7 @@ func notes(st admin.ClusterStatus) []string {
 	return out
 }
 
-func statusCode(st admin.ClusterStatus) int {
+func statusExitCode(st admin.ClusterStatus) int {
 	if st.LacksActive() {
 		return exitNoActive
 	}

@@ -31,7 +31,7 @@ func recoveryText(w io.Writer, st admin.ClusterStatus) {
 	}
 	for _, n := range st.Nodes {
 		if c := n.Checkpoints; c != nil && c.Count > 0 {
-			fmt.Fprintf(w, "checkpoints: %s has %d, the newest at LSN %d, created %s; they use %s of additional disk space\n", n.Node, c.Count, c.Newest.LSN, c.Created.UTC().Format(time.RFC3339), bytesText(c.Extra))
+			fmt.Fprintf(w, "checkpoints: %s has %d, the newest at LSN %d, created %s; they use %s of additional disk space\n", n.Node, c.Count, c.Newest.LSN, c.Created.UTC().Format(time.RFC3339), formatSize(c.Extra))
 		}
 	}
 }
@@ -39,7 +39,7 @@ func recoveryText(w io.Writer, st admin.ClusterStatus) {
 // seedText describes in one line where a node's state came from.
 func seedText(node string, s admin.SeedStatus) string {
 	if s.Running {
-		return fmt.Sprintf("%s is being seeded from the archive: %s of %s", node, bytesText(s.Bytes), bytesText(s.Total))
+		return fmt.Sprintf("%s is being seeded from the archive: %s of %s", node, formatSize(s.Bytes), formatSize(s.Total))
 	}
 	var text string
 	switch {

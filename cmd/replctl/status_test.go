@@ -11,15 +11,15 @@ import (
 func TestStatusOfLogShipping(t *testing.T) {
 	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "z", Role: admin.RoleStandby, ShipSource: "shop"}}}
 	var out strings.Builder
-	if statusTable(&out, st); statusCode(st) != exitOK || !strings.Contains(out.String(), "follows the archive of shop") {
-		t.Errorf("exit code %d:\n%s", statusCode(st), &out)
+	if statusTable(&out, st); statusExitCode(st) != exitOK || !strings.Contains(out.String(), "follows the archive of shop") {
+		t.Errorf("exit code %d:\n%s", statusExitCode(st), &out)
 	}
 	st.Nodes[0].Alarms = []string{"the archive of shop is not followed"}
-	if code := statusCode(st); code != exitDegraded {
+	if code := statusExitCode(st); code != exitDegraded {
 		t.Errorf("exit code %d with an alarm", code)
 	}
 	st.Nodes[0].ShipSource = ""
-	if code := statusCode(st); code != exitNoActive {
+	if code := statusExitCode(st); code != exitNoActive {
 		t.Errorf("exit code %d of a single node that is to be active", code)
 	}
 }

@@ -96,7 +96,7 @@ func (a *app) tortureList(ctx context.Context) error {
 		rows = append(rows, row{s[0], s[1], s[2]})
 		cells = append(cells, []string{s[0], s[2], s[1]})
 	}
-	return a.emit(rows, func(w io.Writer) { table(w, []string{"SCENARIO", "ROWS", "WHAT IT DOES"}, cells) })
+	return a.emit(rows, func(w io.Writer) { writeTable(w, []string{"SCENARIO", "ROWS", "WHAT IT DOES"}, cells) })
 }
 
 // tortureOutcome is the output of repld-torture -o replctl.

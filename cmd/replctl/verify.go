@@ -62,14 +62,14 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				req.WaitSeconds, req.BytesPerSec = wait.Seconds(), bytes
-				out, err := c.Verify(ctx, req, a.progress)
+				out, err := c.Verify(ctx, req, a.showProgress)
 				if err != nil {
 					return err
 				}
 				if err := a.emit(out, func(w io.Writer) { verifyTable(w, out) }); err != nil {
 					return err
 				}
-				return exitSilently(verifyCode(out))
+				return exitSilently(verifyExitCode(out))
 			})
 		},
 	}
@@ -84,9 +84,9 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 	return cmd
 }
 
-// verifyCode returns the exit code. A mismatch takes precedence over a node that returned no
+// verifyExitCode returns the exit code. A mismatch takes precedence over a node that returned no
 // digest.
-func verifyCode(out admin.VerifyResult) int {
+func verifyExitCode(out admin.VerifyResult) int {
 	if out.OK {
 		return exitOK
 	}
@@ -105,9 +105,9 @@ func verifyTable(w io.Writer, out admin.VerifyResult) {
 			rows = append(rows, []string{n.Node, "?", "?", "?", "?", n.Error})
 			continue
 		}
-		rows = append(rows, []string{n.Node, n.Position.String(), n.Digest.String(), fmt.Sprint(n.Rows), bytesText(int64(n.Bytes)), nodeVerdict(out, n)})
+		rows = append(rows, []string{n.Node, n.Position.String(), n.Digest.String(), fmt.Sprint(n.Rows), formatSize(int64(n.Bytes)), nodeVerdict(out, n)})
 	}
-	table(w, []string{"NODE", "POSITION", "DIGEST", ">ROWS", ">BYTES", "VERDICT"}, rows)
+	writeTable(w, []string{"NODE", "POSITION", "DIGEST", ">ROWS", ">BYTES", "VERDICT"}, rows)
 	for _, note := range out.Notes {
 		fmt.Fprintf(w, "note: %s\n", note)
 	}

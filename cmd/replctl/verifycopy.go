@@ -38,7 +38,7 @@ func (a *app) verifyCopy(ctx context.Context, what string, f archiveFlags) (bool
 	case has(snapshot.ManifestName), has("marker.manifest.*"):
 		g := groupReport{Group: filepath.Base(what)}
 		verifyStateCopy(ctx, &g, what)
-		return true, a.emitDir(dirReport{Dir: what, Groups: []groupReport{g}})
+		return true, a.emitDirReport(dirReport{Dir: what, Groups: []groupReport{g}})
 	case has(filepath.Join("*", "*", "about.json")), has(filepath.Join("*", "*", "backups")):
 		abs, err := filepath.Abs(what)
 		if err != nil {
@@ -60,9 +60,9 @@ func verifyStateCopy(ctx context.Context, g *groupReport, dir string) {
 			g.fault("manifest", err)
 			return
 		}
-		g.add("manifest", verdictOK, "%s at %s of cluster %s, group %s: %d files, %s, all hashes match", m.ID, m.Position, m.Cluster, m.Group, len(m.Files), bytesText(m.Bytes()))
+		g.addCheck("manifest", verdictOK, "%s at %s of cluster %s, group %s: %d files, %s, all hashes match", m.ID, m.Position, m.Cluster, m.Group, len(m.Files), formatSize(m.Bytes()))
 	case errors.Is(err, fs.ErrNotExist):
-		g.add("manifest", verdictSkipped, "no manifest: tables are verified by their block checksums")
+		g.addCheck("manifest", verdictSkipped, "no manifest: tables are verified by their block checksums")
 	default:
 		g.fault("manifest", err)
 		return
@@ -70,35 +70,35 @@ func verifyStateCopy(ctx context.Context, g *groupReport, dir string) {
 	rep, err := kv.VerifyDir(ctx, vfs.Default, dir, nil)
 	g.State = rep.Position
 	for _, p := range rep.Problems {
-		g.add("state", verdictDamaged, "%s", p)
+		g.addCheck("state", verdictDamaged, "%s", p)
 	}
 	switch {
 	case err != nil && len(rep.Problems) == 0:
 		g.fault("state", err)
 	case err == nil && manifest && rep.Position != m.Position:
-		g.add("state", verdictDamaged, "it is at %s, its manifest says %s", rep.Position, m.Position)
+		g.addCheck("state", verdictDamaged, "it is at %s, its manifest says %s", rep.Position, m.Position)
 	case err == nil:
-		g.add("state", verdictOK, "%s", stateText(rep, manifest))
+		g.addCheck("state", verdictOK, "%s", formatStateReport(rep, manifest))
 	}
 }
 
-func stateText(rep kv.VerifyReport, manifest bool) string {
+func formatStateReport(rep kv.VerifyReport, manifest bool) string {
 	d := rep.Digest
 	text := fmt.Sprintf("applied up to %s, %d keys (%d expire), %d files of %s, %d rows of %s, digest %s", d.Position, rep.Keys, rep.Expiring,
-		rep.Tables, bytesText(rep.TableBytes), d.Rows, bytesText(d.Bytes), d.Hash)
+		rep.Tables, formatSize(rep.TableBytes), d.Rows, formatSize(d.Bytes), d.Hash)
 	if len(rep.Ignored) > 0 && !manifest {
 		text += "; ignored, not part of the state: " + strings.Join(rep.Ignored, ", ")
 	}
 	return text
 }
 
-// emitDir prints a report and returns an error that carries its exit code.
-func (a *app) emitDir(r dirReport) error {
-	r.OK = dirCode(r) == exitOK
-	if err := a.emit(r, func(w io.Writer) { dirTable(w, r) }); err != nil {
+// emitDirReport prints a report and returns an error that carries its exit code.
+func (a *app) emitDirReport(r dirReport) error {
+	r.OK = dirReportExitCode(r) == exitOK
+	if err := a.emit(r, func(w io.Writer) { printDirReport(w, r) }); err != nil {
 		return err
 	}
-	return exitSilently(dirCode(r))
+	return exitSilently(dirReportExitCode(r))
 }
 
 // verifyArchives verifies all archives at a URL, or only those of f.cluster if it is set.
@@ -125,7 +125,7 @@ func (a *app) verifyArchives(ctx context.Context, f archiveFlags) error {
 		}
 		r.Groups = append(r.Groups, g)
 	}
-	return a.emitDir(r)
+	return a.emitDirReport(r)
 }
 
 func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags, p archive.Location) error {
@@ -142,10 +142,10 @@ func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags,
 		return err
 	}
 	for _, text := range rep.Problems {
-		g.add("archive", verdictDamaged, "%s", text)
+		g.addCheck("archive", verdictDamaged, "%s", text)
 	}
 	if len(rep.Problems) == 0 {
-		g.add("archive", verdictOK, "%d backups with %d objects, %s; %d log chunks; any point from LSN %d to LSN %d can be restored", rep.Backups, rep.Objects, bytesText(rep.Bytes), rep.Chunks, rep.From.LSN, rep.To.LSN)
+		g.addCheck("archive", verdictOK, "%d backups with %d objects, %s; %d log chunks; any point from LSN %d to LSN %d can be restored", rep.Backups, rep.Objects, formatSize(rep.Bytes), rep.Chunks, rep.From.LSN, rep.To.LSN)
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func verifyCheckpoints(ctx context.Context, g *groupReport, dir string) {
 		var c groupReport
 		verifyStateCopy(ctx, &c, copyDir)
 		for _, x := range c.Checks {
-			g.add(rel+" "+x.What, x.Verdict, "%s", x.Detail)
+			g.addCheck(rel+" "+x.What, x.Verdict, "%s", x.Detail)
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestVerifyFindsFlips(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed, 3))
 	damaged := func(int) bool {
 		r := verifyGroup(t.Context(), g.path, false)
-		return dirCode(dirReport{Groups: []groupReport{r}}) == exitDifference
+		return dirReportExitCode(dirReport{Groups: []groupReport{r}}) == exitDifference
 	}
 	logs, err := filepath.Glob(filepath.Join(g.path, "wal", "*.seg"))
 	g.must(err)
@@ -114,7 +114,7 @@ func TestVerifyFindsFlips(t *testing.T) {
 		forEachBitFlip(t, filepath.Join(dir, f.Name()), -1, rnd.IntN(step), step, func(int) bool {
 			var c groupReport
 			verifyStateCopy(t.Context(), &c, dir)
-			return dirCode(dirReport{Groups: []groupReport{c}}) == exitDifference
+			return dirReportExitCode(dirReport{Groups: []groupReport{c}}) == exitDifference
 		})
 	}
 	if out, _, code := replctl(t, "verify", g.dir); code != exitOK {
@@ -129,11 +129,11 @@ func TestVerifyArchiveAndState(t *testing.T) {
 	folder := t.TempDir()
 	ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + folder, Cluster: "shop", Create: true})
 	g.must(err)
-	src := archive.Source{FS: vfs.Default, Dir: dir, Node: "a", Position: m.Position, Digest: 7}
+	src := archive.BackupSource{FS: vfs.Default, Dir: dir, Node: "a", Position: m.Position, Digest: 7}
 	for _, f := range m.Files {
 		src.Files = append(src.Files, archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash})
 	}
-	if _, err := ar.Create(t.Context(), src, nil); err != nil {
+	if _, err := ar.CreateBackup(t.Context(), src, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, what := range []string{folder, "file://" + folder} {

@@ -31,8 +31,8 @@ const (
 	verdictSkipped = "skipped" // does not apply here
 )
 
-// check is the result of one verification step.
-type check struct {
+// checkResult is the result of one verification step.
+type checkResult struct {
 	What    string `json:"what"`
 	Verdict string `json:"verdict"`
 	Detail  string `json:"detail"`
@@ -46,15 +46,15 @@ type dirReport struct {
 }
 
 type groupReport struct {
-	Group  string       `json:"group"`
-	Log    wal.Position `json:"log_end"`
-	Start  wal.Position `json:"log_start"`
-	State  wal.Position `json:"state"`
-	Checks []check      `json:"checks"`
+	Group  string        `json:"group"`
+	Log    wal.Position  `json:"log_end"`
+	Start  wal.Position  `json:"log_start"`
+	State  wal.Position  `json:"state"`
+	Checks []checkResult `json:"checks"`
 }
 
-func (g *groupReport) add(what, verdict, format string, args ...any) {
-	g.Checks = append(g.Checks, check{What: what, Verdict: verdict, Detail: fmt.Sprintf(format, args...)})
+func (g *groupReport) addCheck(what, verdict, format string, args ...any) {
+	g.Checks = append(g.Checks, checkResult{What: what, Verdict: verdict, Detail: fmt.Sprintf(format, args...)})
 }
 
 // fault records err as damage, or as unknown if it means that the check could not run.
@@ -63,7 +63,7 @@ func (g *groupReport) fault(what string, err error) {
 	if errors.Is(err, kv.ErrInUse) || errors.Is(err, fs.ErrPermission) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		verdict = verdictUnknown
 	}
-	g.add(what, verdict, "%v", err)
+	g.addCheck(what, verdict, "%v", err)
 }
 
 // verifyDir verifies every group below dir, which may also be the directory of one group.
@@ -82,11 +82,11 @@ func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
 		}
 		report.Groups = append(report.Groups, g)
 	}
-	return a.emitDir(report)
+	return a.emitDirReport(report)
 }
 
-// dirCode returns the exit code. Damage takes precedence over an incomplete check.
-func dirCode(r dirReport) int {
+// dirReportExitCode returns the exit code. Damage takes precedence over an incomplete check.
+func dirReportExitCode(r dirReport) int {
 	code := exitOK
 	for _, g := range r.Groups {
 		for _, c := range g.Checks {
@@ -137,10 +137,10 @@ func groupDirs(dir, only string) ([]string, error) {
 
 func verifyGroup(ctx context.Context, dir string, replay bool) groupReport {
 	g := groupReport{Group: filepath.Base(dir)}
-	verifyEpoch(&g, dir)
+	verifyEpochFile(&g, dir)
 	state, haveState := verifyState(ctx, &g, dir)
 	verifyLog(ctx, &g, dir, state, haveState, replay)
-	verifyIncoming(&g, dir)
+	verifyIncomingState(&g, dir)
 	verifyDiverged(&g, dir)
 	verifyCheckpoints(ctx, &g, dir)
 	return g
@@ -149,18 +149,19 @@ func verifyGroup(ctx context.Context, dir string, replay bool) groupReport {
 func verifyIdentity(g *groupReport, dir string) {
 	who, err := datadir.CheckIdentity(vfs.Default, dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		g.add("identity", verdictSkipped, "no identity file: no node has run here")
+		g.addCheck("identity", verdictSkipped, "no identity file: no node has run here")
 		return
 	}
 	if err != nil {
 		g.fault("identity", err)
 		return
 	}
-	g.add("identity", verdictOK, "%s", who)
+	g.addCheck("identity", verdictOK, "%s", who)
 }
 
-// verifyEpoch checks an in-memory copy of the epoch file, because opening the file would repair it.
-func verifyEpoch(g *groupReport, dir string) {
+// verifyEpochFile checks an in-memory copy of the epoch file, because opening the file would repair
+// it.
+func verifyEpochFile(g *groupReport, dir string) {
 	text, err := os.ReadFile(filepath.Join(dir, "epoch"))
 	if err != nil {
 		g.fault("epoch", err)
@@ -187,20 +188,20 @@ func verifyEpoch(g *groupReport, dir string) {
 		return
 	}
 	s := slots.State()
-	g.add("epoch", verdictOK, "epoch %d held by %s, sync set %s, voter %v", s.Epoch(), dash(s.Holder()), s.Sync(), s.Voter)
+	g.addCheck("epoch", verdictOK, "epoch %d held by %s, sync set %s, voter %v", s.Epoch(), dashIfEmpty(s.Holder()), s.Sync(), s.Voter)
 }
 
 func verifyState(ctx context.Context, g *groupReport, dir string) (kv.Digest, bool) {
 	path := filepath.Join(dir, "state")
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		g.add("state", verdictSkipped, "there is none yet")
+		g.addCheck("state", verdictSkipped, "there is none yet")
 		return kv.Digest{}, false
 	}
 	start := time.Now()
 	rep, err := kv.VerifyDir(ctx, vfs.Default, path, nil)
 	g.State = rep.Position
 	for _, p := range rep.Problems {
-		g.add("state", verdictDamaged, "%s", p)
+		g.addCheck("state", verdictDamaged, "%s", p)
 	}
 	if err != nil {
 		if len(rep.Problems) == 0 {
@@ -209,11 +210,11 @@ func verifyState(ctx context.Context, g *groupReport, dir string) (kv.Digest, bo
 		return kv.Digest{}, false
 	}
 	d := rep.Digest
-	g.add("state", verdictOK, "%s, %.1f s", stateText(rep, false), time.Since(start).Seconds())
+	g.addCheck("state", verdictOK, "%s, %.1f s", formatStateReport(rep, false), time.Since(start).Seconds())
 	return d, true
 }
 
-func verifyIncoming(g *groupReport, dir string) {
+func verifyIncomingState(g *groupReport, dir string) {
 	path := filepath.Join(dir, "state.new")
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return
@@ -226,7 +227,7 @@ func verifyIncoming(g *groupReport, dir string) {
 		g.fault("snapshot", err)
 		return
 	}
-	g.add("snapshot", verdictOK, "%s at %s waits for installation, %d files, %s", m.ID, m.Position, len(m.Files), bytesText(m.Bytes()))
+	g.addCheck("snapshot", verdictOK, "%s at %s waits for installation, %d files, %s", m.ID, m.Position, len(m.Files), formatSize(m.Bytes()))
 }
 
 // verifyDiverged reads every quarantined frame.
@@ -240,24 +241,24 @@ func verifyDiverged(g *groupReport, dir string) {
 		return
 	}
 	for _, d := range all {
-		if err := eachDiverged(d.Path, func(*wal.Frame) error { return nil }); err != nil {
+		if err := eachDivergedFrame(d.Path, func(*wal.Frame) error { return nil }); err != nil {
 			g.fault("diverged", fmt.Errorf("%s: %w", filepath.Base(d.Path), err))
 			continue
 		}
-		g.add("diverged", verdictOK, "%s: LSN %d to %d, %s", filepath.Base(d.Path), d.From.LSN+1, d.To.LSN, plural(d.Records, "record"))
+		g.addCheck("diverged", verdictOK, "%s: LSN %d to %d, %s", filepath.Base(d.Path), d.From.LSN+1, d.To.LSN, plural(d.Records, "record"))
 	}
 }
 
-func dirTable(w io.Writer, r dirReport) {
+func printDirReport(w io.Writer, r dirReport) {
 	for _, g := range r.Groups {
 		fmt.Fprintf(w, "%s, group %s\n", r.Dir, g.Group)
 		rows := make([][]string, 0, len(g.Checks))
 		for _, c := range g.Checks {
 			rows = append(rows, []string{c.What, c.Verdict, c.Detail})
 		}
-		table(w, []string{"CHECK", "VERDICT", "DETAIL"}, rows)
+		writeTable(w, []string{"CHECK", "VERDICT", "DETAIL"}, rows)
 	}
-	switch dirCode(r) {
+	switch dirReportExitCode(r) {
 	case exitOK:
 		fmt.Fprintln(w, "\nverify: ok")
 	case exitError:

@@ -21,10 +21,10 @@ const replayBatch = 4 << 20
 func verifyLog(ctx context.Context, g *groupReport, dir string, state kv.Digest, haveState, replay bool) {
 	w := &logWalk{ctx: ctx, want: state.Position, found: state.Position == wal.Position{}}
 	if haveState && replay {
-		w.open(g)
+		w.openScratchStore(g)
 		defer w.close()
 	}
-	rep, err := wal.Verify(vfs.Default, filepath.Join(dir, "wal"), wal.VerifyOptions{OnFrame: w.frame})
+	rep, err := wal.Verify(vfs.Default, filepath.Join(dir, "wal"), wal.VerifyOptions{OnFrame: w.visitFrame})
 	g.Start, g.Log = rep.Start, rep.End
 	switch {
 	case len(rep.Problems) > 0:
@@ -36,28 +36,28 @@ func verifyLog(ctx context.Context, g *groupReport, dir string, state kv.Digest,
 		g.fault("log", err)
 		return
 	}
-	g.add("log", verdictOK, "cluster %s, group %s, %s, %s, %s, from LSN %d to %s, tail %s", rep.Identity.Cluster, rep.Identity.Group,
+	g.addCheck("log", verdictOK, "cluster %s, group %s, %s, %s, %s, from LSN %d to %s, tail %s", rep.Identity.Cluster, rep.Identity.Group,
 		plural(uint64(len(rep.Segments)), "segment"), plural(rep.Frames, "frame"), plural(rep.Records, "record"), rep.Start.LSN+1, rep.End, rep.Tail)
 	if !haveState {
 		return
 	}
 	w.found = w.found || rep.Start == state.Position
-	compareState(g, rep, state, w.found)
-	w.compare(g, rep, state)
+	checkStateInLog(g, rep, state, w.found)
+	w.compareRebuiltState(g, rep, state)
 }
 
-// compareState checks that the state's position is part of the log's history.
-func compareState(g *groupReport, rep wal.Report, state kv.Digest, found bool) {
+// checkStateInLog checks that the state's position is part of the log's history.
+func checkStateInLog(g *groupReport, rep wal.Report, state kv.Digest, found bool) {
 	at := state.Position
 	switch {
 	case found:
-		g.add("state in log", verdictOK, "%s", plural(uint64(rep.End.LSN-at.LSN), "record")+" of the log not applied")
+		g.addCheck("state in log", verdictOK, "%s", plural(uint64(rep.End.LSN-at.LSN), "record")+" of the log not applied")
 	case at.LSN > rep.End.LSN:
-		g.add("state in log", verdictDamaged, "the state is at %s, past the log's end %s: records are missing (R8)", at, rep.End)
+		g.addCheck("state in log", verdictDamaged, "the state is at %s, past the log's end %s: records are missing (R8)", at, rep.End)
 	case at.LSN < rep.Start.LSN:
-		g.add("state in log", verdictDamaged, "the state is at %s, but the log begins at %s: records between them are missing", at, rep.Start)
+		g.addCheck("state in log", verdictDamaged, "the state is at %s, but the log begins at %s: records between them are missing", at, rep.Start)
 	default:
-		g.add("state in log", verdictDamaged, "the log has no frame that ends at %s: they are different histories", at)
+		g.addCheck("state in log", verdictDamaged, "the log has no frame that ends at %s: they are different histories", at)
 	}
 }
 
@@ -77,14 +77,14 @@ type logWalk struct {
 	err       error // error from the rebuild, not from reading the log
 }
 
-func (w *logWalk) open(g *groupReport) {
+func (w *logWalk) openScratchStore(g *groupReport) {
 	dir, err := os.MkdirTemp("", "replctl-verify-")
 	if err == nil {
 		w.dir = dir
 		w.store, err = kv.Open(kv.Options{Dir: filepath.Join(dir, "state"), CacheBytes: 8 << 20, MemTableBytes: 8 << 20, StallLimit: 2 * time.Minute})
 	}
 	if err != nil {
-		g.add("replay", verdictUnknown, "cannot create a temporary state for the rebuild: %v", err)
+		g.addCheck("replay", verdictUnknown, "cannot create a temporary state for the rebuild: %v", err)
 	}
 }
 
@@ -97,7 +97,7 @@ func (w *logWalk) close() {
 	}
 }
 
-func (w *logWalk) frame(f *wal.Frame) error {
+func (w *logWalk) visitFrame(f *wal.Frame) error {
 	if err := w.ctx.Err(); err != nil {
 		return err
 	}
@@ -124,13 +124,13 @@ func (w *logWalk) flush() {
 	w.batch, w.bytes = w.batch[:0], 0
 }
 
-// compare compares the rebuilt state with the stored one.
-func (w *logWalk) compare(g *groupReport, rep wal.Report, state kv.Digest) {
+// compareRebuiltState compares the rebuilt state with the stored one.
+func (w *logWalk) compareRebuiltState(g *groupReport, rep wal.Report, state kv.Digest) {
 	if w.store == nil {
 		return
 	}
 	if rep.Start != (wal.Position{}) {
-		g.add("replay", verdictSkipped, "the log begins at LSN %d: older records were trimmed, or the node was seeded", rep.Start.LSN+1)
+		g.addCheck("replay", verdictSkipped, "the log begins at LSN %d: older records were trimmed, or the node was seeded", rep.Start.LSN+1)
 		return
 	}
 	w.flush()
@@ -139,11 +139,11 @@ func (w *logWalk) compare(g *groupReport, rep wal.Report, state kv.Digest) {
 	case err != nil:
 		g.fault("replay", err)
 	case d.Position != state.Position:
-		g.add("replay", verdictDamaged, "rebuilt up to %s, the state is at %s", d.Position, state.Position)
+		g.addCheck("replay", verdictDamaged, "rebuilt up to %s, the state is at %s", d.Position, state.Position)
 	case d.Hash != state.Hash:
-		g.add("replay", verdictDamaged, "replaying the log gives digest %s with %d rows, the state has %s with %d rows", d.Hash, d.Rows, state.Hash, state.Rows)
+		g.addCheck("replay", verdictDamaged, "replaying the log gives digest %s with %d rows, the state has %s with %d rows", d.Hash, d.Rows, state.Hash, state.Rows)
 	default:
-		g.add("replay", verdictOK, "a state rebuilt from the log has the same digest %s", d.Hash)
+		g.addCheck("replay", verdictOK, "a state rebuilt from the log has the same digest %s", d.Hash)
 	}
 }
 

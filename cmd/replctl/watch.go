@@ -192,15 +192,15 @@ func changeOf(entry []any) (c change) {
 		case "omitted":
 			c.Omitted = value
 		default:
-			c.element(name, value, number)
+			c.parseElementField(name, value, number)
 		}
 	}
 	return c
 }
 
-// element parses a field that describes a collection element. It ignores other fields, which come
-// from a newer version.
-func (c *change) element(name, value string, number int64) {
+// parseElementField parses a field that describes a collection element. It ignores other fields,
+// which come from a newer version.
+func (c *change) parseElementField(name, value string, number int64) {
 	switch n := len(c.Elements); {
 	case name[0] == '~' && n > 0:
 		c.Elements[n-1].ExpiresMs = number // an expiry follows its element

@@ -29,7 +29,7 @@ func TestWatchOnIsolatedNode(t *testing.T) {
 		}
 	}()
 	var stderr strings.Builder
-	code := execute(t.Context(), streams{out: io.Discard, err: &stderr},
+	code := execute(t.Context(), ioStreams{out: io.Discard, err: &stderr},
 		[]string{"watch", "--url", "redis://" + l.Addr().String(), "--from", "7-1", "--timeout", "30s"})
 	if code != 1 || !strings.Contains(stderr.String(), "MASTERDOWN cut off (--from 7-1)") {
 		t.Errorf("exit code %d, stderr %q", code, stderr.String())

@@ -20,7 +20,7 @@ func announce(link string, ip net.IP) error {
 	if v4 := ip.To4(); v4 != nil {
 		return broadcastARP(ifi, v4)
 	}
-	return advertise(ifi, ip)
+	return sendNeighborAdvert(ifi, ip)
 }
 
 var broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
@@ -47,7 +47,7 @@ func broadcastARP(ifi *net.Interface, ip net.IP) error {
 	return unix.Sendto(fd, b, 0, &to)
 }
 
-func advertise(ifi *net.Interface, ip net.IP) error {
+func sendNeighborAdvert(ifi *net.Interface, ip net.IP) error {
 	c, err := icmp.ListenPacket("ip6:ipv6-icmp", "::")
 	if err != nil {
 		return err

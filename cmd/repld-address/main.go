@@ -75,7 +75,7 @@ func run(ctx context.Context, args []string, out io.Writer) int {
 		return 1
 	}
 	allowed := func(c net.Conn) error {
-		cred, err := platform.PeerOf(c)
+		cred, err := platform.PeerCredentials(c)
 		if err == nil && cred.UID != int(uid) {
 			err = fmt.Errorf("process %d of user %d is not the node", cred.PID, cred.UID)
 		}

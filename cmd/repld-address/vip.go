@@ -33,7 +33,7 @@ func newVirtualIP(cidr, link string, logger *slog.Logger) (*virtualIP, error) {
 		return nil, fmt.Errorf("%q is not an address with a prefix length, like 192.0.2.50/24", cidr)
 	}
 	if link == "" {
-		if link, err = linkOf(ip, network); err != nil {
+		if link, err = interfaceForIP(ip, network); err != nil {
 			return nil, err
 		}
 	}
@@ -50,8 +50,8 @@ func newVirtualIP(cidr, link string, logger *slog.Logger) (*virtualIP, error) {
 	return h, nil
 }
 
-// linkOf returns the interface that has an address in the same network as ip.
-func linkOf(ip net.IP, network *net.IPNet) (string, error) {
+// interfaceForIP returns the interface that has an address in the same network as ip.
+func interfaceForIP(ip net.IP, network *net.IPNet) (string, error) {
 	addrs, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
 		return "", fmt.Errorf("list addresses: %w", err)

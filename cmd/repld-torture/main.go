@@ -47,7 +47,7 @@ func main() {
 	flag.Parse()
 	if *list {
 		if *format == "replctl" {
-			os.Exit(outcome{Scenarios: torture.About()}.print())
+			os.Exit(replctlOutput{Scenarios: torture.About()}.print())
 		}
 		for _, s := range torture.About() {
 			fmt.Printf("%-14s %s [%s]\n", s[0], s[1], strings.TrimSpace(s[2]))
@@ -65,7 +65,7 @@ func main() {
 	}
 	r, err := run(o, *timeout)
 	if *format == "replctl" {
-		os.Exit(outcomeOf(r, err).print())
+		os.Exit(replctlOutputOf(r, err).print())
 	}
 	os.Exit(report(r, err, *format, *kills, *cuts))
 }

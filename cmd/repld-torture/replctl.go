@@ -9,8 +9,9 @@ import (
 	"repld/internal/torture"
 )
 
-// outcome is the output of -o replctl. cmd/replctl decodes it and prints it in its own formats.
-type outcome struct {
+// replctlOutput is the output of -o replctl. cmd/replctl decodes it and prints it in its own
+// formats.
+type replctlOutput struct {
 	Error     string          `json:"error,omitempty"` // why the run could not be completed
 	OK        bool            `json:"ok"`
 	Report    *torture.Report `json:"report,omitempty"`
@@ -18,17 +19,17 @@ type outcome struct {
 	Scenarios [][3]string     `json:"scenarios,omitempty"` // set by -list
 }
 
-func outcomeOf(r *torture.Report, err error) outcome {
+func replctlOutputOf(r *torture.Report, err error) replctlOutput {
 	if err != nil {
-		return outcome{Error: err.Error()}
+		return replctlOutput{Error: err.Error()}
 	}
 	var table strings.Builder
 	r.Table(&table)
-	return outcome{OK: r.OK(), Report: r, Table: table.String()}
+	return replctlOutput{OK: r.OK(), Report: r, Table: table.String()}
 }
 
 // print writes o to standard output and returns the exit code, which is 0 if o was written.
-func (o outcome) print() int {
+func (o replctlOutput) print() int {
 	if err := json.NewEncoder(os.Stdout).Encode(o); err != nil {
 		fmt.Fprintln(os.Stderr, "torture:", err)
 		return 2

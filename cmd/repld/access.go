@@ -48,13 +48,13 @@ func resolveAllowlist(users, groups []string) (a admin.PeerAllowlist, err error)
 	return a, nil
 }
 
-// restrict limits l to processes of the given users and groups, if any are given.
-func (d *daemon) restrict(l net.Listener, socket, text string, users, groups []string) (net.Listener, error) {
+// restrictToUsers limits l to processes of the given users and groups, if any are given.
+func (d *daemon) restrictToUsers(l net.Listener, socket, text string, users, groups []string) (net.Listener, error) {
 	a, err := resolveAllowlist(users, groups)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s socket: %w", socket, err), l.Close())
 	}
-	return admin.Restrict(l, a, text, func(who admin.Caller) {
+	return admin.RestrictListener(l, a, text, func(who admin.Caller) {
 		d.node.LogLimiter().Log(fmt.Sprint(socket, who.UID), "connection refused: the local user is not allowed", slog.String("at", socket+" socket"), slog.Int("uid", who.UID), slog.Int("gid", who.GID), slog.Int("pid", who.PID))
 	}), nil
 }
@@ -80,8 +80,8 @@ func (d *daemon) maxClients(c *config.Config) int {
 // maxStateFiles caps the state's open files. It exceeds the largest number of level 0 tables.
 const maxStateFiles = 2048
 
-// accessList parses the ACL file, or returns nil if there is none.
-func accessList(c *config.Config) (*acl.List, error) {
+// loadACL parses the ACL file, or returns nil if there is none.
+func loadACL(c *config.Config) (*acl.List, error) {
 	if c.Client.ACLFile == "" {
 		return nil, nil
 	}

@@ -15,7 +15,7 @@ func checkArchives(c *config.Config) error {
 		if x.url == "" {
 			continue
 		}
-		if err := errors.Join(archive.CheckURL(x.url), archive.CheckKey(x.keyFile)); err != nil {
+		if err := errors.Join(archive.CheckURL(x.url), archive.CheckKeyFile(x.keyFile)); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", x.section, err))
 		}
 	}

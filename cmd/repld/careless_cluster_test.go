@@ -159,7 +159,7 @@ func (c *simCluster) start(h *simHost) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	socket, server := memnet.Listen(addr), &http.Server{Handler: p.node.Handler()}
+	socket, server := memnet.Listen(addr), &http.Server{Handler: p.node.AdminHandler()}
 	p.admin = admin.NewClientDial(h.name, func(context.Context) (net.Conn, error) { return simConnect(socket) })
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Serve(socket) })

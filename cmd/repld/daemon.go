@@ -30,7 +30,7 @@ type daemon struct {
 	config    *config.Config
 	load      func() (*config.Config, error) // reads config again
 	logger    *slog.Logger
-	notify    notifier
+	notify    systemdNotifier
 	siblings  *groupSupervisor // set if this daemon runs one of several groups
 	onRunning func()           // called once the node is ready; may be nil
 
@@ -50,15 +50,15 @@ type nodeServer interface {
 	Close() error
 	LogLimiter() *connlimit.LogLimiter
 	Ready() <-chan struct{}
-	Handler() http.Handler
-	Web() http.Handler
+	AdminHandler() http.Handler
+	MonitoringHandler() http.Handler
 	ServeSentinel(l net.Listener) error
 }
 
 // groupMember is a data node or a witness.
 type groupMember interface {
 	nodeServer
-	node.Hosted
+	node.HostedGroup
 	ReloadCertificates() error
 	SetPasswords(client, sentinel server.Secret) (closed int)
 	SetHooks(o hooks.Options)
@@ -131,7 +131,7 @@ func (d *daemon) start(ctx context.Context) error {
 func (d *daemon) run(ctx context.Context) error {
 	reread := d.nextSIGHUP()
 	if d.config.HasToJoin() {
-		if err := d.join(ctx); err != nil || ctx.Err() != nil {
+		if err := d.joinCluster(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -147,7 +147,7 @@ func (d *daemon) run(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- d.node.Run(ctx) }()
 	var wg sync.WaitGroup
-	wg.Go(func() { d.reportStatus(ctx) })
+	wg.Go(func() { d.notifyServiceManager(ctx) })
 	for _, s := range services {
 		wg.Go(func() {
 			if err := s.serve(); err != nil {
@@ -156,7 +156,7 @@ func (d *daemon) run(ctx context.Context) error {
 			}
 		})
 	}
-	err = d.wait(ctx, reread, ended)
+	err = d.reloadUntilExit(ctx, reread, ended)
 	fail(nil)
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
 		err = errors.Join(cause, err) // the stop was not requested, even if it was clean
@@ -171,8 +171,8 @@ func (d *daemon) run(ctx context.Context) error {
 	return err
 }
 
-// wait handles reloads until the node exits, or until stop.timeout after ctx has ended.
-func (d *daemon) wait(ctx context.Context, reread <-chan struct{}, ended <-chan error) error {
+// reloadUntilExit handles reloads until the node exits, or until stop.timeout after ctx has ended.
+func (d *daemon) reloadUntilExit(ctx context.Context, reread <-chan struct{}, ended <-chan error) error {
 	var deadline <-chan time.Time
 	for stopping := ctx.Done(); ; {
 		select {
@@ -224,8 +224,8 @@ func (d *daemon) awaitSingleNodeActive(ctx context.Context) {
 	}
 }
 
-// reportStatus reports readiness to the service manager, and then the role periodically.
-func (d *daemon) reportStatus(ctx context.Context) {
+// notifyServiceManager reports readiness to the service manager, and then the role periodically.
+func (d *daemon) notifyServiceManager(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return

@@ -16,8 +16,8 @@ import (
 	"repld/internal/operate/config"
 )
 
-// etcdStore opens the etcd token store. etcd need not be reachable yet.
-func etcdStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
+// openEtcdStore opens the etcd token store. etcd need not be reachable yet.
+func openEtcdStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	e := &c.Token.Etcd
 	secured, err := etcdTLS(e)
 	if err != nil {

@@ -29,7 +29,7 @@ type groupSupervisor struct {
 func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 	c := d.config
 	if len(c.Groups) > 1 {
-		aligntick.Align()
+		aligntick.Enable()
 	}
 	g = &groupSupervisor{parent: d, logLimiter: connlimit.NewLogLimiter(d.logger, nil), ready: make(chan struct{})}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
@@ -97,18 +97,18 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		}
 		d := &daemon{program: g.parent.program, config: c, load: load, logger: logger, siblings: g}
 		d.onRunning = func() {
-			g.Up(name, d.member)
+			g.MarkUp(name, d.member)
 			tried()
 		}
 		if c.HasToJoin() {
-			g.Down(name, errors.New("it is waiting to join: run replctl node add"))
+			g.MarkDown(name, errors.New("it is waiting to join: run replctl node add"))
 			tried()
 		}
 		c = nil
 		return d.run(ctx)
 	}, func(why error) {
 		logger.Error("group is not running", "error", why)
-		g.Down(name, why)
+		g.MarkDown(name, why)
 		tried()
 		if stopped = errors.Is(why, node.ErrRemoved) || mayStillWrite(why); stopped {
 			addStopped(1)

@@ -19,7 +19,7 @@ const webTimeout = 30 * time.Second
 // the limit, for streaming responses.
 func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxConns int, timeout time.Duration) service {
 	limiter := connlimit.New(connlimit.Options{Max: maxConns, Files: d.files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
-		d.node.LogLimiter().Log(name+connlimit.Host(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+		d.node.LogLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	ctx, stop := context.WithCancel(context.Background())
 	s := &http.Server{Handler: h, ConnContext: admin.WithCaller, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, WriteTimeout: timeout, MaxHeaderBytes: 64 << 10,
@@ -27,11 +27,11 @@ func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxCon
 	s.ConnState = func(c net.Conn, st http.ConnState) {
 		switch st {
 		case http.StateNew: // runs before the next Accept
-			if limiter.Enter(ctx, c, nil) != nil {
+			if limiter.Admit(ctx, c, nil) != nil {
 				_ = c.Close()
 			}
 		case http.StateClosed, http.StateHijacked:
-			limiter.Leave(c)
+			limiter.Release(c)
 		}
 	}
 	return service{

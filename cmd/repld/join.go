@@ -14,12 +14,13 @@ import (
 	"repld/internal/operate/config"
 )
 
-// join fetches and stores the peer list of a node that has none yet. It retries until ctx ends.
-func (d *daemon) join(ctx context.Context) (err error) {
+// joinCluster fetches and stores the peer list of a node that has none yet. It retries until ctx
+// ends.
+func (d *daemon) joinCluster(ctx context.Context) (err error) {
 	c := d.config
 	o := node.Options{Options: group.Options{Cluster: c.Cluster, Name: c.Node, Group: c.Group, Logger: d.logger}}
 	if c.TLS.Enabled() {
-		if o.TLS, err = identity(c, d.logger); err != nil {
+		if o.TLS, err = loadTLSIdentity(c, d.logger); err != nil {
 			return err
 		}
 	}
@@ -34,10 +35,10 @@ func (d *daemon) join(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := durable.WriteFile(vfs.Default, c.JoinedFile()+".new", text); err != nil {
+	if err := durable.WriteFile(vfs.Default, c.InvitationPath()+".new", text); err != nil {
 		return err
 	}
-	if err := os.Rename(c.JoinedFile()+".new", c.JoinedFile()); err != nil {
+	if err := os.Rename(c.InvitationPath()+".new", c.InvitationPath()); err != nil {
 		return err
 	}
 	if err := durable.SyncDir(vfs.Default, c.Data); err != nil {
@@ -51,8 +52,8 @@ func peerOf(p config.Peer) group.Peer {
 	return group.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness}
 }
 
-// invitation returns the implementation of node.Options.Invitation.
-func invitation(c *config.Config) func(string, failover.Roster) ([]byte, error) {
+// invitationFunc returns the implementation of node.Options.Invitation.
+func invitationFunc(c *config.Config) func(string, failover.Roster) ([]byte, error) {
 	return func(node string, all failover.Roster) ([]byte, error) {
 		peers := make([]config.Peer, len(all))
 		for i, p := range all {

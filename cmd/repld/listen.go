@@ -53,16 +53,16 @@ func (d *daemon) listenShared() (out []service, err error) {
 	if err != nil {
 		return out, err
 	}
-	if l, err = d.restrict(l, "admin", "", d.config.Admin.Users, d.config.Admin.Groups); err != nil {
+	if l, err = d.restrictToUsers(l, "admin", "", d.config.Admin.Users, d.config.Admin.Groups); err != nil {
 		return out, err
 	}
-	out = append(out, d.httpService("admin", l, d.node.Handler(), 1024, 0))
+	out = append(out, d.httpService("admin", l, d.node.AdminHandler(), 1024, 0))
 	if d.config.Admin.HTTP != "" {
 		l, err := net.Listen("tcp", d.config.Admin.HTTP)
 		if err != nil {
 			return out, fmt.Errorf("listen for health checks: %w", err)
 		}
-		out = append(out, d.httpService("health", l, d.node.Web(), 256, webTimeout))
+		out = append(out, d.httpService("health", l, d.node.MonitoringHandler(), 256, webTimeout))
 	}
 	if s := d.config.Sentinel; s.Listen != "" {
 		l, err := net.Listen("tcp", s.Listen)

@@ -9,32 +9,32 @@ import (
 	"syscall"
 )
 
-// notifier reports the service's state to systemd (sd_notify(3)) with one datagram per message. It
-// does nothing unless NOTIFY_SOCKET is set.
-type notifier struct {
+// systemdNotifier reports the service's state to systemd (sd_notify(3)) with one datagram per
+// message. It does nothing unless NOTIFY_SOCKET is set.
+type systemdNotifier struct {
 	addr   string
 	logger *slog.Logger
 }
 
-func newNotifier(logger *slog.Logger) notifier {
+func newSystemdNotifier(logger *slog.Logger) systemdNotifier {
 	addr := os.Getenv("NOTIFY_SOCKET")
 	if strings.HasPrefix(addr, "@") {
 		addr = "\x00" + addr[1:] // abstract namespace
 	}
-	return notifier{addr: addr, logger: logger}
+	return systemdNotifier{addr: addr, logger: logger}
 }
 
-// toJournal reports whether systemd runs this process and reads f for its journal: JOURNAL_STREAM
-// names the device and inode of that stream (systemd.exec(5)).
-func toJournal(f *os.File) bool {
+// isJournalStream reports whether systemd runs this process and reads f for its journal:
+// JOURNAL_STREAM names the device and inode of that stream (systemd.exec(5)).
+func isJournalStream(f *os.File) bool {
 	var st syscall.Stat_t
 	return syscall.Fstat(int(f.Fd()), &st) == nil && os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", st.Dev, st.Ino)
 }
 
-func (n notifier) enabled() bool { return n.addr != "" }
+func (n systemdNotifier) enabled() bool { return n.addr != "" }
 
 // send sends a message. A failure is only logged, because it is no reason to stop the node.
-func (n notifier) send(lines ...string) {
+func (n systemdNotifier) send(lines ...string) {
 	if !n.enabled() {
 		return
 	}
@@ -43,7 +43,7 @@ func (n notifier) send(lines ...string) {
 	}
 }
 
-func (n notifier) write(text string) error {
+func (n systemdNotifier) write(text string) error {
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: n.addr, Net: "unixgram"})
 	if err != nil {
 		return fmt.Errorf("connect to NOTIFY_SOCKET: %w", err)

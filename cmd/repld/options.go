@@ -28,7 +28,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	o := node.Options{
 		Options: group.Options{
 			Cluster: c.Cluster, Name: c.Node, Group: c.Group, Own: peerOf(c.Self()), ExplicitPlacement: c.HasNodeList, Joined: len(c.Join) > 0, Dir: c.Data, Version: buildVersion(),
-			Mode: group.Mode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
+			Mode: group.ApplyMode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
 			Sync:           group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.SyncPolicy()), ShrinkAfter: c.Sync.ShrinkAfter},
 			Hooks:          hookOptions(c),
 			AdvertisedAddr: c.ClientAddr(),
@@ -51,19 +51,19 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 		Hosts:          hostNames(c),
 		Forward:        c.Client.Forward == "on",
 		Sentinel:       node.SentinelOptions{Name: c.SentinelName(), Announce: c.SentinelAddr(), Password: server.Secret(c.Sentinel.Password), Failover: c.Sentinel.Failover},
-		Invitation:     invitation(c),
+		Invitation:     invitationFunc(c),
 		UnsafeSettings: c.SecurityWarnings,
 	}
-	failoverOptions(c, &o)
+	setFailoverOptions(c, &o)
 	if c.Client.AddressFrom != "" {
 		o.Resource = vip.NewClient(c.Client.AddressFrom)
 	}
-	acl, err := accessList(c)
+	acl, err := loadACL(c)
 	if err != nil {
 		return o, err
 	}
 	o.Client.ACL = acl
-	for _, p := range c.Others() {
+	for _, p := range c.OtherPeers() {
 		o.Peers = append(o.Peers, peerOf(p))
 	}
 	if len(o.Peers) > 0 {
@@ -72,24 +72,24 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 		}
 	}
 	if c.TLS.Enabled() {
-		id, err := identity(c, logger)
+		id, err := loadTLSIdentity(c, logger)
 		if err != nil {
 			return o, err
 		}
 		o.TLS = id
 	}
-	err = tokenStore(c, &o, logger)
+	err = openTokenStore(c, &o, logger)
 	return o, err
 }
 
-// tokenStore opens the configured token store, unless the node opens it itself.
-func tokenStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
+// openTokenStore opens the configured token store, unless the node opens it itself.
+func openTokenStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	if c.Token.Store == config.StoreRaft {
 		o.Raft = &group.RaftOptions{Election: c.Token.Election}
 		return nil
 	}
 	if c.Token.Store == config.StoreEtcd {
-		return etcdStore(c, o, logger)
+		return openEtcdStore(c, o, logger)
 	}
 	if c.Token.Path == "" {
 		return nil // the node uses a private file store
@@ -102,8 +102,8 @@ func tokenStore(c *config.Config, o *node.Options, logger *slog.Logger) error {
 	return nil
 }
 
-// failoverOptions maps the heartbeat, failover and probe settings.
-func failoverOptions(c *config.Config, o *node.Options) {
+// setFailoverOptions maps the heartbeat, failover and probe settings.
+func setFailoverOptions(c *config.Config, o *node.Options) {
 	f := c.Failover
 	o.Failover = group.FailoverOptions{
 		Mode: group.FailoverMode(f.Mode), Suspect: c.Heartbeat.Suspect, Lease: f.Lease, StepDown: f.StepDown, Startup: f.Startup, Backoff: f.Backoff,
@@ -168,7 +168,7 @@ func (d *daemon) clientListeners() ([]clientListener, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l, err = d.restrict(l, "client", "-NOPERM this user may not connect to this socket\r\n", c.Client.Users, c.Client.Groups); err != nil {
+	if l, err = d.restrictToUsers(l, "client", "-NOPERM this user may not connect to this socket\r\n", c.Client.Users, c.Client.Groups); err != nil {
 		return nil, err
 	}
 	// Without a password, the socket file's permissions control access. ACL users may still log in
@@ -183,7 +183,7 @@ func (d *daemon) clientListeners() ([]clientListener, error) {
 	}
 	login := c.Client.Password != "" || c.Client.ACLFile != ""
 	if !login && c.Client.TLSCA == "" { // only local clients can connect, so client.users applies
-		if t, err = d.restrict(t, "client tcp", "-NOPERM this user may not connect to this port\r\n", c.Client.Users, c.Client.Groups); err != nil {
+		if t, err = d.restrictToUsers(t, "client tcp", "-NOPERM this user may not connect to this port\r\n", c.Client.Users, c.Client.Groups); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 	}

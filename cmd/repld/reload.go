@@ -28,11 +28,11 @@ func (d *daemon) reload() {
 		return // each group reloads itself
 	}
 	before := d.effectiveConfig.Load()
-	users, err := accessList(next)
+	users, err := loadACL(next)
 	if err != nil {
 		d.logger.Error("users not reloaded, the old ones stay in force", "error", err)
 		next.Client.ACL, next.Client.ACLFile = before.Client.ACL, before.Client.ACLFile
-		users, _ = accessList(next) // the previous ACL is valid
+		users, _ = loadACL(next) // the previous ACL is valid
 	}
 	now, waiting := before.Reload(next)
 	d.setEffectiveConfig(now)

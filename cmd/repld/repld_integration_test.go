@@ -32,14 +32,14 @@ func TestNotify(t *testing.T) {
 	}
 	defer l.Close()
 	t.Setenv("NOTIFY_SOCKET", path)
-	newNotifier(slog.New(slog.DiscardHandler)).send("READY=1", "STATUS=x")
+	newSystemdNotifier(slog.New(slog.DiscardHandler)).send("READY=1", "STATUS=x")
 	if got := receive(t, l); got != "READY=1\nSTATUS=x" {
 		t.Fatalf("got %q", got)
 	}
 	t.Setenv("NOTIFY_SOCKET", path+"-gone")
-	newNotifier(slog.New(slog.DiscardHandler)).send("READY=1") // the failure is only logged
+	newSystemdNotifier(slog.New(slog.DiscardHandler)).send("READY=1") // the failure is only logged
 	t.Setenv("NOTIFY_SOCKET", "")
-	if newNotifier(slog.New(slog.DiscardHandler)).enabled() {
+	if newSystemdNotifier(slog.New(slog.DiscardHandler)).enabled() {
 		t.Fatal("enabled without a socket")
 	}
 }
@@ -80,7 +80,7 @@ func TestDaemon(t *testing.T) {
 			return c, nil
 		}
 		go func() {
-			ended <- runDaemon(&daemon{config: c, load: load, logger: logger, notify: newNotifier(logger)}, signals)
+			ended <- runDaemon(&daemon{config: c, load: load, logger: logger, notify: newSystemdNotifier(logger)}, signals)
 		}()
 		for receive(t, l) != "READY=1" {
 		}

@@ -87,11 +87,11 @@ func TestToJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", st.Dev, st.Ino))
-	if !toJournal(w) {
+	if !isJournalStream(w) {
 		t.Error("the journal is not known")
 	}
 	t.Setenv("JOURNAL_STREAM", "1:1") // inherited, but standard error has been redirected
-	if toJournal(w) {
+	if isJournalStream(w) {
 		t.Error("taken for the journal")
 	}
 }

@@ -30,10 +30,10 @@ type app struct {
 	file     string
 }
 
-// failure is an error of a running node, as opposed to one of the command line.
-type failure struct{ error }
+// runError is an error of a running node, as opposed to one of the command line.
+type runError struct{ error }
 
-func (f failure) Unwrap() error { return f.error }
+func (f runError) Unwrap() error { return f.error }
 
 // execute runs one command line and returns the exit code.
 func execute(args []string, out, errOut io.Writer) int {
@@ -46,7 +46,7 @@ func execute(args []string, out, errOut io.Writer) int {
 	last := logpipe.New(errOut) // a blocked reader must not prevent the exit
 	fmt.Fprintln(last, "repld:", err)
 	last.Close()
-	var failed failure
+	var failed runError
 	if errors.As(err, &failed) && !errors.Is(err, node.ErrRemoved) {
 		// A restart cannot help a removed node.
 		return exitFailed
@@ -76,7 +76,7 @@ configuration.`,
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	root.PersistentFlags().StringVar(&a.file, "config", os.Getenv("REPLD_CONFIG"), "YAML `file` with the settings (REPLD_CONFIG)")
-	config.Flags(root.PersistentFlags())
+	config.AddFlags(root.PersistentFlags())
 	root.AddCommand(
 		&cobra.Command{Use: "run", Short: "Run the node (the default command)", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) }},
 		&cobra.Command{Use: "check-config", Short: "Validate the configuration", Args: cobra.NoArgs,
@@ -85,14 +85,14 @@ the configuration is valid and 2 if it is not.
 
 The check is stricter than a start: it also rejects settings that have no effect or would fail when
 needed. Under systemd (ExecStartPre) these are only warnings, so that they do not keep a node down.`,
-			RunE: func(cmd *cobra.Command, _ []string) error { return a.check(cmd, !toJournal(os.Stderr)) }},
+			RunE: func(cmd *cobra.Command, _ []string) error { return a.checkConfig(cmd, !isJournalStream(os.Stderr)) }},
 		&cobra.Command{Use: "print-config", Short: "Print the effective settings and the source of each", Args: cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				c, err := a.load(cmd)
+				c, err := a.loadConfig(cmd)
 				if err != nil {
 					return err
 				}
-				text, err := c.Print()
+				text, err := c.EffectiveYAML()
 				if err != nil {
 					return err
 				}
@@ -110,16 +110,16 @@ needed. Under systemd (ExecStartPre) these are only warnings, so that they do no
 	return root
 }
 
-// check reports all problems in the configuration and the files that it names. Unless strict is
-// set, problems that do not prevent a start are only warnings.
-func (a *app) check(cmd *cobra.Command, strict bool) error {
+// checkConfig reports all problems in the configuration and the files that it names. Unless strict
+// is set, problems that do not prevent a start are only warnings.
+func (a *app) checkConfig(cmd *cobra.Command, strict bool) error {
 	c, err := config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags(), Strict: strict})
 	if c == nil {
 		return err
 	}
 	warnings := c.Warnings
 	for _, g := range c.GroupConfigs() {
-		warning, bad := checkFiles(g)
+		warning, bad := checkConfiguredFiles(g)
 		if warning != "" && !slices.Contains(warnings, warning) {
 			warnings = append(warnings, warning)
 		}
@@ -138,11 +138,11 @@ func (a *app) check(cmd *cobra.Command, strict bool) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.out, "ok: node %s of cluster %s, %d peers\n", c.Node, c.Cluster, len(c.Others()))
+	fmt.Fprintf(a.out, "ok: node %s of cluster %s, %d peers\n", c.Node, c.Cluster, len(c.OtherPeers()))
 	return nil
 }
 
-func (a *app) load(cmd *cobra.Command) (*config.Config, error) {
+func (a *app) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	return config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags()})
 }
 

@@ -21,13 +21,13 @@ import (
 
 // run runs the node until a signal or a failure.
 func (a *app) run(cmd *cobra.Command) error {
-	c, err := a.load(cmd)
+	c, err := a.loadConfig(cmd)
 	if err != nil {
 		return err
 	}
 	return a.runProcess(c, func(ctx context.Context, p *program) error {
 		logConfigWarnings(p.log, c)
-		d := &daemon{program: p, config: c, load: func() (*config.Config, error) { return a.load(cmd) }, logger: p.log, notify: newNotifier(p.log)}
+		d := &daemon{program: p, config: c, load: func() (*config.Config, error) { return a.loadConfig(cmd) }, logger: p.log, notify: newSystemdNotifier(p.log)}
 		return d.run(ctx)
 	})
 }
@@ -54,7 +54,7 @@ func (p *program) nextSIGHUP() <-chan struct{} { return *p.hangUp.Load() }
 // limitProcessors applies limits.processors, unless GOMAXPROCS is set.
 func (p *program) limitProcessors(c *config.Config) {
 	if os.Getenv("GOMAXPROCS") == "" {
-		p.log.Info("processors", "in_use", maxprocs.Limit(c.Limits.Processors), "of", runtime.NumCPU())
+		p.log.Info("processors", "in_use", maxprocs.SetLimit(c.Limits.Processors), "of", runtime.NumCPU())
 	}
 }
 
@@ -89,7 +89,7 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 		select {
 		case err := <-ended:
 			if err != nil {
-				return failure{err}
+				return runError{err}
 			}
 			return nil
 		case s := <-signals:
@@ -97,7 +97,7 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 			case s == syscall.SIGHUP:
 				close(*p.hangUp.Swap(new(make(chan struct{}))))
 			case ctx.Err() != nil:
-				return failure{fmt.Errorf("%w: second %v", errUnclean, s)}
+				return runError{fmt.Errorf("%w: second %v", errUnclean, s)}
 			default:
 				p.log.Info("stopping", "signal", s.String())
 				stop()

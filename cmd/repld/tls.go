@@ -11,8 +11,8 @@ import (
 	"repld/internal/operate/config"
 )
 
-// identity reads the certificates of the connections between nodes.
-func identity(c *config.Config, logger *slog.Logger) (*certs.Identity, error) {
+// loadTLSIdentity reads the certificates of the connections between nodes.
+func loadTLSIdentity(c *config.Config, logger *slog.Logger) (*certs.Identity, error) {
 	id, err := certs.Load(certs.Options{
 		Files: certs.Files{CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key}, Cluster: c.Cluster, Node: c.Node, Logger: logger,
 	})
@@ -22,9 +22,10 @@ func identity(c *config.Config, logger *slog.Logger) (*certs.Identity, error) {
 	return id, nil
 }
 
-// checkFiles validates the files, users and groups that the configuration names, as a start would.
-func checkFiles(c *config.Config) (warning string, err error) {
-	_, err = accessList(c)
+// checkConfiguredFiles validates the files, users and groups that the configuration names, as a
+// start would.
+func checkConfiguredFiles(c *config.Config) (warning string, err error) {
+	_, err = loadACL(c)
 	errs := []error{err}
 	cl, s := c.Client, c.Sentinel
 	if c.Role == config.RoleWitness {
@@ -55,7 +56,7 @@ func checkFiles(c *config.Config) (warning string, err error) {
 		}
 	}
 	if c.TLS.Enabled() {
-		id, err := identity(c, slog.New(slog.DiscardHandler))
+		id, err := loadTLSIdentity(c, slog.New(slog.DiscardHandler))
 		if err == nil {
 			warning = id.Problem(time.Now())
 		}

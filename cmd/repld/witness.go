@@ -39,9 +39,9 @@ those that were removed from their clusters.`,
 				return err
 			}
 			return a.runProcess(own, func(ctx context.Context, p *program) error {
-				aligntick.Align()
-				newNotifier(p.log).send("READY=1")
-				workers.Run(ctx, func() ([]string, <-chan struct{}) {
+				aligntick.Enable()
+				newSystemdNotifier(p.log).send("READY=1")
+				workers.RunPerKey(ctx, func() ([]string, <-chan struct{}) {
 					again := p.nextSIGHUP()
 					if now, err := witnessFiles(args[0]); err != nil {
 						p.log.Error("could not read the configuration directory; keeping the current witnesses", "error", err)

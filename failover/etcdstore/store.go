@@ -124,13 +124,13 @@ func (s *Store) CompareAndSet(ctx context.Context, rev uint64, next failover.Rec
 	if err == nil && resp.Succeeded {
 		return next, nil
 	}
-	return s.resolveOutcome(outer, v, errors.Join(err, compareFailure(err)))
+	return s.resolveOutcome(outer, v, errors.Join(err, concurrentUpdateIfNil(err)))
 }
 
 // errConcurrentUpdate means that the key changed between the read and the transaction.
 var errConcurrentUpdate = errors.New("the token changed meanwhile")
 
-func compareFailure(err error) error {
+func concurrentUpdateIfNil(err error) error {
 	if err == nil {
 		return errConcurrentUpdate
 	}

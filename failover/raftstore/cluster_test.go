@@ -240,7 +240,7 @@ func (c *cluster) leader() (name string) {
 			if v == nil || c.isCut(n) {
 				continue
 			}
-			l := v.hello().Leader
+			l := v.helloResponse().Leader
 			if l == "" || name != "" && l != name || c.get(l) == nil || c.isCut(l) {
 				return fmt.Errorf("%s: leader %q, another says %q, waits for: %s", n, l, name, *v.waitReason.Load())
 			}

@@ -14,15 +14,15 @@ type ackTracker struct {
 	accepted map[raft.ServerAddress]uint64
 }
 
-// next returns a new, higher request number.
-func (r *ackTracker) next() uint64 {
+// nextRequestNumber returns a new, higher request number.
+func (r *ackTracker) nextRequestNumber() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last++
 	return r.last
 }
 
-func (r *ackTracker) accept(by raft.ServerAddress, request uint64) {
+func (r *ackTracker) recordAck(by raft.ServerAddress, request uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.accepted == nil {
@@ -31,9 +31,9 @@ func (r *ackTracker) accept(by raft.ServerAddress, request uint64) {
 	r.accepted[by] = max(r.accepted[by], request)
 }
 
-// majority reports whether a majority of the voters in servers, counting the leader, has accepted a
-// request numbered above after.
-func (r *ackTracker) majority(servers []raft.Server, leader raft.ServerAddress, after uint64) bool {
+// majorityAckedAfter reports whether a majority of the voters in servers, counting the leader, has
+// accepted a request numbered above after.
+func (r *ackTracker) majorityAckedAfter(servers []raft.Server, leader raft.ServerAddress, after uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var voters, agree int
@@ -56,10 +56,10 @@ func (r *ackTracker) majority(servers []raft.Server, leader raft.ServerAddress, 
 // leader may have changed the record before the call.
 func (s *Store) confirmLeadership(ctx context.Context, r *raft.Raft) error {
 	trans := s.trans.Load()
-	began, self := trans.acks.next(), trans.LocalAddr()
+	began, self := trans.acks.nextRequestNumber(), trans.LocalAddr()
 	defer s.aligner.suspend()()
 	if err := s.verifyLeader(ctx, r); err != nil {
 		return err
 	}
-	return s.pollWhileLeader(ctx, func() bool { return trans.acks.majority(s.servers(r), self, began) })
+	return s.pollWhileLeader(ctx, func() bool { return trans.acks.majorityAckedAfter(s.servers(r), self, began) })
 }

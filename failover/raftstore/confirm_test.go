@@ -11,10 +11,10 @@ func TestAckTrackerMajority(t *testing.T) {
 	voter := func(a raft.ServerAddress) raft.Server { return raft.Server{Address: a, Suffrage: raft.Voter} }
 	listener := func(a raft.ServerAddress) raft.Server { return raft.Server{Address: a, Suffrage: raft.Nonvoter} }
 	var r ackTracker
-	before, began, after := r.next(), r.next(), r.next()
-	r.accept("late", before)
-	r.accept("fresh", after)
-	r.accept("fresh", before) // an older ack arrives late
+	before, began, after := r.nextRequestNumber(), r.nextRequestNumber(), r.nextRequestNumber()
+	r.recordAck("late", before)
+	r.recordAck("fresh", after)
+	r.recordAck("fresh", before) // an older ack arrives late
 	for name, c := range map[string]struct {
 		servers []raft.Server
 		want    bool
@@ -27,7 +27,7 @@ func TestAckTrackerMajority(t *testing.T) {
 		"leader without a vote":  {[]raft.Server{listener("leader"), voter("fresh"), voter("silent")}, false},
 		"silence without a vote": {[]raft.Server{voter("leader"), listener("silent")}, true},
 	} {
-		if got := r.majority(c.servers, "leader", began); got != c.want {
+		if got := r.majorityAckedAfter(c.servers, "leader", began); got != c.want {
 			t.Errorf("%s: majority %v, want %v", name, got, c.want)
 		}
 	}

@@ -25,7 +25,7 @@ type Gone struct {
 //
 // LeaderGone does not block. A false report costs only a change of leader.
 func (s *Store) LeaderGone(g Gone) {
-	if !s.enter() {
+	if !s.beginOperation() {
 		return
 	}
 	go func() {
@@ -57,7 +57,7 @@ func (s *Store) replaceLeader(ctx context.Context, g Gone) error {
 	var err error
 	if first := order[0]; first != s.o.Node {
 		var a rpcResponse
-		if a, err = s.call(ctx, first, rpcRequest{Op: opElect, ID: g.Voter, Proof: g.Proof}); err == nil {
+		if a, err = s.callVoter(ctx, first, rpcRequest{Op: opElect, ID: g.Voter, Proof: g.Proof}); err == nil {
 			err = a.err(first)
 		}
 	}

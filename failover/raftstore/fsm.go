@@ -13,9 +13,9 @@ import (
 	"repld/internal/base/strictjson"
 )
 
-// command is a CompareAndSet in the Raft log. The nonce identifies a retry by a sender that did not
-// learn the outcome.
-type command struct {
+// casCommand is a CompareAndSet in the Raft log. The nonce identifies a retry by a sender that did
+// not learn the outcome.
+type casCommand struct {
 	Nonce string          `json:"nonce"`
 	Rev   uint64          `json:"rev"`
 	Next  failover.Record `json:"next"`
@@ -62,7 +62,7 @@ func (t *tokenFSM) Apply(l *raft.Log) any {
 	if t.mu.failed != nil {
 		return applyResult{Err: t.mu.failed}
 	}
-	var c command
+	var c casCommand
 	if err := strictjson.Decode(l.Data, &c); err != nil {
 		// A newer version wrote this entry. Skipping it would make this voter's token diverge.
 		t.mu.failed = fmt.Errorf("token log entry %d: %w: %w", l.Index, failover.ErrVersion, err)
@@ -152,7 +152,7 @@ func (tokenSnapshot) Release() {}
 // maxCommand is the maximum size of an encoded command in bytes.
 const maxCommand = 256 << 10
 
-func encodeCommand(c command) ([]byte, error) {
+func encodeCommand(c casCommand) ([]byte, error) {
 	doc, err := json.Marshal(c)
 	if err != nil || len(doc) > maxCommand {
 		return nil, fmt.Errorf("token: %w: record of %d bytes: %w", failover.ErrInvalid, len(doc), err)

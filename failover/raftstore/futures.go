@@ -11,10 +11,10 @@ import (
 // Raft never completes a future that is still queued when it shuts down. The store therefore tracks
 // all futures and calls drainFutures before Shutdown.
 
-// await starts an operation of r that replicates entries, and waits for its future or for ctx. A
-// leader without a majority fails the future eventually, but not necessarily before ctx ends. When
-// await returns, Raft has accepted or rejected the request.
-func (s *Store) await(ctx context.Context, r *raft.Raft, begin func() raft.Future) error {
+// runAndAwait starts an operation of r that replicates entries, and waits for its future or for
+// ctx. A leader without a majority fails the future eventually, but not necessarily before ctx
+// ends. When await returns, Raft has accepted or rejected the request.
+func (s *Store) runAndAwait(ctx context.Context, r *raft.Raft, begin func() raft.Future) error {
 	pending := s.trackFuture(r)
 	if pending == nil {
 		return raft.ErrRaftShutdown

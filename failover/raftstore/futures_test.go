@@ -30,7 +30,7 @@ func TestCloseAnswersCommittedCommands(t *testing.T) {
 		go func() {
 			defer open.Add(-1)
 			// Any answer will do.
-			_, _ = s.setAsLeader(context.Background(), command{Next: tokentest.Next(1, "a")})
+			_, _ = s.setAsLeader(context.Background(), casCommand{Next: tokentest.Next(1, "a")})
 		}()
 		c.until(func() error { // wait until it is queued, or rejected after a leader change
 			if r.AppliedIndex() <= last && open.Load() > i {

@@ -48,13 +48,13 @@ func text(t *testing.T, j *journal) (s string) {
 
 // TestGoldenJournals checks that the journals of each version open with the expected content.
 func TestGoldenJournals(t *testing.T) {
-	onBranch := append(sampleChanges(), change{State: &state{ID: "b0b0", Branch: []string{"b0b0"}, Snapshot: &snapshot{Data: []byte("token")}}}, sampleChanges()[0])
-	for version, lived := range map[string][]change{"1.0": sampleChanges(), "1.1": onBranch} {
+	onBranch := append(sampleChanges(), journalChange{State: &state{ID: "b0b0", Branch: []string{"b0b0"}, Snapshot: &snapshot{Data: []byte("token")}}}, sampleChanges()[0])
+	for version, lived := range map[string][]journalChange{"1.0": sampleChanges(), "1.1": onBranch} {
 		t.Run(version, func(t *testing.T) { testGolden(t, "../../test/golden/"+version+"/raft", lived) })
 	}
 }
 
-func testGolden(t *testing.T, golden string, changes []change) {
+func testGolden(t *testing.T, golden string, changes []journalChange) {
 	if _, err := os.Stat(golden); *writeGolden && err != nil {
 		if err := os.MkdirAll(golden, 0o755); err != nil {
 			t.Fatal(err)

@@ -22,11 +22,11 @@ func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 func (s *Store) sendDelay(heartbeat bool) time.Duration {
 	switch quiesced := s.o.Bell.Quiesced(); {
 	case quiesced && heartbeat:
-		return cmp.Or(aligntick.Until(s.o.Election/2), s.o.Election/3)
+		return cmp.Or(aligntick.UntilNextTick(s.o.Election/2), s.o.Election/3)
 	case quiesced:
 		return 20 * s.o.Election
 	case heartbeat:
-		return aligntick.Until(s.o.Election / 12)
+		return aligntick.UntilNextTick(s.o.Election / 12)
 	}
 	return 0
 }

@@ -36,9 +36,9 @@ func TestHeartbeatAligner(t *testing.T) {
 func TestSlowVoterKeepsGroupAwake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := heartbeatAligner{signal: quiesce.NewSignal(), maxRoundTrip: time.Second}
-		p.signal.TakeWake()
+		p.signal.ConsumeWake()
 		for _, took := range []time.Duration{p.maxRoundTrip, p.maxRoundTrip + 1} {
-			if p.observeRoundTrip(time.Now().Add(-took)); p.signal.TakeWake() != (took > p.maxRoundTrip) {
+			if p.observeRoundTrip(time.Now().Add(-took)); p.signal.ConsumeWake() != (took > p.maxRoundTrip) {
 				t.Errorf("after an answer that took %s", took)
 			}
 		}

@@ -55,7 +55,7 @@ func openJournal(o Options) (*journal, error) {
 		return nil, err
 	}
 	if st.ID == "" {
-		st.ID = newID()
+		st.ID = newJournalID()
 	}
 	j.mu.state = st
 	// After a failed sync, the data that was read may exist only in the page cache (R10). One file
@@ -97,28 +97,28 @@ func (j *journal) recover() (state, int, error) {
 			i = 1
 		}
 		if f[i].damage != nil {
-			return state{}, 0, j.corrupt(f[i].damage)
+			return state{}, 0, j.corruptionError(f[i].damage)
 		}
 		return f[i].state, 1 - i, nil
 	case a.damage != nil && b.damage != nil:
-		return state{}, 0, j.corrupt(errors.Join(a.damage, b.damage))
+		return state{}, 0, j.corruptionError(errors.Join(a.damage, b.damage))
 	}
 	good, bad := 0, 1
 	if a.damage != nil || b.damage == nil && b.last.seq > a.last.seq {
 		good, bad = 1, 0
 	}
 	if f[good].last.seq < f[bad].last.seq {
-		return state{}, 0, j.corrupt(fmt.Errorf("%s ends at change %d, %s has at least %d: %w", fileNames[good], f[good].last.seq, fileNames[bad], f[bad].last.seq, f[bad].damage))
+		return state{}, 0, j.corruptionError(fmt.Errorf("%s ends at change %d, %s has at least %d: %w", fileNames[good], f[good].last.seq, fileNames[bad], f[bad].last.seq, f[bad].damage))
 	}
 	if f[bad].damage != nil {
 		j.o.Logger.Warn("one token journal file is damaged or torn; using the other", "file", fileNames[bad], "error", f[bad].damage)
 	} else if a.last.seq == b.last.seq && !a.state.equal(b.state) {
-		return state{}, 0, j.corrupt(fmt.Errorf("%s and %s differ after change %d", fileNames[0], fileNames[1], a.last.seq))
+		return state{}, 0, j.corruptionError(fmt.Errorf("%s and %s differ after change %d", fileNames[0], fileNames[1], a.last.seq))
 	}
 	return f[good].state, bad, nil
 }
 
-func (j *journal) corrupt(why error) error {
+func (j *journal) corruptionError(why error) error {
 	return fmt.Errorf("%w; empty %s to make this voter rejoin", &failover.CorruptError{File: j.o.Dir, Reason: "token journal: " + why.Error()}, j.o.Dir)
 }
 
@@ -160,7 +160,7 @@ func (j *journal) read(i int) (readResult, error) {
 // rewrite replaces file i with one that holds the current state as its only record, followed by
 // preallocated space.
 func (j *journal) rewrite(i int) error {
-	b, last, err := encodeRecord(chainPos{seq: j.mu.state.seq - 1}, change{State: &j.mu.state})
+	b, last, err := encodeRecord(chainPos{seq: j.mu.state.seq - 1}, journalChange{State: &j.mu.state})
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (j *journal) rewrite(i int) error {
 }
 
 // commit makes a change durable in both files. After an I/O error, all later changes fail.
-func (j *journal) commit(c change) error {
+func (j *journal) commit(c journalChange) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.mu.err != nil {
@@ -210,7 +210,7 @@ func (j *journal) commit(c change) error {
 	return nil
 }
 
-func (j *journal) writeLocked(c change) error {
+func (j *journal) writeLocked(c journalChange) error {
 	for i, f := range j.mu.files {
 		if f.end > j.o.MaxJournal {
 			if err := j.rewrite(i); err != nil {

@@ -41,21 +41,23 @@ func journalOn(fs vfs.FS) (*journal, error) {
 
 // sampleChanges returns typical Raft operations: terms, votes, entries, a replaced suffix,
 // snapshots and a dropped prefix. With the MaxJournal above, they cause several file rewrites.
-func sampleChanges() []change {
-	var all []change
-	log := func(from, to uint64, term uint64) change {
-		var c change
+func sampleChanges() []journalChange {
+	var all []journalChange
+	log := func(from, to uint64, term uint64) journalChange {
+		var c journalChange
 		for i := from; i <= to; i++ {
 			c.Logs = append(c.Logs, entry{Index: i, Term: term, Type: raft.LogCommand, Data: bytes.Repeat([]byte{byte(i)}, 60)})
 		}
 		return c
 	}
-	set := func(key, value string) change { return change{Values: map[string][]byte{key: []byte(value)}} }
-	all = append(all, set("CurrentTerm", "1"), log(1, 1, 1), set("LastVoteTerm", "2"), set("LastVoteCand", "b"), log(2, 6, 2), change{Cut: &[2]uint64{4, 6}}, log(4, 5, 3))
+	set := func(key, value string) journalChange {
+		return journalChange{Values: map[string][]byte{key: []byte(value)}}
+	}
+	all = append(all, set("CurrentTerm", "1"), log(1, 1, 1), set("LastVoteTerm", "2"), set("LastVoteCand", "b"), log(2, 6, 2), journalChange{Cut: &[2]uint64{4, 6}}, log(4, 5, 3))
 	for i := uint64(6); i < 16; i++ {
 		all = append(all, log(i, i, 3))
 		if i%4 == 0 {
-			all = append(all, change{Snapshot: &snapshot{Meta: raft.SnapshotMeta{ID: fmt.Sprint(i), Index: i, Term: 3}, Data: []byte("token")}}, change{Cut: &[2]uint64{1, i - 2}})
+			all = append(all, journalChange{Snapshot: &snapshot{Meta: raft.SnapshotMeta{ID: fmt.Sprint(i), Index: i, Term: 3}, Data: []byte("token")}}, journalChange{Cut: &[2]uint64{1, i - 2}})
 		}
 	}
 	return all
@@ -143,7 +145,7 @@ func TestJournalCrash(t *testing.T) {
 				t.Fatalf("crash before operation %d, %s, after promise %d:\n got %s\nwant %s\n  or the next", n, p, at, got, l.after[at].text)
 			}
 			// The recovered state is durable, and the journal accepts further changes.
-			if err := j.commit(change{Values: map[string][]byte{"CurrentTerm": []byte("9")}}); err != nil {
+			if err := j.commit(journalChange{Values: map[string][]byte{"CurrentTerm": []byte("9")}}); err != nil {
 				t.Fatal(err)
 			}
 			want := j.text(t)
@@ -192,7 +194,7 @@ func TestJournalFailures(t *testing.T) {
 			want := newState()
 			after.view(func(s *state) { want.ID = s.ID })
 			texts := []string{}
-			for i, c := range append([]change{{}}, sampleChanges()...) {
+			for i, c := range append([]journalChange{{}}, sampleChanges()...) {
 				if i > 0 {
 					if err := want.apply(c, uint64(i)+1); err != nil {
 						t.Fatal(err)
@@ -282,8 +284,8 @@ func TestJournalBitRot(t *testing.T) {
 func FuzzRecord(f *testing.F) {
 	st := newState()
 	st.ID = "0123456789abcdef"
-	first, at, _ := encodeRecord(chainPos{}, change{State: &st})
-	next, _, _ := encodeRecord(at, change{Values: map[string][]byte{"CurrentTerm": {1}}})
+	first, at, _ := encodeRecord(chainPos{}, journalChange{State: &st})
+	next, _, _ := encodeRecord(at, journalChange{Values: map[string][]byte{"CurrentTerm": {1}}})
 	seed.Add(f, first, uint64(0), uint64(0))
 	seed.Add(f, next, at.seq, at.hash)
 	f.Fuzz(func(t *testing.T, b []byte, seq, hash uint64) {

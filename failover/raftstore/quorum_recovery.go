@@ -17,8 +17,9 @@ import (
 	"repld/internal/base/quiesce"
 )
 
-// branch identifies a token log by the quorum recoveries that led to it. It lists the id of the
-// recovering voter of each, oldest first, and is empty for a log that has never lost its quorum.
+// recoveryBranch identifies a token log by the quorum recoveries that led to it. It lists the id of
+// the recovering voter of each, oldest first, and is empty for a log that has never lost its
+// quorum.
 //
 // A log that has permanently lost its majority cannot commit anything, not even a membership
 // change. An operator then makes a surviving voter start a new log, a branch, with itself as the
@@ -32,14 +33,14 @@ import (
 //
 // Invariant: a voter participates in one log at a time, and moves only from a log to a descendant
 // of it. Once a majority of its voters has moved, the old log cannot commit.
-type branch []string
+type recoveryBranch []string
 
 // descendsFrom reports whether b results from old by one or more quorum recoveries.
-func (b branch) descendsFrom(old branch) bool {
+func (b recoveryBranch) descendsFrom(old recoveryBranch) bool {
 	return len(b) > len(old) && slices.Equal(b[:len(old)], old)
 }
 
-func (b branch) String() string { return "[" + strings.Join(b, " ") + "]" }
+func (b recoveryBranch) String() string { return "[" + strings.Join(b, " ") + "]" }
 
 // branchSwitch is a request to replace the current log with another one.
 type branchSwitch struct {
@@ -59,7 +60,7 @@ func (s *Store) BeginAnew(ctx context.Context, first failover.Record) error {
 	if first, err = failover.Advance(was.Record, was.Record.Rev, first); err != nil {
 		return err
 	}
-	id := newID()
+	id := newJournalID()
 	next := state{ID: id, Branch: append(slices.Clone(s.branch()), id)}
 	if next.Snapshot, err = initialSnapshot(address(s.o.Node, id), tokenState{Record: first, Index: 1}); err != nil {
 		return err
@@ -81,13 +82,13 @@ func initialSnapshot(voter string, t tokenState) (*snapshot, error) {
 }
 
 // branch returns the branch of this voter's log.
-func (s *Store) branch() (b branch) {
+func (s *Store) branch() (b recoveryBranch) {
 	s.journal.view(func(st *state) { b = st.Branch })
 	return b
 }
 
 // adoptBranch abandons the current log for its descendant b, which this voter then asks to join.
-func (s *Store) adoptBranch(ctx context.Context, b branch) error {
+func (s *Store) adoptBranch(ctx context.Context, b recoveryBranch) error {
 	own := s.branch()
 	switch {
 	case slices.Equal(b, own):
@@ -96,7 +97,7 @@ func (s *Store) adoptBranch(ctx context.Context, b branch) error {
 		return fmt.Errorf("%w: quorum recovery was run on both sides: the token log is on branch %s there and %s here", failover.ErrInvalid, b, own)
 	}
 	s.o.Logger.Warn("another node has run a quorum recovery; discarding the old token log", "branch", b)
-	return s.requestBranchSwitch(ctx, state{ID: newID(), Branch: b})
+	return s.requestBranchSwitch(ctx, state{ID: newJournalID(), Branch: b})
 }
 
 // requestBranchSwitch asks Run to replace the current log, and waits for the result.
@@ -124,10 +125,10 @@ func (s *Store) switchBranch(t branchSwitch) error {
 			return err
 		}
 	}
-	if own := s.branch(); !branch(t.to.Branch).descendsFrom(own) {
+	if own := s.branch(); !recoveryBranch(t.to.Branch).descendsFrom(own) {
 		return nil // duplicate request
 	}
-	if err := s.journal.commit(change{State: &t.to}); err != nil {
+	if err := s.journal.commit(journalChange{State: &t.to}); err != nil {
 		return err
 	}
 	s.token.reset()
@@ -180,7 +181,7 @@ func (s *Store) announceBranch(ctx context.Context) {
 			all.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 				defer cancel()
-				a, err := s.call(ctx, v, rpcRequest{Op: opBranch, Branch: s.branch()})
+				a, err := s.callVoter(ctx, v, rpcRequest{Op: opBranch, Branch: s.branch()})
 				if err == nil {
 					err = a.err(v)
 				}
@@ -198,22 +199,22 @@ func (s *Store) announceBranch(ctx context.Context) {
 
 // filterByBranch deletes the answers of voters on other branches. It returns the latest of those
 // branches that descends from this voter's own, if any.
-func (s *Store) filterByBranch(answers map[string]rpcResponse) (later branch) {
+func (s *Store) filterByBranch(answers map[string]rpcResponse) (later recoveryBranch) {
 	own := s.branch()
 	for v, a := range answers {
 		if !a.Started || slices.Equal(a.Branch, own) {
 			continue
 		}
 		delete(answers, v)
-		if b := branch(a.Branch); b.descendsFrom(own) && len(b) > len(later) {
+		if b := recoveryBranch(a.Branch); b.descendsFrom(own) && len(b) > len(later) {
 			later = b
 		}
 	}
 	return later
 }
 
-// newID returns a random journal id.
-func newID() string {
+// newJournalID returns a random journal id.
+func newJournalID() string {
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // never fails
 	return hex.EncodeToString(id[:])

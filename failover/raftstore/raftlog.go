@@ -50,7 +50,7 @@ func (l raftLog) LastIndex() (index uint64, err error) {
 func (l raftLog) GetLog(index uint64, log *raft.Log) error {
 	err := raft.ErrLogNotFound
 	l.view(func(s *state) {
-		if at, found := s.find(index); found {
+		if at, found := s.findEntry(index); found {
 			e := s.Logs[at]
 			*log = raft.Log{Index: e.Index, Term: e.Term, Type: e.Type, Data: e.Data, Extensions: e.Extra, AppendedAt: e.Appended}
 			err = nil
@@ -71,17 +71,17 @@ func (l raftLog) StoreLogs(logs []*raft.Log) error {
 	for _, g := range logs {
 		es = append(es, entry{Index: g.Index, Term: g.Term, Type: g.Type, Data: g.Data, Extra: g.Extensions, Appended: g.AppendedAt.Round(0)})
 	}
-	return l.commit(change{Logs: es})
+	return l.commit(journalChange{Logs: es})
 }
 
 // DeleteRange implements raft.LogStore.
 func (l raftLog) DeleteRange(low, high uint64) error {
-	return l.commit(change{Cut: &[2]uint64{low, high}})
+	return l.commit(journalChange{Cut: &[2]uint64{low, high}})
 }
 
 // Set implements raft.StableStore.
 func (l raftLog) Set(key, val []byte) error {
-	return l.commit(change{Values: map[string][]byte{string(key): val}})
+	return l.commit(journalChange{Values: map[string][]byte{string(key): val}})
 }
 
 // Get implements raft.StableStore.

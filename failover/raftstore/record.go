@@ -32,7 +32,7 @@ type chainPos struct {
 }
 
 // encodeRecord encodes the change that follows prev, and returns the position after it.
-func encodeRecord(prev chainPos, c change) ([]byte, chainPos, error) {
+func encodeRecord(prev chainPos, c journalChange) ([]byte, chainPos, error) {
 	doc, err := json.Marshal(c)
 	if err != nil || len(doc) > maxRecord {
 		return nil, prev, fmt.Errorf("token journal: change of %d bytes: %w", len(doc), errors.Join(err, failover.ErrInvalid))
@@ -53,9 +53,9 @@ func encodeRecord(prev chainPos, c change) ([]byte, chainPos, error) {
 // decodeRecord decodes the record at the start of b, which must follow prev, and returns its
 // length. A zero prev means the start of a file, where the record must be a state and may have any
 // number. The error is ErrVersion for an intact record of another version.
-func decodeRecord(b []byte, prev chainPos) (int, chainPos, change, error) {
-	bad := func(format string, args ...any) (int, chainPos, change, error) {
-		return 0, prev, change{}, fmt.Errorf("%w: %s", errRecord, fmt.Sprintf(format, args...))
+func decodeRecord(b []byte, prev chainPos) (int, chainPos, journalChange, error) {
+	bad := func(format string, args ...any) (int, chainPos, journalChange, error) {
+		return 0, prev, journalChange{}, fmt.Errorf("%w: %s", errRecord, fmt.Sprintf(format, args...))
 	}
 	if len(b) < recordHeader {
 		return bad("%d bytes, a header has %d", len(b), recordHeader)
@@ -72,10 +72,10 @@ func decodeRecord(b []byte, prev chainPos) (int, chainPos, change, error) {
 		return bad("hash %016x, expected %016x", got, want)
 	}
 	if b[3] < recordMagic[3] || b[3] > newestVersion {
-		return 0, prev, change{}, fmt.Errorf("token journal: %w: found %q, supported %q to %c", failover.ErrVersion, b[:4], recordMagic, newestVersion)
+		return 0, prev, journalChange{}, fmt.Errorf("token journal: %w: found %q, supported %q to %c", failover.ErrVersion, b[:4], recordMagic, newestVersion)
 	}
 	next := chainPos{seq: binary.LittleEndian.Uint64(b[8:]), hash: binary.LittleEndian.Uint64(b[16:])}
-	var c change
+	var c journalChange
 	if err := strictjson.Decode(b[recordHeader:], &c); err != nil {
 		return bad("document: %v", err)
 	}

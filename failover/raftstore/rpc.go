@@ -30,11 +30,12 @@ const maxRPCSize = 1 << 20
 
 // rpcRequest is a request to another voter. Requests and responses are single lines of JSON.
 type rpcRequest struct {
-	Op      string   `json:"op"`
-	ID      string   `json:"id,omitempty"` // the caller's id; for opElect, the lost leader's name
-	Proof   bool     `json:"proof,omitempty"`
-	Command *command `json:"command,omitempty"`
-	Branch  []string `json:"branch,omitempty"` // branch of the caller's log
+	Op string `json:"op"`
+	// The caller's id; for opElect, the lost leader's name.
+	ID      string      `json:"id,omitempty"`
+	Proof   bool        `json:"proof,omitempty"`
+	Command *casCommand `json:"command,omitempty"`
+	Branch  []string    `json:"branch,omitempty"` // branch of the caller's log
 }
 
 // Error codes of a response.
@@ -57,8 +58,8 @@ type rpcResponse struct {
 	Error   string          `json:"error,omitempty"`
 }
 
-// call sends a request to another voter and returns the response.
-func (s *Store) call(ctx context.Context, voter string, q rpcRequest) (rpcResponse, error) {
+// callVoter sends a request to another voter and returns the response.
+func (s *Store) callVoter(ctx context.Context, voter string, q rpcRequest) (rpcResponse, error) {
 	c, err := s.o.Dial(ctx, voter, KindCall)
 	if err != nil {
 		return rpcResponse{}, err
@@ -66,10 +67,10 @@ func (s *Store) call(ctx context.Context, voter string, q rpcRequest) (rpcRespon
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	var a rpcResponse
-	if err := writeDoc(c, q); err != nil {
+	if err := writeJSONLine(c, q); err != nil {
 		return rpcResponse{}, fmt.Errorf("request to %s: %w", voter, errors.Join(err, ctx.Err()))
 	}
-	if err := readDoc(c, &a); err != nil {
+	if err := readJSONLine(c, &a); err != nil {
 		return rpcResponse{}, fmt.Errorf("response from %s: %w", voter, errors.Join(err, ctx.Err()))
 	}
 	return a, nil
@@ -79,7 +80,7 @@ func (s *Store) call(ctx context.Context, voter string, q rpcRequest) (rpcRespon
 func (s *Store) serveRPC(from string, c net.Conn) {
 	_ = c.SetReadDeadline(time.Now().Add(s.o.Timeout))
 	var q rpcRequest
-	if err := readDoc(c, &q); err != nil {
+	if err := readJSONLine(c, &q); err != nil {
 		return
 	}
 	_ = c.SetReadDeadline(time.Time{})
@@ -92,19 +93,19 @@ func (s *Store) serveRPC(from string, c net.Conn) {
 		cancel()
 	}()
 	a := s.handleRequest(ctx, from, q)
-	_ = writeDoc(c, a)
+	_ = writeJSONLine(c, a)
 	_ = c.Close()
 	<-gone
 }
 
 // handleRequest executes a request.
 func (s *Store) handleRequest(ctx context.Context, from string, q rpcRequest) rpcResponse {
-	a := s.hello()
+	a := s.helloResponse()
 	var err error
 	switch q.Op {
 	case opHello:
 	case opJoin:
-		err = s.admit(ctx, from, q.ID)
+		err = s.admitVoter(ctx, from, q.ID)
 	case opElect:
 		err = s.handleElect(Gone{Voter: q.ID, Proof: q.Proof})
 	case opLoad:
@@ -120,11 +121,11 @@ func (s *Store) handleRequest(ctx context.Context, from string, q rpcRequest) rp
 	default:
 		err = fmt.Errorf("operation %q: %w", q.Op, failover.ErrInvalid)
 	}
-	a.Code, a.Error = codeOf(err)
+	a.Code, a.Error = errorCodeOf(err)
 	return a
 }
 
-func codeOf(err error) (code, text string) {
+func errorCodeOf(err error) (code, text string) {
 	switch {
 	case err == nil:
 		return "", ""
@@ -162,7 +163,7 @@ func (e *remoteError) Error() string { return e.text }
 
 func (e *remoteError) Unwrap() error { return e.kind }
 
-func writeDoc(w io.Writer, v any) error {
+func writeJSONLine(w io.Writer, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -171,7 +172,7 @@ func writeDoc(w io.Writer, v any) error {
 	return err
 }
 
-func readDoc(r io.Reader, v any) error {
+func readJSONLine(r io.Reader, v any) error {
 	line, err := bufio.NewReader(io.LimitReader(r, maxRPCSize)).ReadBytes('\n')
 	if err != nil {
 		return err

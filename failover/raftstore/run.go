@@ -26,7 +26,7 @@ func (s *Store) Run(ctx context.Context) error {
 	for {
 		part, end := context.WithCancel(ctx)
 		ended := make(chan error, 1)
-		go func() { ended <- s.participate(part) }()
+		go func() { ended <- s.runVoter(part) }()
 		select {
 		case err := <-ended:
 			end()
@@ -42,8 +42,8 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// participate runs this voter in one log until ctx ends.
-func (s *Store) participate(ctx context.Context) error {
+// runVoter runs this voter in one log until ctx ends.
+func (s *Store) runVoter(ctx context.Context) error {
 	if err := s.join(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil
@@ -80,11 +80,11 @@ func (s *Store) config() *raft.Config {
 	return c
 }
 
-// start starts Raft. servers is the initial configuration of a new cluster, and nil otherwise.
-func (s *Store) start(servers []raft.Server) error {
+// startRaft starts Raft. servers is the initial configuration of a new cluster, and nil otherwise.
+func (s *Store) startRaft(servers []raft.Server) error {
 	c := s.config()
 	log, snaps := raftLog{s.journal}, snapshotStore{s.journal}
-	trans := &transport{streamLayer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.leads, aligner: &s.aligner}
+	trans := &transport{streamLayer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.isLeaderInTerm, aligner: &s.aligner}
 	if servers != nil {
 		term := &deferredTermStore{raftLog: log}
 		err := raft.BootstrapCluster(c, log, term, snaps, trans, raft.Configuration{Servers: servers})
@@ -119,8 +119,8 @@ func (s *Store) start(servers []raft.Server) error {
 	return nil
 }
 
-// leads reports whether this voter is the leader of term and is not closing.
-func (s *Store) leads(term uint64) bool {
+// isLeaderInTerm reports whether this voter is the leader of term and is not closing.
+func (s *Store) isLeaderInTerm(term uint64) bool {
 	r := s.raft.Load()
 	return s.ctx.Err() == nil && r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
 }
@@ -166,14 +166,14 @@ func (s *Store) join(ctx context.Context) error {
 		return err
 	}
 	if had {
-		return s.start(nil)
+		return s.startRaft(nil)
 	}
 	t := time.NewTicker(joinRetryInterval)
 	defer t.Stop()
 	for {
-		answers := s.helloAll(ctx)
+		answers := s.queryVoters(ctx)
 		if later := s.filterByBranch(answers); later != nil {
-			if err := s.switchBranch(branchSwitch{to: state{ID: newID(), Branch: later}}); err != nil {
+			if err := s.switchBranch(branchSwitch{to: state{ID: newJournalID(), Branch: later}}); err != nil {
 				return err
 			}
 			continue
@@ -186,9 +186,9 @@ func (s *Store) join(ctx context.Context) error {
 			for _, v := range d.voters {
 				servers = append(servers, raft.Server{ID: raft.ServerID(v), Address: raft.ServerAddress(v)})
 			}
-			return s.start(servers)
+			return s.startRaft(servers)
 		case stepStart:
-			return s.start(nil)
+			return s.startRaft(nil)
 		case stepRequestJoin:
 			s.requestJoin(ctx, d.leader)
 		}
@@ -262,8 +262,8 @@ func decideJoin(self, own string, voters []string, answers map[string]rpcRespons
 	return joinDecision{why: "waiting for " + voterName(all[0]) + " to bootstrap the token log"}
 }
 
-// helloAll queries all other voters concurrently.
-func (s *Store) helloAll(ctx context.Context) map[string]rpcResponse {
+// queryVoters queries all other voters concurrently.
+func (s *Store) queryVoters(ctx context.Context) map[string]rpcResponse {
 	ctx, cancel := context.WithTimeout(ctx, 2*joinRetryInterval)
 	defer cancel()
 	var mu sync.Mutex
@@ -274,7 +274,7 @@ func (s *Store) helloAll(ctx context.Context) map[string]rpcResponse {
 			continue
 		}
 		all.Go(func() {
-			a, err := s.call(ctx, v, rpcRequest{Op: opHello})
+			a, err := s.callVoter(ctx, v, rpcRequest{Op: opHello})
 			if err != nil {
 				return
 			}
@@ -287,11 +287,11 @@ func (s *Store) helloAll(ctx context.Context) map[string]rpcResponse {
 	return out
 }
 
-// requestJoin asks the leader to admit this voter. The outcome shows in the next helloAll.
+// requestJoin asks the leader to admit this voter. The outcome shows in the next queryVoters.
 func (s *Store) requestJoin(ctx context.Context, leader string) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
-	a, err := s.call(ctx, leader, rpcRequest{Op: opJoin, ID: s.address()})
+	a, err := s.callVoter(ctx, leader, rpcRequest{Op: opJoin, ID: s.address()})
 	if err == nil {
 		err = a.err(leader)
 	}
@@ -300,8 +300,8 @@ func (s *Store) requestJoin(ctx context.Context, leader string) {
 	}
 }
 
-// hello returns this voter's response to opHello.
-func (s *Store) hello() rpcResponse {
+// helloResponse returns this voter's response to opHello.
+func (s *Store) helloResponse() rpcResponse {
 	var a rpcResponse
 	a.Names = s.voters()
 	s.journal.view(func(st *state) { a.ID, a.Branch = st.ID, st.Branch })
@@ -329,9 +329,9 @@ func (s *Store) servers(r *raft.Raft) []raft.Server {
 	return f.Configuration().Servers
 }
 
-// admit runs on the leader. It adds a voter with a new disk and removes the previous voter of that
-// name.
-func (s *Store) admit(ctx context.Context, name, addr string) error {
+// admitVoter runs on the leader. It adds a voter with a new disk and removes the previous voter of
+// that name.
+func (s *Store) admitVoter(ctx context.Context, name, addr string) error {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return errRetry
@@ -350,22 +350,22 @@ func (s *Store) admit(ctx context.Context, name, addr string) error {
 		}
 		if voterName(string(v.ID)) == name {
 			s.o.Logger.Warn("a voter of the token log has a new disk; removing its previous identity", "voter", name)
-			if err := s.remove(ctx, r, v.ID); err != nil {
+			if err := s.removeVoter(ctx, r, v.ID); err != nil {
 				return fmt.Errorf("%w: remove %s: %w", errRetry, v.ID, err)
 			}
 		}
 	}
 	s.admitted.Store(name, true) // must precede AddVoter
 	s.o.OnVoters()
-	if err := s.await(ctx, r, func() raft.Future { return r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout) }); err != nil {
+	if err := s.runAndAwait(ctx, r, func() raft.Future { return r.AddVoter(raft.ServerID(addr), raft.ServerAddress(addr), 0, s.o.Timeout) }); err != nil {
 		return fmt.Errorf("%w: add %s: %w", errRetry, addr, err)
 	}
 	s.o.Logger.Info("voter added to the token log", "voter", name)
 	return nil
 }
 
-func (s *Store) remove(ctx context.Context, r *raft.Raft, id raft.ServerID) error {
-	return s.await(ctx, r, func() raft.Future { return r.RemoveServer(id, 0, s.o.Timeout) })
+func (s *Store) removeVoter(ctx context.Context, r *raft.Raft, id raft.ServerID) error {
+	return s.runAndAwait(ctx, r, func() raft.Future { return r.RemoveServer(id, 0, s.o.Timeout) })
 }
 
 // keepLeadershipOffActive transfers the leadership whenever this voter is both leader and active,
@@ -382,7 +382,7 @@ func (s *Store) keepLeadershipOffActive(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		to := s.successor()
+		to := s.leadershipSuccessor()
 		// Wait for a second tick. At the first one this node's promotion may still be running, and
 		// it needs the leader and the disk.
 		if first := to != previous; to == "" || first || time.Now().Before(retryAt) {
@@ -396,9 +396,9 @@ func (s *Store) keepLeadershipOffActive(ctx context.Context) {
 	}
 }
 
-// successor returns the voter to transfer the leadership to, or "" if this voter should keep it or
-// is not the leader.
-func (s *Store) successor() string {
+// leadershipSuccessor returns the voter to transfer the leadership to, or "" if this voter should
+// keep it or is not the leader.
+func (s *Store) leadershipSuccessor() string {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return ""
@@ -429,7 +429,7 @@ func (s *Store) transferLeadership(ctx context.Context, to string) error {
 	if r == nil { // switched to another branch concurrently
 		return errRetry
 	}
-	return s.await(ctx, r, func() raft.Future { return r.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)) })
+	return s.runAndAwait(ctx, r, func() raft.Future { return r.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)) })
 }
 
 // resignLeadership transfers the leadership before this voter stops.

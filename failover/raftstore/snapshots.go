@@ -23,7 +23,7 @@ func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, 
 	if version != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("snapshot version %d: %w", version, failover.ErrVersion)
 	}
-	return &sink{journal: s.journal, meta: raft.SnapshotMeta{
+	return &snapshotSink{journal: s.journal, meta: raft.SnapshotMeta{
 		Version: version, ID: fmt.Sprintf("%d-%d", term, index), Index: index, Term: term, Configuration: configuration, ConfigurationIndex: configurationIndex,
 	}}, nil
 }
@@ -51,8 +51,8 @@ func (s snapshotStore) Open(id string) (meta *raft.SnapshotMeta, r io.ReadCloser
 	return meta, r, err
 }
 
-// sink collects a snapshot; Close makes it durable.
-type sink struct {
+// snapshotSink collects a snapshot; Close makes it durable.
+type snapshotSink struct {
 	journal *journal
 	meta    raft.SnapshotMeta
 	data    bytes.Buffer
@@ -60,10 +60,10 @@ type sink struct {
 }
 
 // ID implements raft.SnapshotSink.
-func (s *sink) ID() string { return s.meta.ID }
+func (s *snapshotSink) ID() string { return s.meta.ID }
 
 // Write implements raft.SnapshotSink.
-func (s *sink) Write(b []byte) (int, error) {
+func (s *snapshotSink) Write(b []byte) (int, error) {
 	if s.data.Len()+len(b) > maxSnapshot {
 		return 0, fmt.Errorf("snapshot of more than %d bytes: %w", maxSnapshot, failover.ErrInvalid)
 	}
@@ -71,17 +71,17 @@ func (s *sink) Write(b []byte) (int, error) {
 }
 
 // Close implements raft.SnapshotSink.
-func (s *sink) Close() error {
+func (s *snapshotSink) Close() error {
 	if s.done {
 		return nil
 	}
 	s.done = true
 	s.meta.Size = int64(s.data.Len())
-	return s.journal.commit(change{Snapshot: &snapshot{Meta: s.meta, Data: s.data.Bytes()}})
+	return s.journal.commit(journalChange{Snapshot: &snapshot{Meta: s.meta, Data: s.data.Bytes()}})
 }
 
 // Cancel implements raft.SnapshotSink.
-func (s *sink) Cancel() error {
+func (s *snapshotSink) Cancel() error {
 	s.done = true
 	return nil
 }

@@ -39,8 +39,8 @@ type snapshot struct {
 	Data []byte            `json:"data"`
 }
 
-// change is one record of a journal; exactly one field is set.
-type change struct {
+// journalChange is one record of a journal; exactly one field is set.
+type journalChange struct {
 	State    *state            `json:"state,omitempty"` // full state; the first record of each file
 	Values   map[string][]byte `json:"values,omitempty"`
 	Logs     []entry           `json:"logs,omitempty"`
@@ -53,7 +53,7 @@ func newState() state { return state{seq: 1} }
 var errChange = errors.New("impossible change")
 
 // apply applies change number seq in place. s must not share memory with another state; see clone.
-func (s *state) apply(c change, seq uint64) error {
+func (s *state) apply(c journalChange, seq uint64) error {
 	switch {
 	case c.State != nil:
 		if c.State.ID == "" {
@@ -68,7 +68,7 @@ func (s *state) apply(c change, seq uint64) error {
 		}
 		maps.Copy(s.Values, c.Values)
 	case c.Logs != nil:
-		s.store(c.Logs)
+		s.storeEntries(c.Logs)
 	case c.Cut != nil:
 		s.Logs = slices.DeleteFunc(s.Logs, func(e entry) bool { return e.Index >= c.Cut[0] && e.Index <= c.Cut[1] })
 	case c.Snapshot != nil:
@@ -80,14 +80,14 @@ func (s *state) apply(c change, seq uint64) error {
 	return nil
 }
 
-// store adds entries. If they leave a gap, which a snapshot covers, it drops the earlier entries.
-// Those may never have been committed and must not be replicated.
-func (s *state) store(logs []entry) {
+// storeEntries adds entries. If they leave a gap, which a snapshot covers, it drops the earlier
+// entries. Those may never have been committed and must not be replicated.
+func (s *state) storeEntries(logs []entry) {
 	if n := len(s.Logs); n > 0 && logs[0].Index > s.Logs[n-1].Index+1 {
 		s.Logs = nil
 	}
 	for _, e := range logs {
-		at, found := s.find(e.Index)
+		at, found := s.findEntry(e.Index)
 		if found {
 			s.Logs[at] = e
 			continue
@@ -96,7 +96,7 @@ func (s *state) store(logs []entry) {
 	}
 }
 
-func (s *state) find(index uint64) (int, bool) {
+func (s *state) findEntry(index uint64) (int, bool) {
 	return slices.BinarySearchFunc(s.Logs, index, func(e entry, index uint64) int {
 		switch {
 		case e.Index < index:

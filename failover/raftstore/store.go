@@ -66,7 +66,7 @@ func Open(o Options) (*Store, error) {
 	s := &Store{o: o, journal: j, token: newTokenFSM(o.OnFatal), branchSwitches: make(chan branchSwitch)}
 	s.lifecycle.asking = new(sync.WaitGroup)
 	s.aligner.delay, s.aligner.signal, s.aligner.maxRoundTrip = s.sendDelay, o.Bell, o.Election/4
-	o.Bell.Listen(func(bool) { s.aligner.suspend()() })
+	o.Bell.OnChange(func(bool) { s.aligner.suspend()() })
 	s.layer.Store(newStreamLayer(s.address(), s.dial))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	changed := make(chan struct{})
@@ -94,13 +94,13 @@ func (s *Store) Shared() bool { return true }
 
 // Load implements failover.Store. The leader replies after a majority has confirmed its leadership.
 func (s *Store) Load(ctx context.Context) (failover.Record, error) {
-	return s.onLeader(ctx, rpcRequest{Op: opLoad})
+	return s.runOnLeader(ctx, rpcRequest{Op: opLoad})
 }
 
 // CompareAndSet implements failover.Store. If the leader fails, the command is retried on the next
 // one and takes effect only once.
 func (s *Store) CompareAndSet(ctx context.Context, rev uint64, next failover.Record) (failover.Record, error) {
-	return s.onLeader(ctx, rpcRequest{Op: opSet, Command: &command{Nonce: rand.Text(), Rev: rev, Next: next}})
+	return s.runOnLeader(ctx, rpcRequest{Op: opSet, Command: &casCommand{Nonce: rand.Text(), Rev: rev, Next: next}})
 }
 
 // Watch implements failover.Store. It watches the local replica of the token.
@@ -130,15 +130,15 @@ const retryDelay = 20 * time.Millisecond
 // command's nonce makes a retry safe.
 var errLeaderChanged = errors.New("the leader of the token log changed")
 
-// onLeader runs q on the current leader, retrying until Options.Timeout.
-func (s *Store) onLeader(ctx context.Context, q rpcRequest) (failover.Record, error) {
+// runOnLeader runs q on the current leader, retrying until Options.Timeout.
+func (s *Store) runOnLeader(ctx context.Context, q rpcRequest) (failover.Record, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.Timeout, fmt.Errorf("token store: no answer within %s", s.o.Timeout))
 	defer cancel()
 	why := errRetry
 	var lastElection time.Time // when LeaderGone was last called
 	for {
 		changed := *s.leaderChanged.Load()
-		rec, err := s.tryUntil(ctx, changed, q)
+		rec, err := s.tryUntilLeaderChange(ctx, changed, q)
 		switch {
 		case err == nil, errors.Is(err, failover.ErrConflict), errors.Is(err, failover.ErrInvalid), errors.Is(err, failover.ErrFailed), errors.Is(err, failover.ErrVersion):
 			return rec, err
@@ -174,8 +174,8 @@ func (s *Store) leaderName() string {
 	return voterName(string(id))
 }
 
-// tryUntil calls try and cancels it when the leader changes.
-func (s *Store) tryUntil(ctx context.Context, changed <-chan struct{}, q rpcRequest) (failover.Record, error) {
+// tryUntilLeaderChange calls try and cancels it when the leader changes.
+func (s *Store) tryUntilLeaderChange(ctx context.Context, changed <-chan struct{}, q rpcRequest) (failover.Record, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
 	var watch sync.WaitGroup
@@ -191,11 +191,11 @@ func (s *Store) tryUntil(ctx context.Context, changed <-chan struct{}, q rpcRequ
 		cancel(nil)
 		watch.Wait()
 	}()
-	return s.try(ctx, q)
+	return s.tryOnLeader(ctx, q)
 }
 
-// try sends q once to the known leader.
-func (s *Store) try(ctx context.Context, q rpcRequest) (failover.Record, error) {
+// tryOnLeader sends q once to the known leader.
+func (s *Store) tryOnLeader(ctx context.Context, q rpcRequest) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil {
 		return failover.Record{}, fmt.Errorf("this node has not joined the token log yet: %s: %w", *s.waitReason.Load(), errRetry)
@@ -210,7 +210,7 @@ func (s *Store) try(ctx context.Context, q rpcRequest) (failover.Record, error) 
 		}
 		return s.setAsLeader(ctx, *q.Command)
 	default:
-		a, err := s.call(ctx, leader, q)
+		a, err := s.callVoter(ctx, leader, q)
 		if err != nil {
 			return failover.Record{}, err
 		}
@@ -281,7 +281,7 @@ func (s *Store) pollWhileLeader(ctx context.Context, ok func() bool) error {
 }
 
 // setAsLeader commits c and returns its result.
-func (s *Store) setAsLeader(ctx context.Context, c command) (failover.Record, error) {
+func (s *Store) setAsLeader(ctx context.Context, c casCommand) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return failover.Record{}, errRetry
@@ -291,7 +291,7 @@ func (s *Store) setAsLeader(ctx context.Context, c command) (failover.Record, er
 		return failover.Record{}, err
 	}
 	var f raft.ApplyFuture
-	if err := s.await(ctx, r, func() raft.Future {
+	if err := s.runAndAwait(ctx, r, func() raft.Future {
 		f = r.Apply(doc, s.o.Timeout)
 		return f
 	}); err != nil {
@@ -304,9 +304,9 @@ func (s *Store) setAsLeader(ctx context.Context, c command) (failover.Record, er
 	return out.Record, out.Err
 }
 
-// enter registers an operation that Close must wait for. It returns false once the store is
-// closing.
-func (s *Store) enter() bool {
+// beginOperation registers an operation that Close must wait for. It returns false once the store
+// is closing.
+func (s *Store) beginOperation() bool {
 	s.lifecycle.Lock()
 	defer s.lifecycle.Unlock()
 	if !s.lifecycle.closed {
@@ -319,7 +319,7 @@ func (s *Store) enter() bool {
 // ends.
 func (s *Store) Handle(from, kind string, c net.Conn) {
 	defer c.Close()
-	if !s.o.Knows(from) || !s.enter() {
+	if !s.o.Knows(from) || !s.beginOperation() {
 		return
 	}
 	defer s.lifecycle.streams.Done()

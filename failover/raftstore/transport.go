@@ -172,10 +172,10 @@ func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 		defer t.aligner.observeRoundTrip(time.Now())
 	}
 	for {
-		request := t.acks.next()
+		request := t.acks.nextRequestNumber()
 		err := t.roundTrip(to, kindAppend, args, nil, resp)
 		if err == nil && resp.Success {
-			t.acks.accept(to, request)
+			t.acks.recordAck(to, request)
 		}
 		if err == nil || !t.leads(args.Term) {
 			return err

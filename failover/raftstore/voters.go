@@ -34,14 +34,14 @@ func (s *Store) reconcileVoters(ctx context.Context) {
 		if !slices.ContainsFunc(in, func(v raft.Server) bool { return !slices.Contains(names, voterName(string(v.ID))) }) && len(in) >= len(names) {
 			continue
 		}
-		answers := s.helloAll(ctx)
-		answers[s.o.Node] = s.hello()
+		answers := s.queryVoters(ctx)
+		answers[s.o.Node] = s.helloResponse()
 		var err error
 		if out := voterToRemove(names, answers[s.o.Node].Voters, answers); out != "" {
 			s.o.Logger.Warn("removing a voter from the token log because it is no longer a node of the cluster", "voter", voterName(out))
-			err = s.remove(ctx, r, raft.ServerID(out))
+			err = s.removeVoter(ctx, r, raft.ServerID(out))
 		} else if back := voterToReadmit(names, answers[s.o.Node], answers, s.Away()); back != "" {
-			err = s.admit(ctx, voterName(back), back)
+			err = s.admitVoter(ctx, voterName(back), back)
 		}
 		if err != nil && ctx.Err() == nil {
 			s.o.Logger.Info("could not update the voters of the token log", "error", err)

@@ -55,7 +55,7 @@ func Open(ctx context.Context, o Options) (*Archive, error) {
 			return nil, err
 		}
 	}
-	fingerprint, err := a.loadKey()
+	fingerprint, err := a.loadEncryptionKey()
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +65,8 @@ func Open(ctx context.Context, o Options) (*Archive, error) {
 	return a, nil
 }
 
-// loadKey reads the key file and returns the key's fingerprint.
-func (a *Archive) loadKey() (string, error) {
+// loadEncryptionKey reads the key file and returns the key's fingerprint.
+func (a *Archive) loadEncryptionKey() (string, error) {
 	if a.o.KeyFile == "" {
 		return "", nil
 	}
@@ -88,9 +88,9 @@ func (a *Archive) loadKey() (string, error) {
 	return first.Recipient().String(), a.measureAgeHeader()
 }
 
-// CheckKey validates a key file. An empty name is valid.
-func CheckKey(file string) error {
-	_, err := (&Archive{o: Options{KeyFile: file}}).loadKey()
+// CheckKeyFile validates a key file. An empty name is valid.
+func CheckKeyFile(file string) error {
+	_, err := (&Archive{o: Options{KeyFile: file}}).loadEncryptionKey()
 	return err
 }
 
@@ -108,8 +108,8 @@ func NewKey(file string) (public string, err error) {
 	return id.Recipient().String(), errors.Join(err, f.Sync(), f.Close())
 }
 
-// key returns the store key of a name in this archive.
-func (a *Archive) key(name string) string { return path.Join(a.o.Cluster, a.o.Group, name) }
+// objectKey returns the store key of a name in this archive.
+func (a *Archive) objectKey(name string) string { return path.Join(a.o.Cluster, a.o.Group, name) }
 
 // hasher returns the hash that computes content addresses.
 func (a *Archive) hasher() hash.Hash {
@@ -119,7 +119,7 @@ func (a *Archive) hasher() hash.Hash {
 	return sha256.New()
 }
 
-func sumOf(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)) }
+func hexSum(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)) }
 
 // put stores an object, encrypted if there is a key. It never creates the archive, because an
 // unmounted directory looks like an empty one.
@@ -129,7 +129,7 @@ func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64)
 	}
 	r = a.limiter.reader(ctx, r)
 	if a.recipients == nil {
-		return a.store.Put(ctx, a.key(name), r, size)
+		return a.store.Put(ctx, a.objectKey(name), r, size)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -145,7 +145,7 @@ func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64)
 		}
 		pw.CloseWithError(err)
 	}()
-	err := a.store.Put(ctx, a.key(name), pr, a.encryptedSize(size))
+	err := a.store.Put(ctx, a.objectKey(name), pr, a.encryptedSize(size))
 	pr.Close()
 	<-done
 	return err
@@ -171,9 +171,9 @@ func (a *Archive) measureAgeHeader() error {
 
 // list calls fn for each of this archive's objects in folder. It skips foreign names, such as the
 // folder placeholders of some tools and the files that NFS keeps after an open file is deleted.
-func (a *Archive) list(ctx context.Context, folder string, fn func(name string, i Info) error) error {
-	base := a.key("") + "/"
-	return a.store.List(ctx, base+folder+"/", func(i Info) error {
+func (a *Archive) list(ctx context.Context, folder string, fn func(name string, i ObjectInfo) error) error {
+	base := a.objectKey("") + "/"
+	return a.store.List(ctx, base+folder+"/", func(i ObjectInfo) error {
 		if name := i.Key[len(base):]; isArchiveObject(name) {
 			return fn(name, i)
 		}

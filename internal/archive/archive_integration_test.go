@@ -53,14 +53,14 @@ func TestStores(t *testing.T) {
 			t.Fatal(err)
 		}
 		src := source(t, 4, "one", "two", strings.Repeat("three", 1000))
-		b, err := a.Create(ctx, src, nil)
-		if err != nil || b.Sent != b.Bytes() {
+		b, err := a.CreateBackup(ctx, src, nil)
+		if err != nil || b.Sent != b.TotalSize() {
 			t.Fatalf("%+v, %v", b, err)
 		}
 		again := source(t, 8, "one", "changed", strings.Repeat("three", 1000))
 		log := frames(t, wal.Position{Epoch: 1, LSN: 4, Hash: 4}, 1, 6)
 		again.Position = log[1].End()
-		c, err := a.Create(ctx, again, nil)
+		c, err := a.CreateBackup(ctx, again, nil)
 		if err != nil || c.Sent != int64(len("changed")) {
 			t.Fatalf("the second backup sent %d bytes: %v", c.Sent, err)
 		}
@@ -78,7 +78,7 @@ func TestStores(t *testing.T) {
 			t.Fatalf("%+v, %v", all, err)
 		}
 		dir := filepath.Join(t.TempDir(), "back")
-		if err := a.Fetch(ctx, all[1], dir, nil); err != nil {
+		if err := a.FetchBackup(ctx, all[1], dir, nil); err != nil {
 			t.Fatal(err)
 		}
 		for _, f := range all[1].Files {
@@ -92,19 +92,19 @@ func TestStores(t *testing.T) {
 		if err != nil || len(chunks) != 3 {
 			t.Fatalf("%+v, %v", chunks, err)
 		}
-		path, err := Path(chunks, b.Position, 0)
+		path, err := ReplayPath(chunks, b.Position, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		n := 0
-		if err := a.Walk(ctx, path, b.Position, func(*wal.Frame) error { n++; return nil }); err != nil || n != len(log) {
+		if err := a.WalkFrames(ctx, path, b.Position, func(*wal.Frame) error { n++; return nil }); err != nil || n != len(log) {
 			t.Fatalf("%d frames: %v", n, err)
 		}
-		out, err := a.Expire(ctx, Policy{Keep: 1, Grace: -1})
+		out, err := a.Expire(ctx, RetentionPolicy{Keep: 1, Grace: -1})
 		if err != nil || len(out.Backups) != 1 || out.Objects != 1 || out.Chunks != 1 {
 			t.Fatalf("expired %+v, %v", out, err)
 		}
-		if err := a.Fetch(ctx, all[1], filepath.Join(t.TempDir(), "x"), nil); err != nil {
+		if err := a.FetchBackup(ctx, all[1], filepath.Join(t.TempDir(), "x"), nil); err != nil {
 			t.Fatalf("what was kept is gone: %v", err)
 		}
 		wrong := o

@@ -18,9 +18,9 @@ import (
 )
 
 // source creates a state whose files have the given contents.
-func source(t *testing.T, lsn wal.LSN, contents ...string) Source {
+func source(t *testing.T, lsn wal.LSN, contents ...string) BackupSource {
 	t.Helper()
-	s := Source{FS: vfs.Default, Dir: t.TempDir(), Node: "a", Position: wal.Position{Epoch: 1, LSN: lsn, Hash: wal.Hash(lsn)}, Digest: 7}
+	s := BackupSource{FS: vfs.Default, Dir: t.TempDir(), Node: "a", Position: wal.Position{Epoch: 1, LSN: lsn, Hash: wal.Hash(lsn)}, Digest: 7}
 	for i, text := range contents {
 		name := fmt.Sprintf("%06d.sst", i)
 		if err := os.WriteFile(filepath.Join(s.Dir, name), []byte(text), 0o600); err != nil {
@@ -62,7 +62,7 @@ func TestCheckFindsEveryFlippedByte(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := a.Create(ctx, source(t, 4, "one", "two"), nil); err != nil {
+			if _, err := a.CreateBackup(ctx, source(t, 4, "one", "two"), nil); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := a.PutFrames(ctx, frames(t, wal.Position{Epoch: 1, LSN: 4, Hash: 4}, 1, 2)); err != nil {
@@ -152,11 +152,11 @@ func TestPath(t *testing.T) {
 	}
 	walk := func(epoch wal.Epoch) (out []wal.Hash) {
 		t.Helper()
-		path, err := Path(chunks, from, epoch)
+		path, err := ReplayPath(chunks, from, epoch)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := a.Walk(ctx, path, from, func(f *wal.Frame) error { out = append(out, f.Hash); return nil }); err != nil {
+		if err := a.WalkFrames(ctx, path, from, func(f *wal.Frame) error { out = append(out, f.Hash); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		return out
@@ -167,10 +167,10 @@ func TestPath(t *testing.T) {
 	if got := walk(1); len(got) != 8 || got[7] != old[7].Hash {
 		t.Fatalf("%d frames of epoch 1: %v", len(got), got)
 	}
-	if _, err := Path(append(chunks[:1:1], chunks[2:]...), from, 0); !errors.Is(err, ErrGap) {
+	if _, err := ReplayPath(append(chunks[:1:1], chunks[2:]...), from, 0); !errors.Is(err, ErrGap) {
 		t.Fatalf("a piece is missing: %v", err)
 	}
-	if _, err := Path(chunks, wal.Position{Epoch: 1, LSN: 4, Hash: 5}, 0); !errors.Is(err, ErrGap) {
+	if _, err := ReplayPath(chunks, wal.Position{Epoch: 1, LSN: 4, Hash: 5}, 0); !errors.Is(err, ErrGap) {
 		t.Fatalf("another history: %v", err)
 	}
 }
@@ -198,7 +198,7 @@ func TestPathToBeforeAGap(t *testing.T) {
 		{"within the first piece", gap, 6, 0, 1}, {"within the second", gap, 11, 0, 2}, {"its last record", gap, 12, 0, 2}, {"in the gap", gap, 13, 0, 0}, {"behind it", gap, 18, 0, 0},
 		{"a newer epoch behind it", newer, 11, 0, 0}, {"which is not asked for", newer, 11, 1, 2}, {"no gap at all", gap[:2], 11, 0, 2}, {"a newer epoch that follows the same one", on, 11, 0, 2},
 	} {
-		path, err := PathTo(tc.chunks, from, tc.to, tc.epoch)
+		path, err := ReplayPathTo(tc.chunks, from, tc.to, tc.epoch)
 		if len(path) != tc.steps || (tc.steps == 0) != errors.Is(err, ErrGap) {
 			t.Errorf("%s: %d steps, %v", tc.name, len(path), err)
 		}
@@ -239,7 +239,7 @@ func TestFollowDiscardedHistory(t *testing.T) {
 		}
 		bad := source(t, gaveUp.LSN, "one")
 		bad.Position = gaveUp
-		if _, err := a.Create(ctx, bad, nil); err != nil {
+		if _, err := a.CreateBackup(ctx, bad, nil); err != nil {
 			t.Fatal(err)
 		}
 		chunks, err := a.Chunks(ctx)
@@ -248,14 +248,14 @@ func TestFollowDiscardedHistory(t *testing.T) {
 		}
 		lost := len(tc.pieces) > 1
 		for _, to := range []wal.LSN{0, gaveUp.LSN} {
-			if _, err := a.Follow(ctx, chunks, gaveUp, to, 0); errors.Is(err, ErrHistory) != lost {
+			if _, err := a.VerifiedReplayPath(ctx, chunks, gaveUp, to, 0); errors.Is(err, ErrHistory) != lost {
 				t.Errorf("%s: to %d: %v", tc.name, to, err)
 			}
 		}
-		if _, err := a.Follow(ctx, chunks, gaveUp, 0, 1); err != nil {
+		if _, err := a.VerifiedReplayPath(ctx, chunks, gaveUp, 0, 1); err != nil {
 			t.Errorf("%s: epoch 1: %v", tc.name, err)
 		}
-		if path, err := a.Follow(ctx, chunks, good, 0, 0); err != nil || len(path) != tc.good {
+		if path, err := a.VerifiedReplayPath(ctx, chunks, good, 0, 0); err != nil || len(path) != tc.good {
 			t.Errorf("%s: the good one: %v, %v", tc.name, path, err)
 		}
 		if _, err := a.Check(ctx, false, nil); (err != nil) != lost {
@@ -263,14 +263,14 @@ func TestFollowDiscardedHistory(t *testing.T) {
 		}
 		ok := source(t, good.LSN, "one")
 		ok.Position = good
-		if _, err := a.Create(ctx, ok, nil); err != nil {
+		if _, err := a.CreateBackup(ctx, ok, nil); err != nil {
 			t.Fatal(err)
 		}
 		if r, err := a.Check(ctx, false, nil); err != nil || r.From != good || r.To != tc.pieces[len(tc.pieces)-1][len(tc.pieces[len(tc.pieces)-1])-1].End() {
 			t.Errorf("%s: check %+v, %v", tc.name, r, err)
 		}
 		// A backup of the newer history whose log is not archived yet.
-		if _, err := a.Follow(ctx, chunks, frames(t, old[3].End(), 3, 1)[0].End(), 0, 0); err != nil {
+		if _, err := a.VerifiedReplayPath(ctx, chunks, frames(t, old[3].End(), 3, 1)[0].End(), 0, 0); err != nil {
 			t.Errorf("%s: a backup ahead of the log: %v", tc.name, err)
 		}
 	}
@@ -287,7 +287,7 @@ func (m *hookStore) Put(ctx context.Context, key string, r io.Reader, n int64) e
 	return m.Store.Put(ctx, key, r, n)
 }
 
-func (m *hookStore) List(ctx context.Context, prefix string, fn func(Info) error) error {
+func (m *hookStore) List(ctx context.Context, prefix string, fn func(ObjectInfo) error) error {
 	m.before(prefix)
 	return m.Store.List(ctx, prefix, fn)
 }
@@ -304,20 +304,21 @@ func TestExpireDuringCreate(t *testing.T) {
 			t.Fatal(err)
 		}
 		src := source(t, 4, "one", "two")
-		old, err := a.Create(ctx, src, nil)
+		old, err := a.CreateBackup(ctx, src, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := m.Delete(ctx, a.key(old.name())); err != nil { // simulate an interrupted attempt
+		if err := m.Delete(ctx, a.objectKey(old.manifestName())); err != nil {
+			// Simulate an interrupted attempt.
 			t.Fatal(err)
 		}
 		create := func() {
-			if _, err := a.Create(ctx, src, nil); err != nil {
+			if _, err := a.CreateBackup(ctx, src, nil); err != nil {
 				t.Error(err)
 			}
 		}
 		expire := func() error {
-			_, err := a.Expire(ctx, Policy{Keep: 1, Grace: -1})
+			_, err := a.Expire(ctx, RetentionPolicy{Keep: 1, Grace: -1})
 			return err
 		}
 		meddled := false
@@ -363,7 +364,7 @@ func TestArchiveGone(t *testing.T) {
 	if _, err := a.PutFrames(t.Context(), frames(t, wal.Position{}, 1, 1)); !errors.Is(err, ErrNotFound) {
 		t.Errorf("log: %v", err)
 	}
-	if _, err := a.Create(t.Context(), source(t, 4, "one"), nil); !errors.Is(err, ErrNotFound) {
+	if _, err := a.CreateBackup(t.Context(), source(t, 4, "one"), nil); !errors.Is(err, ErrNotFound) {
 		t.Errorf("backup: %v", err)
 	}
 	if all, err := os.ReadDir(dir); err != nil || len(all) != 0 {

@@ -60,16 +60,16 @@ func (b Backup) RecoveryTime() time.Time {
 	return b.Written
 }
 
-// Bytes returns the total size of the files.
-func (b Backup) Bytes() (n int64) {
+// TotalSize returns the total size of the files.
+func (b Backup) TotalSize() (n int64) {
 	for _, f := range b.Files {
 		n += f.Size
 	}
 	return n
 }
 
-// Source is an immutable state on disk to be backed up.
-type Source struct {
+// BackupSource is an immutable state on disk to be backed up.
+type BackupSource struct {
 	FS       vfs.FS
 	Dir      string
 	History  string // see Backup
@@ -92,9 +92,9 @@ type Progress struct {
 // maxParallelTransfers is the number of objects transferred concurrently.
 const maxParallelTransfers = 4
 
-// Create backs up a state. It skips files whose content is already in the store, so it also resumes
-// an interrupted attempt.
-func (a *Archive) Create(ctx context.Context, src Source, progress func(Progress)) (Backup, error) {
+// CreateBackup backs up a state. It skips files whose content is already in the store, so it also
+// resumes an interrupted attempt.
+func (a *Archive) CreateBackup(ctx context.Context, src BackupSource, progress func(Progress)) (Backup, error) {
 	id := make([]byte, 6)
 	if _, err := rand.Read(id); err != nil {
 		return Backup{}, err
@@ -111,11 +111,11 @@ func (a *Archive) Create(ctx context.Context, src Source, progress func(Progress
 	if b.Sent, err = a.uploadAll(ctx, src, b, progress); err != nil {
 		return b, err
 	}
-	text, err := encode(b)
+	text, err := encodeChecksummed(b)
 	if err != nil {
 		return b, err
 	}
-	if err := a.put(ctx, b.name(), bytes.NewReader(text), int64(len(text))); err != nil {
+	if err := a.put(ctx, b.manifestName(), bytes.NewReader(text), int64(len(text))); err != nil {
 		return b, err
 	}
 	// Until the manifest was written, a concurrent Expire could delete objects reused from an
@@ -126,9 +126,9 @@ func (a *Archive) Create(ctx context.Context, src Source, progress func(Progress
 
 // uploadAll ensures that every file's object exists, sets File.Object, and returns the number of
 // bytes uploaded.
-func (a *Archive) uploadAll(ctx context.Context, src Source, b Backup, progress func(Progress)) (int64, error) {
+func (a *Archive) uploadAll(ctx context.Context, src BackupSource, b Backup, progress func(Progress)) (int64, error) {
 	var sent atomic.Int64
-	report := newProgressReporter(len(b.Files), b.Bytes(), &sent, progress)
+	report := newProgressReporter(len(b.Files), b.TotalSize(), &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxParallelTransfers)
 	for i := range b.Files {
@@ -148,11 +148,13 @@ func (a *Archive) uploadAll(ctx context.Context, src Source, b Backup, progress 
 	return sent.Load(), err
 }
 
-func (b Backup) name() string { return fmt.Sprintf("backups/%020d-%s.json", b.Position.LSN, b.ID) }
+func (b Backup) manifestName() string {
+	return fmt.Sprintf("backups/%020d-%s.json", b.Position.LSN, b.ID)
+}
 
-// Known returns a function that reports whether the newest backup has a file with the same name,
-// size and hash. A new backup does not upload such a file again.
-func (a *Archive) Known(ctx context.Context) (func(File) bool, error) {
+// BackedUpFilter returns a function that reports whether the newest backup has a file with the same
+// name, size and hash. A new backup does not upload such a file again.
+func (a *Archive) BackedUpFilter(ctx context.Context) (func(File) bool, error) {
 	known, err := a.knownObjects(ctx)
 	return func(f File) bool { return known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}] != "" }, err
 }
@@ -175,10 +177,10 @@ func (a *Archive) knownObjects(ctx context.Context) (map[File]string, error) {
 func (a *Archive) upload(ctx context.Context, fs vfs.FS, path string, f *File) (int64, error) {
 	if f.Object == "" {
 		h := a.hasher()
-		if n, err := readFile(ctx, fs, path, h); err != nil || n != f.Size {
+		if n, err := copyLocalFile(ctx, fs, path, h); err != nil || n != f.Size {
 			return 0, errors.Join(err, sizeError(n, f.Size))
 		}
-		f.Object = sumOf(h)
+		f.Object = hexSum(h)
 	}
 	switch there, err := a.refreshObject(ctx, objectName(f.Object)); {
 	case err != nil:
@@ -195,8 +197,8 @@ func (a *Archive) upload(ctx context.Context, fs vfs.FS, path string, f *File) (
 	if err := a.put(ctx, objectName(f.Object), io.TeeReader(r, h), f.Size); err != nil {
 		return 0, err
 	}
-	if got := sumOf(h); got != f.Object { // the disk returned different bytes
-		return 0, errors.Join(fmt.Errorf("%w: the file's hash changed from %s to %s between two reads", ErrDamaged, f.Object, got), a.store.Delete(ctx, a.key(objectName(f.Object))))
+	if got := hexSum(h); got != f.Object { // the disk returned different bytes
+		return 0, errors.Join(fmt.Errorf("%w: the file's hash changed from %s to %s between two reads", ErrDamaged, f.Object, got), a.store.Delete(ctx, a.objectKey(objectName(f.Object))))
 	}
 	return f.Size, nil
 }
@@ -204,9 +206,9 @@ func (a *Archive) upload(ctx context.Context, fs vfs.FS, path string, f *File) (
 // refreshObject reports whether an object exists. It renews the timestamp of an old one, so that a
 // lifecycle rule does not delete it before the backup that now uses it.
 func (a *Archive) refreshObject(ctx context.Context, name string) (bool, error) {
-	i, err := a.store.Stat(ctx, a.key(name))
+	i, err := a.store.Stat(ctx, a.objectKey(name))
 	if err == nil && i.needsRenewal(time.Now()) {
-		if err := a.store.Renew(ctx, a.key(name)); err != nil {
+		if err := a.store.Renew(ctx, a.objectKey(name)); err != nil {
 			// Upload it again: renewal is unsupported, or the object is gone.
 			return false, ctx.Err()
 		}
@@ -224,7 +226,7 @@ func sizeError(got, want int64) error {
 	return fmt.Errorf("%d bytes, want %d", got, want)
 }
 
-func readFile(ctx context.Context, fs vfs.FS, path string, into io.Writer) (int64, error) {
+func copyLocalFile(ctx context.Context, fs vfs.FS, path string, into io.Writer) (int64, error) {
 	r, err := fs.Open(path)
 	if err != nil {
 		return 0, err
@@ -254,7 +256,7 @@ func newProgressReporter(files int, total int64, sent *atomic.Int64, progress fu
 // returns the others together with an error that names them.
 func (a *Archive) Backups(ctx context.Context) ([]Backup, error) {
 	var names []string
-	err := a.list(ctx, "backups", func(name string, _ Info) error {
+	err := a.list(ctx, "backups", func(name string, _ ObjectInfo) error {
 		names = append(names, name)
 		return nil
 	})
@@ -284,14 +286,14 @@ func (a *Archive) readManifest(ctx context.Context, name string) (Backup, error)
 		return b, err
 	}
 	defer r.Close()
-	if err := decode(r, &b); err != nil {
+	if err := decodeChecksummed(r, &b); err != nil {
 		return b, err
 	}
 	switch {
 	case b.Format != Format:
 		return b, fmt.Errorf("%w: the backup has format %d, this version supports %d", ErrVersion, b.Format, Format)
-	case b.Cluster != a.o.Cluster || b.Group != a.o.Group || b.name() != name:
-		return b, fmt.Errorf("%w: the manifest describes %s of cluster %s", ErrDamaged, b.name(), b.Cluster)
+	case b.Cluster != a.o.Cluster || b.Group != a.o.Group || b.manifestName() != name:
+		return b, fmt.Errorf("%w: the manifest describes %s of cluster %s", ErrDamaged, b.manifestName(), b.Cluster)
 	}
 	for _, f := range b.Files {
 		raw, err := hex.DecodeString(f.Object)
@@ -302,18 +304,18 @@ func (a *Archive) readManifest(ctx context.Context, name string) (Backup, error)
 	return b, nil
 }
 
-// Fetch downloads the files of a backup into an empty directory, and verifies and syncs them.
-func (a *Archive) Fetch(ctx context.Context, b Backup, dir string, progress func(Progress)) error {
+// FetchBackup downloads the files of a backup into an empty directory, and verifies and syncs them.
+func (a *Archive) FetchBackup(ctx context.Context, b Backup, dir string, progress func(Progress)) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	var sent atomic.Int64
-	report := newProgressReporter(len(b.Files), b.Bytes(), &sent, progress)
+	report := newProgressReporter(len(b.Files), b.TotalSize(), &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxParallelTransfers)
 	for _, f := range b.Files {
 		g.Go(func() error {
-			if err := a.fetch(gctx, f, filepath.Join(dir, f.Name)); err != nil {
+			if err := a.fetchFile(gctx, f, filepath.Join(dir, f.Name)); err != nil {
 				return fmt.Errorf("fetch %s: %w", f.Name, err)
 			}
 			sent.Add(f.Size)
@@ -327,7 +329,7 @@ func (a *Archive) Fetch(ctx context.Context, b Backup, dir string, progress func
 	return syncFolder(dir)
 }
 
-func (a *Archive) fetch(ctx context.Context, f File, path string) error {
+func (a *Archive) fetchFile(ctx context.Context, f File, path string) error {
 	out, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -336,9 +338,9 @@ func (a *Archive) fetch(ctx context.Context, f File, path string) error {
 	return errors.Join(err, out.Sync(), out.Close())
 }
 
-// Read writes the content of a backup file to w and verifies its hash. The data is valid only if
-// Read returns nil.
-func (a *Archive) Read(ctx context.Context, f File, w io.Writer) error {
+// CopyFileTo writes the content of a backup file to w and verifies its hash. The data is valid only
+// if Read returns nil.
+func (a *Archive) CopyFileTo(ctx context.Context, f File, w io.Writer) error {
 	return a.checkObject(ctx, f, w)
 }
 
@@ -354,7 +356,7 @@ func (a *Archive) checkObject(ctx context.Context, f File, w io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Object, err)
 	}
-	if got := sumOf(h); got != f.Object || n != f.Size {
+	if got := hexSum(h); got != f.Object || n != f.Size {
 		return fmt.Errorf("%w: object %s has %d bytes with hash %s, want %d bytes", ErrDamaged, f.Object, n, got, f.Size)
 	}
 	return nil

@@ -15,8 +15,8 @@ import (
 	"repld/wal"
 )
 
-// Report is the result of Check.
-type Report struct {
+// CheckReport is the result of Check.
+type CheckReport struct {
 	Backups int   `json:"backups"`
 	Objects int   `json:"objects"` // objects referenced by backups
 	Bytes   int64 `json:"bytes"`
@@ -36,8 +36,8 @@ const maxProblems = 50
 // Check verifies that all objects exist that are needed by the backups and by a restore to any
 // point between From and To. If deep is set, it also reads every byte. It returns ErrDamaged if the
 // report has Problems.
-func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress)) (Report, error) {
-	var r Report
+func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress)) (CheckReport, error) {
+	var r CheckReport
 	var mu sync.Mutex
 	problem := func(err error) {
 		mu.Lock()
@@ -50,7 +50,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	if err != nil {
 		problem(err)
 	}
-	if _, err := a.History(ctx, all...); err != nil {
+	if _, err := a.HistoryID(ctx, all...); err != nil {
 		problem(err)
 	}
 	objects := map[string]File{}
@@ -72,7 +72,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	for _, c := range chunks {
 		total += c.Size
 	}
-	if _, err := a.store.Stat(ctx, a.key(metadataName)); err != nil {
+	if _, err := a.store.Stat(ctx, a.objectKey(metadataName)); err != nil {
 		problem(fmt.Errorf("about.json is unavailable (the next log upload or backup recreates it): %w", err))
 	}
 	var sent atomic.Int64
@@ -93,7 +93,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	for _, f := range objects {
 		check(f.Size, func() error {
-			i, err := a.store.Stat(gctx, a.key(objectName(f.Object)))
+			i, err := a.store.Stat(gctx, a.objectKey(objectName(f.Object)))
 			want := f.Size
 			if a.recipients != nil {
 				want = a.encryptedSize(want)
@@ -124,7 +124,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	broken := false
 	for _, b := range slices.Backward(all) {
-		path, err := a.Follow(ctx, chunks, b.Position, 0, 0)
+		path, err := a.VerifiedReplayPath(ctx, chunks, b.Position, 0, 0)
 		newest := r.To == wal.Position{}
 		if errors.Is(err, ErrHistory) {
 			continue // not damage, provided that another backup leads to the end

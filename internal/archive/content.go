@@ -47,7 +47,7 @@ func (c *contentReader) Read(b []byte) (int, error) {
 
 // get opens the named object for reading.
 func (a *Archive) get(ctx context.Context, name string) (*contentReader, error) {
-	r, err := a.store.Get(ctx, a.key(name))
+	r, err := a.store.Get(ctx, a.objectKey(name))
 	if err != nil {
 		return nil, err
 	}

@@ -77,8 +77,8 @@ func (l *credentialChain) IsExpired() bool {
 	return l.found == nil || l.found.IsExpired()
 }
 
-// missing returns the reason why no credentials were found, or nil.
-func (l *credentialChain) missing() error {
+// notFoundErr returns the reason why no credentials were found, or nil.
+func (l *credentialChain) notFoundErr() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.why

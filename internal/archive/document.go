@@ -13,8 +13,9 @@ import (
 // per file.
 const maxDocument = 64 << 20
 
-// encode returns v as JSON, preceded by a line with its SHA-256 so that any corruption is detected.
-func encode(v any) ([]byte, error) {
+// encodeChecksummed returns v as JSON, preceded by a line with its SHA-256 so that any corruption
+// is detected.
+func encodeChecksummed(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return nil, err
@@ -24,8 +25,8 @@ func encode(v any) ([]byte, error) {
 	return append([]byte(hex.EncodeToString(sum[:])+"\n"), body...), nil
 }
 
-// decode reads what encode wrote. Errors are ErrDamaged, or the reader's.
-func decode(r io.Reader, into any) error {
+// decodeChecksummed reads what encode wrote. Errors are ErrDamaged, or the reader's.
+func decodeChecksummed(r io.Reader, into any) error {
 	b, err := io.ReadAll(io.LimitReader(r, maxDocument+1))
 	if err != nil {
 		return err

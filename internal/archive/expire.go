@@ -11,8 +11,8 @@ import (
 	"repld/wal"
 )
 
-// Policy is the retention policy of Expire.
-type Policy struct {
+// RetentionPolicy is the retention policy of Expire.
+type RetentionPolicy struct {
 	Keep int           // number of newest backups of the current history to keep, at least 1
 	Age  time.Duration // also keep backups younger than this; 0 disables
 	// Grace is how long unreferenced objects are kept, because a running backup may need them. The
@@ -21,8 +21,8 @@ type Policy struct {
 	Plan  bool // dry run
 }
 
-// Expired describes what Expire removed, or would remove in a dry run.
-type Expired struct {
+// ExpireResult describes what Expire removed, or would remove in a dry run.
+type ExpireResult struct {
 	Backups []string `json:"backups"`
 	Kept    int      `json:"kept"`
 	Objects int      `json:"objects"`
@@ -34,8 +34,8 @@ type Expired struct {
 // Expire removes old backups, then the objects that no remaining backup needs, and the log before
 // the oldest one. It fails if a manifest is unreadable, because that backup's objects would be
 // removed.
-func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
-	var out Expired
+func (a *Archive) Expire(ctx context.Context, p RetentionPolicy) (ExpireResult, error) {
+	var out ExpireResult
 	if p.Keep < 1 {
 		return out, errors.New("expire: at least one backup must be kept")
 	}
@@ -50,7 +50,7 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 	if err != nil {
 		return out, fmt.Errorf("expire: nothing was removed: %w", err)
 	}
-	kept, expired, err := a.selectBackups(ctx, p, all, chunks)
+	kept, expired, err := a.partitionByRetention(ctx, p, all, chunks)
 	if err != nil {
 		return out, fmt.Errorf("expire: nothing was removed: %w", err)
 	}
@@ -58,7 +58,7 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 	for _, b := range expired {
 		out.Backups = append(out.Backups, b.ID)
 		if !p.Plan {
-			if err := a.store.Delete(ctx, a.key(b.name())); err != nil {
+			if err := a.store.Delete(ctx, a.objectKey(b.manifestName())); err != nil {
 				return out, err
 			}
 		}
@@ -70,7 +70,7 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 			used[f.Object] = true
 		}
 	}
-	drop := func(n *int, i Info) error {
+	drop := func(n *int, i ObjectInfo) error {
 		*n++
 		out.Bytes += i.Size
 		if p.Plan {
@@ -79,7 +79,7 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 		return a.store.Delete(ctx, i.Key)
 	}
 	gone := map[string]bool{}
-	err = a.list(ctx, "objects", func(name string, i Info) error {
+	err = a.list(ctx, "objects", func(name string, i ObjectInfo) error {
 		object := name[len("objects/00/"):]
 		if used[object] || now.Sub(i.Modified) < p.Grace {
 			return nil
@@ -91,14 +91,14 @@ func (a *Archive) Expire(ctx context.Context, p Policy) (Expired, error) {
 		err = a.checkConcurrentBackups(ctx, gone)
 	}
 	if !p.Plan {
-		if err := a.store.Sweep(ctx, a.key("")+"/", now.Add(-p.Grace)); err != nil {
+		if err := a.store.RemovePartialUploads(ctx, a.objectKey("")+"/", now.Add(-p.Grace)); err != nil {
 			out.Left = err.Error() // not fatal: it needs an extra permission and only frees space
 		}
 	}
 	if err != nil || out.Kept == 0 {
 		return out, err
 	}
-	return out, a.list(ctx, "log", func(name string, i Info) error {
+	return out, a.list(ctx, "log", func(name string, i ObjectInfo) error {
 		c, err := parseChunk(name, i.Size)
 		if err != nil || !c.precedes(kept) {
 			return err
@@ -116,7 +116,7 @@ func (a *Archive) checkConcurrentBackups(ctx context.Context, gone map[string]bo
 			if !gone[f.Object] {
 				continue
 			}
-			if _, err := a.store.Stat(ctx, a.key(objectName(f.Object))); err != nil {
+			if _, err := a.store.Stat(ctx, a.objectKey(objectName(f.Object))); err != nil {
 				return fmt.Errorf("backup %s ran during the expiry and now lacks an object, so run replctl backup create again: %w", b.ID, err)
 			}
 		}
@@ -124,11 +124,11 @@ func (a *Archive) checkConcurrentBackups(ctx context.Context, gone map[string]bo
 	return err
 }
 
-// selectBackups divides the backups, which are ordered by position, into those that p keeps and
-// those that expire. Backups of discarded records do not count towards p.Keep. Before any backup
-// expires, the one that a restore would use is read back (R23).
-func (a *Archive) selectBackups(ctx context.Context, p Policy, all []Backup, chunks []Chunk) (kept, expired []Backup, err error) {
-	if _, err := a.History(ctx, all...); err != nil {
+// partitionByRetention divides the backups, which are ordered by position, into those that p keeps
+// and those that expire. Backups of discarded records do not count towards p.Keep. Before any
+// backup expires, the one that a restore would use is read back (R23).
+func (a *Archive) partitionByRetention(ctx context.Context, p RetentionPolicy, all []Backup, chunks []Chunk) (kept, expired []Backup, err error) {
+	if _, err := a.HistoryID(ctx, all...); err != nil {
 		return nil, nil, err
 	}
 	var current []Backup // kept and of the current history, newest first
@@ -140,7 +140,7 @@ func (a *Archive) selectBackups(ctx context.Context, p Policy, all []Backup, chu
 			continue
 		}
 		kept = append(kept, b)
-		discarded, err := a.discarded(ctx, b, all[i+1:], chunks)
+		discarded, err := a.hasDiscardedRecords(ctx, b, all[i+1:], chunks)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -152,7 +152,7 @@ func (a *Archive) selectBackups(ctx context.Context, p Policy, all []Backup, chu
 		return nil, nil, errors.New("every backup holds records that a promotion discarded: run replctl backup create")
 	}
 	if len(expired) > 0 {
-		if err := a.readBack(ctx, current[0], chunks); err != nil {
+		if err := a.verifyRestorable(ctx, current[0], chunks); err != nil {
 			return nil, nil, fmt.Errorf("the newest backup, %s, cannot be restored (see replctl backup check): %w", current[0].ID, err)
 		}
 	}
@@ -160,24 +160,24 @@ func (a *Archive) selectBackups(ctx context.Context, p Policy, all []Backup, chu
 	return kept, expired, nil
 }
 
-// discarded reports whether the log or a later backup shows that a promotion discarded records of
-// b.
-func (a *Archive) discarded(ctx context.Context, b Backup, later []Backup, chunks []Chunk) (bool, error) {
+// hasDiscardedRecords reports whether the log or a later backup shows that a promotion discarded
+// records of b.
+func (a *Archive) hasDiscardedRecords(ctx context.Context, b Backup, later []Backup, chunks []Chunk) (bool, error) {
 	for _, l := range later {
 		if l.Position.Epoch > b.Position.Epoch && l.Position.LSN <= b.Position.LSN {
 			return true, nil
 		}
 	}
-	_, err := a.Follow(ctx, chunks, b.Position, 0, 0)
+	_, err := a.VerifiedReplayPath(ctx, chunks, b.Position, 0, 0)
 	if errors.Is(err, ErrGap) {
 		return errors.Is(err, ErrHistory), nil
 	}
 	return false, err
 }
 
-// readBack verifies every byte that a restore from b to the end of the log reads.
-func (a *Archive) readBack(ctx context.Context, b Backup, chunks []Chunk) error {
-	path, err := a.Follow(ctx, chunks, b.Position, 0, 0)
+// verifyRestorable verifies every byte that a restore from b to the end of the log reads.
+func (a *Archive) verifyRestorable(ctx context.Context, b Backup, chunks []Chunk) error {
+	path, err := a.VerifiedReplayPath(ctx, chunks, b.Position, 0, 0)
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (a *Archive) readBack(ctx context.Context, b Backup, chunks []Chunk) error 
 			return err
 		}
 	}
-	return a.Walk(ctx, path, b.Position, func(*wal.Frame) error { return nil })
+	return a.WalkFrames(ctx, path, b.Position, func(*wal.Frame) error { return nil })
 }
 
 // precedes reports whether c ends at or before every backup. The LSN alone does not tell: after a

@@ -23,7 +23,7 @@ func backupAt(t *testing.T, a *Archive, at wal.Position, content string) Backup 
 	t.Helper()
 	src := source(t, at.LSN, content)
 	src.Position = at
-	b, err := a.Create(t.Context(), src, nil)
+	b, err := a.CreateBackup(t.Context(), src, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestExpireKeepsCurrentHistory(t *testing.T) {
 		discarded := backupAt(t, a, old[6].End(), "discarded")
 		expire := func(from wal.Position, want ...string) {
 			t.Helper()
-			if out, err := a.Expire(t.Context(), Policy{Keep: 1, Grace: -1}); err != nil || !slices.Equal(out.Backups, want) {
+			if out, err := a.Expire(t.Context(), RetentionPolicy{Keep: 1, Grace: -1}); err != nil || !slices.Equal(out.Backups, want) {
 				t.Fatalf("expired %v (%v), want %v", out.Backups, err, want)
 			}
 			if r, err := a.Check(t.Context(), true, nil); err != nil || r.From != from || r.To != end {
@@ -72,10 +72,10 @@ func TestExpireReadsNewestBackup(t *testing.T) {
 	log := frames(t, wal.Position{}, 1, 2)
 	backupAt(t, a, log[0].End(), "older")
 	newest := backupAt(t, a, log[1].End(), "new")
-	if err := a.store.Put(t.Context(), a.key(objectName(newest.Files[0].Object)), strings.NewReader("bad"), 3); err != nil {
+	if err := a.store.Put(t.Context(), a.objectKey(objectName(newest.Files[0].Object)), strings.NewReader("bad"), 3); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Expire(t.Context(), Policy{Keep: 1, Grace: -1}); !errors.Is(err, ErrDamaged) {
+	if _, err := a.Expire(t.Context(), RetentionPolicy{Keep: 1, Grace: -1}); !errors.Is(err, ErrDamaged) {
 		t.Errorf("expire: %v", err)
 	}
 	if all, err := a.Backups(t.Context()); err != nil || len(all) != 2 {

@@ -24,7 +24,7 @@ func Find(ctx context.Context, url, cluster string) ([]Location, error) {
 		prefix, of = cluster+"/", " of cluster "+cluster
 	}
 	var all []Location
-	err = s.List(ctx, prefix, func(i Info) error {
+	err = s.List(ctx, prefix, func(i ObjectInfo) error {
 		parts := strings.SplitN(i.Key, "/", 3)
 		if len(parts) < 3 || parts[2] != metadataName && !isArchiveObject(parts[2]) {
 			return nil

@@ -18,11 +18,11 @@ var labelPattern = regexp.MustCompile(`^history/[A-Z2-7-]{1,64}$`)
 // ErrForeign means that the archive belongs to another history, or holds more than one.
 var ErrForeign = errors.New("the archive holds another history")
 
-// History returns the id of the archive's history, by its label and the given backups. It returns
+// HistoryID returns the id of the archive's history, by its label and the given backups. It returns
 // "" if none has an id, as in an archive of an earlier release, and ErrForeign if they disagree.
-func (a *Archive) History(ctx context.Context, backups ...Backup) (string, error) {
+func (a *Archive) HistoryID(ctx context.Context, backups ...Backup) (string, error) {
 	var ids []string
-	err := a.list(ctx, historyFolder, func(name string, _ Info) error {
+	err := a.list(ctx, historyFolder, func(name string, _ ObjectInfo) error {
 		ids = append(ids, strings.TrimPrefix(name, historyFolder+"/"))
 		return nil
 	})
@@ -41,28 +41,28 @@ func (a *Archive) History(ctx context.Context, backups ...Backup) (string, error
 		return ids[0], nil
 	}
 	return "", fmt.Errorf("%w: it mixes %s; move all but one out of %s (replctl backup list -o json names the history of each backup)",
-		ErrForeign, strings.Join(ids, " and "), a.key(""))
+		ErrForeign, strings.Join(ids, " and "), a.objectKey(""))
 }
 
-// MatchHistory is History for a node of the history id. It returns ErrForeign if both ids are known
-// and differ.
-func (a *Archive) MatchHistory(ctx context.Context, id string, backups ...Backup) (string, error) {
-	have, err := a.History(ctx, backups...)
+// MatchHistoryID is History for a node of the history id. It returns ErrForeign if both ids are
+// known and differ.
+func (a *Archive) MatchHistoryID(ctx context.Context, id string, backups ...Backup) (string, error) {
+	have, err := a.HistoryID(ctx, backups...)
 	if have != "" && id != "" && have != id {
 		return "", fmt.Errorf("%w, %s, than this node, which has %s", ErrForeign, have, id)
 	}
 	return have, err
 }
 
-// Claim labels the archive with id, or renews that label. It returns ErrForeign if the archive has
-// another one. Stores offer no compare-and-set, so Claim looks again after it has written: of two
-// concurrent claims, at most one succeeds.
-func (a *Archive) Claim(ctx context.Context, id string) error {
+// ClaimForHistory labels the archive with id, or renews that label. It returns ErrForeign if the
+// archive has another one. Stores offer no compare-and-set, so Claim looks again after it has
+// written: of two concurrent claims, at most one succeeds.
+func (a *Archive) ClaimForHistory(ctx context.Context, id string) error {
 	name := historyFolder + "/" + id
 	if !labelPattern.MatchString(name) {
 		return fmt.Errorf("%q is not a history id", id)
 	}
-	if _, err := a.MatchHistory(ctx, id); err != nil {
+	if _, err := a.MatchHistoryID(ctx, id); err != nil {
 		return err
 	}
 	if there, err := a.refreshObject(ctx, name); there || err != nil {
@@ -71,12 +71,12 @@ func (a *Archive) Claim(ctx context.Context, id string) error {
 	if err := a.refreshMetadata(ctx); err != nil {
 		return err
 	}
-	if err := a.store.Put(ctx, a.key(name), strings.NewReader(""), 0); err != nil {
+	if err := a.store.Put(ctx, a.objectKey(name), strings.NewReader(""), 0); err != nil {
 		return err
 	}
-	_, err := a.MatchHistory(ctx, id)
+	_, err := a.MatchHistoryID(ctx, id)
 	if errors.Is(err, ErrForeign) {
-		return errors.Join(err, a.store.Delete(ctx, a.key(name)))
+		return errors.Join(err, a.store.Delete(ctx, a.objectKey(name)))
 	}
 	return err
 }

@@ -11,10 +11,10 @@ import (
 func TestClaim(t *testing.T) {
 	a := openFolder(t, t.TempDir())
 	for range 2 {
-		if err := a.Claim(t.Context(), "OLD"); err != nil {
+		if err := a.ClaimForHistory(t.Context(), "OLD"); err != nil {
 			t.Fatal(err)
 		}
-		err := a.Claim(t.Context(), "NEW")
+		err := a.ClaimForHistory(t.Context(), "NEW")
 		if !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "OLD") || !strings.Contains(err.Error(), "NEW") {
 			t.Fatalf("claim by another history: %v", err)
 		}
@@ -27,15 +27,15 @@ func TestConcurrentClaims(t *testing.T) {
 	first, second := openFolder(t, dir), openFolder(t, dir)
 	second.store = &hookStore{Store: second.store, before: func(key string) {
 		if strings.HasSuffix(key, "SECOND") {
-			if err := first.Claim(t.Context(), "FIRST"); err != nil {
+			if err := first.ClaimForHistory(t.Context(), "FIRST"); err != nil {
 				t.Error(err)
 			}
 		}
 	}}
-	if err := second.Claim(t.Context(), "SECOND"); !errors.Is(err, ErrForeign) {
+	if err := second.ClaimForHistory(t.Context(), "SECOND"); !errors.Is(err, ErrForeign) {
 		t.Errorf("the second claim: %v", err)
 	}
-	if id, err := first.History(t.Context()); id != "FIRST" {
+	if id, err := first.HistoryID(t.Context()); id != "FIRST" {
 		t.Errorf("the history is %q (%v)", id, err)
 	}
 }
@@ -49,7 +49,7 @@ func TestStoredHistory(t *testing.T) {
 	}
 	a := openFolder(t, dir)
 	const want = "GOLDEN234567"
-	if id, err := a.History(ctx); id != want {
+	if id, err := a.HistoryID(ctx); id != want {
 		t.Errorf("the label is %q (%v)", id, err)
 	}
 	if all, err := a.Backups(ctx); err != nil || len(all) != 1 || all[0].History != want {
@@ -57,13 +57,13 @@ func TestStoredHistory(t *testing.T) {
 	}
 	src := source(t, 8, "one")
 	src.History = "OTHER"
-	if _, err := a.Create(ctx, src, nil); err != nil {
+	if _, err := a.CreateBackup(ctx, src, nil); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := a.Check(ctx, false, nil); err == nil || !strings.Contains(err.Error(), "OTHER") {
 		t.Errorf("check: %v", err)
 	}
-	if _, err := a.Expire(ctx, Policy{Keep: 1}); !errors.Is(err, ErrForeign) {
+	if _, err := a.Expire(ctx, RetentionPolicy{Keep: 1}); !errors.Is(err, ErrForeign) {
 		t.Errorf("expire: %v", err)
 	}
 }

@@ -60,7 +60,7 @@ func (a *Archive) PutFrames(ctx context.Context, frames []*wal.Frame) (Chunk, er
 // Chunks lists the archived log by first LSN, then by epoch.
 func (a *Archive) Chunks(ctx context.Context) ([]Chunk, error) {
 	var all []Chunk
-	err := a.list(ctx, "log", func(name string, i Info) error {
+	err := a.list(ctx, "log", func(name string, i ObjectInfo) error {
 		c, err := parseChunk(name, i.Size)
 		if err == nil {
 			all = append(all, c)
@@ -112,26 +112,26 @@ func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) er
 	return nil
 }
 
-// Step is one element of a Path: a chunk whose frames up to To belong to the history.
-type Step struct {
+// ReplayStep is one element of a Path: a chunk whose frames up to To belong to the history.
+type ReplayStep struct {
 	Chunk
 	To wal.LSN
 }
 
-// Path returns the chunks that lead from a position to the end of the log of the highest epoch,
-// which a nonzero epoch caps. Chunks may overlap, if two nodes archived, or branch, if records were
-// discarded. Path therefore follows the chain hashes backwards from the end. It returns ErrGap if
-// the chain does not reach from.
-func Path(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
-	path, err := traceBack(chunks, from, epoch)
+// ReplayPath returns the chunks that lead from a position to the end of the log of the highest
+// epoch, which a nonzero epoch caps. Chunks may overlap, if two nodes archived, or branch, if
+// records were discarded. Path therefore follows the chain hashes backwards from the end. It
+// returns ErrGap if the chain does not reach from.
+func ReplayPath(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]ReplayStep, error) {
+	path, err := traceReplayPath(chunks, from, epoch)
 	if err != nil {
 		return nil, err
 	}
 	return path, nil
 }
 
-// traceBack is like Path, but with ErrGap it also returns any chunks after the gap.
-func traceBack(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, error) {
+// traceReplayPath is like Path, but with ErrGap it also returns any chunks after the gap.
+func traceReplayPath(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]ReplayStep, error) {
 	byEnd := map[wal.LSN][]Chunk{}
 	var last Chunk
 	for _, c := range chunks {
@@ -149,8 +149,8 @@ func traceBack(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, erro
 	case last.End.LSN <= from.LSN:
 		return nil, fmt.Errorf("%w: epoch %d does not include position %s", ErrHistory, last.End.Epoch, from)
 	}
-	var path []Step
-	for at := (Step{last, last.End.LSN}); ; {
+	var path []ReplayStep
+	for at := (ReplayStep{last, last.End.LSN}); ; {
 		path = append(path, at)
 		lsn, hash := at.predecessor()
 		if lsn <= from.LSN {
@@ -165,7 +165,7 @@ func traceBack(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, erro
 			slices.Reverse(path)
 			return path, fmt.Errorf("%w: no archived chunk ends at LSN %d, hash %s", ErrGap, lsn, hash)
 		}
-		at = Step{next, lsn}
+		at = ReplayStep{next, lsn}
 	}
 }
 
@@ -173,18 +173,18 @@ func traceBack(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Step, erro
 // the end of a chunk. It returns 0 if the log is complete from the start.
 func ContiguousAfter(chunks []Chunk, at wal.Position) wal.LSN {
 	until := slices.DeleteFunc(slices.Clone(chunks), func(c Chunk) bool { return c.End.Ahead(at) })
-	path, err := traceBack(until, wal.Position{}, 0)
+	path, err := traceReplayPath(until, wal.Position{}, 0)
 	if err == nil || len(path) == 0 {
 		return 0
 	}
 	return path[0].First - 1
 }
 
-// PathTo is like Path, but needs the log only up to the LSN to. A later gap is tolerated if the
-// epoch is the same on both sides of it, because one epoch has only one history (R2). Otherwise the
-// records before the gap may have been discarded.
-func PathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]Step, error) {
-	path, err := traceBack(chunks, from, epoch)
+// ReplayPathTo is like Path, but needs the log only up to the LSN to. A later gap is tolerated if
+// the epoch is the same on both sides of it, because one epoch has only one history (R2). Otherwise
+// the records before the gap may have been discarded.
+func ReplayPathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]ReplayStep, error) {
+	path, err := traceReplayPath(chunks, from, epoch)
 	if err == nil {
 		return path, nil
 	}
@@ -198,7 +198,7 @@ func PathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]S
 			until = append(until, c)
 		}
 	}
-	short, shortErr := Path(until, from, epoch)
+	short, shortErr := ReplayPath(until, from, epoch)
 	if errors.Is(shortErr, ErrHistory) {
 		return nil, shortErr
 	} else if n := len(short); shortErr != nil || n == 0 || short[n-1].End.LSN < to {
@@ -209,11 +209,11 @@ func PathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]S
 	return short, nil
 }
 
-// Follow is like Path, or PathTo if to is not 0, for a position that may have been discarded. If
-// the first chunk starts before that position, its name cannot show that, so Follow reads the
-// chunk.
-func (a *Archive) Follow(ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]Step, error) {
-	path, err := PathTo(chunks, from, to, epoch)
+// VerifiedReplayPath is like Path, or ReplayPathTo if to is not 0, for a position that may have
+// been discarded. If the first chunk starts before that position, its name cannot show that, so
+// Follow reads the chunk.
+func (a *Archive) VerifiedReplayPath(ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]ReplayStep, error) {
+	path, err := ReplayPathTo(chunks, from, to, epoch)
 	if err != nil || len(path) == 0 || path[0].First > from.LSN || path[0].End.Epoch == from.Epoch {
 		// One epoch has one history (R2).
 		return path, err
@@ -236,7 +236,7 @@ func (a *Archive) Follow(ctx context.Context, chunks []Chunk, from wal.Position,
 
 // precedingChunk returns the chunk that holds the frame before s. It prefers one that ends there.
 // Otherwise it takes one that extends further, on a discarded branch or from another node.
-func precedingChunk(all, ending []Chunk, s Step, epoch wal.Epoch) (best Chunk, ok bool) {
+func precedingChunk(all, ending []Chunk, s ReplayStep, epoch wal.Epoch) (best Chunk, ok bool) {
 	lsn, hash := s.predecessor()
 	for _, c := range ending {
 		if c.End.Hash == hash && (!ok || c.First < best.First) {
@@ -260,9 +260,9 @@ var errStop = errors.New("stop")
 // ErrStop may be returned by the function that is given to Walk.
 var ErrStop = errStop
 
-// Walk calls fn, in order, for each frame of path after from, and verifies the hash chain. If fn
-// returns ErrStop, Walk stops and returns nil.
-func (a *Archive) Walk(ctx context.Context, path []Step, from wal.Position, fn func(*wal.Frame) error) error {
+// WalkFrames calls fn, in order, for each frame of path after from, and verifies the hash chain. If
+// fn returns ErrStop, Walk stops and returns nil.
+func (a *Archive) WalkFrames(ctx context.Context, path []ReplayStep, from wal.Position, fn func(*wal.Frame) error) error {
 	at := from
 	for _, s := range path {
 		err := a.ReadChunk(ctx, s.Chunk, func(f *wal.Frame) error {

@@ -28,10 +28,10 @@ type metadata struct {
 func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 	o := a.o
 	var err error
-	if a.encodedMetadata, err = encode(metadata{Format: Format, Cluster: o.Cluster, Group: o.Group, Key: fingerprint, Created: time.Now().UTC()}); err != nil {
+	if a.encodedMetadata, err = encodeChecksummed(metadata{Format: Format, Cluster: o.Cluster, Group: o.Group, Key: fingerprint, Created: time.Now().UTC()}); err != nil {
 		return err
 	}
-	r, err := a.store.Get(ctx, a.key(metadataName))
+	r, err := a.store.Get(ctx, a.objectKey(metadataName))
 	if errors.Is(err, ErrNotFound) {
 		there, leftErr := a.hasObjects(ctx)
 		switch {
@@ -49,7 +49,7 @@ func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 	}
 	defer r.Close()
 	var have metadata
-	if err := decode(r, &have); err != nil {
+	if err := decodeChecksummed(r, &have); err != nil {
 		return fmt.Errorf("about.json of the archive: %w", err)
 	}
 	switch {
@@ -62,18 +62,18 @@ func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 	case have.Key != fingerprint:
 		return fmt.Errorf("%w: the archive uses key %q, but the key file holds %q", ErrKey, have.Key, fingerprint)
 	}
-	a.encodedMetadata, err = encode(have)
+	a.encodedMetadata, err = encodeChecksummed(have)
 	return err
 }
 
 func (a *Archive) writeMetadata(ctx context.Context) error {
-	return a.store.Put(ctx, a.key(metadataName), bytes.NewReader(a.encodedMetadata), int64(len(a.encodedMetadata)))
+	return a.store.Put(ctx, a.objectKey(metadataName), bytes.NewReader(a.encodedMetadata), int64(len(a.encodedMetadata)))
 }
 
 // refreshMetadata rewrites about.json if it is missing, or old enough for a lifecycle rule to
 // delete it soon.
 func (a *Archive) refreshMetadata(ctx context.Context) error {
-	i, err := a.store.Stat(ctx, a.key(metadataName))
+	i, err := a.store.Stat(ctx, a.objectKey(metadataName))
 	if err == nil && !i.needsRenewal(time.Now()) {
 		return nil
 	}
@@ -101,7 +101,7 @@ const ageMagic = "age-encryption.org/"
 func (a *Archive) hasObjects(ctx context.Context) (bool, error) {
 	for _, folder := range []string{"backups", "log", "objects"} {
 		name := ""
-		err := a.list(ctx, folder, func(n string, _ Info) error {
+		err := a.list(ctx, folder, func(n string, _ ObjectInfo) error {
 			name = n
 			return errStop
 		})

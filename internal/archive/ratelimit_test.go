@@ -48,22 +48,22 @@ func (m *memStore) Get(_ context.Context, key string) (io.ReadCloser, error) {
 	return io.NopCloser(bytes.NewReader(b)), nil
 }
 
-func (m *memStore) Stat(_ context.Context, key string) (Info, error) {
+func (m *memStore) Stat(_ context.Context, key string) (ObjectInfo, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	b, ok := m.objects[key]
 	if !ok {
-		return Info{}, ErrNotFound
+		return ObjectInfo{}, ErrNotFound
 	}
-	return Info{Key: key, Size: int64(len(b)), Modified: m.written[key]}, nil
+	return ObjectInfo{Key: key, Size: int64(len(b)), Modified: m.written[key]}, nil
 }
 
-func (m *memStore) List(_ context.Context, prefix string, fn func(Info) error) error {
+func (m *memStore) List(_ context.Context, prefix string, fn func(ObjectInfo) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for key, b := range m.objects {
 		if strings.HasPrefix(key, prefix) {
-			if err := fn(Info{Key: key, Size: int64(len(b)), Modified: m.written[key]}); err != nil {
+			if err := fn(ObjectInfo{Key: key, Size: int64(len(b)), Modified: m.written[key]}); err != nil {
 				return err
 			}
 		}
@@ -85,7 +85,7 @@ func (m *memStore) Renew(_ context.Context, key string) error {
 	return nil
 }
 
-func (m *memStore) Sweep(context.Context, string, time.Time) error { return nil }
+func (m *memStore) RemovePartialUploads(context.Context, string, time.Time) error { return nil }
 
 func openMemArchive(t *testing.T, m *memStore, rate int64) *Archive {
 	t.Helper()
@@ -100,7 +100,7 @@ func openMemArchive(t *testing.T, m *memStore, rate int64) *Archive {
 }
 
 // distinctFiles makes files whose contents are all different.
-func distinctFiles(t *testing.T, files, size int) Source {
+func distinctFiles(t *testing.T, files, size int) BackupSource {
 	t.Helper()
 	var texts []string
 	for i := range files {
@@ -131,13 +131,13 @@ func TestRateOfBackup(t *testing.T) {
 			}
 		}
 		var b Backup
-		timed("backup", src.bytes(), func() (err error) { b, err = a.Create(t.Context(), src, nil); return err })
+		timed("backup", src.bytes(), func() (err error) { b, err = a.CreateBackup(t.Context(), src, nil); return err })
 		timed("check", src.bytes(), func() error { _, err := a.Check(t.Context(), true, nil); return err })
-		timed("read", b.Files[0].Size, func() error { return a.Read(t.Context(), b.Files[0], io.Discard) })
+		timed("read", b.Files[0].Size, func() error { return a.CopyFileTo(t.Context(), b.Files[0], io.Discard) })
 	})
 }
 
-func (s Source) bytes() (n int64) {
+func (s BackupSource) bytes() (n int64) {
 	for _, f := range s.Files {
 		n += f.Size
 	}
@@ -174,7 +174,7 @@ func TestBackupResumes(t *testing.T) {
 			return nil
 		}
 		attempts++
-		b, err := a.Create(t.Context(), src, nil)
+		b, err := a.CreateBackup(t.Context(), src, nil)
 		if err == nil {
 			sent = b.Sent
 			break

@@ -71,7 +71,7 @@ func (s *s3Store) wrapError(key string, err error) error {
 	case r.Code == minio.NoSuchKey || r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket:
 		err = ErrNotFound
 	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
-		if why := s.creds.missing(); why != nil {
+		if why := s.creds.notFoundErr(); why != nil {
 			err = fmt.Errorf("%w %w", err, why)
 		}
 	}
@@ -110,23 +110,23 @@ func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 }
 
 // Stat implements Store.
-func (s *s3Store) Stat(ctx context.Context, key string) (Info, error) {
+func (s *s3Store) Stat(ctx context.Context, key string) (ObjectInfo, error) {
 	o, err := s.client.StatObject(ctx, s.bucket, s.prefix+key, minio.StatObjectOptions{})
 	if err != nil {
-		return Info{}, s.wrapError(key, err)
+		return ObjectInfo{}, s.wrapError(key, err)
 	}
-	return Info{Key: key, Size: o.Size, Modified: o.LastModified, Expires: o.Expiration}, nil
+	return ObjectInfo{Key: key, Size: o.Size, Modified: o.LastModified, Expires: o.Expiration}, nil
 }
 
 // List implements Store.
-func (s *s3Store) List(ctx context.Context, prefix string, fn func(Info) error) error {
+func (s *s3Store) List(ctx context.Context, prefix string, fn func(ObjectInfo) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for o := range s.client.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}) {
 		if o.Err != nil {
 			return s.wrapError(prefix, o.Err)
 		}
-		if err := fn(Info{Key: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified}); err != nil {
+		if err := fn(ObjectInfo{Key: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified}); err != nil {
 			return err
 		}
 	}
@@ -138,9 +138,9 @@ func (s *s3Store) Delete(ctx context.Context, key string) error {
 	return s.wrapError(key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
 }
 
-// Sweep implements Store. The parts of incomplete uploads use space but do not appear in object
-// listings.
-func (s *s3Store) Sweep(ctx context.Context, prefix string, before time.Time) error {
+// RemovePartialUploads implements Store. The parts of incomplete uploads use space but do not
+// appear in object listings.
+func (s *s3Store) RemovePartialUploads(ctx context.Context, prefix string, before time.Time) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for u := range s.client.ListIncompleteUploads(ctx, s.bucket, s.prefix+prefix, true) {

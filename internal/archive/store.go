@@ -30,8 +30,8 @@ var (
 	ErrHistory = fmt.Errorf("%w: another history", ErrGap)
 )
 
-// Info describes an object in a store.
-type Info struct {
+// ObjectInfo describes an object in a store.
+type ObjectInfo struct {
 	Key      string
 	Size     int64     // bytes as stored
 	Modified time.Time // by the store's clock
@@ -48,7 +48,7 @@ const (
 )
 
 // needsRenewal reports whether an object that is being reused must be renewed.
-func (i Info) needsRenewal(now time.Time) bool {
+func (i ObjectInfo) needsRenewal(now time.Time) bool {
 	age := now.Sub(i.Modified)
 	return age > renewAfter || !i.Expires.IsZero() && age > renewExpiring
 }
@@ -61,18 +61,18 @@ type Store interface {
 	// Get opens an object, or returns ErrNotFound.
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
 	// Stat describes an object, or returns ErrNotFound.
-	Stat(ctx context.Context, key string) (Info, error)
+	Stat(ctx context.Context, key string) (ObjectInfo, error)
 	// List calls fn with each object whose key begins with prefix, in the order of keys, until fn
 	// returns an error.
-	List(ctx context.Context, prefix string, fn func(Info) error) error
+	List(ctx context.Context, prefix string, fn func(ObjectInfo) error) error
 	// Renew sets an object's modification time to now. If it fails, the object must be uploaded
 	// again.
 	Renew(ctx context.Context, key string) error
 	// Delete removes an object. A missing object is not an error.
 	Delete(ctx context.Context, key string) error
-	// Sweep removes the leftovers of interrupted Put calls under prefix that started before the
-	// given time.
-	Sweep(ctx context.Context, prefix string, before time.Time) error
+	// RemovePartialUploads removes the leftovers of interrupted Put calls under prefix that started
+	// before the given time.
+	RemovePartialUploads(ctx context.Context, prefix string, before time.Time) error
 }
 
 // OpenStore opens the store that a URL names:
@@ -176,20 +176,20 @@ func (s *fileStore) Get(_ context.Context, key string) (io.ReadCloser, error) {
 }
 
 // Stat implements Store.
-func (s *fileStore) Stat(_ context.Context, key string) (Info, error) {
+func (s *fileStore) Stat(_ context.Context, key string) (ObjectInfo, error) {
 	st, err := os.Stat(s.path(key))
 	if errors.Is(err, os.ErrNotExist) {
-		return Info{}, fmt.Errorf("%s: %w", s.path(key), ErrNotFound)
+		return ObjectInfo{}, fmt.Errorf("%s: %w", s.path(key), ErrNotFound)
 	}
 	if err != nil {
-		return Info{}, err
+		return ObjectInfo{}, err
 	}
-	return Info{Key: key, Size: st.Size(), Modified: st.ModTime()}, nil
+	return ObjectInfo{Key: key, Size: st.Size(), Modified: st.ModTime()}, nil
 }
 
 // List implements Store.
-func (s *fileStore) List(ctx context.Context, prefix string, fn func(Info) error) error {
-	return s.walk(ctx, prefix, func(i Info) error {
+func (s *fileStore) List(ctx context.Context, prefix string, fn func(ObjectInfo) error) error {
+	return s.walk(ctx, prefix, func(i ObjectInfo) error {
 		if strings.HasPrefix(path.Base(i.Key), tmpPrefix) {
 			return nil
 		}
@@ -199,7 +199,7 @@ func (s *fileStore) List(ctx context.Context, prefix string, fn func(Info) error
 
 // walk calls fn for every file, including temporary ones. It skips the file system's own
 // directories.
-func (s *fileStore) walk(ctx context.Context, prefix string, fn func(Info) error) error {
+func (s *fileStore) walk(ctx context.Context, prefix string, fn func(ObjectInfo) error) error {
 	return filepath.WalkDir(s.path(prefix[:strings.LastIndexByte(prefix, '/')+1]), func(file string, d os.DirEntry, err error) error {
 		if errors.Is(err, os.ErrNotExist) {
 			return nil
@@ -222,7 +222,7 @@ func (s *fileStore) walk(ctx context.Context, prefix string, fn func(Info) error
 		if err != nil {
 			return err
 		}
-		return fn(Info{Key: key, Size: st.Size(), Modified: st.ModTime()})
+		return fn(ObjectInfo{Key: key, Size: st.Size(), Modified: st.ModTime()})
 	})
 }
 
@@ -231,9 +231,9 @@ func (s *fileStore) Renew(_ context.Context, key string) error {
 	return os.Chtimes(s.path(key), time.Time{}, time.Now())
 }
 
-// Sweep implements Store.
-func (s *fileStore) Sweep(ctx context.Context, prefix string, before time.Time) error {
-	return s.walk(ctx, prefix, func(i Info) error {
+// RemovePartialUploads implements Store.
+func (s *fileStore) RemovePartialUploads(ctx context.Context, prefix string, before time.Time) error {
+	return s.walk(ctx, prefix, func(i ObjectInfo) error {
 		if strings.HasPrefix(path.Base(i.Key), tmpPrefix) && i.Modified.Before(before) {
 			return s.Delete(ctx, i.Key)
 		}

@@ -48,7 +48,7 @@ func serveBucket(t *testing.T, c *clock, wrap func(http.Handler) http.Handler) s
 // -mtime, and returns their names.
 func applyLifecycleRule(t *testing.T, s Store, days int) (gone []string) {
 	t.Helper()
-	err := s.List(t.Context(), "", func(i Info) error {
+	err := s.List(t.Context(), "", func(i ObjectInfo) error {
 		if time.Since(i.Modified) > time.Duration(days)*24*time.Hour {
 			gone = append(gone, i.Key)
 		}
@@ -85,28 +85,28 @@ func TestStoreWithExpiryRule(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			old, err := a.Create(ctx, source(t, 4, "one", "two"), nil)
+			old, err := a.CreateBackup(ctx, source(t, 4, "one", "two"), nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if f, ok := s.(*fileStore); ok { // its files have the machine's time
-				if err := s.List(ctx, "", func(i Info) error { return c.age(f, i.Key) }); err != nil {
+				if err := s.List(ctx, "", func(i ObjectInfo) error { return c.age(f, i.Key) }); err != nil {
 					t.Fatal(err)
 				}
 			}
 			c.set(0)
-			next, err := a.Create(ctx, source(t, 8, "one", "two", "three"), nil)
+			next, err := a.CreateBackup(ctx, source(t, 8, "one", "two", "three"), nil)
 			if err != nil || next.Sent != int64(len("three")) {
 				t.Fatalf("sent %d: %v", next.Sent, err)
 			}
-			if gone := applyLifecycleRule(t, s, 14); len(gone) != 1 || gone[0] != a.key(old.name()) {
+			if gone := applyLifecycleRule(t, s, 14); len(gone) != 1 || gone[0] != a.objectKey(old.manifestName()) {
 				t.Fatalf("the rule has removed %q, want the old backup only", gone)
 			}
 			if r, err := a.Check(ctx, true, nil); err != nil || r.Backups != 1 {
 				t.Fatalf("%+v, %v", r, err)
 			}
 
-			if err := s.Delete(ctx, a.key(metadataName)); err != nil {
+			if err := s.Delete(ctx, a.objectKey(metadataName)); err != nil {
 				t.Fatal(err)
 			}
 			reader := Options{Store: s, Cluster: "shop"}
@@ -152,7 +152,7 @@ func TestExpiryIsReported(t *testing.T) {
 	}
 	c.set(30 * time.Hour)
 	for range 2 {
-		if _, err := a.Create(t.Context(), source(t, 4, "one"), nil); err != nil {
+		if _, err := a.CreateBackup(t.Context(), source(t, 4, "one"), nil); err != nil {
 			t.Fatal(err)
 		}
 		c.set(0)
@@ -187,7 +187,7 @@ func TestBucketThatDemandsChecksums(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := a.Create(t.Context(), source(t, 4, "one", strings.Repeat("large", 2*partBytes/5)), nil); err != nil {
+		if _, err := a.CreateBackup(t.Context(), source(t, 4, "one", strings.Repeat("large", 2*partBytes/5)), nil); err != nil {
 			t.Fatal(err)
 		}
 		if r, err := a.Check(t.Context(), true, nil); err != nil {
@@ -219,7 +219,7 @@ func TestThrottledUploads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Create(t.Context(), source(t, 4, "one", "two", strings.Repeat("large", 2*partBytes/5)), nil); err != nil {
+	if _, err := a.CreateBackup(t.Context(), source(t, 4, "one", "two", strings.Repeat("large", 2*partBytes/5)), nil); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := a.Check(t.Context(), true, nil); err != nil {
@@ -235,7 +235,7 @@ func TestForeignNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := a.Create(ctx, source(t, 4, "one"), nil)
+		b, err := a.CreateBackup(ctx, source(t, 4, "one"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -246,24 +246,24 @@ func TestForeignNames(t *testing.T) {
 		if s, ok := a.store.(*s3Store); ok {
 			// As tools make them.
 			for _, folder := range []string{"log/", "backups/", "objects/", "objects/ab/"} {
-				if err := s.Put(ctx, a.key("")+"/"+folder, strings.NewReader("x"), 1); err != nil {
+				if err := s.Put(ctx, a.objectKey("")+"/"+folder, strings.NewReader("x"), 1); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
 		for _, name := range foreign {
-			if err := a.store.Put(ctx, a.key(name), strings.NewReader("x"), 1); err != nil {
+			if err := a.store.Put(ctx, a.objectKey(name), strings.NewReader("x"), 1); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if r, err := a.Check(ctx, true, nil); err != nil || r.Backups != 1 || r.Chunks != 1 {
 			t.Errorf("check: %+v, %v", r, err)
 		}
-		if out, err := a.Expire(ctx, Policy{Keep: 1, Grace: -1}); err != nil || out.Objects+out.Chunks != 0 {
+		if out, err := a.Expire(ctx, RetentionPolicy{Keep: 1, Grace: -1}); err != nil || out.Objects+out.Chunks != 0 {
 			t.Errorf("expire: %+v, %v", out, err)
 		}
 		for _, name := range foreign {
-			if _, err := a.store.Stat(ctx, a.key(name)); err != nil {
+			if _, err := a.store.Stat(ctx, a.objectKey(name)); err != nil {
 				t.Errorf("%s was removed: %v", name, err)
 			}
 		}

@@ -53,7 +53,7 @@ func TestStoreErrorIsNoDamage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := a.Create(t.Context(), source(t, 4, strings.Repeat("one", 1000)), nil)
+		b, err := a.CreateBackup(t.Context(), source(t, 4, strings.Repeat("one", 1000)), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,9 +63,9 @@ func TestStoreErrorIsNoDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		reads := map[string]func() error{
-			"object": func() error { return a.Read(t.Context(), b.Files[0], io.Discard) },
+			"object": func() error { return a.CopyFileTo(t.Context(), b.Files[0], io.Discard) },
 			"log":    func() error { return a.ReadChunk(t.Context(), c, func(*wal.Frame) error { return nil }) },
-			"backup": func() error { _, err := a.readManifest(t.Context(), b.name()); return err },
+			"backup": func() error { _, err := a.readManifest(t.Context(), b.manifestName()); return err },
 		}
 		s.on = true
 		for what, read := range reads {
@@ -74,8 +74,8 @@ func TestStoreErrorIsNoDamage(t *testing.T) {
 			}
 		}
 		s.on = false
-		for what, name := range map[string]string{"object": objectName(b.Files[0].Object), "log": c.name(), "backup": b.name()} {
-			path := filepath.Join(dir, a.key(name))
+		for what, name := range map[string]string{"object": objectName(b.Files[0].Object), "log": c.name(), "backup": b.manifestName()} {
+			path := filepath.Join(dir, a.objectKey(name))
 			if err := os.Truncate(path, 400); err != nil {
 				t.Fatal(err)
 			}
@@ -93,10 +93,10 @@ func TestInterruptedUploads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Create(t.Context(), source(t, 4, "one"), nil); err != nil {
+	if _, err := a.CreateBackup(t.Context(), source(t, 4, "one"), nil); err != nil {
 		t.Fatal(err)
 	}
-	old, young := filepath.Join(dir, a.key("log"), tmpPrefix+"1"), filepath.Join(dir, a.key("log"), tmpPrefix+"2")
+	old, young := filepath.Join(dir, a.objectKey("log"), tmpPrefix+"1"), filepath.Join(dir, a.objectKey("log"), tmpPrefix+"2")
 	if err := os.MkdirAll(filepath.Dir(old), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -108,10 +108,10 @@ func TestInterruptedUploads(t *testing.T) {
 	if err := os.Chtimes(old, time.Time{}, time.Now().Add(-25*time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := a.Expire(t.Context(), Policy{Keep: 1}); err != nil || out.Left != "" {
+	if out, err := a.Expire(t.Context(), RetentionPolicy{Keep: 1}); err != nil || out.Left != "" {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	if left, err := filepath.Glob(filepath.Join(dir, a.key("log"), tmpPrefix+"*")); err != nil || !slices.Equal(left, []string{young}) {
+	if left, err := filepath.Glob(filepath.Join(dir, a.objectKey("log"), tmpPrefix+"*")); err != nil || !slices.Equal(left, []string{young}) {
 		t.Fatalf("left: %q, %v", left, err)
 	}
 }

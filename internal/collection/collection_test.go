@@ -52,7 +52,7 @@ func (s *state) write(fn func(x *kv.Txn) error) {
 	}
 	if effects := x.Effects(); effects != nil {
 		lsn := s.end.LSN + wal.LSN(len(s.recs)) + 1
-		s.recs = append(s.recs, wal.Record{LSN: lsn, Kind: x.Kind(), Payload: bytes.Clone(effects)})
+		s.recs = append(s.recs, wal.Record{LSN: lsn, Kind: x.RecordKind(), Payload: bytes.Clone(effects)})
 		x.Commit(lsn)
 	}
 	x.Abort()
@@ -73,7 +73,7 @@ func (s *state) apply() {
 		s.Fatal(err)
 	}
 	s.end, s.recs = f.End(), nil
-	s.seq.Applied(s.end.LSN)
+	s.seq.MarkApplied(s.end.LSN)
 }
 
 // finish checks that no orphaned rows remain.
@@ -81,13 +81,13 @@ func (s *state) finish() {
 	s.Helper()
 	for range 4 {
 		s.apply()
-		ids, err := s.seq.Garbage(t0, 100)
+		ids, err := s.seq.GarbageIDs(t0, 100)
 		if err != nil {
 			s.Fatal(err)
 		}
 		s.write(func(x *kv.Txn) error {
 			for _, id := range ids {
-				if _, err := x.Sweep(id); err != nil {
+				if _, err := x.SweepGarbage(id); err != nil {
 					return err
 				}
 			}
@@ -375,7 +375,7 @@ func TestNameBetween(t *testing.T) {
 	for range 200 {
 		low, high := place(1), place(2)
 		for range 300 {
-			m := nameBetween(low, high)
+			m := rowNameBetween(low, high)
 			if bytes.Compare(low, m) >= 0 || bytes.Compare(m, high) >= 0 || m[len(m)-1] == 0 {
 				t.Fatalf("between %x and %x: %x", low, high, m)
 			}
@@ -428,7 +428,7 @@ func TestZSet(t *testing.T) {
 					case len(model) > 0:
 						low := s.IntN(2) == 0
 						var cut []ScoredMember
-						if err := z.Range(0, !low, func(e ScoredMember) bool {
+						if err := z.EachFromRank(0, !low, func(e ScoredMember) bool {
 							cut = append(cut, ScoredMember{bytes.Clone(e.Member), e.Score})
 							return len(cut) < 3
 						}); err != nil {
@@ -437,7 +437,7 @@ func TestZSet(t *testing.T) {
 						if !low {
 							slices.Reverse(cut)
 						}
-						if err := z.RemoveRun(cut, low, !low); err != nil {
+						if err := z.RemoveConsecutive(cut, low, !low); err != nil {
 							return err
 						}
 						for _, e := range cut {

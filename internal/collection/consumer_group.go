@@ -57,10 +57,10 @@ func (s *Stream) Group(name []byte) (*Group, error) {
 	if !ok || err != nil {
 		return nil, err
 	}
-	return s.groupOf(name, value)
+	return s.decodeGroup(name, value)
 }
 
-func (s *Stream) groupOf(name, value []byte) (*Group, error) {
+func (s *Stream) decodeGroup(name, value []byte) (*Group, error) {
 	g := &Group{Name: bytes.Clone(name), s: s}
 	id, b, ok := layout.SplitID(value)
 	if !ok || len(b) < 2*streamIDLen+3 {
@@ -103,7 +103,7 @@ func (s *Stream) Groups(fn func(*Group) error) error {
 	var err error
 	for err == nil && it.Next() {
 		var g *Group
-		g, err = s.groupOf(it.Name()[1:], it.Value())
+		g, err = s.decodeGroup(it.Name()[1:], it.Value())
 		list = append(list, g)
 	}
 	if closed := it.Close(); err == nil {
@@ -120,14 +120,14 @@ func (g *Group) Remove() error {
 	if err := g.s.deleteRow(groupRow(g.Name)); err != nil {
 		return err
 	}
-	return g.s.txn.Discard(g.id)
+	return g.s.txn.MarkGarbage(g.id)
 }
 
 // Save writes the changes to the group and its consumers.
 func (g *Group) Save() error {
 	for _, c := range g.consumers {
 		if c.changed {
-			if err := g.set(g.consumerRow(c.number), c.encode()); err != nil {
+			if err := g.setRow(g.consumerRow(c.number), c.encode()); err != nil {
 				return err
 			}
 			c.changed = false
@@ -137,25 +137,28 @@ func (g *Group) Save() error {
 		return nil
 	}
 	if g.lowestStale && g.Pending > 0 {
-		if err := g.Each(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool { g.lowest = p.ID; return false }); err != nil {
+		if err := g.EachPending(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool { g.lowest = p.ID; return false }); err != nil {
 			return err
 		}
 	}
 	g.changed, g.lowestStale = false, false
-	b := g.lowest.appendRow(g.Last.appendRow(g.id.Append(nil)))
+	b := g.lowest.appendToRowName(g.Last.appendToRowName(g.id.Append(nil)))
 	for _, v := range [...]uint64{uint64(g.Read + 1), uint64(g.Pending), uint64(g.next)} {
 		b = binary.AppendUvarint(b, v)
 	}
 	return g.s.setRow(groupRow(g.Name), b)
 }
 
-// Advance sets the last delivered entry and the number of entries read, which is -1 if unknown.
-func (g *Group) Advance(last StreamID, read int64) { g.Last, g.Read, g.changed = last, read, true }
+// SetLastDelivered sets the last delivered entry and the number of entries read, which is -1 if
+// unknown.
+func (g *Group) SetLastDelivered(last StreamID, read int64) {
+	g.Last, g.Read, g.changed = last, read, true
+}
 
-func (g *Group) set(name, value []byte) error { return g.s.txn.SetRow(g.s.key, g.id, name, value) }
-func (g *Group) delete(name []byte) error     { return g.s.txn.DeleteRow(g.s.key, g.id, name) }
+func (g *Group) setRow(name, value []byte) error { return g.s.txn.SetRow(g.s.key, g.id, name, value) }
+func (g *Group) deleteRow(name []byte) error     { return g.s.txn.DeleteRow(g.s.key, g.id, name) }
 
-func nameRow(name []byte) []byte { return append([]byte{layout.NameConsumer}, name...) }
+func consumerNameRow(name []byte) []byte { return append([]byte{layout.NameConsumer}, name...) }
 
 // consumerRow returns the row name of the consumer with the given number.
 func (g *Group) consumerRow(number uint32) []byte {
@@ -198,14 +201,14 @@ func (g *Group) cacheConsumer(c *Consumer) *Consumer {
 
 // Consumer returns the consumer with the given name, or nil if there is none.
 func (g *Group) Consumer(name []byte) (*Consumer, error) {
-	b, ok, err := g.s.rows.Row(g.id, nameRow(name))
+	b, ok, err := g.s.rows.Row(g.id, consumerNameRow(name))
 	if !ok || err != nil {
 		return nil, err
 	}
-	return g.consumerOf(b)
+	return g.decodeConsumer(b)
 }
 
-func (g *Group) consumerOf(b []byte) (*Consumer, error) {
+func (g *Group) decodeConsumer(b []byte) (*Consumer, error) {
 	number, n := binary.Uvarint(b)
 	if n <= 0 {
 		return nil, errBadMeta
@@ -221,7 +224,7 @@ func (g *Group) NewConsumer(name []byte, now int64) (*Consumer, error) {
 	c := g.cacheConsumer(&Consumer{Name: bytes.Clone(name), Seen: now, number: g.next, changed: true})
 	g.next++
 	g.changed = true
-	return c, g.set(nameRow(name), binary.AppendUvarint(nil, uint64(c.number)))
+	return c, g.setRow(consumerNameRow(name), binary.AppendUvarint(nil, uint64(c.number)))
 }
 
 // seenWriteInterval is the minimum time, in milliseconds, between writes that only update
@@ -245,7 +248,7 @@ func (g *Group) Consumers(fn func(*Consumer) error) error {
 	err := it.Close()
 	for i := 0; err == nil && i < len(numbers); i++ {
 		var c *Consumer
-		if c, err = g.consumerOf(numbers[i]); err == nil {
+		if c, err = g.decodeConsumer(numbers[i]); err == nil {
 			err = fn(c)
 		}
 	}
@@ -255,7 +258,7 @@ func (g *Group) Consumers(fn func(*Consumer) error) error {
 // RemoveConsumer removes a consumer and its pending entries.
 func (g *Group) RemoveConsumer(c *Consumer) error {
 	var ids []StreamID
-	if err := g.Each(c, StreamID{}, LastStreamID, func(p PendingEntry) bool { ids = append(ids, p.ID); return true }); err != nil {
+	if err := g.EachPending(c, StreamID{}, LastStreamID, func(p PendingEntry) bool { ids = append(ids, p.ID); return true }); err != nil {
 		return err
 	}
 	for _, id := range ids {
@@ -264,27 +267,27 @@ func (g *Group) RemoveConsumer(c *Consumer) error {
 		}
 	}
 	delete(g.consumers, c.number)
-	if err := g.delete(g.consumerRow(c.number)); err != nil {
+	if err := g.deleteRow(g.consumerRow(c.number)); err != nil {
 		return err
 	}
-	return g.delete(nameRow(c.Name))
+	return g.deleteRow(consumerNameRow(c.Name))
 }
 
-func pendingRow(id StreamID) []byte { return id.appendRow([]byte{layout.NamePending}) }
+func pendingRow(id StreamID) []byte { return id.appendToRowName([]byte{layout.NamePending}) }
 
 func (g *Group) deliveredRow(number uint32, id StreamID) []byte {
-	return id.appendRow(g.consumerRow(number))
+	return id.appendToRowName(g.consumerRow(number))
 }
 
-func pendingOf(id StreamID, b []byte) PendingEntry {
+func decodePendingEntry(id StreamID, b []byte) PendingEntry {
 	number, n := binary.Uvarint(b)
 	at, m := binary.Uvarint(b[max(n, 0):])
 	times, _ := binary.Uvarint(b[max(n+m, 0):])
 	return PendingEntry{id, uint32(number), int64(at), times}
 }
 
-// Lookup returns the pending entry with the given ID, if there is one.
-func (g *Group) Lookup(id StreamID) (p PendingEntry, ok bool, err error) {
+// LookupPending returns the pending entry with the given ID, if there is one.
+func (g *Group) LookupPending(id StreamID) (p PendingEntry, ok bool, err error) {
 	if g.Pending == 0 {
 		return p, false, nil
 	}
@@ -292,12 +295,12 @@ func (g *Group) Lookup(id StreamID) (p PendingEntry, ok bool, err error) {
 	if !ok || err != nil {
 		return p, false, err
 	}
-	return pendingOf(id, b), true, nil
+	return decodePendingEntry(id, b), true, nil
 }
 
-// Each calls fn for the pending entries in [from, to] until it returns false. If c is not nil, it
-// visits only that consumer's entries.
-func (g *Group) Each(c *Consumer, from, to StreamID, fn func(PendingEntry) bool) error {
+// EachPending calls fn for the pending entries in [from, to] until it returns false. If c is not
+// nil, it visits only that consumer's entries.
+func (g *Group) EachPending(c *Consumer, from, to StreamID, fn func(PendingEntry) bool) error {
 	if from.Compare(g.lowest) < 0 {
 		from = g.lowest // start after the tombstones of acknowledged entries
 	}
@@ -305,11 +308,11 @@ func (g *Group) Each(c *Consumer, from, to StreamID, fn func(PendingEntry) bool)
 		return nil
 	}
 	if c == nil {
-		return g.s.eachID(g.id, []byte{layout.NamePending}, from, to, false, func(id StreamID, value []byte) bool { return fn(pendingOf(id, value)) })
+		return g.s.eachID(g.id, []byte{layout.NamePending}, from, to, false, func(id StreamID, value []byte) bool { return fn(decodePendingEntry(id, value)) })
 	}
 	var inner error
 	err := g.s.eachID(g.id, slices.Clone(g.consumerRow(c.number)), from, to, false, func(id StreamID, _ []byte) bool {
-		p, ok, err := g.Lookup(id)
+		p, ok, err := g.LookupPending(id)
 		if err != nil || !ok {
 			if inner = err; err == nil {
 				inner = errBadMeta
@@ -324,16 +327,16 @@ func (g *Group) Each(c *Consumer, from, to StreamID, fn func(PendingEntry) bool)
 	return err
 }
 
-// Deliver makes p pending for c, taking it from its previous consumer if there is one. p.Consumer
-// is ignored.
-func (g *Group) Deliver(c *Consumer, p PendingEntry) error {
-	was, ok, err := g.Lookup(p.ID)
+// AssignPending makes p pending for c, taking it from its previous consumer if there is one.
+// p.Consumer is ignored.
+func (g *Group) AssignPending(c *Consumer, p PendingEntry) error {
+	was, ok, err := g.LookupPending(p.ID)
 	if err != nil {
 		return err
 	}
 	if !ok || was.Consumer != c.number {
 		if ok {
-			if err := g.unassign(was); err != nil {
+			if err := g.unassignPending(was); err != nil {
 				return err
 			}
 		} else {
@@ -345,44 +348,44 @@ func (g *Group) Deliver(c *Consumer, p PendingEntry) error {
 		}
 		c.Pending++
 		c.changed = true
-		if err := g.set(g.deliveredRow(c.number, p.ID), nil); err != nil {
+		if err := g.setRow(g.deliveredRow(c.number, p.ID), nil); err != nil {
 			return err
 		}
 	}
 	b := binary.AppendUvarint(nil, uint64(c.number))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(p.DeliveredAt)), p.Deliveries)
-	return g.set(pendingRow(p.ID), b)
+	return g.setRow(pendingRow(p.ID), b)
 }
 
-// unassign removes a pending entry from its consumer.
-func (g *Group) unassign(p PendingEntry) error {
+// unassignPending removes a pending entry from its consumer.
+func (g *Group) unassignPending(p PendingEntry) error {
 	c, err := g.ConsumerByNumber(p.Consumer)
 	if err != nil {
 		return err
 	}
 	c.Pending--
 	c.changed = true
-	return g.delete(g.deliveredRow(p.Consumer, p.ID))
+	return g.deleteRow(g.deliveredRow(p.Consumer, p.ID))
 }
 
 // Ack removes an entry from the pending list and reports whether it was pending.
 func (g *Group) Ack(id StreamID) (bool, error) {
-	p, ok, err := g.Lookup(id)
+	p, ok, err := g.LookupPending(id)
 	if !ok || err != nil {
 		return false, err
 	}
-	if err := g.unassign(p); err != nil {
+	if err := g.unassignPending(p); err != nil {
 		return false, err
 	}
 	g.Pending--
 	g.changed = true
 	g.lowestStale = g.lowestStale || id == g.lowest
-	return true, g.delete(pendingRow(id))
+	return true, g.deleteRow(pendingRow(id))
 }
 
 // CopyGroups copies the consumer groups of the stream with the given id to the stream at key, whose
 // ID is to.
-func CopyGroups(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID) error {
+func CopyGroups(t *kv.Txn, from kv.RowReader, key []byte, id, to kv.ID) error {
 	it := from.ScanRows(id, []byte{layout.NameGroup}, []byte{layout.NameGroup + 1}, false)
 	var err error
 	for err == nil && it.Next() {
@@ -407,7 +410,7 @@ func CopyGroups(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID) error {
 
 // CopyRows copies the rows of one ID to another, except consumer groups. owner is the value of the
 // new owner row.
-func CopyRows(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID, owner []byte) error {
+func CopyRows(t *kv.Txn, from kv.RowReader, key []byte, id, to kv.ID, owner []byte) error {
 	it := from.ScanRows(id, nil, []byte{0xff}, false)
 	var err error
 	for err == nil && it.Next() {
@@ -426,8 +429,8 @@ func CopyRows(t *kv.Txn, from kv.Rows, key []byte, id, to kv.ID, owner []byte) e
 	return err
 }
 
-// Bounds returns the first and last pending entry. At least one entry must be pending.
-func (g *Group) Bounds() (first, last StreamID, err error) {
+// PendingBounds returns the first and last pending entry. At least one entry must be pending.
+func (g *Group) PendingBounds() (first, last StreamID, err error) {
 	for _, end := range [...]struct {
 		id      *StreamID
 		reverse bool

@@ -20,14 +20,14 @@ type Element struct {
 	texts    [][]byte
 }
 
-// ElementOf decodes the name and value of a collection row. ok is false for rows that are not
+// DecodeElement decodes the name and value of a collection row. ok is false for rows that are not
 // elements, such as index rows.
-func ElementOf(name, value []byte) (e Element, ok bool) {
+func DecodeElement(name, value []byte) (e Element, ok bool) {
 	switch name[0] {
 	case layout.NameField:
 		e = Element{Type: kv.TypeHash, Name: name[hashedHead:]}
 		if len(value) > 0 {
-			e.ExpireAt, e.Value = splitTime(value)
+			e.ExpireAt, e.Value = cutExpiry(value)
 		}
 	case layout.NameMember:
 		e = Element{Type: kv.TypeSet, Name: name[hashedHead:]}
@@ -55,9 +55,9 @@ func ElementOf(name, value []byte) (e Element, ok bool) {
 
 func scoreText(v float64) []byte { return strconv.AppendFloat(nil, v, 'g', -1, 64) }
 
-// Elements decodes the elements of a packed collection from its meta row. It returns nil for an
-// unpacked collection.
-func Elements(typ kv.Type, body []byte) (list []Element) {
+// DecodePackedElements decodes the elements of a packed collection from its meta row. It returns
+// nil for an unpacked collection.
+func DecodePackedElements(typ kv.Type, body []byte) (list []Element) {
 	e := kv.Entry{Type: typ, Value: body}
 	if len(body) > 0 && body[0]&layout.FlagRows != 0 {
 		return nil

@@ -15,12 +15,12 @@ type Hash struct {
 }
 
 // Open initializes h from the entry of key. If ok is false, the hash is empty.
-func (h *Hash) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+func (h *Hash) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
 	h.now = 0
 	if err := h.open(rows, kv.TypeHash, key, e, ok); err != nil || !h.hasTTLs() {
 		return err
 	}
-	return h.openTTLs()
+	return h.initExpiryClock()
 }
 
 // Above these limits Redis switches a hash from listpack to hashtable, which OBJECT ENCODING
@@ -33,10 +33,10 @@ const (
 // fieldPos is the byte range of a field in a packed hash.
 type fieldPos struct{ from, to int }
 
-// find looks a field up in a packed hash, expired or not.
-func (h *Hash) find(field []byte) (at fieldPos, value []byte, expireAt int64, ok bool) {
-	for b := h.elements(); len(b) > 0; {
-		f, v, expireAt, next := h.element(b)
+// findPacked looks a field up in a packed hash, expired or not.
+func (h *Hash) findPacked(field []byte) (at fieldPos, value []byte, expireAt int64, ok bool) {
+	for b := h.packedElements(); len(b) > 0; {
+		f, v, expireAt, next := h.decodeElement(b)
 		if string(f) == string(field) {
 			return fieldPos{len(h.rest) - len(b), len(h.rest) - len(next)}, v, expireAt, true
 		}
@@ -47,20 +47,21 @@ func (h *Hash) find(field []byte) (at fieldPos, value []byte, expireAt int64, ok
 
 // Get returns the value of a field. It is valid until the next call.
 func (h *Hash) Get(field []byte) (value []byte, ok bool, err error) {
-	value, _, ok, err = h.Lookup(field)
+	value, _, ok, err = h.GetWithExpiry(field)
 	return value, ok, err
 }
 
-// Lookup is like Get, but also returns the field's expiry time (Unix milliseconds, 0 for never).
-func (h *Hash) Lookup(field []byte) (value []byte, expireAt int64, ok bool, err error) {
+// GetWithExpiry is like Get, but also returns the field's expiry time (Unix milliseconds, 0 for
+// never).
+func (h *Hash) GetWithExpiry(field []byte) (value []byte, expireAt int64, ok bool, err error) {
 	if h.id == 0 {
-		_, value, expireAt, ok = h.find(field)
+		_, value, expireAt, ok = h.findPacked(field)
 	} else {
-		value, ok, err = h.rows.Row(h.id, h.hashedName(layout.NameField, field))
+		value, ok, err = h.rows.Row(h.id, h.memberRowName(layout.NameField, field))
 		if !ok || err != nil {
 			return nil, 0, false, err
 		}
-		expireAt, value = splitTime(value)
+		expireAt, value = cutExpiry(value)
 	}
 	if h.expired(expireAt) {
 		return nil, 0, false, nil
@@ -86,29 +87,29 @@ func (h *Hash) SetWithExpiry(field, value []byte, expireAt int64) (added bool, e
 		h.trackExpiry(expireAt)
 	}
 	if h.id == 0 {
-		at, _, was, ok := h.find(field)
+		at, _, was, ok := h.findPacked(field)
 		size := encodedLen(field) + encodedLen(value)
-		if ok && h.staysPacked(len(h.rest)-(at.to-at.from)+size) || !ok && h.fits(size) {
+		if ok && h.staysPacked(len(h.rest)-(at.to-at.from)+size) || !ok && h.fitsPacked(size) {
 			h.body = h.appendElement(h.body[:0], field, value, expireAt)
 			if !ok {
 				at = fieldPos{len(h.rest), len(h.rest)}
 				h.n++
 			}
-			h.replace(at.from, at.to, h.body)
+			h.splicePacked(at.from, at.to, h.body)
 			return !ok || h.expired(was), nil
 		}
 		if err := h.unpack(); err != nil {
 			return false, err
 		}
 	}
-	name := h.hashedName(layout.NameField, field)
+	name := h.memberRowName(layout.NameField, field)
 	row, ok, err := h.rows.Row(h.id, name)
 	if err != nil {
 		return false, err
 	}
 	was := int64(0)
 	if ok {
-		was, _ = splitTime(row)
+		was, _ = cutExpiry(row)
 	} else {
 		h.n++
 		h.changed = true
@@ -130,14 +131,14 @@ func (h *head) setFlag(flag byte) {
 
 // unpack moves each field to its own row.
 func (h *Hash) unpack() error {
-	b := h.elements()
-	if err := h.beginUnpacked(); err != nil {
+	b := h.packedElements()
+	if err := h.switchToUnpacked(); err != nil {
 		return err
 	}
 	for len(b) > 0 {
-		f, v, expireAt, next := h.element(b)
+		f, v, expireAt, next := h.decodeElement(b)
 		h.body = append(binary.AppendUvarint(h.body[:0], uint64(expireAt)), v...)
-		if err := h.setRow(h.hashedName(layout.NameField, f), h.body); err != nil {
+		if err := h.setRow(h.memberRowName(layout.NameField, f), h.body); err != nil {
 			return err
 		}
 		if err := h.updateExpiryIndex(f, 0, expireAt); err != nil {
@@ -151,19 +152,19 @@ func (h *Hash) unpack() error {
 // Delete removes a field and reports whether it existed.
 func (h *Hash) Delete(field []byte) (bool, error) {
 	if h.id == 0 {
-		at, _, expireAt, ok := h.find(field)
+		at, _, expireAt, ok := h.findPacked(field)
 		if ok {
-			h.replace(at.from, at.to, nil)
+			h.splicePacked(at.from, at.to, nil)
 			h.n--
 		}
 		return ok && !h.expired(expireAt), nil
 	}
-	name := h.hashedName(layout.NameField, field)
+	name := h.memberRowName(layout.NameField, field)
 	row, ok, err := h.rows.Row(h.id, name)
 	if !ok || err != nil {
 		return false, err
 	}
-	expireAt, _ := splitTime(row)
+	expireAt, _ := cutExpiry(row)
 	h.n--
 	h.changed = true
 	if err := h.deleteRow(name); err != nil {
@@ -182,17 +183,17 @@ func (h *Hash) Each(fn func(field, value []byte) bool) error {
 // never).
 func (h *Hash) EachWithExpiry(fn func(field, value []byte, expireAt int64) bool) error {
 	count := walkCount{left: h.n}
-	err := h.each(func(field, value []byte, expireAt int64) bool {
+	err := h.eachIncludingExpired(func(field, value []byte, expireAt int64) bool {
 		return count.step(h.expired(expireAt) || fn(field, value, expireAt))
 	})
-	return h.checkWalk(count, err)
+	return h.checkWalkCount(count, err)
 }
 
-// each is like EachWithExpiry, but includes expired fields.
-func (h *Hash) each(fn func(field, value []byte, expireAt int64) bool) error {
+// eachIncludingExpired is like EachWithExpiry, but includes expired fields.
+func (h *Hash) eachIncludingExpired(fn func(field, value []byte, expireAt int64) bool) error {
 	if h.id == 0 {
-		for b := h.elements(); len(b) > 0; {
-			f, v, expireAt, next := h.element(b)
+		for b := h.packedElements(); len(b) > 0; {
+			f, v, expireAt, next := h.decodeElement(b)
 			if !fn(f, v, expireAt) {
 				return nil
 			}
@@ -201,7 +202,7 @@ func (h *Hash) each(fn func(field, value []byte, expireAt int64) bool) error {
 		return nil
 	}
 	return h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool {
-		expireAt, value := splitTime(row)
+		expireAt, value := cutExpiry(row)
 		return fn(field, value, expireAt)
 	})
 }
@@ -225,7 +226,7 @@ func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (nex
 		return 0, h.Each(func(f, v []byte) bool { fn(f, v); return true })
 	}
 	return h.scan(layout.NameField, cursor, count, func(field, row []byte) {
-		if expireAt, value := splitTime(row); !h.expired(expireAt) {
+		if expireAt, value := cutExpiry(row); !h.expired(expireAt) {
 			fn(field, value)
 		}
 	})
@@ -266,15 +267,15 @@ func (h *Hash) repack() error {
 	packed := bytes.Clone(h.ttlHeader())
 	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool {
 		// Includes expired fields.
-		expireAt, value := splitTime(row)
+		expireAt, value := cutExpiry(row)
 		packed = h.appendElement(packed, field, value, expireAt)
 		return len(packed) <= repackBytes
 	}); err != nil || len(packed) > repackBytes {
 		return err
 	}
 	for b := packed[len(h.ttlHeader()):]; len(b) > 0; {
-		f, _, expireAt, next := h.element(b)
-		if err := h.deleteRow(h.hashedName(layout.NameField, f)); err != nil {
+		f, _, expireAt, next := h.decodeElement(b)
+		if err := h.deleteRow(h.memberRowName(layout.NameField, f)); err != nil {
 			return err
 		}
 		if err := h.updateExpiryIndex(f, expireAt, 0); err != nil {
@@ -282,8 +283,8 @@ func (h *Hash) repack() error {
 		}
 		b = next
 	}
-	err := h.beginPacked()
-	h.replace(0, 0, packed)
+	err := h.switchToPacked()
+	h.splicePacked(0, 0, packed)
 	return err
 }
 

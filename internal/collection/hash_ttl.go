@@ -21,13 +21,13 @@ const ttlHeaderLen = 8
 
 func (h *Hash) hasTTLs() bool { return h.flags&layout.FlagTimes != 0 }
 
-func (h *Hash) openTTLs() error {
+func (h *Hash) initExpiryClock() error {
 	if len(h.rest) < ttlHeaderLen {
 		return errBadMeta
 	}
 	if v, ok := h.rows.(kv.View); ok {
 		if h.now = v.Now().UnixMilli(); h.nextExpiry() <= h.now {
-			h.now = v.TimeFor(h.key)
+			h.now = v.ExpiryCutoff(h.key)
 		}
 	}
 	return nil
@@ -44,15 +44,15 @@ func (h *Hash) ttlHeader() []byte {
 	return nil
 }
 
-// elements returns the encoded elements of a packed hash.
-func (h *Hash) elements() []byte { return h.rest[len(h.ttlHeader()):] }
+// packedElements returns the encoded elements of a packed hash.
+func (h *Hash) packedElements() []byte { return h.rest[len(h.ttlHeader()):] }
 
-// element decodes the first packed element in b.
-func (h *Hash) element(b []byte) (field, value []byte, expireAt int64, rest []byte) {
+// decodeElement decodes the first packed element in b.
+func (h *Hash) decodeElement(b []byte) (field, value []byte, expireAt int64, rest []byte) {
 	field, b = cutString(b)
 	value, b = cutString(b)
 	if h.hasTTLs() {
-		expireAt, b = splitTime(b)
+		expireAt, b = cutExpiry(b)
 	}
 	return field, value, expireAt, b
 }
@@ -65,8 +65,8 @@ func (h *Hash) appendElement(b, field, value []byte, expireAt int64) []byte {
 	return b
 }
 
-// splitTime decodes the expiry time at the start of b. It is 0 for a field without a TTL.
-func splitTime(b []byte) (expireAt int64, rest []byte) {
+// cutExpiry decodes the expiry time at the start of b. It is 0 for a field without a TTL.
+func cutExpiry(b []byte) (expireAt int64, rest []byte) {
 	if len(b) > 0 && b[0] == 0 {
 		return 0, b[1:]
 	}
@@ -104,12 +104,12 @@ func (h *Hash) setHasTTLs(timed bool) {
 		h.flags |= layout.FlagTimes
 		rest = make([]byte, ttlHeaderLen, ttlHeaderLen+len(h.rest)+h.n)
 	}
-	for b := was.elements(); h.id == 0 && len(b) > 0; {
+	for b := was.packedElements(); h.id == 0 && len(b) > 0; {
 		var field, value []byte
-		field, value, _, b = was.element(b)
+		field, value, _, b = was.decodeElement(b)
 		rest = h.appendElement(rest, field, value, 0)
 	}
-	h.replace(0, len(h.rest), rest)
+	h.splicePacked(0, len(h.rest), rest)
 }
 
 // expiryRowName returns the name of a field's row in the expiry index.
@@ -136,7 +136,7 @@ func (h *Hash) updateExpiryIndex(field []byte, oldAt, newAt int64) error {
 
 // SetExpire sets the expiry time of a field (Unix milliseconds, 0 for never). The field must exist.
 func (h *Hash) SetExpire(field []byte, expireAt int64) error {
-	value, was, _, err := h.Lookup(field)
+	value, was, _, err := h.GetWithExpiry(field)
 	if err != nil || was == expireAt {
 		return err
 	}
@@ -156,7 +156,7 @@ func (h *Hash) LiveLen() (n int, err error) {
 
 // RemoveExpiredFields removes up to limit expired fields of a hash and returns their number.
 func RemoveExpiredFields(t *kv.Txn, due kv.ExpiringHash, limit int) (n int, err error) {
-	defer t.Use(t.Use(due.Database))
+	defer t.SelectDB(t.SelectDB(due.Database))
 	var h Hash
 	e, ok, err := t.Get(due.Key)
 	if err == nil && ok && e.Type == kv.TypeHash {
@@ -205,8 +205,8 @@ func (h *Hash) expiredFields(limit int) (fields [][]byte, next int64, err error)
 		return false
 	}
 	if h.id == 0 {
-		for b := h.elements(); len(b) > 0; {
-			f, _, expireAt, next := h.element(b)
+		for b := h.packedElements(); len(b) > 0; {
+			f, _, expireAt, next := h.decodeElement(b)
 			if expireAt != 0 {
 				take(f, expireAt)
 			}

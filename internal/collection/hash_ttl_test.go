@@ -83,7 +83,7 @@ func (m *ttlHashModel) step(h *Hash, words int) {
 		}
 		delete(m.fields, string(f))
 	default:
-		v, at, ok, err := h.Lookup(f)
+		v, at, ok, err := h.GetWithExpiry(f)
 		if err != nil || ok != living || string(v) != was.value || at != was.at {
 			m.Fatalf("get %.20q: %.20q until %d, %v %v; want %+v", f, v, at, ok, err, was)
 		}

@@ -30,7 +30,7 @@ var ErrTooLong = fmt.Errorf("fields and members have at most %d bytes", MaxMembe
 // head holds the state common to all collection types. Its buffers are reused by the next call to
 // open.
 type head struct {
-	rows     kv.Rows
+	rows     kv.RowReader
 	txn      *kv.Txn // nil if the collection is read-only
 	typ      kv.Type
 	key      []byte
@@ -52,7 +52,7 @@ var errBadMeta = errors.New("meta row of a collection cannot be read")
 
 // open initializes h from the entry of key, or as empty if ok is false. The collection is writable
 // if rows is a Txn.
-func (h *head) open(rows kv.Rows, typ kv.Type, key []byte, e kv.Entry, ok bool) error {
+func (h *head) open(rows kv.RowReader, typ kv.Type, key []byte, e kv.Entry, ok bool) error {
 	txn, _ := rows.(*kv.Txn)
 	if h.owned {
 		h.buf = h.rest
@@ -100,10 +100,10 @@ func (h *head) save(bounds []byte) error {
 		}
 		return nil
 	}
-	return h.write(bounds)
+	return h.writeMetaRow(bounds)
 }
 
-func (h *head) write(bounds []byte) error {
+func (h *head) writeMetaRow(bounds []byte) error {
 	h.body = append(h.body[:0], h.flags)
 	if h.id != 0 {
 		h.body = h.id.Append(h.body)
@@ -112,7 +112,7 @@ func (h *head) write(bounds []byte) error {
 	h.body = binary.AppendUvarint(h.body, uint64(h.n))
 	h.body = append(h.body, h.rest...)
 	h.changed = false
-	return h.txn.Put(h.key, h.typ, h.body, h.expireAt)
+	return h.txn.PutCollection(h.key, h.typ, h.body, h.expireAt)
 }
 
 // makeWritable copies rest if necessary, and marks the meta row as changed.
@@ -121,14 +121,14 @@ func (h *head) makeWritable() {
 	h.changed = true
 }
 
-// replace replaces rest[from:to] with b.
-func (h *head) replace(from, to int, b []byte) {
+// splicePacked replaces rest[from:to] with b.
+func (h *head) splicePacked(from, to int, b []byte) {
 	h.makeWritable()
 	h.rest = slices.Replace(h.rest, from, to, b...)
 }
 
-// fits reports whether the collection stays packed with one more element of size bytes.
-func (h *head) fits(size int) bool {
+// fitsPacked reports whether the collection stays packed with one more element of size bytes.
+func (h *head) fitsPacked(size int) bool {
 	return h.n == 0 && size <= maxPackedSingle || h.n < maxPackedElements && len(h.rest)+size <= maxPackedBytes
 }
 
@@ -137,9 +137,9 @@ func (h *head) staysPacked(size int) bool {
 	return size <= maxPackedBytes || h.n == 1 && size <= maxPackedSingle
 }
 
-// beginUnpacked allocates an ID and switches to one row per element. The caller must write those
+// switchToUnpacked allocates an ID and switches to one row per element. The caller must write those
 // rows.
-func (h *head) beginUnpacked() error {
+func (h *head) switchToUnpacked() error {
 	id, err := h.txn.NewID()
 	if err != nil {
 		return err
@@ -148,9 +148,9 @@ func (h *head) beginUnpacked() error {
 	return h.txn.SetRow(h.key, id, []byte{layout.NameOwner}, h.key)
 }
 
-// beginPacked switches to the packed encoding. The caller must have deleted all rows except the
+// switchToPacked switches to the packed encoding. The caller must have deleted all rows except the
 // owner row.
-func (h *head) beginPacked() error {
+func (h *head) switchToPacked() error {
 	err := h.deleteRow([]byte{layout.NameOwner})
 	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
 	h.rest, h.owned = append(h.buf[:0], h.rest[:0]...), true
@@ -160,8 +160,8 @@ func (h *head) beginPacked() error {
 func (h *head) setRow(name, value []byte) error { return h.txn.SetRow(h.key, h.id, name, value) }
 func (h *head) deleteRow(name []byte) error     { return h.txn.DeleteRow(h.key, h.id, name) }
 
-// hashedName returns the row name of a field or member.
-func (h *head) hashedName(kind byte, member []byte) []byte {
+// memberRowName returns the row name of a field or member.
+func (h *head) memberRowName(kind byte, member []byte) []byte {
 	h.name = append(h.name[:0], kind)
 	h.name = binary.BigEndian.AppendUint32(h.name, hashOf(member))
 	h.name = append(h.name, member...)
@@ -170,7 +170,7 @@ func (h *head) hashedName(kind byte, member []byte) []byte {
 
 func hashOf(member []byte) uint32 { return uint32(xxhash.Sum64(member) >> 32) }
 
-// hashedHead is the length of the prefix before the member in a hashedName.
+// hashedHead is the length of the prefix before the member in a memberRowName.
 const hashedHead = 1 + 4
 
 // cutString decodes a length-prefixed string. It panics on invalid input: this package wrote the

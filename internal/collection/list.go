@@ -21,7 +21,7 @@ type List struct {
 const listMiddle = 1 << 63
 
 // Open initializes l from the entry of key. If ok is false, the list is empty.
-func (l *List) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+func (l *List) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
 	if err := l.open(rows, kv.TypeList, key, e, ok); err != nil || l.id == 0 {
 		return err
 	}
@@ -33,9 +33,9 @@ func (l *List) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 	return nil
 }
 
-// dense reports whether the positions are consecutive integers, so that an index maps directly to a
-// position.
-func (l *List) dense() bool { return l.fractional == 0 && l.last-l.first+1 == uint64(l.n) }
+// hasDensePositions reports whether the positions are consecutive integers, so that an index maps
+// directly to a position.
+func (l *List) hasDensePositions() bool { return l.fractional == 0 && l.last-l.first+1 == uint64(l.n) }
 
 func (l *List) rowName(pos uint64) []byte {
 	l.name = binary.BigEndian.AppendUint64(append(l.name[:0], layout.NameElement), pos)
@@ -45,10 +45,10 @@ func (l *List) rowName(pos uint64) []byte {
 // Push adds an element at the left or the right end.
 func (l *List) Push(element []byte, left bool) error {
 	if l.id == 0 {
-		if size := encodedLen(element); l.fits(size) {
+		if size := encodedLen(element); l.fitsPacked(size) {
 			if left {
 				l.body = appendString(l.body[:0], element)
-				l.replace(0, 0, l.body)
+				l.splicePacked(0, 0, l.body)
 			} else {
 				l.makeWritable()
 				l.rest = appendString(l.rest, element)
@@ -78,7 +78,7 @@ func (l *List) Push(element []byte, left bool) error {
 
 func (l *List) unpack() error {
 	b := l.rest
-	if err := l.beginUnpacked(); err != nil {
+	if err := l.switchToUnpacked(); err != nil {
 		return err
 	}
 	l.first, l.fractional = listMiddle, 0
@@ -97,16 +97,16 @@ func (l *List) unpack() error {
 func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 	if l.id == 0 {
 		if len(l.rest) == 0 {
-			return nil, l.inconsistent()
+			return nil, l.countMismatchError()
 		}
-		from, to, e := l.end(left)
+		from, to, e := l.packedEndElement(left)
 		buf = append(buf, e...)
-		l.replace(from, to, nil)
+		l.splicePacked(from, to, nil)
 		l.n--
 		return buf, nil
 	}
 	l.changed = true
-	if l.dense() {
+	if l.hasDensePositions() {
 		pos := l.last
 		if left {
 			pos = l.first
@@ -117,13 +117,13 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 			return nil, err
 		}
 		if !ok {
-			return nil, l.inconsistent()
+			return nil, l.countMismatchError()
 		}
 		buf = append(buf, e...)
-		l.shrink(pos, left)
+		l.recordEndRemoval(pos, left)
 		return buf, l.deleteRow(name)
 	}
-	it := l.walk(!left)
+	it := l.iterRows(!left)
 	var name []byte
 	if it.Next() {
 		buf, name = append(buf, it.Value()...), bytes.Clone(it.Name())
@@ -132,21 +132,21 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 		return nil, err
 	}
 	if name == nil {
-		return nil, l.inconsistent()
+		return nil, l.countMismatchError()
 	}
 	fraction := len(name) > wholeNameLen
 	if fraction {
 		l.fractional--
 	}
 	pos := binary.BigEndian.Uint64(name[1:])
-	if l.shrink(pos, left); fraction && !left && l.n > 0 {
+	if l.recordEndRemoval(pos, left); fraction && !left && l.n > 0 {
 		l.last = pos // an element may remain at the whole position
 	}
 	return buf, l.deleteRow(name)
 }
 
-// shrink updates the count and bounds after the element at one end was removed.
-func (l *List) shrink(pos uint64, left bool) {
+// recordEndRemoval updates the count and bounds after the element at one end was removed.
+func (l *List) recordEndRemoval(pos uint64, left bool) {
 	l.n--
 	switch {
 	case l.n == 0:
@@ -162,8 +162,8 @@ func (l *List) shrink(pos uint64, left bool) {
 	}
 }
 
-// drop updates the counts after an interior element was removed.
-func (l *List) drop(name []byte) {
+// recordInteriorRemoval updates the counts after an interior element was removed.
+func (l *List) recordInteriorRemoval(name []byte) {
 	l.n--
 	l.changed = true
 	if len(name) > wholeNameLen {
@@ -171,8 +171,8 @@ func (l *List) drop(name []byte) {
 	}
 }
 
-// end returns the element at one end of a packed list, and its byte range.
-func (l *List) end(left bool) (from, to int, e []byte) {
+// packedEndElement returns the element at one end of a packed list, and its byte range.
+func (l *List) packedEndElement(left bool) (from, to int, e []byte) {
 	for b := l.rest; len(b) > 0; {
 		var next []byte
 		e, next = cutString(b)
@@ -185,11 +185,14 @@ func (l *List) end(left bool) (from, to int, e []byte) {
 	return from, to, e
 }
 
-// walk iterates over all rows within the bounds, which avoids the tombstones of popped elements.
-func (l *List) walk(reverse bool) *kv.RowIterator { return l.between(l.first, l.last, reverse) }
+// iterRows iterates over all rows within the bounds, which avoids the tombstones of popped
+// elements.
+func (l *List) iterRows(reverse bool) *kv.RowIterator {
+	return l.iterRowsBetween(l.first, l.last, reverse)
+}
 
-// between iterates over the rows at positions [from, to], including their fractions.
-func (l *List) between(from, to uint64, reverse bool) *kv.RowIterator {
+// iterRowsBetween iterates over the rows at positions [from, to], including their fractions.
+func (l *List) iterRowsBetween(from, to uint64, reverse bool) *kv.RowIterator {
 	end := []byte{layout.NameElement + 1}
 	if to != 1<<64-1 {
 		end = binary.BigEndian.AppendUint64([]byte{layout.NameElement}, to+1)
@@ -209,7 +212,7 @@ func (l *List) Each(from int, reverse bool, fn func(at ListPos, element []byte) 
 		count.left = from + 1
 	}
 	err := l.each(from, reverse, func(at ListPos, element []byte) bool { return count.step(fn(at, element)) })
-	return l.checkWalk(count, err)
+	return l.checkWalkCount(count, err)
 }
 
 func (l *List) each(from int, reverse bool, fn func(at ListPos, element []byte) bool) error {
@@ -221,15 +224,15 @@ func (l *List) each(from int, reverse bool, fn func(at ListPos, element []byte) 
 	if reverse {
 		skip = l.n - 1 - from
 	}
-	if l.dense() {
+	if l.hasDensePositions() {
 		at := l.first + uint64(from)
 		if skip = 0; reverse {
-			it = l.between(l.first, at, true)
+			it = l.iterRowsBetween(l.first, at, true)
 		} else {
-			it = l.between(at, l.last, false)
+			it = l.iterRowsBetween(at, l.last, false)
 		}
 	} else {
-		it = l.walk(reverse)
+		it = l.iterRows(reverse)
 	}
 	for it.Next() {
 		if skip--; skip < 0 && !fn(ListPos{name: it.Name()}, it.Value()) {
@@ -280,17 +283,17 @@ func (l *List) eachPacked(from int, reverse bool, fn func(ListPos, []byte) bool)
 
 // Index returns the element at index i, appended to buf. i must be in range.
 func (l *List) Index(i int, buf []byte) ([]byte, error) {
-	if l.id != 0 && l.dense() {
+	if l.id != 0 && l.hasDensePositions() {
 		e, ok, err := l.rows.Row(l.id, l.rowName(l.first+uint64(i)))
 		if err == nil && !ok {
-			err = l.inconsistent()
+			err = l.countMismatchError()
 		}
 		return append(buf, e...), err
 	}
 	found := false
 	err := l.Each(i, i > l.n/2, func(_ ListPos, e []byte) bool { buf, found = append(buf, e...), true; return false })
 	if err == nil && !found {
-		err = l.inconsistent()
+		err = l.countMismatchError()
 	}
 	return buf, err
 }
@@ -302,7 +305,7 @@ func (l *List) Replace(at ListPos, element []byte) error {
 	}
 	l.body = appendString(l.body[:0], element)
 	if l.staysPacked(len(l.rest) - (at.to - at.from) + len(l.body)) {
-		l.replace(at.from, at.to, l.body)
+		l.splicePacked(at.from, at.to, l.body)
 		return nil
 	}
 	index := l.indexOf(at)
@@ -324,13 +327,13 @@ func (l *List) indexOf(at ListPos) int {
 func (l *List) Remove(positions []ListPos) error {
 	if l.id == 0 {
 		for i := len(positions) - 1; i >= 0; i-- {
-			l.replace(positions[i].from, positions[i].to, nil)
+			l.splicePacked(positions[i].from, positions[i].to, nil)
 			l.n--
 		}
 		return nil
 	}
 	for _, p := range positions {
-		l.drop(p.name)
+		l.recordInteriorRemoval(p.name)
 		if err := l.deleteRow(p.name); err != nil {
 			return err
 		}
@@ -344,7 +347,7 @@ func (l *List) Trim(from, to int) error {
 		from, to = l.n, l.n-1
 	}
 	left, right := from, l.n-1-to
-	if l.id == 0 || !l.dense() {
+	if l.id == 0 || !l.hasDensePositions() {
 		var positions []ListPos
 		i := 0
 		if err := l.Each(0, false, func(at ListPos, _ []byte) bool {
@@ -360,14 +363,14 @@ func (l *List) Trim(from, to int) error {
 	}
 	for ; left > 0; left-- {
 		pos := l.first
-		l.shrink(pos, true)
+		l.recordEndRemoval(pos, true)
 		if err := l.deleteRow(l.rowName(pos)); err != nil {
 			return err
 		}
 	}
 	for ; right > 0; right-- {
 		pos := l.last
-		l.shrink(pos, false)
+		l.recordEndRemoval(pos, false)
 		if err := l.deleteRow(l.rowName(pos)); err != nil {
 			return err
 		}
@@ -379,13 +382,13 @@ func (l *List) Trim(from, to int) error {
 // Insert inserts an element before or after a position.
 func (l *List) Insert(at ListPos, element []byte, before bool) error {
 	if l.id == 0 {
-		if l.fits(encodedLen(element)) {
+		if l.fitsPacked(encodedLen(element)) {
 			l.body = appendString(l.body[:0], element)
 			point := at.to
 			if before {
 				point = at.from
 			}
-			l.replace(point, point, l.body)
+			l.splicePacked(point, point, l.body)
 			l.n++
 			return nil
 		}
@@ -416,7 +419,7 @@ func (l *List) Insert(at ListPos, element []byte, before bool) error {
 	if before {
 		low, high = neighbour, at.name
 	}
-	name := nameBetween(low, high)
+	name := rowNameBetween(low, high)
 	if name == nil || len(name) > maxNameLen {
 		if err := l.renumber(&name, at.name, before); err != nil {
 			return err
@@ -452,10 +455,10 @@ func (l *List) neighbor(name []byte, before bool) ([]byte, error) {
 	return found, it.Close()
 }
 
-// nameBetween returns a short name that sorts between low and high. The name never ends in a zero
-// byte, so another name always fits before it. Earlier versions did write such names; nameBetween
-// returns nil if high is one and no name fits.
-func nameBetween(low, high []byte) []byte {
+// rowNameBetween returns a short name that sorts between low and high. The name never ends in a
+// zero byte, so another name always fits before it. Earlier versions did write such names;
+// rowNameBetween returns nil if high is one and no name fits.
+func rowNameBetween(low, high []byte) []byte {
 	name := bytes.Clone(low)
 	n := 0
 	for n < len(low) && n < len(high) && low[n] == high[n] {
@@ -490,7 +493,7 @@ func nameBetween(low, high []byte) []byte {
 func (l *List) renumber(name *[]byte, at []byte, before bool) error {
 	type element struct{ name, value []byte }
 	var all []element
-	it := l.walk(false)
+	it := l.iterRows(false)
 	for it.Next() {
 		all = append(all, element{bytes.Clone(it.Name()), bytes.Clone(it.Value())})
 	}
@@ -542,7 +545,7 @@ func (l *List) Save() error {
 func (l *List) repack() error {
 	var packed []byte
 	var names [][]byte
-	it := l.walk(false)
+	it := l.iterRows(false)
 	for it.Next() && len(packed) <= repackBytes {
 		packed = appendString(packed, it.Value())
 		names = append(names, bytes.Clone(it.Name()))
@@ -551,17 +554,17 @@ func (l *List) repack() error {
 		return err
 	}
 	if len(names) != l.n {
-		return l.inconsistent()
+		return l.countMismatchError()
 	}
 	for _, name := range names {
 		if err := l.deleteRow(name); err != nil {
 			return err
 		}
 	}
-	if err := l.beginPacked(); err != nil {
+	if err := l.switchToPacked(); err != nil {
 		return err
 	}
-	l.replace(0, 0, packed)
+	l.splicePacked(0, 0, packed)
 	return nil
 }
 

@@ -45,7 +45,7 @@ func (t ChangedRows) ofKind(id kv.ID, kind byte) (names [][]byte) {
 // Patch generates the Redis commands that update a copy of a collection from an earlier state to a
 // later one. Its cost depends on the number of changed rows, not on the size of the collection.
 type Patch struct {
-	Before, After kv.Rows // each must be a consistent snapshot
+	Before, After kv.RowReader // each must be a consistent snapshot
 	Changed       ChangedRows
 	// Send receives each command and returns false to stop. The arguments are valid only during the
 	// call.
@@ -63,14 +63,14 @@ type Patch struct {
 // before anything is sent.
 var errNeedsRewrite = errors.New("the collection has to be sent whole")
 
-// Collection sends the commands for a key that now holds a collection. was is zero if the key did
-// not exist. The caller must own the memory of both entries. If rewritten is true, the key was
+// SendCollection sends the commands for a key that now holds a collection. was is zero if the key
+// did not exist. The caller must own the memory of both entries. If rewritten is true, the key was
 // deleted and sent in full, so the copy has no TTL.
-func (p *Patch) Collection(key []byte, was, is kv.Entry) (rewritten bool, err error) {
+func (p *Patch) SendCollection(key []byte, was, is kv.Entry) (rewritten bool, err error) {
 	p.key = key
 	defer p.flush()
 	if is.Rows != 0 && is.Rows == was.Rows {
-		if err := p.changes(was, is); err != errNeedsRewrite {
+		if err := p.sendChanges(was, is); err != errNeedsRewrite {
 			return false, err
 		}
 	}
@@ -80,50 +80,50 @@ func (p *Patch) Collection(key []byte, was, is kv.Entry) (rewritten bool, err er
 	return true, p.sendAll(is)
 }
 
-func (p *Patch) changes(was, is kv.Entry) error {
+func (p *Patch) sendChanges(was, is kv.Entry) error {
 	switch is.Type {
 	case kv.TypeHash:
-		return p.members(is.Rows, layout.NameField, "HDEL")
+		return p.patchMembers(is.Rows, layout.NameField, "HDEL")
 	case kv.TypeSet:
-		return p.members(is.Rows, layout.NameMember, "SREM")
+		return p.patchMembers(is.Rows, layout.NameMember, "SREM")
 	case kv.TypeZSet:
-		return p.members(is.Rows, layout.NameScore, "ZREM")
+		return p.patchMembers(is.Rows, layout.NameScore, "ZREM")
 	case kv.TypeList:
-		return p.list(was, is)
+		return p.patchList(was, is)
 	}
-	return p.stream(was, is)
+	return p.patchStream(was, is)
 }
 
 func (p *Patch) sendAll(is kv.Entry) error {
 	switch {
 	case is.Type == kv.TypeStream:
-		return p.stream(kv.Entry{}, is)
+		return p.patchStream(kv.Entry{}, is)
 	case is.Rows == 0:
-		for _, e := range Elements(is.Type, is.Value) {
-			p.add(e)
+		for _, e := range DecodePackedElements(is.Type, is.Value) {
+			p.sendElement(e)
 		}
 		return nil
 	}
 	it := p.After.ScanRows(is.Rows, nil, []byte{0xff}, false)
 	for it.Next() {
-		if e, ok := ElementOf(it.Name(), it.Value()); ok && !p.add(e) {
+		if e, ok := DecodeElement(it.Name(), it.Value()); ok && !p.sendElement(e) {
 			break
 		}
 	}
 	return it.Close()
 }
 
-// members patches a hash, set or sorted set. Removals come last, because a key that is briefly
+// patchMembers patches a hash, set or sorted set. Removals come last, because a key that is briefly
 // empty loses its TTL.
-func (p *Patch) members(id kv.ID, kind byte, remove string) error {
+func (p *Patch) patchMembers(id kv.ID, kind byte, remove string) error {
 	var gone [][]byte
 	for _, name := range p.Changed.ofKind(id, kind) {
 		value, there, err := p.After.Row(id, name)
 		if err != nil {
 			return err
 		}
-		if e, _ := ElementOf(name, value); there {
-			p.add(e)
+		if e, _ := DecodeElement(name, value); there {
+			p.sendElement(e)
 		} else {
 			gone = append(gone, e.Name)
 		}
@@ -134,9 +134,9 @@ func (p *Patch) members(id kv.ID, kind byte, remove string) error {
 	return nil
 }
 
-// list patches a list. It keeps the longest run of elements without insertions or removals, and
-// resends the elements on both sides.
-func (p *Patch) list(before, now kv.Entry) error {
+// patchList patches a list. It keeps the longest run of elements without insertions or removals,
+// and resends the elements on both sides.
+func (p *Patch) patchList(before, now kv.Entry) error {
 	var was List
 	if err := was.Open(p.Before, p.key, before, true); err != nil {
 		return err
@@ -148,7 +148,7 @@ func (p *Patch) list(before, now kv.Entry) error {
 		switch err := errors.Join(err1, err2); {
 		case err != nil:
 			return err
-		case had && has && was.dense():
+		case had && has && was.hasDensePositions():
 			replaced = append(replaced, name)
 		case had || has:
 			moved = append(moved, name)
@@ -158,7 +158,7 @@ func (p *Patch) list(before, now kv.Entry) error {
 	if err := is.Open(p.After, p.key, now, true); err != nil {
 		return err
 	}
-	from, to := was.longestRun(moved)
+	from, to := was.longestUnchangedRange(moved)
 	left, right := 0, 0
 	if err := was.eachOutside(from, to, func([]byte) { left++ }, func([]byte) { right++ }); err != nil {
 		return err
@@ -171,17 +171,17 @@ func (p *Patch) list(before, now kv.Entry) error {
 		if err != nil {
 			return err
 		}
-		p.send("LSET", number(binary.BigEndian.Uint64(name[1:])-was.first), value)
+		p.send("LSET", formatInt(binary.BigEndian.Uint64(name[1:])-was.first), value)
 	}
 	if left+right > 0 {
-		p.send("LTRIM", number(left), number(-1-right))
+		p.send("LTRIM", formatInt(left), formatInt(-1-right))
 	}
 	return is.eachOutside(from, to, func(e []byte) { p.sendBatched("LPUSH", e) }, func(e []byte) { p.sendBatched("RPUSH", e) })
 }
 
-// longestRun returns the widest row range [from, to) that contains none of names, which must be
-// sorted. A nil bound is open.
-func (l *List) longestRun(names [][]byte) (from, to []byte) {
+// longestUnchangedRange returns the widest row range [from, to) that contains none of names, which
+// must be sorted. A nil bound is open.
+func (l *List) longestUnchangedRange(names [][]byte) (from, to []byte) {
 	var low []byte
 	begin, widest := l.first-1, uint64(0)
 	for _, high := range append(names, nil) {
@@ -212,7 +212,7 @@ func (l *List) eachOutside(from, to []byte, left, right func(element []byte)) er
 	return errors.Join(walk(l.rowName(l.first), from, true, left), walk(to, l.rowName(l.last+1), false, right))
 }
 
-func (p *Patch) add(e Element) bool {
+func (p *Patch) sendElement(e Element) bool {
 	switch e.Type {
 	case kv.TypeHash:
 		if e.ExpireAt != 0 {
@@ -259,4 +259,4 @@ func (p *Patch) send(command string, words ...[]byte) bool {
 	return p.flush() && p.Send(append([][]byte{[]byte(command), p.key}, words...)...)
 }
 
-func number[N int | int64 | uint64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }
+func formatInt[N int | int64 | uint64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }

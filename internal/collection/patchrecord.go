@@ -14,28 +14,28 @@ import (
 // record has the positions of the elements, but commands need their indexes.
 var ErrListInterior = errors.New("the log does not give the indexes of the changed list elements")
 
-// Record sends the commands for one record's change to a collection, without reading any state. The
-// receiver must hold the key's previous value, unless the record contains the full value. The
-// caller handles consumer groups and the key's TTL.
-func (p *Patch) Record(k *keychange.Key) error {
+// SendRecordChange sends the commands for one record's change to a collection, without reading any
+// state. The receiver must hold the key's previous value, unless the record contains the full
+// value. The caller handles consumer groups and the key's TTL.
+func (p *Patch) SendRecordChange(k *keychange.Key) error {
 	p.key = []byte(k.Key)
 	defer p.flush()
 	whole := k.HasFullValue()
 	switch {
 	case k.Entry.Type == kv.TypeStream:
-		return p.streamRecord(k)
+		return p.patchStreamFromRecord(k)
 	case whole:
 		p.send("DEL")
-		for _, e := range Elements(k.Entry.Type, k.Entry.Value) {
-			p.add(e)
+		for _, e := range DecodePackedElements(k.Entry.Type, k.Entry.Value) {
+			p.sendElement(e)
 		}
 	case k.Entry.Type == kv.TypeList:
-		return p.listRecord(k)
+		return p.patchListFromRecord(k)
 	}
 	written, removed := splitEffects(k.Elements)
 	for _, row := range written {
-		e, _ := ElementOf(row.Name, row.Value)
-		p.add(e)
+		e, _ := DecodeElement(row.Name, row.Value)
+		p.sendElement(e)
 	}
 	if !whole {
 		command := map[kv.Type]string{kv.TypeHash: "HDEL", kv.TypeSet: "SREM", kv.TypeZSet: "ZREM"}[k.Entry.Type]
@@ -57,9 +57,9 @@ func splitEffects(rows []layout.Effect) (written, removed []layout.Effect) {
 	return written, removed
 }
 
-// listRecord handles changes at one end of a list without gaps: it trims the list to the elements
-// that the record leaves alone, and pushes the others.
-func (p *Patch) listRecord(k *keychange.Key) error {
+// patchListFromRecord handles changes at one end of a list without gaps: it trims the list to the
+// elements that the record leaves alone, and pushes the others.
+func (p *Patch) patchListFromRecord(k *keychange.Key) error {
 	if len(k.Elements) == 0 {
 		return nil
 	}
@@ -70,12 +70,12 @@ func (p *Patch) listRecord(k *keychange.Key) error {
 	written, _ := splitEffects(k.Elements)
 	kept, push := l.n-len(written), "RPUSH"
 	switch lowest, highest := k.Elements[0].Name, k.Elements[len(k.Elements)-1].Name; {
-	case !k.Meta || !l.dense():
+	case !k.Meta || !l.hasDensePositions():
 		return ErrListInterior
 	case bytes.Compare(lowest, l.rowName(l.last-uint64(len(written)))) > 0:
-		p.send("LTRIM", number(0), number(kept-1))
+		p.send("LTRIM", formatInt(0), formatInt(kept-1))
 	case bytes.Compare(highest, l.rowName(l.first+uint64(len(written)))) < 0:
-		p.send("LTRIM", number(-kept), number(-1))
+		p.send("LTRIM", formatInt(-kept), formatInt(-1))
 		slices.Reverse(written)
 		push = "LPUSH"
 	default:
@@ -87,7 +87,7 @@ func (p *Patch) listRecord(k *keychange.Key) error {
 	return nil
 }
 
-func (p *Patch) streamRecord(k *keychange.Key) error {
+func (p *Patch) patchStreamFromRecord(k *keychange.Key) error {
 	var s Stream
 	if err := s.Open(nil, p.key, k.Entry, k.Meta); err != nil || !k.Meta {
 		return err
@@ -95,18 +95,18 @@ func (p *Patch) streamRecord(k *keychange.Key) error {
 	if k.Assigned {
 		p.send("DEL")
 		if s.n == 0 { // Redis has no command that just creates an empty stream
-			p.send("XADD", []byte("MAXLEN"), number(0), []byte("0-1"), nil, nil)
+			p.send("XADD", []byte("MAXLEN"), formatInt(0), []byte("0-1"), nil, nil)
 		}
 	}
 	var gone []StreamID
 	for _, row := range k.Elements {
-		if e, _ := ElementOf(row.Name, row.Value); row.Op == layout.OpSet {
+		if e, _ := DecodeElement(row.Name, row.Value); row.Op == layout.OpSet {
 			p.send("XADD", append([][]byte{e.Name}, e.texts...)...)
 		} else {
 			gone = append(gone, streamIDOf(row.Name[1:]))
 		}
 	}
 	p.dropEntries(&s, gone)
-	p.setIDs(&s)
+	p.sendXSetID(&s)
 	return nil
 }

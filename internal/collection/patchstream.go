@@ -17,11 +17,11 @@ type groupChange struct {
 	acked          []StreamID
 }
 
-// stream patches a stream. before is zero if the stream did not exist.
+// patchStream patches a stream. before is zero if the stream did not exist.
 //
 // Redis can make only an existing entry pending. An entry that is pending but deleted is therefore
 // added as a placeholder, claimed, and deleted again at the end.
-func (p *Patch) stream(before, now kv.Entry) error {
+func (p *Patch) patchStream(before, now kv.Entry) error {
 	var was, is Stream
 	if err := errors.Join(was.Open(p.Before, p.key, before, before.Type != 0), is.Open(p.After, p.key, now, true)); err != nil {
 		return err
@@ -41,33 +41,33 @@ func (p *Patch) stream(before, now kv.Entry) error {
 
 	if !was.Exists() && is.n == 0 && len(placeholders) == 0 {
 		// Redis has no command that just creates an empty stream.
-		p.send("XADD", []byte("MAXLEN"), number(0), []byte("0-1"), nil, nil)
+		p.send("XADD", []byte("MAXLEN"), formatInt(0), []byte("0-1"), nil, nil)
 	}
-	if err := p.newEntries(was.Last, &is, placeholders); err != nil {
+	if err := p.sendNewEntries(was.Last, &is, placeholders); err != nil {
 		return err
 	}
 	for _, name := range removed {
-		p.xgroup("DESTROY", name)
+		p.sendXGroup("DESTROY", name)
 	}
 	for _, g := range groups {
-		if err := p.group(g); err != nil {
+		if err := p.patchConsumerGroup(g); err != nil {
 			return err
 		}
 	}
 	p.dropEntries(&is, append(gone, placeholders...))
-	p.setIDs(&is)
+	p.sendXSetID(&is)
 	// This comes last, because Redis limits ENTRIESREAD to the entries added.
 	for _, g := range groups {
-		p.xgroup("SETID", g.Name, g.Last.AppendText(nil), []byte("ENTRIESREAD"), number(g.Read))
+		p.sendXGroup("SETID", g.Name, g.Last.AppendText(nil), []byte("ENTRIESREAD"), formatInt(g.Read))
 	}
 	return nil
 }
 
-// setIDs sends the stream's last ID, highest deleted ID and count of added entries. If XSETID has
-// moved the last ID below the highest deleted one, this takes two commands.
-func (p *Patch) setIDs(is *Stream) {
+// sendXSetID sends the stream's last ID, highest deleted ID and count of added entries. If XSETID
+// has moved the last ID below the highest deleted one, this takes two commands.
+func (p *Patch) sendXSetID(is *Stream) {
 	highest := slices.MaxFunc([]StreamID{is.Last, is.Deleted}, StreamID.Compare)
-	p.send("XSETID", highest.AppendText(nil), []byte("ENTRIESADDED"), number(is.Added), []byte("MAXDELETEDID"), is.Deleted.AppendText(nil))
+	p.send("XSETID", highest.AppendText(nil), []byte("ENTRIESADDED"), formatInt(is.Added), []byte("MAXDELETEDID"), is.Deleted.AppendText(nil))
 	if highest != is.Last {
 		p.send("XSETID", is.Last.AppendText(nil))
 	}
@@ -103,7 +103,7 @@ func (c *groupChange) collectAll() error {
 	c.created = true
 	return errors.Join(
 		c.Consumers(func(one *Consumer) error { c.added = append(c.added, one.Name); return nil }),
-		c.Each(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool { c.delivered = append(c.delivered, p); return true }))
+		c.EachPending(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool { c.delivered = append(c.delivered, p); return true }))
 }
 
 func (c *groupChange) collectChanged(touched ChangedRows) error {
@@ -118,7 +118,7 @@ func (c *groupChange) collectChanged(touched ChangedRows) error {
 		}
 	}
 	for _, name := range touched.ofKind(c.id, layout.NamePending) {
-		switch p, pending, err := c.Lookup(streamIDOf(name[1:])); {
+		switch p, pending, err := c.LookupPending(streamIDOf(name[1:])); {
 		case err != nil:
 			return err
 		case pending:
@@ -173,8 +173,8 @@ func (p *Patch) deletedEntries(was, is *Stream) (gone []StreamID, err error) {
 	return gone, nil
 }
 
-// newEntries sends the entries after the given ID, merged in order with the placeholders.
-func (p *Patch) newEntries(after StreamID, is *Stream, placeholders []StreamID) error {
+// sendNewEntries sends the entries after the given ID, merged in order with the placeholders.
+func (p *Patch) sendNewEntries(after StreamID, is *Stream, placeholders []StreamID) error {
 	from, ok := after.Next()
 	if !ok {
 		return nil
@@ -199,7 +199,7 @@ func (p *Patch) dropEntries(is *Stream, ids []StreamID) {
 	switch {
 	case len(ids) == 0:
 	case is.n == 0:
-		p.send("XTRIM", []byte("MAXLEN"), number(0))
+		p.send("XTRIM", []byte("MAXLEN"), formatInt(0))
 	default:
 		p.send("XTRIM", []byte("MINID"), is.First.AppendText(nil))
 		for _, id := range ids {
@@ -210,15 +210,15 @@ func (p *Patch) dropEntries(is *Stream, ids []StreamID) {
 	}
 }
 
-func (p *Patch) group(g groupChange) error {
+func (p *Patch) patchConsumerGroup(g groupChange) error {
 	if g.created {
-		p.xgroup("CREATE", g.Name, number(0))
+		p.sendXGroup("CREATE", g.Name, formatInt(0))
 	}
 	for _, name := range g.removed {
-		p.xgroup("DELCONSUMER", g.Name, name)
+		p.sendXGroup("DELCONSUMER", g.Name, name)
 	}
 	for _, name := range g.added {
-		p.xgroup("CREATECONSUMER", g.Name, name)
+		p.sendXGroup("CREATECONSUMER", g.Name, name)
 	}
 	for _, id := range g.acked {
 		p.send("XACK", g.Name, id.AppendText(nil))
@@ -228,12 +228,12 @@ func (p *Patch) group(g groupChange) error {
 		if err != nil {
 			return err
 		}
-		p.send("XCLAIM", g.Name, owner.Name, number(0), e.ID.AppendText(nil), []byte("TIME"), number(e.DeliveredAt), []byte("RETRYCOUNT"), number(e.Deliveries), []byte("FORCE"), []byte("JUSTID"))
+		p.send("XCLAIM", g.Name, owner.Name, formatInt(0), e.ID.AppendText(nil), []byte("TIME"), formatInt(e.DeliveredAt), []byte("RETRYCOUNT"), formatInt(e.Deliveries), []byte("FORCE"), []byte("JUSTID"))
 	}
 	return nil
 }
 
-func (p *Patch) xgroup(sub string, words ...[]byte) {
+func (p *Patch) sendXGroup(sub string, words ...[]byte) {
 	p.flush()
 	p.Send(append([][]byte{[]byte("XGROUP"), []byte(sub), p.key}, words...)...)
 }

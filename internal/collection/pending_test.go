@@ -23,7 +23,7 @@ func withGroups(x *kv.Txn, names []string, corrupt func(*Group, *Consumer) error
 		}
 		c, err := g.NewConsumer([]byte("ann"), 0)
 		for n := range len(name) {
-			err = errors.Join(err, g.Deliver(c, PendingEntry{ID: StreamID{1, uint64(n)}}))
+			err = errors.Join(err, g.AssignPending(c, PendingEntry{ID: StreamID{1, uint64(n)}}))
 		}
 		if corrupt != nil && i == len(names)-1 {
 			err = errors.Join(err, corrupt(g, c))
@@ -49,7 +49,7 @@ func TestGroupsAreIndependent(t *testing.T) {
 		err := stream.Groups(func(g *Group) error {
 			found = append(found, string(g.Name))
 			n := 0
-			err := g.Each(nil, StreamID{}, LastStreamID, func(PendingEntry) bool { n++; return true })
+			err := g.EachPending(nil, StreamID{}, LastStreamID, func(PendingEntry) bool { n++; return true })
 			if n != len(g.Name) {
 				t.Errorf("%q has %d entries pending", g.Name, n)
 			}
@@ -75,7 +75,7 @@ func TestVerifyRecountsPending(t *testing.T) {
 		{"sound, deleted and not swept", "", true, nil},
 		{"the group's counter", "count of pending entries", false, func(g *Group, _ *Consumer) error { g.Pending++; return nil }},
 		{"a consumer's counter", "its consumers", false, func(_ *Group, c *Consumer) error { c.Pending--; return nil }},
-		{"an entry that its consumer lacks", "its consumers", false, func(g *Group, c *Consumer) error { return g.delete(g.deliveredRow(c.number, first)) }},
+		{"an entry that its consumer lacks", "its consumers", false, func(g *Group, c *Consumer) error { return g.deleteRow(g.deliveredRow(c.number, first)) }},
 	} {
 		s := newState(t, 1)
 		s.write(func(x *kv.Txn) error { return withGroups(x, []string{"g", "other"}, c.spoil) })

@@ -35,7 +35,7 @@ func TestQueueSkipsTombstones(t *testing.T) {
 			if z.Packed() || i > 0 && bytes.Compare(z.lowest, AppendScore(nil, float64(i-1))) < 0 {
 				t.Fatalf("after %d were taken the search begins at % x", i, z.lowest)
 			}
-			if err := z.RemoveRun([]ScoredMember{{fmt.Appendf(nil, "job %d", i), float64(i)}}, true, false); err != nil {
+			if err := z.RemoveConsecutive([]ScoredMember{{fmt.Appendf(nil, "job %d", i), float64(i)}}, true, false); err != nil {
 				return err
 			}
 			return z.Save()

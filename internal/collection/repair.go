@@ -27,7 +27,7 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 	}
 	e.Value = bytes.Clone(e.Value)
 	var c interface {
-		Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error
+		Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error
 		Save() error
 		resetCount(packed int) error
 		repairRow(name, value []byte) error
@@ -49,7 +49,7 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 	if err := c.Open(t, key, e, true); err != nil {
 		return err
 	}
-	err = c.resetCount(len(Elements(e.Type, e.Value)))
+	err = c.resetCount(len(DecodePackedElements(e.Type, e.Value)))
 	if err == nil && e.Rows != 0 {
 		err = eachStoredRow(t, e.Rows, c.repairRow)
 	}
@@ -60,7 +60,7 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 }
 
 // eachStoredRow iterates over all rows of a collection, ignoring its bounds.
-func eachStoredRow(rows kv.Rows, id kv.ID, fn func(name, value []byte) error) (err error) {
+func eachStoredRow(rows kv.RowReader, id kv.ID, fn func(name, value []byte) error) (err error) {
 	it := rows.ScanRows(id, nil, []byte{0xff}, false)
 	defer func() { err = errors.Join(err, it.Close()) }()
 	for err == nil && it.Next() {
@@ -119,16 +119,16 @@ func (z *ZSet) repairRow(name, value []byte) error {
 	case layout.NameScore:
 		z.n++
 		e := ScoredMember{name[hashedHead:], math.Float64frombits(binary.BigEndian.Uint64(value))}
-		z.widen(z.rankRowName(e))
+		z.widenBounds(z.rankRowName(e))
 		return z.ensureRow(z.rankRowName(e))
 	case layout.NameRank:
-		e := ScoredMember{name[1+8:], scoreOf(name[1:])}
+		e := ScoredMember{name[1+8:], decodeScore(name[1:])}
 		switch score, ok, err := z.Score(e.Member); {
 		case err != nil:
 			return err
 		case !ok:
 			z.n++
-			return z.put(e)
+			return z.writeMemberRows(e)
 		case score != e.Score:
 			return z.deleteRow(name)
 		}
@@ -140,13 +140,13 @@ func (h *Hash) repairRow(name, value []byte) error {
 	switch name[0] {
 	case layout.NameField:
 		h.n++
-		if at, _ := splitTime(value); at != 0 {
+		if at, _ := cutExpiry(value); at != 0 {
 			h.trackExpiry(at)
 			return h.ensureRow(expiryRowName(at, name[hashedHead:]))
 		}
 	case layout.NameExpiry:
 		at, field := layout.SplitExpiryRow(name)
-		row, _, err := h.rows.Row(h.id, h.hashedName(layout.NameField, field))
+		row, _, err := h.rows.Row(h.id, h.memberRowName(layout.NameField, field))
 		if err != nil {
 			return err
 		}

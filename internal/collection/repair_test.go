@@ -13,7 +13,7 @@ import (
 )
 
 type editable interface {
-	Open(kv.Rows, []byte, kv.Entry, bool) error
+	Open(kv.RowReader, []byte, kv.Entry, bool) error
 	Save() error
 }
 
@@ -56,13 +56,13 @@ func TestRepair(t *testing.T) {
 		add  func(i int) error
 		walk func() error
 	}
-	list := kind{&l, &l.head, func(i int) error { return l.Push(number(i), false) },
+	list := kind{&l, &l.head, func(i int) error { return l.Push(formatInt(i), false) },
 		func() error { return l.Each(0, false, func(ListPos, []byte) bool { return true }) }}
-	zset := kind{&z, &z.head, func(i int) error { return z.Set(ScoredMember{number(i), float64(i - 5)}, 0, false) },
+	zset := kind{&z, &z.head, func(i int) error { return z.Set(ScoredMember{formatInt(i), float64(i - 5)}, 0, false) },
 		func() error { return z.All(func(ScoredMember) bool { return true }) }}
-	hash := kind{&h, &h.head, func(i int) error { _, err := h.SetWithExpiry(number(i), nil, later); return err },
+	hash := kind{&h, &h.head, func(i int) error { _, err := h.SetWithExpiry(formatInt(i), nil, later); return err },
 		func() error { return h.Each(func(_, _ []byte) bool { return true }) }}
-	set := kind{&m, &m.head, func(i int) error { _, err := m.Add(number(i)); return err },
+	set := kind{&m, &m.head, func(i int) error { _, err := m.Add(formatInt(i)); return err },
 		func() error { return m.Each(func([]byte) bool { return true }) }}
 	stream := kind{c: &r, head: &r.head, add: func(i int) (err error) {
 		if i == 0 {
@@ -82,11 +82,11 @@ func TestRepair(t *testing.T) {
 		"list bound":         {list, 200, func() error { l.last--; return nil }, "exclude 1", true},
 		"list fractions":     {list, 200, func() error { l.fractional++; return nil }, "inserted", false},
 		"zset bound":         {zset, 200, func() error { z.lowest = AppendScore(nil, 0); return nil }, "exclude 5", true},
-		"zset rank missing":  {zset, 200, func() error { return z.deleteRow(z.rankRowName(ScoredMember{number(5), 0})) }, "index", true},
-		"zset rank stale":    {zset, 200, func() error { return z.setRow(z.rankRowName(ScoredMember{number(5), 9}), nil) }, "index", true},
-		"zset score missing": {zset, 200, func() error { return z.deleteRow(z.hashedName(layout.NameScore, number(5))) }, "stores 199", false},
+		"zset rank missing":  {zset, 200, func() error { return z.deleteRow(z.rankRowName(ScoredMember{formatInt(5), 0})) }, "index", true},
+		"zset rank stale":    {zset, 200, func() error { return z.setRow(z.rankRowName(ScoredMember{formatInt(5), 9}), nil) }, "index", true},
+		"zset score missing": {zset, 200, func() error { return z.deleteRow(z.memberRowName(layout.NameScore, formatInt(5))) }, "stores 199", false},
 		"packed hash count":  {hash, 3, func() error { h.n++; return nil }, "counts 4", true},
-		"hash index":         {hash, 200, func() error { return h.updateExpiryIndex(number(5), later, later+1) }, "index", false},
+		"hash index":         {hash, 200, func() error { return h.updateExpiryIndex(formatInt(5), later, later+1) }, "index", false},
 		"hash bound":         {hash, 200, func() error { h.setNextExpiry(later + 1); return nil }, "exclude 200", false},
 		"set count":          {set, 200, func() error { m.n--; return nil }, "counts 199", true},
 		"set owner":          {set, 200, func() error { return m.deleteRow([]byte{layout.NameOwner}) }, "owner", false},
@@ -126,12 +126,12 @@ func TestListPositionsBetween(t *testing.T) {
 	slices.SortFunc(names, bytes.Compare)
 	for i, low := range names {
 		for _, high := range names[i+1:] {
-			if m := nameBetween(low, high); bytes.Compare(low, m) >= 0 || bytes.Compare(m, high) >= 0 || m[len(m)-1] == 0 {
+			if m := rowNameBetween(low, high); bytes.Compare(low, m) >= 0 || bytes.Compare(m, high) >= 0 || m[len(m)-1] == 0 {
 				t.Errorf("middle(%x, %x) = %x", low, high, m)
 			}
 		}
 	}
-	if m := nameBetween(first, append(bytes.Clone(first), 0)); m != nil {
+	if m := rowNameBetween(first, append(bytes.Clone(first), 0)); m != nil {
 		t.Errorf("found the position %x where there is none", m)
 	}
 }
@@ -141,19 +141,19 @@ func TestFieldExpiryWaitsForRenewal(t *testing.T) {
 	for _, size := range []int{2, 200} {
 		s := newState(t, 1)
 		var h Hash
-		s.edit(&h, size, func(i int) error { _, err := h.SetWithExpiry(number(i), nil, t0.UnixMilli()+1); return err })
+		s.edit(&h, size, func(i int) error { _, err := h.SetWithExpiry(formatInt(i), nil, t0.UnixMilli()+1); return err })
 		s.apply()
 		x := s.seq.Begin(t0)
 		x.LinearizeExpiry()
 		e, ok := entry(t, x)
-		err := errors.Join(h.Open(x, key, e, ok), h.SetExpire(number(0), 0), h.Save())
+		err := errors.Join(h.Open(x, key, e, ok), h.SetExpire(formatInt(0), 0), h.Save())
 		x.Commit(s.end.LSN + 1) // and never applied
 
 		v := s.store.View(t0.Add(time.Second))
 		v.LinearizeExpiry()
 		e, ok = entry(t, v)
 		err = errors.Join(err, h.Open(v, key, e, ok))
-		_, found, getErr := h.Get(number(0))
+		_, found, getErr := h.Get(formatInt(0))
 		if err := errors.Join(err, getErr, v.Close(), s.store.Close()); err != nil || !found {
 			t.Errorf("%d fields: found %t, %v", size, found, err)
 		}

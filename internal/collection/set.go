@@ -12,14 +12,14 @@ import (
 type Set struct{ head }
 
 // Open initializes s from the entry of key. If ok is false, the set is empty.
-func (s *Set) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+func (s *Set) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
 	return s.open(rows, kv.TypeSet, key, e, ok)
 }
 
 // maxIntsetEntries is the size up to which Redis encodes a set of integers as an intset.
 const maxIntsetEntries = 512
 
-func (s *Set) find(member []byte) (from, to int, ok bool) {
+func (s *Set) findPacked(member []byte) (from, to int, ok bool) {
 	for b := s.rest; len(b) > 0; {
 		m, next := cutString(b)
 		if string(m) == string(member) {
@@ -36,10 +36,10 @@ func (s *Set) Has(member []byte) (bool, error) {
 		return false, nil
 	}
 	if s.id == 0 {
-		_, _, ok := s.find(member)
+		_, _, ok := s.findPacked(member)
 		return ok, nil
 	}
-	_, ok, err := s.rows.Row(s.id, s.hashedName(layout.NameMember, member))
+	_, ok, err := s.rows.Row(s.id, s.memberRowName(layout.NameMember, member))
 	return ok, err
 }
 
@@ -49,11 +49,11 @@ func (s *Set) Add(member []byte) (bool, error) {
 		return false, ErrTooLong
 	}
 	if s.id == 0 {
-		if _, _, ok := s.find(member); ok {
+		if _, _, ok := s.findPacked(member); ok {
 			return false, nil
 		}
 		s.trackEncoding(member)
-		if s.fits(encodedLen(member)) {
+		if s.fitsPacked(encodedLen(member)) {
 			s.makeWritable()
 			s.rest = appendString(s.rest, member)
 			s.n++
@@ -63,7 +63,7 @@ func (s *Set) Add(member []byte) (bool, error) {
 			return false, err
 		}
 	}
-	name := s.hashedName(layout.NameMember, member)
+	name := s.memberRowName(layout.NameMember, member)
 	_, ok, err := s.rows.Row(s.id, name)
 	if ok || err != nil {
 		return false, err
@@ -97,12 +97,12 @@ func isInteger(b []byte) bool {
 
 func (s *Set) unpack() error {
 	b := s.rest
-	if err := s.beginUnpacked(); err != nil {
+	if err := s.switchToUnpacked(); err != nil {
 		return err
 	}
 	for len(b) > 0 {
 		m, next := cutString(b)
-		if err := s.setRow(s.hashedName(layout.NameMember, m), nil); err != nil {
+		if err := s.setRow(s.memberRowName(layout.NameMember, m), nil); err != nil {
 			return err
 		}
 		b = next
@@ -113,14 +113,14 @@ func (s *Set) unpack() error {
 // Remove removes a member and reports whether it existed.
 func (s *Set) Remove(member []byte) (bool, error) {
 	if s.id == 0 {
-		from, to, ok := s.find(member)
+		from, to, ok := s.findPacked(member)
 		if ok {
-			s.replace(from, to, nil)
+			s.splicePacked(from, to, nil)
 			s.n--
 		}
 		return ok, nil
 	}
-	name := s.hashedName(layout.NameMember, member)
+	name := s.memberRowName(layout.NameMember, member)
 	_, ok, err := s.rows.Row(s.id, name)
 	if !ok || err != nil {
 		return false, err
@@ -134,7 +134,7 @@ func (s *Set) Remove(member []byte) (bool, error) {
 func (s *Set) Each(fn func(member []byte) bool) error {
 	count := walkCount{left: s.n}
 	err := s.each(func(member []byte) bool { return count.step(fn(member)) })
-	return s.checkWalk(count, err)
+	return s.checkWalkCount(count, err)
 }
 
 func (s *Set) each(fn func(member []byte) bool) error {
@@ -167,11 +167,12 @@ func (s *Set) Random(buf []byte) ([]byte, error) {
 		err := s.Each(func(m []byte) bool { buf = append(buf[:0], m...); at--; return at >= 0 })
 		return buf, err
 	}
-	return s.random(layout.NameMember, buf)
+	return s.randomMember(layout.NameMember, buf)
 }
 
-// random returns the first member at or after a random hash value, wrapping around at the end.
-func (h *head) random(kind byte, buf []byte) ([]byte, error) {
+// randomMember returns the first member at or after a random hash value, wrapping around at the
+// end.
+func (h *head) randomMember(kind byte, buf []byte) ([]byte, error) {
 	for _, from := range [...]uint32{rand.Uint32(), 0} {
 		found := false
 		err := h.eachRow(kind, from, func(_ uint32, member, _ []byte) bool {
@@ -196,14 +197,14 @@ func (s *Set) Save() error {
 			for b := packed; len(b) > 0; {
 				var m []byte
 				m, b = cutString(b)
-				if err := s.deleteRow(s.hashedName(layout.NameMember, m)); err != nil {
+				if err := s.deleteRow(s.memberRowName(layout.NameMember, m)); err != nil {
 					return err
 				}
 			}
-			if err := s.beginPacked(); err != nil {
+			if err := s.switchToPacked(); err != nil {
 				return err
 			}
-			s.replace(0, 0, packed)
+			s.splicePacked(0, 0, packed)
 		}
 	}
 	return s.save(nil)

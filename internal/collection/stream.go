@@ -23,7 +23,7 @@ type Stream struct {
 const streamBounds = 3*streamIDLen + 1
 
 // Open initializes s from the entry of key. If ok is false, the stream does not exist.
-func (s *Stream) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+func (s *Stream) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
 	*s = Stream{head: s.head}
 	if err := s.open(rows, kv.TypeStream, key, e, ok); err != nil || !ok {
 		return err
@@ -40,7 +40,7 @@ func (s *Stream) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
 func (s *Stream) Exists() bool { return s.id != 0 }
 
 // Create creates the stream, which must not exist.
-func (s *Stream) Create() error { return s.beginUnpacked() }
+func (s *Stream) Create() error { return s.switchToUnpacked() }
 
 // Save writes the meta row.
 func (s *Stream) Save() error {
@@ -56,15 +56,15 @@ func (s *Stream) Save() error {
 		}
 		s.firstStale = false
 	}
-	bounds := s.Deleted.appendRow(s.Last.appendRow(s.First.appendRow(nil)))
-	return s.write(binary.AppendUvarint(bounds, s.Added))
+	bounds := s.Deleted.appendToRowName(s.Last.appendToRowName(s.First.appendToRowName(nil)))
+	return s.writeMetaRow(binary.AppendUvarint(bounds, s.Added))
 }
 
 // Touch forces Save to write the meta row, which wakes clients that are blocked on the key.
 func (s *Stream) Touch() { s.changed = true }
 
-func (s *Stream) entry(id StreamID) []byte {
-	s.name = id.appendRow(append(s.name[:0], layout.NameEntry))
+func (s *Stream) entryRowName(id StreamID) []byte {
+	s.name = id.appendToRowName(append(s.name[:0], layout.NameEntry))
 	return s.name
 }
 
@@ -81,7 +81,7 @@ func (s *Stream) Add(id StreamID, texts [][]byte) error {
 	s.Last = id
 	s.Added++
 	s.changed = true
-	return s.setRow(s.entry(id), value)
+	return s.setRow(s.entryRowName(id), value)
 }
 
 // DecodeEntry calls begin with the total number of fields and values in an entry, and then fn for
@@ -101,7 +101,7 @@ func (s *Stream) Entry(id StreamID) (entry []byte, ok bool, err error) {
 	if s.n == 0 {
 		return nil, false, nil
 	}
-	return s.rows.Row(s.id, s.entry(id))
+	return s.rows.Row(s.id, s.entryRowName(id))
 }
 
 // Delete removes an entry and reports whether it existed.
@@ -120,7 +120,7 @@ func (s *Stream) remove(id StreamID) error {
 	s.n--
 	s.changed = true
 	s.firstStale = s.firstStale || id == s.First
-	return s.deleteRow(s.entry(id))
+	return s.deleteRow(s.entryRowName(id))
 }
 
 // TrimWhile removes entries from the start while more returns true, and returns their number.
@@ -157,8 +157,8 @@ func (s *Stream) Range(from, to StreamID, reverse bool, fn func(id StreamID, ent
 
 // eachID iterates over the rows whose names consist of prefix and an entry ID.
 func (h *head) eachID(rows kv.ID, prefix []byte, from, to StreamID, reverse bool, fn func(id StreamID, value []byte) bool) error {
-	low := from.appendRow(prefix[:len(prefix):len(prefix)])
-	high := append(to.appendRow(prefix[:len(prefix):len(prefix)]), 0) // to is inclusive
+	low := from.appendToRowName(prefix[:len(prefix):len(prefix)])
+	high := append(to.appendToRowName(prefix[:len(prefix):len(prefix)]), 0) // to is inclusive
 	it := h.rows.ScanRows(rows, low, high, reverse)
 	for it.Next() {
 		if name := it.Name(); len(name) == len(prefix)+streamIDLen && !fn(streamIDOf(name[len(prefix):]), it.Value()) {
@@ -174,9 +174,9 @@ func (s *Stream) MayHaveGaps(from StreamID) bool {
 	return s.n > 0 && !s.Deleted.IsZero() && from.Compare(s.Deleted) <= 0
 }
 
-// Position returns the number of entries ever added up to and including id, or -1 if that is
-// unknown.
-func (s *Stream) Position(id StreamID) int64 {
+// EntriesAddedThrough returns the number of entries ever added up to and including id, or -1 if
+// that is unknown.
+func (s *Stream) EntriesAddedThrough(id StreamID) int64 {
 	added, n := int64(s.Added), int64(s.n)
 	last := id.Compare(s.Last)
 	switch {

@@ -42,7 +42,7 @@ func (m *streamModel) check(s *state, x *Stream, g *Group) {
 	}
 	pending := map[StreamID]string{}
 	counts := map[string]int{}
-	if err := g.Each(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool {
+	if err := g.EachPending(nil, StreamID{}, LastStreamID, func(p PendingEntry) bool {
 		c, err := g.ConsumerByNumber(p.Consumer)
 		if err != nil {
 			s.Fatal(err)
@@ -58,7 +58,7 @@ func (m *streamModel) check(s *state, x *Stream, g *Group) {
 	}
 	if err := g.Consumers(func(c *Consumer) error {
 		own := 0
-		err := g.Each(c, StreamID{}, LastStreamID, func(PendingEntry) bool { own++; return true })
+		err := g.EachPending(c, StreamID{}, LastStreamID, func(PendingEntry) bool { own++; return true })
 		if n := counts[string(c.Name)]; c.Pending != n || own != n {
 			s.Errorf("%s has %d entries, and %d rows, want %d", c.Name, c.Pending, own, n)
 		}
@@ -132,7 +132,7 @@ func deliverTo(g *Group, name string, id StreamID) error {
 	if err != nil {
 		return err
 	}
-	return g.Deliver(c, PendingEntry{ID: id, DeliveredAt: 5, Deliveries: 1})
+	return g.AssignPending(c, PendingEntry{ID: id, DeliveredAt: 5, Deliveries: 1})
 }
 
 // TestStream randomly changes a stream and its consumer group, and compares both with a model
@@ -198,7 +198,7 @@ func TestStream(t *testing.T) {
 			if err := CopyGroups(t, t, copied, e.Rows, id); err != nil {
 				return err
 			}
-			if err := t.Put(copied, kv.TypeStream, layout.WithID(e.Value, id), 0); err != nil {
+			if err := t.PutCollection(copied, kv.TypeStream, layout.WithID(e.Value, id), 0); err != nil {
 				return err
 			}
 			_, err = t.Delete(key)

@@ -52,7 +52,7 @@ func (a StreamID) String() string { return string(a.AppendText(nil)) }
 // streamIDLen is the length of an ID in its order-preserving row encoding.
 const streamIDLen = 16
 
-func (a StreamID) appendRow(b []byte) []byte {
+func (a StreamID) appendToRowName(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, a.Ms), a.Seq)
 }
 

@@ -20,15 +20,15 @@ func (c *walkCount) step(more bool) bool {
 	return more
 }
 
-// checkWalk returns the result of a walk that ended with err.
-func (h *head) checkWalk(c walkCount, err error) error {
+// checkWalkCount returns the result of a walk that ended with err.
+func (h *head) checkWalkCount(c walkCount, err error) error {
 	if err == nil && !c.stopped && c.left != 0 {
-		return h.inconsistent()
+		return h.countMismatchError()
 	}
 	return err
 }
 
-func (h *head) inconsistent() error {
+func (h *head) countMismatchError() error {
 	return fmt.Errorf("%w: the elements of %s %.200q do not match its length; run replctl verify --repair-keys",
 		kv.ErrInconsistent, h.typ, h.key)
 }

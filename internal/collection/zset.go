@@ -32,7 +32,7 @@ const (
 const boundBytes = 32
 
 // Open initializes z from the entry of key. If ok is false, the sorted set is empty.
-func (z *ZSet) Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error {
+func (z *ZSet) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
 	if err := z.open(rows, kv.TypeZSet, key, e, ok); err != nil || z.id == 0 {
 		return err
 	}
@@ -56,7 +56,7 @@ func AppendScore(b []byte, score float64) []byte {
 	return binary.BigEndian.AppendUint64(b, bits)
 }
 
-func scoreOf(b []byte) float64 {
+func decodeScore(b []byte) float64 {
 	bits := binary.BigEndian.Uint64(b)
 	if bits>>63 != 0 {
 		return math.Float64frombits(bits &^ (1 << 63))
@@ -69,16 +69,16 @@ func (a ScoredMember) less(b ScoredMember) bool {
 	return a.Score < b.Score || a.Score == b.Score && bytes.Compare(a.Member, b.Member) < 0
 }
 
-// next reads a packed element.
-func (z *ZSet) next(b []byte) (e ScoredMember, rest []byte) {
+// decodeElement reads a packed element.
+func (z *ZSet) decodeElement(b []byte) (e ScoredMember, rest []byte) {
 	e.Score = math.Float64frombits(binary.BigEndian.Uint64(b))
 	e.Member, rest = cutString(b[8:])
 	return e, rest
 }
 
-func (z *ZSet) find(member []byte) (from, to int, score float64, ok bool) {
+func (z *ZSet) findPacked(member []byte) (from, to int, score float64, ok bool) {
 	for b := z.rest; len(b) > 0; {
-		e, rest := z.next(b)
+		e, rest := z.decodeElement(b)
 		if string(e.Member) == string(member) {
 			return len(z.rest) - len(b), len(z.rest) - len(rest), e.Score, true
 		}
@@ -93,10 +93,10 @@ func (z *ZSet) Score(member []byte) (score float64, ok bool, err error) {
 		return 0, false, nil
 	}
 	if z.id == 0 {
-		_, _, score, ok = z.find(member)
+		_, _, score, ok = z.findPacked(member)
 		return score, ok, nil
 	}
-	b, ok, err := z.rows.Row(z.id, z.hashedName(layout.NameScore, member))
+	b, ok, err := z.rows.Row(z.id, z.memberRowName(layout.NameScore, member))
 	if !ok || err != nil {
 		return 0, false, err
 	}
@@ -122,13 +122,13 @@ func (z *ZSet) Set(e ScoredMember, old float64, had bool) error {
 		z.setFlag(layout.FlagLarge)
 	}
 	if z.id == 0 {
-		if had || z.fits(8+encodedLen(e.Member)) {
+		if had || z.fitsPacked(8+encodedLen(e.Member)) {
 			if had {
-				from, to, _, _ := z.find(e.Member)
-				z.replace(from, to, nil)
+				from, to, _, _ := z.findPacked(e.Member)
+				z.splicePacked(from, to, nil)
 				z.n--
 			}
-			z.insert(e)
+			z.insertPacked(e)
 			return nil
 		}
 		if err := z.unpack(); err != nil {
@@ -143,13 +143,13 @@ func (z *ZSet) Set(e ScoredMember, old float64, had bool) error {
 		z.n++
 		z.changed = true
 	}
-	return z.put(e)
+	return z.writeMemberRows(e)
 }
 
-func (z *ZSet) insert(e ScoredMember) {
+func (z *ZSet) insertPacked(e ScoredMember) {
 	at := len(z.rest)
 	for b := z.rest; len(b) > 0; {
-		other, rest := z.next(b)
+		other, rest := z.decodeElement(b)
 		if e.less(other) {
 			at = len(z.rest) - len(b)
 			break
@@ -158,22 +158,22 @@ func (z *ZSet) insert(e ScoredMember) {
 	}
 	z.body = binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))
 	z.body = appendString(z.body, e.Member)
-	z.replace(at, at, z.body)
+	z.splicePacked(at, at, z.body)
 	z.n++
 }
 
-// put writes the rows of an element, and widens the bounds for it.
-func (z *ZSet) put(e ScoredMember) error {
-	if err := z.setRow(z.hashedName(layout.NameScore, e.Member), binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))); err != nil {
+// writeMemberRows writes the rows of an element, and widens the bounds for it.
+func (z *ZSet) writeMemberRows(e ScoredMember) error {
+	if err := z.setRow(z.memberRowName(layout.NameScore, e.Member), binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))); err != nil {
 		return err
 	}
 	name := z.rankRowName(e)
-	z.widen(name)
+	z.widenBounds(name)
 	return z.setRow(name, nil)
 }
 
-// widen makes the bounds include a rank row.
-func (z *ZSet) widen(name []byte) {
+// widenBounds makes the bounds include a rank row.
+func (z *ZSet) widenBounds(name []byte) {
 	short := name[1:min(len(name), 1+boundBytes)]
 	if len(z.lowest) == 0 || bytes.Compare(short, z.lowest) < 0 {
 		z.lowest, z.changed = bytes.Clone(short), true
@@ -185,14 +185,14 @@ func (z *ZSet) widen(name []byte) {
 
 func (z *ZSet) unpack() error {
 	b := z.rest
-	if err := z.beginUnpacked(); err != nil {
+	if err := z.switchToUnpacked(); err != nil {
 		return err
 	}
 	z.lowest, z.highest = nil, nil
 	for len(b) > 0 {
 		var e ScoredMember
-		e, b = z.next(b)
-		if err := z.put(e); err != nil {
+		e, b = z.decodeElement(b)
+		if err := z.writeMemberRows(e); err != nil {
 			return err
 		}
 	}
@@ -202,24 +202,24 @@ func (z *ZSet) unpack() error {
 // Remove removes a member. e.Score must be its current score.
 func (z *ZSet) Remove(e ScoredMember) error {
 	if z.id == 0 {
-		if from, to, _, ok := z.find(e.Member); ok {
-			z.replace(from, to, nil)
+		if from, to, _, ok := z.findPacked(e.Member); ok {
+			z.splicePacked(from, to, nil)
 			z.n--
 		}
 		return nil
 	}
 	z.n--
 	z.changed = true
-	if err := z.deleteRow(z.hashedName(layout.NameScore, e.Member)); err != nil {
+	if err := z.deleteRow(z.memberRowName(layout.NameScore, e.Member)); err != nil {
 		return err
 	}
 	return z.deleteRow(z.rankRowName(e))
 }
 
-// RemoveRun removes consecutive elements, given in order. low and high indicate that the run
-// includes the first or the last element. The bounds are then tightened, so that later scans avoid
-// the tombstones.
-func (z *ZSet) RemoveRun(list []ScoredMember, low, high bool) error {
+// RemoveConsecutive removes consecutive elements, given in order. low and high indicate that the
+// run includes the first or the last element. The bounds are then tightened, so that later scans
+// avoid the tombstones.
+func (z *ZSet) RemoveConsecutive(list []ScoredMember, low, high bool) error {
 	for _, e := range list {
 		if err := z.Remove(e); err != nil {
 			return err
@@ -251,26 +251,26 @@ var (
 	End   = Bound{bytes.Repeat([]byte{0xff}, 9)}
 )
 
-// Before returns the bound just before the given score and member.
-func Before(score float64, member []byte) Bound {
+// BoundBefore returns the bound just before the given score and member.
+func BoundBefore(score float64, member []byte) Bound {
 	return Bound{append(AppendScore(nil, score), member...)}
 }
 
-// After returns the bound just after the given score and member.
-func After(score float64, member []byte) Bound {
+// BoundAfter returns the bound just after the given score and member.
+func BoundAfter(score float64, member []byte) Bound {
 	return Bound{append(append(AppendScore(nil, score), member...), 0)}
 }
 
-// AfterScore returns the bound after all elements with the given score.
-func AfterScore(score float64) Bound {
+// BoundAfterScore returns the bound after all elements with the given score.
+func BoundAfterScore(score float64) Bound {
 	b := AppendScore(nil, score)
 	binary.BigEndian.PutUint64(b, binary.BigEndian.Uint64(b)+1)
 	return Bound{b}
 }
 
-// Each calls fn for the elements between two bounds until it returns false, in descending order if
-// reverse is set. The member is valid only during the call.
-func (z *ZSet) Each(from, to Bound, reverse bool, fn func(ScoredMember) bool) error {
+// EachBetween calls fn for the elements between two bounds until it returns false, in descending
+// order if reverse is set. The member is valid only during the call.
+func (z *ZSet) EachBetween(from, to Bound, reverse bool, fn func(ScoredMember) bool) error {
 	if bytes.Compare(from.at, to.at) >= 0 {
 		return nil
 	}
@@ -279,7 +279,7 @@ func (z *ZSet) Each(from, to Bound, reverse bool, fn func(ScoredMember) bool) er
 		var place []byte
 		for b := z.rest; len(b) > 0; {
 			var e ScoredMember
-			e, b = z.next(b)
+			e, b = z.decodeElement(b)
 			place = append(AppendScore(place[:0], e.Score), e.Member...)
 			if bytes.Compare(place, from.at) < 0 {
 				continue
@@ -304,7 +304,7 @@ func (z *ZSet) Each(from, to Bound, reverse bool, fn func(ScoredMember) bool) er
 	if bytes.Compare(low, z.lowest) < 0 {
 		low = z.lowest
 	}
-	if top := successor(z.highest); top != nil && bytes.Compare(high, top) > 0 {
+	if top := prefixUpperBound(z.highest); top != nil && bytes.Compare(high, top) > 0 {
 		high = top
 	}
 	if bytes.Compare(low, high) >= 0 {
@@ -313,16 +313,16 @@ func (z *ZSet) Each(from, to Bound, reverse bool, fn func(ScoredMember) bool) er
 	it := z.rows.ScanRows(z.id, append([]byte{layout.NameRank}, low...), append([]byte{layout.NameRank}, high...), reverse)
 	for it.Next() {
 		name := it.Name()
-		if !fn(ScoredMember{Member: name[1+8:], Score: scoreOf(name[1:])}) {
+		if !fn(ScoredMember{Member: name[1+8:], Score: decodeScore(name[1:])}) {
 			break
 		}
 	}
 	return it.Close()
 }
 
-// successor returns the smallest string greater than all strings with the given prefix, or nil if
-// there is none.
-func successor(prefix []byte) []byte {
+// prefixUpperBound returns the smallest string greater than all strings with the given prefix, or
+// nil if there is none.
+func prefixUpperBound(prefix []byte) []byte {
 	next := bytes.Clone(prefix)
 	for i := len(next) - 1; i >= 0; i-- {
 		if next[i] < 0xff {
@@ -333,22 +333,22 @@ func successor(prefix []byte) []byte {
 	return nil
 }
 
-// Range calls fn for the elements starting at index from, until it returns false. If reverse is
-// set, it counts from the end.
-func (z *ZSet) Range(from int, reverse bool, fn func(ScoredMember) bool) error {
+// EachFromRank calls fn for the elements starting at index from, until it returns false. If reverse
+// is set, it counts from the end.
+func (z *ZSet) EachFromRank(from int, reverse bool, fn func(ScoredMember) bool) error {
 	count := walkCount{left: z.n}
-	err := z.Each(Start, End, reverse, func(e ScoredMember) bool {
+	err := z.EachBetween(Start, End, reverse, func(e ScoredMember) bool {
 		from--
 		return count.step(from >= 0 || fn(e))
 	})
-	return z.checkWalk(count, err)
+	return z.checkWalkCount(count, err)
 }
 
 // Rank returns the index of e, counted from the end if reverse is set. It scans all elements before
 // e.
 func (z *ZSet) Rank(e ScoredMember, reverse bool) (int, error) {
 	n := 0
-	err := z.Each(Start, Before(e.Score, e.Member), false, func(ScoredMember) bool { n++; return true })
+	err := z.EachBetween(Start, BoundBefore(e.Score, e.Member), false, func(ScoredMember) bool { n++; return true })
 	if reverse {
 		n = z.n - 1 - n
 	}
@@ -356,7 +356,7 @@ func (z *ZSet) Rank(e ScoredMember, reverse bool) (int, error) {
 }
 
 // All calls fn for each element, in order.
-func (z *ZSet) All(fn func(ScoredMember) bool) error { return z.Range(0, false, fn) }
+func (z *ZSet) All(fn func(ScoredMember) bool) error { return z.EachFromRank(0, false, fn) }
 
 // Scan calls fn for about count members, starting at cursor. It returns the next cursor, or 0 at
 // the end.
@@ -394,16 +394,16 @@ func (z *ZSet) repack() error {
 	}
 	for b := packed; len(b) > 0; {
 		var e ScoredMember
-		e, b = z.next(b)
+		e, b = z.decodeElement(b)
 		z.n++ // undo the decrement in Remove, since the element is kept
 		if err := z.Remove(e); err != nil {
 			return err
 		}
 	}
-	if err := z.beginPacked(); err != nil {
+	if err := z.switchToPacked(); err != nil {
 		return err
 	}
-	z.replace(0, 0, packed)
+	z.splicePacked(0, 0, packed)
 	return nil
 }
 

@@ -23,10 +23,10 @@ type API struct{ *Group }
 func (g *Group) API() API { return API{g} }
 
 var (
-	_ admin.Handler         = API{}
-	_ admin.RecoveryHandler = API{}
-	_ admin.ProofHandler    = API{}
-	_ admin.Auditor         = API{}
+	_ admin.Handler             = API{}
+	_ admin.RecoveryHandler     = API{}
+	_ admin.ReceiptDrillHandler = API{}
+	_ admin.Auditor             = API{}
 )
 
 // Status implements admin.Handler.
@@ -38,7 +38,7 @@ func (a API) Status(ctx context.Context, local bool) (admin.ClusterStatus, error
 func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
 	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathPromote, req, emit)
-		return admin.Value(end.Promote), err
+		return admin.ValueOrZero(end.Promote), err
 	}
 	if k := req.Sync; k != nil && (*k < 0 || *k > len(a.o.syncMembers())) {
 		return admin.PromoteResult{}, &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("sync %d: the sync set has %d members", *k, len(a.o.syncMembers()))}
@@ -48,7 +48,7 @@ func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(ad
 	}
 	opts := failover.PromoteOptions{Reason: req.Reason, AllowDataLoss: req.AllowDataLoss, Bootstrap: req.Bootstrap, K: req.Sync}
 	if a.ship.Shipping() {
-		return a.promoteShipped(ctx, req, opts, emit)
+		return a.promoteShippingStandby(ctx, req, opts, emit)
 	}
 	if req.IsPointInTime() {
 		return a.promotePointInTime(ctx, req, opts, emit)
@@ -85,7 +85,7 @@ func (a API) promoteOrPlan(ctx context.Context, plan bool, opts failover.Promote
 }
 
 func (a API) promote(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
+	if err := a.prePromote.run(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
 		return a.promoteResult(failover.Plan{}), err
 	}
 	return a.promoteApproved(ctx, opts, emit)
@@ -170,7 +170,7 @@ func (a API) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admi
 	}
 	if a.Runner.Role() == failover.RoleStandby {
 		e := &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf("node %s is not active, nothing was changed", a.o.Name)}
-		if active := a.OtherHolder(); active != "" {
+		if active := a.RemoteEpochHolder(); active != "" {
 			e.Code, e.Message = admin.CodeRefused, fmt.Sprintf("%s; epoch %d is held by %s", e.Message, a.Fence.Epoch(), active)
 		}
 		return e
@@ -180,16 +180,16 @@ func (a API) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admi
 
 // Switchover implements admin.Handler. A standby forwards the request to the active.
 func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if req.Cancel && a.OtherHolder() == "" {
+	if req.Cancel && a.RemoteEpochHolder() == "" {
 		return a.Schedule.Cancel()
 	}
 	if !a.Active() {
-		active := a.OtherHolder()
+		active := a.RemoteEpochHolder()
 		if active == "" {
 			return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot switch over: there is no active node; use replctl promote"}
 		}
 		end, err := a.forward(ctx, active, admin.PathSwitchover, req, emit)
-		return admin.Value(end.Promote), err
+		return admin.ValueOrZero(end.Promote), err
 	}
 	if req.Plan {
 		return a.Handover.Plan(req.To)
@@ -209,15 +209,15 @@ func (a API) Verify(ctx context.Context, req admin.VerifyRequest, emit func(admi
 	return a.verifier.Verify(ctx, req, emit)
 }
 
-// Diverged implements admin.Handler.
-func (a API) Diverged(context.Context) ([]admin.Diverged, error) {
+// DivergedSuffixes implements admin.Handler.
+func (a API) DivergedSuffixes(context.Context) ([]admin.DivergedSuffix, error) {
 	saved, err := wal.ListDiverged(a.o.FS, a.Path("diverged"))
 	if err != nil {
 		return nil, err
 	}
-	var all []admin.Diverged
+	var all []admin.DivergedSuffix
 	for _, d := range saved {
-		all = append(all, admin.Diverged{
+		all = append(all, admin.DivergedSuffix{
 			Node: a.o.Name, Name: a.o.FS.PathBase(d.Path), Path: d.Path, From: d.From, To: d.To, Records: d.Records, Bytes: d.Bytes,
 			Reason: d.Reason, Time: d.Time,
 		})
@@ -225,9 +225,9 @@ func (a API) Diverged(context.Context) ([]admin.Diverged, error) {
 	return all, nil
 }
 
-// Log implements admin.Handler.
-func (a API) Log(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
-	return a.Group.History.Frames(from, to)
+// LogFrames implements admin.Handler.
+func (a API) LogFrames(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
+	return a.Group.History.DescribeFrames(from, to)
 }
 
 // Ready implements admin.Handler.
@@ -289,9 +289,9 @@ func (a API) History(ctx context.Context, local bool) ([]admin.Epoch, error) {
 	return a.Group.History.Epochs(ctx, local)
 }
 
-// Receipt implements admin.ProofHandler.
+// Receipt implements admin.ReceiptDrillHandler.
 func (a API) Receipt(ctx context.Context, req admin.ReceiptRequest, _ func(admin.Event)) (admin.ReceiptResult, error) {
-	return a.Group.History.Check(ctx, req)
+	return a.Group.History.CheckReceipt(ctx, req)
 }
 
 // Salvage implements admin.Handler. A standby forwards the request to the active.
@@ -299,23 +299,23 @@ func (a API) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(ad
 	if a.Active() {
 		return a.Group.History.Salvage(ctx, req, emit)
 	}
-	active := a.OtherHolder()
+	active := a.RemoteEpochHolder()
 	if active == "" {
 		return admin.SalvageResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot salvage: there is no active node; see replctl status"}
 	}
 	req.Node = cmp.Or(req.Node, a.o.Name)
 	end, err := a.forward(ctx, active, admin.PathSalvage, req, emit)
-	return admin.Value(end.Salvage), err
+	return admin.ValueOrZero(end.Salvage), err
 }
 
 // Backup implements admin.Handler.
 func (a API) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
 	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathBackup, req, emit)
-		return admin.Value(end.Backup), err
+		return admin.ValueOrZero(end.Backup), err
 	}
 	if !a.o.Archive.Enabled() {
-		return admin.BackupResult{}, admin.Usage("node %s has no archive: set archive.url in its configuration", a.o.Name)
+		return admin.BackupResult{}, admin.UsageErrorf("node %s has no archive: set archive.url in its configuration", a.o.Name)
 	}
 	return a.Archiver.Backup(ctx, req, emit)
 }
@@ -324,7 +324,7 @@ func (a API) Backup(ctx context.Context, req admin.BackupRequest, emit func(admi
 func (a API) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admin.Event)) (admin.ReseedResult, error) {
 	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathReseed, req, emit)
-		return admin.Value(end.Reseed), err
+		return admin.ValueOrZero(end.Reseed), err
 	}
 	if a.ship != nil {
 		return admin.ReseedResult{Node: a.o.Name}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed: node %s is a log-shipping standby; to reseed it, stop it and empty its data directory", a.o.Name)}

@@ -18,7 +18,7 @@ import (
 type autoPromoter struct {
 	o         *Options
 	mayShrink func() bool // reports whether an epoch may start with a reduced sync set
-	hook      *prePromote
+	hook      *prePromoteHook
 	runner    *failover.Runner
 	voter     *election.Voter
 	log       *wal.Log
@@ -27,7 +27,7 @@ type autoPromoter struct {
 	knownLag         election.KnownLag // how far this node is behind the active
 	manualPromotions atomic.Int32      // number in progress; they block automatic promotion
 	lossAllowed      atomic.Bool       // max_loss allowed data loss in the current promotion
-	hookDecision     hookDecision      // owned by promote
+	hookDecision     hookApprovalCache // owned by promote
 
 	activeService atomic.Pointer[failover.Service] // from the most recent heartbeat of an active
 }
@@ -40,7 +40,7 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 	}
 	say := func(text string) { a.logger.Info("promotion", "progress", text) }
 	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: a.mayShrink()}
-	if err := a.runHook(ctx, m.Vacant, opts, say); err != nil {
+	if err := a.runPrePromoteHook(ctx, m.Vacant, opts, say); err != nil {
 		return err
 	}
 	_, err := tryPromote(ctx, a.runner, opts, say)
@@ -51,7 +51,7 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 	if !a.o.Failover.MaxLoss.isSet() {
 		return err
 	}
-	if old := a.voter.PausedActive(); old != "" {
+	if old := a.voter.ActiveInMaintenance(); old != "" {
 		return fmt.Errorf("%w; max_loss does not apply: node %s has been unreachable since before maintenance ended and may still be serving; stop it, then run replctl promote", err, old)
 	}
 	said, ok := a.checkMaxLoss(refused.Plan)
@@ -62,7 +62,7 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 	a.lossAllowed.Store(true)
 	defer a.lossAllowed.Store(false)
 	opts.Reason, opts.AllowDataLoss = m.Reason+"; max_loss consents: "+said, true
-	if err := a.runHook(ctx, m.Vacant, opts, say); err != nil {
+	if err := a.runPrePromoteHook(ctx, m.Vacant, opts, say); err != nil {
 		return err
 	}
 	_, err = tryPromote(ctx, a.runner, opts, say)
@@ -73,10 +73,10 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 // max_loss.
 func (a *autoPromoter) checkMaxLoss(p failover.Plan) (summary string, ok bool) {
 	m, now := a.o.Failover.MaxLoss, a.o.Clock()
-	if a.knownLag.Seen() == 0 {
+	if a.knownLag.ActiveEndLSN() == 0 {
 		return "the loss is unknown, because this node has received no heartbeat from the old active since it started", false
 	}
-	records, age := a.knownLag.Missing(p.Target.LSN, now)
+	records, age := a.knownLag.MissingRecords(p.Target.LSN, now)
 	perRecord := 0.0
 	if n := a.log.Durable().LSN - a.log.Start().LSN; n > 0 {
 		perRecord = float64(a.log.Bytes()) / float64(n)
@@ -87,8 +87,8 @@ func (a *autoPromoter) checkMaxLoss(p failover.Plan) (summary string, ok bool) {
 	return summary, ok
 }
 
-// hookDecision caches the approvals that pre_promote has given since the active was lost.
-type hookDecision struct {
+// hookApprovalCache caches the approvals that pre_promote has given since the active was lost.
+type hookApprovalCache struct {
 	// vacant is the time since which there has been no active. A new value resets the cache.
 	vacant failover.Mono
 	until  [2]failover.Mono // expiry of the approval without [0] and with [1] data loss
@@ -98,21 +98,22 @@ type hookDecision struct {
 // need for the other kind of approval is added to it.
 const hookDecisionTTL = failover.Mono(time.Minute)
 
-// runHook runs pre_promote for a promotion that the voters support. Votes are valid for only two
-// heartbeats, because the active may come back. If the hook takes longer, runHook returns an error
-// so that the election is repeated, and caches the approval so that the hook is not.
-func (a *autoPromoter) runHook(ctx context.Context, vacant failover.Mono, opts failover.PromoteOptions, progress func(string)) error {
+// runPrePromoteHook runs pre_promote for a promotion that the voters support. Votes are valid for
+// only two heartbeats, because the active may come back. If the hook takes longer,
+// runPrePromoteHook returns an error so that the election is repeated, and caches the approval so
+// that the hook is not.
+func (a *autoPromoter) runPrePromoteHook(ctx context.Context, vacant failover.Mono, opts failover.PromoteOptions, progress func(string)) error {
 	w, kind, began := &a.hookDecision, 0, a.o.Clock()
 	if opts.AllowDataLoss {
 		kind = 1
 	}
 	if w.vacant != vacant {
-		*w = hookDecision{vacant: vacant}
+		*w = hookApprovalCache{vacant: vacant}
 	}
 	if began < w.until[kind] {
 		return nil
 	}
-	if err := a.hook.ask(ctx, opts, progress); err != nil {
+	if err := a.hook.run(ctx, opts, progress); err != nil {
 		return err
 	}
 	now := a.o.Clock()

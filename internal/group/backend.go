@@ -57,7 +57,7 @@ func (b *Backend) View(now time.Time) (backend.View, error) {
 	}
 	st, err := b.State.Acquire()
 	if err != nil {
-		return nil, backend.Loading()
+		return nil, backend.LoadingError()
 	}
 	v, _ := b.views.Get().(*View)
 	if v == nil {
@@ -76,8 +76,8 @@ func (b *Backend) View(now time.Time) (backend.View, error) {
 func (b *Backend) checkReadable() error {
 	if b.Active() {
 		b.o.activity.Wake()
-		if b.Guard.Paused() && !b.Gossip.Confirm() {
-			return backend.MasterDown()
+		if b.Guard.Paused() && !b.Gossip.ConfirmStillActive() {
+			return backend.MasterDownError()
 		}
 		if !b.leases.mayRead(readWaitLeases * b.o.Failover.Lease) {
 			return b.leases.errNoLease()
@@ -85,7 +85,7 @@ func (b *Backend) checkReadable() error {
 		return nil
 	}
 	if !b.o.StandbyReads {
-		return backend.Errorf("MASTERDOWN", "This node is a standby that serves no reads (standby_reads is off). (epoch %d, active %s)", b.Fence.Epoch(), b.OtherHolder())
+		return backend.Errorf("MASTERDOWN", "This node is a standby that serves no reads (standby_reads is off). (epoch %d, active %s)", b.Fence.Epoch(), b.RemoteEpochHolder())
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, don
 // It waits for the lease as long as a write waits for its acks.
 func (b *Backend) ConfirmActive() bool {
 	b.o.activity.Wake()
-	return (!b.Guard.Paused() || b.Gossip.Confirm()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
+	return (!b.Guard.Paused() || b.Gossip.ConfirmStillActive()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
 }
 
 // TryConfirmActive implements backend.Backend.
@@ -125,7 +125,7 @@ func (g *Group) Unwatch(w *backend.Watcher) { g.Seq.Unwatch(w) }
 // WaitAcked implements backend.Backend.
 func (b *Backend) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int {
 	for {
-		changed := b.Commit.Wait()
+		changed := b.Commit.Changed()
 		if !b.historyContains(epoch, lsn) {
 			return 0
 		}
@@ -190,7 +190,7 @@ func (b *Backend) Status() backend.Status {
 		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.node.Identity.Incarnation, Version: b.o.Version,
 		Role: backend.RoleStandby, Mode: string(b.o.Mode), Epoch: st.Epoch(), Active: b.Holder(),
 		Durable: b.Log.Durable().LSN, Committed: b.Commit.LSN(), Applied: b.State.Applied().LSN, Sync: st.Sync(),
-		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.Bytes(), ExpiredKeys: b.expirer.Expired(), Phases: b.phases.List,
+		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.StateDiskBytes(), ExpiredKeys: b.expirer.ExpiredKeyCount(), Phases: b.phases.Stats,
 	}
 	if b.Active() {
 		s.Role = backend.RoleActive
@@ -248,7 +248,7 @@ func HostPort(addr string) (string, int) {
 func (b *Backend) Receipt(lsn wal.LSN) (wal.Position, error) { return b.History.Receipt(lsn) }
 
 // InHistory implements backend.ReceiptChecker.
-func (b *Backend) InHistory(p wal.Position) (backend.Verdict, string) {
+func (b *Backend) InHistory(p wal.Position) (backend.ReceiptVerdict, string) {
 	return b.History.InHistory(p)
 }
 
@@ -280,7 +280,7 @@ func (g *Group) KeyCounts() (map[int]int64, error) {
 	v := st.View(time.Now())
 	all := map[int]int64{}
 	for db := range kv.Databases {
-		v.Use(db)
+		v.SelectDB(db)
 		n, failed := v.Len()
 		if err = errors.Join(err, failed); n > 0 {
 			all[db] = n

@@ -13,7 +13,7 @@ import (
 func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit func(admin.Event)) (admin.CheckpointsResult, error) {
 	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathCheckpoints, req, emit)
-		return admin.Value(end.Checkpoints), err
+		return admin.ValueOrZero(end.Checkpoints), err
 	}
 	if req.Create {
 		if _, err := a.Store.Ring.Take(ctx); err != nil {

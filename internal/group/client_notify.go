@@ -15,12 +15,12 @@ type Server interface {
 	Expired(t *kv.Txn, row []byte)
 	// FieldsExpired reports that t removes expired fields of a hash.
 	FieldsExpired(t *kv.Txn, hash kv.ExpiringHash)
-	// Replaced reports that the whole state was replaced.
-	Replaced()
+	// StateReplaced reports that the whole state was replaced.
+	StateReplaced()
 	// Opened reports that this node now accepts writes.
 	Opened()
-	// Resigned reports that this node is no longer the active.
-	Resigned()
+	// SteppedDown reports that this node is no longer the active.
+	SteppedDown()
 	// DisconnectClients closes the client connections and returns their number.
 	DisconnectClients(reason string) int
 }
@@ -29,25 +29,25 @@ type Server interface {
 // been called.
 type clientNotifier struct{ server atomic.Pointer[Server] }
 
-// load returns the server, or nil if there is none yet.
-func (a *clientNotifier) load() Server {
+// currentServer returns the server, or nil if there is none yet.
+func (a *clientNotifier) currentServer() Server {
 	if s := a.server.Load(); s != nil {
 		return *s
 	}
 	return nil
 }
 
-// applied reports frames that have become visible to clients.
-func (a *clientNotifier) applied(frames []*wal.Frame) {
-	if s := a.load(); s != nil {
+// framesApplied reports frames that have become visible to clients.
+func (a *clientNotifier) framesApplied(frames []*wal.Frame) {
+	if s := a.currentServer(); s != nil {
 		s.Applied(frames)
 	}
 }
 
-// expire deletes a key if it has expired, and notifies the server.
-func (a *clientNotifier) expire(t *kv.Txn, row []byte) (bool, error) {
+// expireKey deletes a key if it has expired, and notifies the server.
+func (a *clientNotifier) expireKey(t *kv.Txn, row []byte) (bool, error) {
 	gone, err := t.DeleteExpired(row)
-	if s := a.load(); gone && s != nil {
+	if s := a.currentServer(); gone && s != nil {
 		s.Expired(t, row)
 	}
 	return gone, err
@@ -55,28 +55,28 @@ func (a *clientNotifier) expire(t *kv.Txn, row []byte) (bool, error) {
 
 // fieldsExpired reports that expired fields of a hash were removed.
 func (a *clientNotifier) fieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {
-	if s := a.load(); s != nil {
+	if s := a.currentServer(); s != nil {
 		s.FieldsExpired(t, hash)
 	}
 }
 
 // stateReplaced reports that the whole state was replaced.
 func (a *clientNotifier) stateReplaced() {
-	if s := a.load(); s != nil {
-		s.Replaced()
+	if s := a.currentServer(); s != nil {
+		s.StateReplaced()
 	}
 }
 
-// opened reports that this node now accepts writes.
-func (a *clientNotifier) opened() {
-	if s := a.load(); s != nil {
+// becameActive reports that this node now accepts writes.
+func (a *clientNotifier) becameActive() {
+	if s := a.currentServer(); s != nil {
 		s.Opened()
 	}
 }
 
 // steppedDown reports that this node is no longer the active.
 func (a *clientNotifier) steppedDown() {
-	if s := a.load(); s != nil {
-		s.Resigned()
+	if s := a.currentServer(); s != nil {
+		s.SteppedDown()
 	}
 }

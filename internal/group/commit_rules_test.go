@@ -22,7 +22,7 @@ func startCommitRule(t *testing.T, g *Group, durable wal.LSN) {
 	check(t, g.Fence.Grant(1, "a", ours))
 	rule := replicate.NewCommitRule("a", ours, 0, 1)
 	rule.Durable(durable)
-	if !g.Commit.Start(rule, 1, func() bool { return true }) {
+	if !g.Commit.InstallRule(rule, 1, func() bool { return true }) {
 		t.Fatal("not started")
 	}
 }
@@ -74,14 +74,14 @@ func TestNothingCommitsUnderANewerEpoch(t *testing.T) {
 func TestRewind(t *testing.T) {
 	t.Parallel()
 	g := openStoppedGroup(t, 1, nil)
-	g.Commit.Learned(10)
+	g.Commit.AdvanceFromActive(10)
 	if _, err := g.Store.Rewind(wal.Position{LSN: 4}); err != nil {
 		t.Fatal(err)
 	}
 	if at := g.Commit.LSN(); at != 4 {
 		t.Fatalf("committed %d after a rewind to 4", at)
 	}
-	g.Commit.Learned(6)
+	g.Commit.AdvanceFromActive(6)
 	if _, err := g.Store.Rewind(wal.Position{LSN: 8}); err != nil {
 		t.Fatal(err)
 	}

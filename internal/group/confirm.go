@@ -13,7 +13,7 @@ func (g *Group) confirmActive(ctx context.Context) error {
 	if !g.Active() || !g.Token.Shared() {
 		return nil
 	}
-	if g.majorityLease() && g.Voter.Renew(g.Lease) {
+	if g.leaseNeedsMajority() && g.Voter.RenewLease(g.Lease) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, tokenReadTimeout)

@@ -13,7 +13,7 @@ var _ backend.ContactReporter = (*Backend)(nil)
 // Contact implements backend.ContactReporter.
 func (b *Backend) Contact() backend.Contact {
 	if b.Active() {
-		left := time.Duration(b.Lease.Until() - b.o.Clock())
+		left := time.Duration(b.Lease.ExpiresAt() - b.o.Clock())
 		if left <= 0 {
 			left = b.Voter.UntilNextSilence()
 		}

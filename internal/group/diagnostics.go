@@ -41,7 +41,7 @@ func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) 
 func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) admin.Checkup, others *peers.Client, local bool) []admin.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout+peers.StatusTimeout)
 	defer cancel()
-	named := o.Others()
+	named := o.OtherNodes()
 	all := make([]admin.Checkup, 1, len(named)+1)
 	var wg sync.WaitGroup
 	wg.Go(func() { all[0] = own(ctx) })
@@ -80,13 +80,13 @@ func Diagnose(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *cloc
 	if o.DiagnoseHost != nil {
 		wg.Go(func() { c = o.DiagnoseHost(ctx) })
 	}
-	present := slices.DeleteFunc(mesh.Peers(), func(p replicate.PeerStatus) bool { return o.record().IsOut(p.Name) })
-	paths := make([]admin.PeerPath, len(present))
+	present := slices.DeleteFunc(mesh.Peers(), func(p replicate.PeerStatus) bool { return o.membershipRecord().IsOut(p.Name) })
+	paths := make([]admin.PeerLinkStats, len(present))
 	ahead := clock.Offsets()
 	for i, p := range present {
 		w := &paths[i]
 		wire := mesh.Wire(p.Name)
-		*w = admin.PeerPath{To: p.Name, Connected: p.Connected, RTTMillis: wire.RTT.Seconds() * 1000, Sent: wire.Sent, Resent: wire.Resent}
+		*w = admin.PeerLinkStats{To: p.Name, Connected: p.Connected, RTTMillis: wire.RTT.Seconds() * 1000, Sent: wire.Sent, Resent: wire.Resent}
 		if !p.Connected {
 			w.SessionError = p.LastError
 		}
@@ -98,7 +98,8 @@ func Diagnose(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *cloc
 		}
 	}
 	wg.Wait()
-	if o.record().Told() != nil { // the configuration files no longer define the membership
+	if o.membershipRecord().Told() != nil {
+		// The configuration files no longer define the membership.
 		maps.DeleteFunc(c.Settings, func(key, _ string) bool { return strings.HasPrefix(key, doctor.PeerSetting) || key == "sync.members" })
 	}
 	c.Node, c.Paths = o.Name, paths

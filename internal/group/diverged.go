@@ -26,17 +26,17 @@ const alarmDivergedNoSpace = "diverged-no-room"
 // onDiverged is called after a range of the log has been quarantined.
 func (a *divergedTracker) onDiverged(d wal.Diverged) {
 	a.alarms.Clear(alarmDivergedNoSpace)
-	a.advance(d)
+	a.recordHighestEnd(d)
 	a.logger.Warn("quarantined records that are not in the new history", "path", d.Path, "from", d.From, "to", d.To, "records", d.Records)
 	a.events.Record(events.Diverged, "diverged log records quarantined", slog.Uint64("from", uint64(d.From.LSN+1)), slog.Uint64("to", uint64(d.To.LSN)),
 		slog.Uint64("records", d.Records), slog.String("path", d.Path), slog.String("reason", d.Reason))
 }
 
-// advance records the highest end position of the quarantined ranges. After a restart, it is
-// recovered from diverged/. Without those files this node may look as if it had been restored from
-// an older copy, and its log is not trusted until it has followed an active.
-func (a *divergedTracker) advance(pieces ...wal.Diverged) {
-	end := admin.Value(a.end.Load())
+// recordHighestEnd records the highest end position of the quarantined ranges. After a restart, it
+// is recovered from diverged/. Without those files this node may look as if it had been restored
+// from an older copy, and its log is not trusted until it has followed an active.
+func (a *divergedTracker) recordHighestEnd(pieces ...wal.Diverged) {
+	end := admin.ValueOrZero(a.end.Load())
 	for _, d := range pieces {
 		if d.To.Ahead(end) {
 			end = d.To

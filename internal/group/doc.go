@@ -4,8 +4,8 @@
 //
 // Every promotion takes this path:
 //
-//	API.Promote (operator), electionAdapter.Execute (automatic), switchover.Target
-//	    │ prePromote.ask runs the pre_promote hook
+//	API.Promote (operator), electionAdapter.ExecuteAction (automatic), switchover.Target
+//	    │ prePromoteHook.run runs the pre_promote hook
 //	    ▼
 //	failover.Runner.Promote
 //	    │ calls the group through host
@@ -30,7 +30,7 @@
 //	writes.Sequencer.mu        held while writes are evaluated; the applier only tries it
 //	election.Lease.mu          held while the lease reads the commit rule
 //	replicate.Sender's locks   held while acks are passed to the commit rule
-//	writes.Commit.mu           Group.onCommitAdvanced runs under it and must not block
+//	writes.CommitTracker.mu           Group.onCommitAdvanced runs under it and must not block
 //	writes.replyQueue.mu, store.State.mu, follower.mu, servingEpoch.mu, and the locks of
 //	  package wal (see wal.Log)
 //

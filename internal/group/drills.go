@@ -8,8 +8,8 @@ import (
 	"repld/wal"
 )
 
-// Drill implements admin.ProofHandler. If the request names no node, the drill runs on this node if
-// it is a standby, and otherwise on the first connected standby.
+// Drill implements admin.ReceiptDrillHandler. If the request names no node, the drill runs on this
+// node if it is a standby, and otherwise on the first connected standby.
 func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.Event)) (admin.DrillResult, error) {
 	node := req.Node
 	if node == "" && a.Active() {
@@ -24,12 +24,13 @@ func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.
 	}
 	if node != "" && node != a.o.Name {
 		end, err := a.forward(ctx, node, admin.PathDrill, admin.DrillRequest{Node: node}, emit)
-		return admin.Value(end.Drill), err
+		return admin.ValueOrZero(end.Drill), err
 	}
 	return a.Drills.Drill(ctx, false, func(line string) { emit(admin.Event{Message: line}) })
 }
 
-// Served returns this node's epoch, its number of keys, and the replay time of its last promotion.
-func (g *Group) Served() (epoch wal.Epoch, keys int64, replay time.Duration) {
+// PromotionStats returns this node's epoch, its number of keys, and the replay time of its last
+// promotion.
+func (g *Group) PromotionStats() (epoch wal.Epoch, keys int64, replay time.Duration) {
 	return g.Fence.Epoch(), g.NodeStatus().Keys, time.Duration(g.replayDuration.Load())
 }

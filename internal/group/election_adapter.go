@@ -30,27 +30,27 @@ func (g *Group) initFailover(mesh *replicate.Mesh) error {
 		return err
 	}
 	g.Lease = election.NewLease(failover.LeaseOptions{
-		Voters: o.PeerNames(), Majority: g.majorityLease(), Length: failover.Mono(f.Lease), Margin: election.LeaseMargin(f.Lease),
+		Voters: o.PeerNames(), Majority: g.leaseNeedsMajority(), Length: failover.Mono(f.Lease), Margin: election.LeaseMargin(f.Lease),
 	}, clock, func() election.LeaseSettings {
-		return election.LeaseSettings{Majority: g.majorityLease(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.quorum.excludedVoters(), Sets: g.syncSets()}
+		return election.LeaseSettings{Majority: g.leaseNeedsMajority(), Voters: g.Members.Get().Voting(o.PeerNames()), Away: g.quorum.excludedVoters(), Sets: g.syncSets()}
 	})
 	b := &electionAdapter{Group: g}
-	voter := o.Voter(mesh, b, g.logger)
-	voter.Clocks, voter.Candidate, voter.Foreign = g.clocks, b, g.node.Origin.Foreign
+	voter := o.VoterOptions(mesh, b, g.logger)
+	voter.Clocks, voter.Candidate, voter.Foreign = g.clocks, b, g.node.Origin.IsForeignHeartbeat
 	v, err := election.New(voter)
 	if err != nil {
 		return err
 	}
 	g.Voter = v
 	g.Roster.EnableQuiescing(o.activity, v.LastAlive)
-	g.prePromote = &prePromote{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
-	g.autoPromoter = &autoPromoter{o: o, mayShrink: g.mayShrink, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
-	g.leases = &leasePolicy{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, majorityLease: g.majorityLease, lossAllowed: &g.autoPromoter.lossAllowed, logger: g.logger}
-	g.membership = g.newChanges()
+	g.prePromote = &prePromoteHook{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
+	g.autoPromoter = &autoPromoter{o: o, mayShrink: g.mayShrinkSyncSet, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
+	g.leases = &leasePolicy{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, majorityLease: g.leaseNeedsMajority, lossAllowed: &g.autoPromoter.lossAllowed, logger: g.logger}
+	g.membership = g.newMembershipManager()
 	g.settingsWriter = &settingsWriter{
 		o: o, members: g.Members, lease: g.Lease, voter: v, maintenance: g.Maintenance, fence: g.Fence, active: g.Active, propagation: g.membership.Propagation, alarms: g.Alarms,
 	}
-	g.Runner.Subscribe(func(failover.RoleChange) { v.Kick() })
+	g.Runner.Subscribe(func(failover.RoleChange) { v.SendHeartbeatsNow() })
 	return nil
 }
 
@@ -58,13 +58,13 @@ func (g *Group) initFailover(mesh *replicate.Mesh) error {
 func (g *Group) maintenanceChanged(on bool) {
 	// In maintenance, the operator ensures that no other node serves.
 	g.settingsWriter.retireFormerVoters(on)
-	g.Lease.Refresh()
-	g.Voter.Kick()
+	g.Lease.ReloadSettings()
+	g.Voter.SendHeartbeatsNow()
 }
 
-// majorityLease reports whether the lease needs a majority of the voters, which it does whenever
-// they may elect a new active.
-func (g *Group) majorityLease() bool {
+// leaseNeedsMajority reports whether the lease needs a majority of the voters, which it does
+// whenever they may elect a new active.
+func (g *Group) leaseNeedsMajority() bool {
 	return g.o.autoFailover() && !g.Maintenance.Get().On
 }
 
@@ -86,19 +86,21 @@ func (b *electionAdapter) CurrentEpoch() (wal.Epoch, string) {
 }
 
 // OnSuspected implements election.Node.
-func (b *electionAdapter) OnSuspected(peer string, proof bool) { LeaderGone(b.Raft)(peer, proof) }
+func (b *electionAdapter) OnSuspected(peer string, proof bool) {
+	RaftFailureNotifier(b.Raft)(peer, proof)
+}
 
 // HasLease implements election.Candidate.
 func (b *electionAdapter) HasLease() bool { return b.leases.healthy() }
 
 // CanQuiesce implements election.Candidate.
-func (b *electionAdapter) CanQuiesce() bool { return b.Gossip.stable() }
+func (b *electionAdapter) CanQuiesce() bool { return b.Gossip.peersAgreeOnEpoch() }
 
 // Self implements election.Node.
-func (b *electionAdapter) Self() failover.Self { return b.self() }
+func (b *electionAdapter) Self() failover.Self { return b.heartbeatState() }
 
-// self returns the state that this node reports in each heartbeat.
-func (g *Group) self() failover.Self {
+// heartbeatState returns the state that this node reports in each heartbeat.
+func (g *Group) heartbeatState() failover.Self {
 	st := g.Fence.State()
 	role := g.Runner.Role()
 	if g.stopping.Load() {
@@ -108,11 +110,11 @@ func (g *Group) self() failover.Self {
 	return failover.Self{
 		Beat: failover.Beat{
 			Node: g.o.Name, Inc: g.node.Identity.Incarnation, Role: role, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, g.Commit.LSN()),
-			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Since() != nil, Unfit: cmp.Or(admin.Value(g.blockers.hookProblem.Load()), g.State.MissingReason()),
+			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Info() != nil, Unfit: cmp.Or(admin.ValueOrZero(g.blockers.hookProblem.Load()), g.State.MissingReason()),
 			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Failure(), Full: g.Seq.DiskFull(), Paused: g.Maintenance.Get(), Linked: peers.ConnectedPeers(g.Peers.Mesh), Members: g.Members.Get(),
 			Service: g.o.Service(), Limited: st.Holder() != g.o.Name && g.lacksActiveService(),
 		},
-		Seen: g.autoPromoter.knownLag.Seen(),
+		Seen: g.autoPromoter.knownLag.ActiveEndLSN(),
 		Away: g.quorum.excludedVoters(),
 	}
 }
@@ -139,7 +141,7 @@ func (g *electionAdapter) OnAck(peer string, a heartbeat.Ack, sent failover.Mono
 		g.observeEpoch("", peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
 	}
 	if a.Supports {
-		g.Lease.Acked(peer, a, sent)
+		g.Lease.RecordAck(peer, a, sent)
 		g.settingsWriter.retireFormerVoters(g.Lease.Live())
 		g.settingsWriter.finalizeClusterID()
 	}
@@ -148,7 +150,7 @@ func (g *electionAdapter) OnAck(peer string, a heartbeat.Ack, sent failover.Mono
 // syncSets returns the recorded sync set and, during a change, the pending one. It returns nil
 // while this node has no commit rule.
 func (g *Group) syncSets() (sets []wal.SyncSet) {
-	g.Commit.Inspect(func(r *replicate.CommitRule) {
+	g.Commit.InspectRule(func(r *replicate.CommitRule) {
 		current, pending := r.Rule()
 		sets = append(sets, current)
 		if pending != nil {
@@ -158,8 +160,9 @@ func (g *Group) syncSets() (sets []wal.SyncSet) {
 	return sets
 }
 
-// Traffic implements election.Candidate. Traffic on the log stream shows that the active is alive.
-func (g *electionAdapter) Traffic() (node string, epoch wal.Epoch, heard bool) {
+// StreamActivity implements election.Candidate. Traffic on the log stream shows that the active is
+// alive.
+func (g *electionAdapter) StreamActivity() (node string, epoch wal.Epoch, heard bool) {
 	r := g.Receiver.Status()
 	if !r.Running || !r.Heard.After(g.trafficSeen) {
 		return "", 0, false
@@ -168,19 +171,19 @@ func (g *electionAdapter) Traffic() (node string, epoch wal.Epoch, heard bool) {
 	return g.Follower.Target(), r.Epoch, true
 }
 
-// Execute implements election.Candidate.
-func (g *electionAdapter) Execute(ctx context.Context, m failover.DetectorAction, v *election.Voter) {
+// ExecuteAction implements election.Candidate.
+func (g *electionAdapter) ExecuteAction(ctx context.Context, m failover.DetectorAction, v *election.Voter) {
 	switch m := m.(type) {
 	case failover.AskVotes:
-		v.Poll(m)
+		v.RequestVotes(m)
 	case failover.Promote:
 		v.Go(func() {
 			err := g.autoPromoter.promote(ctx, m)
 			if err != nil {
 				g.logger.Warn("automatic promotion failed", "error", err)
 			}
-			v.Post(failover.SelfChanged{Self: g.self()})
-			v.Post(failover.TriedPromotion{Err: err})
+			v.PostEvent(failover.SelfChanged{Self: g.heartbeatState()})
+			v.PostEvent(failover.TriedPromotion{Err: err})
 		})
 	case failover.GiveUp:
 		v.Go(func() {
@@ -194,14 +197,14 @@ func (g *electionAdapter) Execute(ctx context.Context, m failover.DetectorAction
 			if err != nil {
 				g.logger.Warn("automatic switchover failed", "to", m.Node, "error", err)
 			}
-			v.Post(failover.SelfChanged{Self: g.self()})
-			v.Post(failover.TriedHandOver{Err: err})
+			v.PostEvent(failover.SelfChanged{Self: g.heartbeatState()})
+			v.PostEvent(failover.TriedHandOver{Err: err})
 		})
 	}
 }
 
-// mayShrink reports whether an epoch may start with a smaller sync set than configured.
-func (g *Group) mayShrink() bool { return g.o.shrinks("") && g.Token.Shared() }
+// mayShrinkSyncSet reports whether an epoch may start with a smaller sync set than configured.
+func (g *Group) mayShrinkSyncSet() bool { return g.o.usesShrinkPolicy("") && g.Token.Shared() }
 
 // SwitchoverOnShutdown moves the active role to a standby before this node stops (SIGTERM in
 // automatic mode). A failure is only logged, because the other nodes then hold an election.

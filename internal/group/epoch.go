@@ -23,9 +23,9 @@ func (g *Group) onStaleEpoch(e wal.Epoch, holder string) {
 	go g.observeEpoch("", peers.NodeState{Epoch: e, Holder: holder})
 }
 
-// onRollback stops an active that has lost records of its own epoch, as after a VM rollback. Its
+// onVMRollback stops an active that has lost records of its own epoch, as after a VM rollback. Its
 // newer writes may extend past the lost records, so the node also ceases to be a data voter (R11).
-func (g *Group) onRollback(why error) { g.node.Fail(errors.Join(why, g.SetVoter(false))) }
+func (g *Group) onVMRollback(why error) { g.node.Fail(errors.Join(why, g.SetDataVoter(false))) }
 
 // StreamEnded handles the error that ended a log stream. The error may carry a newer epoch.
 func (g *Group) StreamEnded(err error) {
@@ -70,7 +70,7 @@ func (g *Group) observeEpoch(from string, s peers.NodeState) {
 		if rival == from && s.Holder != from {
 			g.conceded.Store(&peers.NodeState{Epoch: s.Epoch, Holder: rival})
 		}
-		if g.hasConceded(s.Epoch, rival) && g.Runner.Role() == failover.RoleStandby {
+		if g.rivalConcededEpoch(s.Epoch, rival) && g.Runner.Role() == failover.RoleStandby {
 			g.Follower.follow(s.Holder)
 		} else if g.Active() && from != "" {
 			g.Alarms.Raise(conflict, fmt.Sprintf("%s recognizes %s as the active of epoch %d, which this node holds; if this persists, run replctl demote and replctl promote on this node to start a new epoch", from, s.Holder, s.Epoch))
@@ -82,10 +82,10 @@ func (g *Group) observeEpoch(from string, s peers.NodeState) {
 	}
 }
 
-// hasConceded reports whether rival, to which this node granted epoch e, will never write in e.
-// That is so if rival is this node, whose role decides the matter, or if rival has reported that it
-// recognizes another holder of e.
-func (g *Group) hasConceded(e wal.Epoch, rival string) bool {
+// rivalConcededEpoch reports whether rival, to which this node granted epoch e, will never write in
+// e. That is so if rival is this node, whose role decides the matter, or if rival has reported that
+// it recognizes another holder of e.
+func (g *Group) rivalConcededEpoch(e wal.Epoch, rival string) bool {
 	s := g.conceded.Load()
 	return rival == g.o.Name || s != nil && s.Epoch == e && s.Holder == rival
 }
@@ -94,7 +94,7 @@ func (g *Group) hasConceded(e wal.Epoch, rival string) bool {
 // notified (R3). After it returns, this node commits and acknowledges nothing from an older epoch.
 func (g *Group) onEpochAdvanced(e wal.Epoch, holder string) {
 	g.Follower.follow("") // end the old epoch's stream; the runner picks the next source
-	g.Alarms.ClearAll(alarmConflict)
+	g.Alarms.ClearPrefix(alarmConflict)
 	if holder == g.o.Name && g.writer.Load() == nil {
 		// This is a candidate's own grant. A node that is writing sees such a grant only after a VM
 		// rollback that included its memory.
@@ -102,8 +102,8 @@ func (g *Group) onEpochAdvanced(e wal.Epoch, holder string) {
 	}
 	g.serving.set(0)
 	g.Gate.close() // must happen before Stop wakes the callers that wait for acks
-	g.Commit.Stop()
-	g.RejectWrites(backend.ReadOnly(e, g.OtherHolder()))
+	g.Commit.RemoveRule()
+	g.RejectWrites(backend.ReadOnlyError(e, g.RemoteEpochHolder()))
 	g.Sender.DropAll(fmt.Sprintf("epoch %d is held by %s", e, holder))
 	g.Runner.HigherEpoch(e, holder)
 }
@@ -115,10 +115,11 @@ func (g *Group) RejectWrites(refusal error) {
 	g.Seq.Stop(refusal)
 }
 
-// mayServe returns an error if this node may not serve a log stream now. A standby that has granted
-// the epoch connects immediately, before the other fence replies arrive. mayServe lets it wait
-// briefly, because the epoch needs its ack to start and a refusal would cost another round trip.
-func (g *Group) mayServe(p replicate.StreamPurpose) error {
+// checkCanServeStream returns an error if this node may not serve a log stream now. A standby that
+// has granted the epoch connects immediately, before the other fence replies arrive.
+// checkCanServeStream lets it wait briefly, because the epoch needs its ack to start and a refusal
+// would cost another round trip.
+func (g *Group) checkCanServeStream(p replicate.StreamPurpose) error {
 	if p == replicate.Follow && g.Runner.Role() == failover.RoleCandidate && g.Holder() == g.o.Name {
 		g.serving.await(g.Fence.Epoch(), servingWait)
 	}
@@ -174,9 +175,9 @@ func (s *servingEpoch) await(e wal.Epoch, limit time.Duration) {
 	}
 }
 
-// SetVoter persists whether this node is a data voter, that is, whether its log counts in commits
-// and promotions (R11). Becoming one also clears the marker left by a damaged log tail.
-func (g *Group) SetVoter(v bool) error {
+// SetDataVoter persists whether this node is a data voter, that is, whether its log counts in
+// commits and promotions (R11). Becoming one also clears the marker left by a damaged log tail.
+func (g *Group) SetDataVoter(v bool) error {
 	if v {
 		if err := g.Log.SettleDoubt(); err != nil {
 			return err
@@ -212,10 +213,10 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	if err != nil {
 		newest = time.Time{} // the log has no frame yet
 	}
-	g.expirer.Begin(newest)
+	g.expirer.BeginEpoch(newest)
 	w, err := g.Log.NewWriter(wal.WriterOptions{
 		Now:   clocks.NewFrameClock(newest, g.Voter.Clocks.Now).Now,
-		Epoch: start.Epoch, Codec: g.o.Codec, Committed: g.Commit.LSN, OnDurable: g.onDurable, OnFrame: g.phases.Frame, QueueBytes: g.o.QueueBytes, Pace: framePace, Gather: groupCommitDelay,
+		Epoch: start.Epoch, Codec: g.o.Codec, Committed: g.Commit.LSN, OnDurable: g.onDurable, OnFrame: g.phases.ObserveFrame, QueueBytes: g.o.QueueBytes, Pace: framePace, Gather: groupCommitDelay,
 		OnError: func(err error) { g.Runner.Failed(fmt.Errorf("log: %w", err)) },
 	})
 	if err != nil {
@@ -225,14 +226,14 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	rule := replicate.NewCommitRule(g.o.Name, start.Sync, g.Commit.LSN(), end.LSN+1)
 	rule.Durable(g.Log.Durable().LSN)
 	ours := func() bool { return g.Fence.Epoch() == start.Epoch && g.Holder() == g.o.Name }
-	if !g.Commit.Start(rule, start.Epoch, ours) {
+	if !g.Commit.InstallRule(rule, start.Epoch, ours) {
 		return 0, fmt.Errorf("epoch %d: %w: epoch %d is held by %s", start.Epoch, failover.ErrFenced, g.Fence.Epoch(), g.Holder())
 	}
 	if end == (wal.Position{}) {
 		// This is the first epoch of a blank log. Become a data voter before writing the record, or
 		// a crash in between would leave a log that no promotion counts. This is safe because a
 		// blank log never counts (R11).
-		if err := g.SetVoter(true); err != nil {
+		if err := g.SetDataVoter(true); err != nil {
 			return 0, err
 		}
 	}
@@ -240,12 +241,12 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	if err != nil {
 		return 0, err
 	}
-	if err := g.settingsWriter.begin(start.Epoch); err != nil {
+	if err := g.settingsWriter.beginEpoch(start.Epoch); err != nil {
 		return 0, err
 	}
-	g.Lease.Begin(start.Epoch, start.Sync)
+	g.Lease.BeginEpoch(start.Epoch, start.Sync)
 	g.serving.set(start.Epoch)
-	g.Voter.Kick()
+	g.Voter.SendHeartbeatsNow()
 	g.Sender.SetSync(start.Sync)
 	// The nodes that granted the epoch may follow now.
 	go g.Gossip.ExchangeEpochs(ctx, peers.SurveyTimeout, nil)
@@ -256,15 +257,15 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	}
 	last := lsn + wal.LSN(len(carried))
 	for {
-		changed := g.Commit.Wait()
+		changed := g.Commit.Changed()
 		if g.Commit.LSN() >= last && ours() {
 			if final {
-				if err := g.node.Origin.Finalize(); err != nil {
+				if err := g.node.Origin.FinalizeClusterID(); err != nil {
 					return 0, err
 				}
 			}
 			// This log now defines the history, even if it was in doubt.
-			return lsn, g.SetVoter(true)
+			return lsn, g.SetDataVoter(true)
 		}
 		select {
 		case <-changed:
@@ -277,7 +278,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 // stopWriter closes the log writer, if there is one.
 func (g *Group) stopWriter() error {
 	g.serving.set(0)
-	g.Commit.Stop()
+	g.Commit.RemoveRule()
 	g.phases.DropInflight()
 	w := g.writer.Swap(nil)
 	if w == nil {

@@ -80,8 +80,8 @@ func (f *follower) restart() {
 	f.kick()
 }
 
-// Hold suspends or resumes replication. Suspending cancels the running stream.
-func (f *follower) Hold(on bool) {
+// SetSuspended suspends or resumes replication. Suspending cancels the running stream.
+func (f *follower) SetSuspended(on bool) {
 	f.mu.Lock()
 	changed := f.mu.held != on
 	f.mu.held = on

@@ -44,8 +44,8 @@ func (g *gossip) onPeerConnected() {
 	}
 }
 
-// exchange records a peer's epoch and returns this node's.
-func (g *gossip) exchange(_ context.Context, theirs peers.NodeState) (peers.NodeState, error) {
+// handleEpochExchange records a peer's epoch and returns this node's.
+func (g *gossip) handleEpochExchange(_ context.Context, theirs peers.NodeState) (peers.NodeState, error) {
 	g.observe("", theirs)
 	if theirs.Holder == g.follower.Target() && !g.receiver.Status().Running {
 		g.follower.kick() // it may be ready to serve now
@@ -65,7 +65,7 @@ func (g *gossip) run(ctx context.Context) error {
 	for n := 0; ; n++ {
 		select {
 		case <-t.C:
-			if n%stableGossipTicks == 0 || !g.stable() {
+			if n%stableGossipTicks == 0 || !g.peersAgreeOnEpoch() {
 				g.ExchangeEpochs(ctx, g.o.Gossip*5, nil)
 			}
 			g.resumeFollowing()
@@ -80,12 +80,12 @@ func (g *gossip) run(ctx context.Context) error {
 // stableGossipTicks is the number of ticks per exchange while the group is stable.
 const stableGossipTicks = 10
 
-// stable reports whether the log is streaming and heartbeats show that all peers are in this node's
-// epoch, so that an exchange would add nothing.
-func (g *gossip) stable() bool {
+// peersAgreeOnEpoch reports whether the log is streaming and heartbeats show that all peers are in
+// this node's epoch, so that an exchange would add nothing.
+func (g *gossip) peersAgreeOnEpoch() bool {
 	own := g.epochState()
 	for _, peer := range g.o.PeerNames() {
-		if b, _ := g.voter.Last(peer); g.voter.Suspected(peer) || b.Epoch != own.Epoch || b.Holder != own.Holder || b.Sync.Version != own.Sync.Version {
+		if b, _ := g.voter.LastHeartbeat(peer); g.voter.Suspected(peer) || b.Epoch != own.Epoch || b.Holder != own.Holder || b.Sync.Version != own.Sync.Version {
 			return false
 		}
 	}
@@ -138,11 +138,11 @@ func (g *gossip) ExchangeEpochs(ctx context.Context, limit time.Duration, enough
 // confirmTimeout limits how long a node waits for unresponsive peers after a process pause.
 const confirmTimeout = 500 * time.Millisecond
 
-// Confirm reports whether this node is still the active. After a process pause, it first checks
-// with the peers. Peers that do not reply within confirmTimeout are skipped: with k ≥ 1 an isolated
-// node gets no acks anyway, and with k = 0 there is no other node to ask. Once a majority has
-// replied, Confirm does not wait for peers that are already suspected; see EnoughReplies.
-func (g *gossip) Confirm() bool {
+// ConfirmStillActive reports whether this node is still the active. After a process pause, it first
+// checks with the peers. Peers that do not reply within confirmTimeout are skipped: with k ≥ 1 an
+// isolated node gets no acks anyway, and with k = 0 there is no other node to ask. Once a majority
+// has replied, Confirm does not wait for peers that are already suspected; see EnoughReplies.
+func (g *gossip) ConfirmStillActive() bool {
 	g.confirming.Lock()
 	defer g.confirming.Unlock()
 	if !g.guard.Paused() {
@@ -174,5 +174,5 @@ func (g *gossip) EnoughReplies(answered []string) bool {
 			return false
 		}
 	}
-	return 2*(len(answered)+1) > len(g.o.Others())+1
+	return 2*(len(answered)+1) > len(g.o.OtherNodes())+1
 }

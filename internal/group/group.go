@@ -38,7 +38,7 @@ import (
 // Backend to client sessions, and API to operators.
 type Group struct {
 	o       *Options
-	node    Node
+	node    NodeDeps
 	dir     string
 	started time.Time
 
@@ -47,13 +47,13 @@ type Group struct {
 	Alarms     *alarms.Registry
 	events     *events.Log
 	hooks      *hooks.Runner
-	prePromote *prePromote
+	prePromote *prePromoteHook
 
 	// Storage.
 	Store           *store.Store
 	Log             *wal.Log // Log and State are owned by Store
 	State           *store.State
-	Hold            *hold
+	Hold            *applyHold
 	divergedTracker *divergedTracker
 	Scrub           *repair.Scrubber
 	Repairs         *repair.Counter
@@ -62,7 +62,7 @@ type Group struct {
 	Gate     *writeGate
 	Seq      *writes.Sequencer
 	writer   atomic.Pointer[wal.Writer] // set while this node writes in its own epoch
-	Commit   *writes.Commit
+	Commit   *writes.CommitTracker
 	phases   *writes.Phases
 	notifier clientNotifier
 	expirer  *expiry.Expirer
@@ -81,10 +81,10 @@ type Group struct {
 	// The epoch and the role.
 	Fence    *failover.Fence
 	Token    failover.Store
-	ownToken *origin.Token // Token, with a check of its owner
+	ownToken *origin.GuardedTokenStore // Token, with a check of its owner
 	closeTok func() error
 	Raft     *raftstore.Store // the token store, when it is raft
-	quorum   quorum
+	quorum   quorumChecker
 	Runner   *failover.Runner
 	Gossip   *gossip
 	// An epoch granted here, and the holder that has since conceded it.
@@ -122,14 +122,15 @@ type Group struct {
 	Drills   *drill.Runner
 }
 
-// nodes returns all data nodes, this one first. It includes nodes whose data role is unverified.
-func (g *Group) nodes() []string {
-	data, _ := g.o.Others().Roles()
+// dataNodes returns all data nodes, this one first. It includes nodes whose data role is
+// unverified.
+func (g *Group) dataNodes() []string {
+	data, _ := g.o.OtherNodes().Roles()
 	return append([]string{g.o.Name}, data...)
 }
 
-// nextSync returns the configured sync set, with which this node starts an epoch.
-func (g *Group) nextSync() wal.SyncSet {
+// nextEpochSyncSet returns the configured sync set, with which this node starts an epoch.
+func (g *Group) nextEpochSyncSet() wal.SyncSet {
 	members := g.o.syncMembers()
 	k := g.o.Sync.K
 	if g.Members.Get().Told() != nil { // an operator may have removed standbys
@@ -147,12 +148,12 @@ func (g *Group) Holder() string { return g.Fence.Holder() }
 // onCommitAdvanced is called, with the commit lock held, whenever the committed LSN advances. It
 // wakes the applier and notifies the standbys.
 func (g *Group) onCommitAdvanced() {
-	g.phases.Committed(g.Commit.LSN())
+	g.phases.ObserveCommitted(g.Commit.LSN())
 	g.Store.Applier.Kick()
 	if g.serving.epoch() != 0 {
 		g.Sender.CommittedChanged()
 	}
-	g.Seq.Progress(g.Commit.LSN())
+	g.Seq.SetCommitted(g.Commit.LSN())
 }
 
 // onApplied is called by the applier after each batch. It replies to the clients whose writes are
@@ -160,21 +161,21 @@ func (g *Group) onCommitAdvanced() {
 // active.
 func (g *Group) onApplied(at wal.Position, frames []*wal.Frame) {
 	if g.Active() && g.Guard.Paused() {
-		g.Gossip.Confirm()
+		g.Gossip.ConfirmStillActive()
 	}
-	g.notifier.applied(frames)
-	g.phases.Applied(at.LSN)
-	g.Seq.Finish(at.LSN)
+	g.notifier.framesApplied(frames)
+	g.phases.ObserveApplied(at.LSN)
+	g.Seq.ReplyUpTo(at.LSN)
 }
 
 // onDurable is called by the log writer when the log is synced up to p.
 func (g *Group) onDurable(p wal.Position) {
-	g.Commit.Update(func(r *replicate.CommitRule) { r.Durable(p.LSN) })
+	g.Commit.UpdateRule(func(r *replicate.CommitRule) { r.Durable(p.LSN) })
 }
 
 func (g *Group) onStandbyAck(standby string, a replicate.Ack) {
 	if a.Counts {
-		g.Commit.Update(func(r *replicate.CommitRule) { r.Acked(standby, a.Durable, a.Sync) })
+		g.Commit.UpdateRule(func(r *replicate.CommitRule) { r.Acked(standby, a.Durable, a.Sync) })
 	}
 }
 
@@ -182,12 +183,12 @@ func (g *Group) onAckRetracted(standby string, r replicate.AckRetraction) {
 	g.logger.Warn("standby lost records that it had acked", "standby", standby, "had", r.Had, "has", r.Has, "reason", r.Reason)
 	g.events.Record(events.Repair, "standby lost records that it had acked", slog.String("standby", standby), slog.Uint64("had", uint64(r.Had)),
 		slog.Uint64("has", uint64(r.Has)), slog.String("reason", r.Reason))
-	g.Commit.Update(func(c *replicate.CommitRule) { c.Forget(standby) })
+	g.Commit.UpdateRule(func(c *replicate.CommitRule) { c.Forget(standby) })
 }
 
-// operations returns a counter of client activity: committed records plus commands executed on this
-// node.
-func (g *Group) operations() uint64 {
+// operationCount returns a counter of client activity: committed records plus commands executed on
+// this node.
+func (g *Group) operationCount() uint64 {
 	n := uint64(g.Commit.LSN())
 	_, commands := g.node.Load()
 	return n + commands

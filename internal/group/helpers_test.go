@@ -38,16 +38,16 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
 	members, err := election.OpenMembers(o.FS, o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), o.Name, id.Incarnation, o.Logger, fail)
 	check(t, err)
 	listen := func() (net.Listener, error) { return memnet.Listen(memnet.Addr{Kind: "tcp"}), nil }
-	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.Bytes(), Peers: o.MeshPeers(), Listen: listen, Logger: o.Logger})
+	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.IncarnationBytes(), Peers: o.MeshPeers(), Listen: listen, Logger: o.Logger})
 	check(t, err)
 	o.SetMembers(members)
-	g, err := Open(&o, Node{Logger: o.Logger, Origin: o.NewGuard(), NewImporter: func(*Group) Importer { return noImport{} },
+	g, err := Open(&o, NodeDeps{Logger: o.Logger, Origin: o.NewGuard(), NewImporter: func(*Group) Importer { return noImport{} },
 		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
 		Load: func() (int, uint64) { return 0, 0 }, CertificateExpiry: func() time.Time { return time.Time{} },
 	})
 	check(t, err)
 	t.Cleanup(func() {
-		g.Disconnect()
+		g.CloseIdlePeerConns()
 		check(t, errors.Join(g.Sender.Close(), mesh.Close(), g.Close()))
 	})
 	return g
@@ -56,11 +56,11 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
 // noImport is the Importer of a group into which nothing is imported.
 type noImport struct{}
 
-func (noImport) Run(context.Context) error          { return nil }
-func (noImport) Opened()                            {}
-func (noImport) ExpirySuspended() bool              { return false }
-func (noImport) Loading() bool                      { return false }
-func (noImport) Partial(*kv.ReadView) (bool, error) { return false, nil }
+func (noImport) Run(context.Context) error                   { return nil }
+func (noImport) OnPromoted()                                 {}
+func (noImport) ExpirySuspended() bool                       { return false }
+func (noImport) Loading() bool                               { return false }
+func (noImport) HasPartialImport(*kv.ReadView) (bool, error) { return false, nil }
 
 func check(t *testing.T, err error) {
 	t.Helper()

@@ -19,10 +19,10 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// hold freezes a standby's state at an operator's request. The standby still receives, syncs and
-// acknowledges the log, but applies nothing. The hold is stored in a file, so that a crash cannot
-// destroy the last good state while the operator decides how to recover from a mistake.
-type hold struct {
+// applyHold freezes a standby's state at an operator's request. The standby still receives, syncs
+// and acknowledges the log, but applies nothing. The hold is stored in a file, so that a crash
+// cannot destroy the last good state while the operator decides how to recover from a mistake.
+type applyHold struct {
 	node   string
 	fs     vfs.FS
 	dir    string // group directory
@@ -36,7 +36,7 @@ type hold struct {
 	// write serializes changes of the file. Readers, such as heartbeats, do not take it and so
 	// never wait for the disk.
 	write sync.Mutex
-	since atomic.Pointer[admin.Hold] // nil while not held
+	since atomic.Pointer[admin.ReplayHold] // nil while not held
 }
 
 // Names of the file and of the alarm.
@@ -45,11 +45,11 @@ const (
 	alarmHeld = "held"
 )
 
-func (h *hold) path() string { return h.fs.PathJoin(h.dir, holdFile) }
+func (h *applyHold) path() string { return h.fs.PathJoin(h.dir, holdFile) }
 
 // open restores the hold of an earlier process. A file that cannot be parsed also counts as a hold,
 // because it exists only if one was requested.
-func (h *hold) open() error {
+func (h *applyHold) open() error {
 	b, err := durable.ReadFile(h.fs, h.path(), 64<<10)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -57,7 +57,7 @@ func (h *hold) open() error {
 	if err != nil {
 		return err
 	}
-	said := admin.Hold{}
+	said := admin.ReplayHold{}
 	if err := json.Unmarshal(b, &said); err != nil {
 		said.Reason = "reason unknown: the hold file is damaged"
 	}
@@ -66,31 +66,31 @@ func (h *hold) open() error {
 }
 
 // stopApplier pauses the applier and raises the alarm. It does not write the file.
-func (h *hold) stopApplier(info admin.Hold) {
+func (h *applyHold) stopApplier(info admin.ReplayHold) {
 	h.since.Store(&info)
-	h.store.Applier.Hold(true)
+	h.store.Applier.SetPaused(true)
 	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies no records, and its log grows until you run replctl release or replctl promote", h.node, info.Since.UTC().Format(time.RFC3339), info.Reason))
 }
 
-// Since returns the start time and reason of the hold, or nil if the node is not on hold.
-func (h *hold) Since() *admin.Hold {
+// Info returns the start time and reason of the hold, or nil if the node is not on hold.
+func (h *applyHold) Info() *admin.ReplayHold {
 	return h.since.Load()
 }
 
 // Begin pauses the applier and then persists the hold. It is idempotent.
-func (h *hold) Begin(reason string) error {
+func (h *applyHold) Begin(reason string) error {
 	if h.active() {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("node %s is the active and must apply every write that it acknowledges; only a standby can be held", h.node)}
 	}
 	h.write.Lock()
 	defer h.write.Unlock()
-	if h.Since() != nil {
+	if h.Info() != nil {
 		return nil
 	}
 	if reason == "" {
 		reason = "by hand"
 	}
-	said := admin.Hold{Since: time.Now().UTC(), Reason: reason}
+	said := admin.ReplayHold{Since: time.Now().UTC(), Reason: reason}
 	h.stopApplier(said)
 	reseedErr := h.stopReseed()
 	b, err := json.Marshal(said)
@@ -105,7 +105,7 @@ func (h *hold) Begin(reason string) error {
 }
 
 // Release removes the hold file and then resumes the applier.
-func (h *hold) Release() error {
+func (h *applyHold) Release() error {
 	h.write.Lock()
 	defer h.write.Unlock()
 	err := h.fs.Remove(h.path())
@@ -115,22 +115,22 @@ func (h *hold) Release() error {
 	if err := durable.SyncDir(h.fs, h.dir); err != nil {
 		return err
 	}
-	if h.Since() == nil {
+	if h.Info() == nil {
 		return nil
 	}
 	h.since.Store(nil)
 	h.alarms.Clear(alarmHeld)
-	h.store.Applier.Hold(false)
+	h.store.Applier.SetPaused(false)
 	h.logger.Warn("hold released: log replay resumes", "applied", h.store.State.Applied())
 	return nil
 }
 
 // Hold implements admin.Handler. When a hold request returns, the applier is paused and the hold is
 // durable.
-func (a API) Hold(ctx context.Context, req admin.HoldRequest, emit func(admin.Event)) (admin.HoldResult, error) {
+func (a API) Hold(ctx context.Context, req admin.HoldReplayRequest, emit func(admin.Event)) (admin.HoldReplayResult, error) {
 	if other := a.remoteTarget(&req.Node); other != "" {
 		end, err := a.forward(ctx, other, admin.PathHold, req, emit)
-		return admin.Value(end.Hold), err
+		return admin.ValueOrZero(end.Hold), err
 	}
 	var err error
 	if req.Release {
@@ -139,9 +139,9 @@ func (a API) Hold(ctx context.Context, req admin.HoldRequest, emit func(admin.Ev
 		err = a.Group.Hold.Begin(req.Reason)
 	}
 	if err != nil {
-		return admin.HoldResult{}, err
+		return admin.HoldReplayResult{}, err
 	}
-	r := admin.HoldResult{Node: a.o.Name, Hold: a.Group.Hold.Since(), Applied: a.State.Applied(), Durable: a.Group.Log.Durable()}
+	r := admin.HoldReplayResult{Node: a.o.Name, Hold: a.Group.Hold.Info(), Applied: a.State.Applied(), Durable: a.Group.Log.Durable()}
 	if next := r.Applied.LSN + 1; next <= r.Durable.LSN {
 		if t, err := a.Group.Log.TimeOf(next); err == nil {
 			r.Next = t

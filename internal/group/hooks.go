@@ -11,17 +11,17 @@ import (
 	"repld/wal"
 )
 
-// prePromote runs the pre_promote hook. No other code calls that hook.
-type prePromote struct {
+// prePromoteHook runs the pre_promote hook. No other code calls that hook.
+type prePromoteHook struct {
 	hooks  *hooks.Runner
 	fence  *failover.Fence
 	log    *wal.Log
 	active func() bool
 }
 
-// ask runs the pre_promote hook, if one is configured, and returns an error if it rejects the
+// run runs the pre_promote hook, if one is configured, and returns an error if it rejects the
 // promotion. It is called before anything is changed.
-func (p *prePromote) ask(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error {
+func (p *prePromoteHook) run(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error {
 	if !p.hooks.HasPrePromote() || p.active() {
 		return nil
 	}

@@ -17,9 +17,9 @@ type host struct{ *Group }
 
 var _ failover.Host = host{}
 
-// Answer returns this node's answer to a survey. After a grant it also serves as the answer to a
-// fence request, because older epochs can no longer change the log.
-func (g *Group) Answer() failover.Answer {
+// SurveyAnswer returns this node's answer to a survey. After a grant it also serves as the answer
+// to a fence request, because older epochs can no longer change the log.
+func (g *Group) SurveyAnswer() failover.Answer {
 	a := g.Fence.State().Answer(g.o.Name)
 	a.Incarnation = g.node.Identity.Incarnation
 	a.Doubt = g.Store.Recovery.Doubt && !a.Voter
@@ -29,14 +29,14 @@ func (g *Group) Answer() failover.Answer {
 	a.SetAside = *g.divergedTracker.end.Load()
 	a.Committed = g.Commit.LSN()
 	a.Applied = g.State.Applied().LSN
-	a.Held = g.Hold.Since() != nil
+	a.Held = g.Hold.Info() != nil
 	a.LeaseOf, a.LeaseLeft = g.Voter.OutstandingLease(a.Epoch)
 	a.Stateless = g.State.MissingReason()
 	a.Seen = g.PeerPositions.All()
 	a.Blank = g.Store.Blank()
 	a.Members = g.Members.Get().Told()
 	a.Disputes = g.Alarms.Get(alarmHistory) != ""
-	a.Solo, a.SharedUntil = g.node.Origin.Solo(), g.node.Origin.Record().SharedUntil
+	a.Solo, a.SharedUntil = g.node.Origin.IsSoleMember(), g.node.Origin.Record().SharedUntil
 	if id := g.Members.Get().HistoryID(); a.Blank && id != "" {
 		a.Earlier = "the group has had data (history " + id + ")"
 	}
@@ -47,8 +47,8 @@ func (g *Group) Answer() failover.Answer {
 // StopFollowing reports any damage.
 func (h host) Survey(ctx context.Context) []failover.Answer {
 	go func() { _ = h.Scrub.CheckTail(context.WithoutCancel(ctx)) }()
-	next := h.nextSync()
-	if h.mayShrink() {
+	next := h.nextEpochSyncSet()
+	if h.mayShrinkSyncSet() {
 		next.K = 0 // the sync set may shrink, so do not wait for a failed standby
 	}
 	witnessed := surveyWitnesses(ctx, h.witnesses, h.Voter.Suspected)
@@ -57,12 +57,12 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 		return a, err
 	})
 	witnesses := witnessed() // first, because a blank node learns the history id from them
-	own := h.Answer()
+	own := h.SurveyAnswer()
 	if own.Blank && own.Earlier == "" {
-		own.Earlier = h.archivedHistory(ctx)
+		own.Earlier = h.blankStartBlocker(ctx)
 	}
 	all = append(append(all, own), witnesses...)
-	return refreshStaleAnswers(ctx, h.Peers, all, h.o.Name, h.Answer)
+	return refreshStaleAnswers(ctx, h.Peers, all, h.o.Name, h.SurveyAnswer)
 }
 
 // surveyOptions returns options that let a survey finish without the suspected nodes if rule R5 is
@@ -71,7 +71,7 @@ func (h host) Survey(ctx context.Context) []failover.Answer {
 func (h host) surveyOptions(fenced wal.Epoch, next wal.SyncSet) peers.SurveyOptions {
 	return peers.SurveyOptions{Suspected: h.Voter.Suspected, Enough: func(answers []failover.Answer) bool {
 		return failover.Decide(failover.DecisionInput{
-			Candidate: h.o.Name, Nodes: h.nodes(), Answers: append(answers, h.Answer()), Next: next, Fenced: fenced,
+			Candidate: h.o.Name, Nodes: h.dataNodes(), Answers: append(answers, h.SurveyAnswer()), Next: next, Fenced: fenced,
 		}).Allowed
 	}}
 }
@@ -100,8 +100,8 @@ func (h host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string,
 			return witnessed()
 		}
 	}
-	all = append(all, h.Answer())
-	h.Lease.Fenced(epoch, candidate, all)
+	all = append(all, h.SurveyAnswer())
+	h.Lease.OnEpochGranted(epoch, candidate, all)
 	return append(all, witnessed()...)
 }
 
@@ -147,7 +147,7 @@ func (h host) Replay(ctx context.Context, progress func(string)) error {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	done := make(chan struct{})
-	h.Store.Applier.Notify(target, done)
+	h.Store.Applier.NotifyWhenApplied(target, done)
 	for {
 		select {
 		case <-done:
@@ -184,40 +184,40 @@ func (h host) OpenClients(epoch wal.Epoch) {
 	if w == nil || h.Fence.Epoch() != epoch || h.Holder() != h.o.Name {
 		return // a higher epoch has arrived; the runner learns of it next
 	}
-	h.Seq.Start(w, epoch, overlay, h.Log.End().LSN)
+	h.Seq.StartEpoch(w, epoch, overlay, h.Log.End().LSN)
 	h.Gate.openedEpoch.Store(uint64(epoch))
-	h.notifier.opened()
-	h.importer.Opened()
+	h.notifier.becameActive()
+	h.importer.OnPromoted()
 	h.o.Observer.Opened(epoch, h.Log)
 	h.Gate.open.Store(true)
-	h.Seq.Open()
+	h.Seq.AdmitWrites()
 	h.Roster.RoleChanged()
 	if h.Fence.Epoch() != epoch {
 		// The epoch advanced after the check above, and onEpochAdvanced may have found the gate
 		// still closed.
-		h.RejectWrites(backend.ReadOnly(h.Fence.Epoch(), h.Holder()))
+		h.RejectWrites(backend.ReadOnlyError(h.Fence.Epoch(), h.Holder()))
 	}
 }
 
 // CloseClients implements failover.Host.
 func (h host) CloseClients(reason string) {
-	h.RejectWrites(backend.ReadOnly(h.Fence.Epoch(), h.OtherHolder()))
+	h.RejectWrites(backend.ReadOnlyError(h.Fence.Epoch(), h.RemoteEpochHolder()))
 }
 
 // PauseWrites implements failover.Host.
 func (h host) PauseWrites() { h.Seq.Pause() }
 
 // ResumeWrites implements failover.Host.
-func (h host) ResumeWrites() { h.Seq.Open() }
+func (h host) ResumeWrites() { h.Seq.AdmitWrites() }
 
 // Drain implements failover.Host.
 func (h host) Drain(ctx context.Context, to string) (wal.Position, error) {
 	ctx, cancel := h.Handover.CancelOnSuspicion(ctx, to)
 	defer cancel()
 	for {
-		changed := h.Commit.Wait()
+		changed := h.Commit.Changed()
 		end := h.Log.Durable()
-		if h.Seq.Idle() && h.Log.End() == end && h.Commit.LSN() >= end.LSN && h.durableAt(to) >= end.LSN {
+		if h.Seq.Idle() && h.Log.End() == end && h.Commit.LSN() >= end.LSN && h.standbyDurableLSN(to) >= end.LSN {
 			return end, nil
 		}
 		// The last condition can become true without a commit, so poll as well.
@@ -227,14 +227,14 @@ func (h host) Drain(ctx context.Context, to string) (wal.Position, error) {
 		case <-again.C:
 		case <-ctx.Done():
 			again.Stop()
-			return end, fmt.Errorf("drain: end %s, committed %d, %s has %d: %w", end, h.Commit.LSN(), to, h.durableAt(to), context.Cause(ctx))
+			return end, fmt.Errorf("drain: end %s, committed %d, %s has %d: %w", end, h.Commit.LSN(), to, h.standbyDurableLSN(to), context.Cause(ctx))
 		}
 		again.Stop()
 	}
 }
 
-// durableAt returns the last known durable LSN of a standby, or 0 if it is not connected.
-func (g *Group) durableAt(standby string) wal.LSN {
+// standbyDurableLSN returns the last known durable LSN of a standby, or 0 if it is not connected.
+func (g *Group) standbyDurableLSN(standby string) wal.LSN {
 	for _, s := range g.Sender.Standbys() {
 		if s.Name == standby && s.Purpose == replicate.Follow {
 			return s.Durable
@@ -267,18 +267,18 @@ func (h host) StopWriter(ctx context.Context) error {
 // Follow implements failover.Host.
 func (h host) Follow(holder string, epoch wal.Epoch) {
 	if holder == "" {
-		holder = h.OtherHolder() // the attempt changed nothing, so keep the previous source
+		holder = h.RemoteEpochHolder() // the attempt changed nothing, so keep the previous source
 	}
 	h.Store.Applier.SkipDelay(false)
-	h.Seq.Refuse(backend.ReadOnly(epoch, holder))
+	h.Seq.SetRefusalError(backend.ReadOnlyError(epoch, holder))
 	h.Follower.follow(holder)
 }
 
 // Exit implements failover.Host.
 func (h host) Exit(err error) { h.node.Fail(err) }
 
-// OtherHolder returns the holder of the epoch, or "" if that is this node.
-func (g *Group) OtherHolder() string {
+// RemoteEpochHolder returns the holder of the epoch, or "" if that is this node.
+func (g *Group) RemoteEpochHolder() string {
 	if h := g.Holder(); h != g.o.Name {
 		return h
 	}
@@ -288,8 +288,8 @@ func (g *Group) OtherHolder() string {
 // Role returns this node's role in the group.
 func (g *Group) Role() failover.Role { return g.Runner.Role() }
 
-// Held reports whether an operator has put this node on hold.
-func (g *Group) Held() bool { return g.Hold.Since() != nil }
+// IsOnHold reports whether an operator has put this node on hold.
+func (g *Group) IsOnHold() bool { return g.Hold.Info() != nil }
 
-// Follows reports whether this node is a standby that receives the log.
-func (g *Group) Follows() bool { return !g.Active() && g.Receiver.Status().Running }
+// IsFollowing reports whether this node is a standby that receives the log.
+func (g *Group) IsFollowing() bool { return !g.Active() && g.Receiver.Status().Running }

@@ -13,14 +13,14 @@ import (
 type Importer interface {
 	// Run is the importer's task. It returns when ctx ends.
 	Run(ctx context.Context) error
-	// Opened is called before the sequencer admits a record of a new epoch.
-	Opened()
+	// OnPromoted is called before the sequencer admits a record of a new epoch.
+	OnPromoted()
 	// ExpirySuspended reports whether expired keys must be left in place.
 	ExpirySuspended() bool
 	// Loading reports, on the active, whether the state holds an incomplete import.
 	Loading() bool
-	// Partial reports, on any node, whether state holds an incomplete import.
-	Partial(state *kv.ReadView) (bool, error)
+	// HasPartialImport reports, on any node, whether state holds an incomplete import.
+	HasPartialImport(state *kv.ReadView) (bool, error)
 }
 
 // A client never reads an incomplete import (R24). An import can begin while a view is open, so an
@@ -29,15 +29,15 @@ type Importer interface {
 // importCheck is the result of a view's last check. It is kept while the view is in its pool.
 type importCheck struct {
 	store   *kv.Store
-	changes uint64 // ReadView.Changes before the check
+	changes uint64 // ReadView.ChangeCounter before the check
 	err     error
 }
 
-// refusePartial returns -LOADING for a state that holds an incomplete import.
-func (g *Group) refusePartial(state *kv.ReadView) error {
-	partial, err := g.importer.Partial(state)
+// refusePartialImport returns -LOADING for a state that holds an incomplete import.
+func (g *Group) refusePartialImport(state *kv.ReadView) error {
+	partial, err := g.importer.HasPartialImport(state)
 	if err == nil && partial {
-		return backend.Loading()
+		return backend.LoadingError()
 	}
 	return err
 }
@@ -50,19 +50,19 @@ func (v *View) checkImport(readErr error) error {
 	case v.pinned:
 		return v.checked.err
 	case !v.b.Active():
-		return v.checkStandby()
+		return v.checkImportMark()
 	case v.b.importer.Loading():
-		return backend.Loading()
+		return backend.LoadingError()
 	}
 	return nil
 }
 
-// checkStandby reads the import mark, unless the state has not changed since the last check.
-func (v *View) checkStandby() error {
-	changes := v.Changes()
+// checkImportMark reads the import mark, unless the state has not changed since the last check.
+func (v *View) checkImportMark() error {
+	changes := v.ChangeCounter()
 	if changes%2 != 0 || changes != v.checked.changes || v.store != v.checked.store {
 		other := v.store.View(time.Time{}) // the caller may still use the buffers of v
-		err := v.b.refusePartial(other)
+		err := v.b.refusePartialImport(other)
 		if closeErr := other.Close(); closeErr != nil {
 			err = errors.Join(err, closeErr)
 		}
@@ -77,7 +77,7 @@ func (v *View) Pin() error {
 		return err
 	}
 	if !v.pinned {
-		v.pinned, v.checked = true, importCheck{err: v.b.refusePartial(v.ReadView)}
+		v.pinned, v.checked = true, importCheck{err: v.b.refusePartialImport(v.ReadView)}
 	}
 	return v.checked.err
 }

@@ -24,11 +24,12 @@ func (m *maintenance) adopt(next failover.Maintenance) {
 	if next.Version == 0 || !next.Newer(m.Get()) {
 		return
 	}
-	_ = m.change(next) // the error is logged, and the next heartbeat retries
+	_ = m.persistAndApply(next) // the error is logged, and the next heartbeat retries
 }
 
-// change persists a maintenance setting and then applies it to the lease and the heartbeats.
-func (m *maintenance) change(next failover.Maintenance) error {
+// persistAndApply persists a maintenance setting and then applies it to the lease and the
+// heartbeats.
+func (m *maintenance) persistAndApply(next failover.Maintenance) error {
 	changed, err := m.Set(next)
 	if err != nil {
 		m.logger.Warn("failed to save maintenance mode", "error", err)
@@ -43,16 +44,16 @@ func (m *maintenance) change(next failover.Maintenance) error {
 
 // SetByOperator turns maintenance mode on or off at the request of an operator on this node.
 func (m *maintenance) SetByOperator(on bool, reason string) error {
-	return m.change(failover.Maintenance{Version: m.Get().Version + 1, On: on, Reason: reason, Node: m.node, At: time.Now().Unix()})
+	return m.persistAndApply(failover.Maintenance{Version: m.Get().Version + 1, On: on, Reason: reason, Node: m.node, At: time.Now().Unix()})
 }
 
-// Paused describes the current maintenance, or returns nil if there is none.
-func (m *maintenance) Paused() *admin.Pause {
+// Status describes the current maintenance, or returns nil if there is none.
+func (m *maintenance) Status() *admin.FailoverPause {
 	current := m.Get()
 	if !current.On {
 		return nil
 	}
-	return &admin.Pause{Since: time.Unix(current.At, 0).UTC(), Reason: current.Reason, Node: current.Node}
+	return &admin.FailoverPause{Since: time.Unix(current.At, 0).UTC(), Reason: current.Reason, Node: current.Node}
 }
 
 // pauseConfirmTimeout is how long Pause waits for the other nodes to persist the setting.
@@ -60,15 +61,15 @@ const pauseConfirmTimeout = 2 * time.Second
 
 // Pause implements admin.MaintenanceHandler. When it returns, the setting is durable on this node
 // and on the nodes that the result lists as confirmed.
-func (a API) Pause(ctx context.Context, req admin.PauseRequest, _ func(admin.Event)) (admin.PauseResult, error) {
+func (a API) Pause(ctx context.Context, req admin.PauseFailoverRequest, _ func(admin.Event)) (admin.PauseFailoverResult, error) {
 	if err := a.Maintenance.SetByOperator(!req.Resume, req.Reason); err != nil {
-		return admin.PauseResult{}, err
+		return admin.PauseFailoverResult{}, err
 	}
-	r := admin.PauseResult{Mode: string(a.o.Failover.Mode), Paused: a.Maintenance.Paused(), Confirmed: []string{a.o.Name}}
+	r := admin.PauseFailoverResult{Mode: string(a.o.Failover.Mode), Paused: a.Maintenance.Status(), Confirmed: []string{a.o.Name}}
 	ctx, cancel := context.WithTimeout(ctx, pauseConfirmTimeout)
 	defer cancel()
 	current := a.Maintenance.Get()
-	for _, p := range a.o.Others() {
+	for _, p := range a.o.OtherNodes() {
 		if a.Voter.AwaitMaintenance(ctx, p.Name, current) {
 			r.Confirmed = append(r.Confirmed, p.Name)
 		} else {

@@ -23,10 +23,10 @@ type settingsWriter struct {
 	alarms      *alarms.Registry
 }
 
-// begin writes the membership settings for an epoch that this node has won, based on its own
+// beginEpoch writes the membership settings for an epoch that this node has won, based on its own
 // configuration. It also makes the lease depend on the voters that could elect another active under
 // the previous settings.
-func (t *settingsWriter) begin(epoch wal.Epoch) error {
+func (t *settingsWriter) beginEpoch(epoch wal.Epoch) error {
 	f := t.o.Failover
 	err := t.members.Change(func(now *failover.Members) *failover.Members {
 		return now.Begin(epoch, t.o.Name, append(t.o.PeerNames(), t.o.Name), f.Mode == FailoverAutomatic && len(t.o.Peers) > 0, f.Lease)
@@ -58,12 +58,12 @@ func (t *settingsWriter) finalizeClusterID() {
 	if id.Final || id.ID == "" || !t.active() {
 		return
 	}
-	t.voter.Beats(func(b failover.Beat) {
+	t.voter.EachLastHeartbeat(func(b failover.Beat) {
 		if b.Members != nil && b.Members.Cluster.ID == id.ID {
 			have++
 		}
 	})
-	if have < len(t.o.Others()) {
+	if have < len(t.o.OtherNodes()) {
 		return
 	}
 	id.Final = true

@@ -8,10 +8,10 @@ import (
 	"repld/internal/operate/admin"
 )
 
-func (g *Group) newChanges() *membership.Manager {
+func (g *Group) newMembershipManager() *membership.Manager {
 	return &membership.Manager{Options: membership.Options{
 		Node: g.o.Name, AllNodes: g.o.AllNodes, Members: g.Members, Lease: g.Lease, Voter: g.Voter, Fence: g.Fence, Token: g.Token, Raft: g.Raft, Mesh: g.Peers.Mesh, Sender: g.Sender,
-		K: g.o.Sync.K, Timeout: g.o.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextSync, ExcludedFromSync: g.o.excludedFromSync, Shrinks: g.o.shrinks,
+		K: g.o.Sync.K, Timeout: g.o.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextEpochSyncSet, ExcludedFromSync: g.o.excludedFromSync, Shrinks: g.o.usesShrinkPolicy,
 		TakeoverInput: func(ctx context.Context) failover.TakeoverInput {
 			return g.takeoverInput(ctx, g.o.Name)
 		},
@@ -24,43 +24,43 @@ func (g *Group) newChanges() *membership.Manager {
 
 var _ admin.MembershipHandler = API{}
 
-// Remove implements admin.MembershipHandler.
-func (a API) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admin.Event)) (admin.RemoveResult, error) {
+// RemoveNode implements admin.MembershipHandler.
+func (a API) RemoveNode(ctx context.Context, req admin.RemoveNodeRequest, emit func(admin.Event)) (admin.RemoveNodeResult, error) {
 	if a.Active() {
-		return a.membership.Remove(ctx, req, emit)
+		return a.membership.RemoveNode(ctx, req, emit)
 	}
 	end, err := a.forwardMembershipChange(ctx, admin.PathRemove, req, emit)
-	return admin.Value(end.Remove), err
+	return admin.ValueOrZero(end.Remove), err
 }
 
-// Add implements admin.MembershipHandler.
-func (a API) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
+// AddNode implements admin.MembershipHandler.
+func (a API) AddNode(ctx context.Context, req admin.AddNodeRequest, emit func(admin.Event)) (admin.AddNodeResult, error) {
 	if !req.Plan && !req.Witness {
 		if err := a.Members.ConfirmDataRole(req.Node); err != nil {
-			return admin.AddResult{}, err
+			return admin.AddNodeResult{}, err
 		}
 	}
 	if a.Active() {
 		if was, known := a.o.AllNodes().Find(req.Node); req.AllGroups && a.o.ExplicitPlacement && req.Replaces == "" && (!known || was.Witness) {
 			req.Witness = true
 		}
-		return a.membership.Add(ctx, req, emit)
+		return a.membership.AddNode(ctx, req, emit)
 	}
 	end, err := a.forwardMembershipChange(ctx, admin.PathAdd, req, emit)
-	return admin.Value(end.Add), err
+	return admin.ValueOrZero(end.Add), err
 }
 
 // SetAddress implements admin.MembershipHandler.
-func (a API) SetAddress(ctx context.Context, req admin.AddressRequest, emit func(admin.Event)) (admin.AddressResult, error) {
+func (a API) SetAddress(ctx context.Context, req admin.SetAddressRequest, emit func(admin.Event)) (admin.SetAddressResult, error) {
 	if a.Active() {
 		return a.membership.SetAddress(ctx, req, emit)
 	}
 	end, err := a.forwardMembershipChange(ctx, admin.PathAddress, req, emit)
-	return admin.Value(end.Address), err
+	return admin.ValueOrZero(end.Address), err
 }
 
 func (a API) forwardMembershipChange(ctx context.Context, path string, req any, emit func(admin.Event)) (admin.Event, error) {
-	active := a.OtherHolder()
+	active := a.RemoteEpochHolder()
 	if active == "" {
 		return admin.Event{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot change the membership: there is no active node; run replctl promote first"}
 	}

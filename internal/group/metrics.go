@@ -30,9 +30,9 @@ type metrics struct {
 	events   *events.Log
 }
 
-// Desc returns the descriptor of a group metric. A metric with a standby label has one series per
-// standby.
-func Desc(name, help string, labels ...string) *prometheus.Desc {
+// NewMetricDesc returns the descriptor of a group metric. A metric with a standby label has one
+// series per standby.
+func NewMetricDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("repld_"+name, help, labels, nil)
 }
 
@@ -45,10 +45,10 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	s := m.status()
 	gauge := func(name, help string, v float64, labels ...string) {
 		names := []string{"standby"}[:len(labels)]
-		out <- prometheus.MustNewConstMetric(Desc(name, help, names...), prometheus.GaugeValue, v, labels...)
+		out <- prometheus.MustNewConstMetric(NewMetricDesc(name, help, names...), prometheus.GaugeValue, v, labels...)
 	}
 	count := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(Desc(name, help), prometheus.CounterValue, v)
+		out <- prometheus.MustNewConstMetric(NewMetricDesc(name, help), prometheus.CounterValue, v)
 	}
 	flag := func(b bool) float64 {
 		if b {
@@ -57,7 +57,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 		return 0
 	}
 	for _, role := range []string{admin.RoleActive, admin.RoleStandby, admin.RoleCandidate, admin.RoleFenced} {
-		out <- prometheus.MustNewConstMetric(Desc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, flag(s.Role == role), role)
+		out <- prometheus.MustNewConstMetric(NewMetricDesc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, flag(s.Role == role), role)
 	}
 	if s.ShipSource != "" {
 		gauge("log_shipping", "1 on a log-shipping standby, whose cluster needs no active; absent elsewhere", 1)
@@ -84,8 +84,8 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	if !scrub.Finished.IsZero() {
 		gauge("scrub_finished_timestamp_seconds", "when the last scrub ended", float64(scrub.Finished.Unix()))
 	}
-	verifiedMetrics(s.Verified, func(name, help string, v float64) { gauge(name, help, v) })
-	drillMetrics(s.Drill, func(name, help string, v float64) { gauge(name, help, v) })
+	emitVerifyMetrics(s.Verified, func(name, help string, v float64) { gauge(name, help, v) })
+	emitDrillMetrics(s.Drill, func(name, help string, v float64) { gauge(name, help, v) })
 	count("log_repairs_total", "damaged log regions repaired at startup or by the scrub", float64(m.repairs.Count()))
 	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
 	apart, _ := m.clocks.MaxSkew(s.Node)
@@ -93,7 +93,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	if end := s.CertificateExpiry; !end.IsZero() {
 		gauge("certificate_expiry_timestamp_seconds", "when the peer certificate or its CA expires", float64(end.Unix()))
 	}
-	count("events_lost_total", "events that the journal could not write", float64(m.events.Lost()))
+	count("events_lost_total", "events that the journal could not write", float64(m.events.LostCount()))
 	gauge("diverged", "quarantined log ranges", float64(s.Diverged))
 	gauge("log_bytes", "size of the log on disk", float64(s.LogBytes))
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
@@ -124,8 +124,8 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	m.phases.Collect(out)
 }
 
-// verifiedMetrics emits the metrics of the last consistency check.
-func verifiedMetrics(v *admin.Verification, gauge func(name, help string, v float64)) {
+// emitVerifyMetrics emits the metrics of the last consistency check.
+func emitVerifyMetrics(v *admin.Verification, gauge func(name, help string, v float64)) {
 	if v == nil {
 		return
 	}
@@ -140,8 +140,8 @@ func verifiedMetrics(v *admin.Verification, gauge func(name, help string, v floa
 	gauge("verified_duration_seconds", "how long the last comparison took", v.Took)
 }
 
-// drillMetrics emits the metrics of the last drill.
-func drillMetrics(r *admin.DrillResult, gauge func(name, help string, v float64)) {
+// emitDrillMetrics emits the metrics of the last drill.
+func emitDrillMetrics(r *admin.DrillResult, gauge func(name, help string, v float64)) {
 	if r == nil {
 		return
 	}

@@ -32,8 +32,8 @@ import (
 	"repld/wal"
 )
 
-// Node holds the dependencies that a group shares with the rest of its process.
-type Node struct {
+// NodeDeps holds the dependencies that a group shares with the rest of its process.
+type NodeDeps struct {
 	Identity datadir.Identity
 	// The data directory is new: its identity is written once the epoch file is durable.
 	Fresh      bool
@@ -47,7 +47,7 @@ type Node struct {
 	// Stops the node; the first error is kept (R10).
 	Fail func(error)
 	// Opens the sandbox node of a drill.
-	Fork func(*Options, drill.Sandbox) (drill.Fork, error)
+	Fork func(*Options, drill.Sandbox) (drill.ForkedNode, error)
 	// Creates the group's importer. Open calls it once the state and the sequencer exist.
 	NewImporter func(*Group) Importer
 	// Returns open connections and total commands executed.
@@ -57,13 +57,13 @@ type Node struct {
 }
 
 // Open opens the group's files. It does not start the group's tasks.
-func Open(o *Options, node Node) (_ *Group, err error) {
+func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 	g := &Group{
 		o: o, node: node, dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Members: node.Members,
 		logger: node.Logger, Alarms: node.Alarms, events: node.Events, started: time.Now(),
 	}
 	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
-	if len(o.Peers) == 0 && len(o.Others()) > 0 {
+	if len(o.Peers) == 0 && len(o.OtherNodes()) > 0 {
 		return nil, fmt.Errorf("this node has no peers in its configuration, but its cluster includes the nodes %v; set peers or join, or remove those nodes first with replctl node remove", o.PeerNames())
 	}
 	if len(o.Peers) == 0 && o.Joined {
@@ -81,7 +81,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 			return nil, err
 		}
 	}
-	if err := drill.Clean(o.FS, o.Dir); err != nil {
+	if err := drill.RemoveSandbox(o.FS, o.Dir); err != nil {
 		return nil, err
 	}
 	if err := g.openFence(node.Fresh, node.Mesh); err != nil {
@@ -92,14 +92,14 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 			return nil, err
 		}
 	}
-	g.quorum = quorum{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
+	g.quorum = quorumChecker{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
 	owned, _ := o.Token.(failover.OwnedStore)
-	g.ownToken = node.Origin.Token(o.Cluster+"/"+o.Group, g.Token, owned)
-	g.blockers = &promotionBlockers{checkOwner: g.checkOwner, hooks: g.hooks, token: g.Token, activity: o.activity}
+	g.ownToken = node.Origin.WrapTokenStore(o.Cluster+"/"+o.Group, g.Token, owned)
+	g.blockers = &promotionBlockers{checkOwner: g.checkTokenStoreOwner, hooks: g.hooks, token: g.Token, activity: o.activity}
 	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
-	g.clocks = clocks.NewSkewMonitor(func() int { return len(o.Others()) + 1 }, o.Clock, o.Skew)
+	g.clocks = clocks.NewSkewMonitor(func() int { return len(o.OtherNodes()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)
-	g.digests.Busy = writes.NewLoadSignal(g.operations).Busy
+	g.digests.Busy = writes.NewLoadSignal(g.operationCount).Busy
 	g.phases = writes.NewPhases()
 	g.Commit = writes.NewCommit(g.onCommitAdvanced, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })
 	if err := g.openStore(node.Identity); err != nil {
@@ -110,12 +110,12 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		g.logger.Warn("failed to list all quarantined log ranges", "error", err)
 	}
 	g.divergedTracker = &divergedTracker{alarms: g.Alarms, events: g.events, logger: g.logger}
-	g.divergedTracker.advance(pieces...)
+	g.divergedTracker.recordHighestEnd(pieces...)
 	g.Commit.Reset(g.Store.KnownCommitted())
-	if err := g.recoverOrigin(); err != nil {
+	if err := g.recoverHistoryGuard(); err != nil {
 		return nil, err
 	}
-	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnly(g.Fence.Epoch(), g.Holder()), o.activity)
+	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnlyError(g.Fence.Epoch(), g.Holder()), o.activity)
 	if err := g.openHold(); err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 	g.verifier = verify.New(verify.Options{
 		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: o.Verify.Rate, DigestRate: o.DigestRate, ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g, Activity: o.activity,
 		Head: func(peer string) (wal.Position, bool) {
-			b, heard := g.Voter.Last(peer)
+			b, heard := g.Voter.LastHeartbeat(peer)
 			return b.Position, heard
 		},
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
@@ -136,12 +136,12 @@ func Open(o *Options, node Node) (_ *Group, err error) {
 		FS: o.FS, DivergedDir: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
 		Events: g.events, Peers: g.Peers, Group: g, Logger: g.logger,
 	})
-	g.Roster = peers.NewRoster(g.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)
-	g.Gate = g.newGate()
+	g.Roster = peers.NewRoster(g.rosterProfile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)
+	g.Gate = g.newWriteGate()
 	if err := g.wireComponents(node.Mesh); err != nil {
 		return nil, err
 	}
-	g.recordStart()
+	g.logStartupState()
 	return g, nil
 }
 
@@ -156,7 +156,7 @@ func (g *Group) openFence(fresh bool, mesh *replicate.Mesh) error {
 		g.logger.Warn("one slot of the epoch file is damaged; using the other", "error", bad)
 	}
 	g.Fence = failover.NewFence(slots)
-	return g.openToken(mesh)
+	return g.openTokenStore(mesh)
 }
 
 // openStore opens the log and the state, repairing the log from peers if necessary.
@@ -167,12 +167,12 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 		Node: o.Name, Others: o.DataPeers(), Mesh: g.node.RepairMesh, Wait: o.RepairWait, Fence: g.Fence, DivergedDir: g.Path(store.DivergedDir), Counter: g.Repairs, Logger: g.logger,
 		MayDiscard: g.mayDiscardDamaged,
 	})
-	defer r.End()
+	defer r.Disconnect()
 	g.Store, err = store.Open(store.Options{
-		FS: o.FS, Dir: g.dir, Cluster: o.Cluster, Group: o.Group, Incarnation: id.Bytes(), Alone: len(o.DataPeers()) == 0,
+		FS: o.FS, Dir: g.dir, Cluster: o.Cluster, Group: o.Group, Incarnation: id.IncarnationBytes(), Alone: len(o.DataPeers()) == 0,
 		Log:          wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
 		State:        kv.Options{CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, OpenFiles: o.OpenFiles, StallLimit: o.StallLimit},
-		DrainTimeout: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.Earliest, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
+		DrainTimeout: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.EarliestNow, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
 		Committed: g.Commit, Marks: g.digests, Opener: r, BeforeApply: g.beforeApply, AfterApply: g.onApplied, OnReplaced: g.notifier.stateReplaced,
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,
 	})
@@ -195,8 +195,8 @@ func (g *Group) openArchiving() {
 		HistoryID: func() string { return g.Members.Get().HistoryID() },
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
-	g.Store.RetainFor(g.Archiver.Needs)
-	g.Store.RetainFor(g.seeder.Needs)
+	g.Store.RetainLogFor(g.Archiver.FirstNeededLSN)
+	g.Store.RetainLogFor(g.seeder.FirstNeededLSN)
 	if g.o.Ship.Enabled() {
 		g.ship = archiving.NewShipper(o, g.o.Ship)
 	}
@@ -204,23 +204,23 @@ func (g *Group) openArchiving() {
 
 // wireComponents creates the components that call each other.
 func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
-	fence := replicateFence{g.Fence, g.hasConceded}
+	fence := replicateFence{g.Fence, g.rivalConcededEpoch}
 	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
-		MayServe: g.mayServe, OnAck: g.onStandbyAck, OnRegress: g.onAckRetracted, OnStale: g.onStaleEpoch, OnSetBack: g.onRollback,
+		MayServe: g.checkCanServeStream, OnAck: g.onStandbyAck, OnRegress: g.onAckRetracted, OnStale: g.onStaleEpoch, OnSetBack: g.onVMRollback,
 		WasActive: func(e wal.Epoch) bool { return g.Fence.State().WasActive(g.o.Name, e) },
 		Heartbeat: g.o.Heartbeat, Bell: g.o.activity, BulkRate: g.o.BulkRate, Logger: g.logger,
 	})
 	if err != nil {
 		return err
 	}
-	g.Store.RetainFor(g.Sender.Needs)
+	g.Store.RetainLogFor(g.Sender.Needs)
 	g.Receiver, err = replicate.NewReceiver(replicate.ReceiverOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
-		Voter: g.Fence.Voter, SetVoter: g.SetVoter, Rebuild: g.seeder.SnapshotReason,
-		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.Learned(lsn) },
+		Voter: g.Fence.Voter, SetVoter: g.SetDataVoter, Rebuild: g.seeder.SnapshotReason,
+		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
 		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
-		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.mayDiscard,
+		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.checkDiscardRecords,
 		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
 		Logger: g.logger,
 	})
@@ -233,7 +233,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.expirer = g.newExpirer()
 	g.Fence.OnRise(g.onEpochAdvanced)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
-		Node: g.o.Name, Nodes: g.nodes(), Among: g.nodes, Host: host{g}, Fence: g.Fence, Store: g.ownToken, Next: g.nextSync, Bell: g.o.activity, Logger: g.logger,
+		Node: g.o.Name, Nodes: g.dataNodes(), Among: g.dataNodes, Host: host{g}, Fence: g.Fence, Store: g.ownToken, Next: g.nextEpochSyncSet, Bell: g.o.activity, Logger: g.logger,
 	})
 	if err != nil {
 		return err
@@ -268,14 +268,14 @@ func (g *Group) Close() error {
 
 // subscribeJournal arranges for role and epoch changes to be recorded in the event journal.
 func (g *Group) subscribeJournal() {
-	g.Runner.Subscribe((&roleWatch{events: g.events}).changed)
+	g.Runner.Subscribe((&roleRecorder{events: g.events}).onRoleChange)
 	g.Fence.OnRise(func(e wal.Epoch, holder string) {
 		g.events.Record(events.Epoch, "epoch accepted", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
 	})
 }
 
-// recordStart logs the state in which this process starts.
-func (g *Group) recordStart() {
+// logStartupState logs the state in which this process starts.
+func (g *Group) logStartupState() {
 	g.logger.Info("node opened", "incarnation", g.node.Identity.Incarnation, "epoch", g.Fence.Epoch(), "log", g.Log.End(), "applied", g.State.Applied(), "clean", g.Store.Recovery.Clean)
 	g.events.Record(events.Start, "node opened", slog.String("node", g.o.Name), slog.String("version", g.o.Version), slog.String("incarnation", g.node.Identity.Incarnation),
 		slog.Uint64("epoch", uint64(g.Fence.Epoch())), slog.String("holder", g.Holder()), slog.Any("log_end", g.Log.End()),
@@ -285,8 +285,8 @@ func (g *Group) recordStart() {
 	}
 }
 
-// openToken opens the configured token store.
-func (g *Group) openToken(mesh *replicate.Mesh) error {
+// openTokenStore opens the configured token store.
+func (g *Group) openTokenStore(mesh *replicate.Mesh) error {
 	o := g.o
 	switch {
 	case o.Token != nil:

@@ -25,13 +25,13 @@ import (
 // Default is the group name used when a node hosts only one group.
 const Default = "default"
 
-// Mode says how a standby applies the log.
-type Mode string
+// ApplyMode says how a standby applies the log.
+type ApplyMode string
 
 // Modes of a standby.
 const (
-	ModeHot    Mode = "hot"    // applies committed records immediately
-	ModeLagged Mode = "lagged" // receives and fsyncs at once, applies after ApplyDelay
+	ModeHot    ApplyMode = "hot"    // applies committed records immediately
+	ModeLagged ApplyMode = "lagged" // receives and fsyncs at once, applies after ApplyDelay
 )
 
 // SyncPolicy selects what the active does when fewer than SyncOptions.K standbys acknowledge
@@ -74,7 +74,7 @@ type Options struct {
 	Clock    func() failover.Mono // lease clock. Default CLOCK_BOOTTIME
 	Skew     time.Duration        // added to the wall clock; simulations set it per node
 
-	Mode         Mode          // default hot
+	Mode         ApplyMode     // default hot
 	ApplyDelay   time.Duration // lagged only
 	StandbyReads bool          // serve reads, possibly stale, as a standby
 	Sync         SyncOptions
@@ -90,7 +90,7 @@ type Options struct {
 	// Checkpoints configures the local state checkpoints that are used for rewinding.
 	Checkpoints store.CheckpointOptions
 	Hooks       hooks.Options
-	Resource    Resource // held by this machine while it is the active; may be nil
+	Resource    ExclusiveResource // held by this machine while it is the active; may be nil
 	// AdvertisedAddr is the host:port at which clients reach this node over TCP, or "" if they
 	// cannot. All nodes report it to their clients.
 	AdvertisedAddr string
@@ -111,7 +111,7 @@ type Options struct {
 	StallLimit time.Duration
 	// bytes/s for snapshots and catch-up; 0 = limited only by client load.
 	BulkRate int64
-	// bytes/s for state digests; 0 = limited only by client load (kv.Snapshot.YieldTo).
+	// bytes/s for state digests; 0 = limited only by client load (kv.Snapshot.ThrottleWhile).
 	DigestRate int64
 
 	Heartbeat time.Duration // heartbeat interval. Default 100 ms

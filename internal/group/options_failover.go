@@ -101,8 +101,9 @@ func (o *Options) validateFailover(bad func(string, ...any)) {
 	}
 }
 
-// Detector returns the failure detector's options, which are the same for data nodes and witnesses.
-func (o *Options) Detector() failover.DetectorOptions {
+// DetectorOptions returns the failure detector's options, which are the same for data nodes and
+// witnesses.
+func (o *Options) DetectorOptions() failover.DetectorOptions {
 	nodes, witnesses := append(slices.Clone(o.Peers), o.Own).Roles()
 	f := &o.Failover
 	mono := func(d time.Duration) failover.Mono { return failover.Mono(max(0, d)) }
@@ -118,18 +119,18 @@ func (o *Options) Detector() failover.DetectorOptions {
 // measured from the last heartbeat. So does a peers.Roster.Window that is so short that a reply
 // expires before the rotation's next heartbeat refreshes it.
 func (o *Options) EnableQuiescing(roundRobin *heartbeat.RoundRobin) {
-	if o.QuiesceAfter > 0 && len(o.Peers) > 0 && o.Detector().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
+	if o.QuiesceAfter > 0 && len(o.Peers) > 0 && o.DetectorOptions().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
 		o.activity, o.roundRobin = quiesce.NewSignal(), roundRobin
 	}
 }
 
-// Activity returns the signal that wakes the group, or nil if the group never quiesces.
-func (o *Options) Activity() *quiesce.Signal { return o.activity }
+// ActivitySignal returns the signal that wakes the group, or nil if the group never quiesces.
+func (o *Options) ActivitySignal() *quiesce.Signal { return o.activity }
 
-// Voter returns the voter options that data nodes and witnesses have in common.
-func (o *Options) Voter(mesh *replicate.Mesh, node election.Node, logger *slog.Logger) election.Options {
+// VoterOptions returns the voter options that data nodes and witnesses have in common.
+func (o *Options) VoterOptions(mesh *replicate.Mesh, node election.Node, logger *slog.Logger) election.Options {
 	return election.Options{
-		Mesh: mesh, Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: o.members, Detector: o.Detector(), Node: node, Logger: logger,
+		Mesh: mesh, Interval: o.Heartbeat, Lease: o.Failover.Lease, Clock: o.Clock, Members: o.members, Detector: o.DetectorOptions(), Node: node, Logger: logger,
 		Activity: o.activity, RoundRobin: o.roundRobin, QuiesceAfter: o.QuiesceAfter,
 	}
 }

@@ -16,8 +16,8 @@ type Peer = failover.Peer
 // SetMembers makes the peer lists follow the membership record m.
 func (o *Options) SetMembers(m *election.Members) { o.members = m }
 
-// record returns the membership record, or nil before SetMembers is called.
-func (o *Options) record() *failover.Members {
+// membershipRecord returns the membership record, or nil before SetMembers is called.
+func (o *Options) membershipRecord() *failover.Members {
 	if o.members == nil {
 		return nil
 	}
@@ -26,20 +26,22 @@ func (o *Options) record() *failover.Members {
 
 // AllNodes returns all nodes, including this one and removed nodes, which may rejoin.
 func (o *Options) AllNodes() failover.Roster {
-	if m := o.record(); m != nil && m.Roster != nil {
+	if m := o.membershipRecord(); m != nil && m.Roster != nil {
 		return m.Roster
 	}
-	return o.Configured()
+	return o.ConfiguredNodes()
 }
 
-// Configured returns the nodes listed in the configuration, including this one.
-func (o *Options) Configured() failover.Roster { return append(slices.Clone(o.Peers), o.Own) }
+// ConfiguredNodes returns the nodes listed in the configuration, including this one.
+func (o *Options) ConfiguredNodes() failover.Roster { return append(slices.Clone(o.Peers), o.Own) }
 
-// Others returns the other nodes, except those that were removed from the cluster.
-func (o *Options) Others() failover.Roster { return slices.AppendSeq(failover.Roster{}, o.others) }
+// OtherNodes returns the other nodes, except those that were removed from the cluster.
+func (o *Options) OtherNodes() failover.Roster {
+	return slices.AppendSeq(failover.Roster{}, o.eachOtherNode)
+}
 
-func (o *Options) others(yield func(Peer) bool) {
-	m, named := o.record(), o.Peers
+func (o *Options) eachOtherNode(yield func(Peer) bool) {
+	m, named := o.membershipRecord(), o.Peers
 	if m != nil && m.Roster != nil {
 		named = m.Roster
 	}
@@ -53,7 +55,7 @@ func (o *Options) others(yield func(Peer) bool) {
 // PeerNames lists all other nodes.
 func (o *Options) PeerNames() []string {
 	names := make([]string, 0, len(o.Peers))
-	for p := range o.others {
+	for p := range o.eachOtherNode {
 		names = append(names, p.Name)
 	}
 	return names
@@ -61,7 +63,7 @@ func (o *Options) PeerNames() []string {
 
 // DataPeers lists the other nodes that are known to hold data.
 func (o *Options) DataPeers() []string {
-	return slices.DeleteFunc(o.record().KnownData(o.Configured()), func(n string) bool { return n == o.Name })
+	return slices.DeleteFunc(o.membershipRecord().KnownData(o.ConfiguredNodes()), func(n string) bool { return n == o.Name })
 }
 
 // IsWitness reports whether node is a witness.
@@ -73,7 +75,7 @@ func (o *Options) IsWitness(node string) bool {
 // ClientAddr returns where clients reach another node, "" if it is not configured.
 func (o *Options) ClientAddr(node string) string {
 	own, _ := o.Peers.Find(node)
-	p, _ := o.Others().Find(node)
+	p, _ := o.OtherNodes().Find(node)
 	return cmp.Or(own.Client, p.Client)
 }
 
@@ -85,7 +87,7 @@ func (o *Options) syncMembers() []string {
 
 // syncCandidates returns the other data nodes whose acks may count toward a commit.
 func (o *Options) syncCandidates() []string {
-	return slices.DeleteFunc(o.DataPeers(), func(n string) bool { return !o.record().MayCount(n) })
+	return slices.DeleteFunc(o.DataPeers(), func(n string) bool { return !o.membershipRecord().MayCount(n) })
 }
 
 // excludedFromSync reports whether node is configured as a data node but not as a member of the
@@ -95,10 +97,10 @@ func (o *Options) excludedFromSync(node string) bool {
 	return configured && !p.Witness && !slices.Contains(o.Sync.Members, node)
 }
 
-// shrinks reports whether the effective policy is shrink for the current standbys, ignoring the one
-// named by without. The result may change at any time and differ between nodes. That is safe
-// because a node records a smaller sync set before using it (R6).
-func (o *Options) shrinks(without string) bool {
+// usesShrinkPolicy reports whether the effective policy is shrink for the current standbys,
+// ignoring the one named by without. The result may change at any time and differ between nodes.
+// That is safe because a node records a smaller sync set before using it (R6).
+func (o *Options) usesShrinkPolicy(without string) bool {
 	standbys := slices.DeleteFunc(o.syncCandidates(), func(n string) bool { return n == without })
 	return o.Sync.Policy == PolicyShrink || o.Sync.Policy == PolicyAuto && len(standbys) <= 1
 }
@@ -107,7 +109,7 @@ func (o *Options) shrinks(without string) bool {
 // learn of their removal by being refused. Configured addresses are tried in addition to the
 // roster's; otherwise a cluster could not be reconnected after all of its addresses changed.
 func (o *Options) MeshPeers() (all []replicate.Peer) {
-	present := append(o.Others(), o.Own)
+	present := append(o.OtherNodes(), o.Own)
 	taken := func(addr string) bool {
 		_, is := present.At(addr)
 		return is
@@ -115,7 +117,7 @@ func (o *Options) MeshPeers() (all []replicate.Peer) {
 	for _, p := range o.AllNodes().Without(o.Name) {
 		to := replicate.Peer{Name: p.Name, Addr: p.Addr, More: p.More, LinkAddr: p.Heartbeat}
 		switch own, configured := o.Peers.Find(p.Name); {
-		case o.record().IsOut(p.Name):
+		case o.membershipRecord().IsOut(p.Name):
 			if taken(p.Addr) {
 				continue
 			}
@@ -127,9 +129,9 @@ func (o *Options) MeshPeers() (all []replicate.Peer) {
 	return all
 }
 
-// FollowRoster keeps the peers of mesh in sync with the membership record until ctx is done.
-func (o *Options) FollowRoster(ctx context.Context, mesh *replicate.Mesh) error {
-	if m := o.record(); m.Roster != nil && !o.Joined {
+// SyncMeshPeers keeps the peers of mesh in sync with the membership record until ctx is done.
+func (o *Options) SyncMeshPeers(ctx context.Context, mesh *replicate.Mesh) error {
+	if m := o.membershipRecord(); m.Roster != nil && !o.Joined {
 		if idle := o.Peers.Without(m.Roster.Names()...); len(idle) > 0 {
 			o.Logger.Warn("ignoring configured peers that are not cluster members; add them with replctl node add", "nodes", idle.Names())
 		}

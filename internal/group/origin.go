@@ -36,9 +36,9 @@ func (o *Options) NewGuard() *origin.Guard {
 	})
 }
 
-// recoverOrigin initializes the history guard from the recovered log.
-func (g *Group) recoverOrigin() error {
-	local := origin.Local{Fence: g.Fence, Empty: g.Store.Blank}
+// recoverHistoryGuard initializes the history guard from the recovered log.
+func (g *Group) recoverHistoryGuard() error {
+	local := origin.LocalState{Fence: g.Fence, Empty: g.Store.Blank}
 	// A damaged log is repaired later. Until then the root is unknown and proves nothing.
 	if epochs, err := g.Log.Epochs(); err == nil && len(epochs.List) > 0 {
 		if first := epochs.List[0]; first.After.LSN == 0 && first.First.LSN <= g.Commit.LSN() {
@@ -50,7 +50,7 @@ func (g *Group) recoverOrigin() error {
 
 // beforeApply is called before frames are applied to the state.
 func (g *Group) beforeApply(from wal.Position, frames []*wal.Frame) {
-	if err := g.node.Origin.NoteFrames(from, frames); err != nil {
+	if err := g.node.Origin.RecordConsentInFrames(from, frames); err != nil {
 		g.logger.Warn("failed to record that data loss was allowed: a node that returns after the log is "+
 			"trimmed must be reseeded by hand", "error", err)
 	}
@@ -64,7 +64,7 @@ func (g *Group) beforeApply(from wal.Position, frames []*wal.Frame) {
 func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, err error) {
 	g.Alarms.Clear(alarmHistory) // this log now defines the history
 	m, guard := g.Members.Get(), g.node.Origin
-	blank, alone := g.Store.Blank(), len(g.o.Others()) == 0
+	blank, alone := g.Store.Blank(), len(g.o.OtherNodes()) == 0
 	if blank || m.Cluster.ID == "" {
 		id := m.Cluster.Next(epoch)
 		silent := func(peer string) bool { return !peers.Connected(g.Peers.Mesh, peer) }
@@ -72,7 +72,7 @@ func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, 
 			// With --bootstrap, the ID of an unreachable node would replace a provisional one.
 			id.Final = true
 		}
-		if err := guard.Adopt(id); err != nil {
+		if err := guard.AdoptClusterID(id); err != nil {
 			return false, err
 		}
 	}
@@ -84,7 +84,7 @@ func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, 
 	if !blank && !alone && !m.Cluster.Final {
 		return false, nil
 	}
-	return true, g.ownToken.Own(ctx)
+	return true, g.ownToken.ClaimOwnership(ctx)
 }
 
 // refusedAsReplaced reports whether a peer's last word was that another directory has this node's
@@ -93,19 +93,19 @@ func (g *Group) refusedAsReplaced() bool {
 	return slices.ContainsFunc(g.Peers.Mesh.Peers(), func(p replicate.PeerStatus) bool {
 		r := p.Refusal
 		return !p.Connected && r.Remote && r.Code == replicate.RefuseIncarnation &&
-			r.At.After(p.Since) && !g.Follows() && !g.Active() && time.Since(r.At) < refusalCounts
+			r.At.After(p.Since) && !g.IsFollowing() && !g.Active() && time.Since(r.At) < refusalCounts
 	})
 }
 
 // refusalCounts is how long a refusal counts. A peer that stays up repeats it every two seconds.
 const refusalCounts = 15 * time.Second
 
-// checkOwner checks the owner of the token store. The active records it if it is missing, because
-// the id of an upgraded cluster becomes final in the middle of an epoch.
-func (g *Group) checkOwner(ctx context.Context) error {
+// checkTokenStoreOwner checks the owner of the token store. The active records it if it is missing,
+// because the id of an upgraded cluster becomes final in the middle of an epoch.
+func (g *Group) checkTokenStoreOwner(ctx context.Context) error {
 	if !g.Active() || g.Members.Get().HistoryID() == "" {
 		g.Alarms.Clear(alarmTokenOwner)
-		return g.ownToken.Check(ctx)
+		return g.ownToken.CheckOwner(ctx)
 	}
 	if err := g.ownToken.CheckAndOwn(ctx); err != nil {
 		return err
@@ -119,8 +119,8 @@ func (g *Group) checkOwner(ctx context.Context) error {
 	return nil
 }
 
-// archivedHistory returns why the archive forbids starting with no data, or "" if it does not.
-func (g *Group) archivedHistory(ctx context.Context) string {
+// blankStartBlocker returns why the archive forbids starting with no data, or "" if it does not.
+func (g *Group) blankStartBlocker(ctx context.Context) string {
 	switch found, err := g.Archiver.HasHistory(ctx); {
 	case found:
 		return "the archive holds data of this group (see replctl restore)"
@@ -130,15 +130,15 @@ func (g *Group) archivedHistory(ctx context.Context) string {
 	return ""
 }
 
-// servedHistoryID handles peerHistoryID. A candidate has generated the ID by the time it serves its
+// handleHistoryID handles peerHistoryID. A candidate has generated the ID by the time it serves its
 // log.
-func (g *Group) servedHistoryID(context.Context, struct{}) (origin.History, error) {
-	err := g.mayServe(replicate.Follow)
+func (g *Group) handleHistoryID(context.Context, struct{}) (origin.History, error) {
+	err := g.checkCanServeStream(replicate.Follow)
 	return origin.History{ID: g.Members.Get().Cluster, Consented: g.node.Origin.Record().Consented}, err
 }
 
-// servedHistory answers peerOrigin.
-func (g *Group) servedHistory(context.Context, struct{}) (origin.History, error) {
+// handleHistory answers peerOrigin.
+func (g *Group) handleHistory(context.Context, struct{}) (origin.History, error) {
 	return g.node.Origin.History(g.Log), nil
 }
 
@@ -147,7 +147,7 @@ func (g *Group) beforeFollowing(ctx context.Context, holder string) error {
 	if !g.Peers.Mesh.Speaks(holder, 1) {
 		return fmt.Errorf("%w: %s", replicate.ErrNotConnected, holder)
 	}
-	if err := g.node.Origin.Follows(holder, g.Fence.Epoch()); err != nil {
+	if err := g.node.Origin.BeforeFollowing(holder, g.Fence.Epoch()); err != nil {
 		return err
 	}
 	if g.Store.Blank() && g.Peers.Mesh.Spoke(holder) >= historyProtocolVersion {
@@ -165,13 +165,13 @@ func (g *Group) adoptHistory(ctx context.Context, holder string) error {
 	if err := g.Peers.Call(ctx, holder, peerHistoryID, nil, &theirs); err != nil {
 		return err
 	}
-	if err := g.node.Origin.Adopt(theirs.ID); err != nil {
+	if err := g.node.Origin.AdoptClusterID(theirs.ID); err != nil {
 		return err
 	}
 	if own := g.Members.Get().Cluster.ID; own != theirs.ID.ID {
 		return fmt.Errorf("node %s serves history %s, and this node belongs to %s", holder, theirs.ID.ID, own)
 	}
-	return g.node.Origin.NoteConsent(theirs.Consented...)
+	return g.node.Origin.RecordLossConsent(theirs.Consented...)
 }
 
 // disputedBy returns the surveyed nodes with committed records that an earlier promotion left out
@@ -190,8 +190,8 @@ func (g *Group) disputedBy(p failover.Plan) []string {
 	return nodes
 }
 
-// mayDiscard implements replicate.ReceiverOptions.MayDiscard.
-func (g *Group) mayDiscard(ctx context.Context, source string, common wal.LSN) error {
+// checkDiscardRecords implements replicate.ReceiverOptions.MayDiscard.
+func (g *Group) checkDiscardRecords(ctx context.Context, source string, common wal.LSN) error {
 	committed := min(g.Commit.LSN(), g.Log.End().LSN)
 	if committed <= common || g.Peers.Mesh.Spoke(source) < historyProtocolVersion {
 		g.Alarms.Clear(alarmHistory)
@@ -210,13 +210,13 @@ func (g *Group) mayDiscard(ctx context.Context, source string, common wal.LSN) e
 		return err
 	}
 	g.Alarms.Clear(alarmHistory)
-	return g.node.Origin.NoteConsent(next.Consented...)
+	return g.node.Origin.RecordLossConsent(next.Consented...)
 }
 
 // mayDiscardDamaged implements repair.Options.MayDiscard. It runs before the log is open.
 func (g *Group) mayDiscardDamaged(ctx context.Context, c *peers.Client, active string, committed wal.Position) error {
 	if c.Mesh.Spoke(active) < historyProtocolVersion {
-		return nil // see mayDiscard
+		return nil // see checkDiscardRecords
 	}
 	ctx, cancel := context.WithTimeout(ctx, epochsTimeout)
 	defer cancel()

@@ -6,8 +6,8 @@ import (
 	"repld/wal"
 )
 
-// profile returns the role and addresses that this node publishes to its peers.
-func (g *Group) profile() peers.Profile {
+// rosterProfile returns the role and addresses that this node publishes to its peers.
+func (g *Group) rosterProfile() peers.Profile {
 	st := g.Fence.State()
 	m := peers.Profile{
 		Node: g.o.Name, Incarnation: g.node.Identity.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Client: g.o.AdvertisedAddr, Sentinel: g.o.Announce,

@@ -21,10 +21,10 @@ func (a API) promotePointInTime(ctx context.Context, req admin.PromoteRequest, o
 		}
 	}
 	if n != 1 {
-		return admin.PromoteResult{}, admin.Usage("specify exactly one recovery target: --to-lsn, --to-time or --before")
+		return admin.PromoteResult{}, admin.UsageErrorf("specify exactly one recovery target: --to-lsn, --to-time or --before")
 	}
 	if a.Active() {
-		return admin.PromoteResult{}, admin.Usage("node %s is the active and has already applied every acknowledged write; promote a lagged standby or restore a backup", a.o.Name)
+		return admin.PromoteResult{}, admin.UsageErrorf("node %s is the active and has already applied every acknowledged write; promote a lagged standby or restore a backup", a.o.Name)
 	}
 	if req.Before != "" {
 		if _, err := predicate.Parse(req.Before); err != nil {
@@ -42,7 +42,7 @@ func (a API) promotePointInTime(ctx context.Context, req admin.PromoteRequest, o
 	if err != nil {
 		return admin.PromoteResult{}, err
 	}
-	m.Held = a.Group.Hold.Since() != nil
+	m.Held = a.Group.Hold.Info() != nil
 	opts.Cut = &m.Cut
 	if opts.K == nil {
 		// The other nodes cannot ack until they are rebuilt. Package syncset then raises k again.

@@ -10,10 +10,10 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// promoteShipped makes a log-shipping standby the active of its own cluster. The operator must
-// always allow data loss: writes that the source cluster acknowledged after the end of the archive
-// are missing, and this node cannot fence that cluster.
-func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+// promoteShippingStandby makes a log-shipping standby the active of its own cluster. The operator
+// must always allow data loss: writes that the source cluster acknowledged after the end of the
+// archive are missing, and this node cannot fence that cluster.
+func (a API) promoteShippingStandby(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
 	of, url := a.ship.Source()
 	end := a.Group.Log.End()
 	written := "never"
@@ -34,12 +34,12 @@ func (a API) promoteShipped(ctx context.Context, req admin.PromoteRequest, opts 
 		return r, &admin.Error{Code: admin.CodeRefused, Message: warning + "; then repeat the command with --allow-data-loss"}
 	}
 	emit(admin.Event{Message: warning})
-	if err := a.prePromote.ask(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
+	if err := a.prePromote.run(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
 		// Nothing has been changed yet.
 		r.Allowed = false
 		return r, err
 	}
-	if err := a.ship.End(ctx, end.Epoch); err != nil {
+	if err := a.ship.StopForPromotion(ctx, end.Epoch); err != nil {
 		return r, err
 	}
 	loss := r.LossSummary

@@ -66,7 +66,7 @@ func (o *promotionBlockers) checkToken(ctx context.Context) {
 			unwritten = err.Error()
 		}
 	}
-	if was := admin.Value(o.tokenProblem.Swap(&unwritten)); unwritten != "" || was != "" {
+	if was := admin.ValueOrZero(o.tokenProblem.Swap(&unwritten)); unwritten != "" || was != "" {
 		o.activity.Wake() // so that the cluster monitor reports the change
 	}
 }
@@ -76,10 +76,10 @@ func (o *promotionBlockers) checkToken(ctx context.Context) {
 func (o *promotionBlockers) checkNow(ctx context.Context) string {
 	o.checkHook()
 	o.checkToken(ctx)
-	if why := admin.Value(o.tokenProblem.Load()); why != "" {
+	if why := admin.ValueOrZero(o.tokenProblem.Load()); why != "" {
 		return "the token cannot be written: " + why
 	}
-	return admin.Value(o.hookProblem.Load())
+	return admin.ValueOrZero(o.hookProblem.Load())
 }
 
 // run refreshes the cached results until ctx is done.

@@ -12,8 +12,8 @@ import (
 	"repld/replicate"
 )
 
-// quorum checks whether the token's Raft log has a majority of its voters.
-type quorum struct {
+// quorumChecker checks whether the token's Raft log has a majority of its voters.
+type quorumChecker struct {
 	o         *Options
 	raft      *raftstore.Store // nil with other token stores; no voter is then reported missing
 	mesh      *replicate.Mesh
@@ -22,7 +22,7 @@ type quorum struct {
 
 // excludedVoters returns the voters that an operator excluded in a quorum recovery and that have
 // not returned yet.
-func (q quorum) excludedVoters() []string {
+func (q quorumChecker) excludedVoters() []string {
 	if q.raft == nil {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (m quorumLoss) String() string {
 
 // lostMajority reports whether the Raft log has lost its majority, judging by connections and
 // heartbeats.
-func (q quorum) lostMajority() (m quorumLoss, lost bool) {
+func (q quorumChecker) lostMajority() (m quorumLoss, lost bool) {
 	if q.raft == nil {
 		return m, false
 	}
@@ -67,7 +67,7 @@ const quorumProbeTimeout = 2 * time.Second
 
 // confirmLoss returns the details if the token cannot be read because the quorum is lost. Otherwise
 // it returns nil.
-func (q quorum) confirmLoss(ctx context.Context) *quorumLoss {
+func (q quorumChecker) confirmLoss(ctx context.Context) *quorumLoss {
 	if _, lost := q.lostMajority(); !lost {
 		return nil
 	}

@@ -24,19 +24,19 @@ func (a API) errQuorumLost(m *quorumLoss) error {
 
 // recoveryToken returns the token record with which the Raft log would be reinitialized.
 func (a API) recoveryToken(opts failover.PromoteOptions) failover.Record {
-	return failover.Anew(a.o.Name, a.nodes(), a.Fence.Epoch(), "token begun anew: "+opts.Reason, time.Now())
+	return failover.Anew(a.o.Name, a.dataNodes(), a.Fence.Epoch(), "token begun anew: "+opts.Reason, time.Now())
 }
 
 // planQuorumRecovery returns the plan of a promotion that reinitializes the Raft log.
 func (a API) planQuorumRecovery(ctx context.Context, m *quorumLoss, opts failover.PromoteOptions) admin.PromoteResult {
-	next := a.nextSync()
+	next := a.nextEpochSyncSet()
 	if opts.K != nil {
 		next.K = *opts.K
 	}
 	token := a.recoveryToken(opts)
 	token.Rev = 1
 	r := a.promoteResult(failover.Decide(failover.DecisionInput{
-		Candidate: a.o.Name, Nodes: a.nodes(), Answers: host(a).Survey(ctx), Token: token, Shared: true, Next: next, AllowDataLoss: true, Bootstrap: opts.Bootstrap,
+		Candidate: a.o.Name, Nodes: a.dataNodes(), Answers: host(a).Survey(ctx), Token: token, Shared: true, Next: next, AllowDataLoss: true, Bootstrap: opts.Bootstrap,
 	}))
 	r.Plan, r.ExcludedVoters = true, m.missing
 	return r

@@ -36,7 +36,7 @@ func (l *leasePolicy) waitForOlderLeases(ctx context.Context) error {
 	ask := func() {
 		of, left := l.voter.OutstandingLease(l.fence.Epoch())
 		l.lease.RecordOutstanding(l.o.Name, of, left)
-		l.voter.Kick()
+		l.voter.SendHeartbeatsNow()
 	}
 	if err := l.lease.WaitForOlder(ctx, ask); err != nil {
 		return fmt.Errorf("wait for the end of an older lease: %w", err)
@@ -80,20 +80,20 @@ func (l *leasePolicy) leaseOptional() bool { return l.o.Failover.LocalReads && !
 // hypervisor can stop all clocks of a machine.
 func (l *leasePolicy) awaitLease(limit time.Duration) bool {
 	if l.o.Failover.ConfirmedReads {
-		return l.lease.Confirm(context.Background(), limit, l.active, l.voter.Kick)
+		return l.lease.AwaitFreshAcks(context.Background(), limit, l.active, l.voter.SendHeartbeatsNow)
 	}
 	return l.lease.Live() || l.lease.Wait(context.Background(), limit, l.active)
 }
 
 // healthy reports whether the lease is valid or has lapsed only because the group is quiesced. It
 // is for callers that treat a lapse as a fault, and must not be used to serve clients.
-func (l *leasePolicy) healthy() bool { return l.lease.Live() || l.voter.LapseExpected() }
+func (l *leasePolicy) healthy() bool { return l.lease.Live() || l.voter.LeaseLapseExpected() }
 
-// Renew makes a quiesced active renew its lease, or find out that it cannot. Call it before
+// RenewLease makes a quiesced active renew its lease, or find out that it cannot. Call it before
 // reporting this node as the active.
-func (g *Group) Renew() {
+func (g *Group) RenewLease() {
 	if g.Active() {
-		g.Voter.Renew(g.Lease)
+		g.Voter.RenewLease(g.Lease)
 	}
 }
 

@@ -37,12 +37,12 @@ func TestReleased(t *testing.T) {
 				}
 			}
 			startCommitRule(t, g, 1)
-			g.Lease.Begin(1, ours)
+			g.Lease.BeginEpoch(1, ours)
 			want("before a voter has answered", c.without)
 
-			g.Lease.Acked("b", heartbeat.Ack{Supports: true, Epoch: 1}, g.o.Clock())
+			g.Lease.RecordAck("b", heartbeat.Ack{Supports: true, Epoch: 1}, g.o.Clock())
 			want("under the lease", c.leased)
-			g.Guard.Suspect()
+			g.Guard.RecordPause()
 			want("after a pause", false)
 			g.Guard.Clear()
 			want("once the peers were asked", c.leased)

@@ -23,7 +23,7 @@ func TestReplayProgress(t *testing.T) {
 		check(t, errors.Join(err, w.Close()))
 	}
 	end := g.Log.End().LSN
-	g.Commit.Learned(end)
+	g.Commit.AdvanceFromActive(end)
 	said := make(chan string, 100)
 	done := make(chan error, 1)
 	go func() { done <- host{g}.Replay(t.Context(), func(line string) { said <- line }) }()
@@ -45,7 +45,7 @@ func TestReplayProgress(t *testing.T) {
 	check(t, <-done)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	g.Commit.Learned(end + 1)
+	g.Commit.AdvanceFromActive(end + 1)
 	if err := (host{g}).Replay(ctx, func(string) {}); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("replayed to lsn %d of %d", end, end+1)) {
 		t.Fatalf("a replay that was broken off: %v", err)
 	}

@@ -10,11 +10,11 @@ import (
 	"repld/internal/group/alarms"
 )
 
-// Resource is something that only the active's machine may hold, such as a virtual IP address. It
-// is acquired before clients are admitted, and its release is the first step when the node stops
-// accepting writes. A brief overlap between two machines is inconvenient but safe, because a node
-// that is not the active never replies as if it were.
-type Resource interface {
+// ExclusiveResource is something that only the active's machine may hold, such as a virtual IP
+// address. It is acquired before clients are admitted, and its release is the first step when the
+// node stops accepting writes. A brief overlap between two machines is inconvenient but safe,
+// because a node that is not the active never replies as if it were.
+type ExclusiveResource interface {
 	// Acquire acquires or renews the resource. The resource expires unless Take is called about
 	// once per resourceRenewInterval.
 	Acquire(ctx context.Context) error
@@ -30,10 +30,11 @@ const (
 
 // resourceState tracks and renews the group's Resource.
 type resourceState struct {
-	resource Resource    // nil if none is configured
-	serves   func() bool // reports whether this node is active and has any lease that it needs
-	alarms   *alarms.Registry
-	logger   *slog.Logger
+	resource ExclusiveResource // nil if none is configured
+	// Reports whether this node is active and has any lease that it needs.
+	serves func() bool
+	alarms *alarms.Registry
+	logger *slog.Logger
 
 	held atomic.Bool
 	// until is the time, in Unix nanoseconds, up to which a candidate that is about to admit

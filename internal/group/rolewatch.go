@@ -9,15 +9,15 @@ import (
 	"repld/internal/operate/events"
 )
 
-// roleWatch records role changes in the event journal, including how long each promotion took.
-type roleWatch struct {
+// roleRecorder records role changes in the event journal, including how long each promotion took.
+type roleRecorder struct {
 	events *events.Log
 	mu     sync.Mutex
 	began  time.Time // when this node became a candidate
 }
 
-// changed is called on the runner's goroutine and must not block.
-func (w *roleWatch) changed(c failover.RoleChange) {
+// onRoleChange is called on the runner's goroutine and must not block.
+func (w *roleRecorder) onRoleChange(c failover.RoleChange) {
 	attrs := []slog.Attr{slog.String("old", string(c.Old)), slog.String("new", string(c.New)), slog.Uint64("epoch", uint64(c.Epoch)), slog.String("reason", c.Reason)}
 	w.mu.Lock()
 	defer w.mu.Unlock()

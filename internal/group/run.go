@@ -26,31 +26,31 @@ func (g *Group) Tasks() (role, services []Task) {
 	role = []Task{
 		{Name: "digests", Run: g.digests.Run},
 		{Name: "pause guard", Run: func(ctx context.Context) error { return g.Guard.Run(ctx, g.o.activity) }},
-		{Name: "applier", Run: g.Store.Apply},
+		{Name: "applier", Run: g.Store.RunApplier},
 		{Name: "role runner", Run: g.Runner.Run, End: g.stopWriter},
 	}
 	services = []Task{
-		{Name: "token store", Run: g.runToken},
+		{Name: "token store", Run: g.runTokenStore},
 		{Name: "follower", Run: g.Follower.run},
 		{Name: "gossip", Run: g.Gossip.run},
 		{Name: "roster", Run: g.Roster.Run},
 		{Name: "expiry", Run: g.expirer.Run},
 		{Name: "import", Run: g.importer.Run},
-		{Name: "disk space reclamation", Run: disk.Shrink},
-		{Name: "log trimming", Run: g.Store.Trim},
+		{Name: "disk space reclamation", Run: disk.RunShrinker},
+		{Name: "log trimming", Run: g.Store.RunLogTrimmer},
 		{Name: "scrub", Run: g.Scrub.Run},
 		{Name: "disk space", Run: disk.Run},
 		{Name: "archiver", Run: g.Archiver.Run},
 		{Name: "checkpoints", Run: g.Store.RunCheckpoints},
 		{Name: "drills", Run: g.Drills.Run},
 		{Name: "hooks", Run: g.hooks.Run},
-		{Name: "watchdog", Run: func(ctx context.Context) error { return store.Watchdog(ctx, g.Log, g.o.StallLimit, g.o.activity) }},
-		{Name: "commit timeout", Run: func(ctx context.Context) error { return g.Seq.Sweep(ctx, g.o.CommitTimeout) }},
+		{Name: "watchdog", Run: func(ctx context.Context) error { return store.WatchLogStalls(ctx, g.Log, g.o.StallLimit, g.o.activity) }},
+		{Name: "commit timeout", Run: func(ctx context.Context) error { return g.Seq.TimeOutWaiters(ctx, g.o.CommitTimeout) }},
 	}
 	switch {
 	case g.ship != nil:
 		services = append(services, Task{Name: "log shipping", Run: g.followArchive})
-	case len(g.o.Others()) == 0 && !g.o.autoFailover():
+	case len(g.o.OtherNodes()) == 0 && !g.o.autoFailover():
 		services = append(services, Task{Name: "serving alone", Run: g.serveAlone})
 	}
 	if g.o.Resource != nil {
@@ -61,10 +61,10 @@ func (g *Group) Tasks() (role, services []Task) {
 	}
 	monitor := alarms.NewClusterMonitor(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus { return g.ClusterStatus(ctx, false) }, g.Voter.Suspects, g.o.activity)
 	return role, append(services, []Task{
-		{Name: "chain heads", Run: g.verifier.CompareHeads},
+		{Name: "chain heads", Run: g.verifier.WatchPeerLogHashes},
 		{Name: "self-verification", Run: g.verifier.Run},
 		{Name: "sync set", Run: g.syncSet.Run},
-		{Name: "peers", Run: func(ctx context.Context) error { return g.o.FollowRoster(ctx, g.Peers.Mesh) }},
+		{Name: "peers", Run: func(ctx context.Context) error { return g.o.SyncMeshPeers(ctx, g.Peers.Mesh) }},
 		{Name: "membership changes", Run: g.membership.Run},
 		{Name: "scheduled switchover", Run: g.Schedule.Run},
 		{Name: "application probe", Run: g.probe.Run},
@@ -73,7 +73,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "promotion blockers", Run: g.blockers.run},
 		{Name: "failure detector", Run: g.Voter.Run},
 		{Name: "heartbeats", Run: g.Voter.RunHeartbeats},
-		{Name: "paths", Run: func(ctx context.Context) error { return g.Voter.Route(ctx, g.Alarms) }},
+		{Name: "paths", Run: func(ctx context.Context) error { return g.Voter.RunPathSelection(ctx, g.Alarms) }},
 		{Name: "cluster monitor", Run: monitor.Run},
 	}...)
 }
@@ -81,31 +81,32 @@ func (g *Group) Tasks() (role, services []Task) {
 // PeerConnected notifies the group that a session with a peer was established.
 func (g *Group) PeerConnected() { g.Gossip.onPeerConnected() }
 
-// Replied records the duration of a write's reply phase. It implements server.Options.OnReply.
-func (g *Group) Replied(d time.Duration) { g.phases.Replied(d) }
+// ObserveReplyLatency records the duration of a write's reply phase. It implements
+// server.Options.OnReply.
+func (g *Group) ObserveReplyLatency(d time.Duration) { g.phases.ObserveReply(d) }
 
-// Leave marks this node as shutting down. It will not accept writes again.
-func (g *Group) Leave() { g.stopping.Store(true) }
+// MarkStopping marks this node as shutting down. It will not accept writes again.
+func (g *Group) MarkStopping() { g.stopping.Store(true) }
 
-// Refuse sets the error that writes receive while this node is not the active.
-func (g *Group) Refuse(why error) { g.Seq.Refuse(why) }
+// SetWriteRefusal sets the error that writes receive while this node is not the active.
+func (g *Group) SetWriteRefusal(why error) { g.Seq.SetRefusalError(why) }
 
-// Disconnect closes the idle connections used for calls to other nodes.
-func (g *Group) Disconnect() {
+// CloseIdlePeerConns closes the idle connections used for calls to other nodes.
+func (g *Group) CloseIdlePeerConns() {
 	g.Peers.Close()
 	g.witnesses.Close()
 }
 
-// Begin starts this node as a standby of the holder named in its epoch file. A node without peers
-// has no node to follow; see serveAlone.
-func (g *Group) Begin() {
+// StartAsStandby starts this node as a standby of the holder named in its epoch file. A node
+// without peers has no node to follow; see serveAlone.
+func (g *Group) StartAsStandby() {
 	if len(g.o.Peers) > 0 {
 		g.Follower.follow(g.Holder())
 	}
 }
 
-// runToken runs this node's member of the token's Raft log, if there is one.
-func (g *Group) runToken(ctx context.Context) error {
+// runTokenStore runs this node's member of the token's Raft log, if there is one.
+func (g *Group) runTokenStore(ctx context.Context) error {
 	if g.Raft == nil {
 		<-ctx.Done()
 		return nil
@@ -114,7 +115,7 @@ func (g *Group) runToken(ctx context.Context) error {
 }
 
 // SetHooks replaces the configured hooks.
-func (g *Group) SetHooks(o hooks.Options) { g.hooks.Set(o) }
+func (g *Group) SetHooks(o hooks.Options) { g.hooks.SetOptions(o) }
 
 // SetServer sets the Redis server that is notified of changes.
 func (g *Group) SetServer(clients Server) { g.notifier.server.Store(&clients) }
@@ -127,7 +128,7 @@ func (g *Group) watchPeerIdentities(ctx context.Context) error {
 		if g.Runner.Role() != failover.RoleStandby || !g.Fence.Voter() || g.Receiver.Status().Running {
 			return
 		}
-		if err := g.SetVoter(false); err != nil {
+		if err := g.SetDataVoter(false); err != nil {
 			g.node.Fail(fmt.Errorf("epoch file: %w", err))
 		}
 	}, g.settingsWriter.updateFormerVotersAlarm)

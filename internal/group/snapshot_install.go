@@ -21,7 +21,7 @@ func (g *Group) installReceived(_ context.Context, m snapshot.Manifest, dir stri
 
 // Install replaces the log and the state with a received snapshot.
 func (g *Group) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
-	err := g.Store.Install(m, dir, known)
+	err := g.Store.InstallSnapshot(m, dir, known)
 	if err == nil {
 		g.onSnapshotInstalled(m)
 	}
@@ -31,7 +31,7 @@ func (g *Group) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 // replaceFromSnapshot replaces the state with a received snapshot whose position is in the local
 // log.
 func (g *Group) replaceFromSnapshot(m snapshot.Manifest, known wal.LSN) error {
-	err := g.Store.Replace(m, known)
+	err := g.Store.ReplaceState(m, known)
 	if err == nil {
 		g.onSnapshotInstalled(m)
 	}
@@ -45,7 +45,7 @@ func (g *Group) onSnapshotInstalled(m snapshot.Manifest) {
 	if r := g.Receiver.Status(); r.Running {
 		from = r.Source
 	}
-	g.seeder.Installed(admin.SeedStatus{From: from, Snapshot: m.ID, Position: m.Position, At: time.Now()})
+	g.seeder.RecordInstall(admin.SeedStatus{From: from, Snapshot: m.ID, Position: m.Position, At: time.Now()})
 	g.events.Record(events.Snapshot, "snapshot installed", slog.String("from", from), slog.Any("position", m.Position), slog.Int64("bytes", m.Bytes()))
 	g.Store.Applier.Kick()
 }

@@ -19,7 +19,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 	s := admin.NodeStatus{
 		Node: g.o.Name, Role: g.RoleInEpoch(st), Mode: string(g.o.Mode), ApplyDelay: g.o.ApplyDelay, Incarnation: g.node.Identity.Incarnation,
 		Version: g.o.Version, PID: os.Getpid(), Started: g.started, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Voter: st.Voter,
-		Blank: g.Answer().Blank, Start: g.Log.Start(), Durable: g.Log.Durable(), End: g.Log.End(), Committed: g.Commit.LSN(),
+		Blank: g.SurveyAnswer().Blank, Start: g.Log.Start(), Durable: g.Log.Durable(), End: g.Log.End(), Committed: g.Commit.LSN(),
 		LogBytes: g.Log.Bytes(), Degraded: g.Alarms.Get(syncset.AlarmDegraded), Alarms: g.Alarms.List(), AlarmNames: g.Alarms.Names(), CertificateExpiry: g.node.CertificateExpiry(), Token: TokenStatus(g.Raft),
 		Failover: g.failoverStatus(),
 	}
@@ -37,19 +37,19 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 		s.Diverged = len(saved)
 	}
 	if g.serving.epoch() != 0 {
-		s.Standbys = g.standbyRows(s)
+		s.Standbys = g.standbyStatuses(s)
 	} else {
-		g.followStatus(&s)
+		g.fillStandbyStatus(&s)
 	}
 	if g.ship.Shipping() {
-		g.ship.Status(&s)
+		g.ship.FillStatus(&s)
 	}
-	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.Hold.Since(), g.Archiver.Status(), checkpointStatus(g.Store.Ring, g.o.Checkpoints.Every), g.verifier.Last()
-	s.Drill = g.Drills.Last()
-	g.seeder.Status(&s)
+	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.Hold.Info(), g.Archiver.Status(), checkpointStatus(g.Store.Ring, g.o.Checkpoints.Every), g.verifier.LastResult()
+	s.Drill = g.Drills.LastResult()
+	g.seeder.FillStatus(&s)
 	s.Lag.ApplyRecords = uint64(s.Durable.LSN - min(s.Applied.LSN, s.Durable.LSN))
 	if s.Lag.ApplyRecords > 0 {
-		s.Lag.ApplySeconds = g.Store.Age(s.Applied.LSN + 1)
+		s.Lag.ApplySeconds = g.Store.FrameAgeSeconds(s.Applied.LSN + 1)
 	}
 	return s
 }
@@ -71,8 +71,8 @@ func (g *Group) RoleInEpoch(st failover.State) string {
 	return string(r)
 }
 
-// followStatus fills in a standby's replication source, link state and lag.
-func (g *Group) followStatus(s *admin.NodeStatus) {
+// fillStandbyStatus fills in a standby's replication source, link state and lag.
+func (g *Group) fillStandbyStatus(s *admin.NodeStatus) {
 	r := g.Receiver.Status()
 	s.Source = g.Follower.Target()
 	s.Link = "connecting"
@@ -87,12 +87,12 @@ func (g *Group) followStatus(s *admin.NodeStatus) {
 		if n := uint64(s.Durable.LSN - s.Start.LSN); n > 0 {
 			s.Lag.Bytes = int64(float64(s.LogBytes) / float64(n) * float64(s.Lag.Records))
 		}
-		s.Lag.Seconds = g.Store.Age(s.Durable.LSN)
+		s.Lag.Seconds = g.Store.FrameAgeSeconds(s.Durable.LSN)
 	}
 }
 
-// standbyRows returns the active's view of each configured standby.
-func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
+// standbyStatuses returns the active's view of each configured standby.
+func (g *Group) standbyStatuses(s admin.NodeStatus) []admin.Standby {
 	streams := map[string]replicate.StandbyStatus{}
 	for _, p := range g.Sender.Standbys() {
 		if p.Purpose == replicate.Follow {
@@ -100,7 +100,7 @@ func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
 		}
 	}
 	var rows []admin.Standby
-	for _, p := range g.o.Others() {
+	for _, p := range g.o.OtherNodes() {
 		if p.Witness {
 			continue
 		}
@@ -121,7 +121,7 @@ func (g *Group) standbyRows(s admin.NodeStatus) []admin.Standby {
 func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStatus {
 	c := GatherStatus(ctx, g.o, g.NodeStatus(), g.Peers, local)
 	if !local && c.ShipSource() == "" { // there is no failover from another cluster
-		o := AddForecast(&c, g.takeoverInput(ctx, c.Active))
+		o := AddTakeoverForecast(&c, g.takeoverInput(ctx, c.Active))
 		if was := g.forecast.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") {
 			// The cluster monitor gets here every few seconds.
 			g.o.activity.Wake() // so that the peers' rosters poll again
@@ -151,7 +151,7 @@ func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 
 // failoverStatus returns this node's failure detection and lease status, or nil if it has no peers.
 func (g *Group) failoverStatus() *admin.FailoverStatus {
-	f := &admin.FailoverStatus{Mode: string(g.o.Failover.Mode), Paused: g.Maintenance.Paused(), Suspects: g.Voter.Suspects(), Sick: g.probe.Failure(), Scheduled: g.Schedule.Get()}
+	f := &admin.FailoverStatus{Mode: string(g.o.Failover.Mode), Paused: g.Maintenance.Status(), Suspects: g.Voter.Suspects(), Sick: g.probe.Failure(), Scheduled: g.Schedule.Get()}
 	if len(g.o.Peers) == 0 {
 		return nil
 	}

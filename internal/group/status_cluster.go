@@ -19,7 +19,7 @@ import (
 func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *peers.Client, local bool) admin.ClusterStatus {
 	c := admin.ClusterStatus{Cluster: o.Cluster, ReportedBy: o.Name, Time: time.Now(), Nodes: []admin.NodeStatus{own}}
 	if !local {
-		others := o.Others()
+		others := o.OtherNodes()
 		rows := make([]admin.NodeStatus, len(others))
 		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 		defer cancel()
@@ -40,13 +40,13 @@ func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *pe
 	if o.Group != Default {
 		c.Group = o.Group
 	}
-	c.Members = membership.List(o.record(), o.AllNodes())
-	summarize(&c)
+	c.Members = membership.List(o.membershipRecord(), o.AllNodes())
+	summarizeCluster(&c)
 	return c
 }
 
-// summarize derives the cluster-wide fields from the node rows.
-func summarize(c *admin.ClusterStatus) {
+// summarizeCluster derives the cluster-wide fields from the node rows.
+func summarizeCluster(c *admin.ClusterStatus) {
 	for _, n := range c.Nodes {
 		c.Epoch = max(c.Epoch, n.Epoch)
 	}
@@ -63,19 +63,19 @@ func summarize(c *admin.ClusterStatus) {
 	}
 	for _, n := range c.Nodes {
 		if n.Error != "" {
-			c.Raise("no-answer "+n.Node, n.Node+": does not answer")
+			c.RaiseAlarm("no-answer "+n.Node, n.Node+": does not answer")
 		}
 	}
 	if c.LacksActive() {
-		c.Raise("no-active", "no reachable node is active: writes are refused")
+		c.RaiseAlarm("no-active", "no reachable node is active: writes are refused")
 	}
-	c.AtRisk = atRisk(*c)
+	c.AtRisk = dataAtRisk(*c)
 }
 
-// atRisk returns the data that would be lost if the active and its disk failed now. It applies R5
-// to the known positions.
-func atRisk(c admin.ClusterStatus) admin.AtRisk {
-	var r admin.AtRisk
+// dataAtRisk returns the data that would be lost if the active and its disk failed now. It applies
+// R5 to the known positions.
+func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
+	var r admin.DataAtRisk
 	if of := c.ShipSource(); of != "" {
 		r.Statement = fmt.Sprintf("any writes that %s acknowledged after LSN %d, the last record received from the archive", of, c.Nodes[0].Durable.LSN)
 		return r

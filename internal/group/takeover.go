@@ -33,7 +33,7 @@ func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (adm
 	}
 	r := a.promoteResult(p)
 	r.Plan, r.Already = true, a.Active()
-	if holder := a.OtherHolder(); holder != "" && r.Allowed && !opts.AllowDataLoss {
+	if holder := a.RemoteEpochHolder(); holder != "" && r.Allowed && !opts.AllowDataLoss {
 		if why := failover.Unable(a.takeoverInput(ctx, holder), a.o.Name); why != "" {
 			r.WithoutActive = fmt.Sprintf("the promotion would be refused if %s did not answer: %s", holder, why)
 		}
@@ -44,12 +44,12 @@ func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (adm
 // takeoverStatus returns this node's failover settings and blockers, as reported in a survey.
 func (g *Group) takeoverStatus() failover.FailoverStatus {
 	s := failover.FailoverStatus{
-		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextSync(), Shrink: g.mayShrink(),
-		Unfit: admin.Value(g.blockers.hookProblem.Load()), Unwritten: admin.Value(g.blockers.tokenProblem.Load()), Full: g.Seq.DiskFull(), Voteless: NonVotingReason(TokenStatus(g.Raft)),
+		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextEpochSyncSet(), Shrink: g.mayShrinkSyncSet(),
+		Unfit: admin.ValueOrZero(g.blockers.hookProblem.Load()), Unwritten: admin.ValueOrZero(g.blockers.tokenProblem.Load()), Full: g.Seq.DiskFull(), Voteless: NonVotingReason(TokenStatus(g.Raft)),
 		Service: g.o.Service(),
 	}
-	s.Nodes, s.Witnesses = g.o.Roles()
-	if g.o.Failover.MaxLoss.isSet() && g.OtherHolder() != "" {
+	s.Nodes, s.Witnesses = g.o.NodesByRole()
+	if g.o.Failover.MaxLoss.isSet() && g.RemoteEpochHolder() != "" {
 		if loss, ok := g.autoPromoter.checkMaxLoss(failover.Plan{Target: g.Log.Durable()}); ok {
 			s.Consents = loss
 		}
@@ -57,17 +57,19 @@ func (g *Group) takeoverStatus() failover.FailoverStatus {
 	return s
 }
 
-// Roles lists the data nodes and the witnesses in this node's view, itself included.
-func (o *Options) Roles() (data, witnesses []string) { return append(o.Others(), o.Own).Roles() }
+// NodesByRole lists the data nodes and the witnesses in this node's view, itself included.
+func (o *Options) NodesByRole() (data, witnesses []string) {
+	return append(o.OtherNodes(), o.Own).Roles()
+}
 
 // lacksActiveService reports whether this node lacks part of the last active's service.
 func (g *Group) lacksActiveService() bool {
 	return len(g.o.Service().Lacks(g.autoPromoter.activeService.Load())) > 0
 }
 
-// secondChoice reports whether a standby is lagged, or lacks part of this node's service.
-func (g *Group) secondChoice(standby string) bool {
-	b, _ := g.Voter.Last(standby)
+// isFallbackStandby reports whether a standby is lagged, or lacks part of this node's service.
+func (g *Group) isFallbackStandby(standby string) bool {
+	b, _ := g.Voter.LastHeartbeat(standby)
 	return b.Lagged || len(b.Service.Lacks(g.o.Service())) > 0
 }
 
@@ -77,7 +79,7 @@ func failoverProblems(o *failover.TakeoverForecast) string {
 	if o.Stuck() {
 		return strings.Join(o.Why, "; ")
 	}
-	return strings.Join(admin.Value(o).Mismatches, "; ")
+	return strings.Join(admin.ValueOrZero(o).Mismatches, "; ")
 }
 
 // NonVotingReason returns why a node cannot vote on the token, or "" if it can or the token store
@@ -97,7 +99,7 @@ func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyRe
 	if s, ok := token.(interface{ Away() []string }); ok {
 		p.Away = s.Away()
 	}
-	for _, peer := range o.Others() {
+	for _, peer := range o.OtherNodes() {
 		if peer.Witness {
 			p.Witnesses = append(p.Witnesses, peer.Name)
 		} else {
@@ -123,7 +125,7 @@ func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyRe
 		var a SurveyResponse
 		err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		if a.Stand == nil { // not reported: assume that all nodes have the same configuration
-			a.Stand = &failover.FailoverStatus{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.shrinks("") && token.Shared(),
+			a.Stand = &failover.FailoverStatus{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.usesShrinkPolicy("") && token.Shared(),
 				Next: wal.SyncSet{Members: o.Sync.Members, K: o.Sync.K}}
 		}
 		mu.Lock()
@@ -144,25 +146,25 @@ func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyRe
 // surveyResponse returns this node's response to a survey.
 func (g *Group) surveyResponse() SurveyResponse {
 	s := g.takeoverStatus()
-	return SurveyResponse{g.Answer(), &s}
+	return SurveyResponse{g.SurveyAnswer(), &s}
 }
 
-// AddForecast adds to a status which nodes would take over from the active and which can be
+// AddTakeoverForecast adds to a status which nodes would take over from the active and which can be
 // promoted.
-func AddForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failover.TakeoverForecast {
+func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failover.TakeoverForecast {
 	if p.Unread != "" {
-		c.Raise("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
+		c.RaiseAlarm("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
 	}
 	o := failover.TakeOver(p)
 	c.AtRisk.Promotable = append([]string{}, o.Able...)
-	c.TakeOver = &admin.TakeOver{Enabled: o.Meant, Successors: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
+	c.TakeOver = &admin.TakeoverForecast{Enabled: o.Meant, Successors: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
 	if len(o.Mismatches) > 0 {
-		c.Raise("service-differs", fmt.Sprintf(
+		c.RaiseAlarm("service-differs", fmt.Sprintf(
 			"a failover can lock clients out or stop the archive: %s; copy the settings and restart that node",
 			strings.Join(o.Mismatches, "; ")))
 	}
 	if c.Active != "" && o.Stuck() {
-		c.Raise("no-take-over", noSuccessorMessage(c.Active, o))
+		c.RaiseAlarm("no-take-over", noSuccessorMessage(c.Active, o))
 	}
 	return o
 }

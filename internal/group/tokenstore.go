@@ -29,7 +29,7 @@ func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog
 	}
 	ro := raftstore.Options{
 		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election, Bell: o.activity,
-		Voting: func() []string { return o.record().Voting(o.AllNodes().Names()) },
+		Voting: func() []string { return o.membershipRecord().Voting(o.AllNodes().Names()) },
 		Knows:  func(string) bool { return true }, // the mesh has already admitted the peer
 		Prefer: func(voter string) bool { return voter != o.Name && o.IsWitness(voter) },
 		Dial: func(ctx context.Context, voter, kind string) (net.Conn, error) {
@@ -54,9 +54,9 @@ func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog
 	return store, nil
 }
 
-// LeaderGone returns a function that reports a failed node to the Raft store, so that a promotion
-// need not wait for Raft's own timeout.
-func LeaderGone(s *raftstore.Store) func(peer string, proof bool) {
+// RaftFailureNotifier returns a function that reports a failed node to the Raft store, so that a
+// promotion need not wait for Raft's own timeout.
+func RaftFailureNotifier(s *raftstore.Store) func(peer string, proof bool) {
 	return func(peer string, proof bool) {
 		if s != nil {
 			s.LeaderGone(raftstore.Gone{Voter: peer, Proof: proof})

@@ -17,9 +17,9 @@ import (
 
 func (g *Group) newDiskWatcher() *diskspace.Watcher {
 	return diskspace.New(diskspace.Options{
-		FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, Store: g.Store, Seq: g.Seq, HoldStream: g.Follower.Hold, Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
+		FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, Store: g.Store, Seq: g.Seq, HoldStream: g.Follower.SetSuspended, Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
 		ActiveFull: func() bool {
-			active, heard := g.Voter.Last(g.OtherHolder())
+			active, heard := g.Voter.LastHeartbeat(g.RemoteEpochHolder())
 			return heard && active.Full
 		},
 	})
@@ -27,41 +27,41 @@ func (g *Group) newDiskWatcher() *diskspace.Watcher {
 
 func (g *Group) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
-		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Suspended: g.importer.ExpirySuspended, Remove: g.notifier.expire, FieldsRemoved: g.notifier.fieldsExpired, Activity: g.o.activity, Logger: g.logger,
+		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Suspended: g.importer.ExpirySuspended, Remove: g.notifier.expireKey, FieldsRemoved: g.notifier.fieldsExpired, Activity: g.o.activity, Logger: g.logger,
 	})
 }
 
 func (g *Group) newSyncSet() *syncset.Manager {
 	return syncset.New(syncset.Options{
-		Node: g.o.Name, Shrinks: g.mayShrink, ShrinkAfter: g.o.Sync.ShrinkAfter, StepDown: g.o.Failover.StepDown, Timeout: g.o.CommitTimeout,
+		Node: g.o.Name, Shrinks: g.mayShrinkSyncSet, ShrinkAfter: g.o.Sync.ShrinkAfter, StepDown: g.o.Failover.StepDown, Timeout: g.o.CommitTimeout,
 		Log: g.Log, Commit: g.Commit, Sender: g.Sender, Fence: g.Fence, Token: g.Token, Lease: g.Lease, Members: g.Members, Activity: g.o.activity,
-		Active: g.Active, MajorityLease: g.majorityLease, Suspected: g.Voter.Suspected, Configured: g.nextSync, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
+		Active: g.Active, MajorityLease: g.leaseNeedsMajority, Suspected: g.Voter.Suspected, Configured: g.nextEpochSyncSet, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	})
 }
 
 // openSwitchover creates both sides of a switchover and loads any scheduled switchover.
 func (g *Group) openSwitchover() (err error) {
 	g.successor = switchover.NewTarget(switchover.TargetOptions{
-		Node: g.o.Name, Log: g.Log, Fence: g.Fence, Runner: g.Runner, PrePromote: g.prePromote.ask, CheckTail: g.Scrub.CheckTail, Logger: g.logger,
+		Node: g.o.Name, Log: g.Log, Fence: g.Fence, Runner: g.Runner, PrePromote: g.prePromote.run, CheckTail: g.Scrub.CheckTail, Logger: g.logger,
 	})
 	g.Handover = switchover.NewSource(switchover.SourceOptions{
-		Node: g.o.Name, Nodes: g.nodes, K: g.o.Sync.K, Store: g.Store, Fence: g.Fence, Runner: g.Runner, Sender: g.Sender, Peers: g.Peers, Hooks: g.hooks,
-		Active: g.Active, Suspected: g.Voter.Suspected, SecondChoice: g.secondChoice, Logger: g.logger,
+		Node: g.o.Name, Nodes: g.dataNodes, K: g.o.Sync.K, Store: g.Store, Fence: g.Fence, Runner: g.Runner, Sender: g.Sender, Peers: g.Peers, Hooks: g.hooks,
+		Active: g.Active, Suspected: g.Voter.Suspected, SecondChoice: g.isFallbackStandby, Logger: g.logger,
 	})
 	g.Schedule, err = g.Handover.OpenSchedule(switchover.ScheduleOptions{FS: g.o.FS, Dir: g.dir, Alone: len(g.o.Peers) == 0, Events: g.events})
 	return err
 }
 
 func (g *Group) openHold() error {
-	g.Hold = &hold{
+	g.Hold = &applyHold{
 		node: g.o.Name, fs: g.o.FS, dir: g.dir, store: g.Store, active: g.Active,
 		alarms: g.Alarms, logger: g.logger, stopReseed: g.stopReseed,
 	}
 	return g.Hold.open()
 }
 
-func (g *Group) newGate() *writeGate {
-	serves := func() bool { return g.Active() && (g.leases.leaseOptional() || g.Voter.Renew(g.Lease)) }
+func (g *Group) newWriteGate() *writeGate {
+	serves := func() bool { return g.Active() && (g.leases.leaseOptional() || g.Voter.RenewLease(g.Lease)) }
 	return &writeGate{
 		node: g.o.Name, notifier: &g.notifier, roster: g.Roster,
 		resource: &resourceState{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, gateClosed: make(chan struct{}, 1)},
@@ -71,7 +71,7 @@ func (g *Group) newGate() *writeGate {
 func (g *Group) newGossip() *gossip {
 	return &gossip{
 		o: g.o, peers: g.Peers, fence: g.Fence, runner: g.Runner, voter: g.Voter, guard: g.Guard, sender: g.Sender, receiver: g.Receiver, follower: g.Follower,
-		active: g.Active, majorityLease: g.majorityLease, observe: g.observeEpoch, peerConnected: make(chan struct{}, 1), confirming: chanmutex.New(),
+		active: g.Active, majorityLease: g.leaseNeedsMajority, observe: g.observeEpoch, peerConnected: make(chan struct{}, 1), confirming: chanmutex.New(),
 	}
 }
 
@@ -87,7 +87,7 @@ func (g *Group) newDrillRunner() *drill.Runner {
 	o := drill.Options{
 		Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, Others: len(g.o.Peers), FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve,
 		Every: g.o.Drill.Every, Command: g.o.Drill.Command, Timeout: g.o.Drill.Timeout, RTO: g.o.Drill.RTO, RPO: g.o.Drill.RPO, Stage: g.o.Drill.Stage,
-		Store: g.Store, Log: wal.Options{SegmentBytes: g.o.SegmentBytes, MaxFrameBytes: g.o.MaxFrameBytes}, Peers: g.Peers, Host: g, Open: func(s drill.Sandbox) (drill.Fork, error) { return g.node.Fork(g.o, s) },
+		Store: g.Store, Log: wal.Options{SegmentBytes: g.o.SegmentBytes, MaxFrameBytes: g.o.MaxFrameBytes}, Peers: g.Peers, Host: g, Open: func(s drill.Sandbox) (drill.ForkedNode, error) { return g.node.Fork(g.o, s) },
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	}
 	if g.o.autoFailover() {

@@ -54,7 +54,7 @@ func refreshStaleAnswers(ctx context.Context, all *peers.Client, answers []failo
 
 // WitnessPeers lists the peers that hold no data.
 func (o *Options) WitnessPeers() (names []string) {
-	for _, p := range o.Others() {
+	for _, p := range o.OtherNodes() {
 		if p.Witness {
 			names = append(names, p.Name)
 		}

@@ -67,7 +67,7 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 	g := applyBatch{end: s.Applied(), keys: s.keyCounts(), next: ID(s.next.Load()), formatV2: s.formatV2.Load()}
 	s.apply.buf = append(s.apply.buf[:0], make([]byte, layout.BatchHeader)...)
 	for _, f := range frames {
-		skip, err := checkSequence(g.end, f)
+		skip, err := checkFrameOrder(g.end, f)
 		if skip {
 			continue
 		}
@@ -90,9 +90,9 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 	return s.commit(&g)
 }
 
-// checkSequence returns an error unless f directly follows the position at or was already applied.
-// In the latter case skip is true.
-func checkSequence(at wal.Position, f *wal.Frame) (skip bool, err error) {
+// checkFrameOrder returns an error unless f directly follows the position at or was already
+// applied. In the latter case skip is true.
+func checkFrameOrder(at wal.Position, f *wal.Frame) (skip bool, err error) {
 	end := f.End()
 	switch {
 	case end.LSN < at.LSN:
@@ -111,7 +111,7 @@ func checkSequence(at wal.Position, f *wal.Frame) (skip bool, err error) {
 
 // addToBatch appends f's operations to the batch.
 func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
-	defer largevalue.Begin(int(f.Raw))()
+	defer largevalue.BeginProcessing(int(f.Raw))()
 	err := f.EachIn(&s.apply.raw, func(r wal.Record) error {
 		g.recs++
 		switch r.Kind {
@@ -172,11 +172,11 @@ func (s *Store) commit(g *applyBatch) error {
 		s.mapping.Store(nil) // block readers, which would otherwise search the wrong keyspace
 	}
 	var err error
-	if s.buffer.accepts(ops, g) {
-		err = s.stage(ops, g)
+	if s.buffer.shouldBuffer(ops, g) {
+		err = s.bufferOps(ops, g)
 	} else if err = s.drainBufferLocked(); err == nil {
 		s.beginPublish(ops, false)
-		s.apply.buf, err = s.write(s.apply.buf, g)
+		s.apply.buf, err = s.writeToPebble(s.apply.buf, g)
 		s.endPublish()
 	}
 	s.apply.buf = append(s.apply.buf[:0], make([]byte, layout.BatchHeader)...)
@@ -197,13 +197,13 @@ func (s *Store) commit(g *applyBatch) error {
 	s.applied.Store(&end)
 	s.records.Add(g.recs)
 	s.shrinkQueue.add(g.swept)
-	err = s.emitMarks(end, g.marks)
+	err = s.emitDigestMarks(end, g.marks)
 	*g = applyBatch{end: end, keys: g.keys, next: g.next, formatV2: g.formatV2}
 	return err
 }
 
-// stage makes ops visible by adding them to the write buffer.
-func (s *Store) stage(ops []byte, g *applyBatch) error {
+// bufferOps makes ops visible by adding them to the write buffer.
+func (s *Store) bufferOps(ops []byte, g *applyBatch) error {
 	if s.buffer.full(ops, g.n) {
 		if err := s.awaitDrained(); err != nil {
 			return err
@@ -221,30 +221,30 @@ func (s *Store) stage(ops []byte, g *applyBatch) error {
 // commit.
 func (s *Store) beginPublish(ops []byte, sure bool) {
 	s.changes.Add(1)
-	s.readCache.Begin(ops, sure)
+	s.readCache.BeginCommit(ops, sure)
 }
 
 func (s *Store) endPublish() {
-	s.readCache.End()
+	s.readCache.EndCommit()
 	s.changes.Add(1)
 }
 
 // drainAsync drains a stage in the background.
 func (s *Store) drainAsync(st *stage) {
 	if !s.refs.acquire() { // the state is being closed
-		s.drain(st)
+		s.drainStage(st)
 		return
 	}
 	go func() {
 		defer s.refs.release()
-		defer maxprocs.Busy()()
-		s.drain(st)
+		defer maxprocs.BeginBusy()()
+		s.drainStage(st)
 	}()
 }
 
-// drain writes a stage to Pebble.
-func (s *Store) drain(st *stage) {
-	buf, err := s.write(st.buf, &st.after)
+// drainStage writes a stage to Pebble.
+func (s *Store) drainStage(st *stage) {
+	buf, err := s.writeToPebble(st.buf, &st.after)
 	if err != nil {
 		s.health.fatal(fmt.Errorf("apply up to %s: %w", st.after.end, err))
 		return // keep the stage, so that its effects stay visible
@@ -337,22 +337,23 @@ func (s *Store) lockApply() error {
 	}
 }
 
-// write commits the operations in b to Pebble, together with the resulting position. b must begin
-// with space for a batch header. write returns b's memory for reuse, unless Pebble has retained it.
-func (s *Store) write(b []byte, g *applyBatch) ([]byte, error) {
+// writeToPebble commits the operations in b to Pebble, together with the resulting position. b must
+// begin with space for a batch header. write returns b's memory for reuse, unless Pebble has
+// retained it.
+func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	repr, n := s.apply.requestCompaction.Sort(b, g.n)
 	sorted := &repr[0] != &b[0]
 	for i := range g.counts.Each() {
-		repr, n = appendSet(repr, layout.CountRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
+		repr, n = appendSystemRowOp(repr, layout.CountRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
 	}
 	if g.nextChanged {
-		repr, n = appendSet(repr, layout.NextIDRow, binary.BigEndian.AppendUint64(nil, uint64(g.next))), n+1
+		repr, n = appendSystemRowOp(repr, layout.NextIDRow, binary.BigEndian.AppendUint64(nil, uint64(g.next))), n+1
 	}
 	version := byte(layout.PositionVersion)
 	if g.formatV2 {
 		version = layout.PositionVersion2
 	}
-	repr, n = appendSet(repr, layout.PositionRow, layout.AppendPosition(nil, g.end, version)), n+1
+	repr, n = appendSystemRowOp(repr, layout.PositionRow, layout.AppendPosition(nil, g.end, version)), n+1
 	batch := new(pebble.Batch)
 	binary.LittleEndian.PutUint64(repr, 0) // Pebble assigns the sequence number
 	binary.LittleEndian.PutUint32(repr[8:], n)
@@ -380,16 +381,16 @@ func (s *Store) write(b []byte, g *applyBatch) ([]byte, error) {
 	return repr, err
 }
 
-// appendSet appends an operation on a system row.
-func appendSet(b []byte, row string, value []byte) []byte {
+// appendSystemRowOp appends an operation on a system row.
+func appendSystemRowOp(b []byte, row string, value []byte) []byte {
 	b = append(b, layout.KindSet, byte(len(row)))
 	b = append(b, row...)
 	b = append(b, byte(len(value)))
 	return append(b, value...)
 }
 
-// emitMarks calls OnMark with a snapshot for each mark in the frame that was just applied.
-func (s *Store) emitMarks(at wal.Position, marks []string) error {
+// emitDigestMarks calls OnMark with a snapshot for each mark in the frame that was just applied.
+func (s *Store) emitDigestMarks(at wal.Position, marks []string) error {
 	if s.o.OnMark == nil {
 		return nil
 	}
@@ -398,7 +399,7 @@ func (s *Store) emitMarks(at wal.Position, marks []string) error {
 		if err != nil {
 			return fmt.Errorf("mark %q at %s: %w", id, at, err)
 		}
-		s.o.OnMark(Mark{Position: at, ID: id, Snapshot: sn})
+		s.o.OnMark(DigestMark{Position: at, ID: id, Snapshot: sn})
 	}
 	return nil
 }

@@ -129,8 +129,8 @@ func TestLargeRecord(t *testing.T) {
 // A mark's snapshot is the state at the end of its frame, even if the same call applied later
 // frames.
 func TestMarks(t *testing.T) {
-	var marks []Mark
-	s := openTest(t, Options{OnMark: func(m Mark) { marks = append(marks, m) }})
+	var marks []DigestMark
+	s := openTest(t, Options{OnMark: func(m DigestMark) { marks = append(marks, m) }})
 	c := &frameBuilder{t: t}
 	one := c.frame(wal.KindEffects, effects(t, s, setKeys(3, 10)))
 	c.add(wal.KindMark, []byte("id-1"))

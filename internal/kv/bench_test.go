@@ -152,7 +152,7 @@ func BenchmarkTxnSet(b *testing.B) {
 		lsn := wal.LSN(i + 1)
 		x.Commit(lsn)
 		if lsn > 256 {
-			q.Applied(lsn - 256)
+			q.MarkApplied(lsn - 256)
 		}
 	}
 }

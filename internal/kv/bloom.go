@@ -20,7 +20,7 @@ const (
 // maintainBloom starts or completes a rebuild of the Bloom filter when needed. It must be called
 // before the current record changes anything.
 func (q *Sequencer) maintainBloom() {
-	if q.bloom.NeedsMaintenance() && q.bloom.Maintain(q.txn.total(), q.walkKeys) {
+	if q.bloom.NeedsMaintenance() && q.bloom.Maintain(q.txn.totalKeys(), q.walkKeys) {
 		for p := range q.overlay.keys.all {
 			q.bloom.Add(p.hash)
 		}
@@ -29,9 +29,9 @@ func (q *Sequencer) maintainBloom() {
 
 // walkKeys calls found for every applied key. Writes continue meanwhile.
 func (q *Sequencer) walkKeys(found func(cache.Hash)) (err error) {
-	defer maxprocs.Busy()()
+	defer maxprocs.BeginBusy()()
 	err = q.s.drainBuffer()
-	for _, class := range []layout.Row{layout.RowKey, layout.RowOtherKey} {
+	for _, class := range []layout.RowClass{layout.RowKey, layout.RowOtherKey} {
 		for from := []byte{byte(class)}; from != nil && err == nil; {
 			from, err = q.walkKeyBatch(from, []byte{byte(class) + 1}, found)
 		}

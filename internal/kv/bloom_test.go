@@ -23,7 +23,7 @@ func TestBloomFilter(t *testing.T) {
 	for step := range 20_000 {
 		k := name{rng.IntN(2), step/20 + rng.IntN(100)}
 		key, x := fmt.Append(nil, k.n), q.Begin(t0)
-		x.Use(k.db)
+		x.SelectDB(k.db)
 		if !there[k] {
 			if asked++; q.bloom.DefinitelyAbsent(q.metaCache.Hash(x.metaRow(key))) {
 				spared++
@@ -42,13 +42,13 @@ func TestBloomFilter(t *testing.T) {
 			t.Fatal(err)
 		}
 		there[k] = !found
-		flying = append(flying, log.frame(x.Kind(), bytes.Clone(x.Effects())))
+		flying = append(flying, log.frame(x.RecordKind(), bytes.Clone(x.Effects())))
 		x.Commit(log.end.LSN)
 		if rng.IntN(30) == 0 {
 			if err := s.Apply(flying); err != nil {
 				t.Fatal(err)
 			}
-			q.Applied(log.end.LSN)
+			q.MarkApplied(log.end.LSN)
 			flying = nil
 		}
 		runtime.Gosched() // let the rebuild run

@@ -28,7 +28,7 @@ func TestReclaimCanceled(t *testing.T) {
 		permit(1 << 20)
 		ctx, leave := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		go func() { ended <- s.Reclaim(ctx, 1<<20) }()
+		go func() { ended <- s.CompactAll(ctx, 1<<20) }()
 		synctest.Wait() // picked but not yet granted
 		leave()
 		synctest.Wait()
@@ -60,7 +60,7 @@ func TestReclaimOnFullDisk(t *testing.T) {
 		s.compactions.Mu.Unlock()
 		for range 2 { // the second call finds the first request still pending
 			ended := make(chan error, 1)
-			go func() { ended <- s.Reclaim(t.Context(), 1<<20) }()
+			go func() { ended <- s.CompactAll(t.Context(), 1<<20) }()
 			synctest.Wait()
 			write(t, s, c, setKeys(10, 10))
 			s.health.onNoSpace()

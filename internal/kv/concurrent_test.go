@@ -100,7 +100,7 @@ func TestConcurrent(t *testing.T) {
 		if err := s.Apply([]*wal.Frame{c.cut()}); err != nil {
 			t.Fatal(err)
 		}
-		q.Applied(c.end.LSN)
+		q.MarkApplied(c.end.LSN)
 	}
 	close(done)
 	wg.Wait()

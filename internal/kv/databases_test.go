@@ -23,9 +23,9 @@ func TestFlushLargeDatabase(t *testing.T) {
 	q.record(t0, func(x *Txn) { mustSet(t, x, "kept", "0", 0) })
 	for round := range 3 * layout.Keyspaces {
 		q.record(t0, func(x *Txn) {
-			x.Use(5)
+			x.SelectDB(5)
 			id, err := x.NewID()
-			if err = errors.Join(err, x.Put([]byte("set"), TypeSet, body(id, 1), 0), x.SetRow([]byte("set"), id, []byte{layout.NameOwner}, []byte("set")), x.SetRow([]byte("set"), id, []byte{layout.NameMember, 'm'}, nil)); err != nil {
+			if err = errors.Join(err, x.PutCollection([]byte("set"), TypeSet, body(id, 1), 0), x.SetRow([]byte("set"), id, []byte{layout.NameOwner}, []byte("set")), x.SetRow([]byte("set"), id, []byte{layout.NameMember, 'm'}, nil)); err != nil {
 				t.Fatal(err)
 			}
 			for i := range defaultMaxPointDeletes {
@@ -33,7 +33,7 @@ func TestFlushLargeDatabase(t *testing.T) {
 			}
 		})
 		q.record(t0, func(x *Txn) {
-			x.Use(5)
+			x.SelectDB(5)
 			if err := x.FlushDB(); err != nil {
 				t.Fatal(err)
 			}
@@ -50,13 +50,13 @@ func TestFlushLargeDatabase(t *testing.T) {
 		})
 		q.apply()
 		for q.q.MayHaveAbandoned() {
-			rows, err := q.q.Abandoned(t0, 300)
+			rows, err := q.q.AbandonedKeyRows(t0, 300)
 			if err != nil {
 				t.Fatal(err)
 			}
 			q.record(t0, func(x *Txn) {
 				for _, row := range rows {
-					if ok, err := x.DropAbandoned(row); !ok || err != nil {
+					if ok, err := x.DropAbandonedKey(row); !ok || err != nil {
 						t.Fatal(ok, err)
 					}
 				}
@@ -64,7 +64,7 @@ func TestFlushLargeDatabase(t *testing.T) {
 			q.apply()
 		}
 	}
-	if ids, err := q.q.Garbage(t0, 1000); len(ids) != 3*layout.Keyspaces || err != nil {
+	if ids, err := q.q.GarbageIDs(t0, 1000); len(ids) != 3*layout.Keyspaces || err != nil {
 		t.Errorf("%d collections are garbage: %v", len(ids), err)
 	}
 	if err := errors.Join(s.Flush(), s.Close()); err != nil {
@@ -82,15 +82,15 @@ func TestReadsWhileSwapped(t *testing.T) {
 	swap := func() *wal.Frame {
 		x := s.NewSequencer().Begin(t0)
 		defer x.Abort()
-		err := x.Swap(1, 2)
+		err := x.SwapDB(1, 2)
 		for db := 1; db <= 2; db++ {
-			x.Use(db)
+			x.SelectDB(db)
 			err = errors.Join(err, x.Set([]byte("name"), fmt.Append(nil, db), 0))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		return c.frame(x.Kind(), x.Effects())
+		return c.frame(x.RecordKind(), x.Effects())
 	}
 	if err := s.Apply([]*wal.Frame{swap()}); err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestReadsWhileSwapped(t *testing.T) {
 				default:
 				}
 				v := s.View(t0)
-				v.Use(db)
+				v.SelectDB(db)
 				if i%4 == 0 {
 					if err := v.Pin(); err != nil {
 						t.Error(err)
@@ -143,9 +143,9 @@ func TestDatabasesNeedFormatV2(t *testing.T) {
 	no := errors.New("node c runs an older program")
 	q.q.SetFormatGate(func() error { return no })
 	for name, write := range map[string]func(x *Txn) error{
-		"set":  func(x *Txn) error { x.Use(3); return x.Set([]byte("k"), nil, 0) },
-		"move": func(x *Txn) error { return x.Move([]byte("a"), 3) },
-		"swap": func(x *Txn) error { return x.Swap(0, 3) },
+		"set":  func(x *Txn) error { x.SelectDB(3); return x.Set([]byte("k"), nil, 0) },
+		"move": func(x *Txn) error { return x.MoveToDB([]byte("a"), 3) },
+		"swap": func(x *Txn) error { return x.SwapDB(0, 3) },
 	} {
 		q.record(t0, func(x *Txn) { mustSet(t, x, "a", "1", 0) })
 		x := q.q.Begin(t0)
@@ -155,13 +155,13 @@ func TestDatabasesNeedFormatV2(t *testing.T) {
 		x.Abort()
 	}
 	q.record(t0, func(x *Txn) {
-		x.Use(3)
+		x.SelectDB(3)
 		if err := x.FlushDB(); err != nil {
 			t.Error(err)
 		}
-		x.Use(0)
-		if err := x.FlushDB(); err != nil || x.Kind() != wal.KindEffects || len(x.Effects()) == 0 {
-			t.Errorf("FLUSHDB of the only database in use: %v, %v", x.Kind(), err)
+		x.SelectDB(0)
+		if err := x.FlushDB(); err != nil || x.RecordKind() != wal.KindEffects || len(x.Effects()) == 0 {
+			t.Errorf("FLUSHDB of the only database in use: %v, %v", x.RecordKind(), err)
 		}
 	})
 }

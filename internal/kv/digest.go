@@ -21,7 +21,7 @@ type Snapshot struct {
 	s    *Store
 	sn   *pebble.Snapshot
 	pos  wal.Position
-	busy func() bool // see YieldTo
+	busy func() bool // see ThrottleWhile
 
 	inconsistent []Inconsistency
 }
@@ -44,7 +44,7 @@ func (s *Store) snapshot() (*Snapshot, error) {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
 	sn := s.db.NewSnapshot()
-	sys, err := readSystem(sn)
+	sys, err := readSystemState(sn)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("snapshot: %w", err), sn.Close())
 		s.refs.release()
@@ -53,10 +53,10 @@ func (s *Store) snapshot() (*Snapshot, error) {
 	return &Snapshot{s: s, sn: sn, pos: sys.pos}, nil
 }
 
-// YieldTo throttles digests that have no explicit rate. While busy returns true, they use
+// ThrottleWhile throttles digests that have no explicit rate. While busy returns true, they use
 // 1/yieldShare of one core, but never read slower than YieldFloor. busy is called every few
-// milliseconds. YieldTo must be called before the first digest.
-func (sn *Snapshot) YieldTo(busy func() bool) { sn.busy = busy }
+// milliseconds. ThrottleWhile must be called before the first digest.
+func (sn *Snapshot) ThrottleWhile(busy func() bool) { sn.busy = busy }
 
 const (
 	yieldShare = 20
@@ -184,25 +184,25 @@ func (d *digester) add(key, value []byte) error {
 	if string(key) == layout.PositionRow {
 		return nil
 	}
-	d.write(key)
-	d.write(value)
+	d.hashWithLength(key)
+	d.hashWithLength(value)
 	d.rows++
 	d.bytes += int64(len(key) + len(value))
 	if d.bytes < d.nextCheck {
 		return nil
 	}
 	d.nextCheck = d.bytes + digestStep
-	return d.pause()
+	return d.throttle()
 }
 
-// write hashes b with a length prefix, which keeps row boundaries unambiguous. Writing to a hash
-// cannot fail.
-func (d *digester) write(b []byte) {
+// hashWithLength hashes b with a length prefix, which keeps row boundaries unambiguous. Writing to
+// a hash cannot fail.
+func (d *digester) hashWithLength(b []byte) {
 	_, _ = d.hash.Write(d.num[:binary.PutUvarint(d.num[:], uint64(len(b)))])
 	_, _ = d.hash.Write(b)
 }
 
-func (d *digester) pause() error {
+func (d *digester) throttle() error {
 	if err := d.ctx.Err(); err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (d *digester) pause() error {
 		due := time.Duration(float64(d.bytes) / float64(d.rate) * float64(time.Second))
 		wait = due - time.Since(d.start)
 	case d.busy != nil && d.busy():
-		wait = yieldFor(time.Since(d.stepStart))
+		wait = throttleDelay(time.Since(d.stepStart))
 	}
 	if wait <= 0 {
 		d.stepStart = time.Now()
@@ -229,8 +229,8 @@ func (d *digester) pause() error {
 	}
 }
 
-// yieldFor returns how long to sleep after a step of the given duration.
-func yieldFor(worked time.Duration) time.Duration {
+// throttleDelay returns how long to sleep after a step of the given duration.
+func throttleDelay(worked time.Duration) time.Duration {
 	return min((yieldShare-1)*worked, floorStep-min(worked, floorStep))
 }
 

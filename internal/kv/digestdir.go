@@ -16,7 +16,7 @@ func DigestDir(ctx context.Context, fs vfs.FS, dir string, rate int64) (Digest, 
 	if err != nil {
 		return Digest{}, 0, fmt.Errorf("digest: %w", err)
 	}
-	sys, err := readSystem(db)
+	sys, err := readSystemState(db)
 	d := newDigester(ctx, rate, nil)
 	if err == nil {
 		err = walkRows(db, d.add)
@@ -24,5 +24,5 @@ func DigestDir(ctx context.Context, fs vfs.FS, dir string, rate int64) (Digest, 
 	if err = errors.Join(err, closeDB()); err != nil {
 		return Digest{}, 0, fmt.Errorf("digest state %s: %w", dir, err)
 	}
-	return d.sum(sys.pos), sys.total(), nil
+	return d.sum(sys.pos), sys.totalKeys(), nil
 }

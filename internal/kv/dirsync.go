@@ -8,30 +8,30 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// dirFS makes a failed directory sync fatal for the state, like a failed MANIFEST write (R10).
-// Without it, Pebble either retries, which proves nothing after a failed sync, or panics. When
-// Pebble moves the MANIFEST marker, that panic is on a background goroutine and ends the process
-// without a useful message.
+// fatalSyncFS makes a failed directory sync fatal for the state, like a failed MANIFEST write
+// (R10). Without it, Pebble either retries, which proves nothing after a failed sync, or panics.
+// When Pebble moves the MANIFEST marker, that panic is on a background goroutine and ends the
+// process without a useful message.
 //
-// dirFS also aborts compactions when the state closes, and detects when a checkpoint is copied
-// instead of hard-linked.
-type dirFS struct {
+// fatalSyncFS also aborts compactions when the state closes, and detects when a checkpoint is
+// copied instead of hard-linked.
+type fatalSyncFS struct {
 	vfs.FS        // with disk health checks
 	disk   vfs.FS // without disk health checks
 	h      *health
 }
 
 // OpenDir implements vfs.FS.
-func (f dirFS) OpenDir(name string) (vfs.File, error) {
+func (f fatalSyncFS) OpenDir(name string) (vfs.File, error) {
 	d, err := f.FS.OpenDir(name)
 	if err != nil {
 		return nil, err
 	}
-	return syncedDir{File: d, name: name, h: f.h}, nil
+	return fatalSyncDir{File: d, name: name, h: f.h}, nil
 }
 
 // Create implements vfs.FS.
-func (f dirFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (f fatalSyncFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	fs := f.FS
 	switch category {
 	case vfs.WriteCategoryUnspecified, "pebble-manifest", "pebble-wal":
@@ -44,13 +44,13 @@ func (f dirFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 	case category == "pebble-compaction":
 		return compactionFile{file, f.h}, nil
 	case category == vfs.WriteCategoryUnspecified:
-		return copiedFile{file, f.h}, nil
+		return countingFile{file, f.h}, nil
 	}
 	return file, nil
 }
 
 // Link implements vfs.FS.
-func (f dirFS) Link(old, name string) error {
+func (f fatalSyncFS) Link(old, name string) error {
 	err := f.FS.Link(old, name)
 	if errors.Is(err, syscall.EXDEV) {
 		f.h.copyWarning.Do(func() {
@@ -60,15 +60,15 @@ func (f dirFS) Link(old, name string) error {
 	return err
 }
 
-// copiedFile counts the bytes written to a file that has no write category: a checkpoint copy, or
+// countingFile counts the bytes written to a file that has no write category: a checkpoint copy, or
 // one of Pebble's small metadata files. Tables and manifests have a category.
-type copiedFile struct {
+type countingFile struct {
 	vfs.File
 	h *health
 }
 
 // Write implements vfs.File.
-func (f copiedFile) Write(b []byte) (int, error) {
+func (f countingFile) Write(b []byte) (int, error) {
 	n, err := f.File.Write(b)
 	f.h.copied.Add(uint64(n))
 	return n, err
@@ -93,19 +93,20 @@ func (f compactionFile) Write(b []byte) (int, error) {
 }
 
 // Unwrap implements vfs.FS.
-func (f dirFS) Unwrap() vfs.FS { return f.FS }
+func (f fatalSyncFS) Unwrap() vfs.FS { return f.FS }
 
-// syncedDir is an open directory whose Sync either succeeds, or fails the state and never returns.
-type syncedDir struct {
+// fatalSyncDir is an open directory whose Sync either succeeds, or fails the state and never
+// returns.
+type fatalSyncDir struct {
 	vfs.File
 	name string
 	h    *health
 }
 
 // Sync implements vfs.File.
-func (d syncedDir) Sync() error {
+func (d fatalSyncDir) Sync() error {
 	if err := d.File.Sync(); err != nil {
-		d.h.park(fmt.Errorf("sync directory %s: %w", d.name, err))
+		d.h.failAndPark(fmt.Errorf("sync directory %s: %w", d.name, err))
 	}
 	return nil
 }

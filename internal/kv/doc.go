@@ -34,8 +34,8 @@
 //	Sequencer.Begin         the Txn reads its own effects, the overlay, then the state
 //	Txn.Effects             the caller appends this payload to the log and gets an LSN
 //	Txn.Commit(lsn)         the effects enter the overlay
-//	Store.Apply             once the frame is committed, the effects enter the state
-//	Sequencer.Applied(lsn)  the effects leave the overlay
+//	Store.RunApplier             once the frame is committed, the effects enter the state
+//	Sequencer.MarkApplied(lsn)  the effects leave the overlay
 //
 // Because Apply precedes Applied, the latest value of a key is always in the overlay, in the
 // applied state (the write buffer or Pebble), or in both.

@@ -23,9 +23,9 @@ import (
 // No reader waits, and a record that cannot be committed delays the expiry of its own keys only.
 type expiryClock struct {
 	mu         sync.Mutex
-	latest     int64    // the latest time given out, unix milliseconds
-	evaluating bool     // a write is being evaluated at latest
-	renewals   renewals // views share the array, so elements are never overwritten
+	latest     int64       // the latest time given out, unix milliseconds
+	evaluating bool        // a write is being evaluated at latest
+	renewals   ttlRenewals // views share the array, so elements are never overwritten
 }
 
 // maxClockStep is the largest backward step of the wall clock, in milliseconds, that the expiry
@@ -33,21 +33,21 @@ type expiryClock struct {
 // expiry.
 const maxClockStep = 60_000
 
-// renewal records that a write may have extended the TTL of a key or of one of its fields.
-type renewal struct {
+// ttlRenewal records that a write may have extended the TTL of a key or of one of its fields.
+type ttlRenewal struct {
 	lsn wal.LSN
 	at  int64  // when the record was evaluated, unix milliseconds
 	key uint64 // hash of the key's name
 }
 
-// renewals are ordered by LSN, and therefore by time.
-type renewals []renewal
+// ttlRenewals are ordered by LSN, and therefore by time.
+type ttlRenewals []ttlRenewal
 
 // renewalsPerArray keeps allocations rare.
 const renewalsPerArray = 512
 
-// timeFor returns the time of the oldest renewal of key, or limit if there is none before it.
-func (list renewals) timeFor(key []byte, limit int64) int64 {
+// expiryCutoff returns the time of the oldest renewal of key, or limit if there is none before it.
+func (list ttlRenewals) expiryCutoff(key []byte, limit int64) int64 {
 	hash := xxhash.Sum64(key)
 	for _, r := range list {
 		if r.at >= limit {
@@ -61,8 +61,8 @@ func (list renewals) timeFor(key []byte, limit int64) int64 {
 }
 
 // expired reports whether the entry of key has expired at now and was not renewed in time.
-func (list renewals) expired(key []byte, e *Entry, now int64) bool {
-	return e.Expired(now) && e.Expired(list.timeFor(key, e.ExpireAt))
+func (list ttlRenewals) expired(key []byte, e *Entry, now int64) bool {
+	return e.Expired(now) && e.Expired(list.expiryCutoff(key, e.ExpireAt))
 }
 
 // advanceLocked moves the clock to now, if it may, and drops the renewals that are applied.
@@ -84,7 +84,7 @@ func (c *expiryClock) endWrite(lsn wal.LSN, keys []uint64) {
 		c.renewals = slices.Grow(c.renewals, max(len(keys), renewalsPerArray))
 	}
 	for _, key := range keys {
-		c.renewals = append(c.renewals, renewal{lsn: lsn, at: c.latest, key: key})
+		c.renewals = append(c.renewals, ttlRenewal{lsn: lsn, at: c.latest, key: key})
 	}
 }
 
@@ -117,21 +117,21 @@ func (t *Txn) LinearizeExpiry() int64 {
 	return t.nowMs
 }
 
-// TimeFor implements View.
-func (v *ReadView) TimeFor(key []byte) int64 { return v.renewals.timeFor(key, v.nowMs) }
+// ExpiryCutoff implements View.
+func (v *ReadView) ExpiryCutoff(key []byte) int64 { return v.renewals.expiryCutoff(key, v.nowMs) }
 
-// TimeFor implements View.
-func (t *Txn) TimeFor([]byte) int64 { return t.nowMs }
+// ExpiryCutoff implements View.
+func (t *Txn) ExpiryCutoff([]byte) int64 { return t.nowMs }
 
-// mayRenew records that this write may extend the TTL of e, the entry of key.
-func (t *Txn) mayRenew(key []byte, e *Entry) {
+// recordTTLRenewal records that this write may extend the TTL of e, the entry of key.
+func (t *Txn) recordTTLRenewal(key []byte, e *Entry) {
 	if t.linearized && (e.ExpireAt != 0 || e.FieldExpireAt != 0) {
 		t.renewed = append(t.renewed, xxhash.Sum64(key))
 	}
 }
 
-// releaseClock lets the expiry clock advance again.
-func (t *Txn) releaseClock(lsn wal.LSN, renewed []uint64) {
+// releaseExpiryClock lets the expiry clock advance again.
+func (t *Txn) releaseExpiryClock(lsn wal.LSN, renewed []uint64) {
 	if t.linearized {
 		t.q.s.clock.endWrite(lsn, renewed)
 		t.linearized, t.renewed = false, t.renewed[:0]

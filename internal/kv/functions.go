@@ -70,22 +70,22 @@ func librarySource(name string, value []byte) ([]byte, error) {
 
 // Function implements Libraries.
 func (v *ReadView) Function(name string) (library []byte, sha [layout.SHABytes]byte, ok bool, err error) {
-	return rowGetter(v.raw).function(name)
+	return rowGetter(v.getRaw).function(name)
 }
 
 // Function implements Libraries.
 func (t *Txn) Function(name string) (library []byte, sha [layout.SHABytes]byte, ok bool, err error) {
-	return rowGetter(t.get).function(name)
+	return rowGetter(t.getRaw).function(name)
 }
 
 // Library implements Libraries.
 func (v *ReadView) Library(name string) (source []byte, ok bool, err error) {
-	return rowGetter(v.raw).loadLibrary(name)
+	return rowGetter(v.getRaw).loadLibrary(name)
 }
 
 // Library implements Libraries.
 func (t *Txn) Library(name string) (source []byte, ok bool, err error) {
-	return rowGetter(t.get).loadLibrary(name)
+	return rowGetter(t.getRaw).loadLibrary(name)
 }
 
 // EachLibrary implements Libraries.
@@ -94,14 +94,14 @@ func (v *ReadView) EachLibrary(fn func(name, source []byte) error) error {
 		return v.err
 	}
 	if v.snap != nil {
-		return eachLibrary(v.s.scan(v.snap, scriptRows('f'), 2), fn)
+		return eachLibrary(v.s.scan(v.snap, scriptSectionRange('f'), 2), fn)
 	}
-	return eachLibrary(v.s.scan(nil, scriptRows('f'), 2), fn)
+	return eachLibrary(v.s.scan(nil, scriptSectionRange('f'), 2), fn)
 }
 
 // EachLibrary implements Libraries.
 func (t *Txn) EachLibrary(fn func(name, source []byte) error) error {
-	it := t.scanRaw(scriptRows('f'))
+	it := t.scanRaw(scriptSectionRange('f'))
 	it.prefixLen = 2
 	return eachLibrary(it, fn)
 }
@@ -140,7 +140,7 @@ func (t *Txn) DeleteLibrary(name string) error {
 	if _, ok, err := t.Library(name); !ok || err != nil {
 		return err
 	}
-	if err := t.deleteScripts('c', func(value []byte) bool { return string(value[min(1+layout.SHABytes, len(value)):]) == name }); err != nil {
+	if err := t.deleteScriptRows('c', func(value []byte) bool { return string(value[min(1+layout.SHABytes, len(value)):]) == name }); err != nil {
 		return err
 	}
 	return t.deleteRaw(layout.LibraryRow(name))
@@ -149,16 +149,16 @@ func (t *Txn) DeleteLibrary(name string) error {
 // DropLibraries removes all libraries.
 func (t *Txn) DropLibraries() error {
 	all := func([]byte) bool { return true }
-	if err := t.deleteScripts('c', all); err != nil {
+	if err := t.deleteScriptRows('c', all); err != nil {
 		return err
 	}
-	return t.deleteScripts('f', all)
+	return t.deleteScriptRows('f', all)
 }
 
-// deleteScripts deletes each row of the given section for which the predicate returns true.
-func (t *Txn) deleteScripts(section byte, match func(value []byte) bool) error {
+// deleteScriptRows deletes each row of the given section for which the predicate returns true.
+func (t *Txn) deleteScriptRows(section byte, match func(value []byte) bool) error {
 	var rows [][]byte
-	it := t.scanRaw(scriptRows(section))
+	it := t.scanRaw(scriptSectionRange(section))
 	for it.Next() {
 		if match(it.Value()) {
 			rows = append(rows, slices.Clone(it.key))
@@ -175,7 +175,7 @@ func (t *Txn) deleteScripts(section byte, match func(value []byte) bool) error {
 	return nil
 }
 
-// scriptRows returns the range of one section of the RowScript class.
-func scriptRows(section byte) rowRange {
+// scriptSectionRange returns the range of one section of the RowScript class.
+func scriptSectionRange(section byte) rowRange {
 	return rowRange{from: []byte{byte(layout.RowScript), section}, to: []byte{byte(layout.RowScript), section + 1}}
 }

@@ -23,7 +23,7 @@ func TestLibraries(t *testing.T) {
 		if err := fn(x); err != nil {
 			t.Fatal(err)
 		}
-		x.Commit(log.add(x.Kind(), x.Effects()))
+		x.Commit(log.add(x.RecordKind(), x.Effects()))
 	}
 	check := func(b Libraries, want string) {
 		t.Helper()
@@ -69,7 +69,7 @@ func TestLibraries(t *testing.T) {
 	if err := s.Apply([]*wal.Frame{log.cut()}); err != nil {
 		t.Fatal(err)
 	}
-	q.Applied(s.Applied().LSN)
+	q.MarkApplied(s.Applied().LSN)
 	now("g=one h=two one:3 two:2")
 	v := s.View(time.UnixMilli(1))
 	defer v.Close()

@@ -41,12 +41,12 @@ type health struct {
 
 	mu struct { // never held while calling out; taken inside Pebble's DB.mu
 		sync.Mutex
-		window *time.Timer // runs while background errors keep coming
-		last   time.Time   // time of the latest background error
-		err    error
-		errors uint64
-		slow   time.Time // time of the last slow-disk warning
-		closed bool
+		window     *time.Timer // runs while background errors keep coming
+		last       time.Time   // time of the latest background error
+		err        error
+		errorCount uint64
+		slow       time.Time // time of the last slow-disk warning
+		closed     bool
 	}
 }
 
@@ -72,8 +72,8 @@ func (h *health) fatal(reason error) {
 	})
 }
 
-// park reports a fatal error and blocks the calling Pebble goroutine forever.
-func (h *health) park(reason error) {
+// failAndPark reports a fatal error and blocks the calling Pebble goroutine forever.
+func (h *health) failAndPark(reason error) {
 	h.fatal(reason)
 	h.parkOnce.Do(func() { close(h.parked) })
 	select {}
@@ -171,7 +171,7 @@ func (h *health) backgroundError(err error) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.errors++
+	h.mu.errorCount++
 	if errors.Is(err, syscall.ENOSPC) && !h.flushNoSpace.Load() {
 		h.onNoSpace()
 		return
@@ -235,10 +235,10 @@ func (h *health) diskSlow(i vfs.DiskSlowInfo) {
 	}
 }
 
-func (h *health) errors() uint64 {
+func (h *health) errorCount() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.mu.errors
+	return h.mu.errorCount
 }
 
 func (h *health) close() {
@@ -250,7 +250,7 @@ func (h *health) close() {
 	}
 }
 
-func (h *health) listener() *pebble.EventListener {
+func (h *health) eventListener() *pebble.EventListener {
 	flushed := func() {} // a flush begins and ends on one goroutine, and there is one at a time
 	return &pebble.EventListener{
 		BackgroundError: h.backgroundError,
@@ -258,7 +258,7 @@ func (h *health) listener() *pebble.EventListener {
 			h.fatal(fmt.Errorf("%w: file %s: %w", ErrCorrupt, i.Path, i.Details))
 		},
 		FlushBegin: func(pebble.FlushInfo) {
-			flushed = maxprocs.Busy()
+			flushed = maxprocs.BeginBusy()
 			failpoint.Hit(failpoint.FlushBegin)
 		},
 		FlushEnd: func(i pebble.FlushInfo) {
@@ -294,5 +294,5 @@ func (l pebbleLogger) Errorf(format string, args ...interface{}) {
 // MANIFEST leaves its state in memory ahead of the disk. The goroutine is parked, with the locks it
 // holds, so nothing more is written (R10); unwinding it would release them.
 func (l pebbleLogger) Fatalf(format string, args ...interface{}) {
-	l.h.park(fmt.Errorf("pebble: "+format, args...))
+	l.h.failAndPark(fmt.Errorf("pebble: "+format, args...))
 }

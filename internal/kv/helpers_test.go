@@ -171,10 +171,10 @@ func (m model) clone() model {
 func (m model) check(t testing.TB, v View, what string) {
 	t.Helper()
 	now := v.Now().UnixMilli()
-	was := v.Use(0)
-	defer v.Use(was)
+	was := v.SelectDB(0)
+	defer v.SelectDB(was)
 	for db, keys := range m {
-		v.Use(db)
+		v.SelectDB(db)
 		want := maps.Clone(keys)
 		maps.DeleteFunc(want, func(_ string, e modelValue) bool { return layout.ExpiredAt(e.expireAt, now) })
 		if got := content(t, v); !maps.Equal(got, want) {

@@ -43,7 +43,7 @@ func (o *resultOverlay) add(lsn wal.LSN, list []txnResult) {
 	}
 }
 
-func (o *resultOverlay) drop(lsn wal.LSN) {
+func (o *resultOverlay) dropUpTo(lsn wal.LSN) {
 	n := 0
 	for ; n < len(o.inflight) && o.inflight[n].lsn <= lsn; n++ {
 		if p := o.byID[o.inflight[n].id]; p.lsn == o.inflight[n].lsn {
@@ -55,10 +55,10 @@ func (o *resultOverlay) drop(lsn wal.LSN) {
 	}
 }
 
-// Result returns the stored result of the idempotent write with the given ID. ok is false if there
-// is none. An expired result is still returned until it is dropped, because this node's clock may
-// be ahead of the one that set the expiry. Reply is valid until the Txn ends.
-func (t *Txn) Result(id []byte) (r Result, ok bool, err error) {
+// IdempotentResult returns the stored result of the idempotent write with the given ID. ok is false
+// if there is none. An expired result is still returned until it is dropped, because this node's
+// clock may be ahead of the one that set the expiry. Reply is valid until the Txn ends.
+func (t *Txn) IdempotentResult(id []byte) (r Result, ok bool, err error) {
 	if t.err != nil {
 		return Result{}, false, t.err
 	}
@@ -99,42 +99,42 @@ func (t *Txn) Result(id []byte) (r Result, ok bool, err error) {
 	return r, true, nil
 }
 
-// PutResult stores r as the result for id.
-func (t *Txn) PutResult(id []byte, r Result) error {
+// PutIdempotentResult stores r as the result for id.
+func (t *Txn) PutIdempotentResult(id []byte, r Result) error {
 	if len(id) == 0 || len(id) > MaxIDBytes || len(r.Reply) > MaxReplyBytes || r.ExpireAt <= 0 {
 		return t.fail(fmt.Errorf("result of id %q with %d bytes until %d: %w", id, len(r.Reply), r.ExpireAt, ErrTooLarge))
 	}
-	old, present, err := t.Result(id)
+	old, present, err := t.IdempotentResult(id)
 	if err != nil {
 		return err
 	}
 	if present {
-		t.payload.ResultOp(layout.KindDelete, layout.ResultExpiryRow(old.ExpireAt, id), nil)
+		t.payload.AppendResultOp(layout.KindDelete, layout.ResultExpiryRow(old.ExpireAt, id), nil)
 	}
-	t.payload.ResultOp(layout.KindSet, layout.ResultRow(id), layout.AppendResult(nil, r))
-	t.payload.ResultOp(layout.KindSet, layout.ResultExpiryRow(r.ExpireAt, id), []byte{})
+	t.payload.AppendResultOp(layout.KindSet, layout.ResultRow(id), layout.AppendResult(nil, r))
+	t.payload.AppendResultOp(layout.KindSet, layout.ResultExpiryRow(r.ExpireAt, id), []byte{})
 	r.Reply = append([]byte(nil), r.Reply...)
 	t.results = append(t.results, txnResult{id: string(id), result: r})
 	return nil
 }
 
-// DropResult deletes the result for id if it has expired at Now, and reports whether it did.
-func (t *Txn) DropResult(id []byte) (bool, error) {
-	r, present, err := t.Result(id)
+// DropExpiredResult deletes the result for id if it has expired at Now, and reports whether it did.
+func (t *Txn) DropExpiredResult(id []byte) (bool, error) {
+	r, present, err := t.IdempotentResult(id)
 	if err != nil || !present || !layout.ExpiredAt(r.ExpireAt, t.nowMs) {
 		return false, err
 	}
-	t.payload.ResultOp(layout.KindDelete, layout.ResultRow(id), nil)
-	t.payload.ResultOp(layout.KindDelete, layout.ResultExpiryRow(r.ExpireAt, id), nil)
+	t.payload.AppendResultOp(layout.KindDelete, layout.ResultRow(id), nil)
+	t.payload.AppendResultOp(layout.KindDelete, layout.ResultExpiryRow(r.ExpireAt, id), nil)
 	t.results = append(t.results, txnResult{id: string(id), deleted: true})
-	return true, t.raiseWatermark(id, r)
+	return true, t.raiseReplyWatermark(id, r)
 }
 
 // Changed reports whether the record has effects so far.
 func (t *Txn) Changed() bool { return t.err == nil && t.payload.N > 0 }
 
 // ExpiredResults returns up to limit IDs whose results have expired at now, skipping those changed
-// by a record in flight. They are only candidates: DropResult checks again.
+// by a record in flight. They are only candidates: DropExpiredResult checks again.
 func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 	ids, err := q.scanExpired(&q.expiringResults, now, limit, func(id []byte) bool { _, ok := q.overlay.results.byID[string(id)]; return ok })
 	for _, p := range q.overlay.results.byID {
@@ -145,13 +145,13 @@ func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 	return ids, err
 }
 
-// resultRow validates and counts a stored result or a row of the result expiry index.
-func (v *verifier) resultRow(key, value []byte) {
+// checkResultRow validates and counts a stored result or a row of the result expiry index.
+func (v *verifier) checkResultRow(key, value []byte) {
 	if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckResult(); err != nil {
-		v.problem("row %q: %v", key, err)
+		v.reportProblem("row %q: %v", key, err)
 		return
 	}
-	if layout.Row(key[0]) == layout.RowResultExpiry {
+	if layout.RowClass(key[0]) == layout.RowResultExpiry {
 		at, id := layout.SplitExpiryRow(key)
 		v.idRows++
 		v.idIndex += expiryHash(at, id)
@@ -159,7 +159,7 @@ func (v *verifier) resultRow(key, value []byte) {
 	}
 	r, err := layout.DecodeResult(value)
 	if err != nil {
-		v.problem("row %q: %v", key, err)
+		v.reportProblem("row %q: %v", key, err)
 		return
 	}
 	v.ids++

@@ -21,7 +21,7 @@ func TestResults(t *testing.T) {
 	get := func(now time.Time, want string) {
 		t.Helper()
 		q.record(now, func(x *Txn) {
-			r, ok, err := x.Result([]byte("id"))
+			r, ok, err := x.IdempotentResult([]byte("id"))
 			if err != nil || ok != (want != "") || string(r.Reply) != want || ok && r.Hash != 7 {
 				t.Fatalf("result %q %t %v, want %q", r.Reply, ok, err, want)
 			}
@@ -29,14 +29,14 @@ func TestResults(t *testing.T) {
 	}
 	put := func(x *Txn, reply string, at int64) {
 		t.Helper()
-		if err := x.PutResult([]byte("id"), Result{ExpireAt: at, Hash: 7, Reply: []byte(reply)}); err != nil {
+		if err := x.PutIdempotentResult([]byte("id"), Result{ExpireAt: at, Hash: 7, Reply: []byte(reply)}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	get(t0, "")
 	q.record(t0, func(x *Txn) { // aborted: nothing stays
 		put(x, ":0\r\n", until)
-		if r, ok, _ := x.Result([]byte("id")); !ok || string(r.Reply) != ":0\r\n" || !x.Changed() {
+		if r, ok, _ := x.IdempotentResult([]byte("id")); !ok || string(r.Reply) != ":0\r\n" || !x.Changed() {
 			t.Error("the record does not see its own result")
 		}
 		x.Abort()
@@ -79,7 +79,7 @@ func TestResults(t *testing.T) {
 	}
 	for i, at := range []time.Time{later, much} {
 		q.record(at, func(x *Txn) {
-			if ok, err := x.DropResult(ids[0]); err != nil || ok != (i == 1) {
+			if ok, err := x.DropExpiredResult(ids[0]); err != nil || ok != (i == 1) {
 				t.Errorf("drop %d: %t %v", i, ok, err)
 			}
 		})
@@ -108,7 +108,7 @@ func TestResultLimits(t *testing.T) {
 		{"id", Result{ExpireAt: 1, Reply: make([]byte, MaxReplyBytes+1)}},
 	} {
 		r := q.q.Begin(t0)
-		if err := r.PutResult([]byte(x.id), x.r); !errors.Is(err, ErrTooLarge) {
+		if err := r.PutIdempotentResult([]byte(x.id), x.r); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("%d bytes of id, %d of reply: %v", len(x.id), len(x.r.Reply), err)
 		}
 		r.Abort()

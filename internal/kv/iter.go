@@ -18,7 +18,7 @@ type baseIter struct {
 	reverse   bool
 	started   bool
 	now       int64 // keys expired at this time are skipped; 0 skips none
-	renewals  renewals
+	renewals  ttlRenewals
 	large     largeValueReader
 	entry     Entry
 	err       error

@@ -40,7 +40,7 @@ func (c *directWriter) at(now time.Time, fn func(x *Txn) error) (held, applied t
 	if err := fn(x); err != nil {
 		c.t.Fatal(err)
 	}
-	payload, kind := bytes.Clone(x.Effects()), x.Kind()
+	payload, kind := bytes.Clone(x.Effects()), x.RecordKind()
 	if payload == nil {
 		return time.Since(began), 0
 	}
@@ -52,7 +52,7 @@ func (c *directWriter) at(now time.Time, fn func(x *Txn) error) (held, applied t
 		c.t.Fatal(err)
 	}
 	applied = time.Since(began)
-	c.q.Applied(f.End().LSN)
+	c.q.MarkApplied(f.End().LSN)
 	return held, applied
 }
 
@@ -78,7 +78,7 @@ func (c *directWriter) fill(key []byte, n int) {
 				}
 			}
 			body := binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), uint64(i+lot))
-			return x.Put(key, TypeHash, body, 0)
+			return x.PutCollection(key, TypeHash, body, 0)
 		})
 	}
 }
@@ -100,7 +100,7 @@ func BenchmarkRemoveLarge(b *testing.B) {
 		benchmarkRemoveLarge(b, members, func(c *directWriter, key []byte) (held, applied time.Duration) {
 			c.do(func(x *Txn) error { _, err := x.SetExpire(key, ms(time.Second)); return err })
 			later, began := t0.Add(time.Minute), time.Now()
-			rows, err := c.q.Expired(later, 1)
+			rows, err := c.q.ExpiredKeyRows(later, 1)
 			if err != nil || len(rows) != 1 {
 				b.Fatal(rows, err)
 			}
@@ -130,11 +130,11 @@ func benchmarkRemoveLarge(b *testing.B, members int, remove func(c *directWriter
 		for range 10_000 { // the sweep runs among other writes
 			c.do(func(x *Txn) error { return x.Set(other, nil, 0) })
 		}
-		ids, err := c.q.Garbage(t0, 1)
+		ids, err := c.q.GarbageIDs(t0, 1)
 		if err != nil || len(ids) != 1 {
 			b.Fatal(ids, err)
 		}
-		held, applied = c.do(func(x *Txn) error { _, err := x.Sweep(ids[0]); return err })
+		held, applied = c.do(func(x *Txn) error { _, err := x.SweepGarbage(ids[0]); return err })
 		report("sweep", held+applied)
 		began := time.Now()
 		if err := s.Shrink(b.Context()); err != nil {
@@ -166,13 +166,13 @@ func BenchmarkSweep(b *testing.B) {
 		if err := s.Flush(); err != nil {
 			b.Fatal(err)
 		}
-		ids, err := c.q.Garbage(t0, collections)
+		ids, err := c.q.GarbageIDs(t0, collections)
 		if err != nil || len(ids) != collections {
 			b.Fatal(ids, err)
 		}
 		held, _ := c.do(func(x *Txn) error {
 			for _, id := range ids {
-				if _, err := x.Sweep(id); err != nil {
+				if _, err := x.SweepGarbage(id); err != nil {
 					return err
 				}
 			}
@@ -201,7 +201,7 @@ func TestShrink(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return x.Put([]byte(key), TypeList, binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), maxSweepPointDeletes+1), 0)
+			return x.PutCollection([]byte(key), TypeList, binary.AppendUvarint(id.Append([]byte{layout.FlagRows}), maxSweepPointDeletes+1), 0)
 		})
 	}
 	fill("stays")
@@ -210,16 +210,16 @@ func TestShrink(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.do(func(x *Txn) error { _, err := x.Delete([]byte("goes")); return err })
-	ids, err := c.q.Garbage(t0, 10)
+	ids, err := c.q.GarbageIDs(t0, 10)
 	if err != nil || len(ids) != 1 {
 		t.Fatal(ids, err)
 	}
-	c.do(func(x *Txn) error { _, err := x.Sweep(ids[0]); return err })
+	c.do(func(x *Txn) error { _, err := x.SweepGarbage(ids[0]); return err })
 	if err := s.Shrink(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for id, want := range map[ID]int{ids[0] - 1: maxSweepPointDeletes + 1, ids[0]: 0} {
-		bytes, err := s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
+		bytes, err := s.db.EstimateDiskUsage(layout.AppendRowKey(nil, id, nil), layout.AppendRowKey(nil, id+1, nil))
 		if err != nil || (bytes > 0) != (want > 0) {
 			t.Errorf("collection %d: %d bytes, %v", id, bytes, err)
 		}

@@ -50,11 +50,11 @@ func (u *Upload) Remaining() int { return len(u.value) - u.written }
 // End ends the upload. The active later removes the chunks unless a key has taken them.
 func (u *Upload) End() { u.ended.Store(true) }
 
-// Upload writes the next part of u. Call it once per record.
+// UploadNextPart writes the next part of u. Call it once per record.
 //
 // A flush, a role change or an aborted record may have lost earlier parts, and the id may belong to
 // another key by now (R24). Then nothing more is uploaded, and Set stores the string in one piece.
-func (t *Txn) Upload(u *Upload) error {
+func (t *Txn) UploadNextPart(u *Upload) error {
 	if u.id != 0 && u.q != t.q {
 		u.written, u.q = len(u.value), nil
 		return nil
@@ -68,11 +68,11 @@ func (t *Txn) Upload(u *Upload) error {
 		}
 		u.id = id
 		t.q.uploads = append(t.q.uploads, u)
-		if err := t.Discard(id); err != nil {
+		if err := t.MarkGarbage(id); err != nil {
 			return err
 		}
 	}
-	t.owners = append(t.owners, owner{id: u.id, row: slices.Clone(t.metaRow(u.key)), uploading: true})
+	t.owners = append(t.owners, collectionOwner{id: u.id, row: slices.Clone(t.metaRow(u.key)), uploading: true})
 	part := u.value[u.written:min(len(u.value), u.written+PartBytes)]
 	for len(part) > 0 {
 		n := min(len(part), chunkBytes)
@@ -103,13 +103,13 @@ func (t *Txn) findUpload(value []byte) *Upload {
 func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 	u.q = nil // prevents reuse; if this record is aborted, the chunks are swept
 	u.End()
-	if err := t.put(t.metaRow(key), TypeLargeString, largeStringMeta(u.id, len(u.value)), expireAt); err != nil {
+	if err := t.putMetaRow(t.metaRow(key), TypeLargeString, largeStringMeta(u.id, len(u.value)), expireAt); err != nil {
 		return err
 	}
 	if err := t.SetRow(key, u.id, []byte{layout.NameOwner}, key); err != nil {
 		return err
 	}
-	t.row = layout.AppendGarbage(t.row[:0], u.id)
+	t.row = layout.AppendGarbageKey(t.row[:0], u.id)
 	return t.deleteRaw(t.row)
 }
 
@@ -154,9 +154,9 @@ func LargeStringLen(body []byte) (int, error) {
 // scanRows is the signature of Rows.ScanRows.
 type scanRows func(id ID, from, to []byte, reverse bool) *RowIterator
 
-// assemble concatenates the chunks of the large string e, reusing buf if it is big enough. ok is
+// joinChunks concatenates the chunks of the large string e, reusing buf if it is big enough. ok is
 // false if chunks are missing.
-func (scan scanRows) assemble(e Entry, buf []byte) (_ Entry, ok bool, err error) {
+func (scan scanRows) joinChunks(e Entry, buf []byte) (_ Entry, ok bool, err error) {
 	n, err := LargeStringLen(e.Value)
 	if err != nil {
 		return e, false, err
@@ -175,9 +175,9 @@ func (scan scanRows) assemble(e Entry, buf []byte) (_ Entry, ok bool, err error)
 
 var errMissingChunks = fmt.Errorf("%w: chunks of a large string are missing; set the key again or delete it", ErrInconsistent)
 
-// readLarge assembles a large string for Get.
-func (t *Txn) readLarge(e Entry) (Entry, bool, error) {
-	e, ok, err := scanRows(t.ScanRows).assemble(e, nil)
+// readLargeString assembles a large string for Get.
+func (t *Txn) readLargeString(e Entry) (Entry, bool, error) {
+	e, ok, err := scanRows(t.ScanRows).joinChunks(e, nil)
 	if err == nil && !ok {
 		err = errMissingChunks
 	}
@@ -187,12 +187,12 @@ func (t *Txn) readLarge(e Entry) (Entry, bool, error) {
 	return e, true, nil
 }
 
-// readLarge assembles a large string for Get. A concurrent write to the key may remove the old
-// chunks; the read is then retried with the new value.
-func (v *ReadView) readLarge(key []byte, e Entry) (Entry, bool, error) {
+// readLargeString assembles a large string for Get. A concurrent write to the key may remove the
+// old chunks; the read is then retried with the new value.
+func (v *ReadView) readLargeString(key []byte, e Entry) (Entry, bool, error) {
 	for {
 		was := e.Rows
-		got, whole, err := scanRows(v.ScanRows).assemble(e, nil)
+		got, whole, err := scanRows(v.ScanRows).joinChunks(e, nil)
 		if err != nil || whole {
 			return got, err == nil, err
 		}
@@ -221,7 +221,7 @@ func (l *largeValueReader) resolve(e *Entry) (err error) {
 		return nil
 	}
 	ok := false
-	if *e, ok, err = l.scan.assemble(*e, nil); err == nil && !ok {
+	if *e, ok, err = l.scan.joinChunks(*e, nil); err == nil && !ok {
 		err = errMissingChunks
 	}
 	return err
@@ -229,7 +229,7 @@ func (l *largeValueReader) resolve(e *Entry) (err error) {
 
 // scan is like Rows.ScanRows, but reads the same state as the iterator.
 func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
-	rows, head := rangeOf(id, from, to, reverse)
+	rows, head := collectionRange(id, from, to, reverse)
 	it, err := b.it.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: rows.from, UpperBound: rows.to}})
 	if err != nil {
 		return &RowIterator{err: readError("walk rows", err)}
@@ -239,12 +239,12 @@ func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
 
 // Lookup implements View.
 func (t *Txn) Lookup(key []byte) (Entry, bool, error) {
-	e, present, err := t.read(t.metaRow(key))
+	e, present, err := t.readEntry(t.metaRow(key))
 	if err != nil || !present || e.Expired(t.nowMs) {
 		return Entry{}, false, err
 	}
 	if e.FieldExpireAt != 0 { // a field can be renewed without a write of the meta row
-		t.mayRenew(key, &e)
+		t.recordTTLRenewal(key, &e)
 	}
 	return e, true, nil
 }
@@ -252,7 +252,7 @@ func (t *Txn) Lookup(key []byte) (Entry, bool, error) {
 // CheckLastChunk returns ErrInconsistent if the last chunk of a large string is missing. e must
 // come from Lookup.
 func CheckLastChunk(v View, e Entry) error {
-	chunks, _ := layout.SplitCount(e.Value)
+	chunks, _ := layout.SplitElementCount(e.Value)
 	_, ok, err := v.Row(e.Rows, chunkName(int(chunks)-1))
 	if err == nil && !ok {
 		return errMissingChunks

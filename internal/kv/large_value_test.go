@@ -34,7 +34,7 @@ func (l *uploadFixture) record(fn func(x *Txn) error) {
 	if err := fn(x); err != nil {
 		l.t.Fatal(err)
 	}
-	x.Commit(l.log.add(x.Kind(), x.Effects()))
+	x.Commit(l.log.add(x.RecordKind(), x.Effects()))
 }
 
 func (l *uploadFixture) apply() {
@@ -43,7 +43,7 @@ func (l *uploadFixture) apply() {
 		if err := l.s.Apply([]*wal.Frame{f}); err != nil {
 			l.t.Fatal(err)
 		}
-		l.q.Applied(l.s.Applied().LSN)
+		l.q.MarkApplied(l.s.Applied().LSN)
 	}
 }
 
@@ -51,7 +51,7 @@ func (l *uploadFixture) upload(value []byte) *Upload {
 	l.t.Helper()
 	u := NewUpload([]byte("k"), value)
 	for u.Remaining() > 0 {
-		l.record(func(x *Txn) error { return x.Upload(u) })
+		l.record(func(x *Txn) error { return x.UploadNextPart(u) })
 	}
 	return u
 }
@@ -94,12 +94,12 @@ func (l *uploadFixture) verify() {
 
 func (l *uploadFixture) sweep() (swept int) {
 	l.t.Helper()
-	ids, err := l.q.Garbage(t0, 100)
+	ids, err := l.q.GarbageIDs(t0, 100)
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	for _, id := range ids {
-		l.record(func(x *Txn) error { _, err := x.Sweep(id); return err })
+		l.record(func(x *Txn) error { _, err := x.SweepGarbage(id); return err })
 	}
 	l.apply()
 	return len(ids)

@@ -201,7 +201,7 @@ func (p *fakeCompactor) want() {
 // flushed simulates a flush that leaves n sublevels in L0.
 func (p *fakeCompactor) flushed(n int32) {
 	p.sublevels.Store(n)
-	p.c.Flushed()
+	p.c.RecordFlush()
 	p.c.UpdateGetAllowedWithoutPermission()
 }
 
@@ -438,7 +438,7 @@ func TestCompactionOnFullDisk(t *testing.T) {
 		}
 		full.Store(true)
 		time.Sleep(time.Minute)
-		if tries := s.health.errors(); tries == 0 || tries > 60 {
+		if tries := s.health.errorCount(); tries == 0 || tries > 60 {
 			t.Errorf("%d compactions have failed in a minute", tries)
 		}
 		full.Store(false)

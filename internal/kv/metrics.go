@@ -25,7 +25,7 @@ type Metrics struct {
 
 // Metrics returns the current statistics. After Close, those that come from Pebble are zero.
 func (s *Store) Metrics() Metrics {
-	m := Metrics{Applied: s.Applied(), BackgroundErrors: s.health.errors()}
+	m := Metrics{Applied: s.Applied(), BackgroundErrors: s.health.errorCount()}
 	for _, n := range s.keyCounts() {
 		m.Keys += n
 	}

@@ -65,7 +65,7 @@ func (w *modelTest) evaluate() {
 	now := w.now.UnixMilli()
 	for range 1 + w.rng.IntN(12) {
 		db := w.rng.IntN(len(m))
-		x.Use(db)
+		x.SelectDB(db)
 		if len(m) > 1 && w.rng.IntN(10) == 0 {
 			w.rearrange(x, m, db)
 		}
@@ -79,8 +79,8 @@ func (w *modelTest) evaluate() {
 		x.Abort()
 		return
 	}
-	w.checkEffects(wal.Record{Kind: x.Kind(), Payload: payload}, m)
-	x.Commit(w.log.add(x.Kind(), payload))
+	w.checkEffects(wal.Record{Kind: x.RecordKind(), Payload: payload}, m)
+	x.Commit(w.log.add(x.RecordKind(), payload))
 	w.newest = m
 }
 
@@ -119,7 +119,7 @@ func (w *modelTest) rearrange(x *Txn, m model, db int) {
 	switch w.rng.IntN(3) {
 	case 0:
 		m[db], m[other] = m[other], m[db]
-		err = x.Swap(db, other)
+		err = x.SwapDB(db, other)
 	case 1:
 		clear(m[db])
 		err = x.FlushDB()
@@ -128,7 +128,7 @@ func (w *modelTest) rearrange(x *Txn, m model, db int) {
 		if e, ok := m[db][string(key)]; ok && db != other {
 			delete(m[db], string(key))
 			m[other][string(key)] = e
-			err = x.Move(key, other)
+			err = x.MoveToDB(key, other)
 		}
 	}
 	if err != nil {
@@ -138,18 +138,18 @@ func (w *modelTest) rearrange(x *Txn, m model, db int) {
 
 // sweep removes the keys of flushed databases, as the active does.
 func (w *modelTest) sweep() {
-	rows, err := w.q.Abandoned(w.now, 1+w.rng.IntN(5))
+	rows, err := w.q.AbandonedKeyRows(w.now, 1+w.rng.IntN(5))
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	x := w.q.Begin(w.now)
 	for _, row := range rows {
-		if ok, err := x.DropAbandoned(row); err != nil || !ok {
+		if ok, err := x.DropAbandonedKey(row); err != nil || !ok {
 			w.t.Fatalf("abandoned key %q: %v %v", row, ok, err)
 		}
 	}
 	if p := x.Effects(); p != nil {
-		x.Commit(w.log.add(x.Kind(), p))
+		x.Commit(w.log.add(x.RecordKind(), p))
 	}
 	x.Abort()
 }
@@ -214,7 +214,7 @@ func (w *modelTest) apply() {
 	}
 	w.applied += n
 	if w.rng.IntN(4) > 0 { // the sequencer may be notified late
-		w.q.Applied(w.s.Applied().LSN)
+		w.q.MarkApplied(w.s.Applied().LSN)
 	}
 	v := w.s.View(w.now)
 	defer v.Close()
@@ -223,7 +223,7 @@ func (w *modelTest) apply() {
 
 // expire deletes expired keys, as the active does.
 func (w *modelTest) expire() {
-	keys, err := w.q.Expired(w.now, 1+w.rng.IntN(5))
+	keys, err := w.q.ExpiredKeyRows(w.now, 1+w.rng.IntN(5))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -239,7 +239,7 @@ func (w *modelTest) expire() {
 		}
 	}
 	if p := x.Effects(); p != nil {
-		x.Commit(w.log.add(x.Kind(), p))
+		x.Commit(w.log.add(x.RecordKind(), p))
 	}
 	x.Abort()
 }
@@ -329,7 +329,7 @@ func TestModel(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.applied = len(w.frames)
-			w.q.Applied(w.s.Applied().LSN)
+			w.q.MarkApplied(w.s.Applied().LSN)
 			if n := w.q.InFlight(); n != 0 || w.q.overlay.keys.n != 0 {
 				t.Fatalf("overlay holds %d records, %d keys after all was applied", n, w.q.overlay.keys.n)
 			}

@@ -50,13 +50,13 @@ type Options struct {
 	OnFatal func(error)
 	// OnMark receives a snapshot at the end of each frame that holds a wal.KindMark record. It must
 	// not block; the receiver closes the snapshot. Nil: marks are skipped.
-	OnMark func(Mark)
+	OnMark func(DigestMark)
 	// Logger receives Pebble's messages too; default: discard.
 	Logger *slog.Logger
 }
 
-// Mark is a request, made through the log, to take a digest of the state at one position.
-type Mark struct {
+// DigestMark is a request, made through the log, to take a digest of the state at one position.
+type DigestMark struct {
 	Position wal.Position // end of the frame that holds the mark
 	ID       string       // the record's payload
 	Snapshot *Snapshot    // the state at Position; the receiver must Close it

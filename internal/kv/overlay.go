@@ -45,7 +45,7 @@ func newOverlay() overlay {
 	return overlay{keys: newPendingIndex(), rows: newRowTree(), results: resultOverlay{byID: make(map[string]pendingResult)}}
 }
 
-func (o *overlay) buffer() []byte {
+func (o *overlay) takeBuffer() []byte {
 	if n := len(o.freeBufs); n > 0 {
 		b := o.freeBufs[n-1]
 		o.freeBufs = o.freeBufs[:n-1]
@@ -55,7 +55,7 @@ func (o *overlay) buffer() []byte {
 	return make([]byte, 0, initialPayload)
 }
 
-func (o *overlay) recycle(buf []byte) {
+func (o *overlay) recycleBuffer(buf []byte) {
 	if o.freeBytes+cap(buf) <= maxFreeBytes {
 		o.freeBufs = append(o.freeBufs, buf)
 		o.freeBytes += cap(buf)
@@ -115,8 +115,8 @@ func (o *overlay) clearKeys() {
 	clearUserRows(o.rows)
 }
 
-// drop removes the records up to and including lsn, which must have been applied.
-func (o *overlay) drop(lsn wal.LSN) {
+// dropUpTo removes the records up to and including lsn, which must have been applied.
+func (o *overlay) dropUpTo(lsn wal.LSN) {
 	for o.head < len(o.inflight) && o.inflight[o.head].lsn <= lsn {
 		f := &o.inflight[o.head]
 		for _, p := range o.touched[o.touchedHead:][:f.keys] {
@@ -134,7 +134,7 @@ func (o *overlay) drop(lsn wal.LSN) {
 				o.rows.Delete(row)
 			}
 		}
-		o.recycle(f.buf)
+		o.recycleBuffer(f.buf)
 		o.touchedHead += f.keys
 		*f = inflightRecord{}
 		o.head++
@@ -142,7 +142,7 @@ func (o *overlay) drop(lsn wal.LSN) {
 	if o.cleared <= lsn {
 		o.cleared = 0
 	}
-	o.results.drop(lsn)
+	o.results.dropUpTo(lsn)
 	o.compact()
 }
 

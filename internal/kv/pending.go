@@ -32,7 +32,7 @@ func (s *pendingIndex) chain(h cache.Hash) **pendingEntry { return &s.chains[h.I
 // get returns the entry for row, or nil if no record in flight changes it.
 func (s *pendingIndex) get(row []byte, h cache.Hash) *pendingEntry {
 	p := *s.chain(h)
-	for p != nil && !p.is(row, h) {
+	for p != nil && !p.matchesRow(row, h) {
 		p = p.next
 	}
 	return p

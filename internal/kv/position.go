@@ -121,7 +121,7 @@ func ReadPosition(fs vfs.FS, dir string) (wal.Position, error) {
 	if err != nil {
 		return wal.Position{}, err
 	}
-	sys, err := readSystem(db)
+	sys, err := readSystemState(db)
 	return sys.pos, errors.Join(err, closeDB())
 }
 

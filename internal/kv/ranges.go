@@ -16,8 +16,8 @@ import (
 	"repld/wal"
 )
 
-// Ranges holds digests of consecutive key ranges of a state, or of a part of it. Two nodes compare
-// them to locate the rows that differ.
+// RangeDigests holds digests of consecutive key ranges of a state, or of a part of it. Two nodes
+// compare them to locate the rows that differ.
 //
 // # Format
 //
@@ -41,15 +41,15 @@ import (
 // To locate a difference, request the Ranges within a range that differs, and repeat. Each step
 // narrows the search by a factor of MaxRanges: two steps reach single rows in a state of four
 // million rows, and three steps in a state of eight billion.
-type Ranges struct {
-	From  []byte  `json:"from,omitempty"` // inclusive; empty means no lower bound
-	To    []byte  `json:"to,omitempty"`   // exclusive; empty means no upper bound
-	Level int     `json:"level"`
-	List  []Range `json:"list"` // in order, without gaps; never empty
+type RangeDigests struct {
+	From  []byte        `json:"from,omitempty"` // inclusive; empty means no lower bound
+	To    []byte        `json:"to,omitempty"`   // exclusive; empty means no upper bound
+	Level int           `json:"level"`
+	List  []RangeDigest `json:"list"` // in order, without gaps; never empty
 }
 
-// Range is the summary of a range of rows.
-type Range struct {
+// RangeDigest is the summary of a range of rows.
+type RangeDigest struct {
 	From  []byte   `json:"from,omitempty"` // start key; the range ends where the next one starts
 	Sum   wal.Hash `json:"sum"`
 	Rows  int64    `json:"rows"`
@@ -65,7 +65,7 @@ const (
 
 // rangeSplitter builds Ranges from rows that are added in key order.
 type rangeSplitter struct {
-	Ranges
+	RangeDigests
 	zeros    []int // z(key) of each range's start key; unused for the first range
 	keyBytes int
 	row      []byte // scratch
@@ -73,15 +73,15 @@ type rangeSplitter struct {
 
 func newRangeSplitter(from, to []byte) *rangeSplitter {
 	return &rangeSplitter{
-		Ranges: Ranges{From: from, To: to, List: []Range{{From: from}}},
-		zeros:  []int{0},
+		RangeDigests: RangeDigests{From: from, To: to, List: []RangeDigest{{From: from}}},
+		zeros:        []int{0},
 	}
 }
 
 // add adds the next row.
 func (r *rangeSplitter) add(key, value []byte) {
 	if z := bits.TrailingZeros64(xxhash.Sum64(key)); z >= r.Level {
-		r.List = append(r.List, Range{From: bytes.Clone(key)})
+		r.List = append(r.List, RangeDigest{From: bytes.Clone(key)})
 		r.zeros = append(r.zeros, z)
 		r.keyBytes += len(key)
 		for len(r.List) > MaxRanges || r.keyBytes > maxRangeKeyBytes {
@@ -128,19 +128,21 @@ func (r *rangeSplitter) coarsen() {
 }
 
 // merge extends x by the following range.
-func (x *Range) merge(next Range) {
+func (x *RangeDigest) merge(next RangeDigest) {
 	x.Sum += next.Sum
 	x.Rows += next.Rows
 	x.Bytes += next.Bytes
 }
 
 // same reports whether two ranges hold the same rows.
-func (x Range) same(y Range) bool { return x.Sum == y.Sum && x.Rows == y.Rows && x.Bytes == y.Bytes }
+func (x RangeDigest) same(y RangeDigest) bool {
+	return x.Sum == y.Sum && x.Rows == y.Rows && x.Bytes == y.Bytes
+}
 
 // RangeDiff is a range of keys whose rows are not the same in A and B.
 type RangeDiff struct {
 	From, To []byte // To is exclusive; empty: to the end
-	A, B     Range
+	A, B     RangeDigest
 	// Row is true if both sides were split into single rows. From is then the key of a row that
 	// differs or exists on only one side.
 	Row bool
@@ -148,7 +150,7 @@ type RangeDiff struct {
 
 // Check validates r as a response to a request for [from, to). Responses from other nodes are not
 // trusted.
-func (r Ranges) Check(from, to []byte) error {
+func (r RangeDigests) Check(from, to []byte) error {
 	if !bytes.Equal(r.From, from) || !bytes.Equal(r.To, to) || len(r.List) == 0 || len(r.List) > MaxRanges || r.Level < 0 || r.Level > 64 || !bytes.Equal(r.List[0].From, from) {
 		return errors.New("range digests do not match the request")
 	}
@@ -162,14 +164,14 @@ func (r Ranges) Check(from, to []byte) error {
 
 // CompareRanges calls fn, in key order, for each range in which a and b differ. Both must cover the
 // same keys.
-func CompareRanges(a, b Ranges, fn func(RangeDiff)) {
+func CompareRanges(a, b RangeDigests, fn func(RangeDiff)) {
 	rows := a.Level == 0 && b.Level == 0
 	as, bs := a.normalized(), b.normalized()
 	for len(as)+len(bs) > 0 {
-		from, _ := firstOf(as, bs)
+		from, _ := minStartKey(as, bs)
 		d := RangeDiff{From: from, Row: rows}
 		for { // merge up to the next shared boundary; single rows are not merged
-			at, _ := firstOf(as, bs)
+			at, _ := minStartKey(as, bs)
 			if len(as) > 0 && bytes.Equal(as[0].From, at) {
 				d.A.merge(as[0])
 				as = as[1:]
@@ -178,7 +180,7 @@ func CompareRanges(a, b Ranges, fn func(RangeDiff)) {
 				d.B.merge(bs[0])
 				bs = bs[1:]
 			}
-			if next, both := firstOf(as, bs); rows || both || len(as)+len(bs) == 0 {
+			if next, both := minStartKey(as, bs); rows || both || len(as)+len(bs) == 0 {
 				if d.To = a.To; len(as)+len(bs) > 0 {
 					d.To = next
 				}
@@ -193,17 +195,17 @@ func CompareRanges(a, b Ranges, fn func(RangeDiff)) {
 
 // normalized returns the list without the empty first range that results when a range starts
 // exactly at From.
-func (r Ranges) normalized() []Range {
+func (r RangeDigests) normalized() []RangeDigest {
 	if len(r.List) < 2 || !bytes.Equal(r.List[0].From, r.List[1].From) {
 		return r.List
 	}
-	list := append([]Range{r.List[0]}, r.List[2:]...)
+	list := append([]RangeDigest{r.List[0]}, r.List[2:]...)
 	list[0].merge(r.List[1])
 	return list
 }
 
-// firstOf returns the smallest start key in either list, and whether both lists have it.
-func firstOf(a, b []Range) (key []byte, both bool) {
+// minStartKey returns the smallest start key in either list, and whether both lists have it.
+func minStartKey(a, b []RangeDigest) (key []byte, both bool) {
 	switch {
 	case len(a) == 0 && len(b) == 0:
 		return nil, false
@@ -221,14 +223,14 @@ func firstOf(a, b []Range) (key []byte, both bool) {
 
 // DigestRanges is like Digest, but also computes the Ranges of the whole state in the same pass.
 // That pass also checks the rows of every key; see Inconsistencies.
-func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Ranges, error) {
+func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, RangeDigests, error) {
 	if sn.sn == nil {
-		return Digest{}, Ranges{}, fmt.Errorf("digest: %w", ErrClosed)
+		return Digest{}, RangeDigests{}, fmt.Errorf("digest: %w", ErrClosed)
 	}
 	d, r := newDigester(ctx, rate, sn.busy), newRangeSplitter(nil, nil)
 	checker, err := newRowChecker(sn.sn)
 	if err != nil {
-		return Digest{}, Ranges{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
+		return Digest{}, RangeDigests{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
 	err = walkRows(sn.sn, func(key, value []byte) error {
 		if string(key) != layout.PositionRow {
@@ -237,20 +239,20 @@ func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Range
 		return cmp.Or(checker.add(key, value), d.add(key, value))
 	})
 	if err != nil {
-		return Digest{}, Ranges{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
+		return Digest{}, RangeDigests{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
 	sn.inconsistent = checker.end()
-	return d.sum(sn.pos), r.Ranges, nil
+	return d.sum(sn.pos), r.RangeDigests, nil
 }
 
 // Inconsistencies returns what DigestRanges has found.
 func (sn *Snapshot) Inconsistencies() []Inconsistency { return sn.inconsistent }
 
-// Ranges computes the range digests of [from, to), reading at most rate bytes per second (0 means
-// no limit).
-func (sn *Snapshot) Ranges(ctx context.Context, rate int64, from, to []byte) (Ranges, error) {
+// DigestSubranges computes the range digests of [from, to), reading at most rate bytes per second
+// (0 means no limit).
+func (sn *Snapshot) DigestSubranges(ctx context.Context, rate int64, from, to []byte) (RangeDigests, error) {
 	if sn.sn == nil {
-		return Ranges{}, fmt.Errorf("digest: %w", ErrClosed)
+		return RangeDigests{}, fmt.Errorf("digest: %w", ErrClosed)
 	}
 	o := pebble.IterOptions{}
 	if len(from) > 0 {
@@ -267,9 +269,9 @@ func (sn *Snapshot) Ranges(ctx context.Context, rate int64, from, to []byte) (Ra
 		return d.add(key, value)
 	})
 	if err != nil {
-		return Ranges{}, fmt.Errorf("digest of ranges at %s: %w", sn.pos, err)
+		return RangeDigests{}, fmt.Errorf("digest of ranges at %s: %w", sn.pos, err)
 	}
-	return r.Ranges, nil
+	return r.RangeDigests, nil
 }
 
 // DescribeRow returns a human-readable description of a row key. An empty key stands for an open
@@ -278,7 +280,7 @@ func DescribeRow(key []byte) string {
 	if len(key) == 0 {
 		return "the beginning"
 	}
-	switch layout.Row(key[0]) {
+	switch layout.RowClass(key[0]) {
 	case layout.RowSystem:
 		switch string(key[:min(len(key), len(layout.CountRow))]) {
 		case layout.CountRow:
@@ -312,7 +314,7 @@ func DescribeRow(key []byte) string {
 	case layout.RowResult:
 		return fmt.Sprintf("result of id %q", key[1:])
 	case layout.RowCollection:
-		if id, _, ok := layout.SplitRow(key); ok {
+		if id, _, ok := layout.SplitRowKey(key); ok {
 			return fmt.Sprintf("an element of collection %d", id)
 		}
 	case layout.RowResultExpiry:

@@ -14,14 +14,14 @@ import (
 )
 
 // rangesOf divides rows as a snapshot would.
-func rangesOf(rows map[string]string, from, to []byte) Ranges {
+func rangesOf(rows map[string]string, from, to []byte) RangeDigests {
 	r := newRangeSplitter(from, to)
 	for _, k := range sortedKeys(rows) {
 		if k >= string(from) && (len(to) == 0 || k < string(to)) {
 			r.add([]byte(k), []byte(rows[k]))
 		}
 	}
-	return r.Ranges
+	return r.RangeDigests
 }
 
 func sortedKeys(rows map[string]string) []string {
@@ -72,7 +72,7 @@ func TestRangesNarrowDown(t *testing.T) {
 				t.Fatalf("seed %d round %d: no end", seed, round)
 			}
 			x, y := rangesOf(a, from, to), rangesOf(b, from, to)
-			for _, r := range []Ranges{x, y} {
+			for _, r := range []RangeDigests{x, y} {
 				if err := r.Check(from, to); err != nil {
 					t.Fatalf("seed %d: %v", seed, err)
 				}
@@ -147,11 +147,11 @@ func TestSnapshotRanges(t *testing.T) {
 		t.Fatalf("ranges hold %d rows of %d bytes at level %d, the digest %d of %d", rows, size, r.Level, d.Rows, d.Bytes)
 	}
 	from := append([]byte{byte(layout.RowKey)}, "key"...)
-	part, err := sn.Ranges(t.Context(), 0, from, nil)
+	part, err := sn.DigestSubranges(t.Context(), 0, from, nil)
 	if err != nil || part.Check(from, nil) != nil {
 		t.Fatalf("%v, %v", err, part.Check(from, nil))
 	}
-	all, err := sn.Ranges(t.Context(), 0, nil, nil)
+	all, err := sn.DigestSubranges(t.Context(), 0, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,11 +179,11 @@ func TestSnapshotRanges(t *testing.T) {
 func FuzzCompareRanges(f *testing.F) {
 	seed.Add(f, []byte("abc"), []byte("abd"), 0, 0)
 	f.Fuzz(func(t *testing.T, a, b []byte, la, lb int) {
-		make := func(text []byte, level int) Ranges {
-			r := Ranges{Level: level & 63, List: []Range{{}}}
+		make := func(text []byte, level int) RangeDigests {
+			r := RangeDigests{Level: level & 63, List: []RangeDigest{{}}}
 			text = slices.Compact(slices.Sorted(slices.Values(text)))
 			for i, c := range text {
-				r.List = append(r.List, Range{From: []byte{c}, Rows: int64(i)})
+				r.List = append(r.List, RangeDigest{From: []byte{c}, Rows: int64(i)})
 			}
 			return r
 		}

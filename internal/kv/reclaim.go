@@ -9,10 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Reclaim compacts the whole state to free the disk space of deleted data, which Pebble otherwise
-// keeps until it rewrites those files. It works in key ranges of about room bytes each, because the
-// old files of a range remain until the new ones are complete.
-func (s *Store) Reclaim(ctx context.Context, room int64) error {
+// CompactAll compacts the whole state to free the disk space of deleted data, which Pebble
+// otherwise keeps until it rewrites those files. It works in key ranges of about room bytes each,
+// because the old files of a range remain until the new ones are complete.
+func (s *Store) CompactAll(ctx context.Context, room int64) error {
 	if err := s.Flush(); err != nil {
 		return err
 	}

@@ -23,18 +23,18 @@ func TestDeleteOnlyMarksGarbage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := x.Put([]byte("large"), TypeList, body(id, 3*maxSweepPointDeletes), 0); err != nil {
+	if err := x.PutCollection([]byte("large"), TypeList, body(id, 3*maxSweepPointDeletes), 0); err != nil {
 		t.Fatal(err)
 	}
 	c := &frameBuilder{t: t}
-	x.Commit(c.add(x.Kind(), x.Effects()))
+	x.Commit(c.add(x.RecordKind(), x.Effects()))
 	x = q.Begin(t0)
 	defer x.Abort()
 	if existed, err := x.Delete([]byte("large")); !existed || err != nil {
 		t.Fatal(existed, err)
 	}
 	ops := 0
-	if err := layout.WalkEffects(wal.Record{Kind: x.Kind(), Payload: x.Effects()}, func(e layout.Effect) error {
+	if err := layout.WalkEffects(wal.Record{Kind: x.RecordKind(), Payload: x.Effects()}, func(e layout.Effect) error {
 		if ops++; e.Op == layout.OpSweep || e.Row == layout.RowCollection {
 			t.Errorf("the record has %v of a row of class %02x", e.Op, byte(e.Row))
 		}

@@ -134,7 +134,7 @@ func (m rowsModel) change(t *testing.T, rng *rand.Rand, x *Txn) {
 			must(x.SetRow([]byte(key), s.id, []byte(name), []byte(value)))
 			s.rows[name] = value
 		}
-		must(x.Put([]byte(key), TypeSet, body(s.id, len(s.rows)), 0))
+		must(x.PutCollection([]byte(key), TypeSet, body(s.id, len(s.rows)), 0))
 		m[key] = s
 	}
 }
@@ -163,10 +163,10 @@ func testRows(t *testing.T, seed uint64) {
 	applied := 0
 	record := func(x *Txn) {
 		if p := x.Effects(); p != nil {
-			if err := layout.WalkEffects(wal.Record{Kind: x.Kind(), Payload: p}, func(layout.Effect) error { return nil }); err != nil {
+			if err := layout.WalkEffects(wal.Record{Kind: x.RecordKind(), Payload: p}, func(layout.Effect) error { return nil }); err != nil {
 				t.Fatal(err)
 			}
-			x.Commit(log.add(x.Kind(), p))
+			x.Commit(log.add(x.RecordKind(), p))
 		}
 		x.Abort()
 	}
@@ -176,7 +176,7 @@ func testRows(t *testing.T, seed uint64) {
 		}
 		applied += n
 		if rng.IntN(4) > 0 {
-			q.Applied(s.Applied().LSN)
+			q.MarkApplied(s.Applied().LSN)
 		}
 		v := s.View(t0)
 		history[s.Applied()].check(t, v, "applied state")
@@ -195,13 +195,13 @@ func testRows(t *testing.T, seed uint64) {
 		}
 	}
 	sweep := func() {
-		ids, err := q.Garbage(t0, 5)
+		ids, err := q.GarbageIDs(t0, 5)
 		if err != nil {
 			t.Fatal(err)
 		}
 		x := q.Begin(t0)
 		for _, id := range ids {
-			if _, err := x.Sweep(id); err != nil {
+			if _, err := x.SweepGarbage(id); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -248,7 +248,7 @@ func testRows(t *testing.T, seed uint64) {
 	settle := func() {
 		cut()
 		apply(len(frames) - applied)
-		q.Applied(s.Applied().LSN)
+		q.MarkApplied(s.Applied().LSN)
 	}
 	settle()
 	for range 6 {

@@ -11,9 +11,9 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Rows provides read access to the rows of collections. A row's name is the part of its key after
-// the collection ID. View and Txn implement it.
-type Rows interface {
+// RowReader provides read access to the rows of collections. A row's name is the part of its key
+// after the collection ID. View and Txn implement it.
+type RowReader interface {
 	// Row returns the value of a row, or false if it does not exist. The value is valid until the
 	// next call.
 	Row(id ID, name []byte) (value []byte, ok bool, err error)
@@ -151,7 +151,7 @@ func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree)
 	it.release = s.refs.release
 	if r == nil {
 		// Capture the write buffer first, so that a concurrent drain cannot hide rows.
-		r, over = s.db, append(over, s.buffer.trees()...)
+		r, over = s.db, append(over, s.buffer.rowSnapshots()...)
 	}
 	for _, tree := range over {
 		if tree != nil && tree.Len() > 0 {
@@ -169,15 +169,15 @@ func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree)
 	return it
 }
 
-// rangeOf returns the key range for a collection's rows with names in [from, to), and the length of
-// the key prefix before the name.
-func rangeOf(id ID, from, to []byte, reverse bool) (rowRange, int) {
-	lower := layout.AppendRow(nil, id, from)
-	return rowRange{from: lower, to: layout.AppendRow(nil, id, to), reverse: reverse}, len(lower) - len(from)
+// collectionRange returns the key range for a collection's rows with names in [from, to), and the
+// length of the key prefix before the name.
+func collectionRange(id ID, from, to []byte, reverse bool) (rowRange, int) {
+	lower := layout.AppendRowKey(nil, id, from)
+	return rowRange{from: lower, to: layout.AppendRowKey(nil, id, to), reverse: reverse}, len(lower) - len(from)
 }
 
-// row appends the latest applied value of a row to buf.
-func (s *Store) row(key, buf []byte) (value []byte, ok bool, err error) {
+// latestRow appends the latest applied value of a row to buf.
+func (s *Store) latestRow(key, buf []byte) (value []byte, ok bool, err error) {
 	value, present, known := s.buffer.get(key, buf)
 	if known {
 		return value, present, nil
@@ -203,11 +203,11 @@ func (v *ReadView) Row(id ID, name []byte) (value []byte, ok bool, err error) {
 	if v.err != nil {
 		return nil, false, v.err
 	}
-	v.key = layout.AppendRow(v.key[:0], id, name)
+	v.key = layout.AppendRowKey(v.key[:0], id, name)
 	if v.snap != nil {
 		v.row, ok, err = pebbleRow(v.snap, v.key, v.row[:0])
 	} else {
-		v.row, ok, err = v.s.row(v.key, v.row[:0])
+		v.row, ok, err = v.s.latestRow(v.key, v.row[:0])
 	}
 	return slices.Clip(v.row), ok, err
 }
@@ -217,7 +217,7 @@ func (v *ReadView) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 	if v.err != nil {
 		return &RowIterator{err: v.err}
 	}
-	rows, head := rangeOf(id, from, to, reverse)
+	rows, head := collectionRange(id, from, to, reverse)
 	if v.snap != nil {
 		return v.s.scan(v.snap, rows, head)
 	}

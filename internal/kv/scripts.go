@@ -16,26 +16,26 @@ const MaxEvictableScripts = 500
 // Script returns the source of a script, or false if it is unknown. The source is valid until the
 // next call.
 func (v *ReadView) Script(sha [layout.SHABytes]byte) (source []byte, ok bool, err error) {
-	value, ok, err := v.raw(layout.ScriptRow(sha))
+	value, ok, err := v.getRaw(layout.ScriptRow(sha))
 	return layout.ScriptSource(value), ok, err
 }
 
-// raw returns the value of a row. The value is valid until the next call.
-func (v *ReadView) raw(row []byte) (value []byte, ok bool, err error) {
+// getRaw returns the value of a row. The value is valid until the next call.
+func (v *ReadView) getRaw(row []byte) (value []byte, ok bool, err error) {
 	if v.err != nil {
 		return nil, false, v.err
 	}
 	if v.snap != nil {
 		v.row, ok, err = pebbleRow(v.snap, row, v.row[:0])
 	} else {
-		v.row, ok, err = v.s.row(row, v.row[:0])
+		v.row, ok, err = v.s.latestRow(row, v.row[:0])
 	}
 	return v.row, ok, err
 }
 
 // Script implements View.
 func (t *Txn) Script(sha [layout.SHABytes]byte) (source []byte, ok bool, err error) {
-	value, ok, err := t.get(layout.ScriptRow(sha))
+	value, ok, err := t.getRaw(layout.ScriptRow(sha))
 	return layout.ScriptSource(value), ok, err
 }
 
@@ -53,7 +53,7 @@ func (t *Txn) StoreScript(sha [layout.SHABytes]byte, source []byte, permanent bo
 		if number, err = t.NewID(); err != nil {
 			return err
 		}
-		if err := t.dropOldest(); err != nil {
+		if err := t.evictOldestScript(); err != nil {
 			return err
 		}
 	}
@@ -62,7 +62,7 @@ func (t *Txn) StoreScript(sha [layout.SHABytes]byte, source []byte, permanent bo
 
 // eachScript calls fn for each script.
 func (t *Txn) eachScript(fn func(row []byte, number uint64)) error {
-	it := t.scanRaw(scriptRows('s'))
+	it := t.scanRaw(scriptSectionRange('s'))
 	for it.Next() {
 		number, _ := binary.Uvarint(it.Value())
 		fn(slices.Clone(it.key), number)
@@ -73,7 +73,7 @@ func (t *Txn) eachScript(fn func(row []byte, number uint64)) error {
 	return nil
 }
 
-func (t *Txn) dropOldest() error {
+func (t *Txn) evictOldestScript() error {
 	n, oldest, least := 0, []byte(nil), uint64(1<<64-1)
 	if err := t.eachScript(func(row []byte, number uint64) {
 		if number == 0 {
@@ -90,7 +90,7 @@ func (t *Txn) dropOldest() error {
 
 // DropScripts deletes all scripts.
 func (t *Txn) DropScripts() error {
-	return t.deleteScripts('s', func([]byte) bool { return true })
+	return t.deleteScriptRows('s', func([]byte) bool { return true })
 }
 
 // ScriptsVersion implements View.

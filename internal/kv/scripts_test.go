@@ -20,7 +20,7 @@ func TestScriptsSurviveFlushAll(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		x.Commit(log.add(x.Kind(), x.Effects()))
+		x.Commit(log.add(x.RecordKind(), x.Effects()))
 		x.Abort()
 	}
 	one, two := [layout.SHABytes]byte{1}, [layout.SHABytes]byte{2}
@@ -56,6 +56,6 @@ func TestScriptsSurviveFlushAll(t *testing.T) {
 	if err := s.Apply([]*wal.Frame{log.cut()}); err != nil {
 		t.Fatal(err)
 	}
-	q.Applied(s.Applied().LSN)
+	q.MarkApplied(s.Applied().LSN)
 	known(0)
 }

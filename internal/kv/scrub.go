@@ -16,7 +16,7 @@ func (s *Store) Scrub(ctx context.Context, pace func(context.Context, int) error
 		return fmt.Errorf("scrub: %w", err)
 	}
 	v := verifier{ctx: ctx, fs: s.o.FS, dir: s.o.Dir, db: s.db}
-	tables, err := v.tables()
+	tables, err := v.listTables()
 	s.refs.release() // the files are read directly, so a long scrub blocks nothing
 	if err != nil {
 		return fmt.Errorf("scrub: %w", err)
@@ -25,7 +25,7 @@ func (s *Store) Scrub(ctx context.Context, pace func(context.Context, int) error
 		if err := pace(ctx, int(t.size)); err != nil {
 			return err
 		}
-		switch err := v.table(t.name); {
+		switch err := v.checkTable(t.name); {
 		case err == nil, errors.Is(err, iofs.ErrNotExist):
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -31,7 +31,7 @@ type Sequencer struct {
 	txn             Txn
 	maxPointDeletes int64  // most keys that FlushDB deletes individually
 	abandonedCursor []byte // last row that Abandoned returned; nil restarts the scan
-	onTouch         func(db int, key []byte, how Touch)
+	onTouch         func(db int, key []byte, how TouchKind)
 
 	expiring, expiringOthers, expiringFields, expiringResults expiryIndex
 }
@@ -57,7 +57,7 @@ func (s *Store) NewSequencer() *Sequencer {
 
 // OnTouch sets the hook that Txn.Commit calls for each changed key, and with a nil key for a change
 // to a whole database. WATCH and blocking commands use it. key is valid only during the call.
-func (q *Sequencer) OnTouch(fn func(db int, key []byte, how Touch)) { q.onTouch = fn }
+func (q *Sequencer) OnTouch(fn func(db int, key []byte, how TouchKind)) { q.onTouch = fn }
 
 // SetFormatGate sets a check that runs before the first KindEffects2 record is written. If it
 // returns an error, the record is rejected. Once such a record exists, older versions cannot read
@@ -76,8 +76,8 @@ func (q *Sequencer) Begin(now time.Time) *Txn {
 	return t
 }
 
-// Applied notifies the Sequencer that Apply has returned for every record up to lsn.
-func (q *Sequencer) Applied(lsn wal.LSN) { q.overlay.drop(lsn) }
+// MarkApplied notifies the Sequencer that Apply has returned for every record up to lsn.
+func (q *Sequencer) MarkApplied(lsn wal.LSN) { q.overlay.dropUpTo(lsn) }
 
 // InFlight returns the number of records in the overlay that are not applied yet.
 func (q *Sequencer) InFlight() int { return len(q.overlay.inflight) - q.overlay.head }
@@ -87,30 +87,30 @@ func (q *Sequencer) keyInFlight(row []byte) bool {
 	return q.overlay.keys.get(row, q.metaCache.Hash(row)) != nil
 }
 
-// Expired returns the meta rows of up to limit keys, from all databases, that have expired at now
-// according to the applied state. It skips keys that a record in flight has changed. The rows are
-// only candidates: Txn.DeleteExpired checks again.
-func (q *Sequencer) Expired(now time.Time, limit int) (rows [][]byte, err error) {
+// ExpiredKeyRows returns the meta rows of up to limit keys, from all databases, that have expired
+// at now according to the applied state. It skips keys that a record in flight has changed. The
+// rows are only candidates: Txn.DeleteExpired checks again.
+func (q *Sequencer) ExpiredKeyRows(now time.Time, limit int) (rows [][]byte, err error) {
 	if q.overlay.cleared != 0 {
 		return nil, nil
 	}
 	for _, x := range []*expiryIndex{&q.expiring, &q.expiringOthers} {
-		names, failed := q.scanExpired(x, now, limit-len(rows), func(name []byte) bool { return q.keyInFlight(layout.ExpiringRow(x.index, name)) })
+		names, failed := q.scanExpired(x, now, limit-len(rows), func(name []byte) bool { return q.keyInFlight(layout.MetaRowForExpiry(x.index, name)) })
 		err = errors.Join(err, failed)
 		for _, name := range names {
-			rows = append(rows, layout.ExpiringRow(x.index, name))
+			rows = append(rows, layout.MetaRowForExpiry(x.index, name))
 		}
 	}
 	for p := range q.overlay.keys.all {
 		if p.entry.ExpireAt != 0 && !p.deleted {
-			q.trackExpiry(layout.Row(p.row[0]), p.entry.ExpireAt)
+			q.trackExpiry(layout.RowClass(p.row[0]), p.entry.ExpireAt)
 		}
 	}
 	return rows, err
 }
 
 // trackExpiry lowers the earliest known expiry time for meta rows of the given class.
-func (q *Sequencer) trackExpiry(class layout.Row, at int64) {
+func (q *Sequencer) trackExpiry(class layout.RowClass, at int64) {
 	x := &q.expiring
 	if class == layout.RowOtherKey {
 		x = &q.expiringOthers
@@ -132,7 +132,7 @@ func (q *Sequencer) NextExpiry() int64 {
 // expiryIndex is the scan state of one expiry index. Index keys consist of the row class, the
 // expiry time and a name.
 type expiryIndex struct {
-	index   layout.Row
+	index   layout.RowClass
 	soonest int64 // lower bound on the times in the index, in Unix milliseconds
 }
 

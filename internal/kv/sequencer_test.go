@@ -33,7 +33,7 @@ func (q *seq) record(now time.Time, fn func(x *Txn)) {
 		x.Abort()
 		return
 	}
-	x.Commit(q.c.add(x.Kind(), p))
+	x.Commit(q.c.add(x.RecordKind(), p))
 }
 
 func (q *seq) apply() {
@@ -42,7 +42,7 @@ func (q *seq) apply() {
 		if err := q.s.Apply([]*wal.Frame{f}); err != nil {
 			q.t.Fatal(err)
 		}
-		q.q.Applied(f.Last())
+		q.q.MarkApplied(f.Last())
 	}
 }
 
@@ -144,7 +144,7 @@ func TestExpiry(t *testing.T) {
 		}
 		mustSet(t, x, "b", "2", 0)
 	})
-	if got, err := q.q.Expired(later.Add(time.Hour), 10); err != nil || fmt.Sprintf("%s", got) != "[\x01c]" {
+	if got, err := q.q.ExpiredKeyRows(later.Add(time.Hour), 10); err != nil || fmt.Sprintf("%s", got) != "[\x01c]" {
 		t.Errorf("expired while a and b are in flight: %s %v", got, err)
 	}
 	q.apply()
@@ -158,10 +158,10 @@ func TestExpiry(t *testing.T) {
 		}
 	})
 	q.apply()
-	if got, err := q.q.Expired(later.Add(time.Hour), 10); err != nil || fmt.Sprintf("%s", got) != "[\x01early \x01c]" {
+	if got, err := q.q.ExpiredKeyRows(later.Add(time.Hour), 10); err != nil || fmt.Sprintf("%s", got) != "[\x01early \x01c]" {
 		t.Errorf("expired: %s %v", got, err)
 	}
-	if got, _ := q.q.Expired(later.Add(time.Hour), 1); len(got) != 1 {
+	if got, _ := q.q.ExpiredKeyRows(later.Add(time.Hour), 1); len(got) != 1 {
 		t.Errorf("limit 1: %s", got)
 	}
 }
@@ -173,11 +173,11 @@ func TestExpiryInFlight(t *testing.T) {
 	q.apply()
 	q.record(t0, func(x *Txn) { mustSet(t, x, "soon", "1", ms(time.Second)) })
 	now := t0.Add(time.Minute)
-	if got, err := q.q.Expired(now, 10); err != nil || len(got) != 0 {
+	if got, err := q.q.ExpiredKeyRows(now, 10); err != nil || len(got) != 0 {
 		t.Fatalf("before it is applied: %s %v", got, err)
 	}
 	q.apply()
-	if got, err := q.q.Expired(now, 10); err != nil || fmt.Sprintf("%s", got) != "[\x01soon]" {
+	if got, err := q.q.ExpiredKeyRows(now, 10); err != nil || fmt.Sprintf("%s", got) != "[\x01soon]" {
 		t.Fatalf("after: %s %v", got, err)
 	}
 }
@@ -185,7 +185,7 @@ func TestExpiryInFlight(t *testing.T) {
 func TestTouched(t *testing.T) {
 	q := newSeq(t)
 	var got []string
-	q.q.OnTouch(func(db int, key []byte, how Touch) { got = append(got, fmt.Sprintf("%d %s %d", db, key, how)) })
+	q.q.OnTouch(func(db int, key []byte, how TouchKind) { got = append(got, fmt.Sprintf("%d %s %d", db, key, how)) })
 	q.record(t0, func(x *Txn) { mustSet(t, x, "a", "1", 0); mustSet(t, x, "b", "1", 0); mustSet(t, x, "a", "2", 0) })
 	q.record(t0, func(x *Txn) { _, _ = x.Delete([]byte("none")); _, _ = x.Delete([]byte("b")) })
 	x := q.q.Begin(t0)
@@ -228,7 +228,7 @@ func TestClearInFlight(t *testing.T) {
 	v := q.s.View(t0)
 	defer v.Close()
 	check(v)
-	if got, err := q.q.Expired(t0.Add(2*time.Hour), 5); err != nil || len(got) != 1 {
+	if got, err := q.q.ExpiredKeyRows(t0.Add(2*time.Hour), 5); err != nil || len(got) != 1 {
 		t.Errorf("expiry row written again after Clear: %s %v", got, err)
 	}
 }

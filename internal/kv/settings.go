@@ -6,13 +6,13 @@ import (
 
 // Setting returns the value of a setting, or false if it is not set.
 func (v *ReadView) Setting(name string) (value string, ok bool, err error) {
-	b, ok, err := v.raw(layout.SettingRow(name))
+	b, ok, err := v.getRaw(layout.SettingRow(name))
 	return string(layout.ScriptSource(b)), ok, err
 }
 
 // Setting is like ReadView.Setting, but also sees changes that are not applied yet.
 func (t *Txn) Setting(name string) (value string, ok bool, err error) {
-	b, ok, err := t.get(layout.SettingRow(name))
+	b, ok, err := t.getRaw(layout.SettingRow(name))
 	return string(layout.ScriptSource(b)), ok, err
 }
 

@@ -49,9 +49,9 @@ func (s *Store) Shrink(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		size, err := s.sizeOf(id)
+		size, err := s.collectionDiskSize(id)
 		if err == nil && size >= minShrinkBytes {
-			err = s.compactRows(ctx, id)
+			err = s.compactCollection(ctx, id)
 		}
 		if err != nil {
 			return fmt.Errorf("reclaim disk space of collection %d: %w", id, err)

@@ -37,7 +37,7 @@ type Store struct {
 	formatV2  atomic.Bool                      // a record of KindEffects2 was applied
 	records   atomic.Uint64
 	commits   atomic.Uint64
-	changes   atomic.Uint64 // see ReadView.Changes
+	changes   atomic.Uint64 // see ReadView.ChangeCounter
 	readCache *cache.ReadCache
 	views     sync.Pool // of *ReadView
 
@@ -81,7 +81,7 @@ func Open(o Options) (*Store, error) {
 	s := &Store{o: o, db: db, diskChecks: watch, compactions: c, manualCompactions: orders, refs: newRefGuard(), health: h, readCache: cache.NewReadCache(o.readCacheBytes()), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor))}
 	s.views.New = func() any { return &ReadView{s: s} }
 	s.apply.Mutex = chanmutex.New()
-	if err := s.load(); err != nil {
+	if err := s.loadSystemState(); err != nil {
 		err = fmt.Errorf("open state %s: %w", o.Dir, err)
 		if !h.isParked() {
 			err = errors.Join(err, db.Close())
@@ -93,10 +93,10 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// load reads the system rows into memory: the applied position, the key counts and the database
-// mapping.
-func (s *Store) load() error {
-	sys, err := readSystem(s.db)
+// loadSystemState reads the system rows into memory: the applied position, the key counts and the
+// database mapping.
+func (s *Store) loadSystemState() error {
+	sys, err := readSystemState(s.db)
 	if err != nil {
 		return err
 	}
@@ -121,45 +121,45 @@ type systemState struct {
 	formatV2 bool
 }
 
-// total returns the number of keys in all keyspaces.
-func (sys *systemState) total() (n int64) {
+// totalKeys returns the number of keys in all keyspaces.
+func (sys *systemState) totalKeys() (n int64) {
 	for _, keys := range sys.keys {
 		n += keys
 	}
 	return n
 }
 
-func readSystem(r pebble.Reader) (sys systemState, err error) {
+func readSystemState(r pebble.Reader) (sys systemState, err error) {
 	sys.next = 1
-	err = readRow(r, layout.PositionRow, func(b []byte) (err error) {
+	err = readSystemRow(r, layout.PositionRow, func(b []byte) (err error) {
 		sys.pos, err = layout.DecodePosition(b)
 		sys.formatV2 = err == nil && b[0] == layout.PositionVersion2
 		return err
 	})
 	if err == nil {
-		sys.mapping, err = readMapping(r)
+		sys.mapping, err = readDBMapping(r)
 	}
 	for s := layout.KeyspaceID(0); s < layout.Keyspaces && err == nil && (s == 0 || sys.formatV2); s++ {
-		sys.keys[s], err = readCount(r, s)
+		sys.keys[s], err = readKeyCount(r, s)
 	}
 	if err == nil {
-		err = readRow(r, layout.NextIDRow, func(b []byte) (err error) { sys.next, err = layout.DecodeNextID(b); return err })
+		err = readSystemRow(r, layout.NextIDRow, func(b []byte) (err error) { sys.next, err = layout.DecodeNextID(b); return err })
 	}
 	return sys, err
 }
 
-func readMapping(r pebble.Reader) (p layout.DBMapping, err error) {
+func readDBMapping(r pebble.Reader) (p layout.DBMapping, err error) {
 	p = layout.DefaultMapping
-	err = readRow(r, layout.MappingRow, func(b []byte) (err error) { p, err = layout.DecodeMapping(b); return err })
+	err = readSystemRow(r, layout.MappingRow, func(b []byte) (err error) { p, err = layout.DecodeMapping(b); return err })
 	return p, err
 }
 
-func readCount(r pebble.Reader, s layout.KeyspaceID) (n int64, err error) {
-	err = readRow(r, layout.CountRowOf(s), func(b []byte) (err error) { n, err = layout.DecodeCount(b); return err })
+func readKeyCount(r pebble.Reader, s layout.KeyspaceID) (n int64, err error) {
+	err = readSystemRow(r, layout.CountRowOf(s), func(b []byte) (err error) { n, err = layout.DecodeKeyCount(b); return err })
 	return n, err
 }
 
-func readRow(r pebble.Reader, row string, decode func([]byte) error) error {
+func readSystemRow(r pebble.Reader, row string, decode func([]byte) error) error {
 	v, closer, err := r.Get([]byte(row))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
@@ -184,10 +184,10 @@ func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*p
 	p.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		ended(i)
 		if i.Err == nil {
-			c.Flushed()
+			c.RecordFlush()
 		}
 	}
-	p.FS = dirFS{disk, o.FS, h}
+	p.FS = fatalSyncFS{disk, o.FS, h}
 	go func() {
 		db, err := pebble.Open(o.Dir, p)
 		done <- opened{db, err}
@@ -212,7 +212,7 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		DisableWAL:         true, // the group's log is the source of truth
 		FormatMajorVersion: stateFormat,
 		Logger:             pebbleLogger{h},
-		EventListener:      h.listener(),
+		EventListener:      h.eventListener(),
 		// Pebble charges memtables (active, recycled and queued) to its cache.
 		CacheSize:    o.CacheBytes - o.readCacheBytes() + 2*o.MemTableBytes,
 		MemTableSize: uint64(o.MemTableBytes),

@@ -31,10 +31,10 @@ const (
 
 // add records the number of rows skipped by a scan that started at row.
 func (l *tombstoneStats) add(row []byte, steps int) {
-	if steps <= ignoredSkips || layout.Row(row[0]) != layout.RowCollection {
+	if steps <= ignoredSkips || layout.RowClass(row[0]) != layout.RowCollection {
 		return
 	}
-	id, _, ok := layout.SplitRow(row)
+	id, _, ok := layout.SplitRowKey(row)
 	if !ok {
 		return
 	}
@@ -46,8 +46,8 @@ func (l *tombstoneStats) add(row []byte, steps int) {
 	l.steps[id] += int64(steps)
 }
 
-// candidate returns a collection that is worth compacting, or 0 if there is none.
-func (l *tombstoneStats) candidate() ID {
+// compactionCandidate returns a collection that is worth compacting, or 0 if there is none.
+func (l *tombstoneStats) compactionCandidate() ID {
 	l.Lock()
 	defer l.Unlock()
 	for id, steps := range l.steps {
@@ -68,30 +68,30 @@ func (l *tombstoneStats) recordCompaction(id ID, took time.Duration) {
 
 // compactTombstones compacts at most one collection whose tombstones slow down scans.
 func (s *Store) compactTombstones(ctx context.Context) error {
-	id := s.tombstones.candidate()
+	id := s.tombstones.compactionCandidate()
 	if id == 0 {
 		return nil
 	}
 	began := time.Now()
 	defer func() { s.tombstones.recordCompaction(id, time.Since(began)) }()
-	if size, err := s.sizeOf(id); err != nil || size > maxCompactBytes {
+	if size, err := s.collectionDiskSize(id); err != nil || size > maxCompactBytes {
 		return err
 	}
-	if err := s.compactRows(ctx, id); err != nil {
+	if err := s.compactCollection(ctx, id); err != nil {
 		return fmt.Errorf("compact deleted rows of collection %d: %w", id, err)
 	}
 	return nil
 }
 
-// sizeOf estimates the disk space that a collection uses.
-func (s *Store) sizeOf(id ID) (uint64, error) {
-	return s.db.EstimateDiskUsage(layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
+// collectionDiskSize estimates the disk space that a collection uses.
+func (s *Store) collectionDiskSize(id ID) (uint64, error) {
+	return s.db.EstimateDiskUsage(layout.AppendRowKey(nil, id, nil), layout.AppendRowKey(nil, id+1, nil))
 }
 
-// compactRows compacts the files that hold rows of a collection.
-func (s *Store) compactRows(ctx context.Context, id ID) error {
+// compactCollection compacts the files that hold rows of a collection.
+func (s *Store) compactCollection(ctx context.Context, id ID) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	return s.compact(ctx, layout.AppendRow(nil, id, nil), layout.AppendRow(nil, id+1, nil))
+	return s.compact(ctx, layout.AppendRowKey(nil, id, nil), layout.AppendRowKey(nil, id+1, nil))
 }

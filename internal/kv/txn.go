@@ -38,7 +38,7 @@ type Txn struct {
 	formatV2  bool               // the record needs KindEffects2
 	next      ID                 // next collection ID
 	rows      *rowTree           // changed collection and garbage rows; allocated lazily
-	owners    []owner            // keys of the collections in rows
+	owners    []collectionOwner  // keys of the collections in rows
 	dbChanges []dbChange         // changes to whole databases
 	payloadV2 []byte             // buffer for a KindEffects2 payload
 	order     []layout.OrderedOp // scratch
@@ -54,7 +54,7 @@ type Txn struct {
 
 	sweeps     bool     // the record removes unreferenced rows
 	linearized bool     // see LinearizeExpiry
-	renewed    []uint64 // see mayRenew
+	renewed    []uint64 // see recordTTLRenewal
 }
 
 // change is the value of a key after the record. Its meta row and value point into the payload.
@@ -66,7 +66,7 @@ type change struct {
 	stale   bool // the deleted key had already expired
 }
 
-func (c *change) is(row []byte, h cache.Hash) bool {
+func (c *change) matchesRow(row []byte, h cache.Hash) bool {
 	return c.hash == h && string(c.row) == string(row)
 }
 
@@ -75,7 +75,7 @@ const minIndexedChanges = 32
 
 func (t *Txn) begin(now time.Time) {
 	t.now, t.nowMs, t.open, t.err = now, now.UnixMilli(), true, nil
-	t.payload.Reset(t.q.overlay.buffer())
+	t.payload.Reset(t.q.overlay.takeBuffer())
 	t.counts, t.cleared = t.counts[:0], false
 	t.mapping, t.db, t.keyspace = t.q.mapping, 0, t.q.mapping[0]
 	t.changes = t.changes[:0]
@@ -89,8 +89,8 @@ func (t *Txn) begin(now time.Time) {
 // Now implements View.
 func (t *Txn) Now() time.Time { return t.now }
 
-// Use implements View.
-func (t *Txn) Use(db int) (was int) {
+// SelectDB implements View.
+func (t *Txn) SelectDB(db int) (was int) {
 	was = t.db
 	t.db, t.keyspace = db, t.mapping[db]
 	return was
@@ -131,20 +131,20 @@ func (t *Txn) metaRow(key []byte) []byte {
 func (t *Txn) Get(key []byte) (Entry, bool, error) {
 	e, ok, err := t.Lookup(key)
 	if ok && e.Type == TypeLargeString {
-		return t.readLarge(e)
+		return t.readLargeString(e)
 	}
 	return e, ok, err
 }
 
 // Exists implements View.
 func (t *Txn) Exists(key []byte) (bool, error) {
-	e, present, err := t.peek(t.metaRow(key))
+	e, present, err := t.peekEntry(t.metaRow(key))
 	return present && !e.Expired(t.nowMs), err
 }
 
-// find looks up a meta row in the record's own effects and in the overlay. If known is false, the
-// caller must read the applied state.
-func (t *Txn) find(row []byte, h cache.Hash) (e Entry, present, known bool) {
+// findUnapplied looks up a meta row in the record's own effects and in the overlay. If known is
+// false, the caller must read the applied state.
+func (t *Txn) findUnapplied(row []byte, h cache.Hash) (e Entry, present, known bool) {
 	if i, ok := t.findChange(row, h); ok {
 		c := &t.changes[i]
 		return c.entry, !c.deleted, true
@@ -160,38 +160,40 @@ func (t *Txn) find(row []byte, h cache.Hash) (e Entry, present, known bool) {
 
 func (t *Txn) findChange(row []byte, h cache.Hash) (int, bool) {
 	if len(t.changes) >= minIndexedChanges {
-		if i, ok := t.index[h]; !ok || t.changes[i].is(row, h) {
+		if i, ok := t.index[h]; !ok || t.changes[i].matchesRow(row, h) {
 			return i, ok
 		}
 	}
 	for i := range t.changes {
-		if t.changes[i].is(row, h) {
+		if t.changes[i].matchesRow(row, h) {
 			return i, true
 		}
 	}
 	return 0, false
 }
 
-// read returns the entry of a meta row, even if it has expired.
-func (t *Txn) read(row []byte) (Entry, bool, error) {
+// readEntry returns the entry of a meta row, even if it has expired.
+func (t *Txn) readEntry(row []byte) (Entry, bool, error) {
 	if t.err != nil {
 		return Entry{}, false, t.err
 	}
 	h := t.q.metaCache.Hash(row)
-	if e, present, known := t.find(row, h); known {
+	if e, present, known := t.findUnapplied(row, h); known {
 		return e, present, nil
 	}
 	return t.readApplied(row, h, true)
 }
 
-// peek is like read, but may omit the value.
-func (t *Txn) peek(row []byte) (Entry, bool, error) { return t.peekAt(row, t.q.metaCache.Hash(row)) }
+// peekEntry is like read, but may omit the value.
+func (t *Txn) peekEntry(row []byte) (Entry, bool, error) {
+	return t.peekEntryHashed(row, t.q.metaCache.Hash(row))
+}
 
-func (t *Txn) peekAt(row []byte, h cache.Hash) (e Entry, present bool, err error) {
+func (t *Txn) peekEntryHashed(row []byte, h cache.Hash) (e Entry, present bool, err error) {
 	if t.err != nil {
 		return Entry{}, false, t.err
 	}
-	e, present, known := t.find(row, h)
+	e, present, known := t.findUnapplied(row, h)
 	if known {
 		return e, present, nil
 	}
@@ -260,7 +262,7 @@ func (t *Txn) Effects() []byte {
 	}
 	if t.formatV2 && t.payload.N > 0 {
 		var effects []byte
-		effects, t.order = t.payload.EncodeV2(t.payloadV2[:0], t.order, t.notes(), t.appendSystemOps)
+		effects, t.order = t.payload.EncodeV2(t.payloadV2[:0], t.order, t.logAnnotations(), t.appendSystemOps)
 		t.payloadV2 = effects[:0]
 		return effects
 	}
@@ -279,8 +281,8 @@ func (t *Txn) Size() int {
 
 // ownersWithoutMeta returns the collections whose rows the record changes without writing a meta
 // row that refers to them.
-func (t *Txn) ownersWithoutMeta() []owner {
-	return slices.DeleteFunc(slices.Clone(t.owners), func(o owner) bool {
+func (t *Txn) ownersWithoutMeta() []collectionOwner {
+	return slices.DeleteFunc(slices.Clone(t.owners), func(o collectionOwner) bool {
 		i, ok := t.findChange(o.row, t.q.metaCache.Hash(o.row))
 		return ok && t.changes[i].entry.Rows == o.id
 	})
@@ -290,12 +292,12 @@ func (t *Txn) ownersWithoutMeta() []owner {
 func (t *Txn) appendSystemOps(b []byte) ([]byte, int) {
 	n := 0
 	if t.next != t.q.next {
-		b, n = layout.AppendSystem(b, layout.NextIDRow, uint64(t.next)), n+1
+		b, n = layout.AppendSystemRowOp(b, layout.NextIDRow, uint64(t.next)), n+1
 	}
 	slices.SortFunc(t.counts, func(a, b layout.KeyCount) int { return cmp.Compare(a.Keyspace, b.Keyspace) })
 	for _, c := range t.counts {
 		if c.Keys != t.q.keys[c.Keyspace] {
-			b, n = layout.AppendSystem(b, layout.CountRowOf(c.Keyspace), uint64(c.Keys)), n+1
+			b, n = layout.AppendSystemRowOp(b, layout.CountRowOf(c.Keyspace), uint64(c.Keys)), n+1
 		}
 	}
 	return b, n
@@ -309,7 +311,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 		t.Abort()
 		return
 	}
-	t.releaseClock(lsn, t.renewed)
+	t.releaseExpiryClock(lsn, t.renewed)
 	t.runAppendHooks(lsn)
 	q.overlay.add(lsn, t.payload.Buf, t.cleared, t.changes, t.rows)
 	q.overlay.results.add(lsn, t.results)
@@ -317,19 +319,19 @@ func (t *Txn) Commit(lsn wal.LSN) {
 	for _, c := range t.counts {
 		q.keys[c.Keyspace] = c.Keys
 	}
-	t.touch()
+	t.notifyTouched()
 	t.payload.Buf = nil
 	t.end()
 }
 
-func (t *Txn) touch() {
+func (t *Txn) notifyTouched() {
 	q := t.q
 	if t.cleared {
 		q.invalidateUploads()
 		q.metaCache.Clear()
 	}
 	if q.onTouch != nil {
-		t.touchDatabases()
+		t.notifyTouchedDBs()
 	}
 	for i := range t.results {
 		if x := &t.results[i]; !x.deleted {
@@ -339,7 +341,7 @@ func (t *Txn) touch() {
 	if q.onTouch != nil && len(t.owners) > 0 {
 		for _, o := range t.ownersWithoutMeta() {
 			if !o.uploading {
-				t.touchRow(o.row, TouchedKey)
+				t.notifyTouchedKey(o.row, TouchedKey)
 			}
 		}
 	}
@@ -347,7 +349,7 @@ func (t *Txn) touch() {
 		c := &t.changes[i]
 		q.metaCache.Update(c.hash, !c.deleted, c.entry)
 		if c.entry.ExpireAt != 0 {
-			q.trackExpiry(layout.Row(c.row[0]), c.entry.ExpireAt)
+			q.trackExpiry(layout.RowClass(c.row[0]), c.entry.ExpireAt)
 		}
 		q.trackFieldExpiry(c.entry)
 		if q.onTouch != nil {
@@ -355,13 +357,13 @@ func (t *Txn) touch() {
 			if c.stale {
 				how = TouchedStale
 			}
-			t.touchRow(c.row, how)
+			t.notifyTouchedKey(c.row, how)
 		}
 	}
 }
 
-// touchRow calls the OnTouch hook for a key, if its keyspace still belongs to a database.
-func (t *Txn) touchRow(row []byte, how Touch) {
+// notifyTouchedKey calls the OnTouch hook for a key, if its keyspace still belongs to a database.
+func (t *Txn) notifyTouchedKey(row []byte, how TouchKind) {
 	s, key := layout.SplitKeyRow(row)
 	if db := t.mapping.Database(s); db >= 0 {
 		t.q.onTouch(db, key, how)
@@ -373,11 +375,11 @@ func (t *Txn) Abort() {
 	if !t.open {
 		return
 	}
-	t.releaseClock(0, nil)
+	t.releaseExpiryClock(0, nil)
 	if t.err == nil && t.payload.N == 0 {
 		t.runAppendHooks(0)
 	}
-	t.q.overlay.recycle(t.payload.Buf)
+	t.q.overlay.recycleBuffer(t.payload.Buf)
 	t.payload.Buf = nil
 	t.end()
 }

@@ -12,12 +12,12 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Touch is the kind of change that is reported to the OnTouch hook.
-type Touch uint8
+// TouchKind is the kind of change that is reported to the OnTouch hook.
+type TouchKind uint8
 
 const (
 	// TouchedKey means that a single key changed.
-	TouchedKey Touch = iota
+	TouchedKey TouchKind = iota
 	// TouchedEmptied means that a database was flushed, or all of them for NoDatabase.
 	TouchedEmptied
 	// TouchedSwapped means that a database was swapped with another.
@@ -28,7 +28,7 @@ const (
 
 // dbChange is a swap or flush of whole databases.
 type dbChange struct {
-	kind Touch
+	kind TouchKind
 	a, b int // the swapped databases; for a flush, both are the flushed one
 }
 
@@ -46,8 +46,8 @@ func (t *Txn) setMapping(p layout.DBMapping) {
 	t.keyspace = p[t.db]
 }
 
-// Swap exchanges the contents of two databases (SWAPDB).
-func (t *Txn) Swap(a, b int) error {
+// SwapDB exchanges the contents of two databases (SWAPDB).
+func (t *Txn) SwapDB(a, b int) error {
 	if a == b || t.keyCount(t.mapping[a]) == 0 && t.keyCount(t.mapping[b]) == 0 {
 		return t.err
 	}
@@ -71,7 +71,7 @@ func (t *Txn) FlushDB() error {
 	switch {
 	case t.err != nil || n == 0:
 		return t.err
-	case n == t.total():
+	case n == t.totalKeys():
 		return t.Clear()
 	case n > t.q.maxPointDeletes:
 		if s, ok := t.unusedKeyspace(); ok {
@@ -104,8 +104,8 @@ func (t *Txn) FlushDB() error {
 	return nil
 }
 
-// total returns the number of keys in all keyspaces.
-func (t *Txn) total() (n int64) {
+// totalKeys returns the number of keys in all keyspaces.
+func (t *Txn) totalKeys() (n int64) {
 	for s := range layout.KeyspaceID(layout.Keyspaces) {
 		n += t.keyCount(s)
 	}
@@ -122,38 +122,38 @@ func (t *Txn) unusedKeyspace() (layout.KeyspaceID, bool) {
 	return 0, false
 }
 
-// Move moves key to another database, replacing any value that it has there. The rows of a
+// MoveToDB moves key to another database, replacing any value that it has there. The rows of a
 // collection are not rewritten.
-func (t *Txn) Move(key []byte, db int) error {
+func (t *Txn) MoveToDB(key []byte, db int) error {
 	from := slices.Clone(t.metaRow(key))
-	e, present, err := t.read(from)
+	e, present, err := t.readEntry(from)
 	if err != nil || !present {
 		return err
 	}
-	if err := t.put(layout.AppendKeyRow(nil, t.mapping[db], key), e.Type, e.Value, e.ExpireAt); err != nil {
+	if err := t.putMetaRow(layout.AppendKeyRow(nil, t.mapping[db], key), e.Type, e.Value, e.ExpireAt); err != nil {
 		return err
 	}
 	if e.Rows != 0 {
 		// The row does not change, but shows readers of the log that the rows have moved.
-		defer t.Use(t.Use(db))
+		defer t.SelectDB(t.SelectDB(db))
 		if err := t.SetRow(key, e.Rows, []byte{layout.NameOwner}, key); err != nil {
 			return err
 		}
 	}
-	t.mayRenew(key, &e)
-	return t.remove(from, e)
+	t.recordTTLRenewal(key, &e)
+	return t.deleteMetaRow(from, e)
 }
 
 // Exists reports whether key exists in db after the record that is being committed. It is meant to
 // be called from the OnTouch hook.
 func (q *Sequencer) Exists(db int, key []byte) bool {
 	t := &q.txn
-	e, present, err := t.peek(layout.AppendKeyRow(nil, t.mapping[db], key))
+	e, present, err := t.peekEntry(layout.AppendKeyRow(nil, t.mapping[db], key))
 	return err != nil || present && !e.Expired(t.nowMs)
 }
 
-// touchDatabases calls the OnTouch hook for flushed and swapped databases.
-func (t *Txn) touchDatabases() {
+// notifyTouchedDBs calls the OnTouch hook for flushed and swapped databases.
+func (t *Txn) notifyTouchedDBs() {
 	if t.cleared {
 		t.q.onTouch(NoDatabase, nil, TouchedEmptied)
 	}
@@ -163,12 +163,12 @@ func (t *Txn) touchDatabases() {
 	}
 }
 
-// notes returns the annotations that readers of the log need to interpret the record:
+// logAnnotations returns the annotations that readers of the log need to interpret the record:
 //
 //   - the key of each changed collection whose meta row is not in the record,
 //   - swaps and flushes of databases,
 //   - the database of each changed keyspace, if their numbers differ.
-func (t *Txn) notes() (notes [][]byte) {
+func (t *Txn) logAnnotations() (notes [][]byte) {
 	for _, o := range t.ownersWithoutMeta() {
 		s, key := layout.SplitKeyRow(o.row)
 		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.mapping.Database(s))}), key...))
@@ -210,9 +210,10 @@ func (q *Sequencer) MayHaveAbandoned() bool {
 	return ok
 }
 
-// Abandoned returns up to limit applied meta rows from a keyspace that no longer belongs to a
-// database. It skips rows that a record in flight has changed. Use DropAbandoned to delete them.
-func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error) {
+// AbandonedKeyRows returns up to limit applied meta rows from a keyspace that no longer belongs to
+// a database. It skips rows that a record in flight has changed. Use DropAbandonedKey to delete
+// them.
+func (q *Sequencer) AbandonedKeyRows(_ time.Time, limit int) (rows [][]byte, err error) {
 	s, ok := q.abandonedKeyspace()
 	if !ok || q.overlay.cleared != 0 {
 		return nil, nil
@@ -246,15 +247,15 @@ func (q *Sequencer) Abandoned(_ time.Time, limit int) (rows [][]byte, err error)
 	return rows, nil
 }
 
-// DropAbandoned deletes a row returned by Abandoned, and reports whether it still existed.
-func (t *Txn) DropAbandoned(row []byte) (bool, error) {
+// DropAbandonedKey deletes a row returned by Abandoned, and reports whether it still existed.
+func (t *Txn) DropAbandonedKey(row []byte) (bool, error) {
 	s, _ := layout.SplitKeyRow(row)
 	if t.mapping.Database(s) >= 0 {
 		return false, nil
 	}
-	e, present, err := t.peek(row)
+	e, present, err := t.peekEntry(row)
 	if err != nil || !present {
 		return false, err
 	}
-	return true, t.drop(row, e)
+	return true, t.deleteKeyAndRows(row, e)
 }

@@ -9,8 +9,8 @@ import (
 	"repld/wal"
 )
 
-// owner links a collection that the record changes to its key.
-type owner struct {
+// collectionOwner links a collection that the record changes to its key.
+type collectionOwner struct {
 	id        ID
 	row       []byte // meta row of its key
 	uploading bool   // the key does not own the rows yet, so OnTouch is not called
@@ -31,10 +31,11 @@ func (t *Txn) requireFormatV2() error {
 	return nil
 }
 
-// Put sets key to a collection with the meta row body, expiring at expireAt (Unix milliseconds, 0
-// for never). The rows of the previous value become garbage, unless body refers to them.
-func (t *Txn) Put(key []byte, typ Type, body []byte, expireAt int64) error {
-	return t.put(t.metaRow(key), typ, body, expireAt)
+// PutCollection sets key to a collection with the meta row body, expiring at expireAt (Unix
+// milliseconds, 0 for never). The rows of the previous value become garbage, unless body refers to
+// them.
+func (t *Txn) PutCollection(key []byte, typ Type, body []byte, expireAt int64) error {
+	return t.putMetaRow(t.metaRow(key), typ, body, expireAt)
 }
 
 // NewID allocates the ID for a new collection.
@@ -48,12 +49,12 @@ func (t *Txn) NewID() (ID, error) {
 
 // Row implements Rows.
 func (t *Txn) Row(id ID, name []byte) (value []byte, ok bool, err error) {
-	t.row = layout.AppendRow(t.row[:0], id, name)
-	return t.get(t.row)
+	t.row = layout.AppendRowKey(t.row[:0], id, name)
+	return t.getRaw(t.row)
 }
 
-// get returns the value of a row other than a meta row.
-func (t *Txn) get(row []byte) (value []byte, ok bool, err error) {
+// getRaw returns the value of a row other than a meta row.
+func (t *Txn) getRaw(row []byte) (value []byte, ok bool, err error) {
 	if t.err != nil {
 		return nil, false, t.err
 	}
@@ -62,7 +63,7 @@ func (t *Txn) get(row []byte) (value []byte, ok bool, err error) {
 			return v.value, !v.deleted, nil
 		}
 	}
-	scripts := layout.Row(row[0]) == layout.RowScript // scripts survive a Clear
+	scripts := layout.RowClass(row[0]) == layout.RowScript // scripts survive a Clear
 	if t.cleared && !scripts {
 		return nil, false, nil
 	}
@@ -76,7 +77,7 @@ func (t *Txn) get(row []byte) (value []byte, ok bool, err error) {
 		return nil, false, t.fail(err)
 	}
 	defer t.q.s.refs.release()
-	if t.rowValue, ok, err = t.q.s.row(row, t.rowValue[:0]); err != nil {
+	if t.rowValue, ok, err = t.q.s.latestRow(row, t.rowValue[:0]); err != nil {
 		return nil, false, t.fail(err)
 	}
 	return slices.Clip(t.rowValue), ok, nil
@@ -87,8 +88,8 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 	if t.err != nil {
 		return &RowIterator{err: t.err}
 	}
-	rows, head := rangeOf(id, from, to, reverse)
-	own := t.ownRows()
+	rows, head := collectionRange(id, from, to, reverse)
+	own := t.changedRows()
 	if t.cleared {
 		return newTreeIterator(rows, head, own)
 	}
@@ -98,8 +99,8 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 	return t.q.s.scan(nil, rows, head, own, t.q.overlay.rows)
 }
 
-// ownRows returns a snapshot of the rows that this record has changed so far.
-func (t *Txn) ownRows() *rowTree {
+// changedRows returns a snapshot of the rows that this record has changed so far.
+func (t *Txn) changedRows() *rowTree {
 	if t.rows == nil || t.rows.Len() == 0 {
 		return nil
 	}
@@ -111,7 +112,7 @@ func (t *Txn) scanRaw(rows rowRange) *RowIterator {
 	if t.err != nil {
 		return &RowIterator{err: t.err}
 	}
-	return t.q.s.scan(nil, rows, 0, t.ownRows(), t.q.overlay.rows)
+	return t.q.s.scan(nil, rows, 0, t.changedRows(), t.q.overlay.rows)
 }
 
 func (t *Txn) setRaw(row, value []byte) error {
@@ -156,7 +157,7 @@ func (t *Txn) SetRow(key []byte, id ID, name, value []byte) error {
 	if len(t.payload.Buf)+len(name)+len(value) > t.q.s.o.MaxRecordBytes {
 		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+len(name)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
 	}
-	t.row = layout.AppendRow(t.row[:0], id, name)
+	t.row = layout.AppendRowKey(t.row[:0], id, name)
 	k, v := t.payload.SetRow(t.row, value)
 	t.rows.ReplaceOrInsert(k, rowValue{value: v})
 	return nil
@@ -167,7 +168,7 @@ func (t *Txn) DeleteRow(key []byte, id ID, name []byte) error {
 	if err := t.changeRow(key, id); err != nil {
 		return err
 	}
-	t.row = layout.AppendRow(t.row[:0], id, name)
+	t.row = layout.AppendRowKey(t.row[:0], id, name)
 	t.rows.ReplaceOrInsert(t.payload.DeleteRow(t.row), rowValue{deleted: true})
 	return nil
 }
@@ -179,8 +180,8 @@ func (t *Txn) changeRow(key []byte, id ID) error {
 	if t.rows == nil {
 		t.rows = newRowTree()
 	}
-	if !slices.ContainsFunc(t.owners, func(o owner) bool { return o.id == id }) {
-		t.owners = append(t.owners, owner{id: id, row: slices.Clone(t.metaRow(key))})
+	if !slices.ContainsFunc(t.owners, func(o collectionOwner) bool { return o.id == id }) {
+		t.owners = append(t.owners, collectionOwner{id: id, row: slices.Clone(t.metaRow(key))})
 	}
 	return nil
 }
@@ -188,11 +189,11 @@ func (t *Txn) changeRow(key []byte, id ID) error {
 // Rename moves the value of from to another key, replacing that key's value. Elements are not
 // rewritten, so the cost does not depend on the size of a collection.
 func (t *Txn) Rename(from, to []byte) error {
-	e, present, err := t.read(t.metaRow(from))
+	e, present, err := t.readEntry(t.metaRow(from))
 	if err != nil || !present {
 		return err
 	}
-	if err := t.put(t.metaRow(to), e.Type, e.Value, e.ExpireAt); err != nil {
+	if err := t.putMetaRow(t.metaRow(to), e.Type, e.Value, e.ExpireAt); err != nil {
 		return err
 	}
 	if e.Rows != 0 {
@@ -200,26 +201,26 @@ func (t *Txn) Rename(from, to []byte) error {
 			return err
 		}
 	}
-	t.mayRenew(from, &e)
-	return t.remove(t.metaRow(from), e)
+	t.recordTTLRenewal(from, &e)
+	return t.deleteMetaRow(t.metaRow(from), e)
 }
 
-// Discard marks the rows of an unreferenced collection as garbage. Sweep removes them later.
-func (t *Txn) Discard(id ID) error {
+// MarkGarbage marks the rows of an unreferenced collection as garbage. Sweep removes them later.
+func (t *Txn) MarkGarbage(id ID) error {
 	if id == 0 {
 		return nil
 	}
 	t.q.mayHaveGarbage = true
-	t.row = layout.AppendGarbage(t.row[:0], id)
+	t.row = layout.AppendGarbageKey(t.row[:0], id)
 	return t.setRaw(t.row, nil)
 }
 
 // MayHaveGarbage reports whether Garbage may return any collections.
 func (q *Sequencer) MayHaveGarbage() bool { return q.mayHaveGarbage }
 
-// Garbage returns up to limit collections that are marked as garbage in the applied state. It skips
-// those that a record in flight has changed.
-func (q *Sequencer) Garbage(_ time.Time, limit int) ([]ID, error) {
+// GarbageIDs returns up to limit collections that are marked as garbage in the applied state. It
+// skips those that a record in flight has changed.
+func (q *Sequencer) GarbageIDs(_ time.Time, limit int) ([]ID, error) {
 	if !q.mayHaveGarbage || q.overlay.cleared != 0 {
 		return nil, nil
 	}
@@ -239,9 +240,9 @@ func (q *Sequencer) Garbage(_ time.Time, limit int) ([]ID, error) {
 // memtable again.
 const maxSweepPointDeletes = 1000
 
-// Sweep removes the rows of a collection that Garbage has returned. Consumer groups of a stream
-// have rows of their own, which become garbage in turn.
-func (t *Txn) Sweep(id ID) (bool, error) {
+// SweepGarbage removes the rows of a collection that Garbage has returned. Consumer groups of a
+// stream have rows of their own, which become garbage in turn.
+func (t *Txn) SweepGarbage(id ID) (bool, error) {
 	if err := t.requireFormatV2(); err != nil {
 		return false, err
 	}
@@ -268,7 +269,7 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 		return false, t.fail(err)
 	}
 	for _, group := range groups {
-		if err := t.Discard(group); err != nil {
+		if err := t.MarkGarbage(group); err != nil {
 			return false, err
 		}
 	}
@@ -276,16 +277,16 @@ func (t *Txn) Sweep(id ID) (bool, error) {
 		t.payload.DeleteRows(id)
 	} else {
 		for _, name := range names {
-			t.row = layout.AppendRow(t.row[:0], id, name)
+			t.row = layout.AppendRowKey(t.row[:0], id, name)
 			t.payload.DeleteRow(t.row)
 		}
 	}
-	t.row = layout.AppendGarbage(t.row[:0], id)
+	t.row = layout.AppendGarbageKey(t.row[:0], id)
 	return true, t.deleteRaw(t.row)
 }
 
-// Kind returns the record kind for the payload that Effects returns.
-func (t *Txn) Kind() wal.Kind {
+// RecordKind returns the record kind for the payload that Effects returns.
+func (t *Txn) RecordKind() wal.Kind {
 	if t.formatV2 {
 		return wal.KindEffects2
 	}

@@ -15,23 +15,23 @@ func (t *Txn) Set(key, value []byte, expireAt int64) error {
 	if u := t.findUpload(value); u != nil {
 		return t.setUploaded(key, u, expireAt)
 	}
-	return t.put(t.metaRow(key), TypeString, value, expireAt)
+	return t.putMetaRow(t.metaRow(key), TypeString, value, expireAt)
 }
 
-// put writes a meta row.
-func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
+// putMetaRow writes a meta row.
+func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) error {
 	if err := t.checkSizes(row, value, expireAt); err != nil {
 		return err
 	}
 	h := t.q.metaCache.Hash(row)
-	was, present, err := t.peekAt(row, h)
+	was, present, err := t.peekEntryHashed(row, h)
 	if err != nil {
 		return err
 	}
 	e := Entry{Type: typ, ExpireAt: expireAt}
 	s, key := layout.SplitKeyRow(row)
 	if present && (expireAt == 0 || expireAt > was.ExpireAt) {
-		t.mayRenew(key, &was)
+		t.recordTTLRenewal(key, &was)
 	}
 	if typ != TypeString || !t.fitsFormatV1(s) || was.FieldExpireAt != 0 {
 		if err := t.requireFormatV2(); err != nil {
@@ -39,12 +39,12 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 		}
 	}
 	if typ != TypeString {
-		if err := e.ReadBody(value); err != nil {
+		if err := e.ParseCollectionHeader(value); err != nil {
 			return t.fail(err)
 		}
 	}
 	if was.Rows != e.Rows {
-		if err := t.Discard(was.Rows); err != nil {
+		if err := t.MarkGarbage(was.Rows); err != nil {
 			return err
 		}
 	}
@@ -52,7 +52,7 @@ func (t *Txn) put(row []byte, typ Type, value []byte, expireAt int64) error {
 		t.payload.DeleteExpiry(was.ExpireAt, row)
 	}
 	if len(value) >= largevalue.Threshold {
-		defer largevalue.Begin(len(value))()
+		defer largevalue.BeginProcessing(len(value))()
 	}
 	k, v := t.payload.SetMeta(typ, row, value, expireAt)
 	e.Value = v
@@ -88,44 +88,44 @@ func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
 // Delete deletes key. An expired key is deleted too, but existed is then false.
 func (t *Txn) Delete(key []byte) (existed bool, err error) {
 	row := t.metaRow(key)
-	e, present, err := t.peek(row)
+	e, present, err := t.peekEntry(row)
 	if err != nil || !present {
 		return false, err
 	}
-	return !e.Expired(t.nowMs), t.drop(row, e)
+	return !e.Expired(t.nowMs), t.deleteKeyAndRows(row, e)
 }
 
 // DeleteExpired deletes the key of a meta row from Expired, if it still exists and has expired at
 // Now. It reports whether it did.
 func (t *Txn) DeleteExpired(row []byte) (bool, error) {
-	e, present, err := t.peek(row)
+	e, present, err := t.peekEntry(row)
 	if err != nil || !present || !e.Expired(t.nowMs) {
 		return false, err
 	}
-	return true, t.drop(row, e)
+	return true, t.deleteKeyAndRows(row, e)
 }
 
-// drop deletes a key and marks its rows as garbage.
-func (t *Txn) drop(row []byte, e Entry) error {
-	if err := t.remove(row, e); err != nil {
+// deleteKeyAndRows deletes a key and marks its rows as garbage.
+func (t *Txn) deleteKeyAndRows(row []byte, e Entry) error {
+	if err := t.deleteMetaRow(row, e); err != nil {
 		return err
 	}
-	return t.Discard(e.Rows)
+	return t.MarkGarbage(e.Rows)
 }
 
 // DeleteMeta deletes a key whose collection has no rows left, so that no garbage is recorded.
 func (t *Txn) DeleteMeta(key []byte) error {
 	row := t.metaRow(key)
-	e, present, err := t.peek(row)
+	e, present, err := t.peekEntry(row)
 	if err == nil && present {
-		err = t.remove(row, e)
+		err = t.deleteMetaRow(row, e)
 	}
 	return err
 }
 
-// remove deletes a meta row, whose current entry is e. The caller is responsible for any collection
-// rows, which may now belong to another key.
-func (t *Txn) remove(row []byte, e Entry) error {
+// deleteMetaRow deletes a meta row, whose current entry is e. The caller is responsible for any
+// collection rows, which may now belong to another key.
+func (t *Txn) deleteMetaRow(row []byte, e Entry) error {
 	s, _ := layout.SplitKeyRow(row)
 	if !t.fitsFormatV1(s) || e.FieldExpireAt != 0 {
 		if err := t.requireFormatV2(); err != nil {
@@ -144,14 +144,14 @@ func (t *Txn) remove(row []byte, e Entry) error {
 
 // SetExpire changes when key expires (0 = never) and reports whether there is such a key.
 func (t *Txn) SetExpire(key []byte, expireAt int64) (bool, error) {
-	e, present, err := t.read(t.metaRow(key))
+	e, present, err := t.readEntry(t.metaRow(key))
 	if err != nil || !present || e.Expired(t.nowMs) {
 		return false, err
 	}
 	if e.ExpireAt == expireAt {
 		return true, nil
 	}
-	return true, t.put(t.metaRow(key), e.Type, e.Value, expireAt)
+	return true, t.putMetaRow(t.metaRow(key), e.Type, e.Value, expireAt)
 }
 
 // Clear removes every key (FLUSHALL), by one range delete.
@@ -159,13 +159,13 @@ func (t *Txn) Clear() error {
 	if t.err != nil {
 		return t.err
 	}
-	if t.total() == 0 && t.payload.N == 0 {
+	if t.totalKeys() == 0 && t.payload.N == 0 {
 		return nil
 	}
 	if t.q.formatV2 {
 		t.formatV2 = true
 	}
-	t.payload.Clear()
+	t.payload.DeleteAllKeys()
 	for s := range layout.KeyspaceID(layout.Keyspaces) {
 		if n := t.keyCount(s); n > 0 {
 			t.addKeyCount(s, -n)

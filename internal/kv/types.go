@@ -35,11 +35,11 @@ const (
 // View provides read access to the state at a fixed time: keys whose ExpireAt is not after Now are
 // hidden. It is not safe for concurrent use.
 type View interface {
-	Rows
+	RowReader
 	Libraries
-	// Use selects the database for later calls and returns the previous one. The initial database
-	// is 0. Collection rows are accessible from any database.
-	Use(db int) (was int)
+	// SelectDB selects the database for later calls and returns the previous one. The initial
+	// database is 0. Collection rows are accessible from any database.
+	SelectDB(db int) (was int)
 	// Get returns the entry of key, or false if it does not exist. Entry.Value is valid until the
 	// next call on the View, including Close.
 	Get(key []byte) (Entry, bool, error)
@@ -59,9 +59,9 @@ type View interface {
 	Script(sha [20]byte) (source []byte, ok bool, err error)
 	// Now returns the view's fixed time.
 	Now() time.Time
-	// TimeFor is the time, in unix milliseconds, up to which fields of key have expired. It is
+	// ExpiryCutoff is the time, in unix milliseconds, up to which fields of key have expired. It is
 	// before Now while a write that may have renewed them is not applied yet.
-	TimeFor(key []byte) int64
+	ExpiryCutoff(key []byte) int64
 	// ScriptsVersion changes whenever scripts may have been removed, here or by another active.
 	ScriptsVersion() wal.Position
 }

@@ -24,7 +24,7 @@ func TestUploadInterrupted(t *testing.T) {
 		"refused record": func(l *uploadFixture, u *Upload) {
 			x := l.q.Begin(t0)
 			defer x.Abort()
-			if err := x.Upload(u); err != nil {
+			if err := x.UploadNextPart(u); err != nil {
 				l.t.Fatal(err)
 			}
 		},
@@ -41,7 +41,7 @@ func TestUploadInterrupted(t *testing.T) {
 				l, u := newUploadFixture(t), NewUpload([]byte("k"), value)
 				l.record(func(x *Txn) error { return x.Set([]byte("k"), []byte("old"), 0) })
 				l.apply()
-				next := func(x *Txn) error { return errors.Join(x.Upload(u), x.Set([]byte("other"), nil, 0)) }
+				next := func(x *Txn) error { return errors.Join(x.UploadNextPart(u), x.Set([]byte("other"), nil, 0)) }
 				for range parts {
 					l.record(next)
 				}
@@ -63,14 +63,14 @@ func TestSweepFreesSpace(t *testing.T) {
 	l := newUploadFixture(t)
 	u := l.upload(make([]byte, LargeStringBytes))
 	l.record(func(x *Txn) error {
-		_, err := x.Sweep(u.id)
+		_, err := x.SweepGarbage(u.id)
 		if !x.DeletesOnly() {
 			t.Error("a sweep does not count as freeing space")
 		}
 		return err
 	})
 	l.record(func(x *Txn) error {
-		err := x.Upload(NewUpload([]byte("k"), u.Value()))
+		err := x.UploadNextPart(NewUpload([]byte("k"), u.Value()))
 		if x.DeletesOnly() {
 			t.Error("an upload counts as freeing space")
 		}
@@ -83,16 +83,16 @@ func TestSweepFreesSpace(t *testing.T) {
 func TestAbandonedKeysAreNoChanges(t *testing.T) {
 	l := newUploadFixture(t)
 	l.q.maxPointDeletes = 0
-	l.record(func(x *Txn) error { x.Use(1); return x.Set([]byte("stays"), nil, 0) })
+	l.record(func(x *Txn) error { x.SelectDB(1); return x.Set([]byte("stays"), nil, 0) })
 	for range 2 {
 		l.record(setKeys(1, 1))
 		l.record((*Txn).FlushDB)
 		l.apply()
-		rows, err := l.q.Abandoned(t0, 10)
+		rows, err := l.q.AbandonedKeyRows(t0, 10)
 		if err != nil || len(rows) != 1 {
 			t.Fatal(rows, err)
 		}
-		l.record(func(x *Txn) error { _, err := x.DropAbandoned(rows[0]); return err })
+		l.record(func(x *Txn) error { _, err := x.DropAbandonedKey(rows[0]); return err })
 		if changes, err := keychange.Decode(l.log.recs[0]); err != nil || len(changes.Keys) > 0 {
 			t.Errorf("the removal of an abandoned key changes %d keys, %v", len(changes.Keys), err)
 		}

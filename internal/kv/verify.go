@@ -98,13 +98,13 @@ type verifier struct {
 	fields       fieldTTLChecker
 }
 
-func (v *verifier) problem(format string, args ...any) {
+func (v *verifier) reportProblem(format string, args ...any) {
 	if len(v.report.Problems) < maxProblems {
 		v.report.Problems = append(v.report.Problems, fmt.Sprintf(format, args...))
 	}
 }
 
-func (v *verifier) step(n int64) {
+func (v *verifier) addProgress(n int64) {
 	v.done += n
 	if v.progress != nil {
 		v.progress(v.done, v.total)
@@ -112,10 +112,10 @@ func (v *verifier) step(n int64) {
 }
 
 func (v *verifier) run() error {
-	if err := v.files(); err != nil {
+	if err := v.checkNonTableFiles(); err != nil {
 		return err
 	}
-	tables, err := v.tables()
+	tables, err := v.listTables()
 	if err != nil {
 		return err
 	}
@@ -126,22 +126,22 @@ func (v *verifier) run() error {
 		}
 		if v.checked != nil && v.checked(t.name) {
 			known++
-			v.step(t.size)
+			v.addProgress(t.size)
 			continue
 		}
-		if err := v.table(t.name); err != nil {
-			v.problem("file %s: %v", t.name, err)
+		if err := v.checkTable(t.name); err != nil {
+			v.reportProblem("file %s: %v", t.name, err)
 		}
 		v.report.Tables++
 		v.report.TableBytes += t.size
-		v.step(t.size)
+		v.addProgress(t.size)
 	}
 	if known == 0 { // CheckLevels reads every file again
 		if err := v.db.CheckLevels(nil); err != nil {
-			v.problem("order of the files: %v", err)
+			v.reportProblem("order of the files: %v", err)
 		}
 	}
-	return v.rows()
+	return v.checkRows()
 }
 
 type tableFile struct {
@@ -149,9 +149,9 @@ type tableFile struct {
 	size int64
 }
 
-// tables lists the backing files of the current version without duplicates. Virtual tables can
+// listTables lists the backing files of the current version without duplicates. Virtual tables can
 // share a file.
-func (v *verifier) tables() ([]tableFile, error) {
+func (v *verifier) listTables() ([]tableFile, error) {
 	levels, err := v.db.SSTables()
 	if err != nil {
 		return nil, readError("list files", err)
@@ -176,8 +176,8 @@ func (v *verifier) tables() ([]tableFile, error) {
 	return list, nil
 }
 
-// table verifies every block of a file, including blocks that no read would touch.
-func (v *verifier) table(name string) error {
+// checkTable verifies every block of a file, including blocks that no read would touch.
+func (v *verifier) checkTable(name string) error {
 	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name), vfs.SequentialReadsOption)
 	if err != nil {
 		return err
@@ -202,58 +202,58 @@ func readerOptions(fs vfs.FS, dir string) sstable.ReaderOptions {
 	return p.MakeReaderOptions()
 }
 
-// rows reads and checks every row through the normal read path.
-func (v *verifier) rows() error {
-	sys, err := readSystem(v.db)
+// checkRows reads and checks every row through the normal read path.
+func (v *verifier) checkRows() error {
+	sys, err := readSystemState(v.db)
 	if err != nil {
-		v.problem("system rows: %v", err)
+		v.reportProblem("system rows: %v", err)
 	}
 	v.report.Position = sys.pos
 	checker, err := newRowChecker(v.db)
 	if err != nil {
-		v.problem("%v", err)
+		v.reportProblem("%v", err)
 	}
 	d := newDigester(v.ctx, 0, nil)
 	err = walkRows(v.db, func(key, value []byte) error {
-		v.row(key, value)
+		v.checkRow(key, value)
 		return cmp.Or(checker.add(key, value), d.add(key, value))
 	})
 	if ctxErr := v.ctx.Err(); ctxErr != nil {
 		return ctxErr
 	}
-	v.step(v.total - v.done)
+	v.addProgress(v.total - v.done)
 	if err != nil {
-		v.problem("%v", err)
+		v.reportProblem("%v", err)
 		return nil // the checks below would only report the same damage
 	}
 	v.report.Digest = d.sum(sys.pos)
 	for s, n := range v.keys {
 		if sys.keys[s] != n {
-			v.problem("number of keys: row %q says %d, counted %d", layout.CountRowOf(layout.KeyspaceID(s)), sys.keys[s], n)
+			v.reportProblem("number of keys: row %q says %d, counted %d", layout.CountRowOf(layout.KeyspaceID(s)), sys.keys[s], n)
 		}
 	}
 	if v.indexed != v.report.Expiring || v.indexSum != v.keysSum {
-		v.problem("expiry index does not match the keys: %d index rows, %d keys with a TTL", v.indexed, v.report.Expiring)
+		v.reportProblem("expiry index does not match the keys: %d index rows, %d keys with a TTL", v.indexed, v.report.Expiring)
 	}
 	v.inconsistent = checker.end()
 	if problem := v.fields.problem(); problem != "" {
-		v.problem("%s", problem)
+		v.reportProblem("%s", problem)
 	}
 	if v.ids != v.idRows || v.idSum != v.idIndex {
-		v.problem("expiry index of idempotent writes does not match their results: %d index rows, %d results", v.idRows, v.ids)
+		v.reportProblem("expiry index of idempotent writes does not match their results: %d index rows, %d results", v.idRows, v.ids)
 	}
 	return nil
 }
 
-func (v *verifier) row(key, value []byte) {
-	switch layout.Row(key[0]) {
+func (v *verifier) checkRow(key, value []byte) {
+	switch layout.RowClass(key[0]) {
 	case layout.RowSystem:
 		if s := string(key); s != layout.PositionRow && s != layout.MappingRow && s != layout.NextIDRow && (!strings.HasPrefix(s, layout.CountRow) || len(s) > len(layout.CountRow)+1) {
-			v.problem("unknown system row %q", key)
+			v.reportProblem("unknown system row %q", key)
 		}
 	case layout.RowKey, layout.RowOtherKey:
 		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckV2(); err != nil {
-			v.problem("row %q: %v", key, err)
+			v.reportProblem("row %q: %v", key, err)
 			return
 		}
 		e, _ := layout.DecodeMeta(value) // validated above
@@ -267,23 +267,23 @@ func (v *verifier) row(key, value []byte) {
 		v.fields.addMeta(key, e)
 	case layout.RowExpiry, layout.RowOtherExpiry:
 		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckV2(); err != nil {
-			v.problem("row %q: %v", key, err)
+			v.reportProblem("row %q: %v", key, err)
 			return
 		}
 		at, name := layout.SplitExpiryRow(key)
 		v.indexed++
-		v.indexSum += expiryHash(at, layout.ExpiringRow(layout.Row(key[0]), name))
+		v.indexSum += expiryHash(at, layout.MetaRowForExpiry(layout.RowClass(key[0]), name))
 	case layout.RowResult, layout.RowResultExpiry:
-		v.resultRow(key, value)
+		v.checkResultRow(key, value)
 	case layout.RowCollection, layout.RowGarbage, layout.RowScript, layout.RowFieldExpiry:
 		op := layout.Operation{Kind: layout.KindSet, Key: key, Value: value}
 		if err := op.CheckV2(); err != nil {
-			v.problem("row %q: %v", key, err)
-		} else if layout.Row(key[0]) == layout.RowFieldExpiry {
+			v.reportProblem("row %q: %v", key, err)
+		} else if layout.RowClass(key[0]) == layout.RowFieldExpiry {
 			v.fields.addIndexRow(key)
 		}
 	default:
-		v.problem("row %q of unknown class", key)
+		v.reportProblem("row %q of unknown class", key)
 	}
 }
 

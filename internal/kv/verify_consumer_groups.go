@@ -21,7 +21,7 @@ type consumerGroupChecker struct {
 // consumerHead is the length of a name that begins with a consumer's number.
 const consumerHead = 1 + 4
 
-func (p *consumerGroupChecker) row(name, value []byte) {
+func (p *consumerGroupChecker) addRow(name, value []byte) {
 	switch {
 	case name[0] == layout.NameStream:
 		p.stream, _, _ = layout.SplitID(value)
@@ -50,8 +50,9 @@ func (p *consumerGroupChecker) problem(expected expectedGroup) string {
 	return ""
 }
 
-// splitGroup decodes a stream's row for one of its groups: id · two entry ids · read · pending · …
-func splitGroup(value []byte) (group ID, pending uint64) {
+// decodeConsumerGroup decodes a stream's row for one of its groups: id · two entry ids · read ·
+// pending · …
+func decodeConsumerGroup(value []byte) (group ID, pending uint64) {
 	group, rest, _ := layout.SplitID(value)
 	return group, uvarintAt(rest[min(2*entryIDBytes, len(rest)):], 1)
 }

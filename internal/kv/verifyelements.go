@@ -33,15 +33,15 @@ const (
 
 func newElementChecker(e Entry) elementChecker {
 	c := elementChecker{meta: e}
-	switch n, bounds := layout.SplitCount(e.Value); {
+	switch n, bounds := layout.SplitElementCount(e.Value); {
 	case e.Type == TypeList && len(bounds) >= 2*positionBytes:
 		c.low, c.high = bounds[:positionBytes], bounds[positionBytes:2*positionBytes]
 		c.fractions = -uvarintAt(bounds[2*positionBytes:], 0)
 	case e.Type == TypeStream && len(bounds) >= 2*entryIDBytes:
 		c.low, c.high = bounds[:entryIDBytes], bounds[entryIDBytes:2*entryIDBytes]
 	case e.Type == TypeZSet:
-		c.low, bounds, _ = cutText(bounds)
-		c.high, _, _ = cutText(bounds)
+		c.low, bounds, _ = cutLengthPrefixed(bounds)
+		c.high, _, _ = cutLengthPrefixed(bounds)
 	case e.Type == TypeHash:
 		c.low = binary.BigEndian.AppendUint64(nil, uint64(cmp.Or(e.FieldExpireAt, math.MaxInt64)))
 	case e.Type == TypeLargeString:
@@ -50,7 +50,7 @@ func newElementChecker(e Entry) elementChecker {
 	return c
 }
 
-func (c *elementChecker) row(name, value []byte) {
+func (c *elementChecker) addRow(name, value []byte) {
 	if layout.IsElement(name) {
 		c.elements++
 	}
@@ -88,13 +88,13 @@ func (c *elementChecker) checkBounds(name []byte) {
 
 // problem describes the inconsistency, or returns "" if there is none.
 func (c *elementChecker) problem() string {
-	switch n, _ := layout.SplitCount(c.meta.Value); {
+	switch n, _ := layout.SplitElementCount(c.meta.Value); {
 	case c.meta.Type == TypeLargeString:
 		if length, err := LargeStringLen(c.meta.Value); err != nil || length != c.length || n != c.elements || c.outside > 0 {
 			return fmt.Sprintf("the string has %d bytes in %d chunks instead of %d in %d", c.length, c.elements, length, n)
 		}
 	case n != c.elements:
-		return countProblem(c.meta.Type, n, c.elements)
+		return describeCountMismatch(c.meta.Type, n, c.elements)
 	case c.outside > 0:
 		return fmt.Sprintf("the bounds of the %s exclude %d of its %d elements", c.meta.Type, c.outside, n)
 	case c.index != 0:
@@ -105,16 +105,16 @@ func (c *elementChecker) problem() string {
 	return ""
 }
 
-func countProblem(typ Type, counted, stored uint64) string {
+func describeCountMismatch(typ Type, counted, stored uint64) string {
 	return fmt.Sprintf("the %s counts %d elements but stores %d", typ, counted, stored)
 }
 
 // packedProblem describes what is wrong with a packed collection, or returns "" if it is valid.
 func packedProblem(e Entry) string {
-	n, b := layout.SplitCount(e.Value)
+	n, b := layout.SplitElementCount(e.Value)
 	timed := e.Value[0]&layout.FlagTimes != 0
 	if timed {
-		b = b[8:] // skip the field expiry time, which Entry.ReadBody has read
+		b = b[8:] // skip the field expiry time, which Entry.ParseCollectionHeader has read
 	}
 	stored := uint64(0)
 	for ; len(b) > 0; stored++ {
@@ -122,8 +122,8 @@ func packedProblem(e Entry) string {
 		if e.Type == TypeZSet {
 			b = b[min(scoreBytes, len(b)):]
 		}
-		if _, b, ok = cutText(b); ok && e.Type == TypeHash {
-			_, b, ok = cutText(b)
+		if _, b, ok = cutLengthPrefixed(b); ok && e.Type == TypeHash {
+			_, b, ok = cutLengthPrefixed(b)
 		}
 		if ok && timed {
 			_, size := binary.Uvarint(b)
@@ -134,13 +134,13 @@ func packedProblem(e Entry) string {
 		}
 	}
 	if stored != n {
-		return countProblem(e.Type, n, stored)
+		return describeCountMismatch(e.Type, n, stored)
 	}
 	return ""
 }
 
-// cutText splits off a string that is preceded by its length.
-func cutText(b []byte) (text, rest []byte, ok bool) {
+// cutLengthPrefixed splits off a string that is preceded by its length.
+func cutLengthPrefixed(b []byte) (text, rest []byte, ok bool) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
 		return nil, nil, false

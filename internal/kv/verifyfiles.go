@@ -28,8 +28,8 @@ func isAuxiliaryFile(name string) bool {
 	return strings.HasPrefix(name, "OPTIONS-") || strings.HasSuffix(name, ".log") || name == "LOCK"
 }
 
-// files checks the files other than tables.
-func (v *verifier) files() error {
+// checkNonTableFiles checks the files other than tables.
+func (v *verifier) checkNonTableFiles() error {
 	names, err := v.fs.List(v.dir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", v.dir, err)
@@ -44,15 +44,15 @@ func (v *verifier) files() error {
 	if err != nil {
 		return fmt.Errorf("find the MANIFEST of %s: %w", v.dir, err)
 	}
-	if err := v.manifest(name); err != nil {
-		v.problem("file %s: %v", name, err)
+	if err := v.checkManifest(name); err != nil {
+		v.reportProblem("file %s: %v", name, err)
 	}
 	return nil
 }
 
-// manifest checks that a MANIFEST is readable to its end. Zeros after the last record are
+// checkManifest checks that a MANIFEST is readable to its end. Zeros after the last record are
 // preallocated space.
-func (v *verifier) manifest(name string) error {
+func (v *verifier) checkManifest(name string) error {
 	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name))
 	if err != nil {
 		return err

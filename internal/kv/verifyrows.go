@@ -60,12 +60,12 @@ type expectedGroup struct {
 func newRowChecker(r pebble.Reader) (*rowChecker, error) {
 	c := &rowChecker{r: r, garbage: map[ID]bool{}, unowned: map[ID]bool{}, groups: map[ID]expectedGroup{}}
 	var err error
-	if c.sys, err = readSystem(r); err != nil {
+	if c.sys, err = readSystemState(r); err != nil {
 		return c, err
 	}
 	bounds := pebble.IterOptions{LowerBound: []byte{byte(layout.RowGarbage)}, UpperBound: []byte{byte(layout.RowGarbage) + 1}}
 	return c, walkBounded(r, &bounds, func(row, _ []byte) error {
-		if id, _, ok := layout.SplitRow(row); ok {
+		if id, _, ok := layout.SplitRowKey(row); ok {
 			c.garbage[id] = true
 		}
 		return nil
@@ -74,13 +74,13 @@ func newRowChecker(r pebble.Reader) (*rowChecker, error) {
 
 // add checks the next row. It skips malformed rows, which VerifyDir reports.
 func (c *rowChecker) add(row, value []byte) error {
-	switch class := layout.Row(row[0]); {
+	switch class := layout.RowClass(row[0]); {
 	case class == layout.RowKey, class == layout.RowOtherKey && len(row) > 1:
 		if e, err := layout.DecodeMeta(value); err == nil && e.Type != TypeString {
 			return c.addKey(row, e)
 		}
 	case class == layout.RowCollection:
-		if id, name, ok := layout.SplitRow(row); ok && len(name) > 0 && !c.garbage[id] {
+		if id, name, ok := layout.SplitRowKey(row); ok && len(name) > 0 && !c.garbage[id] {
 			return c.addRow(id, name, value)
 		}
 	}
@@ -93,7 +93,7 @@ func (c *rowChecker) addKey(row []byte, e Entry) error {
 		return nil
 	}
 	_, key := layout.SplitKeyRow(row)
-	owner, ok, err := pebbleRow(c.r, layout.AppendRow(nil, e.Rows, []byte{layout.NameOwner}), nil)
+	owner, ok, err := pebbleRow(c.r, layout.AppendRowKey(nil, e.Rows, []byte{layout.NameOwner}), nil)
 	switch {
 	case err != nil:
 		return err
@@ -114,20 +114,20 @@ func (c *rowChecker) addRow(id ID, name, value []byte) error {
 	c.rows++
 	switch name[0] {
 	case layout.NameOwner:
-		return c.findKey(value)
+		return c.findOwnerKey(value)
 	case layout.NameStream, layout.NamePending, layout.NameDelivered:
-		c.group.row(name, value)
+		c.group.addRow(name, value)
 	case layout.NameGroup:
-		group, pending := splitGroup(value)
+		group, pending := decodeConsumerGroup(value)
 		c.groups[group] = expectedGroup{keyRow: c.keyRow, stream: id, pending: pending}
 	default:
-		c.elements.row(name, value)
+		c.elements.addRow(name, value)
 	}
 	return nil
 }
 
-// findKey searches every keyspace for the key that owns the current collection.
-func (c *rowChecker) findKey(key []byte) error {
+// findOwnerKey searches every keyspace for the key that owns the current collection.
+func (c *rowChecker) findOwnerKey(key []byte) error {
 	for space, keys := range c.sys.keys {
 		if keys == 0 {
 			continue
@@ -159,7 +159,7 @@ func (c *rowChecker) endCollection() {
 	case c.keyRow != nil:
 		c.report(c.keyRow, c.elements.problem())
 	case c.id != 0 && !c.garbage[c.group.stream]:
-		c.keep(Inconsistency{Orphan: c.id, Problem: fmt.Sprintf("%d rows belong to no key", c.rows)})
+		c.addInconsistency(Inconsistency{Orphan: c.id, Problem: fmt.Sprintf("%d rows belong to no key", c.rows)})
 	}
 }
 
@@ -170,11 +170,11 @@ func (c *rowChecker) report(keyRow []byte, problem string) {
 	}
 	space, key := layout.SplitKeyRow(keyRow)
 	if db := c.sys.mapping.Database(space); db != NoDatabase {
-		c.keep(Inconsistency{Database: db, Key: bytes.Clone(key), Problem: problem})
+		c.addInconsistency(Inconsistency{Database: db, Key: bytes.Clone(key), Problem: problem})
 	}
 }
 
-func (c *rowChecker) keep(i Inconsistency) {
+func (c *rowChecker) addInconsistency(i Inconsistency) {
 	if len(c.found) < MaxInconsistencies {
 		c.found = append(c.found, i)
 	}

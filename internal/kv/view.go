@@ -29,7 +29,7 @@ type ReadView struct {
 	value   []byte            // the value that Get returned last
 	row     []byte            // the value that Row returned last
 
-	renewals renewals      // not applied when the view was opened
+	renewals ttlRenewals   // not applied when the view was opened
 	scripts  *wal.Position // see ScriptsVersion
 }
 
@@ -44,15 +44,15 @@ func (s *Store) View(now time.Time) *ReadView {
 	return v
 }
 
-// Use implements View.
-func (v *ReadView) Use(db int) (was int) {
+// SelectDB implements View.
+func (v *ReadView) SelectDB(db int) (was int) {
 	was, v.db = v.db, db
 	return was
 }
 
-// locate returns the keyspace of the selected database. The caller must check mappingChanged after
-// reading, because the keyspace may belong to another database by then.
-func (v *ReadView) locate() (layout.KeyspaceID, error) {
+// selectedKeyspace returns the keyspace of the selected database. The caller must check
+// mappingChanged after reading, because the keyspace may belong to another database by then.
+func (v *ReadView) selectedKeyspace() (layout.KeyspaceID, error) {
 	if v.err != nil {
 		return 0, v.err
 	}
@@ -81,7 +81,7 @@ func (v *ReadView) Pin() error {
 		return err
 	}
 	snap := v.s.db.NewSnapshot()
-	at, err := readMapping(snap)
+	at, err := readDBMapping(snap)
 	if err != nil {
 		return errors.Join(err, snap.Close())
 	}
@@ -89,9 +89,10 @@ func (v *ReadView) Pin() error {
 	return nil
 }
 
-// Changes returns a sequence counter that increases with every commit and is odd during one. Reads
-// between two calls that return the same even number saw the same state. This is cheaper than Pin.
-func (v *ReadView) Changes() uint64 {
+// ChangeCounter returns a sequence counter that increases with every commit and is odd during one.
+// Reads between two calls that return the same even number saw the same state. This is cheaper than
+// Pin.
+func (v *ReadView) ChangeCounter() uint64 {
 	if v.err != nil || v.snap != nil {
 		return 0
 	}
@@ -112,7 +113,7 @@ func (v *ReadView) Now() time.Time { return v.now }
 func (v *ReadView) Get(key []byte) (Entry, bool, error) {
 	e, ok, err := v.Lookup(key)
 	if ok && e.Type == TypeLargeString {
-		return v.readLarge(key, e)
+		return v.readLargeString(key, e)
 	}
 	return e, ok, err
 }
@@ -129,7 +130,7 @@ func (v *ReadView) Lookup(key []byte) (Entry, bool, error) {
 
 // lookupUncached implements Lookup after a cache miss.
 func (v *ReadView) lookupUncached(key []byte) (Entry, bool, error) {
-	in, err := v.locate()
+	in, err := v.selectedKeyspace()
 	switch {
 	case err != nil:
 		return Entry{}, false, err
@@ -173,7 +174,7 @@ func (v *ReadView) unlessExpired(key []byte, e Entry) (Entry, bool, error) {
 
 // Exists implements View.
 func (v *ReadView) Exists(key []byte) (bool, error) {
-	in, err := v.locate()
+	in, err := v.selectedKeyspace()
 	if err != nil {
 		return false, err
 	}
@@ -246,12 +247,12 @@ func closeRead(c io.Closer) error {
 
 // Len implements View.
 func (v *ReadView) Len() (int64, error) {
-	in, err := v.locate()
+	in, err := v.selectedKeyspace()
 	switch {
 	case err != nil:
 		return 0, err
 	case v.snap != nil:
-		return readCount(v.snap, in)
+		return readKeyCount(v.snap, in)
 	}
 	n := v.s.keys[in].Load()
 	if v.mappingChanged() {
@@ -262,7 +263,7 @@ func (v *ReadView) Len() (int64, error) {
 
 // Iter implements View. It sees one state, pinned or not.
 func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
-	in, err := v.locate()
+	in, err := v.selectedKeyspace()
 	if err == nil && v.snap == nil {
 		err = v.s.drainBuffer()
 	}

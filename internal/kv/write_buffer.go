@@ -70,9 +70,9 @@ func newStage(operations int) *stage {
 	return &stage{buf: make([]byte, layout.BatchHeader), index: make([]uint64, slots)}
 }
 
-// accepts reports whether ops should be buffered. They go directly to Pebble if they are a large
-// batch already, or include a Clear or a mark.
-func (g *writeBuffer) accepts(ops []byte, after *applyBatch) bool {
+// shouldBuffer reports whether ops should be buffered. They go directly to Pebble if they are a
+// large batch already, or include a Clear or a mark.
+func (g *writeBuffer) shouldBuffer(ops []byte, after *applyBatch) bool {
 	return len(ops) <= g.maxBytes && int(after.n) <= g.maxOps && !after.clears && len(after.marks) == 0
 }
 
@@ -98,8 +98,8 @@ func (g *writeBuffer) add(ops []byte, after *applyBatch) {
 			continue
 		}
 		hash := maphash.Bytes(g.seed, op.Key)
-		*st.slot(hash, op.Key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
-		if c := layout.Row(op.Key[0]); c == layout.RowCollection || c == layout.RowGarbage || c == layout.RowScript {
+		*st.findSlot(hash, op.Key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
+		if c := layout.RowClass(op.Key[0]); c == layout.RowCollection || c == layout.RowGarbage || c == layout.RowScript {
 			st.addToTree(op)
 		}
 		rest = next
@@ -121,8 +121,8 @@ func (st *stage) addToTree(op layout.Operation) {
 	st.rows.ReplaceOrInsert(b[:n:n], rowValue{value: b[n:], deleted: op.Kind == layout.KindDelete})
 }
 
-// trees returns immutable copies of the buffered collection rows, newest first.
-func (g *writeBuffer) trees() []*rowTree {
+// rowSnapshots returns immutable copies of the buffered collection rows, newest first.
+func (g *writeBuffer) rowSnapshots() []*rowTree {
 	if !g.nonEmpty.Load() {
 		return nil
 	}
@@ -137,20 +137,20 @@ func (g *writeBuffer) trees() []*rowTree {
 	return trees
 }
 
-// slot returns the index slot that holds row, or the empty slot where it belongs. A slot contains
-// the upper half of the row's hash and the offset of its latest operation in buf. The index uses
-// open addressing with linear probing.
-func (st *stage) slot(hash uint64, row []byte) *uint64 {
+// findSlot returns the index slot that holds row, or the empty slot where it belongs. A slot
+// contains the upper half of the row's hash and the offset of its latest operation in buf. The
+// index uses open addressing with linear probing.
+func (st *stage) findSlot(hash uint64, row []byte) *uint64 {
 	mask := uint64(len(st.index) - 1)
 	for i := hash & mask; ; i = (i + 1) & mask {
 		w := &st.index[i]
-		if *w == 0 || *w>>32 == hash>>32 && string(st.at(*w).Key) == string(row) {
+		if *w == 0 || *w>>32 == hash>>32 && string(st.operationAt(*w).Key) == string(row) {
 			return w
 		}
 	}
 }
 
-func (st *stage) at(slot uint64) layout.Operation {
+func (st *stage) operationAt(slot uint64) layout.Operation {
 	op, _, _ := layout.NextOperation(st.buf[uint32(slot):])
 	return op
 }
@@ -167,8 +167,8 @@ func (g *writeBuffer) get(row, buf []byte) (value []byte, present, known bool) {
 		if st == nil {
 			continue
 		}
-		if slot := *st.slot(hash, row); slot != 0 {
-			op := st.at(slot)
+		if slot := *st.findSlot(hash, row); slot != 0 {
+			op := st.operationAt(slot)
 			return append(buf, op.Value...), op.Kind == layout.KindSet, true
 		}
 	}

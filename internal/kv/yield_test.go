@@ -16,7 +16,7 @@ func TestYield(t *testing.T) {
 	for _, tc := range []struct{ worked, want time.Duration }{
 		{0, 0}, {100 * time.Microsecond, 1900 * time.Microsecond}, {time.Millisecond, floorStep - time.Millisecond}, {floorStep, 0}, {time.Hour, 0},
 	} {
-		if got := yieldFor(tc.worked); got != tc.want {
+		if got := throttleDelay(tc.worked); got != tc.want {
 			t.Errorf("after %v: %v, want %v", tc.worked, got, tc.want)
 		}
 	}
@@ -27,7 +27,7 @@ func TestYield(t *testing.T) {
 			d := newDigester(t.Context(), rate, busy)
 			d.stepStart = began.Add(-100 * time.Microsecond) // simulate a step of this duration
 			d.bytes = digestStep
-			if err := d.pause(); err != nil {
+			if err := d.throttle(); err != nil {
 				t.Fatal(err)
 			}
 			return time.Since(began)
@@ -68,7 +68,7 @@ func TestWalkReleasesMemtables(t *testing.T) {
 			t.Errorf("%q after %q", key, last)
 		}
 		last = string(key)
-		if layout.Row(key[0]) != layout.RowKey {
+		if layout.RowClass(key[0]) != layout.RowKey {
 			return nil
 		}
 		if rows++; rows == 1 {

@@ -15,14 +15,14 @@ func (t *Thread) NewBuffer(size int) Buffer {
 
 // NewString returns a copy of b as a string.
 func (t *Thread) NewString(b []byte) Value {
-	t.Alloc(len(b))
+	t.ChargeBytes(len(b))
 	data := make([]byte, len(b))
-	copyPieces(t, data, b)
+	copyInterruptibly(t, data, b)
 	return ownedString(data)
 }
 
 func (b *Buffer) reserve(n int) {
-	b.t.Charge(1 + n/bytesPerStep)
+	b.t.ChargeSteps(1 + n/bytesPerStep)
 	size := len(b.data) + n
 	if size <= cap(b.data) {
 		return
@@ -31,9 +31,9 @@ func (b *Buffer) reserve(n int) {
 		panic(b.t.Errorf("resulting string too large"))
 	}
 	size = min(max(size, 2*cap(b.data)), maxStringBytes)
-	b.t.Alloc(size)
+	b.t.ChargeBytes(size)
 	data := make([]byte, len(b.data), size)
-	copyPieces(b.t, data, b.data)
+	copyInterruptibly(b.t, data, b.data)
 	b.data = data
 }
 
@@ -42,7 +42,7 @@ func (b *Buffer) Add(s string) {
 	b.reserve(len(s))
 	for len(s) > pieceLen {
 		b.data, s = append(b.data, s[:pieceLen]...), s[pieceLen:]
-		b.t.Poll()
+		b.t.AbortIfCanceled()
 	}
 	b.data = append(b.data, s...)
 }
@@ -74,8 +74,8 @@ func (b *Buffer) Len() int { return len(b.data) }
 // Value returns the contents as a string.
 func (b *Buffer) Value() Value { return ownedString(b.data) }
 
-// join concatenates strings and numbers.
-func (t *Thread) join(parts ...Value) Value {
+// concat concatenates strings and numbers.
+func (t *Thread) concat(parts ...Value) Value {
 	size := 0
 	for _, v := range parts {
 		if s, ok := v.AsString(); ok {

@@ -11,9 +11,10 @@
 //
 // Two rules keep a script bounded, and native functions must follow them too:
 //
-//   - Work and memory that depend on the script's input are reported with Thread.Charge and
-//     Thread.Alloc, which poll the context. Large strings and tables are processed in pieces.
-//   - Recursion is reported with Thread.Recurse, because Go cannot recover from a stack overflow.
+//   - Work and memory that depend on the script's input are reported with Thread.ChargeSteps and
+//     Thread.ChargeBytes, which poll the context. Large strings and tables are processed in pieces.
+//   - Recursion is reported with Thread.ChargeStack, because Go cannot recover from a stack
+//     overflow.
 //
 // docs/decisions/scripts.md explains why repld has its own interpreter.
 package lua

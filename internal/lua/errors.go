@@ -12,7 +12,7 @@ type Error struct {
 	Line  int // in the innermost Lua function; 0 if unknown
 }
 
-func (e *Error) Error() string { return display(e.Value) }
+func (e *Error) Error() string { return rawToString(e.Value) }
 
 // ErrInternal ends a run in which Go code has panicked, which is a bug.
 var ErrInternal = errors.New("internal error")
@@ -37,8 +37,9 @@ func catch(f func()) (err error) {
 	return nil
 }
 
-// catchable returns a result of catch if scripts may see it, and continues to abort otherwise.
-func catchable(err error) *Error {
+// catchableOrAbort returns a result of catch if scripts may see it, and continues to abort
+// otherwise.
+func catchableOrAbort(err error) *Error {
 	raised, ok := err.(*Error)
 	if err != nil && !ok {
 		panic(abort{err})
@@ -49,10 +50,10 @@ func catchable(err error) *Error {
 // try calls f. If f raises an error, try unwinds the calls and truncates the stack to top.
 func (t *Thread) try(top int, f func()) *Error {
 	saved, level, nested := t.activation, len(t.frames), t.nested
-	raised := catchable(catch(f))
+	raised := catchableOrAbort(catch(f))
 	if raised != nil {
 		t.activation, t.frames, t.nested, t.stack = saved, t.frames[:level], nested, t.stack[:top]
-		t.Poll()
+		t.AbortIfCanceled()
 	}
 	return raised
 }
@@ -80,7 +81,7 @@ func (t *Thread) runtimeError(format string, args ...any) *Error {
 // errorAt prefixes a string or number with the position of an active function, if that is a Lua
 // function. Level 0 is the running function, level 1 its caller, and so on.
 func (t *Thread) errorAt(level int, message Value) *Error {
-	if !message.isText() {
+	if !message.isStringOrNumber() {
 		return t.NewError(message)
 	}
 	position := ""
@@ -91,33 +92,33 @@ func (t *Thread) errorAt(level int, message Value) *Error {
 		}
 		level -= 1 + f.tailCalls
 	}
-	return t.NewError(t.join(String(position), message))
+	return t.NewError(t.concat(String(position), message))
 }
 
-// origin names the variable that a value was read from. It is zero for other expressions.
-type origin struct{ kind, name string }
+// varOrigin names the variable that a value was read from. It is zero for other expressions.
+type varOrigin struct{ kind, name string }
 
-func originOf(e expr) origin {
+func originOf(e expr) varOrigin {
 	switch e := e.(type) {
 	case *local:
-		return origin{"local", e.name}
+		return varOrigin{"local", e.name}
 	case *upvalue:
-		return origin{"upvalue", e.variable.name}
+		return varOrigin{"upvalue", e.variable.name}
 	case *globalExpr:
 		name, _ := e.key.AsString()
-		return origin{"global", name}
+		return varOrigin{"global", name}
 	case *indexExpr:
 		if key, ok := e.right.(*constant); ok {
 			if name, ok := key.value.AsString(); ok {
-				return origin{"field", name}
+				return varOrigin{"field", name}
 			}
 		}
-		return origin{"field", "?"}
+		return varOrigin{"field", "?"}
 	}
-	return origin{}
+	return varOrigin{}
 }
 
-func (t *Thread) operandError(action string, v Value, from origin) *Error {
+func (t *Thread) operandError(action string, v Value, from varOrigin) *Error {
 	if from.kind == "" {
 		return t.runtimeError("attempt to %s a %s value", action, v.Type())
 	}

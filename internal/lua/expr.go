@@ -49,48 +49,48 @@ func (e *constant) eval(*Thread) Value { return e.value }
 // firstValue is a multiExpr in parentheses.
 type firstValue struct{ expr }
 
-type dotsExpr struct{}
+type varargExpr struct{}
 
-func (dotsExpr) eval(t *Thread) Value {
+func (varargExpr) eval(t *Thread) Value {
 	if t.varargs == 0 {
 		return Nil()
 	}
 	return t.extraArguments()[0]
 }
 
-func (dotsExpr) push(t *Thread) { t.pushAll(t.extraArguments()) }
+func (varargExpr) push(t *Thread) { t.pushAll(t.extraArguments()) }
 
 // callExpr is target(args) or target:method(args). It is also a statement.
 type callExpr struct {
-	site   site
+	site   sourceSite
 	target expr
 	method Value // nil for a plain call
 	args   exprList
 }
 
-// prepare pushes the arguments, and returns the function and the position of the first.
-func (e *callExpr) prepare(t *Thread) (fn *Function, base int) {
+// pushArgs pushes the arguments, and returns the function and the position of the first.
+func (e *callExpr) pushArgs(t *Thread) (fn *Function, base int) {
 	base = len(t.stack)
 	f := e.target.eval(t)
 	if !e.method.IsNil() {
 		t.Push(f)
-		t.at(&e.site)
+		t.setSite(&e.site)
 		f = t.index(f, e.method, e.target)
 	}
 	e.args.push(t)
-	t.at(&e.site)
-	return t.callable(f, base, e.site.callee), base
+	t.setSite(&e.site)
+	return t.resolveCallee(f, base, e.site.callee), base
 }
 
-func (e *callExpr) push(t *Thread) { t.call(e.prepare(t)) }
+func (e *callExpr) push(t *Thread) { t.call(e.pushArgs(t)) }
 
 func (e *callExpr) eval(t *Thread) Value {
-	fn, base := e.prepare(t)
+	fn, base := e.pushArgs(t)
 	t.call(fn, base)
 	return t.popFirst(base)
 }
 
-func (e *callExpr) exec(t *Thread) flow {
+func (e *callExpr) exec(t *Thread) controlFlow {
 	e.eval(t)
 	return flowNext
 }
@@ -99,14 +99,14 @@ type functionExpr struct{ chunk *Chunk }
 
 func (e functionExpr) eval(t *Thread) Value {
 	fn := &Function{chunk: e.chunk}
-	t.capture(fn)
+	t.captureUpvalues(fn)
 	return fn.Value()
 }
 
-// capture gives a new closure its upvalues.
-func (t *Thread) capture(fn *Function) {
+// captureUpvalues gives a new closure its upvalues.
+func (t *Thread) captureUpvalues(fn *Function) {
 	upvalues := fn.chunk.upvalues
-	t.Alloc(objectBytes + len(upvalues)*valueBytes)
+	t.ChargeBytes(objectBytes + len(upvalues)*valueBytes)
 	fn.captured = make([]Value, len(upvalues))
 	for i, u := range upvalues {
 		if u.outer != nil {
@@ -131,13 +131,13 @@ func (e *tableExpr) eval(t *Thread) Value {
 			t.Push(f.right.eval(t))
 		} else {
 			key, v := f.values(t)
-			t.at(&f.site)
-			t.Set(tab, key, v)
+			t.setSite(&f.site)
+			t.RawSet(tab, key, v)
 		}
 	}
 	if e.rest != nil {
 		e.rest.push(t)
-		t.resize(tab, len(t.stack)-base, e.keyed)
+		t.resizeTable(tab, len(t.stack)-base, e.keyed)
 	}
 	copy(tab.array, t.stack[base:])
 	t.setTop(base)

@@ -41,7 +41,7 @@ func (t *Thread) Stateless(functions []Value) bool {
 	pending := append([]Value(nil), functions...)
 	seen := map[*Function]bool{}
 	for i := 0; i < len(pending); i++ {
-		t.Charge(1)
+		t.ChargeSteps(1)
 		switch v := pending[i].ref.(type) {
 		case *Thread:
 			return false

@@ -74,7 +74,7 @@ func (l *lexer) scan() token {
 	case c == '"' || c == '\'':
 		s := l.quotedString()
 		return token{tokenString, l.input[start:l.pos], String(s)}
-	case l.longBracket() > 0:
+	case l.longBracketLength() > 0:
 		s := l.longString("string")
 		return token{tokenString, l.input[start:l.pos], String(s)}
 	case isControl(c):
@@ -108,7 +108,7 @@ func (l *lexer) skipSpaceAndComments() {
 		if l.peek(0) != '-' || l.peek(1) != '-' {
 			return
 		}
-		if l.pos += 2; l.longBracket() > 0 {
+		if l.pos += 2; l.longBracketLength() > 0 {
 			l.longString("comment")
 			continue
 		}
@@ -160,7 +160,7 @@ func (l *lexer) quotedString() string {
 		case quote:
 			return b.String()[1:]
 		case '\\':
-			code := l.escape()
+			code := l.scanEscape()
 			if code > 0xff {
 				panic(l.errorNear("escape sequence too large", b.String()))
 			}
@@ -171,8 +171,8 @@ func (l *lexer) quotedString() string {
 	}
 }
 
-// escape reads what follows a backslash.
-func (l *lexer) escape() (code int) {
+// scanEscape reads what follows a backslash.
+func (l *lexer) scanEscape() (code int) {
 	if !isDigit(l.peek(0)) {
 		c := l.read()
 		if i := strings.IndexByte("abfnrtv", c); i >= 0 {
@@ -186,8 +186,8 @@ func (l *lexer) escape() (code int) {
 	return code
 }
 
-// longBracket returns the length of the bracket such as [==[ at the position, or 0.
-func (l *lexer) longBracket() int { return l.bracketLength('[') }
+// longBracketLength returns the length of the bracket such as [==[ at the position, or 0.
+func (l *lexer) longBracketLength() int { return l.bracketLength('[') }
 
 func (l *lexer) bracketLength(bracket byte) int {
 	if l.peek(0) != bracket {
@@ -204,7 +204,7 @@ func (l *lexer) bracketLength(bracket byte) int {
 }
 
 func (l *lexer) longString(what string) string {
-	length := l.longBracket()
+	length := l.longBracketLength()
 	if l.pos += length; isNewline(l.peek(0)) {
 		l.read()
 	}

@@ -31,14 +31,14 @@ func (t *Thread) openLibraries() {
 		"unpack":         baseUnpack,
 		"xpcall":         baseXPCall,
 	})
-	t.SetField(t.globals, "_G", t.globals.Value())
-	t.SetField(t.globals, "_VERSION", String("Lua 5.1"))
-	t.SetField(t.globals, "coroutine", coroutineLibrary(t).Value())
-	t.SetField(t.globals, "math", mathLibrary(t).Value())
-	t.SetField(t.globals, "string", stringLibrary(t).Value())
-	t.SetField(t.globals, "table", tableLibrary(t).Value())
+	t.RawSetField(t.globals, "_G", t.globals.Value())
+	t.RawSetField(t.globals, "_VERSION", String("Lua 5.1"))
+	t.RawSetField(t.globals, "coroutine", coroutineLibrary(t).Value())
+	t.RawSetField(t.globals, "math", mathLibrary(t).Value())
+	t.RawSetField(t.globals, "string", stringLibrary(t).Value())
+	t.RawSetField(t.globals, "table", tableLibrary(t).Value())
 	t.stringMeta = t.NewTable(0, 1)
-	t.SetField(t.stringMeta, "__index", t.globals.Field("string"))
+	t.RawSetField(t.stringMeta, "__index", t.globals.Field("string"))
 	t.stringMeta.ReadOnly = true
 }
 
@@ -134,7 +134,7 @@ func baseRawGet(t *Thread) int {
 }
 
 func baseRawSet(t *Thread) int {
-	t.Set(t.checkTable(1), t.checkAny(2), t.checkAny(3))
+	t.RawSet(t.checkTable(1), t.checkAny(2), t.checkAny(3))
 	return t.Return(t.Arg(1))
 }
 
@@ -155,7 +155,7 @@ func baseSelect(t *Thread) int {
 
 func baseUnpack(t *Thread) int {
 	tab := t.checkTable(1)
-	from, to := t.OptInt(2, 1), t.OptInt(3, t.length(tab))
+	from, to := t.OptInt(2, 1), t.OptInt(3, t.tableLength(tab))
 	if to-from >= maxResults {
 		panic(t.Errorf("too many results to unpack"))
 	}
@@ -173,7 +173,7 @@ func baseToNumber(t *Thread) int {
 	if base := t.OptInt(2, 10); base == 10 {
 		n, ok = t.ToNumber(t.checkAny(1))
 	} else {
-		digits := t.numeral(t.CheckString(1))
+		digits := t.trimNumeral(t.CheckString(1))
 		if base < 2 || base > 36 {
 			panic(t.ArgError(2, "base out of range"))
 		}
@@ -190,11 +190,11 @@ func baseToString(t *Thread) int {
 	if handler := t.metamethod(v, "__tostring"); !handler.IsNil() {
 		return t.Return(t.Call(handler, v))
 	}
-	return t.Return(String(display(v)))
+	return t.Return(String(rawToString(v)))
 }
 
-// display is tostring without metamethods.
-func display(v Value) string {
+// rawToString is tostring without metamethods.
+func rawToString(v Value) string {
 	if s, ok := v.ToString(); ok {
 		return s
 	}

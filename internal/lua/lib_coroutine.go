@@ -47,7 +47,7 @@ func (t *Thread) newCoroutine() *Thread {
 	if !ok || body.native != nil {
 		panic(t.ArgError(1, "Lua function expected"))
 	}
-	t.Alloc(2 * objectBytes)
+	t.ChargeBytes(2 * objectBytes)
 	return &Thread{
 		interpreter: t.interpreter,
 		activation:  activation{depth: coroutineHeight},
@@ -118,25 +118,25 @@ func (t *Thread) resume(thread *Thread, base int) *Error {
 	thread.setTop(thread.base)
 	thread.pushAll(t.stack[base:])
 	if co.next == nil {
-		thread.start()
+		thread.startCoroutine()
 	}
 	co.status, co.nested, thread.nested = statusRunning, t.nested+1, t.nested+1
 	_, yielded := co.next()
 	co.status = statusSuspended
 	results := thread.stack[thread.base:]
 	if !yielded {
-		thread.finish()
+		thread.endCoroutine()
 	}
 	if co.err != nil {
-		return catchable(co.err)
+		return catchableOrAbort(co.err)
 	}
 	t.setTop(base)
 	t.pushAll(results)
 	return nil
 }
 
-// start creates the goroutine of a coroutine.
-func (t *Thread) start() {
+// startCoroutine creates the goroutine of a coroutine.
+func (t *Thread) startCoroutine() {
 	t.coroutines[t] = struct{}{}
 	t.co.next, t.co.stop = iter.Pull(func(yield func(struct{}) bool) {
 		t.co.yield = yield
@@ -145,8 +145,8 @@ func (t *Thread) start() {
 	})
 }
 
-// finish ends the goroutine of a coroutine and releases its stack.
-func (t *Thread) finish() {
+// endCoroutine ends the goroutine of a coroutine and releases its stack.
+func (t *Thread) endCoroutine() {
 	t.co.stop()
 	t.co.status, t.stack, t.frames = statusDead, nil, nil
 	t.coroutineDepth -= t.reserved

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// directive is a conversion specification of C's printf.
-type directive struct {
+// formatSpec is a conversion specification of C's printf.
+type formatSpec struct {
 	flags     string
 	width     int
 	precision int // -1 if absent
@@ -34,15 +34,15 @@ func stringFormat(t *Thread) int {
 		if arg++; arg > t.NumArgs() {
 			panic(t.ArgError(arg, "no value"))
 		}
-		t.Charge(directiveSteps)
-		var d directive
+		t.ChargeSteps(directiveSteps)
+		var d formatSpec
 		format = d.parse(t, rest)
 		b.Add(d.format(t, arg))
 	}
 }
 
 // parse reads the directive that follows a %, and returns the rest of s.
-func (d *directive) parse(t *Thread, s string) string {
+func (d *formatSpec) parse(t *Thread, s string) string {
 	const allFlags = "-+ #0"
 	n := 0
 	for n < len(s) && strings.IndexByte(allFlags, s[n]) >= 0 {
@@ -71,58 +71,58 @@ func cutTwoDigits(s string) (n int, rest string) {
 	return n, s
 }
 
-func (d *directive) has(flag byte) bool { return strings.IndexByte(d.flags, flag) >= 0 }
+func (d *formatSpec) hasFlag(flag byte) bool { return strings.IndexByte(d.flags, flag) >= 0 }
 
-func (d *directive) format(t *Thread, arg int) string {
+func (d *formatSpec) format(t *Thread, arg int) string {
 	switch d.verb {
 	case 'c':
-		return beforeZero(d.pad(string([]byte{byte(t.CheckInt(arg))})))
+		return truncateAtNUL(d.pad(string([]byte{byte(t.CheckInt(arg))})))
 	case 'd', 'i':
 		digits, negative := strings.CutPrefix(strconv.FormatInt(ToInt64(t.CheckNumber(arg)), 10), "-")
-		return d.integer(d.sign(negative), digits)
+		return d.formatInteger(d.sign(negative), digits)
 	case 'u':
-		return d.integer("", strconv.FormatUint(ToUint64(t.CheckNumber(arg)), 10))
+		return d.formatInteger("", strconv.FormatUint(ToUint64(t.CheckNumber(arg)), 10))
 	case 'o':
-		return d.integer("", strconv.FormatUint(ToUint64(t.CheckNumber(arg)), 8))
+		return d.formatInteger("", strconv.FormatUint(ToUint64(t.CheckNumber(arg)), 8))
 	case 'x':
-		return d.hex(ToUint64(t.CheckNumber(arg)))
+		return d.formatHex(ToUint64(t.CheckNumber(arg)))
 	case 'X':
-		return strings.ToUpper(d.hex(ToUint64(t.CheckNumber(arg))))
+		return strings.ToUpper(d.formatHex(ToUint64(t.CheckNumber(arg))))
 	case 'e', 'f', 'g':
-		return d.float(t.CheckNumber(arg))
+		return d.formatFloat(t.CheckNumber(arg))
 	case 'E', 'G':
-		return strings.ToUpper(d.float(t.CheckNumber(arg)))
+		return strings.ToUpper(d.formatFloat(t.CheckNumber(arg)))
 	case 'q':
 		return t.quote(t.CheckString(arg))
 	case 's':
-		return d.text(t.CheckString(arg))
+		return d.formatString(t.CheckString(arg))
 	}
 	panic(t.Errorf("invalid option '%%%c' to 'format'", d.verb))
 }
 
-func (d *directive) text(s string) string {
+func (d *formatSpec) formatString(s string) string {
 	if d.precision >= 0 {
 		s = s[:min(len(s), d.precision)]
 	}
 	if len(s) >= 100 { // Lua does not pass such a string to printf, so it keeps its zero bytes
 		return s
 	}
-	return d.pad(beforeZero(s))
+	return d.pad(truncateAtNUL(s))
 }
 
-func (d *directive) hex(n uint64) string {
+func (d *formatSpec) formatHex(n uint64) string {
 	prefix := ""
-	if d.has('#') && n != 0 {
+	if d.hasFlag('#') && n != 0 {
 		prefix = "0x"
 	}
-	return d.integer(prefix, strconv.FormatUint(n, 16))
+	return d.formatInteger(prefix, strconv.FormatUint(n, 16))
 }
 
-func (d *directive) integer(prefix, digits string) string {
+func (d *formatSpec) formatInteger(prefix, digits string) string {
 	if d.precision >= 0 {
-		digits = withZeros(strings.TrimPrefix(digits, "0"), d.precision)
+		digits = padZeros(strings.TrimPrefix(digits, "0"), d.precision)
 	}
-	if d.verb == 'o' && d.has('#') && !strings.HasPrefix(digits, "0") {
+	if d.verb == 'o' && d.hasFlag('#') && !strings.HasPrefix(digits, "0") {
 		digits = "0" + digits
 	}
 	if d.precision >= 0 {
@@ -131,7 +131,7 @@ func (d *directive) integer(prefix, digits string) string {
 	return d.padNumber(prefix, digits)
 }
 
-func (d *directive) float(n float64) string {
+func (d *formatSpec) formatFloat(n float64) string {
 	sign, verb, precision := d.sign(math.Signbit(n)), toLower(d.verb), d.precision
 	if precision < 0 {
 		precision = 6
@@ -141,40 +141,40 @@ func (d *directive) float(n float64) string {
 		return d.pad(sign + "nan")
 	case math.IsInf(n, 0):
 		return d.pad(sign + "inf")
-	case d.has('#'):
+	case d.hasFlag('#'):
 		return d.padNumber(sign, fmt.Sprintf("%#.*"+string(rune(verb)), precision, n))
 	}
 	return d.padNumber(sign, strconv.FormatFloat(n, verb, precision, 64))
 }
 
-func (d *directive) sign(negative bool) string {
+func (d *formatSpec) sign(negative bool) string {
 	switch {
 	case negative:
 		return "-"
-	case d.has('+'):
+	case d.hasFlag('+'):
 		return "+"
-	case d.has(' '):
+	case d.hasFlag(' '):
 		return " "
 	}
 	return ""
 }
 
-func (d *directive) padNumber(prefix, digits string) string {
-	if d.has('0') && !d.has('-') {
-		digits = withZeros(digits, d.width-len(prefix))
+func (d *formatSpec) padNumber(prefix, digits string) string {
+	if d.hasFlag('0') && !d.hasFlag('-') {
+		digits = padZeros(digits, d.width-len(prefix))
 	}
 	return d.pad(prefix + digits)
 }
 
-func (d *directive) pad(s string) string {
+func (d *formatSpec) pad(s string) string {
 	spaces := strings.Repeat(" ", max(d.width-len(s), 0))
-	if d.has('-') {
+	if d.hasFlag('-') {
 		return s + spaces
 	}
 	return spaces + s
 }
 
-func withZeros(digits string, width int) string {
+func padZeros(digits string, width int) string {
 	return strings.Repeat("0", max(width-len(digits), 0)) + digits
 }
 

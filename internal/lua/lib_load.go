@@ -15,8 +15,8 @@ func baseLoad(t *Thread) int {
 	reader := t.checkFunction(1)
 	return t.load(t.optString(2, "=(load)"), func() string {
 		b := t.NewBuffer(0)
-		for v := t.Call(reader); !v.IsNil() && !v.same(String("")); v = t.Call(reader) {
-			if !v.isText() {
+		for v := t.Call(reader); !v.IsNil() && !v.rawEqual(String("")); v = t.Call(reader) {
+			if !v.isStringOrNumber() {
 				panic(t.Errorf("reader function must return a string"))
 			}
 			b.addText(v)
@@ -33,7 +33,7 @@ func (t *Thread) load(name string, read func() string) int {
 		if len(text) > maxLoadBytes {
 			panic(t.runtimeError("chunk has more than %d bytes", maxLoadBytes))
 		}
-		t.Alloc(len(text))
+		t.ChargeBytes(len(text))
 		t.Push(parse(t, text, sourceName(name)).Value())
 	})
 	if raised != nil {

@@ -35,8 +35,8 @@ func mathLibrary(t *Thread) *Table {
 		"tan":   unaryMath(math.Tan),
 		"tanh":  unaryMath(math.Tanh),
 	})
-	t.SetField(library, "huge", Number(math.Inf(1)))
-	t.SetField(library, "pi", Number(math.Pi))
+	t.RawSetField(library, "huge", Number(math.Inf(1)))
+	t.RawSetField(library, "pi", Number(math.Pi))
 	return library
 }
 

@@ -15,7 +15,7 @@ func (t *Thread) searchStart(subject string) int { return max(t.optPosition(3, s
 func stringFind(t *Thread) int {
 	m := t.newMatcher()
 	at := t.searchStart(m.subject)
-	if text := t.CheckString(2); t.Arg(4).Truthy() || t.isPlain(text) {
+	if text := t.CheckString(2); t.Arg(4).Truthy() || t.isLiteralPattern(text) {
 		if at = t.indexFrom(m.subject, text, at); at == noMatch {
 			return t.Return(Nil())
 		}
@@ -31,8 +31,8 @@ func stringFind(t *Thread) int {
 	return n
 }
 
-func (t *Thread) isPlain(pattern string) bool {
-	for piece := range t.Pieces(pattern) {
+func (t *Thread) isLiteralPattern(pattern string) bool {
+	for piece := range t.ChargedSegments(pattern) {
 		if strings.ContainsAny(piece, "^$*+?.([%-") {
 			return false
 		}
@@ -47,11 +47,11 @@ func (t *Thread) indexFrom(s, text string, at int) int {
 	for at+len(text) <= len(s) {
 		i := strings.Index(s[at:min(at+pieceLen+len(head), len(s))], head)
 		if i < 0 {
-			t.Poll()
+			t.AbortIfCanceled()
 			at += pieceLen
 			continue
 		}
-		t.Charge(1 + i + len(text))
+		t.ChargeSteps(1 + i + len(text))
 		if strings.HasPrefix(s[at+i:], text) {
 			return at + i
 		}
@@ -70,13 +70,13 @@ func stringMatch(t *Thread) int {
 
 func stringGmatch(t *Thread) int {
 	subject, pattern, at := t.CheckString(1), t.CheckString(2), 0
-	t.Alloc(objectBytes)
+	t.ChargeBytes(objectBytes)
 	return t.Return(Native(func(t *Thread) int {
 		m := matcher{t: t, subject: subject, pattern: pattern}
 		if !m.search(at) {
 			return 0
 		}
-		at = m.resumeAt()
+		at = m.nextSearchOffset()
 		return m.pushCaptures()
 	}).Value())
 }
@@ -92,12 +92,12 @@ func stringGsub(t *Thread) int {
 		limit = min(limit, 1)
 	}
 	b, copied, n := t.NewBuffer(0), 0, 0
-	for at := 0; n < limit && m.search(at); at = m.resumeAt() {
+	for at := 0; n < limit && m.search(at); at = m.nextSearchOffset() {
 		b.Add(m.subject[copied:m.whole.start])
 		if isTemplate {
 			m.expand(&b, template)
 		} else {
-			b.addText(m.substitute(replacement))
+			b.addText(m.replacementValue(replacement))
 		}
 		copied = m.whole.end
 		n++
@@ -128,8 +128,8 @@ func (m *matcher) expand(b *Buffer, template string) {
 	}
 }
 
-// substitute returns the string or number that a table or function gives for the last match.
-func (m *matcher) substitute(replacement Value) (v Value) {
+// replacementValue returns the string or number that a table or function gives for the last match.
+func (m *matcher) replacementValue(replacement Value) (v Value) {
 	t := m.t
 	if replacement.Type() == TypeTable {
 		v = t.index(replacement, m.capture(0), nil)
@@ -142,7 +142,7 @@ func (m *matcher) substitute(replacement Value) (v Value) {
 	if !v.Truthy() {
 		return String(m.text(m.whole))
 	}
-	if !v.isText() {
+	if !v.isStringOrNumber() {
 		panic(t.Errorf("invalid replacement value (a %s)", v.Type()))
 	}
 	return v

@@ -48,18 +48,18 @@ func substring(s string, first, last int) string {
 	return s[first-1 : last]
 }
 
-// detach returns a part of whole as a value. It copies a small part of a large string, which would
-// otherwise keep all of that alive.
-func (t *Thread) detach(part, whole string) Value {
+// substringValue returns a part of whole as a value. It copies a small part of a large string,
+// which would otherwise keep all of that alive.
+func (t *Thread) substringValue(part, whole string) Value {
 	if len(whole) > 256 && len(part) < len(whole)/4 {
-		return t.join(String(part))
+		return t.concat(String(part))
 	}
 	return String(part)
 }
 
 func stringSub(t *Thread) int {
 	s := t.CheckString(1)
-	return t.Return(t.detach(substring(s, t.checkPosition(2, s), t.optPosition(3, s, len(s))), s))
+	return t.Return(t.substringValue(substring(s, t.checkPosition(2, s), t.optPosition(3, s, len(s))), s))
 }
 
 func stringByte(t *Thread) int {
@@ -97,10 +97,10 @@ func stringDump(t *Thread) int {
 func mapBytes(byteAt func(s string, i int) byte) Native {
 	return func(t *Thread) int {
 		s := t.CheckString(1)
-		t.Alloc(len(s))
+		t.ChargeBytes(len(s))
 		result := make([]byte, len(s))
 		for i := range result {
-			t.Charge(1)
+			t.ChargeSteps(1)
 			result[i] = byteAt(s, i)
 		}
 		return t.Return(ownedString(result))

@@ -7,7 +7,7 @@ func tableLibrary(t *Thread) *Table {
 		"concat":   tableConcat,
 		"foreach":  tableForEach,
 		"foreachi": tableForEachItem,
-		"getn":     func(t *Thread) int { return t.Return(Int(t.length(t.checkTable(1)))) },
+		"getn":     func(t *Thread) int { return t.Return(Int(t.tableLength(t.checkTable(1)))) },
 		"insert":   tableInsert,
 		"maxn":     tableMaxN,
 		"remove":   tableRemove,
@@ -18,11 +18,11 @@ func tableLibrary(t *Thread) *Table {
 
 func tableConcat(t *Thread) int {
 	separator, tab := t.optString(2, ""), t.checkTable(1)
-	from, to := t.OptInt(3, 1), t.OptInt(4, t.length(tab))
+	from, to := t.OptInt(3, 1), t.OptInt(4, t.tableLength(tab))
 	b := t.NewBuffer(0)
 	for i := from; i <= to; i++ {
 		v := tab.Item(i)
-		if !v.isText() {
+		if !v.isStringOrNumber() {
 			panic(t.Errorf("invalid value (%s) at index %d in table for 'concat'", v.Type(), i))
 		}
 		b.addText(v)
@@ -45,7 +45,7 @@ func tableForEach(t *Thread) int {
 
 func tableForEachItem(t *Thread) int {
 	tab, f := t.checkTable(1), t.checkFunction(2)
-	for i := range t.length(tab) {
+	for i := range t.tableLength(tab) {
 		if result := t.Call(f, Int(i+1), tab.Item(i+1)); !result.IsNil() {
 			return t.Return(result)
 		}
@@ -55,15 +55,15 @@ func tableForEachItem(t *Thread) int {
 
 func tableInsert(t *Thread) int {
 	tab := t.checkTable(1)
-	switch end := t.length(tab) + 1; t.NumArgs() {
+	switch end := t.tableLength(tab) + 1; t.NumArgs() {
 	case 2:
-		t.Set(tab, Int(end), t.Arg(2))
+		t.RawSet(tab, Int(end), t.Arg(2))
 	case 3:
 		at := t.CheckInt(2)
 		for i := end; i > at; i-- {
-			t.Set(tab, Int(i), tab.Item(i-1))
+			t.RawSet(tab, Int(i), tab.Item(i-1))
 		}
-		t.Set(tab, Int(at), t.Arg(3))
+		t.RawSet(tab, Int(at), t.Arg(3))
 	default:
 		panic(t.Errorf("wrong number of arguments to 'insert'"))
 	}
@@ -72,14 +72,14 @@ func tableInsert(t *Thread) int {
 
 func tableRemove(t *Thread) int {
 	tab := t.checkTable(1)
-	last := t.length(tab)
+	last := t.tableLength(tab)
 	at := t.OptInt(2, last)
 	if at < 1 || at > last {
 		return 0
 	}
 	removed := tab.Item(at)
 	for i := at; i <= last; i++ {
-		t.Set(tab, Int(i), tab.Item(i+1))
+		t.RawSet(tab, Int(i), tab.Item(i+1))
 	}
 	return t.Return(removed)
 }
@@ -110,10 +110,10 @@ type sorter struct {
 	less Value // nil for the < operator
 }
 
-func (s *sorter) Len() int { return s.t.length(s.tab) }
+func (s *sorter) Len() int { return s.t.tableLength(s.tab) }
 
 func (s *sorter) Less(i, j int) bool {
-	s.t.Charge(1)
+	s.t.ChargeSteps(1)
 	a, b := s.tab.Item(i+1), s.tab.Item(j+1)
 	if s.less.IsNil() {
 		return s.t.less(a, b)
@@ -123,6 +123,6 @@ func (s *sorter) Less(i, j int) bool {
 
 func (s *sorter) Swap(i, j int) {
 	a, b := s.tab.Item(i+1), s.tab.Item(j+1)
-	s.t.Set(s.tab, Int(i+1), b)
-	s.t.Set(s.tab, Int(j+1), a)
+	s.t.RawSet(s.tab, Int(i+1), b)
+	s.t.RawSet(s.tab, Int(j+1), a)
 }

@@ -49,40 +49,40 @@ const (
 // ErrAllocation ends a run that has allocated more than Run allows.
 var ErrAllocation = errors.New("not enough memory")
 
-// Poll ends the run if its context is done. The script cannot catch that.
-func (t *Thread) Poll() {
+// AbortIfCanceled ends the run if its context is done. The script cannot catch that.
+func (t *Thread) AbortIfCanceled() {
 	t.steps = 0
 	if err := t.ctx.Err(); err != nil {
 		panic(abort{err})
 	}
 }
 
-// Charge accounts for steps of work, and calls Poll when enough have accumulated.
-func (t *Thread) Charge(steps int) {
+// ChargeSteps accounts for steps of work, and calls Poll when enough have accumulated.
+func (t *Thread) ChargeSteps(steps int) {
 	if t.steps += steps; t.steps > pollSteps {
-		t.Poll()
+		t.AbortIfCanceled()
 	}
 }
 
 // chargeString accounts for hashing or comparing v, if it is a string.
 func (t *Thread) chargeString(v Value) {
 	if v.isString() {
-		t.Charge(int(v.n) / bytesPerStep)
+		t.ChargeSteps(int(v.n) / bytesPerStep)
 	}
 }
 
-// Alloc accounts for bytes that the caller is about to allocate.
-func (t *Thread) Alloc(bytes int) {
+// ChargeBytes accounts for bytes that the caller is about to allocate.
+func (t *Thread) ChargeBytes(bytes int) {
 	if t.allowance -= int64(bytes); t.allowance < 0 {
 		panic(abort{ErrAllocation})
 	}
-	t.Charge(bytes / bytesPerStep)
+	t.ChargeSteps(bytes / bytesPerStep)
 }
 
-// Recurse accounts for the Go stack of the active Lua functions, and of a native function that has
-// recursed by a number of levels. A goroutine keeps its stack when calls return, so a coroutine
+// ChargeStack accounts for the Go stack of the active Lua functions, and of a native function that
+// has recursed by a number of levels. A goroutine keeps its stack when calls return, so a coroutine
 // counts with its greatest depth until it ends.
-func (t *Thread) Recurse(levels int) {
+func (t *Thread) ChargeStack(levels int) {
 	more := t.depth + levels - t.reserved
 	if more <= 0 {
 		return
@@ -90,19 +90,19 @@ func (t *Thread) Recurse(levels int) {
 	if t.reserved+more > maxDepth || t.co != nil && t.coroutineDepth+more > maxDepth {
 		panic(t.runtimeError("stack overflow"))
 	}
-	t.Alloc(more * depthBytes)
+	t.ChargeBytes(more * depthBytes)
 	t.reserved += more
 	if t.co != nil {
 		t.coroutineDepth += more
 	}
 }
 
-// Pieces splits s into pieces that are quick to process, and charges for each.
-func (t *Thread) Pieces(s string) iter.Seq[string] {
+// ChargedSegments splits s into pieces that are quick to process, and charges for each.
+func (t *Thread) ChargedSegments(s string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for at := 0; at < len(s); at += pieceLen {
 			piece := s[at:min(at+pieceLen, len(s))]
-			t.Charge(len(piece))
+			t.ChargeSteps(len(piece))
 			if !yield(piece) {
 				return
 			}
@@ -110,12 +110,12 @@ func (t *Thread) Pieces(s string) iter.Seq[string] {
 	}
 }
 
-// copyPieces is an interruptible copy. dst must be at least as long as src.
-func copyPieces[T any](t *Thread, dst, src []T) {
+// copyInterruptibly is an interruptible copy. dst must be at least as long as src.
+func copyInterruptibly[T any](t *Thread, dst, src []T) {
 	for len(src) > pieceLen {
 		copy(dst, src[:pieceLen])
 		dst, src = dst[pieceLen:], src[pieceLen:]
-		t.Poll()
+		t.AbortIfCanceled()
 	}
 	copy(dst, src)
 }

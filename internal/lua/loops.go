@@ -1,7 +1,7 @@
 package lua
 
 // afterLoop returns the outcome of a loop that its body has left with f.
-func (f flow) afterLoop() flow {
+func (f controlFlow) afterLoop() controlFlow {
 	if f == flowBreak {
 		return flowNext
 	}
@@ -13,7 +13,7 @@ type whileStmt struct {
 	body      block
 }
 
-func (s *whileStmt) exec(t *Thread) flow {
+func (s *whileStmt) exec(t *Thread) controlFlow {
 	for s.condition.eval(t).Truthy() {
 		if outcome := s.body.exec(t); outcome != flowNext {
 			return outcome.afterLoop()
@@ -27,7 +27,7 @@ type repeatStmt struct {
 	until expr
 }
 
-func (s *repeatStmt) exec(t *Thread) flow {
+func (s *repeatStmt) exec(t *Thread) controlFlow {
 	for {
 		if outcome := s.body.exec(t); outcome != flowNext || s.until.eval(t).Truthy() {
 			return outcome.afterLoop()
@@ -36,17 +36,17 @@ func (s *repeatStmt) exec(t *Thread) flow {
 }
 
 type numericForStmt struct {
-	site               site
+	site               sourceSite
 	counter            *local
 	first, limit, step expr
 	body               block
 }
 
-func (s *numericForStmt) exec(t *Thread) flow {
+func (s *numericForStmt) exec(t *Thread) controlFlow {
 	a, b, c := s.first.eval(t), s.limit.eval(t), s.step.eval(t)
-	t.at(&s.site)
-	first := t.forNumber(a, "initial value")
-	limit, step := t.forNumber(b, "limit"), t.forNumber(c, "step")
+	t.setSite(&s.site)
+	first := t.checkLoopNumber(a, "initial value")
+	limit, step := t.checkLoopNumber(b, "limit"), t.checkLoopNumber(c, "step")
 	// Lua begins one step before the first value, which can round a fraction.
 	for i := (first - step) + step; step > 0 && i <= limit || step <= 0 && i >= limit; i += step {
 		s.counter.declare(t, Number(i))
@@ -57,7 +57,7 @@ func (s *numericForStmt) exec(t *Thread) flow {
 	return flowNext
 }
 
-func (t *Thread) forNumber(v Value, role string) float64 {
+func (t *Thread) checkLoopNumber(v Value, role string) float64 {
 	n, ok := t.ToNumber(v)
 	if !ok {
 		panic(t.runtimeError("'for' %s must be a number", role))
@@ -66,18 +66,18 @@ func (t *Thread) forNumber(v Value, role string) float64 {
 }
 
 type genericForStmt struct {
-	site   site
+	site   sourceSite
 	locals []*local
 	values exprList
 	body   block
 }
 
-func (s *genericForStmt) exec(t *Thread) flow {
+func (s *genericForStmt) exec(t *Thread) controlFlow {
 	base := s.values.pushExactly(t, 3)
-	it := iteration{iterator: t.stack[base], state: t.stack[base+1], control: t.stack[base+2]}
+	it := genericForState{iterator: t.stack[base], state: t.stack[base+1], control: t.stack[base+2]}
 	t.setTop(base)
 	for {
-		t.at(&s.site)
+		t.setSite(&s.site)
 		it.pushNext(t)
 		if len(t.stack) == base || t.stack[base].IsNil() {
 			t.setTop(base)
@@ -91,13 +91,13 @@ func (s *genericForStmt) exec(t *Thread) flow {
 	}
 }
 
-// iteration is the state of a generic for loop.
-type iteration struct {
+// genericForState is the state of a generic for loop.
+type genericForState struct {
 	iterator, state, control Value
 }
 
 // pushNext pushes the results of the iterator.
-func (it *iteration) pushNext(t *Thread) {
+func (it *genericForState) pushNext(t *Thread) {
 	fn, _ := it.iterator.AsFunction()
 	switch tab, ok := it.state.AsTable(); {
 	case ok && fn == t.nextPair:
@@ -108,12 +108,12 @@ func (it *iteration) pushNext(t *Thread) {
 		base := len(t.stack)
 		t.Push(it.state)
 		t.Push(it.control)
-		t.call(t.callable(it.iterator, base, origin{}), base)
+		t.call(t.resolveCallee(it.iterator, base, varOrigin{}), base)
 	}
 }
 
 func (t *Thread) pushPairAfter(tab *Table, previous Value) int {
-	key, v, _ := t.advance(tab, t.cursorAfter(tab, previous))
+	key, v, _ := t.pairAtCursor(tab, t.cursorAfter(tab, previous))
 	if key.IsNil() {
 		return t.Return(key)
 	}

@@ -68,7 +68,7 @@ func (t *Thread) setIndex(object, key, v Value, from expr) {
 		}
 		handler := t.metamethod(object, "__newindex")
 		if handler.IsNil() || !tab.get(key).IsNil() {
-			t.Set(tab, key, v)
+			t.RawSet(tab, key, v)
 			return
 		}
 		t.chargeString(key)
@@ -84,7 +84,7 @@ func (t *Thread) setIndex(object, key, v Value, from expr) {
 
 func (t *Thread) rawEqual(a, b Value) bool {
 	t.chargeString(a)
-	return a.same(b)
+	return a.rawEqual(b)
 }
 
 func (t *Thread) equal(a, b Value) bool {

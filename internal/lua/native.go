@@ -12,7 +12,7 @@ func (t *Thread) NewLibrary(functions map[string]Native) *Table {
 	tab := t.NewTable(0, len(functions))
 	for _, name := range slices.Sorted(maps.Keys(functions)) {
 		fn := &Function{native: functions[name], library: true}
-		t.SetField(tab, name, fn.Value())
+		t.RawSetField(tab, name, fn.Value())
 	}
 	return tab
 }
@@ -22,7 +22,7 @@ func (t *Thread) Return(results ...Value) int {
 	for _, v := range results {
 		t.Push(v)
 	}
-	t.Charge(len(results))
+	t.ChargeSteps(len(results))
 	return len(results)
 }
 
@@ -43,7 +43,7 @@ func (t *Thread) SetArg(i int, v Value) { t.stack[t.base+i-1] = v }
 
 // ArgError returns an error about argument i. It names the function as the caller did.
 func (t *Thread) ArgError(i int, problem string) *Error {
-	var callee origin
+	var callee varOrigin
 	if n := len(t.frames); n >= 2 && t.frames[n-2].site != nil {
 		callee = t.frames[n-2].site.callee
 	}

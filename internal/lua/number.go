@@ -51,22 +51,22 @@ func ToUint64(n float64) uint64 {
 // ToNumber returns v if it is a number, and parses it if it is a string.
 func (t *Thread) ToNumber(v Value) (float64, bool) {
 	if s, ok := v.AsString(); ok {
-		return parseNumber(t.numeral(s))
+		return parseNumber(t.trimNumeral(s))
 	}
 	return v.AsNumber()
 }
 
-// numeral returns the part of s that a conversion to a number reads.
-func (t *Thread) numeral(s string) string {
+// trimNumeral returns the part of s that a conversion to a number reads.
+func (t *Thread) trimNumeral(s string) string {
 	if len(s) > maxNumeral {
 		return ""
 	}
-	t.Charge(len(s))
-	return strings.Trim(beforeZero(s), whitespace)
+	t.ChargeSteps(len(s))
+	return strings.Trim(truncateAtNUL(s), whitespace)
 }
 
-// beforeZero returns what a C function sees of s.
-func beforeZero(s string) string {
+// truncateAtNUL returns what a C function sees of s.
+func truncateAtNUL(s string) string {
 	s, _, _ = strings.Cut(s, "\x00")
 	return s
 }

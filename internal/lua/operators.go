@@ -30,7 +30,7 @@ var arithmeticEvents = [...]string{
 
 // operands are the two sides of an operation.
 type operands struct {
-	site        site
+	site        sourceSite
 	left, right expr
 }
 
@@ -55,7 +55,7 @@ func (e *arithmeticExpr) eval(t *Thread) Value {
 	if a.isNumber() && b.isNumber() {
 		return Number(arithmetic(e.op, a.n, b.n))
 	}
-	return e.coerce(t, e.op, a, b)
+	return e.coercedArithmetic(t, e.op, a, b)
 }
 
 func arithmetic(op operator, a, b float64) float64 {
@@ -77,14 +77,14 @@ func arithmetic(op operator, a, b float64) float64 {
 	}
 }
 
-// coerce performs arithmetic on values of any type.
-func (o *operands) coerce(t *Thread, op operator, a, b Value) Value {
+// coercedArithmetic performs arithmetic on values of any type.
+func (o *operands) coercedArithmetic(t *Thread, op operator, a, b Value) Value {
 	x, leftOK := t.ToNumber(a)
 	y, rightOK := t.ToNumber(b)
 	if leftOK && rightOK {
 		return Number(arithmetic(op, x, y))
 	}
-	t.at(&o.site)
+	t.setSite(&o.site)
 	if handler := t.eitherMetamethod(a, b, arithmeticEvents[op]); !handler.IsNil() {
 		return t.Call(handler, a, b)
 	}
@@ -103,7 +103,7 @@ func (e *negateExpr) eval(t *Thread) Value {
 	if v.isNumber() {
 		return Number(-v.n)
 	}
-	return e.coerce(t, opNegate, v, v)
+	return e.coercedArithmetic(t, opNegate, v, v)
 }
 
 type compareExpr struct {
@@ -113,7 +113,7 @@ type compareExpr struct {
 
 func (e *compareExpr) eval(t *Thread) Value {
 	a, b := e.values(t)
-	t.at(&e.site)
+	t.setSite(&e.site)
 	switch e.op {
 	case opEqual:
 		return Bool(t.equal(a, b))
@@ -148,26 +148,26 @@ type notExpr struct{ operand expr }
 func (e *notExpr) eval(t *Thread) Value { return Bool(!e.operand.eval(t).Truthy()) }
 
 type lengthExpr struct {
-	site    site
+	site    sourceSite
 	operand expr
 }
 
 func (e *lengthExpr) eval(t *Thread) Value {
 	v := e.operand.eval(t)
 	if tab, ok := v.AsTable(); ok {
-		return Int(t.length(tab))
+		return Int(t.tableLength(tab))
 	}
 	if s, ok := v.AsString(); ok {
 		return Int(len(s))
 	}
-	t.at(&e.site)
+	t.setSite(&e.site)
 	panic(t.operandError("get length of", v, originOf(e.operand)))
 }
 
 // concatExpr is a chain of "..". It is reduced from the right, with one allocation for each run of
 // strings and numbers.
 type concatExpr struct {
-	site  site
+	site  sourceSite
 	parts []expr
 }
 
@@ -176,7 +176,7 @@ func (e *concatExpr) eval(t *Thread) Value {
 	for _, part := range e.parts {
 		t.Push(part.eval(t))
 	}
-	t.at(&e.site)
+	t.setSite(&e.site)
 	for len(t.stack) > base+1 {
 		first, result := e.reduce(t, t.stack[base:])
 		t.stack = append(t.stack[:base+first], result)
@@ -188,17 +188,17 @@ func (e *concatExpr) eval(t *Thread) Value {
 func (e *concatExpr) reduce(t *Thread, values []Value) (first int, result Value) {
 	first = len(values) - 2
 	a, b := values[first], values[first+1]
-	if a.isText() && b.isText() {
-		for first > 0 && values[first-1].isText() {
+	if a.isStringOrNumber() && b.isStringOrNumber() {
+		for first > 0 && values[first-1].isStringOrNumber() {
 			first--
 		}
-		return first, t.join(values[first:]...)
+		return first, t.concat(values[first:]...)
 	}
 	if handler := t.eitherMetamethod(a, b, "__concat"); !handler.IsNil() {
 		return first, t.Call(handler, a, b)
 	}
 	invalid := first
-	if a.isText() {
+	if a.isStringOrNumber() {
 		invalid++
 	}
 	panic(t.operandError("concatenate", values[invalid], originOf(e.parts[invalid])))

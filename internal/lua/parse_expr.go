@@ -34,56 +34,57 @@ func (p *parser) expressions() []expr {
 	return list
 }
 
-func (p *parser) expression() expr { return p.above(0) }
+func (p *parser) expression() expr { return p.exprAbovePrecedence(0) }
 
-// above parses an expression whose binary operators have a precedence above the given one.
-func (p *parser) above(precedence int) expr {
-	siblings := p.enter()
-	e := p.unary()
+// exprAbovePrecedence parses an expression whose binary operators have a precedence above the given
+// one.
+func (p *parser) exprAbovePrecedence(precedence int) expr {
+	siblings := p.enterLevel()
+	e := p.unaryExpr()
 	for binaryOperators[p.token.kind].precedence > precedence {
-		e = p.binary(e)
-		p.addParent()
+		e = p.binaryExpr(e)
+		p.growTreeHeight()
 	}
-	p.leave(siblings)
+	p.leaveLevel(siblings)
 	return e
 }
 
-// binary parses an operator and its right side.
-func (p *parser) binary(left expr) expr {
+// binaryExpr parses an operator and its right side.
+func (p *parser) binaryExpr(left expr) expr {
 	switch b := binaryOperators[p.next().kind]; b.op {
 	case opAnd, opOr:
-		return &logicalExpr{left, p.above(b.precedence), b.op}
+		return &logicalExpr{left, p.exprAbovePrecedence(b.precedence), b.op}
 	case opConcat:
-		parts := []expr{left, p.above(concatPrecedence)}
+		parts := []expr{left, p.exprAbovePrecedence(concatPrecedence)}
 		for p.accept("..") {
-			parts = append(parts, p.above(concatPrecedence))
+			parts = append(parts, p.exprAbovePrecedence(concatPrecedence))
 		}
-		return &concatExpr{p.here(), parts}
+		return &concatExpr{p.currentSite(), parts}
 	case opPow: // right-associative
-		return &arithmeticExpr{p.operands(left, p.above(b.precedence-1)), b.op}
+		return &arithmeticExpr{p.operands(left, p.exprAbovePrecedence(b.precedence-1)), b.op}
 	case opAdd, opSub, opMul, opDiv, opMod:
-		return &arithmeticExpr{p.operands(left, p.above(b.precedence)), b.op}
+		return &arithmeticExpr{p.operands(left, p.exprAbovePrecedence(b.precedence)), b.op}
 	default:
-		return &compareExpr{p.operands(left, p.above(b.precedence)), b.op}
+		return &compareExpr{p.operands(left, p.exprAbovePrecedence(b.precedence)), b.op}
 	}
 }
 
-func (p *parser) operands(left, right expr) operands { return operands{p.here(), left, right} }
+func (p *parser) operands(left, right expr) operands { return operands{p.currentSite(), left, right} }
 
-func (p *parser) unary() expr {
+func (p *parser) unaryExpr() expr {
 	switch {
 	case p.accept("not"):
-		return &notExpr{p.above(unaryPrecedence)}
+		return &notExpr{p.exprAbovePrecedence(unaryPrecedence)}
 	case p.accept("-"):
-		return &negateExpr{p.operands(p.above(unaryPrecedence), nil)}
+		return &negateExpr{p.operands(p.exprAbovePrecedence(unaryPrecedence), nil)}
 	case p.accept("#"):
-		operand := p.above(unaryPrecedence)
-		return &lengthExpr{p.here(), operand}
+		operand := p.exprAbovePrecedence(unaryPrecedence)
+		return &lengthExpr{p.currentSite(), operand}
 	}
-	return p.simple()
+	return p.simpleExpr()
 }
 
-func (p *parser) simple() expr {
+func (p *parser) simpleExpr() expr {
 	switch p.token.kind {
 	case tokenNumber, tokenString, "nil":
 		return &constant{p.next().value}
@@ -95,18 +96,18 @@ func (p *parser) simple() expr {
 		}
 		p.next()
 		p.fn.chunk.usesDots = true
-		return dotsExpr{}
+		return varargExpr{}
 	case "{":
 		return p.table()
 	case "function":
 		p.next()
 		return functionExpr{p.functionBody(p.line)}
 	}
-	return p.suffixed()
+	return p.suffixedExpr()
 }
 
-// primary parses a name or an expression in parentheses.
-func (p *parser) primary() expr {
+// primaryExpr parses a name or an expression in parentheses.
+func (p *parser) primaryExpr() expr {
 	if p.token.kind == tokenName {
 		return p.resolve(p.name())
 	}
@@ -122,9 +123,9 @@ func (p *parser) primary() expr {
 	return e
 }
 
-// suffixed parses a primary expression with the indexes and calls that follow it.
-func (p *parser) suffixed() expr {
-	e := p.primary()
+// suffixedExpr parses a primary expression with the indexes and calls that follow it.
+func (p *parser) suffixedExpr() expr {
+	e := p.primaryExpr()
 	for {
 		switch {
 		case p.accept("."):
@@ -135,13 +136,13 @@ func (p *parser) suffixed() expr {
 			e = &indexExpr{p.operands(e, key)}
 		case p.accept(":"):
 			name := p.name()
-			e = p.call(e, String(name), origin{"method", name})
+			e = p.call(e, String(name), varOrigin{"method", name})
 		case p.token.kind == "(" || p.token.kind == "{" || p.token.kind == tokenString:
 			e = p.call(e, Nil(), originOf(e))
 		default:
 			return e
 		}
-		p.addParent()
+		p.growTreeHeight()
 	}
 }
 
@@ -149,11 +150,11 @@ func (p *parser) field(object expr) expr {
 	return &indexExpr{p.operands(object, &constant{String(p.name())})}
 }
 
-func (p *parser) call(target expr, method Value, callee origin) expr {
-	e := &callExpr{site: site{p.line, callee}, target: target, method: method}
+func (p *parser) call(target expr, method Value, callee varOrigin) expr {
+	e := &callExpr{site: sourceSite{p.line, callee}, target: target, method: method}
 	switch p.token.kind {
 	case "{", tokenString:
-		e.args = listOf(p.simple())
+		e.args = listOf(p.simpleExpr())
 	case "(":
 		// Lua 5.1 rejects the line break after any token, but earlier releases only after ")".
 		if p.line != p.lastLine && p.lastKind == ")" {

@@ -25,9 +25,9 @@ func (p *parser) statements() (b block) {
 			p.label(&b)
 		default:
 			last = p.token.kind == "return" || p.token.kind == "break"
-			siblings := p.enter()
+			siblings := p.enterLevel()
 			b.stmts = append(b.stmts, p.statement())
-			p.leave(siblings)
+			p.leaveLevel(siblings)
 			p.accept(";")
 		}
 	}
@@ -157,7 +157,7 @@ func (p *parser) forStatement(line int) stmt {
 		return p.numericFor(line, names[0])
 	}
 	p.expect("in")
-	s := &genericForStmt{site: site{p.line, origin{"local", "(for generator)"}}}
+	s := &genericForStmt{site: sourceSite{p.line, varOrigin{"local", "(for generator)"}}}
 	s.values = listOf(p.expressions()...)
 	s.locals, s.body = p.loopBody("for", line, names...)
 	return s
@@ -183,14 +183,14 @@ func (p *parser) functionStatement(line int) stmt {
 	var name expr = p.resolve(p.name())
 	for p.accept(".") {
 		name = p.field(name)
-		p.addParent()
+		p.growTreeHeight()
 	}
 	var params []string
 	if p.accept(":") {
 		name, params = p.field(name), []string{"self"}
 	}
-	target := p.target(name)
-	return &assignStmt{site{line: line}, target, functionExpr{p.functionBody(line, params...)}}
+	target := p.markAssigned(name)
+	return &assignStmt{sourceSite{line: line}, target, functionExpr{p.functionBody(line, params...)}}
 }
 
 func (p *parser) returnStatement() stmt {
@@ -205,18 +205,18 @@ func (p *parser) returnStatement() stmt {
 }
 
 func (p *parser) callOrAssignment() stmt {
-	first := p.suffixed()
+	first := p.suffixedExpr()
 	if call, ok := first.(*callExpr); ok {
 		return call
 	}
-	targets := []variable{p.target(first)}
+	targets := []variable{p.markAssigned(first)}
 	for p.accept(",") {
-		targets = append(targets, p.target(p.suffixed()))
+		targets = append(targets, p.markAssigned(p.suffixedExpr()))
 	}
 	p.expect("=")
 	values := p.expressions()
 	if len(targets) == 1 && len(values) == 1 {
-		return &assignStmt{p.here(), targets[0], values[0]}
+		return &assignStmt{p.currentSite(), targets[0], values[0]}
 	}
-	return &multiAssignStmt{p.here(), targets, listOf(values...)}
+	return &multiAssignStmt{p.currentSite(), targets, listOf(values...)}
 }

@@ -37,20 +37,20 @@ func parse(t *Thread, text, name string) *Chunk {
 	return chunk
 }
 
-// count accounts for a token, or for other work of about that size.
-func (p *parser) count() {
+// chargeToken accounts for a token, or for other work of about that size.
+func (p *parser) chargeToken() {
 	if p.size++; p.size > maxTokens {
 		panic(p.errorf("chunk has more than %d tokens", maxTokens))
 	}
 	if p.thread != nil {
-		p.thread.Alloc(objectBytes)
-		p.thread.Recurse(4 * p.levels) // a level takes several calls
+		p.thread.ChargeBytes(objectBytes)
+		p.thread.ChargeStack(4 * p.levels) // a level takes several calls
 	}
 }
 
 // next consumes the current token and returns it.
 func (p *parser) next() token {
-	p.count()
+	p.chargeToken()
 	current := p.token
 	p.lastKind, p.lastLine = current.kind, p.line
 	p.token = p.scan()
@@ -95,11 +95,11 @@ func (p *parser) name() string {
 	return p.expect(tokenName).text
 }
 
-// here is the site of an operation that ends with the previous token.
-func (p *parser) here() site { return site{line: p.lastLine} }
+// currentSite is the site of an operation that ends with the previous token.
+func (p *parser) currentSite() sourceSite { return sourceSite{line: p.lastLine} }
 
-// enter begins a nested statement or expression. Its result must be passed to leave.
-func (p *parser) enter() (siblingHeight int) {
+// enterLevel begins a nested statement or expression. Its result must be passed to leave.
+func (p *parser) enterLevel() (siblingHeight int) {
 	if p.levels++; p.levels > maxSyntaxLevels {
 		panic(p.errorf("chunk has too many syntax levels"))
 	}
@@ -107,14 +107,14 @@ func (p *parser) enter() (siblingHeight int) {
 	return siblingHeight
 }
 
-func (p *parser) leave(siblingHeight int) {
+func (p *parser) leaveLevel(siblingHeight int) {
 	p.levels--
-	p.addParent()
+	p.growTreeHeight()
 	p.height = max(p.height, siblingHeight)
 }
 
-// addParent accounts for a node above everything that has been parsed at this level.
-func (p *parser) addParent() {
+// growTreeHeight accounts for a node above everything that has been parsed at this level.
+func (p *parser) growTreeHeight() {
 	if p.height++; p.height > maxHeight {
 		panic(p.syntaxError("function or expression too complex"))
 	}

@@ -43,17 +43,17 @@ func (m *matcher) search(at int) bool {
 	return false
 }
 
-// resumeAt returns where the search for the next match begins.
-func (m *matcher) resumeAt() int { return max(m.whole.end, m.whole.start+1) }
+// nextSearchOffset returns where the search for the next match begins.
+func (m *matcher) nextSearchOffset() int { return max(m.whole.end, m.whole.start+1) }
 
 // match returns the end of a match of p that begins at an offset, or noMatch.
 func (m *matcher) match(at int, p string, depth int) int {
 	if depth++; depth > maxPatternDepth {
 		panic(m.t.Errorf("pattern too complex"))
 	}
-	m.t.Recurse(depth)
+	m.t.ChargeStack(depth)
 	for p != "" && at != noMatch {
-		m.t.Charge(1)
+		m.t.ChargeSteps(1)
 		switch {
 		case p[0] == '(':
 			return m.openCapture(at, p[1:], depth)
@@ -62,17 +62,17 @@ func (m *matcher) match(at int, p string, depth int) int {
 		case p == "$":
 			return matchIf(at == len(m.subject), at)
 		case strings.HasPrefix(p, "%b"):
-			at, p = m.balanced(at, p[2:])
+			at, p = m.matchBalanced(at, p[2:])
 		case strings.HasPrefix(p, "%f"):
-			at, p = m.frontier(at, p[2:])
+			at, p = m.matchFrontier(at, p[2:])
 		case p[0] == '%' && len(p) > 1 && isDigit(p[1]):
 			at, p = m.backReference(at, int(p[1])-'1'), p[2:]
 		default:
 			class, rest := m.cutClass(p)
 			if rest != "" && strings.IndexByte("?*+-", rest[0]) >= 0 {
-				return m.repetition(at, class, rest[0], rest[1:], depth)
+				return m.matchRepetition(at, class, rest[0], rest[1:], depth)
 			}
-			at, p = matchIf(m.accepts(at, class), at+1), rest
+			at, p = matchIf(m.matchesClass(at, class), at+1), rest
 		}
 	}
 	return at
@@ -85,17 +85,17 @@ func matchIf(ok bool, end int) int {
 	return noMatch
 }
 
-// repetition matches a class with a quantifier, and then rest.
-func (m *matcher) repetition(at int, class string, quantifier byte, rest string, depth int) int {
+// matchRepetition matches a class with a quantifier, and then rest.
+func (m *matcher) matchRepetition(at int, class string, quantifier byte, rest string, depth int) int {
 	if quantifier == '-' {
 		for ; ; at++ {
-			if end := m.match(at, rest, depth); end != noMatch || !m.accepts(at, class) {
+			if end := m.match(at, rest, depth); end != noMatch || !m.matchesClass(at, class) {
 				return end
 			}
 		}
 	}
 	longest := at
-	for (quantifier != '?' || longest == at) && m.accepts(longest, class) {
+	for (quantifier != '?' || longest == at) && m.matchesClass(longest, class) {
 		longest++
 	}
 	if quantifier == '+' {
@@ -140,8 +140,8 @@ func (m *matcher) closeCapture(at int, p string, depth int) int {
 	panic(m.t.Errorf("invalid pattern capture"))
 }
 
-// balanced matches %b with the two delimiters that p begins with.
-func (m *matcher) balanced(at int, p string) (end int, rest string) {
+// matchBalanced matches %b with the two delimiters that p begins with.
+func (m *matcher) matchBalanced(at int, p string) (end int, rest string) {
 	if len(p) < 2 {
 		panic(m.t.Errorf("unbalanced pattern"))
 	}
@@ -150,7 +150,7 @@ func (m *matcher) balanced(at int, p string) (end int, rest string) {
 	}
 	open := 1
 	for at++; open > 0 && at < len(m.subject); at++ {
-		m.t.Charge(1)
+		m.t.ChargeSteps(1)
 		switch m.subject[at] {
 		case p[1]:
 			open--
@@ -161,8 +161,8 @@ func (m *matcher) balanced(at int, p string) (end int, rest string) {
 	return matchIf(open == 0, at), p[2:]
 }
 
-// frontier matches %f with the set that p begins with.
-func (m *matcher) frontier(at int, p string) (end int, rest string) {
+// matchFrontier matches %f with the set that p begins with.
+func (m *matcher) matchFrontier(at int, p string) (end int, rest string) {
 	if !strings.HasPrefix(p, "[") {
 		panic(m.t.Errorf("missing '[' after '%%f' in pattern"))
 	}
@@ -204,7 +204,7 @@ func (m *matcher) cutClass(p string) (class, rest string) {
 		first = 2
 	}
 	for i := first; i < len(p); i++ {
-		m.t.Charge(1)
+		m.t.ChargeSteps(1)
 		if p[i] == ']' && i > first {
 			return p[:i+1], p[i+1:]
 		}
@@ -215,9 +215,9 @@ func (m *matcher) cutClass(p string) (class, rest string) {
 	panic(m.t.Errorf("malformed pattern (missing ']')"))
 }
 
-// accepts reports whether the subject has a byte of the class at an offset.
-func (m *matcher) accepts(at int, class string) bool {
-	m.t.Charge(1)
+// matchesClass reports whether the subject has a byte of the class at an offset.
+func (m *matcher) matchesClass(at int, class string) bool {
+	m.t.ChargeSteps(1)
 	if at >= len(m.subject) {
 		return false
 	}
@@ -238,7 +238,7 @@ func (m *matcher) inSet(c byte, set string) bool {
 	set, negated := strings.CutPrefix(set[1:len(set)-1], "^")
 	found := false
 	for set != "" && !found {
-		m.t.Charge(1)
+		m.t.ChargeSteps(1)
 		switch {
 		case len(set) >= 2 && set[0] == '%':
 			found, set = inNamedClass(c, set[1]), set[2:]
@@ -296,7 +296,7 @@ func (m *matcher) capture(i int) Value {
 	case positionCapture:
 		return Int(s.start + 1)
 	}
-	return m.t.detach(m.text(s), m.subject)
+	return m.t.substringValue(m.text(s), m.subject)
 }
 
 // pushCaptures pushes the captures of the last match, or the whole match, and returns their number.

@@ -74,7 +74,7 @@ func (p *parser) closeScope(keep int) {
 func (p *parser) resolve(name string) variable {
 	l := p.visible[name]
 	if l == nil {
-		return &globalExpr{p.here(), String(name), hashOf(String(name))}
+		return &globalExpr{p.currentSite(), String(name), hashOf(String(name))}
 	}
 	l.used = true
 	if l.owner == p.fn.chunk {
@@ -91,15 +91,15 @@ func (p *parser) upvalueIn(f *functionScope, l *local) *upvalue {
 	}
 	u := f.upvalues[l]
 	if u == nil {
-		p.count()
+		p.chargeToken()
 		u = &upvalue{variable: l, index: len(f.chunk.upvalues), outer: p.upvalueIn(f.outer, l)}
 		f.upvalues[l], f.chunk.upvalues = u, append(f.chunk.upvalues, u)
 	}
 	return u
 }
 
-// target records that the expression just parsed is assigned to.
-func (p *parser) target(e expr) variable {
+// markAssigned records that the expression just parsed is assigned to.
+func (p *parser) markAssigned(e expr) variable {
 	v, ok := e.(variable)
 	if !ok || p.lastKind == ")" {
 		panic(p.syntaxError("syntax error"))
@@ -118,7 +118,7 @@ func (p *parser) target(e expr) variable {
 func (p *parser) resolveGotos(b *block, first, outerLocals int) {
 	pending := p.fn.gotos[:first]
 	for _, g := range p.fn.gotos[first:] {
-		p.count()
+		p.chargeToken()
 		switch l, ok := b.labels[g.label]; {
 		case !ok:
 			pending = append(pending, pendingGoto{g.label, outerLocals})

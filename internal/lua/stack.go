@@ -12,7 +12,7 @@ func (t *Thread) Push(v Value) {
 func (t *Thread) Pop() Value { return t.popFirst(len(t.stack) - 1) }
 
 func (t *Thread) pushAll(values []Value) {
-	t.Charge(len(values))
+	t.ChargeSteps(len(values))
 	if size := len(t.stack) + len(values); size > cap(t.stack) {
 		t.growStack(size)
 	}
@@ -24,9 +24,9 @@ func (t *Thread) growStack(size int) {
 		panic(t.runtimeError("stack overflow"))
 	}
 	size = min(2*size, maxStack)
-	t.Alloc(size * valueBytes)
+	t.ChargeBytes(size * valueBytes)
 	stack := make([]Value, len(t.stack), size)
-	copyPieces(t, stack, t.stack)
+	copyInterruptibly(t, stack, t.stack)
 	t.stack = stack
 }
 
@@ -50,8 +50,8 @@ func (t *Thread) popFirst(base int) (first Value) {
 	return first
 }
 
-// moveDown removes stack[to:from].
-func (t *Thread) moveDown(to, from int) {
+// removeStackRange removes stack[to:from].
+func (t *Thread) removeStackRange(to, from int) {
 	n := len(t.stack) - from
 	if n == 1 {
 		t.stack[to] = t.stack[from]
@@ -59,5 +59,5 @@ func (t *Thread) moveDown(to, from int) {
 		copy(t.stack[to:], t.stack[from:])
 	}
 	t.stack = t.stack[:to+n]
-	t.Charge(1 + n)
+	t.ChargeSteps(1 + n)
 }

@@ -2,18 +2,19 @@ package lua
 
 // stmt is a statement.
 type stmt interface {
-	exec(t *Thread) flow
+	exec(t *Thread) controlFlow
 }
 
-// flow says where execution continues after a statement.
-type flow uint8
+// controlFlow says where execution continues after a statement.
+type controlFlow uint8
 
 const (
-	flowNext     flow = iota
-	flowBreak         // after the innermost loop
-	flowGoto          // at Thread.label
-	flowReturn        // in the caller; the results have been pushed
-	flowTailCall      // in another function; the arguments and then the function have been pushed
+	flowNext   controlFlow = iota
+	flowBreak              // after the innermost loop
+	flowGoto               // at Thread.label
+	flowReturn             // in the caller; the results have been pushed
+	// In another function; the arguments and then the function have been pushed.
+	flowTailCall
 )
 
 type block struct {
@@ -27,8 +28,8 @@ type label struct {
 	locals int // the number of local variables in scope
 }
 
-func (b *block) exec(t *Thread) flow {
-	t.Charge(b.steps)
+func (b *block) exec(t *Thread) controlFlow {
+	t.ChargeSteps(b.steps)
 	for i := 0; i < len(b.stmts); {
 		switch outcome := b.stmts[i].exec(t); outcome {
 		case flowNext:
@@ -38,7 +39,7 @@ func (b *block) exec(t *Thread) flow {
 			if !ok {
 				return outcome
 			}
-			t.Charge(b.steps)
+			t.ChargeSteps(b.steps)
 			i = target.next
 		default:
 			return outcome
@@ -52,7 +53,7 @@ type localStmt struct {
 	values exprList
 }
 
-func (s *localStmt) exec(t *Thread) flow {
+func (s *localStmt) exec(t *Thread) controlFlow {
 	if len(s.locals) == 1 && len(s.values.fixed) == 1 && s.values.rest == nil {
 		s.locals[0].declare(t, s.values.fixed[0].eval(t))
 	} else {
@@ -75,31 +76,31 @@ type localFunctionStmt struct {
 	chunk *Chunk
 }
 
-func (s *localFunctionStmt) exec(t *Thread) flow {
+func (s *localFunctionStmt) exec(t *Thread) controlFlow {
 	fn := &Function{chunk: s.chunk}
 	s.name.declare(t, fn.Value()) // first, because the function may capture itself
-	t.capture(fn)
+	t.captureUpvalues(fn)
 	return flowNext
 }
 
 // assignStmt assigns one value to one variable.
 type assignStmt struct {
-	site   site
+	site   sourceSite
 	target variable
 	value  expr
 }
 
-func (s *assignStmt) exec(t *Thread) flow {
-	object, key := locate(t, s.target)
+func (s *assignStmt) exec(t *Thread) controlFlow {
+	object, key := evalAssignTarget(t, s.target)
 	v := s.value.eval(t)
 	object, key = rereadLocals(t, s.target, object, key)
-	t.at(&s.site)
+	t.setSite(&s.site)
 	s.target.assign(t, object, key, v)
 	return flowNext
 }
 
-// locate evaluates the object and the key of a target, if it has them.
-func locate(t *Thread, target variable) (object, key Value) {
+// evalAssignTarget evaluates the object and the key of a target, if it has them.
+func evalAssignTarget(t *Thread, target variable) (object, key Value) {
 	if e, ok := target.(*indexExpr); ok {
 		return e.values(t)
 	}
@@ -122,15 +123,15 @@ func rereadLocals(t *Thread, target variable, object, key Value) (Value, Value) 
 
 // multiAssignStmt evaluates both sides completely, and then assigns from right to left.
 type multiAssignStmt struct {
-	site    site
+	site    sourceSite
 	targets []variable
 	values  exprList
 }
 
-func (s *multiAssignStmt) exec(t *Thread) flow {
+func (s *multiAssignStmt) exec(t *Thread) controlFlow {
 	base := len(t.stack)
 	for _, target := range s.targets {
-		object, key := locate(t, target)
+		object, key := evalAssignTarget(t, target)
 		t.Push(object)
 		t.Push(key)
 	}
@@ -139,7 +140,7 @@ func (s *multiAssignStmt) exec(t *Thread) flow {
 		place := t.stack[base+2*i:]
 		place[0], place[1] = rereadLocals(t, target, place[0], place[1])
 	}
-	t.at(&s.site)
+	t.setSite(&s.site)
 	for i := len(s.targets) - 1; i >= 0; i-- {
 		s.targets[i].assign(t, t.stack[base+2*i], t.stack[base+2*i+1], t.stack[values+i])
 	}
@@ -154,7 +155,7 @@ type branch struct {
 	body      block
 }
 
-func (s *ifStmt) exec(t *Thread) flow {
+func (s *ifStmt) exec(t *Thread) controlFlow {
 	for i := range s.branches {
 		if b := &s.branches[i]; b.condition == nil || b.condition.eval(t).Truthy() {
 			return b.body.exec(t)
@@ -165,28 +166,28 @@ func (s *ifStmt) exec(t *Thread) flow {
 
 type breakStmt struct{}
 
-func (breakStmt) exec(*Thread) flow { return flowBreak }
+func (breakStmt) exec(*Thread) controlFlow { return flowBreak }
 
 // gotoStmt is from Lua 5.2. Redis rejects it, but scripts stored by earlier releases may contain
 // it.
 type gotoStmt struct{ label string }
 
-func (s *gotoStmt) exec(t *Thread) flow {
+func (s *gotoStmt) exec(t *Thread) controlFlow {
 	t.label = s.label
 	return flowGoto
 }
 
 type returnStmt struct{ values exprList }
 
-func (s *returnStmt) exec(t *Thread) flow {
+func (s *returnStmt) exec(t *Thread) controlFlow {
 	s.values.push(t)
 	return flowReturn
 }
 
 type tailCallStmt struct{ call *callExpr }
 
-func (s *tailCallStmt) exec(t *Thread) flow {
-	fn, base := s.call.prepare(t)
+func (s *tailCallStmt) exec(t *Thread) controlFlow {
+	fn, base := s.call.pushArgs(t)
 	if fn.native != nil { // its error messages need the caller's frame
 		t.call(fn, base)
 		return flowReturn

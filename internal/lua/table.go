@@ -51,9 +51,9 @@ func arrayIndex(key Value, limit int) (int, bool) {
 
 // NewTable returns a table with room for the keys 1 to items, and for a number of other fields.
 func (t *Thread) NewTable(items, fields int) *Table {
-	t.Alloc(objectBytes)
+	t.ChargeBytes(objectBytes)
 	tab := &Table{}
-	t.resize(tab, items, fields)
+	t.resizeTable(tab, items, fields)
 	return tab
 }
 
@@ -64,14 +64,14 @@ func (tab *Table) Value() Value { return Value{ref: tab} }
 func (tab *Table) find(key Value, hash uint32) int {
 	if tab.buckets == nil {
 		for i := range tab.entries {
-			if e := &tab.entries[i]; e.hash == hash && e.key.same(key) {
+			if e := &tab.entries[i]; e.hash == hash && e.key.rawEqual(key) {
 				return i
 			}
 		}
 		return -1
 	}
 	i := *tab.bucket(hash) - 1
-	for i >= 0 && (tab.entries[i].hash != hash || !tab.entries[i].key.same(key)) {
+	for i >= 0 && (tab.entries[i].hash != hash || !tab.entries[i].key.rawEqual(key)) {
 		i = tab.entries[i].next - 1
 	}
 	return int(i)
@@ -104,10 +104,10 @@ func (tab *Table) Item(i int) Value { return tab.get(Int(i)) }
 // Field returns tab[name] without metamethods.
 func (tab *Table) Field(name string) Value { return tab.get(String(name)) }
 
-// Set assigns tab[key] without metamethods.
-func (t *Thread) Set(tab *Table, key, v Value) {
+// RawSet assigns tab[key] without metamethods.
+func (t *Thread) RawSet(tab *Table, key, v Value) {
 	t.checkAssignment(tab, key)
-	t.Charge(1)
+	t.ChargeSteps(1)
 	if i, ok := arrayIndex(key, len(tab.array)); ok {
 		tab.array[i] = v
 		return
@@ -118,14 +118,14 @@ func (t *Thread) Set(tab *Table, key, v Value) {
 		tab.entries[i].value = v
 	} else if !v.IsNil() {
 		if len(tab.entries) == cap(tab.entries) {
-			t.grow(tab, key)
+			t.growTable(tab, key)
 		}
 		tab.insert(key, v, hash)
 	}
 }
 
-// SetField assigns tab[name] without metamethods.
-func (t *Thread) SetField(tab *Table, name string, v Value) { t.Set(tab, String(name), v) }
+// RawSetField assigns tab[name] without metamethods.
+func (t *Thread) RawSetField(tab *Table, name string, v Value) { t.RawSet(tab, String(name), v) }
 
 func (t *Thread) checkAssignment(tab *Table, key Value) {
 	switch {
@@ -154,10 +154,10 @@ func (tab *Table) insert(key, v Value, hash uint32) {
 	tab.entries = append(tab.entries, e)
 }
 
-// grow makes room for newKey. The array part becomes the largest power of two that is more than
-// half full. Lua has the same rule, so the length of a table with holes is usually the same as in
-// Redis.
-func (t *Thread) grow(tab *Table, newKey Value) {
+// growTable makes room for newKey. The array part becomes the largest power of two that is more
+// than half full. Lua has the same rule, so the length of a table with holes is usually the same as
+// in Redis.
+func (t *Thread) growTable(tab *Table, newKey Value) {
 	var byBits [32]int // the number of array indexes of each bit length
 	total := 0
 	count := func(key Value) {
@@ -181,11 +181,11 @@ func (t *Thread) grow(tab *Table, newKey Value) {
 		// and removals would rebuild the table every time.
 		fields += fields/2 + items/16
 	}
-	t.resize(tab, items, fields)
+	t.resizeTable(tab, items, fields)
 }
 
-// resize rebuilds tab with parts of the given sizes, which must have room for its keys.
-func (t *Thread) resize(tab *Table, items, fields int) {
+// resizeTable rebuilds tab with parts of the given sizes, which must have room for its keys.
+func (t *Thread) resizeTable(tab *Table, items, fields int) {
 	if fields > 0 {
 		fields = 1 << bits.Len(uint(fields-1))
 	}
@@ -194,38 +194,38 @@ func (t *Thread) resize(tab *Table, items, fields int) {
 	}
 	array, entries := tab.array, tab.entries
 	if items != len(array) {
-		t.Alloc(items * valueBytes)
+		t.ChargeBytes(items * valueBytes)
 		tab.array = make([]Value, items)
-		copyPieces(t, tab.array, array[:min(items, len(array))])
+		copyInterruptibly(t, tab.array, array[:min(items, len(array))])
 	}
-	t.Alloc(fields * entryBytes)
+	t.ChargeBytes(fields * entryBytes)
 	tab.entries, tab.buckets = make([]entry, 0, fields), nil
 	if fields > maxLinear {
 		tab.buckets = make([]int32, fields)
 	}
 	for i := items; i < len(array); i++ {
-		t.Charge(1)
+		t.ChargeSteps(1)
 		if key := Int(i + 1); !array[i].IsNil() {
 			tab.insert(key, array[i], hashOf(key))
 		}
 	}
 	for _, e := range entries {
-		t.Charge(1)
+		t.ChargeSteps(1)
 		if !e.value.IsNil() {
 			tab.insert(e.key, e.value, e.hash)
 		}
 	}
 }
 
-// length returns an n such that tab[n+1] is nil, and tab[n] is not nil or n is 0.
-func (t *Thread) length(tab *Table) int {
+// tableLength returns an n such that tab[n+1] is nil, and tab[n] is not nil or n is 0.
+func (t *Thread) tableLength(tab *Table) int {
 	present, absent := 0, len(tab.array)
 	if absent == 0 || !tab.array[absent-1].IsNil() {
 		n := len(tab.array)
 		// The sequence may continue in the hash part, by at most the number of its entries.
 		present, absent = n, n+1
 		for !tab.Item(absent).IsNil() {
-			t.Charge(1)
+			t.ChargeSteps(1)
 			present, absent = absent, max(absent+1, min(2*absent, n+len(tab.entries)+1))
 		}
 	}
@@ -239,17 +239,17 @@ func (t *Thread) length(tab *Table) int {
 	return present
 }
 
-// advance returns the first pair at or after a cursor, and the cursor that follows it. A traversal
-// begins at cursor 0 and ends with a nil key.
-func (t *Thread) advance(tab *Table, cursor int) (key, v Value, next int) {
+// pairAtCursor returns the first pair at or after a cursor, and the cursor that follows it. A
+// traversal begins at cursor 0 and ends with a nil key.
+func (t *Thread) pairAtCursor(tab *Table, cursor int) (key, v Value, next int) {
 	for ; cursor < len(tab.array); cursor++ {
-		t.Charge(1)
+		t.ChargeSteps(1)
 		if !tab.array[cursor].IsNil() {
 			return Int(cursor + 1), tab.array[cursor], cursor + 1
 		}
 	}
 	for ; cursor < len(tab.array)+len(tab.entries); cursor++ {
-		t.Charge(1)
+		t.ChargeSteps(1)
 		if e := &tab.entries[cursor-len(tab.array)]; !e.value.IsNil() {
 			return e.key, e.value, cursor + 1
 		}
@@ -276,9 +276,9 @@ func (t *Thread) cursorAfter(tab *Table, key Value) int {
 // Pairs iterates over a table in the order of Lua's next.
 func (t *Thread) Pairs(tab *Table) iter.Seq2[Value, Value] {
 	return func(yield func(key, v Value) bool) {
-		key, v, cursor := t.advance(tab, 0)
+		key, v, cursor := t.pairAtCursor(tab, 0)
 		for !key.IsNil() && yield(key, v) {
-			key, v, cursor = t.advance(tab, cursor)
+			key, v, cursor = t.pairAtCursor(tab, cursor)
 		}
 	}
 }

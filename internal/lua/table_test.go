@@ -15,12 +15,12 @@ func TestTableEqualsMap(t *testing.T) {
 		key := r.IntN(80) - 5
 		if filling := step/500%2 == 0; filling {
 			want[key] = r.Float64()
-			thread.Set(tab, Int(key), Number(want[key]))
+			thread.RawSet(tab, Int(key), Number(want[key]))
 		} else {
 			delete(want, key)
-			thread.Set(tab, Int(key), Nil())
-			thread.Set(tab, Int(1000+step), Int(1)) // new keys force resizes
-			thread.Set(tab, Int(1000+step), Nil())
+			thread.RawSet(tab, Int(key), Nil())
+			thread.RawSet(tab, Int(1000+step), Int(1)) // new keys force resizes
+			thread.RawSet(tab, Int(1000+step), Nil())
 		}
 		got, pairs := map[int]float64{}, 0
 		for k := range thread.Pairs(tab) {
@@ -30,7 +30,7 @@ func TestTableEqualsMap(t *testing.T) {
 		if pairs != len(want) || !maps.Equal(got, want) {
 			t.Fatalf("step %d: got %d pairs %v, want %v", step, pairs, got, want)
 		}
-		if n := thread.length(tab); !tab.Item(n+1).IsNil() || n > 0 && tab.Item(n).IsNil() {
+		if n := thread.tableLength(tab); !tab.Item(n+1).IsNil() || n > 0 && tab.Item(n).IsNil() {
 			t.Fatalf("step %d: %d is not a length of %v", step, n, want)
 		}
 	}

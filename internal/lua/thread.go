@@ -53,15 +53,15 @@ type activation struct {
 
 // frame describes an active call, for error messages.
 type frame struct {
-	chunk     *Chunk // nil for a native function
-	site      *site  // set before any operation that can fail or call
-	tailCalls int    // the number of calls that this one has replaced
+	chunk     *Chunk      // nil for a native function
+	site      *sourceSite // set before any operation that can fail or call
+	tailCalls int         // the number of calls that this one has replaced
 }
 
-// site is the place of an operation in the source.
-type site struct {
+// sourceSite is the place of an operation in the source.
+type sourceSite struct {
 	line   int
-	callee origin // only for calls
+	callee varOrigin // only for calls
 }
 
 // Unlimited lets a run allocate any amount of memory.
@@ -98,7 +98,7 @@ func (t *Thread) Run(ctx context.Context, allowance int64, f func()) error {
 
 func (t *Thread) reset() {
 	for thread := range t.coroutines {
-		thread.finish()
+		thread.endCoroutine()
 	}
 	if cap(t.stack) > keptStack || cap(t.frames) > keptStack {
 		t.stack, t.frames = nil, nil
@@ -122,13 +122,13 @@ func (t *Thread) callNested(f Value, base int) {
 	if t.nested++; t.nested > maxNested {
 		panic(t.runtimeError("C stack overflow"))
 	}
-	t.call(t.callable(f, base, origin{}), base)
+	t.call(t.resolveCallee(f, base, varOrigin{}), base)
 	t.nested--
 }
 
-// callable returns the function that a call of f runs. If that is a __call metamethod, it inserts f
-// before the arguments at base.
-func (t *Thread) callable(f Value, base int, from origin) *Function {
+// resolveCallee returns the function that a call of f runs. If that is a __call metamethod, it
+// inserts f before the arguments at base.
+func (t *Thread) resolveCallee(f Value, base int, from varOrigin) *Function {
 	if fn, ok := f.AsFunction(); ok {
 		return fn
 	}
@@ -147,7 +147,7 @@ func (t *Thread) call(fn *Function, base int) {
 		t.frames = append(t.frames, frame{})
 		t.base = base
 		results := fn.native(t)
-		t.moveDown(base, len(t.stack)-results)
+		t.removeStackRange(base, len(t.stack)-results)
 	} else {
 		t.callClosure(fn, base)
 	}
@@ -160,12 +160,12 @@ func (t *Thread) callClosure(fn *Function, base int) {
 	for tailCalls := 0; ; tailCalls++ {
 		c := fn.chunk
 		t.fn, t.base, t.depth = fn, base, depth+c.height
-		t.Recurse(0)
+		t.ChargeStack(0)
 		t.bindArguments(c)
 		t.frames = append(t.frames[:level], frame{chunk: c, tailCalls: tailCalls})
 		outcome := c.body.exec(t)
-		t.Charge(c.body.steps) // again, or returning from a deep recursion would not poll
-		t.moveDown(base, t.base+c.slots)
+		t.ChargeSteps(c.body.steps) // again, or returning from a deep recursion would not poll
+		t.removeStackRange(base, t.base+c.slots)
 		if outcome != flowTailCall {
 			return
 		}
@@ -194,12 +194,12 @@ func (t *Thread) bindArguments(c *Chunk) {
 	default:
 		arg := t.NewTable(t.varargs, 1)
 		copy(arg.array, t.extraArguments())
-		t.SetField(arg, "n", Int(t.varargs))
+		t.RawSetField(arg, "n", Int(t.varargs))
 		c.arg.declare(t, arg.Value())
 	}
 }
 
 func (t *Thread) extraArguments() []Value { return t.stack[t.base-t.varargs : t.base] }
 
-// at records the operation that the running Lua function is about to perform.
-func (t *Thread) at(s *site) { t.frames[len(t.frames)-1].site = s }
+// setSite records the operation that the running Lua function is about to perform.
+func (t *Thread) setSite(s *sourceSite) { t.frames[len(t.frames)-1].site = s }

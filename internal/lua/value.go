@@ -59,8 +59,8 @@ func (v Value) isString() bool {
 	return ok
 }
 
-// isText reports whether ToString accepts v.
-func (v Value) isText() bool { return v.isString() || v.isNumber() }
+// isStringOrNumber reports whether ToString accepts v.
+func (v Value) isStringOrNumber() bool { return v.isString() || v.isNumber() }
 
 // AsNumber returns v if it is a number.
 func (v Value) AsNumber() (float64, bool) {
@@ -99,8 +99,8 @@ func (v Value) ToString() (string, bool) {
 	return v.AsString()
 }
 
-// same is equality without metamethods.
-func (v Value) same(other Value) bool {
+// rawEqual is equality without metamethods.
+func (v Value) rawEqual(other Value) bool {
 	if v.n != other.n {
 		return false
 	}

@@ -29,7 +29,7 @@ type local struct {
 // declare creates a new instance of the variable.
 func (l *local) declare(t *Thread, v Value) {
 	if l.boxed {
-		t.Alloc(valueBytes)
+		t.ChargeBytes(valueBytes)
 		box := v
 		v = Value{ref: &box}
 	}
@@ -62,7 +62,7 @@ func (u *upvalue) assign(t *Thread, _, _, v Value) {
 }
 
 type globalExpr struct {
-	site site
+	site sourceSite
 	key  Value
 	hash uint32
 }
@@ -71,7 +71,7 @@ func (e *globalExpr) eval(t *Thread) Value {
 	if v := t.globals.lookup(e.key, e.hash); !v.IsNil() {
 		return v
 	}
-	t.at(&e.site)
+	t.setSite(&e.site)
 	return t.index(t.globals.Value(), e.key, nil)
 }
 
@@ -84,7 +84,7 @@ type indexExpr struct{ operands }
 
 func (e *indexExpr) eval(t *Thread) Value {
 	object, key := e.values(t)
-	t.at(&e.site)
+	t.setSite(&e.site)
 	return t.index(object, key, e.left)
 }
 

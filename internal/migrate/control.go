@@ -15,12 +15,12 @@ import (
 // because a cut-over still sends commands after its last record.
 const controlSetting = "import-connection"
 
-// control is the only connection that may pause a Redis or change its role.
+// controlConn is the only connection that may pause a Redis or change its role.
 //
 // Redis knows no epochs, so it would obey a deposed active, or a command that the network delayed.
 // Therefore the connection's id is committed before it is used, and the next user has Redis close
 // it first (R24).
-type control struct {
+type controlConn struct {
 	*psyncclient.Conn
 	name string
 }
@@ -29,27 +29,27 @@ var errControlLost = errors.New("another connection has taken over the operation
 
 // takeControl makes c the control connection. After it returns, Redis executes no command of an
 // earlier one.
-func (tm *term) takeControl(ctx context.Context, c *psyncclient.Conn) (control, error) {
-	var previous control
-	if err := tm.record(ctx, func(t *kv.Txn) (err error) {
+func (tm *activeTerm) takeControl(ctx context.Context, c *psyncclient.Conn) (controlConn, error) {
+	var previous controlConn
+	if err := tm.commitRecord(ctx, func(t *kv.Txn) (err error) {
 		previous.name, _, err = t.Setting(controlSetting)
 		return err
 	}); err != nil {
-		return control{}, err
+		return controlConn{}, err
 	}
-	name, err := replaceClient(c, previous.name)
+	name, err := killPreviousClient(c, previous.name)
 	if errors.As(err, new(psyncclient.Error)) {
 		err = fmt.Errorf("%w. The Redis user needs ACL SETUSER NAME +info +client|id +client|kill", err)
 	}
 	if err != nil {
-		return control{}, err
+		return controlConn{}, err
 	}
 	register := func(t *kv.Txn) error { return t.StoreSetting(controlSetting, name) }
-	return control{Conn: c, name: name}, tm.record(ctx, previous.guard(register))
+	return controlConn{Conn: c, name: name}, tm.commitRecord(ctx, previous.requireCurrent(register))
 }
 
-// replaceClient has Redis close the connection named previous, and returns the name of c.
-func replaceClient(c *psyncclient.Conn, previous string) (name string, err error) {
+// killPreviousClient has Redis close the connection named previous, and returns the name of c.
+func killPreviousClient(c *psyncclient.Conn, previous string) (name string, err error) {
 	server, err := c.Info("server")
 	if err != nil {
 		return "", err
@@ -68,8 +68,8 @@ func replaceClient(c *psyncclient.Conn, previous string) (name string, err error
 	return server["run_id"] + " " + own, err
 }
 
-// guard makes a record fail unless c is still the control connection.
-func (c control) guard(fn func(*kv.Txn) error) func(*kv.Txn) error {
+// requireCurrent makes a record fail unless c is still the control connection.
+func (c controlConn) requireCurrent(fn func(*kv.Txn) error) func(*kv.Txn) error {
 	return func(t *kv.Txn) error {
 		if now, _, err := t.Setting(controlSetting); err != nil || now != c.name {
 			return cmp.Or(err, errControlLost)

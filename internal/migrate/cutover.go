@@ -41,9 +41,9 @@ func (i *Importer) CutOver(ctx context.Context, reverseAddr string, report func(
 		return ErrBusy
 	}
 	defer i.cutOverMu.Unlock()
-	tm, ctx, leave := i.enter(ctx)
+	tm, ctx, leave := i.enterTerm(ctx)
 	defer leave()
-	m, ok := i.mark()
+	m, ok := i.committedMark()
 	switch {
 	case !ok || m.Source == nil:
 		return ErrNoImport
@@ -67,7 +67,7 @@ func (i *Importer) CutOver(ctx context.Context, reverseAddr string, report func(
 	})
 }
 
-func (tm *term) cutOver(ctx context.Context, conn *psyncclient.Conn, m mark, report func(string)) error {
+func (tm *activeTerm) cutOver(ctx context.Context, conn *psyncclient.Conn, m migrationMark, report func(string)) error {
 	if r, err := conn.Info("replication"); err != nil || r["role"] != "master" {
 		return cmp.Or(err, errors.New("the source is a replica, and its master would keep accepting writes; nothing was changed. Make the source a master first"))
 	}
@@ -90,8 +90,8 @@ func (tm *term) cutOver(ctx context.Context, conn *psyncclient.Conn, m mark, rep
 		return tm.failCutOver(ctx, c, m, fmt.Errorf("failed to make %s read-only: %w", m.Source, err))
 	}
 	report(fmt.Sprintf("%s refuses writes from now on", m.Source))
-	err = tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error {
-		if partial, err := Partial(t); err != nil || partial {
+	err = tm.commitRecord(ctx, m.requireCurrent(c.requireCurrent(func(t *kv.Txn) error {
+		if partial, err := HasPartialImport(t); err != nil || partial {
 			return cmp.Or(err, errors.New("a full resynchronization has begun: repeat the cut-over after it"))
 		}
 		return dropMark(t)
@@ -104,7 +104,7 @@ func (tm *term) cutOver(ctx context.Context, conn *psyncclient.Conn, m mark, rep
 	}
 	tm.restrictClients(false, m)
 	tm.o.Alarm("")
-	c.unpause()
+	c.unpauseClients()
 	if _, err := c.Do("CLIENT", "KILL", "TYPE", "normal"); err != nil {
 		report(fmt.Sprintf("clients of %s are still connected there: %v", m.Source, err))
 	}
@@ -112,15 +112,15 @@ func (tm *term) cutOver(ctx context.Context, conn *psyncclient.Conn, m mark, rep
 }
 
 // pauseAndDrain pauses writes on the source, and returns its offset once that is committed here.
-func (tm *term) pauseAndDrain(ctx context.Context, c control, m mark) (end int64, err error) {
+func (tm *activeTerm) pauseAndDrain(ctx context.Context, c controlConn, m migrationMark) (end int64, err error) {
 	fence := func(t *kv.Txn) error { return t.StoreSetting(fencedSetting, "1") }
-	if err := tm.record(ctx, m.guard(c.guard(fence))); err != nil {
+	if err := tm.commitRecord(ctx, m.requireCurrent(c.requireCurrent(fence))); err != nil {
 		return 0, err
 	}
-	if err := c.pause(); err != nil {
+	if err := c.pauseClients(); err != nil {
 		return 0, fmt.Errorf("pause writes on %s (needs Redis 6.2 or later): %w", m.Source, err)
 	}
-	if end, err = c.Offset(m.ID); err != nil {
+	if end, err = c.SourceOffset(m.ID); err != nil {
 		return 0, err
 	}
 	if err := tm.awaitOffset(ctx, end); err != nil {
@@ -132,17 +132,18 @@ func (tm *term) pauseAndDrain(ctx context.Context, c control, m mark) (end int64
 	return end, nil
 }
 
-func (c control) pause() error {
+func (c controlConn) pauseClients() error {
 	_, err := c.Do("CLIENT", "PAUSE", fmt.Sprint(pauseTime.Milliseconds()), "WRITE")
 	return err
 }
 
-func (c control) unpause() { _, _ = c.Do("CLIENT", "UNPAUSE") } // on error, the pause times out
+// On error, the pause times out.
+func (c controlConn) unpauseClients() { _, _ = c.Do("CLIENT", "UNPAUSE") }
 
 // demote makes the source a read-only replica without a master. It fails if the stream with this ID
 // has a write after the offset end, because a pause can time out and any client can end it.
-func (c control) demote(id string, end int64) error {
-	if err := c.pause(); err != nil { // renews the timeout
+func (c controlConn) demote(id string, end int64) error {
+	if err := c.pauseClients(); err != nil { // renews the timeout
 		return err
 	}
 	if _, err := c.Do("REPLICAOF", "127.0.0.1", "0"); err != nil {
@@ -151,7 +152,7 @@ func (c control) demote(id string, end int64) error {
 	if err := checkReadOnly(c.Conn); err != nil {
 		return err
 	}
-	now, err := c.Offset(id)
+	now, err := c.SourceOffset(id)
 	if err == nil && now != end && now != end+pingBytes {
 		err = errors.New("its replication offset moved during the pause: repeat the cut-over")
 	}
@@ -159,8 +160,8 @@ func (c control) demote(id string, end int64) error {
 }
 
 // failCutOver rolls back a cut-over whose last record was not written, and returns cause.
-func (tm *term) failCutOver(ctx context.Context, c control, m mark, cause error) error {
-	if err := tm.rollBack(ctx, c, m); err != nil {
+func (tm *activeTerm) failCutOver(ctx context.Context, c controlConn, m migrationMark, cause error) error {
+	if err := tm.restoreSourceWrites(ctx, c, m); err != nil {
 		tm.suspendLink(true) // the next link begins with unfence
 		tm.suspendLink(false)
 		return fmt.Errorf("%w. The active retries the rollback (%w): see replctl import --status", cause, err)
@@ -168,8 +169,9 @@ func (tm *term) failCutOver(ctx context.Context, c control, m mark, cause error)
 	return cause
 }
 
-// rollBack lets the source take writes again. A replica of a real master is left as it is.
-func (tm *term) rollBack(ctx context.Context, c control, m mark) error {
+// restoreSourceWrites lets the source take writes again. A replica of a real master is left as it
+// is.
+func (tm *activeTerm) restoreSourceWrites(ctx context.Context, c controlConn, m migrationMark) error {
 	r, err := c.Info("replication")
 	if err == nil && r["master_port"] == "0" {
 		_, err = c.Do("REPLICAOF", "NO", "ONE")
@@ -177,8 +179,8 @@ func (tm *term) rollBack(ctx context.Context, c control, m mark) error {
 	if err != nil {
 		return err
 	}
-	c.unpause()
-	return tm.record(ctx, m.guard(c.guard(func(t *kv.Txn) error { return t.DropSetting(fencedSetting) })))
+	c.unpauseClients()
+	return tm.commitRecord(ctx, m.requireCurrent(c.requireCurrent(func(t *kv.Txn) error { return t.DropSetting(fencedSetting) })))
 }
 
 // checkReadOnly returns an error if a replica accepts client writes.
@@ -209,7 +211,7 @@ func (i *Importer) awaitOffset(ctx context.Context, end int64) error {
 }
 
 func (i *Importer) compareKeyCounts(c *psyncclient.Conn) error {
-	there, err := c.Keys()
+	there, err := c.KeyCounts()
 	if err != nil {
 		return err
 	}
@@ -236,11 +238,11 @@ func (i *Importer) suspendLink(yes bool) {
 	}
 }
 
-// unfence rolls back an interrupted cut-over, if there is one. busy is held.
-func (tm *term) unfence(ctx context.Context, m mark) error {
+// undoInterruptedCutOver rolls back an interrupted cut-over, if there is one. busy is held.
+func (tm *activeTerm) undoInterruptedCutOver(ctx context.Context, m migrationMark) error {
 	was := false
 	read := func(t *kv.Txn) (err error) { _, was, err = t.Setting(fencedSetting); return err }
-	if err := tm.record(ctx, m.guard(read)); err != nil || !was {
+	if err := tm.commitRecord(ctx, m.requireCurrent(read)); err != nil || !was {
 		return err
 	}
 	if err := psyncclient.WithConn(ctx, *m.Source, func(conn *psyncclient.Conn) error {
@@ -248,7 +250,7 @@ func (tm *term) unfence(ctx context.Context, m mark) error {
 		if err != nil {
 			return err
 		}
-		return tm.rollBack(ctx, c, m)
+		return tm.restoreSourceWrites(ctx, c, m)
 	}); err != nil {
 		return fmt.Errorf("%s may refuse writes after an interrupted cut-over: %w", m.Source, err)
 	}
@@ -269,14 +271,14 @@ func (i *Importer) Abort(ctx context.Context, o AbortOptions, report func(string
 		return false, ErrBusy
 	}
 	defer i.cutOverMu.Unlock()
-	tm, ctx, leave := i.enter(ctx)
+	tm, ctx, leave := i.enterTerm(ctx)
 	defer leave()
-	m, ok, err := tm.latest(ctx)
+	m, ok, err := tm.latestMark(ctx)
 	if err != nil {
 		return false, err
 	}
 	live := m.Cluster == i.o.Cluster && (m.Source != nil || m.Back != nil)
-	if !ok || !live && !i.restoredMerge(m) {
+	if !ok || !live && !i.isRestoredMerge(m) {
 		return false, ErrNoImport
 	}
 	i.suspendLink(true)
@@ -286,11 +288,11 @@ func (i *Importer) Abort(ctx context.Context, o AbortOptions, report func(string
 	}
 	defer i.busy.Unlock()
 	switch {
-	case i.restoredMerge(m):
+	case i.isRestoredMerge(m):
 		err = errRestoredMerge
 	case m.Source != nil:
-		err = tm.unfence(ctx, m)
-	case m.pending():
+		err = tm.undoInterruptedCutOver(ctx, m)
+	case m.isUnconfirmedHandBack():
 		err = tm.cancelHandBack(ctx, m)
 	default:
 		err = errors.New("the hand-back is complete: Redis takes writes that this cluster does not have")
@@ -301,7 +303,7 @@ func (i *Importer) Abort(ctx context.Context, o AbortOptions, report func(string
 		}
 		report(fmt.Sprintf("ignored because of --force: %v", err))
 	}
-	if err = tm.undo(ctx, m); err == nil {
+	if err = tm.undoImport(ctx, m); err == nil {
 		i.o.Alarm("")
 	}
 	return m.Back != nil, err

@@ -10,8 +10,9 @@
 //     the same record as the effects, and the next active resumes from it.
 //   - During a live import, clients cannot write and only the source expires keys.
 //   - Redis and repld never both accept writes, even if CutOver or HandBack is interrupted.
-//   - Each record checks the id of its operation (mark.guard) and the term of this node, so an
-//     operation that was undone never continues. Redis is fenced by its connection (control).
+//   - Each record checks the id of its operation (migrationMark.requireCurrent) and the term of
+//     this node, so an operation that was undone never continues. Redis is fenced by its connection
+//     (control).
 //   - A restored copy of an incomplete import is undone like an interrupted one. That of a merge
 //     stays closed to clients until the operator accepts it.
 //   - An interrupted merge leaves each key with its old value or the complete new one.

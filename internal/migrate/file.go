@@ -33,18 +33,18 @@ var (
 	ErrNotEmpty = errors.New("the state is not empty")
 )
 
-// begin closes the group to clients and commits the mark of a new import. busy is held.
-func (tm *term) begin(ctx context.Context, m mark) error {
-	if _, ok := tm.mark(); ok {
+// beginImport closes the group to clients and commits the mark of a new import. busy is held.
+func (tm *activeTerm) beginImport(ctx context.Context, m migrationMark) error {
+	if _, ok := tm.committedMark(); ok {
 		return ErrBusy // an interrupted import must be removed first
 	}
 	tm.restrictClients(true, m)
-	err := tm.record(ctx, func(t *kv.Txn) error {
-		if _, ok, err := markOf(t); ok || err != nil {
+	err := tm.commitRecord(ctx, func(t *kv.Txn) error {
+		if _, ok, err := readMark(t); ok || err != nil {
 			return cmp.Or(err, ErrBusy)
 		}
 		for db := range kv.Databases {
-			t.Use(db)
+			t.SelectDB(db)
 			if n, err := t.Len(); err != nil {
 				return err
 			} else if n > 0 && !m.Merge {
@@ -54,7 +54,7 @@ func (tm *term) begin(ctx context.Context, m mark) error {
 		return errors.Join(m.noteOwnLibraries(t), storeMark(t, m))
 	})
 	if err != nil {
-		tm.cleanUp(m)
+		tm.cleanUpFailedImport(m)
 	}
 	return err
 }
@@ -62,24 +62,24 @@ func (tm *term) begin(ctx context.Context, m mark) error {
 // undoTimeout limits the cleanup after a failed import. Run removes whatever remains.
 const undoTimeout = 10 * time.Second
 
-// Load imports an RDB file into the state.
-func (i *Importer) Load(ctx context.Context, r io.Reader, req FileOptions) (done LoadResult, err error) {
+// LoadRDB imports an RDB file into the state.
+func (i *Importer) LoadRDB(ctx context.Context, r io.Reader, req FileOptions) (done LoadResult, err error) {
 	f, err := rdb.Open(r)
 	if err != nil {
 		return done, err
 	}
-	tm, ctx, leave := i.enter(ctx)
+	tm, ctx, leave := i.enterTerm(ctx)
 	defer leave()
 	if !i.lockWithTimeout(ctx) {
 		return done, ErrBusy
 	}
 	unlock := tm.unlockAtEnd() // a stalled upload must not keep the next term from undoing it
 	defer unlock()
-	m := i.newOperation(mark{File: req.Name, Merge: req.Merge})
-	if err := tm.begin(ctx, m); err != nil {
+	m := i.withNewOperationID(migrationMark{File: req.Name, Merge: req.Merge})
+	if err := tm.beginImport(ctx, m); err != nil {
 		return done, err
 	}
-	l := fileLoader{stream: tm.newStream(ctx, m), loader: i.o.Loader(), req: req, now: time.Now().UnixMilli(), file: f}
+	l := fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: i.o.Loader(), req: req, now: time.Now().UnixMilli(), file: f}
 	err = f.EachOfDataset(l.addPart)
 	if err == nil {
 		err = l.flush()
@@ -88,30 +88,30 @@ func (i *Importer) Load(ctx context.Context, r io.Reader, req FileOptions) (done
 		err = l.finish(dropMark)
 	}
 	if err != nil {
-		tm.cleanUp(m)
+		tm.cleanUpFailedImport(m)
 		return l.done, err
 	}
 	tm.restrictClients(false, m)
 	return l.done, nil
 }
 
-// cleanUp removes the data of a failed import. If that fails, Run retries.
-func (tm *term) cleanUp(m mark) {
+// cleanUpFailedImport removes the data of a failed import. If that fails, Run retries.
+func (tm *activeTerm) cleanUpFailedImport(m migrationMark) {
 	ctx, cancel := context.WithTimeout(tm.termCtx, undoTimeout)
 	defer cancel()
-	_, marked, err := tm.latest(ctx)
+	_, marked, err := tm.latestMark(ctx)
 	if err == nil && !marked {
 		tm.restrictClients(false, m)
 		return
 	}
-	if tm.undo(ctx, m) != nil {
+	if tm.undoImport(ctx, m) != nil {
 		tm.wake()
 	}
 }
 
 // fileLoader writes the parts of an RDB file as batched records.
 type fileLoader struct {
-	*stream
+	*recordPipeline
 	loader *rdbconv.Loader
 	file   *rdb.File
 	req    FileOptions
@@ -173,7 +173,7 @@ func (l *fileLoader) addPart(p *rdb.Part) error {
 		return l.writeLargeValue(*p)
 	}
 	if whole := p.First && p.Last; l.req.Merge && !whole {
-		return l.stage(*p)
+		return l.stageCollectionPart(*p)
 	}
 	l.batch = append(l.batch, *p)
 	if !p.Last || len(l.batch) >= batchParts || l.file.Position()-l.from >= batchBytes {
@@ -205,9 +205,9 @@ func (l *fileLoader) load(t *kv.Txn, parts []rdb.Part) error {
 	return nil
 }
 
-// stage writes a part of a large collection under the staging key, and renames that key after the
-// last part. Until then the real key keeps its old value.
-func (l *fileLoader) stage(p rdb.Part) error {
+// stageCollectionPart writes a part of a large collection under the staging key, and renames that
+// key after the last part. Until then the real key keeps its old value.
+func (l *fileLoader) stageCollectionPart(p rdb.Part) error {
 	key := p.Key
 	p.Key = l.op.stagingKey()
 	l.batch = append(l.batch, p)
@@ -217,7 +217,7 @@ func (l *fileLoader) stage(p rdb.Part) error {
 	if !p.Last {
 		return nil
 	}
-	return l.write(func(t *kv.Txn) error { t.Use(p.DB); return t.Rename(p.Key, key) })
+	return l.write(func(t *kv.Txn) error { t.SelectDB(p.DB); return t.Rename(p.Key, key) })
 }
 
 // errDryRun discards the effects of a record.
@@ -229,7 +229,7 @@ func (l *fileLoader) checkLibraries() error {
 	if l.checked == len(l.libraries) {
 		return nil
 	}
-	err := l.record(l.ctx, func(t *kv.Txn) error { return cmp.Or(l.load(t, l.libraries), errDryRun) })
+	err := l.commitRecord(l.ctx, func(t *kv.Txn) error { return cmp.Or(l.load(t, l.libraries), errDryRun) })
 	if !errors.Is(err, errDryRun) {
 		return err
 	}
@@ -239,7 +239,7 @@ func (l *fileLoader) checkLibraries() error {
 
 // finish commits the libraries together with complete, which marks the snapshot as loaded.
 func (l *fileLoader) finish(complete func(*kv.Txn) error) error {
-	return l.record(l.ctx, l.op.guard(func(t *kv.Txn) error {
+	return l.commitRecord(l.ctx, l.op.requireCurrent(func(t *kv.Txn) error {
 		if err := l.load(t, l.libraries); err != nil {
 			return err
 		}
@@ -253,7 +253,7 @@ func (l *fileLoader) writeLargeValue(p rdb.Part) error {
 	defer u.End()
 	for u.Remaining() > 0 {
 		before := u.Remaining()
-		if err := l.write(func(t *kv.Txn) error { t.Use(p.DB); return t.Upload(u) }); err != nil {
+		if err := l.write(func(t *kv.Txn) error { t.SelectDB(p.DB); return t.UploadNextPart(u) }); err != nil {
 			return err
 		}
 		if u.Remaining() == before {

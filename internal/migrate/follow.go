@@ -46,10 +46,10 @@ type SourceStatus struct {
 // ErrNoImport is returned when no live import is running.
 var ErrNoImport = errors.New("no live import is running; start one with replctl import redis://HOST:PORT")
 
-// Follow starts a live import from a source. The state must be empty. If an import from that source
-// exists, Follow resumes it.
-func (i *Importer) Follow(ctx context.Context, s psyncclient.Source) error {
-	if m, ok := i.mark(); ok {
+// StartLiveImport starts a live import from a source. The state must be empty. If an import from
+// that source exists, Follow resumes it.
+func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source) error {
+	if m, ok := i.committedMark(); ok {
 		if m.Source == nil || m.Source.Addr != s.Addr {
 			return ErrBusy
 		}
@@ -63,13 +63,13 @@ func (i *Importer) Follow(ctx context.Context, s psyncclient.Source) error {
 	if err := psyncclient.WithConn(ctx, s, func(c *psyncclient.Conn) error { return checkSource(c, s) }); err != nil {
 		return fmt.Errorf("%s: %w", s, err)
 	}
-	tm, ctx, leave := i.enter(ctx)
+	tm, ctx, leave := i.enterTerm(ctx)
 	defer leave()
 	if !i.lockWithTimeout(ctx) {
 		return ErrBusy
 	}
 	defer i.busy.Unlock()
-	if err := tm.begin(ctx, i.newOperation(mark{Source: &s})); err != nil {
+	if err := tm.beginImport(ctx, i.withNewOperationID(migrationMark{Source: &s})); err != nil {
 		return err
 	}
 	i.state.broken.Store(false)
@@ -103,7 +103,7 @@ func (i *Importer) wake() {
 }
 
 // follow runs one replication link to the source until it fails.
-func (tm *term) follow(ctx context.Context, m mark) {
+func (tm *activeTerm) follow(ctx context.Context, m migrationMark) {
 	if _, rollback := tm.o.Setting(fencedSetting); tm.state.broken.Load() && !rollback {
 		return
 	}
@@ -143,8 +143,8 @@ type permanentError struct{ error }
 
 func (e *permanentError) Unwrap() error { return e.error }
 
-func (tm *term) followOnce(ctx context.Context, m mark) error {
-	if err := tm.unfence(ctx, m); err != nil {
+func (tm *activeTerm) followOnce(ctx context.Context, m migrationMark) error {
+	if err := tm.undoInterruptedCutOver(ctx, m); err != nil {
 		return err
 	}
 	c, err := psyncclient.Dial(ctx, *m.Source)
@@ -152,10 +152,10 @@ func (tm *term) followOnce(ctx context.Context, m mark) error {
 		return err
 	}
 	defer c.Close()
-	if err := c.Announce(m.Source.Announce); err != nil {
+	if err := c.AnnounceAddr(m.Source.Announce); err != nil {
 		return err
 	}
-	from, whole, err := c.Follow(m.ReplOffset, tm.o.Dir, tm.o.CheckSpace)
+	from, whole, err := c.PSync(m.ReplOffset, tm.o.Dir, tm.o.CheckSpace)
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (tm *term) followOnce(ctx context.Context, m mark) error {
 		known := m.ID == from.ID
 		m.ReplOffset = from
 		if !known { // the source was promoted and has a new replication ID
-			if err := tm.update(ctx, m); err != nil {
+			if err := tm.updateMark(ctx, m); err != nil {
 				return err
 			}
 		}
@@ -182,16 +182,16 @@ func (tm *term) followOnce(ctx context.Context, m mark) error {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer close(acks)
-		tm.acknowledge(ctx, c)
+		tm.runAckLoop(ctx, c)
 	}()
 	defer func() { cancel(); <-acks }()
-	f := &commandApplier{stream: tm.newStream(ctx, m), c: c, loader: tm.o.Loader(), m: m, submitted: m}
+	f := &commandApplier{recordPipeline: tm.newPipeline(ctx, m), c: c, loader: tm.o.Loader(), m: m, submitted: m}
 	return errors.Join(f.run(), f.wait())
 }
 
 const ackInterval = 200 * time.Millisecond
 
-func (i *Importer) acknowledge(ctx context.Context, c *psyncclient.Conn) {
+func (i *Importer) runAckLoop(ctx context.Context, c *psyncclient.Conn) {
 	t := time.NewTicker(ackInterval)
 	defer t.Stop()
 	for {
@@ -207,10 +207,10 @@ func (i *Importer) acknowledge(ctx context.Context, c *psyncclient.Conn) {
 }
 
 // fullSync replaces the state with the source's RDB file.
-func (tm *term) fullSync(ctx context.Context, c *psyncclient.Conn, m mark, from psyncclient.ReplOffset) (mark, error) {
+func (tm *activeTerm) fullSync(ctx context.Context, c *psyncclient.Conn, m migrationMark, from psyncclient.ReplOffset) (migrationMark, error) {
 	m.ReplOffset, m.DB = psyncclient.ReplOffset{}, 0
 	tm.restrictClients(true, m)
-	if err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
+	if err := tm.commitRecord(ctx, m.requireCurrent(func(t *kv.Txn) error {
 		if err := m.removeData(t); err != nil {
 			return err
 		}
@@ -220,12 +220,12 @@ func (tm *term) fullSync(ctx context.Context, c *psyncclient.Conn, m mark, from 
 	}
 	tm.state.began.Store(time.Now().UnixMilli())
 	tm.state.read.Store(0)
-	f, size, err := c.File()
+	f, size, err := c.OpenSnapshot()
 	if err != nil {
 		return m, err
 	}
 	tm.state.size.Store(size)
-	l := fileLoader{stream: tm.newStream(ctx, m), loader: tm.o.Loader(), file: f, read: &tm.state.read}
+	l := fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: tm.o.Loader(), file: f, read: &tm.state.read}
 	if err = f.Each(l.addPart); err == nil {
 		err = l.flush()
 	}
@@ -235,7 +235,7 @@ func (tm *term) fullSync(ctx context.Context, c *psyncclient.Conn, m mark, from 
 		}
 		return m, errors.Join(err, waited)
 	}
-	if err := c.Stream(f); err != nil {
+	if err := c.StartCommandStream(f); err != nil {
 		return m, err
 	}
 	m.ReplOffset, m.DB = from, f.StreamDB
@@ -245,11 +245,11 @@ func (tm *term) fullSync(ctx context.Context, c *psyncclient.Conn, m mark, from 
 // commandApplier executes the commands of a replication stream. It writes them in batches, each as
 // one record that includes the resulting offset.
 type commandApplier struct {
-	*stream
+	*recordPipeline
 	c         *psyncclient.Conn
 	loader    *rdbconv.Loader
-	m         mark // mark after the last command read
-	submitted mark // mark in the state once all submitted records commit
+	m         migrationMark // mark after the last command read
+	submitted migrationMark // mark in the state once all submitted records commit
 	batch     []command
 	bytes     int64
 	multi     bool
@@ -273,7 +273,7 @@ func (f *commandApplier) run() error {
 				return err
 			}
 		}
-		args, size, err := f.c.Command()
+		args, size, err := f.c.ReadCommand()
 		if errors.Is(err, psyncclient.ErrTooLong) {
 			return &permanentError{err}
 		}
@@ -332,7 +332,7 @@ func (f *commandApplier) write(batch []command, uploaded *kv.Upload) error {
 			// An offset alone needs no record, because replaying this range changes nothing.
 			return nil
 		}
-		now, _, err := markOf(t)
+		now, _, err := readMark(t)
 		if err != nil {
 			return err
 		}
@@ -343,7 +343,7 @@ func (f *commandApplier) write(batch []command, uploaded *kv.Upload) error {
 			t.AttachUpload(uploaded)
 		}
 		for _, c := range batch {
-			if err := f.loader.Do(t, c.db, c.args); err != nil {
+			if err := f.loader.ExecCommand(t, c.db, c.args); err != nil {
 				return &permanentError{fmt.Errorf("cannot execute a command from the source: %w", err)}
 			}
 		}
@@ -368,7 +368,7 @@ func (f *commandApplier) writeLargeValue(c command, at int) error {
 	defer u.End()
 	for u.Remaining() > 0 {
 		before := u.Remaining()
-		if err := f.stream.write(func(t *kv.Txn) error { t.Use(c.db); return t.Upload(u) }); err != nil {
+		if err := f.recordPipeline.write(func(t *kv.Txn) error { t.SelectDB(c.db); return t.UploadNextPart(u) }); err != nil {
 			return err
 		}
 		if u.Remaining() == before {
@@ -415,7 +415,7 @@ func withAbsoluteExpiry(name string, args [][]byte, now time.Time) [][]byte {
 
 // Status returns the status of the live import.
 func (i *Importer) Status(ctx context.Context) (s SourceStatus, err error) {
-	m, ok := i.mark()
+	m, ok := i.committedMark()
 	if ok && m.Back != nil {
 		return SourceStatus{Source: m.Back.String(), HandedBack: true, Problem: m.handBackProblem()}, nil
 	}
@@ -432,7 +432,7 @@ func (i *Importer) Status(ctx context.Context) (s SourceStatus, err error) {
 	}
 	// On error, the lag is reported as unknown.
 	_ = psyncclient.WithConn(ctx, *m.Source, func(c *psyncclient.Conn) error {
-		end, err := c.Offset(m.ID)
+		end, err := c.SourceOffset(m.ID)
 		if err == nil {
 			s.Behind = max(0, end-i.state.committed.Load())
 		}

@@ -29,10 +29,10 @@ func checkCanReplicate(c *psyncclient.Conn, to string) error {
 	return err
 }
 
-// Leads returns an error if no Redis may start replicating from this cluster. After a hand-back,
-// Redis would replace its newer writes with this outdated state.
-func (i *Importer) Leads() error {
-	if m, ok := i.mark(); ok && m.Back != nil {
+// CheckReplicasAllowed returns an error if no Redis may start replicating from this cluster. After
+// a hand-back, Redis would replace its newer writes with this outdated state.
+func (i *Importer) CheckReplicasAllowed() error {
+	if m, ok := i.committedMark(); ok && m.Back != nil {
 		return resp.Errorf("NOMASTERLINK", "This cluster has handed its writes back to %s, and its state is out of date", m.Back)
 	}
 	return nil
@@ -79,14 +79,14 @@ func (i *Importer) HandBack(ctx context.Context, to psyncclient.Source, report f
 		return ErrBusy
 	}
 	defer i.cutOverMu.Unlock()
-	tm, ctx, leave := i.enter(ctx)
+	tm, ctx, leave := i.enterTerm(ctx)
 	defer leave()
 	if !i.lockWithTimeout(ctx) {
 		return ErrBusy
 	}
 	defer i.wake() // opens to clients again if no mark was committed
 	defer i.busy.Unlock()
-	was, begun, err := tm.latest(ctx)
+	was, begun, err := tm.latestMark(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,21 +105,21 @@ func (i *Importer) HandBack(ctx context.Context, to psyncclient.Source, report f
 		if begun && r["role"] == "master" && r["master_replid2"] == was.ID {
 			return tm.confirmHandBack(ctx, was)
 		}
-		m := i.newOperation(mark{Back: &to, Merge: true, ReplOffset: psyncclient.ReplOffset{ID: r["master_replid"]}})
-		if err := i.drain(ctx, m); err != nil && begun {
+		m := i.withNewOperationID(migrationMark{Back: &to, Merge: true, ReplOffset: psyncclient.ReplOffset{ID: r["master_replid"]}})
+		if err := i.awaitRedisCaughtUp(ctx, m); err != nil && begun {
 			return fmt.Errorf("%w. If Redis does not accept writes, make this cluster writable again with replctl import --abort --force, and start over", err)
 		} else if err != nil {
 			return fmt.Errorf("%w. Nothing was changed: Redis must be a caught-up replica of the active (run REPLICAOF on Redis, then check INFO replication here)", err)
 		}
 		tm.restrictClients(true, m)
-		if err := tm.record(ctx, c.guard(func(t *kv.Txn) error { return storeMark(t, m) })); err != nil {
+		if err := tm.commitRecord(ctx, c.requireCurrent(func(t *kv.Txn) error { return storeMark(t, m) })); err != nil {
 			return fmt.Errorf("%w: repeat the command", err)
 		}
 		stillReplica, err := i.promoteRedis(ctx, c, m, report)
 		if err == nil {
 			return tm.confirmHandBack(ctx, m)
 		}
-		if stillReplica && !begun && tm.undo(context.WithoutCancel(ctx), m) == nil {
+		if stillReplica && !begun && tm.undoImport(context.WithoutCancel(ctx), m) == nil {
 			return fmt.Errorf("%w. This cluster still accepts writes", err)
 		}
 		return fmt.Errorf("%w. This cluster refuses writes: repeat the command", err)
@@ -127,16 +127,16 @@ func (i *Importer) HandBack(ctx context.Context, to psyncclient.Source, report f
 }
 
 // confirmHandBack records that the Redis has become a master.
-func (tm *term) confirmHandBack(ctx context.Context, m mark) error {
+func (tm *activeTerm) confirmHandBack(ctx context.Context, m migrationMark) error {
 	m.Confirmed = true
-	if err := tm.update(ctx, m); err != nil {
+	if err := tm.updateMark(ctx, m); err != nil {
 		return fmt.Errorf("%s takes writes, but that is not recorded here (%w): repeat the command", m.Back, err)
 	}
 	return nil
 }
 
 // cancelHandBack returns nil if a pending hand-back has not promoted the Redis and no longer can.
-func (tm *term) cancelHandBack(ctx context.Context, m mark) error {
+func (tm *activeTerm) cancelHandBack(ctx context.Context, m migrationMark) error {
 	var r map[string]string
 	if err := psyncclient.WithConn(ctx, *m.Back, func(conn *psyncclient.Conn) (err error) {
 		if _, err = tm.takeControl(ctx, conn); err == nil {
@@ -156,8 +156,8 @@ func (tm *term) cancelHandBack(ctx context.Context, m mark) error {
 }
 
 // handBackProblem describes a pending hand-back for the operator; "" if it is complete.
-func (m mark) handBackProblem() string {
-	if !m.pending() {
+func (m migrationMark) handBackProblem() string {
+	if !m.isUnconfirmedHandBack() {
 		return ""
 	}
 	return fmt.Sprintf("the hand-back to %s is not confirmed, and this cluster refuses writes: "+
@@ -166,8 +166,8 @@ func (m mark) handBackProblem() string {
 
 // promoteRedis makes Redis a master once it has all writes. After an error, stillReplica reports
 // whether Redis is known not to accept writes.
-func (i *Importer) promoteRedis(ctx context.Context, c control, m mark, report func(string)) (stillReplica bool, err error) {
-	if err := i.drain(ctx, m); err != nil {
+func (i *Importer) promoteRedis(ctx context.Context, c controlConn, m migrationMark, report func(string)) (stillReplica bool, err error) {
+	if err := i.awaitRedisCaughtUp(ctx, m); err != nil {
 		return true, err
 	}
 	if err := errors.Join(checkReadOnly(c.Conn), checkNoReplicaErrors(c.Conn), i.compareKeyCounts(c.Conn)); err != nil {
@@ -188,7 +188,7 @@ func checkNoReplicaErrors(c *psyncclient.Conn) error {
 	return err
 }
 
-func (i *Importer) drain(ctx context.Context, m mark) error {
+func (i *Importer) awaitRedisCaughtUp(ctx context.Context, m migrationMark) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	if err := i.o.Drain(ctx, m.ID); err != nil {

@@ -20,8 +20,8 @@ import (
 type Group interface {
 	// Active reports whether this node accepts client writes.
 	Active() bool
-	// OtherHolder returns the other node that holds the epoch, or "" if there is none.
-	OtherHolder() string
+	// RemoteEpochHolder returns the other node that holds the epoch, or "" if there is none.
+	RemoteEpochHolder() string
 	// View returns a view of the committed state, as a client would see it.
 	View(now time.Time) (backend.View, error)
 }
@@ -47,15 +47,15 @@ var _ admin.ImportExportHandler = (*Handler)(nil)
 // Import implements admin.ImportExportHandler. A standby forwards the file to the active.
 func (h *Handler) Import(ctx context.Context, req admin.ImportRequest, file io.Reader) (admin.ImportResult, error) {
 	if !h.Group.Active() {
-		active := h.Group.OtherHolder()
+		active := h.Group.RemoteEpochHolder()
 		if active == "" {
 			return admin.ImportResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot import: there is no active node; see replctl status"}
 		}
 		end, err := h.Peers.ForwardBody(ctx, active, req.Path(), file, func(admin.Event) {})
-		return admin.Value(end.Import), err
+		return admin.ValueOrZero(end.Import), err
 	}
 	began := time.Now()
-	done, err := h.Importer.Load(ctx, file, FileOptions{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
+	done, err := h.Importer.LoadRDB(ctx, file, FileOptions{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
 	out := admin.ImportResult{Keys: done.Keys, Libraries: done.Libraries, Expired: done.Expired, LeftOut: done.LeftOut, Seconds: time.Since(began).Seconds()}
 	if errors.Is(err, ErrBusy) || errors.Is(err, ErrNotEmpty) {
 		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
@@ -84,21 +84,21 @@ func (h *Handler) Export(_ context.Context, req admin.ExportRequest, file io.Wri
 // Follow implements admin.ImportExportHandler. A standby forwards the request to the active.
 func (h *Handler) Follow(ctx context.Context, req admin.FollowRequest, emit func(admin.Event)) (out admin.FollowResult, err error) {
 	if !h.Group.Active() {
-		active := h.Group.OtherHolder()
+		active := h.Group.RemoteEpochHolder()
 		if active == "" {
 			return out, &admin.Error{Code: admin.CodeNoActive, Message: "cannot run a live import: there is no active node; see replctl status"}
 		}
 		end, err := h.Peers.Forward(ctx, active, admin.PathFollow, req, emit)
-		return admin.Value(end.Follow), err
+		return admin.ValueOrZero(end.Follow), err
 	}
 	source := psyncclient.Source{Addr: req.Addr, User: req.User, PasswordFile: req.PasswordFile, TLS: req.TLS, CA: req.CA, Announce: req.Announce}
 	say := func(line string) { emit(admin.Event{Message: line}) }
 	if req.Announce != "" && !isHostPort(req.Announce) {
-		return out, admin.Usage("%q: want the HOST:PORT at which the Redis reaches the active's client.tcp", req.Announce)
+		return out, admin.UsageErrorf("%q: want the HOST:PORT at which the Redis reaches the active's client.tcp", req.Announce)
 	}
 	switch req.Do {
 	case admin.FollowBegin:
-		err = h.Importer.Follow(ctx, source)
+		err = h.Importer.StartLiveImport(ctx, source)
 	case admin.FollowHandBack:
 		err = h.Importer.HandBack(ctx, source, say)
 	case admin.FollowCutOver:
@@ -113,7 +113,7 @@ func (h *Handler) Follow(ctx context.Context, req admin.FollowRequest, emit func
 		}
 	case admin.FollowStatus:
 	default:
-		return out, admin.Usage("unknown action %q: want begin, status, cut-over, hand-back, abort or force-abort", req.Do)
+		return out, admin.UsageErrorf("unknown action %q: want begin, status, cut-over, hand-back, abort or force-abort", req.Do)
 	}
 	if err == nil {
 		var s SourceStatus

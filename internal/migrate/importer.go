@@ -66,7 +66,7 @@ type Importer struct {
 	role      struct {
 		// Also held by restrictClients, so that an ended term cannot open or close the group.
 		sync.Mutex
-		current *term
+		current *activeTerm
 	}
 	link struct {
 		sync.Mutex
@@ -91,10 +91,10 @@ func (i *Importer) ExpirySuspended() bool {
 // Loading reports whether the state holds a partial import, which clients must not read.
 func (i *Importer) Loading() bool { return i.loading.Load() }
 
-// Opened notifies the Importer that this node is about to accept client writes. It must be called
-// before the sequencer admits a record of the new epoch.
-func (i *Importer) Opened() {
-	m, ok := i.mark()
+// OnPromoted notifies the Importer that this node is about to accept client writes. It must be
+// called before the sequencer admits a record of the new epoch.
+func (i *Importer) OnPromoted() {
+	m, ok := i.committedMark()
 	i.nextTerm().restrictClients(ok, m)
 	i.state.linked.Store(false)
 	if ok {
@@ -104,7 +104,7 @@ func (i *Importer) Opened() {
 
 // restrictClients blocks clients while there is a mark, or unblocks them. Reads are allowed once a
 // live import has loaded the snapshot.
-func (tm *term) restrictClients(yes bool, m mark) {
+func (tm *activeTerm) restrictClients(yes bool, m migrationMark) {
 	tm.role.Lock()
 	defer tm.role.Unlock()
 	if tm.role.current != tm {
@@ -130,7 +130,7 @@ func (tm *term) restrictClients(yes bool, m mark) {
 	default:
 		tm.o.BlockClients(resp.Errorf("READONLY", "This cluster replicates from %s: write there until the operator cuts over (replctl import --cut-over)", m.Source))
 	}
-	tm.loading.Store(m.partial())
+	tm.loading.Store(m.isPartialImport())
 }
 
 // retryInterval is the delay between attempts to resume or undo an interrupted operation.
@@ -168,9 +168,9 @@ func (i *Importer) Run(ctx context.Context) error {
 // reconcile continues or undoes the operation that the mark describes, and reports whether work
 // remains.
 func (i *Importer) reconcile(ctx context.Context) bool {
-	tm, ctx, leave := i.enter(ctx)
+	tm, ctx, leave := i.enterTerm(ctx)
 	defer leave()
-	m, ok, err := tm.latest(ctx)
+	m, ok, err := tm.latestMark(ctx)
 	if err != nil {
 		return true
 	}
@@ -180,19 +180,19 @@ func (i *Importer) reconcile(ctx context.Context) bool {
 	case !ok:
 		i.o.Alarm("")
 		return false
-	case foreign && !m.partial():
+	case foreign && !m.isPartialImport():
 		return tm.dropForeignMark(ctx, m) != nil
-	case i.restoredMerge(m):
+	case i.isRestoredMerge(m):
 		i.o.Alarm(errRestoredMerge.Error() + ". To serve it as it is: replctl import --abort --force")
 		return false
 	case m.Back != nil:
 		i.o.Alarm(m.handBackProblem())
-		return m.pending()
+		return m.isUnconfirmedHandBack()
 	case m.Source != nil && !foreign:
 		tm.follow(ctx, m)
 		return true
 	}
-	if err = tm.undo(ctx, m); err != nil {
+	if err = tm.undoImport(ctx, m); err != nil {
 		i.o.Logger.Warn("failed to remove an interrupted import", "error", err)
 	}
 	return err != nil
@@ -201,15 +201,15 @@ func (i *Importer) reconcile(ctx context.Context) bool {
 var errRestoredMerge = errors.New("this cluster was restored to a moment during an import with " +
 	"--merge, and may hold only a part of the file: restore another moment")
 
-// restoredMerge reports whether m is an incomplete merge in a restored cluster. It cannot be
+// isRestoredMerge reports whether m is an incomplete merge in a restored cluster. It cannot be
 // undone, and the original command may have reported success, so the operator decides (R24).
-func (i *Importer) restoredMerge(m mark) bool {
-	return m.Cluster != i.o.Cluster && m.Merge && m.partial() && !i.o.Sandbox
+func (i *Importer) isRestoredMerge(m migrationMark) bool {
+	return m.Cluster != i.o.Cluster && m.Merge && m.isPartialImport() && !i.o.Sandbox
 }
 
 // dropForeignMark removes another cluster's mark from a complete copy of its state.
-func (tm *term) dropForeignMark(ctx context.Context, m mark) error {
-	err := tm.record(ctx, m.guard(dropMark))
+func (tm *activeTerm) dropForeignMark(ctx context.Context, m migrationMark) error {
+	err := tm.commitRecord(ctx, m.requireCurrent(dropMark))
 	if err == nil {
 		tm.o.Logger.Warn("this state was copied from a cluster during an import; keeping the data without resuming the import", "cluster", m.Cluster, "source", m.Source)
 		tm.restrictClients(false, m)
@@ -217,10 +217,10 @@ func (tm *term) dropForeignMark(ctx context.Context, m mark) error {
 	return err
 }
 
-// undo removes an import and its mark. For a merge, it removes only the incomplete key. If the mark
-// is gone, the keys belong to clients, and undo fails with ErrNoImport.
-func (tm *term) undo(ctx context.Context, m mark) error {
-	err := tm.record(ctx, m.guard(func(t *kv.Txn) error {
+// undoImport removes an import and its mark. For a merge, it removes only the incomplete key. If
+// the mark is gone, the keys belong to clients, and undo fails with ErrNoImport.
+func (tm *activeTerm) undoImport(ctx context.Context, m migrationMark) error {
+	err := tm.commitRecord(ctx, m.requireCurrent(func(t *kv.Txn) error {
 		if err := m.removeData(t); err != nil {
 			return err
 		}
@@ -233,7 +233,7 @@ func (tm *term) undo(ctx context.Context, m mark) error {
 	return err
 }
 
-func (m mark) removeData(t *kv.Txn) error {
+func (m migrationMark) removeData(t *kv.Txn) error {
 	if !m.Merge {
 		return errors.Join(m.removeSourceLibraries(t), t.Clear())
 	}
@@ -241,7 +241,7 @@ func (m mark) removeData(t *kv.Txn) error {
 		return nil
 	}
 	for db := range kv.Databases {
-		t.Use(db)
+		t.SelectDB(db)
 		if _, err := t.Delete(m.stagingKey()); err != nil {
 			return err
 		}
@@ -249,10 +249,10 @@ func (m mark) removeData(t *kv.Txn) error {
 	return nil
 }
 
-// stream pipelines records: it writes them in order without waiting for each to commit.
-type stream struct {
-	*term
-	op    mark // the operation that the records belong to
+// recordPipeline pipelines records: it writes them in order without waiting for each to commit.
+type recordPipeline struct {
+	*activeTerm
+	op    migrationMark // the operation that the records belong to
 	ctx   context.Context
 	slots chan struct{}
 	err   atomic.Pointer[error]
@@ -261,21 +261,21 @@ type stream struct {
 // maxInFlight limits the uncommitted records of a stream.
 const maxInFlight = 16
 
-func (tm *term) newStream(ctx context.Context, op mark) *stream {
-	return &stream{term: tm, op: op, ctx: ctx, slots: make(chan struct{}, maxInFlight)}
+func (tm *activeTerm) newPipeline(ctx context.Context, op migrationMark) *recordPipeline {
+	return &recordPipeline{activeTerm: tm, op: op, ctx: ctx, slots: make(chan struct{}, maxInFlight)}
 }
 
 // write evaluates fn before it returns. Its error may be that of an earlier record.
-func (s *stream) write(fn func(*kv.Txn) error) error { return s.writeThen(fn, func() {}) }
+func (s *recordPipeline) write(fn func(*kv.Txn) error) error { return s.writeThen(fn, func() {}) }
 
 // writeThen is like write, and calls then when the record is committed.
-func (s *stream) writeThen(fn func(*kv.Txn) error, then func()) error {
+func (s *recordPipeline) writeThen(fn func(*kv.Txn) error, then func()) error {
 	select {
 	case s.slots <- struct{}{}:
 	case <-s.ctx.Done():
 		return context.Cause(s.ctx)
 	}
-	s.submit(s.ctx, s.op.guard(fn), func(err error) {
+	s.submit(s.ctx, s.op.requireCurrent(fn), func(err error) {
 		if err != nil {
 			s.err.CompareAndSwap(nil, &err)
 		} else if s.err.Load() == nil {
@@ -283,10 +283,10 @@ func (s *stream) writeThen(fn func(*kv.Txn) error, then func()) error {
 		}
 		<-s.slots
 	})
-	return s.failed()
+	return s.loadErr()
 }
 
-func (s *stream) failed() error {
+func (s *recordPipeline) loadErr() error {
 	if err := s.err.Load(); err != nil {
 		return fmt.Errorf("import: %w", *err)
 	}
@@ -294,16 +294,16 @@ func (s *stream) failed() error {
 }
 
 // wait waits until all records are committed.
-func (s *stream) wait() error {
+func (s *recordPipeline) wait() error {
 	for range maxInFlight {
 		select {
 		case s.slots <- struct{}{}:
 		case <-s.ctx.Done():
-			return errors.Join(s.failed(), context.Cause(s.ctx))
+			return errors.Join(s.loadErr(), context.Cause(s.ctx))
 		}
 	}
 	for range maxInFlight {
 		<-s.slots
 	}
-	return s.failed()
+	return s.loadErr()
 }

@@ -34,11 +34,11 @@ var sampleContent = map[string]summary{
 func sampleFile(t *testing.T) []byte {
 	var b bytes.Buffer
 	w := rdb.NewWriter(&b, false)
-	w.Database(sampleDB, int64(len(sampleContent)))
+	w.BeginDatabase(sampleDB, int64(len(sampleContent)))
 	w.String([]byte("first"), []byte("a"), 0)
-	w.Collection(rdb.List, []byte("list"), sampleExpiry, sampleItems)
+	w.BeginCollection(rdb.List, []byte("list"), sampleExpiry, sampleItems)
 	for range sampleItems {
-		w.Text([]byte("item"))
+		w.WriteElement([]byte("item"))
 	}
 	w.String([]byte("long"), make([]byte, kv.LargeStringBytes), 0)
 	w.String([]byte("last"), []byte("zz"), 0)
@@ -53,7 +53,7 @@ func (g *model) content() map[string]summary {
 	all := map[string]summary{}
 	for key := range sampleContent {
 		g.do(func(x *kv.Txn) error {
-			x.Use(sampleDB)
+			x.SelectDB(sampleDB)
 			e, ok, err := x.Get([]byte(key))
 			if err != nil || !ok {
 				return err
@@ -87,7 +87,7 @@ func (g *model) overwrite(value string) {
 // The operator accepts a restored merge.
 func (g *model) takeOver(n *node) {
 	g.promote(n)
-	if m, _ := n.mark(); n.restoredMerge(m) {
+	if m, _ := n.committedMark(); n.isRestoredMerge(m) {
 		if _, err := n.Abort(g.t.Context(), AbortOptions{Force: true}, func(string) {}); err != nil {
 			g.t.Fatal(err)
 		}
@@ -127,7 +127,7 @@ func TestFileInterruptedAtEveryStep(t *testing.T) {
 					g.overwrite("acknowledged")
 					want = g.content()
 				}, func(ctx context.Context) error {
-					_, err := g.a.Load(ctx, bytes.NewReader(file), FileOptions{Name: "dump.rdb", Merge: merge})
+					_, err := g.a.LoadRDB(ctx, bytes.NewReader(file), FileOptions{Name: "dump.rdb", Merge: merge})
 					return err
 				})
 				for key, whole := range sampleContent {
@@ -162,7 +162,7 @@ func TestRestoredMarks(t *testing.T) {
 		g.overwrite("value")
 		g.do(func(x *kv.Txn) error { return x.StoreSetting(markSetting, `{"cluster":"shop",`+fields+`}`) })
 		partial := false
-		g.do(func(x *kv.Txn) (err error) { partial, err = Partial(x); return err })
+		g.do(func(x *kv.Txn) (err error) { partial, err = HasPartialImport(x); return err })
 		g.takeOver(g.newNode("restored"))
 		if kept := len(g.content()) > 0; partial != want.partial || kept != want.kept {
 			t.Errorf("%s: partial %v, kept %v; want %+v", fields, partial, kept, want)
@@ -172,14 +172,14 @@ func TestRestoredMarks(t *testing.T) {
 
 func TestEndedTermHasNoEffect(t *testing.T) {
 	g := newModel(t)
-	stale, _, leave := g.a.enter(t.Context())
+	stale, _, leave := g.a.enterTerm(t.Context())
 	defer leave()
-	g.do(func(x *kv.Txn) error { return storeMark(x, mark{Back: &psyncclient.Source{}}) })
+	g.do(func(x *kv.Txn) error { return storeMark(x, migrationMark{Back: &psyncclient.Source{}}) })
 	g.promote(g.a)
-	if err := stale.record(t.Context(), dropMark); !errors.Is(err, errRoleChanged) {
+	if err := stale.commitRecord(t.Context(), dropMark); !errors.Is(err, errRoleChanged) {
 		t.Errorf("got %v, want %v", err, errRoleChanged)
 	}
-	stale.restrictClients(false, mark{})
+	stale.restrictClients(false, migrationMark{})
 	if g.writable() {
 		t.Error("clients may write after a hand-back")
 	}

@@ -126,7 +126,7 @@ func (g *migration) run(n *node) (stop func()) {
 
 // follow has node a import from Redis.
 func (g *migration) follow() (stop func()) {
-	if err := g.a.Follow(g.t.Context(), g.source); err != nil {
+	if err := g.a.StartLiveImport(g.t.Context(), g.source); err != nil {
 		g.t.Fatal(err)
 	}
 	stop = g.run(g.a)
@@ -215,10 +215,10 @@ func TestRollbackAtEveryStep(t *testing.T) {
 		g.do(func(x *kv.Txn) error { return x.StoreSetting(fencedSetting, "1") })
 		g.send("REPLICAOF", "127.0.0.1", "0")
 		return func(ctx context.Context) error {
-			tm, ctx, leave := g.a.enter(ctx)
+			tm, ctx, leave := g.a.enterTerm(ctx)
 			defer leave()
-			m, _ := g.a.mark()
-			return tm.unfence(ctx, m)
+			m, _ := g.a.committedMark()
+			return tm.undoInterruptedCutOver(ctx, m)
 		}
 	}, func(g *migration) {
 		g.run(g.b)
@@ -236,7 +236,7 @@ func TestHandBackAtEveryStep(t *testing.T) {
 		g.send("REPLICAOF", "127.0.0.1", "0")
 		return func(ctx context.Context) error { return g.a.HandBack(ctx, g.source, quiet) }
 	}, func(g *migration) {
-		if m, _ := g.b.mark(); !m.pending() {
+		if m, _ := g.b.committedMark(); !m.isUnconfirmedHandBack() {
 			return
 		}
 		promoted := g.redisWritable()
@@ -278,7 +278,7 @@ func TestAbortNeedsForce(t *testing.T) {
 	for name, to := range map[string]psyncclient.Source{
 		"unreachable": {Addr: "127.0.0.1:0"}, "new replication id": g.source,
 	} {
-		m := g.a.newOperation(mark{Back: &to, Merge: true, ReplOffset: psyncclient.ReplOffset{ID: "earlier"}})
+		m := g.a.withNewOperationID(migrationMark{Back: &to, Merge: true, ReplOffset: psyncclient.ReplOffset{ID: "earlier"}})
 		g.do(func(x *kv.Txn) error { return storeMark(x, m) })
 		g.promote(g.b)
 		for _, force := range []bool{false, false, true} {

@@ -20,7 +20,7 @@ func libraryNames(t *kv.Txn) (names []string, err error) {
 }
 
 // noteOwnLibraries writes ownLibraries. A file import needs none: it writes its libraries last.
-func (m mark) noteOwnLibraries(t *kv.Txn) error {
+func (m migrationMark) noteOwnLibraries(t *kv.Txn) error {
 	if m.Source == nil {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (m mark) noteOwnLibraries(t *kv.Txn) error {
 
 // removeSourceLibraries removes the libraries that a live import has added. If an older release
 // began the import, their origin is unknown and all stay.
-func (m mark) removeSourceLibraries(t *kv.Txn) error {
+func (m migrationMark) removeSourceLibraries(t *kv.Txn) error {
 	text, ok, err := t.Setting(ownLibraries)
 	words := strings.Split(text, " ")
 	if err != nil || !ok || words[0] != m.Op {

@@ -12,8 +12,8 @@ import (
 // markSetting is the name of the replicated setting that stores the mark.
 const markSetting = "import"
 
-// mark describes an import or hand-back in progress. It is part of the replicated state.
-type mark struct {
+// migrationMark describes an import or hand-back in progress. It is part of the replicated state.
+type migrationMark struct {
 	Cluster string `json:"cluster"`      // a drill or a restored copy must not touch the source
 	Op      string `json:"op,omitempty"` // id of the operation; older releases write none
 
@@ -30,66 +30,67 @@ type mark struct {
 	Confirmed bool `json:"confirmed,omitempty"`
 }
 
-// newOperation returns m with this cluster's name and a new id.
-func (i *Importer) newOperation(m mark) mark {
+// withNewOperationID returns m with this cluster's name and a new id.
+func (i *Importer) withNewOperationID(m migrationMark) migrationMark {
 	m.Cluster, m.Op = i.o.Cluster, rand.Text()
 	return m
 }
 
 // sameOperation reports whether two marks belong to one operation. Marks without an id are compared
 // by kind.
-func (m mark) sameOperation(o mark) bool {
+func (m migrationMark) sameOperation(o migrationMark) bool {
 	return m.Op == o.Op && m.File == o.File && m.Merge == o.Merge &&
 		(m.Source == nil) == (o.Source == nil) && (m.Back == nil) == (o.Back == nil)
 }
 
-// partial reports whether the state holds only a part of a file or of a source's snapshot.
-func (m mark) partial() bool { return m.Back == nil && m.ID == "" }
+// isPartialImport reports whether the state holds only a part of a file or of a source's snapshot.
+func (m migrationMark) isPartialImport() bool { return m.Back == nil && m.ID == "" }
 
-// pending reports whether m is a hand-back whose outcome at Redis is unknown.
-func (m mark) pending() bool { return m.Back != nil && !m.Confirmed }
+// isUnconfirmedHandBack reports whether m is a hand-back whose outcome at Redis is unknown.
+func (m migrationMark) isUnconfirmedHandBack() bool { return m.Back != nil && !m.Confirmed }
 
 // stagingKey is the key under which a merge builds a collection that takes several records.
-func (m mark) stagingKey() []byte { return []byte("repld:import:" + m.Op) }
+func (m migrationMark) stagingKey() []byte { return []byte("repld:import:" + m.Op) }
 
 // Settings reads the settings of a state. kv.ReadView and kv.Txn implement it.
 type Settings interface {
 	Setting(name string) (value string, ok bool, err error)
 }
 
-// Partial reports whether a state holds an incomplete import, which no client may read (R24).
-func Partial(state Settings) (bool, error) {
-	m, ok, err := markOf(state)
-	return ok && m.partial(), err
+// HasPartialImport reports whether a state holds an incomplete import, which no client may read
+// (R24).
+func HasPartialImport(state Settings) (bool, error) {
+	m, ok, err := readMark(state)
+	return ok && m.isPartialImport(), err
 }
 
-// Partial implements group.Importer.
-func (*Importer) Partial(state *kv.ReadView) (bool, error) { return Partial(state) }
+// HasPartialImport implements group.Importer.
+func (*Importer) HasPartialImport(state *kv.ReadView) (bool, error) { return HasPartialImport(state) }
 
-func markOf(state Settings) (mark, bool, error) {
+func readMark(state Settings) (migrationMark, bool, error) {
 	text, ok, err := state.Setting(markSetting)
 	if err != nil || !ok {
-		return mark{}, false, err
+		return migrationMark{}, false, err
 	}
-	var m mark
+	var m migrationMark
 	err = json.Unmarshal([]byte(text), &m)
 	return m, true, err
 }
 
-// mark returns the committed mark. An unreadable one counts as an incomplete import.
-func (i *Importer) mark() (m mark, ok bool) {
+// committedMark returns the committed mark. An unreadable one counts as an incomplete import.
+func (i *Importer) committedMark() (m migrationMark, ok bool) {
 	text, ok := i.o.Setting(markSetting)
 	if !ok {
 		return m, false
 	}
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		i.o.Logger.Error("import mark cannot be read", "text", text, "error", err)
-		return mark{}, true
+		return migrationMark{}, true
 	}
 	return m, true
 }
 
-func storeMark(t *kv.Txn, m mark) error {
+func storeMark(t *kv.Txn, m migrationMark) error {
 	text, err := json.Marshal(m)
 	if err != nil {
 		return err

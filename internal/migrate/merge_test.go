@@ -18,7 +18,7 @@ func TestMergeOnFullDisk(t *testing.T) {
 		reached, err := g.interrupt(step, func(func()) {
 			g.locked(func() { g.state.diskFull = true })
 		}, func(ctx context.Context) error {
-			_, err := g.a.Load(ctx, bytes.NewReader(file), FileOptions{Name: "dump.rdb", Merge: true})
+			_, err := g.a.LoadRDB(ctx, bytes.NewReader(file), FileOptions{Name: "dump.rdb", Merge: true})
 			return err
 		})
 		if g.a.reconcile(g.t.Context()) || g.a.Loading() || !g.writable() {
@@ -33,7 +33,7 @@ func TestRestoredMergeNeedsForce(t *testing.T) {
 	g := newModel(t)
 	g.overwrite("value")
 	want := g.content()
-	m := g.a.newOperation(mark{File: "dump.rdb", Merge: true})
+	m := g.a.withNewOperationID(migrationMark{File: "dump.rdb", Merge: true})
 	g.do(func(x *kv.Txn) error { return storeMark(x, m) })
 	g.set(sampleDB, string(m.stagingKey()), "half")
 
@@ -57,7 +57,7 @@ func TestRestoredMergeNeedsForce(t *testing.T) {
 
 func TestDrillEndsMerge(t *testing.T) {
 	g := newModel(t)
-	m := g.a.newOperation(mark{File: "dump.rdb", Merge: true})
+	m := g.a.withNewOperationID(migrationMark{File: "dump.rdb", Merge: true})
 	g.do(func(x *kv.Txn) error { return storeMark(x, m) })
 	drill := g.newNode("drill-of-shop")
 	drill.o.Sandbox = true

@@ -55,7 +55,7 @@ func newModel(t *testing.T) *model {
 
 func (g *model) newNode(cluster string) *node {
 	n := &node{}
-	home := &commands.Shared{Table: commands.NewTable(str.Commands(), commands.Keys()), MaxString: kv.MaxValueBytes}
+	home := &commands.Shared{Table: commands.NewTable(str.Commands(), commands.KeyCommands()), MaxString: kv.MaxValueBytes}
 	n.Importer = New(Options{
 		Cluster: cluster, Dir: g.t.TempDir(), Logger: slog.New(slog.DiscardHandler),
 		Submit: func(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
@@ -150,7 +150,7 @@ func everyStep(t *testing.T, name string, test func(g *model, step int) (reached
 
 func (g *model) promote(n *node) {
 	g.locked(func() { g.active, g.epoch = nil, g.epoch+1 })
-	n.Opened()
+	n.OnPromoted()
 	g.locked(func() { g.active = n })
 }
 
@@ -175,14 +175,14 @@ func (g *model) do(fn func(*kv.Txn) error) {
 }
 
 func (g *model) set(db int, key, value string) {
-	g.do(func(x *kv.Txn) error { x.Use(db); return x.Set([]byte(key), []byte(value), 0) })
+	g.do(func(x *kv.Txn) error { x.SelectDB(db); return x.Set([]byte(key), []byte(value), 0) })
 }
 
 func (g *model) keys() map[int]int64 {
 	all := map[int]int64{}
 	for db := range kv.Databases {
 		g.do(func(x *kv.Txn) error {
-			x.Use(db)
+			x.SelectDB(db)
 			n, err := x.Len()
 			if n > 0 {
 				all[db] = n

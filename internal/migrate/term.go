@@ -12,9 +12,10 @@ import (
 	"repld/wal"
 )
 
-// term lasts from one promotion of this node to its next. Every record is written through a term,
-// so work that stalled while the role was elsewhere cannot continue when the role returns (R24).
-type term struct {
+// activeTerm lasts from one promotion of this node to its next. Every record is written through a
+// term, so work that stalled while the role was elsewhere cannot continue when the role returns
+// (R24).
+type activeTerm struct {
 	*Importer
 	termCtx context.Context // canceled with errRoleChanged
 	end     context.CancelCauseFunc
@@ -23,8 +24,8 @@ type term struct {
 var errRoleChanged = errors.New("the active changed during the operation: repeat the command")
 
 // nextTerm ends the current term and begins another.
-func (i *Importer) nextTerm() *term {
-	tm := &term{Importer: i}
+func (i *Importer) nextTerm() *activeTerm {
+	tm := &activeTerm{Importer: i}
 	tm.termCtx, tm.end = context.WithCancelCause(context.Background())
 	i.role.Lock()
 	defer i.role.Unlock()
@@ -35,8 +36,8 @@ func (i *Importer) nextTerm() *term {
 	return tm
 }
 
-// enter returns the current term and a context that ends with it. The caller must call leave.
-func (i *Importer) enter(ctx context.Context) (tm *term, bound context.Context, leave func()) {
+// enterTerm returns the current term and a context that ends with it. The caller must call leave.
+func (i *Importer) enterTerm(ctx context.Context) (tm *activeTerm, bound context.Context, leave func()) {
 	i.role.Lock()
 	tm = i.role.current
 	i.role.Unlock()
@@ -46,14 +47,14 @@ func (i *Importer) enter(ctx context.Context) (tm *term, bound context.Context, 
 }
 
 // unlockAtEnd releases busy when the term ends or unlock is called, whichever comes first.
-func (tm *term) unlockAtEnd() (unlock func()) {
+func (tm *activeTerm) unlockAtEnd() (unlock func()) {
 	once := sync.OnceFunc(tm.busy.Unlock)
 	stop := context.AfterFunc(tm.termCtx, once)
 	return func() { stop(); once() }
 }
 
 // submit evaluates fn as one record, unless the term has ended, and calls done with the outcome.
-func (tm *term) submit(ctx context.Context, fn func(*kv.Txn) error, done func(error)) {
+func (tm *activeTerm) submit(ctx context.Context, fn func(*kv.Txn) error, done func(error)) {
 	tm.o.Submit(ctx, func(seq backend.Sequence) error {
 		if tm.termCtx.Err() != nil {
 			return errRoleChanged
@@ -62,8 +63,8 @@ func (tm *term) submit(ctx context.Context, fn func(*kv.Txn) error, done func(er
 	}, func(_ wal.LSN, err error) { done(err) })
 }
 
-// record writes one record and waits until it is committed.
-func (tm *term) record(ctx context.Context, fn func(*kv.Txn) error) error {
+// commitRecord writes one record and waits until it is committed.
+func (tm *activeTerm) commitRecord(ctx context.Context, fn func(*kv.Txn) error) error {
 	done := make(chan error, 1)
 	tm.submit(ctx, fn, func(err error) { done <- err })
 	select {
@@ -74,23 +75,24 @@ func (tm *term) record(ctx context.Context, fn func(*kv.Txn) error) error {
 	}
 }
 
-// guard makes fn a record of m's operation: it fails with ErrNoImport once that operation is over.
-func (m mark) guard(fn func(*kv.Txn) error) func(*kv.Txn) error {
+// requireCurrent makes fn a record of m's operation: it fails with ErrNoImport once that operation
+// is over.
+func (m migrationMark) requireCurrent(fn func(*kv.Txn) error) func(*kv.Txn) error {
 	return func(t *kv.Txn) error {
-		if now, ok, err := markOf(t); err != nil || !ok || !now.sameOperation(m) {
+		if now, ok, err := readMark(t); err != nil || !ok || !now.sameOperation(m) {
 			return cmp.Or(err, ErrNoImport)
 		}
 		return fn(t)
 	}
 }
 
-// update commits m as the new mark of its operation.
-func (tm *term) update(ctx context.Context, m mark) error {
-	return tm.record(ctx, m.guard(func(t *kv.Txn) error { return storeMark(t, m) }))
+// updateMark commits m as the new mark of its operation.
+func (tm *activeTerm) updateMark(ctx context.Context, m migrationMark) error {
+	return tm.commitRecord(ctx, m.requireCurrent(func(t *kv.Txn) error { return storeMark(t, m) }))
 }
 
-// latest returns the mark as the records in flight leave it, once they are committed.
-func (tm *term) latest(ctx context.Context) (m mark, ok bool, err error) {
-	err = tm.record(ctx, func(t *kv.Txn) (err error) { m, ok, err = markOf(t); return err })
+// latestMark returns the mark as the records in flight leave it, once they are committed.
+func (tm *activeTerm) latestMark(ctx context.Context) (m migrationMark, ok bool, err error) {
+	err = tm.commitRecord(ctx, func(t *kv.Txn) (err error) { m, ok, err = readMark(t); return err })
 	return m, ok, err
 }

@@ -41,8 +41,8 @@ func (m *memorySequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 // undo removes nothing if the import was refused, or was cut over by a record that is still in
 // flight, whatever its caller assumes (R1).
 func TestUndoKeepsClientData(t *testing.T) {
-	own, other := mark{Source: &psyncclient.Source{}}, mark{Back: &psyncclient.Source{}, Merge: true}
-	for name, has := range map[string]*mark{"no mark": nil, "another one": &other, "a later import": {Op: "later", Source: own.Source}, "its own": &own} {
+	own, other := migrationMark{Source: &psyncclient.Source{}}, migrationMark{Back: &psyncclient.Source{}, Merge: true}
+	for name, has := range map[string]*migrationMark{"no mark": nil, "another one": &other, "a later import": {Op: "later", Source: own.Source}, "its own": &own} {
 		store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
 		if err != nil {
 			t.Fatal(err)
@@ -52,7 +52,7 @@ func TestUndoKeepsClientData(t *testing.T) {
 		i := New(Options{BlockClients: func(error) {}, Logger: slog.New(slog.DiscardHandler),
 			Submit: func(_ context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) { done(0, fn(m)) }}).nextTerm()
 		record := func(fn func(*kv.Txn) error) {
-			if err := i.record(t.Context(), fn); err != nil {
+			if err := i.commitRecord(t.Context(), fn); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -60,7 +60,7 @@ func TestUndoKeepsClientData(t *testing.T) {
 		if has != nil {
 			record(func(x *kv.Txn) error { return storeMark(x, *has) })
 		}
-		err, kept := i.undo(t.Context(), own), false
+		err, kept := i.undoImport(t.Context(), own), false
 		record(func(x *kv.Txn) (err error) { kept, err = x.Exists([]byte("k")); return err })
 		if want := has != &own; kept != want || errors.Is(err, ErrNoImport) != want {
 			t.Errorf("%s: key kept: %v, %v", name, kept, err)

@@ -19,6 +19,6 @@ func (n *Node) alarmList() []string          { return n.group.Alarms.List() }
 func (n *Node) nodeStatus() admin.NodeStatus { return n.group.NodeStatus() }
 func (n *Node) stateMissingReason() string   { return n.group.State.MissingReason() }
 func (n *Node) file(name string) string      { return n.group.Path(name) }
-func (n *Node) inHistory(p wal.Position) (backend.Verdict, string) {
+func (n *Node) inHistory(p wal.Position) (backend.ReceiptVerdict, string) {
 	return n.group.History.InHistory(p)
 }

@@ -28,13 +28,13 @@ func testArchiveMixedByEarlierRelease(t *testing.T) {
 	ar, err := archive.Open(ctx, archive.Options{URL: "file://" + dir, Cluster: "shop", Create: true})
 	requireNoError(t, err)
 	predecessor := wal.Position{Epoch: end.Epoch + 10, LSN: end.LSN + 1000, Hash: 1}
-	_, err = ar.Create(ctx, archive.Source{Position: predecessor}, nil)
+	_, err = ar.CreateBackup(ctx, archive.BackupSource{Position: predecessor}, nil)
 	requireNoError(t, err)
 	time.Sleep(time.Second)
-	own, err := ar.Create(ctx, archive.Source{Position: end}, nil)
+	own, err := ar.CreateBackup(ctx, archive.BackupSource{Position: end}, nil)
 	requireNoError(t, err)
 
-	plan, err := ar.Expire(ctx, archive.Policy{Keep: 1, Plan: true})
+	plan, err := ar.Expire(ctx, archive.RetentionPolicy{Keep: 1, Plan: true})
 	requireNoError(t, err)
 	if slices.Contains(plan.Backups, own.ID) {
 		t.Error("expire removes the only backup of the running cluster")
@@ -72,7 +72,7 @@ func testShippingReportsExpiredLog(t *testing.T) {
 	a.waitArchived(t, a.logEnd().LSN)
 	a.backup(t)
 	source.stop("a")
-	_, err := source.openArchive(t, dir, "").Expire(t.Context(), archive.Policy{Keep: 1})
+	_, err := source.openArchive(t, dir, "").Expire(t.Context(), archive.RetentionPolicy{Keep: 1})
 	requireNoError(t, err)
 
 	dr.start()

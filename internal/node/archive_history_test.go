@@ -28,7 +28,7 @@ func archivingNode(t *testing.T, dir *string, epoch int) *cluster {
 	a := c.nodes["a"]
 	a.waitArchived(t, a.logEnd().LSN)
 	a.backup(t)
-	_, err := c.openArchive(t, *dir, "").Expire(t.Context(), archive.Policy{Keep: 1})
+	_, err := c.openArchive(t, *dir, "").Expire(t.Context(), archive.RetentionPolicy{Keep: 1})
 	requireNoError(t, err)
 	return c
 }
@@ -79,7 +79,7 @@ func testUnlabeledArchive(t *testing.T) {
 	owner, stranger := archivingNode(t, &ownerDir, 1), archivingNode(t, &strangerDir, 2)
 	ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + dir, Cluster: "shop", Create: true})
 	requireNoError(t, err)
-	_, err = ar.Create(t.Context(), archive.Source{Position: owner.nodes["a"].logEnd()}, nil)
+	_, err = ar.CreateBackup(t.Context(), archive.BackupSource{Position: owner.nodes["a"].logEnd()}, nil)
 	requireNoError(t, err)
 	ownerDir, strangerDir = dir, dir
 
@@ -92,7 +92,7 @@ func testUnlabeledArchive(t *testing.T) {
 	a := owner.nodes["a"]
 	a.mustSet("more")
 	a.waitArchived(t, a.logEnd().LSN)
-	if id, err := ar.History(t.Context()); id == "" || id != a.group.Members.Get().HistoryID() {
+	if id, err := ar.HistoryID(t.Context()); id == "" || id != a.group.Members.Get().HistoryID() {
 		t.Errorf("the archive is labeled %q (%v)", id, err)
 	}
 }

@@ -32,7 +32,7 @@ func (b *serverBackend) UnexpiredView() (psyncserver.View, error) {
 }
 
 // CheckReplicasAllowed implements psyncserver.Source.
-func (b *serverBackend) CheckReplicasAllowed() error { return b.importer.Leads() }
+func (b *serverBackend) CheckReplicasAllowed() error { return b.importer.CheckReplicasAllowed() }
 
 // SentinelUpstream implements backend.Importer.
 func (b *serverBackend) SentinelUpstream() (backend.Upstream, bool) {

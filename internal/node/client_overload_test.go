@@ -61,7 +61,7 @@ func runOverload(t *testing.T, limit time.Duration) {
 		p.wg.Go(p.send)
 	}
 	held := func() int64 {
-		return a.group.Seq.Uncommitted()
+		return a.group.Seq.UnappliedBytes()
 	}
 	until(t, func() error {
 		if held() <= overloadQueue || a.group.Seq.Ready() {

@@ -164,7 +164,7 @@ func (c *cluster) waitSettled(active string) {
 			if name != active && (g.Active() || g.Follower.Target() != active || g.Fence.Epoch() != a.Fence.Epoch() || !g.Fence.Voter() || g.Log.Durable() != a.Log.Durable()) {
 				return fmt.Errorf("%s does not follow %s: %s", name, active, c)
 			}
-			if at, want := g.State.Applied().LSN, a.Commit.LSN(); at < want && m.o.ApplyDelay == 0 && !g.Held() {
+			if at, want := g.State.Applied().LSN, a.Commit.LSN(); at < want && m.o.ApplyDelay == 0 && !g.IsOnHold() {
 				return fmt.Errorf("%s has applied %d of the %d records that are committed", name, at, want)
 			}
 		}

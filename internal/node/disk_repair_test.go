@@ -373,7 +373,7 @@ func testSingleNodeKeepsCorruptState(t *testing.T) {
 			return nil
 		})
 		c.nodes["a"].mustSet("more")
-		requireNoError(t, c.nodes["a"].group.Store.MarkSuspect(errors.New("a compaction failed, say")))
+		requireNoError(t, c.nodes["a"].group.Store.MarkStateSuspect(errors.New("a compaction failed, say")))
 		c.stop("a")
 		c.start()
 		c.waitSettled("a")

@@ -93,7 +93,7 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	a.mustSet("first")
 	g := a.group
 	var needed wal.LSN
-	g.Store.RetainFor(func() (wal.LSN, bool) { return needed, needed != 0 })
+	g.Store.RetainLogFor(func() (wal.LSN, bool) { return needed, needed != 0 })
 	once := func() (start wal.LSN, bytes int64) {
 		t.Helper()
 		if err := g.Store.TrimOnce(); err != nil {
@@ -134,7 +134,7 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	}
 	// A snapshot pinned for a standby retains the log after it, even while the standby is
 	// disconnected.
-	if lsn, ok := g.Store.FirstNeeded(); ok {
+	if lsn, ok := g.Store.FirstNeededLSN(); ok {
 		t.Fatalf("%d is needed by nobody", lsn)
 	}
 	s, err := g.Store.AcquireID(t.Context(), "", 0)
@@ -142,7 +142,7 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Release()
-	if lsn, ok := g.Store.FirstNeeded(); !ok || lsn != s.Manifest().Position.LSN+1 {
+	if lsn, ok := g.Store.FirstNeededLSN(); !ok || lsn != s.Manifest().Position.LSN+1 {
 		t.Fatalf("%d, %t is needed behind a snapshot at %v", lsn, ok, s.Manifest().Position)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"repld/wal"
 )
 
-// openFork opens the isolated node of a drill. It copies the options that affect timing, and none
-// that would let it contact anything else.
-func openFork(o *group.Options, s drill.Sandbox) (drill.Fork, error) {
+// openDrillFork opens the isolated node of a drill. It copies the options that affect timing, and
+// none that would let it contact anything else.
+func openDrillFork(o *group.Options, s drill.Sandbox) (drill.ForkedNode, error) {
 	return Open(Options{
 		Options: group.Options{
 			Cluster: s.Cluster, Name: "drill", Group: o.Group, Dir: s.Dir, FS: s.FS, Version: o.Version, Codec: o.Codec, SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes,
@@ -20,7 +20,7 @@ func openFork(o *group.Options, s drill.Sandbox) (drill.Fork, error) {
 	})
 }
 
-// Served implements drill.Fork.
-func (n *Node) Served() (epoch wal.Epoch, keys int64, replay time.Duration) {
-	return n.group.Served()
+// DrillStats implements drill.ForkedNode.
+func (n *Node) DrillStats() (epoch wal.Epoch, keys int64, replay time.Duration) {
+	return n.group.PromotionStats()
 }

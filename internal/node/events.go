@@ -10,9 +10,9 @@ import (
 	"repld/internal/operate/events"
 )
 
-// openEvents opens the node's event journal. Later journal errors raise an alarm but never stop the
-// node.
-func (n *Node) openEvents() (err error) {
+// openEventJournal opens the node's event journal. Later journal errors raise an alarm but never
+// stop the node.
+func (n *Node) openEventJournal() (err error) {
 	dir := n.o.FS.PathJoin(n.o.Dir, datadir.Events)
 	if err := durable.MakeDir(n.o.FS, dir); err != nil {
 		return err

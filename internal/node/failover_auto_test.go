@@ -167,7 +167,7 @@ func testOneStandbyMissesHeartbeats(t *testing.T) {
 	deaf := c.others(active)[0]
 	f.drop(active, deaf)
 	until(t, func() error {
-		if n := c.nodes[deaf].group.Voter.Polls(); n < 10 {
+		if n := c.nodes[deaf].group.Voter.VoteRounds(); n < 10 {
 			return fmt.Errorf("%s asked %d times", deaf, n)
 		}
 		return nil
@@ -216,9 +216,9 @@ func testPauseAndResume(t *testing.T) {
 	again.Store(true)
 	away := c.others(active)[1]
 	c.stop(away)
-	pause := func(n string, resume bool) admin.PauseResult {
+	pause := func(n string, resume bool) admin.PauseFailoverResult {
 		t.Helper()
-		r, err := c.nodes[n].group.API().Pause(t.Context(), admin.PauseRequest{Resume: resume, Reason: "test"}, nil)
+		r, err := c.nodes[n].group.API().Pause(t.Context(), admin.PauseFailoverRequest{Resume: resume, Reason: "test"}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -231,7 +231,7 @@ func testPauseAndResume(t *testing.T) {
 	epoch := c.nodes[active].epoch()
 	c.start(away)
 	until(t, func() error {
-		if c.nodes[away].group.Maintenance.Paused() == nil {
+		if c.nodes[away].group.Maintenance.Status() == nil {
 			return errors.New("the node that was away does not know of the pause")
 		}
 		return nil
@@ -242,7 +242,7 @@ func testPauseAndResume(t *testing.T) {
 	c.start(other)
 	until(t, func() error {
 		g := c.nodes[other].group
-		if g.Maintenance.Paused() == nil {
+		if g.Maintenance.Status() == nil {
 			t.Fatal("a restart forgot the pause")
 		}
 		if !contains(g.Voter.Suspects(), active) {
@@ -269,7 +269,7 @@ func testConsentDuringMaintenance(t *testing.T) {
 	epoch := c.nodes[old].epoch()
 	pause := func(n string, resume bool) {
 		t.Helper()
-		if _, err := (c.nodes[n].group.API()).Pause(t.Context(), admin.PauseRequest{Resume: resume, Reason: "test"}, nil); err != nil {
+		if _, err := (c.nodes[n].group.API()).Pause(t.Context(), admin.PauseFailoverRequest{Resume: resume, Reason: "test"}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -292,9 +292,9 @@ func testConsentDuringMaintenance(t *testing.T) {
 			switch g := c.nodes[n].group; {
 			case g.Runner.Role() != failover.RoleStandby && g.Runner.Role() != failover.RoleActive:
 				return fmt.Errorf("%s is %s", n, g.Runner.Role())
-			case g.Maintenance.Paused() != nil:
+			case g.Maintenance.Status() != nil:
 				return fmt.Errorf("%s does not learn that maintenance is over", n)
-			case g.Voter.PausedActive() != "":
+			case g.Voter.ActiveInMaintenance() != "":
 				// Isolating the active before it has confirmed this would disable max_loss.
 				return fmt.Errorf("%s has not heard from the active that maintenance is over", n)
 			}
@@ -376,14 +376,14 @@ func testHeartbeatsPassBulk(t *testing.T) {
 	defer end()
 	wrote := make(chan error, 1)
 	go func() { wrote <- c.nodes[active].set("big", strings.Repeat("x", 1<<20)) }()
-	began, lived := time.Now(), a.Lease.Until()
+	began, lived := time.Now(), a.Lease.ExpiresAt()
 	until(t, func() error {
 		for _, n := range c.names {
 			if s := c.nodes[n].group.Voter.Suspects(); len(s) > 0 {
 				t.Fatalf("%s suspects %v behind bulk traffic", n, s)
 			}
 		}
-		if until := a.Lease.Until(); until-lived < failover.Mono(4*time.Second) {
+		if until := a.Lease.ExpiresAt(); until-lived < failover.Mono(4*time.Second) {
 			return fmt.Errorf("the lease was extended by %s in %s", time.Duration(until-lived), time.Since(began))
 		}
 		return nil

@@ -71,7 +71,7 @@ func testWitnessDown(t *testing.T) {
 			return fmt.Errorf("Sentinel clients are told %q", p.FailoverBlocker)
 		}
 		page := httptest.NewRecorder()
-		c.nodes[active].Web().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+		c.nodes[active].MonitoringHandler().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 		if want := fmt.Sprintf(`repld_would_take_over{cluster="shop",node="%s"} 0`, active); !strings.Contains(page.Body.String(), want) {
 			return fmt.Errorf("metrics have no %s", want)
 		}

@@ -19,7 +19,7 @@ func testNoActiveRaisesAlarm(t *testing.T) {
 		for name, m := range c.nodes {
 			all, _ := m.events.Since(0, 0)
 			for _, e := range all {
-				if e.Kind == kind && e.Text("alarm") == alarm {
+				if e.Kind == kind && e.AttrText("alarm") == alarm {
 					by = append(by, name)
 				}
 			}

@@ -17,7 +17,7 @@ func TestOldPauseIsForgotten(t *testing.T) { bubble.Test(t, testOldPauseIsForgot
 func testOldPauseIsForgotten(t *testing.T) {
 	c := startThreeNodes(t, nil)
 	b := c.nodes["b"].group
-	b.Guard.Suspect()
+	b.Guard.RecordPause()
 	c.promote("b")
 	if b.Guard.Paused() {
 		t.Error("a pause from before the promotion is still to be looked into")
@@ -62,8 +62,8 @@ func testConfirmSkipsUnreachablePeer(t *testing.T) {
 	case <-time.After(waitTimeout):
 		t.Fatal("waits for a peer that is silent")
 	}
-	g.Guard.Suspect()
-	if !g.Gossip.Confirm() || g.Guard.Paused() {
+	g.Guard.RecordPause()
+	if !g.Gossip.ConfirmStillActive() || g.Guard.Paused() {
 		t.Fatalf("%s is not sure to be the active: %s", active, c)
 	}
 	f.heal()

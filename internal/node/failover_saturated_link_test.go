@@ -79,7 +79,7 @@ func testHeartbeatsBesideASaturatedLink(t *testing.T) {
 		writers.Wait()
 	})
 	defer end()
-	acks, last := 0, a.Lease.Until()
+	acks, last := 0, a.Lease.ExpiresAt()
 	until(t, func() error {
 		for _, n := range c.names {
 			if s := c.nodes[n].group.Voter.Suspects(); len(s) > 0 {
@@ -89,7 +89,7 @@ func testHeartbeatsBesideASaturatedLink(t *testing.T) {
 		if !a.Lease.Live() {
 			t.Fatal("the lease ended beside a saturated link")
 		}
-		if now := a.Lease.Until(); now != last {
+		if now := a.Lease.ExpiresAt(); now != last {
 			acks, last = acks+1, now
 		}
 		if waited := wire.waited.Load(); waited < bulk || acks < 10 {

@@ -40,7 +40,7 @@ func testLimitedStandbyGoesLast(t *testing.T) {
 				return fmt.Errorf("%s says %q, want %q", tool, got, want)
 			}
 		}
-		if beat, _ := c.nodes["c"].group.Voter.Last("b"); !beat.Limited {
+		if beat, _ := c.nodes["c"].group.Voter.LastHeartbeat("b"); !beat.Limited {
 			return fmt.Errorf("the heartbeat of b is %+v", beat)
 		}
 		return nil

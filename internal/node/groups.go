@@ -20,13 +20,13 @@ import (
 	"repld/replicate"
 )
 
-// Hosted is a group that runs in this process: a Node, or a Witness if the process holds none of
-// the group's data.
-type Hosted interface {
-	Handler() http.Handler
-	Web() http.Handler
+// HostedGroup is a group that runs in this process: a Node, or a Witness if the process holds none
+// of the group's data.
+type HostedGroup interface {
+	AdminHandler() http.Handler
+	MonitoringHandler() http.Handler
 	Status(ctx context.Context, local bool) admin.ClusterStatus
-	register(prometheus.Registerer)
+	registerMetrics(prometheus.Registerer)
 	isReady() bool
 }
 
@@ -49,7 +49,7 @@ type GroupsOptions struct {
 
 // groupEntry holds a running group, or the reason why it is down.
 type groupEntry struct {
-	Hosted
+	HostedGroup
 	admin, web http.Handler
 	metrics    *prometheus.Registry
 	down       error
@@ -61,21 +61,21 @@ func NewGroups(o GroupsOptions) (g *Groups, err error) {
 	g = &Groups{o: o, entries: map[string]*atomic.Pointer[groupEntry]{}}
 	for _, name := range o.Names {
 		g.entries[name] = new(atomic.Pointer[groupEntry])
-		g.Down(name, errors.New("it is being opened"))
+		g.MarkDown(name, errors.New("it is being opened"))
 	}
 	g.sentinel, err = sentinel.New(o.Sentinel)
 	return g, err
 }
 
-// Up routes the named group's requests to h.
-func (g *Groups) Up(name string, h Hosted) {
-	p := &groupEntry{Hosted: h, admin: h.Handler(), web: h.Web(), metrics: prometheus.NewRegistry()}
-	h.register(p.metrics)
+// MarkUp routes the named group's requests to h.
+func (g *Groups) MarkUp(name string, h HostedGroup) {
+	p := &groupEntry{HostedGroup: h, admin: h.AdminHandler(), web: h.MonitoringHandler(), metrics: prometheus.NewRegistry()}
+	h.registerMetrics(p.metrics)
 	g.entries[name].Store(p)
 }
 
-// Down makes the named group's requests fail with the given reason.
-func (g *Groups) Down(name string, why error) {
+// MarkDown makes the named group's requests fail with the given reason.
+func (g *Groups) MarkDown(name string, why error) {
 	down := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("group %s is not running on node %s: %v", name, g.o.Node, why)}
 	g.entries[name].Store(&groupEntry{
 		down: down, removed: errors.Is(why, ErrRemoved),
@@ -92,9 +92,9 @@ func (g *Groups) memberGroups() []string {
 // Close stops the Sentinel API.
 func (g *Groups) Close() error { return g.sentinel.Close() }
 
-// Handler returns the handler of the admin socket, which serves the list of groups and each group's
-// API.
-func (g *Groups) Handler() http.Handler {
+// AdminHandler returns the handler of the admin socket, which serves the list of groups and each
+// group's API.
+func (g *Groups) AdminHandler() http.Handler {
 	mux := g.route(func(p *groupEntry) http.Handler { return p.admin })
 	mux.HandleFunc("GET "+admin.PathGroups, peers.JSONHandler(func(context.Context, struct{}) ([]string, error) { return g.memberGroups(), nil }))
 	return adminMux(mux)
@@ -105,7 +105,7 @@ func (g *Groups) Handler() http.Handler {
 func (g *Groups) route(to func(*groupEntry) http.Handler) *http.ServeMux {
 	mux := http.NewServeMux()
 	var rest http.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		peers.WriteError(w, http.StatusNotFound, admin.Usage("no valid group was given; this node has %s: use --group NAME, or a path under %sNAME/", strings.Join(g.o.Names, ", "), admin.GroupPrefix))
+		peers.WriteError(w, http.StatusNotFound, admin.UsageErrorf("no valid group was given; this node has %s: use --group NAME, or a path under %sNAME/", strings.Join(g.o.Names, ", "), admin.GroupPrefix))
 	})
 	mux.Handle(admin.GroupPrefix, rest)
 	for name, p := range g.entries {
@@ -123,7 +123,7 @@ func (g *Groups) route(to func(*groupEntry) http.Handler) *http.ServeMux {
 // be rejected by other groups.
 func (o *Options) bindMeshToGroup(m *replicate.MeshOptions) {
 	name := ""
-	m.Bell = o.Activity()
+	m.Bell = o.ActivitySignal()
 	if o.Group != group.Default {
 		m.EnsureDefaults()
 		dial := m.Dial

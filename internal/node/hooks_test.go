@@ -71,7 +71,7 @@ func TestHooks(t *testing.T) {
 	var asked int
 	all, _ := c.nodes["b"].events.Since(0, 0)
 	for _, e := range all {
-		if e.Kind == events.Hook && e.Text("hook") == "pre_promote" && strings.Contains(e.Text("output"), `"reason":`) {
+		if e.Kind == events.Hook && e.AttrText("hook") == "pre_promote" && strings.Contains(e.AttrText("output"), `"reason":`) {
 			asked++
 		}
 	}

@@ -66,7 +66,7 @@ func (n *Node) drainReplica(ctx context.Context, id string) error {
 	if n.server == nil {
 		return psyncserver.ErrNoLink
 	}
-	return n.server.Replicas().Drain(ctx, id)
+	return n.server.Replicas().WaitCaughtUp(ctx, id)
 }
 
 // checkSpoolSpace returns an error if a spool file of the given size must not grow further, because

@@ -20,9 +20,9 @@ const (
 	joinTimeout       = 5 * time.Second
 )
 
-// invite sends the invitation to a joining node. It is sent as one JSON value, so that truncation
-// is detected.
-func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
+// sendInvitation sends the invitation to a joining node. It is sent as one JSON value, so that
+// truncation is detected.
+func (n *Node) sendInvitation(peer replicate.PeerInfo, c net.Conn) {
 	m := n.members.Get()
 	if n.o.Invitation == nil || slices.Contains(m.Hearsay, peer.Node) {
 		return
@@ -31,7 +31,7 @@ func (n *Node) invite(peer replicate.PeerInfo, c net.Conn) {
 	roster := n.o.AllNodes().Without(m.Left...).Without(m.Hearsay...)
 	// The membership may have changed since the handshake, or be that of an epoch that has ended.
 	_, member := roster.Find(peer.Node)
-	if !member || m.Epoch != n.group.Fence.Epoch() || !n.group.Active() && !n.group.Follows() {
+	if !member || m.Epoch != n.group.Fence.Epoch() || !n.group.Active() && !n.group.IsFollowing() {
 		return
 	}
 	text, err := n.o.Invitation(peer.Node, roster)

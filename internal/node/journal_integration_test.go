@@ -23,7 +23,7 @@ func TestAudit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &http.Server{Handler: c.nodes["c"].Handler(), ConnContext: admin.WithCaller}
+	s := &http.Server{Handler: c.nodes["c"].AdminHandler(), ConnContext: admin.WithCaller}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -45,7 +45,7 @@ func TestAudit(t *testing.T) {
 	audits := func(name string) (out []events.Event) {
 		all, _ := c.nodes[name].events.Since(0, 0)
 		for _, e := range all {
-			if e.Kind == events.Audit && e.Text("ok") == "true" {
+			if e.Kind == events.Audit && e.AttrText("ok") == "true" {
 				out = append(out, e)
 			}
 		}
@@ -56,11 +56,11 @@ func TestAudit(t *testing.T) {
 		if len(all) != 1 {
 			t.Fatalf("%s: %d audit lines: %+v", name, len(all), all)
 		}
-		if e := all[0]; e.Text("verb") != "promote" || len(e.Text("who")) <= len(who) || e.Text("who")[:len(who)] != who || e.Text("old_epoch") != "1" {
+		if e := all[0]; e.AttrText("verb") != "promote" || len(e.AttrText("who")) <= len(who) || e.AttrText("who")[:len(who)] != who || e.AttrText("old_epoch") != "1" {
 			t.Errorf("%s: %+v", name, e)
 		}
 	}
-	if got := audits("b")[0].Text("new_epoch"); got != "2" {
+	if got := audits("b")[0].AttrText("new_epoch"); got != "2" {
 		t.Errorf("new epoch %s", got)
 	}
 	n := 0
@@ -81,7 +81,7 @@ func TestEventsAreFollowed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &http.Server{Handler: c.nodes["a"].Handler()}
+	s := &http.Server{Handler: c.nodes["a"].AdminHandler()}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

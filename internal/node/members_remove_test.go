@@ -17,10 +17,10 @@ import (
 )
 
 // remove runs `replctl node remove` on m.
-func (m *member) remove(node string, without bool) (admin.RemoveResult, error) {
+func (m *member) remove(node string, without bool) (admin.RemoveNodeResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	return m.group.API().Remove(ctx, admin.RemoveRequest{Node: node, WithoutFailover: without}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
+	return m.group.API().RemoveNode(ctx, admin.RemoveNodeRequest{Node: node, WithoutFailover: without}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
 }
 
 // R1, R5, R6, R16: nodes are removed one by one, and the last one still accepts writes. A removed
@@ -160,8 +160,8 @@ func testNodeLeavesWhileAway(t *testing.T) {
 }
 
 // add runs `replctl node add` on m.
-func (m *member) add(node string) (admin.AddResult, error) {
+func (m *member) add(node string) (admin.AddNodeResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	return m.group.API().Add(ctx, admin.AddRequest{Node: node}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
+	return m.group.API().AddNode(ctx, admin.AddNodeRequest{Node: node}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
 }

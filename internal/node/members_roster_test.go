@@ -68,9 +68,9 @@ func testPolicyFollowsRoster(t *testing.T) {
 func TestDeadStandbyBlocks(t *testing.T) { bubble.Test(t, testDeadStandbyBlocks) }
 func testDeadStandbyBlocks(t *testing.T) {
 	c, a := withWitness(t, nil, "a", "b")
-	for _, req := range []admin.AddRequest{{Node: "w"}, {Node: "x", Addrs: []string{"x:1"}, Witness: true}} {
+	for _, req := range []admin.AddNodeRequest{{Node: "w"}, {Node: "x", Addrs: []string{"x:1"}, Witness: true}} {
 		req.Replaces, req.Plan = "b", true
-		if r, err := a.group.API().Add(context.Background(), req, nil); err != nil || r.Allowed || !strings.Contains(fmt.Sprint(r.Reasons), "a copy would be lost") {
+		if r, err := a.group.API().AddNode(context.Background(), req, nil); err != nil || r.Allowed || !strings.Contains(fmt.Sprint(r.Reasons), "a copy would be lost") {
 			t.Errorf("%s in the place of b: %+v, %v", req.Node, r, err)
 		}
 	}

@@ -74,7 +74,7 @@ func Open(o Options) (_ *Node, err error) {
 		if err != nil && n.lock != nil {
 			err = errors.Join(err, n.lock.Close())
 		}
-		err = markIfLeftOpen(datadir.ExplainOwner(err, o.Dir))
+		err = markIfLeftOpen(datadir.ExplainPermissionError(err, o.Dir))
 	}()
 	if err := durable.MakeDir(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -95,7 +95,7 @@ func Open(o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.openEvents(); err != nil {
+	if err := n.openEventJournal(); err != nil {
 		return nil, err
 	}
 	if n.members, err = election.OpenMembers(o.FS, o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), o.Name, n.id.Incarnation, n.logger, n.fail); err != nil {
@@ -103,7 +103,7 @@ func Open(o Options) (_ *Node, err error) {
 	}
 	n.o.SetMembers(n.members)
 	n.origin = n.o.NewGuard()
-	n.members.DistrustWitnesses(n.o.Configured())
+	n.members.DistrustWitnesses(n.o.ConfiguredNodes())
 	n.mesh, err = replicate.NewMesh(n.meshOptions(n.peerChanged))
 	if err != nil {
 		return nil, err
@@ -112,9 +112,9 @@ func Open(o Options) (_ *Node, err error) {
 	if o.Groups == nil { // otherwise the logger already names the group
 		logger = logger.With("group", o.Group)
 	}
-	n.group, err = group.Open(&n.o.Options, group.Node{
+	n.group, err = group.Open(&n.o.Options, group.NodeDeps{
 		Identity: n.id, Fresh: fresh, Mesh: n.mesh, RepairMesh: func() (*replicate.Mesh, error) { return replicate.NewMesh(n.meshOptions(nil)) },
-		Logger: logger, Members: n.members, Origin: n.origin, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openFork, Load: n.clientLoad, CertificateExpiry: n.o.certificateExpiry,
+		Logger: logger, Members: n.members, Origin: n.origin, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openDrillFork, Load: n.clientLoad, CertificateExpiry: n.o.certificateExpiry,
 		NewImporter: func(g *group.Group) group.Importer {
 			n.importer = n.newImporter(g, logger)
 			return n.importer
@@ -135,21 +135,21 @@ func Open(o Options) (_ *Node, err error) {
 func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 	o := &n.o
 	m := replicate.MeshOptions{
-		Cluster: o.Cluster, Node: o.Name, Incarnation: n.id.Bytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
+		Cluster: o.Cluster, Node: o.Name, Incarnation: n.id.IncarnationBytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
 		OnPeer: onPeer, Logger: n.logger,
 	}
 	configureMeshTLS(&m, o.TLS, n.events)
 	restrictStreamsByRole(&m, o, n.logLimiter)
 	o.bindMeshToGroup(&m)
-	n.members.Identify(&m)
-	n.origin.Identify(&m)
+	n.members.AddHandshakeChecks(&m)
+	n.origin.AddHandshakeChecks(&m)
 	return m
 }
 
 func (n *Node) newServers() (err error) {
 	opts := n.o.Client
 	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer}
-	opts.OnReply, opts.Setting = n.group.Replied, n.group.Setting
+	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
 	opts.ClockCorrection = n.group.Voter.Clocks.Correction
 	opts.Logger = n.logger
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
@@ -165,11 +165,11 @@ func (n *Node) newServers() (err error) {
 	n.group.SetServer(n.server)
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
 	n.admin = admin.NewHandler(n.newAdminAPI(), n.logger)
-	n.mesh.HandleLink(replicate.LinkJoin, n.invite)
-	return n.sentinelService.open(&n.o, n.group.Roster, n.group.Renew, n.group.API(), n.logLimiter, n.logger)
+	n.mesh.HandleLink(replicate.LinkJoin, n.sendInvitation)
+	return n.sentinelService.open(&n.o, n.group.Roster, n.group.RenewLease, n.group.API(), n.logLimiter, n.logger)
 }
 
-// clientLoad implements group.Node.Load.
+// clientLoad implements group.NodeDeps.Load.
 func (n *Node) clientLoad() (clients int, commands uint64) {
 	if n.server == nil {
 		return 0, 0 // the node is still being opened
@@ -190,15 +190,15 @@ func (n *Node) fail(err error) {
 // peerChanged is called for each session that comes up or goes away.
 func (n *Node) peerChanged(name string, up bool) {
 	n.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
-	n.o.Activity().Wake()
+	n.o.ActivitySignal().Wake()
 	if up && n.group != nil {
 		n.group.PeerConnected()
 	}
 }
 
-// Handler returns the handler of the admin socket, which serves the admin API and, under
+// AdminHandler returns the handler of the admin socket, which serves the admin API and, under
 // /debug/pprof/, Go's profiles.
-func (n *Node) Handler() http.Handler { return adminMux(n.admin) }
+func (n *Node) AdminHandler() http.Handler { return adminMux(n.admin) }
 
 func adminMux(api http.Handler) http.Handler {
 	mux := http.NewServeMux()
@@ -288,14 +288,14 @@ func startTasks(ctx context.Context, tasks []group.Task, fail func(error)) []run
 // clients and closes the log and the state. It returns nil after a requested stop.
 func (n *Node) Run(ctx context.Context) error {
 	all := startTasks(ctx, n.tasks(), n.fail)
-	n.group.Begin()
+	n.group.StartAsStandby()
 	close(n.ready)
 	select {
 	case <-ctx.Done():
 		n.group.SwitchoverOnShutdown(n.o.StallLimit)
 	case <-n.failed:
 	}
-	n.group.Leave()
+	n.group.MarkStopping()
 	ended := make(chan error, 1)
 	go func() { ended <- n.stop(all) }()
 	select {
@@ -346,7 +346,7 @@ const stopTimeout = 10 * time.Second
 
 // stopClients lets running batches finish and then refuses writes.
 func (n *Node) stopClients() {
-	n.group.Refuse(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
+	n.group.SetWriteRefusal(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 	ctx, cancel := context.WithTimeout(context.Background(), n.o.StallLimit)
 	defer cancel()
 	if err := n.server.Shutdown(ctx); err != nil {
@@ -356,7 +356,7 @@ func (n *Node) stopClients() {
 }
 
 func (n *Node) close(errs []error) error {
-	n.group.Disconnect()
+	n.group.CloseIdlePeerConns()
 	errs = append(errs, n.server.Close(), n.group.Sender.Close(), n.mesh.Close())
 	select {
 	case <-n.failed:

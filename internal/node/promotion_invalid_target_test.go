@@ -20,7 +20,7 @@ func testInvalidRecoveryTarget(t *testing.T) {
 			t.Errorf("%q: %v", before, err)
 		}
 	}
-	if h := b.group.Hold.Since(); h != nil {
+	if h := b.group.Hold.Info(); h != nil {
 		t.Errorf("b is held: %+v", h)
 	}
 	c.nodes["a"].mustSet("on")

@@ -92,7 +92,7 @@ func testPromoteToPointInTime(t *testing.T) {
 	if _, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "DEL user:*"}); !refused(err) {
 		t.Fatalf("a cut without consent: %v", err)
 	}
-	if c.nodes["c"].group.Hold.Since() == nil {
+	if c.nodes["c"].group.Hold.Info() == nil {
 		t.Fatal("a promotion to a moment does not hold the state")
 	}
 	r, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "DEL user:*", AcceptCut: true})
@@ -120,7 +120,7 @@ func testPromoteToPointInTime(t *testing.T) {
 	}
 
 	n.mustPut(t, "order:3", "changed since")
-	saved, err := n.api().Diverged(t.Context())
+	saved, err := n.api().DivergedSuffixes(t.Context())
 	if err != nil || len(saved) != 1 {
 		t.Fatalf("set aside: %+v, %v", saved, err)
 	}
@@ -149,8 +149,8 @@ func testPromoteToPointInTime(t *testing.T) {
 		return err
 	})
 	// The old active has quarantined its own suffix. Salvaging it finds only the conflict.
-	var old []admin.Diverged
-	if old, err = c.nodes["a"].api().Diverged(t.Context()); err != nil || len(old) != 1 {
+	var old []admin.DivergedSuffix
+	if old, err = c.nodes["a"].api().DivergedSuffixes(t.Context()); err != nil || len(old) != 1 {
 		t.Fatalf("a set aside %+v, %v", old, err)
 	}
 	again := n.salvage(t, admin.SalvageRequest{Node: "a", Name: old[0].Name, Keys: "order:*", Apply: true})
@@ -172,7 +172,7 @@ func refused(err error) bool {
 
 func epochStarts(t *testing.T, m *member) (out []wal.EpochStart) {
 	t.Helper()
-	frames, err := m.group.History.Frames(1, 0)
+	frames, err := m.group.History.DescribeFrames(1, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -269,7 +269,7 @@ func testHold(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := c.nodes["c"].api().Hold(t.Context(), admin.HoldRequest{Reason: "a look"}, ignore); err != nil {
+	if _, err := c.nodes["c"].api().Hold(t.Context(), admin.HoldReplayRequest{Reason: "a look"}, ignore); err != nil {
 		t.Fatal(err)
 	}
 	at := c.nodes["c"].applied()
@@ -290,7 +290,7 @@ func testHold(t *testing.T) {
 		t.Fatal("a hot standby was promoted to a moment that it has passed")
 	}
 	until(t, func() error { // c has just started: b may not have a session with it yet
-		_, err := c.nodes["b"].api().Hold(t.Context(), admin.HoldRequest{Node: "c", Release: true}, ignore)
+		_, err := c.nodes["b"].api().Hold(t.Context(), admin.HoldReplayRequest{Node: "c", Release: true}, ignore)
 		return err
 	})
 	until(t, func() error {

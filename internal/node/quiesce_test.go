@@ -83,7 +83,7 @@ func startIdleGroups(t *testing.T, n int, tune func(name string, o *Options)) (a
 }
 
 func (g idleGroup) quiesced() bool {
-	return g.nodes["a"].o.Activity().Quiesced() && g.nodes["b"].o.Activity().Quiesced() && g.w.o.Activity().Quiesced()
+	return g.nodes["a"].o.ActivitySignal().Quiesced() && g.nodes["b"].o.ActivitySignal().Quiesced() && g.w.o.ActivitySignal().Quiesced()
 }
 
 // waitQuiesced waits until all groups are quiesced and their leases have expired.
@@ -138,7 +138,7 @@ func testQuiescingReducesTraffic(t *testing.T) {
 	waiter.send("BLPOP jobs 0\r\n")
 	awake := -g.written.Load()
 	for range 2 {
-		a.o.Activity().Wake()
+		a.o.ActivitySignal().Wake()
 		time.Sleep(time.Second / 2)
 	}
 	awake += g.written.Load()
@@ -194,8 +194,8 @@ func testCommandWakesQuiescedGroup(t *testing.T) {
 		if ask(); time.Since(began) > 10*time.Millisecond {
 			t.Errorf("%s took %s", what, time.Since(began))
 		}
-		if !a.group.Lease.Live() || a.o.Activity().Quiesced() || !all[1].quiesced() {
-			t.Errorf("after %s: lease %t, dozes %t, another group dozes %t", what, a.group.Lease.Live(), a.o.Activity().Quiesced(), all[1].quiesced())
+		if !a.group.Lease.Live() || a.o.ActivitySignal().Quiesced() || !all[1].quiesced() {
+			t.Errorf("after %s: lease %t, dozes %t, another group dozes %t", what, a.group.Lease.Live(), a.o.ActivitySignal().Quiesced(), all[1].quiesced())
 		}
 	}
 	for what, ask := range map[string]func(){
@@ -207,7 +207,7 @@ func testCommandWakesQuiescedGroup(t *testing.T) {
 		quick(what, ask)
 	}
 	g.waitLeaseExpired(t, "a")
-	if a.group.Renew(); !a.group.Lease.Live() || !g.quiesced() {
+	if a.group.RenewLease(); !a.group.Lease.Live() || !g.quiesced() {
 		t.Errorf("after a Sentinel question: lease %t, dozes %t", a.group.Lease.Live(), g.quiesced())
 	}
 	for after := quiesceAfter - 10*time.Millisecond; after < quiesceAfter+150*time.Millisecond; after += 20 * time.Millisecond {
@@ -313,14 +313,14 @@ func testOneQuiescedGroupPartitioned(t *testing.T) {
 	asked.waitLeaseExpired(t, asked.waitElected(0))
 	active := asked.waitElected(0)
 	asked.isolate(active, asked.others(active)...)
-	if asked.nodes[active].group.Renew(); asked.sentinelMaster(active) != "" {
+	if asked.nodes[active].group.RenewLease(); asked.sentinelMaster(active) != "" {
 		t.Error("an active named itself by the word of other groups")
 	}
 	asked.heal()
 
 	deaf.drop("a", "b")
 	until(t, func() error {
-		if n := deaf.nodes["b"].group.Voter.Polls(); n < 3 {
+		if n := deaf.nodes["b"].group.Voter.VoteRounds(); n < 3 {
 			return fmt.Errorf("b asked %d times", n)
 		}
 		return nil
@@ -350,7 +350,7 @@ func TestQuiescePreconditions(t *testing.T) {
 				}
 			})[0]
 			time.Sleep(3 * quiesceAfter)
-			if a := g.nodes["a"].o.Activity(); !a.Idle() || a.Quiesced() || g.w.o.Activity().Quiesced() || g.nodes["b"].o.Activity().Idle() {
+			if a := g.nodes["a"].o.ActivitySignal(); !a.Idle() || a.Quiesced() || g.w.o.ActivitySignal().Quiesced() || g.nodes["b"].o.ActivitySignal().Idle() {
 				t.Errorf("a is willing: %t, dozes: %t", a.Idle(), a.Quiesced())
 			}
 		})
@@ -363,7 +363,7 @@ func testQuiescedGroupRaisesAlarms(t *testing.T) {
 	g := startIdleGroups(t, 1, nil)[0]
 	for _, held := range []bool{true, false} {
 		waitQuiesced(t, g)
-		if _, err := g.nodes["b"].group.API().Hold(t.Context(), admin.HoldRequest{Release: !held}, nil); err != nil {
+		if _, err := g.nodes["b"].group.API().Hold(t.Context(), admin.HoldReplayRequest{Release: !held}, nil); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Second) // one check, plus the alarm's minimum duration

@@ -10,7 +10,7 @@ import (
 func (n *Node) SetHooks(o hooks.Options) { n.group.SetHooks(o) }
 
 // SetHooks replaces the hook programs. A witness runs only the alarm hook.
-func (w *Witness) SetHooks(o hooks.Options) { w.hooks.Set(o) }
+func (w *Witness) SetHooks(o hooks.Options) { w.hooks.SetOptions(o) }
 
 // Limits holds the limits that can be changed at run time. See Options for their meaning.
 type Limits struct {

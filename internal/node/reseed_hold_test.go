@@ -41,7 +41,7 @@ func testHoldCancelsReseed(t *testing.T) {
 	if err := mustReceive(t, result, "the end of the command"); err == nil {
 		t.Fatal("the reseed ended before it was interrupted")
 	}
-	held, err := lagged.api().Hold(t.Context(), admin.HoldRequest{}, ignore)
+	held, err := lagged.api().Hold(t.Context(), admin.HoldReplayRequest{}, ignore)
 	requireNoError(t, err)
 
 	a.mustSet("after")

@@ -73,7 +73,7 @@ func (m *member) xadd(key string, from, n int) {
 				if err := s.Add(id, [][]byte{[]byte("n"), []byte(key)}); err != nil {
 					return err
 				}
-				if err := g.Deliver(worker, collection.PendingEntry{ID: id, Deliveries: 1}); err != nil {
+				if err := g.AssignPending(worker, collection.PendingEntry{ID: id, Deliveries: 1}); err != nil {
 					return err
 				}
 			}
@@ -91,7 +91,7 @@ func (m *member) setLargeValue(key, value string) {
 	u := kv.NewUpload([]byte(key), []byte(value))
 	defer u.End()
 	for u.Remaining() > 0 {
-		until(m.t, func() error { return m.write(func(t *kv.Txn) error { return t.Upload(u) }) })
+		until(m.t, func() error { return m.write(func(t *kv.Txn) error { return t.UploadNextPart(u) }) })
 	}
 	until(m.t, func() error {
 		return m.write(func(t *kv.Txn) error { t.AttachUpload(u); return t.Set([]byte(key), u.Value(), 0) })
@@ -159,7 +159,7 @@ func testSalvageCollections(t *testing.T) {
 	}
 	n.hset("mine", fieldNames("m", 200)...) // reuses an id from the quarantined suffix
 	n.hset("touched", "since")
-	saved, err := n.api().Diverged(t.Context())
+	saved, err := n.api().DivergedSuffixes(t.Context())
 	if err != nil || len(saved) != 1 {
 		t.Fatalf("set aside: %+v, %v", saved, err)
 	}

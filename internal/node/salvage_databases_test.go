@@ -18,7 +18,7 @@ func (m *member) getInDB(db int, key string) string {
 		m.t.Fatal(err)
 	}
 	defer v.Close()
-	v.Use(db)
+	v.SelectDB(db)
 	e, _, err := v.Get([]byte(key))
 	if err != nil {
 		m.t.Fatal(err)
@@ -34,7 +34,7 @@ func testSalvageDatabases(t *testing.T) {
 	a := c.nodes["a"]
 	set := func(db int, key, value string) {
 		t.Helper()
-		requireNoError(t, a.write(func(x *kv.Txn) error { x.Use(db); return x.Set([]byte(key), []byte(value), 0) }))
+		requireNoError(t, a.write(func(x *kv.Txn) error { x.SelectDB(db); return x.Set([]byte(key), []byte(value), 0) }))
 	}
 	set(0, "k", "zero")
 	set(3, "k", "three")
@@ -42,7 +42,7 @@ func testSalvageDatabases(t *testing.T) {
 	a.del(t, "user:1") // the mistake
 	set(3, "k", "late")
 	set(5, "moved", "5")
-	requireNoError(t, a.write(func(x *kv.Txn) error { return x.Swap(5, 6) }))
+	requireNoError(t, a.write(func(x *kv.Txn) error { return x.SwapDB(5, 6) }))
 	c.waitSettled("a")
 
 	n := c.nodes["c"]
@@ -52,7 +52,7 @@ func testSalvageDatabases(t *testing.T) {
 	if got := n.getInDB(3, "k"); got != "three" {
 		t.Fatalf("after the cut database 3 has %q", got)
 	}
-	saved, err := n.api().Diverged(t.Context())
+	saved, err := n.api().DivergedSuffixes(t.Context())
 	if err != nil || len(saved) != 1 {
 		t.Fatalf("set aside: %+v, %v", saved, err)
 	}

@@ -224,7 +224,7 @@ func testSeedingIsInterrupted(t *testing.T) {
 			case <-slow.reached:
 				stands = true
 			default:
-				if c.nodes["c"].group.Answer().Blank {
+				if c.nodes["c"].group.SurveyAnswer().Blank {
 					return errors.New("it neither reads the archive nor has a state")
 				}
 			}

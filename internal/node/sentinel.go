@@ -38,9 +38,9 @@ type sentinelView struct {
 
 // peerRoles provides the last reported roles of all nodes.
 type peerRoles interface {
-	Local() peers.Profile
+	LocalProfile() peers.Profile
 	All() []peers.TimedProfile
-	Window() time.Duration
+	MaxProfileAge() time.Duration
 	Changed() <-chan struct{}
 }
 
@@ -51,14 +51,14 @@ func (v sentinelView) Changed() <-chan struct{} { return v.roster.Changed() }
 
 // Topology implements sentinel.View.
 func (v sentinelView) Topology() sentinel.Topology {
-	me, others := v.roster.Local(), v.roster.All()
-	p := sentinel.Topology{Voters: len(v.o.Others()) + 1, ReachableVoters: 1, Epoch: uint64(me.Epoch), Self: sentinelInstance(me, 0, false)}
+	me, others := v.roster.LocalProfile(), v.roster.All()
+	p := sentinel.Topology{Voters: len(v.o.OtherNodes()) + 1, ReachableVoters: 1, Epoch: uint64(me.Epoch), Self: sentinelInstance(me, 0, false)}
 	present := v.o.PeerNames()
 	others = slices.DeleteFunc(slices.Clone(others), func(h peers.TimedProfile) bool { return !slices.Contains(present, h.Node) })
 	fresh := []peers.Profile{me}
 	for _, h := range others {
 		silent := time.Since(h.RequestedAt)
-		down := silent > v.roster.Window()
+		down := silent > v.roster.MaxProfileAge()
 		if h.Sentinel != "" {
 			p.Peers = append(p.Peers, sentinelInstance(h.Profile, silent, down))
 		}
@@ -82,22 +82,22 @@ func (v sentinelView) Topology() sentinel.Topology {
 		p.Active = sentinel.Instance{Node: holder, Addr: v.clientAddr(holder, others), Down: true}
 	}
 	for _, h := range others {
-		if i, ok := v.readReplica(h, &p); ok {
+		if i, ok := v.readableReplica(h, &p); ok {
 			p.ReadReplicas = append(p.ReadReplicas, i)
 		}
 	}
-	if i, ok := v.readReplica(peers.TimedProfile{Profile: me, RequestedAt: time.Now()}, &p); ok {
+	if i, ok := v.readableReplica(peers.TimedProfile{Profile: me, RequestedAt: time.Now()}, &p); ok {
 		p.ReadReplicas = append(p.ReadReplicas, i)
 	}
 	return p
 }
 
-// readReplica returns the instance for h and reports whether it is a hot standby that serves reads.
-// One that is unreachable or in another epoch stays listed as down.
-func (v sentinelView) readReplica(h peers.TimedProfile, p *sentinel.Topology) (sentinel.Instance, bool) {
+// readableReplica returns the instance for h and reports whether it is a hot standby that serves
+// reads. One that is unreachable or in another epoch stays listed as down.
+func (v sentinelView) readableReplica(h peers.TimedProfile, p *sentinel.Topology) (sentinel.Instance, bool) {
 	i := v.clientInstance(h.Profile)
 	i.SinceLastSeen = time.Since(h.RequestedAt)
-	i.Down = i.SinceLastSeen > v.roster.Window() || !h.Linked || uint64(h.Epoch) != p.Epoch
+	i.Down = i.SinceLastSeen > v.roster.MaxProfileAge() || !h.Linked || uint64(h.Epoch) != p.Epoch
 	return i, h.Mode == string(group.ModeHot) && h.Reads && h.Node != p.Active.Node && i.Addr != ""
 }
 
@@ -132,9 +132,9 @@ func tcpAddr(addr string) string {
 	return addr
 }
 
-// failover returns the handler of SENTINEL FAILOVER, a switchover that api forwards to the active.
-// It returns nil if the command is disabled.
-func (o *SentinelOptions) failover(node string, api admin.Handler) func(context.Context) error {
+// failoverHandler returns the handler of SENTINEL FAILOVER, a switchover that api forwards to the
+// active. It returns nil if the command is disabled.
+func (o *SentinelOptions) failoverHandler(node string, api admin.Handler) func(context.Context) error {
 	if !o.Failover {
 		return nil
 	}
@@ -163,13 +163,13 @@ func (g *sentinelService) open(o *Options, roster *peers.Roster, renew func(), a
 	if o.Groups != nil {
 		g.sentinel = o.Groups.sentinel
 	} else {
-		g.sentinel, err = sentinel.New(sentinel.Options{Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roster.Window(), Files: o.Files, LogLimiter: limiter, Logger: logger})
+		g.sentinel, err = sentinel.New(sentinel.Options{Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roster.MaxProfileAge(), Files: o.Files, LogLimiter: limiter, Logger: logger})
 		if err != nil {
 			return err
 		}
 		g.sentinelTask.End = g.sentinel.Close
 	}
-	watched := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Activity: o.Activity(), Refresh: renew, Failover: s.failover(o.Name, api)}
+	watched := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Activity: o.ActivitySignal(), Refresh: renew, Failover: s.failoverHandler(o.Name, api)}
 	if o.Groups == nil {
 		g.sentinel.Watch(watched) // for clients that connect before Run
 	}

@@ -14,10 +14,12 @@ import (
 // fakePeerRoles is the view of node a, a standby of b in epoch 2.
 type fakePeerRoles []peers.TimedProfile
 
-func (r fakePeerRoles) Local() peers.Profile      { return peers.Profile{Node: "a", Epoch: 2, Holder: "b"} }
-func (r fakePeerRoles) All() []peers.TimedProfile { return r }
-func (r fakePeerRoles) Window() time.Duration     { return time.Second / 2 }
-func (r fakePeerRoles) Changed() <-chan struct{}  { return nil }
+func (r fakePeerRoles) LocalProfile() peers.Profile {
+	return peers.Profile{Node: "a", Epoch: 2, Holder: "b"}
+}
+func (r fakePeerRoles) All() []peers.TimedProfile    { return r }
+func (r fakePeerRoles) MaxProfileAge() time.Duration { return time.Second / 2 }
+func (r fakePeerRoles) Changed() <-chan struct{}     { return nil }
 
 // newSentinelView returns the view of a standby of b in epoch 2, given its peers' reports and their
 // ages.

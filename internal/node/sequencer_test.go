@@ -125,7 +125,7 @@ func testExpiry(t *testing.T) {
 		return nil
 	})
 	c.waitSettled("a")
-	frames, err := c.nodes["b"].group.History.Frames(0, 0)
+	frames, err := c.nodes["b"].group.History.DescribeFrames(0, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,11 +69,11 @@ func (p *sharedPort) accept(l net.Listener) {
 			return
 		case err != nil: // for example, out of file descriptors
 			time.Sleep(acceptRetry)
-		case limiter.Enter(context.Background(), c, nil) != nil:
+		case limiter.Admit(context.Background(), c, nil) != nil:
 			_ = c.Close()
 		default:
 			go func() {
-				defer limiter.Leave(c)
+				defer limiter.Release(c)
 				if !p.routeConn(c) {
 					_ = c.Close()
 				}

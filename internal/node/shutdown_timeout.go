@@ -13,7 +13,7 @@ var ErrShutdownIncomplete = errors.New("the node could not be closed cleanly")
 
 // markIfLeftOpen adds ErrShutdownIncomplete to err if err shows that the state was left open.
 func markIfLeftOpen(err error) error {
-	if store.LeftOpen(err) {
+	if store.IsStateLeftOpen(err) {
 		return fmt.Errorf("%w (and %w)", err, ErrShutdownIncomplete)
 	}
 	return err

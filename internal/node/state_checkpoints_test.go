@@ -149,7 +149,7 @@ func testRewindDuringTrim(t *testing.T) {
 		}
 		return nil
 	})
-	if err := a.group.Store.RewindTo(held); err == nil || errors.Is(err, store.ErrRewind) {
+	if err := a.group.Store.RestoreCheckpoint(held); err == nil || errors.Is(err, store.ErrRewind) {
 		t.Fatalf("rewound to %s, the log begins at %s: %v", at, a.logStart(), err)
 	}
 	a.mustSet("two")

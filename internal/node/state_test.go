@@ -40,7 +40,7 @@ func testStateGate(t *testing.T) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		n.group.Answer()
+		n.group.SurveyAnswer()
 		b.Status()
 		n.nodeStatus()
 		n.applied()

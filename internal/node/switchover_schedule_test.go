@@ -28,7 +28,7 @@ func (m *member) outcome(since uint64) (text string) {
 	until(m.t, func() error {
 		all, _ := m.events.Since(since, 1000)
 		for _, e := range all {
-			if text = e.Text("outcome"); e.Kind == events.Promotion && text != "" {
+			if text = e.AttrText("outcome"); e.Kind == events.Promotion && text != "" {
 				return nil
 			}
 		}
@@ -127,7 +127,7 @@ func testScheduleBecomesVoid(t *testing.T) {
 	c := startThreeNodes(t, nil)
 	a := c.nodes["a"]
 	a.mustSchedule(t, admin.SwitchoverRequest{To: "c", At: time.Now().Add(time.Hour)})
-	before := a.events.Last()
+	before := a.events.LastSeq()
 	c.promote("b")
 	if why := a.outcome(before); !strings.Contains(why, "b holds epoch") {
 		t.Fatal(why)

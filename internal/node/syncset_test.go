@@ -21,7 +21,7 @@ import (
 
 // currentSyncSet returns the sync set in force on an active.
 func (m *member) currentSyncSet() (set wal.SyncSet) {
-	m.group.Commit.Inspect(func(r *replicate.CommitRule) { set, _ = r.Rule() })
+	m.group.Commit.InspectRule(func(r *replicate.CommitRule) { set, _ = r.Rule() })
 	return set
 }
 
@@ -108,7 +108,7 @@ func testShrink(t *testing.T) {
 	if set := recorded(); set.K != 0 || a.currentSyncSet().K != 0 {
 		t.Fatalf("recorded %s, in force %s", set, a.currentSyncSet())
 	}
-	if a.group.Lease.Until() != failover.Forever {
+	if a.group.Lease.ExpiresAt() != failover.Forever {
 		t.Fatal("nobody's word is needed any more, and reads will wait for b's")
 	}
 	c.stop("a")

@@ -165,17 +165,17 @@ func testReplaceStateBlocksPromotion(t *testing.T) {
 	if err := a.group.ReplaceState(t.Context(), "test", "test"); !refused(err) {
 		t.Fatalf("the active's state: %v", err)
 	}
-	b.group.Follower.Hold(true) // no snapshot comes
+	b.group.Follower.SetSuspended(true) // no snapshot comes
 	if err := b.group.ReplaceState(t.Context(), "test", "test"); err != nil {
 		t.Fatal(err)
 	}
 	if p, err := b.promote(admin.PromoteRequest{Plan: true}); !refused(err) && p.Allowed {
 		t.Fatalf("a node without a state may be promoted: %+v, %v", p, err)
 	}
-	if b.group.Answer().Stateless == "" {
+	if b.group.SurveyAnswer().Stateless == "" {
 		t.Fatal("a node without a state says that it has one")
 	}
-	b.group.Follower.Hold(false)
+	b.group.Follower.SetSuspended(false)
 	a.expectReplicasEqual(t)
 }
 

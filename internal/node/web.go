@@ -25,10 +25,10 @@ func (m processMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m processMetrics) Collect(out chan<- prometheus.Metric) {
 	c := m.server.Stats()
 	gauge := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(group.Desc(name, help), prometheus.GaugeValue, v)
+		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.GaugeValue, v)
 	}
 	count := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(group.Desc(name, help), prometheus.CounterValue, v)
+		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.CounterValue, v)
 	}
 	if lost := m.logLost; lost != nil {
 		count("log_lines_lost_total", "lines of the program's own log that were dropped because nobody read them", float64(lost()))
@@ -42,14 +42,15 @@ func (m processMetrics) Collect(out chan<- prometheus.Metric) {
 	count("net_output_bytes_total", "bytes written to clients", float64(c.NetOutput))
 }
 
-// Web returns the read-only handler of the monitoring port, which serves metrics and health checks.
-// A health check returns 200 or 503. /livez passes while the process runs, /readyz while the node
-// serves clients or is a valid replica, and /active and /standby according to the role.
-func (n *Node) Web() http.Handler {
+// MonitoringHandler returns the read-only handler of the monitoring port, which serves metrics and
+// health checks. A health check returns 200 or 503. /livez passes while the process runs, /readyz
+// while the node serves clients or is a valid replica, and /active and /standby according to the
+// role.
+func (n *Node) MonitoringHandler() http.Handler {
 	reg := prometheus.NewRegistry()
-	n.register(reg)
+	n.registerMetrics(reg)
 	if n.o.Groups == nil {
-		registerProcess(n.o.withLabels(reg))
+		registerProcessMetrics(n.o.withLabels(reg))
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
@@ -64,17 +65,17 @@ func (n *Node) Web() http.Handler {
 	health("/livez", func() bool { return true })
 	health("/readyz", n.isReady)
 	health("/active", n.group.Active)
-	health("/standby", func() bool { return n.group.Follows() })
+	health("/standby", func() bool { return n.group.IsFollowing() })
 	return mux
 }
 
-func (n *Node) register(to prometheus.Registerer) {
+func (n *Node) registerMetrics(to prometheus.Registerer) {
 	n.o.withLabels(to).MustRegister(n.group.Metrics(), processMetrics{n.server, n.o.LogLost})
 }
 
 func (n *Node) isReady() bool { return n.group.Ready() == nil }
 
-func registerProcess(to prometheus.Registerer) {
+func registerProcessMetrics(to prometheus.Registerer) {
 	to.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
 }
 
@@ -87,14 +88,14 @@ func (o *Options) withLabels(r prometheus.Registerer) prometheus.Registerer {
 	return prometheus.WrapRegistererWith(labels, r)
 }
 
-// Web serves Node.Web for each group, and the metrics of all groups at /metrics. The process is
-// ready when all its groups are.
-func (g *Groups) Web() http.Handler {
+// MonitoringHandler serves Node.MonitoringHandler for each group, and the metrics of all groups at
+// /metrics. The process is ready when all its groups are.
+func (g *Groups) MonitoringHandler() http.Handler {
 	own := prometheus.NewRegistry()
 	labelled := prometheus.WrapRegistererWith(prometheus.Labels{"cluster": g.o.Cluster, "node": g.o.Node}, own)
 	up := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "repld_group_up", Help: "1 while the group runs on this node"}, []string{"group"})
 	labelled.MustRegister(up)
-	registerProcess(labelled)
+	registerProcessMetrics(labelled)
 	mux := g.route(func(p *groupEntry) http.Handler { return p.web })
 	mux.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) {
 		all := prometheus.Gatherers{own}

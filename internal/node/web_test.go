@@ -44,7 +44,7 @@ func startSingleNode(t *testing.T, fs vfs.FS) *Node {
 func TestWeb(t *testing.T) { bubble.Test(t, testWeb) }
 func testWeb(t *testing.T) {
 	n := startSingleNode(t, vfs.NewMem())
-	h := n.Web()
+	h := n.MonitoringHandler()
 	get := func(method, path string) (int, string) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(method, path, nil))

@@ -77,7 +77,7 @@ func OpenWitness(o Options) (_ *Witness, err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = datadir.ExplainOwner(errors.Join(err, w.closeDisk()), o.Dir)
+			err = datadir.ExplainPermissionError(errors.Join(err, w.closeDisk()), o.Dir)
 		}
 	}()
 	if err := w.openDisk(); err != nil {
@@ -175,21 +175,21 @@ func (w *Witness) openComponents() (err error) {
 	}
 	o.SetMembers(w.members)
 	w.origin = o.NewGuard()
-	if err := w.origin.Recover(origin.Local{Fence: w.fence, Empty: func() bool { return true }}); err != nil {
+	if err := w.origin.Recover(origin.LocalState{Fence: w.fence, Empty: func() bool { return true }}); err != nil {
 		return err
 	}
 	mesh := replicate.MeshOptions{
-		Cluster: o.Cluster, Node: o.Name, Incarnation: w.id.Bytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
+		Cluster: o.Cluster, Node: o.Name, Incarnation: w.id.IncarnationBytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
 		OnPeer: func(name string, up bool) {
 			w.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
-			o.Activity().Wake()
+			o.ActivitySignal().Wake()
 		},
 		Logger: w.logger,
 	}
 	configureMeshTLS(&mesh, o.TLS, w.events)
 	o.bindMeshToGroup(&mesh)
-	w.members.Identify(&mesh)
-	w.origin.Identify(&mesh)
+	w.members.AddHandshakeChecks(&mesh)
+	w.origin.AddHandshakeChecks(&mesh)
 	w.certificate.id, w.certificate.events, w.certificate.alarms = o.TLS, w.events, w.alarms
 	if w.mesh, err = replicate.NewMesh(mesh); err != nil {
 		return err
@@ -205,7 +205,7 @@ func (w *Witness) openComponents() (err error) {
 		w.roster.RoleChanged()
 	})
 	w.peers = peers.New(w.mesh, o.DataPeers)
-	w.roster = peers.NewRoster(w.profile, w.peers, func(string) bool { return false }, o.Gossip)
+	w.roster = peers.NewRoster(w.advertisedProfile, w.peers, func(string) bool { return false }, o.Gossip)
 	if err := w.newVoter(); err != nil {
 		return err
 	}
@@ -214,10 +214,10 @@ func (w *Witness) openComponents() (err error) {
 }
 
 func (w *Witness) newVoter() (err error) {
-	o := w.o.Voter(w.mesh, witnessElectionAdapter{w}, w.logger)
-	o.Foreign = w.origin.Foreign
+	o := w.o.VoterOptions(w.mesh, witnessElectionAdapter{w}, w.logger)
+	o.Foreign = w.origin.IsForeignHeartbeat
 	if w.voter, err = election.New(o); err == nil {
-		w.roster.EnableQuiescing(w.o.Activity(), w.voter.LastAlive)
+		w.roster.EnableQuiescing(w.o.ActivitySignal(), w.voter.LastAlive)
 	}
 	return err
 }
@@ -241,7 +241,7 @@ func (w witnessElectionAdapter) CurrentEpoch() (wal.Epoch, string) {
 
 // OnHeartbeat implements election.Node.
 func (w witnessElectionAdapter) OnHeartbeat(b failover.Beat) {
-	w.observe(peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
+	w.observeEpoch(peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
 	w.peerPositions.Observe(b)
 	w.members.MergeHeartbeat(b)
 	w.adoptMaintenance(b.Paused)
@@ -250,16 +250,16 @@ func (w witnessElectionAdapter) OnHeartbeat(b failover.Beat) {
 // OnAck implements election.Node.
 func (w witnessElectionAdapter) OnAck(_ string, a heartbeat.Ack, _ failover.Mono) {
 	w.voter.Clocks.UpdateAlarm(w.alarms, w.o.Name)
-	w.observe(peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
+	w.observeEpoch(peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
 }
 
 // OnSuspected implements election.Node.
 func (w witnessElectionAdapter) OnSuspected(peer string, proof bool) {
-	group.LeaderGone(w.raft)(peer, proof)
+	group.RaftFailureNotifier(w.raft)(peer, proof)
 }
 
-// observe persists a newer epoch before it is answered (R3).
-func (w *Witness) observe(s peers.NodeState) {
+// observeEpoch persists a newer epoch before it is answered (R3).
+func (w *Witness) observeEpoch(s peers.NodeState) {
 	if s.Epoch == 0 || s.Holder == "" || s.Epoch < w.fence.Epoch() {
 		return
 	}
@@ -285,24 +285,24 @@ func (w *Witness) adoptMaintenance(next failover.Maintenance) {
 
 // exchangeEpochs records a peer's epoch and returns the witness's own.
 func (w *Witness) exchangeEpochs(_ context.Context, theirs peers.NodeState) (peers.NodeState, error) {
-	w.observe(theirs)
+	w.observeEpoch(theirs)
 	st := w.fence.State()
 	return peers.NodeState{Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync()}, nil
 }
 
-// survey returns the witness's response to a survey.
-func (w *Witness) survey() group.SurveyResponse {
+// surveyResponse returns the witness's response to a survey.
+func (w *Witness) surveyResponse() group.SurveyResponse {
 	a := w.fence.State().Answer(w.o.Name)
 	a.Incarnation, a.Role, a.Voter, a.Blank = w.id.Incarnation, failover.RoleWitness, false, true
 	a.LeaseOf, a.LeaseLeft = w.voter.OutstandingLease(a.Epoch)
 	a.Seen = w.peerPositions.All()
 	s := failover.FailoverStatus{Automatic: w.o.Failover.Mode == group.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.NonVotingReason(group.TokenStatus(w.raft))}
-	s.Nodes, s.Witnesses = w.o.Roles()
+	s.Nodes, s.Witnesses = w.o.NodesByRole()
 	return group.SurveyResponse{Answer: a, Stand: &s}
 }
 
-// profile returns the state that the witness advertises to its peers.
-func (w *Witness) profile() peers.Profile {
+// advertisedProfile returns the state that the witness advertises to its peers.
+func (w *Witness) advertisedProfile() peers.Profile {
 	st := w.fence.State()
 	return peers.Profile{Node: w.o.Name, Incarnation: w.id.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Sentinel: w.o.Sentinel.Announce}
 }
@@ -324,7 +324,7 @@ func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 		token = w.raft
 	}
 	if !local {
-		group.AddForecast(&c, group.GatherTakeoverInput(ctx, &w.o.Options, w.survey, w.peers, token, w.members, c.Active))
+		group.AddTakeoverForecast(&c, group.GatherTakeoverInput(ctx, &w.o.Options, w.surveyResponse, w.peers, token, w.members, c.Active))
 	}
 	return c
 }
@@ -332,7 +332,7 @@ func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 func (w *Witness) peerHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+peers.PathState, peers.JSONHandler(w.exchangeEpochs))
-	mux.HandleFunc("GET "+peers.PathSurvey, peers.JSONHandler(func(context.Context, struct{}) (group.SurveyResponse, error) { return w.survey(), nil }))
+	mux.HandleFunc("GET "+peers.PathSurvey, peers.JSONHandler(func(context.Context, struct{}) (group.SurveyResponse, error) { return w.surveyResponse(), nil }))
 	mux.HandleFunc("GET "+peers.PathStatus, peers.JSONHandler(func(context.Context, struct{}) (admin.NodeStatus, error) { return w.status(), nil }))
 	mux.HandleFunc("POST "+peers.PathRoster, peers.JSONHandler(w.roster.HandlePoll))
 	mux.Handle(peers.PathAdmin+"/", http.StripPrefix(peers.PathAdmin, w.admin))
@@ -347,17 +347,17 @@ func (w *Witness) tasks() []group.Task {
 		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.WatchForRemoval(ctx, w.o.FS, w.o.Dir) }},
 		{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, w.mesh.Listener(peers.StreamHTTP)) }},
 		{Name: "sessions", Run: w.mesh.Run},
-		{Name: "peers", Run: func(ctx context.Context) error { return w.o.FollowRoster(ctx, w.mesh) }},
+		{Name: "peers", Run: func(ctx context.Context) error { return w.o.SyncMeshPeers(ctx, w.mesh) }},
 		{Name: "roster", Run: w.roster.Run},
 		w.sentinelTask,
 		{Name: "peer positions", Run: w.peerPositions.Run},
 		{Name: "failure detector", Run: w.voter.Run},
 		{Name: "heartbeats", Run: w.voter.RunHeartbeats},
-		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.Route(ctx, w.alarms) }},
+		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.RunPathSelection(ctx, w.alarms) }},
 		{Name: "hooks", Run: w.hooks.Run},
-		{Name: "cluster monitor", Run: alarms.NewClusterMonitor(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Suspects, w.o.Activity()).Run},
+		{Name: "cluster monitor", Run: alarms.NewClusterMonitor(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Suspects, w.o.ActivitySignal()).Run},
 		{Name: "unknown nodes", Run: func(ctx context.Context) error {
-			return w.members.WatchIdentities(ctx, w.mesh, w.alarms, w.o.Activity(), func() {}, func() {})
+			return w.members.WatchIdentities(ctx, w.mesh, w.alarms, w.o.ActivitySignal(), func() {}, func() {})
 		}},
 	}
 	if w.o.TLS != nil {
@@ -428,5 +428,5 @@ func (w *Witness) Close() error { return w.close(nil) }
 // Ready returns a channel that is closed once all tasks have started.
 func (w *Witness) Ready() <-chan struct{} { return w.ready }
 
-// Handler returns the handler of the admin socket.
-func (w *Witness) Handler() http.Handler { return adminMux(w.withProxy(w.admin)) }
+// AdminHandler returns the handler of the admin socket.
+func (w *Witness) AdminHandler() http.Handler { return adminMux(w.withProxy(w.admin)) }

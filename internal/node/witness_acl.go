@@ -27,14 +27,14 @@ var (
 	}
 )
 
-// holdsData reports whether a peer is a known data node. Any other one counts as a witness.
-func (o *Options) holdsData(peer string) bool { return slices.Contains(o.DataPeers(), peer) }
+// isDataPeer reports whether a peer is a known data node. Any other one counts as a witness.
+func (o *Options) isDataPeer(peer string) bool { return slices.Contains(o.DataPeers(), peer) }
 
 // restrictStreamsByRole makes a mesh reject streams that the peer's role does not allow, whichever
 // side opens them. A witness that claims an epoch is therefore never followed.
 func restrictStreamsByRole(m *replicate.MeshOptions, o *Options, limiter *connlimit.LogLimiter) {
 	may := func(peer, kind string) error {
-		if slices.Contains(witnessStreams, kind) || o.holdsData(peer) {
+		if slices.Contains(witnessStreams, kind) || o.isDataPeer(peer) {
 			return nil
 		}
 		return fmt.Errorf("node %s is a witness: streams of kind %s are restricted to data nodes", peer, kind)
@@ -53,7 +53,7 @@ func restrictStreamsByRole(m *replicate.MeshOptions, o *Options, limiter *connli
 func restrictCallsByRole(o *Options, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := admin.CallerOf(r.Context()).Node
-		if !slices.Contains(witnessCalls, r.URL.Path) && !o.holdsData(from) {
+		if !slices.Contains(witnessCalls, r.URL.Path) && !o.isDataPeer(from) {
 			peers.WriteError(w, http.StatusForbidden, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness: %s is restricted to data nodes", from, strings.TrimPrefix(r.URL.Path, peers.PathAdmin))})
 			return
 		}

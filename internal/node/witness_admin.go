@@ -35,8 +35,8 @@ func (a witnessAPI) Status(ctx context.Context, local bool) (admin.ClusterStatus
 	return a.Witness.Status(ctx, local), nil
 }
 
-// noData returns the error for a request that only a data node can serve.
-func (a witnessAPI) noData(what string) error {
+// errNeedsDataNode returns the error for a request that only a data node can serve.
+func (a witnessAPI) errNeedsDataNode(what string) error {
 	return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("node %s is a witness and holds no data: %s", a.o.Name, what)}
 }
 
@@ -44,26 +44,26 @@ func (a witnessAPI) noData(what string) error {
 func (a witnessAPI) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
 	other := req.Node
 	if other == "" || other == a.o.Name {
-		return admin.PromoteResult{}, a.noData("name the node to promote")
+		return admin.PromoteResult{}, a.errNeedsDataNode("name the node to promote")
 	}
 	req.Node = ""
 	end, err := a.peers.Forward(ctx, other, admin.PathPromote, req, emit)
-	return admin.Value(end.Promote), err
+	return admin.ValueOrZero(end.Promote), err
 }
 
 // Demote implements admin.Handler.
 func (a witnessAPI) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admin.Event)) error {
 	other := req.Node
 	if other == "" || other == a.o.Name {
-		return a.noData("name the node to demote")
+		return a.errNeedsDataNode("name the node to demote")
 	}
 	req.Node = ""
 	_, err := a.peers.Forward(ctx, other, admin.PathDemote, req, emit)
 	return err
 }
 
-// active returns the node to which requests for the active are forwarded.
-func (a witnessAPI) active() (string, error) {
+// activeNode returns the node to which requests for the active are forwarded.
+func (a witnessAPI) activeNode() (string, error) {
 	if h := a.fence.Holder(); h != "" {
 		return h, nil
 	}
@@ -72,30 +72,32 @@ func (a witnessAPI) active() (string, error) {
 
 // Switchover implements admin.Handler.
 func (a witnessAPI) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
-	active, err := a.active()
+	active, err := a.activeNode()
 	if err != nil {
 		return admin.PromoteResult{}, err
 	}
 	end, err := a.peers.Forward(ctx, active, admin.PathSwitchover, req, emit)
-	return admin.Value(end.Promote), err
+	return admin.ValueOrZero(end.Promote), err
 }
 
 // Verify implements admin.Handler.
 func (a witnessAPI) Verify(ctx context.Context, req admin.VerifyRequest, emit func(admin.Event)) (admin.VerifyResult, error) {
-	active, err := a.active()
+	active, err := a.activeNode()
 	if err != nil {
 		return admin.VerifyResult{}, err
 	}
 	end, err := a.peers.Forward(ctx, active, admin.PathVerify, req, emit)
-	return admin.Value(end.Verify), err
+	return admin.ValueOrZero(end.Verify), err
 }
 
-// Diverged implements admin.Handler. A witness has no quarantined records.
-func (a witnessAPI) Diverged(context.Context) ([]admin.Diverged, error) { return nil, nil }
+// DivergedSuffixes implements admin.Handler. A witness has no quarantined records.
+func (a witnessAPI) DivergedSuffixes(context.Context) ([]admin.DivergedSuffix, error) {
+	return nil, nil
+}
 
-// Log implements admin.Handler.
-func (a witnessAPI) Log(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error) {
-	return nil, a.noData("run the command on a data node")
+// LogFrames implements admin.Handler.
+func (a witnessAPI) LogFrames(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error) {
+	return nil, a.errNeedsDataNode("run the command on a data node")
 }
 
 // Ready implements admin.Handler. A witness is ready once it has joined the token log and knows its
@@ -110,10 +112,10 @@ func (a witnessAPI) Ready(context.Context) error {
 	return nil
 }
 
-// Web returns the read-only handler of the monitoring port.
-func (w *Witness) Web() http.Handler {
+// MonitoringHandler returns the read-only handler of the monitoring port.
+func (w *Witness) MonitoringHandler() http.Handler {
 	reg := prometheus.NewRegistry()
-	w.register(reg)
+	w.registerMetrics(reg)
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
 	mux.Handle("/", statusPage(witnessAPI{w}, w.o.Hosts))
@@ -131,7 +133,7 @@ func (w *Witness) Web() http.Handler {
 	return mux
 }
 
-func (w *Witness) register(to prometheus.Registerer) {
+func (w *Witness) registerMetrics(to prometheus.Registerer) {
 	w.o.withLabels(to).MustRegister(witnessMetrics{w})
 }
 
@@ -147,9 +149,9 @@ func (m witnessMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m witnessMetrics) Collect(out chan<- prometheus.Metric) {
 	s := m.w.status()
 	gauge := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(group.Desc(name, help), prometheus.GaugeValue, v)
+		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.GaugeValue, v)
 	}
-	out <- prometheus.MustNewConstMetric(group.Desc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, 1, admin.RoleWitness)
+	out <- prometheus.MustNewConstMetric(group.NewMetricDesc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, 1, admin.RoleWitness)
 	gauge("epoch", "highest epoch that this node has accepted", float64(s.Epoch))
 	gauge("alarms", "alarms raised", float64(m.w.alarms.Count()))
 	group.TokenMetrics(s.Token, gauge)

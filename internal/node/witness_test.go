@@ -229,11 +229,11 @@ func testRestartBesideBlankStandby(t *testing.T) {
 	c.stop(first)
 	c.disks[other] = vfs.NewMem()
 	c.start(other)
-	c.nodes[other].group.Follower.Hold(true) // simulate a transfer that takes hours
+	c.nodes[other].group.Follower.SetSuspended(true) // simulate a transfer that takes hours
 	c.start(first)
 	active(first)
 	c.nodes[first].mustSet("still alone")
-	c.nodes[other].group.Follower.Hold(false)
+	c.nodes[other].group.Follower.SetSuspended(false)
 	c.waitSyncRestored(first, 1)
 }
 

@@ -43,7 +43,7 @@ func testPhasesOfWrites(t *testing.T) {
 		t.Fatalf("INFO after %q: %v", head, err)
 	}
 	w := httptest.NewRecorder()
-	c.nodes["a"].Web().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	c.nodes["a"].MonitoringHandler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	for _, name := range []string{"queue", "encode", "fsync", "replicate", "apply", "reply"} {
 		for where, text := range map[string]string{`write_` + name + `:count=(\d+),`: string(info), `repld_write_phase_seconds_count{.*phase="` + name + `".*} (\d+)`: w.Body.String()} {
 			m := regexp.MustCompile(where).FindStringSubmatch(text)

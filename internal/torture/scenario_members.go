@@ -107,7 +107,7 @@ func (p *scenarioRun) retryReplace(group string, old, spare *node) error {
 			// If this fails, the next command is refused.
 			_, _ = at.Switchover(ctx, admin.SwitchoverRequest{}, nil)
 		}
-		_, err := at.Add(ctx, admin.AddRequest{Node: spare.name, Addrs: []string{spare.addr}, Replaces: old.name}, nil)
+		_, err := at.AddNode(ctx, admin.AddNodeRequest{Node: spare.name, Addrs: []string{spare.addr}, Replaces: old.name}, nil)
 		return err
 	})
 }

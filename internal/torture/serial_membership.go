@@ -85,8 +85,8 @@ func (r *serialRound) beginAdd(at, m *member) {
 		requests.Go(func() {
 			ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 			defer cancel()
-			request := admin.AddRequest{Node: m.name, Addrs: []string{m.addr}, AllGroups: true}
-			_, err := at.admin.ForGroup(group).Add(ctx, request, func(admin.Event) { cancel() })
+			request := admin.AddNodeRequest{Node: m.name, Addrs: []string{m.addr}, AllGroups: true}
+			_, err := at.admin.ForGroup(group).AddNode(ctx, request, func(admin.Event) { cancel() })
 			r.log.Info("add interrupted", "group", group, "error", err)
 		})
 	}

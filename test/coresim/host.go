@@ -85,7 +85,7 @@ func (p *proc) survey(a failover.Survey, done func(failover.Event)) {
 	})
 }
 
-// acquire models jobs.acquire: it takes the token and then persists this node's own promise.
+// acquire models jobs.acquireToken: it takes the token and then persists this node's own promise.
 func (p *proc) acquire(a failover.AcquireToken, done func(failover.Event)) {
 	p.accessToken("take token", a.Rev, &a.Record, func(_ failover.Record, err error) {
 		if err == nil {
@@ -104,7 +104,7 @@ func (p *proc) acquire(a failover.AcquireToken, done func(failover.Event)) {
 	})
 }
 
-// fencePeers models jobs.fence.
+// fencePeers models jobs.fencePeers.
 func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Event)) {
 	p.follower.setTarget(p, "")
 	p.await(j, 0, p.follower.settled, func(ok bool) {

@@ -154,7 +154,7 @@ func (h *host) post(path string, req any) error {
 		return err
 	}
 	w := httptest.NewRecorder()
-	h.node.Handler().ServeHTTP(w, httptest.NewRequest("POST", path, bytes.NewReader(body)))
+	h.node.AdminHandler().ServeHTTP(w, httptest.NewRequest("POST", path, bytes.NewReader(body)))
 	for lines := json.NewDecoder(w.Body); ; {
 		var e admin.Event
 		if err := lines.Decode(&e); err != nil {

@@ -169,7 +169,7 @@ func TestDivergedSuffix(t *testing.T) {
 	a.WaitCaughtUp(b, 30*time.Second)
 	adm := a.Admin()
 	defer adm.Close()
-	saved, err := adm.Diverged(ctx)
+	saved, err := adm.DivergedSuffixes(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,11 +56,11 @@ func TestWrite(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(snap, snapshot.ManifestName), text, 0o600))
 	ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + filepath.Join(work, "archive"), Cluster: "golden", Create: true})
 	must(t, err)
-	src := archive.Source{FS: vfs.Default, Dir: s.Dir(), Node: "a", Position: s.Manifest().Position, Digest: want.Digest, Keys: want.Keys}
+	src := archive.BackupSource{FS: vfs.Default, Dir: s.Dir(), Node: "a", Position: s.Manifest().Position, Digest: want.Digest, Keys: want.Keys}
 	for _, f := range s.Manifest().Files {
 		src.Files = append(src.Files, archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash})
 	}
-	b, err := ar.Create(t.Context(), src, nil)
+	b, err := ar.CreateBackup(t.Context(), src, nil)
 	must(t, err)
 	want.Backup = b.ID
 	_, err = ar.PutFrames(t.Context(), frames)

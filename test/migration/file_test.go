@@ -49,7 +49,7 @@ func TestFiles(t *testing.T) {
 	requireEqual(t, "imported twice", content(t, a.Redis()), want)
 	a.Verify()
 
-	if !strings.HasPrefix(old.version(), "7.0") { // see rdb.NonPortable
+	if !strings.HasPrefix(old.version(), "7.0") { // see rdb.IsNonPortableStreamString
 		a.Redis().Del(ctx, "edges")
 		delete(want, "0 edges")
 	}

@@ -26,9 +26,9 @@ func TestLibrariesMergeMovedFunction(t *testing.T) {
 	a, ctx := startActive(t), t.Context()
 	var file bytes.Buffer
 	w := rdb.NewWriter(&file, false)
-	w.Library([]byte(libraryCode("one", "other")))
-	w.Library([]byte(libraryCode("two", "moved")))
-	w.Database(0, 1)
+	w.WriteLibrary([]byte(libraryCode("one", "other")))
+	w.WriteLibrary([]byte(libraryCode("two", "moved")))
+	w.BeginDatabase(0, 1)
 	w.String([]byte("k"), []byte("v"), 0)
 	if _, err := w.End(); err != nil {
 		t.Fatal(err)

@@ -150,12 +150,12 @@ func TestImportMemory(t *testing.T) {
 	}
 	const part = 100_000
 	f, noise, value := rdb.NewWriter(file, false), rand.NewChaCha8([32]byte{}), make([]byte, 1000)
-	f.Database(0, 0)
+	f.BeginDatabase(0, 0)
 	for n := range gb * 5 {
-		f.Collection(rdb.List, fmt.Append(nil, "list:", n), 0, part)
+		f.BeginCollection(rdb.List, fmt.Append(nil, "list:", n), 0, part)
 		for i := range 2 * part {
 			if _, _ = noise.Read(value); i < part {
-				f.Text(value)
+				f.WriteElement(value)
 			} else {
 				f.String(fmt.Appendf(nil, "%x", value[:8]), value, 0)
 			}

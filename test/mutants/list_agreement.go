@@ -34,7 +34,7 @@ var agreementMutants = []Mutant{
 		Find:    "p.divergedEpoch = end.Epoch",
 		Replace: "p.divergedEpoch = 0", Layers: layers(nodeTests.only("TestActiveVMRollback"))},
 	{Name: "rollback-node-keeps-vote", Rule: "R11", Critical: true, File: "internal/group/epoch.go",
-		Find:    "errors.Join(why, g.SetVoter(false))",
+		Find:    "errors.Join(why, g.SetDataVoter(false))",
 		Replace: "why", Layers: layers(nodeTests.only("TestActiveVMRollback"))},
 	{Name: "rollback-log-is-copied", Rule: "R1", Critical: true, File: "replicate/rollback.go",
 		Find:    "return st.o.WasActive(end.Epoch) &&",

@@ -12,7 +12,7 @@ var forwardMutants = []Mutant{
 		Find:    "if ok {",
 		Replace: "if ok && len(reply) > 0 {", Layers: layers(sessionTests.only("TestLostAnswerWithoutSavedReply"))},
 	{Name: "expiry-leaves-the-watermark", Rule: "R21", Critical: true, File: "internal/kv/idempotency.go",
-		Find:    "t.raiseWatermark(id, r)",
+		Find:    "t.raiseReplyWatermark(id, r)",
 		Replace: "nil", Layers: layers(sessionTests.only("TestLostAnswerWithoutSavedReply"))},
 	{Name: "publishing-script-not-saved", Rule: "R21", Critical: true, File: "internal/redis/server/served_link.go",
 		Find:    "!t.Changed() && !published",
@@ -81,6 +81,6 @@ var forwardMutants = []Mutant{
 		Find:    "s.closeSubscribers()",
 		Replace: "", Layers: layers(nodeTests.only("TestIsolatedNodeNotifiesClients"))},
 	{Name: "client-forgets-the-unknown-try", Rule: "R13", Critical: true, File: "client/client.go",
-		Find:    "sent == unknown && rejectedEarly(err)",
+		Find:    "sent == unknown && rejectedBeforeIDLookup(err)",
 		Replace: "false", Layers: layers(clientTests.only("TestDoStaysUnknownAfterRejection"))},
 }

@@ -6,8 +6,8 @@ var carelessTests = Layer{Name: "careless", Package: "./cmd/repld", Run: "TestCa
 // historyMutants remove the defenses against an operator's mistakes (R20, R23).
 var historyMutants = []Mutant{
 	{Name: "history-foreign-node-admitted", Rule: "R23", Critical: true, File: "internal/group/origin/guard.go",
-		Find:    "err := conflict(peer, own); err",
-		Replace: "err := conflict(own, own); err", Layers: layers(carelessTests)},
+		Find:    "err := checkCompatible(peer, own); err",
+		Replace: "err := checkCompatible(own, own); err", Layers: layers(carelessTests)},
 	{Name: "history-discard-without-consent", Rule: "R23", Critical: true, File: "internal/group/origin/discard.go",
 		Find:    "case committed <= common,",
 		Replace: "case committed <= own.Epochs.End.LSN,", Layers: layers(carelessTests)},
@@ -15,8 +15,8 @@ var historyMutants = []Mutant{
 		Find:    "len(others) > 0",
 		Replace: "len(others) > 1", Layers: layers(carelessTests)},
 	{Name: "history-holder-stores-looser-set-first", Rule: "R6", Critical: true, File: "internal/group/syncset/manager.go",
-		Find:    "needsFewer(to, current)",
-		Replace: "needsFewer(current, to)", Layers: layers(carelessTests)},
+		Find:    "weakensSyncSet(to, current)",
+		Replace: "weakensSyncSet(current, to)", Layers: layers(carelessTests)},
 	{Name: "history-solo-epoch-deposes", Rule: "R23", Critical: true, File: "internal/group/origin/claim.go",
 		Find:    "c.Detached <= e",
 		Replace: "c.Detached > e", Layers: layers(nodeTests.only("TestHistoryOfAnother"))},

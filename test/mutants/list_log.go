@@ -59,7 +59,7 @@ var logMutants = []Mutant{
 		Find:    "	if err := l.dir.writeMarker(intentFile, note); err != nil {\n		return err\n	}\n	used :=",
 		Replace: "	_ = note\n	used :=", Layers: layers(logTests, crashTests)},
 	{Name: "wal-suffix-not-saved", Rule: "R9", Critical: true, File: "wal/truncate.go",
-		Find:    "	d, err := l.save(to, o)\n	if err != nil {\n		return Diverged{}, err\n	}\n	if err := l.truncate",
+		Find:    "	d, err := l.saveDiverged(to, o)\n	if err != nil {\n		return Diverged{}, err\n	}\n	if err := l.truncate",
 		Replace: "	d, err := Diverged{From: to, To: l.End()}, error(nil)\n	if err != nil {\n		return Diverged{}, err\n	}\n	if err := l.truncate", Layers: layers(logQuick, logTests)},
 	{Name: "wal-suffix-unsynced", Rule: "R9", Critical: false, File: "wal/diverged.go",
 		Find:    "err = out.Sync()",

@@ -9,7 +9,7 @@ var (
 var operatorMutants = []Mutant{
 	{Name: "restore-moves-data-first", Rule: "R23", Critical: true, File: "internal/archive/restore/restore.go",
 		Find:    "err = r.run(ctx)",
-		Replace: "err = errors.Join(r.vacate(), r.run(ctx))", Layers: layers(restoreTests.only("TestFailedRestoreKeepsData"))},
+		Replace: "err = errors.Join(r.vacateDataDir(), r.run(ctx))", Layers: layers(restoreTests.only("TestFailedRestoreKeepsData"))},
 	{Name: "restore-overwrites-moved-data", Rule: "R23", Critical: true, File: "internal/archive/restore/restoredir.go",
 		Find:    "slices.Contains(names, e.Name())",
 		Replace: "false", Layers: layers(restoreTests.only("TestRepeatedRestoreKeepsData"))},
@@ -32,7 +32,7 @@ var operatorMutants = []Mutant{
 		Find:    " && q.Stands[v].acceptsCandidate(node)",
 		Replace: "", Layers: layers(failoverTests.only("TestTakeOverUsesEachView"))},
 	{Name: "outlook-ignores-service", Rule: "R18", Critical: false, File: "failover/takeover.go",
-		Find:    ", Mismatches: p.mismatches()",
+		Find:    ", Mismatches: p.serviceMismatches()",
 		Replace: "", Layers: layers(failoverTests.only("TestTakeOverComparesService"))},
 	{Name: "limited-candidate-not-last", Rule: "R18", Critical: false, File: "failover/votes.go",
 		Find:    "cmp.Compare(no(x.Limited), no(y.Limited)),",

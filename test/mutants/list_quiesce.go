@@ -6,7 +6,7 @@ var quiesceMutants = []Mutant{
 		Find:    "return l.lease.Live() || l.lease.Wait(",
 		Replace: "return l.healthy() || l.lease.Wait(", Layers: layers(nodeTests.only("TestOneQuiescedGroupPartitioned"))},
 	{Name: "quiesce-lease-not-awaited", Rule: "R14", File: "internal/group/election/quiesce.go",
-		Find:    "return l.Wait(context.Background(), v.o.Lease, v.LapseExpected)",
+		Find:    "return l.Wait(context.Background(), v.o.Lease, v.LeaseLapseExpected)",
 		Replace: "return false", Layers: layers(nodeTests.only("TestOneQuiescedGroupPartitioned"))},
 	{Name: "quiesce-rewinds-last-seen", Rule: "R14", Critical: true, File: "failover/detect_quiesce.go",
 		Find:    "p.lastSeen = max(p.lastSeen, ",

@@ -10,8 +10,8 @@ var (
 
 var typeMutants = []Mutant{
 	{Name: "waiter-outlives-the-role", Rule: "R2", Critical: true, File: "internal/group/writes/sequencer.go",
-		Find:    "s.replies.reset(), s.mu.waits.Clear()",
-		Replace: "s.replies.reset(), []*backend.Waiter(nil)", Layers: layers(groupLayer("writes").only("TestBlockedCommandsMissNoWakeup"))},
+		Find:    "s.replies.endEpoch(), s.mu.waits.Clear()",
+		Replace: "s.replies.endEpoch(), []*backend.Waiter(nil)", Layers: layers(groupLayer("writes").only("TestBlockedCommandsMissNoWakeup"))},
 	{Name: "waiter-registered-late", Rule: "R12", Critical: false, File: "internal/group/writes/sequence.go",
 		Find:    "	b.s.mu.waits.Add(w, db, keys)\n",
 		Replace: "	go func() { b.s.mu.Lock(); defer b.s.mu.Unlock(); b.s.mu.waits.Add(w, db, keys) }()\n", Layers: layers(groupLayer("writes").only("TestBlockedCommandsMissNoWakeup"))},
@@ -28,7 +28,7 @@ var typeMutants = []Mutant{
 		Find:    "		z.lowest = short(list[len(list)-1])\n",
 		Replace: "", Layers: layers(collectionTests.only("TestQueueSkipsTombstones"))},
 	{Name: "removal-uses-range-delete", Rule: "R12", Critical: false, File: "internal/kv/txnrows.go",
-		Find:    "	t.row = layout.AppendGarbage(t.row[:0], id)\n	return t.setRaw(t.row, nil)",
+		Find:    "	t.row = layout.AppendGarbageKey(t.row[:0], id)\n	return t.setRaw(t.row, nil)",
 		Replace: "	t.payload.DeleteRows(id)\n	return t.requireFormatV2()", Layers: layers(stateTests.only("TestDeleteOnlyMarksGarbage"))},
 	{Name: "id-given-twice", Rule: "R7", Critical: true, File: "internal/kv/txnrows.go",
 		Find:    "	return t.next - 1, nil",
@@ -40,7 +40,7 @@ var typeMutants = []Mutant{
 		Find:    "	if v.renewals.expired(key, &e, v.nowMs) {",
 		Replace: "	if false {", Layers: layers(trapTests.only("TestKeysExpire"))},
 	{Name: "entry-for-two-consumers", Rule: "R7", Critical: true, File: "internal/redis/commands/stream/read.go",
-		Find:    "		g.Advance(id, read)\n",
+		Find:    "		g.SetLastDelivered(id, read)\n",
 		Replace: "		_ = read\n", Layers: layers(trapTests.only("TestStreamWaits"))},
 	{Name: "woken-reader-ignores-count", Rule: "R12", Critical: false, File: "internal/redis/commands/stream/read.go",
 		Find:    "return int64(len(given)) != r.count &&",

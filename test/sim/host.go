@@ -355,7 +355,7 @@ func (p *process) post(ctx context.Context, to string, req any) (admin.Event, er
 		return admin.Event{}, err
 	}
 	w := httptest.NewRecorder()
-	p.node.Handler().ServeHTTP(w, httptest.NewRequest("POST", to, bytes.NewReader(body)).WithContext(ctx))
+	p.node.AdminHandler().ServeHTTP(w, httptest.NewRequest("POST", to, bytes.NewReader(body)).WithContext(ctx))
 	for lines := json.NewDecoder(w.Body); ; {
 		var e admin.Event
 		if err := lines.Decode(&e); err != nil {

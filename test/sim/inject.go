@@ -136,8 +136,8 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 		lasting(callAll(undo))
 	case Pause:
 		l.count(func(s *Stats) { s.Paused++ })
-		l.post(h, admin.PathPause, admin.PauseRequest{Reason: "for a test"})
-		l.after(e.For, func() { l.post(h, admin.PathPause, admin.PauseRequest{Resume: true}) })
+		l.post(h, admin.PathPause, admin.PauseFailoverRequest{Reason: "for a test"})
+		l.after(e.For, func() { l.post(h, admin.PathPause, admin.PauseFailoverRequest{Resume: true}) })
 		done()
 	case Join:
 		l.goroutines.Go(func() { l.join(h, peer, e.Arg == 1) })

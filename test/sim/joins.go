@@ -58,7 +58,7 @@ func (l *simulation) join(h, old *host, replace bool) {
 	l.count(func(*Stats) { l.joining++ })
 	defer l.count(func(*Stats) { l.joining-- })
 	l.goroutines.Go(func() { l.startWhenKnown(h) })
-	req := admin.AddRequest{Node: h.name, Addrs: []string{h.name + ":7600"}}
+	req := admin.AddNodeRequest{Node: h.name, Addrs: []string{h.name + ":7600"}}
 	if replace {
 		req.Replaces = old.name
 	}

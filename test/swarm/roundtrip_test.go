@@ -160,7 +160,7 @@ func (r *trip) promoteToMoment(t *testing.T) string {
 	if err := diff(got, r.before); err != nil {
 		t.Error(err)
 	}
-	var pieces []admin.Diverged
+	var pieces []admin.DivergedSuffix
 	check(t, json.Unmarshal([]byte(mustReplctl(t, r.on("c", "salvage", "list", "-o", "json")...)), &pieces))
 	return pieces[len(pieces)-1].Name
 }

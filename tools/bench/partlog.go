@@ -78,7 +78,7 @@ func buildLog(ctx context.Context, o options, records int) (perSecond float64, s
 		if err := applyTo(ctx, r, store, last); err != nil {
 			return 0, size, err
 		}
-		b.seq.Applied(last)
+		b.seq.MarkApplied(last)
 	}
 	st := log.Stats()
 	return float64(records) / time.Since(start).Seconds(), logSize{float64(st.Bytes), b.effects, float64(st.Frames)}, nil

@@ -57,7 +57,7 @@ func TestRepeatedRestoreKeepsData(t *testing.T) {
 		if duringMove {
 			writeFile(t, r.path(datadir.Restoring, moveTargetFile), earlier)
 		}
-		if err := errors.Join(r.createStaging(), r.vacate()); err != nil {
+		if err := errors.Join(r.createStaging(), r.vacateDataDir()); err != nil {
 			t.Fatal(err)
 		}
 		wantFile(t, filepath.Join(r.result.Aside, "identity"), "put back")

@@ -74,7 +74,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return r.result, fmt.Errorf("a restore needs a node name and a cluster name other than %q, so that the restored node cannot join the old cluster by mistake", r.Of)
 	}
 	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir}
-	lock, err := r.prepare()
+	lock, err := r.lockAndPrepareDir()
 	if err != nil {
 		return r.result, err
 	}
@@ -110,7 +110,7 @@ func (r *restorer) run(ctx context.Context) error {
 	}
 	err = r.replay(ctx, path)
 	if err == nil {
-		err = r.finish(ctx, id)
+		err = r.initLogAndEpoch(ctx, id)
 	}
 	if err = errors.Join(err, r.store.Close()); err != nil {
 		return err
@@ -120,12 +120,12 @@ func (r *restorer) run(ctx context.Context) error {
 
 // fetchBaseBackup downloads the newest backup of the requested history at or before the target, and
 // returns the log to replay after it.
-func (r *restorer) fetchBaseBackup(ctx context.Context) ([]archive.Step, error) {
+func (r *restorer) fetchBaseBackup(ctx context.Context) ([]archive.ReplayStep, error) {
 	all, err := r.Archive.Backups(ctx)
 	if err != nil {
 		r.Progress(fmt.Sprintf("some backups cannot be read: %v", err), 0)
 	}
-	if _, err := r.Archive.History(ctx, all...); err != nil {
+	if _, err := r.Archive.HistoryID(ctx, all...); err != nil {
 		return nil, err
 	}
 	chunks, err := r.Archive.Chunks(ctx)
@@ -138,7 +138,7 @@ func (r *restorer) fetchBaseBackup(ctx context.Context) ([]archive.Step, error) 
 		if (r.ToLSN != 0 && b.Position.LSN > r.ToLSN) || (!r.ToTime.IsZero() && b.RecoveryTime().After(r.ToTime)) || (r.Epoch != 0 && b.Position.Epoch > r.Epoch) {
 			continue
 		}
-		path, err := r.Archive.Follow(ctx, chunks, b.Position, r.ToLSN, r.Epoch)
+		path, err := r.Archive.VerifiedReplayPath(ctx, chunks, b.Position, r.ToLSN, r.Epoch)
 		if r.ToLSN == b.Position.LSN && errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) {
 			err = nil // no log after the backup is needed
 		}
@@ -154,9 +154,9 @@ func (r *restorer) fetchBaseBackup(ctx context.Context) ([]archive.Step, error) 
 			return nil, fmt.Errorf("the archive ends at LSN %d, before LSN %d", end, r.ToLSN)
 		}
 		r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
-		r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.Bytes()), 0)
+		r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize()), 0)
 		last := time.Now()
-		return path, r.Archive.Fetch(ctx, b, filepath.Join(r.dir, "state"), func(p archive.Progress) {
+		return path, r.Archive.FetchBackup(ctx, b, filepath.Join(r.dir, "state"), func(p archive.Progress) {
 			if time.Since(last) > 200*time.Millisecond || p.Files == p.FilesTotal {
 				last = time.Now()
 				r.Progress(fmt.Sprintf("file %d of %d", p.Files, p.FilesTotal), 100*float64(p.Bytes)/float64(max(p.Total, 1)))
@@ -186,7 +186,7 @@ const (
 
 // replay applies the archived log up to the target. It fetches the next batch while one is being
 // applied.
-func (r *restorer) replay(ctx context.Context, path []archive.Step) error {
+func (r *restorer) replay(ctx context.Context, path []archive.ReplayStep) error {
 	from := r.store.Applied()
 	if from != r.result.From {
 		return fmt.Errorf("%w: the files of backup %s hold %s, not %s", archive.ErrDamaged, r.result.Backup, from, r.result.From)
@@ -200,7 +200,7 @@ func (r *restorer) replay(ctx context.Context, path []archive.Step) error {
 	batches := make(chan []*wal.Frame, 1)
 	g.Go(func() error {
 		defer close(batches)
-		return r.read(gctx, path, from, batches)
+		return r.readFrameBatches(gctx, path, from, batches)
 	})
 	g.Go(func() error {
 		last := time.Now()
@@ -232,8 +232,8 @@ func (r *restorer) replay(ctx context.Context, path []archive.Step) error {
 	return nil
 }
 
-// read sends the frames up to the target to out in batches.
-func (r *restorer) read(ctx context.Context, path []archive.Step, from wal.Position, out chan<- []*wal.Frame) error {
+// readFrameBatches sends the frames up to the target to out in batches.
+func (r *restorer) readFrameBatches(ctx context.Context, path []archive.ReplayStep, from wal.Position, out chan<- []*wal.Frame) error {
 	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames, Take: func(b []*wal.Frame) error {
 		select {
 		case out <- b:
@@ -242,7 +242,7 @@ func (r *restorer) read(ctx context.Context, path []archive.Step, from wal.Posit
 			return ctx.Err()
 		}
 	}}
-	err := r.Archive.Walk(ctx, path, from, func(f *wal.Frame) error {
+	err := r.Archive.WalkFrames(ctx, path, from, func(f *wal.Frame) error {
 		switch {
 		case r.ToLSN != 0 && f.First > r.ToLSN, !r.ToTime.IsZero() && f.Time.After(r.ToTime):
 			r.passedTarget = true
@@ -259,12 +259,12 @@ func (r *restorer) read(ctx context.Context, path []archive.Step, from wal.Posit
 	return batches.Flush()
 }
 
-// finish starts a new log at the state's position, appends the needed records of a partial frame,
-// and writes the epoch file. The new cluster's epochs continue above the restored one, and this
-// node is a voter.
-func (r *restorer) finish(ctx context.Context, id datadir.Identity) error {
+// initLogAndEpoch starts a new log at the state's position, appends the needed records of a partial
+// frame, and writes the epoch file. The new cluster's epochs continue above the restored one, and
+// this node is a voter.
+func (r *restorer) initLogAndEpoch(ctx context.Context, id datadir.Identity) error {
 	at := r.store.Applied()
-	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, "wal"), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.Bytes()}, Logger: r.Logger})
+	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, "wal"), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()}, Logger: r.Logger})
 	if err != nil {
 		return err
 	}
@@ -341,7 +341,7 @@ func (r *restorer) applyPartialFrame(log *wal.Log, at wal.Position) error {
 // the restore marker last.
 func (r *restorer) install(id datadir.Identity) error {
 	fs := vfs.Default
-	if err := r.vacate(); err != nil {
+	if err := r.vacateDataDir(); err != nil {
 		return err
 	}
 	if err := datadir.WriteIdentity(fs, r.Dir, id); err != nil {

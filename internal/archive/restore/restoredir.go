@@ -39,8 +39,8 @@ var ErrUnfinished = errors.New("a restore into this directory was interrupted")
 // ErrNotEmpty means that the target directory already contains data.
 var ErrNotEmpty = errors.New("directory is not empty")
 
-// prepare locks the directory and creates an empty staging folder.
-func (r *restorer) prepare() (lock io.Closer, err error) {
+// lockAndPrepareDir locks the directory and creates an empty staging folder.
+func (r *restorer) lockAndPrepareDir() (lock io.Closer, err error) {
 	fs := vfs.Default
 	if err := durable.MakeDir(fs, r.Dir); err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (r *restorer) path(names ...string) string {
 // createStaging refuses existing data, unless Force is set or an interrupted restore is repeated.
 func (r *restorer) createStaging() error {
 	fs := vfs.Default
-	existing, err := r.existing()
+	existing, err := r.entriesToReplace()
 	switch {
 	case err != nil:
 		return err
@@ -81,8 +81,8 @@ func (r *restorer) createStaging() error {
 	return durable.MakeDir(fs, r.dir)
 }
 
-// existing lists the entries of the directory that the restored copy replaces.
-func (r *restorer) existing() (names []string, err error) {
+// entriesToReplace lists the entries of the directory that the restored copy replaces.
+func (r *restorer) entriesToReplace() (names []string, err error) {
 	entries, err := os.ReadDir(r.Dir)
 	if err != nil {
 		return nil, err
@@ -100,10 +100,10 @@ func (r *restorer) existing() (names []string, err error) {
 	return names, nil
 }
 
-// vacate creates the marker and moves the existing data aside. That includes data found beside an
-// earlier marker: an operator may have put it there.
-func (r *restorer) vacate() error {
-	existing, err := r.existing()
+// vacateDataDir creates the marker and moves the existing data aside. That includes data found
+// beside an earlier marker: an operator may have put it there.
+func (r *restorer) vacateDataDir() error {
+	existing, err := r.entriesToReplace()
 	if err != nil || len(existing) == 0 {
 		return err
 	}

@@ -31,9 +31,9 @@ func TestRestoreDirectory(t *testing.T) {
 	t.Parallel()
 	prepare := func(dir string, force bool) (*restorer, error) {
 		r := &restorer{Options: Options{Dir: dir, Group: "default", Force: force}, began: time.Now()}
-		lock, err := r.prepare()
+		lock, err := r.lockAndPrepareDir()
 		if err == nil {
-			err = errors.Join(r.vacate(), os.RemoveAll(r.path(datadir.Staging)), lock.Close())
+			err = errors.Join(r.vacateDataDir(), os.RemoveAll(r.path(datadir.Staging)), lock.Close())
 		}
 		return r, err
 	}

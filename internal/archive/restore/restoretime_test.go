@@ -21,11 +21,11 @@ func TestRestoreToTimeWithWrongClock(t *testing.T) {
 			t.Fatal(err)
 		}
 		now := time.Now()
-		src := archive.Source{FS: vfs.Default, Position: wal.Position{Epoch: 1, LSN: 4, Hash: 4}}
+		src := archive.BackupSource{FS: vfs.Default, Position: wal.Position{Epoch: 1, LSN: 4, Hash: 4}}
 		if late {
 			src.Written = now.Add(3 * time.Minute)
 		}
-		if _, err := ar.Create(t.Context(), src, nil); err != nil {
+		if _, err := ar.CreateBackup(t.Context(), src, nil); err != nil {
 			t.Fatal(err)
 		}
 		r := restorer{Options: Options{Archive: ar, ToTime: now.Add(time.Minute), Progress: func(string, float64) {}}, dir: t.TempDir()}

@@ -44,8 +44,8 @@ const (
 // Context is an aio_context_t. It accepts requests and delivers their completion events.
 type Context struct{ id uintptr }
 
-// Call is unix.RawSyscall, or unix.Syscall for a call that may block.
-type Call func(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, e unix.Errno)
+// SyscallFunc is unix.RawSyscall, or unix.Syscall for a call that may block.
+type SyscallFunc func(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, e unix.Errno)
 
 // Setup creates a Context for up to n concurrent requests.
 func Setup(n int) (*Context, error) {
@@ -62,7 +62,7 @@ func (c *Context) Close() { _, _, _ = unix.RawSyscall(unix.SYS_IO_DESTROY, c.id,
 // Submit submits requests in order and returns how many were accepted. It stops at the first
 // rejected request, and returns an error only if that is list[0]. Neither list nor the memory it
 // points to may be on a goroutine stack, because stacks can move.
-func (c *Context) Submit(call Call, list []*Request) (int, error) {
+func (c *Context) Submit(call SyscallFunc, list []*Request) (int, error) {
 	n, _, e := call(unix.SYS_IO_SUBMIT, c.id, uintptr(len(list)), uintptr(unsafe.Pointer(&list[0])))
 	if e != 0 {
 		return 0, e

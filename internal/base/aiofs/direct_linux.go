@@ -116,7 +116,7 @@ func (d *directWriter) buildImage(r io.ReaderAt, b []byte, off, from, to int64) 
 		before = d.image[from-d.base : off-d.base]
 	}
 	if size := int(to - from); cap(d.image) < size {
-		d.image = aligned(size)
+		d.image = alignedBuffer(size)
 	}
 	d.image, d.base = d.image[:to-from], from
 	if known {
@@ -142,8 +142,8 @@ func (d *directWriter) writeImage(s *syncer) (int, error) {
 	return s.write(d.fd, d.image, d.base, 0)
 }
 
-// aligned returns a buffer aligned for O_DIRECT. Go does not move heap memory.
-func aligned(size int) []byte {
+// alignedBuffer returns a buffer aligned for O_DIRECT. Go does not move heap memory.
+func alignedBuffer(size int) []byte {
 	b := make([]byte, size+block)
 	at := -int(uintptr(unsafe.Pointer(&b[0]))) & (block - 1)
 	return b[at : at+size : at+size]

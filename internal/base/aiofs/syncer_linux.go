@@ -83,7 +83,7 @@ func (s *syncer) sync(fd uintptr) (done bool, err error) {
 func (s *syncer) write(fd int, b []byte, off int64, flags uint32) (int, error) {
 	// The scheduler must know about a call that may block. Using Syscall for every call would cost
 	// a fifth of the write throughput with few clients.
-	submit := aio.Call(unix.Syscall)
+	submit := aio.SyscallFunc(unix.Syscall)
 	if flags&unix.RWF_NOWAIT != 0 {
 		submit = unix.RawSyscall
 	}
@@ -95,7 +95,7 @@ func (s *syncer) write(fd int, b []byte, off int64, flags uint32) (int, error) {
 }
 
 // run submits r, waits for it, and returns its result as a system call would.
-func (s *syncer) run(submit aio.Call, r aio.Request) (int, error) {
+func (s *syncer) run(submit aio.SyscallFunc, r aio.Request) (int, error) {
 	r.Use, r.Wake = aio.UseEventFD, s.request[0].Wake
 	*s.request[0] = r
 	if _, err := s.ctx.Submit(submit, s.request[:]); err != nil {

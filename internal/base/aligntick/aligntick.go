@@ -24,16 +24,16 @@ type Ticker struct {
 
 var process scheduler
 
-// Align enables alignment for all tickers created from now on.
-func Align() { process.align() }
+// Enable enables alignment for all tickers created from now on.
+func Enable() { process.enable() }
 
 // NewTicker returns a ticker with the given period, which must be positive. Ticks are dropped if
 // the receiver is slow.
 func NewTicker(period time.Duration) Ticker { return process.newTicker(period) }
 
-// Until returns the time until the next aligned tick of the given period, or 0 if Align has not
-// been called.
-func Until(period time.Duration) time.Duration { return process.until(period) }
+// UntilNextTick returns the time until the next aligned tick of the given period, or 0 if Align has
+// not been called.
+func UntilNextTick(period time.Duration) time.Duration { return process.untilNextTick(period) }
 
 type scheduler struct {
 	sync.Mutex
@@ -43,7 +43,7 @@ type scheduler struct {
 	byPeriod map[time.Duration][]chan time.Time
 }
 
-func (g *scheduler) align() {
+func (g *scheduler) enable() {
 	g.Lock()
 	defer g.Unlock()
 	if g.byPeriod == nil {
@@ -59,7 +59,7 @@ func (g *scheduler) newTicker(period time.Duration) Ticker {
 		return Ticker{t.C, t.Stop, t.Reset}
 	}
 	c := make(chan time.Time, 1)
-	g.joinLocked(period, c)
+	g.subscribeLocked(period, c)
 	move := func(to time.Duration) {
 		g.Lock()
 		defer g.Unlock()
@@ -67,20 +67,20 @@ func (g *scheduler) newTicker(period time.Duration) Ticker {
 			g.byPeriod[period] = slices.Delete(g.byPeriod[period], i, i+1)
 		}
 		if period = to; to > 0 {
-			g.joinLocked(to, c)
+			g.subscribeLocked(to, c)
 		}
 	}
 	return Ticker{c, func() { move(0) }, move}
 }
 
-func (g *scheduler) joinLocked(period time.Duration, c chan time.Time) {
+func (g *scheduler) subscribeLocked(period time.Duration, c chan time.Time) {
 	if _, runs := g.byPeriod[period]; !runs {
 		go g.run(period)
 	}
 	g.byPeriod[period] = append(g.byPeriod[period], c)
 }
 
-func (g *scheduler) until(period time.Duration) time.Duration {
+func (g *scheduler) untilNextTick(period time.Duration) time.Duration {
 	g.Lock()
 	defer g.Unlock()
 	if g.byPeriod == nil {
@@ -92,7 +92,7 @@ func (g *scheduler) until(period time.Duration) time.Duration {
 // run serves the tickers of a period while there are any.
 func (g *scheduler) run(period time.Duration) {
 	for more := true; more; more = g.tick(period) {
-		time.Sleep(g.until(period))
+		time.Sleep(g.untilNextTick(period))
 	}
 }
 

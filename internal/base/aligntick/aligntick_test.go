@@ -18,7 +18,7 @@ func TestTickersAreAligned(t *testing.T) {
 				t.Errorf("tick at %s, want %s", at, want)
 			}
 		}
-		g.align()
+		g.enable()
 		unread := g.newTicker(100)
 		time.Sleep(30 * time.Nanosecond)
 		a := g.newTicker(100)

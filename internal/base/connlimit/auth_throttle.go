@@ -8,10 +8,10 @@ import (
 // AuthThrottle slows down password guessing. The zero value is ready to use.
 type AuthThrottle struct {
 	mu    sync.Mutex
-	hosts map[string]*sourceState
+	hosts map[string]*hostFailures
 }
 
-type sourceState struct {
+type hostFailures struct {
 	failures int
 	next     time.Time // when the next wrong password is answered
 }
@@ -30,11 +30,11 @@ func (g *AuthThrottle) RecordFailure(host string) time.Duration {
 	defer g.mu.Unlock()
 	now := time.Now()
 	if g.hosts == nil || len(g.hosts) > maxHosts {
-		g.hosts = map[string]*sourceState{}
+		g.hosts = map[string]*hostFailures{}
 	}
 	x := g.hosts[host]
 	if x == nil || now.Sub(x.next) > LogInterval {
-		x = &sourceState{next: now}
+		x = &hostFailures{next: now}
 		g.hosts[host] = x
 	}
 	if x.failures++; x.failures <= freeFailures {

@@ -48,7 +48,7 @@ type Limiter struct {
 		inside map[net.Conn]*conn
 		left   chan struct{} // closed and replaced by each Leave
 		on     int           // number of evicted connections that have not left yet
-		hosts  map[string]*host
+		hosts  map[string]*hostConns
 		// Hosts by their number of unauthenticated connections, in the order in which they reached
 		// it.
 		levels map[int]*list.List
@@ -61,13 +61,13 @@ type conn struct {
 	c          net.Conn
 	evict      func()
 	loginTimer *time.Timer   // nil: no deadline
-	host       *host         // nil once authenticated or evicted
+	host       *hostConns    // nil once authenticated or evicted
 	elem       *list.Element // in host.conns
 	evicted    bool
 }
 
-// host holds the unauthenticated connections from one remote host.
-type host struct {
+// hostConns holds the unauthenticated connections from one remote host.
+type hostConns struct {
 	name  string
 	conns list.List     // oldest first
 	elem  *list.Element // in its level
@@ -83,7 +83,7 @@ func New(o Options) *Limiter {
 		g.reserved = o.Files.reserve(o.ReservedPercent)
 	}
 	g.mu.max = o.Max
-	g.mu.inside, g.mu.hosts, g.mu.levels, g.mu.left = map[net.Conn]*conn{}, map[string]*host{}, map[int]*list.List{}, make(chan struct{})
+	g.mu.inside, g.mu.hosts, g.mu.levels, g.mu.left = map[net.Conn]*conn{}, map[string]*hostConns{}, map[int]*list.List{}, make(chan struct{})
 	return g
 }
 
@@ -94,20 +94,20 @@ func (g *Limiter) SetMax(n int) {
 	g.mu.max = n
 }
 
-// Enter admits c as an unauthenticated connection. If the limiter is full, it evicts another
+// Admit admits c as an unauthenticated connection. If the limiter is full, it evicts another
 // unauthenticated connection and waits until that has left or ctx is done. After a successful
 // Enter, the caller must call Leave.
 //
 // evict is called if c is later evicted. It must interrupt the connection's user without blocking.
 // If it is nil, c.Close is used.
-func (g *Limiter) Enter(ctx context.Context, c net.Conn, evict func()) error {
+func (g *Limiter) Admit(ctx context.Context, c net.Conn, evict func()) error {
 	if evict == nil {
 		evict = func() { _ = c.Close() }
 	}
 	for {
 		g.mu.Lock()
 		if g.acquireSlot() {
-			g.admit(&conn{c: c, evict: evict})
+			g.addUnauthenticated(&conn{c: c, evict: evict})
 			g.mu.Unlock()
 			return nil
 		}
@@ -141,25 +141,25 @@ func (g *Limiter) acquireSlot() bool {
 	return n < g.mu.max && (g.o.Files == nil || n < g.reserved || g.o.Files.acquire())
 }
 
-// admit registers v as an unauthenticated connection. The caller must hold g.mu.
-func (g *Limiter) admit(v *conn) {
+// addUnauthenticated registers v as an unauthenticated connection. The caller must hold g.mu.
+func (g *Limiter) addUnauthenticated(v *conn) {
 	g.mu.inside[v.c] = v
-	name := Host(v.c)
+	name := RemoteHost(v.c)
 	h := g.mu.hosts[name]
 	if h == nil {
-		h = &host{name: name}
+		h = &hostConns{name: name}
 		g.mu.hosts[name] = h
 	}
 	v.host, v.elem = h, h.conns.PushBack(v)
-	g.updateLevel(h, h.conns.Len()-1)
+	g.updateHostRank(h, h.conns.Len()-1)
 	if g.o.LoginTimeout > 0 {
-		v.loginTimer = time.AfterFunc(g.o.LoginTimeout, func() { g.expire(v) })
+		v.loginTimer = time.AfterFunc(g.o.LoginTimeout, func() { g.evictIfUnauthenticated(v) })
 	}
 }
 
-// updateLevel moves h to the right level after its connection count has changed by one. was is the
-// previous count. The caller must hold g.mu.
-func (g *Limiter) updateLevel(h *host, was int) {
+// updateHostRank moves h to the right level after its connection count has changed by one. was is
+// the previous count. The caller must hold g.mu.
+func (g *Limiter) updateHostRank(h *hostConns, was int) {
 	if h.elem != nil {
 		g.mu.levels[was].Remove(h.elem)
 		if g.mu.levels[was].Len() == 0 {
@@ -190,7 +190,7 @@ func (g *Limiter) removeUnauthenticated(v *conn) bool {
 	h := v.host
 	h.conns.Remove(v.elem)
 	v.host = nil
-	g.updateLevel(h, h.conns.Len()+1)
+	g.updateHostRank(h, h.conns.Len()+1)
 	if v.loginTimer != nil {
 		v.loginTimer.Stop()
 	}
@@ -203,15 +203,15 @@ func (g *Limiter) chooseVictim() *conn {
 	if g.mu.most == 0 {
 		return nil
 	}
-	v := g.mu.levels[g.mu.most].Front().Value.(*host).conns.Front().Value.(*conn)
+	v := g.mu.levels[g.mu.most].Front().Value.(*hostConns).conns.Front().Value.(*conn)
 	g.removeUnauthenticated(v)
 	v.evicted = true
 	g.mu.on++
 	return v
 }
 
-// expire evicts v if it is still unauthenticated.
-func (g *Limiter) expire(v *conn) {
+// evictIfUnauthenticated evicts v if it is still unauthenticated.
+func (g *Limiter) evictIfUnauthenticated(v *conn) {
 	g.mu.Lock()
 	late := g.removeUnauthenticated(v)
 	if late {
@@ -233,8 +233,8 @@ func (g *Limiter) MarkAuthenticated(c net.Conn) bool {
 	return g.removeUnauthenticated(v) || v != nil && !v.evicted
 }
 
-// Leave releases the slot of c.
-func (g *Limiter) Leave(c net.Conn) {
+// Release releases the slot of c.
+func (g *Limiter) Release(c net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	v := g.mu.inside[c]
@@ -260,8 +260,8 @@ func (g *Limiter) Len() int {
 	return len(g.mu.inside)
 }
 
-// Host returns the remote address of c without the port, which differs for each connection.
-func Host(c net.Conn) string {
+// RemoteHost returns the remote address of c without the port, which differs for each connection.
+func RemoteHost(c net.Conn) string {
 	a := c.RemoteAddr()
 	if a == nil {
 		return ""

@@ -51,12 +51,12 @@ func (c *addrConn) isClosed() bool {
 // enter admits c and calls Leave when c is closed, as its owner would.
 func enter(t *testing.T, g *Limiter, c *addrConn) {
 	t.Helper()
-	if err := g.Enter(t.Context(), c, nil); err != nil {
+	if err := g.Admit(t.Context(), c, nil); err != nil {
 		t.Fatalf("%s: %v", c.addr, err)
 	}
 	go func() {
 		<-c.closed
-		g.Leave(c)
+		g.Release(c)
 	}()
 }
 
@@ -102,7 +102,7 @@ func TestLimiterFull(t *testing.T) {
 	c := conns("h", 3)
 	enter(t, g, c[0])
 	g.MarkAuthenticated(c[0])
-	if err := g.Enter(t.Context(), c[1], nil); !errors.Is(err, ErrFull) {
+	if err := g.Admit(t.Context(), c[1], nil); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
 	g.SetMax(2)
@@ -112,7 +112,7 @@ func TestLimiterFull(t *testing.T) {
 	brief.MarkAuthenticated(c[2])
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := brief.Enter(ctx, c[1], nil); !errors.Is(err, context.Canceled) {
+	if err := brief.Admit(ctx, c[1], nil); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	for _, x := range c {
@@ -145,7 +145,7 @@ func TestFDBudget(t *testing.T) {
 	a, b := New(Options{Max: 100, Files: files, ReservedPercent: 20}), New(Options{Max: 100, Files: files, ReservedPercent: 10})
 	in := func(g *Limiter, all []*addrConn) (n int) {
 		for _, c := range all {
-			if g.Enter(t.Context(), c, nil) == nil {
+			if g.Admit(t.Context(), c, nil) == nil {
 				g.MarkAuthenticated(c)
 				n++
 			}
@@ -159,7 +159,7 @@ func TestFDBudget(t *testing.T) {
 	if n := in(b, conns("b", 20)); n != 1 {
 		t.Errorf("%d of 20 got in, want the one that was kept", n)
 	}
-	a.Leave(first[0])
+	a.Release(first[0])
 	if n := in(b, conns("b", 20)); n != 1 {
 		t.Errorf("%d of 20 got in, want the one that left", n)
 	}

@@ -32,9 +32,9 @@ func Lock(disk vfs.FS, dir string) (io.Closer, error) {
 	return nil, fmt.Errorf("data directory %s is in use by another process: %w", dir, err)
 }
 
-// ExplainOwner adds the file's owner and a remedy to a permission error. Accidentally starting the
-// node as root leaves files that the service user cannot open.
-func ExplainOwner(err error, dir string) error {
+// ExplainPermissionError adds the file's owner and a remedy to a permission error. Accidentally
+// starting the node as root leaves files that the service user cannot open.
+func ExplainPermissionError(err error, dir string) error {
 	var path *fs.PathError
 	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &path) {
 		return err

@@ -19,7 +19,7 @@ import (
 func TestLockReportsCause(t *testing.T) {
 	if dir := os.Getenv("REPLD_TEST_LOCK"); dir != "" { // the unprivileged subprocess started below
 		_, err := Lock(vfs.Default, dir)
-		t.Log(ExplainOwner(err, dir))
+		t.Log(ExplainPermissionError(err, dir))
 		return
 	}
 	if os.Geteuid() != 0 {

@@ -103,8 +103,8 @@ func NewIdentity(cluster, node string, now time.Time) (Identity, error) {
 	return Identity{Format: identityFormat, Cluster: cluster, Node: node, Incarnation: hex.EncodeToString(inc[:]), Created: now.UTC().Truncate(time.Second)}, nil
 }
 
-// Bytes returns the incarnation's bytes.
-func (id Identity) Bytes() (inc [16]byte) {
+// IncarnationBytes returns the incarnation's bytes.
+func (id Identity) IncarnationBytes() (inc [16]byte) {
 	b, err := hex.DecodeString(id.Incarnation)
 	if err != nil || len(b) != len(inc) {
 		panic("node: identity was not validated")

@@ -53,7 +53,7 @@ func FuzzIdentity(f *testing.F) {
 	seed.Add(f, raw)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if id, err := decodeIdentity(b); err == nil {
-			id.Bytes() // panics if it was not validated
+			id.IncarnationBytes() // panics if it was not validated
 		}
 	})
 }

@@ -67,16 +67,16 @@ var usage struct {
 	ends uint64 // large values finished so far
 }
 
-// Begin marks the start of processing a value of n bytes, and returns a function to call at the
-// end. It does nothing if n is below Threshold.
-func Begin(n int) (end func()) {
+// BeginProcessing marks the start of processing a value of n bytes, and returns a function to call
+// at the end. It does nothing if n is below Threshold.
+func BeginProcessing(n int) (end func()) {
 	if n < Threshold {
 		return noop
 	}
 	usage.Lock()
 	defer usage.Unlock()
 	usage.now++
-	endBusy := maxprocs.Busy()
+	endBusy := maxprocs.BeginBusy()
 	return sync.OnceFunc(func() {
 		endBusy()
 		usage.Lock()

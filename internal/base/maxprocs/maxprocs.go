@@ -26,9 +26,9 @@ var usage struct {
 	later     *time.Timer
 }
 
-// Limit sets how many processors are used outside busy periods, and returns the effective number. n
-// is clamped to between 1 and the number available; n ≤ 0 means half of them.
-func Limit(n int) int {
+// SetLimit sets how many processors are used outside busy periods, and returns the effective
+// number. n is clamped to between 1 and the number available; n ≤ 0 means half of them.
+func SetLimit(n int) int {
 	usage.Lock()
 	defer usage.Unlock()
 	if usage.calm == 0 {
@@ -44,8 +44,8 @@ func Limit(n int) int {
 	return usage.calm
 }
 
-// Busy marks the start of CPU-bound work, and returns a function to call at its end.
-func Busy() (end func()) {
+// BeginBusy marks the start of CPU-bound work, and returns a function to call at its end.
+func BeginBusy() (end func()) {
 	usage.Lock()
 	defer usage.Unlock()
 	if usage.calm == 0 || usage.calm == usage.all {

@@ -17,23 +17,23 @@ func testLimit(t *testing.T) {
 	usage.Unlock()
 	defer runtime.GOMAXPROCS(all)
 	now := func() int { return runtime.GOMAXPROCS(0) }
-	Busy()() // no effect before Limit
+	BeginBusy()() // no effect before Limit
 	if got := now(); got != 4 {
 		t.Fatalf("%d processors before anything was said", got)
 	}
 	for _, x := range []struct{ n, want int }{{0, 2}, {9, 4}, {-1, 2}, {1, 1}} {
-		if got := Limit(x.n); got != x.want || now() != x.want {
+		if got := SetLimit(x.n); got != x.want || now() != x.want {
 			t.Fatalf("Share(%d) is %d, in use are %d; want %d", x.n, got, now(), x.want)
 		}
 	}
-	first, second := Busy(), Busy()
+	first, second := BeginBusy(), BeginBusy()
 	first()
 	first() // a second call has no effect
 	if got := now(); got != 4 {
 		t.Fatalf("%d processors while busy", got)
 	}
 	second()
-	Busy()() // before linger has elapsed
+	BeginBusy()() // before linger has elapsed
 	if got := now(); got != 4 {
 		t.Fatalf("%d processors just after", got)
 	}

@@ -9,8 +9,8 @@ import (
 // Process identifies the process at the other end of a unix socket.
 type Process struct{ UID, GID, PID int }
 
-// PeerOf returns the peer credentials of a unix socket.
-func PeerOf(c net.Conn) (p Process, err error) {
+// PeerCredentials returns the peer credentials of a unix socket.
+func PeerCredentials(c net.Conn) (p Process, err error) {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
 		return p, fmt.Errorf("connection of type %T has no peer credentials", c)

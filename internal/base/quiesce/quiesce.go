@@ -4,7 +4,7 @@
 // # Guarantees
 //
 //   - When Wake returns, the group is not quiesced and its tickers run at their normal rate. It
-//     cannot be marked idle again until TakeWake has reported that call.
+//     cannot be marked idle again until ConsumeWake has reported that call.
 //   - A nil Signal never quiesces.
 //
 // # Assumptions
@@ -22,9 +22,9 @@ import (
 )
 
 // Signal tracks the activity of one group on one node. Any goroutine may call Wake; only one may
-// call TakeWake, MarkIdle and SetQuiesced.
+// call ConsumeWake, MarkIdle and SetQuiesced.
 type Signal struct {
-	state atomic.Int32 // changed under mu, except by TakeWake
+	state atomic.Int32 // changed under mu, except by ConsumeWake
 
 	mu struct {
 		sync.Mutex
@@ -36,7 +36,7 @@ type Signal struct {
 
 const (
 	stateWoken int32 = iota
-	stateAwake       // no Wake since the last TakeWake
+	stateAwake       // no Wake since the last ConsumeWake
 	stateIdle        // this node reports to its peers that it is ready to quiesce
 	stateQuiesced
 )
@@ -90,11 +90,11 @@ func (b *Signal) wakeSlow() {
 	}
 }
 
-// TakeWake reports whether Wake has been called since the last call to TakeWake.
-func (b *Signal) TakeWake() bool { return b.state.CompareAndSwap(stateWoken, stateAwake) }
+// ConsumeWake reports whether Wake has been called since the last call to ConsumeWake.
+func (b *Signal) ConsumeWake() bool { return b.state.CompareAndSwap(stateWoken, stateAwake) }
 
 // MarkIdle marks this node as ready to quiesce. It has no effect if Wake has been called since the
-// last call to TakeWake.
+// last call to ConsumeWake.
 func (b *Signal) MarkIdle() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,9 +149,9 @@ func (b *Signal) Woken() <-chan struct{} {
 	return b.mu.woken
 }
 
-// Listen registers notify to be called with true when the group quiesces, and with false when it
+// OnChange registers notify to be called with true when the group quiesces, and with false when it
 // stops being quiesced or idle. notify must not block or call Wake.
-func (b *Signal) Listen(notify func(dozing bool)) {
+func (b *Signal) OnChange(notify func(dozing bool)) {
 	if b == nil {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func tryQuiesce(b *Signal) bool {
-	b.TakeWake()
+	b.ConsumeWake()
 	b.MarkIdle()
 	b.SetQuiesced(true)
 	return b.Quiesced()
@@ -19,7 +19,7 @@ func TestSignal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := NewSignal()
 		var told []bool
-		b.Listen(func(dozing bool) { told = append(told, dozing) })
+		b.OnChange(func(dozing bool) { told = append(told, dozing) })
 		ticksIn := func(c <-chan time.Time, want time.Duration) {
 			t.Helper()
 			began := time.Now()
@@ -68,14 +68,14 @@ func TestSignal(t *testing.T) {
 func TestWakeIsNotLost(t *testing.T) {
 	for before := range 3 {
 		b := NewSignal()
-		b.TakeWake()
+		b.ConsumeWake()
 		for i, step := range []func(){b.MarkIdle, func() { b.SetQuiesced(true) }, func() {}} {
 			if i == before {
 				b.Wake()
 			}
 			step()
 		}
-		if b.Idle() || b.Quiesced() || !b.TakeWake() || b.TakeWake() {
+		if b.Idle() || b.Quiesced() || !b.ConsumeWake() || b.ConsumeWake() {
 			t.Errorf("a ring before step %d was lost", before)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"repld/internal/base/platform"
 )
 
-// CheckPrivate returns an error if other users can access a file. As an exception, a file owned by
-// root may be group-readable (but not group-writable). Kubernetes mounts a pod's secrets that way,
-// and a non-root service could not read them otherwise.
-func CheckPrivate(path string, info fs.FileInfo) error {
+// CheckFilePrivate returns an error if other users can access a file. As an exception, a file owned
+// by root may be group-readable (but not group-writable). Kubernetes mounts a pod's secrets that
+// way, and a non-root service could not read them otherwise.
+func CheckFilePrivate(path string, info fs.FileInfo) error {
 	if info.Mode().Type() != 0 {
 		return fmt.Errorf("%s has to be a file with mode 0600, found %v", path, info.Mode())
 	}

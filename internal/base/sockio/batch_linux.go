@@ -19,12 +19,12 @@ const MaxBatch = 128
 // server for every reply. After a batch, it finds all replies at once.
 type Batch struct {
 	ctx      *aio.Context // nil if AIO is unavailable; calls are then made one by one
-	calls    []call
+	calls    []queuedCall
 	requests []*aio.Request
 	events   [MaxBatch]aio.Event
 }
 
-type call struct {
+type queuedCall struct {
 	fd   uintptr
 	buf  []byte
 	send bool
@@ -34,7 +34,7 @@ type call struct {
 
 // NewBatch returns an empty Batch. A Batch is not safe for concurrent use.
 func NewBatch() *Batch {
-	b := &Batch{calls: make([]call, 0, MaxBatch), requests: make([]*aio.Request, MaxBatch)}
+	b := &Batch{calls: make([]queuedCall, 0, MaxBatch), requests: make([]*aio.Request, MaxBatch)}
 	for i := range b.requests {
 		b.requests[i] = new(aio.Request)
 	}
@@ -51,11 +51,11 @@ func (b *Batch) Close() {
 }
 
 // Recv queues a call to the function [Recv]. The descriptor must stay open until Do returns.
-func (b *Batch) Recv(fd uintptr, buf []byte) { b.calls = append(b.calls, call{fd: fd, buf: buf}) }
+func (b *Batch) Recv(fd uintptr, buf []byte) { b.calls = append(b.calls, queuedCall{fd: fd, buf: buf}) }
 
 // Send queues a call to the function [Send].
 func (b *Batch) Send(fd uintptr, buf []byte) {
-	b.calls = append(b.calls, call{fd: fd, buf: buf[:min(len(buf), maxSend)], send: true})
+	b.calls = append(b.calls, queuedCall{fd: fd, buf: buf[:min(len(buf), maxSend)], send: true})
 }
 
 // Do performs the queued calls, reports each result with the call's index, and empties the Batch.

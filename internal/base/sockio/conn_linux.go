@@ -30,12 +30,12 @@ func Conn(c net.Conn) net.Conn {
 
 type conn struct {
 	*net.TCPConn // provides all other methods, including deadlines
-	in, out      direction
+	in, out      halfConn
 }
 
-// direction is the read or write side of a connection. Between attempts, it waits for the socket in
+// halfConn is the read or write side of a connection. Between attempts, it waits for the socket in
 // Go's poller.
-type direction struct {
+type halfConn struct {
 	mu        sync.Mutex
 	waitReady func(func(fd uintptr) bool) error
 	try       func(fd uintptr) bool // created once, to avoid allocations
@@ -44,7 +44,7 @@ type direction struct {
 	err       error
 }
 
-func (d *direction) init(when func(func(fd uintptr) bool) error, call func(fd uintptr, b []byte) (int, error)) {
+func (d *halfConn) init(when func(func(fd uintptr) bool) error, call func(fd uintptr, b []byte) (int, error)) {
 	d.waitReady = when
 	d.try = func(fd uintptr) bool {
 		d.n, d.err = call(fd, d.bytes)
@@ -53,7 +53,7 @@ func (d *direction) init(when func(func(fd uintptr) bool) error, call func(fd ui
 }
 
 // transfer blocks until part of b has been read or written. The caller must hold d.mu.
-func (d *direction) transfer(b []byte) (int, error) {
+func (d *halfConn) transfer(b []byte) (int, error) {
 	d.bytes = b
 	err := d.waitReady(d.try)
 	d.bytes = nil

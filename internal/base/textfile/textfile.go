@@ -7,9 +7,9 @@ import (
 	"unicode/utf16"
 )
 
-// Decode removes a byte order mark from b, and converts b to UTF-8 if the mark indicates UTF-16. It
+// ToUTF8 removes a byte order mark from b, and converts b to UTF-8 if the mark indicates UTF-16. It
 // changes nothing else, because trailing spaces may be intentional.
-func Decode(b []byte) []byte {
+func ToUTF8(b []byte) []byte {
 	if rest, ok := bytes.CutPrefix(b, []byte("\xef\xbb\xbf")); ok {
 		return rest
 	}

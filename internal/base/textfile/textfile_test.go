@@ -12,7 +12,7 @@ func TestDecode(t *testing.T) {
 		"\xff\xfes\x00\x01":                     "s",
 		"a\xef\xbb\xbf":                         "a\xef\xbb\xbf",
 	} {
-		if got := string(Decode([]byte(in))); got != want {
+		if got := string(ToUTF8([]byte(in))); got != want {
 			t.Errorf("%q: %q, want %q", in, got, want)
 		}
 	}

@@ -7,10 +7,10 @@ import (
 	"sync"
 )
 
-// Run starts work for each key that list returns, and cancels it when the key is removed or ctx is
-// done. It returns after ctx is done and all workers have exited. The channel returned by list must
-// be closed when the set changes.
-func Run[K comparable](ctx context.Context, list func() ([]K, <-chan struct{}), work func(context.Context, K)) {
+// RunPerKey starts work for each key that list returns, and cancels it when the key is removed or
+// ctx is done. It returns after ctx is done and all workers have exited. The channel returned by
+// list must be closed when the set changes.
+func RunPerKey[K comparable](ctx context.Context, list func() ([]K, <-chan struct{}), work func(context.Context, K)) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	working := map[K]context.CancelFunc{}

@@ -51,8 +51,8 @@ func (a *Registry) recordCleared(name string) {
 	a.journal.Record(events.Cleared, "alarm cleared", slog.String("alarm", name))
 }
 
-// ClearAll clears every alarm whose name begins with prefix.
-func (a *Registry) ClearAll(prefix string) {
+// ClearPrefix clears every alarm whose name begins with prefix.
+func (a *Registry) ClearPrefix(prefix string) {
 	a.mu.Lock()
 	names := slices.Collect(maps.Keys(a.texts))
 	a.mu.Unlock()
@@ -129,8 +129,8 @@ func (a *Registry) HasClusterWide(name string) bool {
 	return ok
 }
 
-// Reported returns the names of the cluster-wide alarms that this node reported.
-func (a *Registry) Reported() (names []string) {
+// ReportedClusterAlarms returns the names of the cluster-wide alarms that this node reported.
+func (a *Registry) ReportedClusterAlarms() (names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(a.clusterWide)) {

@@ -130,6 +130,6 @@ func NewClusterMonitor(node string, a *Registry, status func(ctx context.Context
 
 // MonitorStatus returns what the other nodes' monitors need to know about this node. hook indicates
 // that an alarm hook is configured.
-func MonitorStatus(a *Registry, hook bool) *admin.MonitorStatus {
-	return &admin.MonitorStatus{Hook: hook, Reported: a.Reported()}
+func MonitorStatus(a *Registry, hook bool) *admin.AlarmMonitorStatus {
+	return &admin.AlarmMonitorStatus{Hook: hook, Reported: a.ReportedClusterAlarms()}
 }

@@ -37,9 +37,9 @@ func (w *testMonitor) reports() (all []string) {
 	for _, e := range lines {
 		switch e.Kind {
 		case events.Alarm:
-			all = append(all, "+"+e.Text("alarm"))
+			all = append(all, "+"+e.AttrText("alarm"))
 		case events.Cleared:
-			all = append(all, "-"+e.Text("alarm"))
+			all = append(all, "-"+e.AttrText("alarm"))
 		}
 	}
 	return all
@@ -47,13 +47,13 @@ func (w *testMonitor) reports() (all []string) {
 
 func (w *testMonitor) observe(at int, told []string, raised ...string) {
 	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{
-		{Node: "a", Monitor: &admin.MonitorStatus{Reported: told}}, {Node: "b", Monitor: &admin.MonitorStatus{Reported: w.alarms.Reported()}}, {Node: "c", Error: "gone"},
+		{Node: "a", Monitor: &admin.AlarmMonitorStatus{Reported: told}}, {Node: "b", Monitor: &admin.AlarmMonitorStatus{Reported: w.alarms.ReportedClusterAlarms()}}, {Node: "c", Error: "gone"},
 	}}
 	if w.node == "a" {
-		st.Nodes[0].Monitor.Reported = w.alarms.Reported()
+		st.Nodes[0].Monitor.Reported = w.alarms.ReportedClusterAlarms()
 	}
 	for _, name := range raised {
-		st.Raise(name, fmt.Sprintf("%s at %d", name, at))
+		st.RaiseAlarm(name, fmt.Sprintf("%s at %d", name, at))
 	}
 	w.check(st, time.Unix(int64(at), 0))
 }
@@ -67,7 +67,7 @@ func TestClusterMonitor(t *testing.T) {
 	step := func(at int, wantA, wantB []string, count int, raised ...string) {
 		t.Helper()
 		a.observe(at, nil, raised...)
-		b.observe(at, a.alarms.Reported(), raised...)
+		b.observe(at, a.alarms.ReportedClusterAlarms(), raised...)
 		if gotA, gotB := a.reports(), b.reports(); !slices.Equal(gotA, wantA) || !slices.Equal(gotB, wantB) {
 			t.Fatalf("after %d s a told %v and b %v, want %v and %v", at, gotA, gotB, wantA, wantB)
 		}
@@ -81,8 +81,8 @@ func TestClusterMonitor(t *testing.T) {
 	step(6, []string{"+long"}, nil, 1, "long")
 	step(9, []string{"+long"}, nil, 1, "long")
 	// From b's point of view, a fails and returns before the alarm is resolved.
-	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Error: "gone"}, {Node: "b", Monitor: &admin.MonitorStatus{}}}}
-	st.Raise("long", "still")
+	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Error: "gone"}, {Node: "b", Monitor: &admin.AlarmMonitorStatus{}}}}
+	st.RaiseAlarm("long", "still")
 	b.check(st, time.Unix(10, 0))
 	step(11, []string{"+long"}, []string{"+long"}, 1, "long")
 	step(12, []string{"+long", "-long"}, []string{"+long", "-long"}, 0)
@@ -92,7 +92,7 @@ func TestClusterMonitor(t *testing.T) {
 // never chosen.
 func TestChooseReporter(t *testing.T) {
 	t.Parallel()
-	st := admin.ClusterStatus{Active: "c", Nodes: []admin.NodeStatus{{Node: "a"}, {Node: "b", Monitor: &admin.MonitorStatus{}}, {Node: "c", Monitor: &admin.MonitorStatus{}}, {Node: "w", Monitor: &admin.MonitorStatus{Hook: true}}}}
+	st := admin.ClusterStatus{Active: "c", Nodes: []admin.NodeStatus{{Node: "a"}, {Node: "b", Monitor: &admin.AlarmMonitorStatus{}}, {Node: "c", Monitor: &admin.AlarmMonitorStatus{}}, {Node: "w", Monitor: &admin.AlarmMonitorStatus{Hook: true}}}}
 	for _, want := range []string{"w", "c", "b", ""} {
 		if got := chooseReporter(st); got != want {
 			t.Fatalf("%q tells, want %q: %+v", got, want, st)

@@ -88,8 +88,8 @@ func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	return ar, nil
 }
 
-// responsible reports whether this node should archive the log now.
-func (a *Archiver) responsible() bool {
+// shouldArchive reports whether this node should archive the log now.
+func (a *Archiver) shouldArchive() bool {
 	switch a.o.Archive.Role {
 	case "active":
 		return a.o.Host.Active()
@@ -114,7 +114,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 	}
 	wait := minArchiveBackoff
 	for ctx.Err() == nil {
-		err := a.follow(ctx)
+		err := a.archiveLog(ctx)
 		if ctx.Err() != nil {
 			break
 		}
@@ -157,10 +157,10 @@ func (a *Archiver) recordResult(err error) {
 	}
 }
 
-// follow uploads the log from the end of the archive until this node has nothing more to do or an
-// error occurs.
-func (a *Archiver) follow(ctx context.Context) error {
-	if !a.responsible() || a.o.Store.Blank() {
+// archiveLog uploads the log from the end of the archive until this node has nothing more to do or
+// an error occurs.
+func (a *Archiver) archiveLog(ctx context.Context) error {
+	if !a.shouldArchive() || a.o.Store.Blank() {
 		a.mu.Lock()
 		a.mu.gap = 0 // the node that archives now detects the gap itself
 		a.mu.Unlock()
@@ -180,7 +180,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 	}
 	defer r.Close()
 	var next *wal.Frame // read, and not committed yet
-	for ctx.Err() == nil && a.responsible() {
+	for ctx.Err() == nil && a.shouldArchive() {
 		frames, err := a.collectFrames(ctx, r, &next)
 		if errors.Is(err, wal.ErrDiverged) || errors.Is(err, wal.ErrTrimmed) {
 			return nil // the next attempt finds the position again
@@ -188,7 +188,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 		if err != nil || len(frames) == 0 {
 			return err
 		}
-		if err := a.send(ctx, ar, frames); err != nil {
+		if err := a.uploadFrames(ctx, ar, frames); err != nil {
 			return err
 		}
 		a.recordResult(nil)
@@ -196,10 +196,10 @@ func (a *Archiver) follow(ctx context.Context) error {
 	return nil
 }
 
-func (a *Archiver) send(ctx context.Context, ar *archive.Archive, frames []*wal.Frame) error {
+func (a *Archiver) uploadFrames(ctx context.Context, ar *archive.Archive, frames []*wal.Frame) error {
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
-	if err := a.claim(ctx, ar); err != nil {
+	if err := a.claimOwnership(ctx, ar); err != nil {
 		return err
 	}
 	c, err := ar.PutFrames(ctx, frames)
@@ -249,7 +249,7 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		if !a.responsible() {
+		if !a.shouldArchive() {
 			return nil, nil
 		}
 		a.pollBackups(ctx)
@@ -266,7 +266,7 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 func (a *Archiver) findResumePosition(ctx context.Context, ar *archive.Archive) (wal.Position, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
-	chunks, all, err := a.inspect(ctx, ar)
+	chunks, all, err := a.listAndCheckOwner(ctx, ar)
 	if err != nil {
 		return wal.Position{}, err
 	}
@@ -329,16 +329,16 @@ func (a *Archiver) lastArchived(chunks []archive.Chunk, limit wal.LSN) (at wal.P
 	return at
 }
 
-// chunks lists the archived log. It rejects an archive of another history, such as that of an
+// listChunks lists the archived log. It rejects an archive of another history, such as that of an
 // earlier cluster of the same name, because a restore might prefer its backups. An archive is
 // foreign if it starts with a different record in the same epoch, or if it has records of this
 // active's epoch or a later one that the active does not have.
-func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []archive.Backup) ([]archive.Chunk, error) {
+func (a *Archiver) listChunks(ctx context.Context, ar *archive.Archive, backups []archive.Backup) ([]archive.Chunk, error) {
 	all, err := ar.Chunks(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the archive: %w", err)
 	}
-	newest := newestPosition(positions(all, backups))
+	newest := newestPosition(archivedPositions(all, backups))
 	first, _ := a.o.Store.Log.FrameAt(1) // nil when it was trimmed, or is not written yet
 	foreign := false
 	for _, c := range all {
@@ -359,10 +359,10 @@ func (a *Archiver) chunks(ctx context.Context, ar *archive.Archive, backups []ar
 	return all, nil
 }
 
-// Needs returns the first LSN that the log must retain for archiving. Until the archive's position
-// is known, that is the whole log.
-func (a *Archiver) Needs() (wal.LSN, bool) {
-	if !a.o.Archive.Enabled() || !a.responsible() {
+// FirstNeededLSN returns the first LSN that the log must retain for archiving. Until the archive's
+// position is known, that is the whole log.
+func (a *Archiver) FirstNeededLSN() (wal.LSN, bool) {
+	if !a.o.Archive.Enabled() || !a.shouldArchive() {
 		return 0, false
 	}
 	a.mu.Lock()
@@ -379,7 +379,7 @@ func (a *Archiver) Status() *admin.ArchiveStatus {
 		return nil
 	}
 	a.mu.Lock()
-	s := &admin.ArchiveStatus{URL: secret.RedactURL(a.o.Archive.URL), Archived: a.mu.at, Archives: a.responsible(), Gap: a.mu.gap, Backup: a.mu.last}
+	s := &admin.ArchiveStatus{URL: secret.RedactURL(a.o.Archive.URL), Archived: a.mu.at, Archives: a.shouldArchive(), Gap: a.mu.gap, Backup: a.mu.last}
 	if a.mu.failed != nil {
 		s.Error, s.Since = a.mu.failed.Error(), a.mu.since
 	}
@@ -387,7 +387,7 @@ func (a *Archiver) Status() *admin.ArchiveStatus {
 	a.mu.Unlock()
 	if committed := a.o.Committed.LSN(); s.Archives && known && committed > s.Archived.LSN {
 		s.LagRecords = uint64(committed - s.Archived.LSN)
-		s.LagSeconds = a.o.Store.Age(s.Archived.LSN + 1)
+		s.LagSeconds = a.o.Store.FrameAgeSeconds(s.Archived.LSN + 1)
 	}
 	return s
 }

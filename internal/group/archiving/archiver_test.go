@@ -14,8 +14,8 @@ import (
 // allCommitted is a log that is committed to its end.
 type allCommitted struct{ *wal.Log }
 
-func (l allCommitted) LSN() wal.LSN  { return l.End().LSN }
-func (allCommitted) Learned(wal.LSN) {}
+func (l allCommitted) LSN() wal.LSN            { return l.End().LSN }
+func (allCommitted) AdvanceFromActive(wal.LSN) {}
 
 // Frames written before the clock was set back are still archived after the interval. The log is
 // retained until the archive's position is known.
@@ -39,7 +39,7 @@ func TestArchiveClockWentBack(t *testing.T) {
 	a := NewArchiver(Options{
 		Archive: ArchiveOptions{URL: "file:///x", Role: "any", Interval: 10 * time.Millisecond}, Store: &store.Store{Log: log}, Committed: allCommitted{log},
 	})
-	if lsn, ok := a.Needs(); !ok || lsn != 1 {
+	if lsn, ok := a.FirstNeededLSN(); !ok || lsn != 1 {
 		t.Errorf("the archive wants the log from LSN %d, %t", lsn, ok)
 	}
 	r, err := log.NewReader(0)

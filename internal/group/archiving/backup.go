@@ -19,10 +19,10 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	if err != nil {
 		return admin.BackupResult{}, err
 	}
-	if _, _, err := a.inspect(ctx, ar); err != nil {
+	if _, _, err := a.listAndCheckOwner(ctx, ar); err != nil {
 		return admin.BackupResult{}, err
 	}
-	if err := a.claim(ctx, ar); err != nil {
+	if err := a.claimOwnership(ctx, ar); err != nil {
 		return admin.BackupResult{}, err
 	}
 	snap, err := a.o.Store.Snapshot(ctx)
@@ -34,7 +34,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	emit(admin.Event{Message: fmt.Sprintf("checkpoint at LSN %d: %d files, %d bytes", m.Position.LSN, len(m.Files), m.Bytes())})
 	// Reading the checkpoint verifies it before the upload, and yields the digest that a restore
 	// must reproduce.
-	known, err := ar.Known(ctx)
+	known, err := ar.BackedUpFilter(ctx)
 	if err != nil {
 		return admin.BackupResult{}, err
 	}
@@ -49,7 +49,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	} else if err != nil {
 		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
 	}
-	src := archive.Source{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
+	src := archive.BackupSource{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
 	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil {
 		// Fails if the log starts at this position.
 		src.Written = t.UTC()
@@ -58,7 +58,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 		src.Files = append(src.Files, files[f.Name])
 	}
 	last := time.Now()
-	b, err := ar.Create(ctx, src, func(p archive.Progress) {
+	b, err := ar.CreateBackup(ctx, src, func(p archive.Progress) {
 		if time.Since(last) < 200*time.Millisecond && p.Files < p.FilesTotal {
 			return
 		}
@@ -70,7 +70,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	}
 	a.recordBackups(b)
 	a.closeGap(b.Position)
-	a.o.Logger.Info("backup made", "id", b.ID, "position", b.Position, "files", len(b.Files), "bytes", b.Bytes(), "sent", b.Sent, "duration", time.Since(began))
-	return admin.BackupResult{ID: b.ID, Node: a.o.Node, URL: secret.RedactURL(a.o.Archive.URL), Position: b.Position, Digest: b.Digest, Keys: b.Keys, Files: len(b.Files), Bytes: b.Bytes(), Sent: b.Sent,
+	a.o.Logger.Info("backup made", "id", b.ID, "position", b.Position, "files", len(b.Files), "bytes", b.TotalSize(), "sent", b.Sent, "duration", time.Since(began))
+	return admin.BackupResult{ID: b.ID, Node: a.o.Node, URL: secret.RedactURL(a.o.Archive.URL), Position: b.Position, Digest: b.Digest, Keys: b.Keys, Files: len(b.Files), Bytes: b.TotalSize(), Sent: b.Sent,
 		Seconds: time.Since(began).Seconds()}, nil
 }

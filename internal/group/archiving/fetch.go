@@ -36,7 +36,7 @@ func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archiv
 		if err != nil {
 			return nil, m, err
 		}
-		err = ar.Read(ctx, objects[f.Name], countingWriter{w, progress})
+		err = ar.CopyFileTo(ctx, objects[f.Name], countingWriter{w, progress})
 		if err = errors.Join(err, w.Close()); errors.Is(err, snapshot.ErrCorrupt) {
 			err = errors.Join(archive.ErrDamaged, err)
 		}

@@ -42,20 +42,20 @@ type Options struct {
 // CommitTracker tracks the committed LSN.
 type CommitTracker interface {
 	LSN() wal.LSN
-	// Learned advances the committed LSN to a value learned from another source.
-	Learned(wal.LSN)
+	// AdvanceFromActive advances the committed LSN to a value learned from another source.
+	AdvanceFromActive(wal.LSN)
 }
 
 // Group is the part of the local group that this package uses.
 type Group interface {
 	Active() bool
-	OtherHolder() string
+	RemoteEpochHolder() string
 	Role() failover.Role
-	// Held reports whether an operator has put this node on hold.
-	Held() bool
+	// IsOnHold reports whether an operator has put this node on hold.
+	IsOnHold() bool
 	// Install replaces the log and the state with a received snapshot.
 	Install(m snapshot.Manifest, dir string, known wal.LSN) error
-	SetVoter(bool) error
+	SetDataVoter(bool) error
 	// StreamEnded handles the error that ended a log stream.
 	StreamEnded(error)
 	// RestartStream ends the log stream from the active and opens a new one.

@@ -41,16 +41,16 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 		return refused("node %s is being reseeded already", s.o.Node)
 	}
 	defer s.reseedMu.Unlock()
-	active := s.o.Host.OtherHolder()
+	active := s.o.Host.RemoteEpochHolder()
 	switch {
 	case s.o.Host.Active() || s.o.Host.Role() != failover.RoleStandby:
 		return refused("node %s is %s, and only a standby can be reseeded; run replctl switchover first", s.o.Node, s.o.Host.Role())
-	case s.o.Host.Held():
+	case s.o.Host.IsOnHold():
 		return refused("node %s is held, and reseeding would discard the held state; run replctl release first", s.o.Node)
 	case s.o.Store.Blank():
 		return refused("node %s has no data and will be seeded automatically", s.o.Node)
 	case req.Archive && !s.o.Archive.Enabled():
-		return admin.ReseedResult{Node: s.o.Node}, admin.Usage("node %s has no archive: set archive.url in its configuration", s.o.Node)
+		return admin.ReseedResult{Node: s.o.Node}, admin.UsageErrorf("node %s has no archive: set archive.url in its configuration", s.o.Node)
 	case active == "":
 		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeNoActive, Message: "nothing was changed: there is no active to follow"}
 	}
@@ -110,7 +110,7 @@ func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error
 func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (archive.Backup, wal.Position, error) {
 	ctx, alive, stop := withStallTimeout(ctx)
 	defer stop()
-	limit, err := s.reseedLimit()
+	limit, err := s.maxReseedLSN()
 	if err != nil {
 		return archive.Backup{}, wal.Position{}, err
 	}
@@ -119,21 +119,21 @@ func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (
 	defer s.retainLog(0)
 	ar, err := s.o.openArchive(ctx)
 	if err != nil {
-		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
+		return archive.Backup{}, wal.Position{}, seedStallOrErr(ctx, err)
 	}
 	all, bad := ar.Backups(ctx)
-	if _, err := ar.MatchHistory(ctx, s.o.HistoryID(), all...); err != nil {
-		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
+	if _, err := ar.MatchHistoryID(ctx, s.o.HistoryID(), all...); err != nil {
+		return archive.Backup{}, wal.Position{}, seedStallOrErr(ctx, err)
 	}
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
-		return archive.Backup{}, wal.Position{}, stallCause(ctx, err)
+		return archive.Backup{}, wal.Position{}, seedStallOrErr(ctx, err)
 	}
 	why := []error{bad}
-	for _, b := range s.newestFirst(all) {
+	for _, b := range s.candidateBackups(all) {
 		at, err := s.stateFromBackup(ctx, ar, b, chunks, limit, alive, emit)
 		if err == nil || errors.Is(err, store.ErrRewind) || ctx.Err() != nil {
-			return b, at, stallCause(ctx, err)
+			return b, at, seedStallOrErr(ctx, err)
 		}
 		why = append(why, fmt.Errorf("backup %s: %w", b.ID, err))
 	}
@@ -143,9 +143,9 @@ func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (
 	return archive.Backup{}, wal.Position{}, fmt.Errorf("%w: %w", errNoSeed, errors.Join(why...))
 }
 
-// reseedLimit returns the highest LSN that a new state may have. That is the committed LSN (R7) or,
-// on a lagged standby, the applied LSN, so that the delay is preserved.
-func (s *Seeder) reseedLimit() (wal.LSN, error) {
+// maxReseedLSN returns the highest LSN that a new state may have. That is the committed LSN (R7)
+// or, on a lagged standby, the applied LSN, so that the delay is preserved.
+func (s *Seeder) maxReseedLSN() (wal.LSN, error) {
 	switch {
 	case s.o.ApplyDelay == 0:
 		return s.o.Committed.LSN(), nil
@@ -165,24 +165,24 @@ func (s *Seeder) retainLog(lsn wal.LSN) {
 // stateFromBackup builds a state from one backup and replaces the current state with it. It returns
 // the position of the new state.
 func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, limit wal.LSN, alive func(), emit func(admin.Event)) (at wal.Position, err error) {
-	path, err := s.reseedPath(b, chunks, limit)
+	path, err := s.planRollForward(b, chunks, limit)
 	if err != nil {
 		return at, err
 	}
-	if err := s.checkDiskSpace(b.Bytes()); err != nil {
+	if err := s.checkDiskSpace(b.TotalSize()); err != nil {
 		return at, err
 	}
 	part := s.o.Store.Path(store.ArchiveStagingDir)
 	defer func() {
 		err = errors.Join(err, s.o.FS.RemoveAll(part), s.o.FS.RemoveAll(s.o.Store.Path(store.IncomingBackup)))
 	}()
-	emit(admin.Event{Message: fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.Bytes())})
+	emit(admin.Event{Message: fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize())})
 	done, last := int64(0), time.Now()
 	r, _, err := s.o.fetchBackup(ctx, ar, b, store.IncomingBackup, func(n int64) {
 		alive()
-		if done += n; time.Since(last) > 200*time.Millisecond || done == b.Bytes() {
+		if done += n; time.Since(last) > 200*time.Millisecond || done == b.TotalSize() {
 			last = time.Now()
-			emit(admin.Event{Message: fmt.Sprintf("%d of %d bytes", done, b.Bytes()), Percent: 100 * float64(done) / float64(max(b.Bytes(), 1))})
+			emit(admin.Event{Message: fmt.Sprintf("%d of %d bytes", done, b.TotalSize()), Percent: 100 * float64(done) / float64(max(b.TotalSize(), 1))})
 		}
 	})
 	if err != nil {
@@ -201,7 +201,7 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 		switch {
 		case !s.o.Store.OnLocalLog(at) || at.LSN > s.o.Committed.LSN():
 			return fmt.Errorf("the restored state at %s is not in this node's log, which starts after LSN %d and ends at %s", at, s.o.Store.Log.Start().LSN, s.o.Store.Log.End())
-		case s.o.Host.Role() != failover.RoleStandby || s.o.Host.Held():
+		case s.o.Host.Role() != failover.RoleStandby || s.o.Host.IsOnHold():
 			return fmt.Errorf("node %s changed its role (now %s) or was put on hold during the reseed", s.o.Node, s.o.Host.Role())
 		}
 		return nil
@@ -211,16 +211,16 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 	}
 	s.o.Store.Ring.Forget(0) // checkpoints of an untrusted state are not trusted either
 	s.o.Alarms.Clear(store.AlarmState)
-	s.Installed(admin.SeedStatus{From: SeedArchive, Snapshot: b.ID, Position: at, At: time.Now()})
+	s.RecordInstall(admin.SeedStatus{From: SeedArchive, Snapshot: b.ID, Position: at, At: time.Now()})
 	s.o.Logger.Info("state replaced by one from the archive", "backup", b.ID, "position", at.String(), "before", before.String())
 	s.o.Events.Record(events.Snapshot, "state replaced by one from the archive", slog.String("backup", b.ID), slog.Any("position", at), slog.Any("before", before))
 	s.o.Store.Applier.Kick()
 	return at, nil
 }
 
-// reseedPath returns the archived log between a backup and the start of this node's log. The path
-// is empty if the log reaches back to the backup.
-func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.LSN) ([]archive.Step, error) {
+// planRollForward returns the archived log between a backup and the start of this node's log. The
+// path is empty if the log reaches back to the backup.
+func (s *Seeder) planRollForward(b archive.Backup, chunks []archive.Chunk, limit wal.LSN) ([]archive.ReplayStep, error) {
 	start := s.o.Store.Log.Start()
 	switch {
 	case b.Position.LSN > limit:
@@ -231,7 +231,7 @@ func (s *Seeder) reseedPath(b archive.Backup, chunks []archive.Chunk, limit wal.
 		}
 		return nil, nil
 	}
-	path, err := archive.Path(chunks, b.Position, s.o.Fence.Epoch())
+	path, err := archive.ReplayPath(chunks, b.Position, s.o.Fence.Epoch())
 	if err != nil {
 		return nil, err
 	}
@@ -250,7 +250,7 @@ const (
 
 // rollForward applies archived frames to the state in dir until it reaches the start of this node's
 // log.
-func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive.Backup, path []archive.Step, dir string, alive func()) (at wal.Position, err error) {
+func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive.Backup, path []archive.ReplayStep, dir string, alive func()) (at wal.Position, err error) {
 	if at, err = kv.ReadPosition(s.o.FS, dir); err != nil || at != b.Position {
 		return at, errors.Join(fmt.Errorf("%w: the files hold %s, not %s", archive.ErrDamaged, at, b.Position), err)
 	}
@@ -264,7 +264,7 @@ func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive
 	}
 	start := s.o.Store.Log.Start().LSN
 	batches := wal.Batches{MaxBytes: batchBytes, MaxFrames: batchFrames, Take: st.Apply}
-	err = ar.Walk(ctx, path, at, func(f *wal.Frame) error {
+	err = ar.WalkFrames(ctx, path, at, func(f *wal.Frame) error {
 		alive()
 		if f.First > start {
 			return archive.ErrStop

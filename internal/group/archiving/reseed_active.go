@@ -36,14 +36,14 @@ var errHeld = errors.New("the node was put on hold during the transfer")
 // SnapshotReason returns why this node needs a snapshot although its log is intact, or "" if it
 // needs none.
 func (s *Seeder) SnapshotReason() string {
-	if r := s.pending(); r != nil && !s.o.Host.Held() {
+	if r := s.pendingRequest(); r != nil && !s.o.Host.IsOnHold() {
 		return "reseed: " + r.reason
 	}
 	return s.o.Store.State.MissingReason()
 }
 
-// pending returns the request of the current epoch, or nil.
-func (s *Seeder) pending() *snapshotRequest {
+// pendingRequest returns the request of the current epoch, or nil.
+func (s *Seeder) pendingRequest() *snapshotRequest {
 	if r := s.request.Load(); r != nil && r.epoch == s.o.Fence.Epoch() {
 		return r
 	}
@@ -73,7 +73,7 @@ func (s *Seeder) stateFromActive(ctx context.Context, active, reason string, emi
 		return &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf(
 			"nothing was changed: %v; start it, or choose a new active with replctl promote", err)}
 	}
-	r := s.pending()
+	r := s.pendingRequest()
 	if r == nil {
 		r = &snapshotRequest{
 			reason: reason, epoch: s.o.Fence.Epoch(), keepFrom: max(s.o.Store.Log.Start().LSN, 1),
@@ -113,7 +113,7 @@ func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRe
 		if epoch := s.o.Fence.Epoch(); epoch != r.epoch {
 			return fmt.Errorf("epoch %d began during the transfer", epoch)
 		}
-		if s.o.Host.Held() {
+		if s.o.Host.IsOnHold() {
 			return errHeld
 		}
 		if err := s.checkActive(ctx, active); err == nil {

@@ -154,8 +154,8 @@ func (s *Seeder) finish(err error) {
 	s.mu.last = &done
 }
 
-// Installed records the source of a newly installed state.
-func (s *Seeder) Installed(st admin.SeedStatus) {
+// RecordInstall records the source of a newly installed state.
+func (s *Seeder) RecordInstall(st admin.SeedStatus) {
 	defer s.completeRequest()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,8 +178,8 @@ func (s *Seeder) updateStatus(change func(*admin.SeedStatus)) {
 	s.mu.last = &next
 }
 
-// Status adds the seeding status to out.
-func (s *Seeder) Status(out *admin.NodeStatus) {
+// FillStatus adds the seeding status to out.
+func (s *Seeder) FillStatus(out *admin.NodeStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.last == nil {
@@ -192,9 +192,9 @@ func (s *Seeder) Status(out *admin.NodeStatus) {
 	}
 }
 
-// Needs returns the first LSN that the log must retain for a state that is being built.
-func (s *Seeder) Needs() (wal.LSN, bool) {
-	if r := s.pending(); r != nil {
+// FirstNeededLSN returns the first LSN that the log must retain for a state that is being built.
+func (s *Seeder) FirstNeededLSN() (wal.LSN, bool) {
+	if r := s.pendingRequest(); r != nil {
 		return r.keepFrom, true
 	}
 	s.mu.Lock()
@@ -221,14 +221,14 @@ func (s *Seeder) seed(ctx context.Context, active string) error {
 	defer stop()
 	ar, err := s.o.openArchive(ctx)
 	if err != nil {
-		return stallCause(ctx, err)
+		return seedStallOrErr(ctx, err)
 	}
 	if s.o.Store.Blank() {
-		if err := s.install(ctx, ar, epoch, st, alive); err != nil {
-			return stallCause(ctx, err)
+		if err := s.installNewestBackup(ctx, ar, epoch, st, alive); err != nil {
+			return seedStallOrErr(ctx, err)
 		}
 	}
-	return stallCause(ctx, s.appendArchivedLog(ctx, ar, epoch, alive))
+	return seedStallOrErr(ctx, s.appendArchivedLog(ctx, ar, epoch, alive))
 }
 
 // waitOrSkip decides whether to wait for a candidate or replicate from it. The candidate gets
@@ -257,18 +257,18 @@ func withStallTimeout(ctx context.Context) (_ context.Context, alive, stop func(
 	}
 }
 
-// stallCause returns errSeedStall if a stall caused err, and otherwise err.
-func stallCause(ctx context.Context, err error) error {
+// seedStallOrErr returns errSeedStall if a stall caused err, and otherwise err.
+func seedStallOrErr(ctx context.Context, err error) error {
 	if err != nil && errors.Is(context.Cause(ctx), errSeedStall) {
 		return errSeedStall
 	}
 	return err
 }
 
-// install makes the newest usable backup this node's state.
-func (s *Seeder) install(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, active admin.NodeStatus, alive func()) error {
+// installNewestBackup makes the newest usable backup this node's state.
+func (s *Seeder) installNewestBackup(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, active admin.NodeStatus, alive func()) error {
 	all, bad := ar.Backups(ctx)
-	if _, err := ar.MatchHistory(ctx, s.o.HistoryID(), all...); err != nil {
+	if _, err := ar.MatchHistoryID(ctx, s.o.HistoryID(), all...); err != nil {
 		return err
 	}
 	chunks, err := ar.Chunks(ctx)
@@ -276,8 +276,8 @@ func (s *Seeder) install(ctx context.Context, ar *archive.Archive, epoch wal.Epo
 		return err
 	}
 	why := []error{bad}
-	for _, b := range s.newestFirst(all) {
-		if err := checkUsable(ctx, ar, b, chunks, active); err != nil {
+	for _, b := range s.candidateBackups(all) {
+		if err := checkBackupUsable(ctx, ar, b, chunks, active); err != nil {
 			why = append(why, err)
 			continue
 		}
@@ -294,9 +294,9 @@ func (s *Seeder) install(ctx context.Context, ar *archive.Archive, epoch wal.Epo
 	return fmt.Errorf("%w: %w", errNoSeed, errors.Join(why...))
 }
 
-// newestFirst orders backups by descending position. For a lagged standby it returns only backups
-// older than the delay, if there are any, to preserve the delay.
-func (s *Seeder) newestFirst(all []archive.Backup) []archive.Backup {
+// candidateBackups orders backups by descending position. For a lagged standby it returns only
+// backups older than the delay, if there are any, to preserve the delay.
+func (s *Seeder) candidateBackups(all []archive.Backup) []archive.Backup {
 	all = slices.Clone(all)
 	slices.Reverse(all)
 	if s.o.ApplyDelay > 0 {
@@ -308,13 +308,13 @@ func (s *Seeder) newestFirst(all []archive.Backup) []archive.Backup {
 	return all
 }
 
-// checkUsable returns an error if a standby of the given active cannot use a backup: it belongs to
-// another history, or the archived log does not reach the start of the active's log.
-func checkUsable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, active admin.NodeStatus) error {
+// checkBackupUsable returns an error if a standby of the given active cannot use a backup: it
+// belongs to another history, or the archived log does not reach the start of the active's log.
+func checkBackupUsable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, active admin.NodeStatus) error {
 	if b.Position.Epoch > active.Epoch || b.Position.LSN > active.End.LSN {
 		return fmt.Errorf("backup %s is at %s, ahead of the active's log, which ends at %s in epoch %d", b.ID, b.Position, active.End, active.Epoch)
 	}
-	path, err := ar.Follow(ctx, chunks, b.Position, 0, active.Epoch)
+	path, err := ar.VerifiedReplayPath(ctx, chunks, b.Position, 0, active.Epoch)
 	if err != nil {
 		return fmt.Errorf("backup %s: %w", b.ID, err)
 	}
@@ -330,8 +330,8 @@ func checkUsable(ctx context.Context, ar *archive.Archive, b archive.Backup, chu
 
 // installBackup makes a backup this node's state. The log then starts at the backup's position.
 func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, epoch wal.Epoch, alive func()) error {
-	s.o.Logger.Info("seeding from the archive", "backup", b.ID, "position", b.Position.String(), "bytes", b.Bytes())
-	s.updateStatus(func(x *admin.SeedStatus) { x.Snapshot, x.Bytes, x.Total = b.ID, 0, b.Bytes() })
+	s.o.Logger.Info("seeding from the archive", "backup", b.ID, "position", b.Position.String(), "bytes", b.TotalSize())
+	s.updateStatus(func(x *admin.SeedStatus) { x.Snapshot, x.Bytes, x.Total = b.ID, 0, b.TotalSize() })
 	r, m, err := s.o.fetchBackup(ctx, ar, b, "incoming", func(n int64) {
 		alive()
 		s.updateStatus(func(x *admin.SeedStatus) { x.Bytes += n })
@@ -341,13 +341,13 @@ func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archi
 	}
 	// This must happen before the state directory gets its final name, because a restart installs
 	// it from then on (R11).
-	if err := s.o.Host.SetVoter(false); err != nil {
+	if err := s.o.Host.SetDataVoter(false); err != nil {
 		return err
 	}
 	if err := durable.ReplaceFile(s.o.FS, s.o.Store.Path(seedMarker), []byte(b.ID+"\n")); err != nil {
 		return err
 	}
-	if err := s.checkCurrent(ctx, epoch); err != nil {
+	if err := s.checkEpochUnchanged(ctx, epoch); err != nil {
 		return err
 	}
 	if err := r.Complete(s.o.Store.Path("state.new")); err != nil {
@@ -356,8 +356,8 @@ func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archi
 	return s.o.Host.Install(m, s.o.Store.Path("state.new"), 0)
 }
 
-// checkCurrent returns an error if seeding was canceled or the epoch has changed.
-func (s *Seeder) checkCurrent(ctx context.Context, epoch wal.Epoch) error {
+// checkEpochUnchanged returns an error if seeding was canceled or the epoch has changed.
+func (s *Seeder) checkEpochUnchanged(ctx context.Context, epoch wal.Epoch) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -374,18 +374,18 @@ func (s *Seeder) appendArchivedLog(ctx context.Context, ar *archive.Archive, epo
 		return err
 	}
 	from := s.o.Store.Log.End()
-	path, err := archive.Path(chunks, from, epoch)
+	path, err := archive.ReplayPath(chunks, from, epoch)
 	if err != nil {
 		return err
 	}
 	batches := wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
-		if err := s.checkCurrent(ctx, epoch); err != nil {
+		if err := s.checkEpochUnchanged(ctx, epoch); err != nil {
 			return err
 		}
 		_, err := s.o.Store.Log.AppendFrames(b)
 		return err
 	}}
-	err = ar.Walk(ctx, path, from, func(f *wal.Frame) error {
+	err = ar.WalkFrames(ctx, path, from, func(f *wal.Frame) error {
 		alive()
 		return batches.Add(f)
 	})

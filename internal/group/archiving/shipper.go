@@ -76,13 +76,13 @@ func (s *Shipper) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.mu.cancel, s.mu.done = cancel, done
 	s.mu.Unlock()
-	s.follow(ctx)
+	s.followArchive(ctx)
 	cancel()
 	close(done)
 }
 
-func (s *Shipper) follow(ctx context.Context) {
-	s.o.Committed.Learned(s.o.Store.Log.End().LSN) // all of it came from the archive
+func (s *Shipper) followArchive(ctx context.Context) {
+	s.o.Committed.AdvanceFromActive(s.o.Store.Log.End().LSN) // all of it came from the archive
 	t := time.NewTicker(s.from.Every)
 	defer t.Stop()
 	for {
@@ -137,7 +137,7 @@ func (s *Shipper) poll(ctx context.Context) error {
 		return err
 	}
 	from := s.o.Store.Log.End()
-	path, err := archive.Path(chunks, from, 0)
+	path, err := archive.ReplayPath(chunks, from, 0)
 	if err != nil {
 		return err
 	}
@@ -149,11 +149,11 @@ func (s *Shipper) poll(ctx context.Context) error {
 	batches := wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
 		end, err := s.o.Store.Log.AppendFrames(b)
 		if err == nil {
-			s.o.Committed.Learned(end.LSN)
+			s.o.Committed.AdvanceFromActive(end.LSN)
 		}
 		return err
 	}}
-	err = ar.Walk(ctx, path, from, batches.Add)
+	err = ar.WalkFrames(ctx, path, from, batches.Add)
 	return errors.Join(err, batches.Flush()) // frames read before an error are valid
 }
 
@@ -161,7 +161,7 @@ func (s *Shipper) poll(ctx context.Context) error {
 // hashes of every file and resumes an interrupted download.
 func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 	all, why := ar.Backups(ctx)
-	id, err := ar.History(ctx, all...)
+	id, err := ar.HistoryID(ctx, all...)
 	if err != nil {
 		return err
 	}
@@ -170,7 +170,7 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 		return err
 	}
 	for _, b := range slices.Backward(all) {
-		if _, err := ar.Follow(ctx, chunks, b.Position, 0, 0); errors.Is(err, archive.ErrHistory) {
+		if _, err := ar.VerifiedReplayPath(ctx, chunks, b.Position, 0, 0); errors.Is(err, archive.ErrHistory) {
 			why = errors.Join(why, fmt.Errorf("backup %s: %w", b.ID, err))
 			continue
 		}
@@ -189,8 +189,8 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
 	return errors.Join(fmt.Errorf("%w: there is no backup of %s in its newest history", archive.ErrNotFound, s.from.SourceCluster), why)
 }
 
-// Status adds the log shipping status to out.
-func (s *Shipper) Status(out *admin.NodeStatus) {
+// FillStatus adds the log shipping status to out.
+func (s *Shipper) FillStatus(out *admin.NodeStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out.Source, out.Link, out.ShipSource = secret.RedactURL(s.from.URL), "archive", s.from.SourceCluster
@@ -202,8 +202,9 @@ func (s *Shipper) Status(out *admin.NodeStatus) {
 	}
 }
 
-// End stops log shipping permanently, so that this node can append its own records to the log.
-func (s *Shipper) End(ctx context.Context, epoch wal.Epoch) (err error) {
+// StopForPromotion stops log shipping permanently, so that this node can append its own records to
+// the log.
+func (s *Shipper) StopForPromotion(ctx context.Context, epoch wal.Epoch) (err error) {
 	defer func() {
 		if err != nil {
 			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("log shipping from the archive of %s has stopped because a promotion was interrupted; promote this node again, or restart it to resume log shipping (%v)", s.from.SourceCluster, err))

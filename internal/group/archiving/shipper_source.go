@@ -32,14 +32,14 @@ func (s *Shipper) checkSource(ctx context.Context, ar *archive.Archive, chunks [
 		return err
 	}
 	source := strings.TrimSpace(string(line))
-	id, err := ar.MatchHistory(ctx, source)
+	id, err := ar.MatchHistoryID(ctx, source)
 	if err != nil {
 		return err
 	}
-	end, all := s.o.Store.Log.End(), positions(chunks, nil)
+	end, all := s.o.Store.Log.End(), archivedPositions(chunks, nil)
 	if end.Ahead(newestPosition(all)) { // a backup can be ahead of the archived log
 		backups, unread := ar.Backups(ctx)
-		all = positions(chunks, backups)
+		all = archivedPositions(chunks, backups)
 		if last := newestPosition(all); end.Ahead(last) {
 			return cmp.Or(unread, fmt.Errorf("%w, or has lost records: it ends at %s, and this copy at %s", archive.ErrForeign, last, end))
 		}

@@ -23,7 +23,7 @@ func TestInterruptedEndRaisesAlarm(t *testing.T) {
 	s.mu.cancel, s.mu.done = func() {}, make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := s.End(ctx, 1); err == nil || !strings.Contains(s.o.Alarms.Get(AlarmShip), "promote this node again") {
+	if err := s.StopForPromotion(ctx, 1); err == nil || !strings.Contains(s.o.Alarms.Get(AlarmShip), "promote this node again") {
 		t.Errorf("%v, alarm %q", err, s.o.Alarms.Get(AlarmShip))
 	}
 }

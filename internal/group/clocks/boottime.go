@@ -10,7 +10,7 @@ import (
 	"repld/internal/base/platform"
 )
 
-// Boot is the lease clock. It reads CLOCK_BOOTTIME, which keeps running while the machine is
+// BootClock is the lease clock. It reads CLOCK_BOOTTIME, which keeps running while the machine is
 // suspended and cannot be set (docs/faults.md, C1 and C3).
 //
 // Each write reads this clock several times. Unlike Go's clocks, CLOCK_BOOTTIME needs a system
@@ -18,7 +18,7 @@ import (
 // while the machine is awake. A suspend moves both the wall clock and CLOCK_BOOTTIME ahead of the
 // monotonic clock, so if the wall clock's offset is unchanged, so is that of CLOCK_BOOTTIME.
 // Setting the wall clock costs one system call.
-type Boot struct {
+type BootClock struct {
 	began       time.Time
 	calibration atomic.Pointer[reading]
 }
@@ -38,10 +38,10 @@ const (
 	maxCalibrationTime = int64(20 * time.Microsecond)
 )
 
-func NewBoot() *Boot { return &Boot{began: time.Now()} }
+func NewBoot() *BootClock { return &BootClock{began: time.Now()} }
 
 // Now returns the current time.
-func (b *Boot) Now() failover.Mono {
+func (b *BootClock) Now() failover.Mono {
 	wall, mono := b.read()
 	if c := b.calibration.Load(); c != nil {
 		if boot, ok := c.extrapolate(wall, mono); ok {
@@ -59,7 +59,7 @@ func (b *Boot) Now() failover.Mono {
 	return boot
 }
 
-func (b *Boot) read() (wall, mono int64) {
+func (b *BootClock) read() (wall, mono int64) {
 	t := time.Now()
 	return t.UnixNano(), int64(t.Sub(b.began))
 }

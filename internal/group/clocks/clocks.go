@@ -110,12 +110,12 @@ func (c *SkewMonitor) Correction() time.Duration { return c.skew + time.Duration
 // Now returns the corrected wall time.
 func (c *SkewMonitor) Now() time.Time { return c.wall().Add(time.Duration(c.correction.Load())) }
 
-// Uncorrected returns the local wall time, which peers compare with their own.
-func (c *SkewMonitor) Uncorrected() time.Time { return c.wall() }
+// UncorrectedNow returns the local wall time, which peers compare with their own.
+func (c *SkewMonitor) UncorrectedNow() time.Time { return c.wall() }
 
-// Earliest returns the earlier of the corrected and uncorrected wall time. It is used for delays,
-// which neither a wrong clock nor its correction may shorten.
-func (c *SkewMonitor) Earliest() time.Time {
+// EarliestNow returns the earlier of the corrected and uncorrected wall time. It is used for
+// delays, which neither a wrong clock nor its correction may shorten.
+func (c *SkewMonitor) EarliestNow() time.Time {
 	return c.wall().Add(min(time.Duration(c.correction.Load()), 0))
 }
 

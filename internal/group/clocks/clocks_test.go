@@ -55,7 +55,7 @@ func TestClocksDiffer(t *testing.T) {
 		if d := clocks.Now().Sub(now) - c.correct; d.Abs() > time.Second {
 			t.Errorf("%s: corrected by %s, want %s", c.name, clocks.Now().Sub(now), c.correct)
 		}
-		if d := clocks.Earliest().Sub(now) - min(c.correct, 0); d.Abs() > time.Second {
+		if d := clocks.EarliestNow().Sub(now) - min(c.correct, 0); d.Abs() > time.Second {
 			t.Errorf("%s: delays are measured %s off", c.name, d)
 		}
 		for peer := range c.ahead {

@@ -34,8 +34,8 @@ func (g *PauseGuard) Run(ctx context.Context, activity *quiesce.Signal) error {
 		case <-t.C:
 			// Mark the pause before the tick is renewed, so that no reader sees a fresh tick
 			// without the mark.
-			if g.late() {
-				g.Suspect()
+			if g.tickOverdue() {
+				g.RecordPause()
 			}
 			g.tick.Store(int64(time.Since(g.start)))
 		case <-ctx.Done():
@@ -44,15 +44,15 @@ func (g *PauseGuard) Run(ctx context.Context, activity *quiesce.Signal) error {
 	}
 }
 
-// Suspect records a pause, so that the peers are checked before the next reply.
-func (g *PauseGuard) Suspect() { g.pauseSeen.Store(true) }
+// RecordPause records a pause, so that the peers are checked before the next reply.
+func (g *PauseGuard) RecordPause() { g.pauseSeen.Store(true) }
 
-func (g *PauseGuard) late() bool {
+func (g *PauseGuard) tickOverdue() bool {
 	return time.Since(g.start)-time.Duration(g.tick.Load()) > g.limit
 }
 
 // Paused reports whether the process may have been paused since the last call to Clear.
-func (g *PauseGuard) Paused() bool { return g.pauseSeen.Load() || g.late() }
+func (g *PauseGuard) Paused() bool { return g.pauseSeen.Load() || g.tickOverdue() }
 
 // Clear records that the peers have been checked after the pause.
 func (g *PauseGuard) Clear() {

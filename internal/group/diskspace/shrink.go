@@ -8,9 +8,9 @@ import (
 // shrinkInterval is how often the disk space of large deleted collections is reclaimed.
 const shrinkInterval = 5 * time.Second
 
-// Shrink periodically reclaims the disk space of deleted data until ctx is done. It runs on every
-// node.
-func (w *Watcher) Shrink(ctx context.Context) error {
+// RunShrinker periodically reclaims the disk space of deleted data until ctx is done. It runs on
+// every node.
+func (w *Watcher) RunShrinker(ctx context.Context) error {
 	t := time.NewTicker(shrinkInterval)
 	defer t.Stop()
 	for {

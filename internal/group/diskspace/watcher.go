@@ -72,7 +72,7 @@ func (w *Watcher) requiredFree() int64 {
 	return w.o.Reserve + w.minFree()
 }
 
-func (w *Watcher) path() string { return w.o.FS.PathJoin(w.o.Dir, datadir.Reserve) }
+func (w *Watcher) reservePath() string { return w.o.FS.PathJoin(w.o.Dir, datadir.Reserve) }
 
 // Run watches until ctx ends.
 func (w *Watcher) Run(ctx context.Context) error {
@@ -114,7 +114,7 @@ func (w *Watcher) check(ctx context.Context, first bool) error {
 			return nil // measure again on the next tick
 		}
 	}
-	held, inodes := durable.Exists(w.o.FS, w.path()), w.freeInodes()
+	held, inodes := durable.Exists(w.o.FS, w.reservePath()), w.freeInodes()
 	enough := inodes >= minFreeInodes
 	switch {
 	case held && (free < w.minFree() || !enough):
@@ -126,7 +126,7 @@ func (w *Watcher) check(ctx context.Context, first bool) error {
 	case first || !w.low:
 		return w.blockWrites(free, inodes)
 	}
-	w.report(free, inodes)
+	w.reportLowSpace(free, inodes)
 	w.reclaim(ctx, free)
 	return nil
 }
@@ -145,17 +145,17 @@ func (w *Watcher) freeInodes() uint64 {
 func (w *Watcher) blockWrites(free int64, inodes uint64) error {
 	w.low = true
 	w.o.Logger.Error("disk nearly full", "free", free, "wanted", w.requiredFree(), "inodes_free", inodes)
-	w.report(free, inodes)
-	w.o.Seq.AllowDeletes(true)
+	w.reportLowSpace(free, inodes)
+	w.o.Seq.AllowDeletesWhenFull(true)
 	w.o.HoldStream(true)
-	if err := w.o.FS.Remove(w.path()); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := w.o.FS.Remove(w.reservePath()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// report updates the alarm and the error that clients receive.
-func (w *Watcher) report(free int64, inodes uint64) {
+// reportLowSpace updates the alarm and the error that clients receive.
+func (w *Watcher) reportLowSpace(free int64, inodes uint64) {
 	what := fmt.Sprintf("%d MiB free, %d MiB required", free>>20, w.requiredFree()>>20)
 	if inodes < minFreeInodes {
 		what = fmt.Sprintf("%d inodes free, %d required", inodes, minFreeInodes)
@@ -171,7 +171,7 @@ func (w *Watcher) report(free int64, inodes uint64) {
 // accordingly. A standby keeps replicating only if the active's disk is full too.
 func (w *Watcher) reclaim(ctx context.Context, free int64) {
 	hasSpace := free >= w.minFree()/2
-	w.o.Seq.AllowDeletes(hasSpace)
+	w.o.Seq.AllowDeletesWhenFull(hasSpace)
 	w.o.HoldStream(!hasSpace || !w.o.ActiveFull())
 	applied := w.o.Store.State.Applied().LSN
 	if applied == w.reclaimed {
@@ -190,7 +190,7 @@ func (w *Watcher) reclaim(ctx context.Context, free int64) {
 			return // it is being replaced
 		}
 		defer w.o.Store.State.Release()
-		if err := st.Reclaim(ctx, free/2); err != nil && ctx.Err() == nil {
+		if err := st.CompactAll(ctx, free/2); err != nil && ctx.Err() == nil {
 			w.o.Logger.Warn("failed to reclaim the disk space of deleted keys", "error", err)
 		}
 	}()
@@ -199,7 +199,7 @@ func (w *Watcher) reclaim(ctx context.Context, free int64) {
 // unblockWrites creates the reserve and resumes writes and replication.
 func (w *Watcher) unblockWrites() error {
 	if err := w.createReserve(); err != nil {
-		return errors.Join(err, w.o.FS.Remove(w.path()))
+		return errors.Join(err, w.o.FS.Remove(w.reservePath()))
 	}
 	w.o.Seq.SetDiskFull(nil)
 	w.o.HoldStream(false)
@@ -214,10 +214,10 @@ func (w *Watcher) unblockWrites() error {
 // createReserve creates the reserve file. It only preallocates the blocks if that is enough to
 // reserve them, and otherwise writes them.
 func (w *Watcher) createReserve() error {
-	if durable.Exists(w.o.FS, w.path()) {
+	if durable.Exists(w.o.FS, w.reservePath()) {
 		return nil
 	}
-	f, err := w.o.FS.Create(w.path(), vfs.WriteCategoryUnspecified)
+	f, err := w.o.FS.Create(w.reservePath(), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (w *Watcher) createReserve() error {
 // system such as ZFS may only check for free space on preallocation.
 func (w *Watcher) reserveAllocated() bool {
 	var st unix.Stat_t
-	return unix.Stat(w.path(), &st) != nil || st.Blocks*512 >= w.o.Reserve/2
+	return unix.Stat(w.reservePath(), &st) != nil || st.Blocks*512 >= w.o.Reserve/2
 }
 
 // fillReserve fills the reserve file with incompressible data.

@@ -30,7 +30,7 @@ func TestReserveHasItsBlocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		var st unix.Stat_t
-		if err := unix.Stat(w.path(), &st); err != nil || st.Blocks*512 < reserve {
+		if err := unix.Stat(w.reservePath(), &st); err != nil || st.Blocks*512 < reserve {
 			t.Errorf("%s: the reserve holds %d of %d bytes, %v", name, st.Blocks*512, reserve, err)
 		}
 	}

@@ -52,8 +52,8 @@ type Options struct {
 	Log    wal.Options // only the sizes are used
 	Peers  *peers.Client
 	Host   Group
-	Open   func(Sandbox) (Fork, error) // opens a separate node in the sandbox
-	Stage  func(string)                // for tests; may be nil
+	Open   func(Sandbox) (ForkedNode, error) // opens a separate node in the sandbox
+	Stage  func(string)                      // for tests; may be nil
 	Alarms *alarms.Registry
 	Events *events.Log
 	Logger *slog.Logger
@@ -62,7 +62,7 @@ type Options struct {
 // Group is the part of the local group that a drill uses.
 type Group interface {
 	Active() bool
-	OtherHolder() string
+	RemoteEpochHolder() string
 	// FailoverBlocker returns why no node would take over from holder automatically, or "" if one
 	// would.
 	FailoverBlocker(ctx context.Context, holder string) string
@@ -76,13 +76,14 @@ type Sandbox struct {
 	Logger  *slog.Logger
 }
 
-// Fork is a node that runs in a sandbox.
-type Fork interface {
+// ForkedNode is a node that runs in a sandbox.
+type ForkedNode interface {
 	Run(ctx context.Context) error
 	Ready() <-chan struct{}
 	ServeClients(l net.Listener, auth bool) error
-	// Served returns the fork's epoch, its number of keys, and the time that its log replay took.
-	Served() (epoch wal.Epoch, keys int64, replay time.Duration)
+	// DrillStats returns the fork's epoch, its number of keys, and the time that its log replay
+	// took.
+	DrillStats() (epoch wal.Epoch, keys int64, replay time.Duration)
 }
 
 // Runner runs the drills of a node.
@@ -94,8 +95,8 @@ type Runner struct {
 
 func New(o Options) *Runner { return &Runner{o: o} }
 
-// Last returns the result of the last drill, or nil if there was none.
-func (g *Runner) Last() *admin.DrillResult { return g.last.Load() }
+// LastResult returns the result of the last drill, or nil if there was none.
+func (g *Runner) LastResult() *admin.DrillResult { return g.last.Load() }
 
 type drill struct {
 	o   *Options
@@ -106,9 +107,9 @@ type drill struct {
 	failoverBlocker string // why a real failover would not happen even if the fork serves
 }
 
-// Clean removes the files left by a drill. The directory belongs to this node and is used for
-// nothing else.
-func Clean(fs vfs.FS, dir string) error {
+// RemoveSandbox removes the files left by a drill. The directory belongs to this node and is used
+// for nothing else.
+func RemoveSandbox(fs vfs.FS, dir string) error {
 	path := fs.PathJoin(dir, datadir.Drill)
 	if !durable.Exists(fs, path) {
 		return nil
@@ -139,10 +140,10 @@ func (g *Runner) Drill(ctx context.Context, scheduled bool, emit func(string)) (
 	defer cancel()
 	d := &drill{o: &g.o, fs: linkedFS{g.o.FS}, dir: g.o.FS.PathJoin(g.o.Dir, datadir.Drill)}
 	d.out = admin.DrillResult{Node: g.o.Node, Scheduled: scheduled, At: time.Now(), ObjectiveRTO: g.o.RTO.Seconds(), ObjectiveRPO: g.o.RPO.Seconds()}
-	err := Clean(g.o.FS, g.o.Dir)
+	err := RemoveSandbox(g.o.FS, g.o.Dir)
 	if err == nil {
 		err = d.run(ctx, emit)
-		err = errors.Join(err, Clean(g.o.FS, g.o.Dir))
+		err = errors.Join(err, RemoveSandbox(g.o.FS, g.o.Dir))
 	}
 	if err != nil {
 		if cause := context.Cause(ctx); cause != nil && ctx.Err() != nil {
@@ -159,18 +160,18 @@ func (d *drill) run(ctx context.Context, emit func(string)) error {
 	d.measureLoss(ctx)
 	d.checkFailover(ctx)
 	began := time.Now()
-	at, end, err := d.fork(ctx)
+	at, end, err := d.createSandbox(ctx)
 	if err != nil {
 		return fmt.Errorf("fork: %w", err)
 	}
 	d.out.Position, d.out.End, d.out.Records, d.out.ForkSeconds = at, end, uint64(end.LSN-at.LSN), time.Since(began).Seconds()
 	emit(fmt.Sprintf("forked: state at LSN %d, log up to LSN %d, in %.2f s", at.LSN, end.LSN, d.out.ForkSeconds))
-	d.stage("forked")
-	return d.serve(ctx, emit)
+	d.callStageHook("forked")
+	return d.runAndProbeFork(ctx, emit)
 }
 
-// stage calls the test hook, if there is one.
-func (d *drill) stage(name string) {
+// callStageHook calls the test hook, if there is one.
+func (d *drill) callStageHook(name string) {
 	if at := d.o.Stage; at != nil {
 		at(name)
 	}
@@ -180,7 +181,7 @@ func (d *drill) stage(name string) {
 // committed there but not durable here. Other standbys are ignored, as in a real promotion of the
 // only surviving node.
 func (d *drill) measureLoss(ctx context.Context) {
-	holder := d.o.Host.OtherHolder()
+	holder := d.o.Host.RemoteEpochHolder()
 	if holder == "" {
 		return
 	}
@@ -192,12 +193,12 @@ func (d *drill) measureLoss(ctx context.Context) {
 	case s.Error != "":
 		d.out.Unknown = append(d.out.Unknown, fmt.Sprintf("the active, %s, is unreachable (%s), so the data loss is unknown", holder, s.Error))
 	case s.Committed > have.LSN:
-		d.out.RPORecords, d.out.RPO = uint64(s.Committed-have.LSN), max(d.o.Store.Age(have.LSN), 1e-3)
+		d.out.RPORecords, d.out.RPO = uint64(s.Committed-have.LSN), max(d.o.Store.FrameAgeSeconds(have.LSN), 1e-3)
 	}
 }
 
-// fork creates the sandbox's files.
-func (d *drill) fork(ctx context.Context) (at, end wal.Position, err error) {
+// createSandbox creates the sandbox's files.
+func (d *drill) createSandbox(ctx context.Context) (at, end wal.Position, err error) {
 	if usage, err := d.o.FS.GetDiskUsage(d.o.Dir); err == nil && usage.AvailBytes < uint64(2*d.o.Store.Log.Bytes()+d.o.Reserve) {
 		return at, end, fmt.Errorf("not enough disk space for a copy of the log: %d bytes free", usage.AvailBytes)
 	}
@@ -208,7 +209,7 @@ func (d *drill) fork(ctx context.Context) (at, end wal.Position, err error) {
 	if at, err = d.forkState(ctx, d.fs.PathJoin(home, "state")); err != nil {
 		return at, end, err
 	}
-	id, err := datadir.NewIdentity(d.cluster(), "drill", time.Now())
+	id, err := datadir.NewIdentity(d.forkClusterName(), "drill", time.Now())
 	if err != nil {
 		return at, end, err
 	}
@@ -232,9 +233,9 @@ func (d *drill) fork(ctx context.Context) (at, end wal.Position, err error) {
 	return at, end, errors.Join(err, fence.Close())
 }
 
-// cluster returns the fork's cluster name. No other cluster may have this name, so it has a form
-// that an operator would not choose.
-func (d *drill) cluster() string {
+// forkClusterName returns the fork's cluster name. No other cluster may have this name, so it has a
+// form that an operator would not choose.
+func (d *drill) forkClusterName() string {
 	name := "drill-of-" + d.o.Cluster
 	return name[:min(len(name), 32)]
 }
@@ -267,7 +268,7 @@ func (d *drill) forkLog(ctx context.Context, to string, id datadir.Identity, at 
 		return at, err
 	}
 	log, _, err := wal.Open(wal.Options{
-		FS: d.fs, Dir: to, Identity: wal.Identity{Cluster: d.cluster(), Group: d.o.Group, Incarnation: id.Bytes()},
+		FS: d.fs, Dir: to, Identity: wal.Identity{Cluster: d.forkClusterName(), Group: d.o.Group, Incarnation: id.IncarnationBytes()},
 		SegmentBytes: d.o.Log.SegmentBytes, MaxFrameBytes: d.o.Log.MaxFrameBytes, Logger: d.o.Logger,
 	})
 	if err != nil {
@@ -307,10 +308,10 @@ func (d *drill) copyFrames(ctx context.Context, log *wal.Log, at wal.Position) e
 	return ctx.Err()
 }
 
-// serve opens the fork, lets it promote itself, and probes it.
-func (d *drill) serve(ctx context.Context, emit func(string)) (err error) {
+// runAndProbeFork opens the fork, lets it promote itself, and probes it.
+func (d *drill) runAndProbeFork(ctx context.Context, emit func(string)) (err error) {
 	opened := time.Now()
-	n, err := d.o.Open(Sandbox{Cluster: d.cluster(), Dir: d.dir, FS: d.fs, Logger: d.o.Logger.With("drill", true)})
+	n, err := d.o.Open(Sandbox{Cluster: d.forkClusterName(), Dir: d.dir, FS: d.fs, Logger: d.o.Logger.With("drill", true)})
 	if err != nil {
 		return fmt.Errorf("open the fork: %w", err)
 	}
@@ -333,7 +334,7 @@ func (d *drill) serve(ctx context.Context, emit func(string)) (err error) {
 	case <-ended:
 		return errors.New("the fork could not be run")
 	}
-	d.stage("opened")
+	d.callStageHook("opened")
 	socket, closeSocket, err := d.listen(n)
 	if err != nil {
 		return err
@@ -343,14 +344,14 @@ func (d *drill) serve(ctx context.Context, emit func(string)) (err error) {
 		return err
 	}
 	d.out.ServeSeconds = time.Since(opened).Seconds()
-	epoch, keys, replay := n.Served()
+	epoch, keys, replay := n.DrillStats()
 	d.out.Epoch, d.out.Keys, d.out.ReplaySeconds = epoch, keys, replay.Seconds()
 	if replay > 0 {
 		d.out.ReplayRate = float64(d.out.Records) / d.out.ReplaySeconds
 	}
 	emit(fmt.Sprintf("the fork served after %.3f s: opened in %.3f s, %d records replayed in %.3f s", d.out.ServeSeconds, d.out.OpenSeconds, d.out.Records, d.out.ReplaySeconds))
-	d.stage("served")
-	return d.command(ctx, socket)
+	d.callStageHook("served")
+	return d.runCommand(ctx, socket)
 }
 
 // checkObjectives compares the measurements with the objectives.

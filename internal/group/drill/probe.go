@@ -20,7 +20,7 @@ import (
 const probeKey = "repld:drill"
 
 // listen serves the fork's clients on a Unix socket in a private directory.
-func (d *drill) listen(n Fork) (path string, closed func() error, err error) {
+func (d *drill) listen(n ForkedNode) (path string, closed func() error, err error) {
 	dir, err := os.MkdirTemp("", "repld-drill-")
 	if err != nil {
 		return "", nil, err
@@ -94,13 +94,13 @@ func (d *drill) probe(ctx context.Context, socket string, ended <-chan struct{})
 // checkFailover records whether a real automatic failover would happen. The fork cannot show that,
 // because it needs neither votes nor the token.
 func (d *drill) checkFailover(ctx context.Context) {
-	if holder := d.o.Host.OtherHolder(); holder != "" {
+	if holder := d.o.Host.RemoteEpochHolder(); holder != "" {
 		d.failoverBlocker = d.o.Host.FailoverBlocker(ctx, holder)
 	}
 }
 
-// command runs the configured drill command.
-func (d *drill) command(ctx context.Context, socket string) error {
+// runCommand runs the configured drill command.
+func (d *drill) runCommand(ctx context.Context, socket string) error {
 	o := d.o
 	if len(o.Command) == 0 {
 		return nil

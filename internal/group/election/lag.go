@@ -24,8 +24,8 @@ type KnownLag struct {
 	}
 }
 
-// Seen returns the highest LSN that the active reported, or 0 if no heartbeat has arrived.
-func (e *KnownLag) Seen() wal.LSN { return wal.LSN(e.end.Load()) }
+// ActiveEndLSN returns the highest LSN that the active reported, or 0 if no heartbeat has arrived.
+func (e *KnownLag) ActiveEndLSN() wal.LSN { return wal.LSN(e.end.Load()) }
 
 // Observe records that the active's log ends at end and this node's at have.
 func (e *KnownLag) Observe(end, have wal.LSN, now failover.Mono) {
@@ -41,9 +41,9 @@ func (e *KnownLag) Observe(end, have wal.LSN, now failover.Mono) {
 	}
 }
 
-// Missing returns the number of records after have that the active is known to have had, and the
-// time since this node was last caught up.
-func (e *KnownLag) Missing(have wal.LSN, now failover.Mono) (records uint64, age time.Duration) {
+// MissingRecords returns the number of records after have that the active is known to have had, and
+// the time since this node was last caught up.
+func (e *KnownLag) MissingRecords(have wal.LSN, now failover.Mono) (records uint64, age time.Duration) {
 	if end := wal.LSN(e.end.Load()); end > have {
 		records = uint64(end - have)
 	}

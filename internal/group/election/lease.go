@@ -17,7 +17,7 @@ type Lease struct {
 	clock    func() failover.Mono
 	settings func() LeaseSettings // returns the current settings
 
-	span atomic.Pointer[span] // copy of mu.lease.Span for lock-free reads
+	span atomic.Pointer[leaseSpan] // copy of mu.lease.Span for lock-free reads
 
 	mu struct {
 		sync.Mutex
@@ -34,13 +34,13 @@ type LeaseSettings struct {
 	Sets     []wal.SyncSet
 }
 
-// span is the validity period returned by failover.ReadLease.Span.
-type span struct{ from, until failover.Mono }
+// leaseSpan is the validity period returned by failover.ReadLease.Span.
+type leaseSpan struct{ from, until failover.Mono }
 
 func NewLease(o failover.LeaseOptions, clock func() failover.Mono, settings func() LeaseSettings) *Lease {
 	l := &Lease{clock: clock, settings: settings}
 	l.mu.lease = failover.NewReadLease(o)
-	l.span.Store(new(span))
+	l.span.Store(new(leaseSpan))
 	return l
 }
 
@@ -56,16 +56,16 @@ func (l *Lease) change(f func(lease *failover.ReadLease, now failover.Mono)) {
 	l.mu.lease.Terms(t.Majority, t.Sets, l.clock())
 	f(l.mu.lease, l.clock())
 	from, until := l.mu.lease.Span()
-	l.span.Store(&span{from, until})
+	l.span.Store(&leaseSpan{from, until})
 	if l.mu.moved != nil {
 		close(l.mu.moved)
 		l.mu.moved = nil
 	}
 }
 
-// Fenced starts the epoch that answers granted to node. The answers report how long earlier actives
-// may still serve reads.
-func (l *Lease) Fenced(epoch wal.Epoch, node string, answers []failover.Answer) {
+// OnEpochGranted starts the epoch that answers granted to node. The answers report how long earlier
+// actives may still serve reads.
+func (l *Lease) OnEpochGranted(epoch wal.Epoch, node string, answers []failover.Answer) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Fenced(epoch, node, answers, now) })
 }
 
@@ -75,13 +75,13 @@ func (l *Lease) RequireFormerVoters(former []failover.VoterSet) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Ask(former, now) })
 }
 
-// Begin sets the sync set of the epoch. It is called before the epoch's first record.
-func (l *Lease) Begin(epoch wal.Epoch, sync wal.SyncSet) {
+// BeginEpoch sets the sync set of the epoch. It is called before the epoch's first record.
+func (l *Lease) BeginEpoch(epoch wal.Epoch, sync wal.SyncSet) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Begin(epoch, sync, now) })
 }
 
-// Acked records a voter's ack of a heartbeat that was sent at sent.
-func (l *Lease) Acked(voter string, a heartbeat.Ack, sent failover.Mono) {
+// RecordAck records a voter's ack of a heartbeat that was sent at sent.
+func (l *Lease) RecordAck(voter string, a heartbeat.Ack, sent failover.Mono) {
 	if !a.Supports {
 		return
 	}
@@ -89,9 +89,9 @@ func (l *Lease) Acked(voter string, a heartbeat.Ack, sent failover.Mono) {
 	l.change(func(lease *failover.ReadLease, now failover.Mono) { lease.Acked(voter, s, now) })
 }
 
-// Refresh applies changed settings. Call it before any node can be promoted under new settings
-// (R6), and again when the old ones no longer apply.
-func (l *Lease) Refresh() { l.change(func(*failover.ReadLease, failover.Mono) {}) }
+// ReloadSettings applies changed settings. Call it before any node can be promoted under new
+// settings (R6), and again when the old ones no longer apply.
+func (l *Lease) ReloadSettings() { l.change(func(*failover.ReadLease, failover.Mono) {}) }
 
 // Live reports whether the lease is valid now.
 func (l *Lease) Live() bool {
@@ -99,8 +99,8 @@ func (l *Lease) Live() bool {
 	return s.from <= now && now < s.until
 }
 
-// Until returns when the lease expires unless it is renewed.
-func (l *Lease) Until() failover.Mono { return l.span.Load().until }
+// ExpiresAt returns when the lease expires unless it is renewed.
+func (l *Lease) ExpiresAt() failover.Mono { return l.span.Load().until }
 
 // Wait waits up to limit for a valid lease and reports whether it got one. It stops early if ok
 // returns false.
@@ -108,9 +108,9 @@ func (l *Lease) Wait(ctx context.Context, limit time.Duration, ok func() bool) b
 	return l.await(ctx, limit, l.Live, ok)
 }
 
-// Confirm is like Wait, but requires acks of heartbeats sent after the call. It calls ask to send
-// them.
-func (l *Lease) Confirm(ctx context.Context, limit time.Duration, ok func() bool, ask func()) bool {
+// AwaitFreshAcks is like Wait, but requires acks of heartbeats sent after the call. It calls ask to
+// send them.
+func (l *Lease) AwaitFreshAcks(ctx context.Context, limit time.Duration, ok func() bool, ask func()) bool {
 	now := l.clock()
 	ask()
 	return l.await(ctx, limit, func() bool {

@@ -13,7 +13,7 @@ import (
 func newTestLease(now *failover.Mono) *Lease {
 	l := NewLease(failover.LeaseOptions{Voters: []string{"b", "c"}, Majority: true, Length: 1000, Margin: 100},
 		func() failover.Mono { return *now }, func() LeaseSettings { return LeaseSettings{Majority: true} })
-	l.Begin(2, wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1})
+	l.BeginEpoch(2, wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1})
 	return l
 }
 
@@ -33,12 +33,12 @@ func TestReadLease(t *testing.T) {
 		"sent before it":      {heartbeat.Ack{Supports: true, Epoch: 2}, 4999},
 		"a newer epoch by it": {heartbeat.Ack{Supports: true, Epoch: 3}, 5000},
 	} {
-		l.Acked("b", a.ack, a.sent)
+		l.RecordAck("b", a.ack, a.sent)
 		if l.Live() {
 			t.Fatalf("%s: the lease lives", name)
 		}
 	}
-	l.Acked("b", heartbeat.Ack{Supports: true, Epoch: 2}, 5000)
+	l.RecordAck("b", heartbeat.Ack{Supports: true, Epoch: 2}, 5000)
 	for _, c := range []struct {
 		at   failover.Mono
 		live bool
@@ -47,7 +47,7 @@ func TestReadLease(t *testing.T) {
 			t.Errorf("supported at 5000 for 1000, margin 100: at %d live is %t", c.at, l.Live())
 		}
 	}
-	l.Begin(3, wal.SyncSet{})
+	l.BeginEpoch(3, wal.SyncSet{})
 	if now = 5000; l.Live() {
 		t.Error("the lease of epoch 2 lives in epoch 3")
 	}
@@ -59,11 +59,11 @@ func TestWaitsForOlderLease(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(5000)
 	l := newTestLease(&now)
-	l.Fenced(3, "a", []failover.Answer{{Node: "b", Reachable: true, Epoch: 3, Holder: "a", LeaseOf: "c", LeaseLeft: 700}})
+	l.OnEpochGranted(3, "a", []failover.Answer{{Node: "b", Reachable: true, Epoch: 3, Holder: "a", LeaseOf: "c", LeaseLeft: 700}})
 	if until := l.mu.lease.Older(); until != 5700 {
 		t.Errorf("c may read until %d, want 5700", until)
 	}
-	l.Fenced(4, "a", []failover.Answer{
+	l.OnEpochGranted(4, "a", []failover.Answer{
 		{Node: "b", Reachable: true, Epoch: 4, Holder: "a", LeaseOf: "c", LeaseLeft: 700}, {Node: "c", Reachable: true, Epoch: 4, Holder: "a"},
 	})
 	if until := l.mu.lease.Older(); until > now {
@@ -77,7 +77,7 @@ func TestOlderLeaseEndsWithItsHolder(t *testing.T) {
 	t.Parallel()
 	now := failover.Mono(5000)
 	l := newTestLease(&now)
-	l.Fenced(3, "a", []failover.Answer{
+	l.OnEpochGranted(3, "a", []failover.Answer{
 		{Node: "a", Reachable: true, Epoch: 3, Holder: "a", LeaseOf: "c", LeaseLeft: 1e9}, {Node: "b", Reachable: true, Epoch: 3, Holder: "a", LeaseOf: "c", LeaseLeft: 1e9},
 	})
 	asked := 0
@@ -86,9 +86,9 @@ func TestOlderLeaseEndsWithItsHolder(t *testing.T) {
 		case 1:
 			l.RecordOutstanding("a", "", 0)
 		case 2:
-			l.Acked("b", heartbeat.Ack{Supports: true, Epoch: 3, Of: "c", Left: 1e9}, now)
+			l.RecordAck("b", heartbeat.Ack{Supports: true, Epoch: 3, Of: "c", Left: 1e9}, now)
 		case 3:
-			l.Acked("b", heartbeat.Ack{Supports: true, Epoch: 3}, now)
+			l.RecordAck("b", heartbeat.Ack{Supports: true, Epoch: 3}, now)
 		}
 	})
 	if err != nil || asked != 3 {

@@ -126,14 +126,15 @@ func (m *Members) MergeHeartbeat(b failover.Beat) {
 	}
 	_ = m.Change(func(now *failover.Members) *failover.Members { // errors are passed to m.fail
 		if now = m.merge(now, b.Node, b.Members); binds {
-			now = bind(now, b.Node, b.Inc)
+			now = bindIncarnation(now, b.Node, b.Inc)
 		}
 		return now
 	})
 }
 
-// bind assigns a node name to an incarnation, unless that incarnation has or had the name.
-func bind(now *failover.Members, node, incarnation string) *failover.Members {
+// bindIncarnation assigns a node name to an incarnation, unless that incarnation has or had the
+// name.
+func bindIncarnation(now *failover.Members, node, incarnation string) *failover.Members {
 	l := now.Incarnations[node]
 	if l.Present == incarnation || slices.Contains(l.Replaced, incarnation) {
 		return now
@@ -141,10 +142,11 @@ func bind(now *failover.Members, node, incarnation string) *failover.Members {
 	return now.Merge(&failover.Members{Incarnations: map[string]failover.Lineage{node: l.Next(incarnation)}})
 }
 
-// Bind assigns the name of a node that is about to be removed to its last seen incarnation, even if
-// that was never a data voter. That incarnation can then be refused permanently.
-func (m *Members) Bind(node, incarnation string) error {
-	return m.Change(func(now *failover.Members) *failover.Members { return bind(now, node, incarnation) })
+// BindIncarnation assigns the name of a node that is about to be removed to its last seen
+// incarnation, even if that was never a data voter. That incarnation can then be refused
+// permanently.
+func (m *Members) BindIncarnation(node, incarnation string) error {
+	return m.Change(func(now *failover.Members) *failover.Members { return bindIncarnation(now, node, incarnation) })
 }
 
 // MergeAnswers merges the membership records of the nodes that granted an epoch, before the epoch
@@ -156,9 +158,9 @@ func (m *Members) MergeAnswers(answers []failover.Answer) {
 	}
 }
 
-// admit implements replicate.MeshOptions.Admit. It returns an error if the peer's incarnation must
-// be refused.
-func (m *Members) admit(node, incarnation string) error {
+// admitPeer implements replicate.MeshOptions.Admit. It returns an error if the peer's incarnation
+// must be refused.
+func (m *Members) admitPeer(node, incarnation string) error {
 	if r := m.Get(); r.IsOut(node) {
 		code := replicate.RefuseIncarnation
 		if l := r.Incarnations[node]; l.Present == incarnation || slices.Contains(l.Replaced, incarnation) {
@@ -181,9 +183,9 @@ func (m *Members) clusterID() string {
 	return ""
 }
 
-// Identify adds the record's identity checks to the handshake with each peer.
-func (m *Members) Identify(o *replicate.MeshOptions) {
-	o.Run, o.Admit, o.ClusterID = m.runID, m.admit, m.clusterID
+// AddHandshakeChecks adds the record's identity checks to the handshake with each peer.
+func (m *Members) AddHandshakeChecks(o *replicate.MeshOptions) {
+	o.Run, o.Admit, o.ClusterID = m.runID, m.admitPeer, m.clusterID
 }
 
 // mayVote reports whether this node's vote may count toward a majority. A new incarnation may not

@@ -24,9 +24,9 @@ const (
 	pathStableTime = failover.Mono(10 * time.Second)
 )
 
-// route chooses among the network paths to one peer. A path is down if it gets no responses while
-// another one does. If all paths are silent, nothing is known about any single one.
-type route struct {
+// pathSelector chooses among the network paths to one peer. A path is down if it gets no responses
+// while another one does. If all paths are silent, nothing is known about any single one.
+type pathSelector struct {
 	current int
 	paths   []path
 }
@@ -38,7 +38,7 @@ type path struct {
 
 // update chooses a path, given the time of the last response on each. It returns the newest of
 // these times.
-func (r *route) update(heard []failover.Mono, silence failover.Mono) failover.Mono {
+func (r *pathSelector) update(heard []failover.Mono, silence failover.Mono) failover.Mono {
 	newest := slices.Max(heard)
 	for i, at := range heard {
 		if down := newest-at > silence; down != r.paths[i].down {
@@ -72,9 +72,10 @@ func (v *Voter) dial(ctx context.Context, to heartbeat.Path) (net.Conn, error) {
 	return v.o.Mesh.DialAt(ctx, to.Peer, LinkHeartbeat, to.Addr)
 }
 
-// Route keeps each session on the best path that works, and raises an alarm for each that does not.
-func (v *Voter) Route(ctx context.Context, registry *alarms.Registry) error {
-	workers.Run(ctx, func() (several []*replicate.Peer, changed <-chan struct{}) {
+// RunPathSelection keeps each session on the best path that works, and raises an alarm for each
+// that does not.
+func (v *Voter) RunPathSelection(ctx context.Context, registry *alarms.Registry) error {
+	workers.RunPerKey(ctx, func() (several []*replicate.Peer, changed <-chan struct{}) {
 		named, changed := v.o.Mesh.Named()
 		for _, p := range named {
 			if len(p.Paths()) > 1 {
@@ -82,13 +83,13 @@ func (v *Voter) Route(ctx context.Context, registry *alarms.Registry) error {
 			}
 		}
 		return several, changed
-	}, func(ctx context.Context, p *replicate.Peer) { v.route(ctx, p, registry) })
+	}, func(ctx context.Context, p *replicate.Peer) { v.selectPath(ctx, p, registry) })
 	return nil
 }
 
-func (v *Voter) route(ctx context.Context, peer *replicate.Peer, board *alarms.Registry) {
+func (v *Voter) selectPath(ctx context.Context, peer *replicate.Peer, board *alarms.Registry) {
 	addrs := peer.Paths()
-	r := route{paths: make([]path, len(addrs))}
+	r := pathSelector{paths: make([]path, len(addrs))}
 	t := v.o.Activity.Ticker(v.o.Interval, quiesce.QuiescedInterval)
 	defer t.Stop()
 	for now := failover.Mono(0); ctx.Err() == nil; {

@@ -9,7 +9,7 @@ import (
 
 func TestRoute(t *testing.T) {
 	const s = failover.Mono(time.Second)
-	r := route{paths: make([]path, 2)}
+	r := pathSelector{paths: make([]path, 2)}
 	for _, step := range []struct {
 		why           string
 		first, second failover.Mono

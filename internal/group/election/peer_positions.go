@@ -44,8 +44,8 @@ const (
 	maxSeenBytes     = 64 << 10
 )
 
-// seenRecord is the file format: the encoded positions and their checksum.
-type seenRecord struct {
+// peerPositionsRecord is the file format: the encoded positions and their checksum.
+type peerPositionsRecord struct {
 	Sum   uint32          `json:"crc32c"`
 	Peers json.RawMessage `json:"peers"`
 }
@@ -56,7 +56,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // evidence that keeps an older copy of a peer from being promoted (R20).
 func (s *PeerPositions) Open(files vfs.FS, dir string, logger *slog.Logger) error {
 	s.fs, s.dir, s.logger = files, dir, logger
-	by, err := readSeen(files, s.path())
+	by, err := readPeerPositions(files, s.path())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("load peer positions: %w; check that no other node runs on an older copy "+
 			"of its data directory, then remove %s", err, s.path())
@@ -71,12 +71,12 @@ func (s *PeerPositions) Open(files vfs.FS, dir string, logger *slog.Logger) erro
 
 func (s *PeerPositions) path() string { return s.fs.PathJoin(s.dir, seenFile) }
 
-func readSeen(files vfs.FS, path string) (map[string]failover.ObservedPosition, error) {
+func readPeerPositions(files vfs.FS, path string) (map[string]failover.ObservedPosition, error) {
 	b, err := durable.ReadFile(files, path, maxSeenBytes)
 	if err != nil {
 		return nil, err
 	}
-	var r seenRecord
+	var r peerPositionsRecord
 	if err := json.Unmarshal(b, &r); err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
@@ -136,7 +136,7 @@ func (s *PeerPositions) save() {
 	if !changed {
 		return
 	}
-	if err := writeSeen(s.fs, s.dir, by); err != nil {
+	if err := writePeerPositions(s.fs, s.dir, by); err != nil {
 		s.logger.Warn("failed to save peer positions", "error", err)
 		s.mu.Lock()
 		s.mu.changed = true
@@ -144,13 +144,13 @@ func (s *PeerPositions) save() {
 	}
 }
 
-// writeSeen replaces the file atomically and durably.
-func writeSeen(files vfs.FS, dir string, by map[string]failover.ObservedPosition) error {
+// writePeerPositions replaces the file atomically and durably.
+func writePeerPositions(files vfs.FS, dir string, by map[string]failover.ObservedPosition) error {
 	peers, err := json.Marshal(by)
 	if err != nil {
 		return err
 	}
-	b, err := json.Marshal(seenRecord{Sum: crc32.Checksum(peers, castagnoli), Peers: peers})
+	b, err := json.Marshal(peerPositionsRecord{Sum: crc32.Checksum(peers, castagnoli), Peers: peers})
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func TestPeerPositionsDamaged(t *testing.T) {
 	}
 	files := vfs.NewMem()
 	want := map[string]failover.ObservedPosition{"b": {Incarnation: "1", Position: wal.Position{Epoch: 2, LSN: 20, Hash: 7}}}
-	if err := writeSeen(files, ".", want); err != nil {
+	if err := writePeerPositions(files, ".", want); err != nil {
 		t.Fatal(err)
 	}
 	f, err := files.Open(seenFile)

@@ -34,17 +34,19 @@ func (z *quiescer) checkStable() bool {
 	return z.lastState == was && s.Members.Settled() && z.o.Candidate.CanQuiesce()
 }
 
-// quiescedTick returns the detector's tick interval while the group is quiesced.
-func (v *Voter) quiescedTick() time.Duration { return heartbeat.QuiescedIntervals * v.o.Interval }
+// quiescedTickInterval returns the detector's tick interval while the group is quiesced.
+func (v *Voter) quiescedTickInterval() time.Duration {
+	return heartbeat.QuiescedIntervals * v.o.Interval
+}
 
-// catchUp reports the time spent quiesced to the detector. It must precede every other call to the
-// detector.
-func (z *quiescer) catchUp(step func(failover.DetectorEvent)) {
+// reportQuiescedTime reports the time spent quiesced to the detector. It must precede every other
+// call to the detector.
+func (z *quiescer) reportQuiescedTime(step func(failover.DetectorEvent)) {
 	if !z.needsCatchUp {
 		return
 	}
 	z.needsCatchUp = z.o.Activity.Quiesced()
-	z.o.Candidate.Traffic() // discard it: traffic that is seconds old would count as new
+	z.o.Candidate.StreamActivity() // discard it: traffic that is seconds old would count as new
 	step(failover.Dozed{Now: z.o.Clock(), Vouched: z.agent.LastAlive})
 }
 
@@ -58,13 +60,13 @@ func (z *quiescer) update() {
 	now := z.o.Clock()
 	due := !activity.Idle() && time.Duration(now-z.idleSince) >= z.o.QuiesceAfter
 	calm := z.detector.Calm()
-	if calm && (due || time.Duration(now-z.lastCheck) >= z.quiescedTick()*3/4) {
+	if calm && (due || time.Duration(now-z.lastCheck) >= z.quiescedTickInterval()*3/4) {
 		z.lastCheck, calm = now, z.checkStable()
 	}
 	if !calm {
 		activity.Wake()
 	}
-	if activity.TakeWake() {
+	if activity.ConsumeWake() {
 		z.idleSince = now
 	} else if due {
 		activity.MarkIdle()
@@ -80,10 +82,10 @@ func (v *Voter) LastAlive(peer string) time.Time {
 	return time.Now().Add(time.Duration(v.agent.LastAlive(peer) - v.o.Clock()))
 }
 
-// LapseExpected reports whether an expired lease is harmless: the group is quiesced or has just
-// woken, and the processes of a majority responded within one lease duration. It must not be used
-// to serve clients (R14).
-func (v *Voter) LapseExpected() bool {
+// LeaseLapseExpected reports whether an expired lease is harmless: the group is quiesced or has
+// just woken, and the processes of a majority responded within one lease duration. It must not be
+// used to serve clients (R14).
+func (v *Voter) LeaseLapseExpected() bool {
 	if v.o.Activity == nil {
 		return false
 	}
@@ -97,8 +99,8 @@ func (v *Voter) LapseExpected() bool {
 	return heard > 0 && 2*(heard+1) > len(peers)+1
 }
 
-// UntilNextSilence returns the time until LapseExpected stops counting one more peer, or 0 if it
-// counts none.
+// UntilNextSilence returns the time until LeaseLapseExpected stops counting one more peer, or 0 if
+// it counts none.
 func (v *Voter) UntilNextSilence() time.Duration {
 	since := v.o.Clock() - failover.Mono(v.o.Lease) + LeaseMargin(v.o.Lease)
 	var next failover.Mono
@@ -110,19 +112,19 @@ func (v *Voter) UntilNextSilence() time.Duration {
 	return time.Duration(next)
 }
 
-// Renew reports whether the lease is valid. If it has lapsed only because of quiescing, Renew first
-// sends an extra heartbeat. If that gets no response, Renew wakes the group and waits for as long
-// as the lapse is still expected.
-func (v *Voter) Renew(l *Lease) bool {
-	if live := l.Live(); live || !v.LapseExpected() {
+// RenewLease reports whether the lease is valid. If it has lapsed only because of quiescing, Renew
+// first sends an extra heartbeat. If that gets no response, Renew wakes the group and waits for as
+// long as the lapse is still expected.
+func (v *Voter) RenewLease(l *Lease) bool {
+	if live := l.Live(); live || !v.LeaseLapseExpected() {
 		return live
 	}
-	v.agent.Kick()
-	if l.Wait(context.Background(), 2*v.o.Interval, v.LapseExpected) {
+	v.agent.SendNow()
+	if l.Wait(context.Background(), 2*v.o.Interval, v.LeaseLapseExpected) {
 		return true
 	}
 	v.o.Activity.Wake()
-	return l.Wait(context.Background(), v.o.Lease, v.LapseExpected)
+	return l.Wait(context.Background(), v.o.Lease, v.LeaseLapseExpected)
 }
 
 // LeaseMargin returns the part of the lease, one tenth, that the active leaves unused to allow for

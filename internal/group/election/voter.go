@@ -44,14 +44,14 @@ type Candidate interface {
 	// CanQuiesce reports whether the conditions that heartbeats do not carry allow the group to
 	// quiesce.
 	CanQuiesce() bool
-	// Traffic reports whether the log stream has received data since the last call, which shows
-	// that its source is alive.
-	Traffic() (node string, epoch wal.Epoch, heard bool)
+	// StreamActivity reports whether the log stream has received data since the last call, which
+	// shows that its source is alive.
+	StreamActivity() (node string, epoch wal.Epoch, heard bool)
 	// RecordAction and RecordVote write to the event journal.
 	RecordAction(failover.DetectorAction)
 	RecordVote(failover.Poll, failover.Vote)
-	// Execute performs an action of the detector. It must not block.
-	Execute(ctx context.Context, m failover.DetectorAction, v *Voter)
+	// ExecuteAction performs an action of the detector. It must not block.
+	ExecuteAction(ctx context.Context, m failover.DetectorAction, v *Voter)
 }
 
 // Options configure a voter.
@@ -108,7 +108,7 @@ func New(o Options) (v *Voter, err error) {
 	if o.Clocks == nil {
 		o.Clocks = clocks.NewSkewMonitor(func() int { return len(v.peers()) + 1 }, o.Clock, 0)
 	}
-	v = &Voter{o: o, observations: make(chan failover.DetectorEvent, 256), voteRequests: make(chan voteRequest), done: make(chan struct{}), sequencer: newStateSequencer(o.Clocks.Uncorrected), Clocks: o.Clocks}
+	v = &Voter{o: o, observations: make(chan failover.DetectorEvent, 256), voteRequests: make(chan voteRequest), done: make(chan struct{}), sequencer: newStateSequencer(o.Clocks.UncorrectedNow), Clocks: o.Clocks}
 	v.suspects.Store(new([]string))
 	v.waitReason.Store(new(string))
 	if o.Candidate == nil {
@@ -122,18 +122,18 @@ func New(o Options) (v *Voter, err error) {
 	v.promise.Length = failover.Mono(o.Lease)
 	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
 		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger, Activity: o.Activity, RoundRobin: o.RoundRobin,
-		Beat:       v.beat,
+		Beat:       v.nextHeartbeat,
 		OnRequest:  v.handleRequest,
 		OnResponse: v.handleResponse,
-		Lost:       func(peer string) { v.Post(failover.LinkLost{Node: peer}) },
-		Refused:    func(peer string) { v.Post(failover.LinkRefused{Node: peer}) },
+		Lost:       func(peer string) { v.PostEvent(failover.LinkLost{Node: peer}) },
+		Refused:    func(peer string) { v.PostEvent(failover.LinkRefused{Node: peer}) },
 	})
 	o.Mesh.HandleLink(LinkHeartbeat, func(peer replicate.PeerInfo, c net.Conn) { v.agent.Serve(peer.Node, c) })
 	return v, err
 }
 
-// Post sends an event to the detector.
-func (v *Voter) Post(ob failover.DetectorEvent) {
+// PostEvent sends an event to the detector.
+func (v *Voter) PostEvent(ob failover.DetectorEvent) {
 	select {
 	case v.observations <- ob:
 	case <-v.done:
@@ -147,9 +147,9 @@ const pollLogSampling = 20
 // TickInterval is the time resolution of failure detection and of waits for heartbeat state.
 const TickInterval = 20 * time.Millisecond
 
-// tick returns the detector's tick interval. It is 1/25 of the shortest timeout, so that a cluster
-// with long timeouts ticks less often.
-func (v *Voter) tick() time.Duration {
+// tickInterval returns the detector's tick interval. It is 1/25 of the shortest timeout, so that a
+// cluster with long timeouts ticks less often.
+func (v *Voter) tickInterval() time.Duration {
 	return max(TickInterval, min(time.Duration(v.o.Detector.Suspect), v.o.Lease)/25)
 }
 
@@ -161,30 +161,30 @@ func (v *Voter) Run(ctx context.Context) error {
 	step := func(ob failover.DetectorEvent) {
 		for _, m := range d.Step(ob) {
 			if _, again := m.(failover.AskVotes); again && v.rounds.Add(1)%pollLogSampling != 1 {
-				v.o.Candidate.Execute(ctx, m, v)
+				v.o.Candidate.ExecuteAction(ctx, m, v)
 				continue // do not log a repeated poll
 			}
 			v.handleAction(m)
 			v.o.Candidate.RecordAction(m)
-			v.o.Candidate.Execute(ctx, m, v)
+			v.o.Candidate.ExecuteAction(ctx, m, v)
 		}
 	}
 	defer v.o.Activity.Wake()
 	z := quiescer{Voter: v, detector: d}
-	t := v.o.Activity.Ticker(v.tick(), v.quiescedTick())
+	t := v.o.Activity.Ticker(v.tickInterval(), v.quiescedTickInterval())
 	defer t.Stop()
 	for {
 		select {
 		case ob := <-v.observations:
-			z.catchUp(step)
+			z.reportQuiescedTime(step)
 			step(ob)
 		case q := <-v.voteRequests:
-			z.catchUp(step)
+			z.reportQuiescedTime(step)
 			step(failover.SelfChanged{Self: v.o.Node.Self()})
 			q.vote <- d.Judge(q.poll)
 		case <-t.C:
-			z.catchUp(step)
-			if node, epoch, heard := v.o.Candidate.Traffic(); heard {
+			z.reportQuiescedTime(step)
+			if node, epoch, heard := v.o.Candidate.StreamActivity(); heard {
 				step(failover.TrafficHeard{Node: node, Epoch: epoch})
 			}
 			step(failover.SelfChanged{Self: v.o.Node.Self()})
@@ -231,14 +231,14 @@ func (v *Voter) handleAction(m failover.DetectorAction) {
 	}
 }
 
-// Poll requests votes from the other voters.
-func (v *Voter) Poll(m failover.AskVotes) {
-	v.agent.Poll(m.Poll, func(peer string, vote *failover.Vote) {
+// RequestVotes requests votes from the other voters.
+func (v *Voter) RequestVotes(m failover.AskVotes) {
+	v.agent.RequestVotes(m.Poll, func(peer string, vote *failover.Vote) {
 		if vote == nil {
 			vote = &failover.Vote{Reason: "it does not answer"}
 		}
 		// Post from another goroutine, because this one may be the detector's.
-		v.work.Go(func() { v.Post(failover.Voted{Round: m.Round, Node: peer, Vote: *vote}) })
+		v.work.Go(func() { v.PostEvent(failover.Voted{Round: m.Round, Node: peer, Vote: *vote}) })
 	})
 }
 
@@ -253,8 +253,8 @@ func (v *Voter) decideVote(p failover.Poll) failover.Vote {
 	}
 }
 
-// beat returns this node's next heartbeat.
-func (v *Voter) beat() failover.Beat {
+// nextHeartbeat returns this node's next heartbeat.
+func (v *Voter) nextHeartbeat() failover.Beat {
 	return v.sequencer.next(func() failover.Self {
 		s := v.o.Node.Self()
 		s.Doze = v.o.Activity.Idle()
@@ -264,13 +264,13 @@ func (v *Voter) beat() failover.Beat {
 
 func (v *Voter) handleHeartbeat(b failover.Beat) {
 	v.o.Node.OnHeartbeat(b)
-	v.Post(failover.BeatHeard{Beat: b})
+	v.PostEvent(failover.BeatHeard{Beat: b})
 }
 
 var errForeign = errors.New("the node belongs to another history")
 
-// dropForeign ends the session with the sender of a heartbeat from another history (R23).
-func (v *Voter) dropForeign(b failover.Beat) bool {
+// disconnectIfForeign ends the session with the sender of a heartbeat from another history (R23).
+func (v *Voter) disconnectIfForeign(b failover.Beat) bool {
 	if v.o.Foreign == nil || !v.o.Foreign(b) {
 		return false
 	}
@@ -281,10 +281,10 @@ func (v *Voter) dropForeign(b failover.Beat) bool {
 // handleRequest responds to a peer's heartbeat or poll.
 func (v *Voter) handleRequest(peer string, r heartbeat.Request) heartbeat.Response {
 	r.Beat.Node = peer // trust only the name from the handshake
-	if v.dropForeign(r.Beat) {
-		return heartbeat.Response{Beat: v.beat(), Vote: &failover.Vote{Reason: errForeign.Error()}}
+	if v.disconnectIfForeign(r.Beat) {
+		return heartbeat.Response{Beat: v.nextHeartbeat(), Vote: &failover.Vote{Reason: errForeign.Error()}}
 	}
-	out := heartbeat.Response{Ack: v.ack(v.peerStates.update(r.Beat, v.handleHeartbeat))}
+	out := heartbeat.Response{Ack: v.ackHeartbeat(v.peerStates.update(r.Beat, v.handleHeartbeat))}
 	if r.Poll != nil {
 		p := *r.Poll
 		p.Candidate = peer
@@ -297,7 +297,7 @@ func (v *Voter) handleRequest(peer string, r heartbeat.Request) heartbeat.Respon
 		}
 		out.Vote = &vote
 	}
-	out.Beat = v.beat()
+	out.Beat = v.nextHeartbeat()
 	return out
 }
 
@@ -311,10 +311,11 @@ func (v *Voter) shouldRecordVote(p failover.Poll, vote failover.Vote) bool {
 	return last == nil || last.Candidate != p.Candidate || last.Epoch != p.Epoch
 }
 
-// ack returns the ack for a heartbeat. It grants a lease if the sender is the active or candidate
-// of this voter's current epoch (R14). Checking the fence and granting the lease are atomic with
-// respect to OutstandingLease, which a fence request calls after its grant is persisted.
-func (v *Voter) ack(b failover.Beat) heartbeat.Ack {
+// ackHeartbeat returns the ack for a heartbeat. It grants a lease if the sender is the active or
+// candidate of this voter's current epoch (R14). Checking the fence and granting the lease are
+// atomic with respect to OutstandingLease, which a fence request calls after its grant is
+// persisted.
+func (v *Voter) ackHeartbeat(b failover.Beat) heartbeat.Ack {
 	v.promise.Lock()
 	defer v.promise.Unlock()
 	var a heartbeat.Ack
@@ -359,12 +360,12 @@ func (v *Voter) OutstandingLease(epoch wal.Epoch) (of string, left failover.Mono
 // handleResponse processes a peer's response.
 func (v *Voter) handleResponse(peer string, r heartbeat.Response, sent failover.Mono, _ bool) {
 	r.Beat.Node = peer
-	if v.dropForeign(r.Beat) {
+	if v.disconnectIfForeign(r.Beat) {
 		return
 	}
 	v.Clocks.Observe(peer, r.Beat.At, sent)
 	v.peerStates.update(r.Beat, v.handleHeartbeat)
-	v.o.Members.enableVoteIfKnown(v.peers, v.Beats)
+	v.o.Members.enableVoteIfKnown(v.peers, v.EachLastHeartbeat)
 	v.o.Node.OnAck(peer, r.Ack, sent)
 }
 
@@ -374,8 +375,8 @@ func (v *Voter) peers() []string {
 	return v.o.Members.Get().Present(names)
 }
 
-// Beats yields the newest heartbeat of each peer.
-func (v *Voter) Beats(yield func(failover.Beat)) {
+// EachLastHeartbeat yields the newest heartbeat of each peer.
+func (v *Voter) EachLastHeartbeat(yield func(failover.Beat)) {
 	for _, p := range v.peers() {
 		if b, ok := v.peerStates.last(p); ok {
 			yield(b)
@@ -400,9 +401,9 @@ func (v *Voter) AwaitMaintenance(ctx context.Context, peer string, m failover.Ma
 	}
 }
 
-// PausedActive returns a peer that last reported being active in maintenance mode and is not known
-// to be dead, or "" if there is none. Such an active keeps serving without a majority.
-func (v *Voter) PausedActive() (node string) {
+// ActiveInMaintenance returns a peer that last reported being active in maintenance mode and is not
+// known to be dead, or "" if there is none. Such an active keeps serving without a majority.
+func (v *Voter) ActiveInMaintenance() (node string) {
 	v.promise.Lock()
 	defer v.promise.Unlock()
 	for _, peer := range v.peers() {
@@ -413,13 +414,13 @@ func (v *Voter) PausedActive() (node string) {
 	return ""
 }
 
-// Last returns the newest heartbeat of a peer, or false if there is none.
-func (v *Voter) Last(peer string) (failover.Beat, bool) { return v.peerStates.last(peer) }
+// LastHeartbeat returns the newest heartbeat of a peer, or false if there is none.
+func (v *Voter) LastHeartbeat(peer string) (failover.Beat, bool) { return v.peerStates.last(peer) }
 
-// Kick wakes the group and sends heartbeats immediately.
-func (v *Voter) Kick() {
+// SendHeartbeatsNow wakes the group and sends heartbeats immediately.
+func (v *Voter) SendHeartbeatsNow() {
 	v.o.Activity.Wake()
-	v.agent.Kick()
+	v.agent.SendNow()
 }
 
 // RunHeartbeats sends heartbeats until ctx ends.
@@ -431,8 +432,8 @@ func (v *Voter) Go(f func()) { v.work.Go(f) }
 // WaitReason returns why no failover has happened, or "" if there is no reason to report.
 func (v *Voter) WaitReason() string { return *v.waitReason.Load() }
 
-// Polls returns how many times this node has requested votes.
-func (v *Voter) Polls() uint64 { return v.rounds.Load() }
+// VoteRounds returns how many times this node has requested votes.
+func (v *Voter) VoteRounds() uint64 { return v.rounds.Load() }
 
 // Suspects returns the peers that are considered unresponsive or dead.
 func (v *Voter) Suspects() []string { return *v.suspects.Load() }
@@ -450,9 +451,9 @@ func (v *Voter) Suspected(peer string) bool {
 // noCandidate is the no-op Candidate of a witness.
 type noCandidate struct{}
 
-func (noCandidate) HasLease() bool                                           { return false }
-func (noCandidate) CanQuiesce() bool                                         { return true }
-func (noCandidate) Traffic() (node string, epoch wal.Epoch, heard bool)      { return "", 0, false }
-func (noCandidate) RecordAction(failover.DetectorAction)                     {}
-func (noCandidate) RecordVote(failover.Poll, failover.Vote)                  {}
-func (noCandidate) Execute(context.Context, failover.DetectorAction, *Voter) {}
+func (noCandidate) HasLease() bool                                                 { return false }
+func (noCandidate) CanQuiesce() bool                                               { return true }
+func (noCandidate) StreamActivity() (node string, epoch wal.Epoch, heard bool)     { return "", 0, false }
+func (noCandidate) RecordAction(failover.DetectorAction)                           {}
+func (noCandidate) RecordVote(failover.Poll, failover.Vote)                        {}
+func (noCandidate) ExecuteAction(context.Context, failover.DetectorAction, *Voter) {}

@@ -33,21 +33,21 @@ func TestNoLeaseForDeadProcess(t *testing.T) {
 	}
 	now += failover.Mono(time.Second) // any lease granted before the start has expired
 	beat := failover.Beat{Node: "a", Role: failover.RoleActive, Epoch: 3, Holder: "a"}
-	if !v.ack(beat).Supports {
+	if !v.ackHeartbeat(beat).Supports {
 		t.Fatal("the active is not supported")
 	}
 	v.handleAction(failover.Suspected{Node: "a", Evidence: "killed", Proof: true})
 	if _, left := v.OutstandingLease(4); left != 0 {
 		t.Fatalf("the dead are owed %d", left)
 	}
-	if v.ack(beat).Supports {
+	if v.ackHeartbeat(beat).Supports {
 		t.Error("the dead are supported")
 	}
 	if _, left := v.OutstandingLease(4); left != 0 {
 		t.Errorf("their last words are promised %v", time.Duration(left))
 	}
 	v.handleAction(failover.Recovered{Node: "a"})
-	if !v.ack(beat).Supports {
+	if !v.ackHeartbeat(beat).Supports {
 		t.Error("a process that is heard again is not supported")
 	}
 	if _, left := v.OutstandingLease(4); left == 0 {

@@ -53,14 +53,14 @@ type Expirer struct {
 // New returns an Expirer. Call Run to start it.
 func New(o Options) *Expirer { return &Expirer{o: o} }
 
-// Begin is called when this node starts an epoch. Results of idempotent writes age from newest, the
-// time of the log's last frame.
-func (e *Expirer) Begin(newest time.Time) {
+// BeginEpoch is called when this node starts an epoch. Results of idempotent writes age from
+// newest, the time of the log's last frame.
+func (e *Expirer) BeginEpoch(newest time.Time) {
 	e.results.Store(&clocks.ResultExpiryClock{From: newest, Began: time.Now()})
 }
 
-// Expired returns the number of expired keys that were deleted.
-func (e *Expirer) Expired() uint64 { return e.expired.Load() }
+// ExpiredKeyCount returns the number of expired keys that were deleted.
+func (e *Expirer) ExpiredKeyCount() uint64 { return e.expired.Load() }
 
 // Run deletes expired data while this node is active.
 func (e *Expirer) Run(ctx context.Context) error {
@@ -78,8 +78,8 @@ func (e *Expirer) Run(ctx context.Context) error {
 			return nil
 		}
 		if n%garbageTicks == 0 && e.o.Active() && e.o.Seq.MayHaveGarbage() && e.prepareScan() {
-			e.sweep(ctx, e.dropAbandoned, expireKeys)
-			e.sweep(ctx, e.sweepGarbage, garbageCollections)
+			e.sweep(ctx, e.dropAbandonedKeys, expireKeys)
+			e.sweep(ctx, e.sweepOrphanedRows, garbageCollections)
 		}
 		if !e.prepareExpiryScan() {
 			continue
@@ -88,7 +88,7 @@ func (e *Expirer) Run(ctx context.Context) error {
 			e.sweep(ctx, e.expireKeyBatch, expireKeys)
 			e.sweep(ctx, e.expireFields, expireKeys)
 		}
-		e.sweep(ctx, e.expireResults, expireKeys)
+		e.sweep(ctx, e.expireIdempotentResults, expireKeys)
 	}
 }
 
@@ -96,12 +96,12 @@ func (e *Expirer) Run(ctx context.Context) error {
 func (e *Expirer) sweep(ctx context.Context, batch func(context.Context) (n int, held time.Duration), limit int) {
 	began := time.Now()
 	for e.o.Active() && ctx.Err() == nil {
-		submitted, start := e.o.Seq.Submitted(), time.Now()
+		submitted, start := e.o.Seq.SubmissionCount(), time.Now()
 		n, held := batch(ctx)
 		if n < limit {
 			return
 		}
-		if e.o.Seq.Submitted() == submitted+1 {
+		if e.o.Seq.SubmissionCount() == submitted+1 {
 			continue // no other writes were submitted, so do not yield
 		}
 		// The wait for the commit counts toward the pause.
@@ -138,29 +138,29 @@ func (e *Expirer) prepareScan() bool {
 	return st.DrainBuffer() == nil
 }
 
-// expireResults deletes up to expireKeys expired results of idempotent writes. See writes.Expire
-// for the return values.
-func (e *Expirer) expireResults(ctx context.Context) (n int, held time.Duration) {
-	return e.logError(writes.Expire(ctx, e.o.Seq, e.results.Load().At(e.o.Now()), (*kv.Sequencer).ExpiredResults, (*kv.Txn).DropResult, expireKeys))
+// expireIdempotentResults deletes up to expireKeys expired results of idempotent writes. See
+// writes.Expire for the return values.
+func (e *Expirer) expireIdempotentResults(ctx context.Context) (n int, held time.Duration) {
+	return e.logError(writes.Expire(ctx, e.o.Seq, e.results.Load().At(e.o.Now()), (*kv.Sequencer).ExpiredResults, (*kv.Txn).DropExpiredResult, expireKeys))
 }
 
 // expireKeyBatch deletes up to expireKeys expired keys. See writes.Expire for the return values.
 func (e *Expirer) expireKeyBatch(ctx context.Context) (n int, held time.Duration) {
-	n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).Expired, e.o.Remove, expireKeys))
+	n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).ExpiredKeyRows, e.o.Remove, expireKeys))
 	e.expired.Add(uint64(n))
 	return n, held
 }
 
-// sweepGarbage deletes the rows of collections that no key references. See writes.Expire for the
-// return values.
-func (e *Expirer) sweepGarbage(ctx context.Context) (n int, held time.Duration) {
-	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).Garbage, (*kv.Txn).Sweep, garbageCollections))
+// sweepOrphanedRows deletes the rows of collections that no key references. See writes.Expire for
+// the return values.
+func (e *Expirer) sweepOrphanedRows(ctx context.Context) (n int, held time.Duration) {
+	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).GarbageIDs, (*kv.Txn).SweepGarbage, garbageCollections))
 }
 
-// dropAbandoned deletes keys that no longer belong to any database. See writes.Expire for the
+// dropAbandonedKeys deletes keys that no longer belong to any database. See writes.Expire for the
 // return values.
-func (e *Expirer) dropAbandoned(ctx context.Context) (n int, held time.Duration) {
-	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).Abandoned, (*kv.Txn).DropAbandoned, expireKeys))
+func (e *Expirer) dropAbandonedKeys(ctx context.Context) (n int, held time.Duration) {
+	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).AbandonedKeyRows, (*kv.Txn).DropAbandonedKey, expireKeys))
 }
 
 // logError passes on the results of writes.Expire. Its errors are expected, so they are logged only

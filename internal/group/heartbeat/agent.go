@@ -70,9 +70,10 @@ func (o *Options) Validate() error {
 
 // Agent sends heartbeats to all peers and answers theirs.
 type Agent struct {
-	o        Options
-	links    atomic.Pointer[map[string]paths] // replaced by Run
-	rotating []*link                          // links in a rotation, while the group is quiesced
+	o     Options
+	links atomic.Pointer[map[string]peerLinks] // replaced by Run
+	// Links in a rotation, while the group is quiesced.
+	rotating []*link
 }
 
 // link is this node's outgoing connection to a peer on one path.
@@ -101,35 +102,35 @@ func NewAgent(o Options) (*Agent, error) {
 		return nil, err
 	}
 	a := &Agent{o: o}
-	a.links.Store(&map[string]paths{})
-	a.relink()
-	o.Activity.Listen(a.setQuiesced)
+	a.links.Store(&map[string]peerLinks{})
+	a.reconcileLinks()
+	o.Activity.OnChange(a.setQuiesced)
 	return a, nil
 }
 
 // Run sends until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
-	workers.Run(ctx, a.relink, func(ctx context.Context, l *link) { l.run(ctx) })
+	workers.RunPerKey(ctx, a.reconcileLinks, func(ctx context.Context, l *link) { l.run(ctx) })
 	return nil
 }
 
-// Kick sends a heartbeat to all peers immediately. Call it when this node's state changes.
-func (a *Agent) Kick() {
-	for l := range a.each {
-		l.beat()
+// SendNow sends a heartbeat to all peers immediately. Call it when this node's state changes.
+func (a *Agent) SendNow() {
+	for l := range a.eachLink {
+		l.triggerHeartbeat()
 	}
 }
 
-func (l *link) beat() {
+func (l *link) triggerHeartbeat() {
 	select {
 	case l.kick <- struct{}{}:
 	default:
 	}
 }
 
-// Poll requests votes from all peers. It calls done once per peer, on any goroutine. The vote is
-// nil if the peer is not connected or does not respond.
-func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) {
+// RequestVotes requests votes from all peers. It calls done once per peer, on any goroutine. The
+// vote is nil if the peer is not connected or does not respond.
+func (a *Agent) RequestVotes(p failover.Poll, done func(peer string, v *failover.Vote)) {
 	for _, all := range *a.links.Load() {
 		l := all.freshest()
 		q := &pollRequest{poll: p, done: func(v *failover.Vote) { done(l.peer, v) }}
@@ -144,7 +145,7 @@ func (a *Agent) Poll(p failover.Poll, done func(peer string, v *failover.Vote)) 
 // Serve responds to a peer's requests on an incoming connection until the connection ends.
 func (a *Agent) Serve(peer string, c net.Conn) {
 	setLowDelay(c)
-	var in, out deltaState
+	var in, out membersDedup
 	var from requests
 	var to responses
 	for timeout := 2 * a.o.Timeout; ; {
@@ -182,7 +183,7 @@ func (l *link) run(ctx context.Context) {
 		o.Activity.Wake() // a group must not quiesce while a link is down
 		began := time.Now()
 		c, err := l.dial(ctx)
-		l.refused.Store(refused(err))
+		l.refused.Store(isConnRefused(err))
 		if err == nil {
 			err = l.sendLoop(ctx, c)
 			_ = c.Close()
@@ -197,7 +198,7 @@ func (l *link) run(ctx context.Context) {
 				pause = o.Interval / 100
 				continue // dial at once
 			}
-		} else if l.agent.paths(l.peer).refused() {
+		} else if l.agent.linksTo(l.peer).allRefused() {
 			o.Refused(l.peer)
 		}
 		if err != nil && err.Error() != last && ctx.Err() == nil {
@@ -268,7 +269,7 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 	t := o.Activity.Ticker(o.Interval, quiesce.QuiescedInterval)
 	defer t.Stop()
 	var seq uint64
-	var out deltaState
+	var out membersDedup
 	var to requests
 	var poll *pollRequest // dequeued; sent with the next request
 	for {
@@ -306,7 +307,7 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 // receiveLoop reads the responses on a link.
 func (l *link) receiveLoop(c net.Conn, p *pendingRequests) error {
 	o := l.agent.o
-	var in deltaState
+	var in membersDedup
 	var from responses
 	for {
 		r, err := from.read(c)
@@ -345,7 +346,7 @@ func closedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+func isConnRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
 // setLowDelay asks the host to prioritize this connection over bulk traffic. It affects only TCP
 // connections.

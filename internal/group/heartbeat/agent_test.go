@@ -123,7 +123,7 @@ func TestAgent(t *testing.T) {
 		votes := make(chan *failover.Vote, 2)
 		f.sites["c"].vote = failover.Vote{Reason: "no"}
 		began := time.Now()
-		a.agent.Poll(failover.Poll{Candidate: "a"}, func(_ string, v *failover.Vote) { votes <- v })
+		a.agent.RequestVotes(failover.Poll{Candidate: "a"}, func(_ string, v *failover.Vote) { votes <- v })
 		x, y := <-votes, <-votes
 		if x == nil || y == nil || x.Support == y.Support || time.Since(began) > 10*time.Millisecond {
 			t.Errorf("votes %v %v after %s", x, y, time.Since(began))
@@ -143,7 +143,7 @@ func TestAgent(t *testing.T) {
 		if a.refused.Load() != before {
 			t.Errorf("a host that is silent was taken for one that refuses")
 		}
-		a.agent.Poll(failover.Poll{Candidate: "a"}, func(_ string, v *failover.Vote) { votes <- v })
+		a.agent.RequestVotes(failover.Poll{Candidate: "a"}, func(_ string, v *failover.Vote) { votes <- v })
 		if x, y := <-votes, <-votes; (x == nil) == (y == nil) {
 			t.Errorf("of two peers one is away: votes %v %v", x, y)
 		}
@@ -181,7 +181,7 @@ func (n *fuzzReader) Read(p []byte) (int, error) {
 // transmitted only once.
 func TestMembersSentOnce(t *testing.T) {
 	first, second := &failover.Members{Change: 1}, &failover.Members{Change: 2}
-	var out, in deltaState
+	var out, in membersDedup
 	travelled := 0
 	for i, m := range []*failover.Members{nil, first, first, first, second, second} {
 		b := failover.Beat{Members: m}

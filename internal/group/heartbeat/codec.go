@@ -29,8 +29,8 @@ var counterKeys = [len(counters{})][]byte{[]byte(`{"seq":`), []byte(`,"no":`), [
 // message is a *Request or a *Response.
 type message[M any] interface {
 	*M
-	// swap sets the counters and returns their previous values.
-	swap(counters) counters
+	// swapCounters sets the counters and returns their previous values.
+	swapCounters(counters) counters
 }
 
 // jsonTemplate holds the parts of a message's JSON around its counters. A nil template matches no
@@ -100,15 +100,15 @@ type codec[M any, P message[M]] struct {
 
 func (c *codec[M, P]) write(w io.Writer, m M) error {
 	c.next, c.buf = m, append(c.buf[:0], 0, 0, 0, 0)
-	if n := P(&c.next).swap(counters{}); c.template != nil && n.allPositive() && reflect.DeepEqual(&c.next, &c.last) {
+	if n := P(&c.next).swapCounters(counters{}); c.template != nil && n.allPositive() && reflect.DeepEqual(&c.next, &c.last) {
 		c.buf = c.template.fill(c.buf, n)
 	} else {
-		P(&c.next).swap(n)
+		P(&c.next).swapCounters(n)
 		body, err := json.Marshal(&c.next)
 		if err != nil {
 			return err
 		}
-		c.remember(body)
+		c.saveAsPrevious(body)
 		c.buf = append(c.buf, body...)
 	}
 	size := len(c.buf) - 4
@@ -133,14 +133,14 @@ func (c *codec[M, P]) read(r io.Reader) (m M, err error) {
 	}
 	if n, ok := c.template.match(c.buf); ok {
 		c.next = c.last
-		P(&c.next).swap(n)
+		P(&c.next).swapCounters(n)
 		return c.next, nil
 	}
 	c.next = m // empty
 	if err := json.Unmarshal(c.buf, &c.next); err != nil {
 		return m, err
 	}
-	c.remember(bytes.Clone(c.buf))
+	c.saveAsPrevious(bytes.Clone(c.buf))
 	return c.next, nil
 }
 
@@ -151,10 +151,10 @@ func (c *codec[M, P]) readFull(r io.Reader, n int) error {
 	return err
 }
 
-// remember stores next, whose JSON is body, as the previous message.
-func (c *codec[M, P]) remember(body []byte) {
+// saveAsPrevious stores next, whose JSON is body, as the previous message.
+func (c *codec[M, P]) saveAsPrevious(body []byte) {
 	c.last = c.next
-	c.template = newJSONTemplate(body, P(&c.last).swap(counters{}))
+	c.template = newJSONTemplate(body, P(&c.last).swapCounters(counters{}))
 }
 
 func errTooLong(size int) error {

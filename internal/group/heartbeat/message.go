@@ -11,7 +11,7 @@ import (
 type Request struct {
 	Seq  uint64         `json:"seq"`
 	Beat failover.Beat  `json:"beat"`
-	Same bool           `json:"same,omitempty"` // see deltaState
+	Same bool           `json:"same,omitempty"` // see membersDedup
 	Poll *failover.Poll `json:"poll,omitempty"`
 }
 
@@ -19,7 +19,7 @@ type Request struct {
 type Response struct {
 	Seq  uint64         `json:"seq"`
 	Beat failover.Beat  `json:"beat"`           // the responder's state
-	Same bool           `json:"same,omitempty"` // see deltaState
+	Same bool           `json:"same,omitempty"` // see membersDedup
 	Ack  Ack            `json:"ack"`            // to an active's heartbeat
 	Vote *failover.Vote `json:"vote,omitempty"` // to a poll
 }
@@ -40,13 +40,13 @@ type Ack struct {
 	Of   string        `json:"of,omitempty"`
 }
 
-// deltaState tracks the last membership record on one direction of a connection. The record makes
+// membersDedup tracks the last membership record on one direction of a connection. The record makes
 // up most of a heartbeat and rarely changes, so it is sent only if it differs from that in the
 // previous message.
-type deltaState struct{ last *failover.Members }
+type membersDedup struct{ last *failover.Members }
 
 // strip removes the record from b if the receiver already has it.
-func (f *deltaState) strip(b *failover.Beat) (same bool) {
+func (f *membersDedup) strip(b *failover.Beat) (same bool) {
 	if same, f.last = b.Members != nil && b.Members == f.last, b.Members; same {
 		b.Members = nil
 	}
@@ -54,7 +54,7 @@ func (f *deltaState) strip(b *failover.Beat) (same bool) {
 }
 
 // restore puts a stripped record back into b.
-func (f *deltaState) restore(b *failover.Beat, same bool) {
+func (f *membersDedup) restore(b *failover.Beat, same bool) {
 	if same {
 		b.Members = f.last
 	}
@@ -66,10 +66,10 @@ type (
 	responses = codec[Response, *Response]
 )
 
-func (q *Request) swap(c counters) counters  { return swap(&q.Seq, &q.Beat, c) }
-func (r *Response) swap(c counters) counters { return swap(&r.Seq, &r.Beat, c) }
+func (q *Request) swapCounters(c counters) counters  { return swapCounters(&q.Seq, &q.Beat, c) }
+func (r *Response) swapCounters(c counters) counters { return swapCounters(&r.Seq, &r.Beat, c) }
 
-func swap(seq *uint64, b *failover.Beat, c counters) counters {
+func swapCounters(seq *uint64, b *failover.Beat, c counters) counters {
 	was := counters{*seq, b.No, uint64(b.At)}
 	*seq, b.No, b.At = c[0], c[1], int64(c[2])
 	return was

@@ -7,21 +7,21 @@ import (
 	"repld/failover"
 )
 
-// paths are the links to one peer.
-type paths []*link
+// peerLinks are the links to one peer.
+type peerLinks []*link
 
 // Path is one network path to a peer.
 type Path struct{ Peer, Addr string }
 
-func (a *Agent) paths(peer string) paths { return (*a.links.Load())[peer] }
+func (a *Agent) linksTo(peer string) peerLinks { return (*a.links.Load())[peer] }
 
-// relink ensures that there is one link for each current path, and returns the links.
-func (a *Agent) relink() (all []*link, changed <-chan struct{}) {
+// reconcileLinks ensures that there is one link for each current path, and returns the links.
+func (a *Agent) reconcileLinks() (all []*link, changed <-chan struct{}) {
 	named, changed := a.o.Peers()
-	next := map[string]paths{}
+	next := map[string]peerLinks{}
 	for _, to := range named {
 		l := &link{agent: a, peer: to.Peer, to: to, kick: make(chan struct{}, 1), polls: make(chan *pollRequest, 1)}
-		for _, old := range a.paths(to.Peer) {
+		for _, old := range a.linksTo(to.Peer) {
 			if old.to == to {
 				l = old
 			}
@@ -32,7 +32,7 @@ func (a *Agent) relink() (all []*link, changed <-chan struct{}) {
 	return all, changed
 }
 
-func (a *Agent) each(yield func(*link) bool) {
+func (a *Agent) eachLink(yield func(*link) bool) {
 	for _, all := range *a.links.Load() {
 		for _, l := range all {
 			if !yield(l) {
@@ -43,13 +43,13 @@ func (a *Agent) each(yield func(*link) bool) {
 }
 
 // freshest returns the link with the most recent response.
-func (p paths) freshest() *link {
+func (p peerLinks) freshest() *link {
 	return slices.MaxFunc(p, func(a, b *link) int { return cmp.Compare(a.lastResponse.Load(), b.lastResponse.Load()) })
 }
 
-// refused reports whether connections are refused on every path on which the peer has ever
+// allRefused reports whether connections are refused on every path on which the peer has ever
 // responded. Other paths prove nothing, because a live peer may never have listened there.
-func (p paths) refused() bool {
+func (p peerLinks) allRefused() bool {
 	answered := slices.DeleteFunc(slices.Clone(p), func(l *link) bool { return l.lastResponse.Load() == 0 })
 	return len(answered) > 0 && !slices.ContainsFunc(answered, func(l *link) bool { return !l.refused.Load() })
 }
@@ -57,7 +57,7 @@ func (p paths) refused() bool {
 // LastResponses returns the time of the last response on each path to a peer, or 0 for a path
 // without one.
 func (a *Agent) LastResponses(peer string) (at []failover.Mono) {
-	for _, l := range a.paths(peer) {
+	for _, l := range a.linksTo(peer) {
 		at = append(at, max(failover.Mono(l.lastResponse.Load()), l.slot.lastAlive()))
 	}
 	return at

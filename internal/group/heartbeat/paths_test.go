@@ -33,7 +33,7 @@ func TestRefusalOnOnePathIsIgnored(t *testing.T) {
 		go func() { _ = agent.Run(t.Context()) }()
 		time.Sleep(time.Second)
 		votes := make(chan *failover.Vote, 1)
-		agent.Poll(failover.Poll{}, func(_ string, v *failover.Vote) { votes <- v })
+		agent.RequestVotes(failover.Poll{}, func(_ string, v *failover.Vote) { votes <- v })
 		if v := <-votes; v == nil || a.refused.Load() > 0 {
 			t.Errorf("vote %v, %d refusals", v, a.refused.Load())
 		}

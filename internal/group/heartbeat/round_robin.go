@@ -149,7 +149,7 @@ func (t *RoundRobin) advance(c *rotation, interval time.Duration) (wake []*link)
 		copy(c.links, c.links[1:])
 		c.links[len(c.links)-1] = l
 		l.slot.waited.CompareAndSwap(0, 1)
-		l.beat()
+		l.triggerHeartbeat()
 	}
 	return nil
 }
@@ -162,20 +162,20 @@ func (a *Agent) setQuiesced(on bool) {
 	}
 	a.rotating = nil
 	if on {
-		a.rotating = slices.Collect(a.each)
+		a.rotating = slices.Collect(a.eachLink)
 	}
 	for _, l := range a.rotating {
 		a.o.RoundRobin.join(l)
 	}
 	if !on {
-		a.Kick()
+		a.SendNow()
 	}
 }
 
 // LastAlive returns when a peer's process last responded to any group's heartbeat while this group
 // was quiesced, or 0 if this group has never quiesced.
 func (a *Agent) LastAlive(peer string) (at failover.Mono) {
-	for _, l := range a.paths(peer) {
+	for _, l := range a.linksTo(peer) {
 		at = max(at, l.slot.lastAlive())
 	}
 	return at

@@ -53,11 +53,11 @@ func New(o Options) *History { return &History{o: o} }
 // promotions from its journal.
 func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error) {
 	known := map[wal.Epoch]admin.Epoch{}
-	own, err := h.ownHistory()
+	own, err := h.localEpochs()
 	if err != nil {
 		return nil, err
 	}
-	merge(known, own)
+	mergeEpochs(known, own)
 	var unreachable []string
 	if !local {
 		unreachable = h.mergePeerEpochs(ctx, known)
@@ -86,7 +86,7 @@ func (h *History) mergePeerEpochs(ctx context.Context, known map[wal.Epoch]admin
 	}
 	all.Wait()
 	for i, p := range others {
-		merge(known, answers[i])
+		mergeEpochs(known, answers[i])
 		if errs[i] != nil {
 			unreachable = append(unreachable, p)
 		}
@@ -101,8 +101,9 @@ const (
 	fromTenure  = "tenure"
 )
 
-// merge adds more to known. The log is authoritative; other sources only fill in missing fields.
-func merge(known map[wal.Epoch]admin.Epoch, more []admin.Epoch) {
+// mergeEpochs adds more to known. The log is authoritative; other sources only fill in missing
+// fields.
+func mergeEpochs(known map[wal.Epoch]admin.Epoch, more []admin.Epoch) {
 	rank := map[string]int{FromLog: 2, fromJournal: 1}
 	for _, e := range more {
 		have, ok := known[e.Epoch]
@@ -127,17 +128,17 @@ func merge(known map[wal.Epoch]admin.Epoch, more []admin.Epoch) {
 	}
 }
 
-// ownHistory returns the epochs known to this node.
-func (h *History) ownHistory() ([]admin.Epoch, error) {
+// localEpochs returns the epochs known to this node.
+func (h *History) localEpochs() ([]admin.Epoch, error) {
 	known := map[wal.Epoch]admin.Epoch{}
 	logged, err := h.loggedEpochs()
 	if err != nil {
 		return nil, err
 	}
-	merge(known, logged)
-	merge(known, h.journalEpochs())
+	mergeEpochs(known, logged)
+	mergeEpochs(known, h.journalEpochs())
 	for _, t := range h.o.Tenures() {
-		merge(known, []admin.Epoch{{Epoch: t.Epoch, Holder: t.Holder, Sync: t.Sync, Source: fromTenure}})
+		mergeEpochs(known, []admin.Epoch{{Epoch: t.Epoch, Holder: t.Holder, Sync: t.Sync, Source: fromTenure}})
 	}
 	out := make([]admin.Epoch, 0, len(known))
 	for _, e := range known {
@@ -151,15 +152,15 @@ func (h *History) journalEpochs() []admin.Epoch {
 	var out []admin.Epoch
 	all, _ := h.o.Events.Since(0, 0)
 	for _, e := range all {
-		if e.Kind != events.Role || e.Text("new") != admin.RoleActive {
+		if e.Kind != events.Role || e.AttrText("new") != admin.RoleActive {
 			continue
 		}
 		var epoch wal.Epoch
 		var took float64
-		_, _ = fmt.Sscan(e.Text("epoch"), &epoch) // 0 is dropped below
-		_, _ = fmt.Sscan(e.Text("took_ms"), &took)
+		_, _ = fmt.Sscan(e.AttrText("epoch"), &epoch) // 0 is dropped below
+		_, _ = fmt.Sscan(e.AttrText("took_ms"), &took)
 		if epoch > 0 {
-			out = append(out, admin.Epoch{Epoch: epoch, Holder: h.o.Node, Time: e.Time, Reason: e.Text("reason"), Millis: took, Source: fromJournal})
+			out = append(out, admin.Epoch{Epoch: epoch, Holder: h.o.Node, Time: e.Time, Reason: e.AttrText("reason"), Millis: took, Source: fromJournal})
 		}
 	}
 	return out

@@ -16,9 +16,9 @@ const (
 	maxLogRecords = 4096
 )
 
-// Frames describes the frames of the log that hold records in [from, to], as many as fit one
-// answer.
-func (h *History) Frames(from, to wal.LSN) ([]admin.LogFrame, error) {
+// DescribeFrames describes the frames of the log that hold records in [from, to], as many as fit
+// one answer.
+func (h *History) DescribeFrames(from, to wal.LSN) ([]admin.LogFrame, error) {
 	from = max(from, h.o.Log.Start().LSN+1)
 	if end := h.o.Log.Durable().LSN; to == 0 || to > end {
 		to = end
@@ -59,7 +59,7 @@ func effectText(e layout.Effect) (text string) {
 		return fmt.Sprintf("%s expiry of the result of id %q", e.Op, e.Key)
 	}
 	if e.Row == layout.RowCollection {
-		element, ok := collection.ElementOf(e.Name, e.Value)
+		element, ok := collection.DecodeElement(e.Name, e.Value)
 		if !ok {
 			return fmt.Sprintf("%s a row of %q", e.Op, e.Key)
 		}

@@ -25,7 +25,7 @@ func (h *History) Receipt(lsn wal.LSN) (wal.Position, error) {
 
 // InHistory checks a receipt against this node's log. If the log does not reach the record, the
 // verdict is unknown, unless the log has continued without it in a newer epoch.
-func (h *History) InHistory(p wal.Position) (backend.Verdict, string) {
+func (h *History) InHistory(p wal.Position) (backend.ReceiptVerdict, string) {
 	start, end := h.o.Log.Start(), h.o.Log.Durable()
 	switch {
 	case p.LSN == 0:
@@ -52,23 +52,23 @@ func (h *History) InHistory(p wal.Position) (backend.Verdict, string) {
 }
 
 // checkLocalReceipt checks a receipt on this node only.
-func (h *History) checkLocalReceipt(_ context.Context, r admin.ReceiptRequest) (admin.ReceiptRow, error) {
+func (h *History) checkLocalReceipt(_ context.Context, r admin.ReceiptRequest) (admin.ReceiptVerdict, error) {
 	p, err := wal.ParsePosition(r.Receipt)
 	if err != nil {
-		return admin.ReceiptRow{}, &admin.Error{Code: admin.CodeUsage, Message: err.Error()}
+		return admin.ReceiptVerdict{}, &admin.Error{Code: admin.CodeUsage, Message: err.Error()}
 	}
 	v, why := h.InHistory(p)
-	return admin.ReceiptRow{Node: h.o.Node, Verdict: string(v), Why: why}, nil
+	return admin.ReceiptVerdict{Node: h.o.Node, Verdict: string(v), Why: why}, nil
 }
 
-// Check asks all data nodes whether their history contains a receipt.
-func (h *History) Check(ctx context.Context, req admin.ReceiptRequest) (admin.ReceiptResult, error) {
+// CheckReceipt asks all data nodes whether their history contains a receipt.
+func (h *History) CheckReceipt(ctx context.Context, req admin.ReceiptRequest) (admin.ReceiptResult, error) {
 	own, err := h.checkLocalReceipt(ctx, req)
 	if err != nil {
 		return admin.ReceiptResult{}, err
 	}
 	others := h.o.Peers.Data()
-	rows := make([]admin.ReceiptRow, len(others)+1)
+	rows := make([]admin.ReceiptVerdict, len(others)+1)
 	rows[0] = own
 	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 	defer cancel()
@@ -77,7 +77,7 @@ func (h *History) Check(ctx context.Context, req admin.ReceiptRequest) (admin.Re
 		all.Go(func() {
 			row := &rows[i+1]
 			if err := h.o.Peers.Call(ctx, peer, peerReceipt, req, row); err != nil {
-				*row = admin.ReceiptRow{Node: peer, Verdict: string(backend.VerdictUnknown), Why: err.Error()}
+				*row = admin.ReceiptVerdict{Node: peer, Verdict: string(backend.VerdictUnknown), Why: err.Error()}
 			}
 		})
 	}

@@ -22,8 +22,8 @@ type resolvedTarget struct {
 // errFound ends a walk.
 var errFound = errors.New("found")
 
-// walk calls fn for every durable frame after the given LSN.
-func (h *History) walk(ctx context.Context, after wal.LSN, fn func(*wal.Frame) error) error {
+// walkFrames calls fn for every durable frame after the given LSN.
+func (h *History) walkFrames(ctx context.Context, after wal.LSN, fn func(*wal.Frame) error) error {
 	end := h.o.Log.Durable().LSN
 	r, err := h.o.Log.NewReader(after)
 	if err != nil {
@@ -50,16 +50,16 @@ func (h *History) walk(ctx context.Context, after wal.LSN, fn func(*wal.Frame) e
 // cannot be undone.
 func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteRequest) (m resolvedTarget, err error) {
 	m.Applied = h.o.Applied()
-	var bad predicate.Effects
+	var bad predicate.EffectFilter
 	switch {
 	case req.Before != "":
 		if bad, err = predicate.Parse(req.Before); err != nil {
 			return m, err
 		}
-		m.LSN, err = h.findBefore(ctx, bad, req)
+		m.LSN, err = h.lsnBeforeMatch(ctx, bad, req)
 		m.Why = "before " + req.Before
 	case req.ToTime != nil:
-		m.LSN, err = h.findTime(ctx, *req.ToTime)
+		m.LSN, err = h.lsnAtTime(ctx, *req.ToTime)
 		m.Why = "at " + req.ToTime.UTC().Format(time.RFC3339Nano)
 	default:
 		m.LSN, m.Why = req.ToLSN, cmp.Or(req.CutWhy, fmt.Sprintf("at LSN %d", req.ToLSN))
@@ -73,10 +73,10 @@ func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteReque
 	return m, err
 }
 
-// findBefore returns the LSN just before the first record that matches the predicate.
-func (h *History) findBefore(ctx context.Context, bad predicate.Effects, req admin.PromoteRequest) (wal.LSN, error) {
+// lsnBeforeMatch returns the LSN just before the first record that matches the predicate.
+func (h *History) lsnBeforeMatch(ctx context.Context, bad predicate.EffectFilter, req admin.PromoteRequest) (wal.LSN, error) {
 	var found wal.LSN
-	err := h.walk(ctx, h.o.Applied().LSN, func(f *wal.Frame) error {
+	err := h.walkFrames(ctx, h.o.Applied().LSN, func(f *wal.Frame) error {
 		if f.Last() <= req.After || (req.AfterTime != nil && f.Time.Before(*req.AfterTime)) {
 			return nil
 		}
@@ -94,15 +94,15 @@ func (h *History) findBefore(ctx context.Context, bad predicate.Effects, req adm
 	case err != nil:
 		return 0, err
 	}
-	return 0, admin.Usage("no record after LSN %d, the applied position of %s, matches %q; search with replctl log grep, and if the record is already applied here, use another node or restore a backup",
+	return 0, admin.UsageErrorf("no record after LSN %d, the applied position of %s, matches %q; search with replctl log grep, and if the record is already applied here, use another node or restore a backup",
 		h.o.Applied().LSN, h.o.Node, req.Before)
 }
 
-// findTime returns the last LSN before the first frame written after t. All records of a frame
+// lsnAtTime returns the last LSN before the first frame written after t. All records of a frame
 // share one timestamp.
-func (h *History) findTime(ctx context.Context, t time.Time) (wal.LSN, error) {
+func (h *History) lsnAtTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 	at := h.o.Applied().LSN
-	err := h.walk(ctx, at, func(f *wal.Frame) error {
+	err := h.walkFrames(ctx, at, func(f *wal.Frame) error {
 		if f.Time.After(t) {
 			return errFound
 		}
@@ -114,7 +114,7 @@ func (h *History) findTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 	}
 	if first, e := h.o.Log.TimeOf(h.o.Applied().LSN + 1); at == h.o.Applied().LSN && e == nil && first.After(t) {
 		if last, e := h.o.Log.TimeOf(at); at > 0 && e == nil && last.After(t) {
-			return 0, admin.Usage("%s has already applied records up to %s, which is after the target time %s", h.o.Node, last.UTC().Format(time.RFC3339Nano), t.UTC().Format(time.RFC3339Nano))
+			return 0, admin.UsageErrorf("%s has already applied records up to %s, which is after the target time %s", h.o.Node, last.UTC().Format(time.RFC3339Nano), t.UTC().Format(time.RFC3339Nano))
 		}
 	}
 	return at, nil
@@ -128,14 +128,14 @@ const (
 
 // describeTarget validates the target LSN and fills in its position and the counts of affected
 // records.
-func (h *History) describeTarget(ctx context.Context, m *resolvedTarget, counted bool, bad predicate.Effects) error {
+func (h *History) describeTarget(ctx context.Context, m *resolvedTarget, counted bool, bad predicate.EffectFilter) error {
 	end := h.o.Log.Durable()
 	lsn := m.LSN
 	switch {
 	case lsn < m.Applied.LSN:
-		return admin.Usage("LSN %d is before the applied position of %s (LSN %d), and applied records cannot be undone; use a node that is further behind, or restore a backup", lsn, h.o.Node, m.Applied.LSN)
+		return admin.UsageErrorf("LSN %d is before the applied position of %s (LSN %d), and applied records cannot be undone; use a node that is further behind, or restore a backup", lsn, h.o.Node, m.Applied.LSN)
 	case lsn > end.LSN:
-		return admin.Usage("the log of %s ends at LSN %d, before LSN %d", h.o.Node, end.LSN, lsn)
+		return admin.UsageErrorf("the log of %s ends at LSN %d, before LSN %d", h.o.Node, end.LSN, lsn)
 	}
 	at, err := h.o.Log.PositionAt(lsn)
 	if err != nil {
@@ -147,7 +147,7 @@ func (h *History) describeTarget(ctx context.Context, m *resolvedTarget, counted
 	if t, err := h.o.Log.TimeOf(lsn); err == nil && lsn > 0 {
 		m.Time = t
 	}
-	return h.walk(ctx, at.LSN, func(f *wal.Frame) error {
+	return h.walkFrames(ctx, at.LSN, func(f *wal.Frame) error {
 		if !counted && f.First > lsn+shownAfter {
 			return errFound
 		}
@@ -176,7 +176,7 @@ func (h *History) recordsAround(lsn wal.LSN) ([]admin.NearbyRecord, error) {
 	if lsn > shownBefore {
 		from = lsn - shownBefore + 1
 	}
-	frames, err := h.Frames(from, min(lsn+shownAfter, h.o.Log.Durable().LSN))
+	frames, err := h.DescribeFrames(from, min(lsn+shownAfter, h.o.Log.Durable().LSN))
 	if err != nil {
 		return nil, err
 	}

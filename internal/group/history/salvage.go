@@ -36,15 +36,15 @@ const (
 type salvage struct {
 	*History
 	req    admin.SalvageRequest
-	except *predicate.Effects
+	except *predicate.EffectFilter
 	result admin.SalvageResult
 	parts  uint64
 	now    time.Time
 
 	// These fields are set by survey.
 	swapped   [kv.Databases]bool // an operator must decide where the keys of these databases belong
-	moves     []move
-	libraries map[string]*netLibrary
+	moves     []keyMove
+	libraries map[string]*libraryChange
 }
 
 // Salvage reapplies the writes of a quarantined suffix on the active. Unless req.Apply is set, it
@@ -65,7 +65,7 @@ func (h *History) Salvage(ctx context.Context, req admin.SalvageRequest, emit fu
 }
 
 func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
-	raw, err := s.survey(ctx)
+	raw, err := s.prescanSuffix(ctx)
 	if err != nil {
 		return err
 	}
@@ -76,14 +76,14 @@ func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
 	} else if err != nil {
 		return err
 	} else if at != from {
-		return admin.Usage("quarantined range %s starts at %s, which is not in the history of %s", s.req.Name, from, s.o.Node)
+		return admin.UsageErrorf("quarantined range %s starts at %s, which is not in the history of %s", s.req.Name, from, s.o.Node)
 	}
-	if err := s.findSources(ctx); err != nil {
+	if err := s.findMoveSources(ctx); err != nil {
 		return err
 	}
 	s.parts = uint64(raw/salvageMemory) + 1
 	for part := range s.parts {
-		if err := s.part(ctx, part); err != nil {
+		if err := s.processPartition(ctx, part); err != nil {
 			return err
 		}
 		if s.parts > 1 {
@@ -121,9 +121,9 @@ func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.
 	}
 }
 
-// part processes the keys of one hash partition.
-func (s *salvage) part(ctx context.Context, part uint64) error {
-	keys, err := s.collect(ctx, part)
+// processPartition processes the keys of one hash partition.
+func (s *salvage) processPartition(ctx context.Context, part uint64) error {
+	keys, err := s.collectNetEffects(ctx, part)
 	if err != nil {
 		return err
 	}
@@ -136,35 +136,35 @@ func (s *salvage) part(ctx context.Context, part uint64) error {
 	if err := seen.scanTo(s.o.Log.End().LSN); err != nil {
 		return err
 	}
-	var batch []unit
+	var batch []linkedKeys
 	size := 0
-	for _, u := range s.units(keys) {
+	for _, u := range s.groupLinkedKeys(keys) {
 		batch = append(batch, u)
 		if size += u.bytes(); len(batch) >= salvageKeys || size >= salvageBytes {
-			if err := s.write(ctx, seen, batch); err != nil {
+			if err := s.writeBatch(ctx, seen, batch); err != nil {
 				return err
 			}
 			batch, size = batch[:0], 0
 		}
 	}
-	if err := s.write(ctx, seen, batch); err != nil {
+	if err := s.writeBatch(ctx, seen, batch); err != nil {
 		return err
 	}
-	s.report(keys)
+	s.reportKeys(keys)
 	return nil
 }
 
-// write decides on a batch of keys and writes the unmodified ones as one record. Clients may write
-// between the history scan and this write. A watcher, registered under the sequencer's lock before
-// the scan, detects that.
-func (s *salvage) write(ctx context.Context, seen *conflictScanner, batch []unit) error {
+// writeBatch decides on a batch of keys and writes the unmodified ones as one record. Clients may
+// write between the history scan and this write. A watcher, registered under the sequencer's lock
+// before the scan, detects that.
+func (s *salvage) writeBatch(ctx context.Context, seen *conflictScanner, batch []linkedKeys) error {
 	if len(batch) == 0 {
 		return nil
 	}
 	for range salvageTries {
 		w := new(backend.Watcher)
 		w.MarkExisting()
-		done, err := s.attempt(ctx, seen, batch, w)
+		done, err := s.tryWriteBatch(ctx, seen, batch, w)
 		s.o.Group.Unwatch(w)
 		if done || err != nil {
 			return err
@@ -173,7 +173,7 @@ func (s *salvage) write(ctx context.Context, seen *conflictScanner, batch []unit
 	return fmt.Errorf("the batch that includes key %q was not written, because clients keep modifying its keys", batch[0][0].Key)
 }
 
-func (s *salvage) attempt(ctx context.Context, seen *conflictScanner, batch []unit, w *backend.Watcher) (bool, error) {
+func (s *salvage) tryWriteBatch(ctx context.Context, seen *conflictScanner, batch []linkedKeys, w *backend.Watcher) (bool, error) {
 	at, err := s.submit(ctx, func(seq backend.Sequence) error {
 		for _, k := range slices.Concat(batch...) {
 			seq.Watch(k.Database, [][]byte{[]byte(k.Key)}, w)
@@ -193,7 +193,7 @@ func (s *salvage) attempt(ctx context.Context, seen *conflictScanner, batch []un
 		}
 		return seq.Record(s.now, func(t *kv.Txn) error {
 			for _, u := range batch {
-				if err := s.decide(t, u); err != nil {
+				if err := s.decideAndWrite(t, u); err != nil {
 					return fmt.Errorf("key %.200q of database %d: %w", u[0].Key, u[0].Database, err)
 				}
 			}
@@ -203,8 +203,8 @@ func (s *salvage) attempt(ctx context.Context, seen *conflictScanner, batch []un
 	return !stale && err == nil, err
 }
 
-// evaluate runs fn as one record and waits for its outcome.
-func (s *salvage) evaluate(ctx context.Context, fn func(*kv.Txn) error) (wal.LSN, error) {
+// runTxn runs fn as one record and waits for its outcome.
+func (s *salvage) runTxn(ctx context.Context, fn func(*kv.Txn) error) (wal.LSN, error) {
 	return s.submit(ctx, func(seq backend.Sequence) error { return seq.Record(s.now, fn) })
 }
 
@@ -224,9 +224,9 @@ func (s *salvage) submit(ctx context.Context, fn func(backend.Sequence) error) (
 	}
 }
 
-func (s *salvage) report(keys netEffects) {
+func (s *salvage) reportKeys(keys netEffects) {
 	for _, k := range keys {
-		if !s.selects(k.Name) {
+		if !s.selectsKey(k.Name) {
 			continue
 		}
 		item := admin.SalvageItem{Database: k.Database, Key: k.Key[:min(len(k.Key), 256)], Op: "set",
@@ -234,12 +234,12 @@ func (s *salvage) report(keys netEffects) {
 		if k.deleted() {
 			item.Op = "del"
 		}
-		s.count(item)
+		s.addResultItem(item)
 	}
 }
 
-// count adds an item to the result. Conflicts are listed first, and displace other items.
-func (s *salvage) count(item admin.SalvageItem) {
+// addResultItem adds an item to the result. Conflicts are listed first, and displace other items.
+func (s *salvage) addResultItem(item admin.SalvageItem) {
 	r := &s.result
 	r.Keys++
 	at := len(r.Items)
@@ -264,7 +264,7 @@ type conflictScanner struct {
 	reader    *wal.Reader
 	from      wal.Position
 	keys      netEffects
-	libraries map[string]*netLibrary
+	libraries map[string]*libraryChange
 	// carried is the number of upcoming records that a point-in-time promotion rewrote. They belong
 	// to the old history.
 	carried uint64
@@ -280,14 +280,14 @@ func (h *conflictScanner) scanTo(lsn wal.LSN) error {
 		if f == nil {
 			return fmt.Errorf("the log ends at LSN %d, not at %d", h.reader.Position().LSN, lsn)
 		}
-		if err := f.Each(h.record); err != nil {
+		if err := f.Each(h.scanRecord); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (h *conflictScanner) record(r wal.Record) error {
+func (h *conflictScanner) scanRecord(r wal.Record) error {
 	switch {
 	case r.Kind == wal.KindEpochStart:
 		var start wal.EpochStart

@@ -13,8 +13,8 @@ import (
 	"repld/wal"
 )
 
-// netLibrary is the last change of a function library in the suffix.
-type netLibrary struct {
+// libraryChange is the last change of a function library in the suffix.
+type libraryChange struct {
 	keychange.Library
 	lsn     wal.LSN
 	touched bool // modified in the new history
@@ -42,9 +42,9 @@ func (s *salvage) salvageLibraries(ctx context.Context) error {
 
 // salvageLibrary reads the library before and after it searches the new history, because libraries
 // cannot be watched.
-func (s *salvage) salvageLibrary(ctx context.Context, seen *conflictScanner, l *netLibrary) error {
+func (s *salvage) salvageLibrary(ctx context.Context, seen *conflictScanner, l *libraryChange) error {
 	var before []byte
-	at, err := s.evaluate(ctx, func(t *kv.Txn) error {
+	at, err := s.runTxn(ctx, func(t *kv.Txn) error {
 		source, _, err := t.Library(l.Name)
 		before = bytes.Clone(source)
 		return err
@@ -56,8 +56,8 @@ func (s *salvage) salvageLibrary(ctx context.Context, seen *conflictScanner, l *
 		return err
 	}
 	item := admin.SalvageItem{Key: l.Name, Op: "function", Bytes: len(l.Source), LSN: l.lsn}
-	if _, err := s.evaluate(ctx, func(t *kv.Txn) (err error) {
-		item.Verdict, item.Reason, err = l.judge(t, before)
+	if _, err := s.runTxn(ctx, func(t *kv.Txn) (err error) {
+		item.Verdict, item.Reason, err = l.decideVerdict(t, before)
 		if err != nil || item.Verdict != admin.SalvageApply || !s.req.Apply {
 			return err
 		}
@@ -65,11 +65,11 @@ func (s *salvage) salvageLibrary(ctx context.Context, seen *conflictScanner, l *
 	}); err != nil {
 		return err
 	}
-	s.count(item)
+	s.addResultItem(item)
 	return nil
 }
 
-func (l *netLibrary) judge(t *kv.Txn, before []byte) (verdict, reason string, err error) {
+func (l *libraryChange) decideVerdict(t *kv.Txn, before []byte) (verdict, reason string, err error) {
 	switch source, _, err := t.Library(l.Name); {
 	case err != nil:
 		return "", "", err

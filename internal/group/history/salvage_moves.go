@@ -11,32 +11,33 @@ import (
 	"repld/wal"
 )
 
-// move is a RENAME or MOVE of a value whose rows the suffix may not contain. The only copy of these
-// rows then belongs to the source key, so source and target are salvaged together or not at all.
-type move struct {
+// keyMove is a RENAME or MOVE of a value whose rows the suffix may not contain. The only copy of
+// these rows then belongs to the source key, so source and target are salvaged together or not at
+// all.
+type keyMove struct {
 	id             kv.ID
 	source, target keychange.Name
 }
 
-// unit is a set of keys that moves connect, or a single key.
-type unit []*netEffect
+// linkedKeys is a set of keys that moves connect, or a single key.
+type linkedKeys []*netEffect
 
-func (u unit) bytes() (n int) {
+func (u linkedKeys) bytes() (n int) {
 	for _, k := range u {
 		n += len(k.Key) + k.bytes()
 	}
 	return n
 }
 
-// survey reads the suffix once to collect everything that affects more than one part, and returns
-// its size.
-func (s *salvage) survey(ctx context.Context) (size int64, err error) {
-	s.libraries = map[string]*netLibrary{}
+// prescanSuffix reads the suffix once to collect everything that affects more than one part, and
+// returns its size.
+func (s *salvage) prescanSuffix(ctx context.Context) (size int64, err error) {
+	s.libraries = map[string]*libraryChange{}
 	targets := map[keychange.Name]kv.ID{}
 	settle := func(match func(keychange.Name) bool) {
 		for name, id := range targets {
 			if match(name) {
-				s.moves = append(s.moves, move{id: id, target: name})
+				s.moves = append(s.moves, keyMove{id: id, target: name})
 				delete(targets, name)
 			}
 		}
@@ -47,15 +48,15 @@ func (s *salvage) survey(ctx context.Context) (size int64, err error) {
 			s.countDatabaseChange(e)
 			settle(func(name keychange.Name) bool { return name.AffectedBy(e) })
 		}
-		halfExcepted := s.halfExcepts(changes.Keys)
+		halfExcepted := s.indirectExclusionFilter(changes.Keys)
 		for _, k := range changes.Keys {
 			// Without the mistake the key might still hold these rows, whatever follows.
-			if id, ok := targets[k.Name]; ok && (s.excepts(k) || halfExcepted(k)) {
-				s.moves = append(s.moves, move{id: id, target: k.Name})
+			if id, ok := targets[k.Name]; ok && (s.excludesKey(k) || halfExcepted(k)) {
+				s.moves = append(s.moves, keyMove{id: id, target: k.Name})
 				delete(targets, k.Name)
 			}
 			switch {
-			case s.excepts(k):
+			case s.excludesKey(k):
 				s.result.Excepted++
 			case k.Assigned && (!k.HasFullValue() || k.Entry.Type == kv.TypeStream):
 				targets[k.Name] = k.Entry.Rows
@@ -65,7 +66,7 @@ func (s *salvage) survey(ctx context.Context) (size int64, err error) {
 		}
 		for _, l := range changes.Libraries {
 			l.Source = bytes.Clone(l.Source)
-			s.libraries[l.Name] = &netLibrary{Library: l, lsn: r.LSN}
+			s.libraries[l.Name] = &libraryChange{Library: l, lsn: r.LSN}
 		}
 	})
 	settle(func(keychange.Name) bool { return true })
@@ -84,18 +85,18 @@ func (s *salvage) countDatabaseChange(e layout.Effect) {
 	}
 }
 
-// findSources keeps the moves whose rows another key holds now, and notes that key.
-func (s *salvage) findSources(ctx context.Context) error {
-	var found []move
+// findMoveSources keeps the moves whose rows another key holds now, and notes that key.
+func (s *salvage) findMoveSources(ctx context.Context) error {
+	var found []keyMove
 	for batch := range slices.Chunk(s.moves, salvageKeys) {
-		if _, err := s.evaluate(ctx, func(t *kv.Txn) error {
+		if _, err := s.runTxn(ctx, func(t *kv.Txn) error {
 			for _, m := range batch {
-				source, ok, err := holderOf(t, m.id)
+				source, ok, err := keyOwningRows(t, m.id)
 				if err != nil {
 					return err
 				}
 				if ok && source != m.target {
-					found = append(found, move{m.id, source, m.target})
+					found = append(found, keyMove{m.id, source, m.target})
 				}
 			}
 			return nil
@@ -107,15 +108,15 @@ func (s *salvage) findSources(ctx context.Context) error {
 	return nil
 }
 
-// holderOf returns the key that holds the rows of id.
-func holderOf(t *kv.Txn, id kv.ID) (name keychange.Name, ok bool, err error) {
+// keyOwningRows returns the key that holds the rows of id.
+func keyOwningRows(t *kv.Txn, id kv.ID) (name keychange.Name, ok bool, err error) {
 	owner, ok, err := t.Row(id, []byte{layout.NameOwner})
 	if !ok || err != nil {
 		return name, false, err
 	}
 	name.Key = string(owner)
 	for name.Database = range kv.Databases {
-		t.Use(name.Database)
+		t.SelectDB(name.Database)
 		if e, _, err := t.Lookup([]byte(name.Key)); err != nil || e.Rows == id {
 			return name, err == nil, err
 		}
@@ -123,8 +124,8 @@ func holderOf(t *kv.Txn, id kv.ID) (name keychange.Name, ok bool, err error) {
 	return name, false, nil
 }
 
-// units groups the keys of a part.
-func (s *salvage) units(keys netEffects) (units []unit) {
+// groupLinkedKeys groups the keys of a part.
+func (s *salvage) groupLinkedKeys(keys netEffects) (units []linkedKeys) {
 	linked := map[*netEffect][]*netEffect{}
 	for _, m := range s.moves {
 		source, target := keys[m.source], keys[m.target]
@@ -137,7 +138,7 @@ func (s *salvage) units(keys netEffects) (units []unit) {
 	}
 	seen := map[*netEffect]bool{}
 	for _, first := range keys {
-		var u unit
+		var u linkedKeys
 		for queue := []*netEffect{first}; len(queue) > 0; queue = queue[1:] {
 			if k := queue[0]; !seen[k] {
 				seen[k], u, queue = true, append(u, k), append(queue, linked[k]...)

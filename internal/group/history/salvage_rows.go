@@ -27,8 +27,8 @@ type netEffect struct {
 	rows     map[string]rowEffect // of entry.Rows up to lsn, under whichever key they were written
 	complete bool                 // the value needs no row from before the suffix
 
-	exceptions   []exception
-	halfExcepted bool // see halfExcepts
+	exceptions   []excludedChange
+	halfExcepted bool // see indirectExclusionFilter
 	touched      bool // modified in the new history
 
 	exceptedExpiry   int64 // the expiry time that the last excepted change left
@@ -46,8 +46,8 @@ type rowEffect struct {
 	del   bool
 }
 
-// exception is a change of a key that --except excludes.
-type exception struct {
+// excludedChange is a change of a key that --except excludes.
+type excludedChange struct {
 	lsn     wal.LSN
 	written bool    // the suffix had changed the key before
 	held    kv.Type // type that the suffix had left in the key
@@ -63,26 +63,28 @@ func (k *netEffect) bytes() int {
 	return n
 }
 
-// except notes that record lsn has an excepted change of the key. Of equal exceptions only the
-// first one matters.
-func (k *netEffect) except(lsn wal.LSN) {
-	x := exception{lsn: lsn, written: k.lsn != 0, held: k.entry.Type}
-	if !slices.ContainsFunc(k.exceptions, func(y exception) bool { return x.written == y.written && x.held == y.held }) {
+// recordExcluded notes that record lsn has an excepted change of the key. Of equal exceptions only
+// the first one matters.
+func (k *netEffect) recordExcluded(lsn wal.LSN) {
+	x := excludedChange{lsn: lsn, written: k.lsn != 0, held: k.entry.Type}
+	if !slices.ContainsFunc(k.exceptions, func(y excludedChange) bool { return x.written == y.written && x.held == y.held }) {
 		k.exceptions = append(k.exceptions, x)
 	}
 }
 
-func (s *salvage) selects(name keychange.Name) bool {
+func (s *salvage) selectsKey(name keychange.Name) bool {
 	return s.req.Keys == "*" || glob.Match([]byte(s.req.Keys), []byte(name.Key), false)
 }
 
-func (s *salvage) excepts(k *keychange.Key) bool { return s.except != nil && s.except.MatchesKey(k) }
+func (s *salvage) excludesKey(k *keychange.Key) bool {
+	return s.except != nil && s.except.MatchesKey(k)
+}
 
-// halfExcepts returns a test for the keys of a record that may have given their value to a key
-// whose write is excepted, or may be part of a rename of an excepted value.
-func (s *salvage) halfExcepts(keys []*keychange.Key) func(*keychange.Key) bool {
-	write := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return !k.Deleted && s.excepts(k) })
-	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.HasFullValue() && s.excepts(k) })
+// indirectExclusionFilter returns a test for the keys of a record that may have given their value
+// to a key whose write is excepted, or may be part of a rename of an excepted value.
+func (s *salvage) indirectExclusionFilter(keys []*keychange.Key) func(*keychange.Key) bool {
+	write := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return !k.Deleted && s.excludesKey(k) })
+	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.HasFullValue() && s.excludesKey(k) })
 	moved = moved || s.mayRenameExcepted(keys)
 	return func(k *keychange.Key) bool { return write && k.Deleted || moved && (k.Assigned || k.HasFullValue()) }
 }
@@ -90,13 +92,15 @@ func (s *salvage) halfExcepts(keys []*keychange.Key) func(*keychange.Key) bool {
 // mayRenameExcepted reports whether a record deletes a key whose writes are excepted, and gives a
 // value to one whose writes are not.
 func (s *salvage) mayRenameExcepted(keys []*keychange.Key) bool {
-	source := func(k *keychange.Key) bool { return k.Deleted && s.excepts(&keychange.Key{Name: k.Name}) }
-	target := func(k *keychange.Key) bool { return !k.Deleted && !s.excepts(k) && (k.Assigned || k.HasFullValue()) }
+	source := func(k *keychange.Key) bool { return k.Deleted && s.excludesKey(&keychange.Key{Name: k.Name}) }
+	target := func(k *keychange.Key) bool {
+		return !k.Deleted && !s.excludesKey(k) && (k.Assigned || k.HasFullValue())
+	}
 	return slices.ContainsFunc(keys, source) && slices.ContainsFunc(keys, target)
 }
 
-// collector computes the net effects on the keys of one part.
-type collector struct {
+// effectCollector computes the net effects on the keys of one part.
+type effectCollector struct {
 	*salvage
 	part    uint64
 	moved   map[keychange.Name]bool // sources and targets of moves: all in part 0, selected or not
@@ -104,10 +108,10 @@ type collector struct {
 	flushed [kv.Databases]wal.LSN // the first excepted flush
 }
 
-// collect reads the suffix twice: for the id that each key ends with, then for the rows of these
-// ids.
-func (s *salvage) collect(ctx context.Context, part uint64) (netEffects, error) {
-	c := collector{salvage: s, part: part, moved: map[keychange.Name]bool{}, keys: netEffects{}}
+// collectNetEffects reads the suffix twice: for the id that each key ends with, then for the rows
+// of these ids.
+func (s *salvage) collectNetEffects(ctx context.Context, part uint64) (netEffects, error) {
+	c := effectCollector{salvage: s, part: part, moved: map[keychange.Name]bool{}, keys: netEffects{}}
 	for _, m := range s.moves {
 		c.moved[m.source], c.moved[m.target] = true, true
 	}
@@ -118,22 +122,22 @@ func (s *salvage) collect(ctx context.Context, part uint64) (netEffects, error) 
 	return c.keys, s.collectRows(ctx, c.keys)
 }
 
-func (c *collector) wants(name keychange.Name) bool {
+func (c *effectCollector) includesKey(name keychange.Name) bool {
 	if c.moved[name] {
 		return c.part == 0
 	}
-	return xxhash.Sum64String(name.Key)%c.parts == c.part && c.selects(name)
+	return xxhash.Sum64String(name.Key)%c.parts == c.part && c.selectsKey(name)
 }
 
-func (c *collector) addRecord(r wal.Record, changes keychange.Record) {
+func (c *effectCollector) addRecord(r wal.Record, changes keychange.Record) {
 	for _, e := range changes.Databases {
 		if e.Op == layout.OpClear {
 			c.addFlush(r.LSN, e)
 		}
 	}
-	halfExcepted := c.halfExcepts(changes.Keys)
+	halfExcepted := c.indirectExclusionFilter(changes.Keys)
 	for _, change := range changes.Keys {
-		if !c.wants(change.Name) {
+		if !c.includesKey(change.Name) {
 			continue
 		}
 		k := c.keys[change.Name]
@@ -141,11 +145,11 @@ func (c *collector) addRecord(r wal.Record, changes keychange.Record) {
 			k = &netEffect{Name: change.Name}
 			c.keys[k.Name] = k
 			if lsn := c.flushed[k.Database]; lsn != 0 {
-				k.except(lsn)
+				k.recordExcluded(lsn)
 			}
 		}
-		if c.excepts(change) {
-			k.except(r.LSN)
+		if c.excludesKey(change) {
+			k.recordExcluded(r.LSN)
 			k.exceptedExpiry = change.Entry.ExpireAt
 			continue
 		}
@@ -160,14 +164,14 @@ func (c *collector) addRecord(r wal.Record, changes keychange.Record) {
 	}
 }
 
-func (c *collector) addFlush(lsn wal.LSN, e layout.Effect) {
+func (c *effectCollector) addFlush(lsn wal.LSN, e layout.Effect) {
 	if c.except == nil || !c.except.Matches(e) {
 		maps.DeleteFunc(c.keys, func(name keychange.Name, _ *netEffect) bool { return name.AffectedBy(e) })
 		return
 	}
 	for _, k := range c.keys {
 		if k.AffectedBy(e) {
-			k.except(lsn)
+			k.recordExcluded(lsn)
 		}
 	}
 	for db := range c.flushed {
@@ -206,7 +210,7 @@ func (s *salvage) collectRows(ctx context.Context, keys netEffects) error {
 // hasAllRows reports whether the suffix writes every element, and the index row of every hash field
 // that expires.
 func (k *netEffect) hasAllRows() bool {
-	missing, _ := layout.SplitCount(k.entry.Value)
+	missing, _ := layout.SplitElementCount(k.entry.Value)
 	unindexed := 0
 	for name, r := range k.rows {
 		switch {
@@ -215,7 +219,7 @@ func (k *netEffect) hasAllRows() bool {
 			unindexed--
 		case layout.IsElement([]byte(name)):
 			missing--
-			if e, _ := collection.ElementOf([]byte(name), r.value); e.ExpireAt != 0 {
+			if e, _ := collection.DecodeElement([]byte(name), r.value); e.ExpireAt != 0 {
 				unindexed++
 			}
 		}

@@ -20,11 +20,11 @@ const (
 	reasonUnselected = "not selected by --keys"
 )
 
-// decide gives the keys of a unit their verdicts and, if that is asked for, writes them.
-func (s *salvage) decide(t *kv.Txn, u unit) error {
+// decideAndWrite gives the keys of a unit their verdicts and, if that is asked for, writes them.
+func (s *salvage) decideAndWrite(t *kv.Txn, u linkedKeys) error {
 	held := map[kv.ID]bool{}
 	for _, k := range u {
-		t.Use(k.Database)
+		t.SelectDB(k.Database)
 		e, _, err := t.Lookup([]byte(k.Key))
 		if err != nil {
 			return err
@@ -33,7 +33,7 @@ func (s *salvage) decide(t *kv.Txn, u unit) error {
 		k.current, held[e.Rows] = e, true
 	}
 	for _, k := range u {
-		if err := s.judge(t, k, held[k.entry.Rows], len(u) > 1); err != nil {
+		if err := s.decideVerdict(t, k, held[k.entry.Rows], len(u) > 1); err != nil {
 			return err
 		}
 		if !k.complete {
@@ -46,10 +46,10 @@ func (s *salvage) decide(t *kv.Txn, u unit) error {
 	return u.write(t)
 }
 
-// judge gives one key its verdict. available says that its unit holds the rows of k.entry.Rows,
-// and linked that the unit has other keys, which rely on this one being unchanged.
-func (s *salvage) judge(t *kv.Txn, k *netEffect, available, linked bool) error {
-	same, err := k.same(t)
+// decideVerdict gives one key its verdict. available says that its unit holds the rows of
+// k.entry.Rows, and linked that the unit has other keys, which rely on this one being unchanged.
+func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) error {
+	same, err := k.matchesStored(t)
 	expired := k.entry.Expired(s.now.UnixMilli())
 	k.verdict, k.reason = admin.SalvageConflict, ""
 	switch {
@@ -63,7 +63,7 @@ func (s *salvage) judge(t *kv.Txn, k *netEffect, available, linked bool) error {
 		k.verdict = admin.SalvageSame
 	case expired && k.current.Type == 0:
 		k.verdict = admin.SalvageExpired
-	case !s.selects(k.Name):
+	case !s.selectsKey(k.Name):
 		k.reason = reasonUnselected
 	case k.touched:
 		k.reason = reasonTouched
@@ -85,7 +85,7 @@ func (s *salvage) judge(t *kv.Txn, k *netEffect, available, linked bool) error {
 // happened. The log has results, not commands: after an excepted DEL of a hash, HSET of one field
 // looks like a hash of one field. A string that follows a string is taken to replace it.
 func (k *netEffect) dependsOnException() bool {
-	return k.expiredByMistake || slices.ContainsFunc(k.exceptions, func(x exception) bool {
+	return k.expiredByMistake || slices.ContainsFunc(k.exceptions, func(x excludedChange) bool {
 		if !x.written {
 			x.held = k.current.Type
 		}
@@ -96,7 +96,7 @@ func (k *netEffect) dependsOnException() bool {
 // lostWrite reports whether an excepted change hit a collection that the suffix had written, and a
 // later change took the place of that write.
 func (k *netEffect) lostWrite() bool {
-	return slices.ContainsFunc(k.exceptions, func(x exception) bool {
+	return slices.ContainsFunc(k.exceptions, func(x excludedChange) bool {
 		return x.written && x.lsn <= k.lsn && isCollection(x.held)
 	})
 }
@@ -106,7 +106,7 @@ func isCollection(typ kv.Type) bool {
 }
 
 // spreadConflict reports whether a key of the unit is in conflict, and then puts all in conflict.
-func (u unit) spreadConflict() bool {
+func (u linkedKeys) spreadConflict() bool {
 	at := slices.IndexFunc(u, func(k *netEffect) bool { return k.verdict == admin.SalvageConflict })
 	if at < 0 {
 		return false
@@ -120,8 +120,8 @@ func (u unit) spreadConflict() bool {
 	return true
 }
 
-// same reports whether the key holds what the suffix left.
-func (k *netEffect) same(t *kv.Txn) (bool, error) {
+// matchesStored reports whether the key holds what the suffix left.
+func (k *netEffect) matchesStored(t *kv.Txn) (bool, error) {
 	want, have := k.entry, k.current
 	switch {
 	case want.Type != have.Type, want.Type == kv.TypeStream, k.meta && want.ExpireAt != have.ExpireAt:
@@ -143,7 +143,7 @@ func (k *netEffect) same(t *kv.Txn) (bool, error) {
 }
 
 // write salvages a unit without conflicts.
-func (u unit) write(t *kv.Txn) error {
+func (u linkedKeys) write(t *kv.Txn) error {
 	moving := map[kv.ID]bool{}
 	for _, k := range u {
 		if k.verdict == admin.SalvageApply && !k.complete && k.entry.Rows != k.current.Rows {
@@ -151,7 +151,7 @@ func (u unit) write(t *kv.Txn) error {
 		}
 	}
 	for _, k := range u {
-		t.Use(k.Database)
+		t.SelectDB(k.Database)
 		gives := moving[k.current.Rows]
 		var err error
 		if gives { // Delete and Put would discard the rows
@@ -176,7 +176,7 @@ func (k *netEffect) write(t *kv.Txn) (err error) {
 		_, err = t.Delete(key)
 		return err
 	case e.Rows == 0:
-		return t.Put(key, e.Type, e.Value, e.ExpireAt)
+		return t.PutCollection(key, e.Type, e.Value, e.ExpireAt)
 	case k.complete:
 		e.Rows, err = t.NewID()
 	}
@@ -196,5 +196,5 @@ func (k *netEffect) write(t *kv.Txn) (err error) {
 	if err != nil || !k.meta {
 		return err
 	}
-	return t.Put(key, e.Type, layout.WithID(e.Value, e.Rows), e.ExpireAt)
+	return t.PutCollection(key, e.Type, layout.WithID(e.Value, e.Rows), e.ExpireAt)
 }

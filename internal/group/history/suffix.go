@@ -27,23 +27,23 @@ func (h *History) RegisterHandlers(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+peerReceipt, peers.JSONHandler(h.checkLocalReceipt))
 }
 
-// suffix reads a quarantined log range frame by frame, from this node or a peer.
-type suffix struct {
+// suffixReader reads a quarantined log range frame by frame, from this node or a peer.
+type suffixReader struct {
 	metadata wal.Diverged
 	next     func() (*wal.Frame, error) // returns io.EOF after the last frame
 	close    func() error
 }
 
 // openSuffix opens the suffix that node has quarantined under name.
-func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, error) {
+func (h *History) openSuffix(ctx context.Context, node, name string) (*suffixReader, error) {
 	if node == "" || node == h.o.Node {
-		return h.ownSuffix(name)
+		return h.openLocalSuffix(name)
 	}
 	resp, err := h.o.Peers.Get(ctx, node, PeerSuffix+url.PathEscape(name))
 	if err != nil {
 		return nil, fmt.Errorf("fetch quarantined records from %s: %w", node, err)
 	}
-	s := &suffix{close: resp.Body.Close}
+	s := &suffixReader{close: resp.Body.Close}
 	if err := json.Unmarshal([]byte(resp.Header.Get(suffixMetadataHeader)), &s.metadata); err != nil {
 		return nil, errors.Join(fmt.Errorf("quarantined range %s of %s: %w", name, node, err), s.close())
 	}
@@ -65,9 +65,9 @@ func (h *History) openSuffix(ctx context.Context, node, name string) (*suffix, e
 	return s, nil
 }
 
-// ownSuffix opens a local suffix by name. The name is untrusted, so only names from the directory
-// listing are opened.
-func (h *History) ownSuffix(name string) (*suffix, error) {
+// openLocalSuffix opens a local suffix by name. The name is untrusted, so only names from the
+// directory listing are opened.
+func (h *History) openLocalSuffix(name string) (*suffixReader, error) {
 	saved, listErr := wal.ListDiverged(h.o.FS, h.o.DivergedDir)
 	for _, d := range saved {
 		if h.o.FS.PathBase(d.Path) != name {
@@ -77,14 +77,14 @@ func (h *History) ownSuffix(name string) (*suffix, error) {
 		if err != nil {
 			return nil, err
 		}
-		return &suffix{metadata: d, next: r.Next, close: r.Close}, nil
+		return &suffixReader{metadata: d, next: r.Next, close: r.Close}, nil
 	}
-	return nil, errors.Join(admin.Usage("node %s has no quarantined log range named %q; see replctl salvage list", h.o.Node, name), listErr)
+	return nil, errors.Join(admin.UsageErrorf("node %s has no quarantined log range named %q; see replctl salvage list", h.o.Node, name), listErr)
 }
 
 // serveSuffix sends a suffix to a peer that runs a salvage.
 func (h *History) serveSuffix(w http.ResponseWriter, r *http.Request) {
-	s, err := h.ownSuffix(r.PathValue("name"))
+	s, err := h.openLocalSuffix(r.PathValue("name"))
 	if err != nil {
 		peers.WriteError(w, http.StatusNotFound, err)
 		return

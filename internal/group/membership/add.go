@@ -11,8 +11,8 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// Add adds a new or previously removed node, optionally as the replacement of another node.
-func (c *Manager) Add(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) (admin.AddResult, error) {
+// AddNode adds a new or previously removed node, optionally as the replacement of another node.
+func (c *Manager) AddNode(ctx context.Context, req admin.AddNodeRequest, emit func(admin.Event)) (admin.AddNodeResult, error) {
 	m := c.awaitSettled(ctx)
 	r, next, err := c.planAdd(m, req)
 	switch {
@@ -21,7 +21,7 @@ func (c *Manager) Add(ctx context.Context, req admin.AddRequest, emit func(admin
 	case !r.Allowed:
 		return r, refusalError(r.Reasons)
 	case next != m:
-		if err := c.write(m, next); err != nil {
+		if err := c.compareAndSwapRecord(m, next); err != nil {
 			return r, err
 		}
 	}
@@ -33,13 +33,13 @@ func (c *Manager) Add(ctx context.Context, req admin.AddRequest, emit func(admin
 			return r, err
 		}
 	}
-	return r, c.await(ctx, req.Node, emit, func(*failover.Members) bool { return false })
+	return r, c.awaitJoin(ctx, req.Node, emit, func(*failover.Members) bool { return false })
 }
 
-// await waits until a joining node votes in elections and in the token store, or until enough
+// awaitJoin waits until a joining node votes in elections and in the token store, or until enough
 // returns true.
-func (c *Manager) await(ctx context.Context, node string, emit func(admin.Event), enough func(*failover.Members) bool) error {
-	return c.watch(ctx, node, emit, func(m *failover.Members) (done, on bool) {
+func (c *Manager) awaitJoin(ctx context.Context, node string, emit func(admin.Event), enough func(*failover.Members) bool) error {
+	return c.watchProgress(ctx, node, emit, func(m *failover.Members) (done, on bool) {
 		s := c.Propagation()
 		votes := slices.Contains(m.Voters, node) && (s.Token == nil || slices.Contains(s.Token, node) && c.TakeoverInput(ctx).Stands[node].Voteless == "")
 		return (votes || enough(m)) && m.Unspread(s) == "", m.Joins(node) || slices.Contains(m.Voters, node)
@@ -49,26 +49,26 @@ func (c *Manager) await(ctx context.Context, node string, emit func(admin.Event)
 // removeReplaced removes the replaced node once the new one has caught up, so that no write has
 // fewer copies than before. A dead node is removed before the new one votes; otherwise the new node
 // would immediately be required for a majority.
-func (c *Manager) removeReplaced(ctx context.Context, req admin.AddRequest, emit func(admin.Event)) error {
-	err := c.await(ctx, req.Node, emit, func(m *failover.Members) bool { return m.Joining.Filled && !c.reachable(req.Replaces) })
+func (c *Manager) removeReplaced(ctx context.Context, req admin.AddNodeRequest, emit func(admin.Event)) error {
+	err := c.awaitJoin(ctx, req.Node, emit, func(m *failover.Members) bool { return m.Joining.Filled && !c.reachable(req.Replaces) })
 	if err == nil {
-		_, err = c.Remove(ctx, admin.RemoveRequest{Node: req.Replaces, WithoutFailover: !c.reachable(req.Replaces)}, emit)
+		_, err = c.RemoveNode(ctx, admin.RemoveNodeRequest{Node: req.Replaces, WithoutFailover: !c.reachable(req.Replaces)}, emit)
 	}
 	return err
 }
 
 // planAdd returns the expected result or the reasons for a refusal, and the membership after the
 // first step. That is m if the step was already taken.
-func (c *Manager) planAdd(m *failover.Members, req admin.AddRequest) (r admin.AddResult, next *failover.Members, err error) {
+func (c *Manager) planAdd(m *failover.Members, req admin.AddNodeRequest) (r admin.AddNodeResult, next *failover.Members, err error) {
 	all := c.AllNodes()
 	was, known := all.Find(req.Node)
 	p, err := peerFromRequest(all, req)
 	if err != nil {
 		return r, nil, err
 	}
-	r = admin.AddResult{Node: p.Name, Plan: req.Plan, Witness: p.Witness, Replaces: req.Replaces}
+	r = admin.AddNodeResult{Node: p.Name, Plan: req.Plan, Witness: p.Witness, Replaces: req.Replaces}
 	stay := all.Without(m.Left...).Without(p.Name, req.Replaces)
-	c.describe(&r, stay)
+	c.fillAddResult(&r, stay)
 	reasons, next := c.checkPreconditions(m, req.Replaces), m
 	checkAddressFree(&reasons, stay, p)
 	inside, same := known && !m.IsOut(p.Name), slices.Equal(was.Addrs(), p.Addrs()) && was.Witness == p.Witness
@@ -103,16 +103,16 @@ func (c *Manager) inTokenLog(node string) bool {
 }
 
 // peerFromRequest validates a request and returns the node that it describes.
-func peerFromRequest(all failover.Roster, req admin.AddRequest) (failover.Peer, error) {
+func peerFromRequest(all failover.Roster, req admin.AddNodeRequest) (failover.Peer, error) {
 	was, known := all.Find(req.Node)
 	old, replaces := all.Find(req.Replaces)
 	switch {
 	case !certs.ValidNodeName(req.Node):
-		return was, admin.Usage("%q is not a valid node name (%s)", req.Node, certs.NodeNameRule)
+		return was, admin.UsageErrorf("%q is not a valid node name (%s)", req.Node, certs.NodeNameRule)
 	case req.Replaces == req.Node:
-		return was, admin.Usage("a node cannot replace itself; to replace its disk, start %s with an empty data directory", req.Node)
+		return was, admin.UsageErrorf("a node cannot replace itself; to replace its disk, start %s with an empty data directory", req.Node)
 	case req.Replaces != "" && !replaces:
-		return was, admin.Usage("node %q is not a member of this cluster; see replctl node list", req.Replaces)
+		return was, admin.UsageErrorf("node %q is not a member of this cluster; see replctl node list", req.Replaces)
 	case known && len(req.Addrs) == 0:
 		was.Witness = was.Witness || req.Witness
 		return was, nil
@@ -120,9 +120,9 @@ func peerFromRequest(all failover.Roster, req admin.AddRequest) (failover.Peer, 
 	return withAddrs(failover.Peer{Name: req.Node, Witness: req.Witness || old.Witness}, req.Addrs)
 }
 
-// describe fills in the nodes and the sync set that the cluster will have after the node has
+// fillAddResult fills in the nodes and the sync set that the cluster will have after the node has
 // joined.
-func (c *Manager) describe(r *admin.AddResult, stay failover.Roster) {
+func (c *Manager) fillAddResult(r *admin.AddNodeResult, stay failover.Roster) {
 	r.Nodes = slices.Sorted(slices.Values(append(stay.Names(), r.Node)))
 	for _, p := range stay {
 		if !p.Witness {

@@ -17,17 +17,17 @@ const dialCheckTimeout = 2 * time.Second
 
 // SetAddress changes the addresses at which the other nodes reach a node. When it returns, every
 // future active will know them.
-func (c *Manager) SetAddress(ctx context.Context, req admin.AddressRequest, emit func(admin.Event)) (r admin.AddressResult, err error) {
+func (c *Manager) SetAddress(ctx context.Context, req admin.SetAddressRequest, emit func(admin.Event)) (r admin.SetAddressResult, err error) {
 	m, all := c.awaitSettled(ctx), c.AllNodes()
 	was, known := all.Without(m.Left...).Find(req.Node)
 	if !known {
-		return r, admin.Usage("node %q is not a member of this cluster; see replctl node list", req.Node)
+		return r, admin.UsageErrorf("node %q is not a member of this cluster; see replctl node list", req.Node)
 	}
 	p, err := withAddrs(failover.Peer{Name: was.Name, Witness: was.Witness}, req.Addrs)
 	if err != nil {
 		return r, err
 	}
-	r = admin.AddressResult{Node: p.Name, Plan: req.Plan, Previous: was.Addrs(), Addrs: p.Addrs()}
+	r = admin.SetAddressResult{Node: p.Name, Plan: req.Plan, Previous: was.Addrs(), Addrs: p.Addrs()}
 	reasons := c.checkPreconditions(m, "")
 	checkAddressFree(&reasons, all.Without(m.Left...).Without(p.Name), p)
 	switch {
@@ -53,32 +53,32 @@ func (c *Manager) SetAddress(ctx context.Context, req admin.AddressRequest, emit
 	case !r.Allowed:
 		return r, refusalError(reasons)
 	}
-	if err := c.write(m, next); err != nil {
+	if err := c.compareAndSwapRecord(m, next); err != nil {
 		return r, err
 	}
-	err = c.watch(ctx, p.Name, emit, func(now *failover.Members) (done, on bool) {
+	err = c.watchProgress(ctx, p.Name, emit, func(now *failover.Members) (done, on bool) {
 		on = now.Epoch == next.Epoch
 		return on && now.Unspread(c.Propagation()) == "", on
 	})
 	if err != nil {
 		return r, err
 	}
-	return r, c.barrier(ctx, "node "+p.Name+" has another address")
+	return r, c.rewriteToken(ctx, "node "+p.Name+" has another address")
 }
 
 // withAddrs validates the addresses given by an operator and returns p with them.
 func withAddrs(p failover.Peer, addrs []string) (failover.Peer, error) {
 	if len(addrs) == 0 {
-		return p, admin.Usage("the address of %s is required; use --addr HOST:PORT", p.Name)
+		return p, admin.UsageErrorf("the address of %s is required; use --addr HOST:PORT", p.Name)
 	}
 	for i, addr := range addrs {
 		host, port, _ := net.SplitHostPort(addr) // on error, both are empty
 		n, err := strconv.ParseUint(port, 10, 16)
 		if err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' }) {
-			return p, admin.Usage("%q is not a HOST:PORT address that other machines can connect to", addr)
+			return p, admin.UsageErrorf("%q is not a HOST:PORT address that other machines can connect to", addr)
 		}
 		if slices.Contains(addrs[:i], addr) {
-			return p, admin.Usage("%s is given twice", addr)
+			return p, admin.UsageErrorf("%s is given twice", addr)
 		}
 	}
 	p.Addr, p.More = addrs[0], addrs[1:]

@@ -62,7 +62,7 @@ const pollInterval = 100 * time.Millisecond
 func (c *Manager) Run(ctx context.Context) error {
 	for last := ""; ; {
 		changed, pause := c.Members.Changed(), pollInterval
-		why, err := c.step(ctx)
+		why, err := c.advanceChange(ctx)
 		if err != nil {
 			why, pause = err.Error(), 10*pollInterval
 		}
@@ -92,9 +92,9 @@ func (c *Manager) ownsRecord(m *failover.Members) bool {
 	return c.Active() && m.Holder == c.Node && m.Epoch == c.Fence.Epoch()
 }
 
-// step writes the next step of a pending change if it is ready. Otherwise it returns what the step
-// is waiting for.
-func (c *Manager) step(ctx context.Context) (waits string, err error) {
+// advanceChange writes the next step of a pending change if it is ready. Otherwise it returns what
+// the step is waiting for.
+func (c *Manager) advanceChange(ctx context.Context) (waits string, err error) {
 	m := c.Members.Get()
 	if !c.ownsRecord(m) || changingNode(m) == "" {
 		return "", nil
@@ -106,14 +106,15 @@ func (c *Manager) step(ctx context.Context) (waits string, err error) {
 	if next == nil {
 		return waits, nil
 	}
-	if err := c.barrier(ctx, "node "+changingNode(m)+" leaves or joins"); err != nil {
+	if err := c.rewriteToken(ctx, "node "+changingNode(m)+" leaves or joins"); err != nil {
 		return "", fmt.Errorf("write the token: %w", err)
 	}
-	return "", c.write(m, next)
+	return "", c.compareAndSwapRecord(m, next)
 }
 
-// write replaces the membership was with next. It fails if the record has changed concurrently.
-func (c *Manager) write(was, next *failover.Members) error {
+// compareAndSwapRecord replaces the membership was with next. It fails if the record has changed
+// concurrently.
+func (c *Manager) compareAndSwapRecord(was, next *failover.Members) error {
 	written := false
 	err := c.Members.Change(func(now *failover.Members) *failover.Members {
 		if now.Newer(was) || !c.ownsRecord(now) {
@@ -129,17 +130,17 @@ func (c *Manager) write(was, next *failover.Members) error {
 		return &admin.Error{Code: admin.CodeFailed, Message: "nothing was changed: the membership changed concurrently; try again"}
 	}
 	c.Lease.RequireFormerVoters(next.Asked(c.Node))
-	c.Lease.Refresh()
-	c.Voter.Kick()
+	c.Lease.ReloadSettings()
+	c.Voter.SendHeartbeatsNow()
 	if len(next.Left) > len(was.Left) {
 		c.Logger.Warn("node removed from the cluster", "node", was.Leaving.Node, "voters", next.Voters)
 	}
 	return nil
 }
 
-// barrier rewrites the token, so that a candidate that read it earlier cannot acquire it. If a sync
-// set change writes it concurrently, one of the two retries.
-func (c *Manager) barrier(ctx context.Context, reason string) error {
+// rewriteToken rewrites the token, so that a candidate that read it earlier cannot acquire it. If a
+// sync set change writes it concurrently, one of the two retries.
+func (c *Manager) rewriteToken(ctx context.Context, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	rec, err := c.Token.Load(ctx)
@@ -158,7 +159,7 @@ func (c *Manager) barrier(ctx context.Context, reason string) error {
 // Propagation returns how far this active's membership record has propagated, according to the
 // latest heartbeats.
 func (c *Manager) Propagation() failover.Propagation {
-	s := failover.Propagation{Sets: c.SyncSets(), Filled: c.caughtUp, Apart: c.outsideSyncSet, Knows: c.hasLatest}
+	s := failover.Propagation{Sets: c.SyncSets(), Filled: c.caughtUp, Apart: c.outsideSyncSet, Knows: c.hasLatestRecord}
 	if c.Raft != nil {
 		st := c.Raft.Status()
 		s.Token, s.Away = st.Voters, st.Away
@@ -166,11 +167,11 @@ func (c *Manager) Propagation() failover.Propagation {
 	return s
 }
 
-// hasLatest reports whether a node's latest heartbeat carries the record that this active wrote
-// last.
-func (c *Manager) hasLatest(node string) bool {
+// hasLatestRecord reports whether a node's latest heartbeat carries the record that this active
+// wrote last.
+func (c *Manager) hasLatestRecord(node string) bool {
 	m := c.Members.Get()
-	b, ok := c.Voter.Last(node)
+	b, ok := c.Voter.LastHeartbeat(node)
 	if c.Voter.Suspected(node) {
 		return false
 	}
@@ -184,7 +185,7 @@ func (c *Manager) hasLatest(node string) bool {
 // caughtUp reports whether a joining node is ready to be relied on.
 func (c *Manager) caughtUp(node string) bool {
 	if c.isWitness(node) || node == c.Node {
-		return node == c.Node || c.hasLatest(node)
+		return node == c.Node || c.hasLatestRecord(node)
 	}
 	for _, p := range c.Sender.Standbys() {
 		if p.Name == node && p.Purpose == replicate.Follow && p.Counts && p.State == replicate.StateStream {
@@ -211,6 +212,6 @@ func (c *Manager) others() []string {
 
 // reachable reports whether a node has sent a heartbeat and is not suspected.
 func (c *Manager) reachable(node string) bool {
-	_, heard := c.Voter.Last(node)
+	_, heard := c.Voter.LastHeartbeat(node)
 	return heard && !c.Voter.Suspected(node)
 }

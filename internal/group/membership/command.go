@@ -35,7 +35,7 @@ func (c *Manager) checkPreconditions(m *failover.Members, leaving string) (reaso
 		reasons.add("the active has not written its voter configuration yet; try again in a moment")
 	}
 	for _, n := range c.others() {
-		if b, ok := c.Voter.Last(n); n != leaving && ok && b.Members == nil {
+		if b, ok := c.Voter.LastHeartbeat(n); n != leaving && ok && b.Members == nil {
 			reasons.add("%s runs a version that does not support membership changes; upgrade it", n)
 		}
 	}
@@ -61,7 +61,7 @@ func (c *Manager) lowerSyncHint(m *failover.Members) string {
 func (c *Manager) awaitSettled(ctx context.Context) *failover.Members {
 	ctx, cancel := context.WithTimeout(ctx, 10*pollInterval)
 	defer cancel()
-	_ = c.watch(ctx, "", func(admin.Event) {}, func(m *failover.Members) (done, on bool) {
+	_ = c.watchProgress(ctx, "", func(admin.Event) {}, func(m *failover.Members) (done, on bool) {
 		return len(m.Former) == 0 && m.Unspread(c.Propagation()) == "", true
 	}) // on timeout, checkPreconditions reports the cause
 	return c.Members.Get()
@@ -71,8 +71,8 @@ func (c *Manager) awaitSettled(ctx context.Context) *failover.Members {
 // returns.
 const stallTimeout = 5 * time.Minute
 
-// watch reports the progress of a change until it is done.
-func (c *Manager) watch(ctx context.Context, node string, emit func(admin.Event), check func(*failover.Members) (done, on bool)) error {
+// watchProgress reports the progress of a change until it is done.
+func (c *Manager) watchProgress(ctx context.Context, node string, emit func(admin.Event), check func(*failover.Members) (done, on bool)) error {
 	quiet := time.NewTimer(stallTimeout)
 	defer quiet.Stop()
 	t := time.NewTicker(pollInterval)
@@ -90,7 +90,7 @@ func (c *Manager) watch(ctx context.Context, node string, emit func(admin.Event)
 			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
 				"the change of %s was superseded by another command or a new epoch: see replctl node list, then repeat the command", node)}
 		}
-		if why := cmp.Or(c.seedProgress(node), admin.Value(c.waitReason.Load())); why != last {
+		if why := cmp.Or(c.seedProgress(node), admin.ValueOrZero(c.waitReason.Load())); why != last {
 			last, polls = why, 0
 		} else if why != "" && !reported[why] && polls >= 3 {
 			// Most waits are too short to be worth reporting.

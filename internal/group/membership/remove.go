@@ -10,8 +10,8 @@ import (
 	"repld/wal"
 )
 
-// Remove removes a node from the group.
-func (c *Manager) Remove(ctx context.Context, req admin.RemoveRequest, emit func(admin.Event)) (admin.RemoveResult, error) {
+// RemoveNode removes a node from the group.
+func (c *Manager) RemoveNode(ctx context.Context, req admin.RemoveNodeRequest, emit func(admin.Event)) (admin.RemoveNodeResult, error) {
 	m := c.awaitSettled(ctx)
 	r, err := c.planRemoval(ctx, m, req)
 	if err != nil || r.Already || req.Plan {
@@ -20,26 +20,26 @@ func (c *Manager) Remove(ctx context.Context, req admin.RemoveRequest, emit func
 	if !r.Allowed {
 		return r, refusalError(r.Reasons)
 	}
-	if b, heard := c.Voter.Last(req.Node); heard && b.Inc != "" {
-		if err := c.Members.Bind(req.Node, b.Inc); err != nil {
+	if b, heard := c.Voter.LastHeartbeat(req.Node); heard && b.Inc != "" {
+		if err := c.Members.BindIncarnation(req.Node, b.Inc); err != nil {
 			return r, err
 		}
 	}
 	if !m.Leaves(req.Node) {
-		if err := c.write(m, m.Leave(req.Node, "a person at "+c.Node)); err != nil {
+		if err := c.compareAndSwapRecord(m, m.Leave(req.Node, "a person at "+c.Node)); err != nil {
 			return r, err
 		}
 	}
 	emit(admin.Event{Message: req.Node + " is leaving; the removal continues even if this command is interrupted"})
-	return r, c.watch(ctx, req.Node, emit, func(m *failover.Members) (done, on bool) { return m.IsOut(req.Node), m.Leaves(req.Node) })
+	return r, c.watchProgress(ctx, req.Node, emit, func(m *failover.Members) (done, on bool) { return m.IsOut(req.Node), m.Leaves(req.Node) })
 }
 
 // planRemoval returns the cluster that would remain after a removal, and any reasons to refuse it.
-func (c *Manager) planRemoval(ctx context.Context, m *failover.Members, req admin.RemoveRequest) (r admin.RemoveResult, err error) {
+func (c *Manager) planRemoval(ctx context.Context, m *failover.Members, req admin.RemoveNodeRequest) (r admin.RemoveNodeResult, err error) {
 	node := req.Node
-	r = admin.RemoveResult{Node: node, Plan: req.Plan, Notified: c.reachable(node)}
+	r = admin.RemoveNodeResult{Node: node, Plan: req.Plan, Notified: c.reachable(node)}
 	if !slices.Contains(c.AllNodes().Names(), node) {
-		return r, admin.Usage("node %q is not a member of this cluster; see replctl node list", node)
+		return r, admin.UsageErrorf("node %q is not a member of this cluster; see replctl node list", node)
 	}
 	if m.IsOut(node) {
 		r.Allowed, r.Already = true, true
@@ -69,7 +69,7 @@ func (c *Manager) planRemoval(ctx context.Context, m *failover.Members, req admi
 
 // checkFailoverAfterRemoval determines which nodes could take over from this active after the
 // removal (R18). If the removal would leave none, the operator must allow that explicitly.
-func (c *Manager) checkFailoverAfterRemoval(ctx context.Context, req admin.RemoveRequest, r *admin.RemoveResult, refuse func(string, ...any)) {
+func (c *Manager) checkFailoverAfterRemoval(ctx context.Context, req admin.RemoveNodeRequest, r *admin.RemoveNodeResult, refuse func(string, ...any)) {
 	p := c.TakeoverInput(ctx)
 	successors := func(p failover.TakeoverInput) ([]string, []string) {
 		o := failover.TakeOver(p)

@@ -8,8 +8,8 @@ import (
 	"repld/wal"
 )
 
-// Claim describes a node's history in the handshake. Unknown fields are ignored.
-type Claim struct {
+// HistoryClaim describes a node's history in the handshake. Unknown fields are ignored.
+type HistoryClaim struct {
 	Node  string             `json:"-"`
 	ID    failover.ClusterID `json:"id"`
 	Empty bool               `json:"empty,omitempty"` // a blank data node, or a witness
@@ -26,7 +26,7 @@ type Claim struct {
 }
 
 // String names the node and its history.
-func (c Claim) String() string {
+func (c HistoryClaim) String() string {
 	return fmt.Sprintf("%s (history %s)", c.Node, cmp.Or(c.ID.ID, "without id"))
 }
 
@@ -34,23 +34,23 @@ func (c Claim) String() string {
 const reseedAdvice = "To reseed the node whose data is not wanted, stop it, move its data " +
 	"directory aside (mv DIR DIR.old) and start it again; see docs/operating/histories.md"
 
-// conflict returns an error if two nodes must not exchange epochs. It is symmetric.
-func conflict(a, b Claim) error {
+// checkCompatible returns an error if two nodes must not exchange epochs. It is symmetric.
+func checkCompatible(a, b HistoryClaim) error {
 	if differentIDs(a, b) || a.Root != 0 && b.Root != 0 && a.Root != b.Root {
 		return fmt.Errorf("nodes %s and %s belong to two clusters of the same name. %s",
 			a, b, reseedAdvice)
 	}
-	return cmp.Or(wouldDepose(a, b), wouldDepose(b, a))
+	return cmp.Or(checkEpochGranted(a, b), checkEpochGranted(b, a))
 }
 
 // differentIDs reports whether both ids are final and neither node may adopt that of the other.
-func differentIDs(a, b Claim) bool {
+func differentIDs(a, b HistoryClaim) bool {
 	adopts := a.Empty && b.ID.Replaces(a.ID) || b.Empty && a.ID.Replaces(b.ID)
 	return a.ID.Final && b.ID.Final && a.ID.ID != b.ID.ID && !adopts
 }
 
-// wouldDepose returns an error if c has an epoch that the cluster of member did not grant.
-func wouldDepose(c, member Claim) error {
+// checkEpochGranted returns an error if c has an epoch that the cluster of member did not grant.
+func checkEpochGranted(c, member HistoryClaim) error {
 	if e := member.ClusterEpoch; e > 0 && c.SoloEpoch >= e && c.Detached <= e {
 		return fmt.Errorf("node %s ran alone up to epoch %d, apart from the cluster of %s, "+
 			"which is in epoch %d. %s", c, c.SoloEpoch, member, e, reseedAdvice)

@@ -22,8 +22,8 @@ type History struct {
 // CheckDiscard returns an error if replacing own by next would drop a committed record without
 // consent (R23). common is the last LSN found in both logs, or 0 if none was found.
 func CheckDiscard(own, next History, committed, common wal.LSN) error {
-	a, b := Claim{Node: own.Node, ID: own.ID}, Claim{Node: next.Node, ID: next.ID}
-	if err := conflict(a, b); err != nil {
+	a, b := HistoryClaim{Node: own.Node, ID: own.ID}, HistoryClaim{Node: next.Node, ID: next.ID}
+	if err := checkCompatible(a, b); err != nil {
 		return err
 	}
 	if common == 0 {
@@ -32,7 +32,7 @@ func CheckDiscard(own, next History, committed, common wal.LSN) error {
 	switch {
 	case committed <= common, next.allowedLossAfter(own.Epochs.End.Epoch):
 		return nil
-	case common == 0 && !overlap(own.Epochs, next.Epochs):
+	case common == 0 && !coversLastEpoch(own.Epochs, next.Epochs):
 		// Logs of the first release do not record their trimmed epochs, so a standby that is only
 		// behind has no proof. Its log and state are both saved before they are replaced (R9).
 		return nil
@@ -58,7 +58,8 @@ func commonInFirstEpoch(own, next wal.Epochs) wal.LSN {
 	return 0
 }
 
-// Omits reports whether h went past epoch before it reached committed, without consent to data loss.
+// Omits reports whether h went past epoch before it reached committed, without consent to data
+// loss.
 func (h History) Omits(epoch wal.Epoch, committed wal.LSN) bool {
 	return !h.allowedLossAfter(epoch) && slices.ContainsFunc(h.Epochs.List, func(b wal.EpochBoundary) bool {
 		return b.After.Epoch <= epoch && epoch < b.First.Epoch && b.After.LSN < committed
@@ -76,8 +77,8 @@ func (h History) allowedLossAfter(epoch wal.Epoch) bool {
 	return slices.ContainsFunc(h.Consented, func(e wal.Epoch) bool { return e > epoch })
 }
 
-// overlap reports whether next would list the last epoch of own if it contained that epoch.
-func overlap(own, next wal.Epochs) bool {
+// coversLastEpoch reports whether next would list the last epoch of own if it contained that epoch.
+func coversLastEpoch(own, next wal.Epochs) bool {
 	if len(own.List) == 0 { // seeded from a backup: only the number of the epoch is known
 		return slices.ContainsFunc(next.List, func(o wal.EpochBoundary) bool {
 			return o.After.Epoch < own.End.Epoch && own.End.Epoch < o.First.Epoch
@@ -106,12 +107,13 @@ func (g *Guard) History(log *wal.Log) History {
 	return h
 }
 
-// NoteFrames records any consent in the frames after from, so that it outlasts log trimming.
-func (g *Guard) NoteFrames(from wal.Position, frames []*wal.Frame) error {
+// RecordConsentInFrames records any consent in the frames after from, so that it outlasts log
+// trimming.
+func (g *Guard) RecordConsentInFrames(from wal.Position, frames []*wal.Frame) error {
 	epoch := from.Epoch
 	for _, f := range frames {
 		if f.Epoch != epoch && allowsDataLoss(f) {
-			if err := g.NoteConsent(f.Epoch); err != nil {
+			if err := g.RecordLossConsent(f.Epoch); err != nil {
 				return err
 			}
 		}
@@ -120,8 +122,8 @@ func (g *Guard) NoteFrames(from wal.Position, frames []*wal.Frame) error {
 	return nil
 }
 
-// NoteConsent records that epochs of this history began with consent to data loss.
-func (g *Guard) NoteConsent(epochs ...wal.Epoch) error {
+// RecordLossConsent records that epochs of this history began with consent to data loss.
+func (g *Guard) RecordLossConsent(epochs ...wal.Epoch) error {
 	return g.Update(func(r *Record) {
 		all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Consented, epochs))))
 		r.Consented = all[max(0, len(all)-maxConsents):]

@@ -25,8 +25,8 @@ type Options struct {
 	DataPeers   func() []string
 }
 
-// Local is what a Guard needs of the node's recovered state.
-type Local struct {
+// LocalState is what a Guard needs of the node's recovered state.
+type LocalState struct {
 	Fence *failover.Fence
 	Empty func() bool
 	Root  wal.Hash // see Claim
@@ -36,13 +36,13 @@ type Local struct {
 // witnesses have one. It is safe for concurrent use.
 type Guard struct {
 	o      Options
-	local  atomic.Pointer[Local]  // nil during recovery, when a log repair may contact peers
-	record atomic.Pointer[Record] // as on disk; replaced under write
+	local  atomic.Pointer[LocalState] // nil during recovery, when a log repair may contact peers
+	record atomic.Pointer[Record]     // as on disk; replaced under write
 	write  sync.Mutex
 
 	mu struct {
 		sync.Mutex
-		claims map[string]Claim // the last one of each peer, admitted or not
+		claims map[string]HistoryClaim // the last one of each peer, admitted or not
 	}
 }
 
@@ -50,20 +50,20 @@ type Guard struct {
 func NewGuard(o Options) *Guard {
 	g := &Guard{o: o}
 	g.record.Store(&Record{})
-	g.mu.claims = map[string]Claim{}
+	g.mu.claims = map[string]HistoryClaim{}
 	return g
 }
 
 // Recover reads the Record and notes a change of the token store since the last start.
-func (g *Guard) Recover(local Local) error {
+func (g *Guard) Recover(local LocalState) error {
 	record, found, err := readRecord(g.o.FS, g.o.Dir)
 	if err != nil {
 		return err
 	}
 	g.record.Store(&record)
 	g.local.Store(&local)
-	if g.Solo() && !local.Empty() { // earlier releases left a single node's id provisional
-		if err := g.Finalize(); err != nil {
+	if g.IsSoleMember() && !local.Empty() { // earlier releases left a single node's id provisional
+		if err := g.FinalizeClusterID(); err != nil {
 			return err
 		}
 	}
@@ -94,34 +94,35 @@ func (g *Guard) Update(change func(*Record)) error {
 	return nil
 }
 
-// Solo reports whether this node's history has no other member: it is a single node's, or restored.
-func (g *Guard) Solo() bool {
-	c, m := g.claim(), g.o.Members.Get()
+// IsSoleMember reports whether this node's history has no other member: it is a single node's, or
+// restored.
+func (g *Guard) IsSoleMember() bool {
+	c, m := g.localClaim(), g.o.Members.Get()
 	if m.Epoch == 0 && c.ID.Final && !c.Empty {
 		return len(m.Others(g.o.Node, g.local.Load().Fence.State().Last())) == 0
 	}
 	return c.SoloEpoch > 0
 }
 
-// Adopt durably merges id into the membership. A final ID is superseded only by its designated
-// replacement.
-func (g *Guard) Adopt(id failover.ClusterID) error {
+// AdoptClusterID durably merges id into the membership. A final ID is superseded only by its
+// designated replacement.
+func (g *Guard) AdoptClusterID(id failover.ClusterID) error {
 	return g.o.Members.Change(func(m *failover.Members) *failover.Members {
 		return m.Merge(&failover.Members{Cluster: id})
 	})
 }
 
-// Finalize makes the ID final. The caller must know that no node can generate another one for this
-// history.
-func (g *Guard) Finalize() error {
+// FinalizeClusterID makes the ID final. The caller must know that no node can generate another one
+// for this history.
+func (g *Guard) FinalizeClusterID() error {
 	id := g.o.Members.Get().Cluster
 	id.Final = id.ID != ""
-	return g.Adopt(id)
+	return g.AdoptClusterID(id)
 }
 
-func (g *Guard) claim() Claim {
+func (g *Guard) localClaim() HistoryClaim {
 	m := g.o.Members.Get()
-	c := Claim{Node: g.o.Node, ID: m.Cluster, Detached: g.Record().Detached, SharedToken: g.o.SharedToken}
+	c := HistoryClaim{Node: g.o.Node, ID: m.Cluster, Detached: g.Record().Detached, SharedToken: g.o.SharedToken}
 	var last failover.Tenure
 	if l := g.local.Load(); l != nil {
 		last = l.Fence.State().Last()
@@ -139,17 +140,17 @@ func (g *Guard) claim() Claim {
 	return c
 }
 
-// Identify adds the comparison of histories to the handshakes of a mesh.
-func (g *Guard) Identify(o *replicate.MeshOptions) {
-	o.AdmitHistory = g.admit
+// AddHandshakeChecks adds the comparison of histories to the handshakes of a mesh.
+func (g *Guard) AddHandshakeChecks(o *replicate.MeshOptions) {
+	o.AdmitHistory = g.admitPeer
 	o.History = func() string {
-		doc, _ := json.Marshal(g.claim()) // strings and numbers cannot fail
+		doc, _ := json.Marshal(g.localClaim()) // strings and numbers cannot fail
 		return string(doc)
 	}
 }
 
-func (g *Guard) admit(node, clusterID, history string) error {
-	peer := Claim{Node: node, ID: failover.ClusterID{ID: clusterID, Final: clusterID != ""}}
+func (g *Guard) admitPeer(node, clusterID, history string) error {
+	peer := HistoryClaim{Node: node, ID: failover.ClusterID{ID: clusterID, Final: clusterID != ""}}
 	if history != "" {
 		if err := json.Unmarshal([]byte(history), &peer); err != nil {
 			return fmt.Errorf("history of node %s: %w", node, err)
@@ -158,8 +159,8 @@ func (g *Guard) admit(node, clusterID, history string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.claims[node] = peer
-	own := g.claim()
-	if err := conflict(peer, own); err != nil || !own.Empty {
+	own := g.localClaim()
+	if err := checkCompatible(peer, own); err != nil || !own.Empty {
 		return err
 	}
 	if peer.SoloEpoch > 0 && own.ClusterEpoch == 0 {
@@ -168,13 +169,14 @@ func (g *Guard) admit(node, clusterID, history string) error {
 		}
 	}
 	if peer.ID.Final && own.ID.ID == "" && own.Epoch == 0 {
-		return g.Adopt(peer.ID) // under the lock, so that a new node never admits two histories
+		// Under the lock, so that a new node never admits two histories.
+		return g.AdoptClusterID(peer.ID)
 	}
 	return nil
 }
 
 // onlyHistoryLocked checks that a former single node has the only history among the data nodes.
-func (g *Guard) onlyHistoryLocked(solo Claim) error {
+func (g *Guard) onlyHistoryLocked(solo HistoryClaim) error {
 	for _, name := range g.o.DataPeers() {
 		other, answered := g.mu.claims[name]
 		if !answered {
@@ -182,26 +184,26 @@ func (g *Guard) onlyHistoryLocked(solo Claim) error {
 				"node %s adopts the data of the former single node %s only after every data node "+
 					"has answered: start %s", g.o.Node, solo, name)}
 		}
-		if err := conflict(solo, other); err != nil {
+		if err := checkCompatible(solo, other); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Foreign reports whether a heartbeat comes from another history. Two nodes that were blank when
-// they connected may have adopted different ones since.
-func (g *Guard) Foreign(b failover.Beat) bool {
+// IsForeignHeartbeat reports whether a heartbeat comes from another history. Two nodes that were
+// blank when they connected may have adopted different ones since.
+func (g *Guard) IsForeignHeartbeat(b failover.Beat) bool {
 	if id := b.Members.HistoryID(); id == "" || id == g.o.Members.Get().HistoryID() {
 		return false
 	}
 	empty := b.Blank || b.Role == failover.RoleWitness
-	return differentIDs(g.claim(), Claim{ID: b.Members.Cluster, Empty: empty})
+	return differentIDs(g.localClaim(), HistoryClaim{ID: b.Members.Cluster, Empty: empty})
 }
 
-// Follows notes that this node is about to follow holder in epoch. If only the holder uses a shared
-// token store, it can change the sync set there without this node's knowledge.
-func (g *Guard) Follows(holder string, epoch wal.Epoch) error {
+// BeforeFollowing notes that this node is about to follow holder in epoch. If only the holder uses
+// a shared token store, it can change the sync set there without this node's knowledge.
+func (g *Guard) BeforeFollowing(holder string, epoch wal.Epoch) error {
 	g.mu.Lock()
 	shared := g.mu.claims[holder].SharedToken
 	g.mu.Unlock()

@@ -17,26 +17,26 @@ import (
 func TestConflict(t *testing.T) {
 	id := failover.ClusterID{ID: "X", Drawn: 1, Final: true}
 	other := failover.ClusterID{ID: "Y", Drawn: 9, Final: true}
-	member := Claim{ID: id, Root: 1, Epoch: 5, ClusterEpoch: 5}
-	witness := Claim{ID: id, Empty: true, Epoch: 5, ClusterEpoch: 5}
+	member := HistoryClaim{ID: id, Root: 1, Epoch: 5, ClusterEpoch: 5}
+	witness := HistoryClaim{ID: id, Empty: true, Epoch: 5, ClusterEpoch: 5}
 	for name, c := range map[string]struct {
-		peer                Claim
+		peer                HistoryClaim
 		byMember, byWitness bool // refused
 	}{
-		"blank":                 {Claim{Empty: true}, false, false},
-		"member ahead":          {Claim{ID: id, Epoch: 9, ClusterEpoch: 9}, false, false},
-		"other id":              {Claim{ID: other}, true, true},
-		"replacement":           {Claim{ID: id.Next(6)}, true, false},
-		"other root":            {Claim{Root: 2}, true, false},
-		"no id, same root":      {Claim{Root: 1, Epoch: 9}, false, true},
-		"no proof, ahead":       {Claim{Epoch: 9}, true, true},
-		"alone before it grew":  {Claim{ID: id, SoloEpoch: 4}, false, false},
-		"alone since":           {Claim{ID: id, SoloEpoch: 5}, true, true},
-		"promoted alone":        {Claim{ID: id, SoloEpoch: 9, Detached: 6}, false, false},
-		"promoted alone before": {Claim{ID: id, SoloEpoch: 9, Detached: 3}, true, true},
+		"blank":                 {HistoryClaim{Empty: true}, false, false},
+		"member ahead":          {HistoryClaim{ID: id, Epoch: 9, ClusterEpoch: 9}, false, false},
+		"other id":              {HistoryClaim{ID: other}, true, true},
+		"replacement":           {HistoryClaim{ID: id.Next(6)}, true, false},
+		"other root":            {HistoryClaim{Root: 2}, true, false},
+		"no id, same root":      {HistoryClaim{Root: 1, Epoch: 9}, false, true},
+		"no proof, ahead":       {HistoryClaim{Epoch: 9}, true, true},
+		"alone before it grew":  {HistoryClaim{ID: id, SoloEpoch: 4}, false, false},
+		"alone since":           {HistoryClaim{ID: id, SoloEpoch: 5}, true, true},
+		"promoted alone":        {HistoryClaim{ID: id, SoloEpoch: 9, Detached: 6}, false, false},
+		"promoted alone before": {HistoryClaim{ID: id, SoloEpoch: 9, Detached: 3}, true, true},
 	} {
-		for judge, want := range map[Claim]bool{member: c.byMember, witness: c.byWitness} {
-			if a, b := conflict(judge, c.peer), conflict(c.peer, judge); (a != nil) != want || (b != nil) != want {
+		for judge, want := range map[HistoryClaim]bool{member: c.byMember, witness: c.byWitness} {
+			if a, b := checkCompatible(judge, c.peer), checkCompatible(c.peer, judge); (a != nil) != want || (b != nil) != want {
 				t.Errorf("%s, witness %t: %v and %v, want refused %t", name, judge.Empty, a, b, want)
 			}
 		}

@@ -9,8 +9,9 @@ import (
 	"repld/failover"
 )
 
-// Token is a token store as promotions use it: Load fails if the store has another owner.
-type Token struct {
+// GuardedTokenStore is a token store as promotions use it: Load fails if the store has another
+// owner.
+type GuardedTokenStore struct {
 	failover.Store
 	owned failover.OwnedStore // nil if the store records no owner
 	name  string
@@ -18,23 +19,24 @@ type Token struct {
 	seen  atomic.Pointer[failover.Owner] // by the last Check
 }
 
-// Token wraps the store of the group called name. owned is the same store if it records an owner.
-func (g *Guard) Token(name string, store failover.Store, owned failover.OwnedStore) *Token {
-	return &Token{Store: store, owned: owned, name: name, guard: g}
+// WrapTokenStore wraps the store of the group called name. owned is the same store if it records an
+// owner.
+func (g *Guard) WrapTokenStore(name string, store failover.Store, owned failover.OwnedStore) *GuardedTokenStore {
+	return &GuardedTokenStore{Store: store, owned: owned, name: name, guard: g}
 }
 
 // Load implements failover.Store.
-func (t *Token) Load(ctx context.Context) (failover.Record, error) {
+func (t *GuardedTokenStore) Load(ctx context.Context) (failover.Record, error) {
 	record, err := t.Store.Load(ctx)
 	if err != nil {
 		return record, err
 	}
-	return record, t.Check(ctx)
+	return record, t.CheckOwner(ctx)
 }
 
-// Check returns an error if the store belongs to another group or history. For a blank node of the
-// same group, the promotion rule decides whether a new history may begin.
-func (t *Token) Check(ctx context.Context) error {
+// CheckOwner returns an error if the store belongs to another group or history. For a blank node of
+// the same group, the promotion rule decides whether a new history may begin.
+func (t *GuardedTokenStore) CheckOwner(ctx context.Context) error {
 	if t.owned == nil {
 		return nil
 	}
@@ -43,7 +45,7 @@ func (t *Token) Check(ctx context.Context) error {
 		return err
 	}
 	t.seen.Store(&owner)
-	own := t.guard.claim()
+	own := t.guard.localClaim()
 	sameHistory := own.Empty || own.ID.ID == "" || own.ID.ID == owner.History
 	if owner.Name == "" || owner.Name == t.name && sameHistory {
 		return nil
@@ -53,9 +55,9 @@ func (t *Token) Check(ctx context.Context) error {
 		"unused location", failover.ErrRefused, owner.Name, owner.History, t.name, cmp.Or(own.ID.ID, "without id"))
 }
 
-// Own records this node's history as the owner. The caller holds the token.
-func (t *Token) Own(ctx context.Context) error {
-	owner := failover.Owner{Name: t.name, History: t.guard.claim().ID.ID}
+// ClaimOwnership records this node's history as the owner. The caller holds the token.
+func (t *GuardedTokenStore) ClaimOwnership(ctx context.Context) error {
+	owner := failover.Owner{Name: t.name, History: t.guard.localClaim().ID.ID}
 	if seen := t.seen.Load(); t.owned == nil || seen != nil && *seen == owner {
 		return nil
 	}
@@ -64,18 +66,18 @@ func (t *Token) Own(ctx context.Context) error {
 
 // CheckAndOwn is Check for the holder of the token. It records a missing owner and reads it back,
 // because a store may skip the write.
-func (t *Token) CheckAndOwn(ctx context.Context) error {
-	if err := t.Check(ctx); err != nil || !t.Unowned() {
+func (t *GuardedTokenStore) CheckAndOwn(ctx context.Context) error {
+	if err := t.CheckOwner(ctx); err != nil || !t.Unowned() {
 		return err
 	}
-	if err := t.Own(ctx); err != nil {
+	if err := t.ClaimOwnership(ctx); err != nil {
 		return err
 	}
-	return t.Check(ctx)
+	return t.CheckOwner(ctx)
 }
 
 // Unowned reports whether the last Check found no owner in a store that should record one.
-func (t *Token) Unowned() bool {
+func (t *GuardedTokenStore) Unowned() bool {
 	seen := t.seen.Load()
 	return seen != nil && seen.Name == ""
 }

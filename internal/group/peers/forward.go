@@ -28,10 +28,10 @@ func (p *Client) ForwardBody(ctx context.Context, peer, path string, body io.Rea
 	if err != nil {
 		return admin.Event{}, err
 	}
-	admin.Forward(ctx, r)
+	admin.SetCallerHeader(ctx, r)
 	resp, err := p.http.Do(r)
 	if err != nil {
-		return admin.Event{}, fmt.Errorf("cannot reach node %s: %w", peer, trimURL(err))
+		return admin.Event{}, fmt.Errorf("cannot reach node %s: %w", peer, unwrapURLError(err))
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {

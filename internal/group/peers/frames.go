@@ -29,7 +29,7 @@ const FramesIdle = 10 * time.Second
 // imply an equal history.
 func ServeFrames(log *wal.Log, logger *slog.Logger) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		from, to, err := framesQuery(r.URL.Query())
+		from, to, err := parseFramesQuery(r.URL.Query())
 		if err != nil {
 			WriteError(w, http.StatusBadRequest, err)
 			return
@@ -61,7 +61,7 @@ func ServeFrames(log *wal.Log, logger *slog.Logger) http.HandlerFunc {
 	}
 }
 
-func framesQuery(q url.Values) (from wal.Position, to wal.LSN, err error) {
+func parseFramesQuery(q url.Values) (from wal.Position, to wal.LSN, err error) {
 	lsn, err := strconv.ParseUint(q.Get("lsn"), 10, 64)
 	if err != nil {
 		return from, 0, fmt.Errorf("lsn: %w", err)
@@ -92,9 +92,9 @@ func framesAfter(log *wal.Log, from wal.Position, to wal.LSN) (*wal.Reader, erro
 	return log.NewReader(from.LSN)
 }
 
-// Frames fetches the frames between from and to from a peer. The stream fails if it stalls or is
-// too slow.
-func (p *Client) Frames(ctx context.Context, peer string, from wal.Position, to wal.LSN) (io.ReadCloser, error) {
+// FetchFrames fetches the frames between from and to from a peer. The stream fails if it stalls or
+// is too slow.
+func (p *Client) FetchFrames(ctx context.Context, peer string, from wal.Position, to wal.LSN) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	idle := time.AfterFunc(FramesIdle, func() { cancel(errors.New("timed out waiting for frames")) })
 	query := url.Values{"lsn": {fmt.Sprint(uint64(from.LSN))}, "hash": {fmt.Sprintf("%x", uint64(from.Hash))}, "to": {fmt.Sprint(uint64(to))}}

@@ -66,17 +66,17 @@ type TakeOverResponse struct {
 	Epoch wal.Epoch `json:"epoch"`
 }
 
-// ReplaceRequest is the request body of PathReplace.
-type ReplaceRequest struct {
+// ReplaceStateRequest is the request body of PathReplace.
+type ReplaceStateRequest struct {
 	Reason      string `json:"reason"`
 	RequestedBy string `json:"asked"` // node name
 }
 
-type MarkRequest struct {
+type DigestMarkRequest struct {
 	ID string `json:"id"`
 }
 
-type MarkResponse struct {
+type DigestMarkResponse struct {
 	LSN wal.LSN `json:"lsn"`
 }
 
@@ -163,7 +163,7 @@ func (p *Client) do(ctx context.Context, method, peer, path string, body io.Read
 		return nil, fmt.Errorf("%w: %s", ErrNotConnected, peer)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("call node %s: %w", peer, trimURL(err))
+		return nil, fmt.Errorf("call node %s: %w", peer, unwrapURLError(err))
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp, nil
@@ -200,8 +200,8 @@ func (p *Client) send(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// trimURL drops the "Post http://…" that net/http puts before an error.
-func trimURL(err error) error {
+// unwrapURLError drops the "Post http://…" that net/http puts before an error.
+func unwrapURLError(err error) error {
 	for {
 		u := errors.Unwrap(err)
 		if u == nil {

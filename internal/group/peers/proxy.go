@@ -27,10 +27,10 @@ func (p *Client) Proxy(w http.ResponseWriter, r *http.Request, peer string) {
 			if x.Out.Body != nil {
 				x.Out.Body = io.NopCloser(bytes.NewReader(body))
 			}
-			admin.Forward(x.In.Context(), x.Out)
+			admin.SetCallerHeader(x.In.Context(), x.Out)
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			WriteError(w, http.StatusBadGateway, fmt.Errorf("cannot reach node %s: %w", peer, trimURL(err)))
+			WriteError(w, http.StatusBadGateway, fmt.Errorf("cannot reach node %s: %w", peer, unwrapURLError(err)))
 		},
 	}
 	proxy.ServeHTTP(w, r)

@@ -134,11 +134,11 @@ func (r *Roster) HandlePoll(ctx context.Context, req rosterRequest) (Profile, er
 			return Profile{}, ctx.Err()
 		}
 	}
-	return r.Local(), nil
+	return r.LocalProfile(), nil
 }
 
-// Local returns this node's profile.
-func (r *Roster) Local() Profile {
+// LocalProfile returns this node's profile.
+func (r *Roster) LocalProfile() Profile {
 	r.mu.Lock()
 	version := r.mu.version // read first, so that a concurrent change ends the next poll at once
 	r.mu.Unlock()
@@ -149,14 +149,14 @@ func (r *Roster) Local() Profile {
 
 // Run polls the peers until ctx is done.
 func (r *Roster) Run(ctx context.Context) error {
-	workers.Run(ctx, r.names, r.pollPeer)
+	workers.RunPerKey(ctx, r.names, r.pollPeer)
 	return nil
 }
 
 func (r *Roster) pollPeer(ctx context.Context, name string) {
 	var seen uint64
 	for ctx.Err() == nil {
-		if !r.needs(name) {
+		if !r.needsProfile(name) {
 			r.waitUntilNeeded(ctx, name)
 			seen = 0 // request an immediate response
 			continue
@@ -168,7 +168,7 @@ func (r *Roster) pollPeer(ctx context.Context, name string) {
 		cancel()
 		if err == nil && m.Node == name {
 			seen = m.Version
-			if r.record(TimedProfile{m, asked}); r.activity.Quiesced() {
+			if r.storeProfile(TimedProfile{m, asked}); r.activity.Quiesced() {
 				r.waitQuiesced(ctx, name)
 				seen = 0
 			}
@@ -208,9 +208,9 @@ func (r *Roster) profileLocked(peer string) TimedProfile {
 	return h
 }
 
-// needs reports whether this node uses a peer's profile. Sentinel clients need all nodes. Other
-// clients only need to find the active, and only while that is another node.
-func (r *Roster) needs(peer string) bool {
+// needsProfile reports whether this node uses a peer's profile. Sentinel clients need all nodes.
+// Other clients only need to find the active, and only while that is another node.
+func (r *Roster) needsProfile(peer string) bool {
 	me := r.self()
 	return me.Sentinel != "" || !me.Open && r.redirectsTo(peer)
 }
@@ -225,7 +225,7 @@ func (r *Roster) waitUntilNeeded(ctx context.Context, peer string) {
 		r.mu.Lock()
 		own := r.mu.own // read first, so that no change is missed
 		r.mu.Unlock()
-		if r.needs(peer) {
+		if r.needsProfile(peer) {
 			return
 		}
 		select {
@@ -237,12 +237,12 @@ func (r *Roster) waitUntilNeeded(ctx context.Context, peer string) {
 	}
 }
 
-func (r *Roster) record(h TimedProfile) {
+func (r *Roster) storeProfile(h TimedProfile) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, known := r.mu.by[h.Node]
 	r.mu.by[h.Node] = h
-	if !known || old.Version != h.Version || old.Incarnation != h.Incarnation || old.Linked != h.Linked || h.RequestedAt.Sub(old.RequestedAt) > r.Window() {
+	if !known || old.Version != h.Version || old.Incarnation != h.Incarnation || old.Linked != h.Linked || h.RequestedAt.Sub(old.RequestedAt) > r.MaxProfileAge() {
 		r.notifyLocked()
 	}
 }
@@ -258,18 +258,18 @@ func (r *Roster) All() []TimedProfile {
 	return all
 }
 
-// Window returns the maximum age at which a profile is considered current.
-func (r *Roster) Window() time.Duration { return 5 * r.interval }
+// MaxProfileAge returns the maximum age at which a profile is considered current.
+func (r *Roster) MaxProfileAge() time.Duration { return 5 * r.interval }
 
 // Active returns the node that accepts writes: the open node with the highest epoch among the
 // profiles that are no older than Window.
 func (r *Roster) Active() (m Profile, ok bool) {
-	best := r.Local()
+	best := r.LocalProfile()
 	if !best.Open {
 		best = Profile{}
 	}
 	for _, h := range r.All() {
-		if h.Open && h.Epoch > best.Epoch && time.Since(h.RequestedAt) <= r.Window() {
+		if h.Open && h.Epoch > best.Epoch && time.Since(h.RequestedAt) <= r.MaxProfileAge() {
 			best = h.Profile
 		}
 	}

@@ -30,7 +30,7 @@ func (r *Counter) Count() uint64 { return r.n.Load() }
 func (r *Counter) record(hole wal.Hole, peer string) {
 	r.n.Add(1)
 	r.logger.Warn("damaged log repaired", "hole", hole.String(), "found", hole.Found, "peer", peer)
-	r.raise(fmt.Sprintf("the log was damaged and has been repaired (%s); check the disk", hole))
+	r.raiseAlarm(fmt.Sprintf("the log was damaged and has been repaired (%s); check the disk", hole))
 }
 
-func (r *Counter) raise(text string) { r.alarms.Raise(AlarmLog, text) }
+func (r *Counter) raiseAlarm(text string) { r.alarms.Raise(AlarmLog, text) }

@@ -55,7 +55,8 @@ type Options struct {
 	DivergedDir string // directory for quarantined files
 	Counter     *Counter
 	Logger      *slog.Logger
-	// MayDiscard returns an error if active lacks the records up to committed without consent (R23).
+	// MayDiscard returns an error if active lacks the records up to committed without consent
+	// (R23).
 	MayDiscard func(ctx context.Context, c *peers.Client, active string, committed wal.Position) error
 }
 
@@ -87,9 +88,10 @@ func (r *Repairer) Open(o wal.Options, known wal.Position) (log *wal.Log, rec wa
 	return nil, rec, err
 }
 
-// OpenFor implements store.LogOpener. A damaged log is restarted at the snapshot's position. That
-// is safe because the node ceased to be a data voter before the snapshot got its final name (R11).
-func (r *Repairer) OpenFor(o wal.Options, at wal.Position) (*wal.Log, wal.Recovery, error) {
+// OpenForSnapshot implements store.LogOpener. A damaged log is restarted at the snapshot's
+// position. That is safe because the node ceased to be a data voter before the snapshot got its
+// final name (R11).
+func (r *Repairer) OpenForSnapshot(o wal.Options, at wal.Position) (*wal.Log, wal.Recovery, error) {
 	o.KnownDurable = 0
 	log, rec, err := wal.Open(o)
 	if !errors.Is(err, wal.ErrCorrupt) {
@@ -105,7 +107,7 @@ func (r *Repairer) OpenFor(o wal.Options, at wal.Position) (*wal.Log, wal.Recove
 func (r *Repairer) repair(o wal.Options, damage *wal.CorruptError, known wal.Position) error {
 	hole, holeErr := wal.FindHole(o, known)
 	if holeErr == nil && hole.Empty() {
-		err := r.fill(o, hole, "", func(wal.Hole) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(nil)), nil })
+		err := r.fillHole(o, hole, "", func(wal.Hole) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(nil)), nil })
 		if !errors.Is(err, wal.ErrRoom) {
 			return err
 		}
@@ -183,7 +185,7 @@ func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Ho
 		if !p.Connected || !slices.Contains(r.peers.Data(), p.Name) {
 			continue
 		}
-		err := r.fill(o, hole, p.Name, func(h wal.Hole) (io.ReadCloser, error) { return r.peers.Frames(ctx, p.Name, h.From, h.To.LSN) })
+		err := r.fillHole(o, hole, p.Name, func(h wal.Hole) (io.ReadCloser, error) { return r.peers.FetchFrames(ctx, p.Name, h.From, h.To.LSN) })
 		var refused *peers.Error
 		switch {
 		case err == nil:
@@ -197,9 +199,9 @@ func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Ho
 	return false
 }
 
-// fill fills a hole from a source. If the frame after the hole is not at its expected offset, it
-// extends the hole and retries.
-func (r *Repairer) fill(o wal.Options, hole wal.Hole, peer string, frames func(wal.Hole) (io.ReadCloser, error)) error {
+// fillHole fills a hole from a source. If the frame after the hole is not at its expected offset,
+// it extends the hole and retries.
+func (r *Repairer) fillHole(o wal.Options, hole wal.Hole, peer string, frames func(wal.Hole) (io.ReadCloser, error)) error {
 	for {
 		in, err := frames(hole)
 		if err != nil {
@@ -226,7 +228,7 @@ func (r *Repairer) discardDamaged(o wal.Options, damage *wal.CorruptError, known
 	if err := r.o.Fence.SetVoter(false); err != nil {
 		return err
 	}
-	r.o.Counter.raise("the log was damaged and could not be repaired in place, so this node is resynchronizing from the active; check the disk")
+	r.o.Counter.raiseAlarm("the log was damaged and could not be repaired in place, so this node is resynchronizing from the active; check the disk")
 	if damage.Good.LSN > 0 && damage.Good.LSN >= known.LSN {
 		if _, err := wal.Salvage(o, damage, r.o.DivergedDir); err == nil || !errors.Is(err, wal.ErrCorrupt) {
 			return err
@@ -307,5 +309,5 @@ func (r *Repairer) serveUnavailable(w http.ResponseWriter, _ *http.Request) {
 	peers.WriteError(w, http.StatusServiceUnavailable, errors.New(text))
 }
 
-// End disconnects from the peers.
-func (r *Repairer) End() { r.stop() }
+// Disconnect disconnects from the peers.
+func (r *Repairer) Disconnect() { r.stop() }

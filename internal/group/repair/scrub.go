@@ -81,7 +81,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 		}
 		t.Stop()
 		wait = s.o.Every
-		if err := s.round(ctx); err != nil && ctx.Err() == nil {
+		if err := s.scrubOnce(ctx); err != nil && ctx.Err() == nil {
 			s.o.Logger.Error("scrub found damage", "error", err)
 			wait = min(wait, scrubRetry)
 		}
@@ -109,8 +109,8 @@ func (s *Scrubber) updateStatus(change func(*ScrubStatus)) {
 	change(&s.status)
 }
 
-// round reads the log and the state once. The error describes any damage that remains.
-func (s *Scrubber) round(ctx context.Context) error {
+// scrubOnce reads the log and the state once. The error describes any damage that remains.
+func (s *Scrubber) scrubOnce(ctx context.Context) error {
 	s.updateStatus(func(st *ScrubStatus) { st.Running, st.Bytes = true, 0 })
 	err := errors.Join(s.scrubLog(ctx), s.ScrubState(ctx, s.throttle))
 	s.updateStatus(func(st *ScrubStatus) {
@@ -159,7 +159,7 @@ func (s *Scrubber) scrubLog(ctx context.Context) error {
 			if hole == nil {
 				break
 			}
-			if err := s.fill(ctx, *hole); err != nil {
+			if err := s.fillHole(ctx, *hole); err != nil {
 				errs = append(errs, fmt.Errorf("log is damaged: %s: %w", hole, err))
 				break
 			}
@@ -168,8 +168,8 @@ func (s *Scrubber) scrubLog(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// fill repairs a hole of the open log from the peers.
-func (s *Scrubber) fill(ctx context.Context, hole wal.Hole) error {
+// fillHole repairs a hole of the open log from the peers.
+func (s *Scrubber) fillHole(ctx context.Context, hole wal.Hole) error {
 	s.updateStatus(func(st *ScrubStatus) { st.Found++ })
 	s.o.Logger.Error("log is damaged", "hole", hole.String(), "found", hole.Found)
 	err := errors.New("no peer is connected")
@@ -177,7 +177,7 @@ func (s *Scrubber) fill(ctx context.Context, hole wal.Hole) error {
 		if !p.Connected {
 			continue
 		}
-		if err = s.fillFrom(ctx, hole, p.Name); err == nil {
+		if err = s.fillHoleFrom(ctx, hole, p.Name); err == nil {
 			s.updateStatus(func(st *ScrubStatus) { st.Repaired++ })
 			return nil
 		}
@@ -185,12 +185,12 @@ func (s *Scrubber) fill(ctx context.Context, hole wal.Hole) error {
 	return err
 }
 
-func (s *Scrubber) fillFrom(ctx context.Context, hole wal.Hole, peer string) error {
+func (s *Scrubber) fillHoleFrom(ctx context.Context, hole wal.Hole, peer string) error {
 	for {
 		in := io.NopCloser(strings.NewReader(""))
 		if !hole.Empty() {
 			var err error
-			if in, err = s.o.Peers.Frames(ctx, peer, hole.From, hole.To.LSN); err != nil {
+			if in, err = s.o.Peers.FetchFrames(ctx, peer, hole.From, hole.To.LSN); err != nil {
 				return err
 			}
 		}

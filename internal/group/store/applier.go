@@ -33,8 +33,8 @@ type Applier struct {
 	kicked       chan struct{}   // capacity 1: limit or skipDelay changed, or frames arrived
 
 	reader   *wal.Reader
-	next     *wal.Frame // read but not yet due
-	arrivals *arrivals  // used only on a lagged standby
+	next     *wal.Frame      // read but not yet due
+	arrivals *arrivalTracker // used only on a lagged standby
 
 	mu struct {
 		sync.Mutex
@@ -56,7 +56,7 @@ const (
 )
 
 func newApplier(log *wal.Log, st *State, delay time.Duration, now func() time.Time) *Applier {
-	return &Applier{log: log, state: st, delay: delay, arrivals: newArrivals(delay, now), kicked: make(chan struct{}, 1), step: chanmutex.New()}
+	return &Applier{log: log, state: st, delay: delay, arrivals: newArrivalTracker(delay, now), kicked: make(chan struct{}, 1), step: chanmutex.New()}
 }
 
 func (a *Applier) Kick() {
@@ -82,9 +82,9 @@ func replayCost(records uint64, bytes int64) time.Duration {
 // own speed is used.
 const minCalibration = 30 * time.Millisecond
 
-// estimate returns how long this node needs to apply the given records when otherwise idle, based
-// on its recent speed.
-func (a *Applier) estimate(records uint64, bytes int64) time.Duration {
+// estimateApplyTime returns how long this node needs to apply the given records when otherwise
+// idle, based on its recent speed.
+func (a *Applier) estimateApplyTime(records uint64, bytes int64) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	cost := replayCost(records, bytes)
@@ -107,8 +107,8 @@ func (a *Applier) recordSample(records uint64, bytes int64, took time.Duration) 
 	}
 }
 
-// Notify closes done as soon as lsn is applied.
-func (a *Applier) Notify(lsn wal.LSN, done chan<- struct{}) {
+// NotifyWhenApplied closes done as soon as lsn is applied.
+func (a *Applier) NotifyWhenApplied(lsn wal.LSN, done chan<- struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.state.Applied().LSN >= lsn {
@@ -186,7 +186,7 @@ func (a *Applier) dueFrames(frames []*wal.Frame) ([]*wal.Frame, time.Duration, e
 			return frames, 0, err
 		}
 		if late {
-			if d := a.arrivals.writtenBy(f).Add(a.delay).Sub(a.arrivals.now()); d > 0 {
+			if d := a.arrivals.latestWriteTime(f).Add(a.delay).Sub(a.arrivals.now()); d > 0 {
 				return frames, min(d, a.arrivals.interval), nil
 			}
 		}
@@ -289,9 +289,9 @@ func (a *Applier) closeReader() {
 	a.reader, a.next = nil, nil
 }
 
-// Hold pauses or resumes the applier. When Hold(true) returns, any running step has finished, and
-// no other starts except during a promotion (SkipDelay).
-func (a *Applier) Hold(on bool) {
+// SetPaused pauses or resumes the applier. When Hold(true) returns, any running step has finished,
+// and no other starts except during a promotion (SkipDelay).
+func (a *Applier) SetPaused(on bool) {
 	a.held.Store(on)
 	func() {
 		a.step.Lock() // wait for a running step

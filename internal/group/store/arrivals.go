@@ -7,10 +7,10 @@ import (
 	"repld/wal"
 )
 
-// arrivals gives a lagged standby a lower bound for the age of a frame, independent of its
+// arrivalTracker gives a lagged standby a lower bound for the age of a frame, independent of its
 // timestamp. If the active's clock was a day ahead, the standby would otherwise apply nothing for a
 // day (R19). A frame is at least as old as its arrival in the local log, and as any later frame.
-type arrivals struct {
+type arrivalTracker struct {
 	now      func() time.Time
 	interval time.Duration // minimum time between marks
 	marks    []arrival     // for unapplied frames, in LSN order
@@ -22,13 +22,13 @@ type arrival struct {
 	at  time.Time
 }
 
-// newArrivals returns a tracker with a resolution of 1% of the delay.
-func newArrivals(delay time.Duration, now func() time.Time) *arrivals {
-	return &arrivals{now: now, interval: max(delay/100, 10*time.Millisecond)}
+// newArrivalTracker returns a tracker with a resolution of 1% of the delay.
+func newArrivalTracker(delay time.Duration, now func() time.Time) *arrivalTracker {
+	return &arrivalTracker{now: now, interval: max(delay/100, 10*time.Millisecond)}
 }
 
 // sample marks the current end of the log and drops the marks of applied frames.
-func (a *arrivals) sample(log *wal.Log, applied wal.LSN) {
+func (a *arrivalTracker) sample(log *wal.Log, applied wal.LSN) {
 	a.marks = slices.DeleteFunc(a.marks, func(m arrival) bool { return m.lsn <= applied })
 	now, end := a.now(), log.End().LSN
 	if n := len(a.marks); end == applied || n > 0 && (a.marks[n-1].lsn >= end || now.Sub(a.marks[n-1].at).Abs() < a.interval) {
@@ -40,8 +40,8 @@ func (a *arrivals) sample(log *wal.Log, applied wal.LSN) {
 	a.marks = append(a.marks, arrival{end, now})
 }
 
-// writtenBy returns the latest time at which f can have been written.
-func (a *arrivals) writtenBy(f *wal.Frame) time.Time {
+// latestWriteTime returns the latest time at which f can have been written.
+func (a *arrivalTracker) latestWriteTime(f *wal.Frame) time.Time {
 	at := f.Time
 	for _, m := range a.marks {
 		if m.lsn >= f.Last() && m.at.Before(at) {

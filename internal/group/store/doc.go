@@ -19,7 +19,7 @@
 // a crash either finishes or discards it. The node stops if its data can no longer be trusted
 // (R10).
 //
-// One goroutine applies committed records (Store.Apply, R7). Three locks synchronize it with
+// One goroutine applies committed records (Store.RunApplier, R7). Three locks synchronize it with
 // Install, Replace, SwapState, Rewind, QuarantineState, TruncateAt and Trim. See [Store] for their
 // order.
 package store

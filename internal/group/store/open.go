@@ -26,7 +26,7 @@ func logFS(fs vfs.FS) vfs.FS {
 // (LogOpener), and a damaged state is rebuilt (rebuild.go).
 func (s *Store) open() error {
 	o := &s.o
-	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path("state"), s.stateFailed, o.Marks.Marked, o.Logger
+	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path("state"), s.stateFailed, o.Marks.OnMark, o.Logger
 	s.State = &State{drainTimeout: o.DrainTimeout, options: o.State}
 	o.Log.FS, o.Log.Dir, o.Log.Identity, o.Log.Logger = logFS(o.FS), s.Path("wal"), wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}, o.Logger
 	if err := s.finishRewind(); err != nil {
@@ -34,7 +34,7 @@ func (s *Store) open() error {
 	}
 	err := s.openState(func(at wal.Position) (err error) {
 		// A crash interrupted the installation of a snapshot. Restart the log at its position.
-		if s.Log, s.Recovery, err = o.Opener.OpenFor(o.Log, at); err != nil {
+		if s.Log, s.Recovery, err = o.Opener.OpenForSnapshot(o.Log, at); err != nil {
 			return err
 		}
 		m, err := snapshot.ReadManifest(o.FS, s.Path("state.new"))
@@ -62,12 +62,12 @@ func (s *Store) open() error {
 func (s *Store) checkStateMatchesLog(at wal.Position) error {
 	have, err := s.Log.PositionAt(at.LSN)
 	if s.State.MissingReason() == "" && err == nil && have == at {
-		s.removeDamaged()
+		s.removeDamagedStates()
 		return nil
 	}
 	reason := s.State.MissingReason()
 	if reason == "" {
 		reason = fmt.Sprintf("state at %s does not match the log, which has %s at that LSN (%v): %s is damaged or comes from a different copy than the log", at, have, err, s.Path("state"))
 	}
-	return s.rebuild(errors.New(reason))
+	return s.rebuildState(errors.New(reason))
 }

@@ -30,7 +30,7 @@ const (
 // openState opens the state. A damaged state is quarantined instead, and State.MissingReason then
 // reports why there is none.
 func (s *Store) openState(prepare func(wal.Position) error) error {
-	if err := s.checkSuspect(); err != nil {
+	if err := s.verifySuspectState(); err != nil {
 		return err
 	}
 	err := s.State.open(s.Path("state.new"), prepare)
@@ -74,9 +74,9 @@ func (s *Store) dropState(why error) error {
 	return nil
 }
 
-// rebuild starts to rebuild the state for the open log, from the log itself or from a peer's
+// rebuildState starts to rebuild the state for the open log, from the log itself or from a peer's
 // snapshot.
-func (s *Store) rebuild(why error) error {
+func (s *Store) rebuildState(why error) error {
 	start := s.Log.Start().LSN
 	if s.o.Alone && start > 0 {
 		err := fmt.Errorf("%w; it cannot be rebuilt, because the log starts after LSN %d and there is no peer: restore the data directory from a backup", why, start)
@@ -102,8 +102,8 @@ func (s *Store) rebuild(why error) error {
 	return nil
 }
 
-// removeDamaged deletes quarantined damaged states. It is called once there is a valid state.
-func (s *Store) removeDamaged() {
+// removeDamagedStates deletes quarantined damaged states. It is called once there is a valid state.
+func (s *Store) removeDamagedStates() {
 	for _, name := range []string{"state", "state.new"} {
 		if path := s.Path(name + damagedSuffix); durable.Exists(s.o.FS, path) {
 			if err := s.o.FS.RemoveAll(path); err != nil {
@@ -117,15 +117,15 @@ func (s *Store) removeDamaged() {
 // the whole state; otherwise the node would crash in a loop (P6).
 func (s *Store) stateFailed(err error) {
 	if errors.Is(err, kv.ErrCorrupt) {
-		if err := s.MarkSuspect(err); err != nil {
+		if err := s.MarkStateSuspect(err); err != nil {
 			s.o.Logger.Error("failed to mark the state for verification", "error", err)
 		}
 	}
 	s.o.Fatal(fmt.Errorf("state: %w", err))
 }
 
-// MarkSuspect durably records that the state must be verified at the next start.
-func (s *Store) MarkSuspect(why error) error {
+// MarkStateSuspect durably records that the state must be verified at the next start.
+func (s *Store) MarkStateSuspect(why error) error {
 	return durable.ReplaceFile(s.o.FS, s.Path(suspectMarker), []byte(why.Error()+"\n"))
 }
 
@@ -136,15 +136,15 @@ func (s *Store) ReportDamage(err error) {
 	if s.o.Alone && s.Log.Start().LSN > 0 {
 		return
 	}
-	if noted := s.MarkSuspect(err); noted != nil {
+	if noted := s.MarkStateSuspect(err); noted != nil {
 		s.o.Logger.Error("failed to mark the state for verification", "error", noted)
 	}
 	s.o.Fatal(fmt.Errorf("state is damaged and will be rebuilt at the next start: %w", err))
 }
 
-// checkSuspect verifies a state that is marked as suspect, and quarantines it if it is damaged and
-// can be rebuilt.
-func (s *Store) checkSuspect() error {
+// verifySuspectState verifies a state that is marked as suspect, and quarantines it if it is
+// damaged and can be rebuilt.
+func (s *Store) verifySuspectState() error {
 	fs, marker := s.o.FS, s.Path(suspectMarker)
 	if !durable.Exists(fs, marker) {
 		return nil

@@ -27,9 +27,9 @@ func (s *Store) Rewind(to wal.Position) (wal.Position, error) {
 	return s.rewindState(to)
 }
 
-// Install replaces the log and the state with the complete snapshot in dir. Log records after known
-// are quarantined.
-func (s *Store) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
+// InstallSnapshot replaces the log and the state with the complete snapshot in dir. Log records
+// after known are quarantined.
+func (s *Store) InstallSnapshot(m snapshot.Manifest, dir string, known wal.LSN) error {
 	s.o.Logger.Info("installing snapshot", "position", m.Position, "bytes", m.Bytes())
 	defer s.PauseApplier()() // until the log and the state match again
 	s.truncateMu.Lock()
@@ -42,16 +42,16 @@ func (s *Store) Install(m snapshot.Manifest, dir string, known wal.LSN) error {
 		return err
 	}
 	s.Ring.Forget(known)
-	s.removeDamaged()
+	s.removeDamagedStates()
 	s.o.Committed.Reset(m.Position.LSN)
 	s.resetSnapshots()
 	s.Applier.Kick()
 	return nil
 }
 
-// Replace replaces the state with a received snapshot whose position is in the log. The log is
+// ReplaceState replaces the state with a received snapshot whose position is in the log. The log is
 // unchanged.
-func (s *Store) Replace(m snapshot.Manifest, known wal.LSN) error {
+func (s *Store) ReplaceState(m snapshot.Manifest, known wal.LSN) error {
 	valid := known
 	if s.State.MissingReason() != "" {
 		valid = 0 // All checkpoints, including one in progress, may share the state's damage.
@@ -79,13 +79,14 @@ func (s *Store) resetSnapshots() {
 	})
 }
 
-// RetainFor registers a consumer for which the log is retained, within the budget. needs returns
-// the first LSN that the consumer needs, or false for none. Call RetainFor before the store runs.
-func (s *Store) RetainFor(needs func() (wal.LSN, bool)) { s.needs = append(s.needs, needs) }
+// RetainLogFor registers a consumer for which the log is retained, within the budget. needs returns
+// the first LSN that the consumer needs, or false for none. Call RetainLogFor before the store
+// runs.
+func (s *Store) RetainLogFor(needs func() (wal.LSN, bool)) { s.needs = append(s.needs, needs) }
 
-// FirstNeeded returns the first LSN that any consumer, such as a standby or the archiver, needs now
-// or will need after installing its snapshot.
-func (s *Store) FirstNeeded() (lsn wal.LSN, ok bool) {
+// FirstNeededLSN returns the first LSN that any consumer, such as a standby or the archiver, needs
+// now or will need after installing its snapshot.
+func (s *Store) FirstNeededLSN() (lsn wal.LSN, ok bool) {
 	for _, needs := range s.needs {
 		if at, wants := needs(); wants && (!ok || at < lsn) {
 			lsn, ok = at, true
@@ -168,11 +169,11 @@ const ReplaceTimeout = time.Hour
 
 // AwaitState waits up to ReplaceTimeout until this node has a state.
 func (s *Store) AwaitState(ctx context.Context) error {
-	return Await(ctx, func(context.Context) bool { return s.State.Applied().LSN > 0 })
+	return AwaitPeerState(ctx, func(context.Context) bool { return s.State.Applied().LSN > 0 })
 }
 
-// Await is like AwaitState for another node, whose state ready checks.
-func Await(ctx context.Context, ready func(context.Context) bool) error {
+// AwaitPeerState is like AwaitState for another node, whose state ready checks.
+func AwaitPeerState(ctx context.Context, ready func(context.Context) bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, ReplaceTimeout, fmt.Errorf("no new state was installed within %s", ReplaceTimeout))
 	defer cancel()
 	for !ready(ctx) {

@@ -12,7 +12,7 @@ func (s *Store) ReplayTime(from, to wal.LSN) time.Duration {
 	if to <= from {
 		return 0
 	}
-	return s.Applier.estimate(uint64(to-from), logBytes(s.Log.Segments(), from, to))
+	return s.Applier.estimateApplyTime(uint64(to-from), logBytes(s.Log.Segments(), from, to))
 }
 
 // logBytes estimates the log size of the records in (from, to]. It assumes a uniform record size
@@ -32,8 +32,9 @@ func logBytes(segments []wal.SegmentInfo, from, to wal.LSN) int64 {
 	return int64(bytes + perRecord*float64(to-seen))
 }
 
-// Age returns the age in seconds of the frame that contains lsn, or 0 if the log does not have it.
-func (s *Store) Age(lsn wal.LSN) float64 {
+// FrameAgeSeconds returns the age in seconds of the frame that contains lsn, or 0 if the log does
+// not have it.
+func (s *Store) FrameAgeSeconds(lsn wal.LSN) float64 {
 	t, err := s.Log.TimeOf(lsn)
 	if err != nil || t.IsZero() {
 		return 0

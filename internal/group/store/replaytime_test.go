@@ -21,11 +21,11 @@ func TestReplayTime(t *testing.T) {
 		}
 	}
 	a := new(Applier)
-	if small, large := a.estimate(24_000, 2<<20), a.estimate(24_000, 384<<20); large < 20*small {
+	if small, large := a.estimateApplyTime(24_000, 2<<20), a.estimateApplyTime(24_000, 384<<20); large < 20*small {
 		t.Errorf("24,000 small records take %s, large ones %s", small, large)
 	}
 	a.recordSample(600_000, 0, 6*time.Second) // a third as fast as assumed
-	if got := a.estimate(300_000, 128<<20); got != 6*time.Second {
+	if got := a.estimateApplyTime(300_000, 128<<20); got != 6*time.Second {
 		t.Errorf("a slow machine needs %s, want 6s", got)
 	}
 }

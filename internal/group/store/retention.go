@@ -57,13 +57,13 @@ func (r *retention) trim() error {
 	if r.log.Bytes() <= r.budget {
 		return nil
 	}
-	target := r.excess(r.budget)
+	target := r.lastLSNOverBudget(r.budget)
 	if ok && lsn <= target {
-		target = max(lsn-min(lsn, 1), r.excess(2*r.budget))
+		target = max(lsn-min(lsn, 1), r.lastLSNOverBudget(2*r.budget))
 	}
 	r.truncateMu.Lock() // prevents a rewind below the flushed position
 	defer r.truncateMu.Unlock()
-	flushed, err := r.flushed(target)
+	flushed, err := r.flushForTrim(target)
 	if err != nil {
 		return err
 	}
@@ -87,8 +87,8 @@ func (r *retention) retainFrom() (wal.LSN, bool) {
 	return lsn, ok
 }
 
-// excess returns the last LSN of the segments that are over a budget.
-func (r *retention) excess(budget int64) wal.LSN {
+// lastLSNOverBudget returns the last LSN of the segments that are over a budget.
+func (r *retention) lastLSNOverBudget(budget int64) wal.LSN {
 	var target wal.LSN
 	over := r.log.Bytes() - budget
 	for _, s := range r.log.Segments() {
@@ -101,9 +101,9 @@ func (r *retention) excess(budget int64) wal.LSN {
 	return target
 }
 
-// flushed returns the LSN up to which the state is durable. It first flushes the state if that
+// flushForTrim returns the LSN up to which the state is durable. It first flushes the state if that
 // allows trimming up to target.
-func (r *retention) flushed(target wal.LSN) (wal.LSN, error) {
+func (r *retention) flushForTrim(target wal.LSN) (wal.LSN, error) {
 	st, err := r.state.Acquire()
 	if err != nil {
 		return 0, err

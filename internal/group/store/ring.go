@@ -39,9 +39,9 @@ const (
 // checkpoints.
 const checkpointRate = 32 << 20
 
-// openRing opens the checkpoint ring. It drops checkpoints that are not in the log's history, which
-// may have been truncated since they were taken.
-func (s *Store) openRing() (err error) {
+// openCheckpointRing opens the checkpoint ring. It drops checkpoints that are not in the log's
+// history, which may have been truncated since they were taken.
+func (s *Store) openCheckpointRing() (err error) {
 	rate := cmp.Or(s.o.DigestRate, checkpointRate)
 	c := s.o.Checkpoints
 	s.Ring, err = snapshot.OpenRing(snapshot.RingOptions{
@@ -119,7 +119,7 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 		if !ok {
 			return s.State.Applied(), nil
 		}
-		err := s.RewindTo(held)
+		err := s.RestoreCheckpoint(held)
 		if err != nil {
 			s.o.Logger.Warn("failed to rewind to a checkpoint", "id", held.Manifest().ID, "error", err)
 			held.Drop()
@@ -139,8 +139,8 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 // start finishes the replacement.
 var ErrRewind = errors.New("state replacement did not finish")
 
-// RewindTo replaces the state with a checkpoint.
-func (s *Store) RewindTo(held *snapshot.PinnedCheckpoint) error {
+// RestoreCheckpoint replaces the state with a checkpoint.
+func (s *Store) RestoreCheckpoint(held *snapshot.PinnedCheckpoint) error {
 	m, began := held.Manifest(), time.Now()
 	if err := held.Check(context.Background()); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (s *Store) SwapState(part string, validate func() error) error {
 		return err
 	}
 	s.Applier.stateSwapped.Store(true) // the applier continues from the new position
-	s.removeDamaged()
+	s.removeDamagedStates()
 	s.resetSnapshots()
 	return nil
 }

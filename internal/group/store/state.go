@@ -18,9 +18,9 @@ var errStateClosed = errors.New("state is closed")
 // ErrBusy means that the state could not be replaced because readers did not finish in time.
 var ErrBusy = errors.New("state is still being read")
 
-// LeftOpen reports whether an error from opening or closing means that the state still holds its
-// directory.
-func LeftOpen(err error) bool {
+// IsStateLeftOpen reports whether an error from opening or closing means that the state still holds
+// its directory.
+func IsStateLeftOpen(err error) bool {
 	return errors.Is(err, kv.ErrParked) || errors.Is(err, kv.ErrBusy) || errors.Is(err, ErrBusy)
 }
 

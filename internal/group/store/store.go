@@ -38,7 +38,7 @@ type Options struct {
 	DigestRate   int64 // bytes/s that digests of checkpoints read; 0: a default
 
 	Committed   CommitTracker
-	Marks       Marks
+	Marks       DigestMarkHandler
 	Opener      LogOpener
 	BeforeApply func(from wal.Position, frames []*wal.Frame) // called before frames are applied
 	// Called afterwards, on the applier's goroutine.
@@ -60,9 +60,9 @@ type CommitTracker interface {
 	Reset(wal.LSN)
 }
 
-// Marks receives the state snapshots that digest marks in the log request.
-type Marks interface {
-	Marked(kv.Mark)
+// DigestMarkHandler receives the state snapshots that digest marks in the log request.
+type DigestMarkHandler interface {
+	OnMark(kv.DigestMark)
 	// Cancel releases the snapshots before the state is replaced.
 	Cancel()
 }
@@ -71,8 +71,8 @@ type Marks interface {
 type LogOpener interface {
 	// Open opens the log, which has to reach known.
 	Open(o wal.Options, known wal.Position) (*wal.Log, wal.Recovery, error)
-	// OpenFor opens the log that a snapshot at a position is to replace.
-	OpenFor(o wal.Options, at wal.Position) (*wal.Log, wal.Recovery, error)
+	// OpenForSnapshot opens the log that a snapshot at a position is to replace.
+	OpenForSnapshot(o wal.Options, at wal.Position) (*wal.Log, wal.Recovery, error)
 }
 
 // Store holds the log and the state of one group and keeps them consistent.
@@ -86,7 +86,7 @@ type Store struct {
 	State     *State
 	Applier   *Applier
 	Ring      *snapshot.Ring
-	needs     []func() (wal.LSN, bool) // see RetainFor
+	needs     []func() (wal.LSN, bool) // see RetainLogFor
 	retention *retention
 
 	// Held while the log is trimmed, or the state is replaced by a possibly older one.
@@ -116,8 +116,8 @@ func Open(o Options) (_ *Store, err error) {
 	s.Applier = newApplier(s.Log, s.State, o.ApplyDelay, o.Now)
 	s.State.onReplaced = o.OnReplaced
 	s.Applier.limit, s.Applier.afterApply, s.Applier.beforeApply = o.Committed.LSN, o.AfterApply, o.BeforeApply
-	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, truncateMu: s.truncateMu, needed: s.FirstNeeded, reportSize: s.onDisk.Store, every: o.Trim, logger: o.Logger}
-	if err := s.openRing(); err != nil {
+	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, truncateMu: s.truncateMu, needed: s.FirstNeededLSN, reportSize: s.onDisk.Store, every: o.Trim, logger: o.Logger}
+	if err := s.openCheckpointRing(); err != nil {
 		return nil, err
 	}
 	s.resetSnapshots()
@@ -144,8 +144,8 @@ func (s *Store) KnownCommitted() wal.LSN {
 	return known
 }
 
-// Apply applies committed records until ctx is done.
-func (s *Store) Apply(ctx context.Context) error { return s.Applier.run(ctx) }
+// RunApplier applies committed records until ctx is done.
+func (s *Store) RunApplier(ctx context.Context) error { return s.Applier.run(ctx) }
 
 // ApplyTo applies committed records up to lsn. Apply must not be running.
 func (s *Store) ApplyTo(lsn wal.LSN) error {
@@ -171,14 +171,14 @@ func (s *Store) PauseApplier() (resume func()) {
 // ExtendHole returns the next hole to try when the frames for h do not fit into it.
 func (s *Store) ExtendHole(h wal.Hole) (wal.Hole, error) { return h.Beyond(s.o.Log) }
 
-// Trim trims the log periodically until ctx is done.
-func (s *Store) Trim(ctx context.Context) error { return s.retention.run(ctx) }
+// RunLogTrimmer trims the log periodically until ctx is done.
+func (s *Store) RunLogTrimmer(ctx context.Context) error { return s.retention.run(ctx) }
 
 // TrimOnce trims the log if it exceeds its budget.
 func (s *Store) TrimOnce() error { return s.retention.trim() }
 
-// Bytes returns the disk usage of the state as of the last trim.
-func (s *Store) Bytes() int64 { return s.onDisk.Load() }
+// StateDiskBytes returns the disk usage of the state as of the last trim.
+func (s *Store) StateDiskBytes() int64 { return s.onDisk.Load() }
 
 // SetDiskLow sets whether disk space is low. While it is, neither checkpoints nor a second state
 // are created.

@@ -55,7 +55,7 @@ func TestProcessPauseIsNotAStall(t *testing.T) {
 		// Starting the watchdog long after the write simulates a process pause.
 		release := hang()
 		time.Sleep(20 * limit)
-		go func() { watched <- Watchdog(ctx, log, limit, nil) }()
+		go func() { watched <- WatchLogStalls(ctx, log, limit, nil) }()
 		time.Sleep(limit / 2)
 		if busy := log.Busy(); busy <= limit || log.Failed() != nil {
 			t.Fatalf("busy for %s: %v", busy, log.Failed())

@@ -98,7 +98,7 @@ func (s *Schedule) Run(ctx context.Context) error {
 			reason = ""
 			s.o.Events.Record(events.Promotion, "scheduled switchover ended", slog.String("to", next.To), slog.Time("at", next.At), slog.String("outcome", outcome))
 			s.source.o.Logger.Info("scheduled switchover ended", "to", next.TargetText(), "at", next.At, "outcome", outcome)
-			if err := s.store.end(next); err != nil {
+			if err := s.store.removeFinished(next); err != nil {
 				s.source.o.Logger.Error("failed to clear the switchover schedule", "error", err)
 			}
 			continue
@@ -131,7 +131,7 @@ func (s *Schedule) runIfDue(ctx context.Context, next *admin.ScheduledSwitchover
 	if err != nil {
 		return "", err
 	}
-	if !s.store.begin(next) {
+	if !s.store.markStarted(next) {
 		return "", nil // cancelled
 	}
 	r, err = s.source.handOver(ctx, r, reason, nil)

@@ -107,16 +107,16 @@ func (s *scheduleStore) cancel() (*admin.ScheduledSwitchover, error) {
 	return s.clearLocked()
 }
 
-// begin marks next as in progress. It returns false if next has been canceled.
-func (s *scheduleStore) begin(next *admin.ScheduledSwitchover) bool {
+// markStarted marks next as in progress. It returns false if next has been canceled.
+func (s *scheduleStore) markStarted(next *admin.ScheduledSwitchover) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.begun = s.mu.next == next
 	return s.mu.begun
 }
 
-// end removes next after it was attempted or abandoned.
-func (s *scheduleStore) end(next *admin.ScheduledSwitchover) error {
+// removeFinished removes next after it was attempted or abandoned.
+func (s *scheduleStore) removeFinished(next *admin.ScheduledSwitchover) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.next != next {

@@ -72,7 +72,7 @@ func (h *Source) chooseAndPrepare(ctx context.Context, to, reason string) (admin
 	if r.Already {
 		return r, nil
 	}
-	return r, h.prepareTarget(ctx, r.Node, h.reason(reason))
+	return r, h.prepareTarget(ctx, r.Node, h.formatReason(reason))
 }
 
 // handOver pauses writes until the prepared target has taken over or failed.
@@ -84,7 +84,7 @@ func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason str
 		}
 	}
 	report("pausing writes while %s catches up and takes over", r.Node)
-	epoch, err := h.o.Runner.Switchover(ctx, r.Node, h.reason(reason), func(line string) { report("%s", line) })
+	epoch, err := h.o.Runner.Switchover(ctx, r.Node, h.formatReason(reason), func(line string) { report("%s", line) })
 	if err != nil {
 		return r, fmt.Errorf("switchover to %s: %w (node %s is %s)", r.Node, err, h.o.Node, h.o.Runner.Role())
 	}
@@ -93,7 +93,7 @@ func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason str
 	return r, nil
 }
 
-func (h *Source) reason(reason string) string {
+func (h *Source) formatReason(reason string) string {
 	return strings.TrimSuffix("switchover from "+h.o.Node+": "+reason, ": ")
 }
 
@@ -134,7 +134,7 @@ func (h *Source) Plan(to string) (admin.PromoteResult, error) {
 	}
 	end := h.o.Store.Log.End()
 	r := admin.PromoteResult{
-		Node: to, Allowed: true, Plan: true, Epoch: h.o.Fence.Epoch() + 1, Previous: h.o.Fence.Epoch(), From: end, Source: h.o.Node, Sync: h.syncWithout(to),
+		Node: to, Allowed: true, Plan: true, Epoch: h.o.Fence.Epoch() + 1, Previous: h.o.Fence.Epoch(), From: end, Source: h.o.Node, Sync: h.targetSyncSet(to),
 	}
 	for name, s := range streams {
 		if s.Counts {
@@ -149,9 +149,9 @@ func (h *Source) Plan(to string) (admin.PromoteResult, error) {
 	return r, nil
 }
 
-// syncWithout returns the sync set with which node will start its epoch, assuming that it is
+// targetSyncSet returns the sync set with which node will start its epoch, assuming that it is
 // configured like this node.
-func (h *Source) syncWithout(node string) wal.SyncSet {
+func (h *Source) targetSyncSet(node string) wal.SyncSet {
 	members := slices.DeleteFunc(h.o.Nodes(), func(n string) bool { return n == node })
 	slices.Sort(members)
 	return wal.SyncSet{Members: members, K: h.o.K}

@@ -35,7 +35,7 @@ type Options struct {
 	Timeout     time.Duration // limits each step of a change
 
 	Log      *wal.Log
-	Commit   *writes.Commit
+	Commit   *writes.CommitTracker
 	Sender   *replicate.Sender
 	Fence    *failover.Fence
 	Token    failover.Store
@@ -92,7 +92,7 @@ func (s *Manager) Run(ctx context.Context) error {
 func (s *Manager) reconcile(ctx context.Context) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	current, pending := s.rule()
+	current, pending := s.currentAndPending()
 	if pending != nil {
 		s.o.Activity.Wake()
 		// An earlier attempt failed.
@@ -113,16 +113,16 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		s.o.Activity.Wake()
 		if s.caughtUp(ctx, full) {
 			full.Version = current.Version + 1
-			return s.change(ctx, full, (*replicate.CommitRule).Recorded)
+			return s.changeSet(ctx, full, (*replicate.CommitRule).Recorded)
 		}
 	}
 	if memberLeaving && current.K == 0 { // no commit depends on the member that leaves
 		staying := slices.DeleteFunc(current.Members, s.o.Members.Get().Leaves)
-		return s.change(ctx, wal.SyncSet{Version: current.Version + 1, Members: staying}, (*replicate.CommitRule).Recorded)
+		return s.changeSet(ctx, wal.SyncSet{Version: current.Version + 1, Members: staying}, (*replicate.CommitRule).Recorded)
 	}
 	// Lower k only to the number of members that can still acknowledge.
 	here := slices.DeleteFunc(s.ackingMembers(current.Members, 0), s.o.Suspected)
-	if !s.o.Shrinks() || !s.stuck(len(here) < current.K) {
+	if !s.o.Shrinks() || !s.commitsStalled(len(here) < current.K) {
 		return nil
 	}
 	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: min(current.K, len(here))}
@@ -133,7 +133,7 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		// Without the token, the change would remain half done.
 		return fmt.Errorf("too few members ack, and the token cannot be read: %w", err)
 	}
-	return s.change(ctx, next, (*replicate.CommitRule).Recorded)
+	return s.changeSet(ctx, next, (*replicate.CommitRule).Recorded)
 }
 
 // catchUpWindow is the maximum lag at which members count as caught up. It bounds how long writes
@@ -148,7 +148,7 @@ func (s *Manager) caughtUp(ctx context.Context, full wal.SyncSet) bool {
 	defer cancel()
 	at := s.o.Commit.LSN()
 	for {
-		changed := s.o.Commit.Wait()
+		changed := s.o.Commit.Changed()
 		if len(slices.DeleteFunc(s.ackingMembers(full.Members, at), s.silentSinceChange)) >= full.K {
 			return true
 		}
@@ -163,15 +163,15 @@ func (s *Manager) caughtUp(ctx context.Context, full wal.SyncSet) bool {
 // silentSinceChange reports whether a standby has not acknowledged the set in force. In an idle
 // group it still has every record, but growing the set back to it would block the next write.
 func (s *Manager) silentSinceChange(standby string) (silent bool) {
-	s.o.Commit.Inspect(func(r *replicate.CommitRule) { silent = !r.Knows(standby) })
+	s.o.Commit.InspectRule(func(r *replicate.CommitRule) { silent = !r.Knows(standby) })
 	return silent
 }
 
-// stuck reports whether the committed LSN has not advanced for ShrinkAfter although the log has
-// more records. If tooFew members remain, no pending record is required, because reads wait for the
-// members too. With automatic failover, the set must then also shrink before the active would step
-// down for lack of a lease.
-func (s *Manager) stuck(tooFew bool) bool {
+// commitsStalled reports whether the committed LSN has not advanced for ShrinkAfter although the
+// log has more records. If tooFew members remain, no pending record is required, because reads wait
+// for the members too. With automatic failover, the set must then also shrink before the active
+// would step down for lack of a lease.
+func (s *Manager) commitsStalled(tooFew bool) bool {
 	at, limit := s.o.Commit.LSN(), s.o.ShrinkAfter
 	if tooFew && s.o.MajorityLease() {
 		limit = min(limit, s.o.StepDown/2)
@@ -187,25 +187,25 @@ func (s *Manager) stuck(tooFew bool) bool {
 	return time.Since(s.since) >= limit
 }
 
-// change performs the steps of R6 in order: tighten the commit rule, record the set, loosen the
+// changeSet performs the steps of R6 in order: tighten the commit rule, record the set, loosen the
 // rule. Without a shared token store, recorded reports whether enough members have stored the set.
-func (s *Manager) change(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) error {
+func (s *Manager) changeSet(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
-	if current, _ := s.rule(); current.Version != 0 && !s.o.Token.Shared() {
+	if current, _ := s.currentAndPending(); current.Version != 0 && !s.o.Token.Shared() {
 		if err := checkSingleChange(current, to); err != nil {
 			return err
 		}
 	}
 	err := errors.New("not active")
-	s.o.Commit.Update(func(r *replicate.CommitRule) { err = r.SetRule(to) })
+	s.o.Commit.UpdateRule(func(r *replicate.CommitRule) { err = r.SetRule(to) })
 	if err != nil {
 		return err
 	}
-	s.o.Lease.Refresh()
+	s.o.Lease.ReloadSettings()
 	if err := s.waitFor(ctx, (*replicate.CommitRule).Covered); err != nil {
-		s.o.Commit.Update((*replicate.CommitRule).Abandon)
-		s.o.Lease.Refresh()
+		s.o.Commit.UpdateRule((*replicate.CommitRule).Abandon)
+		s.o.Lease.ReloadSettings()
 		return fmt.Errorf("sync set %s does not have all committed records: %w", to, err)
 	}
 	return s.finishChange(ctx, to, recorded)
@@ -227,20 +227,20 @@ func (s *Manager) finishChange(ctx context.Context, to wal.SyncSet, recorded fun
 		}
 		return nil
 	}
-	if current, _ := s.rule(); !s.o.Token.Shared() && needsFewer(to, current) {
+	if current, _ := s.currentAndPending(); !s.o.Token.Shared() && weakensSyncSet(to, current) {
 		if err := announce(); err != nil {
 			return err
 		}
 	}
-	if err := s.record(ctx, to); err != nil {
+	if err := s.persistSet(ctx, to); err != nil {
 		return fmt.Errorf("record sync set %s: %w", to, err)
 	}
 	if err := announce(); err != nil {
 		return err
 	}
 	err = failover.ErrNotActive
-	s.o.Commit.Update(func(r *replicate.CommitRule) { err = r.Settle() })
-	s.o.Lease.Refresh()
+	s.o.Commit.UpdateRule(func(r *replicate.CommitRule) { err = r.Settle() })
+	s.o.Lease.ReloadSettings()
 	if err == nil {
 		s.o.Logger.Warn("sync set changed", "sync", to)
 		s.o.Events.Record(events.SyncSet, "sync set changed", slog.Any("sync", to))
@@ -261,27 +261,27 @@ func checkSingleChange(current, next wal.SyncSet) error {
 		"store or a new epoch: run replctl demote and replctl promote on this node", next, current)
 }
 
-// needsFewer reports whether next can be met with fewer than k members of current. With private
+// weakensSyncSet reports whether next can be met with fewer than k members of current. With private
 // token stores the members must then store next before the holder does. Otherwise an interruption
 // would let the holder be promoted by next, and the members by current, without meeting (R2, R6).
-func needsFewer(next, current wal.SyncSet) bool {
+func weakensSyncSet(next, current wal.SyncSet) bool {
 	added := slices.DeleteFunc(slices.Clone(next.Members), current.Has)
 	return max(next.K-len(added), 0) < current.K
 }
 
-// rule returns the sync set in force, which is zero if this node is not active, and the pending
-// one.
-func (s *Manager) rule() (current wal.SyncSet, pending *wal.SyncSet) {
-	s.o.Commit.Inspect(func(r *replicate.CommitRule) { current, pending = r.Rule() })
+// currentAndPending returns the sync set in force, which is zero if this node is not active, and
+// the pending one.
+func (s *Manager) currentAndPending() (current wal.SyncSet, pending *wal.SyncSet) {
+	s.o.Commit.InspectRule(func(r *replicate.CommitRule) { current, pending = r.Rule() })
 	return current, pending
 }
 
 // waitFor waits until cond is true for the commit rule.
 func (s *Manager) waitFor(ctx context.Context, cond func(*replicate.CommitRule) bool) error {
 	for {
-		changed := s.o.Commit.Wait()
+		changed := s.o.Commit.Changed()
 		active, ok := false, false
-		s.o.Commit.Inspect(func(r *replicate.CommitRule) { active, ok = true, cond(r) })
+		s.o.Commit.InspectRule(func(r *replicate.CommitRule) { active, ok = true, cond(r) })
 		if !active {
 			return failover.ErrNotActive
 		}
@@ -296,8 +296,8 @@ func (s *Manager) waitFor(ctx context.Context, cond func(*replicate.CommitRule) 
 	}
 }
 
-// record writes the set into the token and into this node's own epoch file.
-func (s *Manager) record(ctx context.Context, to wal.SyncSet) error {
+// persistSet writes the set into the token and into this node's own epoch file.
+func (s *Manager) persistSet(ctx context.Context, to wal.SyncSet) error {
 	rec, err := s.o.Token.Load(ctx)
 	if err != nil {
 		return err

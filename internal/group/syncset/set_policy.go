@@ -22,7 +22,7 @@ import (
 func (s *Manager) SetRequiredAcks(ctx context.Context, k int, req admin.PromoteRequest) (admin.PromoteResult, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	was, pending := s.rule()
+	was, pending := s.currentAndPending()
 	if was.Version == 0 {
 		return admin.PromoteResult{}, failover.ErrNotActive
 	}
@@ -56,5 +56,5 @@ func (s *Manager) SetRequiredAcks(ctx context.Context, k int, req admin.PromoteR
 		}
 		next.Version = pending.Version + 1
 	}
-	return r, s.change(ctx, next, recorded)
+	return r, s.changeSet(ctx, next, recorded)
 }

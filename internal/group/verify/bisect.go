@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	peerRanges   = "/peer/v1/ranges"   // POST: kv.Ranges of a state at a mark
+	peerRanges   = "/peer/v1/ranges"   // POST: kv.RangeDigests of a state at a mark
 	peerVerified = "/peer/v1/verified" // POST: the result of a verification
 
 	// maxDifferences limits the differences listed per node. Further ones are only counted.
@@ -30,9 +30,9 @@ func (v *Verifier) keepSnapshotsAlive(ctx context.Context, id string) {
 		case <-ctx.Done():
 			return
 		}
-		v.o.Digests.touch(id)
+		v.o.Digests.extendSnapshotTTL(id)
 		for _, peer := range v.o.Others() {
-			var r kv.Ranges
+			var r kv.RangeDigests
 			// The request itself renews the snapshot.
 			_ = v.o.Peers.Call(ctx, peer, peerRanges, rangesRequest{ID: id, Whole: true}, &r)
 		}
@@ -40,13 +40,13 @@ func (v *Verifier) keepSnapshotsAlive(ctx context.Context, id string) {
 }
 
 // handleRanges handles a peer's request for range digests.
-func (v *Verifier) handleRanges(ctx context.Context, r rangesRequest) (kv.Ranges, error) {
-	v.o.Digests.touch(r.ID)
-	return v.o.Digests.rangesAt(ctx, r)
+func (v *Verifier) handleRanges(ctx context.Context, r rangesRequest) (kv.RangeDigests, error) {
+	v.o.Digests.extendSnapshotTTL(r.ID)
+	return v.o.Digests.rangeDigests(ctx, r)
 }
 
-// rangesOf returns the range digests of a node.
-func (v *Verifier) rangesOf(ctx context.Context, node string, r rangesRequest) (out kv.Ranges, err error) {
+// fetchRangeDigests returns the range digests of a node.
+func (v *Verifier) fetchRangeDigests(ctx context.Context, node string, r rangesRequest) (out kv.RangeDigests, err error) {
 	if node == v.o.Node {
 		return v.handleRanges(ctx, r)
 	}
@@ -66,7 +66,7 @@ func (v *Verifier) bisect(ctx context.Context, id string, keys int, out *admin.V
 			continue
 		}
 		n := bisection{v: v, id: id, ref: out.Reference, node: d.Node, keys: min(keys, admin.MaxVerifyKeys)}
-		if err := n.step(ctx, rangesRequest{ID: id, Whole: true}, 0); err != nil {
+		if err := n.compareRanges(ctx, rangesRequest{ID: id, Whole: true}, 0); err != nil {
 			out.Notes = append(out.Notes, fmt.Sprintf("could not locate all differences on %s: %v", d.Node, err))
 		}
 		if n.more > 0 {
@@ -92,17 +92,17 @@ type bisection struct {
 	id        string
 	ref, node string
 	keys      int // number of keys that may still be listed
-	found     []admin.Difference
+	found     []admin.RangeDifference
 	more      int
 }
 
-// step compares the ranges of a part of the state and recurses into each one that differs.
-func (n *bisection) step(ctx context.Context, r rangesRequest, depth int) error {
-	a, err := n.v.rangesOf(ctx, n.ref, r)
+// compareRanges compares the ranges of a part of the state and recurses into each one that differs.
+func (n *bisection) compareRanges(ctx context.Context, r rangesRequest, depth int) error {
+	a, err := n.v.fetchRangeDigests(ctx, n.ref, r)
 	if err != nil {
 		return fmt.Errorf("%s: %w", n.ref, err)
 	}
-	b, err := n.v.rangesOf(ctx, n.node, r)
+	b, err := n.v.fetchRangeDigests(ctx, n.node, r)
 	if err != nil {
 		return fmt.Errorf("%s: %w", n.node, err)
 	}
@@ -118,27 +118,27 @@ func (n *bisection) step(ctx context.Context, r rangesRequest, depth int) error 
 			n.more++
 			continue
 		case depth == maxBisectDepth || (!r.Whole && len(all) == 1 && len(a.List) == 1 && len(b.List) == 1):
-			n.add(d) // it cannot be divided any further: a few very long keys
+			n.addDiff(d) // it cannot be divided any further: a few very long keys
 			continue
 		}
-		if err := n.step(ctx, rangesRequest{ID: n.id, From: d.From, To: d.To}, depth+1); err != nil {
-			n.add(d) // report the enclosing range
+		if err := n.compareRanges(ctx, rangesRequest{ID: n.id, From: d.From, To: d.To}, depth+1); err != nil {
+			n.addDiff(d) // report the enclosing range
 			return err
 		}
 	}
 	return nil
 }
 
-func (n *bisection) add(d kv.RangeDiff) {
-	n.found = append(n.found, n.difference(d))
+func (n *bisection) addDiff(d kv.RangeDiff) {
+	n.found = append(n.found, n.describeDiff(d))
 }
 
-func (n *bisection) difference(d kv.RangeDiff) admin.Difference {
+func (n *bisection) describeDiff(d kv.RangeDiff) admin.RangeDifference {
 	to := "the end"
 	if len(d.To) > 0 {
 		to = kv.DescribeRow(d.To)
 	}
-	return admin.Difference{Node: n.node, From: kv.DescribeRow(d.From), To: to, RefRows: d.A.Rows, Rows: d.B.Rows}
+	return admin.RangeDifference{Node: n.node, From: kv.DescribeRow(d.From), To: to, RefRows: d.A.Rows, Rows: d.B.Rows}
 }
 
 // addRows records differing rows, merging adjacent rows into one range.
@@ -154,20 +154,20 @@ func (n *bisection) addRows(all []kv.RangeDiff) {
 			}
 			if n.keys > 0 {
 				n.keys--
-				keys = append(keys, admin.KeyDifference{Row: kv.DescribeRow(x.From), Kind: kindOf(x)})
+				keys = append(keys, admin.KeyDifference{Row: kv.DescribeRow(x.From), Kind: diffKind(x)})
 			}
 		}
 		if len(n.found) >= maxDifferences {
 			n.more++
 			continue
 		}
-		found := n.difference(d)
+		found := n.describeDiff(d)
 		found.Keys = keys
 		n.found = append(n.found, found)
 	}
 }
 
-func kindOf(d kv.RangeDiff) string {
+func diffKind(d kv.RangeDiff) string {
 	switch {
 	case d.B.Rows == 0:
 		return admin.KeyMissing

@@ -32,7 +32,7 @@ type Digests struct {
 		stop     context.CancelFunc // cancels the latest digest
 		order    []string
 		results  map[string]admin.NodeDigest
-		ranges   map[string]kv.Ranges
+		ranges   map[string]kv.RangeDigests
 		kept     []*retainedSnapshot
 		changed  chan struct{} // closed and replaced with each result
 	}
@@ -41,7 +41,7 @@ type Digests struct {
 // queuedMark is a mark that waits to be digested. installs identifies the generation of the state
 // that it belongs to.
 type queuedMark struct {
-	kv.Mark
+	kv.DigestMark
 	installs uint64
 }
 
@@ -51,13 +51,13 @@ const maxDigests = 16
 
 func NewDigests(node string, rate int64, logger *slog.Logger) *Digests {
 	d := &Digests{node: node, rate: rate, logger: logger, work: make(chan queuedMark, maxDigests)}
-	d.mu.results, d.mu.ranges = make(map[string]admin.NodeDigest), make(map[string]kv.Ranges)
+	d.mu.results, d.mu.ranges = make(map[string]admin.NodeDigest), make(map[string]kv.RangeDigests)
 	d.mu.changed = make(chan struct{})
 	return d
 }
 
-// Marked implements kv.Options.OnMark. It must not block the applier.
-func (d *Digests) Marked(m kv.Mark) {
+// OnMark implements kv.Options.OnMark. It must not block the applier.
+func (d *Digests) OnMark(m kv.DigestMark) {
 	d.mu.Lock()
 	w := queuedMark{m, d.mu.installs}
 	d.mu.Unlock()
@@ -69,7 +69,7 @@ func (d *Digests) Marked(m kv.Mark) {
 		}
 		select {
 		case oldest := <-d.work:
-			d.fail(oldest.Mark, "too many digests are waiting")
+			d.fail(oldest.DigestMark, "too many digests are waiting")
 		default: // Run has just dequeued it
 		}
 	}
@@ -111,16 +111,16 @@ func (d *Digests) Cancel() {
 	for {
 		select {
 		case w := <-d.work:
-			d.fail(w.Mark, reasonReplaced)
+			d.fail(w.DigestMark, reasonReplaced)
 		default:
 			return
 		}
 	}
 }
 
-// begin registers the running digest. It returns false if Cancel was called after the mark was
-// queued.
-func (d *Digests) begin(w queuedMark, stop context.CancelFunc) bool {
+// registerRunning registers the running digest. It returns false if Cancel was called after the
+// mark was queued.
+func (d *Digests) registerRunning(w queuedMark, stop context.CancelFunc) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if w.installs != d.mu.installs {
@@ -130,7 +130,7 @@ func (d *Digests) begin(w queuedMark, stop context.CancelFunc) bool {
 	return true
 }
 
-func (d *Digests) fail(m kv.Mark, why string) {
+func (d *Digests) fail(m kv.DigestMark, why string) {
 	_ = m.Snapshot.Close() // nothing was read
 	d.storeResult(m.ID, admin.NodeDigest{Node: d.node, Position: m.Position, Error: why})
 }
@@ -138,13 +138,13 @@ func (d *Digests) fail(m kv.Mark, why string) {
 func (d *Digests) digest(ctx context.Context, m queuedMark) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if !d.begin(m, cancel) {
-		d.fail(m.Mark, reasonReplaced)
+	if !d.registerRunning(m, cancel) {
+		d.fail(m.DigestMark, reasonReplaced)
 		return
 	}
 	r := admin.NodeDigest{Node: d.node, Position: m.Position}
-	m.Snapshot.YieldTo(d.Busy)
-	sum, ranges, err := m.Snapshot.DigestRanges(ctx, markRate(m.ID, d.rate))
+	m.Snapshot.ThrottleWhile(d.Busy)
+	sum, ranges, err := m.Snapshot.DigestRanges(ctx, digestReadRate(m.ID, d.rate))
 	if err != nil {
 		_ = m.Snapshot.Close() // the result is discarded anyway
 		r.Error = fmt.Sprintf("digest state: %v", err)
@@ -152,7 +152,7 @@ func (d *Digests) digest(ctx context.Context, m queuedMark) {
 	} else {
 		r.Digest, r.Rows, r.Bytes = sum.Hash, uint64(sum.Rows), uint64(sum.Bytes)
 		d.logger.Info("state digest", "mark", m.ID, "position", m.Position, "digest", sum.Hash, "rows", sum.Rows)
-		for _, i := range reportable(m.Snapshot.Inconsistencies()) {
+		for _, i := range reportableFindings(m.Snapshot.Inconsistencies()) {
 			r.Inconsistent = append(r.Inconsistent, i.String())
 		}
 		d.retainSnapshot(m, ranges)
@@ -165,9 +165,9 @@ func (d *Digests) digest(ctx context.Context, m queuedMark) {
 // without this feature treats the whole ID as the name.
 const rateSeparator = ";rate="
 
-// markRate returns the read rate for a mark's digests: the rate in its ID, capped at the node's own
-// limit.
-func markRate(id string, own int64) int64 {
+// digestReadRate returns the read rate for a mark's digests: the rate in its ID, capped at the
+// node's own limit.
+func digestReadRate(id string, own int64) int64 {
 	_, text, _ := strings.Cut(id, rateSeparator)
 	rate, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || rate <= 0 || (own > 0 && own < rate) {
@@ -214,7 +214,7 @@ func (d *Digests) wait(ctx context.Context, id string) (admin.NodeDigest, error)
 var errNoDigest = errors.New("not digested yet")
 
 // handleDigest waits up to digestPoll for the digest of a mark.
-func (d *Digests) handleDigest(ctx context.Context, r peers.MarkRequest) (admin.NodeDigest, error) {
+func (d *Digests) handleDigest(ctx context.Context, r peers.DigestMarkRequest) (admin.NodeDigest, error) {
 	ctx, cancel := context.WithTimeout(ctx, digestPoll)
 	defer cancel()
 	return d.wait(ctx, r.ID)

@@ -31,7 +31,7 @@ func TestDigestsBacklog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d.Marked(kv.Mark{ID: fmt.Sprint(i), Snapshot: sn})
+		d.OnMark(kv.DigestMark{ID: fmt.Sprint(i), Snapshot: sn})
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -81,7 +81,7 @@ func TestDigestsCancel(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			d.Marked(kv.Mark{ID: id, Snapshot: sn})
+			d.OnMark(kv.DigestMark{ID: id, Snapshot: sn})
 		}
 		ids := []string{"first", "second", "third"}
 		for _, id := range ids {
@@ -89,11 +89,11 @@ func TestDigestsCancel(t *testing.T) {
 		}
 		synctest.Wait()
 		d.Cancel()
-		if d.begin(queuedMark{}, func() {}) {
+		if d.registerRunning(queuedMark{}, func() {}) {
 			t.Error("a mark that was taken from the queue just before is digested all the same")
 		}
 		for _, id := range ids {
-			if r, err := d.handleDigest(ctx, peers.MarkRequest{ID: id}); err != nil || r.Error == "" {
+			if r, err := d.handleDigest(ctx, peers.DigestMarkRequest{ID: id}); err != nil || r.Error == "" {
 				t.Fatalf("%s: %+v, %v", id, r, err)
 			}
 		}
@@ -121,7 +121,7 @@ func TestMarkRate(t *testing.T) {
 		{"verify/a/1/1", 0, 0}, {"verify/a/1/1", 7, 7}, {"verify/a/1/1;rate=5", 0, 5}, {"verify/a/1/1;rate=5", 7, 5}, {"verify/a/1/1;rate=9", 7, 7},
 		{"x;rate=-1", 7, 7}, {"x;rate=zz", 0, 0},
 	} {
-		if got := markRate(x.id, x.own); got != x.want {
+		if got := digestReadRate(x.id, x.own); got != x.want {
 			t.Errorf("markRate(%q, %d) = %d, want %d", x.id, x.own, got, x.want)
 		}
 	}

@@ -16,10 +16,10 @@ const (
 	headCheckInterval = time.Second
 )
 
-// CompareHeads compares the log positions (epoch, LSN, chain hash) in the peers' heartbeats with
-// the local log until ctx is done. It runs on its own goroutine, because a log lookup may read a
-// segment and must not delay heartbeats.
-func (v *Verifier) CompareHeads(ctx context.Context) error {
+// WatchPeerLogHashes compares the log positions (epoch, LSN, chain hash) in the peers' heartbeats
+// with the local log until ctx is done. It runs on its own goroutine, because a log lookup may read
+// a segment and must not delay heartbeats.
+func (v *Verifier) WatchPeerLogHashes(ctx context.Context) error {
 	t := v.o.Activity.Ticker(headCheckInterval, quiesce.QuiescedInterval)
 	defer t.Stop()
 	last := map[string]wal.Position{} // compared already
@@ -32,17 +32,17 @@ func (v *Verifier) CompareHeads(ctx context.Context) error {
 		for _, peer := range v.o.Others() {
 			if at, heard := v.o.Head(peer); heard && last[peer] != at {
 				last[peer] = at
-				v.compareHead(peer, at)
+				v.checkPeerLogHash(peer, at)
 			}
 		}
 	}
 }
 
-// compareHead raises an alarm if a peer has a different hash at the same LSN and epoch. That must
-// never happen, because the holder of an epoch writes each LSN once (R2). Suffixes from different
-// epochs are normal and are resolved by the log stream handshake (R9, R15). A position beyond the
-// local log is checked by the peer.
-func (v *Verifier) compareHead(peer string, theirs wal.Position) {
+// checkPeerLogHash raises an alarm if a peer has a different hash at the same LSN and epoch. That
+// must never happen, because the holder of an epoch writes each LSN once (R2). Suffixes from
+// different epochs are normal and are resolved by the log stream handshake (R9, R15). A position
+// beyond the local log is checked by the peer.
+func (v *Verifier) checkPeerLogHash(peer string, theirs wal.Position) {
 	if theirs.LSN == 0 || theirs.LSN > v.o.Store.Log.End().LSN || theirs.LSN <= v.o.Store.Log.Start().LSN {
 		return
 	}

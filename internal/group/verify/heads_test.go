@@ -57,9 +57,11 @@ func newLogVerifier(t *testing.T, heads *sync.Map) *Verifier {
 // activeGroup is a group whose active is this node.
 type activeGroup struct{ Group }
 
-func (activeGroup) Active() bool                                       { return true }
-func (activeGroup) OtherHolder() string                                { return "" }
-func (activeGroup) Mark(context.Context, string) (wal.LSN, error)      { return 0, errors.ErrUnsupported }
+func (activeGroup) Active() bool              { return true }
+func (activeGroup) RemoteEpochHolder() string { return "" }
+func (activeGroup) AppendDigestMark(context.Context, string) (wal.LSN, error) {
+	return 0, errors.ErrUnsupported
+}
 func (activeGroup) ReplaceState(context.Context, string, string) error { return errors.ErrUnsupported }
 
 // Different hashes at the same LSN and epoch raise an alarm on the node that notices them. Equal
@@ -71,7 +73,7 @@ func TestChainHeads(t *testing.T) {
 		end := v.o.Store.Log.End()
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		go func() { ended <- v.CompareHeads(ctx) }()
+		go func() { ended <- v.WatchPeerLogHashes(ctx) }()
 		says := func(at wal.Position) string {
 			heads.Store("b", at) // between two checks
 			time.Sleep(headCheckInterval)
@@ -103,7 +105,7 @@ func TestVerifiedWithWrongClock(t *testing.T) {
 	v := newLogVerifier(t, nil)
 	now, every := time.Now(), 24*time.Hour
 	v.recordResult(admin.Verification{At: now.Add(1000 * time.Hour), By: "b", OK: true, Mark: wal.Position{Epoch: 1, LSN: 10}})
-	if due := v.firstVerify(now, every); due.After(now.Add(every)) {
+	if due := v.firstRunTime(now, every); due.After(now.Add(every)) {
 		t.Errorf("the next comparison is due at %s, now it is %s", due, now)
 	}
 	v.recordResult(admin.Verification{At: now, By: "a", Mismatched: []string{"c"}, Summary: "the copies differ", Mark: wal.Position{Epoch: 2, LSN: 9}})

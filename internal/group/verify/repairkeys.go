@@ -17,8 +17,8 @@ import (
 // reportBytes bounds the findings of one node, so that those of all nodes fit into one answer.
 const reportBytes = 64 << 10
 
-// reportable returns the findings that one verification reports and repairs.
-func reportable(found []kv.Inconsistency) []kv.Inconsistency {
+// reportableFindings returns the findings that one verification reports and repairs.
+func reportableFindings(found []kv.Inconsistency) []kv.Inconsistency {
 	size := 0
 	for n, i := range found {
 		if size += len(i.String()); size > reportBytes {
@@ -52,7 +52,7 @@ func (v *Verifier) repairKeys(ctx context.Context, req admin.VerifyRequest, befo
 	found := v.o.Digests.inconsistenciesAt(before.Mark)
 	var repaired, failed []string
 	for _, i := range found {
-		if err := v.repair(ctx, before.Mark.Epoch, i); err != nil {
+		if err := v.repairInconsistency(ctx, before.Mark.Epoch, i); err != nil {
 			failed = append(failed, fmt.Sprintf("repair failed: %s: %v", i, err))
 		} else {
 			repaired = append(repaired, i.String())
@@ -65,8 +65,9 @@ func (v *Verifier) repairKeys(ctx context.Context, req admin.VerifyRequest, befo
 	return after, err
 }
 
-// repair writes one record. In another epoch the id of orphaned rows could belong to a key.
-func (v *Verifier) repair(ctx context.Context, epoch wal.Epoch, i kv.Inconsistency) error {
+// repairInconsistency writes one record. In another epoch the id of orphaned rows could belong to a
+// key.
+func (v *Verifier) repairInconsistency(ctx context.Context, epoch wal.Epoch, i kv.Inconsistency) error {
 	done := make(chan error, 1)
 	v.o.Group.Submit(ctx, func(seq backend.Sequence) error {
 		if seq.Epoch() != epoch {
@@ -74,9 +75,9 @@ func (v *Verifier) repair(ctx context.Context, epoch wal.Epoch, i kv.Inconsisten
 		}
 		return seq.Record(time.Now(), func(t *kv.Txn) error {
 			if i.Orphan != 0 {
-				return t.Discard(i.Orphan)
+				return t.MarkGarbage(i.Orphan)
 			}
-			t.Use(i.Database)
+			t.SelectDB(i.Database)
 			return collection.Repair(t, i.Key)
 		})
 	}, func(_ wal.LSN, err error) { done <- err })
@@ -89,7 +90,7 @@ func (d *Digests) inconsistenciesAt(mark wal.Position) []kv.Inconsistency {
 	defer d.mu.Unlock()
 	for _, k := range d.mu.kept {
 		if k.sn.Position() == mark {
-			return reportable(k.sn.Inconsistencies())
+			return reportableFindings(k.sn.Inconsistencies())
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ func (v *Verifier) validateRequest(req admin.VerifyRequest) error {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("repair from %q: no such node with data", req.RepairFrom)}
 	}
 	if req.RepairKeys && req.RepairFrom != "" {
-		return admin.Usage("--repair-keys cannot be combined with --repair-from: run --repair-from first")
+		return admin.UsageErrorf("--repair-keys cannot be combined with --repair-from: run --repair-from first")
 	}
 	if req.RepairKeys && !v.o.Group.Active() {
 		return &admin.Error{Code: admin.CodeRefused, Message: v.o.Node + " is not the active: run replctl verify --repair-keys on the active"}
@@ -79,7 +79,7 @@ func nodesToRepair(v admin.VerifyResult, node, active string) ([]string, error) 
 func (v *Verifier) repairStates(ctx context.Context, from string, found admin.VerifyResult, emit func(admin.Event)) ([]string, error) {
 	active := v.o.Node
 	if !v.o.Group.Active() {
-		active = v.o.Group.OtherHolder()
+		active = v.o.Group.RemoteEpochHolder()
 	}
 	names, err := nodesToRepair(found, from, active)
 	if err != nil {
@@ -91,7 +91,7 @@ func (v *Verifier) repairStates(ctx context.Context, from string, found admin.Ve
 		if node == v.o.Node {
 			err = v.o.Group.ReplaceState(ctx, reason, v.o.Node)
 		} else {
-			err = v.o.Peers.Call(ctx, node, peers.PathReplace, peers.ReplaceRequest{Reason: reason, RequestedBy: v.o.Node}, new(struct{}))
+			err = v.o.Peers.Call(ctx, node, peers.PathReplace, peers.ReplaceStateRequest{Reason: reason, RequestedBy: v.o.Node}, new(struct{}))
 		}
 		if err == nil {
 			err = v.awaitState(ctx, node)
@@ -109,7 +109,7 @@ func (v *Verifier) awaitState(ctx context.Context, node string) error {
 	if node == v.o.Node {
 		return v.o.Store.AwaitState(ctx)
 	}
-	return store.Await(ctx, func(ctx context.Context) bool {
+	return store.AwaitPeerState(ctx, func(ctx context.Context) bool {
 		s := v.o.Peers.Status(ctx, node)
 		return s.Error == "" && s.Applied.LSN > 0
 	})

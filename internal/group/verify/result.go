@@ -128,7 +128,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 			continue
 		}
 		if due.IsZero() {
-			due = v.firstVerify(time.Now(), o.Every)
+			due = v.firstRunTime(time.Now(), o.Every)
 		}
 		if time.Now().Before(due) {
 			continue
@@ -141,9 +141,9 @@ func (v *Verifier) Run(ctx context.Context) error {
 	}
 }
 
-// firstVerify returns when a new active runs its first verification: at the regular time, or soon
+// firstRunTime returns when a new active runs its first verification: at the regular time, or soon
 // if that has passed.
-func (v *Verifier) firstVerify(now time.Time, every time.Duration) time.Time {
+func (v *Verifier) firstRunTime(now time.Time, every time.Duration) time.Time {
 	soon := now.Add(min(every, firstVerifyDelay+rand.N(4*firstVerifyDelay)))
 	if last := v.verified.Load(); last != nil && last.At.Add(every).After(soon) {
 		return now.Add(min(every, last.At.Add(every).Sub(now))) // another node's clock may be ahead
@@ -157,7 +157,7 @@ func (v *Verifier) periodicVerifyTimeout(rate int64) time.Duration {
 	wait := verifySlack + v.o.ApplyDelay
 	for _, peer := range v.o.Others() {
 		ctx, cancel := context.WithTimeout(context.Background(), peers.StatusTimeout)
-		wait = max(wait, verifySlack+v.delayOf(ctx, peer))
+		wait = max(wait, verifySlack+v.applyDelayOf(ctx, peer))
 		cancel()
 	}
 	if rate <= 0 {

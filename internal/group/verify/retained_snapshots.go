@@ -10,7 +10,7 @@ import (
 )
 
 // retainedSnapshot is the snapshot of a digested state. It is kept for a while, so that states with
-// different digests can be compared range by range at the same position (kv.Ranges). Old row
+// different digests can be compared range by range at the same position (kv.RangeDigests). Old row
 // versions stay on disk until it is released.
 type retainedSnapshot struct {
 	id     string
@@ -34,7 +34,7 @@ var errSnapshotReleased = errors.New("the snapshot for this verification has bee
 
 // retainSnapshot takes ownership of the mark's snapshot. It closes the snapshot if the state has
 // been replaced.
-func (d *Digests) retainSnapshot(m queuedMark, r kv.Ranges) {
+func (d *Digests) retainSnapshot(m queuedMark, r kv.RangeDigests) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if m.installs != d.mu.installs {
@@ -83,8 +83,9 @@ func (d *Digests) dropSnapshots() {
 	}
 }
 
-// touch extends the lifetime of a mark's snapshot while a verification waits for other nodes.
-func (d *Digests) touch(id string) {
+// extendSnapshotTTL extends the lifetime of a mark's snapshot while a verification waits for other
+// nodes.
+func (d *Digests) extendSnapshotTTL(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, k := range d.mu.kept {
@@ -94,9 +95,9 @@ func (d *Digests) touch(id string) {
 	}
 }
 
-// acquire returns the snapshot of a mark, and a function that the caller must call when it has
-// finished reading.
-func (d *Digests) acquire(ctx context.Context, id string) (context.Context, *kv.Snapshot, func(), error) {
+// acquireSnapshot returns the snapshot of a mark, and a function that the caller must call when it
+// has finished reading.
+func (d *Digests) acquireSnapshot(ctx context.Context, id string) (context.Context, *kv.Snapshot, func(), error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, k := range d.mu.kept {
@@ -129,21 +130,21 @@ type rangesRequest struct {
 	To    []byte `json:"to,omitempty"`
 }
 
-// rangesAt handles a rangesRequest.
-func (d *Digests) rangesAt(ctx context.Context, r rangesRequest) (kv.Ranges, error) {
+// rangeDigests handles a rangesRequest.
+func (d *Digests) rangeDigests(ctx context.Context, r rangesRequest) (kv.RangeDigests, error) {
 	if r.Whole {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		ranges, ok := d.mu.ranges[r.ID]
 		if !ok {
-			return kv.Ranges{}, fmt.Errorf("ranges of %q: %w", r.ID, errNoDigest)
+			return kv.RangeDigests{}, fmt.Errorf("ranges of %q: %w", r.ID, errNoDigest)
 		}
 		return ranges, nil
 	}
-	ctx, sn, done, err := d.acquire(ctx, r.ID)
+	ctx, sn, done, err := d.acquireSnapshot(ctx, r.ID)
 	if err != nil {
-		return kv.Ranges{}, err
+		return kv.RangeDigests{}, err
 	}
 	defer done()
-	return sn.Ranges(ctx, markRate(r.ID, d.rate), r.From, r.To)
+	return sn.DigestSubranges(ctx, digestReadRate(r.ID, d.rate), r.From, r.To)
 }

@@ -47,11 +47,11 @@ type Options struct {
 // Group is the part of the local group that a Verifier uses.
 type Group interface {
 	Active() bool
-	// OtherHolder returns the holder of the epoch, or "" if that is not another node.
-	OtherHolder() string
-	// Mark appends a digest mark to the log and returns once it is applied. This node must be the
-	// active.
-	Mark(ctx context.Context, id string) (wal.LSN, error)
+	// RemoteEpochHolder returns the holder of the epoch, or "" if that is not another node.
+	RemoteEpochHolder() string
+	// AppendDigestMark appends a digest mark to the log and returns once it is applied. This node
+	// must be the active.
+	AppendDigestMark(ctx context.Context, id string) (wal.LSN, error)
 	// ReplaceState replaces this standby's state with the active's.
 	ReplaceState(ctx context.Context, reason, askedBy string) error
 	// Submit behaves as in backend.Backend.
@@ -70,8 +70,8 @@ func New(o Options) *Verifier { return &Verifier{o: o} }
 // nodes lists all data nodes, this one first.
 func (v *Verifier) nodes() []string { return append([]string{v.o.Node}, v.o.Others()...) }
 
-// Last returns the result of the latest verification, or nil if none is known.
-func (v *Verifier) Last() *admin.Verification { return v.verified.Load() }
+// LastResult returns the result of the latest verification, or nil if none is known.
+func (v *Verifier) LastResult() *admin.Verification { return v.verified.Load() }
 
 // RegisterHandlers registers the peer calls of this package on mux.
 func (v *Verifier) RegisterHandlers(mux *http.ServeMux) {
@@ -108,7 +108,7 @@ func (v *Verifier) Verify(ctx context.Context, req admin.VerifyRequest, emit fun
 func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, automatic bool, emit func(admin.Event)) (admin.VerifyResult, error) {
 	active := v.o.Node
 	if !v.o.Group.Active() {
-		active = v.o.Group.OtherHolder()
+		active = v.o.Group.RemoteEpochHolder()
 	}
 	if active == "" {
 		return admin.VerifyResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot verify: there is no active node; see replctl status"}
@@ -154,7 +154,7 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 	all.Wait()
 	done()
 	keeping.Wait()
-	out := compare(results, active)
+	out := compareDigests(results, active)
 	v.bisect(ctx, id, req.Keys, &out)
 	v.broadcastResult(ctx, summarize(out, v.o.Node, automatic, began))
 	return out, nil
@@ -162,10 +162,10 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 
 func (v *Verifier) requestMark(ctx context.Context, active, id string) (wal.LSN, error) {
 	if active == v.o.Node {
-		return v.o.Group.Mark(ctx, id)
+		return v.o.Group.AppendDigestMark(ctx, id)
 	}
-	var a peers.MarkResponse
-	err := v.o.Peers.Call(ctx, active, peers.PathMark, peers.MarkRequest{ID: id}, &a)
+	var a peers.DigestMarkResponse
+	err := v.o.Peers.Call(ctx, active, peers.PathMark, peers.DigestMarkRequest{ID: id}, &a)
 	return a.LSN, err
 }
 
@@ -194,10 +194,10 @@ const verifySlack = 30 * time.Second
 func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64) admin.NodeDigest {
 	limit, silence := time.Duration(wait*float64(time.Second)), time.Duration(0)
 	if limit <= 0 {
-		rate := markRate(id, v.o.DigestRate)
+		rate := digestReadRate(id, v.o.DigestRate)
 		rate = cmp.Or(rate, kv.YieldFloor)
 		silence = verifySlack
-		limit = verifySlack + v.delayOf(ctx, node) + time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
+		limit = verifySlack + v.applyDelayOf(ctx, node) + time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
 	}
 	heard := time.Now()
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no digest within %s", limit))
@@ -206,9 +206,9 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 		var d admin.NodeDigest
 		var err error
 		if node == v.o.Node {
-			d, err = v.o.Digests.handleDigest(ctx, peers.MarkRequest{ID: id})
+			d, err = v.o.Digests.handleDigest(ctx, peers.DigestMarkRequest{ID: id})
 		} else {
-			err = v.o.Peers.Call(ctx, node, peers.PathDigest, peers.MarkRequest{ID: id}, &d)
+			err = v.o.Peers.Call(ctx, node, peers.PathDigest, peers.DigestMarkRequest{ID: id}, &d)
 		}
 		if err == nil {
 			return d
@@ -230,17 +230,17 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 	}
 }
 
-// delayOf returns the apply delay of a node.
-func (v *Verifier) delayOf(ctx context.Context, node string) time.Duration {
+// applyDelayOf returns the apply delay of a node.
+func (v *Verifier) applyDelayOf(ctx context.Context, node string) time.Duration {
 	if node == v.o.Node {
 		return v.o.ApplyDelay
 	}
 	return v.o.Peers.Status(ctx, node).ApplyDelay
 }
 
-// compare compares every digest with the active's, or with the first available one if the active
-// has none.
-func compare(results []admin.NodeDigest, active string) admin.VerifyResult {
+// compareDigests compares every digest with the active's, or with the first available one if the
+// active has none.
+func compareDigests(results []admin.NodeDigest, active string) admin.VerifyResult {
 	v := admin.VerifyResult{Nodes: results, OK: true}
 	var ref *admin.NodeDigest
 	for i := range results {

@@ -8,8 +8,8 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// admit returns with s.mu locked and the gate open, or with an error and s.mu unlocked.
-func (s *Sequencer) admit(ctx context.Context) error {
+// admitAndLock returns with s.mu locked and the gate open, or with an error and s.mu unlocked.
+func (s *Sequencer) admitAndLock(ctx context.Context) error {
 	for {
 		if w := s.writer.Load(); w != nil {
 			if err := w.Admit(ctx); err != nil {
@@ -45,16 +45,16 @@ func (s *Sequencer) Ready() bool {
 	if w := s.writer.Load(); w != nil && w.Full() {
 		return false
 	}
-	if !s.mu.TryLock() && !s.spinLock() {
+	if !s.mu.TryLock() && !s.trySpinLock() {
 		return false // probably held by a script
 	}
 	defer s.mu.Unlock()
 	return s.mu.gate == gateClosed || s.mu.gate == gateOpen && s.replies.hasCapacity()
 }
 
-// spinLock tries to lock s.mu for up to maxSpin. An event loop that serves many connections must
+// trySpinLock tries to lock s.mu for up to maxSpin. An event loop that serves many connections must
 // not block behind a long evaluation.
-func (s *Sequencer) spinLock() bool {
+func (s *Sequencer) trySpinLock() bool {
 	began := time.Now()
 	for !s.mu.TryLock() {
 		if time.Since(began) > maxSpin {
@@ -72,7 +72,7 @@ const maxSpin = time.Millisecond
 // neither trimmed from the log nor dropped from the overlay, so they must not accumulate while no
 // standby acknowledges (R12). An error rejects the submission before anything is written.
 func (s *Sequencer) awaitCapacity(ctx context.Context) error {
-	room, bytes := s.replies.capacityChan(), s.Uncommitted()
+	room, bytes := s.replies.capacityChan(), s.UnappliedBytes()
 	late := time.NewTimer(s.capacityTimeout)
 	defer late.Stop()
 	select {

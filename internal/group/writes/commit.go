@@ -8,10 +8,10 @@ import (
 	"repld/wal"
 )
 
-// Commit tracks the committed LSN. On the active, the commit rule determines it: a record must be
-// durable locally and acknowledged in this epoch by k members of the sync set. A standby learns it
-// from the active.
-type Commit struct {
+// CommitTracker tracks the committed LSN. On the active, the commit rule determines it: a record
+// must be durable locally and acknowledged in this epoch by k members of the sync set. A standby
+// learns it from the active.
+type CommitTracker struct {
 	kick func() // wakes the applier
 	// onCommit is called when the rule commits an LSN, with the lock held and before the LSN is
 	// published.
@@ -29,16 +29,16 @@ type Commit struct {
 	}
 }
 
-func NewCommit(kick func(), onCommit func(wal.Epoch, wal.LSN)) *Commit {
-	return &Commit{kick: kick, onCommit: onCommit}
+func NewCommit(kick func(), onCommit func(wal.Epoch, wal.LSN)) *CommitTracker {
+	return &CommitTracker{kick: kick, onCommit: onCommit}
 }
 
 // LSN returns the highest LSN known to be committed.
-func (c *Commit) LSN() wal.LSN { return wal.LSN(c.committed.Load()) }
+func (c *CommitTracker) LSN() wal.LSN { return wal.LSN(c.committed.Load()) }
 
-// Start installs rule if ours reports that this node still holds the epoch. A higher epoch is
+// InstallRule installs rule if ours reports that this node still holds the epoch. A higher epoch is
 // persisted before Stop is called, so checking under the lock leaves no race between the two.
-func (c *Commit) Start(rule *replicate.CommitRule, epoch wal.Epoch, ours func() bool) bool {
+func (c *CommitTracker) InstallRule(rule *replicate.CommitRule, epoch wal.Epoch, ours func() bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !ours() {
@@ -49,18 +49,18 @@ func (c *Commit) Start(rule *replicate.CommitRule, epoch wal.Epoch, ours func() 
 	return true
 }
 
-// Stop removes the rule. After it returns, this node commits nothing on its own authority. R3
+// RemoveRule removes the rule. After it returns, this node commits nothing on its own authority. R3
 // requires a node to persist a higher epoch, then stop, and only then respond.
-func (c *Commit) Stop() {
+func (c *CommitTracker) RemoveRule() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.rule = nil
 	c.broadcastLocked()
 }
 
-// Update calls fn to modify the rule and then advances the committed LSN. It does nothing if there
-// is no rule.
-func (c *Commit) Update(fn func(*replicate.CommitRule)) {
+// UpdateRule calls fn to modify the rule and then advances the committed LSN. It does nothing if
+// there is no rule.
+func (c *CommitTracker) UpdateRule(fn func(*replicate.CommitRule)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.rule == nil {
@@ -71,8 +71,8 @@ func (c *Commit) Update(fn func(*replicate.CommitRule)) {
 	c.broadcastLocked()
 }
 
-// Inspect calls fn to read the rule. It does nothing if there is no rule.
-func (c *Commit) Inspect(fn func(*replicate.CommitRule)) {
+// InspectRule calls fn to read the rule. It does nothing if there is no rule.
+func (c *CommitTracker) InspectRule(fn func(*replicate.CommitRule)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.rule != nil {
@@ -80,8 +80,8 @@ func (c *Commit) Inspect(fn func(*replicate.CommitRule)) {
 	}
 }
 
-// Learned records on a standby that the active has reported lsn as committed.
-func (c *Commit) Learned(lsn wal.LSN) {
+// AdvanceFromActive records on a standby that the active has reported lsn as committed.
+func (c *CommitTracker) AdvanceFromActive(lsn wal.LSN) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.rule == nil {
@@ -90,7 +90,7 @@ func (c *Commit) Learned(lsn wal.LSN) {
 }
 
 // Rewind lowers a standby's committed LSN before its log is truncated at to.
-func (c *Commit) Rewind(to wal.LSN) {
+func (c *CommitTracker) Rewind(to wal.LSN) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.LSN() > to {
@@ -99,15 +99,15 @@ func (c *Commit) Rewind(to wal.LSN) {
 }
 
 // Reset sets the committed LSN after a snapshot has replaced the state.
-func (c *Commit) Reset(lsn wal.LSN) {
+func (c *CommitTracker) Reset(lsn wal.LSN) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.committed.Store(uint64(lsn))
 	c.broadcastLocked()
 }
 
-// Wait returns a channel that is closed at the next change.
-func (c *Commit) Wait() <-chan struct{} {
+// Changed returns a channel that is closed at the next change.
+func (c *CommitTracker) Changed() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.changed == nil {
@@ -116,7 +116,7 @@ func (c *Commit) Wait() <-chan struct{} {
 	return c.mu.changed
 }
 
-func (c *Commit) advanceLocked(lsn wal.LSN) {
+func (c *CommitTracker) advanceLocked(lsn wal.LSN) {
 	if uint64(lsn) > c.committed.Load() {
 		if c.mu.rule != nil {
 			c.onCommit(c.mu.epoch, lsn)
@@ -127,7 +127,7 @@ func (c *Commit) advanceLocked(lsn wal.LSN) {
 	}
 }
 
-func (c *Commit) broadcastLocked() {
+func (c *CommitTracker) broadcastLocked() {
 	if c.mu.changed != nil {
 		close(c.mu.changed)
 		c.mu.changed = nil

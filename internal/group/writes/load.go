@@ -6,7 +6,7 @@ import (
 )
 
 // LoadSignal reports whether client commands or replicated writes currently need this node's CPU.
-// Background work then yields to them (kv.Snapshot.YieldTo).
+// Background work then yields to them (kv.Snapshot.ThrottleWhile).
 type LoadSignal struct {
 	ops func() uint64 // commands and committed records so far
 

@@ -59,8 +59,8 @@ func NewPhases() *Phases {
 
 func (p *Phases) observe(i phase, d time.Duration) { p.histograms[i].Observe(max(d, 0).Seconds()) }
 
-// Frame implements wal.WriterOptions.OnFrame.
-func (p *Phases) Frame(f wal.FrameTimes) {
+// ObserveFrame implements wal.WriterOptions.OnFrame.
+func (p *Phases) ObserveFrame(f wal.FrameTimes) {
 	p.observe(phaseQueue, f.Queued)
 	p.observe(phaseEncode, f.Encoded)
 	p.observe(phaseSync, f.Synced)
@@ -69,8 +69,8 @@ func (p *Phases) Frame(f wal.FrameTimes) {
 	p.mu.flight = append(p.mu.flight, inflightFrame{last: f.Last, durable: time.Now()})
 }
 
-// Committed records that the log is committed up to lsn.
-func (p *Phases) Committed(lsn wal.LSN) {
+// ObserveCommitted records that the log is committed up to lsn.
+func (p *Phases) ObserveCommitted(lsn wal.LSN) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var now time.Time
@@ -89,8 +89,8 @@ func (p *Phases) Committed(lsn wal.LSN) {
 	}
 }
 
-// Applied records that the log is applied up to lsn.
-func (p *Phases) Applied(lsn wal.LSN) {
+// ObserveApplied records that the log is applied up to lsn.
+func (p *Phases) ObserveApplied(lsn wal.LSN) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := 0
@@ -110,8 +110,8 @@ func (p *Phases) DropInflight() {
 	p.mu.flight = nil
 }
 
-// Replied implements server.Options.OnReply.
-func (p *Phases) Replied(d time.Duration) { p.observe(phaseReply, d) }
+// ObserveReply implements server.Options.OnReply.
+func (p *Phases) ObserveReply(d time.Duration) { p.observe(phaseReply, d) }
 
 // Collect sends the histograms to out.
 func (p *Phases) Collect(out chan<- prometheus.Metric) {
@@ -120,15 +120,15 @@ func (p *Phases) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// List returns the phase statistics that INFO shows.
-func (p *Phases) List() []backend.Phase {
-	out := make([]backend.Phase, 0, phaseCount)
+// Stats returns the phase statistics that INFO shows.
+func (p *Phases) Stats() []backend.PhaseLatency {
+	out := make([]backend.PhaseLatency, 0, phaseCount)
 	for i, h := range p.histograms {
 		var m dto.Metric
 		if h.Write(&m) != nil {
 			continue // cannot happen for a histogram without labels
 		}
-		s := backend.Phase{Name: phaseNames[i], Count: m.Histogram.GetSampleCount(), Sum: time.Duration(m.Histogram.GetSampleSum() * float64(time.Second))}
+		s := backend.PhaseLatency{Name: phaseNames[i], Count: m.Histogram.GetSampleCount(), Sum: time.Duration(m.Histogram.GetSampleSum() * float64(time.Second))}
 		s.P50, s.P99 = quantile(m.Histogram, 0.50), quantile(m.Histogram, 0.99)
 		out = append(out, s)
 	}

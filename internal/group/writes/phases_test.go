@@ -15,30 +15,30 @@ func TestPhases(t *testing.T) {
 		want := make(map[string]time.Duration)
 		for i := range 3 {
 			last := wal.LSN(10 * (i + 1))
-			p.Frame(wal.FrameTimes{Last: last, Queued: time.Millisecond, Encoded: 2 * time.Millisecond, Synced: 4 * time.Millisecond})
+			p.ObserveFrame(wal.FrameTimes{Last: last, Queued: time.Millisecond, Encoded: 2 * time.Millisecond, Synced: 4 * time.Millisecond})
 			want["queue"] += time.Millisecond
 			want["encode"] += 2 * time.Millisecond
 			want["fsync"] += 4 * time.Millisecond
 		}
 		time.Sleep(8 * time.Millisecond)
-		p.Committed(9) // not a whole frame
-		p.Committed(20)
+		p.ObserveCommitted(9) // not a whole frame
+		p.ObserveCommitted(20)
 		time.Sleep(16 * time.Millisecond)
-		p.Committed(30)
-		p.Applied(20)
+		p.ObserveCommitted(30)
+		p.ObserveApplied(20)
 		want["replicate"] = (8 + 8 + 24) * time.Millisecond
 		want["apply"] = (16 + 16) * time.Millisecond
 		p.DropInflight() // the third frame's epoch ended
-		p.Applied(30)
-		if s := p.List()[phaseReply]; s.P50 != 0 || s.P99 != 0 {
+		p.ObserveApplied(30)
+		if s := p.Stats()[phaseReply]; s.P50 != 0 || s.P99 != 0 {
 			t.Errorf("nothing was answered, in %v and %v", s.P50, s.P99)
 		}
-		for _, s := range p.List() {
+		for _, s := range p.Stats() {
 			if s.Sum.Round(time.Microsecond) != want[s.Name] {
 				t.Errorf("%s took %v, want %v", s.Name, s.Sum, want[s.Name])
 			}
 		}
-		if s := p.List()[phaseEncode]; s.P50 < time.Millisecond || s.P99 > 4*time.Millisecond || s.Count != 3 {
+		if s := p.Stats()[phaseEncode]; s.P50 < time.Millisecond || s.P99 > 4*time.Millisecond || s.Count != 3 {
 			t.Errorf("median and 99th percentile of three times 2 ms: %+v", s)
 		}
 	})

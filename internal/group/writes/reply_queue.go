@@ -68,8 +68,8 @@ func (a *replyQueue) enqueue(wrote inflightWrite, all []waiter) (ready []waiter)
 	return ready
 }
 
-// finish replies to the submissions up to lsn.
-func (a *replyQueue) finish(lsn wal.LSN) {
+// replyUpTo replies to the submissions up to lsn.
+func (a *replyQueue) replyUpTo(lsn wal.LSN) {
 	a.mu.Lock()
 	a.finished.Store(uint64(lsn))
 	n := 0
@@ -87,15 +87,15 @@ func (a *replyQueue) finish(lsn wal.LSN) {
 	notifyWaiters(a.done, nil)
 }
 
-// begin starts an epoch. The log may have been truncated since this node's previous one.
-func (a *replyQueue) begin() {
+// beginEpoch starts an epoch. The log may have been truncated since this node's previous one.
+func (a *replyQueue) beginEpoch() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.finished.Store(uint64(a.applied()))
 }
 
-// reset ends an epoch and returns the remaining waiters.
-func (a *replyQueue) reset() (lost []waiter) {
+// endEpoch ends an epoch and returns the remaining waiters.
+func (a *replyQueue) endEpoch() (lost []waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	lost, a.mu.waiting, a.mu.flight = a.mu.waiting, nil, nil
@@ -114,8 +114,8 @@ func (a *replyQueue) empty() bool {
 // sweepInterval is the resolution of the commit timeout.
 const sweepInterval = 100 * time.Millisecond
 
-// sweep implements Sequencer.Sweep.
-func (a *replyQueue) sweep(ctx context.Context, limit time.Duration, activity *quiesce.Signal) {
+// timeOutWaiters implements Sequencer.TimeOutWaiters.
+func (a *replyQueue) timeOutWaiters(ctx context.Context, limit time.Duration, activity *quiesce.Signal) {
 	t := activity.Ticker(sweepInterval, quiesce.QuiescedInterval)
 	defer t.Stop()
 	bound := uint64(limit/sweepInterval) + 1

@@ -39,7 +39,7 @@ func TestAnswerWaitsForItsRecord(t *testing.T) {
 	s.mu.last = 6
 	s.Submit(t.Context(), noop, later.done)
 	for lsn := wal.LSN(1); lsn <= 7; lsn++ {
-		s.Finish(lsn)
+		s.ReplyUpTo(lsn)
 		if want := lsn >= 5; (o.calls == 1) != want || o.calls > 1 || o.err != nil {
 			t.Fatalf("the record is 5, applied up to %d: told %+v", lsn, o)
 		}
@@ -60,7 +60,7 @@ func TestAnswersKeepTheirOrder(t *testing.T) {
 	if second.calls > 0 {
 		t.Fatal("the second was answered before the first")
 	}
-	s.Finish(5)
+	s.ReplyUpTo(5)
 	if first.calls != 1 || second.calls != 1 {
 		t.Fatalf("told %+v and %+v", first, second)
 	}
@@ -75,14 +75,14 @@ func TestLongEvaluationDoesNotDelayReplies(t *testing.T) {
 	s.Submit(t.Context(), func(q backend.Sequence) error {
 		s.mu.last, q.(*sequence).wrote, q.(*sequence).bytes = 6, true, 100
 		s.replies.applied = func() wal.LSN { return 6 }
-		s.Finish(6)
+		s.ReplyUpTo(6)
 		if before.calls != 1 {
 			t.Errorf("during the turn the write before it was told %+v", before)
 		}
 		return nil
 	}, long.done)
-	if long.calls != 1 || long.err != nil || s.Uncommitted() != 0 {
-		t.Errorf("told %+v, and %d bytes count as in flight", long, s.Uncommitted())
+	if long.calls != 1 || long.err != nil || s.UnappliedBytes() != 0 {
+		t.Errorf("told %+v, and %d bytes count as in flight", long, s.UnappliedBytes())
 	}
 }
 
@@ -91,7 +91,7 @@ func TestLongEvaluationDoesNotDelayReplies(t *testing.T) {
 func TestOutcomesAtStepDown(t *testing.T) {
 	s := newTestSequencer(1)
 	var waits, late outcome
-	refusal := backend.ReadOnly(2, "b")
+	refusal := backend.ReadOnlyError(2, "b")
 	s.Submit(t.Context(), noop, waits.done)
 	s.Stop(refusal)
 	s.Submit(t.Context(), noop, late.done)
@@ -101,7 +101,7 @@ func TestOutcomesAtStepDown(t *testing.T) {
 	if late.calls != 1 || !errors.Is(late.err, refusal) {
 		t.Fatalf("after it: %+v, want the refusal", late)
 	}
-	s.Finish(1)
+	s.ReplyUpTo(1)
 	if waits.calls != 1 {
 		t.Fatal("told twice")
 	}
@@ -113,7 +113,7 @@ func TestCommitTimeoutIsUnknown(t *testing.T) {
 		s := newTestSequencer(1)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go func() { _ = s.Sweep(ctx, time.Second) }()
+		go func() { _ = s.TimeOutWaiters(ctx, time.Second) }()
 		told := make(chan error, 2)
 		s.Submit(ctx, noop, func(_ wal.LSN, err error) { told <- err })
 		time.Sleep(900 * time.Millisecond)
@@ -178,7 +178,7 @@ func TestCapacityWaitIsCanceled(t *testing.T) {
 		if err := <-refused; err == nil || !strings.HasPrefix(err.Error(), "NOREPLICAS") {
 			t.Fatal(err)
 		}
-		refusal := backend.ReadOnly(3, "b")
+		refusal := backend.ReadOnlyError(3, "b")
 		go s.Submit(t.Context(), func(backend.Sequence) error { return errors.New("evaluated") }, func(_ wal.LSN, err error) { refused <- err })
 		synctest.Wait()
 		s.Stop(refusal) // a step-down immediately ends the wait for capacity

@@ -40,24 +40,24 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		t.Abort()
 		return full // nothing of this record is written
 	}
-	lsn, err := b.append(t.Kind(), effects)
+	lsn, err := b.append(t.RecordKind(), effects)
 	if err != nil {
 		t.Abort()
 		return err
 	}
 	t.Commit(lsn)
-	b.serveWaiters()
+	b.retryBlockedCommands()
 	return nil
 }
 
-// serveWaiters retries the commands that are blocked on the keys just written. Each writes its own
-// record before any other command runs.
-func (b *sequence) serveWaiters() {
+// retryBlockedCommands retries the commands that are blocked on the keys just written. Each writes
+// its own record before any other command runs.
+func (b *sequence) retryBlockedCommands() {
 	if b.serving || !b.s.mu.waits.Ready() {
 		return
 	}
 	b.serving = true
-	b.s.mu.waits.Serve(b, func(w *backend.Waiter) {
+	b.s.mu.waits.ServeReady(b, func(w *backend.Waiter) {
 		b.replies = append(b.replies, waiter{lsn: b.s.mu.last, done: w.Done})
 	})
 	b.serving = false

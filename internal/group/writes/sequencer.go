@@ -60,9 +60,9 @@ func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refus
 	return s
 }
 
-// Start gives the sequencer the log writer of a new epoch. The gate stays paused until Open is
+// StartEpoch gives the sequencer the log writer of a new epoch. The gate stays paused until Open is
 // called.
-func (s *Sequencer) Start(w *wal.Writer, epoch wal.Epoch, overlay *kv.Sequencer, last wal.LSN) {
+func (s *Sequencer) StartEpoch(w *wal.Writer, epoch wal.Epoch, overlay *kv.Sequencer, last wal.LSN) {
 	overlay.OnTouch(s.onTouch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,13 +70,13 @@ func (s *Sequencer) Start(w *wal.Writer, epoch wal.Epoch, overlay *kv.Sequencer,
 		panic("node: sequencer started twice")
 	}
 	s.mu.gate, s.mu.epoch, s.mu.overlay, s.mu.last = gatePaused, epoch, overlay, last
-	s.replies.begin()
+	s.replies.beginEpoch()
 	s.writer.Store(w)
 	s.mu.resumed = make(chan struct{})
 }
 
 // onTouch is called for each key or whole database that a record changes.
-func (s *Sequencer) onTouch(db int, key []byte, how kv.Touch) {
+func (s *Sequencer) onTouch(db int, key []byte, how kv.TouchKind) {
 	s.watches.Touch(db, key, how, s.mu.overlay)
 	s.mu.waits.Touch(db, key, how)
 }
@@ -92,8 +92,8 @@ func (s *Sequencer) EndWait(w *backend.Waiter, why error) bool {
 	return waited
 }
 
-// Open admits submissions.
-func (s *Sequencer) Open() {
+// AdmitWrites admits submissions.
+func (s *Sequencer) AdmitWrites() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.gate == gatePaused {
@@ -123,7 +123,7 @@ func (s *Sequencer) Stop(refusal error) *wal.Writer {
 	if s.mu.gate == gatePaused {
 		close(s.mu.resumed)
 	}
-	lost, moved := s.replies.reset(), s.mu.waits.Clear()
+	lost, moved := s.replies.endEpoch(), s.mu.waits.Clear()
 	s.mu.gate, s.mu.overlay, s.mu.kept = gateClosed, nil, nil
 	s.watches.Invalidate()
 	s.mu.Unlock()
@@ -134,8 +134,8 @@ func (s *Sequencer) Stop(refusal error) *wal.Writer {
 	return w
 }
 
-// Refuse sets the error that submissions receive while the gate is closed.
-func (s *Sequencer) Refuse(refusal error) {
+// SetRefusalError sets the error that submissions receive while the gate is closed.
+func (s *Sequencer) SetRefusalError(refusal error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.refusal = refusal
@@ -174,7 +174,7 @@ func (s *Sequencer) SubmitForClient(ctx context.Context, fn func(backend.Sequenc
 }
 
 func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
-	if err := s.admit(ctx); err != nil {
+	if err := s.admitAndLock(ctx); err != nil {
 		done(0, err)
 		return
 	}
@@ -219,12 +219,12 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 // dropAppliedLocked removes applied effects from the overlay.
 func (s *Sequencer) dropAppliedLocked() {
 	if s.mu.overlay != nil {
-		s.mu.overlay.Applied(wal.LSN(s.replies.finished.Load()))
+		s.mu.overlay.MarkApplied(wal.LSN(s.replies.finished.Load()))
 	}
 }
 
-// Submitted returns the number of submissions evaluated so far.
-func (s *Sequencer) Submitted() uint64 {
+// SubmissionCount returns the number of submissions evaluated so far.
+func (s *Sequencer) SubmissionCount() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.count
@@ -255,39 +255,39 @@ func (s *Sequencer) MayHaveGarbage() bool {
 	return s.mu.overlay != nil && (s.mu.overlay.MayHaveGarbage() || s.mu.overlay.MayHaveAbandoned())
 }
 
-// Finish answers the submissions up to lsn. Only the applier calls it.
-func (s *Sequencer) Finish(lsn wal.LSN) {
-	s.replies.finish(lsn)
+// ReplyUpTo answers the submissions up to lsn. Only the applier calls it.
+func (s *Sequencer) ReplyUpTo(lsn wal.LSN) {
+	s.replies.replyUpTo(lsn)
 	if s.mu.TryLock() { // otherwise the next submission does it
 		s.dropAppliedLocked()
 		s.mu.Unlock()
 	}
 }
 
-// Sweep tells submissions that have waited for longer than limit that their outcome is unknown
-// (R12, R13), until ctx ends. Their records stay in the log and may still be committed.
-func (s *Sequencer) Sweep(ctx context.Context, limit time.Duration) error {
-	s.replies.sweep(ctx, limit, s.activity)
+// TimeOutWaiters tells submissions that have waited for longer than limit that their outcome is
+// unknown (R12, R13), until ctx ends. Their records stay in the log and may still be committed.
+func (s *Sequencer) TimeOutWaiters(ctx context.Context, limit time.Duration) error {
+	s.replies.timeOutWaiters(ctx, limit, s.activity)
 	return nil
 }
 
-// Mark appends a digest mark and calls done when it is applied here.
-func (s *Sequencer) Mark(ctx context.Context, id string, done func(wal.LSN, error)) {
+// AppendDigestMark appends a digest mark and calls done when it is applied here.
+func (s *Sequencer) AppendDigestMark(ctx context.Context, id string, done func(wal.LSN, error)) {
 	s.Submit(ctx, func(seq backend.Sequence) error {
 		_, err := seq.(*sequence).append(wal.KindMark, []byte(id))
 		return err
 	}, done)
 }
 
-// Progress passes the committed LSN to the log writer.
-func (s *Sequencer) Progress(lsn wal.LSN) {
+// SetCommitted passes the committed LSN to the log writer.
+func (s *Sequencer) SetCommitted(lsn wal.LSN) {
 	if w := s.writer.Load(); w != nil {
 		w.Progress(lsn)
 	}
 }
 
-// Uncommitted returns the size in bytes of the records that are in the log but not applied.
-func (s *Sequencer) Uncommitted() int64 { return s.replies.bytes.Load() }
+// UnappliedBytes returns the size in bytes of the records that are in the log but not applied.
+func (s *Sequencer) UnappliedBytes() int64 { return s.replies.bytes.Load() }
 
 // SetDiskFull rejects records with why because the disk is nearly full. A nil error accepts them
 // again.
@@ -296,8 +296,8 @@ func (s *Sequencer) SetDiskFull(why *backend.Error) { s.diskFull.Store(why) }
 // DiskFull reports whether records are rejected for lack of disk space.
 func (s *Sequencer) DiskFull() bool { return s.diskFull.Load() != nil }
 
-// AllowDeletes sets whether records that only delete are accepted while the disk is full.
-func (s *Sequencer) AllowDeletes(yes bool) { s.allowDeletes.Store(yes) }
+// AllowDeletesWhenFull sets whether records that only delete are accepted while the disk is full.
+func (s *Sequencer) AllowDeletesWhenFull(yes bool) { s.allowDeletes.Store(yes) }
 
 // Unwatch removes all watches of w.
 func (s *Sequencer) Unwatch(w *backend.Watcher) { s.watches.Remove(w) }

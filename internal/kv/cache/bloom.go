@@ -64,7 +64,7 @@ func (s *BloomFilter) NeedsMaintenance() bool { return s.next != nil || s.missed
 // see yet. walk runs on its own goroutine.
 func (s *BloomFilter) Maintain(keys int64, walk func(found func(Hash)) error) (begun bool) {
 	if s.next != nil {
-		s.finish()
+		s.finishRebuild()
 		return false
 	}
 	words := min(max(2*keys, s.MinKeys)/keysPerWord, s.MaxBytes/8)
@@ -81,9 +81,9 @@ func (s *BloomFilter) Maintain(keys int64, walk func(found func(Hash)) error) (b
 	return true
 }
 
-// finish installs the new filter if its rebuild has succeeded. A failure concerns the state's
-// files, so the state reports it.
-func (s *BloomFilter) finish() {
+// finishRebuild installs the new filter if its rebuild has succeeded. A failure concerns the
+// state's files, so the state reports it.
+func (s *BloomFilter) finishRebuild() {
 	select {
 	case err := <-s.rebuildDone:
 		if err == nil {

@@ -182,7 +182,7 @@ func (c *ReadCache) Get(in layout.KeyspaceID, key, buf []byte) (e layout.Entry, 
 	}
 	e = layout.Entry{Type: kept.typ, Value: append(buf, kept.value...), ExpireAt: kept.expireAt}
 	if e.Type != layout.TypeString {
-		_ = e.ReadBody(e.Value) // validated before it was cached
+		_ = e.ParseCollectionHeader(e.Value) // validated before it was cached
 	}
 	return e, true
 }
@@ -268,10 +268,10 @@ func (c *ReadCache) Version() uint64 {
 	return c.version.Load()
 }
 
-// Begin invalidates the keys changed by ops, the operations of a Pebble batch, and disables Put
-// until End. If sure is true, ops are guaranteed to be visible by End, and cached keys that they
-// set are updated instead. Only the applier calls Begin.
-func (c *ReadCache) Begin(ops []byte, sure bool) {
+// BeginCommit invalidates the keys changed by ops, the operations of a Pebble batch, and disables
+// Put until End. If sure is true, ops are guaranteed to be visible by End, and cached keys that
+// they set are updated instead. Only the applier calls Begin.
+func (c *ReadCache) BeginCommit(ops []byte, sure bool) {
 	if c == nil {
 		return
 	}
@@ -279,27 +279,27 @@ func (c *ReadCache) Begin(ops []byte, sure bool) {
 	for len(ops) > 0 && c.used.Load() {
 		op, rest, err := layout.NextOperation(ops)
 		switch {
-		case err == nil && op.Kind == layout.KindRangeDelete && layout.Row(op.Key[0]) == layout.RowCollection:
+		case err == nil && op.Kind == layout.KindRangeDelete && layout.RowClass(op.Key[0]) == layout.RowCollection:
 			// These rows are already unreachable.
 		case err != nil || op.Kind == layout.KindRangeDelete:
 			c.invalidateAll()
 			return
-		case layout.Row(op.Key[0]) == layout.RowKey || layout.Row(op.Key[0]) == layout.RowOtherKey:
-			c.replace(op, version, sure)
+		case layout.RowClass(op.Key[0]) == layout.RowKey || layout.RowClass(op.Key[0]) == layout.RowOtherKey:
+			c.updateOrInvalidate(op, version, sure)
 		}
 		ops = rest
 	}
 }
 
-// End is called when the commit is visible, or has failed.
-func (c *ReadCache) End() {
+// EndCommit is called when the commit is visible, or has failed.
+func (c *ReadCache) EndCommit() {
 	if c != nil {
 		c.version.Add(1)
 	}
 }
 
-// replace invalidates the key of op or, if sure is true, updates its cached value.
-func (c *ReadCache) replace(op layout.Operation, version uint64, sure bool) {
+// updateOrInvalidate invalidates the key of op or, if sure is true, updates its cached value.
+func (c *ReadCache) updateOrInvalidate(op layout.Operation, version uint64, sure bool) {
 	in, key := layout.SplitKeyRow(op.Key)
 	s, b, hash := c.find(in, key)
 	s.Lock()

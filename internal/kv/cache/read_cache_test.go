@@ -37,11 +37,11 @@ func TestReadCacheModel(t *testing.T) {
 				p.SetMeta(layout.TypeString, layout.AppendKeyRow(nil, 0, key), e.Value, 0)
 				model[string(key)] = e
 			}
-			c.Begin(p.Buf[layout.PayloadHead:], true)
+			c.BeginCommit(p.Buf[layout.PayloadHead:], true)
 			if e, early := c.Get(0, key, nil); early {
 				t.Fatalf("%s: %d bytes before they are visible", key, len(e.Value))
 			}
-			c.End()
+			c.EndCommit()
 			if _, after := c.Get(0, key, nil); before && n > 0 && !after || n == 0 && after {
 				t.Fatalf("%s: known %t, after a commit %t", key, before, after)
 			}
@@ -50,26 +50,26 @@ func TestReadCacheModel(t *testing.T) {
 			var p layout.Payload
 			p.Reset(nil)
 			p.SetMeta(layout.TypeString, layout.AppendKeyRow(nil, 0, key), e.Value, 0)
-			c.Begin(p.Buf[layout.PayloadHead:], false)
+			c.BeginCommit(p.Buf[layout.PayloadHead:], false)
 			delete(model, string(key))
 			c.Put(0, key, e, c.Version()) // during a commit: not cached
-			c.End()
+			c.EndCommit()
 			if v := c.Version(); n%2 == 0 {
 				c.Put(0, key, e, v)
 				if s, _, _ := c.find(0, key); s.fits(key, e) {
 					model[string(key)] = e
 				}
 			} else {
-				c.Begin(nil, false)
-				c.End()
+				c.BeginCommit(nil, false)
+				c.EndCommit()
 				c.Put(0, key, e, v) // outdated version: not cached
 			}
 		case n == 45 && rng.IntN(200) == 0:
 			var p layout.Payload
 			p.Reset(nil)
-			p.Clear()
-			c.Begin(p.Buf[layout.PayloadHead:], false)
-			c.End()
+			p.DeleteAllKeys()
+			c.BeginCommit(p.Buf[layout.PayloadHead:], false)
+			c.EndCommit()
 			clear(model)
 		default:
 			e, known := c.Get(0, key, nil)

@@ -104,8 +104,8 @@ func (c *Scheduler) Unregister() {
 	}
 }
 
-// freeLocked returns how many more compactions may run.
-func (c *Scheduler) freeLocked() int {
+// freeSlotsLocked returns how many more compactions may run.
+func (c *Scheduler) freeSlotsLocked() int {
 	select {
 	case <-c.failed:
 		return 0
@@ -128,9 +128,9 @@ func (c *Scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 // each flush, with DB.mu held.
 func (c *Scheduler) UpdateGetAllowedWithoutPermission() { c.GrantAsync() }
 
-// Flushed records a successful flush. Failed flushes must not defer compactions: Pebble retries
+// RecordFlush records a successful flush. Failed flushes must not defer compactions: Pebble retries
 // them immediately, and on a full disk only a compaction frees space.
-func (c *Scheduler) Flushed() {
+func (c *Scheduler) RecordFlush() {
 	c.writesIdle.Store(false)
 	c.paused.Store(false)
 	c.timer.Reset(IdleAfter)
@@ -159,7 +159,7 @@ func (c *Scheduler) RecordRead(price int64) {
 func (c *Scheduler) GrantAsync() {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
-	if !c.Mu.asked && c.freeLocked() > 0 {
+	if !c.Mu.asked && c.freeSlotsLocked() > 0 {
 		c.Mu.asked = true
 		go c.grant()
 	}
@@ -171,7 +171,7 @@ func (c *Scheduler) addRunningLocked(change int) {
 	c.Mu.Running += change
 	switch {
 	case before <= 0 && c.Mu.Running > 0:
-		c.Mu.busy = maxprocs.Busy()
+		c.Mu.busy = maxprocs.BeginBusy()
 	case before > 0 && c.Mu.Running <= 0:
 		c.Mu.busy()
 	}
@@ -195,7 +195,7 @@ func (c *Scheduler) grant() {
 		c.Mu.idle.Wait()
 	}
 	c.Mu.granting, c.Mu.asked = true, false
-	for c.freeLocked() > 0 {
+	for c.freeSlotsLocked() > 0 {
 		c.Mu.Unlock()
 		started := c.due() && c.db.Schedule(c)
 		c.Mu.Lock()

@@ -62,7 +62,7 @@ func (k *Key) HasFullValue() bool {
 	if !k.Meta || k.Entry.Rows == 0 {
 		return k.Meta
 	}
-	n, _ := layout.SplitCount(k.Entry.Value)
+	n, _ := layout.SplitElementCount(k.Entry.Value)
 	for _, e := range k.Elements {
 		if e.Op == layout.OpSet {
 			n--

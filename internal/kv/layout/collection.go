@@ -40,22 +40,22 @@ func SplitID(b []byte) (id ID, rest []byte, ok bool) {
 // RowHead is the length of the key prefix before a collection ID: the class and a zero byte.
 const RowHead = 2
 
-// AppendRow appends the Pebble key of a collection's row.
-func AppendRow(b []byte, id ID, name []byte) []byte {
+// AppendRowKey appends the Pebble key of a collection's row.
+func AppendRowKey(b []byte, id ID, name []byte) []byte {
 	b = append(b, byte(RowCollection), 0)
 	b = id.Append(b)
 	return append(b, name...)
 }
 
-func SplitRow(row []byte) (id ID, name []byte, ok bool) {
+func SplitRowKey(row []byte) (id ID, name []byte, ok bool) {
 	if len(row) < RowHead || row[1] != 0 {
 		return 0, nil, false
 	}
 	return SplitID(row[RowHead:])
 }
 
-// AppendGarbage appends the Pebble key of the row that marks a collection as garbage.
-func AppendGarbage(b []byte, id ID) []byte { return id.Append(append(b, byte(RowGarbage), 0)) }
+// AppendGarbageKey appends the Pebble key of the row that marks a collection as garbage.
+func AppendGarbageKey(b []byte, id ID) []byte { return id.Append(append(b, byte(RowGarbage), 0)) }
 
 // The first byte of a row's name is its kind, so a row can be decoded without its meta row. Package
 // collection defines the contents of all kinds but the first two.
@@ -114,7 +114,7 @@ func (op Operation) checkRow() error {
 	if len(op.Key) > 1 && op.Key[1] != 0 {
 		return fmt.Errorf("%w: %w: database %d", ErrBadEffects, ErrVersion, op.Key[1])
 	}
-	id, name, ok := SplitRow(op.Key)
+	id, name, ok := SplitRowKey(op.Key)
 	if !ok || id == 0 || len(name) == 0 {
 		return badEffects("bad row of a collection")
 	}
@@ -140,8 +140,8 @@ func (op Operation) checkGarbage() error {
 
 // isCollectionRange reports whether a range covers exactly the rows of one collection.
 func isCollectionRange(from, to []byte) bool {
-	id, name, ok := SplitRow(from)
-	return ok && len(name) == 0 && from[0] == byte(RowCollection) && bytes.Equal(to, AppendRow(nil, id+1, nil))
+	id, name, ok := SplitRowKey(from)
+	return ok && len(name) == 0 && from[0] == byte(RowCollection) && bytes.Equal(to, AppendRowKey(nil, id+1, nil))
 }
 
 // NextIDRow holds the ID for the next collection.
@@ -163,9 +163,9 @@ func IsElement(name []byte) bool {
 	return false
 }
 
-// SplitCount returns the number of elements in a meta row that Entry.ReadBody accepts, and what
-// follows it: the packed elements or the bounds.
-func SplitCount(body []byte) (n uint64, rest []byte) {
+// SplitElementCount returns the number of elements in a meta row that Entry.ParseCollectionHeader
+// accepts, and what follows it: the packed elements or the bounds.
+func SplitElementCount(body []byte) (n uint64, rest []byte) {
 	rest = body[1:]
 	if body[0]&FlagRows != 0 {
 		_, rest, _ = SplitID(rest)

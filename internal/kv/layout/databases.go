@@ -78,7 +78,7 @@ func AppendKeyRow(b []byte, s KeyspaceID, key []byte) []byte {
 
 // SplitKeyRow is the inverse of AppendKeyRow.
 func SplitKeyRow(row []byte) (s KeyspaceID, key []byte) {
-	if Row(row[0]) == RowKey {
+	if RowClass(row[0]) == RowKey {
 		return 0, row[1:]
 	}
 	return KeyspaceID(row[1]), row[2:]
@@ -88,7 +88,7 @@ func SplitKeyRow(row []byte) (s KeyspaceID, key []byte) {
 // other than 0 share one index.
 func AppendExpiryRow(b []byte, expireAt int64, row []byte) []byte {
 	index := RowExpiry
-	if Row(row[0]) == RowOtherKey {
+	if RowClass(row[0]) == RowOtherKey {
 		index = RowOtherExpiry
 	}
 	b = append(b, byte(index))
@@ -96,8 +96,8 @@ func AppendExpiryRow(b []byte, expireAt int64, row []byte) []byte {
 	return append(b, row[1:]...)
 }
 
-// ExpiringRow returns the meta row that an expiry index row refers to.
-func ExpiringRow(index Row, name []byte) []byte {
+// MetaRowForExpiry returns the meta row that an expiry index row refers to.
+func MetaRowForExpiry(index RowClass, name []byte) []byte {
 	row := RowKey
 	if index == RowOtherExpiry {
 		row = RowOtherKey

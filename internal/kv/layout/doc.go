@@ -39,7 +39,7 @@
 // Each database maps to a keyspace. Without a row 00 'd', databases 0 to 15 use the keyspaces of
 // the same numbers. SWAPDB exchanges two keyspaces, and FLUSHDB assigns an empty keyspace to a
 // large database; neither rewrites any key. The active later deletes the keys of unmapped keyspaces
-// (Abandoned, DropAbandoned). In memory, a key is identified by the Pebble key of its meta row,
+// (Abandoned, DropAbandonedKey). In memory, a key is identified by the Pebble key of its meta row,
 // which includes the keyspace.
 //
 // A string is stored in its meta row. A large one (TypeLargeString) may instead be stored in class

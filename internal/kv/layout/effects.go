@@ -98,8 +98,8 @@ func ParseEffects(payload []byte) (parsedEffects, error) {
 		if op, rest, err = NextOperation(rest); err != nil {
 			return p, err
 		}
-		if len(op.Key) > 0 && Row(op.Key[0]) == RowSystem {
-			if p.Count, err = checkCount(op); err != nil {
+		if len(op.Key) > 0 && RowClass(op.Key[0]) == RowSystem {
+			if p.Count, err = decodeKeyCountOp(op); err != nil {
 				return p, err
 			}
 			p.HasCount = true
@@ -109,7 +109,7 @@ func ParseEffects(payload []byte) (parsedEffects, error) {
 		if err := op.Check(); err != nil {
 			return p, err
 		}
-		if Row(op.Key[0]) == RowKey && op.Kind == KindSet && Type(op.Value[0]) != TypeString {
+		if RowClass(op.Key[0]) == RowKey && op.Kind == KindSet && Type(op.Value[0]) != TypeString {
 			return p, badEffects("collection in a record format that supports only strings")
 		}
 		p.N++
@@ -124,13 +124,13 @@ func ParseEffects(payload []byte) (parsedEffects, error) {
 	return p, nil
 }
 
-// checkCount validates and decodes an update of the key count. It rejects any other operation on a
-// system row.
-func checkCount(op Operation) (int64, error) {
+// decodeKeyCountOp validates and decodes an update of the key count. It rejects any other operation
+// on a system row.
+func decodeKeyCountOp(op Operation) (int64, error) {
 	if op.Kind != KindSet || string(op.Key) != CountRow {
 		return 0, badEffects("operation on a system row")
 	}
-	n, err := DecodeCount(op.Value)
+	n, err := DecodeKeyCount(op.Value)
 	if err != nil {
 		return 0, badEffects("bad number of keys")
 	}
@@ -148,13 +148,13 @@ func (op Operation) Check() error {
 	if len(op.Key) == 0 {
 		return badEffects("empty row")
 	}
-	switch Row(op.Key[0]) {
+	switch RowClass(op.Key[0]) {
 	case RowKey:
 		return op.checkKey(1)
 	case RowExpiry:
 		return op.checkExpiry(ExpiryHead)
 	}
-	if Row(op.Key[0]) == RowResult || Row(op.Key[0]) == RowResultExpiry {
+	if RowClass(op.Key[0]) == RowResult || RowClass(op.Key[0]) == RowResultExpiry {
 		return op.CheckResult()
 	}
 	return fmt.Errorf("%w: %w: row of class %02x", ErrBadEffects, ErrVersion, op.Key[0])

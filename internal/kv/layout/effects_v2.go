@@ -48,7 +48,7 @@ func (p *Payload) EncodeV2(b []byte, scratch []OrderedOp, notes [][]byte, system
 		case string(op.Key) == clearFrom: // a Clear cancels earlier writes
 			ranges = slices.Clone(clearRanges)
 			ops = slices.DeleteFunc(ops, func(o OrderedOp) bool {
-				c := Row(o.key[0])
+				c := RowClass(o.key[0])
 				return c != RowSystem && c != RowResult && c != RowResultExpiry && c != RowScript
 			})
 		default:
@@ -88,7 +88,7 @@ func (p *Payload) EncodeV2(b []byte, scratch []OrderedOp, notes [][]byte, system
 	return b[start:], ops
 }
 
-func AppendSystem(b []byte, row string, value uint64) []byte {
+func AppendSystemRowOp(b []byte, row string, value uint64) []byte {
 	b = append(b, KindSet, byte(len(row)))
 	b = append(b, row...)
 	b = append(b, 8)
@@ -129,7 +129,7 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 			return p, err
 		}
 		rest = after
-		if len(op.Key) > 0 && Row(op.Key[0]) == RowSystem && string(op.Key) != MappingRow {
+		if len(op.Key) > 0 && RowClass(op.Key[0]) == RowSystem && string(op.Key) != MappingRow {
 			if err := p.addSystemOp(op); err != nil {
 				return p, err
 			}
@@ -143,7 +143,7 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 		case op.Kind == KindRangeDelete:
 			switch {
 			case isCollectionRange(op.Key, op.Value):
-				id, _, _ := SplitRow(op.Key)
+				id, _, _ := SplitRowKey(op.Key)
 				p.Swept = append(p.Swept, id)
 			case slices.Contains(clearRanges, [2]string{string(op.Key), string(op.Value)}):
 				p.Clears = true
@@ -161,7 +161,7 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 				at, _ := DecodeMapping(op.Value) // validated by CheckV2
 				p.Mapping = &at
 			}
-			if op.Kind == KindDelete && Row(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
+			if op.Kind == KindDelete && RowClass(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
 				p.DropsScripts = true
 			}
 			last = op.Key
@@ -185,7 +185,7 @@ func (p *parsedEffects) addSystemOp(op Operation) (err error) {
 		if s == 0 || s >= Keyspaces || len(p.OtherCounts) > 0 && p.OtherCounts[len(p.OtherCounts)-1].Keyspace >= KeyspaceID(s) {
 			return badEffects("key counts are out of order")
 		}
-		keys, err := DecodeCount(op.Value)
+		keys, err := DecodeKeyCount(op.Value)
 		if err != nil {
 			return badEffects("bad number of keys")
 		}
@@ -203,7 +203,7 @@ func (p *parsedEffects) addSystemOp(op Operation) (err error) {
 		return badEffects("duplicate key count")
 	}
 	p.HasCount = true
-	p.Count, err = checkCount(op)
+	p.Count, err = decodeKeyCountOp(op)
 	return err
 }
 
@@ -213,7 +213,7 @@ func (op Operation) CheckV2() error {
 	if len(op.Key) == 0 {
 		return badEffects("empty row")
 	}
-	switch Row(op.Key[0]) {
+	switch RowClass(op.Key[0]) {
 	case RowSystem: // the database mapping
 		if _, err := DecodeMapping(op.Value); err != nil || op.Kind != KindSet {
 			return badEffects("invalid database mapping")

@@ -2,9 +2,9 @@ package layout
 
 import "fmt"
 
-// ReadBody validates the header of a collection's meta row, and sets e.Rows and e.FieldExpireAt
-// from it.
-func (e *Entry) ReadBody(body []byte) (err error) {
+// ParseCollectionHeader validates the header of a collection's meta row, and sets e.Rows and
+// e.FieldExpireAt from it.
+func (e *Entry) ParseCollectionHeader(body []byte) (err error) {
 	switch {
 	case len(body) < 2:
 		return fmt.Errorf("meta row of a %s: %w: %d bytes", e.Type, ErrCorrupt, len(body))

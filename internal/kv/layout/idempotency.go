@@ -24,9 +24,10 @@ const (
 	resultHead    = 1 + 8 + 8
 )
 
-// ResultOp appends one operation on a result row. value must be nil for a kind that has no value.
-func (p *Payload) ResultOp(kind byte, key, value []byte) {
-	p.op(kind, len(key))
+// AppendResultOp appends one operation on a result row. value must be nil for a kind that has no
+// value.
+func (p *Payload) AppendResultOp(kind byte, key, value []byte) {
+	p.beginOp(kind, len(key))
 	p.Buf = append(p.Buf, key...)
 	if value != nil {
 		p.Buf = binary.AppendUvarint(p.Buf, uint64(len(value)))
@@ -62,7 +63,7 @@ func DecodeResult(b []byte) (Result, error) {
 // CheckResult validates an operation on a stored result or on the result expiry index.
 func (op Operation) CheckResult() error {
 	head := 1
-	if Row(op.Key[0]) == RowResultExpiry {
+	if RowClass(op.Key[0]) == RowResultExpiry {
 		head = ExpiryHead
 	}
 	if n := len(op.Key) - head; n < 1 || n > MaxIDBytes {

@@ -17,7 +17,7 @@ func (p *Payload) Reset(buf []byte) {
 	p.N = 0
 }
 
-func (p *Payload) op(kind byte, keyLen int) {
+func (p *Payload) beginOp(kind byte, keyLen int) {
 	p.N++
 	p.Buf = append(p.Buf, kind)
 	p.Buf = binary.AppendUvarint(p.Buf, uint64(keyLen))
@@ -25,7 +25,7 @@ func (p *Payload) op(kind byte, keyLen int) {
 
 // SetMeta writes a meta row. It returns the copies of row and value within the payload.
 func (p *Payload) SetMeta(typ Type, row, value []byte, expireAt int64) (k, v []byte) {
-	p.op(KindSet, len(row))
+	p.beginOp(KindSet, len(row))
 	p.Buf = append(p.Buf, row...)
 	end := len(p.Buf)
 	k = p.Buf[end-len(row) : end : end]
@@ -47,7 +47,7 @@ func (p *Payload) SetRow(row, value []byte) (k, v []byte) {
 
 // DeleteRow deletes a row. It returns the copy of row within the payload.
 func (p *Payload) DeleteRow(row []byte) []byte {
-	p.op(KindDelete, len(row))
+	p.beginOp(KindDelete, len(row))
 	p.Buf = append(p.Buf, row...)
 	end := len(p.Buf)
 	return p.Buf[end-len(row) : end : end]
@@ -55,8 +55,8 @@ func (p *Payload) DeleteRow(row []byte) []byte {
 
 // DeleteRows removes all rows of a collection.
 func (p *Payload) DeleteRows(id ID) {
-	from, to := AppendRow(nil, id, nil), AppendRow(nil, id+1, nil)
-	p.op(KindRangeDelete, len(from))
+	from, to := AppendRowKey(nil, id, nil), AppendRowKey(nil, id+1, nil)
+	p.beginOp(KindRangeDelete, len(from))
 	p.Buf = append(p.Buf, from...)
 	p.Buf = append(p.Buf, byte(len(to)))
 	p.Buf = append(p.Buf, to...)
@@ -64,18 +64,18 @@ func (p *Payload) DeleteRows(id ID) {
 
 // SetExpiry writes the expiry index row for a meta row.
 func (p *Payload) SetExpiry(expireAt int64, row []byte) {
-	p.op(KindSet, 8+len(row))
+	p.beginOp(KindSet, 8+len(row))
 	p.Buf = AppendExpiryRow(p.Buf, expireAt, row)
 	p.Buf = append(p.Buf, 0)
 }
 
 func (p *Payload) DeleteExpiry(expireAt int64, row []byte) {
-	p.op(KindDelete, 8+len(row))
+	p.beginOp(KindDelete, 8+len(row))
 	p.Buf = AppendExpiryRow(p.Buf, expireAt, row)
 }
 
-func (p *Payload) Clear() {
-	p.op(KindRangeDelete, len(clearFrom))
+func (p *Payload) DeleteAllKeys() {
+	p.beginOp(KindRangeDelete, len(clearFrom))
 	p.Buf = append(p.Buf, clearFrom...)
 	p.Buf = append(p.Buf, byte(len(clearTo)))
 	p.Buf = append(p.Buf, clearTo...)

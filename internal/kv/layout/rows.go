@@ -8,35 +8,35 @@ import (
 	"repld/wal"
 )
 
-// Row is the class of a row: the first byte of its Pebble key.
-type Row uint8
+// RowClass is the class of a row: the first byte of its Pebble key.
+type RowClass uint8
 
 const (
 	// RowSystem rows describe the state itself.
-	RowSystem Row = 0x00
+	RowSystem RowClass = 0x00
 	// RowKey rows are the meta rows of user keys.
-	RowKey Row = 0x01
+	RowKey RowClass = 0x01
 	// RowCollection rows hold elements of collections.
-	RowCollection Row = 0x02
+	RowCollection RowClass = 0x02
 	// RowExpiry rows are the expiry index.
-	RowExpiry Row = 0x03
+	RowExpiry RowClass = 0x03
 	// RowResult rows hold the results of idempotent writes.
-	RowResult Row = 0x04
+	RowResult RowClass = 0x04
 	// RowResultExpiry rows are the expiry index for RowResult rows.
-	RowResultExpiry Row = 0x05
+	RowResultExpiry RowClass = 0x05
 	// RowGarbage rows mark collections that no key refers to.
-	RowGarbage Row = 0x06
+	RowGarbage RowClass = 0x06
 	// RowScript rows are scripts that clients have run.
-	RowScript Row = 0x07
+	RowScript RowClass = 0x07
 	// RowOtherKey and RowOtherExpiry are RowKey and RowExpiry for keyspaces other than 0.
-	RowOtherKey    Row = 0x10
-	RowOtherExpiry Row = 0x11
+	RowOtherKey    RowClass = 0x10
+	RowOtherExpiry RowClass = 0x11
 	// RowFieldExpiry rows index the hashes that have field TTLs.
-	RowFieldExpiry Row = 0x12
+	RowFieldExpiry RowClass = 0x12
 )
 
 // String returns the name that dumps use.
-func (r Row) String() string {
+func (r RowClass) String() string {
 	switch r {
 	case RowSystem:
 		return "system"
@@ -98,7 +98,7 @@ func DecodePosition(b []byte) (wal.Position, error) {
 	}, nil
 }
 
-func DecodeCount(b []byte) (int64, error) {
+func DecodeKeyCount(b []byte) (int64, error) {
 	if len(b) != countLen || b[0]&0x80 != 0 {
 		return 0, fmt.Errorf("number of keys: %w: % x", ErrCorrupt, b)
 	}
@@ -140,7 +140,7 @@ func DecodeMeta(b []byte) (Entry, error) {
 	v := b[1+n:]
 	e := Entry{Type: typ, Value: v[:len(v):len(v)], ExpireAt: int64(at)}
 	if typ != TypeString {
-		if err := e.ReadBody(v); err != nil {
+		if err := e.ParseCollectionHeader(v); err != nil {
 			return Entry{}, err
 		}
 	}

@@ -30,7 +30,7 @@ const minSortOps = 1024
 // maxRetainedOps limits the scratch space that is kept for the next batch.
 const maxRetainedOps = 128 << 10
 
-// systemRowBytes is spare capacity for the system rows that Store.write appends.
+// systemRowBytes is spare capacity for the system rows that Store.writeToPebble appends.
 const systemRowBytes = 64
 
 // Sort sorts the n operations that follow the batch header in b by key, and keeps only the last
@@ -75,7 +75,7 @@ func (s *Sorter) Sort(b []byte, n uint32) ([]byte, uint32) {
 		copy(first[:], key(p)[same:])
 		s.ops[i].abbrev = binary.BigEndian.Uint64(first[:])
 	}
-	s.radix()
+	s.radixSort()
 	for rest := s.ops; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].abbrev == rest[0].abbrev {
@@ -101,9 +101,9 @@ func (s *Sorter) Sort(b []byte, n uint32) ([]byte, uint32) {
 	return s.Buf, left
 }
 
-// radix sorts by abbrev with a stable LSD radix sort (Knuth, The Art of Computer Programming 3,
+// radixSort sorts by abbrev with a stable LSD radix sort (Knuth, The Art of Computer Programming 3,
 // 5.2.5, algorithm R). It takes a fifth of the time of a comparison sort.
-func (s *Sorter) radix() {
+func (s *Sorter) radixSort() {
 	var counts [8][256]uint32
 	for _, p := range s.ops {
 		for i := range counts {

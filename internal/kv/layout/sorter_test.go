@@ -62,7 +62,7 @@ func TestSorter(t *testing.T) {
 		if n >= minSortOps && !slices.IsSorted(keys) {
 			t.Errorf("%d operations: not in order", n)
 		}
-		p.Clear()
+		p.DeleteAllKeys()
 		batch = append(make([]byte, BatchHeader), p.Buf[PayloadHead:]...)
 		if same, left := s.Sort(batch, p.N); left != p.N || len(same) != len(batch) || &same[0] != &batch[0] {
 			t.Errorf("%d operations and a clear were moved", n)

@@ -7,12 +7,12 @@ import (
 	"repld/wal"
 )
 
-// Op is the kind of an Effect.
-type Op uint8
+// EffectKind is the kind of an Effect.
+type EffectKind uint8
 
 const (
 	// OpSet writes a row.
-	OpSet Op = iota + 1
+	OpSet EffectKind = iota + 1
 	// OpDelete removes a row.
 	OpDelete
 	// OpClear removes every key of a database (FLUSHDB), or of all (FLUSHALL).
@@ -24,7 +24,7 @@ const (
 )
 
 // String returns the name that dumps use.
-func (o Op) String() string {
+func (o EffectKind) String() string {
 	switch o {
 	case OpSet:
 		return "set"
@@ -43,8 +43,8 @@ func (o Op) String() string {
 // Effect is one operation of a record, decoded for readers of the log. Its slices alias the
 // payload.
 type Effect struct {
-	Op       Op
-	Row      Row
+	Op       EffectKind
+	Row      RowClass
 	Database int // the key's database, or the cleared one (NoDatabase for all)
 	Other    int // the second database of an OpSwap
 	// Key is the user key for RowKey, RowExpiry and RowCollection (nil if the record does not name
@@ -124,7 +124,7 @@ func (p *parsedEffects) collectionKeys() (names map[ID]collectionKey, databases 
 		return nil, databases
 	}
 	names = map[ID]collectionKey{}
-	for note := range p.eachNote() {
+	for note := range p.eachAnnotation() {
 		switch {
 		case note[0] == NoteKey && len(note) > 2:
 			if id, key, ok := SplitID(note[2:]); ok {
@@ -155,7 +155,7 @@ func databaseOf(b byte) int {
 	return int(b)
 }
 
-func (p *parsedEffects) eachNote() iter.Seq[[]byte] {
+func (p *parsedEffects) eachAnnotation() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := p.notes; len(rest) > 0; {
 			note, after, _ := nextString(rest[1:]) // validated by Parse
@@ -169,7 +169,7 @@ func (p *parsedEffects) eachNote() iter.Seq[[]byte] {
 
 // databaseEffects returns the record's swaps and flushes of databases, except FLUSHALL.
 func (p *parsedEffects) databaseEffects() (list []Effect) {
-	for note := range p.eachNote() {
+	for note := range p.eachAnnotation() {
 		if len(note) != 3 {
 			continue
 		}
@@ -189,7 +189,7 @@ func (op Operation) Keyspace() (s KeyspaceID, ok bool) {
 	if op.Kind == KindRangeDelete {
 		return 0, false
 	}
-	switch Row(op.Key[0]) {
+	switch RowClass(op.Key[0]) {
 	case RowKey, RowExpiry:
 		return 0, true
 	case RowOtherKey:
@@ -202,10 +202,10 @@ func (op Operation) Keyspace() (s KeyspaceID, ok bool) {
 
 // effect decodes an operation that Parse has validated.
 func (op Operation) effect() (Effect, error) {
-	e := Effect{Op: OpSet, Row: Row(op.Key[0])}
+	e := Effect{Op: OpSet, Row: RowClass(op.Key[0])}
 	switch {
 	case op.Kind == KindRangeDelete && isCollectionRange(op.Key, op.Value):
-		e.ID, _, _ = SplitRow(op.Key)
+		e.ID, _, _ = SplitRowKey(op.Key)
 		e.Op, e.Row = OpSweep, RowGarbage
 		return e, nil
 	case op.Kind == KindRangeDelete:
@@ -229,7 +229,7 @@ func (op Operation) effect() (Effect, error) {
 		e.ExpireAt, e.Key = SplitExpiryRow(op.Key)
 		return e, nil
 	case RowCollection:
-		e.ID, e.Name, _ = SplitRow(op.Key)
+		e.ID, e.Name, _ = SplitRowKey(op.Key)
 		e.Value = op.Value
 		return e, nil
 	case RowGarbage:

@@ -50,8 +50,10 @@ func (f *fakeHandler) Switchover(context.Context, admin.SwitchoverRequest, func(
 func (f *fakeHandler) Verify(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
 	return f.verify, nil
 }
-func (f *fakeHandler) Diverged(context.Context) ([]admin.Diverged, error) { return nil, nil }
-func (f *fakeHandler) Log(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
+func (f *fakeHandler) DivergedSuffixes(context.Context) ([]admin.DivergedSuffix, error) {
+	return nil, nil
+}
+func (f *fakeHandler) LogFrames(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
 	f.from, f.to = from, to
 	return []admin.LogFrame{{First: from, Last: to}}, nil
 }
@@ -86,10 +88,10 @@ func TestQueries(t *testing.T) {
 	if err != nil || st.Cluster != "shop" || !f.local || st.Nodes[0].Durable.Hash != 0xfedcba9876543210 {
 		t.Fatalf("status: %+v, local %v, %v", st, f.local, err)
 	}
-	if out, err := c.Log(t.Context(), 3, 9); err != nil || len(out) != 1 || f.from != 3 || f.to != 9 {
+	if out, err := c.LogFrames(t.Context(), 3, 9); err != nil || len(out) != 1 || f.from != 3 || f.to != 9 {
 		t.Fatalf("log: %+v %v", out, err)
 	}
-	if out, err := c.Diverged(t.Context()); err != nil || len(out) != 0 {
+	if out, err := c.DivergedSuffixes(t.Context()); err != nil || len(out) != 0 {
 		t.Fatalf("diverged: %+v %v", out, err)
 	}
 	if err := c.Ready(t.Context()); err != nil {

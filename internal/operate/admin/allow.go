@@ -26,9 +26,9 @@ func (a PeerAllowlist) Permits(uid, gid int) bool {
 	return uid == 0 || uid == os.Geteuid() || slices.Contains(a.Users, uid) || slices.Contains(a.Groups, gid)
 }
 
-// Restrict returns a listener that sends text to each peer that a does not permit, and then closes
-// the connection. It calls refused for each such peer; refused must not block.
-func Restrict(l net.Listener, a PeerAllowlist, text string, refused func(Caller)) net.Listener {
+// RestrictListener returns a listener that sends text to each peer that a does not permit, and then
+// closes the connection. It calls refused for each such peer; refused must not block.
+func RestrictListener(l net.Listener, a PeerAllowlist, text string, refused func(Caller)) net.Listener {
 	if len(a.Users) == 0 && len(a.Groups) == 0 {
 		return l
 	}
@@ -50,9 +50,9 @@ func (r *restrictedListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		who := Caller{UID: -1, GID: -1}
-		if cred, err := platform.PeerOf(c); err == nil {
+		if cred, err := platform.PeerCredentials(c); err == nil {
 			who = Caller{UID: cred.UID, GID: cred.GID, PID: cred.PID, Known: true}
-		} else if uid, gid, err := tcpOwner(c); err == nil {
+		} else if uid, gid, err := tcpPeerOwner(c); err == nil {
 			who = Caller{UID: uid, GID: gid, Known: true}
 		}
 		if who.Known && r.allow.Permits(who.UID, who.GID) {

@@ -37,7 +37,7 @@ func TestRestrict(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused := make(chan Caller, 1)
-	l := Restrict(inner, PeerAllowlist{Users: []int{12345}}, "-NOPERM this user may not connect\r\n", func(c Caller) { refused <- c })
+	l := RestrictListener(inner, PeerAllowlist{Users: []int{12345}}, "-NOPERM this user may not connect\r\n", func(c Caller) { refused <- c })
 	accepted := make(chan net.Conn, 1)
 	done := make(chan struct{})
 	go func() {

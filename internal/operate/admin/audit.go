@@ -45,7 +45,7 @@ type callerKey struct{}
 // http.Server.ConnContext.
 func WithCaller(ctx context.Context, c net.Conn) context.Context {
 	who := Caller{}
-	if cred, err := platform.PeerOf(c); err == nil {
+	if cred, err := platform.PeerCredentials(c); err == nil {
 		who = Caller{UID: cred.UID, GID: cred.GID, PID: cred.PID, Known: true}
 	} else if p, ok := c.(interface{ PeerNode() string }); ok {
 		who.Node = p.PeerNode()
@@ -59,14 +59,14 @@ func CallerOf(ctx context.Context) Caller {
 	return who
 }
 
-// Forward adds the original caller to a request that is forwarded to another node.
-func Forward(ctx context.Context, r *http.Request) {
+// SetCallerHeader adds the original caller to a request that is forwarded to another node.
+func SetCallerHeader(ctx context.Context, r *http.Request) {
 	r.Header.Set(headerCaller, CallerOf(ctx).String())
 }
 
-// caller returns the sender of r, including the original caller of a forwarded request. It trusts
-// headerCaller only on connections from other nodes.
-func caller(r *http.Request) Caller {
+// requestCaller returns the sender of r, including the original caller of a forwarded request. It
+// trusts headerCaller only on connections from other nodes.
+func requestCaller(r *http.Request) Caller {
 	who := CallerOf(r.Context())
 	if who.Node != "" {
 		who.For = r.Header.Get(headerCaller)

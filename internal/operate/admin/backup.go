@@ -63,9 +63,9 @@ func (s ClusterStatus) LastBackup() (last LastBackup) {
 
 // Backup asks a node to back up its state to its archive.
 func (c *Client) Backup(ctx context.Context, req BackupRequest, on func(Event)) (BackupResult, error) {
-	end, err := c.stream(ctx, PathBackup, req, on)
+	end, err := c.postAndStream(ctx, PathBackup, req, on)
 	if end.Backup == nil {
-		return BackupResult{}, noResult(c.name, err)
+		return BackupResult{}, missingResultError(c.name, err)
 	}
 	return *end.Backup, err
 }

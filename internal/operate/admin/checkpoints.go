@@ -49,9 +49,9 @@ type CheckpointStatus struct {
 
 // Checkpoints lists the checkpoints of a node.
 func (c *Client) Checkpoints(ctx context.Context, req CheckpointsRequest, on func(Event)) (CheckpointsResult, error) {
-	end, err := c.stream(ctx, PathCheckpoints, req, on)
+	end, err := c.postAndStream(ctx, PathCheckpoints, req, on)
 	if end.Checkpoints == nil {
-		return CheckpointsResult{}, noResult(c.name, err)
+		return CheckpointsResult{}, missingResultError(c.name, err)
 	}
 	return *end.Checkpoints, err
 }

@@ -59,29 +59,29 @@ func (c *Client) Status(ctx context.Context, local bool) (ClusterStatus, error) 
 	if local {
 		path += "?local=1"
 	}
-	return out, c.get(ctx, path, &out)
+	return out, c.getJSON(ctx, path, &out)
 }
 
 // Promote makes a node the active. on, which may be nil, is called for each line of progress. A
 // refusal is an *Error of CodeRefused, and the result then carries the reasons.
 func (c *Client) Promote(ctx context.Context, req PromoteRequest, on func(Event)) (PromoteResult, error) {
-	return promoteResult(c.stream(ctx, PathPromote, req, on))
+	return promoteResult(c.postAndStream(ctx, PathPromote, req, on))
 }
 
 // Switchover transfers the active role to another node. See Promote for on and the error.
 func (c *Client) Switchover(ctx context.Context, req SwitchoverRequest, on func(Event)) (PromoteResult, error) {
-	return promoteResult(c.stream(ctx, PathSwitchover, req, on))
+	return promoteResult(c.postAndStream(ctx, PathSwitchover, req, on))
 }
 
 // Demote makes a node step down.
 func (c *Client) Demote(ctx context.Context, req DemoteRequest, on func(Event)) error {
-	_, err := c.stream(ctx, PathDemote, req, on)
+	_, err := c.postAndStream(ctx, PathDemote, req, on)
 	return err
 }
 
 // Verify compares the data of all nodes. A mismatch is a result with OK false, not an error.
 func (c *Client) Verify(ctx context.Context, req VerifyRequest, on func(Event)) (VerifyResult, error) {
-	end, err := c.stream(ctx, PathVerify, req, on)
+	end, err := c.postAndStream(ctx, PathVerify, req, on)
 	if end.Verify == nil {
 		if err == nil {
 			err = &Error{Code: CodeFailed, Message: c.name + " returned no result"}
@@ -91,48 +91,48 @@ func (c *Client) Verify(ctx context.Context, req VerifyRequest, on func(Event)) 
 	return *end.Verify, err
 }
 
-// Hold pauses or resumes log replay on a standby.
-func (c *Client) Hold(ctx context.Context, req HoldRequest) (HoldResult, error) {
-	end, err := c.stream(ctx, PathHold, req, nil)
+// HoldReplay pauses or resumes log replay on a standby.
+func (c *Client) HoldReplay(ctx context.Context, req HoldReplayRequest) (HoldReplayResult, error) {
+	end, err := c.postAndStream(ctx, PathHold, req, nil)
 	if end.Hold == nil {
-		return HoldResult{}, noResult(c.name, err)
+		return HoldReplayResult{}, missingResultError(c.name, err)
 	}
 	return *end.Hold, err
 }
 
 // Salvage reapplies quarantined records, or reports what reapplying them would do.
 func (c *Client) Salvage(ctx context.Context, req SalvageRequest, on func(Event)) (SalvageResult, error) {
-	end, err := c.stream(ctx, PathSalvage, req, on)
+	end, err := c.postAndStream(ctx, PathSalvage, req, on)
 	if end.Salvage == nil {
-		return SalvageResult{}, noResult(c.name, err)
+		return SalvageResult{}, missingResultError(c.name, err)
 	}
 	return *end.Salvage, err
 }
 
-func noResult(name string, err error) error {
+func missingResultError(name string, err error) error {
 	if err == nil {
 		err = &Error{Code: CodeFailed, Message: name + " returned no result"}
 	}
 	return err
 }
 
-// Diverged lists the log suffixes that the node has quarantined (R9).
-func (c *Client) Diverged(ctx context.Context) ([]Diverged, error) {
-	var out []Diverged
-	return out, c.get(ctx, PathDiverged, &out)
+// DivergedSuffixes lists the log suffixes that the node has quarantined (R9).
+func (c *Client) DivergedSuffixes(ctx context.Context) ([]DivergedSuffix, error) {
+	var out []DivergedSuffix
+	return out, c.getJSON(ctx, PathDiverged, &out)
 }
 
-// Log returns as many frames with records in [from, to] as fit in one response. If to is 0, the
-// range extends to the end of the log.
-func (c *Client) Log(ctx context.Context, from, to wal.LSN) ([]LogFrame, error) {
+// LogFrames returns as many frames with records in [from, to] as fit in one response. If to is 0,
+// the range extends to the end of the log.
+func (c *Client) LogFrames(ctx context.Context, from, to wal.LSN) ([]LogFrame, error) {
 	q := url.Values{"from": {strconv.FormatUint(uint64(from), 10)}, "to": {strconv.FormatUint(uint64(to), 10)}}
 	var out []LogFrame
-	return out, c.get(ctx, PathLog+"?"+q.Encode(), &out)
+	return out, c.getJSON(ctx, PathLog+"?"+q.Encode(), &out)
 }
 
 // Ready returns nil if the node is serving clients or replicating. Otherwise it returns an *Error
 // with the reason.
-func (c *Client) Ready(ctx context.Context) error { return c.get(ctx, PathReady, nil) }
+func (c *Client) Ready(ctx context.Context) error { return c.getJSON(ctx, PathReady, nil) }
 
 func promoteResult(end Event, err error) (PromoteResult, error) {
 	if end.Promote == nil {
@@ -144,8 +144,8 @@ func promoteResult(end Event, err error) (PromoteResult, error) {
 	return *end.Promote, err
 }
 
-func (c *Client) get(ctx context.Context, path string, into any) error {
-	body, err := c.open(ctx, path)
+func (c *Client) getJSON(ctx context.Context, path string, into any) error {
+	body, err := c.getBody(ctx, path)
 	if err != nil {
 		return err
 	}
@@ -156,8 +156,8 @@ func (c *Client) get(ctx context.Context, path string, into any) error {
 	return decode(io.LimitReader(body, maxResponseBytes), into)
 }
 
-// open sends a GET request and returns the response body, which the caller must close.
-func (c *Client) open(ctx context.Context, path string) (io.ReadCloser, error) {
+// getBody sends a GET request and returns the response body, which the caller must close.
+func (c *Client) getBody(ctx context.Context, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+path, nil)
 	if err != nil {
 		return nil, fmt.Errorf("request to %s: %w", c.name, err)
@@ -169,9 +169,9 @@ func (c *Client) open(ctx context.Context, path string) (io.ReadCloser, error) {
 	return resp.Body, nil
 }
 
-// stream posts body, passes each progress event to on, and returns the event that has Done set. It
-// fails if the connection closes before that event.
-func (c *Client) stream(ctx context.Context, path string, body any, on func(Event)) (Event, error) {
+// postAndStream posts body, passes each progress event to on, and returns the event that has Done
+// set. It fails if the connection closes before that event.
+func (c *Client) postAndStream(ctx context.Context, path string, body any, on func(Event)) (Event, error) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return Event{}, fmt.Errorf("encode request: %w", err)

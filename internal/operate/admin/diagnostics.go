@@ -28,11 +28,11 @@ type Checkup struct {
 	Syncs        uint64  `json:"syncs,omitempty"`          // number of fsyncs in that mean
 	MaxOpenFiles uint64  `json:"open_files_max,omitempty"` // the process's open file limit
 
-	Paths []PeerPath `json:"ways,omitempty"`
+	Paths []PeerLinkStats `json:"ways,omitempty"`
 }
 
-// PeerPath describes the network path from this node to another.
-type PeerPath struct {
+// PeerLinkStats describes the network path from this node to another.
+type PeerLinkStats struct {
 	To        string  `json:"to"`
 	Connected bool    `json:"connected"`
 	RTTMillis float64 `json:"rtt_ms,omitempty"`
@@ -77,8 +77,8 @@ type DiagnosticsHandler interface {
 
 func serveDiagnostics(mux *http.ServeMux, s *service, handler Handler) {
 	if h, ok := handler.(DiagnosticsHandler); ok {
-		mux.HandleFunc(PathCheckup, s.getHandler(func(r *http.Request) (any, error) {
-			local, err := flagParam(r, "local")
+		mux.HandleFunc(PathCheckup, s.jsonGETHandler(func(r *http.Request) (any, error) {
+			local, err := boolParam(r, "local")
 			if err != nil {
 				return nil, err
 			}
@@ -90,5 +90,5 @@ func serveDiagnostics(mux *http.ServeMux, s *service, handler Handler) {
 // Checkups returns the diagnostics of all nodes, including the links between them.
 func (c *Client) Checkups(ctx context.Context) ([]Checkup, error) {
 	var out []Checkup
-	return out, c.get(ctx, PathCheckup, &out)
+	return out, c.getJSON(ctx, PathCheckup, &out)
 }

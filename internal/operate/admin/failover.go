@@ -7,26 +7,26 @@ import (
 )
 
 // PathPause pauses automatic failover for maintenance, or resumes it.
-const PathPause = "/v1/pause" // POST PauseRequest → Events; Result is a PauseResult
+const PathPause = "/v1/pause" // POST PauseFailoverRequest → Events; Result is a PauseFailoverResult
 
-// PauseRequest pauses automatic failover on all nodes, or resumes it if Resume is set.
-type PauseRequest struct {
+// PauseFailoverRequest pauses automatic failover on all nodes, or resumes it if Resume is set.
+type PauseFailoverRequest struct {
 	Resume bool   `json:"resume,omitempty"`
 	Reason string `json:"reason,omitempty"`
 }
 
-// PauseResult is the failover state after a PauseRequest.
-type PauseResult struct {
-	Mode   string `json:"mode"` // manual or automatic
-	Paused *Pause `json:"paused,omitempty"`
+// PauseFailoverResult is the failover state after a PauseFailoverRequest.
+type PauseFailoverResult struct {
+	Mode   string         `json:"mode"` // manual or automatic
+	Paused *FailoverPause `json:"paused,omitempty"`
 	// Confirmed lists the nodes that persisted the change. Unconfirmed lists those that did not
 	// confirm in time; they receive the change once they are reachable.
 	Confirmed   []string `json:"knows"`
 	Unconfirmed []string `json:"silent,omitempty"`
 }
 
-// Pause records when and why automatic failover was paused.
-type Pause struct {
+// FailoverPause records when and why automatic failover was paused.
+type FailoverPause struct {
 	Since  time.Time `json:"since"`
 	Reason string    `json:"reason,omitempty"`
 	Node   string    `json:"node"` // the node that received the request
@@ -34,8 +34,8 @@ type Pause struct {
 
 // FailoverStatus is the state of a node's failure detection and automatic failover.
 type FailoverStatus struct {
-	Mode   string `json:"mode"`
-	Paused *Pause `json:"paused,omitempty"`
+	Mode   string         `json:"mode"`
+	Paused *FailoverPause `json:"paused,omitempty"`
 	// The active's lease: live, dozing, lost, or "not asked for".
 	Lease    string   `json:"lease,omitempty"`
 	Suspects []string `json:"suspects,omitempty"` // nodes suspected to have failed
@@ -65,23 +65,23 @@ func (s ScheduledSwitchover) TargetText() string {
 // MaintenanceHandler is an optional extension of Handler that pauses automatic failover. NewHandler
 // serves it if the Handler implements it.
 type MaintenanceHandler interface {
-	Pause(ctx context.Context, req PauseRequest, emit func(Event)) (PauseResult, error)
+	Pause(ctx context.Context, req PauseFailoverRequest, emit func(Event)) (PauseFailoverResult, error)
 }
 
 func serveMaintenance(mux *http.ServeMux, s *service, handler Handler) {
 	if h, ok := handler.(MaintenanceHandler); ok {
-		mux.HandleFunc(PathPause, streamHandler(s, true, func(ctx context.Context, r PauseRequest, emit func(Event)) (Event, error) {
+		mux.HandleFunc(PathPause, streamHandler(s, true, func(ctx context.Context, r PauseFailoverRequest, emit func(Event)) (Event, error) {
 			out, err := h.Pause(ctx, r, emit)
 			return Event{Pause: &out}, err
 		}))
 	}
 }
 
-// Pause pauses or resumes automatic failover.
-func (c *Client) Pause(ctx context.Context, req PauseRequest) (PauseResult, error) {
-	end, err := c.stream(ctx, PathPause, req, nil)
+// PauseFailover pauses or resumes automatic failover.
+func (c *Client) PauseFailover(ctx context.Context, req PauseFailoverRequest) (PauseFailoverResult, error) {
+	end, err := c.postAndStream(ctx, PathPause, req, nil)
 	if end.Pause == nil {
-		return PauseResult{}, noResult(c.name, err)
+		return PauseFailoverResult{}, missingResultError(c.name, err)
 	}
 	return *end.Pause, err
 }

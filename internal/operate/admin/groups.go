@@ -17,7 +17,7 @@ const (
 // default group, because such a node does not serve PathGroups.
 func (c *Client) Groups(ctx context.Context) (names []string, err error) {
 	var answered *Error
-	if err := c.get(ctx, PathGroups, &names); err != nil && (!errors.As(err, &answered) || answered.Code != CodeUsage) {
+	if err := c.getJSON(ctx, PathGroups, &names); err != nil && (!errors.As(err, &answered) || answered.Code != CodeUsage) {
 		return nil, err
 	}
 	return names, nil

@@ -23,10 +23,10 @@ type Handler interface {
 	// Verify compares chain heads and state digests of all nodes. A difference is a result with OK
 	// false, not an error.
 	Verify(ctx context.Context, req VerifyRequest, emit func(Event)) (VerifyResult, error)
-	// Diverged lists the quarantined log suffixes (R9).
-	Diverged(ctx context.Context) ([]Diverged, error)
-	// Log returns as many frames with records in [from, to] as fit in one response.
-	Log(ctx context.Context, from, to wal.LSN) ([]LogFrame, error)
+	// DivergedSuffixes lists the quarantined log suffixes (R9).
+	DivergedSuffixes(ctx context.Context) ([]DivergedSuffix, error)
+	// LogFrames returns as many frames with records in [from, to] as fit in one response.
+	LogFrames(ctx context.Context, from, to wal.LSN) ([]LogFrame, error)
 	// Ready returns nil if the node is serving clients (active) or replicating (standby), and the
 	// reason otherwise.
 	Ready(ctx context.Context) error
@@ -41,7 +41,7 @@ type Error struct {
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
-// Usage returns an *Error with CodeUsage for an invalid request.
-func Usage(format string, args ...any) error {
+// UsageErrorf returns an *Error with CodeUsage for an invalid request.
+func UsageErrorf(format string, args ...any) error {
 	return &Error{Code: CodeUsage, Message: fmt.Sprintf(format, args...)}
 }

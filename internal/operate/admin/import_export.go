@@ -135,7 +135,7 @@ func serveImportExport(mux *http.ServeMux, s *service, handler Handler) {
 		}
 		audited := func(error) {}
 		if a, ok := s.h.(Auditor); ok {
-			audited = a.Audit(caller(r), strings.TrimPrefix(r.URL.Path, "/v1/"), requestText(req))
+			audited = a.Audit(requestCaller(r), strings.TrimPrefix(r.URL.Path, "/v1/"), requestText(req))
 		}
 		events := newEventWriter(w)
 		out, err := h.Import(r.Context(), req, r.Body)
@@ -153,7 +153,7 @@ func serveImportExport(mux *http.ServeMux, s *service, handler Handler) {
 		if !requireMethod(w, r, http.MethodGet) {
 			return
 		}
-		times, err := flagParam(r, "times")
+		times, err := boolParam(r, "times")
 		if err != nil {
 			writeError(w, http.StatusBadRequest, asError(err))
 			return
@@ -214,16 +214,16 @@ func (c *Client) Import(ctx context.Context, req ImportRequest, file io.Reader) 
 	defer resp.Body.Close()
 	end, err := readEvents(resp.Body, nil)
 	if end.Import == nil {
-		return ImportResult{}, noResult(c.name, err)
+		return ImportResult{}, missingResultError(c.name, err)
 	}
 	return *end.Import, err
 }
 
 // Follow performs one of the Follow… actions.
 func (c *Client) Follow(ctx context.Context, req FollowRequest, on func(Event)) (FollowResult, error) {
-	end, err := c.stream(ctx, PathFollow, req, on)
+	end, err := c.postAndStream(ctx, PathFollow, req, on)
 	if end.Follow == nil {
-		return FollowResult{}, noResult(c.name, err)
+		return FollowResult{}, missingResultError(c.name, err)
 	}
 	return *end.Follow, err
 }

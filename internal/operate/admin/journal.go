@@ -58,8 +58,8 @@ func (s *service) serveJournal(mux *http.ServeMux) {
 	if !ok {
 		return
 	}
-	mux.HandleFunc(PathHistory, s.getHandler(func(r *http.Request) (any, error) {
-		local, err := flagParam(r, "local")
+	mux.HandleFunc(PathHistory, s.jsonGETHandler(func(r *http.Request) (any, error) {
+		local, err := boolParam(r, "local")
 		if err != nil {
 			return nil, err
 		}
@@ -75,7 +75,7 @@ func (s *service) serveJournal(mux *http.ServeMux) {
 		}
 		if err := streamEvents(w, r, j); err != nil {
 			fault := asError(err)
-			writeError(w, statusOf(fault.Code), fault)
+			writeError(w, httpStatusOf(fault.Code), fault)
 		}
 	})
 }
@@ -87,7 +87,7 @@ func streamEvents(w http.ResponseWriter, r *http.Request, j Journal) error {
 	if err != nil {
 		return err
 	}
-	follow, err := flagParam(r, "follow")
+	follow, err := boolParam(r, "follow")
 	if err != nil {
 		return err
 	}
@@ -123,10 +123,10 @@ func streamEvents(w http.ResponseWriter, r *http.Request, j Journal) error {
 	}
 }
 
-// History asks for the epochs of the cluster, oldest first.
-func (c *Client) History(ctx context.Context) ([]Epoch, error) {
+// EpochHistory asks for the epochs of the cluster, oldest first.
+func (c *Client) EpochHistory(ctx context.Context) ([]Epoch, error) {
 	var out []Epoch
-	return out, c.get(ctx, PathHistory, &out)
+	return out, c.getJSON(ctx, PathHistory, &out)
 }
 
 // EventsRequest selects events from the journal.
@@ -145,7 +145,7 @@ func (c *Client) Events(ctx context.Context, q EventsRequest, on func(events.Eve
 	if q.Follow {
 		v.Set("follow", "1")
 	}
-	body, err := c.open(ctx, PathEvents+"?"+v.Encode())
+	body, err := c.getBody(ctx, PathEvents+"?"+v.Encode())
 	if err != nil {
 		return err
 	}

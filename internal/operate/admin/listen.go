@@ -17,7 +17,7 @@ func Listen(path string, mode fs.FileMode) (net.Listener, error) {
 	if err := makeDir(filepath.Dir(path)); err != nil {
 		return nil, fmt.Errorf("directory of admin socket: %w", err)
 	}
-	if err := removeStale(path); err != nil {
+	if err := removeStaleSocket(path); err != nil {
 		return nil, err
 	}
 	l, err := net.Listen("unix", path)
@@ -42,7 +42,7 @@ func makeDir(dir string) error {
 	return os.Chmod(dir, 0o750)
 }
 
-func removeStale(path string) error {
+func removeStaleSocket(path string) error {
 	info, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -7,20 +7,20 @@ import (
 	"repld/wal"
 )
 
-// PathRemove removes a node from the cluster: POST RemoveRequest → Events; Result is a
-// RemoveResult.
+// PathRemove removes a node from the cluster: POST RemoveNodeRequest → Events; Result is a
+// RemoveNodeResult.
 const PathRemove = "/v1/nodes/remove"
 
-// RemoveRequest permanently removes Node from the cluster.
-type RemoveRequest struct {
+// RemoveNodeRequest permanently removes Node from the cluster.
+type RemoveNodeRequest struct {
 	Node string `json:"node"`
 	Plan bool   `json:"plan,omitempty"` // dry run
 	// WithoutFailover allows the removal even if no node could take over afterwards.
 	WithoutFailover bool `json:"without_failover,omitempty"`
 }
 
-// RemoveResult describes a removal or its dry run.
-type RemoveResult struct {
+// RemoveNodeResult describes a removal or its dry run.
+type RemoveNodeResult struct {
 	Node         string      `json:"node"`
 	Plan         bool        `json:"plan,omitempty"`
 	Allowed      bool        `json:"allowed"`
@@ -35,11 +35,11 @@ type RemoveResult struct {
 	Notified bool `json:"told"`
 }
 
-// PathAdd adds a node to the cluster: POST AddRequest → Events; Result is an AddResult.
+// PathAdd adds a node to the cluster: POST AddNodeRequest → Events; Result is an AddNodeResult.
 const PathAdd = "/v1/nodes/add"
 
-// AddRequest adds Node, which starts with an empty data directory.
-type AddRequest struct {
+// AddNodeRequest adds Node, which starts with an empty data directory.
+type AddNodeRequest struct {
 	Node string `json:"node"`
 	// Peer addresses; if empty, those the node had before it was removed.
 	Addrs   []string `json:"addrs,omitempty"`
@@ -51,8 +51,8 @@ type AddRequest struct {
 	Plan     bool   `json:"plan,omitempty"`
 }
 
-// AddResult describes the addition of a node, or its dry run.
-type AddResult struct {
+// AddNodeResult describes the addition of a node, or its dry run.
+type AddNodeResult struct {
 	Node     string      `json:"node"`
 	Plan     bool        `json:"plan,omitempty"`
 	Allowed  bool        `json:"allowed"`
@@ -65,18 +65,19 @@ type AddResult struct {
 	Join     []string    `json:"join"`  // join addresses for the new node's configuration
 }
 
-// PathAddress changes a node's addresses: POST AddressRequest → Events; Result is an AddressResult.
+// PathAddress changes a node's addresses: POST SetAddressRequest → Events; Result is an
+// SetAddressResult.
 const PathAddress = "/v1/nodes/address"
 
-// AddressRequest sets the addresses at which other nodes reach Node.
-type AddressRequest struct {
+// SetAddressRequest sets the addresses at which other nodes reach Node.
+type SetAddressRequest struct {
 	Node  string   `json:"node"`
 	Addrs []string `json:"addrs"`
 	Plan  bool     `json:"plan,omitempty"`
 }
 
-// AddressResult describes an address change or its dry run.
-type AddressResult struct {
+// SetAddressResult describes an address change or its dry run.
+type SetAddressResult struct {
 	Node     string   `json:"node"`
 	Plan     bool     `json:"plan,omitempty"`
 	Allowed  bool     `json:"allowed"`
@@ -106,52 +107,52 @@ type Member struct {
 // MembershipHandler is an optional extension of Handler that changes the cluster membership.
 // NewHandler serves it if the Handler implements it.
 type MembershipHandler interface {
-	Remove(ctx context.Context, req RemoveRequest, emit func(Event)) (RemoveResult, error)
-	Add(ctx context.Context, req AddRequest, emit func(Event)) (AddResult, error)
-	SetAddress(ctx context.Context, req AddressRequest, emit func(Event)) (AddressResult, error)
+	RemoveNode(ctx context.Context, req RemoveNodeRequest, emit func(Event)) (RemoveNodeResult, error)
+	AddNode(ctx context.Context, req AddNodeRequest, emit func(Event)) (AddNodeResult, error)
+	SetAddress(ctx context.Context, req SetAddressRequest, emit func(Event)) (SetAddressResult, error)
 }
 
 func serveMembership(mux *http.ServeMux, s *service, handler Handler) {
 	if h, ok := handler.(MembershipHandler); ok {
-		mux.HandleFunc(PathRemove, streamHandler(s, true, func(ctx context.Context, r RemoveRequest, emit func(Event)) (Event, error) {
-			out, err := h.Remove(ctx, r, emit)
+		mux.HandleFunc(PathRemove, streamHandler(s, true, func(ctx context.Context, r RemoveNodeRequest, emit func(Event)) (Event, error) {
+			out, err := h.RemoveNode(ctx, r, emit)
 			return Event{Remove: &out}, err
 		}))
-		mux.HandleFunc(PathAdd, streamHandler(s, true, func(ctx context.Context, r AddRequest, emit func(Event)) (Event, error) {
-			out, err := h.Add(ctx, r, emit)
+		mux.HandleFunc(PathAdd, streamHandler(s, true, func(ctx context.Context, r AddNodeRequest, emit func(Event)) (Event, error) {
+			out, err := h.AddNode(ctx, r, emit)
 			return Event{Add: &out}, err
 		}))
-		mux.HandleFunc(PathAddress, streamHandler(s, true, func(ctx context.Context, r AddressRequest, emit func(Event)) (Event, error) {
+		mux.HandleFunc(PathAddress, streamHandler(s, true, func(ctx context.Context, r SetAddressRequest, emit func(Event)) (Event, error) {
 			out, err := h.SetAddress(ctx, r, emit)
 			return Event{Address: &out}, err
 		}))
 	}
 }
 
-// Remove removes a node from the cluster. A refusal returns the result with its reasons and an
+// RemoveNode removes a node from the cluster. A refusal returns the result with its reasons and an
 // *Error with CodeRefused.
-func (c *Client) Remove(ctx context.Context, req RemoveRequest, on func(Event)) (RemoveResult, error) {
-	end, err := c.stream(ctx, PathRemove, req, on)
+func (c *Client) RemoveNode(ctx context.Context, req RemoveNodeRequest, on func(Event)) (RemoveNodeResult, error) {
+	end, err := c.postAndStream(ctx, PathRemove, req, on)
 	if end.Remove == nil {
-		return RemoveResult{}, noResult(c.name, err)
+		return RemoveNodeResult{}, missingResultError(c.name, err)
 	}
 	return *end.Remove, err
 }
 
-// Add adds a node to the cluster.
-func (c *Client) Add(ctx context.Context, req AddRequest, on func(Event)) (AddResult, error) {
-	end, err := c.stream(ctx, PathAdd, req, on)
+// AddNode adds a node to the cluster.
+func (c *Client) AddNode(ctx context.Context, req AddNodeRequest, on func(Event)) (AddNodeResult, error) {
+	end, err := c.postAndStream(ctx, PathAdd, req, on)
 	if end.Add == nil {
-		return AddResult{}, noResult(c.name, err)
+		return AddNodeResult{}, missingResultError(c.name, err)
 	}
 	return *end.Add, err
 }
 
 // SetAddress changes a node's addresses.
-func (c *Client) SetAddress(ctx context.Context, req AddressRequest, on func(Event)) (AddressResult, error) {
-	end, err := c.stream(ctx, PathAddress, req, on)
+func (c *Client) SetAddress(ctx context.Context, req SetAddressRequest, on func(Event)) (SetAddressResult, error) {
+	end, err := c.postAndStream(ctx, PathAddress, req, on)
 	if end.Address == nil {
-		return AddressResult{}, noResult(c.name, err)
+		return SetAddressResult{}, missingResultError(c.name, err)
 	}
 	return *end.Address, err
 }

@@ -15,16 +15,16 @@ import (
 // errNotLocal means that a TCP connection comes from another host or is already closed.
 var errNotLocal = errors.New("the peer is not a process on this host")
 
-// tcpOwner returns the user and primary group of the local process at the other end of a TCP
+// tcpPeerOwner returns the user and primary group of the local process at the other end of a TCP
 // connection.
-func tcpOwner(c net.Conn) (uid, gid int, err error) {
+func tcpPeerOwner(c net.Conn) (uid, gid int, err error) {
 	theirs, ok := c.RemoteAddr().(*net.TCPAddr)
 	ours, ok2 := c.LocalAddr().(*net.TCPAddr)
 	if !ok || !ok2 {
 		return -1, -1, errNotLocal
 	}
-	for table, kernel := range map[string]func(*net.TCPAddr) string{"/proc/net/tcp": kernelAddr4, "/proc/net/tcp6": kernelAddr6} {
-		uid, err := ownerIn(table, kernel(theirs), kernel(ours))
+	for table, kernel := range map[string]func(*net.TCPAddr) string{"/proc/net/tcp": procNetAddr4, "/proc/net/tcp6": procNetAddr6} {
+		uid, err := findSocketUID(table, kernel(theirs), kernel(ours))
 		if err != nil {
 			continue
 		}
@@ -38,9 +38,9 @@ func tcpOwner(c net.Conn) (uid, gid int, err error) {
 	return -1, -1, errNotLocal
 }
 
-// ownerIn returns the uid of a socket from a kernel table with the columns "sl local rem st queues
-// timer retransmits uid …".
-func ownerIn(table, local, remote string) (int, error) {
+// findSocketUID returns the uid of a socket from a kernel table with the columns "sl local rem st
+// queues timer retransmits uid …".
+func findSocketUID(table, local, remote string) (int, error) {
 	f, err := os.Open(table)
 	if err != nil {
 		return -1, err
@@ -54,12 +54,12 @@ func ownerIn(table, local, remote string) (int, error) {
 	return -1, errNotLocal
 }
 
-// kernelAddr4 formats an address as /proc/net/tcp does: hexadecimal words in native byte order.
-func kernelAddr4(a *net.TCPAddr) string { return kernelWords(a.IP.To4(), a.Port) }
+// procNetAddr4 formats an address as /proc/net/tcp does: hexadecimal words in native byte order.
+func procNetAddr4(a *net.TCPAddr) string { return formatProcNetAddr(a.IP.To4(), a.Port) }
 
-func kernelAddr6(a *net.TCPAddr) string { return kernelWords(a.IP.To16(), a.Port) }
+func procNetAddr6(a *net.TCPAddr) string { return formatProcNetAddr(a.IP.To16(), a.Port) }
 
-func kernelWords(ip net.IP, port int) string {
+func formatProcNetAddr(ip net.IP, port int) string {
 	var b strings.Builder
 	for ; len(ip) >= 4; ip = ip[4:] {
 		fmt.Fprintf(&b, "%08X", binary.NativeEndian.Uint32(ip))

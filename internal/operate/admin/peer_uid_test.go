@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// tcpOwner finds the user of a local TCP connection over both IPv4 and IPv6.
+// tcpPeerOwner finds the user of a local TCP connection over both IPv4 and IPv6.
 func TestTCPOwner(t *testing.T) {
 	for _, x := range []struct{ listen, dial string }{{"127.0.0.1:0", "tcp4"}, {"[::1]:0", "tcp6"}} {
 		l, err := net.Listen("tcp", x.listen)
@@ -24,7 +24,7 @@ func TestTCPOwner(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if uid, _, err := tcpOwner(theirs); err != nil || uid != os.Getuid() {
+		if uid, _, err := tcpPeerOwner(theirs); err != nil || uid != os.Getuid() {
 			t.Errorf("%s: uid %d, %v", x.listen, uid, err)
 		}
 		_ = mine.Close()

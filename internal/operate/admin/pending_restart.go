@@ -13,5 +13,5 @@ func (w *PendingRestart) Get() []string {
 	if w == nil {
 		return nil
 	}
-	return Value(w.keys.Load())
+	return ValueOrZero(w.keys.Load())
 }

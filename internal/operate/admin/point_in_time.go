@@ -8,7 +8,7 @@ import (
 
 // Paths for point-in-time recovery.
 const (
-	PathHold    = "/v1/hold"    // POST HoldRequest → Events; Result is a HoldResult
+	PathHold    = "/v1/hold"    // POST HoldReplayRequest → Events; Result is a HoldReplayResult
 	PathSalvage = "/v1/salvage" // POST SalvageRequest → Events; Result is a SalvageResult
 )
 
@@ -45,23 +45,23 @@ func (r PromoteRequest) IsPointInTime() bool {
 	return r.ToLSN != 0 || r.ToTime != nil || r.Before != ""
 }
 
-// Hold records when and why log replay was paused on a standby.
-type Hold struct {
+// ReplayHold records when and why log replay was paused on a standby.
+type ReplayHold struct {
 	Since  time.Time `json:"since"`
 	Reason string    `json:"reason"`
 }
 
-// HoldRequest pauses log replay on a standby, or resumes it if Release is set.
-type HoldRequest struct {
+// HoldReplayRequest pauses log replay on a standby, or resumes it if Release is set.
+type HoldReplayRequest struct {
 	Node    string `json:"node,omitempty"`
 	Release bool   `json:"release,omitempty"`
 	Reason  string `json:"reason,omitempty"`
 }
 
-// HoldResult reports the replay position of a standby.
-type HoldResult struct {
+// HoldReplayResult reports the replay position of a standby.
+type HoldReplayResult struct {
 	Node    string       `json:"node"`
-	Hold    *Hold        `json:"hold,omitempty"` // nil if replay is not paused
+	Hold    *ReplayHold  `json:"hold,omitempty"` // nil if replay is not paused
 	Applied wal.Position `json:"applied"`
 	Durable wal.Position `json:"durable"`
 	Next    time.Time    `json:"next,omitzero"` // write time of the first unapplied record

@@ -56,9 +56,9 @@ type DrillResult struct {
 // Drill asks a standby to promote a fork of itself. on, which may be nil, is called for each line
 // of progress.
 func (c *Client) Drill(ctx context.Context, req DrillRequest, on func(Event)) (DrillResult, error) {
-	end, err := c.stream(ctx, PathDrill, req, on)
+	end, err := c.postAndStream(ctx, PathDrill, req, on)
 	if end.Drill == nil {
-		return DrillResult{}, noResult(c.name, err)
+		return DrillResult{}, missingResultError(c.name, err)
 	}
 	return *end.Drill, err
 }
@@ -68,8 +68,8 @@ type ReceiptRequest struct {
 	Receipt string `json:"receipt"`
 }
 
-// ReceiptRow is one node's verdict: in, not-in or unknown.
-type ReceiptRow struct {
+// ReceiptVerdict is one node's verdict: in, not-in or unknown.
+type ReceiptVerdict struct {
 	Node    string `json:"node"`
 	Verdict string `json:"verdict"`
 	Why     string `json:"why"`
@@ -77,13 +77,13 @@ type ReceiptRow struct {
 
 // ReceiptResult holds the verdicts of all nodes.
 type ReceiptResult struct {
-	Receipt string       `json:"receipt"`
-	Nodes   []ReceiptRow `json:"nodes"`
+	Receipt string           `json:"receipt"`
+	Nodes   []ReceiptVerdict `json:"nodes"`
 }
 
-// ProofHandler is an optional extension of Handler that checks receipts and runs drills. NewHandler
-// serves it if the Handler implements it.
-type ProofHandler interface {
+// ReceiptDrillHandler is an optional extension of Handler that checks receipts and runs drills.
+// NewHandler serves it if the Handler implements it.
+type ReceiptDrillHandler interface {
 	// Receipt reports for each node whether a receipt is part of its history.
 	Receipt(ctx context.Context, req ReceiptRequest, emit func(Event)) (ReceiptResult, error)
 	// Drill promotes a fork of a standby and measures how long that takes. Objectives that are
@@ -91,8 +91,8 @@ type ProofHandler interface {
 	Drill(ctx context.Context, req DrillRequest, emit func(Event)) (DrillResult, error)
 }
 
-func serveProof(mux *http.ServeMux, s *service, handler Handler) {
-	h, ok := handler.(ProofHandler)
+func serveReceiptsAndDrills(mux *http.ServeMux, s *service, handler Handler) {
+	h, ok := handler.(ReceiptDrillHandler)
 	if !ok {
 		return
 	}
@@ -106,11 +106,11 @@ func serveProof(mux *http.ServeMux, s *service, handler Handler) {
 	}))
 }
 
-// Receipt asks all nodes whether a receipt is part of their history.
-func (c *Client) Receipt(ctx context.Context, req ReceiptRequest) (ReceiptResult, error) {
-	end, err := c.stream(ctx, PathReceipt, req, nil)
+// CheckReceipt asks all nodes whether a receipt is part of their history.
+func (c *Client) CheckReceipt(ctx context.Context, req ReceiptRequest) (ReceiptResult, error) {
+	end, err := c.postAndStream(ctx, PathReceipt, req, nil)
 	if end.Receipt == nil {
-		return ReceiptResult{}, noResult(c.name, err)
+		return ReceiptResult{}, missingResultError(c.name, err)
 	}
 	return *end.Receipt, err
 }

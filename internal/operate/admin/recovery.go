@@ -9,7 +9,7 @@ import (
 // NewHandler serves it if the Handler implements it.
 type RecoveryHandler interface {
 	// Hold pauses or resumes log replay on a standby.
-	Hold(ctx context.Context, req HoldRequest, emit func(Event)) (HoldResult, error)
+	Hold(ctx context.Context, req HoldReplayRequest, emit func(Event)) (HoldReplayResult, error)
 	// Salvage reapplies quarantined records, or reports what reapplying them would do.
 	Salvage(ctx context.Context, req SalvageRequest, emit func(Event)) (SalvageResult, error)
 	// Backup copies a node's state into its archive.
@@ -25,7 +25,7 @@ func serveRecovery(mux *http.ServeMux, s *service, handler Handler) {
 	if !ok {
 		return
 	}
-	mux.HandleFunc(PathHold, streamHandler(s, true, func(ctx context.Context, r HoldRequest, emit func(Event)) (Event, error) {
+	mux.HandleFunc(PathHold, streamHandler(s, true, func(ctx context.Context, r HoldReplayRequest, emit func(Event)) (Event, error) {
 		out, err := h.Hold(ctx, r, emit)
 		return Event{Hold: &out}, err
 	}))

@@ -48,9 +48,9 @@ type SeedStatus struct {
 
 // Reseed asks a standby to replace its state.
 func (c *Client) Reseed(ctx context.Context, req ReseedRequest, on func(Event)) (ReseedResult, error) {
-	end, err := c.stream(ctx, PathReseed, req, on)
+	end, err := c.postAndStream(ctx, PathReseed, req, on)
 	if end.Reseed == nil {
-		return ReseedResult{}, noResult(c.name, err)
+		return ReseedResult{}, missingResultError(c.name, err)
 	}
 	return *end.Reseed, err
 }

@@ -32,10 +32,10 @@ func NewHandler(h Handler, logger *slog.Logger) http.Handler {
 	}
 	s := &service{h: h, logger: logger}
 	mux := http.NewServeMux()
-	mux.HandleFunc(PathStatus, s.getHandler(s.status))
-	mux.HandleFunc(PathDiverged, s.getHandler(s.diverged))
-	mux.HandleFunc(PathLog, s.getHandler(s.logFrames))
-	mux.HandleFunc(PathReady, s.getHandler(s.ready))
+	mux.HandleFunc(PathStatus, s.jsonGETHandler(s.status))
+	mux.HandleFunc(PathDiverged, s.jsonGETHandler(s.diverged))
+	mux.HandleFunc(PathLog, s.jsonGETHandler(s.logFrames))
+	mux.HandleFunc(PathReady, s.jsonGETHandler(s.ready))
 	mux.HandleFunc(PathPromote, streamHandler(s, true, func(ctx context.Context, r PromoteRequest, emit func(Event)) (Event, error) {
 		out, err := h.Promote(ctx, r, emit)
 		return Event{Promote: &out}, err
@@ -52,7 +52,7 @@ func NewHandler(h Handler, logger *slog.Logger) http.Handler {
 		return Event{Verify: &out}, err
 	}))
 	serveRecovery(mux, s, h)
-	serveProof(mux, s, h)
+	serveReceiptsAndDrills(mux, s, h)
 	serveImportExport(mux, s, h)
 	s.serveJournal(mux)
 	serveMaintenance(mux, s, h)
@@ -70,7 +70,7 @@ type service struct {
 }
 
 func (s *service) status(r *http.Request) (any, error) {
-	local, err := flagParam(r, "local")
+	local, err := boolParam(r, "local")
 	if err != nil {
 		return nil, err
 	}
@@ -78,9 +78,9 @@ func (s *service) status(r *http.Request) (any, error) {
 }
 
 func (s *service) diverged(r *http.Request) (any, error) {
-	out, err := s.h.Diverged(r.Context())
+	out, err := s.h.DivergedSuffixes(r.Context())
 	if out == nil {
-		out = []Diverged{}
+		out = []DivergedSuffix{}
 	}
 	return out, err
 }
@@ -94,7 +94,7 @@ func (s *service) logFrames(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.h.Log(r.Context(), from, to)
+	out, err := s.h.LogFrames(r.Context(), from, to)
 	if out == nil {
 		out = []LogFrame{}
 	}
@@ -108,8 +108,8 @@ func (s *service) ready(r *http.Request) (any, error) {
 	return map[string]bool{"ready": true}, nil
 }
 
-// getHandler returns a handler that responds to a GET with one JSON document.
-func (s *service) getHandler(ask func(r *http.Request) (any, error)) http.HandlerFunc {
+// jsonGETHandler returns a handler that responds to a GET with one JSON document.
+func (s *service) jsonGETHandler(ask func(r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !requireMethod(w, r, http.MethodGet) {
 			return
@@ -117,7 +117,7 @@ func (s *service) getHandler(ask func(r *http.Request) (any, error)) http.Handle
 		out, err := ask(r)
 		if err != nil {
 			fault := asError(err)
-			writeError(w, statusOf(fault.Code), fault)
+			writeError(w, httpStatusOf(fault.Code), fault)
 			return
 		}
 		writeJSON(w, http.StatusOK, out)
@@ -154,7 +154,7 @@ func streamHandler[R any](s *service, detach bool, do func(ctx context.Context, 
 		}
 		audited := func(error) {}
 		if a, ok := s.h.(Auditor); ok {
-			audited = a.Audit(caller(r), strings.TrimPrefix(r.URL.Path, "/v1/"), requestText(req))
+			audited = a.Audit(requestCaller(r), strings.TrimPrefix(r.URL.Path, "/v1/"), requestText(req))
 		}
 		end, err := do(ctx, req, events.emit)
 		audited(err)
@@ -215,7 +215,7 @@ func lsnParam(r *http.Request, name string) (wal.LSN, error) {
 	return wal.LSN(n), nil
 }
 
-func flagParam(r *http.Request, name string) (bool, error) {
+func boolParam(r *http.Request, name string) (bool, error) {
 	text := r.URL.Query().Get(name)
 	if text == "" {
 		return false, nil
@@ -236,7 +236,7 @@ func asError(err error) *Error {
 	return &Error{Code: CodeFailed, Message: err.Error()}
 }
 
-func statusOf(code string) int {
+func httpStatusOf(code string) int {
 	switch code {
 	case CodeUsage:
 		return http.StatusBadRequest

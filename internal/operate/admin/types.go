@@ -43,12 +43,12 @@ type ClusterStatus struct {
 	Sync   wal.SyncSet  `json:"sync"`
 	Nodes  []NodeStatus `json:"nodes"`
 	// Membership as known to the reporting node, including removed nodes.
-	Members []Member `json:"members,omitempty"`
-	AtRisk  AtRisk   `json:"at_risk"`
+	Members []Member   `json:"members,omitempty"`
+	AtRisk  DataAtRisk `json:"at_risk"`
 	// TakeOver is nil in a local status.
-	TakeOver    *TakeOver `json:"take_over,omitempty"`
-	Alarms      []string  `json:"alarms,omitempty"`
-	NamedAlarms []Alarm   `json:"-"` // Alarms with their names; see Raise
+	TakeOver    *TakeoverForecast `json:"take_over,omitempty"`
+	Alarms      []string          `json:"alarms,omitempty"`
+	NamedAlarms []Alarm           `json:"-"` // Alarms with their names; see Raise
 }
 
 // ShipSource returns the cluster whose archive this one replays, or "" if it is not a log-shipping
@@ -70,15 +70,15 @@ type Alarm struct {
 	Text string
 }
 
-// Raise adds a cluster-wide alarm. If it persists, it is reported in the journal, to on_alarm and
-// in the metrics.
-func (c *ClusterStatus) Raise(name, text string) {
+// RaiseAlarm adds a cluster-wide alarm. If it persists, it is reported in the journal, to on_alarm
+// and in the metrics.
+func (c *ClusterStatus) RaiseAlarm(name, text string) {
 	c.NamedAlarms = append(c.NamedAlarms, Alarm{Name: name, Text: text})
 	c.Alarms = append(c.Alarms, text)
 }
 
-// TakeOver forecasts whether a node would take over automatically if the active failed now.
-type TakeOver struct {
+// TakeoverForecast forecasts whether a node would take over automatically if the active failed now.
+type TakeoverForecast struct {
 	Enabled    bool     `json:"meant"`           // failover is automatic and not paused
 	Successors []string `json:"heirs,omitempty"` // nodes that would take over
 	Why        []string `json:"why,omitempty"`   // why no node would take over, and how to fix it
@@ -88,10 +88,10 @@ type TakeOver struct {
 }
 
 // Blocked reports whether automatic failover is enabled but no node would take over.
-func (t *TakeOver) Blocked() bool { return t != nil && t.Enabled && len(t.Successors) == 0 }
+func (t *TakeoverForecast) Blocked() bool { return t != nil && t.Enabled && len(t.Successors) == 0 }
 
-// AtRisk describes what would be lost if the active and its disk failed now.
-type AtRisk struct {
+// DataAtRisk describes what would be lost if the active and its disk failed now.
+type DataAtRisk struct {
 	// Promotable lists the nodes that the promotion rule (R5) accepts without consent to data loss
 	// while the current or last active is unreachable. It is computed from all nodes and the token
 	// at the time of the status, and is absent in a local status.
@@ -133,14 +133,14 @@ type NodeStatus struct {
 	Source    string       `json:"source,omitempty"` // the node that it replicates from
 	Link      string       `json:"link,omitempty"`   // connecting, probe, stream, snapshot
 	// The cluster whose archive it replays until it is promoted.
-	ShipSource string    `json:"ships,omitempty"`
-	Lag        Lag       `json:"lag"`
-	Hold       *Hold     `json:"hold,omitempty"`     // set while an operator has paused replay
-	Standbys   []Standby `json:"standbys,omitempty"` // the active's view of each standby
-	LogBytes   int64     `json:"log_bytes"`
-	StateBytes int64     `json:"state_bytes"`
-	Keys       int64     `json:"keys"`
-	Clients    int       `json:"clients"`
+	ShipSource string      `json:"ships,omitempty"`
+	Lag        Lag         `json:"lag"`
+	Hold       *ReplayHold `json:"hold,omitempty"`     // set while an operator has paused replay
+	Standbys   []Standby   `json:"standbys,omitempty"` // the active's view of each standby
+	LogBytes   int64       `json:"log_bytes"`
+	StateBytes int64       `json:"state_bytes"`
+	Keys       int64       `json:"keys"`
+	Clients    int         `json:"clients"`
 	// Number of quarantined suffixes in diverged/.
 	Diverged int         `json:"diverged,omitempty"`
 	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
@@ -153,7 +153,7 @@ type NodeStatus struct {
 	CertificateExpiry time.Time `json:"certificate_not_after,omitzero"`
 	// Monitor is this node's state in reporting cluster-wide alarms. It is nil without peers and on
 	// older versions.
-	Monitor *MonitorStatus `json:"watch,omitempty"`
+	Monitor *AlarmMonitorStatus `json:"watch,omitempty"`
 	// PendingRestart lists the reloaded settings that take effect at the next start.
 	PendingRestart []string `json:"waiting_for_restart,omitempty"`
 	// Failover is nil on a node without peers.
@@ -171,8 +171,8 @@ type NodeStatus struct {
 	Drill *DrillResult `json:"drill,omitempty"`
 }
 
-// MonitorStatus is a node's state in reporting cluster-wide alarms.
-type MonitorStatus struct {
+// AlarmMonitorStatus is a node's state in reporting cluster-wide alarms.
+type AlarmMonitorStatus struct {
 	Hook     bool     `json:"hook,omitempty"` // the node has an on_alarm hook
 	Reported []string `json:"told,omitempty"` // alarms that it reported and that have not cleared
 }
@@ -301,8 +301,8 @@ type VerifyResult struct {
 	Notes []string     `json:"notes,omitempty"`
 
 	// The node that the others are compared with: the active, if it answered.
-	Reference   string       `json:"reference,omitempty"`
-	Differences []Difference `json:"differences,omitempty"`
+	Reference   string            `json:"reference,omitempty"`
+	Differences []RangeDifference `json:"differences,omitempty"`
 	// Standbys that were reseeded; the other fields describe the state after the repair.
 	Repaired []string `json:"repaired,omitempty"`
 
@@ -323,8 +323,8 @@ type NodeDigest struct {
 	Inconsistent []string `json:"inconsistent,omitempty"`
 }
 
-// Diverged is one suffix that was cut from the log and saved (R9).
-type Diverged struct {
+// DivergedSuffix is one suffix that was cut from the log and saved (R9).
+type DivergedSuffix struct {
 	Node    string       `json:"node"`
 	Name    string       `json:"name"`
 	Path    string       `json:"path"`
@@ -344,16 +344,16 @@ type Event struct {
 	Code    string  `json:"code,omitempty"` // one of the Code… values on failure
 	Error   string  `json:"error,omitempty"`
 
-	Remove  *RemoveResult  `json:"remove,omitempty"`
-	Add     *AddResult     `json:"add,omitempty"`
-	Address *AddressResult `json:"address,omitempty"`
-	Promote *PromoteResult `json:"promote,omitempty"`
-	Verify  *VerifyResult  `json:"verify,omitempty"`
-	Hold    *HoldResult    `json:"hold,omitempty"`
-	Salvage *SalvageResult `json:"salvage,omitempty"`
-	Backup  *BackupResult  `json:"backup,omitempty"`
-	Pause   *PauseResult   `json:"pause,omitempty"`
-	Receipt *ReceiptResult `json:"receipt,omitempty"`
+	Remove  *RemoveNodeResult    `json:"remove,omitempty"`
+	Add     *AddNodeResult       `json:"add,omitempty"`
+	Address *SetAddressResult    `json:"address,omitempty"`
+	Promote *PromoteResult       `json:"promote,omitempty"`
+	Verify  *VerifyResult        `json:"verify,omitempty"`
+	Hold    *HoldReplayResult    `json:"hold,omitempty"`
+	Salvage *SalvageResult       `json:"salvage,omitempty"`
+	Backup  *BackupResult        `json:"backup,omitempty"`
+	Pause   *PauseFailoverResult `json:"pause,omitempty"`
+	Receipt *ReceiptResult       `json:"receipt,omitempty"`
 
 	Checkpoints *CheckpointsResult `json:"checkpoints,omitempty"`
 	Drill       *DrillResult       `json:"drill,omitempty"`
@@ -362,8 +362,8 @@ type Event struct {
 	Follow      *FollowResult      `json:"follow,omitempty"`
 }
 
-// Value returns *p, or the zero value if p is nil.
-func Value[T any](p *T) (v T) {
+// ValueOrZero returns *p, or the zero value if p is nil.
+func ValueOrZero[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
 	}

@@ -16,9 +16,9 @@ const (
 	KeyChanged = "changed" // both have it, with different values
 )
 
-// Difference is a key range in which a node's state differs from the reference node's at the same
-// position.
-type Difference struct {
+// RangeDifference is a key range in which a node's state differs from the reference node's at the
+// same position.
+type RangeDifference struct {
 	Node    string          `json:"node"`
 	From    string          `json:"from"`     // description of the first row
 	To      string          `json:"to"`       // description of the end row (exclusive)

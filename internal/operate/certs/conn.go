@@ -82,7 +82,7 @@ func (i *Identity) config() *tls.Config {
 			if len(s.PeerCertificates) == 0 {
 				return errors.New("the peer presented no certificate")
 			}
-			if err := verify(m.roots, s.PeerCertificates, time.Now()); err != nil {
+			if err := verifyChain(m.roots, s.PeerCertificates, time.Now()); err != nil {
 				return wrapVerifyError(err, s.PeerCertificates[0])
 			}
 			return nil

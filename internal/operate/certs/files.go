@@ -34,9 +34,9 @@ func makeDir(dir string) error {
 	return nil
 }
 
-// createPair writes key and certificate, both new. If the certificate cannot be written the key is
-// removed again, so that the call can be repeated.
-func createPair(keyPath string, key crypto.Signer, certPath string, der []byte) error {
+// writeKeyAndCert writes key and certificate, both new. If the certificate cannot be written the
+// key is removed again, so that the call can be repeated.
+func writeKeyAndCert(keyPath string, key crypto.Signer, certPath string, der []byte) error {
 	if _, err := os.Lstat(certPath); err == nil {
 		return fmt.Errorf("%s: %w, and is not replaced", certPath, fs.ErrExist)
 	}
@@ -110,7 +110,7 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 	if err == nil && len(b) > maxFileBytes {
 		err = fmt.Errorf("%s has more than %d bytes", path, maxFileBytes)
 	}
-	return textfile.Decode(b), info, err
+	return textfile.ToUTF8(b), info, err
 }
 
 // ReadCerts reads all certificates of a PEM file; there is at least one.
@@ -147,7 +147,7 @@ func readKey(path string) (crypto.Signer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read key: %w", err)
 	}
-	if err := secret.CheckPrivate(path, info); err != nil {
+	if err := secret.CheckFilePrivate(path, info); err != nil {
 		return nil, fmt.Errorf("key %w", err)
 	}
 	for {

@@ -78,7 +78,7 @@ func Load(o Options) (*Identity, error) {
 	o.EnsureDefaults()
 	i := &Identity{o: o}
 	i.mu.tried = statFiles(o.Files)
-	m, err := read(o)
+	m, err := loadIdentityFiles(o)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func Load(o Options) (*Identity, error) {
 	return i, nil
 }
 
-func read(o Options) (m loadedCerts, err error) {
+func loadIdentityFiles(o Options) (m loadedCerts, err error) {
 	m.cas, err = ReadCerts(o.CA)
 	if err != nil {
 		return m, err
@@ -122,7 +122,7 @@ func read(o Options) (m loadedCerts, err error) {
 	if at.Before(m.leaf.NotBefore) {
 		at = m.leaf.NotBefore
 	}
-	if err := verify(m.roots, chain, at); err != nil {
+	if err := verifyChain(m.roots, chain, at); err != nil {
 		return m, fmt.Errorf("%s is not signed by the CA in %s: %w", o.Cert, o.CA, err)
 	}
 	return m, nil
@@ -136,9 +136,9 @@ func checkKeyPair(key crypto.Signer, c *x509.Certificate) error {
 	return nil
 }
 
-// verify checks that chain leads to a root at the given time, for both client and server
+// verifyChain checks that chain leads to a root at the given time, for both client and server
 // authentication.
-func verify(roots *x509.CertPool, chain []*x509.Certificate, now time.Time) error {
+func verifyChain(roots *x509.CertPool, chain []*x509.Certificate, now time.Time) error {
 	intermediates := x509.NewCertPool()
 	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
@@ -161,7 +161,7 @@ func (i *Identity) current() loadedCerts {
 // certificates remain in use.
 func (i *Identity) Reload() error {
 	at := statFiles(i.o.Files) // stat first, so that a concurrent change triggers another reload
-	m, err := read(i.o)
+	m, err := loadIdentityFiles(i.o)
 	i.mu.Lock()
 	i.mu.tried, i.mu.err = at, err
 	if err == nil {

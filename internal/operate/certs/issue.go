@@ -59,7 +59,7 @@ type Request struct {
 	Rand      io.Reader     // default crypto/rand
 }
 
-func (r *Request) defaults(valid time.Duration) {
+func (r *Request) setDefaults(valid time.Duration) {
 	if r.Algorithm == "" {
 		r.Algorithm = Ed25519
 	}
@@ -86,7 +86,7 @@ func ValidNodeName(name string) bool { return len(name) <= 63 && nodePattern.Mat
 
 // InitCA makes a certificate authority: ca.crt and ca.key in r.Dir. It refuses to replace files.
 func InitCA(r Request) (*x509.Certificate, error) {
-	r.defaults(CALifetime)
+	r.setDefaults(CALifetime)
 	if !clusterPattern.MatchString(r.Cluster) {
 		return nil, fmt.Errorf("%q is not a valid cluster name (a-z, 0-9 and -, at most 32 characters)", r.Cluster)
 	}
@@ -113,7 +113,7 @@ func InitCA(r Request) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign certificate: %w", err)
 	}
-	if err := createPair(filepath.Join(r.Dir, CAKey), key, filepath.Join(r.Dir, CACert), der); err != nil {
+	if err := writeKeyAndCert(filepath.Join(r.Dir, CAKey), key, filepath.Join(r.Dir, CACert), der); err != nil {
 		return nil, err
 	}
 	return x509.ParseCertificate(der)
@@ -122,7 +122,7 @@ func InitCA(r Request) (*x509.Certificate, error) {
 // Issue creates NAME.key and NAME.crt in r.Dir, signed by the CA there. The certificate is for a
 // node, or for a client if the CA is a client CA. Issue does not overwrite files.
 func Issue(r Request) (*x509.Certificate, error) {
-	r.defaults(NodeLifetime)
+	r.setDefaults(NodeLifetime)
 	ca, caKey, err := r.loadCA()
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func Issue(r Request) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := createPair(filepath.Join(r.Dir, r.Node+".key"), key, filepath.Join(r.Dir, r.Node+".crt"), der); err != nil {
+	if err := writeKeyAndCert(filepath.Join(r.Dir, r.Node+".key"), key, filepath.Join(r.Dir, r.Node+".crt"), der); err != nil {
 		return nil, err
 	}
 	return x509.ParseCertificate(der)
@@ -144,7 +144,7 @@ func Issue(r Request) (*x509.Certificate, error) {
 // Renew issues a new certificate for a node's existing key. It replaces the file atomically, so a
 // reader sees either the old or the new certificate, and both match the key.
 func Renew(r Request) (*x509.Certificate, error) {
-	r.defaults(NodeLifetime)
+	r.setDefaults(NodeLifetime)
 	ca, caKey, err := r.loadCA()
 	if err != nil {
 		return nil, err

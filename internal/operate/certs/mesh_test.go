@@ -109,7 +109,7 @@ func TestRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	expired := load(t, good, "a")
-	old, err := read(Options{Files: files(good, "old"), Cluster: "shop", Node: "old"})
+	old, err := loadIdentityFiles(Options{Files: files(good, "old"), Cluster: "shop", Node: "old"})
 	if err != nil {
 		t.Fatal(err)
 	}

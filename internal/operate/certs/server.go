@@ -31,7 +31,7 @@ type ServerOptions struct {
 
 // Check reads the files as NewServer does.
 func (o ServerOptions) Check() error {
-	_, err := (&Server{o: o}).read()
+	_, err := (&Server{o: o}).loadTLSConfig()
 	return err
 }
 
@@ -72,22 +72,22 @@ func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 	}
 	s := &Server{Listener: l, o: o, ready: make(chan net.Conn), ended: make(chan struct{})}
 	s.limiter = connlimit.New(connlimit.Options{Max: o.Max, WaitWhenFull: true, Files: o.Files, ReservedPercent: 1, OnEvict: func(c net.Conn, why error) {
-		o.LogLimiter.Log(connlimit.Host(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+		o.LogLimiter.Log(connlimit.RemoteHost(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	s.mu.tried = statFiles(s.files())
-	config, err := s.read()
+	config, err := s.loadTLSConfig()
 	if err != nil {
 		return nil, err
 	}
 	s.mu.config = config
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.wg.Go(s.accept)
+	s.wg.Go(s.acceptLoop)
 	return s, nil
 }
 
 func (s *Server) files() Files { return Files{CA: s.o.ClientCA, Cert: s.o.Cert, Key: s.o.Key} }
 
-func (s *Server) read() (*tls.Config, error) {
+func (s *Server) loadTLSConfig() (*tls.Config, error) {
 	chain, err := ReadCerts(s.o.Cert)
 	if err != nil {
 		return nil, err
@@ -117,14 +117,14 @@ func (s *Server) read() (*tls.Config, error) {
 	return config, nil
 }
 
-// current returns the TLS configuration, reloading the files if they have changed. If they are
-// invalid, it keeps the previous configuration.
-func (s *Server) current() *tls.Config {
+// currentTLSConfig returns the TLS configuration, reloading the files if they have changed. If they
+// are invalid, it keeps the previous configuration.
+func (s *Server) currentTLSConfig() *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := statFiles(s.files()); now != s.mu.tried {
 		s.mu.tried = now
-		config, err := s.read()
+		config, err := s.loadTLSConfig()
 		if err != nil {
 			s.o.Logger.Error("certificates for clients not reloaded; the previous ones remain in use", "error", err)
 		} else {
@@ -138,7 +138,7 @@ func (s *Server) current() *tls.Config {
 // acceptRetry is the delay after a temporary error, such as running out of file descriptors.
 const acceptRetry = 50 * time.Millisecond
 
-func (s *Server) accept() {
+func (s *Server) acceptLoop() {
 	defer close(s.ended)
 	for {
 		c, err := s.Listener.Accept()
@@ -154,7 +154,7 @@ func (s *Server) accept() {
 			s.err = err
 			return
 		}
-		if s.limiter.Enter(s.ctx, c, nil) != nil {
+		if s.limiter.Admit(s.ctx, c, nil) != nil {
 			// A flood of connections must not become a flood of goroutines.
 			_ = c.Close()
 			continue
@@ -166,13 +166,13 @@ func (s *Server) accept() {
 func (s *Server) handshake(c net.Conn) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.Timeout)
 	defer cancel()
-	t := tls.Server(c, s.current())
+	t := tls.Server(c, s.currentTLSConfig())
 	err := t.HandshakeContext(ctx)
-	defer s.limiter.Leave(c)
+	defer s.limiter.Release(c)
 	stays := s.limiter.MarkAuthenticated(c)
 	if err != nil {
 		if stays { // otherwise the eviction was already logged
-			s.o.LogLimiter.Log(connlimit.Host(c), "tls handshake of a client failed", slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
+			s.o.LogLimiter.Log(connlimit.RemoteHost(c), "tls handshake of a client failed", slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
 		}
 		_ = c.Close()
 		return

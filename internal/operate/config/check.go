@@ -41,8 +41,8 @@ func (c *Config) deriveDefaults() {
 		c.Announce = c.Listen
 	}
 	if c.Data != "" {
-		c.Client.Socket = orPath(c.Client.Socket, c.Data, "client.sock")
-		c.Admin.Socket = orPath(c.Admin.Socket, c.Data, "admin.sock")
+		c.Client.Socket = pathOrDefault(c.Client.Socket, c.Data, "client.sock")
+		c.Admin.Socket = pathOrDefault(c.Admin.Socket, c.Data, "admin.sock")
 	}
 	if c.Client.OutputLimit == 0 {
 		c.Client.OutputLimit = c.Client.MaxBulk + 64<<20
@@ -52,7 +52,7 @@ func (c *Config) deriveDefaults() {
 			c.Sync.Members = append(c.Sync.Members, p.Name)
 		}
 	}
-	c.completeToken()
+	c.setDefaultTokenStore()
 	if c.sources["sync.k"].kind == "default" && len(c.DataNodes()) > 1 {
 		c.Sync.K = 1
 	}
@@ -68,7 +68,7 @@ func (c *Config) deriveDefaults() {
 	}
 }
 
-func orPath(path, dir, name string) string {
+func pathOrDefault(path, dir, name string) string {
 	if path != "" {
 		return path
 	}
@@ -81,7 +81,7 @@ func (c *Config) check(p *problems) {
 	c.checkAddresses(p)
 	c.checkPeers(p)
 	c.checkTLS(p)
-	c.checkAccess(p)
+	c.checkClientExposure(p)
 	c.checkMode(p)
 	c.checkSockets(p)
 	c.checkClient(p)
@@ -90,10 +90,10 @@ func (c *Config) check(p *problems) {
 	}
 	c.checkSync(p)
 	c.checkToken(p)
-	c.checkRole(p)
+	c.checkWitness(p)
 	c.checkSentinel(p)
 	c.checkFailover(p)
-	c.checkShip(p)
+	c.checkLogShipping(p)
 	c.checkSizes(p)
 	c.checkUnused(p)
 	c.checkTakeOver(p)
@@ -113,9 +113,9 @@ func (c *Config) checkSizes(p *problems) {
 	}
 }
 
-// checkShip requires a log-shipping standby to be a separate cluster, because it cannot fence the
-// source cluster (R2, R11).
-func (c *Config) checkShip(p *problems) {
+// checkLogShipping requires a log-shipping standby to be a separate cluster, because it cannot
+// fence the source cluster (R2, R11).
+func (c *Config) checkLogShipping(p *problems) {
 	switch {
 	case c.Ship.URL == "" && c.Ship.Of != "":
 		c.reportError(p, "ship.of", "has no effect without ship.url")
@@ -335,13 +335,14 @@ func (c *Config) checkClient(p *problems) {
 	if c.Client.OutputLimit < c.Client.MaxBulk {
 		c.reportError(p, "client.output_limit", "%v is less than client.max_bulk %v: a client that reads such a value would be disconnected", c.Client.OutputLimit, c.Client.MaxBulk)
 	}
-	if c.Client.TCP != "" && c.Client.PasswordFile == "" && c.Client.ACLFile == "" && !loopback(c.Client.TCP) {
+	if c.Client.TCP != "" && c.Client.PasswordFile == "" && c.Client.ACLFile == "" && !isLoopback(c.Client.TCP) {
 		c.reportError(p, "client.tcp", "%s can be reached from other hosts: set client.password_file or client.acl_file, or listen on 127.0.0.1", c.Client.TCP)
 	}
 }
 
-// checkAccess requires TLS, or an explicit opt-out, for a client port that other hosts can reach.
-func (c *Config) checkAccess(p *problems) {
+// checkClientExposure requires TLS, or an explicit opt-out, for a client port that other hosts can
+// reach.
+func (c *Config) checkClientExposure(p *problems) {
 	cl := c.Client
 	checkServerTLS(c, p, "client", cl.TLSCert, cl.TLSKey, cl.TLSCA)
 	if cl.TLSCert != "" && cl.TCP == "" {
@@ -350,7 +351,7 @@ func (c *Config) checkAccess(p *problems) {
 	if cl.TLSCert != "" && cl.Insecure {
 		c.reportError(p, "client.insecure", "contradicts client.tls_cert: clients over TCP are either encrypted or in plain text")
 	}
-	if cl.TCP != "" && cl.TLSCert == "" && !cl.Insecure && !loopback(cl.TCP) {
+	if cl.TCP != "" && cl.TLSCert == "" && !cl.Insecure && !isLoopback(cl.TCP) {
 		c.reportError(p, "client.tcp", "%s can be reached from other hosts: set client.tls_cert and client.tls_key, or set `insecure: true` in client to send passwords and data in plain text on a trusted network", cl.TCP)
 	}
 	for _, x := range c.Programs() {
@@ -402,9 +403,9 @@ func checkServerTLS(c *Config, p *problems, section, cert, key, ca string) {
 	}
 }
 
-// loopback reports whether only this host can connect to addr. A name is not resolved: only
+// isLoopback reports whether only this host can connect to addr. A name is not resolved: only
 // localhost is known.
-func loopback(addr string) bool {
+func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return true // reported already

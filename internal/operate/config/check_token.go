@@ -57,9 +57,9 @@ func (c *Config) checkEtcd(p *problems) {
 		case strings.HasPrefix(u, "https://"):
 			secure = true
 		case strings.HasPrefix(u, "http://"):
-			if host := strings.TrimPrefix(u, "http://"); !loopback(host) && e.User != "" {
+			if host := strings.TrimPrefix(u, "http://"); !isLoopback(host) && e.User != "" {
 				c.reportError(p, "token.etcd.endpoints", "%s would send the password in plain text: use https://", secret.RedactURL(u))
-			} else if !loopback(host) {
+			} else if !isLoopback(host) {
 				c.Warnings = append(c.Warnings, fmt.Sprintf("token.etcd.endpoints: %s is in plain text: anyone who can reach it can reassign the leader lock", secret.RedactURL(u)))
 			}
 		default:
@@ -77,8 +77,8 @@ func (c *Config) checkEtcd(p *problems) {
 	}
 }
 
-// checkRole validates the settings of a witness, which has no clients and no state.
-func (c *Config) checkRole(p *problems) {
+// checkWitness validates the settings of a witness, which has no clients and no state.
+func (c *Config) checkWitness(p *problems) {
 	if c.Role != RoleWitness {
 		return
 	}
@@ -98,11 +98,11 @@ func (c *Config) checkRole(p *problems) {
 	}
 }
 
-// completeToken defaults the token store to raft if there are at least three voters and the cluster
-// has automatic failover or a witness, both of which need a shared token. Other clusters keep the
-// file store: with raft, a manual promotion would need a majority, whereas the last active and k
-// other nodes are enough without it.
-func (c *Config) completeToken() {
+// setDefaultTokenStore defaults the token store to raft if there are at least three voters and the
+// cluster has automatic failover or a witness, both of which need a shared token. Other clusters
+// keep the file store: with raft, a manual promotion would need a majority, whereas the last active
+// and k other nodes are enough without it.
+func (c *Config) setDefaultTokenStore() {
 	for _, key := range []string{"token.store", "token.path", "token.shared"} {
 		if c.sources[key].kind != "default" {
 			return

@@ -28,7 +28,7 @@ func (c *Config) ClusterWideSettings() map[string]string {
 		if !slices.Contains(clusterWideKeys, f.key) || c.unusedReason(f.key) != "" || f.key == "sync.members" && c.sources[f.key].kind == "default" {
 			continue
 		}
-		n := f.node()
+		n := f.yamlNode()
 		if n == nil {
 			out[f.key] = ""
 			continue

@@ -7,13 +7,13 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Mode says when a standby applies what it has received.
-type Mode string
+// ApplyMode says when a standby applies what it has received.
+type ApplyMode string
 
 // Modes of a node. Both fsync and acknowledge the log at once.
 const (
-	ModeHot    Mode = "hot"    // applies committed frames at once
-	ModeLagged Mode = "lagged" // applies them apply_delay after they were written
+	ModeHot    ApplyMode = "hot"    // applies committed frames at once
+	ModeLagged ApplyMode = "lagged" // applies them apply_delay after they were written
 )
 
 // Role says whether a node holds data.
@@ -53,7 +53,7 @@ type Config struct {
 
 	Role Role `key:"role" default:"data" oneof:"data witness" doc:"data or witness; a witness votes in elections but holds no data and serves no clients"`
 
-	Mode       Mode          `key:"mode" default:"hot" oneof:"hot lagged" doc:"hot applies writes immediately; lagged (a delayed replica) applies them after apply_delay"`
+	Mode       ApplyMode     `key:"mode" default:"hot" oneof:"hot lagged" doc:"hot applies writes immediately; lagged (a delayed replica) applies them after apply_delay"`
 	ApplyDelay time.Duration `key:"apply_delay" default:"0s" zero:"ok" doc:"delay before a lagged standby applies a write"`
 
 	TLS       TLS       `key:"tls"`
@@ -74,14 +74,14 @@ type Config struct {
 	Scrub     Scrub     `key:"scrub"`
 	Verify    Verify    `key:"verify"`
 
-	Objectives Objectives `key:"objectives"`
-	Drill      Drill      `key:"drill"`
+	Objectives RecoveryObjectives `key:"objectives"`
+	Drill      Drill              `key:"drill"`
 
-	Stop    Stop    `key:"stop"`
-	Archive Archive `key:"archive"`
+	Stop    Shutdown `key:"stop"`
+	Archive Archive  `key:"archive"`
 
 	Checkpoints Checkpoints `key:"checkpoints"`
-	Ship        Ship        `key:"ship"`
+	Ship        LogShipping `key:"ship"`
 
 	// Group is the name of the group that these settings apply to.
 	Group string `key:"-"`
@@ -108,8 +108,8 @@ type Peer struct {
 	Client string
 	// Heartbeat is the host:port of the peer's heartbeat.listen. If it is empty, Addr is used.
 	Heartbeat string
-	Mode      Mode // the peer's `mode`, displayed until the peer is reached; may be empty
-	Role      Role // the peer's `role`; empty means data
+	Mode      ApplyMode // the peer's `mode`, displayed until the peer is reached; may be empty
+	Role      Role      // the peer's `role`; empty means data
 }
 
 // addrs returns all addresses of the peer.
@@ -320,8 +320,8 @@ type Verify struct {
 	Rate  Size          `key:"rate" default:"8MiB" zero:"ok" doc:"rate limit in bytes per second for the consistency check on each node; 0: adapt to client load"`
 }
 
-// Objectives holds the recovery objectives that drills are measured against.
-type Objectives struct {
+// RecoveryObjectives holds the recovery objectives that drills are measured against.
+type RecoveryObjectives struct {
 	RTO time.Duration `key:"rto" default:"2s" zero:"ok" doc:"recovery time objective: maximum time from losing the active to the first reply of the new one; 0s: none"`
 	RPO time.Duration `key:"rpo" default:"0s" zero:"ok" doc:"recovery point objective: maximum period of writes that a failover may lose; 0s: no loss"`
 }
@@ -333,13 +333,13 @@ type Drill struct {
 	Timeout time.Duration `key:"timeout" default:"10s" doc:"timeout of drill.command"`
 }
 
-// Stop configures graceful shutdown.
-type Stop struct {
+// Shutdown configures graceful shutdown.
+type Shutdown struct {
 	Timeout time.Duration `key:"timeout" default:"30s" doc:"how long SIGTERM may take to drain and flush before the process exits hard"`
 }
 
-// Ship configures log shipping: a node without peers replays another cluster's archive.
-type Ship struct {
+// LogShipping configures log shipping: a node without peers replays another cluster's archive.
+type LogShipping struct {
 	URL     string        `key:"url" doc:"archive that this log-shipping standby replays; needs its own cluster name and no peers (default: none)"`
 	Of      string        `key:"of" doc:"name of the cluster that writes the archive"`
 	KeyFile string        `key:"key_file" kind:"path" doc:"key of an encrypted archive"`
@@ -365,8 +365,8 @@ type Archive struct {
 	Seed     string        `key:"seed" default:"active" oneof:"active archive" doc:"source of the initial state for a standby with an empty data directory"`
 }
 
-// Others returns the peers without this node.
-func (c *Config) Others() []Peer {
+// OtherPeers returns the peers without this node.
+func (c *Config) OtherPeers() []Peer {
 	var out []Peer
 	for _, p := range c.Peers {
 		if p.Name != c.Node {

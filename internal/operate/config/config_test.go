@@ -57,7 +57,7 @@ func TestExample(t *testing.T) {
 		sections[section] += line + "\n"
 	}
 	set := pflag.NewFlagSet("", pflag.ContinueOnError)
-	config.Flags(set)
+	config.AddFlags(set)
 	set.VisitAll(func(f *pflag.Flag) {
 		key := strings.ReplaceAll(f.Name, "-", "_")
 		section, name, _ := strings.Cut(key, "_")
@@ -73,7 +73,7 @@ var topKey = regexp.MustCompile(`^(?:# )?([a-z_]+):`)
 // values is Print without the comments.
 func values(t *testing.T, c *config.Config) string {
 	t.Helper()
-	text, err := c.Print()
+	text, err := c.EffectiveYAML()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func TestPrecedence(t *testing.T) {
 	t.Setenv("REPLD_WAL_CODEC", "none")
 	t.Setenv("REPLD_LIMITS_QUEUE_BYTES", "2MiB")
 	set := pflag.NewFlagSet("", pflag.ContinueOnError)
-	config.Flags(set)
+	config.AddFlags(set)
 	if err := set.Parse([]string{"--limits-queue-bytes=3MiB", "--client-standby-reads"}); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestPrecedence(t *testing.T) {
 	if c.Data != filepath.Join(filepath.Dir(path), "d") || c.Admin.Socket != c.Data+"/admin.sock" {
 		t.Fatalf("paths: %s, %s", c.Data, c.Admin.Socket)
 	}
-	text, err := c.Print()
+	text, err := c.EffectiveYAML()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,8 +136,8 @@ func TestEnvironmentOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Listen != "127.0.0.1:7602" || len(c.Others()) != 1 || c.Others()[0].Name != "a" || c.Sync.K != 1 {
-		t.Fatalf("listen %s, others %v, k %d", c.Listen, c.Others(), c.Sync.K)
+	if c.Listen != "127.0.0.1:7602" || len(c.OtherPeers()) != 1 || c.OtherPeers()[0].Name != "a" || c.Sync.K != 1 {
+		t.Fatalf("listen %s, others %v, k %d", c.Listen, c.OtherPeers(), c.Sync.K)
 	}
 	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "REPLD_SYNK_K") {
 		t.Fatalf("warnings %q", c.Warnings)
@@ -197,7 +197,7 @@ func TestPasswordFile(t *testing.T) {
 	if err != nil || c.Client.Password != "secret" {
 		t.Fatalf("password %q, %v", c.Client.Password, err)
 	}
-	if text, _ := c.Print(); strings.Contains(string(text), "secret") || c.Redacted().Client.Password == "secret" {
+	if text, _ := c.EffectiveYAML(); strings.Contains(string(text), "secret") || c.Redacted().Client.Password == "secret" {
 		t.Fatal("the password is shown")
 	}
 }
@@ -222,7 +222,7 @@ func TestPrintPeers(t *testing.T) {
 	}
 	c := load(`{cluster: x, node: a, data: /d, insecure: true, token: {store: raft}, peers: [{name: a, addr: "h1:1"}, {name: b, addr: "h2:1", client: "h2:2", heartbeat: "h2:3", mode: lagged},
 		{name: c, addr: "h3:1", heartbeat: "h3:3", role: witness}]}`)
-	text, err := c.Print()
+	text, err := c.EffectiveYAML()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +254,7 @@ func TestACLFile(t *testing.T) {
 	if err != nil || c.Client.ACL != "user a on >secret +@all\n" {
 		t.Fatalf("%v", err)
 	}
-	if text, _ := c.Print(); strings.Contains(string(text), "secret") || c.Redacted().Client.ACL == c.Client.ACL {
+	if text, _ := c.EffectiveYAML(); strings.Contains(string(text), "secret") || c.Redacted().Client.ACL == c.Client.ACL {
 		t.Fatal("passwords are shown")
 	}
 }
@@ -378,7 +378,7 @@ func FuzzLoad(f *testing.F) {
 		if c.Cluster == "" || c.Node == "" || c.Data == "" || c.Listen == "" || c.Client.Socket == "" || c.Stop.Timeout <= time.Duration(0) {
 			t.Fatalf("accepted with holes: %+v", c)
 		}
-		if _, err := c.Print(); err != nil {
+		if _, err := c.EffectiveYAML(); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -402,7 +402,7 @@ func TestSafety(t *testing.T) {
 	if said := strings.Join(c.SecurityWarnings, "\n"); len(c.SecurityWarnings) != 2 || !strings.Contains(said, "archive.key_file") || !strings.Contains(said, "sentinel.failover") {
 		t.Errorf("dangers: %s", said)
 	}
-	if out, err := c.Print(); err != nil || strings.Contains(string(out), "cret") || !strings.Contains(string(out), "s3://KEY:***@bucket/p") {
+	if out, err := c.EffectiveYAML(); err != nil || strings.Contains(string(out), "cret") || !strings.Contains(string(out), "s3://KEY:***@bucket/p") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	if _, err := config.Load(config.LoadOptions{File: dir + "/c.yml", Strict: true}); err == nil || strings.Contains(err.Error(), "cret") {

@@ -24,7 +24,7 @@ func (f field) setText(text string) error {
 	case typeSize:
 		return f.setSize(text)
 	case typeMode:
-		return f.setMode(text)
+		return f.setFileMode(text)
 	case typePeers:
 		return f.setPeersText(text)
 	case typeNames:
@@ -63,14 +63,14 @@ func (f field) normalizeChoice(text string) string {
 		return lower
 	case lower == "warning" && slices.Contains(f.oneOf, "warn"):
 		return "warn"
-	case f.onOff() && isBool:
+	case f.isOnOff() && isBool:
 		return map[bool]string{true: "on", false: "off"}[yes]
 	}
 	return text
 }
 
-// onOff reports whether f is a string setting with the values on and off.
-func (f field) onOff() bool {
+// isOnOff reports whether f is a string setting with the values on and off.
+func (f field) isOnOff() bool {
 	return len(f.oneOf) == 2 && slices.Contains(f.oneOf, "on") && slices.Contains(f.oneOf, "off")
 }
 
@@ -117,7 +117,7 @@ func (f field) setSize(text string) error {
 	return nil
 }
 
-func (f field) setMode(text string) error {
+func (f field) setFileMode(text string) error {
 	n, err := strconv.ParseUint(strings.TrimPrefix(text, "0o"), 8, 32)
 	if err != nil || n > 0o777 || !strings.HasPrefix(text, "0") && len(text) != 3 {
 		// Same syntax as chmod.
@@ -151,9 +151,9 @@ func splitList(text string) []string {
 	return out
 }
 
-// setNode decodes a setting from the file. The YAML type must match: `node: 1` is an error although
-// 1 could be a name.
-func (f field) setNode(n *yaml.Node, file *file, p *problems) {
+// setFromYAML decodes a setting from the file. The YAML type must match: `node: 1` is an error
+// although 1 could be a name.
+func (f field) setFromYAML(n *yaml.Node, file *file, p *problems) {
 	switch f.value.Type() {
 	case typePeers:
 		f.setPeersNode(n, file, p)
@@ -163,24 +163,24 @@ func (f field) setNode(n *yaml.Node, file *file, p *problems) {
 		return
 	}
 	never := f.value.Type() == typeDuration && n.Value == "0"
-	if n.Kind != yaml.ScalarNode || !slices.Contains(f.tags(), n.Tag) && !never {
-		p.add(f.key, file.at(n), "has to be %s, found %s", f.kind(), describe(n))
+	if n.Kind != yaml.ScalarNode || !slices.Contains(f.acceptedYAMLTags(), n.Tag) && !never {
+		p.add(f.key, file.sourceOf(n), "has to be %s, found %s", f.describeType(), describeYAMLNode(n))
 		return
 	}
 	if err := f.setText(n.Value); err != nil {
-		p.add(f.key, file.at(n), "%v", err)
+		p.add(f.key, file.sourceOf(n), "%v", err)
 	}
 }
 
-// tags returns the YAML types that the field accepts.
-func (f field) tags() []string {
+// acceptedYAMLTags returns the YAML types that the field accepts.
+func (f field) acceptedYAMLTags() []string {
 	switch f.value.Type() {
 	case typeSize:
 		return []string{"!!str", "!!int", "!!float"}
 	case typeMode:
 		return []string{"!!str", "!!int"}
 	}
-	if f.onOff() {
+	if f.isOnOff() {
 		return []string{"!!str", "!!bool"}
 	}
 	switch f.value.Kind() {
@@ -194,13 +194,13 @@ func (f field) tags() []string {
 
 func (f field) setNamesNode(n *yaml.Node, file *file, p *problems) {
 	if n.Kind != yaml.SequenceNode {
-		p.add(f.key, file.at(n), "has to be %s, found %s", f.kind(), describe(n))
+		p.add(f.key, file.sourceOf(n), "has to be %s, found %s", f.describeType(), describeYAMLNode(n))
 		return
 	}
 	names := []string{}
 	for _, item := range n.Content {
 		if item.Kind != yaml.ScalarNode || item.Tag != "!!str" {
-			p.add(f.key, file.at(item), "has to be %s, found %s", f.kind(), describe(item))
+			p.add(f.key, file.sourceOf(item), "has to be %s, found %s", f.describeType(), describeYAMLNode(item))
 			continue
 		}
 		names = append(names, item.Value)
@@ -210,21 +210,21 @@ func (f field) setNamesNode(n *yaml.Node, file *file, p *problems) {
 
 func (f field) setPeersNode(n *yaml.Node, file *file, p *problems) {
 	if n.Kind != yaml.SequenceNode {
-		p.add(f.key, file.at(n), "has to be %s, found %s", f.kind(), describe(n))
+		p.add(f.key, file.sourceOf(n), "has to be %s, found %s", f.describeType(), describeYAMLNode(n))
 		return
 	}
 	peers := []Peer{}
 	for _, item := range n.Content {
 		if item.Kind != yaml.MappingNode {
-			p.add(f.key, file.at(item), "has to be %s, found %s", f.kind(), describe(item))
+			p.add(f.key, file.sourceOf(item), "has to be %s, found %s", f.describeType(), describeYAMLNode(item))
 			continue
 		}
-		peers = append(peers, f.peer(item, file, p))
+		peers = append(peers, f.decodePeer(item, file, p))
 	}
 	f.value.Set(reflect.ValueOf(peers))
 }
 
-func (f field) peer(n *yaml.Node, file *file, p *problems) Peer {
+func (f field) decodePeer(n *yaml.Node, file *file, p *problems) Peer {
 	var peer Peer
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -233,10 +233,10 @@ func (f field) peer(n *yaml.Node, file *file, p *problems) Peer {
 		into := map[string]*string{"name": &peer.Name, "addr": &peer.Addr, "client": &peer.Client, "heartbeat": &peer.Heartbeat, "mode": (*string)(&peer.Mode), "role": (*string)(&peer.Role)}[k.Value]
 		switch {
 		case into == nil:
-			p.add(key, file.at(k), "unknown key, a peer has: name, addr, client, heartbeat, mode, role")
-		case unset(v):
+			p.add(key, file.sourceOf(k), "unknown key, a peer has: name, addr, client, heartbeat, mode, role")
+		case isExplicitNull(v):
 		case seen[k.Value]:
-			p.add(key, file.at(k), "set twice in one peer")
+			p.add(key, file.sourceOf(k), "set twice in one peer")
 		case into == &peer.Addr && v.Kind == yaml.SequenceNode && len(v.Content) > 0:
 			// Invalid addresses are reported by checkPeers.
 			peer.Addr = v.Content[0].Value
@@ -244,17 +244,17 @@ func (f field) peer(n *yaml.Node, file *file, p *problems) Peer {
 				peer.More = append(peer.More, more.Value)
 			}
 		case v.Kind != yaml.ScalarNode || v.Tag != "!!str":
-			p.add(key, file.at(v), "has to be text, found %s", describe(v))
+			p.add(key, file.sourceOf(v), "has to be text, found %s", describeYAMLNode(v))
 		default:
 			*into = v.Value
 		}
 		seen[k.Value] = true
 	}
 	if peer.Mode != "" && peer.Mode != ModeHot && peer.Mode != ModeLagged {
-		p.add(f.key+".mode", file.at(n), "%q is not one of: hot, lagged", string(peer.Mode))
+		p.add(f.key+".mode", file.sourceOf(n), "%q is not one of: hot, lagged", string(peer.Mode))
 	}
 	if peer.Role != "" && peer.Role != RoleData && peer.Role != RoleWitness {
-		p.add(f.key+".role", file.at(n), "%q is not one of: data, witness", string(peer.Role))
+		p.add(f.key+".role", file.sourceOf(n), "%q is not one of: data, witness", string(peer.Role))
 	}
 	return peer
 }

@@ -54,7 +54,7 @@ func parseFile(name string, text []byte, known []field, p *problems) *file {
 		p.add("", source{kind: "file", name: name}, "larger than %d bytes", maxFileBytes)
 		return f
 	}
-	text = textfile.Decode(text)
+	text = textfile.ToUTF8(text)
 	if !utf8.Valid(text) {
 		at := source{kind: "file", name: name, line: 1}
 		for line := range bytes.Lines(text) {
@@ -79,7 +79,7 @@ func parseFile(name string, text []byte, known []field, p *problems) *file {
 	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		p.add("", source{kind: "file", name: name}, "more than one YAML document")
 	}
-	f.walk(root.Content[0], "", known, p)
+	f.indexKeys(root.Content[0], "", known, p)
 	return f
 }
 
@@ -106,49 +106,51 @@ func (f *file) values() map[string]any {
 	return out
 }
 
-// walk records the locations of all keys below n and reports unknown keys.
-func (f *file) walk(n *yaml.Node, prefix string, known []field, p *problems) {
+// indexKeys records the locations of all keys below n and reports unknown keys.
+func (f *file) indexKeys(n *yaml.Node, prefix string, known []field, p *problems) {
 	if n.Kind == yaml.ScalarNode && n.Tag == "!!null" {
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		p.add(strings.TrimSuffix(prefix, "."), f.at(n), "has to be a mapping of settings, found %s", describe(n))
+		p.add(strings.TrimSuffix(prefix, "."), f.sourceOf(n), "has to be a mapping of settings, found %s", describeYAMLNode(n))
 		return
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k, v := n.Content[i], n.Content[i+1]
 		key := prefix + k.Value
 		if line, twice := f.keys[key]; twice {
-			p.add(key, f.at(k), "set twice, first on line %d", line)
+			p.add(key, f.sourceOf(k), "set twice, first on line %d", line)
 			continue
 		}
 		f.keys[key] = k.Line
 		switch {
-		case unset(v) && (hasField(known, key) || key == "groups"):
+		case isExplicitNull(v) && (hasField(known, key) || key == "groups"):
 		case key == "groups":
 			f.groups = v
 		case hasField(known, key):
 			f.nodes[key] = v
 		case slices.ContainsFunc(known, func(x field) bool { return strings.HasPrefix(x.key, key+".") }):
-			f.walk(v, key+".", known, p)
+			f.indexKeys(v, key+".", known, p)
 		default:
-			p.add(key, f.at(k), "unknown key%s", suggest(key, known))
+			p.add(key, f.sourceOf(k), "unknown key%s", suggestKey(key, known))
 		}
 	}
 }
 
-// unset reports whether n is an explicit null, which selects the default. An empty value is
-// rejected instead, because it may be an omission or an empty template variable.
-func unset(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" && n.Value != "" }
+// isExplicitNull reports whether n is an explicit null, which selects the default. An empty value
+// is rejected instead, because it may be an omission or an empty template variable.
+func isExplicitNull(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && n.Tag == "!!null" && n.Value != ""
+}
 
-func (f *file) at(n *yaml.Node) source { return source{kind: "file", name: f.name, line: n.Line} }
+func (f *file) sourceOf(n *yaml.Node) source { return source{kind: "file", name: f.name, line: n.Line} }
 
 func hasField(known []field, key string) bool {
 	return slices.ContainsFunc(known, func(x field) bool { return x.key == key })
 }
 
-// describe names a node's type and value for messages.
-func describe(n *yaml.Node) string {
+// describeYAMLNode names a node's type and value for messages.
+func describeYAMLNode(n *yaml.Node) string {
 	switch n.Kind {
 	case yaml.MappingNode:
 		return "a mapping"
@@ -168,8 +170,8 @@ func describe(n *yaml.Node) string {
 	return "the number " + n.Value
 }
 
-// suggest returns ", did you mean x?" for the known key most similar to key.
-func suggest(key string, known []field) string {
+// suggestKey returns ", did you mean x?" for the known key most similar to key.
+func suggestKey(key string, known []field) string {
 	best, at := "", 4 // suggest only keys within three edits
 	for _, f := range known {
 		section, name, nested := strings.Cut(f.key, ".")
@@ -178,7 +180,7 @@ func suggest(key string, known []field) string {
 			candidates[name] = f.key
 		}
 		for text, says := range candidates {
-			if d := distance(key, text); d < at || (d == at && says < best) {
+			if d := editDistance(key, text); d < at || (d == at && says < best) {
 				best, at = says, d
 			}
 		}
@@ -189,8 +191,8 @@ func suggest(key string, known []field) string {
 	return ", did you mean " + best + "?"
 }
 
-// distance is the number of single-character changes between a and b (Levenshtein).
-func distance(a, b string) int {
+// editDistance is the number of single-character changes between a and b (Levenshtein).
+func editDistance(a, b string) int {
 	if len(a) > 64 {
 		return len(a)
 	}

@@ -76,17 +76,17 @@ func (c *Config) ForGroup(group string) (*Config, error) {
 // loadGroups builds each group's settings by applying its entry on top of c.
 func (c *Config) loadGroups(in *file, o LoadOptions, p *problems) {
 	c.groupsYAML = in.groups
-	entries := readEntries(in, p)
+	entries := readGroupEntries(in, p)
 	for _, e := range entries {
 		own := &problems{unparsed: maps.Clone(p.unparsed)}
-		g := c.group(e, len(entries), o, own)
-		g.finish(o, own)
+		g := c.buildGroupConfig(e, len(entries), o, own)
+		g.completeAndCheck(o, own)
 		c.Groups = append(c.Groups, g)
 		p.list, p.warnings, c.Warnings = union(p.list, own.list), union(p.warnings, own.warnings), union(c.Warnings, g.Warnings)
 		c.Sentinel.Password = g.Sentinel.Password
 	}
 	c.deriveDefaults()
-	c.checkGroups(in.at(in.groups), p)
+	c.checkGroups(in.sourceOf(in.groups), p)
 }
 
 // union appends the elements of more that all lacks, so that a problem shared by several groups is
@@ -100,33 +100,33 @@ func union[T comparable](all, more []T) []T {
 	return all
 }
 
-func readEntries(in *file, p *problems) (all []groupEntry) {
+func readGroupEntries(in *file, p *problems) (all []groupEntry) {
 	list := in.groups
 	if list.Kind != yaml.SequenceNode || len(list.Content) == 0 || len(list.Content) > maxGroups {
-		p.add("groups", in.at(list), "has to be a list of 1 to %d entries like {name: orders}", maxGroups)
+		p.add("groups", in.sourceOf(list), "has to be a list of 1 to %d entries like {name: orders}", maxGroups)
 		return nil
 	}
 	for _, item := range list.Content {
 		e := groupEntry{file: newFile(in.name)}
 		own := appendFields(nil, "", reflect.ValueOf(&e).Elem())
-		e.file.walk(item, "", append(fields(&Config{}), own...), p)
+		e.file.indexKeys(item, "", append(fields(&Config{}), own...), p)
 		for _, f := range own {
 			if n := e.file.nodes[f.key]; n != nil {
-				f.setNode(n, e.file, p)
+				f.setFromYAML(n, e.file, p)
 			}
 		}
 		for key, n := range e.file.nodes {
 			if matchesKey(key, processWideKeys) {
-				p.add(key, in.at(n), "is the same for all groups: set it outside of groups")
+				p.add(key, in.sourceOf(n), "is the same for all groups: set it outside of groups")
 			}
 		}
 		switch {
 		case e.file.groups != nil:
-			p.add("groups", in.at(item), "groups cannot be nested")
+			p.add("groups", in.sourceOf(item), "groups cannot be nested")
 		case !clusterPattern.MatchString(e.Name):
-			p.add("groups", in.at(item), "name %q is not a valid name (a-z, 0-9 and -, at most 32 characters)", e.Name)
+			p.add("groups", in.sourceOf(item), "name %q is not a valid name (a-z, 0-9 and -, at most 32 characters)", e.Name)
 		case slices.ContainsFunc(all, func(x groupEntry) bool { return x.Name == e.Name }):
-			p.add("groups", in.at(item), "%s is listed twice", e.Name)
+			p.add("groups", in.sourceOf(item), "%s is listed twice", e.Name)
 		default:
 			all = append(all, e)
 		}
@@ -134,11 +134,11 @@ func readEntries(in *file, p *problems) (all []groupEntry) {
 	return all
 }
 
-// group returns the settings for entry e. groups is the total number of groups.
-func (c *Config) group(e groupEntry, groups int, o LoadOptions, p *problems) *Config {
+// buildGroupConfig returns the settings for entry e. groups is the total number of groups.
+func (c *Config) buildGroupConfig(e groupEntry, groups int, o LoadOptions, p *problems) *Config {
 	g := new(*c)
 	g.Group, g.Groups, g.groupsYAML, g.Warnings, g.sources, g.Peers = e.Name, nil, nil, nil, maps.Clone(c.sources), slices.Clone(c.Peers)
-	g.Admin.Socket = orPath(c.Admin.Socket, c.Data, "admin.sock")
+	g.Admin.Socket = pathOrDefault(c.Admin.Socket, c.Data, "admin.sock")
 	for _, f := range fields(g) {
 		if least, is := sharedBudgets[f.key]; is {
 			all := f.value.Int()
@@ -148,12 +148,12 @@ func (c *Config) group(e groupEntry, groups int, o LoadOptions, p *problems) *Co
 	if e.Name != DefaultGroup && c.Data != "" {
 		g.resetToDefaults(uniquePerGroupKeys)
 		g.Data = filepath.Join(c.Data, datadir.GroupDirPrefix+e.Name)
-		g.Client.Socket = filepath.Join(filepath.Dir(orPath(c.Client.Socket, c.Data, "client.sock")), e.Name+".sock")
+		g.Client.Socket = filepath.Join(filepath.Dir(pathOrDefault(c.Client.Socket, c.Data, "client.sock")), e.Name+".sock")
 	}
 	g.overlay(e.file, func(string) bool { return true }, p)
 	g.assignRoles(e, p)
 	g.HasNodeList = e.Nodes != nil
-	g.readJoined(o, p)
+	g.applyStoredInvitation(o, p)
 	if g.Role == RoleWitness { // lets all nodes use the same groups list
 		g.resetToDefaults(append([]string{"mode", "apply_delay"}, dataNodeKeys...))
 	} else if g.Client.TCP == "" { // these settings are meant for other groups' ports
@@ -168,7 +168,7 @@ func (c *Config) resetToDefaults(keys []string) {
 		if matchesKey(f.key, keys) {
 			f.value.SetZero()
 			c.sources[f.key] = source{kind: "default"}
-			c.set(f, f.def, c.sources[f.key], nil, &problems{unparsed: map[string]bool{}})
+			c.setField(f, f.def, c.sources[f.key], nil, &problems{unparsed: map[string]bool{}})
 		}
 	}
 }
@@ -177,7 +177,7 @@ func (c *Config) resetToDefaults(keys []string) {
 func (c *Config) assignRoles(e groupEntry, p *problems) {
 	for _, name := range e.Nodes {
 		if !hasPeer(c.DataNodes(), name) && len(c.Join) == 0 {
-			p.add("nodes", e.file.at(e.file.nodes["nodes"]), "%q is not among the peers that hold data", name)
+			p.add("nodes", e.file.sourceOf(e.file.nodes["nodes"]), "%q is not among the peers that hold data", name)
 		}
 	}
 	for i := range c.Peers {

@@ -34,7 +34,7 @@ groups:
 - {name: orders, nodes: [a, s], state: {cache: 1GiB}, client: {tcp: "127.0.0.1:6380"}}
 - {name: carts, nodes: [b, s], client: {tcp: "127.0.0.1:6381"}}
 `))
-	printed, err := c.Print()
+	printed, err := c.EffectiveYAML()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestInvitation(t *testing.T) {
 	if err != nil || !c.HasToJoin() {
 		t.Fatal(err, c.HasToJoin())
 	}
-	if err := os.WriteFile(c.JoinedFile(), append(text, "hooks.on_alarm: [/bin/true]\nof_a_later_program: 1\n"...), 0o600); err != nil {
+	if err := os.WriteFile(c.InvitationPath(), append(text, "hooks.on_alarm: [/bin/true]\nof_a_later_program: 1\n"...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c = loadStrict(t, file)
@@ -94,7 +94,7 @@ func TestInvitation(t *testing.T) {
 	if later.Token.Store != config.StoreRaft || later.Listen != "hd:2" || len(later.Sync.Members) != 3 {
 		t.Errorf("with peers in the place of join: token in %s, at %s, members %v", later.Token.Store, later.Listen, later.Sync.Members)
 	}
-	if err := os.WriteFile(c.JoinedFile(), text[:len(text)/8], 0o600); err != nil || !loadStrict(t, file).HasToJoin() {
+	if err := os.WriteFile(c.InvitationPath(), text[:len(text)/8], 0o600); err != nil || !loadStrict(t, file).HasToJoin() {
 		t.Errorf("a damaged file is not asked for anew: %v", err)
 	}
 }

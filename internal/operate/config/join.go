@@ -19,8 +19,8 @@ var invitationKeys = []string{
 	"failover.mode", "failover.lease", "failover.step_down", "failover.startup", "failover.backoff", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
 }
 
-// JoinedFile returns the path at which the node stores its Invitation.
-func (c *Config) JoinedFile() string { return filepath.Join(c.Data, "joined.yml") }
+// InvitationPath returns the path at which the node stores its Invitation.
+func (c *Config) InvitationPath() string { return filepath.Join(c.Data, "joined.yml") }
 
 // HasToJoin reports whether this node has to ask for its Invitation before it can start.
 func (c *Config) HasToJoin() bool { return len(c.Join) > 0 && len(c.Peers) == 0 && c.groupsYAML == nil }
@@ -28,7 +28,7 @@ func (c *Config) HasToJoin() bool { return len(c.Join) > 0 && len(c.Peers) == 0 
 // fromInvitation reports whether a setting came from the Invitation. Such settings are not
 // validated: the cluster runs with them, even if node removals made them unusual, and the operator
 // could not fix them on this node.
-func (c *Config) fromInvitation(key string) bool { return c.sources[key].name == c.JoinedFile() }
+func (c *Config) fromInvitation(key string) bool { return c.sources[key].name == c.InvitationPath() }
 
 // Invitation returns the settings for a joining node as YAML. peers is the current membership,
 // including that node.
@@ -46,7 +46,7 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 		if f.key == "sync.policy" && c.SyncPolicy() == PolicyAuto {
 			continue // the joining node also derives it from the membership
 		}
-		if n := f.node(); n != nil && matchesKey(f.key, invitationKeys) {
+		if n := f.yamlNode(); n != nil && matchesKey(f.key, invitationKeys) {
 			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.key}, n)
 		}
 	}
@@ -57,9 +57,9 @@ func hasPeer(peers []Peer, name string) bool {
 	return slices.ContainsFunc(peers, func(p Peer) bool { return p.Name == name })
 }
 
-// readJoined applies the stored Invitation, if any, even if the operator has since configured
-// peers.
-func (c *Config) readJoined(o LoadOptions, p *problems) {
+// applyStoredInvitation applies the stored Invitation, if any, even if the operator has since
+// configured peers.
+func (c *Config) applyStoredInvitation(o LoadOptions, p *problems) {
 	for _, addr := range c.Join {
 		if err := checkAddr(addr); err != nil {
 			c.reportError(p, "join", "%v", err)
@@ -70,7 +70,7 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 		return
 	}
 	// Ignore unknown keys from a newer version.
-	in, err := readFile(c.JoinedFile(), fields(c), &problems{})
+	in, err := readFile(c.InvitationPath(), fields(c), &problems{})
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err != nil && (o.WithoutSecrets || len(c.Join) == 0):
 		return
@@ -83,11 +83,11 @@ func (c *Config) readJoined(o LoadOptions, p *problems) {
 	case ok:
 		*c = joined
 	case len(c.Join) > 0 || o.WithoutSecrets:
-		c.Warnings = append(c.Warnings, c.JoinedFile()+" is damaged or belongs to another node; it is fetched again if join is set")
+		c.Warnings = append(c.Warnings, c.InvitationPath()+" is damaged or belongs to another node; it is fetched again if join is set")
 		return
 	default: // the defaults could give this node another role or token store than its cluster has
 		c.reportError(p, "join", "%s is damaged or belongs to another node: set join instead of peers, "+
-			"or write the cluster's settings into the configuration and remove the file", c.JoinedFile())
+			"or write the cluster's settings into the configuration and remove the file", c.InvitationPath())
 		return
 	}
 	if role := cmp.Or(c.Self().Role, RoleData); role != c.Role {
@@ -105,12 +105,12 @@ func (c *Config) withInvitation(in *file) (Config, bool) {
 	try, damage := *c, &problems{unparsed: map[string]bool{}}
 	try.sources = maps.Clone(c.sources)
 	try.overlay(in, wanted, damage)
-	return try, len(damage.list) == 0 && len(try.Others()) > 0 && hasPeer(try.Peers, c.Node)
+	return try, len(damage.list) == 0 && len(try.OtherPeers()) > 0 && hasPeer(try.Peers, c.Node)
 }
 
 // CheckInvitation returns an error if this node could not start from an invitation.
 func (c *Config) CheckInvitation(text []byte) error {
-	if _, ok := c.withInvitation(parseFile(c.JoinedFile(), text, fields(c), &problems{})); !ok {
+	if _, ok := c.withInvitation(parseFile(c.InvitationPath(), text, fields(c), &problems{})); !ok {
 		return errors.New("the invitation is damaged or does not name this node: run replctl node add again")
 	}
 	return nil

@@ -28,8 +28,8 @@ type LoadOptions struct {
 	Strict bool
 }
 
-// Flags adds a flag for each setting to set, named after its key: --sync-k for sync.k.
-func Flags(set *pflag.FlagSet) {
+// AddFlags adds a flag for each setting to set, named after its key: --sync-k for sync.k.
+func AddFlags(set *pflag.FlagSet) {
 	for _, f := range fields(&Config{}) {
 		set.String(f.flagName(), f.def, f.doc)
 		flag := set.Lookup(f.flagName())
@@ -37,7 +37,7 @@ func Flags(set *pflag.FlagSet) {
 		if f.def != "" && f.def != "false" && f.def != "auto" && f.def != "0" && f.def != "0s" {
 			flag.Usage += " (default " + f.def + ")"
 		}
-		if f.kind() == "true or false" {
+		if f.describeType() == "true or false" {
 			flag.NoOptDefVal = "true"
 		}
 	}
@@ -65,15 +65,15 @@ func Load(o LoadOptions) (*Config, error) {
 		return nil, err
 	}
 	for _, f := range all {
-		from := origin(f, in, o.Flags)
+		from := settingSource(f, in, o.Flags)
 		c.sources[f.key] = from
-		c.set(f, v.GetString(f.key), from, in, p)
+		c.setField(f, v.GetString(f.key), from, in, p)
 	}
 	if in != nil && in.groups != nil {
 		c.loadGroups(in, o, p)
 	} else {
-		c.readJoined(o, p)
-		c.finish(o, p)
+		c.applyStoredInvitation(o, p)
+		c.completeAndCheck(o, p)
 	}
 	if o.Strict {
 		p.list = append(p.list, p.warnings...)
@@ -86,14 +86,14 @@ func Load(o LoadOptions) (*Config, error) {
 	return c, p.err()
 }
 
-// finish completes and checks what was read.
-func (c *Config) finish(o LoadOptions, p *problems) {
+// completeAndCheck completes and checks what was read.
+func (c *Config) completeAndCheck(o LoadOptions, p *problems) {
 	c.deriveDefaults()
 	c.check(p)
 	if !o.WithoutSecrets {
 		c.readSecrets(p)
 		c.checkPrograms(p)
-		c.checkKeys(p)
+		c.checkKeyFileModes(p)
 	}
 }
 
@@ -123,8 +123,8 @@ func mergeSources(all []field, in *file, flags *pflag.FlagSet) (*viper.Viper, er
 	return v, nil
 }
 
-// origin says which of the sources viper took f from.
-func origin(f field, in *file, flags *pflag.FlagSet) source {
+// settingSource says which of the sources viper took f from.
+func settingSource(f field, in *file, flags *pflag.FlagSet) source {
 	if flags != nil {
 		if flag := flags.Lookup(f.flagName()); flag != nil && flag.Changed {
 			return source{kind: "flag", name: flag.Name}
@@ -134,19 +134,19 @@ func origin(f field, in *file, flags *pflag.FlagSet) source {
 		return source{kind: "env", name: f.envName()}
 	}
 	if in != nil && in.nodes[f.key] != nil {
-		return in.at(in.nodes[f.key])
+		return in.sourceOf(in.nodes[f.key])
 	}
 	return source{kind: "default"}
 }
 
-// set decodes f. A value from the file is decoded from its YAML node, because viper does not keep
-// its location and exact text.
-func (c *Config) set(f field, text string, from source, in *file, p *problems) {
+// setField decodes f. A value from the file is decoded from its YAML node, because viper does not
+// keep its location and exact text.
+func (c *Config) setField(f field, text string, from source, in *file, p *problems) {
 	before := len(p.list)
 	defer func() { p.unparsed[f.key] = len(p.list) > before }()
 	switch from.kind {
 	case "file":
-		f.setNode(in.nodes[f.key], in, p)
+		f.setFromYAML(in.nodes[f.key], in, p)
 	case "default":
 		if f.def == "" || f.def == "auto" {
 			return
@@ -159,13 +159,13 @@ func (c *Config) set(f field, text string, from source, in *file, p *problems) {
 		}
 	}
 	if f.value.Type() == typeSize {
-		c.checkUnit(f, text, from, p)
+		c.checkSizeUnit(f, text, from, p)
 	}
 	if f.path && f.value.String() != "" {
 		if s := f.value.String(); strings.HasPrefix(s, "~") || strings.Contains(s, "$") {
 			c.reportWarning(p, f.key, "%s is used literally, because ~ and $ are not expanded: use the full path", s)
 		}
-		f.value.SetString(c.absolute(f.value.String(), from))
+		f.value.SetString(c.absPath(f.value.String(), from))
 	}
 }
 
@@ -173,21 +173,21 @@ func (c *Config) set(f field, text string, from source, in *file, p *problems) {
 func (c *Config) overlay(in *file, wanted func(key string) bool, p *problems) {
 	for _, f := range fields(c) {
 		if n := in.nodes[f.key]; n != nil && wanted(f.key) {
-			c.sources[f.key] = in.at(n)
-			c.set(f, n.Value, in.at(n), in, p)
+			c.sources[f.key] = in.sourceOf(n)
+			c.setField(f, n.Value, in.sourceOf(n), in, p)
 		}
 	}
 }
 
-// checkUnit warns about a size that probably lacks its unit.
-func (c *Config) checkUnit(f field, text string, from source, p *problems) {
+// checkSizeUnit warns about a size that probably lacks its unit.
+func (c *Config) checkSizeUnit(f field, text string, from source, p *problems) {
 	usual, err := ParseSize(f.def)
 	if n, bare := strconv.Atoi(text); from.kind != "default" && bare == nil && err == nil && usual >= 1<<20 && n > 0 && n < 64<<10 {
 		c.reportWarning(p, f.key, "%s has no unit and means bytes; did you mean %sMiB?", text, text)
 	}
 }
 
-func (c *Config) absolute(path string, from source) string {
+func (c *Config) absPath(path string, from source) string {
 	if filepath.IsAbs(path) {
 		return filepath.Clean(path)
 	}

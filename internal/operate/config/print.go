@@ -28,12 +28,12 @@ func (c *Config) Redacted() *Config {
 	return &out
 }
 
-// Print returns the effective settings as YAML that Load accepts, each with a comment that names
-// its source. Passwords are stored in separate files and are never included.
-func (c *Config) Print() ([]byte, error) {
+// EffectiveYAML returns the effective settings as YAML that Load accepts, each with a comment that
+// names its source. Passwords are stored in separate files and are never included.
+func (c *Config) EffectiveYAML() ([]byte, error) {
 	root, idle := &yaml.Node{Kind: yaml.MappingNode}, c.unusedSettings()
 	for _, f := range fields(c) {
-		n := f.node()
+		n := f.yamlNode()
 		if c.fromInvitation(f.key) || (c.groupsYAML != nil || len(c.Join) > 0) && c.sources[f.key].kind == "default" {
 			// An explicit value would override the one derived from the cluster or for a group.
 			continue
@@ -44,7 +44,7 @@ func (c *Config) Print() ([]byte, error) {
 		into := root
 		section, name, nested := strings.Cut(f.key, ".")
 		if nested {
-			into = child(root, section)
+			into = ensureChildMapping(root, section)
 		} else {
 			name = f.key
 		}
@@ -80,8 +80,8 @@ func withoutSecrets(n *yaml.Node) *yaml.Node {
 	return out
 }
 
-// child returns the mapping called name in n, appended when it is not there yet.
-func child(n *yaml.Node, name string) *yaml.Node {
+// ensureChildMapping returns the mapping called name in n, appended when it is not there yet.
+func ensureChildMapping(n *yaml.Node, name string) *yaml.Node {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == name {
 			return n.Content[i+1]
@@ -92,8 +92,8 @@ func child(n *yaml.Node, name string) *yaml.Node {
 	return m
 }
 
-// node returns the field's value in YAML, nil when it is empty.
-func (f field) node() *yaml.Node {
+// yamlNode returns the field's value in YAML, nil when it is empty.
+func (f field) yamlNode() *yaml.Node {
 	scalar := func(text, tag string) *yaml.Node {
 		return &yaml.Node{Kind: yaml.ScalarNode, Value: text, Tag: tag}
 	}
@@ -114,7 +114,7 @@ func (f field) node() *yaml.Node {
 		}
 		return list
 	case []Peer:
-		return peersNode(v)
+		return peersYAML(v)
 	}
 	switch f.value.Kind() {
 	case reflect.Bool:
@@ -128,7 +128,7 @@ func (f field) node() *yaml.Node {
 	return scalar(secret.RedactURL(f.value.String()), "!!str")
 }
 
-func peersNode(peers []Peer) *yaml.Node {
+func peersYAML(peers []Peer) *yaml.Node {
 	if len(peers) == 0 {
 		return nil
 	}

@@ -25,20 +25,20 @@ func (c *Config) checkSafety(p *problems) {
 			}
 		}
 	}
-	if s.Listen != "" && !loopback(s.Listen) && s.Failover && s.PasswordFile == "" && s.TLSCA == "" {
+	if s.Listen != "" && !isLoopback(s.Listen) && s.Failover && s.PasswordFile == "" && s.TLSCA == "" {
 		c.reportUnsafe(p, "sentinel.failover", "lets anyone who can reach sentinel.listen %s start a switchover: set sentinel.password_file or sentinel.tls_ca, or remove sentinel.failover", s.Listen)
 	}
 }
 
-// checkKeys checks the permissions of the key files that this package does not read.
-func (c *Config) checkKeys(p *problems) {
+// checkKeyFileModes checks the permissions of the key files that this package does not read.
+func (c *Config) checkKeyFileModes(p *problems) {
 	for key, path := range map[string]string{"archive.key_file": c.Archive.KeyFile, "ship.key_file": c.Ship.KeyFile} {
 		if path == "" {
 			continue
 		}
 		if info, err := os.Stat(path); err != nil {
 			continue // reported where the file is read
-		} else if err := secret.CheckPrivate(path, info); err != nil {
+		} else if err := secret.CheckFilePrivate(path, info); err != nil {
 			c.reportUnsafe(p, key, "%v", err)
 		}
 	}

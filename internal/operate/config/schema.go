@@ -49,8 +49,8 @@ func appendFields(out []field, prefix string, v reflect.Value) []field {
 	return out
 }
 
-// kind describes the field's expected type for messages.
-func (f field) kind() string {
+// describeType describes the field's expected type for messages.
+func (f field) describeType() string {
 	switch f.value.Type() {
 	case typeDuration:
 		return "a duration like 200ms"

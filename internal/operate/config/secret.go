@@ -80,7 +80,7 @@ func readSecret(path string, limit int64) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot be read: %w", err)
 	}
-	if err := secret.CheckPrivate(path, info); err != nil {
+	if err := secret.CheckFilePrivate(path, info); err != nil {
 		return "", err
 	}
 	text, err := io.ReadAll(io.LimitReader(f, limit+1))
@@ -90,5 +90,5 @@ func readSecret(path string, limit int64) (string, error) {
 	if int64(len(text)) > limit {
 		return "", fmt.Errorf("%s has more than %d bytes", path, limit)
 	}
-	return string(textfile.Decode(text)), nil
+	return string(textfile.ToUTF8(text)), nil
 }

@@ -25,7 +25,7 @@ func (c *Config) checkTakeOver(p *problems) {
 	if c.Sync.Policy == PolicyShrink {
 		return
 	}
-	for _, gone := range c.Others() {
+	for _, gone := range c.OtherPeers() {
 		left := slices.DeleteFunc(slices.Clone(c.Sync.Members), func(m string) bool { return m == gone.Name || m == c.Node })
 		if gone.Role == RoleWitness || len(left) >= c.Sync.K {
 			continue

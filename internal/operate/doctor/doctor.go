@@ -31,7 +31,7 @@ func Diagnose(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
 	e.checkReachability()
 	e.checkVersions()
 	e.checkSettings()
-	e.checkPaths()
+	e.checkPeerLinks()
 	e.checkClocks()
 	for _, c := range e.all {
 		e.findings = append(e.findings, c.Findings...)
@@ -40,7 +40,7 @@ func Diagnose(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
 	e.reportAlarms()
 	for _, n := range st.Nodes {
 		if len(n.PendingRestart) > 0 {
-			e.add(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings need a restart: %s", strings.Join(n.PendingRestart, ", "))
+			e.addFinding(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings need a restart: %s", strings.Join(n.PendingRestart, ", "))
 		}
 	}
 	e.checkTakeOver()
@@ -54,7 +54,7 @@ type diagnosis struct {
 	findings []admin.Finding
 }
 
-func (e *diagnosis) add(node, subject, fix, format string, args ...any) {
+func (e *diagnosis) addFinding(node, subject, fix, format string, args ...any) {
 	e.findings = append(e.findings, admin.Finding{Node: node, Subject: subject, Message: fmt.Sprintf(format, args...), Fix: fix})
 }
 
@@ -86,11 +86,11 @@ func (e *diagnosis) checkReachability() {
 				}
 			}
 		}
-		e.add(n.Node, "silent", fix, "node is unreachable: %s", why)
+		e.addFinding(n.Node, "silent", fix, "node is unreachable: %s", why)
 	}
 	for _, c := range e.all {
 		if c.Error != "" && !e.unreachable(c.Node) {
-			e.add(c.Node, "not-examined", "install the same version as on the other nodes", "diagnostics could not be collected: %s", c.Error)
+			e.addFinding(c.Node, "not-examined", "install the same version as on the other nodes", "diagnostics could not be collected: %s", c.Error)
 		}
 	}
 }
@@ -109,20 +109,20 @@ func (e *diagnosis) checkVersions() {
 		}
 	}
 	if len(by) > 1 {
-		e.add("", "version", "upgrade all nodes, standbys first: docs/operating/upgrade.md", "the versions differ: %s", describeValues(by))
+		e.addFinding("", "version", "upgrade all nodes, standbys first: docs/operating/upgrade.md", "the versions differ: %s", describeValues(by))
 	}
 }
 
 // describeValues lists which nodes have which value, the most common first.
 func describeValues(by map[string][]string) string {
 	var parts []string
-	for _, v := range byCount(by) {
+	for _, v := range valuesByFrequency(by) {
 		parts = append(parts, fmt.Sprintf("%s on %s", cmp.Or(v, "not set"), joinNames(by[v])))
 	}
 	return strings.Join(parts, ", ")
 }
 
-func byCount(by map[string][]string) []string {
+func valuesByFrequency(by map[string][]string) []string {
 	values := slices.Sorted(maps.Keys(by))
 	slices.SortStableFunc(values, func(a, b string) int { return len(by[b]) - len(by[a]) })
 	return values
@@ -165,7 +165,7 @@ func (e *diagnosis) checkSettings() {
 		if len(values) < 2 {
 			continue
 		}
-		order := byCount(values)
+		order := valuesByFrequency(values)
 		common, outliers := order[0], []string{}
 		for _, v := range order[1:] {
 			outliers = append(outliers, values[v]...)
@@ -174,14 +174,14 @@ func (e *diagnosis) checkSettings() {
 		peer, isPeer := strings.CutPrefix(key, PeerSetting)
 		switch {
 		case isPeer:
-			e.add("", "settings", "use the same list of peers on every node, then on each changed node: systemctl restart repld", "the entry of %s in peers differs: %s", peer, describeValues(values))
+			e.addFinding("", "settings", "use the same list of peers on every node, then on each changed node: systemctl restart repld", "the entry of %s in peers differs: %s", peer, describeValues(values))
 		case strings.HasPrefix(common, SecretSetting) || strings.HasPrefix(order[1], SecretSetting):
-			e.add("", "settings", fmt.Sprintf("copy the file from %s to %s, then: systemctl reload repld", values[common][0], joinNames(outliers)),
+			e.addFinding("", "settings", fmt.Sprintf("copy the file from %s to %s, then: systemctl reload repld", values[common][0], joinNames(outliers)),
 				"%s: the file on %s differs from %s: logins or archive access may fail after a failover", key, joinNames(outliers), joinNames(values[common]))
 		case tie:
-			e.add("", "settings", fmt.Sprintf("set the same %s on all nodes, then: systemctl restart repld", key), "%s differs: %s", key, describeValues(values))
+			e.addFinding("", "settings", fmt.Sprintf("set the same %s on all nodes, then: systemctl restart repld", key), "%s differs: %s", key, describeValues(values))
 		default:
-			e.add("", "settings", fmt.Sprintf("set %s on %s, then: systemctl restart repld", settingYAML(key, common), joinNames(outliers)), "%s differs: %s", key, describeValues(values))
+			e.addFinding("", "settings", fmt.Sprintf("set %s on %s, then: systemctl restart repld", settingYAML(key, common), joinNames(outliers)), "%s differs: %s", key, describeValues(values))
 		}
 	}
 }
@@ -195,8 +195,8 @@ func settingYAML(key, value string) string {
 	return fmt.Sprintf("%s: {%s}", section, settingYAML(name, value))
 }
 
-// checkPaths reports blocked, slow or lossy links between reachable nodes.
-func (e *diagnosis) checkPaths() {
+// checkPeerLinks reports blocked, slow or lossy links between reachable nodes.
+func (e *diagnosis) checkPeerLinks() {
 	reported := map[[2]string]bool{}
 	for _, c := range e.all {
 		for _, w := range c.Paths {
@@ -209,7 +209,7 @@ func (e *diagnosis) checkPaths() {
 			pair := [2]string{min(c.Node, w.To), max(c.Node, w.To)}
 			if !w.Connected && len(w.Blocked) == 0 && !reported[pair] {
 				reported[pair] = true
-				e.add("", "way", "check the logs of both nodes: journalctl -u repld -n 30", "%s and %s are not connected: %s", c.Node, w.To, cmp.Or(w.SessionError, "the connection has just closed"))
+				e.addFinding("", "way", "check the logs of both nodes: journalctl -u repld -n 30", "%s and %s are not connected: %s", c.Node, w.To, cmp.Or(w.SessionError, "the connection has just closed"))
 			}
 			if w.Connected && !reported[pair] {
 				reported[pair] = true
@@ -230,17 +230,17 @@ func (e *diagnosis) reportBlocked(from, to string, b admin.BlockedAddress) {
 		fix = "check the logs of both nodes: journalctl -u repld -n 30"
 	}
 	says := map[string]string{admin.HowRefused: "nothing is listening there", admin.HowSilent: "no response; a firewall may be dropping the packets"}[b.How]
-	e.add("", "way", fix, "%s cannot connect to %s at %s: %s", from, to, b.Address, cmp.Or(says, b.Error))
+	e.addFinding("", "way", fix, "%s cannot connect to %s at %s: %s", from, to, b.Address, cmp.Or(says, b.Error))
 }
 
-func (e *diagnosis) checkPathQuality(c admin.Checkup, w admin.PeerPath) {
+func (e *diagnosis) checkPathQuality(c admin.Checkup, w admin.PeerLinkStats) {
 	if suspect, err := time.ParseDuration(c.Settings["heartbeat.suspect"]); err == nil && w.RTTMillis*3 > float64(suspect.Milliseconds()) {
 		longer := (time.Duration(w.RTTMillis*5) * time.Millisecond).Round(100 * time.Millisecond)
-		e.add("", "round-trip", fmt.Sprintf("set heartbeat: {suspect: %v} and failover: {lease: %[1]v} on every node", longer),
+		e.addFinding("", "round-trip", fmt.Sprintf("set heartbeat: {suspect: %v} and failover: {lease: %[1]v} on every node", longer),
 			"a round trip between %s and %s takes %.0f ms, too close to the failure detection timeout of %v", c.Node, w.To, w.RTTMillis, suspect)
 	}
 	if w.Sent >= minLossSamples && float64(w.Resent)*100 > maxLossPercent*float64(w.Sent) {
-		e.add("", "loss", fmt.Sprintf("locate the loss with mtr -T -P PORT %s, and check cables, duplex and MTU", w.To), "between %s and %s, %.1f %% of the packets were lost or delayed", c.Node, w.To, float64(w.Resent)*100/float64(w.Sent))
+		e.addFinding("", "loss", fmt.Sprintf("locate the loss with mtr -T -P PORT %s, and check cables, duplex and MTU", w.To), "between %s and %s, %.1f %% of the packets were lost or delayed", c.Node, w.To, float64(w.Resent)*100/float64(w.Sent))
 	}
 }
 
@@ -272,13 +272,13 @@ func (e *diagnosis) checkClocks() {
 		if d < 0 {
 			way = "behind"
 		}
-		e.add(node, "clock", "timedatectl set-ntp true", "its clock is %v %s the other nodes; key expiry follows the majority's clock only while a majority agrees", d.Abs().Round(100*time.Millisecond), way)
+		e.addFinding(node, "clock", "timedatectl set-ntp true", "its clock is %v %s the other nodes; key expiry follows the majority's clock only while a majority agrees", d.Abs().Round(100*time.Millisecond), way)
 	}
 }
 
 func (e *diagnosis) checkDisk(c admin.Checkup) {
 	if c.Syncs >= minSyncSamples && c.SyncMillis > slowSyncMillis {
-		e.add(c.Node, "sync-time", "move the data directory to an SSD, preferably one with power-loss protection", "an fsync of the log takes %.0f ms on average, and every write waits for one", c.SyncMillis)
+		e.addFinding(c.Node, "sync-time", "move the data directory to an SSD, preferably one with power-loss protection", "an fsync of the log takes %.0f ms on average, and every write waits for one", c.SyncMillis)
 	}
 }
 
@@ -293,7 +293,7 @@ func (e *diagnosis) reportAlarms() {
 				return f.Subject == alarmSubjects[name] && (f.Node == n.Node || f.Subject == "clock")
 			})
 			if !reported && i < len(n.Alarms) {
-				e.add(n.Node, "alarm "+name, KindOf(name).Fix, "%s", n.Alarms[i])
+				e.addFinding(n.Node, "alarm "+name, KindOf(name).Fix, "%s", n.Alarms[i])
 			}
 		}
 	}
@@ -305,7 +305,7 @@ func (e *diagnosis) checkTakeOver() {
 	switch {
 	case len(e.st.Nodes) < 2 && e.st.Active != "" || t == nil:
 	case e.st.Active == "" && len(e.st.AtRisk.Promotable) > 0:
-		e.add("", "no-active", "replctl promote "+e.st.AtRisk.Promotable[0], "there is no active node, so writes are refused")
+		e.addFinding("", "no-active", "replctl promote "+e.st.AtRisk.Promotable[0], "there is no active node, so writes are refused")
 	case e.st.Active == "":
 		e.addWithReasons("no-active", "there is no active node, so writes are refused", t.Why)
 	case t.Blocked():
@@ -313,13 +313,13 @@ func (e *diagnosis) checkTakeOver() {
 	case !t.Enabled && len(e.st.AtRisk.Promotable) == 0:
 		e.addWithReasons("take-over", fmt.Sprintf("if %s failed now, no node could be promoted without data loss", e.st.Active), t.Why)
 	}
-	for _, mismatch := range admin.Value(t).Mismatches {
-		e.add("", "service-differs", "use the same settings on all data nodes, then: systemctl restart repld",
+	for _, mismatch := range admin.ValueOrZero(t).Mismatches {
+		e.addFinding("", "service-differs", "use the same settings on all data nodes, then: systemctl restart repld",
 			"a failover can lock clients out or stop the archive: %s", mismatch)
 	}
 	for _, n := range e.st.Nodes {
 		if f := n.Failover; f != nil && f.Paused != nil {
-			e.add("", "paused", "replctl resume", "automatic failover is paused since %s: %s", f.Paused.Since.UTC().Format(time.RFC3339), cmp.Or(f.Paused.Reason, "no reason was given"))
+			e.addFinding("", "paused", "replctl resume", "automatic failover is paused since %s: %s", f.Paused.Since.UTC().Format(time.RFC3339), cmp.Or(f.Paused.Reason, "no reason was given"))
 			return
 		}
 	}
@@ -333,5 +333,5 @@ func (e *diagnosis) addWithReasons(about, message string, why []string) {
 			why, fix = append([]string{w[:at]}, why[1:]...), w[at+2:]
 		}
 	}
-	e.add("", about, fix, "%s: %s", message, strings.Join(why, "; "))
+	e.addFinding("", about, fix, "%s: %s", message, strings.Join(why, "; "))
 }

@@ -9,14 +9,14 @@ import (
 
 // healthy returns a three-node cluster without problems.
 func healthy() (admin.ClusterStatus, []admin.Checkup) {
-	st := admin.ClusterStatus{Cluster: "shop", Active: "a", TakeOver: &admin.TakeOver{Enabled: true, Successors: []string{"b"}}}
+	st := admin.ClusterStatus{Cluster: "shop", Active: "a", TakeOver: &admin.TakeoverForecast{Enabled: true, Successors: []string{"b"}}}
 	var all []admin.Checkup
 	for _, name := range []string{"a", "b", "c"} {
 		st.Nodes = append(st.Nodes, admin.NodeStatus{Node: name, Version: "1.2 go1.26"})
 		c := admin.Checkup{Node: name, Syncs: 1000, SyncMillis: 2, Settings: map[string]string{"sync.k": "1", "heartbeat.suspect": "500ms", "peers.a": "192.0.2.1:7600", "client.acl_file": "fingerprint aaaa"}}
 		for _, to := range []string{"a", "b", "c"} {
 			if to != name {
-				c.Paths = append(c.Paths, admin.PeerPath{To: to, Connected: true, RTTMillis: 1, Sent: 1000, ClockKnown: true})
+				c.Paths = append(c.Paths, admin.PeerLinkStats{To: to, Connected: true, RTTMillis: 1, Sent: 1000, ClockKnown: true})
 			}
 		}
 		all = append(all, c)
@@ -57,17 +57,17 @@ func TestDiagnose(t *testing.T) {
 			all[b].Paths[0].Blocked = []admin.BlockedAddress{{Address: "192.0.2.1:7600", How: admin.HowSilent}}
 		}, "", "way", "b cannot connect to a at 192.0.2.1:7600", "on a: ufw allow 7600/tcp"},
 		"no session": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
-			all[0].Paths[0] = admin.PeerPath{To: "b", SessionError: "refused: another cluster"}
-			all[b].Paths[0] = admin.PeerPath{To: "a"}
+			all[0].Paths[0] = admin.PeerLinkStats{To: "b", SessionError: "refused: another cluster"}
+			all[b].Paths[0] = admin.PeerLinkStats{To: "a"}
 		}, "", "way", "a and b are not connected: refused: another cluster", "journalctl"},
 		"nobody would follow": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
-			st.TakeOver = &admin.TakeOver{Enabled: true, Why: []string{"b is blank; wait", "c is blank; wait"}}
+			st.TakeOver = &admin.TakeoverForecast{Enabled: true, Why: []string{"b is blank; wait", "c is blank; wait"}}
 		}, "", "take-over", "if a failed now, no node would take over: b is blank; c is blank; wait", "wait"},
 		"nobody is active": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
 			st.Active, st.AtRisk.Promotable = "", []string{"b"}
 		}, "", "no-active", "writes are refused", "replctl promote b"},
 		"paused": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
-			st.Nodes[b].Failover = &admin.FailoverStatus{Paused: &admin.Pause{Reason: "new switch"}}
+			st.Nodes[b].Failover = &admin.FailoverStatus{Paused: &admin.FailoverPause{Reason: "new switch"}}
 		}, "", "paused", "new switch", "replctl resume"},
 		"an alarm": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
 			st.Nodes[b].AlarmNames, st.Nodes[b].Alarms = []string{"disk-full"}, []string{"4 MiB are left"}

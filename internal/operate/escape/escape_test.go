@@ -79,7 +79,7 @@ func TestEscapingIsSafeAndReversible(t *testing.T) {
 			}
 		}
 		check("JSON", JSON(doc), json.Unmarshal)
-		y, err := YAML(doc)
+		y, err := JSONToYAML(doc)
 		if err != nil {
 			t.Fatalf("seed %d: %q: %v", seed, s, err)
 		}
@@ -94,7 +94,7 @@ func TestYAML11Quoting(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if y, err := YAML(doc); err != nil || y[0] != '"' && y[0] != '\'' {
+		if y, err := JSONToYAML(doc); err != nil || y[0] != '"' && y[0] != '\'' {
 			t.Errorf("%q is written %s, %v", s, y, err)
 		}
 	}

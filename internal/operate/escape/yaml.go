@@ -10,12 +10,12 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// YAML converts a JSON document to YAML, keeping the keys and their order. It quotes strings that a
-// YAML 1.1 parser would misread, such as no (false) and 1:30 (90).
-func YAML(text []byte) ([]byte, error) {
+// JSONToYAML converts a JSON document to YAML, keeping the keys and their order. It quotes strings
+// that a YAML 1.1 parser would misread, such as no (false) and 1:30 (90).
+func JSONToYAML(text []byte) ([]byte, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	n, err := node(d)
+	n, err := decodeYAMLNode(d)
 	if err != nil {
 		return nil, fmt.Errorf("encode result: %w", err)
 	}
@@ -26,8 +26,8 @@ func YAML(text []byte) ([]byte, error) {
 	return escapeYAML(out), nil
 }
 
-// node reads the next value.
-func node(d *json.Decoder) (*yaml.Node, error) {
+// decodeYAMLNode reads the next value.
+func decodeYAMLNode(d *json.Decoder) (*yaml.Node, error) {
 	t, err := d.Token()
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func node(d *json.Decoder) (*yaml.Node, error) {
 			n.Kind = yaml.SequenceNode
 		}
 		for d.More() {
-			inner, err := node(d) // keys are read like any other string
+			inner, err := decodeYAMLNode(d) // keys are read like any other string
 			if err != nil {
 				return nil, err
 			}

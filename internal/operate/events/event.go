@@ -113,8 +113,8 @@ func jsonValue(v slog.Value) any {
 	return truncate(v.String())
 }
 
-// Text returns an attribute as text, "" if it is not there.
-func (e Event) Text(name string) string {
+// AttrText returns an attribute as text, "" if it is not there.
+func (e Event) AttrText(name string) string {
 	v, ok := e.Attrs[name]
 	if !ok {
 		return ""

@@ -194,8 +194,8 @@ func (l *Log) Since(seq uint64, limit int) ([]Event, <-chan struct{}) {
 	return out, l.mu.changed
 }
 
-// Last is the number of the newest event, 0 if there is none.
-func (l *Log) Last() uint64 {
+// LastSeq is the number of the newest event, 0 if there is none.
+func (l *Log) LastSeq() uint64 {
 	if l == nil {
 		return 0
 	}
@@ -204,8 +204,8 @@ func (l *Log) Last() uint64 {
 	return l.mu.next - 1
 }
 
-// Lost is how many events were not written since Open.
-func (l *Log) Lost() uint64 {
+// LostCount is how many events were not written since Open.
+func (l *Log) LostCount() uint64 {
 	if l == nil {
 		return 0
 	}

@@ -59,7 +59,7 @@ func newTestFS(t *testing.T) vfs.FS {
 func TestNil(t *testing.T) {
 	var l *Log
 	l.Record(Start, "nobody listens")
-	if all, _ := l.Since(0, 0); all != nil || l.Last() != 0 || l.Lost() != 0 {
+	if all, _ := l.Since(0, 0); all != nil || l.LastSeq() != 0 || l.LostCount() != 0 {
 		t.Fatal("a nil log has events")
 	}
 }
@@ -114,7 +114,7 @@ func TestBounded(t *testing.T) {
 	const limit = 8 << 10
 	var last uint64
 	for range 20 {
-		last = runOnce(t, Options{FS: fs, Dir: "j", MaxBytes: limit}, 30).Last()
+		last = runOnce(t, Options{FS: fs, Dir: "j", MaxBytes: limit}, 30).LastSeq()
 	}
 	for _, name := range []string{eventFiles.current, eventFiles.old} {
 		if st, err := fs.Stat("j/" + name); err != nil || st.Size() > limit {
@@ -135,7 +135,7 @@ func TestAuditIsNotPushedOut(t *testing.T) {
 		var who []string
 		for i, e := range all {
 			if e.Kind == Audit {
-				who = append(who, e.Text("who"))
+				who = append(who, e.AttrText("who"))
 			}
 			if i > 0 && all[i-1].Seq >= e.Seq {
 				t.Fatalf("event %d after event %d", e.Seq, all[i-1].Seq)
@@ -175,7 +175,7 @@ func TestAuditIsNotPushedOut(t *testing.T) {
 		t.Fatal(damaged, err)
 	}
 	check(all, "uid 1", "uid 2")
-	if newest, _ := l.Since(0, 2); len(newest) != 2 || newest[1].Seq != l.Last() || newest[0].Seq != l.Last()-1 {
+	if newest, _ := l.Since(0, 2); len(newest) != 2 || newest[1].Seq != l.LastSeq() || newest[0].Seq != l.LastSeq()-1 {
 		t.Errorf("the newest two: %v", newest)
 	}
 }
@@ -258,11 +258,11 @@ func TestWriteError(t *testing.T) {
 		t.Fatal(err)
 	}
 	all, _, err := Read(mem, "j")
-	if err != nil || len(all) != 2 || all[0].Msg != "kept" || all[1].Kind != Dropped || all[1].Text("events") != "1" {
+	if err != nil || len(all) != 2 || all[0].Msg != "kept" || all[1].Kind != Dropped || all[1].AttrText("events") != "1" {
 		t.Fatalf("%+v, %v", all, err)
 	}
-	if l.Lost() != 1 {
-		t.Errorf("lost %d", l.Lost())
+	if l.LostCount() != 1 {
+		t.Errorf("lost %d", l.LostCount())
 	}
 }
 
@@ -275,8 +275,8 @@ func TestFull(t *testing.T) {
 	for range 100 { // Run is not running
 		l.Record(Peer, "flood")
 	}
-	if l.Lost() != 92 {
-		t.Errorf("lost %d", l.Lost())
+	if l.LostCount() != 92 {
+		t.Errorf("lost %d", l.LostCount())
 	}
 	if all, _ := l.Since(0, 0); len(all) > 8 || all[len(all)-1].Seq != 100 {
 		t.Errorf("%d in memory", len(all))
@@ -288,7 +288,7 @@ func TestFollow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, more := l.Since(l.Last(), 0)
+	_, more := l.Since(l.LastSeq(), 0)
 	l.Record(Vote, "supported")
 	<-more
 	if all, _ := l.Since(0, 0); len(all) != 1 || all[0].Kind != Vote {

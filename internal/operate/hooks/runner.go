@@ -47,13 +47,13 @@ type Runner struct {
 
 // NewRunner makes the runner of a node. who names the cluster, the group and the node.
 func NewRunner(o Options, who Input, journal *events.Log, logger *slog.Logger) *Runner {
-	r := &Runner{identity: who, events: journal, startSeq: journal.Last(), logger: logger}
-	r.Set(o)
+	r := &Runner{identity: who, events: journal, startSeq: journal.LastSeq(), logger: logger}
+	r.SetOptions(o)
 	return r
 }
 
-// Set replaces the options. It does not affect a running hook.
-func (r *Runner) Set(o Options) { r.o.Store(&o) }
+// SetOptions replaces the options. It does not affect a running hook.
+func (r *Runner) SetOptions(o Options) { r.o.Store(&o) }
 
 // Options returns the current options.
 func (r *Runner) Options() Options { return *r.o.Load() }

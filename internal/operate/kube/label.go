@@ -36,8 +36,8 @@ func CurrentPod() (Pod, error) {
 // requestTimeout is below the default hook timeout of ten seconds.
 const requestTimeout = 8 * time.Second
 
-// SetRole sets the label. It needs permission to patch the pod.
-func (p Pod) SetRole(ctx context.Context, role string) error {
+// SetRoleLabel sets the label. It needs permission to patch the pod.
+func (p Pod) SetRoleLabel(ctx context.Context, role string) error {
 	account := map[string]string{}
 	for _, name := range []string{"token", "namespace", "ca.crt"} {
 		b, err := os.ReadFile(filepath.Join(p.Account, name))

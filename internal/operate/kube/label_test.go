@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// SetRole labels the pod with one valid request, authenticated as the service account. A refusal
-// includes the API server's message.
+// SetRoleLabel labels the pod with one valid request, authenticated as the service account. A
+// refusal includes the API server's message.
 func TestSetRole(t *testing.T) {
 	var asked []string
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -33,18 +33,18 @@ func TestSetRole(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := (Pod{API: server.URL, Account: dir, Name: "repld-0"}).SetRole(t.Context(), "active"); err != nil {
+	if err := (Pod{API: server.URL, Account: dir, Name: "repld-0"}).SetRoleLabel(t.Context(), "active"); err != nil {
 		t.Fatal(err)
 	}
 	want := `PATCH /api/v1/namespaces/shop/pods/repld-0 Bearer secret application/merge-patch+json {"metadata":{"labels":{"repld.io/role":"active"}}}`
 	if len(asked) != 1 || asked[0] != want {
 		t.Errorf("asked %q, want %q", asked, want)
 	}
-	err := Pod{API: server.URL, Account: dir, Name: "other"}.SetRole(t.Context(), "active")
+	err := Pod{API: server.URL, Account: dir, Name: "other"}.SetRoleLabel(t.Context(), "active")
 	if err == nil || !strings.Contains(err.Error(), "403") || !strings.Contains(err.Error(), "pods is forbidden") {
 		t.Errorf("refused: %v", err)
 	}
-	if err := (Pod{API: server.URL, Account: t.TempDir(), Name: "repld-0"}).SetRole(t.Context(), "active"); err == nil || len(asked) != 2 {
+	if err := (Pod{API: server.URL, Account: t.TempDir(), Name: "repld-0"}).SetRoleLabel(t.Context(), "active"); err == nil || len(asked) != 2 {
 		t.Errorf("without an account: %v", err)
 	}
 }

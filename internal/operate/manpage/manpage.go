@@ -23,7 +23,7 @@ func Write(w io.Writer, root *cobra.Command) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".TH %s 8 \"\" \"repld %s\"\n.SH NAME\n%s \\- %s\n", strings.ToUpper(root.Name()), escapeRoff(root.Version), root.Name(), escapeRoff(root.Short))
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.nf\n%s\n.fi\n", escapeRoff(root.UseLine()))
-	describe(&b, ".SH DESCRIPTION", root)
+	writeDescription(&b, ".SH DESCRIPTION", root)
 	writeFlags(&b, ".SH OPTIONS", root.PersistentFlags())
 	writeFlags(&b, ".SH SETTINGS", root.LocalNonPersistentFlags())
 	fmt.Fprint(&b, ".SH COMMANDS\n")
@@ -38,13 +38,13 @@ func writeSubcommands(b *strings.Builder, parent *cobra.Command) {
 			continue
 		}
 		fmt.Fprintf(b, ".SS %s\n", escapeRoff(strings.TrimPrefix(cmd.UseLine(), cmd.Root().Name()+" ")))
-		describe(b, "", cmd)
+		writeDescription(b, "", cmd)
 		writeFlags(b, ".PP", cmd.LocalFlags())
 		writeSubcommands(b, cmd)
 	}
 }
 
-func describe(b *strings.Builder, head string, cmd *cobra.Command) {
+func writeDescription(b *strings.Builder, head string, cmd *cobra.Command) {
 	long := cmd.Long
 	if long == "" {
 		long = cmd.Short + "."

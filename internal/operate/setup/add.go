@@ -18,30 +18,30 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// AddResult describes the folder that Add wrote.
-type AddResult struct {
+// AddNodeResult describes the folder that Add wrote.
+type AddNodeResult struct {
 	Cluster *Cluster // the settings that were read back
 	Model   string   // configuration file of the data node that they come from
 	Edited  bool     // Model was changed by hand, so it may have settings that the new node lacks
 }
 
-// Add writes the folder of a node that joins the cluster whose folders Write put into dir. The node
-// gets the ports, password, users, shared address and archive of an existing data node. Add can be
-// repeated; it replaces no node's folder.
-func Add(cluster, dir string, n Node) (AddResult, error) {
+// AddNode writes the folder of a node that joins the cluster whose folders Write put into dir. The
+// node gets the ports, password, users, shared address and archive of an existing data node. Add
+// can be repeated; it replaces no node's folder.
+func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	if err := checkName(n.Name); err != nil {
-		return AddResult{}, err
+		return AddNodeResult{}, err
 	}
 	all, err := readFolders(cluster, dir)
 	if err != nil {
-		return AddResult{}, err
+		return AddNodeResult{}, err
 	}
-	var data []folder
+	var data []nodeFolder
 	written := false
 	for _, f := range all {
 		switch other := f.node(); {
 		case other.Name == n.Name && (other.Host != n.Host || other.Witness != n.Witness):
-			return AddResult{}, fmt.Errorf("%s exists with another host or role: choose another name, or move that folder away", f.dir)
+			return AddNodeResult{}, fmt.Errorf("%s exists with another host or role: choose another name, or move that folder away", f.dir)
 		case other.Name == n.Name:
 			written = true
 		case !other.Witness && other.Host != "" && other.Host != n.Host:
@@ -49,15 +49,15 @@ func Add(cluster, dir string, n Node) (AddResult, error) {
 		}
 	}
 	if len(data) == 0 {
-		return AddResult{}, fmt.Errorf("%s holds no data node with peers: set --dir to the folder that replctl init wrote for a cluster of several nodes", dir)
+		return AddNodeResult{}, fmt.Errorf("%s holds no data node with peers: set --dir to the folder that replctl init wrote for a cluster of several nodes", dir)
 	}
 	model := data[0]
 	c, err := model.cluster()
 	if err != nil {
-		return AddResult{}, err
+		return AddNodeResult{}, err
 	}
-	generated, err := c.Config(model.node())
-	added := AddResult{Cluster: c, Model: filepath.Join(model.dir, ConfigFile), Edited: !bytes.Equal(generated, model.text)}
+	generated, err := c.NodeConfig(model.node())
+	added := AddNodeResult{Cluster: c, Model: filepath.Join(model.dir, ConfigFile), Edited: !bytes.Equal(generated, model.text)}
 	if err != nil || written {
 		return added, err
 	}
@@ -70,8 +70,8 @@ func Add(cluster, dir string, n Node) (AddResult, error) {
 	return added, c.writeNode(n, access)
 }
 
-// folder is the folder of a node. The exported fields are the settings that Config writes.
-type folder struct {
+// nodeFolder is the folder of a node. The exported fields are the settings that Config writes.
+type nodeFolder struct {
 	dir  string
 	text []byte // contents of ConfigFile
 
@@ -84,7 +84,7 @@ type folder struct {
 }
 
 // readFolders reads the folders of all nodes in dir, in the order of their names.
-func readFolders(cluster, dir string) (all []folder, err error) {
+func readFolders(cluster, dir string) (all []nodeFolder, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
@@ -93,7 +93,7 @@ func readFolders(cluster, dir string) (all []folder, err error) {
 		if !e.IsDir() || checkName(e.Name()) != nil {
 			continue
 		}
-		f := folder{dir: filepath.Join(dir, e.Name())}
+		f := nodeFolder{dir: filepath.Join(dir, e.Name())}
 		path := filepath.Join(f.dir, ConfigFile)
 		if f.text, err = os.ReadFile(path); errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -112,7 +112,7 @@ func readFolders(cluster, dir string) (all []folder, err error) {
 }
 
 // node returns the folder's node. Its host is "" if it was set up as a single node.
-func (f folder) node() Node {
+func (f nodeFolder) node() Node {
 	n := Node{Name: f.Node, Witness: f.Role == "witness"}
 	n.Host, _ = splitAddr(cmp.Or(f.Sentinel.Announce, f.Sentinel.Listen))
 	for _, addr := range f.Join {
@@ -123,7 +123,7 @@ func (f folder) node() Node {
 }
 
 // cluster reconstructs the settings from which the folder of a data node was written.
-func (f folder) cluster() (*Cluster, error) {
+func (f nodeFolder) cluster() (*Cluster, error) {
 	c := &Cluster{Name: f.Cluster, Dir: filepath.Dir(f.dir), Archive: f.Archive.URL}
 	for _, p := range f.Peers {
 		n := Node{Name: p.Name, Witness: p.Role == "witness"}
@@ -147,12 +147,13 @@ func (f folder) cluster() (*Cluster, error) {
 			c.Address = address
 		}
 	}
-	c.ExtraNames, err = f.sharedNames(c.Address)
+	c.ExtraNames, err = f.extraCertNames(c.Address)
 	return c, err
 }
 
-// sharedNames returns the names in the node's certificate, except its own and the shared address.
-func (f folder) sharedNames(address string) ([]string, error) {
+// extraCertNames returns the names in the node's certificate, except its own and the shared
+// address.
+func (f nodeFolder) extraCertNames(address string) ([]string, error) {
 	chain, err := certs.ReadCerts(filepath.Join(f.dir, f.Node+".crt"))
 	if err != nil {
 		return nil, err

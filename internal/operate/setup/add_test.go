@@ -33,7 +33,7 @@ func loadJoined(t *testing.T, c *Cluster, active *config.Config, n Node) *config
 	}
 	invitation, err := active.Invitation(n.Name, append([]config.Peer{peer}, active.Peers...))
 	noError(t, err)
-	noError(t, os.WriteFile(waiting.JoinedFile(), invitation, 0o600))
+	noError(t, os.WriteFile(waiting.InvitationPath(), invitation, 0o600))
 	joined, err := config.Load(config.LoadOptions{File: path})
 	noError(t, err)
 	return joined
@@ -44,11 +44,11 @@ func TestAdd(t *testing.T) {
 	for _, address := range []string{"", "192.0.2.50/24"} {
 		c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
 		c.Address, c.Archive, c.ExtraNames, c.ClientPort = address, "file://"+t.TempDir(), []string{"shop.example.com"}, 6400
-		noError(t, c.Write())
+		noError(t, c.WriteFiles())
 		a, err := config.Load(config.LoadOptions{File: filepath.Join(c.Dir, "a", ConfigFile)})
 		noError(t, err)
 		for _, n := range []Node{{Name: "c", Host: "192.0.2.14"}, {Name: "d", Host: "db4.example.com"}, {Name: "x", Host: "192.0.2.15", Witness: true}} {
-			if added, err := Add("shop", c.Dir, n); err != nil || added.Edited {
+			if added, err := AddNode("shop", c.Dir, n); err != nil || added.Edited {
 				t.Fatalf("%s: %+v, %v", n.Name, added, err)
 			}
 			got := loadJoined(t, c, a, n)
@@ -76,15 +76,15 @@ func TestAdd(t *testing.T) {
 // Add can be repeated after an interruption or a success, and refuses a name that is taken.
 func TestAddRepeated(t *testing.T) {
 	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
-	noError(t, c.Write())
-	_, err := certs.Issue(c.request(CADir, "c")) // simulate an interrupted run
+	noError(t, c.WriteFiles())
+	_, err := certs.Issue(c.certRequest(CADir, "c")) // simulate an interrupted run
 	noError(t, err)
 	for range 2 {
-		_, err := Add("shop", c.Dir, Node{Name: "c", Host: "192.0.2.14"})
+		_, err := AddNode("shop", c.Dir, Node{Name: "c", Host: "192.0.2.14"})
 		noError(t, err)
 	}
 	for _, name := range []string{"a", "c", UsersDir} {
-		if _, err := Add("shop", c.Dir, Node{Name: name, Host: "192.0.2.99"}); err == nil {
+		if _, err := AddNode("shop", c.Dir, Node{Name: name, Host: "192.0.2.99"}); err == nil {
 			t.Errorf("the name %s was accepted", name)
 		}
 	}

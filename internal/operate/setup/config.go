@@ -7,8 +7,8 @@ import (
 	"text/template"
 )
 
-// Config returns the configuration file of a node. Its paths are relative to the node's folder.
-func (c *Cluster) Config(n Node) ([]byte, error) {
+// NodeConfig returns the configuration file of a node. Its paths are relative to the node's folder.
+func (c *Cluster) NodeConfig(n Node) ([]byte, error) {
 	var b bytes.Buffer
 	err := configTemplate.Execute(&b, struct {
 		*Cluster

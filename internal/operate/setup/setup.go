@@ -116,15 +116,15 @@ func (c *Cluster) Check() error {
 	return checkUsers(c.Users)
 }
 
-// Write creates all files. It does not overwrite existing ones.
-func (c *Cluster) Write() error {
+// WriteFiles creates all files. It does not overwrite existing ones.
+func (c *Cluster) WriteFiles() error {
 	if err := c.Check(); err != nil {
 		return err
 	}
 	if c.Rand == nil {
 		c.Rand = rand.Reader
 	}
-	if _, err := certs.InitCA(c.request(CADir, "")); err != nil {
+	if _, err := certs.InitCA(c.certRequest(CADir, "")); err != nil {
 		return err
 	}
 	access, err := c.writeUsers()
@@ -145,7 +145,7 @@ type files map[string][]byte
 // writeNode creates a node's folder. access holds the client authentication files that all data
 // nodes share.
 func (c *Cluster) writeNode(n Node, access files) error {
-	config, err := c.Config(n)
+	config, err := c.NodeConfig(n)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (c *Cluster) writeNode(n Node, access files) error {
 	if !n.Witness {
 		maps.Copy(own, access)
 	}
-	r := c.request(CADir, n.Name)
+	r := c.certRequest(CADir, n.Name)
 	r.Hosts = append([]string{n.Host}, c.ExtraNames...)
 	if shared, _, err := net.ParseCIDR(c.Address); err == nil {
 		r.Hosts = append(r.Hosts, shared.String())
@@ -164,9 +164,9 @@ func (c *Cluster) writeNode(n Node, access files) error {
 	return c.writeFolder(n.Name, r, own)
 }
 
-// request returns a certificate request for the CA in the given folder. It uses P-256, which
+// certRequest returns a certificate request for the CA in the given folder. It uses P-256, which
 // clients in all languages support.
-func (c *Cluster) request(authority, name string) certs.Request {
+func (c *Cluster) certRequest(authority, name string) certs.Request {
 	return certs.Request{Dir: filepath.Join(c.Dir, authority), Cluster: c.Name, Clients: authority == ClientCADir, Node: name, Algorithm: certs.P256, Rand: c.Rand}
 }
 

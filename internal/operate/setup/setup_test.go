@@ -34,7 +34,7 @@ func TestWrite(t *testing.T) {
 	} {
 		c := cluster(t, nodes...)
 		c.Address, c.Archive, c.ExtraNames = "192.0.2.50/24", "file://"+t.TempDir(), []string{"shop.example.com"}
-		if err := c.Write(); err != nil {
+		if err := c.WriteFiles(); err != nil {
 			t.Fatal(nodes, err)
 		}
 		for _, n := range c.Nodes {
@@ -57,7 +57,7 @@ func TestWrite(t *testing.T) {
 				}
 			}
 		}
-		if err := c.Write(); err == nil {
+		if err := c.WriteFiles(); err == nil {
 			t.Errorf("%v: written twice", nodes)
 		}
 	}
@@ -67,7 +67,7 @@ func TestWrite(t *testing.T) {
 // node.
 func TestSecretsAreIsolated(t *testing.T) {
 	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
-	if err := c.Write(); err != nil {
+	if err := c.WriteFiles(); err != nil {
 		t.Fatal(err)
 	}
 	password, err := os.ReadFile(filepath.Join(c.Dir, "users/app/password"))

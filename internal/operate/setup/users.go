@@ -23,9 +23,9 @@ func ParseUser(s string) (u User) {
 	return u
 }
 
-// rules returns u's permissions in ACL file syntax. ROLE is an admin command, but Sentinel clients
-// need it to verify the node that they were sent to.
-func (u User) rules() string {
+// aclRules returns u's permissions in ACL file syntax. ROLE is an admin command, but Sentinel
+// clients need it to verify the node that they were sent to.
+func (u User) aclRules() string {
 	if u.ReadOnly {
 		return "%R~* &* +@read +@connection +@transaction +@pubsub -publish -spublish -@admin +info +role"
 	}
@@ -49,7 +49,7 @@ func checkUsers(users []User) error {
 // writeUsers creates the client CA and a folder for each user. It returns the files with which a
 // node authenticates those users and the operator.
 func (c *Cluster) writeUsers() (files, error) {
-	authority := c.request(ClientCADir, "")
+	authority := c.certRequest(ClientCADir, "")
 	if _, err := certs.InitCA(authority); err != nil {
 		return nil, err
 	}
@@ -63,8 +63,8 @@ func (c *Cluster) writeUsers() (files, error) {
 		if err != nil {
 			return nil, err
 		}
-		list = fmt.Appendf(list, "user %s on #%x %s\n", u.Name, sha256.Sum256([]byte(password)), u.rules())
-		r := c.request(ClientCADir, u.Name)
+		list = fmt.Appendf(list, "user %s on #%x %s\n", u.Name, sha256.Sum256([]byte(password)), u.aclRules())
+		r := c.certRequest(ClientCADir, u.Name)
 		// Nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user.
 		r.Lifetime = certs.CALifetime
 		if err := c.writeFolder(filepath.Join(UsersDir, u.Name), r, files{PasswordFile: []byte(password + "\n")}); err != nil {

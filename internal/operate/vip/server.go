@@ -66,7 +66,7 @@ func (s *server) serve(conn net.Conn) {
 			return
 		}
 		answer := replyOK
-		if err := s.do(conn, strings.TrimSpace(string(line))); err != nil {
+		if err := s.handleRequest(conn, strings.TrimSpace(string(line))); err != nil {
 			answer = replyErrorPrefix + strings.ReplaceAll(err.Error(), "\n", "; ")
 		}
 		if _, err := conn.Write([]byte(answer + "\n")); err != nil {
@@ -75,7 +75,7 @@ func (s *server) serve(conn net.Conn) {
 	}
 }
 
-func (s *server) do(conn net.Conn, request string) error {
+func (s *server) handleRequest(conn net.Conn, request string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -84,7 +84,7 @@ func (s *server) do(conn net.Conn, request string) error {
 	case s.mu.owner != nil && s.mu.owner != conn:
 		return errors.New("another process of this machine holds it")
 	case request == requestDrop:
-		return s.drop()
+		return s.dropAddress()
 	}
 	if err := s.iface.Hold(); err != nil {
 		return err
@@ -96,8 +96,8 @@ func (s *server) do(conn net.Conn, request string) error {
 	return nil
 }
 
-// drop removes the address if it is held. The caller must hold s.mu.
-func (s *server) drop() error {
+// dropAddress removes the address if it is held. The caller must hold s.mu.
+func (s *server) dropAddress() error {
 	if s.mu.owner == nil {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (s *server) releaseIfOwner(conn net.Conn) {
 	if s.mu.owner != conn {
 		return
 	}
-	if err := s.drop(); err != nil {
+	if err := s.dropAddress(); err != nil {
 		s.logger.Warn("cannot remove the address; it will expire automatically", "within", Lifetime, "error", err)
 		s.mu.owner = nil
 	}

@@ -34,7 +34,7 @@ func newAdvancingSource() advancingSource {
 	c.AlarmNames = []string{"certificate"}
 	return advancingSource{&staticSource{
 		status: admin.ClusterStatus{
-			Cluster: "shop", ReportedBy: "a", Time: began, Epoch: 4, Active: "a", Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1}, AtRisk: admin.AtRisk{Promotable: []string{"b", "c"}},
+			Cluster: "shop", ReportedBy: "a", Time: began, Epoch: 4, Active: "a", Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1}, AtRisk: admin.DataAtRisk{Promotable: []string{"b", "c"}},
 			Nodes: []admin.NodeStatus{a, b, c},
 		},
 		epochs: []admin.Epoch{{Epoch: 3, Holder: "b", Time: began.Add(-80 * time.Hour), Millis: 73}, {Epoch: 4, Holder: "a", Time: began.Add(-79 * time.Hour), Millis: 15}},

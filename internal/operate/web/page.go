@@ -63,12 +63,12 @@ func Handler(o Options) http.Handler {
 	p := &page{o: o}
 	p.mu.Mutex = chanmutex.New()
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", p.secure(p.html))
-	mux.HandleFunc("GET /view.json", p.secure(p.json))
+	mux.HandleFunc("GET /{$}", p.withSecurityChecks(p.serveHTML))
+	mux.HandleFunc("GET /view.json", p.withSecurityChecks(p.serveJSON))
 	return mux
 }
 
-//go:embed page.html
+//go:embed page.serveHTML
 var source string
 
 //go:embed page.css
@@ -95,8 +95,8 @@ func formatTime(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04:05") + " UTC"
 }
 
-// secure rejects unknown Host headers and sets the security headers.
-func (p *page) secure(next http.HandlerFunc) http.HandlerFunc {
+// withSecurityChecks rejects unknown Host headers and sets the security headers.
+func (p *page) withSecurityChecks(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !p.allowedHost(r.Host) {
 			http.Error(w, "Unknown host name. Open this page by the node's address.", http.StatusMisdirectedRequest)
@@ -123,7 +123,7 @@ func (p *page) allowedHost(host string) bool {
 	return strings.EqualFold(name, "localhost") || slices.ContainsFunc(p.o.Hosts, func(h string) bool { return strings.EqualFold(h, name) })
 }
 
-func (p *page) html(w http.ResponseWriter, r *http.Request) {
+func (p *page) serveHTML(w http.ResponseWriter, r *http.Request) {
 	var b bytes.Buffer
 	if err := tmpl.Execute(&b, p.currentView(r.Context())); err != nil {
 		http.Error(w, "The page could not be rendered.", http.StatusInternalServerError)
@@ -133,7 +133,7 @@ func (p *page) html(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b.Bytes()) // the browser may have disconnected
 }
 
-func (p *page) json(w http.ResponseWriter, r *http.Request) {
+func (p *page) serveJSON(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(p.currentView(r.Context())) // the browser may have disconnected
 }

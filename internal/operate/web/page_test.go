@@ -38,7 +38,7 @@ func threeNodeSource() *staticSource {
 		return admin.NodeStatus{
 			Node: name, Role: role, Mode: "hot", Epoch: 3, Voter: true, Committed: 1000, Link: "stream", Address: secret, Alarms: []string{secret}, AlarmNames: []string{"copies-differ"},
 			Lag: admin.Lag{Records: behind, Seconds: float64(behind)}, Keys: 7, Clients: 2, Hold: nil, Degraded: secret,
-			Failover: &admin.FailoverStatus{Waiting: secret, Sick: secret, Paused: &admin.Pause{Reason: secret}},
+			Failover: &admin.FailoverStatus{Waiting: secret, Sick: secret, Paused: &admin.FailoverPause{Reason: secret}},
 			Archive:  &admin.ArchiveStatus{URL: secret, Archives: true, Error: secret}, Drill: &admin.DrillResult{Node: name, Error: secret, Missed: []string{secret}},
 			Verified: &admin.Verification{Summary: secret},
 		}
@@ -46,7 +46,7 @@ func threeNodeSource() *staticSource {
 	return &staticSource{
 		status: admin.ClusterStatus{
 			Cluster: "shop", ReportedBy: "a", Time: time.Unix(1000, 0), Epoch: 3, Active: "a", Alarms: []string{secret}, Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1},
-			AtRisk: admin.AtRisk{Promotable: []string{"b", "c"}, Statement: secret},
+			AtRisk: admin.DataAtRisk{Promotable: []string{"b", "c"}, Statement: secret},
 			Nodes:  []admin.NodeStatus{node("a", admin.RoleActive, 0), node("b", admin.RoleStandby, 0), node("c", admin.RoleStandby, 12)},
 		},
 		epochs: []admin.Epoch{{Epoch: 2, Holder: "b", Reason: secret}, {Epoch: 3, Holder: "a", Reason: secret, Millis: 81, LostFrom: 4}},
@@ -129,13 +129,13 @@ func TestPageCachesStatus(t *testing.T) {
 func TestVerdict(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*admin.ClusterStatus)
-		level  Level
+		level  HealthLevel
 		says   string
 	}{
 		"well":              {func(s *admin.ClusterStatus) {}, OK, "b or c would have every acknowledged write"},
 		"nobody":            {func(s *admin.ClusterStatus) { s.Active = "" }, Bad, "writes are refused"},
 		"no heir":           {func(s *admin.ClusterStatus) { s.AtRisk.Promotable = nil }, Bad, "no node would take over"},
-		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeOver{Enabled: true} }, Bad, "no node would take over"},
+		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeoverForecast{Enabled: true} }, Bad, "no node would take over"},
 		"one silent":        {func(s *admin.ClusterStatus) { s.Nodes[2].Error = secret }, Warn, "1 node does not answer"},
 		"an alarm":          {func(s *admin.ClusterStatus) { s.Nodes[1].AlarmNames = []string{"disk-full"} }, Warn, "1 alarm needs attention"},
 		"log shipping":      {func(s *admin.ClusterStatus) { s.Active, s.Nodes = "", []admin.NodeStatus{{ShipSource: "shop"}} }, OK, "follows the archive"},

@@ -12,46 +12,46 @@ import (
 	"repld/internal/operate/events"
 )
 
-// View holds everything that the page shows. page.html refers to its fields by name.
+// View holds everything that the page shows. page.serveHTML refers to its fields by name.
 type View struct {
-	Cluster    string    `json:"cluster"`
-	ReportedBy string    `json:"asked"` // the node that serves the page
-	Time       time.Time `json:"time"`
-	Level      Level     `json:"level"`
-	Title      string    `json:"title"` // one-sentence summary
-	Text       string    `json:"text"`  // the consequence or next step
-	Active     string    `json:"active"`
-	Epoch      uint64    `json:"epoch"`
-	Nodes      []Node    `json:"nodes"`
-	Alarms     []Alarm   `json:"alarms"`
-	Checks     []Check   `json:"checks"`
-	Epochs     []Epoch   `json:"epochs"` // the newest first
-	Events     []Event   `json:"events"` // events of the serving node, newest first
+	Cluster    string      `json:"cluster"`
+	ReportedBy string      `json:"asked"` // the node that serves the page
+	Time       time.Time   `json:"time"`
+	Level      HealthLevel `json:"level"`
+	Title      string      `json:"title"` // one-sentence summary
+	Text       string      `json:"text"`  // the consequence or next step
+	Active     string      `json:"active"`
+	Epoch      uint64      `json:"epoch"`
+	Nodes      []Node      `json:"nodes"`
+	Alarms     []Alarm     `json:"alarms"`
+	Checks     []Check     `json:"checks"`
+	Epochs     []Epoch     `json:"epochs"` // the newest first
+	Events     []Event     `json:"events"` // events of the serving node, newest first
 }
 
-// Level is a health rating.
-type Level string
+// HealthLevel is a health rating.
+type HealthLevel string
 
 // Levels.
 const (
-	OK   Level = "ok"
-	Warn Level = "warn"
-	Bad  Level = "bad"
+	OK   HealthLevel = "ok"
+	Warn HealthLevel = "warn"
+	Bad  HealthLevel = "bad"
 )
 
 // Node is one row of the node table.
 type Node struct {
-	Name      string  `json:"name"`
-	Role      string  `json:"role"` // as in replctl status, or "silent"
-	Mode      string  `json:"mode"`
-	Level     Level   `json:"level"`
-	Copy      string  `json:"copy"` // short description of the replication status
-	Committed uint64  `json:"committed"`
-	Behind    uint64  `json:"behind"` // replication lag in records
-	Seconds   float64 `json:"seconds"`
-	Keys      int64   `json:"keys"`
-	Clients   int     `json:"clients"`
-	Version   string  `json:"version"`
+	Name      string      `json:"name"`
+	Role      string      `json:"role"` // as in replctl status, or "silent"
+	Mode      string      `json:"mode"`
+	Level     HealthLevel `json:"level"`
+	Copy      string      `json:"copy"` // short description of the replication status
+	Committed uint64      `json:"committed"`
+	Behind    uint64      `json:"behind"` // replication lag in records
+	Seconds   float64     `json:"seconds"`
+	Keys      int64       `json:"keys"`
+	Clients   int         `json:"clients"`
+	Version   string      `json:"version"`
 }
 
 // Alarm is the generic description of a node's alarm, with its fix.
@@ -64,10 +64,10 @@ type Alarm struct {
 
 // Check is the result of a consistency check, a drill, archiving or a backup.
 type Check struct {
-	Name  string    `json:"name"`
-	Level Level     `json:"level"`
-	Text  string    `json:"text"`
-	At    time.Time `json:"at,omitzero"`
+	Name  string      `json:"name"`
+	Level HealthLevel `json:"level"`
+	Text  string      `json:"text"`
+	At    time.Time   `json:"at,omitzero"`
 }
 
 // Epoch is a period during which one node was the active.
@@ -96,14 +96,14 @@ const (
 func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Event) View {
 	v := View{Cluster: s.Cluster, ReportedBy: s.ReportedBy, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
 	for _, n := range s.Nodes {
-		v.Nodes = append(v.Nodes, row(s, n))
+		v.Nodes = append(v.Nodes, nodeRow(s, n))
 		for _, kind := range n.AlarmNames {
 			k := doctor.KindOf(kind)
 			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Message: k.Message, Fix: k.Fix})
 		}
-		v.Checks = append(v.Checks, checks(n)...)
+		v.Checks = append(v.Checks, nodeChecks(n)...)
 	}
-	v.Checks = append(v.Checks, backup(s)...)
+	v.Checks = append(v.Checks, backupChecks(s)...)
 	slices.SortStableFunc(v.Checks, func(a, b Check) int { return cmp.Compare(a.Name, b.Name) })
 	// Several nodes report the same check.
 	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name })
@@ -117,12 +117,12 @@ func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Eve
 			v.Events = append(v.Events, Event{Time: e.Time, Kind: string(e.Kind), Text: text})
 		}
 	}
-	v.Level, v.Title, v.Text = verdict(s, v)
+	v.Level, v.Title, v.Text = healthSummary(s, v)
 	return v
 }
 
-// verdict returns the level, headline and explanation at the top of the page.
-func verdict(s admin.ClusterStatus, v View) (Level, string, string) {
+// healthSummary returns the level, headline and explanation at the top of the page.
+func healthSummary(s admin.ClusterStatus, v View) (HealthLevel, string, string) {
 	silent := 0
 	for _, n := range v.Nodes {
 		if n.Role == roleSilent {
@@ -134,15 +134,15 @@ func verdict(s admin.ClusterStatus, v View) (Level, string, string) {
 	case s.LacksActive():
 		return Bad, "There is no active node: writes are refused.", "Run replctl status on a node to see which node can take over, and how."
 	case s.Active == "" && len(v.Alarms) > 0:
-		return Warn, "This is a log-shipping standby. " + count(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
+		return Warn, "This is a log-shipping standby. " + pluralize(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
 	case s.Active == "":
 		return OK, "Healthy.", "This node follows the archive of another cluster and accepts no writes."
 	case others && (len(who) == 0 || s.TakeOver.Blocked()):
 		return Bad, "Writes work. If " + s.Active + " failed now, no node would take over.", "Run replctl status on a node to see the cause and the fix."
 	case silent > 0:
-		return Warn, "Writes work, but " + count(silent, "node does", "nodes do") + " not answer.", "If " + s.Active + " failed now, " + joinWithOr(who) + " would have every acknowledged write."
+		return Warn, "Writes work, but " + pluralize(silent, "node does", "nodes do") + " not answer.", "If " + s.Active + " failed now, " + joinWithOr(who) + " would have every acknowledged write."
 	case len(v.Alarms) > 0:
-		return Warn, "Writes work. " + count(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
+		return Warn, "Writes work. " + pluralize(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
 	case !others:
 		return OK, "Healthy.", "This cluster has one node, so the data is not replicated."
 	default:
@@ -150,7 +150,7 @@ func verdict(s admin.ClusterStatus, v View) (Level, string, string) {
 	}
 }
 
-func count(n int, one, many string) string {
+func pluralize(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}
@@ -162,7 +162,7 @@ func joinWithOr(names []string) string { return strings.Join(names, " or ") }
 // roleSilent is the role shown for an unreachable node.
 const roleSilent = "silent"
 
-func row(s admin.ClusterStatus, n admin.NodeStatus) Node {
+func nodeRow(s admin.ClusterStatus, n admin.NodeStatus) Node {
 	r := Node{
 		Name: n.Node, Role: n.Role, Mode: n.Mode, Level: OK, Committed: uint64(n.Committed), Behind: n.Lag.Records, Seconds: n.Lag.Seconds,
 		Keys: n.Keys, Clients: n.Clients, Version: n.Version,
@@ -196,7 +196,7 @@ func row(s admin.ClusterStatus, n admin.NodeStatus) Node {
 	return r
 }
 
-func checks(n admin.NodeStatus) (all []Check) {
+func nodeChecks(n admin.NodeStatus) (all []Check) {
 	if v := n.Verified; v != nil {
 		c := Check{Name: "Consistency", Level: OK, Text: "all nodes match", At: v.At}
 		if !v.OK {
@@ -224,9 +224,9 @@ func checks(n admin.NodeStatus) (all []Check) {
 	return all
 }
 
-// backup reports the newest backup. It reports a missing backup only once a node has reached the
-// archive.
-func backup(s admin.ClusterStatus) []Check {
+// backupChecks reports the newest backup. It reports a missing backup only once a node has reached
+// the archive.
+func backupChecks(s admin.ClusterStatus) []Check {
 	if b := s.LastBackup(); !b.Created.IsZero() {
 		return []Check{{Name: "Backup", Level: OK, Text: "last taken by " + b.Node, At: b.Created}}
 	}
@@ -241,15 +241,15 @@ func backup(s admin.ClusterStatus) []Check {
 func eventText(e events.Event) string {
 	switch e.Kind {
 	case events.Role:
-		return e.Text("old") + " → " + e.Text("new")
+		return e.AttrText("old") + " → " + e.AttrText("new")
 	case events.Alarm:
-		return "raised: " + doctor.KindOf(e.Text("alarm")).Message
+		return "raised: " + doctor.KindOf(e.AttrText("alarm")).Message
 	case events.Cleared:
-		return "cleared: " + doctor.KindOf(e.Text("alarm")).Message
+		return "cleared: " + doctor.KindOf(e.AttrText("alarm")).Message
 	case events.Start, events.Stop, events.Epoch, events.SyncSet, events.Promotion, events.Repair, events.Diverged, events.Snapshot, events.Verified, events.Drill, events.Suspicion:
 		text := e.Msg
 		for _, name := range []string{"epoch", "holder", "peer", "to"} {
-			if x := e.Text(name); x != "" {
+			if x := e.AttrText(name); x != "" {
 				text += ", " + name + " " + x
 			}
 		}

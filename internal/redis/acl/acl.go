@@ -80,13 +80,13 @@ func Parse(t *commands.Table, text string) (*List, error) {
 }
 
 func parseUser(t *commands.Table, words []string) (*User, error) {
-	if words[0] != "user" || len(words) < 2 || !commands.NameOK([]byte(words[1])) || len(words[1]) > maxUserNameLen {
+	if words[0] != "user" || len(words) < 2 || !commands.IsValidName([]byte(words[1])) || len(words[1]) > maxUserNameLen {
 		return nil, fmt.Errorf("expected: user NAME RULE..., where NAME has at most %d characters", maxUserNameLen)
 	}
 	u := &User{Name: words[1], Commands: map[string]bool{}}
 	redacted := []string{"user", u.Name}
 	for i, rule := range words[2:] {
-		if err := u.apply(t, rule); err != nil {
+		if err := u.applyRule(t, rule); err != nil {
 			// Omit the rule's text, which may be a password.
 			return nil, fmt.Errorf("user %s: rule %d: %w", u.Name, i+1, err)
 		}
@@ -106,7 +106,7 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 	return u, nil
 }
 
-func (u *User) apply(t *commands.Table, rule string) error {
+func (u *User) applyRule(t *commands.Table, rule string) error {
 	rest := rule[1:]
 	switch strings.ToLower(rule) {
 	case "on", "off":
@@ -151,14 +151,14 @@ func (u *User) apply(t *commands.Table, rule string) error {
 		}
 		u.nopass, u.Passwords = false, append(u.Passwords, [sha256.Size]byte(b))
 	case '~':
-		u.addKeys(aclPattern{glob: []byte(rest), read: true, write: true})
+		u.addKeyPattern(aclPattern{glob: []byte(rest), read: true, write: true})
 	case '%':
 		mode, glob, ok := strings.Cut(rest, "~")
 		mode = strings.ToUpper(mode)
 		if !ok || mode == "" || strings.Trim(mode, "RW") != "" {
 			return errors.New("invalid key permission: expected %R~pattern, %W~pattern or %RW~pattern")
 		}
-		u.addKeys(aclPattern{glob: []byte(glob), read: strings.Contains(mode, "R"), write: strings.Contains(mode, "W")})
+		u.addKeyPattern(aclPattern{glob: []byte(glob), read: strings.Contains(mode, "R"), write: strings.Contains(mode, "W")})
 	case '+', '-':
 		return u.setAllowed(t, strings.ToLower(rest), rule[0] == '+')
 	case '&':
@@ -171,9 +171,9 @@ func (u *User) apply(t *commands.Table, rule string) error {
 	return nil
 }
 
-// addKeys grants access to the keys that match a pattern. As in Redis, permissions for the same
-// pattern are merged: %R~x %W~x equals ~x.
-func (u *User) addKeys(p aclPattern) {
+// addKeyPattern grants access to the keys that match a pattern. As in Redis, permissions for the
+// same pattern are merged: %R~x %W~x equals ~x.
+func (u *User) addKeyPattern(p aclPattern) {
 	for i, q := range u.keys {
 		if string(q.glob) == string(p.glob) {
 			u.keys[i].read, u.keys[i].write = q.read || p.read, q.write || p.write
@@ -259,7 +259,7 @@ func (u *User) mayAccessKeys(cmd *commands.Command, args [][]byte) bool {
 		return slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && string(p.glob) == "*" })
 	}
 	may := true
-	ok := cmd.EachKey(args, func(i int, a commands.Access) bool {
+	ok := cmd.EachKey(args, func(i int, a commands.KeyAccess) bool {
 		may = may && u.MayAccessKey(args[i], a.Read, a.Write)
 		return true
 	})

@@ -17,8 +17,8 @@ func Commands() []*commands.Command {
 	refused := func(name string, arity int) *commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: admin, Doc: "Not supported: edit the ACL file instead.", Do: cmdACLRefused}
 	}
-	return commands.InGroup("server", []*commands.Command{
-		{Name: "acl", Arity: -2, Flags: commands.NoCategories, Since: "6.0.0", Doc: "Inspects users and their permissions.", Do: commands.Container, Subs: []*commands.Command{
+	return commands.WithDocGroup("server", []*commands.Command{
+		{Name: "acl", Arity: -2, Flags: commands.NoCategories, Since: "6.0.0", Doc: "Inspects users and their permissions.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "whoami", Arity: 2, Flags: base, Doc: "Returns the user of the connection.", Do: cmdACLWhoAmI},
 			{Name: "users", Arity: 2, Flags: admin, Doc: "Lists the users.", Do: cmdACLUsers},
 			{Name: "list", Arity: 2, Flags: admin, Doc: "Returns the rules of each user, passwords hidden.", Do: cmdACLList},
@@ -27,7 +27,7 @@ func Commands() []*commands.Command {
 			{Name: "dryrun", Arity: -4, Flags: admin, Doc: "Checks whether a user may execute a command.", Do: cmdACLDryRun},
 			{Name: "genpass", Arity: -2, Flags: base, Doc: "Returns a random password.", Do: cmdACLGenPass},
 			refused("setuser", -3), refused("deluser", -3), refused("load", 2), refused("save", 2),
-			commands.Help("server"),
+			commands.HelpSubcommand("server"),
 		}},
 	})
 }
@@ -90,7 +90,7 @@ func cmdACLCat(c *commands.Call) error {
 			switch {
 			case len(c.Args) == 2 && !slices.Contains(out, cat[1:]):
 				out = append(out, cat[1:])
-			case len(c.Args) == 3 && c.Is(2, cat[1:]):
+			case len(c.Args) == 3 && c.ArgIs(2, cat[1:]):
 				out = append(out, cmd.Full)
 			}
 		}

@@ -93,7 +93,7 @@ func (u *User) MayMonitor(t *commands.Table, author *User, cmd *commands.Command
 		return false // the source and arguments can refer to any key
 	}
 	keys, readable := 0, true
-	valid := cmd.EachKey(args, func(i int, _ commands.Access) bool {
+	valid := cmd.EachKey(args, func(i int, _ commands.KeyAccess) bool {
 		keys++
 		readable = u.MayAccessKey(args[i], true, false)
 		return readable

@@ -74,10 +74,10 @@ type View interface {
 	// Pin makes all following reads see the same state. Commands and transactions that read several
 	// keys need this.
 	Pin() error
-	// Changes returns a counter that works like a seqlock. It advances whenever writes become
+	// ChangeCounter returns a counter that works like a seqlock. It advances whenever writes become
 	// visible and is odd while they are being applied. Reads between two calls that return the same
 	// even number saw the same state.
-	Changes() uint64
+	ChangeCounter() uint64
 	// LinearizeExpiry is called before the first read for a client; see kv.ReadView.
 	LinearizeExpiry()
 	// Close releases the view.
@@ -155,11 +155,11 @@ type Status struct {
 	ExpiredKeys         uint64 // deleted by expiry since start
 
 	// Phases returns the latency of each phase of the write path, in order. It may be nil.
-	Phases func() []Phase
+	Phases func() []PhaseLatency
 }
 
-// Phase holds latency statistics for one phase of the write path since the node started.
-type Phase struct {
+// PhaseLatency holds latency statistics for one phase of the write path since the node started.
+type PhaseLatency struct {
 	Name     string
 	Count    uint64        // number of samples
 	Sum      time.Duration // total of all samples

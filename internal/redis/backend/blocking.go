@@ -45,8 +45,8 @@ type WaitTable struct {
 	name  []byte // scratch
 }
 
-// appendName appends the map key that WaitTable and WatchTable use for a key in database db.
-func appendName(b []byte, db int, key []byte) []byte { return append(append(b, byte(db)), key...) }
+// appendDBKey appends the map key that WaitTable and WatchTable use for a key in database db.
+func appendDBKey(b []byte, db int, key []byte) []byte { return append(append(b, byte(db)), key...) }
 
 // Add queues w on keys in database db, after the existing waiters. If w is already blocked, it
 // keeps its position.
@@ -58,7 +58,7 @@ func (t *WaitTable) Add(w *Waiter, db int, keys [][]byte) {
 		t.keys = make(map[string][]*Waiter)
 	}
 	for _, k := range keys {
-		name := string(appendName(nil, db, k))
+		name := string(appendDBKey(nil, db, k))
 		w.keys = append(w.keys, name)
 		if list := t.keys[name]; len(list) == 0 || list[len(list)-1] != w {
 			// A key may be named twice.
@@ -95,11 +95,11 @@ func (t *WaitTable) Remove(w *Waiter) bool {
 
 // Touch records that a key, or a whole database, has changed. In the second case all keys with
 // waiters become ready, because some commands must also notice that their key is gone.
-func (t *WaitTable) Touch(db int, key []byte, how kv.Touch) {
+func (t *WaitTable) Touch(db int, key []byte, how kv.TouchKind) {
 	switch {
 	case t.count == 0:
 	case how == kv.TouchedKey || how == kv.TouchedStale:
-		if t.name = appendName(t.name[:0], db, key); t.keys[string(t.name)] != nil {
+		if t.name = appendDBKey(t.name[:0], db, key); t.keys[string(t.name)] != nil {
 			t.ready = append(t.ready, string(t.name))
 		}
 	default:
@@ -117,10 +117,10 @@ func (t *WaitTable) Ready() bool { return len(t.ready) > 0 }
 // Count returns the number of blocked commands.
 func (t *WaitTable) Count() int { return t.count }
 
-// Serve retries the commands whose keys were touched, ordered by when the key was touched and then
-// by arrival. It calls served for each one that completes. Their writes may unblock other commands,
-// so it continues until no more can be served.
-func (t *WaitTable) Serve(seq Sequence, served func(w *Waiter)) {
+// ServeReady retries the commands whose keys were touched, ordered by when the key was touched and
+// then by arrival. It calls served for each one that completes. Their writes may unblock other
+// commands, so it continues until no more can be served.
+func (t *WaitTable) ServeReady(seq Sequence, served func(w *Waiter)) {
 	for len(t.ready) > 0 {
 		name := t.ready[0]
 		t.ready = t.ready[1:]

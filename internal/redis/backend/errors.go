@@ -19,23 +19,23 @@ var ErrUnknown = errors.New("the outcome of this write is unknown")
 // ErrClosed is returned by Serve after Shutdown or Close.
 var ErrClosed = errors.New("server closed")
 
-// ReadOnly returns the error for a write on a node that is not the active. The text begins like
-// that of Redis, because clients match it, and adds the epoch and the active ("" if unknown).
-func ReadOnly(epoch wal.Epoch, active string) *Error {
+// ReadOnlyError returns the error for a write on a node that is not the active. The text begins
+// like that of Redis, because clients match it, and adds the epoch and the active ("" if unknown).
+func ReadOnlyError(epoch wal.Epoch, active string) *Error {
 	if active == "" {
 		return Errorf("READONLY", "You can't write against a read only replica. (epoch %d, the active is not known)", epoch)
 	}
 	return Errorf("READONLY", "You can't write against a read only replica. (epoch %d, active %s)", epoch, active)
 }
 
-// Loading returns the error for commands that need the state while the node is recovering.
-func Loading() *Error { return Errorf("LOADING", "Redis is loading the dataset in memory") }
+// LoadingError returns the error for commands that need the state while the node is recovering.
+func LoadingError() *Error { return Errorf("LOADING", "Redis is loading the dataset in memory") }
 
-// MasterDown returns the error for a read on a standby that may not serve stale state.
-func MasterDown() *Error {
+// MasterDownError returns the error for a read on a standby that may not serve stale state.
+func MasterDownError() *Error {
 	return Errorf("MASTERDOWN", "Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
 }
 
-// NoReplicas returns the error for a write that was not applied because too few standbys are
+// NoReplicasError returns the error for a write that was not applied because too few standbys are
 // available.
-func NoReplicas() *Error { return Errorf("NOREPLICAS", "Not enough good replicas to write.") }
+func NoReplicasError() *Error { return Errorf("NOREPLICAS", "Not enough good replicas to write.") }

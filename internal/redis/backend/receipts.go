@@ -2,16 +2,16 @@ package backend
 
 import "repld/wal"
 
-// Verdict says whether a receipt's write is in a node's history.
-type Verdict string
+// ReceiptVerdict says whether a receipt's write is in a node's history.
+type ReceiptVerdict string
 
 // Verdicts.
 const (
-	VerdictIn Verdict = "in"
+	VerdictIn ReceiptVerdict = "in"
 	// The history has another record there: the write was lost or discarded.
-	VerdictNotIn Verdict = "not-in"
+	VerdictNotIn ReceiptVerdict = "not-in"
 	// This node's log was trimmed past the position, or has not reached it.
-	VerdictUnknown Verdict = "unknown"
+	VerdictUnknown ReceiptVerdict = "unknown"
 )
 
 // ReceiptChecker is a Backend that issues and checks durability receipts.
@@ -20,5 +20,5 @@ type ReceiptChecker interface {
 	// LSN.
 	Receipt(lsn wal.LSN) (wal.Position, error)
 	// InHistory reports whether a receipt belongs to this node's history, and gives the reason.
-	InHistory(p wal.Position) (Verdict, string)
+	InHistory(p wal.Position) (ReceiptVerdict, string)
 }

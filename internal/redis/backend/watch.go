@@ -35,7 +35,7 @@ type WatchTable struct {
 	count atomic.Int64 // number of watchers; lets Touch skip the lock if there are none
 	mu    struct {
 		sync.Mutex
-		keys map[string]map[*Watcher]struct{} // by appendName
+		keys map[string]map[*Watcher]struct{} // by appendDBKey
 		name []byte                           // scratch
 		all  map[*Watcher]struct{}
 	}
@@ -51,7 +51,7 @@ func (t *WatchTable) Add(db int, keys [][]byte, w *Watcher) {
 		t.mu.all = make(map[*Watcher]struct{})
 	}
 	for _, k := range keys {
-		name := string(appendName(nil, db, k))
+		name := string(appendDBKey(nil, db, k))
 		set := t.mu.keys[name]
 		if _, again := set[w]; again {
 			continue
@@ -96,14 +96,14 @@ func (t *WatchTable) Invalidate() {
 
 // Touch marks the watchers of a key dirty. If a whole database changed, a watcher becomes dirty if
 // one of its keys existed before or, according to q, exists after a SWAPDB.
-func (t *WatchTable) Touch(db int, key []byte, how kv.Touch, q *kv.Sequencer) {
+func (t *WatchTable) Touch(db int, key []byte, how kv.TouchKind, q *kv.Sequencer) {
 	if t.count.Load() == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if how == kv.TouchedKey || how == kv.TouchedStale {
-		t.mu.name = appendName(t.mu.name[:0], db, key)
+		t.mu.name = appendDBKey(t.mu.name[:0], db, key)
 		for w := range t.mu.keys[string(t.mu.name)] {
 			if how == kv.TouchedKey || w.Existing.Load() {
 				w.dirty.Store(true)

@@ -14,9 +14,9 @@ type BlockRequest struct {
 	OnTimeout func()        // writes the reply when the timeout expires
 }
 
-// Wait blocks the command and retries it when one of its keys may have data. Inside a transaction
-// or script, it times out immediately.
-func (c *Call) Wait(w BlockRequest) error {
+// BlockOnKeys blocks the command and retries it when one of its keys may have data. Inside a
+// transaction or script, it times out immediately.
+func (c *Call) BlockOnKeys(w BlockRequest) error {
 	if c.InExec || !c.Host.Wait(w) {
 		w.OnTimeout()
 	}

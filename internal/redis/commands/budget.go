@@ -2,12 +2,12 @@ package commands
 
 import "repld/internal/redis/resp"
 
-// Budget limits how many bytes a command copies into memory, because a short command can name the
-// same value many times. The limit is the maximum reply size, but at least minBudget.
-type Budget struct{ used, limit int }
+// CopyBudget limits how many bytes a command copies into memory, because a short command can name
+// the same value many times. The limit is the maximum reply size, but at least minBudget.
+type CopyBudget struct{ used, limit int }
 
 // NewBudget returns the budget of one command.
-func (c *Call) NewBudget() Budget { return Budget{limit: max(c.W.Limit(), minBudget)} }
+func (c *Call) NewBudget() CopyBudget { return CopyBudget{limit: max(c.W.Limit(), minBudget)} }
 
 const (
 	minBudget    = 64 << 20
@@ -15,7 +15,7 @@ const (
 )
 
 // Take accounts for a copy of value. Its error aborts the command.
-func (b *Budget) Take(value []byte) error {
+func (b *CopyBudget) Take(value []byte) error {
 	if b.used += len(value) + copyOverhead; b.used > b.limit {
 		return resp.Errorf("ERR", "this command would copy more than %d bytes into memory: "+
 			"name fewer keys or elements, or raise client.output_limit. Nothing was done", b.limit)

@@ -114,8 +114,8 @@ func (c *Call) IntArgOrFail(i int, text string) (int64, error) {
 	return v, nil
 }
 
-// RangeArg parses argument i as an integer in [lo, hi].
-func (c *Call) RangeArg(i int, lo, hi int64) (int64, error) {
+// IntArgInRange parses argument i as an integer in [lo, hi].
+func (c *Call) IntArgInRange(i int, lo, hi int64) (int64, error) {
 	v, err := c.IntArg(i)
 	if err == nil && (v < lo || v > hi) {
 		return 0, c.Fail("ERR value is out of range, value must between " + resp.FormatInt(lo) + " and " + resp.FormatInt(hi))
@@ -123,8 +123,8 @@ func (c *Call) RangeArg(i int, lo, hi int64) (int64, error) {
 	return v, err
 }
 
-// Is reports whether argument i equals name, ignoring case. name must be in lower case.
-func (c *Call) Is(i int, name string) bool { return EqualFold(c.Args[i], name) }
+// ArgIs reports whether argument i equals name, ignoring case. name must be in lower case.
+func (c *Call) ArgIs(i int, name string) bool { return EqualFold(c.Args[i], name) }
 
 func (c *Call) LowerArg(i int) string { return strings.ToLower(string(c.Args[i])) }
 
@@ -141,8 +141,8 @@ func (c *Call) GetString(key []byte) (e kv.Entry, ok bool, err error) {
 	return e, ok, nil
 }
 
-// CountLookup counts a keyspace hit or miss of a read command.
-func (c *Call) CountLookup(ok bool) {
+// CountHitOrMiss counts a keyspace hit or miss of a read command.
+func (c *Call) CountHitOrMiss(ok bool) {
 	if ok {
 		c.Shared.Hits.Add(1)
 		return
@@ -171,8 +171,9 @@ func TruncateArg(b []byte) string {
 
 const MaxEchoedArgLen = 128
 
-// NameOK reports whether b is printable ASCII without spaces, which CLIENT LIST uses as separators.
-func NameOK(b []byte) bool {
+// IsValidName reports whether b is printable ASCII without spaces, which CLIENT LIST uses as
+// separators.
+func IsValidName(b []byte) bool {
 	for _, c := range b {
 		if c < '!' || c > '~' {
 			return false

@@ -1,7 +1,7 @@
 package commands
 
-// PositiveArg parses argument i as a non-negative count.
-func (c *Call) PositiveArg(i int) (int64, error) {
+// NonNegativeArg parses argument i as a non-negative count.
+func (c *Call) NonNegativeArg(i int) (int64, error) {
 	v, err := c.IntArgOrFail(i, "ERR value is out of range, must be positive")
 	if err == nil && v < 0 {
 		return 0, c.Fail("ERR value is out of range, must be positive")
@@ -12,9 +12,9 @@ func (c *Call) PositiveArg(i int) (int64, error) {
 // ErrNumKeys is the error reply for a key count that is not positive.
 const ErrNumKeys = "ERR numkeys should be greater than 0"
 
-// NumKeys parses argument i as numkeys and returns the keys after it. At least trailing arguments
-// must follow the keys. tooFew and tooMany are the error replies for an invalid count.
-func (c *Call) NumKeys(i, trailing int, tooFew, tooMany string) (keys [][]byte, err error) {
+// ParseNumKeys parses argument i as numkeys and returns the keys after it. At least trailing
+// arguments must follow the keys. tooFew and tooMany are the error replies for an invalid count.
+func (c *Call) ParseNumKeys(i, trailing int, tooFew, tooMany string) (keys [][]byte, err error) {
 	notInt := tooFew
 	if tooFew != ErrNumKeys {
 		notInt = NotInt
@@ -35,7 +35,7 @@ func (c *Call) NumKeys(i, trailing int, tooFew, tooMany string) (keys [][]byte, 
 // LimitArg parses the trailing LIMIT option of SINTERCARD and ZINTERCARD. 0 means no limit.
 func (c *Call) LimitArg(from int) (limit int64, err error) {
 	for i := from; i < len(c.Args); i++ {
-		if !c.Is(i, "limit") || i+1 == len(c.Args) {
+		if !c.ArgIs(i, "limit") || i+1 == len(c.Args) {
 			return 0, c.Fail(SyntaxError)
 		}
 		i++
@@ -53,7 +53,7 @@ func (c *Call) LimitArg(from int) (limit int64, err error) {
 // MPopArgs parses the arguments of LMPOP, ZMPOP and their blocking variants. from is the index of
 // numkeys.
 func (c *Call) MPopArgs(from int, end func(c *Call, i int) (bool, error)) (keys [][]byte, first bool, count int64, err error) {
-	if keys, err = c.NumKeys(from, 1, ErrNumKeys, SyntaxError); err != nil {
+	if keys, err = c.ParseNumKeys(from, 1, ErrNumKeys, SyntaxError); err != nil {
 		return nil, false, 0, err
 	}
 	i := from + 1 + len(keys)
@@ -62,7 +62,7 @@ func (c *Call) MPopArgs(from int, end func(c *Call, i int) (bool, error)) (keys 
 	}
 	count = -1
 	for i++; i < len(c.Args); i += 2 {
-		if !c.Is(i, "count") || i+1 == len(c.Args) || count >= 0 {
+		if !c.ArgIs(i, "count") || i+1 == len(c.Args) || count >= 0 {
 			return nil, false, 0, c.Fail(SyntaxError)
 		}
 		const text = "ERR count should be greater than 0"

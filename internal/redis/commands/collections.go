@@ -9,9 +9,9 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// OpenSource opens a key that the command may block on. Once the command is blocked, a value of
-// another type is treated as missing, so the command stays blocked.
-func (c *Call) OpenSource(o Collection, typ kv.Type, key []byte) error {
+// OpenBlockingKey opens a key that the command may block on. Once the command is blocked, a value
+// of another type is treated as missing, so the command stays blocked.
+func (c *Call) OpenBlockingKey(o Collection, typ kv.Type, key []byte) error {
 	if !c.MayConsume(key) {
 		return o.Open(c.View, key, kv.Entry{}, false)
 	}
@@ -20,7 +20,7 @@ func (c *Call) OpenSource(o Collection, typ kv.Type, key []byte) error {
 			return errors.Join(err, o.Open(c.View, key, kv.Entry{}, false))
 		}
 	}
-	return c.Open(o, typ, key)
+	return c.OpenCollection(o, typ, key)
 }
 
 // getTyped returns the entry stored at key. It replies WRONGTYPE if the entry is not of type typ.
@@ -38,15 +38,15 @@ func (c *Call) getTyped(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error
 
 // Collection is the interface that all collection types implement.
 type Collection interface {
-	Open(rows kv.Rows, key []byte, e kv.Entry, ok bool) error
+	Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error
 	Save() error
 	Len() int
 	Detach()
 }
 
-// Open loads the collection at key into o, which is empty if the key does not exist. Unless Keep is
-// called, o is valid only until another key is read.
-func (c *Call) Open(o Collection, typ kv.Type, key []byte) error {
+// OpenCollection loads the collection at key into o, which is empty if the key does not exist.
+// Unless Keep is called, o is valid only until another key is read.
+func (c *Call) OpenCollection(o Collection, typ kv.Type, key []byte) error {
 	e, ok, err := c.getTyped(key, typ)
 	if err != nil {
 		return err
@@ -56,41 +56,41 @@ func (c *Call) Open(o Collection, typ kv.Type, key []byte) error {
 
 // OpenHash opens the hash at key in c.Hash.
 func (c *Call) OpenHash(key []byte) (*collection.Hash, error) {
-	return &c.Hash, c.Open(&c.Hash, kv.TypeHash, key)
+	return &c.Hash, c.OpenCollection(&c.Hash, kv.TypeHash, key)
 }
 
 // OpenSet opens the set at key in c.Set.
 func (c *Call) OpenSet(key []byte) (*collection.Set, error) {
-	return &c.Set, c.Open(&c.Set, kv.TypeSet, key)
+	return &c.Set, c.OpenCollection(&c.Set, kv.TypeSet, key)
 }
 
 // OpenList opens the list at key in c.List.
 func (c *Call) OpenList(key []byte) (*collection.List, error) {
-	return &c.List, c.Open(&c.List, kv.TypeList, key)
+	return &c.List, c.OpenCollection(&c.List, kv.TypeList, key)
 }
 
 func (c *Call) OpenStream(key []byte) (*collection.Stream, error) {
-	if IsFeed(key) {
+	if IsFeedKey(key) {
 		return nil, c.Fail(errFeed)
 	}
-	return &c.stream, c.Open(&c.stream, kv.TypeStream, key)
+	return &c.stream, c.OpenCollection(&c.stream, kv.TypeStream, key)
 }
 
 // OpenStreamSource opens a stream that the command may block on.
 func (c *Call) OpenStreamSource(key []byte) (*collection.Stream, error) {
-	if IsFeed(key) {
+	if IsFeedKey(key) {
 		return nil, c.Fail(errFeed)
 	}
-	return &c.stream, c.OpenSource(&c.stream, kv.TypeStream, key)
+	return &c.stream, c.OpenBlockingKey(&c.stream, kv.TypeStream, key)
 }
 
 func (c *Call) OpenZSet(key []byte) (*collection.ZSet, error) {
-	return &c.zset, c.Open(&c.zset, kv.TypeZSet, key)
+	return &c.zset, c.OpenCollection(&c.zset, kv.TypeZSet, key)
 }
 
 // OpenZSetSource opens a sorted set that the command may block on.
 func (c *Call) OpenZSetSource(key []byte) (*collection.ZSet, error) {
-	return &c.zset, c.OpenSource(&c.zset, kv.TypeZSet, key)
+	return &c.zset, c.OpenBlockingKey(&c.zset, kv.TypeZSet, key)
 }
 
 // MapWriteError converts a write error that the command's arguments caused into a client error. It
@@ -116,7 +116,7 @@ func (c *Call) scanArgs() (o ScanOptions, err error) {
 	for i := 3; i < len(c.Args); i += 2 {
 		more := i+1 < len(c.Args)
 		switch {
-		case c.Is(i, "count") && more:
+		case c.ArgIs(i, "count") && more:
 			v, err := c.IntArg(i + 1)
 			if err != nil {
 				return o, err
@@ -125,9 +125,9 @@ func (c *Call) scanArgs() (o ScanOptions, err error) {
 				return o, c.Fail(SyntaxError)
 			}
 			o.Count = int(min(v, maxScanCount))
-		case c.Is(i, "match") && more:
+		case c.ArgIs(i, "match") && more:
 			o.Pattern = c.Args[i+1]
-		case c.Is(i, "novalues") && c.Cmd.Name == "hscan":
+		case c.ArgIs(i, "novalues") && c.Cmd.Name == "hscan":
 			o.NoValues = true
 			i--
 		default:
@@ -144,7 +144,7 @@ func (c *Call) ScanCollection(o Collection, typ kv.Type, scan func(ScanOptions) 
 	if !ok {
 		return c.Fail("ERR invalid cursor")
 	}
-	if err := c.Open(o, typ, c.Args[1]); err != nil {
+	if err := c.OpenCollection(o, typ, c.Args[1]); err != nil {
 		return err
 	}
 	if o.Len() == 0 {
@@ -171,7 +171,7 @@ func (c *Call) copyTo(key []byte, e kv.Entry) error {
 		return c.Txn.Set(key, e.Value, e.ExpireAt)
 	}
 	if e.Rows == 0 {
-		return c.Txn.Put(key, e.Type, e.Value, e.ExpireAt)
+		return c.Txn.PutCollection(key, e.Type, e.Value, e.ExpireAt)
 	}
 	id, err := c.Txn.NewID()
 	if err != nil {
@@ -185,7 +185,7 @@ func (c *Call) copyTo(key []byte, e kv.Entry) error {
 			return err
 		}
 	}
-	return c.Txn.Put(key, e.Type, layout.WithID(e.Value, id), e.ExpireAt)
+	return c.Txn.PutCollection(key, e.Type, layout.WithID(e.Value, id), e.ExpireAt)
 }
 
 // encodingOf returns the encoding that OBJECT ENCODING reports for e.
@@ -214,9 +214,9 @@ func encodingOf(e kv.Entry) string {
 	return o.Encoding()
 }
 
-// CountChanges calls change for each argument after the key and replies with the number of calls
-// that returned true.
-func (c *Call) CountChanges(change func([]byte) (bool, error)) error {
+// ApplyEachAndReplyCount calls change for each argument after the key and replies with the number
+// of calls that returned true.
+func (c *Call) ApplyEachAndReplyCount(change func([]byte) (bool, error)) error {
 	n := int64(0)
 	for _, m := range c.Args[2:] {
 		did, err := change(m)

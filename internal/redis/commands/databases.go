@@ -18,7 +18,7 @@ func ParseDatabase(arg []byte) (db int, ok bool) {
 
 // databaseArg parses argument i as a database number.
 func (c *Call) databaseArg(i int) (int, error) {
-	if _, err := c.RangeArg(i, -1<<31, 1<<31-1); err != nil {
+	if _, err := c.IntArgInRange(i, -1<<31, 1<<31-1); err != nil {
 		return 0, err
 	}
 	db, ok := ParseDatabase(c.Args[i])
@@ -28,11 +28,11 @@ func (c *Call) databaseArg(i int) (int, error) {
 	return db, nil
 }
 
-// Use selects the database for subsequent key lookups.
-func (c *Call) Use(db int) {
+// UseDB selects the database for subsequent key lookups.
+func (c *Call) UseDB(db int) {
 	c.DB = db
 	if c.View != nil {
-		c.View.Use(db)
+		c.View.SelectDB(db)
 	}
 }
 
@@ -42,7 +42,7 @@ func CmdSelect(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Use(db)
+	c.UseDB(db)
 	c.W.OK()
 	return nil
 }
@@ -63,7 +63,7 @@ func cmdSwapDB(c *Call) error {
 		}
 	}
 	c.W.OK()
-	return c.Txn.Swap(dbs[0], dbs[1])
+	return c.Txn.SwapDB(dbs[0], dbs[1])
 }
 
 func cmdMove(c *Call) error {
@@ -79,7 +79,7 @@ func cmdMove(c *Call) error {
 	if err != nil {
 		return err
 	}
-	taken, err := c.existsIn(to, key)
+	taken, err := c.existsInDB(to, key)
 	if err != nil {
 		return err
 	}
@@ -88,23 +88,23 @@ func cmdMove(c *Call) error {
 		return nil
 	}
 	c.W.Int(1)
-	return c.Txn.Move(key, to)
+	return c.Txn.MoveToDB(key, to)
 }
 
-// existsIn reports whether key exists in database db.
-func (c *Call) existsIn(db int, key []byte) (bool, error) {
-	defer c.View.Use(c.View.Use(db))
+// existsInDB reports whether key exists in database db.
+func (c *Call) existsInDB(db int, key []byte) (bool, error) {
+	defer c.View.SelectDB(c.View.SelectDB(db))
 	return c.View.Exists(key)
 }
 
 // cmdFlushDB implements FLUSHDB.
-func cmdFlushDB(c *Call) error { return c.flush((*kv.Txn).FlushDB) }
+func cmdFlushDB(c *Call) error { return c.flushDatabases((*kv.Txn).FlushDB) }
 
 // cmdFlushAll implements FLUSHALL.
-func cmdFlushAll(c *Call) error { return c.flush((*kv.Txn).Clear) }
+func cmdFlushAll(c *Call) error { return c.flushDatabases((*kv.Txn).Clear) }
 
-func (c *Call) flush(what func(*kv.Txn) error) error {
-	if len(c.Args) > 2 || len(c.Args) == 2 && !c.Is(1, "sync") && !c.Is(1, "async") {
+func (c *Call) flushDatabases(what func(*kv.Txn) error) error {
+	if len(c.Args) > 2 || len(c.Args) == 2 && !c.ArgIs(1, "sync") && !c.ArgIs(1, "async") {
 		return c.Fail(SyntaxError)
 	}
 	c.W.OK()

@@ -76,7 +76,7 @@ func cmdTTL(c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(ok)
+	c.CountHitOrMiss(ok)
 	if !ok {
 		c.W.Int(-2)
 		return nil

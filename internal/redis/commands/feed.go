@@ -8,8 +8,8 @@ const FeedName = "repld:log"
 
 const errFeed = "ERR " + FeedName + " is the stream of all changes: it is read by XREAD, alone, outside of transactions and scripts. See docs/operating/change-feed.md"
 
-// IsFeed reports whether key names the change feed.
-func IsFeed(key []byte) bool {
+// IsFeedKey reports whether key names the change feed.
+func IsFeedKey(key []byte) bool {
 	rest, ok := bytes.CutPrefix(key, []byte(FeedName))
 	return ok && (len(rest) == 0 || rest[0] == ':' || rest[0] == '@')
 }

@@ -13,15 +13,15 @@ import (
 	"repld/internal/redis/script"
 )
 
-// Functions returns the FUNCTION and FCALL commands. Libraries are replicated like keys, so they
-// survive a failover, and a standby that serves reads can run their read-only functions.
-func Functions() []*Command {
+// FunctionCommands returns the FUNCTION and FCALL commands. Libraries are replicated like keys, so
+// they survive a failover, and a standby that serves reads can run their read-only functions.
+func FunctionCommands() []*Command {
 	const call = NoScript | Stale | SkipMonitor | NoKeys | MovableKeys
 	const all, tip = "request_policy:all_shards response_policy:all_succeeded", "nondeterministic_output"
-	return InGroup("scripting", []*Command{
+	return WithDocGroup("scripting", []*Command{
 		{Name: "fcall", Arity: -3, Flags: call | Write | HideAccess, Specs: "RW access update @2#", Since: "7.0.0", Doc: "Calls a function.", Do: cmdFCall},
 		{Name: "fcall_ro", Arity: -3, Flags: call | Read, Specs: "RO access @2#", Since: "7.0.0", Doc: "Calls a function that only reads.", Do: cmdFCall},
-		{Name: "function", Arity: -2, Flags: NoCategories, Since: "7.0.0", Doc: "Libraries of functions.", Do: Container, Subs: []*Command{
+		{Name: "function", Arity: -2, Flags: NoCategories, Since: "7.0.0", Doc: "Libraries of functions.", Do: FailMissingSubcommand, Subs: []*Command{
 			{Name: "load", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Loads a library. REPLACE overwrites a library of the same name.", Do: cmdFunctionLoad},
 			{Name: "delete", Arity: 3, Flags: NoScript | Write, Tips: all, Doc: "Deletes a library.", Do: cmdFunctionDelete},
 			{Name: "flush", Arity: -2, Flags: NoScript | Write, Tips: all, Doc: "Deletes all libraries.", Do: cmdFunctionFlush},
@@ -30,7 +30,7 @@ func Functions() []*Command {
 			{Name: "restore", Arity: -3, Flags: NoScript | Write | DenyOOM, Tips: all, Doc: "Restores libraries from a FUNCTION DUMP payload of repld or Redis. APPEND (the default) adds them, REPLACE overwrites libraries of the same name, and FLUSH deletes all libraries first.", Do: cmdFunctionRestore},
 			{Name: "stats", Arity: 2, Flags: NoScript | AllowBusy | Read | HideAccess, Tips: tip + " request_policy:all_shards response_policy:special", Doc: "Returns the running function and the number of libraries and functions.", Do: cmdFunctionStats},
 			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running function and discards its writes.", Do: cmdFunctionKill},
-			Help(""),
+			HelpSubcommand(""),
 		}},
 	})
 }
@@ -103,7 +103,7 @@ func (c *Call) compileLibrary(source []byte) (*script.Library, error) {
 func cmdFunctionLoad(c *Call) error {
 	last := len(c.Args) - 1
 	for i := 2; i < last; i++ {
-		if !c.Is(i, "replace") {
+		if !c.ArgIs(i, "replace") {
 			return c.Fail("ERR Unknown option given: " + CString(c.Args[i]))
 		}
 	}
@@ -176,7 +176,7 @@ func cmdFunctionFlush(c *Call) error {
 	if len(c.Args) > 3 {
 		return c.FailSubArity()
 	}
-	if len(c.Args) == 3 && !c.Is(2, "sync") && !c.Is(2, "async") {
+	if len(c.Args) == 3 && !c.ArgIs(2, "sync") && !c.ArgIs(2, "async") {
 		return c.Fail("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 	}
 	c.W.OK()
@@ -187,9 +187,9 @@ func cmdFunctionList(c *Call) error {
 	code, pattern := false, []byte(nil)
 	for i := 2; i < len(c.Args); i++ {
 		switch {
-		case !code && c.Is(i, "withcode"):
+		case !code && c.ArgIs(i, "withcode"):
 			code = true
-		case pattern == nil && c.Is(i, "libraryname"):
+		case pattern == nil && c.ArgIs(i, "libraryname"):
 			if i++; i == len(c.Args) {
 				return c.Fail("ERR library name argument was not given")
 			}

@@ -25,8 +25,8 @@ func BenchmarkFunction(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		w.Reset(1 << 10)
-		e := s.engine()
-		e.Call(s.begin(r), library, "release5", keys, args, h, w)
-		s.end(r, e)
+		e := s.acquireEngine()
+		e.Call(s.beginRun(r), library, "release5", keys, args, h, w)
+		s.endRun(r, e)
 	}
 }

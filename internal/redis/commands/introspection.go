@@ -153,7 +153,7 @@ func (c *Call) writeCommandDocs(cmd *Command) {
 	w.BulkString(cmd.Group)
 	if len(arguments) > 0 {
 		w.BulkString("arguments")
-		describeAll(w, arguments)
+		writeArgumentDocs(w, arguments)
 	}
 	if len(cmd.Subs) > 0 {
 		w.BulkString("subcommands")
@@ -168,11 +168,11 @@ func cmdCommandList(c *Call) error {
 	keep := func(*Command) bool { return true }
 	switch {
 	case len(c.Args) == 2:
-	case len(c.Args) == 5 && c.Is(2, "filterby") && c.Is(3, "module"):
+	case len(c.Args) == 5 && c.ArgIs(2, "filterby") && c.ArgIs(3, "module"):
 		keep = func(*Command) bool { return false }
-	case len(c.Args) == 5 && c.Is(2, "filterby") && c.Is(3, "pattern"):
+	case len(c.Args) == 5 && c.ArgIs(2, "filterby") && c.ArgIs(3, "pattern"):
 		keep = func(cmd *Command) bool { return glob.Match(c.Args[4], []byte(cmd.Full), true) }
-	case len(c.Args) == 5 && c.Is(2, "filterby") && c.Is(3, "aclcat"):
+	case len(c.Args) == 5 && c.ArgIs(2, "filterby") && c.ArgIs(3, "aclcat"):
 		keep = func(cmd *Command) bool {
 			for _, cat := range cmd.Categories() {
 				if cat == "@"+c.LowerArg(4) {
@@ -209,7 +209,7 @@ func cmdCommandGetKeys(c *Call) error {
 		return c.Fail("ERR Invalid number of arguments specified for command")
 	}
 	at, n := c.W.Len(), 0
-	ok := cmd.EachKey(args, func(i int, a Access) bool {
+	ok := cmd.EachKey(args, func(i int, a KeyAccess) bool {
 		if !flags {
 			c.W.Bulk(args[i])
 		} else {
@@ -231,8 +231,8 @@ func cmdCommandGetKeys(c *Call) error {
 	return nil
 }
 
-// Container handles a container command that was sent without a subcommand.
-func Container(c *Call) error { return c.FailArity() }
+// FailMissingSubcommand handles a container command that was sent without a subcommand.
+func FailMissingSubcommand(c *Call) error { return c.FailArity() }
 
 // cmdHelp lists the subcommands of the container that was called.
 func cmdHelp(c *Call) error {

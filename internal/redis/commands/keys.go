@@ -28,7 +28,7 @@ func cmdExists(c *Call) error {
 		if err != nil {
 			return err
 		}
-		c.CountLookup(ok)
+		c.CountHitOrMiss(ok)
 		if ok {
 			n++
 		}
@@ -98,9 +98,9 @@ func cmdCopy(c *Call) error {
 	replace, db := false, c.DB
 	for i := 3; i < len(c.Args); i++ {
 		switch {
-		case c.Is(i, "replace"):
+		case c.ArgIs(i, "replace"):
 			replace = true
-		case c.Is(i, "db") && i+1 < len(c.Args):
+		case c.ArgIs(i, "db") && i+1 < len(c.Args):
 			i++
 			var err error
 			if db, err = c.databaseArg(i); err != nil {
@@ -125,7 +125,7 @@ func cmdCopy(c *Call) error {
 	c.Scratch = append(c.Scratch[:0], e.Value...)
 	e.Value = c.Scratch
 	if !replace {
-		taken, err := c.existsIn(db, to)
+		taken, err := c.existsInDB(db, to)
 		if err != nil {
 			return err
 		}
@@ -135,7 +135,7 @@ func cmdCopy(c *Call) error {
 		}
 	}
 	c.W.Int(1)
-	defer c.Txn.Use(c.Txn.Use(db))
+	defer c.Txn.SelectDB(c.Txn.SelectDB(db))
 	return c.copyTo(to, e)
 }
 
@@ -148,9 +148,9 @@ func cmdDBSize(c *Call) error {
 	return nil
 }
 
-// object calls answer with the entry that an OBJECT subcommand names, or replies null if the key is
-// missing.
-func (c *Call) object(answer func(e kv.Entry)) error {
+// withObjectEntry calls answer with the entry that an OBJECT subcommand names, or replies null if
+// the key is missing.
+func (c *Call) withObjectEntry(answer func(e kv.Entry)) error {
 	e, ok, err := c.View.Get(c.Args[2])
 	if err != nil {
 		return err
@@ -166,17 +166,17 @@ func (c *Call) object(answer func(e kv.Entry)) error {
 // cmdObjectEncoding replies with the encoding that Redis would choose if the value had been written
 // by a single command.
 func cmdObjectEncoding(c *Call) error {
-	return c.object(func(e kv.Entry) { c.W.BulkString(encodingOf(e)) })
+	return c.withObjectEntry(func(e kv.Entry) { c.W.BulkString(encodingOf(e)) })
 }
 
 func cmdObjectFreq(c *Call) error {
-	return c.object(func(kv.Entry) {
+	return c.withObjectEntry(func(kv.Entry) {
 		c.W.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
 	})
 }
 
-func cmdObjectIdleTime(c *Call) error { return c.object(func(kv.Entry) { c.W.Int(0) }) }
-func cmdObjectRefCount(c *Call) error { return c.object(func(kv.Entry) { c.W.Int(1) }) }
+func cmdObjectIdleTime(c *Call) error { return c.withObjectEntry(func(kv.Entry) { c.W.Int(0) }) }
+func cmdObjectRefCount(c *Call) error { return c.withObjectEntry(func(kv.Entry) { c.W.Int(1) }) }
 
 // DescribeObject implements DEBUG OBJECT. The address and access times are always 0, because repld
 // does not track them.

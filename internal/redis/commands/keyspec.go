@@ -22,7 +22,7 @@ import (
 //	RO access @?            key patterns, which name no specific key
 //	OW update @?            the argument after the STORE option of SORT
 type keySpec struct {
-	Access
+	KeyAccess
 	notKey     bool   // the arguments are not keys
 	index      int    // index of the first key or of the key count
 	last, step int    // last is relative to index, or to the end if negative
@@ -32,15 +32,15 @@ type keySpec struct {
 	unknown    bool
 }
 
-// Access describes how a command uses a key.
-type Access struct {
+// KeyAccess describes how a command uses a key.
+type KeyAccess struct {
 	flags       []string // the flags as COMMAND reports them
 	Read, Write bool     // whether the value is read or changed; EXISTS does neither
 }
 
 // AccessOf parses flags in the format of Command.Specs.
-func AccessOf(flags string) Access {
-	a := Access{flags: strings.Fields(flags)}
+func AccessOf(flags string) KeyAccess {
+	a := KeyAccess{flags: strings.Fields(flags)}
 	for _, word := range a.flags {
 		a.Read = a.Read || word == "access"
 		a.Write = a.Write || word == "insert" || word == "update" || word == "delete"
@@ -55,7 +55,7 @@ func parseSpecs(c *Command) []keySpec {
 	var list []keySpec
 	for i, text := range strings.Split(c.Specs, "|") {
 		flags, pos, explicit := strings.Cut(text, "@")
-		s := keySpec{Access: AccessOf(flags), index: c.Keys.First + i, step: max(c.Keys.Step, 1)}
+		s := keySpec{KeyAccess: AccessOf(flags), index: c.Keys.First + i, step: max(c.Keys.Step, 1)}
 		if c.Keys.Last < 0 {
 			s.last = c.Keys.Last
 		}
@@ -96,17 +96,17 @@ func (s *keySpec) parsePosition(pos string) {
 
 // EachKey calls fn with the index and access mode of each key in args, until fn returns false. ok
 // is false if args are invalid for the command.
-func (c *Command) EachKey(args [][]byte, fn func(i int, a Access) bool) (ok bool) {
+func (c *Command) EachKey(args [][]byte, fn func(i int, a KeyAccess) bool) (ok bool) {
 	for i := range c.specs {
 		s := &c.specs[i]
 		if s.notKey {
 			continue
 		}
-		first, last, ok := s.find(args)
+		first, last, ok := s.findKeyRange(args)
 		if !ok {
 			return false
 		}
-		access := s.Access
+		access := s.KeyAccess
 		if c.Access != nil {
 			access = c.Access(args)
 		}
@@ -119,11 +119,11 @@ func (c *Command) EachKey(args [][]byte, fn func(i int, a Access) bool) (ok bool
 	return true
 }
 
-func (s *keySpec) find(args [][]byte) (first, last int, ok bool) {
+func (s *keySpec) findKeyRange(args [][]byte) (first, last int, ok bool) {
 	first = s.index
 	switch {
 	case s.unknown && s.Write:
-		if first = sortTarget(args); first > 0 {
+		if first = sortStoreKeyIndex(args); first > 0 {
 			return first, first, true
 		}
 		return 1, 0, true

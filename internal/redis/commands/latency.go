@@ -18,7 +18,7 @@ func (l *latencies) Add(nanos uint64) {
 	l.buckets[min(bits.Len64(max(micros, 1)-1), len(l.buckets)-1)].Add(1)
 }
 
-func (l *latencies) Load() uint64 { return l.sum.Load() }
+func (l *latencies) TotalNanos() uint64 { return l.sum.Load() }
 
 func (l *latencies) reset() {
 	l.sum.Store(0)

@@ -5,7 +5,7 @@ const keyOverhead = 56
 
 func MemoryUsage(c *Call) error {
 	for i := 3; i < len(c.Args); i += 2 {
-		if !c.Is(i, "samples") || i+1 >= len(c.Args) {
+		if !c.ArgIs(i, "samples") || i+1 >= len(c.Args) {
 			return c.Fail(SyntaxError)
 		}
 		n, err := c.IntArg(i + 1)

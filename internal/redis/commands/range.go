@@ -14,9 +14,9 @@ func cmdKVRange(c *Call) error {
 	limit, o := int64(-1), kv.RangeOptions{}
 	for i := 3; i < len(c.Args); i++ {
 		switch {
-		case c.Is(i, "rev"):
+		case c.ArgIs(i, "rev"):
 			o.Reverse = true
-		case c.Is(i, "limit") && i+1 < len(c.Args):
+		case c.ArgIs(i, "limit") && i+1 < len(c.Args):
 			i++
 			n, err := c.IntArg(i)
 			if err != nil {
@@ -48,7 +48,7 @@ func (c *Call) kvRange(o kv.RangeOptions, limit int64) error {
 	if pairs {
 		parts = 1
 	}
-	return c.listKeys(o, limit, parts, func(it kv.Iterator) bool {
+	return c.replyKeyRange(o, limit, parts, func(it kv.Iterator) bool {
 		e := it.Entry()
 		if e.Type != kv.TypeString {
 			return false

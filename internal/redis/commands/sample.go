@@ -5,10 +5,10 @@ import (
 	"math/rand/v2"
 )
 
-// RandomCount parses the count argument of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. A positive
+// SampleCountArg parses the count argument of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. A positive
 // count requests distinct elements, and a negative count allows repeats.
-func (c *Call) RandomCount(i int) (n int, repeats bool, err error) {
-	v, err := c.RangeArg(i, -math.MaxInt64, math.MaxInt64)
+func (c *Call) SampleCountArg(i int) (n int, repeats bool, err error) {
+	v, err := c.IntArgInRange(i, -math.MaxInt64, math.MaxInt64)
 	if err != nil {
 		return 0, false, err
 	}
@@ -18,9 +18,9 @@ func (c *Call) RandomCount(i int) (n int, repeats bool, err error) {
 	return int(v), false, nil
 }
 
-// Sample picks count random indexes in [0, n) and returns how often each was picked. Without
+// SampleIndexes picks count random indexes in [0, n) and returns how often each was picked. Without
 // repeats, it picks at most n.
-func (c *Call) Sample(n, count int, repeats bool) map[int]int {
+func (c *Call) SampleIndexes(n, count int, repeats bool) map[int]int {
 	drawn := map[int]int{}
 	if repeats {
 		for range count {
@@ -47,7 +47,7 @@ func (c *Call) ReplySample(n, count int, repeats, values bool, each func(fn func
 	if repeats && count > maxSampleSize {
 		return c.Fail("ERR value is out of range: a negative count draws at most 16777216 elements")
 	}
-	drawn, total := c.Sample(n, count, repeats), 0
+	drawn, total := c.SampleIndexes(n, count, repeats), 0
 	for _, times := range drawn {
 		total += times
 	}

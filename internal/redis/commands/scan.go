@@ -39,10 +39,10 @@ func (c *Call) iterate(o kv.RangeOptions, fn func(it kv.Iterator) bool) error {
 func cmdKeys(c *Call) error {
 	pattern := c.Args[1]
 	o := kv.RangeOptions{KeysOnly: true}
-	if prefix := glob.Prefix(pattern); len(prefix) > 0 {
+	if prefix := glob.LiteralPrefix(pattern); len(prefix) > 0 {
 		o.Lower, o.Upper = prefix, prefixEnd(prefix)
 	}
-	return c.listKeys(o, -1, 1, func(it kv.Iterator) bool {
+	return c.replyKeyRange(o, -1, 1, func(it kv.Iterator) bool {
 		if !glob.Match(pattern, it.Key(), false) {
 			return false
 		}
@@ -68,7 +68,7 @@ func prefixEnd(prefix []byte) []byte {
 // forward or backward. Any key can be returned, but the distribution is not uniform, because the
 // keys are sorted rather than hashed.
 func cmdRandomKey(c *Call) error {
-	first, found, err := c.keyAfter(kv.RangeOptions{}, 0)
+	first, found, err := c.keyAtOffset(kv.RangeOptions{}, 0)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func cmdRandomKey(c *Call) error {
 		c.W.Null()
 		return nil
 	}
-	last, _, err := c.keyAfter(kv.RangeOptions{Reverse: true}, 0)
+	last, _, err := c.keyAtOffset(kv.RangeOptions{Reverse: true}, 0)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func cmdRandomKey(c *Call) error {
 	} else {
 		o.Upper, o.Reverse = randomKeyBetween(first, last), true
 	}
-	key, found, err := c.keyAfter(o, steps)
+	key, found, err := c.keyAtOffset(o, steps)
 	if err != nil {
 		return err
 	}
@@ -106,8 +106,8 @@ func cmdRandomKey(c *Call) error {
 // randomSteps limits how many keys RANDOMKEY steps over after seeking.
 const randomSteps = 32
 
-// keyAfter returns the key at offset steps in a range, or the last key if the range is shorter.
-func (c *Call) keyAfter(o kv.RangeOptions, steps int) (key []byte, found bool, err error) {
+// keyAtOffset returns the key at offset steps in a range, or the last key if the range is shorter.
+func (c *Call) keyAtOffset(o kv.RangeOptions, steps int) (key []byte, found bool, err error) {
 	o.KeysOnly = true
 	err = c.iterate(o, func(it kv.Iterator) bool {
 		key, found = append(key[:0], it.Key()...), true
@@ -161,7 +161,7 @@ func cmdScan(c *Call) error {
 	for i := 2; i < len(c.Args); i += 2 {
 		more := i+1 < len(c.Args)
 		switch {
-		case c.Is(i, "count") && more:
+		case c.ArgIs(i, "count") && more:
 			v, err := c.IntArg(i + 1)
 			if err != nil {
 				return err
@@ -170,9 +170,9 @@ func cmdScan(c *Call) error {
 				return c.Fail(SyntaxError)
 			}
 			count = min(v, maxScanCount)
-		case c.Is(i, "match") && more:
+		case c.ArgIs(i, "match") && more:
 			pattern = c.Args[i+1]
-		case c.Is(i, "type") && more:
+		case c.ArgIs(i, "type") && more:
 			wantType = c.Args[i+1]
 		default:
 			return c.Fail(SyntaxError)
@@ -184,7 +184,7 @@ func cmdScan(c *Call) error {
 // scan examines up to count keys starting at the cursor and replies with those that match.
 func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
 	o := kv.RangeOptions{KeysOnly: true, Lower: c.Shared.Cursors.resumeKey(cursor)}
-	if prefix := glob.Prefix(pattern); len(prefix) > 0 {
+	if prefix := glob.LiteralPrefix(pattern); len(prefix) > 0 {
 		o.Upper = prefixEnd(prefix)
 		if bytes.Compare(prefix, o.Lower) > 0 {
 			o.Lower = prefix

@@ -9,25 +9,25 @@ import (
 	"repld/internal/redis/script"
 )
 
-// Scripting returns the commands that run scripts. Like a transaction, a script puts all of its
-// writes in one record. A script that is declared read-only (EVAL_RO) does not wait for writes.
-func Scripting() []*Command {
+// ScriptCommands returns the commands that run scripts. Like a transaction, a script puts all of
+// its writes in one record. A script that is declared read-only (EVAL_RO) does not wait for writes.
+func ScriptCommands() []*Command {
 	const base = NoScript | Stale | SkipMonitor | NoKeys | MovableKeys
 	eval := func(name, since string, flags Flag, spec, doc string) *Command {
 		return &Command{Name: name, Arity: -3, Flags: base | flags, Specs: spec + " @2#", Since: since, Doc: doc, Do: cmdEval}
 	}
 	const writes, reads = "RW access update", "RO access"
-	return InGroup("scripting", []*Command{
+	return WithDocGroup("scripting", []*Command{
 		eval("eval", "2.6.0", Write|HideAccess, writes, "Runs a script."),
 		eval("evalsha", "2.6.0", Write|HideAccess, writes, "Runs a loaded script by its SHA-1."),
 		eval("eval_ro", "7.0.0", Read, reads, "Runs a script that only reads."),
 		eval("evalsha_ro", "7.0.0", Read, reads, "Runs a loaded read-only script by its SHA-1."),
-		{Name: "script", Arity: -2, Flags: NoCategories, Since: "2.6.0", Doc: "Manages loaded scripts.", Do: Container, Subs: []*Command{
+		{Name: "script", Arity: -2, Flags: NoCategories, Since: "2.6.0", Doc: "Manages loaded scripts.", Do: FailMissingSubcommand, Subs: []*Command{
 			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Loads a script and stores it permanently.", Do: cmdScriptLoad},
 			{Name: "exists", Arity: -3, Flags: NoScript | Read | HideAccess, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Returns whether each script is loaded.", Do: cmdScriptExists},
 			{Name: "flush", Arity: -2, Flags: NoScript | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush},
 			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running script and discards its writes.", Do: cmdScriptKill},
-			Help(""),
+			HelpSubcommand(""),
 		}},
 	})
 }
@@ -38,21 +38,22 @@ func cmdEval(c *Call) error {
 	if err != nil {
 		return err
 	}
-	p, err := c.program()
+	p, err := c.compiledScriptArg()
 	if err != nil {
 		return err
 	}
 	return c.runScript("", p.Flags, func(ctx context.Context, e *script.Engine, host script.Host) { e.Run(ctx, p, keys, args, host, c.W) })
 }
 
-// program returns the compiled script for argument 1, which is either its source or its SHA-1.
-func (c *Call) program() (*script.Program, error) {
+// compiledScriptArg returns the compiled script for argument 1, which is either its source or its
+// SHA-1.
+func (c *Call) compiledScriptArg() (*script.Program, error) {
 	named := strings.HasPrefix(c.Cmd.Name, "evalsha")
 	sha := strings.ToLower(string(c.Args[1]))
 	if !named {
 		sha = script.SHA(c.Args[1])
 	}
-	p, err := c.Shared.Scripts.program(c.View, sha, func() ([]byte, error) {
+	p, err := c.Shared.Scripts.loadProgram(c.View, sha, func() ([]byte, error) {
 		if !named {
 			return c.Args[1], nil
 		}
@@ -113,7 +114,7 @@ func (c *Call) storeScript(sha string, source []byte, permanent bool) error {
 }
 
 func cmdScriptLoad(c *Call) error {
-	p, err := c.Shared.Scripts.program(c.View, script.SHA(c.Args[2]), func() ([]byte, error) { return c.Args[2], nil })
+	p, err := c.Shared.Scripts.loadProgram(c.View, script.SHA(c.Args[2]), func() ([]byte, error) { return c.Args[2], nil })
 	if err != nil {
 		return c.Fail("ERR " + err.Error())
 	}
@@ -144,7 +145,7 @@ func cmdScriptExists(c *Call) error {
 }
 
 func cmdScriptFlush(c *Call) error {
-	if len(c.Args) > 3 || len(c.Args) == 3 && !c.Is(2, "sync") && !c.Is(2, "async") {
+	if len(c.Args) > 3 || len(c.Args) == 3 && !c.ArgIs(2, "sync") && !c.ArgIs(2, "async") {
 		return c.Fail("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 	}
 	s := c.Shared.Scripts
@@ -173,7 +174,7 @@ func (c *Call) ReadOnlyVariant() *Command {
 	from := c.W.Len()
 	defer c.W.Truncate(from) // errors are reported when the command runs
 	if reads != "fcall_ro" {
-		if p, err := c.program(); err != nil || p.Flags&script.NoWrites == 0 {
+		if p, err := c.compiledScriptArg(); err != nil || p.Flags&script.NoWrites == 0 {
 			return nil
 		}
 	} else {

@@ -40,8 +40,8 @@ func BenchmarkScript(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		w.Reset(1 << 10)
-		e := s.engine()
-		e.Run(s.begin(r), p, keys, args, h, w)
-		s.end(r, e)
+		e := s.acquireEngine()
+		e.Run(s.beginRun(r), p, keys, args, h, w)
+		s.endRun(r, e)
 	}
 }

@@ -17,8 +17,8 @@ const (
 	defaultScriptMemory = 512 << 20
 )
 
-// SetLimit changes Limit. The new value also applies to running scripts.
-func (s *Scripts) SetLimit(d time.Duration) {
+// SetTimeLimit changes Limit. The new value also applies to running scripts.
+func (s *Scripts) SetTimeLimit(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.Limit = d

@@ -18,9 +18,9 @@ func TestScriptMemory(t *testing.T) {
 	s, before := &Scripts{Limit: time.Minute, Memory: 32 << 20}, liveHeapBytes()
 	for range 3 {
 		r := &scriptRun{outer: &Call{Host: noBudgetHost{}}}
-		w, e := resp.NewWriter(1<<20), s.engine()
-		e.Run(s.begin(r), p, nil, nil, r, w)
-		s.end(r, e)
+		w, e := resp.NewWriter(1<<20), s.acquireEngine()
+		e.Run(s.beginRun(r), p, nil, nil, r, w)
+		s.endRun(r, e)
 		if got := string(w.Bytes()); !strings.HasPrefix(got, "-ERR the script took too much memory") {
 			t.Error(got)
 		}

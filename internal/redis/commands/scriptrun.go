@@ -35,7 +35,7 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 	w := r.inner.W
 	w.Reset(retainedReplyBytes)
 	cmd, _ := r.outer.Shared.Table.Lookup(args)
-	if text := r.refuses(cmd, args); text != "" {
+	if text := r.rejectReason(cmd, args); text != "" {
 		w.Error(text)
 		return w.Bytes()
 	}
@@ -56,7 +56,7 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 	return w.Bytes()
 }
 
-func (r *scriptRun) refuses(cmd *Command, args [][]byte) string {
+func (r *scriptRun) rejectReason(cmd *Command, args [][]byte) string {
 	switch {
 	case r.failure != nil:
 		return "ERR the script has failed before"
@@ -134,17 +134,17 @@ func (c *Call) runScript(function string, flags script.Flags, start func(context
 		return c.Fail("ERR Can not execute a script with write flag using *_ro command.")
 	}
 	s := c.Shared.Scripts
-	e := s.engine()
+	e := s.acquireEngine()
 	e.call.enterScript(c)
 	r := &scriptRun{outer: c, function: function, readOnly: reads || flags&script.NoWrites != 0, log: s.Log, inner: &e.call}
-	ctx := s.begin(r)
+	ctx := s.beginRun(r)
 	from := c.W.Len()
 	start(ctx, e.Engine, r)
-	c.View.Use(c.DB) // SELECT in a script does not affect the caller
+	c.View.SelectDB(c.DB) // SELECT in a script does not affect the caller
 	ended := context.Cause(ctx)
 	c.MultiRow = c.MultiRow || r.inner.MultiRow || c.Txn == nil
 	e.call.leaveScript()
-	s.end(r, e)
+	s.endRun(r, e)
 	if ended == ErrOverrun {
 		return ErrOverrun
 	}

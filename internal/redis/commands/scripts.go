@@ -65,9 +65,9 @@ func (s *Scripts) addToCache(k cachedScript) {
 	s.cache[k.program.SHA] = k
 }
 
-// program returns a compiled script. source is called unless the script is known to be loaded, and
-// returns nil if there is no such script.
-func (s *Scripts) program(v kv.View, sha string, source func() ([]byte, error)) (*script.Program, error) {
+// loadProgram returns a compiled script. source is called unless the script is known to be loaded,
+// and returns nil if there is no such script.
+func (s *Scripts) loadProgram(v kv.View, sha string, source func() ([]byte, error)) (*script.Program, error) {
 	k, current := s.lookup(v, sha)
 	if current {
 		return k.program, nil
@@ -106,8 +106,8 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), libraryLoadTimeout)
 	defer cancel()
-	e := s.engine()
-	defer s.release(e)
+	e := s.acquireEngine()
+	defer s.releaseEngine(e)
 	if b, err = e.Load(ctx, text, &scriptRun{log: s.Log}); err != nil {
 		return nil, &compileError{err}
 	}
@@ -120,8 +120,8 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 	return b, nil
 }
 
-// Cached returns the number of compiled scripts in the cache.
-func (s *Scripts) Cached() int {
+// CachedCount returns the number of compiled scripts in the cache.
+func (s *Scripts) CachedCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.cache)
@@ -134,7 +134,7 @@ type engine struct {
 	call Call
 }
 
-func (s *Scripts) engine() *engine {
+func (s *Scripts) acquireEngine() *engine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n := len(s.engines); n > 0 {
@@ -145,19 +145,19 @@ func (s *Scripts) engine() *engine {
 	return &engine{Engine: script.NewEngine()}
 }
 
-func (s *Scripts) release(e *engine) {
+func (s *Scripts) releaseEngine(e *engine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.releaseLocked(e)
+	s.releaseEngineLocked(e)
 }
 
-func (s *Scripts) releaseLocked(e *engine) {
+func (s *Scripts) releaseEngineLocked(e *engine) {
 	if len(s.engines) < maxIdleEngines {
 		s.engines = append(s.engines, e)
 	}
 }
 
-func (s *Scripts) begin(r *scriptRun) context.Context {
+func (s *Scripts) beginRun(r *scriptRun) context.Context {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	r.cancel, r.started = cancel, time.Now()
 	if r.outer.Txn != nil {
@@ -177,14 +177,14 @@ func (s *Scripts) begin(r *scriptRun) context.Context {
 	return ctx
 }
 
-func (s *Scripts) end(r *scriptRun, e *engine) {
+func (s *Scripts) endRun(r *scriptRun, e *engine) {
 	r.cancel(nil)
 	s.writer.CompareAndSwap(r, nil)
 	s.mu.Lock()
 	delete(s.running, r)
 	r.timer.Stop()
 	if !r.outOfMemory {
-		s.releaseLocked(e)
+		s.releaseEngineLocked(e)
 	}
 	s.mu.Unlock()
 	if r.outOfMemory {
@@ -192,9 +192,9 @@ func (s *Scripts) end(r *scriptRun, e *engine) {
 	}
 }
 
-// Busy returns a BUSY error if a script has blocked writes for at least BusyAfter, and nil
+// BusyError returns a BUSY error if a script has blocked writes for at least BusyAfter, and nil
 // otherwise.
-func (s *Scripts) Busy() error {
+func (s *Scripts) BusyError() error {
 	r, after := s.writer.Load(), time.Duration(s.BusyAfter.Load())
 	if r == nil || after == 0 || time.Since(r.started) < after {
 		return nil

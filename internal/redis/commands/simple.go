@@ -2,22 +2,22 @@ package commands
 
 import "time"
 
-func OK(c *Call) error {
+func ReplyOK(c *Call) error {
 	c.W.OK()
 	return nil
 }
 
-func Zero(c *Call) error {
+func ReplyZero(c *Call) error {
 	c.W.Int(0)
 	return nil
 }
 
-func EmptyArray(c *Call) error {
+func ReplyEmptyArray(c *Call) error {
 	c.W.Array(0)
 	return nil
 }
 
-func Time(c *Call) error {
+func CmdTime(c *Call) error {
 	now := time.Now()
 	c.W.Array(2)
 	c.W.BulkInt(now.Unix())
@@ -25,6 +25,6 @@ func Time(c *Call) error {
 	return nil
 }
 
-func NoCluster(c *Call) error {
+func FailClusterDisabled(c *Call) error {
 	return c.Fail("ERR This instance has cluster support disabled")
 }

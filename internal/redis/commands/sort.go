@@ -13,7 +13,7 @@ import (
 // SortCommands returns SORT and SORT_RO.
 func SortCommands() []*Command {
 	const cats = "@set @sortedset @list @dangerous"
-	return InGroup("generic", []*Command{
+	return WithDocGroup("generic", []*Command{
 		{Name: "sort", Arity: -2, Flags: Write | DenyOOM | MovableKeys, ACLCategories: cats, Keys: Key1, Specs: "RO access|RO access @?|OW update @?", Since: "1.0.0", Doc: "Returns or stores the elements of a list, a set or a sorted set in order.", Do: cmdSort},
 		{Name: "sort_ro", Arity: -2, Flags: Read | Pin | MovableKeys, ACLCategories: cats, Keys: Key1, Specs: "RO access|RO access @?", Since: "7.0.0", Doc: "Returns the elements of a list, a set or a sorted set in order.", Do: cmdSort},
 	})
@@ -28,18 +28,18 @@ type sortArgs struct {
 	store         []byte
 }
 
-func (c *Call) sortOptions() (o sortArgs, err error) {
+func (c *Call) parseSortArgs() (o sortArgs, err error) {
 	o.count = -1
 	for i := 2; i < len(c.Args); i++ {
 		left := len(c.Args) - i - 1
 		switch {
-		case c.Is(i, "asc"):
+		case c.ArgIs(i, "asc"):
 			o.desc = false
-		case c.Is(i, "desc"):
+		case c.ArgIs(i, "desc"):
 			o.desc = true
-		case c.Is(i, "alpha"):
+		case c.ArgIs(i, "alpha"):
 			o.alpha = true
-		case c.Is(i, "limit") && left >= 2:
+		case c.ArgIs(i, "limit") && left >= 2:
 			if o.offset, err = c.IntArg(i + 1); err == nil {
 				o.count, err = c.IntArg(i + 2)
 			}
@@ -47,14 +47,14 @@ func (c *Call) sortOptions() (o sortArgs, err error) {
 				return o, err
 			}
 			i += 2
-		case c.Cmd.Name == "sort" && c.Is(i, "store") && left >= 1:
+		case c.Cmd.Name == "sort" && c.ArgIs(i, "store") && left >= 1:
 			i++
 			o.store = c.Args[i]
-		case c.Is(i, "by") && left >= 1:
+		case c.ArgIs(i, "by") && left >= 1:
 			i++
 			o.by = c.Args[i]
 			o.noSort = o.noSort || !bytes.ContainsRune(o.by, '*')
-		case c.Is(i, "get") && left >= 1:
+		case c.ArgIs(i, "get") && left >= 1:
 			i++
 			o.get = append(o.get, c.Args[i])
 		default:
@@ -64,8 +64,9 @@ func (c *Call) sortOptions() (o sortArgs, err error) {
 	return o, nil
 }
 
-// sortTarget returns the index of the key in the last STORE option of SORT, or 0 if there is none.
-func sortTarget(args [][]byte) (at int) {
+// sortStoreKeyIndex returns the index of the key in the last STORE option of SORT, or 0 if there is
+// none.
+func sortStoreKeyIndex(args [][]byte) (at int) {
 	for i := 2; i+1 < len(args); i++ {
 		switch {
 		case EqualFold(args[i], "limit"):
@@ -87,7 +88,7 @@ type sortItem struct {
 	text    []byte // sort key for ALPHA; nil if missing
 }
 
-func (c *Call) sortElements(o *sortArgs) (list []sortItem, err error) {
+func (c *Call) loadSortItems(o *sortArgs) (list []sortItem, err error) {
 	e, ok, err := c.View.Get(c.Args[1])
 	if err != nil || !ok {
 		return nil, err
@@ -112,7 +113,7 @@ func (c *Call) sortElements(o *sortArgs) (list []sortItem, err error) {
 		}
 	case kv.TypeZSet:
 		if err = c.zset.Open(c.View, c.Args[1], e, ok); err == nil {
-			err = c.zset.Each(collection.Start, collection.End, o.noSort && o.desc, func(e collection.ScoredMember) bool { return add(e.Member) })
+			err = c.zset.EachBetween(collection.Start, collection.End, o.noSort && o.desc, func(e collection.ScoredMember) bool { return add(e.Member) })
 		}
 	default:
 		err = c.Fail(WrongType)
@@ -216,11 +217,11 @@ func (o *sortArgs) compare(a, b sortItem) int {
 
 // cmdSort implements SORT and SORT_RO.
 func cmdSort(c *Call) error {
-	o, err := c.sortOptions()
+	o, err := c.parseSortArgs()
 	if err != nil {
 		return err
 	}
-	list, err := c.sortElements(&o)
+	list, err := c.loadSortItems(&o)
 	if err != nil {
 		return err
 	}

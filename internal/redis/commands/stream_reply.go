@@ -27,10 +27,10 @@ const ChunkBytes = 256 << 10
 // the rest is buffered like any other reply.
 const streamReplyTimeout = 2 * time.Second
 
-// listKeys writes an array reply for the keys of a range. For every key, each either writes parts
-// items or returns false to skip the key. The reply has at most limit keys; a negative limit means
-// no limit.
-func (c *Call) listKeys(o kv.RangeOptions, limit int64, parts int, each func(it kv.Iterator) bool) error {
+// replyKeyRange writes an array reply for the keys of a range. For every key, each either writes
+// parts items or returns false to skip the key. The reply has at most limit keys; a negative limit
+// means no limit.
+func (c *Call) replyKeyRange(o kv.RangeOptions, limit int64, parts int, each func(it kv.Iterator) bool) error {
 	if limit < 0 {
 		limit = math.MaxInt64
 	}
@@ -46,10 +46,10 @@ func (c *Call) listKeys(o kv.RangeOptions, limit int64, parts int, each func(it 
 		return err
 	}
 	c.W.Truncate(at)
-	return c.streamKeys(o, limit, parts, each)
+	return c.replyKeyRangeStreamed(o, limit, parts, each)
 }
 
-func (c *Call) streamKeys(o kv.RangeOptions, limit int64, parts int, each func(it kv.Iterator) bool) error {
+func (c *Call) replyKeyRangeStreamed(o kv.RangeOptions, limit int64, parts int, each func(it kv.Iterator) bool) error {
 	if !c.InExec { // a transaction already reads from one snapshot
 		if err := c.Host.OpenView(true); err != nil {
 			return err
@@ -90,7 +90,7 @@ func (c *Call) streamOrWrite(l *StreamedArray) error {
 	if !c.InExec && c.Txn == nil && c.Host.StreamReply(l) {
 		return nil
 	}
-	for l.Remaining > 0 && l.Next() {
+	for l.Remaining > 0 && l.WriteNext() {
 	}
 	if err := l.End(); err != nil || l.Remaining == 0 {
 		return err
@@ -98,8 +98,8 @@ func (c *Call) streamOrWrite(l *StreamedArray) error {
 	return fmt.Errorf("%w: the value is shorter than its length; run replctl verify", kv.ErrInconsistent)
 }
 
-// Next writes the reply items for the next key. It returns false if there are no more keys.
-func (l *StreamedArray) Next() bool {
+// WriteNext writes the reply items for the next key. It returns false if there are no more keys.
+func (l *StreamedArray) WriteNext() bool {
 	if !l.it.Next() {
 		return false
 	}

@@ -36,7 +36,7 @@ var syntaxes = sync.OnceValue(func() map[string][]argument {
 	for line := range strings.Lines(syntaxText) {
 		name, text, _ := strings.Cut(line, ": ")
 		p := syntaxParser{words: strings.Fields(brackets.Replace(text))}
-		all[strings.ReplaceAll(name, " ", "|")] = p.sequence()
+		all[strings.ReplaceAll(name, " ", "|")] = p.parseSequence()
 	}
 	return all
 })
@@ -52,29 +52,29 @@ func (p *syntaxParser) peek() string {
 	return p.words[0]
 }
 
-// sequence parses parts up to a "|", a closing bracket or the end of the line.
-func (p *syntaxParser) sequence() (parts []argument) {
+// parseSequence parses parts up to a "|", a closing bracket or the end of the line.
+func (p *syntaxParser) parseSequence() (parts []argument) {
 	for {
 		switch word := p.peek(); {
 		case word == "" || word == "|" || word == "]" || word == ">":
 			return parts
 		case word == "[" || word == "<":
-			a := p.group()
+			a := p.parseGroup()
 			a.optional = word == "["
-			parts = append(parts, p.repeated(a))
+			parts = append(parts, p.parseRepetition(a))
 		default:
 			p.words = p.words[1:]
-			parts = append(parts, p.repeated(p.single(word)))
+			parts = append(parts, p.parseRepetition(p.parseSingleArg(word)))
 		}
 	}
 }
 
-// group parses the contents of a pair of brackets: alternatives or a block.
-func (p *syntaxParser) group() argument {
+// parseGroup parses the contents of a pair of brackets: alternatives or a block.
+func (p *syntaxParser) parseGroup() argument {
 	var choices []argument
 	for p.peek() != "]" && p.peek() != ">" {
 		p.words = p.words[1:] // skip the opening bracket or "|"
-		parts := p.sequence()
+		parts := p.parseSequence()
 		if len(parts) == 1 {
 			choices = append(choices, parts[0])
 		} else {
@@ -88,16 +88,16 @@ func (p *syntaxParser) group() argument {
 	return argument{name: choices[0].name, kind: "oneof", parts: choices}
 }
 
-// single parses a value, or a keyword and its value if it has one.
-func (p *syntaxParser) single(word string) argument {
-	if !isToken(word) {
+// parseSingleArg parses a value, or a keyword and its value if it has one.
+func (p *syntaxParser) parseSingleArg(word string) argument {
+	if !isKeyword(word) {
 		return argument{name: word, kind: kindOfValue(word)}
 	}
 	a := argument{name: strings.ToLower(word), kind: "pure-token"}
 	switch next := p.peek(); {
 	case next == "<":
-		a = p.group()
-	case next != "" && !strings.Contains("[]>|", next) && !isToken(next):
+		a = p.parseGroup()
+	case next != "" && !strings.Contains("[]>|", next) && !isKeyword(next):
 		p.words = p.words[1:]
 		a = argument{name: next, kind: kindOfValue(next)}
 	}
@@ -105,7 +105,7 @@ func (p *syntaxParser) single(word string) argument {
 	return a
 }
 
-func (p *syntaxParser) repeated(a argument) argument {
+func (p *syntaxParser) parseRepetition(a argument) argument {
 	if next := p.peek(); next == "..." || next == ",,," {
 		p.words = p.words[1:]
 		a.repeats = next
@@ -113,8 +113,8 @@ func (p *syntaxParser) repeated(a argument) argument {
 	return a
 }
 
-// isToken reports whether word is a literal keyword.
-func isToken(word string) bool {
+// isKeyword reports whether word is a literal keyword.
+func isKeyword(word string) bool {
 	return word == strings.ToUpper(word) && word != "..." && word != ",,,"
 }
 
@@ -130,8 +130,8 @@ func kindOfValue(name string) string {
 	return "string"
 }
 
-// describe writes the argument in the format of COMMAND DOCS.
-func (a *argument) describe(w *resp.Writer) {
+// writeDocs writes the argument in the format of COMMAND DOCS.
+func (a *argument) writeDocs(w *resp.Writer) {
 	var flags []string
 	if a.optional {
 		flags = append(flags, "optional")
@@ -166,13 +166,13 @@ func (a *argument) describe(w *resp.Writer) {
 	}
 	if len(a.parts) > 0 {
 		w.BulkString("arguments")
-		describeAll(w, a.parts)
+		writeArgumentDocs(w, a.parts)
 	}
 }
 
-func describeAll(w *resp.Writer, list []argument) {
+func writeArgumentDocs(w *resp.Writer, list []argument) {
 	w.Array(len(list))
 	for i := range list {
-		list[i].describe(w)
+		list[i].writeDocs(w)
 	}
 }

@@ -54,11 +54,11 @@ type Command struct {
 	Full  string
 	Arity int // number of arguments including the name; -n means at least n
 	Flags Flag
-	Keys  KeyRange
+	Keys  KeyArgRange
 	Specs string // key specifications separated by '|'; see keySpec
 	// Access returns how the keys are accessed for the given arguments. It is set if Specs contains
 	// variable_flags.
-	Access        func(args [][]byte) Access
+	Access        func(args [][]byte) KeyAccess
 	Tips          string // separated by spaces
 	Group         string
 	ACLCategories string // overrides the ACL categories derived from Group
@@ -77,15 +77,15 @@ type Command struct {
 	Stats commandStats
 }
 
-// KeyRange describes which arguments are keys: First to Last in increments of Step. A negative Last
-// counts from the end. The zero value means no keys.
-type KeyRange struct{ First, Last, Step int }
+// KeyArgRange describes which arguments are keys: First to Last in increments of Step. A negative
+// Last counts from the end. The zero value means no keys.
+type KeyArgRange struct{ First, Last, Step int }
 
 var (
-	Key1    = KeyRange{1, 1, 1}
-	Key2    = KeyRange{2, 2, 1}
-	KeyPair = KeyRange{1, 2, 1}
-	KeysAll = KeyRange{1, -1, 1}
+	Key1    = KeyArgRange{1, 1, 1}
+	Key2    = KeyArgRange{2, 2, 1}
+	KeyPair = KeyArgRange{1, 2, 1}
+	KeysAll = KeyArgRange{1, -1, 1}
 )
 
 // commandStats are counters since start or CONFIG RESETSTAT.

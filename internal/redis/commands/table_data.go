@@ -4,7 +4,7 @@ import "cmp"
 
 // Commands on keys of any type.
 
-func Keys() []*Command {
+func KeyCommands() []*Command {
 	const multi = "request_policy:multi_shard response_policy:agg_sum"
 	const all = "request_policy:all_shards response_policy:all_succeeded"
 	const tip = "nondeterministic_output"
@@ -29,12 +29,12 @@ func Keys() []*Command {
 		{Name: "swapdb", Arity: 3, Flags: Write | Fast | Dangerous, Since: "4.0.0", Doc: "Swaps two databases.", Do: cmdSwapDB},
 		{Name: "dbsize", Arity: 1, Flags: Read | Fast, Tips: "request_policy:all_shards response_policy:agg_sum", Since: "1.0.0", Doc: "Counts the keys of the database.", Do: cmdDBSize},
 		{Name: "kv.range", Arity: -3, Flags: Read | Unbatched, Since: "1.0.0", Doc: "Returns string keys and their values in byte order of the keys: KV.RANGE start end [LIMIT n] [REV]. The start is inclusive and the end is exclusive; - and + mean unbounded.", Do: cmdKVRange},
-		{Name: "object", Arity: -2, Flags: NoCategories, Since: "2.2.3", Doc: "Describes how values are stored.", Do: Container, Subs: []*Command{
+		{Name: "object", Arity: -2, Flags: NoCategories, Since: "2.2.3", Doc: "Describes how values are stored.", Do: FailMissingSubcommand, Subs: []*Command{
 			object("encoding", "Returns the encoding that Redis would use.", cmdObjectEncoding),
 			object("freq", "Refused: there is no LFU policy.", cmdObjectFreq),
 			object("idletime", "Returns 0 for a key that exists.", cmdObjectIdleTime),
 			object("refcount", "Returns 1 for a key that exists.", cmdObjectRefCount),
-			Help("generic"),
+			HelpSubcommand("generic"),
 		}},
 	}
 	for _, c := range group {
@@ -42,17 +42,17 @@ func Keys() []*Command {
 			c.Group = "generic"
 		}
 	}
-	return InGroup("generic", group)
+	return WithDocGroup("generic", group)
 }
 
-func Expiry() []*Command {
+func ExpiryCommands() []*Command {
 	set := func(name, since, doc string) *Command {
 		return &Command{Name: name, Arity: -3, Flags: Write | Fast, Keys: Key1, Specs: "RW update", Since: since, Doc: doc, Do: cmdExpire}
 	}
 	get := func(name, since, tips, doc string) *Command {
 		return &Command{Name: name, Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO access", Since: since, Tips: tips, Doc: doc, Do: cmdTTL}
 	}
-	return InGroup("generic", []*Command{
+	return WithDocGroup("generic", []*Command{
 		set("expire", "1.0.0", "Sets the expiry of a key, seconds from now."),
 		set("pexpire", "2.6.0", "Sets the expiry of a key, milliseconds from now."),
 		set("expireat", "1.2.0", "Sets the expiry of a key, unix seconds."),
@@ -65,19 +65,19 @@ func Expiry() []*Command {
 	})
 }
 
-func InGroup(name string, list []*Command) []*Command {
+func WithDocGroup(name string, list []*Command) []*Command {
 	for _, c := range list {
 		c.Group = cmp.Or(c.Group, name)
 	}
 	return list
 }
 
-func Help(group string) *Command {
+func HelpSubcommand(group string) *Command {
 	return &Command{Name: "help", Arity: 2, Flags: Loading | Stale, Group: group, Doc: "Lists the subcommands.", Do: cmdHelp}
 }
 
-// Introspection returns COMMAND and its subcommands.
-func Introspection() *Command {
+// IntrospectionCommand returns COMMAND and its subcommands.
+func IntrospectionCommand() *Command {
 	const quiet, order = Loading | Stale, "nondeterministic_output_order"
 	return &Command{Name: "command", Arity: -1, Flags: quiet, Tips: order, Group: "connection", Since: "2.8.13", Doc: "Describes all commands.", Do: cmdCommand, Subs: []*Command{
 		{Name: "count", Arity: 2, Flags: quiet, Doc: "Counts the commands.", Do: cmdCommandCount},
@@ -86,6 +86,6 @@ func Introspection() *Command {
 		{Name: "list", Arity: -2, Flags: quiet, Tips: order, Doc: "Lists command names.", Do: cmdCommandList},
 		{Name: "getkeys", Arity: -4, Flags: quiet, Doc: "Returns the keys of a command line.", Do: cmdCommandGetKeys},
 		{Name: "getkeysandflags", Arity: -4, Flags: quiet, Doc: "Returns the keys of a command line and their access flags.", Do: cmdCommandGetKeys},
-		Help(""),
+		HelpSubcommand(""),
 	}}
 }

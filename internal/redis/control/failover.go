@@ -19,7 +19,7 @@ type failoverOptions struct {
 func parseFailover(c *commands.Call) (o failoverOptions, err error) {
 	for i := 1; i < len(c.Args); i++ {
 		switch {
-		case c.Is(i, "timeout") && i+1 < len(c.Args) && o.timeout == 0:
+		case c.ArgIs(i, "timeout") && i+1 < len(c.Args) && o.timeout == 0:
 			i++
 			ms, err := c.IntArg(i)
 			if err != nil {
@@ -29,12 +29,12 @@ func parseFailover(c *commands.Call) (o failoverOptions, err error) {
 				return o, c.Fail("ERR FAILOVER timeout must be greater than 0")
 			}
 			o.timeout = time.Duration(ms) * time.Millisecond
-		case c.Is(i, "abort") && len(c.Args) == 2:
+		case c.ArgIs(i, "abort") && len(c.Args) == 2:
 			o.abort = true
-		case c.Is(i, "to") && i+2 < len(c.Args) && o.host == "":
+		case c.ArgIs(i, "to") && i+2 < len(c.Args) && o.host == "":
 			o.host, o.port = string(c.Args[i+1]), string(c.Args[i+2])
 			i += 2
-		case c.Is(i, "force") && !o.force:
+		case c.ArgIs(i, "force") && !o.force:
 			o.force = true
 		default:
 			return o, c.Fail(commands.SyntaxError)

@@ -10,9 +10,9 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// ClientType returns a predicate that matches clients of the named type, or nil if the type is
-// unknown.
-func ClientType(name string) func(*info.Client) bool {
+// ClientTypeFilter returns a predicate that matches clients of the named type, or nil if the type
+// is unknown.
+func ClientTypeFilter(name string) func(*info.Client) bool {
 	switch name {
 	case "normal":
 		return func(s *info.Client) bool { return !s.Subscribed() && !s.Replica.Load() }
@@ -71,7 +71,7 @@ func ParseKill(c *commands.Call, a *acl.List) (killFilter, error) {
 				return f, c.Fail("ERR maxage should be greater than 0")
 			}
 		case "type":
-			f.ofType = ClientType(strings.ToLower(value))
+			f.ofType = ClientTypeFilter(strings.ToLower(value))
 			if f.ofType == nil {
 				return f, c.Fail("ERR Unknown client type '" + commands.CString(c.Args[i+1]) + "'")
 			}

@@ -8,9 +8,9 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Pause is the state of CLIENT PAUSE, which temporarily suspends the commands of this node's
+// ClientPause is the state of CLIENT PAUSE, which temporarily suspends the commands of this node's
 // clients.
-type Pause struct {
+type ClientPause struct {
 	until   atomic.Int64 // unix ns; 0 if not paused
 	all     atomic.Bool  // reads are paused too
 	mu      sync.Mutex
@@ -23,12 +23,12 @@ const maxPause = time.Hour
 
 // Begin implements CLIENT PAUSE timeout [WRITE | ALL]. A pause in progress can be extended but not
 // shortened, and takes on the new mode.
-func (p *Pause) Begin(c *commands.Call) error {
+func (p *ClientPause) Begin(c *commands.Call) error {
 	if len(c.Args) > 4 {
 		return c.FailSubArity()
 	}
-	all := len(c.Args) < 4 || c.Is(3, "all")
-	if !all && !c.Is(3, "write") {
+	all := len(c.Args) < 4 || c.ArgIs(3, "all")
+	if !all && !c.ArgIs(3, "write") {
 		return c.Fail("ERR CLIENT PAUSE mode must be WRITE or ALL")
 	}
 	timeout, err := c.MillisArg(2)
@@ -45,14 +45,14 @@ func (p *Pause) Begin(c *commands.Call) error {
 }
 
 // End implements CLIENT UNPAUSE.
-func (p *Pause) End() {
+func (p *ClientPause) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.until.Store(0)
 	p.wakeLocked()
 }
 
-func (p *Pause) wakeLocked() {
+func (p *ClientPause) wakeLocked() {
 	if p.changed != nil {
 		close(p.changed)
 	}
@@ -60,7 +60,7 @@ func (p *Pause) wakeLocked() {
 }
 
 // Paused reports whether writes and reads are paused.
-func (p *Pause) Paused() (writes, reads bool) {
+func (p *ClientPause) Paused() (writes, reads bool) {
 	until := p.until.Load()
 	if until == 0 {
 		return false, false
@@ -74,7 +74,7 @@ func (p *Pause) Paused() (writes, reads bool) {
 
 // Remaining returns the time until the pause ends, and a channel that is closed if the pause
 // changes before then.
-func (p *Pause) Remaining() (time.Duration, <-chan struct{}) {
+func (p *ClientPause) Remaining() (time.Duration, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return time.Until(time.Unix(0, p.until.Load())), p.changed

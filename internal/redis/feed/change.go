@@ -69,7 +69,7 @@ const (
 func changesOf(f *wal.Frame) (list []Change, err error) {
 	err = f.Each(func(r wal.Record) error {
 		from := len(list)
-		list, err = recordChanges(list, r)
+		list, err = appendRecordChanges(list, r)
 		for i := from; i < len(list); i++ {
 			list[i].ID, list[i].TimeMs = ID{r.LSN, f.Epoch, uint32(i - from)}, f.Time.UnixMilli()
 		}
@@ -78,9 +78,9 @@ func changesOf(f *wal.Frame) (list []Change, err error) {
 	return list, err
 }
 
-// recordChanges appends the changes of a record: first those to whole databases, then those to
-// keys, each in record order.
-func recordChanges(list []Change, r wal.Record) ([]Change, error) {
+// appendRecordChanges appends the changes of a record: first those to whole databases, then those
+// to keys, each in record order.
+func appendRecordChanges(list []Change, r wal.Record) ([]Change, error) {
 	record, err := keychange.Decode(r)
 	for _, e := range record.Databases {
 		switch {
@@ -128,7 +128,7 @@ func changeOf(k *keychange.Key) Change {
 
 // addPackedElements adds the elements of a small collection, which is stored as one value.
 func (c *Change) addPackedElements(body []byte) {
-	for i, e := range collection.Elements(c.Type, body) {
+	for i, e := range collection.DecodePackedElements(c.Type, body) {
 		if c.Type == kv.TypeList {
 			e.Name = strconv.AppendInt(nil, int64(i), 10)
 		}
@@ -141,7 +141,7 @@ func (c *Change) addPackedElements(body []byte) {
 func (c *Change) addRowElements(rows []layout.Effect) {
 	size := 0
 	for _, r := range rows {
-		e, ok := collection.ElementOf(r.Name, r.Value)
+		e, ok := collection.DecodeElement(r.Name, r.Value)
 		gone := r.Op == layout.OpDelete
 		if !ok || gone && c.Op == OpSet {
 			continue

@@ -8,16 +8,16 @@ import (
 	"repld/wal"
 )
 
-// LostError reports that this node cannot deliver the changes after an ID. Begin is where the
-// reader can restart.
-type LostError struct {
+// ChangesLostError reports that this node cannot deliver the changes after an ID. Begin is where
+// the reader can restart.
+type ChangesLostError struct {
 	Discarded bool // changes up to ID left the history; if false, the log was trimmed
 	ID        ID   // the requested ID
 	Begin     ID
 }
 
 // Error implements error.
-func (e *LostError) Error() string {
+func (e *ChangesLostError) Error() string {
 	if e.Discarded {
 		return fmt.Sprintf("GIVENUP %s is the id to resume from: a promotion discarded the later changes that you have read, up to %s. Copy the keys again, then resume the feed", e.Begin, e.ID)
 	}
@@ -45,12 +45,12 @@ func (w *cursor) close() {
 // skip advances to a position before which no change matches.
 func (w *cursor) skip(to wal.Position) {
 	if w.positioned && to.LSN > w.end.LSN {
-		w.at, w.end = After(to), to
+		w.at, w.end = IDAfter(to), to
 	}
 }
 
 // next returns the next page and those of its changes that follow the cursor. The page is nil if
-// nothing more is visible. The error is a *LostError or an error from the log or ctx.
+// nothing more is visible. The error is a *ChangesLostError or an error from the log or ctx.
 func (w *cursor) next(ctx context.Context) (*page, []Change, error) {
 	log, visible := w.feed.source.Changes()
 	if !w.positioned {
@@ -79,7 +79,7 @@ func (w *cursor) consumePage(p *page, from int) (*page, []Change, error) {
 		w.close()
 		return nil, nil, nil
 	}
-	changes, err := p.read()
+	changes, err := p.decodedChanges()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -143,7 +143,7 @@ func (w *cursor) seek(ctx context.Context, log *wal.Log, visible wal.Position) (
 	if w.at.Epoch != 0 && p.Epoch != w.at.Epoch {
 		return nil, nil, w.discardedError(log)
 	}
-	changes, err := p.read()
+	changes, err := p.decodedChanges()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -170,10 +170,11 @@ func (w *cursor) checkDiverged(log *wal.Log, visible wal.Position, lsn wal.LSN, 
 }
 
 func (w *cursor) trimmedError(log *wal.Log) error {
-	return &LostError{ID: w.at, Begin: After(log.Start())}
+	return &ChangesLostError{ID: w.at, Begin: IDAfter(log.Start())}
 }
 
-// discardedError returns a *LostError whose Begin is where the history left the cursor's epoch.
+// discardedError returns a *ChangesLostError whose Begin is where the history left the cursor's
+// epoch.
 func (w *cursor) discardedError(log *wal.Log) error {
 	e, err := log.Epochs()
 	if err != nil {
@@ -186,5 +187,5 @@ func (w *cursor) discardedError(log *wal.Log) error {
 			break
 		}
 	}
-	return &LostError{Discarded: true, ID: w.at, Begin: After(begin)}
+	return &ChangesLostError{Discarded: true, ID: w.at, Begin: IDAfter(begin)}
 }

@@ -10,8 +10,8 @@
 // # Guarantees
 //
 //   - Only changes that are committed and visible on this node are delivered.
-//   - If the record of an ID is no longer in this node's history or log, Read returns a *LostError.
-//     It never skips changes silently.
+//   - If the record of an ID is no longer in this node's history or log, Read returns a
+//     *ChangesLostError. It never skips changes silently.
 //   - The changes of one record are delivered together.
 //   - The memory that the feed retains is bounded, regardless of the number of readers and the
 //     length of the log.

@@ -47,8 +47,8 @@ type page struct {
 	err     error
 }
 
-// read returns the changes of the page.
-func (p *page) read() ([]Change, error) {
+// decodedChanges returns the changes of the page.
+func (p *page) decodedChanges() ([]Change, error) {
 	p.once.Do(func() { p.changes, p.err = changesOf(p.Frame) })
 	return p.changes, p.err
 }
@@ -69,21 +69,21 @@ func New(source Source) *Feed {
 	return f
 }
 
-// Applied must be called with newly visible frames, in log order. It does not decode them, so that
-// writers never wait for readers.
-func (f *Feed) Applied(frames []*wal.Frame) {
+// OnApplied must be called with newly visible frames, in log order. It does not decode them, so
+// that writers never wait for readers.
+func (f *Feed) OnApplied(frames []*wal.Frame) {
 	if f.waiting.Load() > 0 || time.Now().Unix()-f.lastRead.Load() <= cacheIdleSeconds {
 		f.cacheFrames(frames)
 	}
-	f.wake()
+	f.scheduleNotify()
 }
 
-// Replaced must be called after the state has been replaced.
-func (f *Feed) Replaced() {
+// OnStateReplaced must be called after the state has been replaced.
+func (f *Feed) OnStateReplaced() {
 	f.mu.Lock()
 	f.mu.recent, f.mu.bytes = nil, 0
 	f.mu.Unlock()
-	f.wake()
+	f.scheduleNotify()
 }
 
 func (f *Feed) cacheFrames(frames []*wal.Frame) {
@@ -103,8 +103,9 @@ func (f *Feed) cacheFrames(frames []*wal.Frame) {
 	}
 }
 
-// wake schedules notifyWaiters after a delay that grows with the number of waiting readers.
-func (f *Feed) wake() {
+// scheduleNotify schedules notifyWaiters after a delay that grows with the number of waiting
+// readers.
+func (f *Feed) scheduleNotify() {
 	n := f.waiting.Load()
 	if n == 0 || f.waking.Swap(true) {
 		return

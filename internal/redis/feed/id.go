@@ -19,8 +19,8 @@ type ID struct {
 // All is the value of ID.Change for the position after all changes of a record.
 const All = math.MaxUint32
 
-// After returns the ID just after the log position p.
-func After(p wal.Position) ID { return ID{p.LSN, p.Epoch, All} }
+// IDAfter returns the ID just after the log position p.
+func IDAfter(p wal.Position) ID { return ID{p.LSN, p.Epoch, All} }
 
 // String formats id in the form that ParseID accepts.
 func (id ID) String() string {

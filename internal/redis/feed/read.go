@@ -35,7 +35,7 @@ var ErrLoading = errors.New("the node is loading its state")
 
 // Read returns the next changes that match q. If the log advanced but nothing matched, it returns a
 // single OpMark entry. If the timeout expires without any change, the result is empty. The error is
-// a *LostError, ErrLoading, or an error from the log or ctx.
+// a *ChangesLostError, ErrLoading, or an error from the log or ctx.
 func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 	f.lastRead.Store(time.Now().Unix())
 	waits := f.addWaiter(&q)
@@ -46,7 +46,7 @@ func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 		if visible.LSN < log.Start().LSN {
 			return nil, ErrLoading
 		}
-		w.at = After(visible)
+		w.at = IDAfter(visible)
 	}
 	defer w.close()
 	if q.OnStart != nil {
@@ -61,7 +61,7 @@ func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 	}
 	defer cancel()
 	for late := !q.Block; ; {
-		w.skip(f.arm(waits, w.end.LSN))
+		w.skip(f.armWaiter(waits, w.end.LSN))
 		list, all, err := w.collect(over, &q)
 		switch {
 		case ctx.Err() != nil:
@@ -110,7 +110,7 @@ func (w *cursor) collect(ctx context.Context, q *Query) (list []Change, all bool
 				size += c.size()
 			}
 		}
-		w.at = After(p.End())
+		w.at = IDAfter(p.End())
 	}
 	return list, false, nil
 }

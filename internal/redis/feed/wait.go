@@ -42,10 +42,10 @@ func (f *Feed) removeWaiter(w *waiter) {
 	f.waiting.Add(-1)
 }
 
-// arm must be called before a reader checks the log, so that it is woken for changes that become
-// visible afterwards. read is the last LSN that the reader has read. arm returns the position that
-// the reader can skip to, or zero if that is unknown.
-func (f *Feed) arm(w *waiter, read wal.LSN) (skipTo wal.Position) {
+// armWaiter must be called before a reader checks the log, so that it is woken for changes that
+// become visible afterwards. read is the last LSN that the reader has read. arm returns the
+// position that the reader can skip to, or zero if that is unknown.
+func (f *Feed) armWaiter(w *waiter, read wal.LSN) (skipTo wal.Position) {
 	f.waits.Lock()
 	defer f.waits.Unlock()
 	if !w.woken && read >= w.from {
@@ -111,7 +111,7 @@ func (i filter) matchesAny(pages []*page) bool {
 		q.Pattern = []byte(i.pattern)
 	}
 	for _, p := range pages {
-		changes, err := p.read()
+		changes, err := p.decodedChanges()
 		if err != nil {
 			return true
 		}

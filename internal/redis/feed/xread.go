@@ -12,7 +12,7 @@ import (
 // IsFeedRead reports whether the arguments of XREAD name the change feed.
 func IsFeedRead(args [][]byte) bool {
 	i := slices.IndexFunc(args, func(a []byte) bool { return commands.EqualFold(a, "streams") })
-	return i > 0 && slices.ContainsFunc(args[i:], commands.IsFeed)
+	return i > 0 && slices.ContainsFunc(args[i:], commands.IsFeedKey)
 }
 
 const errFeedAlone = "ERR " + commands.FeedName + " is read alone: XREAD [COUNT n] [BLOCK ms] STREAMS " + commands.FeedName + ":PATTERN ID"
@@ -20,16 +20,16 @@ const errFeedAlone = "ERR " + commands.FeedName + " is read alone: XREAD [COUNT 
 // ParseQuery parses the arguments of XREAD into q and returns the name of the stream.
 func ParseQuery(c *commands.Call, q *Query) ([]byte, error) {
 	i := 1
-	for ; i < len(c.Args) && !c.Is(i, "streams"); i += 2 {
+	for ; i < len(c.Args) && !c.ArgIs(i, "streams"); i += 2 {
 		var err error
 		switch {
 		case i+1 == len(c.Args):
 			return nil, c.Fail(commands.SyntaxError)
-		case c.Is(i, "count"):
+		case c.ArgIs(i, "count"):
 			var n int64
 			n, err = c.IntArg(i + 1)
 			q.Count = int(min(max(n, 0), 1<<30))
-		case c.Is(i, "block"):
+		case c.ArgIs(i, "block"):
 			q.Block = true
 			q.Timeout, err = c.MillisArg(i + 1)
 		default:
@@ -73,8 +73,8 @@ func parseFeedName(q *Query, name []byte) bool {
 	return ok
 }
 
-// Reply writes changes in the format of an XREAD reply.
-func Reply(w *resp.Writer, name []byte, changes []Change) {
+// WriteXReadReply writes changes in the format of an XREAD reply.
+func WriteXReadReply(w *resp.Writer, name []byte, changes []Change) {
 	if w.Proto() == 2 {
 		w.Array(1)
 		w.Array(2)

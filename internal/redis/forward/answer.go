@@ -15,16 +15,16 @@ const (
 	kindProgress = 1
 )
 
-// Answer is the header of the active's response to a request or query.
-type Answer struct {
-	Last    WritePos
+// AnswerHeader is the header of the active's response to a request or query.
+type AnswerHeader struct {
+	Last    LastWritePos
 	Written wal.LSN  // the last record that the request itself wrote; 0: none, or not known
 	Lengths []uint32 // reply length of each executed command
 	Refusal string   // why the remaining commands were not executed
 }
 
 // Append encodes a for a link of version v. The replies follow it.
-func (a Answer) Append(b []byte, v Version) []byte {
+func (a AnswerHeader) Append(b []byte, v Version) []byte {
 	if v >= VersionOutcomes {
 		b = binary.BigEndian.AppendUint64(append(b, kindAnswer), uint64(a.Written))
 	}
@@ -40,14 +40,14 @@ func (a Answer) Append(b []byte, v Version) []byte {
 	return append(b, a.Refusal...)
 }
 
-// Progress encodes a message that gives a new stamp to a blocked request that has not saved a reply
-// yet.
-func Progress(stamp wal.LSN) []byte {
+// EncodeProgress encodes a message that gives a new stamp to a blocked request that has not saved a
+// reply yet.
+func EncodeProgress(stamp wal.LSN) []byte {
 	return binary.BigEndian.AppendUint64([]byte{kindProgress}, uint64(stamp))
 }
 
-// ReceiveHead reads the header of an answer. The replies follow it.
-func (l *Link) ReceiveHead() (a Answer, err error) {
+// ReceiveHeader reads the header of an answer. The replies follow it.
+func (l *Link) ReceiveHeader() (a AnswerHeader, err error) {
 	d := decoder{r: l.r}
 	if l.Version >= VersionOutcomes {
 		kind := d.uint(1)

@@ -28,13 +28,13 @@ const (
 	VersionOutcomes
 )
 
-// ID is the random identifier that an active assigns to a link.
-type ID [16]byte
+// LinkID is the random identifier that an active assigns to a link.
+type LinkID [16]byte
 
 // Identity is the active's greeting. It holds the link's ID and the only epoch in which the link
 // may write.
 type Identity struct {
-	ID    ID
+	ID    LinkID
 	Epoch wal.Epoch
 }
 
@@ -57,7 +57,7 @@ type Link struct {
 
 	r          *bufio.Reader
 	buf        []byte
-	lastIssued uint64  // last value returned by NextNumber
+	lastIssued uint64  // last value returned by NextRequestNumber
 	number     uint64  // of the last request
 	stamp      wal.LSN // stamp of the last request; raised by progress messages
 }
@@ -90,8 +90,8 @@ func New(ctx context.Context, conn net.Conn, v Version) (*Link, error) {
 	return l, nil
 }
 
-// NextNumber returns an unused Request.Number.
-func (l *Link) NextNumber() uint64 {
+// NextRequestNumber returns an unused Request.Number.
+func (l *Link) NextRequestNumber() uint64 {
 	l.lastIssued++
 	return l.lastIssued
 }
@@ -114,7 +114,7 @@ func (l *Link) Call(ctx context.Context, limits resp.Limits, args ...string) ([]
 	if err := l.Send(Request{Proto: 2, Commands: 1}, appendCommand); err != nil {
 		return nil, err
 	}
-	head, err := l.ReceiveHead()
+	head, err := l.ReceiveHeader()
 	if err != nil {
 		return nil, err
 	}
@@ -149,9 +149,9 @@ func AppendCommand(b []byte, args [][]byte) []byte {
 	return b
 }
 
-// WritePos is the log position of a connection's last write. WAIT counts the copies of exactly that
-// record, not of a different record with the same LSN.
-type WritePos struct {
+// LastWritePos is the log position of a connection's last write. WAIT counts the copies of exactly
+// that record, not of a different record with the same LSN.
+type LastWritePos struct {
 	Epoch wal.Epoch // 0: not known
 	LSN   wal.LSN
 }

@@ -48,24 +48,24 @@ func TestWireFormat(t *testing.T) {
 	}
 	conn := &playbackConn{from: bytes.NewReader(unhex(t, goldenGreeting+goldenProgress+goldenAnswer+goldenAnswer))}
 	l, err := New(t.Context(), conn, VersionOutcomes)
-	same(l.Identity, Identity{ID{0xaa}, 7}, err)
+	same(l.Identity, Identity{LinkID{0xaa}, 7}, err)
 
-	request := Request{Proto: 2, Last: WritePos{6, 9}, DB: 4, Commands: 1, Number: 5, Stamp: 8, Rights: "u"}
+	request := Request{Proto: 2, Last: LastWritePos{6, 9}, DB: 4, Commands: 1, Number: 5, Stamp: 8, Rights: "u"}
 	err = l.Send(request, func(b []byte) []byte { return append(b, '*') })
 	same(conn.sent.Bytes(), unhex(t, goldenRequest), err)
 	read, size, err := ReadRequest(&conn.sent, VersionOutcomes)
 	same(read, request, err)
 	same(conn.sent.Next(int(size)), []byte("*"), nil)
 
-	answer, err := l.ReceiveHead()
-	same(answer, Answer{Last: WritePos{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
-	same(answer.Append(Progress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
+	answer, err := l.ReceiveHeader()
+	same(answer, AnswerHeader{Last: LastWritePos{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
+	same(answer.Append(EncodeProgress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
 
-	outcome, err := l.Query(t.Context(), l.QueryLast(2, 3), 100)
-	same(outcome, Outcome{Replies: [][]byte{{}}, Last: WritePos{7, 13}}, err)
+	outcome, err := l.QueryOutcome(t.Context(), l.LastRequestQuery(2, 3), 100)
+	same(outcome, Outcome{Replies: [][]byte{{}}, Last: LastWritePos{7, 13}}, err)
 	same(conn.sent.Bytes(), unhex(t, goldenQuery), nil)
-	query, err := ReadQuery(&conn.sent)
-	same(query, l.QueryLast(2, 3), err)
+	query, err := ReadOutcomeQuery(&conn.sent)
+	same(query, l.LastRequestQuery(2, 3), err)
 }
 
 // No decoder accepts more commands than a request may have.
@@ -77,7 +77,7 @@ func FuzzDecode(f *testing.F) {
 		if r, _, err := ReadRequest(bytes.NewReader(b), VersionOutcomes); err == nil && r.Commands > MaxForwarded {
 			t.Errorf("request of %d commands", r.Commands)
 		}
-		if q, err := ReadQuery(bytes.NewReader(b)); err == nil && q.First+q.Count > MaxForwarded {
+		if q, err := ReadOutcomeQuery(bytes.NewReader(b)); err == nil && q.First+q.Count > MaxForwarded {
 			t.Errorf("query %+v", q)
 		}
 		conn := &playbackConn{from: bytes.NewReader(append(unhex(t, goldenGreeting), b...))}
@@ -85,7 +85,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a, err := l.ReceiveHead(); err == nil && len(a.Lengths) > MaxForwarded {
+		if a, err := l.ReceiveHeader(); err == nil && len(a.Lengths) > MaxForwarded {
 			t.Errorf("answer of %d replies", len(a.Lengths))
 		}
 	})

@@ -13,9 +13,9 @@ import (
 // QueryByte is the first byte of a query. The first byte of a request is its version.
 const QueryByte = 0x80
 
-// Query fences a link, so that it executes nothing more, and asks what its last request did. It
-// may be repeated, at any active.
-type Query struct {
+// OutcomeQuery fences a link, so that it executes nothing more, and asks what its last request did.
+// It may be repeated, at any active.
+type OutcomeQuery struct {
 	Link         Identity
 	Number       uint64  // of the request
 	Stamp        wal.LSN // lower bound for the stamps of the request's saved replies
@@ -28,16 +28,16 @@ type Outcome struct {
 	// one means that the reply is not known. Later commands had no effect and never will.
 	Replies [][]byte
 	// Last is at or after all writes of the request.
-	Last WritePos
+	Last LastWritePos
 }
 
-// QueryLast returns the query for count commands of the last request that was sent on l.
-func (l *Link) QueryLast(first, count int) Query {
-	return Query{Link: l.Identity, Number: l.number, Stamp: l.stamp, First: first, Count: count}
+// LastRequestQuery returns the query for count commands of the last request that was sent on l.
+func (l *Link) LastRequestQuery(first, count int) OutcomeQuery {
+	return OutcomeQuery{Link: l.Identity, Number: l.number, Stamp: l.stamp, First: first, Count: count}
 }
 
-// Query sends q and returns the answer. limit is passed to ReceiveReplies.
-func (l *Link) Query(ctx context.Context, q Query, limit int) (Outcome, error) {
+// QueryOutcome sends q and returns the answer. limit is passed to ReceiveReplies.
+func (l *Link) QueryOutcome(ctx context.Context, q OutcomeQuery, limit int) (Outcome, error) {
 	defer context.AfterFunc(ctx, l.Abort)()
 	b := q.Link.Append([]byte{QueryByte})
 	b = binary.BigEndian.AppendUint64(b, q.Number)
@@ -47,7 +47,7 @@ func (l *Link) Query(ctx context.Context, q Query, limit int) (Outcome, error) {
 	if _, err := l.Conn.Write(b); err != nil {
 		return Outcome{}, err
 	}
-	head, err := l.ReceiveHead()
+	head, err := l.ReceiveHeader()
 	switch {
 	case err != nil:
 		return Outcome{}, err
@@ -65,8 +65,8 @@ func (l *Link) Query(ctx context.Context, q Query, limit int) (Outcome, error) {
 	return o, nil
 }
 
-// ReadQuery reads a query, whose first byte the caller has found to be QueryByte.
-func ReadQuery(from io.Reader) (q Query, err error) {
+// ReadOutcomeQuery reads a query, whose first byte the caller has found to be QueryByte.
+func ReadOutcomeQuery(from io.Reader) (q OutcomeQuery, err error) {
 	d := decoder{r: from}
 	d.uint(1)
 	q.Link = d.identity()

@@ -15,10 +15,10 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Relay delivers messages published on the active to this node's subscribers while it is a standby,
-// and reports the local subscriptions to the active. Each direction uses its own ordinary link. An
-// active of an older version replies that the command is unknown.
-type Relay struct {
+// PubSubRelay delivers messages published on the active to this node's subscribers while it is a
+// standby, and reports the local subscriptions to the active. Each direction uses its own ordinary
+// link. An active of an older version replies that the command is unknown.
+type PubSubRelay struct {
 	ctx    context.Context // canceled when the server closes
 	from   Forwarder       // nil: there is no active to ask
 	to     *pubsub.Hub
@@ -44,15 +44,15 @@ const (
 )
 
 // NewRelay returns a Relay that starts at the first call to WaitLive and stops when ctx is done.
-func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, limits resp.Limits, logger *slog.Logger) *Relay {
-	return &Relay{ctx: ctx, from: from, to: to, limits: limits, logger: logger}
+func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, limits resp.Limits, logger *slog.Logger) *PubSubRelay {
+	return &PubSubRelay{ctx: ctx, from: from, to: to, limits: limits, logger: logger}
 }
 
 // WaitStopped waits for the relay's goroutines to exit.
-func (r *Relay) WaitStopped() { r.done.Wait() }
+func (r *PubSubRelay) WaitStopped() { r.done.Wait() }
 
 // WaitLive starts the relay if necessary, and waits until it can receive messages or ctx is done.
-func (r *Relay) WaitLive(ctx context.Context) {
+func (r *PubSubRelay) WaitLive(ctx context.Context) {
 	if r.from == nil {
 		return
 	}
@@ -76,7 +76,7 @@ func (r *Relay) WaitLive(ctx context.Context) {
 	}
 }
 
-func (r *Relay) setLive(live bool) {
+func (r *PubSubRelay) setLive(live bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.live = live
@@ -87,7 +87,7 @@ func (r *Relay) setLive(live bool) {
 }
 
 // run follows the current active until the server closes.
-func (r *Relay) run() {
+func (r *PubSubRelay) run() {
 	for r.ctx.Err() == nil {
 		changed := r.from.Changed()
 		pause := relayRetry
@@ -96,7 +96,7 @@ func (r *Relay) run() {
 			r.setLive(true)
 			pause = relayRoleCheck
 		} else {
-			err := r.follow()
+			err := r.followActive()
 			var unknown *resp.Error
 			older := errors.As(err, &unknown)
 			if r.setLive(older); older { // subscribers need not wait for an older active
@@ -114,15 +114,15 @@ func (r *Relay) run() {
 	}
 }
 
-// follow runs fetch and report until either fails or another node becomes the active. It does not
-// reconnect for any other reason, because the active counts this node's subscribers only while the
-// link that reported them is open.
-func (r *Relay) follow() error {
+// followActive runs fetch and report until either fails or another node becomes the active. It does
+// not reconnect for any other reason, because the active counts this node's subscribers only while
+// the link that reported them is open.
+func (r *PubSubRelay) followActive() error {
 	all, ctx := errgroup.WithContext(r.ctx)
-	for _, over := range []func(context.Context, *Link) error{r.fetch, r.report} {
+	for _, over := range []func(context.Context, *Link) error{r.fetchMessages, r.reportSubscriptions} {
 		all.Go(func() error {
 			return r.WithLink(ctx, func(ctx context.Context, l *Link) error {
-				all.Go(func() error { return r.waitStale(ctx, l) })
+				all.Go(func() error { return r.waitLinkStale(ctx, l) })
 				return over(ctx, l)
 			})
 		})
@@ -130,8 +130,8 @@ func (r *Relay) follow() error {
 	return all.Wait()
 }
 
-// waitStale returns an error once l no longer leads to the active, or ctx is done.
-func (r *Relay) waitStale(ctx context.Context, l *Link) error {
+// waitLinkStale returns an error once l no longer leads to the active, or ctx is done.
+func (r *PubSubRelay) waitLinkStale(ctx context.Context, l *Link) error {
 	for {
 		changed := r.from.Changed()
 		if r.from.IsStaleLink(l.Conn) {
@@ -146,7 +146,7 @@ func (r *Relay) waitStale(ctx context.Context, l *Link) error {
 }
 
 // WithLink opens a link to the active, calls over with it, and closes it.
-func (r *Relay) WithLink(ctx context.Context, over func(ctx context.Context, l *Link) error) error {
+func (r *PubSubRelay) WithLink(ctx context.Context, over func(ctx context.Context, l *Link) error) error {
 	l, err := Open(ctx, r.from)
 	if err != nil {
 		return err
@@ -155,9 +155,9 @@ func (r *Relay) WithLink(ctx context.Context, over func(ctx context.Context, l *
 	return over(ctx, l)
 }
 
-// fetch receives messages from the active. The cursor survives reconnects, so messages published in
-// between are not lost if the active is the same.
-func (r *Relay) fetch(ctx context.Context, l *Link) error {
+// fetchMessages receives messages from the active. The cursor survives reconnects, so messages
+// published in between are not lost if the active is the same.
+func (r *PubSubRelay) fetchMessages(ctx context.Context, l *Link) error {
 	// With a cursor nothing is missed, however late the first reply arrives.
 	r.setLive(r.cursor.Name != "")
 	for {
@@ -196,8 +196,8 @@ const ShardMark = "s"
 // minReportInterval is the minimum time between two subscription reports.
 const minReportInterval = 10 * time.Millisecond
 
-// report sends this node's subscription counts to the active whenever they change.
-func (r *Relay) report(ctx context.Context, l *Link) error {
+// reportSubscriptions sends this node's subscription counts to the active whenever they change.
+func (r *PubSubRelay) reportSubscriptions(ctx context.Context, l *Link) error {
 	for {
 		table, changed := r.to.LocalSubscriptions()
 		args := []string{"repld.listeners"}

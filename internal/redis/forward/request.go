@@ -19,14 +19,14 @@ const (
 
 // Request describes the commands that follow it on a link.
 type Request struct {
-	Proto    int      // RESP version of the replies
-	Last     WritePos // of the connection's last write
+	Proto    int          // RESP version of the replies
+	Last     LastWritePos // of the connection's last write
 	DB       int
 	Commands int
 
 	// Number is unique on the link. If it is not 0, the active saves the replies to writes.
 	Number uint64
-	// Stamp is stored with each saved reply: see kv.Txn.RepliesKept.
+	// Stamp is stored with each saved reply: see kv.Txn.RepliesKeptSince.
 	Stamp wal.LSN
 	// Rights are the ACL rules of the client's user; "" allows everything.
 	Rights string

@@ -96,8 +96,8 @@ func lower(c byte, fold bool) byte {
 	return c
 }
 
-// Prefix returns the literal prefix that all matches of pattern share.
-func Prefix(pattern []byte) []byte {
+// LiteralPrefix returns the literal prefix that all matches of pattern share.
+func LiteralPrefix(pattern []byte) []byte {
 	for i, c := range pattern {
 		switch c {
 		case '*', '?', '[', '\\':

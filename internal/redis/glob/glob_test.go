@@ -63,7 +63,7 @@ func FuzzGlob(f *testing.F) {
 		if got := Match(pattern, s, false); got != want {
 			t.Fatalf("%q against %q: got %v, want %v", pattern, s, got, want)
 		}
-		if prefix := Prefix(pattern); Match(pattern, s, false) && !bytes.HasPrefix(s, prefix) {
+		if prefix := LiteralPrefix(pattern); Match(pattern, s, false) && !bytes.HasPrefix(s, prefix) {
 			t.Fatalf("%q matches %q without its prefix %q", s, pattern, prefix)
 		}
 	})

@@ -114,8 +114,8 @@ func (c *Client) Name() string {
 // Age returns the age of the connection in whole seconds.
 func (c *Client) Age(now time.Time) int64 { return int64(now.Sub(c.created) / time.Second) }
 
-// Line describes the session as CLIENT LIST does.
-func (c *Client) Line(now time.Time) string {
+// ListLine describes the session as CLIENT LIST does.
+func (c *Client) ListLine(now time.Time) string {
 	c.Names.Lock()
 	name, libName, libVer, user := c.Names.name, c.Names.LibName, c.Names.LibVer, c.Names.user
 	c.Names.Unlock()

@@ -25,7 +25,7 @@ type Stats struct {
 type Counters struct {
 	Connections, Rejected, Commands, Errors, NetInput, NetOutput             atomic.Uint64
 	ProtocolErrors, Panics, Unknown, Idle, Partial, overflows, WriteTimeouts atomic.Uint64
-	ErrorKinds                                                               errorKinds
+	ErrorKinds                                                               errorCounts
 	rates                                                                    rates
 }
 

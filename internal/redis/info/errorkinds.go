@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// errorKinds counts error replies by the code that they begin with.
-type errorKinds struct {
+// errorCounts counts error replies by the code that they begin with.
+type errorCounts struct {
 	mu     sync.Mutex
 	counts map[string]uint64
 }
@@ -17,7 +17,7 @@ type errorKinds struct {
 const maxErrorKinds = 128
 
 // Add counts a reply that is an error.
-func (k *errorKinds) Add(reply []byte) {
+func (k *errorCounts) Add(reply []byte) {
 	code, _, ok := bytes.Cut(bytes.TrimPrefix(reply, []byte("-")), []byte(" "))
 	if !ok {
 		code = []byte("ERR")
@@ -33,7 +33,7 @@ func (k *errorKinds) Add(reply []byte) {
 }
 
 // each calls fn for each code in sorted order.
-func (k *errorKinds) each(fn func(code string, count uint64)) {
+func (k *errorCounts) each(fn func(code string, count uint64)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, code := range slices.Sorted(maps.Keys(k.counts)) {
@@ -41,7 +41,7 @@ func (k *errorKinds) each(fn func(code string, count uint64)) {
 	}
 }
 
-func (k *errorKinds) reset() {
+func (k *errorCounts) reset() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.counts = nil

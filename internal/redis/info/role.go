@@ -5,9 +5,9 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Role writes the reply to ROLE. The active is reported as "master", with its committed LSN and its
-// standbys, and a standby as "slave". LSNs replace the replication offsets of Redis.
-func Role(w *resp.Writer, st *backend.Status) error {
+// WriteRoleReply writes the reply to ROLE. The active is reported as "master", with its committed
+// LSN and its standbys, and a standby as "slave". LSNs replace the replication offsets of Redis.
+func WriteRoleReply(w *resp.Writer, st *backend.Status) error {
 	if st.Role == backend.RoleActive {
 		w.Array(3)
 		w.BulkString("master")

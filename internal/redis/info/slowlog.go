@@ -43,7 +43,7 @@ func (l *Slowlog) IsSlow(took time.Duration) bool {
 
 // Add records a command that a client has sent as the named ACL user.
 func (l *Slowlog) Add(by *Client, user string, cmd *commands.Command, args [][]byte, at time.Time, took time.Duration) {
-	e := slowEntry{at: at, took: took, addr: by.Addr, name: by.Name(), user: user, cmd: cmd, args: slowArguments(args)}
+	e := slowEntry{at: at, took: took, addr: by.Addr, name: by.Name(), user: user, cmd: cmd, args: slowlogArgs(args)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.id = l.mu.nextID
@@ -58,8 +58,8 @@ func (l *Slowlog) trimLocked() {
 	}
 }
 
-// slowArguments truncates a command's arguments and redacts passwords.
-func slowArguments(args [][]byte) []string {
+// slowlogArgs truncates a command's arguments and redacts passwords.
+func slowlogArgs(args [][]byte) []string {
 	var list []string
 	for i, a := range args {
 		if i == slowArgs-1 && len(args) > slowArgs {
@@ -77,7 +77,7 @@ func slowArguments(args [][]byte) []string {
 	return list
 }
 
-func (l *Slowlog) SetLimit(n int) {
+func (l *Slowlog) SetMaxLen(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.limit = n

@@ -26,8 +26,8 @@ const (
 	letters    = "g$lshzxetdnKEm"
 )
 
-// Parse parses a value of notify-keyspace-events.
-func Parse(text string) (c Class, ok bool) {
+// ParseClasses parses a value of notify-keyspace-events.
+func ParseClasses(text string) (c Class, ok bool) {
 	for _, letter := range []byte(text) {
 		i := strings.IndexByte(letters, letter)
 		switch {

@@ -4,12 +4,12 @@ import "repld/internal/redis/commands"
 
 // inDatabase attributes the events that fn emits to database db.
 func (x *execution) inDatabase(db int, fn func()) {
-	defer x.c.Txn.Use(x.c.Txn.Use(db))
+	defer x.c.Txn.SelectDB(x.c.Txn.SelectDB(db))
 	fn()
 }
 
-// moveKey emits the events of MOVE.
-func (x *execution) moveKey() {
+// emitMove emits the events of MOVE.
+func (x *execution) emitMove() {
 	if !x.wrote {
 		return
 	}
@@ -20,15 +20,15 @@ func (x *execution) moveKey() {
 	x.inDatabase(db, func() { x.addEvent(Generic, "move_to", t) })
 }
 
-// copyKey emits the events of COPY in the target database. The target counts as new even if it
+// emitCopy emits the events of COPY in the target database. The target counts as new even if it
 // replaces a key.
-func (x *execution) copyKey() {
+func (x *execution) emitCopy() {
 	if !x.wrote {
 		return
 	}
 	db := x.c.DB
 	for i := 3; i+1 < len(x.c.Args); i++ {
-		if x.c.Is(i, "db") {
+		if x.c.ArgIs(i, "db") {
 			i++
 			db, _ = commands.ParseDatabase(x.c.Args[i])
 		}

@@ -1,10 +1,10 @@
 // Package keyspace generates keyspace notifications (notify-keyspace-events) with the event names
 // of Redis 7.0.
 //
-//	command ─► Events.Watch inspects its keys before and after ─► events of the record
+//	command ─► Events.WrapHandlers inspects its keys before and after ─► events of the record
 //	                                                                │ kv.Txn.OnAppend
 //	                                                                ▼
-//	subscribers on all nodes ◄── pubsub ◄── Events.Applied ◄── eventQueue, in log order
+//	subscribers on all nodes ◄── pubsub ◄── Events.PublishUpTo ◄── eventQueue, in log order
 //
 // Command handlers are unaware of notifications. Watch wraps the handlers, so it covers every
 // caller: clients, EXEC, scripts and unblocked commands. One table maps commands to events, and a

@@ -36,8 +36,8 @@ func (e *Events) enabled(c Class) bool { return Class(e.classes.Load())&c != 0 }
 // ChannelTypes returns the enabled channel types: ByKey, ByEvent or both.
 func (e *Events) ChannelTypes() Class { return Class(e.classes.Load()) & (ByKey | ByEvent) }
 
-// Watch wraps the handlers in t so that they emit events.
-func (e *Events) Watch(t *commands.Table) {
+// WrapHandlers wraps the handlers in t so that they emit events.
+func (e *Events) WrapHandlers(t *commands.Table) {
 	e.handlers = map[string]func(*commands.Call) error{}
 	table := rules()
 	t.Each(func(cmd *commands.Command) {
@@ -50,7 +50,7 @@ func (e *Events) Watch(t *commands.Table) {
 				if e.classes.Load() == 0 || c.Txn == nil {
 					return do(c)
 				}
-				return e.watch(c, r, do)
+				return e.runWithEvents(c, r, do)
 			}
 		case cmd.Has(commands.Read) && do != nil:
 			cmd.Do = func(c *commands.Call) error {
@@ -67,9 +67,9 @@ func (e *Events) Watch(t *commands.Table) {
 // emitKeyMisses emits a keymiss event for each key that a read command did not find.
 func (e *Events) emitKeyMisses(c *commands.Call) {
 	var list []Event
-	database := c.View.Use(0)
-	c.View.Use(database)
-	c.Cmd.EachKey(c.Args, func(i int, _ commands.Access) bool {
+	database := c.View.SelectDB(0)
+	c.View.SelectDB(database)
+	c.Cmd.EachKey(c.Args, func(i int, _ commands.KeyAccess) bool {
 		if ok, err := c.View.Exists(c.Args[i]); !ok && err == nil {
 			list = append(list, Event{Missed, "keymiss", database, string(c.Args[i])})
 		}
@@ -82,28 +82,29 @@ func (e *Events) emitKeyMisses(c *commands.Call) {
 	}
 }
 
-// Applied publishes the events of the records up to lsn, which must now be visible.
-func (e *Events) Applied(lsn wal.LSN) { e.queue.advance(lsn, e.Publish) }
+// PublishUpTo publishes the events of the records up to lsn, which must now be visible.
+func (e *Events) PublishUpTo(lsn wal.LSN) { e.queue.publishUpTo(lsn, e.Publish) }
 
-// Forget drops the events of unapplied records. It is called when their outcome becomes unknown.
-func (e *Events) Forget() { e.queue.forget() }
+// DropPending drops the events of unapplied records. It is called when their outcome becomes
+// unknown.
+func (e *Events) DropPending() { e.queue.dropPending() }
 
-// Expired emits an expired event for the key of a meta row that t has removed.
-func (e *Events) Expired(t *kv.Txn, row []byte) {
+// EmitExpired emits an expired event for the key of a meta row that t has removed.
+func (e *Events) EmitExpired(t *kv.Txn, row []byte) {
 	if database, key := t.KeyOf(row); e.enabled(Expired) && database != kv.NoDatabase {
 		e.queueOnAppend(t, []Event{{Expired, "expired", database, string(key)}})
 	}
 }
 
-// FieldsExpired emits hexpired for a hash whose expired fields t has removed, and del if no field
-// remains.
-func (e *Events) FieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {
+// EmitFieldsExpired emits hexpired for a hash whose expired fields t has removed, and del if no
+// field remains.
+func (e *Events) EmitFieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {
 	if !e.enabled(Hash | Generic) {
 		return
 	}
 	key := string(hash.Key)
 	list := []Event{{Hash, "hexpired", hash.Database, key}}
-	defer t.Use(t.Use(hash.Database))
+	defer t.SelectDB(t.SelectDB(hash.Database))
 	if there, err := t.Exists(hash.Key); !there && err == nil {
 		list = append(list, Event{Generic, "del", hash.Database, key})
 	}

@@ -43,8 +43,8 @@ func (r *eventQueue) add(lsn wal.LSN, events []Event, publish func([]Event)) {
 	r.publish(publish)
 }
 
-// advance publishes the events of the records up to lsn.
-func (r *eventQueue) advance(lsn wal.LSN, publish func([]Event)) {
+// publishUpTo publishes the events of the records up to lsn.
+func (r *eventQueue) publishUpTo(lsn wal.LSN, publish func([]Event)) {
 	r.Lock()
 	defer r.Unlock()
 	r.applied = lsn
@@ -61,8 +61,8 @@ func (r *eventQueue) publish(publish func([]Event)) {
 	}
 }
 
-// forget drops the events of records whose outcome is unknown.
-func (r *eventQueue) forget() {
+// dropPending drops the events of records whose outcome is unknown.
+func (r *eventQueue) dropPending() {
 	r.Lock()
 	defer r.Unlock()
 	r.waiting = nil

@@ -50,15 +50,15 @@ var eventsOnStore = map[Class]string{
 // rules returns all rules, keyed by full command name.
 func rules() map[string]*rule {
 	table := map[string]*rule{
-		"setbit": {emit: (*execution).bits, measure: measureValueHash}, "bitfield": {emit: (*execution).bits, measure: measureValueHash}, "mset": {emit: (*execution).setAll}, "msetnx": {emit: (*execution).setAll},
-		"set": {emit: (*execution).set}, "setex": {emit: (*execution).set}, "psetex": {emit: (*execution).set}, "getex": {emit: (*execution).getex},
-		"del": {emit: (*execution).del}, "unlink": {emit: (*execution).del}, "getdel": {emit: (*execution).del},
-		"expire": {emit: (*execution).expire}, "pexpire": {emit: (*execution).expire}, "expireat": {emit: (*execution).expire}, "pexpireat": {emit: (*execution).expire},
-		"rename": {emit: (*execution).rename}, "renamenx": {emit: (*execution).rename}, "copy": {emit: (*execution).copyKey}, "move": {emit: (*execution).moveKey},
-		"rpoplpush": {emit: (*execution).lmove}, "brpoplpush": {emit: (*execution).lmove}, "lmove": {emit: (*execution).lmove}, "blmove": {emit: (*execution).lmove},
-		"smove": {emit: (*execution).smove, measure: measureLength("scard")}, "zadd": {emit: (*execution).zadd}, "xadd": {emit: (*execution).xadd, measure: measureLength("xlen")},
-		"blpop": popRule(List, "lpop"), "brpop": popRule(List, "rpop"), "bzpopmin": popRule(ZSet, "zpopmin"), "bzpopmax": popRule(ZSet, "zpopmax"),
-		"lmpop": popRule(List, ""), "blmpop": popRule(List, ""), "zmpop": popRule(ZSet, ""), "bzmpop": popRule(ZSet, ""),
+		"setbit": {emit: (*execution).emitSetBit, measure: measureValueHash}, "bitfield": {emit: (*execution).emitSetBit, measure: measureValueHash}, "mset": {emit: (*execution).emitMSet}, "msetnx": {emit: (*execution).emitMSet},
+		"set": {emit: (*execution).emitSet}, "setex": {emit: (*execution).emitSet}, "psetex": {emit: (*execution).emitSet}, "getex": {emit: (*execution).emitGetEX},
+		"del": {emit: (*execution).emitDel}, "unlink": {emit: (*execution).emitDel}, "getdel": {emit: (*execution).emitDel},
+		"expire": {emit: (*execution).emitExpire}, "pexpire": {emit: (*execution).emitExpire}, "expireat": {emit: (*execution).emitExpire}, "pexpireat": {emit: (*execution).emitExpire},
+		"rename": {emit: (*execution).emitRename}, "renamenx": {emit: (*execution).emitRename}, "copy": {emit: (*execution).emitCopy}, "move": {emit: (*execution).emitMove},
+		"rpoplpush": {emit: (*execution).emitLMove}, "brpoplpush": {emit: (*execution).emitLMove}, "lmove": {emit: (*execution).emitLMove}, "blmove": {emit: (*execution).emitLMove},
+		"smove": {emit: (*execution).emitSMove, measure: measureLength("scard")}, "zadd": {emit: (*execution).emitZAdd}, "xadd": {emit: (*execution).emitXAdd, measure: measureLength("xlen")},
+		"blpop": multiKeyPopRule(List, "lpop"), "brpop": multiKeyPopRule(List, "rpop"), "bzpopmin": multiKeyPopRule(ZSet, "zpopmin"), "bzpopmax": multiKeyPopRule(ZSet, "zpopmax"),
+		"lmpop": multiKeyPopRule(List, ""), "blmpop": multiKeyPopRule(List, ""), "zmpop": multiKeyPopRule(ZSet, ""), "bzmpop": multiKeyPopRule(ZSet, ""),
 	}
 	eachCommandEvent(eventsOnWrite, func(class Class, cmd, event string) {
 		table[cmd] = &rule{emit: func(x *execution) {
@@ -81,9 +81,9 @@ func rules() map[string]*rule {
 			}
 		}}
 	})
-	fieldRules(table)
+	addFieldTTLRules(table)
 	for _, cmd := range []string{"xreadgroup", "xclaim", "xautoclaim"} {
-		table[cmd] = &rule{emit: (*execution).consumers, measure: func(x *execution, key []byte) int {
+		table[cmd] = &rule{emit: (*execution).emitCreateConsumer, measure: func(x *execution, key []byte) int {
 			return x.queryCount("xinfo", []byte("consumers"), key, x.c.Args[2])
 		}}
 	}
@@ -117,7 +117,7 @@ func measureValueHash(x *execution, key []byte) int {
 // eachWrittenKey calls fn for each key that the command may change. That includes the keys of
 // XREADGROUP, which are declared read-only.
 func eachWrittenKey(c *commands.Call, fn func(key []byte)) {
-	c.Cmd.EachKey(c.Args, func(i int, a commands.Access) bool {
+	c.Cmd.EachKey(c.Args, func(i int, a commands.KeyAccess) bool {
 		if a.Write || c.Cmd.Name == "xreadgroup" {
 			fn(c.Args[i])
 		}
@@ -134,7 +134,7 @@ func (x *execution) emitOrDel(class Class, event string, t *keyState) {
 	}
 }
 
-func (x *execution) setAll() {
+func (x *execution) emitMSet() {
 	if x.wrote {
 		for _, t := range x.keys {
 			x.emit(String, "set", t)
@@ -142,8 +142,9 @@ func (x *execution) setAll() {
 	}
 }
 
-// bits emits the events of SETBIT and BITFIELD. The key is created even if every write overflowed.
-func (x *execution) bits() {
+// emitSetBit emits the events of SETBIT and BITFIELD. The key is created even if every write
+// overflowed.
+func (x *execution) emitSetBit() {
 	t := x.keys[0]
 	x.emitIfNew(t)
 	if bytes.IndexByte(x.reply, ':') >= 0 && x.changed(t) {
@@ -151,14 +152,14 @@ func (x *execution) bits() {
 	}
 }
 
-func (x *execution) del() {
+func (x *execution) emitDel() {
 	for _, t := range x.keys {
 		x.emitIfDeleted(t)
 	}
 }
 
-// set emits the events of SET, SETEX and PSETEX, whose expiry may already be in the past.
-func (x *execution) set() {
+// emitSet emits the events of SET, SETEX and PSETEX, whose expiry may already be in the past.
+func (x *execution) emitSet() {
 	t := x.keys[0]
 	if !x.wrote && x.reply[0] != '+' && (t.existed || slices.ContainsFunc(x.c.Args[3:], func(option []byte) bool { return commands.EqualFold(option, "xx") })) {
 		return // NX or XX prevented the write; with GET, the reply does not show that
@@ -181,26 +182,26 @@ func isExpiry(option []byte) bool {
 	return slices.ContainsFunc([]string{"ex", "px", "exat", "pxat"}, func(name string) bool { return commands.EqualFold(option, name) })
 }
 
-func (x *execution) getex() {
+func (x *execution) emitGetEX() {
 	t := x.keys[0]
 	switch {
 	case !t.existed || len(x.c.Args) == 2:
-	case !x.c.Is(2, "persist"):
+	case !x.c.ArgIs(2, "persist"):
 		x.emitOrDel(Generic, "expire", t)
 	case x.wrote:
 		x.addEvent(Generic, "persist", t)
 	}
 }
 
-func (x *execution) expire() {
+func (x *execution) emitExpire() {
 	if leadingNumber(x.reply) == 1 {
 		x.emitOrDel(Generic, "expire", x.keys[0])
 	}
 }
 
-// rename emits the events of RENAME and RENAMENX. The target counts as new even if it replaces a
-// key.
-func (x *execution) rename() {
+// emitRename emits the events of RENAME and RENAMENX. The target counts as new even if it replaces
+// a key.
+func (x *execution) emitRename() {
 	if x.wrote {
 		x.addEvent(New, "new", x.keys[1])
 		x.addEvent(Generic, "rename_from", x.keys[0])
@@ -208,14 +209,14 @@ func (x *execution) rename() {
 	}
 }
 
-// listEnd returns "l" or "r" for argument i, which is LEFT or RIGHT.
-func (x *execution) listEnd(i int) string { return string(x.c.Args[i][0] | 0x20) }
+// listSidePrefix returns "l" or "r" for argument i, which is LEFT or RIGHT.
+func (x *execution) listSidePrefix(i int) string { return string(x.c.Args[i][0] | 0x20) }
 
-// lmove emits the events of LMOVE, RPOPLPUSH and their blocking variants.
-func (x *execution) lmove() {
+// emitLMove emits the events of LMOVE, RPOPLPUSH and their blocking variants.
+func (x *execution) emitLMove() {
 	from, to := "r", "l"
 	if strings.HasSuffix(x.c.Cmd.Name, "move") {
-		from, to = x.listEnd(3), x.listEnd(4)
+		from, to = x.listSidePrefix(3), x.listSidePrefix(4)
 	}
 	if x.keys[0].existed && x.reply[0] == '$' {
 		x.emit(List, to+"push", x.keys[1])
@@ -223,7 +224,7 @@ func (x *execution) lmove() {
 	}
 }
 
-func (x *execution) smove() {
+func (x *execution) emitSMove() {
 	if !x.wrote || x.keys[0] == x.keys[1] {
 		return
 	}
@@ -233,10 +234,10 @@ func (x *execution) smove() {
 	}
 }
 
-func (x *execution) zadd() {
+func (x *execution) emitZAdd() {
 	event := "zadd"
 	for i := 2; i < len(x.c.Args); i++ {
-		if x.c.Is(i, "incr") {
+		if x.c.ArgIs(i, "incr") {
 			event = "zincr"
 		}
 	}
@@ -245,8 +246,8 @@ func (x *execution) zadd() {
 	}
 }
 
-// xadd emits xadd, and also xtrim if the command removed old entries.
-func (x *execution) xadd() {
+// emitXAdd emits xadd, and also xtrim if the command removed old entries.
+func (x *execution) emitXAdd() {
 	if t := x.keys[0]; x.wrote {
 		x.emit(Stream, "xadd", t)
 		if x.measure(t) <= t.measured {
@@ -255,8 +256,8 @@ func (x *execution) xadd() {
 	}
 }
 
-// consumers emits xgroup-createconsumer if the command created a consumer implicitly.
-func (x *execution) consumers() {
+// emitCreateConsumer emits xgroup-createconsumer if the command created a consumer implicitly.
+func (x *execution) emitCreateConsumer() {
 	for _, t := range x.keys {
 		if x.changed(t) {
 			x.addEvent(Stream, "xgroup-createconsumer", t)
@@ -264,13 +265,13 @@ func (x *execution) consumers() {
 	}
 }
 
-// popRule returns the rule for a command that pops from the first non-empty of several keys and
-// names that key in its reply.
-func popRule(class Class, event string) *rule {
+// multiKeyPopRule returns the rule for a command that pops from the first non-empty of several keys
+// and names that key in its reply.
+func multiKeyPopRule(class Class, event string) *rule {
 	return &rule{emit: func(x *execution) {
 		name := event
 		if name == "" {
-			name = x.popEvent(class)
+			name = x.mpopEventName(class)
 		}
 		_, rest, _ := bytes.Cut(x.reply, []byte("\r\n$"))
 		_, rest, _ = bytes.Cut(rest, []byte("\r\n"))
@@ -283,15 +284,15 @@ func popRule(class Class, event string) *rule {
 	}}
 }
 
-// popEvent returns the event name for LMPOP, ZMPOP and their blocking variants. It depends on the
-// argument after the keys.
-func (x *execution) popEvent(class Class) string {
+// mpopEventName returns the event name for LMPOP, ZMPOP and their blocking variants. It depends on
+// the argument after the keys.
+func (x *execution) mpopEventName(class Class) string {
 	at := 2 + len(x.keys)
 	if x.c.Cmd.Name[0] == 'b' {
 		at++
 	}
 	if class == List {
-		return x.listEnd(at) + "pop"
+		return x.listSidePrefix(at) + "pop"
 	}
 	return "zpop" + strings.ToLower(string(x.c.Args[at]))
 }

@@ -24,7 +24,7 @@ type keyState struct {
 	measured int  // see rule.measure
 }
 
-func (e *Events) watch(c *commands.Call, r *rule, do func(*commands.Call) error) error {
+func (e *Events) runWithEvents(c *commands.Call, r *rule, do func(*commands.Call) error) error {
 	x := &execution{e: e, c: c, rule: r}
 	if err := x.inspectKeys(); err != nil {
 		return err

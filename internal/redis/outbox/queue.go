@@ -91,7 +91,7 @@ func (u *Queue) Add(b []byte, own bool) {
 		} else {
 			u.mu.watch.Reset(u.timeout)
 		}
-		u.sender.Go(u.send)
+		u.sender.Go(u.sendLoop)
 	}
 }
 
@@ -115,8 +115,8 @@ func (u *Queue) Push(b []byte) {
 	u.Add(b, false)
 }
 
-// send writes queued chunks until the queue is empty or the connection fails.
-func (u *Queue) send() {
+// sendLoop writes queued chunks until the queue is empty or the connection fails.
+func (u *Queue) sendLoop() {
 	for {
 		u.mu.Lock()
 		if len(u.mu.queue) == 0 || u.mu.failed {
@@ -130,12 +130,12 @@ func (u *Queue) send() {
 		u.mu.queue[0] = nil // do not keep a possibly large chunk alive
 		u.mu.queue = u.mu.queue[1:]
 		u.mu.Unlock()
-		end := largevalue.Begin(len(b))
+		end := largevalue.BeginProcessing(len(b))
 		for rest := b; len(rest) > 0; {
 			// Write in chunks so that progress is visible.
 			n, err := u.conn.Write(rest[:min(len(rest), commands.ChunkBytes)])
 			rest = rest[n:]
-			u.progress(n, err)
+			u.recordSent(n, err)
 			if err != nil {
 				break
 			}
@@ -149,7 +149,7 @@ func (u *Queue) send() {
 	}
 }
 
-func (u *Queue) progress(n int, err error) {
+func (u *Queue) recordSent(n int, err error) {
 	u.onSent(n)
 	u.mu.Lock()
 	u.mu.bytes -= n

@@ -75,17 +75,18 @@ func (p Param) rejectChanges(why string) Param {
 
 const noMax = 1<<63 - 1
 
-// Number returns an integer parameter with bounds. apply, if not nil, is called with each new
+// IntParam returns an integer parameter with bounds. apply, if not nil, is called with each new
 // value.
-func Number(v, lo, hi int64, apply func(int64)) Param {
+func IntParam(v, lo, hi int64, apply func(int64)) Param {
 	return Param{kind: paramInt, value: resp.FormatInt(v), lo: lo, hi: hi, apply: apply}
 }
 
-// Fixed returns a read-only parameter.
-func Fixed(v string) Param { return Param{value: v, fixed: true} }
+// ReadOnlyParam returns a read-only parameter.
+func ReadOnlyParam(v string) Param { return Param{value: v, fixed: true} }
 
-// Events returns the notify-keyspace-events parameter, which applies to the whole group.
-func Events(want func(keyspace.Class)) Param {
+// KeyspaceEventsParam returns the notify-keyspace-events parameter, which applies to the whole
+// group.
+func KeyspaceEventsParam(want func(keyspace.Class)) Param {
 	return Param{kind: paramEvents, replicated: true, apply: func(v int64) { want(keyspace.Class(v)) }}
 }
 
@@ -95,38 +96,38 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 	text := func(v string) Param { return Param{value: v} }
 	delay := Param{kind: paramInt, value: "0", lo: -1 << 31, hi: 1<<31 - 1, hidden: true}
 	yes, no := Param{kind: paramBool, value: "yes"}, Param{kind: paramBool, value: "no"}
-	none := Number(0, 0, 1<<31-1, nil)
+	none := IntParam(0, 0, 1<<31-1, nil)
 	size := func(v string) Param { return Param{kind: paramBytes, value: v, hi: noMax} }
 	c := &Table{groupValue: common, params: map[string]Param{
 		// Read-only parameters.
-		"databases": Fixed(strconv.Itoa(kv.Databases)), "cluster-enabled": Fixed("no"),
-		"port": Fixed("0"), "bind": Fixed(""), "unixsocket": Fixed(""), "dir": Fixed(""), "daemonize": Fixed("no"),
-		"enable-debug-command": Fixed("no"), "io-threads": Fixed("1"), "dbfilename": Fixed(""), "replicaof": Fixed(""), "slaveof": Fixed(""),
+		"databases": ReadOnlyParam(strconv.Itoa(kv.Databases)), "cluster-enabled": ReadOnlyParam("no"),
+		"port": ReadOnlyParam("0"), "bind": ReadOnlyParam(""), "unixsocket": ReadOnlyParam(""), "dir": ReadOnlyParam(""), "daemonize": ReadOnlyParam("no"),
+		"enable-debug-command": ReadOnlyParam("no"), "io-threads": ReadOnlyParam("1"), "dbfilename": ReadOnlyParam(""), "replicaof": ReadOnlyParam(""), "slaveof": ReadOnlyParam(""),
 		// Changing these would promise behavior that repld does not provide.
 		"maxmemory": size("0").rejectChanges(noEviction), "maxmemory-policy": text("noeviction").rejectChanges(noEviction), "save": text("").rejectChanges(noDumps),
-		"min-replicas-to-write": none.rejectChanges(useSyncK), "min-slaves-to-write": none.rejectChanges(useSyncK), "latency-monitor-threshold": Number(0, 0, noMax, nil).rejectChanges(noMonitor),
+		"min-replicas-to-write": none.rejectChanges(useSyncK), "min-slaves-to-write": none.rejectChanges(useSyncK), "latency-monitor-threshold": IntParam(0, 0, noMax, nil).rejectChanges(noMonitor),
 		"client-output-buffer-limit": {kind: paramLimits, value: noLimits, rejectReason: useOutputLimit}, "maxmemory-clients": {kind: paramBytesOrPercent, value: "0", hi: noMax, rejectReason: useOutputLimit},
-		"replica-priority": Number(100, 0, 1<<31-1, nil).rejectChanges(usePriority), "replica-serve-stale-data": yes.rejectChanges(useStandbyReads),
+		"replica-priority": IntParam(100, 0, 1<<31-1, nil).rejectChanges(usePriority), "replica-serve-stale-data": yes.rejectChanges(useStandbyReads),
 		"replica-read-only": yes.rejectChanges(readOnly), "slave-read-only": yes.rejectChanges(readOnly),
 		// Changing these can only ask for weaker guarantees than repld gives.
 		"appendonly": {kind: paramBool, value: "yes", ignoreSet: true}, "appendfsync": {value: "always", ignoreSet: true},
 		// These are stored but have no effect, because they tune Redis internals.
-		"maxmemory-samples": Number(5, 1, 1<<31-1, nil), "client-query-buffer-limit": size("1073741824"),
-		"tcp-keepalive": Number(300, 0, 1<<31-1, nil), "loglevel": text("notice"), "hz": Number(10, 0, 1<<31-1, nil), "dynamic-hz": yes,
-		"latency-tracking": no, "lfu-log-factor": Number(10, 0, 1<<31-1, nil),
-		"lfu-decay-time":            Number(1, 0, 1<<31-1, nil),
+		"maxmemory-samples": IntParam(5, 1, 1<<31-1, nil), "client-query-buffer-limit": size("1073741824"),
+		"tcp-keepalive": IntParam(300, 0, 1<<31-1, nil), "loglevel": text("notice"), "hz": IntParam(10, 0, 1<<31-1, nil), "dynamic-hz": yes,
+		"latency-tracking": no, "lfu-log-factor": IntParam(10, 0, 1<<31-1, nil),
+		"lfu-decay-time":            IntParam(1, 0, 1<<31-1, nil),
 		"hash-max-listpack-entries": size("512"), "hash-max-listpack-value": size("64"), "hash-max-ziplist-entries": size("512"),
-		"hash-max-ziplist-value": size("64"), "list-max-listpack-size": Number(-2, -1<<31, 1<<31-1, nil), "list-max-ziplist-size": Number(-2, -1<<31, 1<<31-1, nil),
-		"list-compress-depth": Number(0, 0, 1<<31-1, nil), "set-max-intset-entries": size("512"), "set-max-listpack-entries": size("128"),
+		"hash-max-ziplist-value": size("64"), "list-max-listpack-size": IntParam(-2, -1<<31, 1<<31-1, nil), "list-max-ziplist-size": IntParam(-2, -1<<31, 1<<31-1, nil),
+		"list-compress-depth": IntParam(0, 0, 1<<31-1, nil), "set-max-intset-entries": size("512"), "set-max-listpack-entries": size("128"),
 		"set-max-listpack-value": size("64"), "zset-max-listpack-entries": size("128"), "zset-max-listpack-value": size("64"),
 		"zset-max-ziplist-entries": size("128"), "zset-max-ziplist-value": size("64"), "hll-sparse-max-bytes": size("3000"),
-		"stream-node-max-bytes": size("4096"), "stream-node-max-entries": Number(100, 0, noMax, nil),
-		"activedefrag": no, "active-expire-effort": Number(1, 1, 10, nil), "lazyfree-lazy-expire": no, "lazyfree-lazy-eviction": no,
+		"stream-node-max-bytes": size("4096"), "stream-node-max-entries": IntParam(100, 0, noMax, nil),
+		"activedefrag": no, "active-expire-effort": IntParam(1, 1, 10, nil), "lazyfree-lazy-expire": no, "lazyfree-lazy-eviction": no,
 		"lazyfree-lazy-server-del": no, "lazyfree-lazy-user-del": no, "lazyfree-lazy-user-flush": no, "close-on-replica-write": yes,
-		"min-replicas-max-lag": Number(10, 0, 1<<31-1, nil),
-		"repl-diskless-sync":   yes, "repl-diskless-sync-delay": Number(5, 0, 1<<31-1, nil), "repl-backlog-size": size("1048576"),
-		"repl-timeout": Number(60, 1, 1<<31-1, nil), "rdbcompression": yes, "rdbchecksum": yes, "stop-writes-on-bgsave-error": yes,
-		"auto-aof-rewrite-percentage": Number(100, 0, 1<<31-1, nil), "aof-use-rdb-preamble": yes, "no-appendfsync-on-rewrite": no,
+		"min-replicas-max-lag": IntParam(10, 0, 1<<31-1, nil),
+		"repl-diskless-sync":   yes, "repl-diskless-sync-delay": IntParam(5, 0, 1<<31-1, nil), "repl-backlog-size": size("1048576"),
+		"repl-timeout": IntParam(60, 1, 1<<31-1, nil), "rdbcompression": yes, "rdbchecksum": yes, "stop-writes-on-bgsave-error": yes,
+		"auto-aof-rewrite-percentage": IntParam(100, 0, 1<<31-1, nil), "aof-use-rdb-preamble": yes, "no-appendfsync-on-rewrite": no,
 		"sanitize-dump-payload": text("no"), "jemalloc-bg-thread": yes, "replica-announced": yes, "crash-log-enabled": yes,
 		"key-load-delay": delay, "rdb-key-save-delay": delay, "propagation-error-behavior": text("ignore"),
 	}}
@@ -190,7 +191,7 @@ func (p Param) parse(text string) (value string, n int64, problem string) {
 		}
 		return resp.FormatInt(v), v, ""
 	case paramEvents:
-		c, ok := keyspace.Parse(text)
+		c, ok := keyspace.ParseClasses(text)
 		if !ok {
 			return "", 0, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
 		}
@@ -250,8 +251,8 @@ func (cfg *Table) Get(c *commands.Call) error {
 	return nil
 }
 
-// setParam is a parameter with the value given to CONFIG SET.
-type setParam struct {
+// paramChange is a parameter with the value given to CONFIG SET.
+type paramChange struct {
 	Param
 	name, value string
 	n           int64
@@ -285,11 +286,11 @@ func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) er
 	return nil
 }
 
-func (cfg *Table) parseChanges(c *commands.Call) (changes []setParam, err error) {
+func (cfg *Table) parseChanges(c *commands.Call) (changes []paramChange, err error) {
 	if len(c.Args)%2 != 0 {
 		return nil, c.Fail(commands.SyntaxError)
 	}
-	failed := func(name, problem string) ([]setParam, error) {
+	failed := func(name, problem string) ([]paramChange, error) {
 		return nil, c.Fail("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + problem)
 	}
 	seen := make(map[string]bool)
@@ -309,14 +310,14 @@ func (cfg *Table) parseChanges(c *commands.Call) (changes []setParam, err error)
 		if problem != "" {
 			return failed(given, problem)
 		}
-		changes = append(changes, setParam{p, name, value, n})
+		changes = append(changes, paramChange{p, name, value, n})
 	}
 	return changes, nil
 }
 
-// Configure updates numeric parameters to match the node's current settings. It sets all of them or
-// none.
-func (cfg *Table) Configure(values map[string]int64) error {
+// SetIntValues updates numeric parameters to match the node's current settings. It sets all of them
+// or none.
+func (cfg *Table) SetIntValues(values map[string]int64) error {
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
 	for name, v := range values {

@@ -12,10 +12,10 @@ func TestCommandLimits(t *testing.T) {
 	many := fmt.Sprintf("*%d\r\n", words) + strings.Repeat("$1\r\na\r\n", words)
 	c := &Conn{}
 	c.setReader(strings.NewReader(many + "*1\r\n$536870913\r\n"))
-	if args, size, err := c.Command(); err != nil || len(args) != words || size != int64(len(many)) {
+	if args, size, err := c.ReadCommand(); err != nil || len(args) != words || size != int64(len(many)) {
 		t.Fatalf("got %d words, %d bytes, error %v", len(args), size, err)
 	}
-	if _, _, err := c.Command(); !errors.Is(err, ErrTooLong) {
+	if _, _, err := c.ReadCommand(); !errors.Is(err, ErrTooLong) {
 		t.Errorf("got %v, want %v", err, ErrTooLong)
 	}
 }

@@ -78,7 +78,7 @@ func (c *Conn) roundTrip(words ...string) (string, error) {
 	if err := c.send(words...); err != nil {
 		return "", err
 	}
-	line, err := c.line()
+	line, err := c.readLine()
 	switch {
 	case err != nil:
 		return "", err
@@ -100,7 +100,7 @@ func (c *Conn) roundTrip(words ...string) (string, error) {
 
 var errProtocol = errors.New("the source sent an invalid reply")
 
-func (c *Conn) line() (string, error) {
+func (c *Conn) readLine() (string, error) {
 	b, err := c.r.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
 		err = errProtocol
@@ -114,11 +114,11 @@ type ReplOffset struct {
 	Offset int64  `json:"offset,omitempty"`
 }
 
-// Follow sends PSYNC to request the stream after at; the zero value requests everything. If
+// PSync sends PSYNC to request the stream after at; the zero value requests everything. If
 // fullSync is true, a snapshot comes first (see File), and the commands after it start at from.
 // Unread data is spooled to a file in dir. checkSpace is called with the size of that file and
 // returns an error if it must not grow.
-func (c *Conn) Follow(at ReplOffset, dir string, checkSpace func(int64) error) (from ReplOffset, fullSync bool, err error) {
+func (c *Conn) PSync(at ReplOffset, dir string, checkSpace func(int64) error) (from ReplOffset, fullSync bool, err error) {
 	if _, err := c.Do("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
 		return from, false, err
 	}
@@ -140,7 +140,7 @@ func (c *Conn) Follow(at ReplOffset, dir string, checkSpace func(int64) error) (
 	}
 	line := ""
 	for line == "" && err == nil { // the source sends empty lines as keepalives
-		line, err = c.line()
+		line, err = c.readLine()
 	}
 	words := strings.Fields(line)
 	switch {
@@ -161,11 +161,11 @@ func (c *Conn) Follow(at ReplOffset, dir string, checkSpace func(int64) error) (
 	return from, false, errProtocol
 }
 
-// File returns the RDB snapshot and its size, which is 0 if the source does not report it.
-func (c *Conn) File() (*rdb.File, int64, error) {
+// OpenSnapshot returns the RDB snapshot and its size, which is 0 if the source does not report it.
+func (c *Conn) OpenSnapshot() (*rdb.File, int64, error) {
 	line, err := "", error(nil)
 	for line == "" && err == nil {
-		line, err = c.line()
+		line, err = c.readLine()
 	}
 	if err != nil {
 		return nil, 0, err
@@ -180,8 +180,9 @@ func (c *Conn) File() (*rdb.File, int64, error) {
 	return f, size, err
 }
 
-// Stream switches to the command stream that follows f. f must have been read to its end.
-func (c *Conn) Stream(f *rdb.File) error {
+// StartCommandStream switches to the command stream that follows f. f must have been read to its
+// end.
+func (c *Conn) StartCommandStream(f *rdb.File) error {
 	c.setReader(f.Rest())
 	b := make([]byte, len(c.eofMark))
 	if _, err := io.ReadFull(c.r, b); err != nil {
@@ -196,8 +197,8 @@ func (c *Conn) Stream(f *rdb.File) error {
 // ErrTooLong is returned by Command. A new connection would deliver the same command again.
 var ErrTooLong = errors.New("the source has sent an argument of more than 512 MiB")
 
-// Command reads the next command and returns it with its size in the stream, in bytes.
-func (c *Conn) Command() (args [][]byte, size int64, err error) {
+// ReadCommand reads the next command and returns it with its size in the stream, in bytes.
+func (c *Conn) ReadCommand() (args [][]byte, size int64, err error) {
 	number := func(kind byte) (int, error) {
 		b, err := c.r.ReadSlice('\n')
 		size += int64(len(b))
@@ -255,10 +256,10 @@ func (c *Conn) Ack(offset int64) error {
 	return c.send("REPLCONF", "ACK", strconv.FormatInt(offset, 10))
 }
 
-// Offset returns the source's current offset in the stream with replication ID id. It fails if the
-// source has switched to another ID: an open connection may still deliver the old stream, and
-// offsets of different streams are not comparable.
-func (c *Conn) Offset(id string) (int64, error) {
+// SourceOffset returns the source's current offset in the stream with replication ID id. It fails
+// if the source has switched to another ID: an open connection may still deliver the old stream,
+// and offsets of different streams are not comparable.
+func (c *Conn) SourceOffset(id string) (int64, error) {
 	r, err := c.Info("replication")
 	if err != nil {
 		return 0, err
@@ -269,8 +270,8 @@ func (c *Conn) Offset(id string) (int64, error) {
 	return strconv.ParseInt(r["master_repl_offset"], 10, 64)
 }
 
-// Keys returns the number of keys in each non-empty database of the source.
-func (c *Conn) Keys() (map[int]int64, error) {
+// KeyCounts returns the number of keys in each non-empty database of the source.
+func (c *Conn) KeyCounts() (map[int]int64, error) {
 	text, err := c.Do("INFO", "keyspace")
 	if err != nil {
 		return nil, err
@@ -298,9 +299,9 @@ func (c *Conn) Info(section string) (map[string]string, error) {
 	return fields, err
 }
 
-// Announce asks the source to list this replica under addr, which is where its Sentinels will
+// AnnounceAddr asks the source to list this replica under addr, which is where its Sentinels will
 // connect. It does nothing if addr is empty.
-func (c *Conn) Announce(addr string) error {
+func (c *Conn) AnnounceAddr(addr string) error {
 	if addr == "" {
 		return nil
 	}

@@ -18,7 +18,7 @@ func TestParse(t *testing.T) {
 		"redis://old": "redis://old:6379", "rediss://ann@[::1]:7": "rediss://[::1]:7", "redis://old:1/": "redis://old:1", "http://old": "want redis", "redis://a:b@old": "--password-file", "redis://old/3": "all databases", "redis://": "want redis",
 		"redis://%zz": "invalid Redis address",
 	} {
-		s, err := Parse(text)
+		s, err := ParseSource(text)
 		if got := s.String(); err != nil && !strings.Contains(err.Error(), want) || err == nil && got != want {
 			t.Errorf("%s: %s, %v; want %s", text, got, err, want)
 		}
@@ -107,7 +107,7 @@ func FuzzCommand(f *testing.F) {
 		c.setReader(bytes.NewReader(b))
 		total := int64(0)
 		for {
-			args, size, err := c.Command()
+			args, size, err := c.ReadCommand()
 			if err != nil {
 				return
 			}

@@ -28,8 +28,8 @@ type Source struct {
 	Announce string `json:"announce,omitempty"`
 }
 
-// Parse parses redis://[USER@]HOST[:PORT], or rediss:// for TLS.
-func Parse(text string) (s Source, err error) {
+// ParseSource parses redis://[USER@]HOST[:PORT], or rediss:// for TLS.
+func ParseSource(text string) (s Source, err error) {
 	u, err := url.Parse(text)
 	if err != nil {
 		return s, errors.New("invalid Redis address: want redis://HOST:PORT")
@@ -114,7 +114,7 @@ func (c *Conn) login(s Source) error {
 	if s.PasswordFile != "" {
 		info, err := os.Stat(s.PasswordFile)
 		if err == nil {
-			err = secret.CheckPrivate(s.PasswordFile, info)
+			err = secret.CheckFilePrivate(s.PasswordFile, info)
 		}
 		if err != nil {
 			return err

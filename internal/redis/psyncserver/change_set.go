@@ -43,8 +43,8 @@ func newChangeSet() *changeSet {
 	return t
 }
 
-// read adds the records of a log between two positions.
-func (t *changeSet) read(log *wal.Log, from, to wal.Position) error {
+// addFromLog adds the records of a log between two positions.
+func (t *changeSet) addFromLog(log *wal.Log, from, to wal.Position) error {
 	if from == to {
 		return nil
 	}

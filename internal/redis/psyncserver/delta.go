@@ -51,10 +51,10 @@ func sendDelta(out *commandWriter, was, is kv.View, t *changeSet) error {
 		}
 	}
 	if s.inMulti {
-		out.command([]byte("EXEC"))
+		out.writeCommand([]byte("EXEC"))
 	}
 	for _, f := range s.fieldTTLs {
-		out.expire(f)
+		out.writeFieldTTL(f)
 	}
 	return out.err
 }
@@ -62,10 +62,10 @@ func sendDelta(out *commandWriter, was, is kv.View, t *changeSet) error {
 func (s *delta) send(words ...[]byte) bool {
 	if !s.inMulti {
 		s.inMulti = true
-		s.out.command([]byte("MULTI"))
+		s.out.writeCommand([]byte("MULTI"))
 	}
 	s.out.selectDB(s.db)
-	return s.out.command(words...)
+	return s.out.writeCommand(words...)
 }
 
 func (s *delta) sendDatabaseOp(m layout.Effect) {
@@ -117,7 +117,7 @@ func (s *delta) sendKey(key []byte, prevDB int) error {
 	case is.Type == kv.TypeString, is.Type == kv.TypeLargeString:
 		return s.sendString(key, is)
 	default:
-		anew, err := s.patch.Collection(key, was, is)
+		anew, err := s.patch.SendCollection(key, was, is)
 		if err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func lookupEntry(v kv.View, db int, key []byte) (kv.Entry, error) {
 	if db == kv.NoDatabase {
 		return kv.Entry{}, nil
 	}
-	v.Use(db)
+	v.SelectDB(db)
 	e, _, err := v.Lookup(key)
 	e.Value = bytes.Clone(e.Value)
 	return e, err

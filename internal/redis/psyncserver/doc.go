@@ -19,6 +19,6 @@
 //
 // The expiry of hash fields is sent after the RDB file or transaction, because Redis before 7.4
 // would otherwise reject all of it. Such a server logs an unknown command, and receives HDEL when
-// the field expires. The rare stream without a portable RDB encoding (rdb.NonPortable) is also sent
-// after the file.
+// the field expires. The rare stream without a portable RDB encoding
+// (rdb.IsNonPortableStreamString) is also sent after the file.
 package psyncserver

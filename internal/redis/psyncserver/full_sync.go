@@ -12,10 +12,10 @@ import (
 	"repld/internal/redis/rdbconv"
 )
 
-// sendFile sends v as an RDB file. fieldTTLs reports whether v has hash fields with an expiry. If
+// sendRDB sends v as an RDB file. fieldTTLs reports whether v has hash fields with an expiry. If
 // the replica needs the size in advance, the file is generated twice, so that it need not be
 // buffered in memory or on disk.
-func (l *link) sendFile(v kv.View, fieldTTLs bool) error {
+func (l *link) sendRDB(v kv.View, fieldTTLs bool) error {
 	mark := newID()
 	head := "$EOF:" + mark + "\r\n"
 	if !l.EOFMark {
@@ -38,7 +38,7 @@ func (l *link) writeRDB(w io.Writer, v kv.View, fieldTTLs bool) (size int64, err
 	f := rdb.NewWriter(w, fieldTTLs && l.RDBOnly)
 	switch {
 	case l.FunctionsOnly:
-		err = v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil })
+		err = v.EachLibrary(func(_, source []byte) error { f.WriteLibrary(source); return nil })
 	case l.RDBOnly:
 		_, err = rdbconv.Save(v, f, nil)
 	default:
@@ -69,7 +69,7 @@ func (m *sizeCounter) Write(b []byte) (int, error) {
 func (l *link) sendFieldTTLs(v kv.View) error {
 	var h collection.Hash
 	for db := range kv.Databases {
-		v.Use(db)
+		v.SelectDB(db)
 		it, err := v.Iter(kv.RangeOptions{})
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (l *link) sendFieldTTLs(v kv.View) error {
 				err = l.ping()
 			} else if err = h.Open(v, it.Key(), e, true); err == nil {
 				err = h.EachWithExpiry(func(field, _ []byte, at int64) bool {
-					return at == 0 || l.out.expire(fieldTTL{db, it.Key(), field, at})
+					return at == 0 || l.out.writeFieldTTL(fieldTTL{db, it.Key(), field, at})
 				})
 				err = errors.Join(err, l.out.err)
 			}

@@ -44,7 +44,7 @@ type pinnedState struct {
 	at wal.Position
 }
 
-func pin(source Source) (s pinnedState, err error) {
+func pinState(source Source) (s pinnedState, err error) {
 	if s.View, err = source.UnexpiredView(); err != nil {
 		return s, err
 	}
@@ -86,7 +86,7 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 	}
 	defer h.removeLink(l)
 	var err error
-	if l.sentState, err = pin(h.Source); err != nil {
+	if l.sentState, err = pinState(h.Source); err != nil {
 		return err
 	}
 	l.log.to, l.log.touched = l.sentState.at, newChangeSet()
@@ -120,12 +120,12 @@ type Status struct {
 	LSN  wal.LSN // the latest acknowledged LSN; 0 if there is none yet
 }
 
-// List returns the status of all replicas, oldest connection first.
-func (h *Hub) List() (list []Status) {
+// ReplicaStatuses returns the status of all replicas, oldest connection first.
+func (h *Hub) ReplicaStatuses() (list []Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, l := range h.links {
-		list = append(list, Status{l.Addr, l.acked(0)})
+		list = append(list, Status{l.Addr, l.recordAck(0)})
 	}
 	return list
 }
@@ -133,9 +133,9 @@ func (h *Hub) List() (list []Status) {
 // ErrNoLink is returned for a server that is not replicating from this node.
 var ErrNoLink = errors.New("it is not a replica of this node")
 
-// Drain waits until the replica whose master_replid is id has acknowledged all writes that are
-// visible now.
-func (h *Hub) Drain(ctx context.Context, id string) error {
+// WaitCaughtUp waits until the replica whose master_replid is id has acknowledged all writes that
+// are visible now.
+func (h *Hub) WaitCaughtUp(ctx context.Context, id string) error {
 	_, visible := h.Source.Changes()
 	tick := time.NewTicker(deltaInterval)
 	defer tick.Stop()
@@ -144,14 +144,14 @@ func (h *Hub) Drain(ctx context.Context, id string) error {
 		if l == nil {
 			return ErrNoLink
 		}
-		if l.acked(0) >= visible.LSN {
+		if l.recordAck(0) >= visible.LSN {
 			return nil
 		}
 		l.ackRequested.Store(true)
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("it holds LSN %d of %d: %w", l.acked(0), visible.LSN, context.Cause(ctx))
+			return fmt.Errorf("it holds LSN %d of %d: %w", l.recordAck(0), visible.LSN, context.Cause(ctx))
 		}
 	}
 }

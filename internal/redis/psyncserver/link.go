@@ -101,7 +101,7 @@ func (l *link) sendLoop(ctx context.Context) error {
 			}
 		}
 		if l.ackRequested.Swap(false) {
-			l.out.command([]byte("REPLCONF"), []byte("GETACK"), []byte("*"))
+			l.out.writeCommand([]byte("REPLCONF"), []byte("GETACK"), []byte("*"))
 		}
 		if err := errors.Join(l.ping(), l.out.w.Flush()); err != nil {
 			return err
@@ -122,7 +122,7 @@ func (l *link) fullSync(ctx context.Context) error {
 		err = l.out.sendRaw("+FULLRESYNC " + l.id + " 0\r\n")
 	}
 	if err == nil {
-		err = l.sendFile(l.sentState, fieldTTLs)
+		err = l.sendRDB(l.sentState, fieldTTLs)
 	}
 	if err != nil || l.RDBOnly {
 		return err
@@ -154,13 +154,13 @@ func (l *link) ping() error {
 		return nil
 	}
 	l.lastPing = time.Now()
-	l.out.command([]byte("PING"))
+	l.out.writeCommand([]byte("PING"))
 	return l.out.w.Flush()
 }
 
 // sendChanges sends the delta from sentState to the current state.
 func (l *link) sendChanges() error {
-	next, touched, err := l.next()
+	next, touched, err := l.pinNextState()
 	if err != nil {
 		return err
 	}
@@ -173,15 +173,16 @@ func (l *link) sendChanges() error {
 	return err
 }
 
-// next pins the current state and returns it with the change set up to that state, which it resets.
-func (l *link) next() (pinnedState, *changeSet, error) {
+// pinNextState pins the current state and returns it with the change set up to that state, which it
+// resets.
+func (l *link) pinNextState() (pinnedState, *changeSet, error) {
 	l.log.Lock()
 	defer l.log.Unlock()
-	next, err := pin(l.source)
+	next, err := pinState(l.source)
 	if err != nil {
 		return pinnedState{}, nil, err
 	}
-	if err := l.readLocked(next.at); err != nil {
+	if err := l.readLogLocked(next.at); err != nil {
 		return pinnedState{}, nil, errors.Join(err, next.Close())
 	}
 	t := l.log.touched
@@ -189,10 +190,10 @@ func (l *link) next() (pinnedState, *changeSet, error) {
 	return next, t, nil
 }
 
-func (l *link) readLocked(to wal.Position) error {
+func (l *link) readLogLocked(to wal.Position) error {
 	log, _ := l.source.Changes()
 	if l.log.err == nil {
-		l.log.err = l.log.touched.read(log, l.log.to, to)
+		l.log.err = l.log.touched.addFromLog(log, l.log.to, to)
 		l.log.to = to
 	}
 	return l.log.err
@@ -224,7 +225,7 @@ func (l *link) pollLog() error {
 	}
 	if _, visible := l.source.Changes(); !l.RDBOnly && visible.LSN > l.log.to.LSN {
 		// A pinned state may be ahead for a moment.
-		err = l.readLocked(visible)
+		err = l.readLogLocked(visible)
 	}
 	return errors.Join(err, v.Close())
 }
@@ -250,7 +251,7 @@ func (l *link) ackLoop() error {
 			}
 		case len(args) >= 3 && commands.EqualFold(args[0], "replconf") && commands.EqualFold(args[1], "ack"):
 			offset, _ := resp.ParseInt(args[2])
-			l.acked(offset)
+			l.recordAck(offset)
 			if !loaded {
 				loaded = true
 				_ = l.conn.SetReadDeadline(time.Time{})
@@ -265,12 +266,12 @@ func (l *link) recordSent() {
 	l.acks.Lock()
 	l.acks.steps = append(l.acks.steps[:min(len(l.acks.steps), maxUnackedDeltas)], sentDelta{l.out.offset, l.sentState.at.LSN})
 	l.acks.Unlock()
-	l.acked(0) // an empty delta may already be acknowledged
+	l.recordAck(0) // an empty delta may already be acknowledged
 }
 
-// acked records an acknowledged offset and returns the LSN of the latest state that the replica is
-// known to hold.
-func (l *link) acked(offset int64) wal.LSN {
+// recordAck records an acknowledged offset and returns the LSN of the latest state that the replica
+// is known to hold.
+func (l *link) recordAck(offset int64) wal.LSN {
 	a := &l.acks
 	a.Lock()
 	defer a.Unlock()

@@ -21,9 +21,9 @@ func (w *ReplConf) Configure(c *commands.Call) error {
 	for i := 1; i < len(c.Args); i += 2 {
 		switch c.LowerArg(i) {
 		case "capa":
-			w.EOFMark = w.EOFMark || c.Is(i+1, "eof")
+			w.EOFMark = w.EOFMark || c.ArgIs(i+1, "eof")
 		case "rdb-only":
-			w.RDBOnly = !c.Is(i+1, "0")
+			w.RDBOnly = !c.ArgIs(i+1, "0")
 		case "rdb-filter-only":
 			w.FunctionsOnly = true
 		case "listening-port", "ip-address", "version", "rdb-no-compress", "rdb-no-checksum":

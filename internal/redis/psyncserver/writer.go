@@ -38,8 +38,8 @@ func (p deadlineWriter) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-// command writes a command and reports whether all writes so far have succeeded.
-func (w *commandWriter) command(words ...[]byte) bool {
+// writeCommand writes a command and reports whether all writes so far have succeeded.
+func (w *commandWriter) writeCommand(words ...[]byte) bool {
 	w.writeHeader('*', len(words))
 	for _, word := range words {
 		w.writeHeader('$', len(word))
@@ -61,13 +61,13 @@ func (w *commandWriter) write(b []byte) {
 func (w *commandWriter) selectDB(db int) {
 	if db != w.db {
 		w.db = db
-		w.command([]byte("SELECT"), formatInt(db))
+		w.writeCommand([]byte("SELECT"), formatInt(db))
 	}
 }
 
-func (w *commandWriter) expire(f fieldTTL) bool {
+func (w *commandWriter) writeFieldTTL(f fieldTTL) bool {
 	w.selectDB(f.db)
-	return w.command([]byte("HPEXPIREAT"), f.key, formatInt(f.at), []byte("FIELDS"), formatInt(1), f.field)
+	return w.writeCommand([]byte("HPEXPIREAT"), f.key, formatInt(f.at), []byte("FIELDS"), formatInt(1), f.field)
 }
 
 // sendRaw writes and flushes text that does not count toward the replication offset.

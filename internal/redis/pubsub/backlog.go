@@ -41,13 +41,13 @@ func (r *backlog) name() string { return r.tenure + "-" + r.process }
 
 func (r *backlog) add(m *Message) {
 	r.list = append(r.list, m)
-	r.bytes += m.cost()
+	r.bytes += m.backlogSize()
 	limit := maxBacklogBytes
 	if time.Since(r.lastPoll) > backlogIdleAfter {
 		limit = idleBacklogBytes
 	}
 	for len(r.list) > 1 && (r.bytes > limit || len(r.list) > maxBacklogMessages) {
-		r.bytes -= r.list[0].cost()
+		r.bytes -= r.list[0].backlogSize()
 		r.list[0] = nil
 		r.list = r.list[1:]
 		r.first++
@@ -58,7 +58,7 @@ func (r *backlog) add(m *Message) {
 	}
 }
 
-func (m *Message) cost() int { return len(m.Channel) + len(m.Payload) + messageOverhead }
+func (m *Message) backlogSize() int { return len(m.Channel) + len(m.Payload) + messageOverhead }
 
 // Cursor is a node's position in the active's message sequence. A node that has not polled yet uses
 // the zero value.
@@ -70,13 +70,13 @@ type Cursor struct {
 // maxPollBytes is the approximate maximum size of the messages that one call to After returns.
 const maxPollBytes = 1 << 20
 
-// After returns the messages after a cursor, and the cursor that follows them. If there are none,
-// it waits for some until ctx is done. For the zero cursor it returns only a cursor after the
-// newest message. A cursor from another active or another tenure restarts at the oldest retained
-// message of this tenure.
-func (h *Hub) After(ctx context.Context, tenure string, at Cursor) ([]*Message, Cursor) {
+// WaitMessagesAfter returns the messages after a cursor, and the cursor that follows them. If there
+// are none, it waits for some until ctx is done. For the zero cursor it returns only a cursor after
+// the newest message. A cursor from another active or another tenure restarts at the oldest
+// retained message of this tenure.
+func (h *Hub) WaitMessagesAfter(ctx context.Context, tenure string, at Cursor) ([]*Message, Cursor) {
 	for {
-		list, next, arrived := h.after(tenure, at)
+		list, next, arrived := h.messagesAfter(tenure, at)
 		if len(list) > 0 || next != at {
 			return list, next
 		}
@@ -88,7 +88,7 @@ func (h *Hub) After(ctx context.Context, tenure string, at Cursor) ([]*Message, 
 	}
 }
 
-func (h *Hub) after(tenure string, at Cursor) (list []*Message, next Cursor, arrived <-chan struct{}) {
+func (h *Hub) messagesAfter(tenure string, at Cursor) (list []*Message, next Cursor, arrived <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r := &h.mu.recent
@@ -107,7 +107,7 @@ func (h *Hub) after(tenure string, at Cursor) (list []*Message, next Cursor, arr
 		if size > maxPollBytes {
 			break
 		}
-		size += m.cost()
+		size += m.backlogSize()
 		list = append(list, m)
 	}
 	if r.arrived == nil {

@@ -2,7 +2,7 @@
 //
 //	PUBLISH ──► active's Hub ──► local subscribers
 //	                 │
-//	                 └─► backlog ──► Hub.After ──► standby's Hub ──► its subscribers
+//	                 └─► backlog ──► Hub.WaitMessagesAfter ──► standby's Hub ──► its subscribers
 //
 // The active orders the messages and keeps the newest in memory, where each standby polls for them.
 // This backlog prevents loss between two polls, and between the start of a new active and a

@@ -30,7 +30,7 @@ type Hub struct {
 		listeners [numKinds]map[string]map[Subscriber]struct{}
 		changed   chan struct{} // closed at the next change of listeners
 		// elsewhere holds the subscription counts that other nodes have reported.
-		elsewhere map[string]Table
+		elsewhere map[string]SubscriberCounts
 		recent    backlog
 	}
 }
@@ -90,7 +90,7 @@ func (h *Hub) Publish(tenure string, m *Message) int {
 func (h *Hub) CountReceivers(m *Message) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n := h.table().countReceivers(m)
+	n := h.localCounts().countReceivers(m)
 	for _, t := range h.mu.elsewhere {
 		n += t.countReceivers(m)
 	}
@@ -127,10 +127,10 @@ func (h *Hub) deliver(m *Message) int {
 	return n
 }
 
-// Table holds the number of subscribers of each channel or pattern, indexed by Kind.
-type Table [numKinds]map[string]int
+// SubscriberCounts holds the number of subscribers of each channel or pattern, indexed by Kind.
+type SubscriberCounts [numKinds]map[string]int
 
-func (t Table) countReceivers(m *Message) int {
+func (t SubscriberCounts) countReceivers(m *Message) int {
 	n := t[m.Kind][string(m.Channel)]
 	if m.Kind == Channel {
 		for pattern, count := range t[Pattern] {
@@ -142,8 +142,8 @@ func (t Table) countReceivers(m *Message) int {
 	return n
 }
 
-func (h *Hub) table() Table {
-	var t Table
+func (h *Hub) localCounts() SubscriberCounts {
+	var t SubscriberCounts
 	for kind, names := range h.mu.listeners {
 		t[kind] = make(map[string]int, len(names))
 		for name, all := range names {
@@ -155,30 +155,30 @@ func (h *Hub) table() Table {
 
 // LocalSubscriptions returns this node's subscription counts, and a channel that is closed when
 // they change.
-func (h *Hub) LocalSubscriptions() (t Table, changed <-chan struct{}) {
+func (h *Hub) LocalSubscriptions() (t SubscriberCounts, changed <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.changed == nil {
 		h.mu.changed = make(chan struct{})
 	}
-	return h.table(), h.mu.changed
+	return h.localCounts(), h.mu.changed
 }
 
 // SetRemoteSubscriptions stores another node's subscription counts. An empty table removes the
 // node.
-func (h *Hub) SetRemoteSubscriptions(node string, t Table) {
+func (h *Hub) SetRemoteSubscriptions(node string, t SubscriberCounts) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.elsewhere == nil {
-		h.mu.elsewhere = map[string]Table{}
+		h.mu.elsewhere = map[string]SubscriberCounts{}
 	}
 	if h.mu.elsewhere[node] = t; len(t[Channel])+len(t[Pattern])+len(t[Shard]) == 0 {
 		delete(h.mu.elsewhere, node)
 	}
 }
 
-// Names returns the sorted channels or patterns that have a subscriber on any node.
-func (h *Hub) Names(kind Kind) []string {
+// SubscribedNames returns the sorted channels or patterns that have a subscriber on any node.
+func (h *Hub) SubscribedNames(kind Kind) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := map[string]bool{}
@@ -193,8 +193,8 @@ func (h *Hub) Names(kind Kind) []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// Count returns the number of subscribers of a channel or pattern on all nodes.
-func (h *Hub) Count(kind Kind, name string) int {
+// CountSubscribers returns the number of subscribers of a channel or pattern on all nodes.
+func (h *Hub) CountSubscribers(kind Kind, name string) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	n := len(h.mu.listeners[kind][name])

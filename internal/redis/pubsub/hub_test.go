@@ -14,7 +14,7 @@ func poll(t *testing.T, h *Hub, tenure string, at Cursor) (got []string, next Cu
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // do not block
-	list, next := h.After(ctx, tenure, at)
+	list, next := h.WaitMessagesAfter(ctx, tenure, at)
 	for _, m := range list {
 		got = append(got, string(m.Payload[:min(len(m.Payload), 10)]))
 	}
@@ -55,7 +55,7 @@ func TestAfterWaits(t *testing.T) {
 		_, at := poll(t, &h, "1", Cursor{})
 		got := make(chan []*Message)
 		go func() {
-			list, _ := h.After(t.Context(), "1", at)
+			list, _ := h.WaitMessagesAfter(t.Context(), "1", at)
 			got <- list
 		}()
 		synctest.Wait()

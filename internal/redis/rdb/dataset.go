@@ -48,10 +48,10 @@ func (f *File) EachOfDataset(fn func(*Part) error) error {
 		"use the output of head -c %d FILE", ErrFormat, end)
 }
 
-// auxField reads an auxiliary field of the header.
-func (f *File) auxField() {
-	name := string(f.text())
-	value := string(f.text())
+// readAuxField reads an auxiliary field of the header.
+func (f *File) readAuxField() {
+	name := string(f.readString())
+	value := string(f.readString())
 	switch name {
 	case "aof-base":
 		f.aofBase = value == "1"
@@ -69,8 +69,8 @@ func beginsAOF(head string) bool {
 	return strings.HasPrefix(head, "*") || strings.HasPrefix(head, "#TS:")
 }
 
-// otherFormat returns ErrNotRDB, and names the actual format if it recognizes the first bytes.
-func otherFormat(head string) error {
+// notRDBError returns ErrNotRDB, and names the actual format if it recognizes the first bytes.
+func notRDBError(head string) error {
 	switch {
 	case beginsAOF(head) || strings.HasPrefix(head, "file "): // the latter is a manifest
 		return fmt.Errorf("%w: %w", ErrNotRDB, ErrAppendOnly)

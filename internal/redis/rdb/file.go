@@ -78,7 +78,7 @@ func Open(r io.Reader) (*File, error) {
 		return nil, f.err
 	}
 	if f.err != nil || !f.valkey && f.Format[:5] != "REDIS" {
-		return nil, otherFormat(f.Format)
+		return nil, notRDBError(f.Format)
 	}
 	if _, err := strconv.ParseUint(f.Format[9-digits:], 10, 16); err != nil {
 		return nil, ErrNotRDB
@@ -113,7 +113,7 @@ func (t *unreadBuffer) Read(b []byte) (int, error) {
 // not the Part itself.
 func (f *File) Each(fn func(*Part) error) error {
 	f.each = fn
-	f.parts = func(o *Object) { f.emit(o, false) }
+	f.parts = func(o *Object) { f.emitObject(o, false) }
 	for f.err == nil {
 		switch op := f.u8(); op {
 		case opEnd:
@@ -128,7 +128,7 @@ func (f *File) Each(fn func(*Part) error) error {
 			f.plainLength()
 			f.plainLength()
 		case opAux:
-			f.auxField()
+			f.readAuxField()
 		case opExpireMs:
 			f.part.ExpireAt = int64(f.u64())
 		case opExpire:
@@ -143,8 +143,8 @@ func (f *File) Each(fn func(*Part) error) error {
 			f.plainLength()
 			f.skipModule()
 		case typeLibrary:
-			if source := f.text(); f.err == nil {
-				f.deliver(&Part{Library: source, First: true, Last: true})
+			if source := f.readString(); f.err == nil {
+				f.deliverPart(&Part{Library: source, First: true, Last: true})
 			}
 		case opSlotImport:
 			return f.formatError("the file contains a cluster slot migration or module metadata for keys; save it again without them")
@@ -161,7 +161,7 @@ func (f *File) Each(fn func(*Part) error) error {
 
 func (f *File) verifyChecksum() error {
 	if f.err == nil && (f.valkey || f.Format >= "REDIS0005") {
-		sum := f.src.sum()
+		sum := f.src.checksum()
 		if written := f.u64(); f.err == nil && written != 0 && written != sum {
 			// 0 means that the writer had checksums disabled.
 			return fmt.Errorf("the file is damaged: %w", ErrChecksum)
@@ -188,14 +188,14 @@ func (f *File) readError() error {
 
 // readKey reads a key and its value.
 func (f *File) readKey(kind byte) {
-	f.part.Key, f.part.First = f.text(), true
+	f.part.Key, f.part.First = f.readString(), true
 	f.partStart = f.src.position()
 	switch kind {
 	case typeModule:
 		name := moduleName(f.plainLength())
 		if f.skipModule(); f.err == nil {
 			f.part.Unknown = "value of the module " + name
-			f.emit(nil, true)
+			f.emitObject(nil, true)
 		}
 	case typeModuleOld:
 		f.stopErr = f.formatError(fmt.Sprintf("key %.100q holds a module value in an old format that cannot be skipped", f.part.Key))
@@ -207,7 +207,7 @@ func (f *File) readKey(kind byte) {
 			return
 		}
 		if o := f.object(kind); f.err == nil {
-			f.emit(o, true)
+			f.emitObject(o, true)
 		}
 	}
 	f.part.ExpireAt, f.part.Unknown = 0, ""
@@ -223,13 +223,13 @@ func (f *File) supportsType(kind byte) bool {
 	return kind <= typeHashTTLListpack || kind == typeStream4 || kind == typeStream5
 }
 
-func (f *File) emit(o *Object, last bool) {
+func (f *File) emitObject(o *Object, last bool) {
 	f.part.Object, f.part.Last = o, last
-	f.deliver(&f.part)
+	f.deliverPart(&f.part)
 	f.part.First = false
 }
 
-func (f *File) deliver(p *Part) {
+func (f *File) deliverPart(p *Part) {
 	if f.err != nil {
 		return
 	}
@@ -264,7 +264,7 @@ func (r *reader) skipModule() {
 		case 4:
 			r.take(8)
 		case 5:
-			r.text()
+			r.readString()
 		default:
 			r.fail()
 		}

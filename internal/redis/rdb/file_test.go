@@ -93,8 +93,8 @@ func TestFilesFromOtherServers(t *testing.T) {
 func buildLargeFile(n int) (b []byte, want []*Object) {
 	var buf bytes.Buffer
 	f := NewWriter(&buf, true)
-	f.Library([]byte("#!lua name=x"))
-	f.Database(0, 6)
+	f.WriteLibrary([]byte("#!lua name=x"))
+	f.BeginDatabase(0, 6)
 	text := func(i int) []byte { return fmt.Appendf(nil, "element %d", i) }
 	list, set, zset, hash, timed := &Object{Type: List}, &Object{Type: Set}, &Object{Type: ZSet}, &Object{Type: Hash}, &Object{Type: Hash}
 	stream := &Stream{Groups: []Group{{Name: []byte("g"), Read: -1}}}
@@ -105,24 +105,24 @@ func buildLargeFile(n int) (b []byte, want []*Object) {
 	}
 	stream.First, stream.Last, stream.Added = stream.Entries[0].ID, stream.Entries[n-1].ID, uint64(n)
 	for _, o := range []*Object{list, set, hash} {
-		f.Collection(o.Type, []byte(o.Type.String()), 0, n)
+		f.BeginCollection(o.Type, []byte(o.Type.String()), 0, n)
 		for _, item := range o.Items {
-			f.Text(item)
+			f.WriteElement(item)
 		}
 	}
-	f.Collection(ZSet, []byte("zset"), 9, n)
+	f.BeginCollection(ZSet, []byte("zset"), 9, n)
 	for i, item := range zset.Items {
-		f.Scored(item, zset.Scores[i])
+		f.WriteZSetMember(item, zset.Scores[i])
 	}
-	f.HashWithTTL([]byte("timed"), 0, n, 1000)
+	f.BeginHashWithTTL([]byte("timed"), 0, n, 1000)
 	for i := range n {
-		f.FieldWithTTL(timed.Items[2*i], timed.Items[2*i+1], timed.FieldExpiries[i], 1000)
+		f.WriteFieldWithTTL(timed.Items[2*i], timed.Items[2*i+1], timed.FieldExpiries[i], 1000)
 	}
-	f.Stream([]byte("stream"), 0, n)
+	f.BeginStream([]byte("stream"), 0, n)
 	for rest := stream.Entries; len(rest) > 0; rest = rest[min(len(rest), EntriesPerNode):] {
-		f.Entries(rest[:min(len(rest), EntriesPerNode)])
+		f.WriteStreamEntries(rest[:min(len(rest), EntriesPerNode)])
 	}
-	f.Groups(stream, n)
+	f.EndStream(stream, n)
 	if _, err := f.End(); err != nil {
 		panic(err)
 	}

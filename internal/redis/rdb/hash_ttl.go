@@ -65,17 +65,17 @@ func (r *reader) hashWithTTL(packed bool) *Object {
 	}
 	first := int64(r.u64())
 	if !packed {
-		for i := r.count(3); i > 0 && r.err == nil; i-- {
+		for i := r.elementCount(3); i > 0 && r.err == nil; i-- {
 			at := int64(r.plainLength())
 			if at != 0 {
 				at += first - 1
 			}
-			add(r.text(), r.text(), at)
+			add(r.readString(), r.readString(), at)
 			r.flushIfFull(o)
 		}
 		return o
 	}
-	items := r.listpack(r.text())
+	items := r.listpack(r.readString())
 	if len(items)%3 != 0 {
 		r.fail()
 		return o
@@ -92,8 +92,8 @@ func (r *reader) hashWithTTL(packed bool) *Object {
 
 func (r *reader) hashValkey() *Object {
 	o := &Object{Type: Hash}
-	for i := r.count(10); i > 0 && r.err == nil; i-- {
-		o.Items = append(o.Items, r.text(), r.text())
+	for i := r.elementCount(10); i > 0 && r.err == nil; i-- {
+		o.Items = append(o.Items, r.readString(), r.readString())
 		at := int64(r.u64())
 		if at < -1 || at > maxFieldExpireAt {
 			r.fail()

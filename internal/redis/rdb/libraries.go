@@ -24,7 +24,7 @@ func DecodeLibraries(b []byte) (sources [][]byte, err error) {
 		if r.u8() != typeLibrary {
 			r.fail()
 		}
-		sources, err = append(sources, r.text()), r.err
+		sources, err = append(sources, r.readString()), r.err
 	}
 	return sources, err
 }

@@ -24,7 +24,7 @@ func (r *reader) listpack(b []byte) (items [][]byte) {
 			}
 			return items
 		}
-		items = append(items, p.element(first))
+		items = append(items, p.listpackElement(first))
 		size := before - len(p.b)
 		if ambiguousBackLength(size) && len(p.b) > 0 && p.b[0] == 0 {
 			p.take(1)
@@ -50,11 +50,13 @@ func backLength(size int) int {
 // own encoding.
 func ambiguousBackLength(size int) bool { return size > 127 && backLength(size+1) > backLength(size) }
 
-// NonPortable reports whether a field or value of a stream entry has no encoding that all servers
-// can read. Such a string is written in the Redis 7 encoding.
-func NonPortable(text []byte) bool { return len(text) >= 1<<12 && ambiguousBackLength(5+len(text)) }
+// IsNonPortableStreamString reports whether a field or value of a stream entry has no encoding that
+// all servers can read. Such a string is written in the Redis 7 encoding.
+func IsNonPortableStreamString(text []byte) bool {
+	return len(text) >= 1<<12 && ambiguousBackLength(5+len(text))
+}
 
-func (r *reader) element(first byte) []byte {
+func (r *reader) listpackElement(first byte) []byte {
 	number := func(v int64) []byte { return strconv.AppendInt(nil, v, 10) }
 	switch {
 	case first < 0x80:
@@ -126,9 +128,9 @@ func (r *reader) stream(kind byte) *Stream {
 	s := &Stream{PreRedis7: kind < typeStream2}
 	o := &Object{Type: StreamType, Stream: s}
 	found := uint64(0)
-	for i := r.count(2); i > 0 && r.err == nil; i-- {
+	for i := r.elementCount(2); i > 0 && r.err == nil; i-- {
 		had := len(s.Entries)
-		r.streamNode(s, r.text(), r.text())
+		r.streamNode(s, r.readString(), r.readString())
 		if found == 0 && len(s.Entries) > 0 {
 			s.First = s.Entries[0].ID
 		}
@@ -138,12 +140,12 @@ func (r *reader) stream(kind byte) *Stream {
 	if n := r.plainLength(); n != found {
 		r.fail()
 	}
-	s.Last, s.Added = r.id(), found
+	s.Last, s.Added = r.streamID(), found
 	if kind >= typeStream2 {
-		s.First, s.Deleted, s.Added = r.id(), r.id(), r.plainLength()
+		s.First, s.Deleted, s.Added = r.streamID(), r.streamID(), r.plainLength()
 	}
-	for i := r.count(4); i > 0 && r.err == nil; i-- {
-		s.Groups = append(s.Groups, r.group(kind))
+	for i := r.elementCount(4); i > 0 && r.err == nil; i-- {
+		s.Groups = append(s.Groups, r.consumerGroup(kind))
 	}
 	if kind >= typeStream4 {
 		r.skipProducers()
@@ -156,11 +158,11 @@ func (r *reader) stream(kind byte) *Stream {
 func (r *reader) skipProducers() {
 	r.plainLength() // retention time
 	r.plainLength() // maximum number of IDs
-	for i := r.count(2); i > 0 && r.err == nil; i-- {
-		r.text()
-		for n := r.count(3); n > 0 && r.err == nil; n-- {
-			r.text()
-			r.id()
+	for i := r.elementCount(2); i > 0 && r.err == nil; i-- {
+		r.readString()
+		for n := r.elementCount(3); n > 0 && r.err == nil; n-- {
+			r.readString()
+			r.streamID()
 		}
 	}
 	r.plainLength() // IDs seen
@@ -170,7 +172,7 @@ func (r *reader) skipProducers() {
 // streamNode reads one listpack of a stream. Its entry IDs are relative to the ID in key.
 func (r *reader) streamNode(s *Stream, key, pack []byte) {
 	k := &reader{b: key}
-	first := k.rawID()
+	first := k.rawStreamID()
 	parts := r.listpack(pack)
 	next := func() (v []byte) {
 		if len(parts) == 0 {
@@ -222,21 +224,21 @@ func (r *reader) streamNode(s *Stream, key, pack []byte) {
 	}
 }
 
-func (r *reader) group(kind byte) Group {
-	g := Group{Name: r.text(), Last: r.id(), Read: -1}
+func (r *reader) consumerGroup(kind byte) Group {
+	g := Group{Name: r.readString(), Last: r.streamID(), Read: -1}
 	if kind >= typeStream2 {
 		g.Read = int64(r.plainLength())
 	}
 	given := map[collection.StreamID]int{}
-	for i := r.count(25); i > 0 && r.err == nil; i-- {
-		p := collection.PendingEntry{ID: r.rawID(), DeliveredAt: int64(r.u64()), Deliveries: r.plainLength()}
+	for i := r.elementCount(25); i > 0 && r.err == nil; i-- {
+		p := collection.PendingEntry{ID: r.rawStreamID(), DeliveredAt: int64(r.u64()), Deliveries: r.plainLength()}
 		given[p.ID] = len(g.Pending)
 		g.Pending = append(g.Pending, p)
 	}
 	owned := 0
 	own := func(consumer int) {
-		for n := r.count(16); n > 0 && r.err == nil; n-- {
-			at, ok := given[r.rawID()]
+		for n := r.elementCount(16); n > 0 && r.err == nil; n-- {
+			at, ok := given[r.rawStreamID()]
 			if !ok {
 				r.fail()
 				break
@@ -245,8 +247,8 @@ func (r *reader) group(kind byte) Group {
 			owned++
 		}
 	}
-	for i, n := 0, r.count(10); i < n && r.err == nil; i++ {
-		g.Consumers = append(g.Consumers, Consumer{Name: r.text(), Seen: int64(r.u64())})
+	for i, n := 0, r.elementCount(10); i < n && r.err == nil; i++ {
+		g.Consumers = append(g.Consumers, Consumer{Name: r.readString(), Seen: int64(r.u64())})
 		if kind >= typeStream3 {
 			r.u64() // time of the last delivery
 		}

@@ -35,7 +35,7 @@ func (r *reader) fail() {
 
 func (r *reader) take(n uint64) []byte {
 	if r.src != nil {
-		return r.fromFile(n)
+		return r.takeFromFile(n)
 	}
 	if n > uint64(len(r.b)) {
 		r.fail()
@@ -98,9 +98,9 @@ func (r *reader) plainLength() uint64 {
 	return n
 }
 
-// count reads an element count and checks it against the remaining input. Each element takes at
-// least size bytes.
-func (r *reader) count(size int) int {
+// elementCount reads an element count and checks it against the remaining input. Each element takes
+// at least size bytes.
+func (r *reader) elementCount(size int) int {
 	n := r.plainLength()
 	if r.src != nil && n <= math.MaxInt/2 {
 		return int(n) // a wrong count fails at the end of the file
@@ -112,7 +112,7 @@ func (r *reader) count(size int) int {
 	return int(n)
 }
 
-func (r *reader) text() []byte {
+func (r *reader) readString() []byte {
 	n, encoded := r.length()
 	if !encoded {
 		return r.take(n)
@@ -184,11 +184,11 @@ func (r *reader) decompressLZF(b []byte, size uint64) []byte {
 	return out
 }
 
-func (r *reader) id() collection.StreamID {
+func (r *reader) streamID() collection.StreamID {
 	return collection.StreamID{Ms: r.plainLength(), Seq: r.plainLength()}
 }
 
-func (r *reader) rawID() collection.StreamID {
+func (r *reader) rawStreamID() collection.StreamID {
 	b := r.take(16)
 	if b == nil {
 		return collection.StreamID{}
@@ -222,15 +222,15 @@ func supportedVersion(foot []byte) bool {
 func (r *reader) object(kind byte) *Object {
 	switch kind {
 	case typeString:
-		return &Object{Type: String, Text: r.text()}
+		return &Object{Type: String, Text: r.readString()}
 	case typeList, typeSet, typeHash:
 		o := &Object{Type: map[byte]Type{typeList: List, typeSet: Set, typeHash: Hash}[kind]}
-		n := r.count(1)
+		n := r.elementCount(1)
 		if kind == typeHash {
 			n *= 2
 		}
 		for i := 0; i < n && r.err == nil; i++ {
-			o.Items = append(o.Items, r.text())
+			o.Items = append(o.Items, r.readString())
 			if kind != typeHash || i%2 == 1 {
 				r.flushIfFull(o)
 			}
@@ -238,8 +238,8 @@ func (r *reader) object(kind byte) *Object {
 		return o
 	case typeZSet, typeZSetText:
 		o := &Object{Type: ZSet}
-		for i := r.count(2); i > 0 && r.err == nil; i-- {
-			o.Items = append(o.Items, r.text())
+		for i := r.elementCount(2); i > 0 && r.err == nil; i-- {
+			o.Items = append(o.Items, r.readString())
 			if kind == typeZSet {
 				o.Scores = append(o.Scores, math.Float64frombits(r.u64()))
 			} else {
@@ -251,19 +251,19 @@ func (r *reader) object(kind byte) *Object {
 	case typeSetIntegers:
 		return &Object{Type: Set, Items: r.intset()}
 	case typeSetPack:
-		return &Object{Type: Set, Items: r.listpack(r.text())}
+		return &Object{Type: Set, Items: r.listpack(r.readString())}
 	case typeHashPack, typeHashZip:
-		return r.checkPairs(&Object{Type: Hash, Items: r.packed(kind == typeHashPack)})
+		return r.checkPairs(&Object{Type: Hash, Items: r.listpackOrZiplist(kind == typeHashPack)})
 	case typeHashTTL, typeHashTTLListpack:
 		return r.hashWithTTL(kind == typeHashTTLListpack)
 	case typeZSetPack, typeZSetZip:
-		return r.zsetFromPairs(r.packed(kind == typeZSetPack))
+		return r.zsetFromPairs(r.listpackOrZiplist(kind == typeZSetPack))
 	case typeHashValkey:
 		if r.valkey {
 			return r.hashValkey()
 		}
 	case typeListZip:
-		return &Object{Type: List, Items: r.packed(false)}
+		return &Object{Type: List, Items: r.listpackOrZiplist(false)}
 	case typeListQuick, typeListQuick2:
 		return r.quicklist(kind == typeListQuick2)
 	case typeStream, typeStream2, typeStream3, typeStream4, typeStream5:
@@ -316,7 +316,7 @@ func (r *reader) scoreText() float64 {
 }
 
 func (r *reader) intset() (items [][]byte) {
-	b := r.text()
+	b := r.readString()
 	if len(b) < 8 {
 		r.fail()
 		return nil
@@ -342,21 +342,21 @@ func littleEndianInt(b []byte) int64 {
 	return int64(v<<unused) >> unused
 }
 
-func (r *reader) packed(listpack bool) [][]byte {
+func (r *reader) listpackOrZiplist(listpack bool) [][]byte {
 	if listpack {
-		return r.listpack(r.text())
+		return r.listpack(r.readString())
 	}
-	return r.ziplist(r.text())
+	return r.ziplist(r.readString())
 }
 
 func (r *reader) quicklist(listpacks bool) *Object {
 	o := &Object{Type: List}
-	for i := r.count(1); i > 0 && r.err == nil; i-- {
+	for i := r.elementCount(1); i > 0 && r.err == nil; i-- {
 		const plainNode = 1
 		if listpacks && r.plainLength() == plainNode {
-			o.Items = append(o.Items, r.text())
+			o.Items = append(o.Items, r.readString())
 		} else {
-			o.Items = append(o.Items, r.packed(listpacks)...)
+			o.Items = append(o.Items, r.listpackOrZiplist(listpacks)...)
 		}
 		r.flushIfFull(o)
 	}

@@ -46,16 +46,16 @@ func (f *Writer) flush(minBytes int) {
 	f.b = f.b[:0]
 }
 
-// Library writes the source code of a function library. Libraries must come first in the file.
-func (f *Writer) Library(source []byte) { f.b = appendText(append(f.b, typeLibrary), source) }
+// WriteLibrary writes the source code of a function library. Libraries must come first in the file.
+func (f *Writer) WriteLibrary(source []byte) { f.b = appendText(append(f.b, typeLibrary), source) }
 
-// Database starts a database with the given number of keys.
-func (f *Writer) Database(db int, keys int64) {
+// BeginDatabase starts a database with the given number of keys.
+func (f *Writer) BeginDatabase(db int, keys int64) {
 	f.b = appendLength(append(f.b, opDatabase), uint64(db))
 	f.b = append(appendLength(append(f.b, opResizeDB), uint64(keys)), 0)
 }
 
-func (f *Writer) key(kind byte, key []byte, expireAt int64) {
+func (f *Writer) beginKey(kind byte, key []byte, expireAt int64) {
 	if expireAt != 0 {
 		f.b = binary.LittleEndian.AppendUint64(append(f.b, opExpireMs), uint64(expireAt))
 	}
@@ -64,64 +64,65 @@ func (f *Writer) key(kind byte, key []byte, expireAt int64) {
 
 // String writes a key that holds a string.
 func (f *Writer) String(key, value []byte, expireAt int64) {
-	f.key(typeString, key, expireAt)
-	f.Text(value)
+	f.beginKey(typeString, key, expireAt)
+	f.WriteElement(value)
 }
 
-// Collection starts a key with n elements. The caller then calls Text for each element (twice for a
-// hash field), or Scored for each member of a sorted set.
-func (f *Writer) Collection(t Type, key []byte, expireAt int64, n int) {
-	f.key(map[Type]byte{List: typeList, Set: typeSet, Hash: typeHash, ZSet: typeZSet}[t], key, expireAt)
+// BeginCollection starts a key with n elements. The caller then calls Text for each element (twice
+// for a hash field), or Scored for each member of a sorted set.
+func (f *Writer) BeginCollection(t Type, key []byte, expireAt int64, n int) {
+	f.beginKey(map[Type]byte{List: typeList, Set: typeSet, Hash: typeHash, ZSet: typeZSet}[t], key, expireAt)
 	f.b = appendLength(f.b, uint64(n))
 }
 
-// HashWithTTL starts a hash with n fields whose earliest expiry is first. The caller then calls
-// FieldWithTTL for each field.
-func (f *Writer) HashWithTTL(key []byte, expireAt int64, n int, first int64) {
-	f.key(typeHashTTL, key, expireAt)
+// BeginHashWithTTL starts a hash with n fields whose earliest expiry is first. The caller then
+// calls WriteFieldWithTTL for each field.
+func (f *Writer) BeginHashWithTTL(key []byte, expireAt int64, n int, first int64) {
+	f.beginKey(typeHashTTL, key, expireAt)
 	f.b = appendLength(binary.LittleEndian.AppendUint64(f.b, uint64(first)), uint64(n))
 }
 
-// Text writes an element, or a value.
-func (f *Writer) Text(s []byte) {
+// WriteElement writes an element, or a value.
+func (f *Writer) WriteElement(s []byte) {
 	f.b = appendText(f.b, s)
 	f.flush(bufferBytes)
 }
 
-// FieldWithTTL writes one field of a hash started with HashWithTTL.
-func (f *Writer) FieldWithTTL(field, value []byte, expireAt, first int64) {
+// WriteFieldWithTTL writes one field of a hash started with BeginHashWithTTL.
+func (f *Writer) WriteFieldWithTTL(field, value []byte, expireAt, first int64) {
 	if expireAt != 0 {
 		expireAt -= first - 1
 	}
 	f.b = appendText(appendLength(f.b, uint64(expireAt)), field)
-	f.Text(value)
+	f.WriteElement(value)
 }
 
-// Scored writes a member of a sorted set.
-func (f *Writer) Scored(member []byte, score float64) {
+// WriteZSetMember writes a member of a sorted set.
+func (f *Writer) WriteZSetMember(member []byte, score float64) {
 	f.b = binary.LittleEndian.AppendUint64(appendText(f.b, member), math.Float64bits(score))
 	f.flush(bufferBytes)
 }
 
-// Stream starts a stream with n entries. The caller then calls Entries until all are written, and
-// finally Groups.
-func (f *Writer) Stream(key []byte, expireAt int64, n int) {
-	f.key(typeStream2, key, expireAt)
-	f.b = appendLength(f.b, nodeCount(n))
+// BeginStream starts a stream with n entries. The caller then calls Entries until all are written,
+// and finally Groups.
+func (f *Writer) BeginStream(key []byte, expireAt int64, n int) {
+	f.beginKey(typeStream2, key, expireAt)
+	f.b = appendLength(f.b, streamNodeCount(n))
 }
 
-// Entries writes the next EntriesPerNode entries of a stream. Only the last call may pass fewer.
-func (f *Writer) Entries(list []Entry) {
-	f.b = appendNode(f.b, list)
+// WriteStreamEntries writes the next EntriesPerNode entries of a stream. Only the last call may
+// pass fewer.
+func (f *Writer) WriteStreamEntries(list []Entry) {
+	f.b = appendStreamNode(f.b, list)
 	f.flush(bufferBytes)
 }
 
 // EntriesPerNode is how many entries of a stream are written together.
 const EntriesPerNode = nodeLength
 
-// Groups finishes a stream of n entries by writing its metadata and consumer groups.
-func (f *Writer) Groups(s *Stream, n int) {
-	f.b = appendGroups(f.b, s, n)
+// EndStream finishes a stream of n entries by writing its metadata and consumer groups.
+func (f *Writer) EndStream(s *Stream, n int) {
+	f.b = appendStreamTrailer(f.b, s, n)
 	f.flush(bufferBytes)
 }
 

@@ -26,8 +26,8 @@ func newSource(r io.Reader) *source {
 // position returns the number of bytes consumed.
 func (s *source) position() int64 { return s.bufOffset + int64(s.at) }
 
-// sum returns the checksum of the bytes consumed.
-func (s *source) sum() uint64 {
+// checksum returns the checksum of the bytes consumed.
+func (s *source) checksum() uint64 {
 	s.crc = crc64.Update(s.crc, crcTable, s.buf[s.summed:s.at])
 	s.summed = s.at
 	return ^s.crc
@@ -35,7 +35,7 @@ func (s *source) sum() uint64 {
 
 // fill refills buf after it has been fully consumed.
 func (s *source) fill() error {
-	s.sum()
+	s.checksum()
 	s.bufOffset += int64(s.at)
 	s.at, s.end, s.summed = 0, 0, 0
 	for range 100 {
@@ -53,9 +53,9 @@ func (s *source) fill() error {
 	return io.ErrNoProgress
 }
 
-// fromFile reads n bytes from the file. The result grows as data arrives, so a corrupt length
+// takeFromFile reads n bytes from the file. The result grows as data arrives, so a corrupt length
 // cannot allocate much more than the size of the file.
-func (r *reader) fromFile(n uint64) []byte {
+func (r *reader) takeFromFile(n uint64) []byte {
 	if r.err != nil {
 		return nil
 	}

@@ -98,42 +98,42 @@ func appendLength(b []byte, n uint64) []byte {
 
 func appendText(b, s []byte) []byte { return append(appendLength(b, uint64(len(s))), s...) }
 
-func appendID(b []byte, id collection.StreamID) []byte {
+func appendStreamID(b []byte, id collection.StreamID) []byte {
 	return appendLength(appendLength(b, id.Ms), id.Seq)
 }
 
-// appendRawID appends id in the 16-byte form that Redis uses for radix tree keys.
-func appendRawID(b []byte, id collection.StreamID) []byte {
+// appendRawStreamID appends id in the 16-byte form that Redis uses for radix tree keys.
+func appendRawStreamID(b []byte, id collection.StreamID) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, id.Ms), id.Seq)
 }
 
 func appendStream(b []byte, s *Stream) []byte {
-	b = appendLength(b, nodeCount(len(s.Entries)))
+	b = appendLength(b, streamNodeCount(len(s.Entries)))
 	for rest := s.Entries; len(rest) > 0; {
 		n := min(len(rest), nodeLength)
-		b = appendNode(b, rest[:n])
+		b = appendStreamNode(b, rest[:n])
 		rest = rest[n:]
 	}
-	return appendGroups(b, s, len(s.Entries))
+	return appendStreamTrailer(b, s, len(s.Entries))
 }
 
-// nodeCount returns the number of listpacks needed for the given number of entries.
-func nodeCount(entries int) uint64 { return uint64((entries + nodeLength - 1) / nodeLength) }
+// streamNodeCount returns the number of listpacks needed for the given number of entries.
+func streamNodeCount(entries int) uint64 { return uint64((entries + nodeLength - 1) / nodeLength) }
 
-func appendNode(b []byte, entries []Entry) []byte {
-	return appendText(appendText(b, appendRawID(nil, entries[0].ID)), encodeStreamNode(entries))
+func appendStreamNode(b []byte, entries []Entry) []byte {
+	return appendText(appendText(b, appendRawStreamID(nil, entries[0].ID)), encodeStreamNode(entries))
 }
 
-// appendGroups appends the metadata and consumer groups that follow the entries of a stream.
-func appendGroups(b []byte, s *Stream, entries int) []byte {
+// appendStreamTrailer appends the metadata and consumer groups that follow the entries of a stream.
+func appendStreamTrailer(b []byte, s *Stream, entries int) []byte {
 	b = appendLength(b, uint64(entries))
-	b = appendID(appendID(appendID(b, s.Last), s.First), s.Deleted)
+	b = appendStreamID(appendStreamID(appendStreamID(b, s.Last), s.First), s.Deleted)
 	b = appendLength(appendLength(b, s.Added), uint64(len(s.Groups)))
 	for _, g := range s.Groups {
-		b = appendLength(appendID(appendText(b, g.Name), g.Last), uint64(g.Read))
+		b = appendLength(appendStreamID(appendText(b, g.Name), g.Last), uint64(g.Read))
 		b = appendLength(b, uint64(len(g.Pending)))
 		for _, p := range g.Pending {
-			b = binary.LittleEndian.AppendUint64(appendRawID(b, p.ID), uint64(p.DeliveredAt))
+			b = binary.LittleEndian.AppendUint64(appendRawStreamID(b, p.ID), uint64(p.DeliveredAt))
 			b = appendLength(b, p.Deliveries)
 		}
 		b = appendLength(b, uint64(len(g.Consumers)))
@@ -143,7 +143,7 @@ func appendGroups(b []byte, s *Stream, entries int) []byte {
 			n := uint64(0)
 			for _, p := range g.Pending {
 				if p.Consumer == uint32(i) {
-					own = appendRawID(own, p.ID)
+					own = appendRawStreamID(own, p.ID)
 					n++
 				}
 			}

@@ -14,7 +14,7 @@ import (
 
 // Commands returns DUMP and RESTORE.
 func Commands() []*commands.Command {
-	return commands.InGroup("generic", []*commands.Command{
+	return commands.WithDocGroup("generic", []*commands.Command{
 		{Name: "dump", Arity: 2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the value of a key in the RDB format.", Do: asHandler(cmdDump)},
 		{Name: "restore", Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.Dangerous, Keys: commands.Key1, Specs: "OW update", Since: "2.6.0", Doc: "Creates a key from a DUMP payload of repld or Redis.", Do: asHandler(cmdRestore)},
 	})
@@ -41,7 +41,7 @@ func cmdDump(c *call) error {
 	if err != nil {
 		return err
 	}
-	if c.CountLookup(ok); !ok {
+	if c.CountHitOrMiss(ok); !ok {
 		c.W.Null()
 		return nil
 	}
@@ -139,7 +139,7 @@ func dumpGroups(s *collection.Stream) (*rdb.Stream, error) {
 		}); err != nil {
 			return err
 		}
-		if err := g.Each(nil, collection.StreamID{}, collection.LastStreamID, func(p collection.PendingEntry) bool {
+		if err := g.EachPending(nil, collection.StreamID{}, collection.LastStreamID, func(p collection.PendingEntry) bool {
 			to.Pending = append(to.Pending, p)
 			return true
 		}); err != nil {
@@ -168,11 +168,11 @@ func (c *call) restoreOptions() (o restoreArgs, err error) {
 	for i := 4; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch {
-		case c.Is(i, "replace"):
+		case c.ArgIs(i, "replace"):
 			o.replace = true
-		case c.Is(i, "absttl"):
+		case c.ArgIs(i, "absttl"):
 			o.absolute = true
-		case c.Is(i, "idletime") && more && !frequency:
+		case c.ArgIs(i, "idletime") && more && !frequency:
 			// IDLETIME and FREQ are validated but ignored, because repld does not evict.
 			i++
 			idle = true
@@ -181,7 +181,7 @@ func (c *call) restoreOptions() (o restoreArgs, err error) {
 			} else if v < 0 {
 				return o, c.Fail("ERR Invalid IDLETIME value, must be >= 0")
 			}
-		case c.Is(i, "freq") && more && !idle:
+		case c.ArgIs(i, "freq") && more && !idle:
 			i++
 			frequency = true
 			if v, err := c.IntArg(i); err != nil {
@@ -322,7 +322,7 @@ func (c *call) restoreStream(p *rdb.Part, had kv.Entry) error {
 	s.Touch()
 	for _, from := range o.Groups {
 		if o.PreRedis7 {
-			from.Read = s.Position(from.Last)
+			from.Read = s.EntriesAddedThrough(from.Last)
 		}
 		g, err := s.Group(from.Name)
 		if g != nil {
@@ -342,7 +342,7 @@ func (c *call) restoreStream(p *rdb.Part, had kv.Entry) error {
 }
 
 func restoreGroup(g *collection.Group, from *rdb.Group) error {
-	g.Advance(from.Last, from.Read)
+	g.SetLastDelivered(from.Last, from.Read)
 	consumers := make([]*collection.Consumer, len(from.Consumers))
 	for i, f := range from.Consumers {
 		var err error
@@ -351,7 +351,7 @@ func restoreGroup(g *collection.Group, from *rdb.Group) error {
 		}
 	}
 	for _, p := range from.Pending {
-		if err := g.Deliver(consumers[p.Consumer], p); err != nil {
+		if err := g.AssignPending(consumers[p.Consumer], p); err != nil {
 			return err
 		}
 	}

@@ -38,20 +38,20 @@ func (loaderHost) Wait(commands.BlockRequest) bool            { return false }
 // LoadTime is the clock value that a Loader uses. It is so early that no key has expired.
 var LoadTime = time.UnixMilli(1)
 
-func (l *Loader) begin(t *kv.Txn, db int) *call {
+func (l *Loader) prepareCall(t *kv.Txn, db int) *call {
 	c := &l.call
 	c.Txn, c.View, c.Now, c.NowMs = t, t, time.Now(), LoadTime.UnixMilli()
 	c.W.Reset(maxReplyBytes)
-	c.Use(db)
+	c.UseDB(db)
 	return c
 }
 
 // Load writes a part, for which RejectReason must have returned "". The first part of a key
 // replaces any existing value.
 func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
-	c := l.begin(t, p.DB)
+	c := l.prepareCall(t, p.DB)
 	if p.Library != nil {
-		return l.Do(t, 0, [][]byte{[]byte("function"), []byte("load"), []byte("replace"), p.Library})
+		return l.ExecCommand(t, 0, [][]byte{[]byte("function"), []byte("load"), []byte("replace"), p.Library})
 	}
 	if p.First {
 		if _, err := t.Delete(p.Key); err != nil {
@@ -64,9 +64,9 @@ func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
 	return nil
 }
 
-// Do executes a write command. An error reply is returned as an error.
-func (l *Loader) Do(t *kv.Txn, db int, args [][]byte) error {
-	c := l.begin(t, db)
+// ExecCommand executes a write command. An error reply is returned as an error.
+func (l *Loader) ExecCommand(t *kv.Txn, db int, args [][]byte) error {
+	c := l.prepareCall(t, db)
 	cmd, _ := c.Shared.Table.Lookup(args)
 	if cmd == nil || !cmd.Has(commands.Write) || cmd.Do == nil || !cmd.ArityOK(len(args)) {
 		return fmt.Errorf("command %.100q with %d arguments is unknown or is not a write command", args[0], len(args)-1)

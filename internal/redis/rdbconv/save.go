@@ -14,16 +14,16 @@ import (
 // consistent snapshot.
 //
 // If deferKey is not nil, every server from Redis 7.0 on can read the file. It then omits the
-// expiry of hash fields and the streams without a portable encoding (see rdb.NonPortable). Save
-// calls deferKey for each omitted stream.
+// expiry of hash fields and the streams without a portable encoding (see
+// rdb.IsNonPortableStreamString). Save calls deferKey for each omitted stream.
 func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int64, err error) {
-	if err := v.EachLibrary(func(_, source []byte) error { f.Library(source); return nil }); err != nil {
+	if err := v.EachLibrary(func(_, source []byte) error { f.WriteLibrary(source); return nil }); err != nil {
 		return 0, err
 	}
 	c := &call{Call: &commands.Call{View: v}, deferKey: deferKey}
 	for db := range kv.Databases {
 		c.DB = db
-		v.Use(db)
+		v.SelectDB(db)
 		n, err := v.Len()
 		if err != nil {
 			return 0, err
@@ -31,7 +31,7 @@ func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int
 		if n == 0 {
 			continue
 		}
-		f.Database(db, n)
+		f.BeginDatabase(db, n)
 		it, err := v.Iter(kv.RangeOptions{})
 		if err != nil {
 			return 0, err
@@ -58,20 +58,20 @@ func (c *call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
 		if err := c.list.Open(c.View, key, e, true); err != nil {
 			return err
 		}
-		f.Collection(rdb.List, key, e.ExpireAt, c.list.Len())
-		return c.list.Each(0, false, func(_ collection.ListPos, element []byte) bool { f.Text(element); return true })
+		f.BeginCollection(rdb.List, key, e.ExpireAt, c.list.Len())
+		return c.list.Each(0, false, func(_ collection.ListPos, element []byte) bool { f.WriteElement(element); return true })
 	case kv.TypeSet:
 		if err := c.set.Open(c.View, key, e, true); err != nil {
 			return err
 		}
-		f.Collection(rdb.Set, key, e.ExpireAt, c.set.Len())
-		return c.set.Each(func(member []byte) bool { f.Text(member); return true })
+		f.BeginCollection(rdb.Set, key, e.ExpireAt, c.set.Len())
+		return c.set.Each(func(member []byte) bool { f.WriteElement(member); return true })
 	case kv.TypeZSet:
 		if err := c.zset.Open(c.View, key, e, true); err != nil {
 			return err
 		}
-		f.Collection(rdb.ZSet, key, e.ExpireAt, c.zset.Len())
-		return c.zset.All(func(e collection.ScoredMember) bool { f.Scored(e.Member, e.Score); return true })
+		f.BeginCollection(rdb.ZSet, key, e.ExpireAt, c.zset.Len())
+		return c.zset.All(func(e collection.ScoredMember) bool { f.WriteZSetMember(e.Member, e.Score); return true })
 	case kv.TypeHash:
 		return c.saveHash(f, key, e)
 	case kv.TypeStream:
@@ -98,14 +98,14 @@ func (c *call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
 		}
 	}
 	if first == 0 || c.deferKey != nil {
-		f.Collection(rdb.Hash, key, e.ExpireAt, n)
-		return c.hash.Each(func(field, value []byte) bool { f.Text(field); f.Text(value); return true })
+		f.BeginCollection(rdb.Hash, key, e.ExpireAt, n)
+		return c.hash.Each(func(field, value []byte) bool { f.WriteElement(field); f.WriteElement(value); return true })
 	}
 	if !f.FieldTTLs {
 		return ErrFieldTTL
 	}
-	f.HashWithTTL(key, e.ExpireAt, n, first)
-	return c.hash.EachWithExpiry(func(field, value []byte, at int64) bool { f.FieldWithTTL(field, value, at, first); return true })
+	f.BeginHashWithTTL(key, e.ExpireAt, n, first)
+	return c.hash.EachWithExpiry(func(field, value []byte, at int64) bool { f.WriteFieldWithTTL(field, value, at, first); return true })
 }
 
 // ErrFieldTTL is returned for a hash with field expiry if the file's RDB version does not support
@@ -124,12 +124,12 @@ func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
 		}
 	}
 	n := s.Len()
-	f.Stream(key, e.ExpireAt, n)
+	f.BeginStream(key, e.ExpireAt, n)
 	var list []rdb.Entry
 	if err := s.Range(collection.StreamID{}, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
 		list = append(list, dumpEntry(id, entry))
 		if len(list) == rdb.EntriesPerNode {
-			f.Entries(list)
+			f.WriteStreamEntries(list)
 			list = list[:0]
 		}
 		return true
@@ -137,18 +137,18 @@ func (c *call) saveStream(f *rdb.Writer, key []byte, e kv.Entry) error {
 		return err
 	}
 	if len(list) > 0 {
-		f.Entries(list)
+		f.WriteStreamEntries(list)
 	}
 	groups, err := dumpGroups(s)
 	if err == nil {
-		f.Groups(groups, n)
+		f.EndStream(groups, n)
 	}
 	return err
 }
 
 func hasNonPortableEntry(s *collection.Stream) (is bool, err error) {
 	err = s.Range(collection.StreamID{}, collection.LastStreamID, false, func(_ collection.StreamID, entry []byte) bool {
-		collection.DecodeEntry(entry, func(int) {}, func(text []byte) { is = is || rdb.NonPortable(text) })
+		collection.DecodeEntry(entry, func(int) {}, func(text []byte) { is = is || rdb.IsNonPortableStreamString(text) })
 		return !is
 	})
 	return is, err

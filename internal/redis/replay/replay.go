@@ -38,7 +38,7 @@ func Write(w io.Writer, records func(each func(wal.Record) error) error) (Report
 	for _, out := range []io.Writer{io.Discard, w} {
 		report.Flushes = 0
 		p := pass{Report: &report, out: bufio.NewWriter(out), chunks: map[kv.ID][]byte{}}
-		if err := records(p.record); err != nil {
+		if err := records(p.replayRecord); err != nil {
 			return report, err
 		}
 		p.sendExpiries()
@@ -61,7 +61,7 @@ type pass struct {
 	expiries [kv.Databases]map[string]int64
 }
 
-func (p *pass) record(r wal.Record) error {
+func (p *pass) replayRecord(r wal.Record) error {
 	changes, err := keychange.Decode(r)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (p *pass) record(r wal.Record) error {
 			p.Flushes++
 			continue
 		}
-		p.command("SWAPDB", number(e.Database), number(e.Other))
+		p.writeCommand("SWAPDB", formatInt(e.Database), formatInt(e.Other))
 		p.expiries[e.Database], p.expiries[e.Other] = p.expiries[e.Other], p.expiries[e.Database]
 	}
 	for _, e := range changes.Rows {
@@ -82,13 +82,13 @@ func (p *pass) record(r wal.Record) error {
 	p.omitMoves(changes.Keys)
 	for _, k := range changes.Keys {
 		if p.Omitted[k.Key] == nil {
-			if err := p.key(k); err != nil {
+			if err := p.replayKey(k); err != nil {
 				p.Omitted[k.Key] = err
 			}
 		}
 		delete(p.chunks, k.Entry.Rows)
 	}
-	p.libraries(changes.Libraries)
+	p.replayLibraries(changes.Libraries)
 	return nil
 }
 
@@ -115,34 +115,34 @@ func (p *pass) omitMoves(keys []*keychange.Key) {
 	}
 }
 
-func (p *pass) key(k *keychange.Key) error {
-	p.use(k.Database)
+func (p *pass) replayKey(k *keychange.Key) error {
+	p.selectDB(k.Database)
 	key, e := []byte(k.Key), k.Entry
 	if k.Meta {
 		delete(p.expiries[p.db], k.Key)
 	}
 	switch {
 	case k.Deleted:
-		p.command("DEL", key)
+		p.writeCommand("DEL", key)
 	case e.Type == kv.TypeString && e.ExpireAt != 0:
-		p.command("SET", key, e.Value, []byte("PXAT"), number(e.ExpireAt))
+		p.writeCommand("SET", key, e.Value, []byte("PXAT"), formatInt(e.ExpireAt))
 		return nil
 	case e.Type == kv.TypeString:
-		p.command("SET", key, e.Value)
+		p.writeCommand("SET", key, e.Value)
 	case e.Type != kv.TypeLargeString:
-		if err := p.collection(k); err != nil {
+		if err := p.replayCollection(k); err != nil {
 			return err
 		}
 	case k.Assigned:
-		p.command("SET", key, p.chunks[e.Rows])
+		p.writeCommand("SET", key, p.chunks[e.Rows])
 	}
 	if e.Rows != 0 && k.OldExpireAt != 0 {
-		p.command("PERSIST", key)
+		p.writeCommand("PERSIST", key)
 	}
 	switch {
 	case e.ExpireAt == 0:
 	case e.Rows == 0:
-		p.command("PEXPIREAT", key, number(e.ExpireAt))
+		p.writeCommand("PEXPIREAT", key, formatInt(e.ExpireAt))
 	case p.expiries[p.db] == nil:
 		p.expiries[p.db] = map[string]int64{k.Key: e.ExpireAt}
 	default:
@@ -151,34 +151,34 @@ func (p *pass) key(k *keychange.Key) error {
 	return nil
 }
 
-func (p *pass) collection(k *keychange.Key) error {
+func (p *pass) replayCollection(k *keychange.Key) error {
 	if k.Groups {
 		p.Groups[k.Key] = true
 	}
 	var timed [][][]byte
 	patch := collection.Patch{
-		Send: func(words ...[]byte) bool { p.command(string(words[0]), words[1:]...); return true },
+		Send: func(words ...[]byte) bool { p.writeCommand(string(words[0]), words[1:]...); return true },
 		Expire: func(key, field []byte, at int64) {
-			timed = append(timed, [][]byte{key, number(at), []byte("FIELDS"), number(1), field})
+			timed = append(timed, [][]byte{key, formatInt(at), []byte("FIELDS"), formatInt(1), field})
 		},
 	}
-	err := patch.Record(k)
+	err := patch.SendRecordChange(k)
 	for _, args := range timed {
-		p.command("HPEXPIREAT", args...)
+		p.writeCommand("HPEXPIREAT", args...)
 	}
 	return err
 }
 
-// libraries sends deletions first, because a function may move from one library to another.
-func (p *pass) libraries(changed []keychange.Library) {
+// replayLibraries sends deletions first, because a function may move from one library to another.
+func (p *pass) replayLibraries(changed []keychange.Library) {
 	for _, l := range changed {
 		if l.Source == nil {
-			p.command("FUNCTION", []byte("DELETE"), []byte(l.Name))
+			p.writeCommand("FUNCTION", []byte("DELETE"), []byte(l.Name))
 		}
 	}
 	for _, l := range changed {
 		if l.Source != nil {
-			p.command("FUNCTION", []byte("LOAD"), []byte("REPLACE"), l.Source)
+			p.writeCommand("FUNCTION", []byte("LOAD"), []byte("REPLACE"), l.Source)
 		}
 	}
 }
@@ -186,25 +186,25 @@ func (p *pass) libraries(changed []keychange.Library) {
 func (p *pass) sendExpiries() {
 	for db, keys := range p.expiries {
 		for _, key := range slices.Sorted(maps.Keys(keys)) {
-			p.use(db)
-			p.command("PEXPIREAT", []byte(key), number(keys[key]))
+			p.selectDB(db)
+			p.writeCommand("PEXPIREAT", []byte(key), formatInt(keys[key]))
 		}
 	}
 }
 
-func (p *pass) use(db int) {
+func (p *pass) selectDB(db int) {
 	if db != p.db {
 		p.db = db
-		p.command("SELECT", number(db))
+		p.writeCommand("SELECT", formatInt(db))
 	}
 }
 
-// command ignores errors: the writer keeps the first one for Flush.
-func (p *pass) command(name string, args ...[]byte) {
+// writeCommand ignores errors: the writer keeps the first one for Flush.
+func (p *pass) writeCommand(name string, args ...[]byte) {
 	_, _ = fmt.Fprintf(p.out, "*%d\r\n$%d\r\n%s\r\n", 1+len(args), len(name), name)
 	for _, arg := range args {
 		_, _ = fmt.Fprintf(p.out, "$%d\r\n%s\r\n", len(arg), arg)
 	}
 }
 
-func number[N int | int64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }
+func formatInt[N int | int64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }

@@ -2,9 +2,9 @@ package resp
 
 import "bytes"
 
-// inline parses an inline request, which is a line of words as typed by hand or sent by health
+// parseInline parses an inline request, which is a line of words as typed by hand or sent by health
 // checks. Blank lines are skipped. more is true if the line is incomplete or invalid.
-func (r *Reader) inline() (args [][]byte, more bool) {
+func (r *Reader) parseInline() (args [][]byte, more bool) {
 	from := max(r.scan, r.pos)
 	i := bytes.IndexByte(r.buf[from:], '\n')
 	if i < 0 {
@@ -23,7 +23,7 @@ func (r *Reader) inline() (args [][]byte, more bool) {
 		line = line[:n-1]
 	}
 	first := len(r.args)
-	if !r.split(line) {
+	if !r.splitInlineArgs(line) {
 		r.args = r.args[:first]
 		r.fail("unbalanced quotes in request")
 		return nil, true
@@ -36,9 +36,9 @@ func (r *Reader) inline() (args [][]byte, more bool) {
 	return r.args[first:len(r.args):len(r.args)], false
 }
 
-// split appends the words of a line to r.args. Quoted words are unescaped in place, which never
-// makes them longer. It returns false if the quotes are unbalanced.
-func (r *Reader) split(line []byte) bool {
+// splitInlineArgs appends the words of a line to r.args. Quoted words are unescaped in place, which
+// never makes them longer. It returns false if the quotes are unbalanced.
+func (r *Reader) splitInlineArgs(line []byte) bool {
 	for i := 0; ; {
 		for i < len(line) && isSpace(line[i]) {
 			i++
@@ -75,7 +75,7 @@ func unquote(line []byte, i int) (word []byte, next int, ok bool) {
 			}
 			return line[start:out:out], i + 1, true
 		case quote == '"' && c == '\\' && i+1 < len(line):
-			c, i = escape(line, i)
+			c, i = decodeEscape(line, i)
 		case quote == '\'' && c == '\\' && i+1 < len(line) && line[i+1] == '\'':
 			c = '\''
 			i++
@@ -86,9 +86,9 @@ func unquote(line []byte, i int) (word []byte, next int, ok bool) {
 	return line[start:out:out], i, quote == 0
 }
 
-// escape reads the escape at line[i], a backslash that is not the last byte, and returns the byte
-// that it stands for and the index of its last byte.
-func escape(line []byte, i int) (byte, int) {
+// decodeEscape reads the escape at line[i], a backslash that is not the last byte, and returns the
+// byte that it stands for and the index of its last byte.
+func decodeEscape(line []byte, i int) (byte, int) {
 	if line[i+1] == 'x' && i+3 < len(line) {
 		hi, ok1 := hexDigit(line[i+2])
 		lo, ok2 := hexDigit(line[i+3])

@@ -22,9 +22,9 @@ const (
 	readBuffer = 64 << 10
 )
 
-// span locates an argument of the request in progress. The offsets are relative to the start of the
-// request, so the buffer may move.
-type span struct{ from, to uint32 }
+// argSpan locates an argument of the request in progress. The offsets are relative to the start of
+// the request, so the buffer may move.
+type argSpan struct{ from, to uint32 }
 
 // Reader turns bytes into commands. It is used by one goroutine at a time.
 type Reader struct {
@@ -40,7 +40,7 @@ type Reader struct {
 
 	argsLeft int // arguments still to come in the request in progress; 0: none in progress
 	bulk     int // length of the argument being received; -1: its length line is still to come
-	spans    []span
+	spans    []argSpan
 	args     [][]byte // arguments of the batch
 }
 
@@ -58,23 +58,25 @@ func (r *Reader) SetAuthenticated(ok bool) { r.authed = ok }
 // Buffered is the number of bytes held that Next has not yet returned as commands.
 func (r *Reader) Buffered() int { return len(r.buf) - r.start }
 
-// Partial reports whether an incomplete request is buffered. Call it after Next has returned nil.
-func (r *Reader) Partial() bool { return len(r.buf) > r.start }
+// HasPartialRequest reports whether an incomplete request is buffered. Call it after Next has
+// returned nil.
+func (r *Reader) HasPartialRequest() bool { return len(r.buf) > r.start }
 
 // Space returns free buffer space to read into; call Advance after the read. It releases the
 // commands returned by Next, so the caller must be finished with them.
 func (r *Reader) Space() []byte {
 	r.Release()
 	free := cap(r.buf) - len(r.buf)
-	if free < min(r.readSize, r.missing()) || free == 0 {
+	if free < min(r.readSize, r.missingArgBytes()) || free == 0 {
 		r.grow()
 	}
 	return r.buf[len(r.buf):cap(r.buf)]
 }
 
-// missing returns how many bytes the argument in progress still needs, which bounds the space worth
-// offering. The result is at least initialBufferSize, because a smaller read is no cheaper.
-func (r *Reader) missing() int {
+// missingArgBytes returns how many bytes the argument in progress still needs, which bounds the
+// space worth offering. The result is at least initialBufferSize, because a smaller read is no
+// cheaper.
+func (r *Reader) missingArgBytes() int {
 	if r.argsLeft == 0 || r.bulk < 0 {
 		return r.readSize
 	}
@@ -88,7 +90,7 @@ func (r *Reader) missing() int {
 func (r *Reader) grow() {
 	extra := len(r.buf)
 	if r.argsLeft == 1 {
-		extra = min(extra, r.missing())
+		extra = min(extra, r.missingArgBytes())
 	}
 	extra = max(r.readSize, extra)
 	r.buf = largevalue.Append(make([]byte, 0, len(r.buf)+extra), r.buf)
@@ -136,16 +138,16 @@ func (r *Reader) Release() {
 func (r *Reader) Next() ([][]byte, error) {
 	for r.err == nil && r.pos < len(r.buf) {
 		if r.argsLeft > 0 {
-			return r.multibulk()
+			return r.parseMultibulk()
 		}
 		var (
 			args [][]byte
 			more bool
 		)
 		if r.buf[r.pos] == '*' {
-			more = !r.header()
+			more = !r.parseArrayHeader()
 		} else {
-			args, more = r.inline()
+			args, more = r.parseInline()
 		}
 		if args != nil {
 			return args, nil
@@ -161,9 +163,9 @@ func (r *Reader) fail(format string, args ...any) {
 	r.err = &ProtocolError{Text: fmt.Sprintf(format, args...)}
 }
 
-// line returns the index of the '\r' that ends a length line. One more byte must have arrived. As
-// in Redis, that byte is assumed to be '\n' and is not checked.
-func (r *Reader) line(what string) (end int, ok bool) {
+// findLineEnd returns the index of the '\r' that ends a length line. One more byte must have
+// arrived. As in Redis, that byte is assumed to be '\n' and is not checked.
+func (r *Reader) findLineEnd(what string) (end int, ok bool) {
 	from := max(r.scan, r.pos)
 	i := bytes.IndexByte(r.buf[from:], '\r')
 	if i < 0 {
@@ -181,10 +183,10 @@ func (r *Reader) line(what string) (end int, ok bool) {
 	return r.scan, r.scan+1 < len(r.buf)
 }
 
-// header parses "*<n>\r\n". It returns false if the line is incomplete or invalid. A header with a
-// count below 1 is skipped.
-func (r *Reader) header() bool {
-	end, ok := r.line("mbulk")
+// parseArrayHeader parses "*<n>\r\n". It returns false if the line is incomplete or invalid. A
+// header with a count below 1 is skipped.
+func (r *Reader) parseArrayHeader() bool {
+	end, ok := r.findLineEnd("mbulk")
 	if !ok {
 		return false
 	}
@@ -206,17 +208,17 @@ func (r *Reader) header() bool {
 	return true
 }
 
-// multibulk parses the arguments of the request in progress that have arrived so far.
-func (r *Reader) multibulk() ([][]byte, error) {
+// parseMultibulk parses the arguments of the request in progress that have arrived so far.
+func (r *Reader) parseMultibulk() ([][]byte, error) {
 	for r.argsLeft > 0 {
-		if r.bulk < 0 && !r.bulkHeader() {
+		if r.bulk < 0 && !r.parseBulkHeader() {
 			return nil, r.err
 		}
 		end := r.pos + r.bulk
 		if end+2 > len(r.buf) {
 			return nil, nil
 		}
-		r.spans = append(r.spans, span{uint32(r.pos - r.start), uint32(end - r.start)})
+		r.spans = append(r.spans, argSpan{uint32(r.pos - r.start), uint32(end - r.start)})
 		r.pos, r.bulk = end+2, -1
 		r.argsLeft--
 	}
@@ -232,12 +234,12 @@ func (r *Reader) multibulk() ([][]byte, error) {
 	return r.args[first:len(r.args):len(r.args)], nil
 }
 
-// bulkHeader parses "$<length>\r\n". It returns false if the line is incomplete or invalid.
-func (r *Reader) bulkHeader() bool {
+// parseBulkHeader parses "$<length>\r\n". It returns false if the line is incomplete or invalid.
+func (r *Reader) parseBulkHeader() bool {
 	if r.pos == len(r.buf) {
 		return false
 	}
-	end, ok := r.line("bulk")
+	end, ok := r.findLineEnd("bulk")
 	if !ok {
 		return false
 	}

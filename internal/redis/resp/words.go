@@ -1,9 +1,9 @@
 package resp
 
-// Words splits a line like an inline request. It returns false if the quotes are unbalanced.
-func Words(line string) ([]string, bool) {
+// SplitArgs splits a line like an inline request. It returns false if the quotes are unbalanced.
+func SplitArgs(line string) ([]string, bool) {
 	var r Reader
-	if !r.split([]byte(line)) {
+	if !r.splitInlineArgs([]byte(line)) {
 		return nil, false
 	}
 	words := make([]string, len(r.args))

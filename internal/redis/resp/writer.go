@@ -42,8 +42,8 @@ func (w *Writer) Truncate(n int) {
 	w.begin, w.overflow = min(w.begin, n), false
 }
 
-// Begin marks the start of a new reply and returns its offset.
-func (w *Writer) Begin() int {
+// BeginReply marks the start of a new reply and returns its offset.
+func (w *Writer) BeginReply() int {
 	w.begin = len(w.buf)
 	return w.begin
 }
@@ -83,7 +83,7 @@ func (w *Writer) fits(n int) bool {
 
 const maxLineOverhead = 32 // more than any type byte, number and line end
 
-func (w *Writer) number(kind byte, n int64) {
+func (w *Writer) writeIntLine(kind byte, n int64) {
 	if !w.fits(maxLineOverhead) {
 		return
 	}
@@ -135,28 +135,28 @@ func (w *Writer) Error(s string) {
 }
 
 // Int writes an integer.
-func (w *Writer) Int(n int64) { w.number(':', n) }
+func (w *Writer) Int(n int64) { w.writeIntLine(':', n) }
 
 // Bulk writes a bulk string.
 func (w *Writer) Bulk(b []byte) {
 	if !w.fits(len(b) + maxLineOverhead) {
 		return
 	}
-	w.number('$', int64(len(b)))
+	w.writeIntLine('$', int64(len(b)))
 	w.buf = largevalue.Append(w.buf, b)
 	w.buf = append(w.buf, '\r', '\n')
 }
 
 // BulkHead writes the header of a bulk string of n bytes. The caller writes the bytes and the line
 // ending with Raw.
-func (w *Writer) BulkHead(n int) { w.number('$', int64(n)) }
+func (w *Writer) BulkHead(n int) { w.writeIntLine('$', int64(n)) }
 
 // BulkString writes s as a bulk string.
 func (w *Writer) BulkString(s string) {
 	if !w.fits(len(s) + maxLineOverhead) {
 		return
 	}
-	w.number('$', int64(len(s)))
+	w.writeIntLine('$', int64(len(s)))
 	w.buf = append(w.buf, s...)
 	w.buf = append(w.buf, '\r', '\n')
 }
@@ -173,7 +173,7 @@ func (w *Writer) Null() {
 		w.line('_', "")
 		return
 	}
-	w.number('$', -1)
+	w.writeIntLine('$', -1)
 }
 
 // NullArray writes a null array.
@@ -182,27 +182,27 @@ func (w *Writer) NullArray() {
 		w.line('_', "")
 		return
 	}
-	w.number('*', -1)
+	w.writeIntLine('*', -1)
 }
 
 // Array begins an array of n replies.
-func (w *Writer) Array(n int) { w.number('*', int64(n)) }
+func (w *Writer) Array(n int) { w.writeIntLine('*', int64(n)) }
 
 // Map begins a map of n pairs: key, value, key, value … In RESP2 it is an array of 2n replies.
-func (w *Writer) Map(n int) { w.aggregate('%', n, 2*n) }
+func (w *Writer) Map(n int) { w.writeAggregateHeader('%', n, 2*n) }
 
 // Set begins a set of n replies. In RESP2 it is an array.
-func (w *Writer) Set(n int) { w.aggregate('~', n, n) }
+func (w *Writer) Set(n int) { w.writeAggregateHeader('~', n, n) }
 
 // Push begins an out-of-band message of n replies. In RESP2 it is an array.
-func (w *Writer) Push(n int) { w.aggregate('>', n, n) }
+func (w *Writer) Push(n int) { w.writeAggregateHeader('>', n, n) }
 
-func (w *Writer) aggregate(kind byte, n, flat int) {
+func (w *Writer) writeAggregateHeader(kind byte, n, flat int) {
 	if w.proto == 3 {
-		w.number(kind, int64(n))
+		w.writeIntLine(kind, int64(n))
 		return
 	}
-	w.number('*', int64(flat))
+	w.writeIntLine('*', int64(flat))
 }
 
 // Bool writes a boolean. In RESP2 it is 1 or 0.
@@ -251,7 +251,7 @@ func (w *Writer) BigNumber(digits string) {
 }
 
 // Attributes begins a map of n attributes that describe the next reply. It is valid only in RESP3.
-func (w *Writer) Attributes(n int) { w.number('|', int64(n)) }
+func (w *Writer) Attributes(n int) { w.writeIntLine('|', int64(n)) }
 
 // Verbatim writes a verbatim string with a three-letter format, "txt" or "mkd". In RESP2 it is a
 // bulk string.
@@ -263,7 +263,7 @@ func (w *Writer) Verbatim(format, s string) {
 	if !w.fits(len(s) + maxLineOverhead) {
 		return
 	}
-	w.number('=', int64(len(s)+4))
+	w.writeIntLine('=', int64(len(s)+4))
 	w.buf = append(w.buf, format[:3]...)
 	w.buf = append(w.buf, ':')
 	w.buf = append(w.buf, s...)

@@ -30,13 +30,13 @@ var jsonDefaults = cjson{
 	encodeInvalid: "off", decodeInvalid: "on", keepBuffer: "on",
 }
 
-// open builds the cjson table that scripts use.
-func (c *cjson) open(l *lua.Thread) *lua.Table {
+// newLibrary builds the cjson table that scripts use.
+func (c *cjson) newLibrary(l *lua.Thread) *lua.Table {
 	number := func(setting *int, hi int) lua.Native {
-		return func(l *lua.Thread) int { return l.Return(setNumber(l, 1, setting, 1, hi)) }
+		return func(l *lua.Thread) int { return l.Return(updateIntSetting(l, 1, setting, 1, hi)) }
 	}
 	word := func(setting *string, others ...string) lua.Native {
-		return func(l *lua.Thread) int { return l.Return(setEnum(l, 1, setting, others...)) }
+		return func(l *lua.Thread) int { return l.Return(updateEnumSetting(l, 1, setting, others...)) }
 	}
 	t := l.NewLibrary(map[string]lua.Native{
 		"encode":                  c.encode,
@@ -48,20 +48,20 @@ func (c *cjson) open(l *lua.Thread) *lua.Table {
 		"decode_invalid_numbers":  word(&c.decodeInvalid),
 		"encode_keep_buffer":      word(&c.keepBuffer),
 		"encode_sparse_array": func(l *lua.Thread) int {
-			return l.Return(setEnum(l, 1, &c.convert),
-				setNumber(l, 2, &c.ratio, 0, math.MaxInt32), setNumber(l, 3, &c.safe, 0, math.MaxInt32))
+			return l.Return(updateEnumSetting(l, 1, &c.convert),
+				updateIntSetting(l, 2, &c.ratio, 0, math.MaxInt32), updateIntSetting(l, 3, &c.safe, 0, math.MaxInt32))
 		},
 		"new": func(l *lua.Thread) int {
 			settings := jsonDefaults
-			return l.Return(settings.open(l).Value())
+			return l.Return(settings.newLibrary(l).Value())
 		},
 	})
-	l.SetField(t, "null", lua.Null())
+	l.RawSetField(t, "null", lua.Null())
 	return t
 }
 
-// setNumber stores argument i in *setting, if it is given, and returns the current value.
-func setNumber(l *lua.Thread, i int, setting *int, lo, hi int) lua.Value {
+// updateIntSetting stores argument i in *setting, if it is given, and returns the current value.
+func updateIntSetting(l *lua.Thread, i int, setting *int, lo, hi int) lua.Value {
 	v := l.OptInt(i, *setting)
 	if v < lo || v > hi {
 		panic(l.ArgError(i, fmt.Sprintf("expected integer between %d and %d", lo, hi)))
@@ -70,9 +70,9 @@ func setNumber(l *lua.Thread, i int, setting *int, lo, hi int) lua.Value {
 	return lua.Int(v)
 }
 
-// setEnum is like setNumber for a setting that is "on", "off" or one of others. Booleans are
-// accepted for "on" and "off".
-func setEnum(l *lua.Thread, i int, setting *string, others ...string) lua.Value {
+// updateEnumSetting is like updateIntSetting for a setting that is "on", "off" or one of others.
+// Booleans are accepted for "on" and "off".
+func updateEnumSetting(l *lua.Thread, i int, setting *string, others ...string) lua.Value {
 	switch v := l.Arg(i); v.Type() {
 	case lua.TypeNil:
 	case lua.TypeBoolean:

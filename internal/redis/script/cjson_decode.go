@@ -85,7 +85,7 @@ func (d *jsonDecoder) table(end jsonToken, separator string, depth int) lua.Valu
 	if depth > min(d.decodeDepth, maxDataNesting) {
 		panic(d.l.Errorf("Found too many nested data structures (%d) at character %d", depth, d.pos))
 	}
-	d.l.Recurse(depth)
+	d.l.ChargeStack(depth)
 	t := d.l.NewTable(0, 0)
 	d.next()
 	for i := 1; d.token != end; i++ {
@@ -98,7 +98,7 @@ func (d *jsonDecoder) table(end jsonToken, separator string, depth int) lua.Valu
 			d.expect(jsonString, "object key string")
 			d.expect(jsonColon, "colon")
 		}
-		d.l.Set(t, key, d.value(depth))
+		d.l.RawSet(t, key, d.value(depth))
 	}
 	d.next()
 	return t.Value()
@@ -117,7 +117,7 @@ func (d *jsonDecoder) unexpected(want string) *lua.Error {
 
 // peek returns the byte at the position, or 0 at the end. As in Redis, a zero byte ends the input.
 func (d *jsonDecoder) peek() byte {
-	d.l.Charge(1)
+	d.l.ChargeSteps(1)
 	if d.pos == len(d.input) {
 		return 0
 	}
@@ -145,7 +145,7 @@ func (d *jsonDecoder) next() {
 		d.token = jsonPunctuation[c]
 		d.pos++
 	case d.skip(`"`):
-		if d.token = d.text(); d.token != jsonString {
+		if d.token = d.scanString(); d.token != jsonString {
 			d.start = d.pos
 		}
 	case d.skip("true"), d.skip("false"):
@@ -153,11 +153,11 @@ func (d *jsonDecoder) next() {
 	case d.skip("null"):
 		d.token, d.literal = jsonNull, lua.Null()
 	default:
-		d.token = d.number()
+		d.token = d.scanNumber()
 	}
 }
 
-func (d *jsonDecoder) number() jsonToken {
+func (d *jsonDecoder) scanNumber() jsonToken {
 	rest, lenient := d.input[d.pos:], d.decodeInvalid == "on"
 	if rest[0] == '-' || rest[0] >= '0' && rest[0] <= '9' {
 		if !lenient && nonstandardNumber.MatchString(rest) {
@@ -170,13 +170,14 @@ func (d *jsonDecoder) number() jsonToken {
 	if length == 0 {
 		return jsonBadNumber
 	}
-	d.l.Charge(length)
+	d.l.ChargeSteps(length)
 	d.pos, d.literal = d.pos+length, lua.Number(n)
 	return jsonNumber
 }
 
-// text reads a string after its opening quote. After an error, the position is that of the error.
-func (d *jsonDecoder) text() jsonToken {
+// scanString reads a string after its opening quote. After an error, the position is that of the
+// error.
+func (d *jsonDecoder) scanString() jsonToken {
 	out := d.l.NewBuffer(0)
 	for {
 		from, c := d.pos, d.peek()

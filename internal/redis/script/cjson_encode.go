@@ -73,7 +73,7 @@ func (e *jsonEncoder) table(t *lua.Table, depth int) {
 	if depth > min(e.encodeDepth, maxDataNesting) {
 		panic(e.l.Errorf("Cannot serialise, excessive nesting (%d)", depth))
 	}
-	e.l.Recurse(depth)
+	e.l.ChargeStack(depth)
 	longest, n := arrayLength(e.l, t)
 	sparse := e.ratio > 0 && longest > e.safe && longest > n*e.ratio
 	if sparse && e.convert == "off" {
@@ -119,7 +119,7 @@ func (e *jsonEncoder) text(s string) {
 	e.out.Add(`"`)
 	copied := 0
 	for i := range len(s) {
-		e.l.Charge(1)
+		e.l.ChargeSteps(1)
 		c := s[i]
 		if c >= ' ' && c != '"' && c != '\\' && c != '/' && c != 0x7f {
 			continue

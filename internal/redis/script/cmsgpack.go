@@ -165,8 +165,8 @@ func (r *unpacker) uint(n int) (v uint64) {
 }
 
 func (r *unpacker) next(depth int) lua.Value {
-	r.l.Charge(1)
-	r.l.Recurse(depth)
+	r.l.ChargeSteps(1)
+	r.l.ChargeStack(depth)
 	if depth > maxDataNesting {
 		panic(r.l.Errorf("Bad data format in input."))
 	}
@@ -220,7 +220,7 @@ func (r *unpacker) table(n int, keys bool, depth int) lua.Value {
 		if keys {
 			key = r.next(depth + 1)
 		}
-		r.l.Set(t, key, r.next(depth+1))
+		r.l.RawSet(t, key, r.next(depth+1))
 	}
 	return t.Value()
 }

@@ -61,7 +61,7 @@ func NewEngine() *Engine {
 // Run executes a program and writes its result, or its error, as the reply.
 func (e *Engine) Run(ctx context.Context, p *Program, keys, args [][]byte, host Host, w *resp.Writer) {
 	defer e.setArguments(lua.Nil(), lua.Nil())
-	e.reply(ctx, p.SHA, scriptChunk, host, w, func() lua.Value {
+	e.runAndReply(ctx, p.SHA, scriptChunk, host, w, func() lua.Value {
 		e.setArguments(stringList(e.l, keys), stringList(e.l, args))
 		e.l.SetGlobals(e.scriptGlobals)
 		return e.l.Call(p.main)
@@ -71,8 +71,8 @@ func (e *Engine) Run(ctx context.Context, p *Program, keys, args [][]byte, host 
 // setArguments sets the only globals that differ from run to run.
 func (e *Engine) setArguments(keys, args lua.Value) {
 	e.scriptGlobals.ReadOnly = false
-	e.l.SetField(e.scriptGlobals, "KEYS", keys)
-	e.l.SetField(e.scriptGlobals, "ARGV", args)
+	e.l.RawSetField(e.scriptGlobals, "KEYS", keys)
+	e.l.RawSetField(e.scriptGlobals, "ARGV", args)
 	e.scriptGlobals.ReadOnly = true
 }
 
@@ -83,15 +83,15 @@ func (e *Engine) run(ctx context.Context, host Host, allowance int64, f func()) 
 	return e.l.Run(ctx, allowance, f)
 }
 
-// reply runs f and writes its result or error to w.
-func (e *Engine) reply(
+// runAndReply runs f and writes its result or error to w.
+func (e *Engine) runAndReply(
 	ctx context.Context, name, chunk string, host Host, w *resp.Writer, f func() lua.Value,
 ) {
 	start, overflowed := w.Len(), w.Overflow()
 	// Total allocation is not limited. The owner of ctx monitors the live heap; see ErrMemory.
 	err := e.run(ctx, host, lua.Unlimited, func() {
 		e.writeValue(w, f(), 0)
-		e.l.Poll()
+		e.l.AbortIfCanceled()
 	})
 	if err == nil || overflowed { // Truncate would clear an overflow of the enclosing transaction
 		return

@@ -10,22 +10,22 @@ import (
 func (e *Engine) initGlobals() {
 	l, common := e.l, e.l.Globals()
 	numbers, _ := common.Field("math").AsTable()
-	l.SetField(numbers, "random", lua.Native(e.random).Value())
-	l.SetField(numbers, "randomseed", lua.Native(e.seed).Value())
-	l.SetField(common, "pcall", lua.Native(pcall).Value())
-	l.SetField(common, "os", l.NewLibrary(map[string]lua.Native{"clock": e.clock}).Value())
-	l.SetField(common, "cjson", e.json.open(l).Value())
-	l.SetField(common, "cmsgpack", msgpackLibrary(l).Value())
-	l.SetField(common, "struct", structLibrary(l).Value())
-	l.SetField(common, "bit", bitLibrary(l).Value())
+	l.RawSetField(numbers, "random", lua.Native(e.mathRandom).Value())
+	l.RawSetField(numbers, "randomseed", lua.Native(e.mathRandomSeed).Value())
+	l.RawSetField(common, "pcall", lua.Native(pcall).Value())
+	l.RawSetField(common, "os", l.NewLibrary(map[string]lua.Native{"clock": e.osClock}).Value())
+	l.RawSetField(common, "cjson", e.json.newLibrary(l).Value())
+	l.RawSetField(common, "cmsgpack", msgpackLibrary(l).Value())
+	l.RawSetField(common, "struct", structLibrary(l).Value())
+	l.RawSetField(common, "bit", bitLibrary(l).Value())
 	e.setAPI(common, e.redisAPI())
 	e.functionGlobals = common
 
 	e.scriptGlobals = l.NewTable(0, 0)
 	for name, v := range l.Pairs(common) {
-		l.Set(e.scriptGlobals, name, v)
+		l.RawSet(e.scriptGlobals, name, v)
 	}
-	l.SetField(e.scriptGlobals, "_G", e.scriptGlobals.Value())
+	l.RawSetField(e.scriptGlobals, "_G", e.scriptGlobals.Value())
 	// With these keys present, a run never resizes the table, which an interruption could damage.
 	e.setArguments(lua.Bool(false), lua.Bool(false))
 
@@ -47,8 +47,8 @@ func (e *Engine) initGlobals() {
 
 // setAPI makes the server's library available under the names that Redis and Valkey give it.
 func (e *Engine) setAPI(globals, api *lua.Table) {
-	e.l.SetField(globals, "redis", api.Value())
-	e.l.SetField(globals, "server", api.Value())
+	e.l.RawSetField(globals, "redis", api.Value())
+	e.l.RawSetField(globals, "server", api.Value())
 }
 
 func missingGlobal(l *lua.Thread) int {
@@ -70,8 +70,8 @@ func pcall(l *lua.Thread) int {
 	return n + l.Return(text) // Redis returns the field as a third result
 }
 
-// clock implements os.clock. It measures elapsed time, because the CPU time of the process includes
-// the work of other threads.
-func (e *Engine) clock(l *lua.Thread) int {
+// osClock implements os.clock. It measures elapsed time, because the CPU time of the process
+// includes the work of other threads.
+func (e *Engine) osClock(l *lua.Thread) int {
 	return l.Return(lua.Number(time.Since(e.created).Seconds()))
 }

@@ -54,7 +54,7 @@ func LibraryName(source []byte) (string, error) {
 		return "", clientError("Missing library metadata")
 	}
 	line, _, ended := strings.Cut(string(source), "\n")
-	words, ok := resp.Words(line)
+	words, ok := resp.SplitArgs(line)
 	if !ended || !ok {
 		return "", clientError("Invalid library metadata")
 	}
@@ -94,7 +94,7 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 		return nil, clientErrorf("Error compiling function: %v", err)
 	}
 	var list []Function
-	err = e.run(ctx, host, loadAllowance, func() { list = e.register(b) })
+	err = e.run(ctx, host, loadAllowance, func() { list = e.runLibraryBody(b) })
 	switch {
 	case ctx.Err() != nil:
 		return nil, clientError("Error registering functions: ERR FUNCTION LOAD timeout")
@@ -113,16 +113,16 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 
 // Call runs a function of a library and writes its result, or its error, as the reply.
 func (e *Engine) Call(ctx context.Context, b *Library, name string, keys, args [][]byte, host Host, w *resp.Writer) {
-	e.reply(ctx, name, libraryChunk, host, w, func() lua.Value {
-		f := findFunction(e.functions(b), name)
+	e.runAndReply(ctx, name, libraryChunk, host, w, func() lua.Value {
+		f := findFunction(e.callableFunctions(b), name)
 		e.l.SetGlobals(e.functionGlobals)
 		return e.l.Call(f.callback.Value(), stringList(e.l, keys), stringList(e.l, args))
 	})
 }
 
-// register runs a library and returns the functions that it registers. The library body can use
-// only the registration API; its functions later get the full script API.
-func (e *Engine) register(b *Library) (list []Function) {
+// runLibraryBody runs a library and returns the functions that it registers. The library body can
+// use only the registration API; its functions later get the full script API.
+func (e *Engine) runLibraryBody(b *Library) (list []Function) {
 	e.registered = &list
 	defer func() { e.registered = nil }()
 	e.l.SetGlobals(e.loadGlobals)
@@ -135,7 +135,7 @@ func (e *Engine) registerFunction(l *lua.Thread) int {
 	if e.registered == nil {
 		raise(l, "redis.register_function can only be called on FUNCTION LOAD command")
 	}
-	l.Poll() // the checks below take longer with each function
+	l.AbortIfCanceled() // the checks below take longer with each function
 	var f Function
 	var err error
 	switch l.NumArgs() {

@@ -5,13 +5,14 @@ import "repld/internal/lua"
 // maxCachedLibraries is how many libraries an engine keeps loaded.
 const maxCachedLibraries = 64
 
-// functions returns the callable functions of a library. It reruns the library for every call, so
-// that no call sees variables changed by an earlier one. Stateless libraries are cached instead.
-func (e *Engine) functions(b *Library) []Function {
+// callableFunctions returns the callable functions of a library. It reruns the library for every
+// call, so that no call sees variables changed by an earlier one. Stateless libraries are cached
+// instead.
+func (e *Engine) callableFunctions(b *Library) []Function {
 	if list := e.loaded[b]; list != nil {
 		return list
 	}
-	list := e.register(b)
+	list := e.runLibraryBody(b)
 	callbacks := make([]lua.Value, len(list))
 	for i, f := range list {
 		callbacks[i] = f.callback.Value()

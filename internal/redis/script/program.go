@@ -63,7 +63,7 @@ func Compile(source []byte) (*Program, error) {
 
 // parseShebang returns the flags in a script's shebang line.
 func parseShebang(line string) (flags Flags, err error) {
-	words, ok := resp.Words(line)
+	words, ok := resp.SplitArgs(line)
 	if !ok {
 		return 0, clientError("Invalid engine in script shebang")
 	}

@@ -7,8 +7,8 @@ import (
 	"repld/internal/lua"
 )
 
-// random implements math.random. Each run gets a new random seed unless the script sets one.
-func (e *Engine) random(l *lua.Thread) int {
+// mathRandom implements math.random. Each run gets a new random seed unless the script sets one.
+func (e *Engine) mathRandom(l *lua.Thread) int {
 	if e.rng == nil {
 		e.rng = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	}
@@ -29,8 +29,8 @@ func (e *Engine) random(l *lua.Thread) int {
 	return l.Return(lua.Number(math.Floor(e.rng.Float64()*(hi-lo+1)) + lo))
 }
 
-// seed implements math.randomseed. The seed applies until the script ends.
-func (e *Engine) seed(l *lua.Thread) int {
+// mathRandomSeed implements math.randomseed. The seed applies until the script ends.
+func (e *Engine) mathRandomSeed(l *lua.Thread) int {
 	e.rng = rand.New(rand.NewPCG(uint64(lua.ToInt64(l.CheckNumber(1))), 0))
 	return 0
 }

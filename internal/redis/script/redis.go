@@ -13,17 +13,17 @@ import (
 // redisAPI builds the "redis" table for scripts and functions.
 func (e *Engine) redisAPI() *lua.Table {
 	t := e.l.NewLibrary(map[string]lua.Native{
-		"call":         func(l *lua.Thread) int { return e.call(l, true) },
-		"pcall":        func(l *lua.Thread) int { return e.call(l, false) },
+		"call":         func(l *lua.Thread) int { return e.redisCall(l, true) },
+		"pcall":        func(l *lua.Thread) int { return e.redisCall(l, false) },
 		"sha1hex":      sha1Hex,
 		"status_reply": statusReply,
 		"error_reply":  errorReply,
-		"log":          e.log,
+		"log":          e.redisLog,
 		// Scripts are always replicated by their effects.
 		"replicate_commands": func(l *lua.Thread) int { return l.Return(lua.Bool(true)) },
 		"set_repl":           setRepl,
 		"setresp":            e.setResp,
-		"acl_check_cmd":      e.checkCommand,
+		"acl_check_cmd":      e.aclCheckCmd,
 		"breakpoint":         func(l *lua.Thread) int { return l.Return(lua.Bool(false)) },
 		"debug":              func(*lua.Thread) int { return 0 },
 	})
@@ -37,20 +37,20 @@ func (e *Engine) redisAPI() *lua.Table {
 // registrationAPI builds the restricted "redis" table that a library uses while it registers its
 // functions.
 func (e *Engine) registrationAPI() *lua.Table {
-	t := e.l.NewLibrary(map[string]lua.Native{"register_function": e.registerFunction, "log": e.log})
+	t := e.l.NewLibrary(map[string]lua.Native{"register_function": e.registerFunction, "log": e.redisLog})
 	e.setConstants(t)
 	return t
 }
 
 func (e *Engine) setConstants(t *lua.Table) {
 	e.setInts(t, map[string]int{"LOG_DEBUG": 0, "LOG_VERBOSE": 1, "LOG_NOTICE": 2, "LOG_WARNING": 3})
-	e.l.SetField(t, "REDIS_VERSION_NUM", lua.Int(7<<16|15))
-	e.l.SetField(t, "REDIS_VERSION", lua.String("7.0.15"))
+	e.l.RawSetField(t, "REDIS_VERSION_NUM", lua.Int(7<<16|15))
+	e.l.RawSetField(t, "REDIS_VERSION", lua.String("7.0.15"))
 }
 
 func (e *Engine) setInts(t *lua.Table, fields map[string]int) {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		e.l.SetField(t, name, lua.Int(fields[name]))
+		e.l.RawSetField(t, name, lua.Int(fields[name]))
 	}
 }
 
@@ -63,7 +63,7 @@ func sha1Hex(l *lua.Thread) int {
 	}
 	text, _ := l.Arg(1).ToString()
 	hash := sha1.New()
-	for piece := range l.Pieces(text) {
+	for piece := range l.ChargedSegments(text) {
 		_, _ = hash.Write([]byte(piece))
 	}
 	return l.Return(lua.String(hex.EncodeToString(hash.Sum(nil))))
@@ -91,11 +91,11 @@ func replyTable(l *lua.Thread, name string, of func(string) string) int {
 		return l.Return(stringFieldTable(l, "err", "ERR wrong number or type of arguments"))
 	}
 	text = text[:min(len(text), maxLine)]
-	l.Alloc(len(text))
+	l.ChargeBytes(len(text))
 	return l.Return(stringFieldTable(l, name, of(text)))
 }
 
-func (e *Engine) log(l *lua.Thread) int {
+func (e *Engine) redisLog(l *lua.Thread) int {
 	if l.NumArgs() < 2 {
 		raise(l, "redis.log() requires two arguments or more.")
 	}
@@ -113,7 +113,7 @@ func (e *Engine) log(l *lua.Thread) int {
 			remaining -= len(word) + 1
 		}
 	}
-	l.Poll()
+	l.AbortIfCanceled()
 	e.host.Log(int(level), strings.Join(parts, " "))
 	return 0
 }
@@ -141,8 +141,8 @@ func (e *Engine) setResp(l *lua.Thread) int {
 	return 0
 }
 
-// checkCommand implements redis.acl_check_cmd.
-func (e *Engine) checkCommand(l *lua.Thread) int {
+// aclCheckCmd implements redis.acl_check_cmd.
+func (e *Engine) aclCheckCmd(l *lua.Thread) int {
 	args, problem := e.commandArgs(l)
 	if problem != "" {
 		raise(l, problem)
@@ -162,7 +162,7 @@ func (e *Engine) commandArgs(l *lua.Thread) (args [][]byte, problem string) {
 	if l.NumArgs() == 0 {
 		return nil, "Please specify at least one argument for this redis lib call"
 	}
-	l.Poll() // the host does not charge for its work
+	l.AbortIfCanceled() // the host does not charge for its work
 	size := 0
 	for i := 1; i <= l.NumArgs(); i++ {
 		switch s, ok := l.Arg(i).AsString(); {
@@ -179,7 +179,7 @@ func (e *Engine) commandArgs(l *lua.Thread) (args [][]byte, problem string) {
 	}
 	args, text := e.args[:0], e.text[:0]
 	if size >= cap(text) { // also if size is 0, because an empty argument must not be nil
-		l.Alloc(size)
+		l.ChargeBytes(size)
 		args, text = nil, make([]byte, 0, size+1)
 	}
 	for i := 1; i <= l.NumArgs(); i++ {
@@ -196,18 +196,18 @@ func (e *Engine) commandArgs(l *lua.Thread) (args [][]byte, problem string) {
 // appendArg appends a string, or a number with full precision.
 func appendArg(l *lua.Thread, b []byte, v lua.Value) []byte {
 	if n, ok := v.AsNumber(); ok {
-		l.Charge(1)
+		l.ChargeSteps(1)
 		return lua.AppendNumber(b, n, 17)
 	}
 	s, _ := v.AsString()
-	for piece := range l.Pieces(s) {
+	for piece := range l.ChargedSegments(s) {
 		b = append(b, piece...)
 	}
 	return b
 }
 
-// call implements redis.call, which raises errors, and redis.pcall, which returns them.
-func (e *Engine) call(l *lua.Thread, raises bool) int {
+// redisCall implements redis.call, which raises errors, and redis.pcall, which returns them.
+func (e *Engine) redisCall(l *lua.Thread, raises bool) int {
 	args, problem := e.commandArgs(l)
 	if problem != "" {
 		return e.raiseOrReturn(l, "ERR "+problem, raises)

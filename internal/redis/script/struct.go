@@ -15,11 +15,11 @@ type formatParser struct {
 	align     int
 }
 
-// item returns the next data option and its size. It applies any byte order and alignment options
-// that precede it.
-func (f *formatParser) item() (kind byte, size int, ok bool) {
+// nextOption returns the next data option and its size. It applies any byte order and alignment
+// options that precede it.
+func (f *formatParser) nextOption() (kind byte, size int, ok bool) {
 	for len(f.rest) > 0 {
-		f.l.Charge(1)
+		f.l.ChargeSteps(1)
 		c := f.rest[0]
 		f.rest = f.rest[1:]
 		switch c {
@@ -63,7 +63,7 @@ func (f *formatParser) number(fallback int) int {
 			panic(f.l.Errorf("integral size overflow"))
 		}
 		f.rest = f.rest[1:]
-		f.l.Charge(1)
+		f.l.ChargeSteps(1)
 		digits++
 	}
 	if digits == 0 {
@@ -108,7 +108,7 @@ func structLibrary(l *lua.Thread) *lua.Table {
 	return l.NewLibrary(map[string]lua.Native{"pack": structPack, "unpack": structUnpack, "size": func(l *lua.Thread) int {
 		f := formatParser{l: l, rest: l.CheckString(1), align: 1}
 		total := 0
-		for kind, size, ok := f.item(); ok; kind, size, ok = f.item() {
+		for kind, size, ok := f.nextOption(); ok; kind, size, ok = f.nextOption() {
 			if kind == 's' {
 				panic(l.ArgError(1, "option 's' has no fixed size"))
 			}
@@ -126,7 +126,7 @@ func structPack(l *lua.Thread) int {
 	l.Push(lua.Nil()) // Redis reports a missing argument as nil
 	b := l.NewBuffer(0)
 	arg := 2
-	for kind, size, ok := f.item(); ok; kind, size, ok = f.item() {
+	for kind, size, ok := f.nextOption(); ok; kind, size, ok = f.nextOption() {
 		putInt(&b, 0, f.padding(kind, size, b.Len()), f.bigEndian)
 		switch kind {
 		case 'x':
@@ -163,7 +163,7 @@ func structUnpack(l *lua.Thread) int {
 		panic(l.ArgError(3, "offset must be 1 or greater"))
 	}
 	n := 0
-	for kind, size, ok := f.item(); ok; kind, size, ok = f.item() {
+	for kind, size, ok := f.nextOption(); ok; kind, size, ok = f.nextOption() {
 		at += f.padding(kind, size, at)
 		if kind == 'c' && size == 0 {
 			length, is := l.ToNumber(l.Pop())
@@ -187,7 +187,7 @@ func structUnpack(l *lua.Thread) int {
 			if end < 0 {
 				panic(l.Errorf("unfinished string in data"))
 			}
-			l.Charge(end)
+			l.ChargeSteps(end)
 			v, size = lua.String(b[at:at+end]), end+1
 		case 'c':
 			v = lua.String(piece)

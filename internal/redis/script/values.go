@@ -19,7 +19,7 @@ func (e *Engine) writeValue(w *resp.Writer, v lua.Value, depth int) {
 	if w.Overflow() { // the reply will be dropped, and a cyclic table could take forever
 		return
 	}
-	e.l.Charge(1)
+	e.l.ChargeSteps(1)
 	switch v.Type() {
 	case lua.TypeString:
 		s, _ := v.AsString()
@@ -46,13 +46,13 @@ func (e *Engine) writeValue(w *resp.Writer, v lua.Value, depth int) {
 
 func (e *Engine) writeString(w *resp.Writer, s string) {
 	if len(s) < largevalue.Threshold || len(s) > w.Limit() {
-		e.l.Charge(len(s))
+		e.l.ChargeSteps(len(s))
 		w.BulkString(s)
 		return
 	}
 	w.BulkHead(len(s))
 	w.Grow(len(s) + 2)
-	for piece := range e.l.Pieces(s) {
+	for piece := range e.l.ChargedSegments(s) {
 		w.Raw([]byte(piece))
 	}
 	w.Raw([]byte("\r\n"))
@@ -64,7 +64,7 @@ func (e *Engine) writeTable(w *resp.Writer, t *lua.Table, depth int) {
 		return
 	}
 	if start := w.Len(); writeTypedScalar(w, t) {
-		e.l.Charge(w.Len() - start)
+		e.l.ChargeSteps(w.Len() - start)
 		return
 	}
 	if m, ok := t.Field("map").AsTable(); ok {
@@ -84,7 +84,7 @@ func (e *Engine) writeTable(w *resp.Writer, t *lua.Table, depth int) {
 	}
 	n := 0
 	for !t.Item(n + 1).IsNil() {
-		e.l.Charge(1)
+		e.l.ChargeSteps(1)
 		n++
 	}
 	w.Array(n)
@@ -137,7 +137,7 @@ func countEntries(l *lua.Thread, t *lua.Table) (n int) {
 func stringList(l *lua.Thread, list [][]byte) lua.Value {
 	t := l.NewTable(len(list), 0)
 	for i, s := range list {
-		l.Set(t, lua.Int(i+1), l.NewString(s))
+		l.RawSet(t, lua.Int(i+1), l.NewString(s))
 	}
 	return t.Value()
 }
@@ -178,8 +178,8 @@ func replyToLua(l *lua.Thread, reply []byte) (v lua.Value, rest []byte) {
 		return l.NewString(rest[:n]), rest[n+2:]
 	case line[0] == '=':
 		t := l.NewTable(0, 2)
-		l.SetField(t, "format", l.NewString(rest[:3]))
-		l.SetField(t, "string", l.NewString(rest[4:n]))
+		l.RawSetField(t, "format", l.NewString(rest[:3]))
+		l.RawSetField(t, "string", l.NewString(rest[4:n]))
 		return singleFieldTable(l, "verbatim_string", t.Value()), rest[n+2:]
 	case line[0] == '%':
 		return mapToLua(l, n, rest)
@@ -193,7 +193,7 @@ func mapToLua(l *lua.Thread, n int, rest []byte) (lua.Value, []byte) {
 		var k, v lua.Value
 		k, rest = replyToLua(l, rest)
 		v, rest = replyToLua(l, rest)
-		l.Set(t, k, v)
+		l.RawSet(t, k, v)
 	}
 	return singleFieldTable(l, "map", t.Value()), rest
 }
@@ -202,9 +202,9 @@ func arrayToLua(l *lua.Thread, n int, rest []byte, set bool) (v lua.Value, _ []b
 	t := l.NewTable(n, 0)
 	for i := range n {
 		if v, rest = replyToLua(l, rest); set {
-			l.Set(t, v, lua.Bool(true))
+			l.RawSet(t, v, lua.Bool(true))
 		} else {
-			l.Set(t, lua.Int(i+1), v)
+			l.RawSet(t, lua.Int(i+1), v)
 		}
 	}
 	if set {
@@ -220,6 +220,6 @@ func stringFieldTable(l *lua.Thread, name, text string) lua.Value {
 // singleFieldTable returns the table {[name] = v}.
 func singleFieldTable(l *lua.Thread, name string, v lua.Value) lua.Value {
 	t := l.NewTable(0, 1)
-	l.SetField(t, name, v)
+	l.RawSetField(t, name, v)
 	return t.Value()
 }

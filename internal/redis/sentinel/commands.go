@@ -19,19 +19,19 @@ func (c *conn) execute(args [][]byte) {
 	c.markAuthenticated()       // before replying, so that a client with a reply is never evicted
 	defer c.markAuthenticated() // the command may authenticate the client
 	if !c.authed && name != "auth" && name != "hello" && name != "quit" && name != "reset" {
-		c.fail("NOAUTH Authentication required.")
+		c.replyError("NOAUTH Authentication required.")
 		return
 	}
 	if c.forbiddenWhileSubscribed(name) {
-		c.fail("ERR Can't execute '" + name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+		c.replyError("ERR Can't execute '" + name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 		return
 	}
 	do, known := commands[name]
 	switch {
 	case !known:
-		c.fail("ERR unknown command '" + printable(args[0]) + "'. This is the Sentinel port of repld: no data is served here.")
+		c.replyError("ERR unknown command '" + printable(args[0]) + "'. This is the Sentinel port of repld: no data is served here.")
 	case len(args) < do.minArgs:
-		c.fail("ERR wrong number of arguments for '" + name + "' command")
+		c.replyError("ERR wrong number of arguments for '" + name + "' command")
 	default:
 		do.run(c, args)
 	}
@@ -51,7 +51,7 @@ func (c *conn) markAuthenticated() {
 func (c *conn) forbiddenWhileSubscribed(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.proto != 2 || c.subscriptions() == 0 {
+	if c.mu.proto != 2 || c.subscriptionCount() == 0 {
 		return false
 	}
 	switch name {
@@ -71,7 +71,7 @@ var commands = map[string]handler{
 	"echo":         {2, func(c *conn, args [][]byte) { c.reply(func(w *resp.Writer) { w.Bulk(args[1]) }) }},
 	"hello":        {1, cmdHello},
 	"auth":         {2, cmdAuth},
-	"quit":         {1, func(c *conn, _ [][]byte) { c.ok(); c.closing = true }},
+	"quit":         {1, func(c *conn, _ [][]byte) { c.replyOK(); c.closing = true }},
 	"reset":        {1, cmdReset},
 	"client":       {2, cmdClient},
 	"command":      {1, func(c *conn, _ [][]byte) { c.reply(func(w *resp.Writer) { w.Array(0) }) }},
@@ -82,12 +82,14 @@ var commands = map[string]handler{
 	"psubscribe":   {2, func(c *conn, args [][]byte) { c.subscribe("psubscribe", args[1:]) }},
 	"unsubscribe":  {1, func(c *conn, args [][]byte) { c.unsubscribe("unsubscribe", args[1:]) }},
 	"punsubscribe": {1, func(c *conn, args [][]byte) { c.unsubscribe("punsubscribe", args[1:]) }},
-	"shutdown":     {1, func(c *conn, _ [][]byte) { c.fail("ERR this Sentinel is part of a repld node: stop the node instead") }},
+	"shutdown": {1, func(c *conn, _ [][]byte) {
+		c.replyError("ERR this Sentinel is part of a repld node: stop the node instead")
+	}},
 }
 
-func (c *conn) fail(text string) { c.reply(func(w *resp.Writer) { w.Error(text) }) }
+func (c *conn) replyError(text string) { c.reply(func(w *resp.Writer) { w.Error(text) }) }
 
-func (c *conn) ok() { c.reply((*resp.Writer).OK) }
+func (c *conn) replyOK() { c.reply((*resp.Writer).OK) }
 
 func printable(b []byte) string {
 	return strings.Map(func(r rune) rune {
@@ -100,7 +102,7 @@ func printable(b []byte) string {
 
 func cmdPing(c *conn, args [][]byte) {
 	c.mu.Lock()
-	subscriber := c.mu.proto == 2 && c.subscriptions() > 0
+	subscriber := c.mu.proto == 2 && c.subscriptionCount() > 0
 	c.mu.Unlock()
 	c.reply(func(w *resp.Writer) {
 		switch {
@@ -129,19 +131,19 @@ func cmdAuth(c *conn, args [][]byte) {
 	user := []byte("default")
 	switch {
 	case len(args) > 3:
-		c.fail("ERR syntax error")
+		c.replyError("ERR syntax error")
 		return
 	case len(args) == 3:
 		user = args[1]
 	case c.s.password() == "":
-		c.fail("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+		c.replyError("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 		return
 	}
 	if !c.login(user, args[len(args)-1]) {
 		c.failLogin()
 		return
 	}
-	c.ok()
+	c.replyOK()
 }
 
 // cmdHello implements HELLO [version [AUTH user password] [SETNAME name]].
@@ -150,11 +152,11 @@ func cmdHello(c *conn, args [][]byte) {
 	if len(args) > 1 {
 		v, err := strconv.Atoi(string(args[1]))
 		if err != nil {
-			c.fail("ERR Protocol version is not an integer or out of range")
+			c.replyError("ERR Protocol version is not an integer or out of range")
 			return
 		}
 		if v < 2 || v > 3 {
-			c.fail("NOPROTO unsupported protocol version")
+			c.replyError("NOPROTO unsupported protocol version")
 			return
 		}
 		proto = v
@@ -172,12 +174,12 @@ func cmdHello(c *conn, args [][]byte) {
 			i++
 			name = string(args[i])
 		default:
-			c.fail("ERR Syntax error in HELLO option '" + printable(args[i]) + "'")
+			c.replyError("ERR Syntax error in HELLO option '" + printable(args[i]) + "'")
 			return
 		}
 	}
 	if !c.authed {
-		c.fail("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+		c.replyError("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 		return
 	}
 	c.name = name
@@ -218,31 +220,32 @@ func cmdClient(c *conn, args [][]byte) {
 	switch sub := strings.ToLower(string(args[1])); {
 	case sub == "setname" && len(args) == 3:
 		c.name = string(args[2])
-		c.ok()
+		c.replyOK()
 	case sub == "setinfo" && len(args) == 4, sub == "no-evict" && len(args) == 3, sub == "no-touch" && len(args) == 3:
-		c.ok()
+		c.replyOK()
 	case sub == "tracking" && len(args) >= 3, sub == "caching" && len(args) == 3:
-		c.ok() // caching clients send this on every connection; there is nothing to cache here
+		c.replyOK() // caching clients send this on every connection; there is nothing to cache here
 	case sub == "getname" && len(args) == 2:
 		c.reply(func(w *resp.Writer) { w.BulkString(c.name) })
 	case sub == "id" && len(args) == 2:
 		c.reply(func(w *resp.Writer) { w.Int(c.id) })
 	case sub == "info" && len(args) == 2:
-		line := c.line() // takes c.mu, so it cannot run inside reply
+		line := c.clientListLine() // takes c.mu, so it cannot run inside reply
 		c.reply(func(w *resp.Writer) { w.Verbatim("txt", line) })
 	case sub == "list":
 		var b strings.Builder
 		for _, other := range c.s.allConns() {
-			b.WriteString(other.line())
+			b.WriteString(other.clientListLine())
 		}
 		c.reply(func(w *resp.Writer) { w.Verbatim("txt", b.String()) })
 	default:
-		c.fail("ERR unknown subcommand or wrong number of arguments for '" + printable(args[1]) + "'. Try CLIENT HELP.")
+		c.replyError("ERR unknown subcommand or wrong number of arguments for '" + printable(args[1]) + "'. Try CLIENT HELP.")
 	}
 }
 
-// line describes the connection for CLIENT LIST. It omits the name, which only readLoop may access.
-func (c *conn) line() string {
+// clientListLine describes the connection for CLIENT LIST. It omits the name, which only readLoop
+// may access.
+func (c *conn) clientListLine() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return fmt.Sprintf("id=%d addr=%s laddr=%s age=%d sub=%d psub=%d resp=%d\n", c.id, c.nc.RemoteAddr(), c.nc.LocalAddr(),
@@ -259,7 +262,7 @@ func (c *conn) subscribe(kind string, names [][]byte) {
 				continue
 			}
 			set[string(n)] = true
-			c.confirm(w, kind, n)
+			c.confirmSubscription(w, kind, n)
 		}
 	})
 }
@@ -292,11 +295,11 @@ func (c *conn) unsubscribe(kind string, names [][]byte) {
 			}
 		}
 		if len(names) == 0 {
-			c.confirm(w, kind, nil)
+			c.confirmSubscription(w, kind, nil)
 		}
 		for _, n := range names {
 			delete(set, string(n))
-			c.confirm(w, kind, n)
+			c.confirmSubscription(w, kind, n)
 		}
 	})
 }
@@ -309,7 +312,7 @@ func (c *conn) subscriptionSet(kind string) map[string]bool {
 	return c.mu.channels
 }
 
-func (c *conn) confirm(w *resp.Writer, kind string, name []byte) {
+func (c *conn) confirmSubscription(w *resp.Writer, kind string, name []byte) {
 	w.Push(3)
 	w.BulkString(kind)
 	if name == nil {
@@ -317,5 +320,5 @@ func (c *conn) confirm(w *resp.Writer, kind string, name []byte) {
 	} else {
 		w.Bulk(name)
 	}
-	w.Int(int64(c.subscriptions()))
+	w.Int(int64(c.subscriptionCount()))
 }

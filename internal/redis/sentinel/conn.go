@@ -60,7 +60,7 @@ func (c *conn) readLoop() {
 		}
 		// Subscribers can be silent indefinitely; TCP keep-alive detects dead ones.
 		deadline := time.Time{}
-		if c.in.Partial() {
+		if c.in.HasPartialRequest() {
 			deadline = time.Now().Add(c.s.opts.PartialTimeout)
 		}
 		space := c.in.Space()
@@ -131,8 +131,8 @@ func (c *conn) wakeWriter() {
 	}
 }
 
-// end lets writeLoop send what is queued and then closes the connection.
-func (c *conn) end() {
+// closeAfterFlush lets writeLoop send what is queued and then closes the connection.
+func (c *conn) closeAfterFlush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.ended = true
@@ -160,5 +160,5 @@ func (c *conn) writeLoop() {
 	}
 }
 
-// subscriptions returns the number of subscriptions. The caller must hold c.mu.
-func (c *conn) subscriptions() int { return len(c.mu.channels) + len(c.mu.patterns) }
+// subscriptionCount returns the number of subscriptions. The caller must hold c.mu.
+func (c *conn) subscriptionCount() int { return len(c.mu.channels) + len(c.mu.patterns) }

@@ -15,7 +15,7 @@ import (
 // unauthenticated until its first command, and may stay until its slot is needed.
 func (s *Server) initLimiter() {
 	o := connlimit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
-		s.opts.LogLimiter.Log(connlimit.Host(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+		s.opts.LogLimiter.Log(connlimit.RemoteHost(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}}
 	if s.opts.Password != "" {
 		o.LoginTimeout = s.opts.LoginTimeout
@@ -45,7 +45,7 @@ func (c *conn) login(user, password []byte) bool {
 // failLogin logs a wrong password and replies with an error. The delay of the reply grows with
 // repeated failures.
 func (c *conn) failLogin() {
-	host := connlimit.Host(c.nc)
+	host := connlimit.RemoteHost(c.nc)
 	c.s.opts.LogLimiter.Log(host, "wrong password for the sentinel api", slog.String("from", host))
 	if wait := c.s.authThrottle.RecordFailure(host); wait > 0 {
 		t := time.NewTimer(wait)
@@ -55,5 +55,5 @@ func (c *conn) failLogin() {
 		case <-c.s.ctx.Done():
 		}
 	}
-	c.fail(errWrongPass)
+	c.replyError(errWrongPass)
 }

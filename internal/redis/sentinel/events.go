@@ -31,8 +31,8 @@ func (p *publisher) seedMaster(named *Instance) {
 	}
 }
 
-// next compares a topology with the earlier ones and returns the resulting events.
-func (p *publisher) next(now Topology) (out []message) {
+// diffTopology compares a topology with the earlier ones and returns the resulting events.
+func (p *publisher) diffTopology(now Topology) (out []message) {
 	emit := func(channel, format string, args ...any) {
 		out = append(out, message{channel, fmt.Sprintf(format, args...)})
 	}
@@ -51,14 +51,14 @@ func (p *publisher) next(now Topology) (out []message) {
 		// Not writable yet; remembered so that a switch away from it is announced.
 		p.master = now.Active
 	}
-	p.announceReachability("master", p.master.Node, p.describe("master", p.master), !now.Writable, emit)
+	p.announceReachability("master", p.master.Node, p.formatInstance("master", p.master), !now.Writable, emit)
 	seen := map[string]bool{}
 	for kind, list := range map[string][]Instance{"slave": now.ReadReplicas, "sentinel": now.Peers} {
 		for _, i := range list {
 			key := kind + " " + i.Node
 			seen[key] = true
 			p.announceInstance(kind, key, i, emit)
-			p.announceReachability(kind, i.Node, p.describe(kind, i), i.Down, emit)
+			p.announceReachability(kind, i.Node, p.formatInstance(kind, i), i.Down, emit)
 		}
 	}
 	for key := range p.known {
@@ -69,12 +69,12 @@ func (p *publisher) next(now Topology) (out []message) {
 	p.first = false
 	// Map order is random; events that redirect clients go first.
 	slices.SortStableFunc(out, func(a, b message) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.channel, b.channel), cmp.Compare(a.payload, b.payload))
+		return cmp.Or(cmp.Compare(eventOrder(a), eventOrder(b)), cmp.Compare(a.channel, b.channel), cmp.Compare(a.payload, b.payload))
 	})
 	return out
 }
 
-func rank(m message) int {
+func eventOrder(m message) int {
 	if m.channel == "+switch-master" {
 		return 0
 	}
@@ -89,12 +89,12 @@ func (p *publisher) announceInstance(kind, key string, i Instance, emit func(str
 	switch {
 	case p.first:
 	case !was && kind == "slave":
-		emit("+slave", "%s", p.describe(kind, i))
-		emit("+slave-reconf-done", "%s", p.describe(kind, i))
+		emit("+slave", "%s", p.formatInstance(kind, i))
+		emit("+slave-reconf-done", "%s", p.formatInstance(kind, i))
 	case !was || old.Addr != i.Addr:
-		emit("+"+kind, "%s", p.describe(kind, i))
+		emit("+"+kind, "%s", p.formatInstance(kind, i))
 	case old.RunID != i.RunID && i.RunID != "":
-		emit("+reboot", "%s", p.describe(kind, i))
+		emit("+reboot", "%s", p.formatInstance(kind, i))
 	}
 }
 
@@ -116,8 +116,8 @@ func (p *publisher) announceReachability(kind, node, text string, down bool, emi
 	}
 }
 
-// describe formats an instance as in Redis Sentinel events.
-func (p *publisher) describe(kind string, i Instance) string {
+// formatInstance formats an instance as in Redis Sentinel events.
+func (p *publisher) formatInstance(kind string, i Instance) string {
 	host, port := i.hostPort()
 	if kind == "master" {
 		return fmt.Sprintf("master %s %s %s", p.name, host, port)

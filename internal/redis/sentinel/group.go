@@ -32,23 +32,23 @@ type Group struct {
 func (s *Server) Watch(g *Group) (publish func(context.Context) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.groups = append(s.withoutLocked(g), g)
+	s.mu.groups = append(s.groupsWithoutLocked(g), g)
 	slices.SortFunc(s.mu.groups, func(a, b *Group) int { return strings.Compare(a.Name, b.Name) })
 	return func(ctx context.Context) error {
 		s.publishChanges(ctx, g)
 		s.mu.Lock()
-		s.mu.groups = s.withoutLocked(g)
+		s.mu.groups = s.groupsWithoutLocked(g)
 		s.mu.Unlock()
 		for _, c := range s.allConns() {
 			// Subscribers would get no more events for g; make them ask again and find another
 			// node.
-			c.end()
+			c.closeAfterFlush()
 		}
 		return nil
 	}
 }
 
-func (s *Server) withoutLocked(g *Group) []*Group {
+func (s *Server) groupsWithoutLocked(g *Group) []*Group {
 	return slices.DeleteFunc(slices.Clone(s.mu.groups), func(x *Group) bool { return x.Name == g.Name })
 }
 
@@ -65,7 +65,7 @@ func (s *Server) publishChanges(ctx context.Context, g *Group) {
 		changed := g.View.Changed()
 		now := g.View.Topology()
 		p.seedMaster(g.reportedMaster.Load())
-		for _, m := range p.next(now) {
+		for _, m := range p.diffTopology(now) {
 			s.opts.Logger.Info("sentinel event", "channel", m.channel, "event", m.payload)
 			s.publish(m)
 		}

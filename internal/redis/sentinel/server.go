@@ -143,7 +143,7 @@ func (s *Server) Serve(l net.Listener) error {
 	for {
 		nc, err := l.Accept()
 		if err == nil {
-			s.start(nc)
+			s.startConn(nc)
 			continue
 		}
 		s.mu.Lock()
@@ -164,8 +164,8 @@ func (s *Server) Serve(l net.Listener) error {
 // acceptRetry is the delay after a temporary accept error, such as running out of file descriptors.
 const acceptRetry = 50 * time.Millisecond
 
-func (s *Server) start(nc net.Conn) {
-	if err := s.limiter.Enter(s.ctx, nc, nil); err != nil {
+func (s *Server) startConn(nc net.Conn) {
+	if err := s.limiter.Admit(s.ctx, nc, nil); err != nil {
 		if errors.Is(err, connlimit.ErrFull) {
 			_ = nc.SetWriteDeadline(time.Now().Add(time.Second))
 			// Best effort: the connection ends anyhow.
@@ -178,7 +178,7 @@ func (s *Server) start(nc net.Conn) {
 	if s.mu.closed {
 		s.mu.Unlock()
 		_ = nc.Close()
-		s.limiter.Leave(nc)
+		s.limiter.Release(nc)
 		return
 	}
 	s.mu.lastID++
@@ -189,12 +189,12 @@ func (s *Server) start(nc net.Conn) {
 	go func() {
 		defer s.wg.Done()
 		c.writeLoop() // closes the connection
-		s.limiter.Leave(nc)
+		s.limiter.Release(nc)
 	}()
 	go func() {
 		defer s.wg.Done()
 		c.readLoop()
-		c.end()
+		c.closeAfterFlush()
 		s.mu.Lock()
 		delete(s.mu.conns, c)
 		s.mu.Unlock()
@@ -228,7 +228,7 @@ func (s *Server) Close() error {
 	s.mu.Unlock()
 	for _, c := range s.allConns() {
 		_ = c.nc.Close()
-		c.end()
+		c.closeAfterFlush()
 	}
 	s.wg.Wait()
 	return nil

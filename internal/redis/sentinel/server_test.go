@@ -320,7 +320,7 @@ func TestPublisher(t *testing.T) {
 	p := newPublisher("shop")
 	said := func(now Topology) string {
 		var s []string
-		for _, m := range p.next(now) {
+		for _, m := range p.diffTopology(now) {
 			s = append(s, m.channel)
 		}
 		return strings.Join(s, " ")

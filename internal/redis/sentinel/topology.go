@@ -35,52 +35,52 @@ func cmdSentinel(c *conn, args [][]byte) {
 		"masters": 2, "myid": 2, "master": 3, "replicas": 3, "slaves": 3, "sentinels": 3, "get-master-addr-by-name": 3, "ckquorum": 3, "failover": 3,
 	}[sub]
 	if want != 0 && len(args) != want {
-		c.fail("ERR wrong number of arguments for 'sentinel|" + sub + "' command")
+		c.replyError("ERR wrong number of arguments for 'sentinel|" + sub + "' command")
 		return
 	}
 	p := c.s.topology(string(args[len(args)-1]))
 	switch sub {
 	case "masters":
-		c.masters()
+		c.replyMasters()
 		return
 	case "myid":
 		_, self := c.s.listTopologies()
 		c.reply(func(w *resp.Writer) { w.BulkString(runID(self)) })
 		return
 	case "get-master-addr-by-name":
-		c.masterAddr(&p)
+		c.replyMasterAddr(&p)
 		return
 	case "set", "remove", "monitor", "reset", "config", "flushconfig", "simulate-failure", "is-master-down-by-addr", "pending-scripts", "info-cache", "debug":
-		c.fail("NOPERM the configuration cannot be changed through the Sentinel port: use replctl on the node's admin socket")
+		c.replyError("NOPERM the configuration cannot be changed through the Sentinel port: use replctl on the node's admin socket")
 		return
 	}
 	switch {
 	case want == 0:
-		c.fail("ERR Unknown sentinel subcommand '" + printable(args[1]) + "'")
+		c.replyError("ERR Unknown sentinel subcommand '" + printable(args[1]) + "'")
 	case p.group == nil:
-		c.fail(errNoSuchMaster)
+		c.replyError(errNoSuchMaster)
 	case sub == "sentinels":
-		c.list(&p, p.Peers, c.s.sentinelFields)
+		c.replyInstances(&p, p.Peers, c.s.sentinelFields)
 	case sub == "ckquorum":
 		c.checkQuorum(&p)
 	case sub == "failover":
 		c.failover(&p)
 	case sub == "master":
 		if _, ok := p.master(); !ok {
-			c.fail(errNoQuorum)
+			c.replyError(errNoQuorum)
 			return
 		}
 		c.reply(func(w *resp.Writer) { writeFields(w, c.s.masterFields(&p)) })
 	default: // replicas, slaves
 		if !p.HasQuorum {
-			c.fail(errNoQuorum)
+			c.replyError(errNoQuorum)
 			return
 		}
-		c.list(&p, p.ReadReplicas, c.s.replicaFields)
+		c.replyInstances(&p, p.ReadReplicas, c.s.replicaFields)
 	}
 }
 
-func (c *conn) masterAddr(p *Topology) {
+func (c *conn) replyMasterAddr(p *Topology) {
 	m, ok := p.master()
 	c.reply(func(w *resp.Writer) {
 		if !ok {
@@ -95,9 +95,9 @@ func (c *conn) masterAddr(p *Topology) {
 	})
 }
 
-// masters implements SENTINEL MASTERS. A group without a writable active is flagged as down, so
-// clients skip it and monitoring shows it. A partitioned node lists nothing.
-func (c *conn) masters() {
+// replyMasters implements SENTINEL MASTERS. A group without a writable active is flagged as down,
+// so clients skip it and monitoring shows it. A partitioned node lists nothing.
+func (c *conn) replyMasters() {
 	all, _ := c.s.listTopologies()
 	c.reply(func(w *resp.Writer) {
 		w.Array(len(all))
@@ -107,7 +107,7 @@ func (c *conn) masters() {
 	})
 }
 
-func (c *conn) list(p *Topology, all []Instance, fields func(*Topology, Instance) []field) {
+func (c *conn) replyInstances(p *Topology, all []Instance, fields func(*Topology, Instance) []field) {
 	c.reply(func(w *resp.Writer) {
 		w.Array(len(all))
 		for _, i := range all {
@@ -119,11 +119,11 @@ func (c *conn) list(p *Topology, all []Instance, fields func(*Topology, Instance
 func (c *conn) checkQuorum(p *Topology) {
 	need := p.Voters/2 + 1
 	if !p.HasQuorum {
-		c.fail(fmt.Sprintf("NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority (%d of %d)", p.ReachableVoters, need, p.Voters))
+		c.replyError(fmt.Sprintf("NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority (%d of %d)", p.ReachableVoters, need, p.Voters))
 		return
 	}
 	if p.FailoverBlocker != "" {
-		c.fail(fmt.Sprintf("NOQUORUM %d usable Sentinels. Not enough for a failover: %s", p.ReachableVoters, p.FailoverBlocker))
+		c.replyError(fmt.Sprintf("NOQUORUM %d usable Sentinels. Not enough for a failover: %s", p.ReachableVoters, p.FailoverBlocker))
 		return
 	}
 	c.reply(func(w *resp.Writer) {
@@ -141,16 +141,16 @@ func (c *conn) failover(p *Topology) {
 	_, open := p.master()
 	switch do := p.group.Failover; {
 	case !p.HasQuorum:
-		c.fail(errNoQuorum)
+		c.replyError(errNoQuorum)
 	case !open:
-		c.fail("INPROG Failover already in progress")
+		c.replyError("INPROG Failover already in progress")
 	case do == nil:
-		c.fail("NOPERM SENTINEL FAILOVER is disabled: run replctl switchover on a node's admin socket, or set sentinel.failover: true")
+		c.replyError("NOPERM SENTINEL FAILOVER is disabled: run replctl switchover on a node's admin socket, or set sentinel.failover: true")
 	default:
 		ctx, cancel := context.WithTimeout(context.Background(), failoverTimeout)
 		defer cancel()
 		if err := do(ctx); err != nil {
-			c.fail("NOGOODSLAVE " + err.Error())
+			c.replyError("NOGOODSLAVE " + err.Error())
 			return
 		}
 		c.reply(func(w *resp.Writer) { w.OK() })

@@ -25,7 +25,7 @@ type hotView struct {
 	value        []byte
 }
 
-func (v *hotView) Use(int) int { return 0 }
+func (v *hotView) SelectDB(int) int { return 0 }
 func (v *hotView) Get([]byte) (kv.Entry, bool, error) {
 	return kv.Entry{Type: kv.TypeString, Value: v.value}, true, nil
 }
@@ -40,10 +40,10 @@ func (v *hotView) Iter(kv.RangeOptions) (kv.Iterator, error) { panic("not used")
 func (v *hotView) Len() (int64, error)                       { return 1, nil }
 func (v *hotView) Now() time.Time                            { return time.Time{} }
 func (v *hotView) Pin() error                                { return nil }
-func (v *hotView) Changes() uint64                           { return 0 }
+func (v *hotView) ChangeCounter() uint64                     { return 0 }
 func (v *hotView) LinearizeExpiry()                          {}
 func (v *hotView) ScriptsVersion() wal.Position              { return wal.Position{} }
-func (v *hotView) TimeFor([]byte) int64                      { return 0 }
+func (v *hotView) ExpiryCutoff([]byte) int64                 { return 0 }
 func (v *hotView) Close() error                              { return nil }
 func (b *hotBackend) View(time.Time) (backend.View, error)   { return &b.view, nil }
 func (q *hotSequence) Wait(int, [][]byte, *backend.Waiter)   {}
@@ -76,7 +76,7 @@ func allocsPerBatch(tb testing.TB, request string) float64 {
 		session.Input().Feed(in)
 		for session.Step(ctx) != NeedInput {
 		}
-		session.Sent()
+		session.ClearOutput()
 	})
 }
 
@@ -101,7 +101,7 @@ func BenchmarkSession(b *testing.B) {
 					session.Input().Feed(in)
 					for session.Step(context.Background()) != NeedInput {
 					}
-					session.Sent()
+					session.ClearOutput()
 				}
 			})
 		}

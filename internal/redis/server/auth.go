@@ -68,7 +68,7 @@ type delayedAuthReply struct {
 // repeated failures, and commands pipelined after it wait too.
 func (c *call) failLogin(user []byte) error {
 	s := c.s
-	host := s.host()
+	host := s.clientHost()
 	name := "unknown" // an unknown user name may be a misplaced password
 	if list := s.srv.acl.Load(); string(user) == "default" || list != nil && list.Users[string(user)] != nil {
 		name = string(user)
@@ -80,12 +80,12 @@ func (c *call) failLogin(user []byte) error {
 		return c.Fail(errWrongPass)
 	}
 	s.delayedAuth.quiet = s.next > 0 && s.batch[s.next-1].quiet
-	s.endBatch()
+	s.deferRestOfBatch()
 	return commands.ErrReplied
 }
 
-// host returns the client's host, or "unix socket".
-func (s *Session) host() string {
+// clientHost returns the client's host, or "unix socket".
+func (s *Session) clientHost() string {
 	host, _, err := net.SplitHostPort(s.info.Addr)
 	if err != nil || s.info.Unix {
 		return "unix socket"

@@ -64,9 +64,9 @@ func (s *Session) collectBatch() {
 	}
 }
 
-// endBatch moves the commands that have not started to the next batch, which decides again how to
-// execute them.
-func (s *Session) endBatch() {
+// deferRestOfBatch moves the commands that have not started to the next batch, which decides again
+// how to execute them.
+func (s *Session) deferRestOfBatch() {
 	if s.next < len(s.batch) {
 		s.deferred = append(slices.Clone(s.batch[s.next:]), s.deferred...)
 		s.batch = s.batch[:s.next]
@@ -75,36 +75,36 @@ func (s *Session) endBatch() {
 
 // nextEntry returns the next command left over from a previous batch, or else the next one from the
 // reader.
-func (s *Session) nextEntry() (entry, bool) {
+func (s *Session) nextEntry() (batchEntry, bool) {
 	if len(s.deferred) > 0 {
 		e := s.deferred[0]
 		s.deferred = s.deferred[1:]
 		return e, true
 	}
 	if s.protoErr != nil {
-		return entry{}, false
+		return batchEntry{}, false
 	}
 	args, err := s.in.Next()
 	if err != nil {
 		s.protoErr = err
-		return entry{}, false
+		return batchEntry{}, false
 	}
 	if args == nil {
-		return entry{}, false
+		return batchEntry{}, false
 	}
 	var id []byte
 	if s.relayed && s.served == nil {
-		args, id = cutID(args)
+		args, id = unwrapOnceCommand(args)
 	}
-	cmd, container := s.lookup(args)
+	cmd, container := s.lookupCommand(args)
 	if cmd == nil && resp.LooksLikeHTTP(args[0]) {
 		s.protoErr = errHTTP
-		return entry{}, false
+		return batchEntry{}, false
 	}
 	if cmd == s.srv.xread && cmd != nil && feed.IsFeedRead(args) {
 		cmd = &s.srv.feedCmd
 	}
-	e := entry{cmd: cmd, container: container, args: args, id: id}
+	e := batchEntry{cmd: cmd, container: container, args: args, id: id}
 	if s.served != nil {
 		e.index = s.served.parsed
 		s.served.parsed++
@@ -116,8 +116,9 @@ func (s *Session) nextEntry() (entry, bool) {
 	return e, true
 }
 
-// lookup is Table.Lookup with a one-entry cache, because most clients repeat the same command.
-func (s *Session) lookup(args [][]byte) (cmd, container *commands.Command) {
+// lookupCommand is Table.Lookup with a one-entry cache, because most clients repeat the same
+// command.
+func (s *Session) lookupCommand(args [][]byte) (cmd, container *commands.Command) {
 	if s.cachedCmd != nil && commands.EqualFold(args[0], s.cachedCmd.Name) {
 		return s.cachedCmd, nil
 	}
@@ -147,7 +148,7 @@ var errHTTP = errors.New("an HTTP request")
 func (s *Session) protocolError() State {
 	s.srv.stats.ProtocolErrors.Add(1)
 	if s.protoErr == errHTTP {
-		s.srv.opts.LogLimiter.Log(s.host(), "client disconnected: it sent an HTTP request, possibly a cross-protocol attack from a web page", slog.String("from", s.host()))
+		s.srv.opts.LogLimiter.Log(s.clientHost(), "client disconnected: it sent an HTTP request, possibly a cross-protocol attack from a web page", slog.String("from", s.clientHost()))
 	} else {
 		s.out.Error("ERR " + s.protoErr.Error())
 	}
@@ -176,12 +177,12 @@ func (s *Session) resetBatch() {
 	s.needsSequencer, s.blocking = false, false
 }
 
-// rewriteRefused replaces the replies of a batch that wrote nothing to the log. Writes get the
-// refusal, and reads run again on committed state. Replies that concern only the connection are
+// rewriteRefusedReplies replaces the replies of a batch that wrote nothing to the log. Writes get
+// the refusal, and reads run again on committed state. Replies that concern only the connection are
 // kept.
-func (s *Session) rewriteRefused(refusal *resp.Error) {
+func (s *Session) rewriteRefusedReplies(refusal *resp.Error) {
 	s.mode, s.refusal = modeRefused, refusal
-	s.rewriteReplies(func(e *entry) {
+	s.rewriteReplies(func(e *batchEntry) {
 		if e.cmd.Has(commands.Read) && !e.mayBlock || s.readOnlyVariant(e) != nil {
 			// Bypass process, which would queue the command if the batch later began a transaction.
 			s.call.Cmd, s.call.Args = e.cmd, e.args
@@ -195,7 +196,7 @@ func (s *Session) rewriteRefused(refusal *resp.Error) {
 
 // readOnlyVariant returns the read-only command that can run e, if e is a script that declares that
 // it does not write. Otherwise it returns nil.
-func (s *Session) readOnlyVariant(e *entry) *commands.Command {
+func (s *Session) readOnlyVariant(e *batchEntry) *commands.Command {
 	if e.cmd.Group != "scripting" || !e.cmd.Has(commands.Write) || s.OpenView(false) != nil {
 		return nil
 	}
@@ -212,15 +213,15 @@ const (
 	unknownRead  = "UNKNOWN this command was evaluated together with a write whose outcome is unknown"
 )
 
-// rewriteUnknown replaces the replies of a batch whose outcome is unknown (R13).
-func (s *Session) rewriteUnknown() {
+// rewriteUnknownOutcome replaces the replies of a batch whose outcome is unknown (R13).
+func (s *Session) rewriteUnknownOutcome() {
 	if s.served != nil {
 		s.served.written = 0 // the next active may give this LSN to another record
 	}
 	if k := s.pushes.subscriber; k != nil {
-		s.srv.tracking.Disown(k)
+		s.srv.tracking.ForgetWriter(k)
 	}
-	s.rewriteReplies(func(e *entry) {
+	s.rewriteReplies(func(e *batchEntry) {
 		if e.effects {
 			s.out.Error(unknownWrite)
 			return
@@ -231,7 +232,7 @@ func (s *Session) rewriteUnknown() {
 
 // rewriteReplies regenerates the replies of the batch. It calls again for each executed command
 // whose reply is no longer valid, and then executes the commands that have not run.
-func (s *Session) rewriteReplies(again func(*entry)) {
+func (s *Session) rewriteReplies(again func(*batchEntry)) {
 	s.published = nil // do not announce uncommitted writes
 	replies := append([]byte(nil), s.out.Bytes()[s.base:]...)
 	s.out.Truncate(s.base)
@@ -239,7 +240,7 @@ func (s *Session) rewriteReplies(again func(*entry)) {
 	if !s.evaluated {
 		evaluated = 0
 	}
-	s.begin()
+	s.beginBatch()
 	for i := range s.batch[:evaluated] {
 		e := &s.batch[i]
 		from := s.out.Len()
@@ -261,6 +262,6 @@ func (s *Session) rewriteReplies(again func(*entry)) {
 	for s.next = evaluated; s.next < len(s.batch) && !s.closing; {
 		e := &s.batch[s.next]
 		s.next++
-		s.run(e)
+		s.runCommand(e)
 	}
 }

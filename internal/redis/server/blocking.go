@@ -69,10 +69,10 @@ func (s *Session) retryBlocked(seq backend.Sequence) (served bool) {
 			s.panicked, served = v, true
 		}
 	}()
-	s.begin()
+	s.beginBatch()
 	s.blockState.foundNothing = false
 	s.out.Truncate(s.base)
-	s.run(&s.batch[0])
+	s.runCommand(&s.batch[0])
 	return !s.blockState.foundNothing || s.panicked != nil
 }
 
@@ -128,12 +128,12 @@ func (s *Session) finishBlocked(err error) (over bool) {
 		} else {
 			// The next Step forwards it to the new active.
 			e.args, s.next, s.evaluated = shorter, 0, false
-			s.call.StatusOver()
+			s.call.InvalidateStatus()
 			return true
 		}
 	case errors.Is(err, backend.ErrNoLongerActive) && s.relayed:
 		st := s.srv.opts.Backend.Status()
-		s.refused = backend.ReadOnly(st.Epoch, st.Active)
+		s.refused = backend.ReadOnlyError(st.Epoch, st.Active)
 	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive):
 		// Close without a reply. The workers of some job queues exit on an error reply, but none
 		// exit on a closed connection.
@@ -141,13 +141,13 @@ func (s *Session) finishBlocked(err error) (over bool) {
 	default:
 		return false
 	}
-	s.finish()
+	s.finishBatch()
 	return true
 }
 
 // reduceTimeout subtracts waited from the timeout of a blocking command, also inside REPLD.ONCE.
 // over reports whether the timeout has expired.
-func (s *Session) reduceTimeout(e *entry, waited time.Duration) (args [][]byte, over bool) {
+func (s *Session) reduceTimeout(e *batchEntry, waited time.Duration) (args [][]byte, over bool) {
 	if e.cmd.Name != "repld.once" {
 		return e.cmd.ReduceTimeout(e.args, waited)
 	}
@@ -157,7 +157,7 @@ func (s *Session) reduceTimeout(e *entry, waited time.Duration) (args [][]byte, 
 	return slices.Concat(e.args[:3], args), false
 }
 
-func (s *Session) answerBlocked(e *entry, write func()) {
+func (s *Session) answerBlocked(e *batchEntry, write func()) {
 	s.out.Truncate(s.base)
 	e.from = s.out.Len()
 	write()
@@ -182,8 +182,8 @@ func cmdClientUnblock(c *call) error {
 	why := errBlockTimeout
 	if len(c.Args) == 4 {
 		switch {
-		case c.Is(3, "timeout"):
-		case c.Is(3, "error"):
+		case c.ArgIs(3, "timeout"):
+		case c.ArgIs(3, "error"):
 			why = errUnblocked
 		default:
 			return c.Fail("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")

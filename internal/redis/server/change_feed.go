@@ -44,7 +44,7 @@ func cmdReadFeed(c *call) error {
 	if err != nil {
 		return err
 	}
-	c.s.srv.watchContact()
+	c.s.srv.watchIsolation()
 	ctx, cancel := context.WithCancelCause(c.s.info.CloseCtx)
 	defer cancel(nil)
 	if q.Block {
@@ -65,12 +65,12 @@ func cmdReadFeed(c *call) error {
 }
 
 func (c *call) replyChanges(name []byte, changes []feed.Change, err error) error {
-	var lost *feed.LostError
+	var lost *feed.ChangesLostError
 	switch {
 	case errors.As(err, &lost):
 		return c.Fail(lost.Error())
 	case errors.Is(err, feed.ErrLoading):
-		return backend.Loading()
+		return backend.LoadingError()
 	case errors.Is(err, context.Canceled): // the client disconnected or is being disconnected
 		c.s.closing = true
 		return c.Fail("ERR this connection is closed. Continue from the last id, here or on another node")
@@ -82,7 +82,7 @@ func (c *call) replyChanges(name []byte, changes []feed.Change, err error) error
 		c.W.NullArray()
 		return nil
 	}
-	feed.Reply(c.W, name, changes)
+	feed.WriteXReadReply(c.W, name, changes)
 	return nil
 }
 
@@ -99,6 +99,6 @@ func cmdPosition(c *call) error {
 	if p.Epoch == 0 {
 		p.Epoch = c.s.epoch
 	}
-	c.W.BulkString(feed.After(p).String())
+	c.W.BulkString(feed.IDAfter(p).String())
 	return nil
 }

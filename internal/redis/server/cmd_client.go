@@ -18,12 +18,12 @@ func cmdClientID(c *call) error {
 }
 
 func cmdClientInfo(c *call) error {
-	c.W.Verbatim("txt", c.s.info.Line(c.Now))
+	c.W.Verbatim("txt", c.s.info.ListLine(c.Now))
 	return nil
 }
 
 func cmdClientSetName(c *call) error {
-	if !commands.NameOK(c.Args[2]) {
+	if !commands.IsValidName(c.Args[2]) {
 		return c.Fail(errBadName)
 	}
 	c.s.info.SetName(string(c.Args[2]))
@@ -45,7 +45,7 @@ func cmdClientSetInfo(c *call) error {
 	if attribute != "lib-name" && attribute != "lib-ver" {
 		return c.Fail("ERR Unrecognized option '" + commands.CString(c.Args[2]) + "'")
 	}
-	if !commands.NameOK(c.Args[3]) {
+	if !commands.IsValidName(c.Args[3]) {
 		return c.Fail("ERR " + attribute + " cannot contain spaces, newlines or special characters.")
 	}
 	n := &c.s.info.Names
@@ -76,11 +76,11 @@ func cmdClientReply(c *call) error {
 	return nil
 }
 
-func cmdClientNoEvict(c *call) error { return c.onOff() }
-func cmdClientNoTouch(c *call) error { return c.onOff() }
+func cmdClientNoEvict(c *call) error { return c.acceptOnOffArg() }
+func cmdClientNoTouch(c *call) error { return c.acceptOnOffArg() }
 
-func (c *call) onOff() error {
-	if !c.Is(2, "on") && !c.Is(2, "off") {
+func (c *call) acceptOnOffArg() error {
+	if !c.ArgIs(2, "on") && !c.ArgIs(2, "off") {
 		return c.Fail(commands.SyntaxError)
 	}
 	c.W.OK()
@@ -90,11 +90,11 @@ func (c *call) onOff() error {
 func cmdClientList(c *call) error {
 	want := func(*info.Client) bool { return true }
 	switch {
-	case len(c.Args) == 4 && c.Is(2, "type"):
-		if want = control.ClientType(c.LowerArg(3)); want == nil {
+	case len(c.Args) == 4 && c.ArgIs(2, "type"):
+		if want = control.ClientTypeFilter(c.LowerArg(3)); want == nil {
 			return c.Fail("ERR Unknown client type '" + commands.CString(c.Args[3]) + "'")
 		}
-	case len(c.Args) > 3 && c.Is(2, "id"):
+	case len(c.Args) > 3 && c.ArgIs(2, "id"):
 		ids := make(map[int64]bool)
 		for _, a := range c.Args[3:] {
 			id, ok := resp.ParseInt(a)
@@ -110,7 +110,7 @@ func cmdClientList(c *call) error {
 	var b strings.Builder
 	for _, s := range c.s.srv.sessions() {
 		if want(&s.info) {
-			b.WriteString(s.info.Line(c.Now))
+			b.WriteString(s.info.ListLine(c.Now))
 		}
 	}
 	c.W.Verbatim("txt", b.String())

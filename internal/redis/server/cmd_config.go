@@ -12,28 +12,28 @@ import (
 
 // serverParams returns the CONFIG parameters that affect or describe this server.
 func (s *Server) serverParams() map[string]params.Param {
-	o, busy := &s.opts, params.Number(defaultBusyAfterMillis, 0, math.MaxInt64/1000000, s.setBusyAfter)
+	o, busy := &s.opts, params.IntParam(defaultBusyAfterMillis, 0, math.MaxInt64/1000000, s.setBusyAfter)
 	return map[string]params.Param{
-		"maxclients": params.Number(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
-		"timeout":    params.Number(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.idleTimeout.Store(v * int64(time.Second)) }),
-		"slowlog-log-slower-than": params.Number(o.SlowlogThreshold.Microseconds(), -1, math.MaxInt64/1000, func(v int64) {
+		"maxclients": params.IntParam(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
+		"timeout":    params.IntParam(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.idleTimeout.Store(v * int64(time.Second)) }),
+		"slowlog-log-slower-than": params.IntParam(o.SlowlogThreshold.Microseconds(), -1, math.MaxInt64/1000, func(v int64) {
 			s.slowlog.Threshold.Store(v * int64(time.Microsecond))
 		}),
-		"slowlog-max-len":         params.Number(int64(o.SlowlogEntries), 0, 1<<20, func(v int64) { s.slowlog.SetLimit(int(v)) }),
-		"tracking-table-max-keys": params.Number(tracking.DefaultLimit, 0, math.MaxInt64, func(v int64) { s.tracking.SetLimit(int(v)) }),
-		"notify-keyspace-events":  params.Events(s.events.SetClasses),
+		"slowlog-max-len":         params.IntParam(int64(o.SlowlogEntries), 0, 1<<20, func(v int64) { s.slowlog.SetMaxLen(int(v)) }),
+		"tracking-table-max-keys": params.IntParam(tracking.DefaultLimit, 0, math.MaxInt64, func(v int64) { s.tracking.SetLimit(int(v)) }),
+		"notify-keyspace-events":  params.KeyspaceEventsParam(s.events.SetClasses),
 		"lua-time-limit":          busy,
 		"busy-reply-threshold":    busy,
-		"proto-max-bulk-len":      params.Fixed(strconv.Itoa(o.Limits.MaxBulk)),
+		"proto-max-bulk-len":      params.ReadOnlyParam(strconv.Itoa(o.Limits.MaxBulk)),
 	}
 }
 
 // Configure updates numeric CONFIG parameters to match the node's current settings. It sets all of
 // them or none.
-func (s *Server) Configure(values map[string]int64) error { return s.config.Configure(values) }
+func (s *Server) Configure(values map[string]int64) error { return s.config.SetIntValues(values) }
 
 // SetScriptLimit changes Options.ScriptLimit at run time.
-func (s *Server) SetScriptLimit(d time.Duration) { s.shared.Scripts.SetLimit(d) }
+func (s *Server) SetScriptLimit(d time.Duration) { s.shared.Scripts.SetTimeLimit(d) }
 
 func cmdConfigGet(c *call) error { return c.s.srv.config.Get(&c.Call) }
 func cmdConfigSet(c *call) error { return c.s.srv.config.Set(&c.Call, c.replicateSetting) }

@@ -41,7 +41,7 @@ func cmdReset(c *call) error {
 	s.tx.discard(s)
 	s.stopPushes()
 	s.replyOff, s.skipOne, s.receipts = false, false, false
-	c.Use(0)
+	c.UseDB(0)
 	s.info.SetName("")
 	s.setProto(2)
 	s.setUser(nil)
@@ -86,12 +86,12 @@ func cmdHello(c *call) error {
 	for i := 2; i < len(c.Args); i++ {
 		left := len(c.Args) - 1 - i
 		switch {
-		case c.Is(i, "auth") && left >= 2:
+		case c.ArgIs(i, "auth") && left >= 2:
 			user, password = c.Args[i+1], c.Args[i+2]
 			i += 2
-		case c.Is(i, "setname") && left >= 1:
+		case c.ArgIs(i, "setname") && left >= 1:
 			i++
-			if name = c.Args[i]; !commands.NameOK(name) {
+			if name = c.Args[i]; !commands.IsValidName(name) {
 				return c.Fail(errBadName)
 			}
 		default:
@@ -111,7 +111,7 @@ func cmdHello(c *call) error {
 		s.info.SetName(string(name))
 	}
 	s.setProto(int(proto))
-	c.hello()
+	c.replyHello()
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (c *call) protoArg() (int64, error) {
 	return v, err
 }
 
-func (c *call) hello() {
+func (c *call) replyHello() {
 	w := c.W
 	w.Map(7)
 	w.BulkString("server")
@@ -137,7 +137,7 @@ func (c *call) hello() {
 	w.BulkString("mode")
 	w.BulkString("standalone")
 	w.BulkString("role")
-	if c.status().Role == backend.RoleActive {
+	if c.groupStatus().Role == backend.RoleActive {
 		w.BulkString("master")
 	} else {
 		w.BulkString("replica")

@@ -29,10 +29,10 @@ func debugCommands() map[string]debugSubcommand {
 		"lastlsn":                    {"LASTLSN", 0, 0, withSession(debugLastLSN)},
 		"object":                     {"OBJECT <key>", 1, 2, withSession(debugObject)},
 		"protocol":                   {"PROTOCOL <type>", 1, 1, commands.DebugProtocol},
-		"reload":                     {"RELOAD [option ...]", 0, 3, commands.OK},
-		"loadaof":                    {"LOADAOF", 0, 0, commands.OK},
-		"set-active-expire":          {"SET-ACTIVE-EXPIRE <0|1>", 1, 1, commands.OK},
-		"quicklist-packed-threshold": {"QUICKLIST-PACKED-THRESHOLD <size>", 1, 1, commands.OK},
+		"reload":                     {"RELOAD [option ...]", 0, 3, commands.ReplyOK},
+		"loadaof":                    {"LOADAOF", 0, 0, commands.ReplyOK},
+		"set-active-expire":          {"SET-ACTIVE-EXPIRE <0|1>", 1, 1, commands.ReplyOK},
+		"quicklist-packed-threshold": {"QUICKLIST-PACKED-THRESHOLD <size>", 1, 1, commands.ReplyOK},
 	}
 }
 
@@ -80,7 +80,7 @@ func debugLog(c *call) error {
 // to that LSN and compares the replies.
 func debugLastLSN(c *call) error {
 	own := int64(0)
-	if c.s.lastBatch.wrote {
+	if c.s.lastBatch.wroteRecord {
 		own = 1
 	}
 	c.W.Array(2)

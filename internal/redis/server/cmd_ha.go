@@ -15,7 +15,7 @@ const errWaitOnStandby = "cannot be used with replica instances. Please also not
 // cmdWait implements WAIT standbys timeout. It waits until enough standbys hold this connection's
 // writes durably or the timeout expires, and replies with their number.
 func cmdWait(c *call) error {
-	if c.status().Role != backend.RoleActive {
+	if c.groupStatus().Role != backend.RoleActive {
 		return c.Fail("ERR WAIT " + errWaitOnStandby)
 	}
 	want, err := c.IntArg(1)
@@ -33,13 +33,13 @@ func cmdWait(c *call) error {
 // cmdWaitAOF implements WAITAOF local standbys timeout. The local count is always 1, because a
 // write is acknowledged only after it is durable here.
 func cmdWaitAOF(c *call) error {
-	if c.status().Role != backend.RoleActive {
+	if c.groupStatus().Role != backend.RoleActive {
 		return c.Fail("ERR WAITAOF " + errWaitOnStandby)
 	}
-	if _, err := c.RangeArg(1, 0, 1); err != nil {
+	if _, err := c.IntArgInRange(1, 0, 1); err != nil {
 		return err
 	}
-	want, err := c.RangeArg(2, 0, 1<<31-1)
+	want, err := c.IntArgInRange(2, 0, 1<<31-1)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ const unknownLSN = wal.LSN(math.MaxUint64)
 // current count after maxWait (R12), because a client disconnect is not detected meanwhile.
 func (c *call) waitAcked(want int, timeout time.Duration) int {
 	last, n := c.s.lastWrite, 0
-	if st := c.status(); last.Epoch == 0 || last.Epoch == st.Epoch {
+	if st := c.groupStatus(); last.Epoch == 0 || last.Epoch == st.Epoch {
 		n = countAcked(st, last.LSN)
 	}
 	if n >= want || c.InExec || last.LSN == unknownLSN {

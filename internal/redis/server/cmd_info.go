@@ -11,12 +11,12 @@ import (
 func cmdInfo(c *call) error {
 	s := c.s.srv
 	return info.WriteReply(&c.Call, info.Sources{
-		Version: s.opts.RedisVersion, Started: s.started, Port: s.port(), MaxClients: s.maxClients.Load(), Status: c.status(), SentinelUpstream: s.sentinelUpstream,
+		Version: s.opts.RedisVersion, Started: s.started, Port: s.port(), MaxClients: s.maxClients.Load(), Status: c.groupStatus(), SentinelUpstream: s.sentinelUpstream,
 		Stats: s.Stats, Counters: &s.stats, Messages: &s.messages, Tracking: &s.tracking, Replicas: &s.replicas, TTLStats: &s.ttlStats,
 	})
 }
 
-func cmdRole(c *call) error { return info.Role(c.W, c.status()) }
+func cmdRole(c *call) error { return info.WriteRoleReply(c.W, c.groupStatus()) }
 
 func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call, c.s.user.MaySeeSlowlogArgs) }
 func cmdSlowlogLen(c *call) error   { return c.s.srv.slowlog.Len(&c.Call) }

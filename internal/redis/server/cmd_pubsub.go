@@ -29,7 +29,7 @@ func pubSubCommands() []*commands.Command {
 	inspect := func(name string, arity int, doc string, do func(*call) error) *commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: quiet | commands.ActiveOnly, Doc: doc, Do: withSession(do)}
 	}
-	return commands.InGroup("pubsub", []*commands.Command{
+	return commands.WithDocGroup("pubsub", []*commands.Command{
 		channels("subscribe", -2, "2.0.0", "", "Subscribes to channels.", cmdSubscribe),
 		channels("unsubscribe", -1, "2.0.0", "", "Unsubscribes from the given channels, or from all.", cmdUnsubscribe),
 		channels("psubscribe", -2, "2.0.0", "", "Subscribes to channels that match patterns.", cmdSubscribe),
@@ -38,13 +38,13 @@ func pubSubCommands() []*commands.Command {
 		channels("sunsubscribe", -1, "7.0.0", "not_key", "Unsubscribes from shard channels.", cmdUnsubscribe),
 		{Name: "publish", Arity: 3, Flags: quiet | commands.Fast | commands.ActiveOnly | commands.NoRetry, Since: "2.0.0", Doc: "Sends a message to a channel's subscribers on all nodes.", Do: withSession(cmdPublish)},
 		{Name: "spublish", Arity: 3, Flags: quiet | commands.Fast | commands.ActiveOnly | commands.NoRetry, Keys: commands.Key1, Specs: "not_key", Since: "7.0.0", Doc: "Sends a message to a shard channel.", Do: withSession(cmdPublish)},
-		{Name: "pubsub", Arity: -2, Flags: commands.NoCategories, Since: "2.8.0", Doc: "Inspects subscriptions.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "pubsub", Arity: -2, Flags: commands.NoCategories, Since: "2.8.0", Doc: "Inspects subscriptions.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			inspect("channels", -2, "Lists the channels that have subscribers.", cmdPubSubChannels),
 			inspect("numsub", -2, "Counts the subscribers of channels.", cmdPubSubNumSub),
 			inspect("numpat", 2, "Counts the patterns that have subscribers.", cmdPubSubNumPat),
 			inspect("shardchannels", -2, "Lists the shard channels that have subscribers.", cmdPubSubChannels),
 			inspect("shardnumsub", -2, "Counts the subscribers of shard channels.", cmdPubSubNumSub),
-			commands.Help("server"),
+			commands.HelpSubcommand("server"),
 		}},
 	})
 }
@@ -138,7 +138,7 @@ func cmdPubSubChannels(c *call) error {
 		return c.FailSubArity()
 	}
 	at, n := c.W.Len(), 0
-	for _, name := range c.s.srv.messages.Names(channelKind(c.Cmd.Name)) {
+	for _, name := range c.s.srv.messages.SubscribedNames(channelKind(c.Cmd.Name)) {
 		if len(c.Args) == 2 || glob.Match(c.Args[2], []byte(name), false) {
 			c.W.BulkString(name)
 			n++
@@ -152,12 +152,12 @@ func cmdPubSubNumSub(c *call) error {
 	c.W.Array(2 * (len(c.Args) - 2))
 	for _, name := range c.Args[2:] {
 		c.W.Bulk(name)
-		c.W.Int(int64(c.s.srv.messages.Count(channelKind(c.Cmd.Name), string(name))))
+		c.W.Int(int64(c.s.srv.messages.CountSubscribers(channelKind(c.Cmd.Name), string(name))))
 	}
 	return nil
 }
 
 func cmdPubSubNumPat(c *call) error {
-	c.W.Int(int64(len(c.s.srv.messages.Names(pubsub.Pattern))))
+	c.W.Int(int64(len(c.s.srv.messages.SubscribedNames(pubsub.Pattern))))
 	return nil
 }

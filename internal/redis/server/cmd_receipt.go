@@ -46,11 +46,11 @@ func cmdReceipt(c *call) error {
 // cmdReceipts implements REPLD.RECEIPTS ON | OFF.
 func cmdReceipts(c *call) error {
 	_, can := c.s.srv.opts.Backend.(backend.ReceiptChecker)
-	on := c.Is(1, "on")
+	on := c.ArgIs(1, "on")
 	switch {
 	case !can:
 		return c.Fail("ERR this server does not support receipts")
-	case !on && !c.Is(1, "off"):
+	case !on && !c.ArgIs(1, "off"):
 		return c.Fail("ERR syntax error: REPLD.RECEIPTS ON or OFF")
 	case on && c.s.srv.opts.Forward != nil:
 		return c.Fail("ERR REPLD.RECEIPTS is not supported on a node that forwards commands: put REPLD.RECEIPT before each command")

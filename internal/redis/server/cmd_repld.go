@@ -17,7 +17,7 @@ func cmdEpoch(c *call) error {
 	if len(c.Args) > 2 {
 		return c.FailArity()
 	}
-	st := c.status()
+	st := c.groupStatus()
 	if len(c.Args) == 2 {
 		seen, err := c.IntArg(1)
 		if err != nil {
@@ -52,10 +52,10 @@ func cmdOnce(c *call) error {
 	if len(id) == 0 || len(id) > kv.MaxIDBytes {
 		return c.Fail("ERR the id must have 1 to " + resp.FormatInt(kv.MaxIDBytes) + " bytes")
 	}
-	if kv.ReservedID(id) {
+	if kv.IsReservedResultID(id) {
 		return c.Fail("ERR this id is reserved for the server")
 	}
-	ttl, err := c.RangeArg(2, 1, maxOnceTTLMillis)
+	ttl, err := c.IntArgInRange(2, 1, maxOnceTTLMillis)
 	if err != nil {
 		return err
 	}

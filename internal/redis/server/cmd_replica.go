@@ -15,7 +15,7 @@ func replicaCommands() []*commands.Command {
 	const admin = commands.Admin | commands.NoScript
 	const sync = admin | commands.NoAsync | commands.NoMulti | commands.Blocking | commands.Unbatched
 	const of = admin | commands.NoAsync | commands.Stale
-	return commands.InGroup("server", []*commands.Command{
+	return commands.WithDocGroup("server", []*commands.Command{
 		{Name: "replconf", Arity: -1, Flags: admin | commands.Loading | commands.Stale | commands.AllowBusy, Since: "3.0.0", Doc: "Configures the replication stream of a Redis replica.", Do: withSession(cmdReplconf)},
 		{Name: "psync", Arity: -3, Flags: sync, Since: "2.8.0", Doc: "Sends a Redis replica the whole state, then its changes.", Do: withSession(cmdSync)},
 		{Name: "sync", Arity: 1, Flags: sync, Since: "1.0.0", Doc: "Like PSYNC, without offsets.", Do: withSession(cmdSync)},
@@ -62,7 +62,7 @@ func (s *Server) sentinelUpstream() (up backend.Upstream, ok bool) {
 // active; only the operator may do that.
 func cmdReplicaOf(c *call) error {
 	up, watched := c.s.srv.sentinelUpstream()
-	switch nobody := c.Is(1, "no") && c.Is(2, "one"); {
+	switch nobody := c.ArgIs(1, "no") && c.ArgIs(2, "one"); {
 	case nobody && watched:
 		c.s.srv.opts.Backend.(backend.Importer).BeginCutOver()
 	case nobody:

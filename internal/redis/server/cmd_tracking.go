@@ -19,7 +19,7 @@ func (c *call) parseTracking() (w trackingOptions, err error) {
 	for i := 3; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch {
-		case c.Is(i, "redirect") && more:
+		case c.ArgIs(i, "redirect") && more:
 			i++
 			if w.redirectID != 0 {
 				return w, c.Fail("ERR A client can only redirect to a single other client")
@@ -30,16 +30,16 @@ func (c *call) parseTracking() (w trackingOptions, err error) {
 			if c.s.srv.session(w.redirectID) == nil {
 				return w, c.Fail("ERR The client ID you want redirect to does not exist")
 			}
-		case c.Is(i, "prefix") && more:
+		case c.ArgIs(i, "prefix") && more:
 			i++
 			w.mode.Prefixes = append(w.mode.Prefixes, string(c.Args[i]))
-		case c.Is(i, "bcast"):
+		case c.ArgIs(i, "bcast"):
 			w.mode.Broadcast = true
-		case c.Is(i, "optin"):
+		case c.ArgIs(i, "optin"):
 			w.optIn = true
-		case c.Is(i, "optout"):
+		case c.ArgIs(i, "optout"):
 			w.optOut = true
-		case c.Is(i, "noloop"):
+		case c.ArgIs(i, "noloop"):
 			w.mode.NoLoop = true
 		default:
 			return w, c.Fail(commands.SyntaxError)
@@ -50,9 +50,9 @@ func (c *call) parseTracking() (w trackingOptions, err error) {
 
 const errOtherMode = "before disabling tracking for this client, and then re-enabling it with a different mode."
 
-// check returns an error text if the options conflict with each other or with the session's current
-// tracking mode, and "" otherwise.
-func (w *trackingOptions) check(t *trackingState) string {
+// conflictReason returns an error text if the options conflict with each other or with the
+// session's current tracking mode, and "" otherwise.
+func (w *trackingOptions) conflictReason(t *trackingState) string {
 	on, m := t.subscriber != nil, &w.mode
 	switch {
 	case !m.Broadcast && len(m.Prefixes) > 0:
@@ -90,14 +90,14 @@ func cmdClientTracking(c *call) error {
 	}
 	t := &c.s.pushes.trackingState
 	switch {
-	case c.Is(2, "off"):
-		c.s.untrack()
-	case !c.Is(2, "on"):
+	case c.ArgIs(2, "off"):
+		c.s.disableTracking()
+	case !c.ArgIs(2, "on"):
 		return c.Fail(commands.SyntaxError)
 	case c.InExec || c.s.pusher == nil:
 		return c.Fail("ERR CLIENT TRACKING is not allowed inside a transaction")
 	default:
-		if problem := w.check(t); problem != "" {
+		if problem := w.conflictReason(t); problem != "" {
 			return c.Fail(commands.SingleLine("ERR " + problem))
 		}
 		if w.mode.Broadcast && len(w.mode.Prefixes)+len(t.mode.Prefixes) == 0 {
@@ -107,7 +107,7 @@ func cmdClientTracking(c *call) error {
 		t.optIn, t.optOut, t.cachingOverride = w.optIn, w.optOut, false
 		t.redirectID.Store(w.redirectID)
 		t.redirectBroken.Store(false)
-		c.s.track(w.mode)
+		c.s.enableTracking(w.mode)
 	}
 	c.W.OK()
 	return nil
@@ -115,11 +115,11 @@ func cmdClientTracking(c *call) error {
 
 // cmdClientCaching implements CLIENT CACHING YES | NO.
 func cmdClientCaching(c *call) error {
-	t, yes := &c.s.pushes.trackingState, c.Is(2, "yes")
+	t, yes := &c.s.pushes.trackingState, c.ArgIs(2, "yes")
 	switch {
 	case t.subscriber == nil:
 		return c.Fail("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
-	case !yes && !c.Is(2, "no"):
+	case !yes && !c.ArgIs(2, "no"):
 		return c.Fail(commands.SyntaxError)
 	case yes && !t.optIn:
 		return c.Fail("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
@@ -131,9 +131,9 @@ func cmdClientCaching(c *call) error {
 	return nil
 }
 
-// redirection returns the ID of the client that receives the invalidations. As in Redis, 0 means
-// this client and -1 means that tracking is off.
-func (t *trackingState) redirection() int64 {
+// redirectClientID returns the ID of the client that receives the invalidations. As in Redis, 0
+// means this client and -1 means that tracking is off.
+func (t *trackingState) redirectClientID() int64 {
 	if t.subscriber == nil {
 		return -1
 	}
@@ -141,7 +141,7 @@ func (t *trackingState) redirection() int64 {
 }
 
 func cmdClientGetRedir(c *call) error {
-	c.W.Int(c.s.pushes.trackingState.redirection())
+	c.W.Int(c.s.pushes.trackingState.redirectClientID())
 	return nil
 }
 
@@ -169,7 +169,7 @@ func cmdClientTrackingInfo(c *call) error {
 		c.W.BulkString(f)
 	}
 	c.W.BulkString("redirect")
-	c.W.Int(t.redirection())
+	c.W.Int(t.redirectClientID())
 	c.W.BulkString("prefixes")
 	c.W.Array(len(t.mode.Prefixes))
 	for _, p := range t.mode.Prefixes {

@@ -110,7 +110,7 @@ func TestReadOnlyScriptsOnStandby(t *testing.T) {
 	sha := strings.Trim(p.args("SCRIPT", "LOAD", reads), `"`)
 	p.args("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function{function_name='r', callback=function(k) return redis.call('get', k[1]) end, flags={'no-writes'}}\nredis.register_function('w', function() return 1 end)")
 	f.set(func(f *fakeBackend) {
-		f.knobs.status.Role, f.knobs.refuse = backend.RoleStandby, backend.ReadOnly(7, "b")
+		f.knobs.status.Role, f.knobs.refuse = backend.RoleStandby, backend.ReadOnlyError(7, "b")
 	})
 	for _, x := range []struct {
 		want string

@@ -14,8 +14,8 @@ import (
 // A few CONFIG parameters apply to the whole group. Whichever node receives CONFIG SET, the active
 // stores them in the replicated state, so that they survive a failover.
 
-// setting returns the value of a replicated parameter, as far as this node knows it.
-func (s *Server) setting(name string) (value string, ok bool) {
+// replicatedSetting returns the value of a replicated parameter, as far as this node knows it.
+func (s *Server) replicatedSetting(name string) (value string, ok bool) {
 	if s.opts.Setting == nil {
 		return "", false
 	}
@@ -42,7 +42,7 @@ func (c *call) replicateSetting(name, value string) error {
 			return err
 		})
 	}
-	if c.status().Role != backend.RoleActive {
+	if c.groupStatus().Role != backend.RoleActive {
 		return nil // there is no active to forward to
 	}
 	done := make(chan error, 1)

@@ -320,10 +320,10 @@ func TestSessionWithoutSocket(t *testing.T) {
 			case NeedInput:
 				break step
 			case Waiting:
-				<-session.Done()
-				session.Settle()
+				<-session.ResultReady()
+				session.SettleBatch()
 			case Blocking:
-				session.Block(ctx)
+				session.RunBlocking(ctx)
 			case Closing:
 				if got, want := string(session.Output()), "+OK\r\n$1\r\n1\r\n:0\r\n+OK\r\n"; got != want {
 					t.Errorf("got %q, want %q", got, want)

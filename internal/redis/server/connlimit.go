@@ -41,12 +41,12 @@ func (d *connLimiters) forConn(c net.Conn) *connlimit.Limiter {
 // onConnRejected counts and logs a connection that was refused, or closed before it authenticated.
 func (s *Server) onConnRejected(c net.Conn, why error) {
 	s.stats.Rejected.Add(1)
-	s.opts.LogLimiter.Log(connlimit.Host(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	s.opts.LogLimiter.Log(connlimit.RemoteHost(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 }
 
-// refuse closes a rejected connection, with an error reply if the limit was reached. The socket
+// refuseConn closes a rejected connection, with an error reply if the limit was reached. The socket
 // buffer is empty, so the write does not block.
-func (s *Server) refuse(conn net.Conn, why error) {
+func (s *Server) refuseConn(conn net.Conn, why error) {
 	if errors.Is(why, connlimit.ErrFull) {
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 		// Best effort: the connection ends anyhow.
@@ -59,7 +59,7 @@ func (s *Server) refuse(conn net.Conn, why error) {
 // as authenticated immediately.
 func (s *Server) admitConn(ctx context.Context, d *driver) error {
 	limiter, session := s.limiters.forConn(d.conn), d.session
-	err := limiter.Enter(ctx, d.conn, func() {
+	err := limiter.Admit(ctx, d.conn, func() {
 		session.info.Close()
 		go d.forceClose() // may block on a client that does not read its replies
 	})

@@ -13,24 +13,24 @@ import (
 // contactInterval is the longest time between two requests for the backend.Contact.
 const contactInterval = 100 * time.Millisecond
 
-// contactWatch notifies clients that wait for updates when the node is cut off from its group,
+// isolationWatch notifies clients that wait for updates when the node is cut off from its group,
 // because they would take silence to mean that nothing has changed. Cached values are invalidated
 // immediately. Subscribers and feed readers get a grace period of Options.ForwardWait, so that they
 // stay connected through a failover.
-type contactWatch struct {
+type isolationWatch struct {
 	start     sync.Once
 	done      sync.WaitGroup
 	logLost   atomic.Bool // clients must not cache what they read
 	feedStale atomic.Bool // logLost has been set for Options.ForwardWait
 
-	lastActive, lastLog time.Time // owned by checkContact
+	lastActive, lastLog time.Time // owned by checkIsolation
 }
 
 var errCutOff = resp.Errorf("MASTERDOWN",
 	"this node is cut off from its group and sees no new changes. Continue from the last id on another node")
 
-// watchContact starts the contactWatch when the first client needs it.
-func (s *Server) watchContact() {
+// watchIsolation starts the isolationWatch when the first client needs it.
+func (s *Server) watchIsolation() {
 	if node, ok := s.opts.Backend.(backend.ContactReporter); ok {
 		s.contact.start.Do(func() {
 			s.contact.done.Go(func() { s.runContactWatch(node) })
@@ -48,7 +48,7 @@ func (s *Server) runContactWatch(node backend.ContactReporter) {
 			wait = min(wait, contact.Recheck)
 		}
 		tick.Reset(wait)
-		s.checkContact(contact, time.Now())
+		s.checkIsolation(contact, time.Now())
 		select {
 		case <-tick.C:
 		case <-s.ctx.Done():
@@ -57,7 +57,7 @@ func (s *Server) runContactWatch(node backend.ContactReporter) {
 	}
 }
 
-func (s *Server) checkContact(c backend.Contact, now time.Time) {
+func (s *Server) checkIsolation(c backend.Contact, now time.Time) {
 	w := &s.contact
 	if c.Active {
 		w.lastActive = now
@@ -86,7 +86,7 @@ func (s *Server) invalidateCaches() {
 	for _, session := range s.sessions() {
 		t := &session.pushes.trackingState
 		if t.visibleMode.Load() != 0 && t.redirectID.Load() == 0 && session.info.Proto.Load() == 3 {
-			session.pushes.pushAhead(all)
+			session.pushes.pushBeforeReply(all)
 		}
 	}
 }

@@ -50,11 +50,12 @@ func (d *driver) run(ctx context.Context) {
 	d.serve(ctx, false)
 	d.session.stopPushes() // stop push messages
 	d.outQueue.Drain()
-	d.end()
+	d.closeConnAndSession()
 }
 
-// end closes the connection and its session. On an event loop, the caller must hold d.mu.
-func (d *driver) end() {
+// closeConnAndSession closes the connection and its session. On an event loop, the caller must hold
+// d.mu.
+func (d *driver) closeConnAndSession() {
 	if d.phase == phaseClosed {
 		return
 	}
@@ -92,7 +93,7 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 		}
 	}()
 	if settle {
-		d.session.Settle()
+		d.session.SettleBatch()
 	}
 	for {
 		st := d.session.Step(ctx)
@@ -101,8 +102,8 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 		}
 		switch st {
 		case Waiting:
-			if !d.await(ctx) { // the server is closing without draining
-				d.session.Abandon()
+			if !d.awaitBackend(ctx) { // the server is closing without draining
+				d.session.AbandonSubmission()
 				d.flush()
 				return true
 			}
@@ -110,7 +111,7 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 			if !d.flush() {
 				return true
 			}
-			d.block(ctx)
+			d.runBlocking(ctx)
 		case Flush:
 			// Short replies wait for those of the next batch, if there is one.
 			if len(d.session.Output()) > commands.ChunkBytes && !d.flush() {
@@ -124,7 +125,7 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 			if !d.flush() {
 				return true
 			}
-			if d.loop != nil && !d.session.Input().Partial() && d.outQueue.Empty() && !d.session.acceptsPush() {
+			if d.loop != nil && !d.session.Input().HasPartialRequest() && d.outQueue.Empty() && !d.session.acceptsPush() {
 				return false
 			}
 			if !d.read() {
@@ -139,18 +140,18 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 	}
 }
 
-// block executes a command that may block. A change feed read can block forever, so it is canceled
-// if the client disconnects.
-func (d *driver) block(ctx context.Context) {
+// runBlocking executes a command that may block. A change feed read can block forever, so it is
+// canceled if the client disconnects.
+func (d *driver) runBlocking(ctx context.Context) {
 	if d.session.isFeedRead() {
 		defer outbox.WatchHangup(d.conn, func() { d.session.info.Close() })()
 	}
-	d.session.Block(ctx)
+	d.session.RunBlocking(ctx)
 }
 
-// await waits for the Backend's result and passes it to the session. It returns false if ctx is
-// done first.
-func (d *driver) await(ctx context.Context) bool {
+// awaitBackend waits for the Backend's result and passes it to the session. It returns false if ctx
+// is done first.
+func (d *driver) awaitBackend(ctx context.Context) bool {
 	kicked := d.session.info.CloseCtx.Done()
 	if !d.session.blockState.waiting.Load() {
 		kicked = nil
@@ -159,8 +160,8 @@ func (d *driver) await(ctx context.Context) bool {
 	}
 	for {
 		select {
-		case <-d.session.Done():
-			d.session.Settle()
+		case <-d.session.ResultReady():
+			d.session.SettleBatch()
 			return true
 		case <-kicked:
 			d.session.cancelBlocked()
@@ -233,7 +234,7 @@ func (d *driver) queueOutput() {
 // clearOutput forgets output that was sent.
 func (d *driver) clearOutput() {
 	if d.sent > 0 {
-		d.session.Sent()
+		d.session.ClearOutput()
 		d.sent = 0
 	}
 }
@@ -297,7 +298,7 @@ func (d *driver) setReadDeadline() bool {
 	if d.session.acceptsPush() {
 		idle = 0 // a client that waits for push messages need not send anything
 	}
-	if !d.session.Input().Partial() {
+	if !d.session.Input().HasPartialRequest() {
 		wasPartial := !d.partialSince.IsZero()
 		d.partialSince, d.received = time.Time{}, 0
 		if idle == 0 {
@@ -317,12 +318,12 @@ func (d *driver) setReadDeadline() bool {
 	if d.partialSince.IsZero() {
 		d.partialSince = time.Now()
 	}
-	return d.conn.SetReadDeadline(d.partialDeadline()) == nil
+	return d.conn.SetReadDeadline(d.partialRequestDeadline()) == nil
 }
 
-// partialDeadline returns when the incomplete request must be complete. It is allowed
+// partialRequestDeadline returns when the incomplete request must be complete. It is allowed
 // PartialTimeout, plus the time that the bytes received so far take at MinBytesPerSecond.
-func (d *driver) partialDeadline() time.Time {
+func (d *driver) partialRequestDeadline() time.Time {
 	transferTime := time.Duration(float64(d.received) / float64(d.srv.opts.MinBytesPerSecond) * float64(time.Second))
 	return d.partialSince.Add(d.srv.opts.PartialTimeout + transferTime)
 }
@@ -334,5 +335,5 @@ func (d *driver) reportTimeout() {
 		return
 	}
 	d.srv.stats.Partial.Add(1)
-	d.srv.opts.LogLimiter.Log(connlimit.Host(d.conn), "client disconnected: timed out waiting for the rest of a request", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
+	d.srv.opts.LogLimiter.Log(connlimit.RemoteHost(d.conn), "client disconnected: timed out waiting for the rest of a request", slog.Int64("client", d.session.info.ID), slog.Int("received", d.received))
 }

@@ -11,14 +11,15 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// phase identifies the current owner of a connection on an event loop. It is guarded by driver.mu.
-type phase uint8
+// connPhase identifies the current owner of a connection on an event loop. It is guarded by
+// driver.mu.
+type connPhase uint8
 
 const (
-	phaseIdle     phase = iota // no owner; waiting for input
-	phaseWaiting               // the Backend, which is processing a batch
-	phaseDetached              // a dedicated goroutine; see serveDedicated
-	phaseBatched               // an ioBatch
+	phaseIdle     connPhase = iota // no owner; waiting for input
+	phaseWaiting                   // the Backend, which is processing a batch
+	phaseDetached                  // a dedicated goroutine; see serveDedicated
+	phaseBatched                   // an ioBatch
 	phaseClosed
 )
 
@@ -29,7 +30,7 @@ type loopState struct {
 	fd   uintptr // for an ioBatch; never closed during phaseBatched
 
 	mu           sync.Mutex // held while the loop advances the connection
-	phase        phase
+	phase        connPhase
 	ready        bool          // there may be something to read
 	hangup       bool          // EOF follows the readable data
 	unblockDelay time.Duration // see scheduleUnblock; 0 if no check is scheduled
@@ -45,8 +46,8 @@ type loopState struct {
 // maxReads is the number of consecutive reads after which a connection yields the event loop.
 const maxReads = 32
 
-// attach prepares d for l. It fails only if the connection is closed.
-func (d *driver) attach(l *eventLoop, raw syscall.RawConn) error {
+// attachToLoop prepares d for l. It fails only if the connection is closed.
+func (d *driver) attachToLoop(l *eventLoop, raw syscall.RawConn) error {
 	if err := raw.Control(func(fd uintptr) { d.fd = fd }); err != nil {
 		return err
 	}
@@ -86,8 +87,8 @@ func (d *driver) onPosted(out *ioBatch) {
 	switch d.phase {
 	case phaseWaiting:
 		select {
-		case <-d.session.Done():
-			d.proceed(true, out)
+		case <-d.session.ResultReady():
+			d.runUntilWait(true, out)
 		default:
 			if d.session.info.CloseRequested.Load() {
 				d.session.cancelBlocked()
@@ -95,11 +96,11 @@ func (d *driver) onPosted(out *ioBatch) {
 		}
 	case phaseIdle:
 		if d.session.info.CloseRequested.Load() {
-			d.end()
+			d.closeConnAndSession()
 			return
 		}
 		if d.session.hasPushRequest() {
-			d.proceed(false, out)
+			d.runUntilWait(false, out)
 			return
 		}
 		d.unblockWrites()
@@ -115,7 +116,7 @@ func (d *driver) checkTimeouts(now time.Time) {
 	if d.phase != phaseIdle {
 		return
 	}
-	due := d.partialDeadline()
+	due := d.partialRequestDeadline()
 	if limit := time.Duration(d.srv.idleTimeout.Load()); d.partialSince.IsZero() {
 		if limit == 0 {
 			return
@@ -124,39 +125,39 @@ func (d *driver) checkTimeouts(now time.Time) {
 	}
 	if now.After(due) {
 		d.reportTimeout()
-		d.end()
+		d.closeConnAndSession()
 	}
 }
 
-// abandon ends the connection when the server closes, without waiting for the Backend.
-func (d *driver) abandon() {
+// closeOnShutdown ends the connection when the server closes, without waiting for the Backend.
+func (d *driver) closeOnShutdown() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.abandonLocked()
+	d.closeOnShutdownLocked()
 }
 
-func (d *driver) abandonLocked() {
+func (d *driver) closeOnShutdownLocked() {
 	switch d.phase {
 	case phaseWaiting:
 		select {
-		case <-d.session.Done():
-			d.proceed(true, nil)
+		case <-d.session.ResultReady():
+			d.runUntilWait(true, nil)
 		default:
-			d.session.Abandon()
-			d.proceed(false, nil)
+			d.session.AbandonSubmission()
+			d.runUntilWait(false, nil)
 		}
 	case phaseIdle:
-		d.end()
+		d.closeConnAndSession()
 	}
 }
 
-// proceed advances the connection until it must wait. The caller must hold d.mu and own the
+// runUntilWait advances the connection until it must wait. The caller must hold d.mu and own the
 // connection. If settle is true, a result from the Backend is ready. Replies are added to out, or
 // sent immediately if out is nil. A panic closes only this connection.
-func (d *driver) proceed(settle bool, out *ioBatch) {
+func (d *driver) runUntilWait(settle bool, out *ioBatch) {
 	defer d.recoverPanic()
-	if settle && !d.session.trySettle() {
-		d.detach(true)
+	if settle && !d.session.trySettleBatch() {
+		d.detachFromLoop(true)
 		return
 	}
 	for reads := 0; ; {
@@ -171,7 +172,7 @@ func (d *driver) proceed(settle bool, out *ioBatch) {
 			}
 			return
 		case Blocking:
-			d.detach(false)
+			d.detachFromLoop(false)
 			return
 		case Flush:
 			if len(d.session.Output()) > commands.ChunkBytes && !d.send() {
@@ -183,23 +184,23 @@ func (d *driver) proceed(settle bool, out *ioBatch) {
 			}
 		case Closing:
 			if d.send() {
-				d.end()
+				d.closeConnAndSession()
 			}
 			return
 		case NeedInput:
 			if d.session.acceptsPush() {
-				d.detach(false) // other goroutines may now push messages
+				d.detachFromLoop(false) // other goroutines may now push messages
 				return
 			}
 			if out.addWrite(d) || !d.send() {
 				return
 			}
 			if d.session.Input().Buffered() > largeRequest {
-				d.detach(false) // a large buffer is copied as it grows
+				d.detachFromLoop(false) // a large buffer is copied as it grows
 				return
 			}
 			if reads++; reads > maxReads {
-				d.detach(false) // leave fairness to the Go scheduler
+				d.detachFromLoop(false) // leave fairness to the Go scheduler
 				return
 			}
 			if !d.receive() {
@@ -214,7 +215,7 @@ func (d *driver) proceed(settle bool, out *ioBatch) {
 func (d *driver) recoverPanic() {
 	if v := recover(); v != nil {
 		d.reportPanic(v)
-		d.end()
+		d.closeConnAndSession()
 	}
 }
 
@@ -225,9 +226,9 @@ func (d *driver) send() bool {
 		d.clearOutput()
 		return true
 	case unix.EAGAIN:
-		d.detach(false) // a goroutine queues the rest and keeps reading requests
+		d.detachFromLoop(false) // a goroutine queues the rest and keeps reading requests
 	default:
-		d.end()
+		d.closeConnAndSession()
 	}
 	return false
 }
@@ -256,12 +257,12 @@ func (d *driver) recordWrite() {
 // prepareRead reports whether input may be available. If not, the connection is now idle or closed.
 func (d *driver) prepareRead() bool {
 	if d.session.info.CloseRequested.Load() {
-		d.end()
+		d.closeConnAndSession()
 		return false
 	}
 	in := d.session.Input()
 	switch {
-	case !in.Partial():
+	case !in.HasPartialRequest():
 		d.partialSince, d.received = time.Time{}, 0
 	case d.partialSince.IsZero():
 		d.partialSince = time.Now()
@@ -295,7 +296,7 @@ func (d *driver) finishRead() bool {
 		d.ready = false
 		return d.prepareRead()
 	case d.err != nil || d.n == 0:
-		d.end()
+		d.closeConnAndSession()
 		return false
 	}
 	// A short read has drained the socket, and later data triggers a new event. A hangup may have
@@ -307,9 +308,9 @@ func (d *driver) finishRead() bool {
 	return true
 }
 
-// detach moves the connection to a dedicated goroutine, which returns it to the event loop once it
-// no longer needs to block.
-func (d *driver) detach(settle bool) {
+// detachFromLoop moves the connection to a dedicated goroutine, which returns it to the event loop
+// once it no longer needs to block.
+func (d *driver) detachFromLoop(settle bool) {
 	d.phase = phaseDetached
 	go d.serveDedicated(settle)
 }
@@ -325,12 +326,12 @@ func (d *driver) serveDedicated(settle bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if over || !d.clearDeadlines() {
-		d.end()
+		d.closeConnAndSession()
 		return
 	}
 	d.session.setDedicated(false)
 	d.ready = true
-	d.proceed(false, nil)
+	d.runUntilWait(false, nil)
 }
 
 // clearDeadlines clears the read deadline, because checkTimeouts enforces timeouts on an event

@@ -85,7 +85,7 @@ func (s *Server) assignLoop(d *driver) bool {
 	if len(s.loops) == 0 {
 		return false
 	}
-	return d.attach(s.loops[d.session.info.ID%int64(len(s.loops))], raw) == nil
+	return d.attachToLoop(s.loops[d.session.info.ID%int64(len(s.loops))], raw) == nil
 }
 
 // add starts serving d, unless it has already been closed.
@@ -101,7 +101,7 @@ func (l *eventLoop) add(d *driver) {
 	l.mu.Unlock()
 	if err := l.poll.Add(d.raw, id); err != nil {
 		l.srv.opts.Logger.Warn("client disconnected: cannot add its socket to the poller", "client", id, "error", err)
-		d.end()
+		d.closeConnAndSession()
 	}
 }
 
@@ -172,13 +172,13 @@ func (l *eventLoop) replyLoop() {
 			}
 			out.run((*driver).afterWrite)
 		case now := <-tick.C:
-			for _, d := range l.all() {
+			for _, d := range l.allDrivers() {
 				d.checkTimeouts(now)
 			}
 		case <-closing:
 			closing = nil
-			for _, d := range l.all() {
-				d.abandon()
+			for _, d := range l.allDrivers() {
+				d.closeOnShutdown()
 			}
 		case <-l.srv.loopsEnd:
 			return
@@ -197,7 +197,7 @@ func (l *eventLoop) post(d *driver) {
 	}
 }
 
-func (l *eventLoop) all() []*driver {
+func (l *eventLoop) allDrivers() []*driver {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := make([]*driver, 0, len(l.mu.drivers))

@@ -17,16 +17,16 @@ var (
 	errPanicked = errors.New("the command's code panicked")
 )
 
-// run executes one command of the batch and accounts for it.
-func (s *Session) run(e *entry) {
-	from := s.out.Begin()
+// runCommand executes one command of the batch and accounts for it.
+func (s *Session) runCommand(e *batchEntry) {
+	from := s.out.BeginReply()
 	e.quiet = s.replyOff || s.skipOne
 	s.skipOne, s.muted = false, false
 	s.info.SetLastCommand(e.cmd)
-	executed := s.process(e)
+	executed := s.processCommand(e)
 	failed := s.countError(from)
 	if e.size+s.out.Len()-from > largeValue && e.cmd != nil {
-		s.srv.large.learn(e, s.out.Len()-from)
+		s.srv.large.addIfLarge(e, s.out.Len()-from)
 		s.hasLargeData = true
 	}
 	e.quiet = s.muted || e.quiet && !s.wantsReply(e)
@@ -36,18 +36,18 @@ func (s *Session) run(e *entry) {
 	}
 	e.from, e.to, e.db = from, s.out.Len(), s.call.DB
 	s.info.SetDB(e.db)
-	s.account(e, executed, failed)
+	s.recordCommandStats(e, executed, failed)
 }
 
 // wantsReply reports whether e is answered even though replies were off. This applies to CLIENT
 // REPLY ON, and to the subscription commands, whose confirmations are push messages.
-func (s *Session) wantsReply(e *entry) bool {
+func (s *Session) wantsReply(e *batchEntry) bool {
 	return e.cmd != nil && (e.cmd.Full == "client|reply" && !s.replyOff && !s.skipOne || e.cmd.Has(commands.PubSub) && e.cmd.Has(commands.Unbatched))
 }
 
-// account updates the statistics for a command. A rejected or queued command does not count as
-// executed, and a blocked command counts when it is answered.
-func (s *Session) account(e *entry, executed, failed bool) {
+// recordCommandStats updates the statistics for a command. A rejected or queued command does not
+// count as executed, and a blocked command counts when it is answered.
+func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 	end := time.Since(s.srv.started) // reads only the monotonic clock, which is cheaper
 	took := end - s.clock
 	s.clock = end
@@ -75,9 +75,9 @@ func (s *Session) account(e *entry, executed, failed bool) {
 	}
 }
 
-// process rejects, queues or executes a command, with the checks in the same order as
+// processCommand rejects, queues or executes a command, with the checks in the same order as
 // processCommand in Redis.
-func (s *Session) process(e *entry) (executed bool) {
+func (s *Session) processCommand(e *batchEntry) (executed bool) {
 	c := &s.call
 	c.Cmd, c.Args = e.cmd, e.args
 	if text := s.rejectReason(e); text != "" {
@@ -94,7 +94,7 @@ func (s *Session) process(e *entry) (executed bool) {
 	}
 	if s.tx.open && !e.cmd.Has(commands.Control) {
 		e.local = true
-		s.queue(e)
+		s.queueForExec(e)
 		return false
 	}
 	if e.cmd.Has(commands.Unbatched) && len(s.batch) > 1 {
@@ -107,7 +107,7 @@ func (s *Session) process(e *entry) (executed bool) {
 
 // rejectReason returns the error reply that prevents a command from being executed or queued, or ""
 // if there is none.
-func (s *Session) rejectReason(e *entry) string {
+func (s *Session) rejectReason(e *batchEntry) string {
 	switch {
 	case e.cmd == nil && e.container != nil:
 		return commands.SingleLine("ERR unknown subcommand '" + commands.TruncateArg(e.args[1]) + "'. Try " + strings.ToUpper(commands.CString(e.args[0])) + " HELP.")
@@ -144,14 +144,14 @@ func unknownCommand(args [][]byte) string {
 }
 
 // execute calls the command's handler with the view or transaction that it needs.
-func (s *Session) execute(e *entry) {
+func (s *Session) execute(e *batchEntry) {
 	c := &s.call
 	from := s.out.Len()
 	e.receipt = s.receipts && (e.cmd.Has(commands.Write) || e.cmd.Name == "exec" && s.tx.writes)
 	var err error
 	switch {
 	case e.cmd.Name == "exec":
-		err = s.exec(e)
+		err = s.handleExec(e)
 	case e.cmd.Has(commands.Sequence) && s.tx.open:
 		e.local = true
 		err = cmdWatch(c)
@@ -165,10 +165,10 @@ func (s *Session) execute(e *entry) {
 		}
 		reads := *e
 		c.Cmd, reads.cmd, e.receipt = cmd, cmd, false
-		err = s.read(&reads)
+		err = s.executeRead(&reads)
 		c.View = nil
 	case e.cmd.Has(commands.Read):
-		err = s.read(e)
+		err = s.executeRead(e)
 		c.View = nil
 	default:
 		e.local = !e.cmd.Has(commands.ActiveOnly)
@@ -200,19 +200,19 @@ func (s *Session) replyIfError(from int, err error) {
 	s.out.Error("ERR " + err.Error())
 }
 
-// read executes a command on committed state. A command that reads several keys, or a collection
-// stored in several rows, must see a consistent state. In the rare case that a write is applied
-// meanwhile, the command runs again on a pinned view.
-func (s *Session) read(e *entry) error {
+// executeRead executes a command on committed state. A command that reads several keys, or a
+// collection stored in several rows, must see a consistent state. In the rare case that a write is
+// applied meanwhile, the command runs again on a pinned view.
+func (s *Session) executeRead(e *batchEntry) error {
 	c, several := &s.call.Call, e.cmd.Has(commands.Pin) && len(e.args) != 2
 	if err := s.OpenView(false); err != nil {
 		return err
 	}
 	for from := s.out.Len(); ; s.out.Truncate(from) {
-		before := s.view.Changes()
+		before := s.view.ChangeCounter()
 		c.MultiRow = false
 		err := e.cmd.Do(c)
-		if !several && !c.MultiRow || before%2 == 0 && s.view.Changes() == before {
+		if !several && !c.MultiRow || before%2 == 0 && s.view.ChangeCounter() == before {
 			return err
 		}
 		if err := s.view.Pin(); err != nil {
@@ -237,13 +237,13 @@ func (s *Session) OpenView(pin bool) error {
 			return err
 		}
 	}
-	s.view.Use(s.call.DB)
+	s.view.SelectDB(s.call.DB)
 	s.call.View = s.view
 	return nil
 }
 
 // runAsRecord evaluates e, under the sequencer lock, as one atomic write.
-func (s *Session) runAsRecord(e *entry) error {
+func (s *Session) runAsRecord(e *batchEntry) error {
 	s.current = e
 	db := s.call.DB
 	err := s.seq.Record(s.wall, s.recordFn)
@@ -253,20 +253,20 @@ func (s *Session) runAsRecord(e *entry) error {
 	return err
 }
 
-// perform executes s.current.
-func (s *Session) perform() error {
+// executeCurrent executes s.current.
+func (s *Session) executeCurrent() error {
 	if s.current.cmd.Name == "exec" {
 		return s.runTransaction()
 	}
 	return s.current.cmd.Do(&s.call.Call)
 }
 
-// record executes s.current in t. It recovers from a panic and aborts the record, so that the panic
-// does not reach the sequencer.
-func (s *Session) record(t *kv.Txn) (err error) {
+// executeInTxn executes s.current in t. It recovers from a panic and aborts the record, so that the
+// panic does not reach the sequencer.
+func (s *Session) executeInTxn(t *kv.Txn) (err error) {
 	c, published, from := &s.call, len(s.published), s.out.Len()
 	c.Txn, c.View = t, t
-	t.Use(c.DB)
+	t.SelectDB(c.DB)
 	c.NowMs = t.LinearizeExpiry()
 	defer func() {
 		c.Txn, c.View = nil, nil
@@ -282,9 +282,9 @@ func (s *Session) record(t *kv.Txn) (err error) {
 	}
 	failpoint.Hit(failpoint.Command)
 	if e := s.current; e.id == nil {
-		err = s.perform()
+		err = s.executeCurrent()
 	} else {
-		err = s.performOnce(e)
+		err = s.executeForwardedOnce(e)
 	}
 	if c.W.Overflow() {
 		return c.OutputLimitError() // abort, because the client could not learn the result

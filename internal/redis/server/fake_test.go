@@ -56,7 +56,7 @@ func newFake(t testing.TB) *fakeBackend {
 	}
 	f := &fakeBackend{store: store, done: make(chan func(), 4096)}
 	f.mu.seq = store.NewSequencer()
-	f.mu.seq.OnTouch(func(db int, key []byte, how kv.Touch) {
+	f.mu.seq.OnTouch(func(db int, key []byte, how kv.TouchKind) {
 		f.watches.Touch(db, key, how, f.mu.seq)
 		f.mu.waits.Touch(db, key, how)
 	})
@@ -161,7 +161,7 @@ func (f *fakeBackend) applyLocked() error {
 		return err
 	}
 	f.mu.end = frame.End()
-	f.mu.seq.Applied(f.mu.end.LSN)
+	f.mu.seq.MarkApplied(f.mu.end.LSN)
 	if f.applied != nil {
 		f.applied([]*wal.Frame{frame})
 	}
@@ -236,11 +236,11 @@ func (q fakeSequence) Record(now time.Time, fn func(t *kv.Txn) error) error {
 		return nil
 	}
 	lsn := q.f.mu.end.LSN + wal.LSN(len(q.f.mu.records)) + 1
-	q.f.mu.records = append(q.f.mu.records, wal.Record{LSN: lsn, Kind: txn.Kind(), Payload: slices.Clone(effects)})
+	q.f.mu.records = append(q.f.mu.records, wal.Record{LSN: lsn, Kind: txn.RecordKind(), Payload: slices.Clone(effects)})
 	txn.Commit(lsn)
 	if !q.f.mu.serving && q.f.mu.waits.Ready() {
 		q.f.mu.serving = true
-		q.f.mu.waits.Serve(q, func(w *backend.Waiter) { q.f.mu.served = append(q.f.mu.served, w) })
+		q.f.mu.waits.ServeReady(q, func(w *backend.Waiter) { q.f.mu.served = append(q.f.mu.served, w) })
 		q.f.mu.serving = false
 	}
 	return nil

@@ -55,7 +55,7 @@ func (s *Session) mustForward() bool {
 }
 
 // runsOnActive reports whether e is executed by the active, given the session's state before it.
-func (s *Session) runsOnActive(e *entry) bool {
+func (s *Session) runsOnActive(e *batchEntry) bool {
 	if e.cmd == nil || s.rejectReason(e) != "" {
 		return false
 	}
@@ -100,7 +100,7 @@ func (s *Session) runRemote(ctx context.Context) {
 	defer cancel()
 	defer context.AfterFunc(s.info.CloseCtx, cancel)()
 	s.mode = modeView
-	s.begin()
+	s.beginBatch()
 	for s.next < len(s.batch) && !s.closing {
 		e := &s.batch[s.next]
 		if !s.runsOnActive(e) {
@@ -108,26 +108,26 @@ func (s *Session) runRemote(ctx context.Context) {
 			s.runLocal(e)
 			continue
 		}
-		if s.forwardRun(ctx, s.requestEnd()) {
+		if s.forwardCommands(ctx, s.forwardRequestEnd()) {
 			s.resumeLocally()
 			return
 		}
 		if s.out.Len() > commands.ChunkBytes {
-			s.endBatch() // send these replies first
+			s.deferRestOfBatch() // send these replies first
 		}
 	}
-	s.finish()
+	s.finishBatch()
 }
 
-// requestEnd returns the end index of the commands, starting at s.next, that are forwarded in one
-// request.
-func (s *Session) requestEnd() int {
+// forwardRequestEnd returns the end index of the commands, starting at s.next, that are forwarded
+// in one request.
+func (s *Session) forwardRequestEnd() int {
 	first := &s.batch[s.next]
 	if first.cmd.Name == "exec" {
 		return s.next + 1
 	}
 	saves, publishes := false, false
-	return s.find(len(s.batch), func(e *entry) bool {
+	return s.findInBatch(len(s.batch), func(e *batchEntry) bool {
 		if !s.runsOnActive(e) || e.cmd.Name == "exec" {
 			return true
 		}
@@ -140,8 +140,8 @@ func (s *Session) requestEnd() int {
 	})
 }
 
-// find returns the index of the first command from next to end that matches, or end.
-func (s *Session) find(end int, match func(*entry) bool) int {
+// findInBatch returns the index of the first command from next to end that matches, or end.
+func (s *Session) findInBatch(end int, match func(*batchEntry) bool) int {
 	for i := s.next; i < end; i++ {
 		if match(&s.batch[i]) {
 			return i
@@ -152,7 +152,7 @@ func (s *Session) find(end int, match func(*entry) bool) int {
 
 // runLocal executes a command that is not forwarded, because it only concerns the connection, is
 // queued for EXEC, or ends a transaction.
-func (s *Session) runLocal(e *entry) {
+func (s *Session) runLocal(e *batchEntry) {
 	if e.cmd != nil && e.cmd.Name == "exec" && s.tx.open && !s.tx.dirty && s.rejectReason(e) == "" {
 		// Keys were watched on a node that is no longer the active, so EXEC aborts as if one had
 		// changed.
@@ -160,19 +160,20 @@ func (s *Session) runLocal(e *entry) {
 		s.tx.discard(s)
 		return
 	}
-	s.run(e)
+	s.runCommand(e)
 }
 
 // resumeLocally leaves the rest of the batch to be executed on this node.
 func (s *Session) resumeLocally() {
-	s.endBatch()
-	s.dropLink()
+	s.deferRestOfBatch()
+	s.closeWatchLink()
 }
 
-// forwardRun forwards the commands up to end, all of which must run on the active, and writes their
-// replies. It returns true if this node has become the active; s.next is then the first unanswered
-// command. It returns early if much output is pending, or if a blocking command must be sent again.
-func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
+// forwardCommands forwards the commands up to end, all of which must run on the active, and writes
+// their replies. It returns true if this node has become the active; s.next is then the first
+// unanswered command. It returns early if much output is pending, or if a blocking command must be
+// sent again.
+func (s *Session) forwardCommands(ctx context.Context, end int) (here bool) {
 	wait, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
 	began := time.Now()
@@ -208,7 +209,7 @@ func (s *Session) forwardRun(ctx context.Context, end int) (here bool) {
 
 // linkFor returns a link on which the commands up to end can be sent.
 func (s *Session) linkFor(ctx context.Context, end int) (*forward.Link, error) {
-	if err := s.fenceLost(ctx, end); err != nil {
+	if err := s.fenceLostRequest(ctx, end); err != nil {
 		return nil, err
 	}
 	return s.getLink(ctx)
@@ -219,18 +220,18 @@ func (s *Session) linkFor(ctx context.Context, end int) (*forward.Link, error) {
 func (s *Session) tryForward(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, ok bool) {
 	if s.writeBlock != nil && !s.onlyReads(end) {
 		s.releaseLink(l)
-		s.answerRest(end, s.writeBlock.Error(), s.writeBlock.Error())
+		s.failRemainingCommands(end, s.writeBlock.Error(), s.writeBlock.Error())
 		s.closing = true
 		return nil, true
 	}
 	first := s.next
-	if text := s.unsupported(l, &s.batch[first]); text != "" {
+	if text := s.unsupportedByActive(l, &s.batch[first]); text != "" {
 		s.releaseLink(l)
-		s.answerRest(first+1, text, text)
+		s.failRemainingCommands(first+1, text, text)
 		return nil, true
 	}
-	end = s.find(end, func(e *entry) bool { return s.unsupported(l, e) != "" })
-	refusal, err := s.exchange(ctx, l, end)
+	end = s.findInBatch(end, func(e *batchEntry) bool { return s.unsupportedByActive(l, e) != "" })
+	refusal, err := s.forwardRoundTrip(ctx, l, end)
 	if err == nil && refusal == nil {
 		s.releaseLink(l)
 		return nil, true
@@ -295,20 +296,20 @@ func (s *Session) onlyReads(end int) bool {
 // refuseRest refuses the unexecuted commands up to end, because no active was found in time.
 func (s *Session) refuseRest(end int, last *resp.Error) {
 	if last == nil {
-		st := s.call.status()
-		last = backend.ReadOnly(st.Epoch, st.Active)
+		st := s.call.groupStatus()
+		last = backend.ReadOnlyError(st.Epoch, st.Active)
 	}
 	if last.Code == "MASTERDOWN" || last.Code == "LOADING" {
-		s.answerRest(end, last.Error(), last.Error())
+		s.failRemainingCommands(end, last.Error(), last.Error())
 		return
 	}
-	s.answerRest(end, last.Error(), backend.MasterDown().Error())
+	s.failRemainingCommands(end, last.Error(), backend.MasterDownError().Error())
 }
 
 // answerRestUnknown answers the commands up to end, whose outcome cannot be determined (R13). For a
 // blocking command it closes the connection instead; see finishBlocked.
 func (s *Session) answerRestUnknown(end int, why error) {
-	s.lastWrite = forward.WritePos{LSN: unknownLSN}
+	s.lastWrite = forward.LastWritePos{LSN: unknownLSN}
 	s.srv.stats.Unknown.Add(1)
 	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
 	if s.mayBlockOnKey() {
@@ -318,11 +319,11 @@ func (s *Session) answerRestUnknown(end int, why error) {
 	if _, selects := s.tx.selectedDB(); selects {
 		s.closing = true // the selected database is now unknown
 	}
-	s.answerRest(end, unknownWrite, unknownRead)
+	s.failRemainingCommands(end, unknownWrite, unknownRead)
 }
 
-// answerRest answers the commands up to end with one error for writes and one for reads.
-func (s *Session) answerRest(end int, write, read string) {
+// failRemainingCommands answers the commands up to end with one error for writes and one for reads.
+func (s *Session) failRemainingCommands(end int, write, read string) {
 	for ; s.next < end; s.next++ {
 		e := &s.batch[s.next]
 		text := read
@@ -349,8 +350,8 @@ func (s *Session) answerRest(end int, write, read string) {
 
 // answer writes the reply to e, by calling write if it is not nil, and updates the statistics as
 // run does.
-func (s *Session) answer(e *entry, reply []byte, write func()) {
-	from := s.out.Begin()
+func (s *Session) answer(e *batchEntry, reply []byte, write func()) {
+	from := s.out.BeginReply()
 	e.quiet = s.replyOff || s.skipOne
 	s.skipOne = false
 	s.info.SetLastCommand(e.cmd)
@@ -364,18 +365,18 @@ func (s *Session) answer(e *entry, reply []byte, write func()) {
 		s.out.Truncate(from)
 	}
 	e.from, e.to = from, s.out.Len()
-	s.account(e, e.cmd != nil, failed)
+	s.recordCommandStats(e, e.cmd != nil, failed)
 }
 
-// exchange sends the commands from s.next to end and receives the replies of those that were
-// executed. refusal gives the reason why the others were not.
-func (s *Session) exchange(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, err error) {
+// forwardRoundTrip sends the commands from s.next to end and receives the replies of those that
+// were executed. refusal gives the reason why the others were not.
+func (s *Session) forwardRoundTrip(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, err error) {
 	defer context.AfterFunc(ctx, l.Abort)()
 	s.trackForwardedReads(end)
-	if err := s.send(l, end); err != nil {
+	if err := s.sendOnLink(l, end); err != nil {
 		return nil, err
 	}
-	head, err := l.ReceiveHead()
+	head, err := l.ReceiveHeader()
 	if err != nil {
 		return nil, err
 	}
@@ -384,7 +385,7 @@ func (s *Session) exchange(ctx context.Context, l *forward.Link, end int) (refus
 	at := 0
 	for s.next < end {
 		e := &s.batch[s.next]
-		n := s.wireCommands(e)
+		n := s.wireCommandCount(e)
 		if at+n > len(head.Lengths) {
 			break
 		}
@@ -393,7 +394,7 @@ func (s *Session) exchange(ctx context.Context, l *forward.Link, end int) (refus
 			return nil, err
 		}
 		at += n
-		s.takeReply(reply)
+		s.relayActiveReply(reply)
 	}
 	if head.Refusal == "" {
 		if s.next < end {
@@ -409,8 +410,8 @@ func (s *Session) exchange(ctx context.Context, l *forward.Link, end int) (refus
 	return &resp.Error{Code: code, Message: text}, nil
 }
 
-// takeReply answers the next command with the active's reply.
-func (s *Session) takeReply(reply []byte) {
+// relayActiveReply answers the next command with the active's reply.
+func (s *Session) relayActiveReply(reply []byte) {
 	e := &s.batch[s.next]
 	s.answer(e, reply, nil)
 	switch {
@@ -426,8 +427,8 @@ func (s *Session) takeReply(reply []byte) {
 	s.next++
 }
 
-// wireCommands returns the number of commands that are sent over the link for e.
-func (s *Session) wireCommands(e *entry) int {
+// wireCommandCount returns the number of commands that are sent over the link for e.
+func (s *Session) wireCommandCount(e *batchEntry) int {
 	if e.cmd.Name == "exec" {
 		return len(s.tx.queued) + 2
 	}

@@ -22,7 +22,7 @@ type standbyBackend struct {
 
 func (c *standbyBackend) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	if !c.active.Load() {
-		done(0, backend.ReadOnly(8, "b"))
+		done(0, backend.ReadOnlyError(8, "b"))
 		return
 	}
 	c.fakeBackend.Submit(ctx, fn, done)
@@ -30,7 +30,7 @@ func (c *standbyBackend) Submit(ctx context.Context, fn func(backend.Sequence) e
 
 func (c *standbyBackend) View(now time.Time) (backend.View, error) {
 	if !c.active.Load() {
-		return nil, backend.MasterDown()
+		return nil, backend.MasterDownError()
 	}
 	return c.fakeBackend.View(now)
 }

@@ -82,7 +82,7 @@ func standby(t *testing.T, wait time.Duration) (*fakeForwarder, *fakeBackend, st
 func makeStandby(b *fakeBackend) {
 	b.knobs.Lock()
 	defer b.knobs.Unlock()
-	b.knobs.refuse, b.knobs.viewErr = backend.ReadOnly(8, "b"), backend.MasterDown()
+	b.knobs.refuse, b.knobs.viewErr = backend.ReadOnlyError(8, "b"), backend.MasterDownError()
 	b.knobs.status.Role, b.knobs.status.Epoch, b.knobs.status.Active = backend.RoleStandby, 8, "b"
 }
 
@@ -195,7 +195,7 @@ func TestForwardOutcomes(t *testing.T) {
 	if got := p.do("SET k 1"); got != "-READONLY You can't write against a read only replica. (epoch 8, active b)" {
 		t.Error(got)
 	}
-	if got := p.do("GET k"); got != "-"+backend.MasterDown().Error() {
+	if got := p.do("GET k"); got != "-"+backend.MasterDownError().Error() {
 		t.Error(got)
 	}
 
@@ -381,7 +381,7 @@ func TestFinalRefusalBeforeAnyRequest(t *testing.T) {
 			return l
 		}
 		refused := func(when string, l *forward.Link) {
-			if head, err := l.ReceiveHead(); err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
+			if head, err := l.ReceiveHeader(); err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
 				t.Errorf("%s, version %d: %+v, %v", when, version, head, err)
 			}
 		}

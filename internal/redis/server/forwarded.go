@@ -40,7 +40,7 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version forward.Vers
 		s.mu.Unlock()
 		// Nothing else would close this link; fails only if already closed.
 		_ = conn.SetWriteDeadline(time.Now().Add(s.grace))
-		if f.greet() == nil {
+		if f.sendIdentity() == nil {
 			f.sendFinalRefusal()
 		}
 		return backend.ErrClosed
@@ -60,7 +60,7 @@ func (s *Server) ServeForwarded(conn net.Conn, peer string, version forward.Vers
 			(&driver{srv: s, session: session}).reportPanic(v)
 		}
 	}()
-	if err := f.greet(); err != nil { // after registering, so that a query finds the link
+	if err := f.sendIdentity(); err != nil { // after registering, so that a query finds the link
 		return err
 	}
 	for {
@@ -92,8 +92,8 @@ type linkHandler struct {
 	refusal         string
 }
 
-// greet tells the standby the identity of the link, if its version has one.
-func (f *linkHandler) greet() error {
+// sendIdentity tells the standby the identity of the link, if its version has one.
+func (f *linkHandler) sendIdentity() error {
 	if f.s.served == nil {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (f *linkHandler) sendFinalRefusal() {
 	if refusal := f.refusalIfNotActive(); refusal != nil {
 		f.refusal = refusal.Error()
 	}
-	f.s.Sent()
+	f.s.ClearOutput()
 	_ = f.answer() // if this fails, the standby sees the link close
 }
 
@@ -164,24 +164,24 @@ func (f *linkHandler) loadClientState(r forward.Request) (err error) {
 	s.setProto(r.Proto)
 	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
 	if s.served != nil {
-		s.served.begin(r)
+		s.served.beginRequest(r)
 	}
 	s.user, err = s.srv.rights.User(s.srv.shared.Table, r.Rights)
 	return err
 }
 
-// serveQuery reads and answers a forward.Query.
+// serveQuery reads and answers a forward.OutcomeQuery.
 func (f *linkHandler) serveQuery() error {
-	q, err := forward.ReadQuery(f.r)
+	q, err := forward.ReadOutcomeQuery(f.r)
 	if err != nil {
 		return err
 	}
-	o, err := f.s.srv.outcome(f.s.info.CloseCtx, q)
+	o, err := f.s.srv.forwardedOutcome(f.s.info.CloseCtx, q)
 	if err != nil {
 		f.refusal = err.Error()
 		return f.answer()
 	}
-	head := forward.Answer{Last: o.Last}
+	head := forward.AnswerHeader{Last: o.Last}
 	for _, reply := range o.Replies {
 		head.Lengths = append(head.Lengths, uint32(len(reply)))
 	}
@@ -200,7 +200,7 @@ func (f *linkHandler) execute(ctx context.Context, count int) error {
 		if s.served != nil && s.served.fenced.Load() {
 			return io.EOF // the standby no longer waits for the answer
 		}
-		if from > maxAnswerBytes && !s.busy() {
+		if from > maxAnswerBytes && !s.batchInProgress() {
 			// The standby sends the rest again.
 			f.refusal = "TRYAGAIN the replies so far are enough for one answer"
 			return nil
@@ -208,17 +208,17 @@ func (f *linkHandler) execute(ctx context.Context, count int) error {
 		s.refused = nil
 		switch st := s.Step(ctx); st {
 		case Waiting:
-			f.await(ctx)
+			f.awaitBackend(ctx)
 		case Blocking:
-			s.Block(ctx)
+			s.RunBlocking(ctx)
 		case NeedInput:
 			return errors.New("forwarded request has fewer commands than it says")
 		case Flush, Deliver, Closing:
 		}
-		if s.closing && s.refused == nil && (s.busy() || s.closesIfUnknown()) {
+		if s.closing && s.refused == nil && (s.batchInProgress() || s.closesIfUnknown()) {
 			return io.EOF // without an answer
 		}
-		if s.busy() {
+		if s.batchInProgress() {
 			continue // a read batch or a streamed reply has more chunks
 		}
 		refusal := s.refused
@@ -246,9 +246,9 @@ func (f *linkHandler) execute(ctx context.Context, count int) error {
 // replyMargin.
 const progressInterval = replyMargin / 6
 
-// await waits for the Backend's result and passes it to the session. It also watches the link,
-// which the standby closes if the client of a blocked command disconnects.
-func (f *linkHandler) await(ctx context.Context) {
+// awaitBackend waits for the Backend's result and passes it to the session. It also watches the
+// link, which the standby closes if the client of a blocked command disconnects.
+func (f *linkHandler) awaitBackend(ctx context.Context) {
 	var progress <-chan time.Time
 	if f.s.blockState.waiting.Load() {
 		if f.s.served.savesReplies() {
@@ -273,15 +273,15 @@ func (f *linkHandler) await(ctx context.Context) {
 	}
 	for {
 		select {
-		case <-f.s.Done():
-			f.s.Settle()
+		case <-f.s.ResultReady():
+			f.s.SettleBatch()
 			return
 		case <-ctx.Done():
-			f.s.Abandon()
+			f.s.AbandonSubmission()
 			return
 		case <-progress:
 			if stamp := f.s.srv.opts.Backend.Status().Committed; f.s.served.raiseStamp(stamp) {
-				if _, err := f.conn.Write(forward.Progress(stamp)); err != nil {
+				if _, err := f.conn.Write(forward.EncodeProgress(stamp)); err != nil {
 					_ = f.conn.Close() // no answer may follow a partly written message
 					f.s.cancelBlocked()
 				}
@@ -301,7 +301,7 @@ func (f *linkHandler) refusalIfNotActive() *resp.Error {
 	if st.Role == backend.RoleActive {
 		return nil
 	}
-	return backend.ReadOnly(st.Epoch, st.Active)
+	return backend.ReadOnlyError(st.Epoch, st.Active)
 }
 
 // readsFailed reports whether a read in the batch failed because of the node's state (MASTERDOWN or
@@ -319,19 +319,19 @@ func (f *linkHandler) readsFailed() bool {
 
 func (f *linkHandler) answer() error {
 	s := f.s
-	head := forward.Answer{Last: s.lastWrite, Lengths: f.lengths, Refusal: f.refusal}
+	head := forward.AnswerHeader{Last: s.lastWrite, Lengths: f.lengths, Refusal: f.refusal}
 	if s.served != nil {
 		head.Written, s.served.unsaved = s.served.written, nil
 	}
 	err := f.write(head, s.out.Bytes())
-	s.Sent()
+	s.ClearOutput()
 	if err == nil && f.refusal != "" {
 		return io.EOF // close the link, so that the rest of the request is not executed
 	}
 	return err
 }
 
-func (f *linkHandler) write(head forward.Answer, replies []byte) error {
+func (f *linkHandler) write(head forward.AnswerHeader, replies []byte) error {
 	b := head.Append(make([]byte, 0, 64), f.version)
 	if len(replies) < outbox.NoCopyThreshold { // longer ones are not copied
 		b, replies = append(b, replies...), nil

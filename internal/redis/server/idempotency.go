@@ -22,18 +22,18 @@ const (
 	forwardedTTLMillis = 60000
 )
 
-// cutID strips the REPLD.ONCE wrapper that an older standby has added to a command, and returns its
-// ID.
-func cutID(args [][]byte) (command [][]byte, id []byte) {
+// unwrapOnceCommand strips the REPLD.ONCE wrapper that an older standby has added to a command, and
+// returns its ID.
+func unwrapOnceCommand(args [][]byte) (command [][]byte, id []byte) {
 	if len(args) < 4 || !bytes.HasPrefix(args[1], []byte(forwardedIDPrefix)) || !strings.EqualFold(string(args[0]), "repld.once") {
 		return args, nil
 	}
 	return args[3:], args[1]
 }
 
-// performOnce executes a command that an older standby has forwarded with an id.
-func (s *Session) performOnce(e *entry) error {
-	err := s.call.executeOnce(e.id, forwardedTTLMillis, e.cmd, e.args, s.perform)
+// executeForwardedOnce executes a command that an older standby has forwarded with an id.
+func (s *Session) executeForwardedOnce(e *batchEntry) error {
+	err := s.call.executeOnce(e.id, forwardedTTLMillis, e.cmd, e.args, s.executeCurrent)
 	if db, ok := s.tx.selectedDB(); ok && err == nil {
 		s.call.DB = db // apply the transaction's SELECT even if only its reply was replayed
 	}
@@ -45,12 +45,12 @@ func (s *Session) performOnce(e *entry) error {
 func (c *call) executeOnce(id []byte, ttl int64, cmd *commands.Command, args [][]byte, do func() error) error {
 	// The same arguments in another database are a different command.
 	hash := onceHash(cmd, args) + uint64(c.DB)
-	kept, ok, err := c.Txn.Result(id)
+	kept, ok, err := c.Txn.IdempotentResult(id)
 	if err != nil {
 		return err
 	}
 	if ok {
-		return c.replay(kept, hash)
+		return c.writeStoredReply(kept, hash)
 	}
 	from, published := c.W.Len(), len(c.s.published)
 	if err = do(); err != nil && !errors.Is(err, commands.ErrReplied) {
@@ -71,11 +71,11 @@ func (c *call) executeOnce(id []byte, ttl int64, cmd *commands.Command, args [][
 	default:
 		return resp.Errorf("ERR", "a reply of %d bytes is too large to store for an id: the limit is %d. Nothing was written", len(reply), kv.MaxReplyBytes-1)
 	}
-	return c.Txn.PutResult(id, kv.Result{ExpireAt: c.NowMs + ttl, Hash: hash, Reply: append([]byte{byte(c.W.Proto())}, reply...)})
+	return c.Txn.PutIdempotentResult(id, kv.Result{ExpireAt: c.NowMs + ttl, Hash: hash, Reply: append([]byte{byte(c.W.Proto())}, reply...)})
 }
 
-// replay writes the stored reply of the first execution.
-func (c *call) replay(kept kv.Result, hash uint64) error {
+// writeStoredReply writes the stored reply of the first execution.
+func (c *call) writeStoredReply(kept kv.Result, hash uint64) error {
 	switch {
 	case kept.Hash != hash:
 		return c.Fail("ERR this id belongs to another command")

@@ -78,7 +78,7 @@ func (d *driver) afterRead(out *ioBatch) {
 	defer d.mu.Unlock()
 	defer d.recoverPanic()
 	if d.finishRead() {
-		d.proceed(false, out)
+		d.runUntilWait(false, out)
 	}
 	d.finishDeferredClose()
 }
@@ -92,7 +92,7 @@ func (d *driver) afterWrite() {
 		d.recordWrite()
 	}
 	if d.send() {
-		d.proceed(false, nil)
+		d.runUntilWait(false, nil)
 	}
 	d.finishDeferredClose()
 }
@@ -100,7 +100,7 @@ func (d *driver) afterWrite() {
 // finishDeferredClose does the work that abandon and forceClose had to skip during phaseBatched.
 func (d *driver) finishDeferredClose() {
 	if d.srv.ctx.Err() != nil {
-		d.abandonLocked()
+		d.closeOnShutdownLocked()
 	}
 	if d.forceClosed {
 		_ = d.conn.Close()

@@ -75,7 +75,7 @@ func dryRun(t *testing.T, s *Session, now time.Time, args [][]byte, without []st
 		return "-" + err.Error(), nil
 	}
 	if effects := txn.Effects(); effects != nil {
-		err := layout.WalkEffects(wal.Record{Kind: txn.Kind(), Payload: effects}, func(e layout.Effect) error {
+		err := layout.WalkEffects(wal.Record{Kind: txn.RecordKind(), Payload: effects}, func(e layout.Effect) error {
 			if e.Key != nil && (e.Row == layout.RowKey || e.Row == layout.RowCollection) {
 				written = append(written, string(e.Key))
 			}
@@ -116,7 +116,7 @@ func TestACLSeesEveryTouchedKey(t *testing.T) {
 				continue
 			}
 			seen := map[string]bool{}
-			if !cmd.EachKey(args, func(i int, _ commands.Access) bool { seen[string(args[i])] = true; return true }) {
+			if !cmd.EachKey(args, func(i int, _ commands.KeyAccess) bool { seen[string(args[i])] = true; return true }) {
 				clear(seen) // the check lets such a line pass
 			}
 			isSeen := func(key string) bool { return seen[key] }

@@ -24,7 +24,7 @@ func (s *Server) initKeyspaceEvents() {
 		session := c.Host.(*Session)
 		session.published = append(session.published, s.eventMessages(list)...)
 	}
-	s.events.Watch(s.shared.Table)
+	s.events.WrapHandlers(s.shared.Table)
 }
 
 func (s *Server) eventMessages(events []keyspace.Event) (list []*pubsub.Message) {
@@ -46,26 +46,26 @@ func (s *Server) eventMessages(events []keyspace.Event) (list []*pubsub.Message)
 func (s *Server) Applied(frames []*wal.Frame) {
 	s.recordEpochStart(frames)
 	s.tracking.Applied(frames)
-	s.events.Applied(frames[len(frames)-1].Last())
+	s.events.PublishUpTo(frames[len(frames)-1].Last())
 	if s.feed != nil {
-		s.feed.Applied(frames)
+		s.feed.OnApplied(frames)
 	}
 }
 
-// Replaced is called when the state that clients have read from has been replaced.
-func (s *Server) Replaced() {
+// StateReplaced is called when the state that clients have read from has been replaced.
+func (s *Server) StateReplaced() {
 	s.tracking.InvalidateAll()
 	if s.feed != nil {
-		s.feed.Replaced()
+		s.feed.OnStateReplaced()
 	}
 }
 
-// Resigned is called when this node stops being the active. It drops pending events, because writes
-// that are not yet visible may never be.
-func (s *Server) Resigned() { s.events.Forget() }
+// SteppedDown is called when this node stops being the active. It drops pending events, because
+// writes that are not yet visible may never be.
+func (s *Server) SteppedDown() { s.events.DropPending() }
 
 // FieldsExpired is called when a record deletes expired fields of a hash.
-func (s *Server) FieldsExpired(t *kv.Txn, hash kv.ExpiringHash) { s.events.FieldsExpired(t, hash) }
+func (s *Server) FieldsExpired(t *kv.Txn, hash kv.ExpiringHash) { s.events.EmitFieldsExpired(t, hash) }
 
 // Expired is called when a record deletes an expired key, given by its meta row.
-func (s *Server) Expired(t *kv.Txn, row []byte) { s.events.Expired(t, row) }
+func (s *Server) Expired(t *kv.Txn, row []byte) { s.events.EmitExpired(t, row) }

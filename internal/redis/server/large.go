@@ -36,8 +36,8 @@ func (l *largeKeys) slot(key []byte) (*atomic.Uint64, uint64) {
 	return &l.known[h%uint64(len(l.known))], h
 }
 
-// learn remembers the keys of a command that had a large value in its arguments or its reply.
-func (l *largeKeys) learn(e *entry, reply int) {
+// addIfLarge remembers the keys of a command that had a large value in its arguments or its reply.
+func (l *largeKeys) addIfLarge(e *batchEntry, reply int) {
 	step := 1
 	if e.cmd.Has(commands.Write) {
 		step = 2 // keys and values
@@ -52,8 +52,8 @@ func (l *largeKeys) learn(e *entry, reply int) {
 	l.nonEmpty.Store(true)
 }
 
-// has reports whether a command in the batch names a key with a large value.
-func (l *largeKeys) has(batch []entry) bool {
+// anyInBatch reports whether a command in the batch names a key with a large value.
+func (l *largeKeys) anyInBatch(batch []batchEntry) bool {
 	if !l.nonEmpty.Load() {
 		return false
 	}

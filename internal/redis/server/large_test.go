@@ -13,8 +13,8 @@ import (
 func TestLargeValuesLeaveTheLoop(t *testing.T) {
 	b := newFake(t)
 	s, path := startServer(t, Options{Backend: b})
-	phases := func(p phase) (n int) {
-		for _, d := range s.loops[0].all() {
+	phases := func(p connPhase) (n int) {
+		for _, d := range s.loops[0].allDrivers() {
 			if d.mu.TryLock() {
 				if d.phase == p {
 					n++
@@ -34,10 +34,10 @@ func TestLargeValuesLeaveTheLoop(t *testing.T) {
 	p.send(request[3<<20:])
 	expect(t, []string{p.reply(), p.do("STRLEN large")}, "+OK", ":4194304")
 	eventually(t, "the connection is in its loop", func() bool { return phases(phaseIdle) == 1 })
-	if e := []entry{{args: [][]byte{[]byte("GET"), []byte("large")}}}; !s.large.has(e) {
+	if e := []batchEntry{{args: [][]byte{[]byte("GET"), []byte("large")}}}; !s.large.anyInBatch(e) {
 		t.Error("the key is not known to have a large value")
 	}
-	if e := []entry{{args: [][]byte{[]byte("GET"), []byte("small")}}}; s.large.has(e) {
+	if e := []batchEntry{{args: [][]byte{[]byte("GET"), []byte("small")}}}; s.large.anyInBatch(e) {
 		t.Error("another key is taken for it")
 	}
 	if got := p.do("GET large"); len(got) != len(value)+2 {

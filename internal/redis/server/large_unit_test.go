@@ -14,7 +14,7 @@ func TestWriteLargerThanARecord(t *testing.T) {
 	}
 	session := newSession(s, 1, "here", "there", false)
 	cmd, _ := s.shared.Table.Lookup([][]byte{[]byte("MSET")})
-	e := &entry{cmd: cmd, args: [][]byte{[]byte("MSET"), []byte("k"), []byte("v")}, size: maxRecordBytes + 1}
+	e := &batchEntry{cmd: cmd, args: [][]byte{[]byte("MSET"), []byte("k"), []byte("v")}, size: maxRecordBytes + 1}
 	if got := session.rejectReason(e); got != errLargeRecord {
 		t.Errorf("got %q", got)
 	}

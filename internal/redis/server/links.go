@@ -42,28 +42,28 @@ func (s *Session) closeFailedLink(l *forward.Link) {
 	}
 }
 
-// dropLink closes the link that the session holds for its watched keys, if any.
-func (s *Session) dropLink() {
+// closeWatchLink closes the link that the session holds for its watched keys, if any.
+func (s *Session) closeWatchLink() {
 	if s.fwd.link != nil {
 		s.closeLink(s.fwd.link)
 	}
 }
 
-// dropWatch clears the watches on the active, including lost ones. It is called for UNWATCH and
-// DISCARD, and after EXEC.
-func (s *Session) dropWatch() {
-	s.dropLink()
+// clearRemoteWatches clears the watches on the active, including lost ones. It is called for
+// UNWATCH and DISCARD, and after EXEC.
+func (s *Session) clearRemoteWatches() {
+	s.closeWatchLink()
 	s.fwd.watchLost = false
 }
 
-// send writes the commands from next to end.
-func (s *Session) send(l *forward.Link, end int) error {
+// sendOnLink writes the commands from next to end.
+func (s *Session) sendOnLink(l *forward.Link, end int) error {
 	r := forward.Request{Proto: s.out.Proto(), Last: s.writePosFor(end), DB: s.call.DB, Rights: s.user.Rights()}
 	for i := s.next; i < end; i++ {
-		r.Commands += s.wireCommands(&s.batch[i])
+		r.Commands += s.wireCommandCount(&s.batch[i])
 	}
-	if l.Version >= forward.VersionOutcomes && s.find(end, s.wantsSavedReply) < end {
-		r.Number, r.Stamp = l.NextNumber(), s.srv.opts.Backend.Status().Committed
+	if l.Version >= forward.VersionOutcomes && s.findInBatch(end, s.wantsSavedReply) < end {
+		r.Number, r.Stamp = l.NextRequestNumber(), s.srv.opts.Backend.Status().Committed
 	}
 	return l.Send(r, func(b []byte) []byte {
 		for i := s.next; i < end; i++ {
@@ -84,7 +84,7 @@ func (s *Session) send(l *forward.Link, end int) error {
 // is unknown, a WAIT must count no standbys, so unknownLSN is sent. If a write comes first, zero is
 // sent instead, because an older active reports a write's position only if it is after the one that
 // it was given.
-func (s *Session) writePosFor(end int) forward.WritePos {
+func (s *Session) writePosFor(end int) forward.LastWritePos {
 	if s.lastWrite.LSN != unknownLSN {
 		return s.lastWrite
 	}
@@ -96,12 +96,12 @@ func (s *Session) writePosFor(end int) forward.WritePos {
 			break
 		}
 	}
-	return forward.WritePos{}
+	return forward.LastWritePos{}
 }
 
 // updateWritePos stores the last-write position from an answer, unless the answer only echoes the
 // one that was sent.
-func (s *Session) updateWritePos(at forward.WritePos) {
+func (s *Session) updateWritePos(at forward.LastWritePos) {
 	if at.LSN != 0 && (at.LSN != s.lastWrite.LSN || at.Epoch != 0) {
 		s.lastWrite = at
 	}

@@ -19,7 +19,7 @@ var (
 // wantsSavedReply reports whether the active should save the replies of a request that contains e.
 // Job queues are built from blocking pops, scripts and transactions, and treat an unknown outcome
 // as a failed job. Requests with only other writes avoid the cost.
-func (s *Session) wantsSavedReply(e *entry) bool {
+func (s *Session) wantsSavedReply(e *batchEntry) bool {
 	if e.cmd.Name == "exec" {
 		return s.tx.writes
 	}
@@ -27,7 +27,7 @@ func (s *Session) wantsSavedReply(e *entry) bool {
 }
 
 // hasEffects reports whether e may write or publish.
-func (s *Session) hasEffects(e *entry) bool {
+func (s *Session) hasEffects(e *batchEntry) bool {
 	const effects = commands.Write | commands.NoRetry
 	if e.cmd.Name == "exec" {
 		return slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(effects) })
@@ -39,15 +39,15 @@ func (s *Session) hasEffects(e *entry) bool {
 // on got no reply. It answers all commands that must not run again. Any remaining commands had no
 // effect.
 func (s *Session) recoverAnswer(ctx context.Context, l *forward.Link, first, end int, cause error) {
-	if s.find(end, s.hasEffects) == end {
+	if s.findInBatch(end, s.hasEffects) == end {
 		return
 	}
 	// The reply to a transaction is that of its last command. It is alone in its request.
-	index := s.next - first + s.wireCommands(&s.batch[first]) - 1
-	if q := l.QueryLast(index, end-s.next); q.Number != 0 {
+	index := s.next - first + s.wireCommandCount(&s.batch[first]) - 1
+	if q := l.LastRequestQuery(index, end-s.next); q.Number != 0 {
 		o, err := s.awaitOutcome(ctx, q)
 		if err == nil {
-			s.answerSaved(o)
+			s.writeSavedReplies(o)
 			return
 		}
 		cause = errors.Join(cause, err)
@@ -59,22 +59,22 @@ func (s *Session) recoverAnswer(ctx context.Context, l *forward.Link, first, end
 }
 
 // awaitOutcome repeats a query until an active answers it, for at most Options.ForwardWait.
-func (s *Session) awaitOutcome(ctx context.Context, q forward.Query) (forward.Outcome, error) {
+func (s *Session) awaitOutcome(ctx context.Context, q forward.OutcomeQuery) (forward.Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
 	for {
 		changed := s.srv.opts.Forward.Changed()
-		o, err := s.query(ctx, q)
+		o, err := s.queryOutcome(ctx, q)
 		if err == nil || errors.Is(err, errNoQueries) || !awaitRetry(ctx, changed) {
 			return o, err
 		}
 	}
 }
 
-// query asks the active, which may be this node by now.
-func (s *Session) query(ctx context.Context, q forward.Query) (forward.Outcome, error) {
+// queryOutcome asks the active, which may be this node by now.
+func (s *Session) queryOutcome(ctx context.Context, q forward.OutcomeQuery) (forward.Outcome, error) {
 	if s.srv.opts.Forward.Active() {
-		return s.srv.outcome(ctx, q)
+		return s.srv.forwardedOutcome(ctx, q)
 	}
 	l, err := s.getLink(ctx)
 	if err != nil {
@@ -84,7 +84,7 @@ func (s *Session) query(ctx context.Context, q forward.Query) (forward.Outcome, 
 		s.releaseLink(l)
 		return forward.Outcome{}, errNoQueries
 	}
-	o, err := l.Query(ctx, q, s.srv.opts.MaxOutputBytes)
+	o, err := l.QueryOutcome(ctx, q, s.srv.opts.MaxOutputBytes)
 	if err != nil {
 		s.closeFailedLink(l)
 		return o, err
@@ -93,14 +93,14 @@ func (s *Session) query(ctx context.Context, q forward.Query) (forward.Outcome, 
 	return o, nil
 }
 
-// answerSaved answers the commands that an outcome has replies for.
-func (s *Session) answerSaved(o forward.Outcome) {
+// writeSavedReplies answers the commands that an outcome has replies for.
+func (s *Session) writeSavedReplies(o forward.Outcome) {
 	s.fwd.written = 0
 	for rest := o.Replies; len(rest) > 0; {
 		unknown := slices.IndexFunc(rest, func(reply []byte) bool { return len(reply) > 0 })
 		if unknown == 0 {
 			s.lastWrite = o.Last
-			s.takeReply(rest[0])
+			s.relayActiveReply(rest[0])
 			rest = rest[1:]
 			continue
 		}
@@ -112,13 +112,13 @@ func (s *Session) answerSaved(o forward.Outcome) {
 	}
 }
 
-// fenceLost prevents a request that was answered -UNKNOWN, and may still be in transit, from being
-// executed after the commands that are about to be sent.
-func (s *Session) fenceLost(ctx context.Context, end int) error {
-	if s.fwd.unfenced == nil || s.find(end, s.hasEffects) == end {
+// fenceLostRequest prevents a request that was answered -UNKNOWN, and may still be in transit, from
+// being executed after the commands that are about to be sent.
+func (s *Session) fenceLostRequest(ctx context.Context, end int) error {
+	if s.fwd.unfenced == nil || s.findInBatch(end, s.hasEffects) == end {
 		return nil
 	}
-	_, err := s.query(ctx, forward.Query{Link: *s.fwd.unfenced})
+	_, err := s.queryOutcome(ctx, forward.OutcomeQuery{Link: *s.fwd.unfenced})
 	if err != nil && !errors.Is(err, errNoQueries) { // an older active has another epoch
 		return err
 	}

@@ -83,7 +83,7 @@ func (p *forwardingPair) expireReplies(t *testing.T) {
 		}
 		return seq.Record(later, func(txn *kv.Txn) error {
 			for _, id := range ids {
-				if _, err := txn.DropResult(id); err != nil {
+				if _, err := txn.DropExpiredResult(id); err != nil {
 					return err
 				}
 			}
@@ -229,7 +229,7 @@ func TestLinkIsBoundToItsEpoch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if head, err := l.ReceiveHead(); err != nil || head.Refusal != errFenced.Error() {
+	if head, err := l.ReceiveHeader(); err != nil || head.Refusal != errFenced.Error() {
 		t.Errorf("answer %+v, %v", head, err)
 	}
 	// A refused batch publishes nothing, because the standby sends it again.
@@ -253,12 +253,12 @@ func TestQueryAcrossEpochs(t *testing.T) {
 		"rollback":         {5, wal.EpochStart{Epoch: 7, Previous: after5, CutAt: 3}, 1},
 	} {
 		s.epochStart.Store(&x.start)
-		o, err := s.outcome(t.Context(), forward.Query{Link: forward.Identity{Epoch: x.link}, Count: 1})
+		o, err := s.forwardedOutcome(t.Context(), forward.OutcomeQuery{Link: forward.Identity{Epoch: x.link}, Count: 1})
 		if err != nil || len(o.Replies) != x.unknown {
 			t.Errorf("%s: %d unknown, %v; want %d", name, len(o.Replies), err, x.unknown)
 		}
 	}
-	if _, err := s.outcome(t.Context(), forward.Query{Link: forward.Identity{Epoch: 8}}); err == nil {
+	if _, err := s.forwardedOutcome(t.Context(), forward.OutcomeQuery{Link: forward.Identity{Epoch: 8}}); err == nil {
 		t.Error("a stale active answered a query")
 	}
 }

@@ -29,7 +29,7 @@ func (v *changingView) Pin() error {
 	return nil
 }
 
-func (v *changingView) Changes() uint64 {
+func (v *changingView) ChangeCounter() uint64 {
 	if v.pinned {
 		return 0
 	}
@@ -65,6 +65,6 @@ func TestSeveralKeys(t *testing.T) {
 		if got := string(session.Output()); got != x.reply || backend.view.pinned != x.pinned {
 			t.Errorf("%q: %q, pinned %t, want %q, %t", x.request, got, backend.view.pinned, x.reply, x.pinned)
 		}
-		session.Sent()
+		session.ClearOutput()
 	}
 }

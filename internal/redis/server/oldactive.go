@@ -15,8 +15,9 @@ const (
 		"ACL rules to a forwarded script. Make an upgraded node the active: replctl switchover"
 )
 
-// unsupported returns the error for a command that the active at l would execute wrongly, or "".
-func (s *Session) unsupported(l *forward.Link, e *entry) string {
+// unsupportedByActive returns the error for a command that the active at l would execute wrongly,
+// or "".
+func (s *Session) unsupportedByActive(l *forward.Link, e *batchEntry) string {
 	if l.Version >= forward.VersionOutcomes {
 		return ""
 	}

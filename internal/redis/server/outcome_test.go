@@ -76,7 +76,7 @@ func TestRefusedWrites(t *testing.T) {
 			_, path := startServer(t, Options{Backend: fake})
 			p := dial(t, path)
 			p.do("SET a 1")
-			fake.set(func(f *fakeBackend) { refuse(f, backend.ReadOnly(7, "b")) })
+			fake.set(func(f *fakeBackend) { refuse(f, backend.ReadOnlyError(7, "b")) })
 			expect(t, p.pipeline("GET a", "SET a 2", "CLIENT SETNAME x", "GET a", "DEL a", "MULTI", "SET a 3", "EXEC", "GET a", "WATCH a", "CLIENT GETNAME"),
 				`"1"`, readOnly, "+OK", `"1"`, readOnly, "+OK", "+QUEUED", readOnly, `"1"`, readOnly, `"x"`)
 		})
@@ -90,7 +90,7 @@ func TestRefusedBatchThatBeginsATransaction(t *testing.T) {
 	_, path := startServer(t, Options{Backend: fake})
 	p := dial(t, path)
 	p.do("SET a 1")
-	fake.set(func(f *fakeBackend) { f.knobs.result = backend.NoReplicas() })
+	fake.set(func(f *fakeBackend) { f.knobs.result = backend.NoReplicasError() })
 	expect(t, p.pipeline("GET a", "SET a 2", "MULTI"), `"1"`, "-NOREPLICAS Not enough good replicas to write.", "+OK")
 	expect(t, p.pipeline("GET a", "EXEC"), "+QUEUED", `["1"]`)
 }
@@ -98,7 +98,7 @@ func TestRefusedBatchThatBeginsATransaction(t *testing.T) {
 func TestRefusedWritesStaySilent(t *testing.T) {
 	fake := newFake(t)
 	_, path := startServer(t, Options{Backend: fake})
-	fake.set(func(f *fakeBackend) { f.knobs.result = backend.Loading() })
+	fake.set(func(f *fakeBackend) { f.knobs.result = backend.LoadingError() })
 	p := dial(t, path)
 	p.send(encode("CLIENT", "REPLY", "OFF") + encode("SET", "a", "1") + encode("GET", "a") + encode("CLIENT", "REPLY", "ON") +
 		encode("CLIENT", "REPLY", "SKIP") + encode("SET", "a", "2") + encode("SET", "a", "3"))
@@ -108,9 +108,9 @@ func TestRefusedWritesStaySilent(t *testing.T) {
 func TestReadsRefused(t *testing.T) {
 	fake := newFake(t)
 	_, path := startServer(t, Options{Backend: fake})
-	fake.set(func(f *fakeBackend) { f.knobs.viewErr = backend.MasterDown() })
-	expect(t, dial(t, path).pipeline("PING", "GET a", "MULTI", "GET a", "EXEC", "INFO keyspace"), "+PONG", "-"+backend.MasterDown().Error(), "+OK", "+QUEUED",
-		"-"+backend.MasterDown().Error(), `"# Keyspace\r\n"`)
+	fake.set(func(f *fakeBackend) { f.knobs.viewErr = backend.MasterDownError() })
+	expect(t, dial(t, path).pipeline("PING", "GET a", "MULTI", "GET a", "EXEC", "INFO keyspace"), "+PONG", "-"+backend.MasterDownError().Error(), "+OK", "+QUEUED",
+		"-"+backend.MasterDownError().Error(), `"# Keyspace\r\n"`)
 	fake.set(func(f *fakeBackend) { f.knobs.viewErr = errors.New("disk gone") })
 	expect(t, dial(t, path).pipeline("GET a"), "-ERR disk gone")
 }

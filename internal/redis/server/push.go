@@ -52,8 +52,8 @@ func (l *pushState) push(b []byte) {
 	}
 }
 
-// pushAhead sends b now if push would hold it, unless that could split a reply.
-func (l *pushState) pushAhead(b []byte) {
+// pushBeforeReply sends b now if push would hold it, unless that could split a reply.
+func (l *pushState) pushBeforeReply(b []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.held && l.atReplyBoundary && l.count.Load() > 0 {
@@ -61,7 +61,7 @@ func (l *pushState) pushAhead(b []byte) {
 	}
 }
 
-// holdAll is like hold, but also disables pushAhead.
+// holdAll is like hold, but also disables pushBeforeReply.
 func (l *pushState) holdAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -148,7 +148,7 @@ func (s *Session) subscribe(kind pubsub.Kind, name []byte) {
 	if l.subscriptions[kind] == nil {
 		l.subscriptions[kind] = map[string]struct{}{}
 	}
-	s.srv.watchContact()
+	s.srv.watchIsolation()
 	s.addPushSource()
 	l.subscriptions[kind][string(name)] = struct{}{}
 	s.info.Subscriptions[kind].Add(1)
@@ -166,7 +166,7 @@ func (s *Session) unsubscribe(kind pubsub.Kind, name string) {
 }
 
 func (s *Session) stopPushes() {
-	s.untrack()
+	s.disableTracking()
 	s.unmonitor()
 	for kind, names := range s.pushes.subscriptions {
 		for name := range names {

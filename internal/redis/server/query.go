@@ -11,18 +11,18 @@ import (
 	"repld/wal"
 )
 
-// outcome answers a query about a forwarded request whose answer was lost (R21). It fails unless
-// this node is the active.
-func (s *Server) outcome(ctx context.Context, q forward.Query) (forward.Outcome, error) {
-	s.fence(q.Link.ID)
+// forwardedOutcome answers a query about a forwarded request whose answer was lost (R21). It fails
+// unless this node is the active.
+func (s *Server) forwardedOutcome(ctx context.Context, q forward.OutcomeQuery) (forward.Outcome, error) {
+	s.fenceLink(q.Link.ID)
 	var o forward.Outcome
 	done := make(chan error, 1)
 	s.opts.Backend.Submit(ctx, func(seq backend.Sequence) error {
 		if o.Last.Epoch = seq.Epoch(); o.Last.Epoch < q.Link.Epoch {
-			return backend.ReadOnly(q.Link.Epoch, "")
+			return backend.ReadOnlyError(q.Link.Epoch, "")
 		}
 		return seq.Record(time.Now(), func(t *kv.Txn) (err error) {
-			o.Replies, err = savedReplies(t, q, s.isContinuous(seq.Epoch(), q.Link.Epoch))
+			o.Replies, err = savedReplies(t, q, s.epochsContinuous(seq.Epoch(), q.Link.Epoch))
 			return err
 		})
 	}, func(lsn wal.LSN, err error) {
@@ -40,9 +40,9 @@ func (s *Server) outcome(ctx context.Context, q forward.Query) (forward.Outcome,
 	}
 }
 
-// fence makes sure that a link writes nothing more. A link that is not found has ended, or was
+// fenceLink makes sure that a link writes nothing more. A link that is not found has ended, or was
 // made in another epoch, which is the only one that it may write in.
-func (s *Server) fence(id forward.ID) {
+func (s *Server) fenceLink(id forward.LinkID) {
 	s.mu.Lock()
 	session := s.mu.served[id]
 	s.mu.Unlock()
@@ -56,7 +56,7 @@ func (s *Server) fence(id forward.ID) {
 }
 
 // recordEpochStart stores the epoch-start record of the newest epoch in the applied frames. If the
-// record cannot be read, isContinuous does not link that epoch to an earlier one.
+// record cannot be read, epochsContinuous does not link that epoch to an earlier one.
 func (s *Server) recordEpochStart(frames []*wal.Frame) {
 	for _, f := range frames {
 		if known := s.epochStart.Load(); known != nil && known.Epoch == f.Epoch {
@@ -76,10 +76,10 @@ func (s *Server) recordEpochStart(frames []*wal.Frame) {
 	}
 }
 
-// isContinuous reports whether the current epoch is the earlier one, or follows it directly and
+// epochsContinuous reports whether the current epoch is the earlier one, or follows it directly and
 // without data loss. An epoch in between may have had an active of an older version, which lets
 // saved replies expire without a trace.
-func (s *Server) isContinuous(current, earlier wal.Epoch) bool {
+func (s *Server) epochsContinuous(current, earlier wal.Epoch) bool {
 	if current == earlier {
 		return true
 	}
@@ -88,11 +88,12 @@ func (s *Server) isContinuous(current, earlier wal.Epoch) bool {
 		start.LostFrom == 0 && start.CutAt == 0
 }
 
-// savedReplies computes forward.Outcome.Replies. continuous is the result of Server.isContinuous.
-func savedReplies(t *kv.Txn, q forward.Query, continuous bool) ([][]byte, error) {
+// savedReplies computes forward.Outcome.Replies. continuous is the result of
+// Server.epochsContinuous.
+func savedReplies(t *kv.Txn, q forward.OutcomeQuery, continuous bool) ([][]byte, error) {
 	replies, executed := make([][]byte, q.Count), 0
 	for i := range replies {
-		reply, ok, err := t.SavedReply(replyName(q.Link.ID, q.Number, q.First+i))
+		reply, ok, err := t.SavedReply(savedReplyName(q.Link.ID, q.Number, q.First+i))
 		if err != nil {
 			return nil, err
 		}
@@ -100,7 +101,7 @@ func savedReplies(t *kv.Txn, q forward.Query, continuous bool) ([][]byte, error)
 			replies[i], executed = reply, i+1
 		}
 	}
-	kept, err := t.RepliesKept(q.Stamp)
+	kept, err := t.RepliesKeptSince(q.Stamp)
 	if err != nil || !kept || !continuous {
 		return replies, err // a missing reply proves nothing
 	}

@@ -21,7 +21,7 @@ func (h receiptBackend) Receipt(lsn wal.LSN) (wal.Position, error) {
 	return wal.Position{Epoch: 7, LSN: lsn, Hash: 0xabc}, h.err
 }
 
-func (h receiptBackend) InHistory(p wal.Position) (backend.Verdict, string) {
+func (h receiptBackend) InHistory(p wal.Position) (backend.ReceiptVerdict, string) {
 	if p.Hash == 0xabc {
 		return backend.VerdictIn, "here"
 	}

@@ -15,7 +15,7 @@ import (
 // them.
 func relayCommands() []*commands.Command {
 	const flags = commands.Admin | commands.NoScript | commands.NoMulti | commands.Unbatched
-	return commands.InGroup("repld", []*commands.Command{
+	return commands.WithDocGroup("repld", []*commands.Command{
 		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking, Since: "1.1.0", Doc: "Internal, for standbys: returns the messages published after a cursor.", Do: withSession(cmdMessages)},
 		{Name: "repld.listeners", Arity: -1, Flags: flags, Since: "1.1.0", Doc: "Internal, for standbys: reports their subscription counts.", Do: withSession(cmdListeners)},
 	})
@@ -33,7 +33,7 @@ func cmdMessages(c *call) error {
 	}
 	ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, relayPollTimeout)
 	defer cancel()
-	list, place := c.s.srv.messages.After(ctx, c.s.srv.tenure(), pubsub.Cursor{Name: string(c.Args[1]), Next: uint64(next)})
+	list, place := c.s.srv.messages.WaitMessagesAfter(ctx, c.s.srv.tenure(), pubsub.Cursor{Name: string(c.Args[1]), Next: uint64(next)})
 	c.W.Array(2 + 3*len(list))
 	c.W.BulkString(place.Name)
 	c.W.BulkInt(int64(place.Next))
@@ -53,7 +53,7 @@ func cmdListeners(c *call) error {
 	if !c.s.relayed || len(c.Args)%3 != 1 {
 		return c.Fail(errStandbysOnly)
 	}
-	var t pubsub.Table
+	var t pubsub.SubscriberCounts
 	for part := c.Args[1:]; len(part) > 0; part = part[3:] {
 		kind, ok1 := resp.ParseInt(part[0])
 		n, ok2 := resp.ParseInt(part[2])

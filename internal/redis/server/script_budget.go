@@ -31,7 +31,7 @@ func (s *Session) restartOffLoop() {
 		s.tx.open = true
 	}
 	s.next--
-	s.endBatch()
+	s.deferRestOfBatch()
 }
 
 // endTransaction discards the transaction after EXEC. If EXEC is to be restarted, it instead

@@ -16,7 +16,7 @@ import (
 )
 
 // servedLink is the active's state for a link of forward.VersionOutcomes. It saves what
-// Server.outcome needs if an answer is lost.
+// Server.forwardedOutcome needs if an answer is lost.
 type servedLink struct {
 	forward.Identity
 	fenced atomic.Bool
@@ -54,8 +54,8 @@ func newServedLink(epoch wal.Epoch) *servedLink {
 	return l
 }
 
-// begin starts a request.
-func (l *servedLink) begin(r forward.Request) {
+// beginRequest starts a request.
+func (l *servedLink) beginRequest(r forward.Request) {
 	l.number, l.parsed, l.unsaved, l.written = r.Number, 0, nil, 0
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,8 +87,8 @@ func (l *servedLink) useStamp() wal.LSN {
 	return l.mu.stamp
 }
 
-// replyName is the name under which the reply to a command of a request is saved.
-func replyName(id forward.ID, number uint64, index int) string {
+// savedReplyName is the name under which the reply to a command of a request is saved.
+func savedReplyName(id forward.LinkID, number uint64, index int) string {
 	return fmt.Sprintf("%x.%x.%x", id[:], number, index)
 }
 
@@ -111,7 +111,7 @@ func (s *Session) recordForwarded(t *kv.Txn, reply []byte, published bool) error
 	}
 	stamp, keep := l.useStamp(), s.srv.opts.ForwardWait+replyMargin
 	for _, r := range append(l.unsaved, indexedReply{e.index, reply}) {
-		if err := t.SaveReply(replyName(l.ID, l.number, r.index), r.reply, stamp, keep); err != nil {
+		if err := t.SaveReply(savedReplyName(l.ID, l.number, r.index), r.reply, stamp, keep); err != nil {
 			return err
 		}
 	}

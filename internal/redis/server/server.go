@@ -44,7 +44,7 @@ type Server struct {
 	links        *forward.Pool
 	rights       acl.RightsCache                // of the users of forwarded commands
 	epochStart   atomic.Pointer[wal.EpochStart] // of the latest applied epoch
-	contact      contactWatch
+	contact      isolationWatch
 	secret       atomic.Pointer[Secret]
 	limiters     connLimiters
 	authThrottle connlimit.AuthThrottle
@@ -57,13 +57,13 @@ type Server struct {
 	wg   sync.WaitGroup // sessions
 
 	messages pubsub.Hub
-	relay    *forward.Relay
+	relay    *forward.PubSubRelay
 	events   keyspace.Events
 	tracking tracking.Table
 	monitors monitors
 	replicas psyncserver.Hub
 	ttlStats keyspace.TTLStats
-	paused   control.Pause
+	paused   control.ClientPause
 	feed     *feed.Feed        // nil if the Backend has no log
 	xread    *commands.Command // XREAD, which clients also use to read the feed
 	feedCmd  commands.Command  // replaces xread for feed reads
@@ -78,8 +78,8 @@ type Server struct {
 		closed    bool
 		listeners map[net.Listener]struct{}
 		sessions  map[int64]*Session
-		served    map[forward.ID]*Session // sessions that have a servedLink
-		cuts      map[int64]func()        // force-closes each connection, by session ID
+		served    map[forward.LinkID]*Session // sessions that have a servedLink
+		cuts      map[int64]func()            // force-closes each connection, by session ID
 	}
 }
 
@@ -98,7 +98,7 @@ func New(o Options) (*Server, error) {
 	s.replicas.Logger = o.Logger
 	s.ttlStats.Count = s.countExpiring
 	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog}
-	s.config = params.New(s.serverParams(), s.setting)
+	s.config = params.New(s.serverParams(), s.replicatedSetting)
 	s.setBusyAfter(defaultBusyAfterMillis)
 	if err := s.config.SetInitial("notify-keyspace-events", o.Events); err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func New(o Options) (*Server, error) {
 	s.large.seed = maphash.MakeSeed()
 	s.acl.Store(o.ACL)
 	s.slowlog.Threshold.Store(int64(o.SlowlogThreshold))
-	s.slowlog.SetLimit(o.SlowlogEntries)
+	s.slowlog.SetMaxLen(o.SlowlogEntries)
 	s.secret.Store(&s.opts.Password)
 	s.initLimiters()
 	s.maxClients.Store(int64(o.MaxClients))
@@ -116,7 +116,7 @@ func New(o Options) (*Server, error) {
 	s.relay = forward.NewRelay(s.ctx, o.Messages, &s.messages, o.Limits, o.Logger)
 	s.mu.listeners = make(map[net.Listener]struct{})
 	s.mu.sessions = make(map[int64]*Session)
-	s.mu.served = make(map[forward.ID]*Session)
+	s.mu.served = make(map[forward.LinkID]*Session)
 	s.mu.cuts = make(map[int64]func())
 	s.loopsEnd = make(chan struct{})
 	return s, nil
@@ -148,7 +148,7 @@ func (s *Server) Serve(l net.Listener, auth bool) error {
 	for {
 		conn, err := l.Accept()
 		if err == nil {
-			s.start(conn, auth)
+			s.startSession(conn, auth)
 			continue
 		}
 		s.mu.Lock()
@@ -176,11 +176,11 @@ func temporary(err error) bool {
 	return errors.As(err, &t) && t.Temporary()
 }
 
-// start creates a session for conn and serves it on an event loop or a goroutine, or refuses the
-// connection.
-func (s *Server) start(conn net.Conn, auth bool) {
+// startSession creates a session for conn and serves it on an event loop or a goroutine, or refuses
+// the connection.
+func (s *Server) startSession(conn net.Conn, auth bool) {
 	s.stats.Connections.Add(1)
-	session := newSession(s, s.lastID.Add(1), address(conn.RemoteAddr(), conn.LocalAddr()), address(conn.LocalAddr(), nil), auth)
+	session := newSession(s, s.lastID.Add(1), formatConnAddr(conn.RemoteAddr(), conn.LocalAddr()), formatConnAddr(conn.LocalAddr(), nil), auth)
 	session.info.Unix = conn.RemoteAddr().Network() == "unix"
 	kicked, kick := context.WithCancel(s.ctx)
 	session.info.CloseCtx, session.info.Blocked, session.info.TrackingInfo = kicked, session.blocked, session.pushes.trackingState.describe
@@ -204,12 +204,12 @@ func (s *Server) start(conn net.Conn, auth bool) {
 	d.onClose = func() {
 		kick()
 		s.unregister(session)
-		s.limiters.forConn(conn).Leave(conn)
+		s.limiters.forConn(conn).Release(conn)
 		s.wg.Done()
 	}
 	if err := s.admitConn(s.ctx, d); err != nil {
 		kick()
-		s.refuse(conn, err)
+		s.refuseConn(conn, err)
 		return
 	}
 	s.mu.Lock()
@@ -217,7 +217,7 @@ func (s *Server) start(conn net.Conn, auth bool) {
 		s.mu.Unlock()
 		kick()
 		_ = conn.Close()
-		s.limiters.forConn(conn).Leave(conn)
+		s.limiters.forConn(conn).Release(conn)
 		return
 	}
 	s.mu.sessions[session.info.ID] = session
@@ -234,9 +234,9 @@ func (s *Server) start(conn net.Conn, auth bool) {
 // expiredDeadline is a deadline in the past. Setting it interrupts a blocked read.
 var expiredDeadline = time.Unix(1, 0)
 
-// address formats one end of a connection. The client end of a unix socket has no name, so the
-// server's address is used for it.
-func address(a, or net.Addr) string {
+// formatConnAddr formats one end of a connection. The client end of a unix socket has no name, so
+// the server's address is used for it.
+func formatConnAddr(a, or net.Addr) string {
 	if or != nil && a.Network() == "unix" {
 		a = or
 	}

@@ -28,8 +28,8 @@ func withSession(do func(*call) error) func(*commands.Call) error {
 	}
 }
 
-// status returns the group's status, which is fetched once per batch.
-func (c *call) status() *backend.Status {
+// groupStatus returns the group's status, which is fetched once per batch.
+func (c *call) groupStatus() *backend.Status {
 	if !c.statusValid {
 		c.statusCache = c.s.srv.opts.Backend.Status()
 		c.statusValid = true
@@ -37,8 +37,8 @@ func (c *call) status() *backend.Status {
 	return &c.statusCache
 }
 
-// StatusOver drops the cached status, because it may have changed.
-func (c *call) StatusOver() { c.statusValid = false }
+// InvalidateStatus drops the cached status, because it may have changed.
+func (c *call) InvalidateStatus() { c.statusValid = false }
 
 // Refuses implements commands.Host.
 func (s *Session) Refuses(cmd *commands.Command, args [][]byte) string {

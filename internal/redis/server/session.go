@@ -38,17 +38,18 @@ const (
 	Closing
 )
 
-// mode is how the batch in progress is executed.
-type mode uint8
+// batchMode is how the batch in progress is executed.
+type batchMode uint8
 
 const (
-	modeView    mode = iota // reads from committed state; there are no writes
-	modeSubmit              // everything under the sequencer lock
-	modeRefused             // writes are answered with Session.refusal, reads from committed state
+	modeView   batchMode = iota // reads from committed state; there are no writes
+	modeSubmit                  // everything under the sequencer lock
+	// Writes are answered with Session.refusal, reads from committed state.
+	modeRefused
 )
 
-// entry is one command of a batch.
-type entry struct {
+// batchEntry is one command of a batch.
+type batchEntry struct {
 	cmd        *commands.Command // nil: unknown
 	container  *commands.Command // parent of an unknown subcommand
 	args       [][]byte
@@ -99,23 +100,23 @@ type Session struct {
 	reportsSubscriptions bool // a standby reports its subscriptions over this link
 	// Why the newest submission was refused, for ServeForwarded.
 	refused    *resp.Error
-	writeBlock *resp.Error      // if set, the reply to all writes; see blockWrites
-	lastWrite  forward.WritePos // for WAIT
-	lastBatch  struct {         // for DEBUG LASTLSN
-		LSN   wal.LSN // the last record that the last submission wrote or saw
-		wrote bool
+	writeBlock *resp.Error          // if set, the reply to all writes; see blockWrites
+	lastWrite  forward.LastWritePos // for WAIT
+	lastBatch  struct {             // for DEBUG LASTLSN
+		LSN         wal.LSN // the last record that the last submission wrote or saw
+		wroteRecord bool
 	}
 
 	// The batch in progress. Its arguments point into the buffer of s.in.
-	batch          []entry
+	batch          []batchEntry
 	next           int               // first entry that is not executed
-	deferred       []entry           // parsed commands left for later batches
+	deferred       []batchEntry      // parsed commands left for later batches
 	cachedCmd      *commands.Command // last looked-up command without subcommands
 	protoErr       error
 	needsSequencer bool // the batch must run under the sequencer lock
 	hasLargeData   bool // the batch has large arguments or replies
 	blocking       bool // the batch is one command that may wait
-	mode           mode
+	mode           batchMode
 	refusal        *resp.Error
 	view           backend.View
 	viewErr        error
@@ -134,7 +135,7 @@ type Session struct {
 	epoch         wal.Epoch
 	recordedBytes int // total size of the submission's records
 	seq           backend.Sequence
-	current       *entry
+	current       *batchEntry
 	panicked      any
 	doneCh        chan struct{}
 	result        struct { // written by done, read after doneCh
@@ -176,20 +177,20 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	}
 	s.info.Init(id, addr, laddr)
 	s.call = call{s: s, Call: commands.Call{W: s.out, Shared: &srv.shared, Host: s}}
-	s.evaluateFn, s.doneFn, s.recordFn, s.tryFn = s.evaluate, s.done, s.record, s.retryBlocked
+	s.evaluateFn, s.doneFn, s.recordFn, s.tryFn = s.runSequencedBatch, s.onBackendResult, s.executeInTxn, s.retryBlocked
 	s.setAuthed(!s.mustLogin())
 	return s
 }
 
 func (s *Session) setUser(u *acl.User) {
-	s.endBatch() // the batch was built with the previous user's permissions
+	s.deferRestOfBatch() // the batch was built with the previous user's permissions
 	// Other sessions read the user of a MONITOR connection.
 	s.srv.monitors.mu.Lock()
 	s.user = u
 	s.srv.monitors.mu.Unlock()
 	s.info.SetUser(s.UserName())
 	if s.pushes.subscriber != nil {
-		s.track(s.pushes.mode) // restrict tracking to the keys that this user may read
+		s.enableTracking(s.pushes.mode) // restrict tracking to the keys that this user may read
 	}
 }
 
@@ -212,7 +213,7 @@ func (s *Session) setDedicated(yes bool) { s.inLoop = !yes }
 
 // mayStallLoop reports whether the batch may block or run long enough to delay other connections.
 func (s *Session) mayStallLoop() bool {
-	return len(s.batch) == 1 && s.batch[0].cmd != nil && s.batch[0].cmd.Has(commands.Unbatched) || s.batch[0].slowScript || s.srv.large.has(s.batch) || !s.srv.opts.Backend.Ready()
+	return len(s.batch) == 1 && s.batch[0].cmd != nil && s.batch[0].cmd.Has(commands.Unbatched) || s.batch[0].slowScript || s.srv.large.anyInBatch(s.batch) || !s.srv.opts.Backend.Ready()
 }
 
 // Input returns the reader that takes received bytes when the state is NeedInput.
@@ -224,8 +225,8 @@ func (s *Session) Output() []byte { return s.out.Bytes() }
 // takeOutput transfers ownership of the output buffer to the caller, which must then call Sent.
 func (s *Session) takeOutput() []byte { return s.out.Take() }
 
-// Sent drops the output.
-func (s *Session) Sent() {
+// ClearOutput drops the output.
+func (s *Session) ClearOutput() {
 	s.out.Reset(keepOutput)
 	if s.resultTime != 0 {
 		s.srv.opts.OnReply(time.Since(s.srv.started) - s.resultTime)
@@ -233,8 +234,8 @@ func (s *Session) Sent() {
 	}
 }
 
-// Done returns a channel that is signaled once each time Step returns Waiting.
-func (s *Session) Done() <-chan struct{} { return s.doneCh }
+// ResultReady returns a channel that is signaled once each time Step returns Waiting.
+func (s *Session) ResultReady() <-chan struct{} { return s.doneCh }
 
 // Step executes the next batch: all complete commands that were received, within limits.
 func (s *Session) Step(ctx context.Context) State {
@@ -249,7 +250,7 @@ func (s *Session) Step(ctx context.Context) State {
 		s.collectBatch()
 	}
 	if s.fwd.link != nil && s.srv.opts.Forward.Active() {
-		s.dropLink() // keys watched on the link count as changed
+		s.closeWatchLink() // keys watched on the link count as changed
 	}
 	switch {
 	case s.closing:
@@ -267,15 +268,15 @@ func (s *Session) Step(ctx context.Context) State {
 	case s.needsSequencer && s.batch[0].mayBlock && s.out.Len() > 0 && !s.relayed:
 		return Deliver
 	case s.needsSequencer && s.mustUpload():
-		return s.upload(ctx)
+		return s.submitUploadChunk(ctx)
 	case s.needsSequencer:
-		return s.submit(ctx)
+		return s.submitBatch(ctx)
 	}
-	return s.runView()
+	return s.runReadOnlyBatch()
 }
 
-// Block executes a batch of one command that may wait, or forwards a batch to the active.
-func (s *Session) Block(ctx context.Context) {
+// RunBlocking executes a batch of one command that may wait, or forwards a batch to the active.
+func (s *Session) RunBlocking(ctx context.Context) {
 	if s.delayedAuth.wait > 0 {
 		s.sendDelayedAuthReply(ctx)
 		return
@@ -291,25 +292,25 @@ func (s *Session) Block(ctx context.Context) {
 	s.call.ctx = ctx
 	defer func() { s.call.ctx = nil }()
 	s.mode = modeView
-	s.begin()
+	s.beginBatch()
 	s.next = 1
-	s.run(&s.batch[0])
+	s.runCommand(&s.batch[0])
 	if s.streamed == nil {
-		s.finish()
+		s.finishBatch()
 	}
 }
 
-// runView executes a read-only batch, in several steps if its replies are large.
-func (s *Session) runView() State {
+// runReadOnlyBatch executes a read-only batch, in several steps if its replies are large.
+func (s *Session) runReadOnlyBatch() State {
 	s.mode = modeView
-	s.begin()
+	s.beginBatch()
 	if !s.canReadLocally() {
 		return Blocking
 	}
 	for s.next < len(s.batch) && !s.closing {
 		e := &s.batch[s.next]
 		s.next++
-		s.run(e)
+		s.runCommand(e)
 		if s.out.Len() > commands.ChunkBytes && s.next < len(s.batch) {
 			// Do not hold the view while sending, because replacing the state waits for open views.
 			s.closeView() // the client may take its time
@@ -317,36 +318,36 @@ func (s *Session) runView() State {
 		}
 	}
 	if s.streamed == nil { // a streamed reply still needs the view
-		s.finish()
+		s.finishBatch()
 	}
 	return s.stateOrClosing(Flush)
 }
 
-// submit gives the batch to the sequencer.
-func (s *Session) submit(ctx context.Context) State {
+// submitBatch gives the batch to the sequencer.
+func (s *Session) submitBatch(ctx context.Context) State {
 	s.mode = modeSubmit
 	s.base, s.db = s.out.Len(), s.call.DB
 	s.waiting, s.evaluated, s.recordedBytes = true, false, 0
 	if s.tx.needStatus {
-		s.call.status() // must not be fetched under the sequencer lock
+		s.call.groupStatus() // must not be fetched under the sequencer lock
 	}
-	if busy := s.srv.shared.Scripts.Busy(); busy != nil {
+	if busy := s.srv.shared.Scripts.BusyError(); busy != nil {
 		s.doneFn(0, busy)
 	} else {
 		s.srv.opts.Backend.Submit(ctx, s.evaluateFn, s.doneFn)
 	}
 	select {
 	case <-s.doneCh:
-		s.Settle()
+		s.SettleBatch()
 		return s.stateOrClosing(Flush)
 	default:
 		return Waiting
 	}
 }
 
-// evaluate executes the batch under the sequencer lock. A panic must not reach the lock's owner, so
-// it is saved and raised again by Settle.
-func (s *Session) evaluate(seq backend.Sequence) error {
+// runSequencedBatch executes the batch under the sequencer lock. A panic must not reach the lock's
+// owner, so it is saved and raised again by Settle.
+func (s *Session) runSequencedBatch(seq backend.Sequence) error {
 	s.evaluated = true
 	if s.writeBlock != nil {
 		return s.writeBlock
@@ -361,22 +362,22 @@ func (s *Session) evaluate(seq backend.Sequence) error {
 			s.panicked = v
 		}
 	}()
-	s.begin()
+	s.beginBatch()
 	for s.next < len(s.batch) && !s.closing && s.panicked == nil {
 		e := &s.batch[s.next]
 		s.next++
-		s.run(e)
+		s.runCommand(e)
 		if s.recordedBytes > recordBytes || s.out.Len()-s.base > replyBytes {
 			// The Backend checks capacity between batches, and replies are held until the whole
 			// batch is committed.
-			s.endBatch()
+			s.deferRestOfBatch()
 		}
 	}
 	return nil
 }
 
-// done is called by the Backend, on its goroutine.
-func (s *Session) done(lsn wal.LSN, err error) {
+// onBackendResult is called by the Backend, on its goroutine.
+func (s *Session) onBackendResult(lsn wal.LSN, err error) {
 	s.result.LSN, s.result.err = lsn, err
 	if s.srv.opts.OnReply != nil {
 		s.result.at = time.Since(s.srv.started)
@@ -387,21 +388,21 @@ func (s *Session) done(lsn wal.LSN, err error) {
 	}
 }
 
-// Settle processes the result of a submission. It keeps the replies on success and rewrites them
-// otherwise.
-func (s *Session) Settle() { s.settle(false) }
+// SettleBatch processes the result of a submission. It keeps the replies on success and rewrites
+// them otherwise.
+func (s *Session) SettleBatch() { s.settleBatch(false) }
 
-// trySettle is like Settle, but does nothing and returns false if it might block.
-func (s *Session) trySettle() bool {
+// trySettleBatch is like Settle, but does nothing and returns false if it might block.
+func (s *Session) trySettleBatch() bool {
 	confirmed := s.result.err == nil && len(s.uploads.list) == 0 && !s.uploads.inFlight && s.srv.opts.Backend.TryConfirmActive()
 	if !confirmed && !s.srv.opts.Backend.Ready() {
 		return false
 	}
-	s.settle(confirmed)
+	s.settleBatch(confirmed)
 	return true
 }
 
-func (s *Session) settle(confirmed bool) {
+func (s *Session) settleBatch(confirmed bool) {
 	s.waiting = false
 	if s.uploads.inFlight {
 		s.finishUploadPart(s.result.err)
@@ -424,11 +425,11 @@ func (s *Session) settle(confirmed bool) {
 			return // the next Step forwards it
 		}
 	} else {
-		s.lastWrite = forward.WritePos{Epoch: s.epoch, LSN: s.result.LSN}
-		s.lastBatch.LSN, s.lastBatch.wrote = s.result.LSN, s.wrote()
+		s.lastWrite = forward.LastWritePos{Epoch: s.epoch, LSN: s.result.LSN}
+		s.lastBatch.LSN, s.lastBatch.wroteRecord = s.result.LSN, s.wroteRecord()
 		s.addReceipts()
 	}
-	s.finish()
+	s.finishBatch()
 }
 
 // handleFailure rewrites the replies of an unsuccessful submission. It returns false if the batch
@@ -440,19 +441,19 @@ func (s *Session) handleFailure(err error) bool {
 		return false
 	case errors.As(err, &refusal):
 		s.refused = refusal
-		s.rewriteRefused(refusal)
+		s.rewriteRefusedReplies(refusal)
 		s.closing = s.closing || refusal == s.writeBlock
 	case !s.evaluated: // nothing ran, so nothing is unknown
-		s.rewriteRefused(resp.Errorf("ERR", "%v", err))
+		s.rewriteRefusedReplies(resp.Errorf("ERR", "%v", err))
 	case s.closesIfUnknown():
 		s.srv.stats.Unknown.Add(1)
 		s.out.Truncate(s.base)
 		s.closing = true
 	default:
-		s.lastWrite = forward.WritePos{Epoch: s.epoch, LSN: s.result.LSN}
+		s.lastWrite = forward.LastWritePos{Epoch: s.epoch, LSN: s.result.LSN}
 		s.srv.stats.Unknown.Add(1)
 		s.srv.opts.Logger.Warn("write outcome unknown", "client", s.info.ID, "error", err)
-		s.rewriteUnknown()
+		s.rewriteUnknownOutcome()
 	}
 	return true
 }
@@ -464,11 +465,11 @@ func (s *Session) closesIfUnknown() bool {
 	return s.mayBlockOnKey() || s.served.savesReplies() && len(s.published) == 0
 }
 
-// busy reports whether the batch is unfinished.
-func (s *Session) busy() bool { return s.next < len(s.batch) || s.streamed != nil }
+// batchInProgress reports whether the batch is unfinished.
+func (s *Session) batchInProgress() bool { return s.next < len(s.batch) || s.streamed != nil }
 
-// wrote reports whether the batch wrote a record.
-func (s *Session) wrote() bool {
+// wroteRecord reports whether the batch wrote a record.
+func (s *Session) wroteRecord() bool {
 	for i := range s.batch {
 		if s.batch[i].effects {
 			return true
@@ -477,10 +478,10 @@ func (s *Session) wrote() bool {
 	return false
 }
 
-// Abandon stops waiting for a submission and reports its outcome as unknown (R13). That is better
-// than just closing the connection, after which many clients retry the write. A later call to done
-// is ignored.
-func (s *Session) Abandon() {
+// AbandonSubmission stops waiting for a submission and reports its outcome as unknown (R13). That
+// is better than just closing the connection, after which many clients retry the write. A later
+// call to done is ignored.
+func (s *Session) AbandonSubmission() {
 	if s.blockState.waiting.Load() { // first take the session back from the sequencer
 		s.srv.opts.Backend.EndWait(&s.blockState.waiter, backend.ErrWaitCanceled)
 	}
@@ -490,21 +491,21 @@ func (s *Session) Abandon() {
 		s.out.Truncate(s.base)
 	case s.evaluated && s.panicked == nil:
 		s.srv.stats.Unknown.Add(1)
-		s.rewriteUnknown()
+		s.rewriteUnknownOutcome()
 	}
-	s.finish()
+	s.finishBatch()
 }
 
-// begin reads the clocks once for the batch.
-func (s *Session) begin() {
+// beginBatch reads the clocks once for the batch.
+func (s *Session) beginBatch() {
 	s.now = time.Now()
 	s.clock = s.now.Sub(s.srv.started)
 	s.wall = s.now.Add(s.srv.opts.ClockCorrection())
 	s.call.Now, s.call.NowMs = s.now, s.wall.UnixMilli()
 }
 
-// finish ends the batch.
-func (s *Session) finish() {
+// finishBatch ends the batch.
+func (s *Session) finishBatch() {
 	s.closeView()
 	s.endUploads()
 	if !s.relayed { // a forwarded batch may yet be refused: see linkHandler.execute
@@ -545,7 +546,7 @@ func (s *Session) Close() {
 	s.abortStreamedReply()
 	s.stopPushes()
 	if s.reportsSubscriptions {
-		s.srv.messages.SetRemoteSubscriptions(s.relaySourceID(), pubsub.Table{})
+		s.srv.messages.SetRemoteSubscriptions(s.relaySourceID(), pubsub.SubscriberCounts{})
 	}
 	if s.view != nil {
 		_ = s.view.Close() // no client is left to report the error to

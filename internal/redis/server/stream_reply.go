@@ -13,7 +13,7 @@ func (s *Session) StreamReply(l *commands.StreamedArray) bool {
 	}
 	s.streamed = l
 	s.pushes.holdAll()
-	s.endBatch()
+	s.deferRestOfBatch()
 	return true
 }
 
@@ -21,8 +21,8 @@ func (s *Session) StreamReply(l *commands.StreamedArray) bool {
 func (s *Session) writeNextChunk() State {
 	l, from := s.streamed, s.out.Len()
 	for l.Remaining > 0 && s.out.Len()-from <= commands.ChunkBytes {
-		s.out.Begin() // the total size has already been checked
-		if !l.Next() {
+		s.out.BeginReply() // the total size has already been checked
+		if !l.WriteNext() {
 			break
 		}
 	}
@@ -35,7 +35,7 @@ func (s *Session) writeNextChunk() State {
 		s.closing = true
 	}
 	s.batch[len(s.batch)-1].to = s.out.Len()
-	s.finish()
+	s.finishBatch()
 	return s.stateOrClosing(Flush)
 }
 

@@ -20,14 +20,14 @@ import (
 
 // allCommands builds a server's command table.
 func allCommands() *commands.Table {
-	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), str.Commands(), commands.Keys(), commands.Expiry(),
-		hash.Commands(), list.Commands(), set.Commands(), zset.Commands(), stream.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), rdbconv.Commands(), replicaCommands(), list.BlockingCommands(), zset.BlockingCommands(), commands.Scripting(), commands.Functions(),
+	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), str.Commands(), commands.KeyCommands(), commands.ExpiryCommands(),
+		hash.Commands(), list.Commands(), set.Commands(), zset.Commands(), stream.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), rdbconv.Commands(), replicaCommands(), list.BlockingCommands(), zset.BlockingCommands(), commands.ScriptCommands(), commands.FunctionCommands(),
 		serverCommands(), commands.SaveCommands(), clusterCommands(), diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
 }
 
 func connectionCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale | commands.Fast | commands.NoAuth | commands.AllowBusy
-	return commands.InGroup("connection", []*commands.Command{
+	return commands.WithDocGroup("connection", []*commands.Command{
 		{Name: "hello", Arity: -1, Flags: base | commands.Unbatched | commands.ChangesConn, Since: "6.0.0", Doc: "Selects the protocol version, and optionally authenticates and names the connection.", Do: withSession(cmdHello)},
 		{Name: "auth", Arity: -2, Flags: base | commands.ChangesConn, Since: "1.0.0", Doc: "Authenticates.", Do: withSession(cmdAuth)},
 		{Name: "ping", Arity: -1, Flags: commands.Fast, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Doc: "Returns PONG.", Do: withSession(cmdPing)},
@@ -41,8 +41,8 @@ func connectionCommands() []*commands.Command {
 func clientCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	const admin = base | commands.Admin
-	return commands.InGroup("connection", []*commands.Command{
-		{Name: "client", Arity: -2, Flags: commands.NoCategories, Since: "2.4.0", Doc: "Client connections.", Do: commands.Container, Subs: []*commands.Command{
+	return commands.WithDocGroup("connection", []*commands.Command{
+		{Name: "client", Arity: -2, Flags: commands.NoCategories, Since: "2.4.0", Doc: "Client connections.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "id", Arity: 2, Flags: base, Doc: "Returns the connection's ID.", Do: withSession(cmdClientID)},
 			{Name: "info", Arity: 2, Flags: base, Tips: "nondeterministic_output", Doc: "Describes the connection.", Do: withSession(cmdClientInfo)},
 			{Name: "list", Arity: -2, Flags: admin, Tips: "nondeterministic_output", Doc: "Describes all connections.", Do: withSession(cmdClientList)},
@@ -60,7 +60,7 @@ func clientCommands() []*commands.Command {
 			{Name: "getredir", Arity: 2, Flags: base, Since: "6.0.0", Doc: "Returns the ID of the connection that receives this one's invalidation messages.", Do: withSession(cmdClientGetRedir)},
 			{Name: "no-evict", Arity: 3, Flags: admin, Doc: "Accepted; nothing is evicted.", Do: withSession(cmdClientNoEvict)},
 			{Name: "no-touch", Arity: 3, Flags: base, Since: "7.2.0", Doc: "Accepted; nothing is evicted.", Do: withSession(cmdClientNoTouch)},
-			commands.Help(""),
+			commands.HelpSubcommand(""),
 		}},
 	})
 }
@@ -68,22 +68,22 @@ func clientCommands() []*commands.Command {
 func serverCommands() []*commands.Command {
 	const quiet = commands.Loading | commands.Stale
 	const admin = commands.Admin | commands.NoScript | quiet
-	return commands.InGroup("server", []*commands.Command{
-		commands.Introspection(),
+	return commands.WithDocGroup("server", []*commands.Command{
+		commands.IntrospectionCommand(),
 		{Name: "info", Arity: -1, Flags: quiet | commands.Dangerous | commands.Unbatched, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Doc: "Describes the server.", Do: withSession(cmdInfo)},
-		{Name: "config", Arity: -2, Flags: commands.NoCategories, Since: "2.0.0", Doc: "Settings.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "config", Arity: -2, Flags: commands.NoCategories, Since: "2.0.0", Doc: "Settings.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "get", Arity: -3, Flags: admin, Doc: "Returns settings.", Do: withSession(cmdConfigGet)},
 			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Unbatched, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events is persistent and applies to all nodes.", Do: withSession(cmdConfigSet)},
 			{Name: "resetstat", Arity: 2, Flags: admin, Doc: "Sets counters to zero.", Do: withSession(cmdConfigResetStat)},
 			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Not supported: edit the configuration file instead.", Do: cmdConfigRewrite},
-			commands.Help("server"),
+			commands.HelpSubcommand("server"),
 		}},
-		{Name: "time", Arity: 1, Flags: quiet | commands.Fast, Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the server time.", Do: commands.Time},
+		{Name: "time", Arity: 1, Flags: quiet | commands.Fast, Tips: "nondeterministic_output", Since: "2.6.0", Doc: "Returns the server time.", Do: commands.CmdTime},
 		{Name: "shutdown", Arity: -1, Flags: admin | commands.NoMulti | commands.AllowBusy | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "Stops the node.", Do: withSession(cmdShutdown)},
-		{Name: "memory", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Memory use.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "memory", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Memory use.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "usage", Arity: -3, Flags: commands.Read, Keys: commands.Key2, Specs: "RO", Doc: "Estimates the size of a key in bytes.", Do: commands.MemoryUsage},
-			{Name: "purge", Arity: 2, Doc: "Accepted; the Go runtime releases memory automatically.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: commands.OK},
-			commands.Help("server"),
+			{Name: "purge", Arity: 2, Doc: "Accepted; the Go runtime releases memory automatically.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: commands.ReplyOK},
+			commands.HelpSubcommand("server"),
 		}},
 	})
 }
@@ -91,20 +91,20 @@ func serverCommands() []*commands.Command {
 func clusterCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	refused := func(name string, arity int, tips string) *commands.Command {
-		return &commands.Command{Name: name, Arity: arity, Flags: commands.Stale, Tips: tips, Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster}
+		return &commands.Command{Name: name, Arity: arity, Flags: commands.Stale, Tips: tips, Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.FailClusterDisabled}
 	}
 	const tip = "nondeterministic_output"
-	return commands.InGroup("cluster", []*commands.Command{
+	return commands.WithDocGroup("cluster", []*commands.Command{
 		{Name: "role", Arity: 1, Flags: base | commands.Fast | commands.Unbatched, Group: "server", ACLCategories: "@admin @dangerous", Since: "2.8.12", Doc: "Returns the node's role in the group.", Do: withSession(cmdRole)},
 		{Name: "wait", Arity: 3, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Doc: "Waits until standbys hold this connection's writes durably.", Do: withSession(cmdWait)},
 		{Name: "waitaof", Arity: 4, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Since: "7.2.0", Doc: "Waits until this node and standbys hold this connection's writes durably.", Do: withSession(cmdWaitAOF)},
 		{Name: "failover", Arity: -1, Flags: commands.Admin | commands.NoScript | commands.Stale | commands.NoMulti | commands.Blocking | commands.Unbatched, Group: "server", Since: "6.2.0", Doc: "Performs a switchover to a standby.", Do: withSession(cmdFailover)},
-		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, ACLCategories: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster},
-		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, ACLCategories: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.NoCluster},
-		{Name: "cluster", Arity: -2, Flags: commands.NoCategories, Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, ACLCategories: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.FailClusterDisabled},
+		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, ACLCategories: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.FailClusterDisabled},
+		{Name: "cluster", Arity: -2, Flags: commands.NoCategories, Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			refused("info", 2, tip), refused("nodes", 2, tip), refused("slots", 2, tip), refused("shards", 2, tip),
 			refused("myid", 2, ""), refused("keyslot", 3, ""), refused("links", 2, tip), refused("countkeysinslot", 3, ""),
-			commands.Help(""),
+			commands.HelpSubcommand(""),
 		}},
 	})
 }
@@ -114,34 +114,34 @@ func diagnosticCommands() []*commands.Command {
 	const slow = commands.Admin | commands.Loading | commands.Stale
 	const nodes, tip = "request_policy:all_nodes", "nondeterministic_output"
 	const special = tip + " " + nodes + " response_policy:special"
-	return commands.InGroup("server", []*commands.Command{
+	return commands.WithDocGroup("server", []*commands.Command{
 		{Name: "monitor", Arity: 1, Flags: admin | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "Shows the commands that this node executes for clients.", Do: withSession(cmdMonitor)},
-		{Name: "module", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Modules; there are none.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "list", Arity: 2, Flags: commands.Admin | commands.NoScript, Tips: "nondeterministic_output_order", Doc: "Returns no modules.", Do: commands.EmptyArray},
-			commands.Help("server"),
+		{Name: "module", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Modules; there are none.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
+			{Name: "list", Arity: 2, Flags: commands.Admin | commands.NoScript, Tips: "nondeterministic_output_order", Doc: "Returns no modules.", Do: commands.ReplyEmptyArray},
+			commands.HelpSubcommand("server"),
 		}},
 		{Name: "debug", Arity: -2, Flags: admin | commands.NoMulti | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "For tests. DEBUG HELP lists the supported subcommands.", Do: withSession(cmdDebug)},
-		{Name: "slowlog", Arity: -2, Flags: commands.NoCategories, Since: "2.2.12", Doc: "Slow commands.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "slowlog", Arity: -2, Flags: commands.NoCategories, Since: "2.2.12", Doc: "Slow commands.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "get", Arity: -2, Flags: slow, Tips: nodes + " " + tip, Doc: "Returns the latest slow commands.", Do: withSession(cmdSlowlogGet)},
 			{Name: "len", Arity: 2, Flags: slow, Tips: nodes + " response_policy:agg_sum " + tip, Doc: "Returns the number of slow log entries.", Do: withSession(cmdSlowlogLen)},
 			{Name: "reset", Arity: 2, Flags: slow, Tips: nodes + " response_policy:all_succeeded", Doc: "Clears the slow log.", Do: withSession(cmdSlowlogReset)},
-			commands.Help("server"),
+			commands.HelpSubcommand("server"),
 		}},
-		{Name: "latency", Arity: -2, Flags: commands.NoCategories, Since: "2.8.13", Doc: "Latency events; none are kept.", Do: commands.Container, Subs: []*commands.Command{
-			{Name: "latest", Arity: 2, Flags: admin, Tips: special, Doc: "Returns no events.", Do: commands.EmptyArray},
-			{Name: "history", Arity: 3, Flags: admin, Tips: special, Doc: "Returns no samples.", Do: commands.EmptyArray},
-			{Name: "reset", Arity: -2, Flags: admin, Tips: nodes + " response_policy:all_succeeded", Doc: "Returns 0.", Do: commands.Zero},
+		{Name: "latency", Arity: -2, Flags: commands.NoCategories, Since: "2.8.13", Doc: "Latency events; none are kept.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
+			{Name: "latest", Arity: 2, Flags: admin, Tips: special, Doc: "Returns no events.", Do: commands.ReplyEmptyArray},
+			{Name: "history", Arity: 3, Flags: admin, Tips: special, Doc: "Returns no samples.", Do: commands.ReplyEmptyArray},
+			{Name: "reset", Arity: -2, Flags: admin, Tips: nodes + " response_policy:all_succeeded", Doc: "Returns 0.", Do: commands.ReplyZero},
 			{Name: "histogram", Arity: -2, Flags: admin, Tips: special, Doc: "Returns latency histograms of commands.", Do: commands.LatencyHistogram},
-			commands.Help("server"),
+			commands.HelpSubcommand("server"),
 		}},
 	})
 }
 
 func transactionCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
-	return commands.InGroup("transactions", []*commands.Command{
+	return commands.WithDocGroup("transactions", []*commands.Command{
 		{Name: "multi", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "1.2.0", Doc: "Begins a transaction.", Do: withSession(cmdMulti)},
-		// EXEC is handled by Session.exec.
+		// EXEC is handled by Session.handleExec.
 		{Name: "exec", Arity: 1, Flags: base | commands.SkipSlowlog | commands.Control, Since: "1.2.0", Doc: "Executes the transaction as one record.", Do: nil},
 		{Name: "discard", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "2.0.0", Doc: "Discards the transaction.", Do: withSession(cmdDiscard)},
 		{Name: "watch", Arity: -2, Flags: base | commands.Fast | commands.AllowBusy | commands.Control | commands.Sequence, Keys: commands.KeysAll, Specs: "RO", Since: "2.2.0", Doc: "Makes EXEC fail if a key changes before it.", Do: withSession(cmdWatch)},

@@ -6,7 +6,7 @@ import (
 
 // repldCommands returns the commands that are specific to repld. Package client uses them.
 func repldCommands() []*commands.Command {
-	return commands.InGroup("repld", []*commands.Command{
+	return commands.WithDocGroup("repld", []*commands.Command{
 		{Name: "repld.epoch", ACLCategories: "@connection", Arity: -1, Flags: commands.NoScript | commands.Loading | commands.Stale | commands.Fast | commands.NoMulti, Since: "1.0.0", Do: withSession(cmdEpoch),
 			Doc: "Returns the epoch, role and node names: REPLD.EPOCH [seen]. If the node's epoch is lower than seen, it returns an error and closes the connection."},
 		{Name: "repld.once", Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.NoScript | commands.NoMulti, Since: "1.0.0", Do: withSession(cmdOnce),

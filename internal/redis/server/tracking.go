@@ -83,7 +83,7 @@ func (s *Session) trackReads(cmd *commands.Command, args [][]byte, lagged bool) 
 	}
 	// In broadcast mode too: an invalidation before the reply would leave a stale value cached.
 	s.pushes.hold()
-	cmd.EachKey(args, func(i int, _ commands.Access) bool {
+	cmd.EachKey(args, func(i int, _ commands.KeyAccess) bool {
 		if !t.mode.Broadcast {
 			s.srv.tracking.Track(t.subscriber, args[i])
 		}
@@ -97,7 +97,7 @@ func (s *Session) trackReads(cmd *commands.Command, args [][]byte, lagged bool) 
 // viewIsStale reports whether the view is pinned, as in a transaction, and writes have been applied
 // since. The key was not yet tracked when the invalidations for those writes were sent.
 func (s *Session) viewIsStale() bool {
-	return s.view != nil && s.view.Changes() == 0 && s.srv.tracking.Next() != s.pushes.trackingState.seenLSN
+	return s.view != nil && s.view.ChangeCounter() == 0 && s.srv.tracking.NextLSN() != s.pushes.trackingState.seenLSN
 }
 
 // trackForwardedReads is called before the commands up to end are forwarded. This node sends the
@@ -107,7 +107,7 @@ func (s *Session) trackForwardedReads(end int) {
 	if t.subscriber == nil {
 		return
 	}
-	lagged := s.call.status().Mode == "lagged"
+	lagged := s.call.groupStatus().Mode == "lagged"
 	for i := s.next; i < end; i++ {
 		e := &s.batch[i]
 		if readsKeys(e.cmd) || e.cmd.RunsScript() { // only a script's declared keys are known here
@@ -126,14 +126,14 @@ func (s *Session) trackForwardedReads(end int) {
 
 // updateTracking is called after each command. It ends a CLIENT CACHING override, which lasts for
 // one command or one transaction.
-func (s *Session) updateTracking(e *entry) {
+func (s *Session) updateTracking(e *batchEntry) {
 	t := &s.pushes.trackingState
 	if t.subscriber == nil || e.cmd == nil {
 		t.cachingOverride = false
 		return
 	}
 	if s.view == nil {
-		t.seenLSN = s.srv.tracking.Next()
+		t.seenLSN = s.srv.tracking.NextLSN()
 	}
 	t.cachingOverride = t.cachingOverride && (e.cmd.Full == "client|caching" || s.tx.open && e.cmd.Name != "exec")
 	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView {
@@ -205,10 +205,10 @@ func (s *Server) session(id int64) *Session {
 	return s.mu.sessions[id]
 }
 
-// track enables tracking or changes its mode.
-func (s *Session) track(m tracking.Mode) {
+// enableTracking enables tracking or changes its mode.
+func (s *Session) enableTracking(m tracking.Mode) {
 	t := &s.pushes.trackingState
-	s.srv.watchContact()
+	s.srv.watchIsolation()
 	m.MayRead = nil
 	if u := s.user; u != nil && !u.MayReadAll() {
 		// Any pattern will do, as for EXISTS and STRLEN, whose replies a client may cache.
@@ -226,7 +226,7 @@ func (s *Session) track(m tracking.Mode) {
 	t.subscriber = s.srv.tracking.Subscribe(s, m)
 }
 
-func (s *Session) untrack() {
+func (s *Session) disableTracking() {
 	t := &s.pushes.trackingState
 	if t.subscriber != nil {
 		s.srv.tracking.Unsubscribe(t.subscriber)

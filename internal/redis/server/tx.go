@@ -25,9 +25,9 @@ type queuedCommand struct {
 	args [][]byte
 }
 
-// queue saves a command for EXEC. It copies the arguments, because they point into the reader's
-// buffer.
-func (s *Session) queue(e *entry) {
+// queueForExec saves a command for EXEC. It copies the arguments, because they point into the
+// reader's buffer.
+func (s *Session) queueForExec(e *batchEntry) {
 	tx := &s.tx
 	size := 0
 	for _, a := range e.args {
@@ -75,7 +75,7 @@ func (s *Session) unwatch() {
 		s.srv.opts.Backend.Unwatch(s.tx.watcher)
 	}
 	s.tx.watching, s.tx.watcher, s.tx.expires = false, nil, 0
-	s.dropWatch()
+	s.clearRemoteWatches()
 }
 
 // watchFailed reports whether a watched key has changed or expired. The result is valid only under
@@ -145,9 +145,9 @@ func cmdUnwatch(c *call) error {
 	return nil
 }
 
-// exec executes the transaction. Under the sequencer lock it becomes one record. Otherwise it is
-// read-only and runs on a pinned view.
-func (s *Session) exec(e *entry) (err error) {
+// handleExec executes the transaction. Under the sequencer lock it becomes one record. Otherwise it
+// is read-only and runs on a pinned view.
+func (s *Session) handleExec(e *batchEntry) (err error) {
 	tx := &s.tx
 	if !tx.open {
 		e.local = true

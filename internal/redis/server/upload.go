@@ -66,26 +66,26 @@ func (s *Session) findUploads() {
 	}
 }
 
-// upload submits the next chunk to the Backend.
-func (s *Session) upload(ctx context.Context) State {
-	s.begin()
+// submitUploadChunk submits the next chunk to the Backend.
+func (s *Session) submitUploadChunk(ctx context.Context) State {
+	s.beginBatch()
 	s.base = s.out.Len()
 	s.waiting, s.evaluated, s.uploads.inFlight = true, false, true
-	s.srv.opts.Backend.Submit(ctx, s.uploadPart, s.doneFn)
+	s.srv.opts.Backend.Submit(ctx, s.writeUploadChunk, s.doneFn)
 	select {
 	case <-s.doneCh:
-		s.Settle()
+		s.SettleBatch()
 		return s.stateOrClosing(Flush)
 	default:
 		return Waiting
 	}
 }
 
-// uploadPart writes one chunk. It runs under the sequencer lock.
-func (s *Session) uploadPart(seq backend.Sequence) error {
+// writeUploadChunk writes one chunk. It runs under the sequencer lock.
+func (s *Session) writeUploadChunk(seq backend.Sequence) error {
 	for _, u := range s.uploads.list {
 		if u.Remaining() > 0 {
-			return seq.Record(s.wall, func(t *kv.Txn) error { t.Use(s.call.DB); return t.Upload(u) })
+			return seq.Record(s.wall, func(t *kv.Txn) error { t.SelectDB(s.call.DB); return t.UploadNextPart(u) })
 		}
 	}
 	return nil

@@ -54,7 +54,7 @@ func TestLongStrings(t *testing.T) {
 	// A write is refused after a large reply, so the replies are rewritten without streaming.
 	p.do("SET a " + long("r"))
 	b.knobs.Lock()
-	b.knobs.refuse = backend.ReadOnly(7, "b")
+	b.knobs.refuse = backend.ReadOnlyError(7, "b")
 	b.knobs.Unlock()
 	p.send(encode("GET", "a") + encode("SET", "a", "no"))
 	if got := p.reply(); got != bulk(long("r")) {

@@ -31,7 +31,7 @@ func retryableCode(reply []byte) (code string, ok bool) {
 
 // blockWrites blocks further writes if e got a retryable error, because the client may resend the
 // commands after it.
-func (s *Session) blockWrites(e *entry) {
+func (s *Session) blockWrites(e *batchEntry) {
 	if s.writeBlock != nil {
 		return
 	}

@@ -39,7 +39,7 @@ func TestWritesAreBlockedAfterRefusal(t *testing.T) {
 		if name == "forwarded" {
 			b = active
 		}
-		for _, refusal := range []*resp.Error{backend.MasterDown(), backend.Loading(), backend.ReadOnly(7, "b"), backend.NoReplicas(), resp.Errorf("TRYAGAIN", "later"), resp.Errorf("CLUSTERDOWN", "later")} {
+		for _, refusal := range []*resp.Error{backend.MasterDownError(), backend.LoadingError(), backend.ReadOnlyError(7, "b"), backend.NoReplicasError(), resp.Errorf("TRYAGAIN", "later"), resp.Errorf("CLUSTERDOWN", "later")} {
 			for _, first := range []string{"GET k", "SET k 0"} {
 				if name == "forwarded" && first != "GET k" {
 					continue // the command is resent until it succeeds
@@ -80,7 +80,7 @@ func TestWritesAfterARefusalWasRead(t *testing.T) {
 	pause := time.Millisecond
 	eventually(t, "a write is executed on a connection that was refused", func() bool {
 		p := dial(t, path)
-		b.set(func(f *fakeBackend) { f.knobs.refuse = backend.NoReplicas() })
+		b.set(func(f *fakeBackend) { f.knobs.refuse = backend.NoReplicasError() })
 		p.do("SET k 1")
 		b.set(func(f *fakeBackend) { f.knobs.refuse = nil })
 		pause *= 2
@@ -115,7 +115,7 @@ func (c splitPipelineConn) Write(b []byte) (int, error) {
 func TestGoRedisRepeatsARefusedPipeline(t *testing.T) {
 	b := newFake(t)
 	s, path := startServer(t, Options{Backend: b})
-	b.set(func(f *fakeBackend) { f.knobs.viewErr = backend.MasterDown() })
+	b.set(func(f *fakeBackend) { f.knobs.viewErr = backend.MasterDownError() })
 	var once sync.Once
 	client := redis.NewClient(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
 		conn, err := net.Dial("unix", path)

@@ -60,8 +60,8 @@ const DefaultLimit = 1_000_000
 // InUse reports whether any client has tracking enabled.
 func (t *Table) InUse() bool { return t.count.Load() > 0 }
 
-// Next returns the LSN of the next frame. It changes whenever writes become visible.
-func (t *Table) Next() uint64 { return t.next.Load() }
+// NextLSN returns the LSN of the next frame. It changes whenever writes become visible.
+func (t *Table) NextLSN() uint64 { return t.next.Load() }
 
 // Subscribe registers c for invalidations.
 func (t *Table) Subscribe(c Client, m Mode) *Subscriber {
@@ -136,9 +136,9 @@ func (t *Table) RecordWriter(k *Subscriber, lsn wal.LSN, readsAhead bool) {
 	}
 }
 
-// Disown has k told of its own records in flight after all. Their outcome is unknown: they may be
-// applied after k's next read, or be replaced by records of others.
-func (t *Table) Disown(k *Subscriber) {
+// ForgetWriter has k told of its own records in flight after all. Their outcome is unknown: they
+// may be applied after k's next read, or be replaced by records of others.
+func (t *Table) ForgetWriter(k *Subscriber) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.mu.authors, func(_ wal.LSN, author *Subscriber) bool { return author == k })

@@ -65,7 +65,7 @@ func (p *inProcess) start() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	p.cancel, p.done = cancel, done
-	web := &http.Server{Handler: x.Handler()}
+	web := &http.Server{Handler: x.AdminHandler()}
 	go func() { _ = web.Serve(adm) }()
 	go func() { _ = x.ServeClients(clients, false) }()
 	if len(tcp) == 2 {

@@ -44,7 +44,7 @@ func New(t testing.TB, groups ...[]*commands.Command) *Harness {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	d := &Harness{TB: t, table: commands.NewTable(commands.Keys(), commands.Expiry(), slices.Concat(groups...)), now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
+	d := &Harness{TB: t, table: commands.NewTable(commands.KeyCommands(), commands.ExpiryCommands(), slices.Concat(groups...)), now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
 	d.call = commands.Call{W: resp.NewWriter(1 << 20), Shared: &commands.Shared{Table: d.table, MaxString: 1 << 20}}
 	return d
 }
@@ -80,7 +80,7 @@ func (d *Harness) Update(fn func(x *kv.Txn) error) {
 	if effects == nil {
 		return
 	}
-	f, err := wal.EncodeFrame(d.end, wal.FrameOptions{Epoch: 1, Time: d.now}, []wal.Record{{LSN: d.end.LSN + 1, Kind: x.Kind(), Payload: slices.Clone(effects)}})
+	f, err := wal.EncodeFrame(d.end, wal.FrameOptions{Epoch: 1, Time: d.now}, []wal.Record{{LSN: d.end.LSN + 1, Kind: x.RecordKind(), Payload: slices.Clone(effects)}})
 	if err == nil {
 		x.Commit(d.end.LSN + 1)
 		err = d.store.Apply([]*wal.Frame{f})
@@ -89,5 +89,5 @@ func (d *Harness) Update(fn func(x *kv.Txn) error) {
 		d.Fatal(err)
 	}
 	d.end = f.End()
-	d.seq.Applied(d.end.LSN)
+	d.seq.MarkApplied(d.end.LSN)
 }

@@ -12,17 +12,17 @@ import (
 	"repld/wal"
 )
 
-// Effects selects effects by their kind and key: 'DEL user:*'.
-type Effects struct {
-	op      layout.Op // 0 = any
+// EffectFilter selects effects by their kind and key: 'DEL user:*'.
+type EffectFilter struct {
+	op      layout.EffectKind // 0 = any
 	pattern []byte
 }
 
 // Parse parses "KIND [PATTERN]", where KIND is DEL, SET, CLEAR or ANY. DEL also matches a clear of
 // all keys.
-func Parse(text string) (Effects, error) {
+func Parse(text string) (EffectFilter, error) {
 	kind, pattern, _ := strings.Cut(strings.TrimSpace(text), " ")
-	p := Effects{pattern: []byte(strings.TrimSpace(pattern))}
+	p := EffectFilter{pattern: []byte(strings.TrimSpace(pattern))}
 	switch strings.ToUpper(kind) {
 	case "DEL":
 		p.op = layout.OpDelete
@@ -30,22 +30,22 @@ func Parse(text string) (Effects, error) {
 		p.op = layout.OpSet
 	case "CLEAR", "FLUSHALL":
 		if len(p.pattern) > 0 {
-			return p, admin.Usage("predicate %q: CLEAR removes every key and takes no pattern", text)
+			return p, admin.UsageErrorf("predicate %q: CLEAR removes every key and takes no pattern", text)
 		}
 		p.op = layout.OpClear
 		return p, nil
 	case "ANY":
 	default:
-		return p, admin.Usage("predicate %q: want 'KIND PATTERN' with kind DEL, SET, CLEAR or ANY", text)
+		return p, admin.UsageErrorf("predicate %q: want 'KIND PATTERN' with kind DEL, SET, CLEAR or ANY", text)
 	}
 	if len(p.pattern) == 0 {
-		return p, admin.Usage("predicate %q names no key pattern", text)
+		return p, admin.UsageErrorf("predicate %q names no key pattern", text)
 	}
 	return p, nil
 }
 
 // Matches reports whether the predicate matches e.
-func (p Effects) Matches(e layout.Effect) bool {
+func (p EffectFilter) Matches(e layout.Effect) bool {
 	switch {
 	case e.Row == layout.RowCollection: // removing an element does not delete a key
 		return (p.op == 0 || p.op == layout.OpSet && e.Op == layout.OpSet) && e.Key != nil && glob.Match(p.pattern, e.Key, false)
@@ -61,7 +61,7 @@ func (p Effects) Matches(e layout.Effect) bool {
 
 // MatchesKey reports whether the predicate matches the change of a key, with all of its rows. Every
 // change that leaves the key in existence counts as SET.
-func (p Effects) MatchesKey(k *keychange.Key) bool {
+func (p EffectFilter) MatchesKey(k *keychange.Key) bool {
 	e := layout.Effect{Op: layout.OpSet, Row: layout.RowKey, Key: []byte(k.Key)}
 	if k.Deleted {
 		e.Op = layout.OpDelete
@@ -70,7 +70,7 @@ func (p Effects) MatchesKey(k *keychange.Key) bool {
 }
 
 // Count returns the number of matching effects in a record.
-func (p Effects) Count(r wal.Record) (n uint64, err error) {
+func (p EffectFilter) Count(r wal.Record) (n uint64, err error) {
 	if !r.Kind.Effects() {
 		return 0, nil
 	}

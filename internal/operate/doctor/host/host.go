@@ -53,12 +53,12 @@ func Check(ctx context.Context, o Options) (c admin.Checkup) {
 	var wg sync.WaitGroup
 	found := make([]admin.Finding, len(o.Archives))
 	for i, a := range o.Archives {
-		wg.Go(func() { found[i] = l.archive(ctx, a) })
+		wg.Go(func() { found[i] = l.checkArchive(ctx, a) })
 	}
-	l.disk(&c)
-	l.files(&c)
-	l.programs()
-	l.certificates()
+	l.checkDisk(&c)
+	l.checkOpenFileLimit(&c)
+	l.checkPrograms()
+	l.checkCertificates()
 	wg.Wait()
 	for _, f := range found {
 		if f.Subject != "" {
@@ -74,14 +74,14 @@ type checker struct {
 	findings []admin.Finding
 }
 
-func (l *checker) add(subject, fix, format string, args ...any) {
+func (l *checker) addFinding(subject, fix, format string, args ...any) {
 	l.findings = append(l.findings, admin.Finding{Node: l.o.Node, Subject: subject, Message: fmt.Sprintf(format, args...), Fix: fix})
 }
 
-func (l *checker) disk(c *admin.Checkup) {
+func (l *checker) checkDisk(c *admin.Checkup) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(l.o.Data, &st); err != nil {
-		l.add("file-system", "mount the disk that "+l.o.Data+" is on", "cannot inspect the data directory %s: %v", l.o.Data, err)
+		l.addFinding("file-system", "mount the disk that "+l.o.Data+" is on", "cannot inspect the data directory %s: %v", l.o.Data, err)
 		return
 	}
 	k, known := kinds[int64(st.Type)]
@@ -89,24 +89,24 @@ func (l *checker) disk(c *admin.Checkup) {
 		k.name = fmt.Sprintf("%#x", st.Type)
 	}
 	if c.FileSystem = k.name; k.harm != "" {
-		l.add("file-system", "move the data directory to a local disk (ext4, xfs)", "the data directory %s is on %s: %s", l.o.Data, k.name, k.harm)
+		l.addFinding("file-system", "move the data directory to a local disk (ext4, xfs)", "the data directory %s is on %s: %s", l.o.Data, k.name, k.harm)
 	}
 }
 
-// files compares the open file limit with the configured number of clients.
-func (l *checker) files(c *admin.Checkup) {
+// checkOpenFileLimit compares the open file limit with the configured number of clients.
+func (l *checker) checkOpenFileLimit(c *admin.Checkup) {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
 		return
 	}
 	c.MaxOpenFiles = limit.Cur
 	if need := l.o.Clients + l.o.Reserved; l.o.Clients > 0 && limit.Cur < uint64(need) {
-		l.add("descriptors", fmt.Sprintf("set LimitNOFILE=%d in the [Service] section of its unit, or client: {max_clients: %d}", max(65536, need), max(int(limit.Cur)-l.o.Reserved, 1)),
+		l.addFinding("descriptors", fmt.Sprintf("set LimitNOFILE=%d in the [Service] section of its unit, or client: {max_clients: %d}", max(65536, need), max(int(limit.Cur)-l.o.Reserved, 1)),
 			"the open file limit is %d, but client.max_clients %d needs %d: excess clients will be rejected", limit.Cur, l.o.Clients, need)
 	}
 }
 
-func (l *checker) programs() {
+func (l *checker) checkPrograms() {
 	for _, p := range l.o.Programs {
 		_, err := exec.LookPath(p.Path)
 		if err == nil {
@@ -116,11 +116,11 @@ func (l *checker) programs() {
 		if errors.Is(err, fs.ErrPermission) {
 			fix = "chmod 755 " + p.Path
 		}
-		l.add("hook", fix, "%s cannot be run: %v", p.Key, err)
+		l.addFinding("hook", fix, "%s cannot be run: %v", p.Key, err)
 	}
 }
 
-func (l *checker) certificates() {
+func (l *checker) checkCertificates() {
 	seen := map[string]bool{}
 	for _, f := range l.o.Certificates {
 		if f.Path == "" || seen[f.Path] {
@@ -129,7 +129,7 @@ func (l *checker) certificates() {
 		seen[f.Path] = true
 		all, err := certs.ReadCerts(f.Path)
 		if err != nil {
-			l.add("certificate", "replctl certs list "+f.Path+" shows the problem", "%s: %v", f.Key, err)
+			l.addFinding("certificate", "replctl certs list "+f.Path+" shows the problem", "%s: %v", f.Key, err)
 			continue
 		}
 		end := all[0].NotAfter
@@ -150,11 +150,11 @@ func (l *checker) certificates() {
 		if left <= 0 {
 			when = "expired at " + end.UTC().Format(time.RFC3339)
 		}
-		l.add("certificate", fix, "the certificate %s (%s) %s", f.Path, f.Key, when)
+		l.addFinding("certificate", fix, "the certificate %s (%s) %s", f.Path, f.Key, when)
 	}
 }
 
-func (l *checker) archive(ctx context.Context, a Archive) admin.Finding {
+func (l *checker) checkArchive(ctx context.Context, a Archive) admin.Finding {
 	err := a.CheckWrite(ctx)
 	if err == nil {
 		return admin.Finding{}

@@ -8,8 +8,8 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// bitOp is one operation of BITFIELD.
-type bitOp struct {
+// bitfieldOp is one operation of BITFIELD.
+type bitfieldOp struct {
 	name     byte // 'g'et, 's'et, 'i'ncrby
 	signed   bool
 	width    int
@@ -18,8 +18,8 @@ type bitOp struct {
 	overflow byte // 'w'rap, 's'at, 'f'ail
 }
 
-// bitType parses a type such as i16 or u8.
-func bitType(c *commands.Call, i int) (signed bool, width int, err error) {
+// bitfieldTypeArg parses a type such as i16 or u8.
+func bitfieldTypeArg(c *commands.Call, i int) (signed bool, width int, err error) {
 	b := c.Args[i]
 	if len(b) > 1 && (b[0] == 'i' || b[0] == 'u') {
 		signed = b[0] == 'i'
@@ -32,8 +32,8 @@ func bitType(c *commands.Call, i int) (signed bool, width int, err error) {
 
 var fieldReads, fieldWrites = commands.AccessOf("RO access"), commands.AccessOf("RW access update")
 
-// fieldAccess returns how BITFIELD accesses its key, which depends on the operations in args.
-func fieldAccess(args [][]byte) commands.Access {
+// bitfieldKeyAccess returns how BITFIELD accesses its key, which depends on the operations in args.
+func bitfieldKeyAccess(args [][]byte) commands.KeyAccess {
 	for i := 2; i < len(args); i++ {
 		left := len(args) - i - 1
 		switch {
@@ -48,19 +48,19 @@ func fieldAccess(args [][]byte) commands.Access {
 	return fieldReads
 }
 
-func parseBitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
+func parseBitOps(c *commands.Call) (ops []bitfieldOp, end int64, err error) {
 	overflow := byte('w')
 	for i := 2; i < len(c.Args); i++ {
 		left := len(c.Args) - i - 1
-		op := bitOp{overflow: overflow}
+		op := bitfieldOp{overflow: overflow}
 		switch {
-		case c.Is(i, "get") && left >= 2:
+		case c.ArgIs(i, "get") && left >= 2:
 			op.name = 'g'
-		case c.Is(i, "set") && left >= 3:
+		case c.ArgIs(i, "set") && left >= 3:
 			op.name = 's'
-		case c.Is(i, "incrby") && left >= 3:
+		case c.ArgIs(i, "incrby") && left >= 3:
 			op.name = 'i'
-		case c.Is(i, "overflow") && left >= 1:
+		case c.ArgIs(i, "overflow") && left >= 1:
 			i++
 			switch word := c.LowerArg(i); word {
 			case "wrap", "sat", "fail":
@@ -72,7 +72,7 @@ func parseBitOps(c *commands.Call) (ops []bitOp, end int64, err error) {
 		default:
 			return nil, 0, c.Fail(commands.SyntaxError)
 		}
-		if op.signed, op.width, err = bitType(c, i+1); err != nil {
+		if op.signed, op.width, err = bitfieldTypeArg(c, i+1); err != nil {
 			return nil, 0, err
 		}
 		if op.offset, err = bitOffsetArg(c, i+2, op.width); err != nil {
@@ -104,7 +104,7 @@ func cmdBitField(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(ok)
+	c.CountHitOrMiss(ok)
 	value := e.Value
 	if end > 0 {
 		if (end+7)/8 > int64(c.Shared.MaxString) {
@@ -136,10 +136,10 @@ func cmdBitField(c *commands.Call) error {
 	return c.Txn.Set(c.Args[1], value, e.ExpireAt)
 }
 
-func (op *bitOp) read(b []byte) int64 { return op.extend(readBits(b, op.offset, op.width)) }
+func (op *bitfieldOp) read(b []byte) int64 { return op.extend(readBits(b, op.offset, op.width)) }
 
 // extend sign-extends or zero-extends the low op.width bits of v.
-func (op *bitOp) extend(v uint64) int64 {
+func (op *bitfieldOp) extend(v uint64) int64 {
 	unused := 64 - op.width
 	if op.signed {
 		return int64(v<<unused) >> unused
@@ -149,7 +149,7 @@ func (op *bitOp) extend(v uint64) int64 {
 
 // result returns the value that replaces old. A value that does not fit the type is wrapped or
 // saturated.
-func (op *bitOp) result(old int64) (v int64, fits bool) {
+func (op *bitfieldOp) result(old int64) (v int64, fits bool) {
 	low, high := int64(0), int64(math.MaxInt64)
 	if op.signed {
 		high >>= 64 - op.width

@@ -12,13 +12,13 @@ import (
 
 // Commands returns the bitmap commands.
 func Commands() []*commands.Command {
-	return commands.InGroup("bitmap", []*commands.Command{
+	return commands.WithDocGroup("bitmap", []*commands.Command{
 		{Name: "setbit", Arity: 4, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update", Since: "2.2.0", Doc: "Sets a bit and returns its previous value.", Do: cmdSetBit},
 		{Name: "getbit", Arity: 3, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "2.2.0", Doc: "Returns a bit.", Do: cmdGetBit},
 		{Name: "bitcount", Arity: -2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.6.0", Doc: "Counts the bits that are set.", Do: cmdBitCount},
 		{Name: "bitpos", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.8.7", Doc: "Finds the first set or clear bit.", Do: cmdBitPos},
-		{Name: "bitop", Arity: -4, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyRange{First: 2, Last: -1, Step: 1}, Specs: "OW update @2|RO access @3:-1", Since: "2.6.0", Doc: "Stores the AND, OR, XOR or NOT of strings.", Do: cmdBitOp},
-		{Name: "bitfield", Arity: -2, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update variable_flags", Access: fieldAccess, Since: "3.2.0", Doc: "Reads and changes integers of any width.", Do: cmdBitField},
+		{Name: "bitop", Arity: -4, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyArgRange{First: 2, Last: -1, Step: 1}, Specs: "OW update @2|RO access @3:-1", Since: "2.6.0", Doc: "Stores the AND, OR, XOR or NOT of strings.", Do: cmdBitOp},
+		{Name: "bitfield", Arity: -2, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update variable_flags", Access: bitfieldKeyAccess, Since: "3.2.0", Doc: "Reads and changes integers of any width.", Do: cmdBitField},
 		{Name: "bitfield_ro", Arity: -2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "6.0.0", Doc: "Reads integers of any width.", Do: cmdBitField},
 	})
 }
@@ -83,7 +83,7 @@ func cmdGetBit(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(ok)
+	c.CountHitOrMiss(ok)
 	c.W.Int(int64(readBits(e.Value, at, 1)))
 	return nil
 }
@@ -132,9 +132,9 @@ func bitRange(c *commands.Call, i, size int) (from, to int64, err error) {
 	}
 	if len(c.Args) == i+3 {
 		switch {
-		case c.Is(i+2, "bit"):
+		case c.ArgIs(i+2, "bit"):
 			unit = 1
-		case c.Is(i+2, "byte"):
+		case c.ArgIs(i+2, "byte"):
 		default:
 			return 0, 0, c.Fail(commands.SyntaxError)
 		}
@@ -161,7 +161,7 @@ func cmdBitCount(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	if c.CountLookup(ok); !ok {
+	if c.CountHitOrMiss(ok); !ok {
 		c.W.Int(0)
 		return nil
 	}
@@ -201,7 +201,7 @@ func cmdBitPos(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	if c.CountLookup(ok); !ok {
+	if c.CountHitOrMiss(ok); !ok {
 		c.W.Int(-bit)
 		return nil
 	}

@@ -22,7 +22,7 @@ func Commands() []*commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: commands.Write | commands.DenyOOM | commands.MovableKeys, Keys: commands.Key1, Since: "3.2.0", Doc: doc, Do: cmdGeoSearch,
 			Specs: "RO access|OW update @STORE:0:" + from + "|OW update @STOREDIST:0:" + from}
 	}
-	return commands.InGroup("geo", []*commands.Command{
+	return commands.WithDocGroup("geo", []*commands.Command{
 		{Name: "geoadd", Arity: -5, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW update", Since: "3.2.0", Doc: "Adds members to a geospatial index or updates their coordinates.", Do: cmdGeoAdd},
 		read("geodist", -4, "3.2.0", "Returns the distance between two members.", cmdGeoDist),
 		read("geohash", -2, "3.2.0", "Returns the geohash strings of members.", cmdGeoHash),
@@ -77,8 +77,8 @@ func lengthArg(c *commands.Call, i int, wrong, negative string) (float64, error)
 
 func cmdGeoAdd(c *commands.Call) error {
 	first, nx, xx := 2, false, false
-	for ; first < len(c.Args) && (c.Is(first, "nx") || c.Is(first, "xx") || c.Is(first, "ch")); first++ {
-		nx, xx = nx || c.Is(first, "nx"), xx || c.Is(first, "xx")
+	for ; first < len(c.Args) && (c.ArgIs(first, "nx") || c.ArgIs(first, "xx") || c.ArgIs(first, "ch")); first++ {
+		nx, xx = nx || c.ArgIs(first, "nx"), xx || c.ArgIs(first, "xx")
 	}
 	if (len(c.Args)-first)%3 != 0 || nx && xx {
 		return c.Fail(commands.SyntaxError)
@@ -92,7 +92,7 @@ func cmdGeoAdd(c *commands.Call) error {
 		args = append(args, strconv.AppendUint(nil, p.Encode(), 10), c.Args[i+2])
 	}
 	c.Args = args
-	return zset.Add(c)
+	return zset.CmdZAdd(c)
 }
 
 // pointOf returns the coordinates of a member.
@@ -133,7 +133,7 @@ func cmdGeoDist(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(z.Len() > 0)
+	c.CountHitOrMiss(z.Len() > 0)
 	a, ok1, err := pointOf(z, c.Args[2])
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func eachMemberPoint(c *commands.Call, answer func(p Point), missing func()) err
 	if err != nil {
 		return err
 	}
-	c.CountLookup(z.Len() > 0)
+	c.CountHitOrMiss(z.Len() > 0)
 	c.W.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
 		p, ok, err := pointOf(z, member)
@@ -265,41 +265,41 @@ func parseSearchOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err
 	for i := o.first; i < len(c.Args) && err == nil; i++ {
 		left := len(c.Args) - i - 1
 		switch {
-		case c.Is(i, "withdist"):
+		case c.ArgIs(i, "withdist"):
 			o.dist = true
-		case c.Is(i, "withhash"):
+		case c.ArgIs(i, "withhash"):
 			o.hash = true
-		case c.Is(i, "withcoord"):
+		case c.ArgIs(i, "withcoord"):
 			o.coords = true
-		case c.Is(i, "any"):
+		case c.ArgIs(i, "any"):
 			o.any = true
-		case c.Is(i, "asc"):
+		case c.ArgIs(i, "asc"):
 			o.order = 1
-		case c.Is(i, "desc"):
+		case c.ArgIs(i, "desc"):
 			o.order = -1
-		case c.Is(i, "count") && left > 0:
+		case c.ArgIs(i, "count") && left > 0:
 			i++
 			if o.count, err = c.IntArg(i); err == nil && o.count <= 0 {
 				err = c.Fail("ERR COUNT must be > 0")
 			}
-		case stores && (c.Is(i, "store") || c.Is(i, "storedist")) && left > 0:
-			o.storeDist = c.Is(i, "storedist")
+		case stores && (c.ArgIs(i, "store") || c.ArgIs(i, "storedist")) && left > 0:
+			o.storeDist = c.ArgIs(i, "storedist")
 			i++
 			o.store = c.Args[i]
-		case o.search && o.from != 'p' && c.Is(i, "frommember") && left > 0:
+		case o.search && o.from != 'p' && c.ArgIs(i, "frommember") && left > 0:
 			i++
 			err = centerOnMember(c, o, z, c.Args[i])
-		case o.search && o.from != 'm' && c.Is(i, "fromlonlat") && left > 1:
+		case o.search && o.from != 'm' && c.ArgIs(i, "fromlonlat") && left > 1:
 			o.from = 'p'
 			o.area.Center, err = pointArg(c, i+1)
 			i += 2
-		case o.search && o.by != 'b' && c.Is(i, "byradius") && left > 1:
+		case o.search && o.by != 'b' && c.ArgIs(i, "byradius") && left > 1:
 			err = parseRadius(c, o, i+1)
 			i += 2
-		case o.search && o.by != 'r' && c.Is(i, "bybox") && left > 2:
+		case o.search && o.by != 'r' && c.ArgIs(i, "bybox") && left > 2:
 			err = parseBox(c, o, i+1)
 			i += 3
-		case c.Cmd.Name == "geosearchstore" && c.Is(i, "storedist"):
+		case c.Cmd.Name == "geosearchstore" && c.ArgIs(i, "storedist"):
 			o.storeDist = true
 		default:
 			err = c.Fail(commands.SyntaxError)
@@ -376,8 +376,8 @@ func cmdGeoSearch(c *commands.Call) error {
 
 func (o *geoSearch) find(z *collection.ZSet) (list []match, err error) {
 	enough := false
-	for _, r := range o.area.Cover() {
-		err = z.Each(collection.Before(float64(r.From), nil), collection.Before(float64(r.To), nil), false, func(e collection.ScoredMember) bool {
+	for _, r := range o.area.CoveringRanges() {
+		err = z.EachBetween(collection.BoundBefore(float64(r.From), nil), collection.BoundBefore(float64(r.To), nil), false, func(e collection.ScoredMember) bool {
 			p := Decode(uint64(e.Score))
 			if distance, ok := o.area.Contains(p); ok {
 				list = append(list, match{collection.ScoredMember{Member: slices.Clone(e.Member), Score: e.Score}, distance, p})

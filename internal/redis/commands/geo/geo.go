@@ -117,9 +117,9 @@ type Range struct{ From, To uint64 }
 // area, but each cell costs one seek.
 const coverCells = 12
 
-// Cover returns geohash ranges that include every point of the area, in the order in which Redis
-// searches them.
-func (a *Area) Cover() []Range {
+// CoveringRanges returns geohash ranges that include every point of the area, in the order in which
+// Redis searches them.
+func (a *Area) CoveringRanges() []Range {
 	height, width := a.halfSize()
 	const margin = 1e-9
 	latDelta := height/earthRadius*(180/math.Pi) + margin
@@ -172,5 +172,5 @@ func (a *Area) Cover() []Range {
 			joined = append(joined, r)
 		}
 	}
-	return a.order(joined)
+	return a.inRedisOrder(joined)
 }

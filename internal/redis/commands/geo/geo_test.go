@@ -18,7 +18,7 @@ func TestCover(t *testing.T) {
 		if rng.IntN(2) == 0 {
 			a = Area{Center: place(), Box: true, Width: size, Height: math.Exp(rng.Float64() * 17)}
 		}
-		ranges := a.Cover()
+		ranges := a.CoveringRanges()
 		for range 200 {
 			p := place()
 			if rng.IntN(2) == 0 { // near the center

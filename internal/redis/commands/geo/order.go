@@ -2,9 +2,9 @@ package geo
 
 import "math"
 
-// order splits and reorders ranges so that members are found in the same order as in Redis. That
-// order is unspecified, but clients see it if they use ANY or request no sorting.
-func (a *Area) order(ranges []Range) (ordered []Range) {
+// inRedisOrder splits and reorders ranges so that members are found in the same order as in Redis.
+// That order is unspecified, but clients see it if they use ANY or request no sorting.
+func (a *Area) inRedisOrder(ranges []Range) (ordered []Range) {
 	for _, c := range a.cells() {
 		var rest []Range
 		for _, r := range ranges {
@@ -50,8 +50,8 @@ func (g grid) edge(i uint32, limit float64) float64 {
 
 // cells returns the cells that Redis searches, in order: the center cell and its eight neighbors.
 func (a *Area) cells() (list [9]Range) {
-	g := a.Center.grid(a.step())
-	if g.step > 1 && !a.within(g) {
+	g := a.Center.grid(a.gridPrecision())
+	if g.step > 1 && !a.fitsNeighborCells(g) {
 		g = a.Center.grid(g.step - 1)
 	}
 	for i, d := range [...][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}} {
@@ -70,8 +70,8 @@ func (a *Area) halfSize() (height, width float64) {
 	return a.Radius, a.Radius
 }
 
-// step returns the precision of a grid whose cells are about as large as the area.
-func (a *Area) step() int {
+// gridPrecision returns the precision of a grid whose cells are about as large as the area.
+func (a *Area) gridPrecision() int {
 	const halfEquator = 20037726.37
 	reach := a.Radius
 	if a.Box {
@@ -92,8 +92,8 @@ func (a *Area) step() int {
 	return min(max(step, 1), steps)
 }
 
-// within reports whether the area fits in the center cell and its neighbors.
-func (a *Area) within(g grid) bool {
+// fitsNeighborCells reports whether the area fits in the center cell and its neighbors.
+func (a *Area) fitsNeighborCells(g grid) bool {
 	height, width := a.halfSize()
 	lat := height / earthRadius * (180 / math.Pi)
 	far := a.Center.Lat + math.Copysign(lat, a.Center.Lat)

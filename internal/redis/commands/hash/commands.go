@@ -15,7 +15,7 @@ import (
 // Commands returns the hash commands.
 func Commands() []*commands.Command {
 	const add, order = commands.Write | commands.DenyOOM | commands.Fast, "nondeterministic_output_order"
-	return commands.InGroup("hash", append([]*commands.Command{
+	return commands.WithDocGroup("hash", append([]*commands.Command{
 		{Name: "hset", Arity: -4, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "2.0.0", Doc: "Sets fields of a hash.", Do: cmdHSet},
 		{Name: "hsetnx", Arity: 4, Flags: add, Keys: commands.Key1, Specs: "RW insert", Since: "2.0.0", Doc: "Sets a field that does not exist.", Do: cmdHSetNX},
 		{Name: "hget", Arity: 3, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "2.0.0", Doc: "Returns the value of a field.", Do: cmdHGet},
@@ -92,7 +92,7 @@ func cmdHGet(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(c.Hash.Len() > 0)
+	c.CountHitOrMiss(c.Hash.Len() > 0)
 	bulkOrNull(c, value, ok)
 	return nil
 }
@@ -110,7 +110,7 @@ func cmdHMGet(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(h.Len() > 0)
+	c.CountHitOrMiss(h.Len() > 0)
 	c.W.Array(len(c.Args) - 2)
 	for _, f := range c.Args[2:] {
 		value, ok, err := h.Get(f)
@@ -131,7 +131,7 @@ func cmdHIncrBy(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	value, expireAt, ok, err := h.Lookup(c.Args[2])
+	value, expireAt, ok, err := h.GetWithExpiry(c.Args[2])
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func cmdHIncrByFloat(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	value, expireAt, ok, err := h.Lookup(c.Args[2])
+	value, expireAt, ok, err := h.GetWithExpiry(c.Args[2])
 	if err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func cmdHLen(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(h.Len() > 0)
+	c.CountHitOrMiss(h.Len() > 0)
 	c.W.Int(int64(h.Len()))
 	return nil
 }
@@ -232,7 +232,7 @@ func cmdHExists(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(c.Hash.Len() > 0)
+	c.CountHitOrMiss(c.Hash.Len() > 0)
 	if ok {
 		c.W.Int(1)
 	} else {
@@ -247,7 +247,7 @@ func cmdHGetAll(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(h.Len() > 0)
+	c.CountHitOrMiss(h.Len() > 0)
 	n, err := h.LiveLen()
 	if err != nil {
 		return err
@@ -305,11 +305,11 @@ func cmdHRandField(c *commands.Call) error {
 		}
 		return err
 	}
-	n, repeats, err := c.RandomCount(2)
+	n, repeats, err := c.SampleCountArg(2)
 	if err != nil {
 		return err
 	}
-	values := len(c.Args) == 4 && c.Is(3, "withvalues")
+	values := len(c.Args) == 4 && c.ArgIs(3, "withvalues")
 	if len(c.Args) > 4 || len(c.Args) == 4 && !values {
 		return c.Fail(commands.SyntaxError)
 	}

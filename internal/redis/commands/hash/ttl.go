@@ -59,7 +59,7 @@ func fieldExpireArg(c *commands.Call, i int, unit int64, relative bool) (int64, 
 
 // fieldArgs parses "FIELDS numfields field ..." starting at argument i and returns the fields.
 func fieldArgs(c *commands.Call, i int, noCount string) ([][]byte, error) {
-	if !c.Is(i, "fields") {
+	if !c.ArgIs(i, "fields") {
 		return nil, c.Fail("ERR Mandatory argument FIELDS is missing or not at the right position")
 	}
 	if i+1 >= len(c.Args) {
@@ -73,12 +73,12 @@ func fieldArgs(c *commands.Call, i int, noCount string) ([][]byte, error) {
 	return c.Args[i+2:], nil
 }
 
-// eachField writes an array reply by calling fn for each of fields, including missing ones. It then
-// saves the hash if it changed.
-func eachField(c *commands.Call, h *collection.Hash, fields [][]byte, fn func(field, value []byte, expireAt int64, ok bool) error) error {
+// replyPerField writes an array reply by calling fn for each of fields, including missing ones. It
+// then saves the hash if it changed.
+func replyPerField(c *commands.Call, h *collection.Hash, fields [][]byte, fn func(field, value []byte, expireAt int64, ok bool) error) error {
 	c.W.Array(len(fields))
 	for _, f := range fields {
-		value, expireAt, ok, err := h.Lookup(f)
+		value, expireAt, ok, err := h.GetWithExpiry(f)
 		if err == nil {
 			err = fn(f, value, expireAt, ok)
 		}
@@ -114,7 +114,7 @@ func cmdHExpire(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	o := commands.ExpireOptions{NX: c.Is(3, "nx"), XX: c.Is(3, "xx"), GT: c.Is(3, "gt"), LT: c.Is(3, "lt")}
+	o := commands.ExpireOptions{NX: c.ArgIs(3, "nx"), XX: c.ArgIs(3, "xx"), GT: c.ArgIs(3, "gt"), LT: c.ArgIs(3, "lt")}
 	at := 3
 	if o != (commands.ExpireOptions{}) {
 		at++
@@ -123,7 +123,7 @@ func cmdHExpire(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	return eachField(c, h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
+	return replyPerField(c, h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
 		switch {
 		case !ok:
 			c.W.Int(-2)
@@ -151,9 +151,9 @@ func cmdHTTL(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(h.Len() > 0)
+	c.CountHitOrMiss(h.Len() > 0)
 	now := c.View.Now().UnixMilli()
-	return eachField(c, h, fields, func(_, _ []byte, expireAt int64, ok bool) error {
+	return replyPerField(c, h, fields, func(_, _ []byte, expireAt int64, ok bool) error {
 		switch {
 		case !ok:
 			c.W.Int(-2)
@@ -181,7 +181,7 @@ func cmdHPersist(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	return eachField(c, h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
+	return replyPerField(c, h, fields, func(field, _ []byte, expireAt int64, ok bool) error {
 		switch {
 		case !ok:
 			c.W.Int(-2)
@@ -204,7 +204,7 @@ func cmdHGetDel(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	return eachField(c, h, fields, func(field, value []byte, _ int64, ok bool) error {
+	return replyPerField(c, h, fields, func(field, value []byte, _ int64, ok bool) error {
 		if bulkOrNull(c, value, ok); !ok {
 			return nil
 		}
@@ -245,14 +245,14 @@ func cmdHGetEX(c *commands.Call) error {
 	from := 2
 	if change {
 		from = 4
-	} else if c.Is(2, "persist") {
+	} else if c.ArgIs(2, "persist") {
 		change, from = true, 3
 	}
 	fields, err := fieldArgs(c, from, errFieldCount)
 	if err != nil {
 		return err
 	}
-	return eachField(c, h, fields, func(field, value []byte, _ int64, ok bool) error {
+	return replyPerField(c, h, fields, func(field, value []byte, _ int64, ok bool) error {
 		if bulkOrNull(c, value, ok); !ok || !change {
 			return nil
 		}
@@ -347,7 +347,7 @@ func setField(c *commands.Call, h *collection.Hash, field, value []byte, o hsete
 		return err
 	}
 	if o.keepTTL {
-		if _, o.expireAt, _, err = h.Lookup(field); err != nil {
+		if _, o.expireAt, _, err = h.GetWithExpiry(field); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // Commands returns the HyperLogLog commands.
 func Commands() []*commands.Command {
-	return commands.InGroup("hyperloglog", []*commands.Command{
+	return commands.WithDocGroup("hyperloglog", []*commands.Command{
 		{Name: "pfadd", Arity: -2, Flags: commands.Write | commands.DenyOOM | commands.Fast, Keys: commands.Key1, Specs: "RW insert", Since: "2.8.9", Doc: "Adds elements.", Do: cmdPFAdd},
 		{Name: "pfcount", Arity: -2, Flags: commands.Read | commands.Pin, Keys: commands.KeysAll, Specs: "RW access", Since: "2.8.9", Doc: "Estimates the number of distinct elements in the union of the keys.", Do: cmdPFCount},
 		{Name: "pfmerge", Arity: -2, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeysAll, Specs: "RW access insert @1|RO access @2:-1", Since: "2.8.9", Doc: "Merges several HyperLogLogs into one key.", Do: cmdPFMerge},
@@ -57,7 +57,7 @@ func mergeKeys(c *commands.Call, i int, all *Sketch) error {
 			return err
 		}
 		if c.Txn == nil {
-			c.CountLookup(ok)
+			c.CountHitOrMiss(ok)
 		}
 		all.Merge(&s)
 	}

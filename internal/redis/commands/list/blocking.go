@@ -8,8 +8,8 @@ import (
 // BlockingCommands returns the blocking list commands.
 func BlockingCommands() []*commands.Command {
 	const flags = commands.Write | commands.NoScript | commands.WaitsForKey
-	many := commands.KeyRange{First: 1, Last: -2, Step: 1}
-	return commands.InGroup("list", []*commands.Command{
+	many := commands.KeyArgRange{First: 1, Last: -2, Step: 1}
+	return commands.WithDocGroup("list", []*commands.Command{
 		{Name: "blpop", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the first element of a list. Blocks until one is available.", Do: cmdBPop},
 		{Name: "brpop", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the last element of a list. Blocks until one is available.", Do: cmdBPop},
 		{Name: "blmpop", Arity: -5, Flags: commands.Write | commands.WaitsForKey | commands.MovableKeys, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty list. Blocks until an element is available.", Do: cmdBLMPop},
@@ -30,7 +30,7 @@ func cmdBPop(c *commands.Call) error {
 	keys := c.Args[1 : len(c.Args)-1]
 	for _, key := range keys {
 		l := &c.List
-		if err := c.OpenSource(l, kv.TypeList, key); err != nil {
+		if err := c.OpenBlockingKey(l, kv.TypeList, key); err != nil {
 			return err
 		}
 		if l.Len() > 0 {
@@ -39,7 +39,7 @@ func cmdBPop(c *commands.Call) error {
 			return pop(c, l, 1, c.Cmd.Name == "blpop")
 		}
 	}
-	return c.Wait(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindList, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindList, OnTimeout: c.W.NullArray})
 }
 
 func cmdBLMPop(c *commands.Call) error {
@@ -53,14 +53,14 @@ func cmdBLMPop(c *commands.Call) error {
 	}
 	for _, key := range keys {
 		l := &c.List
-		if err := c.OpenSource(l, kv.TypeList, key); err != nil {
+		if err := c.OpenBlockingKey(l, kv.TypeList, key); err != nil {
 			return err
 		}
 		if l.Len() > 0 {
 			return popFrom(c, l, key, count, left)
 		}
 	}
-	return c.Wait(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindList, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindList, OnTimeout: c.W.NullArray})
 }
 
 // cmdBLMove implements BLMOVE and BRPOPLPUSH.
@@ -87,5 +87,5 @@ func cmdBLMove(c *commands.Call) error {
 	if c.InExec {
 		null = c.W.Null // the same reply as LMOVE
 	}
-	return c.Wait(commands.BlockRequest{Keys: c.Args[1:2], Timeout: timeout, Kind: waitKindList, OnTimeout: null})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[1:2], Timeout: timeout, Kind: waitKindList, OnTimeout: null})
 }

@@ -17,7 +17,7 @@ func Commands() []*commands.Command {
 	pop := func(name, doc string) *commands.Command {
 		return &commands.Command{Name: name, Arity: -2, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW access delete", Since: "1.0.0", Doc: doc, Do: cmdPop}
 	}
-	return commands.InGroup("list", []*commands.Command{
+	return commands.WithDocGroup("list", []*commands.Command{
 		push("rpush", "1.0.0", "Appends elements to a list."),
 		push("lpush", "1.0.0", "Prepends elements to a list."),
 		push("rpushx", "2.2.0", "Appends elements to a list if it exists."),
@@ -65,7 +65,7 @@ func cmdPop(c *commands.Call) error {
 	count := int64(-1)
 	if len(c.Args) == 3 {
 		var err error
-		if count, err = c.PositiveArg(2); err != nil {
+		if count, err = c.NonNegativeArg(2); err != nil {
 			return err
 		}
 	}
@@ -104,8 +104,8 @@ func pop(c *commands.Call, l *collection.List, count int64, left bool) (err erro
 
 // listEndArg parses argument i as LEFT or RIGHT.
 func listEndArg(c *commands.Call, i int) (left bool, err error) {
-	if i < len(c.Args) && (c.Is(i, "left") || c.Is(i, "right")) {
-		return c.Is(i, "left"), nil
+	if i < len(c.Args) && (c.ArgIs(i, "left") || c.ArgIs(i, "right")) {
+		return c.ArgIs(i, "left"), nil
 	}
 	return false, c.Fail(commands.SyntaxError)
 }
@@ -142,7 +142,7 @@ func cmdLLen(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(l.Len() > 0)
+	c.CountHitOrMiss(l.Len() > 0)
 	c.W.Int(int64(l.Len()))
 	return nil
 }
@@ -165,7 +165,7 @@ func cmdLIndex(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(l.Len() > 0)
+	c.CountHitOrMiss(l.Len() > 0)
 	if l.Len() == 0 {
 		c.W.Null()
 		return nil
@@ -242,7 +242,7 @@ func cmdLRange(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(l.Len() > 0)
+	c.CountHitOrMiss(l.Len() > 0)
 	from, to, err := indexRangeArgs(c, 2, l.Len())
 	if err != nil {
 		return err
@@ -288,8 +288,8 @@ func cmdLTrim(c *commands.Call) error {
 }
 
 func cmdLInsert(c *commands.Call) error {
-	before := c.Is(2, "before")
-	if !before && !c.Is(2, "after") {
+	before := c.ArgIs(2, "before")
+	if !before && !c.ArgIs(2, "after") {
 		return c.Fail(commands.SyntaxError)
 	}
 	l, err := c.OpenList(c.Args[1])
@@ -367,17 +367,17 @@ func lposOptions(c *commands.Call) (rank, count, maxLen int64, err error) {
 			return 0, 0, 0, c.Fail(commands.SyntaxError)
 		}
 		switch {
-		case c.Is(i, "rank"):
+		case c.ArgIs(i, "rank"):
 			rank, err = c.IntArg(i + 1)
 			if rank = max(rank, -math.MaxInt64); err == nil && rank == 0 {
 				err = c.Fail("ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list")
 			}
-		case c.Is(i, "count"):
+		case c.ArgIs(i, "count"):
 			const text = "ERR COUNT can't be negative"
 			if count, err = c.IntArgOrFail(i+1, text); err == nil && count < 0 {
 				err = c.Fail(text)
 			}
-		case c.Is(i, "maxlen"):
+		case c.ArgIs(i, "maxlen"):
 			const text = "ERR MAXLEN can't be negative"
 			if maxLen, err = c.IntArgOrFail(i+1, text); err == nil && maxLen < 0 {
 				err = c.Fail(text)
@@ -401,7 +401,7 @@ func cmdLPos(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(l.Len() > 0)
+	c.CountHitOrMiss(l.Len() > 0)
 	if l.Len() == 0 {
 		if count >= 0 {
 			c.W.Array(0)
@@ -465,14 +465,14 @@ func cmdLMove(c *commands.Call) error {
 // it. It returns false if source is empty.
 func moveElement(c *commands.Call, source, target []byte, fromLeft, toLeft bool) (bool, error) {
 	from := &c.List
-	if err := c.OpenSource(from, kv.TypeList, source); err != nil || from.Len() == 0 {
+	if err := c.OpenBlockingKey(from, kv.TypeList, source); err != nil || from.Len() == 0 {
 		return false, err
 	}
 	to := from
 	if string(source) != string(target) {
 		from.Detach()
 		to = new(collection.List)
-		if err := c.Open(to, kv.TypeList, target); err != nil {
+		if err := c.OpenCollection(to, kv.TypeList, target); err != nil {
 			return false, err
 		}
 		to.Detach()

@@ -19,7 +19,7 @@ func Commands() []*commands.Command {
 	store := func(name, spec, doc string, do func(*commands.Call) error) *commands.Command {
 		return &commands.Command{Name: name, Arity: -3, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeysAll, Specs: spec + " update @1|RO access @2:-1", Since: "1.0.0", Doc: doc, Do: do}
 	}
-	return commands.InGroup("set", []*commands.Command{
+	return commands.WithDocGroup("set", []*commands.Command{
 		{Name: "sadd", Arity: -3, Flags: commands.Write | commands.DenyOOM | commands.Fast, Keys: commands.Key1, Specs: "RW insert", Since: "1.0.0", Doc: "Adds members to a set.", Do: cmdSAdd},
 		{Name: "srem", Arity: -3, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Since: "1.0.0", Doc: "Removes members. Deletes the set if no members remain.", Do: cmdSRem},
 		{Name: "smove", Arity: 4, Flags: commands.Write | commands.Fast, Keys: commands.KeyPair, Specs: "RW access delete|RW insert", Since: "1.0.0", Doc: "Moves a member to another set.", Do: cmdSMove},
@@ -45,7 +45,7 @@ func cmdSAdd(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.CountChanges(s.Add); err != nil {
+	if err := c.ApplyEachAndReplyCount(s.Add); err != nil {
 		return err
 	}
 	return s.Save()
@@ -56,7 +56,7 @@ func cmdSRem(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.CountChanges(s.Remove); err != nil {
+	if err := c.ApplyEachAndReplyCount(s.Remove); err != nil {
 		return err
 	}
 	return s.Save()
@@ -73,7 +73,7 @@ func cmdSMove(c *commands.Call) error {
 	}
 	from.Detach()
 	var to collection.Set
-	if err := c.Open(&to, kv.TypeSet, c.Args[2]); err != nil {
+	if err := c.OpenCollection(&to, kv.TypeSet, c.Args[2]); err != nil {
 		return err
 	}
 	if string(c.Args[1]) == string(c.Args[2]) {
@@ -103,7 +103,7 @@ func cmdSIsMember(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(s.Len() > 0)
+	c.CountHitOrMiss(s.Len() > 0)
 	return replyIsMember(c, s, c.Args[2])
 }
 
@@ -125,7 +125,7 @@ func cmdSMIsMember(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(s.Len() > 0)
+	c.CountHitOrMiss(s.Len() > 0)
 	c.W.Array(len(c.Args) - 2)
 	for _, m := range c.Args[2:] {
 		if err := replyIsMember(c, s, m); err != nil {
@@ -140,7 +140,7 @@ func cmdSCard(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(s.Len() > 0)
+	c.CountHitOrMiss(s.Len() > 0)
 	c.W.Int(int64(s.Len()))
 	return nil
 }
@@ -152,7 +152,7 @@ func cmdSPop(c *commands.Call) error {
 	count := int64(-1)
 	if len(c.Args) == 3 {
 		var err error
-		if count, err = c.PositiveArg(2); err != nil {
+		if count, err = c.NonNegativeArg(2); err != nil {
 			return err
 		}
 	}
@@ -203,7 +203,7 @@ func cmdSRandMember(c *commands.Call) error {
 		}
 		return err
 	}
-	n, repeats, err := c.RandomCount(2)
+	n, repeats, err := c.SampleCountArg(2)
 	if err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func cmdSMembers(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(s.Len() > 0)
+	c.CountHitOrMiss(s.Len() > 0)
 	c.W.Set(s.Len())
 	return s.Each(func(m []byte) bool {
 		c.W.Bulk(m)
@@ -257,7 +257,7 @@ func openSets(c *commands.Call, keys [][]byte) ([]*collection.Set, error) {
 		}
 		opened[string(key)] = i > 0
 		s := new(collection.Set)
-		if err := c.Open(s, kv.TypeSet, key); err != nil {
+		if err := c.OpenCollection(s, kv.TypeSet, key); err != nil {
 			return nil, err
 		}
 		s.Detach()
@@ -335,7 +335,7 @@ func intersect(sets []*collection.Set, add func([]byte) bool) error {
 }
 
 func cmdSInterCard(c *commands.Call) error {
-	keys, err := c.NumKeys(1, 0, commands.ErrNumKeys, "ERR Number of keys can't be greater than number of args")
+	keys, err := c.ParseNumKeys(1, 0, commands.ErrNumKeys, "ERR Number of keys can't be greater than number of args")
 	if err != nil {
 		return err
 	}

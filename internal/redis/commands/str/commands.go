@@ -12,10 +12,10 @@ import (
 // Commands returns the string commands.
 func Commands() []*commands.Command {
 	const multi, incr = "request_policy:multi_shard", commands.Write | commands.DenyOOM | commands.Fast
-	keysKV := commands.KeyRange{First: 1, Last: -1, Step: 2}
+	keysKV := commands.KeyArgRange{First: 1, Last: -1, Step: 2}
 	group := []*commands.Command{
 		{Name: "get", Arity: 2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "1.0.0", Doc: "Returns the string of a key.", Do: cmdGet},
-		{Name: "set", Arity: -3, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update variable_flags", Access: setAccess, Since: "1.0.0", Doc: "Sets the string of a key, with conditions and expiry.", Do: cmdSet},
+		{Name: "set", Arity: -3, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update variable_flags", Access: keyAccessOfSet, Since: "1.0.0", Doc: "Sets the string of a key, with conditions and expiry.", Do: cmdSet},
 		{Name: "setnx", Arity: 3, Flags: incr, Keys: commands.Key1, Specs: "OW insert", Since: "1.0.0", Doc: "Sets the string of a key that does not exist.", Do: cmdSetNX},
 		{Name: "setex", Arity: 4, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "OW update", Since: "2.0.0", Doc: "Sets the string and expiry in seconds of a key.", Do: cmdSetEX},
 		{Name: "psetex", Arity: 4, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "OW update", Since: "2.6.0", Doc: "Sets the string and expiry in milliseconds of a key.", Do: cmdSetEX},
@@ -37,7 +37,7 @@ func Commands() []*commands.Command {
 		{Name: "decrby", Arity: 3, Flags: incr, Keys: commands.Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Decrements the integer value of a key by a number.", Do: cmdDecrBy},
 		{Name: "incrbyfloat", Arity: 3, Flags: incr, Keys: commands.Key1, Specs: "RW access update", Since: "2.6.0", Doc: "Increments the floating-point value of a key by a number.", Do: cmdIncrByFloat},
 	}
-	return commands.InGroup("string", group)
+	return commands.WithDocGroup("string", group)
 }
 
 const errTooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
@@ -59,7 +59,7 @@ func replyString(c *commands.Call, key []byte) (kv.Entry, bool, error) {
 func cmdGet(c *commands.Call) error {
 	e, ok, err := c.View.Lookup(c.Args[1])
 	if err == nil {
-		c.CountLookup(ok)
+		c.CountHitOrMiss(ok)
 	}
 	if e.Type == kv.TypeLargeString {
 		return c.ReplyLargeValue(c.Args[1], e)
@@ -118,7 +118,7 @@ func cmdMGet(c *commands.Call) error {
 			return err
 		}
 		ok = ok && e.Type == kv.TypeString
-		c.CountLookup(ok)
+		c.CountHitOrMiss(ok)
 		if ok {
 			c.W.Bulk(e.Value)
 		} else {
@@ -168,7 +168,7 @@ func cmdStrLen(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(ok)
+	c.CountHitOrMiss(ok)
 	c.W.Int(int64(len(e.Value)))
 	return nil
 }
@@ -237,7 +237,7 @@ func cmdGetRange(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(ok)
+	c.CountHitOrMiss(ok)
 	n := int64(len(e.Value))
 	if n == 0 || from < 0 && to < 0 && from > to {
 		c.W.Bulk(nil)

@@ -29,13 +29,13 @@ func cmdLCS(c *commands.Call) error {
 	var minLen int64
 	for i := 3; i < len(c.Args); i++ {
 		switch {
-		case c.Is(i, "len"):
+		case c.ArgIs(i, "len"):
 			length = true
-		case c.Is(i, "idx"):
+		case c.ArgIs(i, "idx"):
 			index = true
-		case c.Is(i, "withmatchlen"):
+		case c.ArgIs(i, "withmatchlen"):
 			lengths = true
-		case c.Is(i, "minmatchlen") && i+1 < len(c.Args):
+		case c.ArgIs(i, "minmatchlen") && i+1 < len(c.Args):
 			i++
 			var err error
 			if minLen, err = c.IntArg(i); err != nil {

@@ -124,8 +124,8 @@ func cmdGetEX(c *commands.Call) error {
 
 var setsOnly, setsAndGets = commands.AccessOf("OW update"), commands.AccessOf("RW access update")
 
-// setAccess returns how SET accesses its key, which depends on the GET option.
-func setAccess(args [][]byte) commands.Access {
+// keyAccessOfSet returns how SET accesses its key, which depends on the GET option.
+func keyAccessOfSet(args [][]byte) commands.KeyAccess {
 	if len(args) > 3 && slices.ContainsFunc(args[3:], func(a []byte) bool { return commands.EqualFold(a, "get") }) {
 		return setsAndGets
 	}

@@ -39,22 +39,22 @@ func claimOptions(c *commands.Call, from int) (o claimArgs, err error) {
 	for i := from; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch {
-		case c.Is(i, "force"):
+		case c.ArgIs(i, "force"):
 			o.force = true
-		case c.Is(i, "justid"):
+		case c.ArgIs(i, "justid"):
 			o.justID = true
-		case c.Is(i, "idle") && more:
+		case c.ArgIs(i, "idle") && more:
 			i++
 			var idle int64
 			idle, err = c.IntArgOrFail(i, "ERR Invalid IDLE option argument for XCLAIM")
 			o.deliveryTime = c.NowMs - idle
-		case c.Is(i, "time") && more:
+		case c.ArgIs(i, "time") && more:
 			i++
 			o.deliveryTime, err = c.IntArgOrFail(i, "ERR Invalid TIME option argument for XCLAIM")
-		case c.Is(i, "retrycount") && more:
+		case c.ArgIs(i, "retrycount") && more:
 			i++
 			o.deliveryCount, err = c.IntArgOrFail(i, "ERR Invalid RETRYCOUNT option argument for XCLAIM")
-		case c.Is(i, "lastid") && more:
+		case c.ArgIs(i, "lastid") && more:
 			i++
 			o.last, err = streamID(c, i, 0)
 		default:
@@ -96,11 +96,11 @@ func cmdXClaim(c *commands.Call) error {
 	}
 	o.minIdle = idle
 	if o.last.Compare(g.Last) > 0 {
-		g.Advance(o.last, g.Read)
+		g.SetLastDelivered(o.last, g.Read)
 	}
 	at, n := c.W.Len(), 0
 	for _, id := range ids {
-		p, pending, err := g.Lookup(id)
+		p, pending, err := g.LookupPending(id)
 		if err != nil {
 			return err
 		}
@@ -152,7 +152,7 @@ func claimOne(c *commands.Call, s *collection.Stream, g *collection.Group, id co
 	} else {
 		replyEntry(c, id, entry)
 	}
-	return true, false, g.Deliver(consumer, p)
+	return true, false, g.AssignPending(consumer, p)
 }
 
 // claimAttempts is how many entries XAUTOCLAIM examines for each entry that it may return.
@@ -170,7 +170,7 @@ func cmdXAutoClaim(c *commands.Call) error {
 	o, count := claimArgs{minIdle: idle, deliveryTime: c.NowMs, deliveryCount: -1}, int64(100)
 	for i := 6; i < len(c.Args); i++ {
 		switch {
-		case c.Is(i, "count") && i+1 < len(c.Args):
+		case c.ArgIs(i, "count") && i+1 < len(c.Args):
 			i++
 			if count, err = c.IntArgOrFail(i, "ERR COUNT must be > 0"); err != nil {
 				return err
@@ -178,7 +178,7 @@ func cmdXAutoClaim(c *commands.Call) error {
 			if count < 1 || count > math.MaxInt64/16 {
 				return c.Fail("ERR COUNT must be > 0")
 			}
-		case c.Is(i, "justid"):
+		case c.ArgIs(i, "justid"):
 			o.justID = true
 		default:
 			return c.Fail(commands.SyntaxError)
@@ -194,7 +194,7 @@ func cmdXAutoClaim(c *commands.Call) error {
 	var list []collection.PendingEntry
 	var next collection.StreamID
 	looked, found := int64(0), int64(0)
-	if err := g.Each(nil, from, collection.LastStreamID, func(p collection.PendingEntry) bool {
+	if err := g.EachPending(nil, from, collection.LastStreamID, func(p collection.PendingEntry) bool {
 		if found == count || looked/claimAttempts == count {
 			next = p.ID
 			return false

@@ -13,7 +13,7 @@ import (
 // Commands returns the stream commands, including those for consumer groups.
 func Commands() []*commands.Command {
 	const add = commands.Write | commands.DenyOOM | commands.Fast
-	return commands.InGroup("stream", append([]*commands.Command{
+	return commands.WithDocGroup("stream", append([]*commands.Command{
 		{Name: "xadd", Arity: -5, Flags: add, Keys: commands.Key1, Specs: "RW update", Tips: "nondeterministic_output", Since: "5.0.0", Doc: "Adds an entry.", Do: cmdXAdd},
 		{Name: "xrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids.", Do: cmdXRange},
 		{Name: "xrevrange", Arity: -4, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "5.0.0", Doc: "Returns the entries between two ids, in reverse order.", Do: cmdXRange},
@@ -133,19 +133,19 @@ type xaddArgs struct {
 	hasSeq     bool // the ID includes a sequence number
 }
 
-// trimArgs parses the options of XADD and XTRIM. For XADD, i is the index of the ID.
-func trimArgs(c *commands.Call) (a xaddArgs, i int, err error) {
+// parseAddOrTrimArgs parses the options of XADD and XTRIM. For XADD, i is the index of the ID.
+func parseAddOrTrimArgs(c *commands.Call) (a xaddArgs, i int, err error) {
 	add, limited := c.Cmd.Name == "xadd", false
 	for i = 2; i < len(c.Args); i++ {
 		more := len(c.Args) - 1 - i
 		switch {
 		case add && string(c.Args[i]) == "*":
 			return a, i, checkTrimOptions(c, &a.trimOptions, limited)
-		case (c.Is(i, "maxlen") || c.Is(i, "minid")) && more > 0:
+		case (c.ArgIs(i, "maxlen") || c.ArgIs(i, "minid")) && more > 0:
 			if a.by != 0 {
 				return a, 0, c.Fail("ERR syntax error, MAXLEN and MINID options at the same time are not compatible")
 			}
-			length := c.Is(i, "maxlen")
+			length := c.ArgIs(i, "maxlen")
 			a.approximate = string(c.Args[i+1]) == "~"
 			if more >= 2 && (a.approximate || string(c.Args[i+1]) == "=") {
 				i++
@@ -163,7 +163,7 @@ func trimArgs(c *commands.Call) (a xaddArgs, i int, err error) {
 			if err != nil {
 				return a, 0, err
 			}
-		case c.Is(i, "limit") && more > 0:
+		case c.ArgIs(i, "limit") && more > 0:
 			i++
 			if a.limit, err = c.IntArg(i); err != nil {
 				return a, 0, err
@@ -172,7 +172,7 @@ func trimArgs(c *commands.Call) (a xaddArgs, i int, err error) {
 				return a, 0, c.Fail("ERR The LIMIT argument must be >= 0.")
 			}
 			limited = true
-		case add && c.Is(i, "nomkstream"):
+		case add && c.ArgIs(i, "nomkstream"):
 			a.noMkStream = true
 		case add:
 			var ok bool
@@ -217,7 +217,7 @@ func (t *trimOptions) trim(s *collection.Stream) (int, error) {
 }
 
 func cmdXAdd(c *commands.Call) error {
-	a, at, err := trimArgs(c)
+	a, at, err := parseAddOrTrimArgs(c)
 	if err != nil {
 		return err
 	}
@@ -268,7 +268,7 @@ func replyID(c *commands.Call, id collection.StreamID) {
 }
 
 func cmdXTrim(c *commands.Call) error {
-	a, _, err := trimArgs(c)
+	a, _, err := parseAddOrTrimArgs(c)
 	if err != nil {
 		return err
 	}
@@ -289,7 +289,7 @@ func cmdXLen(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(s.Exists())
+	c.CountHitOrMiss(s.Exists())
 	c.W.Int(int64(s.Len()))
 	return nil
 }
@@ -356,7 +356,7 @@ func cmdXRange(c *commands.Call) error {
 	}
 	count := int64(-1)
 	for i := 4; i < len(c.Args); i++ {
-		if !c.Is(i, "count") || i+1 == len(c.Args) {
+		if !c.ArgIs(i, "count") || i+1 == len(c.Args) {
 			return c.Fail(commands.SyntaxError)
 		}
 		i++
@@ -369,7 +369,7 @@ func cmdXRange(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(s.Exists())
+	c.CountHitOrMiss(s.Exists())
 	if count == 0 && s.Exists() {
 		c.W.NullArray()
 		return nil
@@ -387,11 +387,11 @@ func cmdXSetID(c *commands.Call) error {
 	for i := 3; i < len(c.Args); i += 2 {
 		more := i+1 < len(c.Args)
 		switch {
-		case c.Is(i, "entriesadded") && more:
+		case c.ArgIs(i, "entriesadded") && more:
 			if added, err = c.IntArg(i + 1); err == nil && added < 0 {
 				err = c.Fail("ERR entries_added must be positive")
 			}
-		case c.Is(i, "maxdeletedid") && more:
+		case c.ArgIs(i, "maxdeletedid") && more:
 			if deleted, err = streamID(c, i+1, 0); err == nil && id.Compare(deleted) < 0 {
 				err = c.Fail("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
 			}

@@ -15,23 +15,23 @@ func groupCommands() []*commands.Command {
 	consumers.Tips = tip
 	return []*commands.Command{
 		{Name: "xreadgroup", Arity: -7, Flags: commands.Write | commands.WaitsForKey | commands.MovableKeys, Specs: "RO access @STREAMS:2:4", TimeoutKeyword: "block", Since: "5.0.0", Doc: "Delivers entries to a consumer of a group. Can block until one is available.", Do: cmdXReadGroup},
-		{Name: "xgroup", Arity: -2, Flags: commands.NoCategories, Since: "5.0.0", Doc: "Manages consumer groups.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "xgroup", Arity: -2, Flags: commands.NoCategories, Since: "5.0.0", Doc: "Manages consumer groups.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			sub("create", -5, commands.Write|commands.DenyOOM, "RW insert", "Creates a group.", cmdXGroupCreate),
 			sub("setid", -5, commands.Write, "RW update", "Sets the last delivered id of a group.", cmdXGroupSetID),
 			sub("destroy", 4, commands.Write, "RW delete", "Removes a group.", cmdXGroupDestroy),
 			sub("createconsumer", 5, commands.Write|commands.DenyOOM, "RW insert", "Creates a consumer in a group.", cmdXGroupCreateConsumer),
 			sub("delconsumer", 5, commands.Write, "RW delete", "Removes a consumer from a group.", cmdXGroupDelConsumer),
-			commands.Help("stream"),
+			commands.HelpSubcommand("stream"),
 		}},
 		{Name: "xack", Arity: -4, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Since: "5.0.0", Doc: "Acknowledges entries that were delivered to a group.", Do: cmdXAck},
 		{Name: "xpending", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: tip, Since: "5.0.0", Doc: "Lists the entries that were delivered to a group but not acknowledged.", Do: cmdXPending},
 		{Name: "xclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Tips: tip, Since: "5.0.0", Doc: "Transfers pending entries to another consumer.", Do: cmdXClaim},
 		{Name: "xautoclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Tips: tip, Since: "6.2.0", Doc: "Transfers pending entries that have been idle too long to another consumer.", Do: cmdXAutoClaim},
-		{Name: "xinfo", Arity: -2, Flags: commands.NoCategories, Since: "5.0.0", Doc: "Describes streams.", Do: commands.Container, Subs: []*commands.Command{
+		{Name: "xinfo", Arity: -2, Flags: commands.NoCategories, Since: "5.0.0", Doc: "Describes streams.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			sub("stream", -3, commands.Read, "RO access", "Describes a stream.", cmdXInfoStream),
 			sub("groups", 3, commands.Read, "RO access", "Lists the consumer groups of a stream.", cmdXInfoGroups),
 			consumers,
-			commands.Help("stream"),
+			commands.HelpSubcommand("stream"),
 		}},
 	}
 }
@@ -76,9 +76,9 @@ func groupOptions(c *commands.Call, create bool) (makeStream bool, read int64, e
 	read = -1
 	for i := 5; i < len(c.Args); i++ {
 		switch {
-		case create && c.Is(i, "mkstream"):
+		case create && c.ArgIs(i, "mkstream"):
 			makeStream = true
-		case c.Is(i, "entriesread") && i+1 < len(c.Args):
+		case c.ArgIs(i, "entriesread") && i+1 < len(c.Args):
 			i++
 			if read, err = c.IntArg(i); err != nil {
 				return false, 0, err
@@ -134,7 +134,7 @@ func cmdXGroupCreate(c *commands.Call) error {
 	if g, err = s.NewGroup(c.Args[3]); err != nil {
 		return err
 	}
-	g.Advance(last, read)
+	g.SetLastDelivered(last, read)
 	if err := g.Save(); err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func cmdXGroupSetID(c *commands.Call) error {
 			return err
 		}
 	}
-	g.Advance(last, read)
+	g.SetLastDelivered(last, read)
 	c.W.OK()
 	return g.Save()
 }
@@ -259,7 +259,7 @@ func cmdXPending(c *commands.Call) error {
 	}
 	at, idle := 3, int64(0)
 	var err error
-	if c.Is(3, "idle") {
+	if c.ArgIs(3, "idle") {
 		if idle, err = c.IntArg(4); err != nil {
 			return err
 		}
@@ -299,7 +299,7 @@ func cmdXPending(c *commands.Call) error {
 	}
 	var list []collection.PendingEntry
 	if count > 0 {
-		if err := g.Each(consumer, from, to, func(p collection.PendingEntry) bool {
+		if err := g.EachPending(consumer, from, to, func(p collection.PendingEntry) bool {
 			if idle == 0 || c.NowMs-p.DeliveredAt >= idle {
 				list = append(list, p)
 			}
@@ -340,7 +340,7 @@ func pendingSummary(c *commands.Call) error {
 		c.W.NullArray()
 		return nil
 	}
-	first, last, err := g.Bounds()
+	first, last, err := g.PendingBounds()
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ func openXInfoTarget(c *commands.Call) (*collection.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.CountLookup(s.Exists())
+	c.CountHitOrMiss(s.Exists())
 	if !s.Exists() {
 		return nil, c.Fail(commands.ErrNoKey)
 	}
@@ -28,7 +28,7 @@ func cmdXInfoStream(c *commands.Call) error {
 	}
 	full, count := len(c.Args) > 3, int64(10)
 	if full {
-		if n := len(c.Args); n != 4 && n != 6 || !c.Is(3, "full") || n == 6 && !c.Is(4, "count") {
+		if n := len(c.Args); n != 4 && n != 6 || !c.ArgIs(3, "full") || n == 6 && !c.ArgIs(4, "count") {
 			return c.FailSubArity()
 		}
 		if len(c.Args) == 6 {
@@ -47,13 +47,13 @@ func cmdXInfoStream(c *commands.Call) error {
 	}
 	c.W.Map(fields)
 	nodes := int64(s.Len()+entriesPerNode-1) / entriesPerNode
-	intField(c, "length", int64(s.Len()))
-	intField(c, "radix-tree-keys", nodes)
-	intField(c, "radix-tree-nodes", nodes+1)
-	idField(c, "last-generated-id", s.Last)
-	idField(c, "max-deleted-entry-id", s.Deleted)
-	intField(c, "entries-added", int64(s.Added))
-	idField(c, "recorded-first-entry-id", s.First)
+	writeIntField(c, "length", int64(s.Len()))
+	writeIntField(c, "radix-tree-keys", nodes)
+	writeIntField(c, "radix-tree-nodes", nodes+1)
+	writeIDField(c, "last-generated-id", s.Last)
+	writeIDField(c, "max-deleted-entry-id", s.Deleted)
+	writeIntField(c, "entries-added", int64(s.Added))
+	writeIDField(c, "recorded-first-entry-id", s.First)
 	if full {
 		return writeFullInfo(c, s, count)
 	}
@@ -61,7 +61,7 @@ func cmdXInfoStream(c *commands.Call) error {
 	if err := s.Groups(func(*collection.Group) error { groups++; return nil }); err != nil {
 		return err
 	}
-	intField(c, "groups", groups)
+	writeIntField(c, "groups", groups)
 	for _, end := range [...]struct {
 		name    string
 		reverse bool
@@ -78,12 +78,12 @@ func cmdXInfoStream(c *commands.Call) error {
 	return nil
 }
 
-func intField(c *commands.Call, name string, v int64) {
+func writeIntField(c *commands.Call, name string, v int64) {
 	c.W.BulkString(name)
 	c.W.Int(v)
 }
 
-func idField(c *commands.Call, name string, id collection.StreamID) {
+func writeIDField(c *commands.Call, name string, id collection.StreamID) {
 	c.W.BulkString(name)
 	replyID(c, id)
 }
@@ -97,7 +97,7 @@ func writeGroupLag(c *commands.Call, s *collection.Stream, g *collection.Group) 
 	case s.Added == 0:
 		read = 0
 	case read < 0 || s.MayHaveGaps(g.Last):
-		read = s.Position(g.Last)
+		read = s.EntriesAddedThrough(g.Last)
 	}
 	c.W.BulkString("lag")
 	if read < 0 {
@@ -130,9 +130,9 @@ func cmdXInfoGroups(c *commands.Call) error {
 		c.W.Map(6)
 		c.W.BulkString("name")
 		c.W.Bulk(g.Name)
-		intField(c, "consumers", consumers)
-		intField(c, "pending", int64(g.Pending))
-		idField(c, "last-delivered-id", g.Last)
+		writeIntField(c, "consumers", consumers)
+		writeIntField(c, "pending", int64(g.Pending))
+		writeIDField(c, "last-delivered-id", g.Last)
 		writeGroupLag(c, s, g)
 		return nil
 	})
@@ -158,8 +158,8 @@ func cmdXInfoConsumers(c *commands.Call) error {
 		c.W.Map(3)
 		c.W.BulkString("name")
 		c.W.Bulk(consumer.Name)
-		intField(c, "pending", int64(consumer.Pending))
-		intField(c, "idle", max(c.NowMs-consumer.Seen, 0))
+		writeIntField(c, "pending", int64(consumer.Pending))
+		writeIntField(c, "idle", max(c.NowMs-consumer.Seen, 0))
 		return nil
 	})
 	c.W.InsertArray(at, n)
@@ -180,9 +180,9 @@ func writeFullInfo(c *commands.Call, s *collection.Stream, count int64) error {
 		c.W.Map(7)
 		c.W.BulkString("name")
 		c.W.Bulk(g.Name)
-		idField(c, "last-delivered-id", g.Last)
+		writeIDField(c, "last-delivered-id", g.Last)
 		writeGroupLag(c, s, g)
-		intField(c, "pel-count", int64(g.Pending))
+		writeIntField(c, "pel-count", int64(g.Pending))
 		if err := writePendingList(c, g, nil, count); err != nil {
 			return err
 		}
@@ -193,8 +193,8 @@ func writeFullInfo(c *commands.Call, s *collection.Stream, count int64) error {
 			c.W.Map(4)
 			c.W.BulkString("name")
 			c.W.Bulk(consumer.Name)
-			intField(c, "seen-time", consumer.Seen)
-			intField(c, "pel-count", int64(consumer.Pending))
+			writeIntField(c, "seen-time", consumer.Seen)
+			writeIntField(c, "pel-count", int64(consumer.Pending))
 			return writePendingList(c, g, consumer, count)
 		})
 		c.W.InsertArray(at, n)
@@ -208,7 +208,7 @@ func writeFullInfo(c *commands.Call, s *collection.Stream, count int64) error {
 // the whole group, each with its owner.
 func writePendingList(c *commands.Call, g *collection.Group, consumer *collection.Consumer, count int64) error {
 	var list []collection.PendingEntry
-	if err := g.Each(consumer, collection.StreamID{}, collection.LastStreamID, func(p collection.PendingEntry) bool {
+	if err := g.EachPending(consumer, collection.StreamID{}, collection.LastStreamID, func(p collection.PendingEntry) bool {
 		list = append(list, p)
 		return int64(len(list)) != count
 	}); err != nil {

@@ -25,30 +25,30 @@ func parseReadArgs(c *commands.Call) (r readArgs, err error) {
 	for i := 1; i < len(c.Args) && r.firstKey == 0; i++ {
 		more := len(c.Args) - 1 - i
 		switch {
-		case c.Is(i, "block") && more > 0:
+		case c.ArgIs(i, "block") && more > 0:
 			i++
 			if r.timeout, err = millisArg(c, i); err != nil {
 				return r, err
 			}
 			r.block = true
-		case c.Is(i, "count") && more > 0:
+		case c.ArgIs(i, "count") && more > 0:
 			i++
 			if r.count, err = c.IntArg(i); err != nil {
 				return r, err
 			}
 			r.count = max(r.count, 0)
-		case c.Is(i, "streams") && more > 0:
+		case c.ArgIs(i, "streams") && more > 0:
 			r.firstKey, r.streams = i+1, more/2
 			if more%2 != 0 {
 				return r, c.Fail("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")
 			}
-		case c.Is(i, "group") && more >= 2:
+		case c.ArgIs(i, "group") && more >= 2:
 			if !inGroup {
 				return r, c.Fail("ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.")
 			}
 			r.group, r.consumer = c.Args[i+1], c.Args[i+2]
 			i += 2
-		case c.Is(i, "noack"):
+		case c.ArgIs(i, "noack"):
 			if !inGroup {
 				return r, c.Fail("ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.")
 			}
@@ -97,7 +97,7 @@ func replyStreams(c *commands.Call, r *readArgs, read func(i int) (bool, error))
 		c.W.NullArray()
 		return nil
 	}
-	return c.Wait(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, OnTimeout: c.W.NullArray})
 }
 
 func cmdXRead(c *commands.Call) error {
@@ -118,7 +118,7 @@ func cmdXRead(c *commands.Call) error {
 			// Resolve $ once, so that retries while blocked use the same ID.
 			c.Args[arg] = s.Last.AppendText(nil)
 		case "+": // resolved again on each retry while blocked
-			if after[i], err = beforeLast(s); err != nil {
+			if after[i], err = idBeforeLastEntry(s); err != nil {
 				return err
 			}
 		case ">":
@@ -143,8 +143,8 @@ func cmdXRead(c *commands.Call) error {
 	})
 }
 
-// beforeLast returns the ID just before the last entry of s, or 0-0 if s is empty.
-func beforeLast(s *collection.Stream) (before collection.StreamID, err error) {
+// idBeforeLastEntry returns the ID just before the last entry of s, or 0-0 if s is empty.
+func idBeforeLastEntry(s *collection.Stream) (before collection.StreamID, err error) {
 	err = s.Range(collection.StreamID{}, collection.LastStreamID, true, func(id collection.StreamID, _ []byte) bool {
 		before, _ = id.Previous() // no entry has the id 0-0
 		return false
@@ -255,7 +255,7 @@ func redeliverPending(c *commands.Call, s *collection.Stream, g *collection.Grou
 		return nil
 	}
 	var list []collection.PendingEntry
-	if err := g.Each(consumer, from, collection.LastStreamID, func(p collection.PendingEntry) bool {
+	if err := g.EachPending(consumer, from, collection.LastStreamID, func(p collection.PendingEntry) bool {
 		list = append(list, p)
 		return int64(len(list)) != r.count
 	}); err != nil {
@@ -276,7 +276,7 @@ func redeliverPending(c *commands.Call, s *collection.Stream, g *collection.Grou
 		replyEntry(c, p.ID, entry)
 		p.DeliveredAt = c.NowMs
 		p.Deliveries++
-		if err := g.Deliver(consumer, p); err != nil {
+		if err := g.AssignPending(consumer, p); err != nil {
 			return err
 		}
 	}
@@ -305,17 +305,17 @@ func deliverNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *
 		return false, err
 	}
 	for _, id := range given {
-		read := s.Position(id)
+		read := s.EntriesAddedThrough(id)
 		if g.Read >= 0 && !s.MayHaveGaps(id) {
 			read = g.Read + 1
 		} else if s.Added == 0 {
 			read = g.Read
 		}
-		g.Advance(id, read)
+		g.SetLastDelivered(id, read)
 		if r.noAck {
 			continue
 		}
-		if err := g.Deliver(consumer, collection.PendingEntry{ID: id, DeliveredAt: c.NowMs, Deliveries: 1}); err != nil {
+		if err := g.AssignPending(consumer, collection.PendingEntry{ID: id, DeliveredAt: c.NowMs, Deliveries: 1}); err != nil {
 			return false, err
 		}
 	}

@@ -8,8 +8,8 @@ import (
 // BlockingCommands returns the blocking sorted set commands.
 func BlockingCommands() []*commands.Command {
 	const flags = commands.Write | commands.NoScript | commands.WaitsForKey | commands.Fast
-	many := commands.KeyRange{First: 1, Last: -2, Step: 1}
-	return commands.InGroup("sorted-set", []*commands.Command{
+	many := commands.KeyArgRange{First: 1, Last: -2, Step: 1}
+	return commands.WithDocGroup("sorted-set", []*commands.Command{
 		{Name: "bzpopmin", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the lowest score. Blocks until one is available.", Do: cmdBZPop},
 		{Name: "bzpopmax", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the highest score. Blocks until one is available.", Do: cmdBZPop},
 		{Name: "bzmpop", Arity: -5, Flags: commands.Write | commands.WaitsForKey | commands.MovableKeys, Specs: "RW access delete @2#", Timeout: 1, Since: "7.0.0", Doc: "Pops from the first non-empty sorted set. Blocks until a member is available.", Do: cmdBZMPop},
@@ -40,7 +40,7 @@ func cmdBZPop(c *commands.Call) error {
 			})
 		}
 	}
-	return c.Wait(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindZSet, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindZSet, OnTimeout: c.W.NullArray})
 }
 
 func cmdBZMPop(c *commands.Call) error {
@@ -61,5 +61,5 @@ func cmdBZMPop(c *commands.Call) error {
 			return zpopFrom(c, z, key, count, !low)
 		}
 	}
-	return c.Wait(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindZSet, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindZSet, OnTimeout: c.W.NullArray})
 }

@@ -32,22 +32,22 @@ func StoreScoredAt(c *commands.Call, key []byte, list []collection.ScoredMember)
 	return target.Save()
 }
 
-// source is a set or sorted set that is an operand of a union, intersection or difference. Members
+// operand is a set or sorted set that is an operand of a union, intersection or difference. Members
 // of a plain set have score 1.
-type source struct {
+type operand struct {
 	set    *collection.Set
 	zset   *collection.ZSet
 	weight float64
 }
 
-func (s *source) len() int {
+func (s *operand) len() int {
 	if s.set != nil {
 		return s.set.Len()
 	}
 	return s.zset.Len()
 }
 
-func (s *source) score(member []byte) (score float64, ok bool, err error) {
+func (s *operand) score(member []byte) (score float64, ok bool, err error) {
 	if s.set != nil {
 		ok, err = s.set.Has(member)
 		return s.weighted(1), ok, err
@@ -57,14 +57,14 @@ func (s *source) score(member []byte) (score float64, ok bool, err error) {
 }
 
 // weighted multiplies score by the weight of the source. Infinity times 0 is 0.
-func (s *source) weighted(score float64) float64 {
+func (s *operand) weighted(score float64) float64 {
 	if v := score * s.weight; !math.IsNaN(v) {
 		return v
 	}
 	return 0
 }
 
-func (s *source) each(fn func(collection.ScoredMember) bool) error {
+func (s *operand) each(fn func(collection.ScoredMember) bool) error {
 	if s.set != nil {
 		return s.set.Each(func(m []byte) bool { return fn(collection.ScoredMember{Member: m, Score: s.weighted(1)}) })
 	}
@@ -74,9 +74,9 @@ func (s *source) each(fn func(collection.ScoredMember) bool) error {
 	})
 }
 
-// openSources opens the sets and sorted sets stored at keys.
-func openSources(c *commands.Call, keys [][]byte) ([]*source, error) {
-	list, budget := make([]*source, len(keys)), c.NewBudget()
+// openOperands opens the sets and sorted sets stored at keys.
+func openOperands(c *commands.Call, keys [][]byte) ([]*operand, error) {
+	list, budget := make([]*operand, len(keys)), c.NewBudget()
 	for i, key := range keys {
 		e, ok, err := c.View.Get(key)
 		if err != nil {
@@ -86,7 +86,7 @@ func openSources(c *commands.Call, keys [][]byte) ([]*source, error) {
 			return nil, err
 		}
 		c.MultiRow = c.MultiRow || e.Rows != 0
-		s := &source{weight: 1}
+		s := &operand{weight: 1}
 		switch {
 		case ok && e.Type == kv.TypeSet:
 			s.set = new(collection.Set)
@@ -119,19 +119,19 @@ func sumScores(a, b float64) float64 {
 
 // parseSetOperation parses the arguments of ZUNION, ZINTER, ZDIFF and their STORE variants. from is
 // the index of numkeys.
-func parseSetOperation(c *commands.Call, from int) (list []*source, scores bool, how aggregate, err error) {
+func parseSetOperation(c *commands.Call, from int) (list []*operand, scores bool, how aggregate, err error) {
 	store, diff := c.Cmd.Has(commands.Write), c.Cmd.Name[:5] == "zdiff"
-	keys, err := c.NumKeys(from, 0, "ERR at least 1 input key is needed for '"+c.Cmd.Full+"' command", commands.SyntaxError)
+	keys, err := c.ParseNumKeys(from, 0, "ERR at least 1 input key is needed for '"+c.Cmd.Full+"' command", commands.SyntaxError)
 	if err != nil {
 		return nil, false, nil, err
 	}
-	if list, err = openSources(c, keys); err != nil {
+	if list, err = openOperands(c, keys); err != nil {
 		return nil, false, nil, err
 	}
 	how = sumScores
 	for i := from + 1 + len(keys); i < len(c.Args); i++ {
 		switch {
-		case !diff && c.Is(i, "weights") && len(c.Args)-i > len(keys):
+		case !diff && c.ArgIs(i, "weights") && len(c.Args)-i > len(keys):
 			for j := range list {
 				i++
 				v, ok := ParseScore(c.Args[i])
@@ -140,7 +140,7 @@ func parseSetOperation(c *commands.Call, from int) (list []*source, scores bool,
 				}
 				list[j].weight = v
 			}
-		case !diff && c.Is(i, "aggregate") && i+1 < len(c.Args):
+		case !diff && c.ArgIs(i, "aggregate") && i+1 < len(c.Args):
 			i++
 			switch c.LowerArg(i) {
 			case "sum":
@@ -152,7 +152,7 @@ func parseSetOperation(c *commands.Call, from int) (list []*source, scores bool,
 			default:
 				return nil, false, nil, c.Fail(commands.SyntaxError)
 			}
-		case !store && c.Is(i, "withscores"):
+		case !store && c.ArgIs(i, "withscores"):
 			scores = true
 		default:
 			return nil, false, nil, c.Fail(commands.SyntaxError)
@@ -163,7 +163,7 @@ func parseSetOperation(c *commands.Call, from int) (list []*source, scores bool,
 
 // runSetOperation replies with the result of combine. A write command stores it in the key named by
 // argument 1 instead.
-func runSetOperation(c *commands.Call, combine func(list []*source, how aggregate) (map[string]float64, error)) error {
+func runSetOperation(c *commands.Call, combine func(list []*operand, how aggregate) (map[string]float64, error)) error {
 	from := 1
 	if c.Cmd.Has(commands.Write) {
 		from = 2
@@ -203,7 +203,7 @@ func runSetOperation(c *commands.Call, combine func(list []*source, how aggregat
 }
 
 func cmdZUnion(c *commands.Call) error {
-	return runSetOperation(c, func(list []*source, how aggregate) (map[string]float64, error) {
+	return runSetOperation(c, func(list []*operand, how aggregate) (map[string]float64, error) {
 		all := map[string]float64{}
 		for _, s := range list {
 			if err := s.each(func(e collection.ScoredMember) bool {
@@ -221,7 +221,7 @@ func cmdZUnion(c *commands.Call) error {
 }
 
 func cmdZInter(c *commands.Call) error {
-	return runSetOperation(c, func(list []*source, how aggregate) (map[string]float64, error) {
+	return runSetOperation(c, func(list []*operand, how aggregate) (map[string]float64, error) {
 		all := map[string]float64{}
 		err := zintersect(list, how, func(e collection.ScoredMember) bool { all[string(e.Member)] = e.Score; return true })
 		return all, err
@@ -229,8 +229,8 @@ func cmdZInter(c *commands.Call) error {
 }
 
 // zintersect iterates over the smallest source and looks up each member in the others.
-func zintersect(list []*source, how aggregate, add func(collection.ScoredMember) bool) error {
-	slices.SortStableFunc(list, func(a, b *source) int { return a.len() - b.len() })
+func zintersect(list []*operand, how aggregate, add func(collection.ScoredMember) bool) error {
+	slices.SortStableFunc(list, func(a, b *operand) int { return a.len() - b.len() })
 	if list[0].len() == 0 {
 		return nil
 	}
@@ -252,11 +252,11 @@ func zintersect(list []*source, how aggregate, add func(collection.ScoredMember)
 }
 
 func cmdZInterCard(c *commands.Call) error {
-	keys, err := c.NumKeys(1, 0, "ERR at least 1 input key is needed for '"+c.Cmd.Full+"' command", commands.SyntaxError)
+	keys, err := c.ParseNumKeys(1, 0, "ERR at least 1 input key is needed for '"+c.Cmd.Full+"' command", commands.SyntaxError)
 	if err != nil {
 		return err
 	}
-	list, err := openSources(c, keys)
+	list, err := openOperands(c, keys)
 	if err != nil {
 		return err
 	}
@@ -271,7 +271,7 @@ func cmdZInterCard(c *commands.Call) error {
 }
 
 func cmdZDiff(c *commands.Call) error {
-	return runSetOperation(c, func(list []*source, _ aggregate) (map[string]float64, error) {
+	return runSetOperation(c, func(list []*operand, _ aggregate) (map[string]float64, error) {
 		all := map[string]float64{}
 		var failed error
 		err := list[0].each(func(e collection.ScoredMember) bool {

@@ -39,9 +39,9 @@ func Commands() []*commands.Command {
 	scan.Tips = "nondeterministic_output"
 	interCard := combine("zintercard", cmdZInterCard, "Counts the members of the intersection of sorted sets.")
 	interCard.Since = "7.0.0"
-	return commands.InGroup("sorted-set", []*commands.Command{
-		{Name: "zadd", Arity: -4, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "1.2.0", Doc: "Adds members or updates their scores.", Do: Add},
-		{Name: "zincrby", Arity: 4, Flags: add, Keys: commands.Key1, Specs: "RW access update", Since: "1.2.0", Doc: "Increments the score of a member.", Do: Add},
+	return commands.WithDocGroup("sorted-set", []*commands.Command{
+		{Name: "zadd", Arity: -4, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "1.2.0", Doc: "Adds members or updates their scores.", Do: CmdZAdd},
+		{Name: "zincrby", Arity: 4, Flags: add, Keys: commands.Key1, Specs: "RW access update", Since: "1.2.0", Doc: "Increments the score of a member.", Do: CmdZAdd},
 		{Name: "zrem", Arity: -3, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Since: "1.2.0", Doc: "Removes members.", Do: cmdZRem},
 		remove("zremrangebyscore", "1.2.0", "Removes the members within a range of scores."),
 		remove("zremrangebyrank", "2.0.0", "Removes the members between two ranks."),
@@ -98,17 +98,17 @@ func parseAdd(c *commands.Call) (o zaddOptions, at int, err error) {
 	}
 	for at = 2; at < len(c.Args); at++ {
 		switch {
-		case c.Is(at, "nx"):
+		case c.ArgIs(at, "nx"):
 			o.nx = true
-		case c.Is(at, "xx"):
+		case c.ArgIs(at, "xx"):
 			o.xx = true
-		case c.Is(at, "gt"):
+		case c.ArgIs(at, "gt"):
 			o.gt = true
-		case c.Is(at, "lt"):
+		case c.ArgIs(at, "lt"):
 			o.lt = true
-		case c.Is(at, "ch"):
+		case c.ArgIs(at, "ch"):
 			o.ch = true
-		case c.Is(at, "incr"):
+		case c.ArgIs(at, "incr"):
 			o.incr = true
 		default:
 			return o, at, checkZAdd(c, o, at)
@@ -131,8 +131,8 @@ func checkZAdd(c *commands.Call, o zaddOptions, at int) error {
 	return nil
 }
 
-// Add implements ZADD and ZINCRBY.
-func Add(c *commands.Call) error {
+// CmdZAdd implements ZADD and ZINCRBY.
+func CmdZAdd(c *commands.Call) error {
 	o, at, err := parseAdd(c)
 	if err != nil {
 		return err
@@ -201,7 +201,7 @@ func cmdZRem(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.CountChanges(func(member []byte) (bool, error) {
+	if err := c.ApplyEachAndReplyCount(func(member []byte) (bool, error) {
 		score, ok, err := z.Score(member)
 		if !ok || err != nil {
 			return false, err
@@ -218,7 +218,7 @@ func cmdZCard(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(z.Len() > 0)
+	c.CountHitOrMiss(z.Len() > 0)
 	c.W.Int(int64(z.Len()))
 	return nil
 }
@@ -241,7 +241,7 @@ func cmdZScore(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(z.Len() > 0)
+	c.CountHitOrMiss(z.Len() > 0)
 	return replyScore(c, z, c.Args[2])
 }
 
@@ -250,7 +250,7 @@ func cmdZMScore(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(z.Len() > 0)
+	c.CountHitOrMiss(z.Len() > 0)
 	c.W.Array(len(c.Args) - 2)
 	for _, m := range c.Args[2:] {
 		if err := replyScore(c, z, m); err != nil {
@@ -266,14 +266,14 @@ func cmdZRank(c *commands.Call) error {
 	switch {
 	case len(c.Args) > 4:
 		return c.FailArity()
-	case withScore && !c.Is(3, "withscore"):
+	case withScore && !c.ArgIs(3, "withscore"):
 		return c.Fail(commands.SyntaxError)
 	}
 	z, err := c.OpenZSet(c.Args[1])
 	if err != nil {
 		return err
 	}
-	c.CountLookup(z.Len() > 0)
+	c.CountHitOrMiss(z.Len() > 0)
 	score, ok, err := z.Score(c.Args[2])
 	if err != nil {
 		return err
@@ -301,7 +301,7 @@ func cmdZRank(c *commands.Call) error {
 func popScored(z *collection.ZSet, count int, highest bool, each func(collection.ScoredMember)) error {
 	var cut []collection.ScoredMember
 	if count > 0 {
-		if err := z.Range(0, highest, func(e collection.ScoredMember) bool {
+		if err := z.EachFromRank(0, highest, func(e collection.ScoredMember) bool {
 			cut = append(cut, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
 			return len(cut) < count
 		}); err != nil {
@@ -316,7 +316,7 @@ func popScored(z *collection.ZSet, count int, highest bool, each func(collection
 			cut[i], cut[j] = cut[j], cut[i]
 		}
 	}
-	if err := z.RemoveRun(cut, !highest, highest); err != nil {
+	if err := z.RemoveConsecutive(cut, !highest, highest); err != nil {
 		return err
 	}
 	return z.Save()
@@ -330,7 +330,7 @@ func cmdZPop(c *commands.Call) error {
 	count := int64(-1)
 	if len(c.Args) == 3 {
 		var err error
-		if count, err = c.PositiveArg(2); err != nil {
+		if count, err = c.NonNegativeArg(2); err != nil {
 			return err
 		}
 	}
@@ -356,8 +356,8 @@ func cmdZPop(c *commands.Call) error {
 
 // minMaxArg parses argument i as MIN or MAX and returns true for MIN.
 func minMaxArg(c *commands.Call, i int) (bool, error) {
-	if i < len(c.Args) && (c.Is(i, "min") || c.Is(i, "max")) {
-		return c.Is(i, "min"), nil
+	if i < len(c.Args) && (c.ArgIs(i, "min") || c.ArgIs(i, "max")) {
+		return c.ArgIs(i, "min"), nil
 	}
 	return false, c.Fail(commands.SyntaxError)
 }
@@ -403,16 +403,16 @@ func cmdZRandMember(c *commands.Call) error {
 			c.W.Null()
 			return nil
 		}
-		for at := range c.Sample(z.Len(), 1, false) {
-			err = z.Range(at, false, func(e collection.ScoredMember) bool { c.W.Bulk(e.Member); return false })
+		for at := range c.SampleIndexes(z.Len(), 1, false) {
+			err = z.EachFromRank(at, false, func(e collection.ScoredMember) bool { c.W.Bulk(e.Member); return false })
 		}
 		return err
 	}
-	n, repeats, err := c.RandomCount(2)
+	n, repeats, err := c.SampleCountArg(2)
 	if err != nil {
 		return err
 	}
-	values := len(c.Args) == 4 && c.Is(3, "withscores")
+	values := len(c.Args) == 4 && c.ArgIs(3, "withscores")
 	if len(c.Args) > 4 || len(c.Args) == 4 && !values {
 		return c.Fail(commands.SyntaxError)
 	}

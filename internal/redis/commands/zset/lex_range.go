@@ -67,15 +67,15 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 	r.from, r.to = collection.Start, collection.End
 	switch n.lowKind {
 	case '[':
-		r.from = collection.Before(score, n.low)
+		r.from = collection.BoundBefore(score, n.low)
 	case '(':
-		r.from = collection.After(score, n.low)
+		r.from = collection.BoundAfter(score, n.low)
 	}
 	switch n.highKind {
 	case '[':
-		r.to = collection.After(score, n.high)
+		r.to = collection.BoundAfter(score, n.high)
 	case '(':
-		r.to = collection.Before(score, n.high)
+		r.to = collection.BoundBefore(score, n.high)
 	}
 	r.atStart, r.atEnd = n.lowKind == '-', n.highKind == '+'
 	return r, nil
@@ -85,7 +85,7 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 const maxListpackMembers = 128
 
 func scoreAtEnd(z *collection.ZSet, high bool) (score float64, err error) {
-	err = z.Range(0, high, func(e collection.ScoredMember) bool { score = e.Score; return false })
+	err = z.EachFromRank(0, high, func(e collection.ScoredMember) bool { score = e.Score; return false })
 	return score, err
 }
 
@@ -120,5 +120,5 @@ func (n *lexBounds) linearSearch(list []collection.ScoredMember, reverse bool) (
 	if reverse {
 		first, last = last, first
 	}
-	return zrange{from: collection.Before(first.Score, first.Member), to: collection.After(last.Score, last.Member)}
+	return zrange{from: collection.BoundBefore(first.Score, first.Member), to: collection.BoundAfter(last.Score, last.Member)}
 }

@@ -51,12 +51,12 @@ func scoreRange(c *commands.Call, i, j int) (r zrange, err error) {
 		return r, err
 	}
 	r.empty = low > high || low == high && (lowOpen || highOpen)
-	r.from, r.to = collection.Before(low, nil), collection.AfterScore(high)
+	r.from, r.to = collection.BoundBefore(low, nil), collection.BoundAfterScore(high)
 	if lowOpen {
-		r.from = collection.AfterScore(low)
+		r.from = collection.BoundAfterScore(low)
 	}
 	if highOpen {
-		r.to = collection.Before(high, nil)
+		r.to = collection.BoundBefore(high, nil)
 	}
 	r.atStart, r.atEnd = math.IsInf(low, -1) && !lowOpen, math.IsInf(high, 1) && !highOpen
 	return r, nil
@@ -71,12 +71,12 @@ func (r *zrange) each(z *collection.ZSet, reverse bool, offset, count int64, fn 
 			return nil
 		}
 		left := to - from + 1
-		return z.Range(from, reverse, func(e collection.ScoredMember) bool { left--; return fn(e) && left > 0 })
+		return z.EachFromRank(from, reverse, func(e collection.ScoredMember) bool { left--; return fn(e) && left > 0 })
 	}
 	if r.empty || count == 0 || offset < 0 {
 		return nil
 	}
-	return z.Each(r.from, r.to, reverse, func(e collection.ScoredMember) bool {
+	return z.EachBetween(r.from, r.to, reverse, func(e collection.ScoredMember) bool {
 		if offset > 0 {
 			offset--
 			return true
@@ -117,7 +117,7 @@ func cmdZRemRange(c *commands.Call) error {
 		r.atStart, r.atEnd = from == 0, to == z.Len()-1
 	}
 	c.W.Int(int64(len(cut)))
-	if err := z.RemoveRun(cut, r.atStart, r.atEnd); err != nil || len(cut) == 0 {
+	if err := z.RemoveConsecutive(cut, r.atStart, r.atEnd); err != nil || len(cut) == 0 {
 		return err
 	}
 	return z.Save()
@@ -149,7 +149,7 @@ func cmdZCount(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.CountLookup(z.Len() > 0)
+	c.CountHitOrMiss(z.Len() > 0)
 	if c.Cmd.Name == "zlexcount" {
 		if r, err = lexRange(c, z, 2, 3); err != nil {
 			return err
@@ -183,9 +183,9 @@ func parseRange(c *commands.Call, from int) (o zrangeOptions, err error) {
 	o.reverse = c.Cmd.Name[:4] == "zrev"
 	for i := from; i < len(c.Args); i++ {
 		switch {
-		case c.Cmd.Name != "zrangestore" && c.Is(i, "withscores"):
+		case c.Cmd.Name != "zrangestore" && c.ArgIs(i, "withscores"):
 			o.scores = true
-		case c.Is(i, "limit") && i+2 < len(c.Args):
+		case c.ArgIs(i, "limit") && i+2 < len(c.Args):
 			if o.offset, err = c.IntArg(i + 1); err != nil {
 				return o, err
 			}
@@ -193,11 +193,11 @@ func parseRange(c *commands.Call, from int) (o zrangeOptions, err error) {
 				return o, err
 			}
 			i += 2
-		case plain && !o.reverse && c.Is(i, "rev"):
+		case plain && !o.reverse && c.ArgIs(i, "rev"):
 			o.reverse = true
-		case plain && o.by == 'r' && c.Is(i, "bylex"):
+		case plain && o.by == 'r' && c.ArgIs(i, "bylex"):
 			o.by = 'l'
-		case plain && o.by == 'r' && c.Is(i, "byscore"):
+		case plain && o.by == 'r' && c.ArgIs(i, "byscore"):
 			o.by = 's'
 		default:
 			return o, c.Fail(commands.SyntaxError)
@@ -253,7 +253,7 @@ func cmdZRange(c *commands.Call) error {
 	if key == 2 {
 		return storeRange(c, z, &r, o)
 	}
-	c.CountLookup(z.Len() > 0)
+	c.CountHitOrMiss(z.Len() > 0)
 	at, n := c.W.Len(), 0
 	if z.Len() > 0 {
 		err = r.each(z, o.reverse, o.offset, o.count, func(e collection.ScoredMember) bool {
