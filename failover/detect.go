@@ -367,6 +367,7 @@ func (d *Detector) candidacyBlocker() string {
 		return d.self.Unfit
 	case reasonIncomplete:
 		return "this node's log is not known to be complete"
+	default:
 	}
 	if other := d.betterConnectedPeer(); other != "" {
 		return "this node has too few replication connections, while " + other + " has enough"

@@ -215,6 +215,7 @@ func (q *takeoverEval) nodeBlocker(node string) string {
 		return node + " has no data: it becomes eligible once it has been seeded"
 	case reasonHeld:
 		return node + " is held: an operator has paused applying; replctl release"
+	default:
 	}
 	return "" // an operator may promote an incomplete log, which is fast-forwarded first
 }

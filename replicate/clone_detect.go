@@ -83,7 +83,7 @@ func (p *peerState) banClone(run string, lasts time.Duration) {
 	defer p.mu.Unlock()
 	for c, of := range p.clones.links {
 		if of == run {
-			go c.Close() // TLS may wait for the other side
+			go _ = c.Close() // TLS may wait for the other side
 		}
 	}
 	if p.clones.refused == nil {

@@ -115,7 +115,7 @@ func (l *pinnedClients) waitForAcks(ctx context.Context) error {
 func (l *pinnedClients) stop() {
 	l.once.Do(func() {
 		for _, c := range l.conns {
-			c.Close()
+			_ = c.Close()
 		}
 	})
 	l.wg.Wait()

@@ -101,6 +101,7 @@ func RejectReason(p *rdb.Part) string {
 		return ""
 	case rdb.Hash:
 		step = 2
+	default:
 	}
 	for i := 0; i < len(p.Items); i += step {
 		if n := len(p.Items[i]); n > collection.MaxMember {

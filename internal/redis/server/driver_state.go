@@ -104,6 +104,7 @@ func (d *driver) onPosted(out *ioBatch) {
 			return
 		}
 		d.unblockWrites()
+	default:
 	}
 }
 
@@ -148,6 +149,7 @@ func (d *driver) closeOnShutdownLocked() {
 		}
 	case phaseIdle:
 		d.closeConnAndSession()
+	default:
 	}
 }
 

@@ -41,6 +41,7 @@ func (p Policy) inOrder(e *effect, f outcome, broken map[*inode]bool) outcome {
 		dirs, paths = append(dirs, e.to), append(paths, path.Dir(e.To))
 	case OpLink:
 		paths = []string{path.Dir(e.To)}
+	default:
 	}
 	for i, dir := range dirs {
 		f.keep = f.keep && !(broken[dir] && p.ordered(paths[i]))
