@@ -83,7 +83,7 @@ func (p *peerState) banClone(run string, lasts time.Duration) {
 	defer p.mu.Unlock()
 	for c, of := range p.clones.links {
 		if of == run {
-			go _ = c.Close() // TLS may wait for the other side
+			go func() { _ = c.Close() }() // TLS may wait for the other side
 		}
 	}
 	if p.clones.refused == nil {

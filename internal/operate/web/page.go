@@ -68,7 +68,7 @@ func Handler(o Options) http.Handler {
 	return mux
 }
 
-//go:embed page.serveHTML
+//go:embed page.html
 var source string
 
 //go:embed page.css

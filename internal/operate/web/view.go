@@ -12,7 +12,7 @@ import (
 	"repld/internal/operate/events"
 )
 
-// View holds everything that the page shows. page.serveHTML refers to its fields by name.
+// View holds everything that the page shows. page.html refers to its fields by name.
 type View struct {
 	Cluster    string      `json:"cluster"`
 	ReportedBy string      `json:"asked"` // the node that serves the page
