@@ -29,7 +29,11 @@ func (c *Cluster) JoiningNode(name string) *Node {
 // joinConfig returns the configuration lines specific to a joining node.
 func (n *Node) joinConfig() string {
 	f := n.tls()
-	return fmt.Sprintf("join: [%s]\ntls: {ca: %s, cert: %s, key: %s}\nadmin: {socket: %s}\n", strings.Join(n.join, ", "), f.CA, f.Cert, f.Key, n.admin)
+	config := fmt.Sprintf("join: [%s]\ntls: {ca: %s, cert: %s, key: %s}\nadmin: {socket: %s}\n", strings.Join(n.join, ", "), f.CA, f.Cert, f.Key, n.admin)
+	if n.TCP != "" {
+		config += fmt.Sprintf("client: {tcp: %q}\n", n.TCP)
+	}
+	return config
 }
 
 // GroupSocket returns the client socket path that Cluster.Group expects for a group.
