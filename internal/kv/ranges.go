@@ -322,6 +322,7 @@ func DescribeRow(key []byte) string {
 			at, id := layout.SplitExpiryRow(key)
 			return fmt.Sprintf("expiry at %d of the result of id %q", at, id)
 		}
+	default:
 	}
 	return fmt.Sprintf("row %q", key)
 }

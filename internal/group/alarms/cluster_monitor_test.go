@@ -40,6 +40,7 @@ func (w *testMonitor) reports() (all []string) {
 			all = append(all, "+"+e.AttrText("alarm"))
 		case events.Cleared:
 			all = append(all, "-"+e.AttrText("alarm"))
+		default:
 		}
 	}
 	return all

@@ -153,11 +153,12 @@ func (op Operation) Check() error {
 		return op.checkKey(1)
 	case RowExpiry:
 		return op.checkExpiry(ExpiryHead)
+	default:
+		if RowClass(op.Key[0]) == RowResult || RowClass(op.Key[0]) == RowResultExpiry {
+			return op.CheckResult()
+		}
+		return fmt.Errorf("%w: %w: row of class %02x", ErrBadEffects, ErrVersion, op.Key[0])
 	}
-	if RowClass(op.Key[0]) == RowResult || RowClass(op.Key[0]) == RowResultExpiry {
-		return op.CheckResult()
-	}
-	return fmt.Errorf("%w: %w: row of class %02x", ErrBadEffects, ErrVersion, op.Key[0])
 }
 
 // checkKey validates a meta row whose user key starts at offset head.

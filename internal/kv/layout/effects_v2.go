@@ -231,6 +231,7 @@ func (op Operation) CheckV2() error {
 		return op.checkGarbage()
 	case RowScript:
 		return op.checkScript()
+	default:
+		return op.Check()
 	}
-	return op.Check()
 }

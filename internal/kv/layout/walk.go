@@ -196,8 +196,9 @@ func (op Operation) Keyspace() (s KeyspaceID, ok bool) {
 		return KeyspaceID(op.Key[1]), true
 	case RowOtherExpiry, RowFieldExpiry:
 		return KeyspaceID(op.Key[ExpiryHead]), true
+	default:
+		return 0, false
 	}
-	return 0, false
 }
 
 // effect decodes an operation that Parse has validated.

@@ -76,9 +76,10 @@ func (c *call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
 		return c.saveHash(f, key, e)
 	case kv.TypeStream:
 		return c.saveStream(f, key, e)
+	default:
+		f.String(key, e.Value, e.ExpireAt)
+		return nil
 	}
-	f.String(key, e.Value, e.ExpireAt)
-	return nil
 }
 
 func (c *call) saveHash(f *rdb.Writer, key []byte, e kv.Entry) error {
