@@ -174,7 +174,7 @@ func (m *Mesh) checkPeer(p preface, want string, c net.Conn) (PeerInfo, error) {
 func (m *Mesh) authenticate(c net.Conn, p preface) error {
 	if m.o.Authenticate != nil {
 		if err := m.o.Authenticate(c, p.Node); err != nil {
-			return handshakeErrorf(RefuseCertificate, "node %s failed to authenticate as node %s: %v", p.Node, p.Node, err)
+			return handshakeErrorf(RefuseCertificate, "the peer failed to authenticate as node %s: %v", p.Node, err)
 		}
 	}
 	if p.Cluster != m.o.Cluster {

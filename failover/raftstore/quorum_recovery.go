@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 )
 
 // recoveryBranch identifies a token log by the quorum recoveries that led to it. It lists the id of
@@ -163,7 +163,7 @@ const announceInterval = 500 * time.Millisecond
 
 // announceBranch notifies reachable excluded voters of the current branch until ctx ends.
 func (s *Store) announceBranch(ctx context.Context) {
-	t := s.o.Bell.Ticker(announceInterval, quiesce.QuiescedInterval)
+	t := s.o.Bell.Ticker(announceInterval, doze.QuiescedInterval)
 	defer t.Stop()
 	lastError := map[string]string{}
 	for {

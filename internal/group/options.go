@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
 	"repld/internal/group/election"
@@ -150,7 +150,7 @@ type Options struct {
 	Observer     Observer // for tests; default: none
 
 	members    *election.Members // see SetMembers
-	activity   *quiesce.Signal   // see EnableQuiescing
+	activity   *doze.Bell        // see EnableQuiescing
 	roundRobin *heartbeat.RoundRobin
 
 	// Announce is the host:port of this node's Sentinel API, or "" if it has none. Other nodes

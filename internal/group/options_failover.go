@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/group/election"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -120,12 +120,12 @@ func (o *Options) DetectorOptions() failover.DetectorOptions {
 // expires before the rotation's next heartbeat refreshes it.
 func (o *Options) EnableQuiescing(roundRobin *heartbeat.RoundRobin) {
 	if o.QuiesceAfter > 0 && len(o.Peers) > 0 && o.DetectorOptions().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
-		o.activity, o.roundRobin = quiesce.NewSignal(), roundRobin
+		o.activity, o.roundRobin = doze.NewSignal(), roundRobin
 	}
 }
 
 // ActivitySignal returns the signal that wakes the group, or nil if the group never quiesces.
-func (o *Options) ActivitySignal() *quiesce.Signal { return o.activity }
+func (o *Options) ActivitySignal() *doze.Bell { return o.activity }
 
 // VoterOptions returns the voter options that data nodes and witnesses have in common.
 func (o *Options) VoterOptions(mesh *replicate.Mesh, node election.Node, logger *slog.Logger) election.Options {

@@ -9,7 +9,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/aligntick"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
@@ -28,7 +28,7 @@ const (
 type promotionBlockers struct {
 	hooks    *hooks.Runner
 	token    failover.Store
-	activity *quiesce.Signal
+	activity *doze.Bell
 
 	checkOwner func(context.Context) error
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/operate/admin"
 )
 
@@ -26,7 +26,7 @@ type ClusterMonitor struct {
 	alarms   *Registry
 	status   func(ctx context.Context) admin.ClusterStatus
 	suspects func() []string // returns the peers that are unresponsive or dead
-	activity *quiesce.Signal
+	activity *doze.Bell
 
 	pending map[string]time.Time // when each alarm that is not raised yet was first seen
 }
@@ -55,7 +55,7 @@ func (w *ClusterMonitor) Run(ctx context.Context) error {
 		}
 		every := checkInterval
 		if w.activity.Quiesced() && w.activity.Woken() == lookedIn {
-			every = quiesce.QuiescedInterval
+			every = doze.QuiescedInterval
 		}
 		if now := w.suspects(); len(w.pending) == 0 && slices.Equal(now, suspects) && time.Since(last) < every {
 			continue
@@ -124,7 +124,7 @@ func alreadyReported(st admin.ClusterStatus, alarm string) bool {
 
 // NewClusterMonitor returns the monitor of a node. status returns the cluster status as operators
 // see it, and suspects returns the peers that are unresponsive or dead.
-func NewClusterMonitor(node string, a *Registry, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string, activity *quiesce.Signal) *ClusterMonitor {
+func NewClusterMonitor(node string, a *Registry, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string, activity *doze.Bell) *ClusterMonitor {
 	return &ClusterMonitor{node: node, alarms: a, status: status, suspects: suspects, activity: activity}
 }
 

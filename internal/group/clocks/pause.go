@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 )
 
 // PauseGuard detects process pauses (SIGSTOP, a frozen VM, a starved host) with a goroutine that
@@ -25,7 +25,7 @@ func NewPauseGuard(limit time.Duration) *PauseGuard {
 }
 
 // Run ticks until ctx ends.
-func (g *PauseGuard) Run(ctx context.Context, activity *quiesce.Signal) error {
+func (g *PauseGuard) Run(ctx context.Context, activity *doze.Bell) error {
 	t := activity.Ticker(g.limit/8, g.limit*3/4)
 	defer t.Stop()
 	g.tick.Store(int64(time.Since(g.start)))

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/internal/base/datadir"
+	"repld/internal/base/doze"
 	"repld/internal/base/durable"
-	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
@@ -35,7 +35,7 @@ type Options struct {
 	// ActiveFull reports whether another node is the active and reports a full disk. That node then
 	// writes only deletions.
 	ActiveFull func() bool
-	Activity   *quiesce.Signal
+	Activity   *doze.Bell
 	Alarms     *alarms.Registry
 	Logger     *slog.Logger
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/group/alarms"
 	"repld/replicate"
 )
@@ -240,7 +240,7 @@ const alarmUnknownNode = "stranger "
 // closes sessions with incarnations that were admitted before another node reported their
 // replacement. It calls onClone when this node is refused as a clone, and onCheck after every
 // check.
-func (m *Members) WatchIdentities(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Registry, activity *quiesce.Signal, onClone, onCheck func()) error {
+func (m *Members) WatchIdentities(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Registry, activity *doze.Bell, onClone, onCheck func()) error {
 	// Remember the unverified roles of the previous check, because a witness may be one heartbeat
 	// ahead of the active.
 	var before []string

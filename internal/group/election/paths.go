@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/base/workers"
 	"repld/internal/group/alarms"
 	"repld/internal/group/heartbeat"
@@ -90,7 +90,7 @@ func (v *Voter) RunPathSelection(ctx context.Context, registry *alarms.Registry)
 func (v *Voter) selectPath(ctx context.Context, peer *replicate.Peer, board *alarms.Registry) {
 	addrs := peer.Paths()
 	r := pathSelector{paths: make([]path, len(addrs))}
-	t := v.o.Activity.Ticker(v.o.Interval, quiesce.QuiescedInterval)
+	t := v.o.Activity.Ticker(v.o.Interval, doze.QuiescedInterval)
 	defer t.Stop()
 	for now := failover.Mono(0); ctx.Err() == nil; {
 		select {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/group/clocks"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -67,8 +67,8 @@ type Options struct {
 	Clocks       *clocks.SkewMonitor // default: a monitor that uses the host's clock
 	Members      *Members
 	Node         Node
-	Candidate    Candidate       // nil: this node is a witness
-	Activity     *quiesce.Signal // nil: the group never quiesces
+	Candidate    Candidate  // nil: this node is a witness
+	Activity     *doze.Bell // nil: the group never quiesces
 	RoundRobin   *heartbeat.RoundRobin
 	QuiesceAfter time.Duration // idle time before quiescing
 	Logger       *slog.Logger

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/collection"
 	"repld/internal/group/clocks"
 	"repld/internal/group/store"
@@ -39,7 +39,7 @@ type Options struct {
 	Remove func(t *kv.Txn, row []byte) (bool, error)
 	// FieldsRemoved notifies clients that fields of a hash have expired.
 	FieldsRemoved func(*kv.Txn, kv.ExpiringHash)
-	Activity      *quiesce.Signal
+	Activity      *doze.Bell
 	Logger        *slog.Logger
 }
 
@@ -64,7 +64,7 @@ func (e *Expirer) ExpiredKeyCount() uint64 { return e.expired.Load() }
 
 // Run deletes expired data while this node is active.
 func (e *Expirer) Run(ctx context.Context) error {
-	t := e.o.Activity.Ticker(expireInterval, quiesce.QuiescedInterval)
+	t := e.o.Activity.Ticker(expireInterval, doze.QuiescedInterval)
 	defer t.Stop()
 	for n := 1; ; n++ {
 		var soon <-chan time.Time // so that a quiesced group also deletes keys on time

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/base/workers"
 )
 
@@ -42,7 +42,7 @@ type Options struct {
 	Refused func(peer string)
 	Logger  *slog.Logger // default: discard
 	// The group's signal; nil: it never quiesces.
-	Activity *quiesce.Signal
+	Activity *doze.Bell
 	// Shared by the process; required with Activity.
 	RoundRobin *RoundRobin
 }
@@ -266,7 +266,7 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 		return err
 	}
 	// While quiesced, the rotation triggers heartbeats.
-	t := o.Activity.Ticker(o.Interval, quiesce.QuiescedInterval)
+	t := o.Activity.Ticker(o.Interval, doze.QuiescedInterval)
 	defer t.Stop()
 	var seq uint64
 	var out membersDedup

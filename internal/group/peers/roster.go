@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"repld/internal/base/aligntick"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/base/workers"
 	"repld/wal"
 )
@@ -61,7 +61,7 @@ type Roster struct {
 	names       func() ([]string, <-chan struct{}) // returns the peer names
 	redirectsTo func(peer string) bool
 	interval    time.Duration
-	activity    *quiesce.Signal
+	activity    *doze.Bell
 	lastAlive   func(peer string) time.Time // see EnableQuiescing
 
 	mu struct {
@@ -89,7 +89,7 @@ func NewRoster(self func() Profile, p *Client, redirectsTo func(peer string) boo
 
 // EnableQuiescing stops polling while the group is quiesced. A peer whose role changes wakes the
 // group, so its last profile is considered current as of the time that lastAlive returns.
-func (r *Roster) EnableQuiescing(activity *quiesce.Signal, lastAlive func(peer string) time.Time) {
+func (r *Roster) EnableQuiescing(activity *doze.Bell, lastAlive func(peer string) time.Time) {
 	r.activity, r.lastAlive = activity, lastAlive
 }
 
@@ -219,7 +219,7 @@ func (r *Roster) needsProfile(peer string) bool {
 // successor opens, because the successor fences it first.
 func (r *Roster) waitUntilNeeded(ctx context.Context, peer string) {
 	// There is no notification when a witness becomes a data node.
-	t := r.activity.Ticker(r.interval, quiesce.QuiescedInterval)
+	t := r.activity.Ticker(r.interval, doze.QuiescedInterval)
 	defer t.Stop()
 	for {
 		r.mu.Lock()

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"time"
 
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/wal"
 )
 
 // WatchLogStalls returns an error when a log write or sync has been running for longer than limit
 // (docs/faults.md, D16 and D17). The node then steps down, and nothing that completes later is
 // acknowledged (R10).
-func WatchLogStalls(ctx context.Context, log *wal.Log, limit time.Duration, activity *quiesce.Signal) error {
+func WatchLogStalls(ctx context.Context, log *wal.Log, limit time.Duration, activity *doze.Bell) error {
 	every := limit / 10
 	t := activity.Ticker(every, limit)
 	defer t.Stop()

@@ -10,7 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/chanmutex"
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/writes"
@@ -41,7 +41,7 @@ type Options struct {
 	Token    failover.Store
 	Lease    *election.Lease
 	Members  *election.Members
-	Activity *quiesce.Signal
+	Activity *doze.Bell
 
 	Active        func() bool
 	MajorityLease func() bool // reports whether the lease needs a majority of the voters
@@ -69,7 +69,7 @@ func New(o Options) *Manager { return &Manager{o: o, changing: chanmutex.New()} 
 
 // Run manages the sync set while this node is active.
 func (s *Manager) Run(ctx context.Context) error {
-	t := s.o.Activity.Ticker(min(s.o.ShrinkAfter/10, time.Second), quiesce.QuiescedInterval)
+	t := s.o.Activity.Ticker(min(s.o.ShrinkAfter/10, time.Second), doze.QuiescedInterval)
 	defer t.Stop()
 	for {
 		select {

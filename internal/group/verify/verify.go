@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
@@ -38,7 +38,7 @@ type Options struct {
 	Group      Group
 	// Returns the log position in a peer's latest heartbeat.
 	Head     func(peer string) (wal.Position, bool)
-	Activity *quiesce.Signal
+	Activity *doze.Bell
 	Alarms   *alarms.Registry
 	Events   *events.Log
 	Logger   *slog.Logger

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -115,8 +115,8 @@ func (a *replyQueue) empty() bool {
 const sweepInterval = 100 * time.Millisecond
 
 // timeOutWaiters implements Sequencer.TimeOutWaiters.
-func (a *replyQueue) timeOutWaiters(ctx context.Context, limit time.Duration, activity *quiesce.Signal) {
-	t := activity.Ticker(sweepInterval, quiesce.QuiescedInterval)
+func (a *replyQueue) timeOutWaiters(ctx context.Context, limit time.Duration, activity *doze.Bell) {
+	t := activity.Ticker(sweepInterval, doze.QuiescedInterval)
 	defer t.Stop()
 	bound := uint64(limit/sweepInterval) + 1
 	var late []waiter

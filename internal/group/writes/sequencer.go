@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/doze"
 	"repld/internal/base/largevalue"
-	"repld/internal/base/quiesce"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/wal"
@@ -23,7 +23,7 @@ import (
 type Sequencer struct {
 	replies         replyQueue
 	capacityTimeout time.Duration // how long a submission waits for capacity
-	activity        *quiesce.Signal
+	activity        *doze.Bell
 	watches         backend.WatchTable
 	// Error for each record; nil while there is disk space.
 	diskFull     atomic.Pointer[backend.Error]
@@ -53,7 +53,7 @@ const (
 	gateOpen
 )
 
-func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, activity *quiesce.Signal) *Sequencer {
+func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, activity *doze.Bell) *Sequencer {
 	s := &Sequencer{replies: replyQueue{applied: applied, limit: limit}, capacityTimeout: wait, activity: activity}
 	s.mu.refusal = refusal
 	s.mu.batch.s = s

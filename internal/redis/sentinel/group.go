@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"repld/internal/base/quiesce"
+	"repld/internal/base/doze"
 )
 
 // Group is a group that a Server reports on.
@@ -20,7 +20,7 @@ type Group struct {
 	Failover func(context.Context) error
 	// Activity signals when the group is quiesced, so that View can be polled less often. If it is
 	// nil, the group never quiesces.
-	Activity *quiesce.Signal
+	Activity *doze.Bell
 	// Refresh, if not nil, is called before View is read for a client. It may block briefly.
 	Refresh func()
 
@@ -59,7 +59,7 @@ func (s *Server) publishChanges(ctx context.Context, g *Group) {
 		return
 	}
 	p := newPublisher(g.Name)
-	t := g.Activity.Ticker(s.opts.Tick, quiesce.QuiescedInterval)
+	t := g.Activity.Ticker(s.opts.Tick, doze.QuiescedInterval)
 	defer t.Stop()
 	for {
 		changed := g.View.Changed()

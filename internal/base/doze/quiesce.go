@@ -1,17 +1,17 @@
-// Package quiesce slows down a group's periodic work while the group is idle, and restores it when
+// Package doze slows down a group's periodic work while the group is idle, and restores it when
 // there is activity.
 //
 // # Guarantees
 //
 //   - When Wake returns, the group is not quiesced and its tickers run at their normal rate. It
 //     cannot be marked idle again until ConsumeWake has reported that call.
-//   - A nil Signal never quiesces.
+//   - A nil Bell never quiesces.
 //
 // # Assumptions
 //
 // Every component calls Wake when it has work. A component that counts ticks calls Wake before it
 // counts one.
-package quiesce
+package doze
 
 import (
 	"sync"
@@ -21,9 +21,9 @@ import (
 	"repld/internal/base/aligntick"
 )
 
-// Signal tracks the activity of one group on one node. Any goroutine may call Wake; only one may
+// Bell tracks the activity of one group on one node. Any goroutine may call Wake; only one may
 // call ConsumeWake, MarkIdle and SetQuiesced.
-type Signal struct {
+type Bell struct {
 	state atomic.Int32 // changed under mu, except by ConsumeWake
 
 	mu struct {
@@ -60,22 +60,22 @@ var closed = func() chan struct{} {
 	return c
 }()
 
-// NewSignal returns the Signal of a group that is awake.
-func NewSignal() *Signal {
-	b := new(Signal)
+// NewSignal returns the Bell of a group that is awake.
+func NewSignal() *Bell {
+	b := new(Bell)
 	b.mu.tickers, b.mu.woken = map[*ticker]bool{}, closed
 	return b
 }
 
 // Wake reports activity. In a busy group it costs one atomic load. The caller may hold any lock
 // that no listener acquires.
-func (b *Signal) Wake() {
+func (b *Bell) Wake() {
 	if b != nil && b.state.Load() != stateWoken {
 		b.wakeSlow()
 	}
 }
 
-func (b *Signal) wakeSlow() {
+func (b *Bell) wakeSlow() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	was := b.state.Load()
@@ -91,11 +91,11 @@ func (b *Signal) wakeSlow() {
 }
 
 // ConsumeWake reports whether Wake has been called since the last call to ConsumeWake.
-func (b *Signal) ConsumeWake() bool { return b.state.CompareAndSwap(stateWoken, stateAwake) }
+func (b *Bell) ConsumeWake() bool { return b.state.CompareAndSwap(stateWoken, stateAwake) }
 
 // MarkIdle marks this node as ready to quiesce. It has no effect if Wake has been called since the
 // last call to ConsumeWake.
-func (b *Signal) MarkIdle() {
+func (b *Bell) MarkIdle() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.state.CompareAndSwap(stateAwake, stateIdle)
@@ -103,7 +103,7 @@ func (b *Signal) MarkIdle() {
 
 // SetQuiesced quiesces or resumes a node that is marked idle. A resumed node stays idle; otherwise
 // two nodes would keep each other awake forever.
-func (b *Signal) SetQuiesced(on bool) {
+func (b *Bell) SetQuiesced(on bool) {
 	from, to := stateQuiesced, stateIdle
 	if on {
 		from, to = to, from
@@ -116,7 +116,7 @@ func (b *Signal) SetQuiesced(on bool) {
 	}
 }
 
-func (b *Signal) resetTickersLocked(quiesced bool) {
+func (b *Bell) resetTickersLocked(quiesced bool) {
 	for t := range b.mu.tickers {
 		t.setPeriod(quiesced)
 	}
@@ -127,20 +127,20 @@ func (b *Signal) resetTickersLocked(quiesced bool) {
 	}
 }
 
-func (b *Signal) notifyLocked(quiesced bool) {
+func (b *Bell) notifyLocked(quiesced bool) {
 	for _, notify := range b.mu.listeners {
 		notify(quiesced)
 	}
 }
 
 // Idle reports whether this node is quiesced, or is ready to quiesce when its peers are.
-func (b *Signal) Idle() bool { return b != nil && b.state.Load() >= stateIdle }
+func (b *Bell) Idle() bool { return b != nil && b.state.Load() >= stateIdle }
 
 // Quiesced reports whether the group is quiesced on this node.
-func (b *Signal) Quiesced() bool { return b != nil && b.state.Load() == stateQuiesced }
+func (b *Bell) Quiesced() bool { return b != nil && b.state.Load() == stateQuiesced }
 
 // Woken returns a channel that is closed once the group is awake.
-func (b *Signal) Woken() <-chan struct{} {
+func (b *Bell) Woken() <-chan struct{} {
 	if b == nil {
 		return closed
 	}
@@ -151,7 +151,7 @@ func (b *Signal) Woken() <-chan struct{} {
 
 // OnChange registers notify to be called with true when the group quiesces, and with false when it
 // stops being quiesced or idle. notify must not block or call Wake.
-func (b *Signal) OnChange(notify func(dozing bool)) {
+func (b *Bell) OnChange(notify func(dozing bool)) {
 	if b == nil {
 		return
 	}
@@ -162,7 +162,7 @@ func (b *Signal) OnChange(notify func(dozing bool)) {
 
 // Ticker returns a ticker with period awake. While the group is quiesced, it uses the period
 // quiesced instead, if that is longer.
-func (b *Signal) Ticker(awake, quiesced time.Duration) aligntick.Ticker {
+func (b *Bell) Ticker(awake, quiesced time.Duration) aligntick.Ticker {
 	t := &ticker{aligntick.NewTicker(awake), awake, quiesced}
 	if b == nil || quiesced <= awake {
 		return t.Ticker

@@ -1,4 +1,4 @@
-package quiesce
+package doze
 
 import (
 	"slices"
@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-func tryQuiesce(b *Signal) bool {
+func tryQuiesce(b *Bell) bool {
 	b.ConsumeWake()
 	b.MarkIdle()
 	b.SetQuiesced(true)
 	return b.Quiesced()
 }
 
-// Tickers, listeners and waiters follow the state of the Signal.
+// Tickers, listeners and waiters follow the state of the Bell.
 func TestSignal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := NewSignal()
