@@ -142,7 +142,7 @@ func TestSortInScripts(t *testing.T) {
 func TestTrackingRedirectToPlainConnection(t *testing.T) {
 	f := newFake(t)
 	s, path := startServer(t, Options{Backend: f})
-	f.applied = s.Applied
+	f.onApplied(s.Applied)
 	told, keeper, writer := dial(t, path), dial(t, path), dial(t, path)
 	told.do("HELLO 3")
 	id := strings.TrimPrefix(told.do("CLIENT ID"), ":")

@@ -151,6 +151,13 @@ func (f *fakeBackend) Submit(_ context.Context, fn func(backend.Sequence) error,
 	}
 }
 
+// onApplied sets the function that is called with applied frames. A server may be running.
+func (f *fakeBackend) onApplied(notify func([]*wal.Frame)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.applied = notify
+}
+
 func (f *fakeBackend) applyLocked() error {
 	frame, err := wal.EncodeFrame(f.mu.end, wal.FrameOptions{Epoch: 7, Codec: wal.CodecNone, Time: time.Now()}, f.mu.records)
 	if err != nil {

@@ -25,7 +25,7 @@ func noLoopClient(t *testing.T, active *fakeBackend) (*Server, *peer) {
 // A key that a client reads after its own write stays tracked when the standby applies that write.
 func TestNoLoopTracksReadAfterForwardedWrite(t *testing.T) {
 	active, frames := newFake(t), make(chan []*wal.Frame, 2)
-	active.applied = func(f []*wal.Frame) { frames <- f }
+	active.onApplied(func(f []*wal.Frame) { frames <- f })
 	_, path := startServer(t, Options{Backend: active})
 	s, client := noLoopClient(t, active)
 
@@ -45,7 +45,7 @@ func TestNoLoopAfterUnknownForwardedWrite(t *testing.T) {
 	expect(t, client.pipeline("SET other 1"), "-"+unknownWrite)
 
 	successor := newFake(t)
-	successor.applied = s.Applied
+	successor.onApplied(s.Applied)
 	_, path := startServer(t, Options{Backend: successor})
 	expect(t, dial(t, path).pipeline("SET k theirs"), "+OK")
 	expect(t, []string{strings.Join(client.pushedMessages(), " ")}, `["invalidate" ["k"]]`)
@@ -55,7 +55,7 @@ func TestNoLoopAfterUnknownForwardedWrite(t *testing.T) {
 func TestNoLoopTracksReadInSameBatch(t *testing.T) {
 	b := newFake(t)
 	s, path := startServer(t, Options{Backend: b})
-	b.applied = s.Applied
+	b.onApplied(s.Applied)
 	client, other := dial(t, path), dial(t, path)
 	client.pipeline("HELLO 3", "CLIENT TRACKING ON NOLOOP")
 	for _, lines := range [][]string{
@@ -72,7 +72,7 @@ func TestNoLoopTracksReadInSameBatch(t *testing.T) {
 // A client is told when its own write, which was answered -UNKNOWN, is applied after all.
 func TestNoLoopAfterUnknownDirectWrite(t *testing.T) {
 	b, frames := newFake(t), make(chan []*wal.Frame, 1)
-	b.applied = func(f []*wal.Frame) { frames <- f }
+	b.onApplied(func(f []*wal.Frame) { frames <- f })
 	s, path := startServer(t, Options{Backend: b})
 	client := dial(t, path)
 	client.pipeline("HELLO 3", "CLIENT TRACKING ON NOLOOP", "GET k")

@@ -61,7 +61,10 @@ func randomLine(r *rand.Rand, cmd *commands.Command, keys []string) (args [][]by
 // dryRun executes a command as if some keys did not exist, and discards its effects.
 func dryRun(t *testing.T, s *Session, now time.Time, args [][]byte, without []string) (reply string, written []string) {
 	t.Helper()
-	txn := s.srv.opts.Backend.(*fakeBackend).mu.seq.Begin(now)
+	state := s.srv.opts.Backend.(*fakeBackend)
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	txn := state.mu.seq.Begin(now)
 	defer txn.Abort()
 	for _, key := range without {
 		if _, err := txn.Delete([]byte(key)); err != nil {

@@ -58,7 +58,7 @@ func TestOthersKeysAreHidden(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			b := newFake(t)
 			s, path := startServer(t, Options{Backend: b, ACL: readACL(t, shopAndRoot)})
-			b.applied = s.Applied
+			b.onApplied(s.Applied)
 			shop, other, root := dial(t, path), dial(t, path), dial(t, path)
 			shop.pipeline("HELLO 3 AUTH shop s", x.begin)
 			root.pipeline("AUTH root r", "SET secret 1", "SET inbox secret", "KEYS secret*",
