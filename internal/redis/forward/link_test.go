@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"repld/internal/testutil/seed"
 )
 
 // playbackConn is a connection that plays back the active's bytes and records what is written to
@@ -70,8 +72,8 @@ func TestWireFormat(t *testing.T) {
 
 // No decoder accepts more commands than a request may have.
 func FuzzDecode(f *testing.F) {
-	for _, seed := range []string{goldenRequest, goldenQuery, goldenProgress + goldenAnswer} {
-		f.Add(unhex(f, seed))
+	for _, example := range []string{goldenRequest, goldenQuery, goldenProgress + goldenAnswer} {
+		seed.Add(f, unhex(f, example))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, _, err := ReadRequest(bytes.NewReader(b), VersionOutcomes); err == nil && r.Commands > MaxForwarded {

@@ -52,7 +52,7 @@ func TestSparseTableIsSmall(t *testing.T) {
 
 func FuzzScript(f *testing.F) {
 	for _, r := range recordedReplies(f) {
-		f.Add(r.script)
+		seed.Add(f, r.script)
 	}
 	seed.Add(f, "return {{map = {a = {set = {1}}}}, {double = 1.5}, {big_number = '1'}, {ok = 'a'}}")
 	seed.Add(f, "local s = 'x' ::again:: s = s .. s goto again")
