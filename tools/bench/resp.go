@@ -136,7 +136,7 @@ func (c *respCaller) readReply() error {
 }
 
 func (c *respCaller) setDeadline(t time.Time) error { return c.SetDeadline(t) }
-func (c *respCaller) close()                        { c.Close() }
+func (c *respCaller) close()                        { _ = c.Close() }
 
 // sendInline sends an inline command and returns as much of the reply as one read yields.
 func sendInline(socket, command string) (string, error) {

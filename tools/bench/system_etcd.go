@@ -89,7 +89,7 @@ func dialEtcd(ctx context.Context, url string, get bool, w *generator) (caller, 
 }
 
 func (e *etcdCaller) setDeadline(t time.Time) error { e.end = t; return nil }
-func (e *etcdCaller) close()                        { e.c.Close() }
+func (e *etcdCaller) close()                        { _ = e.c.Close() }
 
 func (e *etcdCaller) call(ctx context.Context, n int) error {
 	ctx, cancel := context.WithDeadline(ctx, e.end)
