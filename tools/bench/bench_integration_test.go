@@ -20,7 +20,7 @@ func startReference(t *testing.T) *deployment {
 		if logs[i], err = openRing(filepath.Join(dir, name), 1<<20); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { logs[i]_ = .file.Close() })
+		t.Cleanup(func() { _ = logs[i].file.Close() })
 	}
 	standby, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -38,7 +38,7 @@ func startReference(t *testing.T) *deployment {
 	}
 	b := newReferenceServer(logs[0], c)
 	go func() { _ = b.accept(clients) }()
-	t.Cleanup(func() { _ = clients.Close(); standby.Close() })
+	t.Cleanup(func() { _, _ = clients.Close(), standby.Close() })
 	return run
 }
 
