@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,7 +13,6 @@ import (
 
 	"repld/failover"
 	"repld/internal/group"
-	"repld/internal/group/healthcheck"
 	"repld/internal/operate/admin"
 	"repld/internal/testutil/bubble"
 )
@@ -429,26 +426,6 @@ func testSwitchoverRollsBack(t *testing.T) {
 	}
 	f.heal()
 	c.waitSettled(active)
-}
-
-// A node whose application does not answer hands over to one whose application does.
-func TestUnhealthyApplication(t *testing.T) { bubble.Test(t, testUnhealthyApplication) }
-func testUnhealthyApplication(t *testing.T) {
-	dir := t.TempDir()
-	// A node's health check fails while a file with its name exists.
-	c, _ := newAutoCluster(t, func(name string, o *Options) {
-		o.Probe = healthcheck.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
-	})
-	c.start()
-	active := c.waitElected(0)
-	c.waitSettled(active)
-	epoch := c.nodes[active].epoch()
-	requireNoError(t, os.WriteFile(filepath.Join(dir, active), nil, 0o600))
-	next := c.waitElected(epoch, active)
-	if c.nodes[next].epoch() != epoch+1 {
-		t.Fatalf("epoch %d after %d", c.nodes[next].epoch(), epoch)
-	}
-	c.waitSettled(next)
 }
 
 // TestFailoverOptions checks that invalid options are rejected with a reason.

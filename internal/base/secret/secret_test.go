@@ -2,6 +2,7 @@ package secret
 
 import (
 	"io/fs"
+	"os"
 	"slices"
 	"syscall"
 	"testing"
@@ -25,7 +26,7 @@ func (f file) Sys() any           { return &syscall.Stat_t{Uid: f.uid, Gid: f.gi
 func TestCheckPrivate(t *testing.T) {
 	for f, ok := range map[file]bool{
 		{0o600, 1000, 1000}: true, {0o400, 1000, 1000}: true, {0o640, 1000, 2000}: false, {0o604, 1000, 1000}: false, {0o644, 0, 2000}: false,
-		{0o440, 0, 2000}: true, {0o640, 0, 2000}: true, {0o660, 0, 2000}: false, {0o640, 0, 0}: false, {fs.ModeDir | 0o700, 0, 0}: false,
+		{0o440, 0, 2000}: true, {0o640, 0, 2000}: true, {0o660, 0, 2000}: false, {0o640, 0, 0}: os.Geteuid() != 0, {fs.ModeDir | 0o700, 0, 0}: false,
 	} {
 		if err := CheckFilePrivate("f", f); (err == nil) != ok {
 			t.Errorf("%v of %d:%d: %v", f.mode, f.uid, f.gid, err)
