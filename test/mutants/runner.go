@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,8 +30,11 @@ type Runner struct {
 	Dir  string        // directory for binaries; the caller removes it
 	Time time.Duration // timeout for one layer's tests, excluding the build
 
-	baseline map[string]string // package → test binary of the unmodified code
+	baseline map[string]string // package → test binary for the control
 	controls map[string]error  // package and test → result on the unmodified code
+
+	combined        map[string]bool // names of the mutants in the combined build
+	combinedOverlay string          // empty unless Combine was called
 }
 
 // Apply returns the content of the file with the mutation applied.
@@ -46,43 +49,35 @@ func (m Mutant) Apply(root string) ([]byte, error) {
 	return bytes.Replace(src, []byte(m.Find), []byte(m.Replace), 1), nil
 }
 
-// overlay writes the changed file and the description for `go test -overlay`, and returns the
+// overlay writes the changed files and their description for `go test -overlay`, and returns the
 // latter's path.
-func (b *Runner) overlay(m Mutant) (string, error) {
-	src, err := m.Apply(b.Root)
+func (b *Runner) overlay(name string, sources map[string][]byte) (string, error) {
+	replace := map[string]string{}
+	for file, src := range sources {
+		changed := filepath.Join(b.Dir, name+"."+url.PathEscape(file))
+		if err := os.WriteFile(changed, src, 0o600); err != nil {
+			return "", err
+		}
+		replace[filepath.Join(b.Root, file)] = changed
+	}
+	desc, err := json.Marshal(map[string]map[string]string{"Replace": replace})
 	if err != nil {
 		return "", err
 	}
-	changed := filepath.Join(b.Dir, m.Name+".go")
-	desc, err := json.Marshal(map[string]map[string]string{"Replace": {filepath.Join(b.Root, m.File): changed}})
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(b.Dir, m.Name+".json")
-	return path, errors.Join(os.WriteFile(changed, src, 0o600), os.WriteFile(path, desc, 0o600))
+	path := filepath.Join(b.Dir, name+".json")
+	return path, os.WriteFile(path, desc, 0o600)
 }
 
 // Test runs the mutant's layers in order until one catches it. It returns an error if the mutant
 // does not apply to the code.
 func (b *Runner) Test(ctx context.Context, m Mutant) (Outcome, error) {
 	out, began := Outcome{Mutant: m}, time.Now()
-	overlay, err := b.overlay(m)
-	if err != nil {
-		return out, fmt.Errorf("%s: %w", m.Name, err)
-	}
-	built := map[string]string{} // package → mutated test binary, built once
-	defer func() {
-		for _, bin := range built {
-			_ = os.Remove(bin) // the owner of Dir removes what is left
-		}
-	}()
 	for _, l := range m.Layers {
-		if built[l.Package] == "" {
-			if built[l.Package], err = b.build(ctx, l, overlay); err != nil {
-				return out, fmt.Errorf("%s: %w", m.Name, err)
-			}
+		bin, err := b.build(ctx, m, l)
+		if err != nil {
+			return out, fmt.Errorf("%s: %w", m.Name, err)
 		}
-		how, missReason, err := b.runLayer(ctx, m, l, built[l.Package])
+		how, missReason, err := b.runLayer(ctx, m, l, bin)
 		out.Took = time.Since(began)
 		switch {
 		case err != nil:
@@ -103,11 +98,11 @@ const (
 	timedOut = "its tests did not end in time"
 )
 
-// build compiles the package's tests with the mutant and, once, without it. It returns an error if
-// the binaries are identical.
-func (b *Runner) build(ctx context.Context, l Layer, overlay string) (string, error) {
+// build returns a test binary of the layer's package that contains the mutant. It also builds the
+// binary for the control, once for each package.
+func (b *Runner) build(ctx context.Context, m Mutant, l Layer) (string, error) {
 	if b.baseline[l.Package] == "" {
-		bin, err := b.compile(ctx, l, filepath.Join(b.Dir, "plain."+l.Name+".test"))
+		bin, err := b.compile(ctx, l, "control"+url.PathEscape(l.Package), b.combinedOverlay)
 		if err != nil {
 			return "", err
 		}
@@ -116,7 +111,18 @@ func (b *Runner) build(ctx context.Context, l Layer, overlay string) (string, er
 		}
 		b.baseline[l.Package] = bin
 	}
-	bin, err := b.compile(ctx, l, strings.TrimSuffix(overlay, ".json")+"."+l.Name+".test", "-overlay", overlay)
+	if b.combined[m.Name] {
+		return b.baseline[l.Package], nil
+	}
+	src, err := m.Apply(b.Root)
+	if err != nil {
+		return "", err
+	}
+	overlay, err := b.overlay("single", map[string][]byte{m.File: src})
+	if err != nil {
+		return "", err
+	}
+	bin, err := b.compile(ctx, l, "single", overlay)
 	if err != nil {
 		return "", err
 	}
@@ -125,15 +131,17 @@ func (b *Runner) build(ctx context.Context, l Layer, overlay string) (string, er
 		return "", err
 	}
 	if same {
-		return "", fmt.Errorf("the compiler removes the mistake: the tests of %s are the same program with it", l.Package)
+		return "", fmt.Errorf("the compiler removes the mutant: the tests of %s are the same program with it", l.Package)
 	}
 	return bin, nil
 }
 
-func (b *Runner) compile(ctx context.Context, l Layer, bin string, args ...string) (string, error) {
+func (b *Runner) compile(ctx context.Context, l Layer, name, overlay string) (string, error) {
+	bin := filepath.Join(b.Dir, name+".test")
 	// Omit the build ID and debug information, so that the same code yields the same file.
-	args = append([]string{"test", "-c", "-tags=pebblegozstd,integration,e2e", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", bin}, args...)
-	build := exec.CommandContext(ctx, "go", append(args, l.Package)...)
+	build := exec.CommandContext(ctx, "go", "test", "-c", "-tags=pebblegozstd,integration,e2e",
+		"-vet=off", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=",
+		"-overlay="+overlay, "-o", bin, l.Package)
 	build.Dir = b.Root
 	if text, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("does not compile: %w\n%s", err, text)
@@ -157,7 +165,7 @@ func (b *Runner) runLayer(ctx context.Context, m Mutant, l Layer, bin string) (h
 	if m.Hangs {
 		limit = min(limit, hangTimeout)
 	}
-	r, err := b.run(ctx, l, bin, l.Run, limit)
+	r, err := b.run(ctx, l, bin, m.Name, l.Run, limit)
 	switch {
 	case err != nil:
 		return "", "", err
@@ -176,12 +184,12 @@ func (b *Runner) runLayer(ctx context.Context, m Mutant, l Layer, bin string) (h
 		limit /= 2 // the unmodified code must finish well within the limit
 	}
 	if err := b.control(ctx, l, only, limit); err != nil {
-		return "", fmt.Sprintf("%s failed, but also without the mistake: %v", r.test, err), ctx.Err()
+		return "", fmt.Sprintf("%s failed, but also without the mutant: %v", r.test, err), ctx.Err()
 	}
 	if !r.ended {
 		return r.test + " does not end", "", nil // a real hang, not just slowness
 	}
-	again, err := b.run(ctx, l, bin, only, limit)
+	again, err := b.run(ctx, l, bin, m.Name, only, limit)
 	switch {
 	case err != nil:
 		return "", "", err
@@ -203,7 +211,7 @@ func (b *Runner) control(ctx context.Context, l Layer, only string, limit time.D
 	if err, done := b.controls[key]; done {
 		return err
 	}
-	r, err := b.run(ctx, l, b.baseline[l.Package], only, limit)
+	r, err := b.run(ctx, l, b.baseline[l.Package], "", only, limit)
 	if err == nil && !r.passed {
 		err = fmt.Errorf("control: %s %s", r.test, r.panicLine)
 	}
@@ -222,13 +230,14 @@ type result struct {
 }
 
 // run runs tests from a binary. It returns an error only if ctx is done.
-func (b *Runner) run(ctx context.Context, l Layer, bin, only string, limit time.Duration) (result, error) {
+func (b *Runner) run(ctx context.Context, l Layer, bin, mutant, only string, limit time.Duration) (result, error) {
 	args := []string{"-test.short", "-test.failfast", "-test.timeout", limit.String(), "-test.run", only}
 	// In case the binary's own timeout fails.
 	runCtx, cancel := context.WithTimeout(ctx, limit+10*time.Second)
 	defer cancel()
 	run := exec.CommandContext(runCtx, bin, args...)
 	run.Dir = filepath.Join(b.Root, l.Package)
+	run.Env = append(run.Environ(), selector+"="+mutant)
 	run.WaitDelay = 2 * time.Second
 	text, err := run.CombinedOutput()
 	if ctx.Err() != nil {

@@ -53,7 +53,7 @@ func TestFlaky(t *testing.T) {
 // Fails always.
 func TestBroken(t *testing.T) { t.Fatal(Add(0, 0)) }
 
-func TestStands(t *testing.T) {
+func TestHangs(t *testing.T) {
 	if Add(0, 1) != 1 {
 		select {}
 	}
@@ -89,7 +89,7 @@ func TestRunner(t *testing.T) {
 		{"found", with(wrong, "TestSum"), "TestSum", "TestSum/deep"},
 		{"found by the second layer", with(wrong, "TestBlind", "TestSum"), "TestSum", "TestSum/deep"},
 		{"overlooked", with(wrong, "TestBlind"), "", passed},
-		{"fails without it too", with(wrong, "TestBroken"), "", "also without the mistake"},
+		{"fails without it too", with(wrong, "TestBroken"), "", "also without the mutant"},
 		{"failed by chance", with(wrong, "TestFlaky"), "", "passed once"},
 	} {
 		o, err := b.Test(t.Context(), c.m)
@@ -97,13 +97,24 @@ func TestRunner(t *testing.T) {
 			t.Errorf("%s: by %q: %q, not %q, %v", c.what, o.By, o.How, o.Tried, err)
 		}
 	}
+	// In a combined build, each mutant is enabled alone.
+	combined := &Runner{Root: root, Dir: t.TempDir(), Time: b.Time}
+	harmless := Mutant{Name: "harmless", File: "tiny.go", Find: "x + y", Replace: "y + x"}
+	if err := combined.Combine([]Mutant{wrong, harmless}); err != nil || len(combined.combined) != 2 {
+		t.Fatalf("combined %v: %v", combined.combined, err)
+	}
+	for by, m := range map[string]Mutant{"TestSum": wrong, "": harmless} {
+		if o, err := combined.Test(t.Context(), with(m, "TestSum")); err != nil || o.By != by {
+			t.Errorf("combined %s: %+v, %v", m.Name, o, err)
+		}
+	}
 	b.Time = 2 * time.Second
-	stands := with(Mutant{Name: "stands", File: "tiny.go", Find: "x + y", Replace: "x * y"}, "TestStands")
-	if o, err := b.Test(t.Context(), stands); err != nil || o.By != "" || !o.Late {
+	hangs := with(Mutant{Name: "hangs", File: "tiny.go", Find: "x + y", Replace: "x * y"}, "TestHangs")
+	if o, err := b.Test(t.Context(), hangs); err != nil || o.By != "" || !o.Late {
 		t.Errorf("does not end: %+v, %v", o, err)
 	}
-	stands.Hangs = true
-	if o, err := b.Test(t.Context(), stands); err != nil || o.By == "" || o.How != "TestStands does not end" {
+	hangs.Hangs = true
+	if o, err := b.Test(t.Context(), hangs); err != nil || o.By == "" || o.How != "TestHangs does not end" {
 		t.Errorf("is known not to end: %+v, %v", o, err)
 	}
 	for what, m := range map[string]Mutant{

@@ -102,6 +102,11 @@ func run(ctx context.Context, o options) (code int, err error) {
 	}
 	defer os.RemoveAll(tmp)
 	b := &mutants.Runner{Root: root, Dir: tmp, Time: o.layerTimeout}
+	if len(todo) > 1 {
+		if err := b.Combine(todo); err != nil {
+			return 2, err
+		}
+	}
 	t := tally{byLayer: map[string]int{}, sample: o.budget > 0}
 	began := time.Now()
 	if t.sample {
@@ -125,7 +130,7 @@ func run(ctx context.Context, o options) (code int, err error) {
 			}
 		}
 	}
-	fmt.Printf("\n%d of %d mistakes planted in %v; by layer %v; %d do not fit, %d not judged in time\n", t.tested, len(mutants.List()), time.Since(began).Round(time.Second), t.byLayer, t.stale, t.timedOut)
+	fmt.Printf("\n%d of %d mutants tested in %v; by layer %v; %d do not apply, %d timed out\n", t.tested, len(mutants.List()), time.Since(began).Round(time.Second), t.byLayer, t.stale, t.timedOut)
 	if score != nil {
 		caught, planted, critical, criticals := score.Count()
 		fmt.Printf("%s: caught=%d/%d critical=%d/%d\n", o.out, caught, planted, critical, criticals)
