@@ -356,7 +356,7 @@ func TestDecideFence(t *testing.T) {
 	survey := Decide(s)
 	s.Fenced, s.Next = survey.Epoch, survey.Next
 	if p := Decide(s); p.Allowed {
-		t.Fatalf("nobody granted: %+v", p)
+		t.Fatalf("no node granted: %+v", p)
 	}
 	grant := func(i int, holder string) {
 		a := &s.Answers[i]

@@ -40,7 +40,7 @@ func TestCalm(t *testing.T) {
 		"":                      func(*Beat) {},
 		"a standby is behind":   of("b", func(b *Beat) { b.Position.LSN-- }),
 		"a write is under way":  of("a", func(b *Beat) { b.End++ }),
-		"nobody is active":      of("a", func(b *Beat) { b.Role = RoleStandby }),
+		"no node is active":     of("a", func(b *Beat) { b.Role = RoleStandby }),
 		"a candidate":           of("b", func(b *Beat) { b.Role = RoleCandidate }),
 		"an older epoch":        of("w", func(b *Beat) { b.Epoch-- }),
 		"another sync set":      of("b", func(b *Beat) { b.Sync.Version++ }),

@@ -184,7 +184,7 @@ func TestLease(t *testing.T) {
 		want     Mono
 	}{
 		{"alone", nil, true, nil, nil, Forever},
-		{"nobody acked", []string{"b", "c"}, true, nil, nil, 0},
+		{"no node acked", []string{"b", "c"}, true, nil, nil, 0},
 		{"one of two others", []string{"b", "c"}, true, nil, map[string]Mono{"b": 1000}, 1450},
 		{"the newest of two", []string{"b", "c"}, true, nil, map[string]Mono{"b": 1000, "c": 2000}, 2450},
 		{"two of four others", []string{"b", "c", "d", "e"}, true, nil, map[string]Mono{"b": 1000, "c": 2000, "d": 1500}, 1950},
@@ -200,7 +200,7 @@ func TestLease(t *testing.T) {
 		for n, at := range c.acked {
 			l.Acked(n, at, 500)
 			l.Acked(n, at-100, 900) // an old ack that comes late changes nothing
-			l.Acked("stranger", at+1000, 500)
+			l.Acked("unknown", at+1000, 500)
 		}
 		if got := l.Until(); got != c.want {
 			t.Errorf("%s: until %d, want %d", c.name, got, c.want)

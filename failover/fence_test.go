@@ -135,7 +135,7 @@ func TestFenceAccept(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := f.Observe(2, "b", won); !errors.Is(err, ErrConflict) {
-		t.Fatalf("hearsay: %v, want ErrConflict", err)
+		t.Fatalf("an epoch reported by a third node: %v, want ErrConflict", err)
 	}
 	if err := f.Accept(2, "b", gone("a"), won); !errors.Is(err, ErrConflict) {
 		t.Fatalf("a promise to a third node was replaced: %v", err)

@@ -263,8 +263,8 @@ func FuzzDecodeMembers(f *testing.F) {
 		if err != nil {
 			return // escaping made the record too long
 		}
-		if twin, err := decodeMembers(again); err != nil || !twin.equal(m) {
-			t.Fatalf("%+v became %+v, %v", m, twin, err)
+		if decoded, err := decodeMembers(again); err != nil || !decoded.equal(m) {
+			t.Fatalf("%+v became %+v, %v", m, decoded, err)
 		}
 	})
 }

@@ -24,7 +24,7 @@ func TestTakeOverComparesService(t *testing.T) {
 		a.Service, b.Service = tc.active, tc.standby
 		p.Stands["a"], p.Stands["b"] = a, b
 		if o := TakeOver(p); strings.Join(o.Mismatches, "; ") != tc.want || o.Stuck() {
-			t.Errorf("active %+v, standby %+v: got %+v, want b as heir and %q", tc.active, tc.standby, o, tc.want)
+			t.Errorf("active %+v, standby %+v: got %+v, want b as successor and %q", tc.active, tc.standby, o, tc.want)
 		}
 	}
 }

@@ -230,9 +230,9 @@ func FuzzDecodeState(f *testing.F) {
 		if err != nil {
 			t.Fatalf("decoded what cannot be encoded: %v", err)
 		}
-		twin, err := decodeState(again)
-		if err != nil || fmt.Sprint(twin) != fmt.Sprint(s) {
-			t.Fatalf("%+v became %+v, %v", s, twin, err)
+		decoded, err := decodeState(again)
+		if err != nil || fmt.Sprint(decoded) != fmt.Sprint(s) {
+			t.Fatalf("%+v became %+v, %v", s, decoded, err)
 		}
 	})
 }

@@ -24,7 +24,7 @@ func TestTakeOverMatchesElection(t *testing.T) {
 		case next == "" && len(o.Heirs) == 0:
 			reached["nobody"]++
 		case slices.Contains(o.Heirs, next):
-			reached["an heir"]++
+			reached["a successor"]++
 		case p.Stands[next].Full && !hot:
 			// A full node is better than no active: it serves reads, and writes that free space.
 			reached["a full node"]++

@@ -45,11 +45,11 @@ func TestTakeOver(t *testing.T) {
 		set(p, "b", func(s *FailoverStatus) { s.Next.K = 0 })
 	}
 	for _, x := range []struct {
-		name   string
-		change func(p *TakeoverInput)
-		heirs  string // "" if no node would take over
-		able   string
-		why    string // part of the reason
+		name       string
+		change     func(p *TakeoverInput)
+		successors string // "" if no node would take over
+		able       string
+		why        string // part of the reason
 	}{
 		{"all is well", func(*TakeoverInput) {}, "b", "b", ""},
 		{"the witness is down", func(p *TakeoverInput) { gone(p, "w") }, "", "", "1 of 3 voters left (b), 2 required; start w"},
@@ -77,14 +77,14 @@ func TestTakeOver(t *testing.T) {
 		x.change(&p)
 		o := TakeOver(p)
 		why := strings.Join(o.Why, "; ")
-		if strings.Join(o.Heirs, " ") != x.heirs || strings.Join(o.Able, " ") != x.able || !o.Meant || !strings.Contains(why, x.why) || (why == "") != (x.heirs != "") {
-			t.Errorf("%s: heirs %v, able %v, meant %v, because %q", x.name, o.Heirs, o.Able, o.Meant, why)
+		if strings.Join(o.Heirs, " ") != x.successors || strings.Join(o.Able, " ") != x.able || !o.Meant || !strings.Contains(why, x.why) || (why == "") != (x.successors != "") {
+			t.Errorf("%s: successors %v, able %v, meant %v, because %q", x.name, o.Heirs, o.Able, o.Meant, why)
 		}
 	}
 	p := pair()
 	set(&p, "w", func(s *FailoverStatus) { s.Paused = true })
 	if o := TakeOver(p); o.Meant {
-		t.Errorf("somebody is to take over while that is paused: %+v", o)
+		t.Errorf("a node is to take over while that is paused: %+v", o)
 	}
 	for n := range p.Stands {
 		set(&p, n, func(s *FailoverStatus) { s.Automatic, s.Paused = false, false })

@@ -21,19 +21,19 @@ func TestCloneIsRefused(t *testing.T) {
 	_, first, err := dialAs(t, n, "b", 1, "first")
 	must(t, err)
 	waitConnected(t, b, "a")
-	twin, _, err := dialAs(t, n, "b", 1, "twin")
+	clone, _, err := dialAs(t, n, "b", 1, "clone")
 	checkRefusal(t, err, RefuseTwin, "two processes claim to be node a")
 	if first.mux.IsClosed() || !connected(b, "a") {
-		t.Fatal("the twin did harm")
+		t.Fatal("the clone did harm")
 	}
-	twin.peer("b").recordError(err)
-	eventually(t, "the word of both that there is a twin", func() bool {
-		here, there := b.Peers()[0].Refusal, twin.Peers()[0].Refusal
+	clone.peer("b").recordError(err)
+	eventually(t, "both nodes to report the clone", func() bool {
+		here, there := b.Peers()[0].Refusal, clone.Peers()[0].Refusal
 		return here.Code == RefuseTwin && !here.Remote && there.Code == RefuseTwin && there.Remote
 	})
 	first.close(ErrClosed)
 	eventually(t, "the end of the session", func() bool { return !connected(b, "a") })
-	_, _, err = dialAs(t, n, "b", 1, "twin")
+	_, _, err = dialAs(t, n, "b", 1, "clone")
 	checkRefusal(t, err, RefuseTwin, "two processes claim to be node a")
 	_, _, err = dialAs(t, n, "b", 1, "started again")
 	must(t, err)

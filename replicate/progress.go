@@ -115,7 +115,7 @@ func (p *Progress) Join(start, end wal.Position) (Action, error) {
 		return p.requestSnapshot("log was trimmed while joining"), nil
 	case errors.Is(err, wal.ErrCorrupt):
 		// Another copy may repair it, but the standby might be the only other one.
-		return p.requestSnapshotFrom(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
+		return p.requestSnapshotAtLeast(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
 	case err != nil:
 		return Action{}, err
 	case at == end:
@@ -157,7 +157,7 @@ func (p *Progress) Probed(at wal.Position, ok bool) (Action, error) {
 	case errors.Is(err, wal.ErrTrimmed):
 		return p.requestSnapshot("no common position is retained"), nil
 	case errors.Is(err, wal.ErrCorrupt):
-		return p.requestSnapshotFrom(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
+		return p.requestSnapshotAtLeast(p.end, fmt.Sprintf("no common position can be read: %v", err)), nil
 	case err != nil:
 		return Action{}, err
 	}
@@ -209,12 +209,12 @@ func (p *Progress) Rebuild(reason string) (Action, error) {
 	if p.state != StateProbe || p.beginPos == nil {
 		return Action{}, fmt.Errorf("%w: rebuild in state %s", ErrProtocol, p.state)
 	}
-	return p.requestSnapshotFrom(p.start, reason), nil
+	return p.requestSnapshotAtLeast(p.start, reason), nil
 }
 
 // Trimmed handles the case that the local log no longer has the frame after Sent.
 func (p *Progress) Trimmed() Action {
-	return p.requestSnapshotFrom(p.sent.LSN+1, "log was trimmed below the stream")
+	return p.requestSnapshotAtLeast(p.sent.LSN+1, "log was trimmed below the stream")
 }
 
 // SentFrame records a frame as sent. It must follow the previous one.
@@ -240,10 +240,10 @@ func (p *Progress) beginStreamAt(at wal.Position) Action {
 	return Action{Op: OpBegin, From: at}
 }
 
-func (p *Progress) requestSnapshot(reason string) Action { return p.requestSnapshotFrom(0, reason) }
+func (p *Progress) requestSnapshot(reason string) Action { return p.requestSnapshotAtLeast(0, reason) }
 
-// requestSnapshotFrom requests a snapshot at LSN from or later.
-func (p *Progress) requestSnapshotFrom(from wal.LSN, reason string) Action {
+// requestSnapshotAtLeast requests a snapshot at LSN from or later.
+func (p *Progress) requestSnapshotAtLeast(from wal.LSN, reason string) Action {
 	p.state, p.beginPos = StateSnapshot, nil
 	return Action{Op: OpSnapshot, LSN: from, Reason: reason}
 }

@@ -171,9 +171,9 @@ func TestCompleteReadsBack(t *testing.T) {
 	if err := fs.Rename("g/a", "g/incoming/a"); err != nil {
 		t.Fatal(err)
 	}
-	overwrite(t, fs, "g/incoming/stranger", "x")
+	overwrite(t, fs, "g/incoming/unlisted", "x")
 	if err := r.Complete("g/state.new"); !errors.Is(err, ErrUnknownFile) {
-		t.Fatalf("stranger: %v, want ErrUnknownFile", err)
+		t.Fatalf("unlisted: %v, want ErrUnknownFile", err)
 	}
 	if _, err := fs.Stat("g/state.new"); !isNotExist(err) {
 		t.Fatalf("target after refusals: %v", err)

@@ -199,7 +199,7 @@ func TestVerifyDirDamage(t *testing.T) {
 		}
 	}
 	if out, _, code := replctl(t, "verify", g.dir); code != exitOK {
-		t.Fatalf("mended: exit %d\n%s", code, out)
+		t.Fatalf("repaired: exit %d\n%s", code, out)
 	}
 }
 

@@ -110,12 +110,12 @@ func TestEpochOpensWithItsFirstRecord(t *testing.T) {
 	})
 	select {
 	case err := <-started:
-		t.Fatalf("the epoch began (%v), nobody has acked", err)
+		t.Fatalf("the epoch began (%v), no node has acked", err)
 	default:
 	}
 	cancel()
 	if err := <-started; err == nil {
-		t.Fatal("the epoch began and nobody has acked")
+		t.Fatal("the epoch began and no node has acked")
 	}
 }
 

@@ -44,7 +44,7 @@ func (g *Group) initFailover(mesh *replicate.Mesh) error {
 	g.Voter = v
 	g.Roster.EnableQuiescing(o.activity, v.LastAlive)
 	g.prePromote = &prePromoteHook{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
-	g.autoPromoter = &autoPromoter{o: o, mayShrink: g.mayShrinkSyncSet, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
+	g.autoPromoter = &autoPromoter{o: o, mayShrink: g.mayStartWithSmallerSyncSet, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
 	g.leases = &leasePolicy{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, majorityLease: g.leaseNeedsMajority, lossAllowed: &g.autoPromoter.lossAllowed, logger: g.logger}
 	g.membership = g.newMembershipManager()
 	g.settingsWriter = &settingsWriter{
@@ -203,8 +203,11 @@ func (g *electionAdapter) ExecuteAction(ctx context.Context, m failover.Detector
 	}
 }
 
-// mayShrinkSyncSet reports whether an epoch may start with a smaller sync set than configured.
-func (g *Group) mayShrinkSyncSet() bool { return g.o.usesShrinkPolicy("") && g.Token.Shared() }
+// mayStartWithSmallerSyncSet reports whether an epoch may start with a smaller sync set than
+// configured.
+func (g *Group) mayStartWithSmallerSyncSet() bool {
+	return g.o.usesShrinkPolicy("") && g.Token.Shared()
+}
 
 // SwitchoverOnShutdown moves the active role to a standby before this node stops (SIGTERM in
 // automatic mode). A failure is only logged, because the other nodes then hold an election.

@@ -48,7 +48,7 @@ func (g *Group) SurveyAnswer() failover.Answer {
 func (h host) Survey(ctx context.Context) []failover.Answer {
 	go func() { _ = h.Scrub.CheckTail(context.WithoutCancel(ctx)) }()
 	next := h.nextEpochSyncSet()
-	if h.mayShrinkSyncSet() {
+	if h.mayStartWithSmallerSyncSet() {
 		next.K = 0 // the sync set may shrink, so do not wait for a failed standby
 	}
 	witnessed := surveyWitnesses(ctx, h.witnesses, h.Voter.Suspected)

@@ -217,7 +217,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.Store.RetainLogFor(g.Sender.Needs)
 	g.Receiver, err = replicate.NewReceiver(replicate.ReceiverOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
-		Voter: g.Fence.Voter, SetVoter: g.SetDataVoter, Rebuild: g.seeder.SnapshotReason,
+		Voter: g.Fence.Voter, SetVoter: g.SetDataVoter, Rebuild: g.seeder.ReseedReason,
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
 		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
 		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.checkDiscardRecords,

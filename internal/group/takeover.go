@@ -44,7 +44,7 @@ func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (adm
 // takeoverStatus returns this node's failover settings and blockers, as reported in a survey.
 func (g *Group) takeoverStatus() failover.FailoverStatus {
 	s := failover.FailoverStatus{
-		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextEpochSyncSet(), Shrink: g.mayShrinkSyncSet(),
+		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextEpochSyncSet(), Shrink: g.mayStartWithSmallerSyncSet(),
 		Unfit: admin.ValueOrZero(g.blockers.hookProblem.Load()), Unwritten: admin.ValueOrZero(g.blockers.tokenProblem.Load()), Full: g.Seq.DiskFull(), Voteless: NonVotingReason(TokenStatus(g.Raft)),
 		Service: g.o.Service(),
 	}

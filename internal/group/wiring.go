@@ -33,7 +33,7 @@ func (g *Group) newExpirer() *expiry.Expirer {
 
 func (g *Group) newSyncSet() *syncset.Manager {
 	return syncset.New(syncset.Options{
-		Node: g.o.Name, Shrinks: g.mayShrinkSyncSet, ShrinkAfter: g.o.Sync.ShrinkAfter, StepDown: g.o.Failover.StepDown, Timeout: g.o.CommitTimeout,
+		Node: g.o.Name, Shrinks: g.mayStartWithSmallerSyncSet, ShrinkAfter: g.o.Sync.ShrinkAfter, StepDown: g.o.Failover.StepDown, Timeout: g.o.CommitTimeout,
 		Log: g.Log, Commit: g.Commit, Sender: g.Sender, Fence: g.Fence, Token: g.Token, Lease: g.Lease, Members: g.Members, Activity: g.o.activity,
 		Active: g.Active, MajorityLease: g.leaseNeedsMajority, Suspected: g.Voter.Suspected, Configured: g.nextEpochSyncSet, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 	})

@@ -157,15 +157,15 @@ func TestSnapshotRanges(t *testing.T) {
 	}
 	CompareRanges(r, all, func(d RangeDiff) { t.Errorf("a snapshot differs from itself at %q", d.From) })
 	// Change one row directly in Pebble.
-	if err := s.db.Set(append([]byte{byte(layout.RowKey)}, "aaa"...), []byte("planted"), pebble.NoSync); err != nil {
+	if err := s.db.Set(append([]byte{byte(layout.RowKey)}, "aaa"...), []byte("injected"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
-	planted, err := s.Snapshot()
+	injected, err := s.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer planted.Close()
-	_, with, err := planted.DigestRanges(t.Context(), 0)
+	defer injected.Close()
+	_, with, err := injected.DigestRanges(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

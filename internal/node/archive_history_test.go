@@ -75,17 +75,17 @@ func testRebuiltClusterAndOldCopies(t *testing.T) {
 // An archive of an earlier release is labeled by the cluster that wrote it, and refused by another.
 func TestUnlabeledArchive(t *testing.T) { bubble.Test(t, testUnlabeledArchive) }
 func testUnlabeledArchive(t *testing.T) {
-	ownerDir, strangerDir, dir := t.TempDir(), t.TempDir(), t.TempDir()
-	owner, stranger := archivingNode(t, &ownerDir, 1), archivingNode(t, &strangerDir, 2)
+	ownerDir, foreignDir, dir := t.TempDir(), t.TempDir(), t.TempDir()
+	owner, foreign := archivingNode(t, &ownerDir, 1), archivingNode(t, &foreignDir, 2)
 	ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + dir, Cluster: "shop", Create: true})
 	requireNoError(t, err)
 	_, err = ar.CreateBackup(t.Context(), archive.BackupSource{Position: owner.nodes["a"].logEnd()}, nil)
 	requireNoError(t, err)
-	ownerDir, strangerDir = dir, dir
+	ownerDir, foreignDir = dir, dir
 
-	stranger.stop("a")
-	stranger.start()
-	stranger.nodes["a"].waitForAlarmText("no archived position is in its log")
+	foreign.stop("a")
+	foreign.start()
+	foreign.nodes["a"].waitForAlarmText("no archived position is in its log")
 
 	owner.stop("a")
 	owner.start()

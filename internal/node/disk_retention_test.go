@@ -130,7 +130,7 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 		t.Fatalf("cut from %d to %d, although that was needed a moment ago", was, start)
 	}
 	if _, bytes := trim(); bytes > budget {
-		t.Fatalf("%d bytes are left, budget %d, nobody needs them", bytes, budget)
+		t.Fatalf("%d bytes are left, budget %d, no node needs them", bytes, budget)
 	}
 	// A snapshot pinned for a standby retains the log after it, even while the standby is
 	// disconnected.
@@ -205,7 +205,7 @@ func testSeedingUnderLoad(t *testing.T) {
 	c.waitSettled("a")
 	until(t, func() error {
 		if n := a.group.Log.Bytes(); n > budget {
-			return fmt.Errorf("the log has %d bytes, budget %d, and nobody needs them any more", n, budget)
+			return fmt.Errorf("the log has %d bytes, budget %d, and no node needs them any more", n, budget)
 		}
 		return nil
 	})

@@ -54,7 +54,7 @@ func (c *cluster) waitElected(epoch uint64, not ...string) (name string) {
 				return nil
 			}
 		}
-		return fmt.Errorf("nobody is active above epoch %d: %s", epoch, c)
+		return fmt.Errorf("no node is active above epoch %d: %s", epoch, c)
 	})
 	return name
 }
@@ -161,16 +161,16 @@ func testOneStandbyMissesHeartbeats(t *testing.T) {
 	active := c.waitElected(0)
 	c.waitSettled(active)
 	epoch := c.nodes[active].epoch()
-	deaf := c.others(active)[0]
-	f.drop(active, deaf)
+	isolated := c.others(active)[0]
+	f.drop(active, isolated)
 	until(t, func() error {
-		if n := c.nodes[deaf].group.Voter.VoteRounds(); n < 10 {
-			return fmt.Errorf("%s asked %d times", deaf, n)
+		if n := c.nodes[isolated].group.Voter.VoteRounds(); n < 10 {
+			return fmt.Errorf("%s asked %d times", isolated, n)
 		}
 		return nil
 	})
 	if now := c.nodes[active].epoch(); now != epoch || !c.nodes[active].active() {
-		t.Fatalf("a standby that is deaf disturbed the active: epoch %d after %d: %s", now, epoch, c)
+		t.Fatalf("a standby that is isolated disturbed the active: epoch %d after %d: %s", now, epoch, c)
 	}
 	c.nodes[active].mustSet("still")
 	f.heal()
@@ -248,7 +248,7 @@ func testPauseAndResume(t *testing.T) {
 		return nil
 	})
 	if g := c.nodes[away].group; g.Active() || c.nodes[other].active() || c.nodes[away].epoch() != epoch {
-		t.Fatalf("somebody took over during maintenance: %s", c)
+		t.Fatalf("a node took over during maintenance: %s", c)
 	}
 	pause(other, true)
 	c.waitElected(epoch)
@@ -279,7 +279,7 @@ func testConsentDuringMaintenance(t *testing.T) {
 				return nil
 			}
 		}
-		return fmt.Errorf("nobody says why there is no failover: %s", c)
+		return fmt.Errorf("no node says why there is no failover: %s", c)
 	})
 	c.nodes[old].mustSet("still")
 	f.heal()

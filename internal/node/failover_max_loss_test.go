@@ -35,7 +35,7 @@ func testMaxLoss(t *testing.T) {
 						return nil
 					}
 				}
-				return errors.New("nobody says why nobody takes over")
+				return errors.New("no node says why no node takes over")
 			})
 			for _, n := range c.others(old) {
 				if c.nodes[n].active() {

@@ -87,7 +87,7 @@ func testResourceFollowsTheActive(t *testing.T) {
 	c.nodes["c"].mustSet("served")
 	until(t, func() error {
 		if c.nodes["c"].alarm("active-address") == "" {
-			return errors.New("nobody is told that c has no address")
+			return errors.New("no alarm says that c has no address")
 		}
 		return nil
 	})

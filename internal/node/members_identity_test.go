@@ -69,7 +69,7 @@ func testClonedStandby(t *testing.T) {
 
 	c.stopMember("a", here)
 	if err := b.set("three", "three"); err == nil {
-		t.Error("R1: a write was acknowledged with the disk of the twin")
+		t.Error("R1: a write was acknowledged with the disk of the clone")
 	}
 	c.disks["a"] = original
 	c.start("a")

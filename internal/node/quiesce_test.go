@@ -289,7 +289,7 @@ func TestOneQuiescedGroupPartitioned(t *testing.T) { bubble.Test(t, testOneQuies
 func testOneQuiescedGroupPartitioned(t *testing.T) {
 	all := startIdleGroups(t, heartbeat.QuiescedIntervals, nil)
 	waitQuiesced(t, all...)
-	cut, deaf, asked := all[1], all[0], all[2]
+	cut, oneWayCut, asked := all[1], all[0], all[2]
 	var epochs []uint64
 	for _, g := range all {
 		epochs = append(epochs, g.nodes["a"].epoch())
@@ -318,14 +318,14 @@ func testOneQuiescedGroupPartitioned(t *testing.T) {
 	}
 	asked.heal()
 
-	deaf.drop("a", "b")
+	oneWayCut.drop("a", "b")
 	until(t, func() error {
-		if n := deaf.nodes["b"].group.Voter.VoteRounds(); n < 3 {
+		if n := oneWayCut.nodes["b"].group.Voter.VoteRounds(); n < 3 {
 			return fmt.Errorf("b asked %d times", n)
 		}
 		return nil
 	})
-	deaf.heal()
+	oneWayCut.heal()
 	waitQuiesced(t, all...)
 	for i, g := range all {
 		if i != 1 && i != 2 && g.nodes["a"].epoch() != epochs[i] {

@@ -73,7 +73,7 @@ func testUncommittedIsBounded(t *testing.T) {
 			case errors.As(err, &e) && e.Code == "NOREPLICAS":
 				refused = append(refused, key)
 			default:
-				t.Errorf("a write that nobody acks: %v", err)
+				t.Errorf("a write that no node acks: %v", err)
 			}
 		})
 	}

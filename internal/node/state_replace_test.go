@@ -63,7 +63,7 @@ func testStateReplacedOrPromoted(t *testing.T) {
 		t.Error(err)
 	}
 	if !c.nodes["a"].active() {
-		t.Error("nobody is active")
+		t.Error("no node is active")
 	}
 	c.waitSettled("a")
 }

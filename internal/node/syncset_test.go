@@ -55,7 +55,7 @@ func testGrowBack(t *testing.T) {
 	b.mustSet("alone")
 	until(t, func() error {
 		if b.alarm(syncset.AlarmDegraded) == "" {
-			return errors.New("nobody is told that fewer copies are promised than configured")
+			return errors.New("no alarm says that fewer copies are promised than configured")
 		}
 		return nil
 	})
@@ -64,7 +64,7 @@ func testGrowBack(t *testing.T) {
 	b.mustSet("together")
 	c.waitSettled("b")
 	c.stop("a")
-	if err := b.set("nobody acks", ""); !errors.Is(err, backend.ErrUnknown) {
+	if err := b.set("no node acks", ""); !errors.Is(err, backend.ErrUnknown) {
 		t.Fatalf("sync is 1 and the standby is gone: %v", err)
 	}
 }

@@ -212,7 +212,7 @@ func testRestartBesideBlankStandby(t *testing.T) {
 					return nil
 				}
 			}
-			return fmt.Errorf("nobody is active: %s", c)
+			return fmt.Errorf("no node is active: %s", c)
 		})
 		return name
 	}

@@ -134,7 +134,7 @@ func (s *Sim) operatorRepair() {
 		}
 		return 1
 	})
-	o := failover.PromoteOptions{Reason: "nobody is active"}
+	o := failover.PromoteOptions{Reason: "no node is active"}
 	if w.attempts >= 3*len(order) && (s.lossPossible || s.hasNonVoter()) {
 		if !s.lossPossible {
 			s.stats.Stuck++

@@ -172,7 +172,7 @@ func TestSharedAddress(t *testing.T) {
 					return err
 				}
 			}
-			return errors.New("nobody has the address")
+			return errors.New("no node has the address")
 		})
 		return at
 	}

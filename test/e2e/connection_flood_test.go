@@ -21,19 +21,19 @@ import (
 )
 
 var (
-	strangers    = flag.Int("strangers", 200, "connections that TestStrangers keeps open at the active")
-	strangersFor = flag.Duration("strangers-for", time.Second, "how long; longer than a second: latencies are held, too")
+	flood         = flag.Int("flood", 200, "connections that TestConnectionFlood keeps open at the active")
+	floodDuration = flag.Duration("flood-for", time.Second, "how long; longer than a second: latencies are held, too")
 )
 
-// TestStrangers floods every port of the active with unauthenticated connections from many
+// TestConnectionFlood floods every port of the active with unauthenticated connections from many
 // addresses. They stay silent, or leave a request or handshake unfinished. Local clients must keep
 // working, no failover may occur, and memory and log output must stay bounded. The figures in
 // docs/operating/security.md come from:
 //
-//	go test -tags e2e ./test/e2e -run TestStrangers -v -strangers 10000 -strangers-for 10s
+//	go test -tags e2e ./test/e2e -run TestConnectionFlood -v -flood 10000 -flood-for 10s
 //
 // Faults: R3 (slow and half-open connections), R5 (a flood of connections)
-func TestStrangers(t *testing.T) {
+func TestConnectionFlood(t *testing.T) {
 	users := filepath.Join(t.TempDir(), "acl")
 	if err := os.WriteFile(users, []byte("user shop on >pw ~* +@all\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestStrangers(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Sentinel: true, Web: true, Client: "  acl_file: " + users + "\n"})
 	a, before := c.WaitActive(0, time.Minute)
 	cluster.Until(t, time.Minute, func() error { return a.Redis().Set(t.Context(), "warm", "up", 0).Err() })
-	quiet := measureWrites(t, a, *strangersFor)
+	quiet := measureWrites(t, a, *floodDuration)
 	memory, lines := residentBytes(t, before.PID), logLines(t, c, a)
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -52,8 +52,8 @@ func TestStrangers(t *testing.T) {
 	ports := []struct{ addr, begins string }{
 		{a.TCP, ""}, {a.TCP, "*3\r\n$3\r\nSE"}, {a.SentinelAddr, ""}, {a.SentinelAddr, "*2\r\n$8\r\nSEN"}, {a.Web, ""}, {a.Web, "GET /metr"}, {a.Addr, ""}, {a.Addr, "\x16\x03\x01\x02\x00\x01"},
 	}
-	const hands = 50
-	for hand := range hands {
+	const dialers = 50
+	for dialer := range dialers {
 		wg.Go(func() {
 			var all []net.Conn
 			defer func() {
@@ -61,8 +61,8 @@ func TestStrangers(t *testing.T) {
 					_ = c.Close()
 				}
 			}()
-			for i := 0; i < *strangers/hands && ctx.Err() == nil; i++ {
-				n := hand*(*strangers/hands) + i
+			for i := 0; i < *flood/dialers && ctx.Err() == nil; i++ {
+				n := dialer*(*flood/dialers) + i
 				d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(n>>8), byte(n))}, Timeout: 5 * time.Second}
 				port := ports[n%len(ports)]
 				c, err := d.DialContext(ctx, "tcp", port.addr)
@@ -77,18 +77,18 @@ func TestStrangers(t *testing.T) {
 		})
 	}
 	cluster.Until(t, time.Minute, func() error {
-		if n := made.Load(); n < int64(*strangers)*9/10 {
+		if n := made.Load(); n < int64(*flood)*9/10 {
 			return fmt.Errorf("%d connections", n)
 		}
 		return nil
 	})
-	flood := measureWrites(t, a, *strangersFor)
+	flood := measureWrites(t, a, *floodDuration)
 	after, err := a.Status()
 	if err != nil {
 		t.Fatal(err)
 	}
 	grown, said := residentBytes(t, after.PID)-memory, logLines(t, c, a)-lines
-	t.Logf("%d strangers: SET on the socket p50 %v, p99 %v; before p50 %v, p99 %v; %d MiB more memory, %d log lines about them", made.Load(), flood.p50, flood.p99, quiet.p50, quiet.p99, grown>>20, said)
+	t.Logf("%d connections: SET on the socket p50 %v, p99 %v; before p50 %v, p99 %v; %d MiB more memory, %d log lines about them", made.Load(), flood.p50, flood.p99, quiet.p50, quiet.p99, grown>>20, said)
 	if after.Epoch != before.Epoch || after.PID != before.PID {
 		t.Errorf("epoch %d became %d", before.Epoch, after.Epoch)
 	}
@@ -98,7 +98,7 @@ func TestStrangers(t *testing.T) {
 	if said > 40 {
 		t.Errorf("%d log lines", said)
 	}
-	if *strangersFor > time.Second && flood.p99 > 2*quiet.p99 {
+	if *floodDuration > time.Second && flood.p99 > 2*quiet.p99 {
 		t.Errorf("p99 is %v, was %v", flood.p99, quiet.p99)
 	}
 }

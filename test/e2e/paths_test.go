@@ -56,7 +56,7 @@ func TestTwoNetworks(t *testing.T) {
 					return nil
 				}
 			}
-			return errors.New("nobody takes over")
+			return errors.New("no node takes over")
 		})
 		return s
 	}

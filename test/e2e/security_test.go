@@ -99,14 +99,14 @@ hooks: {on_role_change: [/bin/cat]}
 		t.Errorf("a wrong password: %v", err)
 	}
 	_ = guess.Close()
-	nobody := redis.NewClient(&redis.Options{Network: "unix", Addr: in("run/client.sock"), MaxRetries: -1})
-	if err := nobody.Get(ctx, "k").Err(); err == nil || !strings.Contains(err.Error(), "NOAUTH") {
+	anonymous := redis.NewClient(&redis.Options{Network: "unix", Addr: in("run/client.sock"), MaxRetries: -1})
+	if err := anonymous.Get(ctx, "k").Err(); err == nil || !strings.Contains(err.Error(), "NOAUTH") {
 		t.Errorf("no password: %v", err)
 	}
 	if err := client.Do(ctx, "SHUTDOWN", "NOSAVE").Err(); err == nil || !strings.Contains(err.Error(), "ERR") {
 		t.Errorf("a client stops the node: %v", err)
 	}
-	_ = nobody.Close()
+	_ = anonymous.Close()
 	reader := redis.NewClient(&redis.Options{Network: "unix", Addr: in("run/client.sock"), Username: "reader", Password: users, MaxRetries: -1})
 	if v, err := reader.Get(ctx, "k").Result(); err != nil || v != "v" {
 		t.Errorf("a user who may read reads %q, %v", v, err)

@@ -50,7 +50,7 @@ func TestFit(t *testing.T) {
 	names := map[string]bool{}
 	for _, m := range List() {
 		if names[m.Name] || len(m.Layers) == 0 {
-			t.Errorf("%s is there twice, or nobody looks for it", m.Name)
+			t.Errorf("%s is there twice, or it has no test layer", m.Name)
 		}
 		names[m.Name] = true
 		for _, l := range m.Layers {
@@ -70,7 +70,7 @@ func TestFit(t *testing.T) {
 		}
 	}
 	if len(names) < 40 {
-		t.Errorf("%d mistakes, there should be 40 at least", len(names))
+		t.Errorf("%d mutants, there should be 40 at least", len(names))
 	}
 }
 
@@ -91,9 +91,9 @@ func TestScore(t *testing.T) {
 		if err := s.Write(path); err != nil {
 			t.Fatal(err)
 		}
-		caught, planted, _, _ := s.Count()
-		if want := []int{1, 1, 2}[i]; caught != want || planted != len(all) || s.Caught(all[1].Name) != (i == 2) {
-			t.Errorf("after %d: %d of %d caught", i+1, caught, planted)
+		caught, total, _, _ := s.Count()
+		if want := []int{1, 1, 2}[i]; caught != want || total != len(all) || s.Caught(all[1].Name) != (i == 2) {
+			t.Errorf("after %d: %d of %d caught", i+1, caught, total)
 		}
 	}
 	b, err := os.ReadFile(path)

@@ -16,7 +16,7 @@ type Score struct{ rows map[string]string }
 const (
 	beginMark = "<!-- mutants: begin. Written by make mutants; do not edit. -->"
 	endMark   = "<!-- mutants: end -->"
-	tableHead = "| mistake | rule | critical | caught by | how |\n|---|---|---|---|---|\n"
+	tableHead = "| mutant | rule | critical | caught by | how |\n|---|---|---|---|---|\n"
 )
 
 // ReadScore reads the table from a document. It drops the rows of mutants that no longer exist.
@@ -56,15 +56,15 @@ func (s *Score) Set(o Outcome) {
 		critical = "yes"
 	}
 	if by == "" {
-		by, how = "**nobody**", strings.Join(o.Tried, "; ")
+		by, how = "**missed**", strings.Join(o.Tried, "; ")
 	}
 	s.rows[o.Mutant.Name] = fmt.Sprintf("| %s | %s | %s | %s | %s |", o.Mutant.Name, o.Mutant.Rule, critical, by, strings.ReplaceAll(how, "|", `\|`))
 }
 
 // Count returns the caught and total numbers of all mutants and of the critical ones.
-func (s *Score) Count() (caught, planted, critical, criticals int) {
+func (s *Score) Count() (caught, total, critical, criticals int) {
 	for _, m := range List() {
-		planted++
+		total++
 		got := s.Caught(m.Name)
 		if got {
 			caught++
@@ -76,7 +76,7 @@ func (s *Score) Count() (caught, planted, critical, criticals int) {
 			}
 		}
 	}
-	return caught, planted, critical, criticals
+	return caught, total, critical, criticals
 }
 
 // Write puts the table into the document.
@@ -90,12 +90,12 @@ func (s *Score) Write(path string) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	var b strings.Builder
-	caught, planted, critical, criticals := s.Count()
-	fmt.Fprintf(&b, "%s\n\n%d of %d caught; of the critical ones %d of %d.\n\n%s", beginMark, caught, planted, critical, criticals, tableHead)
+	caught, total, critical, criticals := s.Count()
+	fmt.Fprintf(&b, "%s\n\n%d of %d caught; of the critical ones %d of %d.\n\n%s", beginMark, caught, total, critical, criticals, tableHead)
 	for _, m := range List() {
 		row := s.rows[m.Name]
 		if row == "" {
-			row = fmt.Sprintf("| %s | %s | | **nobody** | not planted yet |", m.Name, m.Rule)
+			row = fmt.Sprintf("| %s | %s | | **missed** | not run yet |", m.Name, m.Rule)
 		}
 		b.WriteString(row + "\n")
 	}
@@ -105,5 +105,5 @@ func (s *Score) Write(path string) error {
 
 // Caught reports whether the table lists a mutant as caught.
 func (s *Score) Caught(name string) bool {
-	return s.rows[name] != "" && !strings.Contains(s.rows[name], "**nobody**")
+	return s.rows[name] != "" && !strings.Contains(s.rows[name], "**missed**")
 }

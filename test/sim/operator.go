@@ -49,7 +49,7 @@ func (w *operator) act() {
 	})
 	p := up[w.attempts%len(up)]
 	w.attempts++
-	req := admin.PromoteRequest{Reason: "nobody is active"}
+	req := admin.PromoteRequest{Reason: "no node is active"}
 	if w.attempts >= 4*len(up) && w.l.faultPhaseOver() && w.l.hasNonVoter() {
 		req.AllowDataLoss, req.Bootstrap, req.Reason = true, true, consentReason+"no other way"
 		w.l.count(func(s *Stats) { s.Stuck++ })
@@ -146,7 +146,7 @@ func (l *simulation) hasNonVoter() bool {
 func (l *simulation) unhealthy(caughtUp bool) string {
 	a := l.active()
 	if a == nil {
-		return "nobody is active"
+		return "no node is active"
 	}
 	p := a.running()
 	if p == nil {

@@ -245,7 +245,7 @@ func (l *simulation) awaitRecovery() bool {
 func (l *simulation) finalWrite() string {
 	a := l.active()
 	if a == nil {
-		return "nobody is active"
+		return "no node is active"
 	}
 	c, err := l.dial(a.name)
 	if err != nil {

@@ -117,7 +117,7 @@ func runRound(m *machines, c cluster, w *writers, mode string) (gap time.Duratio
 	err = until(resumeLimit, func() error {
 		now, err := c.active()
 		if err != nil || now == active {
-			return fmt.Errorf("nobody took over from node %d: %w", active, err)
+			return fmt.Errorf("no node took over from node %d: %w", active, err)
 		}
 		if taken.IsZero() {
 			taken = time.Now()

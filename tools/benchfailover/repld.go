@@ -123,7 +123,7 @@ func (c *repldCluster) active() (int, error) {
 		}
 	}
 	if found < 0 {
-		return 0, fmt.Errorf("nobody is active")
+		return 0, fmt.Errorf("no node is active")
 	}
 	return found, nil
 }

@@ -132,8 +132,8 @@ func run(ctx context.Context, o options) (code int, err error) {
 	}
 	fmt.Printf("\n%d of %d mutants tested in %v; by layer %v; %d do not apply, %d timed out\n", t.tested, len(mutants.List()), time.Since(began).Round(time.Second), t.byLayer, t.stale, t.timedOut)
 	if score != nil {
-		caught, planted, critical, criticals := score.Count()
-		fmt.Printf("%s: caught=%d/%d critical=%d/%d\n", o.out, caught, planted, critical, criticals)
+		caught, total, critical, criticals := score.Count()
+		fmt.Printf("%s: caught=%d/%d critical=%d/%d\n", o.out, caught, total, critical, criticals)
 	}
 	fmt.Printf("caught=%d/%d critical=%d/%d\n", t.caught, t.tested, t.criticalCaught, t.critical)
 	return t.exitCode(), nil

@@ -33,9 +33,9 @@ const (
 
 var errHeld = errors.New("the node was put on hold during the transfer")
 
-// SnapshotReason returns why this node needs a snapshot although its log is intact, or "" if it
+// ReseedReason returns why this node needs a snapshot although its log is intact, or "" if it
 // needs none.
-func (s *Seeder) SnapshotReason() string {
+func (s *Seeder) ReseedReason() string {
 	if r := s.pendingRequest(); r != nil && !s.o.Host.IsOnHold() {
 		return "reseed: " + r.reason
 	}

@@ -22,7 +22,7 @@ type quiescer struct {
 // change without waking the group.
 type selfState struct {
 	voter, held, full bool
-	unfit, sick       string
+	unfit, unhealthy  string
 	members           *failover.Members
 	service           *failover.Service
 }

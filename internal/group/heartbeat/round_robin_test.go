@@ -24,15 +24,15 @@ func TestRoundRobin(t *testing.T) {
 			l.slot.rotation.Store(c)
 			c.links = append(c.links, l)
 		}
-		beaten := map[*link]int{}
-		// turn responds to all heartbeats except those of deaf.
-		turn := func(i int, deaf *link) (beats, woken int) {
+		lastBeat := map[*link]int{}
+		// turn responds to all heartbeats except those of unresponsive.
+		turn := func(i int, unresponsive *link) (beats, woken int) {
 			now += int64(interval)
 			woken = len(turns.advance(c, interval))
 			for _, l := range c.links {
 				select {
 				case <-l.kick:
-					if beats, beaten[l] = beats+1, i; l != deaf {
+					if beats, lastBeat[l] = beats+1, i; l != unresponsive {
 						l.slot.recordResponse(now)
 					}
 				default:
@@ -45,18 +45,18 @@ func TestRoundRobin(t *testing.T) {
 				t.Fatalf("%d links: %d beats, %d woken", n, beats, woken)
 			}
 			for _, l := range c.links {
-				if i-beaten[l] >= QuiescedIntervals {
-					t.Fatalf("%d links: one had no turn from %d to %d", n, beaten[l], i)
+				if i-lastBeat[l] >= QuiescedIntervals {
+					t.Fatalf("%d links: one had no turn from %d to %d", n, lastBeat[l], i)
 				}
 			}
 		}
-		deaf := c.links[0]
+		unresponsive := c.links[0]
 		for i, want := range []int{0, 0, n} {
-			if _, woken := turn(i, deaf); woken != want {
+			if _, woken := turn(i, unresponsive); woken != want {
 				t.Errorf("%d links: %d woken %d turns after a beat without an answer", n, woken, i)
 			}
 		}
-		deaf.slot.recordResponse(now)
+		unresponsive.slot.recordResponse(now)
 		now += int64(4 * interval)
 		if _, woken := turn(0, nil); woken != n {
 			t.Errorf("%d links: %d woken after a standstill", n, woken)

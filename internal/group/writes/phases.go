@@ -35,11 +35,11 @@ type Phases struct {
 
 	mu struct {
 		sync.Mutex
-		flight []inflightFrame // in LSN order
+		flight []frameTimestamps // in LSN order
 	}
 }
 
-type inflightFrame struct {
+type frameTimestamps struct {
 	last      wal.LSN
 	durable   time.Time
 	committed time.Time // zero until committed
@@ -66,7 +66,7 @@ func (p *Phases) ObserveFrame(f wal.FrameTimes) {
 	p.observe(phaseSync, f.Synced)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.flight = append(p.mu.flight, inflightFrame{last: f.Last, durable: time.Now()})
+	p.mu.flight = append(p.mu.flight, frameTimestamps{last: f.Last, durable: time.Now()})
 }
 
 // ObserveCommitted records that the log is committed up to lsn.

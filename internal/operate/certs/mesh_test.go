@@ -190,13 +190,13 @@ func TestFlood(t *testing.T) {
 	dir := newTestCA(t, "shop", Ed25519, "a", "b")
 	b := run(t, "b", "a", "nowhere", load(t, dir, "b"), func(o *replicate.MeshOptions) { o.MaxHandshakes = 8 })
 	ctx, cancel := context.WithCancel(t.Context())
-	var strangers sync.WaitGroup
-	defer strangers.Wait()
+	var unauthenticated sync.WaitGroup
+	defer unauthenticated.Wait()
 	defer cancel()
 	from := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	flooding := make(chan struct{}, 1)
 	for i := range 4 {
-		strangers.Go(func() {
+		unauthenticated.Go(func() {
 			var open []net.Conn
 			// Flood the listener without saturating the CPU.
 			pace := time.NewTicker(time.Millisecond)

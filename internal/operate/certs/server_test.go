@@ -80,16 +80,16 @@ func TestServer(t *testing.T) {
 	pool.AddCert(ca[0])
 	good := func() *tls.Config { return &tls.Config{RootCAs: pool, ServerName: "a"} }
 	addr := echo(t, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key"), Max: 4, Timeout: time.Second})
-	var strangers []net.Conn
+	var unauthenticated []net.Conn
 	for range 4 {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		strangers = append(strangers, c)
+		unauthenticated = append(unauthenticated, c)
 	}
 	waitUntil(t, "a client gets in although all places are taken by those who say nothing", func() bool { return echoRoundTrip(addr, good()) == nil })
-	for _, c := range strangers {
+	for _, c := range unauthenticated {
 		_ = c.Close()
 	}
 	old := good()

@@ -105,12 +105,12 @@ func TestHoldEndsWithTheConnection(t *testing.T) {
 // An unauthorized client gets no reply. An unresponsive server blocks a client only until the
 // client's deadline.
 func TestUnauthorizedClientAndUnresponsiveServer(t *testing.T) {
-	f, socket := serve(t, func(net.Conn) error { return errors.New("a stranger") })
+	f, socket := serve(t, func(net.Conn) error { return errors.New("an unauthorized user") })
 	if err := NewClient(socket).Acquire(t.Context()); err == nil {
-		t.Error("a stranger got the address")
+		t.Error("an unauthorized user got the address")
 	}
 	if len(f.calls) > 0 {
-		t.Errorf("%s for a stranger", <-f.calls)
+		t.Errorf("%s for an unauthorized user", <-f.calls)
 	}
 	silent, err := unixsocket.Listen(filepath.Join(t.TempDir(), "silent"), 0o600)
 	if err != nil {

@@ -62,10 +62,10 @@ func (s *Server) sentinelUpstream() (up backend.Upstream, ok bool) {
 // active; only the operator may do that.
 func cmdReplicaOf(c *call) error {
 	up, watched := c.s.srv.sentinelUpstream()
-	switch nobody := c.ArgIs(1, "no") && c.ArgIs(2, "one"); {
-	case nobody && watched:
+	switch noOne := c.ArgIs(1, "no") && c.ArgIs(2, "one"); {
+	case noOne && watched:
 		c.s.srv.opts.Backend.(backend.Importer).BeginCutOver()
-	case nobody:
+	case noOne:
 		return c.Fail("ERR only an operator can choose which node accepts writes: see replctl promote and replctl import --cut-over")
 	case !watched || up.Addr != net.JoinHostPort(string(c.Args[1]), string(c.Args[2])):
 		return c.Fail("ERR only an operator can set the replication source: use replctl import redis://HOST:PORT")

@@ -77,9 +77,9 @@ func TestUnauthenticatedFloodDoesNotLockOutClients(t *testing.T) {
 	if got := first.do("AUTH p"); got != "+OK" {
 		t.Fatal(got)
 	}
-	strangers := make([]*peer, 100)
-	for i := range strangers {
-		strangers[i] = tcp()
+	unauthenticated := make([]*peer, 100)
+	for i := range unauthenticated {
+		unauthenticated[i] = tcp()
 	}
 	for what, p := range map[string]*peer{"the service on this host": dial(t, path), "a client over TCP": tcp()} {
 		if got := p.do("AUTH p"); got != "+OK" {
@@ -89,7 +89,7 @@ func TestUnauthenticatedFloodDoesNotLockOutClients(t *testing.T) {
 	if got := first.do("PING"); got != "+PONG" {
 		t.Errorf("who was there before is answered %s", got)
 	}
-	strangers[0].expectClosed()
+	unauthenticated[0].expectClosed()
 	if n := strings.Count(log.String(), "\n"); n > 3 {
 		t.Errorf("%d log lines:\n%s", n, log.String())
 	}

@@ -16,8 +16,8 @@ import (
 func relayCommands() []*commands.Command {
 	const flags = commands.Admin | commands.NoScript | commands.NoMulti | commands.Unbatched
 	return commands.WithDocGroup("repld", []*commands.Command{
-		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking, Since: "1.1.0", Doc: "Internal, for standbys: returns the messages published after a cursor.", Do: withSession(cmdMessages)},
-		{Name: "repld.listeners", Arity: -1, Flags: flags, Since: "1.1.0", Doc: "Internal, for standbys: reports their subscription counts.", Do: withSession(cmdListeners)},
+		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking, Since: "1.1.0", Doc: "Internal, for standbys: returns the messages published after a cursor.", Do: withSession(cmdPollMessages)},
+		{Name: "repld.listeners", Arity: -1, Flags: flags, Since: "1.1.0", Doc: "Internal, for standbys: reports their subscription counts.", Do: withSession(cmdReportSubscribers)},
 	})
 }
 
@@ -26,7 +26,7 @@ const relayPollTimeout = 10 * time.Second
 
 const errStandbysOnly = "ERR only standbys of the group may use this command"
 
-func cmdMessages(c *call) error {
+func cmdPollMessages(c *call) error {
 	next, ok := resp.ParseInt(c.Args[2])
 	if !c.s.relayed || !ok || next < 0 {
 		return c.Fail(errStandbysOnly)
@@ -49,7 +49,7 @@ func cmdMessages(c *call) error {
 	return nil
 }
 
-func cmdListeners(c *call) error {
+func cmdReportSubscribers(c *call) error {
 	if !c.s.relayed || len(c.Args)%3 != 1 {
 		return c.Fail(errStandbysOnly)
 	}

@@ -215,7 +215,7 @@ func (c *Cluster) WaitActive(epoch wal.Epoch, limit time.Duration, not ...string
 			}
 			said += fmt.Sprintf(" [%s: %s at epoch %d, %v]", n.Name, s.Role, s.Epoch, err)
 		}
-		return fmt.Errorf("nobody is active above epoch %d:%s", epoch, said)
+		return fmt.Errorf("no node is active above epoch %d:%s", epoch, said)
 	})
 	return found, status
 }
