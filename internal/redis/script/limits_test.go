@@ -61,6 +61,21 @@ func TestEverythingIsInterrupted(t *testing.T) {
 	}
 }
 
+// TestSlowOperationsAreCharged covers operations that take much longer than their few tokens
+// suggest. The tokens of each loop alone do not use up the polls.
+func TestSlowOperationsAreCharged(t *testing.T) {
+	const setup = `local chain = {}
+		for i = 1, 98 do chain = setmetatable({}, {__index = chain, __newindex = chain}) end
+		redis.log(0, 'ready') `
+	for _, statement := range []string{"math.fmod(1e308, 1e-308)", "local _ = chain[1]", "chain[1] = 1"} {
+		ctx := &pollLimit{context.Background(), math.MaxInt}
+		got := eval(ctx, NewEngine(), &countdownHost{ctx: ctx}, setup+"for i = 1, 1000 do "+statement+" end")
+		if !strings.HasPrefix(got, "-ERR the script ran for too long") {
+			t.Errorf("%s: %q", statement, got)
+		}
+	}
+}
+
 func TestLimits(t *testing.T) {
 	e := NewEngine()
 	for _, c := range []struct{ text, want string }{
