@@ -18,14 +18,14 @@ func mathLibrary(t *Thread) *Table {
 		"deg":   unaryMath(func(x float64) float64 { return x / radiansPerDegree }),
 		"exp":   unaryMath(math.Exp),
 		"floor": unaryMath(math.Floor),
-		"fmod":  binaryMath(math.Mod),
+		"fmod":  mathFmod,
 		"frexp": mathFrexp,
 		"ldexp": mathLdexp,
 		"log":   unaryMath(math.Log),
 		"log10": unaryMath(log10),
 		"max":   extremum(func(a, b float64) bool { return a > b }),
 		"min":   extremum(func(a, b float64) bool { return a < b }),
-		"mod":   binaryMath(math.Mod),
+		"mod":   mathFmod,
 		"modf":  mathModf,
 		"pow":   binaryMath(pow),
 		"rad":   unaryMath(func(x float64) float64 { return x * radiansPerDegree }),
@@ -58,6 +58,15 @@ func extremum(better func(a, b float64) bool) Native {
 		}
 		return t.Return(Number(best))
 	}
+}
+
+// mathFmod charges for the loop in math.Mod, which runs up to once for each bit of the quotient.
+func mathFmod(t *Thread) int {
+	x, y := t.CheckNumber(1), t.CheckNumber(2)
+	_, xExponent := math.Frexp(x)
+	_, yExponent := math.Frexp(y)
+	t.ChargeSteps(max(xExponent-yExponent, 0))
+	return t.Return(Number(math.Mod(x, y)))
 }
 
 func mathFrexp(t *Thread) int {
