@@ -54,6 +54,7 @@ func (t *Thread) index(object, key Value, from expr) Value {
 		case handler.Type() == TypeFunction:
 			return t.Call(handler, object, key)
 		}
+		t.ChargeSteps(1)
 		object, from = handler, nil
 	}
 	panic(t.runtimeError("loop in gettable"))
@@ -77,6 +78,7 @@ func (t *Thread) setIndex(object, key, v Value, from expr) {
 			t.Call(handler, object, key, v)
 			return
 		}
+		t.ChargeSteps(1)
 		object, from = handler, nil
 	}
 	panic(t.runtimeError("loop in settable"))
