@@ -16,12 +16,12 @@ func mathLibrary(t *Thread) *Table {
 		"cos":   unaryMath(math.Cos),
 		"cosh":  unaryMath(math.Cosh),
 		"deg":   unaryMath(func(x float64) float64 { return x / radiansPerDegree }),
-		"exp":   unaryMath(math.Exp),
+		"exp":   unaryMath(exp),
 		"floor": unaryMath(math.Floor),
 		"fmod":  mathFmod,
 		"frexp": mathFrexp,
 		"ldexp": mathLdexp,
-		"log":   unaryMath(math.Log),
+		"log":   unaryMath(naturalLog),
 		"log10": unaryMath(log10),
 		"max":   extremum(func(a, b float64) bool { return a > b }),
 		"min":   extremum(func(a, b float64) bool { return a < b }),
@@ -87,9 +87,25 @@ func mathModf(t *Thread) int {
 	return t.Return(Number(whole), Number(math.Copysign(fraction, n)))
 }
 
+// exp avoids the largest arguments of math.Exp, which overflows too early on amd64.
+func exp(x float64) float64 {
+	if x > 709 {
+		return math.Exp(x-1) * math.E
+	}
+	return math.Exp(x)
+}
+
+// naturalLog scales subnormal numbers, for which math.Log is wrong on amd64.
+func naturalLog(x float64) float64 {
+	if x > 0 && x < 0x1p-1022 {
+		return math.Log(x*0x1p52) - 52*math.Ln2
+	}
+	return math.Log(x)
+}
+
 // log10 is exact for powers of ten, as in C. Scripts count digits with it.
 func log10(x float64) float64 {
-	result := math.Log10(x)
+	result := naturalLog(x) * (1 / math.Ln10)
 	if n := math.Round(result); math.Abs(n) <= 308 && math.Pow10(int(n)) == x {
 		return n
 	}
