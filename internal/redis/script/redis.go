@@ -75,11 +75,11 @@ func statusReply(l *lua.Thread) int {
 
 func errorReply(l *lua.Thread) int {
 	return replyTable(l, "err", func(text string) string {
-		text = strings.TrimPrefix(text, "-")
-		if !strings.Contains(text, " ") {
-			text = "ERR " + text
+		code, message, ok := strings.Cut(strings.TrimPrefix(text, "-"), " ")
+		if !ok {
+			code, message = "ERR", code
 		}
-		return text
+		return code + " " + strings.Trim(message, "\r\n")
 	})
 }
 
