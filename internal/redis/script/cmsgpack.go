@@ -191,8 +191,8 @@ func (r *unpacker) next(depth int) lua.Value {
 		return lua.Number(float64(math.Float32frombits(uint32(r.uint(4)))))
 	case c == 0xcb:
 		return lua.Number(math.Float64frombits(r.uint(8)))
-	case c >= 0xcc && c <= 0xcf:
-		return lua.Number(float64(r.uint(1 << (c - 0xcc))))
+	case c >= 0xcc && c <= 0xcf: // as in Redis, 2^63 and above wrap around
+		return lua.Number(float64(int64(r.uint(1 << (c - 0xcc)))))
 	case c >= 0xd0 && c <= 0xd3:
 		n := 1 << (c - 0xd0)
 		shift := 64 - 8*n
