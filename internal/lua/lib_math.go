@@ -1,6 +1,9 @@
 package lua
 
-import "math"
+import (
+	"math"
+	"strconv"
+)
 
 const radiansPerDegree = float64(math.Pi) / 180
 
@@ -106,8 +109,11 @@ func naturalLog(x float64) float64 {
 // log10 is exact for powers of ten, as in C. Scripts count digits with it.
 func log10(x float64) float64 {
 	result := naturalLog(x) * (1 / math.Ln10)
-	if n := math.Round(result); math.Abs(n) <= 308 && math.Pow10(int(n)) == x {
-		return n
+	if n := math.Round(result); math.Abs(n-result) < 1e-9 && n >= -308 {
+		// math.Pow10 is not correctly rounded for large exponents.
+		if power, _ := strconv.ParseFloat("1e"+strconv.Itoa(int(n)), 64); power == x {
+			return n
+		}
 	}
 	return result
 }
