@@ -107,7 +107,7 @@ type ScanOptions struct {
 	Cursor   uint64
 	Pattern  []byte
 	Count    int
-	NoValues bool // NOVALUES was given
+	NoValues bool // NOVALUES or NOSCORES was given
 }
 
 // scanArgs parses the options after the cursor, which is argument 2.
@@ -127,7 +127,7 @@ func (c *Call) scanArgs() (o ScanOptions, err error) {
 			o.Count = int(min(v, maxScanCount))
 		case c.ArgIs(i, "match") && more:
 			o.Pattern = c.Args[i+1]
-		case c.ArgIs(i, "novalues") && c.Cmd.Name == "hscan":
+		case c.ArgIs(i, "novalues") && c.Cmd.Name == "hscan", c.ArgIs(i, "noscores") && c.Cmd.Name == "zscan":
 			o.NoValues = true
 			i--
 		default:

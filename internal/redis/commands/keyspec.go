@@ -2,6 +2,7 @@ package commands
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 //	OW update @1            argument 1
 //	RO access @2:-1         from argument 2 to the last argument
 //	RO access @2#           argument 2 is the number of keys that follow
+//	OW update @1#2          argument 1 is the number of keys, which are 2 arguments apart
 //	RO access @STREAMS:2    the first half of the arguments after the keyword
 //	RO access @STREAMS:2:4  the same, with the keyword at argument 4 or later
 //	OW update @STORE:0:6    the argument after the keyword, if present
@@ -75,8 +77,9 @@ func (s *keySpec) parsePosition(pos string) {
 		return
 	}
 	first, rest, _ := strings.Cut(pos, ":")
-	if n, ok := strings.CutSuffix(first, "#"); ok {
+	if n, step, ok := strings.Cut(first, "#"); ok {
 		first, s.counted = n, true
+		s.step, _ = strconv.Atoi(cmp.Or(step, "1"))
 	}
 	if n, err := strconv.Atoi(first); err == nil {
 		s.index = n
@@ -144,7 +147,7 @@ func (s *keySpec) findKeyRange(args [][]byte) (first, last int, ok bool) {
 		return 0, 0, false
 	case s.counted:
 		n, ok := resp.ParseInt(args[first])
-		return first + 1, first + int(n), ok && n >= 0 && n < int64(len(args)-first)
+		return first + 1, first + int(n)*s.step, ok && n >= 0 && n <= int64((len(args)-first-1)/s.step)
 	case s.last < 0:
 		return first, len(args) + s.last, true
 	}
@@ -211,7 +214,7 @@ func (s *keySpec) describe(w *resp.Writer) {
 		w.Map(0)
 	case s.counted:
 		w.BulkString("keynum")
-		writeSpecMap(w, "keynumidx", 0, "firstkey", 1, "keystep", 1)
+		writeSpecMap(w, "keynumidx", 0, "firstkey", 1, "keystep", s.step)
 	default:
 		w.BulkString("range")
 		writeSpecMap(w, "lastkey", s.last, "keystep", s.step, "limit", s.limit)

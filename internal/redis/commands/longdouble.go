@@ -2,6 +2,7 @@ package commands
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"math/big"
 	"strconv"
@@ -94,6 +95,22 @@ func (x *LongDouble) inRange() bool {
 
 // IsInf reports whether x is infinite.
 func (x LongDouble) IsInf() bool { return x.inf != 0 }
+
+// MaxLongDouble returns the largest finite number.
+func MaxLongDouble() (x LongDouble) {
+	x.f.SetMantExp(new(big.Float).SetUint64(math.MaxUint64), maxExponent-mantissaBits)
+	return x
+}
+
+// Neg returns -x.
+func (x LongDouble) Neg() LongDouble {
+	y := LongDouble{inf: -x.inf}
+	y.f.Neg(&x.f)
+	return y
+}
+
+// Cmp returns -1, 0 or +1 if x is less than, equal to or greater than y.
+func (x LongDouble) Cmp(y LongDouble) int { return cmp.Or(cmp.Compare(x.inf, y.inf), x.f.Cmp(&y.f)) }
 
 // Add returns x+y, or false if the sum is infinite or NaN.
 func (x LongDouble) Add(y LongDouble) (LongDouble, bool) {

@@ -16,7 +16,7 @@ func (x *execution) emitFieldExpire() {
 		return
 	case x.changed(t):
 		event = "hdel"
-	case x.c.ArgIs(2, "persist"):
+	case x.hasOption(2, "persist"):
 		event = "hpersist"
 	}
 	x.emit(Hash, event, t)
@@ -29,10 +29,8 @@ func (x *execution) emitHSetEX() {
 	t := x.keys[0]
 	x.emitIfNew(t)
 	x.addEvent(Hash, "hset", t)
-	for i := 2; i < len(x.c.Args) && !x.c.ArgIs(i, "fields"); i++ {
-		if x.c.ArgIs(i, "ex") || x.c.ArgIs(i, "px") || x.c.ArgIs(i, "exat") || x.c.ArgIs(i, "pxat") {
-			x.addEvent(Hash, "hexpire", t)
-		}
+	if x.hasOption(2, expiryOptions...) {
+		x.addEvent(Hash, "hexpire", t)
 	}
 	x.emitIfDeleted(t)
 }

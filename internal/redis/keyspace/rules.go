@@ -2,7 +2,6 @@ package keyspace
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -81,6 +80,7 @@ func rules() map[string]*rule {
 			}
 		}}
 	})
+	addStringRules(table)
 	addFieldTTLRules(table)
 	for _, cmd := range []string{"xreadgroup", "xclaim", "xautoclaim"} {
 		table[cmd] = &rule{emit: (*execution).emitCreateConsumer, measure: func(x *execution, key []byte) int {
@@ -161,8 +161,8 @@ func (x *execution) emitDel() {
 // emitSet emits the events of SET, SETEX and PSETEX, whose expiry may already be in the past.
 func (x *execution) emitSet() {
 	t := x.keys[0]
-	if !x.wrote && x.reply[0] != '+' && (t.existed || slices.ContainsFunc(x.c.Args[3:], func(option []byte) bool { return commands.EqualFold(option, "xx") })) {
-		return // NX or XX prevented the write; with GET, the reply does not show that
+	if !x.wrote && x.reply[0] != '+' && (t.existed || x.hasOption(3, "xx", "ifeq", "ifdeq")) {
+		return // a condition prevented the write; with GET, the reply does not show that
 	}
 	over := !x.exists(t)
 	if over && !t.existed {
@@ -170,16 +170,12 @@ func (x *execution) emitSet() {
 	}
 	t.existed = t.existed && !over
 	x.emit(String, "set", t)
-	if x.c.Cmd.Name != "set" || slices.ContainsFunc(x.c.Args[3:], isExpiry) {
+	if x.c.Cmd.Name != "set" || x.hasOption(3, expiryOptions...) {
 		x.addEvent(Generic, "expire", t)
 	}
 	if over {
 		x.addEvent(Expired, "expired", t)
 	}
-}
-
-func isExpiry(option []byte) bool {
-	return slices.ContainsFunc([]string{"ex", "px", "exat", "pxat"}, func(name string) bool { return commands.EqualFold(option, name) })
 }
 
 func (x *execution) emitGetEX() {
@@ -236,10 +232,8 @@ func (x *execution) emitSMove() {
 
 func (x *execution) emitZAdd() {
 	event := "zadd"
-	for i := 2; i < len(x.c.Args); i++ {
-		if x.c.ArgIs(i, "incr") {
-			event = "zincr"
-		}
+	if x.reply[0] != ':' { // only INCR replies with a score
+		event = "zincr"
 	}
 	if x.wrote {
 		x.emit(ZSet, event, x.keys[0])

@@ -241,6 +241,15 @@ func (w *Writer) Double(v float64) {
 	w.Bulk(b)
 }
 
+// DoubleText is like Double for a number that is already formatted.
+func (w *Writer) DoubleText(text []byte) {
+	if w.proto == 3 {
+		w.line(',', string(text))
+	} else {
+		w.Bulk(text)
+	}
+}
+
 // BigNumber writes an integer of any size. In RESP2 it is a string.
 func (w *Writer) BigNumber(digits string) {
 	if w.proto != 3 {

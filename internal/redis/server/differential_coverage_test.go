@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"os"
 	"strings"
 	"testing"
 
@@ -44,6 +45,13 @@ func TestAllCommandsAreCompared(t *testing.T) {
 	}
 	for _, x := range newerExamples {
 		written += x.rows
+	}
+	for _, server := range []string{"redis-8.8", "valkey-9.1"} {
+		transcript, err := os.ReadFile("testdata/" + server + "/replies.txt")
+		if err != nil {
+			t.Fatal(err)
+		}
+		written += "\n" + string(transcript)
 	}
 	for row := range strings.Lines(written) {
 		if line, _, _ := strings.Cut(strings.TrimSpace(row), " => "); line != "" {

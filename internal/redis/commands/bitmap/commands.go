@@ -6,7 +6,6 @@ import (
 	"math/bits"
 
 	"repld/internal/redis/commands"
-
 	"repld/internal/redis/resp"
 )
 
@@ -17,7 +16,7 @@ func Commands() []*commands.Command {
 		{Name: "getbit", Arity: 3, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "2.2.0", Doc: "Returns a bit.", Do: cmdGetBit},
 		{Name: "bitcount", Arity: -2, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.6.0", Doc: "Counts the bits that are set.", Do: cmdBitCount},
 		{Name: "bitpos", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Since: "2.8.7", Doc: "Finds the first set or clear bit.", Do: cmdBitPos},
-		{Name: "bitop", Arity: -4, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyArgRange{First: 2, Last: -1, Step: 1}, Specs: "OW update @2|RO access @3:-1", Since: "2.6.0", Doc: "Stores the AND, OR, XOR or NOT of strings.", Do: cmdBitOp},
+		{Name: "bitop", Arity: -4, Flags: commands.Write | commands.DenyOOM, Keys: commands.KeyArgRange{First: 2, Last: -1, Step: 1}, Specs: "OW update @2|RO access @3:-1", Since: "2.6.0", Doc: "Stores the result of a bitwise operation on strings.", Do: cmdBitOp},
 		{Name: "bitfield", Arity: -2, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW access update variable_flags", Access: bitfieldKeyAccess, Since: "3.2.0", Doc: "Reads and changes integers of any width.", Do: cmdBitField},
 		{Name: "bitfield_ro", Arity: -2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "6.0.0", Doc: "Reads integers of any width.", Do: cmdBitField},
 	})
@@ -237,54 +236,4 @@ func cmdBitPos(c *commands.Call) error {
 	}
 	c.W.Int(-1)
 	return nil
-}
-
-func cmdBitOp(c *commands.Call) error {
-	op := c.LowerArg(1)
-	switch op {
-	case "and", "or", "xor":
-	case "not":
-		if len(c.Args) != 4 {
-			return c.Fail("ERR BITOP NOT must be called with a single source key.")
-		}
-	default:
-		return c.Fail(commands.SyntaxError)
-	}
-	var result []byte
-	for i, key := range c.Args[3:] {
-		e, _, err := c.GetString(key)
-		if err != nil {
-			return err
-		}
-		if i == 0 {
-			result = paddedCopy(e.Value, 0)
-			continue
-		}
-		result = paddedCopy(result, int64(len(e.Value)))
-		for j := range result {
-			b := byte(0)
-			if j < len(e.Value) {
-				b = e.Value[j]
-			}
-			switch op {
-			case "and":
-				result[j] &= b
-			case "or":
-				result[j] |= b
-			case "xor":
-				result[j] ^= b
-			}
-		}
-	}
-	if op == "not" {
-		for i := range result {
-			result[i] = ^result[i]
-		}
-	}
-	c.W.Int(int64(len(result)))
-	if len(result) == 0 {
-		_, err := c.Txn.Delete(c.Args[2])
-		return err
-	}
-	return c.Txn.Set(c.Args[2], result, 0)
 }

@@ -111,11 +111,7 @@ func replyDistance(c *commands.Call, metres float64) {
 func replyPoint(c *commands.Call, p Point) {
 	c.W.Array(2)
 	for _, v := range [...]float64{p.Lon, p.Lat} {
-		if text := commands.HumanFloat(v); c.W.Proto() == 3 {
-			c.W.Raw([]byte("," + string(text) + "\r\n"))
-		} else {
-			c.W.Bulk(text)
-		}
+		c.W.DoubleText(commands.HumanFloat(v))
 	}
 }
 

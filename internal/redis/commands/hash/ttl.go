@@ -35,7 +35,10 @@ func fieldExpiryCommands() []*commands.Command {
 // maxFieldExpireAt is the latest field expiry that Redis accepts, in Unix milliseconds.
 const maxFieldExpireAt = 1<<46 - 1
 
-const errFieldCount = "ERR Number of fields must be a positive integer"
+const (
+	errFieldCount        = "ERR Number of fields must be a positive integer"
+	errInvalidFieldCount = "ERR invalid number of fields"
+)
 
 // fieldExpireArg parses argument i as a field expiry and returns it in Unix milliseconds. unit is
 // the argument's unit in milliseconds. If relative is set, the time counts from now.
@@ -58,7 +61,7 @@ func fieldExpireArg(c *commands.Call, i int, unit int64, relative bool) (int64, 
 }
 
 // fieldArgs parses "FIELDS numfields field ..." starting at argument i and returns the fields.
-func fieldArgs(c *commands.Call, i int, noCount string) ([][]byte, error) {
+func fieldArgs(c *commands.Call, i int) ([][]byte, error) {
 	if !c.ArgIs(i, "fields") {
 		return nil, c.Fail("ERR Mandatory argument FIELDS is missing or not at the right position")
 	}
@@ -66,7 +69,7 @@ func fieldArgs(c *commands.Call, i int, noCount string) ([][]byte, error) {
 		return nil, c.FailArity()
 	}
 	if n, ok := resp.ParseInt(c.Args[i+1]); !ok || n < 1 {
-		return nil, c.Fail(noCount)
+		return nil, c.Fail(errFieldCount)
 	} else if n != int64(len(c.Args)-i-2) {
 		return nil, c.Fail("ERR The `numfields` parameter must match the number of arguments")
 	}
@@ -114,12 +117,18 @@ func cmdHExpire(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	o := commands.ExpireOptions{NX: c.ArgIs(3, "nx"), XX: c.ArgIs(3, "xx"), GT: c.ArgIs(3, "gt"), LT: c.ArgIs(3, "lt")}
-	at := 3
-	if o != (commands.ExpireOptions{}) {
-		at++
-	}
-	fields, err := fieldArgs(c, at, "ERR Parameter `numFields` should be greater than 0")
+	var o commands.ExpireOptions
+	fields, err := fieldsAndOptions(c, 3, 1, "ERR Parameter `numFields` should be greater than 0", func(i int) (int, error) {
+		given := commands.ExpireOptions{NX: c.ArgIs(i, "nx"), XX: c.ArgIs(i, "xx"), GT: c.ArgIs(i, "gt"), LT: c.ArgIs(i, "lt")}
+		switch none := (commands.ExpireOptions{}); {
+		case given == none:
+			return 0, nil
+		case o != none && o != given:
+			return 0, c.Fail("ERR Multiple condition flags specified")
+		}
+		o = given
+		return 1, nil
+	})
 	if err != nil {
 		return err
 	}
@@ -147,7 +156,7 @@ func cmdHTTL(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	fields, err := fieldArgs(c, 2, errFieldCount)
+	fields, err := fieldArgs(c, 2)
 	if err != nil {
 		return err
 	}
@@ -177,7 +186,7 @@ func cmdHPersist(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	fields, err := fieldArgs(c, 2, errFieldCount)
+	fields, err := fieldArgs(c, 2)
 	if err != nil {
 		return err
 	}
@@ -200,7 +209,7 @@ func cmdHGetDel(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	fields, err := fieldArgs(c, 2, errFieldCount)
+	fields, err := fieldArgs(c, 2)
 	if err != nil {
 		return err
 	}
@@ -213,24 +222,33 @@ func cmdHGetDel(c *commands.Call) error {
 	})
 }
 
-// expiryOption parses an EX, PX, EXAT or PXAT option at argument i. ok is false if there is none.
-func expiryOption(c *commands.Call, i int) (at int64, ok bool, err error) {
-	if i+1 >= len(c.Args) {
-		return 0, false, nil
+// fieldExpiry is the expiry option of HGETEX and HSETEX.
+type fieldExpiry struct {
+	given bool
+	at    int64 // 0 for PERSIST and KEEPTTL
+}
+
+// parse parses EX, PX, EXAT, PXAT or the keyword other at argument i. It returns the number of
+// arguments used, which is 0 if there is no such option.
+func (e *fieldExpiry) parse(c *commands.Call, i int, other string) (used int, err error) {
+	name := c.LowerArg(i)
+	unit, absolute := strings.CutSuffix(name, "at")
+	if name != other && (unit != "ex" && unit != "px" || i+1 == len(c.Args)) {
+		return 0, nil
 	}
-	switch c.LowerArg(i) {
+	if e.given {
+		return 0, c.Fail("ERR Only one of EX, PX, EXAT, PXAT or " + strings.ToUpper(other) + " arguments can be specified")
+	}
+	e.given = true
+	switch unit {
 	case "ex":
-		at, err = fieldExpireArg(c, i+1, 1000, true)
+		e.at, err = fieldExpireArg(c, i+1, 1000, !absolute)
 	case "px":
-		at, err = fieldExpireArg(c, i+1, 1, true)
-	case "exat":
-		at, err = fieldExpireArg(c, i+1, 1000, false)
-	case "pxat":
-		at, err = fieldExpireArg(c, i+1, 1, false)
+		e.at, err = fieldExpireArg(c, i+1, 1, !absolute)
 	default:
-		return 0, false, nil
+		return 1, nil
 	}
-	return at, true, err
+	return 2, err
 }
 
 func cmdHGetEX(c *commands.Call) error {
@@ -238,79 +256,85 @@ func cmdHGetEX(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	at, change, err := expiryOption(c, 2)
-	if err != nil {
-		return err
-	}
-	from := 2
-	if change {
-		from = 4
-	} else if c.ArgIs(2, "persist") {
-		change, from = true, 3
-	}
-	fields, err := fieldArgs(c, from, errFieldCount)
+	var expiry fieldExpiry
+	fields, err := fieldsAndOptions(c, 2, 1, errInvalidFieldCount, func(i int) (int, error) { return expiry.parse(c, i, "persist") })
 	if err != nil {
 		return err
 	}
 	return replyPerField(c, h, fields, func(field, value []byte, _ int64, ok bool) error {
-		if bulkOrNull(c, value, ok); !ok || !change {
+		if bulkOrNull(c, value, ok); !ok || !expiry.given {
 			return nil
 		}
-		return expireField(c, h, field, at)
+		return expireField(c, h, field, expiry.at)
 	})
 }
 
 // hsetexArgs holds the parsed arguments of HSETEX.
 type hsetexArgs struct {
-	fnx, fxx, keepTTL bool
-	expireAt          int64    // 0 means no expiry
-	pairs             [][]byte // field, value, field, value …
+	nx, xx   bool // conditions on the key
+	fnx, fxx bool // conditions on the fields
+	keepTTL  bool
+	expireAt int64    // 0 means no expiry
+	pairs    [][]byte // field, value, field, value …
 }
 
 func parseHSetEX(c *commands.Call) (o hsetexArgs, err error) {
-	for i := 2; i < len(c.Args); i++ {
-		at, expires, err := expiryOption(c, i)
-		if err != nil {
-			return o, err
-		}
-		switch name := c.LowerArg(i); {
-		case name == "fields":
-			o.pairs, err = pairArgs(c, i)
-			return o, err
-		case name == "fnx" || name == "fxx":
+	var expiry fieldExpiry
+	o.pairs, err = fieldsAndOptions(c, 2, 2, errInvalidFieldCount, func(i int) (int, error) {
+		switch name := c.LowerArg(i); name {
+		case "nx", "xx":
+			if o.nx || o.xx {
+				return 0, c.Fail(commands.SyntaxError)
+			}
+			o.nx, o.xx = name == "nx", name == "xx"
+		case "fnx", "fxx":
 			if o.fnx || o.fxx {
-				return o, c.Fail("ERR Only one of FXX or FNX arguments can be specified")
+				return 0, c.Fail("ERR Only one of FXX or FNX arguments can be specified")
 			}
 			o.fnx, o.fxx = name == "fnx", name == "fxx"
-		case name == "keepttl" || expires:
-			if o.keepTTL || o.expireAt != 0 {
-				return o, c.Fail("ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified")
-			}
-			if o.keepTTL, o.expireAt = !expires, at; expires {
-				i++
-			}
 		default:
-			return o, c.Fail("ERR unknown argument: " + commands.TruncateArg(c.Args[i]))
+			return expiry.parse(c, i, "keepttl")
 		}
-	}
-	return o, c.Fail("ERR missing FIELDS argument")
+		return 1, nil
+	})
+	o.keepTTL, o.expireAt = expiry.given && expiry.at == 0, expiry.at
+	return o, err
 }
 
-// pairArgs parses "FIELDS numfields field value ..." starting at argument i and returns the fields
-// and values.
-func pairArgs(c *commands.Call, i int) ([][]byte, error) {
-	if i+1 >= len(c.Args) {
-		return nil, c.FailArity()
+// fieldsAndOptions parses "FIELDS numfields ..." with options before or after it, starting at
+// argument i. Each field takes width arguments. option parses one option and returns the number of
+// arguments used, or 0 if it is unknown. badCount is the reply to an invalid numfields.
+func fieldsAndOptions(c *commands.Call, i, width int, badCount string, option func(i int) (int, error)) (fields [][]byte, err error) {
+	for used := 0; i < len(c.Args); i += used {
+		if !c.ArgIs(i, "fields") {
+			if used, err = option(i); err != nil {
+				return nil, err
+			}
+			if used == 0 {
+				return nil, c.Fail("ERR unknown argument: " + commands.TruncateArg(c.Args[i]))
+			}
+			continue
+		}
+		if fields != nil {
+			return nil, c.Fail("ERR FIELDS keyword specified multiple times")
+		}
+		if i+1 == len(c.Args) {
+			return nil, c.FailArity()
+		}
+		n, ok := resp.ParseInt(c.Args[i+1])
+		if !ok || n < 1 {
+			return nil, c.Fail(badCount)
+		}
+		if n > int64((len(c.Args)-i-2)/width) {
+			return nil, c.Fail("ERR wrong number of arguments")
+		}
+		used = 2 + int(n)*width
+		fields = c.Args[i+2 : i+used]
 	}
-	n, ok := resp.ParseInt(c.Args[i+1])
-	if !ok || n < 1 {
-		return nil, c.Fail("ERR invalid number of fields")
+	if fields == nil {
+		return nil, c.Fail("ERR missing FIELDS argument")
 	}
-	pairs := c.Args[i+2:]
-	if len(pairs)%2 != 0 || n != int64(len(pairs)/2) {
-		return nil, c.FailArity()
-	}
-	return pairs, nil
+	return fields, nil
 }
 
 func cmdHSetEX(c *commands.Call) error {
@@ -321,6 +345,10 @@ func cmdHSetEX(c *commands.Call) error {
 	o, err := parseHSetEX(c)
 	if err != nil {
 		return err
+	}
+	if exists := h.Len() > 0; o.nx && exists || o.xx && !exists {
+		c.W.Int(0)
+		return nil
 	}
 	for i := 0; i < len(o.pairs) && (o.fnx || o.fxx); i += 2 {
 		_, ok, err := h.Get(o.pairs[i])

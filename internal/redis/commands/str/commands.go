@@ -36,6 +36,11 @@ func Commands() []*commands.Command {
 		{Name: "incrby", Arity: 3, Flags: incr, Keys: commands.Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Increments the integer value of a key by a number.", Do: cmdIncrBy},
 		{Name: "decrby", Arity: 3, Flags: incr, Keys: commands.Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Decrements the integer value of a key by a number.", Do: cmdDecrBy},
 		{Name: "incrbyfloat", Arity: 3, Flags: incr, Keys: commands.Key1, Specs: "RW access update", Since: "2.6.0", Doc: "Increments the floating-point value of a key by a number.", Do: cmdIncrByFloat},
+		{Name: "increx", Arity: -2, Flags: incr, Keys: commands.Key1, Specs: "RW access update", Since: "8.8.0", Doc: "Increments the value of a key within bounds and may change its expiry.", Do: cmdIncrEX},
+		{Name: "msetex", Arity: -4, Flags: commands.Write | commands.DenyOOM | commands.MovableKeys, Specs: "OW update @1#2", Tips: multi + " response_policy:all_succeeded", Since: "8.4.0", Doc: "Sets the strings of several keys atomically, with conditions and expiry.", Do: cmdMSetEX},
+		{Name: "digest", Arity: 2, Flags: commands.Read | commands.Fast, Keys: commands.Key1, Specs: "RO access", Since: "8.4.0", Doc: "Returns the XXH3 hash of the string of a key.", Do: cmdDigest},
+		{Name: "delex", Arity: -2, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete variable_flags", Access: keyAccessOfDelEX, Since: "8.4.0", Doc: "Deletes a key if its string or digest meets a condition.", Do: cmdDelEX},
+		{Name: "delifeq", Arity: 3, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RM delete", Since: "9.0.0", Doc: "Deletes a key if it holds the given string.", Do: cmdDelIfEq},
 	}
 	return commands.WithDocGroup("string", group)
 }

@@ -2,36 +2,45 @@ package str
 
 import (
 	"math"
-	"slices"
 
 	"repld/internal/redis/commands"
 )
 
-// setOptions holds the options of SET and GETEX.
+// setOptions holds the options of SET, MSETEX and GETEX.
 type setOptions struct {
 	nx, xx, get, keepTTL, persist bool
 	expire                        string // "ex", "px", "exat" or "pxat"; "" if none
 	expireIndex                   int    // index of the expiry's argument
+	condition                     condition
 }
 
-// parseSetOptions parses the options of SET (if set is true) or GETEX, starting at argument i.
+func isExpiry(name string) bool {
+	return name == "ex" || name == "px" || name == "exat" || name == "pxat"
+}
+
+// parseSetOptions parses the options of SET, MSETEX or GETEX, starting at argument i.
 // Conflicts are handled as in parseExtendedStringArgumentsOrReply of Redis. For example, an expiry
 // may be repeated, and the last one wins.
-func parseSetOptions(c *commands.Call, i int, set bool) (setOptions, error) {
+func parseSetOptions(c *commands.Call, i int) (setOptions, error) {
 	var o setOptions
+	set, single := c.Cmd.Name != "getex", c.Cmd.Name == "set"
 	for ; i < len(c.Args); i++ {
 		switch name := c.LowerArg(i); {
-		case name == "nx" && set && !o.xx:
+		case name == "nx" && set && !o.xx && o.condition.name == "":
 			o.nx = true
-		case name == "xx" && set && !o.nx:
+		case name == "xx" && set && !o.nx && o.condition.name == "":
 			o.xx = true
-		case name == "get" && set:
+		case isCondition(name) && single && !o.nx && !o.xx &&
+			(o.condition.name == "" || o.condition.name == name) && i+1 < len(c.Args):
+			i++
+			o.condition = condition{name, c.Args[i]}
+		case name == "get" && single:
 			o.get = true
 		case name == "keepttl" && set && o.expire == "":
 			o.keepTTL = true
 		case name == "persist" && !set && o.expire == "":
 			o.persist = true
-		case (name == "ex" || name == "px" || name == "exat" || name == "pxat") && !o.keepTTL && !o.persist &&
+		case isExpiry(name) && !o.keepTTL && !o.persist &&
 			(o.expire == "" || o.expire == name) && i+1 < len(c.Args):
 			o.expire, o.expireIndex = name, i+1
 			i++
@@ -63,7 +72,7 @@ func cmdSet(c *commands.Call) error {
 		c.W.OK()
 		return c.Txn.Set(key, value, 0)
 	}
-	o, err := parseSetOptions(c, 3, true)
+	o, err := parseSetOptions(c, 3)
 	if err != nil {
 		return err
 	}
@@ -71,35 +80,49 @@ func cmdSet(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	if o.get {
-		if _, _, err := replyString(c, key); err != nil {
-			return err
-		}
+	allowed, err := o.allow(c, key)
+	switch {
+	case err != nil:
+	case o.get:
+		_, _, err = replyString(c, key)
+	case allowed:
+		c.W.OK()
+	default:
+		c.W.Null()
 	}
-	if o.nx || o.xx || o.keepTTL {
-		e, ok, err := c.View.Get(key)
+	if err != nil || !allowed {
+		return err
+	}
+	return o.put(c, key, value, at)
+}
+
+// allow reports whether NX, XX and the condition permit writing key.
+func (o *setOptions) allow(c *commands.Call, key []byte) (bool, error) {
+	switch {
+	case o.condition.name != "":
+		return o.condition.holds(c, key)
+	case o.nx || o.xx:
+		exists, err := c.View.Exists(key)
+		return exists == o.xx, err
+	}
+	return true, nil
+}
+
+// put stores a string with the given expiry, or with its present one if KEEPTTL was given.
+func (o *setOptions) put(c *commands.Call, key, value []byte, expireAt int64) error {
+	if o.keepTTL {
+		e, _, err := c.View.Get(key)
 		if err != nil {
 			return err
 		}
-		if o.nx && ok || o.xx && !ok {
-			if !o.get {
-				c.W.Null()
-			}
-			return nil
-		}
-		if o.keepTTL {
-			at = e.ExpireAt
-		}
+		expireAt = e.ExpireAt
 	}
-	if !o.get {
-		c.W.OK()
-	}
-	return put(c, key, value, at)
+	return put(c, key, value, expireAt)
 }
 
 func cmdGetEX(c *commands.Call) error {
 	key := c.Args[1]
-	o, err := parseSetOptions(c, 2, false)
+	o, err := parseSetOptions(c, 2)
 	if err != nil {
 		return err
 	}
@@ -122,14 +145,24 @@ func cmdGetEX(c *commands.Call) error {
 	return c.SetExpire(key, at)
 }
 
-var setsOnly, setsAndGets = commands.AccessOf("OW update"), commands.AccessOf("RW access update")
+var (
+	setsOnly        = commands.AccessOf("OW update")
+	comparesAndSets = commands.AccessOf("RW update")
+	setsAndGets     = commands.AccessOf("RW access update")
+)
 
-// keyAccessOfSet returns how SET accesses its key, which depends on the GET option.
+// keyAccessOfSet returns how SET accesses its key, which depends on its options.
 func keyAccessOfSet(args [][]byte) commands.KeyAccess {
-	if len(args) > 3 && slices.ContainsFunc(args[3:], func(a []byte) bool { return commands.EqualFold(a, "get") }) {
-		return setsAndGets
+	access := setsOnly
+	for i := 3; i < len(args); i++ {
+		switch option := args[i]; {
+		case commands.EqualFold(option, "get"):
+			return setsAndGets
+		case len(option) > 2 && commands.EqualFold(option[:2], "if"):
+			access = comparesAndSets
+		}
 	}
-	return setsOnly
+	return access
 }
 
 // put stores a string. If expireAt has passed, it deletes the key instead, so that no record

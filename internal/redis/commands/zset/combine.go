@@ -35,9 +35,10 @@ func StoreScoredAt(c *commands.Call, key []byte, list []collection.ScoredMember)
 // operand is a set or sorted set that is an operand of a union, intersection or difference. Members
 // of a plain set have score 1.
 type operand struct {
-	set    *collection.Set
-	zset   *collection.ZSet
-	weight float64
+	set     *collection.Set
+	zset    *collection.ZSet
+	weight  float64
+	counted bool // AGGREGATE COUNT: every member has score 1
 }
 
 func (s *operand) len() int {
@@ -58,6 +59,9 @@ func (s *operand) score(member []byte) (score float64, ok bool, err error) {
 
 // weighted multiplies score by the weight of the source. Infinity times 0 is 0.
 func (s *operand) weighted(score float64) float64 {
+	if s.counted {
+		score = 1
+	}
 	if v := score * s.weight; !math.IsNaN(v) {
 		return v
 	}
@@ -142,8 +146,11 @@ func parseSetOperation(c *commands.Call, from int) (list []*operand, scores bool
 			}
 		case !diff && c.ArgIs(i, "aggregate") && i+1 < len(c.Args):
 			i++
+			for _, s := range list {
+				s.counted = c.ArgIs(i, "count")
+			}
 			switch c.LowerArg(i) {
-			case "sum":
+			case "sum", "count":
 				how = sumScores
 			case "min":
 				how = math.Min

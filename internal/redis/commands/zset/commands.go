@@ -439,8 +439,10 @@ func cmdZScan(c *commands.Call) error {
 		next, err := z.Scan(o.Cursor, o.Count, func(e collection.ScoredMember) {
 			if o.Pattern == nil || glob.Match(o.Pattern, e.Member, false) {
 				c.W.Bulk(e.Member)
-				c.W.BulkString(formatScore(e.Score, small))
-				n += 2
+				if n++; !o.NoValues {
+					c.W.BulkString(formatScore(e.Score, small))
+					n++
+				}
 			}
 		})
 		return next, n, err
