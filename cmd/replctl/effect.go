@@ -63,6 +63,9 @@ func keyEffectOf(e layout.Effect) keyEffect {
 
 // isUserVisible reports whether an effect changes user data, as opposed to a derived row.
 func isUserVisible(e layout.Effect) bool {
+	if e.Conversion {
+		return false
+	}
 	if e.Row == layout.RowCollection && e.Key != nil {
 		_, ok := collection.DecodeElement(e.Name, e.Value)
 		return ok

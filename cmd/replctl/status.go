@@ -115,6 +115,7 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	lastVerifyText(w, st)
 	recoveryText(w, st)
 	drillText(w, st)
+	stateVersionText(w, st)
 	if st.AtRisk.Statement != "" {
 		fmt.Fprintf(w, "data loss on failover: %s\n", st.AtRisk.Statement)
 	}

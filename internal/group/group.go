@@ -10,6 +10,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
+	"repld/internal/group/conversion"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
 	"repld/internal/group/expiry"
@@ -67,6 +68,10 @@ type Group struct {
 	notifier clientNotifier
 	expirer  *expiry.Expirer
 	importer Importer
+
+	// State version.
+	format    formatGate
+	converter *conversion.Driver
 
 	// Peers and log replication.
 	Peers     *peers.Client // data nodes only

@@ -231,6 +231,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.Follower.beforeStream = g.beforeFollowing
 	g.importer = g.node.NewImporter(g)
 	g.expirer = g.newExpirer()
+	g.format.Client, g.converter = g.Peers, g.newConverter()
 	g.Fence.OnRise(g.onEpochAdvanced)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
 		Node: g.o.Name, Nodes: g.dataNodes(), Among: g.dataNodes, Host: host{g}, Fence: g.Fence, Store: g.ownToken, Next: g.nextEpochSyncSet, Bell: g.o.activity, Logger: g.logger,
@@ -247,7 +248,13 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	}
 	g.Gossip = g.newGossip()
 	g.syncSet = g.newSyncSet()
-	mesh.Handle(peers.StreamLog, func(peer replicate.PeerInfo, name string, s net.Conn) { g.Sender.Serve(peer, name, s) })
+	mesh.Handle(peers.StreamLog, func(peer replicate.PeerInfo, name string, s net.Conn) {
+		if !g.format.admit(peer.Node) { // it was added after the state version was raised
+			_ = s.Close()
+			return
+		}
+		g.Sender.Serve(peer, name, s)
+	})
 	return nil
 }
 

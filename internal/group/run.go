@@ -35,6 +35,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "gossip", Run: g.Gossip.run},
 		{Name: "roster", Run: g.Roster.Run},
 		{Name: "expiry", Run: g.expirer.Run},
+		{Name: "conversion", Run: g.converter.Run},
 		{Name: "import", Run: g.importer.Run},
 		{Name: "disk space reclamation", Run: disk.RunShrinker},
 		{Name: "log trimming", Run: g.Store.RunLogTrimmer},

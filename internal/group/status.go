@@ -46,6 +46,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 	}
 	s.Hold, s.Archive, s.Checkpoints, s.Verified = g.Hold.Info(), g.Archiver.Status(), checkpointStatus(g.Store.Ring, g.o.Checkpoints.Every), g.verifier.LastResult()
 	s.Drill = g.Drills.LastResult()
+	s.Format = g.formatStatus()
 	g.seeder.FillStatus(&s)
 	s.Lag.ApplyRecords = uint64(s.Durable.LSN - min(s.Applied.LSN, s.Durable.LSN))
 	if s.Lag.ApplyRecords > 0 {

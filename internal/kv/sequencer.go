@@ -26,8 +26,10 @@ type Sequencer struct {
 	next            ID                      // next collection ID, including records in flight
 	formatV2        bool                    // a KindEffects2 record has been written
 	formatGate      func() error
-	mayHaveGarbage  bool      // unreferenced collections may exist
-	uploads         []*Upload // uploads whose rows no key owns yet
+	formatV3        bool        // layout.VersionRow has been written
+	mayRaise        func() bool // see RaiseFormatWhen
+	mayHaveGarbage  bool        // unreferenced collections may exist
+	uploads         []*Upload   // uploads whose rows no key owns yet
 	txn             Txn
 	maxPointDeletes int64  // most keys that FlushDB deletes individually
 	abandonedCursor []byte // last row that Abandoned returned; nil restarts the scan
@@ -50,6 +52,7 @@ func (s *Store) NewSequencer() *Sequencer {
 	q := &Sequencer{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), mayHaveGarbage: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes,
 		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowResultExpiry}}
 	q.txn.q, q.bloom = q, cache.BloomFilter{MinKeys: bloomMinKeys, MaxBytes: s.o.CacheBytes / bloomDivisor}
+	q.formatV3 = s.formatV3.Load()
 	s.clock.reset()
 	s.scripts.Store(s.applied.Load())
 	return q

@@ -35,6 +35,7 @@ type Store struct {
 	mapping   atomic.Pointer[layout.DBMapping] // applied row 00 'd'; nil while it changes
 	next      atomic.Uint64                    // next collection ID (applied row 00 'i')
 	formatV2  atomic.Bool                      // a record of KindEffects2 was applied
+	formatV3  atomic.Bool                      // layout.VersionRow was applied
 	records   atomic.Uint64
 	commits   atomic.Uint64
 	changes   atomic.Uint64 // see ReadView.ChangeCounter
@@ -108,6 +109,7 @@ func (s *Store) loadSystemState() error {
 	s.mapping.Store(&sys.mapping)
 	s.next.Store(uint64(sys.next))
 	s.formatV2.Store(sys.formatV2)
+	s.formatV3.Store(sys.formatV3)
 	return nil
 }
 
@@ -119,6 +121,7 @@ type systemState struct {
 	mapping  layout.DBMapping
 	next     ID
 	formatV2 bool
+	formatV3 bool
 }
 
 // totalKeys returns the number of keys in all keyspaces.
@@ -133,7 +136,8 @@ func readSystemState(r pebble.Reader) (sys systemState, err error) {
 	sys.next = 1
 	err = readSystemRow(r, layout.PositionRow, func(b []byte) (err error) {
 		sys.pos, err = layout.DecodePosition(b)
-		sys.formatV2 = err == nil && b[0] == layout.PositionVersion2
+		sys.formatV2 = err == nil && b[0] >= layout.PositionVersion2
+		sys.formatV3 = err == nil && b[0] >= layout.PositionVersion3
 		return err
 	})
 	if err == nil {
@@ -234,9 +238,6 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 
 // Applied returns the position up to which the log has been applied. It costs one atomic load.
 func (s *Store) Applied() wal.Position { return *s.applied.Load() }
-
-// UsesFormatV2 reports whether a KindEffects2 record has been applied.
-func (s *Store) UsesFormatV2() bool { return s.formatV2.Load() }
 
 // Err returns the error passed to OnFatal, or nil if the state is healthy.
 func (s *Store) Err() error { return s.health.err() }

@@ -50,6 +50,10 @@ type Txn struct {
 	rowValue []byte // the value that Row returned last
 	uploads  []*Upload
 
+	formatV3   bool // the record may write rows of version 3
+	raises     bool // layout.VersionRow is to be added if the record has effects
+	conversion bool // see MarkConversion
+
 	appendHooks []func(wal.LSN) // see OnAppend
 
 	sweeps     bool     // the record removes unreferenced rows
@@ -84,6 +88,7 @@ func (t *Txn) begin(now time.Time) {
 	}
 	t.results = t.results[:0]
 	t.formatV2, t.next, t.owners, t.dbChanges = false, t.q.next, t.owners[:0], t.dbChanges[:0]
+	t.beginFormat()
 }
 
 // Now implements View.
@@ -257,6 +262,9 @@ func (t *Txn) fail(err error) error {
 // Effects returns the record's payload, which is valid until Commit or Abort. It returns nil if
 // nothing changed; the caller then appends nothing and calls Abort.
 func (t *Txn) Effects() []byte {
+	if t.raises && t.payload.N > 0 {
+		_ = t.RaiseFormat() // it reads nothing, so it fails only if t.err is already set
+	}
 	if t.err != nil {
 		return nil
 	}
@@ -316,6 +324,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 	q.overlay.add(lsn, t.payload.Buf, t.cleared, t.changes, t.rows)
 	q.overlay.results.add(lsn, t.results)
 	q.next, q.formatV2, q.mapping = t.next, q.formatV2 || t.formatV2, t.mapping
+	q.formatV3 = t.formatV3
 	for _, c := range t.counts {
 		q.keys[c.Keyspace] = c.Keys
 	}
@@ -365,7 +374,7 @@ func (t *Txn) notifyTouched() {
 // notifyTouchedKey calls the OnTouch hook for a key, if its keyspace still belongs to a database.
 func (t *Txn) notifyTouchedKey(row []byte, how TouchKind) {
 	s, key := layout.SplitKeyRow(row)
-	if db := t.mapping.Database(s); db >= 0 {
+	if db := t.mapping.Database(s); db >= 0 && !t.conversion {
 		t.q.onTouch(db, key, how)
 	}
 }

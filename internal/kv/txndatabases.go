@@ -165,10 +165,14 @@ func (t *Txn) notifyTouchedDBs() {
 
 // logAnnotations returns the annotations that readers of the log need to interpret the record:
 //
+//   - whether it is a conversion,
 //   - the key of each changed collection whose meta row is not in the record,
 //   - swaps and flushes of databases,
 //   - the database of each changed keyspace, if their numbers differ.
 func (t *Txn) logAnnotations() (notes [][]byte) {
+	if t.conversion {
+		notes = append(notes, []byte{layout.NoteConversion})
+	}
 	for _, o := range t.ownersWithoutMeta() {
 		s, key := layout.SplitKeyRow(o.row)
 		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.mapping.Database(s))}), key...))

@@ -42,6 +42,9 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 		if err := e.ParseCollectionHeader(value); err != nil {
 			return t.fail(err)
 		}
+		if e.Value = value; !t.formatV3 && e.NeedsV3() {
+			return t.RequireFormatV3("this " + typ.String())
+		}
 	}
 	if was.Rows != e.Rows {
 		if err := t.MarkGarbage(was.Rows); err != nil {

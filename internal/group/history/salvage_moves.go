@@ -91,11 +91,12 @@ func (s *salvage) findMoveSources(ctx context.Context) error {
 	for batch := range slices.Chunk(s.moves, salvageKeys) {
 		if _, err := s.runTxn(ctx, func(t *kv.Txn) error {
 			for _, m := range batch {
-				source, ok, err := keyOwningRows(t, m.id)
+				db, key, err := t.SelectOwner(m.id)
 				if err != nil {
 					return err
 				}
-				if ok && source != m.target {
+				source := keychange.Name{Database: db, Key: string(key)}
+				if db != kv.NoDatabase && source != m.target {
 					found = append(found, keyMove{m.id, source, m.target})
 				}
 			}
@@ -106,22 +107,6 @@ func (s *salvage) findMoveSources(ctx context.Context) error {
 	}
 	s.moves = found
 	return nil
-}
-
-// keyOwningRows returns the key that holds the rows of id.
-func keyOwningRows(t *kv.Txn, id kv.ID) (name keychange.Name, ok bool, err error) {
-	owner, ok, err := t.Row(id, []byte{layout.NameOwner})
-	if !ok || err != nil {
-		return name, false, err
-	}
-	name.Key = string(owner)
-	for name.Database = range kv.Databases {
-		t.SelectDB(name.Database)
-		if e, _, err := t.Lookup([]byte(name.Key)); err != nil || e.Rows == id {
-			return name, err == nil, err
-		}
-	}
-	return name, false, nil
 }
 
 // groupLinkedKeys groups the keys of a part.

@@ -18,6 +18,8 @@ type Record struct {
 	Libraries []Library
 	// Rows are all writes to rows of collections and large strings, whether or not a key owns them.
 	Rows []layout.Effect
+	// Conversion is true if the record changes only how the values of Keys are stored.
+	Conversion bool
 }
 
 // Name identifies a key.
@@ -97,6 +99,7 @@ type decoder struct {
 }
 
 func (d *decoder) add(e layout.Effect) {
+	d.Conversion = d.Conversion || e.Conversion
 	switch {
 	case e.Op == layout.OpClear && e.Database == layout.NoDatabase:
 		d.Databases, d.Keys, d.byName = append(d.Databases, e), nil, nil

@@ -77,6 +77,7 @@ type parsedEffects struct {
 	Swept       []ID   // collections whose rows were removed as a range
 
 	DropsScripts bool // a script is removed
+	FormatV3     bool // VersionRow is written
 }
 
 // ParseEffects validates a KindEffects payload in one pass, so that its operations can be committed

@@ -25,6 +25,8 @@ const (
 	// NoteSwapped names two swapped databases. NoteEmptied names a flushed database twice.
 	NoteSwapped = 's'
 	NoteEmptied = 'f'
+	// NoteConversion marks a record that changes how values are stored, but not the values.
+	NoteConversion = 'c'
 )
 
 // clearRanges are the ranges that FLUSHALL deletes: all user data. As in KindEffects, the results
@@ -164,6 +166,7 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 			if op.Kind == KindDelete && RowClass(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
 				p.DropsScripts = true
 			}
+			p.FormatV3 = p.FormatV3 || string(op.Key) == VersionRow
 			last = op.Key
 		}
 		p.N++

@@ -49,6 +49,8 @@ func ScriptRow(sha [SHABytes]byte) []byte { return append([]byte{byte(RowScript)
 
 func (op Operation) checkScript() error {
 	switch {
+	case string(op.Key) == VersionRow:
+		return op.checkVersion()
 	case len(op.Key) > 1 && (op.Key[1] == 'f' || op.Key[1] == 'c'):
 		return op.CheckLibrary()
 	case len(op.Key) > 1 && op.Key[1] == 'o':

@@ -57,6 +57,8 @@ type Effect struct {
 	ID       ID     // collection ID (RowCollection, RowGarbage, RowKey with rows)
 	Name     []byte // row name (RowCollection)
 	Section  byte   // for a RowScript
+	// Conversion is true in a record that changes nothing that clients can see.
+	Conversion bool
 }
 
 // WalkEffects calls fn for each operation of r, in order, until fn returns an error. For a
@@ -76,7 +78,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 			return err
 		}
 	}
-	rest := p.Ops
+	rest, conversion := p.Ops, p.isConversion()
 	for range p.N {
 		var op Operation
 		if op, rest, err = NextOperation(rest); err != nil {
@@ -86,6 +88,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		if err != nil {
 			return err
 		}
+		e.Conversion = conversion
 		if s, ok := op.Keyspace(); ok {
 			e.Database = databases[s]
 		}
@@ -95,7 +98,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		switch {
 		case e.Op == OpClear && string(op.Key) != clearFrom: // a further range of the same FLUSHALL
 			continue
-		case e.Op != OpClear && e.Database == NoDatabase, e.Row == RowSystem:
+		case e.Op != OpClear && e.Database == NoDatabase, e.Row == RowSystem, string(op.Key) == VersionRow:
 			continue
 		}
 		if err := fn(e); err != nil {

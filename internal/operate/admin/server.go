@@ -58,6 +58,7 @@ func NewHandler(h Handler, logger *slog.Logger) http.Handler {
 	serveMaintenance(mux, s, h)
 	serveDiagnostics(mux, s, h)
 	serveMembership(mux, s, h)
+	serveUpgrade(mux, s, h)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusNotFound, &Error{Code: CodeUsage, Message: "no such path: " + r.URL.Path})
 	})

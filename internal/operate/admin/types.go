@@ -169,6 +169,8 @@ type NodeStatus struct {
 	Seed *SeedStatus `json:"seed,omitempty"`
 	// Drill is the result of the node's last drill, or nil if there was none since it started.
 	Drill *DrillResult `json:"drill,omitempty"`
+	// Format is the version of the state. Only the active reports it.
+	Format *FormatStatus `json:"format,omitempty"`
 }
 
 // AlarmMonitorStatus is a node's state in reporting cluster-wide alarms.
@@ -360,6 +362,7 @@ type Event struct {
 	Reseed      *ReseedResult      `json:"reseed,omitempty"`
 	Import      *ImportResult      `json:"import,omitempty"`
 	Follow      *FollowResult      `json:"follow,omitempty"`
+	Finalize    *FinalizeResult    `json:"finalize,omitempty"`
 }
 
 // ValueOrZero returns *p, or the zero value if p is nil.

@@ -82,6 +82,9 @@ func changesOf(f *wal.Frame) (list []Change, err error) {
 // to keys, each in record order.
 func appendRecordChanges(list []Change, r wal.Record) ([]Change, error) {
 	record, err := keychange.Decode(r)
+	if record.Conversion {
+		return list, nil
+	}
 	for _, e := range record.Databases {
 		switch {
 		case e.Op == layout.OpSwap:

@@ -63,7 +63,7 @@ type pass struct {
 
 func (p *pass) replayRecord(r wal.Record) error {
 	changes, err := keychange.Decode(r)
-	if err != nil {
+	if err != nil || changes.Conversion {
 		return err
 	}
 	for _, e := range changes.Databases {

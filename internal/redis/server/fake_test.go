@@ -56,6 +56,7 @@ func newFake(t testing.TB) *fakeBackend {
 	}
 	f := &fakeBackend{store: store, done: make(chan func(), 4096)}
 	f.mu.seq = store.NewSequencer()
+	f.mu.seq.RaiseFormatWhen(func() bool { return true })
 	f.mu.seq.OnTouch(func(db int, key []byte, how kv.TouchKind) {
 		f.watches.Touch(db, key, how, f.mu.seq)
 		f.mu.waits.Touch(db, key, how)

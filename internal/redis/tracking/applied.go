@@ -46,6 +46,7 @@ const keepBuffer = 1 << 20
 
 func (t *Table) applyEffect(e layout.Effect, author *Subscriber, changed map[string]*Subscriber) {
 	switch {
+	case e.Conversion:
 	case e.Op == layout.OpClear || e.Op == layout.OpSwap:
 		clear(changed)
 		t.invalidateAllLocked()

@@ -45,6 +45,7 @@ func New(t testing.TB, groups ...[]*commands.Command) *Harness {
 	}
 	t.Cleanup(func() { _ = store.Close() })
 	d := &Harness{TB: t, table: commands.NewTable(commands.KeyCommands(), commands.ExpiryCommands(), slices.Concat(groups...)), now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
+	d.seq.RaiseFormatWhen(func() bool { return true })
 	d.call = commands.Call{W: resp.NewWriter(1 << 20), Shared: &commands.Shared{Table: d.table, MaxString: 1 << 20}}
 	return d
 }

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
+)
+
+const finalizeHelp = `Finalize switches a group to the latest state version, after all nodes have been upgraded. Until
+then repld writes only what the previous release can read, so that you can downgrade.
+
+Version 3 adds fast ranks and offsets in large collections, partial updates of large strings, and
+the size bound. Existing collections are converted in the background; replctl status shows the
+progress.
+
+This cannot be undone: older releases refuse the data and all later backups. The command is refused
+unless every data node is connected and upgraded. It cannot check log-shipping standbys, so upgrade
+them first. It is safe to repeat.`
+
+func (a *app) upgradeCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "upgrade", Short: "Complete a rolling upgrade", Example: "  replctl upgrade finalize",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.finalizeCmd())
+	return cmd
+}
+
+func (a *app) finalizeCmd() *cobra.Command {
+	var req admin.FinalizeRequest
+	cmd := &cobra.Command{
+		Use: "finalize", Short: "Switch to the latest state version, which rules out a downgrade", Long: finalizeHelp,
+		Example: "  replctl upgrade finalize --plan\n  replctl upgrade finalize",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				out, err := c.FinalizeUpgrade(ctx, req)
+				if err != nil {
+					return err
+				}
+				return a.emit(out, func(w io.Writer) { finalizeText(w, out) })
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&req.Plan, "plan", false, "only check that every data node is ready")
+	return cmd
+}
+
+func finalizeText(w io.Writer, r admin.FinalizeResult) {
+	switch {
+	case r.Already:
+		_, _ = fmt.Fprintf(w, "the state already has version %d\n", r.Version)
+	case r.Plan:
+		_, _ = fmt.Fprintf(w, "every data node can read state version %d; nothing was changed\n", r.Version)
+	default:
+		_, _ = fmt.Fprintf(w, "the state now has version %d, which older releases cannot read\n", r.Version)
+	}
+	conversionText(w, r.Converting)
+}
+
+// stateVersionText prints the status lines of an upgrade that is not finalized or still converting.
+func stateVersionText(w io.Writer, st admin.ClusterStatus) {
+	for _, n := range st.Nodes {
+		f := n.Format
+		if f == nil || n.Node != st.Active {
+			continue
+		}
+		if f.Version < f.Latest {
+			_, _ = fmt.Fprintf(w, "upgrade: the state has version %d; replctl upgrade finalize switches to version %d (fast ranks and offsets, partial updates of large strings, a size bound) and rules out a downgrade\n", f.Version, f.Latest)
+		}
+		conversionText(w, f.Converting)
+	}
+}
+
+func conversionText(w io.Writer, list []admin.Conversion) {
+	for _, c := range list {
+		failure := ""
+		if c.Error != "" {
+			failure = "; FAILING: " + escape.Line(c.Error)
+		}
+		_, _ = fmt.Fprintf(w, "background conversion: %s, %d%% done%s\n", escape.Line(c.Name), int(c.Percent), failure)
+	}
+}

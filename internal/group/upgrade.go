@@ -1,0 +1,76 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"repld/internal/group/conversion"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+)
+
+var _ admin.UpgradeHandler = API{}
+
+// FinalizeUpgrade implements admin.UpgradeHandler. A standby forwards the request to the active.
+func (a API) FinalizeUpgrade(ctx context.Context, req admin.FinalizeRequest, emit func(admin.Event)) (admin.FinalizeResult, error) {
+	if a.Active() {
+		return a.raiseStateVersion(ctx, req.Plan)
+	}
+	active := a.RemoteEpochHolder()
+	switch {
+	case active == "":
+		return admin.FinalizeResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot finalize the upgrade: there is no active node; see replctl status"}
+	case !a.Peers.Mesh.Speaks(active, state3ProtocolVersion):
+		if err := a.format.checkVersion3(); err != nil {
+			return admin.FinalizeResult{}, finalizeRefused(err)
+		}
+	}
+	end, err := a.forward(ctx, active, admin.PathFinalize, req, emit)
+	return admin.ValueOrZero(end.Finalize), err
+}
+
+func (g *Group) raiseStateVersion(ctx context.Context, plan bool) (admin.FinalizeResult, error) {
+	already := false
+	err := g.Seq.WriteRecord(ctx, time.Now(), func(t *kv.Txn) error {
+		if already = t.FormatV3(); !already {
+			if err := g.format.checkVersion3(); err != nil {
+				return finalizeRefused(err)
+			}
+		}
+		if plan {
+			return nil
+		}
+		g.format.require(state3ProtocolVersion)
+		return t.RaiseFormat()
+	})
+	if err != nil {
+		return admin.FinalizeResult{}, err
+	}
+	return admin.FinalizeResult{Version: kv.LatestVersion, Already: already, Plan: plan, Converting: g.converter.Status()}, nil
+}
+
+func finalizeRefused(why error) error {
+	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed, because every data node must be able to read state version %d: %v", kv.LatestVersion, why)}
+}
+
+// formatStatus returns the state version and its pending conversions, or nil on a standby.
+func (g *Group) formatStatus() *admin.FormatStatus {
+	if !g.Active() {
+		return nil
+	}
+	st, err := g.State.Acquire()
+	if err != nil {
+		return nil
+	}
+	version := st.FormatVersion()
+	g.State.Release()
+	if g.format.startsAtVersion3() {
+		version = kv.LatestVersion
+	}
+	return &admin.FormatStatus{Version: version, Latest: kv.LatestVersion, Converting: g.converter.Status()}
+}
+
+func (g *Group) newConverter() *conversion.Driver {
+	return conversion.New(conversion.Options{Seq: g.Seq, State: g.State, Active: g.Active, Activity: g.o.activity, Logger: g.logger})
+}
