@@ -66,7 +66,8 @@ in that order of precedence.
 
 Exit codes: 0 stopped on request, 1 the node failed (see its log), 2 invalid command line or
 configuration.`,
-		Example: `  repld --config /etc/repld/repld.yml
+		Example: `  repld dev                                         # three nodes on this machine
+  repld --config /etc/repld/repld.yml
   repld --cluster dev --node a --data ./data        # a single node
   repld check-config --config /etc/repld/repld.yml`,
 		Version: buildVersion(),
@@ -103,6 +104,7 @@ needed. Under systemd (ExecStartPre) these are only warnings, so that they do no
 			_, err := fmt.Fprintln(a.out, "repld", buildVersion())
 			return err
 		}},
+		a.devCmd(),
 		a.witnessCmd(),
 		manpage.Command(root),
 	)
