@@ -273,3 +273,5 @@ archive:
   role: active                    # which nodes archive the log: active, standby, any
   rate: 0                         # bytes/s for backups and log archiving; 0: unlimited
   seed: active                    # source from which an empty standby is seeded: active or archive
+  backup_every: 0s                # interval between scheduled backups, like 1d; 0s: only on request
+  retain: 0s                      # period that stays restorable, like 7d; 0s: delete nothing

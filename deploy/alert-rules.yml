@@ -77,6 +77,13 @@ groups:
         annotations:
           summary: "The log of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} is not archived"
           action: "Run replctl status to see the archive error."
+      - alert: RepldBackupOld
+        expr: time() - max by (cluster, group) (repld_backup_timestamp_seconds) > 36 * 3600
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has no backup from the last 36 hours"
+          action: "Run replctl backup create, and set archive.backup_every."
       - alert: RepldCertificate
         expr: repld_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: ticket}

@@ -104,6 +104,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 		gauge("archive_lag_records", "committed records that are not archived, on the node that archives", float64(a.LagRecords))
 		gauge("archive_lag_seconds", "age of the oldest committed record that is not archived", a.LagSeconds)
 		gauge("archive_failed", "1 while the archive cannot be written", flag(a.Error != ""))
+		gauge("backup_timestamp_seconds", "when the newest backup known to this node was taken; 0 if there is none", float64(max(a.Backup.Created.Unix(), 0)))
 	}
 	gauge("held", "1 while log replay is paused by replctl hold", flag(s.Hold != nil))
 	if c := s.Checkpoints; c != nil {

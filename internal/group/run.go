@@ -42,6 +42,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "scrub", Run: g.Scrub.Run},
 		{Name: "disk space", Run: disk.Run},
 		{Name: "archiver", Run: g.Archiver.Run},
+		{Name: "scheduled backups", Run: g.Archiver.RunSchedule},
 		{Name: "checkpoints", Run: g.Store.RunCheckpoints},
 		{Name: "drills", Run: g.Drills.Run},
 		{Name: "hooks", Run: g.hooks.Run},

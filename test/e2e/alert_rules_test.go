@@ -68,6 +68,7 @@ func TestAlertsFire(t *testing.T) {
 		{"RepldSetAside", "repld_diverged", "", "0", "1"},
 		{"RepldBackup", "repld_archive_failed", "", "0", "1"},
 		{"RepldBackup", "repld_archive_lag_seconds", "", "10", "900"},
+		{"RepldBackupOld", "repld_backup_timestamp_seconds", "", "-86400", "-172800"},
 		{"RepldCertificate", "repld_certificate_expiry_timestamp_seconds", "", "31536000", "86400"},
 	}
 	type object = map[string]any

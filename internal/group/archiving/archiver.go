@@ -27,6 +27,9 @@ type ArchiveOptions struct {
 	Seed  string
 	Store archive.Store // instead of URL, for tests
 
+	BackupEvery time.Duration // interval between scheduled backups, 0 = none
+	Retain      time.Duration // period that the schedule keeps restorable, 0 = delete nothing
+
 	// CandidateWait is how long a blank node waits for a candidate to become active. After that, it
 	// replicates from the candidate instead of seeding from the archive. Default 1 s.
 	CandidateWait time.Duration

@@ -363,6 +363,9 @@ type Archive struct {
 	Role     string        `key:"role" default:"active" oneof:"active standby any" doc:"which nodes archive the log"`
 	Rate     Size          `key:"rate" default:"0" zero:"ok" doc:"rate limit in bytes per second for backups and log archiving; 0: unlimited"`
 	Seed     string        `key:"seed" default:"active" oneof:"active archive" doc:"source of the initial state for a standby with an empty data directory"`
+
+	BackupEvery time.Duration `key:"backup_every" default:"0s" zero:"ok" doc:"interval between scheduled backups; 0s: only on request"`
+	Retain      time.Duration `key:"retain" default:"0s" zero:"ok" doc:"with backup_every: period that stays restorable; older backups and log are deleted; 0s: delete nothing"`
 }
 
 // OtherPeers returns the peers without this node.

@@ -11,7 +11,8 @@ type AlarmKind struct {
 
 var kinds = []AlarmKind{
 	{"archive", "Log archiving is failing.", "Check that the archive is writable; replctl status shows the error."},
-	{"certificate", "A certificate has expired or expires soon.", "Issue a new one and reload the node."},
+	{"backup", "Scheduled backups or their expiry are failing.", "replctl status shows the error."},
+	{"certificate", "A certificate has expired or expires soon.", "Run replctl certs renew, and copy the certificate to the node."},
 	{"clocks-differ", "The clocks of the nodes differ.", "Synchronize them: timedatectl set-ntp true."},
 	{"copies-differ", "The data differs between nodes.", "replctl verify --keys 100 lists the keys; --repair-from repairs a standby."},
 	{"degraded", "Writes are acknowledged with fewer synchronous standbys than configured.", "Bring the missing standby back. It rejoins the sync set automatically."},
@@ -22,6 +23,7 @@ var kinds = []AlarmKind{
 	{"held", "An operator has paused log replay on the node.", "Resume it with replctl release."},
 	{"history-conflict", "A node keeps committed records that the active lacks.", "Choose which data to keep: docs/operating/histories.md."},
 	{"history-differs", "Two nodes have different histories.", "Keep both data directories, and run replctl verify on them."},
+	{"import", "A migration from or to Redis blocks writes.", "replctl status shows the next step."},
 	{"log-repaired", "The log was damaged.", "Check the disk; replctl status shows what was repaired."},
 	{"log-shipping", "Log shipping from the other cluster's archive has stopped.", "replctl status shows the cause."},
 	{"no-active", "There is no active node: writes are refused.", "replctl status shows what blocks the failover."},

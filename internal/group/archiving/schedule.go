@@ -1,0 +1,107 @@
+package archiving
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/operate/admin"
+)
+
+// AlarmBackup is raised while scheduled backups or their expiry fail.
+const AlarmBackup = "backup"
+
+// backupRetryInterval is the longest delay after a failed attempt.
+const backupRetryInterval = 10 * time.Minute
+
+// RunSchedule takes and expires backups while this node archives the log, until ctx is done. The
+// next backup is due BackupEvery after the newest one in the archive, so restarts and failovers
+// neither delay nor repeat it.
+func (a *Archiver) RunSchedule(ctx context.Context) error {
+	o := a.o.Archive
+	if !o.Enabled() || o.BackupEvery == 0 {
+		<-ctx.Done()
+		return nil
+	}
+	for wait := o.Interval; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(min(wait, o.BackupEvery)):
+		}
+		var err error
+		if s := a.Status(); !s.Archives || s.Archived.LSN == 0 {
+			wait = o.Interval
+		} else if wait, err = a.maintainBackups(ctx); err != nil && ctx.Err() == nil {
+			wait = backupRetryInterval
+			a.o.Alarms.Raise(AlarmBackup, fmt.Sprintf("%v; run replctl backup check", err))
+			continue
+		}
+		a.o.Alarms.Clear(AlarmBackup)
+	}
+}
+
+// maintainBackups takes a backup if one is due, and expires old ones. It returns the time until the
+// next one is due.
+func (a *Archiver) maintainBackups(ctx context.Context) (time.Duration, error) {
+	ar, all, err := a.listOwnBackups(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("the scheduled backup failed: %w", err)
+	}
+	o, now := a.o.Archive, time.Now()
+	due, policy := nextBackup(all, o.BackupEvery, now), retention(all, o.Retain, now)
+	if !due.After(now) {
+		req := admin.BackupRequest{Note: "scheduled"}
+		if _, err := a.Backup(ctx, req, func(admin.Event) {}); err != nil {
+			return 0, fmt.Errorf("the scheduled backup failed: %w", err)
+		}
+		due = time.Now().Add(o.BackupEvery)
+		policy.Keep++
+	}
+	if o.Retain > 0 {
+		expired, err := ar.Expire(ctx, policy)
+		if err != nil {
+			return 0, fmt.Errorf("backups beyond archive.retain were not deleted: %w", err)
+		}
+		if len(expired.Backups) > 0 {
+			a.o.Logger.Info("backups expired", "ids", expired.Backups, "bytes", expired.Bytes)
+		}
+	}
+	return time.Until(due), nil
+}
+
+// listOwnBackups fails for the archive of another history, from which nothing may expire (R23).
+func (a *Archiver) listOwnBackups(ctx context.Context) (*archive.Archive, []archive.Backup, error) {
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	defer cancel()
+	ar, err := a.ensureOpen(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, all, err := a.listAndCheckOwner(ctx, ar)
+	return ar, all, err
+}
+
+// nextBackup returns when a backup is due. It ignores backups that a wrong clock has dated far in
+// the future, which would suspend the schedule (R19).
+func nextBackup(all []archive.Backup, every time.Duration, now time.Time) (due time.Time) {
+	for _, b := range all {
+		if next := b.Created.Add(every); next.After(due) && b.Created.Sub(now) < every {
+			due = next
+		}
+	}
+	return due
+}
+
+// retention returns the policy under which each point of the last period can be restored. It keeps
+// the backups of that period and the one before them.
+func retention(all []archive.Backup, period time.Duration, now time.Time) archive.RetentionPolicy {
+	p := archive.RetentionPolicy{Keep: 1, Age: period}
+	for _, b := range all {
+		if now.Sub(b.Created) < period {
+			p.Keep++
+		}
+	}
+	return p
+}
