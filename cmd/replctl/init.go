@@ -13,18 +13,19 @@ import (
 )
 
 func (a *app) initCmd() *cobra.Command {
-	var c setup.Cluster
+	c := setup.Cluster{BackupEvery: "1d", Retain: "7d"}
 	var users []string
 	var add string
 	cmd := &cobra.Command{
 		Use: "init CLUSTER NAME=HOST...", Short: "Generate the configuration, certificates and initial users of a new cluster",
 		Long: `Create a folder for each node of a new cluster, to be copied to /etc/repld on its machine.
-The folder "` + setup.UsersDir + `" holds the certificate and password of each user (service).
+The folder "` + setup.UsersDir + `" holds the certificate, password and connection settings of each user (service).
 Keep the folders "` + setup.CADir + `" and "` + setup.ClientCADir + `" off the nodes: anyone who has them can issue node or client
 certificates. HOST is the address at which other nodes and clients reach the machine.
 
 Two data nodes and a small third machine that only votes (HOST:witness) are enough for automatic
-failover. The command contacts no node and overwrites no file.
+failover. The command contacts no node and overwrites no file. With --archive, the cluster takes a
+backup every day, and keeps what a restore to any point of the last 7 days needs.
 
 With --add, write the folder of one more node beside those of an earlier init. It gets their ports,
 password, users and archive, and joins the running cluster with replctl node add.`,
@@ -93,7 +94,7 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	}
 	reminder := "If settings, password or users were changed on the nodes since init, change them here too."
 	if added.Edited {
-		reminder += "\nWARNING: " + added.Model + " was edited. Only the settings that init writes were copied."
+		reminder += "\nWARNING: " + added.Model + " was edited, or comes from an earlier release. Only the settings that init writes were copied."
 	}
 	_, err = fmt.Fprintf(a.out, `%[1]s is the folder of node %[2]s.
 %[3]s
@@ -120,7 +121,8 @@ func (a *app) printNextSteps(c *setup.Cluster) error {
   chown -R repld: /etc/repld && systemctl enable --now %s   # on that node
   replctl doctor                                               # on any node, to check the setup
 
-Give each service its folder from %s (certificate and password). The operator's password is in /etc/repld/%s.
+Give each service its folder from %s (certificate, password and `+setup.ConnectionFile+`).
+The operator's password is in /etc/repld/%s.
 Keep %s and %s in a safe place, away from the nodes.
 `, units, filepath.Join(c.Dir, setup.UsersDir), setup.PasswordFile, filepath.Join(c.Dir, setup.CADir), filepath.Join(c.Dir, setup.ClientCADir))
 	return err

@@ -80,7 +80,10 @@ type nodeFolder struct {
 	Join                []string
 	Client              struct{ TCP string }
 	Sentinel            struct{ Listen, Announce string }
-	Archive             struct{ URL string }
+	Archive             struct {
+		URL, Retain string
+		BackupEvery string `yaml:"backup_every"`
+	}
 }
 
 // readFolders reads the folders of all nodes in dir, in the order of their names.
@@ -125,6 +128,7 @@ func (f nodeFolder) node() Node {
 // cluster reconstructs the settings from which the folder of a data node was written.
 func (f nodeFolder) cluster() (*Cluster, error) {
 	c := &Cluster{Name: f.Cluster, Dir: filepath.Dir(f.dir), Archive: f.Archive.URL}
+	c.BackupEvery, c.Retain = f.Archive.BackupEvery, f.Archive.Retain
 	for _, p := range f.Peers {
 		n := Node{Name: p.Name, Witness: p.Role == "witness"}
 		n.Host, c.Port = splitAddr(p.Addr)

@@ -66,6 +66,9 @@ failover: {mode: automatic}
 {{- if not .Witness}}
 client:
   socket: /run/repld/client.sock
+{{- if not .Alone}}
+  forward: on # the socket also works while this node is a standby
+{{- end}}
   tcp: {{if .Address}}{{at "" .ClientPort}}{{else}}{{here .Host .ClientPort}}{{end}}
 {{- if .Address}}
   address_from: /run/repld-address/socket # {{.Address}} moves with the active
@@ -76,7 +79,7 @@ client:
   password_file: password
   acl_file: users.acl
 {{- if .Archive}}
-archive: {url: {{printf "%q" .Archive}}}
+archive: {url: {{printf "%q" .Archive}}{{with .BackupEvery}}, backup_every: {{.}}{{end}}{{with .Retain}}, retain: {{.}}{{end}}}
 {{- end}}
 {{- end}}
 {{- if not .Alone}}

@@ -3,7 +3,7 @@
 //
 //	ca/, client-ca/   the node and client CAs and all they have issued; store these securely
 //	NODE/             configuration and certificate; on data nodes also password and users
-//	users/NAME/       the certificate and password that a service connects with
+//	users/NAME/       the certificate, password and settings that a service connects with
 package setup
 
 import (
@@ -39,6 +39,9 @@ type Cluster struct {
 	Archive    string    // URL that backups and the log go to; "" for none
 	ExtraNames []string  // further names under which clients reach the active
 	Rand       io.Reader // default crypto/rand
+
+	// Values of archive.backup_every and archive.retain; "" omits the setting.
+	BackupEvery, Retain string
 }
 
 // Names of the files in a node's folder, beside NAME.crt and NAME.key.

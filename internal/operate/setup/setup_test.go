@@ -74,7 +74,7 @@ func TestSecretsAreIsolated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for dir, want := range map[string]string{"a": "a.crt a.key ca.crt client-ca.crt password repld.yml users.acl", "w": "ca.crt repld.yml w.crt w.key", "users/app": "app.crt app.key ca.crt password"} {
+	for dir, want := range map[string]string{"a": "a.crt a.key ca.crt client-ca.crt password repld.yml users.acl", "w": "ca.crt repld.yml w.crt w.key", "users/app": "app.crt app.key ca.crt connection.env password"} {
 		paths, _ := filepath.Glob(filepath.Join(c.Dir, dir, "*"))
 		var names []string
 		for _, path := range paths {

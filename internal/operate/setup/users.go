@@ -67,7 +67,8 @@ func (c *Cluster) writeUsers() (files, error) {
 		r := c.certRequest(ClientCADir, u.Name)
 		// Nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user.
 		r.Lifetime = certs.CALifetime
-		if err := c.writeFolder(filepath.Join(UsersDir, u.Name), r, files{PasswordFile: []byte(password + "\n")}); err != nil {
+		own := files{PasswordFile: []byte(password + "\n"), ConnectionFile: c.connectionSettings(u, password)}
+		if err := c.writeFolder(filepath.Join(UsersDir, u.Name), r, own); err != nil {
 			return nil, fmt.Errorf("user %s: %w", u.Name, err)
 		}
 	}

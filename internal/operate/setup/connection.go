@@ -1,0 +1,38 @@
+package setup
+
+import (
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+)
+
+// ConnectionFile, in a user's folder, holds its connection settings as environment variables, in
+// the syntax that shells, systemd and container runtimes share.
+const ConnectionFile = "connection.env"
+
+func (c *Cluster) connectionSettings(u User, password string) []byte {
+	var nodes, sentinels []string
+	for _, n := range c.Nodes {
+		sentinels = append(sentinels, net.JoinHostPort(n.Host, strconv.Itoa(c.SentinelPort)))
+		if !n.Witness {
+			nodes = append(nodes, net.JoinHostPort(n.Host, strconv.Itoa(c.ClientPort)))
+		}
+	}
+	text := fmt.Appendf(nil, `# Connection settings of user %[1]s. Paths are relative to this folder.
+REDIS_USERNAME=%[1]s
+REDIS_PASSWORD=%[2]s
+# On a data node, for members of the system group repld:
+REDIS_SOCKET=/run/repld/client.sock
+# From other machines:
+REDIS_TLS_CA=ca.crt
+REDIS_TLS_CERT=%[1]s.crt
+REDIS_TLS_KEY=%[1]s.key
+REDIS_NODES=%[3]s
+`, u.Name, password, strings.Join(nodes, ","))
+	if len(c.Nodes) == 1 {
+		return text // a single node serves no Sentinel API
+	}
+	return fmt.Appendf(text, "REDIS_SENTINELS=%s\nREDIS_MASTER_NAME=%s\n",
+		strings.Join(sentinels, ","), c.Name)
+}
