@@ -48,6 +48,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 	s.Drill = g.Drills.LastResult()
 	s.Format = g.formatStatus()
 	g.seeder.FillStatus(&s)
+	g.fillResourceStatus(&s)
 	s.Lag.ApplyRecords = uint64(s.Durable.LSN - min(s.Applied.LSN, s.Durable.LSN))
 	if s.Lag.ApplyRecords > 0 {
 		s.Lag.ApplySeconds = g.Store.FrameAgeSeconds(s.Applied.LSN + 1)

@@ -171,6 +171,20 @@ type NodeStatus struct {
 	Drill *DrillResult `json:"drill,omitempty"`
 	// Format is the version of the state. Only the active reports it.
 	Format *FormatStatus `json:"format,omitempty"`
+
+	// Space in the file system of the data directory.
+	DiskUsedBytes int64 `json:"disk_used_bytes,omitempty"`
+	DiskFreeBytes int64 `json:"disk_free_bytes,omitempty"`
+	// Fsyncs covers the fsyncs of the log. Commits covers the frames written as the active, from
+	// queueing their first record to applying them.
+	Fsyncs  Timing `json:"fsyncs,omitzero"`
+	Commits Timing `json:"commits,omitzero"`
+}
+
+// Timing is the number and total duration of operations since the node started.
+type Timing struct {
+	Count   uint64  `json:"count"`
+	Seconds float64 `json:"seconds"`
 }
 
 // AlarmMonitorStatus is a node's state in reporting cluster-wide alarms.

@@ -24,7 +24,10 @@ type advancingSource struct{ *staticSource }
 func newAdvancingSource() advancingSource {
 	began := time.Date(2027, 1, 5, 9, 30, 0, 0, time.UTC)
 	node := func(name, role string) admin.NodeStatus {
-		return admin.NodeStatus{Node: name, Role: role, Mode: "hot", Epoch: 4, Voter: true, Link: "stream", Keys: 1_204_331}
+		return admin.NodeStatus{
+			Node: name, Role: role, Mode: "hot", Epoch: 4, Voter: true, Link: "stream", Keys: 1_204_331,
+			Version: "0.3.0", StateBytes: 12_700 << 20, LogBytes: 1 << 30, DiskUsedBytes: 31 << 30, DiskFreeBytes: 69 << 30,
+		}
 	}
 	a, b, c := node("a", admin.RoleActive), node("b", admin.RoleStandby), node("c", admin.RoleStandby)
 	a.Clients = 64
@@ -47,12 +50,15 @@ func (a advancingSource) Status(ctx context.Context) admin.ClusterStatus {
 	s.Time = s.Time.Add(time.Duration(2*looks) * time.Second)
 	s.Nodes = append([]admin.NodeStatus(nil), s.Nodes...)
 	for i := range s.Nodes {
+		s.Nodes[i].Fsyncs = admin.Timing{Count: uint64(1000 * looks), Seconds: float64(looks*(60+7*i)) / 100}
 		for n := range looks {
 			// Not a straight line.
 			s.Nodes[i].Committed += 60_000 + 2_500*[]wal.LSN{0, 1, 3, 2, 4, 2, 1}[n*n%7]
 		}
 	}
 	s.Nodes[2].Lag.Records = uint64(looks * looks % 9 * 40)
+	s.Nodes[2].Lag.Seconds = float64(s.Nodes[2].Lag.Records) / 4000
+	s.Nodes[0].Commits = admin.Timing{Count: uint64(1000 * looks), Seconds: 1.4 * float64(looks)}
 	return s
 }
 
@@ -99,13 +105,18 @@ func TestBrowser(t *testing.T) {
 	if strings.Contains(page, `class="curves" hidden`) || strings.Count(page, "<polyline") != 3 || strings.Contains(page, `<b id="rate">0</b>`) {
 		t.Errorf("the curves are not drawn:\n%s", page)
 	}
+	for _, want := range []string{"31% of 100.0 GiB", "1.40 ms", "0.3.0"} {
+		if !strings.Contains(page, ">"+want+"</td>") {
+			t.Errorf("no cell shows %q", want)
+		}
+	}
 	dir := os.Getenv("REPLD_PICTURES")
 	if dir == "" {
 		return
 	}
 	for name, look := range map[string][]string{
-		"light":  {"--window-size=1000,1150"},
-		"dark":   {"--window-size=1000,1150", "--blink-settings=preferredColorScheme=0"},
+		"light":  {"--window-size=1000,1400"},
+		"dark":   {"--window-size=1000,1400", "--blink-settings=preferredColorScheme=0"},
 		"narrow": {"--window-size=500,1500"},
 	} {
 		open(append(look, "--hide-scrollbars", "--screenshot="+filepath.Join(dir, "status-"+name+".png"))...)

@@ -45,6 +45,7 @@ type page struct {
 	mu struct {
 		chanmutex.Mutex // held during a query, so that concurrent requests share its result
 		view            View
+		nodes           []admin.NodeStatus // of the last query
 		at              time.Time
 		epochs          []admin.Epoch
 		history         time.Time
@@ -154,5 +155,6 @@ func (p *page) currentView(ctx context.Context) View {
 		p.mu.history = time.Now()
 	}
 	p.mu.view, p.mu.at = buildView(s, p.mu.epochs, p.o.Source.Events(10*maxEvents)), time.Now()
+	p.mu.view.Resources, p.mu.nodes = resourceRows(s.Nodes, p.mu.nodes), s.Nodes
 	return p.mu.view
 }

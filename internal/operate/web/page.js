@@ -21,7 +21,10 @@ function show(v) {
   for (const id of ["title", "text"]) if ($(id).textContent !== v[id]) $(id).textContent = v[id]; // screen readers announce only changes
   $("rows").replaceChildren(...v.nodes.map((n) => make("tr", { "data-level": n.level }, make("th", { scope: "row" }, n.name),
     make("td", { "data-name": "Role" }, make("span", { class: "role", "data-role": n.role }, n.role)),
-    cell("Status", n.copy), cell("Lag (records)", n.behind, true), cell("Keys", n.keys, true), cell("Clients", n.clients, true))));
+    cell("Status", n.copy), cell("Replication lag", n.lag, true), cell("Keys", n.keys, true), cell("Clients", n.clients, true))));
+  $("resources").replaceChildren(...v.resources.map((r) => make("tr", { "data-disk": r.level }, make("th", { scope: "row" }, r.name),
+    cell("Data", r.data, true), cell("Log", r.log, true), cell("Disk used", r.disk, true),
+    cell("Fsync latency", r.fsync, true), cell("Write latency", r.write, true), cell("Version", r.version, true))));
   $("alarms-part").hidden = v.alarms.length === 0;
   $("alarms").replaceChildren(...v.alarms.map((a) => make("li", {}, make("strong", {}, a.node), " ", make("span", {}, a.says), " ", make("em", {}, a.cure))));
   $("checks-part").hidden = v.checks.length === 0;

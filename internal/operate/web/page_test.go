@@ -184,3 +184,11 @@ func TestViewHasNoNullLists(t *testing.T) {
 		t.Errorf("%s, %v", b, err)
 	}
 }
+
+func TestActiveThatRefusesWrites(t *testing.T) {
+	a := admin.NodeStatus{Node: "a", Role: admin.RoleActive, AlarmNames: []string{"import"}}
+	v := buildView(admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{a}}, nil, nil)
+	if v.Level != Bad || v.Nodes[0].Copy != "refusing writes" {
+		t.Errorf("%s: %s %+v", v.Level, v.Title, v.Nodes)
+	}
+}

@@ -23,6 +23,7 @@ type View struct {
 	Active     string      `json:"active"`
 	Epoch      uint64      `json:"epoch"`
 	Nodes      []Node      `json:"nodes"`
+	Resources  []Resources `json:"resources"`
 	Alarms     []Alarm     `json:"alarms"`
 	Checks     []Check     `json:"checks"`
 	Epochs     []Epoch     `json:"epochs"` // the newest first
@@ -49,6 +50,7 @@ type Node struct {
 	Committed uint64      `json:"committed"`
 	Behind    uint64      `json:"behind"` // replication lag in records
 	Seconds   float64     `json:"seconds"`
+	Lag       string      `json:"lag"` // Behind and Seconds for display
 	Keys      int64       `json:"keys"`
 	Clients   int         `json:"clients"`
 	Version   string      `json:"version"`
@@ -94,7 +96,7 @@ const (
 
 // buildView builds a View from the status, the epoch history and the journal.
 func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Event) View {
-	v := View{Cluster: s.Cluster, ReportedBy: s.ReportedBy, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
+	v := View{Cluster: s.Cluster, ReportedBy: s.ReportedBy, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Resources: []Resources{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
 	for _, n := range s.Nodes {
 		v.Nodes = append(v.Nodes, nodeRow(s, n))
 		for _, kind := range n.AlarmNames {
@@ -137,6 +139,8 @@ func healthSummary(s admin.ClusterStatus, v View) (HealthLevel, string, string) 
 		return Warn, "This is a log-shipping standby. " + pluralize(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
 	case s.Active == "":
 		return OK, "Healthy.", "This node follows the archive of another cluster and accepts no writes."
+	case slices.ContainsFunc(s.Nodes, refusesWrites):
+		return Bad, "The active refuses writes.", "The fixes are listed below."
 	case others && (len(who) == 0 || s.TakeOver.Blocked()):
 		return Bad, "Writes work. If " + s.Active + " failed now, no node would take over.", "Run replctl status on a node to see the cause and the fix."
 	case silent > 0:
@@ -148,6 +152,12 @@ func healthSummary(s admin.ClusterStatus, v View) (HealthLevel, string, string) 
 	default:
 		return OK, "Healthy.", "If " + s.Active + " failed now, " + joinWithOr(who) + " would have every acknowledged write."
 	}
+}
+
+// refusesWrites reports whether n is an active that a migration or a full disk blocks.
+func refusesWrites(n admin.NodeStatus) bool {
+	return n.Role == admin.RoleActive &&
+		(slices.Contains(n.AlarmNames, "import") || slices.Contains(n.AlarmNames, "disk-full"))
 }
 
 func pluralize(n int, one, many string) string {
@@ -165,13 +175,15 @@ const roleSilent = "silent"
 func nodeRow(s admin.ClusterStatus, n admin.NodeStatus) Node {
 	r := Node{
 		Name: n.Node, Role: n.Role, Mode: n.Mode, Level: OK, Committed: uint64(n.Committed), Behind: n.Lag.Records, Seconds: n.Lag.Seconds,
-		Keys: n.Keys, Clients: n.Clients, Version: n.Version,
+		Keys: n.Keys, Clients: n.Clients, Version: n.Version, Lag: lagText(n),
 	}
 	switch {
 	case n.Error != "":
 		r.Role, r.Level, r.Copy = roleSilent, Bad, "unreachable"
 	case n.Role == admin.RoleWitness:
 		r.Copy = "voting, holds no data"
+	case refusesWrites(n):
+		r.Level, r.Copy = Bad, "refusing writes"
 	case n.Role == admin.RoleActive:
 		r.Copy = "accepting writes"
 	case n.Role != admin.RoleStandby:

@@ -1,0 +1,83 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"repld/internal/operate/admin"
+)
+
+// Resources is one row of the table of disk use, latency and versions, formatted for display.
+type Resources struct {
+	Name    string      `json:"name"`
+	Level   HealthLevel `json:"level"` // of Disk
+	Data    string      `json:"data"`
+	Log     string      `json:"log"`
+	Disk    string      `json:"disk"`
+	Fsync   string      `json:"fsync"`
+	Write   string      `json:"write"`
+	Version string      `json:"version"`
+}
+
+const (
+	noValue         = "–"
+	diskWarnPercent = 80
+)
+
+// resourceRows describes the nodes. Latencies are the means since the earlier status.
+func resourceRows(nodes, earlier []admin.NodeStatus) []Resources {
+	rows := []Resources{}
+	for _, n := range nodes {
+		var before admin.NodeStatus
+		for _, e := range earlier {
+			if e.Node == n.Node && e.Started.Equal(n.Started) {
+				before = e
+			}
+		}
+		version, _, _ := strings.Cut(n.Version, " ") // without the version of Go
+		r := Resources{
+			Name: n.Node, Level: OK, Version: cmp.Or(version, noValue),
+			Data: formatBytes(n.StateBytes), Log: formatBytes(n.LogBytes), Disk: noValue,
+			Fsync: meanLatency(n.Fsyncs, before.Fsyncs), Write: meanLatency(n.Commits, before.Commits),
+		}
+		if total := n.DiskUsedBytes + n.DiskFreeBytes; total > 0 {
+			percent := 100 * float64(n.DiskUsedBytes) / float64(total)
+			r.Disk = fmt.Sprintf("%.0f%% of %s", percent, formatBytes(total))
+			if percent >= diskWarnPercent {
+				r.Level = Warn
+			}
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}
+
+func meanLatency(now, before admin.Timing) string {
+	if now.Count <= before.Count {
+		return noValue
+	}
+	return fmt.Sprintf("%.2f ms", 1000*(now.Seconds-before.Seconds)/float64(now.Count-before.Count))
+}
+
+func formatBytes(n int64) string {
+	if n == 0 {
+		return noValue
+	}
+	size, units := float64(n)/1024, "KMGTPE"
+	for size >= 1024 {
+		size, units = size/1024, units[1:]
+	}
+	return fmt.Sprintf("%.1f %ciB", size, units[0])
+}
+
+// lagText describes the replication lag of a standby. Without a link, it does not know its lag.
+func lagText(n admin.NodeStatus) string {
+	switch {
+	case n.Lag.Records > 0:
+		return fmt.Sprintf("%s, %.2f s", pluralize(int(n.Lag.Records), "record", "records"), n.Lag.Seconds)
+	case n.Link == "stream" && n.Role == admin.RoleStandby:
+		return "none"
+	}
+	return noValue
+}

@@ -1,0 +1,31 @@
+package web
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+func TestResourceRows(t *testing.T) {
+	slow := admin.Timing{Count: 100, Seconds: 10}
+	earlier := []admin.NodeStatus{{Node: "a", Fsyncs: slow, Commits: slow}, {Node: "b", Fsyncs: slow}}
+	got := resourceRows([]admin.NodeStatus{
+		{
+			Node: "a", Version: "0.3.0 go1.26", StateBytes: 3 << 29, LogBytes: 64 << 20,
+			DiskUsedBytes: 9 << 30, DiskFreeBytes: 1 << 30,
+			Fsyncs: admin.Timing{Count: 1100, Seconds: 12}, Commits: slow,
+		},
+		{Node: "b", Started: time.Unix(1, 0), Fsyncs: admin.Timing{Count: 200, Seconds: 1}},
+		{Node: "c", Error: "no answer"},
+	}, earlier)
+	want := []Resources{
+		{"a", Warn, "1.5 GiB", "64.0 MiB", "90% of 10.0 GiB", "2.00 ms", "–", "0.3.0"},
+		{"b", OK, "–", "–", "–", "5.00 ms", "–", "–"}, // its restart has reset the counters
+		{"c", OK, "–", "–", "–", "–", "–", "–"},
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got  %v\nwant %v", got, want)
+	}
+}
