@@ -15,52 +15,55 @@ import (
 	"repld/internal/operate/config"
 )
 
-const archiveHelp = `Select the archive with --config, or with --from and --of (and --key-file). S3 credentials are read
-from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
+const archiveHelp = `Select the archive with --config or --socket, or with --from and --of (and --key-file).
+S3 credentials are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
 
-const noArchiveMessage = "no archive specified: use --config FILE with archive.url, or --from URL and --of CLUSTER"
+const noArchiveMessage = "no archive specified: use --config or --socket of a node with archive.url, or --from URL and --of CLUSTER"
 
 // archiveFlags selects an archive.
 type archiveFlags struct{ url, cluster, group, keyFile string }
 
 func (f *archiveFlags) register(cmd *cobra.Command) {
 	p := cmd.Flags()
-	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of --config)")
-	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: from --config)")
-	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of --config)")
+	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of the local node)")
+	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: that of the local node)")
+	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of the local node)")
 }
 
-// fillArchiveFlags takes the values of unset flags from --config.
-func (a *app) fillArchiveFlags(f *archiveFlags) (*config.Config, error) {
-	var c *config.Config
-	f.group = cmp.Or(a.group, config.DefaultGroup)
-	if a.config != "" {
-		var err error
-		if c, err = a.loadConfig(); err == nil && len(c.Groups) > 0 {
-			c, err = a.groupConfig()
-		}
+// usesNodeArchive reports whether the local node supplies the unset flags. Complete flags must work
+// after the cluster is lost, so they never cause a request to a node.
+func (a *app) usesNodeArchive(f *archiveFlags) bool {
+	return a.config != "" || a.socket != "" && (f.url == "" || f.cluster == "")
+}
+
+// fillArchiveFlags takes the values of unset flags from the local node. It returns the name of that
+// node, or "" if none was used.
+func (a *app) fillArchiveFlags(ctx context.Context, f *archiveFlags) (node string, err error) {
+	var l admin.Locations
+	if a.usesNodeArchive(f) {
+		all, err := a.locations(ctx)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
-		f.group = cmp.Or(a.group, c.Group)
-		if f.url == "" {
-			f.url = c.Archive.URL
-			if f.keyFile == "" {
-				f.keyFile = c.Archive.KeyFile
-			}
+		if hasOnlyDefaultGroup(all) {
+			l = all[0] // the archive may hold other groups than the node
+		} else if l, err = selectGroup(all, a.group); err != nil {
+			return "", err
 		}
-		if f.cluster == "" {
-			f.cluster = c.Cluster
-		}
+	}
+	f.group = cmp.Or(a.group, f.group, l.Group, config.DefaultGroup)
+	f.cluster = cmp.Or(f.cluster, l.Cluster)
+	if f.url == "" {
+		f.url, f.keyFile = l.ArchiveURL, cmp.Or(f.keyFile, l.ArchiveKeyFile)
 	}
 	if f.url == "" || f.cluster == "" {
-		return c, usageError(noArchiveMessage)
+		return "", usageError(noArchiveMessage)
 	}
-	return c, nil
+	return l.Node, nil
 }
 
 func (a *app) openArchive(ctx context.Context, f *archiveFlags) (*archive.Archive, error) {
-	if _, err := a.fillArchiveFlags(f); err != nil {
+	if _, err := a.fillArchiveFlags(ctx, f); err != nil {
 		return nil, err
 	}
 	return archive.Open(ctx, archive.Options{URL: f.url, KeyFile: f.keyFile, Cluster: f.cluster, Group: f.group})

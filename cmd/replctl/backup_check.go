@@ -22,7 +22,7 @@ func (a *app) backupCheckCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check", Short: "Verify the archive and show the range that can be restored",
 		Long: `Read every backup and all archived log, verify their hashes, and print the range that can be
-restored. All groups are checked, unless --group names one. If the node of --config is running, the
+restored. All groups are checked, unless --group names one. If the local node is running, the
 archive must also hold that cluster's current history.
 
 ` + archiveHelp,
@@ -85,16 +85,16 @@ func (a *app) archivedGroups(ctx context.Context, f archiveFlags) (groups []stri
 	if a.group != "" {
 		return []string{a.group}, nil
 	}
-	if a.config != "" {
-		c, err := a.loadConfig()
+	if a.usesNodeArchive(&f) {
+		all, err := a.locations(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if len(c.Groups) > 0 || f.url == "" && f.cluster == "" {
-			return a.configuredGroups(c, f)
+		if !hasOnlyDefaultGroup(all) || f.url == "" && f.cluster == "" {
+			return a.configuredGroups(all, f)
 		}
 	}
-	if _, err := a.fillArchiveFlags(&f); err != nil {
+	if _, err := a.fillArchiveFlags(ctx, &f); err != nil {
 		return nil, err
 	}
 	places, err := archive.Find(ctx, f.url, f.cluster)
@@ -107,10 +107,10 @@ func (a *app) archivedGroups(ctx context.Context, f archiveFlags) (groups []stri
 	return groups, nil
 }
 
-// configuredGroups lists the groups of c that have an archive, and reports the others.
-func (a *app) configuredGroups(c *config.Config, f archiveFlags) (groups []string, err error) {
-	for _, g := range c.GroupConfigs() {
-		if cmp.Or(f.url, g.Archive.URL) == "" {
+// configuredGroups lists the groups that have an archive, and reports the others.
+func (a *app) configuredGroups(all []admin.Locations, f archiveFlags) (groups []string, err error) {
+	for _, g := range all {
+		if cmp.Or(f.url, g.ArchiveURL) == "" {
 			a.showProgress(admin.Event{Message: "group " + g.Group + " is not checked: it has no archive.url on this node"})
 			continue
 		}

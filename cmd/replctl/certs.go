@@ -93,6 +93,7 @@ changed file within seconds, or immediately on SIGHUP. Its connections stay open
 		RunE:    func(_ *cobra.Command, args []string) error { return a.writeNodeCerts(r, *dir, args, certs.Renew) },
 	}
 	addCertFlags(cmd, &r, certs.NodeLifetime, false)
+	cmd.Flags().StringSliceVar(&r.Hosts, "host", nil, "replace the host names and `addresses` in the certificate; repeatable (default: keep them)")
 	return cmd
 }
 
@@ -105,8 +106,25 @@ func (a *app) writeNodeCerts(r certs.Request, dir string, nodes []string, do fun
 			return err
 		}
 		rows = append(rows, a.newCertRow(filepath.Join(dir, node+".crt"), c))
+		if !namesHost(c) && anyCertNamesHost(dir) {
+			_, _ = fmt.Fprintf(a.err, `warning: unlike other certificates of this CA, %[1]s.crt has no address, so TLS clients will reject it.
+  Add its address, and the virtual IP if there is one: replctl certs renew %[1]s --dir %[2]s --host HOST
+  Or write all files of a new node: replctl init CLUSTER --add %[1]s=HOST
+`, node, dir)
+		}
 	}
 	return a.emitCerts(rows)
+}
+
+// namesHost reports whether c has an address or a host name besides the name of its node.
+func namesHost(c *x509.Certificate) bool { return len(c.IPAddresses) > 0 || len(c.DNSNames) > 1 }
+
+func anyCertNamesHost(dir string) bool {
+	paths, _ := filepath.Glob(filepath.Join(dir, "*.crt"))
+	return slices.ContainsFunc(paths, func(path string) bool {
+		chain, _ := certs.ReadCerts(path)
+		return slices.ContainsFunc(chain, namesHost)
+	})
 }
 
 func (a *app) certsListCmd(dir *string) *cobra.Command {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -28,7 +29,7 @@ func (a *app) logCmd() *cobra.Command {
 	return cmd
 }
 
-const logHelp = `The log is read from DIR (a data or group directory), or from the data directory of --config.
+const logHelp = `The log is read from DIR (a data or group directory), or from that of the local node.
 Nothing is changed, and the node may be running. The output has one line per effect:
 
   EPOCH  LSN  TIME  KIND  EFFECT
@@ -41,7 +42,7 @@ func (a *app) dumpCmd() *cobra.Command {
 		Use: "dump [DIR]", Short: "Print records", Long: "Print records of the log.\n\n" + logHelp,
 		Example: "  replctl log dump /var/lib/repld --from 1200 --to 1300\n  replctl --config repld.yml log dump --since 10m",
 		Args:    cobra.MaximumNArgs(1),
-		RunE:    func(_ *cobra.Command, args []string) error { return a.printLogRecords(args, q) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.printLogRecords(cmd.Context(), args, q) },
 	}
 	q.registerFlags(cmd)
 	cmd.Flags().StringVar(&q.key, "key", "", "only effects on keys matching this `pattern` (* and ?)")
@@ -55,9 +56,9 @@ func (a *app) grepCmd() *cobra.Command {
 		Long:    "Print the effects on keys matching PATTERN: * matches any text, ? any byte, and \\ escapes.\n\n" + logHelp,
 		Example: "  replctl log grep 'cart:*' /var/lib/repld --since 1h\n  replctl --config repld.yml log grep user:17",
 		Args:    cobra.RangeArgs(1, 2),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			q.key = args[0]
-			return a.printLogRecords(args[1:], q)
+			return a.printLogRecords(cmd.Context(), args[1:], q)
 		},
 	}
 	q.registerFlags(cmd)
@@ -121,11 +122,11 @@ func (q *logQuery) matchesRecord(lsn wal.LSN) bool {
 }
 
 // printLogRecords prints the matching records of a group in the directory.
-func (a *app) printLogRecords(args []string, q *logQuery) error {
+func (a *app) printLogRecords(ctx context.Context, args []string, q *logQuery) error {
 	if err := q.parseTimes(a.now()); err != nil {
 		return err
 	}
-	dir, err := a.dataDir(args)
+	dir, err := a.dataDir(ctx, args)
 	if err != nil {
 		return err
 	}

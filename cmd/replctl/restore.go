@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,8 @@ import (
 
 	"repld/internal/archive/restore"
 	"repld/internal/base/platform"
+	"repld/internal/kv"
+	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -31,6 +34,7 @@ with that name in its configuration; its epochs are higher than those of the old
 then add empty nodes as usual.
 
 You can interrupt and repeat the command. A node does not start in a partly restored directory.
+The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
 
 ` + archiveHelp,
 		Example: `  replctl restore /var/lib/repld --from file:///backup/repld --of shop --as shop-2 --node a --latest
@@ -38,7 +42,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
   replctl restore /tmp/look --config repld.yml --as shop-look --to-lsn 120033`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.fillArchiveFlags(f)
+			node, err := a.fillArchiveFlags(cmd.Context(), f)
 			if err != nil {
 				return err
 			}
@@ -55,9 +59,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 			if given != 1 {
 				return usageError("specify the recovery target with exactly one of --to-lsn, --to-time and --latest")
 			}
-			if o.Node == "" && c != nil {
-				o.Node = c.Node
-			}
+			o.Node = cmp.Or(o.Node, node)
 			if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
 				return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
 			}
@@ -67,6 +69,7 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 				return err
 			}
 			o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
+			o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return migrate.HasPartialImport(v) }
 			o.Logger = slog.New(slog.DiscardHandler)
 			// Keep the data private in any target directory.
 			defer platform.Umask(platform.Umask(0o077))
@@ -77,13 +80,17 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 			if err != nil {
 				return withDamageCode(err)
 			}
-			return a.emit(out, func(w io.Writer) { restoreText(w, out) })
+			err = a.emit(out, func(w io.Writer) { restoreText(w, out, latest) })
+			if err == nil && out.PartialImport {
+				return &exitCodeError{code: exitDegraded, err: errPartialImport}
+			}
+			return err
 		},
 	}
 	f.register(cmd)
 	p := cmd.Flags()
 	p.StringVar(&o.Cluster, "as", "", "`name` of the new cluster")
-	p.StringVar(&o.Node, "node", "", "`name` of the new node (default: from --config)")
+	p.StringVar(&o.Node, "node", "", "`name` of the new node (default: that of the local node)")
 	p.Uint64Var(&lsn, "to-lsn", 0, "restore up to and including this LSN")
 	p.StringVar(&at, "to-time", "", "restore up to this `time`: RFC 3339, or a duration before now like 10m")
 	p.BoolVar(&latest, "latest", false, "restore everything in the archive")
@@ -92,15 +99,22 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 	return cmd
 }
 
-func restoreText(w io.Writer, r restore.Result) {
+var errPartialImport = errors.New("the recovery target is inside an import, so the restored " +
+	"cluster starts empty, or refuses clients if the import used --merge; " +
+	"restore to a point before or after the import")
+
+func restoreText(w io.Writer, r restore.Result, latest bool) {
 	fmt.Fprintf(w, "restored %s to LSN %d of epoch %d", r.Dir, r.Position.LSN, r.Position.Epoch)
-	if !r.Time.IsZero() {
-		fmt.Fprintf(w, ", written at %s", r.Time.UTC().Format(time.RFC3339Nano))
+	if !r.RecoveryPoint.IsZero() {
+		fmt.Fprintf(w, ", written at %s", r.RecoveryPoint.UTC().Format(time.RFC3339Nano))
 	}
 	fmt.Fprintf(w, "\n  backup %s at LSN %d, %s replayed at %.0f per second, %.1f s in total\n", r.Backup, r.From.LSN, plural(r.Replayed, "record"), r.Rate, r.Seconds)
 	fmt.Fprintf(w, "  %d keys, digest %s\n", r.Keys, r.Digest.Hash)
 	if !r.Ends.IsZero() {
 		fmt.Fprintf(w, "  WARNING: the archive ends at %s, before the target time; any later writes are missing\n", r.Ends.UTC().Format(time.RFC3339Nano))
+	}
+	if latest {
+		_, _ = fmt.Fprintln(w, "  the archive ends there; a running cluster archives later writes within archive.interval")
 	}
 	if r.Aside != "" {
 		fmt.Fprintf(w, "  the previous contents were moved to %s\n", r.Aside)

@@ -157,21 +157,6 @@ func (a *app) client() (*admin.Client, error) {
 	return admin.NewClient(path), nil
 }
 
-// dataDir returns the one argument or the data directory of --config.
-func (a *app) dataDir(args []string) (string, error) {
-	if len(args) > 0 {
-		return args[0], nil
-	}
-	if a.config == "" {
-		return "", usageError("no data directory specified: give DIR or --config FILE")
-	}
-	c, err := a.groupConfig()
-	if err != nil {
-		return "", err
-	}
-	return c.Data, nil
-}
-
 // groupConfig returns the settings of the selected group.
 func (a *app) groupConfig() (*config.Config, error) {
 	c, err := a.loadConfig()

@@ -33,8 +33,8 @@ func (a *app) watchCmd() *cobra.Command {
 		Long: `Print each committed change to keys matching PATTERN (default: all), once and in order, until
 interrupted. If the node becomes unreachable, watch waits and resumes after the last change.
 
-watch connects as an ordinary client, to client.socket of --config or to --url. It takes the
-password from REDISCLI_AUTH or from the URL.
+watch connects as an ordinary client, to client.socket of the local node or to --url. It takes the
+password from the URL, from REDISCLI_AUTH, or from the local node's client.password_file.
 
 Each line shows ID, TIME and CHANGE. -o json prints one object per line with full values; pass its
 id to --from to resume. An object with "op":"mark" only advances the id.
@@ -59,23 +59,28 @@ message gives an id to resume from.`,
 }
 
 // redisOptions returns the options for connecting to the node.
-func (q *watchOptions) redisOptions(a *app) (*redis.Options, error) {
-	address := q.url
+func (q *watchOptions) redisOptions(ctx context.Context, a *app) (*redis.Options, error) {
+	address, passwordFile := q.url, ""
 	if address == "" {
-		if a.config == "" {
-			return nil, usageError("no node specified: use --config FILE or --url URL")
+		if !a.hasNode() {
+			return nil, usageError("no node specified: use --config FILE, --socket PATH or --url URL")
 		}
-		c, err := a.groupConfig()
+		l, err := a.groupLocations(ctx)
 		if err != nil {
 			return nil, err
 		}
-		address = "unix://" + c.Client.Socket
+		address, passwordFile = "unix://"+l.ClientSocket, l.PasswordFile
 	}
 	o, err := redis.ParseURL(address)
 	if err != nil {
 		return nil, usageError("--url: %v", err)
 	}
 	o.Password = cmp.Or(o.Password, os.Getenv("REDISCLI_AUTH"))
+	if o.Password == "" && passwordFile != "" {
+		if err := usePasswordFile(o, passwordFile); err != nil {
+			return nil, fmt.Errorf("%w; set REDISCLI_AUTH to the password", err)
+		}
+	}
 	o.Protocol, o.PoolSize, o.MaxRetries, o.DisableIdentity, o.ContextTimeoutEnabled = 2, 1, -1, true, true
 	return o, nil
 }
@@ -86,7 +91,7 @@ const (
 )
 
 func (a *app) followChanges(ctx context.Context, q *watchOptions) error {
-	o, err := q.redisOptions(a)
+	o, err := q.redisOptions(ctx, a)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 
+	"repld/internal/base/secret"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/certs"
 )
@@ -56,7 +57,8 @@ func (d *daemon) listenShared() (out []service, err error) {
 	if l, err = d.restrictToUsers(l, "admin", "", d.config.Admin.Users, d.config.Admin.Groups); err != nil {
 		return out, err
 	}
-	out = append(out, d.httpService("admin", l, d.node.AdminHandler(), 1024, 0))
+	api := admin.WithLocations(d.node.AdminHandler(), d.locations)
+	out = append(out, d.httpService("admin", l, api, 1024, 0))
 	if d.config.Admin.HTTP != "" {
 		l, err := net.Listen("tcp", d.config.Admin.HTTP)
 		if err != nil {
@@ -75,4 +77,13 @@ func (d *daemon) listenShared() (out []service, err error) {
 		out = append(out, service{name: "sentinel", serve: func() error { return d.node.ServeSentinel(l) }, stop: func() { _ = l.Close() }})
 	}
 	return out, nil
+}
+
+// locations returns the paths that replctl needs when it has only the admin socket.
+func (d *daemon) locations() []admin.Locations {
+	all := d.effectiveConfig.Load().Locations()
+	for i := range all {
+		all[i].ArchiveURL = secret.RedactURL(all[i].ArchiveURL)
+	}
+	return all
 }

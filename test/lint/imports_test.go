@@ -22,6 +22,7 @@ const root = "../.."
 var layers = map[string][]string{
 	"internal/base":       {},
 	"client":              {},
+	"examples":            {"client"},
 	"wal":                 {"internal/base"},
 	"snapshot":            {"internal/base", "wal"},
 	"failover":            {"internal/base", "wal"},
@@ -37,7 +38,7 @@ var layers = map[string][]string{
 	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/migrate"},
 	"internal/torture":    {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
-		"internal/torture"},
+		"internal/migrate", "internal/torture"},
 }
 
 // nonProduct lists the layers that the product must not import.

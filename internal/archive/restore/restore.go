@@ -36,6 +36,8 @@ type Options struct {
 	Logger  *slog.Logger
 	// Progress receives a message and a percentage, which is 0 if unknown.
 	Progress func(message string, percent float64)
+	// HasPartialImport, if set, inspects the restored state for Result.PartialImport.
+	HasPartialImport func(*kv.ReadView) (bool, error)
 }
 
 // Result describes a completed restore.
@@ -56,6 +58,10 @@ type Result struct {
 	// Ends is the time of the last archived record if that is before the target time. Later writes
 	// are missing.
 	Ends time.Time `json:"ends,omitzero"`
+	// RecoveryPoint is the time up to which writes were restored, from the log or the backup.
+	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
+	// PartialImport is set if the target is inside an import, whose data no node serves (R24).
+	PartialImport bool `json:"partial_import,omitempty"`
 }
 
 // Run creates a data directory from the newest backup at or before the recovery target and the
@@ -112,9 +118,15 @@ func (r *restorer) run(ctx context.Context) error {
 	if err == nil {
 		err = r.initLogAndEpoch(ctx, id)
 	}
+	if err == nil && r.HasPartialImport != nil {
+		state := r.store.View(time.Time{})
+		r.result.PartialImport, err = r.HasPartialImport(state)
+		err = errors.Join(err, state.Close())
+	}
 	if err = errors.Join(err, r.store.Close()); err != nil {
 		return err
 	}
+	r.result.RecoveryPoint = cmp.Or(r.result.Time, r.backupTime)
 	return r.install(id)
 }
 
@@ -135,7 +147,7 @@ func (r *restorer) fetchBaseBackup(ctx context.Context) ([]archive.ReplayStep, e
 	var why error
 	for i := len(all) - 1; i >= 0; i-- {
 		b := all[i]
-		if (r.ToLSN != 0 && b.Position.LSN > r.ToLSN) || (!r.ToTime.IsZero() && b.RecoveryTime().After(r.ToTime)) || (r.Epoch != 0 && b.Position.Epoch > r.Epoch) {
+		if r.isAfterTarget(b) {
 			continue
 		}
 		path, err := r.Archive.VerifiedReplayPath(ctx, chunks, b.Position, r.ToLSN, r.Epoch)
@@ -163,7 +175,25 @@ func (r *restorer) fetchBaseBackup(ctx context.Context) ([]archive.ReplayStep, e
 			}
 		})
 	}
-	return nil, errors.Join(fmt.Errorf("%w: no backup of cluster %s can be restored to the target: it is before the earliest recovery point, or the archived log does not lead to it (see replctl backup list)", archive.ErrNotFound, r.Of), why)
+	return nil, errors.Join(fmt.Errorf("%w: no backup of cluster %s can be restored to the target: %s", archive.ErrNotFound, r.Of, r.explainNoBase(all)), why)
+}
+
+// explainNoBase says why none of the backups, which are in log order, leads to the target.
+func (r *restorer) explainNoBase(all []archive.Backup) string {
+	switch {
+	case len(all) == 0:
+		return "the archive has no backup; run replctl backup create"
+	case r.isAfterTarget(all[0]):
+		return fmt.Sprintf("it is before the earliest recovery point, %s (LSN %d of epoch %d)",
+			all[0].RecoveryTime().UTC().Format(time.RFC3339Nano), all[0].Position.LSN, all[0].Position.Epoch)
+	}
+	return "the archived log does not lead to it; run replctl backup check"
+}
+
+func (r *restorer) isAfterTarget(b archive.Backup) bool {
+	return r.ToLSN != 0 && b.Position.LSN > r.ToLSN ||
+		!r.ToTime.IsZero() && b.RecoveryTime().After(r.ToTime) ||
+		r.Epoch != 0 && b.Position.Epoch > r.Epoch
 }
 
 // A restore may run beside a node, so it uses only two memtables. Smaller memtables would use more

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+)
+
+// locationsTimeout bounds the request for a node's locations, unless --timeout is set.
+const locationsTimeout = 10 * time.Second
+
+// hasNode reports whether the global flags name a node.
+func (a *app) hasNode() bool { return a.config != "" || a.socket != "" }
+
+// locations returns the paths of each group from --config, or else from the node at --socket.
+func (a *app) locations(ctx context.Context) ([]admin.Locations, error) {
+	if a.config != "" {
+		c, err := a.loadConfig()
+		if err != nil {
+			return nil, err
+		}
+		return c.Locations(), nil
+	}
+	c := admin.NewClient(a.socket)
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(a.timeout, locationsTimeout))
+	defer cancel()
+	all, err := c.Locations(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w; if the node is stopped or older, use --config FILE", err)
+	}
+	return all, nil
+}
+
+// groupLocations returns the paths of the selected group.
+func (a *app) groupLocations(ctx context.Context) (admin.Locations, error) {
+	all, err := a.locations(ctx)
+	if err != nil {
+		return admin.Locations{}, err
+	}
+	return selectGroup(all, a.group)
+}
+
+// selectGroup returns the entry of a group. "" selects the only group or the default group.
+func selectGroup(all []admin.Locations, group string) (admin.Locations, error) {
+	var names []string
+	for _, l := range all {
+		if l.Group == cmp.Or(group, config.DefaultGroup) || group == "" && len(all) == 1 {
+			return l, nil
+		}
+		names = append(names, l.Group)
+	}
+	return admin.Locations{}, usageError(
+		"specify one of the configured groups: %s (use --group NAME)", strings.Join(names, ", "))
+}
+
+func hasOnlyDefaultGroup(all []admin.Locations) bool {
+	return len(all) == 1 && all[0].Group == config.DefaultGroup
+}
+
+// dataDir returns the one argument, or else the node's data directory.
+func (a *app) dataDir(ctx context.Context, args []string) (string, error) {
+	if len(args) > 0 {
+		return args[0], nil
+	}
+	if !a.hasNode() {
+		return "", usageError("no data directory specified: give DIR, --config FILE or --socket PATH")
+	}
+	l, err := a.groupLocations(ctx)
+	return l.Data, err
+}

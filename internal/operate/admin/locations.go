@@ -1,0 +1,39 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+)
+
+// PathLocations tells local tools where a node's files are: GET → []Locations, one per group. Only
+// the admin socket serves it.
+const PathLocations = "/v1/locations"
+
+// Locations holds the names and paths of one group on a node. It contains no secrets.
+type Locations struct {
+	Cluster        string `json:"cluster"`
+	Node           string `json:"node"`
+	Group          string `json:"group"`
+	Data           string `json:"data"`
+	ClientSocket   string `json:"client_socket,omitempty"`
+	PasswordFile   string `json:"password_file,omitempty"`
+	ArchiveURL     string `json:"archive_url,omitempty"`
+	ArchiveKeyFile string `json:"archive_key_file,omitempty"`
+}
+
+// WithLocations serves PathLocations from get, and passes other requests to next.
+func WithLocations(next http.Handler, get func() []Locations) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != PathLocations {
+			next.ServeHTTP(w, r)
+		} else if requireMethod(w, r, http.MethodGet) {
+			writeJSON(w, http.StatusOK, get())
+		}
+	})
+}
+
+// Locations returns the locations of all groups of the node.
+func (c *Client) Locations(ctx context.Context) (all []Locations, err error) {
+	err = c.getJSON(ctx, PathLocations, &all)
+	return all, err
+}
