@@ -193,7 +193,11 @@ func (q *takeoverEval) tokenBlocker() string {
 	default:
 		return ""
 	}
-	return fmt.Sprintf("quorum would be lost: %d of %d voters left (%s), %d required; start %s", len(left), len(q.voters()), strings.Join(left, ", "), need, strings.Join(append(missing, q.Away...), ", "))
+	names := ""
+	if len(left) > 0 {
+		names = " (" + strings.Join(left, ", ") + ")"
+	}
+	return fmt.Sprintf("quorum would be lost: %d of %d voters left%s, %d required; start %s", len(left), len(q.voters()), names, need, strings.Join(append(missing, q.Away...), ", "))
 }
 
 // nodeBlocker returns the reason why node cannot be promoted regardless of the other nodes, or "".

@@ -336,8 +336,12 @@ func (s *Store) admitVoter(ctx context.Context, name, addr string) error {
 	if r == nil || r.State() != raft.Leader {
 		return errRetry
 	}
-	if voterName(addr) != name || !slices.Contains(s.voters(), name) || len(addr) > maxName {
+	if voterName(addr) != name || len(addr) > maxName {
 		return fmt.Errorf("voter %q cannot join as %q: %w", name, addr, failover.ErrInvalid)
+	}
+	if !slices.Contains(s.voters(), name) {
+		// A new node asks while it is still catching up.
+		return fmt.Errorf("the membership does not list %s as a voter yet", name)
 	}
 	if !s.admitting.TryLock() {
 		// Raft changes one voter at a time, and waiting for the lock would be unbounded (R12).

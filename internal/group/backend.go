@@ -85,7 +85,7 @@ func (b *Backend) checkReadable() error {
 		return nil
 	}
 	if !b.o.StandbyReads {
-		return backend.Errorf("MASTERDOWN", "This node is a standby that serves no reads (standby_reads is off). (epoch %d, active %s)", b.Fence.Epoch(), b.RemoteEpochHolder())
+		return backend.NoStandbyReadsError(b.Fence.Epoch(), b.RemoteEpochHolder())
 	}
 	return nil
 }

@@ -179,7 +179,9 @@ func (g *electionAdapter) ExecuteAction(ctx context.Context, m failover.Detector
 	case failover.Promote:
 		v.Go(func() {
 			err := g.autoPromoter.promote(ctx, m)
-			if err != nil {
+			if err != nil && g.Fence.Epoch() == 0 { // expected until all nodes have started
+				g.logger.Info("the first active is not elected yet", "reason", err)
+			} else if err != nil {
 				g.logger.Warn("automatic promotion failed", "error", err)
 			}
 			v.PostEvent(failover.SelfChanged{Self: g.heartbeatState()})

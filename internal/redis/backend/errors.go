@@ -2,6 +2,7 @@ package backend
 
 import (
 	"errors"
+	"fmt"
 
 	"repld/internal/redis/resp"
 	"repld/wal"
@@ -22,10 +23,21 @@ var ErrClosed = errors.New("server closed")
 // ReadOnlyError returns the error for a write on a node that is not the active. The text begins
 // like that of Redis, because clients match it, and adds the epoch and the active ("" if unknown).
 func ReadOnlyError(epoch wal.Epoch, active string) *Error {
+	return Errorf("READONLY", "You can't write against a read only replica. %s", referral(epoch, active))
+}
+
+// NoStandbyReadsError returns the error for a read on a standby that serves none.
+func NoStandbyReadsError(epoch wal.Epoch, active string) *Error {
+	return Errorf("MASTERDOWN", "This node is a standby that serves no reads (client.standby_reads is off). %s",
+		referral(epoch, active))
+}
+
+// referral tells a client of a standby how to reach the active.
+func referral(epoch wal.Epoch, active string) string {
 	if active == "" {
-		return Errorf("READONLY", "You can't write against a read only replica. (epoch %d, the active is not known)", epoch)
+		return fmt.Sprintf("(epoch %d, the active is not known)", epoch)
 	}
-	return Errorf("READONLY", "You can't write against a read only replica. (epoch %d, active %s)", epoch, active)
+	return fmt.Sprintf("Use the active, or the unix socket with client.forward: on. (epoch %d, active %s)", epoch, active)
 }
 
 // LoadingError returns the error for commands that need the state while the node is recovering.

@@ -66,7 +66,7 @@ func TestUnknownOutcome(t *testing.T) {
 // On a standby, the error for each write names the epoch and the active, and the reads in its batch
 // are served.
 func TestRefusedWrites(t *testing.T) {
-	const readOnly = "-READONLY You can't write against a read only replica. (epoch 7, active b)"
+	const readOnly = "-READONLY You can't write against a read only replica. Use the active, or the unix socket with client.forward: on. (epoch 7, active b)"
 	for name, refuse := range map[string]func(f *fakeBackend, err error){
 		"before evaluation": func(f *fakeBackend, err error) { f.knobs.refuse = err },
 		"after evaluation":  func(f *fakeBackend, err error) { f.knobs.result = err },
