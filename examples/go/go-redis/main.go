@@ -1,0 +1,60 @@
+// Command go-redis increments a counter with go-redis.
+//
+//	go-redis socket|sentinel
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/examples/go/settings"
+)
+
+const (
+	timeout   = 15 * time.Second // longer than the node's client.forward_wait
+	noRetries = -1               // a write whose reply was lost may have executed
+)
+
+func connect(via string) (*redis.Client, error) {
+	user, password := os.Getenv("REDIS_USERNAME"), os.Getenv("REDIS_PASSWORD")
+	switch via {
+	case "socket":
+		return redis.NewClient(&redis.Options{
+			Network: "unix", Addr: os.Getenv("REDIS_SOCKET"),
+			Username: user, Password: password, ReadTimeout: timeout, MaxRetries: noRetries,
+		}), nil
+	case "sentinel":
+		config, err := settings.TLS()
+		if err != nil {
+			return nil, err
+		}
+		return redis.NewFailoverClient(&redis.FailoverOptions{
+			MasterName: os.Getenv("REDIS_MASTER_NAME"), SentinelAddrs: settings.Sentinels(),
+			Username: user, Password: password, ReadTimeout: timeout, MaxRetries: noRetries,
+			TLSConfig: config,
+		}), nil
+	}
+	return nil, errors.New("usage: go-redis socket|sentinel")
+}
+
+func main() {
+	flag.Parse()
+	c, err := connect(flag.Arg(0))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer func() { _ = c.Close() }()
+
+	visits, err := c.Incr(context.Background(), "visits").Result()
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("visits:", visits)
+}

@@ -1,0 +1,116 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// These tests run the shell blocks of the getting-started pages. Where a page sleeps, they wait for
+// the condition that the reader waits for.
+
+// TestQuickStart runs the README. It then starts repld dev again, and checks that the data is kept,
+// that the printed addresses work, that a killed node returns, and that no node is left behind.
+func TestQuickStart(t *testing.T) {
+	t.Parallel()
+	shell := readerShell{dir: t.TempDir(), isolated: true, setup: `
+export REPLD_SYNC_K=9 # must not reach the nodes
+sleep() { poll redis-cli -p 7379 PING; }`}
+	out := shell.run(t, append(shellBlocks(t, "README.md"), shellBlock{commands: `wait $!
+repld dev > second.txt & sleep
+repld dev || echo "exit $?"
+repld dev --port 8000 || echo "exit $?"
+repld dev --sync-k 2 || echo "exit $?"
+redis-cli -p 7379 GET cart:1
+curl -sf --noproxy '*' $(grep -o 'http://.*' second.txt)view.json | grep -oE '"disk":"[0-9]+% of'
+poll redis-cli -e -p 7386 SENTINEL MASTER dev
+kill -9 $(cat repld-dev/active.pid)
+poll grep 'is restarting' second.txt
+for port in 7383 7384 7385; do poll redis-cli -p $port PING; done
+kill -INT $!; wait $!
+for port in 7383 7384 7385; do redis-cli -p $port PING && exit 1; done
+cat second.txt
+`}))
+	requireInOrder(t, out, "redis-cli -p 7379", "OK", "would take over automatically", "apples", "Stopped",
+		"--port exit 1", "other repld dev", "exit 1", "--sync-k does not apply", "exit 2",
+		"apples", "is the active in epoch", "Stopped")
+}
+
+// awaitNodes defines sleep to wait until all running nodes see each other and follow the active.
+const awaitNodes = `
+kill() { builtin kill "$@" && { wait ${*#-9} || true; }; }
+settled() {
+  local n running=() status
+  for n in a b c; do builtin kill -0 $(cat $n.pid) && running+=($n); done
+  for n in ${running[*]}; do
+    status=$(replctl --config $n.yml status)
+    [ $(grep -cE '^[abc] +(active|standby)' <<< $status) = ${#running[*]} ] || return
+    if [[ $status != *'active none'* ]]; then
+      [ $(grep -cE ' active +hot|stream +yes' <<< $status) = ${#running[*]} ] || return
+    fi
+  done
+}
+sleep() { poll settled; }
+`
+
+// TestTour also compares the output: all replies of redis-cli, and the lines of replctl that depend
+// on neither time nor log positions.
+func TestTour(t *testing.T) {
+	t.Parallel()
+	blocks := shellBlocks(t, "docs/tour.md")
+	for i, b := range blocks {
+		if strings.Contains(b.output, " is active at epoch ") {
+			blocks[i].commands += "sleep\n" // the reader's pause
+		}
+	}
+	out := readerShell{dir: t.TempDir(), isolated: true, setup: awaitNodes}.run(t, blocks)
+	varies := regexp.MustCompile(`[0-9]|read lease|data loss on failover|can be promoted|missing:`)
+	for i, b := range blocks {
+		want := strings.Split(b.output, "\n")
+		if !strings.Contains(b.commands, "redis-cli") {
+			want = slices.DeleteFunc(want, varies.MatchString)
+		}
+		requireInOrder(t, out[i:i+1], want...)
+	}
+	requireInOrder(t, out, "all copies are equal", `set "visits" "1"`, `"value":"figs"`, "verify: ok")
+}
+
+// TestManualSetup runs the blocks of the installation guide after that of TestInstallGuide, with
+// the minimal configuration of that page.
+func TestManualSetup(t *testing.T) {
+	t.Parallel()
+	const page = "docs/operating/install-and-configure.md"
+	_, config, _ := strings.Cut(read(t, "../../"+page), "```yaml\n")
+	config, _, _ = strings.Cut(config, "```")
+	config = strings.NewReplacer("node: a", "node: $n", "/var/lib/repld", "$n", "/run/repld", "$n",
+		"192.0.2.", "127.0.0.", ":7680", ":$((7680 + 0x$n))").Replace(config)
+	blocks := shellBlocks(t, page)[1:]
+	for i, b := range blocks {
+		blocks[i].commands = strings.ReplaceAll(b.commands, "/etc/repld/repld.yml", "a.yml")
+	}
+	out := readerShell{dir: t.TempDir(), isolated: true, setup: awaitNodes + `
+for n in a b c; do cat > $n.yml <<YML
+` + config + `YML
+  repld --config $n.yml 2> $n.log & echo $! > $n.pid
+done; sleep`}.run(t, blocks)
+	requireInOrder(t, out, "ok: node a of cluster shop", "active none", "a would become active", "a is active")
+}
+
+// TestGettingStartedIsCovered fails if another getting-started page gets a shell block.
+func TestGettingStartedIsCovered(t *testing.T) {
+	covered := []string{"tour.md", "operating/install-and-configure.md", "operating/clients.md"}
+	_, section, _ := strings.Cut(read(t, "../../docs/README.md"), "## Getting started")
+	section, _, _ = strings.Cut(section, "\n## ")
+	links := regexp.MustCompile(`\]\(([^)]+\.md)\)`).FindAllStringSubmatch(section, -1)
+	if len(links) < len(covered) {
+		t.Fatalf("the manual lists %d getting-started pages", len(links))
+	}
+	for _, link := range links {
+		if !slices.Contains(covered, link[1]) && len(shellBlocks(t, "docs/"+link[1])) > 0 {
+			t.Errorf("no test runs the shell blocks of %s", link[1])
+		}
+	}
+}
