@@ -131,6 +131,7 @@ type overlayEntry struct {
 // mergeIter merges overlay entries with the keys in Pebble. The entries are sorted in iteration
 // order.
 type mergeIter struct {
+	cost    *Cost
 	base    *baseIter // includes expired keys, which the overlay may renew; nil after a Clear
 	overlay []overlayEntry
 	cmp     func(a, b []byte) int
@@ -146,6 +147,7 @@ type mergeIter struct {
 // Next implements Iterator.
 func (m *mergeIter) Next() bool {
 	for m.err == nil && m.advance() {
+		m.cost.add(m.key, m.entry.Value)
 		if !m.entry.Expired(m.now) {
 			m.err = m.large.resolve(&m.entry)
 			return m.err == nil

@@ -34,6 +34,7 @@ type RowIterator struct {
 	value      []byte
 	err        error
 	release    func()
+	cost       *Cost
 }
 
 // Next advances to the next row. It returns false at the end or after an error.
@@ -70,6 +71,7 @@ func (it *RowIterator) Next() bool {
 		it.positioned[best] = false // advance on the next call, so that the row stays valid
 		if !deleted {
 			it.key, it.value = key, value
+			it.cost.add(key, value)
 			return true
 		}
 	}

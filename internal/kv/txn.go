@@ -55,6 +55,7 @@ type Txn struct {
 	conversion bool // see MarkConversion
 
 	appendHooks []func(wal.LSN) // see OnAppend
+	cost        *Cost           // set during Measure
 
 	sweeps     bool     // the record removes unreferenced rows
 	linearized bool     // see LinearizeExpiry
@@ -186,7 +187,9 @@ func (t *Txn) readEntry(row []byte) (Entry, bool, error) {
 	if e, present, known := t.findUnapplied(row, h); known {
 		return e, present, nil
 	}
-	return t.readApplied(row, h, true)
+	e, present, err := t.readApplied(row, h, true)
+	t.cost.add(row, e.Value)
+	return e, present, err
 }
 
 // peekEntry is like read, but may omit the value.

@@ -50,7 +50,9 @@ func (t *Txn) NewID() (ID, error) {
 // Row implements Rows.
 func (t *Txn) Row(id ID, name []byte) (value []byte, ok bool, err error) {
 	t.row = layout.AppendRowKey(t.row[:0], id, name)
-	return t.getRaw(t.row)
+	value, ok, err = t.getRaw(t.row)
+	t.cost.add(t.row, value)
+	return value, ok, err
 }
 
 // getRaw returns the value of a row other than a meta row.
@@ -96,7 +98,9 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 	if t.q.overlay.cleared != 0 {
 		return newTreeIterator(rows, head, own, t.q.overlay.rows)
 	}
-	return t.q.s.scan(nil, rows, head, own, t.q.overlay.rows)
+	it := t.q.s.scan(nil, rows, head, own, t.q.overlay.rows)
+	it.cost = t.cost
+	return it
 }
 
 // changedRows returns a snapshot of the rows that this record has changed so far.

@@ -39,20 +39,36 @@ func (d *Harness) Advance(span time.Duration) { d.now = d.now.Add(span) }
 // New returns a Harness with an empty state. It knows the generic key commands and those given.
 func New(t testing.TB, groups ...[]*commands.Command) *Harness {
 	t.Helper()
+	return NewWithTable(t, commands.NewTable(commands.KeyCommands(), commands.ExpiryCommands(), slices.Concat(groups...)))
+}
+
+// NewWithTable is like New, for the commands of a table.
+func NewWithTable(t testing.TB, table *commands.Table) *Harness {
+	t.Helper()
 	store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	d := &Harness{TB: t, table: commands.NewTable(commands.KeyCommands(), commands.ExpiryCommands(), slices.Concat(groups...)), now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
+	d := &Harness{TB: t, table: table, now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
 	d.seq.RaiseFormatWhen(func() bool { return true })
-	d.call = commands.Call{W: resp.NewWriter(1 << 20), Shared: &commands.Shared{Table: d.table, MaxString: 1 << 20}}
+	d.call = commands.Call{W: resp.NewWriter(4 << 20), Shared: &commands.Shared{Table: d.table, MaxString: 4 << 20}}
 	return d
 }
 
 // Do executes a command and returns its RESP reply, with line endings replaced by spaces.
 func (d *Harness) Do(args ...string) string {
 	d.Helper()
+	c := d.prepare(args)
+	if !c.Cmd.ArityOK(len(c.Args)) {
+		_ = c.FailArity()
+	} else {
+		d.Update(func(x *kv.Txn) error { c.View, c.Txn = x, x; return c.Cmd.Do(c) })
+	}
+	return strings.TrimSpace(strings.ReplaceAll(string(c.W.Bytes()), "\r\n", " "))
+}
+
+func (d *Harness) prepare(args []string) *commands.Call {
 	c := &d.call
 	c.W.Reset(1 << 10)
 	c.Args = nil
@@ -60,12 +76,28 @@ func (d *Harness) Do(args ...string) string {
 		c.Args = append(c.Args, []byte(a))
 	}
 	c.Cmd, _ = d.table.Lookup(c.Args)
-	if !c.Cmd.ArityOK(len(c.Args)) {
-		_ = c.FailArity()
-	} else {
-		d.Update(func(x *kv.Txn) error { c.View, c.Txn = x, x; return c.Cmd.Do(c) })
+	return c
+}
+
+// Measure executes a command that must succeed, discards its effects, and returns its cost.
+func (d *Harness) Measure(args ...string) kv.Cost {
+	d.Helper()
+	c, x := d.prepare(args), d.seq.Begin(d.now)
+	defer x.Abort()
+	c.View, c.Txn, c.Now, c.NowMs = x, x, d.now, d.now.UnixMilli()
+	return x.Measure(func() {
+		if err := c.Cmd.Do(c); err != nil && !errors.Is(err, commands.ErrReplied) || d.Reply()[0] == '-' {
+			d.Errorf("%q: %v: %.100s", args, err, d.Reply())
+		}
+	})
+}
+
+// Compact moves the state into fully compacted tables.
+func (d *Harness) Compact() {
+	d.Helper()
+	if err := d.store.CompactAll(d.Context(), 1<<30); err != nil {
+		d.Fatal(err)
 	}
-	return strings.TrimSpace(strings.ReplaceAll(string(c.W.Bytes()), "\r\n", " "))
 }
 
 // Update evaluates fn as one record, and applies it.
