@@ -127,6 +127,9 @@ func forEachSeed(t *testing.T, fn func(s *state, words int)) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			s := newState(t, seed)
+			if seed%2 == 0 {
+				s.write((*kv.Txn).RaiseFormat)
+			}
 			fn(s, []int{6, 30, 400}[seed%3])
 			s.finish()
 		})
@@ -249,7 +252,7 @@ func TestSet(t *testing.T) {
 						}
 						model[string(m)] = true
 					case n == 9 && len(model) > 0:
-						m = must[[]byte](s.T)(set.Random(nil))
+						m = must[[]byte](s.T)(set.Random(s.Rand))
 						fallthrough
 					default:
 						if removed := must[bool](s.T)(set.Remove(m)); removed != model[string(m)] {

@@ -24,6 +24,7 @@
 // An unpacked collection has these rows:
 //
 //	name             value                         purpose
+//	08 number        level u8 · last · entries     node of the count index
 //	10 h field       expiry · value                hash field
 //	11 at(8) field   -                             fields by expiry time
 //	20 h member      -                             set member
@@ -38,7 +39,7 @@
 //	                   next consumer number
 //
 // h is the first 4 bytes of the hash of the field or member. It keeps scan cursors valid across
-// changes and failovers, and lets one seek find a random element. pos has 8 bytes and starts at
+// changes and failovers, and lets a few seeks find a random one. pos has 8 bytes and starts at
 // 2^63, in steps of 1. An insertion between two elements appends a fraction.
 //
 // A consumer group has its own ID (gid), so that it can be removed in constant time with all its
@@ -55,6 +56,26 @@
 //
 // A change to the format of a row requires a new flag in the meta row, set before the first such
 // row is written. Versions that do not know the flag then reject the record with a version error.
+//
+// # Count index
+//
+// From state version 3, a B+-tree divides the rows 31 of a sorted set, or 40 of a list, into ranges
+// and counts them. A rank is the sum of the counts left of one path, plus a scan of one range:
+//
+//	node 0, level 1               ["" 170 | "m" 150]
+//	                               /              \
+//	nodes 1 and 2, level 0   ["" 90 | "f" 80]   ["" 70 | "t" 80]
+//
+// Node 0 is the root, and only there is last set: the highest node number so far. An entry is
+// bound · count · ref. The bound is a prefix of a row name without the kind, and is empty in a
+// node's first entry. ref is the number of a child. At level 0 it is 1 if the range consists of
+// consecutive whole list positions, and otherwise 0. Counts are exact and positive.
+//
+// A collection has no index if it has at most layout.MaxUncounted elements, or if it is a list
+// without gaps and fractions. For any other, a missing root stands for a single range. BuildIndex
+// splits ranges off the front of the last one, so an index is valid at each step of its conversion.
+//
+// # Use
 //
 // The types in this package are independent of clients and commands. They read from a Txn or a View
 // and write to a Txn. After a change, Save must be called to write the meta row.

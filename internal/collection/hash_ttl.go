@@ -150,8 +150,15 @@ func (h *Hash) LiveLen() (n int, err error) {
 	if !h.hasTTLs() || h.nextExpiry() > h.now {
 		return h.n, nil
 	}
-	err = h.EachWithExpiry(func([]byte, []byte, int64) bool { n++; return true })
-	return n, err
+	if h.id == 0 {
+		err = h.EachWithExpiry(func([]byte, []byte, int64) bool { n++; return true })
+		return n, err
+	}
+	expired := h.rows.ScanRows(h.id, expiryRowName(h.nextExpiry(), nil), expiryRowName(h.now+1, nil), false)
+	for n = h.n; n > 0 && expired.Next(); {
+		n--
+	}
+	return n, expired.Close()
 }
 
 // RemoveExpiredFields removes up to limit expired fields of a hash and returns their number.

@@ -3,6 +3,7 @@ package collection
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"repld/internal/kv"
@@ -14,6 +15,7 @@ type List struct {
 	head
 	first, last uint64 // inclusive bounds on the positions of the elements
 	fractional  uint64 // number of elements at fractional positions
+	index       countIndex
 }
 
 // listMiddle is the position of a new list's first element, chosen so that pushes at either end
@@ -22,15 +24,22 @@ const listMiddle = 1 << 63
 
 // Open initializes l from the entry of key. If ok is false, the list is empty.
 func (l *List) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
-	if err := l.open(rows, kv.TypeList, key, e, ok); err != nil || l.id == 0 {
+	if err := l.open(rows, kv.TypeList, key, e, ok); err != nil {
 		return err
 	}
-	if len(l.rest) < 17 {
-		return errBadMeta
+	if l.id != 0 {
+		if len(l.rest) < 17 {
+			return errBadMeta
+		}
+		l.first, l.last = binary.BigEndian.Uint64(l.rest), binary.BigEndian.Uint64(l.rest[8:])
+		l.fractional, _ = binary.Uvarint(l.rest[16:])
 	}
-	l.first, l.last = binary.BigEndian.Uint64(l.rest), binary.BigEndian.Uint64(l.rest[8:])
-	l.fractional, _ = binary.Uvarint(l.rest[16:])
+	l.index.open(&l.head, l)
 	return nil
+}
+
+func (l *List) needsIndex() bool {
+	return l.id != 0 && l.n > layout.MaxUncounted && !l.hasDensePositions()
 }
 
 // hasDensePositions reports whether the positions are consecutive integers, so that an index maps
@@ -60,7 +69,6 @@ func (l *List) Push(element []byte, left bool) error {
 			return err
 		}
 	}
-	l.changed = true
 	pos := uint64(listMiddle)
 	switch {
 	case l.n == 0:
@@ -72,8 +80,20 @@ func (l *List) Push(element []byte, left bool) error {
 		l.last++
 		pos = l.last
 	}
+	return l.insertRow(l.rowName(pos), element)
+}
+
+// insertRow writes and counts a new element. The bounds must include it.
+func (l *List) insertRow(name, element []byte) error {
+	if err := l.index.update(name, +1); err != nil {
+		return err
+	}
 	l.n++
-	return l.setRow(l.rowName(pos), element)
+	l.changed = true
+	if len(name) > wholeNameLen {
+		l.fractional++
+	}
+	return l.setRow(name, element)
 }
 
 func (l *List) unpack() error {
@@ -105,13 +125,8 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 		l.n--
 		return buf, nil
 	}
-	l.changed = true
 	if l.hasDensePositions() {
-		pos := l.last
-		if left {
-			pos = l.first
-		}
-		name := l.rowName(pos)
+		name := l.endRowName(left)
 		e, ok, err := l.rows.Row(l.id, name)
 		if err != nil {
 			return nil, err
@@ -120,8 +135,7 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 			return nil, l.countMismatchError()
 		}
 		buf = append(buf, e...)
-		l.recordEndRemoval(pos, left)
-		return buf, l.deleteRow(name)
+		return buf, l.removeEnd(name, left)
 	}
 	it := l.iterRows(!left)
 	var name []byte
@@ -134,41 +148,40 @@ func (l *List) Pop(left bool, buf []byte) ([]byte, error) {
 	if name == nil {
 		return nil, l.countMismatchError()
 	}
-	fraction := len(name) > wholeNameLen
-	if fraction {
-		l.fractional--
-	}
-	pos := binary.BigEndian.Uint64(name[1:])
-	if l.recordEndRemoval(pos, left); fraction && !left && l.n > 0 {
-		l.last = pos // an element may remain at the whole position
-	}
-	return buf, l.deleteRow(name)
+	return buf, l.removeEnd(name, left)
 }
 
-// recordEndRemoval updates the count and bounds after the element at one end was removed.
-func (l *List) recordEndRemoval(pos uint64, left bool) {
-	l.n--
-	switch {
+// removeEnd removes the row at one end, and tightens the bounds.
+func (l *List) removeEnd(name []byte, left bool) error {
+	if err := l.removeRow(name); err != nil {
+		return err
+	}
+	switch pos := binary.BigEndian.Uint64(name[1:]); {
 	case l.n == 0:
 		l.first, l.last = listMiddle, listMiddle
-	case !left && l.fractional == 0:
+	case !left && l.fractional == 0 && len(name) == wholeNameLen:
 		l.last = pos - 1
 	case !left:
-		l.last = pos
+		l.last = pos // an element may remain at the whole position
 	case l.fractional == 0:
 		l.first = pos + 1
 	default:
 		l.first = pos
 	}
+	return nil
 }
 
-// recordInteriorRemoval updates the counts after an interior element was removed.
-func (l *List) recordInteriorRemoval(name []byte) {
+// removeRow removes an element and leaves the bounds as they are.
+func (l *List) removeRow(name []byte) error {
+	if err := l.index.update(name, -1); err != nil {
+		return err
+	}
 	l.n--
 	l.changed = true
 	if len(name) > wholeNameLen {
 		l.fractional--
 	}
+	return l.deleteRow(name)
 }
 
 // packedEndElement returns the element at one end of a packed list, and its byte range.
@@ -188,16 +201,22 @@ func (l *List) packedEndElement(left bool) (from, to int, e []byte) {
 // iterRows iterates over all rows within the bounds, which avoids the tombstones of popped
 // elements.
 func (l *List) iterRows(reverse bool) *kv.RowIterator {
-	return l.iterRowsBetween(l.first, l.last, reverse)
+	return l.scanKeys(nil, nil, reverse)
 }
 
-// iterRowsBetween iterates over the rows at positions [from, to], including their fractions.
-func (l *List) iterRowsBetween(from, to uint64, reverse bool) *kv.RowIterator {
-	end := []byte{layout.NameElement + 1}
-	if to != 1<<64-1 {
-		end = binary.BigEndian.AppendUint64([]byte{layout.NameElement}, to+1)
+func (l *List) scanKeys(from, to []byte, reverse bool) *kv.RowIterator {
+	var first, end [8]byte
+	binary.BigEndian.PutUint64(first[:], l.first)
+	binary.BigEndian.PutUint64(end[:], l.last+1)
+	return l.scanWithin(layout.NameElement, from, to, first[:], end[:], reverse)
+}
+
+// keyAt returns the position of the element with index i, as in its row name.
+func (l *List) keyAt(i int) ([]byte, error) {
+	if l.hasDensePositions() {
+		return binary.BigEndian.AppendUint64(nil, l.first+uint64(i)), nil
 	}
-	return l.rows.ScanRows(l.id, binary.BigEndian.AppendUint64([]byte{layout.NameElement}, from), end, reverse)
+	return l.index.keyAt(i)
 }
 
 // Each calls fn for the elements starting at index from, backwards if reverse is set, until it
@@ -219,21 +238,23 @@ func (l *List) each(from int, reverse bool, fn func(at ListPos, element []byte) 
 	if l.id == 0 {
 		return l.eachPacked(from, reverse, fn)
 	}
-	var it *kv.RowIterator
+	var low, high []byte
 	skip := from
 	if reverse {
 		skip = l.n - 1 - from
 	}
-	if l.hasDensePositions() {
-		at := l.first + uint64(from)
-		if skip = 0; reverse {
-			it = l.iterRowsBetween(l.first, at, true)
-		} else {
-			it = l.iterRowsBetween(at, l.last, false)
+	if l.hasDensePositions() || skip > maxSkippedRows {
+		key, err := l.keyAt(from)
+		if err != nil {
+			return err
 		}
-	} else {
-		it = l.iterRows(reverse)
+		if skip = 0; reverse {
+			high = append(key, 0)
+		} else {
+			low = key
+		}
 	}
+	it := l.scanKeys(low, high, reverse)
 	for it.Next() {
 		if skip--; skip < 0 && !fn(ListPos{name: it.Name()}, it.Value()) {
 			break
@@ -333,8 +354,17 @@ func (l *List) Remove(positions []ListPos) error {
 		return nil
 	}
 	for _, p := range positions {
-		l.recordInteriorRemoval(p.name)
-		if err := l.deleteRow(p.name); err != nil {
+		var err error
+		switch pos := binary.BigEndian.Uint64(p.name[1:]); {
+		case l.fractional == 0 && (pos == l.first || pos == l.last):
+			err = l.removeEnd(p.name, pos == l.first)
+		case l.hasDensePositions():
+			l.index.startDense()
+			fallthrough
+		default:
+			err = l.removeRow(p.name)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -347,7 +377,7 @@ func (l *List) Trim(from, to int) error {
 		from, to = l.n, l.n-1
 	}
 	left, right := from, l.n-1-to
-	if l.id == 0 || !l.hasDensePositions() {
+	if l.id == 0 {
 		var positions []ListPos
 		i := 0
 		if err := l.Each(0, false, func(at ListPos, _ []byte) bool {
@@ -361,22 +391,33 @@ func (l *List) Trim(from, to int) error {
 		}
 		return l.Remove(positions)
 	}
-	for ; left > 0; left-- {
-		pos := l.first
-		l.recordEndRemoval(pos, true)
-		if err := l.deleteRow(l.rowName(pos)); err != nil {
-			return err
-		}
+	if err := l.trimEnd(left, true); err != nil {
+		return err
 	}
-	for ; right > 0; right-- {
-		pos := l.last
-		l.recordEndRemoval(pos, false)
-		if err := l.deleteRow(l.rowName(pos)); err != nil {
-			return err
-		}
+	return l.trimEnd(right, false)
+}
+
+// trimEnd removes n rows at one end.
+func (l *List) trimEnd(n int, left bool) (err error) {
+	for ; n > 0 && err == nil && l.hasDensePositions(); n-- {
+		err = l.removeEnd(l.endRowName(left), left)
 	}
-	l.changed = true
-	return nil
+	if n <= 0 || err != nil {
+		return err
+	}
+	it := l.iterRows(!left)
+	for ; n > 0 && err == nil && it.Next(); n-- {
+		err = l.removeEnd(it.Name(), left)
+	}
+	return l.checkWalkCount(walkCount{left: n}, errors.Join(err, it.Close()))
+}
+
+// endRowName returns the name of the row at one end of a list with dense positions.
+func (l *List) endRowName(left bool) []byte {
+	if left {
+		return l.rowName(l.first)
+	}
+	return l.rowName(l.last)
 }
 
 // Insert inserts an element before or after a position.
@@ -403,7 +444,6 @@ func (l *List) Insert(at ListPos, element []byte, before bool) error {
 		return err
 	}
 	if neighbour == nil { // it becomes the first or the last
-		l.changed = true
 		pos := binary.BigEndian.Uint64(at.name[1:])
 		if before {
 			pos--
@@ -412,8 +452,7 @@ func (l *List) Insert(at ListPos, element []byte, before bool) error {
 			pos++
 			l.last = pos
 		}
-		l.n++
-		return l.setRow(l.rowName(pos), element)
+		return l.insertRow(l.rowName(pos), element)
 	}
 	low, high := at.name, neighbour
 	if before {
@@ -424,13 +463,10 @@ func (l *List) Insert(at ListPos, element []byte, before bool) error {
 		if err := l.renumber(&name, at.name, before); err != nil {
 			return err
 		}
+	} else if l.hasDensePositions() {
+		l.index.startDense()
 	}
-	l.n++
-	l.changed = true
-	if len(name) > wholeNameLen {
-		l.fractional++
-	}
-	return l.setRow(name, element)
+	return l.insertRow(name, element)
 }
 
 // wholeNameLen is the length of the row name for a position without a fraction.
@@ -491,6 +527,9 @@ func rowNameBetween(low, high []byte) []byte {
 // renumber moves all elements to whole positions, leaving one free before or after at. It stores
 // the free position's row name in *name.
 func (l *List) renumber(name *[]byte, at []byte, before bool) error {
+	if err := l.index.drop(); err != nil {
+		return err
+	}
 	type element struct{ name, value []byte }
 	var all []element
 	it := l.iterRows(false)
@@ -526,8 +565,11 @@ func (l *List) renumber(name *[]byte, at []byte, before bool) error {
 	return nil
 }
 
-// Save writes the meta row.
+// Save writes the meta row and the index.
 func (l *List) Save() error {
+	if err := l.index.save(); err != nil {
+		return err
+	}
 	if l.id != 0 && l.changed && l.n > 0 && l.n <= repackElements {
 		if err := l.repack(); err != nil {
 			return err

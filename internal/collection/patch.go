@@ -19,7 +19,7 @@ type ChangedRows map[kv.ID]map[string]struct{}
 // Add records a changed row and reports whether it is new. It ignores owner and index rows.
 func (t ChangedRows) Add(id kv.ID, name []byte) bool {
 	switch name[0] {
-	case layout.NameOwner, layout.NameStream, layout.NameExpiry, layout.NameRank, layout.NameDelivered:
+	case layout.NameOwner, layout.NameStream, layout.NameCounts, layout.NameExpiry, layout.NameRank, layout.NameDelivered:
 		return false
 	}
 	if _, known := t[id][string(name)]; known {

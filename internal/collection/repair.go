@@ -78,6 +78,16 @@ func (h *head) resetCount(packed int) error {
 	return h.setRow([]byte{layout.NameOwner}, h.key)
 }
 
+// resetCount also drops the count index, which Save builds again.
+func (l *List) resetCount(packed int) error {
+	return errors.Join(l.index.drop(), l.head.resetCount(packed))
+}
+
+// resetCount also drops the count index, which Save builds again.
+func (z *ZSet) resetCount(packed int) error {
+	return errors.Join(z.index.drop(), z.head.resetCount(packed))
+}
+
 func (s *Set) repairRow(name, _ []byte) error {
 	if name[0] == layout.NameMember {
 		s.n++

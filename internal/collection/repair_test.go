@@ -85,6 +85,9 @@ func TestRepair(t *testing.T) {
 		"zset rank missing":  {zset, 200, func() error { return z.deleteRow(z.rankRowName(ScoredMember{formatInt(5), 0})) }, "index", true},
 		"zset rank stale":    {zset, 200, func() error { return z.setRow(z.rankRowName(ScoredMember{formatInt(5), 9}), nil) }, "index", true},
 		"zset score missing": {zset, 200, func() error { return z.deleteRow(z.memberRowName(layout.NameScore, formatInt(5))) }, "stores 199", false},
+		"zset node wrong":    {zset, 200, func() error { return z.setRow(nodeRowName(rootNode), []byte{0, 0, 0, 99, 0, 1, 0, 101, 0}) }, "count index", false},
+		"zset node orphaned": {zset, 200, func() error { return z.setRow(nodeRowName(7), []byte{0, 0, 0, 1, 0}) }, "count index", false},
+		"dense list indexed": {list, 200, func() error { return l.setRow(nodeRowName(rootNode), []byte{0, 0, 0, 200, 1, 1}) }, "count index", false},
 		"packed hash count":  {hash, 3, func() error { h.n++; return nil }, "counts 4", true},
 		"hash index":         {hash, 200, func() error { return h.updateExpiryIndex(formatInt(5), later, later+1) }, "index", false},
 		"hash bound":         {hash, 200, func() error { h.setNextExpiry(later + 1); return nil }, "exclude 200", false},
@@ -94,6 +97,7 @@ func TestRepair(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newState(t, 1)
+			s.write((*kv.Txn).RaiseFormat)
 			s.edit(c.c, c.size, c.add)
 			s.edit(c.c, 1, func(int) error { c.head.changed = true; return c.damage() })
 			if found := s.inconsistencies(); len(found) != 1 || !bytes.Equal(found[0].Key, key) || !strings.Contains(found[0].Problem, c.want) {

@@ -1,7 +1,6 @@
 package collection
 
 import (
-	"math/rand/v2"
 	"strconv"
 
 	"repld/internal/kv"
@@ -158,32 +157,6 @@ func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint6
 		return 0, s.Each(func(m []byte) bool { fn(m); return true })
 	}
 	return s.scan(layout.NameMember, cursor, count, func(member, _ []byte) { fn(member) })
-}
-
-// Random returns a random member, copied into buf. The set must not be empty.
-func (s *Set) Random(buf []byte) ([]byte, error) {
-	if s.id == 0 {
-		at := rand.IntN(s.n)
-		err := s.Each(func(m []byte) bool { buf = append(buf[:0], m...); at--; return at >= 0 })
-		return buf, err
-	}
-	return s.randomMember(layout.NameMember, buf)
-}
-
-// randomMember returns the first member at or after a random hash value, wrapping around at the
-// end.
-func (h *head) randomMember(kind byte, buf []byte) ([]byte, error) {
-	for _, from := range [...]uint32{rand.Uint32(), 0} {
-		found := false
-		err := h.eachRow(kind, from, func(_ uint32, member, _ []byte) bool {
-			buf, found = append(buf[:0], member...), true
-			return false
-		})
-		if found || err != nil {
-			return buf, err
-		}
-	}
-	return nil, errBadMeta
 }
 
 // Save writes the meta row.

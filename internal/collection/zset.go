@@ -13,6 +13,7 @@ import (
 type ZSet struct {
 	head
 	lowest, highest []byte // bounds on the names of the rank rows
+	index           countIndex
 }
 
 // ScoredMember is a member with its score.
@@ -33,7 +34,8 @@ const boundBytes = 32
 
 // Open initializes z from the entry of key. If ok is false, the sorted set is empty.
 func (z *ZSet) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
-	if err := z.open(rows, kv.TypeZSet, key, e, ok); err != nil || z.id == 0 {
+	err := z.open(rows, kv.TypeZSet, key, e, ok)
+	if z.index.open(&z.head, z); err != nil || z.id == 0 {
 		return err
 	}
 	low, rest := cutString(z.rest)
@@ -136,10 +138,14 @@ func (z *ZSet) Set(e ScoredMember, old float64, had bool) error {
 		}
 	}
 	if had {
-		if err := z.deleteRow(z.rankRowName(ScoredMember{e.Member, old})); err != nil {
+		if err := z.deleteRankRow(ScoredMember{e.Member, old}); err != nil {
 			return err
 		}
-	} else {
+	}
+	if err := z.index.update(z.rankRowName(e), +1); err != nil {
+		return err
+	}
+	if !had {
 		z.n++
 		z.changed = true
 	}
@@ -208,12 +214,20 @@ func (z *ZSet) Remove(e ScoredMember) error {
 		}
 		return nil
 	}
-	z.n--
-	z.changed = true
-	if err := z.deleteRow(z.memberRowName(layout.NameScore, e.Member)); err != nil {
+	if err := z.deleteRankRow(e); err != nil {
 		return err
 	}
-	return z.deleteRow(z.rankRowName(e))
+	z.n--
+	z.changed = true
+	return z.deleteRow(z.memberRowName(layout.NameScore, e.Member))
+}
+
+func (z *ZSet) deleteRankRow(e ScoredMember) error {
+	name := z.rankRowName(e)
+	if err := z.index.update(name, -1); err != nil {
+		return err
+	}
+	return z.deleteRow(name)
 }
 
 // RemoveConsecutive removes consecutive elements, given in order. low and high indicate that the
@@ -300,17 +314,7 @@ func (z *ZSet) EachBetween(from, to Bound, reverse bool, fn func(ScoredMember) b
 		}
 		return nil
 	}
-	low, high := from.at, to.at
-	if bytes.Compare(low, z.lowest) < 0 {
-		low = z.lowest
-	}
-	if top := prefixUpperBound(z.highest); top != nil && bytes.Compare(high, top) > 0 {
-		high = top
-	}
-	if bytes.Compare(low, high) >= 0 {
-		return nil
-	}
-	it := z.rows.ScanRows(z.id, append([]byte{layout.NameRank}, low...), append([]byte{layout.NameRank}, high...), reverse)
+	it := z.scanKeys(from.at, to.at, reverse)
 	for it.Next() {
 		name := it.Name()
 		if !fn(ScoredMember{Member: name[1+8:], Score: decodeScore(name[1:])}) {
@@ -333,28 +337,6 @@ func prefixUpperBound(prefix []byte) []byte {
 	return nil
 }
 
-// EachFromRank calls fn for the elements starting at index from, until it returns false. If reverse
-// is set, it counts from the end.
-func (z *ZSet) EachFromRank(from int, reverse bool, fn func(ScoredMember) bool) error {
-	count := walkCount{left: z.n}
-	err := z.EachBetween(Start, End, reverse, func(e ScoredMember) bool {
-		from--
-		return count.step(from >= 0 || fn(e))
-	})
-	return z.checkWalkCount(count, err)
-}
-
-// Rank returns the index of e, counted from the end if reverse is set. It scans all elements before
-// e.
-func (z *ZSet) Rank(e ScoredMember, reverse bool) (int, error) {
-	n := 0
-	err := z.EachBetween(Start, BoundBefore(e.Score, e.Member), false, func(ScoredMember) bool { n++; return true })
-	if reverse {
-		n = z.n - 1 - n
-	}
-	return n, err
-}
-
 // All calls fn for each element, in order.
 func (z *ZSet) All(fn func(ScoredMember) bool) error { return z.EachFromRank(0, false, fn) }
 
@@ -369,8 +351,11 @@ func (z *ZSet) Scan(cursor uint64, count int, fn func(ScoredMember)) (next uint6
 	})
 }
 
-// Save writes the meta row.
+// Save writes the meta row and the index.
 func (z *ZSet) Save() error {
+	if err := z.index.save(); err != nil {
+		return err
+	}
 	if z.id != 0 && z.changed && z.n > 0 && z.n <= repackElements {
 		if err := z.repack(); err != nil {
 			return err

@@ -22,6 +22,7 @@ type elementChecker struct {
 	fractions uint64 // list elements at fractional positions, minus the meta row's count
 	length    int    // total length of the chunks
 	index     uint64 // hashes of the expected index rows minus those of the actual rows
+	counts    countChecker
 }
 
 // Lengths of the parts of rows.
@@ -54,8 +55,13 @@ func (c *elementChecker) addRow(name, value []byte) {
 	if layout.IsElement(name) {
 		c.elements++
 	}
+	if name[0] == layout.NameRank || name[0] == layout.NameElement {
+		c.counts.addRow(name[1:])
+	}
 	member := name[min(layout.FieldHead, len(name)):]
 	switch name[0] {
+	case layout.NameCounts:
+		c.counts.addNode(name, value)
 	case layout.NameField:
 		if at := uvarintAt(value, 0); at != 0 {
 			c.index += expiryHash(int64(at), member)
@@ -101,6 +107,8 @@ func (c *elementChecker) problem() string {
 		return fmt.Sprintf("the index of the %s does not match its elements", c.meta.Type)
 	case c.fractions != 0:
 		return "the list has a wrong count of inserted elements"
+	case !c.counts.matches(c.meta):
+		return fmt.Sprintf("the count index of the %s does not match its elements", c.meta.Type)
 	}
 	return ""
 }

@@ -36,10 +36,10 @@ var families = []family{
 		"LINSERT $key $side $word $new", "LREM $key $index $word", "LSET $key $index $word", "LTRIM $key $index $index",
 		"LMOVE $key $key $end $end", "LINDEX $key $index", "LRANGE $key $index $index", "LPOS $key $word COUNT 0"}},
 	{"insert", []string{"RPUSH $key $many", "LINSERT $key $side e3 $letter", "LINSERT $key $side $previous $letter",
-		"LREM $key 0 $older"}},
+		"LREM $key 0 $older", "LINDEX $key $index"}},
 	{"zset", []string{"ZADD $key $scored", "ZADD $key $score $word", "ZADD $key GT CH $score $new", "ZINCRBY $key $score $word",
 		"ZREM $key $many", "ZREMRANGEBYSCORE $key $bound $bound", "ZREMRANGEBYRANK $key $index $index",
-		"ZPOPMIN $key $count", "ZPOPMAX $key $count", "ZRANK $key $word", "ZRANGE $key $index $index REV",
+		"ZPOPMIN $key $count", "ZPOPMAX $key $count", "ZRANK $key $word", "ZREVRANK $key $word", "ZRANGE $key $index $index REV",
 		"ZUNIONSTORE $key 2 $key $key AGGREGATE MAX", "ZRANGESTORE $key $key $bound $bound BYSCORE"}},
 	{"bounds", []string{"ZADD $key $scored", "ZREMRANGEBYSCORE $key $bound $bound", "ZCOUNT $key $bound $bound",
 		"ZREVRANGEBYSCORE $key $bound $bound WITHSCORES LIMIT $count 5"}},
@@ -55,7 +55,7 @@ var families = []family{
 	// Redis defines ranges of names only for equal scores, so this family is never mixed with
 	// another.
 	{"lex", []string{"ZADD $key $zeros", "ZADD $key 0 $word", "ZREMRANGEBYLEX $key $name $name", "ZLEXCOUNT $key $name $name",
-		"ZREVRANGEBYLEX $key $name $name LIMIT 0 5", "ZPOPMAX $key $count"}},
+		"ZREVRANGEBYLEX $key $name $name LIMIT $count 5", "ZPOPMAX $key $count"}},
 }
 
 var (

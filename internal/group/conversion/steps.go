@@ -1,6 +1,9 @@
 package conversion
 
-import "repld/internal/kv"
+import (
+	"repld/internal/collection"
+	"repld/internal/kv"
+)
 
 // Step is one kind of conversion.
 type Step struct {
@@ -13,4 +16,4 @@ type Step struct {
 }
 
 // steps are run in this order.
-var steps = []Step{}
+var steps = []Step{collections(collection.BuildIndex)}

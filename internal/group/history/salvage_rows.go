@@ -195,7 +195,8 @@ func (s *salvage) collectRows(ctx context.Context, keys netEffects) error {
 	err := s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
 		for _, e := range changes.Rows {
 			for _, k := range byID[e.ID] {
-				if r.LSN <= k.lsn && e.Name[0] != layout.NameOwner {
+				// The count index is rebuilt, because either history may have converted the key.
+				if r.LSN <= k.lsn && e.Name[0] != layout.NameOwner && e.Name[0] != layout.NameCounts {
 					k.rows[string(e.Name)] = rowEffect{bytes.Clone(e.Value), e.Op == layout.OpDelete}
 				}
 			}

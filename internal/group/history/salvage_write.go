@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
@@ -193,8 +194,11 @@ func (k *netEffect) write(t *kv.Txn) (err error) {
 			err = t.DeleteRow(key, e.Rows, []byte(name))
 		}
 	}
-	if err != nil || !k.meta {
+	if err == nil && k.meta {
+		err = t.PutCollection(key, e.Type, layout.WithID(e.Value, e.Rows), e.ExpireAt)
+	}
+	if err != nil {
 		return err
 	}
-	return t.PutCollection(key, e.Type, layout.WithID(e.Value, e.Rows), e.ExpireAt)
+	return collection.Reindex(t, key)
 }

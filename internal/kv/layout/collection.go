@@ -64,6 +64,8 @@ const (
 	NameOwner = 0x00
 	// NameStream is the owner row of a consumer group. It holds the stream's ID.
 	NameStream = 0x01
+	// NameCounts is a node of a count index (state version 3).
+	NameCounts = 0x08
 	// NameField and the following kinds are elements and their indexes.
 	NameField     = 0x10
 	NameExpiry    = 0x11
@@ -78,6 +80,9 @@ const (
 	NameDelivered = 0x54
 	NameChunk     = 0x60
 )
+
+// MaxUncounted is the number of elements up to which a collection has no NameCounts rows.
+const MaxUncounted = 96
 
 // IsStreamRow reports whether the named row belongs to a stream or to one of its consumer groups.
 func IsStreamRow(name []byte) bool {
@@ -122,7 +127,7 @@ func (op Operation) checkRow() error {
 		return badEffects("row of a collection is too long")
 	}
 	switch name[0] {
-	case NameOwner, NameStream, NameField, NameExpiry, NameMember, NameScore, NameRank, NameElement, NameEntry, NameGroup, NameConsumer, NamePending, NameDelivered, NameChunk:
+	case NameOwner, NameStream, NameCounts, NameField, NameExpiry, NameMember, NameScore, NameRank, NameElement, NameEntry, NameGroup, NameConsumer, NamePending, NameDelivered, NameChunk:
 		return nil
 	}
 	return fmt.Errorf("%w: %w: row %02x of a collection", ErrBadEffects, ErrVersion, name[0])

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"errors"
+	"math"
 
 	"repld/internal/collection"
 	"repld/internal/kv"
@@ -185,7 +186,11 @@ func (c *Call) copyTo(key []byte, e kv.Entry) error {
 			return err
 		}
 	}
-	return c.Txn.PutCollection(key, e.Type, layout.WithID(e.Value, id), e.ExpireAt)
+	if err := c.Txn.PutCollection(key, e.Type, layout.WithID(e.Value, id), e.ExpireAt); err != nil {
+		return err
+	}
+	_, err = collection.BuildIndex(c.Txn, key, math.MaxInt) // the source may await its conversion
+	return err
 }
 
 // encodingOf returns the encoding that OBJECT ENCODING reports for e.

@@ -3,7 +3,12 @@ package commands
 import (
 	"math"
 	"math/rand/v2"
+
+	"repld/internal/collection"
 )
+
+// Rand returns the source of the command's random choices.
+func (c *Call) Rand() *rand.Rand { return rand.New(rand.NewPCG(rand.Uint64(), 0)) }
 
 // SampleCountArg parses the count argument of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. A positive
 // count requests distinct elements, and a negative count allows repeats.
@@ -18,18 +23,18 @@ func (c *Call) SampleCountArg(i int) (n int, repeats bool, err error) {
 	return int(v), false, nil
 }
 
-// SampleIndexes picks count random indexes in [0, n) and returns how often each was picked. Without
+// sampleIndexes picks count random indexes in [0, n) and returns how often each was picked. Without
 // repeats, it picks at most n.
-func (c *Call) SampleIndexes(n, count int, repeats bool) map[int]int {
+func sampleIndexes(r *rand.Rand, n, count int, repeats bool) map[int]int {
 	drawn := map[int]int{}
 	if repeats {
 		for range count {
-			drawn[rand.IntN(n)]++
+			drawn[r.IntN(n)]++
 		}
 		return drawn
 	}
 	for i := n - min(count, n); i < n; i++ { // Floyd's algorithm for sampling without replacement
-		at := rand.IntN(i + 1)
+		at := r.IntN(i + 1)
 		if drawn[at] > 0 {
 			at = i
 		}
@@ -41,37 +46,76 @@ func (c *Call) SampleIndexes(n, count int, repeats bool) map[int]int {
 // maxSampleSize limits the size of a sample with repeats.
 const maxSampleSize = 1 << 24
 
-// ReplySample picks count of n elements with Sample and writes them as the reply. If values is set,
-// it includes their values, as pairs in RESP3.
-func (c *Call) ReplySample(n, count int, repeats, values bool, each func(fn func(member []byte, value func()) bool) error) error {
-	if repeats && count > maxSampleSize {
-		return c.Fail("ERR value is out of range: a negative count draws at most 16777216 elements")
+// Visitor receives a member, and a function that writes its value to the reply. It returns false to
+// stop.
+type Visitor func(member []byte, value func()) bool
+
+// Population is a collection to take a sample from.
+type Population struct {
+	Len    int
+	Each   func(Visitor) error                                       // visits all elements
+	Random func(*rand.Rand) (member []byte, value func(), err error) // picks one
+}
+
+// Sample visits count random elements, or without repeats at most p.Len. It picks a small sample
+// one by one, and a large one in a single walk.
+func (p Population) Sample(r *rand.Rand, count int, repeats bool, visit Visitor) error {
+	if count > p.Len/collection.RandomCost {
+		return p.sampleByWalk(r, count, repeats, visit)
 	}
-	drawn, total := c.SampleIndexes(n, count, repeats), 0
-	for _, times := range drawn {
-		total += times
+	for seen := map[string]bool{}; count > 0; {
+		member, value, err := p.Random(r)
+		if err != nil {
+			return err
+		}
+		if seen[string(member)] {
+			continue
+		}
+		if !repeats {
+			seen[string(member)] = true
+		}
+		if count--; !visit(member, value) {
+			break
+		}
+	}
+	return nil
+}
+
+func (p Population) sampleByWalk(r *rand.Rand, count int, repeats bool, visit Visitor) error {
+	drawn, i := sampleIndexes(r, p.Len, count, repeats), -1
+	return p.Each(func(member []byte, value func()) bool {
+		i++
+		for range drawn[i] {
+			if !visit(member, value) {
+				return false
+			}
+		}
+		delete(drawn, i)
+		return len(drawn) > 0
+	})
+}
+
+// ReplySample writes a sample as the reply. If values is set, it includes the values, as pairs in
+// RESP3.
+func (c *Call) ReplySample(p Population, count int, repeats, values bool) error {
+	if !repeats {
+		count = min(count, p.Len)
+	} else if count > maxSampleSize {
+		return c.Fail("ERR value is out of range: a negative count draws at most 16777216 elements")
 	}
 	pairs := values && c.W.Proto() == 3
 	if values && !pairs {
-		c.W.Array(2 * total)
+		c.W.Array(2 * count)
 	} else {
-		c.W.Array(total)
+		c.W.Array(count)
 	}
-	i := -1
-	return each(func(member []byte, value func()) bool {
-		i++
-		for range drawn[i] {
-			if pairs {
-				c.W.Array(2)
-			}
-			if c.W.Bulk(member); values {
-				value()
-			}
-			if c.W.Overflow() {
-				return false
-			}
-			total--
+	return p.Sample(c.Rand(), count, repeats, func(member []byte, value func()) bool {
+		if pairs {
+			c.W.Array(2)
 		}
-		return total > 0
+		if c.W.Bulk(member); values {
+			value()
+		}
+		return !c.W.Overflow()
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/glob"
@@ -299,7 +298,7 @@ func cmdHRandField(c *commands.Call) error {
 			c.W.Null()
 			return nil
 		}
-		field, err := randomField(h, n)
+		field, _, err := h.Random(c.Rand(), n)
 		if err == nil {
 			c.W.Bulk(field)
 		}
@@ -328,21 +327,14 @@ func cmdHRandField(c *commands.Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.ReplySample(living, n, repeats, values, func(fn func(member []byte, value func()) bool) error {
-		return h.Each(func(field, value []byte) bool { return fn(field, func() { c.W.Bulk(value) }) })
-	})
-}
-
-// randomField returns a random field of h, which has n fields.
-func randomField(h *collection.Hash, n int) (field []byte, err error) {
-	at := rand.IntN(n)
-	err = h.Each(func(f, _ []byte) bool {
-		at--
-		if at >= 0 {
-			return true
-		}
-		field = append(field, f...)
-		return false
-	})
-	return field, err
+	return c.ReplySample(commands.Population{
+		Len: living,
+		Each: func(visit commands.Visitor) error {
+			return h.Each(func(field, value []byte) bool { return visit(field, func() { c.W.Bulk(value) }) })
+		},
+		Random: func(r *rand.Rand) ([]byte, func(), error) {
+			field, value, err := h.Random(r, living)
+			return field, func() { c.W.Bulk(value) }, err
+		},
+	}, n, repeats, values)
 }

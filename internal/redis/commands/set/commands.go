@@ -2,6 +2,7 @@ package set
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 
 	"repld/internal/collection"
@@ -170,19 +171,38 @@ func cmdSPop(c *commands.Call) error {
 		count = min(count, int64(s.Len()))
 		c.W.Set(int(count))
 	}
-	for range count {
-		if c.Scratch, err = s.Random(c.Scratch[:0]); err != nil {
+	var members [][]byte
+	start := c.W.Len()
+	if err := population(s).Sample(c.Rand(), int(count), false, func(m []byte, _ func()) bool {
+		members = append(members, bytes.Clone(m))
+		c.W.Bulk(m) // so that the limit on replies bounds the sample
+		return !c.W.Overflow()
+	}); err != nil || c.W.Overflow() {
+		return err
+	}
+	// A large sample comes in row order, but clients may use the order of the reply as a draw.
+	c.Rand().Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	c.W.Truncate(start)
+	for _, m := range members {
+		if _, err := s.Remove(m); err != nil {
 			return err
 		}
-		if _, err := s.Remove(c.Scratch); err != nil {
-			return err
-		}
-		c.W.Bulk(c.Scratch)
-		if c.W.Overflow() {
-			return nil
-		}
+		c.W.Bulk(m)
 	}
 	return s.Save()
+}
+
+func population(s *collection.Set) commands.Population {
+	return commands.Population{
+		Len: s.Len(),
+		Each: func(visit commands.Visitor) error {
+			return s.Each(func(m []byte) bool { return visit(m, nil) })
+		},
+		Random: func(r *rand.Rand) ([]byte, func(), error) {
+			m, err := s.Random(r)
+			return m, nil, err
+		},
+	}
 }
 
 func cmdSRandMember(c *commands.Call) error {
@@ -198,8 +218,9 @@ func cmdSRandMember(c *commands.Call) error {
 			c.W.Null()
 			return nil
 		}
-		if c.Scratch, err = s.Random(c.Scratch[:0]); err == nil {
-			c.W.Bulk(c.Scratch)
+		member, err := s.Random(c.Rand())
+		if err == nil {
+			c.W.Bulk(member)
 		}
 		return err
 	}
@@ -215,9 +236,7 @@ func cmdSRandMember(c *commands.Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.ReplySample(s.Len(), n, repeats, false, func(fn func([]byte, func()) bool) error {
-		return s.Each(func(m []byte) bool { return fn(m, nil) })
-	})
+	return c.ReplySample(population(s), n, repeats, false)
 }
 
 func cmdSMembers(c *commands.Call) error {
@@ -315,23 +334,7 @@ func cmdSInter(c *commands.Call) error { return runSetOperation(c, intersect) }
 // intersect iterates over the smallest set and looks up each member in the others.
 func intersect(sets []*collection.Set, add func([]byte) bool) error {
 	slices.SortStableFunc(sets, func(a, b *collection.Set) int { return a.Len() - b.Len() })
-	if sets[0].Len() == 0 {
-		return nil
-	}
-	var failed error
-	err := sets[0].Each(func(m []byte) bool {
-		for _, other := range sets[1:] {
-			ok, err := other.Has(m)
-			if failed = err; !ok || err != nil {
-				return err == nil
-			}
-		}
-		return add(m)
-	})
-	if failed != nil {
-		return failed
-	}
-	return err
+	return sets[0].EachInAll(sets[1:], add)
 }
 
 func cmdSInterCard(c *commands.Call) error {
@@ -377,19 +380,6 @@ func cmdSUnion(c *commands.Call) error {
 
 func cmdSDiff(c *commands.Call) error {
 	return runSetOperation(c, func(sets []*collection.Set, add func([]byte) bool) error {
-		var failed error
-		err := sets[0].Each(func(m []byte) bool {
-			for _, other := range sets[1:] {
-				ok, err := other.Has(m)
-				if failed = err; ok || err != nil {
-					return err == nil
-				}
-			}
-			return add(m)
-		})
-		if failed != nil {
-			return failed
-		}
-		return err
+		return sets[0].EachInNone(sets[1:], add)
 	})
 }

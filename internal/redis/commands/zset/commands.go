@@ -2,6 +2,7 @@ package zset
 
 import (
 	"math"
+	"math/rand/v2"
 	"strconv"
 
 	"repld/internal/collection"
@@ -403,8 +404,9 @@ func cmdZRandMember(c *commands.Call) error {
 			c.W.Null()
 			return nil
 		}
-		for at := range c.SampleIndexes(z.Len(), 1, false) {
-			err = z.EachFromRank(at, false, func(e collection.ScoredMember) bool { c.W.Bulk(e.Member); return false })
+		e, err := z.Random(c.Rand())
+		if err == nil {
+			c.W.Bulk(e.Member)
 		}
 		return err
 	}
@@ -427,9 +429,16 @@ func cmdZRandMember(c *commands.Call) error {
 		c.W.Array(0)
 		return nil
 	}
-	return c.ReplySample(z.Len(), n, repeats, values, func(fn func([]byte, func()) bool) error {
-		return z.All(func(e collection.ScoredMember) bool { return fn(e.Member, func() { c.W.Double(e.Score) }) })
-	})
+	return c.ReplySample(commands.Population{
+		Len: z.Len(),
+		Each: func(visit commands.Visitor) error {
+			return z.All(func(e collection.ScoredMember) bool { return visit(e.Member, func() { c.W.Double(e.Score) }) })
+		},
+		Random: func(r *rand.Rand) ([]byte, func(), error) {
+			e, err := z.Random(r)
+			return e.Member, func() { c.W.Double(e.Score) }, err
+		},
+	}, n, repeats, values)
 }
 
 func cmdZScan(c *commands.Call) error {

@@ -76,11 +76,7 @@ func (r *zrange) each(z *collection.ZSet, reverse bool, offset, count int64, fn 
 	if r.empty || count == 0 || offset < 0 {
 		return nil
 	}
-	return z.EachBetween(r.from, r.to, reverse, func(e collection.ScoredMember) bool {
-		if offset > 0 {
-			offset--
-			return true
-		}
+	return z.EachFromOffset(r.from, r.to, int(offset), reverse, func(e collection.ScoredMember) bool {
 		count--
 		return fn(e) && count != 0
 	})
@@ -155,11 +151,11 @@ func cmdZCount(c *commands.Call) error {
 			return err
 		}
 	}
-	n := int64(0)
-	if z.Len() > 0 {
-		err = r.each(z, false, 0, -1, func(collection.ScoredMember) bool { n++; return true })
+	n := 0
+	if z.Len() > 0 && !r.empty {
+		n, err = z.Count(r.from, r.to)
 	}
-	c.W.Int(n)
+	c.W.Int(int64(n))
 	return err
 }
 
