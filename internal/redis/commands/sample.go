@@ -100,7 +100,8 @@ func (p Population) sampleByWalk(r *rand.Rand, count int, repeats bool, visit Vi
 func (c *Call) ReplySample(p Population, count int, repeats, values bool) error {
 	if !repeats {
 		count = min(count, p.Len)
-	} else if count > maxSampleSize {
+	}
+	if repeats && count > maxSampleSize {
 		return c.Fail("ERR value is out of range: a negative count draws at most 16777216 elements")
 	}
 	pairs := values && c.W.Proto() == 3
