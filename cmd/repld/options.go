@@ -144,7 +144,7 @@ func zeroAsDisabled(d time.Duration) time.Duration {
 func clientOptions(c *config.Config) server.Options {
 	return server.Options{
 		Events:   c.Client.Events,
-		Password: server.Secret(c.Client.Password), SocketMode: c.Client.SocketMode, MaxClients: c.Client.MaxClients,
+		Password: server.Secret(c.Client.Password), SocketMode: c.Client.SocketMode, MaxClients: c.Client.MaxClients, RedisVersion: c.Client.RedisVersion,
 		IdleTimeout: c.Client.IdleTimeout, ForwardWait: c.Client.ForwardWait, ScriptLimit: c.Limits.Script, MaxOutputBytes: int(c.Client.OutputLimit), Limits: resp.Limits{MaxBulk: int(c.Client.MaxBulk)},
 	}
 }

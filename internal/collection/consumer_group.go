@@ -30,12 +30,16 @@ type Group struct {
 
 // Consumer is a member of a consumer group.
 type Consumer struct {
-	Name    []byte
-	Seen    int64 // time of its last activity in Unix milliseconds
+	Name []byte
+	Seen int64 // time of its last attempt to read or claim, in Unix milliseconds
+	// Active is the time at which an entry last became pending for it, or -1 if none has.
+	// ConsumerByNumber does not load it.
+	Active  int64
 	Pending int
 
-	number  uint32
-	changed bool
+	number    uint32
+	nameValue []byte // the stored value of its name row; nil if that was not read
+	changed   bool
 }
 
 // PendingEntry is an entry that was delivered to a consumer but not yet acknowledged.
@@ -130,6 +134,9 @@ func (g *Group) Save() error {
 			if err := g.setRow(g.consumerRow(c.number), c.encode()); err != nil {
 				return err
 			}
+			if err := g.saveNameRow(c); err != nil {
+				return err
+			}
 			c.changed = false
 		}
 	}
@@ -213,7 +220,34 @@ func (g *Group) decodeConsumer(b []byte) (*Consumer, error) {
 	if n <= 0 {
 		return nil, errBadMeta
 	}
-	return g.ConsumerByNumber(uint32(number))
+	b = bytes.Clone(b) // the next read invalidates it
+	c, err := g.ConsumerByNumber(uint32(number))
+	if err != nil || c.nameValue != nil {
+		return c, err
+	}
+	c.nameValue, c.Active = b, c.Seen
+	if active, m := binary.Uvarint(b[n:]); m > 0 {
+		c.Active = int64(active) - 1
+	}
+	return c, nil
+}
+
+// saveNameRow writes the name row of a consumer if it has changed. The row holds the consumer's
+// number, followed by Active+1 unless Active equals Seen, so a busy consumer does not rewrite it.
+// Older releases read only the number.
+func (g *Group) saveNameRow(c *Consumer) error {
+	if c.nameValue == nil {
+		return nil
+	}
+	b := binary.AppendUvarint(nil, uint64(c.number))
+	if c.Active != c.Seen {
+		b = binary.AppendUvarint(b, uint64(c.Active+1))
+	}
+	if bytes.Equal(b, c.nameValue) {
+		return nil
+	}
+	c.nameValue = b
+	return g.setRow(consumerNameRow(c.Name), b)
 }
 
 // NewConsumer creates a consumer. The name must not be in use.
@@ -221,17 +255,20 @@ func (g *Group) NewConsumer(name []byte, now int64) (*Consumer, error) {
 	if len(name) > MaxMember {
 		return nil, ErrTooLong
 	}
-	c := g.cacheConsumer(&Consumer{Name: bytes.Clone(name), Seen: now, number: g.next, changed: true})
+	c := g.cacheConsumer(&Consumer{Name: bytes.Clone(name), Seen: now, Active: -1, nameValue: []byte{}, number: g.next, changed: true})
 	g.next++
 	g.changed = true
-	return c, g.setRow(consumerNameRow(name), binary.AppendUvarint(nil, uint64(c.number)))
+	return c, g.saveNameRow(c)
 }
 
 // seenWriteInterval is the minimum time, in milliseconds, between writes that only update
 // Consumer.Seen.
 const seenWriteInterval = 1000
 
-// MarkSeen records activity of the consumer at now.
+// MarkActive records that an entry became pending for the consumer at now.
+func (c *Consumer) MarkActive(now int64) { c.Seen, c.Active, c.changed = now, now, true }
+
+// MarkSeen records an attempt of the consumer to read or claim at now.
 func (c *Consumer) MarkSeen(now int64) {
 	if now-c.Seen >= seenWriteInterval || c.changed {
 		c.Seen, c.changed = now, true

@@ -1,6 +1,7 @@
 package collection
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"repld/internal/kv"
@@ -48,13 +49,11 @@ func (s *Stream) Save() error {
 		return nil
 	}
 	if s.firstStale || s.n == 0 {
-		s.First = StreamID{}
-		if s.n > 0 {
-			if err := s.Range(StreamID{}, LastStreamID, false, func(id StreamID, _ []byte) bool { s.First = id; return false }); err != nil {
-				return err
-			}
+		var first StreamID // the scan starts at the old First, after all earlier tombstones
+		if err := s.Range(s.First, LastStreamID, false, func(id StreamID, _ []byte) bool { first = id; return false }); err != nil {
+			return err
 		}
-		s.firstStale = false
+		s.First, s.firstStale = first, false
 	}
 	bounds := s.Deleted.appendToRowName(s.Last.appendToRowName(s.First.appendToRowName(nil)))
 	return s.writeMetaRow(binary.AppendUvarint(bounds, s.Added))
@@ -123,24 +122,29 @@ func (s *Stream) remove(id StreamID) error {
 	return s.deleteRow(s.entryRowName(id))
 }
 
-// TrimWhile removes entries from the start while more returns true, and returns their number.
-func (s *Stream) TrimWhile(more func(id StreamID) bool) (n int, err error) {
+// TrimWhile visits entries from the start while more returns true, removes those that removable
+// approves, and returns their number. more may be called twice for an entry.
+func (s *Stream) TrimWhile(more func(StreamID) bool, removable func(StreamID) (bool, error)) (n int, err error) {
 	if s.n == 0 || !more(s.First) {
 		return 0, nil
 	}
+	kept := false
 	rangeErr := s.Range(StreamID{}, LastStreamID, false, func(id StreamID, _ []byte) bool {
-		if !more(id) {
-			s.First, s.firstStale = id, false
-			return false
+		proceed, remove := more(id), false
+		if proceed {
+			remove, err = removable(id)
 		}
-		n++
-		err = s.remove(id)
-		return err == nil
+		switch {
+		case err != nil:
+		case remove:
+			n++
+			err = s.remove(id)
+		case !kept:
+			s.First, s.firstStale, kept = id, false, true
+		}
+		return proceed && err == nil
 	})
-	if err == nil {
-		err = rangeErr
-	}
-	return n, err
+	return n, cmp.Or(err, rangeErr)
 }
 
 // Range calls fn for the entries in [from, to] until it returns false. entry is valid only during

@@ -98,7 +98,7 @@ func (m *streamModel) step(s *state, x *Stream, g *Group) error {
 		for _, id := range ids[:max(len(ids)-keep, 0)] {
 			delete(m.entries, id)
 		}
-		_, err := x.TrimWhile(func(StreamID) bool { return x.Len() > keep })
+		_, err := x.TrimWhile(func(StreamID) bool { return x.Len() > keep }, func(StreamID) (bool, error) { return true, nil })
 		return err
 	case 6:
 		for range min(len(given), 3) {

@@ -18,7 +18,7 @@ func TestDifferential(t *testing.T) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		needTool(t, "redis-server", "apt-get install redis-server")
 	}
-	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
+	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, RedisVersion: difftest.RedisVersion})
 	a := c.Node("a")
 	a.MustPromote()
 	difftest.Run(t, func() (net.Conn, error) { return net.Dial("unix", a.Socket) }, difftest.Redis(t), difftest.Options{Seed: 2, Commands: 10_000, Time: time.Minute})

@@ -99,7 +99,7 @@ func runCommands(c *redis.Client, lines string) map[string]string {
 func newerData(t *testing.T) {
 	a, old, ctx := startActive(t), newServer(t), t.Context()
 	runCommands(old.Client, "HSET h a 1 b 2 c 3\nHEXPIRE h 9999 FIELDS 1 a\nXADD x 1 f v\nXADD x 2 f v\nXGROUP CREATE x g 0\nXREADGROUP GROUP g c STREAMS x >\nXNACK x g FAIL IDS 1 1")
-	const reads = "HGETALL h\nHPEXPIRETIME h FIELDS 4 a b c d\nXRANGE x - +"
+	const reads = "HGETALL h\nHPEXPIRETIME h FIELDS 4 a b c d\nXRANGE x - +\nXPENDING x g"
 	for _, key := range []string{"h", "x"} {
 		if err := a.Redis().Restore(ctx, key, 0, old.Dump(ctx, key).Val()).Err(); err != nil {
 			t.Fatal(key, err)

@@ -71,7 +71,7 @@ func TestCommander(t *testing.T) {
 	api, server := "http://"+addr+"/apiv2/", "/R:"+a.TCP+":0/"
 	waitPageContains(t, api+"keystree"+server, "cart:")
 	waitPageContains(t, api+"key"+server+"cart:1", "apples")
-	waitPageContains(t, api+"server"+server+"info", "7.0.15")
+	waitPageContains(t, api+"server"+server+"info", "7.4.0")
 }
 
 // TestCliAsReplica: redis-cli --replica prints changes, and --functions-rdb fetches libraries

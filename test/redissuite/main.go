@@ -30,7 +30,7 @@ import (
 var units = []string{
 	"unit/type/zset", "unit/type/list", "unit/type/set", "unit/type/string", "unit/type/stream", "unit/type/stream-cgroups", "unit/type/hash", "unit/type/incr", "unit/type/list-3",
 	"unit/hyperloglog", "unit/geo", "unit/sort", "unit/scan", "unit/scripting", "unit/functions", "unit/multi", "unit/bitops", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/dump",
-	"unit/protocol", "unit/quit", "unit/pubsub", "unit/tracking", "unit/introspection", "unit/introspection-2", "unit/slowlog", "unit/info-command", "unit/other",
+	"unit/protocol", "unit/quit", "unit/pubsub", "unit/tracking", "unit/introspection", "unit/introspection-2", "unit/slowlog", "unit/info-command", "unit/other", "unit/pause",
 }
 
 // minPassed is the minimum number of passing tests in a full run. It detects tests that silently

@@ -29,7 +29,7 @@ func startNode(ctx context.Context, o options) (port int, stop func() (log strin
 	}
 	addr := fmt.Sprintf("127.0.0.1:%d", port)
 	config := filepath.Join(dir, "repld.yml")
-	text := fmt.Sprintf("cluster: suite\nnode: a\ndata: %s/data\nclient: {tcp: %q}\nstate: {cache: 64MiB}\n", dir, addr)
+	text := fmt.Sprintf("cluster: suite\nnode: a\ndata: %s/data\nclient: {tcp: %q, redis_version: %s}\nstate: {cache: 64MiB}\n", dir, addr, version)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return 0, nil, errors.Join(err, os.RemoveAll(dir))
 	}

@@ -326,6 +326,9 @@ func (c *Config) checkClient(p *problems) {
 	if strings.Trim(c.Client.Events, "KEg$lshzxetdnmA") != "" {
 		c.reportError(p, "client.events", "%q may contain only the letters KEg$lshzxetdnmA", c.Client.Events)
 	}
+	if !redisVersionPattern.MatchString(c.Client.RedisVersion) {
+		c.reportError(p, "client.redis_version", "%q has to be three numbers below 100, such as 7.0.15", c.Client.RedisVersion)
+	}
 	if c.Client.MaxClients <= 0 {
 		c.reportError(p, "client.max_clients", "%d has to be more than zero", c.Client.MaxClients)
 	}
@@ -413,3 +416,5 @@ func isLoopback(addr string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || (ip != nil && ip.IsLoopback())
 }
+
+var redisVersionPattern = regexp.MustCompile(`^\d\d?(\.\d\d?){2}$`)

@@ -24,6 +24,7 @@ type Call struct {
 	DB       int     // the selected database; see Use
 	InExec   bool
 	Script   bool   // the command was called from a script
+	Replay   bool   // an import repeats a command that its source has accepted
 	Blocked  bool   // the command is blocked and is being retried because a key changed
 	ReadyKey string // the key that changed, if Blocked is set
 	Scratch  []byte // reusable buffer for building a value
@@ -48,6 +49,7 @@ type Shared struct {
 	MaxString    int // the longest string that a key may hold
 	Hits, Misses atomic.Uint64
 	Scripts      *Scripts
+	Redis70      bool // the server reports a version before 7.2
 }
 
 // Host is the session that a command was sent to.
@@ -76,6 +78,10 @@ const (
 	WrongType   = "WRONGTYPE Operation against a key holding the wrong kind of value"
 	ErrNoKey    = "ERR no such key"
 )
+
+// Redis70Streams reports whether stream commands follow Redis 7.0 where later versions differ. An
+// import does so too, because those rules accept the commands of every source.
+func (c *Call) Redis70Streams() bool { return c.Shared.Redis70 || c.Replay }
 
 // ErrReplied is returned by a handler that stops early after writing its reply.
 var ErrReplied = errors.New("the command has answered")

@@ -25,6 +25,7 @@ func ScriptCommands() []*Command {
 		{Name: "script", Arity: -2, Flags: NoCategories, Since: "2.6.0", Doc: "Manages loaded scripts.", Do: FailMissingSubcommand, Subs: []*Command{
 			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Loads a script and stores it permanently.", Do: cmdScriptLoad},
 			{Name: "exists", Arity: -3, Flags: NoScript | Read | HideAccess, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Returns whether each script is loaded.", Do: cmdScriptExists},
+			{Name: "show", Arity: 3, Flags: NoScript | Read | HideAccess, Since: "8.0.0", Doc: "Returns the source of a loaded script.", Do: cmdScriptShow},
 			{Name: "flush", Arity: -2, Flags: NoScript | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush},
 			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running script and discards its writes.", Do: cmdScriptKill},
 			HelpSubcommand(""),
@@ -142,6 +143,20 @@ func cmdScriptExists(c *Call) error {
 		}
 	}
 	return nil
+}
+
+func cmdScriptShow(c *Call) error {
+	if sha, ok := parseSHA(c.LowerArg(2)); ok {
+		source, found, err := c.View.Script(sha)
+		if err != nil {
+			return err
+		}
+		if found {
+			c.W.Bulk(source)
+			return nil
+		}
+	}
+	return c.Fail("NOSCRIPT No matching script.")
 }
 
 func cmdScriptFlush(c *Call) error {

@@ -66,8 +66,6 @@ func (r *scriptRun) rejectReason(cmd *Command, args [][]byte) string {
 		return "ERR Wrong number of args calling Redis command from script"
 	case cmd.Has(NoScript|Blocking|ChangesConn|Control) || cmd.Has(Unbatched) && !cmd.Has(Read) || cmd.Do == nil:
 		return "ERR This Redis command is not allowed from script"
-	case cmd.TimeoutKeyword != "" && cmd.TimeoutIndex(args) > 0:
-		return "ERR " + cmd.Name + " command is not allowed with BLOCK option from scripts"
 	case r.readOnly && cmd.Has(Write|NoRetry):
 		return "ERR Write commands are not allowed from read-only scripts."
 	}

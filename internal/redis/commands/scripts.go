@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"sync"
@@ -20,6 +21,8 @@ type Scripts struct {
 	// Memory is how many bytes the process heap may grow during a script before the script is
 	// stopped. The default is 512 MiB.
 	Memory uint64
+	// RedisVersion is the value of redis.REDIS_VERSION. The default is resp.DefaultRedisVersion.
+	RedisVersion string
 	// Log receives the messages that scripts log, with their level.
 	Log func(level int, line string)
 
@@ -142,7 +145,7 @@ func (s *Scripts) acquireEngine() *engine {
 		s.engines = s.engines[:n-1]
 		return e
 	}
-	return &engine{Engine: script.NewEngine()}
+	return &engine{Engine: script.NewEngineFor(cmp.Or(s.RedisVersion, resp.DefaultRedisVersion))}
 }
 
 func (s *Scripts) releaseEngine(e *engine) {

@@ -114,6 +114,21 @@ func (c *Client) Name() string {
 // Age returns the age of the connection in whole seconds.
 func (c *Client) Age(now time.Time) int64 { return int64(now.Sub(c.created) / time.Second) }
 
+// Idle returns the time since the last command in whole seconds.
+func (c *Client) Idle(now time.Time) int64 {
+	return int64(max(now.Sub(time.Unix(0, c.LastActive.Load())), 0) / time.Second)
+}
+
+// DB returns the selected database.
+func (c *Client) DB() int64 { return c.db.Load() }
+
+// Library returns the attributes of CLIENT SETINFO.
+func (c *Client) Library() (name, version string) {
+	c.Names.Lock()
+	defer c.Names.Unlock()
+	return c.Names.LibName, c.Names.LibVer
+}
+
 // ListLine describes the session as CLIENT LIST does.
 func (c *Client) ListLine(now time.Time) string {
 	c.Names.Lock()
@@ -124,16 +139,16 @@ func (c *Client) ListLine(now time.Time) string {
 		cmd = last.Full
 	}
 	multi := c.multi.Load()
-	tracks, redirect := c.TrackingInfo()
-	idle := now.Sub(time.Unix(0, c.LastActive.Load()))
+	_, redirect := c.TrackingInfo()
 	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d qbuf=%d qbuf-free=0"+
 		" argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
-		c.ID, c.Addr, c.Laddr, -1, name, c.Age(now), int64(max(idle, 0)/time.Second), c.flags(multi >= 0, tracks), c.db.Load(), c.Subscriptions[0].Load(), c.Subscriptions[1].Load(), c.Subscriptions[2].Load(), multi,
+		c.ID, c.Addr, c.Laddr, -1, name, c.Age(now), c.Idle(now), c.Flags(), c.db.Load(), c.Subscriptions[0].Load(), c.Subscriptions[1].Load(), c.Subscriptions[2].Load(), multi,
 		c.input.Load(), cmd, user, redirect, c.Proto.Load(), libName, libVer)
 }
 
-// flags returns the flag letters for CLIENT LIST, or "N" if none apply.
-func (c *Client) flags(inMulti bool, more string) string {
+// Flags returns the flag letters for CLIENT LIST, or "N" if none apply.
+func (c *Client) Flags() string {
+	tracking, _ := c.TrackingInfo()
 	flags := ""
 	for _, f := range []struct {
 		letter string
@@ -142,7 +157,7 @@ func (c *Client) flags(inMulti bool, more string) string {
 		{"O", c.Monitoring.Load()},
 		{"S", c.Replica.Load()},
 		{"P", c.Subscribed()},
-		{"x", inMulti},
+		{"x", c.multi.Load() >= 0},
 		{"b", c.Blocked()},
 		{"U", c.Unix},
 	} {
@@ -150,7 +165,7 @@ func (c *Client) flags(inMulti bool, more string) string {
 			flags += f.letter
 		}
 	}
-	return cmp.Or(flags+more, "N")
+	return cmp.Or(flags+tracking, "N")
 }
 
 // Subscribed reports whether the client has any subscription.

@@ -10,21 +10,22 @@ import (
 
 // Stats are counters since start or CONFIG RESETSTAT, and two gauges.
 type Stats struct {
-	Clients, Blocked               int    // current connections; those blocked on a key
-	Connections, Rejected          uint64 // accepted; refused because there were too many
-	Commands, Errors               uint64 // executed; answered with an error
-	NetInput, NetOutput            uint64 // bytes
-	KeyspaceHits, KeyspaceMisses   uint64
-	ProtocolErrors, Panics         uint64
-	UnknownOutcomes                uint64 // batches with an unknown outcome (R13)
-	IdleTimeouts, PartialTimeouts  uint64
-	OutputOverflows, WriteTimeouts uint64
+	Clients, Blocked              int    // current connections; those blocked on a key
+	Connections, Rejected         uint64 // accepted; refused because there were too many
+	Commands, Errors              uint64 // executed; answered with an error
+	NetInput, NetOutput           uint64 // bytes
+	KeyspaceHits, KeyspaceMisses  uint64
+	ProtocolErrors, Panics        uint64
+	UnknownOutcomes               uint64 // batches with an unknown outcome (R13)
+	IdleTimeouts, PartialTimeouts uint64
+	OutputOverflows               uint64 // replies refused for exceeding the output limit
+	WriteTimeouts                 uint64 // clients disconnected for not reading
 }
 
 // Counters holds the atomic counters from which Stats is read.
 type Counters struct {
 	Connections, Rejected, Commands, Errors, NetInput, NetOutput             atomic.Uint64
-	ProtocolErrors, Panics, Unknown, Idle, Partial, overflows, WriteTimeouts atomic.Uint64
+	ProtocolErrors, Panics, Unknown, Idle, Partial, Overflows, WriteTimeouts atomic.Uint64
 	ErrorKinds                                                               errorCounts
 	rates                                                                    rates
 }
@@ -44,7 +45,7 @@ func (c *Counters) Read(home *commands.Shared, clients, blocked int) Stats {
 		Errors: c.Errors.Load(), NetInput: c.NetInput.Load(), NetOutput: c.NetOutput.Load(), KeyspaceHits: home.Hits.Load(),
 		KeyspaceMisses: home.Misses.Load(), ProtocolErrors: c.ProtocolErrors.Load(), Panics: c.Panics.Load(),
 		UnknownOutcomes: c.Unknown.Load(), IdleTimeouts: c.Idle.Load(), PartialTimeouts: c.Partial.Load(),
-		OutputOverflows: c.overflows.Load(), WriteTimeouts: c.WriteTimeouts.Load(),
+		OutputOverflows: c.Overflows.Load(), WriteTimeouts: c.WriteTimeouts.Load(),
 	}
 }
 

@@ -16,6 +16,8 @@ type rule struct {
 	// measure is optional. It returns a number that is compared before and after the command, to
 	// detect a change that the reply does not show.
 	measure func(x *execution, key []byte) int
+	// whenBlocked makes emit run also if the command blocks, and so has no reply yet.
+	whenBlocked bool
 }
 
 // eventsOnWrite lists the commands that emit one event for their first key if they changed
@@ -80,11 +82,13 @@ func rules() map[string]*rule {
 			}
 		}}
 	})
+	table["xdelex"] = &rule{emit: (*execution).emitXDel, measure: measureLength("xlen")}
+	table["xackdel"] = table["xdelex"]
 	addStringRules(table)
 	addFieldTTLRules(table)
 	for _, cmd := range []string{"xreadgroup", "xclaim", "xautoclaim"} {
-		table[cmd] = &rule{emit: (*execution).emitCreateConsumer, measure: func(x *execution, key []byte) int {
-			return x.queryCount("xinfo", []byte("consumers"), key, x.c.Args[2])
+		table[cmd] = &rule{emit: (*execution).emitCreateConsumer, whenBlocked: true, measure: func(x *execution, key []byte) int {
+			return x.queryCount("xinfo", []byte("consumers"), key, x.groupArg())
 		}}
 	}
 	return table
@@ -248,6 +252,27 @@ func (x *execution) emitXAdd() {
 			x.addEvent(Stream, "xtrim", t)
 		}
 	}
+}
+
+// emitXDel emits xdel if XDELEX or XACKDEL deleted an entry, rather than only references to it.
+func (x *execution) emitXDel() {
+	if x.changed(x.keys[0]) {
+		x.addEvent(Stream, "xdel", x.keys[0])
+	}
+}
+
+// groupArg returns the group that XREADGROUP, XCLAIM or XAUTOCLAIM names.
+func (x *execution) groupArg() (name []byte) {
+	if x.c.Cmd.Name != "xreadgroup" {
+		return x.c.Args[2]
+	}
+	for i := 1; i+1 < len(x.c.Args) && !x.c.ArgIs(i, "streams"); i++ {
+		if x.c.ArgIs(i, "group") {
+			name = x.c.Args[i+1]
+			i += 2
+		}
+	}
+	return name
 }
 
 // emitCreateConsumer emits xgroup-createconsumer if the command created a consumer implicitly.

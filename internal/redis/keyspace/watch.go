@@ -32,7 +32,7 @@ func (e *Events) runWithEvents(c *commands.Call, r *rule, do func(*commands.Call
 	from, size := c.W.Len(), c.Txn.Size()
 	err := do(c)
 	x.reply, x.wrote = c.W.Bytes()[from:], c.Txn.Size() > size
-	if len(x.keys) > 0 && len(x.reply) > 0 && x.reply[0] != '-' {
+	if blocked := len(x.reply) == 0; len(x.keys) > 0 && (blocked && r.whenBlocked || !blocked && x.reply[0] != '-') {
 		r.emit(x)
 	}
 	e.queueOnAppend(c.Txn, x.list)

@@ -126,6 +126,7 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 		"lazyfree-lazy-server-del": no, "lazyfree-lazy-user-del": no, "lazyfree-lazy-user-flush": no, "close-on-replica-write": yes,
 		"min-replicas-max-lag": IntParam(10, 0, 1<<31-1, nil),
 		"repl-diskless-sync":   yes, "repl-diskless-sync-delay": IntParam(5, 0, 1<<31-1, nil), "repl-backlog-size": size("1048576"),
+		"repl-ping-replica-period": IntParam(10, 1, 1<<31-1, nil), "repl-ping-slave-period": IntParam(10, 1, 1<<31-1, nil),
 		"repl-timeout": IntParam(60, 1, 1<<31-1, nil), "rdbcompression": yes, "rdbchecksum": yes, "stop-writes-on-bgsave-error": yes,
 		"auto-aof-rewrite-percentage": IntParam(100, 0, 1<<31-1, nil), "aof-use-rdb-preamble": yes, "no-appendfsync-on-rewrite": no,
 		"sanitize-dump-payload": text("no"), "jemalloc-bg-thread": yes, "replica-announced": yes, "crash-log-enabled": yes,

@@ -236,31 +236,36 @@ func (r *reader) consumerGroup(kind byte) Group {
 		g.Pending = append(g.Pending, p)
 	}
 	owned := 0
-	own := func(consumer int) {
+	own := func(consumer int, released bool) {
 		for n := r.elementCount(16); n > 0 && r.err == nil; n-- {
 			at, ok := given[r.rawStreamID()]
-			if !ok {
+			if !ok || consumer < 0 {
 				r.fail()
 				break
+			}
+			if released {
+				g.Consumers[consumer].Seen = int64(owned)
+				g.Pending[at].DeliveredAt = int64(owned)
 			}
 			g.Pending[at].Consumer = uint32(consumer)
 			owned++
 		}
 	}
 	for i, n := 0, r.elementCount(10); i < n && r.err == nil; i++ {
-		g.Consumers = append(g.Consumers, Consumer{Name: r.readString(), Seen: int64(r.u64())})
-		if kind >= typeStream3 {
-			r.u64() // time of the last delivery
+		c := Consumer{Name: r.readString(), Seen: int64(r.u64())}
+		if c.Active = c.Seen; kind >= typeStream3 {
+			c.Active = int64(r.u64())
 		}
-		own(i)
+		g.Consumers = append(g.Consumers, c)
+		own(i, false)
 	}
 	if kind >= typeStream5 {
-		// Entries released with XNACK go to an unnamed consumer, from which others can claim them.
-		unnamed := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
-		if unnamed < 0 && owned < len(g.Pending) {
-			unnamed, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{})
+		// Entries released with XNACK follow in the order of their release.
+		holder := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return string(c.Name) == collection.ReleasedConsumer })
+		if holder < 0 && owned < len(g.Pending) {
+			holder, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{Name: []byte(collection.ReleasedConsumer)})
 		}
-		own(unnamed)
+		own(holder, true)
 	}
 	if owned != len(g.Pending) {
 		r.fail()

@@ -1,6 +1,8 @@
 package rdb
 
-import "repld/internal/collection"
+import (
+	"repld/internal/collection"
+)
 
 // Object is a value of any type.
 type Object struct {
@@ -52,8 +54,9 @@ type Group struct {
 
 // Consumer is a member of a consumer group.
 type Consumer struct {
-	Name []byte
-	Seen int64 // unix milliseconds
+	Name   []byte
+	Seen   int64 // unix milliseconds
+	Active int64 // unix milliseconds, or -1; formats before Redis 7.2 repeat Seen
 }
 
 // String returns the name that the TYPE command reports.

@@ -16,7 +16,7 @@ var objects = []*Object{
 	{Type: Hash, Items: [][]byte{[]byte("f"), []byte("v"), []byte("g"), {}}, FieldExpiries: []int64{0, 5}},
 	{Type: ZSet, Items: [][]byte{[]byte("m")}, Scores: []float64{1.5}},
 	{Type: StreamType, Stream: &Stream{Entries: []Entry{{collection.StreamID{Ms: 5, Seq: 1}, [][]byte{[]byte("f"), make([]byte, 70)}}}, Last: collection.StreamID{Ms: 7}, First: collection.StreamID{Ms: 5, Seq: 1}, Added: 3,
-		Groups: []Group{{Name: []byte("g"), Read: -1, Pending: []collection.PendingEntry{{ID: collection.StreamID{Ms: 5, Seq: 1}, DeliveredAt: 9, Deliveries: 2}}, Consumers: []Consumer{{[]byte("ann"), 8}}}}}},
+		Groups: []Group{{Name: []byte("g"), Read: -1, Pending: []collection.PendingEntry{{ID: collection.StreamID{Ms: 5, Seq: 1}, DeliveredAt: 9, Deliveries: 2}}, Consumers: []Consumer{{[]byte("ann"), 8, 8}}}}}},
 }
 
 func TestEncode(t *testing.T) {

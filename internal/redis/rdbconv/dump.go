@@ -349,6 +349,7 @@ func restoreGroup(g *collection.Group, from *rdb.Group) error {
 		if consumers[i], err = g.NewConsumer(f.Name, max(f.Seen, 0)); err != nil {
 			return err
 		}
+		consumers[i].Active = max(f.Active, -1)
 	}
 	for _, p := range from.Pending {
 		if err := g.AssignPending(consumers[p.Consumer], p); err != nil {

@@ -23,7 +23,7 @@ const maxReplyBytes = 64 << 10
 func NewLoader(shared *commands.Shared) *Loader {
 	// Replies are unlimited, because a command such as LPOP stops writing when its reply overflows.
 	w := resp.NewWriter(math.MaxInt)
-	return &Loader{call{Call: &commands.Call{W: w, Shared: shared, Host: loaderHost{}}}}
+	return &Loader{call{Call: &commands.Call{W: w, Shared: shared, Host: loaderHost{}, Replay: true}}}
 }
 
 // loaderHost is the commands.Host of a Loader. It allows every command and never blocks.

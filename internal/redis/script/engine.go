@@ -29,8 +29,9 @@ type Host interface {
 
 // Engine runs scripts, one at a time.
 type Engine struct {
-	l       *lua.Thread
-	created time.Time // the origin of os.clock
+	l            *lua.Thread
+	created      time.Time // the origin of os.clock
+	redisVersion string
 
 	scriptGlobals   *lua.Table
 	functionGlobals *lua.Table
@@ -52,8 +53,11 @@ type Engine struct {
 const maxRetainedArgBytes = 64 << 10
 
 // NewEngine makes an interpreter with its libraries.
-func NewEngine() *Engine {
-	e := &Engine{l: lua.New(), created: time.Now()}
+func NewEngine() *Engine { return NewEngineFor(resp.DefaultRedisVersion) }
+
+// NewEngineFor is like NewEngine, but reports the given version of Redis to scripts.
+func NewEngineFor(redisVersion string) *Engine {
+	e := &Engine{l: lua.New(), created: time.Now(), redisVersion: redisVersion}
 	e.initGlobals()
 	return e
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"repld/internal/lua"
+	"repld/internal/redis/resp"
 )
 
 // redisAPI builds the "redis" table for scripts and functions.
@@ -44,8 +45,8 @@ func (e *Engine) registrationAPI() *lua.Table {
 
 func (e *Engine) setConstants(t *lua.Table) {
 	e.setInts(t, map[string]int{"LOG_DEBUG": 0, "LOG_VERBOSE": 1, "LOG_NOTICE": 2, "LOG_WARNING": 3})
-	e.l.RawSetField(t, "REDIS_VERSION_NUM", lua.Int(7<<16|15))
-	e.l.RawSetField(t, "REDIS_VERSION", lua.String("7.0.15"))
+	e.l.RawSetField(t, "REDIS_VERSION_NUM", lua.Int(resp.VersionNumber(e.redisVersion)))
+	e.l.RawSetField(t, "REDIS_VERSION", lua.String(e.redisVersion))
 }
 
 func (e *Engine) setInts(t *lua.Table, fields map[string]int) {

@@ -20,7 +20,7 @@ type Options struct {
 	// Password must be given with AUTH or HELLO before any other command. "" disables
 	// authentication.
 	Password server.Secret
-	// RedisVersion is the version that HELLO and INFO report. Default "7.0.15".
+	// RedisVersion is the version that HELLO and INFO report. Default resp.DefaultRedisVersion.
 	RedisVersion string
 	// DownAfter is reported to clients as down-after-milliseconds. It is only informational.
 	DownAfter time.Duration
@@ -60,7 +60,7 @@ func (o *Options) EnsureDefaults() {
 		}
 	}
 	if o.RedisVersion == "" {
-		o.RedisVersion = "7.0.15"
+		o.RedisVersion = resp.DefaultRedisVersion
 	}
 	defInt(&o.MaxClients, 4096)
 	defInt(&o.MaxOutputBytes, 1<<20)

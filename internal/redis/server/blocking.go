@@ -27,6 +27,8 @@ type blockedState struct {
 	since             time.Time
 	// The command was forwarded and blocks on the active.
 	remote atomic.Bool
+	// The batch waits for the end of CLIENT PAUSE.
+	paused atomic.Bool
 	// Nil unless a change feed read is blocked.
 	cancelFeedRead atomic.Pointer[context.CancelCauseFunc]
 }
@@ -34,6 +36,7 @@ type blockedState struct {
 // Reasons why a Waiter is unblocked.
 var (
 	errBlockTimeout = errors.New("blocking command timed out")
+	errRetryDue     = errors.New("blocking command must run again")
 	errUnblocked    = errors.New("unblocked by another client")
 )
 
@@ -53,8 +56,12 @@ func (s *Session) Wait(w commands.BlockRequest) bool {
 	p.waiter = backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kind: w.Kind}
 	s.seq.Wait(s.call.DB, w.Keys, &p.waiter)
 	p.waiting.Store(true)
-	if w.Timeout > 0 {
-		p.timer = time.AfterFunc(w.Timeout, func() { s.srv.opts.Backend.EndWait(&p.waiter, errBlockTimeout) })
+	after, why := w.Timeout, errBlockTimeout
+	if w.RetryAfter > 0 && (after == 0 || w.RetryAfter < after) {
+		after, why = w.RetryAfter, errRetryDue
+	}
+	if after > 0 {
+		p.timer = time.AfterFunc(after, func() { s.srv.opts.Backend.EndWait(&p.waiter, why) })
 	}
 	return true
 }
@@ -62,6 +69,9 @@ func (s *Session) Wait(w commands.BlockRequest) bool {
 // retryBlocked executes the blocked command again. The sequencer calls it when one of its keys may
 // have data.
 func (s *Session) retryBlocked(seq backend.Sequence) (served bool) {
+	if s.seq != nil {
+		return false // the change is the command's own: XREADGROUP wrote its consumer and blocked
+	}
 	s.seq, s.epoch, s.call.Blocked, s.call.ReadyKey = seq, seq.Epoch(), true, s.blockState.waiter.Woken
 	defer func() {
 		s.seq, s.call.Blocked = nil, false
@@ -78,7 +88,8 @@ func (s *Session) retryBlocked(seq backend.Sequence) (served bool) {
 
 // blocked reports whether the session's command is blocked, on this node or on the active.
 func (s *Session) blocked() bool {
-	return s.blockState.waiting.Load() || s.blockState.remote.Load() || s.blockState.cancelFeedRead.Load() != nil
+	p := &s.blockState
+	return p.waiting.Load() || p.remote.Load() || p.paused.Load() || p.cancelFeedRead.Load() != nil
 }
 
 // unblock unblocks a command that is blocked on this node, and reports whether there was one.
@@ -122,11 +133,11 @@ func (s *Session) finishBlocked(err error) (over bool) {
 		s.answerBlocked(e, p.writeTimeoutReply)
 	case errors.Is(err, errUnblocked):
 		s.answerBlocked(e, func() { s.out.Error(unblockedReply) })
-	case errors.Is(err, backend.ErrNoLongerActive) && s.mayForward():
+	case errors.Is(err, errRetryDue), errors.Is(err, backend.ErrNoLongerActive) && s.mayForward():
 		if shorter, over := s.reduceTimeout(e, time.Since(p.since)); over {
 			s.answerBlocked(e, p.writeTimeoutReply)
 		} else {
-			// The next Step forwards it to the new active.
+			// The next Step runs it again, or forwards it to the new active.
 			e.args, s.next, s.evaluated = shorter, 0, false
 			s.call.InvalidateStatus()
 			return true

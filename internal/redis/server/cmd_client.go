@@ -6,8 +6,6 @@ import (
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/control"
-	"repld/internal/redis/info"
-	"repld/internal/redis/resp"
 )
 
 const errBadName = "ERR Client names cannot contain spaces, newlines or special characters."
@@ -88,28 +86,13 @@ func (c *call) acceptOnOffArg() error {
 }
 
 func cmdClientList(c *call) error {
-	want := func(*info.Client) bool { return true }
-	switch {
-	case len(c.Args) == 4 && c.ArgIs(2, "type"):
-		if want = control.ClientTypeFilter(c.LowerArg(3)); want == nil {
-			return c.Fail("ERR Unknown client type '" + commands.CString(c.Args[3]) + "'")
-		}
-	case len(c.Args) > 3 && c.ArgIs(2, "id"):
-		ids := make(map[int64]bool)
-		for _, a := range c.Args[3:] {
-			id, ok := resp.ParseInt(a)
-			if !ok {
-				return c.Fail("ERR Invalid client ID")
-			}
-			ids[id] = true
-		}
-		want = func(s *info.Client) bool { return ids[s.ID] }
-	case len(c.Args) != 2:
-		return c.Fail(commands.SyntaxError)
+	f, err := control.ParseFilter(&c.Call, c.s.srv.acl.Load())
+	if err != nil {
+		return err
 	}
 	var b strings.Builder
 	for _, s := range c.s.srv.sessions() {
-		if want(&s.info) {
+		if f.Match(&s.info, &c.s.info) {
 			b.WriteString(s.info.ListLine(c.Now))
 		}
 	}
@@ -118,7 +101,7 @@ func cmdClientList(c *call) error {
 }
 
 func cmdClientKill(c *call) error {
-	f, err := control.ParseKill(&c.Call, c.s.srv.acl.Load())
+	f, err := control.ParseFilter(&c.Call, c.s.srv.acl.Load())
 	if err != nil {
 		return err
 	}

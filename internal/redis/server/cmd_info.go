@@ -16,6 +16,10 @@ func cmdInfo(c *call) error {
 	})
 }
 
+func cmdMemoryStats(c *call) error {
+	return info.WriteMemoryStats(&c.Call, int64(c.groupStatus().DiskBytes))
+}
+
 func cmdRole(c *call) error { return info.WriteRoleReply(c.W, c.groupStatus()) }
 
 func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call, c.s.user.MaySeeSlowlogArgs) }

@@ -64,6 +64,9 @@ func TestCommandTableEqualsRedis(t *testing.T) {
 		if c.Full == "zrank" || c.Full == "zrevrank" { // WITHSCORE came with 7.2
 			want = strings.Replace(want, " :3 ", " :-3 ", 1)
 		}
+		if c.Has(commands.WaitsForKey) { // allowed in scripts since 7.2
+			want = strings.Replace(want, "+noscript", "", 1)
+		}
 		g, w := words(got), words(notes.ReplaceAllString(want, ""))
 		if mustNotWait[c.Full] {
 			g = slices.DeleteFunc(g, func(s string) bool { return s == "+no_multi" })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/internal/redis/backend"
+	"repld/internal/redis/resp"
 )
 
 func TestMonitor(t *testing.T) {
@@ -162,5 +163,41 @@ func TestTrackingRedirectToPlainConnection(t *testing.T) {
 	}
 	if got := writer.do("INFO"); !strings.Contains(got, "tracking_clients:1") || !strings.Contains(got, "tracking_total_keys:0") {
 		t.Errorf("INFO says %s", got)
+	}
+}
+
+// A write pause holds only what may write, and a held client counts as blocked.
+func TestClientPauseWrite(t *testing.T) {
+	s, path := startServer(t, Options{Backend: newFake(t)})
+	p, writer, publisher := dial(t, path), dial(t, path), dial(t, path)
+	publisher.pipeline("MULTI", "PUBLISH c m")
+	p.do("CLIENT PAUSE 100000 WRITE")
+	writer.send(encode("EVAL", "return 1", "0"))
+	publisher.send(encode("EXEC"))
+	eventually(t, "both are held", func() bool { return s.Stats().Blocked == 2 })
+	expect(t, []string{p.args("EVAL", "#!lua flags=no-writes\nreturn 7", "0"), p.do("WATCH k")}, ":7", "+OK")
+	expect(t, []string{p.do("CLIENT UNPAUSE"), writer.reply(), publisher.reply()}, "+OK", ":1", "[:0]")
+}
+
+func TestRedisVersionInScripts(t *testing.T) {
+	for version, want := range map[string]string{"": `["7.4.0" :459776]`, "7.0.15": `["7.0.15" :458767]`} {
+		_, path := startServer(t, Options{Backend: newFake(t), RedisVersion: version})
+		expect(t, dial(t, path).pipeline("EVAL return{redis.REDIS_VERSION,redis.REDIS_VERSION_NUM} 0"), want)
+	}
+}
+
+func TestMemoryStats(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	got := dial(t, path).pipeline("MSET a 1 b 2", "SELECT 1", "MEMORY STATS", "MULTI", "MEMORY STATS", "SET a 1", "EXEC", "DBSIZE")
+	if want := `"keys.count" :2 `; !strings.Contains(got[2], want) || !strings.Contains(got[6], want) || got[7] != ":1" {
+		t.Error(got)
+	}
+}
+
+func TestOutputOverflowIsCounted(t *testing.T) {
+	s, path := startServer(t, Options{Backend: newFake(t), Limits: resp.Limits{MaxBulk: 1 << 16}, MaxOutputBytes: 1 << 20})
+	dial(t, path).pipeline("SETRANGE k 60000 x", "MGET"+strings.Repeat(" k", 20))
+	if n := s.Stats().OutputOverflows; n != 1 {
+		t.Errorf("%d overflows, want 1", n)
 	}
 }

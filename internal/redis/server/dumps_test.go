@@ -87,7 +87,7 @@ func TestDumpsLikeRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	_, path := startServer(t, Options{Backend: newFake(t)})
+	_, path := startServer(t, Options{Backend: newFake(t), RedisVersion: difftest.RedisVersion})
 	here, redis := dial(t, path), &peer{t, conn, bufio.NewReader(conn)}
 	makes, shows := dumpFixtures()
 	for _, args := range makes {

@@ -27,7 +27,7 @@ func startNotifiedServer(t testing.TB, o Options) (f *fakeBackend, path string) 
 // TestEventsAsRedis compares the events of random commands with those of a real redis-server.
 func TestEventsAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
-	_, path := startNotifiedServer(t, Options{})
+	_, path := startNotifiedServer(t, Options{RedisVersion: difftest.RedisVersion})
 	difftest.RunEvents(t, dialer(path), redis, difftest.Options{Seed: 1, Commands: 10_000, Time: 20 * time.Second})
 }
 

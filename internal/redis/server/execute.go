@@ -181,6 +181,7 @@ func (s *Session) execute(e *batchEntry) {
 // returned an error.
 func (s *Session) replyIfError(from int, err error) {
 	if s.out.Overflow() {
+		s.srv.stats.Overflows.Add(1)
 		err = s.call.OutputLimitError()
 	}
 	if err == nil || errors.Is(err, commands.ErrReplied) {

@@ -90,7 +90,7 @@ type Options struct {
 	// Limits bound requests.
 	Limits resp.Limits
 	// RedisVersion is what HELLO and INFO call redis_version; clients choose features by it.
-	// Default "7.0.15".
+	// Below 7.2, streams behave as in Redis 7.0. Default resp.DefaultRedisVersion.
 	RedisVersion string
 	// ScriptLimit is the maximum run time of a script, during which all writes wait. A script that
 	// exceeds it is aborted and its writes are discarded. Default 10 s.
@@ -144,7 +144,7 @@ func (o *Options) EnsureDefaults() {
 	def(&o.MaxBatch, 1024)
 	def(&o.MaxTransactionBytes, o.Limits.MaxBulk+64<<20)
 	if o.RedisVersion == "" {
-		o.RedisVersion = "7.0.15"
+		o.RedisVersion = resp.DefaultRedisVersion
 	}
 	if o.ScriptLimit == 0 {
 		o.ScriptLimit = 10 * time.Second

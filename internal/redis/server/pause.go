@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"repld/internal/redis/commands"
@@ -28,19 +29,27 @@ func (s *Session) isPaused() bool {
 			return false
 		}
 	}
-	if all || s.needsSequencer {
-		return true
+	return all || slices.ContainsFunc(s.batch[s.next:], s.waitsForWritePause)
+}
+
+// waitsForWritePause reports whether a command may change data or publish a message.
+func (s *Session) waitsForWritePause(e batchEntry) bool {
+	switch {
+	case e.cmd == nil || !e.cmd.ArityOK(len(e.args)) || !s.authed || e.cmd.Full == "script|load":
+		return false
+	case e.cmd.Name == "exec":
+		return slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool {
+			return s.waitsForWritePause(batchEntry{cmd: q.cmd, args: q.args})
+		})
 	}
-	for i := range s.batch[s.next:] {
-		if cmd := s.batch[s.next+i].cmd; cmd != nil && cmd.Has(commands.Write|commands.NoRetry) {
-			return true
-		}
-	}
-	return false
+	defer s.closeView() // readOnlyVariant may open one
+	return e.cmd.Has(commands.Write|commands.NoRetry) && s.readOnlyVariant(&e) == nil
 }
 
 // waitForPause returns when the pause is over, or has changed.
 func (s *Session) waitForPause(ctx context.Context) {
+	s.blockState.paused.Store(true)
+	defer s.blockState.paused.Store(false)
 	left, over := s.srv.paused.Remaining()
 	t := time.NewTimer(max(left, 0))
 	defer t.Stop()

@@ -7,8 +7,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/testutil/difftest"
+	"repld/internal/testutil/testenv"
 )
 
 // currentServers maps a directory of testdata, which holds what a server answered, to the
@@ -63,6 +65,9 @@ func dialPeer(t *testing.T, d difftest.Dial) *peer {
 // streamTimes matches the idle times in the replies of stream commands.
 var streamTimes = regexp.MustCompile(`("idle" |"inactive" |-time" |-\d+" "\w+" |"\] ):\d+`)
 
+// categorySet matches the ACL categories in COMMAND INFO, whose order is undefined.
+var categorySet = regexp.MustCompile(`\+@[^]]*`)
+
 // transcribe runs the commands of a transcript and returns it with the server's replies. A line has
 // the form "command => reply ; event key ; ...". A heading, which starts with #, deletes all keys.
 func transcribe(t *testing.T, d difftest.Dial, transcript string) string {
@@ -77,7 +82,8 @@ func transcribe(t *testing.T, d difftest.Dial, transcript string) string {
 			continue
 		}
 		command, _, _ := strings.Cut(line, " => ")
-		lines[i] = command + " => " + streamTimes.ReplaceAllString(p.do(command), "${1}TIME")
+		reply := categorySet.ReplaceAllStringFunc(p.do(command), func(set string) string { return strings.Join(words(set), " ") })
+		lines[i] = command + " => " + streamTimes.ReplaceAllString(reply, "${1}TIME")
 		for _, event := range listener.receivedMessages() {
 			lines[i] += " ; " + event
 		}
@@ -94,4 +100,11 @@ func TestCurrentServersReplies(t *testing.T) {
 			compareLines(t, "repld", transcribe(t, dialer(path), want), want)
 		})
 	}
+}
+
+// Random stream commands get the replies of the Redis 8.8 that REDIS8 names.
+func TestCurrentServersStreams(t *testing.T) {
+	program := testenv.OptIn(t, "REDIS8", "compare with that redis-server, as make test-others does")
+	_, path := startServer(t, Options{Backend: newFake(t)})
+	difftest.RunStreams8(t, dialer(path), difftest.Start(t, program), difftest.Options{Seed: 1, Commands: 50_000, Time: time.Minute})
 }

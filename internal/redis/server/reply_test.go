@@ -44,7 +44,7 @@ KV.RANGE - + LIMIT x          => -ERR value is not an integer or out of range
 KV.RANGE - + LIMIT            => -ERR syntax error
 KV.RANGE -                    => -ERR wrong number of arguments for 'kv.range' command
 HELLO 3 FOO                   => -ERR Syntax error in HELLO option 'FOO'
-HELLO 3                       => {"server" "redis" "version" "7.0.15" "proto" :3 "id" ID "mode" "standalone" "role" "master" "modules" []}
+HELLO 3                       => {"server" "redis" "version" "7.4.0" "proto" :3 "id" ID "mode" "standalone" "role" "master" "modules" []}
 KV.RANGE b c                  => [["b" "2"] ["ba" "3"]]`},
 		{"expiry", `
 SET k v PX 100000             => +OK
@@ -185,7 +185,7 @@ func TestInfo(t *testing.T) {
 			}
 		}
 	}
-	has("INFO", "# Server", "redis_version:7.0.15", "connected_clients:1", "used_memory:", "loading:0", "aof_enabled:1", "total_commands_processed:",
+	has("INFO", "# Server", "redis_version:7.4.0", "connected_clients:1", "used_memory:", "loading:0", "aof_enabled:1", "total_commands_processed:",
 		"keyspace_hits:", "role:master", "connected_slaves:0", "master_replid:", "master_repl_offset:", "# CPU", "cluster_enabled:0", "db0:keys=1,", "epoch:7")
 	has("INFO commandstats", "cmdstat_set:calls=1,")
 	if got := p.do("INFO keyspace"); strings.Contains(got, "# Server") {

@@ -10,7 +10,7 @@ import (
 
 func TestSameAsRedis(t *testing.T) {
 	redis := difftest.Redis(t)
-	_, path := startServer(t, Options{Backend: newFake(t)})
+	_, path := startServer(t, Options{Backend: newFake(t), RedisVersion: difftest.RedisVersion})
 	for _, x := range rareCases {
 		t.Run(x.name, func(t *testing.T) { difftest.RunLines(t, dialer(path), redis, x.lines) })
 	}

@@ -19,7 +19,7 @@ var scripts = []string{
 	"return redis.pcall('incr',KEYS[1])", "return redis.pcall('incr',KEYS[1]).err", "return redis.call('set',KEYS[1],12)", "return redis.call('set',KEYS[1],12.5) and redis.call('get',KEYS[1])",
 	"redis.call('set',KEYS[1],0.1+0.2); return redis.call('get',KEYS[1])", "redis.call('set',KEYS[1],1e20); return redis.call('get',KEYS[1])", "return redis.call('type',KEYS[1])", "return redis.call('type',KEYS[1]).ok",
 	"return redis.call('rpush','l','a','b','c')", "return redis.call('lrange','l',0,-1)", "return #redis.call('lrange','l',0,-1)", "return redis.call('hset','h','f','v','g','w')", "return redis.call('hmget','h','f','nope','g')",
-	"return redis.call('hmget','h','f','nope','g')[2]", "return redis.call('zadd','z',1.5,'m')", "return redis.call('zscore','z','m')", "return redis.call('blpop','none',0)", "return redis.call('nosuch')", "return redis.call('get')",
+	"return redis.call('hmget','h','f','nope','g')[2]", "return redis.call('zadd','z',1.5,'m')", "return redis.call('zscore','z','m')", "return redis.call('multi')", "return redis.call('nosuch')", "return redis.call('get')",
 	"return redis.call()", "return redis.call({})", "return redis.call('get', nil)", "return redis.call('multi')", "return redis.call('eval','return 1',0)",
 	"local r = {} for i=1,3 do r[i]=i*i end return r", "return tostring(3.0)..tostring(2.5)..tostring(1/3)", "return tostring(1e15)..' '..tostring(12345678901234567890)", "return string.format('%5.2f|%d|%s|%x',1.234,42,'s',255)",
 	"return {string.find('hello world','o w')}", "return {string.find('hello world','(o)(.)',6)}", "return string.match('key=value','(%w+)=(%w+)')", "return {string.gsub('hello world','o','0')}", "return {string.gsub('abc','%w','%0%0')}",

@@ -24,6 +24,7 @@ import (
 	"repld/internal/redis/params"
 	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/pubsub"
+	"repld/internal/redis/resp"
 	"repld/internal/redis/tracking"
 	"repld/wal"
 )
@@ -97,7 +98,8 @@ func New(o Options) (*Server, error) {
 	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
 	s.replicas.Logger = o.Logger
 	s.ttlStats.Count = s.countExpiring
-	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog}
+	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog, RedisVersion: o.RedisVersion}
+	s.shared.Redis70 = resp.VersionNumber(o.RedisVersion) < resp.VersionNumber("7.2.0")
 	s.config = params.New(s.serverParams(), s.replicatedSetting)
 	s.setBusyAfter(defaultBusyAfterMillis)
 	if err := s.config.SetInitial("notify-keyspace-events", o.Events); err != nil {

@@ -82,6 +82,7 @@ func serverCommands() []*commands.Command {
 		{Name: "shutdown", Arity: -1, Flags: admin | commands.NoMulti | commands.AllowBusy | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "Stops the node.", Do: withSession(cmdShutdown)},
 		{Name: "memory", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Memory use.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "usage", Arity: -3, Flags: commands.Read, Keys: commands.Key2, Specs: "RO", Doc: "Estimates the size of a key in bytes.", Do: commands.MemoryUsage},
+			{Name: "stats", Arity: 2, Flags: commands.Unbatched, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Doc: "Returns the memory of the process and the size of the data on disk.", Do: withSession(cmdMemoryStats)},
 			{Name: "purge", Arity: 2, Doc: "Accepted; the Go runtime releases memory automatically.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: commands.ReplyOK},
 			commands.HelpSubcommand("server"),
 		}},

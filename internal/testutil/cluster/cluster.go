@@ -39,7 +39,8 @@ type Spec struct {
 	Suspect time.Duration
 	// Extra YAML lines for the client section, indented by two spaces (processes only).
 	Client       string
-	StandbyReads bool // standbys serve reads
+	RedisVersion string // client.redis_version (in process only)
+	StandbyReads bool   // standbys serve reads
 	// Path of the Sentinel API's certificate, FILE.crt; the key must be in FILE.key.
 	SentinelTLS string
 	// Clients reach each node over TCP too, and each node serves the Sentinel API for the group

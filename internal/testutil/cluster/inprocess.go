@@ -89,6 +89,7 @@ func (n *Node) options() node.Options {
 		},
 		Listen: func() (net.Listener, error) { return net.Listen("tcp", n.Addr) },
 	}
+	o.Client.RedisVersion = s.RedisVersion
 	o.Forward, o.Client.ForwardWait = s.Forward, time.Minute
 	if s.Sentinel {
 		o.AdvertisedAddr, o.Sentinel.Announce = n.TCP, n.SentinelAddr

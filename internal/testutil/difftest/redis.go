@@ -12,6 +12,9 @@ import (
 	"repld/internal/testutil/testenv"
 )
 
+// RedisVersion is the version that a server must emulate to be compared with Redis.
+const RedisVersion = "7.0.15"
+
 // Dial opens a connection to a server.
 type Dial func() (net.Conn, error)
 

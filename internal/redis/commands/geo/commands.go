@@ -260,6 +260,7 @@ func parseSearchOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err
 	stores := c.Cmd.Name == "georadius" || c.Cmd.Name == "georadiusbymember"
 	for i := o.first; i < len(c.Args) && err == nil; i++ {
 		left := len(c.Args) - i - 1
+		shape := o.search && o.area.polygon == nil // a center or a shape may follow
 		switch {
 		case c.ArgIs(i, "withdist"):
 			o.dist = true
@@ -282,19 +283,24 @@ func parseSearchOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err
 			o.storeDist = c.ArgIs(i, "storedist")
 			i++
 			o.store = c.Args[i]
-		case o.search && o.from != 'p' && c.ArgIs(i, "frommember") && left > 0:
+		case shape && o.from != 'p' && c.ArgIs(i, "frommember") && left > 0:
 			i++
 			err = centerOnMember(c, o, z, c.Args[i])
-		case o.search && o.from != 'm' && c.ArgIs(i, "fromlonlat") && left > 1:
+		case shape && o.from != 'm' && c.ArgIs(i, "fromlonlat") && left > 1:
 			o.from = 'p'
 			o.area.Center, err = pointArg(c, i+1)
 			i += 2
-		case o.search && o.by != 'b' && c.ArgIs(i, "byradius") && left > 1:
+		case shape && o.by != 'b' && c.ArgIs(i, "byradius") && left > 1:
 			err = parseRadius(c, o, i+1)
 			i += 2
-		case o.search && o.by != 'r' && c.ArgIs(i, "bybox") && left > 2:
+		case shape && o.by != 'r' && c.ArgIs(i, "bybox") && left > 2:
 			err = parseBox(c, o, i+1)
 			i += 3
+		case shape && o.from == 0 && o.by == 0 && c.ArgIs(i, "bypolygon") && left > 2:
+			var vertices polygon
+			vertices, err = parsePolygon(c, i+1)
+			o.area, o.from, o.by = vertices.area(), 'p', 'b'
+			i += 1 + 2*len(vertices)
 		case c.Cmd.Name == "geosearchstore" && c.ArgIs(i, "storedist"):
 			o.storeDist = true
 		default:

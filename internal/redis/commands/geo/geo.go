@@ -99,10 +99,14 @@ type Area struct {
 	Radius        float64
 	Box           bool
 	Width, Height float64
+	polygon       polygon // if set, the area is this polygon, which the rectangle encloses
 }
 
 // Contains reports whether p is in the area and returns its distance from the center.
 func (a *Area) Contains(p Point) (distance float64, ok bool) {
+	if a.polygon != nil {
+		return Distance(a.Center, p), a.polygon.contains(p)
+	}
 	if a.Box && (latDistance(p, a.Center) > a.Height/2 || Distance(p, Point{a.Center.Lon, p.Lat}) > a.Width/2) {
 		return 0, false
 	}

@@ -7,7 +7,7 @@ import (
 
 // BlockingCommands returns the blocking list commands.
 func BlockingCommands() []*commands.Command {
-	const flags = commands.Write | commands.NoScript | commands.WaitsForKey
+	const flags = commands.Write | commands.WaitsForKey
 	many := commands.KeyArgRange{First: 1, Last: -2, Step: 1}
 	return commands.WithDocGroup("list", []*commands.Command{
 		{Name: "blpop", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "2.0.0", Doc: "Pops the first element of a list. Blocks until one is available.", Do: cmdBPop},

@@ -4,9 +4,8 @@ import (
 	"math"
 	"slices"
 
-	"repld/internal/redis/commands"
-
 	"repld/internal/collection"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
 )
 
@@ -95,6 +94,12 @@ func cmdXClaim(c *commands.Call) error {
 		return err
 	}
 	o.minIdle = idle
+	if err := checkConsumerName(c, c.Args[3]); err != nil {
+		return err
+	}
+	if err := recordAttempt(c, g, c.Args[3]); err != nil {
+		return err
+	}
 	if o.last.Compare(g.Last) > 0 {
 		g.SetLastDelivered(o.last, g.Read)
 	}
@@ -145,13 +150,14 @@ func claimOne(c *commands.Call, s *collection.Stream, g *collection.Group, id co
 	if o.deliveryCount >= 0 {
 		p.Deliveries = uint64(o.deliveryCount)
 	} else if !o.justID {
-		p.Deliveries++
+		p.Deliveries = min(p.Deliveries+1, maxDeliveries)
 	}
 	if o.justID {
 		replyID(c, id)
 	} else {
 		replyEntry(c, id, entry)
 	}
+	consumer.MarkActive(c.NowMs)
 	return true, false, g.AssignPending(consumer, p)
 }
 
@@ -190,6 +196,12 @@ func cmdXAutoClaim(c *commands.Call) error {
 	}
 	if g == nil {
 		return failNoGroup(c, c.Args[1], c.Args[2])
+	}
+	if err := checkConsumerName(c, c.Args[3]); err != nil {
+		return err
+	}
+	if err := recordAttempt(c, g, c.Args[3]); err != nil {
+		return err
 	}
 	var list []collection.PendingEntry
 	var next collection.StreamID

@@ -5,9 +5,8 @@ import (
 	"math"
 	"strconv"
 
-	"repld/internal/redis/commands"
-
 	"repld/internal/collection"
+	"repld/internal/redis/commands"
 )
 
 // Commands returns the stream commands, including those for consumer groups.
@@ -21,6 +20,7 @@ func Commands() []*commands.Command {
 		{Name: "xread", Arity: -4, Flags: commands.Read | commands.WaitsForKey | commands.MovableKeys, Specs: "RO access @STREAMS:2", TimeoutKeyword: "block", Since: "5.0.0", Doc: "Returns the entries after given ids from several streams. Can block until one is available.", Do: cmdXRead},
 		{Name: "xsetid", Arity: -3, Flags: add, Keys: commands.Key1, Specs: "RW update", Since: "5.0.0", Doc: "Sets the last id of a stream.", Do: cmdXSetID},
 		{Name: "xdel", Arity: -3, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Since: "5.0.0", Doc: "Deletes entries.", Do: cmdXDel},
+		{Name: "xdelex", Arity: -5, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Since: "8.2.0", Doc: "Deletes entries, with a policy for those that groups still refer to.", Do: cmdXDelEX},
 		{Name: "xtrim", Arity: -4, Flags: commands.Write, Keys: commands.Key1, Specs: "RW delete", Tips: "nondeterministic_output", Since: "5.0.0", Doc: "Deletes the oldest entries, by maximum length or minimum id.", Do: cmdXTrim},
 	}, groupCommands()...))
 }
@@ -65,15 +65,15 @@ func streamID(c *commands.Call, i int, defaultSeq uint64) (collection.StreamID, 
 	return id, nil
 }
 
-// streamIDs parses c.Args[from:] as stream IDs.
-func streamIDs(c *commands.Call, from int) ([]collection.StreamID, error) {
-	var ids []collection.StreamID
-	for i := from; i < len(c.Args); i++ {
-		id, err := streamID(c, i, 0)
-		if err != nil {
-			return nil, err
+// streamIDs parses args as stream IDs.
+func streamIDs(c *commands.Call, args [][]byte) ([]collection.StreamID, error) {
+	ids := make([]collection.StreamID, len(args))
+	for i, arg := range args {
+		id, seq, ok := parseStreamID(arg, 0)
+		if !ok || !seq {
+			return nil, c.Fail(errStreamID)
 		}
-		ids = append(ids, id)
+		ids[i] = id
 	}
 	return ids, nil
 }
@@ -115,6 +115,7 @@ type trimOptions struct {
 	maxLen      int64
 	minID       collection.StreamID
 	limit       int64 // maximum number of entries to remove; 0 means no limit
+	policy      refPolicy
 }
 
 // defaultTrimLimit is the most entries that approximate trimming (~) removes if LIMIT is not given.
@@ -172,6 +173,10 @@ func parseAddOrTrimArgs(c *commands.Call) (a xaddArgs, i int, err error) {
 				return a, 0, c.Fail("ERR The LIMIT argument must be >= 0.")
 			}
 			limited = true
+		case a.policy == noPolicy && policyArg(c, i) != noPolicy:
+			a.policy = policyArg(c, i)
+		case add && (c.ArgIs(i, "idmp") || c.ArgIs(i, "idmpauto")):
+			return a, 0, c.Fail("ERR IDMP and IDMPAUTO are not supported: use REPLD.ONCE id ttl-ms XADD ... to add an entry at most once")
 		case add && c.ArgIs(i, "nomkstream"):
 			a.noMkStream = true
 		case add:
@@ -203,17 +208,24 @@ func checkTrimOptions(c *commands.Call, t *trimOptions, limited bool) error {
 }
 
 func (t *trimOptions) trim(s *collection.Stream) (int, error) {
-	if t.approximate && t.by == 'l' && int64(s.Len())-t.maxLen < min(t.maxLen/trimSlackDivisor, maxTrimSlack) {
+	if t.by == 0 || t.approximate && t.by == 'l' && int64(s.Len())-t.maxLen < min(t.maxLen/trimSlackDivisor, maxTrimSlack) {
 		return 0, nil
 	}
-	n := int64(0)
-	return s.TrimWhile(func(id collection.StreamID) bool {
-		if t.limit > 0 && n >= t.limit {
+	refs, err := openReferences(s, t.policy, nil)
+	if err != nil {
+		return 0, err
+	}
+	before := s.Len()
+	n, err := s.TrimWhile(func(id collection.StreamID) bool {
+		if t.limit > 0 && int64(before-s.Len()) >= t.limit || refs.awaitsDelivery(id) {
 			return false
 		}
-		n++
 		return t.by == 'l' && int64(s.Len()) > t.maxLen || t.by == 'i' && id.Compare(t.minID) < 0
-	})
+	}, refs.prepareRemoval)
+	if err != nil {
+		return 0, err
+	}
+	return n, refs.save()
 }
 
 func cmdXAdd(c *commands.Call) error {
@@ -303,7 +315,7 @@ func cmdXDel(c *commands.Call) error {
 		c.W.Int(0)
 		return nil
 	}
-	ids, err := streamIDs(c, 2)
+	ids, err := streamIDs(c, c.Args[2:])
 	if err != nil {
 		return err
 	}
@@ -413,6 +425,8 @@ func cmdXSetID(c *commands.Call) error {
 	switch {
 	case !s.Exists():
 		return c.Fail(commands.ErrNoKey)
+	case id.Compare(s.Deleted) < 0 && !c.Redis70Streams():
+		return c.Fail("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id")
 	case id.Compare(last) < 0:
 		return c.Fail("ERR The ID specified in XSETID is smaller than the target stream top item")
 	case added != -1 && int64(s.Len()) > added:

@@ -24,6 +24,8 @@ func groupCommands() []*commands.Command {
 			commands.HelpSubcommand("stream"),
 		}},
 		{Name: "xack", Arity: -4, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Since: "5.0.0", Doc: "Acknowledges entries that were delivered to a group.", Do: cmdXAck},
+		{Name: "xackdel", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update delete", Since: "8.2.0", Doc: "Acknowledges entries and deletes them.", Do: cmdXAckDel},
+		{Name: "xnack", Arity: -7, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Since: "8.8.0", Doc: "Releases pending entries so that any consumer can claim them at once.", Do: cmdXNack},
 		{Name: "xpending", Arity: -3, Flags: commands.Read, Keys: commands.Key1, Specs: "RO access", Tips: tip, Since: "5.0.0", Doc: "Lists the entries that were delivered to a group but not acknowledged.", Do: cmdXPending},
 		{Name: "xclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW update", Tips: tip, Since: "5.0.0", Doc: "Transfers pending entries to another consumer.", Do: cmdXClaim},
 		{Name: "xautoclaim", Arity: -6, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW delete", Tips: tip, Since: "6.2.0", Doc: "Transfers pending entries that have been idle too long to another consumer.", Do: cmdXAutoClaim},
@@ -134,7 +136,7 @@ func cmdXGroupCreate(c *commands.Call) error {
 	if g, err = s.NewGroup(c.Args[3]); err != nil {
 		return err
 	}
-	g.SetLastDelivered(last, read)
+	g.SetLastDelivered(last, limitEntriesRead(c, s, read))
 	if err := g.Save(); err != nil {
 		return err
 	}
@@ -164,7 +166,7 @@ func cmdXGroupSetID(c *commands.Call) error {
 			return err
 		}
 	}
-	g.SetLastDelivered(last, read)
+	g.SetLastDelivered(last, limitEntriesRead(c, s, read))
 	c.W.OK()
 	return g.Save()
 }
@@ -194,6 +196,9 @@ func cmdXGroupCreateConsumer(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
+	if err := checkConsumerName(c, c.Args[4]); err != nil {
+		return err
+	}
 	consumer, err := g.Consumer(c.Args[4])
 	if err != nil || consumer != nil {
 		c.W.Int(0)
@@ -209,6 +214,9 @@ func cmdXGroupCreateConsumer(c *commands.Call) error {
 func cmdXGroupDelConsumer(c *commands.Call) error {
 	_, g, err := openXGroupTarget(c)
 	if err != nil {
+		return err
+	}
+	if err := checkConsumerName(c, c.Args[4]); err != nil {
 		return err
 	}
 	consumer, err := g.Consumer(c.Args[4])
@@ -232,7 +240,7 @@ func cmdXAck(c *commands.Call) error {
 		c.W.Int(0)
 		return nil
 	}
-	ids, err := streamIDs(c, 3)
+	ids, err := streamIDs(c, c.Args[3:])
 	if err != nil {
 		return err
 	}
@@ -316,8 +324,13 @@ func cmdXPending(c *commands.Call) error {
 		}
 		c.W.Array(4)
 		replyID(c, p.ID)
-		c.W.Bulk(owner.Name)
-		c.W.Int(max(c.NowMs-p.DeliveredAt, 0))
+		if owner.HoldsReleased() {
+			c.W.BulkString("")
+			c.W.Int(-1)
+		} else {
+			c.W.Bulk(owner.Name)
+			c.W.Int(max(c.NowMs-p.DeliveredAt, 0))
+		}
 		c.W.Int(int64(p.Deliveries))
 	}
 	return nil
@@ -347,7 +360,7 @@ func pendingSummary(c *commands.Call) error {
 	replyID(c, first)
 	replyID(c, last)
 	at, n := c.W.Len(), 0
-	err = g.Consumers(func(consumer *collection.Consumer) error {
+	err = eachConsumer(g, func(consumer *collection.Consumer) error {
 		if consumer.Pending > 0 {
 			n++
 			c.W.Array(2)

@@ -92,19 +92,24 @@ func writeIDField(c *commands.Call, name string, id collection.StreamID) {
 func writeGroupLag(c *commands.Call, s *collection.Stream, g *collection.Group) {
 	c.W.BulkString("entries-read")
 	intOrNull(c, g.Read)
-	read := g.Read
-	switch {
-	case s.Added == 0:
-		read = 0
-	case read < 0 || s.MayHaveGaps(g.Last):
-		read = s.EntriesAddedThrough(g.Last)
-	}
 	c.W.BulkString("lag")
-	if read < 0 {
+	if lag, known := groupLag(c, s, g); known {
+		c.W.Int(lag)
+	} else {
 		c.W.Null()
-		return
 	}
-	c.W.Int(int64(s.Added) - read)
+}
+
+// beginConsumer starts the description of a consumer that has n fields in Redis 7.0. It reports
+// whether the field for Consumer.Active, which Redis 7.2 added, must be written too.
+func beginConsumer(c *commands.Call, consumer *collection.Consumer, n int) (withActive bool) {
+	if withActive = !c.Redis70Streams(); withActive {
+		n++
+	}
+	c.W.Map(n)
+	c.W.BulkString("name")
+	c.W.Bulk(consumer.Name)
+	return withActive
 }
 
 func intOrNull(c *commands.Call, v int64) {
@@ -124,7 +129,7 @@ func cmdXInfoGroups(c *commands.Call) error {
 	err = s.Groups(func(g *collection.Group) error {
 		n++
 		consumers := int64(0)
-		if err := g.Consumers(func(*collection.Consumer) error { consumers++; return nil }); err != nil {
+		if err := eachConsumer(g, func(*collection.Consumer) error { consumers++; return nil }); err != nil {
 			return err
 		}
 		c.W.Map(6)
@@ -153,13 +158,18 @@ func cmdXInfoConsumers(c *commands.Call) error {
 		return failNoGroupOf(c, c.Args[2], c.Args[3])
 	}
 	at, n := c.W.Len(), 0
-	err = g.Consumers(func(consumer *collection.Consumer) error {
+	err = eachConsumer(g, func(consumer *collection.Consumer) error {
 		n++
-		c.W.Map(3)
-		c.W.BulkString("name")
-		c.W.Bulk(consumer.Name)
+		withActive := beginConsumer(c, consumer, 3)
 		writeIntField(c, "pending", int64(consumer.Pending))
 		writeIntField(c, "idle", max(c.NowMs-consumer.Seen, 0))
+		if withActive {
+			inactive := int64(-1)
+			if consumer.Active >= 0 {
+				inactive = max(c.NowMs-consumer.Active, 0)
+			}
+			writeIntField(c, "inactive", inactive)
+		}
 		return nil
 	})
 	c.W.InsertArray(at, n)
@@ -188,12 +198,13 @@ func writeFullInfo(c *commands.Call, s *collection.Stream, count int64) error {
 		}
 		c.W.BulkString("consumers")
 		at, n := c.W.Len(), 0
-		err := g.Consumers(func(consumer *collection.Consumer) error {
+		err := eachConsumer(g, func(consumer *collection.Consumer) error {
 			n++
-			c.W.Map(4)
-			c.W.BulkString("name")
-			c.W.Bulk(consumer.Name)
+			withActive := beginConsumer(c, consumer, 4)
 			writeIntField(c, "seen-time", consumer.Seen)
+			if withActive {
+				writeIntField(c, "active-time", consumer.Active)
+			}
 			writeIntField(c, "pel-count", int64(consumer.Pending))
 			return writePendingList(c, g, consumer, count)
 		})
@@ -227,7 +238,12 @@ func writePendingList(c *commands.Call, g *collection.Group, consumer *collectio
 			}
 			c.W.Array(4)
 			replyID(c, p.ID)
-			c.W.Bulk(owner.Name)
+			if owner.HoldsReleased() {
+				c.W.BulkString("")
+				p.DeliveredAt = 0
+			} else {
+				c.W.Bulk(owner.Name)
+			}
 		}
 		c.W.Int(p.DeliveredAt)
 		c.W.Int(int64(p.Deliveries))

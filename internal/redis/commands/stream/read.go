@@ -1,12 +1,10 @@
 package stream
 
 import (
-	"math"
 	"time"
 
-	"repld/internal/redis/commands"
-
 	"repld/internal/collection"
+	"repld/internal/redis/commands"
 )
 
 // readArgs holds the parsed arguments of XREAD and XREADGROUP.
@@ -18,6 +16,15 @@ type readArgs struct {
 	noAck           bool
 	firstKey        int // index of the first key; the keys are followed by one ID each
 	streams         int
+
+	claim   bool  // pending entries are taken too, once they have been idle for minIdle
+	minIdle int64 // milliseconds
+	retryMs int64 // with claim, when to look again if the command blocks
+}
+
+// isFull reports whether the reply for a stream must end after n entries.
+func (r *readArgs) isFull(c *commands.Call, n int) bool {
+	return r.count > 0 && int64(n) >= r.count || c.W.Overflow()
 }
 
 func parseReadArgs(c *commands.Call) (r readArgs, err error) {
@@ -27,7 +34,7 @@ func parseReadArgs(c *commands.Call) (r readArgs, err error) {
 		switch {
 		case c.ArgIs(i, "block") && more > 0:
 			i++
-			if r.timeout, err = millisArg(c, i); err != nil {
+			if r.timeout, err = c.MillisArg(i); err != nil {
 				return r, err
 			}
 			r.block = true
@@ -48,6 +55,11 @@ func parseReadArgs(c *commands.Call) (r readArgs, err error) {
 			}
 			r.group, r.consumer = c.Args[i+1], c.Args[i+2]
 			i += 2
+		case c.ArgIs(i, "claim") && more > 0:
+			i++
+			if err := r.parseClaim(c, i); err != nil {
+				return r, err
+			}
 		case c.ArgIs(i, "noack"):
 			if !inGroup {
 				return r, c.Fail("ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.")
@@ -63,7 +75,7 @@ func parseReadArgs(c *commands.Call) (r readArgs, err error) {
 	case inGroup && r.group == nil:
 		return r, c.Fail("ERR Missing GROUP option for XREADGROUP")
 	}
-	return r, nil
+	return r, checkConsumerName(c, r.consumer)
 }
 
 // replyStreams writes the key of each stream, followed by the entries that read finds in it. If
@@ -97,7 +109,7 @@ func replyStreams(c *commands.Call, r *readArgs, read func(i int) (bool, error))
 		c.W.NullArray()
 		return nil
 	}
-	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, RetryAfter: time.Duration(r.retryMs) * time.Millisecond, OnTimeout: c.W.NullArray})
 }
 
 func cmdXRead(c *commands.Call) error {
@@ -275,7 +287,7 @@ func redeliverPending(c *commands.Call, s *collection.Stream, g *collection.Grou
 		}
 		replyEntry(c, p.ID, entry)
 		p.DeliveredAt = c.NowMs
-		p.Deliveries++
+		p.Deliveries = min(p.Deliveries+1, maxDeliveries)
 		if err := g.AssignPending(consumer, p); err != nil {
 			return err
 		}
@@ -283,53 +295,71 @@ func redeliverPending(c *commands.Call, s *collection.Stream, g *collection.Grou
 	return nil
 }
 
-// deliverNew assigns the group's undelivered entries to the consumer and replies with them. If
-// there are none, it changes no state, because many clients poll.
-func deliverNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *readArgs) (bool, error) {
-	from, ok := g.Last.Next()
-	if !ok {
-		return false, nil
+// attemptIntervalMs is the minimum time between records of attempts that deliver nothing. Many
+// clients poll, and each record is replicated and retries the commands blocked on the stream.
+const attemptIntervalMs = 10_000
+
+// recordAttempt creates a consumer or marks it as seen, even if it receives nothing. Redis does so
+// since 7.2. The retries of a blocked command do not count.
+func recordAttempt(c *commands.Call, g *collection.Group, name []byte) error {
+	if c.Redis70Streams() || c.Blocked {
+		return nil
 	}
-	var given []collection.StreamID
+	consumer, err := g.Consumer(name)
+	if err == nil && (consumer == nil || c.NowMs-consumer.Seen >= attemptIntervalMs) {
+		_, err = touchConsumer(c, g, name)
+	}
+	return err
+}
+
+// deliverNew replies with the entries that CLAIM takes, followed by the group's undelivered
+// entries, and assigns them to the consumer.
+func deliverNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *readArgs) (found bool, err error) {
+	var assign []collection.PendingEntry
 	at := c.W.Len()
-	if err := s.Range(from, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
-		replyEntry(c, id, entry)
-		given = append(given, id)
-		return int64(len(given)) != r.count && !c.W.Overflow()
-	}); err != nil || len(given) == 0 {
-		return false, err
-	}
-	c.W.InsertArray(at, len(given))
-	consumer, err := touchConsumer(c, g, r.consumer)
-	if err != nil {
-		return false, err
-	}
-	for _, id := range given {
-		read := s.EntriesAddedThrough(id)
-		if g.Read >= 0 && !s.MayHaveGaps(id) {
-			read = g.Read + 1
-		} else if s.Added == 0 {
-			read = g.Read
-		}
-		g.SetLastDelivered(id, read)
-		if r.noAck {
-			continue
-		}
-		if err := g.AssignPending(consumer, collection.PendingEntry{ID: id, DeliveredAt: c.NowMs, Deliveries: 1}); err != nil {
+	if r.claim {
+		if assign, err = replyIdleEntries(c, s, g, r); err != nil {
 			return false, err
 		}
 	}
-	return true, nil
+	n := len(assign)
+	if from, ok := g.Last.Next(); ok && !r.isFull(c, n) {
+		if err := s.Range(from, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
+			p := collection.PendingEntry{ID: id, DeliveredAt: c.NowMs}
+			if r.claim {
+				replyClaimedEntry(c, p, entry)
+			} else {
+				replyEntry(c, id, entry)
+			}
+			if !r.noAck {
+				assign = append(assign, p)
+			}
+			g.SetLastDelivered(id, entriesReadThrough(c, s, g, id))
+			n++
+			return !r.isFull(c, n)
+		}); err != nil {
+			return false, err
+		}
+	}
+	if n == 0 {
+		return false, recordAttempt(c, g, r.consumer)
+	}
+	c.W.InsertArray(at, n)
+	return true, assignDelivered(c, g, r.consumer, assign)
 }
 
-// millisArg parses argument i as a timeout in milliseconds.
-func millisArg(c *commands.Call, i int) (time.Duration, error) {
-	v, err := c.IntArgOrFail(i, "ERR timeout is not an integer or out of range")
-	switch {
-	case err != nil:
-		return 0, err
-	case v < 0:
-		return 0, c.Fail("ERR timeout is negative")
+// assignDelivered counts a delivery of each entry and makes it pending for the named consumer.
+func assignDelivered(c *commands.Call, g *collection.Group, name []byte, entries []collection.PendingEntry) error {
+	consumer, err := touchConsumer(c, g, name)
+	if err != nil {
+		return err
 	}
-	return time.Duration(min(v, math.MaxInt64/2/int64(time.Millisecond))) * time.Millisecond, nil
+	for _, p := range entries {
+		p.DeliveredAt, p.Deliveries = c.NowMs, min(p.Deliveries+1, maxDeliveries)
+		consumer.MarkActive(c.NowMs)
+		if err := g.AssignPending(consumer, p); err != nil {
+			return err
+		}
+	}
+	return nil
 }

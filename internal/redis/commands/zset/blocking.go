@@ -7,7 +7,7 @@ import (
 
 // BlockingCommands returns the blocking sorted set commands.
 func BlockingCommands() []*commands.Command {
-	const flags = commands.Write | commands.NoScript | commands.WaitsForKey | commands.Fast
+	const flags = commands.Write | commands.WaitsForKey | commands.Fast
 	many := commands.KeyArgRange{First: 1, Last: -2, Step: 1}
 	return commands.WithDocGroup("sorted-set", []*commands.Command{
 		{Name: "bzpopmin", Arity: -3, Flags: flags, Keys: many, Specs: "RW access delete", Timeout: -1, Since: "5.0.0", Doc: "Pops the member with the lowest score. Blocks until one is available.", Do: cmdBZPop},
