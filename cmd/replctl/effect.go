@@ -27,7 +27,7 @@ type keyEffect struct {
 	Element  string `json:"element,omitempty"` // field or member of a collection
 	Value    string `json:"value,omitempty"`
 	ValueB64 []byte `json:"value_base64,omitempty"`
-	// Size of a large value, whose data is in earlier records.
+	// Size of a large value, whose data is in separate rows.
 	Bytes     int   `json:"bytes,omitempty"`
 	ExpiresMs int64 `json:"expires_ms,omitempty"` // unix milliseconds
 }
@@ -131,7 +131,7 @@ func (e keyEffect) keyText(width int) string {
 	line := fmt.Sprintf("set %s %s%s", strconv.Quote(e.key()), strconv.Quote(v), more)
 	switch {
 	case e.Bytes > 0:
-		line = fmt.Sprintf("set %s to %d bytes stored in earlier records", strconv.Quote(e.key()), e.Bytes)
+		line = fmt.Sprintf("set %s to %d bytes stored in chunks", strconv.Quote(e.key()), e.Bytes)
 	case e.Element != "":
 		line = fmt.Sprintf("set %s of %s %s %s%s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.key()), strconv.Quote(v), more)
 	case e.Type != kv.TypeString.String():

@@ -12,6 +12,8 @@ import (
 	"repld/wal"
 )
 
+const chunkBytes = 1 << layout.ChunkBitsV2
+
 // uploadFixture is a store whose records stay in flight until the test applies them.
 type uploadFixture struct {
 	t   *testing.T

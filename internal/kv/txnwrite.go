@@ -15,6 +15,9 @@ func (t *Txn) Set(key, value []byte, expireAt int64) error {
 	if u := t.findUpload(value); u != nil {
 		return t.setUploaded(key, u, expireAt)
 	}
+	if len(value) > maxInlineBytes && t.formatV3 {
+		return t.setChunked(key, value, expireAt)
+	}
 	return t.putMetaRow(t.metaRow(key), TypeString, value, expireAt)
 }
 
@@ -153,6 +156,9 @@ func (t *Txn) SetExpire(key []byte, expireAt int64) (bool, error) {
 	}
 	if e.ExpireAt == expireAt {
 		return true, nil
+	}
+	if e.Type == TypeString { // splits a long string from state version 2
+		return true, t.Set(key, e.Value, expireAt)
 	}
 	return true, t.putMetaRow(t.metaRow(key), e.Type, e.Value, expireAt)
 }

@@ -44,7 +44,7 @@ type View interface {
 	// next call on the View, including Close.
 	Get(key []byte) (Entry, bool, error)
 	// Lookup is like Get, but for a large string it returns the meta row, with TypeLargeString; see
-	// Chunks.
+	// OpenString.
 	Lookup(key []byte) (Entry, bool, error)
 	// Exists reports whether key exists.
 	Exists(key []byte) (bool, error)

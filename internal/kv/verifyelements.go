@@ -15,12 +15,14 @@ import (
 // no code with what it checks.
 type elementChecker struct {
 	meta      Entry
+	chunks    layout.Chunking
 	low, high []byte // bounds on the names of ordered rows, without the kind; high is a prefix
 
 	elements  uint64
 	outside   uint64 // elements that the bounds exclude
 	fractions uint64 // list elements at fractional positions, minus the meta row's count
-	length    int    // total length of the chunks
+	length    int    // where the last chunk ends
+	misfits   int    // chunks with a wrong length
 	index     uint64 // hashes of the expected index rows minus those of the actual rows
 	counts    countChecker
 }
@@ -34,7 +36,7 @@ const (
 
 func newElementChecker(e Entry) elementChecker {
 	c := elementChecker{meta: e}
-	switch n, bounds := layout.SplitElementCount(e.Value); {
+	switch _, bounds := layout.SplitElementCount(e.Value); {
 	case e.Type == TypeList && len(bounds) >= 2*positionBytes:
 		c.low, c.high = bounds[:positionBytes], bounds[positionBytes:2*positionBytes]
 		c.fractions = -uvarintAt(bounds[2*positionBytes:], 0)
@@ -46,7 +48,7 @@ func newElementChecker(e Entry) elementChecker {
 	case e.Type == TypeHash:
 		c.low = binary.BigEndian.AppendUint64(nil, uint64(cmp.Or(e.FieldExpireAt, math.MaxInt64)))
 	case e.Type == TypeLargeString:
-		c.high = chunkName(int(n) - 1)[1:]
+		c.chunks, _ = layout.DecodeChunking(e.Value) // if it is invalid, no chunk fits
 	}
 	return c
 }
@@ -81,8 +83,10 @@ func (c *elementChecker) addRow(name, value []byte) {
 	case layout.NameEntry:
 		c.checkBounds(name[1:])
 	case layout.NameChunk:
-		c.length += len(value)
-		c.checkBounds(name[1:])
+		c.length = c.chunks.Offset(name) + len(value)
+		if !c.chunks.Fits(layout.ChunkIndex(name), len(value)) {
+			c.misfits++
+		}
 	}
 }
 
@@ -96,8 +100,11 @@ func (c *elementChecker) checkBounds(name []byte) {
 func (c *elementChecker) problem() string {
 	switch n, _ := layout.SplitElementCount(c.meta.Value); {
 	case c.meta.Type == TypeLargeString:
-		if length, err := LargeStringLen(c.meta.Value); err != nil || length != c.length || n != c.elements || c.outside > 0 {
+		if length, err := LargeStringLen(c.meta.Value); err != nil || length != c.length || n != c.elements {
 			return fmt.Sprintf("the string has %d bytes in %d chunks instead of %d in %d", c.length, c.elements, length, n)
+		}
+		if c.misfits > 0 {
+			return fmt.Sprintf("%d chunks of the string have a wrong length", c.misfits)
 		}
 	case n != c.elements:
 		return describeCountMismatch(c.meta.Type, n, c.elements)

@@ -113,7 +113,7 @@ func (v *ReadView) Now() time.Time { return v.now }
 func (v *ReadView) Get(key []byte) (Entry, bool, error) {
 	e, ok, err := v.Lookup(key)
 	if ok && e.Type == TypeLargeString {
-		return v.readLargeString(key, e)
+		return v.readLargeString(key)
 	}
 	return e, ok, err
 }

@@ -49,6 +49,11 @@ var families = []family{
 		"SUNIONSTORE $key $key $key", "SDIFFSTORE $key $key $key", "SINTERSTORE $key $key $key", "SISMEMBER $key $word"}},
 	{"string", []string{"SET $key $long", "SET $key $word KEEPTTL", "APPEND $key $word", "SETRANGE $key $offset $word",
 		"GETRANGE $key 65530 65540", "SETBIT $key $offset 1", "STRLEN $key", "MSET $key $long $key $new"}},
+	{"chunks", []string{"SETRANGE $key $edge $block", "APPEND $key $block", "APPEND $key $word", "SETRANGE $key $edge $word",
+		"SETBIT $key $bit 1", "SETBIT $key $bit 0", "GETRANGE $key $edge $edge", "GETBIT $key $bit"}},
+	{"bits", []string{"SETRANGE $key $edge $block", "BITFIELD $key INCRBY i64 $bit $index GET u13 $bit SET i9 $bit -1",
+		"BITFIELD_RO $key GET i64 $bit", "BITCOUNT $key $bit $bit BIT", "BITPOS $key 1 $bit -1 BIT", "BITPOS $key 0 $edge",
+		"BITOP NOT $key $key", "SETBIT $key $bit 1"}},
 	{"stream", []string{"XADD $key $id f $word", "XADD $key MAXLEN $count $id f $new", "XDEL $key $oldid", "XTRIM $key MINID $oldid",
 		"XGROUP CREATE $key g 0 MKSTREAM", "XREADGROUP GROUP g $word COUNT 2 STREAMS $key >", "XACK $key g $oldid",
 		"XREVRANGE $key + $oldid COUNT 3"}},
@@ -102,6 +107,8 @@ func newWorkload(r *rand.Rand, id int, extra []string) *workload {
 		"$side":   some(r, 1+r.IntN(2), "BEFORE", "AFTER"),
 		"$end":    some(r, 1+r.IntN(2), "LEFT", "RIGHT"),
 		"$offset": {"0", "65535", "65536"},
+		"$edge":   some(r, 4, "0", "8191", "8192", "16383", "16384", "24570", "40959", "70000"),
+		"$bit":    some(r, 4, "3", "65535", "65536", "131041", "131072", "196605", "600001"),
 		"$time":   {"1", "4102444800000", "4102444800001", "4102444800002"},
 		"$db":     {"0", "1"},
 	}
@@ -125,7 +132,7 @@ func (w *workload) begin() step { return step{commands: [][]string{w.command(w.f
 
 // steps draws n steps.
 func (w *workload) steps(n int) (steps []step) {
-	if strings.Contains(w.name, "string") { // each change of a long string writes all of it
+	if strings.Contains(w.name, "string") { // comparing long strings is slow
 		n = min(n, 12)
 	}
 	for range n {
@@ -192,8 +199,10 @@ func (w *workload) expand(word string) string {
 		if w.longs--; w.longs < 0 {
 			return w.expand("$new")
 		}
-		n := 1<<20 + pick(w.Rand, -1, 0, 1, 70_000)
+		n := 1<<20 + pick(w.Rand, -400_000, -1, 0, 1, 70_000)
 		return strings.Repeat(fmt.Sprintf("%7s", w.expand("$new")), n/7+1)[:n]
+	case "$block":
+		return strings.Repeat(w.expand("$new"), pick(w.Rand, 1, 100, 4096))
 	case "$library":
 		return fmt.Sprintf("#!lua name=%s\nredis.register_function('%[1]s', function() return '%s' end)", w.name, w.expand("$new"))
 	}

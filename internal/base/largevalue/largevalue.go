@@ -8,6 +8,7 @@ package largevalue
 
 import (
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,6 +33,14 @@ func Append(b, more []byte) []byte {
 		b = appendChunks(make([]byte, 0, len(b)+len(more)+slack), b)
 	}
 	return appendChunks(b, more)
+}
+
+// Grow is like slices.Grow, but can be preempted while it copies a large slice.
+func Grow(b []byte, n int) []byte {
+	if cap(b)-len(b) >= n || len(b)+n < Threshold {
+		return slices.Grow(b, n)
+	}
+	return appendChunks(make([]byte, 0, len(b)+max(n, len(b)/2)+slack), b)
 }
 
 // appendChunks appends more to b, which must have enough capacity.

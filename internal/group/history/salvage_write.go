@@ -18,6 +18,7 @@ const (
 	reasonStream     = "streams are not salvaged" // their consumers may have moved on
 	reasonExcepted   = "depends on a change excluded by --except"
 	reasonRows       = "its older elements are not available"
+	reasonVersion    = "needs state version 3: run replctl upgrade finalize"
 	reasonUnselected = "not selected by --keys"
 )
 
@@ -76,6 +77,8 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		k.verdict = admin.SalvageExpired
 	case !k.complete && !available:
 		k.reason = reasonRows
+	case k.entry.NeedsV3() && !t.FormatV3():
+		k.reason = reasonVersion
 	default:
 		k.verdict = admin.SalvageApply
 	}

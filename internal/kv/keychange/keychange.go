@@ -45,6 +45,7 @@ type Key struct {
 	// another key.
 	Assigned bool
 	// Elements are the writes and deletions of elements of Entry.Rows, in the order of their rows.
+	// For a large string they are its chunks, except those of an upload.
 	Elements []layout.Effect
 	// Groups is true if consumer groups of the stream have changed.
 	Groups bool
@@ -169,7 +170,7 @@ func (k *Key) addRow(e layout.Effect) {
 	case e.ID != k.Entry.Rows:
 	case e.Name[0] == layout.NameOwner:
 		k.Assigned = true
-	case typ != 0:
+	case typ != 0, e.Name[0] == layout.NameChunk:
 		k.Elements = append(k.Elements, e)
 	}
 }

@@ -104,8 +104,10 @@ const (
 	FlagLarge = 4
 	// FlagIntegers means that all members so far have been integers.
 	FlagIntegers = 8
+	// FlagSparse marks a large string of state version 3; see Chunking.
+	FlagSparse = 0x80
 
-	knownFlags = FlagRows | FlagTimes | FlagLarge | FlagIntegers
+	knownFlags = FlagRows | FlagTimes | FlagLarge | FlagIntegers | FlagSparse
 )
 
 // WithID returns a copy of a collection's meta row with its ID replaced.

@@ -44,9 +44,13 @@
 // which includes the keyspace.
 //
 // A string is stored in its meta row. A large one (TypeLargeString) may instead be stored in class
-// 02, in chunks of 64 KiB named 60 · index u32. To keep records small, separate records write the
-// chunks before the key refers to them (Upload). The meta row then holds flags · id · uvarint chunk
-// count · uvarint length of the last chunk.
+// 02, in chunks named 60 · index u32. To keep records small, separate records can write the chunks
+// before the key refers to them (Upload). The meta row holds flags · id · uvarint number of chunk
+// rows, and then:
+//
+//	version 2   uvarint length of the last chunk      all chunks of 64 KiB exist and never change
+//	FlagSparse  uvarint length · log2(chunk size) u8  missing bytes are zeros; a record that
+//	                                                  changes a chunk also writes the meta row
 //
 // The value of any other type begins with flags. With FlagRows an ID follows, and the elements are
 // the class 02 rows of that ID. The first byte of a row's name is its kind (NameOwner and the

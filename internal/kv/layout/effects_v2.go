@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"repld/internal/base/largevalue"
 	"repld/wal"
 )
 
@@ -59,15 +60,15 @@ func (p *Payload) EncodeV2(b []byte, scratch []OrderedOp, notes [][]byte, system
 		rest = after
 	}
 	slices.SortStableFunc(ops, func(x, y OrderedOp) int { return bytes.Compare(x.key, y.key) })
-	n := len(notes) + len(ranges)
+	n, size := len(notes)+len(ranges), 0
 	for i := range ops {
 		if i+1 < len(ops) && bytes.Equal(ops[i].key, ops[i+1].key) {
 			ops[i].op = nil // superseded by a later operation
 			continue
 		}
-		n++
+		n, size = n+1, size+len(ops[i].op)
 	}
-	b = append(b, make([]byte, PayloadHead)...)
+	b = append(largevalue.Grow(b, size), make([]byte, PayloadHead)...)
 	for _, note := range notes {
 		b = append(b, kindNote)
 		b = binary.AppendUvarint(b, uint64(len(note)))

@@ -17,7 +17,7 @@ func (c *Call) OpenBlockingKey(o Collection, typ kv.Type, key []byte) error {
 		return o.Open(c.View, key, kv.Entry{}, false)
 	}
 	if c.Blocked {
-		if e, ok, err := c.View.Get(key); err != nil || ok && e.Type != typ {
+		if e, ok, err := c.View.Lookup(key); err != nil || ok && e.Type != typ {
 			return errors.Join(err, o.Open(c.View, key, kv.Entry{}, false))
 		}
 	}
@@ -26,7 +26,7 @@ func (c *Call) OpenBlockingKey(o Collection, typ kv.Type, key []byte) error {
 
 // getTyped returns the entry stored at key. It replies WRONGTYPE if the entry is not of type typ.
 func (c *Call) getTyped(key []byte, typ kv.Type) (e kv.Entry, ok bool, err error) {
-	e, ok, err = c.View.Get(key)
+	e, ok, err = c.View.Lookup(key)
 	if err != nil {
 		return e, false, err
 	}
@@ -210,6 +210,8 @@ func encodingOf(e kv.Entry) string {
 		o = new(collection.List)
 	case kv.TypeStream:
 		return "stream"
+	case kv.TypeLargeString:
+		return "raw"
 	default:
 		return stringEncoding(e.Value)
 	}

@@ -1,6 +1,8 @@
 package commands
 
-import "math"
+import (
+	"math"
+)
 
 // ExpireOptions are the conditions of the EXPIRE family.
 type ExpireOptions struct{ NX, XX, GT, LT bool }
@@ -53,7 +55,7 @@ func cmdExpire(c *Call) error {
 		return err
 	}
 	key := c.Args[1]
-	e, ok, err := c.View.Get(key)
+	e, ok, err := c.View.Lookup(key)
 	if err != nil {
 		return err
 	}
@@ -72,7 +74,7 @@ func cmdExpire(c *Call) error {
 // cmdTTL implements TTL, PTTL, EXPIRETIME and PEXPIRETIME. It replies -2 for a missing key and -1
 // for a key without expiry. Seconds are rounded to the nearest integer.
 func cmdTTL(c *Call) error {
-	e, ok, err := c.View.Get(c.Args[1])
+	e, ok, err := c.View.Lookup(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -104,7 +106,7 @@ func cmdTTL(c *Call) error {
 func roundSeconds(ms int64) int64 { return ms/1000 + (ms%1000+500)/1000 }
 
 func cmdPersist(c *Call) error {
-	e, ok, err := c.View.Get(c.Args[1])
+	e, ok, err := c.View.Lookup(c.Args[1])
 	if err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func cmdExists(c *Call) error {
 }
 
 func cmdType(c *Call) error {
-	e, ok, err := c.View.Get(c.Args[1])
+	e, ok, err := c.View.Lookup(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func cmdCopy(c *Call) error {
 	if db == c.DB && string(from) == string(to) {
 		return c.Fail(errSameObject)
 	}
-	e, ok, err := c.View.Get(from)
+	e, ok, err := c.View.Lookup(from)
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func cmdDBSize(c *Call) error {
 // withObjectEntry calls answer with the entry that an OBJECT subcommand names, or replies null if
 // the key is missing.
 func (c *Call) withObjectEntry(answer func(e kv.Entry)) error {
-	e, ok, err := c.View.Get(c.Args[2])
+	e, ok, err := c.View.Lookup(c.Args[2])
 	if err != nil {
 		return err
 	}
@@ -181,13 +181,13 @@ func cmdObjectRefCount(c *Call) error { return c.withObjectEntry(func(kv.Entry) 
 // DescribeObject implements DEBUG OBJECT. The address and access times are always 0, because repld
 // does not track them.
 func (c *Call) DescribeObject(key []byte) error {
-	e, ok, err := c.View.Get(key)
+	e, ok, err := c.View.Lookup(key)
 	if err != nil {
 		return err
 	}
 	if !ok {
 		return c.Fail(ErrNoKey)
 	}
-	c.W.Simple("Value at:0x0 refcount:1 encoding:" + encodingOf(e) + " serializedlength:" + resp.FormatInt(int64(len(e.Value))) + " lru:0 lru_seconds_idle:0")
+	c.W.Simple("Value at:0x0 refcount:1 encoding:" + encodingOf(e) + " serializedlength:" + resp.FormatInt(int64(valueLen(e))) + " lru:0 lru_seconds_idle:0")
 	return nil
 }

@@ -11,6 +11,9 @@ import (
 
 // ReplyLargeValue replies with a large string that View.Lookup has found.
 func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
+	if valueLen(e) < kv.LargeStringBytes { // not worth a snapshot
+		return c.ReplyEntry(c.View.Get(key))
+	}
 	if !c.InExec && c.Txn == nil { // otherwise the view is already consistent
 		if err := c.Host.OpenView(true); err != nil {
 			return err
@@ -21,19 +24,20 @@ func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 			return c.ReplyEntry(e, ok, err)
 		}
 	}
-	n, err := kv.LargeStringLen(e.Value)
+	s, err := kv.OpenString(c.View, e)
 	if err != nil {
 		return err
 	}
-	if n > c.W.Limit() {
+	if s.Len() > c.W.Limit() {
 		return c.OutputLimitError()
 	}
-	if err := kv.CheckLastChunk(c.View, e); err != nil {
+	pieces, err := s.Pieces()
+	if err != nil {
 		return err
 	}
-	c.W.BulkHead(n)
-	left := n
-	l := &StreamedArray{it: kv.Chunks(c.View, e), Remaining: 1, Deadline: time.Now().Add(streamReplyTimeout)}
+	left := s.Len()
+	c.W.BulkHead(left)
+	l := &StreamedArray{it: pieces, Remaining: 1, Deadline: time.Now().Add(streamReplyTimeout)}
 	l.each = func(it kv.Iterator) bool {
 		chunk := it.Entry().Value
 		c.W.Raw(chunk)
@@ -43,6 +47,18 @@ func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 		return left == 0
 	}
 	return c.streamOrWrite(l)
+}
+
+// ReplyRange replies with the bytes [from, to) of s.
+func (c *Call) ReplyRange(s kv.String, from, to int) error {
+	if to-from > c.W.Limit() {
+		return c.OutputLimitError()
+	}
+	c.W.BulkHead(to - from)
+	c.W.Grow(to - from + len(crlf))
+	err := s.Each(from, to, func(_ int, piece []byte) bool { c.W.Raw(piece); return true })
+	c.W.Raw(crlf)
+	return err
 }
 
 var crlf = []byte("\r\n")
@@ -60,4 +76,36 @@ func (c *Call) ReplyEntry(e kv.Entry, ok bool, err error) error {
 		c.W.Bulk(e.Value)
 	}
 	return nil
+}
+
+// OpenString is like GetString, but reads no chunk of a large string.
+func (c *Call) OpenString(key []byte) (s kv.String, ok bool, err error) {
+	e, ok, err := c.View.Lookup(key)
+	switch {
+	case err != nil || !ok:
+		return s, false, err
+	case e.Type != kv.TypeString && e.Type != kv.TypeLargeString:
+		return s, false, c.Fail(WrongType)
+	}
+	c.MultiRow = c.MultiRow || e.Rows != 0
+	s, err = kv.OpenString(c.View, e)
+	return s, err == nil, err
+}
+
+// SetRange overwrites a part of s, the string at key, and extends it if necessary.
+func (c *Call) SetRange(key []byte, s kv.String, offset int, part []byte) error {
+	edit, err := c.Txn.EditString(key, s, offset+len(part))
+	if err != nil {
+		return err
+	}
+	if err := edit.WriteAt(part, offset); err != nil {
+		return err
+	}
+	return edit.Save()
+}
+
+// valueLen returns the length of a string, or of the meta row of a collection.
+func valueLen(e kv.Entry) int {
+	s, _ := kv.OpenString(nil, e) // reading the value reports a damaged meta row
+	return s.Len()
 }

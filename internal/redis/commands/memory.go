@@ -16,7 +16,7 @@ func MemoryUsage(c *Call) error {
 			return c.Fail(SyntaxError)
 		}
 	}
-	e, ok, err := c.View.Get(c.Args[2])
+	e, ok, err := c.View.Lookup(c.Args[2])
 	if err != nil {
 		return err
 	}
@@ -24,6 +24,6 @@ func MemoryUsage(c *Call) error {
 		c.W.Null()
 		return nil
 	}
-	c.W.Int(int64(len(c.Args[2]) + len(e.Value) + keyOverhead))
+	c.W.Int(int64(len(c.Args[2]) + valueLen(e) + keyOverhead))
 	return nil
 }

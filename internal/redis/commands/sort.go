@@ -89,7 +89,7 @@ type sortItem struct {
 }
 
 func (c *Call) loadSortItems(o *sortArgs) (list []sortItem, err error) {
-	e, ok, err := c.View.Get(c.Args[1])
+	e, ok, err := c.View.Lookup(c.Args[1])
 	if err != nil || !ok {
 		return nil, err
 	}

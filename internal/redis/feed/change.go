@@ -112,8 +112,10 @@ func changeOf(k *keychange.Key) Change {
 	switch {
 	case k.Deleted:
 		c.Op, c.ExpireAt, c.Expires = OpDel, k.OldExpireAt, k.OldExpireAt != 0
-	case e.Type == kv.TypeLargeString, e.Type == kv.TypeString && len(e.Value) >= maxReportedBytes:
-		c.Type, c.Omitted = kv.TypeString, omittedValue
+	case e.Type == kv.TypeLargeString:
+		c.addChunks(k)
+	case e.Type == kv.TypeString && len(e.Value) >= maxReportedBytes:
+		c.Omitted = omittedValue
 	case e.Type == kv.TypeString:
 		c.Value = e.Value
 	case e.Rows == 0:
@@ -127,6 +129,17 @@ func changeOf(k *keychange.Key) Change {
 		c.addRowElements(k.Elements)
 	}
 	return c
+}
+
+// addChunks adds the value of a large string, if the record holds all of it.
+func (c *Change) addChunks(k *keychange.Key) {
+	c.Type = kv.TypeString
+	chunks, err := layout.DecodeChunking(k.Entry.Value)
+	if err != nil || chunks.Len >= maxReportedBytes || len(k.Elements) != chunks.Count() {
+		c.Omitted = omittedValue
+		return
+	}
+	c.Value = chunks.Join(k.Elements)
 }
 
 // addPackedElements adds the elements of a small collection, which is stored as one value.

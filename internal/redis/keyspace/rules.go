@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/cespare/xxhash/v2"
-
 	"repld/internal/redis/commands"
 )
 
@@ -51,7 +49,7 @@ var eventsOnStore = map[Class]string{
 // rules returns all rules, keyed by full command name.
 func rules() map[string]*rule {
 	table := map[string]*rule{
-		"setbit": {emit: (*execution).emitSetBit, measure: measureValueHash}, "bitfield": {emit: (*execution).emitSetBit, measure: measureValueHash}, "mset": {emit: (*execution).emitMSet}, "msetnx": {emit: (*execution).emitMSet},
+		"setbit": {emit: (*execution).emitSetBit}, "bitfield": {emit: (*execution).emitSetBit}, "mset": {emit: (*execution).emitMSet}, "msetnx": {emit: (*execution).emitMSet},
 		"set": {emit: (*execution).emitSet}, "setex": {emit: (*execution).emitSet}, "psetex": {emit: (*execution).emitSet}, "getex": {emit: (*execution).emitGetEX},
 		"del": {emit: (*execution).emitDel}, "unlink": {emit: (*execution).emitDel}, "getdel": {emit: (*execution).emitDel},
 		"expire": {emit: (*execution).emitExpire}, "pexpire": {emit: (*execution).emitExpire}, "expireat": {emit: (*execution).emitExpire}, "pexpireat": {emit: (*execution).emitExpire},
@@ -110,14 +108,6 @@ func measureLength(cmd string) func(x *execution, key []byte) int {
 	return func(x *execution, key []byte) int { return x.queryCount(cmd, key) }
 }
 
-func measureValueHash(x *execution, key []byte) int {
-	e, _, err := x.c.Txn.Get(key)
-	if err != nil {
-		return 0 // the record will be discarded
-	}
-	return int(xxhash.Sum64(e.Value))
-}
-
 // eachWrittenKey calls fn for each key that the command may change. That includes the keys of
 // XREADGROUP, which are declared read-only.
 func eachWrittenKey(c *commands.Call, fn func(key []byte)) {
@@ -151,7 +141,7 @@ func (x *execution) emitMSet() {
 func (x *execution) emitSetBit() {
 	t := x.keys[0]
 	x.emitIfNew(t)
-	if bytes.IndexByte(x.reply, ':') >= 0 && x.changed(t) {
+	if bytes.IndexByte(x.reply, ':') >= 0 && x.wrote {
 		x.addEvent(String, "setbit", t)
 	}
 }

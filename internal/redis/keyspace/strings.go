@@ -56,7 +56,7 @@ func (x *execution) emitMSetEX() {
 
 // measureExpiry returns 1 if the key has an expiry, and otherwise 0.
 func measureExpiry(x *execution, key []byte) int {
-	if e, _, err := x.c.Txn.Get(key); err != nil || e.ExpireAt == 0 {
+	if e, _, err := x.c.Txn.Lookup(key); err != nil || e.ExpireAt == 0 {
 		return 0
 	}
 	return 1

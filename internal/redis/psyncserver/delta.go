@@ -114,6 +114,10 @@ func (s *delta) sendKey(key []byte, prevDB int) error {
 	case is.Type == 0:
 		s.send([]byte("DEL"), key)
 		return nil
+	case is.Type == kv.TypeLargeString && is.Rows == was.Rows:
+		if err := s.sendChunks(key, is); err != nil {
+			return err
+		}
 	case is.Type == kv.TypeString, is.Type == kv.TypeLargeString:
 		return s.sendString(key, is)
 	default:
@@ -131,6 +135,24 @@ func (s *delta) sendKey(key []byte, prevDB int) error {
 		s.send([]byte("PERSIST"), key)
 	default:
 		s.send([]byte("PEXPIREAT"), key, formatInt(is.ExpireAt))
+	}
+	return nil
+}
+
+// sendChunks sends the chunks that have changed in a large string that the replica has.
+func (s *delta) sendChunks(key []byte, e kv.Entry) error {
+	chunks, err := layout.DecodeChunking(e.Value)
+	if err != nil {
+		return err
+	}
+	for name := range s.patch.Changed[e.Rows] {
+		chunk, ok, err := s.next.Row(e.Rows, []byte(name))
+		if err != nil {
+			return err
+		}
+		if ok && name[0] == layout.NameChunk {
+			s.send([]byte("SETRANGE"), key, formatInt(chunks.Offset([]byte(name))), chunk)
+		}
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func Write(w io.Writer, records func(each func(wal.Record) error) error) (Report
 	report := Report{Omitted: map[string]error{}, Groups: map[string]bool{}}
 	for _, out := range []io.Writer{io.Discard, w} {
 		report.Flushes = 0
-		p := pass{Report: &report, out: bufio.NewWriter(out), chunks: map[kv.ID][]byte{}}
+		p := pass{Report: &report, out: bufio.NewWriter(out), chunks: map[kv.ID][]layout.Effect{}}
 		if err := records(p.replayRecord); err != nil {
 			return report, err
 		}
@@ -54,7 +54,7 @@ type pass struct {
 	*Report
 	out    *bufio.Writer
 	db     int
-	chunks map[kv.ID][]byte // data of large strings that no key refers to yet
+	chunks map[kv.ID][]layout.Effect // chunks of large strings that are not sent yet
 	// expiries holds the expiry times of large values, which are sent last. Otherwise a time that
 	// has passed, but that a later record extends, would delete elements that no later command
 	// restores.
@@ -76,7 +76,7 @@ func (p *pass) replayRecord(r wal.Record) error {
 	}
 	for _, e := range changes.Rows {
 		if e.Name[0] == layout.NameChunk && e.Op == layout.OpSet {
-			p.chunks[e.ID] = append(p.chunks[e.ID], e.Value...)
+			p.chunks[e.ID] = append(p.chunks[e.ID], layout.Effect{Name: slices.Clone(e.Name), Value: slices.Clone(e.Value)})
 		}
 	}
 	p.omitMoves(changes.Keys)
@@ -99,7 +99,7 @@ func (p *pass) omitMoves(keys []*keychange.Key) {
 		switch {
 		case !k.Assigned:
 		case k.Entry.Type == kv.TypeLargeString:
-			if n, err := kv.LargeStringLen(k.Entry.Value); err != nil || n != len(p.chunks[k.Entry.Rows]) {
+			if c, err := layout.DecodeChunking(k.Entry.Value); err != nil || c.Stored != len(p.chunks[k.Entry.Rows]) {
 				reason = errChunks
 			}
 		case !k.HasFullValue():
@@ -133,8 +133,10 @@ func (p *pass) replayKey(k *keychange.Key) error {
 		if err := p.replayCollection(k); err != nil {
 			return err
 		}
-	case k.Assigned:
-		p.writeCommand("SET", key, p.chunks[e.Rows])
+	default:
+		if err := p.replayChunks(k); err != nil {
+			return err
+		}
 	}
 	if e.Rows != 0 && k.OldExpireAt != 0 {
 		p.writeCommand("PERSIST", key)
@@ -147,6 +149,24 @@ func (p *pass) replayKey(k *keychange.Key) error {
 		p.expiries[p.db] = map[string]int64{k.Key: e.ExpireAt}
 	default:
 		p.expiries[p.db][k.Key] = e.ExpireAt
+	}
+	return nil
+}
+
+func (p *pass) replayChunks(k *keychange.Key) error {
+	key, written := []byte(k.Key), p.chunks[k.Entry.Rows]
+	chunks, err := layout.DecodeChunking(k.Entry.Value)
+	switch {
+	case err != nil:
+		return err
+	case k.Assigned && chunks.Stored == chunks.Count():
+		p.writeCommand("SET", key, chunks.Join(written))
+		return nil
+	case k.Assigned:
+		p.writeCommand("DEL", key)
+	}
+	for _, chunk := range written {
+		p.writeCommand("SETRANGE", key, formatInt(chunks.Offset(chunk.Name)), chunk.Value)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func TestBatchEndsWithLargeRecords(t *testing.T) {
 	value := strings.Repeat("v", 1<<20)
 	var lines, want, unknown []string
 	for range 20 {
-		lines = append(lines, "SETRANGE k 0 x", "STRLEN k")
+		lines = append(lines, "BITOP NOT k k", "STRLEN k")
 		want = append(want, ":1048576", ":1048576")
 		unknown = append(unknown, "-"+unknownWrite, "-"+unknownRead)
 	}

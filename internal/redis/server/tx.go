@@ -122,7 +122,7 @@ func cmdWatch(c *call) error {
 	}
 	tx.watching = true
 	for _, key := range c.Args[1:] {
-		e, ok, err := c.View.Get(key)
+		e, ok, err := c.View.Lookup(key)
 		if err != nil {
 			return err
 		}

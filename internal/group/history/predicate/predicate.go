@@ -47,6 +47,8 @@ func Parse(text string) (EffectFilter, error) {
 // Matches reports whether the predicate matches e.
 func (p EffectFilter) Matches(e layout.Effect) bool {
 	switch {
+	case e.Conversion:
+		return false
 	case e.Row == layout.RowCollection: // removing an element does not delete a key
 		return (p.op == 0 || p.op == layout.OpSet && e.Op == layout.OpSet) && e.Key != nil && glob.Match(p.pattern, e.Key, false)
 	case e.Row != layout.RowKey || e.Op == layout.OpSwap:

@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"repld/internal/redis/commands"
-
 	"repld/internal/redis/resp"
 )
 
@@ -100,21 +99,41 @@ func cmdBitField(c *commands.Call) error {
 	if end > 0 && c.Cmd.Name == "bitfield_ro" {
 		return c.Fail("ERR BITFIELD_RO only supports the GET subcommand")
 	}
-	e, ok, err := c.GetString(c.Args[1])
+	s, ok, err := c.OpenString(c.Args[1])
 	if err != nil {
 		return err
 	}
 	c.CountHitOrMiss(ok)
-	value := e.Value
-	if end > 0 {
-		if (end+7)/8 > int64(c.Shared.MaxString) {
-			return c.Fail("ERR bit offset is not an integer or out of range")
-		}
-		value = paddedCopy(value, (end+7)/8)
+	length := (end + 7) / 8
+	if length > int64(c.Shared.MaxString) {
+		return c.Fail("ERR bit offset is not an integer or out of range")
 	}
+	if length == 0 {
+		_, err := runBitOps(c, ops, s.ReadAt, nil)
+		return err
+	}
+	edit, err := c.Txn.EditString(c.Args[1], s, int(length))
+	if err != nil {
+		return err
+	}
+	changed, err := runBitOps(c, ops, edit.ReadAt, edit.WriteAt)
+	if err != nil || !changed && int(length) <= s.Len() {
+		return err
+	}
+	return edit.Save()
+}
+
+// runBitOps executes the operations and writes their replies.
+func runBitOps(c *commands.Call, ops []bitfieldOp, read, write func(p []byte, offset int) error) (changed bool, err error) {
 	c.W.Array(len(ops))
+	var buf [9]byte // 64 bits at any offset
 	for _, op := range ops {
-		old := op.read(value)
+		offset, bit := int(op.offset>>3), op.offset&7
+		field := buf[:(int(bit)+op.width+7)/8]
+		if err := read(field, offset); err != nil {
+			return false, err
+		}
+		old := op.extend(readBits(field, bit, op.width))
 		if op.name == 'g' {
 			c.W.Int(old)
 			continue
@@ -124,19 +143,20 @@ func cmdBitField(c *commands.Call) error {
 			c.W.Null()
 			continue
 		}
-		writeBits(value, op.offset, op.width, uint64(v))
+		if v != old {
+			changed = true
+			writeBits(field, bit, op.width, uint64(v))
+			if err := write(field, offset); err != nil {
+				return false, err
+			}
+		}
 		if op.name == 's' {
 			v = old
 		}
 		c.W.Int(v)
 	}
-	if end == 0 {
-		return nil
-	}
-	return c.Txn.Set(c.Args[1], value, e.ExpireAt)
+	return changed, nil
 }
-
-func (op *bitfieldOp) read(b []byte) int64 { return op.extend(readBits(b, op.offset, op.width)) }
 
 // extend sign-extends or zero-extends the low op.width bits of v.
 func (op *bitfieldOp) extend(v uint64) int64 {

@@ -2,9 +2,6 @@
 package bitmap
 
 import (
-	"encoding/binary"
-	"math/bits"
-
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
 )
@@ -37,13 +34,6 @@ func bitOffsetArg(c *commands.Call, i, width int) (int64, error) {
 	return v * times, nil
 }
 
-// paddedCopy returns a copy of value, padded with zeros to at least size bytes.
-func paddedCopy(value []byte, size int64) []byte {
-	b := make([]byte, max(int64(len(value)), size))
-	copy(b, value)
-	return b
-}
-
 func cmdSetBit(c *commands.Call) error {
 	const wrong = "ERR bit is not an integer or out of range"
 	at, err := bitOffsetArg(c, 2, 0)
@@ -57,20 +47,21 @@ func cmdSetBit(c *commands.Call) error {
 	if on != 0 && on != 1 {
 		return c.Fail(wrong)
 	}
-	e, _, err := c.GetString(c.Args[1])
+	s, _, err := c.OpenString(c.Args[1])
 	if err != nil {
 		return err
 	}
-	value, mask := paddedCopy(e.Value, at>>3+1), byte(0x80)>>(at&7)
-	if value[at>>3]&mask != 0 {
-		c.W.Int(1)
-	} else {
-		c.W.Int(0)
+	b, offset := []byte{0}, int(at>>3)
+	if err := s.ReadAt(b, offset); err != nil {
+		return err
 	}
-	if value[at>>3] &^= mask; on == 1 {
-		value[at>>3] |= mask
+	was := int64(readBits(b, at&7, 1))
+	c.W.Int(was)
+	if was == on && offset < s.Len() {
+		return nil
 	}
-	return c.Txn.Set(c.Args[1], value, e.ExpireAt)
+	writeBits(b, at&7, 1, uint64(on))
+	return c.SetRange(c.Args[1], s, offset, b)
 }
 
 func cmdGetBit(c *commands.Call) error {
@@ -78,12 +69,16 @@ func cmdGetBit(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	e, ok, err := c.GetString(c.Args[1])
+	s, ok, err := c.OpenString(c.Args[1])
 	if err != nil {
 		return err
 	}
 	c.CountHitOrMiss(ok)
-	c.W.Int(int64(readBits(e.Value, at, 1)))
+	b := []byte{0}
+	if err := s.ReadAt(b, int(at>>3)); err != nil {
+		return err
+	}
+	c.W.Int(int64(readBits(b, at&7, 1)))
 	return nil
 }
 
@@ -156,7 +151,7 @@ func bitRange(c *commands.Call, i, size int) (from, to int64, err error) {
 }
 
 func cmdBitCount(c *commands.Call) error {
-	e, ok, err := c.GetString(c.Args[1])
+	s, ok, err := c.OpenString(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -164,25 +159,19 @@ func cmdBitCount(c *commands.Call) error {
 		c.W.Int(0)
 		return nil
 	}
-	from, to := int64(0), int64(len(e.Value))*8
+	from, to := int64(0), int64(s.Len())*8
 	switch len(c.Args) {
 	case 2:
 	case 4, 5:
-		if from, to, err = bitRange(c, 2, len(e.Value)); err != nil {
+		if from, to, err = bitRange(c, 2, s.Len()); err != nil {
 			return err
 		}
 	default:
 		return c.Fail(commands.SyntaxError)
 	}
 	n := int64(0)
-	for from < to {
-		if from&7 == 0 && to-from >= 64 {
-			n += int64(bits.OnesCount64(binary.LittleEndian.Uint64(e.Value[from>>3:])))
-			from += 64
-			continue
-		}
-		n += int64(readBits(e.Value, from, 1))
-		from++
+	if err := eachPiece(s, from, to, func(p piece) bool { n += p.count(); return true }); err != nil {
+		return err
 	}
 	c.W.Int(n)
 	return nil
@@ -196,7 +185,7 @@ func cmdBitPos(c *commands.Call) error {
 	if bit != 0 && bit != 1 {
 		return c.Fail("ERR The bit argument must be 1 or 0.")
 	}
-	e, ok, err := c.GetString(c.Args[1])
+	s, ok, err := c.OpenString(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -204,36 +193,23 @@ func cmdBitPos(c *commands.Call) error {
 		c.W.Int(-bit)
 		return nil
 	}
-	from, to := int64(0), int64(len(e.Value))*8
+	from, to := int64(0), int64(s.Len())*8
 	switch len(c.Args) {
 	case 3:
 	case 4, 5, 6:
-		if from, to, err = bitRange(c, 3, len(e.Value)); err != nil {
+		if from, to, err = bitRange(c, 3, s.Len()); err != nil {
 			return err
 		}
 	default:
 		return c.Fail(commands.SyntaxError)
 	}
-	skip := byte(0) // the byte value that contains no matching bit
-	if bit == 0 {
-		skip = 0xff
+	at := int64(-1)
+	if err := eachPiece(s, from, to, func(p piece) bool { at = p.find(bit); return at < 0 }); err != nil {
+		return err
 	}
-	empty := from >= to
-	for from < to {
-		switch {
-		case from&7 == 0 && to-from >= 8 && e.Value[from>>3] == skip:
-			from += 8
-		case int64(readBits(e.Value, from, 1)) == bit:
-			c.W.Int(from)
-			return nil
-		default:
-			from++
-		}
+	if at < 0 && bit == 0 && from < to && len(c.Args) < 5 {
+		at = to // bits past the end of the string are 0
 	}
-	if bit == 0 && !empty && len(c.Args) < 5 {
-		c.W.Int(to) // bits past the end of the string are 0
-		return nil
-	}
-	c.W.Int(-1)
+	c.W.Int(at)
 	return nil
 }

@@ -169,18 +169,18 @@ func cmdMSetNX(c *commands.Call) error {
 }
 
 func cmdStrLen(c *commands.Call) error {
-	e, ok, err := c.GetString(c.Args[1])
+	s, ok, err := c.OpenString(c.Args[1])
 	if err != nil {
 		return err
 	}
 	c.CountHitOrMiss(ok)
-	c.W.Int(int64(len(e.Value)))
+	c.W.Int(int64(s.Len()))
 	return nil
 }
 
 func cmdAppend(c *commands.Call) error {
 	key, tail := c.Args[1], c.Args[2]
-	e, ok, err := c.GetString(key)
+	s, ok, err := c.OpenString(key)
 	if err != nil {
 		return err
 	}
@@ -188,12 +188,11 @@ func cmdAppend(c *commands.Call) error {
 		c.W.Int(int64(len(tail)))
 		return c.Txn.Set(key, tail, 0)
 	}
-	if len(e.Value)+len(tail) > c.Shared.MaxString {
+	if s.Len()+len(tail) > c.Shared.MaxString {
 		return c.Fail(errTooLong)
 	}
-	c.Scratch = append(append(c.Scratch[:0], e.Value...), tail...)
-	c.W.Int(int64(len(c.Scratch)))
-	return c.Txn.Set(key, c.Scratch, e.ExpireAt)
+	c.W.Int(int64(s.Len() + len(tail)))
+	return c.SetRange(key, s, s.Len(), tail)
 }
 
 func cmdSetRange(c *commands.Call) error {
@@ -205,26 +204,19 @@ func cmdSetRange(c *commands.Call) error {
 	if offset < 0 {
 		return c.Fail("ERR offset is out of range")
 	}
-	e, ok, err := c.GetString(key)
+	s, _, err := c.OpenString(key)
 	if err != nil {
 		return err
 	}
 	if len(piece) == 0 {
-		c.W.Int(int64(len(e.Value)))
+		c.W.Int(int64(s.Len()))
 		return nil
 	}
 	if offset > int64(c.Shared.MaxString-len(piece)) {
 		return c.Fail(errTooLong)
 	}
-	end := int(offset) + len(piece)
-	value := make([]byte, max(end, len(e.Value)))
-	copy(value, e.Value)
-	copy(value[offset:], piece)
-	c.W.Int(int64(len(value)))
-	if !ok {
-		return c.Txn.Set(key, value, 0)
-	}
-	return c.Txn.Set(key, value, e.ExpireAt)
+	c.W.Int(int64(max(int(offset)+len(piece), s.Len())))
+	return c.SetRange(key, s, int(offset), piece)
 }
 
 // cmdGetRange implements GETRANGE and SUBSTR. Both offsets are inclusive, and negative offsets
@@ -238,12 +230,12 @@ func cmdGetRange(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	e, ok, err := c.GetString(c.Args[1])
+	s, ok, err := c.OpenString(c.Args[1])
 	if err != nil {
 		return err
 	}
 	c.CountHitOrMiss(ok)
-	n := int64(len(e.Value))
+	n := int64(s.Len())
 	if n == 0 || from < 0 && to < 0 && from > to {
 		c.W.Bulk(nil)
 		return nil
@@ -259,8 +251,7 @@ func cmdGetRange(c *commands.Call) error {
 		c.W.Bulk(nil)
 		return nil
 	}
-	c.W.Bulk(e.Value[from : to+1])
-	return nil
+	return c.ReplyRange(s, int(from), int(to)+1)
 }
 
 func cmdIncr(c *commands.Call) error { return incrBy(c, 1) }

@@ -111,7 +111,7 @@ func (o *setOptions) allow(c *commands.Call, key []byte) (bool, error) {
 // put stores a string with the given expiry, or with its present one if KEEPTTL was given.
 func (o *setOptions) put(c *commands.Call, key, value []byte, expireAt int64) error {
 	if o.keepTTL {
-		e, _, err := c.View.Get(key)
+		e, _, err := c.View.Lookup(key)
 		if err != nil {
 			return err
 		}

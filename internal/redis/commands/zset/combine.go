@@ -82,7 +82,7 @@ func (s *operand) each(fn func(collection.ScoredMember) bool) error {
 func openOperands(c *commands.Call, keys [][]byte) ([]*operand, error) {
 	list, budget := make([]*operand, len(keys)), c.NewBudget()
 	for i, key := range keys {
-		e, ok, err := c.View.Get(key)
+		e, ok, err := c.View.Lookup(key)
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,52 @@
+package bitmap
+
+import (
+	"encoding/binary"
+	"math/bits"
+
+	"repld/internal/kv"
+)
+
+// piece is the bits [from, to) of bytes, which begin at bit start of their string.
+type piece struct {
+	bytes           []byte
+	start, from, to int64
+}
+
+// eachPiece calls fn with the pieces that make up the bits [from, to) of s, until fn returns false.
+func eachPiece(s kv.String, from, to int64, fn func(piece) bool) error {
+	return s.Each(int(from/8), int((to+7)/8), func(offset int, b []byte) bool {
+		start := int64(offset) * 8
+		return fn(piece{b, start, max(from-start, 0), min(to-start, int64(len(b))*8)})
+	})
+}
+
+// count returns the number of bits that are set.
+func (p piece) count() (n int64) {
+	for at := p.from; at < p.to; {
+		if at&7 == 0 && p.to-at >= 64 {
+			n += int64(bits.OnesCount64(binary.LittleEndian.Uint64(p.bytes[at>>3:])))
+			at += 64
+			continue
+		}
+		n += int64(readBits(p.bytes, at, 1))
+		at++
+	}
+	return n
+}
+
+// find returns the position in the string of the first bit with the given value, or -1.
+func (p piece) find(bit int64) int64 {
+	skip := uint64(bit - 1) // the word that contains no such bit
+	for at := p.from; at < p.to; {
+		switch {
+		case at&7 == 0 && p.to-at >= 64 && binary.LittleEndian.Uint64(p.bytes[at>>3:]) == skip:
+			at += 64
+		case int64(readBits(p.bytes, at, 1)) == bit:
+			return p.start + at
+		default:
+			at++
+		}
+	}
+	return -1
+}
