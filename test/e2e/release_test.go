@@ -12,7 +12,8 @@ import (
 
 // TestUpgradeFromRelease performs a rolling upgrade from each release under writes, with
 // automatic failovers from old to new, new to old and new to new nodes. An old node never receives
-// anything that it cannot understand, so a node can also be downgraded.
+// anything that it cannot understand, so a node can also be downgraded until the upgrade is
+// finalized.
 func TestUpgradeFromRelease(t *testing.T) {
 	for _, release := range []string{"c9e2632", "c37610b"} {
 		t.Run(release, func(t *testing.T) { testUpgradeFrom(t, release) })
@@ -87,6 +88,7 @@ func testUpgradeFrom(t *testing.T, release string) {
 	if err := push(); err != nil {
 		t.Fatalf("all nodes know lists by now: %v", err)
 	}
+	expectReplctl(t, active, "now has version 3", "upgrade", "finalize")
 	killed(now)
 	if n, err := active.Redis().LLen(t.Context(), "queue").Result(); n != 1 || err != nil {
 		t.Fatalf("the list has %d elements after a failover, %v", n, err)
