@@ -186,6 +186,11 @@ func (d *digester) add(key, value []byte) error {
 	}
 	d.hashWithLength(key)
 	d.hashWithLength(value)
+	return d.count(key, value)
+}
+
+// count accounts for a row that was read, and waits if the rate requires it.
+func (d *digester) count(key, value []byte) error {
 	d.rows++
 	d.bytes += int64(len(key) + len(value))
 	if d.bytes < d.nextCheck {

@@ -34,6 +34,7 @@ type Sequencer struct {
 	maxPointDeletes int64  // most keys that FlushDB deletes individually
 	abandonedCursor []byte // last row that Abandoned returned; nil restarts the scan
 	onTouch         func(db int, key []byte, how TouchKind)
+	size            sequencerSize
 
 	expiring, expiringOthers, expiringFields, expiringResults expiryIndex
 }
@@ -53,6 +54,7 @@ func (s *Store) NewSequencer() *Sequencer {
 		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowResultExpiry}}
 	q.txn.q, q.bloom = q, cache.BloomFilter{MinKeys: bloomMinKeys, MaxBytes: s.o.CacheBytes / bloomDivisor}
 	q.formatV3 = s.formatV3.Load()
+	q.size.SizeStatus, q.size.err = s.SizeStatus()
 	s.clock.reset()
 	s.scripts.Store(s.applied.Load())
 	return q

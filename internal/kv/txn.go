@@ -49,6 +49,7 @@ type Txn struct {
 
 	rowValue []byte // the value that Row returned last
 	uploads  []*Upload
+	size     txnSize
 
 	formatV3   bool // the record may write rows of version 3
 	raises     bool // layout.VersionRow is to be added if the record has effects
@@ -69,6 +70,7 @@ type change struct {
 	entry   Entry
 	deleted bool
 	stale   bool // the deleted key had already expired
+	created bool // the key did not exist before the record
 }
 
 func (c *change) matchesRow(row []byte, h cache.Hash) bool {
@@ -89,6 +91,7 @@ func (t *Txn) begin(now time.Time) {
 	}
 	t.results = t.results[:0]
 	t.formatV2, t.next, t.owners, t.dbChanges = false, t.q.next, t.owners[:0], t.dbChanges[:0]
+	t.size.reset()
 	t.beginFormat()
 }
 
@@ -268,7 +271,7 @@ func (t *Txn) Effects() []byte {
 	if t.raises && t.payload.N > 0 {
 		_ = t.RaiseFormat() // it reads nothing, so it fails only if t.err is already set
 	}
-	if t.err != nil {
+	if t.CountBytes() != nil || t.err != nil {
 		return nil
 	}
 	if t.formatV2 && t.payload.N > 0 {
@@ -331,6 +334,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 	for _, c := range t.counts {
 		q.keys[c.Keyspace] = c.Keys
 	}
+	t.commitSize()
 	t.notifyTouched()
 	t.payload.Buf = nil
 	t.end()

@@ -155,6 +155,9 @@ func newTreeIterator(rows rowRange, head int, trees ...*rowTree) *RowIterator {
 
 // SetRow writes a row of the collection that key holds, or will hold when the record ends.
 func (t *Txn) SetRow(key []byte, id ID, name, value []byte) error {
+	if len(name) > 0 && name[0] == layout.NameBytes {
+		return t.err // a copy gets its own count from CountBytes
+	}
 	if err := t.changeRow(key, id); err != nil {
 		return err
 	}
@@ -254,6 +257,7 @@ func (t *Txn) SweepGarbage(id ID) (bool, error) {
 		t.rows = newRowTree()
 	}
 	t.sweeps = true
+	t.size.swept = append(t.size.swept, id)
 	var names [][]byte
 	var groups []ID
 	it := t.ScanRows(id, nil, []byte{0xff}, false)

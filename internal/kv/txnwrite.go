@@ -70,7 +70,7 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 		t.addKeyCount(s, 1)
 		t.q.bloom.Add(h)
 	}
-	t.recordChange(change{row: k, hash: h, entry: e})
+	t.recordChange(change{row: k, hash: h, entry: e, created: !present})
 	return nil
 }
 
@@ -194,6 +194,7 @@ func (t *Txn) Clear() error {
 // recordChange records c as the latest change of its key.
 func (t *Txn) recordChange(c change) {
 	if i, ok := t.findChange(c.row, c.hash); ok {
+		c.created = t.changes[i].created
 		t.changes[i] = c
 		return
 	}

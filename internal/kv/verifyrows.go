@@ -13,14 +13,18 @@ import (
 
 // Inconsistency is a key whose rows contradict each other, or rows that belong to no key.
 type Inconsistency struct {
-	Database int
-	Key      []byte
-	Orphan   ID // set for rows that belong to no key, instead of Database and Key
-	Problem  string
+	Database  int
+	Key       []byte
+	Orphan    ID   // set for rows that belong to no key, instead of Database and Key
+	ByteCount bool // set for a wrong byte count, instead of Database and Key
+	Problem   string
 }
 
 // String returns a human-readable description.
 func (i Inconsistency) String() string {
+	if i.ByteCount {
+		return "byte count: " + i.Problem
+	}
 	if i.Orphan != 0 {
 		return fmt.Sprintf("collection %d: %s", i.Orphan, i.Problem)
 	}
@@ -41,6 +45,7 @@ type rowChecker struct {
 	// Referenced by a stream (which has a lower ID) but not reached yet.
 	groups map[ID]expectedGroup
 	found  []Inconsistency
+	bytes  byteCountChecker
 
 	// The following fields describe the current collection.
 	id       ID
@@ -63,6 +68,11 @@ func newRowChecker(r pebble.Reader) (*rowChecker, error) {
 	if c.sys, err = readSystemState(r); err != nil {
 		return c, err
 	}
+	c.bytes.garbage = c.garbage
+	c.bytes.stored, err = readSizeStatus(func(row []byte) ([]byte, bool, error) { return pebbleRow(r, row, nil) })
+	if err != nil {
+		return c, err
+	}
 	bounds := pebble.IterOptions{LowerBound: []byte{byte(layout.RowGarbage)}, UpperBound: []byte{byte(layout.RowGarbage) + 1}}
 	return c, walkBounded(r, &bounds, func(row, _ []byte) error {
 		if id, _, ok := layout.SplitRowKey(row); ok {
@@ -74,13 +84,14 @@ func newRowChecker(r pebble.Reader) (*rowChecker, error) {
 
 // add checks the next row. It skips malformed rows, which VerifyDir reports.
 func (c *rowChecker) add(row, value []byte) error {
+	c.bytes.add(row, value)
 	switch class := layout.RowClass(row[0]); {
 	case class == layout.RowKey, class == layout.RowOtherKey && len(row) > 1:
 		if e, err := layout.DecodeMeta(value); err == nil && e.Type != TypeString {
 			return c.addKey(row, e)
 		}
 	case class == layout.RowCollection:
-		if id, name, ok := layout.SplitRowKey(row); ok && len(name) > 0 && !c.garbage[id] {
+		if id, name, ok := layout.SplitRowKey(row); ok && len(name) > 0 && name[0] != layout.NameBytes && !c.garbage[id] {
 			return c.addRow(id, name, value)
 		}
 	}
@@ -185,6 +196,9 @@ func (c *rowChecker) end() []Inconsistency {
 	c.endCollection()
 	for _, id := range slices.Sorted(maps.Keys(c.groups)) {
 		c.report(c.groups[id].keyRow, "the rows of a consumer group are missing")
+	}
+	if problem := c.bytes.problem(); problem != "" {
+		c.addInconsistency(Inconsistency{ByteCount: true, Problem: problem})
 	}
 	return slices.DeleteFunc(c.found, func(i Inconsistency) bool { return c.unowned[i.Orphan] })
 }

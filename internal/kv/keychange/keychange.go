@@ -112,7 +112,7 @@ func (d *decoder) add(e layout.Effect) {
 		k.Entry = layout.Entry{Type: e.Type, Value: e.Value, ExpireAt: e.ExpireAt, Rows: e.ID}
 	case e.Row == layout.RowExpiry && e.Op == layout.OpDelete:
 		d.key(e).OldExpireAt = e.ExpireAt
-	case e.Row == layout.RowCollection:
+	case e.Row == layout.RowCollection && e.Name[0] != layout.NameBytes:
 		if d.Rows = append(d.Rows, e); e.Key != nil {
 			d.key(e)
 		}

@@ -129,7 +129,7 @@ func (op Operation) checkRow() error {
 		return badEffects("row of a collection is too long")
 	}
 	switch name[0] {
-	case NameOwner, NameStream, NameCounts, NameField, NameExpiry, NameMember, NameScore, NameRank, NameElement, NameEntry, NameGroup, NameConsumer, NamePending, NameDelivered, NameChunk:
+	case NameOwner, NameStream, NameBytes, NameCounts, NameField, NameExpiry, NameMember, NameScore, NameRank, NameElement, NameEntry, NameGroup, NameConsumer, NamePending, NameDelivered, NameChunk:
 		return nil
 	}
 	return fmt.Errorf("%w: %w: row %02x of a collection", ErrBadEffects, ErrVersion, name[0])

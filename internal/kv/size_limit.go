@@ -1,0 +1,129 @@
+package kv
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"repld/internal/base/strictjson"
+	"repld/internal/kv/layout"
+)
+
+// SizeLimit bounds the size of the data, and selects the keys that may be evicted to stay below it.
+// The zero value is no limit.
+type SizeLimit struct {
+	Bytes     int64    `json:"size"`
+	Keys      []string `json:"keys,omitempty"` // glob patterns
+	Databases []int    `json:"databases,omitempty"`
+}
+
+// IsSet reports whether there is a limit.
+func (l SizeLimit) IsSet() bool { return l.Bytes > 0 }
+
+// Evicts reports whether the limit selects any keys for eviction.
+func (l SizeLimit) Evicts() bool { return l.IsSet() && len(l.Keys)+len(l.Databases) > 0 }
+
+// Equal reports whether two limits have the same effect.
+func (l SizeLimit) Equal(o SizeLimit) bool {
+	return l.Bytes == o.Bytes && (!l.IsSet() || slices.Equal(l.Keys, o.Keys) && slices.Equal(l.Databases, o.Databases))
+}
+
+// SizeStatus is the stored limit and the size of the data. Without a limit, nothing is counted.
+type SizeStatus struct {
+	Limit SizeLimit
+	layout.ByteCount
+}
+
+func (s *SizeStatus) enforced() bool { return s.Limit.IsSet() && s.Complete() }
+
+// Full reports whether writes that add data are refused.
+func (s *SizeStatus) Full() bool { return s.enforced() && s.Bytes >= s.Limit.Bytes }
+
+// NearlyFull reports whether the data has reached 95 % of the limit, where eviction starts.
+func (s *SizeStatus) NearlyFull() bool {
+	return s.enforced() && s.Bytes >= s.Limit.Bytes-s.Limit.Bytes/20
+}
+
+// Excess returns the number of bytes above 90 % of the limit, where eviction stops.
+func (s *SizeStatus) Excess() int64 {
+	if !s.enforced() {
+		return 0
+	}
+	return max(0, s.Bytes-(s.Limit.Bytes-s.Limit.Bytes/10))
+}
+
+// SizeStatus returns the applied status.
+func (s *Store) SizeStatus() (SizeStatus, error) {
+	if !s.formatV3.Load() {
+		return SizeStatus{}, nil
+	}
+	if err := s.acquire(); err != nil {
+		return SizeStatus{}, err
+	}
+	defer s.refs.release()
+	return readSizeStatus(s.appliedRow)
+}
+
+// getRowFunc reads a row by its Pebble key.
+type getRowFunc func(row []byte) (value []byte, ok bool, err error)
+
+func (s *Store) appliedRow(row []byte) ([]byte, bool, error) { return s.latestRow(row, nil) }
+
+func readSizeStatus(get getRowFunc) (s SizeStatus, err error) {
+	b, ok, err := get(layout.SettingRow(layout.SizeLimitSetting))
+	if err != nil || !ok {
+		return s, err
+	}
+	if err := strictjson.Decode(layout.ScriptSource(b), &s.Limit); err != nil {
+		return s, fmt.Errorf("size limit: %w: %w", ErrVersion, err)
+	}
+	if b, ok, err = get(layout.SettingRow(layout.ByteCountSetting)); err != nil || !ok {
+		return SizeStatus{}, err // the limit was removed between the two reads
+	}
+	s.ByteCount, err = layout.DecodeByteCount(layout.ScriptSource(b))
+	return s, err
+}
+
+// SizeStatus returns the status after the records in flight.
+func (q *Sequencer) SizeStatus() SizeStatus { return q.size.SizeStatus }
+
+// NearlyFull is SizeStatus().NearlyFull(), for the path of every write.
+func (q *Sequencer) NearlyFull() bool { return q.size.NearlyFull() }
+
+// SetSizeLimit stores or removes the limit. A first limit is enforced once CountNextRows has
+// counted the existing data. The record must make no other change.
+func (t *Txn) SetSizeLimit(l SizeLimit) error {
+	if err := t.RequireFormatV3("limits.size"); err != nil {
+		return err
+	}
+	t.size.replacesLimit = true
+	if !l.IsSet() {
+		t.size.after, t.size.counted = SizeStatus{}, true
+		_ = t.DropSetting(layout.SizeLimitSetting) // errors are sticky
+		return t.DropSetting(layout.ByteCountSetting)
+	}
+	text, err := json.Marshal(l)
+	if err != nil {
+		return t.fail(err)
+	}
+	if err := t.StoreSetting(layout.SizeLimitSetting, string(text)); err != nil {
+		return err
+	}
+	if t.q.size.Limit.IsSet() {
+		return t.storeByteCount(l, t.q.size.ByteCount)
+	}
+	return t.storeByteCount(l, layout.ByteCount{Cursor: firstCountedRow})
+}
+
+// RestartByteCount discards the byte counts, so that CountNextRows computes them again. The record
+// must make no other change.
+func (t *Txn) RestartByteCount() error {
+	if !t.q.size.Limit.IsSet() {
+		return t.err
+	}
+	return t.storeByteCount(t.q.size.Limit, layout.ByteCount{Cursor: firstCountedRow})
+}
+
+// ExceedsSizeLimit reports whether the record adds data although the limit has been reached. Call
+// it after CountBytes.
+func (t *Txn) ExceedsSizeLimit() bool { return t.size.adds && !t.cleared && t.q.size.Full() }
