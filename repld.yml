@@ -171,6 +171,13 @@ limits:
   processors: 0
   script: 10s                     # a longer script is aborted and its writes are discarded
   queue_bytes: 64MiB              # size of queued writes at which clients are throttled
+  size: 0                         # size of the data at which writes that add get -OOM; 0: no limit
+
+# Keys that may be evicted to stay below limits.size. A key must have a TTL and match every list that
+# is set. By default, no key is evicted.
+evict:
+  # keys: ["cache:*"]             # glob patterns
+  databases: []                   # database numbers, such as [1]
 
 heartbeat:
   # Separates heartbeats from bulk traffic. Also set `heartbeat: host:port` in peers on every node.

@@ -37,7 +37,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 			QueueBytes: int(c.Limits.QueueBytes),
 			CacheBytes: int64(c.State.Cache), MemTableBytes: int64(c.State.Memtable),
 			StallLimit: c.Limits.Stall, CommitTimeout: c.Limits.CommitTimeout,
-			DiskReserve: int64(c.Disk.Reserve), ScrubRate: scrubRate(c.Scrub.Rate), ScrubEvery: c.Scrub.Every,
+			DiskReserve: int64(c.Disk.Reserve), ScrubRate: scrubRate(c.Scrub.Rate), ScrubEvery: c.Scrub.Every, SizeLimit: sizeLimit(c),
 			Verify:   group.VerifyOptions{Every: zeroAsDisabled(c.Verify.Every), Rate: scrubRate(c.Verify.Rate)},
 			Drill:    group.DrillOptions{Every: c.Drill.Every, Command: c.Drill.Command, Timeout: c.Drill.Timeout, RTO: c.Objectives.RTO, RPO: c.Objectives.RPO},
 			BulkRate: int64(c.Limits.BulkRate), DigestRate: int64(c.Limits.DigestRate),

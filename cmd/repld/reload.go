@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"repld/failover/etcdstore"
+	"repld/internal/group/eviction"
 	"repld/internal/node"
 	"repld/internal/operate/config"
 	"repld/internal/operate/hooks"
@@ -44,7 +45,7 @@ func (d *daemon) reload() {
 		if users != nil && before.Client.ACL != "" {
 			d.logger.Info("users reloaded", "file", now.Client.ACLFile, "connections_closed", d.data.SetACL(users))
 		}
-		limits := node.Limits{Clients: d.maxClients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate)}
+		limits := node.Limits{Clients: d.maxClients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate), Size: sizeLimit(now)}
 		if err := d.data.SetLimits(limits); err != nil {
 			d.logger.Error("client limits not reloaded", "error", err)
 		}
@@ -65,6 +66,10 @@ func (d *daemon) reload() {
 	if len(waiting) > 0 {
 		d.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(waiting, ", "))
 	}
+}
+
+func sizeLimit(c *config.Config) eviction.Limit {
+	return eviction.Limit{Bytes: int64(c.Limits.Size), Keys: c.Evict.Keys, Databases: c.Evict.Databases}
 }
 
 func hookOptions(c *config.Config) hooks.Options {

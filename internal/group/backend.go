@@ -191,6 +191,7 @@ func (b *Backend) Status() backend.Status {
 		Role: backend.RoleStandby, Mode: string(b.o.Mode), Epoch: st.Epoch(), Active: b.Holder(),
 		Durable: b.Log.Durable().LSN, Committed: b.Commit.LSN(), Applied: b.State.Applied().LSN, Sync: st.Sync(),
 		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.StateDiskBytes(), ExpiredKeys: b.expirer.ExpiredKeyCount(), Phases: b.phases.Stats,
+		EvictedKeys: b.evictor.EvictedKeyCount(), Size: b.sizeStatus,
 	}
 	if b.Active() {
 		s.Role = backend.RoleActive

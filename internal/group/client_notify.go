@@ -13,6 +13,8 @@ type Server interface {
 	Applied(frames []*wal.Frame)
 	// Expired reports that t deletes an expired key.
 	Expired(t *kv.Txn, row []byte)
+	// Evicted reports that t evicts a key.
+	Evicted(t *kv.Txn, row []byte)
 	// FieldsExpired reports that t removes expired fields of a hash.
 	FieldsExpired(t *kv.Txn, hash kv.ExpiringHash)
 	// StateReplaced reports that the whole state was replaced.
@@ -51,6 +53,13 @@ func (a *clientNotifier) expireKey(t *kv.Txn, row []byte) (bool, error) {
 		s.Expired(t, row)
 	}
 	return gone, err
+}
+
+// keyEvicted reports that t evicts a key.
+func (a *clientNotifier) keyEvicted(t *kv.Txn, row []byte) {
+	if s := a.currentServer(); s != nil {
+		s.Evicted(t, row)
+	}
 }
 
 // fieldsExpired reports that expired fields of a hash were removed.

@@ -28,6 +28,7 @@ var _ admin.DiagnosticsHandler = API{}
 func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) {
 	own := func(ctx context.Context) admin.Checkup {
 		c := Diagnose(ctx, a.o, a.Peers.Mesh, a.Voter.Clocks)
+		c.Findings = append(c.Findings, a.diagnoseSizeLimit()...)
 		if s := a.Group.Log.Stats(); s.Syncs > 0 {
 			c.Syncs, c.SyncMillis = s.Syncs, s.SyncTime.Seconds()*1000/float64(s.Syncs)
 		}

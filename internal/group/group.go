@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/conversion"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
+	"repld/internal/group/eviction"
 	"repld/internal/group/expiry"
 	"repld/internal/group/healthcheck"
 	"repld/internal/group/history"
@@ -67,6 +68,7 @@ type Group struct {
 	phases   *writes.Phases
 	notifier clientNotifier
 	expirer  *expiry.Expirer
+	evictor  *eviction.Evictor
 	importer Importer
 
 	// State version.

@@ -98,6 +98,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	gauge("log_bytes", "size of the log on disk", float64(s.LogBytes))
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
 	gauge("keys", "keys in the state", float64(s.Keys))
+	emitSizeLimitMetrics(s.SizeLimit, out)
 	TokenMetrics(s.Token, func(name, help string, v float64) { gauge(name, help, v) })
 	if a := s.Archive; a != nil {
 		gauge("archived_lsn", "last LSN in the archive, as far as this node knows", float64(a.Archived.LSN))

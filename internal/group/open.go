@@ -230,6 +230,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.StreamEnded, g.logger)
 	g.Follower.beforeStream = g.beforeFollowing
 	g.importer = g.node.NewImporter(g)
+	g.evictor = g.newEvictor()
 	g.expirer = g.newExpirer()
 	g.format.Client, g.converter = g.Peers, g.newConverter()
 	g.Fence.OnRise(g.onEpochAdvanced)

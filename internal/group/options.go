@@ -14,6 +14,7 @@ import (
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
 	"repld/internal/group/election"
+	"repld/internal/group/eviction"
 	"repld/internal/group/healthcheck"
 	"repld/internal/group/heartbeat"
 	"repld/internal/group/store"
@@ -128,6 +129,8 @@ type Options struct {
 	// DiskReserve is the number of bytes of disk space kept in reserve. Writes are refused before
 	// the disk is full, and the reserve lets the node stop cleanly. Default 0: none.
 	DiskReserve int64
+	// SizeLimit is the configured bound on the size of the data. Default: none.
+	SizeLimit eviction.Limit
 	// bytes/s that the scrub of log and state reads; negative: unlimited. Default 8 MiB/s.
 	ScrubRate  int64
 	ScrubEvery time.Duration // scrub interval. Default 6 h

@@ -34,6 +34,7 @@ func (g *Group) PeerHandler(forwarded http.Handler) http.Handler {
 	mux.HandleFunc("GET "+peerEpochs, peers.JSONHandler(func(context.Context, struct{}) (wal.Epochs, error) { return g.Log.Epochs() }))
 	mux.HandleFunc("GET "+peerHistoryID, peers.JSONHandler(g.handleHistoryID))
 	mux.HandleFunc("GET "+peerOrigin, peers.JSONHandler(g.handleHistory))
+	mux.HandleFunc("GET "+peerSizeLimit, peers.JSONHandler(g.handleSizeLimit))
 	mux.Handle(peers.PathAdmin+"/", http.StripPrefix(peers.PathAdmin, forwarded))
 	return mux
 }

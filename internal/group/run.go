@@ -34,6 +34,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "follower", Run: g.Follower.run},
 		{Name: "gossip", Run: g.Gossip.run},
 		{Name: "roster", Run: g.Roster.Run},
+		{Name: "eviction", Run: g.evictor.Run},
 		{Name: "expiry", Run: g.expirer.Run},
 		{Name: "conversion", Run: g.converter.Run},
 		{Name: "import", Run: g.importer.Run},

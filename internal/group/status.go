@@ -24,6 +24,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 		Failover: g.failoverStatus(),
 	}
 	s.Clients, _ = g.node.Load()
+	s.SizeLimit = g.sizeLimitStatus()
 	s.PendingRestart = g.o.PendingRestart.Get()
 	if len(g.o.Peers) > 0 {
 		s.Monitor = alarms.MonitorStatus(g.Alarms, len(g.hooks.Options().OnAlarm) > 0)

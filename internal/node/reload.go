@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"repld/internal/group/eviction"
 	"repld/internal/operate/hooks"
 )
 
@@ -17,11 +18,13 @@ type Limits struct {
 	Clients      int
 	Idle, Script time.Duration
 	BulkRate     int64
+	Size         eviction.Limit
 }
 
 // SetLimits applies new limits. Existing connections stay open.
 func (n *Node) SetLimits(l Limits) error {
 	n.group.Sender.SetBulkRate(l.BulkRate)
+	n.group.ReloadSizeLimit(l.Size)
 	n.server.SetScriptLimit(l.Script)
 	return n.server.Configure(map[string]int64{"maxclients": int64(l.Clients), "timeout": int64(l.Idle / time.Second)})
 }

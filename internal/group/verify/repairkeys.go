@@ -74,6 +74,9 @@ func (v *Verifier) repairInconsistency(ctx context.Context, epoch wal.Epoch, i k
 			return errors.New("the active has changed since the verification")
 		}
 		return seq.Record(time.Now(), func(t *kv.Txn) error {
+			if i.ByteCount {
+				return t.RestartByteCount()
+			}
 			if i.Orphan != 0 {
 				return t.MarkGarbage(i.Orphan)
 			}

@@ -13,6 +13,7 @@ import (
 // sequence is the backend.Sequence of the evaluation that holds the sequencer's lock.
 type sequence struct {
 	s       *Sequencer
+	client  bool     // the submission comes from a client
 	wrote   bool     // a record of this submission is in the log
 	bytes   int64    // of its records
 	err     error    // first failure to append; nothing more is written after it
@@ -31,6 +32,10 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		t.Abort()
 		return err
 	}
+	if err := b.checkSizeLimit(t); err != nil {
+		t.Abort()
+		return err
+	}
 	effects := t.Effects()
 	if effects == nil {
 		t.Abort()
@@ -46,6 +51,7 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		return err
 	}
 	t.Commit(lsn)
+	b.signalIfNearlyFull()
 	b.retryBlockedCommands()
 	return nil
 }

@@ -25,6 +25,7 @@ type Sequencer struct {
 	capacityTimeout time.Duration // how long a submission waits for capacity
 	activity        *doze.Bell
 	watches         backend.WatchTable
+	nearlyFull      chan struct{} // capacity 1
 	// Error for each record; nil while there is disk space.
 	diskFull     atomic.Pointer[backend.Error]
 	allowDeletes atomic.Bool                // accept deletions while the disk is full
@@ -57,6 +58,7 @@ func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refus
 	s := &Sequencer{replies: replyQueue{applied: applied, limit: limit}, capacityTimeout: wait, activity: activity}
 	s.mu.refusal = refusal
 	s.mu.batch.s = s
+	s.nearlyFull = make(chan struct{}, 1)
 	return s
 }
 
@@ -187,6 +189,7 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 	s.mu.count++
 	s.dropAppliedLocked()
 	b := &s.mu.batch
+	b.client = client
 	b.wrote, b.err, b.bytes, b.blocked = false, nil, 0, false
 	err := fn(b)
 	err = cmp.Or(b.err, err)

@@ -57,6 +57,7 @@ func NewHandler(h Handler, logger *slog.Logger) http.Handler {
 	s.serveJournal(mux)
 	serveMaintenance(mux, s, h)
 	serveDiagnostics(mux, s, h)
+	serveUsage(mux, s, h)
 	serveMembership(mux, s, h)
 	serveUpgrade(mux, s, h)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {

@@ -164,6 +164,7 @@ type NodeStatus struct {
 	Verified    *Verification     `json:"verified,omitempty"`
 	Archive     *ArchiveStatus    `json:"archive,omitempty"`
 	Checkpoints *CheckpointStatus `json:"checkpoints,omitempty"`
+	SizeLimit   *SizeLimitStatus  `json:"size_limit,omitempty"`
 	// Seed is the origin of the node's state, or nil if the node has not been seeded since it
 	// started.
 	Seed *SeedStatus `json:"seed,omitempty"`
@@ -372,6 +373,7 @@ type Event struct {
 	Receipt *ReceiptResult       `json:"receipt,omitempty"`
 
 	Checkpoints *CheckpointsResult `json:"checkpoints,omitempty"`
+	Usage       *UsageResult       `json:"usage,omitempty"`
 	Drill       *DrillResult       `json:"drill,omitempty"`
 	Reseed      *ReseedResult      `json:"reseed,omitempty"`
 	Import      *ImportResult      `json:"import,omitempty"`

@@ -95,6 +95,7 @@ func (c *Config) check(p *problems) {
 	c.checkFailover(p)
 	c.checkLogShipping(p)
 	c.checkSizes(p)
+	c.checkEviction(p)
 	c.checkUnused(p)
 	c.checkTakeOver(p)
 	c.checkSafety(p)

@@ -18,6 +18,7 @@ var clusterWideKeys = []string{
 	"client.insecure", "client.max_bulk", "client.reads", "client.events", "sentinel.name", "limits.commit_timeout",
 	"heartbeat.interval", "heartbeat.suspect", "failover.mode", "failover.lease", "failover.preferred", "failover.take_back",
 	"failover.max_loss_records", "failover.max_loss_bytes", "failover.max_loss_time", "archive.url",
+	"limits.size", "evict.keys", "evict.databases",
 }
 
 // ClusterWideSettings returns, by key, the settings that must match on all nodes. Secrets are

@@ -67,6 +67,7 @@ type Config struct {
 	WAL       WAL       `key:"wal"`
 	State     State     `key:"state"`
 	Limits    Limits    `key:"limits"`
+	Evict     Evict     `key:"evict"`
 	Heartbeat Heartbeat `key:"heartbeat"`
 	Failover  Failover  `key:"failover"`
 	Probe     Probe     `key:"probe"`
@@ -255,7 +256,7 @@ type State struct {
 	Memtable Size `key:"memtable" default:"16MiB" doc:"size of one memtable"`
 }
 
-// Limits bound waits, queues and bulk traffic.
+// Limits bound waits, queues, bulk traffic and the size of the data.
 type Limits struct {
 	BulkRate      Size          `key:"bulk_rate" default:"0" zero:"ok" doc:"rate limit in bytes per second for snapshots and standby catch-up; 0: adapt to client load"`
 	DigestRate    Size          `key:"digest_rate" default:"0" zero:"ok" doc:"rate limit in bytes per second for replctl verify on this node; 0: adapt to client load"`
@@ -264,6 +265,7 @@ type Limits struct {
 	Processors    int           `key:"processors" default:"0" zero:"ok" doc:"number of processors to use, except that flushes and compactions may use all; 0: half of them, which lowers latency for clients on the same host; GOMAXPROCS overrides it"`
 	Script        time.Duration `key:"script" default:"10s" doc:"time after which a script is aborted and its writes are discarded; a running script blocks other writes"`
 	QueueBytes    Size          `key:"queue_bytes" default:"64MiB" doc:"size of queued writes at which clients are throttled"`
+	Size          Size          `key:"size" default:"0" zero:"ok" doc:"uncompressed size of a group's data at which writes that add data get -OOM; see also evict; 0: no limit"`
 }
 
 // Heartbeat configures failure detection, including detection of the node's own stalls.

@@ -27,6 +27,8 @@ func (f field) setText(text string) error {
 		return f.setFileMode(text)
 	case typePeers:
 		return f.setPeersText(text)
+	case typeNumbers:
+		return f.setNumbersText(text)
 	case typeNames:
 		f.value.Set(reflect.ValueOf(splitList(text)))
 		return nil
@@ -158,6 +160,9 @@ func (f field) setFromYAML(n *yaml.Node, file *file, p *problems) {
 	case typePeers:
 		f.setPeersNode(n, file, p)
 		return
+	case typeNumbers:
+		f.setNumbersNode(n, file, p)
+		return
 	case typeNames:
 		f.setNamesNode(n, file, p)
 		return
@@ -257,4 +262,36 @@ func (f field) decodePeer(n *yaml.Node, file *file, p *problems) Peer {
 		p.add(f.key+".role", file.sourceOf(n), "%q is not one of: data, witness", string(peer.Role))
 	}
 	return peer
+}
+
+// setNumbersText reads 1,2,3.
+func (f field) setNumbersText(text string) error {
+	var numbers []int
+	for _, item := range splitList(text) {
+		n, err := strconv.Atoi(item)
+		if err != nil {
+			return fmt.Errorf("%q is not a whole number", item)
+		}
+		numbers = append(numbers, n)
+	}
+	f.value.Set(reflect.ValueOf(numbers))
+	return nil
+}
+
+func (f field) setNumbersNode(n *yaml.Node, file *file, p *problems) {
+	var items []string
+	wrong := n
+	if n.Kind == yaml.SequenceNode {
+		wrong = nil
+		for _, item := range n.Content {
+			if items = append(items, item.Value); item.Tag != "!!int" {
+				wrong = item
+			}
+		}
+	}
+	if wrong != nil {
+		p.add(f.key, file.sourceOf(wrong), "has to be %s, found %s", f.describeType(), describeYAMLNode(wrong))
+	} else if err := f.setNumbersText(strings.Join(items, ",")); err != nil {
+		p.add(f.key, file.sourceOf(n), "%v", err)
+	}
 }

@@ -113,6 +113,15 @@ func (f field) yamlNode() *yaml.Node {
 			list.Content = append(list.Content, scalar(secret.RedactURL(s), "!!str"))
 		}
 		return list
+	case []int:
+		if len(v) == 0 {
+			return nil
+		}
+		list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
+		for _, n := range v {
+			list.Content = append(list.Content, scalar(strconv.Itoa(n), "!!int"))
+		}
+		return list
 	case []Peer:
 		return peersYAML(v)
 	}

@@ -8,7 +8,7 @@ import (
 
 // reloadableKeys lists the settings that can change without a restart. A key that ends with a dot
 // is a prefix.
-var reloadableKeys = []string{"log.level", "hooks.", "client.max_clients", "client.idle_timeout", "limits.bulk_rate", "limits.script", "limits.processors", "client.password_file", "client.acl_file", "sentinel.password_file", "token.etcd.password_file"}
+var reloadableKeys = []string{"log.level", "hooks.", "client.max_clients", "client.idle_timeout", "limits.bulk_rate", "limits.script", "limits.size", "evict.", "limits.processors", "client.password_file", "client.acl_file", "sentinel.password_file", "token.etcd.password_file"}
 
 // Reload returns c updated with the reloadable settings of next, and the keys of changed settings
 // that need a restart.

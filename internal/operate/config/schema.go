@@ -25,6 +25,7 @@ var (
 	typeMode     = reflect.TypeFor[fs.FileMode]()
 	typePeers    = reflect.TypeFor[[]Peer]()
 	typeNames    = reflect.TypeFor[[]string]()
+	typeNumbers  = reflect.TypeFor[[]int]()
 )
 
 // fields lists the settings of c in the order of the struct.
@@ -62,6 +63,8 @@ func (f field) describeType() string {
 		return "a list of {name, addr}"
 	case typeNames:
 		return "a list of names"
+	case typeNumbers:
+		return "a list of whole numbers"
 	}
 	switch f.value.Kind() {
 	case reflect.Bool:

@@ -34,12 +34,13 @@ var unusedRules = []struct {
 	}, "there is no hook", []string{"hooks.timeout"}},
 	{func(c *Config) bool { return c.Probe.RESP == "" && len(c.Probe.Command) == 0 && c.Probe.HTTP == "" }, "there is no probe", []string{"probe.interval", "probe.timeout", "probe.failures"}},
 	{func(c *Config) bool { return len(c.Drill.Command) == 0 }, "drill.command is not set", []string{"drill.timeout"}},
+	{func(c *Config) bool { return c.Limits.Size == 0 }, "limits.size is not set", []string{"evict."}},
 }
 
 // dataNodeKeys lists the settings that apply only to data nodes.
 var dataNodeKeys = []string{
 	"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "disk.", "scrub.", "verify.",
-	"objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
+	"limits.size", "evict.", "objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
 }
 
 // unusedSettings maps each unused setting to the reason. It ignores settings that have their

@@ -32,6 +32,8 @@ var kinds = []AlarmKind{
 	{"no-token", "The token (leader lock) cannot be read, so no node can be promoted.", "Start the missing voters, or check the token store."},
 	{"scrub", "The corruption scan could not read all of the log or state.", "Check the disk."},
 	{"service-differs", "A failover can lock clients out or stop the archive.", "Give all data nodes the same client and archive settings."},
+	{"size-limit-pending", "The configured size limit is not in force.", "Give all data nodes the same limits.size and evict; replctl status shows the cause."},
+	{"size-limit-reached", "The data has reached its size limit: writes that add data are refused.", "Delete keys or raise limits.size; replctl usage shows what uses the space."},
 	{"state-damaged", "The state is damaged or is being replaced.", "Check the disk; replctl status shows the progress of the repair."},
 	{"token-taken", "The token (leader lock) was taken by a node that never became active.", "Switch over, or demote and promote the active."},
 	{"token-unowned", "The token store does not record which cluster it belongs to.", "Grant the etcd user readwrite on the key token.owner."},

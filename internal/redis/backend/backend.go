@@ -153,6 +153,9 @@ type Status struct {
 	// Disk usage of the state and the log in bytes; 0 if unknown.
 	DiskBytes, LogBytes int64
 	ExpiredKeys         uint64 // deleted by expiry since start
+	EvictedKeys         uint64 // evicted since start
+	// Size returns the size limit and the size of the data. It may be nil.
+	Size func() kv.SizeStatus
 
 	// Phases returns the latency of each phase of the write path, in order. It may be nil.
 	Phases func() []PhaseLatency

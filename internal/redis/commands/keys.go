@@ -171,7 +171,7 @@ func cmdObjectEncoding(c *Call) error {
 
 func cmdObjectFreq(c *Call) error {
 	return c.withObjectEntry(func(kv.Entry) {
-		c.W.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
+		c.W.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked. repld has no such policy: sample MONITOR to find hot keys, or run replctl usage to find large ones.")
 	})
 }
 

@@ -217,7 +217,7 @@ func (t *replyBuilder) stats() {
 	t.linef("sync_partial_ok:0")
 	t.linef("sync_partial_err:0")
 	t.linef("expired_keys:%d", t.st.ExpiredKeys)
-	t.linef("evicted_keys:0")
+	t.linef("evicted_keys:%d", t.st.EvictedKeys)
 	t.linef("keyspace_hits:%d", n.KeyspaceHits)
 	t.linef("keyspace_misses:%d", n.KeyspaceMisses)
 	t.linef("pubsub_channels:%d", len(t.Messages.SubscribedNames(pubsub.Channel)))
@@ -363,6 +363,7 @@ func (t *replyBuilder) repld() {
 	t.linef("applied_lsn:%d", t.st.Applied)
 	t.linef("state_bytes:%d", t.st.DiskBytes)
 	t.linef("log_bytes:%d", t.st.LogBytes)
+	t.writeSizeLimit()
 	t.linef("unknown_outcomes:%d", t.Stats().UnknownOutcomes)
 	t.linef("panics:%d", t.Stats().Panics)
 	if t.st.Phases != nil {

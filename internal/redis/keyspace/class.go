@@ -14,7 +14,7 @@ const (
 	Hash
 	ZSet
 	Expired
-	Evicted // never emitted: repld does not evict
+	Evicted
 	Stream
 	Module // never emitted: repld has no modules
 	New

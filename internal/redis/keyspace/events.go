@@ -96,6 +96,13 @@ func (e *Events) EmitExpired(t *kv.Txn, row []byte) {
 	}
 }
 
+// EmitEvicted emits an evicted event for the key of a meta row that t has removed.
+func (e *Events) EmitEvicted(t *kv.Txn, row []byte) {
+	if database, key := t.KeyOf(row); e.enabled(Evicted) {
+		e.queueOnAppend(t, []Event{{Evicted, "evicted", database, string(key)}})
+	}
+}
+
 // EmitFieldsExpired emits hexpired for a hash whose expired fields t has removed, and del if no
 // field remains.
 func (e *Events) EmitFieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {

@@ -57,7 +57,7 @@ type Param struct {
 
 // Why values are refused, and what to do instead.
 const (
-	noEviction      = "eviction is not supported, because data is stored on disk: set a TTL on keys instead"
+	noEviction      = "data is stored on disk: set limits.size and evict in the configuration file instead"
 	noDumps         = "RDB snapshots are not supported, because every write is on disk before it is acknowledged: use replctl backup or replctl export"
 	noMonitor       = "the latency monitor is not supported: use LATENCY HISTOGRAM, SLOWLOG or the metrics"
 	useSyncK        = "set the number of synchronous standbys with sync.k in the configuration file"

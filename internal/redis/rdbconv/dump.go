@@ -173,7 +173,7 @@ func (c *call) restoreOptions() (o restoreArgs, err error) {
 		case c.ArgIs(i, "absttl"):
 			o.absolute = true
 		case c.ArgIs(i, "idletime") && more && !frequency:
-			// IDLETIME and FREQ are validated but ignored, because repld does not evict.
+			// IDLETIME and FREQ are validated but ignored, because accesses are not tracked.
 			i++
 			idle = true
 			if v, err := c.IntArg(i); err != nil {

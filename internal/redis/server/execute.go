@@ -246,10 +246,11 @@ func (s *Session) OpenView(pin bool) error {
 // runAsRecord evaluates e, under the sequencer lock, as one atomic write.
 func (s *Session) runAsRecord(e *batchEntry) error {
 	s.current = e
-	db := s.call.DB
+	db, published := s.call.DB, len(s.published)
 	err := s.seq.Record(s.wall, s.recordFn)
 	if err != nil {
 		e.effects, s.call.DB = false, db
+		s.published = s.published[:published]
 	}
 	return err
 }
@@ -273,9 +274,6 @@ func (s *Session) executeInTxn(t *kv.Txn) (err error) {
 		c.Txn, c.View = nil, nil
 		if v := recover(); v != nil {
 			s.panicked, err = v, errPanicked
-		}
-		if err != nil {
-			s.published = s.published[:published]
 		}
 	}()
 	for _, u := range s.uploads.list {

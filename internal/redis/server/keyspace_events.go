@@ -69,3 +69,6 @@ func (s *Server) FieldsExpired(t *kv.Txn, hash kv.ExpiringHash) { s.events.EmitF
 
 // Expired is called when a record deletes an expired key, given by its meta row.
 func (s *Server) Expired(t *kv.Txn, row []byte) { s.events.EmitExpired(t, row) }
+
+// Evicted reports that t evicts the key of a meta row.
+func (s *Server) Evicted(t *kv.Txn, row []byte) { s.events.EmitEvicted(t, row) }

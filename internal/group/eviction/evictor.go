@@ -1,0 +1,226 @@
+package eviction
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/base/doze"
+	"repld/internal/group/alarms"
+	"repld/internal/group/store"
+	"repld/internal/group/writes"
+	"repld/internal/kv"
+	"repld/internal/redis/glob"
+)
+
+// Names of the alarms.
+const (
+	AlarmFull    = "size-limit-reached"
+	AlarmPending = "size-limit-pending"
+)
+
+const (
+	checkInterval = 250 * time.Millisecond
+	// retryDelay is the least time between two searches that find nothing to evict.
+	retryDelay = 20 * time.Millisecond
+
+	keysPerRecord = 1000
+	rowsPerScan   = 20_000 // expiry index rows
+	rowsPerCount  = 2000
+)
+
+// Options hold the dependencies of an Evictor.
+type Options struct {
+	Limit Limit // from this node's configuration
+	// PeerLimits returns the configured limit of every other data node, or an error.
+	PeerLimits func(context.Context) (map[string]Limit, error)
+	Seq        *writes.Sequencer
+	State      *store.State
+	Now        func() time.Time
+	Active     func() bool
+	Suspended  func() bool                 // reports whether an import controls the keys
+	Evicted    func(t *kv.Txn, row []byte) // notifies clients
+	Activity   *doze.Bell
+	Alarms     *alarms.Registry
+	Logger     *slog.Logger
+}
+
+// Evictor enforces the size limit while its node is active.
+type Evictor struct {
+	o          Options
+	configured atomic.Pointer[Limit]
+	reloaded   atomic.Pointer[Limit] // the result of a reload on the active, until it is stored
+	evicted    atomic.Uint64
+
+	// The following fields belong to Run.
+	nextPoll time.Time       // when the peers may be asked again
+	evicting bool            // eviction has started and has not reached its target
+	cursor   kv.ExpiryCursor // no evictable key precedes it
+}
+
+// New returns an Evictor. Call Run to start it.
+func New(o Options) *Evictor {
+	e := &Evictor{o: o}
+	e.configured.Store(&o.Limit)
+	return e
+}
+
+// EvictedKeyCount returns the number of keys that this process has evicted.
+func (e *Evictor) EvictedKeyCount() uint64 { return e.evicted.Load() }
+
+// Run works until ctx ends.
+func (e *Evictor) Run(ctx context.Context) error {
+	t := e.o.Activity.Ticker(checkInterval, doze.QuiescedInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-e.o.Seq.NearlyFull():
+		case <-ctx.Done():
+			return nil
+		}
+		for more := true; more && ctx.Err() == nil; {
+			more = e.step(ctx)
+		}
+		if e.evicting { // every write signals NearlyFull
+			select {
+			case <-time.After(retryDelay):
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// step does a bounded amount of work, and reports whether more can be done at once.
+func (e *Evictor) step(ctx context.Context) (more bool) {
+	size, open := e.o.Seq.SizeStatus()
+	if !open || !e.o.Active() {
+		e.evicting, e.nextPoll = false, time.Time{}
+		e.reloaded.Store(nil)
+		e.o.Alarms.Clear(AlarmFull)
+		e.o.Alarms.Clear(AlarmPending)
+		return false
+	}
+	if e.applyConfigured(ctx, size.Limit) {
+		return true
+	}
+	var err error
+	starts := size.NearlyFull() && !e.evicting
+	e.evicting = size.NearlyFull() || e.evicting && size.Excess() > 0
+	switch {
+	case !size.Complete():
+		more, err = true, e.count(ctx, size)
+	case !e.evicting || !size.Limit.Evicts():
+	case starts: // find out how far writes have moved the cursor back
+		more, err = true, e.evict(ctx, size.Limit, nil, e.cursor)
+	default:
+		more, err = e.scanAndEvict(ctx, size)
+	}
+	if err != nil {
+		e.o.Logger.Debug("eviction was interrupted", "error", err)
+		more = false
+	}
+	switch {
+	case !size.NearlyFull():
+		e.o.Alarms.Clear(AlarmFull)
+	case size.Full() && !more:
+		e.o.Alarms.Raise(AlarmFull, fmt.Sprintf("the data has reached limits.size (%d bytes) and no key can be evicted: writes that add data are refused; delete keys or raise the limit", size.Limit.Bytes))
+	}
+	return more
+}
+
+func (e *Evictor) withState(fn func(*kv.Store) error) error {
+	st, err := e.o.State.Acquire()
+	if err != nil {
+		return err
+	}
+	defer e.o.State.Release()
+	return fn(st)
+}
+
+// count advances the first count of the data by one record.
+func (e *Evictor) count(ctx context.Context, size kv.SizeStatus) error {
+	if err := e.withState(func(st *kv.Store) error { return st.PrefetchUncounted(size.ByteCount, rowsPerCount) }); err != nil {
+		return err
+	}
+	return e.o.Seq.WriteRecord(ctx, e.o.Now(), func(t *kv.Txn) error { return t.CountNextRows(rowsPerCount) })
+}
+
+var errPostponed = errors.New("an import, a flush or a change of the limit is in progress")
+
+// scanAndEvict evicts the next candidates, and reports whether there may be more.
+func (e *Evictor) scanAndEvict(ctx context.Context, size kv.SizeStatus) (more bool, err error) {
+	if e.o.Suspended() {
+		return false, errPostponed
+	}
+	var found []kv.EvictionCandidate
+	next := max(e.cursor, kv.ExpiryCursorAt(e.o.Now().UnixMilli())) // earlier keys have expired
+	if !next.AtEnd() {
+		scan := kv.EvictionScan{From: next, Evictable: filter(size.Limit), Bytes: size.Excess(), Keys: keysPerRecord, Rows: rowsPerScan}
+		err = e.withState(func(st *kv.Store) (err error) {
+			found, next, err = st.EvictionCandidates(scan)
+			return err
+		})
+	}
+	if err == nil {
+		err = e.evict(ctx, size.Limit, found, next)
+	}
+	more = len(found) > 0 || !e.cursor.AtEnd()
+	if !more && !size.NearlyFull() {
+		e.evicting = false // the target is out of reach
+	}
+	return more, err
+}
+
+// evict deletes as many of the candidates as are still needed, in one record. It moves the cursor
+// to next, or to the first evictable key before it.
+func (e *Evictor) evict(ctx context.Context, limit Limit, found []kv.EvictionCandidate, next kv.ExpiryCursor) error {
+	evictable, deleted := filter(limit), uint64(0)
+	err := e.o.Seq.Update(ctx, e.o.Now(), func(q *kv.Sequencer, t *kv.Txn) error {
+		size := q.SizeStatus()
+		// The keys of a flushed database are counted until they are removed.
+		if e.o.Suspended() || q.MayHaveAbandoned() || !size.Limit.Equal(limit) {
+			return errPostponed
+		}
+		written := q.WatchEvictable(evictable)
+		e.cursor, next = min(e.cursor, written), min(next, written)
+		excess := size.Excess()
+		deleted = 0 // the record may be evaluated again
+		for _, c := range found {
+			if excess <= 0 {
+				next = min(next, c.Cursor)
+				break
+			}
+			switch gone, err := t.Evict(c, evictable); {
+			case err != nil:
+				return err
+			case gone:
+				e.o.Evicted(t, c.Row)
+				excess, deleted = excess-c.Bytes, deleted+1
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		e.cursor = next
+		e.evicted.Add(deleted)
+	}
+	return err
+}
+
+// filter selects the keys that match every list that l has.
+func filter(l Limit) kv.KeyFilter {
+	var patterns [][]byte
+	for _, p := range l.Keys {
+		patterns = append(patterns, []byte(p))
+	}
+	return func(db int, key []byte) bool {
+		matches := func(pattern []byte) bool { return glob.Match(pattern, key, false) }
+		return l.Evicts() && (len(l.Databases) == 0 || slices.Contains(l.Databases, db)) &&
+			(len(patterns) == 0 || slices.ContainsFunc(patterns, matches))
+	}
+}

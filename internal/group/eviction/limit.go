@@ -1,0 +1,79 @@
+package eviction
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"repld/internal/kv"
+)
+
+// Limit is a size limit with its eviction rule.
+type Limit = kv.SizeLimit
+
+// While the configured limit differs from the stored one, the active polls the other data nodes.
+const (
+	pollInterval = 2 * time.Second
+	pollTimeout  = 500 * time.Millisecond // eviction waits meanwhile
+)
+
+// Configured returns the limit in this node's configuration.
+func (e *Evictor) Configured() Limit { return *e.configured.Load() }
+
+// Reload sets the configured limit. On the active, a change applies without the other nodes, so
+// that an operator can raise the limit while one of them is down.
+func (e *Evictor) Reload(l Limit) {
+	if e.Configured().Equal(l) {
+		return
+	}
+	if e.o.Active() {
+		e.reloaded.Store(&l)
+		e.o.Activity.Wake()
+	}
+	e.configured.Store(&l)
+}
+
+// applyConfigured replaces the stored limit if that is due, and reports whether it did.
+func (e *Evictor) applyConfigured(ctx context.Context, stored Limit) bool {
+	want := e.configured.Load()
+	if want.Equal(stored) {
+		e.reloaded.CompareAndSwap(want, nil)
+		e.o.Alarms.Clear(AlarmPending)
+		return false
+	}
+	var err error
+	if e.reloaded.Load() != want {
+		if time.Now().Before(e.nextPoll) {
+			return false
+		}
+		e.nextPoll = time.Now().Add(pollInterval)
+		err = e.checkPeers(ctx, *want)
+	}
+	if err == nil {
+		err = e.o.Seq.WriteRecord(ctx, e.o.Now(), func(t *kv.Txn) error { return t.SetSizeLimit(*want) })
+	}
+	if err != nil {
+		e.o.Alarms.Raise(AlarmPending, fmt.Sprintf("this node's settings limits.size and evict are not in force: %v", err))
+		return false
+	}
+	e.o.Logger.Info("size limit changed", "bytes", want.Bytes, "evict_keys", want.Keys, "evict_databases", want.Databases)
+	return true
+}
+
+// checkPeers returns an error unless all other data nodes are configured with want.
+func (e *Evictor) checkPeers(ctx context.Context, want Limit) error {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	limits, err := e.o.PeerLimits(ctx)
+	if err != nil {
+		return err
+	}
+	for _, node := range slices.Sorted(maps.Keys(limits)) {
+		if !limits[node].Equal(want) {
+			return fmt.Errorf("node %s has other values; set the same on all data nodes, then run systemctl reload repld", node)
+		}
+	}
+	return nil
+}

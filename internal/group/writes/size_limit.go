@@ -1,0 +1,48 @@
+package writes
+
+import (
+	"context"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+)
+
+// checkSizeLimit completes the byte counts of a record, and refuses a client's record that adds
+// data at the limit. No write waits for eviction.
+func (b *sequence) checkSizeLimit(t *kv.Txn) error {
+	if err := t.CountBytes(); err != nil || !b.client || !t.ExceedsSizeLimit() {
+		return err
+	}
+	b.signalIfNearlyFull()
+	size := b.s.mu.overlay.SizeStatus()
+	return backend.Errorf("OOM", "command not allowed when the data (%d bytes) has reached limits.size (%d bytes): delete keys or raise the limit; replctl usage shows what uses the space",
+		size.Bytes, size.Limit.Bytes)
+}
+
+func (b *sequence) signalIfNearlyFull() {
+	if b.client && b.s.mu.overlay.NearlyFull() {
+		select {
+		case b.s.nearlyFull <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// NearlyFull returns a channel that is signaled when a client writes while eviction is due.
+func (s *Sequencer) NearlyFull() <-chan struct{} { return s.nearlyFull }
+
+// SizeStatus returns the status after the records in flight, or false if writes are not admitted.
+func (s *Sequencer) SizeStatus() (kv.SizeStatus, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.gate != gateOpen {
+		return kv.SizeStatus{}, false
+	}
+	return s.mu.overlay.SizeStatus(), true
+}
+
+// Update is like WriteRecord, but also passes the kv.Sequencer to fn.
+func (s *Sequencer) Update(ctx context.Context, now time.Time, fn func(*kv.Sequencer, *kv.Txn) error) error {
+	return s.WriteRecord(ctx, now, func(t *kv.Txn) error { return fn(s.mu.overlay, t) })
+}

@@ -1,0 +1,30 @@
+package config
+
+import "slices"
+
+// Evict selects the keys that may be deleted to stay below limits.size. A key must have a TTL, and
+// match every list that is set.
+type Evict struct {
+	Keys      []string `key:"keys" doc:"glob patterns of the keys that may be evicted near limits.size, if they have a TTL"`
+	Databases []int    `key:"databases" doc:"databases whose keys may be evicted near limits.size, if they have a TTL; with evict.keys, a key must match both"`
+}
+
+const (
+	databases = 16
+	// minSizeLimit catches a forgotten unit, which would evict the whole cache.
+	minSizeLimit = Size(64 << 10)
+)
+
+func (c *Config) checkEviction(p *problems) {
+	if size := c.Limits.Size; size != 0 && size < minSizeLimit {
+		c.reportError(p, "limits.size", "%v is less than %v", size, minSizeLimit)
+	}
+	for _, db := range c.Evict.Databases {
+		if db < 0 || db >= databases {
+			c.reportError(p, "evict.databases", "%d is not between 0 and %d", db, databases-1)
+		}
+	}
+	if slices.Contains(c.Evict.Keys, "*") && len(c.Evict.Databases) == 0 {
+		c.reportWarning(p, "evict.keys", `"*" also selects locks, which expire soonest and are evicted first: name the keys of the cache, such as "cache:*"`)
+	}
+}

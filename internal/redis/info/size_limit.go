@@ -1,0 +1,30 @@
+package info
+
+import (
+	"strconv"
+	"strings"
+)
+
+// writeSizeLimit writes the size limit, if there is one. It does not appear as maxmemory_policy:
+// queue libraries require noeviction there, which remains true of their keys.
+func (t *replyBuilder) writeSizeLimit() {
+	if t.st.Size == nil {
+		return
+	}
+	size := t.st.Size()
+	if !size.Limit.IsSet() {
+		return
+	}
+	var patterns, databases []string
+	for _, p := range size.Limit.Keys {
+		patterns = append(patterns, strconv.Quote(p))
+	}
+	for _, db := range size.Limit.Databases {
+		databases = append(databases, strconv.Itoa(db))
+	}
+	t.linef("size_limit_bytes:%d", size.Limit.Bytes)
+	t.linef("size_used_bytes:%d", size.Bytes)
+	t.linef("size_counting:%d", map[bool]int{false: 1}[size.Complete()])
+	t.linef("evict_keys:%s", strings.Join(patterns, " "))
+	t.linef("evict_databases:%s", strings.Join(databases, " "))
+}
