@@ -2,30 +2,31 @@ package commands
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"strconv"
 	"sync"
+
+	"github.com/cespare/xxhash/v2"
+
+	"repld/internal/kv"
 )
 
 // cursorTable maps SCAN positions to numeric cursors. A position is the next key to visit and can
 // have any length. A cursor must be below 2^53, because some clients store it as a floating-point
 // number. The server therefore keeps the most recent positions in a table:
 //
-//	bit 52      37 36                14 13         0
-//	+-------------+--------------------+------------+
-//	| first two   | random, not zero   | slot in    |
-//	| bytes of key|                    | the table  |
-//	+-------------+--------------------+------------+
+//	bit 52                 37 36                         0
+//	+------------------------+---------------------------+
+//	| first two bytes of key | hash of the key, not zero |
+//	+------------------------+---------------------------+
 //
 // A cursor can be missing from the table because 16384 newer ones were issued, the server
-// restarted, or another node issued it. The scan then resumes at the first two bytes of the key. It
-// repeats some keys but misses none, which meets the guarantee of SCAN: a key that exists during
-// the whole scan is returned at least once.
+// restarted, or another node issued it. See resumeKey for that case.
 type cursorTable struct {
 	mu struct {
 		sync.Mutex
-		slots []cursorSlot
-		next  int
+		slots  []cursorSlot // a ring
+		newest int
+		index  map[uint64]int // the newest slot of each cursor
 	}
 }
 
@@ -35,24 +36,37 @@ type cursorSlot struct {
 }
 
 const (
-	cursorSlots  = 1 << 14
-	slotBits     = 14
-	randomBits   = 23
-	maxCursorKey = 4 << 10 // longer keys are truncated, which can repeat keys but not miss any
+	cursorSlots      = 1 << 14
+	cursorHashBits   = 37
+	cursorSearchKeys = 1 << 13
+	maxCursorKey     = 4 << 10 // longer keys are truncated, which can repeat keys but not miss any
 )
 
-// issue returns a new cursor for the position just before key.
-func (t *cursorTable) issue(key []byte) uint64 {
+// cursorOf returns the cursor of a key. attempt is 0 unless another key in the table has that one.
+func cursorOf(key []byte, attempt uint64) uint64 {
+	hash := xxhash.Sum64(key[:min(len(key), maxCursorKey)]) + attempt
+	return prefixUint64(key)>>48<<cursorHashBits | (1 + hash%(1<<cursorHashBits-1))
+}
+
+// issue returns a cursor for the position just before key.
+func (t *cursorTable) issue(key []byte) (cursor uint64) {
+	key = bytes.Clone(key[:min(len(key), maxCursorKey)])
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.slots == nil {
-		t.mu.slots = make([]cursorSlot, cursorSlots)
+		t.mu.slots, t.mu.index = make([]cursorSlot, cursorSlots), map[uint64]int{}
 	}
-	slot := t.mu.next
-	t.mu.next = (slot + 1) % cursorSlots
-	random := 1 + rand.Uint64N(1<<randomBits-1)
-	cursor := prefixUint64(key)>>48<<(randomBits+slotBits) | random<<slotBits | uint64(slot)
-	t.mu.slots[slot] = cursorSlot{cursor, bytes.Clone(key[:min(len(key), maxCursorKey)])}
+	for attempt := uint64(0); ; attempt++ {
+		cursor = cursorOf(key, attempt)
+		if slot, taken := t.mu.index[cursor]; !taken || bytes.Equal(t.mu.slots[slot].key, key) {
+			break
+		}
+	}
+	slot := (t.mu.newest + 1) % cursorSlots
+	if old := t.mu.slots[slot].cursor; t.mu.index[old] == slot {
+		delete(t.mu.index, old)
+	}
+	t.mu.slots[slot], t.mu.index[cursor], t.mu.newest = cursorSlot{cursor, key}, slot, slot
 	return cursor
 }
 
@@ -60,21 +74,67 @@ func (t *cursorTable) issue(key []byte) uint64 {
 func (t *cursorTable) Forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.slots = nil
+	t.mu.slots, t.mu.index = nil, nil
 }
 
-// resumeKey returns the key at which a cursor resumes; nil means the start of the keyspace.
-func (t *cursorTable) resumeKey(cursor uint64) []byte {
-	if cursor == 0 {
-		return nil
-	}
+// lookup returns the key of a known cursor. Otherwise it returns that of the newest cursor, if any.
+func (t *cursorTable) lookup(cursor uint64) (key []byte, known bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if slot := cursor % cursorSlots; t.mu.slots != nil && t.mu.slots[slot].cursor == cursor {
-		return t.mu.slots[slot].key
+	if t.mu.slots == nil {
+		return nil, false
 	}
-	prefix := cursor >> (randomBits + slotBits)
-	return bytes.TrimRight([]byte{byte(prefix >> 8), byte(prefix)}, "\x00")
+	slot, known := t.mu.index[cursor]
+	if !known {
+		slot = t.mu.newest
+	}
+	return t.mu.slots[slot].key, known
+}
+
+// resumeKey returns the key at which a scan that began at first continues.
+//
+// For an unknown cursor, it searches a bounded number of keys for the hash: after this node's
+// newest position, which is close if a scan alternates between nodes, and after the cursor's two
+// bytes. If that fails, the scan resumes at the two bytes, which repeats keys but misses none.
+// An unknown cursor is compared with at most 2^15 keys, so the chance of a false match is 2^-22.
+func (c *Call) resumeKey(cursor uint64, first []byte) ([]byte, error) {
+	if cursor == 0 {
+		return first, nil
+	}
+	key, known := c.Shared.Cursors.lookup(cursor)
+	if known {
+		return maxKey(key, first), nil
+	}
+	prefix := cursor >> cursorHashBits
+	start := maxKey(bytes.TrimRight([]byte{byte(prefix >> 8), byte(prefix)}, "\x00"), first)
+	if bytes.Compare(key, start) > 0 {
+		if found, err := c.findCursorKey(cursor, key); found != nil || err != nil {
+			return found, err
+		}
+	}
+	found, err := c.findCursorKey(cursor, start)
+	return maxKey(found, start), err
+}
+
+// findCursorKey searches the keys that follow from. It returns nil if none has the cursor.
+func (c *Call) findCursorKey(cursor uint64, from []byte) (found []byte, err error) {
+	left := cursorSearchKeys
+	err = c.iterate(kv.RangeOptions{KeysOnly: true, Lower: from}, func(it kv.Iterator) bool {
+		other := cursorOf(it.Key(), 0)
+		if other == cursor {
+			found = bytes.Clone(it.Key()[:min(len(it.Key()), maxCursorKey)])
+		}
+		left--
+		return found == nil && left > 0 && other>>cursorHashBits == cursor>>cursorHashBits
+	})
+	return found, err
+}
+
+func maxKey(a, b []byte) []byte {
+	if bytes.Compare(a, b) > 0 {
+		return a
+	}
+	return b
 }
 
 // parseCursor parses a number as strtoul does: a leading sign is allowed, and an empty string is 0.

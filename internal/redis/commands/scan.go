@@ -183,13 +183,12 @@ func cmdScan(c *Call) error {
 
 // scan examines up to count keys starting at the cursor and replies with those that match.
 func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
-	o := kv.RangeOptions{KeysOnly: true, Lower: c.Shared.Cursors.resumeKey(cursor)}
-	if prefix := glob.LiteralPrefix(pattern); len(prefix) > 0 {
-		o.Upper = prefixEnd(prefix)
-		if bytes.Compare(prefix, o.Lower) > 0 {
-			o.Lower = prefix
-		}
+	prefix := glob.LiteralPrefix(pattern)
+	from, err := c.resumeKey(cursor, prefix)
+	if err != nil {
+		return err
 	}
+	o := kv.RangeOptions{KeysOnly: true, Lower: from, Upper: prefixEnd(prefix)}
 	if o.Upper != nil && bytes.Compare(o.Lower, o.Upper) >= 0 {
 		c.W.Array(2)
 		c.W.BulkString("0")
@@ -198,7 +197,7 @@ func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
 	}
 	start := c.W.Len()
 	found, next := 0, uint64(0)
-	err := c.iterate(o, func(it kv.Iterator) bool {
+	err = c.iterate(o, func(it kv.Iterator) bool {
 		key := it.Key()
 		if count == 0 {
 			next = c.Shared.Cursors.issue(key)
