@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/internal/kv"
+	"repld/internal/redis/aof"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/psyncclient"
@@ -227,10 +228,10 @@ func (tm *activeTerm) fullSync(ctx context.Context, c *psyncclient.Conn, m migra
 	tm.state.size.Store(size)
 	l := fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: tm.o.Loader(), file: f, read: &tm.state.read}
 	if err = f.Each(l.addPart); err == nil {
-		err = l.flush()
+		err = errors.Join(l.checkLibraries(), l.flush())
 	}
 	if waited := l.wait(); err != nil || waited != nil {
-		if l.unsupported || errors.Is(err, rdb.ErrFormat) {
+		if l.unsupported || errors.Is(err, rdb.ErrFormat) || errors.As(err, new(*rdbconv.CommandError)) {
 			err = &permanentError{err}
 		}
 		return m, errors.Join(err, waited)
@@ -274,7 +275,7 @@ func (f *commandApplier) run() error {
 			}
 		}
 		args, size, err := f.c.ReadCommand()
-		if errors.Is(err, psyncclient.ErrTooLong) {
+		if errors.Is(err, aof.ErrTooLong) {
 			return &permanentError{err}
 		}
 		if err != nil {
@@ -300,12 +301,13 @@ func (f *commandApplier) addCommand(args [][]byte) error {
 		f.multi = true
 	case "exec":
 		f.multi = false
-	case "ping", "replconf", "publish", "spublish", "pfcount": // these modify no data
 	default:
+		if args = rdbconv.Translate(args, time.Now()); args == nil {
+			return nil
+		}
 		if f.m.DB >= kv.Databases { // selected by the snapshot
 			return &permanentError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.m.DB, kv.Databases)}
 		}
-		args = withAbsoluteExpiry(name, args, time.Now())
 		name = strings.ToLower(string(args[0]))
 		if (name == "set" || name == "mset") && !f.multi {
 			for at := 2; at < len(args); at += 2 {
@@ -376,41 +378,6 @@ func (f *commandApplier) writeLargeValue(c command, at int) error {
 		}
 	}
 	return f.write([]command{c}, u)
-}
-
-// withAbsoluteExpiry converts a relative TTL in a command to an absolute time. Redis before 7.0
-// replicates some commands as its clients sent them.
-func withAbsoluteExpiry(name string, args [][]byte, now time.Time) [][]byte {
-	at := func(arg []byte, unit int64) []byte {
-		v, ok := resp.ParseInt(arg)
-		if !ok {
-			return arg
-		}
-		return []byte(resp.FormatInt(now.UnixMilli() + v*unit))
-	}
-	units := map[string]int64{"expire": 1000, "pexpire": 1, "setex": 1000, "psetex": 1, "ex": 1000, "px": 1}
-	switch {
-	case (name == "expire" || name == "pexpire") && len(args) >= 3:
-		args[0], args[2] = []byte("pexpireat"), at(args[2], units[name])
-	case (name == "setex" || name == "psetex") && len(args) == 4:
-		return [][]byte{[]byte("set"), args[1], args[3], []byte("pxat"), at(args[2], units[name])}
-	case name == "set":
-		for i := 3; i+1 < len(args); i++ {
-			if unit := units[strings.ToLower(string(args[i]))]; unit != 0 {
-				args[i], args[i+1] = []byte("pxat"), at(args[i+1], unit)
-				break
-			}
-		}
-	case name == "restore" && len(args) >= 4 && string(args[2]) != "0":
-		for _, a := range args[4:] {
-			if commands.EqualFold(a, "absttl") {
-				return args
-			}
-		}
-		args[2] = at(args[2], 1)
-		return append(args, []byte("absttl"))
-	}
-	return args
 }
 
 // Status returns the status of the live import.

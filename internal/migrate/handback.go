@@ -132,6 +132,7 @@ func (tm *activeTerm) confirmHandBack(ctx context.Context, m migrationMark) erro
 	if err := tm.updateMark(ctx, m); err != nil {
 		return fmt.Errorf("%s takes writes, but that is not recorded here (%w): repeat the command", m.Back, err)
 	}
+	tm.o.Alarm(m.handBackAlarm())
 	return nil
 }
 
@@ -162,6 +163,15 @@ func (m migrationMark) handBackProblem() string {
 	}
 	return fmt.Sprintf("the hand-back to %s is not confirmed, and this cluster refuses writes: "+
 		"run replctl import %[1]s --hand-back, or replctl import --abort", m.Back)
+}
+
+// handBackAlarm says why this cluster refuses writes.
+func (m migrationMark) handBackAlarm() string {
+	if !m.Confirmed {
+		return m.handBackProblem()
+	}
+	return fmt.Sprintf("writes were handed back to %s, so this cluster refuses them. "+
+		"To reopen it: replctl import --abort --force", m.Back)
 }
 
 // promoteRedis makes Redis a master once it has all writes. After an error, stillReplica reports

@@ -186,7 +186,7 @@ func (i *Importer) reconcile(ctx context.Context) bool {
 		i.o.Alarm(errRestoredMerge.Error() + ". To serve it as it is: replctl import --abort --force")
 		return false
 	case m.Back != nil:
-		i.o.Alarm(m.handBackProblem())
+		i.o.Alarm(m.handBackAlarm())
 		return m.isUnconfirmedHandBack()
 	case m.Source != nil && !foreign:
 		tm.follow(ctx, m)

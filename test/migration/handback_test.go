@@ -77,6 +77,9 @@ func TestHandBack(t *testing.T) {
 	end := startCounter(t, a.Redis())
 	must("handed back", url, "--hand-back")
 	acked, _ := end()
+	if out, err := replctl(t, a, "status"); !strings.Contains(out, "handed back") || !strings.Contains(fmt.Sprint(err), "exit status 3") {
+		t.Errorf("status after the hand-back: %s%v", out, err)
+	}
 	requireEqual(t, "handed back", content(t, old.Client), content(t, a.Redis()))
 	if n, err := old.Incr(ctx, "counted").Result(); n != acked+1 {
 		t.Errorf("the old server counts %d, %v; want %d", n, err, acked+1)

@@ -37,6 +37,8 @@ func TestOtherServers(t *testing.T) {
 			t.Run("fields on a replica", TestFieldsExpireOnReplica)
 			t.Run("hand back", TestHandBack)
 			t.Run("sentinel", TestOldSentinelCutsOver)
+			t.Run("AOF", TestAppendOnlyDirectory)
+			t.Run("newer writes", followNewerWrites)
 			t.Run("newer data", newerData)
 			if version >= "8" {
 				t.Run("newer commands", newerCommands)

@@ -79,7 +79,7 @@ func TestPartialSources(t *testing.T) {
 	for _, test := range []struct{ source, want string }{
 		{"redis://" + shard.addr, "shard of a Redis Cluster"},
 		{"redis://" + replica.addr, "writable replica"},
-		{dir, "(AOF)"},
+		{master.addr, "replctl import redis://" + master.addr},
 		{filepath.Join(dir, "appendonly.aof.1.base.rdb"), "(AOF)"},
 		{filepath.Join(dir, "appendonly.aof.1.incr.aof"), "(AOF)"},
 	} {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"repld/internal/redis/aof"
 )
 
 func TestCommandLimits(t *testing.T) {
@@ -15,7 +17,7 @@ func TestCommandLimits(t *testing.T) {
 	if args, size, err := c.ReadCommand(); err != nil || len(args) != words || size != int64(len(many)) {
 		t.Fatalf("got %d words, %d bytes, error %v", len(args), size, err)
 	}
-	if _, _, err := c.ReadCommand(); !errors.Is(err, ErrTooLong) {
-		t.Errorf("got %v, want %v", err, ErrTooLong)
+	if _, _, err := c.ReadCommand(); !errors.Is(err, aof.ErrTooLong) {
+		t.Errorf("got %v, want %v", err, aof.ErrTooLong)
 	}
 }

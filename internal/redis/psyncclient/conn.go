@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/redis/aof"
 	"repld/internal/redis/rdb"
 )
 
@@ -194,59 +195,8 @@ func (c *Conn) StartCommandStream(f *rdb.File) error {
 	return nil
 }
 
-// ErrTooLong is returned by Command. A new connection would deliver the same command again.
-var ErrTooLong = errors.New("the source has sent an argument of more than 512 MiB")
-
 // ReadCommand reads the next command and returns it with its size in the stream, in bytes.
-func (c *Conn) ReadCommand() (args [][]byte, size int64, err error) {
-	number := func(kind byte) (int, error) {
-		b, err := c.r.ReadSlice('\n')
-		size += int64(len(b))
-		if err != nil {
-			return 0, err
-		}
-		if len(b) < 4 || b[0] != kind {
-			return 0, errProtocol
-		}
-		n, err := strconv.Atoi(string(b[1 : len(b)-2]))
-		if err != nil || n < 0 {
-			return 0, errProtocol
-		}
-		return n, nil
-	}
-	for {
-		b, err := c.r.Peek(1)
-		if err != nil {
-			return nil, 0, err
-		}
-		if b[0] != '\n' {
-			break
-		}
-		_, _ = c.r.Discard(1) // cannot fail after Peek
-		size++
-	}
-	n, err := number('*')
-	if err != nil || n == 0 {
-		return nil, 0, errors.Join(err, errProtocol)
-	}
-	args = make([][]byte, 0, min(n, 1024))
-	for range n {
-		length, err := number('$')
-		if err != nil {
-			return nil, 0, errors.Join(err, errProtocol)
-		}
-		if length > 512<<20 {
-			return nil, 0, ErrTooLong
-		}
-		arg := make([]byte, length+2)
-		if _, err := io.ReadFull(c.r, arg); err != nil {
-			return nil, 0, err
-		}
-		size += int64(len(arg))
-		args = append(args, arg[:length:length])
-	}
-	return args, size, nil
-}
+func (c *Conn) ReadCommand() (args [][]byte, size int64, err error) { return aof.ReadCommand(c.r) }
 
 // WouldBlock reports whether no data is buffered, so that Command would have to wait.
 func (c *Conn) WouldBlock() bool { return c.r.Buffered() == 0 && c.spool.empty() }

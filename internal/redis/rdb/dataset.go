@@ -9,10 +9,12 @@ import (
 	"strings"
 )
 
-// ErrAppendOnly is returned for an append-only file or a part of one. Its snapshot lacks the writes
-// since the last rewrite.
-var ErrAppendOnly = errors.New("an append-only file (AOF) cannot be imported: start a Redis on it, " +
-	"run redis-cli --rdb dump.rdb, then replctl import dump.rdb")
+// Errors for an append-only file, whose snapshot lacks the writes since the last rewrite.
+var (
+	ErrAppendOnly = errors.New("an append-only file (AOF) must be replayed: use replctl import")
+	ErrAOFPart    = errors.New("it is only one part of an append-only file (AOF): " +
+		"import the whole appendonlydir")
+)
 
 // eofMarkBytes is the length of the hexadecimal delimiter that ends a diskless transfer.
 // redis-cli --rdb leaves it in place when it writes to a pipe.
@@ -23,12 +25,12 @@ const eofMarkBytes = 40
 func (f *File) EachOfDataset(fn func(*Part) error) error {
 	err := f.Each(func(p *Part) error {
 		if f.aofBase {
-			return ErrAppendOnly
+			return ErrAOFPart
 		}
 		return fn(p)
 	})
 	if f.aofBase {
-		return fmt.Errorf("it is the base file of an appendonlydir, and %w", ErrAppendOnly)
+		return ErrAOFPart
 	}
 	if err != nil {
 		return err
@@ -72,7 +74,9 @@ func beginsAOF(head string) bool {
 // notRDBError returns ErrNotRDB, and names the actual format if it recognizes the first bytes.
 func notRDBError(head string) error {
 	switch {
-	case beginsAOF(head) || strings.HasPrefix(head, "file "): // the latter is a manifest
+	case strings.HasPrefix(head, "file "): // a manifest
+		return fmt.Errorf("%w: %w", ErrNotRDB, ErrAOFPart)
+	case beginsAOF(head):
 		return fmt.Errorf("%w: %w", ErrNotRDB, ErrAppendOnly)
 	case strings.HasPrefix(head, "\x1f\x8b"):
 		return fmt.Errorf("%w: it is compressed; run gunzip <FILE >dump.rdb first", ErrNotRDB)

@@ -22,8 +22,8 @@ func TestEachOfDataset(t *testing.T) {
 		"two dumps":           {dump + dump, ErrFormat},
 		"AOF after a rewrite": {preamble, nil},
 		"AOF with commands":   {preamble + command, ErrAppendOnly},
-		"base file":           {snapshot("aof-base", "1"), ErrAppendOnly},
-		"empty base file":     {string(buildFile("REDIS0010", opAux, "aof-base", "1")), ErrAppendOnly},
+		"base file":           {snapshot("aof-base", "1"), ErrAOFPart},
+		"empty base file":     {string(buildFile("REDIS0010", opAux, "aof-base", "1")), ErrAOFPart},
 		"incremental file":    {command, ErrAppendOnly},
 		"with timestamps":     {"#TS:1\r\n" + command, ErrAppendOnly},
 	} {

@@ -25,6 +25,7 @@ const (
 
 	typeModuleOld = 6
 	typeModule    = 7
+	typeArray     = 28 // Redis 8.8
 )
 
 // A large value is split into parts of about this size.
@@ -197,6 +198,10 @@ func (f *File) readKey(kind byte) {
 			f.part.Unknown = "value of the module " + name
 			f.emitObject(nil, true)
 		}
+	case typeArray:
+		f.skipArray()
+		f.part.Unknown = "value of the type array"
+		f.emitObject(nil, true)
 	case typeModuleOld:
 		f.stopErr = f.formatError(fmt.Sprintf("key %.100q holds a module value in an old format that cannot be skipped", f.part.Key))
 		f.fail()
@@ -265,6 +270,26 @@ func (r *reader) skipModule() {
 			r.take(8)
 		case 5:
 			r.readString()
+		default:
+			r.fail()
+		}
+	}
+}
+
+// skipArray skips an array: its length, an optional insert position, and tagged elements.
+func (r *reader) skipArray() {
+	const text, integer, float, shortText = 0, 1, 2, 3
+	n := r.plainLength()
+	if r.plainLength() != 0 {
+		r.plainLength()
+	}
+	for ; n > 0 && r.err == nil; n-- {
+		r.plainLength() // index
+		switch r.plainLength() {
+		case text, shortText:
+			r.readString()
+		case integer, float:
+			r.u64()
 		default:
 			r.fail()
 		}

@@ -1,6 +1,7 @@
 package rdbconv
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -32,6 +33,7 @@ type loaderHost struct{}
 func (loaderHost) OpenView(bool) error                        { return nil }
 func (loaderHost) StreamReply(*commands.StreamedArray) bool   { return false }
 func (loaderHost) Refuses(*commands.Command, [][]byte) string { return "" }
+func (loaderHost) LogRefusal(*commands.Command, [][]byte)     {}
 func (loaderHost) ScriptBudget() time.Duration                { return 0 }
 func (loaderHost) Wait(commands.BlockRequest) bool            { return false }
 
@@ -64,19 +66,32 @@ func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
 	return nil
 }
 
-// ExecCommand executes a write command. An error reply is returned as an error.
+// ExecCommand executes a write command. Any failure, also an error reply, is a *CommandError.
 func (l *Loader) ExecCommand(t *kv.Txn, db int, args [][]byte) error {
 	c := l.prepareCall(t, db)
 	cmd, _ := c.Shared.Table.Lookup(args)
-	if cmd == nil || !cmd.Has(commands.Write) || cmd.Do == nil || !cmd.ArityOK(len(args)) {
-		return fmt.Errorf("command %.100q with %d arguments is unknown or is not a write command", args[0], len(args)-1)
+	if err := c.exec(cmd, args); err != nil {
+		return newCommandError(cmd, db, args, err)
+	}
+	return nil
+}
+
+func (c *call) exec(cmd *commands.Command, args [][]byte) error {
+	if cmd == nil || !cmd.Has(commands.Write) || cmd.Do == nil {
+		return errors.New("not a supported write command")
+	}
+	if !cmd.ArityOK(len(args)) {
+		return errors.New("wrong number of arguments")
 	}
 	c.Cmd, c.Args = cmd, args
+	if cmd.Full == "xclaim" || cmd.Full == "xgroup|createconsumer" {
+		c.NowMs = c.Now.UnixMilli() // at LoadTime, entries and consumers would seem idle since 1970
+	}
 	if err := cmd.Do(c.Call); err != nil && !errors.Is(err, commands.ErrReplied) {
-		return fmt.Errorf("%s: %w", cmd.Full, err)
+		return err
 	}
 	if b := c.W.Bytes(); len(b) > 0 && b[0] == '-' {
-		return fmt.Errorf("%s: %.200q", cmd.Full, b[1:])
+		return fmt.Errorf("%.200s", bytes.TrimSpace(b[1:]))
 	}
 	return nil
 }

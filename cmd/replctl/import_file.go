@@ -1,0 +1,164 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"regexp"
+	"strings"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/redis/importfile"
+)
+
+// importReport is the result of checking or importing a file.
+type importReport struct {
+	importfile.Summary
+	Import *admin.ImportResult `json:"import,omitempty"`
+}
+
+func (a *app) importFile(ctx context.Context, o importOptions) error {
+	data, err := importfile.Open(ctx, o.name, importfile.Options{
+		Stdin: a.in, TempDir: o.tempDir, Now: a.now(),
+		Progress: func(r io.Reader, size int64, verb string) io.Reader {
+			return a.newProgressReader(ctx, r, size, verb)
+		},
+	})
+	if err != nil {
+		return importSourceError(o.name, err)
+	}
+	defer func() { _ = data.Close() }()
+	s := data.Summary
+	refused := len(s.Rejected) > 0 && !(o.leaveOut && s.CanLeaveOut())
+	if !o.check && !refused {
+		return a.uploadDataset(ctx, data, o)
+	}
+	err = a.emit(importReport{Summary: s}, func(w io.Writer) { printImportSummary(w, s) })
+	if err != nil || !refused {
+		return err
+	}
+	advice := "use --leave-out to skip it"
+	if !s.CanLeaveOut() {
+		advice = "later commands of an AOF may depend on it, so start a Redis on the AOF, " +
+			"run redis-cli --rdb dump.rdb, and import that file with --leave-out"
+	} else if o.check {
+		return exitSilently(exitRefused)
+	}
+	return &exitCodeError{exitRefused, errors.New("nothing was imported: the file contains unsupported data; " + advice)}
+}
+
+var hostPortPattern = regexp.MustCompile(`^[^/]+:\d+$`)
+
+// importSourceError adds the exit code and advice to an error of importfile.Open.
+func importSourceError(name string, err error) error {
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && hostPortPattern.MatchString(name):
+		return fmt.Errorf("%s is not a file; to import from a running server, run replctl import redis://%[1]s", name)
+	case errors.Is(err, importfile.ErrDirectory):
+		return usageError("%s: %v", name, err)
+	case errors.As(err, new(*fs.PathError)):
+		return err
+	}
+	return &exitCodeError{exitDifference, fmt.Errorf("%s: %w", name, err)}
+}
+
+func (a *app) uploadDataset(ctx context.Context, data *importfile.Dataset, o importOptions) error {
+	var out admin.ImportResult
+	omitted, err := data.Send(ctx, func(file io.Reader) error {
+		return a.withClient(ctx, func(ctx context.Context, c *admin.Client) (err error) {
+			out, err = c.Import(ctx, admin.ImportRequest{Name: o.name, Merge: o.merge, LeaveOut: o.leaveOut}, file)
+			return withMergeHint(err)
+		})
+	})
+	if err != nil {
+		return err
+	}
+	out.Expired += omitted.Expired
+	out.LeftOut += omitted.LeftOut
+	return a.emit(importReport{data.Summary, &out}, func(w io.Writer) {
+		fmt.Fprintf(w, "%d keys imported in %.1f s\n", out.Keys, out.Seconds)
+		detail := func(n int64, text string) {
+			if n > 0 {
+				fmt.Fprintf(w, "  %d %s\n", n, text)
+			}
+		}
+		detail(data.Summary.Commands, "commands were replayed")
+		detail(out.Libraries, "function libraries")
+		detail(out.Expired, "keys had expired")
+		detail(out.LeftOut, "keys were left out")
+		detail(data.Summary.Libraries-out.Libraries, "function libraries were left out")
+	})
+}
+
+func printImportSummary(w io.Writer, c importfile.Summary) {
+	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, formatSize(c.Bytes), c.Keys)
+	if c.Expiring > 0 {
+		fmt.Fprintf(w, ", %d of them with a TTL (%d already expired)", c.Expiring, c.Expired)
+	}
+	if c.Libraries > 0 {
+		fmt.Fprintf(w, ", %d function libraries", c.Libraries)
+	}
+	if c.Commands > 0 {
+		fmt.Fprintf(w, ", after replaying %d commands", c.Commands)
+	}
+	fmt.Fprintln(w)
+	for db := range 1 << 10 {
+		if n := c.Databases[db]; n > 0 {
+			fmt.Fprintf(w, "  database %d: %d keys\n", db, n)
+		}
+	}
+	for _, t := range []string{"string", "list", "set", "zset", "hash", "stream"} {
+		if n := c.Types[t]; n > 0 {
+			fmt.Fprintf(w, "  %s: %d\n", t, n)
+		}
+	}
+	if len(c.Rejected) == 0 {
+		fmt.Fprintln(w, "all of it can be imported")
+		return
+	}
+	fmt.Fprintln(w, "\ncannot be imported:")
+	rows := [][]string{}
+	for _, m := range c.Rejected {
+		rows = append(rows, []string{fmt.Sprint(m.Count), m.Why, strings.Join(m.Examples, " ")})
+	}
+	writeTable(w, []string{">COUNT", "WHY", "EXAMPLES"}, rows)
+}
+
+// newProgressReader wraps r, which has size bytes, and reports the progress of reading it.
+func (a *app) newProgressReader(ctx context.Context, r io.Reader, size int64, verb string) io.Reader {
+	now := a.now()
+	return &progressReader{a: a, ctx: ctx, r: r, size: size, verb: verb, began: now, last: now}
+}
+
+type progressReader struct {
+	a           *app
+	ctx         context.Context
+	r           io.Reader
+	size, done  int64
+	verb        string
+	began, last time.Time
+}
+
+// Read implements io.Reader.
+func (m *progressReader) Read(b []byte) (int, error) {
+	if m.ctx.Err() != nil {
+		return 0, context.Cause(m.ctx)
+	}
+	n, err := m.r.Read(b)
+	m.done += int64(n)
+	if now := m.a.now(); now.Sub(m.last) >= time.Second {
+		m.last = now
+		if m.size == 0 { // a pipe
+			m.a.showProgress(admin.Event{Message: formatSize(m.done) + " " + m.verb})
+			return n, err
+		}
+		rate := float64(m.done) / now.Sub(m.began).Seconds()
+		left := time.Duration(float64(m.size-m.done) / rate * float64(time.Second))
+		m.a.showProgress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s, %v left", formatSize(m.done), formatSize(m.size), m.verb, formatSize(int64(rate)), left.Round(time.Second)),
+			Percent: 100 * float64(m.done) / float64(max(m.size, 1))})
+	}
+	return n, err
+}

@@ -1,0 +1,214 @@
+package importfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/redis/rdb"
+)
+
+// Options configure Open.
+type Options struct {
+	Stdin   io.Reader // read if the name is "-"
+	TempDir string    // parent of the temporary files; default os.TempDir
+	Now     time.Time // decides which keys have expired
+	// Progress wraps the reader of each pass over a file. size is 0 if it is unknown. Required.
+	Progress func(r io.Reader, size int64, verb string) io.Reader
+}
+
+// Dataset is a checked source of an import.
+type Dataset struct {
+	Summary Summary
+
+	o     Options
+	files []file     // the current form of the data
+	open  []*os.File // closed by Close
+	temp  string     // created on first use
+}
+
+// file is an open file, with the size that it had then. A running Redis may still append to it.
+type file struct {
+	*os.File
+	size int64
+}
+
+// Open reads and checks all of an RDB file, an AOF, an appendonlydir or its manifest. Unsupported
+// data is not an error; see Summary.Rejected. The caller must close the Dataset.
+func Open(ctx context.Context, name string, o Options) (*Dataset, error) {
+	d := &Dataset{o: o}
+	if err := d.check(ctx, name); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+func (d *Dataset) check(ctx context.Context, name string) error {
+	multiPart, err := d.openFiles(ctx, name)
+	if err != nil {
+		return err
+	}
+	var size int64
+	for _, f := range d.files {
+		size += f.size
+	}
+	if !multiPart {
+		err = d.scan()
+	}
+	if multiPart || errors.Is(err, rdb.ErrAppendOnly) {
+		err = d.checkAOF(ctx)
+	}
+	d.Summary.File, d.Summary.Bytes = name, size
+	return err
+}
+
+func (d *Dataset) checkAOF(ctx context.Context) error {
+	d.Summary.Format = formatAOF
+	replayed, err := d.rewrite(ctx)
+	if err == nil {
+		err = d.scan()
+	}
+	d.Summary.Format, d.Summary.Commands = formatAOF, replayed.Commands
+	d.Summary.Rejected = append(d.Summary.Rejected, replayed.Rejected...)
+	return err
+}
+
+// openFiles opens all files before any is read, because an AOF rewrite may delete them.
+func (d *Dataset) openFiles(ctx context.Context, name string) (multiPart bool, err error) {
+	if name == "-" {
+		return false, d.spool(ctx, d.o.Stdin)
+	}
+	paths, multiPart, err := resolve(name)
+	if err != nil {
+		return false, err
+	}
+	for _, path := range paths {
+		f, err := os.Open(path)
+		if err != nil {
+			return false, err
+		}
+		d.open = append(d.open, f)
+		info, err := f.Stat()
+		switch {
+		case err != nil:
+			return false, err
+		case info.Mode().IsRegular():
+			d.files = append(d.files, file{f, info.Size()})
+		case info.Mode()&os.ModeNamedPipe != 0 && !multiPart:
+			return false, d.spool(ctx, f)
+		default:
+			return false, fmt.Errorf("%s is not a regular file", path)
+		}
+	}
+	return multiPart, nil
+}
+
+// spool copies a pipe to a file, because the data is read more than once.
+func (d *Dataset) spool(ctx context.Context, r io.Reader) error {
+	return d.replaceFiles(ctx, "input", func(w io.Writer) error {
+		_, err := io.Copy(w, d.o.Progress(cancelableReader(ctx, r), 0, "read"))
+		return err
+	})
+}
+
+// replaceFiles makes the output of write the current form of the data.
+func (d *Dataset) replaceFiles(ctx context.Context, name string, write func(io.Writer) error) (err error) {
+	if d.temp == "" {
+		if d.temp, err = os.MkdirTemp(d.o.TempDir, "replctl-import-"); err != nil {
+			return fmt.Errorf("%w; choose another directory with --temp-dir", err)
+		}
+	}
+	f, err := os.Create(filepath.Join(d.temp, name))
+	if err != nil {
+		return err
+	}
+	d.open = append(d.open, f)
+	defer context.AfterFunc(ctx, func() { _ = f.Close() })() // makes write fail
+	if err := write(f); err != nil {
+		return err
+	}
+	size, err := f.Seek(0, io.SeekCurrent)
+	d.files = []file{{f, size}}
+	return err
+}
+
+func (d *Dataset) read(f file, verb string, fn func(io.Reader) error) error {
+	return decompress(d.o.Progress(io.NewSectionReader(f, 0, f.size), f.size, verb), fn)
+}
+
+// scan sets the summary from an RDB file.
+func (d *Dataset) scan() error {
+	c, err := newChecker(d.o.Now.UnixMilli())
+	if err != nil {
+		return err
+	}
+	err = d.read(d.files[0], "checked", func(r io.Reader) error {
+		f, err := rdb.Open(r)
+		if err != nil {
+			return err
+		}
+		c.Format = f.Format
+		return f.EachOfDataset(func(p *rdb.Part) error { c.accepts(p); return nil })
+	})
+	d.Summary = c.Summary
+	return errors.Join(err, c.trial.close())
+}
+
+// rewrite replays the files, and replaces them with an RDB file of the accepted data.
+func (d *Dataset) rewrite(ctx context.Context) (Summary, error) {
+	isAOF, nowMs := d.Summary.Format == formatAOF, d.o.Now.UnixMilli()
+	if isAOF {
+		nowMs = 0 // no key counts as expired, because a later command may extend its TTL
+	}
+	c, err := newChecker(nowMs)
+	if err != nil {
+		return Summary{}, err
+	}
+	err = d.replaceFiles(ctx, "dump.rdb", func(w io.Writer) (err error) {
+		dir := filepath.Join(d.temp, "state")
+		s, err := openState(vfs.Default, dir)
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, s.close(), os.RemoveAll(dir)) }()
+		for _, f := range d.files {
+			r := replayer{checker: c, state: s, now: d.o.Now, snapshotOnly: !isAOF}
+			if err := d.read(f, "replayed", r.replay); err != nil {
+				return fmt.Errorf("replay %s: %w", filepath.Base(f.Name()), err)
+			}
+		}
+		return s.save(w)
+	})
+	return c.Summary, errors.Join(err, c.trial.close())
+}
+
+// Omitted counts the keys that Send has removed, and that the node therefore does not count.
+type Omitted struct{ Expired, LeftOut int64 }
+
+// Send calls upload with the data as an RDB file. Any rejected key that the file still contains is
+// one that a node can leave out. If there are rejections, Summary.CanLeaveOut must be true.
+func (d *Dataset) Send(ctx context.Context, upload func(io.Reader) error) (Omitted, error) {
+	var omitted Omitted
+	if d.Summary.needsRewrite {
+		s, err := d.rewrite(ctx)
+		if err != nil {
+			return omitted, err
+		}
+		omitted = Omitted{Expired: s.Expired, LeftOut: s.rejectedKeys}
+	}
+	return omitted, d.read(d.files[0], "imported", upload)
+}
+
+// Close closes the files and removes the temporary ones.
+func (d *Dataset) Close() error {
+	for _, f := range d.open {
+		_ = f.Close() // read-only or temporary
+	}
+	return os.RemoveAll(d.temp)
+}

@@ -1,0 +1,143 @@
+package importfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/commands/bitmap"
+	"repld/internal/redis/commands/geo"
+	"repld/internal/redis/commands/hash"
+	"repld/internal/redis/commands/hyperloglog"
+	"repld/internal/redis/commands/list"
+	"repld/internal/redis/commands/set"
+	"repld/internal/redis/commands/str"
+	"repld/internal/redis/commands/stream"
+	"repld/internal/redis/commands/zset"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/rdbconv"
+	"repld/wal"
+)
+
+const (
+	frameBytes  = 1 << 20
+	scriptLimit = 10 * time.Second
+)
+
+// CommandTable returns the commands that an AOF may contain.
+func CommandTable() *commands.Table {
+	return commands.NewTable(
+		str.Commands(), bitmap.Commands(), hyperloglog.Commands(), hash.Commands(), set.Commands(),
+		list.Commands(), list.BlockingCommands(), zset.Commands(), zset.BlockingCommands(),
+		geo.Commands(), stream.Commands(), rdbconv.Commands(),
+		commands.KeyCommands(), commands.ExpiryCommands(), commands.SortCommands(),
+		commands.ScriptCommands(), commands.FunctionCommands(),
+	)
+}
+
+// state is a temporary state without a log. No key expires in it.
+type state struct {
+	store  *kv.Store
+	seq    *kv.Sequencer
+	loader *rdbconv.Loader
+	fatal  chan error // capacity 1; receives the store's fatal error
+
+	pending      []wal.Record // not yet applied
+	pendingBytes int
+}
+
+func openState(fs vfs.FS, dir string) (*state, error) {
+	fatal := make(chan error, 1)
+	store, err := kv.Open(kv.Options{
+		FS: fs, Dir: dir, StallLimit: time.Minute,
+		OnFatal: func(err error) { fatal <- err },
+	})
+	if err != nil {
+		return nil, err
+	}
+	loader := rdbconv.NewLoader(&commands.Shared{
+		Table: CommandTable(), MaxString: kv.MaxValueBytes,
+		Scripts: &commands.Scripts{Limit: scriptLimit, Log: func(int, string) {}},
+	})
+	return &state{store: store, seq: store.NewSequencer(), loader: loader, fatal: fatal}, nil
+}
+
+func (s *state) close() error { return s.store.Close() }
+
+func (s *state) load(p *rdb.Part) error {
+	return s.write(func(t *kv.Txn) error { return s.loader.Load(t, p) })
+}
+
+func (s *state) execute(db int, args [][]byte) error {
+	return s.write(func(t *kv.Txn) error { return s.loader.ExecCommand(t, db, args) })
+}
+
+// tryLoad loads a part as the beginning of its key, and discards the effects.
+func (s *state) tryLoad(p rdb.Part) error {
+	t := s.seq.Begin(rdbconv.LoadTime)
+	defer t.Abort()
+	p.First = true
+	return s.loader.Load(t, &p)
+}
+
+func (s *state) write(fn func(*kv.Txn) error) error {
+	if s.pendingBytes >= frameBytes {
+		if err := s.apply(); err != nil {
+			return err
+		}
+	}
+	t := s.seq.Begin(rdbconv.LoadTime)
+	defer t.Abort()
+	if err := fn(t); err != nil {
+		return err
+	}
+	if effects := slices.Clone(t.Effects()); effects != nil {
+		lsn := s.store.Applied().LSN + wal.LSN(len(s.pending)) + 1
+		s.pending = append(s.pending, wal.Record{LSN: lsn, Kind: t.RecordKind(), Payload: effects})
+		s.pendingBytes += len(effects)
+		t.Commit(lsn)
+	}
+	return nil
+}
+
+func (s *state) apply() error {
+	if len(s.pending) == 0 {
+		return nil
+	}
+	o := wal.FrameOptions{Epoch: 1, Codec: wal.CodecNone, Time: rdbconv.LoadTime}
+	frame, err := wal.EncodeFrame(s.store.Applied(), o, s.pending)
+	if err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	go func() { done <- s.store.Apply([]*wal.Frame{frame}) }() // may never return on a full disk
+	select {
+	case err = <-done:
+	case err = <-s.fatal:
+	}
+	if err != nil {
+		return fmt.Errorf("temporary state: %w; choose another directory with --temp-dir", err)
+	}
+	s.seq.MarkApplied(frame.End().LSN)
+	s.pending, s.pendingBytes = nil, 0
+	return nil
+}
+
+// save writes the state as an RDB file.
+func (s *state) save(w io.Writer) error {
+	if err := s.apply(); err != nil {
+		return err
+	}
+	v, f := s.store.View(rdbconv.LoadTime), rdb.NewWriter(w, true)
+	_, err := rdbconv.Save(v, f, nil)
+	if err == nil {
+		_, err = f.End()
+	}
+	return errors.Join(err, v.Close())
+}

@@ -1,0 +1,82 @@
+package rdbconv
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/resp"
+)
+
+// Translate converts a command of a replication stream or an AOF for Loader.ExecCommand. It returns
+// nil if the command changes nothing that repld stores. It may modify args.
+func Translate(args [][]byte, now time.Time) [][]byte {
+	name := strings.ToLower(string(args[0]))
+	switch name {
+	case "ping", "replconf", "publish", "spublish",
+		"pfcount", "pfdebug", // the cache and encoding of a HyperLogLog
+		"xcfgset", "xidmprecord": // idempotent producers
+		return nil
+	case "xadd":
+		return withoutProducer(args)
+	case "restore-asking":
+		name, args[0] = "restore", []byte("restore")
+	}
+	return withAbsoluteExpiry(name, args, now)
+}
+
+// withoutProducer removes IDMP or IDMPAUTO from an XADD. The source has filtered out duplicates.
+func withoutProducer(args [][]byte) [][]byte {
+	for i := 2; i+3 < len(args); i++ {
+		switch strings.ToLower(string(args[i])) {
+		case "idmp":
+			return slices.Delete(args, i, i+3)
+		case "idmpauto":
+			return slices.Delete(args, i, i+2)
+		case "maxlen", "minid", "limit":
+			if i++; string(args[i]) == "=" || string(args[i]) == "~" {
+				i++
+			}
+		case "nomkstream", "keepref", "delref", "acked":
+		default: // the entry's ID
+			return args
+		}
+	}
+	return args
+}
+
+// withAbsoluteExpiry converts a relative TTL in a command to an absolute time. Redis before 7.0
+// replicates some commands as its clients sent them.
+func withAbsoluteExpiry(name string, args [][]byte, now time.Time) [][]byte {
+	at := func(arg []byte, unit int64) []byte {
+		v, ok := resp.ParseInt(arg)
+		if !ok {
+			return arg
+		}
+		return []byte(resp.FormatInt(now.UnixMilli() + v*unit))
+	}
+	units := map[string]int64{"expire": 1000, "pexpire": 1, "setex": 1000, "psetex": 1, "ex": 1000, "px": 1}
+	switch {
+	case (name == "expire" || name == "pexpire") && len(args) >= 3:
+		args[0], args[2] = []byte("pexpireat"), at(args[2], units[name])
+	case (name == "setex" || name == "psetex") && len(args) == 4:
+		return [][]byte{[]byte("set"), args[1], args[3], []byte("pxat"), at(args[2], units[name])}
+	case name == "set":
+		for i := 3; i+1 < len(args); i++ {
+			if unit := units[strings.ToLower(string(args[i]))]; unit != 0 {
+				args[i], args[i+1] = []byte("pxat"), at(args[i+1], unit)
+				break
+			}
+		}
+	case name == "restore" && len(args) >= 4 && string(args[2]) != "0":
+		for _, a := range args[4:] {
+			if commands.EqualFold(a, "absttl") {
+				return args
+			}
+		}
+		args[2] = at(args[2], 1)
+		return append(args, []byte("absttl"))
+	}
+	return args
+}
