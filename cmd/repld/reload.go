@@ -33,7 +33,7 @@ func (d *daemon) reload() {
 	if err != nil {
 		d.logger.Error("users not reloaded, the old ones stay in force", "error", err)
 		next.Client.ACL, next.Client.ACLFile = before.Client.ACL, before.Client.ACLFile
-		users, _ = loadACL(next) // the previous ACL is valid
+		users = nil
 	}
 	now, waiting := before.Reload(next)
 	d.setEffectiveConfig(now)

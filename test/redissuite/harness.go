@@ -7,11 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
+
+	"repld/internal/testutil/freeport"
 )
 
 // result is the outcome of one test. Test names are not unique.
@@ -24,9 +28,19 @@ type result struct {
 func runUnit(ctx context.Context, o options, sources, unit string, l skipList) ([]result, error) {
 	ctx, cancel := context.WithTimeout(ctx, unitTimeout)
 	defer cancel()
-	port, stop, err := startNode(ctx, o)
+	node, err := startNode(ctx, o, sources, unit)
 	if err != nil {
 		return nil, err
+	}
+	port, stop, file := node.port, node.stop, unit
+	if unit == aclUnit {
+		front, err := freeport.Listen()
+		if err != nil {
+			return nil, errors.Join(err, errors.New(stop()))
+		}
+		defer func() { _ = front.Close() }()
+		go relay(front, filepath.Join(node.dir, "data", "client.sock"))
+		port, file = front.Addr().(*net.TCPAddr).Port, aclAdapter
 	}
 	base, err := freePort()
 	if err != nil {
@@ -34,7 +48,7 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	}
 	// The harness uses the port 32 below this one.
 	args := []string{"tests/test_helper.tcl", "--host", "127.0.0.1", "--port", fmt.Sprint(port), "--baseport", fmt.Sprint(base + 32),
-		"--ignore-encoding", "--ignore-digest", "--clients", "1", "--durable", "--dont-clean", "--tags", l.denied(unit), "--single", unit}
+		"--ignore-encoding", "--ignore-digest", "--clients", "1", "--durable", "--dont-clean", "--tags", l.denied(unit), "--single", file}
 	if o.only != "" {
 		args = append(args, "--only", o.only)
 	}
@@ -46,6 +60,7 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	harness := exec.CommandContext(ctx, "tclsh", args...)
 	harness.Dir = sources
 	harness.Env = append(os.Environ(), "TERM=dumb") // no colours
+	harness.Env = append(harness.Env, "NODE_DIR="+node.dir, fmt.Sprint("NODE_PID=", node.pid))
 	harness.WaitDelay = time.Second
 	out, err := harness.Output()
 	if o.all {

@@ -28,6 +28,7 @@ import (
 // units are the parts of the Redis suite that test client-visible behavior. The others start their
 // own servers or test Redis's memory, files and replication.
 var units = []string{
+	aclUnit,
 	"unit/type/zset", "unit/type/list", "unit/type/set", "unit/type/string", "unit/type/stream", "unit/type/stream-cgroups", "unit/type/hash", "unit/type/incr", "unit/type/list-3",
 	"unit/hyperloglog", "unit/geo", "unit/sort", "unit/scan", "unit/scripting", "unit/functions", "unit/multi", "unit/bitops", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/dump",
 	"unit/protocol", "unit/quit", "unit/pubsub", "unit/tracking", "unit/introspection", "unit/introspection-2", "unit/slowlog", "unit/info-command", "unit/other", "unit/pause",

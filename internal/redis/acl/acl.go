@@ -29,7 +29,8 @@ type User struct {
 	Rules       string // as written, passwords hidden
 	On          bool
 	Passwords   [][sha256.Size]byte
-	Commands    map[string]bool // by full name
+	Commands    map[string]bool     // by full name
+	firstArgs   map[string][]string // by command; allowed although the command is not
 	keys        []aclPattern
 	channels    [][]byte // patterns
 	nopass      bool
@@ -90,7 +91,7 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 			// Omit the rule's text, which may be a password.
 			return nil, fmt.Errorf("user %s: rule %d: %w", u.Name, i+1, err)
 		}
-		if rule[0] == '>' || rule[0] == '#' {
+		if isPasswordRule(rule) {
 			rule = rule[:1] + "***"
 		}
 		redacted = append(redacted, rule)
@@ -138,18 +139,13 @@ func (u *User) applyRule(t *commands.Table, rule string) error {
 	if slices.Contains(ignoredRules, strings.ToLower(rule)) {
 		return nil
 	}
+	if lower := strings.ToLower(rule); lower == "resetdbs" || strings.HasPrefix(lower, "db=") {
+		return errors.New("database permissions are not supported; restrict the user's keys instead")
+	}
+	if isPasswordRule(rule) {
+		return u.applyPasswordRule(rule[0], rest)
+	}
 	switch rule[0] {
-	case '>':
-		if rest == "" {
-			return errors.New("empty password")
-		}
-		u.nopass, u.Passwords = false, append(u.Passwords, sha256.Sum256([]byte(rest)))
-	case '#':
-		b, err := hex.DecodeString(rest)
-		if err != nil || len(b) != sha256.Size {
-			return errors.New("# must be followed by 64 hexadecimal digits, the SHA-256 of a password")
-		}
-		u.nopass, u.Passwords = false, append(u.Passwords, [sha256.Size]byte(b))
 	case '~':
 		u.addKeyPattern(aclPattern{glob: []byte(rest), read: true, write: true})
 	case '%':
@@ -171,6 +167,32 @@ func (u *User) applyRule(t *commands.Table, rule string) error {
 	return nil
 }
 
+func isPasswordRule(rule string) bool { return strings.Contains("><#!", rule[:1]) }
+
+// applyPasswordRule adds (>, #) or removes (<, !) a password, given as text or as its hash.
+func (u *User) applyPasswordRule(op byte, text string) error {
+	hash := sha256.Sum256([]byte(text))
+	if op == '#' || op == '!' {
+		b, err := hex.DecodeString(text)
+		if err != nil || len(b) != sha256.Size {
+			return fmt.Errorf("%c must be followed by 64 hexadecimal digits, the SHA-256 of a password", op)
+		}
+		hash = [sha256.Size]byte(b)
+	}
+	at, remove := slices.Index(u.Passwords, hash), op == '<' || op == '!'
+	switch {
+	case text == "":
+		return errors.New("empty password")
+	case remove && at < 0:
+		return errors.New("the user does not have the password to remove")
+	case remove:
+		u.Passwords = slices.Delete(u.Passwords, at, at+1)
+	case at < 0:
+		u.nopass, u.Passwords = false, append(u.Passwords, hash)
+	}
+	return nil
+}
+
 // addKeyPattern grants access to the keys that match a pattern. As in Redis, permissions for the
 // same pattern are merged: %R~x %W~x equals ~x.
 func (u *User) addKeyPattern(p aclPattern) {
@@ -183,26 +205,30 @@ func (u *User) addKeyPattern(p aclPattern) {
 	u.keys = append(u.keys, p)
 }
 
-// setAllowed allows or denies a command, a subcommand or a category.
+// setAllowed allows or denies a command, a subcommand or a category. SELECT and DEBUG can also be
+// allowed for one first argument, as in +select|1.
 func (u *User) setAllowed(t *commands.Table, what string, yes bool) error {
 	found := false
 	t.Each(func(c *commands.Command) {
 		container, _, _ := strings.Cut(c.Full, "|")
 		if what == "@all" || what == c.Full || what == container || slices.Contains(c.Categories(), what) {
 			u.Commands[c.Full], found = yes, true
+			delete(u.firstArgs, c.Full)
 		}
 	})
-	if !found && !slices.Contains(unsupportedCommands, what) {
+	if found || isUnsupported(what) {
+		return nil
+	}
+	name, arg, _ := strings.Cut(what, "|")
+	if !yes || name != "select" && name != "debug" || arg == "" || strings.Contains(arg, "|") {
 		return errors.New("unknown command or category")
 	}
+	if u.firstArgs == nil {
+		u.firstArgs = map[string][]string{}
+	}
+	u.firstArgs[name] = append(u.firstArgs[name], arg)
 	return nil
 }
-
-const (
-	errNoPermCommand = "NOPERM this user has no permissions to run the '%s' command"
-	errNoPermKeys    = "NOPERM this user has no permissions to access one of the keys used as arguments"
-	errNoPermChannel = "NOPERM this user has no permissions to access one of the channels used as arguments"
-)
 
 // MayAccessChannel reports whether the user may publish or subscribe to a channel. Unless the user
 // may access all channels, a subscription pattern must equal one of the user's patterns literally,
@@ -211,63 +237,6 @@ func (u *User) MayAccessChannel(name []byte, pattern bool) bool {
 	return slices.ContainsFunc(u.channels, func(p []byte) bool {
 		return string(p) == "*" || pattern && string(p) == string(name) || !pattern && glob.Match(p, name, false)
 	})
-}
-
-// DenyReason returns the error reply if the user may not execute a command, or "" if the user may.
-// Authentication commands are always allowed. Commands wrapped in REPLD.ONCE and REPLD.RECEIPT are
-// checked too.
-func (u *User) DenyReason(t *commands.Table, cmd *commands.Command, args [][]byte) string {
-	for cmd != nil && cmd.ArityOK(len(args)) {
-		if !cmd.Has(commands.NoAuth) && !u.Commands[cmd.Full] {
-			return fmt.Sprintf(errNoPermCommand, cmd.Full)
-		}
-		if !u.mayAccessKeys(cmd, args) {
-			return errNoPermKeys
-		}
-		if !u.mayAccessChannels(cmd, args) {
-			return errNoPermChannel
-		}
-		switch cmd.Name {
-		case "repld.once":
-			args = args[3:]
-		case "repld.receipt":
-			args = args[1:]
-		default:
-			return ""
-		}
-		cmd, _ = t.Lookup(args)
-	}
-	return "" // an unknown or malformed command fails with its own error
-}
-
-// mayAccessChannels reports whether the user may publish or subscribe to all channels in args.
-func (u *User) mayAccessChannels(cmd *commands.Command, args [][]byte) bool {
-	switch cmd.Name {
-	case "publish", "spublish":
-		args = args[:2]
-	case "subscribe", "psubscribe", "ssubscribe":
-	default:
-		return true
-	}
-	return !slices.ContainsFunc(args[1:], func(name []byte) bool { return !u.MayAccessChannel(name, cmd.Name == "psubscribe") })
-}
-
-// mayAccessKeys reports whether the user has the access that the command needs to all keys in args.
-// KV.RANGE can return the value of any key, so it requires read access to all keys.
-func (u *User) mayAccessKeys(cmd *commands.Command, args [][]byte) bool {
-	if cmd.Name == "kv.range" {
-		return slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && string(p.glob) == "*" })
-	}
-	may := true
-	ok := cmd.EachKey(args, func(i int, a commands.KeyAccess) bool {
-		may = may && u.MayAccessKey(args[i], a.Read, a.Write)
-		return true
-	})
-	switch cmd.Name {
-	case "sort", "sort_ro":
-		may = may && u.maySort(args)
-	}
-	return may || !ok // the command itself rejects malformed key arguments
 }
 
 // MayReadAll reports whether the user may read every key.

@@ -26,6 +26,7 @@ func Commands() []*commands.Command {
 			{Name: "getuser", Arity: 3, Flags: admin, Doc: "Describes a user, passwords hidden.", Do: cmdACLGetUser},
 			{Name: "dryrun", Arity: -4, Flags: admin, Doc: "Checks whether a user may execute a command.", Do: cmdACLDryRun},
 			{Name: "genpass", Arity: -2, Flags: base, Doc: "Returns a random password.", Do: cmdACLGenPass},
+			{Name: "log", Arity: -2, Flags: admin, Doc: "Lists or clears this node's recent denied commands and failed logins.", Do: cmdACLLog},
 			refused("setuser", -3), refused("deluser", -3), refused("load", 2), refused("save", 2),
 			commands.HelpSubcommand("server"),
 		}},
@@ -39,6 +40,8 @@ type Host interface {
 	// Users returns the users of the ACL file, or nil if there is no file. It also reports whether
 	// a password for "default" is configured outside the file.
 	Users() (list *List, password bool)
+	// ACLLog returns the node's log and the session's user, which is nil if it is unrestricted.
+	ACLLog() (*Log, *User)
 }
 
 func cmdACLWhoAmI(c *commands.Call) error {
@@ -82,7 +85,7 @@ func writeStrings(c *commands.Call, all []string) {
 
 func cmdACLCat(c *commands.Call) error {
 	if len(c.Args) > 3 {
-		return c.FailArity()
+		return c.FailSubArity()
 	}
 	var out []string
 	c.Shared.Table.Each(func(cmd *commands.Command) {

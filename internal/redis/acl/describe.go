@@ -21,7 +21,7 @@ func (u *User) Describe() Description {
 		switch lower := strings.ToLower(rule); {
 		case lower == "allcommands" || lower == "+@all":
 			d.Commands = "+@all"
-		case lower == "nocommands" || lower == "-@all":
+		case lower == "nocommands" || lower == "-@all" || lower == "reset":
 			d.Commands = "-@all"
 		case rule[0] == '+' || rule[0] == '-':
 			d.Commands += " " + lower

@@ -12,7 +12,7 @@ import (
 // rightsOf returns a user's ACL line without the authentication rules.
 func rightsOf(words []string) string {
 	rules := slices.DeleteFunc(slices.Clone(words[2:]), func(rule string) bool {
-		return rule[0] == '>' || rule[0] == '#' || strings.EqualFold(rule, "on")
+		return isPasswordRule(rule) || strings.EqualFold(rule, "on")
 	})
 	return strings.Join(slices.Concat(words[:2], rules), " ")
 }

@@ -48,3 +48,14 @@ func TestNopass(t *testing.T) {
 		t.Errorf("a default with a password: %v, %v", a, err)
 	}
 }
+
+func TestRulesOfNewerServers(t *testing.T) {
+	for rules, valid := range map[string]bool{
+		"alldbs +msetex -commandlog|reset +@array +json.get +vadd +select|1": true,
+		"db=1,2": false, "resetdbs": false, "-select|1": false, "-flushal": false, "<y": false,
+	} {
+		if _, err := server.ParseACL("user a on >x " + rules); (err == nil) != valid {
+			t.Errorf("%s: got %v", rules, err)
+		}
+	}
+}

@@ -63,6 +63,8 @@ type Host interface {
 	// Refuses returns the reason why the session's user may not execute the command, or "" if it is
 	// allowed.
 	Refuses(cmd *Command, args [][]byte) string
+	// LogRefusal records for ACL LOG that a script called a command that Refuses rejects.
+	LogRefusal(cmd *Command, args [][]byte)
 	// ScriptBudget returns how long a script may block the calling goroutine; 0 means the full
 	// script timeout. A script that exceeds the budget fails with ErrOverrun.
 	ScriptBudget() time.Duration

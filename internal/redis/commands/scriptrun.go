@@ -69,7 +69,11 @@ func (r *scriptRun) rejectReason(cmd *Command, args [][]byte) string {
 	case r.readOnly && cmd.Has(Write|NoRetry):
 		return "ERR Write commands are not allowed from read-only scripts."
 	}
-	return r.outer.Host.Refuses(cmd, args)
+	text := r.outer.Host.Refuses(cmd, args)
+	if text != "" {
+		r.outer.Host.LogRefusal(cmd, args)
+	}
+	return text
 }
 
 // SetProtocol implements script.Host.

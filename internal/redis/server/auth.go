@@ -74,6 +74,8 @@ func (c *call) failLogin(user []byte) error {
 		name = string(user)
 	}
 	s.srv.opts.LogLimiter.Log(host+" "+name, "wrong password", slog.String("user", name), slog.String("from", host))
+	denial := acl.Denial{Reason: acl.ReasonAuth, Object: string(c.Args[0])}
+	s.logACLEvent(acl.Event{Denial: denial, Context: aclContext(c.InExec), User: name})
 	s.delayedAuth.wait = s.srv.authThrottle.RecordFailure(host)
 	if s.delayedAuth.wait == 0 || c.InExec {
 		s.delayedAuth.wait = 0

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/params"
 	"repld/internal/redis/tracking"
@@ -20,6 +21,7 @@ func (s *Server) serverParams() map[string]params.Param {
 			s.slowlog.Threshold.Store(v * int64(time.Microsecond))
 		}),
 		"slowlog-max-len":         params.IntParam(int64(o.SlowlogEntries), 0, 1<<20, func(v int64) { s.slowlog.SetMaxLen(int(v)) }),
+		"acllog-max-len":          params.IntParam(acl.DefaultLogLen, 0, 1<<16, s.aclLog.SetMaxLen),
 		"tracking-table-max-keys": params.IntParam(tracking.DefaultLimit, 0, math.MaxInt64, func(v int64) { s.tracking.SetLimit(int(v)) }),
 		"notify-keyspace-events":  params.KeyspaceEventsParam(s.events.SetClasses),
 		"lua-time-limit":          busy,

@@ -83,6 +83,7 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 	if text := s.rejectReason(e); text != "" {
 		e.local = true
 		s.srv.countRejected(e.cmd)
+		s.logRejection(e, text)
 		if e.cmd != nil && e.cmd.Name == "exec" {
 			s.tx.discard(s)
 			text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")

@@ -43,6 +43,7 @@ type Server struct {
 	large        largeKeys
 	acl          atomic.Pointer[acl.List] // nil: there are no named users
 	links        *forward.Pool
+	aclLog       acl.Log
 	rights       acl.RightsCache                // of the users of forwarded commands
 	epochStart   atomic.Pointer[wal.EpochStart] // of the latest applied epoch
 	contact      isolationWatch
@@ -107,6 +108,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.large.seed = maphash.MakeSeed()
 	s.acl.Store(o.ACL)
+	s.aclLog.SetMaxLen(acl.DefaultLogLen)
 	s.slowlog.Threshold.Store(int64(o.SlowlogThreshold))
 	s.slowlog.SetMaxLen(o.SlowlogEntries)
 	s.secret.Store(&s.opts.Password)
