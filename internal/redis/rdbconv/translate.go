@@ -26,21 +26,26 @@ func Translate(args [][]byte, now time.Time) [][]byte {
 	return withAbsoluteExpiry(name, args, now)
 }
 
-// withoutProducer removes IDMP or IDMPAUTO from an XADD. The source has filtered out duplicates.
+// withoutProducer removes IDMP or IDMPAUTO from an XADD. It returns nil for a duplicate, which the
+// source passes on without having assigned an ID.
 func withoutProducer(args [][]byte) [][]byte {
-	for i := 2; i+3 < len(args); i++ {
+	from, to := 0, 0
+	for i := 2; i+2 < len(args); i++ {
 		switch strings.ToLower(string(args[i])) {
 		case "idmp":
-			return slices.Delete(args, i, i+3)
+			from, to, i = i, i+3, i+2
 		case "idmpauto":
-			return slices.Delete(args, i, i+2)
+			from, to, i = i, i+2, i+1
 		case "maxlen", "minid", "limit":
 			if i++; string(args[i]) == "=" || string(args[i]) == "~" {
 				i++
 			}
 		case "nomkstream", "keepref", "delref", "acked":
 		default: // the entry's ID
-			return args
+			if from > 0 && string(args[i]) == "*" {
+				return nil
+			}
+			return slices.Delete(args, from, to)
 		}
 	}
 	return args

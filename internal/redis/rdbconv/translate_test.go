@@ -16,6 +16,7 @@ func TestTranslate(t *testing.T) {
 		"RESTORE-ASKING k 0 x": "restore k 0 x", "XIDMPRECORD s p 2 1-0": "",
 		"XADD s MAXLEN = 5 IDMP p 1 1-0 f v": "XADD s MAXLEN = 5 1-0 f v",
 		"XADD s IDMPAUTO p 1-0 f v":          "XADD s 1-0 f v", "XADD s 1-0 idmp v f v": "XADD s 1-0 idmp v f v",
+		"XADD s IDMP p 1 MAXLEN ~ 5 * f v": "",
 	} {
 		args := bytes.Fields([]byte(line))
 		if got := string(bytes.Join(Translate(args, now), []byte(" "))); got != want {
