@@ -159,7 +159,7 @@ wal:
 
 # Read cache and write buffer of the key-value store.
 state:
-  cache: 160MiB
+  cache: 160MiB                   # auto: a quarter of the memory of the machine or cgroup
   memtable: 16MiB
 
 limits:

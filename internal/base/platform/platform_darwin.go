@@ -13,3 +13,8 @@ func peerOf(fd int) (Process, error) {
 	pid, err := unix.GetsockoptInt(fd, unix.SOL_LOCAL, unix.LOCAL_PEERPID)
 	return Process{int(cred.Uid), int(cred.Groups[0]), pid}, err
 }
+
+func physicalMemory() int64 {
+	n, _ := unix.SysctlUint64("hw.memsize") // zero means unknown
+	return int64(n)
+}

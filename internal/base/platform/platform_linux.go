@@ -12,3 +12,9 @@ func peerOf(fd int) (Process, error) {
 	}
 	return Process{int(cred.Uid), int(cred.Gid), int(cred.Pid)}, nil
 }
+
+func physicalMemory() int64 {
+	var info unix.Sysinfo_t
+	_ = unix.Sysinfo(&info) // zero means unknown
+	return int64(info.Totalram) * int64(info.Unit)
+}

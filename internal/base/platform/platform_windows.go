@@ -18,3 +18,5 @@ func peerOf(int) (Process, error) { return Process{}, errors.ErrUnsupported }
 
 // OpenFiles returns the maximum number of handles per process.
 func OpenFiles() int { return 1 << 24 }
+
+func physicalMemory() int64 { return 0 }

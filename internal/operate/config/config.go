@@ -252,7 +252,7 @@ type WAL struct {
 
 // State is the Pebble store.
 type State struct {
-	Cache    Size `key:"cache" default:"160MiB" doc:"read cache size: five sixths for individual keys, the rest for file blocks"`
+	Cache    Size `key:"cache" default:"160MiB" doc:"read cache size; auto: a quarter of the memory of the machine or cgroup"`
 	Memtable Size `key:"memtable" default:"16MiB" doc:"size of one memtable"`
 }
 

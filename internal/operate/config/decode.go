@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"repld/internal/base/platform"
 )
 
 // setText decodes the text of a flag, a variable, a default or a scalar of the file.
@@ -108,6 +110,9 @@ func (f field) setDuration(text string) error {
 }
 
 func (f field) setSize(text string) error {
+	if f.key == "state.cache" && text == "auto" {
+		text = autoCache(platform.Memory()).String()
+	}
 	s, err := ParseSize(text)
 	switch {
 	case err != nil:

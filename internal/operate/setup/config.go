@@ -64,6 +64,7 @@ failover: {mode: automatic}
 {{- end}}
 {{- end}}
 {{- if not .Witness}}
+state: {cache: auto} # a quarter of the memory
 client:
   socket: /run/repld/client.sock
 {{- if not .Alone}}

@@ -1,0 +1,30 @@
+package platform
+
+import (
+	"testing"
+	"testing/fstest"
+)
+
+func TestLimitByCgroups(t *testing.T) {
+	const machine = 1000
+	for _, c := range []struct {
+		name, groups string
+		files        map[string]string
+		want         int64
+	}{
+		{"no cgroups", "", nil, machine},
+		{"no limit", "0::/a\n", map[string]string{"a/memory.max": "max"}, machine},
+		{"container", "0::/\n", map[string]string{"memory.max": "500"}, 500},
+		{"ancestor", "0::/a/b\n", map[string]string{"a/b/memory.max": "500", "a/memory.high": "300", "c/memory.max": "1"}, 300},
+		{"version 1", "5:cpu:/x\n4:memory:/docker/id\n", map[string]string{"memory/memory.limit_in_bytes": "200"}, 200},
+		{"version 1 without a limit", "4:memory:/\n", map[string]string{"memory/memory.limit_in_bytes": "9223372036854771712"}, machine},
+	} {
+		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte(c.groups)}}
+		for name, text := range c.files {
+			root["sys/fs/cgroup/"+name] = &fstest.MapFile{Data: []byte(text + "\n")}
+		}
+		if got := limitByCgroups(root, machine); got != c.want {
+			t.Errorf("%s: %d, want %d", c.name, got, c.want)
+		}
+	}
+}
