@@ -9,6 +9,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/clocks"
 	"repld/internal/group/repair"
+	"repld/internal/group/store"
 	"repld/internal/group/writes"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -22,6 +23,7 @@ type metrics struct {
 	forecast *atomic.Pointer[failover.TakeoverForecast]
 	active   func() bool
 	log      *wal.Log
+	state    *store.State
 	phases   *writes.Phases
 	scrub    *repair.Scrubber
 	repairs  *repair.Counter
@@ -99,6 +101,13 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
 	gauge("keys", "keys in the state", float64(s.Keys))
 	emitSizeLimitMetrics(s.SizeLimit, out)
+	if st, err := m.state.Acquire(); err == nil {
+		engine := st.Metrics()
+		m.state.Release()
+		count("disk_restarts_total", "restarts of a command or internal write because it needed data from the disk", float64(engine.Misses))
+		count("blocking_writes_total", "writes that could not be restarted again and were allowed to read the disk under the sequencer lock", float64(engine.BlockingRecords))
+		gauge("state_l0_sublevels", "flushed memtables that await a compaction; an uncached read searches each", float64(engine.L0Sublevels))
+	}
 	TokenMetrics(s.Token, func(name, help string, v float64) { gauge(name, help, v) })
 	if a := s.Archive; a != nil {
 		gauge("archived_lsn", "last LSN in the archive, as far as this node knows", float64(a.Archived.LSN))

@@ -103,10 +103,11 @@ type Options struct {
 	// QueueBytes limits both the bytes queued for the log writer and the uncommitted bytes in the
 	// log. Default 64 MiB.
 	QueueBytes    int
-	LogBudget     int64 // bytes of log kept on disk; default 1 GiB
-	CacheBytes    int64 // block cache of the state; default: kv's
-	MemTableBytes int64 // default: kv's
-	OpenFiles     int   // open file limit of the state; default: kv's
+	LogBudget     int64  // bytes of log kept on disk; default 1 GiB
+	CacheBytes    int64  // caches of the state; default: kv's
+	OnFetch       func() // see kv.Options
+	MemTableBytes int64  // default: kv's
+	OpenFiles     int    // open file limit of the state; default: kv's
 	// StallLimit is how long I/O on the state or the log may stall before the node stops. Default 5
 	// s.
 	StallLimit time.Duration

@@ -40,6 +40,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "import", Run: g.importer.Run},
 		{Name: "disk space reclamation", Run: disk.RunShrinker},
 		{Name: "log trimming", Run: g.Store.RunLogTrimmer},
+		{Name: "cache warming", Run: func(ctx context.Context) error { return g.Store.KeepWarm(ctx, g.o.activity) }},
 		{Name: "scrub", Run: g.Scrub.Run},
 		{Name: "disk space", Run: disk.Run},
 		{Name: "archiver", Run: g.Archiver.Run},

@@ -78,7 +78,7 @@ func (g *Group) newGossip() *gossip {
 // Metrics returns the group's Prometheus collector.
 func (g *Group) Metrics() prometheus.Collector {
 	return metrics{
-		status: g.NodeStatus, forecast: &g.forecast, active: g.Active, log: g.Log, phases: g.phases, scrub: g.Scrub, repairs: g.Repairs, clocks: g.clocks, alarms: g.Alarms, events: g.events,
+		status: g.NodeStatus, forecast: &g.forecast, active: g.Active, log: g.Log, state: g.State, phases: g.phases, scrub: g.Scrub, repairs: g.Repairs, clocks: g.clocks, alarms: g.Alarms, events: g.events,
 	}
 }
 

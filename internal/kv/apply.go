@@ -346,6 +346,8 @@ func (s *Store) lockApply() error {
 func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	repr, n := s.apply.requestCompaction.Sort(b, g.n)
 	sorted := &repr[0] != &b[0]
+	s.keyFilter.addOps(repr[layout.BatchHeader:])
+	s.compactions.RecordWrite(len(repr))
 	for i := range g.counts.Each() {
 		repr, n = appendSystemRowOp(repr, layout.CountRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
 	}

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -10,30 +11,75 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// The Bloom filter is sized for at least bloomMinKeys keys. Each of its bit arrays takes at most
-// CacheBytes/bloomDivisor bytes.
 const (
-	bloomMinKeys = 256 << 10
-	bloomDivisor = 32
+	// filterMinKeys is the number of keys from which a state always has a key filter. A smaller
+	// state gets one when it is asked for many missing keys.
+	filterMinKeys = 128 << 10
+	// A new filter has room to grow: it is replaced when it is down to filterFullBits per key.
+	filterNewBits  = 40
+	filterFullBits = 10
+	// With fewer bits per key than filterUselessBits, a filter is not worth a scan.
+	filterUselessBits = 3
 )
 
-// maintainBloom starts or completes a rebuild of the Bloom filter when needed. It must be called
-// before the current record changes anything.
-func (q *Sequencer) maintainBloom() {
-	if q.bloom.NeedsMaintenance() && q.bloom.Maintain(q.txn.totalKeys(), q.walkKeys) {
-		for p := range q.overlay.keys.all {
-			q.bloom.Add(p.hash)
+// keyFilter is a store's cache.KeyFilter, with the state that decides when to rebuild it.
+type keyFilter struct {
+	cache.KeyFilter
+	minKeys        int64
+	falsePositives atomic.Int64 // since the last rebuild
+	rebuilding     atomic.Bool
+}
+
+// addOps adds the keys that the operations of a batch set.
+func (f *keyFilter) addOps(ops []byte) {
+	for len(ops) > 0 {
+		op, rest, _ := layout.NextOperation(ops) // validated by addToBatch
+		if c := layout.RowClass(op.Key[0]); op.Kind == layout.KindSet && (c == layout.RowKey || c == layout.RowOtherKey) {
+			f.Add(op.Key)
 		}
+		ops = rest
 	}
 }
 
-// walkKeys calls found for every applied key. Writes continue meanwhile.
-func (q *Sequencer) walkKeys(found func(cache.Hash)) (err error) {
+// recordFalsePositive counts a search of Pebble for a missing key.
+func (s *Store) recordFalsePositive() {
+	if s.keyFilter.falsePositives.Add(1)%(s.keyFilter.minKeys/16) == 0 {
+		s.maintainKeyFilter()
+	}
+}
+
+// maintainKeyFilter starts a rebuild if the keys have outgrown the filter, or if its false
+// positives have cost more than a scan of all keys.
+func (s *Store) maintainKeyFilter() {
+	f, keys := &s.keyFilter, int64(0)
+	for _, n := range s.keyCounts() {
+		keys += n
+	}
+	size := min(max(keys, f.minKeys)*filterNewBits/8, s.o.cacheShare()) &^ 7
+	outgrown := keys >= f.minKeys && 8*f.Bytes() < keys*filterFullBits && f.Bytes() < size
+	stale := f.falsePositives.Load() >= max(keys/2, f.minKeys/16)
+	if !outgrown && !stale || 8*size < keys*filterUselessBits || f.rebuilding.Swap(true) {
+		return
+	}
+	go func() {
+		_ = f.Rebuild(size, s.walkKeys) // the state is closed, or reports its own failure
+		f.falsePositives.Store(0)
+		f.rebuilding.Store(false)
+	}()
+}
+
+// walkKeys calls found for every meta row that is in Pebble once the commit in progress has
+// ended. Writes continue meanwhile.
+func (s *Store) walkKeys(found func(row []byte)) error {
 	defer maxprocs.BeginBusy()()
-	err = q.s.drainBuffer()
+	if err := s.lockApply(); err != nil {
+		return err
+	}
+	err := s.awaitDrained()
+	s.apply.Unlock()
 	for _, class := range []layout.RowClass{layout.RowKey, layout.RowOtherKey} {
 		for from := []byte{byte(class)}; from != nil && err == nil; {
-			from, err = q.walkKeyBatch(from, []byte{byte(class) + 1}, found)
+			from, err = s.walkKeyBatch(from, []byte{byte(class) + 1}, found)
 		}
 	}
 	return err
@@ -45,18 +91,18 @@ const keysPerIterator = 4096
 
 // walkKeyBatch reads up to keysPerIterator keys. It returns the key at which to resume, or nil at
 // the end.
-func (q *Sequencer) walkKeyBatch(from, to []byte, found func(cache.Hash)) (next []byte, err error) {
-	if err := q.s.acquire(); err != nil {
+func (s *Store) walkKeyBatch(from, to []byte, found func(row []byte)) (next []byte, err error) {
+	if err := s.acquire(); err != nil {
 		return nil, err
 	}
-	defer q.s.refs.release()
-	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	defer s.refs.release()
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return nil, err
 	}
 	ok := it.First()
 	for n := 0; ok && n < keysPerIterator; n, ok = n+1, it.Next() {
-		found(q.metaCache.Hash(it.Key()))
+		found(it.Key())
 	}
 	if ok {
 		next = bytes.Clone(it.Key())

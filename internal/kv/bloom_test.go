@@ -14,10 +14,10 @@ import (
 // The Bloom filter rejects most missing keys and has no false negatives, whether a key was in
 // Pebble, buffered or in flight when a rebuild began, or was written later.
 func TestBloomFilter(t *testing.T) {
-	s := openTest(t, Options{})
+	s := openTest(t, Options{MemTableBytes: 64 << 10}) // the write buffer drains often
 	q, log, rng := s.NewSequencer(), frameBuilder{t: t}, rand.New(rand.NewPCG(1, 2))
 	// A normal MetaCache would answer for all keys.
-	q.bloom.MinKeys, q.metaCache = 64, cache.NewMetaCache(0)
+	s.keyFilter.minKeys, q.metaCache = 64, cache.NewMetaCache(0)
 	type name struct{ db, n int }
 	there, flying, asked, spared := map[name]bool{}, []*wal.Frame(nil), 0, 0
 	for step := range 20_000 {
@@ -25,7 +25,7 @@ func TestBloomFilter(t *testing.T) {
 		key, x := fmt.Append(nil, k.n), q.Begin(t0)
 		x.SelectDB(k.db)
 		if !there[k] {
-			if asked++; q.bloom.DefinitelyAbsent(q.metaCache.Hash(x.metaRow(key))) {
+			if asked++; s.keyFilter.DefinitelyAbsent(x.metaRow(key)) {
 				spared++
 			}
 		}
@@ -54,12 +54,12 @@ func TestBloomFilter(t *testing.T) {
 		runtime.Gosched() // let the rebuild run
 		if step%100 == 0 {
 			for range len(there) {
-				q.bloom.RecordMiss()
+				s.recordFalsePositive()
 			}
 		}
 	}
 	if spared == 0 {
-		t.Errorf("of %d keys that were not there the sieve knew none", asked)
+		t.Errorf("of %d keys that were not there the filter rejected none", asked)
 	}
 }
 
@@ -74,19 +74,27 @@ func TestBloomFilterRebuild(t *testing.T) {
 		}
 		return err
 	})
-	found := map[cache.Hash]bool{}
-	if err := c.q.walkKeys(func(h cache.Hash) { found[h] = true }); err != nil || len(found) != keys {
+	if err := s.DrainBuffer(); err != nil {
+		t.Fatal(err)
+	}
+	found := map[string]bool{}
+	if err := s.walkKeys(func(row []byte) { found[string(row)] = true }); err != nil || len(found) != keys {
 		t.Fatalf("%d of %d keys: %v", len(found), keys, err)
+	}
+	var filter cache.KeyFilter
+	late := []byte("written after the scan")
+	if err := filter.Rebuild(1<<10, func(func([]byte)) error { filter.Add(late); return nil }); err != nil || filter.DefinitelyAbsent(late) {
+		t.Fatalf("a key that was added during a rebuild is hidden: %v", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	sieve := cache.BloomFilter{MinKeys: 64, MaxBytes: 1 << 10}
-	for sieve.Maintain(0, c.q.walkKeys); sieve.NeedsMaintenance(); runtime.Gosched() {
-		sieve.Maintain(0, c.q.walkKeys)
+	filter = cache.KeyFilter{}
+	if filter.Rebuild(1<<10, s.walkKeys) == nil {
+		t.Fatal("a closed state was scanned")
 	}
-	for h := range found {
-		if sieve.DefinitelyAbsent(h) {
+	for row := range found {
+		if filter.DefinitelyAbsent([]byte(row)) {
 			t.Fatal("the filter of a walk that failed hides a key")
 		}
 	}

@@ -27,7 +27,7 @@ func uncountedRange(cursor string) (rows rowRange, next string) {
 // does not read the disk under the sequencer lock (R22).
 func (s *Store) PrefetchUncounted(count layout.ByteCount, limit int) error {
 	rows, _ := uncountedRange(count.Cursor)
-	it := s.scan(nil, rows, 0)
+	it := s.blockingReader().scan(rows, 0)
 	for read := 0; limit > 0 && read < maxScanBytes && it.Next(); limit-- {
 		read += len(it.Value())
 	}
@@ -45,7 +45,7 @@ func (t *Txn) CountNextRows(limit int) error {
 		return t.fail(err)
 	}
 	rows, next := uncountedRange(count.Cursor)
-	it := t.q.s.scan(nil, rows, 0, t.q.metaRowsInFlight(), t.q.overlay.rows)
+	it := t.q.reader.scan(rows, 0, t.q.metaRowsInFlight(), t.q.overlay.rows)
 	scan := byteScan{t: t, count: count}
 	for read := 0; limit > 0 && read < maxScanBytes; limit-- {
 		if !it.Next() {

@@ -39,4 +39,9 @@
 //
 // Because Apply precedes Applied, the latest value of a key is always in the overlay, in the
 // applied state (the write buffer or Pebble), or in both.
+//
+// # Nonblocking reads
+//
+// An event loop and the holder of the sequencer lock must not wait for the disk (R22). After
+// BeginNonblocking, a read whose data is not in memory fails with a [Miss].
 package kv

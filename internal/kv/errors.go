@@ -66,8 +66,18 @@ func (e *SequenceError) Unwrap() error { return e.Kind }
 
 // readError wraps a Pebble error so that corruption matches ErrCorrupt.
 func readError(what string, err error) error {
+	if errors.Is(err, ErrWouldBlock) {
+		return err
+	}
 	if pebble.IsCorruptionError(err) && !errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("%s: %w: %w", what, ErrCorrupt, err)
 	}
 	return fmt.Errorf("%s: %w", what, err)
+}
+
+func ignoreNotFound(err error) error {
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil
+	}
+	return err
 }

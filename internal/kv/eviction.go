@@ -65,7 +65,7 @@ func (s *Store) EvictionCandidates(o EvictionScan) (found []EvictionCandidate, n
 	classes := [2]layout.RowClass{layout.RowExpiry, layout.RowOtherExpiry}
 	for i, class := range classes {
 		rows := rowRange{from: append([]byte{byte(class)}, o.From...), to: []byte{byte(class) + 1}}
-		indexes[i] = s.scan(nil, rows, 1)
+		indexes[i] = s.blockingReader().scan(rows, 1)
 		valid[i] = indexes[i].Next()
 	}
 	defer func() { err = errors.Join(err, indexes[0].Close(), indexes[1].Close()) }()

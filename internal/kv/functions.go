@@ -93,10 +93,7 @@ func (v *ReadView) EachLibrary(fn func(name, source []byte) error) error {
 	if v.err != nil {
 		return v.err
 	}
-	if v.snap != nil {
-		return eachLibrary(v.s.scan(v.snap, scriptSectionRange('f'), 2), fn)
-	}
-	return eachLibrary(v.s.scan(nil, scriptSectionRange('f'), 2), fn)
+	return eachLibrary(v.scan(scriptSectionRange('f'), 2), fn)
 }
 
 // EachLibrary implements Libraries.

@@ -73,7 +73,7 @@ func (v *ReadView) HasFieldTTLs() (bool, error) {
 	if err := v.Pin(); err != nil {
 		return false, err
 	}
-	it := v.s.scan(v.snap, rowRange{from: []byte{byte(layout.RowFieldExpiry)}, to: []byte{byte(layout.RowFieldExpiry) + 1}}, 1)
+	it := v.scan(rowRange{from: []byte{byte(layout.RowFieldExpiry)}, to: []byte{byte(layout.RowFieldExpiry) + 1}}, 1)
 	some := it.Next()
 	return some, it.Close()
 }

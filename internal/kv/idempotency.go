@@ -84,12 +84,12 @@ func (t *Txn) IdempotentResult(id []byte) (r Result, ok bool, err error) {
 		}
 		return r, true, nil
 	}
-	value, closer, err := t.q.s.db.Get(layout.ResultRow(id))
+	value, closer, err := t.q.reader.Get(layout.ResultRow(id))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return Result{}, false, nil
 	}
 	if err != nil {
-		return Result{}, false, t.fail(readError("read result of an idempotent write", err))
+		return Result{}, false, t.failRead(readError("read result of an idempotent write", err))
 	}
 	r, err = layout.DecodeResult(value)
 	r.Reply = append([]byte(nil), r.Reply...)

@@ -4,20 +4,15 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
-	"repld/internal/kv/compactions"
 	"repld/internal/kv/layout"
 )
 
 // baseIter iterates over the meta rows in Pebble.
 type baseIter struct {
 	s         *Store
-	it        *pebble.Iterator // nil if the range is empty
-	prefixLen int              // bytes before the user key
-	reverse   bool
-	started   bool
-	now       int64 // keys expired at this time are skipped; 0 skips none
+	rows      *pebbleSource // nil if the range is empty
+	prefixLen int           // bytes before the user key
+	now       int64         // keys expired at this time are skipped; 0 skips none
 	renewals  ttlRenewals
 	large     largeValueReader
 	entry     Entry
@@ -35,38 +30,32 @@ func (o RangeOptions) bounds(s layout.KeyspaceID) (lower, upper []byte, ok bool)
 }
 
 // newBaseIter returns an iterator that keeps the store open until the iterator is closed.
-func newBaseIter(s *Store, r pebble.Reader, in layout.KeyspaceID, o RangeOptions, now int64) (*baseIter, error) {
-	b := &baseIter{s: s, prefixLen: len(layout.AppendKeyRow(nil, in, nil)), reverse: o.Reverse, now: now}
+func newBaseIter(r *stateReader, in layout.KeyspaceID, o RangeOptions, now int64) (*baseIter, error) {
+	b := &baseIter{s: r.s, prefixLen: len(layout.AppendKeyRow(nil, in, nil)), now: now}
 	lower, upper, ok := o.bounds(in)
 	if !ok {
 		return b, nil
 	}
-	if err := s.acquire(); err != nil {
+	if err := r.s.acquire(); err != nil {
 		return nil, err
 	}
-	s.compactions.RecordRead(compactions.RangeReadCost)
-	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err != nil {
-		s.refs.release()
-		return nil, readError("walk keys", err)
+	var err error
+	if b.rows, err = r.openSource(rowRange{from: lower, to: upper, reverse: o.Reverse}); err != nil {
+		r.s.refs.release()
+		return nil, err
 	}
-	b.it = it
 	b.large = largeValueReader{keysOnly: o.KeysOnly, scan: b.scan}
 	return b, nil
 }
 
 // Next implements Iterator.
 func (b *baseIter) Next() bool {
-	if b.it == nil || b.err != nil {
+	if b.rows == nil || b.err != nil {
 		return false
 	}
-	for b.step() {
-		v, err := b.it.ValueAndErr()
-		if err != nil {
-			b.err = readError("walk keys", err)
-			return false
-		}
-		if b.entry, err = layout.DecodeMeta(v); err != nil {
+	for b.rows.next() {
+		var err error
+		if b.entry, err = layout.DecodeMeta(b.rows.value); err != nil {
 			b.err = fmt.Errorf("walk keys at %q: %w", b.Key(), err)
 			return false
 		}
@@ -75,28 +64,12 @@ func (b *baseIter) Next() bool {
 			return b.err == nil
 		}
 	}
-	if err := b.it.Error(); err != nil {
-		b.err = readError("walk keys", err)
-	}
+	b.err = b.rows.err
 	return false
 }
 
-func (b *baseIter) step() bool {
-	first := !b.started
-	b.started = true
-	switch {
-	case first && b.reverse:
-		return b.it.Last()
-	case first:
-		return b.it.First()
-	case b.reverse:
-		return b.it.Prev()
-	}
-	return b.it.Next()
-}
-
 // Key implements Iterator.
-func (b *baseIter) Key() []byte { return b.it.Key()[b.prefixLen:] }
+func (b *baseIter) Key() []byte { return b.rows.it.Key()[b.prefixLen:] }
 
 // Entry implements Iterator.
 func (b *baseIter) Entry() Entry { return b.entry }
@@ -106,19 +79,16 @@ func (b *baseIter) Err() error { return b.err }
 
 // Close implements Iterator.
 func (b *baseIter) Close() error {
-	if b.it == nil {
+	if b.rows == nil {
 		return nil
 	}
-	err := b.it.Close()
-	b.it = nil
+	err := b.rows.close()
+	b.rows = nil
 	b.s.refs.release()
 	if b.err != nil {
 		return b.err
 	}
-	if err != nil {
-		return readError("walk keys", err)
-	}
-	return nil
+	return err
 }
 
 // overlayEntry is a change of a key that supersedes its value in Pebble.

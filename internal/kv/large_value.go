@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
@@ -173,11 +171,11 @@ func (l *largeValueReader) resolve(e *Entry) (err error) {
 // scan is like Rows.ScanRows, but reads the same state as the iterator.
 func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
 	rows, head := collectionRange(id, from, to, reverse)
-	it, err := b.it.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: rows.from, UpperBound: rows.to}})
+	source, err := b.rows.clone(rows)
 	if err != nil {
-		return &RowIterator{err: readError("walk rows", err)}
+		return &RowIterator{err: err}
 	}
-	return &RowIterator{reverse: reverse, prefixLen: head, sources: []rowSource{&pebbleSource{it: it, reverse: reverse, from: rows.from, tombstones: &b.s.tombstones}}, positioned: make([]bool, 1), exhausted: make([]bool, 1)}
+	return &RowIterator{reverse: reverse, prefixLen: head, sources: []rowSource{source}, positioned: make([]bool, 1), exhausted: make([]bool, 1)}
 }
 
 // Lookup implements View.

@@ -141,7 +141,7 @@ func TestLargeString(t *testing.T) {
 			t.Fatalf("%d swept of a string that no key holds", n)
 		}
 		l.checkValue("other", []byte("short"), 0)
-		it := l.s.scan(nil, rowRange{from: []byte{byte(layout.RowCollection)}, to: []byte{byte(layout.RowExpiry)}}, layout.RowHead)
+		it := l.s.blockingReader().scan(rowRange{from: []byte{byte(layout.RowCollection)}, to: []byte{byte(layout.RowExpiry)}}, layout.RowHead)
 		if it.Next() {
 			t.Fatalf("rows are left: %x", it.key)
 		}

@@ -21,6 +21,8 @@ type Metrics struct {
 	L0Sublevels      int32  // level 0 files that a read may have to search
 	WriteStalls      uint64 // commits that had to wait for a flush
 	Snapshots        int
+	Misses           uint64 // nonblocking evaluations that needed the disk
+	BlockingRecords  uint64 // records that reached MaxRestarts
 }
 
 // Metrics returns the current statistics. After Close, those that come from Pebble are zero.
@@ -30,6 +32,7 @@ func (s *Store) Metrics() Metrics {
 		m.Keys += n
 	}
 	m.Records, m.Commits = s.records.Load(), s.commits.Load()
+	m.Misses, m.BlockingRecords = s.misses.Load(), s.blockingRecords.Load()
 	m.WriteStalls = s.health.stalls.Load()
 	if s.acquire() != nil {
 		return m

@@ -22,10 +22,10 @@ type Options struct {
 	FS vfs.FS
 	// Dir is the state's directory, created if missing. Required.
 	Dir string
-	// CacheBytes is the memory for caching reads; default 64 MiB. Five sixths go to the key cache
-	// and the rest to Pebble's block cache. The block cache shrinks while more than two memtables
-	// exist, so caches and memtables together take CacheBytes + 2*MemTableBytes. A Sequencer uses
-	// another quarter of CacheBytes (at most 14 MiB), and up to a sixteenth for its Bloom filter.
+	// CacheBytes is the memory for caching reads; default 64 MiB. See cacheShares for how it is
+	// divided. The block cache shrinks while more than two memtables exist, so caches and memtables
+	// together take CacheBytes + 2*MemTableBytes. A Sequencer uses another quarter of CacheBytes,
+	// at most 14 MiB.
 	CacheBytes int64
 	// OpenFiles is the maximum number of open files, at least 74. The default, 2048, is more than
 	// level 0 ever holds.
@@ -51,6 +51,9 @@ type Options struct {
 	// OnMark receives a snapshot at the end of each frame that holds a wal.KindMark record. It must
 	// not block; the receiver closes the snapshot. Nil: marks are skipped.
 	OnMark func(DigestMark)
+	// OnFetch, if set, is called at the start of Miss.Fetch. A simulation waits there for a slow
+	// disk, because waiting inside Pebble could stop simulated time.
+	OnFetch func()
 	// Logger receives Pebble's messages too; default: discard.
 	Logger *slog.Logger
 }
@@ -111,7 +114,3 @@ func (o *Options) Validate() error {
 	}
 	return nil
 }
-
-// readCacheBytes returns the share of CacheBytes for the ReadCache. Compared with the block cache,
-// it serves a hit in a third of the time and spends no memory on neighboring keys.
-func (o *Options) readCacheBytes() int64 { return o.CacheBytes / 6 * 5 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/kv/compactions"
 	"repld/internal/kv/layout"
 )
 
@@ -45,8 +44,8 @@ func (it *RowIterator) Next() bool {
 			if !it.positioned[i] && !it.exhausted[i] {
 				it.positioned[i] = s.next()
 				it.exhausted[i] = !it.positioned[i]
-				if p, ok := s.(*pebbleSource); ok && it.exhausted[i] && p.it.Error() != nil {
-					it.err = readError("walk rows", p.it.Error())
+				if p, ok := s.(*pebbleSource); ok && p.err != nil {
+					it.err = p.err
 					return false
 				}
 			}
@@ -97,7 +96,9 @@ func (it *RowIterator) Value() []byte { return it.value }
 // Close releases the iterator and returns the error that ended the iteration, if any.
 func (it *RowIterator) Close() error {
 	for _, s := range it.sources {
-		it.err = errors.Join(it.err, s.close())
+		if err := s.close(); it.err == nil {
+			it.err = err
+		}
 	}
 	it.sources = nil
 	if it.release != nil {
@@ -107,66 +108,28 @@ func (it *RowIterator) Close() error {
 	return it.err
 }
 
-// pebbleSource is a rowSource that reads from Pebble.
-type pebbleSource struct {
-	it         *pebble.Iterator
-	reverse    bool
-	calls      int // number of calls to next
-	from       []byte
-	tombstones *tombstoneStats
-}
-
-func (s *pebbleSource) next() bool {
-	s.calls++
-	first := s.calls == 1
-	switch {
-	case first && s.reverse:
-		return s.it.Last()
-	case first:
-		return s.it.First()
-	case s.reverse:
-		return s.it.Prev()
-	}
-	return s.it.Next()
-}
-
-func (s *pebbleSource) row() (key, value []byte, deleted bool) {
-	return s.it.Key(), s.it.Value(), false
-}
-
-func (s *pebbleSource) close() error {
-	stats := s.it.Stats()
-	s.tombstones.add(s.from, stats.ForwardStepCount[pebble.InternalIterCall]+stats.ReverseStepCount[pebble.InternalIterCall]-s.calls)
-	if err := s.it.Close(); err != nil {
-		return readError("walk rows", err)
-	}
-	return nil
-}
-
-// scan iterates over the applied state, overlaid with the trees in over (newest first). r is a
-// snapshot, or nil for the latest state.
-func (s *Store) scan(r pebble.Reader, rows rowRange, head int, over ...*rowTree) *RowIterator {
-	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
+// scan iterates over the applied state, overlaid with the trees in over (newest first).
+func (r *stateReader) scan(rows rowRange, head int, over ...*rowTree) *RowIterator {
+	s, it := r.s, &RowIterator{reverse: rows.reverse, prefixLen: head}
 	if it.err = s.acquire(); it.err != nil {
 		return it
 	}
 	it.release = s.refs.release
-	if r == nil {
+	if r.snap == nil {
 		// Capture the write buffer first, so that a concurrent drain cannot hide rows.
-		r, over = s.db, append(over, s.buffer.rowSnapshots()...)
+		over = append(over, s.buffer.rowSnapshots()...)
 	}
 	for _, tree := range over {
 		if tree != nil && tree.Len() > 0 {
 			it.sources = append(it.sources, newTreeSource(tree, rows))
 		}
 	}
-	s.compactions.RecordRead(compactions.RangeReadCost)
-	base, err := r.NewIter(&pebble.IterOptions{LowerBound: rows.from, UpperBound: rows.to})
+	base, err := r.openSource(rows)
 	if err != nil {
-		it.err = readError("walk rows", err)
+		it.err = err
 		return it
 	}
-	it.sources = append(it.sources, &pebbleSource{it: base, reverse: rows.reverse, from: rows.from, tombstones: &s.tombstones})
+	it.sources = append(it.sources, base)
 	it.positioned, it.exhausted = make([]bool, len(it.sources)), make([]bool, len(it.sources))
 	return it
 }
@@ -178,17 +141,17 @@ func collectionRange(id ID, from, to []byte, reverse bool) (rowRange, int) {
 	return rowRange{from: lower, to: layout.AppendRowKey(nil, id, to), reverse: reverse}, len(lower) - len(from)
 }
 
-// latestRow appends the latest applied value of a row to buf.
-func (s *Store) latestRow(key, buf []byte) (value []byte, ok bool, err error) {
-	value, present, known := s.buffer.get(key, buf)
-	if known {
-		return value, present, nil
+// appendRow appends the value of a row to buf.
+func (r *stateReader) appendRow(key, buf []byte) (value []byte, ok bool, err error) {
+	if r.snap == nil {
+		if value, present, known := r.s.buffer.get(key, buf); known {
+			return value, present, nil
+		}
 	}
-	s.compactions.RecordRead(1)
-	return pebbleRow(s.db, key, buf)
+	return pebbleRow(r, key, buf)
 }
 
-func pebbleRow(r pebble.Reader, key, buf []byte) ([]byte, bool, error) {
+func pebbleRow(r pointReader, key, buf []byte) ([]byte, bool, error) {
 	b, closer, err := r.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return buf, false, nil
@@ -206,11 +169,7 @@ func (v *ReadView) Row(id ID, name []byte) (value []byte, ok bool, err error) {
 		return nil, false, v.err
 	}
 	v.key = layout.AppendRowKey(v.key[:0], id, name)
-	if v.snap != nil {
-		v.row, ok, err = pebbleRow(v.snap, v.key, v.row[:0])
-	} else {
-		v.row, ok, err = v.s.latestRow(v.key, v.row[:0])
-	}
+	v.row, ok, err = v.appendRow(v.key, v.row[:0])
 	return slices.Clip(v.row), ok, err
 }
 
@@ -220,8 +179,5 @@ func (v *ReadView) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 		return &RowIterator{err: v.err}
 	}
 	rows, head := collectionRange(id, from, to, reverse)
-	if v.snap != nil {
-		return v.s.scan(v.snap, rows, head)
-	}
-	return v.s.scan(nil, rows, head)
+	return v.scan(rows, head)
 }

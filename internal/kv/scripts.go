@@ -25,11 +25,7 @@ func (v *ReadView) getRaw(row []byte) (value []byte, ok bool, err error) {
 	if v.err != nil {
 		return nil, false, v.err
 	}
-	if v.snap != nil {
-		v.row, ok, err = pebbleRow(v.snap, row, v.row[:0])
-	} else {
-		v.row, ok, err = v.s.latestRow(row, v.row[:0])
-	}
+	v.row, ok, err = v.appendRow(row, v.row[:0])
 	return v.row, ok, err
 }
 

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 	"repld/wal"
@@ -20,7 +18,8 @@ type Sequencer struct {
 	s               *Store
 	overlay         overlay
 	metaCache       *cache.MetaCache
-	bloom           cache.BloomFilter
+	reader          stateReader
+	speculative     bool                    // see Txn.failRead
 	keys            [layout.Keyspaces]int64 // key counts, including records in flight
 	mapping         layout.DBMapping        // including records in flight
 	next            ID                      // next collection ID, including records in flight
@@ -32,7 +31,7 @@ type Sequencer struct {
 	uploads         []*Upload   // uploads whose rows no key owns yet
 	txn             Txn
 	maxPointDeletes int64  // most keys that FlushDB deletes individually
-	abandonedCursor []byte // last row that Abandoned returned; nil restarts the scan
+	abandonedCursor []byte // where AbandonedKeyRows resumes; nil restarts the scan
 	onTouch         func(db int, key []byte, how TouchKind)
 	size            sequencerSize
 
@@ -52,7 +51,7 @@ const (
 func (s *Store) NewSequencer() *Sequencer {
 	q := &Sequencer{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), mayHaveGarbage: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes,
 		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowResultExpiry}}
-	q.txn.q, q.bloom = q, cache.BloomFilter{MinKeys: bloomMinKeys, MaxBytes: s.o.CacheBytes / bloomDivisor}
+	q.txn.q, q.reader.s = q, s
 	q.formatV3 = s.formatV3.Load()
 	q.size.SizeStatus, q.size.err = s.SizeStatus()
 	s.clock.reset()
@@ -77,7 +76,6 @@ func (q *Sequencer) Begin(now time.Time) *Txn {
 		panic("kv: Begin while another record is being evaluated")
 	}
 	t.begin(now)
-	q.maintainBloom()
 	return t
 }
 
@@ -162,15 +160,15 @@ func (q *Sequencer) scanExpired(x *expiryIndex, now time.Time, limit int, inFlig
 		return nil, fmt.Errorf("scan expiry index: %w", err)
 	}
 	row := func(at int64) []byte { return binary.BigEndian.AppendUint64([]byte{byte(x.index)}, uint64(at)) }
-	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: row(x.soonest), UpperBound: row(nowMs + expiryLookahead)})
+	index, err := q.reader.openSource(rowRange{from: row(x.soonest), to: row(nowMs + expiryLookahead)})
 	if err != nil {
 		return nil, readError("scan expiry index", err)
 	}
 	var names [][]byte
-	x.soonest = nowMs + expiryLookahead
-	for ok := it.First(); ok && len(names) < limit; ok = it.Next() {
-		at, name := layout.SplitExpiryRow(it.Key())
-		x.soonest = min(x.soonest, at) // start the next scan here, after the tombstones
+	soonest := nowMs + expiryLookahead
+	for len(names) < limit && index.next() {
+		at, name := layout.SplitExpiryRow(index.it.Key())
+		soonest = min(soonest, at) // start the next scan here, after the tombstones
 		if at > nowMs {
 			break
 		}
@@ -178,9 +176,9 @@ func (q *Sequencer) scanExpired(x *expiryIndex, now time.Time, limit int, inFlig
 			names = append(names, append([]byte(nil), name...))
 		}
 	}
-	if err := it.Close(); err != nil {
-		x.soonest = 0
+	if err := index.close(); err != nil {
 		return nil, readError("scan expiry index", err)
 	}
+	x.soonest = soonest
 	return names, nil
 }

@@ -67,7 +67,9 @@ func (s *Store) SizeStatus() (SizeStatus, error) {
 // getRowFunc reads a row by its Pebble key.
 type getRowFunc func(row []byte) (value []byte, ok bool, err error)
 
-func (s *Store) appliedRow(row []byte) ([]byte, bool, error) { return s.latestRow(row, nil) }
+func (s *Store) appliedRow(row []byte) ([]byte, bool, error) {
+	return s.blockingReader().appendRow(row, nil)
+}
 
 func readSizeStatus(get getRowFunc) (s SizeStatus, err error) {
 	b, ok, err := get(layout.SettingRow(layout.SizeLimitSetting))

@@ -8,13 +8,12 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/chanmutex"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/compactions"
 	"repld/internal/kv/layout"
+	"repld/internal/kv/nowait"
 	"repld/wal"
 )
 
@@ -23,6 +22,7 @@ import (
 type Store struct {
 	o      Options
 	db     *pebble.DB
+	files  *nowait.FS
 	refs   *refGuard
 	health *health
 
@@ -41,6 +41,12 @@ type Store struct {
 	changes   atomic.Uint64 // see ReadView.ChangeCounter
 	readCache *cache.ReadCache
 	views     sync.Pool // of *ReadView
+
+	blocks          *blockCache
+	keyFilter       keyFilter
+	warm            warmState
+	misses          atomic.Uint64 // see Metrics
+	blockingRecords atomic.Uint64
 
 	buffer      *writeBuffer
 	shrinkQueue shrinkQueue
@@ -73,14 +79,20 @@ func Open(o Options) (*Store, error) {
 	c, orders := compactions.New(h.dead), newCompactionQueue()
 	h.onNoSpace = func() { c.Pause(); orders.notifyNoSpace() }
 	disk, watch := h.withDiskChecks(o.FS)
-	db, err := openPebble(o, disk, h, c)
+	s := &Store{
+		o: o, files: nowait.Wrap(disk), refs: newRefGuard(), health: h, diskChecks: watch, compactions: c, manualCompactions: orders,
+		blocks: newBlockCache(o), readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()), keyFilter: keyFilter{minKeys: filterMinKeys},
+		buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor)),
+	}
+	defer s.blocks.Unref() // Pebble takes its own reference
+	db, err := s.openPebble()
 	if err != nil {
 		_ = watch.Close() // never fails
 		h.close()
 		return nil, openError(o.FS, o.Dir, err)
 	}
-	s := &Store{o: o, db: db, diskChecks: watch, compactions: c, manualCompactions: orders, refs: newRefGuard(), health: h, readCache: cache.NewReadCache(o.readCacheBytes()), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor))}
-	s.views.New = func() any { return &ReadView{s: s} }
+	s.db = db
+	s.views.New = func() any { return &ReadView{stateReader: stateReader{s: s}} }
 	s.apply.Mutex = chanmutex.New()
 	if err := s.loadSystemState(); err != nil {
 		err = fmt.Errorf("open state %s: %w", o.Dir, err)
@@ -132,7 +144,7 @@ func (sys *systemState) totalKeys() (n int64) {
 	return n
 }
 
-func readSystemState(r pebble.Reader) (sys systemState, err error) {
+func readSystemState(r pointReader) (sys systemState, err error) {
 	sys.next = 1
 	err = readSystemRow(r, layout.PositionRow, func(b []byte) (err error) {
 		sys.pos, err = layout.DecodePosition(b)
@@ -152,18 +164,18 @@ func readSystemState(r pebble.Reader) (sys systemState, err error) {
 	return sys, err
 }
 
-func readDBMapping(r pebble.Reader) (p layout.DBMapping, err error) {
+func readDBMapping(r pointReader) (p layout.DBMapping, err error) {
 	p = layout.DefaultMapping
 	err = readSystemRow(r, layout.MappingRow, func(b []byte) (err error) { p, err = layout.DecodeMapping(b); return err })
 	return p, err
 }
 
-func readKeyCount(r pebble.Reader, s layout.KeyspaceID) (n int64, err error) {
+func readKeyCount(r pointReader, s layout.KeyspaceID) (n int64, err error) {
 	err = readSystemRow(r, layout.CountRowOf(s), func(b []byte) (err error) { n, err = layout.DecodeKeyCount(b); return err })
 	return n, err
 }
 
-func readSystemRow(r pebble.Reader, row string, decode func([]byte) error) error {
+func readSystemRow(r pointReader, row string, decode func([]byte) error) error {
 	v, closer, err := r.Get([]byte(row))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
@@ -176,22 +188,25 @@ func readSystemRow(r pebble.Reader, row string, decode func([]byte) error) error
 
 // openPebble opens Pebble. If a failed MANIFEST write or directory sync parks Pebble, it returns
 // the reason and leaves Pebble blocked. The process should then exit.
-func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*pebble.DB, error) {
+func (s *Store) openPebble() (*pebble.DB, error) {
+	o, h := s.o, s.health
 	type opened struct {
 		db  *pebble.DB
 		err error
 	}
 	done := make(chan opened, 1)
 	p := pebbleOptions(o, h)
-	p.Experimental.CompactionScheduler = c
+	p.Cache, p.Experimental.CompactionScheduler = s.blocks.Cache, s.compactions
 	ended := p.EventListener.FlushEnd
 	p.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		ended(i)
 		if i.Err == nil {
-			c.RecordFlush()
+			s.compactions.RecordFlush()
+			s.warm.current.Store(false)
 		}
 	}
-	p.FS = fatalSyncFS{disk, o.FS, h}
+	p.EventListener.CompactionEnd = func(pebble.CompactionInfo) { s.warm.current.Store(false) }
+	p.FS = fatalSyncFS{s.files, o.FS, h}
 	go func() {
 		db, err := pebble.Open(o.Dir, p)
 		done <- opened{db, err}
@@ -202,38 +217,6 @@ func openPebble(o Options, disk vfs.FS, h *health, c *compactions.Scheduler) (*p
 	case <-h.parked:
 		return nil, fmt.Errorf("%w: %w", ErrParked, h.err())
 	}
-}
-
-// stateFormat pins Pebble's format version, so that a Pebble upgrade does not change it. Raise it
-// only in a release whose predecessor can read the new format: a state cannot return to an older
-// format, and a downgrade by one release must stay possible.
-const stateFormat = pebble.FormatValueSeparation
-
-// pebbleOptions returns the options shared by all functions that open a state.
-func pebbleOptions(o Options, h *health) *pebble.Options {
-	p := &pebble.Options{
-		FS:                 o.FS,
-		DisableWAL:         true, // the group's log is the source of truth
-		FormatMajorVersion: stateFormat,
-		Logger:             pebbleLogger{h},
-		EventListener:      h.eventListener(),
-		// Pebble charges memtables (active, recycled and queued) to its cache.
-		CacheSize:    o.CacheBytes - o.readCacheBytes() + 2*o.MemTableBytes,
-		MemTableSize: uint64(o.MemTableBytes),
-		// Block writers before queued memtables exhaust memory.
-		MemTableStopWritesThreshold: o.MemTables,
-		// A compaction backlog only slows reads. Stopping writes for it would look like a failed
-		// disk (StallLimit).
-		L0CompactionThreshold: 2 * compactions.MinSublevels,
-		L0StopWritesThreshold: 1000,
-		LBaseMaxBytes:         1 << 30,
-		MaxOpenFiles:          o.OpenFiles,
-	}
-	p.CompactionConcurrencyRange = func() (int, int) { return 1, 2 }
-	for i := range p.Levels {
-		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
-	}
-	return p
 }
 
 // Applied returns the position up to which the log has been applied. It costs one atomic load.

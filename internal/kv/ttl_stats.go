@@ -19,7 +19,7 @@ func (v *ReadView) ExpiryStats(stop func() error) (all [Databases]ExpiryStats, e
 		return all, err
 	}
 	for _, class := range []layout.RowClass{layout.RowExpiry, layout.RowOtherExpiry} {
-		it := v.s.scan(v.snap, rowRange{from: []byte{byte(class)}, to: []byte{byte(class) + 1}}, 0)
+		it := v.scan(rowRange{from: []byte{byte(class)}, to: []byte{byte(class) + 1}}, 0)
 		for n := 1; err == nil && it.Next(); n++ {
 			in, _ := layout.Operation{Key: it.Name()}.Keyspace()
 			if db := v.mapping.Database(in); db >= 0 {

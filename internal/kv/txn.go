@@ -45,7 +45,7 @@ type Txn struct {
 
 	row     []byte // buffer for the key of a collection row
 	value   []byte // the value that Get returned last
-	readBuf []byte // see Store.latestMeta
+	readBuf []byte // see stateReader.latestMeta
 
 	rowValue []byte // the value that Row returned last
 	uploads  []*Upload
@@ -221,9 +221,6 @@ func (t *Txn) readApplied(row []byte, h cache.Hash, value bool) (Entry, bool, er
 		return Entry{}, false, t.fail(err)
 	}
 	defer t.q.s.refs.release()
-	if t.q.bloom.DefinitelyAbsent(h) {
-		return Entry{}, false, nil
-	}
 	in, key := layout.SplitKeyRow(row)
 	if value {
 		if e, known := t.q.s.readCache.Get(in, key, t.value[:0]); known {
@@ -237,13 +234,12 @@ func (t *Txn) readApplied(row []byte, h cache.Hash, value bool) (Entry, bool, er
 		}
 	}
 	version := t.q.s.readCache.Version()
-	e, closer, err := t.q.s.latestMeta(row, &t.readBuf)
+	e, closer, err := t.q.reader.latestMeta(row, &t.readBuf)
 	if err != nil {
-		return Entry{}, false, t.fail(err)
+		return Entry{}, false, t.failRead(err)
 	}
 	t.q.metaCache.Update(h, closer != nil, e)
 	if closer == nil {
-		t.q.bloom.RecordMiss()
 		return Entry{}, false, nil
 	}
 	if value {
@@ -271,7 +267,7 @@ func (t *Txn) Effects() []byte {
 	if t.raises && t.payload.N > 0 {
 		_ = t.RaiseFormat() // it reads nothing, so it fails only if t.err is already set
 	}
-	if t.CountBytes() != nil || t.err != nil {
+	if t.CountBytes() != nil || t.Missed() != nil || t.err != nil {
 		return nil
 	}
 	if t.formatV2 && t.payload.N > 0 {
@@ -392,7 +388,7 @@ func (t *Txn) Abort() {
 		return
 	}
 	t.releaseExpiryClock(0, nil)
-	if t.err == nil && t.payload.N == 0 {
+	if t.Missed() == nil && t.err == nil && t.payload.N == 0 {
 		t.runAppendHooks(0)
 	}
 	t.q.overlay.recycleBuffer(t.payload.Buf)
@@ -404,6 +400,7 @@ func (t *Txn) end() {
 	t.open, t.appendHooks, t.sweeps = false, nil, false
 	t.payload.N = 0
 	t.err = errTxnEnded
+	t.q.reader.nonblocking, t.q.reader.miss = false, nil
 	if cap(t.value) > maxRetainedValue {
 		t.value = nil
 	}

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"repld/internal/kv/layout"
 )
 
@@ -233,20 +231,20 @@ func (q *Sequencer) AbandonedKeyRows(_ time.Time, limit int) (rows [][]byte, err
 	if bytes.Compare(lower, q.abandonedCursor) < 0 && bytes.Compare(q.abandonedCursor, upper) < 0 {
 		lower = q.abandonedCursor // start after the tombstones of the rows that are already deleted
 	}
-	it, err := q.s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	keys, err := q.reader.openSource(rowRange{from: lower, to: upper})
 	if err != nil {
 		return nil, readError("scan keys of a flushed database", err)
 	}
-	for ok := it.First(); ok && len(rows) < limit; ok = it.Next() {
-		if !q.keyInFlight(it.Key()) {
-			rows = append(rows, slices.Clone(it.Key()))
+	for len(rows) < limit && keys.next() {
+		if row := keys.it.Key(); !q.keyInFlight(row) {
+			rows = append(rows, slices.Clone(row))
 		}
 	}
-	if q.abandonedCursor = nil; len(rows) == limit {
-		q.abandonedCursor = rows[limit-1]
-	}
-	if err := it.Close(); err != nil {
+	if err := keys.close(); err != nil {
 		return nil, readError("scan keys of a flushed database", err)
+	}
+	if q.abandonedCursor = nil; len(rows) == limit {
+		q.abandonedCursor = rows[0] // not the last row, because the caller may have to restart
 	}
 	return rows, nil
 }

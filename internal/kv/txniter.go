@@ -28,7 +28,7 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	if err := t.q.s.drainBuffer(); err != nil {
 		return nil, t.fail(err)
 	}
-	base, err := newBaseIter(t.q.s, t.q.s.db, t.keyspace, o, 0)
+	base, err := newBaseIter(&t.q.reader, t.keyspace, o, 0)
 	if err != nil {
 		return nil, t.fail(err)
 	}

@@ -79,8 +79,11 @@ func (t *Txn) getRaw(row []byte) (value []byte, ok bool, err error) {
 		return nil, false, t.fail(err)
 	}
 	defer t.q.s.refs.release()
-	if t.rowValue, ok, err = t.q.s.latestRow(row, t.rowValue[:0]); err != nil {
-		return nil, false, t.fail(err)
+	if t.rowValue, ok, err = t.q.reader.appendRow(row, t.rowValue[:0]); err != nil {
+		if scripts { // callers cache what they learn about scripts and settings
+			return nil, false, t.fail(err)
+		}
+		return nil, false, t.failRead(err)
 	}
 	return slices.Clip(t.rowValue), ok, nil
 }
@@ -98,7 +101,7 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 	if t.q.overlay.cleared != 0 {
 		return newTreeIterator(rows, head, own, t.q.overlay.rows)
 	}
-	it := t.q.s.scan(nil, rows, head, own, t.q.overlay.rows)
+	it := t.q.reader.scan(rows, head, own, t.q.overlay.rows)
 	it.cost = t.cost
 	return it
 }
@@ -116,7 +119,7 @@ func (t *Txn) scanRaw(rows rowRange) *RowIterator {
 	if t.err != nil {
 		return &RowIterator{err: t.err}
 	}
-	return t.q.s.scan(nil, rows, 0, t.changedRows(), t.q.overlay.rows)
+	return t.q.reader.scan(rows, 0, t.changedRows(), t.q.overlay.rows)
 }
 
 func (t *Txn) setRaw(row, value []byte) error {
@@ -232,14 +235,17 @@ func (q *Sequencer) GarbageIDs(_ time.Time, limit int) ([]ID, error) {
 		return nil, nil
 	}
 	var ids []ID
-	it := q.s.scan(nil, rowRange{from: []byte{byte(layout.RowGarbage)}, to: []byte{byte(layout.RowGarbage) + 1}}, layout.RowHead)
+	it := q.reader.scan(rowRange{from: []byte{byte(layout.RowGarbage)}, to: []byte{byte(layout.RowGarbage) + 1}}, layout.RowHead)
 	for len(ids) < limit && it.Next() {
 		if id, _, ok := layout.SplitID(it.Name()); ok && !q.overlay.rows.Has(it.key) && !q.uploading(id) {
 			ids = append(ids, id)
 		}
 	}
+	if err := it.Close(); err != nil {
+		return nil, err
+	}
 	q.mayHaveGarbage = len(ids) > 0 || q.InFlight() > 0 || len(q.uploads) > 0
-	return ids, it.Close()
+	return ids, nil
 }
 
 // maxSweepPointDeletes is the most rows that Sweep deletes individually. Only larger collections

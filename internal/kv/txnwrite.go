@@ -68,7 +68,6 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 	t.payload.MoveFieldExpiry(k, was.FieldExpireAt, e.FieldExpireAt)
 	if !present {
 		t.addKeyCount(s, 1)
-		t.q.bloom.Add(h)
 	}
 	t.recordChange(change{row: k, hash: h, entry: e, created: !present})
 	return nil

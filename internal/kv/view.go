@@ -17,11 +17,10 @@ import (
 // pinned. A view is not safe for concurrent use. It must be closed exactly once, because views are
 // pooled.
 type ReadView struct {
-	s       *Store
+	stateReader
 	err     error // why the view cannot read
 	now     time.Time
 	nowMs   int64
-	snap    *pebble.Snapshot
 	open    bool
 	db      int               // the selected database
 	mapping *layout.DBMapping // mapping for the current read; fixed once the view is pinned
@@ -80,12 +79,14 @@ func (v *ReadView) Pin() error {
 	if err := v.s.drainBuffer(); err != nil {
 		return err
 	}
-	snap := v.s.db.NewSnapshot()
-	at, err := readDBMapping(snap)
+	v.snap = v.s.db.NewSnapshot()
+	at, err := readDBMapping(&v.stateReader)
 	if err != nil {
-		return errors.Join(err, snap.Close())
+		err = errors.Join(err, v.snap.Close())
+		v.snap = nil
+		return err
 	}
-	v.snap, v.mapping = snap, &at
+	v.mapping = &at
 	return nil
 }
 
@@ -97,13 +98,6 @@ func (v *ReadView) ChangeCounter() uint64 {
 		return 0
 	}
 	return v.s.changes.Load()
-}
-
-func (v *ReadView) reader() pebble.Reader {
-	if v.snap != nil {
-		return v.snap
-	}
-	return v.s.db
 }
 
 // Now implements View.
@@ -193,18 +187,24 @@ func (v *ReadView) Exists(key []byte) (bool, error) {
 func (v *ReadView) readMeta(in layout.KeyspaceID, key []byte) (Entry, io.Closer, error) {
 	v.key = layout.AppendKeyRow(v.key[:0], in, key)
 	if v.snap == nil {
-		return v.s.latestMeta(v.key, &v.value)
+		return v.latestMeta(v.key, &v.value)
 	}
-	return getMeta(v.snap, v.key)
+	return getMeta(&v.stateReader, v.key)
 }
 
 // latestMeta is like getMeta, but checks the write buffer first. The entry may then point into
 // *buf.
-func (s *Store) latestMeta(row []byte, buf *[]byte) (Entry, io.Closer, error) {
-	value, present, known := s.buffer.get(row, (*buf)[:0])
+func (r *stateReader) latestMeta(row []byte, buf *[]byte) (Entry, io.Closer, error) {
+	value, present, known := r.s.buffer.get(row, (*buf)[:0])
 	if *buf = value; !known {
-		s.compactions.RecordRead(1)
-		return getMeta(s.db, row)
+		if r.s.keyFilter.DefinitelyAbsent(row) {
+			return Entry{}, nil, nil
+		}
+		e, closer, err := getMeta(r, row)
+		if closer == nil && err == nil {
+			r.s.recordFalsePositive()
+		}
+		return e, closer, err
 	}
 	if !present {
 		return Entry{}, nil, nil
@@ -223,7 +223,7 @@ type nopCloser struct{}
 func (nopCloser) Close() error { return nil }
 
 // getMeta reads a meta row; the closer is nil when there is none.
-func getMeta(r pebble.Reader, row []byte) (Entry, io.Closer, error) {
+func getMeta(r pointReader, row []byte) (Entry, io.Closer, error) {
 	b, closer, err := r.Get(row)
 	if err != nil {
 		if errors.Is(err, pebble.ErrNotFound) {
@@ -252,7 +252,7 @@ func (v *ReadView) Len() (int64, error) {
 	case err != nil:
 		return 0, err
 	case v.snap != nil:
-		return readKeyCount(v.snap, in)
+		return readKeyCount(&v.stateReader, in)
 	}
 	n := v.s.keys[in].Load()
 	if v.mappingChanged() {
@@ -270,7 +270,7 @@ func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
 	if err != nil {
 		return nil, err
 	}
-	it, err := newBaseIter(v.s, v.reader(), in, o, v.nowMs)
+	it, err := newBaseIter(&v.stateReader, in, o, v.nowMs)
 	if err != nil {
 		return nil, err
 	}
@@ -290,7 +290,7 @@ func (v *ReadView) Close() error {
 	if !v.open {
 		return nil
 	}
-	v.open = false
+	v.open, v.nonblocking, v.miss = false, false, nil
 	var err error
 	if v.snap != nil {
 		err = v.snap.Close()

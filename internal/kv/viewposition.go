@@ -14,7 +14,7 @@ func (v *ReadView) Position() (p wal.Position, err error) {
 	case v.snap == nil:
 		return v.s.Applied(), nil
 	}
-	err = readSystemRow(v.snap, layout.PositionRow, func(b []byte) (err error) { p, err = layout.DecodePosition(b); return err })
+	err = readSystemRow(&v.stateReader, layout.PositionRow, func(b []byte) (err error) { p, err = layout.DecodePosition(b); return err })
 	return p, err
 }
 

@@ -84,7 +84,7 @@ const (
 	CutStore   Kind = "cut-store" // node does not reach the shared token store for For
 	Reset      Kind = "reset"     // all connections of node break
 	Noise      Kind = "noise"     // node's traffic has random delays and resets for For
-	SlowSync   Kind = "slow-sync" // for For, syncs of node's log take up to 2 s
+	SlowSync   Kind = "slow-sync" // for For, node's log syncs take up to 2 s, and reads are slow
 	// For For, nothing leaves or reaches node, and its disk is slow.
 	Freeze Kind = "freeze"
 	// A sync of node's log fails and forgets what was written (R10); node is started again after

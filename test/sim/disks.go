@@ -66,6 +66,19 @@ func (p *process) exemptManifest(disk *faultfs.Disk) {
 // to start.
 func isDiskFull(err error) bool { return strings.Contains(err.Error(), "no space left") }
 
+// awaitRead delays a write that needs data from the disk, so that other writes and role changes
+// happen before it is restarted (R22).
+func (p *process) awaitRead() {
+	d := time.Millisecond
+	if p.slowReads.Load() > 0 {
+		d = 300 * time.Millisecond
+	}
+	select {
+	case <-time.After(d):
+	case <-p.released:
+	}
+}
+
 // stallSyncs blocks all log syncs for d or until the process exits (D17). A process exits by itself
 // if the stall exceeds its limit.
 func (p *process) stallSyncs(d time.Duration) {

@@ -48,6 +48,8 @@ type host struct {
 // process is one run of a node. Goroutines cannot be killed, so a killed process is disconnected
 // from everything and then shuts down by itself.
 type process struct {
+	slowReads atomic.Int64 // slow-disk faults in progress
+
 	h             *host
 	fs            *faultfs.FS
 	node          *node.Node
@@ -80,7 +82,7 @@ func (h *host) options(p *process) node.Options {
 	o := node.Options{
 		Options: group.Options{
 			Cluster: "shop", Name: h.name, Dir: "data", FS: p.fs, Sync: group.SyncOptions{K: c.K, ShrinkAfter: 3 * time.Second},
-			SegmentBytes: c.Segment, LogBudget: c.Retain, MemTableBytes: c.MemTable, CacheBytes: 256 << 10, MemoryTail: c.Memory, Codec: c.Codec,
+			SegmentBytes: c.Segment, LogBudget: c.Retain, MemTableBytes: c.MemTable, CacheBytes: 256 << 10, OnFetch: p.awaitRead, MemoryTail: c.Memory, Codec: c.Codec,
 			StallLimit: stallLimit, CommitTimeout: commitTimeout, Trim: 2 * time.Second, Heartbeat: c.Heartbeat, Gossip: 4 * c.Heartbeat, PauseLimit: 4 * c.Heartbeat,
 			Observer: p.probe,
 			Logger:   slog.New(slog.NewTextHandler(h.l.log, &slog.HandlerOptions{Level: slog.LevelInfo})),

@@ -209,7 +209,11 @@ func (l *simulation) slow(h *host) func() {
 		return func() {}
 	}
 	a := p.slowSyncs(2 * time.Second)
-	return a.Stop
+	p.slowReads.Add(1)
+	return func() {
+		a.Stop()
+		p.slowReads.Add(-1)
+	}
 }
 
 // killAndRestart ends a process and starts the next one later.

@@ -1,4 +1,4 @@
-// Package workers runs one goroutine for each key of a changing set.
+// Package workers manages sets of goroutines.
 package workers
 
 import (

@@ -176,6 +176,10 @@ func (e *Expirer) logError(n int, held time.Duration, err error) (int, time.Dura
 // expireKeyBatch. A hash with no expired field counts as one.
 func (e *Expirer) expireFields(ctx context.Context) (n int, held time.Duration) {
 	left := expireKeys
+	find := func(q *kv.Sequencer, now time.Time, limit int) ([]kv.ExpiringHash, error) {
+		left = expireKeys // the record may be restarted
+		return q.ExpiringHashes(now, limit)
+	}
 	remove := func(t *kv.Txn, due kv.ExpiringHash) (bool, error) {
 		if left <= 0 {
 			return false, nil
@@ -187,7 +191,7 @@ func (e *Expirer) expireFields(ctx context.Context) (n int, held time.Duration) 
 		left -= max(removed, 1)
 		return removed > 0, err
 	}
-	if n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).ExpiringHashes, remove, expireKeys)); n == 0 {
+	if n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), find, remove, expireKeys)); n == 0 {
 		return 0, held
 	}
 	return expireKeys - left, held

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -28,18 +29,17 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		return b.err
 	}
 	t := b.s.mu.overlay.Begin(now)
-	if err := fn(t); err != nil {
+	err := fn(t)
+	if err == nil {
+		err = b.checkSizeLimit(t)
+	}
+	var effects []byte
+	if err == nil {
+		effects = t.Effects()
+	}
+	if err = cmp.Or(t.Missed(), err); err != nil || effects == nil {
 		t.Abort()
 		return err
-	}
-	if err := b.checkSizeLimit(t); err != nil {
-		t.Abort()
-		return err
-	}
-	effects := t.Effects()
-	if effects == nil {
-		t.Abort()
-		return nil
 	}
 	if full := b.s.diskFull.Load(); full != nil && !(b.s.allowDeletes.Load() && t.DeletesOnly()) {
 		t.Abort()

@@ -1,95 +1,95 @@
 package cache
 
-import "sync/atomic"
+import (
+	"hash/maphash"
+	"math/bits"
+	"runtime"
+	"sync/atomic"
+)
 
-// BloomFilter rejects most lookups of missing keys before they reach Pebble, which would search
-// every level. Such lookups are common: a job queue makes about six per job, and each new session
-// makes one. The filter has no false negatives: every existing key has been added.
+// KeyFilter is a Bloom filter of the meta rows in Pebble. It rejects most lookups of missing keys,
+// for which Pebble would search every level and read a block. Such lookups are common: each new key
+// makes one, and a job queue about six per job. There are no false negatives.
 //
-// Deleted keys stay in the filter, so it is rebuilt once false positives have cost as much as a
-// scan of all keys. Writes continue during a rebuild. The scan finds every key that exists
-// throughout it, and all other keys are added when they are written.
+// The filter cannot grow or forget deleted keys, so it is rebuilt from time to time. Writes
+// continue meanwhile: the scan finds every key that exists throughout it, and all other keys are
+// added when they are written.
 //
-// Only the Sequencer may use it.
-type BloomFilter struct {
-	MinKeys  int64 // minimum capacity of a filter
-	MaxBytes int64 // maximum size of a filter; two exist during a rebuild
-
-	current     filter     // nil if there is no filter yet
-	next        filter     // the filter being built; nil if no rebuild is running
-	rebuildDone chan error // receives the result of the rebuild
-	missed      int64      // false positives since the last rebuild began
+// The zero value rejects nothing. It is safe for concurrent use, with one Rebuild at a time.
+type KeyFilter struct {
+	arrays atomic.Pointer[filterArrays]
 }
 
-// filter sets four bits within one word for each key. At four keys per word, the false positive
-// rate is 1 in 200.
-type filter []uint64
-
-const keysPerWord = 4
-
-func (f filter) locate(h Hash) (word *uint64, bits uint64) {
-	return &f[h.Index(len(f))], 1<<(h.tag>>58) | 1<<(h.tag>>52&63) | 1<<(h.tag>>46&63) | 1<<(h.tag>>40&63)
+type filterArrays struct {
+	current *bitArray // nil before the first rebuild
+	next    *bitArray // nil unless a rebuild is running
 }
 
-func (f filter) add(h Hash) {
-	if f != nil {
-		word, bits := f.locate(h)
-		atomic.OrUint64(word, bits)
+// bitArray sets four bits within one word for each key. The false positive rate is about 1 in 200
+// with two bytes per key, and 1 in 30 with one.
+type bitArray struct {
+	seed  maphash.Seed
+	words []atomic.Uint64
+}
+
+func (a *bitArray) locate(row []byte) (word *atomic.Uint64, mask uint64) {
+	h := maphash.Bytes(a.seed, row)
+	at, _ := bits.Mul64(h, uint64(len(a.words)))
+	return &a.words[at], 1<<(h&63) | 1<<(h>>6&63) | 1<<(h>>12&63) | 1<<(h>>18&63)
+}
+
+func (a *bitArray) add(row []byte) {
+	if a != nil {
+		word, mask := a.locate(row)
+		word.Or(mask)
+		runtime.KeepAlive(a)
 	}
 }
 
-// DefinitelyAbsent reports whether the key is known not to exist.
-func (s *BloomFilter) DefinitelyAbsent(h Hash) bool {
-	if s.current == nil {
+func (f *KeyFilter) load() filterArrays {
+	if a := f.arrays.Load(); a != nil {
+		return *a
+	}
+	return filterArrays{}
+}
+
+// DefinitelyAbsent reports whether the row is known not to be in Pebble.
+func (f *KeyFilter) DefinitelyAbsent(row []byte) bool {
+	a := f.load().current
+	if a == nil {
 		return false
 	}
-	word, bits := s.current.locate(h)
-	return *word&bits != bits
+	word, mask := a.locate(row)
+	absent := word.Load()&mask != mask
+	runtime.KeepAlive(a)
+	return absent
 }
 
-// Add adds a key. It must be called before the key becomes visible.
-func (s *BloomFilter) Add(h Hash) {
-	s.current.add(h)
-	s.next.add(h)
+// Add adds a row. It must be called before the row is written to Pebble.
+func (f *KeyFilter) Add(row []byte) {
+	a := f.load()
+	a.current.add(row)
+	a.next.add(row)
 }
 
-// RecordMiss counts a Pebble lookup of a missing key.
-func (s *BloomFilter) RecordMiss() { s.missed++ }
-
-// NeedsMaintenance reports whether Maintain may have work to do.
-func (s *BloomFilter) NeedsMaintenance() bool { return s.next != nil || s.missed > s.MinKeys/32 }
-
-// Maintain completes a finished rebuild, or starts one if that is worthwhile for the given number
-// of keys. It returns true if it started one; the caller must then Add the keys that walk may not
-// see yet. walk runs on its own goroutine.
-func (s *BloomFilter) Maintain(keys int64, walk func(found func(Hash)) error) (begun bool) {
-	if s.next != nil {
-		s.finishRebuild()
-		return false
+// Bytes returns the size of the filter.
+func (f *KeyFilter) Bytes() int64 {
+	if a := f.load().current; a != nil {
+		return 8 * int64(len(a.words))
 	}
-	words := min(max(2*keys, s.MinKeys)/keysPerWord, s.MaxBytes/8)
-	if s.missed < keys/2 {
-		return false
-	}
-	if s.missed = 0; words*keysPerWord <= keys {
-		s.current = nil // too many keys for MaxBytes
-		return false
-	}
-	next, walked := make(filter, words), make(chan error, 1)
-	s.next, s.rebuildDone = next, walked
-	go func() { walked <- walk(next.add) }()
-	return true
+	return 0
 }
 
-// finishRebuild installs the new filter if its rebuild has succeeded. A failure concerns the
-// state's files, so the state reports it.
-func (s *BloomFilter) finishRebuild() {
-	select {
-	case err := <-s.rebuildDone:
-		if err == nil {
-			s.current = s.next
-		}
-		s.next = nil
-	default:
+// Rebuild replaces the filter with one of the given size, unless walk fails. walk must find all
+// existing rows, including those that were added before the call and are still being written.
+func (f *KeyFilter) Rebuild(bytes int64, walk func(found func(row []byte)) error) error {
+	current, next := f.load().current, &bitArray{seed: maphash.MakeSeed()}
+	next.words = offHeap[atomic.Uint64](next, max(bytes/8, 1))
+	f.arrays.Store(&filterArrays{current, next})
+	err := walk(next.add)
+	if err == nil {
+		current = next
 	}
+	f.arrays.Store(&filterArrays{current: current})
+	return err
 }

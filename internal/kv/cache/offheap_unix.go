@@ -23,3 +23,12 @@ func offHeap[T, O any](owner *O, n int64) []T {
 	runtime.AddCleanup(owner, func(b []byte) { _ = unix.Munmap(b) }, b)
 	return unsafe.Slice((*T)(unsafe.Pointer(&b[0])), n)
 }
+
+// releasePages returns the whole pages within b to the system. Their contents are lost.
+func releasePages(b []byte) {
+	page := unix.Getpagesize()
+	skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(b))) % uintptr(page))
+	if n := (len(b) - skip) / page * page; n > 0 {
+		_ = unix.Madvise(b[skip:skip+n], unix.MADV_DONTNEED) // on failure they stay resident
+	}
+}

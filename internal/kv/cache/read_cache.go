@@ -107,6 +107,24 @@ func NewReadCache(limit int64) *ReadCache {
 	return c
 }
 
+// Resize empties the cache and limits it to about limit bytes, at most its initial size. The index
+// keeps its size.
+func (c *ReadCache) Resize(limit int64) {
+	if c == nil {
+		return
+	}
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.Lock()
+		n := int(limit/readCacheShards) - len(s.index)*readCacheBucketBytes
+		s.ring = s.ring[:min(max(n, 4<<10), cap(s.ring))]
+		s.head = uint64(len(s.ring))
+		clear(s.index)
+		releasePages(s.ring[len(s.ring):cap(s.ring)])
+		s.Unlock()
+	}
+}
+
 func (c *ReadCache) find(in layout.KeyspaceID, key []byte) (s *readCacheShard, b *readCacheBucket, hash uint64) {
 	hash = in.Salt(maphash.Bytes(c.seed, key))
 	s = &c.shards[hash%readCacheShards]
@@ -193,11 +211,11 @@ func (c *ReadCache) Put(in layout.KeyspaceID, key []byte, e layout.Entry, versio
 		return
 	}
 	s, b, hash := c.find(in, key)
+	s.Lock()
+	defer s.Unlock()
 	if !s.fits(key, e) {
 		return
 	}
-	s.Lock()
-	defer s.Unlock()
 	if !c.used.Load() {
 		c.used.Store(true)
 	}

@@ -21,7 +21,7 @@ import (
 //   - L0 has MaxSublevels sublevels.
 //   - The sublevels have cost reads as much time as a compaction takes. The total cost is then at
 //     most twice the optimum (the ski rental problem).
-//   - Nothing has been flushed for IdleAfter, so the machine has spare capacity.
+//   - Little has been written for IdleAfter, so the machine has spare capacity.
 //
 // Pebble's default scheduler (v2.1.7) leaks its goroutine, and with it the state's memory, if
 // pebble.Open fails. That matters because a node with a failing disk reopens its state repeatedly.
@@ -33,12 +33,15 @@ import (
 type Scheduler struct {
 	db     compactableDB   // set by Register, before anything else is called
 	failed <-chan struct{} // closed when the state has failed
-	timer  *time.Timer     // reset by each flush
+	timer  *time.Timer     // reset by each flush, and after each BusyBytes
 
-	writesIdle atomic.Bool  // no flush for IdleAfter
+	writesIdle atomic.Bool  // the timer has fired
 	paused     atomic.Bool  // see Pause
 	sublevels  atomic.Int64 // L0 sublevels when Pebble last requested a compaction
 	readCost   atomic.Int64 // sublevels searched by reads since the last compaction began
+	threshold  atomic.Int64 // the readCost that pays for compacting L0
+	written    atomic.Int64 // bytes since RecordWrite last reset the timer
+	target     int64        // compact L0 down to this many sublevels; 0 if none; used by due
 
 	Mu struct {
 		// Taken under Pebble's DB.mu; never hold it across a call that takes DB.mu.
@@ -66,18 +69,24 @@ const (
 	// MaxSublevels is the number of sublevels at which a compaction starts regardless of reads.
 	// Each sublevel holds one flushed memtable.
 	MaxSublevels = 64
-	// CompactionCost is the read cost that triggers a compaction, counted in sublevels searched. A
-	// point read spends about 0.4 µs on each.
+	// CompactionCost is the least read cost that triggers a compaction, counted in sublevels
+	// searched.
 	CompactionCost = 500_000
+	// BytesPerSearch is how much a compaction rewrites in the time that a read spends on one
+	// sublevel.
+	BytesPerSearch = 128
+	// BusyBytes is how much must be written within IdleAfter to keep deferring compactions.
+	BusyBytes = 1 << 20
 	// RangeReadCost is the cost of a range read per sublevel, relative to a point read. It is
 	// higher because a range read cannot use Bloom filters to skip files.
 	RangeReadCost = 25
-	// IdleAfter is the time without a flush after which compactions are no longer deferred.
+	// IdleAfter is the time with few writes after which compactions are no longer deferred.
 	IdleAfter = 2 * time.Second
 )
 
 func New(failed <-chan struct{}) *Scheduler {
 	c := &Scheduler{failed: failed}
+	c.threshold.Store(CompactionCost)
 	c.Mu.idle = sync.NewCond(&c.Mu.Mutex)
 	return c
 }
@@ -136,6 +145,16 @@ func (c *Scheduler) RecordFlush() {
 	c.timer.Reset(IdleAfter)
 }
 
+// RecordWrite records a commit of the given size. Steady writes defer compactions even if they take
+// longer than IdleAfter to fill a memtable.
+func (c *Scheduler) RecordWrite(bytes int) {
+	if c.written.Add(int64(bytes)) >= BusyBytes && !c.paused.Load() {
+		c.written.Store(0)
+		c.writesIdle.Store(false)
+		c.timer.Reset(IdleAfter)
+	}
+}
+
 // Pause stops granting until the next flush, or for IdleAfter. It is called when a compaction runs
 // out of disk space, because an immediate retry would fill the disk again.
 func (c *Scheduler) Pause() {
@@ -150,7 +169,7 @@ func (c *Scheduler) RecordRead(price int64) {
 		return
 	}
 	price *= n
-	if lost := c.readCost.Add(price); lost >= CompactionCost && lost-price < CompactionCost {
+	if lost, limit := c.readCost.Add(price), c.threshold.Load(); lost >= limit && lost-price < limit {
 		c.GrantAsync()
 	}
 }
@@ -213,15 +232,33 @@ func (c *Scheduler) due() bool {
 	waiting, _ := c.db.GetWaitingCompaction()
 	if !waiting {
 		c.sublevels.Store(0)
+		c.target = 0
 		return false
 	}
-	n := int64(c.db.Metrics().Levels[0].Sublevels)
+	m := c.db.Metrics()
+	n := int64(m.Levels[0].Sublevels)
 	c.sublevels.Store(n)
-	if !c.writesIdle.Load() && MinSublevels <= n && n < MaxSublevels && c.readCost.Load() < CompactionCost {
+	c.threshold.Store(max(CompactionCost, rewrittenBytes(m)/BytesPerSearch))
+	if n <= c.target {
+		c.target = 0
+	}
+	if c.readCost.Load() >= c.threshold.Load() {
+		c.target = max(n/2, MinSublevels) // a large L0 takes several compactions
+	} else if c.target == 0 && !c.writesIdle.Load() && MinSublevels <= n && n < MaxSublevels {
 		return false
 	}
 	c.readCost.Store(0)
 	return true
+}
+
+// rewrittenBytes returns the size of L0 and of the level that it is merged into.
+func rewrittenBytes(m *pebble.Metrics) int64 {
+	for i := 1; i < len(m.Levels); i++ {
+		if m.Levels[i].TablesSize > 0 {
+			return m.Levels[0].TablesSize + m.Levels[i].TablesSize
+		}
+	}
+	return m.Levels[0].TablesSize
 }
 
 // Started implements pebble.CompactionGrantHandle.

@@ -59,6 +59,9 @@ type Backend interface {
 	// record. Epoch 0 means unknown and is not checked.
 	WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int
 
+	// Active reports whether Status would return RoleActive, at a fraction of the cost.
+	Active() bool
+
 	// Status returns the group's current status for ROLE, INFO, HELLO and READONLY replies. It must
 	// be cheap and must not take the sequencer lock.
 	Status() Status
@@ -80,6 +83,10 @@ type View interface {
 	ChangeCounter() uint64
 	// LinearizeExpiry is called before the first read for a client; see kv.ReadView.
 	LinearizeExpiry()
+	// BeginNonblocking makes reads fail instead of waiting for the disk, until EndNonblocking is
+	// called. That returns what they could not read, or nil.
+	BeginNonblocking()
+	EndNonblocking() *kv.Miss
 	// Close releases the view.
 	Close() error
 }

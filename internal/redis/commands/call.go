@@ -3,6 +3,7 @@ package commands
 import (
 	"bytes"
 	"errors"
+	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -31,8 +32,11 @@ type Call struct {
 	// MultiRow is set by a command that has read a collection stored in multiple rows. All of those
 	// rows must come from the same snapshot.
 	MultiRow bool
-	Shared   *Shared
-	Host     Host
+	// RandState is restored when a command is restarted. With new choices each time, cached members
+	// would be picked more often than others.
+	RandState rand.PCG
+	Shared    *Shared
+	Host      Host
 
 	// Hash, Set and List are reused by each command that opens a key of that type.
 	Hash   collection.Hash

@@ -8,7 +8,7 @@ import (
 )
 
 // Rand returns the source of the command's random choices.
-func (c *Call) Rand() *rand.Rand { return rand.New(rand.NewPCG(rand.Uint64(), 0)) }
+func (c *Call) Rand() *rand.Rand { return rand.New(&c.RandState) }
 
 // SampleCountArg parses the count argument of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. A positive
 // count requests distinct elements, and a negative count allows repeats.

@@ -1,11 +1,13 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
 	"time"
 
+	"repld/internal/kv"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/script"
 )
@@ -41,7 +43,14 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 	}
 	r.inner.Cmd, r.inner.Args = cmd, args
 	cmd.Stats.Calls.Add(1)
-	if err := cmd.Do(r.inner); err != nil && !errors.Is(err, ErrReplied) {
+	err := cmd.Do(r.inner)
+	if t := r.inner.Txn; t != nil {
+		err = cmp.Or(t.Missed(), err)
+	}
+	if err != nil && !errors.Is(err, ErrReplied) {
+		if errors.Is(err, kv.ErrWouldBlock) {
+			r.cancel(err) // the script is restarted, even if it catches the error
+		}
 		var coded *resp.Error
 		if !errors.As(err, &coded) {
 			coded = resp.Errorf("ERR", "%v", err)
@@ -118,7 +127,7 @@ func (c *Call) enterScript(outer *Call) {
 	}
 	c.W.SetProto(2)
 	c.Now, c.NowMs, c.View, c.Txn, c.DB, c.Shared, c.Host = outer.Now, outer.NowMs, outer.View, outer.Txn, outer.DB, outer.Shared, outer.Host
-	c.InExec, c.Script, c.MultiRow = true, true, false
+	c.InExec, c.Script, c.MultiRow, c.RandState = true, true, false, outer.RandState
 }
 
 // leaveScript releases the references and buffers that the script used.
@@ -145,6 +154,7 @@ func (c *Call) runScript(function string, flags script.Flags, start func(context
 	c.View.SelectDB(c.DB) // SELECT in a script does not affect the caller
 	ended := context.Cause(ctx)
 	c.MultiRow = c.MultiRow || r.inner.MultiRow || c.Txn == nil
+	c.RandState = r.inner.RandState
 	e.call.leaveScript()
 	s.endRun(r, e)
 	if ended == ErrOverrun {

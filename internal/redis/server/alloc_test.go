@@ -126,3 +126,6 @@ func TestHotPathAllocations(t *testing.T) {
 	}
 	t.Logf("SET: %v allocations, those of the state included", one)
 }
+
+func (*hotView) BeginNonblocking()        {}
+func (*hotView) EndNonblocking() *kv.Miss { return nil }

@@ -44,7 +44,7 @@ const unblockedReply = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
 
 // Wait implements commands.Host. It is called under the sequencer lock.
 func (s *Session) Wait(w commands.BlockRequest) bool {
-	if s.mode != modeSubmit {
+	if s.mode != modeSubmit || s.call.Txn.ForbidRestart() != nil {
 		return false
 	}
 	p := &s.blockState

@@ -32,6 +32,8 @@
 //     leave a request incomplete or do not read.
 //   - A command that blocks on a key (BLPOP, XREAD BLOCK) needs no goroutine, is served in arrival
 //     order, and pops nothing for a client that has disconnected (see backend.WaitTable).
+//   - A command that needs the disk is restarted, and waits neither on an event loop nor under the
+//     sequencer lock (R22; see restart.go).
 //   - A published message is sent once everything executed before it is committed.
 //   - A panic in a command aborts its record and closes only its connection.
 //

@@ -314,7 +314,7 @@ func (d *driver) finishRead() bool {
 // once it no longer needs to block.
 func (d *driver) detachFromLoop(settle bool) {
 	d.phase = phaseDetached
-	go d.serveDedicated(settle)
+	d.srv.dedicated.Go(func() { d.serveDedicated(settle) })
 }
 
 // serveDedicated serves a detached connection until it closes or can return to the event loop.

@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/base/aligntick"
 	"repld/internal/base/sockio"
+	"repld/internal/base/workers"
 )
 
 // eventLoop serves many plain connections with two goroutines. One reads and executes requests, and
@@ -28,9 +29,13 @@ type eventLoop struct {
 	}
 }
 
+// maxIdleDedicated is the number of goroutines that wait for a connection to leave its event loop.
+const maxIdleDedicated = 128
+
 // startLoops starts GOMAXPROCS/2 event loops, leaving the other processors to the log, the state
 // and replication. If no loop can be started, each connection gets a goroutine.
 func (s *Server) startLoops() {
+	s.dedicated = workers.NewPool(maxIdleDedicated, s.loopsEnd)
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		p, err := sockio.NewPoller()
 		if err != nil {

@@ -23,7 +23,12 @@ func (s *Session) runCommand(e *batchEntry) {
 	e.quiet = s.replyOff || s.skipOne
 	s.skipOne, s.muted = false, false
 	s.info.SetLastCommand(e.cmd)
+	args, random, restarts := preserveArgs(e.cmd, e.args), s.call.RandState, e.restarts
 	executed := s.processCommand(e)
+	if e.restarts != restarts {
+		s.deferred[0].args, s.call.RandState = args, random
+		return
+	}
 	failed := s.countError(from)
 	if e.size+s.out.Len()-from > largeValue && e.cmd != nil {
 		s.srv.large.addIfLarge(e, s.out.Len()-from)
@@ -181,6 +186,11 @@ func (s *Session) execute(e *batchEntry) {
 // replyIfError replaces the output from offset from with an error reply if the state or the Backend
 // returned an error.
 func (s *Session) replyIfError(from int, err error) {
+	if mustRestart(err) {
+		s.out.Truncate(from)
+		s.restartCommand(err)
+		return
+	}
 	if s.out.Overflow() {
 		s.srv.stats.Overflows.Add(1)
 		err = s.call.OutputLimitError()
@@ -189,10 +199,6 @@ func (s *Session) replyIfError(from int, err error) {
 		return
 	}
 	s.out.Truncate(from)
-	if err == commands.ErrOverrun {
-		s.restartOffLoop()
-		return
-	}
 	var coded *resp.Error
 	if errors.As(err, &coded) {
 		s.out.Error(coded.Error())
@@ -205,11 +211,13 @@ func (s *Session) replyIfError(from int, err error) {
 // executeRead executes a command on committed state. A command that reads several keys, or a
 // collection stored in several rows, must see a consistent state. In the rare case that a write is
 // applied meanwhile, the command runs again on a pinned view.
-func (s *Session) executeRead(e *batchEntry) error {
+func (s *Session) executeRead(e *batchEntry) (err error) {
 	c, several := &s.call.Call, e.cmd.Has(commands.Pin) && len(e.args) != 2
 	if err := s.OpenView(false); err != nil {
 		return err
 	}
+	defer s.endViewReads(&err)
+	s.beginViewReads()
 	for from := s.out.Len(); ; s.out.Truncate(from) {
 		before := s.view.ChangeCounter()
 		c.MultiRow = false
@@ -250,8 +258,7 @@ func (s *Session) runAsRecord(e *batchEntry) error {
 	db, published := s.call.DB, len(s.published)
 	err := s.seq.Record(s.wall, s.recordFn)
 	if err != nil {
-		e.effects, s.call.DB = false, db
-		s.published = s.published[:published]
+		e.effects, s.call.DB, s.published = false, db, s.published[:published]
 	}
 	return err
 }
@@ -271,9 +278,12 @@ func (s *Session) executeInTxn(t *kv.Txn) (err error) {
 	c.Txn, c.View = t, t
 	t.SelectDB(c.DB)
 	c.NowMs = t.LinearizeExpiry()
+	s.beginTxnReads(t)
 	defer func() {
 		c.Txn, c.View = nil, nil
-		if v := recover(); v != nil {
+		if v, miss := recover(), t.Missed(); miss != nil {
+			err = miss // whatever followed the miss was based on incomplete data
+		} else if v != nil {
 			s.panicked, err = v, errPanicked
 		}
 	}()
@@ -292,7 +302,7 @@ func (s *Session) executeInTxn(t *kv.Txn) (err error) {
 	if err != nil && !errors.Is(err, commands.ErrReplied) {
 		return err
 	}
-	if s.served != nil {
+	if s.served != nil && t.Missed() == nil {
 		if err := s.recordForwarded(t, s.out.Bytes()[from:], len(s.published) > published); err != nil {
 			return err
 		}

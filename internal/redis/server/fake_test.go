@@ -50,17 +50,18 @@ type fakeBackend struct {
 
 func newFake(t testing.TB) *fakeBackend {
 	t.Helper()
-	store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state", OnFatal: func(err error) { t.Errorf("state: %v", err) }})
+	return newFakeWith(t, kv.Options{FS: vfs.NewMem()})
+}
+
+func newFakeWith(t testing.TB, o kv.Options) *fakeBackend {
+	t.Helper()
+	o.Dir, o.OnFatal = "state", func(err error) { t.Errorf("state: %v", err) }
+	store, err := kv.Open(o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f := &fakeBackend{store: store, done: make(chan func(), 4096)}
-	f.mu.seq = store.NewSequencer()
-	f.mu.seq.RaiseFormatWhen(func() bool { return true })
-	f.mu.seq.OnTouch(func(db int, key []byte, how kv.TouchKind) {
-		f.watches.Touch(db, key, how, f.mu.seq)
-		f.mu.waits.Touch(db, key, how)
-	})
+	f.startSequencer()
 	f.knobs.status = backend.Status{
 		Cluster: "c", Group: "default", Node: "a", Incarnation: "i", Version: "test", Role: backend.RoleActive, Epoch: 7, Active: "a",
 	}
@@ -79,6 +80,18 @@ func newFake(t testing.TB) *fakeBackend {
 		}
 	})
 	return f
+}
+
+// startSequencer installs a sequencer with empty caches.
+func (f *fakeBackend) startSequencer() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.seq = f.store.NewSequencer()
+	f.mu.seq.RaiseFormatWhen(func() bool { return true })
+	f.mu.seq.OnTouch(func(db int, key []byte, how kv.TouchKind) {
+		f.watches.Touch(db, key, how, f.mu.seq)
+		f.mu.waits.Touch(db, key, how)
+	})
 }
 
 func (f *fakeBackend) View(now time.Time) (backend.View, error) {
@@ -198,6 +211,8 @@ func (f *fakeBackend) WaitAcked(ctx context.Context, _ wal.Epoch, lsn wal.LSN, n
 	return 0
 }
 
+func (f *fakeBackend) Active() bool { return f.Status().Role == backend.RoleActive }
+
 func (f *fakeBackend) Status() backend.Status {
 	f.knobs.Lock()
 	defer f.knobs.Unlock()
@@ -241,7 +256,7 @@ func (q fakeSequence) Record(now time.Time, fn func(t *kv.Txn) error) error {
 	}
 	effects := txn.Effects()
 	if effects == nil || q.discard {
-		return nil
+		return txn.Missed()
 	}
 	lsn := q.f.mu.end.LSN + wal.LSN(len(q.f.mu.records)) + 1
 	q.f.mu.records = append(q.f.mu.records, wal.Record{LSN: lsn, Kind: txn.RecordKind(), Payload: slices.Clone(effects)})

@@ -99,7 +99,7 @@ func (s *Session) runRemote(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.info.CloseCtx, cancel)()
-	s.mode = modeView
+	s.mode, s.miss = modeView, nil
 	s.beginBatch()
 	for s.next < len(s.batch) && !s.closing {
 		e := &s.batch[s.next]

@@ -297,6 +297,9 @@ func isTimeout(err error) bool {
 
 // refusalIfNotActive returns a READONLY error, or nil if this node is the active.
 func (f *linkHandler) refusalIfNotActive() *resp.Error {
+	if f.s.srv.opts.Backend.Active() {
+		return nil
+	}
 	st := f.s.srv.opts.Backend.Status()
 	if st.Role == backend.RoleActive {
 		return nil

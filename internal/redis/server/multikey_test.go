@@ -68,3 +68,6 @@ func TestSeveralKeys(t *testing.T) {
 		session.ClearOutput()
 	}
 }
+
+func (*changingView) BeginNonblocking()        {}
+func (*changingView) EndNonblocking() *kv.Miss { return nil }

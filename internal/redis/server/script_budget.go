@@ -1,10 +1,6 @@
 package server
 
-import (
-	"time"
-
-	"repld/internal/redis/commands"
-)
+import "time"
 
 // The run time of a script is not known in advance. A script first runs on the event loop with a
 // short time budget, because it blocks every other connection there. If it exceeds the budget, its
@@ -19,29 +15,6 @@ func (s *Session) ScriptBudget() time.Duration {
 		return loopScriptBudget
 	}
 	return 0
-}
-
-// restartOffLoop schedules the current command to run again, as the first command of a batch that
-// leaves the event loop.
-func (s *Session) restartOffLoop() {
-	e := &s.batch[s.next-1]
-	e.slowScript = true
-	s.skipOne = e.quiet && !s.replyOff
-	if e.cmd.Name == "exec" {
-		s.tx.open = true
-	}
-	s.next--
-	s.deferRestOfBatch()
-}
-
-// endTransaction discards the transaction after EXEC. If EXEC is to be restarted, it instead
-// restores db, the database in which EXEC began.
-func (s *Session) endTransaction(err error, db int) {
-	if err == commands.ErrOverrun {
-		s.call.DB = db
-		return
-	}
-	s.tx.discard(s)
 }
 
 // defaultBusyAfterMillis is how long a script may block writes before further writes are refused.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/base/workers"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
@@ -70,7 +71,8 @@ type Server struct {
 	xread    *commands.Command // XREAD, which clients also use to read the feed
 	feedCmd  commands.Command  // replaces xread for feed reads
 
-	loops     []*eventLoop // started for the first connection that can use one
+	loops     []*eventLoop  // started for the first connection that can use one
+	dedicated *workers.Pool // serves the connections that have left their loop
 	loopsOnce sync.Once
 	loopsEnd  chan struct{}
 	loopsDone sync.WaitGroup // the goroutines of the loops

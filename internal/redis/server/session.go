@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"net"
 	"time"
 
@@ -61,7 +62,8 @@ type batchEntry struct {
 	effects    bool   // put effects into the log
 	receipt    bool   // is answered with a receipt
 	mayBlock   bool   // may block on a key
-	slowScript bool   // runs a script that is known to be slow
+	restarts   uint8  // discarded executions; see restartCommand
+	prefetched bool   // its keys were added to a kv.Miss
 	overdue    bool   // is forwarded once more after its timeout: see prepareBlockingRetry
 	index      int    // position in its forwarded request
 	id         []byte // ID from an older standby; see executeOnce
@@ -120,6 +122,7 @@ type Session struct {
 	refusal        *resp.Error
 	view           backend.View
 	viewErr        error
+	miss           *kv.Miss                // to fetch before the batch runs
 	streamed       *commands.StreamedArray // the streamed reply in progress
 	now            time.Time
 	wall           time.Time     // now on the corrected clock used for expiry
@@ -177,6 +180,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	}
 	s.info.Init(id, addr, laddr)
 	s.call = call{s: s, Call: commands.Call{W: s.out, Shared: &srv.shared, Host: s}}
+	s.call.RandState.Seed(rand.Uint64(), rand.Uint64())
 	s.evaluateFn, s.doneFn, s.recordFn, s.tryFn = s.runSequencedBatch, s.onBackendResult, s.executeInTxn, s.retryBlocked
 	s.setAuthed(!s.mustLogin())
 	return s
@@ -213,7 +217,7 @@ func (s *Session) setDedicated(yes bool) { s.inLoop = !yes }
 
 // mayStallLoop reports whether the batch may block or run long enough to delay other connections.
 func (s *Session) mayStallLoop() bool {
-	return len(s.batch) == 1 && s.batch[0].cmd != nil && s.batch[0].cmd.Has(commands.Unbatched) || s.batch[0].slowScript || s.srv.large.anyInBatch(s.batch) || !s.srv.opts.Backend.Ready()
+	return len(s.batch) == 1 && s.batch[0].cmd != nil && s.batch[0].cmd.Has(commands.Unbatched) || s.batch[0].restarts > 0 || s.srv.large.anyInBatch(s.batch) || !s.srv.opts.Backend.Ready()
 }
 
 // Input returns the reader that takes received bytes when the state is NeedInput.
@@ -241,6 +245,9 @@ func (s *Session) ResultReady() <-chan struct{} { return s.doneCh }
 func (s *Session) Step(ctx context.Context) State {
 	s.acceptPushRequest()
 	if s.streamed != nil {
+		if s.inLoop {
+			return Blocking // the rest may be on the disk
+		}
 		return s.writeNextChunk()
 	}
 	if s.delayedAuth.wait > 0 {
@@ -267,6 +274,9 @@ func (s *Session) Step(ctx context.Context) State {
 		return Blocking
 	case s.needsSequencer && s.batch[0].mayBlock && s.out.Len() > 0 && !s.relayed:
 		return Deliver
+	case s.miss != nil:
+		s.fetchMissing()
+		return Flush
 	case s.needsSequencer && s.mustUpload():
 		return s.submitUploadChunk(ctx)
 	case s.needsSequencer:
@@ -373,6 +383,9 @@ func (s *Session) runSequencedBatch(seq backend.Sequence) error {
 			s.deferRestOfBatch()
 		}
 	}
+	if len(s.batch) == 0 {
+		return errNothingExecuted
+	}
 	return nil
 }
 
@@ -414,6 +427,10 @@ func (s *Session) settleBatch(confirmed bool) {
 		panic(v)
 	}
 	err := s.result.err
+	if err == errNothingExecuted {
+		s.finishBatch()
+		return
+	}
 	if s.finishBlocked(err) {
 		return
 	}

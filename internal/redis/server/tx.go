@@ -8,16 +8,18 @@ import (
 
 // transaction is the MULTI and WATCH state of a connection.
 type transaction struct {
-	open       bool
-	dirty      bool // a command was refused while queueing: EXEC aborts
-	writes     bool
-	reads      bool
-	needStatus bool
-	watching   bool
-	watcher    *backend.Watcher
-	expires    int64 // unix ms at which the first watched key expires, 0 if none does
-	queued     []queuedCommand
-	bytes      int
+	open         bool
+	dirty        bool // a command was refused while queueing: EXEC aborts
+	writes       bool
+	reads        bool
+	needStatus   bool
+	watching     bool
+	watcher      *backend.Watcher
+	expires      int64 // unix ms at which the first watched key expires, 0 if none does
+	queued       []queuedCommand
+	bytes        int
+	irreversible bool // a queued command has effects that an abort does not undo
+	reported     int  // queued commands already counted and sent to monitors
 }
 
 type queuedCommand struct {
@@ -50,6 +52,7 @@ func (s *Session) queueForExec(e *batchEntry) {
 	tx.writes = tx.writes || e.cmd.Has(commands.Write)
 	tx.reads = tx.reads || e.cmd.Has(commands.Read)
 	tx.needStatus = tx.needStatus || e.cmd.Has(commands.Unbatched) && !e.cmd.Has(commands.Read)
+	tx.irreversible = tx.irreversible || !restartable(e.cmd)
 	s.out.Simple("QUEUED")
 }
 
@@ -171,10 +174,15 @@ func (s *Session) handleExec(e *batchEntry) (err error) {
 		s.out.Error(s.refusal.Error())
 		return nil
 	case tx.reads:
-		if err := s.OpenView(true); err != nil {
+		if err := s.OpenView(false); err != nil {
 			return err
 		}
 		defer func() { s.call.View = nil }()
+		defer s.endViewReads(&err)
+		s.beginViewReads()
+		if err := s.view.Pin(); err != nil {
+			return err
+		}
 	default:
 		e.local = true
 	}
@@ -184,6 +192,11 @@ func (s *Session) handleExec(e *batchEntry) (err error) {
 // runTransaction executes the queued commands. As in Redis, an error reply from one command does
 // not undo the others. A storage error undoes them all.
 func (s *Session) runTransaction() error {
+	if s.tx.irreversible {
+		if err := s.prepareIrreversible(); err != nil {
+			return err
+		}
+	}
 	c := &s.call
 	cmd, args := c.Cmd, c.Args
 	c.InExec = true
@@ -193,11 +206,14 @@ func (s *Session) runTransaction() error {
 		c.Cmd, c.Args = cmd, args
 	}()
 	c.W.Array(len(s.tx.queued))
-	for _, q := range s.tx.queued {
-		c.Cmd, c.Args = q.cmd, q.args
+	for i, q := range s.tx.queued {
+		c.Cmd, c.Args = q.cmd, preserveArgs(q.cmd, q.args)
 		from := c.W.Len()
-		q.cmd.Stats.Calls.Add(1)
-		s.feedMonitors(q.cmd, q.args, c.DB)
+		if i == s.tx.reported {
+			s.tx.reported++
+			q.cmd.Stats.Calls.Add(1)
+			s.feedMonitors(q.cmd, q.args, c.DB)
+		}
 		if err := q.cmd.Do(&c.Call); err != nil && err != commands.ErrReplied {
 			return err
 		}

@@ -1,0 +1,42 @@
+package writes
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/wal"
+)
+
+// RunRestartable submits fn, which writes at most one record, and waits until that is applied. If
+// fn needs the disk, its record is discarded, the data is read without the lock, and fn runs again
+// (R22). held is the total time under the lock.
+func (s *Sequencer) RunRestartable(ctx context.Context, fn func(backend.Sequence) error) (held time.Duration, err error) {
+	done := make(chan error, 1)
+	for restarts := 0; ; restarts++ {
+		s.Submit(ctx, func(seq backend.Sequence) error {
+			began := time.Now()
+			s.mu.overlay.BeginNonblocking(restarts)
+			err := fn(seq)
+			if miss := s.mu.overlay.EndNonblocking(); miss != nil {
+				err = miss
+			}
+			held += time.Since(began)
+			return err
+		}, func(_ wal.LSN, err error) { done <- err })
+		select {
+		case err = <-done:
+		case <-ctx.Done():
+			return held, context.Cause(ctx)
+		}
+		miss, missed := errors.AsType[*kv.Miss](err)
+		if !missed {
+			return held, err
+		}
+		if !miss.Fetch() {
+			restarts = kv.MaxRestarts
+		}
+	}
+}

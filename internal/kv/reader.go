@@ -1,0 +1,176 @@
+package kv
+
+import (
+	"errors"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/kv/compactions"
+	"repld/internal/kv/nowait"
+)
+
+// stateReader reads the applied state for a ReadView or a Sequencer. All their calls into Pebble
+// pass through Get and openSource, so every kind of row can be read without blocking (R22).
+type stateReader struct {
+	s    *Store
+	snap *pebble.Snapshot // nil for the latest state
+
+	nonblocking bool
+	miss        *Miss // what nonblocking reads could not read; nil if they all succeeded
+}
+
+// pointReader is the point read of Pebble and of stateReader.
+type pointReader interface {
+	Get(row []byte) (value []byte, closer io.Closer, err error)
+}
+
+// blockingReader returns a reader of the latest state, for work that nobody else waits for.
+func (s *Store) blockingReader() *stateReader { return &stateReader{s: s} }
+
+func (r *stateReader) source() pebble.Reader {
+	if r.snap != nil {
+		return r.snap
+	}
+	return r.s.db
+}
+
+// Get implements pointReader. It does not look at the write buffer.
+func (r *stateReader) Get(row []byte) (value []byte, closer io.Closer, err error) {
+	r.s.compactions.RecordRead(1)
+	if !r.nonblocking {
+		return r.source().Get(row)
+	}
+	nowait.Set(true)
+	defer nowait.Set(false)
+	if r.s.files.Waiting() {
+		value, closer, err = seekRow(r.source(), row)
+	} else if value, closer, err = r.source().Get(row); err == nil && len(value) == 0 {
+		// If Pebble finds the key but cannot load its value, only Close reports that.
+		closer, err = nopCloser{}, closer.Close()
+	}
+	if errors.Is(err, ErrWouldBlock) {
+		return nil, nil, r.recordMiss().addRow(row)
+	}
+	return value, closer, err
+}
+
+// seekRow is like Pebble's Get, but never waits for a block that another goroutine is reading. It
+// is slower, because it searches all levels.
+func seekRow(r pebble.Reader, row []byte) (value []byte, closer io.Closer, err error) {
+	it, err := r.NewIterWithContext(nowait.Context(), nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err = pebble.ErrNotFound; it.SeekPrefixGE(row) {
+		if value, err = it.ValueAndErr(); err == nil {
+			return value, it, nil
+		}
+	}
+	if failed := it.Close(); failed != nil {
+		err = failed
+	}
+	return nil, nil, err
+}
+
+// recordMiss returns the Miss to which a read adds what it could not read.
+func (r *stateReader) recordMiss() *Miss {
+	if r.miss == nil {
+		r.miss = &Miss{s: r.s}
+		r.s.misses.Add(1)
+	}
+	return r.miss
+}
+
+// endNonblocking makes reads blocking again and returns their Miss, or nil.
+func (r *stateReader) endNonblocking() *Miss {
+	m := r.miss
+	r.nonblocking, r.miss = false, nil
+	return m
+}
+
+// pebbleSource is a rowSource that reads from Pebble.
+type pebbleSource struct {
+	r     *stateReader
+	it    *pebble.Iterator
+	rows  rowRange
+	calls int // number of calls to next
+	value []byte
+	err   error // why next returned false; nil at the end of the range
+}
+
+// openSource returns a source for a range of Pebble's rows. The caller must hold a reference to the
+// store until it closes the source.
+func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
+	r.s.compactions.RecordRead(compactions.RangeReadCost)
+	it, err := r.source().NewIterWithContext(nowait.Context(), rows.iterOptions())
+	if err != nil {
+		return nil, readError("walk rows", err)
+	}
+	return &pebbleSource{r: r, it: it, rows: rows}, nil
+}
+
+// clone returns a source for another range of the state that s reads.
+func (s *pebbleSource) clone(rows rowRange) (*pebbleSource, error) {
+	it, err := s.it.CloneWithContext(nowait.Context(), pebble.CloneOptions{IterOptions: rows.iterOptions()})
+	if err != nil {
+		return nil, readError("walk rows", err)
+	}
+	return &pebbleSource{r: s.r, it: it, rows: rows}, nil
+}
+
+func (r rowRange) iterOptions() *pebble.IterOptions {
+	return &pebble.IterOptions{LowerBound: r.from, UpperBound: r.to}
+}
+
+func (s *pebbleSource) next() bool {
+	if s.err != nil {
+		return false
+	}
+	nowait.Set(s.r.nonblocking)
+	defer nowait.Set(false)
+	ok := s.step()
+	if ok {
+		s.value, s.err = s.it.ValueAndErr()
+	} else {
+		s.err = s.it.Error()
+	}
+	switch {
+	case s.err == nil:
+		return ok
+	case errors.Is(s.err, ErrWouldBlock):
+		s.err = s.r.recordMiss().addRange(s.rows, s.calls)
+	default:
+		s.err = readError("walk rows", s.err)
+	}
+	return false
+}
+
+func (s *pebbleSource) step() bool {
+	s.calls++
+	first := s.calls == 1
+	switch {
+	case first && s.rows.reverse:
+		return s.it.Last()
+	case first:
+		return s.it.First()
+	case s.rows.reverse:
+		return s.it.Prev()
+	}
+	return s.it.Next()
+}
+
+func (s *pebbleSource) row() (key, value []byte, deleted bool) { return s.it.Key(), s.value, false }
+
+func (s *pebbleSource) close() error {
+	stats := s.it.Stats()
+	s.r.s.tombstones.add(s.rows.from, stats.ForwardStepCount[pebble.InternalIterCall]+stats.ReverseStepCount[pebble.InternalIterCall]-s.calls)
+	switch err := s.it.Close(); {
+	case s.err != nil || err == nil:
+		return s.err
+	case errors.Is(err, ErrWouldBlock):
+		return s.r.recordMiss().addRange(s.rows, s.calls)
+	default:
+		return readError("walk rows", err)
+	}
+}

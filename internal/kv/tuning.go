@@ -1,0 +1,51 @@
+package kv
+
+import (
+	"runtime"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+
+	"repld/internal/kv/compactions"
+)
+
+// stateFormat pins Pebble's format version, so that a Pebble upgrade does not change it. Raise it
+// only in a release whose predecessor can read the new format: a state cannot return to an older
+// format, and a downgrade by one release must stay possible.
+const stateFormat = pebble.FormatValueSeparation
+
+// pebbleOptions returns the options shared by all functions that open a state. See
+// docs/decisions/speed.md for the alternatives that were measured.
+func pebbleOptions(o Options, h *health) *pebble.Options {
+	p := &pebble.Options{
+		FS:                 o.FS,
+		DisableWAL:         true, // the group's log is the source of truth
+		FormatMajorVersion: stateFormat,
+		Logger:             pebbleLogger{h},
+		EventListener:      h.eventListener(),
+		CacheSize:          o.cacheShare() + 2*o.MemTableBytes, // a Store has its own blockCache
+		MemTableSize:       uint64(o.MemTableBytes),
+		// Block writers before queued memtables exhaust memory.
+		MemTableStopWritesThreshold: o.MemTables,
+		// A compaction backlog only slows reads. Stopping writes for it would look like a failed
+		// disk (StallLimit).
+		L0CompactionThreshold: 2 * compactions.MinSublevels,
+		L0StopWritesThreshold: 1000,
+		LBaseMaxBytes:         1 << 30,
+		MaxOpenFiles:          o.OpenFiles,
+		// Large tables in the lower levels let all tables stay open.
+		TargetFileSizes: [...]int64{2 << 20, 8 << 20, 32 << 20, 128 << 20, 256 << 20, 256 << 20, 256 << 20},
+	}
+	p.CompactionConcurrencyRange = func() (int, int) { return 1, min(max(2, runtime.NumCPU()/2), 8) }
+	for i := range p.Levels {
+		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		p.Levels[i].IndexBlockSize = 4 << 10
+	}
+	p.Levels[0].IndexBlockSize = 64 << 10                          // one index block per table
+	p.Levels[len(p.Levels)-1].FilterPolicy = pebble.NoFilterPolicy // Pebble would not consult it
+	// By default a long scan reopens its table, which would bypass package nowait.
+	p.Local.ReadaheadConfig = objstorageprovider.NewReadaheadConfig()
+	p.Local.ReadaheadConfig.Set(objstorageprovider.FadviseSequential, objstorageprovider.SysReadahead)
+	return p
+}

@@ -1,0 +1,158 @@
+package server
+
+import (
+	"errors"
+	"slices"
+
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
+)
+
+// Other clients wait while a command runs on an event loop or under the sequencer lock, so its
+// reads there are nonblocking (R22). If one needs the disk, the command is restarted:
+//
+//  1. Its effects and its reply are discarded. The batch ends before it and completes as usual.
+//  2. The connection moves to a dedicated goroutine, and the command begins the next batch.
+//  3. That goroutine fetches the missing data, together with the keys of the whole batch.
+//  4. The command runs again on the current state. Under the lock it may miss again.
+//
+// A script that exceeds its budget is restarted in the same way, without step 3.
+
+// errNothingExecuted ends a submission whose first command is restarted. It has no replies, so it
+// need not wait for the records in flight.
+var errNothingExecuted = errors.New("no command of the batch was executed")
+
+func mustRestart(err error) bool {
+	return err != nil && (err == commands.ErrOverrun || errors.Is(err, kv.ErrWouldBlock))
+}
+
+// restartCommand schedules the current command to run again, as the first command of a batch that
+// leaves the event loop.
+func (s *Session) restartCommand(why error) {
+	s.abortStreamedReply()
+	s.miss, _ = errors.AsType[*kv.Miss](why)
+	e := &s.batch[s.next-1]
+	e.restarts++
+	s.skipOne = e.quiet && !s.replyOff
+	if e.cmd.Name == "exec" {
+		s.tx.open = true
+	}
+	s.next--
+	s.deferRestOfBatch()
+}
+
+// endTransaction discards the transaction after EXEC. If EXEC is to be restarted, it instead
+// restores db, the database in which EXEC began.
+func (s *Session) endTransaction(err error, db int) {
+	if mustRestart(err) {
+		s.call.DB = db
+		return
+	}
+	s.tx.discard(s)
+}
+
+// preserveArgs returns a copy of args if cmd may change them. XREAD replaces "$" with an ID.
+func preserveArgs(cmd *commands.Command, args [][]byte) [][]byte {
+	if cmd != nil && cmd.TimeoutKeyword != "" {
+		return slices.Clone(args)
+	}
+	return args
+}
+
+// beginViewReads makes the reads of the open view nonblocking if they run on an event loop.
+func (s *Session) beginViewReads() {
+	if s.inLoop && s.mode == modeView {
+		s.view.BeginNonblocking()
+	}
+}
+
+// endViewReads replaces *err if a read since beginViewReads has missed.
+func (s *Session) endViewReads(err *error) {
+	if miss := s.view.EndNonblocking(); miss != nil {
+		*err = miss
+	}
+}
+
+// beginTxnReads makes the reads of the current command nonblocking if it can be restarted.
+func (s *Session) beginTxnReads(t *kv.Txn) {
+	switch restarts := int(s.current.restarts); {
+	case s.call.Blocked: // it must be served before the next write
+	case restarts > 0 && len(s.uploads.list) > 0: // each restart repeats the uploads
+		t.BeginNonblocking(kv.MaxRestarts)
+	default:
+		t.BeginNonblocking(restarts)
+	}
+}
+
+// fetchMissing reads what the first command of the batch has missed, and the keys of all its
+// commands. It waits for the disk.
+func (s *Session) fetchMissing() {
+	miss, db := s.miss, s.call.DB
+	s.miss = nil
+	if !s.batch[0].prefetched {
+		for _, q := range s.tx.queued {
+			db = eachKey(q, db, miss.AddKey)
+		}
+	}
+	for i := range s.batch {
+		if e := &s.batch[i]; !e.prefetched && s.mayPrefetch(e) {
+			e.prefetched = true
+			db = eachKey(queuedCommand{e.cmd, e.args}, db, miss.AddKey)
+		}
+	}
+	if !s.needsSequencer && miss.Len() == 1 {
+		return // the command may block now, and there is nothing to read in parallel
+	}
+	if !miss.Fetch() {
+		s.batch[0].restarts = kv.MaxRestarts
+	}
+}
+
+func (s *Session) mayPrefetch(e *batchEntry) bool {
+	return e.cmd != nil && e.cmd.ArityOK(len(e.args))
+}
+
+// eachKey calls fn for the keys of a command that runs in db, and returns the database of the next
+// command.
+func eachKey(q queuedCommand, db int, fn func(db int, key []byte)) int {
+	if q.cmd.Name == "select" {
+		if next, ok := commands.ParseDatabase(q.args[1]); ok {
+			return next
+		}
+	}
+	q.cmd.EachKey(q.args, func(i int, _ commands.KeyAccess) bool {
+		fn(db, q.args[i])
+		return true
+	})
+	return db
+}
+
+// restartable reports whether aborting a transaction undoes all effects of a command in it.
+func restartable(cmd *commands.Command) bool {
+	switch cmd.Name {
+	case "select", "ping", "echo", "time", "publish", "spublish":
+		return true
+	}
+	return cmd.Has(commands.Read | commands.Write)
+}
+
+// prepareIrreversible is called before a transaction that cannot be restarted once it has begun. It
+// restarts the transaction now if its keys are on the disk, and makes the remaining reads blocking.
+func (s *Session) prepareIrreversible() error {
+	t := s.call.Txn
+	if t == nil {
+		if s.inLoop && s.mode == modeView && s.tx.reads {
+			return commands.ErrOverrun
+		}
+		return nil
+	}
+	db := s.call.DB
+	for _, q := range s.tx.queued {
+		db = eachKey(q, db, func(db int, key []byte) {
+			t.SelectDB(db)
+			_, _, _ = t.Lookup(key) // errors are sticky
+		})
+	}
+	t.SelectDB(s.call.DB)
+	return t.ForbidRestart()
+}
