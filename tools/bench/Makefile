@@ -92,6 +92,28 @@ bench-copies: build ## measure incremental backup, restore replay and memory use
 bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections, compared with redis-server waiting for a replica
 	$(BENCHRUN) -systems repld1,redis1 -rows queue:64,sadd:64,hset:64,xadd:64,lock:64,zadd:64,hsetlarge:64 -together -rounds 8 -seconds 0.5 -keys 100000 $(BENCH)
 
+bin/others/%:
+	micromamba create -q -y -p $(CURDIR)/$@ -c conda-forge $(subst @,=,$*)
+
+.PHONY: bench-newer bench-large bench-large-values bench-large-load bench-large-operate
+bench-newer: bench-tool bin/others/redis-server@8.8 bin/others/valkey-server@9.1 ## cached SET and GET, compared with Redis 8 and Valkey 9, which micromamba installs
+	$(BENCHRUN) -systems repld,redis8,valkey9,repld1,redis8-1,valkey9-1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
+
+KVROCKS := bin/others/kvrocks@2.14
+bench-large bench-large-values: export PATH := $(CURDIR)/$(KVROCKS)/bin:$(PATH)
+
+bench-large: bench-tool $(KVROCKS) ## 5 M keys and 40 MiB of cache, compared with Kvrocks, which micromamba installs
+	$(BENCHRUN) -large compare -systems repld,kvrocks -keys 5000000 -value 200 -seconds 8 $(BENCH)
+
+bench-large-values: bench-tool $(KVROCKS)
+	$(BENCHRUN) -large compare -systems repld,kvrocks -keys 750000 -value 2048 -seconds 8 $(BENCH)
+
+bench-large-load: bench-tool
+	$(BENCHRUN) -large load -keys 10000000 -value 200 -cache 160 $(BENCH)
+
+bench-large-operate: bench-tool ## 50 M keys: rates, memory, failover, restart, seeding, backup, verify (BENCH='-load-time 5m')
+	$(BENCHRUN) -large operate -keys 50000000 -value 200 -cache 768 -seconds 8 $(BENCH)
+
 .PHONY: bench-jobs
 bench-jobs: bench-tool ## end-to-end jobs per second of asynq and BullMQ, compared with redis-server waiting for a replica
 	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/ ./clients

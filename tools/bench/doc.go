@@ -21,5 +21,8 @@
 //	bench -sweep clients    scaling with clients, value, keys or standbys
 //	bench -jobs 5000        job queues: jobs per second from enqueue to completion
 //	bench -verify           effect of a consistency check on clients
+//	bench -large compare    more data than the cache holds, compared with Kvrocks
+//	bench -large load       load rate of three data nodes as the data grows
+//	bench -large operate    rates, failover, restart, seeding, backup and verify with large data
 //	bench -report FILE...   Markdown tables from files written by -json
 package main

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // options are the flags.
@@ -25,6 +26,13 @@ type options struct {
 	keep        bool
 	together    bool
 	other       string
+
+	redisProgram string // default: redis-server
+
+	large                string
+	cacheMiB             int
+	writeSeconds         float64
+	loadTime, settleTime time.Duration
 
 	parts      bool
 	catchup    bool
@@ -48,7 +56,7 @@ func parse() (options, error) {
 	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; medians are reported")
 	flag.StringVar(&clients, "clients", "1,16,64,256", "comma-separated client counts")
 	flag.StringVar(&rows, "rows", "", "workloads as REQUEST:CLIENTS[xPIPELINE][:VALUE_BYTES], such as set:64,set:64x16,set:64:1024,get:64; default: SET and GET with -clients, 64x16, and 1 KiB values")
-	flag.StringVar(&systems, "systems", "repld,redis,repld1,redis1,bound", "systems to measure: repld, repld1 (with a standby), repldw (with a standby and a witness), other (repld1 from -other), redis, redis1 (with a replica), bound (minimal reference server), etcd, postgres, nats")
+	flag.StringVar(&systems, "systems", "repld,redis,repld1,redis1,bound", "systems to measure: repld, repld1 (with a standby), repldw (with a standby and a witness), other (repld1 from -other), redis, redis1 (with a replica), redis8, valkey9, redis8-1 and valkey9-1 (likewise), bound (minimal reference server), etcd, postgres, nats")
 	flag.IntVar(&o.keys, "keys", 1_000_000, "number of distinct keys, all written before the measurement")
 	flag.IntVar(&o.value, "value", 100, "value size in bytes; half of each value is compressible")
 	flag.BoolVar(&quick, "quick", false, "run a single round of 1 s with 100,000 keys")
@@ -69,6 +77,11 @@ func parse() (options, error) {
 	flag.BoolVar(&o.verify, "verify", false, "measure only how much replctl verify slows the clients of an active with one synchronous standby")
 	flag.StringVar(&o.verifyRate, "verify-rate", "0", "with -verify, the bytes per second that each node reads; 0 adapts to client load, as replctl verify does")
 	flag.BoolVar(&o.report, "report", false, "print the JSON result files given as arguments as Markdown")
+	flag.StringVar(&o.large, "large", "", "measure more data than the cache holds: compare (-systems repld,kvrocks), load (three data nodes) or operate (failover, seeding, backup, verify)")
+	flag.IntVar(&o.cacheMiB, "cache", 40, "with -large, the cache of each server in MiB")
+	flag.Float64Var(&o.writeSeconds, "write-seconds", 30, "with -large, the duration of the SET workload, which should include compactions")
+	flag.DurationVar(&o.loadTime, "load-time", 40*time.Minute, "with -large, stop loading keys after this time")
+	flag.DurationVar(&o.settleTime, "settle-time", 2*time.Minute, "with -large, the longest wait for compactions after the load")
 	flag.Parse()
 	if o.files = flag.Args(); o.report != (len(o.files) > 0) {
 		return o, fmt.Errorf("files are arguments of -report, and it needs some: %q", o.files)

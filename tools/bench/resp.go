@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"path/filepath"
 	"strconv"
 	"time"
 )
@@ -24,8 +25,16 @@ type respConn struct {
 	r *bufio.Reader
 }
 
-func dialResp(path string) (*respConn, error) {
-	c, err := net.DialTimeout("unix", path, 5*time.Second)
+// networkOf returns the network of a socket path or of a TCP address.
+func networkOf(address string) string {
+	if filepath.IsAbs(address) {
+		return "unix"
+	}
+	return "tcp"
+}
+
+func dialResp(address string) (*respConn, error) {
+	c, err := net.DialTimeout(networkOf(address), address, 5*time.Second)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +149,7 @@ func (c *respCaller) close()                        { _ = c.Close() }
 
 // sendInline sends an inline command and returns as much of the reply as one read yields.
 func sendInline(socket, command string) (string, error) {
-	c, err := net.DialTimeout("unix", socket, time.Second)
+	c, err := net.DialTimeout(networkOf(socket), socket, time.Second)
 	if err != nil {
 		return "", err
 	}

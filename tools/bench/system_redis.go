@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -20,12 +21,28 @@ func (r *deployment) redis(ctx context.Context, o options, dir, name string, mor
 		return "", err
 	}
 	socket := filepath.Join(dir, name+".sock")
-	p, err := start("redis "+name, filepath.Join(o.dir, name+".log"), "redis-server", redisArgs(dir, name, socket, more...)...)
+	p, err := start("redis "+name, filepath.Join(o.dir, name+".log"), o.program(cmp.Or(o.redisProgram, "redis-server")), redisArgs(dir, name, socket, more...)...)
 	if err != nil {
 		return "", err
 	}
 	r.all = append(r.all, p)
 	return socket, poll(ctx, r, func(context.Context) bool { _, err := sendInline(socket, "PING"); return err == nil })
+}
+
+// newerRedis returns the systems, alone and with a replica, of a server below bin/others.
+func newerRedis(id, name, program string) []system {
+	alone := system{id: id, name: name, types: true, pipelines: true, needs: "others/" + program, hint: "make bench-newer installs it"}
+	pair := alone
+	alone.gets, pair.id, pair.name = true, id+"-1", name+" + WAIT 1"
+	alone.start = func(ctx context.Context, o options, dir string) (*deployment, error) {
+		o.redisProgram = alone.needs
+		return startRedis(ctx, o, dir)
+	}
+	pair.start = func(ctx context.Context, o options, dir string) (*deployment, error) {
+		o.redisProgram = pair.needs
+		return startRedisPair(ctx, o, dir)
+	}
+	return []system{alone, pair}
 }
 
 func startRedis(ctx context.Context, o options, dir string) (run *deployment, err error) {

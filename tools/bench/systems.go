@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +29,9 @@ type system struct {
 
 // deployment is a running instance of a system.
 type deployment struct {
-	all   []*process
-	loads uint64 // number of loads run so far
+	all     []*process
+	loads   uint64        // number of loads run so far
+	timeout time.Duration // of poll; default startTimeout
 
 	// For systems that use the Redis protocol: the socket, and whether WAIT 1 follows each SET.
 	socket string
@@ -90,7 +92,7 @@ const (
 )
 
 func allSystems() []system {
-	return []system{
+	return slices.Concat([]system{
 		{id: "repld", name: nameRepld, types: true, gets: true, pipelines: true, start: startRepld},
 		{id: "redis", name: nameRedis, types: true, gets: true, pipelines: true, needs: "redis-server", hint: "Debian: redis-server", start: startRedis},
 		{id: "repld1", name: nameRepld1, types: true, pipelines: true, start: startRepldPair},
@@ -101,7 +103,7 @@ func allSystems() []system {
 		{id: "postgres", name: namePostgres, gets: true, needs: "postgres", hint: "Debian: postgresql-15, installed with RUNLEVEL=1 so that it starts no server of its own", start: startPostgres},
 		{id: "nats", name: nameNats, needs: "nats-server", hint: hintPeers, start: startNats},
 		{id: "bound", name: nameBound, gets: true, pipelines: true, start: startReferencePair},
-	}
+	}, newerRedis("redis8", "Redis 8", "redis-server@8.8/bin/redis-server"), newerRedis("valkey9", "Valkey 9", "valkey-server@9.1/bin/valkey-server"))
 }
 
 // systems returns the requested systems that can run here, and the reasons why the others cannot.
@@ -222,9 +224,10 @@ func (r *deployment) exitErrors() error {
 	return errors.Join(errs...)
 }
 
-// poll waits until ok returns true, a child process exits, or startTimeout elapses.
+// poll waits until ok returns true, a child process exits, or the timeout elapses.
 func poll(ctx context.Context, r *deployment, ok func(ctx context.Context) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	timeout := cmp.Or(r.timeout, startTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -234,7 +237,7 @@ func poll(ctx context.Context, r *deployment, ok func(ctx context.Context) bool)
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not ready within %v: %w", startTimeout, ctx.Err())
+			return fmt.Errorf("not ready within %v: %w", timeout, ctx.Err())
 		case <-tick.C:
 		}
 	}

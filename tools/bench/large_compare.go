@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// singleServer is one repld or Kvrocks on TCP. Both get the same cache, memtables and compression.
+type singleServer struct {
+	deployment
+	id, dir string
+	port    int
+}
+
+// restart ends the server with signal if it runs, starts it, and waits until it accepts a write.
+// repld ignores synced: it always syncs.
+func (s *singleServer) restart(ctx context.Context, o options, signal os.Signal, synced bool) error {
+	for _, p := range s.all {
+		p.stopSignal = signal
+		p.stop()
+	}
+	program := map[string]string{"repld": filepath.Join(o.bin, "repld"), "other": filepath.Join(o.other, "repld"), "kvrocks": o.program("kvrocks")}[s.id]
+	if program == "" {
+		return errors.New("-large compare knows repld, other and kvrocks; make bench-large installs Kvrocks")
+	}
+	args := []string{"--cluster", "bench", "--node", "a", "--data", s.dir, "--insecure", "--client-tcp", s.socket, "--state-cache", fmt.Sprint(o.cacheMiB, "MiB"), "--state-memtable", "16MiB"}
+	if s.id == "kvrocks" {
+		args = []string{"--bind", "127.0.0.1", "--port", fmt.Sprint(s.port), "--dir", s.dir, "--rocksdb.block_cache_size", fmt.Sprint(o.cacheMiB), "--rocksdb.write_buffer_size", "16",
+			"--rocksdb.compression", "snappy", "--rocksdb.write_options.sync", map[bool]string{true: "yes", false: "no"}[synced]}
+	}
+	p, err := start(s.id, filepath.Join(o.dir, s.id+".log"), program, args...)
+	if err != nil {
+		return err
+	}
+	s.all = []*process{p}
+	return poll(ctx, &s.deployment, writable(s.socket))
+}
+
+// compare measures one node of each system, one after the other.
+func (r *largeReport) compare(ctx context.Context, o options) error {
+	for _, id := range o.systems {
+		dir, err := o.folder(id)
+		if err != nil {
+			return err
+		}
+		ports, err := freePorts(1)
+		if err != nil {
+			return err
+		}
+		s := &singleServer{id: id, dir: dir, port: ports[0], deployment: deployment{socket: fmt.Sprint("127.0.0.1:", ports[0])}}
+		r.Systems = append(r.Systems, id)
+		err = r.measureServer(ctx, o, s)
+		if s.stop(); err != nil {
+			return fmt.Errorf("%s: %w", id, err)
+		}
+	}
+	return nil
+}
+
+func (r *largeReport) measureServer(ctx context.Context, o options, s *singleServer) error {
+	// Kvrocks would sync each command of a pipeline separately, and take hours to load.
+	if err := s.restart(ctx, o, unix.SIGTERM, false); err != nil {
+		return err
+	}
+	loaded, err := r.measureLoad(ctx, o, &s.deployment)
+	if err != nil {
+		return err
+	}
+	if loaded < o.keys {
+		return fmt.Errorf("only %d keys were loaded in time: raise -load-time or lower -keys", loaded)
+	}
+	if err := s.restart(ctx, o, unix.SIGTERM, true); err != nil {
+		return err
+	}
+	r.awaitIdle(ctx, &s.deployment, o.settleTime)
+	r.add("tables, MiB", tablesMiB(s.dir))
+	if err := r.measureWarm(ctx, o, &s.deployment); err != nil {
+		return err
+	}
+	if err := r.measureCold(ctx, o, s); err != nil {
+		return err
+	}
+	if err := r.addPeakMemory(&s.deployment); err != nil {
+		return err
+	}
+	return r.timed("first write after kill -9", func() error { return s.restart(ctx, o, unix.SIGKILL, true) })
+}
+
+// measureCold measures reads while the tables are dropped from the page cache again and again, and
+// their effect on a client that reads a cached key.
+func (r *largeReport) measureCold(ctx context.Context, o options, s *singleServer) error {
+	alone, err := cachedLatency(ctx, s.socket, o.seconds/4)
+	if err != nil {
+		return err
+	}
+	drop := func(f *os.File) { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }
+	eachTable(s.dir, drop)
+	dropping, stop := context.WithCancel(ctx)
+	var others sync.WaitGroup
+	others.Go(func() {
+		for ; dropping.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			eachTable(s.dir, drop)
+		}
+	})
+	var beside time.Duration
+	var besideErr error
+	others.Go(func() { beside, besideErr = cachedLatency(ctx, s.socket, o.seconds) })
+	err = r.measureRate(ctx, o, &s.deployment, largeWorkload{name: "GET, cold"})
+	stop()
+	others.Wait()
+	r.add("cached GET alone, p50 ms", 1000*alone.Seconds())
+	r.add("cached GET beside cold reads, p50 ms", 1000*beside.Seconds())
+	return errors.Join(err, besideErr)
+}
+
+// eachTable calls fn for the tables below dir, except those of checkpoints and those that a
+// compaction deletes meanwhile.
+func eachTable(dir string, fn func(*os.File)) {
+	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		if filepath.Ext(path) != ".sst" || strings.Contains(path[len(dir):], "checkpoint") {
+			return nil
+		}
+		if f, err := os.Open(path); err == nil {
+			fn(f)
+			_ = f.Close()
+		}
+		return nil
+	})
+}
+
+func tablesMiB(dir string) (size float64) {
+	eachTable(dir, func(f *os.File) {
+		if info, err := f.Stat(); err == nil {
+			size += float64(info.Size()) / (1 << 20)
+		}
+	})
+	return size
+}
