@@ -379,12 +379,18 @@ func TestHistoryInArchive(t *testing.T) {
 
 // R6: promote --sync 0 is interrupted while the standby is silent but not yet suspected.
 func TestInterruptedSyncChange(t *testing.T) {
-	interrupted := func(t *testing.T) *member {
+	isolated := func(t *testing.T) *member {
 		f := newFabric()
 		a := runningPair(t, func(name string, o *Options) {
 			o.Listen, o.Dial = f.listen(name), f.dialer(name)
+			// The set is then checked often, also before the silent connection times out.
+			o.Sync.ShrinkAfter = 100 * time.Millisecond
 		}).nodes["a"]
 		f.isolate("a", "b")
+		return a
+	}
+	interrupted := func(t *testing.T) *member {
+		a := isolated(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		if _, err := a.Promote(ctx, admin.PromoteRequest{Sync: new(0)}); err == nil {
@@ -399,14 +405,16 @@ func TestInterruptedSyncChange(t *testing.T) {
 		}
 		a.refusesPromotion("1 of [b]")
 	})
-	bubble.Run(t, "then repeated with consent", func(t *testing.T) {
-		a := interrupted(t)
+	continuesAlone := func(t *testing.T, a *member) {
 		a.mustPromote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true})
 		time.Sleep(time.Second) // the set must not grow back to the silent standby
-		if err := a.set("alone", "1"); err != nil {
-			t.Fatal(err)
+		start := time.Now()
+		if err := a.set("alone", "1"); err != nil || time.Since(start) > time.Second {
+			t.Fatalf("the write took %v of simulated time: %v", time.Since(start), err)
 		}
-	})
+	}
+	bubble.Run(t, "then repeated with consent", func(t *testing.T) { continuesAlone(t, interrupted(t)) })
+	bubble.Run(t, "with consent at once", func(t *testing.T) { continuesAlone(t, isolated(t)) })
 }
 
 // R20: a node joins only by a valid invitation of a current member, and never serves without one.

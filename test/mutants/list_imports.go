@@ -1,6 +1,6 @@
 package mutants
 
-var movingTests = Layer{Name: "moving", Package: "./test/migration"}
+var migrationTests = Layer{Name: "migration", Package: "./test/migration"}
 
 var importMutants = []Mutant{
 	{Name: "import-outlives-its-term", Rule: "R24", Critical: true, File: "internal/migrate/term.go",
@@ -32,13 +32,13 @@ var importMutants = []Mutant{
 		Replace: "", Layers: layers(migrateTests.only("TestHandBackAtEveryStep"))},
 	{Name: "import-half-read-on-standby", Rule: "R24", Critical: true, File: "internal/group/importview.go",
 		Find:    "return v.checkImportMark()",
-		Replace: "return nil", Layers: layers(movingTests.only("TestStalledImport"))},
+		Replace: "return nil", Layers: layers(migrationTests.only("TestStalledImport"))},
 	{Name: "import-ignores-stream-db", Rule: "R24", Critical: true, File: "internal/migrate/follow.go",
 		Find:    "from, f.StreamDB",
-		Replace: "from, 0", Layers: layers(movingTests.only("TestImportFromReplica"))},
+		Replace: "from, 0", Layers: layers(migrationTests.only("TestImportFromReplica"))},
 	{Name: "import-takes-one-shard", Rule: "R24", Critical: true, File: "internal/migrate/follow.go",
 		Find:    "info[\"cluster_enabled\"] == \"1\"",
-		Replace: "false", Layers: layers(movingTests.only("TestPartialSources"))},
+		Replace: "false", Layers: layers(migrationTests.only("TestPartialSources"))},
 	{Name: "import-drops-aof-tail", Rule: "R24", Critical: true, File: "internal/redis/rdb/dataset.go",
 		Find:    "len(rest) == 0",
 		Replace: "true", Layers: layers(Layer{Name: "rdb", Package: "./internal/redis/rdb", Run: "TestEachOfDataset"})},

@@ -93,7 +93,7 @@ var logMutants = []Mutant{
 		Replace: "return max(e.epochEnd(i), o.epochEnd(j))", Layers: layers(logTests.only("TestEpochs"), nodeTests.only("TestDiscardedRecordsAreQuarantined"))},
 	{Name: "large-value-takes-whole-budget", Rule: "R12", Critical: false, File: "internal/base/largevalue/largevalue.go",
 		Find:    "return min(n, limit/2)",
-		Replace: "return n", Layers: layers(Layer{Name: "bulk", Package: "./internal/base/largevalue"}, nodeTests.only("TestLargeValue"))},
+		Replace: "return n", Layers: layers(Layer{Name: "largevalue", Package: "./internal/base/largevalue"}, nodeTests.only("TestLargeValue"))},
 	{Name: "large-value-repeats-the-wrong-offset", Rule: "D13", Critical: true, File: "wal/codec_large.go",
 		Find:    "low|tag&0xe0 != 0 {",
 		Replace: "low|tag != 0 {", Layers: layers(logTests.only("TestLargePayload"))},

@@ -237,7 +237,13 @@ func (b *Runner) run(ctx context.Context, l Layer, bin, mutant, only string, lim
 	defer cancel()
 	run := exec.CommandContext(runCtx, bin, args...)
 	run.Dir = filepath.Join(b.Root, l.Package)
-	run.Env = append(run.Environ(), selector+"="+mutant)
+	// End-to-end tests build the programs that they run, which must contain the mutant too.
+	overlay := b.combinedOverlay
+	if mutant != "" && !b.combined[mutant] {
+		overlay = filepath.Join(b.Dir, "single.json")
+	}
+	run.Env = append(run.Environ(), selector+"="+mutant, "REPLD_BIN=",
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)
 	run.WaitDelay = 2 * time.Second
 	text, err := run.CombinedOutput()
 	if ctx.Err() != nil {

@@ -43,7 +43,7 @@ func main() {
 	flag.StringVar(&o.part, "part", "", "run only shard I of N, given as I/N")
 	flag.StringVar(&o.out, "o", "", "Markdown file whose mutant table is updated")
 	flag.StringVar(&o.root, "root", ".", "root directory of the repository")
-	flag.DurationVar(&o.layerTimeout, "layer", 60*time.Second, "timeout for the tests of one layer")
+	flag.DurationVar(&o.layerTimeout, "layer", 5*time.Minute, "timeout for the tests of one layer")
 	flag.DurationVar(&o.budget, "for", 0, "run mutants in random order and start none after this time; 0 runs all of them in order")
 	flag.Uint64Var(&o.seed, "seed", uint64(time.Now().Unix()/(24*3600)), "random seed for the order with -for; the default changes daily")
 	flag.BoolVar(&o.missed, "missed", false, "skip the mutants that the -o file lists as caught")
