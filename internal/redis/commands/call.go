@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/slots"
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/redis/resp"
@@ -53,7 +54,9 @@ type Shared struct {
 	MaxString    int // the longest string that a key may hold
 	Hits, Misses atomic.Uint64
 	Scripts      *Scripts
-	Redis70      bool // the server reports a version before 7.2
+	// OwnsSlot reports whether this group serves a slot. It is nil unless cluster mode is on.
+	OwnsSlot func(slots.Slot) bool
+	Redis70  bool // the server reports a version before 7.2
 }
 
 // Host is the session that a command was sent to.

@@ -42,12 +42,18 @@ func CmdSelect(c *Call) error {
 	if err != nil {
 		return err
 	}
+	if db != 0 && c.Shared.ClusterMode() {
+		return c.failInClusterMode("SELECT")
+	}
 	c.UseDB(db)
 	c.W.OK()
 	return nil
 }
 
 func cmdSwapDB(c *Call) error {
+	if c.Shared.ClusterMode() {
+		return c.failInClusterMode("SWAPDB")
+	}
 	var dbs [2]int
 	for i, which := range []string{"first", "second"} {
 		if v, err := c.IntArgOrFail(i+1, "ERR invalid "+which+" DB index"); err != nil {
@@ -67,6 +73,9 @@ func cmdSwapDB(c *Call) error {
 }
 
 func cmdMove(c *Call) error {
+	if c.Shared.ClusterMode() {
+		return c.failInClusterMode("MOVE")
+	}
 	key := c.Args[1]
 	to, err := c.databaseArg(2)
 	if err != nil {

@@ -110,6 +110,9 @@ func cmdCopy(c *Call) error {
 			return c.Fail(SyntaxError)
 		}
 	}
+	if db != 0 && c.Shared.ClusterMode() {
+		return c.failInClusterMode("Copying to another database")
+	}
 	from, to := c.Args[1], c.Args[2]
 	if db == c.DB && string(from) == string(to) {
 		return c.Fail(errSameObject)

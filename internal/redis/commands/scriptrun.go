@@ -18,7 +18,8 @@ type scriptRun struct {
 	outer    *Call
 	inner    *Call
 	readOnly bool
-	failure  error // if set, all of the script's writes must be discarded
+	slot     KeySlot // in cluster mode, of the keys used so far
+	failure  error   // if set, all of the script's writes must be discarded
 	log      func(level int, line string)
 
 	// Other goroutines access the fields below while holding Scripts.mu.
@@ -78,11 +79,11 @@ func (r *scriptRun) rejectReason(cmd *Command, args [][]byte) string {
 	case r.readOnly && cmd.Has(Write|NoRetry):
 		return "ERR Write commands are not allowed from read-only scripts."
 	}
-	text := r.outer.Host.Refuses(cmd, args)
-	if text != "" {
+	if text := r.outer.Host.Refuses(cmd, args); text != "" {
 		r.outer.Host.LogRefusal(cmd, args)
+		return text
 	}
-	return text
+	return r.slotRefusal(cmd, args)
 }
 
 // SetProtocol implements script.Host.
@@ -143,6 +144,9 @@ func (c *Call) runScript(function string, flags script.Flags, start func(context
 	reads := !c.Cmd.Has(Write)
 	if reads && flags&(script.NoShebang|script.NoWrites) == 0 {
 		return c.Fail("ERR Can not execute a script with write flag using *_ro command.")
+	}
+	if flags&script.NoCluster != 0 && c.Shared.ClusterMode() {
+		return c.Fail("ERR Can not run script on cluster, 'no-cluster' flag is set.")
 	}
 	s := c.Shared.Scripts
 	e := s.acquireEngine()

@@ -1,6 +1,8 @@
 package commands
 
-import "time"
+import (
+	"time"
+)
 
 func ReplyOK(c *Call) error {
 	c.W.OK()
@@ -23,8 +25,4 @@ func CmdTime(c *Call) error {
 	c.W.BulkInt(now.Unix())
 	c.W.BulkInt(int64(now.Nanosecond() / 1000))
 	return nil
-}
-
-func FailClusterDisabled(c *Call) error {
-	return c.Fail("ERR This instance has cluster support disabled")
 }

@@ -61,7 +61,7 @@ func (c *Call) parseSortArgs() (o sortArgs, err error) {
 			return o, c.Fail(SyntaxError)
 		}
 	}
-	return o, nil
+	return o, c.checkSortPatterns(o.by, o.get)
 }
 
 // sortStoreKeyIndex returns the index of the key in the last STORE option of SORT, or 0 if there is

@@ -106,7 +106,7 @@ func (t *replyBuilder) server() {
 	t.linef("redis_git_sha1:00000000")
 	t.linef("redis_git_dirty:0")
 	t.linef("redis_build_id:repld-%s", t.st.Version)
-	t.linef("redis_mode:standalone")
+	t.linef("redis_mode:%s", ServerMode(t.c.Shared.ClusterMode()))
 	t.linef("os:%s %s", runtime.GOOS, runtime.GOARCH)
 	t.linef("arch_bits:64")
 	t.linef("process_id:%d", os.Getpid())
@@ -324,7 +324,11 @@ func (t *replyBuilder) errorstats() {
 
 func (t *replyBuilder) cluster() {
 	t.linef("# Cluster")
-	t.linef("cluster_enabled:0")
+	enabled := 0
+	if t.c.Shared.ClusterMode() {
+		enabled = 1
+	}
+	t.linef("cluster_enabled:%d", enabled)
 }
 
 // keyspace writes the key count of each database. If the state is unavailable, the section is

@@ -100,8 +100,8 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 	size := func(v string) Param { return Param{kind: paramBytes, value: v, hi: noMax} }
 	c := &Table{groupValue: common, params: map[string]Param{
 		// Read-only parameters.
-		"databases": ReadOnlyParam(strconv.Itoa(kv.Databases)), "cluster-enabled": ReadOnlyParam("no"),
-		"port": ReadOnlyParam("0"), "bind": ReadOnlyParam(""), "unixsocket": ReadOnlyParam(""), "dir": ReadOnlyParam(""), "daemonize": ReadOnlyParam("no"),
+		"databases": ReadOnlyParam(strconv.Itoa(kv.Databases)),
+		"port":      ReadOnlyParam("0"), "bind": ReadOnlyParam(""), "unixsocket": ReadOnlyParam(""), "dir": ReadOnlyParam(""), "daemonize": ReadOnlyParam("no"),
 		"enable-debug-command": ReadOnlyParam("no"), "io-threads": ReadOnlyParam("1"), "dbfilename": ReadOnlyParam(""), "replicaof": ReadOnlyParam(""), "slaveof": ReadOnlyParam(""),
 		// Changing these would promise behavior that repld does not provide.
 		"maxmemory": size("0").rejectChanges(noEviction), "maxmemory-policy": text("noeviction").rejectChanges(noEviction), "save": text("").rejectChanges(noDumps),

@@ -11,6 +11,8 @@ type Message struct {
 	Kind    Kind // Channel or Shard
 	Channel []byte
 	Payload []byte
+	// AllGroups is set if the other groups of a cluster get the message too.
+	AllGroups bool
 
 	once    [2]sync.Once // per RESP version; most subscribers get the same bytes
 	encoded [2][]byte

@@ -174,13 +174,14 @@ func (s *Session) resetBatch() {
 	}
 	s.batch = s.batch[:0]
 	s.next = 0
-	s.needsSequencer, s.blocking = false, false
+	s.needsSequencer, s.blocking, s.route = false, false, route{}
 }
 
 // rewriteRefusedReplies replaces the replies of a batch that wrote nothing to the log. Writes get
 // the refusal, and reads run again on committed state. Replies that concern only the connection are
 // kept.
 func (s *Session) rewriteRefusedReplies(refusal *resp.Error) {
+	refusal = s.clientRefusal(refusal)
 	s.mode, s.refusal = modeRefused, refusal
 	s.rewriteReplies(func(e *batchEntry) {
 		if e.cmd.Has(commands.Read) && !e.mayBlock || s.readOnlyVariant(e) != nil {

@@ -14,9 +14,14 @@ import (
 // serverParams returns the CONFIG parameters that affect or describe this server.
 func (s *Server) serverParams() map[string]params.Param {
 	o, busy := &s.opts, params.IntParam(defaultBusyAfterMillis, 0, math.MaxInt64/1000000, s.setBusyAfter)
+	clusterEnabled := "no"
+	if o.Cluster != nil {
+		clusterEnabled = "yes"
+	}
 	return map[string]params.Param{
-		"maxclients": params.IntParam(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
-		"timeout":    params.IntParam(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.idleTimeout.Store(v * int64(time.Second)) }),
+		"cluster-enabled": params.ReadOnlyParam(clusterEnabled),
+		"maxclients":      params.IntParam(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
+		"timeout":         params.IntParam(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.idleTimeout.Store(v * int64(time.Second)) }),
 		"slowlog-log-slower-than": params.IntParam(o.SlowlogThreshold.Microseconds(), -1, math.MaxInt64/1000, func(v int64) {
 			s.slowlog.Threshold.Store(v * int64(time.Microsecond))
 		}),

@@ -5,6 +5,7 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/info"
 )
 
 func cmdPing(c *call) error {
@@ -40,7 +41,7 @@ func cmdReset(c *call) error {
 	s := c.s
 	s.tx.discard(s)
 	s.stopPushes()
-	s.replyOff, s.skipOne, s.receipts = false, false, false
+	s.replyOff, s.skipOne, s.receipts, s.readOnly = false, false, false, false
 	c.UseDB(0)
 	s.info.SetName("")
 	s.setProto(2)
@@ -135,7 +136,7 @@ func (c *call) replyHello() {
 	w.BulkString("id")
 	w.Int(c.s.info.ID)
 	w.BulkString("mode")
-	w.BulkString("standalone")
+	w.BulkString(info.ServerMode(c.Shared.ClusterMode()))
 	w.BulkString("role")
 	if c.groupStatus().Role == backend.RoleActive {
 		w.BulkString("master")

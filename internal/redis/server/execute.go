@@ -91,7 +91,9 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 		s.logRejection(e, text)
 		if e.cmd != nil && e.cmd.Name == "exec" {
 			s.tx.discard(s)
-			text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
+			if text != errCrossSlot {
+				text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
+			}
 		} else if s.tx.open {
 			s.tx.dirty = true
 		}
@@ -115,6 +117,8 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 // if there is none.
 func (s *Session) rejectReason(e *batchEntry) string {
 	switch {
+	case e.cmd == nil && e.container != nil && e.container.Name == "cluster" && s.srv.opts.Cluster != nil:
+		return errClusterSubcommand
 	case e.cmd == nil && e.container != nil:
 		return commands.SingleLine("ERR unknown subcommand '" + commands.TruncateArg(e.args[1]) + "'. Try " + strings.ToUpper(commands.CString(e.args[0])) + " HELP.")
 	case e.cmd == nil:
@@ -129,10 +133,11 @@ func (s *Session) rejectReason(e *batchEntry) string {
 		return errLargeRecord
 	case s.subscribed() && s.out.Proto() == 2 && !allowedWhileSubscribed(e.cmd):
 		return "ERR Can't execute '" + e.cmd.Full + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-	case s.user != nil:
-		return s.user.DenyReason(s.srv.shared.Table, e.cmd, e.args)
 	}
-	return ""
+	if text := s.Refuses(e.cmd, e.args); text != "" || s.srv.opts.Cluster == nil {
+		return text
+	}
+	return s.routingError(e)
 }
 
 // unknownCommand returns the error reply for an unknown command. It quotes about the first 128
@@ -201,7 +206,7 @@ func (s *Session) replyIfError(from int, err error) {
 	s.out.Truncate(from)
 	var coded *resp.Error
 	if errors.As(err, &coded) {
-		s.out.Error(coded.Error())
+		s.out.Error(s.clientRefusal(coded).Error())
 		return
 	}
 	s.srv.opts.Logger.Error("command failed with an internal error", "command", s.call.Cmd.Full, "error", err)

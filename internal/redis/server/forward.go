@@ -39,11 +39,14 @@ const forwardRetryInterval = 5 * time.Millisecond
 
 // mayForward reports whether the session forwards its commands while this node is a standby. Such a
 // connection can stay open when roles change.
-func (s *Session) mayForward() bool { return s.srv.opts.Forward != nil && s.info.Unix }
+func (s *Session) mayForward() bool {
+	o := &s.srv.opts
+	return o.Forward != nil && (s.info.Unix || o.Cluster != nil && !s.relayed)
+}
 
 // mustForward reports whether the batch in progress has to be executed by another node.
 func (s *Session) mustForward() bool {
-	if !s.mayForward() || s.srv.opts.Forward.Active() {
+	if !s.mayForward() || s.srv.opts.Forward.Active() || s.readsOnStandby() {
 		return false
 	}
 	for i := range s.batch[s.next:] {
@@ -299,7 +302,8 @@ func (s *Session) refuseRest(end int, last *resp.Error) {
 		st := s.call.groupStatus()
 		last = backend.ReadOnlyError(st.Epoch, st.Active)
 	}
-	if last.Code == "MASTERDOWN" || last.Code == "LOADING" {
+	last = s.clientRefusal(last)
+	if last.Code == "MASTERDOWN" || last.Code == "LOADING" || last.Code == "TRYAGAIN" {
 		s.failRemainingCommands(end, last.Error(), last.Error())
 		return
 	}

@@ -79,6 +79,9 @@ type Options struct {
 	// Messages connects to the active to relay its pub/sub messages to the clients of a standby. If
 	// it is nil, clients receive only messages published on this node.
 	Messages forward.Forwarder
+	// Cluster turns on the Redis Cluster protocol. All sessions then forward, and Forward defaults
+	// to Messages.
+	Cluster backend.Cluster
 	// Setting returns a group-wide parameter set with CONFIG SET, as applied on this node. If it is
 	// nil, all parameters are local to this node.
 	Setting func(name string) (value string, ok bool)
@@ -120,6 +123,9 @@ func (o *Options) EnsureDefaults() {
 		}
 	}
 	o.Limits.EnsureDefaults()
+	if o.Cluster != nil && o.Forward == nil {
+		o.Forward = o.Messages
+	}
 	if o.ClockCorrection == nil {
 		o.ClockCorrection = func() time.Duration { return 0 }
 	}

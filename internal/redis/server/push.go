@@ -190,6 +190,7 @@ func allowedWhileSubscribed(cmd *commands.Command) bool {
 func (s *Session) publish(kind pubsub.Kind, channel, payload []byte) int {
 	b := append(append(make([]byte, 0, len(channel)+len(payload)), channel...), payload...)
 	m := &pubsub.Message{Kind: kind, Channel: b[:len(channel):len(channel)], Payload: b[len(channel):]}
+	m.AllGroups = kind == pubsub.Channel && s.srv.opts.Cluster != nil
 	s.published = append(s.published, m)
 	return s.srv.messages.CountReceivers(m)
 }
@@ -202,6 +203,9 @@ func (s *Session) sendPublished() {
 	tenure := s.srv.tenure()
 	for _, m := range s.published {
 		s.srv.messages.Publish(tenure, m)
+		if m.AllGroups {
+			s.srv.opts.Cluster.Broadcast(m.Channel, m.Payload)
+		}
 	}
 	s.published = nil
 }

@@ -95,6 +95,9 @@ func New(o Options) (*Server, error) {
 	}
 	s := &Server{opts: o, started: time.Now(), grace: closeGrace}
 	s.shared.Table, s.shared.MaxString = allCommands(), o.Limits.MaxBulk
+	if o.Cluster != nil {
+		s.shared.OwnsSlot = s.ownsSlot
+	}
 	s.initKeyspaceEvents()
 	s.initTracking()
 	s.initFeed()

@@ -86,6 +86,7 @@ type Session struct {
 	replyOff, skipOne bool      // CLIENT REPLY
 	muted             bool      // the current command sends no reply
 	receipts          bool      // writes are answered with a receipt
+	readOnly          bool      // the client sent READONLY
 	closing           bool
 	tx                transaction
 	fwd               forwardState
@@ -119,6 +120,7 @@ type Session struct {
 	hasLargeData   bool // the batch has large arguments or replies
 	blocking       bool // the batch is one command that may wait
 	mode           batchMode
+	route          route // in cluster mode
 	refusal        *resp.Error
 	view           backend.View
 	viewErr        error
@@ -266,7 +268,7 @@ func (s *Session) Step(ctx context.Context) State {
 		return s.protocolError()
 	case len(s.batch) == 0:
 		return NeedInput
-	case s.isPaused():
+	case s.srv.opts.Cluster != nil && s.updateRoute(), s.isPaused():
 		return Blocking
 	case s.inLoop && s.mayStallLoop():
 		return Blocking
@@ -291,9 +293,16 @@ func (s *Session) RunBlocking(ctx context.Context) {
 		s.sendDelayedAuthReply(ctx)
 		return
 	}
+	if s.route.held {
+		s.waitForSlots(ctx)
+		return
+	}
 	if s.isPaused() {
 		s.waitForPause(ctx)
 		return
+	}
+	if !s.blocking && !s.mayForward() {
+		return // a pause has ended since Step
 	}
 	if !s.blocking || s.mustForward() {
 		s.runRemote(ctx)

@@ -22,7 +22,7 @@ import (
 func allCommands() *commands.Table {
 	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), str.Commands(), commands.KeyCommands(), commands.ExpiryCommands(),
 		hash.Commands(), list.Commands(), set.Commands(), zset.Commands(), stream.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), rdbconv.Commands(), replicaCommands(), list.BlockingCommands(), zset.BlockingCommands(), commands.ScriptCommands(), commands.FunctionCommands(),
-		serverCommands(), commands.SaveCommands(), clusterCommands(), diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
+		serverCommands(), commands.SaveCommands(), replicationCommands(), clusterCommands(), diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
 }
 
 func connectionCommands() []*commands.Command {
@@ -89,24 +89,13 @@ func serverCommands() []*commands.Command {
 	})
 }
 
-func clusterCommands() []*commands.Command {
+func replicationCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
-	refused := func(name string, arity int, tips string) *commands.Command {
-		return &commands.Command{Name: name, Arity: arity, Flags: commands.Stale, Tips: tips, Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.FailClusterDisabled}
-	}
-	const tip = "nondeterministic_output"
 	return commands.WithDocGroup("cluster", []*commands.Command{
 		{Name: "role", Arity: 1, Flags: base | commands.Fast | commands.Unbatched, Group: "server", ACLCategories: "@admin @dangerous", Since: "2.8.12", Doc: "Returns the node's role in the group.", Do: withSession(cmdRole)},
 		{Name: "wait", Arity: 3, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Doc: "Waits until standbys hold this connection's writes durably.", Do: withSession(cmdWait)},
 		{Name: "waitaof", Arity: 4, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Since: "7.2.0", Doc: "Waits until this node and standbys hold this connection's writes durably.", Do: withSession(cmdWaitAOF)},
 		{Name: "failover", Arity: -1, Flags: commands.Admin | commands.NoScript | commands.Stale | commands.NoMulti | commands.Blocking | commands.Unbatched, Group: "server", Since: "6.2.0", Doc: "Performs a switchover to a standby.", Do: withSession(cmdFailover)},
-		{Name: "readonly", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, ACLCategories: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.FailClusterDisabled},
-		{Name: "readwrite", Arity: 1, Flags: commands.Loading | commands.Stale | commands.Fast, ACLCategories: "@connection", Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.FailClusterDisabled},
-		{Name: "cluster", Arity: -2, Flags: commands.NoCategories, Since: "3.0.0", Doc: "Not supported: repld is not a Redis Cluster.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
-			refused("info", 2, tip), refused("nodes", 2, tip), refused("slots", 2, tip), refused("shards", 2, tip),
-			refused("myid", 2, ""), refused("keyslot", 3, ""), refused("links", 2, tip), refused("countkeysinslot", 3, ""),
-			commands.HelpSubcommand(""),
-		}},
 	})
 }
 

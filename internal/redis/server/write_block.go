@@ -35,7 +35,12 @@ func (s *Session) blockWrites(e *batchEntry) {
 	if s.writeBlock != nil {
 		return
 	}
-	if code, ok := retryableCode(s.out.Bytes()[e.from:e.to]); ok {
+	reply := s.out.Bytes()[e.from:e.to]
+	code, ok := retryableCode(reply)
+	if s.redirectedToActive(e, reply) {
+		code, ok = "TRYAGAIN", true
+	}
+	if ok {
 		s.writeBlock = resp.Errorf(code, "This command was refused because an earlier one on this connection was refused. Nothing was done: send it again, on a new connection.")
 	}
 }

@@ -30,7 +30,7 @@ func Redis(t testing.TB) Dial {
 }
 
 // Start is like Redis, but runs the given redis-server binary, which may be of any version.
-func Start(t testing.TB, program string) Dial {
+func Start(t testing.TB, program string, options ...string) Dial {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "difftest") // t.TempDir may be too long for a socket's path
 	if err != nil {
@@ -38,6 +38,7 @@ func Start(t testing.TB, program string) Dial {
 	}
 	socket := filepath.Join(dir, "redis.sock")
 	cmd := exec.Command(program, "--port", "0", "--unixsocket", socket, "--save", "", "--dir", dir)
+	cmd.Args = append(cmd.Args, options...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
