@@ -17,7 +17,7 @@ import (
 
 func (a *app) statusCmd() *cobra.Command {
 	var every int
-	var local bool
+	var local, ping bool
 	cmd := &cobra.Command{
 		Use:   "status [GROUP]",
 		Short: "Show roles, replication lag, alarms and failover readiness",
@@ -39,6 +39,10 @@ A log-shipping standby needs no active: the exit code is 0 while it follows its 
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.group = cmp.Or(append(args, a.group)...)
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				if ping {
+					_, err := c.Groups(ctx) // any node answers this, whatever its role
+					return err
+				}
 				if every > 0 {
 					return a.watchStatus(ctx, c, local, time.Duration(every)*time.Second)
 				}
@@ -49,6 +53,7 @@ A log-shipping standby needs no active: the exit code is 0 while it follows its 
 	}
 	cmd.Flags().IntVarP(&every, "watch", "w", 0, "refresh at this interval in `seconds` until interrupted")
 	cmd.Flags().BoolVar(&local, "local", false, "show only the local node, without contacting its peers")
+	cmd.Flags().BoolVar(&ping, "ping", false, "print nothing, and exit with 0 if the node responds: a health check for containers")
 	return cmd
 }
 

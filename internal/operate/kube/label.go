@@ -72,5 +72,6 @@ func (p Pod) SetRoleLabel(ctx context.Context, role string) error {
 		why, _ := io.ReadAll(io.LimitReader(resp.Body, 300))
 		return fmt.Errorf("label pod %s: %s: %s", p.Name, resp.Status, bytes.TrimSpace(why))
 	}
+	_, _ = io.Copy(io.Discard, resp.Body) // the API server logs an error for an unread reply
 	return nil
 }
