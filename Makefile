@@ -1,6 +1,11 @@
 # `make` alone lists the targets. CI (.ci/run) runs the same ones.
 
-VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+# The changelog's newest heading is the version of a release. An untagged build adds its commit.
+RELEASE  := $(shell sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' CHANGELOG.md | head -n 1)
+GIT_TAG  := $(shell git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null)
+COMMIT   := $(shell git log -1 --format=+git%cd.%h --date=format:%Y%m%d 2>/dev/null)
+DIRTY    := $(if $(shell git status --porcelain --untracked-files=no 2>/dev/null),.dirty)
+VERSION  ?= $(or $(GIT_TAG:v%=%),$(RELEASE)$(COMMIT))$(DIRTY)
 LDFLAGS  := $(if $(DEBUG),,-w) -X main.version=$(VERSION)
 FUZZTIME ?= 30s
 RACE     ?= ./...
@@ -49,8 +54,7 @@ install: build ## binaries, manual pages, completion and the systemd units (PREF
 
 # A build tool, not a dependency of the product.
 NFPM := go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
-# The tag's version; between releases, the last tag plus the commit.
-PACKAGE_VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null)),$(shell sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' CHANGELOG.md | head -n 1)+git$(shell git log -1 --format=%cd.%h --date=format:%Y%m%d))
+PACKAGE_VERSION ?= $(VERSION)
 
 .PHONY: packages
 packages: ## bin/*.deb and bin/*.rpm: static binaries, user, directories, units, manual pages, completion
@@ -166,6 +170,8 @@ lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## gofmt, go vet, staticcheck, golangci-lin
 	$(GOLANGCI_LINT) run && cd tools/bench && $(CURDIR)/$(GOLANGCI_LINT) run
 	$(ACTIONLINT) .github/workflows/*.yml
 	go mod verify
+
+include deploy/targets.mk
 
 RELEASES := c9e2632 c37610b
 

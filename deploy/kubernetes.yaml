@@ -1,106 +1,200 @@
-# A cluster of three data nodes. Read docs/operating/kubernetes.md first: the Secret must already
-# exist.
-apiVersion: v1
-kind: ConfigMap
-metadata: {name: repld}
-data:
-  repld.yml: | # the same for all pods: the node's name and its certificate come from the environment
-    cluster: shop
-    data: /data
-    listen: ":7600"
-    peers:
-      - {name: repld-0, addr: "repld-0.repld:7600", client: "repld-0.repld:6379"}
-      - {name: repld-1, addr: "repld-1.repld:7600", client: "repld-1.repld:6379"}
-      - {name: repld-2, addr: "repld-2.repld:7600", client: "repld-2.repld:6379"}
-    failover: {mode: automatic}
-    client: {tcp: ":6379", password_file: /secret/password}
-    sentinel: {listen: ":26379"}
-    admin: {http: ":7680"}
-    hooks: {on_role_change: [/usr/local/bin/replctl, pod-role]}
+# Generated from deploy/helm/repld by `make manifest`. See docs/operating/kubernetes.md.
 ---
-apiVersion: v1
-kind: Service
-metadata: {name: repld} # names of the pods
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true # else the nodes never find each other
-  selector: {app: repld}
-  ports: [{name: peers, port: 7600}, {name: redis, port: 6379}, {name: sentinel, port: 26379}]
----
-apiVersion: v1
-kind: Service
-metadata: {name: repld-active} # for clients that know one address
-spec:
-  selector: {app: repld, repld.io/role: active}
-  ports: [{name: redis, port: 6379}]
----
+# Source: repld/templates/disruption-budget.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: repld}
 spec:
   maxUnavailable: 1
-  selector: {matchLabels: {app: repld}}
+  selector: {matchLabels: {app.kubernetes.io/name: repld, app.kubernetes.io/instance: repld}}
+
 ---
+# Source: repld/templates/active-service.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: repld}
 ---
+# Source: repld/templates/configmap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: repld}
+data:
+  repld.yml: |
+    admin:
+      http: :7680
+      socket: /run/repld/admin.sock
+    client:
+      password_file: /secret/password
+      socket: /run/repld/client.sock
+      tcp: :6379
+    cluster: shop
+    data: /var/lib/repld
+    failover:
+      mode: automatic
+    listen: :7600
+    peers:
+    - addr: repld-0.repld:7600
+      client: repld-0.repld:6379
+      name: repld-0
+    - addr: repld-1.repld:7600
+      client: repld-1.repld:6379
+      name: repld-1
+    - addr: repld-2.repld:7600
+      client: repld-2.repld:6379
+      name: repld-2
+    role: data
+    sentinel:
+      listen: :26379
+
+---
+# Source: repld/templates/active-service.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: repld}
 rules:
-  - {apiGroups: [""], resources: [pods], resourceNames: [repld-0, repld-1, repld-2], verbs: [patch]}
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [patch]
+    resourceNames:
+      - repld-0
+      - repld-1
+      - repld-2
 ---
+# Source: repld/templates/active-service.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {name: repld}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: repld}
 subjects: [{kind: ServiceAccount, name: repld}]
+
 ---
+# Source: repld/templates/active-service.yaml
+apiVersion: v1
+kind: Service
+metadata: {name: repld-active}
+spec:
+  selector: {app: repld, repld.io/role: active}
+  ports: [{name: redis, port: 6379}]
+---
+# Source: repld/templates/headless-service.yaml
+apiVersion: v1
+kind: Service
+metadata: {name: repld}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # a node must reach its peers to become ready
+  selector: {app: repld}
+  ports:
+    - {name: peers, port: 7600}
+    - {name: sentinel, port: 26379}
+    - {name: redis, port: 6379}
+
+---
+# Source: repld/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: repld}
 spec:
   serviceName: repld
   replicas: 3
-  podManagementPolicy: Parallel # the first pod alone cannot elect an active, so it would never become ready
+  podManagementPolicy: Parallel # the first pod cannot become ready alone
   selector: {matchLabels: {app: repld}}
   template:
-    metadata: {labels: {app: repld}}
+    metadata:
+      labels:
+        app: repld
+        app.kubernetes.io/name: repld
+        app.kubernetes.io/instance: repld
+      annotations:
+        kubectl.kubernetes.io/default-container: repld
+        checksum/config: de87efeaa18028ca90db4ee07bd61b0d7a7f4756a137c401afc26c7ef02b4f22
     spec:
       serviceAccountName: repld
-      terminationGracePeriodSeconds: 45 # more than stop.timeout: the active hands over first
-      securityContext: {runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 999}
+      enableServiceLinks: false # repld would read the REPLD_ variables of Services as settings
+      terminationGracePeriodSeconds: 45 # more than stop.timeout
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: repld}}}
+            - topologyKey: kubernetes.io/hostname
+              labelSelector: {matchLabels: {app.kubernetes.io/name: repld, app.kubernetes.io/instance: repld}}
       containers:
         - name: repld
-          image: repld:latest
-          args: [--config, /etc/repld/repld.yml]
+          image: localhost/repld:0.3.0
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           env:
             - {name: REPLD_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: REPLD_ANNOUNCE, value: "$(REPLD_NODE).repld:7600"}
             - {name: REPLD_TLS_CA, value: /secret/ca.crt}
-            - {name: REPLD_TLS_CERT, value: /secret/$(REPLD_NODE).crt}
-            - {name: REPLD_TLS_KEY, value: /secret/$(REPLD_NODE).key}
-            - {name: REPLD_CLIENT_TLS_CERT, value: /secret/$(REPLD_NODE).crt}
-            - {name: REPLD_CLIENT_TLS_KEY, value: /secret/$(REPLD_NODE).key}
-            - {name: REPLD_SENTINEL_TLS_CERT, value: /secret/$(REPLD_NODE).crt}
-            - {name: REPLD_SENTINEL_TLS_KEY, value: /secret/$(REPLD_NODE).key}
+            - {name: REPLD_TLS_CERT, value: /secret/node.crt}
+            - {name: REPLD_TLS_KEY, value: /secret/node.key}
             - {name: REPLD_SENTINEL_ANNOUNCE, value: "$(REPLD_NODE).repld:26379"}
-          ports: [{containerPort: 7600}, {containerPort: 6379}, {containerPort: 26379}, {containerPort: 7680}]
-          lifecycle: {postStart: {exec: {command: [/usr/local/bin/replctl, pod-role, standby]}}} # resets the label left by a killed active
-          livenessProbe: {httpGet: {path: /livez, port: 7680}, periodSeconds: 10, failureThreshold: 6} # not /readyz: a standby that is being seeded is healthy
-          readinessProbe: {httpGet: {path: /readyz, port: 7680}, periodSeconds: 2}
-          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+            - {name: REPLD_SENTINEL_TLS_CERT, value: /secret/node.crt}
+            - {name: REPLD_SENTINEL_TLS_KEY, value: /secret/node.key}
+            - {name: REPLD_CLIENT_TLS_CERT, value: /secret/node.crt}
+            - {name: REPLD_CLIENT_TLS_KEY, value: /secret/node.key}
+          ports:
+            - {name: peers, containerPort: 7600}
+            - {name: sentinel, containerPort: 26379}
+            - {name: http, containerPort: 7680}
+            - {name: redis, containerPort: 6379}
+          resources:
+            requests:
+              cpu: 250m
+              memory: 512Mi
+          startupProbe: # recovery reads the whole log
+            {httpGet: {path: /livez, port: http}, periodSeconds: 2, failureThreshold: 1800}
+          livenessProbe: # not /readyz, which fails while a standby is seeded
+            {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, failureThreshold: 6}
+          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2}
           volumeMounts:
-            - {name: data, mountPath: /data}
+            - {name: data, mountPath: /var/lib/repld}
+            - {name: run, mountPath: /run/repld}
+            - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/repld}
-            - {name: secret, mountPath: /secret}
+            # Single files, so that the container cannot read the keys of other nodes.
+            - {name: secret, subPathExpr: $(REPLD_NODE).key, mountPath: /secret/node.key}
+            - {name: secret, subPathExpr: $(REPLD_NODE).crt, mountPath: /secret/node.crt}
+            - {name: secret, subPath: ca.crt, mountPath: /secret/ca.crt}
+            - {name: secret, subPath: password, mountPath: /secret/password}
+        - name: role-label
+          image: localhost/repld:0.3.0
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          command: [/usr/bin/replctl, pod-role, --watch, "http://127.0.0.1:7680/active"]
+          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
       volumes:
+        - {name: run, emptyDir: {medium: Memory}}
+        - {name: tmp, emptyDir: {}}
         - {name: config, configMap: {name: repld}}
-        - {name: secret, secret: {secretName: repld, defaultMode: 0440}}
+        - name: secret
+          secret:
+            secretName: repld
+            defaultMode: 0440
+            items:
+              - {key: ca.crt, path: ca.crt}
+              - {key: password, path: password}
+              - {key: repld-0.crt, path: repld-0.crt}
+              - {key: repld-0.key, path: repld-0.key}
+              - {key: repld-1.crt, path: repld-1.crt}
+              - {key: repld-1.key, path: repld-1.key}
+              - {key: repld-2.crt, path: repld-2.crt}
+              - {key: repld-2.key, path: repld-2.key}
   volumeClaimTemplates:
     - metadata: {name: data}
-      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 20Gi}}}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: 20Gi}}

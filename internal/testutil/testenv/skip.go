@@ -27,6 +27,13 @@ func Missing(t testing.TB, requirement, format string, args ...any) {
 	t.Skip(reason)
 }
 
+// Unsupported skips a test, in CI too, because the kernel lacks a feature that no package provides.
+// The probe that found this must not involve the product.
+func Unsupported(t testing.TB, feature, format string, args ...any) {
+	t.Helper()
+	t.Skipf("this machine does not support %s: %s", feature, fmt.Sprintf(format, args...))
+}
+
 // Program returns the path of an installed program, or calls Missing.
 func Program(t testing.TB, name string) string {
 	t.Helper()

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package deploy
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/freeport"
 	"repld/internal/testutil/testenv"
 )
 
@@ -62,7 +62,7 @@ func (a *agent) environment() []string {
 	}
 	return append(os.Environ(), "OCF_ROOT=/usr/lib/ocf", "OCF_RESOURCE_INSTANCE="+a.name, "OCF_RESOURCE_TYPE=repld", "HA_RSCTMP="+a.dir, "HA_LOGFILE="+a.file("agent"),
 		"OCF_RESKEY_CRM_meta_promotable="+fmt.Sprint(a.promotable), "OCF_RESKEY_CRM_meta_timeout=60000",
-		"OCF_RESKEY_config="+a.file("repld.yml"), "OCF_RESKEY_user="+me.Username, "OCF_RESKEY_log="+a.file("log"), "OCF_RESKEY_path="+filepath.Dir(cluster.Binary(a.t, "repld")))
+		"OCF_RESKEY_config="+a.file("repld.yml"), "OCF_RESKEY_user="+me.Username, "OCF_RESKEY_log="+a.file("log"), "OCF_RESKEY_path="+binaries(a.t))
 }
 
 func (a *agent) expect(action string, want int) {
@@ -79,11 +79,11 @@ func (a *agent) expect(action string, want int) {
 	}
 }
 
-// TestPacemakerMovesANode tests a single node whose data directory moves between hosts.
-func TestPacemakerMovesANode(t *testing.T) {
+// TestAgentMovesANode tests a single node whose data directory moves between hosts.
+func TestAgentMovesANode(t *testing.T) {
 	a := newAgent(t, "shop", "cluster: shop\nnode: a\ndata: DIR/data\nclient: {socket: DIR/client}\nadmin: {socket: DIR/admin}\n", false)
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: a.file("client")})
-	defer client.Close()
+	defer func() { _ = client.Close() }()
 	a.expect("monitor", ocfNotRunning)
 	a.expect("stop", ocfSuccess) // already stopped
 	a.expect("start", ocfSuccess)
@@ -100,17 +100,24 @@ func TestPacemakerMovesANode(t *testing.T) {
 	}
 }
 
+func freeAddr(t *testing.T) string {
+	l, err := freeport.Listen()
+	must(t, err)
+	must(t, l.Close())
+	return l.Addr().String()
+}
+
 // newPair returns the two agents of a promotable resource.
 func newPair(t *testing.T) (a, b *agent) {
-	addrs := fmt.Sprintf("peers:\n  - {name: a, addr: %q}\n  - {name: b, addr: %q}\n", cluster.FreeAddr(t), cluster.FreeAddr(t))
+	addrs := fmt.Sprintf("peers:\n  - {name: a, addr: %q}\n  - {name: b, addr: %q}\n", freeAddr(t), freeAddr(t))
 	config := func(name string) string {
 		return "cluster: shop\nnode: " + name + "\ndata: DIR/data\nclient: {socket: DIR/client}\nadmin: {socket: DIR/admin}\nfailover: {mode: manual}\ninsecure: true\n" + addrs
 	}
 	return newAgent(t, "a", config("a"), true), newAgent(t, "b", config("b"), true)
 }
 
-// TestPacemakerChoosesTheActive runs one node per host and lets Pacemaker choose the active.
-func TestPacemakerChoosesTheActive(t *testing.T) {
+// TestAgentChoosesTheActive runs one node per host and lets Pacemaker choose the active.
+func TestAgentChoosesTheActive(t *testing.T) {
 	a, b := newPair(t)
 	a.expect("start", ocfSuccess)
 	b.expect("start", ocfSuccess)
@@ -122,7 +129,7 @@ func TestPacemakerChoosesTheActive(t *testing.T) {
 	write := func(at *agent, key string) {
 		t.Helper()
 		client := redis.NewClient(&redis.Options{Network: "unix", Addr: at.file("client")})
-		defer client.Close()
+		defer func() { _ = client.Close() }()
 		if err := client.Set(t.Context(), key, key, 0).Err(); err != nil {
 			t.Error(err)
 		}
@@ -136,19 +143,18 @@ func TestPacemakerChoosesTheActive(t *testing.T) {
 	write(b, "after")
 }
 
-// TestPacemakerTester checks that the agent passes the OCF conformance test as a promotable
+// TestAgentConformance checks that the agent passes the OCF conformance test as a promotable
 // resource.
-func TestPacemakerTester(t *testing.T) {
+func TestAgentConformance(t *testing.T) {
 	t.Parallel()
-	need(t, "ocf-tester", "resource-agents")
-	need(t, "xmllint", "libxml2-utils")
+	need(t, "ocf-tester", "xmllint")
 	a, b := newPair(t)
 	b.expect("start", ocfSuccess)
 	public, err := os.MkdirTemp("", "ocf") // the tester also runs the agent as user "nobody"
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer os.RemoveAll(public)
+	defer func() { _ = os.RemoveAll(public) }()
 	run(t, "chmod", "755", public)
 	run(t, "install", "../../deploy/ocf/repld", public)
 	cmd := exec.Command("ocf-tester", "-n", a.name, filepath.Join(public, "repld"))

@@ -1,0 +1,6 @@
+apiVersion: v2
+name: repld
+description: Redis-compatible, disk-based database with synchronous replication and automatic failover
+type: application
+version: 0.3.0
+appVersion: 0.3.0

@@ -1,0 +1,1 @@
+../../alert-rules.yml

@@ -1,0 +1,8 @@
+{{- if .Values.disruptionBudget }}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: {{ .Release.Name }}}
+spec:
+  maxUnavailable: 1
+  selector: {{ include "repld.allPods" . }}
+{{- end }}

@@ -1,0 +1,145 @@
+{{- $values := .Values }}
+{{- range $role, $set := include "repld.sets" . | fromYaml }}
+{{- $data := eq $role "data" }}
+{{- $labelsItself := and $data $values.activeService }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: {{ $set.name }}}
+spec:
+  serviceName: {{ $set.name }}
+  replicas: {{ $set.replicas }}
+  podManagementPolicy: Parallel # the first pod cannot become ready alone
+  {{- if not $data }}
+  updateStrategy: {type: OnDelete} # a restart together with a data node would lose the quorum
+  {{- end }}
+  selector: {matchLabels: {app: {{ $set.name }}}}
+  template:
+    metadata:
+      labels:
+        app: {{ $set.name }}
+        app.kubernetes.io/name: repld
+        app.kubernetes.io/instance: {{ $.Release.Name }}
+      annotations:
+        kubectl.kubernetes.io/default-container: repld
+        checksum/config: {{ include "repld.config" (dict "root" $ "role" $role) | sha256sum }}
+        {{- with $values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      {{- if $labelsItself }}
+      serviceAccountName: {{ $set.name }}
+      {{- else }}
+      automountServiceAccountToken: false
+      {{- end }}
+      enableServiceLinks: false # repld would read the REPLD_ variables of Services as settings
+      terminationGracePeriodSeconds: 45 # more than stop.timeout
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      {{- with $values.image.pullSecrets }}
+      imagePullSecrets: {{ toJson . }}
+      {{- end }}
+      {{- range $key, $value := pick $values "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- if $value }}
+      {{ $key }}: {{ toJson $value }}
+      {{- end }}
+      {{- end }}
+      affinity:
+        podAntiAffinity:
+          {{- if $values.antiAffinity.required }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: {{ $values.antiAffinity.topologyKey }}
+              labelSelector: {{ include "repld.allPods" $ }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ $values.antiAffinity.topologyKey }}
+                labelSelector: {{ include "repld.allPods" $ }}
+          {{- end }}
+      containers:
+        - name: repld
+          {{- include "repld.container" $ | nindent 10 }}
+          env:
+            - {name: REPLD_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: REPLD_ANNOUNCE, value: "$(REPLD_NODE).{{ $set.domain }}:7600"}
+            - {name: REPLD_TLS_CA, value: /secret/ca.crt}
+            - {name: REPLD_TLS_CERT, value: /secret/node.crt}
+            - {name: REPLD_TLS_KEY, value: /secret/node.key}
+            - {name: REPLD_SENTINEL_ANNOUNCE, value: "$(REPLD_NODE).{{ $set.domain }}:26379"}
+            - {name: REPLD_SENTINEL_TLS_CERT, value: /secret/node.crt}
+            - {name: REPLD_SENTINEL_TLS_KEY, value: /secret/node.key}
+            {{- if $data }}
+            - {name: REPLD_CLIENT_TLS_CERT, value: /secret/node.crt}
+            - {name: REPLD_CLIENT_TLS_KEY, value: /secret/node.key}
+            {{- end }}
+          {{- if and $data $values.envFrom }}
+          envFrom: {{ toJson $values.envFrom }}
+          {{- end }}
+          ports:
+            - {name: peers, containerPort: 7600}
+            - {name: sentinel, containerPort: 26379}
+            - {name: http, containerPort: 7680}
+            {{- if $data }}
+            - {name: redis, containerPort: 6379}
+            {{- end }}
+          resources:
+            {{- toYaml $set.resources | nindent 12 }}
+          startupProbe: # recovery reads the whole log
+            {httpGet: {path: /livez, port: http}, periodSeconds: 2, failureThreshold: 1800}
+          livenessProbe: # not /readyz, which fails while a standby is seeded
+            {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, failureThreshold: 6}
+          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/repld}
+            - {name: run, mountPath: /run/repld}
+            - {name: tmp, mountPath: /tmp}
+            - {name: config, mountPath: /etc/repld}
+            # Single files, so that the container cannot read the keys of other nodes.
+            - {name: secret, subPathExpr: $(REPLD_NODE).key, mountPath: /secret/node.key}
+            - {name: secret, subPathExpr: $(REPLD_NODE).crt, mountPath: /secret/node.crt}
+            {{- $files := list "ca.crt" }}
+            {{- if $data }}
+            {{- $files = append $files "password" }}
+            {{- if $values.acl }}{{ $files = append $files "users.acl" }}{{ end }}
+            {{- if $values.clientCertificates }}{{ $files = append $files "client-ca.crt" }}{{ end }}
+            {{- end }}
+            {{- range $files }}
+            - {name: secret, subPath: {{ . }}, mountPath: /secret/{{ . }}}
+            {{- end }}
+        {{- if $labelsItself }}
+        - name: role-label
+          {{- include "repld.container" $ | nindent 10 }}
+          command: [/usr/bin/replctl, pod-role, --watch, "http://127.0.0.1:7680/active"]
+          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+        {{- end }}
+      volumes:
+        - {name: run, emptyDir: {medium: Memory}}
+        - {name: tmp, emptyDir: {}}
+        - {name: config, configMap: {name: {{ $set.name }}}}
+        - name: secret
+          secret:
+            secretName: {{ $values.secret | default $.Release.Name }}
+            defaultMode: 0440
+            items:
+              {{- range until (int $set.replicas) }}
+              {{- $files = append $files (printf "%s-%d.crt" $set.name .) }}
+              {{- $files = append $files (printf "%s-%d.key" $set.name .) }}
+              {{- end }}
+              {{- range $files }}
+              - {key: {{ . }}, path: {{ . }}}
+              {{- end }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ $set.storage.size }}}}
+        {{- with $set.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+{{- end }}

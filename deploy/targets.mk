@@ -1,0 +1,44 @@
+# The image, the chart, releases and their tests. The main Makefile includes this file.
+
+IMAGE      ?= localhost/repld:$(RELEASE)
+HELM       := bin/tools/helm@4.2.0/bin/helm
+KUBERNETES := bin/tools/kubernetes@1.34.3/bin/kubelet
+DEPLOYTEST := CI=true go test $(ALL_TIERS) -count 1 -timeout 1h -v ./test/deploy -run
+
+$(HELM):
+	command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge kubernetes-helm=$(tool_version) || \
+	  $(call go_install,helm.sh/helm/v4/cmd/helm)
+$(KUBERNETES):
+	micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge coredns=1.8.4 \
+	  $(foreach part,server node client,kubernetes-$(part)=$(tool_version))
+
+.PHONY: image manifest release test-kubernetes test-pacemaker
+
+image: packages ## the container image, built by Podman from the packages' binaries (IMAGE=name:tag)
+	deploy/image/build.sh bin/root/usr/bin $(IMAGE)
+
+manifest: $(HELM) ## regenerate deploy/kubernetes.yaml from the Helm chart
+	echo '# Generated from deploy/helm/repld by `make manifest`. See docs/operating/kubernetes.md.' >bin/kubernetes.yaml
+	$(HELM) template repld deploy/helm/repld >>bin/kubernetes.yaml
+	mv bin/kubernetes.yaml deploy/
+
+release: PLATFORM = linux-$(shell go env GOARCH)
+release: $(HELM) ## bin/release: binaries, packages, image, chart and checksums for this architecture
+	$(if $(DIRTY),$(error a release needs a clean checkout: commit the changes that git status lists))
+	rm -rf bin/release && mkdir bin/release
+	$(MAKE) image VERSION=$(RELEASE)
+	tar -czf bin/release/repld-$(RELEASE)-$(PLATFORM).tar.gz --owner=0 --group=0 \
+	  --transform 's,^,repld-$(RELEASE)/,' LICENSE -C bin/root/usr bin share
+	podman save --quiet -o bin/release/repld-image-$(RELEASE)-$(PLATFORM).tar $(IMAGE)
+	$(HELM) package deploy/helm/repld --destination bin/release
+	cp bin/*.deb bin/*.rpm deploy/kubernetes.yaml deploy/compose.yaml bin/release/
+	cd bin/release && sha256sum -- * >../SHA256SUMS && mv ../SHA256SUMS .
+
+test-e2e test-kubernetes: $(HELM)
+test-e2e test-kubernetes: export PATH := $(CURDIR)/$(dir $(HELM)):$(CURDIR)/$(dir $(KUBERNETES)):$(PATH)
+
+test-kubernetes: packages $(KUBERNETES) ## the manifest and the chart on Kubernetes with three kubelets (needs root)
+	TEST_KUBERNETES=1 $(DEPLOYTEST) TestKubernetes
+
+test-pacemaker: packages ## the resource agent under Pacemaker on three simulated hosts (needs root)
+	TEST_PACEMAKER=1 $(DEPLOYTEST) TestPacemaker

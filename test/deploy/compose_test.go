@@ -1,0 +1,74 @@
+//go:build e2e
+
+package deploy
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// TestCompose starts the documented cluster and replaces the active's container under writes.
+func TestCompose(t *testing.T) {
+	need(t, "docker-compose")
+	withImage(t, func(t *testing.T, _ string) {
+		if _, err := try("replctl", "status", "--ping", "--socket", "/run/none"); err == nil {
+			t.Error("the health check passes without a node")
+		}
+		const engine = "unix:///run/podman.sock"
+		t.Setenv("DOCKER_HOST", engine)
+		t.Setenv("COMPOSE_PROJECT_NAME", "test")
+		start(t, exec.Command("podman", "system", "service", "--time=0", engine))
+		eventually(t, "podman", "--url", engine, "version")
+		dir := t.TempDir()
+		onFailure(t, "podman ps -a; podman logs --names --tail 30 $(podman ps -aq)")
+		container := func(node string) string {
+			return run(t, "podman", "ps", "-q", "--filter", "label=com.docker.compose.service="+node)
+		}
+
+		run(t, "cp", "../../deploy/compose.yaml", dir)
+		shell(t, dir, documented(t, "containers.md", "Compose"))
+
+		// Resolve names like a container of the same network.
+		dns := run(t, "podman", "network", "inspect", "test_default", "--format", "{{(index .Subnets 0).Gateway}}")
+		must(t, os.WriteFile("/etc/resolv.conf", []byte("nameserver "+dns+"\n"), 0o644))
+		o := appOptions(t, dir)
+		o.MasterName, o.Addrs = "shop", []string{"a:26379", "b:26379", "c:26379"}
+		w := startWriter(t, redis.NewUniversalClient(o), 10*time.Millisecond)
+		w.verify(t, "the start")
+
+		active := activeNode(t, "podman", "exec", container("a"))
+		identity := func() string {
+			return read(t, "/proc/"+run(t, "podman", "inspect", "--format", "{{.State.Pid}}", container(active))+"/root/var/lib/repld/identity")
+		}
+		before := identity()
+		run(t, "podman", "rm", "--force", "--time=0", "--volumes", container(active))
+		w.verify(t, "deleting the active's container")
+
+		shell(t, dir, "docker-compose up -d "+active)
+		replacement := container(active)
+		eventually(t, "podman", "healthcheck", "run", replacement)
+		if identity() != before {
+			t.Fatal("the new container has another data directory")
+		}
+		eventually(t, "podman", "exec", replacement, "replctl", "switchover", active)
+		w.verify(t, "a switchover to the new container")
+	})
+}
+
+// activeNode waits until the cluster is healthy and returns the active's name. The arguments are a
+// command prefix that runs a program on a node.
+func activeNode(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	var status struct{ Active string }
+	out := eventually(t, name, append(args, "replctl", "status", "-o", "json")...)
+	must(t, json.Unmarshal([]byte(out), &status))
+	if status.Active == "" {
+		t.Fatalf("the status names no active: %s", out)
+	}
+	return status.Active
+}

@@ -1,0 +1,160 @@
+//go:build e2e
+
+package deploy
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/internal/testutil/netns"
+	"repld/internal/testutil/testenv"
+)
+
+const virtualIP = "10.77.0.50"
+
+// TestPacemakerReplicated lets Pacemaker choose the active of a cluster made by replctl init.
+func TestPacemakerReplicated(t *testing.T) {
+	withPacemaker(t, func(p *pacemaker) {
+		shell(t, p.dir, "replctl init shop a=10.77.0.1 b=10.77.0.2 c=10.77.0.3 --also "+virtualIP+`
+			sed -i 's/mode: automatic/mode: manual/; s/ tcp: .*/ tcp: ":6379"/' shop/?/repld.yml`)
+		p.test(documented(t, "pacemaker.md", "A replicated cluster"))
+	})
+}
+
+// TestPacemakerSharedStorage lets Pacemaker move a single node with its disk.
+func TestPacemakerSharedStorage(t *testing.T) {
+	withPacemaker(t, func(p *pacemaker) {
+		shell(t, p.dir, "replctl init shop a="+virtualIP+`
+			sed -i 's,^data: .*,data: /srv/repld/data,' shop/a/repld.yml
+			ln -s a shop/b; ln -s a shop/c`)
+		device := run(t, "losetup", "--find", "--show", newDisk(t))
+		// A device that is detached while open disappears at the last close, even after a crash.
+		open, err := os.Open(device)
+		must(t, err)
+		defer func() { _ = open.Close() }()
+		run(t, "losetup", "--detach", device)
+		shell(t, p.dir, "id repld || useradd --system repld; mount --mkdir "+device+` disk
+			install -d -o repld -m 700 disk/data; umount disk`)
+		p.test(strings.ReplaceAll(documented(t, "pacemaker.md", "One node on shared storage"), "/dev/drbd0", device))
+	})
+}
+
+// pacemaker is a cluster of three hosts that run Corosync and Pacemaker.
+type pacemaker struct {
+	t       *testing.T
+	dir     string // contains shop/HOST, the host's /etc/repld
+	net     *netns.Net
+	running map[string]host
+}
+
+type host struct {
+	pid      int
+	powerOff func()
+}
+
+func withPacemaker(t *testing.T, body func(*pacemaker)) {
+	testenv.OptIn(t, "TEST_PACEMAKER", "start Pacemaker, as make test-pacemaker does")
+	need(t, "pacemakerd", "corosync", "pcs", "modprobe", "fuser", "mkfs.ext4")
+	isolated(t, "loop devices", loopProbe, func(t *testing.T) {
+		onFailure(t, `tail -n 15 /var/log/?.log /var/log/?/repld.log
+			grep -hE 'error|warning|Result of' /var/log/?/pacemaker/pacemaker.log | sort | tail -n 60`)
+		body(&pacemaker{t, t.TempDir(), netns.New(t, "a", "b", "c", "client"), map[string]host{}})
+	})
+}
+
+func (p *pacemaker) boot(name string) {
+	machine := p.net.Host(name)
+	machine.Plug(0)
+	cmd := machine.Command("unshare", "--mount", "--uts", "--ipc", "--pid", "--kill-child", "--mount-proc",
+		"testdata/pacemaker.sh", name, binaries(p.t), p.dir+"/shop/"+name)
+	kill := start(p.t, cmd)
+	p.running[name] = host{cmd.Process.Pid, func() {
+		machine.Unplug(0)
+		kill()
+		must(p.t, machine.Command("ip", "addr", "flush", "to", virtualIP).Run())
+		delete(p.running, name)
+	}}
+}
+
+// on returns the arguments with which nsenter runs a script on a host.
+func (p *pacemaker) on(name, script string) []string {
+	first := eventually(p.t, "pgrep", "--parent", fmt.Sprint(p.running[name].pid), "catatonit")
+	return []string{"--all", "--target", first, "sh", "-ec", script}
+}
+
+// serving waits until Pacemaker has nothing left to do, and returns the host with the virtual IP.
+func (p *pacemaker) serving() string {
+	var found []string
+	for name := range p.running {
+		if run(p.t, "nsenter", p.on(name, "crm_resource --wait --timeout 3m; ip addr show to "+virtualIP)...) != "" {
+			found = append(found, name)
+		}
+	}
+	if len(found) != 1 {
+		p.t.Fatalf("hosts with the virtual IP: %v", found)
+	}
+	return found[0]
+}
+
+func (p *pacemaker) client() redis.UniversalClient {
+	o := appOptions(p.t, p.dir)
+	o.Addrs, o.TLSConfig.ServerName = []string{virtualIP + ":6379"}, virtualIP
+	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, o.DialTimeout)
+		defer cancel()
+		conn, err := p.net.Host("client").Dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return tls.Client(conn, o.TLSConfig), nil
+	}
+	return redis.NewUniversalClient(o)
+}
+
+// test creates the resources with the manual's commands, and causes each kind of failover.
+func (p *pacemaker) test(commands string) {
+	t := p.t
+	const allOnline = "crm_mon -1 | grep 'Online: . a b c '"
+	for _, name := range []string{"a", "b", "c"} {
+		p.boot(name)
+	}
+	eventually(t, "nsenter", p.on("a", allOnline)...)
+	// The hosts share one kernel and cannot be fenced. The test fails a host only by ending it.
+	run(t, "nsenter", p.on("a", "crm_attribute --name stonith-enabled --update false\n"+
+		strings.ReplaceAll(commands, "192.0.2.50", virtualIP))...)
+	w := startWriter(t, p.client(), 20*time.Millisecond)
+	w.verify(t, "the start")
+
+	old := p.serving()
+	run(t, "nsenter", p.on(old, "crm_standby --update on")...)
+	if p.serving() == old {
+		t.Fatalf("%s still serves in Pacemaker's standby mode", old)
+	}
+	w.verify(t, "a planned move")
+	run(t, "nsenter", p.on(old, "crm_standby --update off")...)
+	if status := run(t, "nsenter", p.on(p.serving(), "crm_mon -1")...); strings.Contains(status, "Failed") {
+		t.Errorf("an action failed without a fault:\n%s", status)
+	}
+	if moved, _ := try("sh", "-c", "grep -h 'Move  *shop:' /var/log/?/pacemaker/pacemaker.log"); moved != "" {
+		t.Errorf("Pacemaker restarted a healthy standby:\n%s", moved)
+	}
+
+	run(t, "nsenter", p.on(p.serving(), "kill -KILL $(cat /run/resource-agents/repld-*.pid)")...)
+	w.verify(t, "killing the process")
+
+	old = p.serving()
+	p.running[old].powerOff()
+	w.verify(t, "the loss of the host")
+	p.boot(old)
+	eventually(t, "nsenter", p.on(old, allOnline)...)
+	eventually(t, "nsenter", p.on(p.serving(), "replctl status")...)
+	w.verify(t, "the return of the host")
+}

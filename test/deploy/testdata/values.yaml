@@ -1,0 +1,17 @@
+# The chart's options that the manual's examples do not use.
+replicas: 4
+secret: keys
+domain: shop.svc
+image: {pullSecrets: [{name: registry}]}
+storage: {size: 1Ti, className: fast}
+resources: {limits: {memory: 4Gi}}
+config: {state: {cache: 1GiB}, failover: {lease: 400ms}}
+envFrom: [{secretRef: {name: s3}}]
+witness: {enabled: true}
+antiAffinity: {required: false}
+nodeSelector: {disk: ssd}
+tolerations: [{key: database, operator: Exists}]
+priorityClassName: high
+podAnnotations: {team: shop}
+disruptionBudget: false
+activeService: false
