@@ -70,6 +70,11 @@ func equivalent(command string, a, b reply) bool {
 			// ENCODING depends on how the value was built, and on SORT.
 			return true
 		}
+		// FREQ: the advice after this sentence differs, because repld has no policy to switch to.
+		const noLFU = "ERR An LFU maxmemory policy is not selected, access frequency not tracked."
+		if strings.HasPrefix(a.line, noLFU) && strings.HasPrefix(b.line, noLFU) {
+			return a.kind == b.kind
+		}
 		return near(a, b, 100) // IDLETIME
 	case "client": // LIST and INFO describe connections
 		if strings.HasPrefix(text(a), "id=") && strings.HasPrefix(text(b), "id=") {
