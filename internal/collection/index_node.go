@@ -3,6 +3,7 @@ package collection
 import (
 	"encoding/binary"
 	"slices"
+	"sync"
 
 	"repld/internal/kv/layout"
 )
@@ -42,13 +43,18 @@ func nodeRowName(number uint64) []byte {
 	return binary.AppendUvarint(append(make([]byte, 0, 8), layout.NameCounts), number)
 }
 
+// nodePool reuses the memory of nodes that have been written.
+var nodePool = sync.Pool{New: func() any { return new(indexNode) }}
+
 // decodeNode returns a copy of a stored node, or nil if the row is too short.
 func decodeNode(b []byte) *indexNode {
 	if len(b) < 3 {
 		return nil
 	}
 	last, entries := cutUvarint(b[1:])
-	return &indexNode{level: b[0], lastNumber: last, entries: slices.Clone(entries)}
+	n := nodePool.Get().(*indexNode)
+	*n = indexNode{level: b[0], lastNumber: last, entries: append(n.entries[:0], entries...)}
+	return n
 }
 
 func (n *indexNode) appendTo(b []byte) []byte {
@@ -70,6 +76,10 @@ func (n *indexNode) read(e *indexEntry, offset int) bool {
 	b := n.entries[offset:]
 	if len(b) == 0 {
 		return false
+	}
+	if end := 1 + int(b[0]); end+1 < len(b) && b[0]|b[end]|b[end+1] < 0x80 { // each number is one byte
+		e.bound, e.count, e.ref, e.from, e.to = b[1:end], int(b[end]), uint64(b[end+1]), offset, offset+end+2
+		return true
 	}
 	var count uint64
 	e.bound, b = cutString(b)

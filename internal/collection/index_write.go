@@ -173,6 +173,7 @@ func (x *countIndex) writeNodes() error {
 			x.h.body = n.appendTo(x.h.body[:0])
 			err = x.h.setRow(nodeRowName(number), x.h.body)
 		}
+		nodePool.Put(n)
 	}
 	x.nodes = nil
 	return err
