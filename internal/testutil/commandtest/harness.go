@@ -52,7 +52,7 @@ func NewWithTable(t testing.TB, table *commands.Table) *Harness {
 	t.Cleanup(func() { _ = store.Close() })
 	d := &Harness{TB: t, table: table, now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
 	d.seq.RaiseFormatWhen(func() bool { return true })
-	d.call = commands.Call{W: resp.NewWriter(4 << 20), Shared: &commands.Shared{Table: d.table, MaxString: 4 << 20}}
+	d.call = commands.Call{W: resp.NewWriter(8 << 20), Shared: &commands.Shared{Table: d.table, MaxString: 8 << 20}}
 	return d
 }
 
