@@ -77,7 +77,7 @@ func (n *indexNode) read(e *indexEntry, offset int) bool {
 	if len(b) == 0 {
 		return false
 	}
-	if end := 1 + int(b[0]); end+1 < len(b) && b[0]|b[end]|b[end+1] < 0x80 { // each number is one byte
+	if end := 1 + int(b[0]); end+1 < len(b) && b[0]|b[end]|b[end+1] < 0x80 { // one byte each
 		e.bound, e.count, e.ref, e.from, e.to = b[1:end], int(b[end]), uint64(b[end+1]), offset, offset+end+2
 		return true
 	}
