@@ -321,6 +321,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 		t.Abort()
 		return
 	}
+	q.reader.nonblocking = false // the hooks may read, and the record cannot be restarted now
 	t.releaseExpiryClock(lsn, t.renewed)
 	t.runAppendHooks(lsn)
 	q.overlay.add(lsn, t.payload.Buf, t.cleared, t.changes, t.rows)
