@@ -24,9 +24,10 @@ func (s *Session) runCommand(e *batchEntry) {
 	s.skipOne, s.muted = false, false
 	s.info.SetLastCommand(e.cmd)
 	args, random, restarts := preserveArgs(e.cmd, e.args), s.call.RandState, e.restarts
+	published := len(s.published)
 	executed := s.processCommand(e)
 	if e.restarts != restarts {
-		s.deferred[0].args, s.call.RandState = args, random
+		s.deferred[0].args, s.call.RandState, s.published = args, random, s.published[:published]
 		return
 	}
 	failed := s.countError(from)
