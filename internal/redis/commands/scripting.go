@@ -105,7 +105,7 @@ func (c *Call) storeScript(sha string, source []byte, permanent bool) error {
 		return err
 	}
 	if ok && !permanent {
-		if current {
+		if current && !c.Txn.Changed() { // a row of this record may yet be discarded
 			k.stored = true
 			s.addToCache(k)
 		}
