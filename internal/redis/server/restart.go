@@ -137,7 +137,8 @@ func restartable(cmd *commands.Command) bool {
 }
 
 // prepareIrreversible is called before a transaction that cannot be restarted once it has begun. It
-// restarts the transaction now if its keys are on the disk, and makes the remaining reads blocking.
+// restarts the transaction now if its keys are on the disk or a script could exceed its budget, and
+// makes the remaining reads blocking.
 func (s *Session) prepareIrreversible() error {
 	t := s.call.Txn
 	if t == nil {
@@ -148,6 +149,9 @@ func (s *Session) prepareIrreversible() error {
 	}
 	db := s.call.DB
 	for _, q := range s.tx.queued {
+		if s.inLoop && q.cmd.RunsScript() {
+			return commands.ErrOverrun
+		}
 		db = eachKey(q, db, func(db int, key []byte) {
 			t.SelectDB(db)
 			_, _, _ = t.Lookup(key) // errors are sticky
