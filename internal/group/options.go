@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/doze"
+	"repld/internal/base/slots"
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
 	"repld/internal/group/election"
@@ -140,6 +141,9 @@ type Options struct {
 	// How long a node whose log is damaged looks for a peer that can repair it before it refuses to
 	// start. Default 30 s.
 	RepairWait time.Duration
+
+	// Slots are the configured hash slots, or nil if cluster mode is off.
+	Slots *slots.Set
 
 	Logger *slog.Logger // default: discard
 	// PendingRestart lists the reloaded settings that need a restart, for the status. It may be

@@ -40,6 +40,9 @@ func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *pe
 	if o.Group != Default {
 		c.Group = o.Group
 	}
+	if o.Slots != nil {
+		c.Slots = o.Slots.String()
+	}
 	c.Members = membership.List(o.membershipRecord(), o.AllNodes())
 	summarizeCluster(&c)
 	return c

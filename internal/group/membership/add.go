@@ -25,7 +25,7 @@ func (c *Manager) AddNode(ctx context.Context, req admin.AddNodeRequest, emit fu
 			return r, err
 		}
 	}
-	if next.Joins(req.Node) {
+	if next.Joins(req.Node) && !c.Sharded {
 		emit(admin.Event{Message: fmt.Sprintf(`%s may join: start it with an empty data directory and join: ["%s"]`, req.Node, strings.Join(r.Join, `", "`))})
 	}
 	if req.Replaces != "" {

@@ -61,6 +61,7 @@ type Roster struct {
 	names       func() ([]string, <-chan struct{}) // returns the peer names
 	redirectsTo func(peer string) bool
 	interval    time.Duration
+	pollAll     bool
 	activity    *doze.Bell
 	lastAlive   func(peer string) time.Time // see EnableQuiescing
 
@@ -92,6 +93,9 @@ func NewRoster(self func() Profile, p *Client, redirectsTo func(peer string) boo
 func (r *Roster) EnableQuiescing(activity *doze.Bell, lastAlive func(peer string) time.Time) {
 	r.activity, r.lastAlive = activity, lastAlive
 }
+
+// PollAllPeers makes the roster track every peer, for cluster clients. Call it before Run.
+func (r *Roster) PollAllPeers() { r.pollAll = true }
 
 // RoleChanged notifies the roster that this node's role has changed.
 func (r *Roster) RoleChanged() {
@@ -212,7 +216,7 @@ func (r *Roster) profileLocked(peer string) TimedProfile {
 // Other clients only need to find the active, and only while that is another node.
 func (r *Roster) needsProfile(peer string) bool {
 	me := r.self()
-	return me.Sentinel != "" || !me.Open && r.redirectsTo(peer)
+	return r.pollAll || me.Sentinel != "" || !me.Open && r.redirectsTo(peer)
 }
 
 // waitUntilNeeded waits until a peer's profile is needed. On an active that happens before its

@@ -34,6 +34,7 @@ const (
 type ClusterStatus struct {
 	Cluster    string    `json:"cluster"`
 	Group      string    `json:"group,omitempty"` // empty for the default group
+	Slots      string    `json:"slots,omitempty"` // the group's hash slots, in cluster mode
 	ReportedBy string    `json:"asked"`           // the node that answered
 	Time       time.Time `json:"time"`
 	// The highest epoch among the nodes that answered.

@@ -34,6 +34,8 @@ var kinds = []AlarmKind{
 	{"service-differs", "A failover can lock clients out or stop the archive.", "Give all data nodes the same client and archive settings."},
 	{"size-limit-pending", "The configured size limit is not in force.", "Give all data nodes the same limits.size and evict; replctl status shows the cause."},
 	{"size-limit-reached", "The data has reached its size limit: writes that add data are refused.", "Delete keys or raise limits.size; replctl usage shows what uses the space."},
+	{"slot-directory", "Two nodes disagree about the cluster or its hash slots.", "Give all nodes the same cluster, slot_space and slots."},
+	{"slots", "The group does not serve its hash slots.", "replctl slots status shows the cause and the fix."},
 	{"state-damaged", "The state is damaged or is being replaced.", "Check the disk; replctl status shows the progress of the repair."},
 	{"token-taken", "The token (leader lock) was taken by a node that never became active.", "Switch over, or demote and promote the active."},
 	{"token-unowned", "The token store does not record which cluster it belongs to.", "Grant the etcd user readwrite on the key token.owner."},

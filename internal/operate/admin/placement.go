@@ -1,0 +1,152 @@
+package admin
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"repld/wal"
+)
+
+// Paths of a cluster whose hash slots are divided among groups.
+const (
+	// PathPlacement returns the Placement (GET). It belongs to the process, not to a group.
+	PathPlacement = "/v1/slots"
+	// PathClaimSlots makes the active of a group that lost its data serve again, empty (POST).
+	PathClaimSlots = "/v1/slots/init"
+	// PathDeleteCopy deletes the data of a group from which the node was removed (POST).
+	PathDeleteCopy = "/v1/removed/delete"
+	// NodePrefix, followed by a node name, sends a request to that node.
+	NodePrefix = "/nodes/"
+)
+
+// SlotState says whether a group may serve its slots.
+type SlotState string
+
+// States of a group's slots.
+const (
+	SlotsUnknown   SlotState = "unknown"   // no data node of the group answers
+	SlotsUnclaimed SlotState = "unclaimed" // the group's state records no slots
+	SlotsClaimed   SlotState = "claimed"   // the group waits for the other groups to claim theirs
+	SlotsServing   SlotState = "serving"
+	SlotsConflict  SlotState = "conflict" // the group's state contradicts the configuration
+)
+
+// Placement is what one node knows about the groups that own slots, and where they run.
+type Placement struct {
+	Cluster    string           `json:"cluster"`
+	ReportedBy string           `json:"asked"`
+	Groups     []GroupPlacement `json:"groups"`
+	Nodes      []PlacementNode  `json:"nodes"`
+}
+
+// GroupPlacement describes a group that owns slots.
+type GroupPlacement struct {
+	Group   string    `json:"group"`
+	Slots   string    `json:"slots"`
+	State   SlotState `json:"state"`
+	Problem string    `json:"problem,omitempty"` // why State is not SlotsServing
+	Epoch   wal.Epoch `json:"epoch"`
+	Active  string    `json:"active,omitempty"` // the holder of Epoch
+	Open    bool      `json:"open"`             // Active itself reports that it serves clients
+	// Size is the configured number of members, which a move preserves.
+	Size    int           `json:"size,omitempty"`
+	Members []GroupMember `json:"members"`
+}
+
+// GroupMember is a current or former member of a group.
+type GroupMember struct {
+	Node    string `json:"node"`
+	Addr    string `json:"addr"`
+	Client  string `json:"client,omitempty"`
+	Witness bool   `json:"witness,omitempty"`
+	Lagged  bool   `json:"lagged,omitempty"`
+	Stage   string `json:"stage"` // one of the Stage… values
+	Online  bool   `json:"online"`
+}
+
+// PlacementNode is a process of the cluster. It may run no group.
+type PlacementNode struct {
+	Node    string `json:"node"`
+	Addr    string `json:"addr"`
+	Witness bool   `json:"witness,omitempty"` // it holds the data of no group
+	Online  bool   `json:"online"`
+	Error   string `json:"error,omitempty"` // why it is not online
+}
+
+func find[T any](all []T, is func(T) bool) (found T, ok bool) {
+	if i := slices.IndexFunc(all, is); i >= 0 {
+		return all[i], true
+	}
+	return found, false
+}
+
+// FindGroup returns the group with the given name.
+func (p Placement) FindGroup(name string) (GroupPlacement, bool) {
+	return find(p.Groups, func(g GroupPlacement) bool { return g.Group == name })
+}
+
+// FindNode returns the node with the given name.
+func (p Placement) FindNode(name string) (PlacementNode, bool) {
+	return find(p.Nodes, func(n PlacementNode) bool { return n.Node == name })
+}
+
+// FindMember returns the current or former member with the given name.
+func (g GroupPlacement) FindMember(name string) (GroupMember, bool) {
+	return find(g.Members, func(m GroupMember) bool { return m.Node == name })
+}
+
+// CurrentMembers returns the members that have not left.
+func (g GroupPlacement) CurrentMembers() []GroupMember {
+	return slices.DeleteFunc(slices.Clone(g.Members), func(m GroupMember) bool { return m.Stage == StageLeft })
+}
+
+// String returns the member's name, with anything that distinguishes it from a healthy data node.
+func (m GroupMember) String() string {
+	text := m.Node
+	if m.Witness {
+		text += ":witness"
+	}
+	if m.Stage != StageMember {
+		text += " (" + m.Stage + ")"
+	}
+	if !m.Online {
+		text += " (unreachable)"
+	}
+	return text
+}
+
+// ActionHandler serves a mutating request that has no arguments and no result. It is audited if h,
+// which may be nil, is an Auditor.
+func ActionHandler(h Handler, logger *slog.Logger, do func(context.Context) error) http.Handler {
+	return streamHandler(&service{h: h, logger: logger}, true,
+		func(ctx context.Context, _ struct{}, _ func(Event)) (Event, error) { return Event{}, do(ctx) })
+}
+
+// Placement returns the groups that own slots. A node without slots returns CodeUsage.
+func (c *Client) Placement(ctx context.Context) (out Placement, err error) {
+	err = (&Client{http: c.http, name: c.name}).getJSON(ctx, PathPlacement, &out)
+	return out, err
+}
+
+// ForMember returns a client for a group on any node of a cluster with several slot groups. It
+// shares the connections of c.
+func (c *Client) ForMember(group, node string) *Client {
+	other := c.ForGroup(group)
+	other.prefix = NodePrefix + url.PathEscape(node) + other.prefix
+	return other
+}
+
+// ClaimSlots requests PathClaimSlots.
+func (c *Client) ClaimSlots(ctx context.Context) error {
+	_, err := c.postAndStream(ctx, PathClaimSlots, struct{}{}, nil)
+	return err
+}
+
+// DeleteCopy requests PathDeleteCopy.
+func (c *Client) DeleteCopy(ctx context.Context) error {
+	_, err := c.postAndStream(ctx, PathDeleteCopy, struct{}{}, nil)
+	return err
+}

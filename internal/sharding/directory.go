@@ -1,0 +1,237 @@
+package sharding
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/base/slots"
+	"repld/internal/group"
+	"repld/internal/group/election"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
+)
+
+// Assignment is the configuration of one group.
+type Assignment struct {
+	Group string
+	Slots *slots.Set
+	Size  int // number of members
+}
+
+// Endpoint is a node and its peer address.
+type Endpoint struct{ Node, Addr string }
+
+// Options configure a Directory.
+type Options struct {
+	Cluster, Space string
+	Groups         []Assignment
+	Self           Endpoint
+	Witness        bool            // the process holds no data
+	Seeds          []Endpoint      // configured data nodes; a join address has no name
+	CacheFile      string          // keeps the members of all groups over a restart; optional
+	TLS            *certs.Identity // nil for plain text
+	Dial           DialFunc
+	Logger         *slog.Logger
+}
+
+// Directory is what a process knows about all groups that own slots.
+type Directory struct {
+	o       Options
+	hello   hello
+	relays  map[string]*relay // by group
+	slotMap atomic.Pointer[slots.Map]
+	dropped atomic.Uint64
+
+	mu struct {
+		sync.Mutex
+		local      map[string]report // by group
+		version    uint64            // of local
+		seeds      []Endpoint
+		polled     map[Endpoint]pollResult
+		best       map[string]report // by group
+		callers    map[string]caller // by node
+		transports map[Endpoint]*http.Transport
+		changed    chan struct{}
+	}
+}
+
+// NewDirectory returns a Directory that knows no active yet.
+func NewDirectory(o Options) *Directory {
+	d := &Directory{o: o, hello: newHello(o), relays: map[string]*relay{}}
+	d.mu.local, d.mu.polled, d.mu.callers = map[string]report{}, map[Endpoint]pollResult{}, map[string]caller{}
+	d.mu.best, d.mu.transports = map[string]report{}, map[Endpoint]*http.Transport{}
+	d.mu.seeds, d.mu.changed = slices.Clone(o.Seeds), make(chan struct{})
+	d.mu.version = uint64(time.Now().UnixNano()) // must differ from the version before a restart
+	cached := d.readCache()
+	for _, a := range o.Groups {
+		d.relays[a.Group] = &relay{wake: make(chan struct{}, 1)}
+		d.mu.best[a.Group] = report{GroupPlacement: admin.GroupPlacement{Group: a.Group, Members: cached[a.Group]}}
+	}
+	d.rebuildLocked()
+	return d
+}
+
+// Has reports whether the group is in the directory. A nil Directory has none.
+func (d *Directory) Has(group string) bool { return d != nil && d.relays[group] != nil }
+
+// setLocal publishes this node's report of a group, or withdraws it if r is nil.
+func (d *Directory) setLocal(group string, r *report) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case r == nil:
+		delete(d.mu.local, group)
+	case reflect.DeepEqual(d.mu.local[group], *r):
+		return
+	default:
+		d.mu.local[group] = *r
+	}
+	d.mu.version++
+	d.rebuildLocked()
+}
+
+// rebuildLocked selects the best report of each group and publishes the slot map.
+func (d *Directory) rebuildLocked() {
+	candidates := map[string][]report{}
+	add := func(from Endpoint, reports map[string]report) {
+		for name, r := range reports {
+			r.from = from
+			candidates[name] = append(candidates[name], r)
+		}
+	}
+	add(d.o.Self, d.mu.local)
+	for from, result := range d.mu.polled {
+		add(from, result.Groups)
+	}
+	m := new(slots.Map)
+	for _, a := range d.o.Groups {
+		best := d.mu.best[a.Group].expired()
+		if all := candidates[a.Group]; len(all) > 0 {
+			best = slices.MaxFunc(all, compareReports)
+		}
+		best.Slots, best.Size = d.hello.Slots[a.Group], a.Size
+		d.mu.best[a.Group] = best
+		m.Shards = append(m.Shards, best.shard(d.o.Cluster, a.Slots))
+	}
+	d.slotMap.Store(m)
+	close(d.mu.changed)
+	d.mu.changed = make(chan struct{})
+}
+
+// lookup returns the best report of a group, and a channel that is closed at the next change.
+func (d *Directory) lookup(group string) (report, <-chan struct{}) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.best[group], d.mu.changed
+}
+
+// dataNodes returns the other nodes that are trusted with data, and a channel that is closed at the
+// next change.
+func (d *Directory) dataNodes() ([]Endpoint, <-chan struct{}) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all := slices.Clone(d.mu.seeds)
+	for _, r := range d.mu.best {
+		for _, m := range r.CurrentMembers() {
+			if e := (Endpoint{m.Node, m.Addr}); !m.Witness && !slices.Contains(all, e) {
+				all = append(all, e)
+			}
+		}
+	}
+	return slices.DeleteFunc(all, func(e Endpoint) bool { return e.Node == d.o.Self.Node }), d.mu.changed
+}
+
+// Placement returns the groups in the order of the configuration, and the nodes by name.
+func (d *Directory) Placement() admin.Placement {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	p := admin.Placement{Cluster: d.o.Cluster, ReportedBy: d.o.Self.Node}
+	for _, a := range d.o.Groups {
+		p.Groups = append(p.Groups, d.mu.best[a.Group].GroupPlacement)
+	}
+	nodes := map[string]admin.PlacementNode{}
+	for name, c := range d.mu.callers {
+		if time.Since(c.at) < pollTimeout {
+			nodes[name] = admin.PlacementNode{Node: name, Addr: c.Addr, Witness: c.Witness, Online: true}
+		}
+	}
+	for e, result := range d.mu.polled {
+		name := cmp.Or(e.Node, e.Addr)
+		if result.err == nil {
+			nodes[name] = admin.PlacementNode{Node: name, Addr: e.Addr, Online: true}
+		} else if other := nodes[name]; !other.Online || other.Addr == e.Addr {
+			nodes[name] = admin.PlacementNode{Node: name, Addr: e.Addr, Error: result.err.Error()}
+		}
+	}
+	nodes[d.o.Self.Node] = admin.PlacementNode{Node: d.o.Self.Node, Addr: d.o.Self.Addr, Witness: d.o.Witness, Online: true}
+	for _, name := range slices.Sorted(maps.Keys(nodes)) {
+		p.Nodes = append(p.Nodes, nodes[name])
+	}
+	return p
+}
+
+// mismatch describes a node that is refused because of its configuration, or returns "".
+func (d *Directory) mismatch() (text string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, result := range d.mu.polled {
+		if refusal, ok := errors.AsType[mismatchError](result.err); ok {
+			text = max(text, refusal.Error()) // independent of the map's order
+		}
+	}
+	return text
+}
+
+// otherHistory returns a node that is active for the slots of own with different data, or "". That
+// happens if a group is restored while its members still run elsewhere.
+func (d *Directory) otherHistory(own report) (node string) {
+	owns := func(r report) bool { return r.Open && r.hasRecord() && r.History != "" }
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for from, result := range d.mu.polled {
+		if r := result.Groups[own.Group]; owns(own) && owns(r) && r.History != own.History {
+			node = max(node, from.Node)
+		}
+	}
+	return node
+}
+
+// await returns the first report of a group that satisfies done.
+func (d *Directory) await(ctx context.Context, group string, done func(report) bool) (report, error) {
+	for ctx.Err() == nil {
+		r, changed := d.lookup(group)
+		if done(r) {
+			return r, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return report{}, context.Cause(ctx)
+}
+
+// AwaitMembership waits until the active of a group lists this node, and returns its address.
+func (d *Directory) AwaitMembership(ctx context.Context, group string) (addr string, err error) {
+	r, err := d.await(ctx, group, func(r report) bool { return r.invites(d.o.Self.Node) })
+	return r.from.Addr, err
+}
+
+// AwaitRemoval returns election.ErrRemoved once this node's copy of a group is obsolete, or nil
+// when ctx ends. The group cannot tell a node that was down while all its peers moved away.
+func (d *Directory) AwaitRemoval(ctx context.Context, o *group.Options, members *election.Members) error {
+	obsolete := func(r report) bool { return r.supersedes(o.Own, members.Get(), o.AllNodes()) }
+	if _, err := d.await(ctx, o.Group, obsolete); err != nil {
+		return nil
+	}
+	return election.ErrRemoved
+}

@@ -1,0 +1,190 @@
+package sharding
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/base/slots"
+	"repld/internal/group"
+	"repld/internal/group/alarms"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
+)
+
+const (
+	alarmSlots     = "slots"
+	alarmDirectory = "slot-directory"
+
+	// An Owner refreshes at every change of role or membership, and otherwise at these intervals.
+	servingInterval = time.Second
+	pendingInterval = 100 * time.Millisecond
+	// pendingGrace is how long the first start may take without an alarm.
+	pendingGrace = 10 * time.Second
+)
+
+// Owner tracks the slots of a group on one of its data nodes.
+type Owner struct {
+	options   *group.Options
+	group     *group.Group
+	alarms    *alarms.Registry
+	directory *Directory
+	claim     claim
+	started   time.Time
+	refusal   atomic.Pointer[error] // nil while the group may serve
+}
+
+var _ backend.Cluster = (*Owner)(nil)
+
+// NewOwner returns the Owner of g, whose options have slots. directory is nil if g has all slots.
+func NewOwner(g *group.Group, options *group.Options, directory *Directory, alarms *alarms.Registry) *Owner {
+	if directory == nil {
+		directory = NewDirectory(Options{
+			Cluster: options.Cluster, Self: Endpoint{options.Name, options.Own.Addr}, Logger: options.Logger,
+			Groups: []Assignment{{Group: options.Group, Slots: options.Slots}},
+		})
+	}
+	o := &Owner{
+		options: options, group: g, alarms: alarms, directory: directory, started: time.Now(),
+		claim: claim{directory.o.Space, options.Group, *options.Slots},
+	}
+	o.refusal.Store(new(backend.ErrSlotsPending))
+	g.Roster.PollAllPeers()
+	return o
+}
+
+// Map implements backend.Cluster.
+func (o *Owner) Map() *slots.Map { return o.directory.slotMap.Load() }
+
+// Owned implements backend.Cluster.
+func (o *Owner) Owned() (*slots.Set, error) {
+	if err := o.refusal.Load(); err != nil {
+		return nil, *err
+	}
+	return &o.claim.slots, nil
+}
+
+// Broadcast implements backend.Cluster.
+func (o *Owner) Broadcast(channel, payload []byte) {
+	o.directory.broadcast(o.claim.group, message{channel, payload})
+}
+
+// Placement returns what the process knows about all groups.
+func (o *Owner) Placement() admin.Placement { return o.directory.Placement() }
+
+// Run keeps the Owner and its entry in the directory current until ctx ends. It passes the messages
+// of other groups to deliver.
+func (o *Owner) Run(ctx context.Context, deliver func(channel, payload []byte)) error {
+	inbox := &o.directory.relays[o.claim.group].deliver
+	inbox.Store(&deliver)
+	defer inbox.Store(nil)
+	defer o.directory.setLocal(o.claim.group, nil)
+	for {
+		roles, members, interval := o.group.Roster.Changed(), o.group.Members.Changed(), servingInterval
+		o.refresh(ctx)
+		if _, err := o.Owned(); errors.Is(err, backend.ErrSlotsPending) {
+			interval = pendingInterval
+		}
+		select {
+		case <-roles:
+		case <-members:
+		case <-time.After(interval):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (o *Owner) refresh(ctx context.Context) {
+	r := o.describeGroup() // first, because the state is current only after the node has opened
+	r.State, r.Problem = o.readState()
+	if other := o.directory.otherHistory(r); other != "" {
+		r.State = admin.SlotsConflict
+		r.Problem = "it has a second active, " + other + ", with another history; stop the nodes of the wrong one (docs/operating/histories.md)"
+	}
+	needsOperator := r.State == admin.SlotsConflict
+	if r.Open && (r.State == admin.SlotsUnclaimed || r.State == admin.SlotsClaimed) {
+		err := mayAdvance(r.Group, r.State, o.Placement().Groups)
+		if err == nil {
+			err = o.writeRecord(ctx, r.State == admin.SlotsClaimed)
+		}
+		if err != nil {
+			r.Problem, needsOperator = err.Error(), errors.Is(err, errDataLost)
+		}
+	}
+	if r.Active == "" && r.Problem == "" {
+		r.Problem = "it has never had an active; see replctl status " + r.Group
+	}
+	text := fmt.Sprintf("group %s serves no keys: %s", r.Group, r.Problem)
+	switch {
+	case needsOperator:
+		o.refusal.Store(new(errors.New(text)))
+	case r.State == admin.SlotsServing:
+		o.refusal.Store(nil)
+	default:
+		o.refusal.Store(new(backend.ErrSlotsPending))
+	}
+	o.directory.setLocal(r.Group, &r)
+	o.setAlarm(alarmSlots, needsOperator || r.Open && r.Problem != "" && time.Since(o.started) > pendingGrace, text)
+	mismatch := o.directory.mismatch()
+	o.setAlarm(alarmDirectory, mismatch != "", mismatch)
+}
+
+func (o *Owner) setAlarm(name string, raised bool, text string) {
+	if raised {
+		o.alarms.Raise(name, text)
+	} else {
+		o.alarms.Clear(name)
+	}
+}
+
+// readState compares the applied state with the configuration.
+func (o *Owner) readState() (_ admin.SlotState, problem string) {
+	keys, countErr := o.group.KeyCounts() // first, because the record precedes all keys
+	text, found, err := readRecord(o.group)
+	switch err = cmp.Or(err, countErr); {
+	case err != nil:
+		return admin.SlotsUnknown, "its state cannot be read: " + err.Error()
+	case found:
+		return o.claim.compare(text)
+	case o.claim.space != "" && len(keys) > 0:
+		return admin.SlotsConflict, "it has keys but no slot record; remove slots from its configuration, and import the keys into a new cluster"
+	case o.claim.space != "":
+		return admin.SlotsUnclaimed, ""
+	}
+	if delete(keys, 0); len(keys) > 0 {
+		return admin.SlotsConflict, fmt.Sprintf(
+			"cluster mode has only database 0, but databases %v have keys; remove slots from the configuration, then move or delete them", slices.Sorted(maps.Keys(keys)))
+	}
+	return admin.SlotsServing, ""
+}
+
+func readRecord(g *group.Group) (text string, found bool, err error) {
+	store, err := g.State.Acquire()
+	if err != nil {
+		return "", false, err
+	}
+	defer g.State.Release()
+	v := store.View(time.Now())
+	text, found, err = v.Setting(recordSetting)
+	return text, found, errors.Join(err, v.Close())
+}
+
+// CheckNoSlots returns an error if the state of g has a slot record. A node without configured
+// slots would report the keys of all other groups as missing.
+func CheckNoSlots(g *group.Group) error {
+	text, found := g.Setting(recordSetting)
+	if !found {
+		return nil
+	}
+	stored, _, err := decodeRecord(text)
+	if err != nil {
+		return fmt.Errorf("slot record: %w", err)
+	}
+	return fmt.Errorf("the data belongs to %s, but the configuration has no slots: copy slots and slot_space from another node", stored)
+}

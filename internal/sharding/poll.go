@@ -1,0 +1,136 @@
+package sharding
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"strconv"
+	"time"
+)
+
+const (
+	pathReports    = "/reports"
+	maxReportBytes = 4 << 20
+
+	pollWait    = 2 * time.Second // how long a node delays an unchanged answer
+	pollTimeout = 2 * pollWait
+	pollRetry   = 250 * time.Millisecond
+)
+
+// pollResult holds the reports of one process, or the reason why it has not answered.
+type pollResult struct {
+	Version uint64            `json:"version"`
+	Groups  map[string]report `json:"groups"`
+	err     error
+}
+
+// caller is a node that polls this one. That is how a new node becomes known.
+type caller struct {
+	hello
+	at time.Time
+}
+
+// serveReports responds once the local reports differ from the version that the caller has seen.
+func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
+	seen, _ := strconv.ParseUint(r.FormValue("seen"), 10, 64) // 0 is no version
+	ctx, cancel := context.WithTimeout(r.Context(), pollWait)
+	defer cancel()
+	from := caller{ctx.Value(helloKey{}).(hello), time.Now()}
+	for {
+		d.mu.Lock()
+		d.mu.callers[from.Node] = from
+		result, changed := pollResult{Version: d.mu.version, Groups: maps.Clone(d.mu.local)}, d.mu.changed
+		d.mu.Unlock()
+		if result.Version != seen || ctx.Err() != nil {
+			_ = json.NewEncoder(w).Encode(result) // the caller may have disconnected
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// poll follows the reports of a node until ctx ends.
+func (d *Directory) poll(ctx context.Context, e Endpoint) {
+	var last pollResult
+	for ctx.Err() == nil {
+		next := d.fetchReports(ctx, e, last.Version)
+		d.mu.Lock()
+		if d.mu.polled[e] = next; next.Version != last.Version {
+			d.rebuildLocked()
+		}
+		d.mu.Unlock()
+		if next.err != nil && last.err == nil && ctx.Err() == nil {
+			d.o.Logger.Info("cannot read the groups of a node", "peer", e.Node, "addr", e.Addr, "error", next.err)
+		}
+		if last = next; next.Version == 0 {
+			select {
+			case <-time.After(pollRetry):
+			case <-ctx.Done():
+			}
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.mu.polled, e)
+	d.rebuildLocked()
+}
+
+func (d *Directory) fetchReports(ctx context.Context, e Endpoint, seen uint64) (result pollResult) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	if e.Node == "" {
+		return pollResult{err: d.identifySeed(ctx, e)}
+	}
+	text, err := d.call(ctx, e, http.MethodGet, fmt.Sprintf("%s?seen=%d", pathReports, seen), nil)
+	if err == nil {
+		err = json.Unmarshal(text, &result)
+	}
+	if err != nil {
+		return pollResult{err: err}
+	}
+	return result
+}
+
+// identifySeed adds the node's name to a join address.
+func (d *Directory) identifySeed(ctx context.Context, seed Endpoint) error {
+	c, err := d.dial(ctx, seed)
+	if err != nil {
+		return err
+	}
+	_ = c.Close()
+	if c.peer.Witness {
+		return fmt.Errorf("%s is a witness: list only data nodes in join", c.peer.Node)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range d.mu.seeds {
+		if d.mu.seeds[i] == seed {
+			d.mu.seeds[i].Node = c.peer.Node
+		}
+	}
+	d.rebuildLocked()
+	return nil
+}
+
+// call sends one request to a node and returns the body of its response.
+func (d *Directory) call(ctx context.Context, to Endpoint, method, path string, body io.Reader) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://repld"+path, body)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := d.transport(to).RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("node %s answered %s", to.Node, resp.Status)
+	}
+	return io.ReadAll(io.LimitReader(resp.Body, maxReportBytes))
+}
