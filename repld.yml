@@ -26,6 +26,11 @@ peers:
 #   - {name: default}             # the only group if this list is omitted
 #   - {name: orders, nodes: [a, b], client: {tcp: "127.0.0.1:6380"}}
 
+# The Redis Cluster protocol. One group has all hash slots. Several groups share a slot_space, and
+# each entry sets its slots, nodes and witnesses; `replctl init --shards` writes them.
+# slots: 0-16383
+# slot_space: 5f0c9b1e
+
 # Mutual TLS 1.3 between nodes. Each certificate must name its node and be signed by the CA. Create
 # them with `replctl certs init` and `issue`. Changed files are reloaded automatically.
 tls:

@@ -32,8 +32,12 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 		aligntick.Enable()
 	}
 	g = &groupSupervisor{parent: d, logLimiter: connlimit.NewLogLimiter(d.logger, nil), ready: make(chan struct{})}
+	sharding, err := shardingOptions(c, d.logger)
+	if err != nil {
+		return nil, err
+	}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
-		Cluster: c.Cluster, Node: c.Node, Names: c.GroupNames(),
+		Cluster: c.Cluster, Node: c.Node, Names: c.GroupNames(), Sharding: sharding,
 		Sentinel: sentinel.Options{Password: server.Secret(c.Sentinel.Password), Files: d.files, LogLimiter: g.logLimiter, Logger: d.logger},
 	})
 	return g, errors.Join(err, durable.MakeDir(vfs.Default, c.Data))
@@ -57,6 +61,16 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 			end()
 		}
 	}
+	// The directory outlives the groups, so that it announces their switchovers at shutdown.
+	directoryCtx, stopDirectory := context.WithCancel(context.WithoutCancel(ctx))
+	directoryDone := make(chan error, 1)
+	go func() {
+		err := g.RunDirectory(directoryCtx)
+		if err != nil {
+			end()
+		}
+		directoryDone <- err
+	}()
 	var all, tried sync.WaitGroup
 	for i, name := range names {
 		tried.Add(1)
@@ -65,11 +79,12 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 	tried.Wait()
 	close(g.ready)
 	all.Wait()
+	stopDirectory()
 	if removed := func(err error) bool { return errors.Is(err, node.ErrRemoved) }; slices.ContainsFunc(errs, func(err error) bool { return !removed(err) }) {
 		// The node must still be restarted for its other groups.
 		errs = slices.DeleteFunc(errs, removed)
 	}
-	return errors.Join(errors.Join(errs...), g.Close())
+	return errors.Join(errors.Join(errs...), <-directoryDone, g.Close())
 }
 
 // superviseGroup keeps one group running. It calls addStopped with 1 when the group will not be
@@ -84,6 +99,14 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		}
 		return c.ForGroup(name)
 	}
+	newDaemon := func(c *config.Config) *daemon {
+		d := &daemon{program: g.parent.program, config: c, load: load, logger: logger, siblings: g}
+		d.onRunning = func() {
+			g.MarkUp(name, d.member)
+			tried()
+		}
+		return d
+	}
 	c, _ := g.parent.config.ForGroup(name) // cannot fail: name comes from this configuration
 	stopped := false
 	return g.parent.supervise(ctx, func() (err error) {
@@ -95,17 +118,18 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 				return err
 			}
 		}
-		d := &daemon{program: g.parent.program, config: c, load: load, logger: logger, siblings: g}
-		d.onRunning = func() {
-			g.MarkUp(name, d.member)
-			tried()
+		defer func() { c = nil }()
+		if c.Sharded() {
+			return followPlacement(ctx, c, newDaemon, func() {
+				g.MarkDown(name, node.ErrNotMember)
+				tried()
+			})
 		}
 		if c.HasToJoin() {
 			g.MarkDown(name, errors.New("it is waiting to join: run replctl node add"))
 			tried()
 		}
-		c = nil
-		return d.run(ctx)
+		return newDaemon(c).run(ctx)
 	}, func(why error) {
 		logger.Error("group is not running", "error", why)
 		g.MarkDown(name, why)

@@ -18,11 +18,9 @@ import (
 // ends.
 func (d *daemon) joinCluster(ctx context.Context) (err error) {
 	c := d.config
-	o := node.Options{Options: group.Options{Cluster: c.Cluster, Name: c.Node, Group: c.Group, Logger: d.logger}}
-	if c.TLS.Enabled() {
-		if o.TLS, err = loadTLSIdentity(c, d.logger); err != nil {
-			return err
-		}
+	o, err := d.joinOptions()
+	if err != nil {
+		return err
 	}
 	if err := durable.MakeDir(vfs.Default, c.Data); err != nil {
 		return fmt.Errorf("data directory: %w", err)
@@ -46,6 +44,16 @@ func (d *daemon) joinCluster(ctx context.Context) (err error) {
 	}
 	d.config, err = d.load()
 	return err
+}
+
+// joinOptions returns the options that node.Join needs.
+func (d *daemon) joinOptions() (o node.Options, err error) {
+	c := d.config
+	o.Options = group.Options{Cluster: c.Cluster, Name: c.Node, Group: c.Group, Logger: d.logger}
+	if c.TLS.Enabled() {
+		o.TLS, err = loadTLSIdentity(c, d.logger)
+	}
+	return o, err
 }
 
 func peerOf(p config.Peer) group.Peer {

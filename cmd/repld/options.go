@@ -30,6 +30,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 			Cluster: c.Cluster, Name: c.Node, Group: c.Group, Own: peerOf(c.Self()), ExplicitPlacement: c.HasNodeList, Joined: len(c.Join) > 0, Dir: c.Data, Version: buildVersion(),
 			Mode: group.ApplyMode(c.Mode), ApplyDelay: c.ApplyDelay, StandbyReads: c.Client.StandbyReads,
 			Sync:           group.SyncOptions{K: c.Sync.K, Members: c.Sync.Members, Policy: group.SyncPolicy(c.SyncPolicy()), ShrinkAfter: c.Sync.ShrinkAfter},
+			Slots:          c.SlotSet(),
 			Hooks:          hookOptions(c),
 			AdvertisedAddr: c.ClientAddr(),
 			Codec:          codecOf(c.WAL.Codec),

@@ -17,6 +17,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/sentinel"
+	"repld/internal/sharding"
 	"repld/replicate"
 )
 
@@ -37,6 +38,7 @@ type Groups struct {
 	o                 GroupsOptions
 	peers, heartbeats sharedPort
 	roundRobin        heartbeat.RoundRobin
+	directory         *sharding.Directory // nil without GroupsOptions.Sharding
 	entries           map[string]*atomic.Pointer[groupEntry]
 }
 
@@ -45,6 +47,7 @@ type GroupsOptions struct {
 	Cluster, Node string
 	Names         []string
 	Sentinel      sentinel.Options
+	Sharding      *ShardingOptions // nil unless the groups divide the hash slots
 }
 
 // groupEntry holds a running group, or the reason why it is down.
@@ -53,7 +56,7 @@ type groupEntry struct {
 	admin, web http.Handler
 	metrics    *prometheus.Registry
 	down       error
-	removed    bool // the node was removed from the group, which is not a failure
+	removed    bool // the node is not a member of the group, which is not a failure
 }
 
 // NewGroups returns a Groups in which every group is initially down.
@@ -62,6 +65,9 @@ func NewGroups(o GroupsOptions) (g *Groups, err error) {
 	for _, name := range o.Names {
 		g.entries[name] = new(atomic.Pointer[groupEntry])
 		g.MarkDown(name, errors.New("it is being opened"))
+	}
+	if o.Sharding != nil {
+		g.directory = newDirectory(o.Sharding.Options)
 	}
 	g.sentinel, err = sentinel.New(o.Sentinel)
 	return g, err
@@ -78,15 +84,15 @@ func (g *Groups) MarkUp(name string, h HostedGroup) {
 func (g *Groups) MarkDown(name string, why error) {
 	down := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("group %s is not running on node %s: %v", name, g.o.Node, why)}
 	g.entries[name].Store(&groupEntry{
-		down: down, removed: errors.Is(why, ErrRemoved),
+		down: down, removed: errors.Is(why, ErrRemoved) || errors.Is(why, ErrNotMember),
 		admin: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { peers.WriteError(w, http.StatusServiceUnavailable, down) }),
 		web:   http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }),
 	})
 }
 
-// memberGroups returns the groups from which the node has not been removed.
-func (g *Groups) memberGroups() []string {
-	return slices.DeleteFunc(slices.Clone(g.o.Names), func(name string) bool { return g.entries[name].Load().removed })
+// reachableGroups returns the groups that this node is a member of or forwards requests to.
+func (g *Groups) reachableGroups() []string {
+	return slices.DeleteFunc(slices.Clone(g.o.Names), func(name string) bool { return g.entries[name].Load().removed && !g.directory.Has(name) })
 }
 
 // Close stops the Sentinel API.
@@ -96,8 +102,8 @@ func (g *Groups) Close() error { return g.sentinel.Close() }
 // group's API.
 func (g *Groups) AdminHandler() http.Handler {
 	mux := g.route(func(p *groupEntry) http.Handler { return p.admin })
-	mux.HandleFunc("GET "+admin.PathGroups, peers.JSONHandler(func(context.Context, struct{}) ([]string, error) { return g.memberGroups(), nil }))
-	return adminMux(mux)
+	mux.HandleFunc("GET "+admin.PathGroups, peers.JSONHandler(func(context.Context, struct{}) ([]string, error) { return g.reachableGroups(), nil }))
+	return adminMux(g.withRemoteGroups(mux))
 }
 
 // route sends requests under /groups/NAME to that group, and all others to the default or only
@@ -126,18 +132,8 @@ func (o *Options) bindMeshToGroup(m *replicate.MeshOptions) {
 	m.Bell = o.ActivitySignal()
 	if o.Group != group.Default {
 		m.EnsureDefaults()
-		dial := m.Dial
 		name, m.Cluster = o.Group, o.Cluster+"/"+o.Group
-		m.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			c, err := dial(ctx, addr)
-			if err != nil {
-				return nil, err
-			}
-			if err := writeGroupHeader(c, name); err != nil {
-				return nil, errors.Join(err, c.Close())
-			}
-			return c, nil
-		}
+		m.Dial = dialGroup(name, m.Dial)
 	}
 	if o.Groups == nil {
 		return

@@ -29,6 +29,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
+	"repld/internal/sharding"
 	"repld/replicate"
 )
 
@@ -44,6 +45,7 @@ type Node struct {
 	group      *group.Group
 	importer   *migrate.Importer
 	server     *server.Server
+	slots      *sharding.Owner // nil if cluster mode is off
 	admin      http.Handler
 	events     *events.Log
 	alarms     *alarms.Registry
@@ -147,6 +149,9 @@ func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
 }
 
 func (n *Node) newServers() (err error) {
+	if err := n.openSlots(); err != nil {
+		return err
+	}
 	opts := n.o.Client
 	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer}
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
@@ -198,7 +203,7 @@ func (n *Node) peerChanged(name string, up bool) {
 
 // AdminHandler returns the handler of the admin socket, which serves the admin API and, under
 // /debug/pprof/, Go's profiles.
-func (n *Node) AdminHandler() http.Handler { return adminMux(n.admin) }
+func (n *Node) AdminHandler() http.Handler { return adminMux(n.withSlotRoutes(n.admin)) }
 
 func adminMux(api http.Handler) http.Handler {
 	mux := http.NewServeMux()
@@ -255,6 +260,7 @@ func (n *Node) tasks() []group.Task {
 	if n.o.TLS != nil {
 		tasks = append(tasks, group.Task{Name: "certificates", Run: n.certificate.run})
 	}
+	tasks = append(tasks, n.slotTasks()...)
 	return append(tasks, services...)
 }
 

@@ -27,6 +27,22 @@ func writeGroupHeader(c net.Conn, group string) error {
 	return err
 }
 
+type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)
+
+// dialGroup returns a function that connects to the named group on a shared port.
+func dialGroup(name string, dial dialFunc) dialFunc {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		c, err := dial(ctx, addr)
+		if err != nil {
+			return nil, err
+		}
+		if err := writeGroupHeader(c, name); err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+		return c, nil
+	}
+}
+
 // sharedPort multiplexes the peer connections of a process's groups on one TCP port. It stays open
 // while any group listens, because peers treat a refused connection as proof that all groups are
 // dead (R14). The zero value is ready to use.

@@ -71,6 +71,7 @@ func (n *Node) MonitoringHandler() http.Handler {
 
 func (n *Node) registerMetrics(to prometheus.Registerer) {
 	n.o.withLabels(to).MustRegister(n.group.Metrics(), processMetrics{n.server, n.o.LogLost})
+	n.registerSlotMetrics(n.o.withLabels(to))
 }
 
 func (n *Node) isReady() bool { return n.group.Ready() == nil }
@@ -97,6 +98,7 @@ func (g *Groups) MonitoringHandler() http.Handler {
 	labelled.MustRegister(up)
 	registerProcessMetrics(labelled)
 	mux := g.route(func(p *groupEntry) http.Handler { return p.web })
+	g.monitorDirectory(mux, labelled)
 	mux.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) {
 		all := prometheus.Gatherers{own}
 		for name, at := range g.entries {

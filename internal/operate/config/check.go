@@ -85,6 +85,7 @@ func (c *Config) check(p *problems) {
 	c.checkMode(p)
 	c.checkSockets(p)
 	c.checkClient(p)
+	c.checkSlots(p)
 	if c.HasToJoin() {
 		return // the remaining checks depend on the invitation
 	}

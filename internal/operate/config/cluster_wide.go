@@ -54,6 +54,7 @@ func (c *Config) ClusterWideSettings() map[string]string {
 	}
 	if c.Role != RoleWitness {
 		key, _ := os.ReadFile(c.Archive.KeyFile) // a missing file is reported where the key is used
+		out["slots"] = c.Slots
 		out["archive.key_file"] = c.fingerprint("archive.key_file", string(key))
 		out["client.password_file"], out["client.acl_file"] = c.LoginFingerprints()
 	}

@@ -56,6 +56,9 @@ type Config struct {
 	Mode       ApplyMode     `key:"mode" default:"hot" oneof:"hot lagged" doc:"hot applies writes immediately; lagged (a delayed replica) applies them after apply_delay"`
 	ApplyDelay time.Duration `key:"apply_delay" default:"0s" zero:"ok" doc:"delay before a lagged standby applies a write"`
 
+	Slots     string `key:"slots" doc:"hash slots of the group, which turn on the Redis Cluster protocol; 0-16383 for a single group"`
+	SlotSpace string `key:"slot_space" doc:"id shared by the groups that divide the hash slots; the same on every node, and never changed"`
+
 	TLS       TLS       `key:"tls"`
 	Sync      Sync      `key:"sync"`
 	Token     Token     `key:"token"`
@@ -88,6 +91,8 @@ type Config struct {
 	Group string `key:"-"`
 	// HasNodeList reports whether the group's entry lists its data nodes.
 	HasNodeList bool `key:"-"`
+	// GroupSize is the number of nodes and witnesses in the entry of a sharded group.
+	GroupSize int `key:"-"`
 	// Groups holds the settings of each entry in the groups list, if there is one.
 	Groups []*Config `key:"-"`
 
@@ -96,8 +101,10 @@ type Config struct {
 	// SecurityWarnings lists the warnings about unauthorized access. They raise an alarm.
 	SecurityWarnings []string `key:"-"`
 
-	groupsYAML *yaml.Node        // the groups list as written in the file
-	sources    map[string]source // key → where its value came from
+	groupArchive Archive           // Archive of a group, also if this node is its witness
+	clientHost   string            // this node's client address in peers, if the group has moved
+	groupsYAML   *yaml.Node        // the groups list as written in the file
+	sources      map[string]source // key → where its value came from
 }
 
 // Peer is one node of the cluster.

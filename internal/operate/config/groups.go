@@ -25,7 +25,7 @@ const maxGroups = 64
 var (
 	// processWideKeys lists the settings that all groups share.
 	processWideKeys = []string{
-		"cluster", "node", "listen", "announce", "peers", "join", "insecure", "role", "tls.", "admin.", "log.", "stop.", "heartbeat.listen", "limits.processors", "client.allow_shutdown",
+		"cluster", "node", "listen", "announce", "peers", "join", "insecure", "role", "slot_space", "tls.", "admin.", "log.", "stop.", "heartbeat.listen", "limits.processors", "client.allow_shutdown",
 		"sentinel.listen", "sentinel.announce", "sentinel.password_file", "sentinel.tls_",
 	}
 	// uniquePerGroupKeys lists the settings that must differ between groups. At the top level of
@@ -43,7 +43,9 @@ var (
 type groupEntry struct {
 	Name  string   `key:"name"`
 	Nodes []string `key:"nodes"` // data nodes; all other nodes are witnesses of the group
-	file  *file
+	// Witnesses lists the only witnesses of a sharded group.
+	Witnesses []string `key:"witnesses"`
+	file      *file
 }
 
 // GroupConfigs returns the settings of each group of the process.
@@ -146,14 +148,16 @@ func (c *Config) buildGroupConfig(e groupEntry, groups int, o LoadOptions, p *pr
 		}
 	}
 	if e.Name != DefaultGroup && c.Data != "" {
-		g.resetToDefaults(uniquePerGroupKeys)
+		g.resetToDefaults(append([]string{"slots"}, uniquePerGroupKeys...))
 		g.Data = filepath.Join(c.Data, datadir.GroupDirPrefix+e.Name)
 		g.Client.Socket = filepath.Join(filepath.Dir(pathOrDefault(c.Client.Socket, c.Data, "client.sock")), e.Name+".sock")
 	}
 	g.overlay(e.file, func(string) bool { return true }, p)
 	g.assignRoles(e, p)
+	g.placeGroup(e, c, p)
 	g.HasNodeList = e.Nodes != nil
 	g.applyStoredInvitation(o, p)
+	g.groupArchive = g.Archive
 	if g.Role == RoleWitness { // lets all nodes use the same groups list
 		g.resetToDefaults(append([]string{"mode", "apply_delay"}, dataNodeKeys...))
 	} else if g.Client.TCP == "" { // these settings are meant for other groups' ports
@@ -226,7 +230,7 @@ func (c *Config) checkGroups(at source, p *problems) {
 	if _, err := os.Stat(filepath.Join(c.Data, "groups", DefaultGroup)); err == nil {
 		p.add("groups", at, "%s holds the group default, which would not be served: add {name: default} to the list", c.Data)
 	}
-	for _, key := range []string{"client.tcp", "client.address_from", "sentinel.name", "token.path"} {
+	for _, key := range []string{"slots", "client.tcp", "client.address_from", "sentinel.name", "token.path"} {
 		if c.sources[key].kind != "default" {
 			c.reportError(p, key, "applies to a single group: move it into that group's entry")
 		}

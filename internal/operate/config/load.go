@@ -75,6 +75,7 @@ func Load(o LoadOptions) (*Config, error) {
 		c.applyStoredInvitation(o, p)
 		c.completeAndCheck(o, p)
 	}
+	c.checkSlotSpace(p)
 	if o.Strict {
 		p.list = append(p.list, p.warnings...)
 	} else {

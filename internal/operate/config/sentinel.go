@@ -37,6 +37,9 @@ func (c *Config) ClientAddr() string {
 	if own := c.Self().Client; own != "" && checkAddr(own) == nil {
 		return own
 	}
+	if addr := withPortOf(c.clientHost, c.Client.TCP); addr != "" {
+		return addr
+	}
 	if len(c.Join) > 0 && c.Client.TCP != "" && isWildcardAddr(c.Client.TCP) {
 		// A node that uses join has no peers list in which to name its host.
 		return withPortOf(c.Self().Addr, c.Client.TCP)

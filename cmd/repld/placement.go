@@ -1,0 +1,157 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/node"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/sharding"
+)
+
+// shardingOptions returns nil unless several groups divide the hash slots.
+func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOptions, err error) {
+	if c.SlotSpace == "" {
+		return nil, nil
+	}
+	o = &node.ShardingOptions{
+		Options: sharding.Options{
+			Cluster: c.Cluster, Space: c.SlotSpace, Self: sharding.Endpoint{Node: c.Node, Addr: c.PeerAddr()},
+			Witness: c.Role == config.RoleWitness, CacheFile: filepath.Join(c.Data, "directory.json"), Logger: logger,
+		},
+		Listen: func() (net.Listener, error) { return net.Listen("tcp", c.Listen) },
+		Hosts:  hostNames(c),
+		DeleteCopy: func(group string) error {
+			g, err := c.ForGroup(group)
+			if err != nil {
+				return err
+			}
+			return deleteRemovedCopies(g)
+		},
+	}
+	for _, g := range c.Groups {
+		if g.Sharded() {
+			o.Groups = append(o.Groups, sharding.Assignment{Group: g.Group, Slots: g.SlotSet(), Size: g.GroupSize})
+		}
+	}
+	for _, p := range c.DataNodes() {
+		o.Seeds = append(o.Seeds, sharding.Endpoint{Node: p.Name, Addr: p.Addr})
+	}
+	for _, addr := range c.Join {
+		o.Seeds = append(o.Seeds, sharding.Endpoint{Addr: addr})
+	}
+	if c.TLS.Enabled() {
+		o.TLS, err = loadTLSIdentity(c, logger)
+	}
+	return o, err
+}
+
+// followPlacement runs a sharded group whenever this node is one of its members, until ctx ends or
+// the group fails. It calls absent whenever the group runs elsewhere.
+func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*config.Config) *daemon, absent func()) (err error) {
+	for err == nil && ctx.Err() == nil {
+		d := newDaemon(c)
+		if c.HasToJoin() {
+			absent()
+			err = d.joinWhenMember(ctx)
+		} else if err = d.run(ctx); errors.Is(err, node.ErrRemoved) && !mayStillWrite(err) {
+			d.logger.Info("the group has left this node", "data", c.RemovedDir())
+			err = setCopyAside(c)
+		}
+		if err == nil && ctx.Err() == nil {
+			c, err = d.load()
+		}
+	}
+	return err
+}
+
+// invitationTimeout is how long one active is asked for an invitation.
+const invitationTimeout = 3 * time.Second
+
+// joinWhenMember waits until the group lists this node, and stores its invitation. It returns nil
+// when ctx ends.
+func (d *daemon) joinWhenMember(ctx context.Context) error {
+	for {
+		active, err := d.siblings.Directory().AwaitMembership(ctx, d.config.Group)
+		if err != nil {
+			return nil
+		}
+		o, err := d.joinOptions()
+		if err != nil {
+			return err
+		}
+		attempt, cancel := context.WithTimeout(ctx, invitationTimeout)
+		text, err := node.Join(attempt, o, []string{active}, d.config.CheckInvitation)
+		cancel()
+		if err == nil {
+			return createGroupDir(d.config, text)
+		}
+	}
+}
+
+// createGroupDir creates a group's directory and its invitation atomically, because a directory
+// without one would be opened with the group's first members.
+func createGroupDir(c *config.Config, invitation []byte) error {
+	if durable.Exists(vfs.Default, c.Data) {
+		return durable.ReplaceFile(vfs.Default, c.InvitationPath(), invitation)
+	}
+	staging := filepath.Join(filepath.Dir(c.Data), "joining-"+c.Group)
+	if err := durable.MakeDir(vfs.Default, staging); err != nil {
+		return err
+	}
+	if err := durable.ReplaceFile(vfs.Default, filepath.Join(staging, filepath.Base(c.InvitationPath())), invitation); err != nil {
+		return err
+	}
+	return renameDurably(staging, c.Data)
+}
+
+// setCopyAside moves the directory of a group that has left this node, so that it can return.
+func setCopyAside(c *config.Config) error {
+	for _, dir := range []string{filepath.Dir(c.RemovedDir()), c.RemovedDir()} {
+		if err := durable.MakeDir(vfs.Default, dir); err != nil {
+			return err
+		}
+	}
+	return renameDurably(c.Data, filepath.Join(c.RemovedDir(), time.Now().UTC().Format("20060102T150405.000Z")))
+}
+
+func renameDurably(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncDir(vfs.Default, filepath.Dir(to)), durable.SyncDir(vfs.Default, filepath.Dir(from)))
+}
+
+// deleteRemovedCopies deletes what setCopyAside has moved. It keeps a copy with diverged records,
+// which may exist nowhere else (R9).
+func deleteRemovedCopies(c *config.Config) (kept error) {
+	if durable.Exists(vfs.Default, c.Data) {
+		return fmt.Errorf("node %s has not closed group %s yet", c.Node, c.Group)
+	}
+	copies, err := os.ReadDir(c.RemovedDir())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, entry := range copies {
+		dir := filepath.Join(c.RemovedDir(), entry.Name())
+		diverged, err := os.ReadDir(filepath.Join(dir, datadir.Groups, c.Group, "diverged"))
+		if len(diverged) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+			kept = &admin.Error{Code: admin.CodeRefused, Message: dir + " has diverged records; delete it by hand if they are not needed"}
+		} else if err := os.RemoveAll(dir); err != nil {
+			return err
+		}
+	}
+	return kept
+}

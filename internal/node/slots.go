@@ -1,0 +1,108 @@
+package node
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"repld/internal/group"
+	"repld/internal/group/election"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
+	"repld/internal/sharding"
+)
+
+// directory returns the process's directory if the group shares the slots with others, or else nil.
+func (o *Options) directory() *sharding.Directory {
+	if o.Groups == nil || !o.Groups.directory.Has(o.Group) {
+		return nil
+	}
+	return o.Groups.directory
+}
+
+// openSlots turns cluster mode on if slots are configured.
+func (n *Node) openSlots() error {
+	if n.o.Slots != nil {
+		n.slots = sharding.NewOwner(n.group, &n.o.Options, n.o.directory(), n.alarms)
+		n.o.Client.Cluster = n.slots
+	} else if n.rejectsSlotRecord() {
+		return sharding.CheckNoSlots(n.group)
+	}
+	return nil
+}
+
+// rejectsSlotRecord reports whether the node may be a member of a slot group whose file lacks the
+// slots. A node without peers is a drill, a log-shipping standby or a backup under inspection.
+func (n *Node) rejectsSlotRecord() bool { return n.o.Group != group.Default && len(n.o.Peers) > 0 }
+
+func (n *Node) slotTasks() []group.Task {
+	switch {
+	case n.slots != nil:
+		run := func(ctx context.Context) error { return n.slots.Run(ctx, n.server.PublishFromGroup) }
+		return append(n.o.placementTasks(n.members), group.Task{Name: "slots", Run: run})
+	case n.rejectsSlotRecord():
+		return []group.Task{{Name: "slots", Run: n.watchForSlotRecord}}
+	}
+	return nil
+}
+
+// slotRecordInterval is how often a node without slots checks whether it has received a record.
+const slotRecordInterval = 5 * time.Second
+
+func (n *Node) watchForSlotRecord(ctx context.Context) error {
+	for {
+		roles := n.group.Roster.Changed()
+		if err := sharding.CheckNoSlots(n.group); err != nil {
+			return err
+		}
+		select {
+		case <-roles:
+		case <-time.After(slotRecordInterval):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// placementTasks returns the task that stops a group after it has moved away, if it can move.
+func (o *Options) placementTasks(members *election.Members) []group.Task {
+	d := o.directory()
+	if d == nil {
+		return nil
+	}
+	return []group.Task{{Name: "placement", Run: func(ctx context.Context) error { return d.AwaitRemoval(ctx, &o.Options, members) }}}
+}
+
+// withSlotRoutes adds the admin requests of cluster mode to api.
+func (n *Node) withSlotRoutes(api http.Handler) http.Handler {
+	if n.slots == nil {
+		return api
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/", api)
+	mux.Handle("GET "+admin.PathPlacement, placementHandler(n.slots.Placement))
+	mux.Handle(admin.PathClaimSlots, admin.ActionHandler(n.group.API(), n.logger, n.slots.ClaimAfterDataLoss))
+	return mux
+}
+
+func placementHandler(get func() admin.Placement) http.Handler {
+	return peers.JSONHandler(func(context.Context, struct{}) (admin.Placement, error) { return get(), nil })
+}
+
+func (n *Node) registerSlotMetrics(to prometheus.Registerer) {
+	if n.slots == nil {
+		return
+	}
+	gauge := func(name, help string, value func() int) {
+		to.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
+	}
+	gauge("repld_slots_configured", "hash slots that the configuration assigns to the group", n.o.Slots.Len)
+	gauge("repld_slots_served", "hash slots that this node's state allows the group to serve", func() int {
+		if owned, err := n.slots.Owned(); err == nil {
+			return owned.Len()
+		}
+		return 0
+	})
+}
