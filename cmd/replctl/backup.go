@@ -86,14 +86,15 @@ func (a *app) backupCreateCmd() *cobra.Command {
 		Use: "create [NODE]", Short: "Back up a node's state to its archive without stopping writes",
 		Long: `Copy a checkpoint of the state of NODE (default: the local node) to its archive. Choose a standby to
 keep the load off the active. Files already in the archive are not uploaded again, so you can resume
-an interrupted backup by repeating the command.`,
+an interrupted backup by repeating the command. In a sharded cluster, all groups are backed up in
+turn, unless --group selects one.`,
 		Example: "  replctl backup create b --note 'before the release'",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				req.Node = args[0]
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.forEachShard(cmd.Context(), req.Node, func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Backup(ctx, req, a.showProgress)
 				if err != nil {
 					return err

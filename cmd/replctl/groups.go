@@ -46,6 +46,11 @@ func (a *app) groupsToVisit(ctx context.Context, c *admin.Client) ([]string, err
 // forEachGroup is like withClient, but calls fn for each group unless --group selects one. A
 // failure does not stop the other groups. The first failure determines the exit code.
 func (a *app) forEachGroup(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
+	return a.forEachGroupOf(ctx, "", fn)
+}
+
+// forEachGroupOf is like forEachGroup, but skips the sharded groups that lack member, if it is set.
+func (a *app) forEachGroupOf(ctx context.Context, member string, fn func(ctx context.Context, c *admin.Client) error) error {
 	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 		names, err := a.groupsToVisit(ctx, c)
 		if err != nil {
@@ -53,6 +58,11 @@ func (a *app) forEachGroup(ctx context.Context, fn func(ctx context.Context, c *
 		}
 		if names == nil {
 			return fn(ctx, c)
+		}
+		if member != "" {
+			if names, err = groupsOfMember(ctx, c, names, member); err != nil || len(names) == 0 {
+				return cmp.Or(err, usageError("%s is a member of no group; use replctl group move, or --group NAME", member))
+			}
 		}
 		code := exitOK
 		a.byGroup = map[string]any{}
@@ -77,6 +87,11 @@ type groupStatus struct {
 // printGroupsOverview prints one line per group and returns the worst exit code. In JSON and YAML,
 // the default group also appears at the top level, as it does when it is the only group.
 func (a *app) printGroupsOverview(ctx context.Context, c *admin.Client, names []string, local bool) (code int, err error) {
+	if local {
+		if names, err = groupsOfMember(ctx, c, names, ""); err != nil {
+			return 0, err
+		}
+	}
 	var out struct {
 		*admin.ClusterStatus
 		Groups []groupStatus `json:"groups"`
@@ -129,7 +144,14 @@ func overviewTable(w io.Writer, groups []groupStatus) {
 			trouble = append(trouble, g.Group+": "+text)
 		}
 	}
-	writeTable(w, []string{"GROUP", "ACTIVE", ">EPOCH", ">COMMITTED", "STANDBYS", "WOULD TAKE OVER"}, rows)
+	header := []string{"GROUP", "ACTIVE", ">EPOCH", ">COMMITTED", "STANDBYS", "WOULD TAKE OVER"}
+	if slices.ContainsFunc(groups, func(g groupStatus) bool { return g.Slots != "" }) {
+		header = append(header, "SLOTS")
+		for i, g := range groups {
+			rows[i] = append(rows[i], dashIfEmpty(g.Slots))
+		}
+	}
+	writeTable(w, header, rows)
 	for _, text := range trouble {
 		fmt.Fprintf(w, "ALARM %s\n", escape.Line(text))
 	}

@@ -27,11 +27,15 @@ Two data nodes and a small third machine that only votes (HOST:witness) are enou
 failover. The command contacts no node and overwrites no file. With --archive, the cluster takes a
 backup every day, and keeps what a restore to any point of the last 7 days needs.
 
+With --shards, clients use the Redis Cluster protocol. Several shards are groups g1, g2, … on
+consecutive client ports. Their number is fixed; the cluster grows with replctl group move.
+
 With --add, write the folder of one more node beside those of an earlier init. It gets their ports,
 password, users and archive, and joins the running cluster with replctl node add.`,
 		Example: `  replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness
   replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --address 192.0.2.50/24 --archive file:///backup/repld
   replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read
+  replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 4
   replctl init shop --add c=192.0.2.14`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if add != "" {
@@ -69,8 +73,10 @@ password, users and archive, and joins the running cluster with replctl node add
 	f.IntVar(&c.Port, "port", 7600, "port for traffic between nodes")
 	f.IntVar(&c.ClientPort, "client-port", 6379, "port for clients (TLS)")
 	f.IntVar(&c.SentinelPort, "sentinel-port", 26379, "port of the Sentinel API, where Redis clients discover the active")
+	f.IntVar(&c.Shards, "shards", 0, "turn on cluster mode, and divide the keys among this `number` of groups")
+	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness (default: 3 if possible)")
 	f.StringVar(&add, "add", "", "write only the folder of a node that joins: `NAME=HOST`, or NAME=HOST:witness")
-	for _, inherited := range []string{"user", "address", "also", "archive", "port", "client-port", "sentinel-port"} {
+	for _, inherited := range []string{"user", "address", "also", "archive", "port", "client-port", "sentinel-port", "shards", "copies"} {
 		cmd.MarkFlagsMutuallyExclusive("add", inherited)
 	}
 	return cmd
@@ -92,6 +98,10 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	} else if added.Cluster.Address != "" {
 		units += " repld-address"
 	}
+	join := fmt.Sprintf("node add %s %s", n.Name, flags)
+	if added.Cluster.Shards > 1 {
+		join = "group move GROUP --from NODE --to " + n.Name
+	}
 	reminder := "If settings, password or users were changed on the nodes since init, change them here too."
 	if added.Edited {
 		reminder += "\nWARNING: " + added.Model + " was edited, or comes from an earlier release. Only the settings that init writes were copied."
@@ -101,9 +111,9 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 
   scp %[1]s/* root@%[4]s:/etc/repld/
   chown -R repld: /etc/repld && systemctl enable --now %[5]s   # on that node
-  replctl node add %[2]s %[6]s   # on a data node of the cluster
+  replctl %[6]s   # on a data node of the cluster
   replctl doctor
-`, filepath.Join(dir, n.Name), n.Name, reminder, n.Host, units, flags)
+`, filepath.Join(dir, n.Name), n.Name, reminder, n.Host, units, join)
 	return err
 }
 

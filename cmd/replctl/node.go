@@ -112,7 +112,7 @@ are reachable, or the cluster would lose its ability to fail over.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]
-			return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.forEachGroupOf(cmd.Context(), req.Node, func(ctx context.Context, c *admin.Client) error {
 				out, err := c.RemoveNode(ctx, req, a.showProgress)
 				if err != nil {
 					return err

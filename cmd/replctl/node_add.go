@@ -48,7 +48,7 @@ func (a *app) configureAddCmd(cmd *cobra.Command) *cobra.Command {
 			req.Replaces = args[0]
 		}
 		req.AllGroups = a.group == ""
-		return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+		return a.forEachGroupOf(cmd.Context(), args[0], func(ctx context.Context, c *admin.Client) error {
 			out, err := c.AddNode(ctx, req, a.showProgress)
 			if err != nil {
 				return err
@@ -101,7 +101,7 @@ the new address.`,
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node, req.Addrs = args[0], args[1:]
-			return a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.forEachGroupOf(cmd.Context(), args[0], func(ctx context.Context, c *admin.Client) error {
 				out, err := c.SetAddress(ctx, req, a.showProgress)
 				if err != nil {
 					return err

@@ -109,7 +109,9 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 			}
 			ask := a.withClient
 			if all {
-				ask = a.forEachGroup
+				ask = func(ctx context.Context, fn func(context.Context, *admin.Client) error) error {
+					return a.forEachGroupOf(ctx, off, fn)
+				}
 			}
 			return ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if done, err := a.activeIsElsewhere(ctx, c, off); done || err != nil {

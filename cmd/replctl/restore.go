@@ -33,6 +33,9 @@ different cluster name (--as), so that old and new nodes cannot join each other 
 with that name in its configuration; its epochs are higher than those of the old cluster. You can
 then add empty nodes as usual.
 
+With --in-place, one lost group returns to its sharded cluster. First stop its members, move their
+directories of the group away, and give the group a new archive.url, since it starts a new history.
+
 You can interrupt and repeat the command. A node does not start in a partly restored directory.
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
 
@@ -60,7 +63,11 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 				return usageError("specify the recovery target with exactly one of --to-lsn, --to-time and --latest")
 			}
 			o.Node = cmp.Or(o.Node, node)
-			if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
+			if o.InPlace {
+				if o.Cluster, err = a.checkInPlaceRestore(o.Dir); err != nil {
+					return err
+				}
+			} else if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
 				return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
 			}
 			ctx, cancel := a.withTimeout(cmd.Context())
@@ -80,7 +87,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			if err != nil {
 				return withDamageCode(err)
 			}
-			err = a.emit(out, func(w io.Writer) { restoreText(w, out, latest) })
+			err = a.emit(out, func(w io.Writer) { restoreText(w, out, latest, o.InPlace) })
 			if err == nil && out.PartialImport {
 				return &exitCodeError{code: exitDegraded, err: errPartialImport}
 			}
@@ -96,6 +103,9 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.BoolVar(&latest, "latest", false, "restore everything in the archive")
 	p.Uint64Var(&epoch, "epoch", 0, "if the archive has several histories, use the one with this `epoch` (default: the newest)")
 	p.BoolVar(&o.Force, "force", false, "move existing contents of DIR to DIR.before-TIME, or to DIR/before-TIME if DIR is a volume")
+	p.BoolVar(&o.InPlace, "in-place", false, "restore one group of a sharded cluster under the cluster's own name")
+	cmd.MarkFlagsMutuallyExclusive("in-place", "as")
+	cmd.MarkFlagsMutuallyExclusive("in-place", "node")
 	return cmd
 }
 
@@ -103,7 +113,7 @@ var errPartialImport = errors.New("the recovery target is inside an import, so t
 	"cluster starts empty, or refuses clients if the import used --merge; " +
 	"restore to a point before or after the import")
 
-func restoreText(w io.Writer, r restore.Result, latest bool) {
+func restoreText(w io.Writer, r restore.Result, latest, inPlace bool) {
 	fmt.Fprintf(w, "restored %s to LSN %d of epoch %d", r.Dir, r.Position.LSN, r.Position.Epoch)
 	if !r.RecoveryPoint.IsZero() {
 		fmt.Fprintf(w, ", written at %s", r.RecoveryPoint.UTC().Format(time.RFC3339Nano))
@@ -118,6 +128,10 @@ func restoreText(w io.Writer, r restore.Result, latest bool) {
 	}
 	if r.Aside != "" {
 		fmt.Fprintf(w, "  the previous contents were moved to %s\n", r.Aside)
+	}
+	if inPlace {
+		_, _ = fmt.Fprintf(w, "  start the group's nodes, then run replctl promote %s with the same --group\n", r.Node)
+		return
 	}
 	fmt.Fprintf(w, "  it is node %s of the new cluster %s: use these names in its configuration\n", r.Node, r.Cluster)
 }

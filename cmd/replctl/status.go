@@ -116,6 +116,9 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	} else {
 		fmt.Fprintln(w, "synchronous standbys: none; writes are acknowledged once the active has them")
 	}
+	if st.Slots != "" {
+		_, _ = fmt.Fprintf(w, "hash slots: %s\n", st.Slots)
+	}
 	failoverText(w, st)
 	lastVerifyText(w, st)
 	recoveryText(w, st)

@@ -72,10 +72,11 @@ func (s *initCluster) start(node string, wrapper ...string) {
 	s.t.Helper()
 	run := s.dir + "." + node
 	args := append(wrapper, cluster.Binary(s.t, "repld"), "--config", s.file(node, "repld.yml"), "--admin-socket", s.socket(node), "--admin-http", "")
-	if text, err := os.ReadFile(s.file(node, "repld.yml")); err == nil && strings.Contains(string(text), "data: /var/lib/repld\n") {
+	text := read(s.t, s.file(node, "repld.yml"))
+	if strings.Contains(text, "data: /var/lib/repld\n") {
 		args = append(args, "--data", run+".data")
 	}
-	if _, err := os.Stat(s.file(node, "password")); err == nil {
+	if _, err := os.Stat(s.file(node, "password")); err == nil && !strings.Contains(text, "socket: client.sock") {
 		args = append(args, "--client-socket", run+".client")
 	}
 	cmd := exec.Command(args[0], args[1:]...)

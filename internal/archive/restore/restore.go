@@ -38,6 +38,9 @@ type Options struct {
 	Progress func(message string, percent float64)
 	// HasPartialImport, if set, inspects the restored state for Result.PartialImport.
 	HasPartialImport func(*kv.ReadView) (bool, error)
+
+	// InPlace allows Cluster to equal Of, for one group of a sharded cluster.
+	InPlace bool
 }
 
 // Result describes a completed restore.
@@ -76,7 +79,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if r.Progress == nil {
 		r.Progress = func(string, float64) {}
 	}
-	if r.Cluster == r.Of || r.Cluster == "" || r.Node == "" {
+	if r.Cluster == r.Of && !r.InPlace || r.Cluster == "" || r.Node == "" {
 		return r.result, fmt.Errorf("a restore needs a node name and a cluster name other than %q, so that the restored node cannot join the old cluster by mistake", r.Of)
 	}
 	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir}

@@ -84,6 +84,13 @@ type nodeFolder struct {
 		URL, Retain string
 		BackupEvery string `yaml:"backup_every"`
 	}
+	Slots     string
+	SlotSpace string `yaml:"slot_space"`
+	Groups    []struct {
+		Name, Slots      string
+		Nodes, Witnesses []string
+		Client           struct{ TCP string }
+	}
 }
 
 // readFolders reads the folders of all nodes in dir, in the order of their names.
@@ -139,6 +146,7 @@ func (f nodeFolder) cluster() (*Cluster, error) {
 	}
 	_, c.ClientPort = splitAddr(f.Client.TCP)
 	_, c.SentinelPort = splitAddr(f.Sentinel.Listen)
+	f.readShards(c)
 	if c.Port == 0 || c.ClientPort == 0 || c.SentinelPort == 0 {
 		return nil, fmt.Errorf("the configuration in %s lacks a port in peers, client.tcp or sentinel.listen: write the new node's configuration by hand", f.dir)
 	}

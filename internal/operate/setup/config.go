@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net"
 	"strconv"
+	"strings"
 	"text/template"
 )
 
@@ -13,8 +14,10 @@ func (c *Cluster) NodeConfig(n Node) ([]byte, error) {
 	err := configTemplate.Execute(&b, struct {
 		*Cluster
 		Node
-		Alone bool
-	}{c, n, len(c.Nodes) == 1})
+		Alone     bool
+		SlotSpace string
+		Groups    []shard
+	}{c, n, len(c.Nodes) == 1, c.slotSpace, c.groups})
 	return b.Bytes(), err
 }
 
@@ -35,6 +38,7 @@ var configTemplate = template.Must(template.New("config").Funcs(template.FuncMap
 		return quotedAddr(host, port)
 	},
 	"named": isHostname,
+	"list":  func(names []string) string { return "[" + strings.Join(names, ", ") + "]" },
 }).Parse(`# Node {{.Node.Name}} of the cluster {{.Cluster.Name}}. ` + "`repld print-config` shows every setting that is in force." + `
 cluster: {{.Cluster.Name}}
 node: {{.Node.Name}}
@@ -57,6 +61,8 @@ peers: # the same on every node
 {{- if named .Host}}
 listen: {{here .Host .Port}}
 announce: {{at .Host .Port}}
+{{- else if and .Join .Groups}}
+listen: {{at .Host .Port}}
 {{- end}}
 tls: {ca: ca.crt, cert: {{.Node.Name}}.crt, key: {{.Node.Name}}.key}
 {{- if not .Join}}
@@ -70,7 +76,9 @@ client:
 {{- if not .Alone}}
   forward: on # the socket also works while this node is a standby
 {{- end}}
+{{- if not .Groups}}
   tcp: {{if .Address}}{{at "" .ClientPort}}{{else}}{{here .Host .ClientPort}}{{end}}
+{{- end}}
 {{- if .Address}}
   address_from: /run/repld-address/socket # {{.Address}} moves with the active
 {{- end}}
@@ -87,4 +95,16 @@ archive: {url: {{printf "%q" .Archive}}{{with .BackupEvery}}, backup_every: {{.}
 sentinel: {listen: {{here .Host .SentinelPort}},{{if named .Host}} announce: {{at .Host .SentinelPort}},{{end}} tls_cert: {{.Node.Name}}.crt, tls_key: {{.Node.Name}}.key}
 {{- end}}
 admin: {socket: /run/repld/admin.sock, http: "127.0.0.1:7680"}
+{{- if eq .Shards 1}}
+slots: 0-16383 # clients use the Redis Cluster protocol
+{{- else if .Groups}}
+slot_space: "{{.SlotSpace}}"
+groups: # with their first members; replctl slots status shows the current ones
+{{- range .Groups}}
+  - {name: {{.Name}}, slots: {{printf "%q" .Slots}}, nodes: {{list .Nodes}}
+{{- with .Witnesses}}, witnesses: {{list .}}{{end}}
+{{- if not $.Witness}}, client: {tcp: {{here $.Host .Port}}}{{end}}
+{{- if eq (index .Nodes 0) $.Node.Name}}, failover: {priority: 1}{{end}}}
+{{- end}}
+{{- end}}
 `))

@@ -16,22 +16,28 @@ func (c *Cluster) connectionSettings(u User, password string) []byte {
 	for _, n := range c.Nodes {
 		sentinels = append(sentinels, net.JoinHostPort(n.Host, strconv.Itoa(c.SentinelPort)))
 		if !n.Witness {
-			nodes = append(nodes, net.JoinHostPort(n.Host, strconv.Itoa(c.ClientPort)))
+			for _, port := range c.clientPorts(n.Name) {
+				nodes = append(nodes, net.JoinHostPort(n.Host, strconv.Itoa(port)))
+			}
 		}
+	}
+	socket := `# On a data node, for members of the system group repld:
+REDIS_SOCKET=/run/repld/client.sock
+# From other machines:`
+	if c.Shards > 0 {
+		socket = "# Use a Redis Cluster client, with REDIS_NODES as its seeds."
 	}
 	text := fmt.Appendf(nil, `# Connection settings of user %[1]s. Paths are relative to this folder.
 REDIS_USERNAME=%[1]s
 REDIS_PASSWORD=%[2]s
-# On a data node, for members of the system group repld:
-REDIS_SOCKET=/run/repld/client.sock
-# From other machines:
+%[4]s
 REDIS_TLS_CA=ca.crt
 REDIS_TLS_CERT=%[1]s.crt
 REDIS_TLS_KEY=%[1]s.key
 REDIS_NODES=%[3]s
-`, u.Name, password, strings.Join(nodes, ","))
-	if len(c.Nodes) == 1 {
-		return text // a single node serves no Sentinel API
+`, u.Name, password, strings.Join(nodes, ","), socket)
+	if len(c.Nodes) == 1 || c.Shards > 0 {
+		return text // a single node serves no Sentinel API, and cluster clients need none
 	}
 	return fmt.Appendf(text, "REDIS_SENTINELS=%s\nREDIS_MASTER_NAME=%s\n",
 		strings.Join(sentinels, ","), c.Name)

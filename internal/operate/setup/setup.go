@@ -42,6 +42,12 @@ type Cluster struct {
 
 	// Values of archive.backup_every and archive.retain; "" omits the setting.
 	BackupEvery, Retain string
+
+	Shards int // groups that divide the hash slots; 0 turns cluster mode off
+	Copies int // data nodes of each of several shards; default 3, if there are that many
+
+	slotSpace string
+	groups    []shard // nil unless there are several shards
 }
 
 // Names of the files in a node's folder, beside NAME.crt and NAME.key.
@@ -116,7 +122,7 @@ func (c *Cluster) Check() error {
 	case data == 1 && len(c.Nodes) > 1:
 		return errors.New("a single data node has no standby to fail over to: add a data node, or remove the witnesses")
 	}
-	return checkUsers(c.Users)
+	return errors.Join(c.checkShards(data), checkUsers(c.Users))
 }
 
 // WriteFiles creates all files. It does not overwrite existing ones.
@@ -126,6 +132,9 @@ func (c *Cluster) WriteFiles() error {
 	}
 	if c.Rand == nil {
 		c.Rand = rand.Reader
+	}
+	if err := c.placeShards(); err != nil {
+		return err
 	}
 	if _, err := certs.InitCA(c.certRequest(CADir, "")); err != nil {
 		return err

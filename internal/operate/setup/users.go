@@ -27,7 +27,7 @@ func ParseUser(s string) (u User) {
 // clients need it to verify the node that they were sent to.
 func (u User) aclRules() string {
 	if u.ReadOnly {
-		return "%R~* &* +@read +@connection +@transaction +@pubsub -publish -spublish -@admin +info +role"
+		return "%R~* &* +@read +@connection +@transaction +@pubsub -publish -spublish +cluster -@admin +info +role"
 	}
 	return "~* &* +@all -@admin -flushall -flushdb -swapdb +role"
 }

@@ -1,0 +1,186 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/operate/escape"
+)
+
+func (a *app) slotsCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "slots", Short: "Show which groups own the hash slots, and where they run",
+		Long:    "In cluster mode, each of the 16384 hash slots belongs to one group.",
+		Example: "  replctl slots status",
+	}
+	cmd.AddCommand(a.slotsStatusCmd(), a.slotsInitCmd())
+	return cmd
+}
+
+// withPlacement is like withClient, for commands that need cluster mode.
+func (a *app) withPlacement(ctx context.Context, fn func(context.Context, *admin.Client, admin.Placement) error) error {
+	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
+		p, err := c.Placement(ctx)
+		if exitCodeOf(err) == exitUsage {
+			return usageError("this node serves no hash slots; see replctl status, or create a cluster with replctl init --shards")
+		} else if err != nil {
+			return err
+		}
+		return fn(ctx, c, p)
+	})
+}
+
+func (a *app) slotsStatusCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "List the slots and members of each group, and the groups of each node",
+		Long: `List the groups and nodes as the local node sees them. The state of a group is one of:
+
+  serving             it owns its slots
+  unclaimed, claimed  it waits for the other groups at the first start, or has lost its data
+  conflict            its data contradicts the configuration
+  unknown             none of its data nodes answers
+
+The exit code is 0 if every group serves and has an active, and otherwise 4.`,
+		Example: "  replctl slots status\n  replctl slots status -o json",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.withPlacement(cmd.Context(), func(_ context.Context, _ *admin.Client, p admin.Placement) error {
+				code := exitOK
+				if slices.ContainsFunc(p.Groups, func(g admin.GroupPlacement) bool { return !g.Open || g.State != admin.SlotsServing }) {
+					code = exitNoActive
+				}
+				return cmp.Or(a.emit(p, func(w io.Writer) { placementTables(w, p) }), exitSilently(code))
+			})
+		},
+	}
+}
+
+func placementTables(w io.Writer, p admin.Placement) {
+	var groups, nodes [][]string
+	var problems []string
+	memberOf, activeOf := map[string][]string{}, map[string][]string{}
+	for _, g := range p.Groups {
+		var members []string
+		for _, m := range g.CurrentMembers() {
+			members, memberOf[m.Node] = append(members, m.String()), append(memberOf[m.Node], g.Group)
+		}
+		active := "none"
+		if g.Open {
+			active, activeOf[g.Active] = g.Active, append(activeOf[g.Active], g.Group)
+		}
+		groups = append(groups, []string{g.Group, g.Slots, string(g.State), active, commaList(members)})
+		if g.Problem != "" {
+			problems = append(problems, "group "+g.Group+": "+g.Problem)
+		}
+	}
+	for _, n := range p.Nodes {
+		nodes = append(nodes, []string{n.Node, n.Addr, commaList(activeOf[n.Node]), commaList(memberOf[n.Node])})
+		if n.Error != "" {
+			problems = append(problems, "node "+n.Node+": "+n.Error)
+		}
+	}
+	writeTable(w, []string{"GROUP", "SLOTS", "STATE", "ACTIVE", "MEMBERS"}, groups)
+	if len(p.Groups) > 1 {
+		_, _ = fmt.Fprintln(w)
+		writeTable(w, []string{"NODE", "ADDRESS", "ACTIVE OF", "MEMBER OF"}, nodes)
+	}
+	for _, text := range problems {
+		_, _ = fmt.Fprintln(w, escape.Line(text))
+	}
+}
+
+func commaList(names []string) string { return dashIfEmpty(strings.Join(names, ", ")) }
+
+func (a *app) slotsInitCmd() *cobra.Command {
+	var allowed bool
+	cmd := &cobra.Command{
+		Use: "init GROUP --allow-data-loss", Short: "Let a group that has lost all its data serve again, empty",
+		Long: `A group that starts empty in a running cluster refuses clients, because it would report all its
+keys as missing. If neither its volumes nor a backup can be recovered, this command lets it serve.
+A new cluster does not need it.`,
+		Example: "  replctl slots init g2 --allow-data-loss",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.withPlacement(cmd.Context(), func(ctx context.Context, c *admin.Client, p admin.Placement) error {
+				g, ok := p.FindGroup(args[0])
+				switch {
+				case !ok || len(p.Groups) < 2:
+					return usageError("%s is not one of several groups with slots; see replctl slots status", args[0])
+				case !allowed:
+					return &exitCodeError{exitRefused, fmt.Errorf("this gives up the lost keys of slots %s; restore a backup, or use --allow-data-loss", g.Slots)}
+				case !g.Open:
+					return &exitCodeError{exitNoActive, fmt.Errorf("group %s has no reachable active; see replctl status %[1]s", g.Group)}
+				}
+				if err := c.ForMember(g.Group, g.Active).ClaimSlots(ctx); err != nil {
+					return err
+				}
+				g.State, g.Problem = admin.SlotsServing, ""
+				return a.emit(g, func(w io.Writer) { _, _ = fmt.Fprintf(w, "%s serves slots %s\n", g.Group, g.Slots) })
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&allowed, "allow-data-loss", false, "accept that the group's keys are lost")
+	return cmd
+}
+
+// groupsOfMember returns names without the sharded groups that node is not a member of. "" is the
+// local node.
+func groupsOfMember(ctx context.Context, c *admin.Client, names []string, node string) ([]string, error) {
+	p, err := c.Placement(ctx)
+	if _, answered := errors.AsType[*admin.Error](err); answered || err == nil && len(p.Groups) < 2 {
+		return names, nil // the cluster is not sharded
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		g, _ := p.FindGroup(name)
+		m, listed := g.FindMember(cmp.Or(node, p.ReportedBy))
+		return len(g.Members) > 0 && (!listed || m.Stage == admin.StageLeft)
+	}), err
+}
+
+// forEachShard is like forEachGroup in a sharded cluster, and like withClient in any other.
+func (a *app) forEachShard(ctx context.Context, member string, fn func(context.Context, *admin.Client) error) error {
+	if !a.isSharded(ctx) {
+		return a.withClient(ctx, fn)
+	}
+	return a.forEachGroupOf(ctx, member, fn)
+}
+
+// isSharded reports whether the local node answers and has several groups with slots.
+func (a *app) isSharded(ctx context.Context) (sharded bool) {
+	_ = a.withPlacement(ctx, func(_ context.Context, _ *admin.Client, p admin.Placement) error {
+		sharded = len(p.Groups) > 1
+		return nil
+	})
+	return sharded
+}
+
+// checkInPlaceRestore returns an error unless dir is the directory of a sharded group that this
+// node opens with its configured members.
+func (a *app) checkInPlaceRestore(dir string) (cluster string, err error) {
+	if a.config == "" || a.group == "" {
+		return "", usageError("--in-place needs --config and --group")
+	}
+	c, err := a.groupConfig()
+	if err != nil {
+		return "", err
+	}
+	switch abs, _ := filepath.Abs(dir); {
+	case !c.Sharded():
+		return "", usageError("--in-place is for one group of a sharded cluster; use --as NAME")
+	case abs != c.Data:
+		return "", usageError("with --in-place, DIR must be %s", c.Data)
+	case len(c.Join) > 0 || c.Role == config.RoleWitness:
+		return "", usageError("%s would wait to join %s: list it in peers and in the group's nodes, and move %s and %s away", c.Node, c.Group, c.Data, c.RemovedDir())
+	}
+	return c.Cluster, nil
+}

@@ -1,0 +1,41 @@
+package groupmove
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	"repld/internal/operate/admin"
+)
+
+func TestPlan(t *testing.T) {
+	for _, x := range []struct{ members, active, to, want string }{
+		{"a b c", "a", "d", "[add switchover remove delete]"},
+		{"a b c", "b", "d", "[add remove delete]"},
+		{"a b c d:left", "b", "d", "[add remove delete]"},
+		{"a b c d:joining", "b", "d", "[add remove delete]"},
+		{"a b c d", "a", "d", "[switchover remove delete]"},
+		{"a:leaving b c d", "d", "d", "[remove delete]"},
+		{"a:left b c d:joining", "b", "d", "[add delete]"},
+		{"a:left b c d", "d", "d", "[delete]"},
+		{"a b d", "a", "d", "d is already a member"},
+		{"a:left b c e", "b", "d", "a is not a member"},
+		{"a b c", "a", "e", "e is not running"},
+		{"a b c", "a", "w", "has the role witness"},
+		{"a b c", "", "d", "no reachable active"},
+	} {
+		g := admin.GroupPlacement{Group: "g1", Active: x.active, Open: x.active != "", Size: 3}
+		for member := range strings.FieldsSeq(x.members) {
+			name, stage, _ := strings.Cut(member, ":")
+			g.Members = append(g.Members, admin.GroupMember{Node: name, Stage: cmp.Or(stage, admin.StageMember), Online: true})
+		}
+		p, err := Request{Group: "g1", From: "a", To: x.to}.plan(admin.Placement{
+			Groups: []admin.GroupPlacement{g, {Group: "g2"}},
+			Nodes:  []admin.PlacementNode{{Node: "d", Online: true}, {Node: "w", Online: true, Witness: true}},
+		})
+		if got := fmt.Sprint(p.steps, err); !strings.Contains(got, x.want) {
+			t.Errorf("%+v: got %s", x, got)
+		}
+	}
+}

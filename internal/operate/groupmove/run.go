@@ -1,0 +1,173 @@
+package groupmove
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+const (
+	pollInterval = 200 * time.Millisecond
+	// startPatience lets a node that has just started connect, or a failover finish.
+	startPatience = 3 * time.Second
+	// stepPatience is how long the steps of a move may fail in a row.
+	stepPatience = time.Minute
+)
+
+// Result describes a move or its dry run.
+type Result struct {
+	Group   string `json:"group"`
+	From    string `json:"from"`
+	To      string `json:"to"`
+	Plan    bool   `json:"plan,omitempty"`
+	Already bool   `json:"already,omitempty"` // the membership needed no change
+	Steps   []Step `json:"steps"`             // those that remained at the start
+	Kept    string `json:"kept,omitempty"`    // why StepDelete left the copy in place
+}
+
+// Plan returns the remaining steps of a move, or the reason to refuse it. It changes nothing.
+func Plan(ctx context.Context, c *admin.Client, r Request) (Result, error) {
+	result := Result{Group: r.Group, From: r.From, To: r.To, Plan: true}
+	err := retry(ctx, startPatience, func(admin.Event) {}, func() error {
+		p, err := r.currentPlan(ctx, c)
+		result.Steps, result.Already = append([]Step{}, p.steps...), p.moved()
+		if err != nil || p.moved() || p.steps[0] != StepAdd {
+			return err
+		}
+		p.add.Plan = true
+		added, err := c.ForMember(r.Group, p.active).AddNode(ctx, p.add, nil)
+		if err == nil && !added.Allowed {
+			return refused("%s", strings.Join(added.Reasons, "; "))
+		}
+		return err
+	})
+	return result, err
+}
+
+// Run completes a move. It continues over failovers.
+func Run(ctx context.Context, c *admin.Client, r Request, progress func(admin.Event)) (Result, error) {
+	result, err := Plan(ctx, c, r)
+	if err != nil {
+		return result, err
+	}
+	result.Plan = false
+	var announced Step
+	for moved := result.Already; !moved; {
+		err := retry(ctx, stepPatience, progress, func() error {
+			p, err := r.currentPlan(ctx, c)
+			if moved = p.moved(); err != nil || moved {
+				return err
+			}
+			if p.steps[0] != announced {
+				announced = p.steps[0]
+				progress(admin.Event{Message: r.Describe(announced)})
+			}
+			return r.runStep(ctx, c, p, progress)
+		})
+		if err != nil { // not wrapped, because a refusal would mean that nothing has changed
+			return result, fmt.Errorf("the move is incomplete: %v; repeat the command to continue it", err)
+		}
+	}
+	if !r.KeepData {
+		progress(admin.Event{Message: r.Describe(StepDelete)})
+		if err := r.deleteCopy(ctx, c); err != nil {
+			result.Kept = err.Error()
+		}
+	}
+	return result, nil
+}
+
+// moved reports whether the group has its final members.
+func (p plan) moved() bool { return len(p.steps) == 0 || p.steps[0] == StepDelete }
+
+func (r Request) currentPlan(ctx context.Context, c *admin.Client) (plan, error) {
+	placement, err := c.Placement(ctx)
+	if err != nil {
+		return plan{}, err
+	}
+	return r.plan(placement)
+}
+
+// runStep runs the first step of p.
+func (r Request) runStep(ctx context.Context, c *admin.Client, p plan, progress func(admin.Event)) error {
+	watched, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // a frozen active never answers, and a source that dies blocks the target's vote
+		for sleep(watched, time.Second) == nil {
+			now, err := r.currentPlan(watched, c)
+			if err == nil && (now.active != p.active || now.add.Replaces != "" && p.add.Replaces == "") {
+				cancel()
+			}
+		}
+	}()
+	active, pause := c.ForMember(r.Group, p.active), pollInterval
+	var err error
+	switch p.steps[0] {
+	case StepAdd:
+		_, err = active.AddNode(watched, p.add, progress)
+	case StepSwitchover:
+		_, err = active.Switchover(watched, admin.SwitchoverRequest{To: r.To, Reason: "group move"}, nil)
+		pause = max(pause, r.Drain)
+	default:
+		_, err = active.RemoveNode(watched, admin.RemoveNodeRequest{Node: r.From}, progress)
+	}
+	if err != nil && watched.Err() == nil {
+		return err
+	}
+	return sleep(ctx, pause) // also lets the placement catch up
+}
+
+// deleteCopy deletes the source's copy once that node has closed it.
+func (r Request) deleteCopy(ctx context.Context, c *admin.Client) (kept error) {
+	err := retry(ctx, stepPatience, func(admin.Event) {}, func() error {
+		placement, err := c.Placement(ctx)
+		if node, _ := placement.FindNode(r.From); err == nil && !node.Online {
+			kept = fmt.Errorf("%s is unreachable; repeat the command when it runs", r.From)
+			return nil
+		}
+		if err = c.ForMember(r.Group, r.From).DeleteCopy(ctx); codeOf(err) == admin.CodeRefused {
+			kept, err = err, nil
+		}
+		return err
+	})
+	return errors.Join(kept, err)
+}
+
+// retry calls try until it succeeds, reports a usage error, or has failed for too long.
+func retry(ctx context.Context, patience time.Duration, progress func(admin.Event), try func() error) error {
+	var failingSince time.Time
+	for last := ""; ; {
+		began := time.Now()
+		err := try()
+		if last == "" || time.Since(began) > patience && err != nil && err.Error() != last {
+			failingSince = time.Now() // a long transfer may meet several failovers
+		}
+		if err == nil || codeOf(err) == admin.CodeUsage || time.Since(failingSince) > patience || sleep(ctx, pollInterval) != nil {
+			return err
+		}
+		if err.Error() != last {
+			last = err.Error()
+			progress(admin.Event{Message: "retrying: " + last})
+		}
+	}
+}
+
+func codeOf(err error) string {
+	if coded, ok := errors.AsType[*admin.Error](err); ok {
+		return coded.Code
+	}
+	return ""
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
