@@ -19,11 +19,7 @@ import (
 // TestGoldenCluster starts this version on the directories and configuration files of a cluster of
 // c37610b, and restores its archive. Every copy must answer as that version did.
 func TestGoldenCluster(t *testing.T) {
-	need(t, "redis-cli", "redis-tools")
-	g := goldenCluster{t, t.TempDir()}
-	if out, err := exec.Command("tar", "-xzf", goldenDir+"cluster.tar.gz", "--no-same-owner", "-C", g.dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	g := unpackGolden(t, "../golden/c37610b/")
 	sockets := map[string]string{"default": "client.sock", "orders": "orders.sock"}
 	for group := range sockets {
 		dir := "restored-" + group
@@ -51,11 +47,32 @@ func TestGoldenCluster(t *testing.T) {
 	}
 }
 
-const goldenDir = "../golden/c37610b/"
+// TestGoldenState3 opens a node with every kind of row of state version 3, and restores its
+// archive.
+func TestGoldenState3(t *testing.T) {
+	g := unpackGolden(t, "../golden/state3/")
+	g.replctl("verify a")
+	g.replctl("restore copy --config a.yml --as copy --latest")
+	for _, name := range []string{"a", "copy"} {
+		g.start(name)
+		g.checkReplies("default", name+"/client.sock")
+		g.replctl("--config " + name + ".yml verify")
+	}
+}
 
 type goldenCluster struct {
-	t   *testing.T
-	dir string
+	t      *testing.T
+	source string // the directory in test/golden
+	dir    string
+}
+
+func unpackGolden(t *testing.T, source string) goldenCluster {
+	need(t, "redis-cli", "redis-tools")
+	g := goldenCluster{t, source, t.TempDir()}
+	if out, err := exec.Command("tar", "-xzf", g.source+"cluster.tar.gz", "--no-same-owner", "-C", g.dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return g
 }
 
 func (g goldenCluster) command(program string, args ...string) *exec.Cmd {
@@ -95,7 +112,7 @@ func (g goldenCluster) replctl(line string) {
 
 func (g goldenCluster) checkReplies(group, socket string) {
 	g.t.Helper()
-	queries, queriesErr := os.ReadFile(goldenDir + "queries.txt")
+	queries, queriesErr := os.ReadFile(g.source + "queries.txt")
 	want, err := os.ReadFile(filepath.Join(g.dir, group+".replies"))
 	if err := errors.Join(queriesErr, err); err != nil {
 		g.t.Fatal(err)
@@ -104,7 +121,7 @@ func (g goldenCluster) checkReplies(group, socket string) {
 		cli := g.command("redis-cli", "-s", socket)
 		cli.Stdin = bytes.NewReader(queries)
 		if got, err := cli.CombinedOutput(); err != nil || !bytes.Equal(got, want) {
-			return fmt.Errorf("%s replies otherwise than c37610b (%v):\n%.2000q", socket, err, got)
+			return fmt.Errorf("%s replies otherwise than the version that wrote it (%v):\n%.2000q", socket, err, got)
 		}
 		return nil
 	})

@@ -18,6 +18,8 @@
 // c37610b/ holds a whole cluster that this release wrote: all types, two groups, an added member
 // and an archive. TestGoldenCluster in package test opens it.
 //
+// state3/ holds a node and its archive with the rows of state version 3, for TestGoldenState3.
+//
 // Every later version must open all of them and find what expected.json describes. Never change an
 // existing directory; add a new one for a new format.
 package golden
