@@ -58,7 +58,7 @@ func TestEditString(t *testing.T) {
 			create(l)
 			edge := func(chunks int) int { return max(0, rng.IntN(chunks)*smallChunk+rng.IntN(5)-2) }
 			for i := range 40 {
-				offset, part := edge(10+i), bytes.Repeat([]byte{byte(i + 1)}, 1+edge(2))
+				offset, part := edge(20+i), bytes.Repeat([]byte{byte(i + 1)}, 1+edge(2))
 				l.setRange(offset, part)
 				want = append(want, make([]byte, max(0, offset+len(part)-len(want)))...)
 				copy(want[offset:], part)
@@ -67,7 +67,7 @@ func TestEditString(t *testing.T) {
 				}
 				l.checkValue("k", want, ms(1e9))
 
-				x, from, got := l.q.Begin(t0), min(edge(10+i), len(want)), make([]byte, edge(3))
+				x, from, got := l.q.Begin(t0), min(edge(20+i), len(want)), make([]byte, edge(3))
 				s, err := openK(x)
 				err = errors.Join(err, s.ReadAt(got, from))
 				if x.Abort(); err != nil || !bytes.HasPrefix(append(want[from:], zeroChunk[:]...), got) {
@@ -95,10 +95,10 @@ func TestEditLogsOneChunk(t *testing.T) {
 
 // A lost chunk is not mistaken for zeros.
 func TestLostChunk(t *testing.T) {
-	for _, lost := range []int{3, 9} {
+	for _, lost := range []int{5, 9} {
 		l := newUploadFixture(t)
 		l.record((*Txn).RaiseFormat)
-		l.setRange(3*smallChunk, []byte("x"))
+		l.setRange(5*smallChunk, []byte("x"))
 		l.setRange(9*smallChunk, []byte("y"))
 		l.record(func(x *Txn) error { return x.DeleteRow([]byte("k"), 1, layout.ChunkName(lost)) })
 		l.apply()
@@ -119,7 +119,7 @@ func TestLostChunk(t *testing.T) {
 func TestGetDuringEdits(t *testing.T) {
 	l := newUploadFixture(t)
 	l.record((*Txn).RaiseFormat)
-	value := func(n byte) []byte { return bytes.Repeat([]byte{n}, 3*smallChunk+int(n)) }
+	value := func(n byte) []byte { return bytes.Repeat([]byte{n}, 5*smallChunk+int(n)) }
 	var reader sync.WaitGroup
 	var done atomic.Bool
 	defer func() { done.Store(true); reader.Wait() }()

@@ -7,7 +7,7 @@ import (
 
 const (
 	// ChunkBits is log2 of the chunk size of new strings in state version 3.
-	ChunkBits = 13
+	ChunkBits = 12
 	// ChunkBitsV2 is log2 of the chunk size in version 2. No chunk is larger.
 	ChunkBitsV2 = 16
 

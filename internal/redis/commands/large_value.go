@@ -40,6 +40,9 @@ func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 	l := &StreamedArray{it: pieces, Remaining: 1, Deadline: time.Now().Add(streamReplyTimeout)}
 	l.each = func(it kv.Iterator) bool {
 		chunk := it.Entry().Value
+		if c.W.Len() < len(chunk) { // a new buffer, which small appends would copy many times
+			c.W.Grow(min(left, ChunkBytes+len(chunk)) + len(crlf))
+		}
 		c.W.Raw(chunk)
 		if left -= len(chunk); left == 0 {
 			c.W.Raw(crlf)
