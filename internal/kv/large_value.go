@@ -89,8 +89,9 @@ func (t *Txn) findUpload(value []byte) *Upload {
 
 // setUploaded assigns the chunks of u to key.
 func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
-	u.q = nil // prevents reuse; if this record is aborted, the chunks are swept
-	u.End()
+	// Only one key may take the chunks. They stay available if this record is aborted and retried.
+	t.uploads = slices.DeleteFunc(t.uploads, func(other *Upload) bool { return other == u })
+	t.OnAppend(func(wal.LSN) { u.q = nil; u.End() })
 	if err := t.putMetaRow(t.metaRow(key), TypeLargeString, u.chunks.Encode(u.id), expireAt); err != nil {
 		return err
 	}

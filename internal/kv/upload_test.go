@@ -98,3 +98,26 @@ func TestAbandonedKeysAreNoChanges(t *testing.T) {
 		}
 	}
 }
+
+// A command that is restarted, as after a disk read, still uses its upload.
+func TestUploadSurvivesRestartedRecord(t *testing.T) {
+	l, value := newUploadFixture(t), make([]byte, LargeStringBytes)
+	u := l.upload(value)
+	set := func(x *Txn) error {
+		x.AttachUpload(u)
+		if err := x.Set([]byte("k"), value, 0); err != nil || x.Size() > 1000 {
+			t.Errorf("a record of %d bytes, %v", x.Size(), err)
+		}
+		return x.Set([]byte("second"), value, 0)
+	}
+	x := l.q.Begin(t0)
+	if err := set(x); err != nil {
+		t.Fatal(err)
+	}
+	x.Abort()
+	l.record(set)
+	l.apply()
+	l.checkValue("k", value, 0)
+	l.checkValue("second", value, 0)
+	l.verify()
+}
