@@ -186,7 +186,9 @@ func (n *Node) clientLoad() (clients int, commands uint64) {
 // fail stops the node with err. After a restart it recovers from what is on disk (R10).
 func (n *Node) fail(err error) {
 	n.once.Do(func() {
-		n.logger.Error("stopping the node after a fatal error", "error", err)
+		if !n.o.movedAway(err) {
+			n.logger.Error("stopping the node after a fatal error", "error", err)
+		}
 		n.failure = err
 		close(n.failed)
 	})

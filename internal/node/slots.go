@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -73,6 +74,11 @@ func (o *Options) placementTasks(members *election.Members) []group.Task {
 		return nil
 	}
 	return []group.Task{{Name: "placement", Run: func(ctx context.Context) error { return d.AwaitRemoval(ctx, &o.Options, members) }}}
+}
+
+// movedAway reports whether err ends the group on this node because of a move, which is routine.
+func (o *Options) movedAway(err error) bool {
+	return o.directory() != nil && errors.Is(err, ErrRemoved)
 }
 
 // withSlotRoutes adds the admin requests of cluster mode to api.

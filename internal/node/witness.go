@@ -386,7 +386,9 @@ func (w *Witness) Run(ctx context.Context) error {
 // fail stops the witness with the reason (R10).
 func (w *Witness) fail(err error) {
 	w.once.Do(func() {
-		w.logger.Error("stopping the witness after a fatal error", "error", err)
+		if !w.o.movedAway(err) {
+			w.logger.Error("stopping the witness after a fatal error", "error", err)
+		}
 		w.failure = err
 		close(w.failed)
 	})

@@ -28,7 +28,10 @@ type Assignment struct {
 }
 
 // Endpoint is a node and its peer address.
-type Endpoint struct{ Node, Addr string }
+type Endpoint struct {
+	Node string `json:"node"`
+	Addr string `json:"addr"`
+}
 
 // Options configure a Directory.
 type Options struct {
@@ -140,6 +143,9 @@ func (d *Directory) dataNodes() ([]Endpoint, <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	all := slices.Clone(d.mu.seeds)
+	for _, result := range d.mu.polled {
+		all = append(all, result.Sources...)
+	}
 	for _, r := range d.mu.best {
 		for _, m := range r.CurrentMembers() {
 			if e := (Endpoint{m.Node, m.Addr}); !m.Witness && !slices.Contains(all, e) {

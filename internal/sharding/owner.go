@@ -75,7 +75,14 @@ func (o *Owner) Broadcast(channel, payload []byte) {
 }
 
 // Placement returns what the process knows about all groups.
-func (o *Owner) Placement() admin.Placement { return o.directory.Placement() }
+func (o *Owner) Placement() admin.Placement {
+	p := o.directory.Placement()
+	if o.claim.space == "" { // a single group exchanges no reports
+		active, open := o.group.Roster.Active()
+		p.Groups[0].Open = open && active.Node == p.Groups[0].Active
+	}
+	return p
+}
 
 // Run keeps the Owner and its entry in the directory current until ctx ends. It passes the messages
 // of other groups to deliver.

@@ -1,8 +1,12 @@
 package sharding
 
 import (
+	"context"
 	_ "embed"
+	"encoding/json"
 	"fmt"
+	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -98,6 +102,27 @@ func TestOtherHistory(t *testing.T) {
 	}
 	if got := d.otherHistory(own); got != "b" {
 		t.Errorf("got %q, want b", got)
+	}
+}
+
+// TestFindsMovedGroup checks that a node that knows only a learns where a's former group runs.
+func TestFindsMovedGroup(t *testing.T) {
+	a, d := Endpoint{"a", "a:1"}, Endpoint{"d", "d:1"}
+	groups := []Assignment{{Group: "g1", Slots: slots.All()}}
+	old := NewDirectory(Options{Self: a, Groups: groups})
+	old.mu.polled[d] = pollResult{Groups: map[string]report{"g1": {}}}
+	old.rebuildLocked()
+	response := httptest.NewRecorder()
+	ctx := context.WithValue(t.Context(), helloKey{}, hello{Node: "b"})
+	old.serveReports(response, httptest.NewRequestWithContext(ctx, "GET", pathReports, nil))
+	var result pollResult
+	if err := json.NewDecoder(response.Body).Decode(&result); err != nil {
+		t.Fatal(err)
+	}
+	blank := NewDirectory(Options{Seeds: []Endpoint{a}, Groups: groups})
+	blank.mu.polled[a] = result
+	if known, _ := blank.dataNodes(); !slices.Contains(known, d) {
+		t.Errorf("knows only %v", known)
 	}
 }
 

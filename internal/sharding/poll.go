@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -24,6 +25,9 @@ const (
 type pollResult struct {
 	Version uint64            `json:"version"`
 	Groups  map[string]report `json:"groups"`
+	// Sources are the nodes from which the process has its best reports. They lead a node with a
+	// new disk to groups that have left all nodes in its configuration.
+	Sources []Endpoint `json:"sources"`
 	err     error
 }
 
@@ -43,6 +47,11 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 		d.mu.Lock()
 		d.mu.callers[from.Node] = from
 		result, changed := pollResult{Version: d.mu.version, Groups: maps.Clone(d.mu.local)}, d.mu.changed
+		for _, a := range d.o.Groups {
+			if source := d.mu.best[a.Group].from; source.Node != "" && source != d.o.Self {
+				result.Sources = append(result.Sources, source)
+			}
+		}
 		d.mu.Unlock()
 		if result.Version != seen || ctx.Err() != nil {
 			_ = json.NewEncoder(w).Encode(result) // the caller may have disconnected
@@ -61,7 +70,7 @@ func (d *Directory) poll(ctx context.Context, e Endpoint) {
 	for ctx.Err() == nil {
 		next := d.fetchReports(ctx, e, last.Version)
 		d.mu.Lock()
-		if d.mu.polled[e] = next; next.Version != last.Version {
+		if d.mu.polled[e] = next; next.Version != last.Version || !slices.Equal(next.Sources, last.Sources) {
 			d.rebuildLocked()
 		}
 		d.mu.Unlock()

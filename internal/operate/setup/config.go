@@ -102,8 +102,7 @@ slot_space: "{{.SlotSpace}}"
 groups: # with their first members; replctl slots status shows the current ones
 {{- range .Groups}}
   - {name: {{.Name}}, slots: {{printf "%q" .Slots}}, nodes: {{list .Nodes}}
-{{- with .Witnesses}}, witnesses: {{list .}}{{end}}
-{{- if not $.Witness}}, client: {tcp: {{here $.Host .Port}}}{{end}}
+{{- with .Witnesses}}, witnesses: {{list .}}{{end}}, client: {tcp: {{here $.Host .Port}}}
 {{- if eq (index .Nodes 0) $.Node.Name}}, failover: {priority: 1}{{end}}}
 {{- end}}
 {{- end}}
