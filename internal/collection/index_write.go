@@ -209,6 +209,7 @@ func (x *countIndex) drop() (err error) {
 // about limit rows and returns their number, which is below limit only if no work is left. The
 // collection may change between two calls. A key that needs no index is left as it is.
 func BuildIndex(t *kv.Txn, key []byte, limit int) (rows int, err error) {
+	defer recoverBadMeta(key, &err)
 	x, err := openIndex(t, key)
 	if x == nil || err != nil {
 		return 0, err
@@ -221,7 +222,8 @@ const maxReindexRows = 4096
 
 // Reindex replaces the count index of a key whose rows were written without this package. It leaves
 // most of a large collection to the background conversion.
-func Reindex(t *kv.Txn, key []byte) error {
+func Reindex(t *kv.Txn, key []byte) (err error) {
+	defer recoverBadMeta(key, &err)
 	x, err := openIndex(t, key)
 	if x == nil || err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 
 	"repld/internal/kv"
@@ -14,13 +15,7 @@ import (
 // stores. It removes no element, so it is harmless for a consistent key. A key without elements is
 // deleted, unless it is a stream. Strings and consumer groups are left as they are.
 func Repair(t *kv.Txn, key []byte) (err error) {
-	defer func() {
-		if v := recover(); v == errBadMeta {
-			err = errBadMeta
-		} else if v != nil {
-			panic(v)
-		}
-	}()
+	defer recoverBadMeta(key, &err)
 	e, ok, err := t.Lookup(key)
 	if err != nil || !ok {
 		return err
@@ -57,6 +52,16 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 		return err
 	}
 	return c.Save()
+}
+
+// recoverBadMeta turns the panic of a decoder into an error. Functions that run outside a client
+// session defer it, because nothing else recovers there.
+func recoverBadMeta(key []byte, err *error) {
+	if v := recover(); v == errBadMeta {
+		*err = fmt.Errorf("%w: key %.200q", errBadMeta, key)
+	} else if v != nil {
+		panic(v)
+	}
 }
 
 // eachStoredRow iterates over all rows of a collection, ignoring its bounds.
