@@ -88,6 +88,9 @@ func (h *Hash) Random(r *rand.Rand, live int) (field, value []byte, err error) {
 			}
 			return at >= 0
 		})
+		if err == nil && at >= 0 { // fewer fields are live than were counted
+			err = h.countMismatchError()
+		}
 	}
 	return field, value, err
 }
