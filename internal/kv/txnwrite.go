@@ -156,7 +156,8 @@ func (t *Txn) SetExpire(key []byte, expireAt int64) (bool, error) {
 	if e.ExpireAt == expireAt {
 		return true, nil
 	}
-	if e.Type == TypeString { // splits a long string from state version 2
+	// Set splits a long string from state version 2. That adds bytes, so it needs room.
+	if e.Type == TypeString && !t.q.size.Full() {
 		return true, t.Set(key, e.Value, expireAt)
 	}
 	return true, t.putMetaRow(t.metaRow(key), e.Type, e.Value, expireAt)
