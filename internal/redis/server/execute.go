@@ -265,6 +265,11 @@ func (s *Session) runAsRecord(e *batchEntry) error {
 	err := s.seq.Record(s.wall, s.recordFn)
 	if err != nil {
 		e.effects, s.call.DB, s.published = false, db, s.published[:published]
+		if s.blockState.stillBlocked() {
+			// XREADGROUP could not record its consumer, but waits anyway. Its only reply comes
+			// when it is unblocked.
+			return nil
+		}
 	}
 	return err
 }
