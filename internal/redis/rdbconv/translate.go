@@ -69,9 +69,12 @@ func withAbsoluteExpiry(name string, args [][]byte, now time.Time) [][]byte {
 		return [][]byte{[]byte("set"), args[1], args[3], []byte("pxat"), at(args[2], units[name])}
 	case name == "set":
 		for i := 3; i+1 < len(args); i++ {
-			if unit := units[strings.ToLower(string(args[i]))]; unit != 0 {
-				args[i], args[i+1] = []byte("pxat"), at(args[i+1], unit)
-				break
+			switch option := strings.ToLower(string(args[i])); option {
+			case "ifeq", "ifne", "ifdeq", "ifdne":
+				i++ // the value to compare with
+			case "ex", "px":
+				args[i], args[i+1] = []byte("pxat"), at(args[i+1], units[option])
+				return args
 			}
 		}
 	case name == "restore" && len(args) >= 4 && string(args[2]) != "0":
