@@ -15,6 +15,8 @@ import (
 type RetentionPolicy struct {
 	Keep int           // number of newest backups of the current history to keep, at least 1
 	Age  time.Duration // also keep backups younger than this; 0 disables
+	// Since, if set, also keeps the backups created at or after that time.
+	Since time.Time
 	// Grace is how long unreferenced objects are kept, because a running backup may need them. The
 	// default is 24 h.
 	Grace time.Duration
@@ -133,7 +135,8 @@ func (a *Archive) partitionByRetention(ctx context.Context, p RetentionPolicy, a
 	}
 	var current []Backup // kept and of the current history, newest first
 	for i, b := range slices.Backward(all) {
-		old := p.Age == 0 || time.Since(b.Created) > p.Age
+		old := (p.Age == 0 || time.Since(b.Created) > p.Age) &&
+			(p.Since.IsZero() || b.Created.Before(p.Since))
 		// A later backup at a lower position may be the only one of a rebuilt cluster.
 		if old && len(current) >= p.Keep && !b.Created.After(current[0].Created) {
 			expired = append(expired, b)

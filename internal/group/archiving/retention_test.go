@@ -42,7 +42,7 @@ func TestRetentionKeepsPeriod(t *testing.T) {
 			time.Sleep(tc.clockJump)
 			all, err := ar.Backups(t.Context())
 			must(err)
-			policy := retention(all, retain, time.Now())
+			policy := retention(all, every, retain, time.Now())
 			for range tc.nodes {
 				backUp()
 			}

@@ -3,6 +3,7 @@ package archiving
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"repld/internal/archive"
@@ -50,7 +51,7 @@ func (a *Archiver) maintainBackups(ctx context.Context) (time.Duration, error) {
 		return 0, fmt.Errorf("the scheduled backup failed: %w", err)
 	}
 	o, now := a.o.Archive, time.Now()
-	due, policy := nextBackup(all, o.BackupEvery, now), retention(all, o.Retain, now)
+	due, policy := nextBackup(all, o.BackupEvery, now), retention(all, o.BackupEvery, o.Retain, now)
 	if !due.After(now) {
 		req := admin.BackupRequest{Note: "scheduled"}
 		if _, err := a.Backup(ctx, req, func(admin.Event) {}); err != nil {
@@ -96,12 +97,26 @@ func nextBackup(all []archive.Backup, every time.Duration, now time.Time) (due t
 
 // retention returns the policy under which each point of the last period can be restored. It keeps
 // the backups of that period and the one before them.
-func retention(all []archive.Backup, period time.Duration, now time.Time) archive.RetentionPolicy {
-	p := archive.RetentionPolicy{Keep: 1, Age: period}
+func retention(all []archive.Backup, every, period time.Duration, now time.Time) archive.RetentionPolicy {
+	p := archive.RetentionPolicy{Keep: 1, Age: period, Since: oldestNeeded(all, every, period, now)}
 	for _, b := range all {
 		if now.Sub(b.Created) < period {
 			p.Keep++
 		}
 	}
 	return p
+}
+
+// oldestNeeded returns when the last backup before the period was created. A gap between backups
+// counts as one interval at most, so a clock that jumps ahead does not expire them all (R19).
+func oldestNeeded(all []archive.Backup, every, period time.Duration, now time.Time) time.Time {
+	newestFirst := func(x, y archive.Backup) int { return y.Created.Compare(x.Created) }
+	oldest := now
+	for _, b := range slices.SortedFunc(slices.Values(all), newestFirst) {
+		if period > 0 && b.Created.Before(oldest) {
+			period -= min(oldest.Sub(b.Created), every)
+			oldest = b.Created
+		}
+	}
+	return oldest
 }
