@@ -422,13 +422,19 @@ func (a *Archiver) pollBackups(ctx context.Context) {
 	a.closeGap(a.newestBackup(all))
 }
 
+// maxBackupClockSkew is how far in the future the newest backup may be dated. A later date would
+// hide that backups have stopped (R19).
+const maxBackupClockSkew = time.Hour
+
 // recordBackups records the time of a poll and the newest backup, for the status.
 func (a *Archiver) recordBackups(all ...archive.Backup) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.looked = time.Now()
+	limit := a.mu.looked.Add(maxBackupClockSkew)
 	for _, b := range all {
-		if b.Created.After(a.mu.last.Created) {
+		last := a.mu.last.Created
+		if b.Created.Before(limit) && (b.Created.After(last) || last.After(limit)) {
 			a.mu.last = admin.LastBackup{Node: b.Node, LSN: b.Position.LSN, Created: b.Created}
 		}
 	}
