@@ -118,10 +118,10 @@ func (a *app) printGroupsOverview(ctx context.Context, c *admin.Client, names []
 			out.ClusterStatus = &g.ClusterStatus
 		}
 	}
-	return code, a.emit(out, func(w io.Writer) { overviewTable(w, out.Groups) })
+	return code, a.emit(out, func(w io.Writer) { overviewTable(w, out.Groups, local) })
 }
 
-func overviewTable(w io.Writer, groups []groupStatus) {
+func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 	var rows [][]string
 	var trouble []string
 	for _, g := range groups {
@@ -129,6 +129,7 @@ func overviewTable(w io.Writer, groups []groupStatus) {
 			rows, trouble = append(rows, []string{g.Group, "?", "?", "?", "?", "?"}), append(trouble, g.Error)
 			continue
 		}
+		g.ClusterStatus = statusForText(g.ClusterStatus, local)
 		var committed wal.LSN
 		for _, n := range g.Nodes {
 			committed = max(committed, n.Committed)

@@ -87,7 +87,7 @@ func reasonText(reason string) string {
 func failoverText(w io.Writer, st admin.ClusterStatus) {
 	for _, n := range st.Nodes {
 		f := n.Failover
-		if f == nil || (st.Active != "" && n.Node != st.Active) {
+		if f == nil || (st.Active != "" && n.Node != st.Active && len(st.Nodes) > 1) {
 			continue
 		}
 		fmt.Fprintf(w, "failover: %s", f.Mode)
@@ -116,7 +116,7 @@ func failoverNotes(st admin.ClusterStatus) []string {
 		if len(f.Suspects) > 0 {
 			out = append(out, fmt.Sprintf("%s receives no heartbeats from %s", n.Node, joinNames(f.Suspects)))
 		}
-		if f.Waiting != "" && st.Active == "" {
+		if f.Waiting != "" && (st.Active == "" || len(st.Nodes) == 1) {
 			out = append(out, fmt.Sprintf("%s is not taking over: %s", n.Node, f.Waiting))
 		}
 		if f.Sick != "" {

@@ -33,7 +33,8 @@ group, or the details of GROUP.
   SYNC       yes: synchronous standby; no: in the sync set but not in sync; -: not in the sync set
 
 The exit code is 0, 3 (degraded, including when automatic failover is blocked) or 4 (no active).
-A log-shipping standby needs no active: the exit code is 0 while it follows its archive.`,
+A log-shipping standby needs no active: the exit code is 0 while it follows its archive.
+With --local, 4 means only that this node is not the active; --ping is the health check.`,
 		Example: "  replctl status\n  replctl status --watch 2\n  replctl status -o json | jq .at_risk",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -70,7 +71,20 @@ func (a *app) printStatus(ctx context.Context, c *admin.Client, local bool) (int
 	if err != nil {
 		return 0, err
 	}
-	return statusExitCode(st), a.emit(st, func(w io.Writer) { statusTable(w, st) })
+	return statusExitCode(st), a.emit(st, func(w io.Writer) { statusTable(w, statusForText(st, local)) })
+}
+
+// statusForText removes from a local status the conclusions that need the active's answer. It
+// names the active if the node streams from it.
+func statusForText(st admin.ClusterStatus, local bool) admin.ClusterStatus {
+	if !local || !st.LacksActive() || len(st.Nodes) != 1 {
+		return st
+	}
+	st.Active, st.Alarms, st.AtRisk = "unknown with --local", nil, admin.DataAtRisk{}
+	if n := st.Nodes[0]; n.Link == "stream" && n.Source == n.Holder {
+		st.Active = n.Holder
+	}
+	return st
 }
 
 // watchStatus prints the status repeatedly. If the node is unreachable, it prints the error and
@@ -186,6 +200,9 @@ func lagText(l admin.Lag) string {
 func syncColumn(st admin.ClusterStatus, n admin.NodeStatus) string {
 	if n.Node == st.Active || !st.Sync.Has(n.Node) {
 		return "-"
+	}
+	if st.Active != "" && len(st.Nodes) == 1 {
+		return "?" // only the active knows, and it was not asked
 	}
 	for _, other := range st.Nodes {
 		if other.Node != st.Active {

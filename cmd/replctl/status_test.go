@@ -23,3 +23,18 @@ func TestStatusOfLogShipping(t *testing.T) {
 		t.Errorf("exit code %d of a single node that is to be active", code)
 	}
 }
+
+// A standby that has not asked its peers does not claim that there is no active.
+func TestLocalStatusOfStandby(t *testing.T) {
+	for link, want := range map[string]string{"stream": "active a ", "connecting": "active unknown"} {
+		st := admin.ClusterStatus{
+			Nodes:  []admin.NodeStatus{{Node: "b", Role: admin.RoleStandby, Holder: "a", Source: "a", Link: link}},
+			Alarms: []string{"no reachable node is active: writes are refused"},
+		}
+		var out strings.Builder
+		statusTable(&out, statusForText(st, true))
+		if text := out.String(); !strings.Contains(text, want) || strings.Contains(text, "refused") {
+			t.Errorf("link %s:\n%s", link, text)
+		}
+	}
+}
