@@ -19,7 +19,7 @@ const (
 	phaseIdle     connPhase = iota // no owner; waiting for input
 	phaseWaiting                   // the Backend, which is processing a batch
 	phaseDetached                  // a dedicated goroutine; see serveDedicated
-	phaseBatched                   // an ioBatch
+	phaseBatched                   // an ioBatch, or the cold queue
 	phaseClosed
 )
 

@@ -21,6 +21,7 @@ type eventLoop struct {
 	srv  *Server
 	poll *sockio.Poller
 	wake chan struct{} // capacity 1: something was posted
+	cold chan *driver  // see queueIfCold
 
 	mu struct {
 		sync.Mutex
@@ -42,11 +43,12 @@ func (s *Server) startLoops() {
 			s.opts.Logger.Warn("cannot start an event loop; without one, each client is served by its own goroutine", "error", err)
 			break
 		}
-		l := &eventLoop{srv: s, poll: p, wake: make(chan struct{}, 1)}
+		l := &eventLoop{srv: s, poll: p, wake: make(chan struct{}, 1), cold: make(chan *driver, coldQueueLen)}
 		l.mu.drivers = make(map[int64]*driver)
 		s.loops = append(s.loops, l)
 		s.loopsDone.Go(l.readLoop)
 		s.loopsDone.Go(l.replyLoop)
+		s.loopsDone.Go(l.coldLoop)
 	}
 }
 

@@ -77,7 +77,7 @@ func (d *driver) afterRead(out *ioBatch) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	defer d.recoverPanic()
-	if d.finishRead() {
+	if d.finishRead() && !d.loop.queueIfCold(d) {
 		d.runUntilWait(false, out)
 	}
 	d.finishDeferredClose()

@@ -30,7 +30,9 @@ func mustRestart(err error) bool {
 // leaves the event loop.
 func (s *Session) restartCommand(why error) {
 	s.abortStreamedReply()
-	s.miss, _ = errors.AsType[*kv.Miss](why)
+	if s.miss, _ = errors.AsType[*kv.Miss](why); s.miss != nil {
+		s.coldUntil = s.clock + coldPeriod
+	}
 	e := &s.batch[s.next-1]
 	e.restarts++
 	s.skipOne = e.quiet && !s.replyOff

@@ -129,6 +129,7 @@ type Session struct {
 	now            time.Time
 	wall           time.Time     // now on the corrected clock used for expiry
 	clock          time.Duration // end of the previous command, since the server's start
+	coldUntil      time.Duration // on the same scale as clock; see queueIfCold
 	call           call
 
 	// The submission in progress. The callbacks are created once, so that a batch does not
