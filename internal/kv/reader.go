@@ -102,6 +102,9 @@ type pebbleSource struct {
 // openSource returns a source for a range of Pebble's rows. The caller must hold a reference to the
 // store until it closes the source.
 func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
+	if r.miss != nil {
+		return nil, r.miss // a scan that is based on missing rows could be arbitrarily long
+	}
 	r.s.compactions.RecordRead(compactions.RangeReadCost)
 	it, err := r.source().NewIterWithContext(nowait.Context(), rows.iterOptions())
 	if err != nil {

@@ -31,6 +31,7 @@ type writeBuffer struct {
 		sync.RWMutex // held only briefly
 		fills        *stage
 		drains       *stage // nil if no stage is draining
+		scanned      bool   // rowSnapshots has been called; on most standbys it never is
 	}
 
 	// The following fields are protected by Store.apply.
@@ -44,15 +45,18 @@ const (
 	stageBytes      = 2 << 20
 	// minOpBytes is the approximate minimum size of an operation.
 	minOpBytes = 16
+	// maxUnsortedBytes limits the operations that a scan must first add to the tree.
+	maxUnsortedBytes = 32 << 10
 )
 
 // stage is one half of the write buffer: a Pebble batch under construction, and an index of the
 // latest operation on each row.
 type stage struct {
-	buf   []byte // space for the batch header, then operations in LSN order
-	index []uint64
-	after applyBatch // the state after the operations; protected by Store.apply
-	rows  *rowTree   // collection rows in key order; nil if there are none
+	buf    []byte // space for the batch header, then operations in LSN order
+	index  []uint64
+	after  applyBatch // the state after the operations; protected by Store.apply
+	rows   *rowTree   // collection rows in key order; nil if there are none
+	sorted int        // length of the part of buf that rows reflects
 }
 
 func newWriteBuffer(bytes int) *writeBuffer {
@@ -99,15 +103,31 @@ func (g *writeBuffer) add(ops []byte, after *applyBatch) {
 		}
 		hash := maphash.Bytes(g.seed, op.Key)
 		*st.findSlot(hash, op.Key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
-		if c := layout.RowClass(op.Key[0]); c == layout.RowCollection || c == layout.RowGarbage || c == layout.RowScript {
-			st.addToTree(op)
-		}
 		rest = next
+	}
+	if g.mu.scanned && len(st.buf)-st.sorted > maxUnsortedBytes {
+		g.updateTree(st)
 	}
 	n := st.after.n + after.n
 	counts, nexts := st.after.counts|after.counts, st.after.nextChanged || after.nextChanged
 	st.after = *after
 	st.after.n, st.after.counts, st.after.nextChanged = n, counts, nexts
+}
+
+// updateTree adds the collection rows of the new operations to the stage's tree. Doing so late
+// skips the rows that have been written again, such as the root of an index. The caller must hold
+// g.mu.
+func (g *writeBuffer) updateTree(st *stage) {
+	for rest := st.buf[max(st.sorted, layout.BatchHeader):]; len(rest) > 0; {
+		op, next, _ := layout.NextOperation(rest)
+		if c := layout.RowClass(op.Key[0]); c == layout.RowCollection || c == layout.RowGarbage || c == layout.RowScript {
+			if latest := *st.findSlot(maphash.Bytes(g.seed, op.Key), op.Key); uint32(latest) == uint32(len(st.buf)-len(rest)) {
+				st.addToTree(op)
+			}
+		}
+		rest = next
+	}
+	st.sorted = len(st.buf)
 }
 
 // addToTree makes a collection row visible to scans. It copies the row, because a scan can outlive
@@ -128,8 +148,12 @@ func (g *writeBuffer) rowSnapshots() []*rowTree {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.mu.scanned = true
 	var trees []*rowTree
 	for _, st := range [...]*stage{g.mu.fills, g.mu.drains} {
+		if st != nil {
+			g.updateTree(st)
+		}
 		if st != nil && st.rows != nil {
 			trees = append(trees, st.rows.Clone())
 		}
@@ -212,7 +236,7 @@ func (g *writeBuffer) finishDrain(buf []byte) {
 	g.mu.drains = nil
 	st.buf = append(buf[:0], make([]byte, layout.BatchHeader)...)
 	clear(st.index)
-	st.after, st.rows = applyBatch{}, nil
+	st.after, st.rows, st.sorted = applyBatch{}, nil, 0
 	g.nonEmpty.Store(len(g.mu.fills.buf) > layout.BatchHeader)
 	close(g.drained)
 }
