@@ -70,15 +70,15 @@ func (c *largeCluster) start(ctx context.Context, o options, dataNodes int) erro
 		common += fmt.Sprintf("  - {name: %s, addr: \"127.0.0.1:%d\"%s}\n", nodeName(i), port, map[bool]string{true: ", role: witness"}[i >= dataNodes])
 	}
 	for i := range ports {
-		own := fmt.Sprintf("state: {cache: %dMiB}\n", o.cacheMiB)
-		if i >= dataNodes {
-			own = "role: witness\n"
+		if i < dataNodes {
+			_, err = c.repld(o, o.dir, nodeName(i), fmt.Sprintf("%sstate: {cache: %dMiB}\n", common, o.cacheMiB))
+		} else {
+			err = c.witness(o, o.dir, nodeName(i), common)
 		}
-		if _, err := c.repld(o, o.dir, nodeName(i), common+own); err != nil {
+		if err != nil {
 			return err
 		}
 	}
-	c.nodes = c.nodes[:dataNodes]
 	if err := c.findActive(ctx); err != nil {
 		return err
 	}

@@ -61,15 +61,19 @@ func startRepldWitness(ctx context.Context, o options, dir string) (*deployment,
 		return run, err
 	}
 	more := fmt.Sprintf("peers:\n  - {name: a, addr: \"127.0.0.1:%d\"}\n  - {name: b, addr: \"127.0.0.1:%d\"}\n  - {name: w, addr: \"127.0.0.1:%d\", role: witness}\ninsecure: true\n", ports[0], ports[1], ports[2])
-	config := filepath.Join(dir, "w.yml")
-	text := fmt.Sprintf("cluster: bench\nnode: w\nrole: witness\ndata: %s\nadmin: {socket: %s}\nlog: {level: warn}\n%s", filepath.Join(dir, "w"), filepath.Join(dir, "w.adm"), more)
-	if err := os.WriteFile(config, []byte(text), 0o644); err != nil {
-		return run, err
-	}
-	if err := run.launch(o, &repldNode{name: "w", config: config}); err != nil {
+	if err := run.witness(o, dir, "w", more); err != nil {
 		return run, err
 	}
 	return run, run.cluster(ctx, o, dir, 2, more+"sync: {k: 1}\n")
+}
+
+func (r *deployment) witness(o options, dir, name, more string) error {
+	path := filepath.Join(dir, name)
+	text := fmt.Sprintf("cluster: bench\nnode: %s\nrole: witness\ndata: %s\nadmin: {socket: %[2]s.adm}\nlog: {level: warn}\n%s", name, path, more)
+	if err := os.WriteFile(path+".yml", []byte(text), 0o644); err != nil {
+		return err
+	}
+	return r.launch(o, &repldNode{name: name, config: path + ".yml"})
 }
 
 // cluster starts the data nodes and waits until the first is active and the others are in sync.
