@@ -39,6 +39,10 @@ With --cut-over --way-back, the old server then replicates from this cluster, an
 returns writes to it without loss. If you start with --sentinel, cut over by sending SENTINEL
 FAILOVER to the old Sentinels, which also redirect the clients.
 
+If the server is a node of a Redis Cluster, all shards are imported, into all groups that have
+slots. Clients cannot read until the cut-over. Stop the writers yourself before --cut-over, which
+leaves the Redis Cluster writable and is safe to repeat. There is no hand-back.
+
 The active reads the --password-file and --ca files, so put them at the same path on all nodes.`,
 		Example: `  replctl import --check /var/lib/redis/dump.rdb
   replctl import /var/lib/redis/dump.rdb

@@ -37,9 +37,9 @@ func (a *app) runLiveImport(ctx context.Context, address string, o importOptions
 		return a.sendFollowRequest(ctx, req)
 	}
 	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
-		r, err := c.Follow(ctx, req, a.showProgress)
+		r, status, err := a.beginLiveImport(ctx, c, req)
 		if err != nil {
-			return withMergeHint(err)
+			return err
 		}
 		tick := time.NewTicker(500 * time.Millisecond)
 		defer tick.Stop()
@@ -50,7 +50,7 @@ func (a *app) runLiveImport(ctx context.Context, address string, o importOptions
 			case <-ctx.Done():
 				return fmt.Errorf("%w: the import continues in the background; see replctl import --status", context.Cause(ctx))
 			}
-			next, err := c.Follow(ctx, admin.FollowRequest{Do: admin.FollowStatus}, nil)
+			next, err := status(ctx)
 			var fault *admin.Error
 			if errors.As(err, &fault) && fault.Code != admin.CodeNoActive {
 				return err
@@ -93,6 +93,8 @@ func printLiveImport(w io.Writer, r admin.FollowResult) {
 		fmt.Fprintln(w, r.Problem)
 	case r.HandedBack:
 		fmt.Fprintf(w, "this cluster refuses writes: they are handed back to %s\n", r.Source)
+	case r.Linked && r.Behind >= 0 && r.Sharded != nil:
+		fmt.Fprintf(w, "replicating from all shards of %s, %s behind. To open this cluster to clients, stop the writers and run replctl import --cut-over\n", r.Source, formatSize(r.Behind))
 	case r.Linked && r.Behind >= 0:
 		fmt.Fprintf(w, "replicating from %s, %s behind. Clients can read from this cluster. To move writes here, run replctl import --cut-over\n", r.Source, formatSize(r.Behind))
 	case r.Linked:
@@ -107,6 +109,9 @@ func printLiveImport(w io.Writer, r admin.FollowResult) {
 // sendFollowRequest implements --status, --cut-over, --hand-back and --abort.
 func (a *app) sendFollowRequest(ctx context.Context, req admin.FollowRequest) error {
 	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
+		if handled, err := a.controlShardedImport(ctx, c, req); handled {
+			return err
+		}
 		r, err := c.Follow(ctx, req, a.showProgress)
 		if err != nil {
 			return err

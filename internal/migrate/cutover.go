@@ -24,6 +24,8 @@ const (
 	pingBytes = int64(len("*1\r\n$4\r\nPING\r\n"))
 )
 
+var errNotCaughtUp = errors.New("the import has not caught up with the source yet; see replctl import --status")
+
 // CutOver moves client writes from the source to this cluster. The steps are:
 //
 //  1. Take the control connection and commit fencedSetting.
@@ -47,8 +49,10 @@ func (i *Importer) CutOver(ctx context.Context, reverseAddr string, report func(
 	switch {
 	case !ok || m.Source == nil:
 		return ErrNoImport
+	case m.Sharded != nil:
+		return errNeedsAllGroups
 	case m.ID == "" || !i.state.linked.Load():
-		return errors.New("the import has not caught up with the source yet; see replctl import --status")
+		return errNotCaughtUp
 	}
 	return psyncclient.WithConn(ctx, *m.Source, func(c *psyncclient.Conn) error {
 		to := cmp.Or(reverseAddr, m.Source.Announce)
@@ -123,7 +127,7 @@ func (tm *activeTerm) pauseAndDrain(ctx context.Context, c controlConn, m migrat
 	if end, err = c.SourceOffset(m.ID); err != nil {
 		return 0, err
 	}
-	if err := tm.awaitOffset(ctx, end); err != nil {
+	if err := tm.state.awaitOffset(ctx, end); err != nil {
 		return 0, err
 	}
 	if err := tm.compareKeyCounts(c.Conn); err != nil {
@@ -193,16 +197,16 @@ func checkReadOnly(c *psyncclient.Conn) error {
 }
 
 // awaitOffset waits until the stream of the source is committed here up to the offset end.
-func (i *Importer) awaitOffset(ctx context.Context, end int64) error {
+func (p *progress) awaitOffset(ctx context.Context, end int64) error {
 	poll := time.NewTicker(time.Millisecond)
 	defer poll.Stop()
 	late := time.NewTimer(drainTime)
 	defer late.Stop()
-	for i.state.committed.Load() < end {
+	for p.committed.Load() < end {
 		select {
 		case <-poll.C:
 		case <-late.C:
-			return fmt.Errorf("this cluster is still %d bytes behind after %v: nothing was changed; try again when it has caught up", end-i.state.committed.Load(), drainTime)
+			return fmt.Errorf("this cluster is still %d bytes behind after %v: nothing was changed; try again when it has caught up", end-p.committed.Load(), drainTime)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -262,6 +266,8 @@ type AbortOptions struct {
 	// Force proceeds even if an interrupted cut-over or hand-back cannot be rolled back at Redis,
 	// or if a hand-back is complete. It also accepts an incomplete merge in a restored cluster.
 	Force bool
+	// ID must name the import if its source is a Redis Cluster, and be empty otherwise.
+	ID string
 }
 
 // Abort stops a live import and removes the imported data. The source is left as it was. After
@@ -278,8 +284,11 @@ func (i *Importer) Abort(ctx context.Context, o AbortOptions, report func(string
 		return false, err
 	}
 	live := m.Cluster == i.o.Cluster && (m.Source != nil || m.Back != nil)
-	if !ok || !live && !i.isRestoredMerge(m) {
+	if !ok || !live && !i.isRestoredMerge(m) || m.Sharded == nil && o.ID != "" {
 		return false, ErrNoImport
+	}
+	if m.Sharded != nil && m.Sharded.ID != o.ID {
+		return false, errNeedsAllGroups
 	}
 	i.suspendLink(true)
 	defer i.suspendLink(false)

@@ -27,4 +27,10 @@
 //	empty ───────▶ loading (-LOADING) ───────────▶ following (-READONLY) ─────▶ writable
 //	                       ▲                                 │
 //	                       └───── full resynchronization ────┘
+//
+// # Redis Cluster
+//
+// A group replicates from each shard that has some of its slots, and skips the keys of other
+// groups. It answers -LOADING until package shardimport cuts all groups over. The source is never
+// changed, so here it is the operator who keeps clients from writing to both sides.
 package migrate

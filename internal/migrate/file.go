@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/slots"
 	"repld/internal/kv"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/rdbconv"
@@ -51,7 +52,7 @@ func (tm *activeTerm) beginImport(ctx context.Context, m migrationMark) error {
 				return fmt.Errorf("%w: database %d has %d keys", ErrNotEmpty, db, n)
 			}
 		}
-		return errors.Join(m.noteOwnLibraries(t), storeMark(t, m))
+		return cmp.Or(m.prepareSharded(t), m.noteOwnLibraries(t), storeMark(t, m))
 	})
 	if err != nil {
 		tm.cleanUpFailedImport(m)
@@ -68,6 +69,10 @@ func (i *Importer) LoadRDB(ctx context.Context, r io.Reader, req FileOptions) (d
 	if err != nil {
 		return done, err
 	}
+	scope, err := i.groupScope()
+	if err != nil {
+		return done, err
+	}
 	tm, ctx, leave := i.enterTerm(ctx)
 	defer leave()
 	if !i.lockWithTimeout(ctx) {
@@ -76,10 +81,13 @@ func (i *Importer) LoadRDB(ctx context.Context, r io.Reader, req FileOptions) (d
 	unlock := tm.unlockAtEnd() // a stalled upload must not keep the next term from undoing it
 	defer unlock()
 	m := i.withNewOperationID(migrationMark{File: req.Name, Merge: req.Merge})
+	for !scope.owns(slots.Of(m.stagingKey())) {
+		m = i.withNewOperationID(m)
+	}
 	if err := tm.beginImport(ctx, m); err != nil {
 		return done, err
 	}
-	l := fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: i.o.Loader(), req: req, now: time.Now().UnixMilli(), file: f}
+	l := fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: i.o.Loader(), scope: scope, req: req, now: time.Now().UnixMilli(), file: f}
 	err = f.EachOfDataset(l.addPart)
 	if err == nil {
 		err = l.flush()
@@ -114,6 +122,7 @@ type fileLoader struct {
 	*recordPipeline
 	loader *rdbconv.Loader
 	file   *rdb.File
+	scope  keyScope
 	req    FileOptions
 	now    int64
 	done   LoadResult
@@ -153,12 +162,15 @@ func (l *fileLoader) addPart(p *rdb.Part) error {
 	if l.skip {
 		return nil
 	}
-	if why := rdbconv.RejectReason(p); why != "" {
+	admitted, why := l.scope.admitPart(p)
+	if why != nil {
 		if !l.req.LeaveOut || !p.First {
 			l.unsupported = true
-			return fmt.Errorf("key %.100q of database %d cannot be imported: %s", p.Key, p.DB, why)
+			return fmt.Errorf("key %.100q of database %d cannot be imported: %w", p.Key, p.DB, why)
 		}
 		l.done.LeftOut++
+	}
+	if !admitted {
 		l.skip = true
 		return nil
 	}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/kv"
+	"repld/internal/operate/admin"
 	"repld/internal/redis/aof"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
@@ -42,16 +44,18 @@ type SourceStatus struct {
 	Behind     int64 // replication lag in bytes; -1 if unknown
 	HandedBack bool
 	Problem    string
+	Sharded    *admin.ShardedImport // nil unless the source is a Redis Cluster
 }
 
 // ErrNoImport is returned when no live import is running.
 var ErrNoImport = errors.New("no live import is running; start one with replctl import redis://HOST:PORT")
 
 // StartLiveImport starts a live import from a source. The state must be empty. If an import from
-// that source exists, Follow resumes it.
-func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source) error {
+// that source exists, it is resumed. For a Redis Cluster, id names the import that another group
+// has begun, or is empty.
+func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source, id string) error {
 	if m, ok := i.committedMark(); ok {
-		if m.Source == nil || m.Source.Addr != s.Addr {
+		if m.Source == nil || m.Source.Addr != s.Addr || id != "" && (m.Sharded == nil || m.Sharded.ID != id) {
 			return ErrBusy
 		}
 		if m.Source.Announce != s.Announce {
@@ -61,7 +65,8 @@ func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source) er
 		i.wake()
 		return nil
 	}
-	if err := psyncclient.WithConn(ctx, s, func(c *psyncclient.Conn) error { return checkSource(c, s) }); err != nil {
+	m, err := i.newLiveMark(ctx, s, id)
+	if err != nil {
 		return fmt.Errorf("%s: %w", s, err)
 	}
 	tm, ctx, leave := i.enterTerm(ctx)
@@ -70,7 +75,7 @@ func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source) er
 		return ErrBusy
 	}
 	defer i.busy.Unlock()
-	if err := tm.beginImport(ctx, i.withNewOperationID(migrationMark{Source: &s})); err != nil {
+	if err := tm.beginImport(ctx, m); err != nil {
 		return err
 	}
 	i.state.broken.Store(false)
@@ -79,21 +84,40 @@ func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source) er
 	return nil
 }
 
-// checkSource refuses a server whose replication stream does not carry all of the data.
-func checkSource(c *psyncclient.Conn, s psyncclient.Source) error {
-	info, err := c.Info("default")
-	switch {
-	case err != nil:
+// newLiveMark checks a source and returns the mark for its import.
+func (i *Importer) newLiveMark(ctx context.Context, s psyncclient.Source, id string) (migrationMark, error) {
+	m := i.withNewOperationID(migrationMark{Source: &s})
+	scope, err := i.groupScope()
+	if err != nil {
+		return m, err
+	}
+	err = psyncclient.WithConn(ctx, s, func(c *psyncclient.Conn) error {
+		info, err := c.Info("default")
+		switch {
+		case err != nil:
+		case info["cluster_enabled"] == "1":
+			if m.Sharded, err = newShardedMark(ctx, s, scope); err == nil {
+				m.Sharded.ID = cmp.Or(id, m.Op)
+			}
+		default:
+			err = cmp.Or(checkSingleServer(info, scope), checkCanReplicate(c, s.Announce))
+		}
 		return err
-	case info["cluster_enabled"] == "1":
-		return errors.New("it is a shard of a Redis Cluster, which holds only the keys of its slots " +
-			"and cannot be cut over. Stop the writers, save each shard with redis-cli --rdb FILE, " +
-			"and load each file with replctl import --merge FILE")
+	})
+	return m, err
+}
+
+// checkSingleServer refuses a server whose data would not arrive in full.
+func checkSingleServer(info map[string]string, scope keyScope) error {
+	switch {
+	case !scope.ownsAll():
+		return errors.New("it is not a Redis Cluster, so its commands cannot be divided among groups. " +
+			"Save it with redis-cli --rdb FILE, and run replctl import FILE --group NAME --leave-out for each group")
 	case info["slave_read_only"] == "0":
 		return errors.New("it is a writable replica, which does not pass on its own writes. " +
 			"Import its master, or run CONFIG SET replica-read-only yes there")
 	}
-	return checkCanReplicate(c, s.Announce)
+	return nil
 }
 
 func (i *Importer) wake() {
@@ -148,6 +172,14 @@ func (tm *activeTerm) followOnce(ctx context.Context, m migrationMark) error {
 	if err := tm.undoInterruptedCutOver(ctx, m); err != nil {
 		return err
 	}
+	scope, err := tm.groupScope()
+	if err != nil {
+		return err
+	}
+	if m.Sharded != nil {
+		return tm.followShards(ctx, m, scope)
+	}
+	s := stream{progress: &tm.state, scope: scope}
 	c, err := psyncclient.Dial(ctx, *m.Source)
 	if err != nil {
 		return err
@@ -161,7 +193,7 @@ func (tm *activeTerm) followOnce(ctx context.Context, m migrationMark) error {
 		return err
 	}
 	if whole {
-		if m, err = tm.fullSync(ctx, c, m, from); err != nil {
+		if m, err = tm.fullSync(ctx, c, m, s, from); err != nil {
 			return err
 		}
 	} else {
@@ -176,29 +208,38 @@ func (tm *activeTerm) followOnce(ctx context.Context, m migrationMark) error {
 	tm.restrictClients(true, m)
 	tm.state.committed.Store(m.Offset)
 	tm.state.linked.Store(true)
-	tm.state.problem.Store(nil)
-	tm.o.Alarm("")
+	tm.clearProblem()
 	tm.o.Logger.Info("replicating from the import source", "source", m.Source.Addr, "offset", m.Offset)
+	return tm.applyCommands(ctx, c, m, s, s.position(m))
+}
+
+func (i *Importer) clearProblem() {
+	i.state.problem.Store(nil)
+	i.o.Alarm("")
+}
+
+// applyCommands executes the commands after the stored position from, until an error occurs.
+func (tm *activeTerm) applyCommands(ctx context.Context, c *psyncclient.Conn, m migrationMark, s stream, from streamPosition) error {
 	acks := make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer close(acks)
-		tm.runAckLoop(ctx, c)
+		s.runAckLoop(ctx, c)
 	}()
 	defer func() { cancel(); <-acks }()
-	f := &commandApplier{recordPipeline: tm.newPipeline(ctx, m), c: c, loader: tm.o.Loader(), m: m, submitted: m}
+	f := &commandApplier{recordPipeline: tm.newPipeline(ctx, m), c: c, loader: tm.o.Loader(), stream: s, at: from, submitted: from, stored: from}
 	return errors.Join(f.run(), f.wait())
 }
 
 const ackInterval = 200 * time.Millisecond
 
-func (i *Importer) runAckLoop(ctx context.Context, c *psyncclient.Conn) {
+func (p *progress) runAckLoop(ctx context.Context, c *psyncclient.Conn) {
 	t := time.NewTicker(ackInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
-			if c.Ack(i.state.committed.Load()) != nil {
+			if c.Ack(p.committed.Load()) != nil {
 				return // the reader sees the failure too
 			}
 		case <-ctx.Done():
@@ -208,25 +249,40 @@ func (i *Importer) runAckLoop(ctx context.Context, c *psyncclient.Conn) {
 }
 
 // fullSync replaces the state with the source's RDB file.
-func (tm *activeTerm) fullSync(ctx context.Context, c *psyncclient.Conn, m migrationMark, from psyncclient.ReplOffset) (migrationMark, error) {
+func (tm *activeTerm) fullSync(ctx context.Context, c *psyncclient.Conn, m migrationMark, s stream, from psyncclient.ReplOffset) (migrationMark, error) {
 	m.ReplOffset, m.DB = psyncclient.ReplOffset{}, 0
+	if err := tm.restartLoad(ctx, m); err != nil {
+		return m, err
+	}
+	l, err := tm.loadSnapshot(ctx, c, m, s)
+	if err != nil {
+		return m, err
+	}
+	m.ReplOffset, m.DB = from, l.file.StreamDB
+	return m, l.finish(func(t *kv.Txn) error { return storeMark(t, m) })
+}
+
+// restartLoad removes the imported data and stores m, whose positions must be zero.
+func (tm *activeTerm) restartLoad(ctx context.Context, m migrationMark) error {
 	tm.restrictClients(true, m)
-	if err := tm.commitRecord(ctx, m.requireCurrent(func(t *kv.Txn) error {
+	tm.state.began.Store(time.Now().UnixMilli())
+	tm.state.read.Store(0)
+	return tm.commitRecord(ctx, m.requireCurrent(func(t *kv.Txn) error {
 		if err := m.removeData(t); err != nil {
 			return err
 		}
 		return storeMark(t, m)
-	})); err != nil {
-		return m, err
-	}
-	tm.state.began.Store(time.Now().UnixMilli())
-	tm.state.read.Store(0)
+	}))
+}
+
+// loadSnapshot commits the keys of the source's RDB file. The caller must call finish.
+func (tm *activeTerm) loadSnapshot(ctx context.Context, c *psyncclient.Conn, m migrationMark, s stream) (*fileLoader, error) {
 	f, size, err := c.OpenSnapshot()
 	if err != nil {
-		return m, err
+		return nil, err
 	}
-	tm.state.size.Store(size)
-	l := fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: tm.o.Loader(), file: f, read: &tm.state.read}
+	s.size.Store(size)
+	l := &fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: tm.o.Loader(), scope: s.scope, file: f, read: &s.read}
 	if err = f.Each(l.addPart); err == nil {
 		err = errors.Join(l.checkLibraries(), l.flush())
 	}
@@ -234,13 +290,9 @@ func (tm *activeTerm) fullSync(ctx context.Context, c *psyncclient.Conn, m migra
 		if l.unsupported || errors.Is(err, rdb.ErrFormat) || errors.As(err, new(*rdbconv.CommandError)) {
 			err = &permanentError{err}
 		}
-		return m, errors.Join(err, waited)
+		return nil, errors.Join(err, waited)
 	}
-	if err := c.StartCommandStream(f); err != nil {
-		return m, err
-	}
-	m.ReplOffset, m.DB = from, f.StreamDB
-	return m, l.finish(func(t *kv.Txn) error { return storeMark(t, m) })
+	return l, c.StartCommandStream(f)
 }
 
 // commandApplier executes the commands of a replication stream. It writes them in batches, each as
@@ -249,8 +301,11 @@ type commandApplier struct {
 	*recordPipeline
 	c         *psyncclient.Conn
 	loader    *rdbconv.Loader
-	m         migrationMark // mark after the last command read
-	submitted migrationMark // mark in the state once all submitted records commit
+	stream    stream
+	at        streamPosition // after the last command read
+	submitted streamPosition // after the last batch
+	stored    streamPosition // in the mark, once all submitted records commit
+	skipped   bool           // the batch omits a write that belongs to another group
 	batch     []command
 	bytes     int64
 	multi     bool
@@ -281,7 +336,7 @@ func (f *commandApplier) run() error {
 		if err != nil {
 			return err
 		}
-		f.m.Offset, f.size = f.m.Offset+size, size
+		f.at.Offset, f.size = f.at.Offset+size, size
 		f.bytes += size
 		if err := f.addCommand(args); err != nil {
 			return err
@@ -296,7 +351,7 @@ func (f *commandApplier) addCommand(args [][]byte) error {
 		if !ok {
 			return &permanentError{fmt.Errorf("the source uses database %.20q, but only %d databases are supported", args[len(args)-1], kv.Databases)}
 		}
-		f.m.DB = db
+		f.at.db = db
 	case "multi":
 		f.multi = true
 	case "exec":
@@ -305,18 +360,24 @@ func (f *commandApplier) addCommand(args [][]byte) error {
 		if args = rdbconv.Translate(args, time.Now()); args == nil {
 			return nil
 		}
-		if f.m.DB >= kv.Databases { // selected by the snapshot
-			return &permanentError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.m.DB, kv.Databases)}
+		if f.at.db >= kv.Databases { // selected by the snapshot
+			return &permanentError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.at.db, kv.Databases)}
+		}
+		if admitted, err := f.stream.scope.admitCommand(f.loader, command{f.at.db, args}); err != nil {
+			return &permanentError{fmt.Errorf("cannot import the command %.40q in database %d: %w", strings.ToUpper(name), f.at.db, err)}
+		} else if !admitted {
+			f.skipped = true
+			return nil
 		}
 		name = strings.ToLower(string(args[0]))
 		if (name == "set" || name == "mset") && !f.multi {
 			for at := 2; at < len(args); at += 2 {
 				if len(args[at]) >= kv.LargeStringBytes && (at == 2 || name == "mset") {
-					return f.writeLargeValue(command{f.m.DB, args}, at)
+					return f.writeLargeValue(command{f.at.db, args}, at)
 				}
 			}
 		}
-		f.batch = append(f.batch, command{f.m.DB, args})
+		f.batch = append(f.batch, command{f.at.db, args})
 	}
 	return nil
 }
@@ -325,21 +386,16 @@ func (f *commandApplier) flush() error { return f.write(f.batch, nil) }
 
 // write atomically writes a batch of commands and the offset after them.
 func (f *commandApplier) write(batch []command, uploaded *kv.Upload) error {
-	was, is := f.submitted, f.m
-	if len(batch) == 0 && was.ReplOffset == is.ReplOffset && was.DB == is.DB {
+	was, is, hasWrites := f.stored, f.at, len(batch) > 0 || f.skipped
+	if hasWrites {
+		f.stored = is
+	} else if is == f.submitted {
 		return nil
 	}
 	err := f.writeThen(func(t *kv.Txn) error {
-		if len(batch) == 0 {
+		if !hasWrites {
 			// An offset alone needs no record, because replaying this range changes nothing.
 			return nil
-		}
-		now, _, err := readMark(t)
-		if err != nil {
-			return err
-		}
-		if now.ID != was.ID || now.Offset > was.Offset {
-			return errors.New("another link to the source has advanced the import concurrently")
 		}
 		if uploaded != nil {
 			t.AttachUpload(uploaded)
@@ -349,9 +405,9 @@ func (f *commandApplier) write(batch []command, uploaded *kv.Upload) error {
 				return &permanentError{fmt.Errorf("cannot execute a command from the source: %w", err)}
 			}
 		}
-		return storeMark(t, is)
-	}, func() { f.state.committed.Store(is.Offset) })
-	f.submitted, f.bytes = is, 0
+		return f.stream.advance(t, was, is)
+	}, func() { f.stream.committed.Store(is.Offset) })
+	f.submitted, f.bytes, f.skipped = is, 0, false
 	clear(f.batch)
 	f.batch = f.batch[:0]
 	return err
@@ -360,12 +416,12 @@ func (f *commandApplier) write(batch []command, uploaded *kv.Upload) error {
 // writeLargeValue writes a command that contains a large string. The string is written first, in
 // separate records.
 func (f *commandApplier) writeLargeValue(c command, at int) error {
-	here := f.m
-	f.m.Offset -= f.size
+	here := f.at
+	f.at.Offset -= f.size
 	if err := f.flush(); err != nil { // write the earlier commands first
 		return err
 	}
-	f.m = here
+	f.at = here
 	u := kv.NewUpload(c.args[at-1], c.args[at])
 	defer u.End()
 	for u.Remaining() > 0 {
@@ -394,17 +450,14 @@ func (i *Importer) Status(ctx context.Context) (s SourceStatus, err error) {
 	if text := i.state.problem.Load(); text != nil {
 		s.Problem = *text
 	}
-	if !s.Linked {
-		return s, nil
-	}
-	// On error, the lag is reported as unknown.
-	_ = psyncclient.WithConn(ctx, *m.Source, func(c *psyncclient.Conn) error {
-		end, err := c.SourceOffset(m.ID)
-		if err == nil {
-			s.Behind = max(0, end-i.state.committed.Load())
+	if m.Sharded != nil {
+		if s.Sharded = m.Sharded.state(); s.Sharded.Sealed {
+			s.Problem = sealedProblem
 		}
-		return err
-	})
+		i.shards.Load().describe(ctx, &s)
+	} else if s.Linked {
+		s.Behind = i.state.lag(ctx, *m.Source, m.ID)
+	}
 	return s, nil
 }
 

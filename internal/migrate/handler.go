@@ -98,7 +98,14 @@ func (h *Handler) Follow(ctx context.Context, req admin.FollowRequest, emit func
 	}
 	switch req.Do {
 	case admin.FollowBegin:
-		err = h.Importer.StartLiveImport(ctx, source)
+		err = h.Importer.StartLiveImport(ctx, source, req.ID)
+	case admin.FollowInspect:
+		out.Sharded, err = h.Importer.ShardedState(ctx)
+		return out, err
+	case admin.FollowCatchUp, admin.FollowSeal, admin.FollowOpen:
+		if out.Sharded, err = h.Importer.CutOverStep(ctx, req); err == nil {
+			return out, nil
+		}
 	case admin.FollowHandBack:
 		err = h.Importer.HandBack(ctx, source, say)
 	case admin.FollowCutOver:
@@ -106,7 +113,7 @@ func (h *Handler) Follow(ctx context.Context, req admin.FollowRequest, emit func
 			return admin.FollowResult{Done: true}, nil
 		}
 	case admin.FollowAbort, admin.FollowForceAbort:
-		o := AbortOptions{Force: req.Do == admin.FollowForceAbort}
+		o := AbortOptions{Force: req.Do == admin.FollowForceAbort, ID: req.ID}
 		if out.HandedBack, err = h.Importer.Abort(ctx, o, say); err == nil {
 			out.Done = true
 			return out, nil
@@ -118,7 +125,7 @@ func (h *Handler) Follow(ctx context.Context, req admin.FollowRequest, emit func
 	if err == nil {
 		var s SourceStatus
 		s, err = h.Importer.Status(ctx)
-		out = admin.FollowResult{Source: s.Source, Loading: s.Loading, Linked: s.Linked, Read: s.Read, Size: s.Size, Since: s.Since, Offset: s.Offset, Behind: s.Behind, Problem: s.Problem, HandedBack: s.HandedBack}
+		out = admin.FollowResult{Source: s.Source, Loading: s.Loading, Linked: s.Linked, Read: s.Read, Size: s.Size, Since: s.Since, Offset: s.Offset, Behind: s.Behind, Problem: s.Problem, HandedBack: s.HandedBack, Sharded: s.Sharded}
 	}
 	if errors.Is(err, ErrBusy) || errors.Is(err, ErrNotEmpty) || errors.Is(err, ErrNoImport) {
 		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/slots"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/psyncclient"
@@ -34,6 +35,8 @@ type Options struct {
 	Drain func(ctx context.Context, id string) error
 	// Keys returns the number of keys in each non-empty database.
 	Keys func() (map[int]int64, error)
+	// Slots returns the slots that the group serves, or nil outside cluster mode. It is optional.
+	Slots func() (*slots.Set, error)
 	// Alarm raises the import alarm, or clears it if text is empty.
 	Alarm func(text string)
 	// Audit records a client's request. The returned function records the result.
@@ -62,7 +65,8 @@ type Importer struct {
 	// Capacity 1; tells Run that a mark may need work.
 	wakeup    chan struct{}
 	state     progress
-	cutOverMu sync.Mutex // serializes CutOver, HandBack and Abort
+	shards    atomic.Pointer[shardLinks] // nil unless links to a Redis Cluster run
+	cutOverMu sync.Mutex                 // serializes CutOver, HandBack and Abort
 	role      struct {
 		// Also held by restrictClients, so that an ended term cannot open or close the group.
 		sync.Mutex
@@ -180,7 +184,7 @@ func (i *Importer) reconcile(ctx context.Context) bool {
 	case !ok:
 		i.o.Alarm("")
 		return false
-	case foreign && !m.isPartialImport():
+	case foreign && m.Sharded != nil && m.Sharded.Sealed, foreign && !m.isPartialImport():
 		return tm.dropForeignMark(ctx, m) != nil
 	case i.isRestoredMerge(m):
 		i.o.Alarm(errRestoredMerge.Error() + ". To serve it as it is: replctl import --abort --force")

@@ -126,7 +126,7 @@ func (g *migration) run(n *node) (stop func()) {
 
 // follow has node a import from Redis.
 func (g *migration) follow() (stop func()) {
-	if err := g.a.StartLiveImport(g.t.Context(), g.source); err != nil {
+	if err := g.a.StartLiveImport(g.t.Context(), g.source, ""); err != nil {
 		g.t.Fatal(err)
 	}
 	stop = g.run(g.a)

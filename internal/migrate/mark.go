@@ -24,6 +24,10 @@ type migrationMark struct {
 	psyncclient.ReplOffset
 	DB int `json:"db,omitempty"` // database selected in the source's stream
 
+	// Sharded is set if Source is a node of a Redis Cluster. ReplOffset then stays zero, so the
+	// import is partial until the cut-over.
+	Sharded *shardedMark `json:"sharded,omitempty"`
+
 	// Back is the target of a hand-back. The keys stay (Merge), and ID names its replication link.
 	Back *psyncclient.Source `json:"back,omitempty"`
 	// Back is known to have become a master.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"repld/internal/base/slots"
 	"repld/internal/group"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
@@ -37,7 +38,7 @@ const alarmImport = "import"
 func (n *Node) newImporter(g *group.Group, logger *slog.Logger) *migrate.Importer {
 	return migrate.New(migrate.Options{
 		Submit: g.Seq.Submit, BlockClients: g.Seq.BlockClients, Active: g.Active,
-		Setting: g.Setting, Keys: g.KeyCounts,
+		Setting: g.Setting, Keys: g.KeyCounts, Slots: n.importSlots,
 		Loader: n.importLoader, Drain: n.drainReplica, CheckSpace: n.checkSpoolSpace,
 		Dir: n.o.Dir, Cluster: n.o.Cluster, Sandbox: n.o.Sandbox, Logger: logger,
 		Audit: func(what string) func(error) {
@@ -59,6 +60,14 @@ func (n *Node) importLoader() *rdbconv.Loader {
 		return nil
 	}
 	return n.server.Loader()
+}
+
+// importSlots implements migrate.Options.Slots.
+func (n *Node) importSlots() (*slots.Set, error) {
+	if n.o.Client.Cluster == nil {
+		return nil, nil
+	}
+	return n.o.Client.Cluster.Owned()
 }
 
 // drainReplica implements migrate.Options.Drain.

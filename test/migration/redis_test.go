@@ -162,11 +162,16 @@ var readCommands = map[string][][]string{
 // content returns a server's data by database and key, including types and TTLs.
 func content(t testing.TB, c *redis.Client) map[string]string {
 	t.Helper()
+	return contentOfDatabases(t, c, 16)
+}
+
+func contentOfDatabases(t testing.TB, c *redis.Client, databases int) map[string]string {
+	t.Helper()
 	ctx := context.Background()
 	conn := c.Conn()
 	defer conn.Close()
 	out := map[string]string{}
-	for db := range 16 {
+	for db := range databases {
 		if err := conn.Select(ctx, db).Err(); err != nil {
 			t.Fatal(err)
 		}

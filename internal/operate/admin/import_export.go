@@ -71,6 +71,26 @@ const (
 	FollowForceAbort = "force-abort"
 )
 
+// Actions of a FollowRequest for the import of a Redis Cluster. Package shardimport sends them to
+// all groups in a safe order.
+const (
+	FollowInspect = "inspect"  // report only FollowResult.Sharded
+	FollowCatchUp = "catch-up" // undo FollowSeal, and commit all that the source has written
+	FollowSeal    = "seal"     // end replication, if the source has no write after Offsets
+	FollowOpen    = "open"     // admit clients to a sealed group
+)
+
+// ShardedImport is one group's part in the import of a Redis Cluster.
+type ShardedImport struct {
+	ID      string `json:"id"` // the same in all groups
+	Sealed  bool   `json:"sealed,omitempty"`
+	Opened  bool   `json:"opened,omitempty"`
+	Offsets string `json:"offsets,omitempty"` // opaque; changes with each write on the source
+	// FollowSeal returns the key count of the group, and that of each of its shards by slots.
+	Keys       int64            `json:"keys,omitempty"`
+	SourceKeys map[string]int64 `json:"source_keys,omitempty"`
+}
+
 // FollowRequest controls a live import, in which the active replicates from a running Redis. The
 // files that it names are read by whichever node is the active.
 type FollowRequest struct {
@@ -84,10 +104,13 @@ type FollowRequest struct {
 	// Sentinels of that Redis may cut over. If it is set with begin or cut-over, the Redis becomes
 	// a replica of this cluster after the cut-over.
 	Announce string `json:"announce,omitempty"`
+	// ID and Offsets are those of a ShardedImport.
+	ID      string `json:"id,omitempty"`
+	Offsets string `json:"offsets,omitempty"`
 }
 
 // asks reports whether the request is a read-only query, which is neither logged nor audited.
-func (r FollowRequest) asks() bool { return r.Do == FollowStatus }
+func (r FollowRequest) asks() bool { return r.Do == FollowStatus || r.Do == FollowInspect }
 
 // FollowResult reports the progress of a live import.
 type FollowResult struct {
@@ -103,6 +126,8 @@ type FollowResult struct {
 	Offset  int64     `json:"offset"` // committed replication offset
 	Behind  int64     `json:"behind"` // replication lag in bytes; -1 if unknown
 	Problem string    `json:"problem,omitempty"`
+	// Sharded is set if the source is a Redis Cluster.
+	Sharded *ShardedImport `json:"sharded,omitempty"`
 }
 
 // ImportExportHandler is an optional extension of Handler that migrates data from and to Redis.

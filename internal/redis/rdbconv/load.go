@@ -130,3 +130,11 @@ func RejectReason(p *rdb.Part) string {
 	}
 	return ""
 }
+
+// KeySlot returns the hash slot of a command's keys. An unknown command has no keys.
+func (l *Loader) KeySlot(args [][]byte) (keys commands.KeySlot) {
+	table := l.call.Shared.Table
+	cmd, _ := table.Lookup(args)
+	keys.Add(table, cmd, args)
+	return keys
+}
