@@ -34,6 +34,27 @@ func Listen() (net.Listener, error) {
 	}
 }
 
+// Range reserves n consecutive unused ports and returns the first.
+func Range(n int) (first int, err error) {
+	for try := 1; ; try++ {
+		first = lowest + rand.IntN(ports-n)
+		if err = reserve(first, n); err == nil || try == tries {
+			return first, err
+		}
+	}
+}
+
+func reserve(first, n int) error {
+	for i := range n {
+		l, err := listen(first + i)
+		if err != nil {
+			return err
+		}
+		_ = l.Close()
+	}
+	return nil
+}
+
 func listen(port int) (net.Listener, error) {
 	mark, err := net.Listen("unix", fmt.Sprintf("@repld-port-%d", port))
 	if err != nil {
