@@ -19,7 +19,7 @@ func TestApplications(t *testing.T) {
 	for name, argv := range apps {
 		if argv != nil {
 			all[name] = new(counter)
-			startProgram(t, c, name, append(slices.Clip(argv), home.Socket), all[name].read)
+			startProgram(t, c.Dir, name, append(slices.Clip(argv), home.Socket), all[name].read)
 		}
 	}
 	overFailovers(t, c, home, func(after string) { all.progress(t, after) })

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/sharded"
 )
 
 // counter tracks the replies to one client's sequential increments.
@@ -27,12 +28,14 @@ type counter struct {
 	last   int64 // the newest answer
 	wrong  string
 	errors map[string]int
+	pauses sharded.PauseMeter
 }
 
 func (c *counter) ok(n int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.acked++
+	c.pauses.Success()
 	if n <= c.last {
 		c.wrong = fmt.Sprintf("answered %d after %d: an increment is lost", n, c.last)
 	}
@@ -178,7 +181,7 @@ func goRedis(_ *testing.T, c *cluster.Cluster, key string, n *counter) func() {
 func program(argv []string) clientStarter {
 	return func(t *testing.T, c *cluster.Cluster, key string, n *counter) func() {
 		argv := append(append(slices.Clip(argv), "test", key), sentinels(c)...)
-		_, stop := startProgram(t, c, key, argv, n.read)
+		_, stop := startProgram(t, c.Dir, key, argv, n.read)
 		return stop
 	}
 }

@@ -96,11 +96,11 @@ func runQuietly(cmd *exec.Cmd) error {
 	return nil
 }
 
-// startProgram starts a client, passes its stdout to read and saves its stderr in the cluster's
-// directory. The stop function closes stdin, sends SIGTERM and waits for the exit.
-func startProgram(t *testing.T, c *cluster.Cluster, name string, argv []string, read func(io.Reader)) (in io.Writer, stop func()) {
+// startProgram starts a client, passes its stdout to read and saves its stderr in dir. The stop
+// function closes stdin, sends SIGTERM and waits for the exit.
+func startProgram(t *testing.T, dir, name string, argv []string, read func(io.Reader)) (in io.Writer, stop func()) {
 	t.Helper()
-	notes, err := os.Create(filepath.Join(c.Dir, name+".txt"))
+	notes, err := os.Create(filepath.Join(dir, name+".txt"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/sharded"
 )
 
 // jobQueue tracks one library's job queue. Its programs print "added N" when the library acks job
@@ -27,6 +28,11 @@ type jobQueue struct {
 	waiting   map[int]bool // acknowledged, not done
 	done      map[int]int  // number of runs per job
 	failed    map[string]int
+	pauses    sharded.PauseMeter // between completed jobs
+}
+
+func newJobQueue() *jobQueue {
+	return &jobQueue{waiting: map[int]bool{}, done: map[int]int{}, failed: map[string]int{}}
 }
 
 // maxPendingJobs limits the number of waiting jobs.
@@ -46,6 +52,7 @@ func (q *jobQueue) record(word string, n int, reason string) {
 		q.failed[reason[:min(len(reason), 80)]]++
 	case "done":
 		q.done[n]++
+		q.pauses.Success()
 		delete(q.waiting, n)
 	}
 	q.requestJob()
@@ -137,31 +144,44 @@ func queuePrograms(t *testing.T) map[string][][]string {
 func TestJobQueues(t *testing.T) {
 	programs := queuePrograms(t)
 	c, home := startForwardingCluster(t)
-	queues := map[string]*jobQueue{}
+	queues := jobQueues{}
 	for name, argvs := range programs {
-		q := &jobQueue{waiting: map[int]bool{}, done: map[int]int{}, failed: map[string]int{}}
+		q := newJobQueue()
 		queues[name] = q
 		for i, argv := range slices.Backward(argvs) {
-			in, _ := startProgram(t, c, fmt.Sprint(name, i), append(slices.Clip(argv), home.Socket), q.read)
+			in, _ := startProgram(t, c.Dir, fmt.Sprint(name, i), append(slices.Clip(argv), home.Socket), q.read)
 			if i == 0 {
 				q.begin(in)
 			}
 		}
 	}
-	overFailovers(t, c, home, func(after string) {
-		from := map[string]int{}
+	overFailovers(t, c, home, func(after string) { queues.progress(t, after, 2*maxPendingJobs) })
+	queues.drain(t)
+}
+
+// jobQueues maps library names to their queues.
+type jobQueues map[string]*jobQueue
+
+// progress waits until every queue has completed more jobs.
+func (queues jobQueues) progress(t *testing.T, after string, more int) {
+	t.Helper()
+	from := map[string]int{}
+	for name, q := range queues {
+		from[name] = q.count()
+	}
+	cluster.Until(t, 2*time.Minute, func() error {
 		for name, q := range queues {
-			from[name] = q.count()
-		}
-		cluster.Until(t, 2*time.Minute, func() error {
-			for name, q := range queues {
-				if done := q.count() - from[name]; done < 2*maxPendingJobs {
-					return fmt.Errorf("%s does not go on after %s: %d jobs; %v, %v", name, after, done, q.checkDrained(), q)
-				}
+			if done := q.count() - from[name]; done < more {
+				return fmt.Errorf("%s does not go on after %s: %d jobs; %v, %v", name, after, done, q.checkDrained(), q)
 			}
-			return nil
-		})
+		}
+		return nil
 	})
+}
+
+// drain stops adding jobs, and waits until every acknowledged job has run.
+func (queues jobQueues) drain(t *testing.T) {
+	t.Helper()
 	for _, q := range queues {
 		q.stop()
 	}

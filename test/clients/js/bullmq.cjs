@@ -1,14 +1,23 @@
-// BullMQ with its defaults on the socket that is the last argument: adds jobs, numbers that it reads from standard input, with priorities, delays and children, and works on them. A job is
-// done when its event says so.
+// BullMQ adds a job for each number on standard input, with priorities, delays and children, and
+// processes the jobs. A job is done when its event says so.
+// Arguments: SOCKET, or HASHTAG SEED... for cluster mode.
 const { Queue, Worker, QueueEvents, FlowProducer } = require("bullmq");
 const IORedis = require(require.resolve("ioredis", { paths: [require.resolve("bullmq")] }));
 const lines = require("readline").createInterface({ input: process.stdin });
-const connection = () => new IORedis({ path: process.argv[2], maxRetriesPerRequest: null });
+const cluster = require("./cluster.cjs");
 
-const queue = new Queue("jobs", { connection: connection() });
-const flow = new FlowProducer({ connection: connection() });
-const worker = new Worker("jobs", async (job) => job.data.i, { connection: connection(), concurrency: 8 });
-const events = new QueueEvents("jobs", { connection: connection(), lastEventId: "0" });
+const [target, ...seeds] = process.argv.slice(2);
+// A job stalls if a kill drops the reply that delivers it. The default retry takes up to a minute.
+const retrySoon = { lockDuration: 3000, stalledInterval: 1000, maxStalledCount: 10 };
+const options = () =>
+  seeds.length > 0
+    ? { connection: cluster.connect(seeds), prefix: `{${target}}`, ...retrySoon }
+    : { connection: new IORedis({ path: target, maxRetriesPerRequest: null }) };
+
+const queue = new Queue("jobs", options());
+const flow = new FlowProducer(options());
+const worker = new Worker("jobs", async (job) => job.data.i, { ...options(), concurrency: 8 });
+const events = new QueueEvents("jobs", { ...options(), lastEventId: "0" });
 for (const x of [queue, flow, worker, events]) x.on("error", (e) => console.error(e));
 events.on("completed", ({ returnvalue }) => console.log("done " + returnvalue));
 

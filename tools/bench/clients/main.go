@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/hibiken/asynq"
 )
 
 // counters maps each library to a constructor. The resulting function increments the counter and
@@ -18,13 +20,19 @@ var counters = map[string]func(addrs []string) (func(tell func(int64)) error, er
 	"redis_rate": rateLimitCounter,
 	"redsync":    lockedCounter,
 	"rueidis":    cachedCounter,
+
+	"go-redis-cluster": goRedisClusterCounter,
+	"rueidis-cluster":  rueidisClusterCounter,
 }
 
 func main() {
 	library, addrs := os.Args[1], os.Args[2:]
 	switch library {
 	case "asynq":
-		jobs(addrs[0])
+		jobs(asynq.RedisClientOpt{Network: "unix", Addr: addrs[0]}, "default")
+		return
+	case "asynq-cluster":
+		jobs(asynqCluster{addrs[1:]}, addrs[0])
 		return
 	case "asynq-speed":
 		n, err := strconv.Atoi(addrs[1])
