@@ -43,7 +43,7 @@ func (s *serialRun) runRound(fault serialFault) error {
 		} else {
 			_ = r.readFinal(group) // the round has failed already
 		}
-		err = errors.Join(r.checkHistory(group), err)
+		err = errors.Join(checkSerialHistory(r.workloads[group], group, r.dir, r.row), err)
 	}
 	return err
 }
@@ -99,10 +99,11 @@ func (r *serialRound) readFinal(group string) error {
 	return err
 }
 
-// checkHistory returns the first anomaly of each kind, and saves a history that has any.
-func (r *serialRound) checkHistory(group string) error {
-	txns, err := r.workloads[group].History()
-	countTransactions(r.row, txns)
+// checkSerialHistory adds a history's counts to row and returns the first anomaly of each kind. It
+// saves a history that has any in dir.
+func checkSerialHistory(l *workload.Load, group, dir string, row *Row) error {
+	txns, err := l.History()
+	countTransactions(row, txns)
 	counts := map[serial.Kind]int{}
 	for _, a := range serial.Check(txns) {
 		if counts[a.Kind]++; counts[a.Kind] == 1 {
@@ -112,8 +113,8 @@ func (r *serialRound) checkHistory(group string) error {
 	if err == nil {
 		return nil
 	}
-	r.row.Lost += counts[serial.LostWrite]
-	path := filepath.Join(r.dir, "history-"+group+".jsonl")
+	row.Lost += counts[serial.LostWrite]
+	path := filepath.Join(dir, "history-"+group+".jsonl")
 	return errors.Join(
 		fmt.Errorf("the history of group %s is not strictly serializable (%s)", group, path),
 		err, saveHistory(path, txns))

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,9 +15,12 @@ import (
 	"time"
 )
 
-// TestSerial checks R1, R13, R14, R20 and R21 as clients observe them, on both topologies at once.
+const serialPace = 5 * time.Millisecond
+
+// TestSerial checks R1, R13, R14, R20 and R21 as clients observe them, on all topologies at once.
 // A slow machine completes fewer rounds. REPLD_SERIAL_TIME sets the duration, REPLD_SERIAL_FAULT
-// the first fault, and REPLD_SERIAL_BIN a folder with the repld and replctl to test.
+// the first fault (except in cluster mode), and REPLD_SERIAL_BIN a folder with the repld and
+// replctl to test.
 func TestSerial(t *testing.T) {
 	budget, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_SERIAL_TIME"), "38s"))
 	if err != nil {
@@ -27,13 +31,17 @@ func TestSerial(t *testing.T) {
 		t.Fatal(err)
 	}
 	bin, dir := serialBinaries(t), keptOnFailure(t)
+	t.Run("serial-sharded", func(t *testing.T) {
+		t.Parallel()
+		runSerialSharded(t, bin, budget, cmp.Or(seed, rand.Uint64()))
+	})
 	for _, name := range []string{"serial-witness", "serial-three"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var log, table bytes.Buffer
 			report, err := Run(t.Context(), Options{
 				Repld: filepath.Join(bin, "repld"), Dir: dir, Scenarios: []string{name},
-				Budget: budget, Seed: seed, Pace: 5 * time.Millisecond,
+				Budget: budget, Seed: seed, Pace: serialPace,
 				FirstFault: os.Getenv("REPLD_SERIAL_FAULT"),
 				Logger:     slog.New(slog.NewTextHandler(&log, nil)),
 			})

@@ -22,7 +22,7 @@ func (o Outcome) String() string { return [...]string{"ok", "refused", "unknown"
 
 // refusals are the error codes that guarantee that nothing was written. Any other error, or no
 // reply at all, is Unknown.
-var refusals = []string{"READONLY", "LOADING", "TRYAGAIN", "NOREPLICAS", "MASTERDOWN", "OOM", "MISCONF", "EXECABORT"}
+var refusals = []string{"READONLY", "LOADING", "TRYAGAIN", "NOREPLICAS", "MASTERDOWN", "OOM", "MISCONF", "EXECABORT", "MOVED"}
 
 // OutcomeOf classifies a command's error. A nil reply (redis.Nil) is OK.
 func OutcomeOf(err error) Outcome {

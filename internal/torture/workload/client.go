@@ -18,16 +18,20 @@ import (
 // replyTimeout must exceed client.forward_wait, so that the server decides an outcome.
 const replyTimeout = 20 * time.Second
 
-// Route is one path to the active of a group: a node's forwarding socket, or Sentinel.
+// Route is one path to the active of a group: a node's forwarding socket, Sentinel, or redirects.
 type Route struct {
 	Name      string
 	Socket    string
 	Master    string // the group's name in Sentinel; used if Socket is empty
 	Sentinels []string
+	Cluster   *Redirector // if set, used instead of Socket and Sentinel
 }
 
 // open returns a client that does not retry.
 func (r Route) open(timeout time.Duration) *redis.Client {
+	if r.Cluster != nil {
+		return r.Cluster.open(timeout)
+	}
 	if r.Socket != "" {
 		return redis.NewClient(&redis.Options{
 			Network: "unix", Addr: r.Socket,
