@@ -89,6 +89,11 @@ demo-groups: ## two groups active on two machines; one is killed, returns, and t
 	@cd test/e2e && ../../bin/whole.test -test.run 'TestActiveActive$$' -test.v >../../bin/demo-groups.txt || { cat ../bin/demo-groups.txt; exit 1; }
 	@sed -E '/^(=== |--- |PASS)/d; s/[a-z_]+\.go:[0-9]+: //' bin/demo-groups.txt
 
+.PHONY: demo-scale
+demo-scale: ## spread four shards from three nodes to four while 16 clients write, and kill an active
+	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/whole.test ./test/e2e
+	@cd test/e2e && DEMO_SCALE=1 bash -o pipefail -c '../../bin/whole.test -test.run TestScaleDemo | grep --line-buffered -vx PASS'
+
 .PHONY: demo-move
 demo-move: ## migrate 1 M keys from Redis and back while 16 clients write (needs redis-server)
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/moving.test ./test/migration

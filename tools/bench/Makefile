@@ -129,5 +129,10 @@ bench-failover: build ## write downtime during failover, compared with Redis wit
 	@$(BUILD) -o bin/benchfailover ./tools/benchfailover
 	@bin/benchfailover -bin bin -rounds $(or $(ROUNDS),50) $(BENCH)
 
+.PHONY: bench-cluster
+bench-cluster: ## cost of cluster mode, pause of a group move and of a switchover, idle shards (ROUNDS=20)
+	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'ClusterMode|MovePause' -benchtime $(or $(ROUNDS),20)x -timeout 30m
+	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench IdleShards -benchtime 1x -timeout 30m
+
 bench-groups: ## cost of 20 groups versus one, 50 clusters on one witness, and writes during membership changes
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m
