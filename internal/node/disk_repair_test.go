@@ -363,7 +363,8 @@ func testSingleNodeKeepsCorruptState(t *testing.T) {
 		}
 		return nil
 	})
-	corruptFile(t, c.disks["a"], filesOf(t, c.disks["a"], stateDir, ".sst")[0], 700)
+	// After the first block, which holds the system rows that a node needs to start.
+	corruptFile(t, c.disks["a"], filesOf(t, c.disks["a"], stateDir, ".sst")[0], 4500)
 	c.nodes["a"].group.Scrub.Trigger()
 	for range 2 {
 		until(t, func() error {
