@@ -46,3 +46,10 @@ func TestRestartedScriptRepeatsNoIrreversibleCommand(t *testing.T) {
 	p.args("EVAL", "local n = 0 for i = 1, 1e6 do n = math.abs(i) end return n", "0")
 	expect(t, []string{p.do("EXEC")}, "[nil +OK :1000000]")
 }
+
+func TestRestartedTransactionLoadsScriptOnce(t *testing.T) {
+	p := dial(t, startCold(t, "MSET"+numbered(10, "k# PAD")).path)
+	sha := fmt.Sprintf("%x", sha1.Sum([]byte("return(1)")))
+	got := p.sendAll("MULTI;SCRIPT EXISTS " + sha + ";SCRIPT LOAD return(1);" + readColdKeys + ";EXEC")()
+	expect(t, []string{got}, `+OK +QUEUED +QUEUED +QUEUED [[:0] "`+sha+`" :3]`)
+}

@@ -34,6 +34,7 @@ func TestLongStrings(t *testing.T) {
 		{[]string{encode("SET", "a", long("a")), encode("GET", "a")}, []string{"+OK", bulk(long("a"))}, parts + 1, true},
 		{[]string{encode("SET", "b", "b"), encode("SETEX", "a", "1000", long("b")), encode("GET", "b")}, []string{"+OK", "+OK", bulk("b")}, parts + 2, true},
 		{[]string{encode("MSET", "a", long("x"), "b", long("y"), "c", "z"), encode("MGET", "b", "c")}, []string{"+OK", "[" + bulk(long("y")) + " " + bulk("z") + "]"}, 2*parts + 1, true},
+		{[]string{encode("MSETEX", "2", "c", "z", "e", long("e"), "EX", "1000"), encode("GET", "e")}, []string{":1", bulk(long("e"))}, parts + 1, true},
 		{[]string{encode("GET", "a"), encode("PING"), encode("GET", "b"), encode("GET", "c")}, []string{bulk(long("x")), "+PONG", bulk(long("y")), bulk("z")}, 0, false},
 		{[]string{encode("SETNX", "a", long("n")), encode("STRLEN", "a")}, []string{":0", ":" + strconv.Itoa(len(long("x")))}, parts, true},
 		{[]string{encode("APPEND", "a", "end"), encode("GETRANGE", "a", "-5", "-1")}, []string{":" + strconv.Itoa(len(long("x"))+3), bulk("xxend")}, 1, false},
