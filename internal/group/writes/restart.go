@@ -40,3 +40,15 @@ func (s *Sequencer) RunRestartable(ctx context.Context, fn func(backend.Sequence
 		}
 	}
 }
+
+// evaluate calls fn. If a read has missed, the miss replaces the result of fn, even a panic,
+// because that result is based on incomplete data.
+func evaluate(t *kv.Txn, fn func(*kv.Txn) error) (err error) {
+	defer func() {
+		if miss := t.Missed(); miss != nil {
+			_ = recover()
+			err = miss
+		}
+	}()
+	return fn(t)
+}

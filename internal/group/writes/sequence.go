@@ -29,7 +29,7 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		return b.err
 	}
 	t := b.s.mu.overlay.Begin(now)
-	err := fn(t)
+	err := evaluate(t, fn)
 	if err == nil {
 		err = b.checkSizeLimit(t)
 	}
