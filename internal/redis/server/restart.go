@@ -131,9 +131,11 @@ func eachKey(q queuedCommand, db int, fn func(db int, key []byte)) int {
 
 // restartable reports whether aborting a transaction undoes all effects of a command in it.
 func restartable(cmd *commands.Command) bool {
-	switch cmd.Name {
+	switch cmd.Full {
 	case "select", "ping", "echo", "time", "publish", "spublish":
 		return true
+	case "script|load", "script|flush": // they also change the script cache
+		return false
 	}
 	return cmd.Has(commands.Read | commands.Write)
 }
