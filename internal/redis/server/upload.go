@@ -19,9 +19,11 @@ type uploadState struct {
 }
 
 // valueArgs locates the arguments that each command stores unchanged as string values: the index of
-// the first, and the distance to the next.
-var valueArgs = map[string]struct{ first, step int }{
-	"set": {2, 1 << 30}, "setnx": {2, 1 << 30}, "getset": {2, 1 << 30}, "setex": {3, 1 << 30}, "psetex": {3, 1 << 30}, "mset": {2, 2}, "msetnx": {2, 2},
+// the first key, that of its value, and the distance to the next pair.
+var valueArgs = map[string]struct{ key, first, step int }{
+	"set": {1, 2, 1 << 30}, "setnx": {1, 2, 1 << 30}, "getset": {1, 2, 1 << 30},
+	"setex": {1, 3, 1 << 30}, "psetex": {1, 3, 1 << 30},
+	"mset": {1, 2, 2}, "msetnx": {1, 2, 2}, "msetex": {2, 3, 2},
 }
 
 // mustUpload reports whether a chunk of a large string must be written next.
@@ -57,7 +59,7 @@ func (s *Session) findUploads() {
 			continue
 		}
 		where, ok := valueArgs[e.cmd.Name]
-		key := 1
+		key := where.key
 		for at := where.first; ok && at < len(e.args); key, at = key+where.step, at+where.step {
 			if len(e.args[at]) >= kv.LargeStringBytes {
 				s.uploads.list = append(s.uploads.list, kv.NewUpload(e.args[key], e.args[at]))
