@@ -157,6 +157,8 @@ func (d *driver) awaitBackend(ctx context.Context) bool {
 		kicked = nil
 	} else if d.loop == nil { // an event loop detects hangups itself
 		defer outbox.WatchHangup(d.conn, d.session.cancelBlocked)()
+	} else if d.hasHungUp() { // before the command blocked, when there was nothing to cancel
+		d.session.cancelBlocked()
 	}
 	for {
 		select {

@@ -79,6 +79,13 @@ func (d *driver) onReadable(hangup bool, in *ioBatch) {
 	}
 }
 
+// hasHungUp reports whether the event loop has seen a hangup, which the poller reports only once.
+func (d *driver) hasHungUp() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.hangup
+}
+
 // onPosted handles a connection that was posted to the loop, for example for a Backend result or a
 // close request. Its replies are added to out.
 func (d *driver) onPosted(out *ioBatch) {
