@@ -141,9 +141,9 @@ func (d *driver) serve(ctx context.Context, settle bool) (over bool) {
 }
 
 // runBlocking executes a command that may block. A change feed read can block forever, so it is
-// canceled if the client disconnects.
+// canceled if the client disconnects. So is a held command, which the client may send again.
 func (d *driver) runBlocking(ctx context.Context) {
-	if d.session.isFeedRead() {
+	if d.session.isFeedRead() || d.session.mayBeHeld() {
 		defer outbox.WatchHangup(d.conn, func() { d.session.info.Close() })()
 	}
 	d.session.RunBlocking(ctx)

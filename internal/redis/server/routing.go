@@ -78,6 +78,12 @@ func (s *Session) waitForSlots(ctx context.Context) {
 	s.closing = !awaitRetry(ctx, s.info.CloseCtx.Done()) || s.info.CloseCtx.Err() != nil
 }
 
+// mayBeHeld reports whether the batch waits for the group's slots, or is a TCP client's and may
+// wait for an active.
+func (s *Session) mayBeHeld() bool {
+	return s.route.held || !s.info.Unix && s.route.active == "" && s.mustForward()
+}
+
 // batchHas reports whether a command that has not run yet has one of the flags.
 func (s *Session) batchHas(f commands.Flag) bool {
 	return slices.ContainsFunc(s.batch[s.next:], func(e batchEntry) bool {
