@@ -149,10 +149,11 @@ func moved(slot slots.Slot, endpoint string) string {
 	return fmt.Sprintf("MOVED %d %s", slot, endpoint)
 }
 
-// redirectedToActive reports whether reply sends a write or WATCH to this group's active. If this
-// node executed a later write after a failover, it would overtake the redirected one (R17).
+// redirectedToActive reports whether reply sends a command to this group's active. If this node
+// executed a later write after a failover, it would overtake that command (R17). Reads after
+// READONLY are exempt, because they are not ordered with writes.
 func (s *Session) redirectedToActive(e *batchEntry, reply []byte) bool {
-	return s.route.active != "" && e.cmd != nil && e.cmd.Has(commands.Write|commands.Sequence) &&
+	return s.route.active != "" && e.cmd != nil && (!s.readOnly || !e.cmd.Has(commands.Read)) &&
 		bytes.HasPrefix(reply, []byte("-MOVED ")) && bytes.HasSuffix(reply, []byte(" "+s.route.active+"\r\n"))
 }
 
