@@ -42,5 +42,8 @@ func (s *Session) blockWrites(e *batchEntry) {
 	}
 	if ok {
 		s.writeBlock = resp.Errorf(code, "This command was refused because an earlier one on this connection was refused. Nothing was done: send it again, on a new connection.")
+		if s.seq != nil && e.local {
+			s.deferRestOfBatch() // a submission checks the block only when it begins
+		}
 	}
 }
