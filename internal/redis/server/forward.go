@@ -28,6 +28,7 @@ type forwardState struct {
 	link      *forward.Link // held over several batches while keys are watched there
 	watching  bool          // keys are watched on link
 	watchLost bool          // a link with watched keys was lost, so the next EXEC aborts
+	reported  bool          // REPLD.EPOCH told the client that its commands are forwarded
 
 	unfenced *forward.Identity // a link whose lost request may still be executed
 	written  wal.LSN           // Answer.Written of the last answer

@@ -49,7 +49,7 @@ func (s *Session) updateRoute() (held bool) {
 	if s.mayForward() && !o.Forward.Active() {
 		st := o.Backend.Status()
 		r.staleReads = s.readOnly && st.ReadsAllowed
-		if !s.info.Unix && st.Link == backend.LinkConnected {
+		if !s.info.Unix && !s.fwd.reported && st.Link == backend.LinkConnected {
 			r.active = activeEndpoint(o.Cluster.Map(), &st)
 		}
 	}
