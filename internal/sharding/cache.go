@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -36,12 +37,8 @@ func (d *Directory) readCache() (cache memberCache) {
 func (d *Directory) updateCache(ctx context.Context) {
 	var written []byte
 	for {
-		cache := memberCache{}
 		d.mu.Lock()
-		for name, r := range d.mu.best {
-			cache[name] = r.expired().CurrentMembers()
-		}
-		changed := d.mu.changed
+		cache, changed := maps.Clone(d.mu.confirmed), d.mu.changed
 		d.mu.Unlock()
 		text, _ := json.Marshal(cache) // strings and booleans cannot fail
 		if !bytes.Equal(text, written) {

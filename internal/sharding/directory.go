@@ -61,6 +61,7 @@ type Directory struct {
 		seeds      []Endpoint
 		polled     map[Endpoint]pollResult
 		best       map[string]report // by group
+		confirmed  memberCache       // as last reported by an active with a slot record
 		callers    map[string]caller // by node
 		transports map[Endpoint]*http.Transport
 		changed    chan struct{}
@@ -75,6 +76,8 @@ func NewDirectory(o Options) *Directory {
 	d.mu.seeds, d.mu.changed = slices.Clone(o.Seeds), make(chan struct{})
 	d.mu.version = uint64(time.Now().UnixNano()) // must differ from the version before a restart
 	cached := d.readCache()
+	d.mu.confirmed = memberCache{}
+	maps.Copy(d.mu.confirmed, cached)
 	for _, a := range o.Groups {
 		d.relays[a.Group] = &relay{wake: make(chan struct{}, 1)}
 		d.mu.best[a.Group] = report{GroupPlacement: admin.GroupPlacement{Group: a.Group, Members: cached[a.Group]}}
@@ -123,6 +126,9 @@ func (d *Directory) rebuildLocked() {
 		}
 		best.Slots, best.Size = d.hello.Slots[a.Group], a.Size
 		d.mu.best[a.Group] = best
+		if best.Open && best.hasRecord() {
+			d.mu.confirmed[a.Group] = best.expired().CurrentMembers()
+		}
 		m.Shards = append(m.Shards, best.shard(d.o.Cluster, a.Slots))
 	}
 	d.slotMap.Store(m)
@@ -146,8 +152,9 @@ func (d *Directory) dataNodes() ([]Endpoint, <-chan struct{}) {
 	for _, result := range d.mu.polled {
 		all = append(all, result.Sources...)
 	}
-	for _, r := range d.mu.best {
-		for _, m := range r.CurrentMembers() {
+	for name, r := range d.mu.best {
+		// The only report may be that of a former member, which does not know the current ones.
+		for _, m := range slices.Concat(r.CurrentMembers(), d.mu.confirmed[name]) {
 			if e := (Endpoint{m.Node, m.Addr}); !m.Witness && !slices.Contains(all, e) {
 				all = append(all, e)
 			}
