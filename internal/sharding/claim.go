@@ -13,8 +13,15 @@ import (
 // errDataLost is the start of the error for a group whose record has disappeared.
 var errDataLost = errors.New("it has lost its data")
 
+// errDataElsewhere stops a history that former members have begun with empty volumes.
+var errDataElsewhere = errors.New("it is empty here, but another node has its data; see replctl slots status")
+
 // mayAdvance returns nil if a group that is unclaimed or claimed may take the next step.
 func mayAdvance(group string, state admin.SlotState, all []admin.GroupPlacement) (wait error) {
+	own, _ := admin.Placement{Groups: all}.FindGroup(group)
+	if state == admin.SlotsUnclaimed && (own.State == admin.SlotsServing || own.State == admin.SlotsConflict) {
+		return errDataElsewhere
+	}
 	for _, other := range all {
 		switch {
 		case other.Group == group:
@@ -65,12 +72,15 @@ func (o *Owner) ClaimAfterDataLoss(ctx context.Context) error {
 	if !o.group.Active() {
 		return &admin.Error{Code: admin.CodeNoActive, Message: "this node is not the active of " + name + "; repeat the command"}
 	}
-	switch state, problem := o.readState(); {
+	state, problem := o.readState()
+	switch wait := mayAdvance(name, state, o.Placement().Groups); {
 	case state == admin.SlotsServing:
 		return nil
 	case problem != "":
 		return refused("group %s cannot claim slots: %s", name, problem)
-	case !errors.Is(mayAdvance(name, state, o.Placement().Groups), errDataLost):
+	case errors.Is(wait, errDataElsewhere):
+		return refused("group %s cannot claim slots: %v", name, wait)
+	case !errors.Is(wait, errDataLost):
 		return refused("group %s claims its slots by itself once all groups run; see replctl slots status", name)
 	}
 	return o.writeRecord(ctx, true)

@@ -121,7 +121,7 @@ func (o *Owner) refresh(ctx context.Context) {
 			err = o.writeRecord(ctx, r.State == admin.SlotsClaimed)
 		}
 		if err != nil {
-			r.Problem, needsOperator = err.Error(), errors.Is(err, errDataLost)
+			r.Problem, needsOperator = err.Error(), errors.Is(err, errDataLost) || errors.Is(err, errDataElsewhere)
 		}
 	}
 	if r.Active == "" && r.Problem == "" {
