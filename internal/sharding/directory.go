@@ -163,13 +163,31 @@ func (d *Directory) dataNodes() ([]Endpoint, <-chan struct{}) {
 	return slices.DeleteFunc(all, func(e Endpoint) bool { return e.Node == d.o.Self.Node }), d.mu.changed
 }
 
+func (d *Directory) isDataNode(name string) bool {
+	all, _ := d.dataNodes()
+	return slices.ContainsFunc(all, func(e Endpoint) bool { return e.Node == name })
+}
+
+// groupPlacementLocked returns the best report of a group. An unclaimed group is in conflict if a
+// caller has its data: nodes that have lost their volumes do not know where it has moved.
+func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
+	g := d.mu.best[group].GroupPlacement
+	for _, name := range slices.Sorted(maps.Keys(d.mu.callers)) {
+		if g.State == admin.SlotsUnclaimed && slices.Contains(d.mu.callers[name].serving, group) {
+			g.State = admin.SlotsConflict
+			g.Problem = "its data is on node " + name + "; list that node in peers, correct the group's nodes, and restart this node"
+		}
+	}
+	return g
+}
+
 // Placement returns the groups in the order of the configuration, and the nodes by name.
 func (d *Directory) Placement() admin.Placement {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := admin.Placement{Cluster: d.o.Cluster, ReportedBy: d.o.Self.Node}
 	for _, a := range d.o.Groups {
-		p.Groups = append(p.Groups, d.mu.best[a.Group].GroupPlacement)
+		p.Groups = append(p.Groups, d.groupPlacementLocked(a.Group))
 	}
 	nodes := map[string]admin.PlacementNode{}
 	for name, c := range d.mu.callers {

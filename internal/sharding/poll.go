@@ -7,9 +7,12 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"time"
+
+	"repld/internal/operate/admin"
 )
 
 const (
@@ -35,6 +38,9 @@ type pollResult struct {
 type caller struct {
 	hello
 	at time.Time
+	// serving lists the groups with a complete record on a caller that is not a known data node.
+	// Such a caller is not trusted, so the list can only prevent a claim.
+	serving []string
 }
 
 // serveReports responds once the local reports differ from the version that the caller has seen.
@@ -42,7 +48,10 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 	seen, _ := strconv.ParseUint(r.FormValue("seen"), 10, 64) // 0 is no version
 	ctx, cancel := context.WithTimeout(r.Context(), pollWait)
 	defer cancel()
-	from := caller{ctx.Value(helloKey{}).(hello), time.Now()}
+	from := caller{hello: ctx.Value(helloKey{}).(hello), at: time.Now()}
+	if !d.isDataNode(from.Node) {
+		from.serving = r.URL.Query()["serving"]
+	}
 	for {
 		d.mu.Lock()
 		d.mu.callers[from.Node] = from
@@ -96,7 +105,7 @@ func (d *Directory) fetchReports(ctx context.Context, e Endpoint, seen uint64) (
 	if e.Node == "" {
 		return pollResult{err: d.identifySeed(ctx, e)}
 	}
-	text, err := d.call(ctx, e, http.MethodGet, fmt.Sprintf("%s?seen=%d", pathReports, seen), nil)
+	text, err := d.call(ctx, e, http.MethodGet, pathReports+"?"+d.pollQuery(seen).Encode(), nil)
 	if err == nil {
 		err = json.Unmarshal(text, &result)
 	}
@@ -104,6 +113,19 @@ func (d *Directory) fetchReports(ctx context.Context, e Endpoint, seen uint64) (
 		return pollResult{err: err}
 	}
 	return result
+}
+
+// pollQuery returns the parameters that serveReports reads.
+func (d *Directory) pollQuery(seen uint64) url.Values {
+	query := url.Values{"seen": {strconv.FormatUint(seen, 10)}}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, r := range d.mu.local {
+		if r.State == admin.SlotsServing {
+			query.Add("serving", name)
+		}
+	}
+	return query
 }
 
 // identifySeed adds the node's name to a join address.

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
-	"slices"
 	"sync"
 
 	"repld/internal/base/workers"
@@ -55,7 +54,7 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 func (d *Directory) dataNodesOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := admin.CallerOf(r.Context()).Node
-		if all, _ := d.dataNodes(); !slices.ContainsFunc(all, func(e Endpoint) bool { return e.Node == from }) {
+		if !d.isDataNode(from) {
 			peers.WriteError(w, http.StatusForbidden, refused("node %s holds no data, so it may only read the status; repeat the command on %s", from, d.o.Self.Node))
 			return
 		}
