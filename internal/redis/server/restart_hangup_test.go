@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-// A client that disconnects while its BLPOP waits for the disk must not take a later element.
+// A client that disconnects while its read waits for the disk must not take a later entry.
 func TestRestartedPopNoticesDisconnect(t *testing.T) {
-	c := startCold(t, "MSET a PAD z PAD")
+	c := startCold(t, "MSET a PAD z PAD", "XGROUP CREATE jobs g 0 MKSTREAM")
 	worker, p := dial(t, c.path), dial(t, c.path)
 	worker.do("CLIENT SETNAME worker")
 	rule, release := c.blockReads(t)
-	worker.send(encode("BLPOP", "jobs", "0"))
+	worker.send(encode("XREADGROUP", "GROUP", "g", "w", "BLOCK", "0", "STREAMS", "jobs", ">"))
 	eventually(t, "a read waits", func() bool { return rule.Hits() > 0 })
 	_ = worker.conn.Close()
 	for range 16 { // lets the event loops see the disconnect
@@ -21,5 +21,5 @@ func TestRestartedPopNoticesDisconnect(t *testing.T) {
 	}
 	release()
 	eventually(t, "the session ends", func() bool { return !strings.Contains(p.do("CLIENT LIST"), "name=worker") })
-	expect(t, []string{p.do("RPUSH jobs j"), p.do("LLEN jobs")}, ":1", ":1")
+	expect(t, []string{p.do("XADD jobs 1 f v"), p.do("XPENDING jobs g - + 1")}, `"1-0"`, "[]")
 }
