@@ -220,18 +220,23 @@ func (i *Importer) clearProblem() {
 
 // applyCommands executes the commands after the stored position from, until an error occurs.
 func (tm *activeTerm) applyCommands(ctx context.Context, c *psyncclient.Conn, m migrationMark, s stream, from streamPosition) error {
-	acks := make(chan struct{})
-	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		defer close(acks)
-		s.runAckLoop(ctx, c)
-	}()
-	defer func() { cancel(); <-acks }()
+	defer s.startAcks(ctx, c)()
 	f := &commandApplier{recordPipeline: tm.newPipeline(ctx, m), c: c, loader: tm.o.Loader(), stream: s, at: from, submitted: from, stored: from}
 	return errors.Join(f.run(), f.wait())
 }
 
 const ackInterval = 200 * time.Millisecond
+
+// startAcks reports the committed offset to the source until stop is called.
+func (p *progress) startAcks(ctx context.Context, c *psyncclient.Conn) (stop func()) {
+	done := make(chan struct{})
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer close(done)
+		p.runAckLoop(ctx, c)
+	}()
+	return func() { cancel(); <-done }
+}
 
 func (p *progress) runAckLoop(ctx context.Context, c *psyncclient.Conn) {
 	t := time.NewTicker(ackInterval)
@@ -281,6 +286,9 @@ func (tm *activeTerm) loadSnapshot(ctx context.Context, c *psyncclient.Conn, m m
 	if err != nil {
 		return nil, err
 	}
+	// The load can outlast the transfer by far. Without acknowledgments, here of the offset 0, the
+	// source holds its commands back and closes the link after repl-timeout.
+	defer new(progress).startAcks(ctx, c)()
 	s.size.Store(size)
 	l := &fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: tm.o.Loader(), scope: s.scope, file: f, read: &s.read}
 	if err = f.Each(l.addPart); err == nil {
