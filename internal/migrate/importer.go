@@ -101,6 +101,8 @@ func (i *Importer) OnPromoted() {
 	m, ok := i.committedMark()
 	i.nextTerm().restrictClients(ok, m)
 	i.state.linked.Store(false)
+	i.state.broken.Store(false) // the error may be that of an earlier import
+	i.state.problem.Store(nil)
 	if ok {
 		i.wake()
 	}
