@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"repld/internal/base/slots"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/rdbconv"
 )
@@ -59,6 +60,9 @@ func (s keyScope) admitPart(p *rdb.Part) (bool, error) {
 func (s keyScope) admitCommand(loader *rdbconv.Loader, c command) (bool, error) {
 	if s.shard == nil && s.ownsAll() {
 		return s.admit(c.db, 0)
+	}
+	if len(c.args) > 1 && commands.EqualFold(c.args[0], "script") { // from Redis before 7.0
+		return commands.EqualFold(c.args[1], "load"), nil // a flush would affect other shards
 	}
 	keys := loader.KeySlot(c.args)
 	if !keys.HasKeys || keys.Mixed {
