@@ -50,6 +50,10 @@ func (d *driver) afterColdQueue() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	defer d.recoverPanic()
+	if d.session.info.CloseRequested.Load() {
+		d.closeConnAndSession() // its requests must not run after those that followed CLIENT KILL
+		return
+	}
 	d.runUntilWait(false, nil)
 	d.finishDeferredClose()
 }
