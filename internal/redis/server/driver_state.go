@@ -91,6 +91,9 @@ func (d *driver) hasHungUp() bool {
 func (d *driver) onPosted(out *ioBatch) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.phase != phaseIdle {
+		d.unblockDelay = 0 // this may be the scheduled check; prepareRead schedules another
+	}
 	switch d.phase {
 	case phaseWaiting:
 		select {
