@@ -1,0 +1,29 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"repld/internal/operate/config"
+)
+
+func TestMoveKeepsEarlierCopies(t *testing.T) {
+	c := new(config.Config)
+	c.Group, c.Data = "g1", filepath.Join(t.TempDir(), "group-g1")
+	for _, content := range []string{"first", "second"} {
+		if err := errors.Join(os.MkdirAll(filepath.Join(c.Data, content), 0o700), setCopyAside(c)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 2 { // a move can be repeated
+		if err := deleteRemovedCopies(c); err != nil {
+			t.Fatal(err)
+		}
+		left, err := filepath.Glob(filepath.Join(c.RemovedDir(), "*", "*"))
+		if err != nil || len(left) != 1 || filepath.Base(left[0]) != "first" {
+			t.Fatalf("got %v, %v; want only the first copy", left, err)
+		}
+	}
+}
