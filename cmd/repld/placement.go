@@ -38,7 +38,7 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 			if err != nil {
 				return err
 			}
-			return deleteRemovedCopies(g)
+			return deleteLatestCopy(g)
 		},
 	}
 	for _, g := range c.Groups {
@@ -117,6 +117,9 @@ func createGroupDir(c *config.Config, invitation []byte) error {
 	return renameDurably(staging, c.Data)
 }
 
+// latestCopy names the directory in RemovedDir that holds the copy of the last removal.
+const latestCopy = "latest"
+
 // setCopyAside moves the directory of a group that has left this node, so that it can return.
 func setCopyAside(c *config.Config) error {
 	for _, dir := range []string{filepath.Dir(c.RemovedDir()), c.RemovedDir()} {
@@ -124,7 +127,12 @@ func setCopyAside(c *config.Config) error {
 			return err
 		}
 	}
-	return renameDurably(c.Data, filepath.Join(c.RemovedDir(), time.Now().UTC().Format("20060102T150405.000Z")))
+	latest := filepath.Join(c.RemovedDir(), latestCopy)
+	earlier := filepath.Join(c.RemovedDir(), "before-"+time.Now().UTC().Format("20060102T150405.000Z"))
+	if err := renameDurably(latest, earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return renameDurably(c.Data, latest)
 }
 
 func renameDurably(from, to string) error {
@@ -134,24 +142,16 @@ func renameDurably(from, to string) error {
 	return errors.Join(durable.SyncDir(vfs.Default, filepath.Dir(to)), durable.SyncDir(vfs.Default, filepath.Dir(from)))
 }
 
-// deleteRemovedCopies deletes what setCopyAside has moved. It keeps a copy with diverged records,
+// deleteLatestCopy deletes what setCopyAside moved last. It keeps a copy with diverged records,
 // which may exist nowhere else (R9).
-func deleteRemovedCopies(c *config.Config) (kept error) {
+func deleteLatestCopy(c *config.Config) error {
 	if durable.Exists(vfs.Default, c.Data) {
 		return fmt.Errorf("node %s has not closed group %s yet", c.Node, c.Group)
 	}
-	copies, err := os.ReadDir(c.RemovedDir())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	dir := filepath.Join(c.RemovedDir(), latestCopy)
+	diverged, err := os.ReadDir(filepath.Join(dir, datadir.Groups, c.Group, "diverged"))
+	if len(diverged) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return &admin.Error{Code: admin.CodeRefused, Message: dir + " has diverged records; delete it by hand if they are not needed"}
 	}
-	for _, entry := range copies {
-		dir := filepath.Join(c.RemovedDir(), entry.Name())
-		diverged, err := os.ReadDir(filepath.Join(dir, datadir.Groups, c.Group, "diverged"))
-		if len(diverged) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
-			kept = &admin.Error{Code: admin.CodeRefused, Message: dir + " has diverged records; delete it by hand if they are not needed"}
-		} else if err := os.RemoveAll(dir); err != nil {
-			return err
-		}
-	}
-	return kept
+	return os.RemoveAll(dir)
 }

@@ -18,7 +18,7 @@ func TestMoveKeepsEarlierCopies(t *testing.T) {
 		}
 	}
 	for range 2 { // a move can be repeated
-		if err := deleteRemovedCopies(c); err != nil {
+		if err := deleteLatestCopy(c); err != nil {
 			t.Fatal(err)
 		}
 		left, err := filepath.Glob(filepath.Join(c.RemovedDir(), "*", "*"))
