@@ -2,6 +2,7 @@ package groupmove
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -12,6 +13,8 @@ type Request struct {
 	Group, From, To string
 	KeepData        bool          // do not delete the copy on From
 	Drain           time.Duration // how long From redirects clients after the switchover
+
+	addsTarget bool // To was not a member when this run began
 }
 
 // Step is one part of a move.
@@ -40,6 +43,7 @@ type plan struct {
 	steps  []Step
 	active string
 	add    admin.AddNodeRequest
+	remove admin.RemoveNodeRequest
 }
 
 func refused(format string, args ...any) error {
@@ -62,8 +66,9 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 	case !wasMember, removed && !added:
 		return plan{}, refused("%s is not a member of %s; see replctl slots status", r.From, r.Group)
 	case added && target.Witness != source.Witness,
-		target.Stage == admin.StageMember && source.Stage == admin.StageMember && len(g.CurrentMembers()) <= g.Size:
-		return plan{}, refused("%s is already a member of %s; choose another node, or use replctl switchover to change the active", r.To, r.Group)
+		!r.addsTarget && target.Stage == admin.StageMember && source.Stage == admin.StageMember && len(g.CurrentMembers()) <= g.Size:
+		return plan{}, refused("%s is already a member of %s; choose another node, use replctl switchover to change the active, "+
+			"or finish an interrupted move with replctl node remove %s --group %[2]s", r.To, r.Group, r.From)
 	case target.Stage == admin.StageLeaving:
 		return plan{}, refused("%s is still leaving %s; see replctl slots status", r.To, r.Group)
 	case !node.Online:
@@ -72,6 +77,10 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 		return plan{}, refused("%s holds data of %s, but node %s has the role witness; choose a data node", r.From, r.Group, r.To)
 	}
 	next := plan{active: g.Active, add: admin.AddNodeRequest{Node: r.To, Witness: source.Witness}}
+	// A pair may have gained failover only through the target, and becomes a pair again.
+	members := g.CurrentMembers()
+	offline := slices.ContainsFunc(members, func(m admin.GroupMember) bool { return !m.Online })
+	next.remove = admin.RemoveNodeRequest{Node: r.From, WithoutFailover: r.addsTarget && len(members) <= 3 && !offline}
 	if !added {
 		next.add.Addrs = []string{node.Addr}
 	}

@@ -39,3 +39,17 @@ func TestPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestMoveBelowConfiguredSize(t *testing.T) {
+	g := admin.GroupPlacement{Group: "g1", Active: "b", Open: true, Size: 3}
+	for _, name := range []string{"a", "b", "d"} {
+		g.Members = append(g.Members, admin.GroupMember{Node: name, Stage: admin.StageMember, Online: true})
+	}
+	p, err := Request{Group: "g1", From: "a", To: "d", addsTarget: true}.plan(admin.Placement{
+		Groups: []admin.GroupPlacement{g, {Group: "g2"}},
+		Nodes:  []admin.PlacementNode{{Node: "d", Online: true}},
+	})
+	if err != nil || fmt.Sprint(p.steps) != "[remove delete]" || !p.remove.WithoutFailover {
+		t.Errorf("got %+v, %v", p, err)
+	}
+}

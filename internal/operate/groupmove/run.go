@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,7 +55,7 @@ func Run(ctx context.Context, c *admin.Client, r Request, progress func(admin.Ev
 	if err != nil {
 		return result, err
 	}
-	result.Plan = false
+	result.Plan, r.addsTarget = false, slices.Contains(result.Steps, StepAdd)
 	var announced Step
 	for moved := result.Already; !moved; {
 		err := retry(ctx, stepPatience, progress, func() error {
@@ -113,7 +114,7 @@ func (r Request) runStep(ctx context.Context, c *admin.Client, p plan, progress 
 		_, err = active.Switchover(watched, admin.SwitchoverRequest{To: r.To, Reason: "group move"}, nil)
 		pause = max(pause, r.Drain)
 	default:
-		_, err = active.RemoveNode(watched, admin.RemoveNodeRequest{Node: r.From}, progress)
+		_, err = active.RemoveNode(watched, p.remove, progress)
 	}
 	if err != nil && watched.Err() == nil {
 		return err
