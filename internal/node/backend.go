@@ -1,17 +1,23 @@
 package node
 
 import (
+	"context"
+	"time"
+
 	"repld/internal/group"
 	"repld/internal/migrate"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/rdbconv"
+	"repld/internal/sharding"
+	"repld/wal"
 )
 
 // serverBackend is the group's backend, extended with replication from and to Redis.
 type serverBackend struct {
 	*group.Backend
 	importer *migrate.Importer
+	guard    *sharding.Guard
 }
 
 // The server discovers these optional interfaces at run time.
@@ -21,6 +27,23 @@ var (
 	_ backend.ReceiptChecker  = (*serverBackend)(nil)
 	_ backend.ContactReporter = (*serverBackend)(nil)
 )
+
+// View implements backend.Backend.
+func (b *serverBackend) View(now time.Time) (backend.View, error) {
+	if err := b.guard.Check(); err != nil {
+		return nil, err
+	}
+	return b.Backend.View(now)
+}
+
+// Submit implements backend.Backend.
+func (b *serverBackend) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	if err := b.guard.Check(); err != nil {
+		done(0, err)
+		return
+	}
+	b.Backend.Submit(ctx, fn, done)
+}
 
 // UnexpiredView implements psyncserver.Source.
 func (b *serverBackend) UnexpiredView() (psyncserver.View, error) {

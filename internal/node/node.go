@@ -153,7 +153,7 @@ func (n *Node) newServers() (err error) {
 		return err
 	}
 	opts := n.o.Client
-	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer}
+	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer, guard: n.slotGuard()}
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
 	opts.ClockCorrection = n.group.Voter.Clocks.Correction
 	opts.Logger = n.logger

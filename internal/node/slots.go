@@ -38,6 +38,14 @@ func (n *Node) openSlots() error {
 // slots. A node without peers is a drill, a log-shipping standby or a backup under inspection.
 func (n *Node) rejectsSlotRecord() bool { return n.o.Group != group.Default && len(n.o.Peers) > 0 }
 
+// slotGuard returns what refuses clients until watchForSlotRecord stops the node, or nil.
+func (n *Node) slotGuard() *sharding.Guard {
+	if n.slots != nil || !n.rejectsSlotRecord() {
+		return nil
+	}
+	return &sharding.Guard{Group: n.group}
+}
+
 func (n *Node) slotTasks() []group.Task {
 	switch {
 	case n.slots != nil:

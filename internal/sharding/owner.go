@@ -189,6 +189,11 @@ func CheckNoSlots(g *group.Group) error {
 	if !found {
 		return nil
 	}
+	return missingSlotsError(text)
+}
+
+// missingSlotsError describes the record that a node without configured slots has found.
+func missingSlotsError(text string) error {
 	stored, _, err := decodeRecord(text)
 	if err != nil {
 		return fmt.Errorf("slot record: %w", err)
