@@ -35,6 +35,8 @@ then add empty nodes as usual.
 
 With --in-place, one lost group returns to its sharded cluster. First stop its members, move their
 directories of the group away, and give the group a new archive.url, since it starts a new history.
+Old members are not fenced. Stop unreachable ones permanently: if they return with their data, they
+can accept writes for the same slots.
 
 You can interrupt and repeat the command. A node does not start in a partly restored directory.
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
@@ -130,6 +132,7 @@ func restoreText(w io.Writer, r restore.Result, latest, inPlace bool) {
 		fmt.Fprintf(w, "  the previous contents were moved to %s\n", r.Aside)
 	}
 	if inPlace {
+		_, _ = fmt.Fprintln(w, "  old members are not fenced: permanently stop all that still have the group's data")
 		_, _ = fmt.Fprintf(w, "  start the group's nodes, then run replctl promote %s with the same --group\n", r.Node)
 		return
 	}

@@ -107,7 +107,10 @@ func (a *app) slotsInitCmd() *cobra.Command {
 		Use: "init GROUP --allow-data-loss", Short: "Let a group that has lost all its data serve again, empty",
 		Long: `A group that starts empty in a running cluster refuses clients, because it would report all its
 keys as missing. If neither its volumes nor a backup can be recovered, this command lets it serve.
-A new cluster does not need it.`,
+A new cluster does not need it.
+
+Old members are not fenced. First stop them permanently, or move their directories of the group
+away: if they return with their data, they can accept writes for the same slots.`,
 		Example: "  replctl slots init g2 --allow-data-loss",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -117,7 +120,7 @@ A new cluster does not need it.`,
 				case !ok || len(p.Groups) < 2:
 					return usageError("%s is not one of several groups with slots; see replctl slots status", args[0])
 				case !allowed:
-					return &exitCodeError{exitRefused, fmt.Errorf("this gives up the lost keys of slots %s; restore a backup, or use --allow-data-loss", g.Slots)}
+					return &exitCodeError{exitRefused, fmt.Errorf("this gives up the lost keys of slots %s; restore a backup, or permanently stop all old members that may have them and use --allow-data-loss", g.Slots)}
 				case !g.Open:
 					return &exitCodeError{exitNoActive, fmt.Errorf("group %s has no reachable active; see replctl status %[1]s", g.Group)}
 				}
