@@ -344,7 +344,7 @@ func (s *Store) lockApply() error {
 // begin with space for a batch header. write returns b's memory for reuse, unless Pebble has
 // retained it.
 func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
-	repr, n := s.apply.requestCompaction.Sort(b, g.n)
+	repr, n := s.apply.sorter.Sort(b, g.n)
 	sorted := &repr[0] != &b[0]
 	s.keyFilter.addOps(repr[layout.BatchHeader:])
 	s.compactions.RecordWrite(len(repr))
@@ -377,7 +377,7 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 		repr = nil
 	}
 	if sorted {
-		s.apply.requestCompaction.Buf = repr
+		s.apply.sorter.Buf = repr
 		return b, err
 	}
 	return repr, err

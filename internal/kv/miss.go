@@ -65,7 +65,7 @@ func (m *Miss) AddKey(db int, key []byte) {
 	}
 	row := layout.AppendKeyRow(nil, mapping[db], key)
 	if !m.s.keyFilter.DefinitelyAbsent(row) && (len(m.reads) == 0 || !bytes.Equal(row, m.reads[0].rows.from)) {
-		m.addRow(row)
+		_ = m.addRow(row)
 	}
 }
 

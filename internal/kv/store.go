@@ -56,9 +56,9 @@ type Store struct {
 
 	apply struct { // held to write to Pebble or to start a drain
 		chanmutex.Mutex
-		raw               []byte        // decoding buffer for the current frame
-		buf               []byte        // the batch being built
-		requestCompaction layout.Sorter // used by the goroutine that writes to Pebble
+		raw    []byte        // decoding buffer for the current frame
+		buf    []byte        // the batch being built
+		sorter layout.Sorter // used by the goroutine that writes to Pebble
 	}
 	closing struct {
 		sync.Mutex

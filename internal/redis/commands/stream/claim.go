@@ -217,7 +217,7 @@ func cmdXAutoClaim(c *commands.Call) error {
 			list = append(list, p)
 			return true
 		}
-		ok := true
+		var ok bool
 		if _, ok, err = s.Entry(p.ID); !ok {
 			found++
 			list = append(list, p)
