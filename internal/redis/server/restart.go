@@ -108,6 +108,8 @@ func (s *Session) fetchMissing() {
 	if !miss.Fetch() {
 		s.batch[0].restarts = kv.MaxRestarts
 	}
+	// The writes of a killed client must not run after those that followed CLIENT KILL.
+	s.closing = s.closing || s.info.CloseRequested.Load()
 }
 
 func (s *Session) mayPrefetch(e *batchEntry) bool {
