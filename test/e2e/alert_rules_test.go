@@ -16,10 +16,10 @@ import (
 // only to metrics that nodes export.
 func TestAlertRules(t *testing.T) {
 	var files []string
-	for _, room := range []string{"../../internal/node/*.go", "../../internal/group/*.go", "../../internal/group/*/*.go"} {
-		found, err := filepath.Glob(room)
+	for _, pattern := range []string{"../../internal/node/*.go", "../../internal/group/*.go", "../../internal/group/*/*.go"} {
+		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
-			t.Fatalf("%s: %v, %v", room, found, err)
+			t.Fatalf("%s: %v, %v", pattern, found, err)
 		}
 		files = append(files, found...)
 	}
@@ -36,7 +36,7 @@ func TestAlertRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		names := regexp.MustCompile(`\brepld_([a-z_]+)`).FindAllStringSubmatch(string(text), -1)
+		names := regexp.MustCompile(`\brepld_([a-z0-9_]+)`).FindAllStringSubmatch(string(text), -1)
 		if len(names) < 10 {
 			t.Errorf("%s names %d metrics", file, len(names))
 		}
