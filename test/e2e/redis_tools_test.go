@@ -62,7 +62,7 @@ func TestRedisTools(t *testing.T) {
 		{"", "--json HGETALL h", `{"a":"1","b":"2"}`},
 		{"", "-n 3 DBSIZE", "0"},
 		{"", "--eval " + script + " h , b", "b is 2"},
-		{"HELP SET\nHELP @string\n", "", "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]"},
+		{"HELP SET\nHELP @string\n", "", "key value [NX|XX|IFEQ value|IFNE value|IFDEQ digest|IFDNE digest] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]"},
 	} {
 		if got := run(x.stdin, time.Minute, "redis-cli", strings.Fields(x.args)...); !strings.Contains(got, x.want) {
 			t.Errorf("redis-cli %s prints\n%.2000s\nwant %s", x.args, got, x.want)
