@@ -49,7 +49,11 @@ func (g *Group) Seeds() (addrs []string) {
 }
 
 func (g *Group) status(ctx context.Context) (admin.ClusterStatus, error) {
-	return g.c.RunningNode().admin.ForGroup(g.Name).Status(ctx, false)
+	client := g.c.RunningNode().admin
+	if len(g.c.Groups) > 1 { // a node with one group has no routes below /groups/
+		client = client.ForGroup(g.Name)
+	}
+	return client.Status(ctx, false)
 }
 
 // Active waits until the group has an active, and returns it.
