@@ -81,7 +81,7 @@ func (o *Owner) ClaimAfterDataLoss(ctx context.Context) error {
 	case errors.Is(wait, errDataElsewhere):
 		return refused("group %s cannot claim slots: %v", name, wait)
 	case !errors.Is(wait, errDataLost):
-		return refused("group %s claims its slots by itself once all groups run; see replctl slots status", name)
+		return refused("group %s claims its slots automatically once all groups run; see replctl slots status", name)
 	}
 	return o.writeRecord(ctx, true)
 }

@@ -4,7 +4,7 @@ package e2e
 
 import "testing"
 
-// TestInitTools checks that a node made by init takes a backup by itself, and that replctl needs
+// TestInitTools checks that a node made by init takes a scheduled backup, and that replctl needs
 // only its admin socket to read the archive, the log and the change feed.
 func TestInitTools(t *testing.T) {
 	t.Parallel()

@@ -36,7 +36,7 @@ type Options struct {
 	K        int           // configured k, even if fewer nodes remain
 	Timeout  time.Duration // limits a write of the token
 	Logger   *slog.Logger
-	Sharded  bool // a running process opens the group by itself once it is added
+	Sharded  bool // a running process opens the group automatically once it is added
 
 	Active   func() bool
 	SyncSets func() []wal.SyncSet // returns the sync sets in effect

@@ -80,7 +80,7 @@ func (c *cluster) list(value func(*node) string) string {
 }
 
 // supervise runs n until ctx ends. It restarts a node that was stopped or killed, and returns an
-// error if the node fails by itself.
+// error if the node fails unexpectedly.
 func (c *cluster) supervise(ctx context.Context, n *node) error {
 	defer n.admin.Close()
 	for {

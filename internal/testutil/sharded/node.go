@@ -68,12 +68,12 @@ func (n *Node) Start() {
 	n.cmd = cmd
 }
 
-// Kill ends the process with SIGKILL. The test fails if the process had exited by itself.
+// Kill ends the process with SIGKILL. The test fails if the process had exited unexpectedly.
 func (n *Node) Kill() {
 	n.c.t.Helper()
 	_ = n.cmd.Process.Kill()
 	if err := n.cmd.Wait(); n.cmd.ProcessState.Exited() {
-		n.c.t.Errorf("node %s exited by itself: %v", n.Name, err)
+		n.c.t.Errorf("node %s exited unexpectedly: %v", n.Name, err)
 	}
 	n.cmd = nil
 }
