@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/base/slots"
 	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
@@ -61,5 +62,28 @@ func testSalvageDatabases(t *testing.T) {
 	}
 	if zero, three, moved := n.getInDB(0, "k"), n.getInDB(3, "k"), n.getInDB(5, "moved")+n.getInDB(6, "moved"); zero != "zero" || three != "late" || moved != "" {
 		t.Errorf("after the salvage: %q, %q, %q", zero, three, moved)
+	}
+}
+
+// In cluster mode, salvage writes only keys that the group can serve.
+func TestSalvageSlots(t *testing.T) { bubble.Test(t, testSalvageSlots) }
+func testSalvageSlots(t *testing.T) {
+	c := startThreeNodes(t, func(name string, o *Options) {
+		laggedC(name, o)
+		o.Slots = slots.NewSet(slots.Range{Last: 8191}) // has the key b, but not a
+	})
+	a, n := c.nodes["a"], c.nodes["c"]
+	a.mustSet("{b}kept", "b", "a") // bypasses the routing, like writes from before cluster mode
+	requireNoError(t, a.write(func(x *kv.Txn) error { x.SelectDB(3); return x.Set([]byte("{b}3"), []byte("v"), 0) }))
+	c.waitSettled("a")
+	_, err := n.promote(admin.PromoteRequest{Before: "SET b", AcceptCut: true})
+	requireNoError(t, err)
+	saved, err := n.api().DivergedSuffixes(t.Context())
+	requireNoError(t, err)
+	if r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Apply: true}); r.Apply != 1 || r.Conflicts != 2 {
+		t.Errorf("salvage %+v", r)
+	}
+	if own, others := n.getInDB(0, "b"), n.getInDB(0, "a")+n.getInDB(3, "{b}3"); own != "b" || others != "" {
+		t.Errorf("after the salvage: %q, %q", own, others)
 	}
 }

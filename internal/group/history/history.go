@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/slots"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -32,6 +33,7 @@ type Options struct {
 	Events      *events.Log
 	Peers       *peers.Client
 	Group       Group
+	Slots       *slots.Set // nil if cluster mode is off
 	Logger      *slog.Logger
 }
 

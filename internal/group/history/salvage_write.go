@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"repld/internal/base/slots"
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -20,6 +21,8 @@ const (
 	reasonRows       = "its older elements are not available"
 	reasonVersion    = "needs state version 3: run replctl upgrade finalize"
 	reasonUnselected = "not selected by --keys"
+	reasonDatabase   = "cluster mode has only database 0"
+	reasonSlot       = "its slot belongs to another group"
 )
 
 // decideAndWrite gives the keys of a unit their verdicts and, if that is asked for, writes them.
@@ -67,6 +70,10 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		k.verdict = admin.SalvageExpired
 	case !s.selectsKey(k.Name):
 		k.reason = reasonUnselected
+	case s.o.Slots != nil && k.Database != 0: // the suffix can be older than cluster mode
+		k.reason = reasonDatabase
+	case s.o.Slots != nil && !s.o.Slots.Contains(slots.Of([]byte(k.Key))):
+		k.reason = reasonSlot
 	case k.touched:
 		k.reason = reasonTouched
 	case k.entry.Type == kv.TypeStream:
