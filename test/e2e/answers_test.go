@@ -37,6 +37,8 @@ This table shows how each listener of a running node responds to each kind of cl
 
 The cluster has TLS between its nodes and for clients over TCP, an ACL file with the user
 ` + "`shop`" + ` (` + "`~cart:* +@read +@write +@connection -@dangerous`" + `), no password, and a witness.
+The rows of the slot directory come from a second cluster, with two groups in
+[cluster mode](cluster-mode.md).
 
 | Listener | Client | Request | Response |
 |---|---|---|---|
@@ -131,6 +133,7 @@ func TestAnswers(t *testing.T) {
 		row("`listen`", "the certificate of the witness `a`", "a stream of kind `"+kind+"`", answer)
 		_ = s.Close()
 	}
+	directoryAnswers(t, row)
 
 	have, err := os.ReadFile(answersDoc)
 	if err != nil {
