@@ -12,6 +12,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/psyncclient"
 	"repld/internal/redis/rdb"
+	"repld/internal/redis/rdbconv"
 )
 
 // shardLink is the replication link to one master of a Redis Cluster.
@@ -90,10 +91,8 @@ func (tm *activeTerm) followShard(ctx context.Context, m migrationMark, l *shard
 		if snapshot, err = tm.loadSnapshot(ctx, c, m, l.stream); err != nil {
 			return err
 		}
-		if err = links.addLibraries(snapshot.libraries); err == nil {
-			next.db = snapshot.file.StreamDB
-			err = snapshot.finish(advance)
-		}
+		next.db = snapshot.file.StreamDB
+		err = links.finishSnapshot(snapshot, advance)
 	case next != at: // a replica was promoted, and has a new replication ID
 		err = tm.commitRecord(ctx, m.requireCurrent(advance))
 	}
@@ -108,6 +107,19 @@ func (tm *activeTerm) followShard(ctx context.Context, m migrationMark, l *shard
 	}
 	tm.o.Logger.Info("replicating from the import source", "source", l.master.Addr, "offset", from.Offset)
 	return tm.applyCommands(ctx, c, m, l.stream, next)
+}
+
+// finishSnapshot is snapshot.finish for a shard. Its libraries have passed a dry run, but another
+// shard may have committed a function of the same name since then.
+func (s *shardLinks) finishSnapshot(snapshot *fileLoader, complete func(*kv.Txn) error) error {
+	if err := s.addLibraries(snapshot.libraries); err != nil {
+		return err
+	}
+	err := snapshot.finish(complete)
+	if errors.As(err, new(*rdbconv.CommandError)) {
+		return &permanentError{fmt.Errorf("its function libraries cannot be combined with those of the other shards: %w", err)}
+	}
+	return err
 }
 
 // addLibraries refuses a library that another shard has with other code, since only one can stay.

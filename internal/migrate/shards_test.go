@@ -3,11 +3,17 @@ package migrate
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"os"
+	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/base/slots"
+	"repld/internal/kv"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
+	"repld/internal/redis/rdbconv"
 )
 
 func TestShardedMarkGolden(t *testing.T) {
@@ -56,5 +62,30 @@ func TestLibrariesOfShardsMustAgree(t *testing.T) {
 		if err := links.addLibraries([]rdb.Part{{Library: []byte("#!lua name=" + code)}}); (err != nil) != (i == 3) {
 			t.Errorf("library %d: %v", i, err)
 		}
+	}
+}
+
+// Shards load concurrently, so each can pass its dry run before the other has committed.
+func TestFunctionOfTwoShardsStopsImport(t *testing.T) {
+	g := newModel(t)
+	tm, ctx, leave := g.a.enterTerm(t.Context())
+	defer leave()
+	m := g.a.withNewOperationID(migrationMark{})
+	g.do(func(x *kv.Txn) error { return storeMark(x, m) })
+	loader := rdbconv.NewLoader(&commands.Shared{
+		Table: commands.NewTable(commands.FunctionCommands()), MaxString: kv.MaxValueBytes,
+		Scripts: &commands.Scripts{Limit: time.Minute, Log: func(int, string) {}},
+	})
+	var links shardLinks
+	finish := func(library string) error {
+		code := "#!lua name=" + library + "\nredis.register_function('f', function() return 1 end)"
+		snapshot := &fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: loader, libraries: []rdb.Part{{Library: []byte(code)}}}
+		return links.finishSnapshot(snapshot, func(*kv.Txn) error { return nil })
+	}
+	if err := errors.Join(finish("one"), finish("one")); err != nil {
+		t.Fatal(err)
+	}
+	if err := finish("two"); !errors.As(err, new(*permanentError)) || !strings.Contains(err.Error(), "Function f already exists") {
+		t.Errorf("got %v, want a permanent error that names the function", err)
 	}
 }
