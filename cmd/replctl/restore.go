@@ -78,7 +78,11 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 				return err
 			}
 			o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
-			o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return migrate.HasPartialImport(v) }
+			isPartial, partialErr := migrate.CopyHasPartialImport, errPartialImport
+			if o.InPlace {
+				isPartial, partialErr = migrate.HasPartialImport, errPartialImportInPlace
+			}
+			o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return isPartial(v) }
 			o.Logger = slog.New(slog.DiscardHandler)
 			// Keep the data private in any target directory.
 			defer platform.Umask(platform.Umask(0o077))
@@ -91,7 +95,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			}
 			err = a.emit(out, func(w io.Writer) { restoreText(w, out, latest, o.InPlace) })
 			if err == nil && out.PartialImport {
-				return &exitCodeError{code: exitDegraded, err: errPartialImport}
+				return &exitCodeError{code: exitDegraded, err: partialErr}
 			}
 			return err
 		},
@@ -114,6 +118,10 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 var errPartialImport = errors.New("the recovery target is inside an import, so the restored " +
 	"cluster starts empty, or refuses clients if the import used --merge; " +
 	"restore to a point before or after the import")
+
+var errPartialImportInPlace = errors.New("the recovery target is inside an import, so the restored " +
+	"group aborts it if the source was a file, and otherwise refuses clients until " +
+	"replctl import --cut-over; to avoid that, restore to a point before or after the import")
 
 func restoreText(w io.Writer, r restore.Result, latest, inPlace bool) {
 	fmt.Fprintf(w, "restored %s to LSN %d of epoch %d", r.Dir, r.Position.LSN, r.Position.Epoch)

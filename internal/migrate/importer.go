@@ -186,7 +186,7 @@ func (i *Importer) reconcile(ctx context.Context) bool {
 	case !ok:
 		i.o.Alarm("")
 		return false
-	case foreign && m.Sharded != nil && m.Sharded.Sealed, foreign && !m.isPartialImport():
+	case foreign && m.isSealed(), foreign && !m.isPartialImport():
 		return tm.dropForeignMark(ctx, m) != nil
 	case i.isRestoredMerge(m):
 		i.o.Alarm(errRestoredMerge.Error() + ". To serve it as it is: replctl import --abort --force")

@@ -157,12 +157,14 @@ func TestRestoredMarks(t *testing.T) {
 		`"source":{"addr":"127.0.0.1:0"}`:                     {true, false},
 		`"source":{"addr":"127.0.0.1:0"},"id":"r","offset":7`: {false, true},
 		`"op":"X","merge":true,"id":"r","back":{"addr":"127.0.0.1:0"},"confirmed":true`: {false, true},
+		`"op":"X","source":{"addr":"127.0.0.1:0"},"sharded":{"id":"X"}`:                 {true, false},
+		`"op":"X","source":{"addr":"127.0.0.1:0"},"sharded":{"id":"X","sealed":true}`:   {false, true},
 	} {
 		g := newModel(t)
 		g.overwrite("value")
 		g.do(func(x *kv.Txn) error { return x.StoreSetting(markSetting, `{"cluster":"shop",`+fields+`}`) })
 		partial := false
-		g.do(func(x *kv.Txn) (err error) { partial, err = HasPartialImport(x); return err })
+		g.do(func(x *kv.Txn) (err error) { partial, err = CopyHasPartialImport(x); return err })
 		g.takeOver(g.newNode("restored"))
 		if kept := len(g.content()) > 0; partial != want.partial || kept != want.kept {
 			t.Errorf("%s: partial %v, kept %v; want %+v", fields, partial, kept, want)

@@ -50,6 +50,9 @@ func (m migrationMark) sameOperation(o migrationMark) bool {
 // isPartialImport reports whether the state holds only a part of a file or of a source's snapshot.
 func (m migrationMark) isPartialImport() bool { return m.Back == nil && m.ID == "" }
 
+// isSealed reports whether the state holds all of the group's part of a Redis Cluster.
+func (m migrationMark) isSealed() bool { return m.Sharded != nil && m.Sharded.Sealed }
+
 // isUnconfirmedHandBack reports whether m is a hand-back whose outcome at Redis is unknown.
 func (m migrationMark) isUnconfirmedHandBack() bool { return m.Back != nil && !m.Confirmed }
 
@@ -66,6 +69,13 @@ type Settings interface {
 func HasPartialImport(state Settings) (bool, error) {
 	m, ok, err := readMark(state)
 	return ok && m.isPartialImport(), err
+}
+
+// CopyHasPartialImport is HasPartialImport for a state that is restored as another cluster. Such a
+// copy serves a sealed import, because it has no other groups to wait for.
+func CopyHasPartialImport(state Settings) (bool, error) {
+	m, ok, err := readMark(state)
+	return ok && m.isPartialImport() && !m.isSealed(), err
 }
 
 // HasPartialImport implements group.Importer.
