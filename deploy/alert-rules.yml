@@ -37,6 +37,19 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has fewer synchronous standbys than configured"
           action: "Restore the missing standby. It rejoins the sync set automatically."
+      - alert: RepldSlotsNotServed
+        expr: repld_slots_served < repld_slots_configured
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.node }} does not serve the slots of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }}"
+          action: "Run replctl slots status for the cause and the fix."
+      - alert: RepldSizeLimit
+        expr: repld_size_used_bytes / repld_size_limit_bytes > 0.97
+        labels: {severity: ticket}
+        annotations:
+          summary: "The data of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} is at {{ $value | humanizePercentage }} of its size limit"
+          action: "Run replctl usage to see what takes the space. Delete keys, or raise limits.size."
       - alert: RepldAlarm
         expr: repld_alarms > 0
         for: 1m
