@@ -54,6 +54,7 @@ func (d *driver) afterColdQueue() {
 		d.closeConnAndSession() // its requests must not run after those that followed CLIENT KILL
 		return
 	}
+	d.session.leftInQueue = d.hangup
 	d.runUntilWait(false, nil)
 	d.finishDeferredClose()
 }

@@ -112,6 +112,19 @@ func TestColdQueueKeepsHangup(t *testing.T) {
 	expect(t, []string{q.other.do("RPUSH jobs a"), q.other.do("LLEN jobs")}, ":1", ":1")
 }
 
+// After a hangup, a queued blocking command takes nothing. Other writes still run.
+func TestColdQueueDropsPopAfterHangup(t *testing.T) {
+	for line, length := range map[string]string{"BLPOP jobs 0": ":1", "RPUSH jobs b": ":2"} {
+		q := startQueued(t, line)
+		_ = q.conn.Close()
+		eventually(t, "the hangup is reported", q.d.hasHungUp)
+		expect(t, []string{q.other.do("RPUSH jobs a")}, ":1")
+		q.release()
+		awaitDriver(t, q.d, "the session ends", func() bool { return q.d.phase == phaseClosed })
+		expect(t, []string{q.other.do("LLEN jobs")}, length)
+	}
+}
+
 func TestColdQueueKeepsPushRequest(t *testing.T) {
 	q := startQueued(t, "PING")
 	q.d.session.pushes.pushRequested.Store(true)

@@ -130,6 +130,7 @@ type Session struct {
 	wall           time.Time     // now on the corrected clock used for expiry
 	clock          time.Duration // end of the previous command, since the server's start
 	coldUntil      time.Duration // on the same scale as clock; see queueIfCold
+	leftInQueue    bool          // the client hung up before its turn in the cold queue
 	call           call
 
 	// The submission in progress. The callbacks are created once, so that a batch does not
@@ -269,6 +270,10 @@ func (s *Session) Step(ctx context.Context) State {
 		return s.protocolError()
 	case len(s.batch) == 0:
 		return NeedInput
+	case s.leftInQueue && s.needsSequencer && s.mayBlockOnKey():
+		// It could take an element that was pushed after the client left.
+		s.closing = true
+		return Closing
 	case s.srv.opts.Cluster != nil && s.updateRoute(), s.isPaused():
 		return Blocking
 	case s.inLoop && s.mayStallLoop():
