@@ -5,7 +5,7 @@ package mutants
 var scoreTests = Layer{Name: "commands", Package: "./internal/redis/commands/zset"}
 
 var dataMutants = []Mutant{
-	{Name: "list-position-overflows", Rule: "R1", Critical: true, File: "internal/collection/list.go",
+	{Name: "list-position-overflows", Rule: "R1", Critical: true, File: "internal/collection/list_insert.go",
 		Find:    "byte((int(low[i])+0x100)/2)",
 		Replace: "low[i]+(0xff-low[i]+1)/2", Layers: layers(collectionTests.only("TestListPositionsBetween"))},
 	{Name: "open-infinite-bound-is-the-end", Rule: "R1", Critical: true, File: "internal/redis/commands/zset/ranges.go",

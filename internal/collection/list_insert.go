@@ -1,0 +1,154 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"repld/internal/kv"
+	"repld/internal/kv/layout"
+)
+
+// Insert inserts an element before or after a position.
+func (l *List) Insert(at ListPos, element []byte, before bool) error {
+	if l.id == 0 {
+		if l.fitsPacked(encodedLen(element)) {
+			l.body = appendString(l.body[:0], element)
+			point := at.to
+			if before {
+				point = at.from
+			}
+			l.splicePacked(point, point, l.body)
+			l.n++
+			return nil
+		}
+		index := l.indexOf(at)
+		if err := l.unpack(); err != nil {
+			return err
+		}
+		at.name = bytes.Clone(l.rowName(l.first + uint64(index)))
+	}
+	neighbour, err := l.neighbor(at.name, before)
+	if err != nil {
+		return err
+	}
+	if neighbour == nil { // it becomes the first or the last
+		pos := binary.BigEndian.Uint64(at.name[1:])
+		if before {
+			pos--
+			l.first = pos
+		} else {
+			pos++
+			l.last = pos
+		}
+		return l.insertRow(l.rowName(pos), element)
+	}
+	low, high := at.name, neighbour
+	if before {
+		low, high = neighbour, at.name
+	}
+	name := rowNameBetween(low, high)
+	if name == nil || len(name) > maxNameLen {
+		if err := l.renumber(&name, at.name, before); err != nil {
+			return err
+		}
+	} else if l.hasDensePositions() {
+		l.index.startDense()
+	}
+	return l.insertRow(name, element)
+}
+
+// wholeNameLen is the length of the row name for a position without a fraction.
+const wholeNameLen = 1 + 8
+
+// maxNameLen is the maximum length of an element's row name. A few hundred insertions at the same
+// point reach it, and the list is then renumbered.
+const maxNameLen = wholeNameLen + 48
+
+// neighbor returns the name of the preceding or following row, or nil if there is none.
+func (l *List) neighbor(name []byte, before bool) ([]byte, error) {
+	var it *kv.RowIterator
+	if before {
+		it = l.rows.ScanRows(l.id, []byte{layout.NameElement}, name, true)
+	} else {
+		it = l.rows.ScanRows(l.id, append(bytes.Clone(name), 0), []byte{layout.NameElement + 1}, false)
+	}
+	var found []byte
+	if it.Next() {
+		found = bytes.Clone(it.Name())
+	}
+	return found, it.Close()
+}
+
+// rowNameBetween returns a short name that sorts between low and high. The name never ends in a
+// zero byte, so another name always fits before it. Earlier versions did write such names;
+// rowNameBetween returns nil if high is one and no name fits.
+func rowNameBetween(low, high []byte) []byte {
+	name := bytes.Clone(low)
+	n := 0
+	for n < len(low) && n < len(high) && low[n] == high[n] {
+		n++
+	}
+	if n >= wholeNameLen && n < len(low) && n < len(high) && high[n]-low[n] > 1 {
+		return append(name[:n], low[n]+(high[n]-low[n])/2)
+	}
+	if n == len(low) { // low is a prefix of high: append a smaller suffix
+		for ; n < len(high) && high[n] == 0; n++ {
+			name = append(name, 0)
+		}
+		if n == len(high) {
+			return nil
+		}
+		if high[n] > 1 {
+			return append(name, high[n]/2)
+		}
+		return append(name, 0, 0x80)
+	}
+	// high is larger in an earlier byte, so increasing a later byte of low stays below it.
+	for i := max(n+1, wholeNameLen); i < len(low); i++ {
+		if low[i] < 0xff {
+			return append(name[:i], byte((int(low[i])+0x100)/2))
+		}
+	}
+	return append(name, 0x80)
+}
+
+// renumber moves all elements to whole positions, leaving one free before or after at. It stores
+// the free position's row name in *name.
+func (l *List) renumber(name *[]byte, at []byte, before bool) error {
+	if err := l.index.drop(); err != nil {
+		return err
+	}
+	type element struct{ name, value []byte }
+	var all []element
+	it := l.iterRows(false)
+	for it.Next() {
+		all = append(all, element{bytes.Clone(it.Name()), bytes.Clone(it.Value())})
+	}
+	if err := it.Close(); err != nil {
+		return err
+	}
+	for _, e := range all {
+		if err := l.deleteRow(e.name); err != nil {
+			return err
+		}
+	}
+	l.first, l.fractional = listMiddle, 0
+	pos := l.first
+	for _, e := range all {
+		here := bytes.Equal(e.name, at)
+		if here && before {
+			*name = bytes.Clone(l.rowName(pos))
+			pos++
+		}
+		if err := l.setRow(l.rowName(pos), e.value); err != nil {
+			return err
+		}
+		pos++
+		if here && !before {
+			*name = bytes.Clone(l.rowName(pos))
+			pos++
+		}
+	}
+	l.last = pos - 1
+	return nil
+}
