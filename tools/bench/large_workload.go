@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"math/bits"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -151,9 +153,11 @@ func loadKeys(ctx context.Context, o options, address string, from, to int, dead
 	return min(int(next.Load()), to), errors.Join(ctx.Err(), cmp.Or(errs...))
 }
 
-// measureWarm runs the warmWorkloads on a deployment.
-func (r *largeReport) measureWarm(ctx context.Context, o options, run *deployment) error {
+// measureWarm runs the warmWorkloads on a deployment. It reads the tables in dir before each,
+// because a virtual machine may reclaim idle pages although it has free memory.
+func (r *largeReport) measureWarm(ctx context.Context, o options, run *deployment, dir string) error {
 	for _, x := range warmWorkloads {
+		eachTable(dir, func(f *os.File) { _, _ = io.Copy(io.Discard, f) })
 		if x.writes == 1 {
 			o.seconds = o.writeSeconds
 		}
@@ -184,7 +188,7 @@ func (r *deployment) cpuSeconds() (sum float64) {
 
 // awaitIdle waits until the servers have finished their compactions, for at most limit. It records
 // how long they worked.
-func (r *largeReport) awaitIdle(ctx context.Context, run *deployment, limit time.Duration) {
+func (r *largeReport) awaitIdle(ctx context.Context, run *deployment, after string, limit time.Duration) {
 	const step, quiet = 500 * time.Millisecond, 3 * time.Second
 	began := time.Now()
 	busy := began
@@ -194,5 +198,5 @@ func (r *largeReport) awaitIdle(ctx context.Context, run *deployment, limit time
 			busy = time.Now()
 		}
 	}
-	r.add("compactions after the load, s", busy.Sub(began).Seconds())
+	r.add("compactions after "+after+", s", busy.Sub(began).Seconds())
 }

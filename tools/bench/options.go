@@ -81,7 +81,7 @@ func parse() (options, error) {
 	flag.IntVar(&o.cacheMiB, "cache", 40, "with -large, the cache of each server in MiB")
 	flag.Float64Var(&o.writeSeconds, "write-seconds", 30, "with -large, the duration of the SET workload, which should include compactions")
 	flag.DurationVar(&o.loadTime, "load-time", 40*time.Minute, "with -large, stop loading keys after this time")
-	flag.DurationVar(&o.settleTime, "settle-time", 2*time.Minute, "with -large, the longest wait for compactions after the load")
+	flag.DurationVar(&o.settleTime, "settle-time", 2*time.Minute, "with -large, the longest wait for compactions after the load and after SET")
 	flag.Parse()
 	if o.files = flag.Args(); o.report != (len(o.files) > 0) {
 		return o, fmt.Errorf("files are arguments of -report, and it needs some: %q", o.files)
