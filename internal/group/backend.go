@@ -109,11 +109,14 @@ func (b *Backend) TryConfirmActive() bool {
 }
 
 // Ready implements backend.Backend.
-func (b *Backend) Ready() bool {
+func (b *Backend) Ready() bool { return b.ReadyToRead() && (!b.Active() || b.Seq.Ready()) }
+
+// ReadyToRead implements backend.Backend.
+func (b *Backend) ReadyToRead() bool {
 	if !b.Active() {
 		return true // a standby replies or refuses without blocking
 	}
-	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.leases.leaseOptional()) && b.Seq.Ready()
+	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.leases.leaseOptional())
 }
 
 // EndWait implements backend.Backend.

@@ -17,6 +17,7 @@ type stateReader struct {
 	snap *pebble.Snapshot // nil for the latest state
 
 	nonblocking bool
+	readTables  bool  // see ReadTables
 	miss        *Miss // what nonblocking reads could not read; nil if they all succeeded
 }
 
@@ -38,6 +39,7 @@ func (r *stateReader) source() pebble.Reader {
 // Get implements pointReader. It does not look at the write buffer.
 func (r *stateReader) Get(row []byte) (value []byte, closer io.Closer, err error) {
 	r.s.compactions.RecordRead(1)
+	defer r.recordTableReads(r.s.files.Reads())
 	if !r.nonblocking {
 		return r.source().Get(row)
 	}
@@ -73,6 +75,11 @@ func seekRow(r pebble.Reader, row []byte) (value []byte, closer io.Closer, err e
 	return nil, nil, err
 }
 
+// recordTableReads is called after a call into Pebble, with the count of reads before it.
+func (r *stateReader) recordTableReads(before uint64) {
+	r.readTables = r.readTables || r.s.files.Reads() != before
+}
+
 // recordMiss returns the Miss to which a read adds what it could not read.
 func (r *stateReader) recordMiss() *Miss {
 	if r.miss == nil {
@@ -80,6 +87,13 @@ func (r *stateReader) recordMiss() *Miss {
 		r.s.misses.Add(1)
 	}
 	return r.miss
+}
+
+// ReadTables reports whether any read since the last call needed a block that was not in the block
+// cache. It is an estimate: the concurrent read of another goroutine can also make it true.
+func (r *stateReader) ReadTables() (read bool) {
+	read, r.readTables = r.readTables, false
+	return read
 }
 
 // endNonblocking makes reads blocking again and returns their Miss, or nil.
@@ -132,6 +146,7 @@ func (s *pebbleSource) next() bool {
 	}
 	nowait.Set(s.r.nonblocking)
 	defer nowait.Set(false)
+	defer s.r.recordTableReads(s.r.s.files.Reads())
 	ok := s.step()
 	if ok {
 		s.value, s.err = s.it.ValueAndErr()

@@ -222,7 +222,12 @@ func (t *Txn) readApplied(row []byte, h cache.Hash, value bool) (Entry, bool, er
 	}
 	defer t.q.s.refs.release()
 	in, key := layout.SplitKeyRow(row)
-	if value {
+	if !value {
+		if e, known := t.q.s.readCache.Get(in, key, t.readBuf[:0]); known {
+			t.readBuf, e.Value = e.Value, nil // clients often read a key before they replace it
+			return e, true, nil
+		}
+	} else {
 		if e, known := t.q.s.readCache.Get(in, key, t.value[:0]); known {
 			t.value = e.Value
 			e.Value = slices.Clip(e.Value)

@@ -290,7 +290,7 @@ func (v *ReadView) Close() error {
 	if !v.open {
 		return nil
 	}
-	v.open, v.nonblocking, v.miss = false, false, nil
+	v.open, v.nonblocking, v.readTables, v.miss = false, false, false, nil
 	var err error
 	if v.snap != nil {
 		err = v.snap.Close()

@@ -6,6 +6,9 @@
 // uses only some of the processors. During long CPU-bound work, such as a flush or compaction, it
 // uses all of them, so that clients are not delayed.
 //
+// Go polls the network only every 10 ms while no processor is idle. If such work occupies all
+// processors, the node therefore adds one, and the kernel schedules its thread when input arrives.
+//
 // The setting is process-wide, so the state is global. Nothing changes until Limit is called.
 package maxprocs
 
@@ -51,10 +54,23 @@ func BeginBusy() (end func()) {
 	if usage.calm == 0 || usage.calm == usage.all {
 		return func() {}
 	}
-	if usage.busy++; usage.busy == 1 {
-		set(usage.all)
+	if usage.busy++; usage.busy == usage.all {
+		set(usage.all + 1)
+	} else if usage.busy == 1 {
+		set(max(usage.all, runtime.GOMAXPROCS(0)))
 	}
 	return sync.OnceFunc(endBusy)
+}
+
+// Workers returns how many goroutines can be in busy periods and leave a processor idle, and at
+// least 1.
+func Workers() int {
+	usage.Lock()
+	defer usage.Unlock()
+	if usage.calm == 0 || usage.calm == usage.all {
+		return max(1, runtime.GOMAXPROCS(0)-1)
+	}
+	return usage.all
 }
 
 // endBusy ends a busy period.

@@ -42,4 +42,10 @@ func testLimit(t *testing.T) {
 	if got := now(); got != 1 {
 		t.Fatalf("%d processors when the moment was over", got)
 	}
+	for range Workers() {
+		defer BeginBusy()()
+	}
+	if got := now(); Workers() != 4 || got != 5 {
+		t.Fatalf("%d processors for %d workers, want 5 for 4", got, Workers())
+	}
 }

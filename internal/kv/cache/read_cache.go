@@ -188,7 +188,7 @@ func (s *readCacheShard) lookup(in layout.KeyspaceID, key []byte, b *readCacheBu
 
 // Get returns the cached entry of key, with its value appended to buf. known is false on a miss.
 func (c *ReadCache) Get(in layout.KeyspaceID, key, buf []byte) (e layout.Entry, known bool) {
-	if c == nil {
+	if c == nil || !c.used.Load() {
 		return layout.Entry{}, false
 	}
 	s, b, hash := c.find(in, key)

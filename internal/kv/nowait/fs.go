@@ -15,6 +15,7 @@ const maxDiskReads = 256
 // FS is a file system whose tables obey the mode of the goroutine that reads them.
 type FS struct {
 	vfs.FS
+	reads   atomic.Uint64
 	waiting atomic.Int64  // reads that wait for the disk or for a slot
 	slots   chan struct{} // semaphore of maxDiskReads
 }
@@ -27,6 +28,9 @@ func (fs *FS) Unwrap() vfs.FS { return fs.FS }
 
 // Waiting reports whether any read is waiting for the disk.
 func (fs *FS) Waiting() bool { return fs.waiting.Load() > 0 }
+
+// Reads returns the number of reads of tables, from the page cache or the disk.
+func (fs *FS) Reads() uint64 { return fs.reads.Load() }
 
 // Open implements vfs.FS. Pebble opens a table for random reads, and once more, for sequential
 // reads, to compact it.
@@ -47,6 +51,7 @@ type table struct {
 
 // ReadAt implements vfs.File.
 func (t *table) ReadAt(b []byte, offset int64) (int, error) {
+	t.fs.reads.Add(1)
 	if t.fd != vfs.InvalidFd && readCached(t.fd, b, offset) {
 		return len(b), nil
 	}

@@ -46,6 +46,9 @@ type Backend interface {
 	// waiting, for example for a lease or for write capacity.
 	Ready() bool
 
+	// ReadyToRead is like Ready, but only for View. It does not depend on the sequencer lock.
+	ReadyToRead() bool
+
 	// Unwatch removes all keys that w watches. It does not take the sequencer lock.
 	Unwatch(w *Watcher)
 
@@ -87,6 +90,8 @@ type View interface {
 	// called. That returns what they could not read, or nil.
 	BeginNonblocking()
 	EndNonblocking() *kv.Miss
+	// ReadTables estimates whether the reads since its last call have missed the block cache.
+	ReadTables() bool
 	// Close releases the view.
 	Close() error
 }

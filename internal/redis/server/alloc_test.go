@@ -129,3 +129,4 @@ func TestHotPathAllocations(t *testing.T) {
 
 func (*hotView) BeginNonblocking()        {}
 func (*hotView) EndNonblocking() *kv.Miss { return nil }
+func (*hotView) ReadTables() bool         { return false }

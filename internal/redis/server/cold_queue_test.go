@@ -3,7 +3,6 @@
 package server
 
 import (
-	"math"
 	"net"
 	"strconv"
 	"strings"
@@ -50,46 +49,106 @@ type queuedPeer struct {
 func startQueued(t *testing.T, line string) queuedPeer {
 	t.Helper()
 	s, path := startServer(t, Options{Backend: newFake(t)})
+	return queueRequest(t, s, path, line)
+}
+
+// queueRequest sends line on the first connection of s, behind a backlog that no worker serves.
+func queueRequest(t *testing.T, s *Server, path, line string) queuedPeer {
+	t.Helper()
 	p := dial(t, path)
 	p.do("PING")
 	d := onlyDriver(t, s)
 	d.mu.Lock()
-	d.session.coldUntil = math.MaxInt64
+	d.session.misses = maxMissScore
 	d.mu.Unlock()
 
-	// coldLoop waits for the lock of a connection that nothing else uses.
-	conn, _ := net.Pipe()
-	first := newDriver(s, newSession(s, s.lastID.Add(1), "", "", false), conn)
-	first.onClose = func() {}
-	first.mu.Lock()
-	release := sync.OnceFunc(first.mu.Unlock)
+	s.cold.start.Do(func() {})
+	release := sync.OnceFunc(func() { s.loopsDone.Go(s.serveColdQueue) })
 	t.Cleanup(release)
-	d.loop.cold <- first
-	eventually(t, "coldLoop is busy", func() bool { return len(d.loop.cold) == 0 })
-
+	addBacklog(s, 1)
 	p.send(encode(strings.Fields(line)...))
-	awaitDriver(t, d, "the request is queued", func() bool { return len(d.loop.cold) == 1 })
+	awaitDriver(t, d, "the request is queued", func() bool { return len(s.cold.drivers) == 2 })
 	return queuedPeer{p, d, dial(t, path), release}
 }
 
-func TestColdQueueIsUsedAfterMiss(t *testing.T) {
+// addBacklog queues n connections without requests.
+func addBacklog(s *Server, n int) {
+	for range n {
+		conn, _ := net.Pipe()
+		d := newDriver(s, newSession(s, s.lastID.Add(1), "", "", false), conn)
+		d.onClose = func() {}
+		s.cold.drivers <- d
+	}
+}
+
+func TestMissScore(t *testing.T) {
+	// m is a read that misses, h one that hits, and w a write.
+	for pattern, want := range map[string]bool{"m": true, "mhh": true, "mmmmmmmmmw": true, "h": false, "mhhhhh": false, "mw": false} {
+		for _, score := range []missScore{0, maxMissScore} {
+			for _, c := range strings.Repeat(pattern, 100) {
+				if c == 'w' {
+					score.recordWrite()
+				} else {
+					score.recordRead(c == 'm')
+				}
+			}
+			if cold := score >= coldScore; cold != want {
+				t.Errorf("%s: cold is %v, want %v", pattern, cold, want)
+			}
+		}
+	}
+}
+
+func TestMissScoreFollowsCommands(t *testing.T) {
 	s, path := startServer(t, Options{Backend: startCold(t, "MSET"+numbered(10, "k# PAD")).fakeBackend})
-	dial(t, path).do("MGET k2 k4 k6")
-	d := onlyDriver(t, s)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	l := &eventLoop{cold: make(chan *driver, 1)}
-	if d.session.coldUntil == 0 {
-		t.Fatal("the miss did not make the connection cold")
+	p := dial(t, path)
+	scoreAfter := func(line string) missScore {
+		p.do(line)
+		d := onlyDriver(t, s)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return d.session.misses
 	}
-	if d.session.clock = d.session.coldUntil; l.queueIfCold(d) {
-		t.Error("queued after the cold period")
+	miss, hit, write := scoreAfter("GET k4"), scoreAfter("GET k4"), scoreAfter("SET k4 v")
+	if miss <= hit || hit <= write {
+		t.Errorf("scores after a miss, a hit and a write: %d, %d, %d", miss, hit, write)
 	}
-	if d.session.clock--; !l.queueIfCold(d) {
-		t.Error("not queued during the cold period")
+}
+
+// A read is queued again only once. It then gets a goroutine that may wait for the disk.
+func TestColdQueueRetriesOnce(t *testing.T) {
+	s, path := startServer(t, Options{Backend: startCold(t, "MSET"+numbered(10, "k# PAD")).fakeBackend})
+	q := queueRequest(t, s, path, "EXISTS k4")
+	for _, want := range []int{minRetryBacklog + 1, minRetryBacklog} {
+		for len(s.cold.drivers) > 0 {
+			<-s.cold.drivers
+		}
+		addBacklog(s, minRetryBacklog)
+		if q.d.afterColdQueue(nil); len(s.cold.drivers) != want {
+			t.Errorf("%d connections are queued, want %d", len(s.cold.drivers), want)
+		}
 	}
-	if l.queueIfCold(d) {
-		t.Error("queued although the queue is full")
+	q.release()
+	expect(t, []string{q.reply(), q.do("PING")}, ":1", "+PONG")
+}
+
+// Each client gets its own replies, in order, while it moves between its loop and the workers.
+func TestColdQueueWithManyClients(t *testing.T) {
+	const clients, rounds = 32, 30
+	s, path := startServer(t, Options{Backend: startCold(t, "MSET"+numbered(clients*rounds+1, "k# # k#x PAD")).fakeBackend})
+	var peers []*peer
+	for range clients {
+		peers = append(peers, dial(t, path))
+	}
+	for round := range rounds {
+		n := func(client int) string { return strconv.Itoa(1 + client*rounds + round) }
+		for i, p := range peers {
+			p.send(encode("GET", "k"+n(i)))
+		}
+		for i, p := range peers {
+			p.send(encode("ECHO", "after"))
+			expect(t, []string{p.reply(), p.reply()}, strconv.Quote(n(i)), `"after"`)
+		}
 	}
 }
 

@@ -184,7 +184,9 @@ func (d *driver) runUntilWait(settle bool, out *ioBatch) {
 			}
 			return
 		case Blocking:
-			d.detachFromLoop(false)
+			if !d.retryInColdQueue() {
+				d.detachFromLoop(false)
+			}
 			return
 		case Flush:
 			if len(d.session.Output()) > commands.ChunkBytes && !d.send() {

@@ -21,7 +21,6 @@ type eventLoop struct {
 	srv  *Server
 	poll *sockio.Poller
 	wake chan struct{} // capacity 1: something was posted
-	cold chan *driver  // see queueIfCold
 
 	mu struct {
 		sync.Mutex
@@ -37,18 +36,18 @@ const maxIdleDedicated = 128
 // and replication. If no loop can be started, each connection gets a goroutine.
 func (s *Server) startLoops() {
 	s.dedicated = workers.NewPool(maxIdleDedicated, s.loopsEnd)
+	s.cold.drivers = make(chan *driver, coldQueueLen)
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		p, err := sockio.NewPoller()
 		if err != nil {
 			s.opts.Logger.Warn("cannot start an event loop; without one, each client is served by its own goroutine", "error", err)
 			break
 		}
-		l := &eventLoop{srv: s, poll: p, wake: make(chan struct{}, 1), cold: make(chan *driver, coldQueueLen)}
+		l := &eventLoop{srv: s, poll: p, wake: make(chan struct{}, 1)}
 		l.mu.drivers = make(map[int64]*driver)
 		s.loops = append(s.loops, l)
 		s.loopsDone.Go(l.readLoop)
 		s.loopsDone.Go(l.replyLoop)
-		s.loopsDone.Go(l.coldLoop)
 	}
 }
 
@@ -137,7 +136,7 @@ func (l *eventLoop) readLoop() {
 		}
 	}
 	execute := func(d *driver) {
-		if d.afterRead(out); out.due() {
+		if d.afterRead(out, len(in.drivers)); out.due(maxIOBatchDelay) {
 			out.run((*driver).afterWrite)
 		}
 	}
@@ -172,7 +171,7 @@ func (l *eventLoop) replyLoop() {
 			list, l.mu.posted = l.mu.posted, list[:0]
 			l.mu.Unlock()
 			for i, d := range list {
-				if d.onPosted(out); out.due() {
+				if d.onPosted(out); out.due(maxIOBatchDelay) {
 					out.run((*driver).afterWrite)
 				}
 				list[i] = nil

@@ -198,6 +198,8 @@ func (f *fakeBackend) TryConfirmActive() bool { return f.ConfirmActive() }
 // Ready implements Backend.
 func (f *fakeBackend) Ready() bool { return true }
 
+func (f *fakeBackend) ReadyToRead() bool { return true }
+
 func (f *fakeBackend) Unwatch(w *backend.Watcher) { f.watches.Remove(w) }
 
 func (f *fakeBackend) WaitAcked(ctx context.Context, _ wal.Epoch, lsn wal.LSN, n int) int {

@@ -6,9 +6,9 @@ import (
 	"repld/internal/base/sockio"
 )
 
-// ioBatch is a set of connections of one event loop that are read or written with a single system
-// call (see sockio.Batch for the benefit). The batch has exclusive use of them until then, and
-// their phase is phaseBatched.
+// ioBatch is a set of connections that are read or written with a single system call (see
+// sockio.Batch for the benefit). The batch has exclusive use of them until then, and their
+// phase is phaseBatched.
 type ioBatch struct {
 	calls   *sockio.Batch
 	drivers []*driver
@@ -57,9 +57,9 @@ func (c *ioBatch) addWrite(d *driver) bool {
 
 func (c *ioBatch) full() bool { return len(c.drivers) == sockio.MaxBatch || c.bytes > maxIOBatchBytes }
 
-// due reports whether the batch should be sent, because it is full or has waited long enough.
-func (c *ioBatch) due() bool {
-	return c.full() || len(c.drivers) > 0 && time.Since(c.since) > maxIOBatchDelay
+// due reports whether the batch should be sent, because it is full or has waited for delay.
+func (c *ioBatch) due(delay time.Duration) bool {
+	return c.full() || len(c.drivers) > 0 && time.Since(c.since) > delay
 }
 
 // run performs the reads or writes, and then calls next for each connection.
@@ -72,12 +72,12 @@ func (c *ioBatch) run(next func(d *driver)) {
 	c.drivers, c.bytes = c.drivers[:0], 0
 }
 
-// afterRead resumes a connection after a batched read. Its replies are added to out.
-func (d *driver) afterRead(out *ioBatch) {
+// afterRead resumes a connection after a batch of n reads. Its replies are added to out.
+func (d *driver) afterRead(out *ioBatch, n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	defer d.recoverPanic()
-	if d.finishRead() && !d.loop.queueIfCold(d) {
+	if d.finishRead() && !d.queueIfCold(n) {
 		d.runUntilWait(false, out)
 	}
 	d.finishDeferredClose()

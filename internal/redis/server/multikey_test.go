@@ -71,3 +71,4 @@ func TestSeveralKeys(t *testing.T) {
 
 func (*changingView) BeginNonblocking()        {}
 func (*changingView) EndNonblocking() *kv.Miss { return nil }
+func (*changingView) ReadTables() bool         { return false }

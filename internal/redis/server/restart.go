@@ -16,7 +16,8 @@ import (
 //  3. That goroutine fetches the missing data, together with the keys of the whole batch.
 //  4. The command runs again on the current state. Under the lock it may miss again.
 //
-// A script that exceeds its budget is restarted in the same way, without step 3.
+// A script that exceeds its budget is restarted in the same way, without step 3. A single read
+// may first be tried again in the cold queue; see retryInColdQueue.
 
 // errNothingExecuted ends a submission whose first command is restarted. It has no replies, so it
 // need not wait for the records in flight.
@@ -30,11 +31,10 @@ func mustRestart(err error) bool {
 // leaves the event loop.
 func (s *Session) restartCommand(why error) {
 	s.abortStreamedReply()
-	if s.miss, _ = errors.AsType[*kv.Miss](why); s.miss != nil {
-		s.coldUntil = s.clock + coldPeriod
-	}
+	s.miss, _ = errors.AsType[*kv.Miss](why)
 	e := &s.batch[s.next-1]
 	e.restarts++
+	e.requeued = false
 	s.skipOne = e.quiet && !s.replyOff
 	if e.cmd.Name == "exec" {
 		s.tx.open = true
@@ -70,6 +70,7 @@ func (s *Session) beginViewReads() {
 
 // endViewReads replaces *err if a read since beginViewReads has missed.
 func (s *Session) endViewReads(err *error) {
+	s.misses.recordRead(s.view.ReadTables())
 	if miss := s.view.EndNonblocking(); miss != nil {
 		*err = miss
 	}

@@ -73,6 +73,7 @@ type Server struct {
 
 	loops     []*eventLoop  // started for the first connection that can use one
 	dedicated *workers.Pool // serves the connections that have left their loop
+	cold      coldQueue
 	loopsOnce sync.Once
 	loopsEnd  chan struct{}
 	loopsDone sync.WaitGroup // the goroutines of the loops

@@ -63,6 +63,7 @@ type batchEntry struct {
 	receipt    bool   // is answered with a receipt
 	mayBlock   bool   // may block on a key
 	restarts   uint8  // discarded executions; see restartCommand
+	requeued   bool   // since the last restart; see retryInColdQueue
 	prefetched bool   // its keys were added to a kv.Miss
 	overdue    bool   // is forwarded once more after its timeout: see prepareBlockingRetry
 	index      int    // position in its forwarded request
@@ -129,7 +130,7 @@ type Session struct {
 	now            time.Time
 	wall           time.Time     // now on the corrected clock used for expiry
 	clock          time.Duration // end of the previous command, since the server's start
-	coldUntil      time.Duration // on the same scale as clock; see queueIfCold
+	misses         missScore     // see queueIfCold
 	leftInQueue    bool          // the client hung up before its turn in the cold queue
 	call           call
 
@@ -221,7 +222,26 @@ func (s *Session) setDedicated(yes bool) { s.inLoop = !yes }
 
 // mayStallLoop reports whether the batch may block or run long enough to delay other connections.
 func (s *Session) mayStallLoop() bool {
-	return len(s.batch) == 1 && s.batch[0].cmd != nil && s.batch[0].cmd.Has(commands.Unbatched) || s.batch[0].restarts > 0 || s.srv.large.anyInBatch(s.batch) || !s.srv.opts.Backend.Ready()
+	switch first := &s.batch[0]; {
+	case len(s.batch) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched):
+		return true
+	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch):
+		return true
+	case s.onlyReadsData():
+		return !s.srv.opts.Backend.ReadyToRead()
+	}
+	return !s.srv.opts.Backend.Ready()
+}
+
+// onlyReadsData reports whether the batch needs nothing but a view. Commands such as CLIENT UNBLOCK
+// take the sequencer lock although they do not write.
+func (s *Session) onlyReadsData() bool {
+	for i := range s.batch {
+		if cmd := s.batch[i].cmd; cmd == nil || !cmd.Has(commands.Read) {
+			return false
+		}
+	}
+	return !s.needsSequencer
 }
 
 // Input returns the reader that takes received bytes when the state is NeedInput.
@@ -351,6 +371,7 @@ func (s *Session) runReadOnlyBatch() State {
 // submitBatch gives the batch to the sequencer.
 func (s *Session) submitBatch(ctx context.Context) State {
 	s.mode = modeSubmit
+	s.misses.recordWrite()
 	s.base, s.db = s.out.Len(), s.call.DB
 	s.waiting, s.evaluated, s.recordedBytes = true, false, 0
 	if s.tx.needStatus {
