@@ -87,6 +87,9 @@ func (d *driver) retryInColdQueue() bool {
 	if s.miss == nil || s.needsSequencer || len(s.batch) != 1 || s.batch[0].restarts != 1 {
 		return false
 	}
+	if len(s.Output()) > 0 {
+		return false // afterColdQueue may close the connection without sending these replies
+	}
 	if len(q.drivers) < minRetryBacklog || !q.offer(d) {
 		return false
 	}
