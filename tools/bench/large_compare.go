@@ -127,7 +127,7 @@ func (r *largeReport) measureCold(ctx context.Context, o options, s *singleServe
 // compaction deletes meanwhile.
 func eachTable(dir string, fn func(*os.File)) {
 	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
-		if filepath.Ext(path) != ".sst" || strings.Contains(path[len(dir):], "checkpoint") {
+		if filepath.Ext(path) != ".sst" || strings.Contains(path[len(dir):], "/ring/") {
 			return nil
 		}
 		if f, err := os.Open(path); err == nil {
