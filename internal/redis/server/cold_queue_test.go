@@ -135,7 +135,7 @@ func TestColdQueueRetriesOnce(t *testing.T) {
 // Each client gets its own replies, in order, while it moves between its loop and the workers.
 func TestColdQueueWithManyClients(t *testing.T) {
 	const clients, rounds = 32, 30
-	s, path := startServer(t, Options{Backend: startCold(t, "MSET"+numbered(clients*rounds+1, "k# # k#x PAD")).fakeBackend})
+	_, path := startServer(t, Options{Backend: startCold(t, "MSET"+numbered(clients*rounds+1, "k# # k#x PAD")).fakeBackend})
 	var peers []*peer
 	for range clients {
 		peers = append(peers, dial(t, path))
