@@ -29,6 +29,10 @@ func TestSlotGuard(t *testing.T) {
 					c.nodes["a"].mustSet("key") // lets the guard skip the rest of this epoch
 					c.waitSettled("a")
 					requireNoError(t, guard.Check())
+					requireNoError(t, c.nodes["a"].write(func(txn *kv.Txn) error {
+						_, err := txn.Delete([]byte("key")) // only an empty group claims slots
+						return err
+					}))
 					c.stop("a")
 					c.promote(x.writer)
 				}

@@ -22,9 +22,10 @@ func (g *Guard) Check() error {
 	if epoch == g.cleared.Load() {
 		return nil
 	}
-	// Only an active with slots writes the record, and it does so before the first key.
+	// Only an active with slots writes the record, and only while the group has no keys. Keys of an
+	// earlier epoch prove nothing: a standby may not have applied their deletion yet.
 	final := g.Group.Active()
-	if !final {
+	if !final && uint64(g.Group.State.Applied().Epoch) == epoch {
 		keys, _ := g.Group.KeyCounts() // after an error, the next request checks again
 		final = len(keys) > 0
 	}
