@@ -18,7 +18,7 @@ const webTimeout = 30 * time.Second
 // httpService serves h on at most maxConns connections. timeout limits each response; 0 disables
 // the limit, for streaming responses.
 func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxConns int, timeout time.Duration) service {
-	limiter := connlimit.New(connlimit.Options{Max: maxConns, Files: d.files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
+	limiter := connlimit.New(connlimit.Options{Max: maxConns, Files: d.files, Reserved: connlimit.Reservation{Kind: "http", Percent: 2}, OnEvict: func(c net.Conn, why error) {
 		d.node.LogLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	ctx, stop := context.WithCancel(context.Background())

@@ -14,7 +14,7 @@
 //     their [FDBudget], which leaves descriptors for the log, the state and the peers.
 //   - An authenticated connection is never evicted. A flood from one host evicts its own
 //     connections, oldest first, and not those of other hosts.
-//   - The descriptors reserved for a limiter are available regardless of the load on the others.
+//   - The descriptors reserved for a kind of listener are available regardless of other load.
 //
 // # Assumptions
 //

@@ -9,13 +9,26 @@ import (
 // FDBudget is the number of file descriptors that the limiters of a process may use for
 // connections.
 type FDBudget struct {
-	all  int
-	mu   sync.Mutex
-	free int // shared by all limiters; excludes their reserved descriptors
+	all   int
+	mu    sync.Mutex
+	free  int // shared by all limiters; excludes their reserved descriptors
+	pools map[Reservation]*reservedPool
 }
 
+// Reservation is the part of an FDBudget that only one kind of listener may use. All limiters of
+// that kind share it, so it does not grow with the number of groups that a process has opened.
+type Reservation struct {
+	Kind    string
+	Percent int
+}
+
+// reservedPool is the state of a Reservation. used includes the shared descriptors of its limiters.
+type reservedPool struct{ size, used int }
+
 // NewFDBudget returns a budget of n descriptors.
-func NewFDBudget(n int) *FDBudget { return &FDBudget{all: n, free: n} }
+func NewFDBudget(n int) *FDBudget {
+	return &FDBudget{all: n, free: n, pools: map[Reservation]*reservedPool{}}
+}
 
 // Bounds on the descriptors reserved for the log, the state and the peers.
 const minReserved, maxReserved = 128, 4096
@@ -31,28 +44,35 @@ func SplitFDLimit() (connections, reserved int) {
 // Total returns the size of the budget.
 func (f *FDBudget) Total() int { return f.all }
 
-// reserve removes a percentage of the total from the shared pool, and returns that number of
-// descriptors.
-func (f *FDBudget) reserve(percent int) (n int) {
+// reserve returns the pool of r. The first call for r takes its descriptors from the shared ones.
+func (f *FDBudget) reserve(r Reservation) *reservedPool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	n = f.all * percent / 100
-	f.free -= n
-	return n
+	if f.pools[r] == nil {
+		f.pools[r] = &reservedPool{size: f.all * r.Percent / 100}
+		f.free -= f.pools[r].size
+	}
+	return f.pools[r]
 }
 
-func (f *FDBudget) acquire() bool {
+// acquire takes a descriptor from p or, if p is exhausted, a shared one.
+func (f *FDBudget) acquire(p *reservedPool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.free <= 0 {
-		return false
+	if p.used >= p.size {
+		if f.free <= 0 {
+			return false
+		}
+		f.free--
 	}
-	f.free--
+	p.used++
 	return true
 }
 
-func (f *FDBudget) release() {
+func (f *FDBudget) release(p *reservedPool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.free++
+	if p.used--; p.used >= p.size {
+		f.free++
+	}
 }

@@ -28,10 +28,10 @@ type Options struct {
 	// WaitWhenFull makes Enter wait instead of failing if no connection can be evicted. Set it if
 	// authenticated connections leave soon too.
 	WaitWhenFull bool
-	// Files is the descriptor budget shared with the other limiters of the process. ReservedPercent
-	// of it is reserved for this limiter. If Files is nil, only Max applies.
-	Files           *FDBudget
-	ReservedPercent int
+	// Files is the descriptor budget shared with the other limiters of the process, and Reserved is
+	// this limiter's part of it. If Files is nil, only Max applies.
+	Files    *FDBudget
+	Reserved Reservation
 	// OnEvict, if set, is called with each evicted connection and the reason, and with ErrFull for
 	// each rejected one. It must not block.
 	OnEvict func(c net.Conn, why error)
@@ -40,7 +40,7 @@ type Options struct {
 // Limiter limits the connections of one listener, or of several that share a limit.
 type Limiter struct {
 	o        Options
-	reserved int // descriptors reserved in Options.Files
+	reserved *reservedPool // in Options.Files
 
 	mu struct {
 		sync.Mutex
@@ -80,7 +80,7 @@ func New(o Options) *Limiter {
 	}
 	g := &Limiter{o: o}
 	if o.Files != nil {
-		g.reserved = o.Files.reserve(o.ReservedPercent)
+		g.reserved = o.Files.reserve(o.Reserved)
 	}
 	g.mu.max = o.Max
 	g.mu.inside, g.mu.hosts, g.mu.levels, g.mu.left = map[net.Conn]*conn{}, map[string]*hostConns{}, map[int]*list.List{}, make(chan struct{})
@@ -138,7 +138,7 @@ func (g *Limiter) Admit(ctx context.Context, c net.Conn, evict func()) error {
 // g.mu.
 func (g *Limiter) acquireSlot() bool {
 	n := len(g.mu.inside)
-	return n < g.mu.max && (g.o.Files == nil || n < g.reserved || g.o.Files.acquire())
+	return n < g.mu.max && (g.o.Files == nil || g.o.Files.acquire(g.reserved))
 }
 
 // addUnauthenticated registers v as an unauthenticated connection. The caller must hold g.mu.
@@ -246,8 +246,8 @@ func (g *Limiter) Release(c net.Conn) {
 	if v.evicted {
 		g.mu.on--
 	}
-	if g.o.Files != nil && len(g.mu.inside) >= g.reserved {
-		g.o.Files.release()
+	if g.o.Files != nil {
+		g.o.Files.release(g.reserved)
 	}
 	close(g.mu.left)
 	g.mu.left = make(chan struct{})

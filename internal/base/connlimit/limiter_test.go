@@ -142,7 +142,10 @@ func TestLimiterLoginTimeout(t *testing.T) {
 // use.
 func TestFDBudget(t *testing.T) {
 	files := NewFDBudget(10)
-	a, b := New(Options{Max: 100, Files: files, ReservedPercent: 20}), New(Options{Max: 100, Files: files, ReservedPercent: 10})
+	a, b := New(Options{Max: 100, Files: files, Reserved: Reservation{"a", 20}}), New(Options{Max: 100, Files: files, Reserved: Reservation{"b", 10}})
+	for range 16 { // further groups reserve nothing more
+		New(Options{Max: 100, Files: files, Reserved: Reservation{"a", 20}})
+	}
 	in := func(g *Limiter, all []*addrConn) (n int) {
 		for _, c := range all {
 			if g.Admit(t.Context(), c, nil) == nil {

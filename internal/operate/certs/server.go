@@ -71,7 +71,7 @@ func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 		o.LogLimiter = connlimit.NewLogLimiter(o.Logger, nil)
 	}
 	s := &Server{Listener: l, o: o, ready: make(chan net.Conn), ended: make(chan struct{})}
-	s.limiter = connlimit.New(connlimit.Options{Max: o.Max, WaitWhenFull: true, Files: o.Files, ReservedPercent: 1, OnEvict: func(c net.Conn, why error) {
+	s.limiter = connlimit.New(connlimit.Options{Max: o.Max, WaitWhenFull: true, Files: o.Files, Reserved: connlimit.Reservation{Kind: "handshake", Percent: 1}, OnEvict: func(c net.Conn, why error) {
 		o.LogLimiter.Log(connlimit.RemoteHost(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}})
 	s.mu.tried = statFiles(s.files())

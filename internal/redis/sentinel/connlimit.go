@@ -14,7 +14,7 @@ import (
 // initLimiter creates the connection limiter. If no password is required, a connection counts as
 // unauthenticated until its first command, and may stay until its slot is needed.
 func (s *Server) initLimiter() {
-	o := connlimit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, ReservedPercent: 2, OnEvict: func(c net.Conn, why error) {
+	o := connlimit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, Reserved: connlimit.Reservation{Kind: "sentinel", Percent: 2}, OnEvict: func(c net.Conn, why error) {
 		s.opts.LogLimiter.Log(connlimit.RemoteHost(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}}
 	if s.opts.Password != "" {

@@ -20,7 +20,7 @@ const socketReservedPercent = 20
 
 func (s *Server) initLimiters() {
 	newLimiter := func(keep int) *connlimit.Limiter {
-		return connlimit.New(connlimit.Options{Max: s.opts.MaxClients, LoginTimeout: s.opts.LoginTimeout, Files: s.opts.Files, ReservedPercent: keep, OnEvict: s.onConnRejected})
+		return connlimit.New(connlimit.Options{Max: s.opts.MaxClients, LoginTimeout: s.opts.LoginTimeout, Files: s.opts.Files, Reserved: connlimit.Reservation{Kind: "client", Percent: keep}, OnEvict: s.onConnRejected})
 	}
 	s.limiters = connLimiters{socket: newLimiter(socketReservedPercent), tcp: newLimiter(0)}
 }
