@@ -322,6 +322,30 @@ func (d *driver) finishRead() bool {
 	return true
 }
 
+// mayStallLoop reports whether the batch may block or run long enough to delay other connections.
+func (s *Session) mayStallLoop() bool {
+	switch first := &s.batch[0]; {
+	case len(s.batch) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched):
+		return true
+	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch):
+		return true
+	case s.onlyReadsData():
+		return !s.srv.opts.Backend.ReadyToRead()
+	}
+	return !s.srv.opts.Backend.Ready()
+}
+
+// onlyReadsData reports whether the batch needs nothing but a view. Commands such as CLIENT UNBLOCK
+// take the sequencer lock although they do not write.
+func (s *Session) onlyReadsData() bool {
+	for i := range s.batch {
+		if cmd := s.batch[i].cmd; cmd == nil || !cmd.Has(commands.Read) {
+			return false
+		}
+	}
+	return !s.needsSequencer
+}
+
 // detachFromLoop moves the connection to a dedicated goroutine, which returns it to the event loop
 // once it no longer needs to block.
 func (d *driver) detachFromLoop(settle bool) {

@@ -220,30 +220,6 @@ func (s *Session) attachToLoop(answered func()) {
 // setDedicated sets whether the session currently has its own goroutine and may therefore block.
 func (s *Session) setDedicated(yes bool) { s.inLoop = !yes }
 
-// mayStallLoop reports whether the batch may block or run long enough to delay other connections.
-func (s *Session) mayStallLoop() bool {
-	switch first := &s.batch[0]; {
-	case len(s.batch) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched):
-		return true
-	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch):
-		return true
-	case s.onlyReadsData():
-		return !s.srv.opts.Backend.ReadyToRead()
-	}
-	return !s.srv.opts.Backend.Ready()
-}
-
-// onlyReadsData reports whether the batch needs nothing but a view. Commands such as CLIENT UNBLOCK
-// take the sequencer lock although they do not write.
-func (s *Session) onlyReadsData() bool {
-	for i := range s.batch {
-		if cmd := s.batch[i].cmd; cmd == nil || !cmd.Has(commands.Read) {
-			return false
-		}
-	}
-	return !s.needsSequencer
-}
-
 // Input returns the reader that takes received bytes when the state is NeedInput.
 func (s *Session) Input() *resp.Reader { return s.in }
 
