@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/testutil/frozen"
+	"repld/internal/testutil/proc"
 )
 
 // process is a child process whose output is appended to a file.
@@ -98,5 +98,5 @@ func (p *process) freeze() error {
 	if err := p.signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	return frozen.Wait(p.pid(), 20*time.Second)
+	return proc.WaitFrozen(p.pid(), 20*time.Second)
 }

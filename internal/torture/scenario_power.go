@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/failpoint"
-	"repld/internal/testutil/frozen"
+	"repld/internal/testutil/proc"
 	"repld/wal"
 )
 
@@ -184,7 +184,7 @@ const armedWait = 2 * time.Second
 // does not stop in a later round.
 func (c *powerCutter) cutArmed(name string) error {
 	p := c.p
-	reached := frozen.Wait(c.node.proc.pid(), armedWait) == nil
+	reached := proc.WaitFrozen(c.node.proc.pid(), armedWait) == nil
 	if !reached && !c.node.proc.alive() {
 		return p.exitError(c.node)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -50,7 +51,7 @@ func runSerialSharded(t *testing.T, bin string, budget time.Duration, seed uint6
 	deadline := time.Now().Add(budget)
 	t.Logf("REPLD_SEED=%d", seed)
 	r := &shardedRun{t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
-	r.Cluster = sharded.Start(t, sharded.Spec{Shards: 2, Bin: bin})
+	r.Cluster = sharded.Start(t, sharded.Spec{Shards: 2, Repld: filepath.Join(bin, "repld")})
 	r.AddNode()
 	for ; r.row.Rounds == 0 || time.Now().Before(deadline); r.row.Rounds++ {
 		if r.runRound(); t.Failed() {

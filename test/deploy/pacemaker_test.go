@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"repld/internal/testutil/cluster"
 	"repld/internal/testutil/netns"
 	"repld/internal/testutil/testenv"
 )
@@ -66,18 +67,18 @@ func withPacemaker(t *testing.T, body func(*pacemaker)) {
 	isolated(t, "loop devices", loopProbe, func(t *testing.T) {
 		onFailure(t, `tail -n 15 /var/log/?.log /var/log/?/repld.log
 			grep -hE 'error|warning|Result of' /var/log/?/pacemaker/pacemaker.log | sort | tail -n 60`)
-		body(&pacemaker{t, t.TempDir(), netns.New(t, "a", "b", "c", "client"), map[string]host{}})
+		body(&pacemaker{t, t.TempDir(), cluster.Machines(t, "a", "b", "c", "client"), map[string]host{}})
 	})
 }
 
 func (p *pacemaker) boot(name string) {
 	machine := p.net.Host(name)
-	machine.Plug(0)
+	must(p.t, machine.Plug(0))
 	cmd := machine.Command("unshare", "--mount", "--uts", "--ipc", "--pid", "--kill-child", "--mount-proc",
 		"testdata/pacemaker.sh", name, binaries(p.t), p.dir+"/shop/"+name)
 	kill := start(p.t, cmd)
 	p.running[name] = host{cmd.Process.Pid, func() {
-		machine.Unplug(0)
+		must(p.t, machine.Unplug(0))
 		kill()
 		must(p.t, machine.Command("ip", "addr", "flush", "to", virtualIP).Run())
 		delete(p.running, name)

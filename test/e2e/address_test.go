@@ -25,8 +25,8 @@ import (
 
 	"repld/internal/operate/vip"
 	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/frozen"
 	"repld/internal/testutil/netns"
+	"repld/internal/testutil/proc"
 )
 
 const sharedAddress = "10.77.0.50"
@@ -71,7 +71,7 @@ func (s *vipHost) startVIPDaemon() {
 // respond until then.
 func (s *vipHost) freeze(cmd *exec.Cmd) {
 	s.t.Helper()
-	if err := errors.Join(cmd.Process.Signal(syscall.SIGSTOP), frozen.Wait(cmd.Process.Pid, waitLong)); err != nil {
+	if err := errors.Join(cmd.Process.Signal(syscall.SIGSTOP), proc.WaitFrozen(cmd.Process.Pid, waitLong)); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -98,7 +98,7 @@ func (s *vipHost) hasAddress() (found bool, err error) {
 // never both hold the address for longer than its lifetime. REPLD_ROUNDS sets the number of rounds.
 func TestSharedAddress(t *testing.T) {
 	rounds := rounds(t, 4)
-	machines := netns.New(t, "a", "b", "w", "client")
+	machines := cluster.Machines(t, "a", "b", "w", "client")
 	dir := t.TempDir()
 	args := []string{"init", "shop", "--dir", filepath.Join(dir, "shop"), "--address", sharedAddress + "/24"}
 	stations := map[string]*vipHost{}

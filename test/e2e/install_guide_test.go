@@ -124,7 +124,7 @@ func installGuideCommands(t *testing.T) (lines [][2]string) {
 func TestInstallGuide(t *testing.T) {
 	deb := builtPackage(t, "repld_*.deb")
 	testenv.Program(t, "dpkg")
-	network, backup := netns.New(t, "a", "b", "w"), t.TempDir()
+	network, backup := cluster.Machines(t, "a", "b", "w"), t.TempDir()
 	a, b, w := newMachine(t, network.Host("a"), backup), newMachine(t, network.Host("b"), backup), newMachine(t, network.Host("w"), backup)
 	named := map[string]*machine{"a": a, "b": b}
 	places := map[string][]*machine{"a": {a}, "each machine": {a, b, w}, "a, for each node": {a, b, w}}

@@ -16,7 +16,6 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/netns"
 	"repld/wal"
 )
 
@@ -35,7 +34,7 @@ func localStatus(ctx context.Context, socket string) (admin.NodeStatus, error) {
 // cause no failover, and writes keep two copies. When both networks fail, another node takes over.
 func TestTwoNetworks(t *testing.T) {
 	names, dir, ctx := []string{"a", "b", "c"}, t.TempDir(), t.Context()
-	machines := netns.New(t, names...)
+	machines := cluster.Machines(t, names...)
 	text := "cluster: shop\ninsecure: true\nlisten: ':7600'\nfailover: {mode: automatic, lease: 2s}\nheartbeat: {suspect: 4s}\npeers:\n"
 	for _, name := range names {
 		text += fmt.Sprintf("  - {name: %s, addr: [%s:7600, %s:7600]}\n", name, machines.Host(name).IP, machines.Host(name).SecondIP)
@@ -66,7 +65,7 @@ func TestTwoNetworks(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: filepath.Join(dir, first.Node, "client.sock"), MaxRetries: -1, ReadTimeout: waitLong})
 	defer client.Close()
 	for network := range 2 {
-		host.Unplug(network)
+		cluster.Must(t, host.Unplug(network))
 		began := time.Now()
 		if err := client.Incr(ctx, "n").Err(); err != nil {
 			t.Fatalf("without network %d: %v", network, err)
@@ -79,13 +78,13 @@ func TestTwoNetworks(t *testing.T) {
 			}
 			return nil
 		})
-		host.Plug(network)
+		cluster.Must(t, host.Plug(network))
 		waitFailoverReady(t, socket(first.Node))
 	}
 	if now := activeAbove(0); now.Epoch != first.Epoch {
 		t.Errorf("epoch %d, was %d", now.Epoch, first.Epoch)
 	}
-	host.Unplug(0)
-	host.Unplug(1)
+	cluster.Must(t, host.Unplug(0))
+	cluster.Must(t, host.Unplug(1))
 	activeAbove(first.Epoch)
 }

@@ -29,7 +29,7 @@ func TestOnlyTestenvSkips(t *testing.T) {
 func TestFirstTierIsSelfContained(t *testing.T) {
 	laterTier := regexp.MustCompile(`^//go:build .*\b(integration|e2e)\b`)
 	outside := regexp.MustCompile(
-		`\b(exec\.Command|testenv\.(Missing|Program|OptIn)|cluster\.(Processes|InProcess))|\trealClocks\(`)
+		`\b(exec\.Command|testenv\.(Missing|Program|OptIn)|cluster\.(Processes|InProcess|Initialized))|\trealClocks\(`)
 	walk(t, func(path string) {
 		text := source(t, path)
 		if !strings.HasSuffix(path, "_test.go") || laterTier.MatchString(text) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/frozen"
+	"repld/internal/testutil/proc"
 	"repld/wal"
 )
 
@@ -152,7 +152,7 @@ func (d *demo) freezeActive(ctx context.Context) error {
 	if err := d.pinned.waitForAcks(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(b.proc.signal(syscall.SIGSTOP), frozen.Wait(b.proc.pid(), time.Minute)); err != nil {
+	if err := errors.Join(b.proc.signal(syscall.SIGSTOP), proc.WaitFrozen(b.proc.pid(), time.Minute)); err != nil {
 		return err
 	}
 	d.logf("b is frozen; promoting a")

@@ -1,5 +1,6 @@
-// Package cluster starts test clusters from a declarative Spec, either as processes of the real
-// binaries or in process.
+// Package cluster is the interface of tests to package harness: an error fails the test, and the
+// cluster ends with it. [Initialized] runs a cluster as replctl init writes it. [Processes] and
+// [InProcess] run one from a declarative [Spec].
 package cluster
 
 import (
@@ -16,7 +17,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
+	"repld/internal/testutil/cluster/harness"
 	"repld/internal/testutil/freeport"
+	"repld/internal/testutil/netns"
 	"repld/internal/testutil/testenv"
 	"repld/wal"
 )
@@ -66,6 +69,10 @@ type Spec struct {
 // or shut down is still detected immediately.
 const LenientSuspect = 4 * time.Second
 
+// testSegmentSize is small because each node zero-fills two segments at startup, which delays the
+// syncs of all other tests.
+const testSegmentSize = 4 << 20
+
 // NodeSpec declares a node.
 type NodeSpec struct {
 	Name  string
@@ -87,40 +94,32 @@ func Hot(names ...string) []NodeSpec {
 	return all
 }
 
-// runner starts, stops and pauses a node.
+// runner starts and stops a node: its process, or an inProcess.
 type runner interface {
-	start() error
-	stop() error  // gracefully
-	kill() error  // at once; only for processes
-	pause() error // SIGSTOP
-	resume() error
-	alive() bool
+	Launch() error
+	Stop() error // gracefully
+	Alive() bool
 }
 
 // Cluster is a running cluster whose files are in one directory. It is torn down when the test
 // ends.
 type Cluster struct {
-	t     testing.TB
-	Spec  Spec
-	Dir   string
-	nodes map[string]*Node
-	order []string
+	*harness.Cluster
+	Spec Spec // zero if the cluster is Initialized
+
+	t        testing.TB
+	nodes    []*Node
+	operator harness.User // zero unless the cluster is Initialized
 }
 
 // Node is one node of a Cluster.
 type Node struct {
-	Name         string
-	Dir          string // its data directory
-	Addr         string // peers
-	Socket       string // clients
-	TCP          string // clients, with Spec.Sentinel
-	SentinelAddr string // its Sentinel API, with Spec.Sentinel
-	Web          string // health and metrics, with Spec.Web
+	*harness.Node
+	Web string // health and metrics, with Spec.Web
 	// Replaces Addr from the next start; other nodes' configurations do not list it.
 	Listen string
+
 	join   []string // addresses to join, for a node that no other configuration lists
-	group  string   // see Cluster.Group
-	admin  string
 	c      *Cluster
 	spec   NodeSpec
 	runner runner
@@ -129,69 +128,96 @@ type Node struct {
 
 // Processes starts each node as a process of the repld binary. All nodes start as standbys.
 func Processes(t testing.TB, spec Spec) *Cluster {
-	bin := Binary(t, "repld")
-	return start(t, spec, func(n *Node) runner { return &process{t: t, node: n, bin: bin} })
+	return start(t, spec, Binary(t, "repld"), func(n *Node) runner { return specProcess{n.Node, n.config} })
 }
 
 // InProcess starts each node in this process, on real files and sockets.
 func InProcess(t testing.TB, spec Spec) *Cluster {
-	return start(t, spec, func(n *Node) runner { return &inProcess{node: n} })
+	return start(t, spec, "", func(n *Node) runner { return &inProcess{node: n} })
 }
 
-func start(t testing.TB, spec Spec, make func(*Node) runner) *Cluster {
+func start(t testing.TB, spec Spec, repld string, newRunner func(*Node) runner) *Cluster {
 	t.Helper()
-	// Not t.TempDir: unix socket paths must stay short.
-	dir, err := os.MkdirTemp("", "repld")
-	if err != nil {
-		t.Fatal(err)
-	}
 	if _, test := t.(*testing.T); test {
 		spec.Suspect = cmp.Or(spec.Suspect, LenientSuspect)
-		// Each node zero-fills two segments at startup, which delays the syncs of all other tests.
-		spec.Segment = cmp.Or(spec.Segment, 4<<20)
+		spec.Segment = cmp.Or(spec.Segment, testSegmentSize)
 	}
-	c := &Cluster{t: t, Spec: spec, Dir: dir, nodes: map[string]*Node{}}
-	t.Cleanup(c.close)
+	c := newCluster(t, harness.Spec{Repld: repld})
+	c.Spec = spec
 	for _, s := range spec.Nodes {
 		c.declare(s)
 	}
 	if c.secure() {
-		if err := c.issue(); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, c.issue())
 	}
-	for _, name := range c.order {
-		n := c.nodes[name]
-		n.runner = make(n)
-		if s := &c.Spec; s.Automatic {
-			if err := os.MkdirAll(c.tokenDir(), 0o700); err != nil {
-				t.Fatal(err)
-			}
-		}
+	if spec.Automatic {
+		Must(t, os.MkdirAll(c.tokenDir(), 0o700))
+	}
+	for _, n := range c.nodes {
+		n.runner = newRunner(n)
 		n.Start()
 	}
 	c.WaitMeshed()
 	return c
 }
 
+func newCluster(t testing.TB, spec harness.Spec) *Cluster {
+	t.Helper()
+	core, err := harness.New(spec)
+	mustSetUp(t, err)
+	c := &Cluster{Cluster: core, t: t}
+	t.Cleanup(c.close)
+	return c
+}
+
+// mustSetUp ends a test that could not get its ports, directories or namespaces.
+func mustSetUp(t testing.TB, err error) {
+	t.Helper()
+	if errors.Is(err, netns.ErrUnavailable) {
+		testenv.Program(t, "ip")
+		testenv.Missing(t, "root", "%v", err)
+	}
+	if err != nil {
+		testenv.SetupFailed(t, "%v", err)
+	}
+}
+
+// Machines creates network namespaces with these names, until the test ends.
+func Machines(t testing.TB, names ...string) *netns.Net {
+	t.Helper()
+	machines, err := netns.New(names...)
+	mustSetUp(t, err)
+	t.Cleanup(func() { Must(t, machines.Close()) })
+	return machines
+}
+
 func (c *Cluster) declare(s NodeSpec) *Node {
-	dir, t, spec := c.Dir, c.t, c.Spec
-	n := &Node{Name: s.Name, Dir: filepath.Join(dir, s.Name), Addr: FreeAddr(t), c: c, spec: s, group: spec.Group}
-	n.Socket, n.admin = filepath.Join(dir, s.Name+".sock"), filepath.Join(dir, s.Name+".adm")
+	core, err := c.Declare(harness.NodeSpec{Name: s.Name, Witness: s.Witness})
+	mustSetUp(c.t, err)
+	n := c.wrap(core)
+	n.spec, n.Group = s, c.Spec.Group
+	if c.Spec.Sentinel {
+		n.TCP, n.SentinelAddr = FreeAddr(c.t), FreeAddr(c.t)
+	}
+	if c.Spec.Web {
+		n.Web = FreeAddr(c.t)
+	}
+	return n
+}
+
+// wrap adds a node of the harness to the cluster.
+func (c *Cluster) wrap(core *harness.Node) *Node {
+	n := &Node{Node: core, c: c, runner: core}
 	n.client = n.dial()
-	if spec.Sentinel {
-		n.TCP, n.SentinelAddr = FreeAddr(t), FreeAddr(t)
-	}
-	if spec.Web {
-		n.Web = FreeAddr(t)
-	}
-	c.nodes[s.Name] = n
-	c.order = append(c.order, s.Name)
+	c.nodes = append(c.nodes, n)
 	return n
 }
 
 func (n *Node) dial() *redis.Client {
-	return redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, MaxRetries: -1, ReadTimeout: 30 * time.Second, DisableIdentity: true})
+	return redis.NewClient(&redis.Options{
+		Network: "unix", Addr: n.Socket, Password: n.c.operator.Password,
+		MaxRetries: -1, ReadTimeout: 30 * time.Second, DisableIdentity: true,
+	})
 }
 
 // tokenDir returns the directory of the shared token store used with Spec.Automatic.
@@ -201,61 +227,44 @@ func (c *Cluster) tokenDir() string { return filepath.Join(c.Dir, "token") }
 // returns it.
 func (c *Cluster) WaitActive(epoch wal.Epoch, limit time.Duration, not ...string) (*Node, admin.NodeStatus) {
 	c.t.Helper()
-	var found *Node
+	var active *harness.Node
 	var status admin.NodeStatus
-	Until(c.t, limit, func() error {
-		said := ""
-		for _, n := range c.Nodes() {
-			if slices.Contains(not, n.Name) || !n.Alive() {
-				continue
+	Until(c.t, limit, func() (err error) {
+		var candidates []*harness.Node
+		for _, n := range c.nodes {
+			if n.Alive() && !slices.Contains(not, n.Name) {
+				candidates = append(candidates, n.Node)
 			}
-			s, err := n.Status()
-			if err == nil && s.Role == admin.RoleActive && s.Epoch > epoch {
-				found, status = n, s
-				return nil
-			}
-			said += fmt.Sprintf(" [%s: %s at epoch %d, %v]", n.Name, s.Role, s.Epoch, err)
 		}
-		return fmt.Errorf("no node is active above epoch %d:%s", epoch, said)
+		active, status, err = harness.FindActive(context.Background(), epoch, candidates)
+		return err
 	})
-	return found, status
+	return c.Node(active.Name), status
 }
 
 // WaitMeshed waits until every node reaches every other one.
 func (c *Cluster) WaitMeshed() {
 	c.t.Helper()
-	for _, n := range c.Nodes() {
+	for _, n := range c.nodes {
 		Until(c.t, 20*time.Second, func() error {
-			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-			defer cancel()
-			a := n.Admin()
-			defer a.Close()
-			s, err := a.Status(ctx, false)
-			if err != nil {
-				return err
-			}
-			for _, row := range s.Nodes {
-				if row.Error != "" {
-					return fmt.Errorf("%s does not reach %s: %s", n.Name, row.Node, row.Error)
-				}
-			}
-			return nil
+			_, err := n.CheckPeers(context.Background())
+			return err
 		})
 	}
 }
 
 func (c *Cluster) close() {
-	for _, name := range c.order {
-		n := c.nodes[name]
-		if n.client != nil {
-			_ = n.client.Close()
-		}
-		if n.runner != nil && n.runner.alive() {
-			_ = n.runner.resume()
-			if err := n.runner.stop(); err != nil {
-				c.t.Errorf("stop node %s: %v", n.Name, err)
+	for _, n := range c.nodes {
+		_ = n.client.Close()
+		if n.Alive() {
+			_ = n.Node.Resume() // a node in this process cannot be frozen
+			if err := n.runner.Stop(); err != nil {
+				c.t.Error(err)
 			}
 		}
+	}
+	if err := c.Close(); err != nil {
+		c.t.Error(err)
 	}
 	if c.t.Failed() {
 		testenv.Notef(c.t, "cluster kept in %s", c.Dir)
@@ -270,74 +279,77 @@ func (c *Cluster) close() {
 // reportCrashes reports panics and data races in the nodes' logs, so that a timeout which one of
 // them caused is not retried.
 func (c *Cluster) reportCrashes() {
-	for _, name := range c.order {
-		log, _ := os.ReadFile(filepath.Join(c.Dir, name+".log")) // only a process has a log
+	for _, n := range c.Cluster.Nodes {
+		log, _ := os.ReadFile(n.Log) // a node that never started has none
 		if line := testenv.Crash.Find(log); line != nil {
-			c.t.Errorf("node %s: %s", name, line)
+			c.t.Errorf("node %s: %s", n.Name, line)
 		}
 	}
 }
 
 // Node returns a node by name.
 func (c *Cluster) Node(name string) *Node {
-	n := c.nodes[name]
-	if n == nil {
+	i := slices.IndexFunc(c.nodes, func(n *Node) bool { return n.Name == name })
+	if i < 0 {
 		c.t.Fatalf("no node %q", name)
 	}
-	return n
+	return c.nodes[i]
 }
 
 // Others returns all nodes but one.
 func (c *Cluster) Others(name string) []*Node {
-	var all []*Node
-	for _, o := range c.order {
-		if o != name {
-			all = append(all, c.nodes[o])
-		}
-	}
-	return all
+	return slices.DeleteFunc(c.Nodes(), func(n *Node) bool { return n.Name == name })
 }
 
 // Nodes returns all nodes in order.
-func (c *Cluster) Nodes() []*Node { return c.Others("") }
+func (c *Cluster) Nodes() []*Node { return slices.Clone(c.nodes) }
 
 // Start starts the node and waits until its admin API answers.
 func (n *Node) Start() {
 	n.c.t.Helper()
-	if err := n.runner.start(); err != nil {
-		testenv.SetupFailed(n.c.t, "start node %s: %v", n.Name, err)
-	}
-	Until(n.c.t, 20*time.Second, func() error {
-		if !n.runner.alive() {
-			n.c.t.Fatalf("node %s ended while it started", n.Name)
-		}
-		_, err := n.Status()
-		return err
-	})
+	mustSetUp(n.c.t, n.TryStart())
+	Must(n.c.t, n.WaitReady(context.Background()))
 }
 
 // TryStart starts the node without waiting for it to answer.
-func (n *Node) TryStart() error { return n.runner.start() }
+func (n *Node) TryStart() error { return n.runner.Launch() }
 
 // Stop stops the node gracefully.
 func (n *Node) Stop() {
 	n.c.t.Helper()
-	if err := n.runner.stop(); err != nil {
-		n.c.t.Fatalf("stop node %s: %v", n.Name, err)
-	}
+	Must(n.c.t, n.runner.Stop())
+}
+
+// Restart stops the node gracefully and starts it again.
+func (n *Node) Restart() {
+	n.c.t.Helper()
+	n.Stop()
+	n.Start()
 }
 
 // Kill ends the node's process with SIGKILL.
-func (n *Node) Kill() { n.must("kill", n.runner.kill()) }
+func (n *Node) Kill() {
+	n.c.t.Helper()
+	Must(n.c.t, n.Node.Kill())
+}
 
 // Pause stops the process with SIGSTOP.
-func (n *Node) Pause() { n.must("pause", n.runner.pause()) }
+func (n *Node) Pause() {
+	n.c.t.Helper()
+	Must(n.c.t, n.Freeze())
+}
 
 // Resume continues it with SIGCONT.
-func (n *Node) Resume() { n.must("resume", n.runner.resume()) }
+func (n *Node) Resume() {
+	n.c.t.Helper()
+	Must(n.c.t, n.Node.Resume())
+}
 
 // Alive reports whether the node runs.
-func (n *Node) Alive() bool { return n.runner.alive() }
+func (n *Node) Alive() bool { return n.runner.Alive() }
+
+// Upgrade sets the repld binary to use from the node's next start. The node must be a process.
+func (n *Node) Upgrade(bin string) { n.Repld = bin }
 
 // Wipe removes the data directory of a node that does not run.
 func (n *Node) Wipe() {
@@ -354,38 +366,25 @@ func (n *Node) must(what string, err error) {
 	}
 }
 
-// Redis returns a go-redis client for the node's socket, with retries disabled.
+// Redis returns a go-redis client for the node's socket, with retries disabled. In an Initialized
+// cluster it logs in as the operator.
 func (n *Node) Redis() *redis.Client { return n.client }
 
-// Admin is a client of the node's admin API.
+// Admin returns a new client of the node's admin API, which the caller closes. It shares no
+// connection with a process that has since been killed.
 func (n *Node) Admin() *admin.Client {
-	if n.group != "" {
-		return admin.NewClient(n.admin).ForGroup(n.group)
+	client := admin.NewClient(n.AdminSocket())
+	if n.Group != "" {
+		return client.ForGroup(n.Group)
 	}
-	return admin.NewClient(n.admin)
+	return client
 }
 
 // Config is the path of the node's configuration file.
-func (n *Node) Config() string { return filepath.Join(n.c.Dir, n.Name+".yml") }
-
-// AdminSocket is the path of the admin API's socket.
-func (n *Node) AdminSocket() string { return n.admin }
+func (n *Node) Config() string { return n.ConfigFile }
 
 // Status returns the node's local status.
-func (n *Node) Status() (admin.NodeStatus, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	a := n.Admin()
-	defer a.Close()
-	c, err := a.Status(ctx, true)
-	if err != nil {
-		return admin.NodeStatus{}, err
-	}
-	if len(c.Nodes) != 1 {
-		return admin.NodeStatus{}, fmt.Errorf("local status has %d rows", len(c.Nodes))
-	}
-	return c.Nodes[0], nil
-}
+func (n *Node) Status() (admin.NodeStatus, error) { return n.Node.Status(context.Background()) }
 
 // Promote promotes the node and returns the result.
 func (n *Node) Promote(req admin.PromoteRequest) (admin.PromoteResult, error) {
@@ -473,12 +472,7 @@ func (n *Node) Verify() admin.VerifyResult {
 // FreeAddr returns a loopback address that is currently unused.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
-	l, err := freeport.Listen()
-	if err != nil {
-		testenv.SetupFailed(t, "find a free port: %v", err)
-	}
-	defer l.Close()
-	return l.Addr().String()
+	addr, err := freeport.Addr()
+	mustSetUp(t, err)
+	return addr
 }
-
-var errNotAProcess = errors.New("only a process can be killed or paused")

@@ -23,12 +23,12 @@ type inProcess struct {
 	done   chan error
 }
 
-func (p *inProcess) start() error {
-	if p.alive() {
+func (p *inProcess) Launch() error {
+	if p.Alive() {
 		return errors.New("it runs already")
 	}
 	n := p.node
-	out, err := os.OpenFile(n.Dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	out, err := os.OpenFile(n.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (p *inProcess) start() error {
 	if err != nil {
 		return errors.Join(err, x.Close())
 	}
-	adm, err := admin.Listen(n.admin, 0o600)
+	adm, err := admin.Listen(n.AdminSocket(), 0o600)
 	if err != nil {
 		return errors.Join(err, clients.Close(), x.Close())
 	}
@@ -103,8 +103,8 @@ func (n *Node) options() node.Options {
 	return o
 }
 
-func (p *inProcess) stop() error {
-	if !p.alive() {
+func (p *inProcess) Stop() error {
+	if !p.Alive() {
 		return errors.New("it does not run")
 	}
 	p.cancel()
@@ -113,7 +113,7 @@ func (p *inProcess) stop() error {
 	return err
 }
 
-func (p *inProcess) alive() bool {
+func (p *inProcess) Alive() bool {
 	if p.done == nil {
 		return false
 	}
@@ -124,7 +124,3 @@ func (p *inProcess) alive() bool {
 		return true
 	}
 }
-
-func (p *inProcess) kill() error   { return errNotAProcess }
-func (p *inProcess) pause() error  { return errNotAProcess }
-func (p *inProcess) resume() error { return nil }

@@ -19,7 +19,7 @@ func (c *Cluster) JoiningNode(name string) *Node {
 	}
 	_, err := certs.Issue(certs.Request{Dir: c.TLSDir(), Node: name})
 	n.must("certificate of", err)
-	n.runner = &process{t: c.t, node: n, bin: Binary(c.t, "repld")}
+	n.Repld, n.runner = Binary(c.t, "repld"), specProcess{n.Node, n.config}
 	n.Socket = filepath.Join(n.Dir, "client.sock")
 	_ = n.client.Close()
 	n.client = n.dial()
@@ -29,7 +29,7 @@ func (c *Cluster) JoiningNode(name string) *Node {
 // joinConfig returns the configuration lines specific to a joining node.
 func (n *Node) joinConfig() string {
 	f := n.tls()
-	config := fmt.Sprintf("join: [%s]\ntls: {ca: %s, cert: %s, key: %s}\nadmin: {socket: %s}\n", strings.Join(n.join, ", "), f.CA, f.Cert, f.Key, n.admin)
+	config := fmt.Sprintf("join: [%s]\ntls: {ca: %s, cert: %s, key: %s}\nadmin: {socket: %s}\n", strings.Join(n.join, ", "), f.CA, f.Cert, f.Key, n.AdminSocket())
 	if n.TCP != "" {
 		config += fmt.Sprintf("client: {tcp: %q}\n", n.TCP)
 	}
@@ -41,13 +41,14 @@ func (n *Node) GroupSocket(group string) string { return filepath.Join(n.c.Dir, 
 
 // Group returns a view of the same processes for an additional group listed in Spec.ExtraConfig.
 func (c *Cluster) Group(name string) *Cluster {
-	g := &Cluster{t: c.t, Spec: c.Spec, Dir: c.Dir, nodes: map[string]*Node{}, order: c.order}
+	g := &Cluster{Cluster: c.Cluster, Spec: c.Spec, t: c.t}
 	for _, whole := range c.Nodes() {
 		n := *whole
-		n.c, n.group, n.Socket, n.Dir = g, name, n.GroupSocket(name), filepath.Join(n.Dir, "group-"+name)
+		n.c, n.Node = g, whole.ForGroup(name)
+		n.Socket, n.Dir = n.GroupSocket(name), filepath.Join(n.Dir, "group-"+name)
 		n.client = n.dial()
 		c.t.Cleanup(func() { _ = n.client.Close() })
-		g.nodes[n.Name] = &n
+		g.nodes = append(g.nodes, &n)
 	}
 	return g
 }

@@ -1,108 +1,24 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
-	"syscall"
-	"testing"
-	"time"
 
-	"repld/internal/testutil/frozen"
+	"repld/internal/testutil/cluster/harness"
 )
 
-// process runs a node as a process of the repld binary.
-type process struct {
-	t    testing.TB
-	node *Node
-	bin  string
-
-	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has been waited for
-	err  error
+// specProcess is a process whose configuration is written from the Spec at each start, so that a
+// test may change either in between.
+type specProcess struct {
+	*harness.Node
+	config func() string
 }
 
-func (p *process) start() error {
-	if p.alive() {
-		return errors.New("it runs already")
-	}
-	config := p.node.Config()
-	if err := os.WriteFile(config, []byte(p.node.config()), 0o600); err != nil {
+func (p specProcess) Launch() error {
+	if err := p.WriteConfig(p.config()); err != nil {
 		return err
 	}
-	out, err := os.OpenFile(filepath.Join(p.node.c.Dir, p.node.Name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer out.Close()
-	p.cmd = exec.Command(p.bin, "--config", config)
-	p.cmd.Stdout, p.cmd.Stderr = out, out
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := p.cmd.Start(); err != nil {
-		return err
-	}
-	done := make(chan struct{})
-	p.done = done
-	go func() {
-		p.err = p.cmd.Wait()
-		close(done)
-	}()
-	return nil
-}
-
-// Upgrade sets the repld binary to use from the node's next start. The node must be a process.
-func (n *Node) Upgrade(bin string) { n.runner.(*process).bin = bin }
-
-func (p *process) alive() bool {
-	if p.done == nil {
-		return false
-	}
-	select {
-	case <-p.done:
-		return false
-	default:
-		return true
-	}
-}
-
-func (p *process) stop() error {
-	if err := p.signal(syscall.SIGTERM); err != nil {
-		return err
-	}
-	select {
-	case <-p.done:
-		return p.err
-	case <-time.After(30 * time.Second):
-		return errors.Join(fmt.Errorf("no end 30 s after SIGTERM"), p.kill())
-	}
-}
-
-func (p *process) kill() error {
-	err := p.signal(syscall.SIGKILL)
-	<-p.done
-	return err
-}
-
-// pause sends SIGSTOP and waits until the process has stopped, because it may still respond until
-// then.
-func (p *process) pause() error {
-	if err := p.signal(syscall.SIGSTOP); err != nil {
-		return err
-	}
-	return frozen.Wait(p.cmd.Process.Pid, 30*time.Second)
-}
-
-func (p *process) resume() error { return p.signal(syscall.SIGCONT) }
-
-func (p *process) signal(s syscall.Signal) error {
-	if !p.alive() {
-		return errors.New("it does not run")
-	}
-	return p.cmd.Process.Signal(s)
+	return p.Node.Launch()
 }
 
 // config returns the content of the node's configuration file.
@@ -163,7 +79,7 @@ func (n *Node) config() string {
 		if s.Sentinel {
 			n.sentinelConfig(line)
 		}
-		line("admin: {socket: %s}", n.admin)
+		line("admin: {socket: %s}", n.AdminSocket())
 		return b.String()
 	}
 	line("client:")
@@ -180,7 +96,7 @@ func (n *Node) config() string {
 		line("  tcp: %q", n.TCP)
 		n.sentinelConfig(line)
 	}
-	line("admin: {socket: %s, http: %q}", n.admin, n.Web)
+	line("admin: {socket: %s, http: %q}", n.AdminSocket(), n.Web)
 	if s.Segment > 0 || s.Retain > 0 {
 		line("wal:")
 		if s.Segment > 0 {
@@ -207,44 +123,5 @@ func (n *Node) sentinelConfig(line func(format string, args ...any)) {
 	line("sentinel:\n  listen: %q", n.SentinelAddr)
 	if cert := n.c.Spec.SentinelTLS; cert != "" {
 		line("  tls_cert: %s\n  tls_key: %s", cert, strings.TrimSuffix(cert, ".crt")+".key")
-	}
-}
-
-var built struct {
-	sync.Once
-	dir string
-	err error
-}
-
-// Binary builds the commands once a test process, and returns the path of one of them.
-// If REPLD_BIN names a directory, the commands in it are used instead.
-func Binary(t testing.TB, name string) string {
-	t.Helper()
-	if dir := os.Getenv("REPLD_BIN"); dir != "" {
-		return filepath.Join(dir, name)
-	}
-	built.Do(func() {
-		built.dir, built.err = os.MkdirTemp("", "repldbin")
-		if built.err != nil {
-			return
-		}
-		args := []string{"build", "-ldflags=-w", "-o", built.dir + "/", "repld/cmd/repld", "repld/cmd/replctl", "repld/cmd/repld-address"}
-		if raceEnabled {
-			args = append([]string{"build", "-race"}, args[1:]...)
-		}
-		if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
-			built.err = fmt.Errorf("go build: %w\n%s", err, out)
-		}
-	})
-	if built.err != nil {
-		t.Fatal(built.err)
-	}
-	return filepath.Join(built.dir, name)
-}
-
-// Cleanup removes what Binary built; for TestMain.
-func Cleanup() {
-	if built.dir != "" {
-		_ = os.RemoveAll(built.dir)
 	}
 }

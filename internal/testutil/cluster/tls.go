@@ -18,8 +18,8 @@ func (c *Cluster) issue() error {
 	if _, err := certs.InitCA(certs.Request{Dir: c.TLSDir(), Cluster: "test"}); err != nil {
 		return err
 	}
-	for _, name := range c.order {
-		if _, err := certs.Issue(certs.Request{Dir: c.TLSDir(), Node: name}); err != nil {
+	for _, n := range c.nodes {
+		if _, err := certs.Issue(certs.Request{Dir: c.TLSDir(), Node: n.Name}); err != nil {
 			return err
 		}
 	}

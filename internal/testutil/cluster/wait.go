@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
+	"repld/internal/testutil/cluster/harness"
 	"repld/internal/testutil/testenv"
 )
 
@@ -11,26 +14,25 @@ import (
 // last error, and may be retried.
 func Until(t testing.TB, limit time.Duration, ok func() error) {
 	t.Helper()
-	if err := poll(limit, ok); err != nil {
-		testenv.TimedOut(t, "not within %s: %v", limit, err)
-	}
+	Must(t, harness.Until(context.Background(), limit, ok))
 }
 
 // MustConverge is like Until for a condition whose failure means lost data, a wrong answer or a
 // broken invariant. The test is never retried.
 func MustConverge(t testing.TB, limit time.Duration, ok func() error) {
 	t.Helper()
-	if err := poll(limit, ok); err != nil {
-		t.Fatalf("not within %s: %v", limit, err)
+	if err := harness.Until(context.Background(), limit, ok); err != nil {
+		t.Fatal(err)
 	}
 }
 
-func poll(limit time.Duration, ok func() error) error {
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(limit); ; <-tick.C {
-		if err := ok(); err == nil || time.Now().After(deadline) {
-			return err
-		}
+// Must ends the test if err is not nil. After a timeout of the harness, the test may be retried.
+func Must(t testing.TB, err error) {
+	t.Helper()
+	if errors.Is(err, harness.ErrTimeout) {
+		testenv.TimedOut(t, "%v", err)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -34,6 +34,15 @@ func Listen() (net.Listener, error) {
 	}
 }
 
+// Addr reserves an unused port, and returns its loopback address.
+func Addr() (string, error) {
+	l, err := Listen()
+	if err != nil {
+		return "", fmt.Errorf("find a free port: %w", err)
+	}
+	return l.Addr().String(), l.Close()
+}
+
 // Range reserves n consecutive unused ports and returns the first.
 func Range(n int) (first int, err error) {
 	for try := 1; ; try++ {

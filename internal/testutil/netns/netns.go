@@ -4,18 +4,20 @@ package netns
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"runtime"
 	"strings"
-	"testing"
+	"sync/atomic"
 
 	"github.com/vishvananda/netns"
-
-	"repld/internal/testutil/testenv"
 )
+
+// ErrUnavailable means that this process cannot create a namespace, usually because it is not root.
+var ErrUnavailable = errors.New("cannot create a network namespace")
 
 // Host is one machine.
 type Host struct {
@@ -29,60 +31,93 @@ type Host struct {
 
 // Net is a set of connected machines.
 type Net struct {
-	t        testing.TB
-	hosts    map[string]*Host
-	switchNS string // the namespace of the switch
+	Switch *Host // holds the bridges, and has no address
+	Hosts  []*Host
 }
 
-// New makes machines with these names. It skips the test where that is not possible.
-func New(t testing.TB, names ...string) *Net {
-	t.Helper()
-	testenv.Program(t, "ip")
-	n := &Net{t: t, hosts: map[string]*Host{}, switchNS: fmt.Sprintf("repld%d", os.Getpid())}
-	if out, err := exec.Command("ip", "netns", "add", n.switchNS).CombinedOutput(); err != nil {
-		testenv.Missing(t, "root", "create a network namespace: %v: %s", err, out)
+// netCount keeps the names of one process's namespaces unique.
+var netCount atomic.Int64
+
+// New creates machines with these names.
+func New(names ...string) (*Net, error) {
+	n := &Net{}
+	n.Switch = &Host{net: n, namespace: fmt.Sprintf("rt%dn%d-", os.Getpid(), netCount.Add(1))}
+	if err := ip("netns add %s", n.Switch.namespace); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	t.Cleanup(func() { n.ip("netns delete " + n.switchNS) })
+	var err error
 	for network := range 2 {
-		n.ip(fmt.Sprintf("-n %s link add switch%d up type bridge", n.switchNS, network))
+		err = errors.Join(err, ip("-n %s link add switch%d up type bridge", n.Switch.namespace, network))
 	}
-	for i, name := range names {
-		h := &Host{Name: name, IP: fmt.Sprintf("10.77.0.%d", i+1), SecondIP: fmt.Sprintf("10.77.1.%d", i+1), net: n, port: i, namespace: n.switchNS + name}
-		n.hosts[name] = h
-		n.ip("netns add " + h.namespace)
-		t.Cleanup(func() { n.ip("netns delete " + h.namespace) })
-		for network, ip := range []string{h.IP, h.SecondIP} {
-			n.ip(fmt.Sprintf("-n %s link add eth%d up type veth peer name port%[2]d-%d netns %s", h.namespace, network, i, n.switchNS))
-			n.ip(fmt.Sprintf("-n %s addr add %s/24 dev eth%d", h.namespace, ip, network))
-			h.Plug(network)
+	for _, name := range names {
+		if err == nil {
+			_, err = n.Add(name)
 		}
-		n.ip("-n " + h.namespace + " link set lo up")
 	}
-	return n
+	if err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	return n, nil
 }
 
-func (n *Net) ip(args string) {
-	n.t.Helper()
-	if out, err := exec.Command("ip", strings.Fields(args)...).CombinedOutput(); err != nil {
-		n.t.Errorf("ip %s: %v: %s", args, err, out)
+// Add creates one more machine.
+func (n *Net) Add(name string) (*Host, error) {
+	h := &Host{Name: name, net: n, port: len(n.Hosts), namespace: n.Switch.namespace + name}
+	h.IP, h.SecondIP = fmt.Sprint("10.77.0.", h.port+1), fmt.Sprint("10.77.1.", h.port+1)
+	if err := ip("netns add %s", h.namespace); err != nil {
+		return nil, err
 	}
+	n.Hosts = append(n.Hosts, h)
+	err := ip("-n %s link set lo up", h.namespace)
+	for network, addr := range []string{h.IP, h.SecondIP} {
+		err = errors.Join(err,
+			ip("-n %s link add eth%d up type veth peer name port%[2]d-%d netns %s",
+				h.namespace, network, h.port, n.Switch.namespace),
+			ip("-n %s addr add %s/24 dev eth%d", h.namespace, addr, network),
+			h.Plug(network))
+	}
+	return h, err
 }
 
-// Host returns the machine with this name.
-func (n *Net) Host(name string) *Host { return n.hosts[name] }
+// Close deletes the namespaces.
+func (n *Net) Close() (err error) {
+	for _, h := range n.Hosts {
+		err = errors.Join(err, ip("netns delete %s", h.namespace))
+	}
+	return errors.Join(err, ip("netns delete %s", n.Switch.namespace))
+}
+
+func ip(format string, args ...any) error {
+	line := fmt.Sprintf(format, args...)
+	if out, err := exec.Command("ip", strings.Fields(line)...).CombinedOutput(); err != nil {
+		return fmt.Errorf("ip %s: %w: %s", line, err, out)
+	}
+	return nil
+}
+
+// Host returns the machine with this name, or nil.
+func (n *Net) Host(name string) *Host {
+	for _, h := range n.Hosts {
+		if h.Name == name {
+			return h
+		}
+	}
+	return nil
+}
 
 // Plug connects the machine with network 0 or 1.
-func (h *Host) Plug(network int) {
-	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d master switch%[2]d up", h.net.switchNS, network, h.port))
+func (h *Host) Plug(network int) error {
+	return ip("-n %s link set port%d-%d master switch%[2]d up", h.net.Switch.namespace, network, h.port)
 }
 
 // Unplug makes a network silently drop all traffic to and from the machine.
-func (h *Host) Unplug(network int) {
-	h.net.ip(fmt.Sprintf("-n %s link set port%d-%d nomaster", h.net.switchNS, network, h.port))
+func (h *Host) Unplug(network int) error {
+	return ip("-n %s link set port%d-%d nomaster", h.net.Switch.namespace, network, h.port)
 }
 
 // Command returns a command that runs on the machine. No wrapper process remains, so signals reach
-// the program itself.
+// the program itself. It avoids `ip netns exec`, whose mount namespace would keep unmounted file
+// systems alive and defeat simulated power losses.
 func (h *Host) Command(name string, args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.namespace, name}, args...)...)
 }

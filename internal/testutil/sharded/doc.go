@@ -1,3 +1,3 @@
-// Package sharded runs a cluster in cluster mode from the files that replctl init writes, with
-// their TLS, users and placement. Loopback addresses stand in for machines.
+// Package sharded adds the operations of cluster mode to a [cluster.Initialized] cluster: keys and
+// addresses of a shard, its members, and moves.
 package sharded

@@ -7,25 +7,16 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
+	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/cluster/harness"
 )
 
 // Group is one shard.
 type Group struct {
-	Name string
+	harness.Group
 
 	c     *Cluster
-	port  int
 	slots *slots.Set
-}
-
-func (c *Cluster) declareGroups(firstPort int) {
-	for i, span := range slots.Split(max(c.spec.Shards, 1)) {
-		g := &Group{Name: "default", c: c, port: firstPort + i, slots: slots.NewSet(span)}
-		if c.spec.Shards > 1 {
-			g.Name = fmt.Sprint("g", i+1)
-		}
-		c.Groups = append(c.Groups, g)
-	}
 }
 
 // Key returns a key of this group that starts with prefix. It can also serve as a hash tag.
@@ -38,7 +29,7 @@ func (g *Group) Key(prefix string) string {
 }
 
 // Addr returns the address at which a node serves the group's clients while it is a member.
-func (g *Group) Addr(n *Node) string { return fmt.Sprintf("%s:%d", n.Host, g.port) }
+func (g *Group) Addr(n *Node) string { return fmt.Sprintf("%s:%d", n.Host, g.Port) }
 
 // Seeds returns the group's address on every node, including those that are not members.
 func (g *Group) Seeds() (addrs []string) {
@@ -48,19 +39,11 @@ func (g *Group) Seeds() (addrs []string) {
 	return addrs
 }
 
-func (g *Group) status(ctx context.Context) (admin.ClusterStatus, error) {
-	client := g.c.RunningNode().admin
-	if len(g.c.Groups) > 1 { // a node with one group has no routes below /groups/
-		client = client.ForGroup(g.Name)
-	}
-	return client.Status(ctx, false)
-}
-
 // Active waits until the group has an active, and returns it.
 func (g *Group) Active() (active *Node) {
 	g.c.t.Helper()
 	g.c.until(func(ctx context.Context) error {
-		status, err := g.status(ctx)
+		status, err := g.c.Contact(g.Group).Admin().Status(ctx, false)
 		if err != nil {
 			return err
 		}
@@ -79,7 +62,7 @@ func (g *Group) Members() (members []*Node) {
 	g.c.t.Helper()
 	var p admin.Placement
 	g.c.until(func(ctx context.Context) (err error) {
-		p, err = g.c.RunningNode().admin.Placement(ctx)
+		p, err = g.c.RunningNode().Node.Node.Admin().Placement(ctx)
 		return err
 	})
 	placed, _ := p.FindGroup(g.Name)
@@ -89,22 +72,6 @@ func (g *Group) Members() (members []*Node) {
 		}
 	}
 	return members
-}
-
-func (g *Group) checkHealth(ctx context.Context) error {
-	status, err := g.status(ctx)
-	if err != nil {
-		return err
-	}
-	for _, n := range status.Nodes {
-		if n.Error != "" {
-			return fmt.Errorf("group %s, node %s: %s", g.Name, n.Node, n.Error)
-		}
-	}
-	if status.Active == "" || status.TakeOver == nil || len(status.TakeOver.Successors) == 0 {
-		return fmt.Errorf("group %s could not fail over: %v", g.Name, status.Alarms)
-	}
-	return nil
 }
 
 // Switchover makes a member the active, unless it is already.
@@ -139,7 +106,7 @@ func (g *Group) StartMove(from, to, via *Node) <-chan error {
 // Move runs or completes a move, and checks the resulting membership.
 func (g *Group) Move(from, to *Node) {
 	g.c.t.Helper()
-	g.c.must(<-g.StartMove(from, to, g.c.RunningNode()))
+	cluster.Must(g.c.t, <-g.StartMove(from, to, g.c.RunningNode()))
 	if members := g.Members(); slices.Contains(members, from) || !slices.Contains(members, to) {
 		g.c.t.Fatalf("replctl succeeded, but %s has not moved from %s to %s", g.Name, from.Name, to.Name)
 	}

@@ -1,6 +1,4 @@
-// Package frozen waits for SIGSTOP to take effect. Sending the signal returns before the process
-// has stopped.
-package frozen
+package proc
 
 import (
 	"errors"
@@ -12,9 +10,9 @@ import (
 	"time"
 )
 
-// Wait waits until all threads of a process have stopped. It returns an error if that takes longer
-// than limit or the process exits.
-func Wait(pid int, limit time.Duration) error {
+// WaitFrozen waits until all threads of a process have stopped, which is later than SIGSTOP was
+// sent. It returns an error if that takes longer than limit or the process exits.
+func WaitFrozen(pid int, limit time.Duration) error {
 	for deadline := time.Now().Add(limit); ; time.Sleep(time.Millisecond) {
 		ok, err := stopped(pid)
 		if ok || err != nil {
