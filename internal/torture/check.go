@@ -47,7 +47,7 @@ func (p *scenarioRun) checkNodes() error {
 func (p *scenarioRun) checkLogs() error {
 	dirs := map[string]string{}
 	for _, n := range p.fleet.others("") {
-		dirs[n.name] = filepath.Join(n.data, datadir.Groups, cmp.Or(p.group, "default"))
+		dirs[n.Name] = filepath.Join(n.Dir, datadir.Groups, cmp.Or(p.group, "default"))
 	}
 	whole, err := history.MergeLogs(dirs)
 	if err != nil {
@@ -106,7 +106,7 @@ func (p *scenarioRun) verify() error {
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, 2*time.Minute)
 	defer cancel()
-	v, err := p.active.admin.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
+	v, err := p.active.Admin().Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}

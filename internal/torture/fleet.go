@@ -2,20 +2,15 @@ package torture
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/operate/admin"
-	"repld/internal/testutil/freeport"
+	"repld/internal/testutil/cluster/harness"
 )
 
 // fleetSpec describes the nodes of a scenario.
@@ -27,12 +22,11 @@ type fleetSpec struct {
 	spare []string
 	// data overrides a node's data directory.
 	data map[string]string
-	// addr returns a node's address. The default is a free loopback port.
-	addr func(node string) string
+	// addr overrides a node's address, which is otherwise a free loopback port.
+	addr map[string]string
 	// peerAddr returns the address that node from uses to reach node to. The default is addr.
-	peerAddr func(from, to string) string
-	// wrap returns a prefix for a node's command line.
-	wrap              func(node string) []string
+	peerAddr          func(from, to string) string
+	network           harness.Network
 	automatic         bool          // failover.mode
 	defaultHeartbeats bool          // do not shorten the heartbeat intervals
 	token             string        // the token section as YAML; "" for the default
@@ -43,25 +37,20 @@ type fleetSpec struct {
 	extraConfig       string        // appended to every configuration
 }
 
-// node is one repld instance with its files and clients.
+// node is a node of the harness, with a client on its socket.
 type node struct {
-	name   string
-	config string
-	data   string
-	client string // client socket path
-	log    string
-	addr   string
-	admin  *admin.Client
-	redis  *redis.Client
-	proc   *process
-	wrap   []string
+	*harness.Node
+	redis *redis.Client
+}
+
+func newNode(n *harness.Node) *node {
+	return &node{n, redis.NewClient(clientOptions(n.Socket, 20*time.Second))}
 }
 
 // fleet is the nodes of one scenario.
 type fleet struct {
-	dir   string // configuration, logs
-	socks string // socket directory, with a short path
-	order []string
+	*harness.Cluster
+	order []string // the members
 	nodes map[string]*node
 }
 
@@ -76,33 +65,22 @@ limits: {commit_timeout: 3s}
 // fastHeartbeats detects failures sooner than the defaults, so that a short test has more rounds.
 const fastHeartbeats = "heartbeat: {interval: 50ms, epochs: 100ms}\n"
 
-func newFleet(dir string, o Options, l fleetSpec) (*fleet, error) {
-	socks, err := os.MkdirTemp("", "rt") // a socket's path has at most 107 bytes
+// newFleet writes the configurations of the nodes into dir. It starts no process.
+func newFleet(dir, repld string, l fleetSpec) (*fleet, error) {
+	c, err := harness.New(harness.Spec{
+		Nodes: harness.Hot(slices.Concat(l.nodes, l.spare)...), Repld: repld, Dir: dir, Network: l.network,
+	})
 	if err != nil {
 		return nil, err
 	}
-	f := &fleet{dir: dir, socks: socks, order: l.nodes, nodes: map[string]*node{}}
-	for _, name := range slices.Concat(l.nodes, l.spare) {
-		n := &node{name: name, config: filepath.Join(dir, name+".yml"), data: filepath.Join(dir, name), log: filepath.Join(dir, name+".log")}
-		if d := l.data[name]; d != "" {
-			n.data = d
-		}
-		if l.addr != nil {
-			n.addr = l.addr(name)
-		} else if n.addr, err = freeAddr(); err != nil {
-			return nil, err
-		}
-		if l.wrap != nil {
-			n.wrap = l.wrap(name)
-		}
-		n.client = filepath.Join(socks, name+".sock")
-		n.admin = admin.NewClient(filepath.Join(socks, name+".adm"))
-		n.redis = redis.NewClient(clientOptions(n.client, 20*time.Second))
-		f.nodes[name] = n
+	f := &fleet{Cluster: c, order: l.nodes, nodes: map[string]*node{}}
+	for _, n := range c.Nodes {
+		n.Dir, n.Addr = cmp.Or(l.data[n.Name], n.Dir), cmp.Or(l.addr[n.Name], n.Addr)
+		f.nodes[n.Name] = newNode(n)
 	}
 	for _, n := range f.nodes {
-		if err := os.WriteFile(n.config, []byte(f.configOf(n, o, l)), 0o644); err != nil {
-			return nil, err
+		if err := n.WriteConfig(f.configOf(n, l)); err != nil {
+			return nil, errors.Join(err, f.close())
 		}
 	}
 	return f, nil
@@ -114,28 +92,28 @@ func clientOptions(socket string, timeout time.Duration) *redis.Options {
 		DisableIdentity: true, Protocol: 2}
 }
 
-func (f *fleet) configOf(n *node, o Options, l fleetSpec) string {
+func (f *fleet) configOf(n *node, l fleetSpec) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	line("cluster: %s\nnode: %s\ndata: %s", cmp.Or(l.cluster, "torture"), n.name, n.data)
-	if slices.Contains(l.spare, n.name) {
+	line("cluster: %s\nnode: %s\ndata: %s", cmp.Or(l.cluster, "torture"), n.Name, n.Dir)
+	if slices.Contains(l.spare, n.Name) {
 		line("join:")
-		for _, o := range f.others(n.name) {
-			line("  - %q", o.addr)
+		for _, o := range f.others(n.Name) {
+			line("  - %q", o.Addr)
 		}
 	} else if len(l.nodes) > 1 {
-		line("listen: %q", n.addr)
+		line("listen: %q", n.Addr)
 		line("peers:")
 		for _, name := range f.order {
-			addr := f.nodes[name].addr
-			if l.peerAddr != nil && name != n.name {
-				addr = l.peerAddr(n.name, name)
+			addr := f.nodes[name].Addr
+			if l.peerAddr != nil && name != n.Name {
+				addr = l.peerAddr(n.Name, name)
 			}
 			line("  - {name: %s, addr: %q}", name, addr)
 		}
 		line("sync: {k: %d}", l.k)
 	}
-	line("client: {socket: %s}\nadmin: {socket: %s}", n.client, strings.TrimSuffix(n.client, ".sock")+".adm")
+	line("client: {socket: %s}\nadmin: {socket: %s}", n.Socket, n.AdminSocket())
 	b.WriteString(baseSettings)
 	if !l.defaultHeartbeats {
 		b.WriteString(fastHeartbeats)
@@ -147,7 +125,7 @@ func (f *fleet) configOf(n *node, o Options, l fleetSpec) string {
 		line("failover: {mode: automatic, backoff: 0s}")
 	}
 	if l.secondGroup {
-		line("groups: [{name: default, wal: {retain: 512MiB}}, {name: %s, wal: {retain: 512MiB}, client: {socket: %s}}]", sideGroup, n.client+sideGroup)
+		line("groups: [{name: default, wal: {retain: 512MiB}}, {name: %s, wal: {retain: 512MiB}, client: {socket: %s}}]", sideGroup, n.Socket+sideGroup)
 	}
 	b.WriteString(l.extraConfig)
 	text := b.String()
@@ -160,16 +138,6 @@ func (f *fleet) configOf(n *node, o Options, l fleetSpec) string {
 	return text
 }
 
-// freeAddr returns a loopback address that is currently unused.
-func freeAddr() (string, error) {
-	l, err := freeport.Listen()
-	if err != nil {
-		return "", fmt.Errorf("find a free port: %w", err)
-	}
-	defer l.Close()
-	return l.Addr().String(), nil
-}
-
 // others returns all nodes except the named one.
 func (f *fleet) others(name string) (list []*node) {
 	for _, n := range f.order {
@@ -180,68 +148,23 @@ func (f *fleet) others(name string) (list []*node) {
 	return list
 }
 
-// start starts the node without waiting for it to answer.
-func (n *node) start(bin string, env ...string) error {
-	if n.proc.alive() {
-		return fmt.Errorf("node %s is already running", n.name)
-	}
-	args := append(append([]string{}, n.wrap...), bin, "--config", n.config)
-	p, err := launch(n.log, env, args...)
-	if err != nil {
-		return err
-	}
-	n.proc = p
-	return nil
-}
-
-// status returns the node's local status.
-func (n *node) status(ctx context.Context) (admin.NodeStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	c, err := n.admin.Status(ctx, true)
-	if err != nil {
-		return admin.NodeStatus{}, err
-	}
-	if len(c.Nodes) != 1 {
-		return admin.NodeStatus{}, fmt.Errorf("local status has %d rows", len(c.Nodes))
-	}
-	return c.Nodes[0], nil
-}
-
 // close kills all nodes and releases their resources.
 func (f *fleet) close() error {
 	if f == nil {
 		return nil
 	}
 	for _, n := range f.nodes {
-		if n.proc.alive() {
-			_ = n.proc.signal(syscall.SIGCONT)
-			n.proc.kill()
-		}
-		n.admin.Close()
 		_ = n.redis.Close()
 	}
-	return os.RemoveAll(f.socks)
+	return f.Close()
 }
 
-// stop sends SIGTERM to all nodes and checks that they exit cleanly.
-func (f *fleet) stop() error {
-	var errs []error
+// stop sends SIGTERM to all members and checks that they exit cleanly.
+func (f *fleet) stop() error { return harness.StopTogether(f.members()...) }
+
+func (f *fleet) members() (members []*harness.Node) {
 	for _, name := range f.order {
-		if n := f.nodes[name]; n.proc.alive() {
-			errs = append(errs, n.proc.signal(syscall.SIGTERM))
-		}
+		members = append(members, f.nodes[name].Node)
 	}
-	for _, name := range f.order {
-		n := f.nodes[name]
-		if n.proc == nil {
-			continue
-		}
-		if err := n.proc.waitExit(60 * time.Second); err != nil {
-			errs = append(errs, fmt.Errorf("node %s did not shut down cleanly: %w", name, err))
-		} else if !n.proc.cmd.ProcessState.Success() {
-			errs = append(errs, fmt.Errorf("node %s did not shut down cleanly: %v", name, n.proc.cmd.ProcessState))
-		}
-	}
-	return errors.Join(errs...)
+	return members
 }

@@ -136,7 +136,7 @@ type client struct {
 func (l *load) runClient(ctx context.Context, one func(*redis.Client, *node) history.Outcome) {
 	for ctx.Err() == nil {
 		to, moved := l.currentTarget()
-		conn := redis.NewClient(clientOptions(to.client, opTimeout))
+		conn := redis.NewClient(clientOptions(to.Socket, opTimeout))
 		done := make(chan struct{})
 		go closeAfterMove(conn, moved, done)
 		for ctx.Err() == nil && l.target.Load() == to {
@@ -199,9 +199,9 @@ func (c *client) write(conn *redis.Client, to *node) history.Outcome {
 	key := fmt.Sprintf("w:%s:%d:%d", c.l.tag, c.id, c.n)
 	call := c.l.now()
 	out := history.OutcomeOf(conn.Set(context.Background(), key, key, 0).Err())
-	c.l.ledger.Add(key, to.name, out)
+	c.l.ledger.Add(key, to.Name, out)
 	if out == history.OK {
-		c.l.tenures.Add(key, to.name, call, c.l.now())
+		c.l.tenures.Add(key, to.Name, call, c.l.now())
 	}
 	return out
 }
@@ -267,7 +267,7 @@ func (c *client) operate(ctx context.Context, conn *redis.Client, op *history.Op
 
 // transaction runs an atomic multi-key operation and queries its LSN.
 func (c *client) transaction(conn *redis.Client, to *node) history.Outcome {
-	t := &history.Tx{Token: fmt.Sprintf("%s/%d/%d", c.l.tag, c.id, c.n), Where: to.name}
+	t := &history.Tx{Token: fmt.Sprintf("%s/%d/%d", c.l.tag, c.id, c.n), Where: to.Name}
 	key := func() string { return fmt.Sprintf("t:%s:%d", c.l.tag, c.rnd.IntN(accounts)) }
 	val := func(i int) string { return fmt.Sprintf("%s|%d", t.Token, i) }
 	a, b := key(), key()
@@ -314,7 +314,7 @@ func (c *client) transaction(conn *redis.Client, to *node) history.Outcome {
 		}
 		if where, err := lsn.Slice(); err == nil && len(where) == 2 {
 			t.LSN, t.Own = wal.LSN(where[0].(int64)), where[1] == int64(1)
-			c.l.recordLSN(to.name, t.LSN)
+			c.l.recordLSN(to.Name, t.LSN)
 		}
 	}
 	c.l.order.Add(t)

@@ -50,7 +50,7 @@ func (c *client) elementName() string { return fmt.Sprintf("%d.%d", c.id, c.n) }
 func (c *client) put(conn *redis.Client, to *node, words, in, into string) history.Outcome {
 	call := c.l.now()
 	out := history.OutcomeOf(conn.Do(context.Background(), command(words, in, c.elementName())...).Err())
-	c.l.elements.Put(into, c.elementName(), to.name, out, call, c.l.now())
+	c.l.elements.Put(into, c.elementName(), to.Name, out, call, c.l.now())
 	return out
 }
 

@@ -33,7 +33,7 @@ func executor(conn *redis.Client) history.Do {
 
 // drainJobs makes the workers of a stopped load finish the remaining jobs.
 func (p *scenarioRun) drainJobs(l *load) error {
-	conn := redis.NewClient(clientOptions(p.active.client, opTimeout))
+	conn := redis.NewClient(clientOptions(p.active.Socket, opTimeout))
 	defer conn.Close()
 	for _, w := range l.workers {
 		if err := p.until(time.Minute, fmt.Sprintf("jobs of %s are done", w.Key(l.tag)), func() error { return w.Drain(executor(conn)) }); err != nil {

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"repld/internal/testutil/freeport"
+	"repld/internal/testutil/proc"
 	"repld/wal"
 )
 
@@ -35,7 +37,7 @@ type archiveStore struct {
 	p    *scenarioRun
 	url  string
 	addr string
-	proc *process
+	proc *proc.Process
 }
 
 func newArchiveStore(p *scenarioRun) (*archiveStore, error) {
@@ -45,16 +47,17 @@ func newArchiveStore(p *scenarioRun) (*archiveStore, error) {
 		return s, nil
 	}
 	var err error
-	if s.addr, err = freeAddr(); err != nil {
+	if s.addr, err = freeport.Addr(); err != nil {
 		return nil, err
 	}
 	s.url = fmt.Sprintf("s3://copies/repld?endpoint=%s&region=us-east-1&insecure=true", s.addr)
-	p.addCleanup(func() error { s.proc.kill(); return nil })
+	p.addCleanup(func() error { s.proc.Kill(); return nil })
 	return s, s.start()
 }
 
 func (s *archiveStore) start() (err error) {
-	s.proc, err = launch(filepath.Join(s.p.dir, "s3store.log"), nil, siblingBinary(s.p.o, "s3store"), "-listen", s.addr, "-dir", filepath.Join(s.p.dir, "s3store"))
+	cmd := exec.Command(siblingBinary(s.p.o, "s3store"), "-listen", s.addr, "-dir", filepath.Join(s.p.dir, "s3store"))
+	s.proc, err = proc.Start(cmd, filepath.Join(s.p.dir, "s3store.log"))
 	return err
 }
 

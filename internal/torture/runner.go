@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/testutil/cluster/harness"
+	"repld/internal/testutil/proc"
 	"repld/internal/torture/history"
 	"repld/wal"
 )
@@ -63,7 +65,7 @@ var errNoProgress = errors.New("no progress")
 // awaitProgress is like until for a condition that is not a safety property.
 func (p *scenarioRun) awaitProgress(limit time.Duration, what string, ok func() error) error {
 	err := p.until(limit, what, ok)
-	if err == nil || errors.Is(err, errDied) {
+	if err == nil || errors.Is(err, proc.ErrExited) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errNoProgress, err)
@@ -71,20 +73,10 @@ func (p *scenarioRun) awaitProgress(limit time.Duration, what string, ok func() 
 
 // until polls ok until it returns nil. On timeout it returns the last error.
 func (p *scenarioRun) until(limit time.Duration, what string, ok func() error) error {
-	deadline := time.Now().Add(limit)
-	for {
-		err := ok()
-		if err == nil {
-			return nil
-		}
-		if p.ctx.Err() != nil || errors.Is(err, errDied) || time.Now().After(deadline) {
-			return fmt.Errorf("condition %q was not met within %v: %w", what, limit, err)
-		}
-		select {
-		case <-p.ctx.Done():
-		case <-time.After(10 * time.Millisecond):
-		}
+	if err := harness.Until(p.ctx, limit, ok); err != nil {
+		return fmt.Errorf("condition %q: %w", what, err)
 	}
+	return nil
 }
 
 // pause sleeps for d or until the scenario is canceled.
@@ -106,7 +98,7 @@ func (p *scenarioRun) startCluster(l fleetSpec) (err error) {
 	if p.bin == "" {
 		p.bin = p.o.Repld
 	}
-	if p.fleet, err = newFleet(p.dir, p.o, l); err != nil {
+	if p.fleet, err = newFleet(p.dir, p.bin, l); err != nil {
 		return err
 	}
 	for _, name := range l.nodes {
@@ -120,16 +112,8 @@ func (p *scenarioRun) startCluster(l fleetSpec) (err error) {
 	}
 	err = p.awaitProgress(60*time.Second, "all nodes are connected", func() error {
 		for _, name := range l.nodes {
-			ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
-			st, err := p.fleet.nodes[name].admin.Status(ctx, false)
-			cancel()
-			if err != nil {
+			if _, err := p.fleet.nodes[name].CheckPeers(p.ctx); err != nil {
 				return err
-			}
-			for _, row := range st.Nodes {
-				if row.Error != "" {
-					return fmt.Errorf("%s cannot reach %s: %s", name, row.Node, row.Error)
-				}
 			}
 		}
 		return nil
@@ -147,11 +131,14 @@ func (p *scenarioRun) startCluster(l fleetSpec) (err error) {
 }
 
 // up starts a node with its environment.
-func (p *scenarioRun) up(n *node) error { return n.start(p.bin, p.env[n.name]...) }
+func (p *scenarioRun) up(n *node) error {
+	n.Env = p.env[n.Name]
+	return n.Launch()
+}
 
 // kill ends a node with SIGKILL and counts it.
 func (p *scenarioRun) kill(n *node) {
-	if n.proc.kill() {
+	if n.Process().Kill() {
 		p.row.Kills++
 	}
 }
@@ -166,7 +153,7 @@ func (p *scenarioRun) awaitAcks(n int) error {
 	from := p.load.acked.Load()
 	return p.awaitProgress(60*time.Second, "writes are acknowledged", func() error {
 		if got := p.load.acked.Load() - from; got < int64(n) {
-			return fmt.Errorf("%d commands were acknowledged by %s, expected %d", got, p.load.target.Load().name, n)
+			return fmt.Errorf("%d commands were acknowledged by %s, expected %d", got, p.load.target.Load().Name, n)
 		}
 		return nil
 	})
@@ -178,15 +165,15 @@ func (p *scenarioRun) promote(n *node) error { return p.promoteWith(n, admin.Pro
 
 func (p *scenarioRun) promoteWith(n *node, req admin.PromoteRequest) error {
 	began := time.Now()
-	defer func() { p.log.Info("promotion", "node", n.name, "took", time.Since(began)) }()
-	err := p.awaitProgress(90*time.Second, "promotion of "+n.name, func() error {
-		if !n.proc.alive() {
+	defer func() { p.log.Info("promotion", "node", n.Name, "took", time.Since(began)) }()
+	err := p.awaitProgress(90*time.Second, "promotion of "+n.Name, func() error {
+		if !n.Alive() {
 			return p.exitError(n)
 		}
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		req.Reason = "torture"
-		r, err := n.admin.Promote(ctx, req, nil)
+		r, err := n.Admin().Promote(ctx, req, nil)
 		if err != nil && len(r.Reasons) > 0 {
 			err = fmt.Errorf("%w: %s", err, strings.Join(r.Reasons, "; "))
 		}
@@ -200,20 +187,18 @@ func (p *scenarioRun) promoteWith(n *node, req admin.PromoteRequest) error {
 
 // exitError returns the error for a node that exited unexpectedly.
 func (p *scenarioRun) exitError(n *node) error {
-	return fmt.Errorf("node %s %w (%v): %s", n.name, errDied, n.proc.cmd.ProcessState, lastLine(n.log))
+	return fmt.Errorf("node %s: %w", n.Name, n.Process().Check())
 }
-
-var errDied = errors.New("exited unexpectedly")
 
 // awaitWritable waits until a node takes a write.
 func (p *scenarioRun) awaitWritable(n *node) error {
-	return p.awaitProgress(60*time.Second, n.name+" accepts writes", func() error {
-		if !n.proc.alive() {
+	return p.awaitProgress(60*time.Second, n.Name+" accepts writes", func() error {
+		if !n.Alive() {
 			return p.exitError(n)
 		}
 		ctx, cancel := context.WithTimeout(p.ctx, 10*time.Second)
 		defer cancel()
-		return n.redis.Set(ctx, "torture:probe", n.name, 0).Err()
+		return n.redis.Set(ctx, "torture:probe", n.Name, 0).Err()
 	})
 }
 
@@ -222,16 +207,16 @@ func (p *scenarioRun) awaitWritable(n *node) error {
 func (p *scenarioRun) awaitCaughtUp() error {
 	var target admin.NodeStatus
 	err := p.awaitProgress(60*time.Second, "the active reports its status", func() (err error) {
-		target, err = p.active.status(p.ctx)
+		target, err = p.active.Status(p.ctx)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	if target.Role != admin.RoleActive {
-		return fmt.Errorf("node %s is %s in epoch %d: %w", p.active.name, target.Role, target.Epoch, errDeposed)
+		return fmt.Errorf("node %s is %s in epoch %d: %w", p.active.Name, target.Role, target.Epoch, errDeposed)
 	}
-	for _, n := range p.fleet.others(p.active.name) {
+	for _, n := range p.fleet.others(p.active.Name) {
 		if err := p.awaitFollower(n, target); err != nil {
 			return err
 		}
@@ -251,7 +236,7 @@ func (p *scenarioRun) promoteAndSettle(next *node) error {
 		if err == nil || !errors.Is(err, errDeposed) || tries == 5 {
 			return err
 		}
-		p.log.Info("active was deposed by an epoch from an interrupted promotion; retrying", "node", next.name, "error", err)
+		p.log.Info("active was deposed by an epoch from an interrupted promotion; retrying", "node", next.Name, "error", err)
 	}
 }
 
@@ -260,22 +245,22 @@ var errDeposed = errors.New("no longer the active")
 
 func (p *scenarioRun) awaitFollower(n *node, target admin.NodeStatus) error {
 	var deposed error
-	err := p.awaitProgress(90*time.Second, n.name+" has caught up", func() error {
-		if !n.proc.alive() {
+	err := p.awaitProgress(90*time.Second, n.Name+" has caught up", func() error {
+		if !n.Alive() {
 			return p.exitError(n)
 		}
-		s, err := n.status(p.ctx)
+		s, err := n.Status(p.ctx)
 		if err != nil {
 			return err
 		}
 		if s.Epoch > target.Epoch {
-			if now, err := p.active.status(p.ctx); err == nil && now.Role != admin.RoleActive {
-				deposed = fmt.Errorf("%s is %s in epoch %d of %q: %w", p.active.name, now.Role, now.Epoch, now.Holder, errDeposed)
+			if now, err := p.active.Status(p.ctx); err == nil && now.Role != admin.RoleActive {
+				deposed = fmt.Errorf("%s is %s in epoch %d of %q: %w", p.active.Name, now.Role, now.Epoch, now.Holder, errDeposed)
 				return nil
 			}
 		}
 		if s.Epoch != target.Epoch || !s.Voter || s.Durable.LSN < target.Committed || s.Applied.LSN < target.Committed || s.Role != admin.RoleStandby {
-			return fmt.Errorf("%s: %s, epoch %d voter %t durable %d applied %d link %q alarms %v, want epoch %d lsn %d", n.name, s.Role, s.Epoch, s.Voter,
+			return fmt.Errorf("%s: %s, epoch %d voter %t durable %d applied %d link %q alarms %v, want epoch %d lsn %d", n.Name, s.Role, s.Epoch, s.Voter,
 				s.Durable.LSN, s.Applied.LSN, s.Link, s.Alarms, target.Epoch, target.Committed)
 		}
 		return nil
@@ -285,13 +270,13 @@ func (p *scenarioRun) awaitFollower(n *node, target admin.NodeStatus) error {
 
 // epoch returns the highest epoch that a node knows.
 func (p *scenarioRun) epoch(n *node) (wal.Epoch, error) {
-	s, err := n.status(p.ctx)
+	s, err := n.Status(p.ctx)
 	return s.Epoch, err
 }
 
 // randomOther returns a random node other than but.
 func (p *scenarioRun) randomOther(but *node) *node {
-	others := p.fleet.others(but.name)
+	others := p.fleet.others(but.Name)
 	return others[p.rnd.IntN(len(others))]
 }
 
@@ -319,7 +304,7 @@ func (p *scenarioRun) close(passed bool) error {
 	}
 	if !passed && p.fleet != nil {
 		for _, name := range p.fleet.order {
-			p.note("last log line of %s: %s", name, lastLine(p.fleet.nodes[name].log))
+			p.note("last log line of %s: %s", name, proc.LastLine(p.fleet.nodes[name].Log))
 		}
 	}
 	errs := []error{p.fleet.close()}
@@ -330,16 +315,6 @@ func (p *scenarioRun) close(passed bool) error {
 		errs = append(errs, p.cleanup[i]())
 	}
 	return errors.Join(errs...)
-}
-
-// lastLine is the last line of a log file.
-func lastLine(path string) string {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err.Error()
-	}
-	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	return lines[len(lines)-1]
 }
 
 // dirSize returns the total size of the files under dir.

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/testutil/freeport"
+	"repld/internal/testutil/proc"
 	"repld/wal"
 )
 
@@ -53,21 +55,21 @@ func automaticEtcdScenario() scenario {
 func (p *scenarioRun) startEtcd() (url string, err error) {
 	var at [2]string
 	for i := range at {
-		addr, err := freeAddr()
+		addr, err := freeport.Addr()
 		if err != nil {
 			return "", err
 		}
 		at[i] = "http://" + addr
 	}
-	e, err := launch(filepath.Join(p.dir, "etcd.log"), nil, "etcd", "--name", "t", "--data-dir", filepath.Join(p.dir, "etcd"), "--listen-client-urls", at[0],
+	etcd := exec.Command("etcd", "--name", "t", "--data-dir", filepath.Join(p.dir, "etcd"), "--listen-client-urls", at[0],
 		"--advertise-client-urls", at[0], "--listen-peer-urls", at[1], "--initial-advertise-peer-urls", at[1], "--initial-cluster", "t="+at[1], "--log-level", "error")
+	e, err := proc.Start(etcd, filepath.Join(p.dir, "etcd.log"))
 	if err != nil {
 		return "", err
 	}
 	p.addCleanup(func() error {
-		err := e.signal(syscall.SIGKILL)
-		<-e.done
-		return err
+		defer e.Kill()
+		return e.Check()
 	})
 	return at[0], nil
 }
@@ -93,7 +95,7 @@ func (p *scenarioRun) runAutomatic(token string) error {
 		frozen := p.rnd.IntN(2) == 0
 		if frozen {
 			p.row.Faults++
-			err = old.proc.freeze()
+			err = old.Process().Freeze()
 		} else {
 			p.kill(old)
 		}
@@ -102,9 +104,9 @@ func (p *scenarioRun) runAutomatic(token string) error {
 		}
 		began := time.Now()
 		_, _, err = p.findActive(epoch, old)
-		p.log.Info("failover", "from", old.name, "to", p.active.name, "frozen", frozen, "took", time.Since(began))
+		p.log.Info("failover", "from", old.Name, "to", p.active.Name, "frozen", frozen, "took", time.Since(began))
 		if frozen {
-			err = errors.Join(err, old.proc.signal(syscall.SIGCONT))
+			err = errors.Join(err, old.Process().Resume())
 		} else {
 			err = errors.Join(err, p.up(old))
 		}
@@ -130,11 +132,11 @@ func (p *scenarioRun) findActive(above wal.Epoch, but *node) (found *node, epoch
 		said := ""
 		for _, name := range p.fleet.order {
 			n := p.fleet.nodes[name]
-			if n == but || !n.proc.alive() {
+			if n == but || !n.Alive() {
 				continue
 			}
 			ctx, cancel := context.WithTimeout(p.ctx, time.Second)
-			s, err := n.status(ctx)
+			s, err := n.Status(ctx)
 			cancel()
 			if err != nil {
 				said += fmt.Sprintf("; %s: %v", name, err)
@@ -182,7 +184,7 @@ func (p *scenarioRun) trackActive() (stop func()) {
 			for _, name := range p.fleet.order {
 				n := p.fleet.nodes[name]
 				short, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
-				s, err := n.status(short)
+				s, err := n.Status(short)
 				cancel()
 				if err == nil && s.Role == admin.RoleActive && s.Epoch > epoch {
 					epoch = s.Epoch

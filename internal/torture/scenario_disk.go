@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"repld/internal/testutil/proc"
 )
 
 func straceScenario() scenario {
@@ -28,30 +30,27 @@ var straceSkipReason = sync.OnceValue(func() string {
 	if why := missingTool("strace", "sleep"); why != "" {
 		return why
 	}
-	child := exec.Command("sleep", "30")
-	if err := child.Start(); err != nil {
-		return err.Error()
-	}
-	defer func() {
-		_ = child.Process.Kill()
-		_ = child.Wait()
-	}()
-	s, err := attachStrace(child.Process.Pid, os.DevNull, "fsync:error=EIO")
+	child, err := proc.Start(exec.Command("sleep", "30"), os.DevNull)
 	if err != nil {
 		return err.Error()
 	}
-	s.kill()
+	defer child.Kill()
+	s, err := attachStrace(child.PID(), os.DevNull, "fsync:error=EIO")
+	if err != nil {
+		return err.Error()
+	}
+	s.Kill()
 	return ""
 })
 
 // attachStrace makes strace inject faults, each given as syscall:action, until strace is killed or
 // the process exits.
-func attachStrace(pid int, logPath string, inject ...string) (*process, error) {
-	args := []string{"strace", "-f", "-o", os.DevNull, "-p", strconv.Itoa(pid)}
+func attachStrace(pid int, logPath string, inject ...string) (*proc.Process, error) {
+	args := []string{"-f", "-o", os.DevNull, "-p", strconv.Itoa(pid)}
 	for _, i := range inject {
 		args = append(args, "-e", "inject="+i)
 	}
-	s, err := launch(logPath, nil, args...)
+	s, err := proc.Start(exec.Command("strace", args...), logPath)
 	if err != nil {
 		return nil, err
 	}
@@ -60,8 +59,8 @@ func attachStrace(pid int, logPath string, inject ...string) (*process, error) {
 		if err == nil && !strings.Contains(string(b), "TracerPid:\t0\n") {
 			return s, nil
 		}
-		if !s.alive() || time.Now().After(deadline) {
-			s.kill()
+		if !s.Alive() || time.Now().After(deadline) {
+			s.Kill()
 			return nil, fmt.Errorf("strace cannot attach to process %d: ptrace is not permitted on this machine", pid)
 		}
 	}
@@ -108,11 +107,11 @@ func runStrace(_ context.Context, p *scenarioRun) error {
 // and recovers the old active.
 func (p *scenarioRun) failSyscalls(inject []string) error {
 	old, next := p.active, p.randomOther(p.active)
-	s, err := attachStrace(old.proc.pid(), filepath.Join(p.dir, "strace.log"), inject...)
+	s, err := attachStrace(old.Process().PID(), filepath.Join(p.dir, "strace.log"), inject...)
 	if err != nil {
 		return err
 	}
-	defer s.kill()
+	defer s.Kill()
 	if err := p.awaitNoAcks(); err != nil {
 		return err
 	}
@@ -129,9 +128,9 @@ func (p *scenarioRun) failSyscalls(inject []string) error {
 // awaitNoAcks waits until the active has acked no write for a while, which shows that the fault has
 // taken effect. Reads may continue.
 func (p *scenarioRun) awaitNoAcks() error {
-	last, since := p.load.highestAcked(p.active.name), time.Now()
+	last, since := p.load.highestAcked(p.active.Name), time.Now()
 	return p.until(60*time.Second, "the active stops acknowledging writes", func() error {
-		if now := p.load.highestAcked(p.active.name); now != last {
+		if now := p.load.highestAcked(p.active.Name); now != last {
 			last, since = now, time.Now()
 		}
 		if time.Since(since) < 300*time.Millisecond {
@@ -143,22 +142,22 @@ func (p *scenarioRun) awaitNoAcks() error {
 
 // recoverNode waits until a node with a failing disk has exited or is a healthy standby again. A
 // node that exited must have reported why, and is restarted once the fault is removed.
-func (p *scenarioRun) recoverNode(old *node, tampering *process) error {
-	_ = p.until(30*time.Second, old.name+" leaves", func() error {
-		if old.proc.alive() && !strings.HasPrefix(lastLine(old.log), "repld: ") {
+func (p *scenarioRun) recoverNode(old *node, tampering *proc.Process) error {
+	_ = p.until(30*time.Second, old.Name+" leaves", func() error {
+		if old.Alive() && !strings.HasPrefix(proc.LastLine(old.Log), "repld: ") {
 			return errors.New("it runs")
 		}
 		return nil
 	})
 	if tampering != nil {
-		tampering.kill() // a thread held by strace would block the exit
+		tampering.Kill() // a thread held by strace would block the exit
 	}
-	_ = old.proc.waitExit(5 * time.Second)
-	if old.proc.alive() {
+	_ = old.Process().Wait(5 * time.Second)
+	if old.Alive() {
 		return p.awaitCaughtUp() // it survived, and must step down and follow
 	}
-	if old.proc.killed() || old.proc.cmd.ProcessState.ExitCode() != 1 {
-		return fmt.Errorf("node %s ended with %v, expected exit code 1 and an error message: %s", old.name, old.proc.cmd.ProcessState, lastLine(old.log))
+	if old.Process().Killed() || old.Process().State().ExitCode() != 1 {
+		return fmt.Errorf("node %s ended with %v, expected exit code 1 and an error message: %s", old.Name, old.Process().State(), proc.LastLine(old.Log))
 	}
 	if err := p.up(old); err != nil {
 		return err
@@ -268,7 +267,7 @@ func (p *scenarioRun) fillDisk(n *node, dir string) error {
 	if err := os.Remove(filler); err != nil {
 		return err
 	}
-	if n.proc.alive() {
+	if n.Alive() {
 		if err := p.awaitCaughtUp(); err == nil {
 			return nil
 		}
@@ -303,8 +302,8 @@ func (p *scenarioRun) writeLargeValues(n *node) (stop func()) {
 // awaitFullDiskStall waits until n has stopped acking or has exited.
 func (p *scenarioRun) awaitFullDiskStall(n *node) error {
 	if err := p.awaitNoAcks(); err != nil {
-		s, statusErr := n.status(p.ctx)
-		return fmt.Errorf("%s still acknowledges writes although its disk is full: %w (%v, %v)", n.name, err, s.Alarms, statusErr)
+		s, statusErr := n.Status(p.ctx)
+		return fmt.Errorf("%s still acknowledges writes although its disk is full: %w (%v, %v)", n.Name, err, s.Alarms, statusErr)
 	}
 	return nil
 }
@@ -328,11 +327,11 @@ func (p *scenarioRun) abortFileSystem(n *node, d *disk) error {
 	if err := p.awaitAcks(30); err != nil {
 		return err
 	}
-	if err := n.proc.waitExit(60 * time.Second); err != nil {
-		return fmt.Errorf("%s did not exit after its disk became read-only (D18): %w", n.name, err)
+	if err := n.Process().Wait(60 * time.Second); err != nil {
+		return fmt.Errorf("%s did not exit after its disk became read-only (D18): %w", n.Name, err)
 	}
-	if n.proc.cmd.ProcessState.ExitCode() != 1 {
-		return fmt.Errorf("node %s ended with %v on a read-only disk (D18): %s", n.name, n.proc.cmd.ProcessState, lastLine(n.log))
+	if n.Process().State().ExitCode() != 1 {
+		return fmt.Errorf("node %s ended with %v on a read-only disk (D18): %s", n.Name, n.Process().State(), proc.LastLine(n.Log))
 	}
 	if err := d.detach(); err != nil {
 		return err

@@ -88,17 +88,17 @@ func (p *scenarioRun) failpoint(name string) (hit bool, err error) {
 		at = 1
 	}
 	spec := fmt.Sprintf("REPLD_FAILPOINTS=%s=kill:%d", name, at)
-	p.log.Info("failpoint", "name", name, "hit", at, "role", role, "node", victim.name)
+	p.log.Info("failpoint", "name", name, "hit", at, "role", role, "node", victim.Name)
 	p.kill(victim)
 	if name == failpoint.RecoverCut {
-		if err := tearLogTail(victim.data); err != nil {
+		if err := tearLogTail(victim.Dir); err != nil {
 			return false, err
 		}
 	}
-	before := sizeOf(victim.log)
-	p.env[victim.name] = []string{spec}
+	before := sizeOf(victim.Log)
+	p.env[victim.Name] = []string{spec}
 	err = p.up(victim)
-	p.env[victim.name] = nil
+	p.env[victim.Name] = nil
 	if err != nil {
 		return false, err
 	}
@@ -106,7 +106,7 @@ func (p *scenarioRun) failpoint(name string) (hit bool, err error) {
 		// The candidate is expected to die during the attempt. The attempt may be refused at first,
 		// until the peers are connected.
 		ctx, cancel := context.WithTimeout(p.ctx, 20*time.Second)
-		for p.tryPromote(ctx, victim) != nil && victim.proc.alive() && ctx.Err() == nil {
+		for p.tryPromote(ctx, victim) != nil && victim.Alive() && ctx.Err() == nil {
 			again := time.NewTimer(100 * time.Millisecond)
 			select {
 			case <-again.C:
@@ -120,15 +120,15 @@ func (p *scenarioRun) failpoint(name string) (hit bool, err error) {
 	if name == failpoint.WALRotate {
 		wait *= 4 // a segment has to be filled
 	}
-	_ = p.until(wait, "end of "+victim.name, func() error {
-		if victim.proc.alive() {
+	_ = p.until(wait, "end of "+victim.Name, func() error {
+		if victim.Alive() {
 			return fmt.Errorf("it runs")
 		}
 		return nil
 	})
-	hit = !victim.proc.alive() && strings.Contains(tailFrom(victim.log, before), "failpoint "+name+":")
+	hit = !victim.Alive() && strings.Contains(tailFrom(victim.Log, before), "failpoint "+name+":")
 	switch {
-	case victim.proc.alive():
+	case victim.Alive():
 		p.kill(victim) // not reached in time
 	case hit:
 		p.row.Kills++
@@ -179,17 +179,17 @@ const failpointWait = 3 * time.Second
 
 // tryPromote makes one promotion attempt, and moves the load to n if it succeeds.
 func (p *scenarioRun) tryPromote(ctx context.Context, n *node) error {
-	err := p.awaitProgress(5*time.Second, n.name+" answers", func() error {
-		if !n.proc.alive() {
+	err := p.awaitProgress(5*time.Second, n.Name+" answers", func() error {
+		if !n.Alive() {
 			return nil
 		}
-		_, err := n.status(ctx)
+		_, err := n.Status(ctx)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := n.admin.Promote(ctx, promoteRequest, nil); err != nil {
+	if _, err := n.Admin().Promote(ctx, promoteRequest, nil); err != nil {
 		return err
 	}
 	p.active = n

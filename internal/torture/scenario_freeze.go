@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -42,11 +41,11 @@ func runFreeze(_ context.Context, p *scenarioRun) error {
 
 // switchover moves the active role to another node while clients write and workers block.
 func (p *scenarioRun) switchover(to *node) error {
-	err := p.awaitProgress(60*time.Second, "switchover to "+to.name, func() error {
+	err := p.awaitProgress(60*time.Second, "switchover to "+to.Name, func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
-		_, err := p.active.admin.Switchover(ctx, admin.SwitchoverRequest{To: to.name, Reason: "torture"}, nil)
-		if s, statusErr := to.status(ctx); statusErr == nil && s.Role == admin.RoleActive {
+		_, err := p.active.Admin().Switchover(ctx, admin.SwitchoverRequest{To: to.Name, Reason: "torture"}, nil)
+		if s, statusErr := to.Status(ctx); statusErr == nil && s.Role == admin.RoleActive {
 			return nil // it succeeded even if the reply was lost
 		}
 		return err
@@ -73,17 +72,17 @@ func (p *scenarioRun) freezeActive() error {
 		return err
 	}
 	p.row.Faults++
-	if err := old.proc.freeze(); err != nil {
+	if err := old.Process().Freeze(); err != nil {
 		return err
 	}
 	if err := p.promote(next); err != nil {
-		return errors.Join(err, old.proc.signal(syscall.SIGCONT))
+		return errors.Join(err, old.Process().Resume())
 	}
 	p.load.move(next)
 	if err := p.awaitAcks(20 + p.rnd.IntN(100)); err != nil {
-		return errors.Join(err, old.proc.signal(syscall.SIGCONT))
+		return errors.Join(err, old.Process().Resume())
 	}
-	if err := old.proc.signal(syscall.SIGCONT); err != nil {
+	if err := old.Process().Resume(); err != nil {
 		return err
 	}
 	if err := p.awaitReadOnly(old); err != nil {
@@ -96,12 +95,12 @@ func (p *scenarioRun) freezeActive() error {
 // awaitReadOnly waits until a node answers a write with READONLY. An acknowledgement breaks R2.
 func (p *scenarioRun) awaitReadOnly(n *node) error {
 	var taken error
-	err := p.until(30*time.Second, n.name+" steps down", func() error {
+	err := p.until(30*time.Second, n.Name+" steps down", func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 10*time.Second)
 		defer cancel()
-		err := n.redis.Set(ctx, "torture:stale", n.name, 0).Err()
+		err := n.redis.Set(ctx, "torture:stale", n.Name, 0).Err()
 		if err == nil {
-			taken = fmt.Errorf("%s acked a write after %s had been promoted (R2)", n.name, p.active.name)
+			taken = fmt.Errorf("%s acked a write after %s had been promoted (R2)", n.Name, p.active.Name)
 			return nil
 		}
 		if !strings.HasPrefix(err.Error(), "READONLY") {

@@ -20,13 +20,9 @@ func membersScenario() scenario {
 }
 
 func runMembers(_ context.Context, p *scenarioRun) error {
-	x, err := newNamespaces("a", "b", "c", "d")
+	l := fleetSpec{nodes: []string{"a", "b", "c"}, spare: []string{"d"}, k: 1, automatic: true, defaultHeartbeats: true, secondGroup: true}
+	x, err := p.startFilteredCluster(l)
 	if err != nil {
-		return err
-	}
-	p.addCleanup(x.close)
-	l := fleetSpec{nodes: []string{"a", "b", "c"}, spare: []string{"d"}, k: 1, automatic: true, defaultHeartbeats: true, secondGroup: true, addr: x.addr, wrap: x.enter}
-	if err := p.startCluster(l); err != nil {
 		return err
 	}
 	side := p.forSideGroup()
@@ -39,15 +35,15 @@ func runMembers(_ context.Context, p *scenarioRun) error {
 	}
 	for p.nextRound() {
 		old, spare := p.randomOther(p.active), p.fleet.nodes[l.spare[0]]
-		if err := errors.Join(os.RemoveAll(spare.data), os.WriteFile(spare.config, []byte(p.fleet.configOf(spare, p.o, l)), 0o644), p.up(spare)); err != nil {
+		if err := errors.Join(os.RemoveAll(spare.Dir), spare.WriteConfig(p.fleet.configOf(spare, l)), p.up(spare)); err != nil {
 			return err
 		}
-		p.fleet.order = append(slices.Clone(p.fleet.order), spare.name)
+		p.fleet.order = append(slices.Clone(p.fleet.order), spare.Name)
 		if err := p.replaceUnderFaults(side, x, old, spare); err != nil {
 			return err
 		}
-		old.proc.kill() // if it has not exited yet
-		p.fleet.order, l.spare = slices.DeleteFunc(p.fleet.order, func(n string) bool { return n == old.name }), []string{old.name}
+		old.Process().Kill() // if it has not exited yet
+		p.fleet.order, l.spare = slices.DeleteFunc(p.fleet.order, func(n string) bool { return n == old.Name }), []string{old.Name}
 		if err := p.awaitStable(); err != nil {
 			return err
 		}
@@ -77,7 +73,7 @@ func sideGroupError(err error) error {
 }
 
 // replaceUnderFaults replaces old in both groups and injects faults at a random step.
-func (p *scenarioRun) replaceUnderFaults(side *scenarioRun, x *namespaces, old, spare *node) error {
+func (p *scenarioRun) replaceUnderFaults(side *scenarioRun, x *firewall, old, spare *node) error {
 	defer p.trackActive()()
 	side.syncNodes(p)
 	defer side.trackActive()()
@@ -91,7 +87,7 @@ func (p *scenarioRun) replaceUnderFaults(side *scenarioRun, x *namespaces, old, 
 	p.pause(p.randomDuration(2500 * time.Millisecond))
 	victim, one := p.randomOther(old), p.randomOther(spare)
 	p.row.Faults++
-	cut := x.partition(one.name, p.randomOther(one).name)
+	cut := x.partition(one.Name, p.randomOther(one).Name)
 	p.kill(victim)
 	p.pause(p.randomDuration(2 * time.Second))
 	return errors.Join(cut, p.up(victim), x.heal(), <-done, <-done)
@@ -99,15 +95,15 @@ func (p *scenarioRun) replaceUnderFaults(side *scenarioRun, x *namespaces, old, 
 
 // retryReplace repeats the replace command until it succeeds, as an operator would.
 func (p *scenarioRun) retryReplace(group string, old, spare *node) error {
-	at := p.fleet.others(old.name)[0].admin.ForGroup(group)
-	return p.awaitProgress(2*time.Minute, fmt.Sprintf("%s replaces %s in group %s", spare.name, old.name, group), func() error {
+	at := p.fleet.others(old.Name)[0].Admin().ForGroup(group)
+	return p.awaitProgress(2*time.Minute, fmt.Sprintf("%s replaces %s in group %s", spare.Name, old.Name, group), func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
-		if st, _ := at.Status(ctx, false); st.Active == old.name {
+		if st, _ := at.Status(ctx, false); st.Active == old.Name {
 			// If this fails, the next command is refused.
 			_, _ = at.Switchover(ctx, admin.SwitchoverRequest{}, nil)
 		}
-		_, err := at.AddNode(ctx, admin.AddNodeRequest{Node: spare.name, Addrs: []string{spare.addr}, Replaces: old.name}, nil)
+		_, err := at.AddNode(ctx, admin.AddNodeRequest{Node: spare.Name, Addrs: []string{spare.Addr}, Replaces: old.Name}, nil)
 		return err
 	})
 }

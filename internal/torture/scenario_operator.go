@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"repld/internal/base/failpoint"
+	"repld/internal/testutil/proc"
 )
 
 func operatorScenario() scenario {
@@ -57,10 +59,10 @@ func runOperator(_ context.Context, p *scenarioRun) error {
 
 // stopNode stops a node cleanly.
 func (p *scenarioRun) stopNode(n *node) error {
-	if err := n.proc.signal(syscall.SIGTERM); err != nil {
+	if err := n.Process().Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	return n.proc.waitExit(60 * time.Second)
+	return n.Process().Wait(60 * time.Second)
 }
 
 // restoreOldCopy restores an older copy of a node's directory, after the node has acked more
@@ -71,7 +73,7 @@ func (p *scenarioRun) restoreOldCopy() error {
 		return err
 	}
 	saved := filepath.Join(p.dir, "old-copy")
-	if err := copyDir(n.data, saved); err != nil {
+	if err := copyDir(n.Dir, saved); err != nil {
 		return err
 	}
 	defer os.RemoveAll(saved)
@@ -85,10 +87,10 @@ func (p *scenarioRun) restoreOldCopy() error {
 		return err
 	}
 	p.kill(n)
-	if err := os.RemoveAll(n.data); err != nil {
+	if err := os.RemoveAll(n.Dir); err != nil {
 		return err
 	}
-	if err := copyDir(saved, n.data); err != nil {
+	if err := copyDir(saved, n.Dir); err != nil {
 		return err
 	}
 	if err := p.up(n); err != nil {
@@ -113,7 +115,7 @@ func (p *scenarioRun) restoreOldCopy() error {
 
 // third is the node that is neither the active nor n.
 func (p *scenarioRun) third(n *node) *node {
-	for _, x := range p.fleet.others(p.active.name) {
+	for _, x := range p.fleet.others(p.active.Name) {
 		if x != n {
 			return x
 		}
@@ -128,7 +130,7 @@ func (p *scenarioRun) wipe() error {
 		n = p.active
 	}
 	p.kill(n)
-	if err := os.RemoveAll(n.data); err != nil {
+	if err := os.RemoveAll(n.Dir); err != nil {
 		return err
 	}
 	if n == p.active {
@@ -145,16 +147,16 @@ func (p *scenarioRun) wipe() error {
 func (p *scenarioRun) expectStartFailure(config, want string) error {
 	log := filepath.Join(p.dir, "refused.log")
 	before := sizeOf(log)
-	x, err := launch(log, nil, p.bin, "--config", config)
+	x, err := proc.Start(exec.Command(p.bin, "--config", config), log)
 	if err != nil {
 		return err
 	}
-	if err := x.waitExit(30 * time.Second); err != nil {
-		x.kill()
+	if err := x.Wait(30 * time.Second); err != nil {
+		x.Kill()
 		return err
 	}
 	said := tailFrom(log, before)
-	if code := x.cmd.ProcessState.ExitCode(); code == 0 || !strings.Contains(said, want) {
+	if code := x.State().ExitCode(); code == 0 || !strings.Contains(said, want) {
 		return fmt.Errorf("exit code %d, expected a failure with the message %q; output: %s", code, want, said)
 	}
 	return nil
@@ -164,7 +166,7 @@ func (p *scenarioRun) expectStartFailure(config, want string) error {
 // own.
 func (p *scenarioRun) startSecondDaemon() error {
 	n := p.fleet.nodes[p.fleet.order[p.rnd.IntN(3)]]
-	config, err := p.otherConfig(n, n.data, n.name)
+	config, err := p.otherConfig(n, n.Dir, n.Name)
 	if err != nil {
 		return err
 	}
@@ -184,7 +186,7 @@ func (p *scenarioRun) wrongDir() error {
 	if err := p.stopNode(other); err != nil {
 		return err
 	}
-	config, err := p.otherConfig(other, n.data, other.name)
+	config, err := p.otherConfig(other, n.Dir, other.Name)
 	if err != nil {
 		return err
 	}
@@ -196,12 +198,12 @@ func (p *scenarioRun) wrongDir() error {
 
 // otherConfig is the configuration of a node with another directory and other sockets.
 func (p *scenarioRun) otherConfig(n *node, data, name string) (string, error) {
-	b, err := os.ReadFile(n.config)
+	b, err := os.ReadFile(n.ConfigFile)
 	if err != nil {
 		return "", err
 	}
-	text := strings.Replace(string(b), "data: "+n.data+"\n", "data: "+data+"\n", 1)
-	text = strings.ReplaceAll(text, filepath.Join(p.fleet.socks, name+"."), filepath.Join(p.fleet.socks, "x-"+name+"."))
+	text := strings.Replace(string(b), "data: "+n.Dir+"\n", "data: "+data+"\n", 1)
+	text = strings.ReplaceAll(text, filepath.Join(p.fleet.SocketDir, name+"."), filepath.Join(p.fleet.SocketDir, "x-"+name+"."))
 	path := filepath.Join(p.dir, "other.yml")
 	return path, os.WriteFile(path, []byte(text), 0o644)
 }
@@ -211,7 +213,7 @@ func (p *scenarioRun) otherConfig(n *node, data, name string) (string, error) {
 // connect once the idle ones close.
 func (p *scenarioRun) exhaustDescriptors() error {
 	n := p.active
-	have, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.proc.pid()))
+	have, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.Process().PID()))
 	if err != nil {
 		return err
 	}
@@ -221,9 +223,9 @@ func (p *scenarioRun) exhaustDescriptors() error {
 		return nil
 	}
 	set := func(soft int) error {
-		return runTool("prlimit", "--pid", fmt.Sprint(n.proc.pid()), fmt.Sprintf("--nofile=%d:", soft))
+		return runTool("prlimit", "--pid", fmt.Sprint(n.Process().PID()), fmt.Sprintf("--nofile=%d:", soft))
 	}
-	before, err := softLimit(n.proc.pid())
+	before, err := softLimit(n.Process().PID())
 	if err != nil {
 		return err
 	}
@@ -232,7 +234,7 @@ func (p *scenarioRun) exhaustDescriptors() error {
 	}
 	var conns []net.Conn
 	for range 40 {
-		c, err := net.DialTimeout("unix", n.client, time.Second)
+		c, err := net.DialTimeout("unix", n.Socket, time.Second)
 		if err != nil {
 			break
 		}
@@ -259,10 +261,10 @@ func (p *scenarioRun) panicInCommand() error {
 	if err := p.stopNode(n); err != nil {
 		return err
 	}
-	before := sizeOf(n.log)
-	p.env[n.name] = []string{fmt.Sprintf("REPLD_FAILPOINTS=%s=panic:%d", failpoint.Command, 1+p.rnd.IntN(40))}
+	before := sizeOf(n.Log)
+	p.env[n.Name] = []string{fmt.Sprintf("REPLD_FAILPOINTS=%s=panic:%d", failpoint.Command, 1+p.rnd.IntN(40))}
 	err := p.up(n)
-	p.env[n.name] = nil
+	p.env[n.Name] = nil
 	if err != nil {
 		return err
 	}
@@ -272,8 +274,8 @@ func (p *scenarioRun) panicInCommand() error {
 	if err := p.awaitAcks(100); err != nil { // far more commands than the failpoint needs
 		return err
 	}
-	if said := tailFrom(n.log, before); !n.proc.alive() || !strings.Contains(said, "failpoint "+failpoint.Command+":") {
-		return fmt.Errorf("the injected panic killed the process or was not triggered: %v: %s", n.proc.cmd.ProcessState, lastLine(n.log))
+	if said := tailFrom(n.Log, before); !n.Alive() || !strings.Contains(said, "failpoint "+failpoint.Command+":") {
+		return fmt.Errorf("the injected panic killed the process or was not triggered: %v: %s", n.Process().State(), proc.LastLine(n.Log))
 	}
 	return p.awaitWritable(n)
 }

@@ -94,17 +94,17 @@ func (p *scenarioRun) startPromotion(n *node) func() (wal.Epoch, error) {
 	go func() {
 		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 		defer cancel()
-		_, _ = n.admin.Promote(ctx, promoteRequest, nil) // usually interrupted by the power cut
+		_, _ = n.Admin().Promote(ctx, promoteRequest, nil) // usually interrupted by the power cut
 	}()
 	p.pause(p.randomDuration(60 * time.Millisecond))
 	return func() (wal.Epoch, error) {
 		var highest wal.Epoch
-		for _, o := range p.fleet.others(n.name) {
-			s, err := o.status(p.ctx)
+		for _, o := range p.fleet.others(n.Name) {
+			s, err := o.Status(p.ctx)
 			if err != nil {
 				return 0, err
 			}
-			if s.Holder == n.name {
+			if s.Holder == n.Name {
 				highest = max(highest, s.Epoch)
 			}
 		}
@@ -162,7 +162,7 @@ func (c *powerCutter) cutAndCheck() error {
 		return err
 	}
 	if p.env != nil {
-		p.env[c.node.name] = nil
+		p.env[c.node.Name] = nil
 	}
 	if arm != "" {
 		if err := c.cutArmed(arm); err != nil {
@@ -184,8 +184,8 @@ const armedWait = 2 * time.Second
 // does not stop in a later round.
 func (c *powerCutter) cutArmed(name string) error {
 	p := c.p
-	reached := proc.WaitFrozen(c.node.proc.pid(), armedWait) == nil
-	if !reached && !c.node.proc.alive() {
+	reached := proc.WaitFrozen(c.node.Process().PID(), armedWait) == nil
+	if !reached && !c.node.Alive() {
 		return p.exitError(c.node)
 	}
 	p.log.Info("power cut at a failpoint", "name", name, "reached", reached)
@@ -212,7 +212,7 @@ func (c *powerCutter) arm() string {
 	if name == failpoint.RecoverLog || name == failpoint.RecoverState || name == failpoint.ManifestMade || name == failpoint.WALRotate {
 		at = 1
 	}
-	p.env[c.node.name] = []string{fmt.Sprintf("REPLD_FAILPOINTS=%s=stop:%d", name, at)}
+	p.env[c.node.Name] = []string{fmt.Sprintf("REPLD_FAILPOINTS=%s=stop:%d", name, at)}
 	return name
 }
 
@@ -220,7 +220,7 @@ func (c *powerCutter) arm() string {
 // with what the node had promised.
 func (c *powerCutter) cutOnce() error {
 	p, n := c.p, c.node
-	if err := n.proc.freeze(); err != nil {
+	if err := n.Process().Freeze(); err != nil {
 		return err
 	}
 	acked, err := c.highestAcked()
@@ -238,7 +238,7 @@ func (c *powerCutter) cutOnce() error {
 		return err
 	}
 	p.row.Cuts++
-	n.proc.kill()
+	n.Process().Kill()
 	if err := c.disk.detach(); err != nil {
 		return err
 	}
@@ -247,7 +247,7 @@ func (c *powerCutter) cutOnce() error {
 	}
 	rep, err := wal.Verify(vfs.Default, filepath.Join(c.onDisk, "groups", "default", "wal"), wal.VerifyOptions{})
 	if rep.End.LSN < acked {
-		return fmt.Errorf("after power cut %d, the log of %s ends at %v, but the node had acknowledged LSN %d (R1, D2): %w", p.row.Cuts, n.name, rep.End, acked, errors.Join(err, errLost))
+		return fmt.Errorf("after power cut %d, the log of %s ends at %v, but the node had acknowledged LSN %d (R1, D2): %w", p.row.Cuts, n.Name, rep.End, acked, errors.Join(err, errLost))
 	}
 	if epoch == 0 {
 		return nil
@@ -257,7 +257,7 @@ func (c *powerCutter) cutOnce() error {
 		return fmt.Errorf("epoch file after power cut %d: %w", p.row.Cuts, err)
 	}
 	if have < epoch {
-		return fmt.Errorf("after power cut %d, the epoch file of %s has epoch %d, but its peers had granted it epoch %d (R3, D22)", p.row.Cuts, n.name, have, epoch)
+		return fmt.Errorf("after power cut %d, the epoch file of %s has epoch %d, but its peers had granted it epoch %d (R3, D22)", p.row.Cuts, n.Name, have, epoch)
 	}
 	return nil
 }
@@ -269,17 +269,17 @@ func (c *powerCutter) highestAcked() (wal.LSN, error) {
 	p := c.p
 	var lsn wal.LSN
 	for _, l := range p.loads {
-		lsn = max(lsn, l.highestAcked(c.node.name))
+		lsn = max(lsn, l.highestAcked(c.node.Name))
 	}
 	if p.active == c.node || len(p.fleet.order) == 1 {
 		return lsn, nil
 	}
-	s, err := p.active.status(p.ctx)
+	s, err := p.active.Status(p.ctx)
 	if err != nil {
 		return 0, err
 	}
 	for _, x := range s.Standbys {
-		if x.Node == c.node.name {
+		if x.Node == c.node.Name {
 			lsn = max(lsn, x.Durable)
 		}
 	}

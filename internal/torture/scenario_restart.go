@@ -50,7 +50,7 @@ func (p *scenarioRun) crashLoopStandby(n *node) error {
 	if err != nil {
 		return err
 	}
-	size, acked := dirSize(n.data), p.load.acked.Load()
+	size, acked := dirSize(n.Dir), p.load.acked.Load()
 	for range crashes {
 		p.kill(n)
 		if err := p.up(n); err != nil {
@@ -59,14 +59,14 @@ func (p *scenarioRun) crashLoopStandby(n *node) error {
 		p.pause(p.randomDuration(250 * time.Millisecond))
 	}
 	if err := p.awaitAcks(20); err != nil {
-		return fmt.Errorf("while %s crashes in a loop: %w", n.name, err)
+		return fmt.Errorf("while %s crashes in a loop: %w", n.Name, err)
 	}
 	after, err := p.epoch(p.active)
 	if err != nil {
 		return err
 	}
 	if after != before {
-		return fmt.Errorf("the epoch went from %d to %d while %s crashed %d times (P6)", before, after, n.name, crashes)
+		return fmt.Errorf("the epoch went from %d to %d while %s crashed %d times (P6)", before, after, n.Name, crashes)
 	}
 	return checkGrowth(n, size, p.load.acked.Load()-acked)
 }
@@ -78,7 +78,7 @@ func (p *scenarioRun) crashLoopActive() error {
 	if err != nil {
 		return err
 	}
-	size := dirSize(n.data)
+	size := dirSize(n.Dir)
 	for range crashes {
 		p.kill(n)
 		if err := p.up(n); err != nil {
@@ -87,8 +87,8 @@ func (p *scenarioRun) crashLoopActive() error {
 		p.pause(p.randomDuration(250 * time.Millisecond))
 	}
 	var after uint64
-	err = p.awaitProgress(60*time.Second, n.name+" answers", func() error {
-		if !n.proc.alive() {
+	err = p.awaitProgress(60*time.Second, n.Name+" answers", func() error {
+		if !n.Alive() {
 			return p.exitError(n)
 		}
 		e, err := p.epoch(n)
@@ -99,7 +99,7 @@ func (p *scenarioRun) crashLoopActive() error {
 		return err
 	}
 	if after != uint64(before) {
-		return fmt.Errorf("the epoch went from %d to %d while the active %s crashed %d times without a promotion (P6)", before, after, n.name, crashes)
+		return fmt.Errorf("the epoch went from %d to %d while the active %s crashed %d times without a promotion (P6)", before, after, n.Name, crashes)
 	}
 	if err := checkGrowth(n, size, 0); err != nil {
 		return err
@@ -113,8 +113,8 @@ func (p *scenarioRun) crashLoopActive() error {
 
 // checkGrowth checks that a node's files grew no more than the writes account for.
 func checkGrowth(n *node, before, acked int64) error {
-	if got, most := dirSize(n.data), before+maxLoopGrowth+acked*1024; got > most {
-		return fmt.Errorf("the files of %s grew from %d to %d bytes while it crashed %d times (P6)", n.name, before, got, crashes)
+	if got, most := dirSize(n.Dir), before+maxLoopGrowth+acked*1024; got > most {
+		return fmt.Errorf("the files of %s grew from %d to %d bytes while it crashed %d times (P6)", n.Name, before, got, crashes)
 	}
 	return nil
 }

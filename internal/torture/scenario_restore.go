@@ -119,7 +119,7 @@ func (c *restoreRun) runCluster(data string) error {
 	}
 	last := c.recoveryPoints[len(c.recoveryPoints)-1].at.LSN
 	err = c.until(90*time.Second, "the log is archived", func() error {
-		s, err := c.active.status(c.ctx)
+		s, err := c.active.Status(c.ctx)
 		if err == nil && (s.Archive == nil || s.Archive.Archived.LSN < last) {
 			err = fmt.Errorf("want LSN %d, have %+v", last, s.Archive)
 		}
@@ -135,7 +135,7 @@ func (c *restoreRun) runCluster(data string) error {
 		return err
 	}
 	for _, n := range c.fleet.nodes {
-		if err := os.RemoveAll(n.data); err != nil {
+		if err := os.RemoveAll(n.Dir); err != nil {
 			return err
 		}
 	}
@@ -232,17 +232,17 @@ func (c *restoreRun) addRecoveryPoint() error {
 	err := c.until(60*time.Second, "the active reports its digest", func() error {
 		ctx, cancel := context.WithTimeout(c.ctx, 30*time.Second)
 		defer cancel()
-		v, err := c.active.admin.Verify(ctx, admin.VerifyRequest{}, nil)
+		v, err := c.active.Admin().Verify(ctx, admin.VerifyRequest{}, nil)
 		if err != nil {
 			return err
 		}
 		for _, n := range v.Nodes {
-			if n.Node == c.active.name && n.Error == "" {
+			if n.Node == c.active.Name && n.Error == "" {
 				m = recoveryPoint{at: n.Position, digest: n.Digest}
 				return nil
 			}
 		}
-		return fmt.Errorf("no digest of %s: %+v", c.active.name, v)
+		return fmt.Errorf("no digest of %s: %+v", c.active.Name, v)
 	})
 	c.pause(2 * time.Millisecond)
 	m.time = time.Now()
@@ -263,7 +263,7 @@ func (c *restoreRun) backup(faults bool) error {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
 	go func() {
-		_, err := n.admin.Backup(ctx, admin.BackupRequest{Note: "torture"}, nil)
+		_, err := n.Admin().Backup(ctx, admin.BackupRequest{Note: "torture"}, nil)
 		made <- err
 	}()
 	if victim > 0 {
@@ -295,7 +295,7 @@ func (c *restoreRun) backup(faults bool) error {
 		return nil
 	}
 	return c.until(60*time.Second, "a backup succeeds", func() error {
-		_, err := n.admin.Backup(ctx, admin.BackupRequest{Note: "torture, again"}, nil)
+		_, err := n.Admin().Backup(ctx, admin.BackupRequest{Note: "torture, again"}, nil)
 		return err
 	})
 }
@@ -305,7 +305,7 @@ func (c *restoreRun) killStore() error {
 	if c.store.proc == nil {
 		return nil // the archive is a directory
 	}
-	if c.store.proc.kill() {
+	if c.store.proc.Kill() {
 		c.row.Kills++
 		c.storeKills++
 	}

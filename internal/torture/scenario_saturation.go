@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"runtime"
-	"syscall"
 	"time"
+
+	"repld/internal/testutil/proc"
 )
 
 func saturationScenario() scenario {
@@ -21,12 +23,8 @@ func saturationScenario() scenario {
 // runSaturation covers P4 and W5 with automatic failover and default settings. Slowness is not a
 // failure, so the epoch must not change.
 func runSaturation(_ context.Context, p *scenarioRun) error {
-	x, err := newNamespaces("a", "b", "c")
+	x, err := p.startFilteredCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, defaultHeartbeats: true})
 	if err != nil {
-		return err
-	}
-	p.addCleanup(x.close)
-	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, defaultHeartbeats: true, addr: x.addr, wrap: x.enter}); err != nil {
 		return err
 	}
 	active, before, err := p.findActive(0, nil)
@@ -58,7 +56,7 @@ func runSaturation(_ context.Context, p *scenarioRun) error {
 		case err != nil:
 			return err
 		case now != active || epoch != before:
-			return fmt.Errorf("spurious failover (%s for %v): %s is active in epoch %d, but %s was active in epoch %d before", k.name, lasts, now.name, epoch, active.name, before)
+			return fmt.Errorf("spurious failover (%s for %v): %s is active in epoch %d, but %s was active in epoch %d before", k.name, lasts, now.Name, epoch, active.Name, before)
 		}
 	}
 	p.note("no failover during %v of each kind of overload", lasts)
@@ -71,11 +69,11 @@ func runSaturation(_ context.Context, p *scenarioRun) error {
 // starve runs four busy processes per core and one that writes and syncs, to compete with the
 // nodes.
 func (p *scenarioRun) starve(lasts time.Duration) (err error) {
-	var hogs []*process
+	var hogs []*proc.Process
 	defer func() {
 		for _, h := range hogs {
-			err = errors.Join(err, h.signal(syscall.SIGKILL))
-			<-h.done
+			err = errors.Join(err, h.Check())
+			h.Kill()
 		}
 	}()
 	scratch := filepath.Join(p.dir, "scratch")
@@ -84,7 +82,7 @@ func (p *scenarioRun) starve(lasts time.Duration) (err error) {
 		work = append(work, "while :; do :; done")
 	}
 	for _, w := range work {
-		h, err := launch(filepath.Join(p.dir, "hogs.log"), nil, "sh", "-c", w)
+		h, err := proc.Start(exec.Command("sh", "-c", w), filepath.Join(p.dir, "hogs.log"))
 		if err != nil {
 			return err
 		}
@@ -95,7 +93,7 @@ func (p *scenarioRun) starve(lasts time.Duration) (err error) {
 }
 
 // lossEverywhere loses every fifth packet at each node.
-func (p *scenarioRun) lossEverywhere(x *namespaces, lasts time.Duration) error {
+func (p *scenarioRun) lossEverywhere(x *firewall, lasts time.Duration) error {
 	for _, n := range p.fleet.order {
 		if err := x.rule(n, "numgen random mod 100 < 20 drop"); err != nil {
 			return err
@@ -107,11 +105,11 @@ func (p *scenarioRun) lossEverywhere(x *namespaces, lasts time.Duration) error {
 
 // flap repeatedly cuts either one of the active's links for up to two seconds, in which case the
 // other standby vetoes an election, or all of its links for less than the suspicion timeout.
-func (p *scenarioRun) flap(x *namespaces, lasts time.Duration) error {
+func (p *scenarioRun) flap(x *firewall, lasts time.Duration) error {
 	for end := time.Now().Add(lasts); time.Now().Before(end) && p.ctx.Err() == nil; {
 		var others []string
 		for _, n := range p.fleet.order {
-			if n != p.active.name {
+			if n != p.active.Name {
 				others = append(others, n)
 			}
 		}
@@ -120,7 +118,7 @@ func (p *scenarioRun) flap(x *namespaces, lasts time.Duration) error {
 			i := p.rnd.IntN(len(others))
 			cut, short = others[i:i+1], min(100*time.Millisecond+p.randomDuration(2*time.Second), lasts)
 		}
-		if err := x.partitionFor(short, p.active.name, cut...); err != nil {
+		if err := x.partitionFor(short, p.active.Name, cut...); err != nil {
 			return err
 		}
 		p.pause(short + 200*time.Millisecond + p.randomDuration(800*time.Millisecond))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"repld/internal/testutil/freeport"
 	"repld/internal/torture/faultproxy"
 )
 
@@ -28,7 +29,7 @@ func runWire(_ context.Context, p *scenarioRun) error {
 	w := &linkProxies{p: p, links: map[string]*faultproxy.Proxy{}}
 	real := map[string]string{}
 	for _, n := range []string{"a", "b", "c"} {
-		addr, err := freeAddr()
+		addr, err := freeport.Addr()
 		if err != nil {
 			return err
 		}
@@ -43,7 +44,7 @@ func runWire(_ context.Context, p *scenarioRun) error {
 		w.links[pair] = x
 	}
 	err := p.startCluster(fleetSpec{
-		nodes: []string{"a", "b", "c"}, k: 1, addr: func(n string) string { return real[n] },
+		nodes: []string{"a", "b", "c"}, k: 1, addr: real,
 		peerAddr: func(from, to string) string {
 			if x := w.links[from+to]; x != nil {
 				return x.Addr()
@@ -96,7 +97,7 @@ func (w *linkProxies) heal() {
 // setRules sets the inbound and outbound rules on all links of a node.
 func (w *linkProxies) setRules(n *node, in, out faultproxy.Rule) {
 	for pair, x := range w.links {
-		switch n.name {
+		switch n.Name {
 		case pair[:1]: // n dials, so its traffic is upstream
 			x.Set(out, in)
 		case pair[1:]:
@@ -145,13 +146,13 @@ func (w *linkProxies) halfOpen() error {
 	if err := w.p.awaitAcks(60); err != nil {
 		return err
 	}
-	return w.p.until(40*time.Second, "the active notices that the link to "+victim.name+" is half-open (W8)", func() error {
-		s, err := w.p.active.status(w.p.ctx)
+	return w.p.until(40*time.Second, "the active notices that the link to "+victim.Name+" is half-open (W8)", func() error {
+		s, err := w.p.active.Status(w.p.ctx)
 		if err != nil {
 			return err
 		}
 		for _, x := range s.Standbys {
-			if x.Node == victim.name && x.State != "down" {
+			if x.Node == victim.Name && x.State != "down" {
 				return fmt.Errorf("standby %s is %s", x.Node, x.State)
 			}
 		}
@@ -213,7 +214,7 @@ func (p *scenarioRun) replaceCutOff(old, next *node, heal func()) error {
 		return err
 	}
 	if n := pinned.acked.Load(); n != acked {
-		return fmt.Errorf("isolated node %s acknowledged %d commands after %s was promoted (R2)", old.name, n-acked, next.name)
+		return fmt.Errorf("isolated node %s acknowledged %d commands after %s was promoted (R2)", old.Name, n-acked, next.Name)
 	}
 	heal()
 	if err := p.awaitReadOnly(old); err != nil {

@@ -3,14 +3,11 @@ package torture
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"os/exec"
 	"slices"
-	"strings"
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/testutil/cluster/harness"
 	"repld/internal/torture/peernet"
 	"repld/internal/torture/workload"
 )
@@ -35,21 +32,17 @@ type serialCluster struct {
 
 // startSerialCluster starts the named nodes and waits until every group could fail over.
 func startSerialCluster(p *scenarioRun, initial []string) (*serialCluster, error) {
-	sockets, err := os.MkdirTemp("", "rt") // a socket's path has at most 107 bytes
+	nodes, err := harness.New(harness.Spec{Repld: p.o.Repld, Dir: p.dir})
 	if err != nil {
 		return nil, err
 	}
 	c := &serialCluster{scenarioRun: p, network: peernet.New(), actives: map[string]*member{}}
 	p.addCleanup(func() error {
-		for _, m := range slices.Concat(c.running(), c.spares) {
-			m.proc.kill()
-			m.admin.Close()
-		}
-		c.network.Close()
-		return os.RemoveAll(sockets)
+		defer c.network.Close()
+		return nodes.Close()
 	})
 	for _, name := range slices.Concat(dataNames, witnessNames) {
-		m, err := newMember(name, p.dir, sockets)
+		m, err := newMember(nodes, name)
 		if err != nil {
 			return nil, err
 		}
@@ -71,10 +64,10 @@ func startSerialCluster(p *scenarioRun, initial []string) (*serialCluster, error
 }
 
 func (c *serialCluster) startNode(m *member) error {
-	if err := c.network.Attach(m.name, m.addr, m.listen); err != nil {
+	if err := c.network.Attach(m.Name, m.Addr, m.listen); err != nil {
 		return err
 	}
-	return m.start(c.o.Repld)
+	return m.Launch()
 }
 
 // running returns the members and the joining node.
@@ -88,7 +81,7 @@ func (c *serialCluster) running() []*member {
 // dataNodes returns the members that hold data, without the given ones.
 func (c *serialCluster) dataNodes(except ...*member) []*member {
 	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool {
-		return m.witness || slices.Contains(except, m)
+		return m.Witness || slices.Contains(except, m)
 	})
 }
 
@@ -100,8 +93,8 @@ func (c *serialCluster) routes(group string) []workload.Route {
 	}
 	var routes []workload.Route
 	for _, m := range c.running() {
-		sentinel.Sentinels = append(sentinel.Sentinels, m.sentinel)
-		if !m.witness {
+		sentinel.Sentinels = append(sentinel.Sentinels, m.SentinelAddr)
+		if !m.Witness {
 			routes = append(routes, m.route(group))
 		}
 	}
@@ -117,12 +110,8 @@ func (c *serialCluster) activeRoute(group string) workload.Route {
 func (c *serialCluster) replctl(at *member, args ...string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
-	args = append([]string{"--socket", at.adminSocket()}, args...)
-	out, err := exec.CommandContext(ctx, siblingBinary(c.o, "replctl"), args...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("replctl %s: %w: %s", strings.Join(args, " "), err, out)
-	}
-	return nil
+	_, err := at.Replctl(ctx, args...)
+	return err
 }
 
 // retry is until with recoveryLimit, for attempts that are too expensive for a tight loop.
@@ -152,7 +141,7 @@ func (c *serialCluster) retryUnless(final func(error) bool, what string, attempt
 func (c *serialCluster) groupStatus(group string) (admin.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
-	return c.dataNodes()[0].admin.ForGroup(group).Status(ctx, false)
+	return c.dataNodes()[0].Admin().ForGroup(group).Status(ctx, false)
 }
 
 // awaitHealthy waits until each group has an active, reaches all members, and could fail over.
@@ -168,26 +157,18 @@ func (c *serialCluster) awaitHealthy() error {
 
 func (c *serialCluster) checkHealth(group string) error {
 	for _, m := range c.members {
-		if !m.proc.alive() {
+		if !m.Alive() {
 			return c.exitError(m.node)
 		}
 	}
-	status, err := c.groupStatus(group)
+	status, err := c.dataNodes()[0].ForGroup(group).CheckHealth(c.ctx)
 	if err != nil {
 		return err
 	}
-	for _, n := range status.Nodes {
-		if n.Error != "" {
-			return fmt.Errorf("node %s: %s", n.Node, n.Error)
-		}
-	}
-	i := slices.IndexFunc(c.members, func(m *member) bool { return m.name == status.Active })
+	i := slices.IndexFunc(c.members, func(m *member) bool { return m.Name == status.Active })
 	if i < 0 {
 		return errors.New("no member is active")
 	}
 	c.actives[group] = c.members[i]
-	if status.TakeOver == nil || len(status.TakeOver.Successors) == 0 {
-		return fmt.Errorf("no standby could take over: %v", status.Alarms)
-	}
 	return nil
 }

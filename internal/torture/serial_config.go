@@ -2,12 +2,11 @@ package torture
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"repld/internal/operate/admin"
+	"repld/internal/testutil/cluster/harness"
+	"repld/internal/testutil/freeport"
 	"repld/internal/torture/workload"
 )
 
@@ -31,43 +30,35 @@ heartbeat: {doze: 2s}
 failover: {mode: automatic, backoff: 0s}
 `
 
-// member is a node of a serialCluster. Its peers dial addr, which is relayed to listen.
+// member is a node of a serialCluster. Its peers dial Addr, which is relayed to listen.
 type member struct {
 	*node
-	witness  bool
-	sockets  string // common prefix of its socket paths
-	listen   string
-	sentinel string
-	tcp      []string // client addresses, in the order of serialGroups
+	listen string
+	tcp    []string // client addresses, in the order of serialGroups
 }
 
-func newMember(name, dir, sockets string) (_ *member, err error) {
-	addrs := make([]string, 3+len(serialGroups))
+func newMember(c *harness.Cluster, name string) (*member, error) {
+	n, err := c.Declare(harness.NodeSpec{Name: name, Witness: slices.Contains(witnessNames, name)})
+	if err != nil {
+		return nil, err
+	}
+	addrs := make([]string, 2+len(serialGroups))
 	for i := range addrs {
-		if addrs[i], err = freeAddr(); err != nil {
+		if addrs[i], err = freeport.Addr(); err != nil {
 			return nil, err
 		}
 	}
-	data := filepath.Join(dir, name)
-	m := &member{
-		node:    &node{name: name, data: data, config: data + ".yml", log: data + ".log"},
-		witness: slices.Contains(witnessNames, name),
-		sockets: filepath.Join(sockets, name),
-	}
-	m.addr, m.listen, m.sentinel, m.tcp = addrs[0], addrs[1], addrs[2], addrs[3:]
-	m.admin = admin.NewClient(m.adminSocket())
-	return m, nil
+	n.SentinelAddr = addrs[0]
+	return &member{node: &node{Node: n}, listen: addrs[1], tcp: addrs[2:]}, nil
 }
-
-func (m *member) adminSocket() string { return m.sockets + ".adm" }
 
 // route returns the node's forwarding socket for a group.
 func (m *member) route(group string) workload.Route {
-	return workload.Route{Name: "socket-" + m.name, Socket: m.sockets + "-" + group + ".sock"}
+	return workload.Route{Name: "socket-" + m.Name, Socket: m.Socket + "-" + group}
 }
 
 func (m *member) role() string {
-	if m.witness {
+	if m.Witness {
 		return "witness"
 	}
 	return "data"
@@ -76,27 +67,27 @@ func (m *member) role() string {
 // writeConfig writes the configuration file. membership is from peersSetting or joinSetting.
 func (m *member) writeConfig(membership string) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "cluster: %s\nnode: %s\nrole: %s\n", serialClusterName, m.name, m.role())
-	fmt.Fprintf(&b, "data: %q\nlisten: %q\n", m.data, m.listen)
-	fmt.Fprintf(&b, "admin: {socket: %q}\nsentinel: {listen: %q}\n", m.adminSocket(), m.sentinel)
+	fmt.Fprintf(&b, "cluster: %s\nnode: %s\nrole: %s\n", serialClusterName, m.Name, m.role())
+	fmt.Fprintf(&b, "data: %q\nlisten: %q\n", m.Dir, m.listen)
+	fmt.Fprintf(&b, "admin: {socket: %q}\nsentinel: {listen: %q}\n", m.AdminSocket(), m.SentinelAddr)
 	b.WriteString(serialSettings + membership)
-	if !m.witness {
+	if !m.Witness {
 		b.WriteString("client: {forward: on, forward_wait: 5s}\n")
 	}
 	b.WriteString("groups:\n")
 	for i, group := range serialGroups {
 		fmt.Fprintf(&b, "  - name: %s\n", group)
-		if !m.witness {
+		if !m.Witness {
 			fmt.Fprintf(&b, "    client: {socket: %q, tcp: %q}\n", m.route(group).Socket, m.tcp[i])
 		}
 	}
-	return os.WriteFile(m.config, []byte(b.String()), 0o644)
+	return m.WriteConfig(b.String())
 }
 
 func peersSetting(peers []*member) string {
 	text := "peers:\n"
 	for _, m := range peers {
-		text += fmt.Sprintf("  - {name: %s, addr: %q, role: %s}\n", m.name, m.addr, m.role())
+		text += fmt.Sprintf("  - {name: %s, addr: %q, role: %s}\n", m.Name, m.Addr, m.role())
 	}
 	return text
 }
@@ -104,7 +95,7 @@ func peersSetting(peers []*member) string {
 func joinSetting(contacts []*member) string {
 	text := "join:\n"
 	for _, m := range contacts {
-		text += fmt.Sprintf("  - %q\n", m.addr)
+		text += fmt.Sprintf("  - %q\n", m.Addr)
 	}
 	return text
 }

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
-	"syscall"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -65,22 +64,22 @@ func (r *serialRound) killNode() error {
 
 // crashNode kills a node. Only a node that is being removed may have exited before.
 func (r *serialRound) crashNode(m *member) error {
-	if !m.proc.alive() && m != r.leaving {
+	if !m.Alive() && m != r.leaving {
 		return r.exitError(m.node)
 	}
-	r.log.Info("kill", "node", m.name)
+	r.log.Info("kill", "node", m.Name)
 	r.kill(m.node)
-	r.network.Detach(m.name)
+	r.network.Detach(m.Name)
 	return nil
 }
 
 func (r *serialRound) pauseNode() error { return r.suspendNode(r.victim(), r.faultTime()) }
 
 func (r *serialRound) suspendNode(m *member, d time.Duration) error {
-	r.countFault("pause", "node", m.name, "duration", d)
-	err := m.proc.freeze()
+	r.countFault("pause", "node", m.Name, "duration", d)
+	err := m.Process().Freeze()
 	r.pause(d)
-	err = errors.Join(err, m.proc.signal(syscall.SIGCONT))
+	err = errors.Join(err, m.Process().Resume())
 	if m == r.leaving {
 		return nil // it exits when its removal is complete
 	}
@@ -95,18 +94,18 @@ func (r *serialRound) partitionOneWay() error {
 	if r.rnd.IntN(3) == 0 {
 		peers = []*member{pickOne(r.rnd, peers)}
 	}
-	r.countFault("one-way partition", "node", m.name, "inbound", inbound, "peers", len(peers))
+	r.countFault("one-way partition", "node", m.Name, "inbound", inbound, "peers", len(peers))
 	for _, peer := range peers {
 		if inbound {
-			r.network.Block(peer.name, m.name)
+			r.network.Block(peer.Name, m.Name)
 		} else {
-			r.network.Block(m.name, peer.name)
+			r.network.Block(m.Name, peer.Name)
 		}
 	}
 	r.pause(r.faultTime())
 	for _, peer := range peers {
 		if r.rnd.IntN(2) == 0 {
-			r.network.Disconnect(m.name, peer.name)
+			r.network.Disconnect(m.Name, peer.Name)
 		}
 	}
 	r.network.Heal()
@@ -131,12 +130,12 @@ func (r *serialRound) switchOver() error {
 func (r *serialRound) withLostReplies(during func(active, standby *member) error) error {
 	group, active, standby := r.forwardingPair()
 	send := r.workloads[group].PrepareProbe(r.ctx, standby.route(group))
-	r.countFault("lost replies", "group", group, "active", active.name, "standby", standby.name)
-	r.network.Block(active.name, standby.name)
+	r.countFault("lost replies", "group", group, "active", active.Name, "standby", standby.Name)
+	r.network.Block(active.Name, standby.Name)
 	send()
 	r.pause(replyLossTime)
 	err := during(active, standby)
-	r.network.Disconnect(active.name, standby.name)
+	r.network.Disconnect(active.Name, standby.Name)
 	r.network.Heal()
 	return err
 }
@@ -192,7 +191,7 @@ func (r *serialRound) isAwake(group string) bool {
 // idleWatchers requires progress while many connections to a standby are idle after WATCH.
 func (r *serialRound) idleWatchers() error {
 	group, _, standby := r.forwardingPair()
-	r.countFault("idle watchers", "group", group, "standby", standby.name)
+	r.countFault("idle watchers", "group", group, "standby", standby.Name)
 	deadline := time.Now().Add(10 * time.Second)
 	for range watcherCount {
 		conn, err := net.Dial("unix", standby.route(group).Socket)

@@ -19,25 +19,25 @@ func (r *serialRound) addMember() error {
 	if err := r.startJoining(r.dataNodes()); err != nil {
 		return err
 	}
-	return r.changeMembership(r.delayedFault, "add", m.name, "--addr", m.addr)
+	return r.changeMembership(r.delayedFault, "add", m.Name, "--addr", m.Addr)
 }
 
 func (r *serialRound) removeMember() error {
 	r.leaving = pickOne(r.rnd, r.dataNodes())
-	return r.changeMembership(r.delayedFault, "remove", r.leaving.name)
+	return r.changeMembership(r.delayedFault, "remove", r.leaving.Name)
 }
 
 func (r *serialRound) replaceMember() error {
 	r.leaving = pickOne(r.rnd, r.members)
 	names := dataNames
-	if r.leaving.witness {
+	if r.leaving.Witness {
 		names = witnessNames
 	}
 	m := r.takeSpare(names)
 	if err := r.startJoining(r.dataNodes()); err != nil {
 		return err
 	}
-	return r.changeMembership(r.delayedFault, "replace", r.leaving.name, m.name, "--addr", m.addr)
+	return r.changeMembership(r.delayedFault, "replace", r.leaving.Name, m.Name, "--addr", m.Addr)
 }
 
 // addAtDeposedActive adds a node at an active that is deposed before any peer learns of the change.
@@ -47,24 +47,24 @@ func (r *serialRound) addAtDeposedActive() error {
 	old, m := r.actives[serialGroups[0]], r.takeSpare(dataNames)
 	for _, group := range serialGroups[1:] {
 		// Each group at this node is one more chance for the race. None is required.
-		_ = r.replctl(old, "switchover", old.name, "--group", group)
+		_ = r.replctl(old, "switchover", old.Name, "--group", group)
 	}
 	if err := r.awaitClients(); err != nil {
 		return err
 	}
 	for _, peer := range r.members {
-		r.network.Block(old.name, peer.name)
-		r.network.Block(peer.name, old.name)
+		r.network.Block(old.Name, peer.Name)
+		r.network.Block(peer.Name, old.Name)
 	}
 	r.beginAdd(old, m)
 	if err := r.suspendNode(old, takeoverTime); err != nil {
 		return err
 	}
-	r.network.DelayJoins(old.name)
+	r.network.DelayJoins(old.Name)
 	if err := r.startJoining(append([]*member{old}, r.dataNodes(old)...)); err != nil {
 		return err
 	}
-	err := r.until(recoveryLimit, "join requests of node "+m.name, func() error {
+	err := r.until(recoveryLimit, "join requests of node "+m.Name, func() error {
 		if r.network.DelayedJoins() < len(serialGroups) {
 			return errors.New("not every group has sent one")
 		}
@@ -75,7 +75,7 @@ func (r *serialRound) addAtDeposedActive() error {
 		return err
 	}
 	r.pause(takeoverTime) // the old active must adopt the membership before the node is added again
-	return r.changeMembership(func() error { return nil }, "add", m.name, "--addr", m.addr)
+	return r.changeMembership(func() error { return nil }, "add", m.Name, "--addr", m.Addr)
 }
 
 // beginAdd starts to add m to all groups, and cancels each request at its first progress report.
@@ -85,8 +85,8 @@ func (r *serialRound) beginAdd(at, m *member) {
 		requests.Go(func() {
 			ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 			defer cancel()
-			request := admin.AddNodeRequest{Node: m.name, Addrs: []string{m.addr}, AllGroups: true}
-			_, err := at.admin.ForGroup(group).AddNode(ctx, request, func(admin.Event) { cancel() })
+			request := admin.AddNodeRequest{Node: m.Name, Addrs: []string{m.Addr}, AllGroups: true}
+			_, err := at.Admin().ForGroup(group).AddNode(ctx, request, func(admin.Event) { cancel() })
 			r.log.Info("add interrupted", "group", group, "error", err)
 		})
 	}
@@ -95,7 +95,7 @@ func (r *serialRound) beginAdd(at, m *member) {
 
 // takeSpare makes the first spare with one of the names the joining node.
 func (r *serialRound) takeSpare(names []string) *member {
-	i := slices.IndexFunc(r.spares, func(m *member) bool { return slices.Contains(names, m.name) })
+	i := slices.IndexFunc(r.spares, func(m *member) bool { return slices.Contains(names, m.Name) })
 	r.joining = r.spares[i]
 	r.spares = slices.Delete(r.spares, i, i+1)
 	return r.joining
@@ -105,10 +105,10 @@ func (r *serialRound) takeSpare(names []string) *member {
 // once, so the history includes anything that it serves before it is a member.
 func (r *serialRound) startJoining(contacts []*member) error {
 	m := r.joining
-	if err := errors.Join(os.RemoveAll(m.data), m.writeConfig(joinSetting(contacts))); err != nil {
+	if err := errors.Join(os.RemoveAll(m.Dir), m.writeConfig(joinSetting(contacts))); err != nil {
 		return err
 	}
-	if !m.witness {
+	if !m.Witness {
 		for group, l := range r.workloads {
 			l.Start(r.ctx, m.route(group))
 		}
@@ -130,9 +130,9 @@ func (r *serialRound) changeMembership(fault func() error, args ...string) error
 	done := make(chan error, 1)
 	go func() {
 		done <- r.retry("membership change", func() error {
-			if leaving != nil && !leaving.witness {
+			if leaving != nil && !leaving.Witness {
 				// This fails for groups that the node has left. The next command decides.
-				_ = r.replctl(at, "switchover", "--all", "--off", leaving.name)
+				_ = r.replctl(at, "switchover", "--all", "--off", leaving.Name)
 			}
 			return r.replctl(at, append([]string{"node"}, args...)...)
 		})
@@ -144,8 +144,8 @@ func (r *serialRound) changeMembership(fault func() error, args ...string) error
 	r.members = slices.DeleteFunc(r.running(), func(m *member) bool { return m == leaving })
 	r.joining, r.leaving = nil, nil
 	if leaving != nil {
-		leaving.proc.kill() // unless it has exited
-		r.network.Detach(leaving.name)
+		leaving.Process().Kill() // unless it has exited
+		r.network.Detach(leaving.Name)
 		r.spares = append(r.spares, leaving)
 	}
 	return nil

@@ -2,9 +2,6 @@ package torture
 
 import (
 	"path/filepath"
-	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"repld/internal/base/datadir"
 )
@@ -18,10 +15,10 @@ const sideGroup = "side"
 func (p *scenarioRun) forSideGroup() *scenarioRun {
 	side := &scenarioRun{o: p.o, s: p.s, row: p.row, start: p.start, rnd: p.rnd, log: p.log.With("group", sideGroup), ctx: p.ctx, group: sideGroup, fleet: &fleet{nodes: map[string]*node{}}}
 	for name, n := range p.fleet.nodes {
-		socket := n.client + sideGroup
-		client := redis.NewClient(clientOptions(socket, 20*time.Second))
-		side.fleet.nodes[name] = &node{name: name, data: filepath.Join(n.data, datadir.GroupDirPrefix+sideGroup), client: socket, log: n.log, admin: n.admin.ForGroup(sideGroup), redis: client}
-		p.addCleanup(client.Close)
+		view := n.ForGroup(sideGroup)
+		view.Dir, view.Socket = filepath.Join(n.Dir, datadir.GroupDirPrefix+sideGroup), n.Socket+sideGroup
+		side.fleet.nodes[name] = newNode(view)
+		p.addCleanup(side.fleet.nodes[name].redis.Close)
 	}
 	p.addCleanup(func() error {
 		side.load.stop()
@@ -32,10 +29,5 @@ func (p *scenarioRun) forSideGroup() *scenarioRun {
 	return side
 }
 
-// syncNodes copies the current node list and processes from another scenarioRun.
-func (p *scenarioRun) syncNodes(with *scenarioRun) {
-	p.fleet.order = with.fleet.order
-	for name, n := range with.fleet.nodes {
-		p.fleet.nodes[name].proc = n.proc
-	}
-}
+// syncNodes copies the current list of members from another scenarioRun.
+func (p *scenarioRun) syncNodes(with *scenarioRun) { p.fleet.order = with.fleet.order }
