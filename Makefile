@@ -178,7 +178,7 @@ lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## gofmt, go vet, staticcheck, golangci-lin
 
 include deploy/targets.mk
 
-RELEASES := c9e2632 c37610b
+RELEASES := c9e2632 c37610b 6c6602c3
 
 .PHONY: api-check
 api-check: $(APIDIFF) ## compare the public packages with each released commit

@@ -18,10 +18,17 @@ import (
 	"repld/internal/testutil/cluster"
 )
 
-// A cluster of c37610b is upgraded node by node while clients write through the sockets of old and
-// new standbys. They see no error, and each write is executed once and in order (R21).
+// A cluster of a release is upgraded node by node while clients write through the sockets of old
+// and new standbys. They see no error, and each write is executed once and in order (R21).
 func TestUpgradeUnderForwardedWrites(t *testing.T) {
-	old, current := cluster.Released(t, "c37610b"), cluster.Binary(t, "repld")
+	for _, release := range []string{"c37610b", "6c6602c3"} {
+		t.Run(release, func(t *testing.T) { testUpgradeUnderForwardedWrites(t, release) })
+	}
+}
+
+func testUpgradeUnderForwardedWrites(t *testing.T, release string) {
+	old, current := cluster.Released(t, release), cluster.Binary(t, "repld")
+	forwardsRights := release != "c37610b"
 	users := filepath.Join(t.TempDir(), "users.acl")
 	if err := os.WriteFile(users, []byte("user shop on >secret ~cart:* +@all\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -58,9 +65,13 @@ func TestUpgradeUnderForwardedWrites(t *testing.T) {
 	}
 
 	replace(first, current)
-	restrictedScriptFails(t, first, "replctl switchover")
+	if forwardsRights {
+		restrictedScriptFails(t, first, "no permissions")
+	} else {
+		restrictedScriptFails(t, first, "replctl switchover")
+	}
 	switchTo(first)
-	awaitOldStandbyAlarm(t, active, true)
+	awaitOldStandbyAlarm(t, active, !forwardsRights)
 	replace(second, current)
 	restrictedScriptFails(t, second, "no permissions")
 	switchTo(last) // a step back: the old version takes over a state with saved replies

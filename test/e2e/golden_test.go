@@ -60,15 +60,35 @@ func TestGoldenState3(t *testing.T) {
 	}
 }
 
+// TestGoldenShards starts this version on the directories and configuration files of a sharded
+// cluster of 6c6602c3, and restores the archive of a shard.
+func TestGoldenShards(t *testing.T) {
+	g := unpackGolden(t, "../golden/6c6602c3/")
+	g.tags = map[string]string{"g1": "{b}", "g2": "{a}"}
+	g.replctl("restore copy/group-g1 --config a.yml --group g1 --as copy --latest")
+	g.replctl("verify copy/group-g1")
+
+	for _, node := range []string{"a", "b", "w"} {
+		g.start(node)
+	}
+	g.replctl("--config a.yml slots status") // fails unless the slot records match the configuration
+	for group := range g.tags {
+		g.checkReplies(group, "a/"+group+".sock")
+		g.checkReplies(group, "b/"+group+".sock")
+		g.replctl("--config b.yml verify --group " + group)
+	}
+}
+
 type goldenCluster struct {
 	t      *testing.T
 	source string // the directory in test/golden
 	dir    string
+	tags   map[string]string // for each shard, the hash tag that replaces {TAG} in the queries
 }
 
 func unpackGolden(t *testing.T, source string) goldenCluster {
 	need(t, "redis-cli", "redis-tools")
-	g := goldenCluster{t, source, t.TempDir()}
+	g := goldenCluster{t: t, source: source, dir: t.TempDir()}
 	if out, err := exec.Command("tar", "-xzf", g.source+"cluster.tar.gz", "--no-same-owner", "-C", g.dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -119,7 +139,7 @@ func (g goldenCluster) checkReplies(group, socket string) {
 	}
 	cluster.MustConverge(g.t, waitLong, func() error {
 		cli := g.command("redis-cli", "-s", socket)
-		cli.Stdin = bytes.NewReader(queries)
+		cli.Stdin = strings.NewReader(strings.ReplaceAll(string(queries), "{TAG}", g.tags[group]))
 		if got, err := cli.CombinedOutput(); err != nil || !bytes.Equal(got, want) {
 			return fmt.Errorf("%s replies otherwise than the version that wrote it (%v):\n%.2000q", socket, err, got)
 		}

@@ -16,9 +16,12 @@
 //	collections/  the data directory of a node with a value of each type, and a script
 //
 // c37610b/ holds a whole cluster that this release wrote: all types, two groups, an added member
-// and an archive. TestGoldenCluster in package test opens it.
+// and an archive. TestGoldenCluster in test/e2e opens it.
 //
 // state3/ holds a node and its archive with the rows of state version 3, for TestGoldenState3.
+//
+// 6c6602c3/ holds a cluster of two shards that this release wrote, with their slot records and
+// archives, for TestGoldenShards.
 //
 // Every later version must open all of them and find what expected.json describes. Never change an
 // existing directory; add a new one for a new format.
