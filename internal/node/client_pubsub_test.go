@@ -92,3 +92,47 @@ func testMessagesOnAllNodes(t *testing.T) {
 		writers["b"].expect(":3\r\n")
 	}
 }
+
+// startPubSub returns a publisher on the active and a connection to a standby.
+func startPubSub(t *testing.T) (publisher, subscriber rawClient) {
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Forward = true })
+	return rawClient{c.nodes["a"].serve(t)(), t}, rawClient{c.nodes["b"].serve(t)(), t}
+}
+
+const (
+	subscribed   = "*3\r\n$9\r\nsubscribe\r\n$1\r\nn\r\n:1\r\n"
+	unsubscribed = "*3\r\n$11\r\nunsubscribe\r\n$1\r\nn\r\n:0\r\n"
+)
+
+// A standby's client is counted from its confirmed SUBSCRIBE to its confirmed UNSUBSCRIBE or RESET,
+// and gets exactly the messages that it was counted for (R25).
+func TestStandbySubscriberIsCounted(t *testing.T) { bubble.Test(t, testStandbySubscriberIsCounted) }
+func testStandbySubscriberIsCounted(t *testing.T) {
+	publisher, subscriber := startPubSub(t)
+	for range 10 {
+		for leave, confirmation := range map[string]string{"UNSUBSCRIBE\r\n": unsubscribed, "RESET\r\n": "+RESET\r\n"} {
+			publisher.send("PUBLISH n before\r\n")
+			publisher.expect(":0\r\n")
+			subscriber.send("SUBSCRIBE n\r\n")
+			subscriber.expect(subscribed)
+			publisher.send("PUBLISH n during\r\n")
+			publisher.expect(":1\r\n")
+			subscriber.send(leave)
+			subscriber.expect(message("during") + confirmation)
+		}
+	}
+}
+
+// A standby's subscriber gets all messages of a burst that exceeds the usual backlog (R25).
+func TestStandbySubscriberGetsBurst(t *testing.T) { bubble.Test(t, testStandbySubscriberGetsBurst) }
+func testStandbySubscriberGetsBurst(t *testing.T) {
+	publisher, subscriber := startPubSub(t)
+	subscriber.send("SUBSCRIBE n\r\n")
+	subscriber.expect(subscribed)
+	publisher.send(`EVAL "local large = string.rep('x', 1048576) for i = 1, 40 do ` +
+		`redis.call('publish', 'other', large) redis.call('publish', 'n', i) end return 1" 0` + "\r\n")
+	publisher.expect(":1\r\n")
+	for i := range 40 {
+		subscriber.expect(message(fmt.Sprint(i + 1)))
+	}
+}

@@ -70,7 +70,9 @@ func testUpgradeUnderForwardedWrites(t *testing.T, release string) {
 	} else {
 		restrictedScriptFails(t, first, "replctl switchover")
 	}
+	messagesArrive(t, active, first)
 	switchTo(first)
+	messagesArrive(t, active, second)
 	awaitOldStandbyAlarm(t, active, !forwardsRights)
 	replace(second, current)
 	restrictedScriptFails(t, second, "no permissions")
@@ -124,6 +126,36 @@ func countThree(ctx context.Context, client *redis.Client, key string, count int
 		return fmt.Errorf("replies %s, want %s", got, want)
 	}
 	return nil
+}
+
+// messagesArrive checks that the active counts a standby's subscriber while it is subscribed, and
+// that it gets a message. The two nodes run different releases.
+func messagesArrive(t *testing.T, active, standby *cluster.Node) {
+	t.Helper()
+	awaitCount := func(want int64) {
+		cluster.MustConverge(t, waitLong, func() error {
+			counts, err := active.Redis().PubSubNumSub(t.Context(), "news").Result()
+			if err == nil && counts["news"] != want {
+				err = fmt.Errorf("%s counts %d subscribers, want %d", active.Name, counts["news"], want)
+			}
+			return err
+		})
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), waitLong)
+	defer cancel()
+	subscriber := standby.Redis().Subscribe(ctx, "news")
+	if _, err := subscriber.Receive(ctx); err != nil {
+		t.Fatal(err)
+	}
+	awaitCount(1)
+	if err := active.Redis().Publish(ctx, "news", "hello").Err(); err != nil {
+		t.Fatal(err)
+	}
+	if m, err := subscriber.ReceiveMessage(ctx); err != nil || m.Payload != "hello" {
+		t.Fatalf("subscriber on %s: %v, %v", standby.Name, m, err)
+	}
+	_ = subscriber.Close()
+	awaitCount(0)
 }
 
 func restrictedScriptFails(t *testing.T, n *cluster.Node, want string) {

@@ -17,7 +17,7 @@ import (
 
 // PubSubRelay delivers messages published on the active to this node's subscribers while it is a
 // standby, and reports the local subscriptions to the active. Each direction uses its own ordinary
-// link. An active of an older version replies that the command is unknown.
+// link. Package pubsub describes the commands.
 type PubSubRelay struct {
 	ctx    context.Context // canceled when the server closes
 	from   Forwarder       // nil: there is no active to ask
@@ -27,12 +27,13 @@ type PubSubRelay struct {
 
 	startOnce sync.Once
 	done      sync.WaitGroup
-	cursor    pubsub.Cursor // owned by fetch
 
 	mu struct {
 		sync.Mutex
-		live  bool          // messages are arriving, or this node is the active
-		alive chan struct{} // closed when live becomes true
+		cursor      pubsub.Cursor // the messages before it were delivered
+		reporter    *reporter     // nil unless both links are open
+		unsupported bool          // the active has no pub/sub
+		changed     chan struct{} // closed when one of the above changes
 	}
 }
 
@@ -43,7 +44,7 @@ const (
 	relayRoleCheck        = time.Second // how often an active rechecks its role
 )
 
-// NewRelay returns a Relay that starts at the first call to WaitLive and stops when ctx is done.
+// NewRelay returns a relay that starts with [PubSubRelay.WaitLive] and stops when ctx is done.
 func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, limits resp.Limits, logger *slog.Logger) *PubSubRelay {
 	return &PubSubRelay{ctx: ctx, from: from, to: to, limits: limits, logger: logger}
 }
@@ -57,33 +58,58 @@ func (r *PubSubRelay) WaitLive(ctx context.Context) {
 		return
 	}
 	r.startOnce.Do(func() { r.done.Go(r.run) })
-	if r.from.Active() {
-		return
-	}
+	r.waitUntil(ctx, func() bool { return r.mu.reporter != nil || r.mu.unsupported })
+}
+
+// Sync waits until the active counts this node's current subscriptions, and everything that it has
+// published before is delivered. It returns early if ctx is done or the relay is not live.
+func (r *PubSubRelay) Sync(ctx context.Context) {
 	r.mu.Lock()
-	if r.mu.live {
-		r.mu.Unlock()
+	rep := r.mu.reporter
+	r.mu.Unlock()
+	if rep == nil {
 		return
 	}
-	if r.mu.alive == nil {
-		r.mu.alive = make(chan struct{})
-	}
-	alive := r.mu.alive
-	r.mu.Unlock()
-	select {
-	case <-alive:
-	case <-ctx.Done():
+	if end, ok := rep.sync(ctx); ok {
+		r.waitUntil(ctx, func() bool { return r.mu.reporter != rep || r.mu.cursor.Reached(end) })
 	}
 }
 
-func (r *PubSubRelay) setLive(live bool) {
+// waitUntil waits until ok returns true, this node is the active, or ctx is done. ok is called with
+// r.mu held.
+func (r *PubSubRelay) waitUntil(ctx context.Context, ok func() bool) {
+	for ctx.Err() == nil && !r.from.Active() {
+		r.mu.Lock()
+		if r.mu.changed == nil {
+			r.mu.changed = make(chan struct{})
+		}
+		done, changed := ok(), r.mu.changed
+		r.mu.Unlock()
+		if done {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// update calls change with r.mu held, and wakes the callers of waitUntil.
+func (r *PubSubRelay) update(change func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.live = live
-	if live && r.mu.alive != nil {
-		close(r.mu.alive)
-		r.mu.alive = nil
+	change()
+	if r.mu.changed != nil {
+		close(r.mu.changed)
+		r.mu.changed = nil
 	}
+}
+
+func (r *PubSubRelay) cursor() pubsub.Cursor {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.cursor
 }
 
 // run follows the current active until the server closes.
@@ -92,14 +118,13 @@ func (r *PubSubRelay) run() {
 		changed := r.from.Changed()
 		pause := relayRetry
 		if r.from.Active() {
-			r.cursor = pubsub.Cursor{Name: "own"} // fetch all messages of the next active
-			r.setLive(true)
+			r.update(func() { r.mu.cursor = pubsub.Cursor{Name: "own"} }) // fetch all of the next active's
 			pause = relayRoleCheck
 		} else {
 			err := r.followActive()
 			var unknown *resp.Error
 			older := errors.As(err, &unknown)
-			if r.setLive(older); older { // subscribers need not wait for an older active
+			if r.update(func() { r.mu.unsupported = older }); older {
 				pause = relayUnsupportedRetry
 			}
 			r.logger.Debug("pub/sub relay from the active interrupted", "error", err)
@@ -114,19 +139,37 @@ func (r *PubSubRelay) run() {
 	}
 }
 
-// followActive runs fetch and report until either fails or another node becomes the active. It does
-// not reconnect for any other reason, because the active counts this node's subscribers only while
-// the link that reported them is open.
+// followActive fetches messages and reports subscriptions until either fails or another node becomes
+// the active. It does not reconnect for any other reason, because the active counts this node's
+// subscribers only while the link that reported them is open.
 func (r *PubSubRelay) followActive() error {
 	all, ctx := errgroup.WithContext(r.ctx)
-	for _, over := range []func(context.Context, *Link) error{r.fetchMessages, r.reportSubscriptions} {
+	goWithLink := func(over func(l *Link) error) {
 		all.Go(func() error {
 			return r.WithLink(ctx, func(ctx context.Context, l *Link) error {
 				all.Go(func() error { return r.waitLinkStale(ctx, l) })
-				return over(ctx, l)
+				return over(l)
 			})
 		})
 	}
+	goWithLink(func(l *Link) (err error) {
+		// With a cursor nothing is missed, however late the next reply arrives.
+		if r.cursor().Name == "" {
+			if err := r.fetchMessages(ctx, l); err != nil {
+				return err
+			}
+		}
+		goWithLink(func(l *Link) error {
+			rep := newReporter(l, r.to, r.limits)
+			r.update(func() { r.mu.reporter, r.mu.unsupported = rep, false })
+			defer r.update(func() { r.mu.reporter = nil })
+			return rep.run(ctx)
+		})
+		for err == nil {
+			err = r.fetchMessages(ctx, l)
+		}
+		return err
+	})
 	return all.Wait()
 }
 
@@ -155,65 +198,48 @@ func (r *PubSubRelay) WithLink(ctx context.Context, over func(ctx context.Contex
 	return over(ctx, l)
 }
 
-// fetchMessages receives messages from the active. The cursor survives reconnects, so messages
-// published in between are not lost if the active is the same.
+// fetchMessages polls the active once and delivers its messages. The cursor survives reconnects, so
+// messages published in between are not lost if the active is the same.
 func (r *PubSubRelay) fetchMessages(ctx context.Context, l *Link) error {
-	// With a cursor nothing is missed, however late the first reply arrives.
-	r.setLive(r.cursor.Name != "")
-	for {
-		reply, err := l.Call(ctx, r.limits, "repld.messages", r.cursor.Name, strconv.FormatUint(r.cursor.Next, 10))
-		if err != nil {
-			return err
-		}
-		if len(reply)%3 != 2 {
-			return fmt.Errorf("invalid message list from the active: %d elements", len(reply))
-		}
-		next, err := strconv.ParseUint(string(reply[1]), 10, 64)
-		if err != nil {
-			return fmt.Errorf("invalid message list from the active: %w", err)
-		}
-		var list []*pubsub.Message
-		for part := reply[2:]; len(part) > 0; part = part[3:] {
-			m := &pubsub.Message{Channel: part[1], Payload: part[2]}
-			switch string(part[0]) {
-			case "":
-			case ShardMark:
-				m.Kind = pubsub.Shard
-			default:
-				return fmt.Errorf("pub/sub relay: unknown message kind %q", part[0])
-			}
-			list = append(list, m)
-		}
-		r.cursor = pubsub.Cursor{Name: string(reply[0]), Next: next}
-		r.to.Deliver(list)
-		r.setLive(true)
+	at := r.cursor()
+	reply, err := l.Call(ctx, r.limits, "repld.messages", at.Name, strconv.FormatUint(at.Next, 10))
+	if err != nil {
+		return err
 	}
+	next, list, err := parseMessages(reply)
+	if err != nil {
+		return fmt.Errorf("invalid message list from the active: %w", err)
+	}
+	if at.Skips(len(list), next) {
+		if n := r.to.DropSubscribers(); n > 0 {
+			r.logger.Warn("subscribers disconnected: the active dropped messages before this node fetched them", "clients", n)
+		}
+	}
+	r.to.Deliver(list)
+	r.update(func() { r.mu.cursor = next })
+	return nil
 }
 
 // ShardMark precedes a message to a shard channel.
 const ShardMark = "s"
 
-// minReportInterval is the minimum time between two subscription reports.
-const minReportInterval = 10 * time.Millisecond
-
-// reportSubscriptions sends this node's subscription counts to the active whenever they change.
-func (r *PubSubRelay) reportSubscriptions(ctx context.Context, l *Link) error {
-	for {
-		table, changed := r.to.LocalSubscriptions()
-		args := []string{"repld.listeners"}
-		for kind, names := range table {
-			for name, n := range names {
-				args = append(args, strconv.Itoa(kind), name, strconv.Itoa(n))
-			}
-		}
-		if _, err := l.Call(ctx, r.limits, args...); err != nil {
-			return err
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		time.Sleep(minReportInterval)
+// parseMessages parses a cursor and the messages after it in a reply.
+func parseMessages(reply [][]byte) (at pubsub.Cursor, list []*pubsub.Message, err error) {
+	if len(reply)%3 != 2 {
+		return at, nil, fmt.Errorf("%d elements", len(reply))
 	}
+	for part := reply[2:]; len(part) > 0; part = part[3:] {
+		m := &pubsub.Message{Channel: part[1], Payload: part[2]}
+		switch string(part[0]) {
+		case "":
+		case ShardMark:
+			m.Kind = pubsub.Shard
+		default:
+			return at, nil, fmt.Errorf("unknown message kind %q", part[0])
+		}
+		list = append(list, m)
+	}
+	at.Name = string(reply[0])
+	at.Next, err = strconv.ParseUint(string(reply[1]), 10, 64)
+	return at, list, err
 }

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-
-	"repld/internal/redis/glob"
 )
 
 // Kind is the kind of a subscription.
@@ -18,9 +16,14 @@ const (
 	numKinds
 )
 
-// Subscriber receives messages. Message must not block or call the Hub.
+// Valid reports whether k is one of the kinds above.
+func (k Kind) Valid() bool { return k < numKinds }
+
+// Subscriber receives messages. Its methods must not block or call the Hub.
 type Subscriber interface {
 	Message(m *Message, pattern *string)
+	// MessagesLost is called when the subscriber may have missed messages. It gets no further ones.
+	MessagesLost()
 }
 
 // Hub tracks the subscribers of one node.
@@ -28,9 +31,9 @@ type Hub struct {
 	mu struct {
 		sync.Mutex
 		listeners [numKinds]map[string]map[Subscriber]struct{}
-		changed   chan struct{} // closed at the next change of listeners
+		changes   *Changes // nil unless the subscriptions are being reported
 		// elsewhere holds the subscription counts that other nodes have reported.
-		elsewhere map[string]SubscriberCounts
+		elsewhere map[Link]*counts
 		recent    backlog
 	}
 }
@@ -50,7 +53,7 @@ func (h *Hub) Subscribe(l Subscriber, kind Kind, name string) bool {
 		all[name] = map[Subscriber]struct{}{}
 	}
 	all[name][l] = struct{}{}
-	h.notifyChanged()
+	h.mu.changes.add(Topic{kind, name})
 	return true
 }
 
@@ -62,35 +65,49 @@ func (h *Hub) Unsubscribe(l Subscriber, kind Kind, name string) {
 	if delete(all[name], l); len(all[name]) == 0 {
 		delete(all, name)
 	}
-	h.notifyChanged()
+	h.mu.changes.add(Topic{kind, name})
 }
 
-func (h *Hub) notifyChanged() {
-	if h.mu.changed != nil {
-		close(h.mu.changed)
-		h.mu.changed = nil
+// DropSubscribers ends all subscriptions on this node because messages were lost, and returns the
+// number of subscribers.
+func (h *Hub) DropSubscribers() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	dropped := map[Subscriber]struct{}{}
+	for kind, names := range h.mu.listeners {
+		for name, all := range names {
+			maps.Copy(dropped, all)
+			h.mu.changes.add(Topic{Kind(kind), name})
+		}
+		clear(names)
 	}
+	for l := range dropped {
+		l.MessagesLost()
+	}
+	return len(dropped)
 }
 
-// Publish sends a message to the subscribers on all nodes and returns their number. tenure
-// identifies the active's current tenure; see After.
-func (h *Hub) Publish(tenure string, m *Message) int {
+// Publish sends a message to the subscribers on all nodes. tenure identifies the active's current
+// tenure; see [Hub.WaitMessagesAfter].
+func (h *Hub) Publish(tenure string, m *Message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.recent.setTenure(tenure)
 	h.mu.recent.add(m)
-	n := h.deliver(m)
-	for _, t := range h.mu.elsewhere {
-		n += t.countReceivers(m)
-	}
-	return n
+	h.deliver(m)
 }
 
-// CountReceivers returns the number of subscribers on all nodes that would receive m.
+// CountReceivers returns the number of subscribers on all nodes that would receive m. As in Redis,
+// its cost grows with the patterns but not with the channels.
 func (h *Hub) CountReceivers(m *Message) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n := h.localCounts().countReceivers(m)
+	n := len(h.mu.listeners[m.Kind][string(m.Channel)])
+	for pattern, all := range h.mu.listeners[Pattern] {
+		if m.matches(pattern) {
+			n += len(all)
+		}
+	}
 	for _, t := range h.mu.elsewhere {
 		n += t.countReceivers(m)
 	}
@@ -106,74 +123,17 @@ func (h *Hub) Deliver(list []*Message) {
 	}
 }
 
-func (h *Hub) deliver(m *Message) int {
-	n := 0
+func (h *Hub) deliver(m *Message) {
 	for l := range h.mu.listeners[m.Kind][string(m.Channel)] {
 		l.Message(m, nil)
-		n++
-	}
-	if m.Kind == Shard {
-		return n
 	}
 	for pattern, all := range h.mu.listeners[Pattern] {
-		if glob.Match([]byte(pattern), m.Channel, false) {
+		if m.matches(pattern) {
 			matched := pattern // copy, so that only matching patterns escape to the heap
 			for l := range all {
 				l.Message(m, &matched)
-				n++
 			}
 		}
-	}
-	return n
-}
-
-// SubscriberCounts holds the number of subscribers of each channel or pattern, indexed by Kind.
-type SubscriberCounts [numKinds]map[string]int
-
-func (t SubscriberCounts) countReceivers(m *Message) int {
-	n := t[m.Kind][string(m.Channel)]
-	if m.Kind == Channel {
-		for pattern, count := range t[Pattern] {
-			if glob.Match([]byte(pattern), m.Channel, false) {
-				n += count
-			}
-		}
-	}
-	return n
-}
-
-func (h *Hub) localCounts() SubscriberCounts {
-	var t SubscriberCounts
-	for kind, names := range h.mu.listeners {
-		t[kind] = make(map[string]int, len(names))
-		for name, all := range names {
-			t[kind][name] = len(all)
-		}
-	}
-	return t
-}
-
-// LocalSubscriptions returns this node's subscription counts, and a channel that is closed when
-// they change.
-func (h *Hub) LocalSubscriptions() (t SubscriberCounts, changed <-chan struct{}) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.mu.changed == nil {
-		h.mu.changed = make(chan struct{})
-	}
-	return h.localCounts(), h.mu.changed
-}
-
-// SetRemoteSubscriptions stores another node's subscription counts. An empty table removes the
-// node.
-func (h *Hub) SetRemoteSubscriptions(node string, t SubscriberCounts) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.mu.elsewhere == nil {
-		h.mu.elsewhere = map[string]SubscriberCounts{}
-	}
-	if h.mu.elsewhere[node] = t; len(t[Channel])+len(t[Pattern])+len(t[Shard]) == 0 {
-		delete(h.mu.elsewhere, node)
 	}
 }
 

@@ -3,6 +3,7 @@ package pubsub
 import (
 	"sync"
 
+	"repld/internal/redis/glob"
 	"repld/internal/redis/resp"
 )
 
@@ -16,6 +17,11 @@ type Message struct {
 
 	once    [2]sync.Once // per RESP version; most subscribers get the same bytes
 	encoded [2][]byte
+}
+
+// matches reports whether the subscribers of a pattern receive m.
+func (m *Message) matches(pattern string) bool {
+	return m.Kind == Channel && glob.Match([]byte(pattern), m.Channel, false)
 }
 
 // Encode returns the message in RESP. pattern is the pattern that matched, or nil for a channel

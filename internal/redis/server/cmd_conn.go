@@ -40,6 +40,7 @@ func cmdQuit(c *call) error {
 func cmdReset(c *call) error {
 	s := c.s
 	s.tx.discard(s)
+	c.unsubscribeAll()
 	s.stopPushes()
 	s.replyOff, s.skipOne, s.receipts, s.readOnly = false, false, false, false
 	c.UseDB(0)

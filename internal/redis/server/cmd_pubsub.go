@@ -1,11 +1,9 @@
 package server
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/glob"
@@ -79,24 +77,18 @@ func (c *call) confirmSubscription(kind pubsub.Kind, name []byte) {
 	}
 }
 
-// subscribeTimeout is how long SUBSCRIBE on a standby waits for the relay from the active. After
-// that it subscribes anyway.
-const subscribeTimeout = time.Second
-
 func cmdSubscribe(c *call) error {
 	if c.InExec || c.s.pusher == nil {
 		return c.Fail("ERR " + strings.ToUpper(c.Cmd.Name) + " is not allowed inside a transaction")
 	}
-	if c.ctx != nil {
-		ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, subscribeTimeout)
-		c.s.srv.relay.WaitLive(ctx)
-		cancel()
-	}
+	c.s.awaitRelay()
 	kind := subscriptionKind(c.Cmd.Name)
-	for _, name := range c.Args[1:] {
-		c.s.subscribe(kind, name)
-		c.confirmSubscription(kind, name)
-	}
+	c.s.changeSubscriptions(func() {
+		for _, name := range c.Args[1:] {
+			c.s.subscribe(kind, name)
+			c.confirmSubscription(kind, name)
+		}
+	})
 	return nil
 }
 
@@ -110,15 +102,34 @@ func cmdUnsubscribe(c *call) error {
 		for _, name := range slices.Sorted(maps.Keys(c.s.pushes.subscriptions[kind])) {
 			names = append(names, []byte(name))
 		}
+	}
+	c.s.changeSubscriptions(func() {
 		if len(names) == 0 {
 			c.confirmSubscription(kind, nil)
 		}
-	}
-	for _, name := range names {
-		c.s.unsubscribe(kind, string(name))
-		c.confirmSubscription(kind, name)
-	}
+		for _, name := range names {
+			c.s.unsubscribe(kind, string(name))
+			c.writeHeldMessages()
+			c.confirmSubscription(kind, name)
+		}
+	})
 	return nil
+}
+
+// unsubscribeAll ends all subscriptions, for RESET.
+func (c *call) unsubscribeAll() {
+	if c.s.subscribed() {
+		c.s.changeSubscriptions(c.s.dropSubscriptions)
+		c.writeHeldMessages()
+	}
+}
+
+// writeHeldMessages puts the messages that are held behind a pipelined SUBSCRIBE before the reply
+// that ends a subscription. After it, a RESP2 client would take them for replies.
+func (c *call) writeHeldMessages() {
+	if !c.InExec {
+		c.W.Raw(c.s.pushes.takePending())
+	}
 }
 
 func cmdPublish(c *call) error {

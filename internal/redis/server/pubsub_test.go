@@ -3,8 +3,10 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -193,6 +195,88 @@ func TestPublishedOnce(t *testing.T) {
 		}
 		if got, want := listener.reply(), fmt.Sprintf(`["message" "c" "%s"]`, text); got != want {
 			t.Errorf("heard %s, want %s", got, want)
+		}
+	}
+}
+
+// relayPair is an active and a standby that relays its messages.
+type relayPair struct {
+	active                  *Server
+	activePath, standbyPath string
+	forwarder               *fakeForwarder
+	cut                     func() // closes the links, and refuses new ones until connect
+}
+
+func startRelayPair(t *testing.T) *relayPair {
+	p := &relayPair{forwarder: &fakeForwarder{changed: make(chan struct{})}}
+	p.active, p.activePath = startServer(t, Options{Backend: newFake(t)})
+	p.connect(t)
+	b := newFake(t)
+	makeStandby(b)
+	_, p.standbyPath = startServer(t, Options{Backend: b, Messages: p.forwarder})
+	return p
+}
+
+func (p *relayPair) connect(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	p.cut = func() {
+		p.forwarder.set(false, dialNoActive)
+		cancel()
+	}
+	p.forwarder.set(false, func() (net.Conn, error) {
+		near, far := net.Pipe()
+		context.AfterFunc(ctx, func() { _ = far.Close() })
+		go func() {
+			defer far.Close()
+			_ = p.active.ServeForwarded(far, "a", forward.VersionOutcomes)
+		}()
+		return near, nil
+	})
+}
+
+// While its links are down, a standby's subscriber keeps its connection if the active still has the
+// messages, and loses it otherwise (R25).
+func TestSubscriberThatMissesMessagesIsDisconnected(t *testing.T) {
+	p := startRelayPair(t)
+	listener, writer := dial(t, p.standbyPath), dial(t, p.activePath)
+	listener.do("SUBSCRIBE c")
+	whileCutOff := func(megabytes int) {
+		eventually(t, "it is counted", func() bool { return writer.do("PUBSUB NUMSUB c") == `["c" :1]` })
+		p.cut()
+		eventually(t, "it is not counted", func() bool { return writer.do("PUBSUB NUMSUB c") == `["c" :0]` })
+		writer.do("PUBLISH c first") // also ends the poll
+		eventually(t, "the links are closed", func() bool { return len(p.active.sessions()) == 1 })
+		for range megabytes {
+			writer.send(encode("PUBLISH", "other", strings.Repeat("x", 1<<20)))
+			writer.reply()
+		}
+		p.connect(t)
+	}
+	whileCutOff(1)
+	if got := listener.reply(); got != `["message" "c" "first"]` {
+		t.Fatalf("after a short interruption: %s", got)
+	}
+	whileCutOff(33)
+	_ = listener.conn.SetReadDeadline(time.Now().Add(time.Minute))
+	if n, err := listener.conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Fatalf("after lost messages: read %d bytes, %v; want a closed connection", n, err)
+	}
+}
+
+// No message follows the confirmation of UNSUBSCRIBE, where a client would take it for a reply.
+func TestNoMessageAfterUnsubscribe(t *testing.T) {
+	p := startRelayPair(t)
+	listener, writer := dial(t, p.standbyPath), dial(t, p.activePath)
+	for range 200 {
+		listener.send(encode("SUBSCRIBE", "c") + encode("UNSUBSCRIBE") + encode("PING"))
+		writer.send(strings.Repeat(encode("PUBLISH", "c", "x")+encode("CLIENT", "INFO"), 20))
+		for listener.reply() != `["unsubscribe" "c" :0]` {
+		}
+		if got := listener.reply() + listener.do("PING"); got != "+PONG+PONG" {
+			t.Fatalf("after UNSUBSCRIBE: %s", got)
+		}
+		for range 40 {
+			writer.reply()
 		}
 	}
 }

@@ -38,6 +38,9 @@ func (s *Session) Message(m *pubsub.Message, pattern *string) {
 	s.pushes.push(m.Encode(int(s.info.Proto.Load()), pattern))
 }
 
+// MessagesLost implements pubsub.Subscriber.
+func (s *Session) MessagesLost() { s.info.Close() }
+
 // push sends b, or holds it until the reply in progress has been sent. It drops b if the session no
 // longer accepts push messages.
 func (l *pushState) push(b []byte) {
@@ -114,6 +117,14 @@ func (l *pushState) pendingBytes() int {
 	return len(l.pending)
 }
 
+// takePending removes the held messages and returns them.
+func (l *pushState) takePending() (b []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	b, l.pending = l.pending, nil
+	return b
+}
+
 func (l *pushState) removeSource() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -168,6 +179,10 @@ func (s *Session) unsubscribe(kind pubsub.Kind, name string) {
 func (s *Session) stopPushes() {
 	s.disableTracking()
 	s.unmonitor()
+	s.dropSubscriptions()
+}
+
+func (s *Session) dropSubscriptions() {
 	for kind, names := range s.pushes.subscriptions {
 		for name := range names {
 			s.unsubscribe(pubsub.Kind(kind), name)

@@ -33,7 +33,7 @@ func cmdPollMessages(c *call) error {
 	}
 	ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, relayPollTimeout)
 	defer cancel()
-	list, place := c.s.srv.messages.WaitMessagesAfter(ctx, c.s.srv.tenure(), pubsub.Cursor{Name: string(c.Args[1]), Next: uint64(next)})
+	list, place := c.s.srv.messages.WaitMessagesAfter(ctx, c.s.relayLink(), c.s.srv.tenure(), pubsub.Cursor{Name: string(c.Args[1]), Next: uint64(next)})
 	c.W.Array(2 + 3*len(list))
 	c.W.BulkString(place.Name)
 	c.W.BulkInt(int64(place.Next))
@@ -50,26 +50,63 @@ func cmdPollMessages(c *call) error {
 }
 
 func cmdReportSubscribers(c *call) error {
-	if !c.s.relayed || len(c.Args)%3 != 1 {
+	args := c.Args[1:]
+	onlyChanges := len(args) > 0 && c.ArgIs(1, forward.ChangesWord)
+	if onlyChanges {
+		args = args[1:]
+	}
+	list, ok := parseCounts(args)
+	if !c.s.relayed || !ok {
 		return c.Fail(errStandbysOnly)
 	}
-	var t pubsub.SubscriberCounts
-	for part := c.Args[1:]; len(part) > 0; part = part[3:] {
-		kind, ok1 := resp.ParseInt(part[0])
-		n, ok2 := resp.ParseInt(part[2])
-		if !ok1 || !ok2 || kind < 0 || int(kind) >= len(t) {
-			return c.Fail(errStandbysOnly)
-		}
-		if t[kind] == nil {
-			t[kind] = map[string]int{}
-		}
-		t[kind][string(part[1])] = int(n)
+	if !onlyChanges {
+		c.s.srv.messages.ReplaceRemoteCounts(c.s.relayLink(), list)
+		c.W.Array(0)
+		return nil
 	}
-	c.s.reportsSubscriptions = true
-	c.s.srv.messages.SetRemoteSubscriptions(c.s.relaySourceID(), t)
-	c.W.Array(0)
+	end := c.s.srv.messages.UpdateRemoteCounts(c.s.relayLink(), c.s.srv.tenure(), list)
+	c.W.Array(2)
+	c.W.BulkString(end.Name)
+	c.W.BulkInt(int64(end.Next))
 	return nil
 }
 
-// relaySourceID identifies the link over which a standby reports its subscriptions.
-func (s *Session) relaySourceID() string { return strconv.FormatInt(s.info.ID, 10) }
+func parseCounts(args [][]byte) (list []pubsub.Count, ok bool) {
+	for ; len(args) >= 3; args = args[3:] {
+		kind, err := strconv.ParseUint(string(args[0]), 10, 8)
+		n, ok := resp.ParseInt(args[2])
+		if err != nil || !pubsub.Kind(kind).Valid() || !ok || n < 0 {
+			return nil, false
+		}
+		list = append(list, pubsub.Count{Topic: pubsub.Topic{Kind: pubsub.Kind(kind), Name: string(args[1])}, Subscribers: int(n)})
+	}
+	return list, len(args) == 0
+}
+
+// relayLink identifies a standby's link to the Hub.
+func (s *Session) relayLink() pubsub.Link { return pubsub.Link(s.info.ID) }
+
+// subscribeTimeout is how long SUBSCRIBE on a standby waits for the relay to reach the active. After
+// that it subscribes anyway.
+const subscribeTimeout = time.Second
+
+// awaitRelay starts the relay and waits for it, before the session subscribes.
+func (s *Session) awaitRelay() {
+	ctx, cancel := context.WithTimeout(s.info.CloseCtx, subscribeTimeout)
+	defer cancel()
+	s.srv.relay.WaitLive(ctx)
+}
+
+// changeSubscriptions calls change, and on a standby orders it with the active's messages: those
+// published before go to the old subscriptions, and PUBLISH counts the new ones on return.
+func (s *Session) changeSubscriptions(change func()) {
+	if from := s.srv.opts.Messages; from == nil || from.Active() || s.inLoop || s.seq != nil {
+		change() // a session on an event loop has no subscriptions
+		return
+	}
+	ctx, cancel := context.WithTimeout(s.info.CloseCtx, s.srv.opts.ForwardWait)
+	defer cancel()
+	s.srv.relay.Sync(ctx)
+	change()
+	s.srv.relay.Sync(ctx)
+}

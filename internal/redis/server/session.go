@@ -98,10 +98,9 @@ type Session struct {
 	pushes            pushState
 	pusher            func() func(b []byte) // see driver.pusher; nil on a forwarding link
 	// Returns the connection to a command that uses it directly; nil on a forwarding link.
-	hijack               func() net.Conn
-	replConf             psyncserver.ReplConf
-	published            []*pubsub.Message
-	reportsSubscriptions bool // a standby reports its subscriptions over this link
+	hijack    func() net.Conn
+	replConf  psyncserver.ReplConf
+	published []*pubsub.Message
 	// Why the newest submission was refused, for ServeForwarded.
 	refused    *resp.Error
 	writeBlock *resp.Error          // if set, the reply to all writes; see blockWrites
@@ -574,8 +573,8 @@ func (s *Session) stateOrClosing(st State) State {
 func (s *Session) Close() {
 	s.abortStreamedReply()
 	s.stopPushes()
-	if s.reportsSubscriptions {
-		s.srv.messages.SetRemoteSubscriptions(s.relaySourceID(), pubsub.SubscriberCounts{})
+	if s.relayed {
+		s.srv.messages.RemoveLink(s.relayLink())
 	}
 	if s.view != nil {
 		_ = s.view.Close() // no client is left to report the error to

@@ -1,0 +1,128 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"repld/internal/redis/pubsub"
+	"repld/internal/redis/resp"
+)
+
+// ChangesWord is the first argument of a report that has only the changed subscription counts.
+const ChangesWord = "changes"
+
+// maxReportCounts is the number of changed counts that one command carries.
+const maxReportCounts = 1024
+
+// reporter reports this node's subscription counts over one link.
+type reporter struct {
+	link   *Link
+	hub    *pubsub.Hub
+	limits resp.Limits
+
+	requests chan chan pubsub.Cursor // each is answered after the next report
+	stopped  chan struct{}
+}
+
+func newReporter(l *Link, hub *pubsub.Hub, limits resp.Limits) *reporter {
+	return &reporter{link: l, hub: hub, limits: limits, requests: make(chan chan pubsub.Cursor), stopped: make(chan struct{})}
+}
+
+// sync waits for a report that begins after the call. It returns the cursor after the active's
+// newest message. ok is false if the report failed, or the active is too old to send a cursor.
+func (r *reporter) sync(ctx context.Context) (end pubsub.Cursor, ok bool) {
+	answer := make(chan pubsub.Cursor, 1)
+	select {
+	case r.requests <- answer:
+	case <-r.stopped:
+		return end, false
+	case <-ctx.Done():
+		return end, false
+	}
+	select {
+	case end = <-answer:
+	case <-ctx.Done():
+	}
+	return end, end.Name != ""
+}
+
+// run reports whenever subscriptions change or sync asks for it, until the link fails.
+func (r *reporter) run(ctx context.Context) error {
+	defer close(r.stopped)
+	changes := r.hub.WatchChanges()
+	defer changes.Close()
+	_, err := r.reportChanges(ctx, changes.Take())
+	report := r.reportChanges
+	if refusal := new(resp.Error); errors.As(err, &refusal) {
+		report = r.reportAll
+		err = r.sendAll(ctx)
+	}
+	for err == nil {
+		var waiting []chan pubsub.Cursor
+		select {
+		case answer := <-r.requests:
+			waiting = append(waiting, answer)
+		case <-changes.Arrived():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		waiting = r.appendRequests(waiting)
+		if changed := changes.Take(); len(changed)+len(waiting) > 0 {
+			var end pubsub.Cursor
+			end, err = report(ctx, changed)
+			for _, answer := range waiting {
+				answer <- end
+			}
+		}
+	}
+	return err
+}
+
+// appendRequests appends the requests that are waiting, so that they share one report.
+func (r *reporter) appendRequests(list []chan pubsub.Cursor) []chan pubsub.Cursor {
+	for {
+		select {
+		case answer := <-r.requests:
+			list = append(list, answer)
+		default:
+			return list
+		}
+	}
+}
+
+// reportChanges sends the changed counts, and returns the active's cursor.
+func (r *reporter) reportChanges(ctx context.Context, changed []pubsub.Count) (end pubsub.Cursor, err error) {
+	for {
+		n := min(len(changed), maxReportCounts)
+		reply, err := r.link.Call(ctx, r.limits, appendCounts([]string{"repld.listeners", ChangesWord}, changed[:n])...)
+		if err != nil {
+			return end, err
+		}
+		if changed = changed[n:]; len(changed) == 0 {
+			end, _, err = parseMessages(reply)
+			return end, err
+		}
+	}
+}
+
+// reportAll replaces reportChanges for an active of release 0.3.0 or older, which has no cursor to
+// return.
+func (r *reporter) reportAll(ctx context.Context, changed []pubsub.Count) (pubsub.Cursor, error) {
+	if len(changed) == 0 {
+		return pubsub.Cursor{}, nil
+	}
+	return pubsub.Cursor{}, r.sendAll(ctx)
+}
+
+func (r *reporter) sendAll(ctx context.Context) error {
+	_, err := r.link.Call(ctx, r.limits, appendCounts([]string{"repld.listeners"}, r.hub.LocalCounts())...)
+	return err
+}
+
+func appendCounts(args []string, list []pubsub.Count) []string {
+	for _, c := range list {
+		args = append(args, strconv.Itoa(int(c.Kind)), c.Name, strconv.Itoa(c.Subscribers))
+	}
+	return args
+}

@@ -1,0 +1,74 @@
+package pubsub
+
+// Changes collects the topics whose local subscriptions a standby has yet to report.
+type Changes struct {
+	hub     *Hub
+	topics  map[Topic]struct{} // guarded by hub.mu
+	arrived chan struct{}
+}
+
+// WatchChanges starts to collect changes, beginning with all current subscriptions. Only one
+// Changes may be open at a time.
+func (h *Hub) WatchChanges() *Changes {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := &Changes{hub: h, arrived: make(chan struct{}, 1)}
+	for _, count := range h.localCountsLocked() {
+		c.add(count.Topic)
+	}
+	h.mu.changes = c
+	return c
+}
+
+// Close stops collecting.
+func (c *Changes) Close() {
+	c.hub.mu.Lock()
+	defer c.hub.mu.Unlock()
+	c.hub.mu.changes = nil
+}
+
+// add records a change. c may be nil. The caller holds the Hub's lock.
+func (c *Changes) add(t Topic) {
+	if c == nil {
+		return
+	}
+	if c.topics == nil {
+		c.topics = map[Topic]struct{}{}
+	}
+	c.topics[t] = struct{}{}
+	select {
+	case c.arrived <- struct{}{}:
+	default:
+	}
+}
+
+// Arrived returns a channel that is signaled when there may be changes to take.
+func (c *Changes) Arrived() <-chan struct{} { return c.arrived }
+
+// Take returns the current counts of the topics that have changed since the last call.
+func (c *Changes) Take() []Count {
+	c.hub.mu.Lock()
+	defer c.hub.mu.Unlock()
+	list := make([]Count, 0, len(c.topics))
+	for t := range c.topics {
+		list = append(list, Count{t, len(c.hub.mu.listeners[t.Kind][t.Name])})
+	}
+	c.topics = nil
+	return list
+}
+
+// LocalCounts returns the counts of all topics that have a subscriber on this node.
+func (h *Hub) LocalCounts() []Count {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.localCountsLocked()
+}
+
+func (h *Hub) localCountsLocked() (list []Count) {
+	for kind, names := range h.mu.listeners {
+		for name, all := range names {
+			list = append(list, Count{Topic{Kind(kind), name}, len(all)})
+		}
+	}
+	return list
+}
