@@ -103,7 +103,7 @@ demo-move: ## migrate 1 M keys from Redis and back while 16 clients write (needs
 # systems that it measures are not dependencies of the product.
 TESTRUN   := go run ./tools/testrun -tags $(TAGS)
 RACE_CORE := ./internal/kv ./internal/redis/server ./wal ./replicate ./snapshot ./failover ./client \
-  ./internal/operate/events $(addprefix ./internal/redis/,resp pubsub sentinel)
+  ./internal/operate/events $(addprefix ./internal/redis/,resp conn pubsub sentinel)
 
 .PHONY: test-integration test-e2e
 test: ## tier 1: pure tests and whole clusters in simulated time; needs only Go (TESTFLAGS=-count=1)

@@ -13,7 +13,6 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/peers"
 	"repld/internal/redis/forward"
-	"repld/internal/redis/server"
 	"repld/replicate"
 )
 
@@ -61,12 +60,12 @@ type forwardLink struct {
 }
 
 // Write implements net.Conn. A closed or reset stream fails before it accepts the next chunk, so
-// the active cannot have received all of b and Write returns server.ErrNotSent. After any other
+// the active cannot have received all of b and Write returns forward.ErrNotSent. After any other
 // error, including the end of the session, the last chunk may be in flight.
 func (l *forwardLink) Write(b []byte) (int, error) {
 	n, err := l.Conn.Write(b)
 	if errors.Is(err, yamux.ErrStreamClosed) || errors.Is(err, yamux.ErrConnectionReset) {
-		err = server.ErrNotSent
+		err = forward.ErrNotSent
 	}
 	return n, err
 }

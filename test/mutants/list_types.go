@@ -19,7 +19,7 @@ var typeMutants = []Mutant{
 		Find:    "	for len(t.ready) > 0 {\n",
 		Replace: "	for range len(t.ready) {\n", Layers: layers(trapTests.only("TestWaitersAreServedTransitively"))},
 	{Name: "connection-blocks-only-once", Rule: "R12", Critical: false, File: "internal/redis/server/blocking.go",
-		Find:    "	p.waiting.Store(false)\n",
+		Find:    "\ts.blockState.onKeys = nil\n",
 		Replace: "", Layers: layers(trapTests.only("TestPipelinedWaits"))},
 	{Name: "moved-waiter-gets-error", Rule: "R13", Critical: false, File: "internal/redis/server/blocking.go",
 		Find:    "	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive):\n",

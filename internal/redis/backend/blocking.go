@@ -21,6 +21,8 @@ type Waiter struct {
 	// Kind classifies what the command waits for. If one waiter gets nothing from a key, the others
 	// of the same kind are skipped. Waiters of kind 0 are never skipped.
 	Kind byte
+	// Ended is set by Try if it did not look at the key, because the command is being unblocked.
+	Ended bool
 	// Woken is the key for which Try is being called. It is valid only during Try.
 	Woken string
 
@@ -133,7 +135,7 @@ func (t *WaitTable) ServeReady(seq Sequence, served func(w *Waiter)) {
 			if w.Try(seq) {
 				t.Remove(w)
 				served(w)
-			} else {
+			} else if !w.Ended {
 				exhausted[w.Kind] = true
 			}
 		}

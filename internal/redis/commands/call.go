@@ -36,8 +36,10 @@ type Call struct {
 	// RandState is restored when a command is restarted. With new choices each time, cached members
 	// would be picked more often than others.
 	RandState rand.PCG
-	Shared    *Shared
-	Host      Host
+	// Counts are committed by the Host once the command will not run again.
+	Counts Counts
+	Shared *Shared
+	Host   Host
 
 	// Hash, Set and List are reused by each command that opens a key of that type.
 	Hash   collection.Hash
@@ -159,10 +161,10 @@ func (c *Call) GetString(key []byte) (e kv.Entry, ok bool, err error) {
 // CountHitOrMiss counts a keyspace hit or miss of a read command.
 func (c *Call) CountHitOrMiss(ok bool) {
 	if ok {
-		c.Shared.Hits.Add(1)
+		c.Counts.hits++
 		return
 	}
-	c.Shared.Misses.Add(1)
+	c.Counts.misses++
 }
 
 // FailExpire replies that the expiry time is invalid.

@@ -43,7 +43,7 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 		return w.Bytes()
 	}
 	r.inner.Cmd, r.inner.Args = cmd, args
-	cmd.Stats.Calls.Add(1)
+	r.inner.Counts.addCalls(cmd, 1)
 	err := cmd.Do(r.inner)
 	if t := r.inner.Txn; t != nil {
 		err = cmp.Or(t.Missed(), err)
@@ -159,6 +159,7 @@ func (c *Call) runScript(function string, flags script.Flags, start func(context
 	ended := context.Cause(ctx)
 	c.MultiRow = c.MultiRow || r.inner.MultiRow || c.Txn == nil
 	c.RandState = r.inner.RandState
+	c.Counts.moveFrom(&r.inner.Counts)
 	e.call.leaveScript()
 	s.endRun(r, e)
 	if ended == ErrOverrun {

@@ -215,6 +215,13 @@ var busyMessages = map[bool]string{
 // one that the client meant to kill.
 const minKillAge = 100 * time.Millisecond
 
+// Running reports whether a script or function is running on this node.
+func (s *Scripts) Running() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.running) > 0
+}
+
 // kill cancels the long-running scripts, or the long-running functions if functions is set. It
 // returns an error reply, or "" if it canceled at least one.
 func (s *Scripts) kill(functions bool) string {

@@ -15,6 +15,10 @@ const (
 	kindProgress = 1
 )
 
+// AnswerFull is the one refusal after which the link stays open. The active has discarded the
+// commands that it did not answer, and the standby sends them as a new request.
+const AnswerFull = "TRYAGAIN the answer is full: send the remaining commands on this link"
+
 // AnswerHeader is the header of the active's response to a request or query.
 type AnswerHeader struct {
 	Last    LastWritePos
@@ -40,9 +44,9 @@ func (a AnswerHeader) Append(b []byte, v Version) []byte {
 	return append(b, a.Refusal...)
 }
 
-// EncodeProgress encodes a message that gives a new stamp to a blocked request that has not saved a
+// encodeProgress encodes a message that gives a new stamp to a blocked request that has not saved a
 // reply yet.
-func EncodeProgress(stamp wal.LSN) []byte {
+func encodeProgress(stamp wal.LSN) []byte {
 	return binary.BigEndian.AppendUint64([]byte{kindProgress}, uint64(stamp))
 }
 

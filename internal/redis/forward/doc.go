@@ -14,8 +14,18 @@
 //	           reply lengths, u32 each · length u16 · refusal · replies
 //
 // LSN and epoch identify the client connection's last write, for WAIT. Commands without a reply
-// were not executed, and the refusal gives the reason.
+// were not executed, and the refusal gives the reason. The active then closes the link, unless the
+// refusal is [AnswerFull], which never splits a transaction.
+//
+// If the client of a blocked command leaves, the standby closes its sending side of the link. From
+// then on the active takes nothing for the command, and refuses it unless it was already served.
+//
+// Before a standby sends a blocking XREAD, it replaces each ID "$" with the result of the internal
+// command REPLD.LASTIDS key [key ...]. That returns the last ID of each stream, or 0-0 if the key
+// does not exist. Actives of release 0.3.0 and earlier reply that the command is unknown.
 //
 // A request that may have written is never sent twice. If its answer is lost, the standby sends a
-// Query on another link. docs/decisions/clients.md explains why that is safe (R21).
+// query on another link. docs/decisions/clients.md explains why that is safe (R21).
+//
+// [Client] is the standby's end of a link, and [ServedLink] the active's.
 package forward

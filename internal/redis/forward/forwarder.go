@@ -10,7 +10,7 @@ type Forwarder interface {
 	// Active reports whether this node is the active, in which case commands are executed locally.
 	Active() bool
 	// Open opens a link to the active, which serves it with Server.ServeForwarded. It fails
-	// immediately if no active is known. The link's Write returns ErrNotSent if the active is
+	// immediately if no active is known. The link's Write returns [ErrNotSent] if the active is
 	// certain not to receive all of the data.
 	Open(ctx context.Context) (net.Conn, Version, error)
 	// IsStaleLink reports whether the active is known to be a node other than the link's peer.

@@ -57,6 +57,7 @@ type Link struct {
 
 	r          *bufio.Reader
 	buf        []byte
+	sendClosed bool
 	lastIssued uint64  // last value returned by NextRequestNumber
 	number     uint64  // of the last request
 	stamp      wal.LSN // stamp of the last request; raised by progress messages
@@ -103,15 +104,35 @@ func (l *Link) Abort() {
 	_ = l.Conn.Close()
 }
 
-// Call executes an internal command on the active and returns its reply, an array of strings.
+// CloseSendWhenDone closes the sending side of the link once ctx is done, which tells the active
+// that the client of the request has left. The answer can still be read for the time grace. The
+// caller must call stop, after which [Link.SendClosed] is final.
+func (l *Link) CloseSendWhenDone(ctx context.Context, grace time.Duration) (stop func()) {
+	prevent := context.AfterFunc(ctx, func() {
+		_ = l.Conn.SetReadDeadline(time.Now().Add(grace)) // fails only if already closed
+		_ = l.Conn.Close()                                // a yamux stream stays readable
+	})
+	return func() { l.sendClosed = !prevent() }
+}
+
+// SendClosed reports whether [Link.CloseSendWhenDone] has made the link unusable for requests.
+func (l *Link) SendClosed() bool { return l.sendClosed }
+
+// Call executes an internal command on the active and returns its reply, an array of strings. An
+// error reply is returned as a [*resp.Error].
 func (l *Link) Call(ctx context.Context, limits resp.Limits, args ...string) ([][]byte, error) {
+	return l.CallIn(ctx, 0, limits, args...)
+}
+
+// CallIn is like [Link.Call], in database db.
+func (l *Link) CallIn(ctx context.Context, db int, limits resp.Limits, args ...string) ([][]byte, error) {
 	defer context.AfterFunc(ctx, l.Abort)()
 	command := make([][]byte, len(args))
 	for i, a := range args {
 		command[i] = []byte(a)
 	}
 	appendCommand := func(b []byte) []byte { return AppendCommand(b, command) }
-	if err := l.Send(Request{Proto: 2, Commands: 1}, appendCommand); err != nil {
+	if err := l.Send(Request{Proto: 2, Commands: 1, DB: db}, appendCommand); err != nil {
 		return nil, err
 	}
 	head, err := l.ReceiveHeader()

@@ -61,7 +61,7 @@ func TestWireFormat(t *testing.T) {
 
 	answer, err := l.ReceiveHeader()
 	same(answer, AnswerHeader{Last: LastWritePos{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
-	same(answer.Append(EncodeProgress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
+	same(answer.Append(encodeProgress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
 
 	outcome, err := l.QueryOutcome(t.Context(), l.LastRequestQuery(2, 3), 100)
 	same(outcome, Outcome{Replies: [][]byte{{}}, Last: LastWritePos{7, 13}}, err)

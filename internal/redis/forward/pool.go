@@ -16,7 +16,7 @@ const (
 // Pool reuses links to the active. The number of links in use is not limited, because clients that
 // block or watch keys could exhaust any limit. Each client connection holds at most one link.
 type Pool struct {
-	from    Forwarder
+	opts    PoolOptions
 	opening chan struct{} // one token for each link that is being opened
 
 	mu struct {
@@ -26,9 +26,19 @@ type Pool struct {
 	}
 }
 
+// PoolOptions configure a [Pool] and its clients. All fields are required.
+type PoolOptions struct {
+	// From opens the links.
+	From Forwarder
+	// LocalOutcome answers a query while this node is the active.
+	LocalOutcome func(context.Context, OutcomeQuery) (Outcome, error)
+	// MaxReplyBytes is the length above which a recovered reply is replaced by an error.
+	MaxReplyBytes int
+}
+
 // NewPool returns an empty pool.
-func NewPool(from Forwarder) *Pool {
-	return &Pool{from: from, opening: make(chan struct{}, maxOpening)}
+func NewPool(o PoolOptions) *Pool {
+	return &Pool{opts: o, opening: make(chan struct{}, maxOpening)}
 }
 
 // Get returns an idle link or a new one. The caller closes it, or returns it with Put.
@@ -42,7 +52,7 @@ func (p *Pool) Get(ctx context.Context) (*Link, error) {
 	select {
 	case p.opening <- struct{}{}:
 		defer func() { <-p.opening }()
-		return Open(ctx, p.from)
+		return Open(ctx, p.opts.From)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

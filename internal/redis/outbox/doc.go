@@ -1,3 +1,2 @@
-// Package outbox buffers output for clients that do not read it immediately, and detects when
-// clients disconnect.
+// Package outbox buffers output for clients that do not read it immediately.
 package outbox

@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/conn"
 	"repld/wal"
 )
 
@@ -74,7 +75,7 @@ func allocsPerBatch(tb testing.TB, request string) float64 {
 	ctx := context.Background()
 	return testing.AllocsPerRun(200, func() {
 		session.Input().Feed(in)
-		for session.Step(ctx) != NeedInput {
+		for session.Step(ctx) != conn.NeedInput {
 		}
 		session.ClearOutput()
 	})
@@ -99,7 +100,7 @@ func BenchmarkSession(b *testing.B) {
 				b.ReportAllocs()
 				for i := 0; i < b.N; i += pipeline {
 					session.Input().Feed(in)
-					for session.Step(context.Background()) != NeedInput {
+					for session.Step(context.Background()) != conn.NeedInput {
 					}
 					session.ClearOutput()
 				}

@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
 	"repld/internal/redis/feed"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
 
@@ -73,6 +75,22 @@ func (s *Session) deferRestOfBatch() {
 	}
 }
 
+// discardInput drops the commands that were received and are not in the batch.
+func (s *Session) discardInput() {
+	s.deferred, s.protoErr, s.in = nil, nil, resp.NewReader(s.srv.opts.Limits)
+	s.in.SetAuthenticated(s.authed)
+}
+
+// findInBatch returns the index of the first command from next to end that matches, or end.
+func (s *Session) findInBatch(end int, match func(*batchEntry) bool) int {
+	for i := s.next; i < end; i++ {
+		if match(&s.batch[i]) {
+			return i
+		}
+	}
+	return end
+}
+
 // nextEntry returns the next command left over from a previous batch, or else the next one from the
 // reader.
 func (s *Session) nextEntry() (batchEntry, bool) {
@@ -93,7 +111,7 @@ func (s *Session) nextEntry() (batchEntry, bool) {
 		return batchEntry{}, false
 	}
 	var id []byte
-	if s.relayed && s.served == nil {
+	if s.relayed && s.served.Version < forward.VersionOutcomes {
 		args, id = unwrapOnceCommand(args)
 	}
 	cmd, container := s.lookupCommand(args)
@@ -105,9 +123,8 @@ func (s *Session) nextEntry() (batchEntry, bool) {
 		cmd = &s.srv.feedCmd
 	}
 	e := batchEntry{cmd: cmd, container: container, args: args, id: id}
-	if s.served != nil {
-		e.index = s.served.parsed
-		s.served.parsed++
+	if s.relayed {
+		e.index = s.served.NextIndex()
 	}
 	for _, a := range args {
 		e.size += len(a)
@@ -145,7 +162,7 @@ func (s *Session) mayWait(cmd *commands.Command, args [][]byte) bool {
 var errHTTP = errors.New("an HTTP request")
 
 // protocolError reports s.protoErr and marks the connection for closing.
-func (s *Session) protocolError() State {
+func (s *Session) protocolError() conn.State {
 	s.srv.stats.ProtocolErrors.Add(1)
 	if s.protoErr == errHTTP {
 		s.srv.opts.LogLimiter.Log(s.clientHost(), "client disconnected: it sent an HTTP request, possibly a cross-protocol attack from a web page", slog.String("from", s.clientHost()))
@@ -153,7 +170,7 @@ func (s *Session) protocolError() State {
 		s.out.Error("ERR " + s.protoErr.Error())
 	}
 	s.closing = true
-	return Closing
+	return conn.Closing
 }
 
 // resetBatch clears the previous batch and frees oversized buffers.
@@ -188,6 +205,7 @@ func (s *Session) rewriteRefusedReplies(refusal *resp.Error) {
 			// Bypass process, which would queue the command if the batch later began a transaction.
 			s.call.Cmd, s.call.Args = e.cmd, e.args
 			s.execute(e)
+			s.call.Counts.Discard() // its first execution has counted
 			return
 		}
 		s.out.Error(refusal.Error())
@@ -216,8 +234,8 @@ const (
 
 // rewriteUnknownOutcome replaces the replies of a batch whose outcome is unknown (R13).
 func (s *Session) rewriteUnknownOutcome() {
-	if s.served != nil {
-		s.served.written = 0 // the next active may give this LSN to another record
+	if s.relayed {
+		s.served.ForgetRecords()
 	}
 	if k := s.pushes.subscriber; k != nil {
 		s.srv.tracking.ForgetWriter(k)
@@ -241,7 +259,7 @@ func (s *Session) rewriteReplies(again func(*batchEntry)) {
 	if !s.evaluated {
 		evaluated = 0
 	}
-	s.beginBatch()
+	s.readClocks()
 	for i := range s.batch[:evaluated] {
 		e := &s.batch[i]
 		from := s.out.Len()
@@ -254,6 +272,7 @@ func (s *Session) rewriteReplies(again func(*batchEntry)) {
 		case e.local:
 			s.out.Raw(replies[e.from-s.base : e.to-s.base])
 		default:
+			e.scriptError = false
 			again(e)
 		}
 		e.from, e.to = from, s.out.Len()

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -11,57 +11,50 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// blockedState is the session state of a command that is blocked until a key has data. Such a
-// command is alone in its batch. From the moment it blocks until the session's done is called, the
-// sequencer owns the session, and the goroutine that writes to the key retries the command. A
-// session on an event loop needs no goroutine meanwhile.
-//
-// A timeout, CLIENT UNBLOCK or a disconnect takes the sequencer lock to unblock the command, so
-// nothing is popped for a client that no longer waits.
+// blockedState is the session state of a command that is blocked. Such a command is alone in its
+// batch.
 type blockedState struct {
-	waiting           atomic.Bool // set while the sequencer may own the session
-	waiter            backend.Waiter
+	wait atomic.Pointer[wait] // nil if no command is blocked; read by other goroutines
+
+	// Set if the command is blocked on keys of this node.
+	onKeys            *keyWait
 	foundNothing      bool // the latest attempt found no data
 	writeTimeoutReply func()
-	timer             *time.Timer
 	since             time.Time
-	// The command was forwarded and blocks on the active.
-	remote atomic.Bool
-	// The batch waits for the end of CLIENT PAUSE.
-	paused atomic.Bool
-	// Nil unless a change feed read is blocked.
-	cancelFeedRead atomic.Pointer[context.CancelCauseFunc]
 }
 
-// Reasons why a Waiter is unblocked.
-var (
-	errBlockTimeout = errors.New("blocking command timed out")
-	errRetryDue     = errors.New("blocking command must run again")
-	errUnblocked    = errors.New("unblocked by another client")
-)
-
-const unblockedReply = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
+// keyWait is the state of a command that is blocked until a key has data. From the moment it blocks
+// until the session's done is called, the sequencer owns the session, and the goroutine that writes
+// to the key retries the command. A session on an event loop needs no goroutine meanwhile.
+//
+// Each retry first checks whether the wait has ended, so nothing is popped for a client that no
+// longer waits, even before its waiter has been removed.
+type keyWait struct {
+	wait
+	waiter backend.Waiter
+	timer  *time.Timer // nil without a timeout
+}
 
 // Wait implements commands.Host. It is called under the sequencer lock.
-func (s *Session) Wait(w commands.BlockRequest) bool {
+func (s *Session) Wait(r commands.BlockRequest) bool {
 	if s.mode != modeSubmit || s.call.Txn.ForbidRestart() != nil {
 		return false
 	}
 	p := &s.blockState
-	p.foundNothing = true
-	if p.waiting.Load() {
+	if p.foundNothing = true; p.onKeys != nil {
 		return true // the command keeps its queue position and its timer
 	}
-	p.writeTimeoutReply, p.since = w.OnTimeout, s.now
-	p.waiter = backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kind: w.Kind}
-	s.seq.Wait(s.call.DB, w.Keys, &p.waiter)
-	p.waiting.Store(true)
-	after, why := w.Timeout, errBlockTimeout
-	if w.RetryAfter > 0 && (after == 0 || w.RetryAfter < after) {
-		after, why = w.RetryAfter, errRetryDue
+	k := &keyWait{waiter: backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kind: r.Kind}}
+	p.onKeys, p.writeTimeoutReply, p.since = k, r.OnTimeout, s.now
+	s.seq.Wait(s.call.DB, r.Keys, &k.waiter)
+	k.presence, k.onEnd = s.presence, func(why error) { go s.srv.opts.Backend.EndWait(&k.waiter, why) }
+	s.markBlocked(&k.wait)
+	after, why := r.Timeout, errBlockTimeout
+	if r.RetryAfter > 0 && (after == 0 || r.RetryAfter < after) {
+		after, why = r.RetryAfter, errRetryDue
 	}
 	if after > 0 {
-		p.timer = time.AfterFunc(after, func() { s.srv.opts.Backend.EndWait(&p.waiter, why) })
+		k.timer = time.AfterFunc(after, func() { s.srv.opts.Backend.EndWait(&k.waiter, why) })
 	}
 	return true
 }
@@ -72,60 +65,39 @@ func (s *Session) retryBlocked(seq backend.Sequence) (served bool) {
 	if s.seq != nil {
 		return false // the change is the command's own: XREADGROUP wrote its consumer and blocked
 	}
-	s.seq, s.epoch, s.call.Blocked, s.call.ReadyKey = seq, seq.Epoch(), true, s.blockState.waiter.Woken
+	k := s.blockState.onKeys
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.ended() != nil {
+		k.waiter.Ended = true
+		return false
+	}
+	s.seq, s.epoch, s.call.Blocked, s.call.ReadyKey = seq, seq.Epoch(), true, k.waiter.Woken
 	defer func() {
 		s.seq, s.call.Blocked = nil, false
 		if v := recover(); v != nil {
 			s.panicked, served = v, true
 		}
+		k.mu.over = served
 	}()
-	s.beginBatch()
+	s.readClocks()
 	s.blockState.foundNothing = false
 	s.out.Truncate(s.base)
 	s.runCommand(&s.batch[0])
 	return !s.blockState.foundNothing || s.panicked != nil
 }
 
-// blocked reports whether the session's command is blocked, on this node or on the active.
-func (s *Session) blocked() bool {
-	p := &s.blockState
-	return p.waiting.Load() || p.remote.Load() || p.paused.Load() || p.cancelFeedRead.Load() != nil
-}
-
-// unblock unblocks a command that is blocked on this node, and reports whether there was one.
-func (s *Session) unblock(why error) bool {
-	if end := s.blockState.cancelFeedRead.Swap(nil); end != nil {
-		(*end)(why)
-		return true
-	}
-	return s.blockState.waiting.Load() && s.srv.opts.Backend.EndWait(&s.blockState.waiter, why)
-}
-
 // stillBlocked reports whether the command that has just run found no data and is blocked.
-func (p *blockedState) stillBlocked() bool { return p.waiting.Load() && p.foundNothing }
+func (p *blockedState) stillBlocked() bool { return p.onKeys != nil && p.foundNothing }
 
-// cancelBlocked cancels the blocked command of a client that has disconnected. It does not wait for
-// the sequencer.
-func (s *Session) cancelBlocked() {
-	if s.blockState.waiting.Load() {
-		go s.srv.opts.Backend.EndWait(&s.blockState.waiter, backend.ErrWaitCanceled)
-	}
-	if s.blockState.remote.Load() || s.blockState.cancelFeedRead.Load() != nil {
-		s.info.Close()
-	}
-}
-
-// finishBlocked clears the blocked state and handles err, the reason why the command was unblocked.
-// It returns false if the caller should complete the batch normally.
+// finishBlocked clears the blocked state and handles err, the result of the submission. It returns
+// false if the caller should complete the batch normally.
 func (s *Session) finishBlocked(err error) (over bool) {
 	p := &s.blockState
-	if !p.waiting.Load() {
+	if p.onKeys != nil {
+		err = s.endKeyWait(p.onKeys, err)
+	} else if err != backend.ErrWaitCanceled {
 		return false
-	}
-	p.waiting.Store(false)
-	if p.timer != nil {
-		p.timer.Stop()
-		p.timer = nil
 	}
 	e := &s.batch[0]
 	switch {
@@ -145,6 +117,8 @@ func (s *Session) finishBlocked(err error) (over bool) {
 	case errors.Is(err, backend.ErrNoLongerActive) && s.relayed:
 		st := s.srv.opts.Backend.Status()
 		s.refused = backend.ReadOnlyError(st.Epoch, st.Active)
+	case errors.Is(err, backend.ErrWaitCanceled) && s.relayed:
+		s.refused = errLinkClosed
 	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive):
 		// Close without a reply. The workers of some job queues exit on an error reply, but none
 		// exit on a closed connection.
@@ -154,6 +128,23 @@ func (s *Session) finishBlocked(err error) (over bool) {
 	}
 	s.finishBatch()
 	return true
+}
+
+// endKeyWait ends k after the Backend has reported err, and returns the reason that counts. A wait
+// that had ended early keeps its reason, even if a timer or a role change removed its waiter.
+func (s *Session) endKeyWait(k *keyWait, err error) error {
+	if k.timer != nil {
+		k.timer.Stop()
+	}
+	k.mu.Lock()
+	if !k.mu.over {
+		err = cmp.Or(k.ended(), err)
+	}
+	k.mu.over = true
+	k.mu.Unlock()
+	s.blockState.onKeys = nil
+	s.markUnblocked()
+	return err
 }
 
 // reduceTimeout subtracts waited from the timeout of a blocking command, also inside REPLD.ONCE.
@@ -188,31 +179,8 @@ func (s *Session) mayBlockOnKey() bool {
 	return len(s.batch) == 1 && s.batch[0].mayBlock
 }
 
-// cmdClientUnblock implements CLIENT UNBLOCK id [TIMEOUT | ERROR].
-func cmdClientUnblock(c *call) error {
-	why := errBlockTimeout
-	if len(c.Args) == 4 {
-		switch {
-		case c.ArgIs(3, "timeout"):
-		case c.ArgIs(3, "error"):
-			why = errUnblocked
-		default:
-			return c.Fail("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
-		}
-	}
-	if len(c.Args) > 4 {
-		return c.FailSubArity()
-	}
-	id, err := c.IntArg(2)
-	if err != nil {
-		return err
-	}
-	list := c.s.srv.sessions()
-	at := slices.IndexFunc(list, func(s *Session) bool { return s.info.ID == id })
-	if at >= 0 && list[at].unblock(why) {
-		c.W.Int(1)
-	} else {
-		c.W.Int(0)
-	}
-	return nil
+// mayTakeFromKey reports whether the batch is a blocking command that removes what it returns, or
+// assigns it to a consumer.
+func (s *Session) mayTakeFromKey() bool {
+	return s.mayBlockOnKey() && s.batch[0].cmd.Has(commands.Write)
 }

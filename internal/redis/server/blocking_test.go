@@ -4,12 +4,9 @@ package server
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
-
-	"repld/internal/redis/outbox"
 )
 
 // awaitBlocked waits until n connections are blocked on keys.
@@ -120,40 +117,6 @@ func TestWaitersAreServedTransitively(t *testing.T) {
 	c.do("LPUSH one x")
 	if x, y := a.reply(), b.reply(); x != `"x"` || y != `["two" "x"]` {
 		t.Errorf("%s, %s", x, y)
-	}
-}
-
-// A disconnect is also detected for a blocked client that has its own goroutine.
-func TestHangupIsSeen(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	gone := make(chan struct{})
-	stop := outbox.WatchHangup(conn, func() { close(gone) })
-	stop() // no hangup, so the connection is still readable
-	if _, err := client.Write([]byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := conn.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
-	defer outbox.WatchHangup(conn, func() { close(gone) })()
-	_ = client.Close()
-	select {
-	case <-gone:
-	case <-time.After(10 * time.Second):
-		t.Fatal("the end was not seen")
 	}
 }
 

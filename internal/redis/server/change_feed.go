@@ -31,9 +31,6 @@ func (s *Server) initFeed() {
 // Feed returns the group's change feed, or nil if there is no log.
 func (s *Server) Feed() *feed.Feed { return s.feed }
 
-// isFeedRead reports whether the current batch is a read of the change feed.
-func (s *Session) isFeedRead() bool { return len(s.batch) == 1 && s.batch[0].cmd == &s.srv.feedCmd }
-
 // cmdReadFeed implements XREAD on the change feed.
 func cmdReadFeed(c *call) error {
 	q := feed.Query{Database: c.DB}
@@ -45,12 +42,14 @@ func cmdReadFeed(c *call) error {
 		return err
 	}
 	c.s.srv.watchIsolation()
-	ctx, cancel := context.WithCancelCause(c.s.info.CloseCtx)
-	defer cancel(nil)
+	ctx := c.s.info.CloseCtx
 	if q.Block {
+		w, waiting, cancel := c.s.newWait(waitForFeed)
+		defer cancel()
+		defer c.s.markUnblocked()
+		ctx = waiting
 		// Not earlier: a write made after the reader shows as blocked must reach it.
-		q.OnStart = func() { c.s.blockState.cancelFeedRead.Store(&cancel) }
-		defer c.s.blockState.cancelFeedRead.Store(nil)
+		q.OnStart = func() { c.s.markBlocked(w) }
 	}
 	changes, err := c.s.srv.feed.Read(ctx, q)
 	switch context.Cause(ctx) {

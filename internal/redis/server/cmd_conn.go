@@ -41,7 +41,7 @@ func cmdReset(c *call) error {
 	s := c.s
 	s.tx.discard(s)
 	c.unsubscribeAll()
-	s.stopPushes()
+	s.StopPushes()
 	s.replyOff, s.skipOne, s.receipts, s.readOnly = false, false, false, false
 	c.UseDB(0)
 	s.info.SetName("")
@@ -139,7 +139,7 @@ func (c *call) replyHello() {
 	w.BulkString("mode")
 	w.BulkString(info.ServerMode(c.Shared.ClusterMode()))
 	w.BulkString("role")
-	if c.groupStatus().Role == backend.RoleActive {
+	if c.s.forwardMode == forwardAsActive || c.groupStatus().Role == backend.RoleActive {
 		w.BulkString("master")
 	} else {
 		w.BulkString("replica")

@@ -1,12 +1,15 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"time"
 
 	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/control"
+	"repld/internal/redis/resp"
 	"repld/wal"
 )
 
@@ -26,8 +29,7 @@ func cmdWait(c *call) error {
 	if err != nil {
 		return err
 	}
-	c.W.Int(int64(c.waitAcked(int(min(max(want, 0), 1<<31-1)), timeout)))
-	return nil
+	return c.replyAcked(int(min(max(want, 0), 1<<31-1)), timeout)
 }
 
 // cmdWaitAOF implements WAITAOF local standbys timeout. The local count is always 1, because a
@@ -47,34 +49,46 @@ func cmdWaitAOF(c *call) error {
 	if err != nil {
 		return err
 	}
-	n := c.waitAcked(int(want), timeout)
-	c.W.Array(2)
-	c.W.Int(1)
-	c.W.Int(int64(n))
-	return nil
+	return c.replyAcked(int(want), timeout)
+}
+
+// writeAcked writes the reply of WAIT or WAITAOF for n standbys.
+func writeAcked(w *resp.Writer, cmd *commands.Command, n int) {
+	if cmd.Name == "waitaof" {
+		w.Array(2)
+		w.Int(1)
+	}
+	w.Int(int64(n))
 }
 
 // unknownLSN stands for the LSN of a forwarded write that got no reply. No standby is counted as
 // holding it.
 const unknownLSN = wal.LSN(math.MaxUint64)
 
-// waitAcked returns the number of standbys that hold this connection's last write. It does not wait
-// inside a transaction, which holds the lock that writes need. A wait without a timeout returns the
-// current count after maxWait (R12), because a client disconnect is not detected meanwhile.
-func (c *call) waitAcked(want int, timeout time.Duration) int {
-	last, n := c.s.lastWrite, 0
+// replyAcked replies with the number of standbys that hold this connection's last write. It does
+// not wait inside a transaction, which holds the lock that writes need. A wait without a timeout
+// ends after maxWait (R12).
+func (c *call) replyAcked(want int, timeout time.Duration) error {
+	s, n := c.s, 0
+	last := s.lastWrite
 	if st := c.groupStatus(); last.Epoch == 0 || last.Epoch == st.Epoch {
 		n = countAcked(st, last.LSN)
 	}
-	if n >= want || c.InExec || last.LSN == unknownLSN {
-		return n
+	if n < want && !c.InExec && last.LSN != unknownLSN {
+		w, ctx, end := s.beginWait(waitForData)
+		defer end()
+		ctx, cancel := context.WithTimeout(ctx, min(cmp.Or(timeout, maxWait), maxWait))
+		defer cancel()
+		n = s.srv.opts.Backend.WaitAcked(ctx, last.Epoch, last.LSN, want)
+		switch why := w.ended(); {
+		case why == errUnblocked:
+			return c.Fail(unblockedReply)
+		case why == backend.ErrWaitCanceled && !s.relayed:
+			s.closing = true
+		}
 	}
-	if timeout == 0 {
-		timeout = maxWait
-	}
-	ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, min(timeout, maxWait))
-	defer cancel()
-	return c.s.srv.opts.Backend.WaitAcked(ctx, last.Epoch, last.LSN, want)
+	writeAcked(c.W, c.Cmd, n)
+	return nil
 }
 
 const maxWait = time.Hour

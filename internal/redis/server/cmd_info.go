@@ -30,8 +30,8 @@ func cmdSlowlogReset(c *call) error { return c.s.srv.slowlog.Reset(&c.Call) }
 func (s *Server) port() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for l := range s.mu.listeners {
-		if at, ok := l.Addr().(*net.TCPAddr); ok {
+	for l, asActive := range s.mu.listeners {
+		if at, ok := l.Addr().(*net.TCPAddr); ok && !asActive {
 			return at.Port
 		}
 	}

@@ -52,7 +52,7 @@ func cmdReceipts(c *call) error {
 		return c.Fail("ERR this server does not support receipts")
 	case !on && !c.ArgIs(1, "off"):
 		return c.Fail("ERR syntax error: REPLD.RECEIPTS ON or OFF")
-	case on && c.s.srv.opts.Forward != nil:
+	case on && (c.s.srv.opts.Forward != nil || c.s.mayForward()):
 		return c.Fail("ERR REPLD.RECEIPTS is not supported on a node that forwards commands: put REPLD.RECEIPT before each command")
 	}
 	c.s.receipts = on

@@ -37,7 +37,7 @@ func cmdSync(c *call) error {
 	switch {
 	case s.user != nil && !s.user.MayReadAll():
 		return c.Fail("NOPERM a replica receives all keys, so its user needs %R~*")
-	case s.hijack == nil || s.acceptsPush():
+	case s.hijack == nil || s.AcceptsPush():
 		return c.Fail("ERR a replica needs a dedicated connection")
 	case len(c.Args) > 3:
 		return c.Fail("ERR PSYNC FAILOVER is not supported: see replctl import --cut-over")

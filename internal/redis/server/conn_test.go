@@ -16,6 +16,7 @@ import (
 	"repld/internal/base/unixsocket"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
 	"repld/internal/redis/resp"
 	"repld/wal"
 )
@@ -317,14 +318,14 @@ func TestSessionWithoutSocket(t *testing.T) {
 	step:
 		for {
 			switch session.Step(ctx) {
-			case NeedInput:
+			case conn.NeedInput:
 				break step
-			case Waiting:
+			case conn.Waiting:
 				<-session.ResultReady()
 				session.SettleBatch()
-			case Blocking:
+			case conn.Blocking:
 				session.RunBlocking(ctx)
-			case Closing:
+			case conn.Closing:
 				if got, want := string(session.Output()), "+OK\r\n$1\r\n1\r\n:0\r\n+OK\r\n"; got != want {
 					t.Errorf("got %q, want %q", got, want)
 				}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"net"
@@ -57,16 +56,16 @@ func (s *Server) refuseConn(conn net.Conn, why error) {
 
 // admitConn registers a connection with its limiter. If no login is required, the connection counts
 // as authenticated immediately.
-func (s *Server) admitConn(ctx context.Context, d *driver) error {
-	limiter, session := s.limiters.forConn(d.conn), d.session
-	err := limiter.Admit(ctx, d.conn, func() {
+func (s *Server) admitConn(nc net.Conn, session *Session, cut func()) error {
+	limiter := s.limiters.forConn(nc)
+	err := limiter.Admit(s.ctx, nc, func() {
 		session.info.Close()
-		go d.forceClose() // may block on a client that does not read its replies
+		go cut() // may block on a client that does not read its replies
 	})
 	if err != nil {
 		return err
 	}
-	session.markAuthenticated = func() { limiter.MarkAuthenticated(d.conn) }
+	session.markAuthenticated = func() { limiter.MarkAuthenticated(nc) }
 	if session.authed {
 		session.markAuthenticated()
 	}

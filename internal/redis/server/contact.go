@@ -93,8 +93,8 @@ func (s *Server) invalidateCaches() {
 
 func (s *Server) endFeedReads() {
 	for _, session := range s.sessions() {
-		if end := session.blockState.cancelFeedRead.Swap(nil); end != nil {
-			(*end)(errCutOff)
+		if w := session.blockState.wait.Load(); w != nil && w.kind == waitForFeed {
+			w.interrupt(errCutOff)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 // Package server implements the Redis protocol server: listeners, sessions and the command table.
 //
-//	socket ──► driver ──► resp.Reader ──► Session ──reads only──► Backend.View ───┐
+//	socket ──►  conn  ──► resp.Reader ──► Session ──reads only──► Backend.View ───┐
 //	  ▲        (I/O,                      (batch)                                 ▼
 //	  │       deadlines)                     └──any write──► Backend.Submit ──► handlers
 //	  │                                                     (sequencer lock)      │
@@ -16,8 +16,9 @@
 // not run under the lock unless they are inside EXEC. A batch ends early when the ACL user changes,
 // and when its records get large, because the Backend checks capacity only between batches.
 //
-// A [Session] is a state machine that is independent of its socket: Step returns what its driver
-// must do next. One goroutine at a time drives a session.
+// A [Session] is a state machine that is independent of its socket: package conn drives it
+// for a client, and a [linkHandler] for a standby. While this node is a standby itself, the
+// session's [forwarder] executes the batches that need the active.
 //
 // # Guarantees
 //
@@ -31,7 +32,7 @@
 //     Limits, MaxOutputBytes and MaxTransactionBytes. Timeouts close connections that are idle,
 //     leave a request incomplete or do not read.
 //   - A command that blocks on a key (BLPOP, XREAD BLOCK) needs no goroutine, is served in arrival
-//     order, and pops nothing for a client that has disconnected (see backend.WaitTable).
+//     order, and pops nothing for a client that has disconnected (see [keyWait]).
 //   - A command that needs the disk is restarted, and waits neither on an event loop nor under the
 //     sequencer lock (R22; see restart.go).
 //   - A published message is sent once everything executed before it is committed.
@@ -49,8 +50,8 @@
 //     FORCE option anywhere.
 //   - WAIT without a timeout ends after an hour. WAITAOF always counts this node, because no write
 //     is acknowledged before it is durable here.
-//   - On connections whose commands may be forwarded, commands that change connection state are
-//     refused inside MULTI.
+//   - On connections whose commands may be forwarded, commands that change how later commands are
+//     executed or answered, such as AUTH and HELLO, are refused inside MULTI.
 //   - WATCH is refused wherever writes are.
 //   - CONFIG SET applies a few parameters, such as maxclients, timeout and slowlog-*. It rejects
 //     values that promise unsupported behavior, and stores the rest.
@@ -59,5 +60,6 @@
 // # Assumptions
 //
 // The Backend calls done exactly once, within a bounded time (R12) and in LSN order. The wall clock
-// is used only for expiry. Each batch reads it once, under the lock if the batch writes.
+// is used only for expiry. A batch reads it when it begins, under the lock if it writes, and again
+// between commands once a millisecond has passed.
 package server

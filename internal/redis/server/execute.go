@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	// Aborts the record; Settle raises the panic.
+	// Aborts the record; SettleBatch raises the panic.
 	errPanicked = errors.New("the command's code panicked")
 )
 
@@ -28,8 +28,13 @@ func (s *Session) runCommand(e *batchEntry) {
 	executed := s.processCommand(e)
 	if e.restarts != restarts {
 		s.deferred[0].args, s.call.RandState, s.published = args, random, s.published[:published]
+		s.call.Counts.Discard()
 		return
 	}
+	if s.blockState.stillBlocked() {
+		s.call.Counts.Discard()
+	}
+	s.call.Counts.Commit(&s.srv.shared)
 	failed := s.countError(from)
 	if e.size+s.out.Len()-from > largeValue && e.cmd != nil {
 		s.srv.large.addIfLarge(e, s.out.Len()-from)
@@ -56,7 +61,9 @@ func (s *Session) wantsReply(e *batchEntry) bool {
 func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 	end := time.Since(s.srv.started) // reads only the monotonic clock, which is cheaper
 	took := end - s.clock
-	s.clock = end
+	if s.clock = end; end-s.clockRead >= maxClockAge {
+		s.readClocks()
+	}
 	s.updateTracking(e)
 	s.srv.stats.Commands.Add(1)
 	if failed {
@@ -161,6 +168,7 @@ func (s *Session) execute(e *batchEntry) {
 	from := s.out.Len()
 	e.receipt = s.receipts && (e.cmd.Has(commands.Write) || e.cmd.Name == "exec" && s.tx.writes)
 	var err error
+	ran := true
 	switch {
 	case e.cmd.Name == "exec":
 		err = s.handleExec(e)
@@ -173,6 +181,7 @@ func (s *Session) execute(e *batchEntry) {
 		cmd := s.readOnlyVariant(e)
 		if cmd == nil {
 			s.out.Error(s.refusal.Error())
+			ran = false
 			break
 		}
 		reads := *e
@@ -186,6 +195,7 @@ func (s *Session) execute(e *batchEntry) {
 		e.local = !e.cmd.Has(commands.ActiveOnly)
 		err = e.cmd.Do(&c.Call)
 	}
+	e.scriptError = ran && e.cmd.RunsScript() && (err == nil || errors.Is(err, commands.ErrReplied))
 	s.replyIfError(from, err)
 }
 
@@ -216,21 +226,25 @@ func (s *Session) replyIfError(from int, err error) {
 
 // executeRead executes a command on committed state. A command that reads several keys, or a
 // collection stored in several rows, must see a consistent state. In the rare case that a write is
-// applied meanwhile, the command runs again on a pinned view.
+// applied meanwhile, the command runs again on a pinned view. A script that may run long has a
+// pinned view from the start, so that it never runs again after it was killed or timed out.
 func (s *Session) executeRead(e *batchEntry) (err error) {
 	c, several := &s.call.Call, e.cmd.Has(commands.Pin) && len(e.args) != 2
-	if err := s.OpenView(false); err != nil {
+	if err := s.OpenView(s.ScriptBudget() == 0 && e.cmd.RunsScript()); err != nil {
 		return err
 	}
 	defer s.endViewReads(&err)
 	s.beginViewReads()
-	for from := s.out.Len(); ; s.out.Truncate(from) {
+	for from, published := s.out.Len(), len(s.published); ; {
 		before := s.view.ChangeCounter()
 		c.MultiRow = false
 		err := e.cmd.Do(c)
-		if !several && !c.MultiRow || before%2 == 0 && s.view.ChangeCounter() == before {
+		if !several && !c.MultiRow || before%2 == 0 && s.view.ChangeCounter() == before || mustRestart(err) {
 			return err
 		}
+		s.out.Truncate(from)
+		s.published = s.published[:published]
+		c.Counts.Discard()
 		if err := s.view.Pin(); err != nil {
 			return err
 		}
@@ -313,7 +327,7 @@ func (s *Session) executeInTxn(t *kv.Txn) (err error) {
 	if err != nil && !errors.Is(err, commands.ErrReplied) {
 		return err
 	}
-	if s.served != nil && t.Missed() == nil {
+	if s.relayed && t.Missed() == nil {
 		if err := s.recordForwarded(t, s.out.Bytes()[from:], len(s.published) > published); err != nil {
 			return err
 		}

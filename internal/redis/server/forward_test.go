@@ -288,9 +288,9 @@ func TestForwardNotSent(t *testing.T) {
 	})
 	p := dial(t, path)
 	expect(t, p.pipeline("SET k 1"), "+OK")
-	newest.Load().err.Store(&ErrNotSent)
+	newest.Load().err.Store(&forward.ErrNotSent)
 	expect(t, p.pipeline("INCR k", "WATCH k"), ":2", "+OK")
-	newest.Load().err.Store(&ErrNotSent)
+	newest.Load().err.Store(&forward.ErrNotSent)
 	expect(t, p.pipeline("MULTI", "INCR k", "EXEC", "INCR k"), "+OK", "+QUEUED", "nil", ":3")
 	other := io.ErrClosedPipe
 	newest.Load().err.Store(&other)
@@ -305,7 +305,7 @@ func TestForwardedTransactionLeavesNoTrace(t *testing.T) {
 	f.set(false, open)
 	a, b := dial(t, path), dial(t, path)
 	expect(t, b.pipeline("SET a 1", "SET b 2"), "+OK", "+OK")
-	for _, line := range []string{"HELLO 3", "AUTH default x", "CLIENT SETNAME x", "CLIENT REPLY SKIP", "CLIENT REPLY OFF", "CLIENT KILL TYPE normal SKIPME no"} {
+	for _, line := range []string{"HELLO 3", "AUTH default x", "CLIENT REPLY SKIP", "CLIENT REPLY OFF"} {
 		expect(t, a.pipeline("MULTI", line, "GET a", "EXEC"), "+OK", "-ERR Command not allowed inside a transaction", "+QUEUED", "-EXECABORT Transaction discarded because of previous errors.")
 		expect(t, b.pipeline("GET a", "GET b"), `"1"`, `"2"`)
 	}

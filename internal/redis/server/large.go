@@ -14,8 +14,7 @@ import (
 // may delay other clients.
 
 const (
-	largeRequest = 1 << 20
-	largeValue   = 512 << 10
+	largeValue = 512 << 10
 	// maxRecordBytes is the largest record that the log accepts. A larger write is refused before
 	// anything is copied.
 	maxRecordBytes = wal.DefaultMaxFrameBytes

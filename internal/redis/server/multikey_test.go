@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/conn"
 )
 
 // changingView simulates a commit after each read, until it is pinned.
@@ -60,7 +61,7 @@ func TestSeveralKeys(t *testing.T) {
 		{"MGET one two\r\n", "*2\r\n$1\r\n3\r\n$1\r\n3\r\n", true},
 	} {
 		session.Input().Feed([]byte(x.request))
-		for session.Step(t.Context()) != NeedInput {
+		for session.Step(t.Context()) != conn.NeedInput {
 		}
 		if got := string(session.Output()); got != x.reply || backend.view.pinned != x.pinned {
 			t.Errorf("%q: %q, pinned %t, want %q, %t", x.request, got, backend.view.pinned, x.reply, x.pinned)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -47,9 +46,9 @@ func (s *Session) waitsForWritePause(e batchEntry) bool {
 }
 
 // waitForPause returns when the pause is over, or has changed.
-func (s *Session) waitForPause(ctx context.Context) {
-	s.blockState.paused.Store(true)
-	defer s.blockState.paused.Store(false)
+func (s *Session) waitForPause() {
+	_, ctx, end := s.beginWait(waitForResume)
+	defer end()
 	left, over := s.srv.paused.Remaining()
 	t := time.NewTimer(max(left, 0))
 	defer t.Stop()
@@ -57,7 +56,6 @@ func (s *Session) waitForPause(ctx context.Context) {
 	case <-t.C:
 	case <-over:
 	case <-ctx.Done():
-	case <-s.info.CloseCtx.Done():
-		s.closing = true
 	}
+	s.closing = s.presence.Left()
 }

@@ -71,8 +71,8 @@ func (l *pushState) holdAll() {
 	l.held, l.atReplyBoundary = true, false
 }
 
-// acceptsPush reports whether other goroutines may send messages to the connection.
-func (s *Session) acceptsPush() bool { return s.pushes.count.Load() > 0 }
+// AcceptsPush reports whether other goroutines may send messages to the connection.
+func (s *Session) AcceptsPush() bool { return s.pushes.count.Load() > 0 }
 
 // subscribed reports whether the session has any subscription.
 func (s *Session) subscribed() bool { return s.info.Subscribed() }
@@ -91,7 +91,7 @@ func (s *Session) addPushSource() {
 // requestPush asks the session to start accepting push messages, if it does not already. It is safe
 // to call from any goroutine.
 func (s *Session) requestPush() {
-	if !s.acceptsPush() && !s.pushes.pushRequested.Swap(true) {
+	if !s.AcceptsPush() && !s.pushes.pushRequested.Swap(true) {
 		s.info.Notify()
 	}
 }
@@ -99,14 +99,14 @@ func (s *Session) requestPush() {
 // acceptPushRequest starts accepting push messages if requestPush was called. Messages held
 // meanwhile are sent with the next reply, or immediately if none is due.
 func (s *Session) acceptPushRequest() {
-	if s.hasPushRequest() {
+	if s.HasPushRequest() {
 		s.pushes.pushAccepted = true
 		s.addPushSource()
 	}
 }
 
-// hasPushRequest reports whether a requestPush has not been accepted yet.
-func (s *Session) hasPushRequest() bool {
+// HasPushRequest reports whether a requestPush has not been accepted yet.
+func (s *Session) HasPushRequest() bool {
 	return s.pushes.pushRequested.Load() && !s.pushes.pushAccepted
 }
 
@@ -176,7 +176,7 @@ func (s *Session) unsubscribe(kind pubsub.Kind, name string) {
 	}
 }
 
-func (s *Session) stopPushes() {
+func (s *Session) StopPushes() {
 	s.disableTracking()
 	s.unmonitor()
 	s.dropSubscriptions()

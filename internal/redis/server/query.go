@@ -22,7 +22,7 @@ func (s *Server) forwardedOutcome(ctx context.Context, q forward.OutcomeQuery) (
 			return backend.ReadOnlyError(q.Link.Epoch, "")
 		}
 		return seq.Record(time.Now(), func(t *kv.Txn) (err error) {
-			o.Replies, err = savedReplies(t, q, s.epochsContinuous(seq.Epoch(), q.Link.Epoch))
+			o.Replies, err = forward.SavedReplies(t, q, s.epochsContinuous(seq.Epoch(), q.Link.Epoch))
 			return err
 		})
 	}, func(lsn wal.LSN, err error) {
@@ -41,7 +41,8 @@ func (s *Server) forwardedOutcome(ctx context.Context, q forward.OutcomeQuery) (
 }
 
 // fenceLink makes sure that a link writes nothing more. A link that is not found has ended, or was
-// made in another epoch, which is the only one that it may write in.
+// made in another epoch, which is the only one that it may write in. An evaluation that is under
+// way is over once the caller has the sequencer lock.
 func (s *Server) fenceLink(id forward.LinkID) {
 	s.mu.Lock()
 	session := s.mu.served[id]
@@ -49,10 +50,8 @@ func (s *Server) fenceLink(id forward.LinkID) {
 	if session == nil {
 		return
 	}
-	session.served.fenced.Store(true)
-	// EndWait takes the sequencer lock, so an evaluation that missed the flag is over by then.
-	s.opts.Backend.EndWait(&session.blockState.waiter, backend.ErrWaitCanceled)
-	session.info.Close()
+	session.served.Fence()
+	session.info.Close() // ends the wait of a blocked command
 }
 
 // recordEpochStart stores the epoch-start record of the newest epoch in the applied frames. If the
@@ -86,24 +85,4 @@ func (s *Server) epochsContinuous(current, earlier wal.Epoch) bool {
 	start := s.epochStart.Load()
 	return start != nil && start.Epoch == current && start.Previous.Epoch == earlier &&
 		start.LostFrom == 0 && start.CutAt == 0
-}
-
-// savedReplies computes forward.Outcome.Replies. continuous is the result of
-// Server.epochsContinuous.
-func savedReplies(t *kv.Txn, q forward.OutcomeQuery, continuous bool) ([][]byte, error) {
-	replies, executed := make([][]byte, q.Count), 0
-	for i := range replies {
-		reply, ok, err := t.SavedReply(savedReplyName(q.Link.ID, q.Number, q.First+i))
-		if err != nil {
-			return nil, err
-		}
-		if ok {
-			replies[i], executed = reply, i+1
-		}
-	}
-	kept, err := t.RepliesKeptSince(q.Stamp)
-	if err != nil || !kept || !continuous {
-		return replies, err // a missing reply proves nothing
-	}
-	return replies[:executed], nil
 }

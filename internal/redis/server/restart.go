@@ -17,7 +17,7 @@ import (
 //  4. The command runs again on the current state. Under the lock it may miss again.
 //
 // A script that exceeds its budget is restarted in the same way, without step 3. A single read
-// may first be tried again in the cold queue; see retryInColdQueue.
+// may first be tried again in the cold queue; see RetryWithoutFetch.
 
 // errNothingExecuted ends a submission whose first command is restarted. It has no replies, so it
 // need not wait for the records in flight.

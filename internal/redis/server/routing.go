@@ -11,6 +11,7 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
 
@@ -46,10 +47,10 @@ func (s *Session) updateRoute() (held bool) {
 	o, r := &s.srv.opts, &s.route
 	*r = route{heldSince: r.heldSince}
 	r.owned, r.err = o.Cluster.Owned()
-	if s.mayForward() && !o.Forward.Active() {
+	if s.mayForward() && !s.srv.active.Active() {
 		st := o.Backend.Status()
 		r.staleReads = s.readOnly && st.ReadsAllowed
-		if !s.info.Unix && !s.fwd.reported && st.Link == backend.LinkConnected {
+		if s.forwardMode == forwardOrRedirect && !s.fwd.reported && st.Link == backend.LinkConnected {
 			r.active = activeEndpoint(o.Cluster.Map(), &st)
 		}
 	}
@@ -75,25 +76,18 @@ func activeEndpoint(m *slots.Map, st *backend.Status) string {
 
 // waitForSlots waits until the route of a held batch should be checked again.
 func (s *Session) waitForSlots(ctx context.Context) {
-	s.closing = !awaitRetry(ctx, s.info.CloseCtx.Done()) || s.info.CloseCtx.Err() != nil
-}
-
-// mayBeHeld reports whether the batch waits for the group's slots, or is a TCP client's and may
-// wait for an active.
-func (s *Session) mayBeHeld() bool {
-	return s.route.held || !s.info.Unix && s.route.active == "" && s.mustForward()
+	s.presence.Watch()
+	s.closing = !forward.AwaitRetry(ctx, nil) || s.presence.Left()
 }
 
 // batchHas reports whether a command that has not run yet has one of the flags.
 func (s *Session) batchHas(f commands.Flag) bool {
-	return slices.ContainsFunc(s.batch[s.next:], func(e batchEntry) bool {
-		return e.cmd != nil && e.cmd.Has(f)
-	})
+	return s.findInBatch(len(s.batch), func(e *batchEntry) bool { return e.cmd != nil && e.cmd.Has(f) }) < len(s.batch)
 }
 
 // readsOnStandby reports whether this standby serves the batch from its own state.
 func (s *Session) readsOnStandby() bool {
-	return s.route.staleReads && s.readOnly && !s.needsSequencer && !s.fwd.watching &&
+	return s.route.staleReads && s.readOnly && !s.needsSequencer && !s.fwd.links.Watching() &&
 		!s.batchHas(commands.ActiveOnly|commands.Blocking) &&
 		!slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(commands.ActiveOnly) })
 }

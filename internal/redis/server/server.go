@@ -1,22 +1,25 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"hash/maphash"
 	"log/slog"
 	"maps"
 	"net"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"repld/internal/base/connlimit"
-	"repld/internal/base/workers"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
 	"repld/internal/redis/control"
 	"repld/internal/redis/feed"
 	"repld/internal/redis/forward"
@@ -52,7 +55,6 @@ type Server struct {
 	limiters     connLimiters
 	authThrottle connlimit.AuthThrottle
 	maxClients   atomic.Int64
-	idleTimeout  atomic.Int64 // ns
 	lastID       atomic.Int64
 
 	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
@@ -71,19 +73,15 @@ type Server struct {
 	xread    *commands.Command // XREAD, which clients also use to read the feed
 	feedCmd  commands.Command  // replaces xread for feed reads
 
-	loops     []*eventLoop  // started for the first connection that can use one
-	dedicated *workers.Pool // serves the connections that have left their loop
-	cold      coldQueue
-	loopsOnce sync.Once
-	loopsEnd  chan struct{}
-	loopsDone sync.WaitGroup // the goroutines of the loops
+	conns  *conn.Scheduler
+	active forward.Forwarder // leads to the active; nil if no session forwards
 
 	mu struct {
 		sync.Mutex
 		closed    bool
-		listeners map[net.Listener]struct{}
+		listeners map[net.Listener]bool // true for those of ServeAsActive
 		sessions  map[int64]*Session
-		served    map[forward.LinkID]*Session // sessions that have a servedLink
+		served    map[forward.LinkID]*Session // the sessions of forwarding links
 		cuts      map[int64]func()            // force-closes each connection, by session ID
 	}
 }
@@ -120,15 +118,27 @@ func New(o Options) (*Server, error) {
 	s.secret.Store(&s.opts.Password)
 	s.initLimiters()
 	s.maxClients.Store(int64(o.MaxClients))
-	s.idleTimeout.Store(int64(o.IdleTimeout))
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.links = forward.NewPool(o.Forward)
+	s.conns = conn.NewScheduler(s.ctx, conn.Options{
+		IdleTimeout:       o.IdleTimeout,
+		PartialTimeout:    o.PartialTimeout,
+		MinBytesPerSecond: o.MinBytesPerSecond,
+		WriteTimeout:      o.WriteTimeout,
+		MaxOutputBytes:    o.MaxOutputBytes,
+		Stats:             &s.stats,
+		OnPanic:           s.reportPanic,
+		Logger:            o.Logger,
+		LogLimiter:        o.LogLimiter,
+	})
+	s.active = cmp.Or(o.Forward, o.Messages)
+	s.links = forward.NewPool(forward.PoolOptions{
+		From: s.active, LocalOutcome: s.forwardedOutcome, MaxReplyBytes: o.MaxOutputBytes,
+	})
 	s.relay = forward.NewRelay(s.ctx, o.Messages, &s.messages, o.Limits, o.Logger)
-	s.mu.listeners = make(map[net.Listener]struct{})
+	s.mu.listeners = make(map[net.Listener]bool)
 	s.mu.sessions = make(map[int64]*Session)
 	s.mu.served = make(map[forward.LinkID]*Session)
 	s.mu.cuts = make(map[int64]func())
-	s.loopsEnd = make(chan struct{})
 	return s, nil
 }
 
@@ -141,14 +151,20 @@ func (s *Server) scriptLog(level int, line string) {
 // Serve accepts connections from l until Shutdown or Close, and then returns ErrClosed. Any other
 // error comes from l. Serve always closes l. If auth is true and a password is set, clients must
 // authenticate first.
-func (s *Server) Serve(l net.Listener, auth bool) error {
+func (s *Server) Serve(l net.Listener, auth bool) error { return s.serve(l, auth, false) }
+
+// ServeAsActive is like [Server.Serve], but the clients of l can use this node as the active in
+// every role. While it is a standby, their commands are forwarded, and so are INFO and ROLE.
+func (s *Server) ServeAsActive(l net.Listener, auth bool) error { return s.serve(l, auth, true) }
+
+func (s *Server) serve(l net.Listener, auth, asActive bool) error {
 	defer l.Close()
 	s.mu.Lock()
 	if s.mu.closed {
 		s.mu.Unlock()
 		return backend.ErrClosed
 	}
-	s.mu.listeners[l] = struct{}{}
+	s.mu.listeners[l] = asActive
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
@@ -156,9 +172,9 @@ func (s *Server) Serve(l net.Listener, auth bool) error {
 		delete(s.mu.listeners, l)
 	}()
 	for {
-		conn, err := l.Accept()
+		nc, err := l.Accept()
 		if err == nil {
-			s.startSession(conn, auth)
+			s.startSession(nc, auth, asActive)
 			continue
 		}
 		s.mu.Lock()
@@ -186,63 +202,44 @@ func temporary(err error) bool {
 	return errors.As(err, &t) && t.Temporary()
 }
 
-// startSession creates a session for conn and serves it on an event loop or a goroutine, or refuses
-// the connection.
-func (s *Server) startSession(conn net.Conn, auth bool) {
+// startSession creates a session for nc and serves it, or refuses the connection.
+func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 	s.stats.Connections.Add(1)
-	session := newSession(s, s.lastID.Add(1), formatConnAddr(conn.RemoteAddr(), conn.LocalAddr()), formatConnAddr(conn.LocalAddr(), nil), auth)
-	session.info.Unix = conn.RemoteAddr().Network() == "unix"
-	kicked, kick := context.WithCancel(s.ctx)
-	session.info.CloseCtx, session.info.Blocked, session.info.TrackingInfo = kicked, session.blocked, session.pushes.trackingState.describe
-	d := newDriver(s, session, conn)
-	looped := s.assignLoop(d)
-	session.info.Interrupt = func() {
-		kick()
-		// Fails only if already closed, which also wakes the reader.
-		_ = conn.SetReadDeadline(expiredDeadline)
-		if looped {
-			d.loop.post(d)
-		}
+	addr, laddr := formatConnAddr(nc.RemoteAddr(), nc.LocalAddr()), formatConnAddr(nc.LocalAddr(), nil)
+	session := newSession(s, s.lastID.Add(1), addr, laddr, auth)
+	client := &session.info
+	client.Unix = nc.RemoteAddr().Network() == "unix"
+	client.Blocked, client.TrackingInfo = session.blocked, session.pushes.trackingState.describe
+	switch {
+	case s.active == nil:
+	case asActive:
+		session.forwardMode = forwardAsActive
+	case client.Unix && s.opts.Forward != nil:
+		session.forwardMode = forwardAlways
+	case s.opts.Cluster != nil:
+		session.forwardMode = forwardOrRedirect
 	}
-	session.info.Notify = func() {
-		if looped {
-			d.loop.post(d)
-		} else {
-			_ = conn.SetReadDeadline(expiredDeadline) // fails only if already closed
-		}
+	c := s.conns.NewConn(nc, session, client)
+	session.presence, session.pusher, session.hijack, session.onResult = c.Presence(), c.Pusher, c.Hijack, c.ResultArrived
+	if err := s.admitConn(nc, session, c.ForceClose); err != nil {
+		client.Close()
+		s.refuseConn(nc, err)
+		return
 	}
-	d.onClose = func() {
-		kick()
+	release := func() {
+		client.Close()
+		s.limiters.forConn(nc).Release(nc)
+	}
+	if !s.register(session, c.ForceClose) {
+		_ = nc.Close()
+		release()
+		return
+	}
+	c.Start(func() {
+		release()
 		s.unregister(session)
-		s.limiters.forConn(conn).Release(conn)
-		s.wg.Done()
-	}
-	if err := s.admitConn(s.ctx, d); err != nil {
-		kick()
-		s.refuseConn(conn, err)
-		return
-	}
-	s.mu.Lock()
-	if s.mu.closed {
-		s.mu.Unlock()
-		kick()
-		_ = conn.Close()
-		s.limiters.forConn(conn).Release(conn)
-		return
-	}
-	s.mu.sessions[session.info.ID] = session
-	s.mu.cuts[session.info.ID] = d.forceClose
-	s.wg.Add(1)
-	s.mu.Unlock()
-	if looped {
-		d.loop.add(d)
-		return
-	}
-	go d.run(s.ctx)
+	})
 }
-
-// expiredDeadline is a deadline in the past. Setting it interrupts a blocked read.
-var expiredDeadline = time.Unix(1, 0)
 
 // formatConnAddr formats one end of a connection. The client end of a unix socket has no name, so
 // the server's address is used for it.
@@ -256,13 +253,39 @@ func formatConnAddr(a, or net.Addr) string {
 	return a.String()
 }
 
+// register adds a session, whose connection cut closes by force. It returns false if the server is
+// closed.
+func (s *Server) register(session *Session, cut func()) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.closed {
+		return false
+	}
+	s.mu.sessions[session.info.ID], s.mu.cuts[session.info.ID] = session, cut
+	if session.relayed {
+		s.mu.served[session.served.Identity.ID] = session
+	}
+	s.wg.Add(1)
+	return true
+}
+
 func (s *Server) unregister(session *Session) {
+	defer s.wg.Done()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.sessions, session.info.ID)
 	delete(s.mu.cuts, session.info.ID)
-	if session.served != nil {
-		delete(s.mu.served, session.served.ID)
+	if session.relayed {
+		delete(s.mu.served, session.served.Identity.ID)
+	}
+}
+
+// reportPanic reports a panic that ends the session of a client.
+func (s *Server) reportPanic(client int64, v any) {
+	s.stats.Panics.Add(1)
+	s.opts.Logger.Error("session panicked", "client", client, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
+	if f := s.opts.OnPanic; f != nil {
+		f(v)
 	}
 }
 
@@ -308,7 +331,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.stop()
 		s.relay.WaitStopped()
 		s.contact.done.Wait()
-		s.stopLoops()
+		s.conns.Stop()
 		return nil
 	case <-ctx.Done():
 		err := s.Close()
@@ -346,7 +369,7 @@ func (s *Server) Close() error {
 	<-done
 	s.relay.WaitStopped()
 	s.contact.done.Wait()
-	s.stopLoops()
+	s.conns.Stop()
 	return nil
 }
 

@@ -11,32 +11,13 @@ import (
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/info"
 	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/pubsub"
 	"repld/internal/redis/resp"
 	"repld/wal"
-)
-
-// State tells the driver of a Session what to do next.
-type State uint8
-
-const (
-	// NeedInput: send Output, read bytes into Input, call Step.
-	NeedInput State = iota
-	// Flush: send Output, either now or batched with later replies, then call Step.
-	Flush
-	// Deliver: send Output now, because the next command may block indefinitely, then call Step.
-	Deliver
-	// Waiting: a batch has been submitted to the Backend. Receive from Done, call Settle, then
-	// Step.
-	Waiting
-	// Blocking: call Block, which may wait, then Step. On an event loop, instead move to a
-	// dedicated goroutine and call setDedicated, then Step.
-	Blocking
-	// Closing: send Output, close the connection, call Close.
-	Closing
 )
 
 // batchMode is how the batch in progress is executed.
@@ -51,32 +32,34 @@ const (
 
 // batchEntry is one command of a batch.
 type batchEntry struct {
-	cmd        *commands.Command // nil: unknown
-	container  *commands.Command // parent of an unknown subcommand
-	args       [][]byte
-	size       int    // total bytes of the arguments
-	from, to   int    // offsets of the reply in the output
-	db         int    // database selected after the command
-	quiet      bool   // the client wants no reply
-	local      bool   // executed without accessing the state
-	effects    bool   // put effects into the log
-	receipt    bool   // is answered with a receipt
-	mayBlock   bool   // may block on a key
-	restarts   uint8  // discarded executions; see restartCommand
-	requeued   bool   // since the last restart; see retryInColdQueue
-	prefetched bool   // its keys were added to a kv.Miss
-	overdue    bool   // is forwarded once more after its timeout: see prepareBlockingRetry
-	index      int    // position in its forwarded request
-	id         []byte // ID from an older standby; see executeOnce
+	cmd         *commands.Command // nil: unknown
+	container   *commands.Command // parent of an unknown subcommand
+	args        [][]byte
+	size        int    // total bytes of the arguments
+	from, to    int    // offsets of the reply in the output
+	db          int    // database selected after the command
+	quiet       bool   // the client wants no reply
+	local       bool   // executed without accessing the state
+	effects     bool   // put effects into the log
+	receipt     bool   // is answered with a receipt
+	mayBlock    bool   // may block on a key
+	restarts    uint8  // discarded executions; see restartCommand
+	requeued    bool   // since the last restart; see RetryWithoutFetch
+	prefetched  bool   // its keys were added to a kv.Miss
+	scriptError bool   // an error reply is that of the script itself; see blockWrites
+	overdue     bool   // is forwarded once more after its timeout: see prepareBlockingRetry
+	index       int    // position in its forwarded request
+	id          []byte // ID from an older standby; see executeOnce
 }
 
 // Session is the protocol state of one connection, independent of its socket. It turns received
 // bytes into replies. One goroutine at a time drives it.
 type Session struct {
-	srv  *Server
-	in   *resp.Reader
-	out  *resp.Writer
-	info info.Client // read by other sessions
+	srv      *Server
+	in       *resp.Reader
+	out      *resp.Writer
+	info     info.Client    // read by other sessions
+	presence *conn.Presence // whether the client has left
 
 	// Connection state.
 	// The listener requires authentication; the client has authenticated or need not.
@@ -90,22 +73,24 @@ type Session struct {
 	readOnly          bool      // the client sent READONLY
 	closing           bool
 	tx                transaction
-	fwd               forwardState
+	forwardMode       forwardMode
+	fwd               forwarder
 	uploads           uploadState
-	relayed           bool        // the session serves commands forwarded by a standby
-	served            *servedLink // set if relayed, unless the standby runs an older version
+	relayed           bool                // the session serves commands forwarded by a standby
+	served            *forward.ServedLink // set if relayed
 	blockState        blockedState
 	pushes            pushState
-	pusher            func() func(b []byte) // see driver.pusher; nil on a forwarding link
+	pusher            func() func(b []byte) // see conn.Conn.Pusher; nil on a forwarding link
 	// Returns the connection to a command that uses it directly; nil on a forwarding link.
 	hijack    func() net.Conn
 	replConf  psyncserver.ReplConf
 	published []*pubsub.Message
 	// Why the newest submission was refused, for ServeForwarded.
-	refused    *resp.Error
-	writeBlock *resp.Error          // if set, the reply to all writes; see blockWrites
-	lastWrite  forward.LastWritePos // for WAIT
-	lastBatch  struct {             // for DEBUG LASTLSN
+	refused      *resp.Error
+	writeBlock   *resp.Error          // if set, the reply to all writes; see blockWrites
+	writeRefused bool                 // see closeIfWritesRepeat
+	lastWrite    forward.LastWritePos // for WAIT
+	lastBatch    struct {             // for DEBUG LASTLSN
 		LSN         wal.LSN // the last record that the last submission wrote or saw
 		wroteRecord bool
 	}
@@ -129,15 +114,14 @@ type Session struct {
 	now            time.Time
 	wall           time.Time     // now on the corrected clock used for expiry
 	clock          time.Duration // end of the previous command, since the server's start
-	misses         missScore     // see queueIfCold
-	leftInQueue    bool          // the client hung up before its turn in the cold queue
+	clockRead      time.Duration // value of clock at now
+	misses         missScore     // see IsCold
 	call           call
 
 	// The submission in progress. The callbacks are created once, so that a batch does not
 	// allocate.
-	base          int // output length before the batch
-	db            int // database selected before the batch
-	waiting       bool
+	base          int  // output length before the batch
+	db            int  // database selected before the batch
 	evaluated     bool // the callback ran
 	epoch         wal.Epoch
 	recordedBytes int // total size of the submission's records
@@ -152,7 +136,7 @@ type Session struct {
 	}
 	// When the result for the unsent output arrived; zero if there is none or OnReply is nil.
 	resultTime time.Duration
-	onResult   func() // notifies the event loop that a submission has a result
+	onResult   func() // notifies the connection that a submission has a result; may be nil
 	inLoop     bool   // Step runs on an event loop and must not block
 	evaluateFn func(backend.Sequence) error
 	doneFn     func(wal.LSN, error)
@@ -183,6 +167,8 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 		doneCh:            make(chan struct{}, 1),
 	}
 	s.info.Init(id, addr, laddr)
+	s.presence = conn.NewPresence(nil, s.ClientLeft) // until a connection is attached
+	s.fwd = forwarder{s: s, links: srv.links.NewClient()}
 	s.call = call{s: s, Call: commands.Call{W: s.out, Shared: &srv.shared, Host: s}}
 	s.call.RandState.Seed(rand.Uint64(), rand.Uint64())
 	s.evaluateFn, s.doneFn, s.recordFn, s.tryFn = s.runSequencedBatch, s.onBackendResult, s.executeInTxn, s.retryBlocked
@@ -210,23 +196,15 @@ func (s *Session) setAuthed(ok bool) {
 	}
 }
 
-// attachToLoop prepares the session for a driver that must not block. answered is called when a
-// submission has a result, and Step returns Blocking for work that may wait.
-func (s *Session) attachToLoop(answered func()) {
-	s.onResult, s.inLoop = answered, true
-}
-
-// setDedicated sets whether the session currently has its own goroutine and may therefore block.
-func (s *Session) setDedicated(yes bool) { s.inLoop = !yes }
-
 // Input returns the reader that takes received bytes when the state is NeedInput.
 func (s *Session) Input() *resp.Reader { return s.in }
 
-// Output returns the replies to send. Call Sent after sending them.
+// Output returns the replies to send. Call [Session.ClearOutput] after sending them.
 func (s *Session) Output() []byte { return s.out.Bytes() }
 
-// takeOutput transfers ownership of the output buffer to the caller, which must then call Sent.
-func (s *Session) takeOutput() []byte { return s.out.Take() }
+// TakeOutput transfers ownership of the output buffer to the caller, which must then call
+// [Session.ClearOutput].
+func (s *Session) TakeOutput() []byte { return s.out.Take() }
 
 // ClearOutput drops the output.
 func (s *Session) ClearOutput() {
@@ -241,45 +219,41 @@ func (s *Session) ClearOutput() {
 func (s *Session) ResultReady() <-chan struct{} { return s.doneCh }
 
 // Step executes the next batch: all complete commands that were received, within limits.
-func (s *Session) Step(ctx context.Context) State {
+func (s *Session) Step(ctx context.Context) conn.State {
 	s.acceptPushRequest()
 	if s.streamed != nil {
 		if s.inLoop {
-			return Blocking // the rest may be on the disk
+			return conn.Blocking // the rest may be on the disk
 		}
 		return s.writeNextChunk()
 	}
 	if s.delayedAuth.wait > 0 {
-		return Blocking
+		return conn.Blocking
 	}
 	if s.next >= len(s.batch) && !s.closing {
 		s.collectBatch()
 	}
-	if s.fwd.link != nil && s.srv.opts.Forward.Active() {
-		s.closeWatchLink() // keys watched on the link count as changed
+	if s.fwd.links.Watching() && s.srv.active.Active() {
+		s.fwd.links.CloseLink() // keys watched on the link count as changed
 	}
 	switch {
 	case s.closing:
-		return Closing
+		return conn.Closing
 	case len(s.batch) == 0 && s.protoErr != nil:
 		return s.protocolError()
 	case len(s.batch) == 0:
-		return NeedInput
-	case s.leftInQueue && s.needsSequencer && s.mayBlockOnKey():
-		// It could take an element that was pushed after the client left.
-		s.closing = true
-		return Closing
+		return conn.NeedInput
 	case s.srv.opts.Cluster != nil && s.updateRoute(), s.isPaused():
-		return Blocking
+		return conn.Blocking
 	case s.inLoop && s.mayStallLoop():
-		return Blocking
+		return conn.Blocking
 	case s.blocking, s.mustForward():
-		return Blocking
+		return conn.Blocking
 	case s.needsSequencer && s.batch[0].mayBlock && s.out.Len() > 0 && !s.relayed:
-		return Deliver
+		return conn.Deliver
 	case s.miss != nil:
 		s.fetchMissing()
-		return Flush
+		return conn.Flush
 	case s.needsSequencer && s.mustUpload():
 		return s.submitUploadChunk(ctx)
 	case s.needsSequencer:
@@ -299,20 +273,20 @@ func (s *Session) RunBlocking(ctx context.Context) {
 		return
 	}
 	if s.isPaused() {
-		s.waitForPause(ctx)
+		s.waitForPause()
 		return
 	}
 	if !s.blocking && !s.mayForward() {
 		return // a pause has ended since Step
 	}
 	if !s.blocking || s.mustForward() {
-		s.runRemote(ctx)
+		s.fwd.run()
 		return
 	}
 	s.call.ctx = ctx
 	defer func() { s.call.ctx = nil }()
 	s.mode = modeView
-	s.beginBatch()
+	s.readClocks()
 	s.next = 1
 	s.runCommand(&s.batch[0])
 	if s.streamed == nil {
@@ -321,34 +295,35 @@ func (s *Session) RunBlocking(ctx context.Context) {
 }
 
 // runReadOnlyBatch executes a read-only batch, in several steps if its replies are large.
-func (s *Session) runReadOnlyBatch() State {
+func (s *Session) runReadOnlyBatch() conn.State {
 	s.mode = modeView
-	s.beginBatch()
+	s.readClocks()
 	if !s.canReadLocally() {
-		return Blocking
+		return conn.Blocking
 	}
-	for s.next < len(s.batch) && !s.closing {
+	for opened := s.wall; s.next < len(s.batch) && !s.closing; {
 		e := &s.batch[s.next]
 		s.next++
 		s.runCommand(e)
-		if s.out.Len() > commands.ChunkBytes && s.next < len(s.batch) {
+		if (s.out.Len() > commands.ChunkBytes || s.wall != opened) && s.next < len(s.batch) {
 			// Do not hold the view while sending, because replacing the state waits for open views.
+			// A view also keeps the time at which it was opened.
 			s.closeView() // the client may take its time
-			return s.stateOrClosing(Flush)
+			return s.stateOrClosing(conn.Flush)
 		}
 	}
 	if s.streamed == nil { // a streamed reply still needs the view
 		s.finishBatch()
 	}
-	return s.stateOrClosing(Flush)
+	return s.stateOrClosing(conn.Flush)
 }
 
 // submitBatch gives the batch to the sequencer.
-func (s *Session) submitBatch(ctx context.Context) State {
+func (s *Session) submitBatch(ctx context.Context) conn.State {
 	s.mode = modeSubmit
 	s.misses.recordWrite()
 	s.base, s.db = s.out.Len(), s.call.DB
-	s.waiting, s.evaluated, s.recordedBytes = true, false, 0
+	s.evaluated, s.recordedBytes = false, 0
 	if s.tx.needStatus {
 		s.call.groupStatus() // must not be fetched under the sequencer lock
 	}
@@ -360,21 +335,24 @@ func (s *Session) submitBatch(ctx context.Context) State {
 	select {
 	case <-s.doneCh:
 		s.SettleBatch()
-		return s.stateOrClosing(Flush)
+		return s.stateOrClosing(conn.Flush)
 	default:
-		return Waiting
+		return conn.Waiting
 	}
 }
 
 // runSequencedBatch executes the batch under the sequencer lock. A panic must not reach the lock's
-// owner, so it is saved and raised again by Settle.
+// owner, so it is saved and raised again by SettleBatch.
 func (s *Session) runSequencedBatch(seq backend.Sequence) error {
 	s.evaluated = true
 	if s.writeBlock != nil {
 		return s.writeBlock
 	}
-	if s.served != nil && !s.served.mayWrite(seq.Epoch()) {
-		return errFenced
+	if s.relayed && !s.served.MayWrite(seq.Epoch()) {
+		return errLinkClosed
+	}
+	if s.mayTakeFromKey() && s.presence.Left() {
+		return backend.ErrWaitCanceled
 	}
 	s.seq, s.epoch = seq, seq.Epoch()
 	defer func() {
@@ -383,7 +361,7 @@ func (s *Session) runSequencedBatch(seq backend.Sequence) error {
 			s.panicked = v
 		}
 	}()
-	s.beginBatch()
+	s.readClocks()
 	for s.next < len(s.batch) && !s.closing && s.panicked == nil {
 		e := &s.batch[s.next]
 		s.next++
@@ -416,8 +394,8 @@ func (s *Session) onBackendResult(lsn wal.LSN, err error) {
 // them otherwise.
 func (s *Session) SettleBatch() { s.settleBatch(false) }
 
-// trySettleBatch is like Settle, but does nothing and returns false if it might block.
-func (s *Session) trySettleBatch() bool {
+// TrySettleBatch implements [conn.Session].
+func (s *Session) TrySettleBatch() bool {
 	confirmed := s.result.err == nil && len(s.uploads.list) == 0 && !s.uploads.inFlight && s.srv.opts.Backend.TryConfirmActive()
 	if !confirmed && !s.srv.opts.Backend.Ready() {
 		return false
@@ -427,12 +405,12 @@ func (s *Session) trySettleBatch() bool {
 }
 
 func (s *Session) settleBatch(confirmed bool) {
-	s.waiting = false
 	if s.uploads.inFlight {
 		s.finishUploadPart(s.result.err)
 		return
 	}
 	s.resultTime = s.result.at
+	s.now = time.Now() // the connection is idle from the reply on
 	if v := s.panicked; v != nil {
 		s.panicked = nil
 		panic(v)
@@ -471,6 +449,7 @@ func (s *Session) handleFailure(err error) bool {
 		s.refused = refusal
 		s.rewriteRefusedReplies(refusal)
 		s.closing = s.closing || refusal == s.writeBlock
+		s.closeIfWritesRepeat()
 	case !s.evaluated: // nothing ran, so nothing is unknown
 		s.rewriteRefusedReplies(resp.Errorf("ERR", "%v", err))
 	case s.closesIfUnknown():
@@ -487,10 +466,11 @@ func (s *Session) handleFailure(err error) bool {
 }
 
 // closesIfUnknown reports whether an unknown outcome ends the connection without a reply: for a
-// blocking command (see unpark), and for a standby that can ask the next active for the outcome.
-// The messages of such a batch are dropped, so its saved replies would wrongly report them as sent.
+// blocking command (see finishBlocked), and for a standby that can ask the next active for the
+// outcome. The messages of such a batch are dropped, so its saved replies would wrongly report them
+// as sent.
 func (s *Session) closesIfUnknown() bool {
-	return s.mayBlockOnKey() || s.served.savesReplies() && len(s.published) == 0
+	return s.mayBlockOnKey() || s.served.SavesReplies() && len(s.published) == 0
 }
 
 // batchInProgress reports whether the batch is unfinished.
@@ -510,10 +490,10 @@ func (s *Session) wroteRecord() bool {
 // is better than just closing the connection, after which many clients retry the write. A later
 // call to done is ignored.
 func (s *Session) AbandonSubmission() {
-	if s.blockState.waiting.Load() { // first take the session back from the sequencer
-		s.srv.opts.Backend.EndWait(&s.blockState.waiter, backend.ErrWaitCanceled)
+	if k := s.blockState.onKeys; k != nil { // first take the session back from the sequencer
+		s.srv.opts.Backend.EndWait(&k.waiter, backend.ErrWaitCanceled)
 	}
-	s.waiting, s.closing = false, true
+	s.closing = true
 	switch {
 	case s.closesIfUnknown():
 		s.out.Truncate(s.base)
@@ -524,10 +504,15 @@ func (s *Session) AbandonSubmission() {
 	s.finishBatch()
 }
 
-// beginBatch reads the clocks once for the batch.
-func (s *Session) beginBatch() {
+// maxClockAge is how old the time that a command sees may be. Within it, the commands of a batch
+// share one reading of the clocks.
+const maxClockAge = time.Millisecond
+
+// readClocks sets the time for the following commands.
+func (s *Session) readClocks() {
 	s.now = time.Now()
 	s.clock = s.now.Sub(s.srv.started)
+	s.clockRead = s.clock
 	s.wall = s.now.Add(s.srv.opts.ClockCorrection())
 	s.call.Now, s.call.NowMs = s.now, s.wall.UnixMilli()
 }
@@ -557,13 +542,13 @@ func (s *Session) closeView() {
 			s.srv.opts.Logger.Warn("failed to close a read view", "error", err)
 		}
 	}
-	s.view, s.viewErr = nil, nil
+	s.view, s.viewErr, s.call.View = nil, nil, nil
 }
 
 // stateOrClosing returns Closing if the session is closing, and st otherwise.
-func (s *Session) stateOrClosing(st State) State {
+func (s *Session) stateOrClosing(st conn.State) conn.State {
 	if s.closing {
-		return Closing
+		return conn.Closing
 	}
 	return st
 }
@@ -572,7 +557,7 @@ func (s *Session) stateOrClosing(st State) State {
 // done.
 func (s *Session) Close() {
 	s.abortStreamedReply()
-	s.stopPushes()
+	s.StopPushes()
 	if s.relayed {
 		s.srv.messages.RemoveLink(s.relayLink())
 	}
@@ -581,4 +566,13 @@ func (s *Session) Close() {
 		s.view = nil
 	}
 	s.tx.discard(s)
+}
+
+// OutputQueued implements [conn.Session].
+func (s *Session) OutputQueued() (until time.Time) {
+	if s.streamed != nil {
+		return s.streamed.Deadline // a push message would land inside the reply
+	}
+	s.pushes.release()
+	return time.Time{}
 }

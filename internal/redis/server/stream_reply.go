@@ -1,9 +1,8 @@
 package server
 
 import (
-	"time"
-
 	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
 )
 
 // StreamReply implements commands.Host. Later commands wait until the streamed reply is complete.
@@ -18,7 +17,7 @@ func (s *Session) StreamReply(l *commands.StreamedArray) bool {
 }
 
 // writeNextChunk writes the next chunk of a streamed reply.
-func (s *Session) writeNextChunk() State {
+func (s *Session) writeNextChunk() conn.State {
 	l, from := s.streamed, s.out.Len()
 	for l.Remaining > 0 && s.out.Len()-from <= commands.ChunkBytes {
 		s.out.BeginReply() // the total size has already been checked
@@ -27,7 +26,7 @@ func (s *Session) writeNextChunk() State {
 		}
 	}
 	if l.Remaining > 0 && s.out.Len()-from > commands.ChunkBytes {
-		return Flush
+		return conn.Flush
 	}
 	s.streamed = nil
 	if err := l.End(); err != nil || l.Remaining > 0 {
@@ -36,7 +35,7 @@ func (s *Session) writeNextChunk() State {
 	}
 	s.batch[len(s.batch)-1].to = s.out.Len()
 	s.finishBatch()
-	return s.stateOrClosing(Flush)
+	return s.stateOrClosing(conn.Flush)
 }
 
 // abortStreamedReply discards the streamed reply in progress, if any.
@@ -45,13 +44,4 @@ func (s *Session) abortStreamedReply() {
 		_ = s.streamed.End() // no client is waiting for the error
 		s.streamed = nil
 	}
-}
-
-// streamDeadline returns until when the driver may wait for a client that reads slowly. Zero means
-// as long as the client makes progress.
-func (s *Session) streamDeadline() time.Time {
-	if s.streamed != nil {
-		return s.streamed.Deadline
-	}
-	return time.Time{}
 }

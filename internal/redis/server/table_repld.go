@@ -17,6 +17,8 @@ func repldCommands() []*commands.Command {
 			Doc: "With ON, every write on this connection, including an EXEC with writes, returns [reply, receipt]. OFF restores normal replies."},
 		{Name: "repld.history", ACLCategories: "@connection", Arity: 2, Flags: commands.NoScript | commands.Loading | commands.Stale | commands.NoMulti | commands.Unbatched, Since: "1.0.0", Do: withSession(cmdHistory),
 			Doc: "Checks whether a receipt's write is in this node's history: [in | not-in | unknown, reason]."},
+		{Name: "repld.lastids", Arity: -2, Flags: commands.Read | commands.Pin | commands.Admin | commands.NoScript | commands.NoMulti, Since: "1.1.0", Do: withSession(cmdLastIDs),
+			Doc: "Internal, for standbys: returns the last IDs of streams."},
 		{Name: "repld.position", ACLCategories: "@connection", Arity: 1, Flags: commands.Read | commands.HideAccess | commands.NoScript | commands.Fast, Since: "1.0.0", Do: withSession(cmdPosition),
 			Doc: "Returns the change feed id of the current state, from which XREAD on repld:log returns later changes. Inside MULTI, this is exactly the state that the transaction reads."},
 	})

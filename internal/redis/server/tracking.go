@@ -100,9 +100,9 @@ func (s *Session) viewIsStale() bool {
 	return s.view != nil && s.view.ChangeCounter() == 0 && s.srv.tracking.NextLSN() != s.pushes.trackingState.seenLSN
 }
 
-// trackForwardedReads is called before the commands up to end are forwarded. This node sends the
-// invalidations when it applies the changes.
-func (s *Session) trackForwardedReads(end int) {
+// trackForwarded is called before the commands up to end are forwarded. This node sends the
+// invalidations when it applies the changes. As on the active, they follow the reply.
+func (s *Session) trackForwarded(end int) {
 	t := &s.pushes.trackingState
 	if t.subscriber == nil {
 		return
@@ -110,6 +110,9 @@ func (s *Session) trackForwardedReads(end int) {
 	lagged := s.call.groupStatus().Mode == "lagged"
 	for i := s.next; i < end; i++ {
 		e := &s.batch[i]
+		if !e.mayBlock && s.fwd.hasEffects(e) {
+			s.pushes.hold()
+		}
 		if readsKeys(e.cmd) || e.cmd.RunsScript() { // only a script's declared keys are known here
 			s.trackReads(e.cmd, e.args, lagged)
 		}

@@ -17,6 +17,7 @@ type transaction struct {
 	watcher      *backend.Watcher
 	expires      int64 // unix ms at which the first watched key expires, 0 if none does
 	queued       []queuedCommand
+	local        int // queued commands that concern the connection
 	bytes        int
 	irreversible bool // a queued command has effects that an abort does not undo
 	reported     int  // queued commands already counted and sent to monitors
@@ -53,6 +54,9 @@ func (s *Session) queueForExec(e *batchEntry) {
 	tx.reads = tx.reads || e.cmd.Has(commands.Read)
 	tx.needStatus = tx.needStatus || e.cmd.Has(commands.Unbatched) && !e.cmd.Has(commands.Read)
 	tx.irreversible = tx.irreversible || !restartable(e.cmd)
+	if concernsConnection(e.cmd) {
+		tx.local++
+	}
 	s.out.Simple("QUEUED")
 }
 
@@ -78,7 +82,7 @@ func (s *Session) unwatch() {
 		s.srv.opts.Backend.Unwatch(s.tx.watcher)
 	}
 	s.tx.watching, s.tx.watcher, s.tx.expires = false, nil, 0
-	s.clearRemoteWatches()
+	s.fwd.links.Unwatch()
 }
 
 // watchFailed reports whether a watched key has changed or expired. The result is valid only under
@@ -161,7 +165,7 @@ func (s *Session) handleExec(e *batchEntry) (err error) {
 	case tx.dirty:
 		e.local = true
 		return s.call.Fail("EXECABORT Transaction discarded because of previous errors.")
-	case s.fwd.watchLost:
+	case s.fwd.links.WatchLost():
 		e.local = true // keys were watched on a node that is not the active any more
 		s.out.NullArray()
 		return nil

@@ -6,6 +6,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
 )
 
 // uploadState writes the large strings of a batch to the state in chunks before its commands run.
@@ -69,17 +70,17 @@ func (s *Session) findUploads() {
 }
 
 // submitUploadChunk submits the next chunk to the Backend.
-func (s *Session) submitUploadChunk(ctx context.Context) State {
-	s.beginBatch()
+func (s *Session) submitUploadChunk(ctx context.Context) conn.State {
+	s.readClocks()
 	s.base = s.out.Len()
-	s.waiting, s.evaluated, s.uploads.inFlight = true, false, true
+	s.evaluated, s.uploads.inFlight = false, true
 	s.srv.opts.Backend.Submit(ctx, s.writeUploadChunk, s.doneFn)
 	select {
 	case <-s.doneCh:
 		s.SettleBatch()
-		return s.stateOrClosing(Flush)
+		return s.stateOrClosing(conn.Flush)
 	default:
-		return Waiting
+		return conn.Waiting
 	}
 }
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"slices"
 
 	"repld/internal/redis/resp"
 )
@@ -13,7 +14,7 @@ import (
 //
 // After a retryable error, writes are therefore blocked on the connection: the first write that
 // would be executed is refused too, and the connection is closed. Reads continue, because repeating
-// them is harmless. See unblockWrites for the exception.
+// them is harmless. Package conn lifts the block on a unix socket.
 
 // retryableCode returns the code of an error reply after which clients retry the command and those
 // sent after it. ok is false for any other reply.
@@ -30,9 +31,9 @@ func retryableCode(reply []byte) (code string, ok bool) {
 }
 
 // blockWrites blocks further writes if e got a retryable error, because the client may resend the
-// commands after it.
+// commands after it. A script's own error says nothing about the node, whatever its code.
 func (s *Session) blockWrites(e *batchEntry) {
-	if s.writeBlock != nil {
+	if s.writeBlock != nil || e.scriptError {
 		return
 	}
 	reply := s.out.Bytes()[e.from:e.to]
@@ -47,3 +48,21 @@ func (s *Session) blockWrites(e *batchEntry) {
 		}
 	}
 }
+
+// closeIfWritesRepeat is called after a refused submission. It closes the connection of a TCP
+// client that keeps sending writes to this standby. Behind a proxy, a Kubernetes Service or a DNS
+// name, such a client reaches the active only by reconnecting.
+func (s *Session) closeIfWritesRepeat() {
+	refused := slices.ContainsFunc(s.batch[:s.next], func(e batchEntry) bool {
+		return !e.scriptError && bytes.HasPrefix(s.out.Bytes()[e.from:e.to], []byte("-READONLY "))
+	})
+	if refused && !s.info.Unix && !s.relayed {
+		s.closing, s.writeRefused = s.closing || s.writeRefused, true
+	}
+}
+
+// WritesBlocked implements [conn.Session].
+func (s *Session) WritesBlocked() bool { return s.writeBlock != nil }
+
+// UnblockWrites implements [conn.Session].
+func (s *Session) UnblockWrites() { s.writeBlock = nil }

@@ -135,3 +135,31 @@ func TestGoRedisRepeatsARefusedPipeline(t *testing.T) {
 		t.Errorf("INCR was executed %d times", n.Val())
 	}
 }
+
+// A script's own error does not block writes, whatever its code.
+func TestScriptErrorIsNoRefusal(t *testing.T) {
+	s, _ := startServer(t, Options{Backend: newFake(t)})
+	forwarded, _ := forwardedTo(t)
+	for _, p := range []*peer{serveTCP(t, s, false)(), dial(t, forwarded)} {
+		p.send(encode("EVAL", "return redis.error_reply('TRYAGAIN later')", "0") + encode("BLPOP", "q", "0.001") + encode("INCR", "n"))
+		expect(t, []string{p.reply(), p.reply(), p.reply()}, "-TRYAGAIN later", "nil", ":1")
+	}
+}
+
+// A TCP client that keeps writing to a standby is disconnected, so that it connects again through
+// its proxy or DNS name. Other commands, and the unix socket, do not have that effect.
+func TestStandbyClosesRepeatedWriter(t *testing.T) {
+	b := newFake(t)
+	makeStandby(b)
+	s, path := startServer(t, Options{Backend: b})
+	tcp, unix := serveTCP(t, s, false)(), dial(t, path)
+	for _, p := range []*peer{tcp, unix} {
+		for _, line := range []string{"SET k v", "GET k", "GET k", "SET k v"} {
+			if got := p.do(line); got[0] != '-' {
+				t.Errorf("%s: %s", line, got)
+			}
+		}
+	}
+	tcp.expectClosed()
+	expect(t, []string{unix.do("PING")}, "+PONG")
+}

@@ -1,6 +1,7 @@
 package tracking
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -11,12 +12,17 @@ import (
 // Applied is called in log order with the frames that have become visible. If frames are missing
 // because the state was replaced, the changes are unknown and all keys are invalidated.
 func (t *Table) Applied(frames []*wal.Frame) {
-	next := t.next.Swap(uint64(frames[len(frames)-1].Last() + 1))
+	last := frames[len(frames)-1].Last()
+	next := t.next.Swap(uint64(last + 1))
 	if !t.InUse() {
-		return
+		t.invalidated.Store(uint64(last))
+		if !t.InUse() { // otherwise a new subscriber may be waiting already
+			return
+		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	defer t.announceLocked(last)
 	if next != 0 && next != uint64(frames[0].First) {
 		t.invalidateAllLocked()
 	}
@@ -39,6 +45,39 @@ func (t *Table) Applied(frames []*wal.Frame) {
 		t.mu.buf = nil
 	}
 	t.broadcast(changed)
+}
+
+func (t *Table) announceLocked(last wal.LSN) {
+	t.invalidated.Store(uint64(last))
+	if t.mu.advanced != nil {
+		close(t.mu.advanced)
+		t.mu.advanced = nil
+	}
+}
+
+// Invalidated reports whether the invalidations for all records up to lsn have been sent.
+func (t *Table) Invalidated(lsn wal.LSN) bool { return t.invalidated.Load() >= uint64(lsn) }
+
+// AwaitInvalidated waits until [Table.Invalidated] is true, and returns false if ctx ends first.
+// The table must have a subscriber meanwhile.
+func (t *Table) AwaitInvalidated(ctx context.Context, lsn wal.LSN) bool {
+	for {
+		t.mu.Lock()
+		if t.Invalidated(lsn) {
+			t.mu.Unlock()
+			return true
+		}
+		if t.mu.advanced == nil {
+			t.mu.advanced = make(chan struct{})
+		}
+		advanced := t.mu.advanced
+		t.mu.Unlock()
+		select {
+		case <-advanced:
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 // keepBuffer is the largest buffer that is kept for the next frames.

@@ -41,16 +41,18 @@ type Subscriber struct {
 
 // Table holds the subscribers and tracked keys of one server.
 type Table struct {
-	count atomic.Int64  // number of subscribers; tracking is skipped if there are none
-	next  atomic.Uint64 // LSN of the next frame
+	count       atomic.Int64  // number of subscribers; tracking is skipped if there are none
+	next        atomic.Uint64 // LSN of the next frame
+	invalidated atomic.Uint64 // LSN up to which invalidations have been sent
 
 	mu struct {
 		sync.Mutex
-		keepers map[*Subscriber]struct{}
-		keys    map[string][]*Subscriber // readers of each key, until it is invalidated
-		limit   int
-		authors map[wal.LSN]*Subscriber // NOLOOP writers of records in flight
-		buf     []byte
+		advanced chan struct{} // closed when invalidated rises; nil if nobody waits
+		keepers  map[*Subscriber]struct{}
+		keys     map[string][]*Subscriber // readers of each key, until it is invalidated
+		limit    int
+		authors  map[wal.LSN]*Subscriber // NOLOOP writers of records in flight
+		buf      []byte
 	}
 }
 

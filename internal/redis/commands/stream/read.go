@@ -363,3 +363,21 @@ func assignDelivered(c *commands.Call, g *collection.Group, name []byte, entries
 	}
 	return nil
 }
+
+// WriteLastIDs replies with the ID that "$" stands for in each of the keys that c has as arguments.
+func WriteLastIDs(c *commands.Call) error {
+	var ids [][]byte
+	for _, key := range c.Args[1:] {
+		s, err := c.OpenStreamSource(key)
+		if err != nil {
+			return err
+		}
+		ids = append(ids, s.Last.AppendText(nil))
+	}
+	c.Counts.Discard() // the XREAD that follows counts
+	c.W.Array(len(ids))
+	for _, id := range ids {
+		c.W.Bulk(id)
+	}
+	return nil
+}

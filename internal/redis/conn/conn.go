@@ -1,0 +1,347 @@
+package conn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"repld/internal/base/connlimit"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/info"
+	"repld/internal/redis/outbox"
+)
+
+// Conn moves bytes between a connection and its session.
+//
+// Setting a deadline costs about as much as a small command, so it is done rarely. The idle
+// deadline is renewed after an eighth of it has passed, and the partial-request deadline is set
+// only while a request is incomplete.
+type Conn struct {
+	sched     *Scheduler
+	session   Session
+	client    *info.Client
+	conn      net.Conn
+	presence  *Presence
+	onClose   func() // called once, when the connection has ended
+	loopState        // used if the connection is on an event loop
+
+	sent              int           // bytes of the session's output that were sent
+	outQueue          *outbox.Queue // output that the client has not read; nil until needed
+	idleDeadlineSetAt time.Time     // zero if no idle deadline is set
+	partialSince      time.Time     // start of the incomplete request; zero if none
+	received          int           // bytes received since partialSince
+}
+
+// Start serves the connection, and calls onClose when it and its session have been closed.
+func (c *Conn) Start(onClose func()) {
+	if c.loop == nil {
+		c.onClose = onClose
+		go c.run(c.sched.ctx)
+		return
+	}
+	c.loop.add(c, onClose)
+}
+
+// Presence returns the state of the connection's client.
+func (c *Conn) Presence() *Presence { return c.presence }
+
+// ResultArrived tells an event loop that [Session.ResultReady] has been signaled. It does not
+// block.
+func (c *Conn) ResultArrived() {
+	if c.loop != nil {
+		c.loop.post(c)
+	}
+}
+
+// notify makes the connection check for a close request or a push request.
+func (c *Conn) notify() {
+	if c.loop != nil {
+		c.loop.post(c)
+		return
+	}
+	c.interruptRead()
+}
+
+func (c *Conn) interruptRead() {
+	_ = c.conn.SetReadDeadline(expiredDeadline) // fails only if closed, which also wakes the reader
+}
+
+// run serves the connection until it ends.
+func (c *Conn) run(ctx context.Context) {
+	c.serve(ctx, false)
+	c.session.StopPushes()
+	c.outQueue.Drain()
+	c.closeConnAndSession()
+}
+
+// closeConnAndSession closes the connection and its session. On an event loop, the caller must hold
+// c.mu.
+func (c *Conn) closeConnAndSession() {
+	if c.phase == phaseClosed {
+		return
+	}
+	c.phase = phaseClosed
+	c.session.Close()
+	_ = c.conn.Close()
+	c.presence.StopWatching()
+	if c.loop != nil {
+		c.loop.remove(c.client.ID)
+	}
+	c.onClose()
+}
+
+// ForceClose closes the connection even if it is in use, so that pending I/O fails. If the
+// connection is in an ioBatch, it is closed when the batch is done.
+func (c *Conn) ForceClose() {
+	if c.loop == nil {
+		_ = c.conn.Close()
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.forceClosed = true; c.phase != phaseBatched {
+		_ = c.conn.Close()
+	}
+}
+
+// serve drives the connection and returns true when it ends. For a connection of an event loop, it
+// returns false as soon as it would only wait for a new request. If settle is true, a result from
+// the Backend is ready. A panic closes only this connection.
+func (c *Conn) serve(ctx context.Context, settle bool) (over bool) {
+	defer func() {
+		if v := recover(); v != nil {
+			c.sched.opts.OnPanic(c.client.ID, v)
+			over = true
+		}
+	}()
+	if settle {
+		c.session.SettleBatch()
+	}
+	for {
+		st := c.session.Step(ctx)
+		if st != NeedInput {
+			c.restartPartialTimer()
+		}
+		switch st {
+		case Waiting:
+			if !c.awaitBackend(ctx) { // the server is closing without draining
+				c.session.AbandonSubmission()
+				c.flush()
+				return true
+			}
+		case Blocking:
+			if !c.flush() {
+				return true
+			}
+			c.session.RunBlocking(ctx)
+		case Flush:
+			// Short replies wait for those of the next batch, if there is one.
+			if len(c.session.Output()) > commands.ChunkBytes && !c.flush() {
+				return true
+			}
+		case Deliver:
+			if !c.flush() {
+				return true
+			}
+		case NeedInput:
+			if !c.flush() {
+				return true
+			}
+			if c.loop != nil && !c.session.Input().HasPartialRequest() && c.outQueue.Empty() && !c.session.AcceptsPush() {
+				return false
+			}
+			if !c.read() {
+				return true
+			}
+		case Closing:
+			c.flush()
+			return true
+		default:
+			panic(fmt.Sprintf("session state %d", st))
+		}
+	}
+}
+
+// awaitBackend waits for the Backend's result and passes it to the session. It returns false if ctx
+// is done first.
+func (c *Conn) awaitBackend(ctx context.Context) bool {
+	select {
+	case <-c.session.ResultReady():
+		c.session.SettleBatch()
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// flush sends as much of the session's output as the socket accepts, and queues the rest. It blocks
+// only if too much is queued. It returns false if the connection is broken.
+func (c *Conn) flush() bool {
+	if c.loop != nil && c.outQueue.Empty() && !c.session.AcceptsPush() {
+		if err := c.tryWrite(); err != nil && err != unix.EAGAIN {
+			return false
+		}
+	}
+	if c.sent < len(c.session.Output()) {
+		c.queueOutput()
+	}
+	c.clearOutput()
+	until := c.session.OutputQueued()
+	return c.outQueue == nil || c.outQueue.WaitForCapacity(until)
+}
+
+// Pusher returns the function with which other goroutines send push messages to the client. From
+// now on, these share the output queue with replies.
+func (c *Conn) Pusher() func(b []byte) {
+	c.ensureOutQueue()
+	return c.outQueue.Push
+}
+
+// Hijack waits until all replies are sent and returns the connection for direct use.
+func (c *Conn) Hijack() net.Conn {
+	c.outQueue.Drain()
+	c.presence.StopWatching()
+	return c.conn
+}
+
+func (c *Conn) ensureOutQueue() {
+	if c.outQueue == nil {
+		o := &c.sched.opts
+		onSent := func(n int) { o.Stats.NetOutput.Add(uint64(n)) }
+		onDrop := func(unsent int) {
+			o.Stats.WriteTimeouts.Add(1)
+			o.Logger.Warn("client disconnected: it is not reading its replies",
+				"client", c.client.ID, "unsent", unsent, "limit", o.MaxOutputBytes)
+		}
+		c.outQueue = outbox.New(c.conn, o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
+	}
+}
+
+// queueOutput queues the unsent output for sending in the background.
+func (c *Conn) queueOutput() {
+	c.ensureOutQueue()
+	if out := c.session.Output()[c.sent:]; len(out) < outbox.NoCopyThreshold {
+		c.outQueue.Add(out, false)
+	} else {
+		c.outQueue.Add(c.session.TakeOutput()[c.sent:], true)
+	}
+	c.sent = 1 // makes clearOutput reset the session's output
+}
+
+// clearOutput forgets output that was sent.
+func (c *Conn) clearOutput() {
+	if c.sent > 0 {
+		c.session.ClearOutput()
+		c.sent = 0
+	}
+}
+
+// read waits for more bytes. It returns false if the connection must be closed.
+func (c *Conn) read() bool {
+	in := c.session.Input()
+	space := in.Space()
+	if c.presence.StopWatching() {
+		c.idleDeadlineSetAt = time.Time{}
+	}
+	if !c.setReadDeadline() {
+		return false
+	}
+	// Check after setting the deadline, which may have overwritten the one that Close set to wake
+	// us.
+	if c.client.CloseRequested.Load() {
+		return false
+	}
+	if c.session.HasPushRequest() {
+		return c.clearWakeDeadline()
+	}
+	n, err := c.presence.Read(space)
+	if n > 0 {
+		if c.outQueue != nil {
+			c.outQueue.LastInput.Store(time.Now().UnixNano())
+		}
+		in.Advance(n)
+		c.received += n
+		c.sched.opts.Stats.NetInput.Add(uint64(n))
+	}
+	if err == nil || n > 0 && !c.client.CloseRequested.Load() {
+		return true
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) && !c.client.CloseRequested.Load() {
+		if c.session.HasPushRequest() {
+			return c.clearWakeDeadline()
+		}
+		if c.partialSince.IsZero() && !c.outQueue.Empty() {
+			return true // not idle: the client is still reading replies
+		}
+		c.reportTimeout()
+	}
+	return false
+}
+
+// clearWakeDeadline clears the deadline that was set to wake the Conn.
+func (c *Conn) clearWakeDeadline() bool {
+	c.idleDeadlineSetAt = time.Time{}
+	return c.conn.SetReadDeadline(time.Time{}) == nil
+}
+
+// restartPartialTimer is called when a request is complete, so that a partly received next request
+// gets its own timeout.
+func (c *Conn) restartPartialTimer() {
+	if !c.partialSince.IsZero() {
+		c.partialSince, c.received = time.Now(), 0
+	}
+}
+
+// setReadDeadline chooses how long to wait for the next bytes.
+func (c *Conn) setReadDeadline() bool {
+	idle := c.sched.idleLimit()
+	if c.session.AcceptsPush() {
+		idle = 0 // a client that waits for push messages need not send anything
+	}
+	if !c.session.Input().HasPartialRequest() {
+		wasPartial := !c.partialSince.IsZero()
+		c.partialSince, c.received = time.Time{}, 0
+		if idle == 0 {
+			if !wasPartial && c.idleDeadlineSetAt.IsZero() {
+				return true
+			}
+			c.idleDeadlineSetAt = time.Time{}
+			return c.conn.SetReadDeadline(time.Time{}) == nil
+		}
+		now := time.Now()
+		if !wasPartial && now.Sub(c.idleDeadlineSetAt) < idle/8 {
+			return true
+		}
+		c.idleDeadlineSetAt = now
+		return c.conn.SetReadDeadline(now.Add(idle)) == nil
+	}
+	if c.partialSince.IsZero() {
+		c.partialSince = time.Now()
+	}
+	return c.conn.SetReadDeadline(c.partialRequestDeadline()) == nil
+}
+
+// partialRequestDeadline returns when the incomplete request must be complete. It is allowed
+// PartialTimeout, plus the time that the bytes received so far take at MinBytesPerSecond.
+func (c *Conn) partialRequestDeadline() time.Time {
+	transferTime := time.Duration(float64(c.received) / float64(c.sched.opts.MinBytesPerSecond) * float64(time.Second))
+	return c.partialSince.Add(c.sched.opts.PartialTimeout + transferTime)
+}
+
+func (c *Conn) reportTimeout() {
+	if c.partialSince.IsZero() {
+		c.sched.opts.Stats.Idle.Add(1)
+		c.sched.opts.Logger.Debug("client disconnected: idle timeout", "client", c.client.ID)
+		return
+	}
+	c.sched.opts.Stats.Partial.Add(1)
+	c.sched.opts.LogLimiter.Log(connlimit.RemoteHost(c.conn),
+		"client disconnected: timed out waiting for the rest of a request",
+		slog.Int64("client", c.client.ID), slog.Int("received", c.received))
+}

@@ -1,0 +1,353 @@
+package conn
+
+import (
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"repld/internal/base/sockio"
+	"repld/internal/redis/commands"
+)
+
+// connPhase identifies the current owner of a connection on an event loop. It is guarded by
+// Conn.mu.
+type connPhase uint8
+
+const (
+	phaseNew      connPhase = iota // the caller of Conn.Start
+	phaseIdle                      // no owner; waiting for input
+	phaseWaiting                   // the Backend, which is processing a batch
+	phaseDetached                  // a dedicated goroutine; see serveDedicated
+	phaseBatched                   // an ioBatch, or the cold queue
+	phaseClosed
+)
+
+// loopState is the part of a [Conn] that is used on an event loop.
+type loopState struct {
+	loop *eventLoop
+	raw  syscall.RawConn
+	fd   uintptr // for an ioBatch; never closed during phaseBatched
+
+	mu           sync.Mutex // held while the loop advances the connection
+	phase        connPhase
+	ready        bool          // there may be something to read
+	hangup       bool          // EOF follows the readable data
+	unblockDelay time.Duration // see scheduleUnblock; 0 if no check is scheduled
+	forceClosed  bool          // closed, or to be closed by its ioBatch; see ForceClose
+
+	// The read or write in progress. The functions are created once, so that I/O does not allocate.
+	buf           []byte
+	n             int
+	err           error
+	input, output func(fd uintptr) bool
+}
+
+const (
+	// maxReads is the number of consecutive reads after which a connection yields the event loop.
+	maxReads = 32
+	// largeRequest is the size above which a dedicated goroutine receives a request. Copying many
+	// megabytes would delay the other connections of an event loop.
+	largeRequest = 1 << 20
+)
+
+// attachToLoop prepares c for l. It does nothing if the connection is closed.
+func (c *Conn) attachToLoop(l *eventLoop, raw syscall.RawConn) {
+	if err := raw.Control(func(fd uintptr) { c.fd = fd }); err != nil {
+		return
+	}
+	c.loop, c.raw = l, raw
+	c.input = func(fd uintptr) bool {
+		c.n, c.err = sockio.Recv(fd, c.buf)
+		return true // never wait here; the poller reports when to try again
+	}
+	c.output = func(fd uintptr) bool {
+		c.n, c.err = sockio.Send(fd, c.buf)
+		return true
+	}
+	c.presence.polled = true
+	c.session.SetOnLoop(true)
+}
+
+// onReadable is called for a poller event. If the connection is idle, it adds a read to the batch
+// in.
+func (c *Conn) onReadable(hangup bool, in *ioBatch) {
+	if hangup {
+		c.presence.Leave()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ready = true
+	c.hangup = c.hangup || hangup
+	if c.phase == phaseIdle && c.prepareRead() {
+		in.addRead(c)
+	}
+}
+
+// onPosted handles a connection that was posted to the loop, for example for a Backend result or a
+// close request. Its replies are added to out.
+func (c *Conn) onPosted(out *ioBatch) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.phase != phaseIdle {
+		c.unblockDelay = 0 // this may be the scheduled check; prepareRead schedules another
+	}
+	switch c.phase {
+	case phaseWaiting:
+		select {
+		case <-c.session.ResultReady():
+			c.runUntilWait(true, out)
+		default:
+		}
+	case phaseIdle:
+		if c.client.CloseRequested.Load() {
+			c.closeConnAndSession()
+			return
+		}
+		if c.session.HasPushRequest() {
+			c.runUntilWait(false, out)
+			return
+		}
+		c.unblockWrites()
+	default:
+	}
+}
+
+// checkTimeouts closes the connection if its idle or partial-request deadline has passed.
+func (c *Conn) checkTimeouts(now time.Time) {
+	if !c.mu.TryLock() {
+		return // busy
+	}
+	defer c.mu.Unlock()
+	if c.phase != phaseIdle {
+		return
+	}
+	due := c.partialRequestDeadline()
+	if limit := c.sched.idleLimit(); c.partialSince.IsZero() {
+		if limit == 0 {
+			return
+		}
+		due = time.Unix(0, c.client.LastActive.Load()).Add(limit)
+	}
+	if now.After(due) {
+		c.reportTimeout()
+		c.closeConnAndSession()
+	}
+}
+
+// closeOnShutdown ends the connection when the server closes, without waiting for the Backend.
+func (c *Conn) closeOnShutdown() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closeOnShutdownLocked()
+}
+
+func (c *Conn) closeOnShutdownLocked() {
+	switch c.phase {
+	case phaseWaiting:
+		select {
+		case <-c.session.ResultReady():
+			c.runUntilWait(true, nil)
+		default:
+			c.session.AbandonSubmission()
+			c.runUntilWait(false, nil)
+		}
+	case phaseIdle:
+		c.closeConnAndSession()
+	default:
+	}
+}
+
+// runUntilWait advances the connection until it must wait. The caller must hold c.mu and own the
+// connection. If settle is true, a result from the Backend is ready. Replies are added to out, or
+// sent immediately if out is nil. A panic closes only this connection.
+func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
+	defer c.recoverPanic()
+	if settle && !c.session.TrySettleBatch() {
+		c.detachFromLoop(true)
+		return
+	}
+	for reads := 0; ; {
+		st := c.session.Step(c.sched.ctx)
+		if st != NeedInput {
+			c.restartPartialTimer()
+		}
+		switch st {
+		case Waiting:
+			c.phase = phaseWaiting
+			return
+		case Blocking:
+			if !c.retryInColdQueue() {
+				c.detachFromLoop(false)
+			}
+			return
+		case Flush:
+			if len(c.session.Output()) > commands.ChunkBytes && !c.send() {
+				return
+			}
+		case Deliver:
+			if !c.send() {
+				return
+			}
+		case Closing:
+			if c.send() {
+				c.closeConnAndSession()
+			}
+			return
+		case NeedInput:
+			if c.session.AcceptsPush() {
+				c.detachFromLoop(false) // other goroutines may now push messages
+				return
+			}
+			if out.addWrite(c) || !c.send() {
+				return
+			}
+			if c.session.Input().Buffered() > largeRequest {
+				c.detachFromLoop(false) // a large buffer is copied as it grows
+				return
+			}
+			if reads++; reads > maxReads {
+				c.detachFromLoop(false) // leave fairness to the Go scheduler
+				return
+			}
+			if !c.receive() {
+				return
+			}
+		}
+	}
+}
+
+// recoverPanic closes the connection after a panic. Functions that advance a connection on an event
+// loop defer it.
+func (c *Conn) recoverPanic() {
+	if v := recover(); v != nil {
+		c.sched.opts.OnPanic(c.client.ID, v)
+		c.closeConnAndSession()
+	}
+}
+
+// send writes the session's output. It returns false if the connection was detached or closed.
+func (c *Conn) send() bool {
+	switch c.tryWrite() {
+	case nil:
+		c.clearOutput()
+		return true
+	case unix.EAGAIN:
+		c.detachFromLoop(false) // a goroutine queues the rest and keeps reading requests
+	default:
+		c.closeConnAndSession()
+	}
+	return false
+}
+
+// tryWrite writes as much of the session's output as the socket accepts without blocking. It
+// returns unix.EAGAIN if output remains.
+func (c *Conn) tryWrite() error {
+	for c.sent < len(c.session.Output()) {
+		c.buf = c.session.Output()[c.sent:]
+		if err := c.raw.Write(c.output); err != nil {
+			return err
+		}
+		if c.err != nil {
+			return c.err
+		}
+		c.recordWrite()
+	}
+	return nil
+}
+
+func (c *Conn) recordWrite() {
+	c.sent += c.n
+	c.sched.opts.Stats.NetOutput.Add(uint64(c.n))
+}
+
+// prepareRead reports whether input may be available. If not, the connection is now idle or closed.
+func (c *Conn) prepareRead() bool {
+	if c.client.CloseRequested.Load() {
+		c.closeConnAndSession()
+		return false
+	}
+	in := c.session.Input()
+	switch {
+	case !in.HasPartialRequest():
+		c.partialSince, c.received = time.Time{}, 0
+	case c.partialSince.IsZero():
+		c.partialSince = time.Now()
+	}
+	if !c.ready {
+		c.phase = phaseIdle
+		if c.session.WritesBlocked() {
+			c.scheduleUnblock(minUnblockDelay)
+		}
+	}
+	return c.ready
+}
+
+// receive reads the available input. It returns false if there is none or the connection has
+// closed.
+func (c *Conn) receive() bool {
+	if !c.prepareRead() {
+		return false
+	}
+	c.buf = c.session.Input().Space()
+	if err := c.raw.Read(c.input); err != nil {
+		c.err = err
+	}
+	return c.finishRead()
+}
+
+// finishRead processes the result of a read. Its result has the same meaning as that of receive.
+func (c *Conn) finishRead() bool {
+	switch {
+	case c.err == unix.EAGAIN:
+		c.ready = false
+		return c.prepareRead()
+	case c.err != nil || c.n == 0:
+		c.closeConnAndSession()
+		return false
+	}
+	// A short read has drained the socket, and later data triggers a new event. A hangup may have
+	// been reported together with the data.
+	c.ready = c.n == len(c.buf) || c.hangup
+	c.session.Input().Advance(c.n)
+	c.received += c.n
+	c.sched.opts.Stats.NetInput.Add(uint64(c.n))
+	return true
+}
+
+// detachFromLoop moves the connection to a dedicated goroutine, which returns it to the event loop
+// once it no longer needs to block.
+func (c *Conn) detachFromLoop(settle bool) {
+	c.phase = phaseDetached
+	c.sched.dedicated.Go(func() { c.serveDedicated(settle) })
+}
+
+// serveDedicated serves a detached connection until it closes or can return to the event loop.
+func (c *Conn) serveDedicated(settle bool) {
+	c.session.SetOnLoop(false)
+	over := c.serve(c.sched.ctx, settle)
+	if over {
+		c.session.StopPushes()
+	}
+	c.outQueue.Drain()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if over || !c.clearDeadlines() {
+		c.closeConnAndSession()
+		return
+	}
+	c.session.SetOnLoop(true)
+	c.ready = true
+	c.runUntilWait(false, nil)
+}
+
+// clearDeadlines clears the read deadline, because checkTimeouts enforces timeouts on an event
+// loop.
+func (c *Conn) clearDeadlines() bool {
+	if c.idleDeadlineSetAt.IsZero() && c.partialSince.IsZero() {
+		return true
+	}
+	c.idleDeadlineSetAt, c.partialSince, c.received = time.Time{}, time.Time{}, 0
+	return c.conn.SetReadDeadline(time.Time{}) == nil
+}

@@ -1,0 +1,145 @@
+package conn
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"repld/internal/base/sockio"
+)
+
+// Presence is the state "the client has left" of one connection. A client has left once it has
+// closed its sending side in any way, or the server has decided to close the connection. The state
+// never reverts. Every wait of a session ends with it, and nothing is taken from a key for such a
+// client (R25).
+//
+// A close arrives behind all earlier input, and with TLS it can be an encrypted record. So unless
+// an event loop reports it, the connection is read ahead while the session waits. All other reads
+// must therefore go through [Presence.Read].
+type Presence struct {
+	left    atomic.Bool
+	onLeave func()
+	conn    net.Conn        // nil if there is none
+	polled  bool            // an event loop reports the close
+	socket  syscall.RawConn // nil if the connection has none
+
+	stopping atomic.Bool // tells readAhead to return
+
+	// Owned by the goroutine that drives the session, and by readAhead while that runs.
+	watching chan struct{} // closed when readAhead returns; nil if it was not started
+	ahead    []byte        // input that readAhead has received
+	err      error         // what follows ahead
+}
+
+// maxReadAhead limits the input that is read during a wait. Behind more input than this, only
+// [Presence.Left] notices a close.
+const maxReadAhead = 64 << 10
+
+// expiredDeadline is a deadline in the past. Setting it interrupts a blocked read.
+var expiredDeadline = time.Unix(1, 0)
+
+// NewPresence returns the Presence of the client of c, which may be nil. When the client leaves,
+// onLeave is called on a goroutine of its own.
+func NewPresence(c net.Conn, onLeave func()) *Presence {
+	return &Presence{conn: c, socket: socketOf(c), onLeave: onLeave}
+}
+
+// socketOf returns the socket below any layers of c, or nil.
+func socketOf(c net.Conn) syscall.RawConn {
+	switch c := c.(type) {
+	case interface{ NetConn() net.Conn }:
+		return socketOf(c.NetConn())
+	case syscall.Conn:
+		if raw, err := c.SyscallConn(); err == nil {
+			return raw
+		}
+	}
+	return nil
+}
+
+// Leave records that the client has left.
+func (p *Presence) Leave() {
+	if !p.left.Swap(true) {
+		go p.onLeave()
+	}
+}
+
+// Left reports whether the client has left. It also asks the kernel, so it notices a close that no
+// goroutine has handled yet. It does not block, and any goroutine may call it.
+func (p *Presence) Left() bool {
+	if !p.left.Load() && p.socket != nil {
+		closed := false
+		if err := p.socket.Control(func(fd uintptr) { closed = sockio.PeerClosed(fd) }); err != nil || closed {
+			p.Leave()
+		}
+	}
+	return p.left.Load()
+}
+
+// Watch makes sure that a close is noticed until the next [Presence.StopWatching]. The goroutine
+// that drives the session calls it before a wait.
+func (p *Presence) Watch() {
+	if p.conn != nil && !p.polled && p.watching == nil && !p.left.Load() {
+		p.watching = make(chan struct{})
+		p.stopping.Store(false)
+		go p.readAhead()
+	}
+}
+
+func (p *Presence) readAhead() {
+	defer close(p.watching)
+	for len(p.ahead) < maxReadAhead {
+		// Idle timeouts do not apply during a wait. StopWatching sets its flag before its deadline.
+		_ = p.conn.SetReadDeadline(time.Time{}) // fails only if closed, and then so does Read
+		if p.stopping.Load() {
+			return
+		}
+		p.ahead = slices.Grow(p.ahead, 512)
+		n, err := p.conn.Read(p.ahead[len(p.ahead):cap(p.ahead)])
+		if p.ahead = p.ahead[:len(p.ahead)+n]; err != nil && !isTimeout(err) {
+			p.err = err
+			p.Leave()
+			return
+		}
+	}
+}
+
+func isTimeout(err error) bool {
+	n, ok := errors.AsType[net.Error](err)
+	return ok && n.Timeout()
+}
+
+// StopWatching ends the reading that [Presence.Watch] began, and reports whether there was any. If
+// so, it has also cleared the read deadline.
+func (p *Presence) StopWatching() bool {
+	if p.watching == nil {
+		return false
+	}
+	p.stopping.Store(true)
+	_ = p.conn.SetReadDeadline(expiredDeadline) // fails only if closed, which also ends the read
+	<-p.watching
+	_ = p.conn.SetReadDeadline(time.Time{})
+	p.watching = nil
+	return true
+}
+
+// Read returns the input that was read ahead, and then reads from the connection. The caller must
+// have called [Presence.StopWatching] since the last wait.
+func (p *Presence) Read(b []byte) (int, error) {
+	if len(p.ahead) > 0 {
+		n := copy(b, p.ahead)
+		p.ahead = p.ahead[:copy(p.ahead, p.ahead[n:])]
+		return n, nil
+	}
+	if p.err != nil {
+		return 0, p.err
+	}
+	n, err := p.conn.Read(b)
+	if err != nil && !isTimeout(err) {
+		p.Leave() // TLS can return the last input together with the close
+	}
+	return n, err
+}

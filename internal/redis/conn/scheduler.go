@@ -1,0 +1,145 @@
+package conn
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"repld/internal/base/connlimit"
+	"repld/internal/base/sockio"
+	"repld/internal/base/workers"
+	"repld/internal/redis/info"
+)
+
+// Options configure a [Scheduler]. All fields are required, except IdleTimeout. The limits are
+// documented with the options of package server, which also has their defaults.
+type Options struct {
+	IdleTimeout       time.Duration
+	PartialTimeout    time.Duration
+	MinBytesPerSecond int
+	WriteTimeout      time.Duration
+	MaxOutputBytes    int
+
+	// Stats counts bytes and timeouts.
+	Stats *info.Counters
+	// OnPanic is called, on the stack of the panic, before the client's connection is closed.
+	OnPanic    func(client int64, value any)
+	Logger     *slog.Logger
+	LogLimiter *connlimit.LogLimiter
+}
+
+// Scheduler owns the goroutines that serve connections: the event loops, the workers of the cold
+// queue and the dedicated goroutines.
+type Scheduler struct {
+	opts        Options
+	ctx         context.Context
+	idleTimeout atomic.Int64 // ns
+
+	loops     []*eventLoop  // started for the first connection that can use one
+	dedicated *workers.Pool // serves the connections that have left their loop
+	cold      coldQueue
+	loopsOnce sync.Once
+	stopOnce  sync.Once
+	loopsEnd  chan struct{}
+	loopsDone sync.WaitGroup // the goroutines of the loops and of the cold queue
+}
+
+// NewScheduler returns a Scheduler. When ctx ends, its connections stop waiting for the Backend and
+// close.
+func NewScheduler(ctx context.Context, o Options) *Scheduler {
+	s := &Scheduler{opts: o, ctx: ctx, loopsEnd: make(chan struct{})}
+	s.SetIdleTimeout(o.IdleTimeout)
+	return s
+}
+
+// SetIdleTimeout changes Options.IdleTimeout.
+func (s *Scheduler) SetIdleTimeout(d time.Duration) { s.idleTimeout.Store(int64(d)) }
+
+func (s *Scheduler) idleLimit() time.Duration { return time.Duration(s.idleTimeout.Load()) }
+
+// NewConn returns the Conn that serves nc with session once it is started. It sets the functions of
+// client through which other goroutines signal the connection. The caller must eventually call
+// client.Close, which releases its context.
+func (s *Scheduler) NewConn(nc net.Conn, session Session, client *info.Client) *Conn {
+	closed, cancel := context.WithCancel(s.ctx)
+	c := &Conn{sched: s, session: session, client: client, conn: nc, presence: NewPresence(nc, session.ClientLeft)}
+	s.assignLoop(c)
+	client.CloseCtx, client.Notify = closed, c.notify
+	client.Interrupt = func() {
+		cancel()
+		c.presence.Leave()
+		if c.loop != nil {
+			c.interruptRead() // it may be on a dedicated goroutine
+		}
+		c.notify()
+	}
+	return c
+}
+
+// assignLoop assigns c to an event loop, unless it always needs a dedicated goroutine.
+func (s *Scheduler) assignLoop(c *Conn) {
+	var raw syscall.RawConn
+	switch c.conn.(type) {
+	case *net.UnixConn, *net.TCPConn:
+		raw = socketOf(c.conn)
+	}
+	if raw == nil {
+		return
+	}
+	if s.loopsOnce.Do(s.startLoops); len(s.loops) > 0 {
+		c.attachToLoop(s.loops[c.client.ID%int64(len(s.loops))], raw)
+	}
+}
+
+// maxIdleDedicated is the number of goroutines that wait for a connection to leave its event loop.
+const maxIdleDedicated = 128
+
+// startLoops starts GOMAXPROCS/2 event loops, leaving the other processors to the log, the state
+// and replication. If no loop can be started, each connection gets a goroutine.
+func (s *Scheduler) startLoops() {
+	s.dedicated = workers.NewPool(maxIdleDedicated, s.loopsEnd)
+	s.cold.conns = make(chan *Conn, coldQueueLen)
+	for range max(1, runtime.GOMAXPROCS(0)/2) {
+		p, err := sockio.NewPoller()
+		if err != nil {
+			s.opts.Logger.Warn("cannot start an event loop; without one, each client is served by its own goroutine",
+				"error", err)
+			break
+		}
+		l := &eventLoop{sched: s, poll: p, wake: make(chan struct{}, 1)}
+		l.mu.conns = make(map[int64]*Conn)
+		s.loops = append(s.loops, l)
+		s.loopsDone.Go(l.readLoop)
+		s.loopsDone.Go(l.replyLoop)
+	}
+}
+
+// Stop stops the goroutines. Call it only when no connection is left and none can start. It may be
+// called more than once.
+func (s *Scheduler) Stop() {
+	s.loopsOnce.Do(func() {}) // prevent a later start
+	s.stopOnce.Do(func() {
+		close(s.loopsEnd)
+		for _, l := range s.loops {
+			if err := l.poll.Close(); err != nil {
+				s.opts.Logger.Warn("failed to close the poller", "error", err)
+			}
+		}
+		s.loopsDone.Wait()
+	})
+}
+
+// timeoutCheckInterval returns how often connections are checked for idle and partial-request
+// timeouts.
+func (s *Scheduler) timeoutCheckInterval() time.Duration {
+	least := s.opts.PartialTimeout
+	if s.opts.IdleTimeout > 0 {
+		least = min(least, s.opts.IdleTimeout)
+	}
+	return max(min(least/8, time.Second), 10*time.Millisecond)
+}

@@ -1,0 +1,154 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// ErrNotSent is returned by a link's Write if the active will never receive the whole request, and
+// so will not execute it. It is a distinct error because lower layers can return others, even
+// net.ErrClosed, for bytes that do arrive.
+var ErrNotSent = errors.New("the link closed before the whole request was sent")
+
+var errNoQueries = errors.New("the active runs an older version that does not support outcome queries")
+
+// Client is the standby's end of the links that one client connection uses. It holds at most one
+// link: from [Client.Acquire] until [Client.Release], and beyond that while keys are watched on it.
+// It also finds out what a request did whose answer was lost (R13, R21).
+//
+// One goroutine at a time uses a Client.
+type Client struct {
+	pool      *Pool
+	link      *Link
+	watching  bool      // keys are watched on link
+	watchLost bool      // a link with watched keys was lost
+	unfenced  *Identity // a link whose lost request may still be executed
+}
+
+// NewClient returns a Client that takes its links from p.
+func (p *Pool) NewClient() Client { return Client{pool: p} }
+
+// Acquire returns the link that c holds, or else one from the pool.
+func (c *Client) Acquire(ctx context.Context) (l *Link, err error) {
+	if c.link == nil {
+		c.link, err = c.pool.Get(ctx)
+	}
+	return c.link, err
+}
+
+// Release returns the link to the pool, unless keys are watched on it. Its last answer must have
+// been read completely.
+func (c *Client) Release() {
+	if c.link != nil && !c.watching {
+		c.pool.Put(c.link)
+		c.link = nil
+	}
+}
+
+// CloseLink closes the link that c holds, if any. Keys that are watched on it count as changed.
+func (c *Client) CloseLink() {
+	if c.link != nil {
+		_ = c.link.Conn.Close()
+		c.link, c.watching, c.watchLost = nil, false, c.watchLost || c.watching
+	}
+}
+
+// CloseFailedLink closes a link that returned a refusal or no answer, and also the idle links,
+// which lead to the same node. They stay open if the cause was that ctx has ended.
+func (c *Client) CloseFailedLink(ctx context.Context) {
+	c.CloseLink()
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		c.pool.DropIdle()
+	}
+}
+
+// Watching reports whether keys are watched on the active.
+func (c *Client) Watching() bool { return c.watching }
+
+// SetWatching records whether keys are watched on the acquired link, after WATCH or EXEC.
+func (c *Client) SetWatching(yes bool) { c.watching = yes }
+
+// WatchLost reports whether the next EXEC must abort, because its keys may not be watched.
+func (c *Client) WatchLost() bool { return c.watchLost }
+
+// LoseWatch makes the next EXEC abort.
+func (c *Client) LoseWatch() { c.watchLost = true }
+
+// Unwatch clears the watches on the active, including lost ones.
+func (c *Client) Unwatch() {
+	if c.watching {
+		c.CloseLink()
+	}
+	c.watchLost = false
+}
+
+// AwaitOutcome repeats a query until an active answers it or ctx ends.
+func (c *Client) AwaitOutcome(ctx context.Context, q OutcomeQuery) (Outcome, error) {
+	for {
+		changed := c.pool.opts.From.Changed()
+		o, err := c.query(ctx, q)
+		if err == nil || errors.Is(err, errNoQueries) || !AwaitRetry(ctx, changed) {
+			return o, err
+		}
+	}
+}
+
+// query asks the active, which may be this node by now.
+func (c *Client) query(ctx context.Context, q OutcomeQuery) (Outcome, error) {
+	if c.pool.opts.From.Active() {
+		return c.pool.opts.LocalOutcome(ctx, q)
+	}
+	l, err := c.Acquire(ctx)
+	if err != nil {
+		return Outcome{}, err
+	}
+	if l.Version < VersionOutcomes {
+		c.Release()
+		return Outcome{}, errNoQueries
+	}
+	o, err := l.QueryOutcome(ctx, q, c.pool.opts.MaxReplyBytes)
+	if err != nil {
+		c.CloseFailedLink(ctx)
+		return o, err
+	}
+	c.Release()
+	return o, nil
+}
+
+// GiveUp records that the last request on l was reported as having an unknown outcome. It may still
+// be in transit.
+func (c *Client) GiveUp(l *Link) {
+	if l.Version >= VersionOutcomes {
+		c.unfenced = &l.Identity
+	}
+}
+
+// FenceLostRequest prevents the request of the last [Client.GiveUp] from being executed after the
+// writes that the caller is about to send.
+func (c *Client) FenceLostRequest(ctx context.Context) error {
+	if c.unfenced == nil {
+		return nil
+	}
+	_, err := c.query(ctx, OutcomeQuery{Link: *c.unfenced})
+	if err != nil && !errors.Is(err, errNoQueries) { // an older active has another epoch
+		return err
+	}
+	c.unfenced = nil
+	return nil
+}
+
+// retryInterval is how often a standby tries to reach an active, besides when roles change.
+const retryInterval = 5 * time.Millisecond
+
+// AwaitRetry waits until the active should be tried again. It returns false if ctx ends first.
+func AwaitRetry(ctx context.Context, changed <-chan struct{}) bool {
+	retry := time.NewTimer(retryInterval)
+	defer retry.Stop()
+	select {
+	case <-changed:
+	case <-retry.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

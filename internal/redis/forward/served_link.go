@@ -1,0 +1,118 @@
+package forward
+
+import (
+	"bufio"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+
+	"repld/internal/kv"
+	"repld/internal/redis/outbox"
+	"repld/internal/redis/resp"
+	"repld/wal"
+)
+
+// ServedLink is the active's end of a link. It reads requests and queries, writes their answers,
+// and saves what [SavedReplies] needs if an answer is lost.
+//
+// The goroutine that owns the link's session calls its methods, except where noted.
+type ServedLink struct {
+	Identity Identity // sent to the standby from VersionOutcomes on
+	Version  Version
+
+	r       *bufio.Reader
+	w       io.Writer
+	fenced  atomic.Bool
+	request servedRequest
+}
+
+// NewServedLink returns the active's end of a link that is opened in epoch.
+func NewServedLink(r io.Reader, w io.Writer, v Version, epoch wal.Epoch) *ServedLink {
+	l := &ServedLink{Identity: Identity{Epoch: epoch}, Version: v, r: bufio.NewReader(r), w: w}
+	_, _ = rand.Read(l.Identity.ID[:]) // never fails
+	l.request.onAppend = func(lsn wal.LSN) { l.request.written = max(l.request.written, lsn) }
+	return l
+}
+
+// Greet tells the standby the identity of the link, if its version has one.
+func (l *ServedLink) Greet() error {
+	if l.Version < VersionOutcomes {
+		return nil
+	}
+	_, err := l.w.Write(l.Identity.Append(nil))
+	return err
+}
+
+// Receive reads the next message. If it is a query, it returns that. Otherwise it returns a request
+// and puts its commands into commands. It succeeds only once it has the whole request, so that a
+// network failure cannot split a transaction.
+func (l *ServedLink) Receive(commands *resp.Reader) (Request, *OutcomeQuery, error) {
+	kind, err := l.r.Peek(1)
+	if err != nil {
+		return Request{}, nil, err
+	}
+	if kind[0] == QueryByte && l.Version >= VersionOutcomes {
+		q, err := ReadOutcomeQuery(l.r)
+		return Request{}, &q, err
+	}
+	r, size, err := ReadRequest(l.r, l.Version)
+	if err != nil {
+		return r, nil, err
+	}
+	if r.DB >= kv.Databases {
+		return r, nil, fmt.Errorf("forwarded request: database %d", r.DB)
+	}
+	for size > 0 {
+		space := commands.Space()
+		n, err := l.r.Read(space[:min(uint64(len(space)), size)])
+		commands.Advance(n)
+		if size -= uint64(n); err != nil && size > 0 {
+			return r, nil, err
+		}
+	}
+	l.request.begin(r)
+	return r, nil, nil
+}
+
+// Answer answers the request in progress. It fills in head.Written.
+func (l *ServedLink) Answer(head AnswerHeader, replies []byte) error {
+	head.Written, l.request.unsaved = l.request.written, nil
+	return l.write(head, replies)
+}
+
+// AnswerQuery answers a query.
+func (l *ServedLink) AnswerQuery(o Outcome) error {
+	head := AnswerHeader{Last: o.Last}
+	for _, reply := range o.Replies {
+		head.Lengths = append(head.Lengths, uint32(len(reply)))
+	}
+	return l.write(head, slices.Concat(o.Replies...))
+}
+
+// Refuse tells the standby that no part of its last request or query was or will be executed.
+func (l *ServedLink) Refuse(why string) error { return l.write(AnswerHeader{Refusal: why}, nil) }
+
+func (l *ServedLink) write(head AnswerHeader, replies []byte) error {
+	b := head.Append(make([]byte, 0, 64), l.Version)
+	if len(replies) < outbox.NoCopyThreshold { // longer ones are not copied
+		b, replies = append(b, replies...), nil
+	}
+	_, err := l.w.Write(b)
+	if err == nil && replies != nil {
+		_, err = l.w.Write(replies)
+	}
+	return err
+}
+
+// Fence makes sure that the link begins no further write. Any goroutine may call it.
+func (l *ServedLink) Fence() { l.fenced.Store(true) }
+
+// Fenced reports whether [ServedLink.Fence] was called.
+func (l *ServedLink) Fenced() bool { return l.fenced.Load() }
+
+// MayWrite reports whether the link may write in epoch. The caller holds the sequencer lock.
+func (l *ServedLink) MayWrite(epoch wal.Epoch) bool {
+	return l.Version < VersionOutcomes || epoch == l.Identity.Epoch && !l.Fenced()
+}

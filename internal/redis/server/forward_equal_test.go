@@ -1,0 +1,154 @@
+//go:build integration
+
+package server
+
+import (
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/redis/forward"
+	"repld/wal"
+)
+
+// These tests hold R25 for forwarded commands.
+
+// forwardedTo returns the socket of a standby, and the backend of its active.
+func forwardedTo(t *testing.T) (path string, active *fakeBackend) {
+	t.Helper()
+	f, _, path := standby(t, time.Minute)
+	active, open := activeNode(t)
+	f.set(false, open)
+	return path, active
+}
+
+func TestWatchSurvivesAFullAnswer(t *testing.T) {
+	path, _ := forwardedTo(t)
+	p, other := dial(t, path), dial(t, path)
+	p.args("SET", "large", strings.Repeat("x", maxAnswerBytes/2+1))
+	for _, want := range []string{"[:1]", "nil"} {
+		p.do("WATCH w")
+		// The writes make the active parse commands that it does not execute in the first answer.
+		replies := p.pipeline("GET large", "GET large", "GET large", "INCR n", "GET large", "GET large", "DECR n")
+		expect(t, []string{replies[3], replies[6]}, ":1", ":0")
+		if want == "nil" {
+			other.do("SET w changed")
+		}
+		expect(t, p.pipeline("MULTI", "INCR w", "EXEC"), "+OK", "+QUEUED", want)
+	}
+}
+
+func TestForwardedXReadKeepsItsPosition(t *testing.T) {
+	f, _, path := standby(t, time.Minute)
+	first := newFake(t)
+	old, oldPath := startServer(t, Options{Backend: first})
+	f.set(false, linksTo(t, old, forward.VersionOutcomes))
+	dial(t, oldPath).pipeline("SELECT 2", "XADD s 1-0 n old")
+	reader := dial(t, path)
+	reader.do("SELECT 2")
+	reader.send("XREAD BLOCK 0 STREAMS none s $ $\r\n")
+	first.awaitBlocked(1)
+
+	next, nextPath := startServer(t, Options{Backend: newFake(t)})
+	dial(t, nextPath).pipeline("SELECT 2", "XADD s 1-0 n old", "XADD s 2-0 n new")
+	f.set(false, linksTo(t, next, forward.VersionOutcomes))
+	_ = old.Close()
+	expect(t, []string{reader.reply()}, `[["s" [["2-0" ["n" "new"]]]]]`)
+}
+
+// An active of release 0.3.0 does not tell what "$" stands for, so the reader must reconnect.
+func TestForwardedXReadAtAnOldActive(t *testing.T) {
+	f, _, path := standby(t, time.Minute)
+	first := newFake(t)
+	old, _ := startServer(t, Options{Backend: first})
+	old.mu.Lock() // sessions are registered under this lock
+	old.shared.Table.ByName["repld.lastids"].Arity = 100
+	old.mu.Unlock()
+	f.set(false, linksTo(t, old, forward.VersionOutcomes))
+	reader := dial(t, path)
+	reader.send("XREAD BLOCK 0 STREAMS s $\r\n")
+	first.awaitBlocked(1)
+	_ = old.Close()
+	reader.expectClosed()
+}
+
+func TestUnblockForwardedCommand(t *testing.T) {
+	path, active := forwardedTo(t)
+	worker, p := dial(t, path), dial(t, path)
+	unblock := "CLIENT UNBLOCK " + worker.do("CLIENT ID")[1:]
+	for how, want := range map[string]string{"": "nil", " ERROR": "-" + unblockedReply} {
+		worker.send("BLPOP q 0\r\n")
+		active.awaitBlocked(1)
+		expect(t, []string{p.do(unblock + how), worker.reply()}, ":1", want)
+		expect(t, []string{p.do("RPUSH q a"), worker.do("LPOP q"), p.do(unblock)}, ":1", `"a"`, ":0")
+	}
+}
+
+func TestKillForwardedScript(t *testing.T) {
+	path, _ := forwardedTo(t)
+	busy, p := dial(t, path), dial(t, path)
+	busy.send(encode("EVAL_RO", "while true do end", "0"))
+	eventually(t, "the script is killed", func() bool { return p.do("SCRIPT KILL") == "+OK" })
+	if got := busy.reply(); !strings.Contains(got, "killed") {
+		t.Errorf("the script's client got %s", got)
+	}
+}
+
+func TestConnectionCommandsInForwardedTransaction(t *testing.T) {
+	path, _ := forwardedTo(t)
+	p := dial(t, path)
+	id := p.do("CLIENT ID")
+	replies := p.pipeline("MULTI", "CLIENT SETNAME me", "RPUSH l a b", "CLIENT ID", "LRANGE l 0 -1", "CLIENT GETNAME", "EXEC")
+	expect(t, replies[6:], `[+OK :2 `+id+` ["a" "b"] "me"]`)
+	replies = p.pipeline("WATCH l", "DEL l", "MULTI", "CLIENT SETNAME other", "EXEC", "CLIENT GETNAME")
+	expect(t, replies[4:], "nil", `"me"`)
+}
+
+// The reply to a caching client's write waits until the standby has applied it. A standby that
+// does not get that far invalidates everything.
+func TestForwardedWriteInvalidatesOwnCache(t *testing.T) {
+	b := newFake(t)
+	makeStandby(b)
+	active, open := activeNode(t)
+	s, path := startServer(t, Options{Backend: b, Forward: &fakeForwarder{changed: make(chan struct{}), open: open}})
+	frames := make(chan []*wal.Frame, 2)
+	active.onApplied(func(f []*wal.Frame) { frames <- f })
+	p := dial(t, path)
+	p.pipeline("HELLO 3", "CLIENT TRACKING ON", "GET k")
+	p.send("SET k 1\r\n")
+	s.Applied(<-frames)
+	expect(t, []string{p.reply(), p.reply()}, "+OK", `["invalidate" ["k"]]`)
+	expect(t, []string{p.do("GET k"), p.do("SET k 2"), p.reply()}, `"1"`, "+OK", `["invalidate" nil]`)
+}
+
+// The listener of ServeAsActive forwards and says "master", although client.forward is off.
+func TestServeAsActive(t *testing.T) {
+	b := newFake(t)
+	makeStandby(b)
+	_, open := activeNode(t)
+	f := &fakeForwarder{changed: make(chan struct{}), open: open}
+	s, _ := startServer(t, Options{Backend: b, Messages: f, Password: "secret"})
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = s.ServeAsActive(l, true) }() // until the server shuts down
+	nc, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	p := peerOf(t, nc)
+	expect(t, []string{p.do("INCR n"), p.do("AUTH secret"), p.do("INCR n")}, "-NOAUTH Authentication required.", "+OK", ":1")
+	for line, want := range map[string]string{
+		"ROLE": `["master"`, "HELLO": `"role" "master"`, "INFO replication": "role:master", "INFO keyspace": "db0:keys=1,",
+	} {
+		if got := p.do(line); !strings.Contains(got, want) {
+			t.Errorf("%s: %s lacks %s", line, got, want)
+		}
+	}
+	if n := s.DisconnectClients("failover"); n != 0 {
+		t.Errorf("a failover closed %d connections", n)
+	}
+}

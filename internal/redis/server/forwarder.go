@@ -1,0 +1,275 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/forward"
+	"repld/internal/redis/resp"
+	"repld/wal"
+)
+
+// forwarder executes the batches of a session while this node is a standby. It turns their commands
+// into requests to the active, and the answers into replies. The state of the connection (protocol,
+// name, MULTI queue) stays on this node. The active sees only whole commands, whole transactions
+// and the keys of WATCH.
+//
+// A command is sent again only if it is known to have had no effect (R21): see
+// [forwarder.recoverAnswer].
+type forwarder struct {
+	s     *Session
+	links forward.Client
+
+	reported  bool    // REPLD.EPOCH told the client that its commands are forwarded
+	written   wal.LSN // Written of the last answer
+	unapplied wal.LSN // see awaitOwnInvalidations
+
+	// Set while the batch is one command that may block on the active.
+	wait    *wait
+	waitCtx context.Context // ends with wait
+	tried   bool            // an attempt to forward that command has failed
+	sent    bool            // an active may have received it
+}
+
+// run executes the batch, forwarding commands to the active as needed. It returns early if this
+// node becomes the active.
+func (f *forwarder) run() {
+	s := f.s
+	s.mode, s.miss = modeView, nil
+	s.readClocks()
+	if first := &s.batch[s.next]; (s.mayBlockOnKey() || first.cmd != nil && first.cmd.IsWait()) && f.runsOnActive(first) {
+		w, ctx, end := s.beginWait(waitForData)
+		f.wait, f.waitCtx, f.tried, f.sent = w, ctx, false, false
+		defer func() {
+			end()
+			f.wait, f.waitCtx = nil, nil
+		}()
+	}
+	for s.next < len(s.batch) && !s.closing {
+		e := &s.batch[s.next]
+		if !f.runsOnActive(e) {
+			s.next++
+			f.runLocal(e)
+			continue
+		}
+		if here := f.forwardCommands(s.info.CloseCtx, f.requestEnd()); here {
+			s.deferRestOfBatch()
+			f.links.CloseLink()
+			return
+		}
+		if s.out.Len() > commands.ChunkBytes {
+			s.deferRestOfBatch() // send these replies first
+		}
+	}
+	s.finishBatch()
+}
+
+// runsOnActive reports whether e is executed by the active, given the session's state before it.
+func (f *forwarder) runsOnActive(e *batchEntry) bool {
+	s := f.s
+	if e.cmd == nil || s.rejectReason(e) != "" {
+		return false
+	}
+	if e.cmd.Name == "exec" {
+		return s.tx.open && !s.tx.dirty && !s.tx.watching && !f.links.WatchLost()
+	}
+	return !s.tx.open && s.needsActive(e.cmd)
+}
+
+// requestEnd returns the end index of the commands, from the next one on, that are forwarded in one
+// request.
+func (f *forwarder) requestEnd() int {
+	s := f.s
+	first := &s.batch[s.next]
+	saves, publishes := false, false
+	return max(s.next+1, s.findInBatch(len(s.batch), func(e *batchEntry) bool {
+		if !f.runsOnActive(e) || e.cmd.Name == "exec" {
+			return true
+		}
+		if s.writeBlock != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
+			return true // reads are still allowed
+		}
+		// PUBLISH leaves no record, so no query could tell whether it was executed.
+		saves, publishes = saves || f.wantsSavedReply(e), publishes || e.cmd.Has(commands.NoRetry)
+		return saves && publishes
+	}))
+}
+
+// runLocal executes a command that is not forwarded, because it only concerns the connection, is
+// queued for EXEC, or ends a transaction.
+func (f *forwarder) runLocal(e *batchEntry) {
+	s := f.s
+	if e.cmd != nil && e.cmd.Name == "exec" && s.tx.open && !s.tx.dirty && s.rejectReason(e) == "" {
+		f.abortExec(e)
+		return
+	}
+	s.runCommand(e)
+}
+
+// abortExec answers an EXEC whose keys were watched on a lost link or a former active, as if one of
+// them had changed.
+func (f *forwarder) abortExec(e *batchEntry) {
+	f.answer(e, f.s.out.NullArray)
+	f.s.tx.discard(f.s)
+}
+
+// forwardCommands forwards the commands up to end, all of which must run on the active, and writes
+// their replies. It returns true if this node has become the active; s.next is then the first
+// unanswered command. It returns early if much output is pending, or if a blocking command must be
+// sent again.
+func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
+	s := f.s
+	limited, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
+	defer cancel()
+	began := time.Now()
+	var last *resp.Error
+	for s.next < end && s.out.Len() <= commands.ChunkBytes && !f.answerIfInterrupted() {
+		changed := s.srv.active.Changed()
+		if s.srv.active.Active() {
+			return true
+		}
+		var refusal *resp.Error
+		l, err := f.linkFor(limited, end)
+		if err == nil {
+			var ok bool
+			if refusal, ok = f.try(ctx, l, end); ok || s.next == end {
+				continue
+			}
+			last = cmp.Or(refusal, last)
+		}
+		f.tried = true
+		if e := &s.batch[s.next]; e.cmd.Name == "exec" && f.links.WatchLost() {
+			s.next++
+			f.abortExec(e) // no part of the transaction was executed
+			return false
+		}
+		if err == nil && s.mayBlockOnKey() {
+			f.prepareBlockingRetry(ctx, began, changed, last != nil)
+			return false
+		}
+		// A client that leaves while there is no active may send its commands again elsewhere.
+		s.presence.Watch()
+		if !forward.AwaitRetry(limited, changed) || (err != nil || refusal != nil) && f.wait == nil && s.presence.Left() {
+			f.refuseRest(end, last)
+		}
+	}
+	return false
+}
+
+// linkFor returns a link on which the commands up to end can be sent.
+func (f *forwarder) linkFor(ctx context.Context, end int) (*forward.Link, error) {
+	if f.anyEffects(end) {
+		if err := f.links.FenceLostRequest(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return f.links.Acquire(ctx)
+}
+
+// try sends one request with some of the commands up to end, and releases l. Commands that it
+// leaves unanswered had no effect. ok is false if the active refused or did not answer.
+func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, ok bool) {
+	s := f.s
+	if s.writeBlock != nil && !f.onlyReads(end) {
+		f.links.Release()
+		f.failCommands(end, s.writeBlock.Error(), s.writeBlock.Error())
+		s.closing = true
+		return nil, true
+	}
+	first := s.next
+	if text := f.unsupportedByActive(l, &s.batch[first]); text != "" {
+		f.links.Release()
+		f.failCommands(first+1, text, text)
+		return nil, true
+	}
+	if f.resolveLastIDs(ctx, l) != nil {
+		f.links.CloseFailedLink(ctx)
+		return nil, false
+	}
+	if f.answerIfInterrupted() { // opening the link took time
+		f.links.Release()
+		return nil, true
+	}
+	end = s.findInBatch(end, func(e *batchEntry) bool { return f.unsupportedByActive(l, e) != "" })
+	refusal, err := f.roundTrip(ctx, l, end)
+	switch {
+	case l.SendClosed():
+		f.links.CloseLink()
+	case err != nil || refusal != nil:
+		f.links.CloseFailedLink(ctx)
+	default:
+		f.links.Release()
+	}
+	if err != nil && !errors.Is(err, forward.ErrNotSent) {
+		f.recoverAnswer(ctx, l, first, end, err)
+	}
+	return refusal, err == nil && refusal == nil
+}
+
+func (f *forwarder) onlyReads(end int) bool {
+	return f.s.findInBatch(end, func(e *batchEntry) bool {
+		return e.cmd.Has(commands.Write) || e.cmd.Name == "exec" && f.s.tx.writes
+	}) == end
+}
+
+// refuseRest refuses the unexecuted commands up to end, because no active was found in time.
+func (f *forwarder) refuseRest(end int, last *resp.Error) {
+	if last == nil {
+		st := f.s.call.groupStatus()
+		last = backend.ReadOnlyError(st.Epoch, st.Active)
+	}
+	last = f.s.clientRefusal(last)
+	if last.Code == "MASTERDOWN" || last.Code == "LOADING" || last.Code == "TRYAGAIN" {
+		f.failCommands(end, last.Error(), last.Error())
+		return
+	}
+	f.failCommands(end, last.Error(), backend.MasterDownError().Error())
+}
+
+// failCommands answers the commands up to end with one error for writes and one for reads.
+func (f *forwarder) failCommands(end int, write, read string) {
+	s := f.s
+	for ; s.next < end; s.next++ {
+		e := &s.batch[s.next]
+		text := read
+		if e.cmd.Has(commands.Write|commands.NoRetry) || e.cmd.Name == "exec" {
+			text = write
+		}
+		f.answer(e, func() {
+			if text == unknownWrite && e.cmd.Has(commands.NoRetry) {
+				// Report no receivers: publishers expect no delivery guarantee, and some exit on an
+				// error.
+				s.out.Int(0)
+				return
+			}
+			s.out.Error(text)
+		})
+		if e.cmd.Name == "exec" {
+			s.tx.discard(s)
+		}
+		if e.cmd.Has(commands.Sequence) && text == unknownRead {
+			f.links.LoseWatch() // a pipelined EXEC must not run without its WATCH
+		}
+	}
+}
+
+// answer writes the reply to e by calling write, and updates the statistics as
+// [Session.runCommand] does.
+func (f *forwarder) answer(e *batchEntry, write func()) {
+	s := f.s
+	from := s.out.BeginReply()
+	e.quiet = s.replyOff || s.skipOne
+	s.skipOne = false
+	s.info.SetLastCommand(e.cmd)
+	write()
+	failed := s.countError(from)
+	if e.quiet {
+		s.out.Truncate(from)
+	}
+	e.from, e.to = from, s.out.Len()
+	s.recordCommandStats(e, e.cmd != nil, failed)
+}

@@ -1,0 +1,115 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/commands/stream"
+	"repld/internal/redis/forward"
+	"repld/internal/redis/resp"
+)
+
+// This file handles forwarded commands that block on the active, and outlive it.
+
+// answerIfInterrupted ends a blocking command that had no effect, if its client has left or was
+// unblocked. It reports whether it did. A command that takes nothing is tried once in any case.
+func (f *forwarder) answerIfInterrupted() bool {
+	s := f.s
+	if f.wait == nil {
+		return false
+	}
+	e := &s.batch[s.next]
+	switch why := f.wait.ended(); {
+	case why == nil, why == backend.ErrWaitCanceled && !f.tried && !f.hasEffects(e):
+		return false
+	case why == errUnblocked:
+		f.answer(e, func() { s.out.Error(unblockedReply) })
+	case why == errBlockTimeout && e.cmd.IsWait():
+		f.answer(e, func() { writeAcked(s.out, e.cmd, 0) })
+	case why == errBlockTimeout:
+		f.answer(e, s.out.NullArray)
+	default:
+		s.closing = true
+	}
+	s.next++
+	return true
+}
+
+// prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its
+// time. A pop whose request was lost may never have seen its keys, so it gets one more try after
+// its timeout.
+func (f *forwarder) prepareBlockingRetry(ctx context.Context, began time.Time, changed <-chan struct{}, refused bool) {
+	s := f.s
+	if f.answerIfInterrupted() {
+		return
+	}
+	e := &s.batch[s.next]
+	if _, ids := lastIDArgs(e); f.sent && len(ids) > 0 {
+		// The next active would resolve "$" again, and skip the entries added meanwhile.
+		s.next, s.closing = s.next+1, true
+		return
+	}
+	var over bool
+	e.args, over = s.reduceTimeout(e, time.Since(began))
+	if over && (refused || e.overdue || !f.hasEffects(e)) {
+		f.answer(e, s.out.NullArray)
+		s.next++
+		return
+	}
+	e.overdue = over
+	forward.AwaitRetry(ctx, changed)
+}
+
+// lastIDArgs returns the keys that a blocking XREAD reads from the ID "$", and the indexes of those
+// IDs in its arguments.
+func lastIDArgs(e *batchEntry) (keys []string, ids []int) {
+	if !e.mayBlock || e.cmd.Name != "xread" {
+		return nil, nil
+	}
+	var all []int
+	e.cmd.EachKey(e.args, func(i int, _ commands.KeyAccess) bool {
+		all = append(all, i)
+		return true
+	})
+	for _, key := range all {
+		if id := key + len(all); id < len(e.args) && string(e.args[id]) == "$" {
+			keys, ids = append(keys, string(e.args[key])), append(ids, id)
+		}
+	}
+	return keys, ids
+}
+
+// resolveLastIDs replaces each "$" in a blocking XREAD with the last ID of its stream, so that the
+// command means the same at any later active. An active of an older version leaves them as they
+// are. It fails only if l has failed.
+func (f *forwarder) resolveLastIDs(ctx context.Context, l *forward.Link) error {
+	s := f.s
+	e := &s.batch[s.next]
+	keys, ids := lastIDArgs(e)
+	if len(keys) == 0 {
+		return nil
+	}
+	last, err := l.CallIn(ctx, s.call.DB, s.srv.opts.Limits, append([]string{"repld.lastids"}, keys...)...)
+	if _, replied := errors.AsType[*resp.Error](err); err != nil && !replied {
+		return err
+	}
+	if len(last) == len(ids) {
+		e.args = slices.Clone(e.args)
+		for i, id := range ids {
+			e.args[id] = last[i]
+		}
+	}
+	return nil
+}
+
+// cmdLastIDs implements REPLD.LASTIDS key [key ...]; see package forward.
+func cmdLastIDs(c *call) error {
+	if !c.s.relayed {
+		return c.Fail(errStandbysOnly)
+	}
+	return stream.WriteLastIDs(&c.Call)
+}

@@ -1,0 +1,99 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/forward"
+)
+
+// This file implements a standby's recovery from a lost answer to a forwarded request (R13, R21).
+
+var errNoSavedReply = errors.New("the active has no saved reply")
+
+// wantsSavedReply reports whether the active should save the replies of a request that contains e.
+// Job queues are built from blocking pops, scripts and transactions, and treat an unknown outcome
+// as a failed job. Requests with only other writes avoid the cost.
+func (f *forwarder) wantsSavedReply(e *batchEntry) bool {
+	if e.cmd.Name == "exec" {
+		return f.s.tx.writes
+	}
+	return e.cmd.Has(commands.Write) && (e.mayBlock || e.cmd.Group == "scripting")
+}
+
+// hasEffects reports whether e may write or publish.
+func (f *forwarder) hasEffects(e *batchEntry) bool {
+	const effects = commands.Write | commands.NoRetry
+	if e.cmd.Name == "exec" {
+		return slices.ContainsFunc(f.s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(effects) })
+	}
+	return e.cmd.Has(effects)
+}
+
+// anyEffects reports whether a command from s.next to end may write or publish.
+func (f *forwarder) anyEffects(end int) bool { return f.s.findInBatch(end, f.hasEffects) < end }
+
+// recoverAnswer is called when the commands from first to end were sent on l, and those from s.next
+// on got no reply. It answers all commands that must not run again. Any remaining commands had no
+// effect.
+func (f *forwarder) recoverAnswer(ctx context.Context, l *forward.Link, first, end int, cause error) {
+	s := f.s
+	if !f.anyEffects(end) {
+		return
+	}
+	// The reply to a transaction is that of its last command. It is alone in its request.
+	index := s.next - first + f.wireCommandCount(&s.batch[first]) - 1
+	if q := l.LastRequestQuery(index, end-s.next); q.Number != 0 {
+		ctx, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
+		defer cancel()
+		o, err := f.links.AwaitOutcome(ctx, q)
+		if err == nil {
+			f.writeSavedReplies(o)
+			return
+		}
+		cause = errors.Join(cause, err)
+	}
+	f.links.GiveUp(l)
+	f.answerUnknown(end, cause)
+}
+
+// writeSavedReplies answers the commands that an outcome has replies for.
+func (f *forwarder) writeSavedReplies(o forward.Outcome) {
+	f.written = 0
+	for rest := o.Replies; len(rest) > 0; {
+		unknown := slices.IndexFunc(rest, func(reply []byte) bool { return len(reply) > 0 })
+		if unknown == 0 {
+			f.s.lastWrite = o.Last
+			f.relayReply(rest[0])
+			rest = rest[1:]
+			continue
+		}
+		if unknown < 0 {
+			unknown = len(rest)
+		}
+		f.answerUnknown(f.s.next+unknown, errNoSavedReply)
+		rest = rest[unknown:]
+	}
+	if len(o.Replies) > 0 {
+		f.awaitOwnInvalidations(o.Last.LSN)
+	}
+}
+
+// answerUnknown answers the commands up to end, whose outcome cannot be determined (R13). For a
+// blocking command it closes the connection instead; see [Session.finishBlocked].
+func (f *forwarder) answerUnknown(end int, why error) {
+	s := f.s
+	s.lastWrite = forward.LastWritePos{LSN: unknownLSN}
+	s.srv.stats.Unknown.Add(1)
+	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
+	if s.mayBlockOnKey() {
+		s.next, s.closing = end, true
+		return
+	}
+	if _, selects := s.tx.selectedDB(); selects || s.tx.local > 0 {
+		s.closing = true // the state of the connection is now unknown
+	}
+	f.failCommands(end, unknownWrite, unknownRead)
+}

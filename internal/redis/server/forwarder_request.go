@@ -1,0 +1,217 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/forward"
+	"repld/internal/redis/resp"
+	"repld/internal/redis/tracking"
+	"repld/wal"
+)
+
+// roundTrip sends the commands from s.next to end and receives the replies of those that were
+// executed. refusal gives the reason why the others were not, unless the answer was full.
+func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, err error) {
+	s := f.s
+	defer context.AfterFunc(ctx, l.Abort)()
+	s.trackForwarded(end)
+	writes := !f.onlyReads(end)
+	head, err := f.exchange(l, end)
+	if err != nil {
+		return nil, err
+	}
+	f.updateWritePos(head.Last)
+	f.written = head.Written
+	lengths := head.Lengths
+	for s.next < end {
+		n := f.wireCommandCount(&s.batch[s.next])
+		if n > len(lengths) {
+			break
+		}
+		reply, err := l.ReceiveReplies(lengths[:n], s.srv.opts.MaxOutputBytes)
+		if err != nil {
+			return nil, err
+		}
+		lengths = lengths[n:]
+		f.relayReply(reply)
+	}
+	// Discard the replies to the first commands of an unfinished transaction, which had no effects.
+	if _, err := l.ReceiveReplies(lengths, s.srv.opts.MaxOutputBytes); err != nil {
+		return nil, err
+	}
+	if writes && len(head.Lengths) > 0 {
+		f.awaitOwnInvalidations(head.Last.LSN)
+	}
+	switch {
+	case head.Refusal == "" && s.next < end:
+		return nil, errors.New("the active answered too few commands")
+	case head.Refusal == "", head.Refusal == forward.AnswerFull:
+		return nil, nil
+	}
+	code, text, _ := strings.Cut(head.Refusal, " ")
+	return &resp.Error{Code: code, Message: text}, nil
+}
+
+// exchange sends the commands from s.next to end and waits for the header of the answer. If the
+// wait of a blocking command ends meanwhile, it tells the active at once (R25).
+func (f *forwarder) exchange(l *forward.Link, end int) (forward.AnswerHeader, error) {
+	err := f.send(l, end)
+	f.sent = f.sent || !errors.Is(err, forward.ErrNotSent)
+	if err != nil {
+		return forward.AnswerHeader{}, err
+	}
+	if f.wait != nil {
+		defer l.CloseSendWhenDone(f.waitCtx, f.s.srv.opts.ForwardWait)()
+	}
+	return l.ReceiveHeader()
+}
+
+// send writes a request with the commands from s.next to end.
+func (f *forwarder) send(l *forward.Link, end int) error {
+	s := f.s
+	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.user.Rights()}
+	for i := s.next; i < end; i++ {
+		r.Commands += f.wireCommandCount(&s.batch[i])
+	}
+	if l.Version >= forward.VersionOutcomes && s.findInBatch(end, f.wantsSavedReply) < end {
+		r.Number, r.Stamp = l.NextRequestNumber(), s.srv.opts.Backend.Status().Committed
+	}
+	return l.Send(r, func(b []byte) []byte {
+		for i := s.next; i < end; i++ {
+			e := &s.batch[i]
+			if e.cmd.Name == "exec" {
+				b = forward.AppendCommand(b, [][]byte{[]byte("MULTI")})
+				for _, q := range s.tx.queued {
+					if !concernsConnection(q.cmd) {
+						b = forward.AppendCommand(b, q.args)
+					}
+				}
+			}
+			b = forward.AppendCommand(b, e.args)
+		}
+		return b
+	})
+}
+
+// wireCommandCount returns the number of commands that are sent over the link for e.
+func (f *forwarder) wireCommandCount(e *batchEntry) int {
+	if e.cmd.Name == "exec" {
+		return len(f.s.tx.queued) - f.s.tx.local + 2
+	}
+	return 1
+}
+
+// relayReply answers the next command with the active's reply.
+func (f *forwarder) relayReply(reply []byte) {
+	s := f.s
+	e := &s.batch[s.next]
+	s.next++
+	if e.cmd.Name == "exec" {
+		f.relayExecReply(e, reply)
+		return
+	}
+	// The active refuses a write in the header of its answer, never in a reply.
+	e.scriptError = e.cmd.RunsScript() && e.cmd.Has(commands.Write)
+	f.answer(e, func() { s.out.Raw(reply) })
+	if e.cmd.Has(commands.Sequence) && len(reply) > 0 && reply[0] == '+' {
+		f.links.SetWatching(true)
+	}
+}
+
+// concernsConnection reports whether a command in a forwarded transaction is executed by the node
+// that has the client's connection. That happens once the active has executed the others.
+func concernsConnection(cmd *commands.Command) bool {
+	return strings.HasPrefix(cmd.Full, "client|") || cmd.Has(commands.PubSub) && cmd.Has(commands.Unbatched)
+}
+
+func (f *forwarder) relayExecReply(e *batchEntry, reply []byte) {
+	s := f.s
+	executed := reply[0] == '*' && reply[1] != '-'
+	f.answer(e, func() {
+		if executed && s.tx.local > 0 {
+			f.completeTransaction(reply)
+		} else {
+			s.out.Raw(reply)
+		}
+	})
+	if db, ok := s.tx.selectedDB(); ok && executed {
+		s.call.DB = db
+	}
+	f.links.SetWatching(false) // EXEC has unwatched the keys on the active
+	s.tx.discard(s)
+}
+
+// completeTransaction executes the queued commands that concern the connection, and merges their
+// replies with those in reply, which is the active's reply to EXEC.
+func (f *forwarder) completeTransaction(reply []byte) {
+	s, c := f.s, &f.s.call
+	c.InExec, s.tx.open = true, false
+	defer func() { c.InExec = false }()
+	c.W.Array(len(s.tx.queued))
+	rest := resp.Elements(reply)
+	for _, q := range s.tx.queued {
+		if concernsConnection(q.cmd) {
+			c.Cmd, c.Args = q.cmd, q.args
+			q.cmd.Stats.Calls.Add(1)
+			s.replyIfError(c.W.Len(), q.cmd.Do(&c.Call))
+			continue
+		}
+		n := resp.ReplyLen(rest)
+		c.W.Raw(rest[:n])
+		rest = rest[n:]
+	}
+}
+
+// writePosFor returns the last-write position to send with the commands up to end. If the position
+// is unknown, a WAIT must count no standbys, so unknownLSN is sent. If a write comes first, zero is
+// sent instead, because an older active reports a write's position only if it is after the one that
+// it was given.
+func (f *forwarder) writePosFor(end int) forward.LastWritePos {
+	s := f.s
+	if s.lastWrite.LSN != unknownLSN {
+		return s.lastWrite
+	}
+	for i := s.next; i < end; i++ {
+		if s.batch[i].cmd.IsWait() {
+			return s.lastWrite
+		}
+		if s.batch[i].cmd.Has(commands.Write) || s.batch[i].cmd.Name == "exec" {
+			break
+		}
+	}
+	return forward.LastWritePos{}
+}
+
+// updateWritePos stores the last-write position from an answer, unless the answer only echoes the
+// one that was sent.
+func (f *forwarder) updateWritePos(at forward.LastWritePos) {
+	if at.LSN != 0 && (at.LSN != f.s.lastWrite.LSN || at.Epoch != 0) {
+		f.s.lastWrite = at
+	}
+}
+
+// maxApplyWait is how long the reply to a tracking client's write waits for this node to apply it.
+const maxApplyWait = time.Second
+
+// awaitOwnInvalidations waits until this node has applied a client's write at lsn and so has
+// invalidated what it changed. The client would otherwise read its old value from its cache. If
+// this node is too far behind, it invalidates all of the client's keys instead.
+func (f *forwarder) awaitOwnInvalidations(lsn wal.LSN) {
+	s, t := f.s, &f.s.pushes.trackingState
+	if t.subscriber == nil || t.mode.NoLoop || lsn == unknownLSN || s.call.groupStatus().Mode == "lagged" {
+		return // on a lagged standby, each read is invalidated at once
+	}
+	if s.srv.tracking.Invalidated(f.unapplied) {
+		ctx, cancel := context.WithTimeout(s.info.CloseCtx, maxApplyWait)
+		defer cancel()
+		if s.srv.tracking.AwaitInvalidated(ctx, lsn) {
+			return
+		}
+	}
+	f.unapplied = lsn
+	s.Invalidate(tracking.NewInvalidation())
+}

@@ -1,0 +1,270 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
+	"repld/internal/redis/forward"
+	"repld/internal/redis/resp"
+)
+
+// ServeForwarded executes the commands that a standby forwards over nc (see package forward). It
+// returns when nc or the server closes, or when this node is no longer the active.
+func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Version) error {
+	session := newSession(s, s.lastID.Add(1), "forwarded:"+peer, "forwarded", false)
+	session.relayed = true
+	session.setAuthed(true) // the standby has authenticated the client
+	closed, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	session.presence = conn.NewPresence(nc, session.ClientLeft)
+	session.served = forward.NewServedLink(session.presence, nc, version, s.opts.Backend.Status().Epoch)
+	h := &linkHandler{s: session, conn: nc, link: session.served}
+	session.info.CloseCtx = closed
+	session.info.Interrupt = func() {
+		cancel()
+		session.presence.Leave()
+		h.wake()
+	}
+	if !s.register(session, func() { _ = nc.Close() }) {
+		// Nothing else would close this link; fails only if already closed.
+		_ = nc.SetWriteDeadline(time.Now().Add(s.grace))
+		if h.link.Greet() == nil {
+			h.sendFinalRefusal()
+		}
+		return backend.ErrClosed
+	}
+	defer s.unregister(session)
+	defer session.Close()
+	defer session.presence.StopWatching()
+	defer func() {
+		if v := recover(); v != nil {
+			s.reportPanic(session.info.ID, v)
+		}
+	}()
+	return h.serve(s.ctx)
+}
+
+// maxAnswerBytes limits the size of an answer, not counting its last reply.
+const maxAnswerBytes = 4 << 20
+
+// errLinkClosed refuses what a link has not executed when it is closed or fenced.
+var errLinkClosed = resp.Errorf("READONLY", "this link to the active is closed")
+
+// linkHandler drives the session of one forwarding link on the active, as a [conn.Conn] drives that
+// of a client. Each request may come from another client of the standby.
+type linkHandler struct {
+	s    *Session
+	conn net.Conn
+	link *forward.ServedLink
+
+	// The request in progress.
+	mayHaveExecuted bool
+	lengths         []uint32
+	refusal         string
+}
+
+// serve greets the standby and answers it until the link ends. The session must be registered
+// before the greeting, so that a query finds the link.
+func (h *linkHandler) serve(ctx context.Context) error {
+	err := h.link.Greet()
+	for err == nil {
+		err = h.serveMessage(ctx)
+	}
+	if h.s.info.CloseRequested.Load() && !h.mayHaveExecuted {
+		h.sendFinalRefusal()
+		return nil
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// wake interrupts the wait for a request. A request that is being executed is answered first.
+func (h *linkHandler) wake() {
+	_ = h.conn.SetReadDeadline(time.Unix(1, 0)) // fails only if closed, which also wakes the reader
+}
+
+// sendFinalRefusal refuses any request that is still in transit. No part of it was or will be
+// executed, because only complete requests are.
+func (h *linkHandler) sendFinalRefusal() {
+	refusal := h.refusalIfNotActive()
+	if refusal == nil {
+		refusal = errLinkClosed
+	}
+	_ = h.link.Refuse(refusal.Error()) // if this fails, the standby sees the link close
+}
+
+// serveMessage reads, executes and answers one request or query.
+func (h *linkHandler) serveMessage(ctx context.Context) error {
+	h.mayHaveExecuted, h.lengths, h.refusal = false, h.lengths[:0], ""
+	if h.s.presence.StopWatching() && h.s.info.CloseRequested.Load() {
+		h.wake() // its deadline was just cleared
+	}
+	r, query, err := h.link.Receive(h.s.in)
+	if err != nil {
+		return err
+	}
+	if query != nil {
+		return h.serveQuery(*query)
+	}
+	h.mayHaveExecuted = true
+	if err := h.loadClientState(r); err != nil {
+		h.refusal = "NOPERM the active cannot read this user's ACL rules: " + err.Error()
+	} else if err := h.execute(ctx, r.Commands); err != nil {
+		return err
+	}
+	return h.answer()
+}
+
+// loadClientState gives the session the state of the client that sent a request.
+func (h *linkHandler) loadClientState(r forward.Request) (err error) {
+	s := h.s
+	s.setProto(r.Proto)
+	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
+	s.user, err = s.srv.rights.User(s.srv.shared.Table, r.Rights)
+	return err
+}
+
+func (h *linkHandler) serveQuery(q forward.OutcomeQuery) error {
+	o, err := h.s.srv.forwardedOutcome(h.s.info.CloseCtx, q)
+	if err == nil {
+		return h.link.AnswerQuery(o)
+	}
+	if err := h.link.Refuse(err.Error()); err != nil {
+		return err
+	}
+	return io.EOF
+}
+
+// execute runs the request's commands until one batch is refused or the answer is full.
+func (h *linkHandler) execute(ctx context.Context, count int) error {
+	s := h.s
+	for len(h.lengths) < count {
+		from := s.out.Len()
+		if refusal := h.refusalIfNotActive(); refusal != nil {
+			h.refusal = refusal.Error()
+			return nil
+		}
+		if h.link.Fenced() {
+			return io.EOF // the standby no longer waits for the answer
+		}
+		if from > maxAnswerBytes && !s.batchInProgress() && !s.tx.open {
+			h.refusal = forward.AnswerFull
+			s.discardInput()
+			return nil
+		}
+		s.refused = nil
+		switch st := s.Step(ctx); st {
+		case conn.Waiting:
+			h.awaitBackend(ctx)
+		case conn.Blocking:
+			s.RunBlocking(ctx)
+		case conn.NeedInput:
+			return errors.New("forwarded request has fewer commands than it says")
+		case conn.Flush, conn.Deliver, conn.Closing:
+		}
+		if s.closing && s.refused == nil && (s.batchInProgress() || s.closesIfUnknown()) {
+			return io.EOF // without an answer
+		}
+		if s.batchInProgress() {
+			continue // a read batch or a streamed reply has more chunks
+		}
+		refusal := s.refused
+		if refusal == nil && s.mode == modeView && h.readsFailed() {
+			refusal = h.refusalIfNotActive()
+		}
+		if refusal != nil {
+			s.out.Truncate(from)
+			h.refusal = refusal.Error()
+			return nil
+		}
+		s.sendPublished() // not earlier, because the standby resends a refused batch
+		for i := range s.batch {
+			h.lengths = append(h.lengths, uint32(s.batch[i].to-s.batch[i].from))
+		}
+		if s.closing && len(h.lengths) < count {
+			return errors.New("forwarded session ended")
+		}
+	}
+	return nil
+}
+
+// awaitBackend waits for the Backend's result and passes it to the session.
+func (h *linkHandler) awaitBackend(ctx context.Context) {
+	var progress <-chan time.Time
+	if h.s.blockState.onKeys != nil && h.link.SavesReplies() {
+		progress = time.Tick(forward.ProgressInterval)
+	}
+	for {
+		select {
+		case <-h.s.ResultReady():
+			h.s.SettleBatch()
+			return
+		case <-ctx.Done():
+			h.s.AbandonSubmission()
+			return
+		case <-progress:
+			if h.link.SendProgress(h.s.srv.opts.Backend.Status().Committed) != nil {
+				_ = h.conn.Close() // no answer may follow a partly written message
+				h.s.presence.Leave()
+			}
+		}
+	}
+}
+
+// refusalIfNotActive returns a READONLY error, or nil if this node is the active.
+func (h *linkHandler) refusalIfNotActive() *resp.Error {
+	if h.s.srv.opts.Backend.Active() {
+		return nil
+	}
+	st := h.s.srv.opts.Backend.Status()
+	if st.Role == backend.RoleActive {
+		return nil
+	}
+	return backend.ReadOnlyError(st.Epoch, st.Active)
+}
+
+// readsFailed reports whether a read in the batch failed because of the node's state.
+func (h *linkHandler) readsFailed() bool {
+	for i := range h.s.batch {
+		e := &h.s.batch[i]
+		if code, _ := retryableCode(h.s.out.Bytes()[e.from:e.to]); code == "MASTERDOWN" || code == "LOADING" {
+			return true
+		}
+	}
+	return false
+}
+
+func (h *linkHandler) answer() error {
+	s := h.s
+	err := h.link.Answer(forward.AnswerHeader{Last: s.lastWrite, Lengths: h.lengths, Refusal: h.refusal}, s.out.Bytes())
+	s.ClearOutput()
+	if err == nil && h.refusal != "" && h.refusal != forward.AnswerFull {
+		return io.EOF // close the link, so that the rest of the request is not executed
+	}
+	return err
+}
+
+// recordForwarded completes the record of a forwarded command, whose reply is given. It saves the
+// reply if the request wants that.
+func (s *Session) recordForwarded(t *kv.Txn, reply []byte, published bool) error {
+	l, e := s.served, s.current
+	l.NoteRecord(t)
+	blocked := len(reply) == 0
+	if !l.SavesReplies() || blocked || !e.cmd.Has(commands.Write) && e.cmd.Name != "exec" {
+		return nil
+	}
+	if e.receipt {
+		reply = nil // a receipt is only known after the commit
+	}
+	w := forward.ExecutedWrite{Index: e.index, Reply: reply, HasEffect: t.Changed() || published}
+	return l.SaveReply(t, w, s.srv.opts.ForwardWait)
+}

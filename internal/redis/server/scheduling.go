@@ -1,0 +1,70 @@
+package server
+
+import (
+	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
+)
+
+var _ conn.Session = (*Session)(nil)
+
+// This file has what package conn needs to know to choose the goroutine that drives a session.
+
+// SetOnLoop implements [conn.Session].
+func (s *Session) SetOnLoop(yes bool) { s.inLoop = yes }
+
+// mayStallLoop reports whether the batch may block or run long enough to delay other connections.
+func (s *Session) mayStallLoop() bool {
+	switch first := &s.batch[0]; {
+	case len(s.batch) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched):
+		return true
+	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch):
+		return true
+	case s.onlyReadsData():
+		return !s.srv.opts.Backend.ReadyToRead()
+	}
+	return !s.srv.opts.Backend.Ready()
+}
+
+// onlyReadsData reports whether the batch needs nothing but a view.
+func (s *Session) onlyReadsData() bool {
+	for i := range s.batch {
+		if cmd := s.batch[i].cmd; cmd == nil || !cmd.Has(commands.Read) {
+			return false
+		}
+	}
+	return !s.needsSequencer
+}
+
+// missScore summarizes the recent commands of a connection. It rises if more than a fifth of the
+// reads miss the block cache, and falls with every write.
+type missScore int
+
+const (
+	coldScore    missScore = 64
+	maxMissScore missScore = 96
+)
+
+func (m *missScore) add(n missScore) { *m = min(max(*m+n, 0), maxMissScore) }
+
+func (m *missScore) recordWrite() { m.add(-16) }
+
+func (m *missScore) recordRead(missed bool) {
+	if missed {
+		m.add(4)
+	} else {
+		m.add(-1)
+	}
+}
+
+// IsCold implements [conn.Session]. A connection that writes much is not cold: the workers would
+// only compete for the sequencer lock, and commit smaller frames.
+func (s *Session) IsCold() bool { return s.misses >= coldScore }
+
+// RetryWithoutFetch implements [conn.Session].
+func (s *Session) RetryWithoutFetch(enqueue func() bool) bool {
+	if s.miss == nil || s.needsSequencer || len(s.batch) != 1 || s.batch[0].restarts != 1 || !enqueue() {
+		return false
+	}
+	s.miss, s.batch[0].requeued = nil, true
+	return true
+}
