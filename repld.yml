@@ -111,6 +111,9 @@ client:
   # other nodes on each read, and local does not check and may return stale data.
   reads: linearizable
   forward: off                    # on: a standby forwards unix socket commands to the active
+  # A second TCP address, which takes writes in every role by forwarding them. It has the TLS
+  # settings and users of tcp, and does not need forward: on. Default: none.
+  # forward_listen: 127.0.0.1:6380
   forward_wait: 10s               # how long a forwarded command waits for an active
   standby_reads: false            # true: a standby answers reads, which may be stale
   # Socket of repld-address, which assigns a virtual IP to the active's host. Default: none.

@@ -72,11 +72,12 @@ password, users and archive, and joins the running cluster with replctl node add
 	f.StringVar(&c.Archive, "archive", "", "`URL` that backups and the log go to: file:///backup/repld, or s3://bucket/prefix?endpoint=host:port")
 	f.IntVar(&c.Port, "port", 7600, "port for traffic between nodes")
 	f.IntVar(&c.ClientPort, "client-port", 6379, "port for clients (TLS)")
+	f.IntVar(&c.ForwardPort, "forward-port", 0, "`port` for clients (TLS) on which every data node takes writes, for load balancers and clients without Sentinel support (default: none)")
 	f.IntVar(&c.SentinelPort, "sentinel-port", 26379, "port of the Sentinel API, where Redis clients discover the active")
 	f.IntVar(&c.Shards, "shards", 0, "turn on cluster mode, and divide the keys among this `number` of groups")
 	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness (default: 3 if possible)")
 	f.StringVar(&add, "add", "", "write only the folder of a node that joins: `NAME=HOST`, or NAME=HOST:witness")
-	for _, inherited := range []string{"user", "address", "also", "archive", "port", "client-port", "sentinel-port", "shards", "copies"} {
+	for _, inherited := range []string{"user", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies"} {
 		cmd.MarkFlagsMutuallyExclusive("add", inherited)
 	}
 	return cmd

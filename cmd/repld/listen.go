@@ -40,7 +40,7 @@ func (d *daemon) listen() (out []service, err error) {
 	for _, l := range listeners {
 		out = append(out, service{
 			name:  "clients at " + l.Addr().String(),
-			serve: func() error { return d.data.ServeClients(l.Listener, l.auth) },
+			serve: func() error { return l.serve(l.Listener) },
 			// The node has closed it already unless it failed early.
 			stop: func() { _ = l.Close() },
 		})

@@ -2,20 +2,17 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/unixsocket"
 	"repld/internal/group"
 	"repld/internal/group/archiving"
 	"repld/internal/group/healthcheck"
 	"repld/internal/group/store"
 	"repld/internal/node"
-	"repld/internal/operate/certs"
 	"repld/internal/operate/config"
 	"repld/internal/operate/vip"
 	"repld/internal/redis/resp"
@@ -159,42 +156,4 @@ func codecOf(name string) wal.Codec {
 		return wal.CodecNone
 	}
 	return wal.CodecS2
-}
-
-// clientListeners opens the sockets for clients; with auth, a listener's clients have to give the
-// password.
-func (d *daemon) clientListeners() ([]clientListener, error) {
-	c := d.config
-	l, err := unixsocket.Listen(c.Client.Socket, c.Client.SocketMode)
-	if err != nil {
-		return nil, err
-	}
-	if l, err = d.restrictToUsers(l, "client", "-NOPERM this user may not connect to this socket\r\n", c.Client.Users, c.Client.Groups); err != nil {
-		return nil, err
-	}
-	// Without a password, the socket file's permissions control access. ACL users may still log in
-	// there, which only reduces their rights.
-	out := []clientListener{{Listener: l, auth: c.Client.Password != ""}}
-	if c.Client.TCP == "" {
-		return out, nil
-	}
-	t, err := net.Listen("tcp", c.Client.TCP)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("listen for clients: %w", err), l.Close())
-	}
-	login := c.Client.Password != "" || c.Client.ACLFile != ""
-	if !login && c.Client.TLSCA == "" { // only local clients can connect, so client.users applies
-		if t, err = d.restrictToUsers(t, "client tcp", "-NOPERM this user may not connect to this port\r\n", c.Client.Users, c.Client.Groups); err != nil {
-			return nil, errors.Join(err, l.Close())
-		}
-	}
-	if t, err = withTLS("client", t, certs.ServerOptions{Cert: c.Client.TLSCert, Key: c.Client.TLSKey, ClientCA: c.Client.TLSCA, Logger: d.logger, Files: d.files, LogLimiter: d.node.LogLimiter()}); err != nil {
-		return nil, errors.Join(err, l.Close())
-	}
-	return append(out, clientListener{Listener: t, auth: login}), nil
-}
-
-type clientListener struct {
-	net.Listener
-	auth bool
 }

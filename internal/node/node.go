@@ -222,7 +222,16 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 // ServeClients serves the Redis protocol on l until the node stops; with auth, clients must give
 // the password first.
 func (n *Node) ServeClients(l net.Listener, auth bool) error {
-	err := n.server.Serve(l, auth)
+	return ignoreClosed(n.server.Serve(l, auth))
+}
+
+// ServeAsActive is like [Node.ServeClients], but the clients of l can use this node as the active
+// in every role.
+func (n *Node) ServeAsActive(l net.Listener, auth bool) error {
+	return ignoreClosed(n.server.ServeAsActive(l, auth))
+}
+
+func ignoreClosed(err error) error {
 	if errors.Is(err, backend.ErrClosed) {
 		return nil
 	}

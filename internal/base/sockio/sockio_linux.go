@@ -59,3 +59,17 @@ func Quiet(fd uintptr) bool {
 	}
 	return true
 }
+
+// PeerClosed reports whether the peer of a socket has stopped sending, even if unread input comes
+// before its close. It does not block.
+func PeerClosed(fd uintptr) bool {
+	poll := unix.PollFd{Fd: int32(fd), Events: unix.POLLRDHUP}
+	var noWait unix.Timespec
+	for {
+		n, _, e := unix.RawSyscall6(unix.SYS_PPOLL,
+			uintptr(unsafe.Pointer(&poll)), 1, uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
+		if e != unix.EINTR {
+			return e == 0 && n > 0
+		}
+	}
+}

@@ -8,7 +8,7 @@ import (
 )
 
 // Other systems have no Poller. The server then uses one goroutine per connection, and never calls
-// the remaining stubs.
+// the stubs that need one.
 
 type (
 	Poller struct{}
@@ -32,3 +32,6 @@ func (*Batch) Close()                   {}
 func Recv(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
 func Send(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
 func Quiet(uintptr) bool                { return false }
+
+// PeerClosed returns false. A close is noticed only by reading.
+func PeerClosed(uintptr) bool { return false }

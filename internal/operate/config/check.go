@@ -178,8 +178,11 @@ func (c *Config) checkNames(p *problems) {
 }
 
 func (c *Config) checkAddresses(p *problems) {
-	for _, x := range []struct{ key, addr string }{{"listen", c.Listen}, {"announce", c.Announce}, {"client.tcp", c.Client.TCP}, {"admin.http", c.Admin.HTTP},
-		{"sentinel.listen", c.Sentinel.Listen}, {"sentinel.announce", c.Sentinel.Announce}, {"heartbeat.listen", c.Heartbeat.Listen}} {
+	for _, x := range []namedAddr{
+		{"listen", c.Listen}, {"announce", c.Announce}, {"client.tcp", c.Client.TCP}, {"client.forward_listen", c.Client.ForwardListen},
+		{"admin.http", c.Admin.HTTP}, {"sentinel.listen", c.Sentinel.Listen}, {"sentinel.announce", c.Sentinel.Announce},
+		{"heartbeat.listen", c.Heartbeat.Listen},
+	} {
 		if c.sources[x.key].kind == "default" || x.addr == "" {
 			continue
 		}
@@ -313,7 +316,10 @@ func (c *Config) checkSockets(p *problems) {
 		c.reportError(p, "admin.socket", "is the same path as client.socket, %s", c.Client.Socket)
 	}
 	listeners := map[string]string{}
-	for _, x := range []struct{ key, addr string }{{"listen", c.Listen}, {"heartbeat.listen", c.Heartbeat.Listen}, {"client.tcp", c.Client.TCP}, {"admin.http", c.Admin.HTTP}, {"sentinel.listen", c.Sentinel.Listen}} {
+	for _, x := range []namedAddr{
+		{"listen", c.Listen}, {"heartbeat.listen", c.Heartbeat.Listen}, {"client.tcp", c.Client.TCP},
+		{"client.forward_listen", c.Client.ForwardListen}, {"admin.http", c.Admin.HTTP}, {"sentinel.listen", c.Sentinel.Listen},
+	} {
 		if x.addr == "" || (x.key == "listen" && len(c.Peers) == 0) {
 			continue
 		}
@@ -340,8 +346,10 @@ func (c *Config) checkClient(p *problems) {
 	if c.Client.OutputLimit < c.Client.MaxBulk {
 		c.reportError(p, "client.output_limit", "%v is less than client.max_bulk %v: a client that reads such a value would be disconnected", c.Client.OutputLimit, c.Client.MaxBulk)
 	}
-	if c.Client.TCP != "" && c.Client.PasswordFile == "" && c.Client.ACLFile == "" && !isLoopback(c.Client.TCP) {
-		c.reportError(p, "client.tcp", "%s can be reached from other hosts: set client.password_file or client.acl_file, or listen on 127.0.0.1", c.Client.TCP)
+	for _, l := range c.Client.tcpListeners() {
+		if c.Client.PasswordFile == "" && c.Client.ACLFile == "" && !isLoopback(l.addr) {
+			c.reportError(p, l.key, "%s can be reached from other hosts: set client.password_file or client.acl_file, or listen on 127.0.0.1", l.addr)
+		}
 	}
 }
 
@@ -350,14 +358,16 @@ func (c *Config) checkClient(p *problems) {
 func (c *Config) checkClientExposure(p *problems) {
 	cl := c.Client
 	checkServerTLS(c, p, "client", cl.TLSCert, cl.TLSKey, cl.TLSCA)
-	if cl.TLSCert != "" && cl.TCP == "" {
+	if cl.TLSCert != "" && cl.tcpListeners() == nil {
 		c.reportError(p, "client.tls_cert", "has no effect without client.tcp")
 	}
 	if cl.TLSCert != "" && cl.Insecure {
 		c.reportError(p, "client.insecure", "contradicts client.tls_cert: clients over TCP are either encrypted or in plain text")
 	}
-	if cl.TCP != "" && cl.TLSCert == "" && !cl.Insecure && !isLoopback(cl.TCP) {
-		c.reportError(p, "client.tcp", "%s can be reached from other hosts: set client.tls_cert and client.tls_key, or set `insecure: true` in client to send passwords and data in plain text on a trusted network", cl.TCP)
+	for _, l := range cl.tcpListeners() {
+		if cl.TLSCert == "" && !cl.Insecure && !isLoopback(l.addr) {
+			c.reportError(p, l.key, "%s can be reached from other hosts: set client.tls_cert and client.tls_key, or set `insecure: true` in client to send passwords and data in plain text on a trusted network", l.addr)
+		}
 	}
 	for _, x := range c.Programs() {
 		if !filepath.IsAbs(x.Path) {

@@ -88,7 +88,7 @@ func (c *Config) checkWitness(p *problems) {
 	if c.Token.Store == StoreFile {
 		c.reportError(p, "role", "a witness needs token.store raft or etcd; with store file it has nothing to vote on")
 	}
-	for _, key := range []string{"client.socket", "client.tcp", "client.password_file", "client.acl_file", "apply_delay"} {
+	for _, key := range []string{"client.socket", "client.tcp", "client.forward_listen", "client.password_file", "client.acl_file", "apply_delay"} {
 		if c.sources[key].kind != "default" {
 			c.reportError(p, key, "has no effect on a witness, which serves no clients and holds no data")
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,6 +32,8 @@ type node struct {
 	name, dir                                    string
 	httpAddr, clientAddr, sentinelAddr, peerAddr string
 	admin                                        *admin.Client
+	// client.forward_listen of the latest process; nil before the first. Only the relay needs it.
+	forwardAddr atomic.Pointer[net.TCPAddr]
 }
 
 func newNodes(o Options) (nodes []*node) {
@@ -48,9 +52,17 @@ func newNodes(o Options) (nodes []*node) {
 
 func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
-func (n *node) adminSocket() string  { return filepath.Join(n.dir, "admin.sock") }
-func (n *node) clientSocket() string { return filepath.Join(n.dir, "client.sock") }
-func (n *node) logFile() string      { return n.dir + ".log" }
+// freeAddr returns a loopback address that is not in use.
+func freeAddr() (*net.TCPAddr, error) {
+	l, err := net.Listen("tcp", loopback(0))
+	if err != nil {
+		return nil, err
+	}
+	return l.Addr().(*net.TCPAddr), l.Close()
+}
+
+func (n *node) adminSocket() string { return filepath.Join(n.dir, "admin.sock") }
+func (n *node) logFile() string     { return n.dir + ".log" }
 
 // status returns the node's own status, or the zero value if it does not answer.
 func (n *node) status(ctx context.Context) admin.NodeStatus {
@@ -108,11 +120,16 @@ func (c *cluster) runProcess(ctx context.Context, n *node) error {
 		return err
 	}
 	defer func() { _ = log.Close() }()
+	forward, err := freeAddr()
+	if err != nil {
+		return err
+	}
+	n.forwardAddr.Store(forward)
 	cmd := exec.CommandContext(ctx, c.o.Program,
 		"--cluster", clusterName, "--node", n.name, "--data", n.dir,
 		"--peers", c.list(func(p *node) string { return p.name + "=" + p.peerAddr }), "--insecure",
 		"--failover-mode", "automatic", "--client-forward", "on", "--client-tcp", n.clientAddr,
-		"--sentinel-listen", n.sentinelAddr, "--admin-http", n.httpAddr)
+		"--client-forward-listen", forward.String(), "--sentinel-listen", n.sentinelAddr, "--admin-http", n.httpAddr)
 	// The environment may name the configuration, sockets or archive of a real cluster.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "REPLD_")

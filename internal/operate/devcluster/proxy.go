@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// serveClients relays each connection to the unix socket of a node, which forwards commands to the
-// active. Clients thus need only one address.
+// serveClients relays each connection to client.forward_listen of a node, which takes writes in
+// every role. Clients thus need only one address.
 func (c *cluster) serveClients(ctx context.Context, l net.Listener) error {
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 	for {
@@ -23,7 +23,7 @@ func (c *cluster) serveClients(ctx context.Context, l net.Listener) error {
 
 func (c *cluster) serveClient(client net.Conn) {
 	for _, n := range c.standbysFirst() {
-		server, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: n.clientSocket()})
+		server, err := net.DialTCP("tcp", nil, n.forwardAddr.Load())
 		if err == nil {
 			relay(client, server)
 			return
@@ -39,7 +39,7 @@ func (c *cluster) standbysFirst() []*node {
 }
 
 // relay copies in both directions until the server disconnects, and closes both connections.
-func relay(client net.Conn, server *net.UnixConn) {
+func relay(client net.Conn, server *net.TCPConn) {
 	var requests sync.WaitGroup
 	requests.Go(func() {
 		_, _ = io.Copy(server, client)

@@ -78,9 +78,12 @@ type nodeFolder struct {
 	Cluster, Node, Role string
 	Peers               []struct{ Name, Addr, Role string }
 	Join                []string
-	Client              struct{ TCP string }
-	Sentinel            struct{ Listen, Announce string }
-	Archive             struct {
+	Client              struct {
+		TCP           string
+		ForwardListen string `yaml:"forward_listen"`
+	}
+	Sentinel struct{ Listen, Announce string }
+	Archive  struct {
 		URL, Retain string
 		BackupEvery string `yaml:"backup_every"`
 	}
@@ -145,6 +148,7 @@ func (f nodeFolder) cluster() (*Cluster, error) {
 		_, c.Port = splitAddr(f.Join[0])
 	}
 	_, c.ClientPort = splitAddr(f.Client.TCP)
+	_, c.ForwardPort = splitAddr(f.Client.ForwardListen)
 	_, c.SentinelPort = splitAddr(f.Sentinel.Listen)
 	f.readShards(c)
 	if c.Port == 0 || c.ClientPort == 0 || c.SentinelPort == 0 {

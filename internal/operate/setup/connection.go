@@ -12,13 +12,14 @@ import (
 const ConnectionFile = "connection.env"
 
 func (c *Cluster) connectionSettings(u User, password string) []byte {
-	var nodes, sentinels []string
+	var nodes, sentinels, forwarding []string
 	for _, n := range c.Nodes {
 		sentinels = append(sentinels, net.JoinHostPort(n.Host, strconv.Itoa(c.SentinelPort)))
 		if !n.Witness {
 			for _, port := range c.clientPorts(n.Name) {
 				nodes = append(nodes, net.JoinHostPort(n.Host, strconv.Itoa(port)))
 			}
+			forwarding = append(forwarding, net.JoinHostPort(n.Host, strconv.Itoa(c.ForwardPort)))
 		}
 	}
 	socket := `# On a data node, for members of the system group repld:
@@ -36,6 +37,9 @@ REDIS_TLS_CERT=%[1]s.crt
 REDIS_TLS_KEY=%[1]s.key
 REDIS_NODES=%[3]s
 `, u.Name, password, strings.Join(nodes, ","), socket)
+	if c.ForwardPort != 0 {
+		text = fmt.Appendf(text, "# Each of these takes writes:\nREDIS_FORWARDING_NODES=%s\n", strings.Join(forwarding, ","))
+	}
 	if len(c.Nodes) == 1 || c.Shards > 0 {
 		return text // a single node serves no Sentinel API, and cluster clients need none
 	}

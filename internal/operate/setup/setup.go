@@ -12,9 +12,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"repld/internal/operate/certs"
@@ -34,6 +36,7 @@ type Cluster struct {
 	Users                          []User
 	Dir                            string // output directory
 	Port, ClientPort, SentinelPort int
+	ForwardPort                    int // of client.forward_listen; 0 for none
 	// Virtual IP of the active, with prefix length; "" for none.
 	Address    string
 	Archive    string    // URL that backups and the log go to; "" for none
@@ -121,6 +124,9 @@ func (c *Cluster) Check() error {
 		return errors.New("two nodes cannot keep a majority when one fails: add a small third machine that votes and holds no data, as w=HOST:witness")
 	case data == 1 && len(c.Nodes) > 1:
 		return errors.New("a single data node has no standby to fail over to: add a data node, or remove the witnesses")
+	case c.ForwardPort < 0 || c.ForwardPort > math.MaxUint16,
+		c.ForwardPort != 0 && slices.Contains([]int{c.Port, c.ClientPort, c.SentinelPort}, c.ForwardPort):
+		return fmt.Errorf("--forward-port %d: want a port up to 65535 that nothing else uses, such as 6380", c.ForwardPort)
 	}
 	return errors.Join(c.checkShards(data), checkUsers(c.Users))
 }

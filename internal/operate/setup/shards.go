@@ -30,6 +30,8 @@ func (c *Cluster) checkShards(dataNodes int) error {
 	switch {
 	case c.Shards < 0 || c.Shards > maxShards:
 		return fmt.Errorf("--shards %d is not between 1 and %d", c.Shards, maxShards)
+	case c.Shards > 1 && c.ForwardPort != 0:
+		return errors.New("--forward-port serves one group, but each shard is a group: cluster clients find each active without it")
 	case c.Shards < 2 && c.Copies != 0:
 		return errors.New("--copies needs at least two shards")
 	case c.Shards < 2:

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"fmt"
+	"net"
+
+	"repld/internal/base/unixsocket"
+	"repld/internal/operate/certs"
+)
+
+// clientListener is a listener for clients, and the function that serves it.
+type clientListener struct {
+	net.Listener
+	serve func(net.Listener) error
+}
+
+// clientListeners opens the group's sockets for clients. If one fails, it closes the others.
+func (d *daemon) clientListeners() (out []clientListener, err error) {
+	defer func() {
+		if err != nil {
+			for _, l := range out {
+				_ = l.Close()
+			}
+		}
+	}()
+	c := &d.config.Client
+	l, err := unixsocket.Listen(c.Socket, c.SocketMode)
+	if err != nil {
+		return out, err
+	}
+	if l, err = d.restrictToUsers(l, "client", "-NOPERM this user may not connect to this socket\r\n", c.Users, c.Groups); err != nil {
+		return out, err
+	}
+	// Without a password, the socket file's permissions control access. ACL users may still log in
+	// there, which only reduces their rights.
+	out = append(out, clientListener{l, func(l net.Listener) error { return d.data.ServeClients(l, c.Password != "") }})
+	login := c.Password != "" || c.ACLFile != ""
+	for _, tcp := range []struct {
+		addr  string
+		serve func(net.Listener) error
+	}{
+		{c.TCP, func(l net.Listener) error { return d.data.ServeClients(l, login) }},
+		{c.ForwardListen, func(l net.Listener) error { return d.data.ServeAsActive(l, login) }},
+	} {
+		if tcp.addr == "" {
+			continue
+		}
+		if l, err = d.listenForTCPClients(tcp.addr, login); err != nil {
+			return out, err
+		}
+		out = append(out, clientListener{l, tcp.serve})
+	}
+	return out, nil
+}
+
+// listenForTCPClients opens a listener with the clients' TLS settings. login tells whether they
+// must authenticate.
+func (d *daemon) listenForTCPClients(addr string, login bool) (net.Listener, error) {
+	c := &d.config.Client
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return nil, fmt.Errorf("listen for clients: %w", err)
+	}
+	if !login && c.TLSCA == "" { // only local clients can connect, so client.users applies
+		if l, err = d.restrictToUsers(l, "client tcp", "-NOPERM this user may not connect to this port\r\n", c.Users, c.Groups); err != nil {
+			return nil, err
+		}
+	}
+	return withTLS("client", l, certs.ServerOptions{
+		Cert: c.TLSCert, Key: c.TLSKey, ClientCA: c.TLSCA, Logger: d.logger, Files: d.files, LogLimiter: d.node.LogLimiter(),
+	})
+}
