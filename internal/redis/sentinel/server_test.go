@@ -192,6 +192,9 @@ func TestContract(t *testing.T) {
 	k := dial(t, addr)
 	for _, x := range []struct{ send, want string }{
 		{"SENTINEL get-master-addr-by-name shop", "*[10.0.0.1 6379]"},
+		{"SENTINEL GET-PRIMARY-ADDR-BY-NAME shop", "*[10.0.0.1 6379]"},
+		{"SENTINEL primary other", "-ERR No such master with that name"},
+		{"SENTINEL primaries shop", "-ERR wrong number of arguments for 'sentinel|primaries' command"},
 		{"SENTINEL get-master-addr-by-name other", "*nil"},
 		{"SENTINEL master other", "-ERR No such master with that name"},
 		{"SENTINEL replicas other", "-ERR No such master with that name"},

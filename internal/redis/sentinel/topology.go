@@ -1,6 +1,7 @@
 package sentinel
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -28,14 +29,21 @@ func writeFields(w *resp.Writer, fields []field) {
 	}
 }
 
+// valkeyNames maps the names that Valkey has added for subcommands to those of Redis.
+var valkeyNames = map[string]string{
+	"primaries": "masters", "primary": "master", "get-primary-addr-by-name": "get-master-addr-by-name",
+	"is-primary-down-by-addr": "is-master-down-by-addr",
+}
+
 // cmdSentinel dispatches the subcommands of SENTINEL.
 func cmdSentinel(c *conn, args [][]byte) {
-	sub := strings.ToLower(string(args[1]))
+	name := strings.ToLower(string(args[1]))
+	sub := cmp.Or(valkeyNames[name], name)
 	want := map[string]int{
 		"masters": 2, "myid": 2, "master": 3, "replicas": 3, "slaves": 3, "sentinels": 3, "get-master-addr-by-name": 3, "ckquorum": 3, "failover": 3,
 	}[sub]
 	if want != 0 && len(args) != want {
-		c.replyError("ERR wrong number of arguments for 'sentinel|" + sub + "' command")
+		c.replyError("ERR wrong number of arguments for 'sentinel|" + name + "' command")
 		return
 	}
 	p := c.s.topology(string(args[len(args)-1]))
