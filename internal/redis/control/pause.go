@@ -22,7 +22,7 @@ type ClientPause struct {
 const maxPause = time.Hour
 
 // Begin implements CLIENT PAUSE timeout [WRITE | ALL]. A pause in progress can be extended but not
-// shortened, and takes on the new mode.
+// shortened, and ALL stays in force until it ends.
 func (p *ClientPause) Begin(c *commands.Call) error {
 	if len(c.Args) > 4 {
 		return c.FailSubArity()
@@ -36,8 +36,9 @@ func (p *ClientPause) Begin(c *commands.Call) error {
 		return err
 	}
 	p.mu.Lock()
+	_, readsPaused := p.Paused()
+	p.all.Store(all || readsPaused)
 	p.until.Store(max(p.until.Load(), time.Now().Add(min(timeout, maxPause)).UnixNano()))
-	p.all.Store(all)
 	p.wakeLocked()
 	p.mu.Unlock()
 	c.W.OK()
