@@ -22,13 +22,17 @@ type cjson struct {
 	// null.
 	encodeInvalid, decodeInvalid string
 
+	markArrays string // "on": decoded arrays get a metatable with arrayMark
 	keepBuffer string // has no effect
 }
 
 var jsonDefaults = cjson{
 	encodeDepth: 1000, decodeDepth: 1000, digits: 14, safe: 10, ratio: 2, convert: "off",
-	encodeInvalid: "off", decodeInvalid: "on", keepBuffer: "on",
+	encodeInvalid: "off", decodeInvalid: "on", markArrays: "off", keepBuffer: "on",
 }
+
+// arrayMark is the field of a metatable that makes its tables encode as arrays, even if empty.
+const arrayMark = "__is_cjson_array"
 
 // newLibrary builds the cjson table that scripts use.
 func (c *cjson) newLibrary(l *lua.Thread) *lua.Table {
@@ -51,6 +55,7 @@ func (c *cjson) newLibrary(l *lua.Thread) *lua.Table {
 			return l.Return(updateEnumSetting(l, 1, &c.convert),
 				updateIntSetting(l, 2, &c.ratio, 0, math.MaxInt32), updateIntSetting(l, 3, &c.safe, 0, math.MaxInt32))
 		},
+		"decode_array_with_array_mt": word(&c.markArrays),
 		"new": func(l *lua.Thread) int {
 			settings := jsonDefaults
 			return l.Return(settings.newLibrary(l).Value())

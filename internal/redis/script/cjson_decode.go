@@ -101,6 +101,11 @@ func (d *jsonDecoder) table(end jsonToken, separator string, depth int) lua.Valu
 		d.l.RawSet(t, key, d.value(depth))
 	}
 	d.next()
+	if end == jsonArrayEnd && d.markArrays == "on" {
+		t.Meta = d.l.NewTable(0, 1)
+		d.l.RawSetField(t.Meta, arrayMark, lua.Bool(true))
+		t.Meta.ReadOnly = true
+	}
 	return t.Value()
 }
 

@@ -74,6 +74,14 @@ func (e *jsonEncoder) table(t *lua.Table, depth int) {
 		panic(e.l.Errorf("Cannot serialise, excessive nesting (%d)", depth))
 	}
 	e.l.ChargeStack(depth)
+	if t.Meta != nil && t.Meta.Field(arrayMark).Truthy() {
+		n := 0
+		for ; !t.Item(n + 1).IsNil(); n++ {
+			e.l.ChargeSteps(1)
+		}
+		e.array(t, n, depth)
+		return
+	}
 	longest, n := arrayLength(e.l, t)
 	sparse := e.ratio > 0 && longest > e.safe && longest > n*e.ratio
 	if sparse && e.convert == "off" {
@@ -83,8 +91,12 @@ func (e *jsonEncoder) table(t *lua.Table, depth int) {
 		e.object(t, depth)
 		return
 	}
+	e.array(t, longest, depth)
+}
+
+func (e *jsonEncoder) array(t *lua.Table, length, depth int) {
 	e.out.Add("[")
-	for i := range longest {
+	for i := range length {
 		if i > 0 {
 			e.out.Add(",")
 		}
