@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/snapshot"
@@ -17,8 +18,9 @@ import (
 // Receiver receives the log of one group from a sender. Run may be called repeatedly, for one
 // stream at a time.
 type Receiver struct {
-	o       ReceiverOptions
-	running sync.Mutex
+	o        ReceiverOptions
+	running  sync.Mutex
+	received atomic.Uint64 // bytes
 
 	mu     sync.Mutex
 	status ReceiverStatus
@@ -137,7 +139,7 @@ type receiverStream struct {
 var receiveBuffers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 1<<20) }}
 
 func newReceiverStream(r *Receiver, stream net.Conn, source string, purpose StreamPurpose, until wal.Position) *receiverStream {
-	l := &deadlineConn{Conn: stream, idle: r.o.IdleTimeout, write: r.o.WriteTimeout}
+	l := &deadlineConn{Conn: stream, idle: r.o.IdleTimeout, write: r.o.WriteTimeout, received: &r.received}
 	buf := receiveBuffers.Get().(*bufio.Reader)
 	buf.Reset(l)
 	return &receiverStream{

@@ -19,6 +19,7 @@ type Sender struct {
 	// streams is replaced as a whole under mu, and read without it by CommittedChanged, which is
 	// called for each commit.
 	streams atomic.Pointer[[]*senderStream]
+	totals  senderTotals
 
 	// mu is never held while a standby's mutex is taken, so that OnAck may call SetSync.
 	mu       sync.Mutex

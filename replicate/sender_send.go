@@ -16,6 +16,7 @@ func (st *senderStream) serve() error {
 		if st.detectRollback(act) {
 			return st.refuse(CodeNotServing, st.s.reportRollback(st.peer.Node, st.hello.End).Error())
 		}
+		st.countTransfer(act.Op)
 		switch act.Op {
 		case OpProbe:
 			act, err = st.probe(act.LSN)

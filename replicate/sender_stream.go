@@ -35,6 +35,7 @@ type senderStream struct {
 	w                *msgWriter
 	sentCommitted    wal.LSN // highest committed LSN sent in a frame or heartbeat
 	sentSyncVersion  uint64
+	transferred      bool    // records or a snapshot were sent
 	avgRecordBytes   float64 // moving average of frame bytes per record
 	heartbeatTicker  aligntick.Ticker
 	scratch          [heartbeatSize]byte
@@ -68,7 +69,7 @@ type response struct {
 }
 
 func newSenderStream(s *Sender, peer PeerInfo, group string, conn net.Conn) *senderStream {
-	l := &deadlineConn{Conn: conn, idle: s.o.AnswerTimeout, write: s.o.WriteTimeout}
+	l := &deadlineConn{Conn: conn, idle: s.o.AnswerTimeout, write: s.o.WriteTimeout, sent: &s.totals.bytes}
 	return &senderStream{
 		s: s, o: &s.o, peer: peer, group: group, conn: conn, l: l, w: newMsgWriter(l, s.o.BatchBytes), began: time.Now(),
 		log:       s.o.Logger.With("standby", peer.Node),

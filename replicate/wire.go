@@ -85,6 +85,8 @@ type deadlineConn struct {
 	// it.
 	msgDeadline time.Time
 	canceled    atomic.Bool
+	// Counters of bytes; each may be nil.
+	sent, received *atomic.Uint64
 }
 
 // expiredDeadline returns a deadline in the past, which interrupts blocked calls.
@@ -109,7 +111,11 @@ func (l *deadlineConn) Read(b []byte) (int, error) {
 	if l.canceled.Load() { // cancel may have come before our deadline was set
 		_ = l.SetReadDeadline(expiredDeadline())
 	}
-	return l.Conn.Read(b)
+	n, err := l.Conn.Read(b)
+	if l.received != nil {
+		l.received.Add(uint64(n))
+	}
+	return n, err
 }
 
 // Write writes b in chunks, each under its own deadline.
@@ -122,6 +128,9 @@ func (l *deadlineConn) Write(b []byte) (int, error) {
 		}
 		n, err := l.Conn.Write(b[done:min(len(b), done+writeChunkBytes)])
 		done += n
+		if l.sent != nil {
+			l.sent.Add(uint64(n))
+		}
 		if err != nil {
 			return done, err
 		}
