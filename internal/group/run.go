@@ -83,7 +83,10 @@ func (g *Group) Tasks() (role, services []Task) {
 }
 
 // PeerConnected notifies the group that a session with a peer was established.
-func (g *Group) PeerConnected() { g.Gossip.onPeerConnected() }
+func (g *Group) PeerConnected() {
+	g.Roster.Refresh()
+	g.Gossip.onPeerConnected()
+}
 
 // ObserveReplyLatency records the duration of a write's reply phase. It implements
 // server.Options.OnReply.

@@ -67,11 +67,12 @@ type Roster struct {
 
 	mu struct {
 		sync.Mutex
-		version  uint64        // of this node
-		own      chan struct{} // closed when version changes
-		news     chan struct{} // closed when anything changes
-		by       map[string]TimedProfile
-		standing map[string]bool // peers whose profile stays current while their process responds
+		version   uint64        // of this node
+		own       chan struct{} // closed when version changes
+		news      chan struct{} // closed when anything changes
+		by        map[string]TimedProfile
+		refreshed map[string]bool // peers whose profile has arrived since Refresh
+		standing  map[string]bool // peers whose profile stays current while their process responds
 	}
 }
 
@@ -85,6 +86,7 @@ func NewRoster(self func() Profile, p *Client, redirectsTo func(peer string) boo
 	r.mu.version = uint64(time.Now().UnixNano()) // must differ from the version before a restart
 	r.mu.own, r.mu.news = make(chan struct{}), make(chan struct{})
 	r.mu.by, r.mu.standing = map[string]TimedProfile{}, map[string]bool{}
+	r.mu.refreshed = map[string]bool{}
 	return r
 }
 
@@ -96,6 +98,21 @@ func (r *Roster) EnableQuiescing(activity *doze.Bell, lastAlive func(peer string
 
 // PollAllPeers makes the roster track every peer, for cluster clients. Call it before Run.
 func (r *Roster) PollAllPeers() { r.pollAll = true }
+
+// Refresh makes the roster ask each data node for its profile once. It is called when a peer
+// connects, because the peer may have restarted with another client address.
+func (r *Roster) Refresh() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	clear(r.mu.refreshed)
+}
+
+// ClientAddr returns the last client address that a peer has published, or "".
+func (r *Roster) ClientAddr(peer string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.by[peer].Client
+}
 
 // RoleChanged notifies the roster that this node's role has changed.
 func (r *Roster) RoleChanged() {
@@ -213,10 +230,14 @@ func (r *Roster) profileLocked(peer string) TimedProfile {
 }
 
 // needsProfile reports whether this node uses a peer's profile. Sentinel clients need all nodes.
-// Other clients only need to find the active, and only while that is another node.
+// Other clients only need to find the active, and only while that is another node. The active
+// only lists the addresses of its standbys, for which one profile is enough.
 func (r *Roster) needsProfile(peer string) bool {
 	me := r.self()
-	return r.pollAll || me.Sentinel != "" || !me.Open && r.redirectsTo(peer)
+	r.mu.Lock()
+	refreshed := r.mu.refreshed[peer]
+	r.mu.Unlock()
+	return r.pollAll || me.Sentinel != "" || (!me.Open || !refreshed) && r.redirectsTo(peer)
 }
 
 // waitUntilNeeded waits until a peer's profile is needed. On an active that happens before its
@@ -245,7 +266,7 @@ func (r *Roster) storeProfile(h TimedProfile) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, known := r.mu.by[h.Node]
-	r.mu.by[h.Node] = h
+	r.mu.by[h.Node], r.mu.refreshed[h.Node] = h, true
 	if !known || old.Version != h.Version || old.Incarnation != h.Incarnation || old.Linked != h.Linked || h.RequestedAt.Sub(old.RequestedAt) > r.MaxProfileAge() {
 		r.notifyLocked()
 	}
