@@ -101,7 +101,7 @@ client:
   # users: [shop]
   # groups: [www-data]            # like users, by primary group
   allow_shutdown: false           # true: clients may stop the node with SHUTDOWN
-  redis_version: 7.4.0            # what clients are told; 7.0.15 also restores 7.0's streams
+  redis_version: 7.4.0            # what clients are told; repld answers like that version
   max_clients: 10000
   idle_timeout: 0s                # 0s: never
   max_bulk: 512MiB                # maximum size of a value

@@ -55,6 +55,14 @@ func (b *Backend) View(now time.Time) (backend.View, error) {
 	if err := b.checkReadable(); err != nil {
 		return nil, err
 	}
+	v, err := b.openView(now)
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+func (b *Backend) openView(now time.Time) (*View, error) {
 	st, err := b.State.Acquire()
 	if err != nil {
 		return nil, backend.LoadingError()
@@ -193,15 +201,15 @@ func (b *Backend) Status() backend.Status {
 		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.node.Identity.Incarnation, Version: b.o.Version,
 		Role: backend.RoleStandby, Mode: string(b.o.Mode), Epoch: st.Epoch(), Active: b.Holder(),
 		Durable: b.Log.Durable().LSN, Committed: b.Commit.LSN(), Applied: b.State.Applied().LSN, Sync: st.Sync(),
-		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.StateDiskBytes(), ExpiredKeys: b.expirer.ExpiredKeyCount(), Phases: b.phases.Stats,
-		EvictedKeys: b.evictor.EvictedKeyCount(), Size: b.sizeStatus,
+		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.StateDiskBytes(),
+		Phases: b.phases.Stats, Size: b.sizeStatus, Local: b,
 	}
 	if b.Active() {
 		s.Role = backend.RoleActive
-		s.Standbys = redisStandbys(b.Sender.Standbys(), b.o.ClientAddr)
+		s.Standbys = redisStandbys(b.Sender.Standbys(), b.clientAddr)
 		return s
 	}
-	s.ActiveHost, s.ActivePort = HostPort(b.o.ClientAddr(s.Active))
+	s.ActiveHost, s.ActivePort = HostPort(b.clientAddr(s.Active))
 	r := b.Receiver.Status()
 	s.LastHeard = r.Heard
 	switch {
@@ -215,6 +223,12 @@ func (b *Backend) Status() backend.Status {
 		s.Link = backend.LinkConnecting
 	}
 	return s
+}
+
+// clientAddr returns where clients reach another node, as it is configured here or else as the node
+// has published it.
+func (b *Backend) clientAddr(node string) string {
+	return cmp.Or(b.o.ClientAddr(node), b.Roster.ClientAddr(node))
 }
 
 func redisStandbys(served []replicate.StandbyStatus, clientAddr func(node string) string) []backend.StandbyStatus {

@@ -11,7 +11,11 @@ type Chunk struct {
 	body     block
 	slots    int // for local variables
 	height   int // of the tree
+	tokens   int // of the whole source; set in the outermost function
 }
+
+// Bytes estimates the memory of a compiled chunk, as a run is charged for loading one.
+func (c *Chunk) Bytes() int64 { return int64(c.tokens) * objectBytes }
 
 // Native is a function written in Go. It reads its arguments with Thread.Arg and the Check methods,
 // pushes its results, and returns their number. It raises an error by panicking with an *Error.

@@ -34,6 +34,7 @@ func parse(t *Thread, text, name string) *Chunk {
 	p.openFunction().variadic = true
 	chunk := p.closeFunction(p.block())
 	p.expect(tokenEOF)
+	chunk.tokens = p.size
 	return chunk
 }
 

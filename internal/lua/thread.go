@@ -79,6 +79,9 @@ func New() *Thread {
 	return t
 }
 
+// SetupBytes estimates what a new interpreter has allocated. It is valid until the first run.
+func (t *Thread) SetupBytes() int64 { return Unlimited - t.allowance }
+
 // Globals returns the table of global variables.
 func (t *Thread) Globals() *Table { return t.globals }
 

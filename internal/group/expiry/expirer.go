@@ -45,9 +45,10 @@ type Options struct {
 
 // Expirer deletes expired data.
 type Expirer struct {
-	o       Options
-	expired atomic.Uint64
-	results atomic.Pointer[clocks.ResultExpiryClock]
+	o             Options
+	expired       atomic.Uint64
+	expiredFields atomic.Uint64
+	results       atomic.Pointer[clocks.ResultExpiryClock]
 }
 
 // New returns an Expirer. Call Run to start it.
@@ -61,6 +62,9 @@ func (e *Expirer) BeginEpoch(newest time.Time) {
 
 // ExpiredKeyCount returns the number of expired keys that were deleted.
 func (e *Expirer) ExpiredKeyCount() uint64 { return e.expired.Load() }
+
+// ExpiredFieldCount returns the number of expired hash fields that were deleted.
+func (e *Expirer) ExpiredFieldCount() uint64 { return e.expiredFields.Load() }
 
 // Run deletes expired data while this node is active.
 func (e *Expirer) Run(ctx context.Context) error {
@@ -175,9 +179,9 @@ func (e *Expirer) logError(n int, held time.Duration, err error) (int, time.Dura
 // expireFields deletes up to expireKeys expired hash fields. Its results are like those of
 // expireKeyBatch. A hash with no expired field counts as one.
 func (e *Expirer) expireFields(ctx context.Context) (n int, held time.Duration) {
-	left := expireKeys
+	left, fields := expireKeys, 0
 	find := func(q *kv.Sequencer, now time.Time, limit int) ([]kv.ExpiringHash, error) {
-		left = expireKeys // the record may be restarted
+		left, fields = expireKeys, 0 // the record may be restarted
 		return q.ExpiringHashes(now, limit)
 	}
 	remove := func(t *kv.Txn, due kv.ExpiringHash) (bool, error) {
@@ -188,11 +192,12 @@ func (e *Expirer) expireFields(ctx context.Context) (n int, held time.Duration) 
 		if removed > 0 && err == nil {
 			e.o.FieldsRemoved(t, due)
 		}
-		left -= max(removed, 1)
+		left, fields = left-max(removed, 1), fields+removed
 		return removed > 0, err
 	}
 	if n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), find, remove, expireKeys)); n == 0 {
 		return 0, held
 	}
+	e.expiredFields.Add(uint64(fields))
 	return expireKeys - left, held
 }

@@ -35,6 +35,7 @@ type retention struct {
 func (r *retention) run(ctx context.Context) error {
 	t := time.NewTicker(r.every)
 	defer t.Stop()
+	r.measureState()
 	for {
 		select {
 		case <-t.C:
@@ -47,11 +48,15 @@ func (r *retention) run(ctx context.Context) error {
 	}
 }
 
-func (r *retention) trim() error {
+func (r *retention) measureState() {
 	if st, err := r.state.Acquire(); err == nil {
 		r.reportSize(int64(st.Metrics().DiskBytes))
 		r.state.Release()
 	}
+}
+
+func (r *retention) trim() error {
+	r.measureState()
 	r.log.Shed()
 	lsn, ok := r.retainFrom()
 	if r.log.Bytes() <= r.budget {

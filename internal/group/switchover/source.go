@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"repld/failover"
@@ -42,7 +43,10 @@ type SourceOptions struct {
 }
 
 // Source is the active's side of a switchover.
-type Source struct{ o SourceOptions }
+type Source struct {
+	o           SourceOptions
+	handingOver atomic.Int32
+}
 
 // NewSource returns a Source.
 func NewSource(o SourceOptions) *Source { return &Source{o: o} }
@@ -83,6 +87,8 @@ func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason str
 			emit(admin.Event{Message: fmt.Sprintf(format, args...)})
 		}
 	}
+	h.handingOver.Add(1)
+	defer h.handingOver.Add(-1)
 	report("pausing writes while %s catches up and takes over", r.Node)
 	epoch, err := h.o.Runner.Switchover(ctx, r.Node, h.formatReason(reason), func(line string) { report("%s", line) })
 	if err != nil {
@@ -92,6 +98,9 @@ func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason str
 	report("%s is active in epoch %d", r.Node, epoch)
 	return r, nil
 }
+
+// InProgress reports whether writes are paused for a switchover.
+func (h *Source) InProgress() bool { return h.handingOver.Load() > 0 }
 
 func (h *Source) formatReason(reason string) string {
 	return strings.TrimSuffix("switchover from "+h.o.Node+": "+reason, ": ")

@@ -304,3 +304,6 @@ func (s *Sequencer) AllowDeletesWhenFull(yes bool) { s.allowDeletes.Store(yes) }
 
 // Unwatch removes all watches of w.
 func (s *Sequencer) Unwatch(w *backend.Watcher) { s.watches.Remove(w) }
+
+// WatchedKeys returns the number of keys that clients watch. It does not take the sequencer lock.
+func (s *Sequencer) WatchedKeys() int { return s.watches.Keys() }

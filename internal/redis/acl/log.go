@@ -30,6 +30,7 @@ type Log struct {
 	entries []logEntry // oldest first
 	maxLen  int
 	nextID  int64
+	denied  map[Reason]uint64 // all events, also those that are no longer listed
 }
 
 type logEntry struct {
@@ -50,10 +51,28 @@ func (l *Log) SetMaxLen(n int64) {
 func (l *Log) Add(event Event, client string, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.denied == nil {
+		l.denied = map[Reason]uint64{}
+	}
+	l.denied[event.Reason]++
 	e := l.takeEntryLocked(event, now)
 	e.count, e.client, e.updated = e.count+1, client, now
 	l.entries = append(l.entries, e)
 	l.entries = l.entries[max(0, len(l.entries)-l.maxLen):]
+}
+
+// Denied returns the number of events with a reason, since the start or ResetDenied.
+func (l *Log) Denied(reason Reason) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.denied[reason]
+}
+
+// ResetDenied sets the numbers that Denied returns to zero.
+func (l *Log) ResetDenied() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	clear(l.denied)
 }
 
 // takeEntryLocked removes and returns the entry that counts the event, or returns a new one.
@@ -130,7 +149,7 @@ func (e logEntry) write(c *commands.Call) {
 	text("object", e.Object)
 	text("username", e.User)
 	c.W.BulkString("age-seconds")
-	c.W.Double(float64(max(0, c.Now.Sub(e.updated).Milliseconds())) / 1000)
+	c.WriteDouble(float64(max(0, c.Now.Sub(e.updated).Milliseconds())) / 1000)
 	text("client-info", e.client)
 	number("entry-id", e.id)
 	number("timestamp-created", e.created.UnixMilli())

@@ -146,26 +146,23 @@ type Status struct {
 	Active               string // name of the active, "" if unknown
 	ActiveHost           string // the active's client address, "" if unknown
 	ActivePort           int
-	Loading              bool // recovering: not yet able to serve
 	Durable              wal.LSN
 	Committed            wal.LSN
 	Applied              wal.LSN
 	Sync                 wal.SyncSet
 
 	// Standby only.
-	Link          LinkState
-	LinkSince     time.Time // when Link last changed
-	LastHeard     time.Time // last frame or heartbeat of the active; zero if never
-	ReadsAllowed  bool
-	SwitchingOver bool
+	Link         LinkState
+	LastHeard    time.Time // last frame or heartbeat of the active; zero if never
+	ReadsAllowed bool
 
 	// Active only.
 	Standbys []StandbyStatus
 
 	// Disk usage of the state and the log in bytes; 0 if unknown.
 	DiskBytes, LogBytes int64
-	ExpiredKeys         uint64 // deleted by expiry since start
-	EvictedKeys         uint64 // evicted since start
+	// Local provides what only INFO needs.
+	Local Inspector
 	// Size returns the size limit and the size of the data. It may be nil.
 	Size func() kv.SizeStatus
 

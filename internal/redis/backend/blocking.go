@@ -29,6 +29,10 @@ type Waiter struct {
 	keys []string // nil if not blocked
 }
 
+// Keys returns the keys that w is blocked on, each preceded by a byte for its database. Call it
+// under the sequencer lock. The result is never modified.
+func (w *Waiter) Keys() []string { return w.keys }
+
 // ErrWaitCanceled is passed to a Waiter whose session canceled the wait.
 var ErrWaitCanceled = errors.New("wait canceled")
 

@@ -11,6 +11,7 @@ import (
 // them, and stays so until the session starts a new one.
 type Watcher struct {
 	dirty atomic.Bool
+	count atomic.Int64 // len(keys), for other sessions
 	// Existing is set by the session, under the sequencer lock and before Watch, if one of the keys
 	// exists. Only then does a flush make the watcher dirty. A key that is created later has
 	// already made it dirty.
@@ -24,6 +25,9 @@ const WatchedKeyOverhead = 128
 
 // Dirty reports whether a watched key was touched.
 func (w *Watcher) Dirty() bool { return w.dirty.Load() }
+
+// Keys returns the number of watched keys.
+func (w *Watcher) Keys() int { return int(w.count.Load()) }
 
 // MarkExisting makes a flush mark w dirty, as if one of its keys existed. Call it before Watch.
 func (w *Watcher) MarkExisting() { w.Existing.Store(true) }
@@ -64,6 +68,7 @@ func (t *WatchTable) Add(db int, keys [][]byte, w *Watcher) {
 		w.keys = append(w.keys, name)
 		w.Bytes += len(name) + WatchedKeyOverhead
 	}
+	w.count.Store(int64(len(w.keys)))
 	t.mu.all[w] = struct{}{}
 	t.count.Store(int64(len(t.mu.all)))
 }
@@ -80,8 +85,16 @@ func (t *WatchTable) Remove(w *Watcher) {
 		}
 	}
 	w.keys = nil
+	w.count.Store(0)
 	delete(t.mu.all, w)
 	t.count.Store(int64(len(t.mu.all)))
+}
+
+// Keys returns the number of different keys that are watched.
+func (t *WatchTable) Keys() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.mu.keys)
 }
 
 // Invalidate marks every watcher dirty. It is called when the node stops being the active, because

@@ -38,8 +38,10 @@ type Call struct {
 	RandState rand.PCG
 	// Counts are committed by the Host once the command will not run again.
 	Counts Counts
-	Shared *Shared
-	Host   Host
+	// ScriptTime keeps a restarted script from getting a new time limit.
+	ScriptTime ScriptTime
+	Shared     *Shared
+	Host       Host
 
 	// Hash, Set and List are reused by each command that opens a key of that type.
 	Hash   collection.Hash
@@ -58,7 +60,7 @@ type Shared struct {
 	Scripts      *Scripts
 	// OwnsSlot reports whether this group serves a slot. It is nil unless cluster mode is on.
 	OwnsSlot func(slots.Slot) bool
-	Redis70  bool // the server reports a version before 7.2
+	Version  resp.Version // that the server reports
 }
 
 // Host is the session that a command was sent to.
@@ -92,7 +94,10 @@ const (
 
 // Redis70Streams reports whether stream commands follow Redis 7.0 where later versions differ. An
 // import does so too, because those rules accept the commands of every source.
-func (c *Call) Redis70Streams() bool { return c.Shared.Redis70 || c.Replay }
+func (c *Call) Redis70Streams() bool { return c.Shared.Version.Before(resp.Redis72) || c.Replay }
+
+// WriteDouble writes a floating-point reply as the reported version of Redis does.
+func (c *Call) WriteDouble(v float64) { c.W.Double(v, c.Shared.Version) }
 
 // ErrReplied is returned by a handler that stops early after writing its reply.
 var ErrReplied = errors.New("the command has answered")

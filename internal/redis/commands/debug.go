@@ -10,7 +10,7 @@ func DebugProtocol(c *Call) error {
 	case "integer":
 		w.Int(12345)
 	case "double":
-		w.Double(3.141)
+		c.WriteDouble(3.141)
 	case "null":
 		w.Null()
 	case "array":

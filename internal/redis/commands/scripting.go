@@ -23,10 +23,10 @@ func ScriptCommands() []*Command {
 		eval("eval_ro", "7.0.0", Read, reads, "Runs a script that only reads."),
 		eval("evalsha_ro", "7.0.0", Read, reads, "Runs a loaded read-only script by its SHA-1."),
 		{Name: "script", Arity: -2, Flags: NoCategories, Since: "2.6.0", Doc: "Manages loaded scripts.", Do: FailMissingSubcommand, Subs: []*Command{
-			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Loads a script and stores it permanently.", Do: cmdScriptLoad},
+			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Loads a script and stores it permanently.", Do: cmdScriptLoad, OnStandby: cmdScriptLoadOnStandby},
 			{Name: "exists", Arity: -3, Flags: NoScript | Read | HideAccess, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Returns whether each script is loaded.", Do: cmdScriptExists},
 			{Name: "show", Arity: 3, Flags: NoScript | Read | HideAccess, Since: "8.0.0", Doc: "Returns the source of a loaded script.", Do: cmdScriptShow},
-			{Name: "flush", Arity: -2, Flags: NoScript | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush},
+			{Name: "flush", Arity: -2, Flags: NoScript | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush, OnStandby: flushScriptCache},
 			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running script and discards its writes.", Do: cmdScriptKill},
 			HelpSubcommand(""),
 		}},
@@ -115,12 +115,31 @@ func (c *Call) storeScript(sha string, source []byte, permanent bool) error {
 }
 
 func cmdScriptLoad(c *Call) error {
-	p, err := c.Shared.Scripts.loadProgram(c.View, script.SHA(c.Args[2]), func() ([]byte, error) { return c.Args[2], nil })
+	p, err := c.cacheScript(c.Args[2])
 	if err != nil {
 		return c.Fail("ERR " + err.Error())
 	}
 	c.W.BulkString(p.SHA)
 	return c.storeScript(p.SHA, c.Args[2], true)
+}
+
+func (c *Call) cacheScript(source []byte) (*script.Program, error) {
+	return c.Shared.Scripts.loadProgram(c.View, script.SHA(source), func() ([]byte, error) { return source, nil })
+}
+
+// cmdScriptLoadOnStandby adds a script to this node's cache. A standby that serves no reads runs no
+// scripts, so it only checks the source.
+func cmdScriptLoadOnStandby(c *Call) error {
+	load := c.cacheScript
+	if c.Host.OpenView(false) != nil {
+		load = script.Compile
+	}
+	p, err := load(c.Args[2])
+	if err != nil {
+		return c.Fail("ERR " + err.Error())
+	}
+	c.W.BulkString(p.SHA)
+	return nil
 }
 
 func cmdScriptExists(c *Call) error {
@@ -160,6 +179,14 @@ func cmdScriptShow(c *Call) error {
 }
 
 func cmdScriptFlush(c *Call) error {
+	if err := flushScriptCache(c); err != nil {
+		return err
+	}
+	return c.Txn.DropScripts()
+}
+
+// flushScriptCache is the part of SCRIPT FLUSH that concerns only this node.
+func flushScriptCache(c *Call) error {
 	if len(c.Args) > 3 || len(c.Args) == 3 && !c.ArgIs(2, "sync") && !c.ArgIs(2, "async") {
 		return c.Fail("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 	}
@@ -168,7 +195,7 @@ func cmdScriptFlush(c *Call) error {
 	s.cache = nil
 	s.mu.Unlock()
 	c.W.OK()
-	return c.Txn.DropScripts()
+	return nil
 }
 
 func cmdScriptKill(c *Call) error {

@@ -52,3 +52,29 @@ func liveHeapBytes() uint64 {
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
+
+// ScriptTime is how long the scripts of one command have run. A command can be executed several
+// times, of which only the last has effects, and all of them count toward the time limit.
+type ScriptTime struct {
+	discarded time.Duration // in earlier executions
+	current   time.Duration
+}
+
+// BeginExecution is called before a command is executed. restarts is the number of its earlier
+// executions.
+func (t *ScriptTime) BeginExecution(restarts int) {
+	if t.discarded += t.current; restarts == 0 {
+		t.discarded = 0
+	}
+	t.current = 0
+}
+
+// usedScriptTime returns the part of the time limit that the script which c is about to run has
+// used up. A read that is repeated runs its script twice in one execution, whereas each script of a
+// transaction has its own limit.
+func (c *Call) usedScriptTime() time.Duration {
+	if c.InExec {
+		return c.ScriptTime.discarded
+	}
+	return c.ScriptTime.discarded + c.ScriptTime.current
+}

@@ -21,12 +21,13 @@ type scriptRun struct {
 	slot     KeySlot // in cluster mode, of the keys used so far
 	failure  error   // if set, all of the script's writes must be discarded
 	log      func(level int, line string)
+	used     time.Duration // by discarded runs of the script
 
 	// Other goroutines access the fields below while holding Scripts.mu.
-	function    string // "" for a script
-	started     time.Time
-	baseHeap    uint64 // smallest live heap seen during the run; 0 before the first check
-	outOfMemory bool   // the run was canceled for exceeding the memory limit
+	function    string    // "" for a script
+	started     time.Time // as if the discarded runs were part of this one
+	baseHeap    uint64    // smallest live heap seen during the run; 0 before the first check
+	outOfMemory bool      // the run was canceled for exceeding the memory limit
 	cancel      context.CancelCauseFunc
 	timer       *time.Timer
 }
@@ -49,7 +50,7 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 		err = cmp.Or(t.Missed(), err)
 	}
 	if err != nil && !errors.Is(err, ErrReplied) {
-		if errors.Is(err, kv.ErrWouldBlock) {
+		if errors.Is(err, kv.ErrWouldBlock) || err == ErrOverrun {
 			r.cancel(err) // the script is restarted, even if it catches the error
 		}
 		var coded *resp.Error
@@ -74,7 +75,7 @@ func (r *scriptRun) rejectReason(cmd *Command, args [][]byte) string {
 		return "ERR Unknown Redis command called from script"
 	case !cmd.ArityOK(len(args)):
 		return "ERR Wrong number of args calling Redis command from script"
-	case cmd.Has(NoScript|Blocking|ChangesConn|Control) || cmd.Has(Unbatched) && !cmd.Has(Read) || cmd.Do == nil:
+	case cmd.Has(NoScript|Blocking|ChangesConn|Control) || cmd.Has(Unbatched) && !cmd.Has(Read|Describes) || cmd.Do == nil:
 		return "ERR This Redis command is not allowed from script"
 	case r.readOnly && cmd.Has(Write|NoRetry):
 		return "ERR Write commands are not allowed from read-only scripts."
@@ -118,7 +119,8 @@ func (c *Call) keysAndArgs(notInt string) (keys, args [][]byte, err error) {
 }
 
 // ErrOverrun is returned when a script exceeds Host.ScriptBudget. The script had no effect, and the
-// caller must rerun it on a goroutine where it may use the full timeout.
+// caller must rerun it on a goroutine where it may use the full timeout. A command that needs
+// preparation outside the sequencer lock asks for a restart in the same way.
 var ErrOverrun = errors.New("the script exceeded its time budget")
 
 // enterScript prepares c to execute the commands of the script that outer runs.

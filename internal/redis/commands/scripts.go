@@ -123,11 +123,28 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 	return b, nil
 }
 
-// CachedCount returns the number of compiled scripts in the cache.
-func (s *Scripts) CachedCount() int {
+// ScriptUsage describes what Scripts holds in memory.
+type ScriptUsage struct {
+	Cached             int   // number of scripts
+	Scripts, Libraries int64 // bytes of their source
+	Lua                int64 // estimated bytes of the compiled code and the idle interpreters
+}
+
+// Usage returns the current use of memory.
+func (s *Scripts) Usage() ScriptUsage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.cache)
+	u := ScriptUsage{Cached: len(s.cache)}
+	for _, k := range s.cache {
+		u.Scripts, u.Lua = u.Scripts+k.program.Size.Source, u.Lua+k.program.Size.Compiled
+	}
+	for _, b := range s.libraries {
+		u.Libraries, u.Lua = u.Libraries+b.Size.Source, u.Lua+b.Size.Compiled
+	}
+	for _, e := range s.engines {
+		u.Lua += e.Bytes()
+	}
+	return u
 }
 
 // engine is an interpreter plus the Call through which its scripts execute commands. Both reuse
@@ -162,7 +179,8 @@ func (s *Scripts) releaseEngineLocked(e *engine) {
 
 func (s *Scripts) beginRun(r *scriptRun) context.Context {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	r.cancel, r.started = cancel, time.Now()
+	r.used = r.outer.usedScriptTime()
+	r.cancel, r.started = cancel, time.Now().Add(-r.used)
 	if r.outer.Txn != nil {
 		s.writer.Store(r)
 	}
@@ -172,16 +190,17 @@ func (s *Scripts) beginRun(r *scriptRun) context.Context {
 		s.running = map[*scriptRun]bool{}
 	}
 	s.running[r] = true
-	if p := r.outer.Host.ScriptBudget(); p > 0 && p < s.Limit {
+	if p := r.outer.Host.ScriptBudget(); p > 0 && p < s.Limit-r.used {
 		r.timer = time.AfterFunc(p, func() { cancel(ErrOverrun) })
 	} else {
-		r.timer = time.AfterFunc(min(limitCheckInterval, s.Limit), func() { s.checkLimits(r) })
+		r.timer = time.AfterFunc(min(limitCheckInterval, s.Limit-r.used), func() { s.checkLimits(r) })
 	}
 	return ctx
 }
 
 func (s *Scripts) endRun(r *scriptRun, e *engine) {
 	r.cancel(nil)
+	r.outer.ScriptTime.current += time.Since(r.started) - r.used
 	s.writer.CompareAndSwap(r, nil)
 	s.mu.Lock()
 	delete(s.running, r)

@@ -41,6 +41,7 @@ const (
 	NoRetry      // writes nothing, but must not be resent if its reply is lost
 	ActiveOnly   // uses no key, but must run on the active
 	ChangesConn  // changes connection state, so a transaction with it cannot be forwarded
+	Describes    // reports the status of the group; scripts may call it although it is Unbatched
 )
 
 // wireFlags holds the flag names that COMMAND reports, indexed by bit.
@@ -66,6 +67,8 @@ type Command struct {
 	Doc           string
 	Subs          []*Command
 	Do            func(*Call) error
+	// OnStandby, if set, replaces Do of a Write command on a standby that does not forward it.
+	OnStandby func(*Call) error
 	// Timeout is the index of the timeout argument of a WaitsForKey command. A negative index
 	// counts from the end.
 	Timeout int

@@ -220,6 +220,7 @@ func (c *Conn) ensureOutQueue() {
 				"client", c.client.ID, "unsent", unsent, "limit", o.MaxOutputBytes)
 		}
 		c.outQueue = outbox.New(c.conn, o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
+		c.client.SetOutputQueue(c.outQueue)
 	}
 }
 

@@ -17,19 +17,21 @@ type Client struct {
 	ID          int64
 	Addr, Laddr string
 	Unix        bool
+	fd          int // -1 for a forwarding link
 	created     time.Time
 	Blocked     func() bool // reports whether a command is blocked on a key
 
 	// Set by the session, read by all.
-	LastActive    atomic.Int64 // unix ns
-	lastCmd       atomic.Pointer[commands.Command]
-	multi         atomic.Int64 // queued commands, -1 outside MULTI
-	input         atomic.Int64 // bytes received of an incomplete request
-	Proto         atomic.Int64
-	db            atomic.Int64
-	Subscriptions [3]atomic.Int64 // counts, indexed by pubsub.Kind
-	Monitoring    atomic.Bool
-	Replica       atomic.Bool
+	LastActive       atomic.Int64 // unix ns
+	lastCmd          atomic.Pointer[commands.Command]
+	multi            atomic.Int64 // queued commands, -1 outside MULTI
+	usage            publishedUsage
+	Proto            atomic.Int64
+	db               atomic.Int64
+	Subscriptions    [3]atomic.Int64 // counts, indexed by pubsub.Kind
+	Monitoring       atomic.Bool
+	Replica          atomic.Bool
+	NoEvict, NoTouch atomic.Bool // only reported
 	// See trackingState.describe in package server.
 	TrackingInfo func() (flags string, redirect int64)
 	Names        struct {
@@ -48,7 +50,7 @@ type Client struct {
 
 func (c *Client) Init(id int64, addr, laddr string) {
 	c.ID, c.Addr, c.Laddr = id, addr, laddr
-	c.created = time.Now()
+	c.fd, c.created = -1, time.Now()
 	c.LastActive.Store(c.created.UnixNano())
 	c.multi.Store(-1)
 	c.Proto.Store(2)
@@ -73,9 +75,8 @@ func (c *Client) SetDB(db int) {
 }
 
 // RecordActivity is called at the end of each batch. queued is -1 outside a transaction.
-func (c *Client) RecordActivity(now time.Time, buffered, queued int) {
+func (c *Client) RecordActivity(now time.Time, queued int) {
 	c.LastActive.Store(now.UnixNano())
-	c.input.Store(int64(buffered))
 	c.multi.Store(int64(queued))
 }
 
@@ -140,10 +141,21 @@ func (c *Client) ListLine(now time.Time) string {
 	}
 	multi := c.multi.Load()
 	_, redirect := c.TrackingInfo()
-	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d qbuf=%d qbuf-free=0"+
-		" argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
-		c.ID, c.Addr, c.Laddr, -1, name, c.Age(now), c.Idle(now), c.Flags(), c.db.Load(), c.Subscriptions[0].Load(), c.Subscriptions[1].Load(), c.Subscriptions[2].Load(), multi,
-		c.input.Load(), cmd, user, redirect, c.Proto.Load(), libName, libVer)
+	u, events := &c.usage, "r"
+	chunks, unsent := u.queue.Load().Unsent()
+	if unsent > 0 {
+		events = "rw"
+	}
+	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d ",
+		c.ID, c.Addr, c.Laddr, c.fd, name, c.Age(now), c.Idle(now), c.Flags(), c.db.Load()) +
+		fmt.Sprintf("sub=%d psub=%d ssub=%d multi=%d watch=%d ",
+			c.Subscriptions[0].Load(), c.Subscriptions[1].Load(), c.Subscriptions[2].Load(), multi, u.watchedKeys()) +
+		fmt.Sprintf("qbuf=%d qbuf-free=%d argv-mem=%d multi-mem=%d ",
+			u.input.get(), max(u.inputCap.get()-u.input.get(), 0), u.args.get(), u.queued.get()) +
+		fmt.Sprintf("rbs=%d rbp=%d obl=%d oll=%d omem=%d tot-mem=%d events=%s ",
+			u.outputCap.get(), u.outputPeak.get(), u.output.get(), chunks, unsent, u.memory(unsent), events) +
+		fmt.Sprintf("cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
+			cmd, user, redirect, c.Proto.Load(), libName, libVer)
 }
 
 // Flags returns the flag letters for CLIENT LIST, or "N" if none apply.
@@ -159,7 +171,11 @@ func (c *Client) Flags() string {
 		{"P", c.Subscribed()},
 		{"x", c.multi.Load() >= 0},
 		{"b", c.Blocked()},
+		{"d", c.usage.watchFailed()},
 		{"U", c.Unix},
+		{"r", c.usage.readOnly.Load()},
+		{"e", c.NoEvict.Load()},
+		{"T", c.NoTouch.Load()},
 	} {
 		if f.set {
 			flags += f.letter

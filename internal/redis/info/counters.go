@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"time"
 
+	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 )
 
@@ -28,14 +29,25 @@ type Counters struct {
 	ProtocolErrors, Panics, Unknown, Idle, Partial, Overflows, WriteTimeouts atomic.Uint64
 	ErrorKinds                                                               errorCounts
 	rates                                                                    rates
+	// The group's counters at the last Reset.
+	groupBase atomic.Pointer[backend.Totals]
 }
 
 // Reset zeroes the counters that CONFIG RESETSTAT resets. Fault counters keep their values.
-func (c *Counters) Reset() {
+// So do those of the group, which also feed its metrics: INFO subtracts their present values.
+func (c *Counters) Reset(group backend.Totals) {
+	c.groupBase.Store(&group)
 	for _, n := range []*atomic.Uint64{&c.Connections, &c.Rejected, &c.Commands, &c.Errors, &c.NetInput, &c.NetOutput} {
 		n.Store(0)
 	}
 	c.ErrorKinds.reset()
+}
+
+func (c *Counters) sinceReset(group backend.Totals) backend.Totals {
+	if base := c.groupBase.Load(); base != nil {
+		return group.Since(*base)
+	}
+	return group
 }
 
 // Read returns the current values.
@@ -49,10 +61,11 @@ func (c *Counters) Read(home *commands.Shared, clients, blocked int) Stats {
 	}
 }
 
-// cpuTimes returns the CPU time used by the process, or zero if it is unavailable.
-func cpuTimes() (user, system time.Duration) {
+// cpuTimes returns the CPU time used by the process or by its children, or zero if it is
+// unavailable.
+func cpuTimes(who int) (user, system time.Duration) {
 	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+	if err := syscall.Getrusage(who, &u); err != nil {
 		return 0, 0
 	}
 	return time.Duration(u.Utime.Nano()), time.Duration(u.Stime.Nano())

@@ -24,7 +24,7 @@ func (t *replyBuilder) writeSizeLimit() {
 	}
 	t.linef("size_limit_bytes:%d", size.Limit.Bytes)
 	t.linef("size_used_bytes:%d", size.Bytes)
-	t.linef("size_counting:%d", map[bool]int{false: 1}[size.Complete()])
+	t.linef("size_counting:%d", oneIf(!size.Complete()))
 	t.linef("evict_keys:%s", strings.Join(patterns, " "))
 	t.linef("evict_databases:%s", strings.Join(databases, " "))
 }

@@ -2,17 +2,19 @@ package info
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"syscall"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/prometheus/procfs"
 
 	"repld/internal/kv"
+	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/keyspace"
@@ -52,7 +54,8 @@ type Sources struct {
 	MaxClients       int64
 	Status           *backend.Status
 	SentinelUpstream func() (backend.Upstream, bool)
-	Stats            func() Stats
+	Clients          func() []*Client
+	Denials          *acl.Log
 	Counters         *Counters
 	Messages         *pubsub.Hub
 	Tracking         *tracking.Table
@@ -67,6 +70,9 @@ type replyBuilder struct {
 	c   *commands.Call
 	st  *backend.Status
 	now time.Time
+	// Each of these is computed once, if a section needs it.
+	details    func() backend.Details
+	clientSums func() clientSums
 }
 
 func (t *replyBuilder) linef(format string, args ...any) { fmt.Fprintf(t, format+"\r\n", args...) }
@@ -87,6 +93,8 @@ func WriteReply(c *commands.Call, f Sources) error {
 		}
 	}
 	t := &replyBuilder{c: c, Sources: f, st: f.Status, now: c.Now}
+	t.details = sync.OnceValue(f.Status.Local.Details)
+	t.clientSums = sync.OnceValue(func() clientSums { return sumClients(f.Clients()) })
 	for _, section := range sections {
 		if all || def && !section.extra || slices.Contains(names, section.name) {
 			if t.Len() > 0 {
@@ -108,25 +116,23 @@ func (t *replyBuilder) server() {
 	t.linef("redis_build_id:repld-%s", t.st.Version)
 	t.linef("redis_mode:%s", ServerMode(t.c.Shared.ClusterMode()))
 	t.linef("os:%s %s", runtime.GOOS, runtime.GOARCH)
-	t.linef("arch_bits:64")
+	t.linef("arch_bits:%d", strconv.IntSize)
 	t.linef("process_id:%d", os.Getpid())
 	t.linef("run_id:%s", t.runID())
 	t.linef("tcp_port:%d", t.Port)
 	t.linef("server_time_usec:%d", t.now.UnixMicro())
 	t.linef("uptime_in_seconds:%d", up)
 	t.linef("uptime_in_days:%d", up/86400)
-	t.linef("hz:10")
+	t.linef("hz:10") // how often expired keys are looked for
+	if path, err := os.Executable(); err == nil {
+		t.linef("executable:%s", path)
+	}
 }
 
 // runID returns 40 hex digits, as clients expect. The value is stable as long as the node keeps its
 // data directory.
 func (t *replyBuilder) runID() string {
 	return hex40(t.st.Cluster, t.st.Group, t.st.Node, t.st.Incarnation)
-}
-
-// replID returns the replication ID, which changes with every promotion.
-func (t *replyBuilder) replID() string {
-	return hex40(t.st.Cluster, t.st.Group, fmt.Sprint(t.st.Epoch))
 }
 
 func hex40(parts ...string) string {
@@ -136,57 +142,31 @@ func hex40(parts ...string) string {
 }
 
 func (t *replyBuilder) clients() {
+	sums := t.clientSums()
+	_, _, _, tracking := t.Tracking.Stats()
 	t.linef("# Clients")
-	t.linef("connected_clients:%d", t.Stats().Clients)
-	t.linef("cluster_connections:0")
+	t.linef("connected_clients:%d", sums.connected)
+	t.linef("cluster_connections:0") // there is no cluster bus
 	t.linef("maxclients:%d", t.MaxClients)
-	t.linef("blocked_clients:%d", t.Stats().Blocked)
-	t.linef("tracking_clients:%d", t.trackingClients())
-	t.linef("clients_in_timeout_table:0")
-}
-
-// residentMemory returns the current and peak resident set size in bytes, of which the Go heap is
-// the smaller part. It returns 0 if /proc is unavailable.
-func residentMemory() (now, peak uint64) {
-	p, err := procfs.Self()
-	if err != nil {
-		return 0, 0
-	}
-	s, err := p.NewStatus()
-	if err != nil {
-		return 0, 0
-	}
-	return s.VmRSS, s.VmHWM
-}
-
-func (t *replyBuilder) memory() {
-	used, peak := residentMemory()
-	t.linef("# Memory")
-	t.linef("used_memory:%d", used)
-	t.linef("used_memory_human:%.2fM", float64(used)/(1<<20))
-	t.linef("used_memory_rss:%d", used)
-	t.linef("used_memory_rss_human:%.2fM", float64(used)/(1<<20))
-	t.linef("used_memory_peak:%d", peak)
-	t.linef("used_memory_peak_human:%.2fM", float64(peak)/(1<<20))
-	t.linef("used_memory_dataset:%d", t.st.DiskBytes) // the dataset is on disk
-	t.linef("total_system_memory:%d", totalMemory())
-	t.linef("used_memory_lua:0") // Lua shares the Go heap
-	t.linef("used_memory_scripts:0")
-	t.linef("number_of_cached_scripts:%d", t.c.Shared.Scripts.CachedCount())
-	t.linef("maxmemory:0")
-	t.linef("maxmemory_human:0B")
-	t.linef("maxmemory_policy:noeviction")
-	t.linef("mem_fragmentation_ratio:1.00")
-	t.linef("mem_allocator:go")
+	t.linef("client_recent_max_input_buffer:%d", sums.maxInput)
+	t.linef("client_recent_max_output_buffer:%d", sums.maxOutput)
+	t.linef("blocked_clients:%d", sums.blocked)
+	t.linef("tracking_clients:%d", tracking)
+	t.linef("pubsub_clients:%d", sums.subscribed)
+	t.linef("watching_clients:%d", sums.watching)
+	t.linef("clients_in_timeout_table:%d", sums.withTimeout)
+	t.linef("total_watched_keys:%d", t.details().WatchedKeys)
+	t.linef("total_blocking_keys:%d", sums.blockingKeys)
+	t.linef("total_blocking_keys_on_nokey:%d", sums.neededKeys)
 }
 
 func (t *replyBuilder) persistence() {
-	loading := 0
-	if t.st.Loading {
-		loading = 1
+	written := "ok"
+	if t.details().DiskFull {
+		written = "err"
 	}
 	t.linef("# Persistence")
-	t.linef("loading:%d", loading)
+	t.linef("loading:%d", oneIf(t.details().Loading))
 	t.linef("async_loading:0")
 	t.linef("rdb_changes_since_last_save:0")
 	t.linef("rdb_bgsave_in_progress:0")
@@ -197,122 +177,55 @@ func (t *replyBuilder) persistence() {
 	t.linef("aof_enabled:1")
 	t.linef("aof_rewrite_in_progress:0")
 	t.linef("aof_last_bgrewrite_status:ok")
-	t.linef("aof_last_write_status:ok")
+	t.linef("aof_last_write_status:%s", written)
 	t.linef("aof_current_size:%d", t.st.LogBytes)
 }
 
 func (t *replyBuilder) stats() {
-	n := t.Stats()
+	n, group := t.Counters.Read(t.c.Shared, 0, 0), t.Counters.sinceReset(t.details().Totals)
 	t.linef("# Stats")
 	t.linef("total_connections_received:%d", n.Connections)
 	t.linef("total_commands_processed:%d", n.Commands)
-	now := t.Counters.rates.sample(n, t.now)
+	now := t.Counters.rates.sample(n, t.Started, t.now)
 	t.linef("instantaneous_ops_per_sec:%.0f", now.ops)
 	t.linef("total_net_input_bytes:%d", n.NetInput)
 	t.linef("total_net_output_bytes:%d", n.NetOutput)
+	t.linef("total_net_repl_input_bytes:%d", group.ReplicationInput)
+	t.linef("total_net_repl_output_bytes:%d", group.ReplicationOutput)
 	t.linef("instantaneous_input_kbps:%.2f", now.input/1024)
 	t.linef("instantaneous_output_kbps:%.2f", now.output/1024)
 	t.linef("rejected_connections:%d", n.Rejected)
-	t.linef("sync_full:%d", t.Replicas.Syncs.Load())
-	t.linef("sync_partial_ok:0")
-	t.linef("sync_partial_err:0")
-	t.linef("expired_keys:%d", t.st.ExpiredKeys)
-	t.linef("evicted_keys:%d", t.st.EvictedKeys)
+	t.linef("sync_full:%d", t.Replicas.Syncs.Load()+group.FullSyncs)
+	t.linef("sync_partial_ok:%d", group.PartialSyncs)
+	t.linef("sync_partial_err:%d", group.FailedPartialSyncs)
+	t.linef("expired_subkeys:%d", group.ExpiredFields)
+	t.linef("expired_keys:%d", group.ExpiredKeys)
+	t.linef("evicted_keys:%d", group.EvictedKeys)
 	t.linef("keyspace_hits:%d", n.KeyspaceHits)
 	t.linef("keyspace_misses:%d", n.KeyspaceMisses)
 	t.linef("pubsub_channels:%d", len(t.Messages.SubscribedNames(pubsub.Channel)))
 	t.linef("pubsub_patterns:%d", len(t.Messages.SubscribedNames(pubsub.Pattern)))
+	t.linef("pubsubshard_channels:%d", len(t.Messages.SubscribedNames(pubsub.Shard)))
 	keys, items, prefixes, _ := t.Tracking.Stats()
 	t.linef("tracking_total_keys:%d", keys)
 	t.linef("tracking_total_items:%d", items)
 	t.linef("tracking_total_prefixes:%d", prefixes)
 	t.linef("total_error_replies:%d", n.Errors)
-}
-
-func (t *replyBuilder) replication() {
-	t.linef("# Replication")
-	if up, ok := t.SentinelUpstream(); ok {
-		t.writeUpstreamFields(up)
-	} else if t.st.Role == backend.RoleActive {
-		t.linef("role:master")
-		t.linef("connected_slaves:%d", len(t.st.Standbys))
-		for i, b := range t.st.Standbys {
-			state := "online"
-			if b.State != backend.LinkConnected {
-				state = "wait_bgsave"
-			}
-			t.linef("slave%d:ip=%s,port=%d,state=%s,offset=%d,lag=%d", i, b.Host, b.Port, state, b.Durable, t.secondsSince(b.LastAck))
-		}
-	} else {
-		t.writeStandbyFields()
-	}
-	// Not listed as slaves: they do not count as copies and must not be promoted.
-	for i, r := range t.Replicas.ReplicaStatuses() {
-		t.linef("redis_replica%d:addr=%s,offset=%d", i, r.Addr, r.LSN)
-	}
-	t.linef("master_failover_state:%s", map[bool]string{false: "no-failover", true: "failover-in-progress"}[t.st.SwitchingOver])
-	t.linef("master_replid:%s", t.replID())
-	t.linef("master_replid2:%s", strings.Repeat("0", 40))
-	t.linef("master_repl_offset:%d", t.st.Committed)
-	t.linef("second_repl_offset:-1")
-	t.linef("repl_backlog_active:1")
-	t.linef("repl_backlog_size:%d", t.st.LogBytes)
-	t.linef("repl_backlog_first_byte_offset:0")
-	t.linef("repl_backlog_histlen:%d", t.st.LogBytes)
-}
-
-func (t *replyBuilder) writeStandbyFields() {
-	up := t.st.Link == backend.LinkConnected
-	t.linef("role:slave")
-	t.linef("master_host:%s", t.st.ActiveHost)
-	t.linef("master_port:%d", t.st.ActivePort)
-	t.linef("master_link_status:%s", map[bool]string{false: "down", true: "up"}[up])
-	t.linef("master_last_io_seconds_ago:%d", t.secondsSince(t.st.LastHeard))
-	t.linef("master_sync_in_progress:%d", map[bool]int{true: 1}[t.st.Link == backend.LinkSync])
-	t.linef("slave_read_repl_offset:%d", t.st.Durable)
-	t.linef("slave_repl_offset:%d", t.st.Applied)
-	if !up {
-		t.linef("master_link_down_since_seconds:%d", t.secondsSince(t.st.LinkSince))
-	}
-	t.linef("slave_priority:100")
-	t.linef("slave_read_only:1")
-	t.linef("replica_announced:1")
-	t.linef("connected_slaves:0")
-}
-
-// writeUpstreamFields writes the fields that a Sentinel reads from a replica. A Sentinel promotes
-// the replica with the lowest priority above 0.
-func (t *replyBuilder) writeUpstreamFields(up backend.Upstream) {
-	host, port, _ := net.SplitHostPort(up.Addr) // checked when the import began
-	link, priority := "down", 0                 // a cut-over needs the source
-	if up.Linked {
-		link, priority = "up", 1
-	}
-	t.linef("role:slave")
-	t.linef("master_host:%s", host)
-	t.linef("master_port:%s", port)
-	t.linef("master_link_status:%s", link)
-	t.linef("slave_repl_offset:%d", up.Offset)
-	t.linef("slave_priority:%d", priority)
-	t.linef("slave_read_only:1")
-	t.linef("connected_slaves:0")
-}
-
-// secondsSince returns the seconds elapsed since at, or -1 if at is zero.
-func (t *replyBuilder) secondsSince(at time.Time) int64 {
-	if at.IsZero() {
-		return -1
-	}
-	return max(int64(t.now.Sub(at)/time.Second), 0)
+	t.linef("client_output_buffer_limit_disconnections:%d", n.WriteTimeouts)
+	t.linef("acl_access_denied_auth:%d", t.Denials.Denied(acl.ReasonAuth))
+	t.linef("acl_access_denied_cmd:%d", t.Denials.Denied(acl.ReasonCommand))
+	t.linef("acl_access_denied_key:%d", t.Denials.Denied(acl.ReasonKey))
+	t.linef("acl_access_denied_channel:%d", t.Denials.Denied(acl.ReasonChannel))
 }
 
 func (t *replyBuilder) cpu() {
-	user, system := cpuTimes()
+	user, system := cpuTimes(syscall.RUSAGE_SELF)
+	hooksUser, hooksSystem := cpuTimes(syscall.RUSAGE_CHILDREN)
 	t.linef("# CPU")
 	t.linef("used_cpu_sys:%.6f", system.Seconds())
 	t.linef("used_cpu_user:%.6f", user.Seconds())
-	t.linef("used_cpu_sys_children:0.000000")
-	t.linef("used_cpu_user_children:0.000000")
+	t.linef("used_cpu_sys_children:%.6f", hooksSystem.Seconds())
+	t.linef("used_cpu_user_children:%.6f", hooksUser.Seconds())
 }
 
 func (t *replyBuilder) modules() { t.linef("# Modules") }
@@ -324,31 +237,43 @@ func (t *replyBuilder) errorstats() {
 
 func (t *replyBuilder) cluster() {
 	t.linef("# Cluster")
-	enabled := 0
-	if t.c.Shared.ClusterMode() {
-		enabled = 1
-	}
-	t.linef("cluster_enabled:%d", enabled)
+	t.linef("cluster_enabled:%d", oneIf(t.c.Shared.ClusterMode()))
 }
 
 // keyspace writes the key count of each database. If the state is unavailable, the section is
 // empty, as in an empty Redis.
 func (t *replyBuilder) keyspace() {
 	t.linef("# Keyspace")
-	if t.c.View == nil {
-		if t.c.Host.OpenView(false) != nil {
-			return
-		}
-		defer func() { t.c.View = nil }()
+	counts, err := keyCounts(t.c, t.st.Local)
+	if err != nil {
+		return
 	}
-	defer t.c.View.SelectDB(t.c.DB)
 	expiring := t.TTLStats.Get()
-	for db := range kv.Databases {
-		t.c.View.SelectDB(db)
-		if n, err := t.c.View.Len(); err == nil && n > 0 {
+	for db, n := range counts {
+		if n > 0 {
 			t.linef("db%d:keys=%d,expires=%d,avg_ttl=%.0f", db, n, min(n, expiring[db].Keys), max(0, expiring[db].Mean-float64(t.c.NowMs)))
 		}
 	}
+}
+
+// keyCounts returns the number of keys in each database, as the transaction or script of c sees
+// them, or else on this node. It needs neither a lease nor the permission to read on a standby.
+func keyCounts(c *commands.Call, node backend.Inspector) (counts [kv.Databases]int64, err error) {
+	v := c.View
+	if v == nil {
+		local, err := node.LocalView(c.Now)
+		if err != nil {
+			return counts, err
+		}
+		defer local.Close()
+		v = local
+	}
+	defer v.SelectDB(c.DB)
+	for db := 0; db < kv.Databases && err == nil; db++ {
+		v.SelectDB(db)
+		counts[db], err = v.Len()
+	}
+	return counts, err
 }
 
 func (t *replyBuilder) repld() {
@@ -368,8 +293,8 @@ func (t *replyBuilder) repld() {
 	t.linef("state_bytes:%d", t.st.DiskBytes)
 	t.linef("log_bytes:%d", t.st.LogBytes)
 	t.writeSizeLimit()
-	t.linef("unknown_outcomes:%d", t.Stats().UnknownOutcomes)
-	t.linef("panics:%d", t.Stats().Panics)
+	t.linef("unknown_outcomes:%d", t.Counters.Unknown.Load())
+	t.linef("panics:%d", t.Counters.Panics.Load())
 	if t.st.Phases != nil {
 		for _, p := range t.st.Phases() {
 			t.linef("write_%s:count=%d,usec=%d,p50_usec=%d,p99_usec=%d", p.Name, p.Count, p.Sum.Microseconds(), p.P50.Microseconds(), p.P99.Microseconds())
@@ -398,10 +323,4 @@ func (t *replyBuilder) latencystats() {
 			t.linef("latency_percentiles_usec_%s:p50=%.3f,p99=%.3f,p99.9=%.3f", c.Full, n.Quantile(0.5), n.Quantile(0.99), n.Quantile(0.999))
 		}
 	})
-}
-
-// trackingClients returns the number of clients with CLIENT TRACKING enabled.
-func (t *replyBuilder) trackingClients() int {
-	_, _, _, clients := t.Tracking.Stats()
-	return clients
 }

@@ -23,14 +23,30 @@ func (x *execution) emitFieldExpire() {
 }
 
 func (x *execution) emitHSetEX() {
-	if !x.wrote {
+	if leadingNumber(x.reply) == 0 {
 		return
 	}
 	t := x.keys[0]
-	x.emitIfNew(t)
+	if !t.existed {
+		x.addEvent(New, "new", t)
+		t.existed = true
+	}
 	x.addEvent(Hash, "hset", t)
-	if x.hasOption(2, expiryOptions...) {
+	switch {
+	case !x.hasOption(2, expiryOptions...):
+	case x.queryCount("hexists", t.key, x.firstFieldArg()) == 0:
+		x.addEvent(Hash, "hdel", t)
+	default:
 		x.addEvent(Hash, "hexpire", t)
 	}
 	x.emitIfDeleted(t)
+}
+
+// firstFieldArg returns the first field that a valid HSETEX names.
+func (x *execution) firstFieldArg() []byte {
+	i := 2
+	for !x.c.ArgIs(i, "fields") {
+		i++
+	}
+	return x.c.Args[i+2]
 }

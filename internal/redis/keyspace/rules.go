@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"repld/internal/redis/commands"
+	"repld/internal/redis/resp"
 )
 
 // rule defines the events that a command emits.
@@ -159,6 +160,10 @@ func (x *execution) emitSet() {
 		return // a condition prevented the write; with GET, the reply does not show that
 	}
 	over := !x.exists(t)
+	if over && !x.c.Shared.Version.Before(resp.Redis88) {
+		x.emitIfDeleted(t) // earlier versions store the key and let it expire
+		return
+	}
 	if over && !t.existed {
 		x.addEvent(New, "new", t)
 	}

@@ -65,6 +65,20 @@ func (u *Queue) Empty() bool {
 	return !u.mu.sending
 }
 
+// Unsent returns the number of chunks, including the one being sent, and of bytes that wait for the
+// client. u may be nil.
+func (u *Queue) Unsent() (chunks, bytes int) {
+	if u == nil {
+		return 0, 0
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.mu.bytes == 0 {
+		return 0, 0
+	}
+	return len(u.mu.queue) + 1, u.mu.bytes
+}
+
 // Add queues replies for sending. If own is true, the queue takes ownership of b instead of copying
 // it.
 func (u *Queue) Add(b []byte, own bool) {

@@ -58,6 +58,9 @@ func (r *Reader) SetAuthenticated(ok bool) { r.authed = ok }
 // Buffered is the number of bytes held that Next has not yet returned as commands.
 func (r *Reader) Buffered() int { return len(r.buf) - r.start }
 
+// Cap returns the size of the buffer.
+func (r *Reader) Cap() int { return cap(r.buf) }
+
 // HasPartialRequest reports whether an incomplete request is buffered. Call it after Next has
 // returned nil.
 func (r *Reader) HasPartialRequest() bool { return len(r.buf) > r.start }

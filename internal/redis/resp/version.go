@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -20,3 +21,22 @@ func VersionNumber(version string) (number int) {
 	}
 	return number
 }
+
+// Version is a version of Redis, as VersionNumber returns it. Where versions differ, repld answers
+// like the one that it reports. The zero value stands for DefaultRedisVersion.
+type Version int
+
+// The versions in which a behavior of Redis changed.
+const (
+	Redis70 Version = 0x070000
+	Redis72 Version = 0x070200
+	Redis88 Version = 0x080800
+)
+
+var defaultVersion = ParseVersion(DefaultRedisVersion)
+
+// ParseVersion converts "major.minor.patch".
+func ParseVersion(text string) Version { return Version(VersionNumber(text)) }
+
+// Before reports whether v is older than other.
+func (v Version) Before(other Version) bool { return cmp.Or(v, defaultVersion) < other }

@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +31,9 @@ func (w *Writer) Proto() int { return w.proto }
 
 // Len returns the number of buffered bytes.
 func (w *Writer) Len() int { return len(w.buf) }
+
+// Cap returns the size of the buffer.
+func (w *Writer) Cap() int { return cap(w.buf) }
 
 // Bytes returns the buffered bytes, which are valid until the next call.
 func (w *Writer) Bytes() []byte { return w.buf }
@@ -221,24 +223,9 @@ func (w *Writer) Bool(v bool) {
 
 // Double writes a floating-point number with 17 significant digits, enough to round-trip any value.
 // In RESP2 it is a string.
-func (w *Writer) Double(v float64) {
-	var a [40]byte
-	b := a[:0]
-	switch {
-	case math.IsInf(v, 1):
-		b = append(b, "inf"...)
-	case math.IsInf(v, -1):
-		b = append(b, "-inf"...)
-	case math.IsNaN(v):
-		b = append(b, "nan"...)
-	default:
-		b = strconv.AppendFloat(b, v, 'g', 17, 64)
-	}
-	if w.proto == 3 {
-		w.line(',', string(b))
-		return
-	}
-	w.Bulk(b)
+func (w *Writer) Double(v float64, as Version) {
+	var scratch [40]byte
+	w.DoubleText(AppendDouble(scratch[:0], v, as))
 }
 
 // DoubleText is like Double for a number that is already formatted.

@@ -27,9 +27,9 @@ func TestWriter(t *testing.T) {
 		{"push", func(w *Writer) { w.Push(2) }, "*2\r\n", ">2\r\n"},
 		{"true", func(w *Writer) { w.Bool(true) }, ":1\r\n", "#t\r\n"},
 		{"false", func(w *Writer) { w.Bool(false) }, ":0\r\n", "#f\r\n"},
-		{"double", func(w *Writer) { w.Double(0.1) }, "$19\r\n0.10000000000000001\r\n", ",0.10000000000000001\r\n"},
-		{"infinity", func(w *Writer) { w.Double(math.Inf(-1)) }, "$4\r\n-inf\r\n", ",-inf\r\n"},
-		{"large double", func(w *Writer) { w.Double(1e20) }, "$5\r\n1e+20\r\n", ",1e+20\r\n"},
+		{"double", func(w *Writer) { w.Double(0.1, ParseVersion("7.0.15")) }, "$19\r\n0.10000000000000001\r\n", ",0.10000000000000001\r\n"},
+		{"infinity", func(w *Writer) { w.Double(math.Inf(-1), 0) }, "$4\r\n-inf\r\n", ",-inf\r\n"},
+		{"large double", func(w *Writer) { w.Double(1e20, 0) }, "$5\r\n1e+20\r\n", ",1e+20\r\n"},
 		{"verbatim", func(w *Writer) { w.Verbatim("txt", "hi") }, "$2\r\nhi\r\n", "=6\r\ntxt:hi\r\n"},
 	} {
 		if c.six == "" {

@@ -70,7 +70,7 @@ func newComparison(t *testing.T) *comparison {
 	t.Setenv("LC_ALL", "C") // Redis orders strings by its locale
 	conn := must(difftest.Start(t, testenv.Program(t, "redis-server"))())(t)
 	t.Cleanup(func() { _ = conn.Close() })
-	return &comparison{t, NewEngine(), conn, bufio.NewReader(conn)}
+	return &comparison{t, NewEngineFor(recordedVersion), conn, bufio.NewReader(conn)}
 }
 
 // shrink removes the statements that the difference does not depend on.

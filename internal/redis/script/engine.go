@@ -32,11 +32,13 @@ type Engine struct {
 	l            *lua.Thread
 	created      time.Time // the origin of os.clock
 	redisVersion string
+	reported     resp.Version // redisVersion as a number
 
 	scriptGlobals   *lua.Table
 	functionGlobals *lua.Table
 	loadGlobals     *lua.Table // used while a library registers its functions
 
+	bytes  int64 // see Bytes
 	loaded map[*Library][]Function
 	args   [][]byte // reused by commandArgs; the slices point into text
 	text   []byte
@@ -57,10 +59,14 @@ func NewEngine() *Engine { return NewEngineFor(resp.DefaultRedisVersion) }
 
 // NewEngineFor is like NewEngine, but reports the given version of Redis to scripts.
 func NewEngineFor(redisVersion string) *Engine {
-	e := &Engine{l: lua.New(), created: time.Now(), redisVersion: redisVersion}
+	e := &Engine{l: lua.New(), created: time.Now(), redisVersion: redisVersion, reported: resp.ParseVersion(redisVersion)}
 	e.initGlobals()
+	e.bytes = e.l.SetupBytes()
 	return e
 }
+
+// Bytes estimates the memory of the interpreter and its libraries, without that of a run.
+func (e *Engine) Bytes() int64 { return e.bytes }
 
 // Run executes a program and writes its result, or its error, as the reply.
 func (e *Engine) Run(ctx context.Context, p *Program, keys, args [][]byte, host Host, w *resp.Writer) {

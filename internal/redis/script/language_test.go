@@ -44,8 +44,11 @@ func recordedReplies(t testing.TB) (all []recordedReply) {
 	return all
 }
 
+// recordedVersion is the version of the Redis with which replies are compared.
+const recordedVersion = "7.0.15"
+
 func TestRecordedReplies(t *testing.T) {
-	e := NewEngine()
+	e := NewEngineFor(recordedVersion)
 	for _, r := range recordedReplies(t) {
 		if got := eval(t.Context(), e, &echoHost{}, r.script); got != r.reply {
 			t.Errorf("%s\n got %q\nwant %q", r.script, got, r.reply)
@@ -58,6 +61,10 @@ func TestBeyondRedis70(t *testing.T) {
 	e := NewEngine()
 	for _, c := range []struct{ text, want string }{
 		{"return server.call('ping')", "+PONG"},
+		{`cjson.decode_array_with_array_mt(true) return {ok=cjson.encode(cjson.decode('[[],{},[1]]'))}`, "+[[],{},[1]]"},
+		{`return {ok=cjson.encode(cjson.decode('[[]]'))}`, "+[{}]"},
+		{`cjson.decode_array_with_array_mt(true) getmetatable(cjson.decode('[]')).x = 1`, "-ERR user_script:1: Attempt to modify"},
+		{`return {ok=cjson.encode(setmetatable({1, a=2}, {__is_cjson_array=true}))}`, "+[1]"},
 		{"local start = os.clock() return start >= 0 and os.clock() >= start", ":1"},
 		{"os.clock = nil", "-ERR user_script:1: Attempt to modify a readonly table"},
 		{"error({})", "-ERR unknown error script: "},

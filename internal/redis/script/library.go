@@ -14,6 +14,7 @@ type Library struct {
 	Name      string
 	SHA       [sha1.Size]byte
 	Functions []Function // in the order in which they are registered
+	Size      Size
 	chunk     *lua.Chunk
 }
 
@@ -93,6 +94,7 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 	if b.chunk, err = lua.Compile("\n"+text, libraryChunk); err != nil {
 		return nil, clientErrorf("Error compiling function: %v", err)
 	}
+	b.Size = Size{int64(len(source)), b.chunk.Bytes()}
 	var list []Function
 	err = e.run(ctx, host, loadAllowance, func() { list = e.runLibraryBody(b) })
 	switch {

@@ -14,6 +14,7 @@ import (
 type Program struct {
 	SHA   string // 40 hex digits
 	Flags Flags
+	Size  Size
 	main  lua.Value // a function without upvalues, so engines can share it
 }
 
@@ -57,7 +58,7 @@ func Compile(source []byte) (*Program, error) {
 	if err != nil {
 		return nil, clientErrorf("Error compiling script (new function): %v", err)
 	}
-	p.main = chunk.Value()
+	p.main, p.Size = chunk.Value(), Size{int64(len(source)), chunk.Bytes()}
 	return p, nil
 }
 

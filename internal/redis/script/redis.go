@@ -4,6 +4,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -45,7 +46,7 @@ func (e *Engine) registrationAPI() *lua.Table {
 
 func (e *Engine) setConstants(t *lua.Table) {
 	e.setInts(t, map[string]int{"LOG_DEBUG": 0, "LOG_VERBOSE": 1, "LOG_NOTICE": 2, "LOG_WARNING": 3})
-	e.l.RawSetField(t, "REDIS_VERSION_NUM", lua.Int(resp.VersionNumber(e.redisVersion)))
+	e.l.RawSetField(t, "REDIS_VERSION_NUM", lua.Int(int(e.reported)))
 	e.l.RawSetField(t, "REDIS_VERSION", lua.String(e.redisVersion))
 }
 
@@ -185,7 +186,7 @@ func (e *Engine) commandArgs(l *lua.Thread) (args [][]byte, problem string) {
 	}
 	for i := 1; i <= l.NumArgs(); i++ {
 		from := len(text)
-		text = appendArg(l, text, l.Arg(i))
+		text = e.appendArg(l, text, l.Arg(i))
 		args = append(args, text[from:len(text):len(text)])
 	}
 	if cap(text) <= maxRetainedArgBytes {
@@ -195,10 +196,16 @@ func (e *Engine) commandArgs(l *lua.Thread) (args [][]byte, problem string) {
 }
 
 // appendArg appends a string, or a number with full precision.
-func appendArg(l *lua.Thread, b []byte, v lua.Value) []byte {
+func (e *Engine) appendArg(l *lua.Thread, b []byte, v lua.Value) []byte {
 	if n, ok := v.AsNumber(); ok {
 		l.ChargeSteps(1)
-		return lua.AppendNumber(b, n, 17)
+		switch {
+		case math.IsNaN(n) || e.reported.Before(resp.Redis72):
+			return lua.AppendNumber(b, n, 17)
+		case n == 0:
+			return append(b, '0') // without a sign
+		}
+		return resp.AppendDouble(b, n, e.reported)
 	}
 	s, _ := v.AsString()
 	for piece := range l.ChargedSegments(s) {

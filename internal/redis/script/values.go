@@ -63,7 +63,7 @@ func (e *Engine) writeTable(w *resp.Writer, t *lua.Table, depth int) {
 		w.Error("ERR reached lua stack limit")
 		return
 	}
-	if start := w.Len(); writeTypedScalar(w, t) {
+	if start := w.Len(); e.writeTypedScalar(w, t) {
 		e.l.ChargeSteps(w.Len() - start)
 		return
 	}
@@ -95,7 +95,7 @@ func (e *Engine) writeTable(w *resp.Writer, t *lua.Table, depth int) {
 
 // writeTypedScalar writes a table that represents a scalar reply, such as {ok=…} or {double=…}. It
 // returns false for other tables.
-func writeTypedScalar(w *resp.Writer, t *lua.Table) bool {
+func (e *Engine) writeTypedScalar(w *resp.Writer, t *lua.Table) bool {
 	if text, ok := t.Field("err").AsString(); ok {
 		w.Error(oneLine(strings.TrimPrefix(text, "-")))
 		return true
@@ -105,7 +105,7 @@ func writeTypedScalar(w *resp.Writer, t *lua.Table) bool {
 		return true
 	}
 	if v, ok := t.Field("double").AsNumber(); ok {
-		w.Double(v)
+		w.Double(v, e.reported)
 		return true
 	}
 	if digits, ok := t.Field("big_number").AsString(); ok {

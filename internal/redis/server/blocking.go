@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/info"
 )
 
 // blockedState is the session state of a command that is blocked. Such a command is alone in its
@@ -48,6 +49,7 @@ func (s *Session) Wait(r commands.BlockRequest) bool {
 	p.onKeys, p.writeTimeoutReply, p.since = k, r.OnTimeout, s.now
 	s.seq.Wait(s.call.DB, r.Keys, &k.waiter)
 	k.presence, k.onEnd = s.presence, func(why error) { go s.srv.opts.Backend.EndWait(&k.waiter, why) }
+	s.recordWait(&k.waiter, r.Timeout)
 	s.markBlocked(&k.wait)
 	after, why := r.Timeout, errBlockTimeout
 	if r.RetryAfter > 0 && (after == 0 || r.RetryAfter < after) {
@@ -96,6 +98,7 @@ func (s *Session) finishBlocked(err error) (over bool) {
 	p := &s.blockState
 	if p.onKeys != nil {
 		err = s.endKeyWait(p.onKeys, err)
+		s.info.SetWait(info.Wait{})
 	} else if err != backend.ErrWaitCanceled {
 		return false
 	}

@@ -177,7 +177,7 @@ func TestPipelinedWaits(t *testing.T) {
 // group is gone.
 func TestWaitAcrossTypeChange(t *testing.T) {
 	f := newFake(t)
-	_, path := startServer(t, Options{Backend: f})
+	_, path := startServer(t, Options{Backend: f, RedisVersion: "7.0.15"})
 	other := dial(t, path)
 	for _, x := range []struct{ before, wait, change, want string }{
 		{"DEL k", "BLPOP k 0", "SET k v", `["k" "a"]`},

@@ -3,6 +3,7 @@ package server
 import (
 	"sort"
 	"strings"
+	"sync/atomic"
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/control"
@@ -16,6 +17,7 @@ func cmdClientID(c *call) error {
 }
 
 func cmdClientInfo(c *call) error {
+	c.s.recordUsage()
 	c.W.Verbatim("txt", c.s.info.ListLine(c.Now))
 	return nil
 }
@@ -74,13 +76,14 @@ func cmdClientReply(c *call) error {
 	return nil
 }
 
-func cmdClientNoEvict(c *call) error { return c.acceptOnOffArg() }
-func cmdClientNoTouch(c *call) error { return c.acceptOnOffArg() }
+func cmdClientNoEvict(c *call) error { return c.setFromOnOffArg(&c.s.info.NoEvict) }
+func cmdClientNoTouch(c *call) error { return c.setFromOnOffArg(&c.s.info.NoTouch) }
 
-func (c *call) acceptOnOffArg() error {
+func (c *call) setFromOnOffArg(flag *atomic.Bool) error {
 	if !c.ArgIs(2, "on") && !c.ArgIs(2, "off") {
 		return c.Fail(commands.SyntaxError)
 	}
+	flag.Store(c.ArgIs(2, "on"))
 	c.W.OK()
 	return nil
 }
@@ -90,6 +93,7 @@ func cmdClientList(c *call) error {
 	if err != nil {
 		return err
 	}
+	c.s.recordUsage()
 	var b strings.Builder
 	for _, s := range c.s.srv.sessions() {
 		if f.Match(&s.info, &c.s.info) {

@@ -46,8 +46,13 @@ func cmdConfigGet(c *call) error { return c.s.srv.config.Get(&c.Call) }
 func cmdConfigSet(c *call) error { return c.s.srv.config.Set(&c.Call, c.replicateSetting) }
 
 func cmdConfigResetStat(c *call) error {
-	c.s.srv.stats.Reset()
-	c.s.srv.shared.Table.Each(func(cmd *commands.Command) { cmd.Stats.Reset() })
+	s := c.s.srv
+	s.stats.Reset(c.groupStatus().Local.Details().Totals)
+	s.shared.Hits.Store(0)
+	s.shared.Misses.Store(0)
+	s.replicas.Syncs.Store(0)
+	s.aclLog.ResetDenied()
+	s.shared.Table.Each(func(cmd *commands.Command) { cmd.Stats.Reset() })
 	c.W.OK()
 	return nil
 }

@@ -45,6 +45,8 @@ func cmdReset(c *call) error {
 	s.replyOff, s.skipOne, s.receipts, s.readOnly = false, false, false, false
 	c.UseDB(0)
 	s.info.SetName("")
+	s.info.NoEvict.Store(false)
+	s.info.NoTouch.Store(false)
 	s.setProto(2)
 	s.setUser(nil)
 	s.setAuthed(!s.mustLogin())

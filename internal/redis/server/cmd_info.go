@@ -3,21 +3,28 @@ package server
 import (
 	"errors"
 	"net"
+	"net/netip"
+	"time"
 
 	"repld/internal/kv"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/info"
 )
 
-func cmdInfo(c *call) error {
-	s := c.s.srv
-	return info.WriteReply(&c.Call, info.Sources{
-		Version: s.opts.RedisVersion, Started: s.started, Port: s.port(), MaxClients: s.maxClients.Load(), Status: c.groupStatus(), SentinelUpstream: s.sentinelUpstream,
-		Stats: s.Stats, Counters: &s.stats, Messages: &s.messages, Tracking: &s.tracking, Replicas: &s.replicas, TTLStats: &s.ttlStats,
-	})
-}
+func cmdInfo(c *call) error        { return c.describeServer(info.WriteReply) }
+func cmdMemoryStats(c *call) error { return c.describeServer(info.WriteMemoryStats) }
 
-func cmdMemoryStats(c *call) error {
-	return info.WriteMemoryStats(&c.Call, int64(c.groupStatus().DiskBytes))
+// describeServer calls write with the components from which INFO gets its data.
+func (c *call) describeServer(write func(*commands.Call, info.Sources) error) error {
+	if err := c.s.requireStatus(); err != nil {
+		return err
+	}
+	s := c.s.srv
+	return write(&c.Call, info.Sources{
+		Version: s.opts.RedisVersion, Started: s.started, Port: c.s.tcpPort(), MaxClients: s.maxClients.Load(),
+		Status: c.groupStatus(), SentinelUpstream: s.sentinelUpstream, Clients: s.clients, Denials: &s.aclLog,
+		Counters: &s.stats, Messages: &s.messages, Tracking: &s.tracking, Replicas: &s.replicas, TTLStats: &s.ttlStats,
+	})
 }
 
 func cmdRole(c *call) error { return info.WriteRoleReply(c.W, c.groupStatus()) }
@@ -26,11 +33,15 @@ func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call, c.s.us
 func cmdSlowlogLen(c *call) error   { return c.s.srv.slowlog.Len(&c.Call) }
 func cmdSlowlogReset(c *call) error { return c.s.srv.slowlog.Reset(&c.Call) }
 
-// port returns the TCP port for clients, or 0 if there is no TCP listener.
-func (s *Server) port() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for l, asActive := range s.mu.listeners {
+// tcpPort returns the port to which the client has connected. For other clients than those on TCP,
+// it returns the port that does not forward, or 0 if there is none.
+func (s *Session) tcpPort() int {
+	if at, err := netip.ParseAddrPort(s.info.Laddr); err == nil {
+		return int(at.Port())
+	}
+	s.srv.mu.Lock()
+	defer s.srv.mu.Unlock()
+	for l, asActive := range s.srv.mu.listeners {
 		if at, ok := l.Addr().(*net.TCPAddr); ok && !asActive {
 			return at.Port
 		}
@@ -41,17 +52,14 @@ func (s *Server) port() int {
 // countExpiring counts the keys with a TTL for keyspace.TTLStats. It stops when the server closes
 // or the state is about to be replaced.
 func (s *Server) countExpiring() (all [kv.Databases]kv.ExpiryStats, err error) {
-	source := s.replicas.Source
-	if source == nil {
-		return all, nil
-	}
-	v, err := source.UnexpiredView()
+	node := s.opts.Backend.Status().Local
+	v, err := node.LocalView(time.Now())
 	if err != nil {
 		return all, err
 	}
 	defer v.Close()
 	return v.ExpiryStats(func() error {
-		still, err := source.UnexpiredView()
+		still, err := node.LocalView(time.Now())
 		if err != nil {
 			return err
 		}

@@ -32,7 +32,7 @@ func TestCommandTableEqualsRedis(t *testing.T) {
 	}
 	defer conn.Close()
 	redis := bufio.NewReader(conn)
-	_, path := startServer(t, Options{Backend: newFake(t)})
+	_, path := startServer(t, Options{Backend: newFake(t), RedisVersion: difftest.RedisVersion})
 	p := dial(t, path)
 
 	ownOnly := map[string]bool{"repld.epoch": true, "repld.receipt": true, "repld.receipts": true, "repld.messages": true, "repld.listeners": true, "repld.history": true, "repld.position": true, "repld.lastids": true, "repld.once": true, "kv.range": true}

@@ -25,6 +25,7 @@ func (s *Session) runCommand(e *batchEntry) {
 	s.info.SetLastCommand(e.cmd)
 	args, random, restarts := preserveArgs(e.cmd, e.args), s.call.RandState, e.restarts
 	published := len(s.published)
+	s.call.ScriptTime.BeginExecution(int(restarts))
 	executed := s.processCommand(e)
 	if e.restarts != restarts {
 		s.deferred[0].args, s.call.RandState, s.published = args, random, s.published[:published]
@@ -177,6 +178,10 @@ func (s *Session) execute(e *batchEntry) {
 		err = cmdWatch(c)
 	case e.cmd.Has(commands.Write|commands.Read|commands.Sequence) && s.mode == modeSubmit:
 		err = s.runAsRecord(e)
+	case e.cmd.OnStandby != nil && s.refusedAsStandby():
+		e.receipt = false
+		err = e.cmd.OnStandby(&c.Call)
+		c.View = nil
 	case e.cmd.Has(commands.Write | commands.Sequence):
 		cmd := s.readOnlyVariant(e)
 		if cmd == nil {
@@ -197,6 +202,12 @@ func (s *Session) execute(e *batchEntry) {
 	}
 	e.scriptError = ran && e.cmd.RunsScript() && (err == nil || errors.Is(err, commands.ErrReplied))
 	s.replyIfError(from, err)
+}
+
+// refusedAsStandby reports whether the batch was refused because this node is not the active, and
+// nobody will send it there.
+func (s *Session) refusedAsStandby() bool {
+	return s.refusal != nil && s.refusal.Code == "READONLY" && s.refusal != s.writeBlock && !s.relayed && !s.mayForward()
 }
 
 // replyIfError replaces the output from offset from with an error reply if the state or the Backend

@@ -218,7 +218,17 @@ func (f *fakeBackend) Active() bool { return f.Status().Role == backend.RoleActi
 func (f *fakeBackend) Status() backend.Status {
 	f.knobs.Lock()
 	defer f.knobs.Unlock()
-	return f.knobs.status
+	status := f.knobs.status
+	status.Local = f
+	return status
+}
+
+func (f *fakeBackend) Details() backend.Details {
+	return backend.Details{WatchedKeys: f.watches.Keys()}
+}
+
+func (f *fakeBackend) LocalView(now time.Time) (backend.LocalView, error) {
+	return f.store.View(now), nil
 }
 
 func (f *fakeBackend) Switchover(_ context.Context, to string) error {

@@ -48,7 +48,7 @@ func TestIOBatch(t *testing.T) {
 		<-began
 	}
 	killer := dial(t, path)
-	for _, m := range regexp.MustCompile(`id=(\d+) [^=]*=[^=]*=[^=]*=-1 name=\d*9 `).FindAllStringSubmatch(killer.do("CLIENT LIST"), -1) {
+	for _, m := range regexp.MustCompile(`id=(\d+) [^=]*=[^=]*=[^=]*=\d+ name=\d*9 `).FindAllStringSubmatch(killer.do("CLIENT LIST"), -1) {
 		if got := killer.do("CLIENT KILL ID " + m[1]); got != ":1" {
 			t.Errorf("kill %s: %s", m[1], got)
 		}

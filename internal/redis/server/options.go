@@ -93,7 +93,7 @@ type Options struct {
 	// Limits bound requests.
 	Limits resp.Limits
 	// RedisVersion is what HELLO and INFO call redis_version; clients choose features by it.
-	// Below 7.2, streams behave as in Redis 7.0. Default resp.DefaultRedisVersion.
+	// It also selects behavior; see resp.Version. Default resp.DefaultRedisVersion.
 	RedisVersion string
 	// ScriptLimit is the maximum run time of a script, during which all writes wait. A script that
 	// exceeds it is aborted and its writes are discarded. Default 10 s.

@@ -190,7 +190,7 @@ func TestRestartsAsRedis(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	_, path := startServer(t, Options{Backend: f})
+	_, path := startServer(t, Options{Backend: f, RedisVersion: difftest.RedisVersion})
 	redis := difftest.Redis(t)
 	difftest.Run(t, dialer(path), redis, difftest.Options{Seed: 2, Commands: 2500, Time: time.Minute})
 	if m := f.store.Metrics(); m.Misses < 1000 {

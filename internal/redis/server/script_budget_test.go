@@ -5,6 +5,7 @@ package server
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // During an endless script, other clients are served and further writes are eventually refused. The
@@ -72,5 +73,19 @@ func TestRestartedTransactionKeepsDatabase(t *testing.T) {
 	}
 	if got := p.reply(); got != `["0" +OK nil]` {
 		t.Error(got)
+	}
+}
+
+// Each run of this script is far below the time limit, and ends at a key that is on the disk.
+func TestRestartedScriptKeepsItsTimeLimit(t *testing.T) {
+	c := startCold(t, "MSET"+numbered(20, "k# PAD"))
+	_, path := startServer(t, Options{Backend: c.fakeBackend, ScriptLimit: time.Second})
+	p := dial(t, path)
+	got := p.args("EVAL", spin+"for i = 0, 19 do redis.call('strlen', 'k' .. i) end return 1", "0")
+	if !strings.HasPrefix(got, "-ERR the script ran for too long") {
+		t.Errorf("20 runs of 100 ms: %s", got)
+	}
+	if got := p.args("EVAL", "return 1", "0"); got != ":1" {
+		t.Errorf("the next script: %s", got)
 	}
 }

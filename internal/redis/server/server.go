@@ -104,7 +104,8 @@ func New(o Options) (*Server, error) {
 	s.replicas.Logger = o.Logger
 	s.ttlStats.Count = s.countExpiring
 	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog, RedisVersion: o.RedisVersion}
-	s.shared.Redis70 = resp.VersionNumber(o.RedisVersion) < resp.VersionNumber("7.2.0")
+	s.shared.Version = resp.ParseVersion(o.RedisVersion)
+	s.shared.Table.UseTipsOf(s.shared.Version)
 	s.config = params.New(s.serverParams(), s.replicatedSetting)
 	s.setBusyAfter(defaultBusyAfterMillis)
 	if err := s.config.SetInitial("notify-keyspace-events", o.Events); err != nil {
@@ -209,7 +210,8 @@ func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 	session := newSession(s, s.lastID.Add(1), addr, laddr, auth)
 	client := &session.info
 	client.Unix = nc.RemoteAddr().Network() == "unix"
-	client.Blocked, client.TrackingInfo = session.blocked, session.pushes.trackingState.describe
+	client.SetSocket(nc)
+	client.TrackingInfo = session.pushes.trackingState.describe
 	switch {
 	case s.active == nil:
 	case asActive:

@@ -167,6 +167,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 		doneCh:            make(chan struct{}, 1),
 	}
 	s.info.Init(id, addr, laddr)
+	s.info.Blocked = s.blocked
 	s.presence = conn.NewPresence(nil, s.ClientLeft) // until a connection is attached
 	s.fwd = forwarder{s: s, links: srv.links.NewClient()}
 	s.call = call{s: s, Call: commands.Call{W: s.out, Shared: &srv.shared, Host: s}}
@@ -242,6 +243,7 @@ func (s *Session) Step(ctx context.Context) conn.State {
 	case len(s.batch) == 0 && s.protoErr != nil:
 		return s.protocolError()
 	case len(s.batch) == 0:
+		s.recordUsage()
 		return conn.NeedInput
 	case s.srv.opts.Cluster != nil && s.updateRoute(), s.isPaused():
 		return conn.Blocking
@@ -324,7 +326,7 @@ func (s *Session) submitBatch(ctx context.Context) conn.State {
 	s.misses.recordWrite()
 	s.base, s.db = s.out.Len(), s.call.DB
 	s.evaluated, s.recordedBytes = false, 0
-	if s.tx.needStatus {
+	if s.tx.needStatus || s.call.prefetchStatus {
 		s.call.groupStatus() // must not be fetched under the sequencer lock
 	}
 	if busy := s.srv.shared.Scripts.BusyError(); busy != nil {
@@ -532,7 +534,7 @@ func (s *Session) finishBatch() {
 	if s.tx.open {
 		queued = len(s.tx.queued)
 	}
-	s.info.RecordActivity(s.now, s.in.Buffered(), queued)
+	s.info.RecordActivity(s.now, queued)
 }
 
 // closeView closes the current view. The next read opens a new one.

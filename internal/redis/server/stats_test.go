@@ -7,6 +7,24 @@ import (
 	"testing"
 )
 
+// Denials are counted by their reason until CONFIG RESETSTAT, and so are lookups.
+func TestDenialStats(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t), ACL: readACL(t, "user u on >p ~a* +get +info +config")})
+	p := dial(t, path)
+	for line := range strings.SplitSeq("AUTH u p;GET a;GET b;GET c;DEL a", ";") {
+		p.do(line)
+	}
+	for _, wanted := range []string{"denied_key:2 denied_cmd:1 keyspace_misses:1", "denied_key:0 keyspace_misses:0"} {
+		got := p.do("INFO stats")
+		for want := range strings.FieldsSeq(wanted) {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s is not in %s", want, got)
+			}
+		}
+		p.do("CONFIG RESETSTAT")
+	}
+}
+
 // Commands are counted when they are executed, and errors are counted by code.
 func TestCommandAndErrorStats(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})

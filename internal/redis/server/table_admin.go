@@ -70,11 +70,11 @@ func serverCommands() []*commands.Command {
 	const admin = commands.Admin | commands.NoScript | quiet
 	return commands.WithDocGroup("server", []*commands.Command{
 		commands.IntrospectionCommand(),
-		{Name: "info", Arity: -1, Flags: quiet | commands.Dangerous | commands.Unbatched, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Doc: "Describes the server.", Do: withSession(cmdInfo)},
+		{Name: "info", Arity: -1, Flags: quiet | commands.Dangerous | commands.Unbatched | commands.Describes, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Doc: "Describes the server.", Do: withSession(cmdInfo)},
 		{Name: "config", Arity: -2, Flags: commands.NoCategories, Since: "2.0.0", Doc: "Settings.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "get", Arity: -3, Flags: admin, Doc: "Returns settings.", Do: withSession(cmdConfigGet)},
 			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Unbatched, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events is persistent and applies to all nodes.", Do: withSession(cmdConfigSet)},
-			{Name: "resetstat", Arity: 2, Flags: admin, Doc: "Sets counters to zero.", Do: withSession(cmdConfigResetStat)},
+			{Name: "resetstat", Arity: 2, Flags: admin | commands.Unbatched, Doc: "Sets counters to zero.", Do: withSession(cmdConfigResetStat)},
 			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Not supported: edit the configuration file instead.", Do: cmdConfigRewrite},
 			commands.HelpSubcommand("server"),
 		}},
@@ -82,7 +82,7 @@ func serverCommands() []*commands.Command {
 		{Name: "shutdown", Arity: -1, Flags: admin | commands.NoMulti | commands.AllowBusy | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "Stops the node.", Do: withSession(cmdShutdown)},
 		{Name: "memory", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Memory use.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "usage", Arity: -3, Flags: commands.Read, Keys: commands.Key2, Specs: "RO", Doc: "Estimates the size of a key in bytes.", Do: commands.MemoryUsage},
-			{Name: "stats", Arity: 2, Flags: commands.Unbatched, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Doc: "Returns the memory of the process and the size of the data on disk.", Do: withSession(cmdMemoryStats)},
+			{Name: "stats", Arity: 2, Flags: commands.Unbatched | commands.Describes, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Doc: "Returns the memory of the process and the size of the data on disk.", Do: withSession(cmdMemoryStats)},
 			{Name: "purge", Arity: 2, Doc: "Accepted; the Go runtime releases memory automatically.", Tips: "request_policy:all_shards response_policy:all_succeeded", Do: commands.ReplyOK},
 			commands.HelpSubcommand("server"),
 		}},
@@ -94,7 +94,7 @@ func replicationCommands() []*commands.Command {
 	return commands.WithDocGroup("cluster", []*commands.Command{
 		{Name: "role", Arity: 1, Flags: base | commands.Fast | commands.Unbatched, Group: "server", ACLCategories: "@admin @dangerous", Since: "2.8.12", Doc: "Returns the node's role in the group.", Do: withSession(cmdRole)},
 		{Name: "wait", Arity: 3, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Doc: "Waits until standbys hold this connection's writes durably.", Do: withSession(cmdWait)},
-		{Name: "waitaof", Arity: 4, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Since: "7.2.0", Doc: "Waits until this node and standbys hold this connection's writes durably.", Do: withSession(cmdWaitAOF)},
+		{Name: "waitaof", Arity: 4, Flags: commands.NoScript | commands.Blocking | commands.Unbatched, Group: "generic", ACLCategories: "@connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "7.2.0", Doc: "Waits until this node and standbys hold this connection's writes durably.", Do: withSession(cmdWaitAOF)},
 		{Name: "failover", Arity: -1, Flags: commands.Admin | commands.NoScript | commands.Stale | commands.NoMulti | commands.Blocking | commands.Unbatched, Group: "server", Since: "6.2.0", Doc: "Performs a switchover to a standby.", Do: withSession(cmdFailover)},
 	})
 }

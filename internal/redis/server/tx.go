@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+
 	"repld/internal/base/largevalue"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
@@ -27,6 +29,8 @@ type queuedCommand struct {
 	cmd  *commands.Command
 	args [][]byte
 }
+
+func (q queuedCommand) runsScript() bool { return q.cmd.RunsScript() }
 
 // queueForExec saves a command for EXEC. It copies the arguments, because they point into the
 // reader's buffer.
@@ -196,6 +200,12 @@ func (s *Session) handleExec(e *batchEntry) (err error) {
 // runTransaction executes the queued commands. As in Redis, an error reply from one command does
 // not undo the others. A storage error undoes them all.
 func (s *Session) runTransaction() error {
+	// Any script may call INFO, and an irreversible transaction cannot be restarted then.
+	if s.tx.needStatus || s.tx.irreversible && slices.ContainsFunc(s.tx.queued, queuedCommand.runsScript) {
+		if err := s.requireStatus(); err != nil {
+			return err
+		}
+	}
 	if s.tx.irreversible {
 		if err := s.prepareIrreversible(); err != nil {
 			return err

@@ -183,7 +183,11 @@ func cmdXReadGroup(c *commands.Call) error {
 		if !c.MayConsume(key) {
 			continue
 		}
-		s, err := c.OpenStreamSource(key)
+		open := c.OpenStream // also a blocked command fails on a key of another type
+		if c.Redis70Streams() {
+			open = c.OpenStreamSource
+		}
+		s, err := open(key)
 		if err != nil {
 			return err
 		}
@@ -231,7 +235,7 @@ func cmdXReadGroup(c *commands.Call) error {
 // command was blocked.
 func noGroupError(c *commands.Call, s *collection.Stream, key, group []byte) string {
 	switch {
-	case !c.Blocked:
+	case !c.Blocked || !c.Redis70Streams():
 		return "NOGROUP No such key '" + commands.CString(key) + "' or consumer group '" + commands.CString(group) + "' in XREADGROUP with GROUP option"
 	case s.Exists():
 		return "NOGROUP the consumer group this client was blocked on no longer exists"

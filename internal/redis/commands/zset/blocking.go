@@ -36,7 +36,7 @@ func cmdBZPop(c *commands.Call) error {
 			c.W.Bulk(key)
 			return popScored(z, 1, c.Cmd.Name == "bzpopmax", func(e collection.ScoredMember) {
 				c.W.Bulk(e.Member)
-				c.W.Double(e.Score)
+				c.WriteDouble(e.Score)
 			})
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/glob"
+	"repld/internal/redis/resp"
 )
 
 // Commands returns the non-blocking sorted set commands.
@@ -185,7 +186,7 @@ func CmdZAdd(c *commands.Call) error {
 			}
 		}
 		if o.incr {
-			c.W.Double(e.Score)
+			c.WriteDouble(e.Score)
 		}
 	}
 	if !o.incr {
@@ -230,7 +231,7 @@ func replyScore(c *commands.Call, z *collection.ZSet, member []byte) error {
 		return err
 	}
 	if ok {
-		c.W.Double(score)
+		c.WriteDouble(score)
 	} else {
 		c.W.Null()
 	}
@@ -294,7 +295,7 @@ func cmdZRank(c *commands.Call) error {
 	}
 	c.W.Array(2)
 	c.W.Int(int64(rank))
-	c.W.Double(score)
+	c.WriteDouble(score)
 	return err
 }
 
@@ -351,7 +352,7 @@ func cmdZPop(c *commands.Call) error {
 			c.W.Array(2)
 		}
 		c.W.Bulk(e.Member)
-		c.W.Double(e.Score)
+		c.WriteDouble(e.Score)
 	})
 }
 
@@ -390,7 +391,7 @@ func zpopFrom(c *commands.Call, z *collection.ZSet, key []byte, count int64, hig
 	return popScored(z, n, highest, func(e collection.ScoredMember) {
 		c.W.Array(2)
 		c.W.Bulk(e.Member)
-		c.W.Double(e.Score)
+		c.WriteDouble(e.Score)
 	})
 }
 
@@ -432,11 +433,11 @@ func cmdZRandMember(c *commands.Call) error {
 	return c.ReplySample(commands.Population{
 		Len: z.Len(),
 		Each: func(visit commands.Visitor) error {
-			return z.All(func(e collection.ScoredMember) bool { return visit(e.Member, func() { c.W.Double(e.Score) }) })
+			return z.All(func(e collection.ScoredMember) bool { return visit(e.Member, func() { c.WriteDouble(e.Score) }) })
 		},
 		Random: func(r *rand.Rand) ([]byte, func(), error) {
 			e, err := z.Random(r)
-			return e.Member, func() { c.W.Double(e.Score) }, err
+			return e.Member, func() { c.WriteDouble(e.Score) }, err
 		},
 	}, n, repeats, values)
 }
@@ -449,7 +450,7 @@ func cmdZScan(c *commands.Call) error {
 			if o.Pattern == nil || glob.Match(o.Pattern, e.Member, false) {
 				c.W.Bulk(e.Member)
 				if n++; !o.NoValues {
-					c.W.BulkString(formatScore(e.Score, small))
+					c.W.Bulk(formatScore(e.Score, small, c.Shared.Version))
 					n++
 				}
 			}
@@ -458,16 +459,15 @@ func cmdZScan(c *commands.Call) error {
 	})
 }
 
-// formatScore formats a score for replies in which Redis uses a string even in RESP3. In small
-// sets, Redis stores integral scores as integers.
-func formatScore(v float64, small bool) string {
+// formatScore formats a score for ZSCAN, where Redis uses a string even in RESP3. For a small set,
+// it returns the text that Redis stores, in which integral scores are integers. For a large one,
+// every version writes 17 digits.
+func formatScore(v float64, small bool, as resp.Version) []byte {
 	switch {
-	case math.IsInf(v, 1):
-		return "inf"
-	case math.IsInf(v, -1):
-		return "-inf"
 	case small && v == math.Trunc(v) && math.Abs(v) <= math.MaxInt64/2:
-		return strconv.FormatInt(int64(v), 10)
+		return strconv.AppendInt(nil, int64(v), 10)
+	case small:
+		return resp.AppendDouble(nil, v, as)
 	}
-	return strconv.FormatFloat(v, 'g', 17, 64)
+	return resp.AppendDouble(nil, v, resp.Redis70)
 }

@@ -274,7 +274,7 @@ func replyScored(c *commands.Call, e collection.ScoredMember, scores bool) int {
 		n = 1
 	}
 	c.W.Bulk(e.Member)
-	c.W.Double(e.Score)
+	c.WriteDouble(e.Score)
 	return n
 }
 

@@ -1,0 +1,41 @@
+package group
+
+import (
+	"time"
+
+	"repld/internal/redis/backend"
+)
+
+// LocalView implements backend.Inspector.
+func (b *Backend) LocalView(now time.Time) (backend.LocalView, error) {
+	v, err := b.openView(now)
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// Details implements backend.Inspector.
+func (b *Backend) Details() backend.Details {
+	sent := b.Sender.Totals()
+	d := backend.Details{
+		DiskFull: b.Seq.DiskFull(), SwitchingOver: b.Handover.InProgress(), WatchedKeys: b.Seq.WatchedKeys(),
+		Electable: b.o.Mode == ModeHot && b.Fence.State().Voter, Priority: b.o.Failover.Priority,
+		LogStart: b.Log.Start().LSN + 1, LogBudget: b.o.LogBudget,
+		Totals: backend.Totals{
+			ExpiredKeys: b.expirer.ExpiredKeyCount(), ExpiredFields: b.expirer.ExpiredFieldCount(),
+			EvictedKeys: b.evictor.EvictedKeyCount(),
+			FullSyncs:   sent.Snapshots, PartialSyncs: sent.Resumed, FailedPartialSyncs: sent.FailedResumes,
+			ReplicationInput: b.Receiver.BytesReceived(), ReplicationOutput: sent.Bytes,
+		},
+	}
+	v, err := b.openView(time.Now())
+	if d.Loading = err != nil; err == nil {
+		_ = v.Close() // it holds no snapshot
+	}
+	if history, err := b.Log.Epochs(); err == nil && len(history.List) > 0 {
+		last := history.List[len(history.List)-1]
+		d.PreviousEpoch, d.EpochStart = last.After.Epoch, last.After.LSN+1
+	}
+	return d
+}

@@ -1,0 +1,157 @@
+package info
+
+import (
+	"fmt"
+	"runtime/metrics"
+
+	"github.com/prometheus/procfs"
+
+	"repld/internal/redis/commands"
+)
+
+// residentMemory returns the current and peak resident set size in bytes, of which the Go heap is
+// the smaller part. It returns 0 if /proc is unavailable.
+func residentMemory() (now, peak uint64) {
+	p, err := procfs.Self()
+	if err != nil {
+		return 0, 0
+	}
+	s, err := p.NewStatus()
+	if err != nil {
+		return 0, 0
+	}
+	return s.VmRSS, s.VmHWM
+}
+
+// totalMemory returns the host's memory in bytes, or 0 if /proc is unavailable.
+func totalMemory() uint64 {
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0
+	}
+	m, err := fs.Meminfo()
+	if err != nil || m.MemTotalBytes == nil {
+		return 0
+	}
+	return *m.MemTotalBytes
+}
+
+// heapUsage describes the Go heap in bytes. Each number includes the one before it.
+type heapUsage struct {
+	allocated uint64 // objects, including garbage
+	active    uint64 // the spans that hold them
+	resident  uint64 // free spans that were not returned to the system
+}
+
+// readHeapUsage does not stop the world, unlike runtime.ReadMemStats.
+func readHeapUsage() heapUsage {
+	const prefix = "/memory/classes/heap/"
+	s := []metrics.Sample{{Name: prefix + "objects:bytes"}, {Name: prefix + "unused:bytes"}, {Name: prefix + "free:bytes"}}
+	metrics.Read(s)
+	objects, unused, free := s[0].Value.Uint64(), s[1].Value.Uint64(), s[2].Value.Uint64()
+	return heapUsage{objects, objects + unused, objects + unused + free}
+}
+
+func (h heapUsage) fragmentation() float64 { return ratio(h.active, h.allocated) }
+
+func ratio(a, b uint64) float64 { return float64(a) / float64(max(b, 1)) }
+
+// writeBytes writes a field, and the same with a unit.
+func (t *replyBuilder) writeBytes(name string, bytes uint64) {
+	human := fmt.Sprintf("%dB", bytes)
+	for i, unit := range "KMGTP" {
+		if size := uint64(1) << (10 * (i + 1)); bytes >= size {
+			human = fmt.Sprintf("%.2f%c", ratio(bytes, size), unit)
+		}
+	}
+	t.linef("%s:%d", name, bytes)
+	t.linef("%s_human:%s", name, human)
+}
+
+func (t *replyBuilder) memory() {
+	used, peak := residentMemory()
+	heap, scripts, clients := readHeapUsage(), t.c.Shared.Scripts.Usage(), t.clientSums()
+	t.linef("# Memory")
+	t.writeBytes("used_memory", used)
+	t.writeBytes("used_memory_rss", used)
+	t.writeBytes("used_memory_peak", peak)
+	t.linef("used_memory_peak_perc:%.2f%%", 100*ratio(used, peak))
+	t.linef("used_memory_dataset:%d", t.st.DiskBytes) // the dataset is on disk
+	t.linef("allocator_allocated:%d", heap.allocated)
+	t.linef("allocator_active:%d", heap.active)
+	t.linef("allocator_resident:%d", heap.resident)
+	t.writeBytes("total_system_memory", totalMemory())
+	t.writeBytes("used_memory_lua", uint64(scripts.Lua))
+	t.writeBytes("used_memory_vm_total", uint64(scripts.Lua))
+	t.linef("used_memory_scripts_eval:%d", scripts.Scripts)
+	t.linef("number_of_cached_scripts:%d", scripts.Cached)
+	t.linef("used_memory_functions:%d", scripts.Libraries)
+	t.writeBytes("used_memory_scripts", uint64(scripts.Scripts+scripts.Libraries))
+	t.writeBytes("maxmemory", 0)
+	t.linef("maxmemory_policy:noeviction")
+	t.linef("allocator_frag_ratio:%.2f", heap.fragmentation())
+	t.linef("allocator_frag_bytes:%d", heap.active-heap.allocated)
+	t.linef("allocator_rss_ratio:%.2f", ratio(heap.resident, heap.active))
+	t.linef("allocator_rss_bytes:%d", heap.resident-heap.active)
+	t.linef("mem_fragmentation_ratio:%.2f", heap.fragmentation())
+	t.linef("mem_fragmentation_bytes:%d", heap.active-heap.allocated)
+	t.linef("mem_clients_slaves:%d", clients.replicaMemory)
+	t.linef("mem_clients_normal:%d", clients.memory)
+	t.linef("mem_allocator:go")
+}
+
+// WriteMemoryStats implements MEMORY STATS with the fields that apply to a dataset on disk.
+func WriteMemoryStats(c *commands.Call, f Sources) error {
+	counts, err := keyCounts(c, f.Status.Local)
+	if err != nil {
+		return err
+	}
+	var keys, bytesPerKey int64
+	for _, n := range counts {
+		keys += n
+	}
+	if keys > 0 {
+		bytesPerKey = f.Status.DiskBytes / keys
+	}
+	used, peak := residentMemory()
+	heap, scripts, clients := readHeapUsage(), c.Shared.Scripts.Usage(), sumClients(f.Clients())
+	sizes := []struct {
+		name  string
+		value int64
+	}{
+		{"peak.allocated", int64(peak)},
+		{"total.allocated", int64(used)},
+		{"clients.slaves", clients.replicaMemory},
+		{"clients.normal", clients.memory},
+		{"lua.caches", scripts.Scripts},
+		{"functions.caches", scripts.Libraries},
+		{"keys.count", keys},
+		{"keys.bytes-per-key", bytesPerKey},
+		{"dataset.bytes", f.Status.DiskBytes},
+		{"allocator.allocated", int64(heap.allocated)},
+		{"allocator.active", int64(heap.active)},
+		{"allocator.resident", int64(heap.resident)},
+		{"allocator-fragmentation.bytes", int64(heap.active - heap.allocated)},
+		{"allocator-rss.bytes", int64(heap.resident - heap.active)},
+		{"fragmentation.bytes", int64(heap.active - heap.allocated)},
+	}
+	ratios := []struct {
+		name  string
+		value float64
+	}{
+		{"peak.percentage", 100 * ratio(used, peak)},
+		{"allocator-fragmentation.ratio", heap.fragmentation()},
+		{"allocator-rss.ratio", ratio(heap.resident, heap.active)},
+		{"fragmentation", heap.fragmentation()},
+	}
+	c.W.Map(len(sizes) + len(ratios))
+	for _, f := range sizes {
+		c.W.BulkString(f.name)
+		c.W.Int(f.value)
+	}
+	for _, f := range ratios {
+		c.W.BulkString(f.name)
+		c.WriteDouble(f.value)
+	}
+	return nil
+}

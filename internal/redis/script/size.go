@@ -1,0 +1,7 @@
+package script
+
+// Size is the memory that a script or library takes, in bytes.
+type Size struct {
+	Source   int64
+	Compiled int64 // an estimate
+}
