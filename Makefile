@@ -134,6 +134,7 @@ test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commande
 	COMMANDER=1 PATH="$(CURDIR)/bin/others/node_modules/.bin:$$PATH" go test $(ALL_TIERS) -count 1 ./test/migration -run TestCommander
 	OTHERS='$(addsuffix /bin,$^)' go test $(ALL_TIERS) -count 1 -timeout 20m ./test/migration -run TestOtherServers
 	NEWER=$(CURDIR)/bin/others/redis-server@7.4/bin/redis-server go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestNewer/7.4
+	NEWER=$(CURDIR)/bin/others/redis-server@7.4/bin/redis-server go test $(ALL_TIERS) -count 1 ./test/introspection
 	NEWER=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestNewer
 	REDIS8=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server VALKEY9=$(CURDIR)/bin/others/valkey-server@9.1/bin/valkey-server \
 		go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestCurrentServers
