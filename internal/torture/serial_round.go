@@ -113,7 +113,7 @@ func checkSerialHistory(l *workload.Load, group, dir string, row *Row) error {
 	if err == nil {
 		return nil
 	}
-	row.Lost += counts[serial.LostWrite]
+	row.Lost += counts[serial.LostWrite] + counts[serial.TakenForNobody]
 	path := filepath.Join(dir, "history-"+group+".jsonl")
 	return errors.Join(
 		fmt.Errorf("the history of group %s is not strictly serializable (%s)", group, path),
@@ -126,7 +126,7 @@ func countTransactions(row *Row, txns []serial.Txn) {
 			row.Checked++
 		}
 		switch {
-		case !slices.ContainsFunc(t.Ops, serial.Op.Writes):
+		case !slices.ContainsFunc(t.Ops, serial.Op.Writes), t.Abandoned:
 		case t.Outcome == serial.Unknown:
 			row.Unknown++
 		case t.Outcome == serial.Refused:

@@ -17,10 +17,10 @@ import (
 
 const serialPace = 5 * time.Millisecond
 
-// TestSerial checks R1, R13, R14, R20 and R21 as clients observe them, on all topologies at once.
-// A slow machine completes fewer rounds. REPLD_SERIAL_TIME sets the duration, REPLD_SERIAL_FAULT
-// the first fault (except in cluster mode), and REPLD_SERIAL_BIN a folder with the repld and
-// replctl to test.
+// TestSerial checks R1, R13, R14, R20, R21 and R25 as clients observe them, on all topologies at
+// once. A slow machine completes fewer rounds. REPLD_SERIAL_TIME sets the duration,
+// REPLD_SERIAL_FAULT the first fault (except on the clusters of replctl init), and REPLD_SERIAL_BIN
+// a folder with the repld and replctl to test.
 func TestSerial(t *testing.T) {
 	budget, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_SERIAL_TIME"), "38s"))
 	if err != nil {
@@ -31,10 +31,12 @@ func TestSerial(t *testing.T) {
 		t.Fatal(err)
 	}
 	bin, dir := serialBinaries(t), keptOnFailure(t)
-	t.Run("serial-sharded", func(t *testing.T) {
-		t.Parallel()
-		runSerialSharded(t, bin, budget, cmp.Or(seed, rand.Uint64()))
-	})
+	for name, topology := range map[string]initTopology{"serial-init": oneGroup, "serial-sharded": twoShards} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runSerialInit(t, topology, bin, budget, cmp.Or(seed, rand.Uint64()))
+		})
+	}
 	for _, name := range []string{"serial-witness", "serial-three"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

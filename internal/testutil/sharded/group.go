@@ -60,6 +60,9 @@ func (g *Group) Active() (active *Node) {
 // Members returns the nodes that are in the group, including those that are joining or leaving.
 func (g *Group) Members() (members []*Node) {
 	g.c.t.Helper()
+	if len(g.c.Groups) == 1 { // there is no placement, and no move
+		return slices.Clone(g.c.Nodes)
+	}
 	var p admin.Placement
 	g.c.until(func(ctx context.Context) (err error) {
 		p, err = g.c.RunningNode().Node.Node.Admin().Placement(ctx)

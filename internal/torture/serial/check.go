@@ -12,14 +12,15 @@ type Kind string
 
 // The kinds of anomaly.
 const (
-	LostWrite    Kind = "lost write"               // an acknowledged write is missing at the end
-	Duplicate    Kind = "duplicate"                // a write or a delivery happened twice
-	RefusedWrite Kind = "refused write is visible" // R13
-	Unwritten    Kind = "value was not written"    // no request explains a value
-	Divergence   Kind = "divergent versions"       // two replies disagree about one version
-	Internal     Kind = "inconsistent transaction" // the replies within one transaction disagree
-	Cycle        Kind = "dependency cycle"
-	OutOfOrder   Kind = "job out of order"
+	LostWrite      Kind = "lost write"               // an acknowledged write is missing at the end
+	Duplicate      Kind = "duplicate"                // a write or a delivery happened twice
+	RefusedWrite   Kind = "refused write is visible" // R13
+	Unwritten      Kind = "value was not written"    // no request explains a value
+	Divergence     Kind = "divergent versions"       // two replies disagree about one version
+	Internal       Kind = "inconsistent transaction" // the replies within one transaction disagree
+	Cycle          Kind = "dependency cycle"
+	OutOfOrder     Kind = "job out of order"
+	TakenForNobody Kind = "job taken for a client that had left" // R25
 )
 
 // Anomaly is one violation, with the transactions that prove it.

@@ -15,6 +15,13 @@ func txnWith(outcome Outcome) func(start, end time.Duration, ops ...Op) Txn {
 
 var done, refused, unknown = txnWith(Committed), txnWith(Refused), txnWith(Unknown)
 
+// abandoned returns a pop whose client has left by end.
+func abandoned(start, end time.Duration) Txn {
+	t := unknown(start, end, pop())
+	t.Abandoned = true
+	return t
+}
+
 func piped(t Txn) Txn {
 	t.Pipeline = 1
 	return t
@@ -76,6 +83,10 @@ func TestAnomalies(t *testing.T) {
 			done(1, 2, incr(2)), refused(1, 2, incr(0)), unknown(3, 4, incr(0))}},
 		{"counter decreases", Cycle, "real time", []Txn{
 			unknown(1, 2, incr(0)), done(3, 4, get(1)), done(5, 6, get(0))}},
+		{"job pushed after its worker left", TakenForNobody, "push(q, 7)", []Txn{
+			abandoned(1, 2), done(3, 4, push(7)), done(5, 6, backlog())}},
+		{"one of two workers had left", TakenForNobody, "push(q, 8)", []Txn{
+			abandoned(1, 2), abandoned(1, 6), done(3, 4, push(7)), done(5, 6, push(8)), done(7, 8, backlog())}},
 		{"pop executed twice", LostWrite, "jobs [7]", []Txn{
 			done(1, 2, push(7)), done(3, 4, push(8)), done(5, 6, pop(8)), done(7, 8, backlog())}},
 		{"job delivered twice", Duplicate, "job 7", []Txn{
@@ -114,6 +125,9 @@ func TestValidHistories(t *testing.T) {
 		"unknown write is overtaken in its pipeline": {
 			piped(unknown(1, 2, add("x", 7, 0))), piped(done(1, 2, add("x", 8, 1))),
 			done(3, 4, read("x", 8, 7))},
+		"close still in transit": {abandoned(1, 4), done(3, 5, push(7)), done(6, 7, backlog())},
+		"next worker's reply lost": {
+			abandoned(1, 2), done(3, 4, push(7)), unknown(5, 6, pop()), done(7, 8, backlog())},
 		"unknown pop took a job":     {done(1, 2, push(7)), unknown(3, 4, pop()), done(5, 6, backlog())},
 		"queue without a final read": {done(1, 2, push(7))},
 		"consumer group": {

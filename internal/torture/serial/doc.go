@@ -20,7 +20,8 @@
 //
 // A queue is a list with blocking pops, or a stream with one consumer group. Every job must be
 // delivered at most once and in order. A job may be missing only if a pop has an unknown outcome.
-// Queues are checked one by one and are not part of the graph.
+// A pop whose client had left before the job was pushed is no such excuse (R25). Queues are checked
+// one by one and are not part of the graph.
 //
 // # Unknown outcomes
 //

@@ -66,20 +66,47 @@ func (c *checker) checkDeliveryOrder(deliveries []delivery) {
 
 // checkJobsSurvive reports if more jobs are missing than pops with an unknown outcome can explain.
 func (c *checker) checkJobsSurvive(key string, accesses []access, receivers map[int]access) {
-	var missing []int
+	var missing, abandoned []access
 	unknownPops := 0
 	for _, a := range accesses {
-		if _, received := receivers[a.Value]; a.Verb == Push && a.committed() && !received {
-			missing = append(missing, a.Value)
-		}
-		if a.Verb == Pop && a.txn.Outcome == Unknown {
+		switch _, received := receivers[a.Value]; {
+		case a.Verb == Push && a.committed() && !received:
+			missing = append(missing, a)
+		case a.Verb == Pop && a.txn.Abandoned:
+			abandoned = append(abandoned, a)
+		case a.Verb == Pop && a.txn.Outcome == Unknown:
 			unknownPops++
 		}
 	}
-	if len(missing) > unknownPops {
+	missing, idle := matchAbandonedPops(missing, abandoned)
+	switch {
+	case len(missing) <= unknownPops:
+	case len(idle) > 0:
+		c.report(TakenForNobody, "the job of %v reached no client; it was pushed after %v had left",
+			missing[len(missing)-1].txn, idle[0].txn)
+	default:
+		var jobs []int
+		for _, push := range missing {
+			jobs = append(jobs, push.Value)
+		}
 		c.report(LostWrite, "jobs %v left %s and reached no client; %d pops have an unknown outcome",
-			missing, key, unknownPops)
+			jobs, key, unknownPops)
 	}
+}
+
+// matchAbandonedPops pairs as many pushes as possible with a pop whose client may still have been
+// there when the push began. It returns the pushes and pops that remain.
+func matchAbandonedPops(pushes, pops []access) (unexplained, idle []access) {
+	slices.SortFunc(pushes, byStart)
+	slices.SortFunc(pops, func(a, b access) int { return cmp.Compare(a.txn.End, b.txn.End) })
+	for _, pop := range pops {
+		if len(pushes) > 0 && pushes[0].txn.Start <= pop.txn.End {
+			pushes = pushes[1:]
+		} else {
+			idle = append(idle, pop)
+		}
+	}
+	return pushes, idle
 }
 
 // checkPending checks that a consumer group lists each job from its delivery to its

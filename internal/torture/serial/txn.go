@@ -93,6 +93,9 @@ type Txn struct {
 	Outcome Outcome       `json:"outcome"`
 	Error   string        `json:"error,omitempty"` // for diagnosis only
 	Ops     []Op          `json:"ops"`
+	// Abandoned marks a Pop with an Unknown outcome whose client closed the connection. End is then
+	// a time by which the server had received the close.
+	Abandoned bool `json:"abandoned,omitempty"`
 }
 
 // String describes the transaction.

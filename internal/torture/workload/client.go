@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -18,32 +19,44 @@ import (
 // replyTimeout must exceed client.forward_wait, so that the server decides an outcome.
 const replyTimeout = 20 * time.Second
 
-// Route is one path to the active of a group: a node's forwarding socket, Sentinel, or redirects.
+// Route is one path to the active of a group: a forwarding socket or port, Sentinel, or redirects.
+// Exactly one of Socket, Addr, Sentinels and Cluster is set.
 type Route struct {
 	Name      string
 	Socket    string
-	Master    string // the group's name in Sentinel; used if Socket is empty
+	Addr      string
 	Sentinels []string
-	Cluster   *Redirector // if set, used instead of Socket and Sentinel
+	Master    string // the group's name in Sentinel
+	Cluster   *Redirector
+
+	User, Password string
+	TLS            *tls.Config // not used on a socket
 }
 
 // open returns a client that does not retry.
 func (r Route) open(timeout time.Duration) *redis.Client {
-	if r.Cluster != nil {
-		return r.Cluster.open(timeout)
-	}
-	if r.Socket != "" {
-		return redis.NewClient(&redis.Options{
-			Network: "unix", Addr: r.Socket,
+	if r.Sentinels != nil {
+		return redis.NewFailoverClient(&redis.FailoverOptions{
+			MasterName: r.Master, SentinelAddrs: r.Sentinels,
+			Username: r.User, Password: r.Password, TLSConfig: r.TLS,
 			MaxRetries: -1, DialerRetries: 1, ReadTimeout: timeout, WriteTimeout: timeout,
 			Protocol: 2, DisableIdentity: true,
 		})
 	}
-	return redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName: r.Master, SentinelAddrs: r.Sentinels,
+	o := &redis.Options{
+		Username: r.User, Password: r.Password,
 		MaxRetries: -1, DialerRetries: 1, ReadTimeout: timeout, WriteTimeout: timeout,
 		Protocol: 2, DisableIdentity: true,
-	})
+	}
+	switch {
+	case r.Cluster != nil:
+		return r.Cluster.open(o, r.TLS)
+	case r.Socket != "":
+		o.Network, o.Addr = "unix", r.Socket
+	default:
+		o.Addr, o.TLSConfig = r.Addr, r.TLS
+	}
+	return redis.NewClient(o)
 }
 
 // client sends one pipeline at a time. Other goroutines read only its atomic fields.
@@ -65,6 +78,11 @@ func (l *Load) newClient(route Route, timeout time.Duration) *client {
 }
 
 func (c *client) close() { _ = c.redis.Close() }
+
+func (c *client) reconnect() {
+	c.close()
+	c.redis = c.route.open(replyTimeout)
+}
 
 // send executes requests as one pipeline and records them.
 func (c *client) send(ctx context.Context, requests ...request) ([]serial.Txn, error) {

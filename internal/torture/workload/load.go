@@ -67,15 +67,29 @@ func (l *Load) Prepare(ctx context.Context, route Route) error {
 
 // Start adds two clients on a route: one for lists and counters, and one for jobs.
 func (l *Load) Start(ctx context.Context, route Route) {
-	txns, jobs := l.newClient(route, replyTimeout), l.newClient(route, replyTimeout)
-	l.clients[route.Name] = []*client{txns, jobs}
-	l.running.Go(func() { l.loop(ctx, txns, txns.randomPipeline) })
-	l.running.Go(func() { l.loop(ctx, jobs, jobs.processJobs) })
+	l.startClient(ctx, route, (*client).randomPipeline)
+	l.startClient(ctx, route, (*client).processJobs)
+}
+
+// StartDepartures adds a client on a route whose workers leave while they wait for a job.
+func (l *Load) StartDepartures(ctx context.Context, route Route) {
+	l.startClient(ctx, route, (*client).replaceWorkers)
+}
+
+// StartReader adds a client on a route whose user may only read.
+func (l *Load) StartReader(ctx context.Context, route Route) {
+	l.startClient(ctx, route, (*client).readWithoutPermissionToWrite)
+}
+
+func (l *Load) startClient(ctx context.Context, route Route, step func(*client, context.Context) error) {
+	c := l.newClient(route, replyTimeout)
+	l.clients[route.Name] = append(l.clients[route.Name], c)
+	l.running.Go(func() { l.loop(ctx, c, step) })
 }
 
 // loop repeats step until Stop. After an error it waits until a read succeeds, because a write to
 // an unreachable node would only add an unknown outcome, and those weaken the check.
-func (l *Load) loop(ctx context.Context, c *client, step func(context.Context) error) {
+func (l *Load) loop(ctx context.Context, c *client, step func(*client, context.Context) error) {
 	defer c.close()
 	reachable := false
 	for !l.stopped.Load() && ctx.Err() == nil {
@@ -87,11 +101,10 @@ func (l *Load) loop(ctx context.Context, c *client, step func(context.Context) e
 		case !reachable:
 			if _, err = c.send(ctx, single(c.randomOp(serial.Read))); err != nil {
 				// go-redis keeps a connection to a standby until a write is refused.
-				c.close()
-				c.redis = c.route.open(replyTimeout)
+				c.reconnect()
 			}
 		default:
-			if err = step(ctx); err == nil {
+			if err = step(c, ctx); err == nil {
 				c.lastSuccess.Store(&start)
 			}
 		}

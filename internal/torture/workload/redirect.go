@@ -17,30 +17,26 @@ const dialTimeout = time.Second
 // MOVED reply, or to the next seed if that address fails. A stock cluster client cannot be used,
 // because it repeats commands whose outcome is unknown.
 type Redirector struct {
-	Seeds          []string
-	User, Password string
-	TLS            *tls.Config
+	Seeds []string
 
 	target    atomic.Pointer[string]
 	seedsUsed atomic.Int64
 }
 
-func (r *Redirector) open(timeout time.Duration) *redis.Client {
-	client := redis.NewClient(&redis.Options{
-		Dialer: r.dial, Username: r.User, Password: r.Password,
-		MaxRetries: -1, DialerRetries: 1, ReadTimeout: timeout, WriteTimeout: timeout,
-		Protocol: 2, DisableIdentity: true,
-	})
+func (r *Redirector) open(o *redis.Options, config *tls.Config) *redis.Client {
+	o.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return r.dial(ctx, config) }
+	client := redis.NewClient(o)
 	client.AddHook(movedHook{r})
 	return client
 }
 
-func (r *Redirector) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (r *Redirector) dial(ctx context.Context, config *tls.Config) (net.Conn, error) {
 	addr := r.target.Load()
 	if addr == nil {
 		addr = &r.Seeds[int(r.seedsUsed.Add(1))%len(r.Seeds)]
+		r.target.CompareAndSwap(nil, addr)
 	}
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: r.TLS}
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: config}
 	conn, err := dialer.DialContext(ctx, "tcp", *addr)
 	if err != nil {
 		r.target.CompareAndSwap(addr, nil)

@@ -50,3 +50,13 @@ func (c *client) randomPipeline(ctx context.Context) error {
 	_, err := c.send(ctx, requests...)
 	return err
 }
+
+// readWithoutPermissionToWrite reads in a transaction, and tries to append. The append is recorded
+// as refused whatever the reply is, so it is an anomaly if any client reads its value.
+func (c *client) readWithoutPermissionToWrite(ctx context.Context) error {
+	write, _ := c.execute(ctx, single(c.randomOp(serial.Append)))
+	write[0].Outcome = serial.Refused
+	c.load.record(write)
+	_, err := c.send(ctx, multi(c.randomOp(serial.Read), c.randomOp(serial.Get)))
+	return err
+}
