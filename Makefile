@@ -76,7 +76,7 @@ torture: build ## check that kills, freezes, power cuts, partitions and overload
 
 .PHONY: torture-jobs
 torture-jobs: ## asynq, BullMQ, Celery and Sidekiq across kill -9 and switchovers: no acknowledged job is lost (ROUNDS=5)
-	CI=true go test $(ALL_TIERS) -count $(or $(ROUNDS),5) -timeout 1h -v ./test/clients -run 'TestJobQueues$$'
+	CI=true go test $(ALL_TIERS) -count $(or $(ROUNDS),5) -timeout 1h -v ./test/clients -run TestJobQueues
 
 .PHONY: demo-timetravel
 demo-timetravel: build ## undo an accidental DEL of 10,000 out of 1 M keys under load (under 90 s)

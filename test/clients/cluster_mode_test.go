@@ -37,7 +37,7 @@ func TestClusterMode(t *testing.T) {
 		clients.startCounter(name, argv)
 	}
 	clients.startQueue("asynq", golang(t, "asynq-cluster"))
-	clients.startQueue("BullMQ", npm(t, "bullmq.cjs"))
+	clients.startQueue("BullMQ", npm(t, "bullmq.cjs", "both"))
 	added := c.AddNode()
 	clients.progress("the start")
 	checkWithRedisCLI(t, c)
@@ -69,12 +69,7 @@ type clusterClients struct {
 }
 
 func newClusterClients(t *testing.T, c *sharded.Cluster, group *sharded.Group) *clusterClients {
-	user := c.User("app")
-	t.Setenv("REDIS_USERNAME", user.Name)
-	t.Setenv("REDIS_PASSWORD", user.Password)
-	t.Setenv("REDIS_CA", user.CA)
-	t.Setenv("REDIS_CERT", user.Cert)
-	t.Setenv("REDIS_KEY", user.Key)
+	setCredentials(t, c.User("app"))
 	return &clusterClients{t, c, group, counters{}, jobQueues{}}
 }
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/cluster/harness"
 	"repld/internal/testutil/testenv"
 )
 
@@ -53,7 +54,7 @@ func installed(t *testing.T, program string, args ...string) bool {
 }
 
 // npm returns the command line for a program in js/, or nil if npm is missing.
-func npm(t *testing.T, file string) []string {
+func npm(t *testing.T, file string, args ...string) []string {
 	t.Helper()
 	dir, js := filepath.Join(programs.dir, "js"), &programs.js
 	js.Do(func() {
@@ -69,7 +70,7 @@ func npm(t *testing.T, file string) []string {
 		reportMissing(t, "clients in JavaScript: %v", js.err)
 		return nil
 	}
-	return []string{"node", filepath.Join(dir, file)}
+	return append([]string{"node", filepath.Join(dir, file)}, args...)
 }
 
 // golang returns the command line of the Go program for a library, or nil if its modules are
@@ -131,6 +132,15 @@ func startProgram(t *testing.T, dir, name string, argv []string, read func(io.Re
 	})
 	t.Cleanup(stop)
 	return pipe, stop
+}
+
+// setCredentials makes the programs that are started from now on log in as a user.
+func setCredentials(t *testing.T, user harness.User) {
+	t.Setenv("REDIS_USERNAME", user.Name)
+	t.Setenv("REDIS_PASSWORD", user.Password)
+	t.Setenv("REDIS_CA", user.CA)
+	t.Setenv("REDIS_CERT", user.Cert)
+	t.Setenv("REDIS_KEY", user.Key)
 }
 
 // startForwardingCluster starts a cluster with automatic failover. Applications can use the socket

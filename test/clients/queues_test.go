@@ -4,9 +4,11 @@ package clients
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/cluster/harness"
 	"repld/internal/testutil/sharded"
 )
 
@@ -117,24 +122,76 @@ func (q *jobQueue) String() string {
 	return fmt.Sprintf("%d jobs done, %d of them again; not added: %v", len(q.done), again, q.failed)
 }
 
-// queuePrograms returns the command lines for each installed library. A library's first program
-// enqueues the jobs.
-func queuePrograms(t *testing.T) map[string][][]string {
-	all := map[string][][]string{}
-	if argv := npm(t, "bullmq.cjs"); argv != nil {
-		all["BullMQ"] = [][]string{argv}
+// queueLibrary holds the command lines of a library's two programs. Each takes an address as its
+// last argument: the path of a socket, or HOST:PORT for TLS.
+type queueLibrary struct{ producer, worker []string }
+
+// queueLibraries returns the installed libraries.
+func queueLibraries(t *testing.T) map[string]queueLibrary {
+	all := map[string]queueLibrary{}
+	if producer := npm(t, "bullmq.cjs", "add"); producer != nil {
+		all["BullMQ"] = queueLibrary{producer, npm(t, "bullmq.cjs", "work")}
 	}
-	if argv := golang(t, "asynq"); argv != nil {
-		all["asynq"] = [][]string{argv}
+	if producer := golang(t, "asynq-add"); producer != nil {
+		all["asynq"] = queueLibrary{producer, golang(t, "asynq-work")}
 	}
 	if installed(t, "ruby", "-e", "require 'sidekiq'") {
-		all["Sidekiq"] = [][]string{{"ruby", "rb/jobs.rb"}, {"sidekiq", "-r", "./rb/jobs.rb"}}
+		all["Sidekiq"] = queueLibrary{[]string{"ruby", "rb/jobs.rb"}, []string{"sidekiq", "-r", "./rb/jobs.rb"}}
 	}
 	if installed(t, interpreter, "-c", "import celery, redis") {
-		all["Celery"] = [][]string{{interpreter, "py/jobs.py"}, {interpreter, "py/jobs.py", "worker"}}
+		all["Celery"] = queueLibrary{[]string{interpreter, "py/jobs.py"}, []string{interpreter, "py/jobs.py", "worker"}}
 	}
 	return all
 }
+
+// queueApplications are the running programs of all libraries.
+type queueApplications struct {
+	jobQueues
+	t         *testing.T
+	dir       string // for the programs' standard error
+	libraries map[string]queueLibrary
+	inputs    map[string]io.Writer // of the producers
+	starts    int                  // of workers
+}
+
+// startProducers starts each library's producer, and adds jobs.
+func startProducers(t *testing.T, libraries map[string]queueLibrary, dir, addr string) *queueApplications {
+	a := &queueApplications{jobQueues: jobQueues{}, t: t, dir: dir, libraries: libraries, inputs: map[string]io.Writer{}}
+	for name, library := range libraries {
+		q := newJobQueue()
+		a.jobQueues[name] = q
+		a.inputs[name], _ = startProgram(t, dir, name, append(slices.Clip(library.producer), addr), q.read)
+	}
+	a.addJobs()
+	return a
+}
+
+// addJobs makes the producers add jobs until the next drain.
+func (a *queueApplications) addJobs() {
+	for name, q := range a.jobQueues {
+		q.begin(a.inputs[name])
+	}
+}
+
+// startWorkers starts each library's worker. stop shuts them down gracefully, and waits.
+func (a *queueApplications) startWorkers(addr string) (stop func()) {
+	a.starts++
+	var stops []func()
+	for name, library := range a.libraries {
+		argv := append(slices.Clip(library.worker), addr)
+		_, stop := startProgram(a.t, a.dir, fmt.Sprint(name, "-worker", a.starts), argv, a.jobQueues[name].read)
+		stops = append(stops, stop)
+	}
+	return func() {
+		var stopping sync.WaitGroup
+		for _, stop := range stops {
+			stopping.Go(stop)
+		}
+		stopping.Wait()
+	}
+}
+
+func (a *queueApplications) goOn(after string) { a.progress(a.t, after, 2*maxPendingJobs) }
 
 // TestJobQueues runs unmodified job queues in four languages, with default settings, on one node's
 // socket. Every acked job must run despite a failover and a switchover. These libraries deliver at
@@ -142,21 +199,67 @@ func queuePrograms(t *testing.T) map[string][][]string {
 //
 // Faults: P1 (SIGKILL of the active under asynq, BullMQ, Celery and Sidekiq)
 func TestJobQueues(t *testing.T) {
-	programs := queuePrograms(t)
+	libraries := queueLibraries(t)
 	c, home := startForwardingCluster(t)
-	queues := jobQueues{}
-	for name, argvs := range programs {
-		q := newJobQueue()
-		queues[name] = q
-		for i, argv := range slices.Backward(argvs) {
-			in, _ := startProgram(t, c.Dir, fmt.Sprint(name, i), append(slices.Clip(argv), home.Socket), q.read)
-			if i == 0 {
-				q.begin(in)
-			}
+	apps := startProducers(t, libraries, c.Dir, home.Socket)
+	apps.startWorkers(home.Socket)
+	overFailovers(t, c, home, apps.goOn)
+	apps.drain(t)
+}
+
+// TestJobQueuesOnInitCluster is like TestJobQueues on a cluster as replctl init writes it, as its
+// user app. The workers shut down while they wait for a job, and those that follow connect in
+// another way. Jobs that are added in between must not be lost (R25). REPLD_QUEUES_TIME repeats
+// this for a duration.
+func TestJobQueuesOnInitCluster(t *testing.T) {
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_QUEUES_TIME"), "0s"))
+	cluster.Must(t, err)
+	libraries := queueLibraries(t)
+	c := cluster.Initialized(t, harness.Spec{Init: harness.Init{
+		ForwardListener: false, Settings: cluster.WithSuspect(cluster.LenientSuspect),
+	}})
+	app, home := c.User("app"), c.Node("a")
+	setCredentials(t, app)
+	apps := startProducers(t, libraries, c.Dir, home.Socket)
+	runWorkers := func(e harness.Endpoint, during func()) {
+		stop := apps.startWorkers(e.Addr)
+		during()
+		apps.drain(t)
+		stop()
+		awaitDeliveryOfCloses(t, e)
+		apps.addJobs()
+	}
+	// Only forwarding hides a failover. A direct connection can lose a job with its reply.
+	withFaults := func() { overFailovers(t, c, home, apps.goOn) }
+	withoutFaults := func() { apps.goOn("a change of workers") }
+	for began := time.Now(); ; {
+		runWorkers(makeStandby(t, c, home).OverTLS(app), withoutFaults)
+		runWorkers(home.OverSocket(app), withFaults)
+		if time.Since(began) >= duration {
+			return
 		}
 	}
-	overFailovers(t, c, home, func(after string) { queues.progress(t, after, 2*maxPendingJobs) })
-	queues.drain(t)
+}
+
+// makeStandby switches over if n is the active, and returns the active.
+func makeStandby(t *testing.T, c *cluster.Cluster, n *cluster.Node) *cluster.Node {
+	t.Helper()
+	if active, _ := c.WaitActive(0, limit); active == n {
+		n.MustSwitchover("")
+	}
+	active, _ := c.WaitActive(0, limit, n.Name)
+	return active
+}
+
+// awaitDeliveryOfCloses completes writes on the path that the closes of exited workers have taken.
+// A job may be popped for a worker whose close is still in transit.
+func awaitDeliveryOfCloses(t *testing.T, e harness.Endpoint) {
+	t.Helper()
+	client := redis.NewClient(e.Options())
+	defer client.Close()
+	for range 20 {
+		cluster.Until(t, limit, func() error { return client.Incr(t.Context(), "closes").Err() })
+	}
 }
 
 // jobQueues maps library names to their queues.

@@ -1,7 +1,7 @@
 // ioredis in cluster mode. Arguments: KEY SEED... After each increment it writes one of 64 other
 // keys, to use every shard.
 const { setTimeout: sleep } = require("timers/promises");
-const { connect } = require("./cluster.cjs");
+const { connect } = require("./connect.cjs");
 const { run } = require("./run.cjs");
 
 const [key, ...seeds] = process.argv.slice(2);

@@ -1,4 +1,4 @@
-// What both clients share: arguments (group, key, host:port …), and a loop that prints "ok N" or "err REASON" for each increment.
+// What the clients share: arguments (group, key, host:port …), and a loop that prints "ok N" or "err REASON" for each increment.
 const [name, key, ...addrs] = process.argv.slice(2);
 let ended = false;
 process.stdin.resume();
@@ -6,7 +6,7 @@ process.stdin.on("end", () => { ended = true; });
 exports.run = {
   name,
   key,
-  sentinels: addrs.map((a) => ({ host: a.slice(0, a.lastIndexOf(":")), port: Number(a.slice(a.lastIndexOf(":") + 1)) })),
+  addresses: addrs.map((a) => ({ host: a.slice(0, a.lastIndexOf(":")), port: Number(a.slice(a.lastIndexOf(":") + 1)) })),
   note: (e) => console.log("note " + String(e && e.message).replace(/\n/g, " ")),
   loop: async (incr, close) => {
     while (!ended) {

@@ -1,11 +1,24 @@
-"""Celery, unmodified and with its defaults, on the socket that is the last argument: adds jobs, numbers that it reads from standard input, or, as a worker, does them."""
+"""Celery, unmodified and with its defaults: adds jobs, numbers that it reads from standard input, or,
+as a worker, does them. The last argument is the path of a socket, or HOST:PORT for TLS. The
+credentials, if there are any, are in the environment."""
 import os
+import ssl
 import sys
 
 from celery import Celery
 
-url = "redis+socket://" + sys.argv[-1]
+address, env = sys.argv[-1], os.environ
+login = "{REDIS_USERNAME}:{REDIS_PASSWORD}@".format(**env) if "REDIS_PASSWORD" in env else ""
+on_socket = address.startswith("/")
+url = ("redis+socket://" if on_socket else "rediss://") + login + address
 app = Celery("jobs", broker=url, backend=url)
+if not on_socket:
+    app.conf.broker_use_ssl = app.conf.redis_backend_use_ssl = {
+        "ssl_ca_certs": env["REDIS_CA"],
+        "ssl_certfile": env["REDIS_CERT"],
+        "ssl_keyfile": env["REDIS_KEY"],
+        "ssl_cert_reqs": ssl.CERT_REQUIRED,
+    }
 
 
 @app.task

@@ -1,7 +1,20 @@
-# Sidekiq, unmodified and with its defaults, on the socket that is the last argument. As a program this file adds jobs, numbers that it reads from standard input; sidekiq works on them.
-ENV["REDIS_URL"] = "unix://" + ARGV.last
+# Sidekiq, unmodified and with its defaults. As a program this file adds jobs, numbers that it reads
+# from standard input; sidekiq works on them. The last argument is the path of a socket, or HOST:PORT
+# for TLS. The credentials, if there are any, are in the environment.
+require "openssl"
 require "sidekiq"
 $stdout.sync = true
+
+redis = {url: "unix://" + ARGV.last, username: ENV["REDIS_USERNAME"], password: ENV["REDIS_PASSWORD"]}.compact
+unless ARGV.last.start_with?("/")
+  redis[:url] = "rediss://" + ARGV.last
+  redis[:ssl_params] = {
+    ca_file: ENV["REDIS_CA"],
+    cert: OpenSSL::X509::Certificate.new(File.read(ENV["REDIS_CERT"])),
+    key: OpenSSL::PKey.read(File.read(ENV["REDIS_KEY"]))
+  }
+end
+Sidekiq.redis = redis
 
 class Job
   include Sidekiq::Worker

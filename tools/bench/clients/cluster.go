@@ -20,7 +20,7 @@ const clusterPace = 5 * time.Millisecond
 
 func spreadKey(n int64) string { return fmt.Sprint("spread:", n%64) }
 
-func clusterTLS() *tls.Config {
+func tlsFromEnvironment() *tls.Config {
 	own, ownErr := tls.LoadX509KeyPair(os.Getenv("REDIS_CERT"), os.Getenv("REDIS_KEY"))
 	ca, caErr := os.ReadFile(os.Getenv("REDIS_CA"))
 	if err := errors.Join(ownErr, caErr); err != nil {
@@ -33,7 +33,7 @@ func clusterTLS() *tls.Config {
 
 func goRedisCluster(seeds []string) *redis.ClusterClient {
 	o := &redis.ClusterOptions{
-		Addrs: seeds, TLSConfig: clusterTLS(),
+		Addrs: seeds, TLSConfig: tlsFromEnvironment(),
 		Username: os.Getenv("REDIS_USERNAME"), Password: os.Getenv("REDIS_PASSWORD"),
 	}
 	if os.Getenv("CLIENT_DEFAULTS") == "" {
@@ -60,7 +60,7 @@ func goRedisClusterCounter(args []string) (func(tell func(int64)) error, error) 
 func rueidisClusterCounter(args []string) (func(tell func(int64)) error, error) {
 	ctx, key := context.Background(), args[0]
 	client, err := rueidis.NewClient(rueidis.ClientOption{
-		InitAddress: args[1:], TLSConfig: clusterTLS(),
+		InitAddress: args[1:], TLSConfig: tlsFromEnvironment(),
 		Username: os.Getenv("REDIS_USERNAME"), Password: os.Getenv("REDIS_PASSWORD"),
 	})
 	if err != nil {

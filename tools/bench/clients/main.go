@@ -28,11 +28,16 @@ var counters = map[string]func(addrs []string) (func(tell func(int64)) error, er
 func main() {
 	library, addrs := os.Args[1], os.Args[2:]
 	switch library {
-	case "asynq":
-		jobs(asynq.RedisClientOpt{Network: "unix", Addr: addrs[0]}, "default")
+	case "asynq-add":
+		addJobs(asynqNode(addrs[0]), "default")
+		return
+	case "asynq-work":
+		if err := newWorker(asynqNode(addrs[0]), "default").Run(asynq.HandlerFunc(work)); err != nil {
+			panic(err)
+		}
 		return
 	case "asynq-cluster":
-		jobs(asynqCluster{addrs[1:]}, addrs[0])
+		addAndProcessJobs(asynqCluster{addrs[1:]}, addrs[0])
 		return
 	case "asynq-speed":
 		n, err := strconv.Atoi(addrs[1])
