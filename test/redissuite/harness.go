@@ -57,12 +57,12 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 			args = append(args, "--skiptest", name)
 		}
 	}
-	harness := exec.CommandContext(ctx, "tclsh", args...)
-	harness.Dir = sources
-	harness.Env = append(os.Environ(), "TERM=dumb") // no colours
-	harness.Env = append(harness.Env, "NODE_DIR="+node.dir, fmt.Sprint("NODE_PID=", node.pid))
-	harness.WaitDelay = time.Second
-	out, err := harness.Output()
+	tcl := exec.CommandContext(ctx, "tclsh", args...)
+	tcl.Dir = sources
+	tcl.Env = append(os.Environ(), "TERM=dumb") // no colours
+	tcl.Env = append(tcl.Env, "NODE_DIR="+node.dir, fmt.Sprint("NODE_PID=", node.pid))
+	tcl.WaitDelay = time.Second
+	out, err := tcl.Output()
 	if o.all {
 		_, _ = os.Stderr.Write(out)
 	}

@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
+	"repld/internal/testutil/cluster/harness"
 	"repld/internal/testutil/freeport"
 )
 
@@ -30,59 +29,51 @@ func startNode(ctx context.Context, o options, sources, unit string) (*testNode,
 	if err != nil {
 		return nil, err
 	}
-	port, err := freePort()
+	c, err := harness.New(harness.Spec{Nodes: harness.Hot("a"), Repld: filepath.Join(o.bin, "repld"), Dir: dir})
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	addr := fmt.Sprintf("127.0.0.1:%d", port)
-	config := filepath.Join(dir, "repld.yml")
+	n := c.Nodes[0]
+	n.Log = filepath.Join(dir, "log") // acl.tcl reads it
+	stop := func() string {
+		_ = n.Stop() // if it has already exited, its log says why
+		text, _ := os.ReadFile(n.Log)
+		_ = errors.Join(c.Close(), os.RemoveAll(dir))
+		return string(text)
+	}
+	port, err := freePort()
+	if err == nil {
+		n.TCP = fmt.Sprint("127.0.0.1:", port)
+		err = configureAndStart(ctx, n, dir, sources, unit)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the node does not answer: %w\n%s", err, stop())
+	}
+	return &testNode{port, n.Process().PID(), dir, stop}, nil
+}
+
+func configureAndStart(ctx context.Context, n *harness.Node, dir, sources, unit string) error {
 	users := ""
 	if unit == aclUnit {
 		users = ", acl_file: users.acl"
 		if err := prepareACL(sources, dir); err != nil {
-			return nil, errors.Join(err, os.RemoveAll(dir))
+			return err
 		}
 	}
-	text := fmt.Sprintf("cluster: suite\nnode: a\ndata: %s/data\nclient: {tcp: %q, redis_version: %s%s}\nstate: {cache: 64MiB}\n", dir, addr, version, users)
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
+	text := fmt.Sprintf("cluster: suite\nnode: a\ndata: %s/data\nclient: {tcp: %q, redis_version: %s%s}\nstate: {cache: 64MiB}\n", dir, n.TCP, version, users)
+	if err := n.WriteConfig(text); err != nil {
+		return err
 	}
-	logFile, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
+	if err := n.Launch(); err != nil {
+		return err
 	}
-	node := exec.CommandContext(ctx, filepath.Join(o.bin, "repld"), "--config", config)
-	node.Stdout, node.Stderr = logFile, logFile
-	node.Cancel = func() error { return node.Process.Signal(syscall.SIGTERM) }
-	node.WaitDelay = startTimeout
-	stop := func() string {
-		if node.Process != nil {
-			_ = node.Process.Signal(syscall.SIGTERM) // if it has already exited, its log says why
-			_ = node.Wait()
+	return harness.Until(ctx, startTimeout, func() error {
+		conn, err := net.Dial("tcp", n.TCP)
+		if err != nil {
+			return errors.Join(err, n.Process().Check())
 		}
-		text, _ := os.ReadFile(logFile.Name())
-		_ = errors.Join(logFile.Close(), os.RemoveAll(dir))
-		return string(text)
-	}
-	if err := node.Start(); err != nil {
-		stop()
-		return nil, err
-	}
-	for deadline := time.Now().Add(startTimeout); ; time.Sleep(50 * time.Millisecond) {
-		c, err := net.Dial("tcp", addr)
-		if err == nil {
-			return &testNode{port, node.Process.Pid, dir, stop}, c.Close()
-		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			return nil, fmt.Errorf("the node does not answer: %w\n%s", err, stop())
-		}
-	}
+		return conn.Close()
+	})
 }
 
-func freePort() (int, error) {
-	l, err := freeport.Listen()
-	if err != nil {
-		return 0, err
-	}
-	return l.Addr().(*net.TCPAddr).Port, l.Close()
-}
+func freePort() (int, error) { return freeport.Range(1) }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -136,7 +137,7 @@ func (r *largeReport) operateCluster(ctx context.Context, o options) (err error)
 
 func (r *largeReport) measureOperations(ctx context.Context, o options, c *largeCluster) error {
 	if err := r.timed("failover: kill -9 until the next write", func() error {
-		c.active.process.stopSignal = os.Kill
+		c.active.process.stopSignal = syscall.SIGKILL
 		c.halt(c.active)
 		return c.findActive(ctx)
 	}); err != nil {

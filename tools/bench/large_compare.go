@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,7 +24,7 @@ type singleServer struct {
 
 // restart ends the server with signal if it runs, starts it, and waits until it accepts a write.
 // repld ignores synced: it always syncs.
-func (s *singleServer) restart(ctx context.Context, o options, signal os.Signal, synced bool) error {
+func (s *singleServer) restart(ctx context.Context, o options, signal syscall.Signal, synced bool) error {
 	for _, p := range s.all {
 		p.stopSignal = signal
 		p.stop()

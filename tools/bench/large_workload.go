@@ -181,7 +181,7 @@ func (r *largeReport) measureRate(ctx context.Context, o options, run *deploymen
 
 func (r *deployment) cpuSeconds() (sum float64) {
 	for _, p := range r.all {
-		sum += cpuOf(p.cmd.Process.Pid)
+		sum += cpuOf(p.PID())
 	}
 	return sum
 }

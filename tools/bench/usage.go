@@ -52,7 +52,7 @@ func usageOf(r *deployment, dir string) usage {
 	children := processTree()
 	for _, p := range r.all {
 		cpu, written := 0.0, int64(0)
-		for _, pid := range withDescendants(children, p.cmd.Process.Pid) {
+		for _, pid := range withDescendants(children, p.PID()) {
 			cpu += cpuOf(pid)
 			if n := writtenBy(pid); n < 0 || written < 0 {
 				written = -1
@@ -190,7 +190,7 @@ func procField(pid int, file, name string) int64 {
 // peak returns the peak resident set size in bytes. For a process with children, it returns their
 // current total instead, counting shared pages once.
 func (p *process) peak() (int64, error) {
-	all := withDescendants(processTree(), p.cmd.Process.Pid)
+	all := withDescendants(processTree(), p.PID())
 	if len(all) == 1 {
 		if kb := procField(all[0], "status", "VmHWM:"); kb >= 0 {
 			return kb << 10, nil
@@ -205,4 +205,4 @@ func (p *process) peak() (int64, error) {
 }
 
 // rss returns the current resident set size in bytes.
-func (p *process) rss() int64 { return max(0, procField(p.cmd.Process.Pid, "status", "VmRSS:")) << 10 }
+func (p *process) rss() int64 { return max(0, procField(p.PID(), "status", "VmRSS:")) << 10 }

@@ -20,6 +20,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/internal/testutil/cluster/harness"
 	"repld/wal"
 )
 
@@ -33,8 +34,8 @@ type bench struct {
 	mib      int
 	sampled  int
 	seed     uint64
-	socks    string
-	node     *exec.Cmd
+	cluster  *harness.Cluster
+	node     *harness.Node
 	admin    *admin.Client
 	redis    *redis.Client
 	rnd      *rand.Rand
@@ -173,28 +174,27 @@ func (b *bench) localReplayRate(to wal.LSN) (float64, error) {
 func (b *bench) url() string { return "file://" + filepath.Join(b.dir, "archive") }
 
 func (b *bench) start(ctx context.Context) (err error) {
-	if b.socks, err = os.MkdirTemp("", "bc"); err != nil { // socket paths must be short
+	spec := harness.Spec{Nodes: harness.Hot("a"), Repld: filepath.Join(b.bin, "repld"), Dir: b.dir}
+	if b.cluster, err = harness.New(spec); err != nil {
 		return err
 	}
-	config := filepath.Join(b.dir, "a.yml")
-	text := fmt.Sprintf("cluster: bench\nnode: a\ndata: %s\nclient: {socket: %s/c}\nadmin: {socket: %s/a}\nwal: {retain: 1TiB}\narchive: {url: %q, interval: 1s}\ncheckpoints: {every: 0s}\nscrub: {every: 1000h}\n",
-		filepath.Join(b.dir, "data"), b.socks, b.socks, b.url())
-	if err := os.WriteFile(config, []byte(text), 0o644); err != nil {
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, b.cluster.Close())
+		}
+	}()
+	b.node = b.cluster.Nodes[0]
+	b.node.Dir = filepath.Join(b.dir, "data")
+	text := fmt.Sprintf("cluster: bench\nnode: a\ndata: %s\nclient: {socket: %s}\nadmin: {socket: %s}\nwal: {retain: 1TiB}\narchive: {url: %q, interval: 1s}\ncheckpoints: {every: 0s}\nscrub: {every: 1000h}\n",
+		b.node.Dir, b.node.Socket, b.node.AdminSocket(), b.url())
+	if err := b.node.WriteConfig(text); err != nil {
 		return err
 	}
-	log, err := os.Create(filepath.Join(b.dir, "a.log"))
-	if err != nil {
+	if err := b.node.Start(ctx); err != nil {
 		return err
 	}
-	defer log.Close()
-	b.node = exec.Command(filepath.Join(b.bin, "repld"), "--config", config)
-	b.node.Stdout, b.node.Stderr = log, log
-	b.node.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := b.node.Start(); err != nil {
-		return err
-	}
-	b.admin = admin.NewClient(filepath.Join(b.socks, "a"))
-	b.redis = redis.NewClient(&redis.Options{Network: "unix", Addr: filepath.Join(b.socks, "c"), PoolSize: 1, DisableIdentity: true, ReadTimeout: time.Minute, WriteTimeout: time.Minute})
+	b.admin = b.node.Admin()
+	b.redis = redis.NewClient(&redis.Options{Network: "unix", Addr: b.node.Socket, PoolSize: 1, DisableIdentity: true, ReadTimeout: time.Minute, WriteTimeout: time.Minute})
 	return until(ctx, "the node serves", func() error { return b.redis.Set(ctx, "probe", "1", 0).Err() })
 }
 
@@ -202,12 +202,8 @@ func (b *bench) stop() error {
 	if b.node == nil {
 		return nil
 	}
-	b.admin.Close()
-	_ = b.redis.Close()
-	err := b.node.Process.Signal(syscall.SIGTERM)
-	err = errors.Join(err, b.node.Wait(), os.RemoveAll(b.socks))
-	b.node = nil
-	return err
+	defer func() { b.node = nil }()
+	return errors.Join(b.redis.Close(), b.node.Stop(), b.cluster.Close())
 }
 
 // write writes n keys with incompressible values.
@@ -280,18 +276,18 @@ func (b *bench) backup(ctx context.Context) (r admin.BackupResult, above int64, 
 
 // memoryGrowth returns how far the node's memory peaks above its initial level while do runs.
 func (b *bench) memoryGrowth(do func() error) (int64, error) {
-	before, err := memory(b.node.Process.Pid, "VmRSS")
+	before, err := memory(b.node.Process().PID(), "VmRSS")
 	if err != nil {
 		return 0, err
 	}
-	reset := fmt.Sprintf("/proc/%d/clear_refs", b.node.Process.Pid)
+	reset := fmt.Sprintf("/proc/%d/clear_refs", b.node.Process().PID())
 	if err := os.WriteFile(reset, []byte("5"), 0); err != nil {
 		return 0, fmt.Errorf("begin to measure the peak: %w", err)
 	}
 	if err := do(); err != nil {
 		return 0, err
 	}
-	peak, err := memory(b.node.Process.Pid, "VmHWM")
+	peak, err := memory(b.node.Process().PID(), "VmHWM")
 	return peak - before, err
 }
 
@@ -343,20 +339,8 @@ func (b *bench) ctl(ctx context.Context, args ...string) (peak int64, out []byte
 }
 
 func until(ctx context.Context, what string, ok func() error) error {
-	t := time.NewTicker(50 * time.Millisecond)
-	defer t.Stop()
-	for end := time.Now().Add(2 * time.Minute); ; {
-		err := ok()
-		if err == nil {
-			return nil
-		}
-		if time.Now().After(end) {
-			return fmt.Errorf("%s: %w", what, err)
-		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	if err := harness.UntilSlowly(ctx, 2*time.Minute, ok); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
 	}
+	return nil
 }

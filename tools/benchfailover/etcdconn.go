@@ -15,8 +15,8 @@ type etcdConn struct {
 	c   http.Client
 }
 
-func dialEtcd(url string) (conn, error) {
-	return &etcdConn{url: url, c: http.Client{Timeout: opTimeout, Transport: &http.Transport{}}}, nil
+func dialEtcd(dial dialFunc, url string) (conn, error) {
+	return &etcdConn{url: url, c: http.Client{Timeout: opTimeout, Transport: &http.Transport{DialContext: dial}}}, nil
 }
 
 func (c *etcdConn) close() { c.c.CloseIdleConnections() }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 )
 
@@ -156,9 +155,11 @@ func inject(m *machines, c cluster, mode string, active int) (undo func() error,
 	name := c.process(active)
 	switch mode {
 	case "kill9":
-		return func() error { return m.start(name, active) }, m.signal(name, syscall.SIGKILL)
+		err = m.servers[name].Check()
+		m.servers[name].Kill()
+		return func() error { return m.start(name, active) }, err
 	case "pause":
-		return func() error { return m.signal(name, syscall.SIGCONT) }, m.signal(name, syscall.SIGSTOP)
+		return m.servers[name].Resume, m.servers[name].Freeze()
 	case "host":
 		return func() error { return m.heal(active) }, m.isolate(active)
 	}

@@ -90,7 +90,7 @@ func (c *redisCluster) healthy() error {
 // sentinelReady checks that a sentinel has discovered the replicas and the other sentinels. That
 // takes seconds, and no failover is possible until then.
 func (c *redisCluster) sentinelReady(i int) error {
-	x, err := dialRedisAt("tcp", c.m.hostport(i, 26379), opTimeout, false)
+	x, err := dialRedisAt(c.m.dial, "tcp", c.m.hostport(i, 26379), opTimeout, false)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func startEtcd(_ options, m *machines) (cluster, error) {
 	for i := range machineCount {
 		err := m.start(c.process(i), i, "etcd", "--name", fmt.Sprintf("e%d", i), "--data-dir", m.path(fmt.Sprintf("etcd%d", i)), "--log-level", "error",
 			"--listen-client-urls", c.url(i), "--advertise-client-urls", c.url(i), "--listen-peer-urls", "http://"+m.hostport(i, 2380),
-			"--initial-advertise-peer-urls", "http://"+m.hostport(i, 2380), "--initial-cluster", strings.Join(initial, ","), "--initial-cluster-token", m.prefix)
+			"--initial-advertise-peer-urls", "http://"+m.hostport(i, 2380), "--initial-cluster", strings.Join(initial, ","), "--initial-cluster-token", "bench")
 		if err != nil {
 			return nil, err
 		}
@@ -124,7 +124,7 @@ func startEtcd(_ options, m *machines) (cluster, error) {
 
 func (c *etcdCluster) url(i int) string         { return "http://" + c.m.hostport(i, 2379) }
 func (c *etcdCluster) process(i int) string     { return fmt.Sprintf("etcd%d", i) }
-func (c *etcdCluster) dial(i int) (conn, error) { return dialEtcd(c.url(i)) }
+func (c *etcdCluster) dial(i int) (conn, error) { return dialEtcd(c.m.dial, c.url(i)) }
 func (c *etcdCluster) switchover() error        { return fmt.Errorf("not measured") }
 
 func (c *etcdCluster) active() (int, error) {

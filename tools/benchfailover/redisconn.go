@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -27,11 +28,13 @@ type redisConn struct {
 }
 
 func dialRedis(socket string, timeout time.Duration, wait bool) (conn, error) {
-	return dialRedisAt("unix", socket, timeout, wait)
+	return dialRedisAt(new(net.Dialer).DialContext, "unix", socket, timeout, wait)
 }
 
-func dialRedisAt(network, addr string, timeout time.Duration, wait bool) (*redisConn, error) {
-	c, err := net.DialTimeout(network, addr, timeout)
+func dialRedisAt(dial dialFunc, network, addr string, timeout time.Duration, wait bool) (*redisConn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	c, err := dial(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -2,9 +2,10 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,27 +15,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/operate/admin"
 	"repld/internal/operate/certs"
-	"repld/internal/testutil/freeport"
+	"repld/internal/testutil/cluster/harness"
 	"repld/wal"
 )
 
 // node is one repld process and its paths.
-type node struct {
-	name   string
-	config string
-	data   string
-	client string // socket
-	log    string
-	admin  *admin.Client
-	proc   *process
-}
+type node struct{ *harness.Node }
 
 // cluster is the three nodes.
 type cluster struct {
+	*harness.Cluster
 	bin   string
-	dir   string
 	delay time.Duration // apply delay of c
 	nodes map[string]*node
 }
@@ -50,78 +42,61 @@ func newCluster(bin, dir string, delay time.Duration) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(len(names))
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	all, err := harness.New(harness.Spec{Nodes: harness.Hot(names...), Repld: filepath.Join(bin, "repld"), Dir: dir})
 	if err != nil {
 		return nil, err
 	}
-	var peers strings.Builder
-	for i, name := range names {
-		fmt.Fprintf(&peers, "  - {name: %s, addr: \"127.0.0.1:%d\", client: %q}\n", name, ports[i], filepath.Join(dir, name+".sock"))
+	c := &cluster{Cluster: all, bin: bin, delay: delay, nodes: map[string]*node{}}
+	for _, n := range all.Nodes {
+		c.nodes[n.Name] = &node{n}
 	}
-	tls := filepath.Join(dir, "tls")
-	if _, err := certs.InitCA(certs.Request{Dir: tls, Cluster: "demo"}); err != nil {
-		return nil, err
-	}
-	c := &cluster{bin: bin, dir: dir, delay: delay, nodes: map[string]*node{}}
-	for _, name := range names {
-		n := &node{name: name, config: filepath.Join(dir, name+".yml"), data: filepath.Join(dir, name), client: filepath.Join(dir, name+".sock"), log: filepath.Join(dir, name+".log")}
-		socket := filepath.Join(dir, name+".adm")
-		n.admin = admin.NewClient(socket)
-		mode := "mode: hot"
-		if name == "c" {
-			mode = "mode: lagged\napply_delay: " + delay.String()
-		}
-		if _, err := certs.Issue(certs.Request{Dir: tls, Node: name}); err != nil {
-			return nil, err
-		}
-		text := fmt.Sprintf("cluster: demo\nnode: %s\ndata: %s\n%s\npeers:\n%stls: {ca: tls/ca.crt, cert: tls/%s.crt, key: tls/%s.key}\nsync: {k: 1}\nclient: {socket: %s}\nadmin: {socket: %s}\n",
-			name, n.data, mode, peers.String(), name, name, n.client, socket)
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return nil, err
-		}
-		if err := os.WriteFile(n.config, []byte(text), 0o644); err != nil {
-			return nil, err
-		}
-		c.nodes[name] = n
+	if err := c.writeConfigs(); err != nil {
+		return nil, errors.Join(err, all.Close())
 	}
 	return c, nil
 }
 
-// freePorts returns loopback ports that are currently unused.
-func freePorts(n int) ([]int, error) {
-	var out []int
-	for range n {
-		l, err := freeport.Listen()
-		if err != nil {
-			return nil, fmt.Errorf("find a free port: %w", err)
-		}
-		defer l.Close()
-		out = append(out, l.Addr().(*net.TCPAddr).Port)
+func (c *cluster) writeConfigs() error {
+	var peers strings.Builder
+	for _, n := range c.Nodes {
+		fmt.Fprintf(&peers, "  - {name: %s, addr: %q, client: %q}\n", n.Name, n.Addr, n.Socket)
 	}
-	return out, nil
-}
-
-func (c *cluster) start(name string) error {
-	n := c.nodes[name]
-	p, err := start(n.log, filepath.Join(c.bin, "repld"), "--config", n.config)
-	if err != nil {
+	tls := filepath.Join(c.Dir, "tls")
+	if _, err := certs.InitCA(certs.Request{Dir: tls, Cluster: "demo"}); err != nil {
 		return err
 	}
-	n.proc = p
+	for _, n := range c.Nodes {
+		mode := "mode: hot"
+		if n.Name == "c" {
+			mode = "mode: lagged\napply_delay: " + c.delay.String()
+		}
+		if _, err := certs.Issue(certs.Request{Dir: tls, Node: n.Name}); err != nil {
+			return err
+		}
+		if err := n.WriteConfig(fmt.Sprintf(config, n.Name, n.Dir, mode, &peers, n.Socket, n.AdminSocket())); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
-// kill ends all children and waits for them.
-func (c *cluster) kill() {
-	for _, n := range c.nodes {
-		n.proc.kill()
-		n.admin.Close()
-	}
-}
+const config = `cluster: demo
+node: %s
+data: %s
+%s
+peers:
+%stls: {ca: tls/ca.crt, cert: tls/%[1]s.crt, key: tls/%[1]s.key}
+sync: {k: 1}
+client: {socket: %[5]s}
+admin: {socket: %[6]s}
+`
 
 func (c *cluster) showLogs() {
 	for _, name := range names {
-		text, err := os.ReadFile(c.nodes[name].log)
+		text, err := os.ReadFile(c.nodes[name].Log)
 		if err != nil {
 			continue
 		}
@@ -129,7 +104,7 @@ func (c *cluster) showLogs() {
 		if len(lines) > 15 {
 			lines = lines[len(lines)-15:]
 		}
-		fmt.Fprintf(os.Stderr, "--- last lines of %s\n%s\n", c.nodes[name].log, strings.Join(lines, "\n"))
+		fmt.Fprintf(os.Stderr, "--- last lines of %s\n%s\n", c.nodes[name].Log, strings.Join(lines, "\n"))
 	}
 }
 
@@ -146,26 +121,10 @@ func (c *cluster) replctl(ctx context.Context, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// status returns the node's own status.
-func (n *node) status(ctx context.Context) (admin.NodeStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	st, err := n.admin.Status(ctx, true)
-	if err != nil {
-		return admin.NodeStatus{}, err
-	}
-	for _, x := range st.Nodes {
-		if x.Node == n.name {
-			return x, nil
-		}
-	}
-	return admin.NodeStatus{}, fmt.Errorf("%s says nothing of itself", n.name)
-}
-
 // epochOnDisk reads the epoch of a stopped node. It opens a copy of the epoch file, because opening
 // the original could repair it.
 func (n *node) epochOnDisk() (wal.Epoch, error) {
-	text, err := os.ReadFile(filepath.Join(n.data, "groups", "default", "epoch"))
+	text, err := os.ReadFile(filepath.Join(n.Dir, "groups", "default", "epoch"))
 	if err != nil {
 		return 0, err
 	}
@@ -192,21 +151,15 @@ func (n *node) epochOnDisk() (wal.Epoch, error) {
 func waitFor(ctx context.Context, limit time.Duration, what string, ok func(ctx context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	var last error
-	for {
+	err := harness.Until(ctx, limit, func() error {
 		good, err := ok(ctx)
 		if good {
 			return nil
 		}
-		if err != nil {
-			last = err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("waited %v for this in vain: %s (last: %v)", limit, what, last)
-		case <-tick.C:
-		}
+		return cmp.Or(err, errors.New("not yet"))
+	})
+	if err != nil {
+		return fmt.Errorf("waited in vain for this: %s: %w", what, err)
 	}
+	return nil
 }

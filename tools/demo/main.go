@@ -13,6 +13,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -73,7 +74,7 @@ func run(ctx context.Context, bin, dir string, keep, travel bool) (line string, 
 		if d.pinned != nil {
 			d.pinned.stop()
 		}
-		c.kill()
+		err = errors.Join(err, c.Close())
 		if err != nil {
 			c.showLogs()
 		}

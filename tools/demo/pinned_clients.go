@@ -37,10 +37,10 @@ func startPinnedClients(ctx context.Context, n *node) (*pinnedClients, error) {
 	l := &pinnedClients{}
 	dialer := net.Dialer{Timeout: 2 * time.Second}
 	for i := range pinnedCount {
-		c, err := dialer.DialContext(ctx, "unix", n.client)
+		c, err := dialer.DialContext(ctx, "unix", n.Socket)
 		if err != nil {
 			l.stop()
-			return nil, fmt.Errorf("connect to %s: %w", n.name, err)
+			return nil, fmt.Errorf("connect to %s: %w", n.Name, err)
 		}
 		l.conns = append(l.conns, c)
 		l.wg.Go(func() { l.write(c, i) })

@@ -3,14 +3,12 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/proc"
+	"repld/internal/testutil/cluster/harness"
 	"repld/wal"
 )
 
@@ -43,35 +41,14 @@ func (d *demo) show(text string) {
 // begin starts three empty nodes and promotes a.
 func (d *demo) begin(ctx context.Context) error {
 	d.title(fmt.Sprintf("Three nodes: a and b apply writes immediately; c is a delayed standby that applies them %s later", d.delay))
-	for _, name := range names {
-		if err := d.cluster.start(name); err != nil {
-			return err
-		}
-	}
-	for _, name := range names {
-		n := d.nodes[name]
-		err := waitFor(ctx, 20*time.Second, name+" answers replctl", func(ctx context.Context) (bool, error) {
-			if n.proc.ended() {
-				return false, fmt.Errorf("process ended: %v", n.proc.cmd.ProcessState)
-			}
-			_, err := n.status(ctx)
-			return err == nil, err
-		})
-		if err != nil {
+	for _, n := range d.Nodes {
+		if err := n.Start(ctx); err != nil {
 			return err
 		}
 	}
 	err := waitFor(ctx, 20*time.Second, "a sees both others", func(ctx context.Context) (bool, error) {
-		st, err := d.nodes["a"].admin.Status(ctx, false)
-		if err != nil {
-			return false, err
-		}
-		for _, n := range st.Nodes {
-			if n.Error != "" {
-				return false, fmt.Errorf("%s: %s", n.Node, n.Error)
-			}
-		}
-		return len(st.Nodes) == len(names), nil
+		st, err := d.nodes["a"].CheckPeers(ctx)
+		return err == nil && len(st.Nodes) == len(names), err
 	})
 	if err != nil {
 		return err
@@ -100,7 +77,7 @@ func (d *demo) killActive(ctx context.Context) error {
 	d.title("The active crashes: SIGKILL under load")
 	before := d.writers.acked.Load()
 	died := time.Now()
-	d.nodes["a"].proc.kill()
+	d.nodes["a"].Process().Kill()
 	d.logf("a was killed after %d acknowledged writes; promoting b", before)
 	took, err := d.promoteNode(ctx, "b", "a was killed")
 	if err != nil {
@@ -127,7 +104,7 @@ func (d *demo) restartA(ctx context.Context) error {
 		return fmt.Errorf("a's epoch on disk is %d, b was promoted to %d", old, d.epoch)
 	}
 	d.logf("a still has epoch %d on disk, and the cluster is at epoch %d; restarting a", old, d.epoch)
-	if err := d.cluster.start("a"); err != nil {
+	if err := d.nodes["a"].Launch(); err != nil {
 		return err
 	}
 	refusal, err := d.waitReadOnly(ctx, a)
@@ -152,7 +129,7 @@ func (d *demo) freezeActive(ctx context.Context) error {
 	if err := d.pinned.waitForAcks(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(b.proc.signal(syscall.SIGSTOP), proc.WaitFrozen(b.proc.pid(), time.Minute)); err != nil {
+	if err := b.Freeze(); err != nil {
 		return err
 	}
 	d.logf("b is frozen; promoting a")
@@ -174,7 +151,7 @@ func (d *demo) resumeB(ctx context.Context) error {
 	pinned := d.pinned
 	pinned.mark()
 	d.logf("%d clients are still waiting for b to answer their writes; sending SIGCONT", len(pinned.conns))
-	if err := b.proc.signal(syscall.SIGCONT); err != nil {
+	if err := b.Resume(); err != nil {
 		return err
 	}
 	if _, err := d.waitReadOnly(ctx, b); err != nil {
@@ -191,7 +168,7 @@ func (d *demo) resumeB(ctx context.Context) error {
 	if n := pinned.late.Load(); n > 0 {
 		d.logf("%d acknowledgements were already in flight when b froze; those writes must survive and are checked below", n)
 	}
-	if text, err := d.replctl(ctx, "--config", b.config, "diverged", "list"); err != nil {
+	if text, err := d.replctl(ctx, "--config", b.ConfigFile, "diverged", "list"); err != nil {
 		return err
 	} else if !strings.Contains(text, "no quarantined records") {
 		d.logf("unacknowledged writes that only b had were quarantined, not deleted:")
@@ -206,14 +183,14 @@ func (d *demo) checkNoLoss(ctx context.Context) error {
 	d.title("Was anything lost?")
 	d.writers.stop()
 	a := d.nodes["a"]
-	top, err := a.status(ctx)
+	top, err := a.Status(ctx)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
 		n := d.nodes[name]
 		err := waitFor(ctx, 20*time.Second+applyDelay, name+" has applied everything", func(ctx context.Context) (bool, error) {
-			st, err := n.status(ctx)
+			st, err := n.Status(ctx)
 			return err == nil && st.Applied.LSN >= top.End.LSN, err
 		})
 		if err != nil {
@@ -241,24 +218,17 @@ func (d *demo) checkNoLoss(ctx context.Context) error {
 // verifyCopies compares the running nodes, stops them, and verifies each data directory.
 func (d *demo) verifyCopies(ctx context.Context) error {
 	d.title("Do all nodes hold the same data, and are their files intact?")
-	text, err := d.replctl(ctx, "--config", d.nodes["a"].config, "verify")
+	text, err := d.replctl(ctx, "--config", d.nodes["a"].ConfigFile, "verify")
 	if err != nil {
 		return err
 	}
 	d.show(text)
-	for _, name := range names {
-		if err := d.nodes[name].proc.signal(syscall.SIGTERM); err != nil {
-			return err
-		}
-	}
-	for _, name := range names {
-		if err := d.nodes[name].proc.wait(20 * time.Second); err != nil {
-			return fmt.Errorf("clean stop of %s: %w", name, err)
-		}
+	if err := harness.StopTogether(d.Nodes...); err != nil {
+		return err
 	}
 	d.logf("all nodes stopped; verifying their files")
 	for _, name := range names {
-		text, err := d.replctl(ctx, "verify", d.nodes[name].data)
+		text, err := d.replctl(ctx, "verify", d.nodes[name].Dir)
 		if err != nil {
 			return err
 		}
@@ -271,7 +241,7 @@ func (d *demo) verifyCopies(ctx context.Context) error {
 // promoteNode runs replctl promote and returns how long it took.
 func (d *demo) promoteNode(ctx context.Context, name, reason string) (time.Duration, error) {
 	begin := time.Now()
-	text, err := d.replctl(ctx, "--config", d.nodes[name].config, "-o", "json", "promote", name, "--reason", reason)
+	text, err := d.replctl(ctx, "--config", d.nodes[name].ConfigFile, "-o", "json", "promote", name, "--reason", reason)
 	took := time.Since(begin)
 	if err != nil {
 		return took, err
@@ -303,8 +273,8 @@ func (d *demo) waitReadOnly(ctx context.Context, n *node) (string, error) {
 	defer c.Close()
 	var text string
 	acked := false
-	err := waitFor(ctx, 20*time.Second, n.name+" answers -READONLY", func(ctx context.Context) (bool, error) {
-		err := c.Set(ctx, "fence:"+n.name, "must not be written", 0).Err()
+	err := waitFor(ctx, 20*time.Second, n.Name+" answers -READONLY", func(ctx context.Context) (bool, error) {
+		err := c.Set(ctx, "fence:"+n.Name, "must not be written", 0).Err()
 		if err == nil {
 			acked = true
 			return true, nil
@@ -313,7 +283,7 @@ func (d *demo) waitReadOnly(ctx context.Context, n *node) (string, error) {
 		return strings.HasPrefix(text, "READONLY"), err
 	})
 	if acked {
-		return "", fmt.Errorf("%s took a write although its epoch is over (R2)", n.name)
+		return "", fmt.Errorf("%s took a write although its epoch is over (R2)", n.Name)
 	}
 	return text, err
 }
@@ -321,15 +291,15 @@ func (d *demo) waitReadOnly(ctx context.Context, n *node) (string, error) {
 // waitRejoined waits until n is a streaming standby in the latest epoch and its acks count.
 func (d *demo) waitRejoined(ctx context.Context, n *node) error {
 	var st admin.NodeStatus
-	err := waitFor(ctx, 30*time.Second, n.name+" follows again", func(ctx context.Context) (bool, error) {
+	err := waitFor(ctx, 30*time.Second, n.Name+" follows again", func(ctx context.Context) (bool, error) {
 		var err error
-		st, err = n.status(ctx)
+		st, err = n.Status(ctx)
 		return err == nil && st.Role == admin.RoleStandby && st.Epoch == d.epoch && st.Link == "stream" && st.Voter && st.Lag.Records < 10_000, err
 	})
 	if err != nil {
 		return err
 	}
-	d.logf("%s moved to epoch %d and automatically rejoined as a standby of %s", n.name, st.Epoch, sourceName(st.Source))
+	d.logf("%s moved to epoch %d and automatically rejoined as a standby of %s", n.Name, st.Epoch, sourceName(st.Source))
 	return nil
 }
 
@@ -362,7 +332,7 @@ func (d *demo) progress(ctx context.Context, duration time.Duration) error {
 // showStatus prints replctl status. Its exit code may be 3 (degraded) while nodes are missing,
 // which is not what is checked here.
 func (d *demo) showStatus(ctx context.Context, name string) error {
-	text, err := d.replctl(ctx, "--config", d.nodes[name].config, "status")
+	text, err := d.replctl(ctx, "--config", d.nodes[name].ConfigFile, "status")
 	if err != nil && text == "" {
 		return err
 	}

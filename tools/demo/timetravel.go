@@ -51,7 +51,7 @@ func (d *demo) timeTravel(ctx context.Context) (string, error) {
 
 // bulkClient returns a client with timeouts that are long enough for large pipelines.
 func bulkClient(n *node) *redis.Client {
-	o := redis.Options{Network: "unix", Addr: n.client, PoolSize: 1, MaxRetries: -1, DialTimeout: time.Second, DialerRetries: 1, DisableIdentity: true}
+	o := redis.Options{Network: "unix", Addr: n.Socket, PoolSize: 1, MaxRetries: -1, DialTimeout: time.Second, DialerRetries: 1, DisableIdentity: true}
 	o.ReadTimeout, o.WriteTimeout = 30*time.Second, 30*time.Second
 	return redis.NewClient(&o)
 }
@@ -142,17 +142,17 @@ func (d *demo) deleteUsers(ctx context.Context) error {
 func (d *demo) undo(ctx context.Context) error {
 	d.title("Recovery: pause replay on c, find the deletion, and promote c to the point just before it")
 	c := d.nodes["c"]
-	text, err := d.replctl(ctx, "--config", c.config, "hold", "c", "--reason", "users deleted")
+	text, err := d.replctl(ctx, "--config", c.ConfigFile, "hold", "c", "--reason", "users deleted")
 	if err != nil {
 		return err
 	}
 	d.show(text)
-	if text, err = d.replctl(ctx, "--config", c.config, "promote", "c", "--before", "DEL user:*", "--plan"); err != nil {
+	if text, err = d.replctl(ctx, "--config", c.ConfigFile, "promote", "c", "--before", "DEL user:*", "--plan"); err != nil {
 		return err
 	}
 	d.show(text)
 	begin := time.Now()
-	if text, err = d.replctl(ctx, "--config", c.config, "-o", "json", "promote", "c", "--before", "DEL user:*", "--yes", "--reason", "users deleted"); err != nil {
+	if text, err = d.replctl(ctx, "--config", c.ConfigFile, "-o", "json", "promote", "c", "--before", "DEL user:*", "--yes", "--reason", "users deleted"); err != nil {
 		return err
 	}
 	d.promote = time.Since(begin)
@@ -248,11 +248,11 @@ func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err 
 // salvage runs replctl salvage apply on a node's most recently quarantined records.
 func (d *demo) salvage(ctx context.Context, name string) (admin.SalvageResult, error) {
 	var r admin.SalvageResult
-	all, err := d.nodes[name].admin.DivergedSuffixes(ctx)
+	all, err := d.nodes[name].Admin().DivergedSuffixes(ctx)
 	if err != nil || len(all) == 0 {
 		return r, fmt.Errorf("%s has set nothing aside: %w", name, err)
 	}
-	text, err := d.replctl(ctx, "--config", d.nodes["c"].config, "-o", "json", "salvage", "apply", all[len(all)-1].Name, "--node", name, "--except", "DEL user:*", "--limit", "1")
+	text, err := d.replctl(ctx, "--config", d.nodes["c"].ConfigFile, "-o", "json", "salvage", "apply", all[len(all)-1].Name, "--node", name, "--except", "DEL user:*", "--limit", "1")
 	var exit *exec.ExitError
 	if err != nil && !(errors.As(err, &exit) && exit.ExitCode() == 3) {
 		// exit code 3 means that conflicts remain.
@@ -300,7 +300,7 @@ func (d *demo) verifyRecovery(ctx context.Context) error {
 			return err
 		}
 	}
-	text, err := d.replctl(ctx, "--config", d.nodes["c"].config, "verify")
+	text, err := d.replctl(ctx, "--config", d.nodes["c"].ConfigFile, "verify")
 	if err != nil {
 		return err
 	}

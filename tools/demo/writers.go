@@ -51,7 +51,7 @@ func (nopLogger) Printf(context.Context, string, ...any) {}
 
 // dial returns a client with one connection and no retries, so that each write is counted once.
 func dial(n *node) *redis.Client {
-	return redis.NewClient(&redis.Options{Network: "unix", Addr: n.client, PoolSize: 1, MaxRetries: -1,
+	return redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, PoolSize: 1, MaxRetries: -1,
 		DialTimeout: time.Second, DialerRetries: 1, ReadTimeout: time.Second, WriteTimeout: time.Second, DisableIdentity: true})
 }
 
