@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,8 +34,9 @@ type initFault struct {
 	inject func(*initRun, *sharded.Group)
 }
 
-// oneGroup is the default of replctl init, on three nodes.
+// oneGroup is the default of replctl init, on three nodes, and client.forward_listen.
 var oneGroup = initTopology{
+	spec:       sharded.Spec{ForwardListener: true},
 	addClients: (*initRun).addClientsOfEachKind,
 	faults: []initFault{
 		{"kill", func(r *initRun, g *sharded.Group) { r.kill(g.Active()) }},
@@ -83,6 +87,8 @@ func runSerialInit(t *testing.T, topology initTopology, bin string, budget time.
 	t.Logf("REPLD_SEED=%d", seed)
 	r := &initRun{initTopology: topology, t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
 	r.spec.Repld = filepath.Join(bin, "repld")
+	r.spec.ForwardListener = r.spec.ForwardListener && hasSetting(t, r.spec.Repld, "client.forward_listen")
+	t.Logf("%+v", r.spec)
 	r.Cluster = sharded.Start(t, r.spec)
 	if r.spec.Shards > 0 {
 		r.AddNode()
@@ -98,6 +104,16 @@ func runSerialInit(t *testing.T, topology initTopology, bin string, budget time.
 	if r.row.Acked == 0 || r.row.Jobs == 0 || r.departures == 0 {
 		t.Error("the run lacks writes, jobs or workers that left")
 	}
+}
+
+// hasSetting reports whether a binary knows a setting. That of REPLD_SERIAL_BIN may be older.
+func hasSetting(t *testing.T, repld, name string) bool {
+	if os.Getenv("REPLD_SERIAL_BIN") == "" {
+		return true
+	}
+	flags, err := exec.Command(repld, "flags").Output()
+	cluster.Must(t, err)
+	return strings.Contains(string(flags), "--"+strings.NewReplacer(".", "-", "_", "-").Replace(name))
 }
 
 func (r *initRun) runRound() {

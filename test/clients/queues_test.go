@@ -216,7 +216,7 @@ func TestJobQueuesOnInitCluster(t *testing.T) {
 	cluster.Must(t, err)
 	libraries := queueLibraries(t)
 	c := cluster.Initialized(t, harness.Spec{Init: harness.Init{
-		ForwardListener: false, Settings: cluster.WithSuspect(cluster.LenientSuspect),
+		ForwardListener: true, Settings: cluster.WithSuspect(cluster.LenientSuspect),
 	}})
 	app, home := c.User("app"), c.Node("a")
 	setCredentials(t, app)
@@ -229,12 +229,13 @@ func TestJobQueuesOnInitCluster(t *testing.T) {
 		awaitDeliveryOfCloses(t, e)
 		apps.addJobs()
 	}
-	// Only forwarding hides a failover. A direct connection can lose a job with its reply.
+	// A direct connection to the active can lose a job with its reply, so it gets no faults.
 	withFaults := func() { overFailovers(t, c, home, apps.goOn) }
 	withoutFaults := func() { apps.goOn("a change of workers") }
 	for began := time.Now(); ; {
 		runWorkers(makeStandby(t, c, home).OverTLS(app), withoutFaults)
-		runWorkers(home.OverSocket(app), withFaults)
+		runWorkers(home.OverForwardListener(app), withFaults)
+		runWorkers(home.OverSocket(app), withoutFaults)
 		if time.Since(began) >= duration {
 			return
 		}
