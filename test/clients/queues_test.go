@@ -210,7 +210,8 @@ func TestJobQueues(t *testing.T) {
 // TestJobQueuesOnInitCluster is like TestJobQueues on a cluster as replctl init writes it, as its
 // user app. The workers shut down while they wait for a job, and those that follow connect in
 // another way. Jobs that are added in between must not be lost (R25). REPLD_QUEUES_TIME repeats
-// this for a duration.
+// this for a duration, and adds kills of the active to the switchovers. The short run has none,
+// because asynq can take two minutes to recover a job from one.
 func TestJobQueuesOnInitCluster(t *testing.T) {
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_QUEUES_TIME"), "0s"))
 	cluster.Must(t, err)
@@ -230,11 +231,20 @@ func TestJobQueuesOnInitCluster(t *testing.T) {
 		apps.addJobs()
 	}
 	// A direct connection to the active can lose a job with its reply, so it gets no faults.
-	withFaults := func() { overFailovers(t, c, home, apps.goOn) }
+	withFaults := func() {
+		if duration > 0 {
+			overFailovers(t, c, home, apps.goOn)
+			return
+		}
+		apps.goOn("a change of workers")
+		switchover(t, makeStandby(t, c, home), home)
+		apps.goOn("a switchover")
+	}
 	withoutFaults := func() { apps.goOn("a change of workers") }
 	for began := time.Now(); ; {
 		runWorkers(makeStandby(t, c, home).OverTLS(app), withoutFaults)
 		runWorkers(home.OverForwardListener(app), withFaults)
+		makeStandby(t, c, home)
 		runWorkers(home.OverSocket(app), withoutFaults)
 		if time.Since(began) >= duration {
 			return
