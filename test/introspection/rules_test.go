@@ -84,6 +84,7 @@ var infoRules = []rule{
 	{"redis_git_* redis_build_id os executable mem_allocator *memory*_human", notEmpty},
 	{"total_commands_processed total_net_input_bytes server_time_usec rdb_last_save_time db*.avg_ttl " +
 		"total_system_memory maxclients used_memory_scripts_eval", sameMagnitude},
+	{"allocator_*_bytes", notNegative},
 	{"process_id tcp_port used_memory used_memory_rss used_memory_peak* used_memory_lua used_memory_vm_total " +
 		"used_memory_dataset mem_fragmentation_ratio allocator_* mem_clients_normal aof_current_size " +
 		"total_net_output_bytes repl_backlog_size repl_backlog_first_byte_offset repl_backlog_histlen " +
@@ -106,6 +107,6 @@ var clientRules = []rule{
 }
 
 var memoryRules = []rule{
-	{"keys.bytes-per-key clients.slaves *.caches *fragmentation.bytes", notNegative},
+	{"keys.bytes-per-key clients.slaves *.caches *fragmentation.bytes allocator-rss.bytes", notNegative},
 	{"peak.* total.allocated dataset.bytes clients.normal allocator* fragmentation", positive},
 }
