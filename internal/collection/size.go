@@ -56,6 +56,7 @@ func EstimateRowBytes(rows kv.RowReader, key []byte, e kv.Entry, samples int) (i
 		if err = c.Open(rows, key, e, true); err == nil {
 			return c.estimateRowBytes(s)
 		}
+	default: // strings have no elements
 	}
 	return s.total(h.Len()), err
 }

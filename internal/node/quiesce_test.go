@@ -220,7 +220,7 @@ func testCommandWakesQuiescedGroup(t *testing.T) {
 	due := time.Now().Add(3450 * time.Millisecond)
 	waitQuiesced(t, g)
 	time.Sleep(time.Until(due) + 150*time.Millisecond)
-	if n := group.NewBackend(a.group).Status().ExpiredKeys; n != 1 {
+	if n := group.NewBackend(a.group).Details().ExpiredKeys; n != 1 {
 		t.Errorf("%d keys were removed", n)
 	}
 }
