@@ -52,12 +52,17 @@ func (s *Session) collectBatch() {
 				open = open || s.rejectReason(&e) == ""
 			case "exec":
 				s.needsSequencer = s.needsSequencer || open && (writes || s.tx.watching)
+				if s.tx.unbatched {
+					return // it may change which commands are allowed next
+				}
 				open, writes = false, false
 			case "discard":
 				open, writes = false, false
 			case "watch":
 				s.needsSequencer = s.needsSequencer || !open
 			}
+		case open && e.cmd.Has(commands.Unbatched) && !e.cmd.Has(commands.Read):
+			return // EXEC belongs to a later batch, which knows of this command
 		case open:
 			writes = writes || e.cmd.Has(commands.Write)
 		default:
@@ -274,6 +279,7 @@ func (s *Session) rewriteReplies(again func(*batchEntry)) {
 		default:
 			e.scriptError = false
 			again(e)
+			s.closing = s.closing || e.changesConn
 		}
 		e.from, e.to = from, s.out.Len()
 		s.blockWrites(e)

@@ -78,11 +78,11 @@ func (c *call) confirmSubscription(kind pubsub.Kind, name []byte) {
 }
 
 func cmdSubscribe(c *call) error {
-	if c.InExec || c.s.pusher == nil {
-		return c.Fail("ERR " + strings.ToUpper(c.Cmd.Name) + " is not allowed inside a transaction")
+	kind := subscriptionKind(c.Cmd.Name)
+	if c.s.pusher == nil || c.InExec && kind == pubsub.Shard { // Redis allows the others in MULTI
+		return c.Fail("ERR " + strings.ToUpper(c.Cmd.Name) + " isn't allowed for a DENY BLOCKING client")
 	}
 	c.s.awaitRelay()
-	kind := subscriptionKind(c.Cmd.Name)
 	c.s.changeSubscriptions(func() {
 		for _, name := range c.Args[1:] {
 			c.s.subscribe(kind, name)
@@ -125,10 +125,14 @@ func (c *call) unsubscribeAll() {
 }
 
 // writeHeldMessages puts the messages that are held behind a pipelined SUBSCRIBE before the reply
-// that ends a subscription. After it, a RESP2 client would take them for replies.
+// that ends a subscription. After it, a RESP2 client would take them for replies. Those that
+// arrive between a SUBSCRIBE and an UNSUBSCRIBE of one transaction are dropped.
 func (c *call) writeHeldMessages() {
-	if !c.InExec {
+	switch {
+	case !c.InExec:
 		c.W.Raw(c.s.pushes.takePending())
+	case c.W.Proto() == 2 && !c.s.subscribed():
+		c.s.pushes.takePending()
 	}
 }
 

@@ -94,8 +94,8 @@ func cmdClientTracking(c *call) error {
 		c.s.disableTracking()
 	case !c.ArgIs(2, "on"):
 		return c.Fail(commands.SyntaxError)
-	case c.InExec || c.s.pusher == nil:
-		return c.Fail("ERR CLIENT TRACKING is not allowed inside a transaction")
+	case c.s.pusher == nil:
+		return c.Fail("ERR CLIENT TRACKING is not allowed on a link between nodes")
 	default:
 		if problem := w.conflictReason(t); problem != "" {
 			return c.Fail(commands.SingleLine("ERR " + problem))

@@ -257,10 +257,7 @@ func TestSubscriberThatMissesMessagesIsDisconnected(t *testing.T) {
 		t.Fatalf("after a short interruption: %s", got)
 	}
 	whileCutOff(33)
-	_ = listener.conn.SetReadDeadline(time.Now().Add(time.Minute))
-	if n, err := listener.conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Fatalf("after lost messages: read %d bytes, %v; want a closed connection", n, err)
-	}
+	expectEnd(t, listener)
 }
 
 // No message follows the confirmation of UNSUBSCRIBE, where a client would take it for a reply.
@@ -278,5 +275,33 @@ func TestNoMessageAfterUnsubscribe(t *testing.T) {
 		for range 40 {
 			writer.reply()
 		}
+	}
+}
+
+// A subscription inside a transaction holds once EXEC has replied. If the transaction fails, the
+// client could not tell whether it is subscribed, so its connection is closed.
+func TestSubscribeInTransaction(t *testing.T) {
+	f := newFake(t)
+	_, path := startServer(t, Options{Backend: f})
+	listener, writer := dial(t, path), dial(t, path)
+	const refused = "-ERR Can't execute 'multi'"
+	expect(t, listener.pipeline("MULTI", "SET k v", "SUBSCRIBE c", "EXEC", "MULTI", "SUBSCRIBE d"),
+		"+OK", "+QUEUED", "+QUEUED", `[+OK ["subscribe" "c" :1]]`, refused+subscribedContext, `["subscribe" "d" :2]`)
+	expect(t, []string{writer.do("PUBLISH c x"), listener.reply()}, ":1", `["message" "c" "x"]`)
+
+	f.set(func(f *fakeBackend) { f.knobs.result = backend.ErrUnknown })
+	if got := writer.pipeline("MULTI", "SET k w", "SUBSCRIBE c", "EXEC")[3]; !strings.HasPrefix(got, "-UNKNOWN") {
+		t.Errorf("EXEC: %s", got)
+	}
+	expectEnd(t, writer)
+}
+
+const subscribedContext = ": only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+
+func expectEnd(t *testing.T, p *peer) {
+	t.Helper()
+	_ = p.conn.SetReadDeadline(time.Now().Add(time.Minute))
+	if n, err := p.conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Fatalf("read %d bytes, %v; want a closed connection", n, err)
 	}
 }

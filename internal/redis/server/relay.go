@@ -94,13 +94,16 @@ const subscribeTimeout = time.Second
 func (s *Session) awaitRelay() {
 	ctx, cancel := context.WithTimeout(s.info.CloseCtx, subscribeTimeout)
 	defer cancel()
+	if s.seq != nil {
+		cancel() // this node is the active, and must not wait under the sequencer lock
+	}
 	s.srv.relay.WaitLive(ctx)
 }
 
 // changeSubscriptions calls change, and on a standby orders it with the active's messages: those
 // published before go to the old subscriptions, and PUBLISH counts the new ones on return.
 func (s *Session) changeSubscriptions(change func()) {
-	if from := s.srv.opts.Messages; from == nil || from.Active() || s.inLoop || s.seq != nil {
+	if from := s.srv.opts.Messages; from == nil || s.inLoop || s.seq != nil || from.Active() {
 		change() // a session on an event loop has no subscriptions
 		return
 	}

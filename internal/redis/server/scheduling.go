@@ -15,7 +15,7 @@ func (s *Session) SetOnLoop(yes bool) { s.inLoop = yes }
 // mayStallLoop reports whether the batch may block or run long enough to delay other connections.
 func (s *Session) mayStallLoop() bool {
 	switch first := &s.batch[0]; {
-	case len(s.batch) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched):
+	case len(s.batch) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched), s.tx.unbatched:
 		return true
 	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch):
 		return true

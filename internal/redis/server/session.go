@@ -47,6 +47,7 @@ type batchEntry struct {
 	requeued    bool   // since the last restart; see RetryWithoutFetch
 	prefetched  bool   // its keys were added to a kv.Miss
 	scriptError bool   // an error reply is that of the script itself; see blockWrites
+	changesConn bool   // a failure closes the connection, because its state cannot be restored
 	overdue     bool   // is forwarded once more after its timeout: see prepareBlockingRetry
 	index       int    // position in its forwarded request
 	id          []byte // ID from an older standby; see executeOnce
@@ -326,7 +327,7 @@ func (s *Session) submitBatch(ctx context.Context) conn.State {
 	s.misses.recordWrite()
 	s.base, s.db = s.out.Len(), s.call.DB
 	s.evaluated, s.recordedBytes = false, 0
-	if s.tx.needStatus || s.call.prefetchStatus {
+	if s.tx.unbatched || s.call.prefetchStatus {
 		s.call.groupStatus() // must not be fetched under the sequencer lock
 	}
 	if busy := s.srv.shared.Scripts.BusyError(); busy != nil {

@@ -14,7 +14,7 @@ type transaction struct {
 	dirty        bool // a command was refused while queueing: EXEC aborts
 	writes       bool
 	reads        bool
-	needStatus   bool
+	unbatched    bool // a queued command runs alone outside MULTI, and is not a read
 	watching     bool
 	watcher      *backend.Watcher
 	expires      int64 // unix ms at which the first watched key expires, 0 if none does
@@ -56,7 +56,7 @@ func (s *Session) queueForExec(e *batchEntry) {
 	tx.queued = append(tx.queued, queuedCommand{e.cmd, args})
 	tx.writes = tx.writes || e.cmd.Has(commands.Write)
 	tx.reads = tx.reads || e.cmd.Has(commands.Read)
-	tx.needStatus = tx.needStatus || e.cmd.Has(commands.Unbatched) && !e.cmd.Has(commands.Read)
+	tx.unbatched = tx.unbatched || e.cmd.Has(commands.Unbatched) && !e.cmd.Has(commands.Read)
 	tx.irreversible = tx.irreversible || !restartable(e.cmd)
 	if concernsConnection(e.cmd) {
 		tx.local++
@@ -177,7 +177,10 @@ func (s *Session) handleExec(e *batchEntry) (err error) {
 		s.out.NullArray()
 		return nil
 	case s.mode == modeSubmit:
-		return s.runAsRecord(e)
+		e.changesConn = tx.local > 0
+		err := s.runAsRecord(e)
+		s.closing = s.closing || e.changesConn && err != nil && !mustRestart(err)
+		return err
 	case s.mode == modeRefused && (tx.writes || tx.watching):
 		s.out.Error(s.refusal.Error())
 		return nil
@@ -201,7 +204,7 @@ func (s *Session) handleExec(e *batchEntry) (err error) {
 // not undo the others. A storage error undoes them all.
 func (s *Session) runTransaction() error {
 	// Any script may call INFO, and an irreversible transaction cannot be restarted then.
-	if s.tx.needStatus || s.tx.irreversible && slices.ContainsFunc(s.tx.queued, queuedCommand.runsScript) {
+	if s.tx.unbatched || s.tx.irreversible && slices.ContainsFunc(s.tx.queued, queuedCommand.runsScript) {
 		if err := s.requireStatus(); err != nil {
 			return err
 		}
