@@ -38,12 +38,12 @@ func (c *Call) UseDB(db int) {
 
 // CmdSelect implements SELECT. Inside a script, it affects only that script.
 func CmdSelect(c *Call) error {
+	if n, ok := resp.ParseInt(c.Args[1]); ok && n != 0 && n == int64(int32(n)) && c.Shared.ClusterMode() {
+		return c.failInClusterMode("SELECT") // also if there is no such database
+	}
 	db, err := c.databaseArg(1)
 	if err != nil {
 		return err
-	}
-	if db != 0 && c.Shared.ClusterMode() {
-		return c.failInClusterMode("SELECT")
 	}
 	c.UseDB(db)
 	c.W.OK()

@@ -333,6 +333,9 @@ func (cfg *Table) SetIntValues(values map[string]int64) error {
 	return nil
 }
 
+// IsReplicated reports whether a parameter applies to the whole group.
+func (cfg *Table) IsReplicated(name string) bool { return cfg.params[strings.ToLower(name)].replicated }
+
 // ApplyReplicated applies the group's values of the replicated parameters.
 func (cfg *Table) ApplyReplicated() {
 	cfg.mu.Lock()

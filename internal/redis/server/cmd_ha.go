@@ -85,6 +85,7 @@ func (c *call) replyAcked(want int, timeout time.Duration) error {
 			return c.Fail(unblockedReply)
 		case why == backend.ErrWaitCanceled && !s.relayed:
 			s.closing = true
+			return nil // a count would say that the timeout has passed
 		}
 	}
 	writeAcked(c.W, c.Cmd, n)

@@ -25,6 +25,28 @@ func (s *Server) replicatedSetting(name string) (value string, ok bool) {
 // Opened is called when this node is about to become the active.
 func (s *Server) Opened() { s.config.ApplyReplicated() }
 
+// setsReplicated reports whether e is a CONFIG SET of a replicated parameter, and so a write.
+func (s *Server) setsReplicated(e *batchEntry) bool {
+	for i := 2; e.cmd.Full == "config|set" && i < len(e.args); i += 2 {
+		if s.config.IsReplicated(string(e.args[i])) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitSetting waits, for at most maxApplyWait, until this standby has applied a value that the
+// active has stored, so that CONFIG GET returns it.
+func (s *Server) awaitSetting(ctx context.Context, name, value string) {
+	ctx, cancel := context.WithTimeout(ctx, maxApplyWait)
+	defer cancel()
+	for {
+		if applied, _ := s.replicatedSetting(name); applied == value || !forward.AwaitRetry(ctx, nil) {
+			return
+		}
+	}
+}
+
 // replicateSetting stores a parameter in the replicated state through the active.
 func (c *call) replicateSetting(name, value string) error {
 	s := c.s.srv
@@ -39,6 +61,9 @@ func (c *call) replicateSetting(name, value string) error {
 	if from := s.opts.Messages; from != nil && !from.Active() {
 		return s.relay.WithLink(ctx, func(ctx context.Context, l *forward.Link) error {
 			_, err := l.Call(ctx, s.opts.Limits, "config", "set", name, value)
+			if err == nil && c.groupStatus().Mode != "lagged" {
+				s.awaitSetting(ctx, name, value)
+			}
 			return err
 		})
 	}

@@ -266,6 +266,7 @@ func (s *Session) executeRead(e *batchEntry) (err error) {
 // same state.
 func (s *Session) OpenView(pin bool) error {
 	if s.view == nil && s.viewErr == nil {
+		s.pushes.seenLSN = s.srv.tracking.NextLSN()
 		if s.view, s.viewErr = s.srv.opts.Backend.View(s.wall); s.viewErr == nil {
 			s.view.LinearizeExpiry()
 		}

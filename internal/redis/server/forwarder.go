@@ -154,7 +154,9 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 		// A client that leaves while there is no active may send its commands again elsewhere.
 		s.presence.Watch()
 		if !forward.AwaitRetry(limited, changed) || (err != nil || refusal != nil) && f.wait == nil && s.presence.Left() {
-			f.refuseRest(end, last)
+			if !f.answerIfInterrupted() {
+				f.refuseRest(end, last)
+			}
 		}
 	}
 	return false

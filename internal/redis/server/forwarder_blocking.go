@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -37,6 +38,18 @@ func (f *forwarder) answerIfInterrupted() bool {
 	}
 	s.next++
 	return true
+}
+
+// waitWasCutShort reports whether reply answers a WAIT or WAITAOF with too few standbys, and must not
+// be relayed because the client has left or was unblocked with an error.
+func (f *forwarder) waitWasCutShort(e *batchEntry, reply []byte) bool {
+	if f.wait == nil || !e.cmd.IsWait() || reply[0] == '-' {
+		return false
+	}
+	want, _ := resp.ParseInt(e.args[len(e.args)-2])
+	acked, _ := resp.ParseInt(bytes.TrimSpace(reply[bytes.LastIndexByte(reply, ':')+1:]))
+	why := f.wait.ended()
+	return acked < want && (why == errUnblocked || why == backend.ErrWaitCanceled)
 }
 
 // prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its

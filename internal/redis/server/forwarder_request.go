@@ -109,6 +109,11 @@ func (f *forwarder) wireCommandCount(e *batchEntry) int {
 func (f *forwarder) relayReply(reply []byte) {
 	s := f.s
 	e := &s.batch[s.next]
+	if f.waitWasCutShort(e, reply) {
+		f.tried = true
+		f.answerIfInterrupted()
+		return
+	}
 	s.next++
 	if e.cmd.Name == "exec" {
 		f.relayExecReply(e, reply)

@@ -20,7 +20,7 @@ type trackingState struct {
 	redirectID      atomic.Int64 // client that receives the invalidations; 0 for this one
 	redirectBroken  atomic.Bool  // that client has disconnected
 	visibleMode     atomic.Int32 // for other sessions: 0, trackRead or trackBroadcast
-	seenLSN         uint64       // tracking.Table.Next when the session last had no view
+	seenLSN         uint64       // tracking.Table.NextLSN before the view was opened
 }
 
 // describe returns the flags and the redirect ID for CLIENT LIST. It is safe to call from any
@@ -134,9 +134,6 @@ func (s *Session) updateTracking(e *batchEntry) {
 	if t.subscriber == nil || e.cmd == nil {
 		t.cachingOverride = false
 		return
-	}
-	if s.view == nil {
-		t.seenLSN = s.srv.tracking.NextLSN()
 	}
 	t.cachingOverride = t.cachingOverride && (e.cmd.Full == "client|caching" || s.tx.open && e.cmd.Name != "exec")
 	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView {

@@ -36,6 +36,10 @@ func (q queuedCommand) runsScript() bool { return q.cmd.RunsScript() }
 // reader's buffer.
 func (s *Session) queueForExec(e *batchEntry) {
 	tx := &s.tx
+	if tx.dirty { // EXEC aborts in any case
+		s.out.Simple("QUEUED")
+		return
+	}
 	size := 0
 	for _, a := range e.args {
 		size += len(a) + 24
@@ -54,7 +58,7 @@ func (s *Session) queueForExec(e *batchEntry) {
 	}
 	tx.bytes += size
 	tx.queued = append(tx.queued, queuedCommand{e.cmd, args})
-	tx.writes = tx.writes || e.cmd.Has(commands.Write)
+	tx.writes = tx.writes || e.cmd.Has(commands.Write) || s.srv.setsReplicated(e)
 	tx.reads = tx.reads || e.cmd.Has(commands.Read)
 	tx.unbatched = tx.unbatched || e.cmd.Has(commands.Unbatched) && !e.cmd.Has(commands.Read)
 	tx.irreversible = tx.irreversible || !restartable(e.cmd)
