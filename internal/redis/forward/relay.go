@@ -32,6 +32,7 @@ type PubSubRelay struct {
 		sync.Mutex
 		cursor      pubsub.Cursor // the messages before it were delivered
 		reporter    *reporter     // nil unless both links are open
+		failed      bool          // an attempt to follow the active has ended
 		unsupported bool          // the active has no pub/sub
 		changed     chan struct{} // closed when one of the above changes
 	}
@@ -39,6 +40,8 @@ type PubSubRelay struct {
 
 const (
 	relayRetry = 100 * time.Millisecond
+	// relayGrace is how long a subscriber waits for a relay that has failed to reach the active.
+	relayGrace = time.Second
 	// Retry interval if the active does not know the command.
 	relayUnsupportedRetry = 10 * time.Second
 	relayRoleCheck        = time.Second // how often an active rechecks its role
@@ -53,12 +56,16 @@ func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, limits resp.L
 func (r *PubSubRelay) WaitStopped() { r.done.Wait() }
 
 // WaitLive starts the relay if necessary, and waits until it can receive messages or ctx is done.
+// Once an attempt has failed, it waits only for relayGrace, because there may be no active.
 func (r *PubSubRelay) WaitLive(ctx context.Context) {
 	if r.from == nil {
 		return
 	}
 	r.startOnce.Do(func() { r.done.Go(r.run) })
-	r.waitUntil(ctx, func() bool { return r.mu.reporter != nil || r.mu.unsupported })
+	grace, cancel := context.WithTimeout(ctx, relayGrace)
+	defer cancel()
+	r.waitUntil(grace, func() bool { return r.mu.reporter != nil || r.mu.unsupported })
+	r.waitUntil(ctx, func() bool { return r.mu.reporter != nil || r.mu.failed })
 }
 
 // Sync waits until the active counts this node's current subscriptions, and everything that it has
@@ -124,7 +131,7 @@ func (r *PubSubRelay) run() {
 			err := r.followActive()
 			var unknown *resp.Error
 			older := errors.As(err, &unknown)
-			if r.update(func() { r.mu.unsupported = older }); older {
+			if r.update(func() { r.mu.failed, r.mu.unsupported = true, older }); older {
 				pause = relayUnsupportedRetry
 			}
 			r.logger.Debug("pub/sub relay from the active interrupted", "error", err)

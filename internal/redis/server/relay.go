@@ -86,13 +86,9 @@ func parseCounts(args [][]byte) (list []pubsub.Count, ok bool) {
 // relayLink identifies a standby's link to the Hub.
 func (s *Session) relayLink() pubsub.Link { return pubsub.Link(s.info.ID) }
 
-// subscribeTimeout is how long SUBSCRIBE on a standby waits for the relay to reach the active. After
-// that it subscribes anyway.
-const subscribeTimeout = time.Second
-
 // awaitRelay starts the relay and waits for it, before the session subscribes.
 func (s *Session) awaitRelay() {
-	ctx, cancel := context.WithTimeout(s.info.CloseCtx, subscribeTimeout)
+	ctx, cancel := context.WithTimeout(s.info.CloseCtx, s.srv.opts.ForwardWait)
 	defer cancel()
 	if s.seq != nil {
 		cancel() // this node is the active, and must not wait under the sequencer lock
