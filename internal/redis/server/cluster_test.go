@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,7 +14,6 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/redis/backend"
 	"repld/internal/testutil/difftest"
-	"repld/internal/testutil/testenv"
 )
 
 // fakeCluster has groups with equal shares of the slots. The first is the server's own. With two
@@ -52,27 +50,8 @@ func (c *fakeCluster) Owned() (*slots.Set, error) {
 
 func (c *fakeCluster) Broadcast(channel, _ []byte) { c.broadcast <- string(channel) }
 
-// redisCluster starts a Redis Cluster of one node and connects to it.
-func redisCluster(t *testing.T) *peer {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = l.Close()
-	conn, err := difftest.Start(t, testenv.Program(t, "redis-server"), "--cluster-enabled", "yes",
-		"--bind", "127.0.0.1", "--cluster-port", strconv.Itoa(l.Addr().(*net.TCPAddr).Port),
-		"--cluster-announce-ip", "a", "--cluster-announce-port", "7000")()
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := peerOf(t, conn)
-	p.do("CLUSTER ADDSLOTSRANGE 0 16383")
-	eventually(t, "Redis serves its slots", func() bool { return p.do("GET a") == "nil" })
-	return p
-}
-
 func TestClusterEqualsRedis(t *testing.T) {
-	redis := redisCluster(t)
+	redis := dialPeer(t, difftest.RedisCluster(t))
 	_, path := startServer(t, Options{Backend: newFake(t), Cluster: newFakeCluster(1, "a")})
 	p := dial(t, path)
 	varying := regexp.MustCompile(`[0-9a-f]{40}|@\d+`) // node ids and the bus port

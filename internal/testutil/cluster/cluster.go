@@ -53,6 +53,8 @@ type Spec struct {
 	Web bool
 	// Standbys forward the commands of clients on their sockets to the active.
 	Forward bool
+	// Each node has a forwarding listener (processes only).
+	ForwardListener bool
 	// Log segment size in bytes; 0 = 4 MiB, or the default in benchmarks.
 	Segment int64
 	Retain  int64         // log budget in bytes, 0 = default
@@ -196,6 +198,9 @@ func (c *Cluster) declare(s NodeSpec) *Node {
 	mustSetUp(c.t, err)
 	n := c.wrap(core)
 	n.spec, n.Group = s, c.Spec.Group
+	if c.Spec.ForwardListener {
+		n.ForwardAddr = FreeAddr(c.t)
+	}
 	if c.Spec.Sentinel {
 		n.TCP, n.SentinelAddr = FreeAddr(c.t), FreeAddr(c.t)
 	}

@@ -85,6 +85,9 @@ func (n *Node) config() string {
 	line("client:")
 	line("  socket: %s", n.Socket)
 	line("  standby_reads: %t", s.StandbyReads)
+	if s.ForwardListener {
+		line("  forward_listen: %q", n.ForwardAddr)
+	}
 	if s.Forward {
 		line("  forward: on")
 		line("  forward_wait: 60s")

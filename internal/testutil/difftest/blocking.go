@@ -19,13 +19,21 @@ const waiters = 4
 // is unblocked, which shows that the subject did not serve it either.
 func RunBlocking(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
+	if o.Executor == nil {
+		o.Executor = subject
+	}
 	runRounds(t, o, generator.waitStep, func(protos [connections]int, steps []step) (*difference, error) {
 		all, err := connect(subject, redis, protos, 1+waiters)
 		defer all.close()
 		if err != nil {
 			return nil, err
 		}
-		bt, err := newBlockingTrial(all)
+		executor, err := open(o.Executor)
+		if err != nil {
+			return nil, err
+		}
+		defer executor.close()
+		bt, err := newBlockingTrial(all, executor)
 		if err != nil {
 			return nil, err
 		}
@@ -48,8 +56,9 @@ func RunBlocking(t testing.TB, subject, redis Dial, o Options) {
 
 // blockingTrial holds the writing connection and the connections that may block.
 type blockingTrial struct {
-	writer  *pair
-	waiters []waiter
+	writer   *pair
+	waiters  []waiter
+	executor *client // see Options.Executor
 }
 
 type waiter struct {
@@ -58,8 +67,8 @@ type waiter struct {
 	command            []string // the unanswered command, or nil
 }
 
-func newBlockingTrial(all connPairs) (*blockingTrial, error) {
-	r := &blockingTrial{writer: &all[0]}
+func newBlockingTrial(all connPairs, executor *client) (*blockingTrial, error) {
+	r := &blockingTrial{writer: &all[0], executor: executor}
 	for i := 1; i < len(all); i++ {
 		here, err1 := all[i].subject.ask("client", "id")
 		there, err2 := all[i].redis.ask("client", "id")
@@ -101,12 +110,21 @@ func (r *blockingTrial) begin(w *waiter, command []string) (*difference, error) 
 		return w.compareReplies()
 	}
 	for end := time.Now().Add(replyTimeout); time.Now().Before(end); {
-		if waits, err := blocked(r.writer.subject, w.subjectID); waits || err != nil {
+		if waits, err := r.waitsInSubject(w); waits || err != nil {
 			return nil, err
 		}
 	}
 	got, err := w.subject.read()
 	return &difference{command: command, subject: string(got.raw), redis: "it waits"}, err
+}
+
+// waitsInSubject reports whether w is blocked, and its command has reached the node that executes
+// it.
+func (r *blockingTrial) waitsInSubject(w *waiter) (bool, error) {
+	waits, err1 := blocked(r.writer.subject, w.subjectID)
+	here, err2 := countBlocked(r.executor)
+	there, err3 := countBlocked(r.writer.redis)
+	return waits && here == there, errors.Join(err1, err2, err3)
 }
 
 // compareIfUnblocked compares the replies to the waiter's command if it is no longer blocked in
@@ -158,6 +176,18 @@ var blockedFlag = regexp.MustCompile(` flags=\w*b`)
 func blocked(c *client, id string) (bool, error) {
 	line, err := c.ask("client", "list", "id", id)
 	return blockedFlag.Match(line.raw), err
+}
+
+var blockedClients = regexp.MustCompile(`\nblocked_clients:(\d+)`)
+
+// countBlocked asks a server how many clients are blocked.
+func countBlocked(c *client) (int, error) {
+	info, err := c.ask("info", "clients")
+	field := blockedClients.FindSubmatch(info.raw)
+	if field == nil {
+		return 0, errors.Join(err, fmt.Errorf("INFO lacks blocked_clients: %q", info.raw))
+	}
+	return strconv.Atoi(string(field[1]))
 }
 
 // waitStep returns a blocking command, or commands that may unblock one. It uses few keys, so that

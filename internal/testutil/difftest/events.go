@@ -3,47 +3,23 @@ package difftest
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // RunEvents sends random commands to both servers, as Run does, and compares the resulting keyspace
 // events. Expiration events are ignored.
 func RunEvents(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
-	o.fromEnvironment(t)
-	end := time.Now().Add(o.Time)
-	sent := 0
-	for round := uint64(0); sent < o.Commands && time.Now().Before(end); round++ {
-		g := generator{rand.New(rand.NewPCG(o.Seed, round))}
-		var steps []step
-		for range roundSteps {
-			s := g.step()
-			s.commands = slices.DeleteFunc(s.commands, mayRevertItself)
-			steps = append(steps, s)
-			sent += len(s.commands)
-		}
-		at, what, err := compareEvents(subject, redis, steps)
-		if err != nil {
-			t.Fatalf("REPLD_DIFF_SEED=%d round %d: %v", o.Seed, round, err)
-		}
-		if what == "" {
-			continue
-		}
-		steps = steps[:at+1]
-		for i := at - 1; i >= 0; i-- { // drop the steps that the difference does not need
-			fewer := slices.Delete(slices.Clone(steps), i, i+1)
-			if at, again, err := compareEvents(subject, redis, fewer); err == nil && again != "" {
-				steps, what = fewer[:at+1], again
-				i = min(i, at)
-			}
-		}
-		t.Fatalf("events differ; REPLD_DIFF_SEED=%d round %d\n%s%s", o.Seed, round, transcript(steps), what)
+	draw := func(g generator) step {
+		s := g.step()
+		s.commands = slices.DeleteFunc(s.commands, mayRevertItself)
+		return s
 	}
-	t.Logf("events of %d commands compared, seed %d", sent, o.Seed)
+	runRounds(t, o, draw, func(_ [connections]int, steps []step) (*difference, error) {
+		return compareEvents(subject, redis, steps)
+	})
 }
 
 // mayRevertItself reports whether a command may change a value twice. Redis emits an event even if
@@ -77,48 +53,48 @@ func newEventObserver(dial Dial) (e eventObserver, err error) {
 
 func (e eventObserver) close() {
 	for _, c := range append(e.writers[:], e.subscriber) {
-		if c != nil {
-			_ = c.conn.Close()
-		}
+		c.close()
 	}
 }
 
-// step runs a step and returns its events, all of which are sent before its replies.
+// step runs a step and returns its events, all of which are published before its replies.
 func (e eventObserver) step(s step) (events []string, err error) {
 	if _, err := e.writers[s.conn].send(s); err != nil {
 		return nil, err
 	}
-	heard, err := e.subscriber.send(step{commands: [][]string{{"ping"}}})
-	for err == nil && text(heard[0].items[0]) != "pong\r\n" {
-		event, key := strings.TrimSpace(text(heard[0].items[2])), text(heard[0].items[3])
+	heard, err := e.subscriber.sendAndDrain()
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range heard[:len(heard)-1] {
+		event, key := strings.TrimSpace(text(m.items[2])), text(m.items[3])
 		if _, event, _ = strings.Cut(event, ":"); event != "expired" {
 			events = append(events, fmt.Sprintf("%s %q", event, strings.TrimSuffix(key, "\r\n")))
 		}
-		heard[0], err = readReply(e.subscriber.r)
 	}
-	return events, err
+	return events, nil
 }
 
-func compareEvents(subject, redis Dial, steps []step) (at int, what string, err error) {
+func compareEvents(subject, redis Dial, steps []step) (*difference, error) {
 	here, err1 := newEventObserver(subject)
 	defer here.close()
 	there, err2 := newEventObserver(redis)
 	defer there.close()
 	if err := errors.Join(err1, err2); err != nil {
-		return 0, "", err
+		return nil, err
 	}
-	for i, s := range steps {
+	return firstDifference(steps, func(s step) (*difference, error) {
 		want, err := there.step(s)
 		if err != nil {
-			return i, "", fmt.Errorf("redis: %w", err)
+			return nil, fmt.Errorf("redis: %w", err)
 		}
 		got, err := here.step(s)
 		if err != nil {
-			return i, "", fmt.Errorf("subject: %w", err)
+			return nil, fmt.Errorf("subject: %w", err)
 		}
-		if !slices.Equal(got, want) {
-			return i, fmt.Sprintf("  here:  %s\n  redis: %s\n", strings.Join(got, ", "), strings.Join(want, ", ")), nil
+		if slices.Equal(got, want) {
+			return nil, nil
 		}
-	}
-	return 0, "", nil
+		return &difference{command: []string{"(events)"}, subject: strings.Join(got, ", "), redis: strings.Join(want, ", ")}, nil
+	})
 }

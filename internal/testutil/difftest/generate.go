@@ -3,6 +3,7 @@ package difftest
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -182,7 +183,21 @@ func (g generator) command() [][]string {
 	default:
 		args = g.collectionCommand()
 	}
-	return [][]string{g.mangle(args)}
+	return [][]string{avoidClientIDs(g.mangle(args))}
+}
+
+// avoidClientIDs replaces the IDs in a CLIENT command that a connection may have, because each
+// server numbers its connections differently.
+func avoidClientIDs(args []string) []string {
+	if !strings.EqualFold(args[0], "client") {
+		return args
+	}
+	for i, arg := range args {
+		if id, err := strconv.Atoi(arg); err == nil && id > 0 && slices.Contains(args[:i], "id") {
+			args[i] = "999999"
+		}
+	}
+	return args
 }
 
 func (g generator) options(list ...[]string) []string {

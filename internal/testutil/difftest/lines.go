@@ -22,7 +22,7 @@ func RunLines(t testing.TB, subject, redis Dial, lines string) {
 		}
 	}
 	for proto := 2; proto <= 3; proto++ {
-		d, err := compare(subject, redis, [connections]int{proto, proto}, steps)
+		d, err := compare(subject, redis, [connections]int{proto, proto}, steps, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -57,11 +57,12 @@ func (all connPairs) compareReceived(s step) (*difference, error) {
 	return nil, nil
 }
 
-// sendAndDrain sends commands followed by a PING, and returns everything received up to the reply
-// to the PING.
+// sendAndDrain sends commands followed by a PUNSUBSCRIBE that changes nothing, and returns
+// everything received up to its confirmation. On a standby too, that confirmation follows all
+// messages that were published before.
 func (c *client) sendAndDrain(commands ...[]string) (list []reply, err error) {
 	const mark = "that is all"
-	if err := c.write(step{commands: append(slices.Clip(commands), []string{"ping", mark})}); err != nil {
+	if err := c.write(step{commands: append(slices.Clip(commands), []string{"punsubscribe", mark})}); err != nil {
 		return nil, err
 	}
 	for {
@@ -77,12 +78,12 @@ func (c *client) sendAndDrain(commands ...[]string) (list []reply, err error) {
 
 // normalizeReceived formats what was received for a command. It sorts the parts that Redis returns
 // in hash table order: matching patterns, listed channels, and channels that are unsubscribed all
-// at once.
+// at once. Whether a publisher's own message precedes its reply depends on the version of Redis.
 func normalizeReceived(command []string, list []reply) string {
 	var lines, loose []string
 	for _, r := range list {
 		switch {
-		case len(r.items) == 4 && text(r.items[0]) == "pmessage\r\n":
+		case len(r.items) == 4 && text(r.items[0]) == "pmessage\r\n", r.kind == '>' && command[0] == "publish":
 			loose = append(loose, string(r.raw))
 		case len(r.items) == 3 && len(command) == 1:
 			lines, loose = append(lines, fmt.Sprintf("%c%s%s", r.kind, r.items[0].raw, r.items[2].raw)), append(loose, string(r.items[1].raw))

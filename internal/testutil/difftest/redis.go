@@ -6,9 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
+	"repld/internal/testutil/freeport"
 	"repld/internal/testutil/testenv"
 )
 
@@ -27,6 +29,32 @@ func Redis(t testing.TB) Dial {
 		testenv.Missing(t, "redis-server", "apt-get install redis-server (7.0)")
 	}
 	return Start(t, program)
+}
+
+// RedisCluster is like Redis, but starts a Redis Cluster of one node that owns all slots.
+func RedisCluster(t testing.TB) Dial {
+	t.Helper()
+	bus, err := freeport.Range(1)
+	if err != nil {
+		testenv.SetupFailed(t, "%v", err)
+	}
+	dial := Start(t, testenv.Program(t, "redis-server"), "--cluster-enabled", "yes", "--bind", "127.0.0.1",
+		"--cluster-port", strconv.Itoa(bus), "--cluster-announce-ip", "a", "--cluster-announce-port", "7000")
+	c, err := open(dial)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.close()
+	if _, err := c.ask("cluster", "addslotsrange", "0", "16383"); err != nil {
+		t.Fatal(err)
+	}
+	if err := await(func() (bool, error) {
+		r, err := c.ask("get", "a")
+		return r.kind != '-', err
+	}); err != nil {
+		testenv.SetupFailed(t, "redis-server does not serve its slots: %v", err)
+	}
+	return dial
 }
 
 // Start is like Redis, but runs the given redis-server binary, which may be of any version.
@@ -48,24 +76,24 @@ func Start(t testing.TB, program string, options ...string) Dial {
 		_ = os.RemoveAll(dir)
 	})
 	dial := func() (net.Conn, error) { return net.DialTimeout("unix", socket, time.Second) }
-	if err := waitFor(dial); err != nil {
+	if err := await(func() (bool, error) {
+		c, err := open(dial)
+		c.close()
+		return err == nil, nil
+	}); err != nil {
 		testenv.SetupFailed(t, "redis-server does not answer: %v", err)
 	}
 	return dial
 }
 
-func waitFor(dial Dial) error {
-	deadline := time.Now().Add(10 * time.Second)
-	tick := time.NewTicker(5 * time.Millisecond)
+// await polls until ok returns true or an error, for at most replyTimeout.
+func await(ok func() (bool, error)) error {
+	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for {
-		conn, err := dial()
-		if err == nil {
-			return conn.Close()
+	for deadline := time.Now().Add(replyTimeout); time.Now().Before(deadline); <-tick.C {
+		if done, err := ok(); done || err != nil {
+			return err
 		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("after 10 s: %w", err)
-		}
-		<-tick.C
 	}
+	return fmt.Errorf("not within %s", replyTimeout)
 }

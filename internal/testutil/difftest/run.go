@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 const (
 	connections   = 2
 	roundSteps    = 250
+	betweenEvery  = 100 // steps between two calls of Options.BetweenSteps
 	replyTimeout  = 10 * time.Second
 	shrinkTimeout = 10 * time.Second
 )
@@ -30,6 +32,29 @@ type Options struct {
 	Commands int
 	// Time is the time limit of the run. Default 4 s.
 	Time time.Duration
+
+	// Omit selects generated commands that are not sent. Default: none.
+	Omit func(args []string) bool
+	// Executor connects to the node that executes the subject's commands. Default: the subject.
+	Executor Dial
+	// BetweenSteps is called by Run a few times in each round, while its connections are open.
+	BetweenSteps func()
+	// BeforeContents is called by Run after the steps of each round. The contents are then compared
+	// over new connections.
+	BeforeContents func()
+}
+
+// draw returns the next step of from that has a command which is not omitted.
+func (o *Options) draw(from func() step) step {
+	for {
+		s := from()
+		if o.Omit != nil {
+			s.commands = slices.DeleteFunc(s.commands, o.Omit)
+		}
+		if len(s.commands) > 0 {
+			return s
+		}
+	}
 }
 
 func (o *Options) fromEnvironment(t testing.TB) {
@@ -55,11 +80,21 @@ func (o *Options) fromEnvironment(t testing.TB) {
 }
 
 // Run sends random commands to both servers until a limit in o is reached, and fails t at the first
-// difference. It flushes both servers.
+// difference in the replies, or in the contents after a round. It flushes both servers.
 func Run(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
 	runRounds(t, o, generator.step, func(protos [connections]int, steps []step) (*difference, error) {
-		return compare(subject, redis, protos, steps)
+		if d, err := compare(subject, redis, protos, steps, o.BetweenSteps); d != nil || err != nil {
+			return d, err
+		}
+		if o.BeforeContents != nil {
+			o.BeforeContents()
+		}
+		d, err := compareContents(subject, redis)
+		if d != nil {
+			d.step = len(steps) - 1
+		}
+		return d, err
 	})
 }
 
@@ -77,7 +112,7 @@ func runRounds(t testing.TB, o Options, draw func(generator) step, try trial) {
 		protos := [connections]int{2 + g.IntN(2), 2 + g.IntN(2)}
 		var steps []step
 		for range roundSteps {
-			s := draw(g)
+			s := o.draw(func() step { return draw(g) })
 			steps = append(steps, s)
 			sent += len(s.commands)
 		}
@@ -148,6 +183,13 @@ func open(dial Dial) (*client, error) {
 		return nil, err
 	}
 	return &client{conn: conn, r: bufio.NewReader(conn)}, nil
+}
+
+// close closes the connection, if there is one.
+func (c *client) close() {
+	if c != nil {
+		_ = c.conn.Close() // nothing more is expected of it
+	}
 }
 
 // send sends the commands at once and reads their replies.
@@ -247,22 +289,26 @@ func connect(subject, redis Dial, protos [connections]int, n int) (all connPairs
 
 func (all connPairs) close() {
 	for _, p := range all {
-		for _, c := range []*client{p.subject, p.redis} {
-			if c != nil {
-				_ = c.conn.Close() // nothing more is expected of it
-			}
-		}
+		p.subject.close()
+		p.redis.close()
 	}
 }
 
 // compare runs the steps on empty servers over new connections and returns the first difference.
-func compare(subject, redis Dial, protos [connections]int, steps []step) (*difference, error) {
+// between may be nil.
+func compare(subject, redis Dial, protos [connections]int, steps []step, between func()) (*difference, error) {
 	all, err := connect(subject, redis, protos, connections)
 	defer all.close()
 	if err != nil {
 		return nil, err
 	}
-	return firstDifference(steps, func(s step) (*difference, error) { return all[s.conn].run(s) })
+	done := 0
+	return firstDifference(steps, func(s step) (*difference, error) {
+		if done++; between != nil && done%betweenEvery == 0 {
+			between()
+		}
+		return all[s.conn].run(s)
+	})
 }
 
 func firstDifference(steps []step, run func(step) (*difference, error)) (*difference, error) {

@@ -10,7 +10,7 @@ import (
 func RunStreams8(t testing.TB, subject, redis Dial, o Options) {
 	t.Helper()
 	runRounds(t, o, generator.stream8Step, func(protos [connections]int, steps []step) (*difference, error) {
-		return compare(subject, redis, protos, steps)
+		return compare(subject, redis, protos, steps, nil)
 	})
 }
 
