@@ -46,8 +46,8 @@ var blockingCommands = []blockingCommand{
 
 func (c blockingCommand) name() string { return strings.Fields(c.wait)[0] }
 
-// expand replaces PREPARE, WAITING, WAKE, INSPECT and WORKER in a scenario. Each command has its own
-// keys and worker.
+// expand replaces PREPARE, WAITING, WAKE, INSPECT and WORKER in a scenario. Each command has its
+// own keys and worker.
 func (c blockingCommand) expand(scenario string) string {
 	prepare := "DEL K"
 	if c.wake == addEntry {

@@ -71,7 +71,7 @@ func TestGoldenShards(t *testing.T) {
 	for _, node := range []string{"a", "b", "w"} {
 		g.start(node)
 	}
-	g.replctl("--config a.yml slots status") // fails unless the slot records match the configuration
+	g.replctl("--config a.yml slots status") // the slot records must match the configuration
 	for group := range g.tags {
 		g.checkReplies(group, "a/"+group+".sock")
 		g.checkReplies(group, "b/"+group+".sock")

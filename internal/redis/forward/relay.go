@@ -125,7 +125,8 @@ func (r *PubSubRelay) run() {
 		changed := r.from.Changed()
 		pause := relayRetry
 		if r.from.Active() {
-			r.update(func() { r.mu.cursor = pubsub.Cursor{Name: "own"} }) // fetch all of the next active's
+			// Fetch all messages of the next active.
+			r.update(func() { r.mu.cursor = pubsub.Cursor{Name: "own"} })
 			pause = relayRoleCheck
 		} else {
 			err := r.followActive()
@@ -146,9 +147,9 @@ func (r *PubSubRelay) run() {
 	}
 }
 
-// followActive fetches messages and reports subscriptions until either fails or another node becomes
-// the active. It does not reconnect for any other reason, because the active counts this node's
-// subscribers only while the link that reported them is open.
+// followActive fetches messages and reports subscriptions until either fails or another node
+// becomes the active. It does not reconnect for any other reason, because the active counts this
+// node's subscribers only while the link that reported them is open.
 func (r *PubSubRelay) followActive() error {
 	all, ctx := errgroup.WithContext(r.ctx)
 	goWithLink := func(over func(l *Link) error) {

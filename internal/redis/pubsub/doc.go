@@ -22,8 +22,8 @@
 //	REPLD.LISTENERS [kind channel count]…           → nothing
 //
 // MESSAGES returns the messages from a cursor on, and the cursor after them. The active keeps the
-// messages that a polling link has not fetched, within a limit. If it has dropped some, the returned
-// messages do not begin at the standby's cursor, and the standby disconnects its subscribers (R25).
+// messages that a polling link has not fetched, within a limit. If it has dropped some, the reply
+// does not begin at the standby's cursor, and the standby disconnects its subscribers (R25).
 //
 // LISTENERS reports subscription counts, which hold until the link closes. With CHANGES it sets
 // those that it names, where 0 removes one, and returns the cursor after the newest message. A

@@ -40,8 +40,8 @@ func (f *forwarder) answerIfInterrupted() bool {
 	return true
 }
 
-// waitWasCutShort reports whether reply answers a WAIT or WAITAOF with too few standbys, and must not
-// be relayed because the client has left or was unblocked with an error.
+// waitWasCutShort reports whether reply answers a WAIT or WAITAOF with too few standbys, and must
+// not be relayed because the client has left or was unblocked with an error.
 func (f *forwarder) waitWasCutShort(e *batchEntry, reply []byte) bool {
 	if f.wait == nil || !e.cmd.IsWait() || reply[0] == '-' {
 		return false

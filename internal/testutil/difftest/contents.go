@@ -60,7 +60,7 @@ func readAllKeys(c *client) (s step, err error) {
 		s.commands = append(s.commands, []string{"type", key}, []string{"pexpiretime", key})
 		reader := readers[kind.line]
 		if head, _ := c.ask("getrange", key, "0", "3"); text(head) == "HYLL\r\n" {
-			reader = []string{"getrange", "16", "-1"} // the header has a count that only Redis caches
+			reader = []string{"getrange", "16", "-1"} // only Redis caches a count in the header
 		}
 		if reader != nil {
 			s.commands = append(s.commands, join([]string{reader[0], key}, reader[1:]))

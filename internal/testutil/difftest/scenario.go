@@ -298,7 +298,7 @@ func leave(conn net.Conn, how string) error {
 	case "shutdown":
 		return socket.(halfCloser).CloseWrite()
 	case "reset":
-		if tcp, ok := socket.(*net.TCPConn); ok { // a Unix socket is reset only if it has unread data
+		if tcp, ok := socket.(*net.TCPConn); ok { // only unread data resets a Unix socket
 			return errors.Join(tcp.SetLinger(0), tcp.Close())
 		}
 		return socket.Close()
