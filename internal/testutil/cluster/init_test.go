@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/testutil/cluster/harness"
+	"repld/internal/testutil/proc"
 )
 
 func TestMain(m *testing.M) {
@@ -56,4 +58,28 @@ func checkInitialized(t *testing.T, c *Cluster) {
 		_, err := os.Stat(filepath.Join(c.Dir, "archive", harness.ClusterName))
 		return err
 	})
+}
+
+// TestHarnessAlone uses package harness as a tool does.
+func TestHarnessAlone(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	c, err := harness.Start(ctx, harness.Spec{
+		Repld: Binary(t, "repld"), Dir: t.TempDir(), Nodes: harness.Hot("a", "b", "c"),
+		Init: harness.Init{Settings: func(n *harness.Node) harness.Settings { return busyMachineSettings(t, n) }},
+	})
+	Must(t, err)
+	defer func() { Must(t, c.Close()) }()
+	killed, status, err := c.WaitActive(ctx, 0, time.Minute)
+	Must(t, err)
+	Must(t, killed.Kill())
+	if err := killed.Kill(); !errors.Is(err, proc.ErrExited) {
+		t.Errorf("the kill of a dead node returned %v", err)
+	}
+	next, _, err := c.WaitActive(ctx, status.Epoch, time.Minute)
+	Must(t, err)
+	Must(t, killed.Start(ctx))
+	Must(t, next.Restart(ctx))
+	Must(t, c.WaitHealthy(ctx))
+	Must(t, harness.StopTogether(c.Nodes...))
 }
