@@ -276,6 +276,7 @@ ship:
   # url: s3://bucket/prefix?endpoint=host:port # source archive; default: none
   # of: shop                      # name of the source cluster
   # key_file: /etc/repld.key      # when the archive is encrypted
+  # backup: 3f9c0a1b77de          # backup that seeds the node; default: the newest usable one
   every: 5s                       # polling interval
   rate: 0                         # bytes/s; 0: unlimited
 

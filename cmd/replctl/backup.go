@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,6 +30,10 @@ func (f *archiveFlags) register(cmd *cobra.Command) {
 	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of the local node)")
 	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: that of the local node)")
 	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of the local node)")
+}
+
+func (f *archiveFlags) options() archive.Options {
+	return archive.Options{URL: f.url, KeyFile: f.keyFile, Cluster: f.cluster, Group: f.group}
 }
 
 // usesNodeArchive reports whether the local node supplies the unset flags. Complete flags must work
@@ -66,7 +72,7 @@ func (a *app) openArchive(ctx context.Context, f *archiveFlags) (*archive.Archiv
 	if _, err := a.fillArchiveFlags(ctx, f); err != nil {
 		return nil, err
 	}
-	return archive.Open(ctx, archive.Options{URL: f.url, KeyFile: f.keyFile, Cluster: f.cluster, Group: f.group})
+	return archive.Open(ctx, f.options())
 }
 
 func (a *app) backupCmd() *cobra.Command {
@@ -76,7 +82,7 @@ func (a *app) backupCmd() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.backupCreateCmd(), a.backupListCmd(), a.backupCheckCmd(), a.backupExpireCmd(), a.backupKeygenCmd())
+	cmd.AddCommand(a.backupCreateCmd(), a.backupListCmd(), a.backupCheckCmd(), a.backupExpireCmd(), a.backupProtectCmd(), a.backupKeygenCmd())
 	return cmd
 }
 
@@ -107,6 +113,9 @@ turn, unless --group selects one.`,
 		},
 	}
 	cmd.Flags().StringVar(&req.Note, "note", "", "label to identify the backup")
+	cmd.Flags().BoolVar(&req.Protect, "protect", false, "keep the backup, and the log after it, until replctl backup protect --remove")
+	cmd.Flags().BoolVar(&req.AllowDataLoss, "allow-data-loss", false,
+		"make restores follow this node, although the archive has records that it lacks")
 	return cmd
 }
 
@@ -121,11 +130,18 @@ func (a *app) backupListCmd() *cobra.Command {
 				return err
 			}
 			all, bad := ar.Backups(cmd.Context())
-			err = a.emit(all, func(w io.Writer) {
+			notes, err := ar.Notes(cmd.Context())
+			bad = cmp.Or(bad, err)
+			var listed []listedBackup
+			for _, b := range all {
+				damaged := slices.ContainsFunc(b.Files, func(f archive.File) bool { return notes.Damaged[f.Object] })
+				listed = append(listed, listedBackup{b, notes.Protected[b.ID], damaged})
+			}
+			err = a.emit(listed, func(w io.Writer) {
 				rows := [][]string{}
-				for _, b := range all {
+				for _, b := range listed {
 					rows = append(rows, []string{b.ID, b.Created.Format(time.RFC3339), b.Node, fmt.Sprint(b.Position.Epoch), fmt.Sprint(b.Position.LSN), fmt.Sprint(b.Keys), formatSize(b.TotalSize()), formatSize(b.Sent),
-						b.Digest.String(), b.Note})
+						b.Digest.String(), b.noteText()})
 				}
 				writeTable(w, []string{"ID", "CREATED", "NODE", ">EPOCH", ">LSN", ">KEYS", ">BYTES", ">SENT", "DIGEST", "NOTE"}, rows)
 			})
@@ -133,6 +149,55 @@ func (a *app) backupListCmd() *cobra.Command {
 		},
 	}
 	f.register(cmd)
+	return cmd
+}
+
+// listedBackup is a row of backup list.
+type listedBackup struct {
+	archive.Backup
+	Protected bool `json:"protected,omitempty"`
+	Damaged   bool `json:"damaged,omitempty"` // as found by the last check
+}
+
+func (b listedBackup) noteText() string {
+	text := b.Note
+	if b.Protected {
+		text += " (protected)"
+	}
+	if b.Damaged {
+		text += " (damaged)"
+	}
+	return strings.TrimSpace(text)
+}
+
+func (a *app) backupProtectCmd() *cobra.Command {
+	f := &archiveFlags{}
+	remove := false
+	cmd := &cobra.Command{
+		Use: "protect ID", Short: "Keep a backup from expiring",
+		Long: "Keep a backup, and all log after it, from archive.retain and backup expire. A lifecycle rule of the\n" +
+			"store, and nodes of release 0.3.0 or earlier, still remove it.\n\n" + archiveHelp,
+		Example: "  replctl --config repld.yml backup protect 3f9c0a1b77de\n  replctl --config repld.yml backup protect 3f9c0a1b77de --remove",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ar, err := a.openArchive(cmd.Context(), f)
+			if err != nil {
+				return err
+			}
+			if err := ar.SetProtected(cmd.Context(), args[0], !remove); err != nil {
+				return err
+			}
+			return a.emit(map[string]any{"id": args[0], "protected": !remove}, func(w io.Writer) {
+				if remove {
+					fmt.Fprintf(w, "backup %s can expire\n", args[0])
+				} else {
+					fmt.Fprintf(w, "backup %s and the log after it do not expire\n", args[0])
+				}
+			})
+		},
+	}
+	f.register(cmd)
+	cmd.Flags().BoolVar(&remove, "remove", false, "let the backup expire again")
 	return cmd
 }
 
@@ -163,6 +228,9 @@ func (a *app) backupExpireCmd() *cobra.Command {
 					verb = "would be removed"
 				}
 				fmt.Fprintf(w, "%d backups kept; %s: %d backups, %d objects, %d log chunks, %s\n", out.Kept, verb, len(out.Backups), out.Objects, out.Chunks, formatSize(out.Bytes))
+				for _, name := range out.Damaged {
+					fmt.Fprintf(w, "WARNING: the manifest %s is damaged; it expires once it is older than every backup that is kept\n", name)
+				}
 				if out.Left != "" {
 					fmt.Fprintf(w, "interrupted uploads may still use space: %s\n", out.Left)
 				}

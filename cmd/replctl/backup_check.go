@@ -14,6 +14,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
+	"repld/wal"
 )
 
 func (a *app) backupCheckCmd() *cobra.Command {
@@ -139,7 +140,7 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 		return g, err
 	}
 	for _, n := range nodes {
-		g.compareWithNode(n.Node, *n.Archive)
+		g.compareWithNode(n.Node, n.Epoch, *n.Archive)
 	}
 	if active != "" && len(nodes) == 0 {
 		g.Compared = true
@@ -191,11 +192,14 @@ func (a *app) archivingNodes(ctx context.Context) (nodes []admin.NodeStatus, act
 
 // compareWithNode adds the problems that only a running node can know of: an archive that is
 // consistent in itself may be stale, or belong to an earlier cluster.
-func (g *groupBackupCheck) compareWithNode(node string, s admin.ArchiveStatus) {
+func (g *groupBackupCheck) compareWithNode(node string, epoch wal.Epoch, s admin.ArchiveStatus) {
 	g.Compared = true
 	switch {
 	case s.Error != "":
 		g.Problems = append(g.Problems, fmt.Sprintf("node %s cannot archive the current history: %s", node, s.Error))
+	case g.To.Epoch > epoch && epoch > 0:
+		g.Problems = append(g.Problems, fmt.Sprintf("a restore would end at %s, but node %s is in epoch %d: "+
+			"unless there was a failover just now, a copy of a node writes to this archive", g.To, node, epoch))
 	case s.Archived.Ahead(g.To):
 		g.Problems = append(g.Problems, fmt.Sprintf(
 			"a restore would end at %s, but node %s is past %s: run replctl backup create", g.To, node, s.Archived))

@@ -39,18 +39,20 @@ func TestBackupCheckCoversAllGroups(t *testing.T) {
 
 // An archive that is consistent in itself fails the check if the cluster has moved on without it.
 func TestBackupCheckComparesWithCluster(t *testing.T) {
-	end := wal.Position{Epoch: 1, LSN: 100}
+	end := wal.Position{Epoch: 2, LSN: 100}
 	for _, tc := range []struct {
+		epoch    wal.Epoch
 		status   admin.ArchiveStatus
 		problems int
 	}{
-		{admin.ArchiveStatus{Archived: end}, 0},
-		{admin.ArchiveStatus{Archived: wal.Position{Epoch: 1, LSN: 90}}, 0},
-		{admin.ArchiveStatus{Archived: wal.Position{Epoch: 2, LSN: 10}}, 1},
-		{admin.ArchiveStatus{Error: "another history"}, 1},
+		{2, admin.ArchiveStatus{Archived: end}, 0},
+		{2, admin.ArchiveStatus{Archived: wal.Position{Epoch: 1, LSN: 90}}, 0},
+		{2, admin.ArchiveStatus{Archived: wal.Position{Epoch: 3, LSN: 10}}, 1},
+		{1, admin.ArchiveStatus{Archived: wal.Position{Epoch: 1, LSN: 90}}, 1},
+		{2, admin.ArchiveStatus{Error: "another history"}, 1},
 	} {
 		g := groupBackupCheck{CheckReport: archive.CheckReport{To: end}}
-		if g.compareWithNode("a", tc.status); len(g.Problems) != tc.problems {
+		if g.compareWithNode("a", tc.epoch, tc.status); len(g.Problems) != tc.problems {
 			t.Errorf("%+v: problems %q, want %d", tc.status, g.Problems, tc.problems)
 		}
 	}

@@ -38,6 +38,9 @@ itself automatically, from the source set in archive.seed.`,
 			if req.Only && !req.Archive {
 				return usageError("--only needs --from-archive")
 			}
+			if req.Backup != "" && !req.Archive {
+				return usageError("--backup needs --from-archive")
+			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := c.Reseed(ctx, req, a.showProgress)
 				if err != nil {
@@ -49,6 +52,7 @@ itself automatically, from the source set in archive.seed.`,
 	}
 	cmd.Flags().BoolVar(&req.Archive, "from-archive", false, "rebuild the state from the newest backup in the archive")
 	cmd.Flags().BoolVar(&req.Only, "only", false, "with --from-archive: if the archive cannot be used, change nothing")
+	cmd.Flags().StringVar(&req.Backup, "backup", "", "with --from-archive: `id` of the backup to use; implies --only")
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the log and the journal")
 	return cmd
 }

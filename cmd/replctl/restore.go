@@ -2,10 +2,12 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +17,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
 	"repld/wal"
 )
 
@@ -27,11 +30,15 @@ func (a *app) restoreCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore DIR",
 		Short: "Restore a data directory from an archive to a point in time",
-		Long: `Restore the newest backup before the recovery target into DIR, and replay the archived log up to the
-target. DIR must be empty or a new volume. The result is a new single-node cluster. It needs a
+		Long: `Restore the newest usable backup before the recovery target into DIR, and replay the archived log up to
+the target. A log that is complete needs no backup. DIR must be empty or a new volume. The result is a new single-node cluster. It needs a
 different cluster name (--as), so that old and new nodes cannot join each other by mistake. Start it
 with that name in its configuration; its epochs are higher than those of the old cluster. You can
 then add empty nodes as usual.
+
+All groups are restored, each additional one to DIR/group-NAME. With --group, DIR is the directory of
+that group. --to-lsn, --epoch and --backup concern one group. The output names any group that is left
+out, and a node does not start without it.
 
 With --in-place, one lost group returns to its sharded cluster. First stop its members, move their
 directories of the group away, and give the group a new archive.url, since it starts a new history.
@@ -47,11 +54,8 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
   replctl restore /tmp/look --config repld.yml --as shop-look --to-lsn 120033`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := a.fillArchiveFlags(cmd.Context(), f)
-			if err != nil {
-				return err
-			}
-			o.ToLSN, o.Epoch, o.Dir, o.Of, o.Group = wal.LSN(lsn), wal.Epoch(epoch), args[0], f.cluster, f.group
+			var err error
+			o.ToLSN, o.Epoch, o.Dir = wal.LSN(lsn), wal.Epoch(epoch), filepath.Clean(args[0])
 			if o.ToTime, err = parseTime(at, a.now()); err != nil {
 				return usageError("--to-time: %v", err)
 			}
@@ -64,40 +68,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			if given != 1 {
 				return usageError("specify the recovery target with exactly one of --to-lsn, --to-time and --latest")
 			}
-			o.Node = cmp.Or(o.Node, node)
-			if o.InPlace {
-				if o.Cluster, err = a.checkInPlaceRestore(o.Dir); err != nil {
-					return err
-				}
-			} else if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
-				return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
-			}
-			ctx, cancel := a.withTimeout(cmd.Context())
-			defer cancel()
-			if o.Archive, err = a.openArchive(ctx, f); err != nil {
-				return err
-			}
-			o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
-			isPartial, partialErr := migrate.CopyHasPartialImport, errPartialImport
-			if o.InPlace {
-				isPartial, partialErr = migrate.HasPartialImport, errPartialImportInPlace
-			}
-			o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return isPartial(v) }
-			o.Logger = slog.New(slog.DiscardHandler)
-			// Keep the data private in any target directory.
-			defer platform.Umask(platform.Umask(0o077))
-			out, err := restore.Run(ctx, o)
-			if errors.Is(err, restore.ErrNotEmpty) {
-				return &exitCodeError{code: exitRefused, err: err}
-			}
-			if err != nil {
-				return withDamageCode(err)
-			}
-			err = a.emit(out, func(w io.Writer) { restoreText(w, out, latest, o.InPlace) })
-			if err == nil && out.PartialImport {
-				return &exitCodeError{code: exitDegraded, err: partialErr}
-			}
-			return err
+			return a.restoreNode(cmd.Context(), *f, o, latest)
 		},
 	}
 	f.register(cmd)
@@ -108,11 +79,60 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.StringVar(&at, "to-time", "", "restore up to this `time`: RFC 3339, or a duration before now like 10m")
 	p.BoolVar(&latest, "latest", false, "restore everything in the archive")
 	p.Uint64Var(&epoch, "epoch", 0, "if the archive has several histories, use the one with this `epoch` (default: the newest)")
+	p.StringVar(&o.Backup, "backup", "", "`id` of the backup to begin with (default: the newest that is usable)")
 	p.BoolVar(&o.Force, "force", false, "move existing contents of DIR to DIR.before-TIME, or to DIR/before-TIME if DIR is a volume")
 	p.BoolVar(&o.InPlace, "in-place", false, "restore one group of a sharded cluster under the cluster's own name")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "as")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "node")
 	return cmd
+}
+
+// restoreNode restores the groups that the flags select, and prints the result.
+func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options, latest bool) error {
+	ctx, cancel := a.withTimeout(ctx)
+	defer cancel()
+	all, node, err := a.nodeGroups(ctx, f, o.Dir)
+	if err != nil {
+		return err
+	}
+	selected, omitted, err := a.selectGroups(all, &o)
+	if err != nil {
+		return err
+	}
+	o.Of, o.Node = selected[0].archive.cluster, cmp.Or(o.Node, node)
+	isPartial, partialErr := migrate.CopyHasPartialImport, errPartialImport
+	if o.InPlace {
+		if o.Cluster, err = a.checkInPlaceRestore(o.Dir); err != nil {
+			return err
+		}
+		isPartial, partialErr, omitted = migrate.HasPartialImport, errPartialImportInPlace, nil
+	} else if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
+		return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
+	}
+	o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
+	o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return isPartial(v) }
+	// Keep the data private in any target directory.
+	defer platform.Umask(platform.Umask(0o077))
+	out, err := a.restoreGroups(ctx, o, selected, omitted)
+	if errors.Is(err, restore.ErrNotEmpty) {
+		return &exitCodeError{code: exitRefused, err: err}
+	}
+	if errors.Is(err, restore.ErrEndsEarly) {
+		return &exitCodeError{code: exitDifference, err: err}
+	}
+	if err != nil {
+		return withDamageCode(err)
+	}
+	err = a.emit(out, func(w io.Writer) {
+		for _, r := range out.Groups {
+			restoreText(w, r, latest, o.InPlace)
+		}
+		omittedText(w, out.Omitted)
+	})
+	if err == nil && slices.ContainsFunc(out.Groups, func(r restore.Result) bool { return r.PartialImport }) {
+		return &exitCodeError{code: exitDegraded, err: partialErr}
+	}
+	return err
 }
 
 var errPartialImport = errors.New("the recovery target is inside an import, so the restored " +
@@ -128,8 +148,15 @@ func restoreText(w io.Writer, r restore.Result, latest, inPlace bool) {
 	if !r.RecoveryPoint.IsZero() {
 		fmt.Fprintf(w, ", written at %s", r.RecoveryPoint.UTC().Format(time.RFC3339Nano))
 	}
-	fmt.Fprintf(w, "\n  backup %s at LSN %d, %s replayed at %.0f per second, %.1f s in total\n", r.Backup, r.From.LSN, plural(r.Replayed, "record"), r.Rate, r.Seconds)
+	base := "no backup"
+	if r.Backup != "" {
+		base = fmt.Sprintf("backup %s at LSN %d", r.Backup, r.From.LSN)
+	}
+	fmt.Fprintf(w, "\n  %s, %s replayed at %.0f per second, %.1f s in total\n", base, plural(r.Replayed, "record"), r.Rate, r.Seconds)
 	fmt.Fprintf(w, "  %d keys, digest %s\n", r.Keys, r.Digest.Hash)
+	for _, warning := range r.Warnings {
+		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(warning))
+	}
 	if !r.Ends.IsZero() {
 		fmt.Fprintf(w, "  WARNING: the archive ends at %s, before the target time; any later writes are missing\n", r.Ends.UTC().Format(time.RFC3339Nano))
 	}

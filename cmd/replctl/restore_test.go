@@ -4,13 +4,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
 	"repld/internal/kv"
+	"repld/wal"
 )
 
 // Restored files are readable only by their owner, like those that a node writes, regardless of the
@@ -62,4 +65,53 @@ func TestRestoredModes(t *testing.T) {
 	if err != nil || files < 10 {
 		t.Fatalf("%d files: %v", files, err)
 	}
+}
+
+// R26: a restore covers every group, or keeps a node from starting without one.
+func TestRestoreGroups(t *testing.T) {
+	url := "file://" + t.TempDir()
+	for _, group := range []string{"default", "orders", "orders-eu"} {
+		ar, err := archive.Open(t.Context(), archive.Options{URL: url, Cluster: "shop", Group: group, Create: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		f, err := wal.EncodeFrame(wal.Position{}, wal.FrameOptions{Epoch: 1, Time: time.Now()}, []wal.Record{{Kind: wal.KindMark}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ar.PutFrames(t.Context(), []*wal.Frame{f}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run := func(want int, dir string, flags ...string) string {
+		t.Helper()
+		out, said, code := replctl(t, append([]string{"restore", dir, "--from", url, "--of", "shop", "--as", "shop-2", "--node", "a"}, flags...)...)
+		if code != want {
+			t.Fatalf("%v: exit %d, want %d: %s%s", flags, code, want, out, said)
+		}
+		return out
+	}
+	expect := func(dir string, paths map[string]bool) {
+		t.Helper()
+		for path, want := range paths {
+			if _, err := os.Stat(filepath.Join(dir, path)); (err == nil) != want {
+				t.Errorf("%s: %v, want it to exist: %v", path, err, want)
+			}
+		}
+	}
+	all, one := t.TempDir(), t.TempDir()
+	run(exitOK, all, "--latest")
+	expect(all, map[string]bool{
+		"groups/default/state": true, "group-orders/groups/orders/state": true, "group-orders-eu/groups/orders-eu/state": true,
+		"restoring": false, "group-orders/restoring": false, "group-orders-eu/restoring": false,
+	})
+	run(exitRefused, all, "--latest")
+	run(exitOK, filepath.Join(all, "group-orders"), "--latest", "--group", "orders") // as scripts for release 0.3.0 do
+
+	if out := run(exitOK, one, "--to-lsn", "1"); !strings.Contains(out, "group orders was not restored") {
+		t.Errorf("the output does not name the group: %s", out)
+	}
+	expect(one, map[string]bool{"groups/default/state": true, "group-orders/restoring": true})
+	run(exitOK, filepath.Join(one, "group-orders"), "--latest", "--group", "orders")
+	expect(one, map[string]bool{"group-orders/restoring": false, "group-orders-eu/restoring": true})
 }

@@ -108,6 +108,14 @@ func NewKey(file string) (public string, err error) {
 	return id.Recipient().String(), errors.Join(err, f.Sync(), f.Close())
 }
 
+// storedSize returns the size in the store of an object with n bytes of content.
+func (a *Archive) storedSize(n int64) int64 {
+	if a.recipients == nil {
+		return n
+	}
+	return a.encryptedSize(n)
+}
+
 // objectKey returns the store key of a name in this archive.
 func (a *Archive) objectKey(name string) string { return path.Join(a.o.Cluster, a.o.Group, name) }
 
@@ -172,8 +180,16 @@ func (a *Archive) measureAgeHeader() error {
 // list calls fn for each of this archive's objects in folder. It skips foreign names, such as the
 // folder placeholders of some tools and the files that NFS keeps after an open file is deleted.
 func (a *Archive) list(ctx context.Context, folder string, fn func(name string, i ObjectInfo) error) error {
+	return a.listAfter(ctx, folder+"/", "", fn)
+}
+
+// listAfter is like list, for the names that have a prefix and sort after the given one.
+func (a *Archive) listAfter(ctx context.Context, prefix, after string, fn func(name string, i ObjectInfo) error) error {
 	base := a.objectKey("") + "/"
-	return a.store.List(ctx, base+folder+"/", func(i ObjectInfo) error {
+	if after != "" {
+		after = base + after
+	}
+	return a.store.List(ctx, base+prefix, after, func(i ObjectInfo) error {
 		if name := i.Key[len(base):]; isArchiveObject(name) {
 			return fn(name, i)
 		}
@@ -189,5 +205,6 @@ var (
 // isArchiveObject reports whether name has the form of an archive object's name.
 func isArchiveObject(name string) bool {
 	_, err := parseChunk(name, 0)
-	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name) || labelPattern.MatchString(name)
+	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name) ||
+		labelPattern.MatchString(name) || notePattern.MatchString(name)
 }

@@ -287,9 +287,9 @@ func (m *hookStore) Put(ctx context.Context, key string, r io.Reader, n int64) e
 	return m.Store.Put(ctx, key, r, n)
 }
 
-func (m *hookStore) List(ctx context.Context, prefix string, fn func(ObjectInfo) error) error {
+func (m *hookStore) List(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
 	m.before(prefix)
-	return m.Store.List(ctx, prefix, fn)
+	return m.Store.List(ctx, prefix, after, fn)
 }
 
 // An Expire that runs during a resumed backup either deletes none of its objects or reports the

@@ -79,6 +79,7 @@ type BackupSource struct {
 	Digest   wal.Hash
 	Keys     int64
 	Note     string
+	Protect  bool   // see [Archive.SetProtected]
 	Files    []File // Object is not set
 }
 
@@ -105,17 +106,18 @@ func (a *Archive) CreateBackup(ctx context.Context, src BackupSource, progress f
 	if err != nil {
 		return b, err
 	}
+	if src.Protect {
+		if err := a.putEmpty(ctx, protectedNote(b.ID)); err != nil {
+			return b, err
+		}
+	}
 	for i, f := range b.Files {
 		b.Files[i].Object = known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}]
 	}
 	if b.Sent, err = a.uploadAll(ctx, src, b, progress); err != nil {
 		return b, err
 	}
-	text, err := encodeChecksummed(b)
-	if err != nil {
-		return b, err
-	}
-	if err := a.put(ctx, b.manifestName(), bytes.NewReader(text), int64(len(text))); err != nil {
+	if err := a.putManifest(ctx, b); err != nil {
 		return b, err
 	}
 	// Until the manifest was written, a concurrent Expire could delete objects reused from an
@@ -124,9 +126,21 @@ func (a *Archive) CreateBackup(ctx context.Context, src BackupSource, progress f
 	return b, err
 }
 
-// uploadAll ensures that every file's object exists, sets File.Object, and returns the number of
-// bytes uploaded.
+func (a *Archive) putManifest(ctx context.Context, b Backup) error {
+	text, err := encodeChecksummed(b)
+	if err != nil {
+		return err
+	}
+	return a.put(ctx, b.manifestName(), bytes.NewReader(text), int64(len(text)))
+}
+
+// uploadAll ensures that every file's object exists and is not known to be damaged, sets
+// File.Object, and returns the number of bytes uploaded.
 func (a *Archive) uploadAll(ctx context.Context, src BackupSource, b Backup, progress func(Progress)) (int64, error) {
+	notes, err := a.Notes(ctx)
+	if err != nil {
+		return 0, err
+	}
 	var sent atomic.Int64
 	report := newProgressReporter(len(b.Files), b.TotalSize(), &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
@@ -135,7 +149,7 @@ func (a *Archive) uploadAll(ctx context.Context, src BackupSource, b Backup, pro
 		f := &b.Files[i]
 		g.Go(func() error {
 			path := src.FS.PathJoin(src.Dir, f.Name)
-			n, err := a.upload(gctx, src.FS, path, f)
+			n, err := a.upload(gctx, src.FS, path, f, notes.Damaged)
 			if err != nil {
 				return fmt.Errorf("back up %s: %w", path, err)
 			}
@@ -144,7 +158,7 @@ func (a *Archive) uploadAll(ctx context.Context, src BackupSource, b Backup, pro
 			return nil
 		})
 	}
-	err := g.Wait()
+	err = g.Wait()
 	return sent.Load(), err
 }
 
@@ -174,19 +188,20 @@ func (a *Archive) knownObjects(ctx context.Context) (map[File]string, error) {
 }
 
 // upload ensures that a file's object exists and returns the number of bytes uploaded.
-func (a *Archive) upload(ctx context.Context, fs vfs.FS, path string, f *File) (int64, error) {
-	if f.Object == "" {
+func (a *Archive) upload(ctx context.Context, fs vfs.FS, path string, f *File, damaged map[string]bool) (int64, error) {
+	if f.Object == "" || damaged[f.Object] { // a bad local file must not replace a repaired object
 		h := a.hasher()
 		if n, err := copyLocalFile(ctx, fs, path, h); err != nil || n != f.Size {
 			return 0, errors.Join(err, sizeError(n, f.Size))
 		}
-		f.Object = hexSum(h)
+		if f.Object = cmp.Or(f.Object, hexSum(h)); f.Object != hexSum(h) {
+			return 0, fmt.Errorf("%w: the file has changed on this node's disk; run replctl verify", ErrDamaged)
+		}
 	}
-	switch there, err := a.refreshObject(ctx, objectName(f.Object)); {
-	case err != nil:
-		return 0, err
-	case there:
-		return 0, nil
+	if !damaged[f.Object] {
+		if there, err := a.refreshObject(ctx, objectName(f.Object), a.storedSize(f.Size)); there || err != nil {
+			return 0, err
+		}
 	}
 	r, err := fs.Open(path)
 	if err != nil {
@@ -200,13 +215,20 @@ func (a *Archive) upload(ctx context.Context, fs vfs.FS, path string, f *File) (
 	if got := hexSum(h); got != f.Object { // the disk returned different bytes
 		return 0, errors.Join(fmt.Errorf("%w: the file's hash changed from %s to %s between two reads", ErrDamaged, f.Object, got), a.store.Delete(ctx, a.objectKey(objectName(f.Object))))
 	}
+	if damaged[f.Object] {
+		// If the note stays, as under Object Lock, the next backup only uploads the object again.
+		_ = a.store.Delete(ctx, a.objectKey(damagedNote(f.Object)))
+	}
 	return f.Size, nil
 }
 
-// refreshObject reports whether an object exists. It renews the timestamp of an old one, so that a
-// lifecycle rule does not delete it before the backup that now uses it.
-func (a *Archive) refreshObject(ctx context.Context, name string) (bool, error) {
+// refreshObject reports whether an object exists with the given size. It renews the timestamp of an
+// old one, so that a lifecycle rule does not delete it before the backup that now uses it.
+func (a *Archive) refreshObject(ctx context.Context, name string, size int64) (bool, error) {
 	i, err := a.store.Stat(ctx, a.objectKey(name))
+	if err == nil && i.Size != size {
+		return false, nil
+	}
 	if err == nil && i.needsRenewal(time.Now()) {
 		if err := a.store.Renew(ctx, a.objectKey(name)); err != nil {
 			// Upload it again: renewal is unsupported, or the object is gone.
@@ -255,28 +277,50 @@ func newProgressReporter(files int, total int64, sent *atomic.Int64, progress fu
 // Backups lists the backups, ordered by epoch and then by LSN. If some manifests are unreadable, it
 // returns the others together with an error that names them.
 func (a *Archive) Backups(ctx context.Context) ([]Backup, error) {
+	all, damaged, err := a.readManifests(ctx)
+	if err != nil {
+		return all, err
+	}
+	for _, m := range damaged {
+		err = errors.Join(err, m.err)
+	}
+	return all, err
+}
+
+// damagedManifest is a manifest whose content is wrong.
+type damagedManifest struct {
+	name string
+	lsn  wal.LSN // by its name
+	err  error
+}
+
+// readManifests is like Backups, but returns the damaged manifests apart from other errors.
+func (a *Archive) readManifests(ctx context.Context) (all []Backup, damaged []damagedManifest, bad error) {
 	var names []string
 	err := a.list(ctx, "backups", func(name string, _ ObjectInfo) error {
 		names = append(names, name)
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var all []Backup
-	var bad error
 	for _, name := range names {
-		b, err := a.readManifest(ctx, name)
-		if err != nil {
+		switch b, err := a.readManifest(ctx, name); {
+		case err == nil:
+			all = append(all, b)
+		case errors.Is(err, ErrDamaged):
+			m := damagedManifest{name: name, err: fmt.Errorf("%s: %w", name, err)}
+			_, _ = fmt.Sscanf(name, "backups/%d-", &m.lsn) // the name matches backupPattern
+			damaged = append(damaged, m)
+		case errors.Is(err, ErrNotFound): // it has just expired
+		default:
 			bad = errors.Join(bad, fmt.Errorf("%s: %w", name, err))
-			continue
 		}
-		all = append(all, b)
 	}
 	slices.SortStableFunc(all, func(x, y Backup) int {
 		return cmp.Or(cmp.Compare(x.Position.Epoch, y.Position.Epoch), cmp.Compare(x.Position.LSN, y.Position.LSN), x.Created.Compare(y.Created))
 	})
-	return all, bad
+	return all, damaged, bad
 }
 
 func (a *Archive) readManifest(ctx context.Context, name string) (Backup, error) {
@@ -360,4 +404,17 @@ func (a *Archive) checkObject(ctx context.Context, f File, w io.Writer) error {
 		return fmt.Errorf("%w: object %s has %d bytes with hash %s, want %d bytes", ErrDamaged, f.Object, n, got, f.Size)
 	}
 	return nil
+}
+
+// auditObject verifies a file's object, and notes damage so that no backup reuses it (R26).
+func (a *Archive) auditObject(ctx context.Context, f File) error {
+	err := a.checkObject(ctx, f, io.Discard)
+	if !errors.Is(err, ErrDamaged) {
+		return err
+	}
+	if noteErr := a.putEmpty(ctx, damagedNote(f.Object)); noteErr != nil {
+		return fmt.Errorf("%w; a new backup would reuse it, so delete %s first (the damage could not be recorded: %v)",
+			err, a.objectKey(objectName(f.Object)), noteErr)
+	}
+	return fmt.Errorf("%w; run replctl backup create, which does not reuse it", err)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -34,8 +33,8 @@ type CheckReport struct {
 const maxProblems = 50
 
 // Check verifies that all objects exist that are needed by the backups and by a restore to any
-// point between From and To. If deep is set, it also reads every byte. It returns ErrDamaged if the
-// report has Problems.
+// point between From and To. If deep is set, it also reads every byte. It records the damage
+// that it finds in the notes, and returns ErrDamaged if the report has Problems.
 func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress)) (CheckReport, error) {
 	var r CheckReport
 	var mu sync.Mutex
@@ -94,11 +93,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	for _, f := range objects {
 		check(f.Size, func() error {
 			i, err := a.store.Stat(gctx, a.objectKey(objectName(f.Object)))
-			want := f.Size
-			if a.recipients != nil {
-				want = a.encryptedSize(want)
-			}
-			if err == nil && i.Size != want {
+			if want := a.storedSize(f.Size); err == nil && i.Size != want {
 				err = fmt.Errorf("%w: object %s has %d bytes, want %d", ErrDamaged, f.Object, i.Size, want)
 			}
 			if err == nil && !i.Expires.IsZero() {
@@ -111,16 +106,43 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 			if err != nil || !deep {
 				return err
 			}
-			return a.checkObject(gctx, f, io.Discard)
+			return a.auditObject(gctx, f)
 		})
 	}
 	for _, c := range chunks {
 		if deep {
-			check(c.Size, func() error { return a.ReadChunk(gctx, c, func(*wal.Frame) error { return nil }) })
+			check(c.Size, func() error { return a.auditChunk(gctx, c) })
 		}
 	}
 	if err := g.Wait(); err != nil {
 		return r, err
+	}
+	a.checkRange(ctx, &r, all, chunks, problem)
+	slices.Sort(r.Problems)
+	if len(r.Problems) > 0 {
+		return r, fmt.Errorf("%w: %s", ErrDamaged, r.Problems[0])
+	}
+	return r, nil
+}
+
+// auditChunk verifies a chunk, and notes damage as a gap so that a backup is taken.
+func (a *Archive) auditChunk(ctx context.Context, c Chunk) error {
+	err := a.ReadChunk(ctx, c, func(*wal.Frame) error { return nil })
+	if errors.Is(err, ErrDamaged) {
+		_ = a.NoteGap(ctx, c.End.LSN) // the report has the problem in any case
+	}
+	return err
+}
+
+// checkRange sets the range of r that can be restored.
+func (a *Archive) checkRange(ctx context.Context, r *CheckReport, all []Backup, chunks []Chunk, problem func(error)) {
+	if len(all) == 0 {
+		if path, err := ReplayPath(chunks, wal.Position{}, 0); err == nil && len(path) > 0 {
+			r.To = path[len(path)-1].End // a complete log needs no backup
+		} else {
+			problem(errors.New("there is no backup, so nothing can be restored: run replctl backup create"))
+		}
+		return
 	}
 	broken := false
 	for _, b := range slices.Backward(all) {
@@ -134,6 +156,9 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 		}
 		switch {
 		case err != nil && newest:
+			if after, _ := traceReplayPath(chunks, b.Position, 0); errors.Is(err, ErrGap) && len(after) > 0 {
+				_ = a.NoteGap(ctx, after[0].First-1) // the report has the problem in any case
+			}
 			problem(fmt.Errorf("the archived log does not continue from the newest backup, %s at %s: %w", b.ID, b.Position, err))
 		case err != nil:
 			problem(fmt.Errorf("backup %s at %s: %w", b.ID, b.Position, err))
@@ -144,14 +169,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 			r.From = b.Position
 		}
 	}
-	if len(all) == 0 {
-		problem(errors.New("there is no backup, so nothing can be restored: run replctl backup create"))
-	} else if r.To == (wal.Position{}) {
+	if r.To == (wal.Position{}) {
 		problem(fmt.Errorf("%w: every backup holds records that a promotion discarded: run replctl backup create", ErrHistory))
 	}
-	slices.Sort(r.Problems)
-	if len(r.Problems) > 0 {
-		return r, fmt.Errorf("%w: %s", ErrDamaged, r.Problems[0])
-	}
-	return r, nil
 }

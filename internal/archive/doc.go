@@ -9,6 +9,13 @@
 //	                                 last, so a backup is either complete or absent
 //	  log/FIRST-LAST-EPOCH-PREV-END  frames, exactly as on disk and on the wire; PREV and
 //	                                 END are chain hashes
+//	  notes/damaged-OBJECT           the object's content is wrong; a backup uploads it again
+//	  notes/gap-LSN                  the log is missing or damaged somewhere up to LSN
+//	  notes/branch-EPOCH-LSN         EPOCH continues after LSN, before the end of the log
+//	  notes/protected-ID             expiry keeps that backup and the log after it
+//	  notes/reading-ID-NONCE         the same, for an hour after the note was last written
+//
+// Notes are empty. They are hints in so far as every reader verifies what it reads.
 //
 // # Guarantees
 //
@@ -22,6 +29,8 @@
 //   - Only committed frames are archived. After a promotion that discarded records, the archive
 //     contains two branches of the log. A Path follows one of them, by default that of the newest
 //     epoch.
+//   - Following or continuing the log costs the same at any age of the archive (see [Tail]), and no
+//     call waits for a store that has stopped responding.
 //   - Memory use does not depend on the data size, because all data is streamed and log chunks have
 //     a size limit.
 //

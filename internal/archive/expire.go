@@ -1,10 +1,10 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -31,88 +31,162 @@ type ExpireResult struct {
 	Chunks  int      `json:"chunks"`
 	Bytes   int64    `json:"bytes"`
 	Left    string   `json:"left,omitempty"` // why incomplete uploads could not be cleaned up
+	// Damaged names the manifests that cannot be read, whether or not they were removed.
+	Damaged []string `json:"damaged,omitempty"`
 }
 
 // Expire removes old backups, then the objects that no remaining backup needs, and the log before
-// the oldest one. It fails if a manifest is unreadable, because that backup's objects would be
-// removed.
+// the oldest one. It keeps the backups that are protected or being read. A damaged manifest counts
+// as a backup that cannot be restored, and is removed once it is older than all others.
 func (a *Archive) Expire(ctx context.Context, p RetentionPolicy) (ExpireResult, error) {
-	var out ExpireResult
 	if p.Keep < 1 {
-		return out, errors.New("expire: at least one backup must be kept")
+		return ExpireResult{}, errors.New("expire: at least one backup must be kept")
 	}
-	if p.Grace == 0 {
-		p.Grace = 24 * time.Hour
+	p.Grace = cmp.Or(p.Grace, 24*time.Hour)
+	e := &expiry{Archive: a, policy: p}
+	if err := e.plan(ctx); err != nil {
+		return e.out, fmt.Errorf("expire: nothing was removed: %w", err)
 	}
-	all, err := a.Backups(ctx)
+	for _, step := range []func(context.Context) error{e.removeManifests, e.removeObjects, e.removeLog} {
+		if err := step(ctx); err != nil {
+			return e.out, err
+		}
+	}
+	return e.out, nil
+}
+
+// expiry is one run of [Archive.Expire].
+type expiry struct {
+	*Archive
+	policy        RetentionPolicy
+	notes         Notes
+	kept, expired []Backup
+	damaged       []damagedManifest
+	out           ExpireResult
+}
+
+func (e *expiry) plan(ctx context.Context) error {
+	all, damaged, err := e.readManifests(ctx)
 	if err != nil {
-		return out, fmt.Errorf("expire: nothing was removed: %w", err)
+		return err
 	}
-	chunks, err := a.Chunks(ctx)
+	if e.damaged = damaged; len(damaged) > 0 && len(all) == 0 {
+		return damaged[0].err
+	}
+	chunks, err := e.Chunks(ctx)
 	if err != nil {
-		return out, fmt.Errorf("expire: nothing was removed: %w", err)
+		return err
 	}
-	kept, expired, err := a.partitionByRetention(ctx, p, all, chunks)
-	if err != nil {
-		return out, fmt.Errorf("expire: nothing was removed: %w", err)
+	if e.notes, err = e.Notes(ctx); err != nil {
+		return err
 	}
-	out.Kept = len(kept)
-	for _, b := range expired {
-		out.Backups = append(out.Backups, b.ID)
-		if !p.Plan {
-			if err := a.store.Delete(ctx, a.objectKey(b.manifestName())); err != nil {
-				return out, err
+	return e.partition(ctx, all, chunks)
+}
+
+// remove deletes an object, unless this is a dry run.
+func (e *expiry) remove(ctx context.Context, name string) error {
+	if e.policy.Plan {
+		return nil
+	}
+	return e.store.Delete(ctx, e.objectKey(name))
+}
+
+// removeManifests removes the expired backups. A reader writes its note and then looks for the
+// manifest, so each reader that goes on is in the notes that are listed afterwards. Its manifest is
+// written back.
+func (e *expiry) removeManifests(ctx context.Context) (err error) {
+	for _, b := range e.expired {
+		if err := e.remove(ctx, b.manifestName()); err != nil {
+			return err
+		}
+	}
+	if e.notes, err = e.Notes(ctx); err != nil {
+		return err
+	}
+	for _, b := range e.expired {
+		if !e.notes.keeps(b.ID) {
+			e.out.Backups = append(e.out.Backups, b.ID)
+			continue
+		}
+		if e.kept = append(e.kept, b); !e.policy.Plan {
+			if err := e.putManifest(ctx, b); err != nil {
+				return err
 			}
 		}
 	}
+	e.out.Kept = len(e.kept)
+	obsolete := e.notes.abandoned
+	for _, m := range e.damaged {
+		e.out.Damaged = append(e.out.Damaged, m.name)
+		if e.isBeforeKept(m.lsn) {
+			obsolete = append(obsolete, m.name)
+		}
+	}
+	for _, lsn := range e.notes.Gaps {
+		if e.isBeforeKept(lsn) {
+			obsolete = append(obsolete, gapNote(lsn))
+		}
+	}
+	for _, name := range obsolete {
+		err = errors.Join(err, e.remove(ctx, name))
+	}
+	return err
+}
+
+// isBeforeKept reports whether backups are kept, and lsn is at or before all of them.
+func (e *expiry) isBeforeKept(lsn wal.LSN) bool {
+	return len(e.kept) > 0 && !slices.ContainsFunc(e.kept, func(b Backup) bool { return b.Position.LSN < lsn })
+}
+
+func (e *expiry) removeObjects(ctx context.Context) error {
 	now := time.Now()
-	used := map[string]bool{}
-	for _, b := range kept {
+	used, gone := map[string]bool{}, map[string]bool{}
+	for _, b := range e.kept {
 		for _, f := range b.Files {
 			used[f.Object] = true
 		}
 	}
-	drop := func(n *int, i ObjectInfo) error {
-		*n++
-		out.Bytes += i.Size
-		if p.Plan {
-			return nil
-		}
-		return a.store.Delete(ctx, i.Key)
-	}
-	gone := map[string]bool{}
-	err = a.list(ctx, "objects", func(name string, i ObjectInfo) error {
+	err := e.list(ctx, "objects", func(name string, i ObjectInfo) error {
 		object := name[len("objects/00/"):]
-		if used[object] || now.Sub(i.Modified) < p.Grace {
+		if used[object] || now.Sub(i.Modified) < e.policy.Grace {
 			return nil
 		}
-		gone[object] = !p.Plan
-		return drop(&out.Objects, i)
-	})
-	if err == nil {
-		err = a.checkConcurrentBackups(ctx, gone)
-	}
-	if !p.Plan {
-		if err := a.store.RemovePartialUploads(ctx, a.objectKey("")+"/", now.Add(-p.Grace)); err != nil {
-			out.Left = err.Error() // not fatal: it needs an extra permission and only frees space
-		}
-	}
-	if err != nil || out.Kept == 0 {
-		return out, err
-	}
-	return out, a.list(ctx, "log", func(name string, i ObjectInfo) error {
-		c, err := parseChunk(name, i.Size)
-		if err != nil || !c.precedes(kept) {
+		gone[object] = !e.policy.Plan
+		e.out.Objects, e.out.Bytes = e.out.Objects+1, e.out.Bytes+i.Size
+		if err := e.remove(ctx, name); err != nil || !e.notes.Damaged[object] {
 			return err
 		}
-		return drop(&out.Chunks, i)
+		return e.remove(ctx, damagedNote(object))
+	})
+	if err == nil {
+		err = e.checkConcurrentBackups(ctx, gone)
+	}
+	if !e.policy.Plan {
+		if err := e.store.RemovePartialUploads(ctx, e.objectKey("")+"/", now.Add(-e.policy.Grace)); err != nil {
+			e.out.Left = err.Error() // not fatal: it needs an extra permission and only frees space
+		}
+	}
+	return err
+}
+
+func (e *expiry) removeLog(ctx context.Context) error {
+	if len(e.kept) == 0 || e.notes.keeps(EmptyBackupID) {
+		return nil
+	}
+	return e.list(ctx, "log", func(name string, i ObjectInfo) error {
+		c, err := parseChunk(name, i.Size)
+		if err != nil || !c.precedes(e.kept) {
+			return err
+		}
+		e.out.Chunks, e.out.Bytes = e.out.Chunks+1, e.out.Bytes+i.Size
+		return e.remove(ctx, name)
 	})
 }
 
 // checkConcurrentBackups returns an error if a backup that finished during the expiry references a
 // removed object. A backup that finishes later checks that itself.
 func (a *Archive) checkConcurrentBackups(ctx context.Context, gone map[string]bool) error {
-	all, err := a.Backups(ctx)
+	all, _, err := a.readManifests(ctx)
 	for _, b := range all {
 		for _, f := range b.Files {
 			if !gone[f.Object] {
@@ -126,41 +200,42 @@ func (a *Archive) checkConcurrentBackups(ctx context.Context, gone map[string]bo
 	return err
 }
 
-// partitionByRetention divides the backups, which are ordered by position, into those that p keeps
-// and those that expire. Backups of discarded records do not count towards p.Keep. Before any
-// backup expires, the one that a restore would use is read back (R23).
-func (a *Archive) partitionByRetention(ctx context.Context, p RetentionPolicy, all []Backup, chunks []Chunk) (kept, expired []Backup, err error) {
-	if _, err := a.HistoryID(ctx, all...); err != nil {
-		return nil, nil, err
+// partition divides the backups, which are ordered by position, into those that the policy keeps
+// and those that expire. Backups of discarded records do not count towards its Keep. Before
+// anything expires, the one that a restore would use is read back (R23).
+func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) error {
+	p := e.policy
+	if _, err := e.HistoryID(ctx, all...); err != nil {
+		return err
 	}
 	var current []Backup // kept and of the current history, newest first
 	for i, b := range slices.Backward(all) {
 		old := (p.Age == 0 || time.Since(b.Created) > p.Age) &&
 			(p.Since.IsZero() || b.Created.Before(p.Since))
 		// A later backup at a lower position may be the only one of a rebuilt cluster.
-		if old && len(current) >= p.Keep && !b.Created.After(current[0].Created) {
-			expired = append(expired, b)
+		if old && len(current) >= p.Keep && !b.Created.After(current[0].Created) && !e.notes.keeps(b.ID) {
+			e.expired = append(e.expired, b)
 			continue
 		}
-		kept = append(kept, b)
-		discarded, err := a.hasDiscardedRecords(ctx, b, all[i+1:], chunks)
+		e.kept = append(e.kept, b)
+		discarded, err := e.hasDiscardedRecords(ctx, b, all[i+1:], chunks)
 		if err != nil {
-			return nil, nil, err
+			return err
 		}
 		if !discarded {
 			current = append(current, b)
 		}
 	}
 	if len(all) > 0 && len(current) == 0 {
-		return nil, nil, errors.New("every backup holds records that a promotion discarded: run replctl backup create")
+		return errors.New("every backup holds records that a promotion discarded: run replctl backup create")
 	}
-	if len(expired) > 0 {
-		if err := a.verifyRestorable(ctx, current[0], chunks); err != nil {
-			return nil, nil, fmt.Errorf("the newest backup, %s, cannot be restored (see replctl backup check): %w", current[0].ID, err)
+	if len(e.expired)+len(e.damaged) > 0 {
+		if err := e.verifyRestorable(ctx, current[0], chunks); err != nil {
+			return fmt.Errorf("the newest backup, %s, cannot be restored (see replctl backup check): %w", current[0].ID, err)
 		}
 	}
-	slices.Reverse(expired)
-	return kept, expired, nil
+	slices.Reverse(e.expired)
+	return nil
 }
 
 // hasDiscardedRecords reports whether the log or a later backup shows that a promotion discarded
@@ -185,7 +260,7 @@ func (a *Archive) verifyRestorable(ctx context.Context, b Backup, chunks []Chunk
 		return err
 	}
 	for _, f := range b.Files {
-		if err := a.checkObject(ctx, f, io.Discard); err != nil {
+		if err := a.auditObject(ctx, f); err != nil {
 			return err
 		}
 	}

@@ -2,8 +2,8 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"repld/internal/base/secret"
@@ -12,8 +12,8 @@ import (
 // Location names one archive in a store.
 type Location struct{ Cluster, Group string }
 
-// Find returns the archives in a store, which requires listing all of its objects. A non-empty
-// cluster limits the search. Find returns ErrNotFound if there is no archive.
+// Find returns the archives in a store, with one listing for each. A non-empty cluster limits the
+// search. Find returns ErrNotFound if there is no archive.
 func Find(ctx context.Context, url, cluster string) ([]Location, error) {
 	s, err := OpenStore(url)
 	if err != nil {
@@ -24,16 +24,20 @@ func Find(ctx context.Context, url, cluster string) ([]Location, error) {
 		prefix, of = cluster+"/", " of cluster "+cluster
 	}
 	var all []Location
-	err = s.List(ctx, prefix, func(i ObjectInfo) error {
-		parts := strings.SplitN(i.Key, "/", 3)
-		if len(parts) < 3 || parts[2] != metadataName && !isArchiveObject(parts[2]) {
-			return nil
+	for after := ""; ; {
+		err = s.List(ctx, prefix, after, func(i ObjectInfo) error {
+			parts := strings.SplitN(i.Key, "/", 3)
+			if len(parts) < 3 || parts[2] != metadataName && !isArchiveObject(parts[2]) {
+				return nil
+			}
+			all = append(all, Location{parts[0], parts[1]})
+			after = parts[0] + "/" + parts[1] + "/~" // sorts after all names in that archive
+			return errStop
+		})
+		if !errors.Is(err, errStop) {
+			break
 		}
-		if p := (Location{parts[0], parts[1]}); !slices.Contains(all, p) {
-			all = append(all, p)
-		}
-		return nil
-	})
+	}
 	if err == nil && len(all) == 0 {
 		err = fmt.Errorf("there is no archive%s at %s: %w", of, secret.RedactURL(url), ErrNotFound)
 	}

@@ -65,13 +65,10 @@ func (a *Archive) ClaimForHistory(ctx context.Context, id string) error {
 	if _, err := a.MatchHistoryID(ctx, id); err != nil {
 		return err
 	}
-	if there, err := a.refreshObject(ctx, name); there || err != nil {
+	if there, err := a.refreshObject(ctx, name, 0); there || err != nil {
 		return err
 	}
-	if err := a.refreshMetadata(ctx); err != nil {
-		return err
-	}
-	if err := a.store.Put(ctx, a.objectKey(name), strings.NewReader(""), 0); err != nil {
+	if err := a.putEmpty(ctx, name); err != nil {
 		return err
 	}
 	_, err := a.MatchHistoryID(ctx, id)

@@ -57,20 +57,8 @@ func (a *Archive) PutFrames(ctx context.Context, frames []*wal.Frame) (Chunk, er
 	return c, a.put(ctx, c.name(), io.MultiReader(readers...), c.Size)
 }
 
-// Chunks lists the archived log by first LSN, then by epoch.
-func (a *Archive) Chunks(ctx context.Context) ([]Chunk, error) {
-	var all []Chunk
-	err := a.list(ctx, "log", func(name string, i ObjectInfo) error {
-		c, err := parseChunk(name, i.Size)
-		if err == nil {
-			all = append(all, c)
-		}
-		return err
-	})
-	slices.SortFunc(all, func(x, y Chunk) int {
-		return cmp.Or(cmp.Compare(x.First, y.First), cmp.Compare(x.End.Epoch, y.End.Epoch), cmp.Compare(x.End.LSN, y.End.LSN))
-	})
-	return all, err
+func compareChunks(x, y Chunk) int {
+	return cmp.Or(cmp.Compare(x.First, y.First), cmp.Compare(x.End.Epoch, y.End.Epoch), cmp.Compare(x.End.LSN, y.End.LSN))
 }
 
 // ReadChunk calls fn for each frame of a chunk and verifies that the frames match the chunk's name.
@@ -209,10 +197,61 @@ func ReplayPathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch
 	return short, nil
 }
 
-// VerifiedReplayPath is like Path, or ReplayPathTo if to is not 0, for a position that may have
-// been discarded. If the first chunk starts before that position, its name cannot show that, so
-// Follow reads the chunk.
+// VerifiedReplayPath is like [ReplayPath], or [ReplayPathTo] if to is not 0, but reads the chunks
+// whose names do not tell enough: the first, if it starts before a position that may have been
+// discarded, and one in which epoch ends.
 func (a *Archive) VerifiedReplayPath(ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]ReplayStep, error) {
+	path, err := a.pathFromVerifiedStart(ctx, chunks, from, to, epoch)
+	if err != nil || epoch == 0 {
+		return path, err
+	}
+	end := from
+	if len(path) > 0 {
+		end = path[len(path)-1].End
+	}
+	last, err := a.endOfEpoch(ctx, chunks, end, epoch)
+	if last.To > end.LSN {
+		path = append(path, last)
+	}
+	return path, err
+}
+
+// endOfEpoch returns the step with the most frames up to epoch that continue at, among the chunks
+// that end in a later epoch.
+func (a *Archive) endOfEpoch(ctx context.Context, chunks []Chunk, at wal.Position, epoch wal.Epoch) (best ReplayStep, err error) {
+	for _, c := range chunks {
+		if c.End.Epoch <= epoch || c.First > at.LSN+1 || c.End.LSN <= at.LSN {
+			continue
+		}
+		end := at
+		err := a.ReadChunk(ctx, c, func(f *wal.Frame) error {
+			if f.Epoch > epoch {
+				return errStop
+			}
+			if f.First == end.LSN+1 && f.Prev == end.Hash {
+				end = f.End()
+			}
+			return nil
+		})
+		if !errors.Is(err, errStop) {
+			return ReplayStep{}, err
+		}
+		if end.LSN > best.To {
+			best = ReplayStep{c, end.LSN}
+		}
+	}
+	return best, nil
+}
+
+// PathEnd returns the last LSN of a path that begins after from.
+func PathEnd(path []ReplayStep, from wal.Position) wal.LSN {
+	if len(path) == 0 {
+		return from.LSN
+	}
+	return path[len(path)-1].To
+}
+
+func (a *Archive) pathFromVerifiedStart(ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]ReplayStep, error) {
 	path, err := ReplayPathTo(chunks, from, to, epoch)
 	if err != nil || len(path) == 0 || path[0].First > from.LSN || path[0].End.Epoch == from.Epoch {
 		// One epoch has one history (R2).

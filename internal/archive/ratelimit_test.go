@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -58,12 +60,13 @@ func (m *memStore) Stat(_ context.Context, key string) (ObjectInfo, error) {
 	return ObjectInfo{Key: key, Size: int64(len(b)), Modified: m.written[key]}, nil
 }
 
-func (m *memStore) List(_ context.Context, prefix string, fn func(ObjectInfo) error) error {
+func (m *memStore) List(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	for key, b := range m.objects {
-		if strings.HasPrefix(key, prefix) {
-			if err := fn(ObjectInfo{Key: key, Size: int64(len(b)), Modified: m.written[key]}); err != nil {
+	keys := slices.Sorted(maps.Keys(m.objects))
+	m.mu.Unlock()
+	for _, key := range keys {
+		if i, err := m.Stat(ctx, key); err == nil && strings.HasPrefix(key, prefix) && key > after {
+			if err := fn(i); err != nil {
 				return err
 			}
 		}

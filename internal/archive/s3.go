@@ -22,10 +22,11 @@ const partBytes = 8 << 20
 
 // s3Store keeps objects in a bucket.
 type s3Store struct {
-	client *minio.Client
-	creds  *credentialChain
-	bucket string
-	prefix string // empty, or ending in a slash
+	client    *minio.Client
+	transport *stallTransport
+	creds     *credentialChain
+	bucket    string
+	prefix    string // empty, or ending in a slash
 }
 
 func newS3(u *url.URL, l *credentialChain) (*s3Store, error) {
@@ -52,7 +53,15 @@ func newS3(u *url.URL, l *credentialChain) (*s3Store, error) {
 	if u.Host == "" {
 		return nil, errors.New("archive url: no bucket: want s3://bucket/prefix")
 	}
-	c, err := minio.New(endpoint, &minio.Options{Creds: credentials.New(l), Secure: !insecure, Region: q.Get("region")})
+	base, err := minio.DefaultTransport(!insecure)
+	if err != nil {
+		return nil, fmt.Errorf("archive: %w", err)
+	}
+	base.ResponseHeaderTimeout = 0
+	transport := &stallTransport{next: base, timeout: stallTimeout}
+	c, err := minio.New(endpoint, &minio.Options{
+		Creds: credentials.New(l), Secure: !insecure, Region: q.Get("region"), Transport: transport,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("archive: %w", err)
 	}
@@ -60,14 +69,16 @@ func newS3(u *url.URL, l *credentialChain) (*s3Store, error) {
 	if prefix != "" {
 		prefix += "/"
 	}
-	return &s3Store{client: c, creds: l, bucket: u.Host, prefix: prefix}, nil
+	return &s3Store{client: c, transport: transport, creds: l, bucket: u.Host, prefix: prefix}, nil
 }
 
-func (s *s3Store) wrapError(key string, err error) error {
+func (s *s3Store) wrapError(ctx context.Context, key string, err error) error {
 	if err == nil {
 		return nil
 	}
 	switch r := minio.ToErrorResponse(err); {
+	case context.Cause(ctx) == ErrStalled:
+		err = fmt.Errorf("%w: no progress for %s", ErrStalled, s.transport.timeout)
 	case r.Code == minio.NoSuchKey || r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket:
 		err = ErrNotFound
 	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
@@ -80,6 +91,8 @@ func (s *s3Store) wrapError(key string, err error) error {
 
 // Put implements Store.
 func (s *s3Store) Put(ctx context.Context, key string, r io.Reader, size int64) error {
+	ctx, end := beginCall(ctx)
+	defer end()
 	// Not every server accepts chunked signing for parts. Send them unchunked and sign their MD5
 	// instead.
 	o := minio.PutObjectOptions{PartSize: partBytes, ContentType: "application/octet-stream", SendContentMd5: true, DisableContentSha256: size > partBytes}
@@ -87,72 +100,105 @@ func (s *s3Store) Put(ctx context.Context, key string, r io.Reader, size int64) 
 		o.SendContentMd5 = false // no multipart there, so the whole object would be buffered
 	}
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, r, size, o)
-	return s.wrapError(key, err)
+	return s.wrapError(ctx, key, err)
 }
 
 // Renew implements Store by copying the object onto itself.
 func (s *s3Store) Renew(ctx context.Context, key string) error {
+	ctx, end := beginCall(ctx)
+	defer end()
 	at := s.prefix + key
 	_, err := s.client.CopyObject(ctx, minio.CopyDestOptions{Bucket: s.bucket, Object: at, ReplaceMetadata: true}, minio.CopySrcOptions{Bucket: s.bucket, Object: at})
-	return s.wrapError(key, err)
+	return s.wrapError(ctx, key, err)
 }
 
 // Get implements Store.
 func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
-	o, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
+	ctx, end := beginCall(ctx)
+	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
 	if err != nil {
-		return nil, s.wrapError(key, err)
+		defer end()
+		return nil, s.wrapError(ctx, key, err)
 	}
-	if _, err := o.Stat(); err != nil { // GetObject is lazy
-		return nil, errors.Join(s.wrapError(key, err), o.Close())
+	return &s3Object{body: body, end: end, wrap: func(err error) error { return s.wrapError(ctx, key, err) }}, nil
+}
+
+// s3Object is an object that is being downloaded.
+type s3Object struct {
+	body io.ReadCloser
+	end  func() // ends the call
+	wrap func(error) error
+}
+
+func (o *s3Object) Read(p []byte) (int, error) {
+	n, err := o.body.Read(p)
+	if err != io.EOF {
+		err = o.wrap(err)
 	}
-	return o, nil
+	return n, err
+}
+
+func (o *s3Object) Close() error {
+	defer o.end()
+	return o.body.Close()
 }
 
 // Stat implements Store.
 func (s *s3Store) Stat(ctx context.Context, key string) (ObjectInfo, error) {
+	ctx, end := beginCall(ctx)
+	defer end()
 	o, err := s.client.StatObject(ctx, s.bucket, s.prefix+key, minio.StatObjectOptions{})
 	if err != nil {
-		return ObjectInfo{}, s.wrapError(key, err)
+		return ObjectInfo{}, s.wrapError(ctx, key, err)
 	}
 	return ObjectInfo{Key: key, Size: o.Size, Modified: o.LastModified, Expires: o.Expiration}, nil
 }
 
 // List implements Store.
-func (s *s3Store) List(ctx context.Context, prefix string, fn func(ObjectInfo) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for o := range s.client.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}) {
+func (s *s3Store) List(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
+	ctx, end := beginCall(ctx)
+	defer end()
+	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
+	if after != "" {
+		options.StartAfter = s.prefix + after
+	}
+	for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
 		if o.Err != nil {
-			return s.wrapError(prefix, o.Err)
+			return s.wrapError(ctx, prefix, o.Err)
 		}
-		if err := fn(ObjectInfo{Key: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified}); err != nil {
+		key := strings.TrimPrefix(o.Key, s.prefix)
+		if key <= after {
+			continue // not every server supports StartAfter
+		}
+		if err := fn(ObjectInfo{Key: key, Size: o.Size, Modified: o.LastModified}); err != nil {
 			return err
 		}
 	}
-	return ctx.Err()
+	return s.wrapError(ctx, prefix, ctx.Err())
 }
 
 // Delete implements Store.
 func (s *s3Store) Delete(ctx context.Context, key string) error {
-	return s.wrapError(key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
+	ctx, end := beginCall(ctx)
+	defer end()
+	return s.wrapError(ctx, key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
 }
 
 // RemovePartialUploads implements Store. The parts of incomplete uploads use space but do not
 // appear in object listings.
 func (s *s3Store) RemovePartialUploads(ctx context.Context, prefix string, before time.Time) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, end := beginCall(ctx)
+	defer end()
 	for u := range s.client.ListIncompleteUploads(ctx, s.bucket, s.prefix+prefix, true) {
 		if u.Err != nil {
-			return s.wrapError(prefix, u.Err)
+			return s.wrapError(ctx, prefix, u.Err)
 		}
 		if !u.Initiated.Before(before) {
 			continue
 		}
 		if err := s.client.RemoveIncompleteUpload(ctx, s.bucket, u.Key); err != nil {
-			return s.wrapError(prefix, err)
+			return s.wrapError(ctx, prefix, err)
 		}
 	}
-	return ctx.Err()
+	return s.wrapError(ctx, prefix, ctx.Err())
 }

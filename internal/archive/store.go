@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +10,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
+
+	"repld/internal/base/platform"
 )
 
 var (
@@ -62,9 +66,9 @@ type Store interface {
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
 	// Stat describes an object, or returns ErrNotFound.
 	Stat(ctx context.Context, key string) (ObjectInfo, error)
-	// List calls fn with each object whose key begins with prefix, in the order of keys, until fn
-	// returns an error.
-	List(ctx context.Context, prefix string, fn func(ObjectInfo) error) error
+	// List calls fn with each object whose key begins with prefix and sorts after the key after,
+	// in the order of keys, until fn returns an error.
+	List(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error
 	// Renew sets an object's modification time to now. If it fails, the object must be uploaded
 	// again.
 	Renew(ctx context.Context, key string) error
@@ -120,6 +124,7 @@ func newFileStore(dir string) *fileStore { return &fileStore{dir: dir} }
 func (s *fileStore) path(key string) string { return filepath.Join(s.dir, filepath.FromSlash(key)) }
 
 // Put implements Store. It writes and syncs a temporary file, renames it and syncs the directory.
+// What root creates gets the owner of its directory, so that the nodes can still use the archive.
 func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (err error) {
 	path := s.path(key)
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
@@ -134,6 +139,7 @@ func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (
 	}
 	_, err = io.Copy(f, ctxReader{ctx, r})
 	err = errors.Join(err, f.Sync(), f.Close())
+	platform.InheritOwner(f.Name())
 	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}
@@ -155,6 +161,7 @@ func mkdirAllSynced(dir, base string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
+	platform.InheritOwner(dir)
 	return syncFolder(filepath.Dir(dir))
 }
 
@@ -188,8 +195,8 @@ func (s *fileStore) Stat(_ context.Context, key string) (ObjectInfo, error) {
 }
 
 // List implements Store.
-func (s *fileStore) List(ctx context.Context, prefix string, fn func(ObjectInfo) error) error {
-	return s.walk(ctx, prefix, func(i ObjectInfo) error {
+func (s *fileStore) List(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
+	return s.walk(ctx, prefix, after, func(i ObjectInfo) error {
 		if strings.HasPrefix(path.Base(i.Key), tmpPrefix) {
 			return nil
 		}
@@ -197,33 +204,58 @@ func (s *fileStore) List(ctx context.Context, prefix string, fn func(ObjectInfo)
 	})
 }
 
-// walk calls fn for every file, including temporary ones. It skips the file system's own
-// directories.
-func (s *fileStore) walk(ctx context.Context, prefix string, fn func(ObjectInfo) error) error {
-	return filepath.WalkDir(s.path(prefix[:strings.LastIndexByte(prefix, '/')+1]), func(file string, d os.DirEntry, err error) error {
-		if errors.Is(err, os.ErrNotExist) {
-			return nil
+// walk is like List, but includes temporary files. It skips the file system's own directories.
+func (s *fileStore) walk(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
+	return s.walkFolder(ctx, prefix[:strings.LastIndexByte(prefix, '/')+1], prefix, after, fn)
+}
+
+// walkFolder walks the folder whose keys begin with folder, which is empty or ends in a slash.
+func (s *fileStore) walkFolder(ctx context.Context, folder, prefix, after string, fn func(ObjectInfo) error) error {
+	keys, err := s.keysIn(folder, prefix, after)
+	for _, key := range keys {
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			break
 		}
-		if d != nil && d.IsDir() && (d.Name() == "lost+found" || d.Name() == ".snapshot") {
-			return filepath.SkipDir
+		if strings.HasSuffix(key, "/") {
+			err = s.walkFolder(ctx, key, prefix, after, fn)
+		} else if i, statErr := s.Stat(ctx, key); statErr == nil {
+			err = fn(i)
+		} else if !errors.Is(statErr, ErrNotFound) {
+			err = statErr
 		}
-		if err != nil || ctx.Err() != nil {
-			return errors.Join(err, ctx.Err())
+	}
+	return err
+}
+
+// keysIn returns the sorted keys of the entries of a folder that a walk must visit. Those of
+// folders end in a slash.
+func (s *fileStore) keysIn(folder, prefix, after string) (keys []string, err error) {
+	dir, err := os.Open(s.path(folder))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	for {
+		entries, err := dir.ReadDir(1024)
+		for _, e := range entries {
+			key := folder + e.Name()
+			if e.IsDir() {
+				key += "/"
+			}
+			own := e.IsDir() && (e.Name() == "lost+found" || e.Name() == ".snapshot")
+			if !own && strings.HasPrefix(key, prefix) && (key > after || e.IsDir() && strings.HasPrefix(after, key)) {
+				keys = append(keys, key)
+			}
 		}
-		rel, err := filepath.Rel(s.dir, file)
-		key := filepath.ToSlash(rel)
-		if err != nil || d.IsDir() || !strings.HasPrefix(key, prefix) {
-			return err
+		if err == io.EOF {
+			slices.Sort(keys)
+			return keys, nil
+		} else if err != nil {
+			return nil, err
 		}
-		st, err := d.Info()
-		if errors.Is(err, os.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		return fn(ObjectInfo{Key: key, Size: st.Size(), Modified: st.ModTime()})
-	})
+	}
 }
 
 // Renew implements Store.
@@ -233,7 +265,7 @@ func (s *fileStore) Renew(_ context.Context, key string) error {
 
 // RemovePartialUploads implements Store.
 func (s *fileStore) RemovePartialUploads(ctx context.Context, prefix string, before time.Time) error {
-	return s.walk(ctx, prefix, func(i ObjectInfo) error {
+	return s.walk(ctx, prefix, "", func(i ObjectInfo) error {
 		if strings.HasPrefix(path.Base(i.Key), tmpPrefix) && i.Modified.Before(before) {
 			return s.Delete(ctx, i.Key)
 		}

@@ -48,7 +48,7 @@ func serveBucket(t *testing.T, c *clock, wrap func(http.Handler) http.Handler) s
 // -mtime, and returns their names.
 func applyLifecycleRule(t *testing.T, s Store, days int) (gone []string) {
 	t.Helper()
-	err := s.List(t.Context(), "", func(i ObjectInfo) error {
+	err := s.List(t.Context(), "", "", func(i ObjectInfo) error {
 		if time.Since(i.Modified) > time.Duration(days)*24*time.Hour {
 			gone = append(gone, i.Key)
 		}
@@ -90,7 +90,7 @@ func TestStoreWithExpiryRule(t *testing.T) {
 				t.Fatal(err)
 			}
 			if f, ok := s.(*fileStore); ok { // its files have the machine's time
-				if err := s.List(ctx, "", func(i ObjectInfo) error { return c.age(f, i.Key) }); err != nil {
+				if err := s.List(ctx, "", "", func(i ObjectInfo) error { return c.age(f, i.Key) }); err != nil {
 					t.Fatal(err)
 				}
 			}

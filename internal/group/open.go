@@ -193,6 +193,7 @@ func (g *Group) openArchiving() {
 		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, ApplyDelay: g.o.ApplyDelay,
 		Store: g.Store, Committed: g.Commit, Fence: g.Fence, Host: g, Peers: g.Peers, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 		HistoryID: func() string { return g.Members.Get().HistoryID() },
+		History:   func() origin.History { return g.node.Origin.History(g.Log) },
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
 	g.Store.RetainLogFor(g.Archiver.FirstNeededLSN)

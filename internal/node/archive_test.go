@@ -157,13 +157,14 @@ func testBackupIncremental(t *testing.T) {
 // faultyStore is a store that fails while down is set.
 type faultyStore struct {
 	archive.Store
-	down atomic.Bool
+	down      atomic.Bool
+	noBackups atomic.Bool
 }
 
 var errDown = errors.New("out of order")
 
 func (f *faultyStore) Put(ctx context.Context, key string, r io.Reader, n int64) error {
-	if f.down.Load() {
+	if f.down.Load() || f.noBackups.Load() && strings.Contains(key, "/backups/") {
 		return errDown
 	}
 	return f.Store.Put(ctx, key, r, n)
@@ -238,6 +239,7 @@ func testArchiveGap(t *testing.T) {
 	}, "a")
 	c.start()
 	a := c.nodes["a"]
+	a.mustSet("zero")
 	a.backup(t)
 	a.mustSet("one")
 	before, first := a.digestNow(t)
@@ -261,6 +263,7 @@ func testArchiveGap(t *testing.T) {
 		return nil
 	})
 	gone := a.logStart().LSN
+	f.noBackups.Store(true) // otherwise a backup would close the gap at once
 	f.down.Store(false)
 	until(t, func() error {
 		if !strings.Contains(a.alarm(archiving.AlarmArchive), "is missing records") {
@@ -292,13 +295,17 @@ func testArchiveGap(t *testing.T) {
 		}
 		return nil
 	})
-	a.backup(t)
+	c.stop("a")
+	f.noBackups.Store(false)
+	c.start("a")
+	a = c.nodes["a"]
 	until(t, func() error {
-		if text := a.alarm(archiving.AlarmArchive); text != "" {
-			return fmt.Errorf("the alarm stays after a backup: %s", text)
+		if s := a.group.Archiver.Status(); s.Backup.LSN < gone {
+			return fmt.Errorf("the node has not closed the gap with a backup: %+v", s)
 		}
 		return nil
 	})
+	a.awaitAlarm(archiving.AlarmArchive, "")
 	// A backup by another node also closes the gap.
 	a.group.Archiver.SetGap(gone)
 	until(t, func() error {

@@ -90,7 +90,7 @@ func Open(o Options) (_ *Node, err error) {
 		return nil, fmt.Errorf("remove the disk reserve file: %w", err)
 	}
 	if durable.Exists(o.FS, o.FS.PathJoin(o.Dir, datadir.Restoring)) {
-		return nil, fmt.Errorf("%s: %w: run replctl restore again, or empty the directory", o.Dir, restore.ErrUnfinished)
+		return nil, fmt.Errorf("%s: %w: run replctl restore for it, or empty the directory", o.Dir, restore.ErrUnfinished)
 	}
 	var fresh bool
 	n.id, fresh, err = datadir.OpenIdentity(o.FS, o.Dir, o.Cluster, o.Name, time.Now())

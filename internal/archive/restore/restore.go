@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -32,6 +33,7 @@ type Options struct {
 	ToLSN   wal.LSN
 	ToTime  time.Time // if neither target is set, restore to the end
 	Epoch   wal.Epoch // highest epoch to follow; 0 for the newest
+	Backup  string    // id of the backup to begin with; "" for the newest that is usable
 	Force   bool      // move what is in Dir aside instead of refusing
 	Logger  *slog.Logger
 	// Progress receives a message and a percentage, which is 0 if unknown.
@@ -48,7 +50,8 @@ type Result struct {
 	Cluster  string       `json:"cluster"`
 	Node     string       `json:"node"`
 	Dir      string       `json:"dir"`
-	Backup   string       `json:"backup"`
+	Group    string       `json:"group"`
+	Backup   string       `json:"backup"`   // "" if the log was replayed from its first record
 	From     wal.Position `json:"from"`     // position of the backup
 	Position wal.Position `json:"position"` // position of the restored state
 	Time     time.Time    `json:"time"`     // time of the last replayed frame; zero if none
@@ -65,10 +68,12 @@ type Result struct {
 	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
 	// PartialImport is set if the target is inside an import, whose data no node serves (R24).
 	PartialImport bool `json:"partial_import,omitempty"`
+	// Warnings name the backups that could not be used.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Run creates a data directory from the newest backup at or before the recovery target and the
-// archived log after it. The result is the only node of a new cluster, whose different name
+// Run creates a data directory from the newest usable backup at or before the recovery target and
+// the archived log after it. The result is the only node of a new cluster, whose different name
 // prevents any contact with the old one (R11). Run may be killed at any point and repeated.
 func Run(ctx context.Context, o Options) (Result, error) {
 	r := &restorer{Options: o, began: time.Now()}
@@ -82,7 +87,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if r.Cluster == r.Of && !r.InPlace || r.Cluster == "" || r.Node == "" {
 		return r.result, fmt.Errorf("a restore needs a node name and a cluster name other than %q, so that the restored node cannot join the old cluster by mistake", r.Of)
 	}
-	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir}
+	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir, Group: r.Group}
 	lock, err := r.lockAndPrepareDir()
 	if err != nil {
 		return r.result, err
@@ -104,11 +109,36 @@ type restorer struct {
 	passedTarget bool       // the archive continues after the target
 }
 
+// run restores from the newest backup that leads to the target.
 func (r *restorer) run(ctx context.Context) error {
-	path, err := r.fetchBaseBackup(ctx)
-	if err != nil {
-		return err
+	var earliest []archive.Backup
+	base := archive.BaseOptions{
+		ID: r.Backup, AllowEmpty: true,
+		Filter: func(all []archive.Backup) []archive.Backup {
+			earliest = slices.Clone(all[:min(1, len(all))])
+			return slices.DeleteFunc(all, r.isAfterTarget)
+		},
+		Warn: func(err error) {
+			r.result.Warnings = append(r.result.Warnings, err.Error())
+			r.Progress("warning: "+err.Error(), 0)
+		},
 	}
+	var replayErr error // another backup would need the same log
+	err := r.Archive.TryBackups(ctx, base, func(b archive.Base) error {
+		path, err := r.fetchBase(ctx, b)
+		if err == nil {
+			replayErr = r.rollForward(ctx, path)
+		}
+		return err
+	})
+	if errors.Is(err, archive.ErrNoBase) {
+		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", archive.ErrNotFound, r.Of, r.explainNoBase(earliest), err)
+	}
+	return cmp.Or(err, replayErr)
+}
+
+// rollForward replays path onto the fetched state, and installs the result.
+func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) error {
 	id, err := datadir.NewIdentity(r.Cluster, r.Node, r.began)
 	if err != nil {
 		return err
@@ -133,64 +163,72 @@ func (r *restorer) run(ctx context.Context) error {
 	return r.install(id)
 }
 
-// fetchBaseBackup downloads the newest backup of the requested history at or before the target, and
-// returns the log to replay after it.
-func (r *restorer) fetchBaseBackup(ctx context.Context) ([]archive.ReplayStep, error) {
-	all, err := r.Archive.Backups(ctx)
-	if err != nil {
-		r.Progress(fmt.Sprintf("some backups cannot be read: %v", err), 0)
+// fetchBase downloads a backup if the log leads from it to the target, and returns that log.
+func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.ReplayStep, error) {
+	path, err := r.Archive.VerifiedReplayPath(ctx, b.Chunks, b.Position, r.ToLSN, r.Epoch)
+	if r.ToLSN != 0 && r.ToLSN == b.Position.LSN && errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) {
+		err = nil // no log after the backup is needed
 	}
-	if _, err := r.Archive.HistoryID(ctx, all...); err != nil {
-		return nil, err
-	}
-	chunks, err := r.Archive.Chunks(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var why error
-	for i := len(all) - 1; i >= 0; i-- {
-		b := all[i]
-		if r.isAfterTarget(b) {
-			continue
-		}
-		path, err := r.Archive.VerifiedReplayPath(ctx, chunks, b.Position, r.ToLSN, r.Epoch)
-		if r.ToLSN == b.Position.LSN && errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) {
-			err = nil // no log after the backup is needed
-		}
-		if err != nil {
-			why = errors.Join(why, fmt.Errorf("backup %s at LSN %d: %w", b.ID, b.Position.LSN, err))
-			continue
-		}
-		if n := len(path); r.ToLSN > b.Position.LSN && (n == 0 || path[n-1].End.LSN < r.ToLSN) {
-			end := b.Position.LSN
-			if n > 0 {
-				end = path[n-1].End.LSN
-			}
-			return nil, fmt.Errorf("the archive ends at LSN %d, before LSN %d", end, r.ToLSN)
-		}
-		r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
-		r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize()), 0)
-		last := time.Now()
-		return path, r.Archive.FetchBackup(ctx, b, filepath.Join(r.dir, "state"), func(p archive.Progress) {
-			if time.Since(last) > 200*time.Millisecond || p.Files == p.FilesTotal {
-				last = time.Now()
-				r.Progress(fmt.Sprintf("file %d of %d", p.Files, p.FilesTotal), 100*float64(p.Bytes)/float64(max(p.Total, 1)))
-			}
-		})
+	if err := r.checkEnd(b, path); err != nil {
+		return nil, err
 	}
-	return nil, errors.Join(fmt.Errorf("%w: no backup of cluster %s can be restored to the target: %s", archive.ErrNotFound, r.Of, r.explainNoBase(all)), why)
+	r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
+	state := filepath.Join(r.dir, "state")
+	if err := os.RemoveAll(state); err != nil || b.IsEmpty() { // an earlier attempt may have left files
+		r.result.Backup = ""
+		return path, err
+	}
+	r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes",
+		b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize()), 0)
+	last := time.Now()
+	return path, r.Archive.FetchBackup(ctx, b.Backup, state, func(p archive.Progress) {
+		if time.Since(last) > 200*time.Millisecond || p.Files == p.FilesTotal {
+			last = time.Now()
+			r.Progress(fmt.Sprintf("file %d of %d", p.Files, p.FilesTotal), 100*float64(p.Bytes)/float64(max(p.Total, 1)))
+		}
+	})
 }
 
-// explainNoBase says why none of the backups, which are in log order, leads to the target.
-func (r *restorer) explainNoBase(all []archive.Backup) string {
-	switch {
-	case len(all) == 0:
-		return "the archive has no backup; run replctl backup create"
-	case r.isAfterTarget(all[0]):
-		return fmt.Sprintf("it is before the earliest recovery point, %s (LSN %d of epoch %d)",
-			all[0].RecoveryTime().UTC().Format(time.RFC3339Nano), all[0].Position.LSN, all[0].Position.Epoch)
+// checkEnd refuses a path that ends before the target, or before a damaged backup that it stands in
+// for. A backup can be ahead of the archived log.
+func (r *restorer) checkEnd(b archive.Base, path []archive.ReplayStep) error {
+	end := b.Position
+	if len(path) > 0 {
+		end = path[len(path)-1].End
+		end.LSN = archive.PathEnd(path, b.Position)
 	}
-	return "the archived log does not lead to it; run replctl backup check"
+	for _, newer := range b.Damaged {
+		if newer.Position.Ahead(end) {
+			proceed := "--backup " + b.ID
+			if b.IsEmpty() {
+				proceed = fmt.Sprint("--to-lsn ", end.LSN)
+			}
+			return fmt.Errorf("%w: %s cannot be read, and the rest of the archive ends before it, at LSN %d; to restore that much, use %s",
+				ErrEndsEarly, newer.Describe(), end.LSN, proceed)
+		}
+	}
+	if end.LSN < r.ToLSN {
+		return fmt.Errorf("the archive ends at LSN %d, before LSN %d", end.LSN, r.ToLSN)
+	}
+	return nil
+}
+
+// ErrEndsEarly means that the newest writes are only in a damaged backup.
+var ErrEndsEarly = errors.New("writes would be missing")
+
+// explainNoBase says why no backup leads to the target. earliest is the first backup, if any.
+func (r *restorer) explainNoBase(earliest []archive.Backup) string {
+	if len(earliest) == 0 {
+		return ""
+	}
+	if b := earliest[0]; r.isAfterTarget(b) {
+		return fmt.Sprintf(", which is before the earliest recovery point, %s (LSN %d of epoch %d)",
+			b.RecoveryTime().UTC().Format(time.RFC3339Nano), b.Position.LSN, b.Position.Epoch)
+	}
+	return " (run replctl backup check)"
 }
 
 func (r *restorer) isAfterTarget(b archive.Backup) bool {
@@ -226,8 +264,8 @@ func (r *restorer) replay(ctx context.Context, path []archive.ReplayStep) error 
 	}
 	began := time.Now()
 	target := r.ToLSN
-	if n := len(path); target == 0 && n > 0 {
-		target = path[n-1].End.LSN
+	if target == 0 {
+		target = archive.PathEnd(path, from)
 	}
 	g, gctx := errgroup.WithContext(ctx)
 	batches := make(chan []*wal.Frame, 1)
@@ -251,6 +289,9 @@ func (r *restorer) replay(ctx context.Context, path []archive.ReplayStep) error 
 	})
 	if err := g.Wait(); err != nil {
 		return err
+	}
+	if r.store.Applied().LSN == 0 && r.partialFrame == nil && r.result.Backup == "" {
+		return fmt.Errorf("%w: the target is before the earliest recovery point, the first record of cluster %s", archive.ErrNotFound, r.Of)
 	}
 	if !r.ToTime.IsZero() && !r.passedTarget {
 		r.result.Ends = r.result.Time
@@ -297,11 +338,14 @@ func (r *restorer) readFrameBatches(ctx context.Context, path []archive.ReplaySt
 // this node is a voter.
 func (r *restorer) initLogAndEpoch(ctx context.Context, id datadir.Identity) error {
 	at := r.store.Applied()
+	if r.partialFrame != nil {
+		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // the target is in the first frame of the log
+	}
 	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, "wal"), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()}, Logger: r.Logger})
 	if err != nil {
 		return err
 	}
-	err = log.Reset(at, wal.SaveOptions{})
+	err = log.Reset(r.store.Applied(), wal.SaveOptions{})
 	if err == nil && r.partialFrame != nil {
 		err = r.applyPartialFrame(log, at)
 	}

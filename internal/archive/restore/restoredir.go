@@ -34,7 +34,7 @@ const (
 )
 
 // ErrUnfinished means that a directory cannot be opened because a restore into it was interrupted.
-var ErrUnfinished = errors.New("a restore into this directory was interrupted")
+var ErrUnfinished = errors.New("a restore into this directory was interrupted, or left out its group")
 
 // ErrNotEmpty means that the target directory already contains data.
 var ErrNotEmpty = errors.New("directory is not empty")
@@ -60,19 +60,20 @@ func (r *restorer) path(names ...string) string {
 	return filepath.Join(r.Dir, filepath.Join(names...))
 }
 
-// createStaging refuses existing data, unless Force is set or an interrupted restore is repeated.
+// createStaging creates the folder in which the copy is built.
 func (r *restorer) createStaging() error {
 	fs := vfs.Default
 	existing, err := r.entriesToReplace()
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case len(existing) == 0:
+	}
+	if err := r.refuseExisting(existing); err != nil {
+		return err
+	}
+	if len(existing) == 0 {
 		if err := durable.MakeDir(fs, r.path(datadir.Restoring)); err != nil {
 			return err
 		}
-	case !r.Force && !durable.Exists(fs, r.path(datadir.Restoring)):
-		return fmt.Errorf("%s: %w: it contains %s; restore into an empty directory, or use --force to move the existing data aside", r.Dir, ErrNotEmpty, existing[0])
 	}
 	if err := os.RemoveAll(r.path(datadir.Staging)); err != nil {
 		return err
@@ -196,4 +197,49 @@ func (r *restorer) moveAside(names []string, targetFile string) error {
 		return err
 	}
 	return errors.Join(os.Remove(targetFile), durable.SyncDir(fs, filepath.Dir(targetFile)))
+}
+
+// MarkOmitted keeps a node from serving an empty state in the data directory of a group that has
+// not been restored (R26). It leaves a directory with data alone.
+func MarkOmitted(dir string) error {
+	r := restorer{Options: Options{Dir: dir}}
+	if err := durable.MakeDir(vfs.Default, dir); err != nil {
+		return err
+	}
+	if existing, err := r.entriesToReplace(); err != nil || len(existing) > 0 {
+		return err
+	}
+	return durable.MakeDir(vfs.Default, r.path(datadir.Restoring))
+}
+
+// CheckDir returns [ErrNotEmpty] if [Run] would refuse o.Dir. It changes nothing.
+func CheckDir(o Options) error {
+	r := restorer{Options: o}
+	existing, err := r.entriesToReplace()
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return r.refuseExisting(existing)
+}
+
+// refuseExisting refuses existing data, unless Force is set or an interrupted restore is repeated.
+func (r *restorer) refuseExisting(existing []string) error {
+	if len(existing) == 0 || r.Force || durable.Exists(vfs.Default, r.path(datadir.Restoring)) || r.isUnusedRestore(existing) {
+		return nil
+	}
+	return fmt.Errorf("%s: %w: it contains %s; restore into an empty directory, or use --force to move the existing data aside",
+		r.Dir, ErrNotEmpty, existing[0])
+}
+
+// isUnusedRestore reports whether the directory of an additional group holds the result of a
+// restore for this node, which no node has opened. The restore of a whole node leaves that, also if
+// it is interrupted, and the group may then be restored again.
+func (r *restorer) isUnusedRestore(existing []string) bool {
+	if filepath.Base(filepath.Clean(r.Dir)) != datadir.GroupDirPrefix+r.Group || len(existing) != 2 {
+		return false // a node adds its event journal to the identity and the group
+	}
+	id, err := datadir.ReadIdentity(vfs.Default, r.Dir)
+	return err == nil && id.Cluster == r.Cluster && id.Node == r.Node
 }

@@ -28,8 +28,9 @@ func TestRestoreToTimeWithWrongClock(t *testing.T) {
 		if _, err := ar.CreateBackup(t.Context(), src, nil); err != nil {
 			t.Fatal(err)
 		}
-		r := restorer{Options: Options{Archive: ar, ToTime: now.Add(time.Minute), Progress: func(string, float64) {}}, dir: t.TempDir()}
-		if _, err := r.fetchBaseBackup(t.Context()); errors.Is(err, archive.ErrNotFound) != late {
+		// The backup has no files, so a restore that uses it finds it damaged.
+		o := Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToTime: now.Add(time.Minute)}
+		if _, err := Run(t.Context(), o); errors.Is(err, archive.ErrNotFound) != late || errors.Is(err, archive.ErrDamaged) == late {
 			t.Errorf("late %t: %v", late, err)
 		}
 	}

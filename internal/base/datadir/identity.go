@@ -71,22 +71,34 @@ func OpenIdentity(fs vfs.FS, dir, cluster, node string, now time.Time) (id Ident
 	return id, false, nil
 }
 
+// ReadIdentity returns the identity of a directory. It modifies nothing.
+func ReadIdentity(fs vfs.FS, dir string) (Identity, error) {
+	id, _, err := readIdentityFile(fs, identityPath(fs, dir))
+	return id, err
+}
+
+func readIdentityFile(fs vfs.FS, path string) (id Identity, raw []byte, err error) {
+	f, err := fs.Open(path)
+	if err != nil {
+		return id, nil, err
+	}
+	defer f.Close()
+	if raw, err = io.ReadAll(io.LimitReader(f, 2*identitySlot+1)); err != nil {
+		return id, nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	if id, err = decodeIdentity(raw); err != nil {
+		return id, nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return id, raw, nil
+}
+
 // CheckIdentity verifies both copies in the identity file and returns a description of the owner.
 // It modifies nothing.
 func CheckIdentity(fs vfs.FS, dir string) (string, error) {
 	path := identityPath(fs, dir)
-	f, err := fs.Open(path)
+	id, raw, err := readIdentityFile(fs, path)
 	if err != nil {
 		return "", err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, 2*identitySlot+1))
-	if err != nil {
-		return "", fmt.Errorf("read %s: %w", path, err)
-	}
-	id, err := decodeIdentity(raw)
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	if want, err := encodeIdentity(id); err != nil || !bytes.Equal(raw, want) {
 		return "", fmt.Errorf("%s: %w: one of the two copies is damaged, the other one is used", path, ErrIdentity)

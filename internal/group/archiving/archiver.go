@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +32,9 @@ type ArchiveOptions struct {
 	// CandidateWait is how long a blank node waits for a candidate to become active. After that, it
 	// replicates from the candidate instead of seeding from the archive. Default 1 s.
 	CandidateWait time.Duration
+	// FinishTimeout limits the upload of the rest of the log at a shutdown. Default and maximum 8
+	// s.
+	FinishTimeout time.Duration
 }
 
 // Enabled reports whether an archive is configured.
@@ -41,9 +43,11 @@ func (o ArchiveOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
 // EnsureDefaults fills in the fields that are zero.
 func (o *ArchiveOptions) EnsureDefaults() {
 	o.Interval, o.Role, o.Seed, o.CandidateWait = cmp.Or(o.Interval, 10*time.Second), cmp.Or(o.Role, "active"), cmp.Or(o.Seed, "active"), cmp.Or(o.CandidateWait, time.Second)
+	o.FinishTimeout = min(cmp.Or(o.FinishTimeout, defaultFinishTimeout), defaultFinishTimeout)
 }
 
-func NewArchiver(o Options) *Archiver { return &Archiver{o: o} }
+// NewArchiver returns an Archiver that does nothing until it is run.
+func NewArchiver(o Options) *Archiver { return &Archiver{o: o, gapFound: make(chan struct{}, 1)} }
 
 // AlarmArchive is raised while the archive cannot be written or has a gap.
 const AlarmArchive = "archive"
@@ -55,10 +59,11 @@ const AlarmArchive = "archive"
 // It never blocks writes, because it reads the log as a standby does. While the archive is
 // unavailable, the log is retained within the same budget as for standbys. Records that are trimmed
 // before they are archived leave a gap, which is reported until a backup closes it.
-
 type Archiver struct {
-	o     Options
-	owned atomic.Bool // the archive is known to belong to this history; see inspect
+	o        Options
+	owned    atomic.Bool   // the archive is known to belong to this history; see listAndCheckOwner
+	gapFound chan struct{} // capacity 1
+	overdue  *overdueTimer // owned by Run
 
 	mu struct {
 		sync.Mutex
@@ -70,6 +75,10 @@ type Archiver struct {
 		since  time.Time // when the failures began
 		looked time.Time // when backups were last listed
 		last   admin.LastBackup
+
+		// See duty.
+		onDuty, stopping bool
+		owed             wal.LSN
 	}
 }
 
@@ -91,30 +100,24 @@ func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	return ar, nil
 }
 
-// shouldArchive reports whether this node should archive the log now.
-func (a *Archiver) shouldArchive() bool {
-	switch a.o.Archive.Role {
-	case "active":
-		return a.o.Host.Active()
-	case "standby":
-		return !a.o.Host.Active()
-	}
-	return true
-}
-
-// Timeout of one attempt, and backoff between attempts.
+// Backoff between attempts.
 const (
-	archiveTimeout    = 2 * time.Minute
 	minArchiveBackoff = time.Second
 	maxArchiveBackoff = 30 * time.Second
 )
 
-// Run archives the log until ctx is done. It reports errors in the status and retries.
+// Run archives the log until ctx is done, and then uploads the rest. It reports errors in the
+// status and retries.
 func (a *Archiver) Run(ctx context.Context) error {
 	if !a.o.Archive.Enabled() {
 		<-ctx.Done()
 		return nil
 	}
+	a.overdue = startOverdueTimer(a.o.Archive.Interval+overdueMargin, func(limit time.Duration) {
+		a.setFailure(fmt.Errorf("nothing has been uploaded for %s: the store hangs or is too slow", limit))
+	})
+	defer a.overdue.stop()
+	defer a.finish(ctx)
 	wait := minArchiveBackoff
 	for ctx.Err() == nil {
 		err := a.archiveLog(ctx)
@@ -140,6 +143,14 @@ func (a *Archiver) Run(ctx context.Context) error {
 
 // recordResult updates the status and the alarm with the result of an attempt.
 func (a *Archiver) recordResult(err error) {
+	a.overdue.reset()
+	if owed := a.describeOwed(); err != nil && owed != "" {
+		err = fmt.Errorf("%w; this node has yet to upload %s", err, owed)
+	}
+	a.setFailure(err)
+}
+
+func (a *Archiver) setFailure(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -154,28 +165,29 @@ func (a *Archiver) recordResult(err error) {
 	case err != nil:
 		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("log archiving has been failing since %s: %v", a.mu.since.UTC().Format(time.RFC3339), err))
 	case a.mu.gap != 0:
-		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("the archive is missing records up to LSN %d, so later points in time cannot be restored; run replctl backup create", a.mu.gap))
+		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("the archive is missing records up to LSN %d, so later points in time cannot be restored until a backup is complete; if none is in progress, run replctl backup create", a.mu.gap))
 	default:
 		a.o.Alarms.Clear(AlarmArchive)
 	}
 }
 
 // archiveLog uploads the log from the end of the archive until this node has nothing more to do or
-// an error occurs.
+// an error occurs. It also returns nil if the end of the archive must be found again.
 func (a *Archiver) archiveLog(ctx context.Context) error {
-	if !a.shouldArchive() || a.o.Store.Blank() {
-		a.mu.Lock()
-		a.mu.gap = 0 // the node that archives now detects the gap itself
-		a.mu.Unlock()
+	if !a.hasWork() || a.o.Store.Blank() {
+		a.SetGap(0) // the node that archives now detects the gap itself
 		return nil
 	}
 	ar, err := a.ensureOpen(ctx)
 	if err != nil {
 		return err
 	}
-	at, err := a.findResumePosition(ctx, ar)
+	at, listed, err := a.resume(ctx, ar)
 	if err != nil {
 		return err
+	}
+	if at.LSN >= a.o.Committed.LSN() {
+		a.recordResult(nil)
 	}
 	r, err := a.o.Store.Log.NewReader(at.LSN)
 	if err != nil {
@@ -183,34 +195,28 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 	}
 	defer r.Close()
 	var next *wal.Frame // read, and not committed yet
-	for ctx.Err() == nil && a.shouldArchive() {
+	for ctx.Err() == nil && a.hasWork() {
 		frames, err := a.collectFrames(ctx, r, &next)
 		if errors.Is(err, wal.ErrDiverged) || errors.Is(err, wal.ErrTrimmed) {
-			return nil // the next attempt finds the position again
+			return nil
 		}
 		if err != nil || len(frames) == 0 {
 			return err
 		}
-		if err := a.uploadFrames(ctx, ar, frames); err != nil {
+		if rival, err := a.hasRival(ctx, ar, frames[0].First, listed); rival || err != nil {
 			return err
 		}
+		if err := a.claimOwnership(ctx, ar); err != nil {
+			return err
+		}
+		c, err := ar.PutFrames(ctx, frames)
+		if err != nil {
+			return err
+		}
+		a.setPosition(c.End)
 		a.recordResult(nil)
 	}
-	return nil
-}
-
-func (a *Archiver) uploadFrames(ctx context.Context, ar *archive.Archive, frames []*wal.Frame) error {
-	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
-	defer cancel()
-	if err := a.claimOwnership(ctx, ar); err != nil {
-		return err
-	}
-	c, err := ar.PutFrames(ctx, frames)
-	if err != nil {
-		return err
-	}
-	a.setPosition(c.End)
-	return nil
+	return ctx.Err()
 }
 
 func (a *Archiver) setPosition(to wal.Position) {
@@ -220,7 +226,7 @@ func (a *Archiver) setPosition(to wal.Position) {
 }
 
 // collectFrames collects committed frames until they fill a chunk or the oldest is Interval old. It
-// returns none if this node is no longer responsible for archiving.
+// does not wait once this node's duty has ended.
 func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.Frame) ([]*wal.Frame, error) {
 	var frames []*wal.Frame
 	size := int64(0)
@@ -247,15 +253,18 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 		if len(frames) > 0 && max(time.Since(frames[0].Time), time.Since(began)) >= a.o.Archive.Interval {
 			break
 		}
+		if current, _ := a.duty(); !current {
+			break
+		}
+		a.pollBackups(ctx)
+		if len(frames) == 0 && a.overdue.reset() {
+			a.recordResult(nil)
+		}
 		select {
 		case <-t.C:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		if !a.shouldArchive() {
-			return nil, nil
-		}
-		a.pollBackups(ctx)
 	}
 	if err := r.Err(); err != nil { // the collected frames may have been truncated since
 		return nil, err
@@ -263,113 +272,33 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 	return frames, nil
 }
 
-// findResumePosition returns the newest archived position that is in this node's log and from which
-// the archive reaches back to a backup or to the first record. Missing ranges are thus archived
-// again if the log still has them. Otherwise they are reported as a gap.
-func (a *Archiver) findResumePosition(ctx context.Context, ar *archive.Archive) (wal.Position, error) {
-	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
-	defer cancel()
-	chunks, all, err := a.listAndCheckOwner(ctx, ar)
-	if err != nil {
-		return wal.Position{}, err
-	}
-	a.recordBackups(all...)
-	start, backup := a.o.Store.Log.Start(), a.newestBackup(all).LSN
-	at, gap := start, start.LSN // used if no archived position is in this log
-	for limit := a.o.Store.Log.End().LSN; ; {
-		archived := a.lastArchived(chunks, limit)
-		if archived == (wal.Position{}) {
-			break
-		}
-		behind := archive.ContiguousAfter(chunks, archived)
-		if behind <= backup {
-			at, gap = archived, 0
-			break
-		}
-		if at == start {
-			at, gap = archived, behind
-		}
-		limit = behind - 1
-	}
-	if start == (wal.Position{}) && gap != 0 { // this log has every record
-		at, gap = start, 0
-	}
-	if gap <= backup {
-		gap = 0
-	}
-	a.SetGap(gap)
-	a.setPosition(at)
-	return at, nil
-}
-
 // SetGap records that the archive lacks the records up to lsn, until a backup closes the gap. Zero
-// means no gap.
+// means no gap. A new gap makes [Archiver.RunSchedule] take that backup.
 func (a *Archiver) SetGap(lsn wal.LSN) {
 	a.mu.Lock()
-	defer a.mu.Unlock()
+	found := lsn > a.mu.gap
 	a.mu.gap = lsn
-}
-
-// newestBackup returns the position of the newest backup that may belong to this log's history.
-func (a *Archiver) newestBackup(all []archive.Backup) (at wal.Position) {
-	for _, b := range all {
-		if p := b.Position; p.LSN > at.LSN && (p.LSN < a.o.Store.Log.Start().LSN || a.o.Store.OnLocalLog(p)) {
-			at = p
+	a.mu.Unlock()
+	if found {
+		select {
+		case a.gapFound <- struct{}{}:
+		default:
 		}
 	}
-	return at
-}
-
-// lastArchived returns the newest archived position up to limit that is in this log, or zero if
-// there is none.
-func (a *Archiver) lastArchived(chunks []archive.Chunk, limit wal.LSN) (at wal.Position) {
-	start := a.o.Store.Log.Start().LSN
-	for _, c := range slices.Backward(chunks) {
-		if c.End.LSN > at.LSN && c.End.LSN >= start && c.End.LSN <= limit && a.o.Store.OnLocalLog(c.End) {
-			at = c.End
-		}
-	}
-	return at
-}
-
-// listChunks lists the archived log. It rejects an archive of another history, such as that of an
-// earlier cluster of the same name, because a restore might prefer its backups. An archive is
-// foreign if it starts with a different record in the same epoch, or if it has records of this
-// active's epoch or a later one that the active does not have.
-func (a *Archiver) listChunks(ctx context.Context, ar *archive.Archive, backups []archive.Backup) ([]archive.Chunk, error) {
-	all, err := ar.Chunks(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("list the archive: %w", err)
-	}
-	newest := newestPosition(archivedPositions(all, backups))
-	first, _ := a.o.Store.Log.FrameAt(1) // nil when it was trimmed, or is not written yet
-	foreign := false
-	for _, c := range all {
-		if c.First == 1 && first != nil && !a.o.Store.OnLocalLog(c.End) && !foreign {
-			err := ar.ReadChunk(ctx, c, func(f *wal.Frame) error {
-				foreign = f.Epoch == first.Epoch && f.Hash != first.Hash
-				return archive.ErrStop
-			})
-			if !errors.Is(err, archive.ErrStop) {
-				return nil, fmt.Errorf("read the archive: %w", err)
-			}
-		}
-	}
-	epoch := a.o.Fence.Epoch()
-	if foreign || a.o.Host.Active() && (newest.Epoch > epoch || newest.Epoch == epoch && newest.LSN >= a.o.Store.Log.Start().LSN && !a.o.Store.OnLocalLog(newest)) {
-		return nil, fmt.Errorf("the archive holds another history of a cluster named %s, up to %s, while this cluster is in epoch %d; set a different archive.url, or move the old archive away", a.o.Cluster, newest, epoch)
-	}
-	return all, nil
 }
 
 // FirstNeededLSN returns the first LSN that the log must retain for archiving. Until the archive's
 // position is known, that is the whole log.
 func (a *Archiver) FirstNeededLSN() (wal.LSN, bool) {
-	if !a.o.Archive.Enabled() || !a.shouldArchive() {
+	if !a.o.Archive.Enabled() {
 		return 0, false
 	}
+	current := a.shouldArchive()
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if !current && !a.mu.onDuty && a.mu.owed == 0 {
+		return 0, false
+	}
 	if !a.mu.known {
 		return a.o.Store.Log.Start().LSN + 1, true
 	}
@@ -412,14 +341,18 @@ func (a *Archiver) pollBackups(ctx context.Context) {
 	if ar == nil || !due {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
-	defer cancel()
 	all, err := ar.Backups(ctx)
 	if err != nil {
 		a.o.Logger.Info("failed to list backups", "error", err)
 	}
 	a.recordBackups(all...)
 	a.closeGap(a.newestBackup(all))
+	if notes, notesErr := ar.Notes(ctx); err == nil && notesErr == nil {
+		if gap := a.openGap(notes, all); gap > a.Status().Gap { // found by replctl backup check
+			a.SetGap(gap)
+			a.recordResult(nil)
+		}
+	}
 }
 
 // maxBackupClockSkew is how far in the future the newest backup may be dated. A later date would
@@ -450,6 +383,6 @@ func (a *Archiver) closeGap(at wal.Position) {
 	failed := a.mu.failed
 	a.mu.Unlock()
 	if closed {
-		a.recordResult(failed)
+		a.setFailure(failed)
 	}
 }

@@ -4,23 +4,36 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"repld/internal/archive"
 	"repld/internal/base/secret"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
 )
 
 // Backup uploads a checkpoint of this node's state to the archive without blocking writes.
 func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
 	began := time.Now()
+	if a.o.Store.Blank() {
+		return admin.BackupResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(
+			"node %s has no data to back up: wait until it is seeded, or name another node", a.o.Node)}
+	}
 	ar, err := a.ensureOpen(ctx)
 	if err != nil {
 		return admin.BackupResult{}, err
 	}
-	if _, _, err := a.listAndCheckOwner(ctx, ar); err != nil {
+	listed, err := a.listAndCheckOwner(ctx, ar)
+	if err != nil {
 		return admin.BackupResult{}, err
+	}
+	if err := a.checkBranch(listed); err != nil && !req.AllowDataLoss {
+		return admin.BackupResult{}, &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
+	} else if err != nil {
+		a.o.Events.Record(events.Snapshot, "an operator made restores follow this node instead of the end of the archive",
+			slog.Any("end", newestPosition(listed.positions())))
 	}
 	if err := a.claimOwnership(ctx, ar); err != nil {
 		return admin.BackupResult{}, err
@@ -49,7 +62,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	} else if err != nil {
 		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
 	}
-	src := archive.BackupSource{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note}
+	src := archive.BackupSource{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note, Protect: req.Protect}
 	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil {
 		// Fails if the log starts at this position.
 		src.Written = t.UTC()

@@ -20,8 +20,8 @@ func (a *Archiver) HasHistory(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if chunks, err := ar.Chunks(ctx); err != nil || len(chunks) > 0 {
-		return len(chunks) > 0, err
+	if found, err := ar.HasChunks(ctx); found || err != nil {
+		return found, err
 	}
 	backups, err := ar.Backups(ctx)
 	return len(backups) > 0, err

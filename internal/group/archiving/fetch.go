@@ -68,3 +68,6 @@ func (o *Options) openArchive(ctx context.Context) (*archive.Archive, error) {
 	a := o.Archive
 	return archive.Open(ctx, archive.Options{URL: a.URL, KeyFile: a.KeyFile, Cluster: o.Cluster, Group: o.Group, Rate: a.Rate, Store: a.Store})
 }
+
+// warnOfBackup is the Warn function of [archive.BaseOptions].
+func (o *Options) warnOfBackup(err error) { o.Logger.Warn("problem with a backup", "error", err) }

@@ -8,6 +8,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/alarms"
+	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
 	"repld/internal/operate/events"
@@ -27,6 +28,8 @@ type Options struct {
 
 	// HistoryID returns the id of this node's history, "" while it is not known.
 	HistoryID func() string
+	// History describes the epochs of this node's log, and the consent to data loss in them.
+	History func() origin.History
 
 	ApplyDelay time.Duration // of this node
 	Store      *store.Store

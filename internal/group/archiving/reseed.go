@@ -1,6 +1,7 @@
 package archiving
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,13 +58,13 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 	began := time.Now()
 	out := admin.ReseedResult{Node: s.o.Node, From: active}
 	if req.Archive {
-		b, at, err := s.stateFromArchive(ctx, emit)
+		b, at, err := s.stateFromArchive(ctx, req.Backup, emit)
 		switch {
 		case err == nil:
 			out.From, out.Backup, out.Position = SeedArchive, b.ID, at
 		case errors.Is(err, store.ErrRewind), ctx.Err() != nil:
 			return out, err
-		case req.Only:
+		case req.Only, req.Backup != "":
 			return refused("the archive cannot be used: %v", err)
 		default:
 			out.Note = fmt.Sprintf("the archive cannot be used: %v", err)
@@ -106,41 +107,31 @@ func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error
 }
 
 // stateFromArchive replaces the state with one built from the newest backup that matches this
-// node's log. After any error other than store.ErrRewind, nothing has changed.
-func (s *Seeder) stateFromArchive(ctx context.Context, emit func(admin.Event)) (archive.Backup, wal.Position, error) {
-	ctx, alive, stop := withStallTimeout(ctx)
-	defer stop()
+// node's log, or from the one with the given id. After any error other than store.ErrRewind,
+// nothing has changed.
+func (s *Seeder) stateFromArchive(ctx context.Context, id string, emit func(admin.Event)) (used archive.Backup, at wal.Position, err error) {
 	limit, err := s.maxReseedLSN()
 	if err != nil {
-		return archive.Backup{}, wal.Position{}, err
+		return used, at, err
 	}
 	// The new state continues from the start of the log.
 	s.retainLog(max(s.o.Store.Log.Start().LSN, 1))
 	defer s.retainLog(0)
 	ar, err := s.o.openArchive(ctx)
 	if err != nil {
-		return archive.Backup{}, wal.Position{}, seedStallOrErr(ctx, err)
+		return used, at, err
 	}
-	all, bad := ar.Backups(ctx)
-	if _, err := ar.MatchHistoryID(ctx, s.o.HistoryID(), all...); err != nil {
-		return archive.Backup{}, wal.Position{}, seedStallOrErr(ctx, err)
-	}
-	chunks, err := ar.Chunks(ctx)
-	if err != nil {
-		return archive.Backup{}, wal.Position{}, seedStallOrErr(ctx, err)
-	}
-	why := []error{bad}
-	for _, b := range s.candidateBackups(all) {
-		at, err := s.stateFromBackup(ctx, ar, b, chunks, limit, alive, emit)
+	var fatal error
+	err = ar.TryBackups(ctx, s.baseOptions(id), func(b archive.Base) (err error) {
+		used = b.Backup
+		at, err = s.stateFromBackup(ctx, ar, b.Backup, b.Chunks, limit, emit)
 		if err == nil || errors.Is(err, store.ErrRewind) || ctx.Err() != nil {
-			return b, at, seedStallOrErr(ctx, err)
+			fatal = err
+			return nil
 		}
-		why = append(why, fmt.Errorf("backup %s: %w", b.ID, err))
-	}
-	if len(all) == 0 {
-		why = append(why, fmt.Errorf("there is no backup of %s", s.o.Cluster))
-	}
-	return archive.Backup{}, wal.Position{}, fmt.Errorf("%w: %w", errNoSeed, errors.Join(why...))
+		return fmt.Errorf("%w: %w", archive.ErrUnusable, err) // nothing has changed, so any other may be tried
+	})
+	return used, at, cmp.Or(fatal, err)
 }
 
 // maxReseedLSN returns the highest LSN that a new state may have. That is the committed LSN (R7)
@@ -164,7 +155,7 @@ func (s *Seeder) retainLog(lsn wal.LSN) {
 
 // stateFromBackup builds a state from one backup and replaces the current state with it. It returns
 // the position of the new state.
-func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, limit wal.LSN, alive func(), emit func(admin.Event)) (at wal.Position, err error) {
+func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, limit wal.LSN, emit func(admin.Event)) (at wal.Position, err error) {
 	path, err := s.planRollForward(b, chunks, limit)
 	if err != nil {
 		return at, err
@@ -179,7 +170,6 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 	emit(admin.Event{Message: fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize())})
 	done, last := int64(0), time.Now()
 	r, _, err := s.o.fetchBackup(ctx, ar, b, store.IncomingBackup, func(n int64) {
-		alive()
 		if done += n; time.Since(last) > 200*time.Millisecond || done == b.TotalSize() {
 			last = time.Now()
 			emit(admin.Event{Message: fmt.Sprintf("%d of %d bytes", done, b.TotalSize()), Percent: 100 * float64(done) / float64(max(b.TotalSize(), 1))})
@@ -191,7 +181,7 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 	if err := r.Complete(part); err != nil {
 		return at, err
 	}
-	if at, err = s.rollForward(ctx, ar, b, path, part, alive); err != nil {
+	if at, err = s.rollForward(ctx, ar, b, path, part); err != nil {
 		return at, err
 	}
 	before := s.o.Store.State.Applied()
@@ -250,7 +240,7 @@ const (
 
 // rollForward applies archived frames to the state in dir until it reaches the start of this node's
 // log.
-func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive.Backup, path []archive.ReplayStep, dir string, alive func()) (at wal.Position, err error) {
+func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive.Backup, path []archive.ReplayStep, dir string) (at wal.Position, err error) {
 	if at, err = kv.ReadPosition(s.o.FS, dir); err != nil || at != b.Position {
 		return at, errors.Join(fmt.Errorf("%w: the files hold %s, not %s", archive.ErrDamaged, at, b.Position), err)
 	}
@@ -265,7 +255,6 @@ func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive
 	start := s.o.Store.Log.Start().LSN
 	batches := wal.Batches{MaxBytes: batchBytes, MaxFrames: batchFrames, Take: st.Apply}
 	err = ar.WalkFrames(ctx, path, at, func(f *wal.Frame) error {
-		alive()
 		if f.First > start {
 			return archive.ErrStop
 		}

@@ -1,6 +1,7 @@
 package archiving
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,23 +19,36 @@ const backupRetryInterval = 10 * time.Minute
 
 // RunSchedule takes and expires backups while this node archives the log, until ctx is done. The
 // next backup is due BackupEvery after the newest one in the archive, so restarts and failovers
-// neither delay nor repeat it.
+// neither delay nor repeat it. A gap in the archived log is closed at once, also without a
+// schedule.
 func (a *Archiver) RunSchedule(ctx context.Context) error {
 	o := a.o.Archive
-	if !o.Enabled() || o.BackupEvery == 0 {
+	if !o.Enabled() {
 		<-ctx.Done()
 		return nil
 	}
-	for wait := o.Interval; ; {
+	every := cmp.Or(o.BackupEvery, backupRetryInterval)
+	overdue := startOverdueTimer(2*max(every, time.Hour), func(limit time.Duration) {
+		a.o.Alarms.Raise(AlarmBackup, fmt.Sprintf("no backup has ended for %s: the store hangs or is too slow", limit))
+	})
+	defer overdue.stop()
+	for wait := min(o.Interval, every); ; overdue.reset() {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(min(wait, o.BackupEvery)):
+		case <-time.After(min(wait, every)):
+		case <-a.gapFound:
 		}
 		var err error
-		if s := a.Status(); !s.Archives || s.Archived.LSN == 0 {
+		switch s := a.Status(); {
+		case o.BackupEvery == 0 && (!s.Archives || s.Gap == 0):
+			wait = every
+		case !s.Archives || s.Archived.LSN == 0:
 			wait = o.Interval
-		} else if wait, err = a.maintainBackups(ctx); err != nil && ctx.Err() == nil {
+		default:
+			wait, err = a.maintainBackups(ctx, s.Gap != 0)
+		}
+		if err != nil && ctx.Err() == nil {
 			wait = backupRetryInterval
 			a.o.Alarms.Raise(AlarmBackup, fmt.Sprintf("%v; run replctl backup check", err))
 			continue
@@ -43,24 +57,27 @@ func (a *Archiver) RunSchedule(ctx context.Context) error {
 	}
 }
 
-// maintainBackups takes a backup if one is due, and expires old ones. It returns the time until the
-// next one is due.
-func (a *Archiver) maintainBackups(ctx context.Context) (time.Duration, error) {
+// maintainBackups takes a backup if one is due or there is a gap, and expires old ones. It returns
+// the time until the next one is due.
+func (a *Archiver) maintainBackups(ctx context.Context, gap bool) (time.Duration, error) {
 	ar, all, err := a.listOwnBackups(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("the scheduled backup failed: %w", err)
 	}
 	o, now := a.o.Archive, time.Now()
 	due, policy := nextBackup(all, o.BackupEvery, now), retention(all, o.BackupEvery, o.Retain, now)
-	if !due.After(now) {
+	if gap || !due.After(now) {
 		req := admin.BackupRequest{Note: "scheduled"}
+		if gap {
+			req.Note = "after a gap in the log"
+		}
 		if _, err := a.Backup(ctx, req, func(admin.Event) {}); err != nil {
 			return 0, fmt.Errorf("the scheduled backup failed: %w", err)
 		}
-		due = time.Now().Add(o.BackupEvery)
+		due = time.Now().Add(cmp.Or(o.BackupEvery, backupRetryInterval))
 		policy.Keep++
 	}
-	if o.Retain > 0 {
+	if o.Retain > 0 && o.BackupEvery > 0 {
 		expired, err := ar.Expire(ctx, policy)
 		if err != nil {
 			return 0, fmt.Errorf("backups beyond archive.retain were not deleted: %w", err)
@@ -68,20 +85,24 @@ func (a *Archiver) maintainBackups(ctx context.Context) (time.Duration, error) {
 		if len(expired.Backups) > 0 {
 			a.o.Logger.Info("backups expired", "ids", expired.Backups, "bytes", expired.Bytes)
 		}
+		if len(expired.Damaged) > 0 {
+			return 0, fmt.Errorf("the manifest %s is damaged", expired.Damaged[0])
+		}
 	}
 	return time.Until(due), nil
 }
 
 // listOwnBackups fails for the archive of another history, from which nothing may expire (R23).
 func (a *Archiver) listOwnBackups(ctx context.Context) (*archive.Archive, []archive.Backup, error) {
-	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
-	defer cancel()
 	ar, err := a.ensureOpen(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	_, all, err := a.listAndCheckOwner(ctx, ar)
-	return ar, all, err
+	l, err := a.listAndCheckOwner(ctx, ar)
+	if err == nil {
+		err = a.checkBranch(l)
+	}
+	return ar, l.backups, err
 }
 
 // nextBackup returns when a backup is due. It ignores backups that a wrong clock has dated far in

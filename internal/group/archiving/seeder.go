@@ -63,8 +63,6 @@ const (
 	// files are not downloaded again.
 	seedAttempts   = 3
 	seedRetryDelay = 500 * time.Millisecond
-	// seedStallTimeout is how long the archive may deliver no data (R12).
-	seedStallTimeout = time.Minute
 )
 
 var (
@@ -73,7 +71,6 @@ var (
 	// errSeedSkipped means that the source is a candidate. Its epoch starts only after an ack, for
 	// which it may need this node, so this node replicates from it directly.
 	errSeedSkipped = errors.New("seeding from the archive was skipped to replicate from a candidate")
-	errSeedStall   = fmt.Errorf("no data received from the archive for %s", seedStallTimeout)
 )
 
 // BeforeStream runs before each log stream and seeds the node if necessary. It returns nil if the
@@ -110,7 +107,7 @@ func (s *Seeder) seedWithRetry(ctx context.Context, active string) (err error) {
 		if err = s.seed(ctx, active); err == nil || ctx.Err() != nil || attempt == seedAttempts {
 			return err
 		}
-		for _, lasting := range []error{errSeedLater, errSeedSkipped, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrForeign, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, errNoSeed} {
+		for _, lasting := range []error{errSeedLater, errSeedSkipped, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrForeign, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, archive.ErrNoBase} {
 			if errors.Is(err, lasting) {
 				return err
 			}
@@ -202,9 +199,6 @@ func (s *Seeder) FirstNeededLSN() (wal.LSN, bool) {
 	return s.mu.held, s.mu.held > 0
 }
 
-// errNoSeed means that no backup is usable.
-var errNoSeed = errors.New("no backup can be used")
-
 // seed installs the newest usable backup on this blank node and appends the archived log. It can be
 // called again after an interruption at any point.
 func (s *Seeder) seed(ctx context.Context, active string) error {
@@ -217,18 +211,16 @@ func (s *Seeder) seed(ctx context.Context, active string) error {
 		return s.waitOrSkip(epoch)
 	}
 	s.updateStatus(func(x *admin.SeedStatus) { x.From, x.Running = SeedArchive, true })
-	ctx, alive, stop := withStallTimeout(ctx)
-	defer stop()
 	ar, err := s.o.openArchive(ctx)
 	if err != nil {
-		return seedStallOrErr(ctx, err)
+		return err
 	}
 	if s.o.Store.Blank() {
-		if err := s.installNewestBackup(ctx, ar, epoch, st, alive); err != nil {
-			return seedStallOrErr(ctx, err)
+		if err := s.installNewestBackup(ctx, ar, epoch, st); err != nil {
+			return err
 		}
 	}
-	return seedStallOrErr(ctx, s.appendArchivedLog(ctx, ar, epoch, alive))
+	return s.appendArchivedLog(ctx, ar, epoch)
 }
 
 // waitOrSkip decides whether to wait for a candidate or replicate from it. The candidate gets
@@ -246,59 +238,24 @@ func (s *Seeder) waitOrSkip(epoch wal.Epoch) error {
 	return errSeedSkipped
 }
 
-// withStallTimeout returns a context that is canceled when alive has not been called for
-// seedStallTimeout.
-func withStallTimeout(ctx context.Context) (_ context.Context, alive, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	t := time.AfterFunc(seedStallTimeout, func() { cancel(errSeedStall) })
-	return ctx, func() { t.Reset(seedStallTimeout) }, func() {
-		t.Stop()
-		cancel(nil)
-	}
-}
-
-// seedStallOrErr returns errSeedStall if a stall caused err, and otherwise err.
-func seedStallOrErr(ctx context.Context, err error) error {
-	if err != nil && errors.Is(context.Cause(ctx), errSeedStall) {
-		return errSeedStall
-	}
-	return err
-}
-
 // installNewestBackup makes the newest usable backup this node's state.
-func (s *Seeder) installNewestBackup(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, active admin.NodeStatus, alive func()) error {
-	all, bad := ar.Backups(ctx)
-	if _, err := ar.MatchHistoryID(ctx, s.o.HistoryID(), all...); err != nil {
-		return err
-	}
-	chunks, err := ar.Chunks(ctx)
-	if err != nil {
-		return err
-	}
-	why := []error{bad}
-	for _, b := range s.candidateBackups(all) {
-		if err := checkBackupUsable(ctx, ar, b, chunks, active); err != nil {
-			why = append(why, err)
-			continue
-		}
-		err := s.installBackup(ctx, ar, b, epoch, alive)
-		if err == nil || !errors.Is(err, archive.ErrDamaged) && !errors.Is(err, archive.ErrNotFound) {
+func (s *Seeder) installNewestBackup(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, active admin.NodeStatus) error {
+	return ar.TryBackups(ctx, s.baseOptions(""), func(b archive.Base) error {
+		if err := checkBackupUsable(ctx, ar, b.Backup, b.Chunks, active); err != nil {
 			return err
 		}
-		s.o.Logger.Warn("backup not used for seeding", "backup", b.ID, "error", err)
-		why = append(why, fmt.Errorf("backup %s: %w", b.ID, err))
-	}
-	if len(all) == 0 {
-		why = append(why, fmt.Errorf("there is no backup of %s", s.o.Cluster))
-	}
-	return fmt.Errorf("%w: %w", errNoSeed, errors.Join(why...))
+		return s.installBackup(ctx, ar, b.Backup, epoch)
+	})
 }
 
-// candidateBackups orders backups by descending position. For a lagged standby it returns only
-// backups older than the delay, if there are any, to preserve the delay.
+// baseOptions selects the backups of this node's history, or only the one with the given id.
+func (s *Seeder) baseOptions(id string) archive.BaseOptions {
+	return archive.BaseOptions{History: s.o.HistoryID(), ID: id, Filter: s.candidateBackups, Warn: s.o.warnOfBackup}
+}
+
+// candidateBackups returns the backups older than the delay of a lagged standby, if there are any,
+// to preserve the delay. Otherwise it returns all.
 func (s *Seeder) candidateBackups(all []archive.Backup) []archive.Backup {
-	all = slices.Clone(all)
-	slices.Reverse(all)
 	if s.o.ApplyDelay > 0 {
 		old := slices.DeleteFunc(slices.Clone(all), func(b archive.Backup) bool { return time.Since(b.RecoveryTime()) < s.o.ApplyDelay })
 		if len(old) > 0 {
@@ -312,28 +269,23 @@ func (s *Seeder) candidateBackups(all []archive.Backup) []archive.Backup {
 // belongs to another history, or the archived log does not reach the start of the active's log.
 func checkBackupUsable(ctx context.Context, ar *archive.Archive, b archive.Backup, chunks []archive.Chunk, active admin.NodeStatus) error {
 	if b.Position.Epoch > active.Epoch || b.Position.LSN > active.End.LSN {
-		return fmt.Errorf("backup %s is at %s, ahead of the active's log, which ends at %s in epoch %d", b.ID, b.Position, active.End, active.Epoch)
+		return fmt.Errorf("%w: it is at %s, ahead of the active's log, which ends at %s in epoch %d", archive.ErrUnusable, b.Position, active.End, active.Epoch)
 	}
 	path, err := ar.VerifiedReplayPath(ctx, chunks, b.Position, 0, active.Epoch)
 	if err != nil {
-		return fmt.Errorf("backup %s: %w", b.ID, err)
+		return err
 	}
-	end := b.Position.LSN
-	if n := len(path); n > 0 {
-		end = path[n-1].End.LSN
-	}
-	if start := active.Start.LSN; end < start {
-		return fmt.Errorf("with backup %s the archive reaches only LSN %d, but the active's log starts after LSN %d", b.ID, end, start)
+	if end, start := archive.PathEnd(path, b.Position), active.Start.LSN; end < start {
+		return fmt.Errorf("%w: the archive reaches only LSN %d, but the active's log starts after LSN %d", archive.ErrUnusable, end, start)
 	}
 	return nil
 }
 
 // installBackup makes a backup this node's state. The log then starts at the backup's position.
-func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, epoch wal.Epoch, alive func()) error {
+func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, epoch wal.Epoch) error {
 	s.o.Logger.Info("seeding from the archive", "backup", b.ID, "position", b.Position.String(), "bytes", b.TotalSize())
 	s.updateStatus(func(x *admin.SeedStatus) { x.Snapshot, x.Bytes, x.Total = b.ID, 0, b.TotalSize() })
 	r, m, err := s.o.fetchBackup(ctx, ar, b, "incoming", func(n int64) {
-		alive()
 		s.updateStatus(func(x *admin.SeedStatus) { x.Bytes += n })
 	})
 	if err != nil {
@@ -368,7 +320,7 @@ func (s *Seeder) checkEpochUnchanged(ctx context.Context, epoch wal.Epoch) error
 }
 
 // appendArchivedLog appends the archived frames that follow this node's log.
-func (s *Seeder) appendArchivedLog(ctx context.Context, ar *archive.Archive, epoch wal.Epoch, alive func()) error {
+func (s *Seeder) appendArchivedLog(ctx context.Context, ar *archive.Archive, epoch wal.Epoch) error {
 	chunks, err := ar.Chunks(ctx)
 	if err != nil {
 		return err
@@ -385,9 +337,6 @@ func (s *Seeder) appendArchivedLog(ctx context.Context, ar *archive.Archive, epo
 		_, err := s.o.Store.Log.AppendFrames(b)
 		return err
 	}}
-	err = ar.WalkFrames(ctx, path, from, func(f *wal.Frame) error {
-		alive()
-		return batches.Add(f)
-	})
+	err = ar.WalkFrames(ctx, path, from, batches.Add)
 	return errors.Join(err, batches.Flush()) // frames read before an error are valid
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +21,7 @@ type ShipOptions struct {
 	KeyFile string
 	// Cluster that wrote the archive; must differ from this node's (R11).
 	SourceCluster string
+	Backup        string        // id of the backup that seeds this node; default: the newest that is usable
 	Every         time.Duration // poll interval; default 5 s
 	Rate          int64         // bytes/s, 0 = unlimited
 	Store         archive.Store // instead of URL, for tests
@@ -49,6 +49,11 @@ type Shipper struct {
 	o    Options
 	from ShipOptions
 
+	polling chan struct{}    // holds a token during a poll, which owns the next fields
+	source  *archive.Archive // nil until it is opened
+	tail    archive.Tail
+	gapAt   wal.Position // the whole log has been searched for a continuation of this position
+
 	mu struct {
 		sync.Mutex
 		cancel context.CancelFunc
@@ -59,7 +64,10 @@ type Shipper struct {
 	}
 }
 
-func NewShipper(o Options, from ShipOptions) *Shipper { return &Shipper{o: o, from: from} }
+// NewShipper returns a Shipper that does nothing until it is run.
+func NewShipper(o Options, from ShipOptions) *Shipper {
+	return &Shipper{o: o, from: from, polling: make(chan struct{}, 1)}
+}
 
 // Shipping reports whether this node is a log-shipping standby that has not been promoted.
 func (s *Shipper) Shipping() bool {
@@ -85,8 +93,13 @@ func (s *Shipper) followArchive(ctx context.Context) {
 	s.o.Committed.AdvanceFromActive(s.o.Store.Log.End().LSN) // all of it came from the archive
 	t := time.NewTicker(s.from.Every)
 	defer t.Stop()
+	overdue := startOverdueTimer(s.from.Every+overdueMargin, func(limit time.Duration) {
+		s.recordResult(fmt.Errorf("nothing has been received for %s: the store hangs or is too slow", limit))
+	})
+	defer overdue.stop()
 	for {
-		err := s.poll(ctx)
+		err := s.poll(ctx, overdue)
+		overdue.reset()
 		if ctx.Err() != nil {
 			return
 		}
@@ -118,26 +131,48 @@ func (s *Shipper) recordResult(err error) {
 	s.o.Alarms.Raise(AlarmShip, text)
 }
 
-// poll appends the frames that were archived since the last poll.
-func (s *Shipper) poll(ctx context.Context) error {
-	ar, err := archive.Open(ctx, archive.Options{URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.SourceCluster, Group: s.o.Group, Rate: s.from.Rate, Store: s.from.Store})
-	if err != nil {
-		return err
+// CatchUp appends what was archived since the last poll. A promotion calls it, because the source
+// may have archived its last writes after that poll (R26).
+func (s *Shipper) CatchUp(ctx context.Context) error { return s.poll(ctx, nil) }
+
+// poll appends the frames that were archived since the last poll, and resets overdue as it
+// advances.
+func (s *Shipper) poll(ctx context.Context, overdue *overdueTimer) (err error) {
+	select {
+	case s.polling <- struct{}{}:
+		defer func() { <-s.polling }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
+	if s.source == nil {
+		o := archive.Options{
+			URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.SourceCluster, Group: s.o.Group, Rate: s.from.Rate, Store: s.from.Store,
+		}
+		if s.source, err = archive.Open(ctx, o); err != nil {
+			return err
+		}
+	}
+	if err = s.appendNewFrames(ctx, s.source, overdue); err != nil {
+		s.source = nil // the archive may have been replaced
+	}
+	return err
+}
+
+func (s *Shipper) appendNewFrames(ctx context.Context, ar *archive.Archive, overdue *overdueTimer) error {
 	if s.o.Store.Blank() {
-		if err := s.seedFrom(ctx, ar); err != nil {
+		if err := s.seedFrom(ctx, ar, overdue); err != nil {
 			return fmt.Errorf("seed from the archive: %w", err)
 		}
 	}
-	chunks, err := ar.Chunks(ctx)
-	if err != nil {
-		return err
-	}
-	if err := s.checkSource(ctx, ar, chunks); err != nil {
-		return err
-	}
 	from := s.o.Store.Log.End()
-	path, err := archive.ReplayPath(chunks, from, 0)
+	path, err := s.pathFrom(ctx, ar, from)
+	if errors.Is(err, archive.ErrGap) && s.gapAt != from {
+		// The missing chunk may begin far back, if two nodes have archived.
+		s.tail.Rewind()
+		if path, err = s.pathFrom(ctx, ar, from); errors.Is(err, archive.ErrGap) {
+			s.gapAt = from
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -153,40 +188,54 @@ func (s *Shipper) poll(ctx context.Context) error {
 		}
 		return err
 	}}
-	err = ar.WalkFrames(ctx, path, from, batches.Add)
+	err = ar.WalkFrames(ctx, path, from, func(f *wal.Frame) error {
+		overdue.reset()
+		return batches.Add(f)
+	})
 	return errors.Join(err, batches.Flush()) // frames read before an error are valid
 }
 
-// seedFrom installs the newest backup of the newest history as this node's state. It verifies the
-// hashes of every file and resumes an interrupted download.
-func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive) error {
-	all, why := ar.Backups(ctx)
-	id, err := ar.HistoryID(ctx, all...)
+// pathFrom returns the archived log after from, which is the end of this node's log.
+func (s *Shipper) pathFrom(ctx context.Context, ar *archive.Archive, from wal.Position) ([]archive.ReplayStep, error) {
+	notes, err := ar.Notes(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	chunks, err := ar.Chunks(ctx)
+	chunks, err := s.tail.List(ctx, ar, from, notes.Branches)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, b := range slices.Backward(all) {
-		if _, err := ar.VerifiedReplayPath(ctx, chunks, b.Position, 0, 0); errors.Is(err, archive.ErrHistory) {
-			why = errors.Join(why, fmt.Errorf("backup %s: %w", b.ID, err))
-			continue
+	if err := s.checkSource(ctx, ar, chunks); err != nil {
+		return nil, err
+	}
+	return archive.ReplayPath(chunks, from, 0)
+}
+
+// seedFrom installs the newest usable backup of the newest history as this node's state. It
+// verifies the hashes of every file and resumes an interrupted download. With a complete log and no
+// such backup, the state stays empty.
+func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive, overdue *overdueTimer) error {
+	o := archive.BaseOptions{ID: s.from.Backup, AllowEmpty: true, Warn: s.o.warnOfBackup}
+	return ar.TryBackups(ctx, o, func(b archive.Base) error {
+		_, err := ar.VerifiedReplayPath(ctx, b.Chunks, b.Position, 0, 0)
+		if errors.Is(err, archive.ErrHistory) || err != nil && (b.IsEmpty() || len(b.Damaged) > 0) {
+			return err // the newest backup is worth having even if the log after it has a gap
 		}
-		r, m, err := s.o.fetchBackup(ctx, ar, b, "incoming", nil)
+		if b.IsEmpty() {
+			return s.recordSource(b.History)
+		}
+		r, m, err := s.o.fetchBackup(ctx, ar, b.Backup, "incoming", func(int64) { overdue.reset() })
 		if err != nil {
 			return err
 		}
-		if err := s.recordSource(id); err != nil {
+		if err := s.recordSource(b.History); err != nil {
 			return err
 		}
 		if err := r.Complete(s.o.Store.Path("state.new")); err != nil {
 			return err
 		}
 		return s.o.Host.Install(m, s.o.Store.Path("state.new"), 0)
-	}
-	return errors.Join(fmt.Errorf("%w: there is no backup of %s in its newest history", archive.ErrNotFound, s.from.SourceCluster), why)
+	})
 }
 
 // FillStatus adds the log shipping status to out.

@@ -30,7 +30,7 @@ func CheckDiscard(own, next History, committed, common wal.LSN) error {
 		common = cmp.Or(own.Epochs.Common(next.Epochs), commonInFirstEpoch(own.Epochs, next.Epochs))
 	}
 	switch {
-	case committed <= common, next.allowedLossAfter(own.Epochs.End.Epoch):
+	case committed <= common, next.AllowedLossAfter(own.Epochs.End.Epoch):
 		return nil
 	case common == 0 && !coversLastEpoch(own.Epochs, next.Epochs):
 		// Logs of the first release do not record their trimmed epochs, so a standby that is only
@@ -61,14 +61,14 @@ func commonInFirstEpoch(own, next wal.Epochs) wal.LSN {
 // Omits reports whether h went past epoch before it reached committed, without consent to data
 // loss.
 func (h History) Omits(epoch wal.Epoch, committed wal.LSN) bool {
-	return !h.allowedLossAfter(epoch) && slices.ContainsFunc(h.Epochs.List, func(b wal.EpochBoundary) bool {
+	return !h.AllowedLossAfter(epoch) && slices.ContainsFunc(h.Epochs.List, func(b wal.EpochBoundary) bool {
 		return b.After.Epoch <= epoch && epoch < b.First.Epoch && b.After.LSN < committed
 	})
 }
 
-// allowedLossAfter reports whether the promotion that took h past epoch had consent to data loss. A
+// AllowedLossAfter reports whether the promotion that took h past epoch had consent to data loss. A
 // later consent was about other records, and counts only if h no longer lists that promotion.
-func (h History) allowedLossAfter(epoch wal.Epoch) bool {
+func (h History) AllowedLossAfter(epoch wal.Epoch) bool {
 	for _, opening := range h.Epochs.List {
 		if opening.After.Epoch <= epoch && epoch < opening.First.Epoch {
 			return slices.Contains(h.Consented, opening.First.Epoch)

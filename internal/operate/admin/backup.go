@@ -14,6 +14,10 @@ const PathBackup = "/v1/backup"
 type BackupRequest struct {
 	Node string `json:"node,omitempty"`
 	Note string `json:"note,omitempty"`
+	// Protect keeps expiry from removing the backup.
+	Protect bool `json:"protect,omitempty"`
+	// AllowDataLoss makes restores follow this node, although its log lacks the end of the archive.
+	AllowDataLoss bool `json:"allow_data_loss,omitempty"`
 }
 
 // BackupResult describes a completed backup.

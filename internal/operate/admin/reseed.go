@@ -18,6 +18,8 @@ type ReseedRequest struct {
 	// With Archive: change nothing instead of falling back.
 	Only   bool   `json:"only,omitempty"`
 	Reason string `json:"reason,omitempty"`
+	// With Archive: the id of the only backup to use. It implies Only.
+	Backup string `json:"backup,omitempty"`
 }
 
 // ReseedResult describes a completed reseed.

@@ -367,6 +367,7 @@ type LogShipping struct {
 	URL     string        `key:"url" doc:"archive that this log-shipping standby replays; needs its own cluster name and no peers (default: none)"`
 	Of      string        `key:"of" doc:"name of the cluster that writes the archive"`
 	KeyFile string        `key:"key_file" kind:"path" doc:"key of an encrypted archive"`
+	Backup  string        `key:"backup" doc:"id of the backup that seeds this node (default: the newest that is usable)"`
 	Every   time.Duration `key:"every" default:"5s" doc:"interval at which the archive is polled"`
 	Rate    Size          `key:"rate" default:"0" zero:"ok" doc:"rate limit in bytes per second for reading the archive; 0: unlimited"`
 }

@@ -28,7 +28,7 @@ var unusedRules = []struct {
 	{func(c *Config) bool { return c.Sentinel.Listen == "" }, "sentinel.listen is not set", []string{"sentinel.failover"}},
 	{func(c *Config) bool { return c.Archive.URL == "" }, "archive.url is not set", []string{"archive."}},
 	{func(c *Config) bool { return c.Archive.BackupEvery == 0 }, "archive.backup_every is not set", []string{"archive.retain"}},
-	{func(c *Config) bool { return c.Ship.URL == "" }, "ship.url is not set", []string{"ship.key_file", "ship.every", "ship.rate"}},
+	{func(c *Config) bool { return c.Ship.URL == "" }, "ship.url is not set", []string{"ship.key_file", "ship.backup", "ship.every", "ship.rate"}},
 	{func(c *Config) bool {
 		return len(c.Hooks.OnRoleChange)+len(c.Hooks.OnAlarm)+len(c.Hooks.PrePromote) == 0
 	}, "there is no hook", []string{"hooks.timeout"}},

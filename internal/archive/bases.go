@@ -1,0 +1,161 @@
+package archive
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// ErrUnusable means that a backup is intact, but does not suit its reader.
+var ErrUnusable = errors.New("the backup cannot be used")
+
+// ErrNoBase means that [Archive.TryBackups] has found nothing to begin with.
+var ErrNoBase = errors.New("no backup can be used")
+
+// EmptyBackupID is the id of the empty state, from which a log that is complete needs no backup.
+const EmptyBackupID = "000000000000"
+
+// BaseOptions select the backups from which a reader may begin.
+type BaseOptions struct {
+	// History is the id of the reader's history, or "" if any will do.
+	History string
+	// ID, if set, names the only backup to try.
+	ID string
+	// Filter, if set, returns those of the backups that may be tried. It gets and keeps log order.
+	Filter func([]Backup) []Backup
+	// AllowEmpty makes the empty state the last backup to try, if the log has its first record.
+	AllowEmpty bool
+	// Warn is told about each problem that the search gets past. Required.
+	Warn func(error)
+}
+
+// Base is what a reader begins with.
+type Base struct {
+	Backup
+	Chunks  []Chunk  // the whole archived log
+	History string   // id of the archive's history; "" if unknown
+	Damaged []Backup // newer backups that were tried and are damaged or incomplete
+}
+
+// IsEmpty reports whether b is the empty state, which has no files.
+func (b Backup) IsEmpty() bool { return b.ID == EmptyBackupID }
+
+// TryBackups calls use with one backup after another, newest first, until it succeeds. It goes on
+// if use fails because of that backup: with [ErrDamaged], [ErrNotFound], [ErrGap] or [ErrUnusable].
+// If none is left, it returns [ErrNoBase] with all those errors.
+//
+// While use runs, expiry keeps the backup and the log after it (R26).
+func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) error) error {
+	all, unread := a.Backups(ctx)
+	if unread != nil && !isLasting(unread) {
+		return unread
+	} else if unread != nil {
+		o.Warn(fmt.Errorf("some backups cannot be read: %w", unread))
+	}
+	var base Base
+	var err error
+	if base.History, err = a.MatchHistoryID(ctx, o.History, all...); err != nil {
+		return err
+	}
+	if base.Chunks, err = a.Chunks(ctx); err != nil {
+		return err
+	}
+	candidates, err := o.candidates(a.o.Cluster, all, base.Chunks)
+	why := []error{unread, err}
+	for _, base.Backup = range slices.Backward(candidates) {
+		err := a.whileReading(ctx, base.Backup, o.Warn, func() error { return use(base) })
+		if err == nil || ctx.Err() != nil || !isLasting(err) {
+			return err
+		}
+		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNotFound) {
+			base.Damaged = append(base.Damaged, base.Backup)
+		}
+		err = fmt.Errorf("%s: %w", base.Describe(), err)
+		o.Warn(err)
+		why = append(why, err)
+	}
+	return fmt.Errorf("%w: %w", ErrNoBase, errors.Join(why...))
+}
+
+// isLasting reports whether err would recur with the same backup.
+func isLasting(err error) bool {
+	return slices.ContainsFunc([]error{ErrDamaged, ErrNotFound, ErrGap, ErrVersion, ErrUnusable}, func(kind error) bool {
+		return errors.Is(err, kind)
+	})
+}
+
+// candidates returns the backups to try, in log order, or the reason why there are none.
+func (o *BaseOptions) candidates(cluster string, all []Backup, chunks []Chunk) ([]Backup, error) {
+	list := slices.Clone(all)
+	if o.ID != "" {
+		if list = slices.DeleteFunc(list, func(b Backup) bool { return b.ID != o.ID }); len(list) == 0 {
+			return nil, errNoBackup(o.ID)
+		}
+	}
+	if o.Filter != nil {
+		list = o.Filter(list)
+	}
+	if o.AllowEmpty && o.ID == "" && len(chunks) > 0 && chunks[0].First == 1 {
+		list = slices.Insert(list, 0, Backup{ID: EmptyBackupID})
+	}
+	switch {
+	case len(list) > 0:
+		return list, nil
+	case len(all) == 0:
+		return nil, fmt.Errorf("%w: there is no backup of %s; run replctl backup create", ErrNotFound, cluster)
+	}
+	return nil, fmt.Errorf("%w: every backup is too new", ErrNotFound)
+}
+
+// Describe names b in a message.
+func (b Backup) Describe() string {
+	if b.IsEmpty() {
+		return "the log from its first record"
+	}
+	return fmt.Sprintf("backup %s at LSN %d", b.ID, b.Position.LSN)
+}
+
+const (
+	// readerLease is how long a reader's note counts. It is long, because the store's clock dates
+	// the note and another machine's reads it.
+	readerLease   = time.Hour
+	readerRenewal = readerLease / 6
+)
+
+// whileReading calls read with a note that keeps expiry from removing b. A store that refuses the
+// note, as it does for read-only credentials, is read anyway.
+func (a *Archive) whileReading(ctx context.Context, b Backup, warn func(error), read func() error) error {
+	name := fmt.Sprintf("notes/reading-%s-%s", b.ID, rand.Text())
+	if err := a.putEmpty(ctx, name); err != nil {
+		warn(fmt.Errorf("%s is not protected from expiry while it is read: %w", b.Describe(), err))
+		return read()
+	}
+	renewing, stop := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	renewer.Go(func() {
+		for tick := time.Tick(readerRenewal); ; {
+			select {
+			case <-tick:
+				_ = a.putEmpty(renewing, name) // the lease outlasts several attempts
+			case <-renewing.Done():
+				return
+			}
+		}
+	})
+	defer func() {
+		stop()
+		renewer.Wait()
+		_ = a.store.Delete(ctx, a.objectKey(name)) // otherwise its lease runs out
+	}()
+	if !b.IsEmpty() {
+		// An expiry that has not seen the note has deleted the manifest by now.
+		if _, err := a.store.Stat(ctx, a.objectKey(b.manifestName())); err != nil {
+			return err
+		}
+	}
+	return read()
+}

@@ -1,0 +1,183 @@
+package archive
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"repld/wal"
+)
+
+func mustBackUp(t *testing.T, a *Archive, src BackupSource) Backup {
+	t.Helper()
+	b, err := a.CreateBackup(t.Context(), src, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func mustPut(t *testing.T, a *Archive, list []*wal.Frame) Chunk {
+	t.Helper()
+	c, err := a.PutFrames(t.Context(), list)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func (m *memStore) flip(a *Archive, name string) { m.objects[a.objectKey(name)][1] ^= 1 }
+
+// R26: a new backup replaces an object that a check has found damaged, or that is truncated.
+func TestDamagedObjectIsReplaced(t *testing.T) {
+	m := &memStore{}
+	a, src := openMemArchive(t, m, 0), source(t, 4, "one", "four", "intact")
+	b := mustBackUp(t, a, src)
+	m.flip(a, objectName(b.Files[0].Object))
+	if _, err := a.Check(t.Context(), true, nil); !errors.Is(err, ErrDamaged) {
+		t.Fatal(err)
+	}
+	m.objects[a.objectKey(objectName(b.Files[1].Object))] = []byte("fo")
+	if sent := mustBackUp(t, a, src).Sent; sent != int64(len("one")+len("four")) {
+		t.Errorf("the backup sent %d bytes", sent)
+	}
+	if _, err := a.Check(t.Context(), true, nil); err != nil {
+		t.Error(err)
+	}
+	if sent := mustBackUp(t, a, src).Sent; sent != 0 {
+		t.Errorf("the next backup sent %d bytes", sent)
+	}
+}
+
+// threeBackups returns an archive with backups at LSN 2, 4 and 6, and the log from its start.
+func threeBackups(t *testing.T) (*memStore, *Archive, []Backup) {
+	m := &memStore{}
+	a := openMemArchive(t, m, 0)
+	var all []Backup
+	for i, f := range frames(t, wal.Position{}, 1, 3) {
+		mustPut(t, a, []*wal.Frame{f})
+		src := source(t, 0, "content"[:i+2])
+		src.Position = f.End()
+		all = append(all, mustBackUp(t, a, src))
+	}
+	return m, a, all
+}
+
+func TestTryBackups(t *testing.T) {
+	m, a, all := threeBackups(t)
+	m.flip(a, objectName(all[2].Files[0].Object))
+	delete(m.objects, a.objectKey(objectName(all[1].Files[0].Object)))
+	try := func(o BaseOptions) (used Base, err error) {
+		o.Warn = func(error) {}
+		err = a.TryBackups(t.Context(), o, func(b Base) (err error) {
+			for _, f := range b.Files {
+				err = a.CopyFileTo(t.Context(), f, io.Discard)
+			}
+			used = b
+			return err
+		})
+		return used, err
+	}
+	if b, err := try(BaseOptions{}); err != nil || b.ID != all[0].ID || len(b.Damaged) != 2 {
+		t.Errorf("used %s after %d damaged ones: %v", b.ID, len(b.Damaged), err)
+	}
+	if _, err := try(BaseOptions{ID: all[2].ID, AllowEmpty: true}); !errors.Is(err, ErrNoBase) || !errors.Is(err, ErrDamaged) {
+		t.Errorf("with a chosen backup: %v", err)
+	}
+	m.flip(a, all[0].manifestName())
+	if b, err := try(BaseOptions{AllowEmpty: true}); err != nil || !b.IsEmpty() {
+		t.Errorf("used %s: %v", b.ID, err)
+	}
+	outage, tries := errors.New("outage"), 0
+	err := a.TryBackups(t.Context(), BaseOptions{Warn: func(error) {}}, func(Base) error { tries++; return outage })
+	if err != outage || tries != 1 {
+		t.Errorf("an outage gave %v after %d tries", err, tries)
+	}
+}
+
+// R26: expiry keeps a backup, with its log, while it is read or protected.
+func TestExpireKeepsWhatIsInUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, a, all := threeBackups(t)
+		expire := func(want ...string) {
+			t.Helper()
+			out, err := a.Expire(t.Context(), RetentionPolicy{Keep: 1, Grace: 1})
+			if r, checkErr := a.Check(t.Context(), true, nil); err != nil || checkErr != nil || !slices.Equal(out.Backups, want) {
+				t.Fatalf("expired %v, want %v: %v; check: %v", out.Backups, want, err, r.Problems)
+			}
+		}
+		if err := a.SetProtected(t.Context(), all[1].ID, true); err != nil {
+			t.Fatal(err)
+		}
+		err := a.TryBackups(t.Context(), BaseOptions{ID: all[0].ID, Warn: func(err error) { t.Error(err) }}, func(Base) error {
+			<-time.After(3 * readerLease) // simulated
+			expire()
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		expire(all[0].ID)
+		if err := a.SetProtected(t.Context(), all[0].ID, true); !errors.Is(err, ErrNotFound) {
+			t.Errorf("protecting an expired backup: %v", err)
+		}
+		if err := a.SetProtected(t.Context(), all[1].ID, false); err != nil {
+			t.Fatal(err)
+		}
+		expire(all[1].ID)
+	})
+}
+
+func TestExpireGetsPastDamagedManifest(t *testing.T) {
+	m, a, all := threeBackups(t)
+	m.flip(a, all[1].manifestName())
+	if out, err := a.Expire(t.Context(), RetentionPolicy{Keep: 1}); err != nil || !slices.Equal(out.Backups, []string{all[0].ID}) {
+		t.Fatalf("%+v: %v", out, err)
+	}
+	if r, err := a.Check(t.Context(), true, nil); err != nil || r.Backups != 1 {
+		t.Errorf("%+v: %v", r, err)
+	}
+}
+
+// The last records of an epoch can share a chunk with the next epoch.
+func TestPathEndsInsideAChunk(t *testing.T) {
+	a := openMemArchive(t, &memStore{}, 0)
+	first := frames(t, wal.Position{}, 1, 3)
+	chunks := []Chunk{mustPut(t, a, first[:1]), mustPut(t, a, append(first[1:3:3], frames(t, first[2].End(), 2, 1)...))}
+	path, err := a.VerifiedReplayPath(t.Context(), chunks, wal.Position{}, 0, 1)
+	var end wal.Position
+	if err == nil {
+		err = a.WalkFrames(t.Context(), path, end, func(f *wal.Frame) error { end = f.End(); return nil })
+	}
+	if err != nil || end != first[2].End() {
+		t.Errorf("epoch 1 ends at %s, want %s: %v", end, first[2].End(), err)
+	}
+}
+
+func TestTail(t *testing.T) {
+	a := openMemArchive(t, &memStore{}, 0)
+	log := frames(t, wal.Position{}, 1, 200)
+	for i := range log {
+		mustPut(t, a, log[i:i+1])
+	}
+	var tail Tail
+	list := func(at wal.Position, branches ...Branch) []Chunk {
+		chunks, err := tail.List(t.Context(), a, at, branches)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return chunks
+	}
+	at := log[190].End()
+	list(at)
+	if path, err := ReplayPath(list(at), at, 0); err != nil || len(path) != 9 || len(list(at)) != 9+tailMargin {
+		t.Errorf("a path of %d chunks from %d listed ones: %v", len(path), len(list(at)), err)
+	}
+	mustPut(t, a, frames(t, log[20].End(), 2, 1))
+	if _, err := ReplayPath(list(at, Branch{Epoch: 2, LSN: log[20].Last()}), at, 0); !errors.Is(err, ErrHistory) {
+		t.Errorf("after a branch: %v", err)
+	}
+}

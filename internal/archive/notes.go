@@ -1,0 +1,145 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"repld/wal"
+)
+
+// Notes are empty objects whose names record what is known about the other objects; see the package
+// documentation. Release 0.3.0 and earlier never list their folder.
+const notesFolder = "notes"
+
+var notePattern = regexp.MustCompile(`^notes/(` +
+	`damaged-[0-9a-f]{64}|gap-\d{20}|branch-\d{10}-\d{20}|protected-[0-9a-f]{12}|reading-[0-9a-f]{12}-[A-Z2-7]+)$`)
+
+func damagedNote(object string) string { return "notes/damaged-" + object }
+func protectedNote(id string) string   { return "notes/protected-" + id }
+func gapNote(lsn wal.LSN) string       { return fmt.Sprintf("notes/gap-%020d", lsn) }
+
+// Notes is the content of an archive's notes.
+type Notes struct {
+	Damaged   map[string]bool // objects that no backup may reuse
+	Gaps      []wal.LSN       // the log is missing or damaged somewhere up to each of these
+	Branches  []Branch
+	Protected map[string]bool // ids of the backups that an operator keeps
+	reading   map[string]bool // ids of the backups that are being read
+	abandoned []string        // names of the notes of readers that have died
+}
+
+// Branch is a point at which the log of Epoch continues after LSN, although the archive has other
+// records after it.
+type Branch struct {
+	Epoch wal.Epoch
+	LSN   wal.LSN
+}
+
+// Notes lists the notes.
+func (a *Archive) Notes(ctx context.Context) (Notes, error) {
+	n := Notes{Damaged: map[string]bool{}, Protected: map[string]bool{}, reading: map[string]bool{}}
+	err := a.list(ctx, notesFolder, func(name string, i ObjectInfo) error {
+		n.add(name, i.Modified)
+		return nil
+	})
+	if err != nil {
+		return n, fmt.Errorf("list the notes of the archive: %w", err)
+	}
+	return n, nil
+}
+
+func (n *Notes) add(name string, written time.Time) {
+	parts := strings.Split(strings.TrimPrefix(name, notesFolder+"/"), "-")
+	number := func(i int) uint64 {
+		v, _ := strconv.ParseUint(parts[i], 10, 64) // too large a number is above every LSN
+		return v
+	}
+	switch parts[0] {
+	case "damaged":
+		n.Damaged[parts[1]] = true
+	case "gap":
+		n.Gaps = append(n.Gaps, wal.LSN(number(1)))
+	case "branch":
+		n.Branches = append(n.Branches, Branch{wal.Epoch(number(1)), wal.LSN(number(2))})
+	case "protected":
+		n.Protected[parts[1]] = true
+	case "reading":
+		if time.Since(written) < readerLease {
+			n.reading[parts[1]] = true
+		} else {
+			n.abandoned = append(n.abandoned, name)
+		}
+	}
+}
+
+// LastGap returns the highest LSN up to limit at which a gap is noted, or 0.
+func (n *Notes) LastGap(limit wal.LSN) (last wal.LSN) {
+	for _, lsn := range n.Gaps {
+		if lsn <= limit {
+			last = max(last, lsn)
+		}
+	}
+	return last
+}
+
+// keeps reports whether expiry must keep the backup with the given id.
+func (n *Notes) keeps(id string) bool { return n.Protected[id] || n.reading[id] }
+
+// putEmpty writes an object without content, which is never encrypted. Like [Archive.put], it does
+// not create the archive.
+func (a *Archive) putEmpty(ctx context.Context, name string) error {
+	if _, err := a.store.Stat(ctx, a.objectKey(metadataName)); err != nil {
+		if err := a.refreshMetadata(ctx); err != nil {
+			return err
+		}
+	}
+	return a.store.Put(ctx, a.objectKey(name), strings.NewReader(""), 0)
+}
+
+// NoteGap records that the log is missing or damaged somewhere up to lsn.
+func (a *Archive) NoteGap(ctx context.Context, lsn wal.LSN) error {
+	return a.putEmpty(ctx, gapNote(lsn))
+}
+
+// NoteBranch records a branch. It must precede the branch's first chunk, which a reader of the end
+// of the log would otherwise not find.
+func (a *Archive) NoteBranch(ctx context.Context, b Branch) error {
+	return a.putEmpty(ctx, fmt.Sprintf("notes/branch-%010d-%020d", b.Epoch, b.LSN))
+}
+
+// SetProtected sets whether expiry keeps a backup and the log after it. It returns [ErrNotFound] if
+// there is no such backup to protect.
+func (a *Archive) SetProtected(ctx context.Context, id string, protected bool) error {
+	name := protectedNote(id)
+	if !notePattern.MatchString(name) {
+		return errNoBackup(id)
+	}
+	if !protected {
+		return a.store.Delete(ctx, a.objectKey(name))
+	}
+	// As a reader does, write the note first. A concurrent expiry then sees it, or has already
+	// deleted the manifest.
+	if err := a.putEmpty(ctx, name); err != nil {
+		return err
+	}
+	all, err := a.Backups(ctx)
+	if slices.ContainsFunc(all, func(b Backup) bool { return b.ID == id }) {
+		return nil
+	}
+	if err != nil {
+		return err // it may be among the manifests that were not read
+	}
+	if err := a.store.Delete(ctx, a.objectKey(name)); err != nil {
+		return err
+	}
+	return errNoBackup(id)
+}
+
+func errNoBackup(id string) error {
+	return fmt.Errorf("%w: there is no backup %q; see replctl backup list", ErrNotFound, id)
+}

@@ -1,0 +1,92 @@
+package archiving
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"repld/failover"
+	"repld/internal/operate/events"
+	"repld/wal"
+)
+
+// A node that stops being the one that archives, by a change of roles or a shutdown, first uploads
+// what was committed until then (R26). Its successor may have been seeded with a later state, and
+// then has no log of those records.
+
+// shouldArchive reports whether this node's role makes it archive the log.
+func (a *Archiver) shouldArchive() bool {
+	switch a.o.Archive.Role {
+	case "active":
+		return a.o.Host.Active()
+	case "standby":
+		return !a.o.Host.Active()
+	}
+	return true
+}
+
+// duty reports whether this node archives the log now. If not, owed is the last LSN that it has yet
+// to upload, or 0.
+func (a *Archiver) duty() (current bool, owed wal.LSN) {
+	current, committed := a.shouldArchive(), a.o.Committed.LSN()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	current = current && !a.mu.stopping
+	if a.mu.onDuty && !current {
+		a.mu.owed = committed
+	}
+	a.mu.onDuty, a.mu.owed = current, min(a.mu.owed, committed)
+	if current || a.mu.known && a.mu.at.LSN >= a.mu.owed {
+		a.mu.owed = 0
+	}
+	return current, a.mu.owed
+}
+
+// hasWork reports whether this node archives the log, or has not finished doing so.
+func (a *Archiver) hasWork() bool {
+	current, owed := a.duty()
+	return current || owed != 0
+}
+
+// finish uploads the rest of the log when the node stops, or names the records that the archive
+// lacks.
+func (a *Archiver) finish(ctx context.Context) {
+	wasActive := a.o.Archive.Role == "active" && a.o.Host.Role() == failover.RoleActive // it may refuse writes already
+	a.duty()
+	a.mu.Lock()
+	a.mu.stopping, a.mu.onDuty = true, a.mu.onDuty || wasActive
+	a.mu.Unlock()
+	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), a.o.Archive.FinishTimeout,
+		fmt.Errorf("the upload took longer than %s", a.o.Archive.FinishTimeout))
+	defer cancel()
+	var err error
+	for attempt := 0; attempt < 2 && err == nil && a.hasWork(); attempt++ { // the first may only find a rival's chunk
+		err = a.archiveLog(ctx)
+	}
+	if lacking := a.describeOwed(); lacking != "" && !a.o.Store.Blank() {
+		if ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		const message = "the node stops before its log is archived; keep its data directory until a node has archived these records"
+		a.o.Logger.Error(message, "records", lacking, "error", err)
+		a.o.Events.Record(events.Snapshot, message, slog.String("records", lacking))
+	}
+}
+
+// describeOwed names the records that this node has yet to upload after its duty, or returns "".
+func (a *Archiver) describeOwed() string {
+	_, owed := a.duty()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case owed == 0:
+		return ""
+	case a.mu.known:
+		return fmt.Sprintf("LSN %d to %d", a.mu.at.LSN+1, owed)
+	}
+	return fmt.Sprintf("up to LSN %d", owed)
+}
+
+// defaultFinishTimeout is below the time that a node gives each of its tasks to stop.
+const defaultFinishTimeout = 8 * time.Second
