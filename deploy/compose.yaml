@@ -1,7 +1,7 @@
 # Three data nodes on one machine. See docs/operating/containers.md: `replctl init` must first
 # create the directory shop next to this file.
 x-node: &node
-  image: ${IMAGE:-localhost/repld:0.3.0}
+  image: ${IMAGE:-localhost/repld:0.4.0}
   restart: unless-stopped
   stop_grace_period: 45s # more than stop.timeout, because the active switches over first
   read_only: true

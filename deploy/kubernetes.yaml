@@ -126,7 +126,7 @@ spec:
               labelSelector: {matchLabels: {app.kubernetes.io/name: repld, app.kubernetes.io/instance: repld}}
       containers:
         - name: repld
-          image: localhost/repld:0.3.0
+          image: localhost/repld:0.4.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -168,7 +168,7 @@ spec:
             - {name: secret, subPath: ca.crt, mountPath: /secret/ca.crt}
             - {name: secret, subPath: password, mountPath: /secret/password}
         - name: role-label
-          image: localhost/repld:0.3.0
+          image: localhost/repld:0.4.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -69,7 +69,8 @@ func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all [
 	}
 	found, err := archive.Find(ctx, f.url, f.cluster)
 	if errors.Is(err, archive.ErrNotFound) {
-		return []restoreTarget{{f, groupDir(dir, f.group)}}, node, nil // opening it says what is missing
+		// Opening the archive says what is missing.
+		return []restoreTarget{{f, groupDir(dir, f.group)}}, node, nil
 	}
 	for _, l := range found {
 		f.group = l.Group

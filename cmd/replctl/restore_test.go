@@ -106,7 +106,8 @@ func TestRestoreGroups(t *testing.T) {
 		"restoring": false, "group-orders/restoring": false, "group-orders-eu/restoring": false,
 	})
 	run(exitRefused, all, "--latest")
-	run(exitOK, filepath.Join(all, "group-orders"), "--latest", "--group", "orders") // as scripts for release 0.3.0 do
+	// Scripts for release 0.3.0 restore the other groups next.
+	run(exitOK, filepath.Join(all, "group-orders"), "--latest", "--group", "orders")
 
 	if out := run(exitOK, one, "--to-lsn", "1"); !strings.Contains(out, "group orders was not restored") {
 		t.Errorf("the output does not name the group: %s", out)

@@ -177,7 +177,8 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 	}
 	r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
 	state := filepath.Join(r.dir, "state")
-	if err := os.RemoveAll(state); err != nil || b.IsEmpty() { // an earlier attempt may have left files
+	// An earlier attempt may have left files.
+	if err := os.RemoveAll(state); err != nil || b.IsEmpty() {
 		r.result.Backup = ""
 		return path, err
 	}
@@ -339,7 +340,7 @@ func (r *restorer) readFrameBatches(ctx context.Context, path []archive.ReplaySt
 func (r *restorer) initLogAndEpoch(ctx context.Context, id datadir.Identity) error {
 	at := r.store.Applied()
 	if r.partialFrame != nil {
-		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // the target is in the first frame of the log
+		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // if it is the first frame of the log
 	}
 	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, "wal"), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()}, Logger: r.Logger})
 	if err != nil {

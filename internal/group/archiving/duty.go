@@ -52,7 +52,8 @@ func (a *Archiver) hasWork() bool {
 // finish uploads the rest of the log when the node stops, or names the records that the archive
 // lacks.
 func (a *Archiver) finish(ctx context.Context) {
-	wasActive := a.o.Archive.Role == "active" && a.o.Host.Role() == failover.RoleActive // it may refuse writes already
+	// The node may refuse writes already, and then no longer counts as active.
+	wasActive := a.o.Archive.Role == "active" && a.o.Host.Role() == failover.RoleActive
 	a.duty()
 	a.mu.Lock()
 	a.mu.stopping, a.mu.onDuty = true, a.mu.onDuty || wasActive
@@ -61,7 +62,8 @@ func (a *Archiver) finish(ctx context.Context) {
 		fmt.Errorf("the upload took longer than %s", a.o.Archive.FinishTimeout))
 	defer cancel()
 	var err error
-	for attempt := 0; attempt < 2 && err == nil && a.hasWork(); attempt++ { // the first may only find a rival's chunk
+	// The first attempt may only find another writer's chunk.
+	for attempt := 0; attempt < 2 && err == nil && a.hasWork(); attempt++ {
 		err = a.archiveLog(ctx)
 	}
 	if lacking := a.describeOwed(); lacking != "" && !a.o.Store.Blank() {

@@ -129,7 +129,7 @@ func (s *Seeder) stateFromArchive(ctx context.Context, id string, emit func(admi
 			fatal = err
 			return nil
 		}
-		return fmt.Errorf("%w: %w", archive.ErrUnusable, err) // nothing has changed, so any other may be tried
+		return fmt.Errorf("%w: %w", archive.ErrUnusable, err) // nothing has changed
 	})
 	return used, at, cmp.Or(fatal, err)
 }

@@ -21,7 +21,7 @@ type ShipOptions struct {
 	KeyFile string
 	// Cluster that wrote the archive; must differ from this node's (R11).
 	SourceCluster string
-	Backup        string        // id of the backup that seeds this node; default: the newest that is usable
+	Backup        string        // id of the backup that seeds this node; "" for any
 	Every         time.Duration // poll interval; default 5 s
 	Rate          int64         // bytes/s, 0 = unlimited
 	Store         archive.Store // instead of URL, for tests
