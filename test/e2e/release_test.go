@@ -62,8 +62,14 @@ func testUpgradeFrom(t *testing.T, release string) {
 		was.Start()
 		caughtUp()
 	}
-	replace(c.Others(active.Name)[0], now) // the active and the other standby stay old
-	killed(now)                            // one old and one new node survive
+	first := c.Others(active.Name)[0]
+	replace(first, now) // the active and the other standby stay old
+	subscriber := first.Redis().Subscribe(t.Context(), "news")
+	if _, err := subscriber.ReceiveTimeout(t.Context(), time.Minute); err != nil {
+		t.Fatalf("SUBSCRIBE on a standby of an old active: %v", err)
+	}
+	_ = subscriber.Close()
+	killed(now) // one old and one new node survive
 	for _, n := range c.Nodes() {
 		if n != active {
 			replace(n, now)
