@@ -58,6 +58,9 @@ type ReceiverOptions struct {
 	// is the last LSN found in the source's log too, 0 if none was. An error ends the stream and
 	// leaves log and state unchanged (R23). nil: everything may be discarded.
 	MayDiscard func(ctx context.Context, source string, common wal.LSN) error
+	// MayReplaceState is called before a snapshot is received, and again before it is installed.
+	// An error ends the stream and leaves log and state unchanged. It may be nil.
+	MayReplaceState func() error
 	// Rewind is called before the log is truncated. The node must apply nothing after to from then
 	// on, regardless of earlier OnCommitted calls. Rewind waits for applies in progress and returns
 	// the applied position. If it is nil, Applied is used.
@@ -86,6 +89,9 @@ func (o *ReceiverOptions) EnsureDefaults() {
 	setDefault(&o.WriteTimeout, 10*time.Second)
 	setDefault(&o.BatchBytes, 8<<20)
 	setDefault(&o.MaxFrameBytes, wal.DefaultMaxFrameBytes)
+	if o.MayReplaceState == nil {
+		o.MayReplaceState = func() error { return nil }
+	}
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}

@@ -129,6 +129,9 @@ func (f *receiverStream) handleManifest(ctx context.Context, b []byte) error {
 		return err
 	}
 	f.setState(StateSnapshot)
+	if err := f.o.MayReplaceState(); err != nil {
+		return err
+	}
 	if err := f.saveBeforeSnapshot(ctx, m); err != nil {
 		return err
 	}
@@ -211,6 +214,9 @@ func (f *receiverStream) installSnapshot(ctx context.Context) error {
 		return fmt.Errorf("receive snapshot: %w", err)
 	}
 	if err := f.checkEpoch(); err != nil {
+		return err
+	}
+	if err := f.o.MayReplaceState(); err != nil {
 		return err
 	}
 	m := f.manifest

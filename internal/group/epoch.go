@@ -13,6 +13,7 @@ import (
 	"repld/internal/base/failpoint"
 	"repld/internal/group/clocks"
 	"repld/internal/group/peers"
+	"repld/internal/group/store"
 	"repld/internal/redis/backend"
 	"repld/replicate"
 	"repld/wal"
@@ -34,6 +35,8 @@ func (g *Group) StreamEnded(err error) {
 		g.observeEpoch("", peers.NodeState{Epoch: stale.Epoch, Holder: stale.Holder})
 	}
 	switch {
+	case errors.Is(err, store.ErrHeld):
+		g.Hold.onStateKept(g.Fence.Epoch())
 	case errors.Is(err, wal.ErrNotSaved):
 		g.Alarms.Raise(alarmDivergedNoSpace, fmt.Sprintf("this node cannot replicate from %s: its log has diverged records that cannot be quarantined (%v); free up disk space", g.Follower.Target(), err))
 	case errors.Is(err, wal.ErrFailed):

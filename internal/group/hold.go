@@ -17,6 +17,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // applyHold freezes a standby's state at an operator's request. The standby still receives, syncs
@@ -31,12 +32,15 @@ type applyHold struct {
 	alarms *alarms.Registry
 	logger *slog.Logger
 
-	stopReseed func() error // its snapshot would replace the held state
+	stopSnapshot func() error // ends a transfer that the store would refuse to install
 
 	// write serializes changes of the file. Readers, such as heartbeats, do not take it and so
 	// never wait for the disk.
 	write sync.Mutex
 	since atomic.Pointer[admin.ReplayHold] // nil while not held
+
+	// stalledIn is the epoch whose active this node can follow only with a new state, or 0.
+	stalledIn atomic.Uint64
 }
 
 // Names of the file and of the alarm.
@@ -72,6 +76,25 @@ func (h *applyHold) stopApplier(info admin.ReplayHold) {
 	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies no records, and its log grows until you run replctl release or replctl promote", h.node, info.Since.UTC().Format(time.RFC3339), info.Reason))
 }
 
+// onStateKept records that the hold has prevented a replacement of the state, without which this
+// node cannot follow the active of epoch.
+func (h *applyHold) onStateKept(epoch wal.Epoch) {
+	if !h.write.TryLock() {
+		return // a hold that is beginning waits for this stream; the next one reports again
+	}
+	defer h.write.Unlock()
+	if info := h.Info(); info != nil {
+		h.stalledIn.Store(uint64(epoch))
+		h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s) and receives no records, because only a snapshot can bring it up to date: "+
+			"it keeps its state until you run replctl release or replctl promote", h.node, info.Since.UTC().Format(time.RFC3339), info.Reason))
+	}
+}
+
+// stalled reports whether a log stream in epoch would only make the active offer a snapshot again.
+func (h *applyHold) stalled(epoch wal.Epoch) bool {
+	return epoch != 0 && h.stalledIn.Load() == uint64(epoch)
+}
+
 // Info returns the start time and reason of the hold, or nil if the node is not on hold.
 func (h *applyHold) Info() *admin.ReplayHold {
 	return h.since.Load()
@@ -92,7 +115,7 @@ func (h *applyHold) Begin(reason string) error {
 	}
 	said := admin.ReplayHold{Since: time.Now().UTC(), Reason: reason}
 	h.stopApplier(said)
-	reseedErr := h.stopReseed()
+	stopErr := h.stopSnapshot()
 	b, err := json.Marshal(said)
 	if err == nil {
 		err = durable.ReplaceFile(h.fs, h.path(), b)
@@ -101,7 +124,7 @@ func (h *applyHold) Begin(reason string) error {
 		return fmt.Errorf("the node is held, but the hold could not be saved and will not survive a restart: %w", err)
 	}
 	h.logger.Warn("hold started: log replay is paused", "applied", h.store.State.Applied(), "reason", reason)
-	return reseedErr
+	return stopErr
 }
 
 // Release removes the hold file and then resumes the applier.
@@ -119,6 +142,7 @@ func (h *applyHold) Release() error {
 		return nil
 	}
 	h.since.Store(nil)
+	h.stalledIn.Store(0)
 	h.alarms.Clear(alarmHeld)
 	h.store.Applier.SetPaused(false)
 	h.logger.Warn("hold released: log replay resumes", "applied", h.store.State.Applied())

@@ -222,8 +222,9 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
 		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
 		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.checkDiscardRecords,
-		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
-		Logger: g.logger,
+		MayReplaceState: g.Store.CheckReplaceable,
+		Epochs:          func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
+		Logger:          g.logger,
 	})
 	if err != nil {
 		return err

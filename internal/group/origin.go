@@ -147,6 +147,9 @@ func (g *Group) beforeFollowing(ctx context.Context, holder string) error {
 	if !g.Peers.Mesh.Speaks(holder, 1) {
 		return fmt.Errorf("%w: %s", replicate.ErrNotConnected, holder)
 	}
+	if g.Hold.stalled(g.Fence.Epoch()) {
+		return fmt.Errorf("%w: this node is held", replicate.ErrNotConnected)
+	}
 	if err := g.node.Origin.BeforeFollowing(holder, g.Fence.Epoch()); err != nil {
 		return err
 	}

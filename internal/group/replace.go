@@ -23,6 +23,9 @@ func (g *Group) ReplaceState(_ context.Context, reason, askedBy string) error {
 	if g.State.MissingReason() != "" {
 		return refuse("the node has no state and is already waiting for a new one")
 	}
+	if err := g.Store.CheckReplaceable(); err != nil {
+		return refuse("%v", err)
+	}
 	// Mark the state as missing before checking the role. A promotion changes the role before
 	// checking the state, so at least one of the two notices the other.
 	g.State.SetMissing(why.Error())
@@ -32,6 +35,9 @@ func (g *Group) ReplaceState(_ context.Context, reason, askedBy string) error {
 	}
 	if err := g.Store.QuarantineState(why); errors.Is(err, store.ErrBusy) {
 		return refuse("it is still being read after %s: try again", g.o.CommitTimeout)
+	} else if errors.Is(err, store.ErrHeld) {
+		g.State.SetMissing("")
+		return refuse("%v", err)
 	} else if err != nil {
 		return err
 	}

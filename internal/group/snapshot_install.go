@@ -10,6 +10,7 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/replicate"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -53,9 +54,13 @@ func (g *Group) onSnapshotInstalled(m snapshot.Manifest) {
 // RestartStream implements archiving.Group.
 func (g *Group) RestartStream() { g.Follower.restart() }
 
-// stopReseed cancels a reseed from the active, and waits until its stream can install nothing.
-func (g *Group) stopReseed() error {
+// stopSnapshot cancels a reseed and any other snapshot transfer, and waits until the stream has
+// left nothing that a restart would install.
+func (g *Group) stopSnapshot() error {
 	g.seeder.CancelForHold()
+	if r := g.Receiver.Status(); r.Running && r.State == replicate.StateSnapshot {
+		g.Follower.restart()
+	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), g.o.CommitTimeout,
 		errors.New("the node is held, but may still be installing a snapshot: see replctl status"))
 	defer cancel()

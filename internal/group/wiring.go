@@ -55,7 +55,7 @@ func (g *Group) openSwitchover() (err error) {
 func (g *Group) openHold() error {
 	g.Hold = &applyHold{
 		node: g.o.Name, fs: g.o.FS, dir: g.dir, store: g.Store, active: g.Active,
-		alarms: g.Alarms, logger: g.logger, stopReseed: g.stopReseed,
+		alarms: g.Alarms, logger: g.logger, stopSnapshot: g.stopSnapshot,
 	}
 	return g.Hold.open()
 }

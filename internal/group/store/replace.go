@@ -21,6 +21,9 @@ func (s *Store) stopApplying(to wal.Position) wal.Position {
 // Rewind is called before a log tail that is not in the new history is truncated. If the state
 // contains effects of that tail, Rewind restores an earlier checkpoint if possible.
 func (s *Store) Rewind(to wal.Position) (wal.Position, error) {
+	if err := s.CheckReplaceable(); err != nil && s.State.Applied().LSN > to.LSN {
+		return wal.Position{}, err // before the committed LSN is lowered and checkpoints are dropped
+	}
 	if at := s.stopApplying(to); at.LSN <= to.LSN {
 		return at, nil
 	}
@@ -34,6 +37,9 @@ func (s *Store) InstallSnapshot(m snapshot.Manifest, dir string, known wal.LSN) 
 	defer s.PauseApplier()() // until the log and the state match again
 	s.truncateMu.Lock()
 	defer s.truncateMu.Unlock()
+	if err := s.CheckReplaceable(); err != nil {
+		return errors.Join(err, s.discardStaged(dir))
+	}
 	s.o.Marks.Cancel() // marks hold snapshots of the state
 	s.Ring.Forget(known)
 	if err := s.State.Replace(dir, func(at wal.Position) error { return s.resetLog(at, known) }); err != nil {
@@ -131,9 +137,12 @@ func (c checkpointer) Checkpoint(dir string) (wal.Position, error) {
 
 // QuarantineState closes the state and keeps its files, damaged or not, until another state is
 // installed. The log is unchanged. If readers do not finish in time, it returns ErrBusy and changes
-// nothing.
+// nothing. The same goes for ErrHeld.
 func (s *Store) QuarantineState(why error) error {
 	defer s.PauseApplier()()
+	if s.Applier.held.Load() { // the caller may already have marked the state as missing
+		return ErrHeld
+	}
 	s.o.Marks.Cancel()
 	err := s.State.drainAndClose()
 	if errors.Is(err, ErrBusy) {

@@ -120,7 +120,7 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 			return s.State.Applied(), nil
 		}
 		err := s.RestoreCheckpoint(held)
-		if err != nil {
+		if err != nil && !errors.Is(err, ErrHeld) {
 			s.o.Logger.Warn("failed to rewind to a checkpoint", "id", held.Manifest().ID, "error", err)
 			held.Drop()
 		}
@@ -129,7 +129,7 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 			s.Ring.Forget(to.LSN)
 			return s.State.Applied(), nil
 		}
-		if errors.Is(err, ErrRewind) {
+		if errors.Is(err, ErrRewind) || errors.Is(err, ErrHeld) {
 			return wal.Position{}, err
 		}
 	}
@@ -183,6 +183,9 @@ func (s *Store) SwapState(part string, validate func() error) error {
 	defer s.PauseApplier()() // until the new state is open
 	s.truncateMu.Lock()
 	defer s.truncateMu.Unlock()
+	if err := s.CheckReplaceable(); err != nil {
+		return errors.Join(err, fs.RemoveAll(part))
+	}
 	if err := validate(); err != nil {
 		return err
 	}

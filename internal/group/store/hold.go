@@ -1,0 +1,35 @@
+package store
+
+import (
+	"errors"
+
+	"repld/internal/base/durable"
+)
+
+// ErrHeld means that the state was not replaced because an operator has put the node on hold.
+var ErrHeld = errors.New("the node is held, so its state is not replaced; end the hold with replctl release")
+
+// CheckReplaceable returns [ErrHeld] if a hold protects a state. Every replacement checks this
+// while it blocks the applier, for which [Applier.SetPaused] waits, so none begins after a hold.
+func (s *Store) CheckReplaceable() error {
+	if s.Applier.held.Load() && !s.Blank() && s.State.MissingReason() == "" {
+		return ErrHeld
+	}
+	return nil
+}
+
+// discardStaged removes a complete snapshot that the next start would install. It renames the
+// directory first, so that a crash cannot leave a part of it under that name.
+func (s *Store) discardStaged(dir string) error {
+	fs, trash := s.o.FS, s.Path(SeedStagingDir)
+	if err := fs.RemoveAll(trash); err != nil {
+		return err
+	}
+	if err := fs.Rename(dir, trash); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(fs, s.o.Dir); err != nil {
+		return err
+	}
+	return fs.RemoveAll(trash)
+}
