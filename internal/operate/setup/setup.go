@@ -53,6 +53,9 @@ type Cluster struct {
 	groups    []shard // nil unless there are several shards
 }
 
+// adminPort is the port of admin.http.
+const adminPort = 7680
+
 // Names of the files in a node's folder, beside NAME.crt and NAME.key.
 const (
 	ConfigFile   = "repld.yml"
@@ -125,7 +128,7 @@ func (c *Cluster) Check() error {
 	case data == 1 && len(c.Nodes) > 1:
 		return errors.New("a single data node has no standby to fail over to: add a data node, or remove the witnesses")
 	case c.ForwardPort < 0 || c.ForwardPort > math.MaxUint16,
-		c.ForwardPort != 0 && slices.Contains([]int{c.Port, c.ClientPort, c.SentinelPort}, c.ForwardPort):
+		c.ForwardPort != 0 && slices.Contains([]int{c.Port, c.ClientPort, c.SentinelPort, adminPort}, c.ForwardPort):
 		return fmt.Errorf("--forward-port %d: want a port up to 65535 that nothing else uses, such as 6380", c.ForwardPort)
 	}
 	return errors.Join(c.checkShards(data), checkUsers(c.Users))

@@ -53,28 +53,29 @@ func liveHeapBytes() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// ScriptTime is how long the scripts of one command have run. A command can be executed several
-// times, of which only the last has effects, and all of them count toward the time limit.
+// ScriptTime is how long each script of one command has run. A command can be executed several
+// times, and all runs of a script share one time limit. Each script of a transaction has its own.
 type ScriptTime struct {
-	discarded time.Duration // in earlier executions
-	current   time.Duration
+	used []time.Duration // by the position of the script in its transaction
+	next int             // position of the next script in this execution
 }
 
-// BeginExecution is called before a command is executed. restarts is the number of its earlier
-// executions.
+// BeginExecution is called before each execution of a command that has been restarted so often.
 func (t *ScriptTime) BeginExecution(restarts int) {
-	if t.discarded += t.current; restarts == 0 {
-		t.discarded = 0
+	if t.next = 0; restarts == 0 {
+		t.used = t.used[:0]
 	}
-	t.current = 0
 }
 
-// usedScriptTime returns the part of the time limit that the script which c is about to run has
-// used up. A read that is repeated runs its script twice in one execution, whereas each script of a
-// transaction has its own limit.
-func (c *Call) usedScriptTime() time.Duration {
+// beginScript returns the counter of the script that c is about to run. It is valid until the next
+// call.
+func (c *Call) beginScript() *time.Duration {
+	t, at := &c.ScriptTime, 0
 	if c.InExec {
-		return c.ScriptTime.discarded
+		at, t.next = t.next, t.next+1
 	}
-	return c.ScriptTime.discarded + c.ScriptTime.current
+	for len(t.used) <= at {
+		t.used = append(t.used, 0)
+	}
+	return &t.used[at]
 }

@@ -21,7 +21,7 @@ type scriptRun struct {
 	slot     KeySlot // in cluster mode, of the keys used so far
 	failure  error   // if set, all of the script's writes must be discarded
 	log      func(level int, line string)
-	used     time.Duration // by discarded runs of the script
+	used     *time.Duration // see ScriptTime
 
 	// Other goroutines access the fields below while holding Scripts.mu.
 	function    string    // "" for a script

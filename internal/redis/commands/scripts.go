@@ -179,8 +179,8 @@ func (s *Scripts) releaseEngineLocked(e *engine) {
 
 func (s *Scripts) beginRun(r *scriptRun) context.Context {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	r.used = r.outer.usedScriptTime()
-	r.cancel, r.started = cancel, time.Now().Add(-r.used)
+	r.used = r.outer.beginScript()
+	r.cancel, r.started = cancel, time.Now().Add(-*r.used)
 	if r.outer.Txn != nil {
 		s.writer.Store(r)
 	}
@@ -190,17 +190,17 @@ func (s *Scripts) beginRun(r *scriptRun) context.Context {
 		s.running = map[*scriptRun]bool{}
 	}
 	s.running[r] = true
-	if p := r.outer.Host.ScriptBudget(); p > 0 && p < s.Limit-r.used {
+	if p := r.outer.Host.ScriptBudget(); p > 0 && p < s.Limit-*r.used {
 		r.timer = time.AfterFunc(p, func() { cancel(ErrOverrun) })
 	} else {
-		r.timer = time.AfterFunc(min(limitCheckInterval, s.Limit-r.used), func() { s.checkLimits(r) })
+		r.timer = time.AfterFunc(min(limitCheckInterval, s.Limit-*r.used), func() { s.checkLimits(r) })
 	}
 	return ctx
 }
 
 func (s *Scripts) endRun(r *scriptRun, e *engine) {
 	r.cancel(nil)
-	r.outer.ScriptTime.current += time.Since(r.started) - r.used
+	*r.used = time.Since(r.started)
 	s.writer.CompareAndSwap(r, nil)
 	s.mu.Lock()
 	delete(s.running, r)

@@ -17,8 +17,8 @@
 // were not executed, and the refusal gives the reason. The active then closes the link, unless the
 // refusal is [AnswerFull], which never splits a transaction.
 //
-// If the client of a blocked command leaves, the standby closes its sending side of the link. From
-// then on the active takes nothing for the command, and refuses it unless it was already served.
+// If the client of a request leaves, the standby closes its sending side of the link. The active
+// then refuses a command that is blocked or paused, and answers as usual otherwise.
 //
 // Before a standby sends a blocking XREAD, it replaces each ID "$" with the result of the internal
 // command REPLD.LASTIDS key [key ...]. That returns the last ID of each stream, or 0-0 if the key

@@ -57,7 +57,7 @@ type Link struct {
 
 	r          *bufio.Reader
 	buf        []byte
-	sendClosed bool
+	leaving    leaveSignal
 	lastIssued uint64  // last value returned by NextRequestNumber
 	number     uint64  // of the last request
 	stamp      wal.LSN // stamp of the last request; raised by progress messages
@@ -103,20 +103,6 @@ func (l *Link) Abort() {
 	_ = l.Conn.SetDeadline(time.Unix(1, 0)) // fails only if already closed
 	_ = l.Conn.Close()
 }
-
-// CloseSendWhenDone closes the sending side of the link once ctx is done, which tells the active
-// that the client of the request has left. The answer can still be read for the time grace. The
-// caller must call stop, after which [Link.SendClosed] is final.
-func (l *Link) CloseSendWhenDone(ctx context.Context, grace time.Duration) (stop func()) {
-	prevent := context.AfterFunc(ctx, func() {
-		_ = l.Conn.SetReadDeadline(time.Now().Add(grace)) // fails only if already closed
-		_ = l.Conn.Close()                                // a yamux stream stays readable
-	})
-	return func() { l.sendClosed = !prevent() }
-}
-
-// SendClosed reports whether [Link.CloseSendWhenDone] has made the link unusable for requests.
-func (l *Link) SendClosed() bool { return l.sendClosed }
 
 // Call executes an internal command on the active and returns its reply, an array of strings. An
 // error reply is returned as a [*resp.Error].

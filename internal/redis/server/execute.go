@@ -34,6 +34,7 @@ func (s *Session) runCommand(e *batchEntry) {
 	}
 	if s.blockState.stillBlocked() {
 		s.call.Counts.Discard()
+		s.pushes.release() // there is no reply yet that a message could overtake
 	}
 	s.call.Counts.Commit(&s.srv.shared)
 	failed := s.countError(from)
@@ -64,6 +65,9 @@ func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 	took := end - s.clock
 	if s.clock = end; end-s.clockRead >= maxClockAge {
 		s.readClocks()
+		if s.streamed == nil {
+			s.closeView() // it keeps the time at which it was opened
+		}
 	}
 	s.updateTracking(e)
 	s.srv.stats.Commands.Add(1)
@@ -200,7 +204,9 @@ func (s *Session) execute(e *batchEntry) {
 		e.local = !e.cmd.Has(commands.ActiveOnly)
 		err = e.cmd.Do(&c.Call)
 	}
-	e.scriptError = ran && e.cmd.RunsScript() && (err == nil || errors.Is(err, commands.ErrReplied))
+	if failed := s.out.Len() > from && s.out.Bytes()[from] == '-'; failed && ran && e.cmd.Name != "exec" {
+		e.scriptError = (err == nil || errors.Is(err, commands.ErrReplied)) && s.runsScript(e.cmd, e.args)
+	}
 	s.replyIfError(from, err)
 }
 

@@ -4,6 +4,7 @@ package server
 
 import (
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -148,7 +149,116 @@ func TestServeAsActive(t *testing.T) {
 			t.Errorf("%s: %s lacks %s", line, got, want)
 		}
 	}
+	if id := parseInt(t, p.do("CLIENT ID")); id < 1<<32 || id >= 1<<53 {
+		t.Errorf("the ID %d may also be that of a client of another node", id)
+	}
 	if n := s.DisconnectClients("failover"); n != 0 {
 		t.Errorf("a failover closed %d connections", n)
+	}
+}
+
+// halfClosingLink is a link whose Close ends only its sending side, as that of a yamux stream does.
+type halfClosingLink struct{ *net.UnixConn }
+
+func (l halfClosingLink) Close() error { return l.CloseWrite() }
+
+// pairOverSockets returns a standby and its active, with their sockets.
+func pairOverSockets(t *testing.T) (standby, active *Server, standbyPath, activePath string) {
+	t.Helper()
+	active, activePath = startServer(t, Options{Backend: newFake(t)})
+	l, err := net.Listen("unix", activePath+"-links")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for far, err := l.Accept(); err == nil; far, err = l.Accept() {
+			go func() { _, _ = active.ServeForwarded(far, "b", forward.VersionOutcomes), far.Close() }()
+		}
+	}()
+	b := newFake(t)
+	makeStandby(b)
+	f := &fakeForwarder{changed: make(chan struct{}), open: func() (net.Conn, error) {
+		near, err := net.DialUnix("unix", nil, l.Addr().(*net.UnixAddr))
+		return halfClosingLink{near}, err
+	}}
+	standby, standbyPath = startServer(t, Options{Backend: b, Forward: f})
+	return standby, active, standbyPath, activePath
+}
+
+// A standby that shuts down delivers the job that the active has taken for a worker.
+func TestStoppingStandbyDeliversTakenJob(t *testing.T) {
+	standby, active, path, activePath := pairOverSockets(t)
+	state := active.opts.Backend.(*fakeBackend)
+	worker, p := dial(t, path), dial(t, activePath)
+	worker.send("BLPOP jobs 0\r\n")
+	state.awaitBlocked(1)
+	commit := make(chan struct{})
+	state.done <- func() { <-commit } // delays the results of later submissions
+	p.send("RPUSH jobs a\r\n")
+	state.awaitBlocked(0)
+	stopped := make(chan error, 1)
+	go func() { stopped <- standby.Shutdown(t.Context()) }()
+	eventually(t, "the standby is stopping", func() bool { return standby.sessions()[0].presence.Left() })
+	close(commit)
+	expect(t, []string{worker.reply(), p.reply()}, `["jobs" "a"]`, ":1")
+	if err := <-stopped; err != nil {
+		t.Error(err)
+	}
+}
+
+// A command that does not block, but is paused on the active, ends with its client or that role.
+func TestPausedForwardedCommand(t *testing.T) {
+	_, active, path, activePath := pairOverSockets(t)
+	worker, p := dial(t, path), dial(t, activePath)
+	paused := func(want int) {
+		t.Helper()
+		eventually(t, "the number of paused links is right", func() bool {
+			return len(slices.DeleteFunc(active.sessions(), func(s *Session) bool { return !s.blocked() })) == want
+		})
+	}
+	p.pipeline("RPUSH jobs a", "CLIENT PAUSE 600000 WRITE")
+	worker.send("LPOP jobs\r\n")
+	paused(1)
+	_ = worker.conn.Close()
+	paused(0)
+	expect(t, []string{p.do("CLIENT UNPAUSE"), p.do("LLEN jobs"), p.do("CLIENT PAUSE 600000 WRITE")}, "+OK", ":1", "+OK")
+
+	dial(t, path).send("LPOP jobs\r\n")
+	paused(1)
+	makeStandby(active.opts.Backend.(*fakeBackend))
+	paused(0)
+}
+
+// A script whose request was lost is not sent again for a client that has left.
+func TestLostRequestOfClientThatLeft(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	p.direct.do("RPUSH jobs a")
+	p.failFirstRequest(func(net.Conn, []byte) { _ = p.client.conn.(*net.UnixConn).CloseWrite() })
+	if got := p.client.do(viaScript("LPOP jobs")); !strings.HasPrefix(got, "-READONLY") {
+		t.Errorf("the script got %s", got)
+	}
+	expect(t, []string{p.direct.do("LLEN jobs")}, ":1")
+}
+
+// A client that waits in XREAD gets its invalidations meanwhile, and the wait is not slow work.
+func TestBlockedReaderGetsPushes(t *testing.T) {
+	standby, active, standbyPath, activePath := pairOverSockets(t)
+	state := active.opts.Backend.(*fakeBackend)
+	state.onApplied(func(f []*wal.Frame) { active.Applied(f); standby.Applied(f) })
+	for _, path := range []string{activePath, standbyPath} {
+		reader, writer := dial(t, path), dial(t, activePath)
+		reader.pipeline("HELLO 3", "CLIENT TRACKING ON", "GET k")
+		reader.send("XREAD BLOCK 0 STREAMS s $\r\n")
+		state.awaitBlocked(1)
+		writer.do("INCR k")
+		expect(t, []string{reader.reply()}, `["invalidate" ["k"]]`)
+		_ = reader.conn.Close()
+		state.awaitBlocked(0)
+	}
+	p := dial(t, standbyPath)
+	p.pipeline("CONFIG SET slowlog-log-slower-than 200000", "SLOWLOG RESET")
+	if p.do("BLPOP q 0.2"); strings.Contains(p.do("SLOWLOG GET"), "BLPOP") {
+		t.Error("the wait is in the slow log")
 	}
 }

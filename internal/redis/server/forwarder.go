@@ -28,22 +28,24 @@ type forwarder struct {
 	written   wal.LSN // Written of the last answer
 	unapplied wal.LSN // see awaitOwnInvalidations
 
+	sent bool // an active may have received the last request, or any for a blocking command
+
 	// Set while the batch is one command that may block on the active.
 	wait    *wait
 	waitCtx context.Context // ends with wait
 	tried   bool            // an attempt to forward that command has failed
-	sent    bool            // an active may have received it
 }
 
 // run executes the batch, forwarding commands to the active as needed. It returns early if this
-// node becomes the active.
-func (f *forwarder) run() {
+// node becomes the active. Only ctx makes it give up a request that is in flight: a session that is
+// being closed still delivers what the active has taken for its client.
+func (f *forwarder) run(ctx context.Context) {
 	s := f.s
 	s.mode, s.miss = modeView, nil
 	s.readClocks()
 	if first := &s.batch[s.next]; (s.mayBlockOnKey() || first.cmd != nil && first.cmd.IsWait()) && f.runsOnActive(first) {
-		w, ctx, end := s.beginWait(waitForData)
-		f.wait, f.waitCtx, f.tried, f.sent = w, ctx, false, false
+		w, waitCtx, end := s.beginWait(waitForData)
+		f.wait, f.waitCtx, f.tried, f.sent = w, waitCtx, false, false
 		defer func() {
 			end()
 			f.wait, f.waitCtx = nil, nil
@@ -56,7 +58,7 @@ func (f *forwarder) run() {
 			f.runLocal(e)
 			continue
 		}
-		if here := f.forwardCommands(s.info.CloseCtx, f.requestEnd()); here {
+		if here := f.forwardCommands(ctx, f.requestEnd()); here {
 			s.deferRestOfBatch()
 			f.links.CloseLink()
 			return
@@ -132,7 +134,13 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 		if s.srv.active.Active() {
 			return true
 		}
+		if s.info.CloseRequested.Load() && f.wait == nil {
+			f.refuseRest(end, last)
+			return false
+		}
 		var refusal *resp.Error
+		first := s.next
+		f.sent = f.sent && f.wait != nil
 		l, err := f.linkFor(limited, end)
 		if err == nil {
 			var ok bool
@@ -151,9 +159,11 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 			f.prepareBlockingRetry(ctx, began, changed, last != nil)
 			return false
 		}
-		// A client that leaves while there is no active may send its commands again elsewhere.
+		// A client that has left may send its commands again elsewhere. They are tried again only
+		// if that is harmless, or if they have merely met a link that was already closed.
+		held := s.next == first && (err != nil || refusal != nil || f.sent && f.anyEffects(end))
 		s.presence.Watch()
-		if !forward.AwaitRetry(limited, changed) || (err != nil || refusal != nil) && f.wait == nil && s.presence.Left() {
+		if !forward.AwaitRetry(limited, changed) || held && f.wait == nil && s.presence.Left() {
 			if !f.answerIfInterrupted() {
 				f.refuseRest(end, last)
 			}
@@ -273,5 +283,8 @@ func (f *forwarder) answer(e *batchEntry, write func()) {
 		s.out.Truncate(from)
 	}
 	e.from, e.to = from, s.out.Len()
+	if f.wait != nil {
+		s.excludeWait()
+	}
 	s.recordCommandStats(e, e.cmd != nil, failed)
 }

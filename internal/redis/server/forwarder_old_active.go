@@ -26,20 +26,20 @@ func (f *forwarder) unsupportedByActive(l *forward.Link, e *batchEntry) string {
 	switch {
 	case l.Version < forward.VersionEpochs && (s.call.DB != 0 || selects):
 		return errOldActive
-	case s.user.ScriptsRestricted() && f.runsScript(e.cmd, e.args):
+	case s.user.ScriptsRestricted() && s.runsScript(e.cmd, e.args):
 		return errUncheckedScript
 	}
 	return ""
 }
 
 // runsScript reports whether a command, or one inside it, runs a script or a function.
-func (f *forwarder) runsScript(cmd *commands.Command, args [][]byte) bool {
+func (s *Session) runsScript(cmd *commands.Command, args [][]byte) bool {
 	if cmd == nil || !cmd.ArityOK(len(args)) {
 		return false
 	}
 	switch cmd.Name {
 	case "exec":
-		return slices.ContainsFunc(f.s.tx.queued, func(q queuedCommand) bool { return q.cmd.RunsScript() })
+		return slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.RunsScript() })
 	case "repld.once":
 		args = args[3:]
 	case "repld.receipt":
@@ -47,8 +47,8 @@ func (f *forwarder) runsScript(cmd *commands.Command, args [][]byte) bool {
 	default:
 		return cmd.RunsScript()
 	}
-	inner, _ := f.s.srv.shared.Table.Lookup(args)
-	return f.runsScript(inner, args)
+	inner, _ := s.srv.shared.Table.Lookup(args)
+	return s.runsScript(inner, args)
 }
 
 // RestrictsScripts reports whether the ACL file has a user whose scripts would escape its rules on

@@ -43,7 +43,9 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 	if _, err := l.ReceiveReplies(lengths, s.srv.opts.MaxOutputBytes); err != nil {
 		return nil, err
 	}
-	if writes && len(head.Lengths) > 0 {
+	if head.Written != 0 {
+		f.awaitOwnInvalidations(head.Written)
+	} else if l.Version < forward.VersionOutcomes && writes && len(head.Lengths) > 0 {
 		f.awaitOwnInvalidations(head.Last.LSN)
 	}
 	switch {
@@ -57,15 +59,19 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 }
 
 // exchange sends the commands from s.next to end and waits for the header of the answer. If the
-// wait of a blocking command ends meanwhile, it tells the active at once (R25).
+// client leaves or is unblocked meanwhile, it tells the active (R25).
 func (f *forwarder) exchange(l *forward.Link, end int) (forward.AnswerHeader, error) {
 	err := f.send(l, end)
 	f.sent = f.sent || !errors.Is(err, forward.ErrNotSent)
 	if err != nil {
 		return forward.AnswerHeader{}, err
 	}
-	if f.wait != nil {
-		defer l.CloseSendWhenDone(f.waitCtx, f.s.srv.opts.ForwardWait)()
+	defer l.EndWait()
+	if w := f.wait; w != nil {
+		l.BeginWait(func() bool { return w.ended() != nil }, false, f.s.srv.opts.ForwardWait)
+		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
+	} else { // most answers come too soon for watching the client to pay
+		l.BeginWait(f.s.presence.Left, true, f.s.srv.opts.ForwardWait)
 	}
 	return l.ReceiveHeader()
 }
@@ -119,8 +125,11 @@ func (f *forwarder) relayReply(reply []byte) {
 		f.relayExecReply(e, reply)
 		return
 	}
+	if e.mayBlock && readsKeys(e.cmd) {
+		s.trackReads(e.cmd, e.args, true) // its keys were not tracked while it was blocked
+	}
 	// The active refuses a write in the header of its answer, never in a reply.
-	e.scriptError = e.cmd.RunsScript() && e.cmd.Has(commands.Write)
+	e.scriptError = e.cmd.Has(commands.Write) && s.runsScript(e.cmd, e.args)
 	f.answer(e, func() { s.out.Raw(reply) })
 	if e.cmd.Has(commands.Sequence) && len(reply) > 0 && reply[0] == '+' {
 		f.links.SetWatching(true)
@@ -209,6 +218,9 @@ func (f *forwarder) awaitOwnInvalidations(lsn wal.LSN) {
 	s, t := f.s, &f.s.pushes.trackingState
 	if t.subscriber == nil || t.mode.NoLoop || lsn == unknownLSN || s.call.groupStatus().Mode == "lagged" {
 		return // on a lagged standby, each read is invalidated at once
+	}
+	if s.srv.tracking.NextLSN() == 0 && s.call.groupStatus().Applied >= lsn {
+		return // it was applied before this process started
 	}
 	if s.srv.tracking.Invalidated(f.unapplied) {
 		ctx, cancel := context.WithTimeout(s.info.CloseCtx, maxApplyWait)

@@ -45,17 +45,32 @@ func (s *Session) waitsForWritePause(e batchEntry) bool {
 	return e.cmd.Has(commands.Write|commands.NoRetry) && s.readOnlyVariant(&e) == nil
 }
 
-// waitForPause returns when the pause is over, or has changed.
+// pausedLinkPoll is how often a paused forwarding link checks that this node is still the active.
+const pausedLinkPoll = 10 * time.Millisecond
+
+// waitForPause returns when the pause is over or has changed, or the client has left. A forwarded
+// request also stops waiting if it can go to another active.
 func (s *Session) waitForPause() {
 	_, ctx, end := s.beginWait(waitForResume)
 	defer end()
 	left, over := s.srv.paused.Remaining()
 	t := time.NewTimer(max(left, 0))
 	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-over:
-	case <-ctx.Done():
+	var poll <-chan time.Time
+	if s.relayed {
+		poll = time.Tick(pausedLinkPoll)
 	}
-	s.closing = s.presence.Left()
+	for waiting := true; waiting; {
+		waiting = false
+		select {
+		case <-t.C:
+		case <-over:
+		case <-ctx.Done():
+		case <-poll:
+			waiting = s.srv.opts.Backend.Active()
+		}
+	}
+	if s.closing = s.presence.Left(); s.closing && s.relayed {
+		s.refused, s.next = errLinkClosed, len(s.batch)
+	}
 }

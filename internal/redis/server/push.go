@@ -35,7 +35,18 @@ var _ pubsub.Subscriber = (*Session)(nil)
 
 // Message implements pubsub.Subscriber.
 func (s *Session) Message(m *pubsub.Message, pattern *string) {
-	s.pushes.push(m.Encode(int(s.info.Proto.Load()), pattern))
+	s.pushOrClose(m.Encode(int(s.info.Proto.Load()), pattern))
+}
+
+// maxPendingPushBytes limits the messages that are held for a connection until its reply is sent.
+// It is what the output queue accepts at once.
+const maxPendingPushBytes = 32 << 20
+
+// pushOrClose pushes b, and closes a connection that has held its messages for too long.
+func (s *Session) pushOrClose(b []byte) {
+	if s.pushes.push(b); s.pushes.pendingBytes() > maxPendingPushBytes {
+		s.info.Close()
+	}
 }
 
 // MessagesLost implements pubsub.Subscriber.

@@ -16,7 +16,7 @@ import (
 func relayCommands() []*commands.Command {
 	const flags = commands.Admin | commands.NoScript | commands.NoMulti | commands.Unbatched
 	return commands.WithDocGroup("repld", []*commands.Command{
-		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking, Since: "1.1.0", Doc: "Internal, for standbys: returns the messages published after a cursor.", Do: withSession(cmdPollMessages)},
+		{Name: "repld.messages", Arity: 3, Flags: flags | commands.Blocking | commands.SkipSlowlog, Since: "1.1.0", Doc: "Internal, for standbys: returns the messages published after a cursor.", Do: withSession(cmdPollMessages)},
 		{Name: "repld.listeners", Arity: -1, Flags: flags, Since: "1.1.0", Doc: "Internal, for standbys: reports their subscription counts.", Do: withSession(cmdReportSubscribers)},
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"runtime/debug"
 	"slices"
@@ -39,7 +40,11 @@ type Server struct {
 	shared  commands.Shared
 	config  *params.Table
 	started time.Time
-	grace   time.Duration // how long Close waits for final replies
+	// sharedIDBase is added to the IDs of the clients of ServeAsActive. Their connections may be on
+	// different nodes, so an ID from another node must not name a client of this one. It is random,
+	// and leaves the IDs exact as floating-point numbers.
+	sharedIDBase int64
+	grace        time.Duration // how long Close waits for final replies
 
 	// These fields have their own locks or are atomic.
 	stats        info.Counters
@@ -92,7 +97,7 @@ func New(o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{opts: o, started: time.Now(), grace: closeGrace}
+	s := &Server{opts: o, started: time.Now(), grace: closeGrace, sharedIDBase: (1 + rand.Int64N(1<<20-1)) << 32}
 	s.shared.Table, s.shared.MaxString = allCommands(), o.Limits.MaxBulk
 	if o.Cluster != nil {
 		s.shared.OwnsSlot = s.ownsSlot
@@ -207,7 +212,11 @@ func temporary(err error) bool {
 func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 	s.stats.Connections.Add(1)
 	addr, laddr := formatConnAddr(nc.RemoteAddr(), nc.LocalAddr()), formatConnAddr(nc.LocalAddr(), nil)
-	session := newSession(s, s.lastID.Add(1), addr, laddr, auth)
+	id := s.lastID.Add(1)
+	if asActive {
+		id += s.sharedIDBase
+	}
+	session := newSession(s, id, addr, laddr, auth)
 	client := &session.info
 	client.Unix = nc.RemoteAddr().Network() == "unix"
 	client.SetSocket(nc)

@@ -283,7 +283,7 @@ func (s *Session) RunBlocking(ctx context.Context) {
 		return // a pause has ended since Step
 	}
 	if !s.blocking || s.mustForward() {
-		s.fwd.run()
+		s.fwd.run(ctx)
 		return
 	}
 	s.call.ctx = ctx
@@ -310,7 +310,7 @@ func (s *Session) runReadOnlyBatch() conn.State {
 		s.runCommand(e)
 		if (s.out.Len() > commands.ChunkBytes || s.wall != opened) && s.next < len(s.batch) {
 			// Do not hold the view while sending, because replacing the state waits for open views.
-			// A view also keeps the time at which it was opened.
+			// With a new time, the next view may also show that this node is no longer the active.
 			s.closeView() // the client may take its time
 			return s.stateOrClosing(conn.Flush)
 		}

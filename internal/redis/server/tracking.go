@@ -110,7 +110,10 @@ func (s *Session) trackForwarded(end int) {
 	lagged := s.call.groupStatus().Mode == "lagged"
 	for i := s.next; i < end; i++ {
 		e := &s.batch[i]
-		if !e.mayBlock && s.fwd.hasEffects(e) {
+		if e.mayBlock {
+			break // messages must not wait with it; see relayReply
+		}
+		if s.fwd.hasEffects(e) {
 			s.pushes.hold()
 		}
 		if readsKeys(e.cmd) || e.cmd.RunsScript() { // only a script's declared keys are known here
@@ -177,15 +180,9 @@ func (s *Session) Invalidate(n *tracking.Invalidation) {
 		if id != 0 {
 			target.requestPush()
 		}
-		if target.pushes.push(n.Encode(proto)); target.pushes.pendingBytes() > maxPendingPushBytes {
-			target.info.Close() // the target has been busy for too long
-		}
+		target.pushOrClose(n.Encode(proto))
 	}
 }
-
-// maxPendingPushBytes limits the invalidations that are held for a connection until its reply is
-// sent.
-const maxPendingPushBytes = 8 << 20
 
 func (s *Session) notifyRedirectBroken(id int64) {
 	if s.info.Proto.Load() > 2 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/conn"
@@ -56,9 +57,13 @@ func (s *Session) beginWait(kind waitKind) (w *wait, ctx context.Context, end fu
 	s.markBlocked(w)
 	return w, ctx, func() {
 		s.markUnblocked()
+		s.excludeWait()
 		cancel()
 	}
 }
+
+// excludeWait keeps the time until now out of the duration of the current command.
+func (s *Session) excludeWait() { s.clock = time.Since(s.srv.started) }
 
 // markBlocked shows w to other goroutines, and watches the client meanwhile.
 func (s *Session) markBlocked(w *wait) {

@@ -143,6 +143,8 @@ func TestScriptErrorIsNoRefusal(t *testing.T) {
 	for _, p := range []*peer{serveTCP(t, s, false)(), dial(t, forwarded)} {
 		p.send(encode("EVAL", "return redis.error_reply('TRYAGAIN later')", "0") + encode("BLPOP", "q", "0.001") + encode("INCR", "n"))
 		expect(t, []string{p.reply(), p.reply(), p.reply()}, "-TRYAGAIN later", "nil", ":1")
+		once := p.args("REPLD.ONCE", "id", "1000", "EVAL", "return redis.error_reply('LOADING x')", "0")
+		expect(t, []string{once, p.do("INCR n")}, "-LOADING x", ":2")
 	}
 }
 
