@@ -101,3 +101,12 @@ func (e *RefusedError) Error() string {
 
 // Is reports whether target is ErrRefused.
 func (e *RefusedError) Is(target error) bool { return target == ErrRefused }
+
+// HandOverError is the error of a switchover that failed after the target was asked to take over.
+// If only the answer was lost, the target may still become the active.
+type HandOverError struct{ Err error }
+
+func (e *HandOverError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *HandOverError) Unwrap() error { return e.Err }

@@ -247,7 +247,8 @@ func (r *Runner) Demote(ctx context.Context, reason string) error {
 }
 
 // Switchover transfers the active role to another node and returns that node's new epoch. After any
-// error other than ErrFenced, this node is still active and writes resume.
+// error other than ErrFenced, this node is still active and writes resume. After a
+// *HandOverError, the target may yet take over.
 func (r *Runner) Switchover(ctx context.Context, to, reason string, progress func(string)) (wal.Epoch, error) {
 	id := r.lastID.Add(1)
 	rep, err := r.submit(ctx, roleRequest{id: id, event: SwitchoverRequested{ID: id, To: to, Reason: reason, Nodes: r.o.Among()}}, progress)

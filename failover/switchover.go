@@ -75,6 +75,9 @@ func (m *Machine) failSwitchover(err error) {
 	} else {
 		err = fmt.Errorf("%w: this node has already stepped down: %w", ErrFenced, err)
 	}
+	if s.wait.stage == stageHandOver {
+		err = &HandOverError{Err: err}
+	}
 	m.emit(Report{ID: s.id, Err: err})
 }
 

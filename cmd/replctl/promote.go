@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -28,7 +29,8 @@ it is fenced: none of its later writes is accepted. If it is healthy, use switch
 
 To prove that no acknowledged write is missing, either the last active or all but k-1 members of the
 sync set must be reachable. Otherwise the promotion is refused with exit code 5. --allow-data-loss
-overrides this after confirmation (or --yes), and prints and records the loss.
+overrides this after confirmation (or --yes). NODE then first takes the records that the archive has
+beyond its log, and the remaining loss is printed and recorded.
 
 To undo a mistake, promote a lagged standby that has not applied it yet to a point in time, with
 --to-lsn, --to-time or --before. This holds the node and asks for confirmation (or --yes); --plan
@@ -226,7 +228,13 @@ func (a *app) confirmLoss(ctx context.Context, c *admin.Client, req admin.Promot
 // emitPromoteResult prints the outcome of a promotion, a switchover or a dry run.
 func (a *app) emitPromoteResult(verb string, out admin.PromoteResult, err error) error {
 	var fault *admin.Error
-	if err != nil && (!errors.As(err, &fault) || fault.Code != admin.CodeRefused) {
+	switch {
+	case err == nil:
+	case !errors.As(err, &fault):
+		return markOutcomeUnknown(err)
+	case fault.Code != admin.CodeRefused:
+		printNotes(a.err, out)
+		printChanges(a.err, out)
 		return err
 	}
 	if a.format != formatTable {
@@ -249,12 +257,40 @@ func (a *app) emitPromoteResult(verb string, out admin.PromoteResult, err error)
 		if !out.Allowed {
 			return exitSilently(exitRefused)
 		}
+	case out.Already && len(out.Changes) > 0:
+		fmt.Fprintf(a.out, "%s is already the active at epoch %d\n", out.Node, out.Epoch)
+		printChanges(a.out, out)
 	case out.Already:
 		fmt.Fprintf(a.out, "%s is already the active at epoch %d, nothing was changed\n", out.Node, out.Epoch)
 	default:
 		printPromoteResult(a.out, out)
 	}
 	return nil
+}
+
+// markOutcomeUnknown adds to an error of the connection that the request may have run, unless the
+// node could not be dialed.
+func markOutcomeUnknown(err error) error {
+	if dial := (*net.OpError)(nil); errors.As(err, &dial) && dial.Op == "dial" {
+		return err
+	}
+	return fmt.Errorf("%w; the outcome is unknown: see replctl status", err)
+}
+
+// printNotes prints what the archive contributes, and any warnings.
+func printNotes(w io.Writer, out admin.PromoteResult) {
+	if out.ArchivedTo > 0 {
+		fmt.Fprintf(w, "  from the archive: the records up to LSN %d\n", out.ArchivedTo)
+	}
+	for _, note := range out.Notes {
+		fmt.Fprintf(w, "  note: %s\n", note)
+	}
+}
+
+func printChanges(w io.Writer, out admin.PromoteResult) {
+	for _, change := range out.Changes {
+		fmt.Fprintf(w, "  changed: %s\n", change)
+	}
 }
 
 // syncChangeText prints the result for a node that remains the active and changes only its sync
@@ -276,8 +312,11 @@ func excludedVotersText(w io.Writer, out admin.PromoteResult) {
 
 func printPromoteResult(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "%s is active at epoch %d (before: %d), after %.0f ms\n", out.Node, out.Epoch, out.Previous, out.Millis)
-	fmt.Fprintf(w, "  continues at LSN %d%s; replayed %s in %.2f s\n", out.From.LSN, logSourceText(out), plural(out.Replay, "record"), out.ReplaySec)
+	if out.Source != "" || len(out.Notes) == 0 { // otherwise the answer with these figures was lost
+		fmt.Fprintf(w, "  continues at LSN %d%s; replayed %s in %.2f s\n", out.From.LSN, logSourceText(out), plural(out.Replay, "record"), out.ReplaySec)
+	}
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
+	printNotes(w, out)
 	printDataLoss(w, out)
 	excludedVotersText(w, out)
 	if m := out.Moment; m != nil {
@@ -291,6 +330,7 @@ func printPromotePlan(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
 	fmt.Fprintf(w, "  responded: %s; missing: %s\n", joinNames(out.Have), joinNames(out.Missing))
 	recoveryTargetText(w, out.Moment)
+	printNotes(w, out)
 	printDataLoss(w, out)
 	excludedVotersText(w, out)
 	if out.WithoutActive != "" {
@@ -329,14 +369,19 @@ func printDataLoss(w io.Writer, out admin.PromoteResult) {
 func suggestsSyncFlag(reason string) bool { return strings.Contains(reason, "--sync") }
 
 func printRefusal(w io.Writer, verb string, out admin.PromoteResult, err error) {
+	headline := verb + " refused"
+	if len(out.Changes) == 0 {
+		headline += ", nothing was changed"
+	}
 	if len(out.Reasons) == 0 {
-		fmt.Fprintf(w, "%s refused, nothing was changed: %v\n", verb, err)
+		fmt.Fprintf(w, "%s: %v\n", headline, err)
 	} else {
-		fmt.Fprintf(w, "%s refused, nothing was changed:\n", verb)
+		fmt.Fprintf(w, "%s:\n", headline)
 	}
 	for _, r := range out.Reasons {
 		fmt.Fprintf(w, "  - %s\n", r)
 	}
+	printChanges(w, out)
 	if len(out.Have)+len(out.Missing) > 0 {
 		fmt.Fprintf(w, "responded: %s; missing: %s\n", joinNames(out.Have), joinNames(out.Missing))
 	}

@@ -99,6 +99,7 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 	plan.Plan = true
 	out, err := c.Promote(ctx, plan, a.showProgress)
 	if err != nil {
+		printNotes(a.err, out)
 		return req, err
 	}
 	if out.Moment == nil {
@@ -111,6 +112,7 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 	req.AcceptCut, req.ToLSN, req.CutWhy = true, out.Moment.LSN, out.Moment.Why
 	req.ToTime, req.Before, req.After, req.AfterTime = nil, "", 0, nil
 	if yes {
+		printNotes(a.err, admin.PromoteResult{Notes: out.Notes}) // the pinned request may not need the archive
 		return req, nil
 	}
 	printPromotePlan(a.err, out)

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
-	"time"
 
 	"repld/failover"
 	"repld/internal/operate/admin"
@@ -32,134 +30,6 @@ var (
 // Status implements admin.Handler.
 func (a API) Status(ctx context.Context, local bool) (admin.ClusterStatus, error) {
 	return a.ClusterStatus(ctx, local), nil
-}
-
-// Promote implements admin.Handler.
-func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		end, err := a.forward(ctx, other, admin.PathPromote, req, emit)
-		return admin.ValueOrZero(end.Promote), err
-	}
-	if k := req.Sync; k != nil && (*k < 0 || *k > len(a.o.syncMembers())) {
-		return admin.PromoteResult{}, &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("sync %d: the sync set has %d members", *k, len(a.o.syncMembers()))}
-	}
-	if req.Reason == "" {
-		req.Reason = "by hand"
-	}
-	opts := failover.PromoteOptions{Reason: req.Reason, AllowDataLoss: req.AllowDataLoss, Bootstrap: req.Bootstrap, K: req.Sync}
-	if a.ship.Shipping() {
-		return a.promoteShippingStandby(ctx, req, opts, emit)
-	}
-	if req.IsPointInTime() {
-		return a.promotePointInTime(ctx, req, opts, emit)
-	}
-	if !a.Active() || req.Sync != nil {
-		if lost := a.quorum.confirmLoss(ctx); lost != nil {
-			return a.promoteWithoutQuorum(ctx, lost, req, opts, emit)
-		}
-	}
-	if !req.Plan {
-		if err := a.confirmActive(ctx); err != nil {
-			return admin.PromoteResult{}, err
-		}
-	}
-	if a.Active() && req.Sync != nil {
-		r, err := a.syncSet.SetRequiredAcks(ctx, *req.Sync, req)
-		return r, toAdminError(err)
-	}
-	r, err := a.promoteOrPlan(ctx, req.Plan, opts, emit)
-	if failed := (*admin.Error)(nil); errors.As(err, &failed) && failed.Code == admin.CodeFailed {
-		if lost := a.quorum.confirmLoss(ctx); lost != nil {
-			// The quorum was lost after the first check.
-			return a.promoteWithoutQuorum(ctx, lost, req, opts, emit)
-		}
-	}
-	return r, err
-}
-
-func (a API) promoteOrPlan(ctx context.Context, plan bool, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if plan {
-		return a.promotePlan(ctx, opts)
-	}
-	return a.promote(ctx, opts, emit)
-}
-
-func (a API) promote(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if err := a.prePromote.run(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
-		return a.promoteResult(failover.Plan{}), err
-	}
-	return a.promoteApproved(ctx, opts, emit)
-}
-
-// promoteApproved is like promote, for callers that have already run the pre_promote hook.
-func (a API) promoteApproved(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	a.autoPromoter.manualPromotions.Add(1)
-	defer a.autoPromoter.manualPromotions.Add(-1)
-	began := time.Now()
-	lines := make(chan string, 16)
-	drained := make(chan struct{})
-	go func() { // emit may be called from one goroutine only
-		defer close(drained)
-		for line := range lines {
-			emit(admin.Event{Message: line})
-		}
-	}()
-	previous, applied := a.Fence.Epoch(), a.State.Applied().LSN
-	if end := a.Group.Log.Durable().LSN; end > applied {
-		lines <- fmt.Sprintf("replaying %d records from the local log will take about %.1f s", end-applied, a.Store.ReplayTime(applied, end).Seconds())
-	}
-	res, err := tryPromote(ctx, a.Runner, opts, func(line string) {
-		select {
-		case lines <- line:
-		default: // a slow progress reader must not delay the promotion
-		}
-	})
-	close(lines)
-	<-drained
-	var refused *failover.RefusedError
-	if errors.As(err, &refused) {
-		res.Plan = refused.Plan
-	}
-	r := a.promoteResult(res.Plan)
-	r.Already, r.Previous, r.Millis = res.Already, previous, float64(time.Since(began).Microseconds())/1000
-	r.Replay = uint64(max(res.Plan.Target.LSN, applied) - applied)
-	if err == nil {
-		r.Epoch, r.Allowed = res.Epoch, true
-		r.ReplaySec = time.Duration(a.replayDuration.Load()).Seconds()
-	}
-	return r, toAdminError(err)
-}
-
-const (
-	promoteAttempts = 3 // maximum attempts in tryPromote
-	// busyTimeout limits the wait for another promotion of this node, which may be blocked on a
-	// token store that has no quorum.
-	busyTimeout = 15 * time.Second
-)
-
-// tryPromote promotes this node and retries if the fence phase is refused. That happens when
-// another node was promoted concurrently (docs/faults.md, H7) or a node failed after the survey;
-// the next survey sees the new situation. It also retries while an automatic promotion of this node
-// is running, because that one may be refused where this one is allowed.
-func tryPromote(ctx context.Context, runner *failover.Runner, opts failover.PromoteOptions, progress func(string)) (failover.Result, error) {
-	began := time.Now()
-	for attempt := 1; ; attempt++ {
-		res, err := runner.Promote(ctx, opts, progress)
-		for errors.Is(err, failover.ErrBusy) && time.Since(began) < busyTimeout && ctx.Err() == nil {
-			time.Sleep(20 * time.Millisecond)
-			res, err = runner.Promote(ctx, opts, progress)
-		}
-		var refused *failover.RefusedError
-		if !errors.As(err, &refused) || refused.Phase != "fence" || attempt == promoteAttempts {
-			return res, err
-		}
-		progress(fmt.Sprintf("attempt %d: %v; trying again", attempt, err))
-		select {
-		case <-time.After(time.Duration(20+rand.IntN(100)) * time.Millisecond):
-		case <-ctx.Done():
-			return res, err
-		}
-	}
 }
 
 // Demote implements admin.Handler.
@@ -188,7 +58,11 @@ func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit f
 		if active == "" {
 			return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot switch over: there is no active node; use replctl promote"}
 		}
+		before := a.Fence.Epoch()
 		end, err := a.forward(ctx, active, admin.PathSwitchover, req, emit)
+		if answerLost(err) && !req.Plan && !req.Cancel && req.At.IsZero() {
+			return a.askForOutcome(ctx, admin.PromoteResult{Node: req.To, Previous: before, LossSummary: "see replctl history"}, err)
+		}
 		return admin.ValueOrZero(end.Promote), err
 	}
 	if req.Plan {
@@ -198,6 +72,9 @@ func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit f
 		return a.Schedule.Set(req)
 	}
 	r, err := a.Handover.Run(ctx, req.To, req.Reason, emit)
+	if errors.As(err, new(*failover.HandOverError)) { // writes are no longer paused
+		r, err = a.askForOutcome(ctx, r, err)
+	}
 	if err == nil && r.Already {
 		err = a.confirmActive(ctx)
 	}

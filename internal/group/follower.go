@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/chanmutex"
 	"repld/internal/group/peers"
 	"repld/replicate"
 	"repld/wal"
@@ -28,10 +29,15 @@ type follower struct {
 
 	wake chan struct{} // capacity 1: the target changed, or its session came up
 
+	// appending is held while frames from the archive are appended. Like a stream, that delays the
+	// reply to a fence request and this node's own fence.
+	appending chanmutex.Mutex
+
 	mu struct {
 		sync.Mutex
 		target string             // node to follow; "" for none
 		held   bool               // replication is suspended
+		pauses int                // calls of pause that have not been resumed
 		cancel context.CancelFunc // cancels the running stream
 		idle   chan struct{}      // closed while no stream runs
 		old    chan struct{}      // the idle channel of the most recently canceled stream
@@ -45,7 +51,7 @@ const (
 )
 
 func newFollower(self, group string, mesh *replicate.Mesh, r *replicate.Receiver, onStreamEnd func(error), logger *slog.Logger) *follower {
-	f := &follower{self: self, group: group, mesh: mesh, receiver: r, onStreamEnd: onStreamEnd, logger: logger, wake: make(chan struct{}, 1)}
+	f := &follower{self: self, group: group, mesh: mesh, receiver: r, onStreamEnd: onStreamEnd, logger: logger, wake: make(chan struct{}, 1), appending: chanmutex.New()}
 	f.mu.idle = make(chan struct{})
 	close(f.mu.idle)
 	return f
@@ -95,6 +101,19 @@ func (f *follower) SetSuspended(on bool) {
 	}
 }
 
+// pause ends the running stream and starts no other until resume is called, which the caller must
+// do even after an error.
+func (f *follower) pause(ctx context.Context) (resume func(), err error) {
+	count := func(n int) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.mu.pauses += n
+	}
+	count(1)
+	f.restart()
+	return func() { count(-1); f.kick() }, f.waitStopped(ctx)
+}
+
 func (f *follower) kick() {
 	select {
 	case f.wake <- struct{}{}:
@@ -108,8 +127,11 @@ func (f *follower) stop(ctx context.Context) error {
 	return f.waitStopped(ctx)
 }
 
-// waitStopped waits until the most recently canceled stream has ended.
+// waitStopped waits until the most recently canceled stream has ended, and any append of archived
+// frames with it.
 func (f *follower) waitStopped(ctx context.Context) error {
+	f.appending.Lock()
+	f.appending.Unlock()
 	f.mu.Lock()
 	old := f.mu.old
 	f.mu.Unlock()
@@ -166,7 +188,7 @@ func (f *follower) run(ctx context.Context) error {
 func (f *follower) streamOnce(ctx context.Context) (target string, err error) {
 	f.mu.Lock()
 	target = f.mu.target
-	if target == "" || f.mu.held {
+	if target == "" || f.mu.held || f.mu.pauses > 0 {
 		f.mu.Unlock()
 		return "", nil
 	}

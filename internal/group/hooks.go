@@ -22,7 +22,15 @@ type prePromoteHook struct {
 // run runs the pre_promote hook, if one is configured, and returns an error if it rejects the
 // promotion. It is called before anything is changed.
 func (p *prePromoteHook) run(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error {
-	if !p.hooks.HasPrePromote() || p.active() {
+	if p.active() {
+		return nil
+	}
+	return p.ask(ctx, opts, progress)
+}
+
+// ask is like run, but also asks on the active, which a quorum recovery promotes again.
+func (p *prePromoteHook) ask(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error {
+	if !p.hooks.HasPrePromote() {
 		return nil
 	}
 	progress("running the pre_promote hook")

@@ -82,6 +82,21 @@ func (t *settingsWriter) retireFormerVoters(confirmed bool) {
 	if !t.maintenance.Get().On && (now.Parts() || now.Unspread(t.propagation()) != "") {
 		return // the lease may still rest on acks from before these settings
 	}
+	_ = t.forget(now) // an error stops the node
+}
+
+// dropFormerVoters stops requiring the support of former voter sets, because an operator guarantees
+// that they have stopped for good.
+func (t *settingsWriter) dropFormerVoters() error {
+	now := t.members.Get()
+	if now.Holder != t.o.Name || now.Epoch != t.fence.Epoch() {
+		return fmt.Errorf("%w: epoch %d is held by %s", failover.ErrFenced, t.fence.Epoch(), t.fence.Holder())
+	}
+	return t.forget(now)
+}
+
+// forget removes the former voter sets from the settings now, and from the lease.
+func (t *settingsWriter) forget(now *failover.Members) error {
 	err := t.members.Change(func(m *failover.Members) *failover.Members {
 		if m.Epoch != now.Epoch || m.Change != now.Change {
 			return m
@@ -91,4 +106,5 @@ func (t *settingsWriter) retireFormerVoters(confirmed bool) {
 	if err == nil {
 		t.lease.RequireFormerVoters(nil)
 	}
+	return err
 }

@@ -5,71 +5,106 @@ import (
 	"fmt"
 
 	"repld/failover"
+	"repld/internal/group/history"
 	"repld/internal/group/history/predicate"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
-// promotePointInTime promotes this node with a history that ends at the requested recovery target.
-// It first puts the node on hold, so that a lagged standby cannot apply records past the target
-// while the operator decides.
-func (a API) promotePointInTime(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	n := 0
+// holdForTarget validates a recovery target, if there is one, and puts the node on hold, so that a
+// lagged standby cannot apply records past the target while the operator decides.
+func (p *promotion) holdForTarget() error {
+	req, n := p.req, 0
 	for _, given := range []bool{req.ToLSN != 0, req.ToTime != nil, req.Before != ""} {
 		if given {
 			n++
 		}
 	}
-	if n != 1 {
-		return admin.PromoteResult{}, admin.UsageErrorf("specify exactly one recovery target: --to-lsn, --to-time or --before")
-	}
-	if a.Active() {
-		return admin.PromoteResult{}, admin.UsageErrorf("node %s is the active and has already applied every acknowledged write; promote a lagged standby or restore a backup", a.o.Name)
+	switch {
+	case n == 0:
+		return nil
+	case n > 1:
+		return admin.UsageErrorf("specify exactly one recovery target: --to-lsn, --to-time or --before")
+	case p.Active():
+		return admin.UsageErrorf("node %s is the active and has already applied every acknowledged write; promote a lagged standby or restore a backup", p.o.Name)
 	}
 	if req.Before != "" {
 		if _, err := predicate.Parse(req.Before); err != nil {
-			// Reject a typo before putting the node on hold.
-			return admin.PromoteResult{}, err
+			return err
 		}
 	}
-	if !req.Plan {
-		if err := a.Group.Hold.Begin("promotion to a moment"); err != nil {
-			return admin.PromoteResult{}, err
-		}
-		emit(admin.Event{Message: fmt.Sprintf("%s is held at LSN %d", a.o.Name, a.State.Applied().LSN)})
-	}
-	m, err := a.Group.History.FindRecoveryTarget(ctx, req)
-	if err != nil {
-		return admin.PromoteResult{}, err
-	}
-	m.Held = a.Group.Hold.Info() != nil
-	opts.Cut = &m.Cut
-	if opts.K == nil {
+	if p.opts.K == nil {
 		// The other nodes cannot ack until they are rebuilt. Package syncset then raises k again.
-		opts.K = new(int)
+		p.opts.K = new(int)
 	}
-	plan, err := a.Runner.Plan(ctx, opts)
-	r := a.promoteResult(plan)
-	r.Plan, r.Moment = true, &m.RecoveryTarget
-	switch {
-	case req.Plan || err != nil:
-		return r, toAdminError(err)
-	case !plan.Allowed:
-		return r, &admin.Error{Code: admin.CodeRefused, Message: (&failover.RefusedError{Plan: plan, Phase: "survey"}).Error()}
-	case !req.AcceptCut:
-		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%d records after LSN %d would be removed from the history; confirmation is required", m.Quarantined, m.LSN)}
+	if req.Plan {
+		return nil
 	}
-	r, err = a.promote(ctx, opts, emit)
-	r.Moment = &m.RecoveryTarget
+	if err := p.Group.Hold.Begin("promotion to a moment"); err != nil {
+		return err
+	}
+	held := fmt.Sprintf("%s is held at LSN %d", p.o.Name, p.State.Applied().LSN)
+	p.changes = append(p.changes, held)
+	p.report(held)
+	return nil
+}
+
+// findTarget resolves the recovery target, if there is one, in the log or else in the archived
+// frames that continue it.
+func (p *promotion) findTarget(ctx context.Context) error {
+	if !p.req.IsPointInTime() {
+		return nil
+	}
+	m, err := p.Group.History.FindRecoveryTarget(ctx, p.req)
+	if m.MayFollow {
+		c := p.listArchive(ctx)
+		later, found, readErr := history.FindTargetAfter(c.From, p.req, func(fn func(*wal.Frame) error) error { return c.Walk(ctx, fn) })
+		if readErr != nil {
+			p.noteArchiveProblem(later.LSN, readErr)
+		}
+		// What was read before an error still precedes a target time.
+		if (found || p.req.ToTime != nil) && later.LSN > c.From.LSN {
+			later.Why, later.Applied = m.Why, m.Applied
+			// R5 is applied to the log as it is. The cut moves once the frames are appended.
+			m.RecoveryTarget, m.Cut = later, failover.Cut{At: c.From, LSN: c.From.LSN, Why: m.Why}
+			p.archived, err = &c, nil
+		} else if found && err != nil { // the first archived record is the mistake
+			m, err = p.Group.History.FindRecoveryTarget(ctx, admin.PromoteRequest{ToLSN: later.LSN, CutWhy: m.Why})
+		}
+	}
 	if err != nil {
-		return r, err
+		return err
 	}
-	if err := a.Group.Hold.Release(); err != nil {
-		return r, err
+	m.Held = p.IsOnHold()
+	p.target, p.opts.Cut = &m.RecoveryTarget, &m.Cut
+	return nil
+}
+
+// moveCutToTarget sets the cut after the archived frames up to the target have been appended.
+func (p *promotion) moveCutToTarget(ctx context.Context) error {
+	m, err := p.Group.History.FindRecoveryTarget(ctx, admin.PromoteRequest{ToLSN: p.target.LSN, CutWhy: p.target.Why})
+	if err != nil {
+		return err
 	}
-	r.Replay = uint64(m.LSN - min(m.Applied.LSN, m.LSN))
-	emit(admin.Event{Message: "the other nodes are being rebuilt from this one; until they have caught up, writes are acknowledged without a synchronous standby"})
-	return r, nil
+	if !p.Store.OnLocalLog(p.target.At) {
+		return fmt.Errorf("the log no longer has the recovery target %s: repeat the command", p.target.At)
+	}
+	m.Held = p.IsOnHold()
+	p.target, p.opts.Cut = &m.RecoveryTarget, &m.Cut
+	return nil
+}
+
+// finishRollback ends the hold after a point-in-time promotion.
+func (p *promotion) finishRollback(r *admin.PromoteResult) error {
+	if err := p.Group.Hold.Release(); err != nil {
+		return err
+	}
+	p.changes = append(p.changes, "the hold is released")
+	r.Replay = uint64(p.target.LSN - min(p.target.Applied.LSN, p.target.LSN))
+	if len(p.o.Peers) > 0 {
+		p.report("the other nodes are being rebuilt from this one; until they have caught up, writes are acknowledged without a synchronous standby")
+	}
+	return nil
 }
 
 // truncateAtTarget quarantines the records after start.Previous (R9) and truncates the log there.

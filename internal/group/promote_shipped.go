@@ -5,47 +5,77 @@ import (
 	"fmt"
 	"time"
 
-	"repld/failover"
 	"repld/internal/base/secret"
+	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
-// promoteShippingStandby makes a log-shipping standby the active of its own cluster. The operator
-// must always allow data loss: writes that the source cluster acknowledged after the end of the
-// archive are missing, and this node cannot fence that cluster.
-func (a API) promoteShippingStandby(ctx context.Context, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	of, url := a.ship.Source()
-	end := a.Group.Log.End()
-	written := "never"
-	if t, err := a.Group.Log.TimeOf(end.LSN); err == nil && !t.IsZero() {
-		written = fmt.Sprintf("%s, %s ago", t.UTC().Format(time.RFC3339), time.Since(t).Round(time.Second))
+// planShipped plans to make a log-shipping standby the active of its own cluster. The operator must
+// always allow data loss: writes that the source cluster acknowledged after the end of the archive
+// are missing, and this node cannot fence that cluster.
+func (p *promotion) planShipped() (admin.PromoteResult, error) {
+	of, url := p.ship.Source()
+	end := p.Group.Log.End()
+	unfenced := fmt.Sprintf("%s may still be running and cannot be fenced from here: stop its nodes, or its clients, first", of)
+	r := admin.PromoteResult{
+		Node: p.o.Name, Allowed: true, Epoch: end.Epoch + 1, Previous: p.Fence.Epoch(), From: end, Source: secret.RedactURL(url),
+		LossSummary: p.shippedLoss(end.LSN), Reasons: []string{unfenced},
 	}
-	r := admin.PromoteResult{Node: a.o.Name, Plan: req.Plan, Epoch: end.Epoch + 1, Previous: a.Fence.Epoch(), From: end, Source: secret.RedactURL(url), Allowed: req.AllowDataLoss,
-		LossSummary: fmt.Sprintf("any writes that %s acknowledged after LSN %d (written %s), the last record received from the archive", of, end.LSN, written),
-		Reasons:     []string{fmt.Sprintf("%s may still be running and cannot be fenced from here: stop its nodes, or its clients, first", of)}}
-	warning := fmt.Sprintf("%s is a log-shipping standby: it lacks %s; %s", a.o.Name, r.LossSummary, r.Reasons[0])
+	if p.target != nil {
+		r.From, r.LossSummary = p.target.At, p.shippedLoss(p.target.LSN)
+	}
 	switch {
-	case a.Store.Blank() || a.State.MissingReason() != "":
-		r.Allowed = false
-		return r, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%s has no state from the archive yet", a.o.Name)}
-	case req.Plan:
-		return r, nil
-	case !req.AllowDataLoss:
-		return r, &admin.Error{Code: admin.CodeRefused, Message: warning + "; then repeat the command with --allow-data-loss"}
+	case p.Store.Blank() || p.State.MissingReason() != "":
+		return refuse(r, p.o.Name+" has no state from the archive yet")
+	case p.IsOnHold() && p.target == nil:
+		return refuse(r, p.o.Name+" is held: release it, or promote it to a point in time")
+	case !p.req.AllowDataLoss && !p.req.Plan:
+		return refuse(r, fmt.Sprintf("%s is a log-shipping standby: %s; then repeat the command with --allow-data-loss", p.o.Name, unfenced))
+	case !p.req.AllowDataLoss:
+		p.notes = append(p.notes, "the promotion needs --allow-data-loss, because "+of+" may have acknowledged writes that are not archived")
 	}
-	emit(admin.Event{Message: warning})
-	if err := a.prePromote.run(ctx, opts, func(line string) { emit(admin.Event{Message: line}) }); err != nil {
-		// Nothing has been changed yet.
-		r.Allowed = false
-		return r, err
+	p.notes = append(p.notes, unfenced)
+	return r, nil
+}
+
+// shippedLoss describes what a log-shipping standby lacks if its history ends at last.
+func (p *promotion) shippedLoss(last wal.LSN) string {
+	of, _ := p.ship.Source()
+	loss := fmt.Sprintf("any writes that %s acknowledged after LSN %d", of, last)
+	if t, err := p.Group.Log.TimeOf(last); err == nil && !t.IsZero() {
+		loss += fmt.Sprintf(" (written %s, %s ago)", t.UTC().Format(time.RFC3339), time.Since(t).Round(time.Second))
 	}
-	if err := a.ship.StopForPromotion(ctx, end.Epoch); err != nil {
-		return r, err
+	return loss
+}
+
+// catchUpShipping has the shipper read the rest of the archive, for as long as the log grows. It
+// returns [archiving.ErrUnreadable] if that fails.
+func (p *promotion) catchUpShipping(ctx context.Context) error {
+	reading, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- p.ship.CatchUp(reading) }()
+	for {
+		before := p.Group.Log.End()
+		select {
+		case err := <-done:
+			if err == nil || ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			return fmt.Errorf("%w: %w", archiving.ErrUnreadable, err)
+		case <-time.After(archiving.PromotionPatience):
+			if p.Group.Log.End() == before {
+				return fmt.Errorf("%w: no record within %s", archiving.ErrUnreadable, archiving.PromotionPatience)
+			}
+		}
 	}
-	loss := r.LossSummary
-	r, err := a.promoteApproved(ctx, opts, emit)
-	r.LossSummary = loss
-	return r, err
+}
+
+// endShipping stops log shipping for good.
+func (p *promotion) endShipping(ctx context.Context) error {
+	p.changes = append(p.changes, "log shipping has stopped")
+	return p.ship.StopForPromotion(ctx, p.Group.Log.End().Epoch)
 }
 
 // followArchive replays the archive until ctx is done or the node is promoted. A node that has been

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -16,67 +17,100 @@ import (
 // operator declares them permanently lost (promote --allow-data-loss), the Raft log is
 // reinitialized with only the node being promoted. See docs/operating/emergency.md.
 
-// errQuorumLost returns an error that explains how to recover from a lost quorum.
-func (a API) errQuorumLost(m *quorumLoss) error {
-	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(
-		"%v; start or reconnect one of them, or, if they are permanently lost, run replctl promote %s --sync 0 --allow-data-loss", m, a.o.Name)}
-}
-
 // recoveryToken returns the token record with which the Raft log would be reinitialized.
 func (a API) recoveryToken(opts failover.PromoteOptions) failover.Record {
 	return failover.Anew(a.o.Name, a.dataNodes(), a.Fence.Epoch(), "token begun anew: "+opts.Reason, time.Now())
 }
 
-// planQuorumRecovery returns the plan of a promotion that reinitializes the Raft log.
-func (a API) planQuorumRecovery(ctx context.Context, m *quorumLoss, opts failover.PromoteOptions) admin.PromoteResult {
-	next := a.nextEpochSyncSet()
-	if opts.K != nil {
-		next.K = *opts.K
+// planQuorumRecovery plans a promotion that reinitializes the Raft log.
+func (p *promotion) planQuorumRecovery(ctx context.Context) (failover.Plan, admin.PromoteResult, error) {
+	next := p.nextEpochSyncSet()
+	if p.opts.K != nil {
+		next.K = *p.opts.K
 	}
-	token := a.recoveryToken(opts)
+	token := p.recoveryToken(p.opts)
 	token.Rev = 1
-	r := a.promoteResult(failover.Decide(failover.DecisionInput{
-		Candidate: a.o.Name, Nodes: a.dataNodes(), Answers: host(a).Survey(ctx), Token: token, Shared: true, Next: next, AllowDataLoss: true, Bootstrap: opts.Bootstrap,
-	}))
-	r.Plan, r.ExcludedVoters = true, m.missing
-	return r
+	decided := failover.Decide(failover.DecisionInput{
+		Candidate: p.o.Name, Nodes: p.dataNodes(), Answers: host(p.API).Survey(ctx), Token: token, Shared: true, Next: next,
+		AllowDataLoss: true, Bootstrap: p.opts.Bootstrap, Cut: p.opts.Cut,
+	})
+	r := p.promoteResult(decided)
+	r.ExcludedVoters = p.lost.missing
+	var err error
+	switch {
+	case !p.req.AllowDataLoss:
+		r.LossSummary = ""
+		remedy := "run replctl promote " + p.o.Name + " --sync 0 --allow-data-loss"
+		if p.target != nil {
+			remedy = "repeat the command with --allow-data-loss"
+		}
+		r, err = refuse(r, fmt.Sprintf("%v; start or reconnect one of them, or, if they are permanently lost, %s", p.lost, remedy))
+	case !r.Allowed:
+		err = refusal(strings.Join(r.Reasons, "; "))
+	case !p.req.Plan:
+		if err = p.checkVotersGone(ctx); err != nil {
+			r, err = refuse(r, err.Error())
+		}
+	}
+	return decided, r, err
 }
 
-// promoteWithoutQuorum promotes this node although the token store has lost its majority, provided
-// that the operator allows data loss. An interrupted call can be repeated and resumes where it
-// stopped, because the token store is available again once it is reinitialized.
-func (a API) promoteWithoutQuorum(ctx context.Context, m *quorumLoss, req admin.PromoteRequest, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
-	plan := a.planQuorumRecovery(ctx, m, opts)
-	switch {
-	case !req.AllowDataLoss:
-		plan.Allowed, plan.Reasons, plan.LossSummary = false, []string{a.errQuorumLost(m).Error()}, ""
-		if req.Plan {
-			return plan, nil
-		}
-		return plan, a.errQuorumLost(m)
-	case req.Plan:
-		return plan, nil
-	case !plan.Allowed:
-		return plan, &admin.Error{Code: admin.CodeRefused, Message: strings.Join(plan.Reasons, "; ")}
-	}
-	for _, v := range m.missing {
-		if a.voterAlive(ctx, v) {
-			return plan, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("%s is still reachable, so it cannot be excluded; try again in a moment, or stop it first", v)}
+// checkVotersGone refuses to exclude a voter that shows any sign of life.
+func (p *promotion) checkVotersGone(ctx context.Context) error {
+	for _, v := range p.lost.missing {
+		if p.voterAlive(ctx, v) {
+			return refusal(v + " is still reachable, so it cannot be excluded; try again in a moment, or stop it first")
 		}
 	}
-	emit(admin.Event{Message: m.String()})
-	emit(admin.Event{Message: fmt.Sprintf("reinitializing the token store with %s as the only voter; excluded until they reconnect: %s", a.o.Name, strings.Join(m.missing, ", "))})
-	if err := a.Raft.BeginAnew(ctx, a.recoveryToken(opts)); err != nil {
-		return plan, fmt.Errorf("reinitialize the token store: %w", err)
+	return nil
+}
+
+// reinitializeToken makes this node the only voter of a new Raft log. The token store is available
+// from then on, so a repeated command does not come here again.
+func (p *promotion) reinitializeToken(ctx context.Context) error {
+	if len(p.changes) > 0 { // the steps since the plan may have taken long
+		if err := p.checkVotersGone(ctx); err != nil {
+			return err
+		}
 	}
+	p.report(p.lost.String())
+	p.report(fmt.Sprintf("reinitializing the token store with %s as the only voter; excluded until they reconnect: %s", p.o.Name, strings.Join(p.lost.missing, ", ")))
+	if err := p.Raft.BeginAnew(ctx, p.recoveryToken(p.opts)); err != nil {
+		return fmt.Errorf("reinitialize the token store: %w", err)
+	}
+	p.changes = append(p.changes, "the token store was reinitialized")
 	// This node may be active in an epoch from the old token store, or may be waiting for that
 	// store to reply.
-	if err := a.Runner.Demote(ctx, "the token store was reinitialized"); err != nil {
-		return plan, toAdminError(err)
+	return p.Runner.Demote(ctx, "the token store was reinitialized")
+}
+
+// tokenLogProblem returns the result of [newVotersProblem] for the present status of all nodes.
+func (a API) tokenLogProblem(ctx context.Context) string {
+	if a.Raft == nil {
+		return ""
 	}
-	r, err := a.promote(ctx, opts, emit)
-	r.ExcludedVoters = m.missing
-	return r, err
+	return newVotersProblem(GatherStatus(ctx, a.o, a.NodeStatus(), a.Peers, false))
+}
+
+// newVotersProblem explains a Raft log that lacks a majority although enough voters run, because
+// they have new disks and only a majority can admit them. It returns "" in any other situation.
+func newVotersProblem(c admin.ClusterStatus) string {
+	var voting, waiting []string
+	for _, n := range c.Nodes {
+		switch {
+		case n.Token == nil:
+		case n.Token.Started:
+			voting = append(voting, n.Node)
+		default:
+			waiting = append(waiting, n.Node)
+		}
+	}
+	if len(voting) == 0 || len(waiting) == 0 || len(voting) > len(c.Nodes)/2 {
+		return ""
+	}
+	return fmt.Sprintf("the token log has no majority, because these voters have lost their part of it: %s; start any other voter, or, "+
+		"if the disks are lost for good, stop every node, move DATA/groups/%s/token/raft away on %s, and start them again "+
+		"(docs/operating/token-stores-and-witness.md)", strings.Join(waiting, ", "), cmp.Or(c.Group, Default), strings.Join(voting, ", "))
 }
 
 // voterAlive reports whether a voter shows any sign of life. Such a voter is not lost and may be

@@ -22,25 +22,6 @@ type SurveyResponse struct {
 	Stand *failover.FailoverStatus `json:"stand,omitempty"`
 }
 
-// promotePlan returns the dry run of a promotion of this node. If the active is still reachable,
-// the result also shows whether the promotion would be refused without it.
-func (a API) promotePlan(ctx context.Context, opts failover.PromoteOptions) (admin.PromoteResult, error) {
-	p, err := a.Runner.Plan(ctx, opts)
-	if !a.Active() { // the active needs no promotion
-		if why := a.blockers.checkNow(ctx); why != "" && err == nil {
-			p.Allowed, p.Reasons = false, append(p.Reasons, why)
-		}
-	}
-	r := a.promoteResult(p)
-	r.Plan, r.Already = true, a.Active()
-	if holder := a.RemoteEpochHolder(); holder != "" && r.Allowed && !opts.AllowDataLoss {
-		if why := failover.Unable(a.takeoverInput(ctx, holder), a.o.Name); why != "" {
-			r.WithoutActive = fmt.Sprintf("the promotion would be refused if %s did not answer: %s", holder, why)
-		}
-	}
-	return r, toAdminError(err)
-}
-
 // takeoverStatus returns this node's failover settings and blockers, as reported in a survey.
 func (g *Group) takeoverStatus() failover.FailoverStatus {
 	s := failover.FailoverStatus{
@@ -156,6 +137,9 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 		c.RaiseAlarm("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
 	}
 	o := failover.TakeOver(p)
+	if why := newVotersProblem(*c); why != "" && p.Unread != "" && len(o.Why) > 0 {
+		o.Why = []string{why} // the forecast would advise to start nodes that run
+	}
 	c.AtRisk.Promotable = append([]string{}, o.Able...)
 	c.TakeOver = &admin.TakeoverForecast{Enabled: o.Meant, Successors: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
 	if len(o.Mismatches) > 0 {

@@ -71,7 +71,7 @@ func testLogShipping(t *testing.T) {
 		}
 	}
 	plan, err := z.promote(admin.PromoteRequest{Plan: true})
-	if err != nil || plan.Allowed || !strings.Contains(plan.LossSummary, "shop acknowledged after LSN") {
+	if err != nil || !plan.Allowed || !strings.Contains(plan.LossSummary, "shop acknowledged after LSN") {
 		t.Fatalf("plan %+v, %v", plan, err)
 	}
 	if _, err := z.promote(admin.PromoteRequest{}); !refused(err) || !strings.Contains(err.Error(), "cannot be fenced") {

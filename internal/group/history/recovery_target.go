@@ -17,6 +17,8 @@ import (
 type resolvedTarget struct {
 	admin.RecoveryTarget
 	Cut failover.Cut
+	// MayFollow is set, also with an error, if the target may be in frames that follow this log.
+	MayFollow bool
 }
 
 // errFound ends a walk.
@@ -50,6 +52,7 @@ func (h *History) walkFrames(ctx context.Context, after wal.LSN, fn func(*wal.Fr
 // cannot be undone.
 func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteRequest) (m resolvedTarget, err error) {
 	m.Applied = h.o.Applied()
+	end := h.o.Log.Durable().LSN
 	var bad predicate.EffectFilter
 	switch {
 	case req.Before != "":
@@ -57,12 +60,13 @@ func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteReque
 			return m, err
 		}
 		m.LSN, err = h.lsnBeforeMatch(ctx, bad, req)
-		m.Why = "before " + req.Before
+		m.Why, m.MayFollow = "before "+req.Before, errors.As(err, new(*admin.Error))
 	case req.ToTime != nil:
 		m.LSN, err = h.lsnAtTime(ctx, *req.ToTime)
-		m.Why = "at " + req.ToTime.UTC().Format(time.RFC3339Nano)
+		m.Why, m.MayFollow = "at "+req.ToTime.UTC().Format(time.RFC3339Nano), err == nil && m.LSN >= end
 	default:
 		m.LSN, m.Why = req.ToLSN, cmp.Or(req.CutWhy, fmt.Sprintf("at LSN %d", req.ToLSN))
+		m.MayFollow = m.LSN > end
 	}
 	if err == nil {
 		err = h.describeTarget(ctx, &m, req.Before != "", bad)
@@ -73,20 +77,70 @@ func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteReque
 	return m, err
 }
 
+// FindTargetAfter resolves the request's recovery target in the frames that walk yields, which
+// follow the position from. It sets the fields At, LSN and Time, and reports whether it found the
+// target.
+func FindTargetAfter(from wal.Position, req admin.PromoteRequest, walk func(func(*wal.Frame) error) error) (m admin.RecoveryTarget, found bool, err error) {
+	var bad predicate.EffectFilter
+	if req.Before != "" {
+		if bad, err = predicate.Parse(req.Before); err != nil {
+			return m, false, err
+		}
+	}
+	m.At, m.LSN = from, from.LSN
+	err = walk(func(f *wal.Frame) (err error) {
+		var dropped wal.LSN // the first record of f that is not kept
+		switch {
+		case req.Before != "":
+			if dropped, err = firstMatch(f, bad, req); err != nil {
+				return err
+			}
+		case req.ToTime != nil && f.Time.After(*req.ToTime):
+			dropped = f.First
+		case req.ToLSN != 0 && req.ToLSN < f.Last():
+			dropped = req.ToLSN + 1
+		}
+		if dropped == 0 {
+			m.At, m.LSN, m.Time = f.End(), f.Last(), f.Time
+			return nil
+		}
+		if dropped > f.First {
+			m.LSN, m.Time = dropped-1, f.Time
+		}
+		return errFound
+	})
+	if errors.Is(err, errFound) {
+		return m, true, nil
+	}
+	return m, err == nil && (req.ToTime != nil || req.ToLSN != 0 && req.ToLSN == m.LSN), err
+}
+
+// firstMatch returns the first record of f that matches the request's predicate, or 0.
+func firstMatch(f *wal.Frame, bad predicate.EffectFilter, req admin.PromoteRequest) (found wal.LSN, err error) {
+	if f.Last() <= req.After || (req.AfterTime != nil && f.Time.Before(*req.AfterTime)) {
+		return 0, nil
+	}
+	err = f.Each(func(r wal.Record) error {
+		if found != 0 || r.LSN <= req.After {
+			return nil
+		}
+		n, err := bad.Count(r)
+		if n > 0 {
+			found = r.LSN
+		}
+		return err
+	})
+	return found, err
+}
+
 // lsnBeforeMatch returns the LSN just before the first record that matches the predicate.
 func (h *History) lsnBeforeMatch(ctx context.Context, bad predicate.EffectFilter, req admin.PromoteRequest) (wal.LSN, error) {
 	var found wal.LSN
-	err := h.walkFrames(ctx, h.o.Applied().LSN, func(f *wal.Frame) error {
-		if f.Last() <= req.After || (req.AfterTime != nil && f.Time.Before(*req.AfterTime)) {
-			return nil
+	err := h.walkFrames(ctx, h.o.Applied().LSN, func(f *wal.Frame) (err error) {
+		if found, err = firstMatch(f, bad, req); err == nil && found != 0 {
+			return errFound
 		}
-		return f.Each(func(r wal.Record) error {
-			n, err := bad.Count(r)
-			if err == nil && n > 0 && r.LSN > req.After {
-				found, err = r.LSN, errFound
-			}
-			return err
-		})
+		return err
 	})
 	switch {
 	case errors.Is(err, errFound):

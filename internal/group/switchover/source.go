@@ -91,6 +91,9 @@ func (h *Source) handOver(ctx context.Context, r admin.PromoteResult, reason str
 	defer h.handingOver.Add(-1)
 	report("pausing writes while %s catches up and takes over", r.Node)
 	epoch, err := h.o.Runner.Switchover(ctx, r.Node, h.formatReason(reason), func(line string) { report("%s", line) })
+	if errors.As(err, new(*failover.HandOverError)) { // the roles may still change
+		return r, fmt.Errorf("switchover to %s: %w", r.Node, err)
+	}
 	if err != nil {
 		return r, fmt.Errorf("switchover to %s: %w (node %s is %s)", r.Node, err, h.o.Node, h.o.Runner.Role())
 	}

@@ -296,6 +296,12 @@ type PromoteResult struct {
 	WithoutActive string `json:"without_active,omitempty"`
 	// The switchover that was scheduled or canceled.
 	Scheduled *ScheduledSwitchover `json:"scheduled,omitempty"`
+	// ArchivedTo is the last LSN that the promotion takes from the archive, or 0 if it takes none.
+	ArchivedTo wal.LSN `json:"archived_to,omitempty"`
+	// Notes are warnings that do not prevent the promotion, such as an unreadable archive.
+	Notes []string `json:"notes,omitempty"`
+	// Changes lists what the command did besides starting an epoch. They remain if it fails.
+	Changes []string `json:"changes,omitempty"`
 }
 
 // VerifyRequest asks for a consistency check of all nodes.

@@ -1,0 +1,142 @@
+package archiving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"repld/internal/archive"
+	"repld/wal"
+)
+
+// PromotionPatience is how long an operator's promotion waits for an archive that makes no
+// progress.
+const PromotionPatience = 15 * time.Second
+
+var (
+	// ErrUnreadable wraps the errors of the archive in [Continuation.Walk].
+	ErrUnreadable = errors.New("the archive cannot be read")
+
+	errNoProgress = fmt.Errorf("no answer within %s", PromotionPatience)
+)
+
+// Continuation is the part of an archive that continues the hash chain of this node's log (R26).
+type Continuation struct {
+	From wal.Position // end of the log when the archive was listed
+	End  wal.Position // equals From if the archive adds nothing
+	// Problem says why the archive may have records after End, or is nil.
+	Problem error
+
+	archive *archive.Archive
+	path    []archive.ReplayStep
+}
+
+// Continuation looks for frames after this node's log in its own archive. It changes nothing, and
+// returns within [PromotionPatience].
+func (a *Archiver) Continuation(ctx context.Context) Continuation {
+	from, o := a.o.Store.Log.End(), a.o.Archive
+	if !o.Enabled() {
+		return Continuation{From: from, End: from}
+	}
+	at := archive.Options{URL: o.URL, KeyFile: o.KeyFile, Cluster: a.o.Cluster, Group: a.o.Group, Store: o.Store}
+	return findContinuation(ctx, at, a.o.HistoryID(), from)
+}
+
+// Continuation is like [Archiver.Continuation] for the archive of the source cluster.
+func (s *Shipper) Continuation(ctx context.Context) Continuation {
+	o := s.from
+	at := archive.Options{URL: o.URL, KeyFile: o.KeyFile, Cluster: o.SourceCluster, Group: s.o.Group, Store: o.Store}
+	return findContinuation(ctx, at, "", s.o.Store.Log.End())
+}
+
+// findContinuation lists the archive on another goroutine, because a call to a file system that
+// hangs cannot be canceled.
+func findContinuation(ctx context.Context, at archive.Options, history string, from wal.Position) Continuation {
+	ctx, cancel := context.WithTimeoutCause(ctx, PromotionPatience, errNoProgress)
+	defer cancel()
+	found := make(chan Continuation, 1)
+	go func() {
+		c := Continuation{From: from, End: from}
+		c.Problem = c.list(ctx, at, history)
+		found <- c
+	}()
+	select {
+	case c := <-found:
+		return c
+	case <-ctx.Done():
+		return Continuation{From: from, End: from, Problem: context.Cause(ctx)}
+	}
+}
+
+func (c *Continuation) list(ctx context.Context, at archive.Options, history string) (err error) {
+	if c.archive, err = archive.Open(ctx, at); err != nil {
+		return err
+	}
+	if _, err := c.archive.MatchHistoryID(ctx, history); err != nil {
+		return err
+	}
+	notes, err := c.archive.Notes(ctx)
+	if err != nil {
+		return err
+	}
+	chunks, err := new(archive.Tail).List(ctx, c.archive, c.From, notes.Branches)
+	if err != nil {
+		return err
+	}
+	beforeGap := c.From.LSN
+	for _, chunk := range chunks {
+		if chunk.First <= beforeGap+1 {
+			beforeGap = max(beforeGap, chunk.End.LSN)
+		}
+	}
+	if c.path, err = c.archive.VerifiedReplayPath(ctx, chunks, c.From, beforeGap, 0); err != nil {
+		return err
+	}
+	if n := len(c.path); n > 0 {
+		c.End = c.path[n-1].End
+	}
+	if last := newestPosition(archivedPositions(chunks, nil)); last.Ahead(c.End) {
+		return fmt.Errorf("%w: it has records up to LSN %d, but not all before them", archive.ErrGap, last.LSN)
+	}
+	return nil
+}
+
+// Walk calls fn for each frame, in order, after verifying its place in the hash chain. It returns
+// the error of fn, or [ErrUnreadable] if the archive fails or stalls.
+func (c *Continuation) Walk(ctx context.Context, fn func(*wal.Frame) error) error {
+	if c.End == c.From {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	frames, done := make(chan *wal.Frame), make(chan error, 1)
+	go func() {
+		done <- c.archive.WalkFrames(ctx, c.path, c.From, func(f *wal.Frame) error {
+			select {
+			case frames <- f:
+				return nil
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		})
+	}()
+	stalled := time.NewTimer(PromotionPatience)
+	defer stalled.Stop()
+	for {
+		select {
+		case f := <-frames:
+			if err := fn(f); err != nil {
+				return err
+			}
+			stalled.Reset(PromotionPatience)
+		case err := <-done:
+			if err == nil || ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			return fmt.Errorf("%w: %w", ErrUnreadable, err)
+		case <-stalled.C:
+			return fmt.Errorf("%w: %w", ErrUnreadable, errNoProgress)
+		}
+	}
+}

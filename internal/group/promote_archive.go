@@ -1,0 +1,182 @@
+package group
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/archiving"
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// An operator's promotion that could lose data first takes what the archive has (R26). The node
+// appends those frames as a standby, and R5 then judges the longer log like any other. They are not
+// applied before the epoch starts. Automatic failover never comes here.
+
+// archivedBatchBytes is the size of the archived frames that are appended with one fsync.
+const archivedBatchBytes = 4 << 20
+
+// errTargetReached ends the walk over the archived frames.
+var errTargetReached = errors.New("the recovery target is reached")
+
+// listArchive returns what the archive adds to this node's log, and notes any problem.
+func (p *promotion) listArchive(ctx context.Context) (c archiving.Continuation) {
+	if p.shipping {
+		c = p.ship.Continuation(ctx)
+	} else {
+		c = p.Archiver.Continuation(ctx)
+	}
+	if c.Problem != nil {
+		p.noteArchiveProblem(c.End.LSN, c.Problem)
+	}
+	return c
+}
+
+func (p *promotion) noteArchiveProblem(after wal.LSN, err error) {
+	note := fmt.Sprintf("the promotion goes without any records that the archive has after LSN %d: %v", after, err)
+	if !slices.Contains(p.notes, note) {
+		p.notes = append(p.notes, note)
+		p.logger.Warn("promotion cannot use the whole archive", "after", after, "error", err)
+	}
+}
+
+// planArchive adds the archived frames to the allowed plan r, if it could lose data.
+func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r *admin.PromoteResult) {
+	p.distrusted = !p.shipping && !slices.Contains(decided.Have, p.o.Name)
+	if p.target == nil && (p.shipping || decided.Loss.Unknown) && !p.Active() && !p.Store.Blank() {
+		p.archived = new(p.listArchive(ctx))
+	}
+	switch {
+	case p.archived == nil:
+		return
+	case p.target != nil:
+		r.From, r.ArchivedTo = p.target.At, p.target.LSN
+	case p.archived.End.Ahead(r.From):
+		r.From, r.ArchivedTo = p.archived.End, p.archived.End.LSN
+	default:
+		return
+	}
+	applied := p.State.Applied().LSN
+	r.Epoch, r.Replay = max(r.Epoch, r.From.Epoch+1), uint64(r.ArchivedTo-min(applied, r.ArchivedTo))
+	if p.shipping {
+		r.LossSummary = p.shippedLoss(r.ArchivedTo)
+		return
+	}
+	loss := failover.Loss{From: r.ArchivedTo + 1, Unknown: true}
+	if r.LostTo >= loss.From {
+		loss.To = r.LostTo
+	}
+	r.Source, r.LostFrom, r.LostTo, r.LossSummary = p.o.Name, loss.From, loss.To, loss.String()
+}
+
+// takeArchivedFrames appends the frames that the plan found, and returns the last LSN that it took,
+// or 0. An archive that fails is noted, and stops only a promotion whose target it holds.
+func (p *promotion) takeArchivedFrames(ctx context.Context) (last wal.LSN, err error) {
+	// The hook may have stopped the last active, which then archived the rest of its log.
+	if c := p.archived; c == nil || c.End == c.From && !p.hooks.HasPrePromote() {
+		return 0, nil
+	}
+	before := p.Group.Log.End()
+	if p.shipping {
+		err = p.catchUpShipping(ctx)
+	} else {
+		err = p.appendArchived(ctx)
+	}
+	end := p.Group.Log.End()
+	if end != before {
+		last = end.LSN
+		p.changes = append(p.changes, fmt.Sprintf("the records %d to %d were copied from the archive", before.LSN+1, last))
+		p.report(p.changes[len(p.changes)-1])
+	}
+	if errors.Is(err, archiving.ErrUnreadable) && (p.target == nil || end.LSN >= p.target.LSN) {
+		p.noteArchiveProblem(end.LSN, err)
+		err = nil
+	}
+	if err == nil && p.target != nil {
+		return p.target.LSN, p.moveCutToTarget(ctx)
+	}
+	return last, err
+}
+
+// appendArchived appends the archived frames, up to the one with the recovery target.
+func (p *promotion) appendArchived(ctx context.Context) error {
+	resume, err := p.Follower.pause(ctx)
+	defer resume()
+	if err != nil {
+		return err
+	}
+	// An automatic attempt may still be waiting for the token store.
+	for began := time.Now(); p.Role() != failover.RoleStandby && !p.Active() && time.Since(began) < busyTimeout && ctx.Err() == nil; {
+		time.Sleep(20 * time.Millisecond)
+	}
+	c := *p.archived
+	if c.From != p.Group.Log.End() || p.hooks.HasPrePromote() {
+		c = p.listArchive(ctx)
+	}
+	if c.End == c.From || p.Active() {
+		return nil
+	}
+	if p.distrusted {
+		// The frames could hide the evidence that this directory is an older copy (R11).
+		if err := p.SetDataVoter(false); err != nil {
+			return err
+		}
+	}
+	epoch := p.Fence.Epoch()
+	batches := wal.Batches{MaxBytes: archivedBatchBytes, Take: func(frames []*wal.Frame) error { return p.appendAsStandby(frames, epoch) }}
+	err = c.Walk(ctx, func(f *wal.Frame) error {
+		if p.target != nil && f.First > p.target.LSN {
+			return errTargetReached
+		}
+		if f.Epoch > epoch {
+			if err := p.observeEpochStart(f); err != nil {
+				return err
+			}
+			epoch = f.Epoch
+		}
+		return batches.Add(f)
+	})
+	if errors.Is(err, errTargetReached) {
+		err = nil
+	}
+	if err == nil || errors.Is(err, archiving.ErrUnreadable) { // the frames before that are valid
+		if failed := batches.Flush(); failed != nil {
+			err = failed
+		}
+	}
+	p.StreamEnded(err) // it may be a disk error
+	return err
+}
+
+// appendAsStandby appends frames unless a promotion of any node has begun since epoch, because that
+// relies on the end of this log (R3, R5).
+func (g *Group) appendAsStandby(frames []*wal.Frame, epoch wal.Epoch) error {
+	g.Follower.appending.Lock()
+	defer g.Follower.appending.Unlock()
+	if g.Role() != failover.RoleStandby || g.Fence.Epoch() != epoch {
+		return errors.New("another promotion began while the archive was read: see replctl status")
+	}
+	_, err := g.Log.AppendFrames(frames)
+	return err
+}
+
+// observeEpochStart persists the epoch that f begins, so that the log is never ahead of the epoch
+// file and the next epoch is above it (R2).
+func (g *Group) observeEpochStart(f *wal.Frame) error {
+	var start wal.EpochStart
+	err := f.Each(func(r wal.Record) error {
+		if r.Kind != wal.KindEpochStart {
+			return nil
+		}
+		return json.Unmarshal(r.Payload, &start)
+	})
+	if err != nil || start.Epoch != f.Epoch {
+		return errors.Join(fmt.Errorf("the archived frame at LSN %d does not begin its epoch %d", f.First, f.Epoch), err)
+	}
+	return g.Fence.Observe(start.Epoch, start.Holder, start.Sync)
+}

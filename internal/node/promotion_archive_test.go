@@ -1,0 +1,159 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/group/archiving"
+	"repld/internal/operate/admin"
+	"repld/internal/testutil/bubble"
+	"repld/wal"
+)
+
+// unlistableStore is an archive whose listings can be made to hang.
+type unlistableStore struct {
+	archive.Store
+	hangs atomic.Bool
+}
+
+func (s *unlistableStore) List(ctx context.Context, prefix, after string, fn func(archive.ObjectInfo) error) error {
+	if s.hangs.Load() {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return s.Store.List(ctx, prefix, after, fn)
+}
+
+// staleSurvivor returns c as the only node left. It was down while b became the active, set
+// "second", deleted "first" and set "third". The archive has these writes and ends at end.
+func staleSurvivor(t *testing.T, tune func(*Options)) (c *member, store *unlistableStore, end wal.Position) {
+	dir, _ := newDirStore(t)
+	store = &unlistableStore{Store: dir}
+	all := startThreeNodes(t, func(_ string, o *Options) {
+		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 20 * time.Millisecond}
+		tune(o)
+	})
+	all.nodes["a"].mustSet("first")
+	all.waitSettled("a")
+	all.stop("c")
+	all.promote("b")
+	b := all.nodes["b"]
+	b.mustSet("second")
+	b.del(t, "first")
+	b.mustSet("third")
+	end = b.logEnd()
+	b.waitArchived(t, end.LSN)
+	all.stop("a")
+	all.stop("b")
+	all.start("c")
+	return all.nodes["c"], store, end
+}
+
+// R26: a promotion with data loss takes what the archive has, even of an epoch that the node has
+// not seen. A plan and a refusal take nothing.
+func TestLossyPromotionTakesArchive(t *testing.T) {
+	for name, tune := range map[string]func(*Options){"token files": func(*Options) {}, "lost quorum": onRaft} {
+		bubble.Run(t, name, func(t *testing.T) {
+			c, _, end := staleSurvivor(t, tune)
+			before := c.logEnd()
+			plan := c.mustPromote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0), Plan: true})
+			if !plan.Allowed || plan.ArchivedTo != end.LSN || plan.LostFrom != end.LSN+1 {
+				t.Errorf("the archive ends at %s; plan %+v", end, plan)
+			}
+			r, err := c.promote(admin.PromoteRequest{AllowDataLoss: true}) // no standby could ack
+			if !refused(err) || len(r.Changes) > 0 || c.logEnd() != before {
+				t.Fatalf("%v; changes %q; the log went from %s to %s", err, r.Changes, before, c.logEnd())
+			}
+			r = c.mustPromote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)})
+			if r.From != end || r.ArchivedTo != end.LSN || r.LostFrom != end.LSN+1 || r.Epoch <= end.Epoch {
+				t.Errorf("the archive ends at %s; result %+v", end, r)
+			}
+			c.mustHave("third")
+		})
+	}
+}
+
+// The epoch file keeps up with the archived frames.
+func TestArchivedEpochIsPersisted(t *testing.T) { bubble.Test(t, testArchivedEpochIsPersisted) }
+func testArchivedEpochIsPersisted(t *testing.T) {
+	c, _, end := staleSurvivor(t, func(*Options) {})
+	if r := c.mustPromote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)}); r.Previous != end.Epoch {
+		t.Errorf("the promotion began in epoch %d, with a log that ends at %s", r.Previous, end)
+	}
+}
+
+// The last survivor rolls back to a target that only the archive has, without a quorum.
+func TestRollbackToArchivedTarget(t *testing.T) { bubble.Test(t, testRollbackToArchivedTarget) }
+func testRollbackToArchivedTarget(t *testing.T) {
+	c, _, end := staleSurvivor(t, onRaft)
+	req := admin.PromoteRequest{Before: "DEL first", AllowDataLoss: true, Plan: true}
+	if plan := c.mustPromote(req); !plan.Allowed || plan.Moment.LSN != end.LSN-2 || plan.ArchivedTo != end.LSN-2 {
+		t.Fatalf("the archive ends at %s; plan %+v, target %+v", end, plan, plan.Moment)
+	}
+	req.Plan, req.AcceptCut = false, true
+	c.mustPromote(req)
+	c.mustHave("first")
+	c.mustHave("second")
+	if c.get("third") != "" || c.group.IsOnHold() {
+		t.Errorf("third is %q, held %t", c.get("third"), c.group.IsOnHold())
+	}
+	c.mustSet("after")
+}
+
+func TestPromotionWithoutArchive(t *testing.T) { bubble.Test(t, testPromotionWithoutArchive) }
+func testPromotionWithoutArchive(t *testing.T) {
+	c, store, _ := staleSurvivor(t, func(*Options) {})
+	store.hangs.Store(true)
+	defer store.hangs.Store(false)
+	r, err := c.promote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)})
+	if err != nil || r.ArchivedTo != 0 || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "archive") {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	c.mustHave("first")
+}
+
+// A log-shipping standby reads the rest of the archive, up to any target. A refusal does not end
+// log shipping.
+func TestShippedPromotionTakesArchive(t *testing.T) {
+	for name, before := range map[string]string{"all": "", "target": "SET third"} {
+		bubble.Run(t, name, func(t *testing.T) {
+			c, dir := newArchivingCluster(t, nil)
+			a := c.nodes["a"]
+			a.mustSet("first")
+			a.backup(t)
+			dr := newCluster(t, 0, func(_ string, o *Options) {
+				o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: time.Hour}
+			}, "z")
+			dr.start()
+			z := dr.nodes["z"]
+			until(t, func() error {
+				if z.logEnd().LSN == 0 {
+					return errors.New("not seeded")
+				}
+				return nil
+			})
+			bubble.Settle()
+			a.mustSet("second", "third")
+			a.waitArchived(t, a.logEnd().LSN)
+			if plan := z.mustPromote(admin.PromoteRequest{Plan: true}); !plan.Allowed || plan.ArchivedTo != a.logEnd().LSN {
+				t.Errorf("plan %+v", plan)
+			}
+			requireNoError(t, z.group.Hold.Begin("test"))
+			if _, err := z.promote(admin.PromoteRequest{AllowDataLoss: true}); !refused(err) || z.nodeStatus().ShipSource == "" {
+				t.Fatalf("promotion of a held node: %v; status %+v", err, z.nodeStatus())
+			}
+			requireNoError(t, z.group.Hold.Release())
+			_, err := z.promote(admin.PromoteRequest{AllowDataLoss: true, Before: before, AcceptCut: true})
+			requireNoError(t, err)
+			z.mustHave("second")
+			if got := z.get("third"); (got != "") != (before == "") {
+				t.Errorf("third is %q", got)
+			}
+		})
+	}
+}
