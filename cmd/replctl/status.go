@@ -32,7 +32,8 @@ group, or the details of GROUP.
   LINK       replication state: connecting, probe, stream, snapshot
   SYNC       yes: synchronous standby; no: in the sync set but not in sync; -: not in the sync set
 
-The exit code is 0, 3 (degraded, including when automatic failover is blocked) or 4 (no active).
+The exit code is 0, 3 (degraded, including when automatic failover is blocked or the active cannot
+serve) or 4 (no active).
 A log-shipping standby needs no active: the exit code is 0 while it follows its archive.
 With --local, 4 means only that this node is not the active; --ping is the health check.`,
 		Example: "  replctl status\n  replctl status --watch 2\n  replctl status -o json | jq .at_risk",
@@ -220,6 +221,9 @@ func syncColumn(st admin.ClusterStatus, n admin.NodeStatus) string {
 func alarms(st admin.ClusterStatus) []string {
 	out := append([]string(nil), st.Alarms...)
 	for _, n := range st.Nodes {
+		if n.NotServing != "" {
+			out = append(out, n.Node+": the active cannot serve: "+n.NotServing)
+		}
 		for _, text := range n.Alarms {
 			out = append(out, n.Node+": "+text)
 		}
@@ -250,7 +254,7 @@ func statusExitCode(st admin.ClusterStatus) int {
 	}
 	degraded := len(st.Alarms) > 0
 	for _, n := range st.Nodes {
-		degraded = degraded || n.Error != "" || n.Degraded != "" || len(n.Alarms) > 0
+		degraded = degraded || n.Error != "" || n.Degraded != "" || n.NotServing != "" || len(n.Alarms) > 0
 	}
 	if degraded {
 		return exitDegraded

@@ -34,10 +34,10 @@ do not. --repair-keys, run on the active, rebuilds these keys from the elements 
 removes rows that belong to no key.
 
 With DIR, a node's data directory or a copy of it, verify checks the log (segments, checksums, hash
-chain, epochs and LSNs), every file and row of the state, pending snapshots, and the identity and
-epoch files. If the log starts at the first record, the state is rebuilt from it in a temporary
-directory and compared. Nothing is changed. For a running node, only the log can be verified, not
-the state.
+chain, epochs and LSNs), every file and row of the state, pending snapshots, and the identity, epoch
+and membership files. A missing state is damage unless the log can rebuild it. If the log starts at
+the first record, the state is rebuilt from it in a temporary directory and compared. Nothing is
+changed. For a running node, only the log can be verified, not the state.
 
 DIR may also be a checkpoint or snapshot (checked against its manifest), a bare state, or an
 archive. URL is an archive (file:///path or s3://bucket/prefix?endpoint=host:port). All its backups

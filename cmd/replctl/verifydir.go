@@ -17,6 +17,9 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/datadir"
+	"repld/internal/group/election"
+	"repld/internal/group/origin"
+	"repld/internal/group/store"
 	"repld/internal/kv"
 	"repld/internal/operate/config"
 	"repld/snapshot"
@@ -140,6 +143,8 @@ func verifyGroup(ctx context.Context, dir string, replay bool) groupReport {
 	verifyEpochFile(&g, dir)
 	state, haveState := verifyState(ctx, &g, dir)
 	verifyLog(ctx, &g, dir, state, haveState, replay)
+	verifyMissingState(&g, dir)
+	verifyStartFiles(&g, dir)
 	verifyIncomingState(&g, dir)
 	verifyDiverged(&g, dir)
 	verifyCheckpoints(ctx, &g, dir)
@@ -194,8 +199,7 @@ func verifyEpochFile(g *groupReport, dir string) {
 func verifyState(ctx context.Context, g *groupReport, dir string) (kv.Digest, bool) {
 	path := filepath.Join(dir, "state")
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		g.addCheck("state", verdictSkipped, "there is none yet")
-		return kv.Digest{}, false
+		return kv.Digest{}, false // see verifyMissingState
 	}
 	start := time.Now()
 	rep, err := kv.VerifyDir(ctx, vfs.Default, path, nil)
@@ -212,6 +216,32 @@ func verifyState(ctx context.Context, g *groupReport, dir string) (kv.Digest, bo
 	d := rep.Digest
 	g.addCheck("state", verdictOK, "%s, %.1f s", formatStateReport(rep, false), time.Since(start).Seconds())
 	return d, true
+}
+
+// verifyMissingState checks that a start could replace a state that is missing. The log must have
+// been verified.
+func verifyMissingState(g *groupReport, dir string) {
+	if _, err := os.Stat(filepath.Join(dir, "state")); !errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err := store.CheckWithoutState(vfs.Default, dir, g.Start.LSN); err != nil {
+		g.fault("state", err)
+		return
+	}
+	g.addCheck("state", verdictSkipped, "there is none yet; the next start builds it")
+}
+
+// verifyStartFiles reads the small files whose damage prevents a start, with the node's own code.
+func verifyStartFiles(g *groupReport, dir string) {
+	if _, err := failover.ReadMembers(vfs.Default, dir); err != nil {
+		g.fault("members", err)
+	}
+	if err := origin.CheckRecord(vfs.Default, dir); err != nil {
+		g.fault("origin", err)
+	}
+	if err := new(election.Maintenance).Open(vfs.Default, dir); err != nil {
+		g.fault("maintenance", err)
+	}
 }
 
 func verifyIncomingState(g *groupReport, dir string) {

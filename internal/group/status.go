@@ -39,6 +39,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 	}
 	if g.serving.epoch() != 0 {
 		s.Standbys = g.standbyStatuses(s)
+		s.NotServing = g.servingProblem(s)
 	} else {
 		g.fillStandbyStatus(&s)
 	}
@@ -55,6 +56,28 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 		s.Lag.ApplySeconds = g.Store.FrameAgeSeconds(s.Applied.LSN + 1)
 	}
 	return s
+}
+
+// servingProblem returns why this node cannot serve although it is the active, or "". Other causes,
+// such as a full disk, have alarms.
+func (g *Group) servingProblem(s admin.NodeStatus) string {
+	inSync := 0
+	for _, standby := range s.Standbys {
+		if standby.InSync {
+			inSync++
+		}
+	}
+	leased := g.leases.leaseOptional() || g.leases.healthy()
+	switch {
+	case !g.Active():
+	case !leased && len(g.o.Peers) == 0:
+		return fmt.Sprintf("it waits for its former voters; if they are stopped for good, run replctl promote %s --allow-data-loss", g.o.Name)
+	case !leased:
+		return "too few voters confirm its lease; start or reconnect the other nodes"
+	case inSync < s.Sync.K:
+		return fmt.Sprintf("writes need %d synchronous standbys, and %d are in sync; bring one back, or run replctl promote %s --sync %[2]d", s.Sync.K, inSync, g.o.Name)
+	}
+	return ""
 }
 
 // RoleInEpoch returns the role to report together with the epoch in st. After another node's newer

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -87,5 +88,43 @@ func TestSwitchoverReportsOutcome(t *testing.T) {
 				t.Errorf("b is active: %t; the command says: %v", b.active(), err)
 			}
 		})
+	}
+}
+
+// The status names an active that lacks its lease or its synchronous standbys.
+func TestStatusShowsNoService(t *testing.T) {
+	for want, localReads := range map[string]bool{"lease": false, "synchronous standbys": true} {
+		bubble.Run(t, want, func(t *testing.T) {
+			c := startThreeNodes(t, func(_ string, o *Options) { o.Failover.LocalReads = localReads })
+			expect := func(want string) {
+				until(t, func() error {
+					if got := c.nodes["a"].nodeStatus().NotServing; !strings.Contains(got, want) || want == "" && got != "" {
+						return fmt.Errorf("not serving: %q, want %q", got, want)
+					}
+					return nil
+				})
+			}
+			expect("")
+			c.stop("b")
+			c.stop("c")
+			expect(want)
+			c.start("b")
+			expect("")
+		})
+	}
+}
+
+// A held node never reaches the marker of a verification, so nobody waits for it.
+func TestVerifySkipsHeldNode(t *testing.T) { bubble.Test(t, testVerifySkipsHeldNode) }
+func testVerifySkipsHeldNode(t *testing.T) {
+	c := startThreeNodes(t, laggedC)
+	requireNoError(t, c.nodes["c"].group.Hold.Begin("test"))
+	for _, asked := range []string{"a", "c"} {
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+		v, err := c.nodes[asked].compareDigests(ctx)
+		cancel()
+		if err != nil || v.OK || !strings.Contains(fmt.Sprint(v.Nodes), "is held") {
+			t.Errorf("on %s: %+v, %v", asked, v, err)
+		}
 	}
 }

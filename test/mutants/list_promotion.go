@@ -26,4 +26,7 @@ var promotionMutants = []Mutant{
 	{Name: "lost-hand-over-answer-is-failure", Rule: "R13", Critical: false, File: "internal/group/admin.go",
 		Find:    "r, err = a.askForOutcome(ctx, r, err)",
 		Replace: "", Layers: layers(nodeTests.only("TestSwitchoverReportsOutcome"))},
+	{Name: "status-ignores-lease", Rule: "R18", Critical: false, File: "internal/group/status.go",
+		Find:    "s.NotServing = g.servingProblem(s)",
+		Replace: "", Layers: layers(nodeTests.only("TestStatusShowsNoService"))},
 }

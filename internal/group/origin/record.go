@@ -36,6 +36,12 @@ const (
 
 func recordLine(doc []byte) []byte { return fmt.Appendf(nil, "%016x %s\n", xxhash.Sum64(doc), doc) }
 
+// CheckRecord returns the error that the record in dir would cause at a start. It changes nothing.
+func CheckRecord(files vfs.FS, dir string) error {
+	_, _, err := readRecord(files, dir)
+	return err
+}
+
 func readRecord(files vfs.FS, dir string) (r Record, found bool, err error) {
 	path := files.PathJoin(dir, recordFile)
 	b, err := durable.ReadFile(files, path, maxRecordBytes)

@@ -196,3 +196,17 @@ func quarantineDir(fs vfs.FS, path string) error {
 	}
 	return durable.SyncDir(fs, fs.PathDir(path))
 }
+
+// CheckWithoutState returns an error if a start would leave the group directory dir, which has no
+// state and whose log begins after start, with none. It changes nothing.
+func CheckWithoutState(fs vfs.FS, dir string, start wal.LSN) error {
+	has := func(name string) bool { return durable.Exists(fs, fs.PathJoin(dir, name)) }
+	if start == 0 || has("state.new") || has(replacementDir) {
+		return nil
+	}
+	lost := "there is none"
+	if has("state" + damagedSuffix) {
+		lost = "it was damaged and moved to state" + damagedSuffix
+	}
+	return fmt.Errorf("%s, and the log cannot rebuild it, because it starts after LSN %d: the node needs a peer's snapshot or a backup", lost, start)
+}

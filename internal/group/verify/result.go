@@ -157,7 +157,8 @@ func (v *Verifier) periodicVerifyTimeout(rate int64) time.Duration {
 	wait := verifySlack + v.o.ApplyDelay
 	for _, peer := range v.o.Others() {
 		ctx, cancel := context.WithTimeout(context.Background(), peers.StatusTimeout)
-		wait = max(wait, verifySlack+v.applyDelayOf(ctx, peer))
+		delay, _ := v.replayOf(ctx, peer)
+		wait = max(wait, verifySlack+delay)
 		cancel()
 	}
 	if rate <= 0 {

@@ -47,6 +47,8 @@ type Options struct {
 // Group is the part of the local group that a Verifier uses.
 type Group interface {
 	Active() bool
+	// IsOnHold reports whether an operator has put this node on hold.
+	IsOnHold() bool
 	// RemoteEpochHolder returns the holder of the epoch, or "" if that is not another node.
 	RemoteEpochHolder() string
 	// AppendDigestMark appends a digest mark to the log and returns once it is applied. This node
@@ -196,8 +198,12 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 	if limit <= 0 {
 		rate := digestReadRate(id, v.o.DigestRate)
 		rate = cmp.Or(rate, kv.YieldFloor)
+		delay, held := v.replayOf(ctx, node)
+		if held {
+			return admin.NodeDigest{Node: node, Error: "it is held and does not reach the marker; see replctl release"}
+		}
 		silence = verifySlack
-		limit = verifySlack + v.applyDelayOf(ctx, node) + time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
+		limit = verifySlack + delay + time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
 	}
 	heard := time.Now()
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no digest within %s", limit))
@@ -230,12 +236,13 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 	}
 }
 
-// applyDelayOf returns the apply delay of a node.
-func (v *Verifier) applyDelayOf(ctx context.Context, node string) time.Duration {
+// replayOf returns the apply delay of a node, and whether it is on hold.
+func (v *Verifier) replayOf(ctx context.Context, node string) (delay time.Duration, held bool) {
 	if node == v.o.Node {
-		return v.o.ApplyDelay
+		return v.o.ApplyDelay, v.o.Group.IsOnHold()
 	}
-	return v.o.Peers.Status(ctx, node).ApplyDelay
+	s := v.o.Peers.Status(ctx, node)
+	return s.ApplyDelay, s.Hold != nil
 }
 
 // compareDigests compares every digest with the active's, or with the first available one if the

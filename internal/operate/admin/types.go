@@ -145,6 +145,8 @@ type NodeStatus struct {
 	// Number of quarantined suffixes in diverged/.
 	Diverged int         `json:"diverged,omitempty"`
 	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
+	// NotServing is set on an active that cannot answer reads or acknowledge writes, and says why.
+	NotServing string `json:"not_serving,omitempty"`
 	// Set if writes need fewer synchronous standbys than configured.
 	Degraded   string   `json:"degraded,omitempty"`
 	Alarms     []string `json:"alarms,omitempty"`

@@ -38,6 +38,8 @@ func Diagnose(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
 		e.checkDisk(c)
 	}
 	e.reportAlarms()
+	e.checkService()
+	e.checkBackups()
 	for _, n := range st.Nodes {
 		if len(n.PendingRestart) > 0 {
 			e.addFinding(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings need a restart: %s", strings.Join(n.PendingRestart, ", "))
@@ -296,6 +298,23 @@ func (e *diagnosis) reportAlarms() {
 				e.addFinding(n.Node, "alarm "+name, KindOf(name).Fix, "%s", n.Alarms[i])
 			}
 		}
+	}
+}
+
+// checkService reports an active that cannot serve.
+func (e *diagnosis) checkService() {
+	if why := e.rows[e.st.Active].NotServing; why != "" {
+		e.addWithReasons("not-serving", "the active "+e.st.Active+" cannot serve", []string{why})
+	}
+}
+
+// checkBackups reports an archive that has a log but no backup.
+func (e *diagnosis) checkBackups() {
+	archives := func(n admin.NodeStatus) bool {
+		return n.Archive != nil && n.Archive.Archives && n.Archive.Archived.LSN > 0
+	}
+	if slices.ContainsFunc(e.st.Nodes, archives) && e.st.LastBackup().Created.IsZero() {
+		e.addFinding("", "no-backup", "replctl backup create", "the archive has no backup, so a restore depends on every record of the log since the first")
 	}
 }
 

@@ -34,6 +34,12 @@ func TestDiagnose(t *testing.T) {
 	}{
 		"version": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[b].Version = "1.1 go1.26" },
 			"", "version", "1.2 on a and c, 1.1 on b", "upgrade all nodes"},
+		"no lease": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[0].NotServing = "no lease; start b" },
+			"", "not-serving", "the active a cannot serve: no lease", "start b"},
+		"no backup": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
+			st.Nodes[0].Archive = &admin.ArchiveStatus{Archives: true}
+			st.Nodes[0].Archive.Archived.LSN = 7
+		}, "", "no-backup", "has no backup", "replctl backup create"},
 		"older version": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b] = admin.Checkup{Node: "b", Error: "too old"} },
 			"b", "not-examined", "too old", "install the same version"},
 		"setting": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b].Settings["sync.k"] = "0" },
