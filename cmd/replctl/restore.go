@@ -38,7 +38,7 @@ then add empty nodes as usual.
 
 All groups are restored, each additional one to DIR/group-NAME. With --group, DIR is the directory of
 that group. --to-lsn, --epoch and --backup concern one group. The output names any group that is left
-out, and a node does not start without it.
+out, and marks its directory so that it does not start empty.
 
 With --in-place, one lost group returns to its sharded cluster. First stop its members, move their
 directories of the group away, and give the group a new archive.url, since it starts a new history.
@@ -95,17 +95,18 @@ func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options
 	if err != nil {
 		return err
 	}
-	selected, omitted, err := a.selectGroups(all, &o)
+	plan, err := a.planRestore(all, &o)
 	if err != nil {
 		return err
 	}
-	o.Of, o.Node = selected[0].archive.cluster, cmp.Or(o.Node, node)
+	o.Of, o.Node = plan.selected[0].archive.cluster, cmp.Or(o.Node, node)
 	isPartial, partialErr := migrate.CopyHasPartialImport, errPartialImport
 	if o.InPlace {
 		if o.Cluster, err = a.checkInPlaceRestore(o.Dir); err != nil {
 			return err
 		}
-		isPartial, partialErr, omitted = migrate.HasPartialImport, errPartialImportInPlace, nil
+		isPartial, partialErr = migrate.HasPartialImport, errPartialImportInPlace
+		plan.omitted, plan.misplaced = nil, "" // the other groups are running
 	} else if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
 		return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
 	}
@@ -113,7 +114,15 @@ func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options
 	o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return isPartial(v) }
 	// Keep the data private in any target directory.
 	defer platform.Umask(platform.Umask(0o077))
-	out, err := a.restoreGroups(ctx, o, selected, omitted)
+	out, err := a.restoreGroups(ctx, o, plan)
+	if len(out.Groups) > 0 {
+		err = cmp.Or(a.emit(out, func(w io.Writer) {
+			for _, r := range out.Groups {
+				restoreText(w, r, latest, o.InPlace)
+			}
+			omittedText(w, out.Omitted, plan.misplaced)
+		}), err)
+	}
 	if errors.Is(err, restore.ErrNotEmpty) {
 		return &exitCodeError{code: exitRefused, err: err}
 	}
@@ -123,16 +132,10 @@ func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options
 	if err != nil {
 		return withDamageCode(err)
 	}
-	err = a.emit(out, func(w io.Writer) {
-		for _, r := range out.Groups {
-			restoreText(w, r, latest, o.InPlace)
-		}
-		omittedText(w, out.Omitted)
-	})
-	if err == nil && slices.ContainsFunc(out.Groups, func(r restore.Result) bool { return r.PartialImport }) {
+	if slices.ContainsFunc(out.Groups, func(r restore.Result) bool { return r.PartialImport }) {
 		return &exitCodeError{code: exitDegraded, err: partialErr}
 	}
-	return err
+	return nil
 }
 
 var errPartialImport = errors.New("the recovery target is inside an import, so the restored " +

@@ -14,6 +14,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
+	"repld/internal/operate/escape"
 )
 
 // restoreTarget is one group of a node that is being restored.
@@ -25,9 +26,10 @@ type restoreTarget struct {
 // omittedGroup is a group that a restore has left out.
 type omittedGroup struct {
 	Group string `json:"group"`
-	// Dir is its data directory, in which no node starts unless it has data. It is empty if that
-	// directory is outside the restored one.
-	Dir string `json:"dir,omitempty"`
+	// Dir is its data directory, in which it does not start unless that has data. It is empty if
+	// the directory could not be marked.
+	Dir    string `json:"dir,omitempty"`
+	Reason string `json:"reason"`
 }
 
 // nodeRestore is the result of replctl restore.
@@ -79,96 +81,144 @@ func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all [
 	return all, node, err
 }
 
-// selectGroups divides the groups of a node into those to restore and those to leave out. A
-// recovery target that is not a time concerns a single group.
-func (a *app) selectGroups(all []restoreTarget, o *restore.Options) (selected []restoreTarget, omitted []omittedGroup, err error) {
+// restorePlan divides the groups of a node into those to restore and those to leave out.
+type restorePlan struct {
+	selected []restoreTarget
+	omitted  []omittedGroup
+	// whole is set if the node is restored as a whole, and not one chosen group.
+	whole bool
+	// misplaced is the usual directory of a group that is restored to another one, or "".
+	misplaced string
+}
+
+// planRestore selects the groups. A recovery target that is not a time concerns a single group.
+func (a *app) planRestore(all []restoreTarget, o *restore.Options) (p restorePlan, err error) {
 	only := a.group
 	if only == "" && len(all) == 1 && a.hasNode() {
 		only = all[0].archive.group
 	} else if only == "" && (o.ToLSN != 0 || o.Epoch != 0 || o.Backup != "") {
 		only = config.DefaultGroup
 	}
+	nodeDir := o.Dir
+	if only != "" && filepath.Base(o.Dir) == datadir.GroupDirPrefix+only {
+		nodeDir = filepath.Dir(o.Dir)
+	}
+	mayMark := nodeDir == o.Dir || restore.IsNodeDir(nodeDir)
 	var names []string
 	for _, g := range all {
 		names = append(names, g.archive.group)
+		left := omittedGroup{g.archive.group, groupDir(nodeDir, g.archive.group), "it was not selected"}
 		switch {
 		case g.archive.group == only:
+			if left.Dir != o.Dir && len(all) > 1 {
+				p.misplaced = left.Dir
+			}
 			g.dir = o.Dir
-			selected = append(selected, g)
-		case only == "" && g.archive.url != "":
-			selected = append(selected, g)
-		case g.dir == o.Dir && only != "", only != "" && filepath.Base(o.Dir) == datadir.GroupDirPrefix+only:
-			omitted = append(omitted, omittedGroup{Group: g.archive.group})
-		default:
-			omitted = append(omitted, omittedGroup{g.archive.group, g.dir})
+			p.selected = append(p.selected, g)
+			continue
+		case g.archive.url == "":
+			left.Reason = "it has no archive"
+		case only == "":
+			p.selected = append(p.selected, g)
+			continue
 		}
+		if !mayMark || only != "" && left.Dir == o.Dir {
+			left.Dir = ""
+		}
+		p.omitted = append(p.omitted, left)
 	}
 	switch {
-	case len(selected) == 0 && only != "":
-		return nil, nil, usageError("there is no group %s to restore; use --group with one of %v", only, names)
-	case len(selected) == 0 || selected[0].archive.url == "":
-		return nil, nil, usageError(noArchiveMessage)
+	case len(p.selected) == 0 && only != "":
+		return p, usageError("there is no group %s to restore; use --group with one of %v", only, names)
+	case len(p.selected) == 0 || p.selected[0].archive.url == "":
+		return p, usageError(noArchiveMessage)
 	}
-	// The default group comes last: once it is in place, a repeated command is refused.
-	if i := slices.IndexFunc(selected, func(g restoreTarget) bool { return g.dir == o.Dir }); i >= 0 {
-		selected = slices.Concat(selected[:i], selected[i+1:], selected[i:i+1])
+	// The default group comes first, so that its failure leaves the others as they are.
+	if i := slices.IndexFunc(p.selected, func(g restoreTarget) bool { return g.dir == o.Dir }); i > 0 {
+		p.selected[0], p.selected[i] = p.selected[i], p.selected[0]
 	}
-	return selected, omitted, nil
+	p.whole = only == ""
+	return p, nil
 }
 
-// restoreGroups restores the selected groups. Before the first, it makes sure that no other group
-// can begin to serve an empty state (R26).
-func (a *app) restoreGroups(ctx context.Context, o restore.Options, selected []restoreTarget, omitted []omittedGroup) (nodeRestore, error) {
-	out, runs := nodeRestore{Omitted: omitted}, make([]restore.Options, len(selected))
-	var pending []string
-	for i, g := range selected {
-		f, run := g.archive, o
-		run.Dir, run.Group = g.dir, f.group
-		var err error
-		if run.Archive, err = archive.Open(ctx, f.options()); err != nil {
-			return out, err
-		}
-		if err := restore.CheckDir(run); err != nil {
-			return out, err
-		}
-		if runs[i] = run; i > 0 {
-			pending = append(pending, g.dir)
-		}
+// markPending makes sure that no group that is yet to be restored begins to serve an empty state
+// (R26).
+func (p *restorePlan) markPending() error {
+	dirs := []string{p.misplaced}
+	for _, g := range p.selected[1:] {
+		dirs = append(dirs, g.dir)
 	}
-	for _, g := range omitted {
-		if g.Dir != "" {
-			pending = append(pending, g.Dir)
-		}
+	for _, g := range p.omitted {
+		dirs = append(dirs, g.Dir)
 	}
-	for _, dir := range pending {
+	for _, dir := range slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" }) {
 		if err := restore.MarkOmitted(dir); err != nil {
-			return out, err
+			return err
 		}
 	}
-	for _, run := range runs {
-		if len(runs) > 1 {
+	return nil
+}
+
+// restoreGroups restores the selected groups. An additional group that fails is left out, and does
+// not stop the others. The error is nil if it only had nothing to restore, or keeps its data.
+func (a *app) restoreGroups(ctx context.Context, o restore.Options, p restorePlan) (out nodeRestore, failed error) {
+	out.Omitted = p.omitted
+	var marked bool
+	var lastReason error
+	for _, g := range p.selected {
+		run := o
+		run.Dir, run.Group, run.WithNode = g.dir, g.archive.group, p.whole && g.dir != o.Dir
+		if len(p.selected) > 1 {
 			a.showProgress(admin.Event{Message: "group " + run.Group})
 		}
-		r, err := restore.Run(ctx, run)
-		if err != nil && len(runs) > 1 {
-			return out, fmt.Errorf("group %s: %w; %d of %d groups were restored, and --group selects one", run.Group, err, len(out.Groups), len(runs))
-		} else if err != nil {
+		err := prepareRestore(ctx, &run, g.archive)
+		if err == nil && !marked {
+			marked, err = true, p.markPending()
+		}
+		var r restore.Result
+		if err == nil {
+			r, err = restore.Run(ctx, run)
+		}
+		if err == nil {
+			out.Groups = append(out.Groups, r)
+			out.Result = out.Groups[0]
+			continue
+		}
+		if !run.WithNode || ctx.Err() != nil {
 			return out, err
 		}
-		if out.Groups = append(out.Groups, r); len(out.Groups) == 1 || r.Group == config.DefaultGroup {
-			out.Result = r
+		lastReason = fmt.Errorf("group %s: %w", run.Group, err)
+		if !errors.Is(err, restore.ErrNothingArchived) && !errors.Is(err, restore.ErrNotEmpty) && err != restore.ErrRestoredSeparately {
+			failed = cmp.Or(failed, lastReason)
 		}
+		out.Omitted = append(out.Omitted, omittedGroup{run.Group, run.Dir, err.Error()})
+		failed = cmp.Or(failed, restore.MarkOmitted(run.Dir))
 	}
-	return out, nil
+	if len(out.Groups) == 0 {
+		return out, cmp.Or(failed, lastReason)
+	}
+	return out, failed
 }
 
-func omittedText(w io.Writer, omitted []omittedGroup) {
+// prepareRestore opens the archive of a group, and checks its directory.
+func prepareRestore(ctx context.Context, o *restore.Options, f archiveFlags) (err error) {
+	if o.Archive, err = archive.Open(ctx, f.options()); errors.Is(err, archive.ErrNotFound) {
+		return fmt.Errorf("%w: %w", restore.ErrNothingArchived, err)
+	} else if err != nil {
+		return err
+	}
+	return restore.CheckDir(*o)
+}
+
+func omittedText(w io.Writer, omitted []omittedGroup, misplaced string) {
 	for _, g := range omitted {
-		fmt.Fprintf(w, "WARNING: group %s was not restored; ", g.Group)
-		if g.Dir == "" {
-			fmt.Fprintf(w, "restore it with --group %s before you start a node that has it\n", g.Group)
-		} else {
-			fmt.Fprintf(w, "a node that has it starts only after replctl restore %s --group %s\n", g.Dir, g.Group)
+		fmt.Fprintf(w, "WARNING: group %s was not restored: %s\n", g.Group, escape.Line(g.Reason))
+		if g.Dir != "" {
+			fmt.Fprintf(w, "  unless %s has data, the group does not start: restore it there with --group %s,\n"+
+				"  or delete %s to let it start empty\n", g.Dir, g.Group, filepath.Join(g.Dir, datadir.Restoring))
 		}
+	}
+	if misplaced != "" {
+		fmt.Fprintf(w, "note: a node looks for this group in %s, unless its entry in groups sets data\n", misplaced)
 	}
 }

@@ -109,6 +109,15 @@ func TestRestoreGroups(t *testing.T) {
 	// Scripts for release 0.3.0 restore the other groups next.
 	run(exitOK, filepath.Join(all, "group-orders"), "--latest", "--group", "orders")
 
+	// A group that was restored on purpose is kept, and until then the others do not start.
+	separate := t.TempDir()
+	run(exitOK, filepath.Join(separate, "group-orders"), "--to-lsn", "1", "--group", "orders")
+	expect(separate, map[string]bool{"restoring": true, "group-orders-eu/restoring": true})
+	run(exitOK, separate, "--latest", "--force")
+	expect(separate, map[string]bool{
+		"restoring": false, "group-orders-eu/restored-with-node": true, "group-orders/restored-with-node": false,
+	})
+
 	if out := run(exitOK, one, "--to-lsn", "1"); !strings.Contains(out, "group orders was not restored") {
 		t.Errorf("the output does not name the group: %s", out)
 	}

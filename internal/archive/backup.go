@@ -290,6 +290,7 @@ func (a *Archive) Backups(ctx context.Context) ([]Backup, error) {
 // damagedManifest is a manifest whose content is wrong.
 type damagedManifest struct {
 	name string
+	id   string  // by its name
 	lsn  wal.LSN // by its name
 	err  error
 }
@@ -310,7 +311,7 @@ func (a *Archive) readManifests(ctx context.Context) (all []Backup, damaged []da
 			all = append(all, b)
 		case errors.Is(err, ErrDamaged):
 			m := damagedManifest{name: name, err: fmt.Errorf("%s: %w", name, err)}
-			_, _ = fmt.Sscanf(name, "backups/%d-", &m.lsn) // the name matches backupPattern
+			_, _ = fmt.Sscanf(name, "backups/%d-%12s", &m.lsn, &m.id) // the name matches backupPattern
 			damaged = append(damaged, m)
 		case errors.Is(err, ErrNotFound): // it has just expired
 		default:

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"repld/wal"
 )
 
 // ErrUnusable means that a backup is intact, but does not suit its reader.
@@ -39,6 +41,8 @@ type Base struct {
 	Chunks  []Chunk  // the whole archived log
 	History string   // id of the archive's history; "" if unknown
 	Damaged []Backup // newer backups that were tried and are damaged or incomplete
+	// Unreadable is the highest LSN of a backup whose manifest is damaged, or 0.
+	Unreadable wal.LSN
 }
 
 // IsEmpty reports whether b is the empty state, which has no files.
@@ -50,13 +54,17 @@ func (b Backup) IsEmpty() bool { return b.ID == EmptyBackupID }
 //
 // While use runs, expiry keeps the backup and the log after it (R26).
 func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) error) error {
-	all, unread := a.Backups(ctx)
+	all, damaged, unread := a.readManifests(ctx)
 	if unread != nil && !isLasting(unread) {
 		return unread
-	} else if unread != nil {
-		o.Warn(fmt.Errorf("some backups cannot be read: %w", unread))
 	}
 	var base Base
+	for _, m := range damaged {
+		unread, base.Unreadable = errors.Join(unread, m.err), max(base.Unreadable, m.lsn)
+	}
+	if unread != nil {
+		o.Warn(fmt.Errorf("some backups cannot be read: %w", unread))
+	}
 	var err error
 	if base.History, err = a.MatchHistoryID(ctx, o.History, all...); err != nil {
 		return err

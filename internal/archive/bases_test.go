@@ -181,3 +181,21 @@ func TestTail(t *testing.T) {
 		t.Errorf("after a branch: %v", err)
 	}
 }
+
+// A damaged manifest counts towards what the policy keeps, and can be protected.
+func TestExpireKeepsLogOfDamagedManifest(t *testing.T) {
+	m, a, all := threeBackups(t)
+	if err := a.SetProtected(t.Context(), all[0].ID, true); err != nil {
+		t.Fatal(err)
+	}
+	m.flip(a, all[0].manifestName())
+	if _, err := a.Expire(t.Context(), RetentionPolicy{Keep: 1}); !errors.Is(err, ErrDamaged) {
+		t.Errorf("with a protected backup: %v", err)
+	}
+	if err := a.SetProtected(t.Context(), all[0].ID, false); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := a.Expire(t.Context(), RetentionPolicy{Keep: 5}); err != nil || out.Chunks > 0 || m.objects[a.objectKey(all[0].manifestName())] == nil {
+		t.Errorf("%+v: %v", out, err)
+	}
+}

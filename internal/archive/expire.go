@@ -23,6 +23,11 @@ type RetentionPolicy struct {
 	Plan  bool // dry run
 }
 
+// isOld reports whether p keeps b only if it is among the newest.
+func (p RetentionPolicy) isOld(b Backup) bool {
+	return (p.Age == 0 || time.Since(b.Created) > p.Age) && (p.Since.IsZero() || b.Created.Before(p.Since))
+}
+
 // ExpireResult describes what Expire removed, or would remove in a dry run.
 type ExpireResult struct {
 	Backups []string `json:"backups"`
@@ -62,7 +67,10 @@ type expiry struct {
 	notes         Notes
 	kept, expired []Backup
 	damaged       []damagedManifest
-	out           ExpireResult
+	// The intact backups satisfy the policy, so a damaged one before them may go.
+	enough  bool
+	keepLog bool // a damaged backup before the kept ones stays, and so does its log
+	out     ExpireResult
 }
 
 func (e *expiry) plan(ctx context.Context) error {
@@ -79,6 +87,11 @@ func (e *expiry) plan(ctx context.Context) error {
 	}
 	if e.notes, err = e.Notes(ctx); err != nil {
 		return err
+	}
+	for _, m := range damaged {
+		if e.notes.Protected[m.id] { // its objects are not known
+			return fmt.Errorf("%w; it is protected: run replctl backup protect %s --remove", m.err, m.id)
+		}
 	}
 	return e.partition(ctx, all, chunks)
 }
@@ -118,8 +131,10 @@ func (e *expiry) removeManifests(ctx context.Context) (err error) {
 	obsolete := e.notes.abandoned
 	for _, m := range e.damaged {
 		e.out.Damaged = append(e.out.Damaged, m.name)
-		if e.isBeforeKept(m.lsn) {
+		if e.isBeforeKept(m.lsn) && e.enough {
 			obsolete = append(obsolete, m.name)
+		} else if e.isBeforeKept(m.lsn) {
+			e.keepLog = true
 		}
 	}
 	for _, lsn := range e.notes.Gaps {
@@ -170,7 +185,7 @@ func (e *expiry) removeObjects(ctx context.Context) error {
 }
 
 func (e *expiry) removeLog(ctx context.Context) error {
-	if len(e.kept) == 0 || e.notes.keeps(EmptyBackupID) {
+	if len(e.kept) == 0 || e.keepLog || e.notes.keeps(EmptyBackupID) {
 		return nil
 	}
 	return e.list(ctx, "log", func(name string, i ObjectInfo) error {
@@ -210,10 +225,8 @@ func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) er
 	}
 	var current []Backup // kept and of the current history, newest first
 	for i, b := range slices.Backward(all) {
-		old := (p.Age == 0 || time.Since(b.Created) > p.Age) &&
-			(p.Since.IsZero() || b.Created.Before(p.Since))
 		// A later backup at a lower position may be the only one of a rebuilt cluster.
-		if old && len(current) >= p.Keep && !b.Created.After(current[0].Created) && !e.notes.keeps(b.ID) {
+		if p.isOld(b) && len(current) >= p.Keep && !b.Created.After(current[0].Created) && !e.notes.keeps(b.ID) {
 			e.expired = append(e.expired, b)
 			continue
 		}
@@ -234,6 +247,7 @@ func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) er
 			return fmt.Errorf("the newest backup, %s, cannot be restored (see replctl backup check): %w", current[0].ID, err)
 		}
 	}
+	e.enough = len(current) >= p.Keep && (p.Age == 0 || time.Since(current[len(current)-1].Created) > p.Age)
 	slices.Reverse(e.expired)
 	return nil
 }

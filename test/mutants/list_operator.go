@@ -38,7 +38,7 @@ var operatorMutants = []Mutant{
 		Find:    "cmp.Compare(no(x.Limited), no(y.Limited)),",
 		Replace: "", Layers: layers(failoverTests.only("TestLimitedCandidateGoesLast"))},
 	{Name: "stop-leaves-log-unarchived", Rule: "R26", Critical: true, File: "internal/group/archiving/archiver.go",
-		Find:    "\tdefer a.finish(ctx)\n",
+		Find:    "\tdefer a.finishOnStop(ctx)()\n",
 		Replace: "", Layers: layers(nodeTests.only("TestStopCompletesArchive"))},
 	{Name: "hand-over-leaves-log-unarchived", Rule: "R26", Critical: true, File: "internal/group/archiving/duty.go",
 		Find:    "a.mu.owed = committed\n",

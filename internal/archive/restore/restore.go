@@ -43,6 +43,8 @@ type Options struct {
 
 	// InPlace allows Cluster to equal Of, for one group of a sharded cluster.
 	InPlace bool
+	// WithNode is set for an additional group that is restored because its whole node is.
+	WithNode bool
 }
 
 // Result describes a completed restore.
@@ -123,8 +125,10 @@ func (r *restorer) run(ctx context.Context) error {
 			r.Progress("warning: "+err.Error(), 0)
 		},
 	}
+	tried := false
 	var replayErr error // another backup would need the same log
 	err := r.Archive.TryBackups(ctx, base, func(b archive.Base) error {
+		tried = true
 		path, err := r.fetchBase(ctx, b)
 		if err == nil {
 			replayErr = r.rollForward(ctx, path)
@@ -132,7 +136,11 @@ func (r *restorer) run(ctx context.Context) error {
 		return err
 	})
 	if errors.Is(err, archive.ErrNoBase) {
-		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", archive.ErrNotFound, r.Of, r.explainNoBase(earliest), err)
+		kind := archive.ErrNotFound
+		if !tried && len(r.result.Warnings) == 0 && r.Backup == "" {
+			kind = ErrNothingArchived
+		}
+		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", kind, r.Of, r.explainNoBase(earliest), err)
 	}
 	return cmp.Or(err, replayErr)
 }
@@ -201,21 +209,31 @@ func (r *restorer) checkEnd(b archive.Base, path []archive.ReplayStep) error {
 		end = path[len(path)-1].End
 		end.LSN = archive.PathEnd(path, b.Position)
 	}
+	missed := wal.LSN(0)
+	if r.Backup == "" && r.ToLSN == 0 && r.Epoch == 0 && r.ToTime.IsZero() && b.Unreadable > end.LSN {
+		missed = b.Unreadable
+	}
 	for _, newer := range b.Damaged {
 		if newer.Position.Ahead(end) {
-			proceed := "--backup " + b.ID
-			if b.IsEmpty() {
-				proceed = fmt.Sprint("--to-lsn ", end.LSN)
-			}
-			return fmt.Errorf("%w: %s cannot be read, and the rest of the archive ends before it, at LSN %d; to restore that much, use %s",
-				ErrEndsEarly, newer.Describe(), end.LSN, proceed)
+			missed = max(missed, newer.Position.LSN)
 		}
+	}
+	if missed != 0 {
+		proceed := "--backup " + b.ID
+		if b.IsEmpty() {
+			proceed = fmt.Sprint("--to-lsn ", end.LSN)
+		}
+		return fmt.Errorf("%w: the backup at LSN %d cannot be read, and the rest of the archive ends before it, at LSN %d; "+
+			"to restore that much, use %s", ErrEndsEarly, missed, end.LSN, proceed)
 	}
 	if end.LSN < r.ToLSN {
 		return fmt.Errorf("the archive ends at LSN %d, before LSN %d", end.LSN, r.ToLSN)
 	}
 	return nil
 }
+
+// ErrNothingArchived means that the group has no archived data at or before the target.
+var ErrNothingArchived = fmt.Errorf("%w at the target", archive.ErrNotFound)
 
 // ErrEndsEarly means that the newest writes are only in a damaged backup.
 var ErrEndsEarly = errors.New("writes would be missing")
@@ -292,7 +310,7 @@ func (r *restorer) replay(ctx context.Context, path []archive.ReplayStep) error 
 		return err
 	}
 	if r.store.Applied().LSN == 0 && r.partialFrame == nil && r.result.Backup == "" {
-		return fmt.Errorf("%w: the target is before the earliest recovery point, the first record of cluster %s", archive.ErrNotFound, r.Of)
+		return fmt.Errorf("%w: the target is before the earliest recovery point, the first record of cluster %s", ErrNothingArchived, r.Of)
 	}
 	if !r.ToTime.IsZero() && !r.passedTarget {
 		r.result.Ends = r.result.Time
@@ -424,6 +442,11 @@ func (r *restorer) install(id datadir.Identity) error {
 	}
 	if err := datadir.WriteIdentity(fs, r.Dir, id); err != nil {
 		return err
+	}
+	if r.WithNode {
+		if err := durable.ReplaceFile(fs, r.path(withNodeMarker), nil); err != nil {
+			return err
+		}
 	}
 	if err := os.Rename(r.path(datadir.Staging, datadir.Groups), r.path(datadir.Groups)); err != nil {
 		return err

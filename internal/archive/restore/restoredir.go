@@ -199,20 +199,41 @@ func (r *restorer) moveAside(names []string, targetFile string) error {
 	return errors.Join(os.Remove(targetFile), durable.SyncDir(fs, filepath.Dir(targetFile)))
 }
 
+// withNodeMarker is a file in the directory of a group that was restored only because its node was.
+// Until a node has opened that directory, another restore may replace it without Force.
+const withNodeMarker = "restored-with-node"
+
+// ErrRestoredSeparately means that the directory of a group holds the result of a restore of that
+// group, which the restore of its node must not replace.
+var ErrRestoredSeparately = errors.New("it was restored separately")
+
 // MarkOmitted keeps a node from serving an empty state in the data directory of a group that has
 // not been restored (R26). It leaves a directory with data alone.
 func MarkOmitted(dir string) error {
-	r := restorer{Options: Options{Dir: dir}}
 	if err := durable.MakeDir(vfs.Default, dir); err != nil {
 		return err
 	}
+	r := restorer{Options: Options{Dir: dir}}
 	if existing, err := r.entriesToReplace(); err != nil || len(existing) > 0 {
 		return err
 	}
 	return durable.MakeDir(vfs.Default, r.path(datadir.Restoring))
 }
 
-// CheckDir returns [ErrNotEmpty] if [Run] would refuse o.Dir. It changes nothing.
+// IsNodeDir reports whether dir is the data directory of a node, or has nothing but the directories
+// of groups.
+func IsNodeDir(dir string) bool {
+	r := restorer{Options: Options{Dir: dir}}
+	existing, err := r.entriesToReplace()
+	if err != nil || len(existing) == 0 {
+		return err == nil || errors.Is(err, os.ErrNotExist)
+	}
+	_, err = datadir.ReadIdentity(vfs.Default, dir)
+	return err == nil
+}
+
+// CheckDir returns [ErrNotEmpty] or [ErrRestoredSeparately] if [Run] would refuse o.Dir. It changes
+// nothing.
 func CheckDir(o Options) error {
 	r := restorer{Options: o}
 	existing, err := r.entriesToReplace()
@@ -226,20 +247,26 @@ func CheckDir(o Options) error {
 
 // refuseExisting refuses existing data, unless Force is set or an interrupted restore is repeated.
 func (r *restorer) refuseExisting(existing []string) error {
-	if len(existing) == 0 || r.Force || durable.Exists(vfs.Default, r.path(datadir.Restoring)) || r.isUnusedRestore(existing) {
+	if len(existing) == 0 || durable.Exists(vfs.Default, r.path(datadir.Restoring)) {
+		return nil
+	}
+	withNode := slices.Contains(existing, withNodeMarker)
+	switch unused := r.isUnusedRestore(existing); {
+	case unused && !withNode && r.WithNode:
+		return ErrRestoredSeparately
+	case unused && withNode, r.Force:
 		return nil
 	}
 	return fmt.Errorf("%s: %w: it contains %s; restore into an empty directory, or use --force to move the existing data aside",
 		r.Dir, ErrNotEmpty, existing[0])
 }
 
-// isUnusedRestore reports whether the directory of an additional group holds the result of a
-// restore for this node, which no node has opened. The restore of a whole node leaves that, also if
-// it is interrupted, and the group may then be restored again.
+// isUnusedRestore reports whether the directory holds the result of a restore for this node, which
+// no node has opened. That would have added its event journal.
 func (r *restorer) isUnusedRestore(existing []string) bool {
-	if filepath.Base(filepath.Clean(r.Dir)) != datadir.GroupDirPrefix+r.Group || len(existing) != 2 {
-		return false // a node adds its event journal to the identity and the group
-	}
+	others := slices.DeleteFunc(slices.Clone(existing), func(name string) bool {
+		return name == withNodeMarker || name == datadir.Groups
+	})
 	id, err := datadir.ReadIdentity(vfs.Default, r.Dir)
-	return err == nil && id.Cluster == r.Cluster && id.Node == r.Node
+	return len(others) == 1 && err == nil && id.Cluster == r.Cluster && id.Node == r.Node
 }

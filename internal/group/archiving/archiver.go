@@ -117,7 +117,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 		a.setFailure(fmt.Errorf("nothing has been uploaded for %s: the store hangs or is too slow", limit))
 	})
 	defer a.overdue.stop()
-	defer a.finish(ctx)
+	defer a.finishOnStop(ctx)()
 	wait := minArchiveBackoff
 	for ctx.Err() == nil {
 		err := a.archiveLog(ctx)

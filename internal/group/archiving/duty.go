@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"repld/failover"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/wal"
 )
@@ -49,29 +51,63 @@ func (a *Archiver) hasWork() bool {
 	return current || owed != 0
 }
 
-// finish uploads the rest of the log when the node stops, or names the records that the archive
-// lacks.
-func (a *Archiver) finish(ctx context.Context) {
+// finishOnStop returns the function that Run calls once ctx has ended. It uploads the rest of the
+// log, or reports what the archive lacks. That report does not depend on the function being reached
+// or returning, because a call to a hung mount cannot be interrupted.
+func (a *Archiver) finishOnStop(ctx context.Context) (finish func()) {
+	limited, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	begun, reported := make(chan struct{}), make(chan struct{})
+	context.AfterFunc(ctx, func() {
+		defer close(reported)
+		wasOnDuty := a.endDuty()
+		close(begun)
+		late := time.NewTimer(a.o.Archive.FinishTimeout)
+		defer late.Stop()
+		select {
+		case <-limited.Done():
+		case <-late.C:
+			cancel(fmt.Errorf("the upload took longer than %s", a.o.Archive.FinishTimeout))
+		}
+		a.reportUnarchived(wasOnDuty, context.Cause(limited))
+	})
+	return func() {
+		<-begun
+		cancel(a.uploadRest(limited))
+		<-reported
+	}
+}
+
+// endDuty makes this node owe what it has committed, if it has been archiving.
+func (a *Archiver) endDuty() (wasOnDuty bool) {
 	// The node may refuse writes already, and then no longer counts as active.
 	wasActive := a.o.Archive.Role == "active" && a.o.Host.Role() == failover.RoleActive
-	a.duty()
+	_, owed := a.duty()
 	a.mu.Lock()
+	defer a.mu.Unlock()
 	a.mu.stopping, a.mu.onDuty = true, a.mu.onDuty || wasActive
-	a.mu.Unlock()
-	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), a.o.Archive.FinishTimeout,
-		fmt.Errorf("the upload took longer than %s", a.o.Archive.FinishTimeout))
-	defer cancel()
-	var err error
+	return a.mu.onDuty || owed != 0
+}
+
+// uploadRest uploads what this node owes, and closes a gap with a backup.
+func (a *Archiver) uploadRest(ctx context.Context) (err error) {
 	// The first attempt may only find another writer's chunk.
 	for attempt := 0; attempt < 2 && err == nil && a.hasWork(); attempt++ {
 		err = a.archiveLog(ctx)
 	}
-	if lacking := a.describeOwed(); lacking != "" && !a.o.Store.Blank() {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
+	if err == nil && a.Status().Gap != 0 {
+		_, err = a.Backup(ctx, admin.BackupRequest{Note: gapBackupNote}, func(admin.Event) {})
+	}
+	return err
+}
+
+func (a *Archiver) reportUnarchived(wasOnDuty bool, why error) {
+	lacking := a.describeOwed()
+	if gap := a.Status().Gap; gap != 0 && wasOnDuty {
+		lacking = strings.TrimPrefix(fmt.Sprintf("%s; a gap up to LSN %d that no backup has closed", lacking, gap), "; ")
+	}
+	if lacking != "" && !a.o.Store.Blank() {
 		const message = "the node stops before its log is archived; keep its data directory until a node has archived these records"
-		a.o.Logger.Error(message, "records", lacking, "error", err)
+		a.o.Logger.Error(message, "records", lacking, "error", why)
 		a.o.Events.Record(events.Snapshot, message, slog.String("records", lacking))
 	}
 }

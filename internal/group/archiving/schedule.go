@@ -17,6 +17,9 @@ const AlarmBackup = "backup"
 // backupRetryInterval is the longest delay after a failed attempt.
 const backupRetryInterval = 10 * time.Minute
 
+// gapBackupNote labels a backup that was taken to close a gap.
+const gapBackupNote = "after a gap in the log"
+
 // RunSchedule takes and expires backups while this node archives the log, until ctx is done. The
 // next backup is due BackupEvery after the newest one in the archive, so restarts and failovers
 // neither delay nor repeat it. A gap in the archived log is closed at once, also without a
@@ -69,7 +72,7 @@ func (a *Archiver) maintainBackups(ctx context.Context, gap bool) (time.Duration
 	if gap || !due.After(now) {
 		req := admin.BackupRequest{Note: "scheduled"}
 		if gap {
-			req.Note = "after a gap in the log"
+			req.Note = gapBackupNote
 		}
 		if _, err := a.Backup(ctx, req, func(admin.Event) {}); err != nil {
 			return 0, fmt.Errorf("the scheduled backup failed: %w", err)
