@@ -385,6 +385,9 @@ func printRefusal(w io.Writer, verb string, out admin.PromoteResult, err error) 
 	if len(out.Have)+len(out.Missing) > 0 {
 		fmt.Fprintf(w, "responded: %s; missing: %s\n", joinNames(out.Have), joinNames(out.Missing))
 	}
+	if len(out.Reasons) == 1 && strings.Contains(out.Reasons[0], "docs/operating/") {
+		return // the reason names its own procedure
+	}
 	fmt.Fprintln(w, "What to do:")
 	if len(out.Missing) > 0 {
 		fmt.Fprintln(w, "  - start or reconnect the missing nodes, then try again")

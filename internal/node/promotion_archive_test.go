@@ -3,10 +3,14 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
 	"repld/internal/group/archiving"
@@ -15,13 +19,22 @@ import (
 	"repld/wal"
 )
 
-// unlistableStore is an archive whose listings can be made to hang.
-type unlistableStore struct {
+// interceptedStore is an archive whose listings can be made to hang, and that reports downloads of
+// the log.
+type interceptedStore struct {
 	archive.Store
-	hangs atomic.Bool
+	hangs   atomic.Bool
+	onChunk atomic.Pointer[func()]
 }
 
-func (s *unlistableStore) List(ctx context.Context, prefix, after string, fn func(archive.ObjectInfo) error) error {
+func (s *interceptedStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+	if fn := s.onChunk.Load(); fn != nil && strings.Contains(key, "/log/") {
+		(*fn)()
+	}
+	return s.Store.Get(ctx, key)
+}
+
+func (s *interceptedStore) List(ctx context.Context, prefix, after string, fn func(archive.ObjectInfo) error) error {
 	if s.hangs.Load() {
 		<-ctx.Done()
 		return ctx.Err()
@@ -31,9 +44,9 @@ func (s *unlistableStore) List(ctx context.Context, prefix, after string, fn fun
 
 // staleSurvivor returns c as the only node left. It was down while b became the active, set
 // "second", deleted "first" and set "third". The archive has these writes and ends at end.
-func staleSurvivor(t *testing.T, tune func(*Options)) (c *member, store *unlistableStore, end wal.Position) {
+func staleSurvivor(t *testing.T, tune func(*Options)) (c *member, store *interceptedStore, end wal.Position) {
 	dir, _ := newDirStore(t)
-	store = &unlistableStore{Store: dir}
+	store = &interceptedStore{Store: dir}
 	all := startThreeNodes(t, func(_ string, o *Options) {
 		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 20 * time.Millisecond}
 		tune(o)
@@ -156,4 +169,69 @@ func TestShippedPromotionTakesArchive(t *testing.T) {
 			}
 		})
 	}
+}
+
+// R3: a node that has granted an epoch to another candidate has told it where its log ends, and
+// appends nothing from the archive after that.
+func TestGrantStopsArchivedFrames(t *testing.T) { bubble.Test(t, testGrantStopsArchivedFrames) }
+func testGrantStopsArchivedFrames(t *testing.T) {
+	c, store, end := staleSurvivor(t, func(*Options) {})
+	before := c.logEnd()
+	requireNoError(t, c.group.Fence.Observe(end.Epoch, "b", wal.SyncSet{}))
+	var left atomic.Int64 // downloads of a plan, which precede those that are appended
+	store.onChunk.Store(new(func() { left.Add(1) }))
+	c.mustPromote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0), Plan: true})
+	store.onChunk.Store(new(func() {
+		if left.Add(-1) == -1 {
+			if err := c.group.Fence.Grant(end.Epoch+1, "a", wal.SyncSet{Version: 9}); err != nil {
+				t.Error(err)
+			}
+		}
+	}))
+	_, err := c.promote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)})
+	if err == nil || !strings.Contains(err.Error(), "another promotion") || c.logEnd() != before {
+		t.Errorf("%v; the log went from %s to %s", err, before, c.logEnd())
+	}
+}
+
+// R11: the archive brings an older copy up to where a peer last saw it. The copy may have acked
+// more, so the promotion still reports and records a loss.
+func TestArchiveDoesNotVouchForOlderCopy(t *testing.T) {
+	bubble.Test(t, testArchiveDoesNotVouchForOlderCopy)
+}
+func testArchiveDoesNotVouchForOlderCopy(t *testing.T) {
+	store, _ := newDirStore(t)
+	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
+		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 20 * time.Millisecond}
+	}, "a", "b")
+	w, _ := c.witness(vfs.NewMem())
+	c.start("a", "b")
+	c.promote("a")
+	c.waitSettled("a")
+	c.stop("b")
+	older := c.copyOfDisk("b")
+	c.start("b")
+	c.nodes["a"].mustSet("later")
+	c.waitSettled("a")
+	end := c.nodes["a"].logEnd()
+	c.nodes["a"].waitArchived(t, end.LSN)
+	until(t, func() error {
+		if saw := w.peerPositions.All()["b"].Position; saw != end {
+			return fmt.Errorf("the witness saw b at %v, it is at %v", saw, end)
+		}
+		return nil
+	})
+	c.stop("a")
+	c.stop("b")
+	c.disks["b"] = older
+	c.start("b")
+	b := c.nodes["b"]
+	expectRefusal(t, "w saw it at", func() error {
+		_, err := b.promote(admin.PromoteRequest{Sync: new(0)})
+		return err
+	})
+	if r := b.mustPromote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)}); r.LostFrom != end.LSN+1 {
+		t.Errorf("the archive ends at %s; result %+v", end, r)
+	}
+	b.mustHave("later")
 }

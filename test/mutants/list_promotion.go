@@ -29,4 +29,10 @@ var promotionMutants = []Mutant{
 	{Name: "status-ignores-lease", Rule: "R18", Critical: false, File: "internal/group/status.go",
 		Find:    "s.NotServing = g.servingProblem(s)",
 		Replace: "", Layers: layers(nodeTests.only("TestStatusShowsNoService"))},
+	{Name: "archived-frames-appended-after-grant", Rule: "R3", Critical: true, File: "internal/group/promote_archive.go",
+		Find:    " || g.Fence.Epoch() != epoch",
+		Replace: "", Layers: layers(nodeTests.only("TestGrantStopsArchivedFrames"))},
+	{Name: "archive-vouches-for-older-copy", Rule: "R11", Critical: true, File: "internal/group/promote_archive.go",
+		Find:    "if p.distrusted {",
+		Replace: "if false {", Layers: layers(nodeTests.only("TestArchiveDoesNotVouchForOlderCopy"))},
 }
