@@ -112,7 +112,8 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 	req.AcceptCut, req.ToLSN, req.CutWhy = true, out.Moment.LSN, out.Moment.Why
 	req.ToTime, req.Before, req.After, req.AfterTime = nil, "", 0, nil
 	if yes {
-		printNotes(a.err, admin.PromoteResult{Notes: out.Notes}) // the pinned request may not need the archive
+		// The pinned request may not read the archive, and so would not repeat a note about it.
+		printNotes(a.err, admin.PromoteResult{Notes: out.Notes})
 		return req, nil
 	}
 	printPromotePlan(a.err, out)

@@ -22,7 +22,7 @@ func (s *Store) stopApplying(to wal.Position) wal.Position {
 // contains effects of that tail, Rewind restores an earlier checkpoint if possible.
 func (s *Store) Rewind(to wal.Position) (wal.Position, error) {
 	if err := s.CheckReplaceable(); err != nil && s.State.Applied().LSN > to.LSN {
-		return wal.Position{}, err // before the committed LSN is lowered and checkpoints are dropped
+		return wal.Position{}, err // keep the committed LSN and the checkpoints too
 	}
 	if at := s.stopApplying(to); at.LSN <= to.LSN {
 		return at, nil
