@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -40,6 +41,8 @@ type simCluster struct {
 	t     *testing.T
 	dir   string // configuration files and shared token folders
 	hosts []*simHost
+	group string    // "" for the default
+	store *simStore // replaces the URL of archive and ship
 
 	mu        sync.Mutex // also guards simProcess.silent and dead
 	listeners map[string]*simProcess
@@ -48,8 +51,11 @@ type simCluster struct {
 
 type simHost struct {
 	name     string
+	cluster  string // "" for shop
 	settings simSettings
+	extra    string // more lines of the configuration file
 	disk     *crashmem.FS
+	realDir  string      // a data directory on the real disk, used instead of disk
 	process  *simProcess // nil while it is down
 }
 
@@ -57,8 +63,29 @@ type simProcess struct {
 	node           groupMember
 	admin          *admin.Client
 	peers, clients *memnet.Listener
-	stop           func()
+	shutdown       func()       // as after SIGTERM
+	closeToken     func() error // may be nil
+	errorLog       simLog
 	silent, dead   bool
+}
+
+// simLog collects log lines.
+type simLog struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (l *simLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.text = append(l.text, line...)
+	return len(line), nil
+}
+
+func (l *simLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return string(l.text)
 }
 
 type simLink struct {
@@ -91,8 +118,8 @@ func (c *simCluster) must(err error) {
 
 func (c *simCluster) configFile(h *simHost) string {
 	s := h.settings
-	text := fmt.Sprintf("cluster: shop\nnode: %s\ndata: /data\ninsecure: true\ndisk: {reserve: 0}\n"+
-		"wal: {segment_size: 1MiB}\nstate: {cache: 4MiB, memtable: 1MiB}\n", h.name)
+	text := fmt.Sprintf("cluster: %s\nnode: %s\ndata: /data\ninsecure: true\ndisk: {reserve: 0}\n"+
+		"wal: {segment_size: 1MiB}\nstate: {cache: 4MiB, memtable: 1MiB}\n%s", cmp.Or(h.cluster, "shop"), h.name, h.extra)
 	if h.name == "w" {
 		text += "role: witness\n"
 	}
@@ -134,15 +161,24 @@ func (c *simCluster) start(h *simHost) {
 		c.t.Logf("%s does not start: %v", h.name, err)
 		return
 	}
-	logger := slog.New(slog.DiscardHandler)
+	addr := memnet.Addr{Kind: "tcp", Name: settings.Listen}
+	p := &simProcess{peers: memnet.Listen(addr), clients: memnet.Listen(addr)}
+	logger := slog.New(slog.NewTextHandler(&p.errorLog, &slog.HandlerOptions{Level: slog.LevelError}))
 	if os.Getenv("CARELESS_LOG") != "" {
-		logger = slog.New(slog.NewTextHandler(c.t.Output(), nil))
+		logger = slog.New(slog.NewMultiHandler(logger.Handler(), slog.NewTextHandler(c.t.Output(), nil)))
 	}
 	o, err := nodeOptions(settings, logger)
 	c.must(err)
-	addr := memnet.Addr{Kind: "tcp", Name: settings.Listen}
-	p := &simProcess{peers: memnet.Listen(addr), clients: memnet.Listen(addr)}
-	o.FS = h.disk
+	o.FS, o.Group, p.closeToken = h.disk, cmp.Or(c.group, o.Group), o.CloseToken
+	if h.realDir != "" {
+		o.FS, o.Dir = vfs.Default, h.realDir
+	}
+	if o.Archive.Enabled() {
+		o.Archive.Store = c.storeOf(p)
+	}
+	if o.Ship.Enabled() {
+		o.Ship.Store = c.storeOf(p)
+	}
 	o.Dial = func(ctx context.Context, to string) (net.Conn, error) { return c.dial(ctx, p, to) }
 	if o.Listen != nil {
 		o.Listen = func() (net.Listener, error) {
@@ -172,10 +208,7 @@ func (c *simCluster) start(h *simHost) {
 	if data != nil {
 		running.Go(func() { _ = data.ServeClients(p.clients, false) })
 	}
-	p.stop = func() {
-		if o.CloseToken != nil {
-			_ = o.CloseToken() // a killed process writes no token
-		}
+	p.shutdown = func() {
 		cancel()
 		p.admin.Close()
 		running.Wait()
@@ -232,8 +265,22 @@ func (c *simCluster) kill(h *simHost) {
 	if p := h.process; p != nil {
 		c.rewire(func() { p.dead = true })
 		h.disk, h.process = h.copyDisk(), nil
-		p.stop()
+		if p.closeToken != nil {
+			_ = p.closeToken() // a killed process writes no token
+		}
+		p.shutdown()
 	}
+}
+
+// stop is a planned stop. It returns the errors that the process has logged.
+func (c *simCluster) stop(h *simHost) string {
+	p := h.process
+	if p == nil {
+		return ""
+	}
+	p.shutdown()
+	c.kill(h)
+	return p.errorLog.String()
 }
 
 func (h *simHost) copyDisk() *crashmem.FS { return h.disk.CrashClone(vfs.CrashCloneCfg{}) }

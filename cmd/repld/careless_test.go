@@ -37,12 +37,15 @@ var carelessLayouts = []simSettings{
 // a mistake is reverted the documented commands bring back every acknowledged write (R20, R23).
 //
 // docs/operating/histories.md names the mistakes that cannot be detected, which are excluded here.
+// The subtests archive-N add an archive and the operations on it (R26; see [runWithArchive]).
+//
 // CARELESS_SEED runs one seed, CARELESS_FOR=20m the following ones too; CARELESS_LOG=1 shows logs.
 // A seed fixes the operator's choices, but not the scheduling of goroutines.
 func TestCarelessOperator(t *testing.T) {
 	first, count := 0, len(carelessLayouts)
-	if seed, err := strconv.Atoi(os.Getenv("CARELESS_SEED")); err == nil {
-		first, count = seed, 1
+	chosen, err := strconv.Atoi(os.Getenv("CARELESS_SEED"))
+	if err == nil {
+		first, count = chosen, 1
 	}
 	duration, _ := time.ParseDuration(os.Getenv("CARELESS_FOR"))
 	end := time.Now().Add(duration)
@@ -51,6 +54,12 @@ func TestCarelessOperator(t *testing.T) {
 			t.Logf("repeat with CARELESS_SEED=%d", seed)
 			newOperator(t, seed).run()
 		})
+		if err == nil || duration > 0 || slices.Contains(archiveSeeds, seed) {
+			bubble.Run(t, fmt.Sprint("archive-", seed), func(t *testing.T) {
+				t.Logf("repeat with CARELESS_SEED=%d", seed)
+				runWithArchive(t, seed)
+			})
+		}
 	}
 }
 
@@ -65,8 +74,15 @@ type operator struct {
 
 	writes int
 	acked  []string
-	epoch  wal.Epoch // of the last acknowledged write
+	acks   map[string]ack // by key
+	epoch  wal.Epoch      // of the last acknowledged write
 	holder string
+}
+
+// ack says when a write was acknowledged, and between which LSNs its record lies.
+type ack struct {
+	at          time.Time
+	first, last wal.LSN
 }
 
 func newOperator(t *testing.T, seed int) *operator {
@@ -75,6 +91,7 @@ func newOperator(t *testing.T, seed int) *operator {
 		rng:        rand.New(rand.NewPCG(uint64(seed), 0)),
 		correct:    carelessLayouts[seed%len(carelessLayouts)],
 		old:        map[*simHost]*crashmem.FS{},
+		acks:       map[string]ack{},
 	}
 	for _, name := range cmp.Or(o.correct.peers, "a") {
 		h := &simHost{name: string(name), settings: o.correct, disk: crashmem.New()}
@@ -91,13 +108,18 @@ func newOperator(t *testing.T, seed int) *operator {
 	return o
 }
 
-func (o *operator) run() {
+// setUp grows a single node into the cluster, and keeps the copies that later mistakes use.
+func (o *operator) setUp() {
 	o.single = o.runAlone("a", crashmem.New(), 1)
 	o.hosts[0].disk = o.runAlone("a", o.single, 1)
 	o.recover()
 	for _, h := range o.data {
 		o.old[h] = h.copyDisk()
 	}
+}
+
+func (o *operator) run() {
+	o.setUp()
 	mistakes := []func(*simHost){
 		o.noMistake, o.missingPeers, o.otherTokenStore, o.promoteBothSides, o.emptyDirectory,
 		o.allVolumesMissing, o.foreignDirectory, o.restoredDirectory, o.oldCopyRanAlone, o.oldCopy,
@@ -114,7 +136,7 @@ func (o *operator) run() {
 func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))] }
 
 func (o *operator) logf(format string, args ...any) {
-	o.t.Logf(time.Now().Format("04:05.000 ")+format, args...)
+	o.t.Log(time.Now().Format("04:05.000"), cmp.Or(o.group, "default")+":", fmt.Sprintf(format, args...))
 }
 
 // runAlone starts a copy of disk several times without peers, where no client reaches it.
@@ -136,12 +158,10 @@ func (o *operator) write() (active *simHost) {
 		if before.Role != admin.RoleActive {
 			continue
 		}
-		o.writes++
-		key := fmt.Sprint("key", o.writes)
-		if h.command("SET "+key+" 1") != "+OK" {
+		if !o.writeTo(h) {
 			continue
 		}
-		o.acked, active = append(o.acked, key), h
+		active = h
 		if h.status().Epoch != before.Epoch {
 			continue
 		}
@@ -153,6 +173,17 @@ func (o *operator) write() (active *simHost) {
 		o.hasAll(h)
 	}
 	return active
+}
+
+// writeTo writes a new key, and reports whether h acknowledged it.
+func (o *operator) writeTo(h *simHost) bool {
+	o.writes++
+	key, first := fmt.Sprint("key", o.writes), h.status().End.LSN+1
+	if h.command("SET "+key+" 1") != "+OK" {
+		return false
+	}
+	o.acked, o.acks[key] = append(o.acked, key), ack{time.Now(), first, h.status().End.LSN}
+	return true
 }
 
 // hasAll reports whether h answers a read, and fails the test if it lacks an acknowledged key.
@@ -247,11 +278,16 @@ func (o *operator) recover() {
 			return
 		}
 	}
+	o.failWithStatus("the cluster does not recover")
+}
+
+func (o *operator) failWithStatus(message string) {
+	o.t.Helper()
 	for _, h := range o.hosts {
 		s := h.status()
 		o.logf("%s: %s in epoch %d of %s, log %s, alarms %q", h.name, s.Role, s.Epoch, s.Holder, s.End, s.Alarms)
 	}
-	o.t.Fatal("the cluster does not recover")
+	o.t.Fatal(message)
 }
 
 func notReady(h *simHost) bool {

@@ -3,6 +3,9 @@ package mutants
 // carelessTests simulate a pair, with private token stores and with a shared folder.
 var carelessTests = Layer{Name: "careless", Package: "./cmd/repld", Run: "TestCarelessOperator/seed-[23]$"}
 
+// carelessArchiveTests simulate a single node with an archive.
+var carelessArchiveTests = carelessTests.only("TestCarelessOperator/archive-0$")
+
 // historyMutants remove the defenses against an operator's mistakes (R20, R23).
 var historyMutants = []Mutant{
 	{Name: "history-foreign-node-admitted", Rule: "R23", Critical: true, File: "internal/group/origin/guard.go",

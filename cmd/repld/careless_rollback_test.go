@@ -1,0 +1,108 @@
+//go:build integration
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+// holdStandby puts a standby on hold once it has applied every write. It returns nil without peers.
+func (o *archiveOperator) holdStandby() (*simHost, admin.HoldReplayResult) {
+	active := o.active()
+	standbys := slices.DeleteFunc(slices.Clone(o.data), func(h *simHost) bool { return h == active })
+	if len(standbys) == 0 {
+		return nil, admin.HoldReplayResult{}
+	}
+	h, end := pick(o.rng, standbys...), active.status().End
+	o.await("the standby does not apply the log", func() bool { return h.status().Applied.LSN >= end.LSN })
+	held, err := h.process.admin.HoldReplay(context.Background(), admin.HoldReplayRequest{})
+	o.must(err)
+	o.logf("OPERATION: %s is held at %s", h.name, held.Applied)
+	return h, held
+}
+
+// hold checks that no restart or reseed advances or removes the state of a held standby. A power
+// failure may set it back, because the log still has those records.
+func (o *archiveOperator) hold() {
+	h, held := o.holdStandby()
+	if h == nil {
+		return
+	}
+	o.act(o.randomBackup,
+		func() { o.order(h, commandTimeout, admin.ReseedRequest{Node: h.name, Archive: o.rng.IntN(2) == 0}) },
+		func() {
+			o.logf("restart %s", h.name)
+			o.kill(h)
+			o.start(h)
+		})
+	time.Sleep(3 * time.Second)
+	if s := h.status(); s.Hold == nil || s.Blank || s.Applied.Ahead(held.Applied) {
+		o.failWithStatus(fmt.Sprintf("%s was held at %s, and is at %s with the hold %v", h.name, held.Applied, s.Applied, s.Hold))
+	}
+	_, err := h.process.admin.HoldReplay(context.Background(), admin.HoldReplayRequest{Release: true})
+	o.must(err)
+}
+
+// rollback undoes a deletion as docs/operating/time-travel.md says. The promotion must name every
+// write that it discards, and salvage must bring them back without repeating the deletion.
+func (o *archiveOperator) rollback() {
+	o.mustReply(o.active(), "SADD members old", ":1")
+	h, _ := o.holdStandby()
+	if h == nil {
+		return
+	}
+	active := o.active()
+	mistake, effect := "DEL members", "DEL members"
+	o.logf("MISTAKE: %s", mistake)
+	active.command(mistake)
+	o.mustReply(active, "SADD members new", ":1")
+	for range 3 {
+		o.writeTo(active)
+		time.Sleep(pick(o.rng, 0, archiveInterval))
+	}
+	if o.rng.IntN(2) == 0 {
+		o.mustBackup(active) // of records that will be discarded
+	}
+	end := active.status().End
+	o.await("the held standby does not receive the log", func() bool { return h.status().Durable.LSN >= end.LSN })
+	result, err := h.process.admin.Promote(context.Background(), admin.PromoteRequest{Before: effect, AcceptCut: true}, ignoreEvent)
+	o.must(err)
+	o.logf("%s is promoted at LSN %d", h.name, result.Moment.LSN)
+	o.account(h, lossAfter(result.Moment.LSN))
+	o.salvage(h, effect)
+	o.account(h)
+	o.mustReply(h, "SISMEMBER members old", ":1")
+	o.recover()
+	o.awaitArchive()
+	o.audit()
+}
+
+// salvage reapplies the records that h has quarantined last.
+func (o *archiveOperator) salvage(h *simHost, except string) {
+	all, err := h.process.admin.DivergedSuffixes(context.Background())
+	o.must(err)
+	all = slices.DeleteFunc(all, func(s admin.DivergedSuffix) bool { return s.Node != h.name })
+	if len(all) == 0 {
+		o.t.Fatalf("%s has quarantined nothing", h.name)
+	}
+	last := slices.MaxFunc(all, func(x, y admin.DivergedSuffix) int { return x.Time.Compare(y.Time) })
+	request := admin.SalvageRequest{Name: last.Name, Except: except, Apply: true}
+	result, err := h.process.admin.Salvage(context.Background(), request, ignoreEvent)
+	o.must(err)
+	o.logf("salvage: %+v", result.Items)
+	if !slices.ContainsFunc(result.Items, func(i admin.SalvageItem) bool { return i.Key == "members" && i.Reason != "" }) {
+		o.t.Fatal("salvage does not name the write that builds on the mistake as a conflict")
+	}
+}
+
+func (o *archiveOperator) mustReply(h *simHost, command, want string) {
+	o.t.Helper()
+	if got := h.command(command); got != want {
+		o.t.Fatalf("%s answers %q to %s, want %s", h.name, got, command, want)
+	}
+}
