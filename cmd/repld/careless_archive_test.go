@@ -74,7 +74,7 @@ func newArchiveOperator(t *testing.T, seed int, group string, store *simStore) *
 func (o *archiveOperator) operations() []func() {
 	return []func(){
 		o.plannedStops, o.clone, o.damagedBackup, o.damagedLog, o.outage, o.expire, o.logShipping, o.hold,
-		o.rollback,
+		o.rollback, o.lastSurvivor,
 	}
 }
 
@@ -304,7 +304,6 @@ func (o *archiveOperator) logShipping() {
 	if h.process == nil {
 		o.t.Fatal("the log-shipping standby does not start")
 	}
-	time.Sleep(6 * time.Second) // until its next poll
 	_, err := h.process.admin.Promote(context.Background(), admin.PromoteRequest{AllowDataLoss: true}, ignoreEvent)
 	o.must(err)
 	o.account(h)

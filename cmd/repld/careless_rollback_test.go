@@ -11,14 +11,46 @@ import (
 	"repld/internal/operate/admin"
 )
 
+// activeAndStandby returns the active and one of its standbys, which is nil without peers.
+func (o *archiveOperator) activeAndStandby() (active, standby *simHost) {
+	active = o.active()
+	if others := slices.DeleteFunc(slices.Clone(o.data), func(h *simHost) bool { return h == active }); len(others) > 0 {
+		standby = pick(o.rng, others...)
+	}
+	return active, standby
+}
+
+// lastSurvivor promotes a standby that has missed writes, while all other nodes are down. It may
+// lose none of them, because the archive has them.
+func (o *archiveOperator) lastSurvivor() {
+	active, h := o.activeAndStandby()
+	if h == nil {
+		return
+	}
+	o.logf("OPERATION: %s misses writes and is the last survivor", h.name)
+	o.kill(h)
+	alone := admin.PromoteRequest{Sync: new(0), AllowDataLoss: true}
+	if len(o.data) == 2 {
+		o.order(active, commandTimeout, alone)
+	}
+	o.awaitArchive()
+	for _, other := range o.hosts {
+		o.kill(other)
+	}
+	o.start(h)
+	time.Sleep(5 * time.Second)
+	_, err := h.process.admin.Promote(context.Background(), alone, ignoreEvent)
+	o.must(err)
+	o.account(h)
+}
+
 // holdStandby puts a standby on hold once it has applied every write. It returns nil without peers.
 func (o *archiveOperator) holdStandby() (*simHost, admin.HoldReplayResult) {
-	active := o.active()
-	standbys := slices.DeleteFunc(slices.Clone(o.data), func(h *simHost) bool { return h == active })
-	if len(standbys) == 0 {
+	active, h := o.activeAndStandby()
+	if h == nil {
 		return nil, admin.HoldReplayResult{}
 	}
-	h, end := pick(o.rng, standbys...), active.status().End
+	end := active.status().End
 	o.await("the standby does not apply the log", func() bool { return h.status().Applied.LSN >= end.LSN })
 	held, err := h.process.admin.HoldReplay(context.Background(), admin.HoldReplayRequest{})
 	o.must(err)

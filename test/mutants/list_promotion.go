@@ -10,7 +10,7 @@ var promotionMutants = []Mutant{
 		Replace: "err", Layers: layers(nodeTests.only("TestStoreKeepsHeldState"))},
 	{Name: "promotion-ignores-archive", Rule: "R26", Critical: true, File: "internal/group/promote_archive.go",
 		Find:    "(p.shipping || decided.Loss.Unknown)",
-		Replace: "p.shipping", Layers: layers(nodeTests.only("TestLossyPromotionTakesArchive"))},
+		Replace: "p.shipping", Layers: layers(nodeTests.only("TestLossyPromotionTakesArchive"), carelessArchiveTests)},
 	{Name: "shipped-promotion-ignores-archive", Rule: "R26", Critical: true, File: "internal/group/promote_archive.go",
 		Find:    "err = p.catchUpShipping(ctx)",
 		Replace: "", Layers: layers(nodeTests.only("TestShippedPromotionTakesArchive"))},
