@@ -106,12 +106,12 @@ func (l *Link) Abort() {
 
 // Call executes an internal command on the active and returns its reply, an array of strings. An
 // error reply is returned as a [*resp.Error].
-func (l *Link) Call(ctx context.Context, limits resp.Limits, args ...string) ([][]byte, error) {
-	return l.CallIn(ctx, 0, limits, args...)
+func (l *Link) Call(ctx context.Context, args ...string) ([][]byte, error) {
+	return l.CallIn(ctx, 0, args...)
 }
 
 // CallIn is like [Link.Call], in database db.
-func (l *Link) CallIn(ctx context.Context, db int, limits resp.Limits, args ...string) ([][]byte, error) {
+func (l *Link) CallIn(ctx context.Context, db int, args ...string) ([][]byte, error) {
 	defer context.AfterFunc(ctx, l.Abort)()
 	command := make([][]byte, len(args))
 	for i, a := range args {
@@ -125,6 +125,9 @@ func (l *Link) CallIn(ctx context.Context, db int, limits resp.Limits, args ...s
 	if err != nil {
 		return nil, err
 	}
+	// The limits for clients do not apply: a script can publish more than a client may send.
+	var limits resp.Limits
+	limits.EnsureDefaults()
 	reply, err := l.ReceiveReplies(head.Lengths, limits.MaxRequest)
 	switch {
 	case err != nil:

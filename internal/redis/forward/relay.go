@@ -22,7 +22,6 @@ type PubSubRelay struct {
 	ctx    context.Context // canceled when the server closes
 	from   Forwarder       // nil: there is no active to ask
 	to     *pubsub.Hub
-	limits resp.Limits
 	logger *slog.Logger
 
 	startOnce sync.Once
@@ -48,8 +47,8 @@ const (
 )
 
 // NewRelay returns a relay that starts with [PubSubRelay.WaitLive] and stops when ctx is done.
-func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, limits resp.Limits, logger *slog.Logger) *PubSubRelay {
-	return &PubSubRelay{ctx: ctx, from: from, to: to, limits: limits, logger: logger}
+func NewRelay(ctx context.Context, from Forwarder, to *pubsub.Hub, logger *slog.Logger) *PubSubRelay {
+	return &PubSubRelay{ctx: ctx, from: from, to: to, logger: logger}
 }
 
 // WaitStopped waits for the relay's goroutines to exit.
@@ -168,7 +167,7 @@ func (r *PubSubRelay) followActive() error {
 			}
 		}
 		goWithLink(func(l *Link) error {
-			rep := newReporter(l, r.to, r.limits)
+			rep := newReporter(l, r.to)
 			r.update(func() { r.mu.reporter, r.mu.unsupported = rep, false })
 			defer r.update(func() { r.mu.reporter = nil })
 			return rep.run(ctx)
@@ -210,7 +209,7 @@ func (r *PubSubRelay) WithLink(ctx context.Context, over func(ctx context.Contex
 // messages published in between are not lost if the active is the same.
 func (r *PubSubRelay) fetchMessages(ctx context.Context, l *Link) error {
 	at := r.cursor()
-	reply, err := l.Call(ctx, r.limits, "repld.messages", at.Name, strconv.FormatUint(at.Next, 10))
+	reply, err := l.Call(ctx, "repld.messages", at.Name, strconv.FormatUint(at.Next, 10))
 	if err != nil {
 		return err
 	}

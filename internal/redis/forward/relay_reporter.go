@@ -17,16 +17,15 @@ const maxReportCounts = 1024
 
 // reporter reports this node's subscription counts over one link.
 type reporter struct {
-	link   *Link
-	hub    *pubsub.Hub
-	limits resp.Limits
+	link *Link
+	hub  *pubsub.Hub
 
 	requests chan chan pubsub.Cursor // each is answered after the next report
 	stopped  chan struct{}
 }
 
-func newReporter(l *Link, hub *pubsub.Hub, limits resp.Limits) *reporter {
-	return &reporter{link: l, hub: hub, limits: limits, requests: make(chan chan pubsub.Cursor), stopped: make(chan struct{})}
+func newReporter(l *Link, hub *pubsub.Hub) *reporter {
+	return &reporter{link: l, hub: hub, requests: make(chan chan pubsub.Cursor), stopped: make(chan struct{})}
 }
 
 // sync waits for a report that begins after the call. It returns the cursor after the active's
@@ -95,7 +94,7 @@ func (r *reporter) appendRequests(list []chan pubsub.Cursor) []chan pubsub.Curso
 func (r *reporter) reportChanges(ctx context.Context, changed []pubsub.Count) (end pubsub.Cursor, err error) {
 	for {
 		n := min(len(changed), maxReportCounts)
-		reply, err := r.link.Call(ctx, r.limits, appendCounts([]string{"repld.listeners", ChangesWord}, changed[:n])...)
+		reply, err := r.link.Call(ctx, appendCounts([]string{"repld.listeners", ChangesWord}, changed[:n])...)
 		if err != nil {
 			return end, err
 		}
@@ -116,7 +115,7 @@ func (r *reporter) reportAll(ctx context.Context, changed []pubsub.Count) (pubsu
 }
 
 func (r *reporter) sendAll(ctx context.Context) error {
-	_, err := r.link.Call(ctx, r.limits, appendCounts([]string{"repld.listeners"}, r.hub.LocalCounts())...)
+	_, err := r.link.Call(ctx, appendCounts([]string{"repld.listeners"}, r.hub.LocalCounts())...)
 	return err
 }
 

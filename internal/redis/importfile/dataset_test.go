@@ -109,6 +109,11 @@ func TestFormats(t *testing.T) {
 	}
 }
 
+// A script in an AOF converts numbers as the Redis that wrote the file did.
+func TestScriptNumbers(t *testing.T) {
+	requireSent(t, "-", encode("EVAL redis.call('SET','n',19.99) 0"), "0/n=19.989999999999998@0")
+}
+
 // R24: an appendonlydir is imported whole or not at all.
 func TestDirectory(t *testing.T) {
 	dir := t.TempDir()

@@ -63,7 +63,8 @@ func openState(fs vfs.FS, dir string) (*state, error) {
 	}
 	loader := rdbconv.NewLoader(&commands.Shared{
 		Table: CommandTable(), MaxString: kv.MaxValueBytes,
-		Scripts: &commands.Scripts{Limit: scriptLimit, Log: func(int, string) {}},
+		// Only Redis before 7.0 writes scripts to its AOF, so they get the oldest behavior.
+		Scripts: &commands.Scripts{Limit: scriptLimit, Log: func(int, string) {}, RedisVersion: "7.0.15"},
 	})
 	return &state{store: store, seq: store.NewSequencer(), loader: loader, fatal: fatal}, nil
 }

@@ -60,7 +60,7 @@ func (c *call) replicateSetting(name, value string) error {
 	defer cancel()
 	if from := s.opts.Messages; from != nil && !from.Active() {
 		return s.relay.WithLink(ctx, func(ctx context.Context, l *forward.Link) error {
-			_, err := l.Call(ctx, s.opts.Limits, "config", "set", name, value)
+			_, err := l.Call(ctx, "config", "set", name, value)
 			if err == nil && c.groupStatus().Mode != "lagged" {
 				s.awaitSetting(ctx, name, value)
 			}

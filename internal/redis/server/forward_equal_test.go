@@ -207,27 +207,45 @@ func TestStoppingStandbyDeliversTakenJob(t *testing.T) {
 	}
 }
 
+func awaitPaused(t *testing.T, s *Server, want int) {
+	t.Helper()
+	eventually(t, "the number of paused links is right", func() bool {
+		return len(slices.DeleteFunc(s.sessions(), func(s *Session) bool { return !s.blocked() })) == want
+	})
+}
+
 // A command that does not block, but is paused on the active, ends with its client or that role.
 func TestPausedForwardedCommand(t *testing.T) {
-	_, active, path, activePath := pairOverSockets(t)
-	worker, p := dial(t, path), dial(t, activePath)
-	paused := func(want int) {
-		t.Helper()
-		eventually(t, "the number of paused links is right", func() bool {
-			return len(slices.DeleteFunc(active.sessions(), func(s *Session) bool { return !s.blocked() })) == want
-		})
+	standby, active, path, activePath := pairOverSockets(t)
+	l, err := net.Listen("unix", path+"-opaque") // only a read notices a close there, as with TLS
+	if err != nil {
+		t.Fatal(err)
 	}
+	go func() { _ = standby.Serve(opaqueListener{l}, false) }() // until the server shuts down
+	p := dial(t, activePath)
 	p.pipeline("RPUSH jobs a", "CLIENT PAUSE 600000 WRITE")
-	worker.send("LPOP jobs\r\n")
-	paused(1)
-	_ = worker.conn.Close()
-	paused(0)
-	expect(t, []string{p.do("CLIENT UNPAUSE"), p.do("LLEN jobs"), p.do("CLIENT PAUSE 600000 WRITE")}, "+OK", ":1", "+OK")
+	for _, path := range []string{path, path + "-opaque"} {
+		worker := dial(t, path)
+		worker.send("LPOP jobs\r\n")
+		awaitPaused(t, active, 1)
+		_ = worker.conn.Close()
+		awaitPaused(t, active, 0)
+		expect(t, []string{p.do("CLIENT UNPAUSE"), p.do("LLEN jobs"), p.do("CLIENT PAUSE 600000 WRITE")}, "+OK", ":1", "+OK")
+	}
 
 	dial(t, path).send("LPOP jobs\r\n")
-	paused(1)
+	awaitPaused(t, active, 1)
 	makeStandby(active.opts.Backend.(*fakeBackend))
-	paused(0)
+	awaitPaused(t, active, 0)
+}
+
+func TestHalfClosedClientKeepsItsWatch(t *testing.T) {
+	_, _, path, _ := pairOverSockets(t)
+	p := dial(t, path)
+	const slow = `EVAL "for i = 1, 2000000 do end return 1" 0`
+	p.send("WATCH k\r\n" + slow + "\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
+	_ = p.conn.(*net.UnixConn).CloseWrite()
+	expect(t, []string{p.reply(), p.reply(), p.reply(), p.reply(), p.reply()}, "+OK", ":1", "+OK", "+QUEUED", "[:1]")
 }
 
 // A script whose request was lost is not sent again for a client that has left.

@@ -217,6 +217,7 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal 
 		f.links.Release()
 	}
 	if err != nil && !errors.Is(err, forward.ErrNotSent) {
+		s.presence.Watch()
 		f.recoverAnswer(ctx, l, first, end, err)
 	}
 	return refusal, err == nil && refusal == nil

@@ -106,7 +106,7 @@ func (f *forwarder) resolveLastIDs(ctx context.Context, l *forward.Link) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	last, err := l.CallIn(ctx, s.call.DB, s.srv.opts.Limits, append([]string{"repld.lastids"}, keys...)...)
+	last, err := l.CallIn(ctx, s.call.DB, append([]string{"repld.lastids"}, keys...)...)
 	if _, replied := errors.AsType[*resp.Error](err); err != nil && !replied {
 		return err
 	}

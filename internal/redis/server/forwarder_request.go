@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,10 +71,29 @@ func (f *forwarder) exchange(l *forward.Link, end int) (forward.AnswerHeader, er
 	if w := f.wait; w != nil {
 		l.BeginWait(func() bool { return w.ended() != nil }, false, f.s.srv.opts.ForwardWait)
 		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
-	} else { // most answers come too soon for watching the client to pay
-		l.BeginWait(f.s.presence.Left, true, f.s.srv.opts.ForwardWait)
+	} else if !f.pipelinedExecNeedsLink(end) {
+		l.BeginWait(f.pollClient, true, f.s.srv.opts.ForwardWait)
 	}
 	return l.ReceiveHeader()
+}
+
+// pollClient reports whether the client has left while an answer is late. Most answers come too
+// soon for watching the client to pay, so the watching begins only here. The link calls it only
+// while the goroutine that drives the session waits in exchange.
+func (f *forwarder) pollClient() bool {
+	f.s.presence.Watch()
+	return f.s.presence.Left()
+}
+
+// pipelinedExecNeedsLink reports whether an EXEC behind the request that ends at end depends on
+// keys that are watched on its link. Telling the active that the client has left would close the
+// link, and abort the transaction of a client that has only half-closed its connection.
+func (f *forwarder) pipelinedExecNeedsLink(end int) bool {
+	s := f.s
+	watches := func(e *batchEntry) bool { return e.cmd.Has(commands.Sequence) }
+	isExec := func(e batchEntry) bool { return e.cmd != nil && e.cmd.Name == "exec" }
+	return slices.ContainsFunc(s.batch[end:], isExec) &&
+		(f.links.Watching() || s.findInBatch(end, watches) < end)
 }
 
 // send writes a request with the commands from s.next to end.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"repld/internal/redis/forward"
+	"repld/internal/redis/resp"
 
 	"repld/internal/redis/backend"
 )
@@ -213,7 +214,7 @@ func startRelayPair(t *testing.T) *relayPair {
 	p.connect(t)
 	b := newFake(t)
 	makeStandby(b)
-	_, p.standbyPath = startServer(t, Options{Backend: b, Messages: p.forwarder})
+	_, p.standbyPath = startServer(t, Options{Backend: b, Messages: p.forwarder, Limits: resp.Limits{MaxBulk: 1024}})
 	return p
 }
 
@@ -232,6 +233,14 @@ func (p *relayPair) connect(t *testing.T) {
 		}()
 		return near, nil
 	})
+}
+
+func TestStandbyRelaysMoreThanItsClientsMaySend(t *testing.T) {
+	p := startRelayPair(t)
+	listener, large := dial(t, p.standbyPath), strings.Repeat("x", 2000)
+	listener.do("SUBSCRIBE c")
+	dial(t, p.activePath).do("PUBLISH c " + large)
+	expect(t, []string{listener.reply()}, `["message" "c" "`+large+`"]`)
 }
 
 // While its links are down, a standby's subscriber keeps its connection if the active still has the

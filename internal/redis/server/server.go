@@ -140,7 +140,7 @@ func New(o Options) (*Server, error) {
 	s.links = forward.NewPool(forward.PoolOptions{
 		From: s.active, LocalOutcome: s.forwardedOutcome, MaxReplyBytes: o.MaxOutputBytes,
 	})
-	s.relay = forward.NewRelay(s.ctx, o.Messages, &s.messages, o.Limits, o.Logger)
+	s.relay = forward.NewRelay(s.ctx, o.Messages, &s.messages, o.Logger)
 	s.mu.listeners = make(map[net.Listener]bool)
 	s.mu.sessions = make(map[int64]*Session)
 	s.mu.served = make(map[forward.LinkID]*Session)
