@@ -3,7 +3,7 @@ package mutants
 // carelessTests simulate a pair, with private token stores and with a shared folder.
 var carelessTests = Layer{Name: "careless", Package: "./cmd/repld", Run: "TestCarelessOperator/seed-[23]$"}
 
-// carelessArchiveTests simulate a single node and a cluster of three, with an archive.
+// carelessArchiveTests simulate one, two and three nodes with an archive.
 var carelessArchiveTests = carelessTests.only("TestCarelessOperator/archive-")
 
 // historyMutants remove the defenses against an operator's mistakes (R20, R23).
