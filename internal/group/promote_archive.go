@@ -48,7 +48,7 @@ func (p *promotion) noteArchiveProblem(after wal.LSN, err error) {
 // planArchive adds the archived frames to the allowed plan r, if it could lose data.
 func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r *admin.PromoteResult) {
 	p.distrusted = !p.shipping && !slices.Contains(decided.Have, p.o.Name)
-	// R5 sees no loss if a missing active has left this node out of its sync set without telling it.
+	// R5 sees no loss if a missing active has shrunk its sync set without telling this node.
 	lossy := decided.Loss.Unknown || p.req.AllowDataLoss && len(decided.Missing) > 0
 	if p.target == nil && (p.shipping || lossy) && !p.Active() && !p.Store.Blank() {
 		p.archived = new(p.listArchive(ctx))
