@@ -83,7 +83,7 @@ func TestSwitchoverReportsOutcome(t *testing.T) {
 				}()
 			})
 			mustReceive(t, interrupted, "the interruption")
-			time.Sleep(20 * time.Second) // simulated; any promotion ends meanwhile
+			time.Sleep(2 * time.Second) // simulated; any promotion ends meanwhile
 			if (err == nil) != b.active() {
 				t.Errorf("b is active: %t; the command says: %v", b.active(), err)
 			}
