@@ -38,6 +38,7 @@ func TestOtherServers(t *testing.T) {
 			t.Run("hand back", TestHandBack)
 			t.Run("sentinel", TestOldSentinelCutsOver)
 			t.Run("AOF", TestAppendOnlyDirectory)
+			t.Run("every option", TestEveryLoggedOption)
 			t.Run("newer writes", followNewerWrites)
 			t.Run("newer data", newerData)
 			if version >= "8" {

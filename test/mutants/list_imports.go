@@ -45,7 +45,18 @@ var importMutants = []Mutant{
 	{Name: "import-drops-aof-tail", Rule: "R24", Critical: true, File: "internal/redis/rdb/dataset.go",
 		Find:    "len(rest) == 0",
 		Replace: "true", Layers: layers(Layer{Name: "rdb", Package: "./internal/redis/rdb", Run: "TestEachOfDataset"})},
+	{Name: "import-counts-ttl-from-1970", Rule: "R24", Critical: true, File: "internal/redis/rdbconv/load.go",
+		Find:    "now := time.Now()",
+		Replace: "now := LoadTime", Layers: layers(importFileTests.only("TestScriptUsesRealClock"))},
+	{Name: "import-expires-key-before-renewal", Rule: "R24", Critical: true, File: "internal/redis/commands/call.go",
+		Find:    "at <= c.Txn.Now().UnixMilli()",
+		Replace: "at <= c.NowMs", Layers: layers(importFileTests.only("TestScriptUsesRealClock"))},
+	{Name: "import-obeys-trim-limit", Rule: "R24", Critical: false, File: "internal/redis/commands/stream/commands.go",
+		Find:    "t.limit = 0",
+		Replace: "t.limit = 1", Layers: layers(migrationTests.only("TestEveryLoggedOption"))},
 	{Name: "import-takes-aof-base", Rule: "R24", Critical: true, File: "internal/redis/rdb/dataset.go",
 		Find:    "f.aofBase = value == \"1\"",
 		Replace: "f.aofBase = false", Layers: layers(Layer{Name: "rdb", Package: "./internal/redis/rdb", Run: "TestEachOfDataset"})},
 }
+
+var importFileTests = Layer{Name: "importfile", Package: "./internal/redis/importfile"}

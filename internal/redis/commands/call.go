@@ -96,6 +96,16 @@ const (
 // import does so too, because those rules accept the commands of every source.
 func (c *Call) Redis70Streams() bool { return c.Shared.Version.Before(resp.Redis72) || c.Replay }
 
+// HasPassed reports whether an expiry time, in Unix milliseconds, is in the past. In an import it
+// goes by the time of the record, at which nothing has expired: a later command may renew the key.
+// Relative times still count from NowMs.
+func (c *Call) HasPassed(at int64) bool {
+	if c.Replay {
+		return at <= c.Txn.Now().UnixMilli()
+	}
+	return at <= c.NowMs
+}
+
 // WriteDouble writes a floating-point reply as the reported version of Redis does.
 func (c *Call) WriteDouble(v float64) { c.W.Double(v, c.Shared.Version) }
 

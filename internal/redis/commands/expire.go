@@ -64,7 +64,7 @@ func cmdExpire(c *Call) error {
 		return nil
 	}
 	c.W.Int(1)
-	if when <= c.NowMs {
+	if c.HasPassed(when) {
 		_, err := c.Txn.Delete(key)
 		return err
 	}
@@ -87,8 +87,12 @@ func cmdTTL(c *Call) error {
 		c.W.Int(-1)
 		return nil
 	}
+	now := c.View.Now()
+	if c.Replay {
+		now = c.Now
+	}
 	// A key can be past its expiry while a renewal is waiting to be applied.
-	left := max(e.ExpireAt-c.View.Now().UnixMilli(), 1)
+	left := max(e.ExpireAt-now.UnixMilli(), 1)
 	switch c.Cmd.Name {
 	case "ttl":
 		c.W.Int(roundSeconds(left))
@@ -121,7 +125,7 @@ func cmdPersist(c *Call) error {
 // SetExpire sets the expiry of an existing key. A time of 0 removes the expiry, and a time in the
 // past deletes the key.
 func (c *Call) SetExpire(key []byte, at int64) error {
-	if at != 0 && at <= c.NowMs {
+	if at != 0 && c.HasPassed(at) {
 		_, err := c.Txn.Delete(key)
 		return err
 	}

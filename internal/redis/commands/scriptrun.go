@@ -130,7 +130,7 @@ func (c *Call) enterScript(outer *Call) {
 	}
 	c.W.SetProto(2)
 	c.Now, c.NowMs, c.View, c.Txn, c.DB, c.Shared, c.Host = outer.Now, outer.NowMs, outer.View, outer.Txn, outer.DB, outer.Shared, outer.Host
-	c.InExec, c.Script, c.MultiRow, c.RandState = true, true, false, outer.RandState
+	c.InExec, c.Script, c.MultiRow, c.RandState, c.Replay = true, true, false, outer.RandState, outer.Replay
 }
 
 // leaveScript releases the references and buffers that the script used.

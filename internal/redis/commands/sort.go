@@ -103,6 +103,9 @@ func (c *Call) loadSortItems(o *sortArgs) (list []sortItem, err error) {
 		if err = c.List.Open(c.View, c.Args[1], e, ok); err == nil {
 			err = c.List.Each(0, false, func(_ collection.ListPos, element []byte) bool { return add(element) })
 		}
+		if o.noSort && o.desc {
+			slices.Reverse(list)
+		}
 	case kv.TypeSet:
 		if o.noSort && (o.store != nil || c.Script) {
 			// Sets are unordered, but stored results and scripts need a deterministic order.

@@ -114,6 +114,39 @@ func TestScriptNumbers(t *testing.T) {
 	requireSent(t, "-", encode("EVAL redis.call('SET','n',19.99) 0"), "0/n=19.989999999999998@0")
 }
 
+// Redis before 7.0 can log a script instead of its effects. Its relative times count from the
+// import, as they count from the start of a Redis that loads the file.
+func TestScriptUsesRealClock(t *testing.T) {
+	const day = 86_400_000
+	for _, script := range []string{
+		"redis.call('SETEX','k',86400,'v')",
+		"redis.call('SET','k','v','PX',86400000)",
+		"redis.call('INCR','k');redis.call('EXPIRE','k',86400)",
+		"redis.call('SET','k','v');redis.call('GETEX','k','EX',86400)",
+		"redis.call('SET','k','v');redis.call('RESTORE','k',86400000,redis.call('DUMP','k'),'REPLACE')",
+		"redis.call('SETEX','k',172800,'v');redis.call('EXPIRE','k',math.floor(redis.call('TTL','k')/7200+.5)*3600)",
+		"redis.call('SET','k','v','PXAT',5000);redis.call('EXPIRE','k',86400)",
+		"redis.call('SET','k','v','PXAT',redis.call('XADD','s','*','f','v'):match('%d+')+86400000);redis.call('DEL','s')",
+	} {
+		earliest := time.Now().UnixMilli() + day
+		d, err := open(t, "-", encode("EVAL "+script+" 0"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var expireAt int64
+		_, err = d.Send(t.Context(), func(r io.Reader) error {
+			f, err := rdb.Open(r)
+			if err != nil {
+				return err
+			}
+			return f.EachOfDataset(func(p *rdb.Part) error { expireAt = p.ExpireAt; return nil })
+		})
+		if err != nil || expireAt < earliest || expireAt > time.Now().UnixMilli()+day {
+			t.Errorf("%s: expires at %d, want about %d: %v, %v", script, expireAt, earliest, d.Summary.Rejected, err)
+		}
+	}
+}
+
 // R24: an appendonlydir is imported whole or not at all.
 func TestDirectory(t *testing.T) {
 	dir := t.TempDir()

@@ -232,7 +232,7 @@ func cmdRestore(c *call) error {
 		ttl += c.NowMs
 	}
 	c.W.OK()
-	if ttl > 0 && ttl <= c.NowMs {
+	if ttl > 0 && c.HasPassed(ttl) {
 		return nil
 	}
 	return c.restore(&rdb.Part{Key: key, Object: value, ExpireAt: ttl, First: true, Last: true})

@@ -37,12 +37,14 @@ func (loaderHost) LogRefusal(*commands.Command, [][]byte)     {}
 func (loaderHost) ScriptBudget() time.Duration                { return 0 }
 func (loaderHost) Wait(commands.BlockRequest) bool            { return false }
 
-// LoadTime is the clock value that a Loader uses. It is so early that no key has expired.
+// LoadTime is the time of the records that a Loader writes. It is so early that no key has expired.
+// Commands take relative TTLs, stream IDs and delivery times from the real clock.
 var LoadTime = time.UnixMilli(1)
 
 func (l *Loader) prepareCall(t *kv.Txn, db int) *call {
 	c := &l.call
-	c.Txn, c.View, c.Now, c.NowMs = t, t, time.Now(), LoadTime.UnixMilli()
+	now := time.Now()
+	c.Txn, c.View, c.Now, c.NowMs = t, t, now, now.UnixMilli()
 	c.W.Reset(maxReplyBytes)
 	c.UseDB(db)
 	return c
@@ -84,9 +86,6 @@ func (c *call) exec(cmd *commands.Command, args [][]byte) error {
 		return errors.New("wrong number of arguments")
 	}
 	c.Cmd, c.Args = cmd, args
-	if cmd.Full == "xclaim" || cmd.Full == "xgroup|createconsumer" {
-		c.NowMs = c.Now.UnixMilli() // at LoadTime, entries and consumers would seem idle since 1970
-	}
 	if err := cmd.Do(c.Call); err != nil && !errors.Is(err, commands.ErrReplied) {
 		return err
 	}

@@ -95,7 +95,7 @@ func replyPerField(c *commands.Call, h *collection.Hash, fields [][]byte, fn fun
 // expireField sets the expiry of a field. A time of 0 removes the expiry, and a time in the past
 // deletes the field.
 func expireField(c *commands.Call, h *collection.Hash, field []byte, at int64) error {
-	if at != 0 && at <= c.NowMs {
+	if at != 0 && c.HasPassed(at) {
 		_, err := h.Delete(field)
 		return err
 	}
@@ -140,7 +140,7 @@ func cmdHExpire(c *commands.Call) error {
 		case !o.Allow(expireAt, when):
 			c.W.Int(0)
 			return nil
-		case when <= c.NowMs:
+		case c.HasPassed(when):
 			c.W.Int(2)
 		default:
 			c.W.Int(1)
@@ -370,7 +370,7 @@ func cmdHSetEX(c *commands.Call) error {
 }
 
 func setField(c *commands.Call, h *collection.Hash, field, value []byte, o hsetexArgs) (err error) {
-	if o.expireAt != 0 && o.expireAt <= c.NowMs {
+	if o.expireAt != 0 && c.HasPassed(o.expireAt) {
 		_, err = h.Delete(field)
 		return err
 	}

@@ -168,7 +168,7 @@ func keyAccessOfSet(args [][]byte) commands.KeyAccess {
 // put stores a string. If expireAt has passed, it deletes the key instead, so that no record
 // contains a key that is never visible.
 func put(c *commands.Call, key, value []byte, expireAt int64) error {
-	if expireAt != 0 && expireAt <= c.NowMs {
+	if expireAt != 0 && c.HasPassed(expireAt) {
 		_, err := c.Txn.Delete(key)
 		return err
 	}
